@@ -12,7 +12,7 @@ FAILOVER_RUNS ?= 2
 SIM_SEEDS     ?= 300
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive new-disks emptied-disks failover gaps upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench peek-bench members-bench loads-bench alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench backup-proof loads-bench alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
@@ -61,12 +61,12 @@ dead-code: ## fail if there is a function that nobody calls, tests included
 SERIAL := internal/core/broker internal/set internal/sim internal/store internal/store/archive internal/store/msgindex internal/store/segment
 BESIDE := (TestSnapshotIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChecksFilesInTheBackground|TestStoppingLeaderAsksAnother|TestCrashAtEveryWrite|TestDeadFileThatIsReadStaysWhole)
 
-# These wait for clusters most of the time, for minutes. They start first; with one place more than there are processors the others compute
+# These wait for clusters most of the time, for minutes. They start first; with two places more than there are processors the others compute
 # meanwhile.
-WAITING := internal/node test/e2e
+WAITING := internal/node test/e2e test/upgrade test/compat
 
 race: ## all tests with the race detector where there can be a race, the end-to-end tests among them
-	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) \
+	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) \
 		$(WAITING:%=./%) $$($(GO) list ./... | grep -v $(SERIAL:%=-e '/%$$'))
 	CGO_ENABLED=1 $(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%)
 	$(GO) test -vet=off $(SERIAL:%=./%)
@@ -92,6 +92,9 @@ failover: ## 20 times the leader is killed under load; prints how long the gap i
 gaps: ## the leader is stopped, killed, frozen and cut off, 10 times each, and a link breaks: how long clients get nothing done; needs root and ip
 	CMQ_FAULTS=1 CMQ_GAPS=10 CMQ_GAPS_MOST_MS=1500 $(GO) test -count=1 -v -timeout 60m -run 'TestLeaderGoes|TestOneLinkIsBroken' ./test/faults
 
+zones: ## each of three zones is cut off for half a minute under load, and a node is away until others have its replicas: none lost; needs root and ip
+	CMQ_FAULTS=1 CMQ_ZONE_SECONDS=30 $(GO) test -count=1 -v -timeout 30m -run TestZoneIsCutOff ./test/faults
+
 upgrade: ## a cluster of release 0.1.0 is upgraded node by node under load, goes back and forward again 5 times, and finishes; 5 minutes
 	CMQ_UPGRADE_ROUNDS=5 $(GO) test -count=1 -v -timeout 60m ./test/upgrade
 
@@ -107,6 +110,9 @@ push-bench: ## 1,000 endpoints, one in ten dead and one in ten bad: how much lat
 publish-bench: ## publishing to 1, 10 and 100 queues on three nodes: rates, bytes written, processor time; 2 minutes on a quiet machine
 	$(GO) run ./test/bench publish -messages 500000
 
+tenants-bench: ## what other accounts notice of one that asks as fast as it can, through 50 connections, and has a quota; 3 minutes on a quiet machine
+	$(GO) run ./test/bench tenants
+
 peek-bench: ## looking at messages in a queue of 5 million, and searching it: how long it takes, and what sends notice; 5 minutes on a quiet machine
 	$(GO) run ./test/bench peek -messages 5000000 -size 200
 
@@ -116,7 +122,10 @@ loads-bench: ## what 10,000 queues hold and do, as a list and as metrics: how lo
 members-bench: ## nodes join, are drained, removed and replaced under 100 producers and consumers, with 2 GB of messages; needs 20 GB of disk
 	$(GO) run ./test/bench members -messages 32000 -size 65536
 
-private-bench: ## what TLS between nodes costs: rates and processor time beside those of plain connections, in turns; 3 minutes on a quiet machine
+backup-proof: ## three nodes are copied under load, and restored into one node and into five: nothing missing, nothing twice; 5 minutes, 10 GB of disk
+	$(GO) run ./test/bench backup -messages 200000 -seconds 80
+
+private-bench: ## what TLS costs, between nodes and with clients over HTTP and TCP, beside plain connections in turns; 8 minutes on a quiet machine
 	$(GO) run ./test/bench private -messages 500000
 
 mixed-bench: ## one stream to 50 queues and 50 endpoints, with and without a dead one beside them: how much later the others get it; 2 minutes on a quiet machine
@@ -170,18 +179,28 @@ bench-quick: ## did this change cost speed? This cmq and that of main in turns; 
 bench-peers: ## cmq beside RabbitMQ, NATS and a program that only logs, all on this machine; about 45 minutes, see test/bench/peers
 	test/bench/peers/scripts/run-all.sh
 
+browser: ## use the web console in a real browser, chromium; pictures of all pages are in .build/console
+	$(call need,chromium,chromium fonts-noto-cjk)
+	@mkdir -p $(BUILD)/console
+	cd test/browser && CMQ_SHOTS=$(CURDIR)/$(BUILD)/console $(GO) test -count=1 -v .
+
 fuzz: ## every fuzz target for FUZZ_TIME
 	@set -e; for pkg in $$($(GO) list ./...); do \
 	  for f in $$($(GO) test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
 	    echo "$$pkg $$f"; $(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime $(FUZZ_TIME) -fuzzminimizetime 1x $$pkg; done; done
 
-# One compatibility suite runs an SDK on node, installed by npm. All others need only Go.
-node:
-	@command -v node >/dev/null && command -v npm >/dev/null || { \
-	  echo "make: node or npm is missing; one compatibility suite needs them. Installing Debian's packages nodejs and npm"; \
+# need installs Debian's packages, the second list, if a program of the first one is missing.
+define need
+	@missing=; for p in $(1); do command -v $$p >/dev/null || missing="$$missing $$p"; done; [ -z "$$missing" ] || { \
+	  echo "make: tests need$$missing. Installing Debian's packages $(2)"; \
 	  sudo=; [ "$$(id -u)" = 0 ] || sudo="sudo -n"; \
-	  $$sudo apt-get update -qq && $$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends nodejs npm || \
-	  { echo "make: they could not be installed; install nodejs and npm by hand and run make test again"; exit 1; }; }
+	  $$sudo apt-get update -qq && $$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(2) || \
+	  { echo "make: they could not be installed; install them by hand and run make $@ again"; exit 1; }; }
+endef
+
+# One compatibility suite runs SDKs on node, installed by npm, and curl and openssl. All others need only Go.
+node:
+	$(call need,node npm curl openssl,nodejs npm curl openssl)
 
 build: ## the binary, in .build/cmq
 	CGO_ENABLED=0 $(GO) build -trimpath -o $(BUILD)/cmq ./cmd/cmq

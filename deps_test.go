@@ -22,21 +22,26 @@ const module = "github.com/opencmq/cmq/"
 // mayImport is the table of who knows whom. A package may import, of ours, only what its line lists; "dir/..."
 // stands for dir and everything below it. A package without a line is a finding: decide where it belongs.
 var mayImport = map[string][]string{
-	"internal/cmq":    {},
-	"internal/clock":  {},
-	"internal/codec":  {},
-	"internal/mutant": {},
-	"internal/vfs":    {"internal/mutant"},
-	"internal/secret": {},
-	"internal/seal":   {},
-	"internal/stdio":  {},
+	"internal/cmq":     {},
+	"internal/clock":   {},
+	"internal/codec":   {},
+	"internal/mutant":  {},
+	"internal/vfs":     {"internal/mutant"},
+	"internal/secret":  {},
+	"internal/seal":    {},
+	"internal/stdio":   {},
+	"internal/nearest": {},
+	"internal/policy":  {"internal/cmq", "internal/nearest"},
+	"internal/quota":   {"internal/cmq", "internal/clock", "internal/codec"},
 
 	"internal/core/command": {"internal/cmq", "internal/codec", "internal/mutant"},
 	"internal/core/delay":   {"internal/cmq", "internal/mutant"},
-	"internal/core/queue":   {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay"},
+	"internal/core/meter":   {"internal/cmq", "internal/codec"},
+	"internal/core/outbox":  {"internal/codec"},
+	"internal/core/queue":   {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter"},
 	"internal/core/topic":   {"internal/cmq"},
-	"internal/core/broker":  {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/queue", "internal/core/topic"},
-	"internal/core/meta":    {"internal/cmq", "internal/codec", "internal/mutant"},
+	"internal/core/broker":  {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic"},
+	"internal/core/meta":    {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/outbox"},
 
 	"internal/store":            {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/..."},
 	"internal/store/segment":    {"internal/codec", "internal/vfs", "internal/mutant"},
@@ -51,9 +56,9 @@ var mayImport = map[string][]string{
 	"internal/set/transport/proof": {},
 	"internal/set/transport":       {"internal/set/transport/proof", "internal/cmq", "internal/codec", "internal/set", "internal/set/fetch", "internal/clock", "internal/store", "internal/store/msgindex"},
 	"internal/engine":              {"internal/cmq", "internal/codec", "internal/core/...", "internal/set", "internal/store/...", "internal/vfs", "internal/clock", "internal/mutant"},
-	"internal/controller":          {"internal/cmq", "internal/codec", "internal/clock", "internal/core/meta", "internal/set", "internal/store", "internal/store/msgindex"},
+	"internal/controller":          {"internal/cmq", "internal/codec", "internal/clock", "internal/core/meta", "internal/mutant", "internal/set", "internal/store", "internal/store/msgindex"},
 
-	"internal/auth":                 {"internal/cmq", "internal/clock"},
+	"internal/auth":                 {"internal/cmq", "internal/clock", "internal/policy"},
 	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/search"},
 	"internal/route/search":         {"internal/cmq", "internal/mutant"},
 	"internal/dispatch":             {"internal/cmq", "internal/clock", "internal/dispatch/transfer", "internal/dispatch/picking"},
@@ -67,13 +72,15 @@ var mayImport = map[string][]string{
 	"internal/dispatch/push/sms":    {"internal/cmq", "internal/dispatch/push", "internal/dispatch/push/guard", "internal/dispatch/push/web"},
 	"internal/dispatch/push/retry":  {"internal/cmq"},
 	"internal/agent":                {"internal/cmq", "internal/dispatch/push", "internal/dispatch/push/guard", "internal/dispatch/push/web", "client"},
-	"internal/access":               {"internal/cmq", "internal/auth", "internal/clock"},
-	"internal/access/accesstest":    {"internal/cmq", "internal/access", "internal/clock", "internal/controller", "internal/core/...", "internal/dispatch", "internal/dispatch/transfer", "internal/engine", "internal/route", "internal/set", "internal/store"},
+	"internal/access":               {"internal/cmq", "internal/auth", "internal/clock", "internal/policy", "internal/quota"},
+	"internal/access/accesstest":    {"internal/cmq", "internal/access", "internal/auth", "internal/clock", "internal/policy", "internal/controller", "internal/core/...", "internal/dispatch", "internal/dispatch/transfer", "internal/engine", "internal/route", "internal/set", "internal/store"},
 	"internal/access/adminapi":      {"internal/cmq"},
 	"internal/access/http1":         {},
-	"internal/access/httpapi":       {"internal/cmq", "internal/access", "internal/access/http1", "internal/auth", "internal/clock"},
-	"internal/access/tcpapi":        {"internal/cmq", "internal/access", "internal/auth", "internal/clock"},
+	"internal/access/httpapi":       {"internal/cmq", "internal/access", "internal/access/http1", "internal/auth", "internal/clock", "internal/policy", "internal/quota"},
+	"internal/access/tcpapi":        {"internal/cmq", "internal/access", "internal/access/tlsconn", "internal/auth", "internal/clock", "internal/quota"},
+	"internal/access/tlsconn":       {},
 	"internal/access/tcpapi/tcppb":  {}, // for tests
+	"internal/console":              {"internal/cmq", "internal/access", "internal/access/adminapi", "internal/access/http1", "internal/auth", "internal/quota"},
 
 	"internal/datadir":             {"internal/cmq", "internal/vfs"},
 	"internal/founding":            {"internal/cmq", "internal/datadir", "internal/mutant"},
@@ -84,7 +91,9 @@ var mayImport = map[string][]string{
 
 	"internal/recovery": {"internal/cmq", "internal/datadir", "internal/founding", "internal/inspect", "internal/controller", "internal/core/meta", "internal/engine", "internal/set/...", "internal/store/...", "internal/vfs"},
 
-	"internal/config": {"internal/cmq", "internal/dispatch/push/guard", "internal/secret"},
+	"internal/backup": {"internal/cmq", "internal/codec", "internal/datadir", "internal/controller", "internal/core/meta", "internal/engine", "internal/set/...", "internal/store/...", "internal/vfs"},
+
+	"internal/config": {"internal/nearest", "internal/cmq", "internal/dispatch/push/guard", "internal/secret"},
 	"internal/check":  {"internal/cmq"},
 	"internal/sim":    {"internal/..."},
 	"internal/node":   {"internal/..."},
@@ -104,7 +113,7 @@ var mayImport = map[string][]string{
 	"client/internal/link":    {"client/internal/wire"},
 	"client/internal/tcptest": {},
 
-	"cmd/cmq": {"client", "internal/access/adminapi", "internal/agent", "internal/cmq", "internal/config", "internal/node", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/sms", "internal/datadir", "internal/inspect", "internal/doctor", "internal/recovery", "internal/secret", "internal/set/transport/proof", "internal/sim", "internal/check", "internal/vfs", "internal/stdio"},
+	"cmd/cmq": {"internal/nearest", "internal/policy", "client", "internal/access/adminapi", "internal/access/tlsconn", "internal/agent", "internal/backup", "internal/cmq", "internal/config", "internal/node", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/sms", "internal/datadir", "internal/inspect", "internal/doctor", "internal/recovery", "internal/secret", "internal/set/transport/proof", "internal/sim", "internal/check", "internal/vfs", "internal/stdio"},
 
 	"examples/internal/demo": {"client"},
 	"examples/asynccall":     {"client", "examples/internal/demo"},
@@ -117,12 +126,12 @@ var mayImport = map[string][]string{
 	"packaging/pack": {},
 
 	"test/compat": {},
-	"test/bench":  {"client"},
+	"test/bench":  {"internal/auth", "client"},
 }
 
 // neverImports are exceptions to the "..." above: the product does not know its tests.
 var neverImports = map[string][]string{
-	"internal/node": {"internal/sim", "internal/check", "internal/config", "internal/inspect/...", "internal/doctor", "internal/recovery", "internal/access/accesstest"},
+	"internal/node": {"internal/sim", "internal/check", "internal/config", "internal/inspect/...", "internal/doctor", "internal/recovery", "internal/backup", "internal/access/accesstest"},
 }
 
 // maySkip names the one file that may skip tests, and why: fault tests need root to mount file systems and to trace

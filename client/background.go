@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// aside is the goroutines of calls that nobody waits for and that cannot go on without waiting. All of them end before
+// background is the goroutines of calls that nobody waits for and that cannot go on without waiting. All of them end before
 // Close does.
-type aside struct {
+type background struct {
 	life context.Context // ends with Close
 	over context.CancelFunc
 
@@ -17,20 +17,20 @@ type aside struct {
 	work   sync.WaitGroup
 }
 
-func (a *aside) init() { a.life, a.over = context.WithCancel(context.Background()) }
+func (a *background) init() { a.life, a.over = context.WithCancel(context.Background()) }
 
 // end lets no more begin and ends the contexts of those that are there.
-func (a *aside) end() {
+func (a *background) end() {
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()
 	a.over()
 }
 
-func (a *aside) wait() { a.work.Wait() }
+func (a *background) wait() { a.work.Wait() }
 
 // run has f called by a goroutine, with a context that ends with ctx and with Close. It reports false after Close.
-func (a *aside) run(ctx context.Context, f func(ctx context.Context)) bool {
+func (a *background) run(ctx context.Context, f func(ctx context.Context)) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -46,7 +46,7 @@ func (a *aside) run(ctx context.Context, f func(ctx context.Context)) bool {
 }
 
 // cause gives an error that Close is the reason of its name. ctx is that of the caller.
-func (a *aside) cause(ctx context.Context, err error) error {
+func (a *background) cause(ctx context.Context, err error) error {
 	var broken *TransportError
 	if a.life.Err() == nil || ctx.Err() != nil || !errors.Is(err, context.Canceled) || !errors.As(err, &broken) {
 		return err

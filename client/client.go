@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -39,23 +40,23 @@ const (
 
 // Client speaks to one CMQ service. It is safe for concurrent use.
 type Client struct {
-	addresses []Address // http:// and https://
-	doors     []string  // host:port of tcp://
-	secretID  string
-	secretKey string
-	carrier   carrier
-	tcp       *tcpCarrier // nil: messages go over HTTP
-	settings  tcpSettings
-	log       *slog.Logger
-	observer  Observer
-	endpoints endpoints // the addresses, and which of them is used
-	signer    *signer
-	transport Transport
-	timeout   time.Duration
-	retries   int
-	clock     func() time.Time
-	buffers   sync.Pool // *[2][]byte: form, answer
-	aside     aside
+	addresses  []Address // http:// and https://
+	doors      []string  // host:port of tcp://
+	secretID   string
+	secretKey  string
+	carrier    carrier
+	tcp        *tcpCarrier // nil: messages go over HTTP
+	settings   tcpSettings
+	log        *slog.Logger
+	observer   Observer
+	endpoints  endpoints // the addresses, and which of them is used
+	signer     *signer
+	transport  Transport
+	timeout    time.Duration
+	retries    int
+	clock      func() time.Time
+	buffers    sync.Pool // *[2][]byte: form, answer
+	background background
 }
 
 // Option changes how New makes a Client.
@@ -71,11 +72,15 @@ func WithToken(token string) Option {
 func WithEndpoints(more ...string) Option {
 	return func(c *Client) error {
 		for _, e := range more {
-			if door, ok := strings.CutPrefix(e, "tcp://"); ok {
+			scheme, door, _ := strings.Cut(e, "://")
+			if scheme == "tcp" || scheme == "tcps" {
 				if _, _, err := net.SplitHostPort(door); err != nil {
-					return fmt.Errorf("endpoint %q is not of the form tcp://HOST:PORT: %w", e, err)
+					return fmt.Errorf("endpoint %q is not of the form %s://HOST:PORT: %w", e, scheme, err)
 				}
-				c.doors = append(c.doors, door)
+				if private := scheme == "tcps"; len(c.doors) > 0 && private != c.settings.private {
+					return fmt.Errorf("endpoint %q: endpoints of the TCP protocol are either all tcp:// or all tcps://", e)
+				}
+				c.doors, c.settings.private = append(c.doors, door), scheme == "tcps"
 				continue
 			}
 			a, err := parseEndpoint(e)
@@ -106,9 +111,22 @@ func WithTransport(t Transport) Option {
 	return func(c *Client) error { c.transport = t; return nil }
 }
 
+// WithTLS says how endpoints https:// and tcps:// are spoken to: which authorities their certificates are trusted for, and the certificate
+// of this client if they want one. The default trusts those of the system.
+func WithTLS(config *tls.Config) Option {
+	return func(c *Client) error { c.settings.tls = config; return nil }
+}
+
 // WithHTTPClient uses hc instead of a client of our own. Its Timeout should be 0, as long polls take up to 30 s.
 func WithHTTPClient(hc *http.Client) Option {
-	return func(c *Client) error { c.transport = httpTransport{hc}; return nil }
+	return func(c *Client) error {
+		t := httpTransport{c: hc}
+		if own, ok := hc.Transport.(*http.Transport); ok {
+			t.privacy.Config = own.TLSClientConfig
+		}
+		c.transport = t
+		return nil
+	}
 }
 
 // WithTimeout bounds one attempt; a receive may take this long on top of its wait. The default is DefaultTimeout.
@@ -142,7 +160,7 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 		log:       slog.New(slog.DiscardHandler),
 	}
 	c.buffers.New = func() any { return new([2][]byte) }
-	c.aside.init()
+	c.background.init()
 	for _, o := range append([]Option{WithEndpoints(endpoint)}, opts...) {
 		if err := o(c); err != nil {
 			return nil, err
@@ -152,8 +170,11 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 		t := http.DefaultTransport.(*http.Transport).Clone()
 		t.MaxIdleConnsPerHost = 256 // the default of 2 would make a new connection for most concurrent requests
 		t.MaxIdleConns = 1024
-		t.IdleConnTimeout = leanIdle
-		c.transport = httpTransport{&http.Client{Transport: t}}
+		t.IdleConnTimeout = maxIdleTime
+		if c.settings.tls != nil {
+			t.TLSClientConfig = c.settings.tls.Clone()
+		}
+		c.transport = httpTransport{&http.Client{Transport: t}, privacy{c.settings.tls}}
 	}
 	c.endpoints.init(c)
 	c.carrier = httpCarrier{c}
@@ -168,11 +189,11 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 // go of idle ones. Calls that were started (StartSend …) fail with ErrClosed over both, and their done has returned
 // when Close does.
 func (c *Client) Close() error {
-	c.aside.end()
+	c.background.end()
 	if c.tcp != nil {
 		c.tcp.close()
 	}
-	c.aside.wait()
+	c.background.wait()
 	return c.transport.Close()
 }
 
@@ -221,7 +242,12 @@ func (c *Client) call(ctx context.Context, action string, params []Param, safe s
 
 // callFor is call of an action whose answer may take wait longer than others.
 func (c *Client) callFor(ctx context.Context, action string, params []Param, wait time.Duration, safe safety, out any) error {
-	return c.exchange(ctx, action, params, wait, safe, func(data []byte) (int, string, string, error) {
+	return c.exchange(ctx, action, params, wait, safe, into(out))
+}
+
+// into reads an answer into out, if it is not nil.
+func into(out any) decoder {
+	return func(data []byte) (int, string, string, error) {
 		var head struct {
 			Code      *int
 			Message   string
@@ -237,7 +263,7 @@ func (c *Client) callFor(ctx context.Context, action string, params []Param, wai
 			return *head.Code, head.Message, head.RequestID, nil
 		}
 		return 0, "", "", json.Unmarshal(data, out)
-	})
+	}
 }
 
 // message carries out one of the message actions.
@@ -316,7 +342,18 @@ func (c *Client) mayRepeat(ctx context.Context, attempt int, err error, safe saf
 }
 
 func (c *Client) attempt(ctx context.Context, action string, params []Param, wait time.Duration, decode decoder) error {
-	to, n := c.endpoints.now()
+	to := c.endpoints.now()
+	err := c.ask(ctx, to.endpoint, action, params, wait, decode)
+	if errors.As(err, new(*TransportError)) {
+		c.endpoints.leave(to) // the next one is tried by everybody
+		return err
+	}
+	c.endpoints.maybeLearn()
+	return err
+}
+
+// ask makes one request to an endpoint.
+func (c *Client) ask(ctx context.Context, to *endpoint, action string, params []Param, wait time.Duration, decode decoder) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout+wait)
 	defer cancel()
 	buf := c.buffers.Get().(*[2][]byte)
@@ -324,18 +361,21 @@ func (c *Client) attempt(ctx context.Context, action string, params []Param, wai
 	buf[0] = c.signer.form(buf[0][:0], to.Host, to.Path, action, params, c.clock().Unix(), rand.Uint32())
 	answer, err := c.endpoints.carry(ctx, to, buf[0], buf[1][:0])
 	buf[1] = answer
-	if err == nil {
-		code, message, requestID, err := decode(answer)
-		if err != nil {
-			return &TransportError{Endpoint: to.URL, Action: action, Sent: true, Err: err}
+	if err != nil {
+		if refused := new(Error); errors.As(err, &refused) && wasSent(err) { // every server of the service would say the same
+			refused.Action = action
+			return refused
 		}
-		if code != 0 {
-			return newError(action, code, message, requestID)
-		}
-		return nil
+		return &TransportError{Endpoint: to.URL, Action: action, Sent: wasSent(err), Err: err}
 	}
-	c.endpoints.leave(n) // the next one is tried by everybody
-	return &TransportError{Endpoint: to.URL, Action: action, Sent: wasSent(err), Err: err}
+	code, message, requestID, err := decode(answer)
+	switch {
+	case err != nil:
+		return &TransportError{Endpoint: to.URL, Action: action, Sent: true, Err: err}
+	case code != 0:
+		return newError(action, code, message, requestID)
+	}
+	return nil
 }
 
 // recycle keeps buffers of ordinary size: one large answer must not hold its memory for ever.

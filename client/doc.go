@@ -22,8 +22,9 @@
 //	tcp              over TCP, to the first that answers                   no: *NeedsEndpointError
 //
 // TCP costs far less processor time per message: one connection carries any number of calls, whose frames share system
-// calls. A broken connection is made again; calls move to the next address meanwhile. The TCP protocol has no
-// encryption of its own.
+// calls. A broken connection is made again; calls move to the next address meanwhile.
+//
+// Endpoints https:// and tcps:// speak TLS, see WithTLS.
 //
 // # Producers and consumers
 //

@@ -29,10 +29,10 @@ func doors(t *testing.T) string {
 	require.NoError(t, backend.Meta.PutNode(t.Context(), cmq.Node{ID: accesstest.Node, TCP: listener.Addr().String()}))
 	log, keys := slog.New(slog.DiscardHandler), accesstest.OneKey(testID, testKey, "me")
 	producers := access.NewProducers(accesstest.Node, backend, log)
-	tcp := tcpapi.New(tcpapi.Config{Backend: backend, Keys: keys, Producers: producers, Logger: log})
+	tcp := tcpapi.New(tcpapi.Config{Backend: access.NewBackend(backend), Keys: keys, Producers: producers, Logger: log})
 	served := make(chan error, 1)
 	go func() { served <- tcp.Serve(listener) }()
-	srv := httptest.NewServer(httpapi.New(httpapi.Config{Backend: backend, Keys: keys, Logger: log}))
+	srv := httptest.NewServer(httpapi.New(httpapi.Config{Backend: access.NewBackend(backend), Keys: keys, Logger: log}))
 	t.Cleanup(func() {
 		srv.Close()
 		listener.Close()
@@ -120,6 +120,24 @@ func TestHeadersAtTheDoor(t *testing.T) {
 			require.NoError(t, err)
 			next("copies")
 			next("copies")
+			picky, want := c.Topic("news"), client.Subscription{Protocol: client.ToQueue, Endpoint: "shelf", FilterHeaders: []string{"trace-id=7", "trace-id=8"}}
+			_, err = picky.Subscribe(ctx, "picky", want)
+			require.NoError(t, err)
+			at, err := picky.Subscription(ctx, "picky")
+			require.NoError(t, err)
+			require.Equal(t, want.FilterHeaders, at.FilterHeaders)
+			_, err = picky.Publish(ctx, "not for the shelf", client.PublishOptions{})
+			require.NoError(t, err)
+			_, err = picky.Publish(ctx, "x", client.PublishOptions{Headers: headers})
+			require.NoError(t, err)
+			require.Equal(t, "x", next("shelf").Body)
+			require.NoError(t, picky.SetSubscription(ctx, "picky", client.Subscription{FilterHeaders: []string{}}))
+			at, err = picky.Subscription(ctx, "picky")
+			require.NoError(t, err)
+			require.Empty(t, at.FilterHeaders)
+			err = picky.SetSubscription(ctx, "picky", client.Subscription{FilterHeaders: []string{"a b=c"}})
+			require.ErrorContains(t, err, "filterHeader must be")
+
 			_, err = c.Queue("orders").BatchSendWith(ctx, []string{"a", "b"}, client.SendOptions{Headers: map[string]string{"a b": ""}})
 			require.ErrorContains(t, err, "msgHeaders must be a json object")
 			_, err = c.Queue("orders").Send(ctx, "plain")
@@ -129,6 +147,69 @@ func TestHeadersAtTheDoor(t *testing.T) {
 			require.Empty(t, m.Headers)
 		})
 	}
+}
+
+// TestOwnHeadersInABatch: messages that a producer sends together have their own headers.
+func TestOwnHeadersInABatch(t *testing.T) {
+	for name, opts := range map[string][]client.Option{"HTTP": nil, "TCP": {client.WithTCP()}} {
+		t.Run(name, func(t *testing.T) {
+			ctx, c := t.Context(), newClient(t, doors(t), opts...)
+			for _, queue := range []string{"orders", "copies"} {
+				_, err := c.CreateQueue(ctx, queue, client.Settings{})
+				require.NoError(t, err)
+			}
+			_, err := c.CreateTopic(ctx, "news", client.TopicSettings{})
+			require.NoError(t, err)
+			_, err = c.Topic("news").Subscribe(ctx, "copies", client.Subscription{Protocol: client.ToQueue, Endpoint: "copies"})
+			require.NoError(t, err)
+
+			batching := client.ProducerOptions{Batch: 3, Linger: time.Hour}
+			send := func(p *client.Producer, from string) {
+				for _, headers := range []map[string]string{{"n": "1"}, nil, {"n": "2"}} {
+					_, err := p.SendWithAsync(ctx, "x", client.SendOptions{Headers: headers})
+					require.NoError(t, err)
+				}
+				require.NoError(t, p.Close(ctx))
+				var got []client.Headers
+				for len(got) < 3 {
+					m, err := c.Queue(from).Receive(ctx, 10*time.Second)
+					require.NoError(t, err)
+					got = append(got, m.Headers)
+				}
+				want := []client.Headers{`{"n":"1"}`, "", `{"n":"2"}`}
+				if from == "copies" {
+					want[1] = `{"of":"all"}`
+				}
+				require.Equal(t, want, got)
+			}
+			send(c.Queue("orders").NewProducer(batching), "orders")
+			send(c.Topic("news").NewProducer(batching, client.PublishOptions{Headers: map[string]string{"of": "all"}}), "copies")
+		})
+	}
+}
+
+// TestPreparedHeadersAtTheDoor: they are there before the decision and after it.
+func TestPreparedHeadersAtTheDoor(t *testing.T) {
+	ctx, c := t.Context(), newClient(t, doors(t), client.WithTCP())
+	_, err := c.CreateQueue(ctx, "payments", client.Settings{Transactional: new(true)})
+	require.NoError(t, err)
+	q, o := c.Queue("payments"), client.SendOptions{Headers: map[string]string{"trace-id": "7"}}
+	id, err := q.SendPreparedWith(ctx, "x", o)
+	require.NoError(t, err)
+	page, err := q.Peek(ctx, client.PeekOptions{State: client.StatePrepared, Header: "trace-id"})
+	require.NoError(t, err)
+	require.Equal(t, id, page.Messages[0].ID)
+	require.Equal(t, "7", page.Messages[0].Headers.Get("trace-id"))
+	require.NoError(t, q.Confirm(ctx, client.Decision{ID: id, State: client.Commit}))
+	m, err := q.Receive(ctx, 10*time.Second)
+	require.NoError(t, err)
+	require.Equal(t, "7", m.Headers.Get("trace-id"))
+
+	ids, err := q.BatchSendPreparedWith(ctx, []string{"y"}, o)
+	require.NoError(t, err)
+	require.NoError(t, q.Confirm(ctx, client.Decision{ID: ids[0], State: client.Rollback}))
+	_, err = q.SendPreparedWith(ctx, "x", client.SendOptions{Delay: time.Second})
+	require.Error(t, err, "it can be received when it is committed")
 }
 
 func topicLife(t *testing.T, c *client.Client) {

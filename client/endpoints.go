@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,11 +25,16 @@ var errHung = fmt.Errorf("the server hangs while others answer: %w", context.Dea
 // next. With one address there is nothing to choose.
 type endpoints struct {
 	c       *Client
-	list    []*endpoint
-	current atomic.Uint32 // of the one in use; it is counted on, and its remainder is the index
+	given   []*endpoint
+	list    atomic.Pointer[[]*endpoint] // the given ones, and behind them what the service has named
+	current atomic.Pointer[choice]
 	born    time.Time
-	watched atomic.Bool // look is going to run
+	watched atomic.Bool  // look is going to run
+	learned atomic.Int64 // when learn ran last; nanoseconds since born
 }
+
+// choice is one decision for an endpoint: whoever fails with it leaves it, but not a later decision for the same one.
+type choice struct{ *endpoint }
 
 // endpoint is one of them.
 type endpoint struct {
@@ -45,26 +51,38 @@ type endpoint struct {
 func (s *endpoints) init(c *Client) {
 	s.c, s.born = c, time.Now()
 	for _, a := range c.addresses {
-		e := &endpoint{Address: a}
-		e.life, e.end = context.WithCancel(context.Background())
-		s.list = append(s.list, e)
+		s.given = append(s.given, newEndpoint(a))
+	}
+	s.list.Store(&s.given)
+	if len(s.given) > 0 {
+		s.current.Store(&choice{s.given[0]})
 	}
 }
 
-// now is the endpoint in use, and its number for leave.
-func (s *endpoints) now() (e *endpoint, n uint32) {
-	n = s.current.Load()
-	return s.at(n), n
+func newEndpoint(a Address) *endpoint {
+	e := &endpoint{Address: a}
+	e.life, e.end = context.WithCancel(context.Background())
+	return e
 }
 
-func (s *endpoints) at(n uint32) *endpoint { return s.list[int(n)%len(s.list)] }
+// now is the endpoint in use.
+func (s *endpoints) now() *choice { return s.current.Load() }
 
 // leave goes on to the next endpoint, unless somebody has done so already.
-func (s *endpoints) leave(n uint32) { s.current.CompareAndSwap(n, n+1) }
+func (s *endpoints) leave(from *choice) {
+	s.current.CompareAndSwap(from, &choice{s.after(from.endpoint)[0]})
+}
+
+// after lists all endpoints, beginning behind e and ending with it.
+func (s *endpoints) after(e *endpoint) []*endpoint {
+	list := *s.list.Load()
+	i := slices.Index(list, e) + 1 // 0: it is not named any more
+	return slices.Concat(list[i:], list[:i])
+}
 
 // carry makes a round trip to e, which is given up when the endpoint is.
 func (s *endpoints) carry(ctx context.Context, e *endpoint, form, dst []byte) ([]byte, error) {
-	if len(s.list) == 1 {
+	if len(*s.list.Load()) == 1 {
 		return s.c.transport.RoundTrip(ctx, e.Address, form, dst)
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -114,13 +132,13 @@ func (s *endpoints) watch() {
 // look asks endpoints that have been quiet for too long whether they are there.
 func (s *endpoints) look() {
 	s.watched.Store(false)
-	for _, e := range s.list {
+	for _, e := range *s.list.Load() {
 		if e.open.Load() == 0 {
 			continue
 		}
 		s.watch()
 		if quiet := time.Since(s.born) - time.Duration(e.heard.Load()); quiet >= quietFor && !e.asking.Swap(true) {
-			if !s.c.aside.run(context.Background(), func(ctx context.Context) { s.prove(ctx, e) }) {
+			if !s.c.background.run(context.Background(), func(ctx context.Context) { s.prove(ctx, e) }) {
 				return
 			}
 		}
@@ -134,11 +152,10 @@ func (s *endpoints) prove(ctx context.Context, e *endpoint) {
 	if s.answers(ctx, e) {
 		return
 	}
-	for i := range uint32(len(s.list) - 1) {
-		_, n := s.now()
-		if other := s.at(n + 1 + i); other != e && s.answers(ctx, other) {
-			if s.at(n) == e {
-				s.current.CompareAndSwap(n, n+1+i)
+	for _, other := range s.after(e) {
+		if used := s.now(); other != e && s.answers(ctx, other) {
+			if used.endpoint == e {
+				s.current.CompareAndSwap(used, &choice{other})
 			}
 			e.giveUp()
 			return

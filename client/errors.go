@@ -61,6 +61,7 @@ var (
 	ErrSignature     = &Error{Code: 4100, Module: 10030, Message: "authentication failed"}
 	ErrKeyUnknown    = &Error{Code: 4100, Module: 10270, Message: "secret id is not existed"}
 	ErrKeyDisabled   = &Error{Code: 4100, Module: 10080, Message: "secret id status error"}
+	ErrNotPrivate    = &Error{Code: 4100, Module: 11200, Message: "this server takes only requests over TLS: begin its address with https:// or tcps://"}
 	ErrNoRights      = &Error{Code: 4000, Module: 10461, Message: "no cam authentication"}
 	ErrThrottled     = &Error{Code: 4420, Module: 10250, Message: "qps throttling"}
 	ErrFrequency     = &Error{Code: 4480, Module: 10460, Message: "exceed interface frequency limit, please slow down"}
@@ -124,6 +125,9 @@ func (e *TransportError) Error() string {
 	}
 	if errors.As(e.Err, new(*Error)) {
 		return fmt.Sprintf("%s: %s answers, and sends its clients elsewhere: %v", e.Action, e.Endpoint, e.Err)
+	}
+	if errors.As(e.Err, new(*HandshakeError)) {
+		return fmt.Sprintf("%s: %s: %v", e.Action, e.Endpoint, e.Err)
 	}
 	return fmt.Sprintf("%s: %s cannot be reached: %v", e.Action, e.Endpoint, e.Err)
 }

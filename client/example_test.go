@@ -5,7 +5,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -395,12 +394,6 @@ func (spans) End(ctx context.Context, op client.Operation, took time.Duration, e
 	}
 }
 
-// traced is what this program puts into bodies: the data, and the trace it belongs to.
-type traced struct {
-	Traceparent string `json:"traceparent"`
-	Data        string `json:"data"`
-}
-
 // traceKey is where this program keeps the trace in a context. With OpenTelemetry it is the propagator that puts it there
 // and takes it out.
 type traceKey struct{}
@@ -409,16 +402,15 @@ type traceKey struct{}
 type traces struct{}
 
 func (traces) Start(ctx context.Context, op client.Operation) context.Context {
-	var t traced
-	if op.Message != nil && json.Unmarshal([]byte(op.Message.Body), &t) == nil {
-		ctx = context.WithValue(ctx, traceKey{}, t.Traceparent)
+	if op.Message != nil {
+		ctx = context.WithValue(ctx, traceKey{}, op.Message.Headers.Get("traceparent"))
 	}
 	return ctx
 }
 
 func (traces) End(context.Context, client.Operation, time.Duration, error) {}
 
-// Messages have no headers: a trace that goes from the producer to the handler travels in the body.
+// A trace that goes from the producer to the handler travels in the headers of the message.
 func ExampleWithObserver_traceContext() {
 	c := tcpService(client.WithObserver(traces{}))
 	defer c.Close()
@@ -426,8 +418,8 @@ func ExampleWithObserver_traceContext() {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 
-	body, _ := json.Marshal(traced{Traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", Data: "order 4711"})
-	if _, err := q.Send(ctx, string(body)); err != nil {
+	trace := map[string]string{"traceparent": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}
+	if _, err := q.SendWith(ctx, "order 4711", client.SendOptions{Headers: trace}); err != nil {
 		fmt.Println(err)
 		return
 	}

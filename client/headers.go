@@ -31,13 +31,13 @@ func (h Headers) All() map[string]string {
 	return all
 }
 
-// headersOf is a map of headers as it is sent; empty: there are none.
-func headersOf(all map[string]string) string {
+// headersOf is a map of headers as it is sent for all messages of a request; nil: there are none.
+func headersOf(all map[string]string) []string {
 	if len(all) == 0 {
-		return ""
+		return nil
 	}
 	text, _ := json.Marshal(all) // texts always have a form
-	return string(text)
+	return []string{string(text)}
 }
 
 // SendOptions say more about messages than their bodies.
@@ -47,6 +47,8 @@ type SendOptions struct {
 	// Headers go with each message, wherever it goes: up to 16, with names of letters, digits, -, _ and . of up to 64 bytes, and 4 KiB in all.
 	// They are an extension of cmq: other services, and release 0.1.0, pass them over.
 	Headers map[string]string
+
+	FirstQuery time.Duration // of SendPreparedWith only: see SendPrepared
 }
 
 // SendWith is Send with options.
@@ -62,4 +64,18 @@ func (q *Queue) BatchSendWith(ctx context.Context, bodies []string, o SendOption
 // SendNumberedWith is SendNumbered with options for all messages.
 func (q *Queue) SendNumberedWith(ctx context.Context, s Session, number uint64, bodies []string, o SendOptions) ([]string, error) {
 	return q.batchSend(ctx, bodies, &sendOptions{delay: o.Delay, headers: headersOf(o.Headers), session: &wire.Session{ID: s.ID, Epoch: s.Epoch, Number: number}})
+}
+
+// SendPreparedWith is SendPrepared with options. A prepared message cannot be delayed.
+func (q *Queue) SendPreparedWith(ctx context.Context, body string, o SendOptions) (string, error) {
+	return q.send(ctx, body, o.prepared())
+}
+
+// BatchSendPreparedWith is BatchSendPrepared with options for all messages.
+func (q *Queue) BatchSendPreparedWith(ctx context.Context, bodies []string, o SendOptions) ([]string, error) {
+	return q.batchSend(ctx, bodies, o.prepared())
+}
+
+func (o *SendOptions) prepared() *sendOptions {
+	return &sendOptions{delay: o.Delay, headers: headersOf(o.Headers), prepared: true, firstQuery: o.FirstQuery}
 }

@@ -21,6 +21,7 @@ const (
 	JobDone      = "done"
 	JobCancelled = "cancelled"
 	JobStopped   = "stopped" // it ended itself, because what it moved came back dead
+	JobFailed    = "failed"  // it ended itself, because Target was deleted; what had not arrived there stays in Queue
 )
 
 // JobOptions choose which messages a job is about, and how fast it is. The zero value is all that can be received now, as fast as it goes.

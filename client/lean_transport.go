@@ -22,22 +22,22 @@ import (
 // Deprecated: it goes on working. [WithTCP] costs less.
 type LeanTransport struct {
 	mu   sync.Mutex
-	idle map[string][]*leanConn // by host, the most recently used last
+	idle map[string][]*httpConn // by host, the most recently used last
 	done bool
 }
 
-// leanIdle is how long an unused connection is trusted. Servers close idle ones after a minute or more; a
+// maxIdleTime is how long an unused connection is trusted. Servers close idle ones after a minute or more; a
 // connection that they close while we write to it would make a request of unknown outcome.
-const leanIdle = 30 * time.Second
+const maxIdleTime = 30 * time.Second
 
 // NewLeanTransport makes a transport for WithTransport.
 //
 // Deprecated: it goes on working. [WithTCP] costs less.
 func NewLeanTransport() *LeanTransport {
-	return &LeanTransport{idle: make(map[string][]*leanConn)}
+	return &LeanTransport{idle: make(map[string][]*httpConn)}
 }
 
-type leanConn struct {
+type httpConn struct {
 	net.Conn
 	r    *bufio.Reader
 	out  []byte
@@ -87,12 +87,12 @@ func (t *LeanTransport) Close() error {
 	return nil
 }
 
-func (t *LeanTransport) take(ctx context.Context, host string) (*leanConn, error) {
+func (t *LeanTransport) take(ctx context.Context, host string) (*httpConn, error) {
 	t.mu.Lock()
 	for conns := t.idle[host]; len(conns) > 0; conns = t.idle[host] {
 		c := conns[len(conns)-1]
 		t.idle[host] = conns[:len(conns)-1]
-		if time.Since(c.used) < leanIdle {
+		if time.Since(c.used) < maxIdleTime {
 			t.mu.Unlock()
 			return c, nil
 		}
@@ -108,10 +108,10 @@ func (t *LeanTransport) take(ctx context.Context, host string) (*leanConn, error
 	if err != nil {
 		return nil, err
 	}
-	return &leanConn{Conn: conn, r: bufio.NewReaderSize(conn, 16<<10)}, nil
+	return &httpConn{Conn: conn, r: bufio.NewReaderSize(conn, 16<<10)}, nil
 }
 
-func (t *LeanTransport) put(host string, c *leanConn) {
+func (t *LeanTransport) put(host string, c *httpConn) {
 	c.used = time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +122,7 @@ func (t *LeanTransport) put(host string, c *leanConn) {
 	t.idle[host] = append(t.idle[host], c)
 }
 
-func (c *leanConn) roundTrip(to Address, form, dst []byte) (answer []byte, keep bool, err error) {
+func (c *httpConn) roundTrip(to Address, form, dst []byte) (answer []byte, keep bool, err error) {
 	c.out = append(c.out[:0], "POST "...)
 	c.out = append(append(c.out, to.Path...), " HTTP/1.1\r\nHost: "...)
 	c.out = append(append(c.out, to.Host...), "\r\nContent-Type: "+formType+"\r\nContent-Length: "...)
@@ -155,7 +155,7 @@ func (c *leanConn) roundTrip(to Address, form, dst []byte) (answer []byte, keep 
 }
 
 // head reads status line and headers. length is -1 if there was no Content-Length.
-func (c *leanConn) head() (status, length int, chunked, keep bool, err error) {
+func (c *httpConn) head() (status, length int, chunked, keep bool, err error) {
 	line, err := c.line()
 	if err != nil {
 		return 0, 0, false, false, err
@@ -190,7 +190,7 @@ func (c *leanConn) head() (status, length int, chunked, keep bool, err error) {
 }
 
 // line reads one line of at most the buffer's size and returns it without its end.
-func (c *leanConn) line() ([]byte, error) {
+func (c *httpConn) line() ([]byte, error) {
 	line, err := c.r.ReadSlice('\n')
 	if err != nil {
 		return nil, noEOF(err)
@@ -198,7 +198,7 @@ func (c *leanConn) line() ([]byte, error) {
 	return bytes.TrimRight(line, "\r\n"), nil
 }
 
-func (c *leanConn) exactly(dst []byte, n int) ([]byte, error) {
+func (c *httpConn) exactly(dst []byte, n int) ([]byte, error) {
 	start := len(dst)
 	dst = append(dst, make([]byte, n)...)
 	if _, err := io.ReadFull(c.r, dst[start:]); err != nil {
@@ -207,7 +207,7 @@ func (c *leanConn) exactly(dst []byte, n int) ([]byte, error) {
 	return dst, nil
 }
 
-func (c *leanConn) chunks(dst []byte) ([]byte, error) {
+func (c *httpConn) chunks(dst []byte) ([]byte, error) {
 	for {
 		line, err := c.line()
 		if err != nil {
@@ -235,7 +235,7 @@ func (c *leanConn) chunks(dst []byte) ([]byte, error) {
 	}
 }
 
-func (c *leanConn) toEnd(dst []byte) ([]byte, error) {
+func (c *httpConn) toEnd(dst []byte) ([]byte, error) {
 	buf := bytes.NewBuffer(dst)
 	_, err := buf.ReadFrom(io.LimitReader(c.r, maxAnswer))
 	return buf.Bytes(), err

@@ -103,9 +103,9 @@ func ErrorType(err error) string {
 // operation and should be quick. End of a started operation (StartSend …) is called by the goroutine that calls its done, and
 // must not wait either.
 //
-// Messages of CMQ have a body and nothing beside it, so this package carries no trace context by itself. A program that
-// wants one trace from the producer to the handler puts the context (traceparent) into its bodies, and the Start of an
-// OpProcess takes it out of the Message; see the example of WithObserver. Without that, MessageID links the two.
+// This package carries no trace context by itself. A program that wants one trace from the producer to the handler sends the
+// context (traceparent) as a header, and the Start of an OpProcess takes it out of the Message; see the example of WithObserver.
+// Without that, MessageID links the two.
 type Observer interface {
 	// Start is called before an operation. The operation, and a Consumer's handler, run with the context it returns,
 	// which is ctx or made from it.

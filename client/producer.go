@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -9,11 +11,11 @@ import (
 // ProducerOptions say how a Producer sends. Zero values stand for the defaults.
 type ProducerOptions struct {
 	Batch       int           // messages in one request, 1 to MaxBatch; default MaxBatch
-	BatchBytes  int           // bytes of their bodies together; default 64 KiB, which every service takes
+	BatchBytes  int           // bytes of their bodies and headers together; default 64 KiB, which every service takes
 	Linger      time.Duration // how long an incomplete batch waits for more; default 0: it goes as soon as a request may
 	InFlight    int           // requests under way at once; default 8. With 1 messages are stored in the order of the calls
 	MaxMessages int           // accepted and not finished; default 10,000
-	MaxBytes    int           // of their bodies; default 32 MiB
+	MaxBytes    int           // of their bodies and headers; default 32 MiB
 	RetryFor    time.Duration // how long a batch is tried; default 30 s, negative: it is tried once
 
 	// Once opens a session with the queue, in which a message is stored once however often its request is repeated; so a
@@ -58,6 +60,7 @@ type Producer struct {
 	name    string
 	o       ProducerOptions
 	to      sender
+	headers string          // of messages without their own, see Headers
 	session *session        // nil: none
 	ctx     context.Context // ends when Close gives up
 	cancel  context.CancelFunc
@@ -82,6 +85,7 @@ type batch struct {
 	number uint64
 	delay  time.Duration
 	bodies []string
+	heads  []string // the headers of each, see Headers
 	bytes  int
 	done   chan struct{} // closed when ids and errs are final
 	ids    []string
@@ -116,12 +120,12 @@ type publisher struct {
 	o PublishOptions
 }
 
-func (p publisher) sendOne(ctx context.Context, body string, _ *sendOptions) (string, error) {
-	return p.t.Publish(ctx, body, p.o)
+func (p publisher) sendOne(ctx context.Context, body string, o *sendOptions) (string, error) {
+	return p.t.publish(ctx, body, &p.o, o.headers)
 }
 
-func (p publisher) sendAll(ctx context.Context, bodies []string, _ *sendOptions) ([]string, error) {
-	return p.t.BatchPublish(ctx, bodies, p.o)
+func (p publisher) sendAll(ctx context.Context, bodies []string, o *sendOptions) ([]string, error) {
+	return p.t.batchPublish(ctx, bodies, &p.o, o.headers)
 }
 
 // NewProducer makes a producer for the queue.
@@ -133,10 +137,14 @@ func (q *Queue) NewProducer(o ProducerOptions) *Producer {
 	return p
 }
 
-// NewProducer makes a producer for the topic. All its messages have the same tags or routing key; they cannot be delayed,
-// and Once is not looked at.
+// NewProducer makes a producer for the topic. All its messages have the same tags or routing key, and the same headers unless they are
+// sent with others; they cannot be delayed, and Once is not looked at.
 func (t *Topic) NewProducer(o ProducerOptions, p PublishOptions) *Producer {
-	return newProducer(t.c, t.name, o, publisher{t, p})
+	producer := newProducer(t.c, t.name, o, publisher{t, p})
+	if len(p.Headers) > 0 {
+		producer.headers = headersOf(p.Headers)[0]
+	}
+	return producer
 }
 
 func newProducer(c *Client, name string, o ProducerOptions, to sender) *Producer {
@@ -182,7 +190,12 @@ func (f Future) result() (string, error) {
 
 // Send is SendAsync and Wait.
 func (p *Producer) Send(ctx context.Context, body string) (string, error) {
-	f, err := p.SendAsync(ctx, body)
+	return p.SendWith(ctx, body, SendOptions{})
+}
+
+// SendWith is SendWithAsync and Wait.
+func (p *Producer) SendWith(ctx context.Context, body string, o SendOptions) (string, error) {
+	f, err := p.SendWithAsync(ctx, body, o)
 	if err != nil {
 		return "", err
 	}
@@ -192,22 +205,32 @@ func (p *Producer) Send(ctx context.Context, body string) (string, error) {
 // SendAsync accepts a message. It waits only while the producer is full, and then until ctx ends. An error means that
 // the message was not accepted and is not stored: ErrClosed, or that of ctx.
 func (p *Producer) SendAsync(ctx context.Context, body string) (Future, error) {
-	return p.SendDelayedAsync(ctx, body, 0)
+	return p.SendWithAsync(ctx, body, SendOptions{})
 }
 
 // SendDelayedAsync is SendAsync of a message that cannot be received before delay (whole seconds) is over. Messages with
 // the same delay share a batch.
 func (p *Producer) SendDelayedAsync(ctx context.Context, body string, delay time.Duration) (Future, error) {
+	return p.SendWithAsync(ctx, body, SendOptions{Delay: delay})
+}
+
+// SendWithAsync is SendAsync with options. Each message of a batch keeps its own headers.
+func (p *Producer) SendWithAsync(ctx context.Context, body string, o SendOptions) (Future, error) {
 	ctx, op := p.c.observe(ctx, OpCreate, p.name, 1)
-	f, err := p.accept(ctx, body, delay)
+	headers := p.headers
+	if len(o.Headers) > 0 {
+		headers = headersOf(o.Headers)[0]
+	}
+	f, err := p.accept(ctx, body, headers, o.Delay)
 	op.end(ctx, err)
 	return f, err
 }
 
-func (p *Producer) accept(ctx context.Context, body string, delay time.Duration) (Future, error) {
+func (p *Producer) accept(ctx context.Context, body, headers string, delay time.Duration) (Future, error) {
+	size := len(body) + len(headers)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for !p.closed && p.messages > 0 && (p.messages >= p.o.MaxMessages || p.bytes+len(body) > p.o.MaxBytes) {
+	for !p.closed && p.messages > 0 && (p.messages >= p.o.MaxMessages || p.bytes+size > p.o.MaxBytes) {
 		if err := p.awaitRoomLocked(ctx); err != nil {
 			return Future{}, &DeliveryError{Outcome: NotStored, Err: err}
 		}
@@ -215,11 +238,12 @@ func (p *Producer) accept(ctx context.Context, body string, delay time.Duration)
 	if p.closed {
 		return Future{}, ErrClosed
 	}
-	b := p.batchLocked(len(body), delay)
+	b := p.batchLocked(size, delay)
 	b.bodies = append(b.bodies, body)
-	b.bytes += len(body)
+	b.heads = append(b.heads, headers)
+	b.bytes += size
 	p.messages++
-	p.bytes += len(body)
+	p.bytes += size
 	if len(b.bodies) == p.o.Batch || b.bytes >= p.o.BatchBytes {
 		p.closeBatchLocked()
 	}
@@ -320,14 +344,14 @@ func (p *Producer) next() *batch {
 
 // deliver sends a batch until its outcome is final.
 func (p *Producer) deliver(b *batch) {
-	b.ids, b.err = p.try(b.bodies, b.delay)
+	b.ids, b.err = p.try(b.bodies, b.heads, b.delay)
 	if b.err == nil || len(b.bodies) == 1 || OutcomeOf(b.err) != NotStored || Temporary(b.err) || p.ctx.Err() != nil {
 		return
 	}
 	b.ids, b.errs = make([]string, len(b.bodies)), make([]error, len(b.bodies))
 	b.err = nil
 	for i, body := range b.bodies {
-		ids, err := p.try([]string{body}, b.delay)
+		ids, err := p.try([]string{body}, b.heads[i:i+1], b.delay)
 		if b.errs[i] = err; err == nil {
 			b.ids[i] = ids[0]
 		}
@@ -335,13 +359,27 @@ func (p *Producer) deliver(b *batch) {
 }
 
 // try sends bodies in one request and repeats that as far as the options allow.
-func (p *Producer) try(bodies []string, delay time.Duration) ([]string, error) {
-	o := &sendOptions{delay: delay}
+func (p *Producer) try(bodies, heads []string, delay time.Duration) ([]string, error) {
+	o := &sendOptions{delay: delay, headers: commonHeaders(heads)}
 	ids, err := p.attempts(bodies, o)
 	if o.session != nil {
 		p.session.done(o.session, err)
 	}
 	return ids, err
+}
+
+// commonHeaders is what a request says of the headers of its messages: nothing if there are none, and what all have once.
+func commonHeaders(heads []string) []string {
+	all := slices.Clone(heads)
+	if same := slices.Compact(all); len(same) == 1 && same[0] == "" {
+		return nil
+	} else if len(same) == 1 {
+		return same
+	}
+	for i, headers := range heads {
+		all[i] = cmp.Or(headers, "{}") // a list has something for each
+	}
+	return all
 }
 
 func (p *Producer) attempts(bodies []string, o *sendOptions) ([]string, error) {

@@ -20,8 +20,8 @@ type carrier interface {
 	changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error
 	release(ctx context.Context, queue string, handles []string) error
 	deadLetter(ctx context.Context, queue string, handles []string, why string) error
-	publish(ctx context.Context, topic, body string, o *PublishOptions) (string, error)
-	batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions) ([]string, error)
+	publish(ctx context.Context, topic, body string, o *PublishOptions, headers []string) (string, error)
+	batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, headers []string) ([]string, error)
 	openSession(ctx context.Context, queue string, id uint64) (epoch uint64, err error)
 	confirm(ctx context.Context, queue string, decisions []Decision) error
 	most() int       // messages of one receive, and handles of one request
@@ -32,7 +32,7 @@ type carrier interface {
 // sendOptions is what may be said about a send.
 type sendOptions struct {
 	delay      time.Duration
-	headers    string // see Headers
+	headers    []string // see Headers: none, one for all messages, or one for each
 	prepared   bool
 	firstQuery time.Duration
 	session    *wire.Session // nil: none
@@ -42,7 +42,7 @@ type sendOptions struct {
 type httpCarrier struct{ c *Client }
 
 func (h httpCarrier) address() string {
-	e, _ := h.c.endpoints.now()
+	e := h.c.endpoints.now()
 	return e.Host
 }
 
@@ -128,13 +128,13 @@ func (h httpCarrier) onHandles(ctx context.Context, action string, params []Para
 	return batchFailure(h.c.message(ctx, "Batch"+action, withList(params, "receiptHandle", handles), 0))
 }
 
-func (h httpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions) (string, error) {
-	params := o.params([]Param{{"topicName", topic}, {"msgBody", body}})
+func (h httpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions, headers []string) (string, error) {
+	params := withHeaders(o.params([]Param{{"topicName", topic}, {"msgBody", body}}), headers)
 	return oneID("PublishMessage")(h.c.message(ctx, "PublishMessage", params, 0))
 }
 
-func (h httpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions) ([]string, error) {
-	params := o.params(withList([]Param{{"topicName", topic}}, "msgBody", bodies))
+func (h httpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, headers []string) ([]string, error) {
+	params := withHeaders(o.params(withList([]Param{{"topicName", topic}}, "msgBody", bodies)), headers)
 	return allIDs("BatchPublishMessage", len(bodies))(h.c.message(ctx, "BatchPublishMessage", params, 0))
 }
 
@@ -195,11 +195,11 @@ func withDelay(params []Param, delay time.Duration) []Param {
 	return append(params, Param{"delaySeconds", seconds(delay)})
 }
 
-func withHeaders(params []Param, headers string) []Param {
-	if headers == "" {
-		return params
+func withHeaders(params []Param, headers []string) []Param {
+	if len(headers) == 1 {
+		return append(params, Param{"msgHeaders", headers[0]})
 	}
-	return append(params, Param{"msgHeaders", headers})
+	return withList(params, "msgHeaders", headers)
 }
 
 func withWait(params []Param, wait time.Duration) []Param {

@@ -58,7 +58,7 @@ func newQueue(t interface{ Cleanup(func()) }, names ...string) *queue {
 	}
 	log := slog.New(slog.DiscardHandler)
 	producers := access.NewProducers(accesstest.Node, q.backend, log)
-	door := tcpapi.New(tcpapi.Config{Backend: q.backend, Keys: accesstest.OneKey(testID, testKey, "me"), Producers: producers, Polls: q.waiting, Logger: log})
+	door := tcpapi.New(tcpapi.Config{Backend: access.NewBackend(q.backend), Keys: accesstest.OneKey(testID, testKey, "me"), Producers: producers, Polls: q.waiting, Logger: log})
 	listener, err := q.net.Listen("door")
 	must(err)
 	served := make(chan error, 1)

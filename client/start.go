@@ -27,7 +27,7 @@ import (
 // An Observer's End is called by the goroutine that calls done, before it.
 func (q *Queue) StartSend(ctx context.Context, body string, done func(id string, err error)) {
 	if q.c.tcp == nil {
-		startAside(ctx, q.c, func(ctx context.Context) (string, error) { return q.Send(ctx, body) }, done)
+		startBackground(ctx, q.c, func(ctx context.Context) (string, error) { return q.Send(ctx, body) }, done)
 		return
 	}
 	s := q.start(ctx, OpSend, 1, wire.Send, "SendMessage")
@@ -40,7 +40,7 @@ func (q *Queue) StartSend(ctx context.Context, body string, done func(id string,
 // StartReceive is ReceiveWith that does not wait for its answer; see StartSend.
 func (q *Queue) StartReceive(ctx context.Context, o ReceiveOptions, done func(messages []Message, err error)) {
 	if q.c.tcp == nil {
-		startAside(ctx, q.c, func(ctx context.Context) ([]Message, error) { return q.ReceiveWith(ctx, o) }, done)
+		startBackground(ctx, q.c, func(ctx context.Context) ([]Message, error) { return q.ReceiveWith(ctx, o) }, done)
 		return
 	}
 	cmd, action := receiveCommand(o)
@@ -53,7 +53,7 @@ func (q *Queue) StartReceive(ctx context.Context, o ReceiveOptions, done func(me
 // StartDelete is Delete that does not wait; see StartSend.
 func (q *Queue) StartDelete(ctx context.Context, handle string, done func(err error)) {
 	if q.c.tcp == nil {
-		startAside(ctx, q.c, func(ctx context.Context) (struct{}, error) { return struct{}{}, q.Delete(ctx, handle) },
+		startBackground(ctx, q.c, func(ctx context.Context) (struct{}, error) { return struct{}{}, q.Delete(ctx, handle) },
 			func(_ struct{}, err error) { done(err) })
 		return
 	}
@@ -68,11 +68,11 @@ func (q *Queue) StartDelete(ctx context.Context, handle string, done func(err er
 	s.run()
 }
 
-// startAside makes a call that waits, on a goroutine of its own.
-func startAside[T any](ctx context.Context, c *Client, call func(ctx context.Context) (T, error), done func(T, error)) {
-	began := c.aside.run(ctx, func(inner context.Context) {
+// startBackground makes a call that waits, on a goroutine of its own.
+func startBackground[T any](ctx context.Context, c *Client, call func(ctx context.Context) (T, error), done func(T, error)) {
+	began := c.background.run(ctx, func(inner context.Context) {
 		v, err := call(inner)
-		done(v, c.aside.cause(ctx, err))
+		done(v, c.background.cause(ctx, err))
 	})
 	if !began {
 		go done(*new(T), ErrClosed)
@@ -117,7 +117,7 @@ func (s *started) run() {
 	if conn != nil && conn.Start(s.ctx, s.call, t.c.timeout+s.wait) {
 		return
 	}
-	began := t.c.aside.run(s.ctx, func(ctx context.Context) { s.endAside(t.do(ctx, s.action, s.call, s.wait, onlyUnsent)) })
+	began := t.c.background.run(s.ctx, func(ctx context.Context) { s.endBackground(t.do(ctx, s.action, s.call, s.wait, onlyUnsent)) })
 	if !began {
 		go s.end(ErrClosed)
 	}
@@ -127,7 +127,7 @@ func (s *started) run() {
 func (s *started) answered(_ *link.Call, err error) {
 	t := s.t
 	err = t.outcome(s.action, s.call, err)
-	if t.c.mayRepeat(s.ctx, 0, err, onlyUnsent) && t.c.aside.run(s.ctx, func(ctx context.Context) { s.endAside(s.again(ctx, err)) }) {
+	if t.c.mayRepeat(s.ctx, 0, err, onlyUnsent) && t.c.background.run(s.ctx, func(ctx context.Context) { s.endBackground(s.again(ctx, err)) }) {
 		return
 	}
 	s.end(err)
@@ -138,7 +138,7 @@ func (s *started) again(ctx context.Context, err error) error {
 	return s.t.c.repeatAfter(ctx, 0, err, onlyUnsent, func() error { return s.t.attempt(ctx, s.action, s.call, s.wait) })
 }
 
-func (s *started) endAside(err error) { s.end(s.t.c.aside.cause(s.ctx, err)) }
+func (s *started) endBackground(err error) { s.end(s.t.c.background.cause(s.ctx, err)) }
 
 // end tells what came of the call, and lets go of s before that: done may start the next one.
 func (s *started) end(err error) {

@@ -350,8 +350,8 @@ func TestCloseEndsStartedCalls(t *testing.T) {
 // Over HTTP a started call is one that waits, elsewhere.
 func TestStartedCallsOverHTTP(t *testing.T) {
 	arrived := make(chan struct{}, 1)
-	gone := make(chan struct{})
-	defer close(gone)
+	release := make(chan struct{})
+	defer close(release)
 	srv := service(t, func(f url.Values) string {
 		switch f.Get("Action") {
 		case "SendMessage":
@@ -360,7 +360,7 @@ func TestStartedCallsOverHTTP(t *testing.T) {
 			return `{"code":4430,"message":"(10260)receipt handle is invalid","requestId":"1"}`
 		}
 		arrived <- struct{}{}
-		<-gone
+		<-release
 		return `{"code":7000,"message":"(10200)no message","requestId":"1"}`
 	})
 	c := newClient(t, srv.URL)

@@ -29,6 +29,10 @@ type Subscription struct {
 	FilterTags          []string // at most 5, each of at most 16 characters; none: every message
 	BindingKeys         []string // at most 5; * stands for one word, # for any number of words. Needed for a topic ByKey
 
+	// FilterHeaders are what the headers of a message must be like as well: "name=text", or "name" for any text; at most 16, and 1 KiB in all.
+	// Of several texts for one name, one is enough. Nil leaves them as they are, an empty list takes them away. An extension of cmq.
+	FilterHeaders []string
+
 	Push PushSettings
 }
 
@@ -90,7 +94,11 @@ func (s *Subscription) params(p []Param) []Param {
 	if s.NotifyContentFormat != "" {
 		p = append(p, Param{"notifyContentFormat", s.NotifyContentFormat})
 	}
-	return s.Push.params(withList(withList(p, "filterTag", s.FilterTags), "bindingKey", s.BindingKeys))
+	if s.FilterHeaders != nil && len(s.FilterHeaders) == 0 {
+		p = append(p, Param{"filterHeader.1", ""})
+	}
+	p = withList(withList(withList(p, "filterTag", s.FilterTags), "bindingKey", s.BindingKeys), "filterHeader", s.FilterHeaders)
+	return s.Push.params(p)
 }
 
 func (s *PushSettings) params(p []Param) []Param {
@@ -184,6 +192,7 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 		LastModifyTime      int64    `json:"lastModifyTime"`
 		FilterTag           []string `json:"filterTag"`
 		BindingKey          []string `json:"bindingKey"`
+		FilterHeader        []string `json:"filterHeader"`
 		PushSigned          bool     `json:"pushSigned"`
 		RateLimit           *int     `json:"rateLimit"`
 		Concurrency         *int     `json:"concurrency"`
@@ -199,7 +208,7 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 	}
 	return &SubscriptionAttributes{
 		Subscription: Subscription{Protocol: w.Protocol, Endpoint: w.Endpoint, NotifyStrategy: w.NotifyStrategy, NotifyContentFormat: w.NotifyContentFormat,
-			FilterTags: w.FilterTag, BindingKeys: w.BindingKey,
+			FilterTags: w.FilterTag, BindingKeys: w.BindingKey, FilterHeaders: w.FilterHeader,
 			Push: PushSettings{Rate: w.RateLimit, Concurrency: w.Concurrency, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetterQueueName, CA: w.CA, Agent: w.Agent}},
 		MsgCount: w.MsgCount, Signed: w.PushSigned, Agents: w.Agents, Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -26,6 +28,8 @@ type tcpSettings struct {
 	clientID    string
 	dial        func(ctx context.Context, addr string) (net.Conn, error)
 	checkers    map[string]Checker
+	private     bool        // endpoints are tcps://
+	tls         *tls.Config // nil: the default
 }
 
 // WithTCP sends the message actions over TCP although all endpoints are of HTTP: to the addresses that the service
@@ -80,6 +84,12 @@ func newTCPCarrier(c *Client) *tcpCarrier {
 		d := &net.Dialer{KeepAlive: -1} // heartbeats do it
 		dial = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 	}
+	if len(c.doors) == 0 { // the addresses that the service names are spoken to as the service is
+		c.settings.private = !slices.ContainsFunc(c.addresses, func(a Address) bool { return !a.TLS })
+	}
+	if c.settings.private {
+		dial = privately(dial, c.settings.tls)
+	}
 	t.checks.init(t)
 	t.pool = link.NewPool(link.Options{
 		Dial:        dial,
@@ -100,6 +110,29 @@ func newTCPCarrier(c *Client) *tcpCarrier {
 	})
 	t.routes.init(t)
 	return t
+}
+
+// privately makes connections that speak TLS.
+func privately(dial func(context.Context, string) (net.Conn, error), config *tls.Config) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, addr)
+		if err != nil {
+			return nil, err
+		}
+		own := new(tls.Config)
+		if config != nil {
+			own = config.Clone()
+		}
+		if host, _, err := net.SplitHostPort(addr); err == nil && own.ServerName == "" {
+			own.ServerName = host
+		}
+		private := tls.Client(conn, own)
+		if err := private.HandshakeContext(ctx); err != nil {
+			conn.Close()
+			return nil, privacy{own}.failed(err, "tcp://")
+		}
+		return private, nil
+	}
 }
 
 // credentials signs client id and secret id. There is neither time nor nonce in it, which the protocol does not have.
@@ -125,6 +158,14 @@ func (t *tcpCarrier) close() {
 }
 
 func (t *tcpCarrier) address() string { return t.routes.likely() }
+
+// url is an address as an endpoint is written.
+func (t *tcpCarrier) url(addr string) string {
+	if t.c.settings.private {
+		return "tcps://" + addr
+	}
+	return "tcp://" + addr
+}
 
 // call takes an empty call; put gives it back.
 func (t *tcpCarrier) call(cmd wire.Cmd, name string) *link.Call {
@@ -170,7 +211,7 @@ func (t *tcpCarrier) attempt(ctx context.Context, action string, call *link.Call
 func (t *tcpCarrier) outcome(action string, call *link.Call, err error) error {
 	if err != nil {
 		t.routes.doubt(isPublish(call.Request.Cmd), call.Request.Name)
-		return failure(action, err)
+		return t.failure(action, err)
 	}
 	if r := call.Answer.Result; r != 0 {
 		return refusal(action, r, call.Answer.Error)
@@ -181,7 +222,7 @@ func (t *tcpCarrier) outcome(action string, call *link.Call, err error) error {
 func isPublish(cmd wire.Cmd) bool { return cmd == wire.Publish || cmd == wire.BatchPublish }
 
 // failure gives an error of package link the form of this package.
-func failure(action string, err error) error {
+func (t *tcpCarrier) failure(action string, err error) error {
 	var (
 		refused *link.Refused
 		broken  *link.Error
@@ -194,7 +235,10 @@ func failure(action string, err error) error {
 		if errors.Is(cause, link.ErrClosed) {
 			cause = ErrClosed
 		}
-		return &TransportError{Endpoint: "tcp://" + broken.Addr, Action: action, Sent: broken.Sent, Err: cause}
+		if known := (privacy{t.c.settings.tls}).known(cause); known != nil {
+			return &TransportError{Endpoint: t.url(broken.Addr), Action: action, Err: known}
+		}
+		return &TransportError{Endpoint: t.url(broken.Addr), Action: action, Sent: broken.Sent, Err: cause}
 	}
 	return err
 }
@@ -207,9 +251,9 @@ func refusal(action string, module int32, text string) *Error {
 // codeOf is the HTTP code that goes with a module code, for commands of this protocol. 0: none is known.
 func codeOf(module int32) int {
 	switch module {
-	case 10000, 10010, 10020, 10110, 10120, 10350, 10360, 10370, 10380, 10390, 10430, 10590, 10691, 10692, 10700, 10720:
+	case 10000, 10010, 10020, 10110, 10120, 10350, 10360, 10370, 10380, 10390, 10430, 10461, 10590, 10691, 10692, 10700, 10720:
 		return 4000
-	case 10030, 10031, 10032, 10080, 10270:
+	case 10030, 10031, 10032, 10080, 10270, 11200:
 		return 4100
 	case 10230:
 		return 4400
@@ -227,11 +271,11 @@ func codeOf(module int32) int {
 		return 4480
 	case 10770, 10780, 10790, 10920:
 		return 4490
-	case 10050, 10090, 10130, 10140, 10810, 10840, 10850:
+	case 10050, 10090, 10130, 10140, 10810, 10840, 10850, 10970:
 		return codeServerFailed
-	case 10150, 10820:
+	case 10150, 10820, 10980:
 		return 6010
-	case 10290, 10830:
+	case 10290, 10830, 10990:
 		return 6020
 	case 10650, 10730:
 		return 6030
@@ -287,25 +331,25 @@ func (t *tcpCarrier) openSession(ctx context.Context, queue string, id uint64) (
 	return call.Answer.Epoch, err
 }
 
-func (t *tcpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions) (string, error) {
+func (t *tcpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions, headers []string) (string, error) {
 	call := t.call(wire.Publish, topic)
 	defer t.put(call)
 	call.Request.Body = body
-	t.publishing(&call.Request, o)
+	t.publishing(&call.Request, o, headers)
 	return t.oneID(ctx, "PublishMessage", call, false)
 }
 
-func (t *tcpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions) ([]string, error) {
+func (t *tcpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, headers []string) ([]string, error) {
 	call := t.call(wire.BatchPublish, topic)
 	defer t.put(call)
 	call.Request.Bodies = bodies
-	t.publishing(&call.Request, o)
+	t.publishing(&call.Request, o, headers)
 	return t.allIDs(ctx, "BatchPublishMessage", call, false)
 }
 
-func (t *tcpCarrier) publishing(r *wire.Request, o *PublishOptions) {
+func (t *tcpCarrier) publishing(r *wire.Request, o *PublishOptions, headers []string) {
 	r.RequestID = t.requests.Add(1)
-	r.Tags, r.RoutingKey, r.Headers = o.Tags, o.RoutingKey, headersOf(o.Headers)
+	r.Tags, r.RoutingKey, r.Headers = o.Tags, o.RoutingKey, headers
 }
 
 // safetyOf says whether a send may be repeated after anything: in a session it is stored once.
@@ -372,7 +416,7 @@ func receiving(r *wire.Request, o ReceiveOptions) {
 func (t *tcpCarrier) received(ctx context.Context, action string, call *link.Call, err error) ([]Message, error) {
 	switch {
 	case err != nil && ctx.Err() != nil && errors.Is(err, ErrNoMessage): // it was taken back
-		return nil, &TransportError{Endpoint: "tcp://" + t.address(), Action: action, Err: ctx.Err()}
+		return nil, &TransportError{Endpoint: t.url(t.address()), Action: action, Err: ctx.Err()}
 	case err != nil:
 		return nil, err
 	case len(call.Answer.Messages) == 0:

@@ -149,7 +149,7 @@ func (o *PublishOptions) params(p []Param) []Param {
 	if o.RoutingKey != "" {
 		p = append(p, Param{"routingKey", o.RoutingKey})
 	}
-	return withHeaders(p, headersOf(o.Headers))
+	return p
 }
 
 // Publish stores one message for all subscriptions that match and returns its id.
@@ -157,8 +157,12 @@ func (o *PublishOptions) params(p []Param) []Param {
 // Refusals: ErrTopicNotExist; ErrNobody if there is no subscription; ErrNoMatch if none matches. In both cases the
 // message is not stored.
 func (t *Topic) Publish(ctx context.Context, body string, o PublishOptions) (string, error) {
+	return t.publish(ctx, body, &o, headersOf(o.Headers))
+}
+
+func (t *Topic) publish(ctx context.Context, body string, o *PublishOptions, headers []string) (string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, 1)
-	id, err := t.c.carrier.publish(ctx, t.name, body, &o)
+	id, err := t.c.carrier.publish(ctx, t.name, body, o, headers)
 	op.endMessage(ctx, id, err)
 	return id, err
 }
@@ -166,8 +170,12 @@ func (t *Topic) Publish(ctx context.Context, body string, o PublishOptions) (str
 // BatchPublish stores 1 to MaxBatch messages with the same tags or key, all or none, and returns their ids in the same
 // order.
 func (t *Topic) BatchPublish(ctx context.Context, bodies []string, o PublishOptions) ([]string, error) {
+	return t.batchPublish(ctx, bodies, &o, headersOf(o.Headers))
+}
+
+func (t *Topic) batchPublish(ctx context.Context, bodies []string, o *PublishOptions, headers []string) ([]string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, len(bodies))
-	ids, err := t.c.carrier.batchPublish(ctx, t.name, bodies, &o)
+	ids, err := t.c.carrier.batchPublish(ctx, t.name, bodies, o, headers)
 	op.end(ctx, err)
 	return ids, err
 }

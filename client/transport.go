@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -36,7 +37,10 @@ type Address struct {
 const maxAnswer = 128 << 20
 
 // httpTransport is the default: net/http, with its proxies, TLS and HTTP/2.
-type httpTransport struct{ c *http.Client }
+type httpTransport struct {
+	c       *http.Client
+	privacy privacy // as far as it is known
+}
 
 func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []byte) ([]byte, error) {
 	var looking, found bool // for a connection
@@ -51,10 +55,7 @@ func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []by
 	req.Header.Set("Content-Type", formType)
 	resp, err := t.c.Do(req)
 	if err != nil {
-		if isDialError(err) || looking && !found {
-			err = NotSent(err)
-		}
-		return dst, err
+		return dst, t.failed(to, err, isDialError(err) || looking && !found)
 	}
 	defer resp.Body.Close()
 	buf := bytes.NewBuffer(dst)
@@ -67,16 +68,38 @@ func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []by
 	return buf.Bytes(), nil
 }
 
+// failed is the error of a request that got no answer.
+func (t httpTransport) failed(to Address, err error, unsent bool) error {
+	if to.TLS {
+		if known := t.privacy.known(err); known != nil {
+			return NotSent(known)
+		}
+	}
+	switch {
+	case !unsent:
+		return err
+	case to.TLS:
+		err = t.privacy.failed(err, "http://")
+	}
+	return NotSent(err)
+}
+
 // statusError is the error of an answer with another status than 200. The service refuses in its usual form what another of its
-// servers may do, and has done nothing then.
+// servers may do, and has done nothing then; and who speaks no TLS where it must.
 func statusError(status int, answer []byte) error {
 	var refusal struct {
 		Code      int
 		Message   string
 		RequestID string
 	}
-	if status == http.StatusServiceUnavailable && json.Unmarshal(answer, &refusal) == nil && refusal.Code != 0 {
-		return NotSent(newError("", refusal.Code, refusal.Message, refusal.RequestID))
+	if json.Unmarshal(answer, &refusal) == nil && refusal.Code != 0 {
+		e := newError("", refusal.Code, refusal.Message, refusal.RequestID)
+		switch {
+		case status == http.StatusServiceUnavailable:
+			return NotSent(e)
+		case errors.Is(e, ErrNotPrivate):
+			return e
+		}
 	}
 	return fmt.Errorf("HTTP status %d; is this a CMQ endpoint?", status)
 }

@@ -25,21 +25,22 @@ import (
 type operator struct {
 	app        *app
 	admin      string
-	id, key    string // an operator's key; empty: none
-	secretFile string // of the cluster; empty: none
-	named      bool   // who answers was said
+	id, key    string       // an operator's key; empty: none
+	secretFile string       // of the cluster; empty: none
+	named      bool         // who answers was said
+	client     *http.Client // nil: there is one request only
 }
 
 // defaultAdmin is where the first node of cmq dev, and a server without configuration, have their admin address.
 const defaultAdmin = "http://127.0.0.1:7673"
 
 func (a *app) adminFlag(cmd *cobra.Command, to *string) {
-	cmd.Flags().StringVar(to, "admin", cmp.Or(a.admin, defaultAdmin), "admin address of any node of the cluster")
+	cmd.Flags().StringVar(to, "admin", cmp.Or(a.admin, a.env("CMQ_ADMIN"), defaultAdmin), "admin address of any node of the cluster (or CMQ_ADMIN)")
 }
 
 // answers names who has answered at an address that nobody typed: any cluster may listen there.
 func (a *app) answers(who, admin string) {
-	if who != "" && !a.ran.Flags().Changed("admin") {
+	if who != "" && !a.ran.Flags().Changed("admin") && a.env("CMQ_ADMIN") == "" {
 		fmt.Fprintf(a.stderr, "cmq: this is %s, at %s; --admin asks another one\n", who, admin)
 	}
 }
@@ -73,7 +74,11 @@ func (o *operator) call(ctx context.Context, method, path string, body []byte) (
 	if err := o.sign(req, body); err != nil {
 		return 0, nil, err
 	}
-	resp, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Do(req) // without a proxy
+	client := o.client
+	if client == nil {
+		client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // without a proxy
+	}
+	resp, err := client.Do(req)
 	var op *net.OpError
 	switch {
 	case errors.As(err, &op):

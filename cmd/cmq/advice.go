@@ -24,9 +24,11 @@ const (
 // refusals are all that a command can meet. {queue} and its like are places for what was typed.
 var refusals = []refusal{
 	{err: cmq.ErrKeyUnknown, says: "there is no such access key", do: "the secret id is not one of this cluster's; it comes from {id}"},
-	{err: cmq.ErrKeyDisabled, says: "the access key is disabled", do: "an operator can change that with: cmq key enable"},
+	{err: cmq.ErrKeyDisabled, says: "the access key is disabled, or its user or account", do: "an operator can change that, with one of: cmq key enable, cmq user enable, cmq account enable"},
+	{err: cmq.ErrKeyExpired, says: "the access key has expired", do: "an operator makes another one with: cmq key create"},
 	{err: cmq.ErrPermission, says: "the access key may not do that", do: "this is an operator's key, which has no rights over messages; make another one with: cmq key create"},
 	{err: cmq.ErrSignature, do: "the secret key does not belong to the secret id, or this machine's clock is wrong; the id comes from {id}, the secret from {secret}"},
+	{err: cmq.ErrNotPrivate, says: "the server takes only requests over TLS", do: "begin its address with https:// for http://, and tcps:// for tcp://; if its authority is not known here, name the certificate of that: --server-ca FILE"},
 	{err: cmq.ErrThrottled, do: "nothing was done; try again in a moment"},
 	{err: cmq.ErrLate(""), says: "the request came too slowly", do: "nothing was done; try again over a better line, or send less at once"},
 	{err: cmq.ErrElsewhere, do: "nothing was done; try again in a moment, or name other nodes too: --endpoint"},
@@ -36,6 +38,7 @@ var refusals = []refusal{
 	{err: cmq.ErrReceive, do: "try again; messages that were on their way come back when their locks end"},
 	{err: cmq.ErrDelete, do: "try again; an invalid handle then means that it was deleted"},
 	{err: cmq.ErrRelock, do: mayBeDone},
+	{err: cmq.ErrGiveUp, do: mayBeDone},
 	{err: cmq.ErrSetQueue, do: mayBeDone + ", with: cmq queue attributes {queue}"},
 	{err: cmq.ErrDeleteQueue, do: mayBeDone + ", with: cmq queue list"},
 	{err: cmq.ErrConfirm, do: mayBeDone + ", with: cmq queue undecided {queue} --all"},
@@ -44,7 +47,7 @@ var refusals = []refusal{
 
 	{err: cmq.ErrQueueNotExist, says: "there is no such queue", do: "create the queue with: cmq queue create {queue}"},
 	{err: cmq.ErrQueueExists, says: "there is such a queue already", do: "change it with: cmq queue set {queue}" + sameName},
-	{err: cmq.ErrQueueLimit, do: "delete some queues, or have the operator raise limits.queues_per_owner"},
+	{err: cmq.ErrQueueLimit, do: "delete some queues, or have the operator raise what the account may have: cmq account limit, or limits.queues_per_owner for all"},
 	{err: cmq.ErrQueueName, do: nameRule},
 	{err: cmq.ErrNotRewindable, says: "the queue cannot be rewound", do: "it keeps nothing that is deleted; it does from now on after: cmq queue set {queue} --rewind 24h"},
 	{err: cmq.ErrRewindRetention, says: "deleted messages cannot be kept for longer than others", do: "make --rewind shorter, or --retention longer in the same command", flags: "rewind retention"},
@@ -58,11 +61,12 @@ var refusals = []refusal{
 	{err: cmq.ErrDeadLetterBinds, says: "six queues share this dead-letter queue, more cannot", do: "create another one", flags: "dead-letter"},
 
 	{err: cmq.ErrHeaders, says: "the headers are not as they can be", do: "16 texts without control characters, with names of letters, digits, -, _ and . of up to 64 bytes; 4 KiB in all", flags: "header"},
+	{err: cmq.ErrHeaderFilter, says: "this is no filter by headers", do: "write NAME=TEXT, or NAME for any text; up to 16, and 1 KiB in all", flags: "filter-header"},
 	{err: cmq.ErrBodyEmpty, do: "a message has at least one byte"},
 	{err: cmq.ErrMsgSize, do: fmt.Sprintf("the queue takes longer ones, up to %d bytes, after: cmq queue set {queue} --max-size BYTES (a topic: cmq topic set)", maxBody)},
 	{err: cmq.ErrDelayRange, do: "ten years are the most: 3650d", flags: "delay"},
 	{err: cmq.ErrDelayExpires, says: "the message would be removed before it is due", do: "let the queue keep messages for longer: cmq queue set {queue} --retention; or finish the upgrade of the cluster: cmq cluster version --finalize", flags: "delay"},
-	{err: cmq.ErrHeapFull, do: "the queue is full; let consumers delete messages, or: cmq queue set {queue} --max-messages"},
+	{err: cmq.ErrHeapFull, do: "the queue, or its account, has as many messages as it may have; let consumers delete some, or: cmq queue set {queue} --max-messages, cmq account limit"},
 	{err: cmq.ErrTooMany, do: "as many messages are locked as may be; delete what is done, or: cmq queue set {queue} --max-in-flight"},
 	{err: cmq.ErrDiskFull, do: "receives and deletes make room; an operator sees more with: cmq doctor --admin http://HOST:PORT"},
 	{err: cmq.ErrHandleInvalid, do: "the lock has ended or the message was deleted before; receive it again"},
@@ -106,7 +110,7 @@ var refusals = []refusal{
 var flagOf = map[string]string{
 	"maxMsgHeapNum": "max-messages", "pollingWaitSeconds": "polling-wait", "visibilityTimeout": "visibility-timeout", "maxMsgSize": "max-size",
 	"msgRetentionSeconds": "retention", "rewindSeconds": "rewind", "maxInFlight": "max-in-flight", "firstQueryInterval": "first-query",
-	"maxQueryCount": "max-queries", "msgTag": "tag", "filterTag": "tag", "routingKey": "key", "bindingKey": "key",
+	"maxQueryCount": "max-queries", "msgTag": "tag", "filterTag": "tag", "routingKey": "key", "bindingKey": "key", "filterHeader": "filter-header",
 	"pushSecret": "push-secret", "rateLimit": "rate", "concurrency": "concurrency", "ca": "ca-file", "notifyContentFormat": "format",
 }
 

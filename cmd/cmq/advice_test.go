@@ -75,7 +75,7 @@ func TestAdviceOnEndpointsThatDoNotAnswer(t *testing.T) {
 	for endpoint, want := range map[string]string{
 		"http://" + off.Addr().String():            "start one with: cmq dev\n     if that runs already, it may have other ports",
 		"tcp://" + off.Addr().String():             "start one with: cmq dev",
-		strings.Replace(plain, "http", "https", 1): "does not speak TLS: name it with http://",
+		strings.Replace(plain, "http", "https", 1): "does not speak TLS at this address: begin it with http://",
 		"tcp://" + closing.Addr().String():         "something answers there",
 	} {
 		code, _, errs := call(t, endpoint, "", "send", "q", "x")
@@ -105,8 +105,9 @@ func TestEveryRefusalHasAdvice(t *testing.T) {
 	require.Greater(t, len(rows), 80)
 	// Those of requests that no command makes, and of parts of a batch, which have their own.
 	elsewhere := strings.Fields("4000/10110 4000/10280 4000/10310 4000/10330 4000/10350 4000/10360 4000/10370 4000/10380 4000/10390 4000/10410 4000/10420 " +
-		"4000/10520 4000/10530 4000/10710 4000/10760 4000/10770 4450/10880 4460/10870 4470/10300 4490/10860 4490/10950 4490/10960 6000/10840 6000/10850 " +
-		"6010/10150 6010/10820 6020/10290 6020/10830 6040/10660 6040/10760 7000/10200")
+		"4000/10520 4000/10530 4000/10710 4000/10760 4000/10770 4450/10880 4460/10870 4470/10300 " +
+		"4440/11000 4440/11030 4440/11050 4450/11080 4460/11010 4460/11040 4460/11060 4490/11020 4490/11070 4490/10860 4490/10950 4490/10960 6000/10840 6000/10850 " +
+		"6010/10150 6010/10820 6010/10980 6020/10290 6020/10830 6020/10990 6040/10660 6040/10760 7000/10200")
 	a := &app{idAt: "here", secretAt: "there"}
 	for _, r := range rows {
 		code, _ := strconv.Atoi(r[1])

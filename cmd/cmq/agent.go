@@ -49,7 +49,7 @@ func (a *app) agentCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		a.target = target{endpoints: c.Endpoint, secretID: c.SecretID, secretKey: c.SecretKey, context: *saved, keyAt: "the agent's configuration"}
+		a.target = target{endpoints: c.Endpoint, secretID: c.SecretID, secretKey: c.SecretKey, context: *saved, keyAt: "the agent's configuration", ca: c.ServerCA, cert: c.ClientCert, certKey: c.ClientKey}
 		if a.target, err = a.resolve(); err != nil {
 			return err
 		}

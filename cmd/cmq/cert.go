@@ -4,10 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -24,11 +29,11 @@ type certifying struct {
 
 func (a *app) certCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "cert", Short: "make certificates for nodes",
-		Long: "Makes certificates by which nodes prove to each other that they belong to a cluster. They are not needed where all nodes have the\n" +
-			"secret of the cluster (cmq cluster secret), by which nothing expires.",
+		Use: "cert", Short: "make certificates for clients and nodes",
+		Long: "Makes certificates: those that clients see when they speak TLS, and those by which nodes prove to each other that they belong to a\n" +
+			"cluster. The latter are not needed where all nodes have the secret of the cluster (cmq cluster secret), by which nothing expires.",
 	}
-	cmd.AddCommand(a.certAuthority(), a.certNode())
+	cmd.AddCommand(a.certAuthority(), a.certServer(), a.certClient(), a.certNode())
 	return parent(cmd)
 }
 
@@ -41,11 +46,37 @@ func (c *certifying) flags(cmd *cobra.Command, days int) {
 func (a *app) certAuthority() *cobra.Command {
 	c := &certifying{app: a}
 	cmd := &cobra.Command{
-		Use: "ca", Short: "make an authority, which signs the certificates of nodes", Args: exactly(),
-		Long: "Makes ca.pem, which every node gets as peer.ca_file, and ca-key.pem, which no node needs: keep it where certificates are made.",
+		Use: "ca", Short: "make an authority, which signs the other certificates", Args: exactly(),
+		Long: "Makes ca.pem, which clients get as --server-ca, and nodes as peer.ca_file, and ca-key.pem, which neither needs: keep it\n" +
+			"where certificates are made.",
 		RunE: func(*cobra.Command, []string) error { return c.authority() },
 	}
 	c.flags(cmd, 3650)
+	return cmd
+}
+
+func (a *app) certServer() *cobra.Command {
+	c := &certifying{app: a}
+	cmd := &cobra.Command{
+		Use: "server HOST...", Short: "make the certificate that clients see", Args: atLeast("HOST"),
+		Long: "Makes server.pem and server-key.pem with the authority in the same directory, for tls.cert_file and tls.key_file. Name all names and\n" +
+			"addresses by which clients reach the nodes; one certificate can do for all nodes. Files that are there are replaced: a running node\n" +
+			"takes the new ones within a minute, or at a SIGHUP.",
+		RunE: func(_ *cobra.Command, hosts []string) error { return c.server(hosts) },
+	}
+	c.flags(cmd, 365)
+	return cmd
+}
+
+func (a *app) certClient() *cobra.Command {
+	c := &certifying{app: a}
+	cmd := &cobra.Command{
+		Use: "client NAME", Short: "make the certificate of a client", Args: exactly("NAME"),
+		Long: "Makes client-NAME.pem and client-NAME-key.pem with the authority in the same directory, for --client-cert and --client-key. Clients\n" +
+			"need one, beside their access key, where tls.client_ca_file names that authority. The name is only for people.",
+		RunE: func(_ *cobra.Command, args []string) error { return c.client(args[0]) },
+	}
+	c.flags(cmd, 365)
 	return cmd
 }
 
@@ -100,25 +131,111 @@ func (c *certifying) node(id string) error {
 	if err != nil || number == 0 {
 		return usagef("%q is not the number of a node (node.id)", id)
 	}
-	cert, err := os.ReadFile(c.path("ca.pem"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w; make an authority first, with cmq cert ca", err)
-	}
+	a, err := c.signer()
 	if err != nil {
 		return err
 	}
-	key, err := os.ReadFile(c.path("ca-key.pem"))
+	cert, key, err := a.Issue(proof.Name{Cluster: c.cluster, Node: number}, lasts)
 	if err != nil {
-		return err
-	}
-	a, err := proof.ReadAuthority(cert, key)
-	if err != nil {
-		return fmt.Errorf("%s: %w", c.path("ca.pem"), err)
-	}
-	if cert, key, err = a.Issue(proof.Name{Cluster: c.cluster, Node: number}, lasts); err != nil {
 		return err
 	}
 	return c.write("node-"+strconv.FormatUint(number, 10), cert, key)
+}
+
+func (c *certifying) server(names []string) error {
+	lasts, err := c.lasts()
+	if err != nil {
+		return err
+	}
+	hosts, err := hostsOf(names)
+	if err != nil {
+		return err
+	}
+	a, err := c.signer()
+	if err != nil {
+		return err
+	}
+	cert, key, err := a.IssueServer(hosts, lasts)
+	if err != nil {
+		return err
+	}
+	return c.write("server", cert, key)
+}
+
+// label is a part of a name between dots. Underscores are in no name of the internet, but in those of containers.
+var label = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$`)
+
+// hostsOf checks the names and addresses that a certificate is to have, which may also be a list with commas. With any other than those that
+// clients compare, it would be good for nobody, who would see that much later.
+func hostsOf(names []string) (hosts []string, err error) {
+	for _, host := range strings.FieldsFunc(strings.Join(names, ","), func(r rune) bool { return r == ',' || r == ' ' }) {
+		if ip := net.ParseIP(host); ip != nil {
+			hosts = append(hosts, ip.String())
+			continue
+		}
+		name := strings.TrimSuffix(strings.ToLower(host), ".")
+		labels := strings.Split(strings.TrimPrefix(name, "*."), ".")
+		_, number := strconv.ParseUint(labels[len(labels)-1], 10, 64)
+		switch {
+		case strings.ContainsAny(host, ":/[]"):
+			return nil, usagef("%q is neither a name nor an address; give it without scheme, port and brackets", host)
+		case strings.ContainsFunc(host, func(r rune) bool { return r > unicode.MaxASCII }):
+			return nil, usagef("%q: certificates have names in ASCII only; give it in the form that begins with xn--", host)
+		case number == nil:
+			return nil, usagef("%q is no address, and no name ends in a number", host)
+		case len(name) > 253, slices.ContainsFunc(labels, func(l string) bool { return !label.MatchString(l) }):
+			return nil, usagef("%q is no name of a host: these have letters, digits and hyphens between dots, and may begin with *. for all names of a domain", host)
+		}
+		hosts = append(hosts, name)
+	}
+	if len(hosts) == 0 {
+		return nil, usagef("there is no name in %q", strings.Join(names, " "))
+	}
+	return hosts, nil
+}
+
+func (c *certifying) client(name string) error {
+	lasts, err := c.lasts()
+	if err != nil {
+		return err
+	}
+	if !clientName.MatchString(name) {
+		return usagef("%q is no name for a client: it becomes that of files, and has letters, digits, dots, hyphens and underscores, up to 64", name)
+	}
+	a, err := c.signer()
+	if err != nil {
+		return err
+	}
+	cert, key, err := a.IssueClient(name, lasts)
+	if err != nil {
+		return err
+	}
+	return c.write("client-"+name, cert, key)
+}
+
+var clientName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+
+// signer is the authority in the directory.
+func (c *certifying) signer() (*proof.Authority, error) {
+	cert, err := os.ReadFile(c.path("ca.pem"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w; make an authority first, with cmq cert ca", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	key, err := os.ReadFile(c.path("ca-key.pem"))
+	if err != nil {
+		return nil, err
+	}
+	a, err := proof.ReadAuthority(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.path("ca.pem"), err)
+	}
+	if end := a.Expires(); end.Before(time.Now()) {
+		return nil, fmt.Errorf("%s expired at %s, and so would what it signs; make a new authority in another directory", c.path("ca.pem"), end.UTC().Format(time.DateTime))
+	}
+	return a, nil
 }
 
 // write puts the key first, so that a certificate never lies beside the key of an older one for long.

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,4 +40,61 @@ func TestCert(t *testing.T) {
 		code, _, _ = call(t, "", "", append(args, "--dir", dir)...)
 		require.Equal(t, exitUsage, code, args)
 	}
+}
+
+// TestCertOfServer: what is no name is refused, as nobody could use the certificate; and clients get theirs.
+func TestCertOfServer(t *testing.T) {
+	dir := t.TempDir()
+	must(t, "", "cert", "ca", "--dir", dir)
+	for _, row := range []struct{ hosts, want string }{
+		{"10.0.0.1,CMQ.example.com. [::1]", "give it without scheme, port and brackets"},
+		{"https://cmq.example.com", "without scheme"},
+		{"localhost:7670", "without scheme, port"},
+		{"b\u00fccher.example", "begins with xn--"},
+		{"10.0.0.256", "no name ends in a number"},
+		{"-x", "unknown"},
+		{"a..b", "no name of a host"},
+		{"x-.example", "no name of a host"},
+		{"a.*.b", "no name of a host"},
+		{",", "there is no name"},
+		{"10.0.0.1,CMQ.example.com. ::1 *.cmq.example xn--bcher-kva.example cmq_1", ""},
+	} {
+		code, _, errs := call(t, "", "", append([]string{"cert", "server", "--dir", dir}, strings.Fields(row.hosts)...)...)
+		if row.want != "" {
+			require.Equal(t, exitUsage, code, row.hosts)
+			require.Contains(t, errs, row.want)
+			continue
+		}
+		require.Equal(t, exitOK, code, errs)
+		pair, err := tls.LoadX509KeyPair(dir+"/server.pem", dir+"/server-key.pem")
+		require.NoError(t, err)
+		require.Equal(t, []string{"cmq.example.com", "*.cmq.example", "xn--bcher-kva.example", "cmq_1"}, pair.Leaf.DNSNames)
+		require.Len(t, pair.Leaf.IPAddresses, 2)
+	}
+	must(t, "", "cert", "client", "app-1", "--dir", dir)
+	pair, err := tls.LoadX509KeyPair(dir+"/client-app-1.pem", dir+"/client-app-1-key.pem")
+	require.NoError(t, err)
+	require.Equal(t, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, pair.Leaf.ExtKeyUsage)
+	code, _, errs := call(t, "", "", "cert", "client", "../x", "--dir", dir)
+	require.Equal(t, exitUsage, code)
+	require.Contains(t, errs, "is no name for a client")
+}
+
+// TestCertificateOfDev: it stays from start to start, unless clients are told another address.
+func TestCertificateOfDev(t *testing.T) {
+	d := &dev{dir: t.TempDir()}
+	at := func(addr string) *x509.Certificate {
+		d.conf.HTTP.Addr = addr
+		files, err := d.certificate()
+		require.NoError(t, err)
+		pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+		require.NoError(t, err)
+		return pair.Leaf
+	}
+	first := at("127.0.0.1:7670")
+	require.Equal(t, first.SerialNumber, at("localhost:7670").SerialNumber)
+	other := at("10.1.2.3:7670")
+	require.NoError(t, other.VerifyHostname("10.1.2.3"))
+	require.NoError(t, other.VerifyHostname("localhost"))
+	require.Equal(t, first.AuthorityKeyId, other.AuthorityKeyId, "clients trust it already")
 }

@@ -151,7 +151,7 @@ func TestFlagOverEnvironmentOverContext(t *testing.T) {
 	_, err := a.resolve()
 	require.ErrorContains(t, err, "no endpoint")
 	require.NoError(t, a.saveContexts(savedContexts{Current: "one", Contexts: map[string]savedContext{
-		"one": {"http://one", "i1", "k1"}, "two": {"http://two", "i2", "k2"}}}))
+		"one": {Endpoint: "http://one", SecretID: "i1", SecretKey: "k1"}, "two": {Endpoint: "http://two", SecretID: "i2", SecretKey: "k2"}}}))
 
 	check := func(endpoint, id, key string) {
 		t.Helper()
@@ -256,7 +256,7 @@ func TestSmallParts(t *testing.T) {
 // says where they are from.
 func TestHalvesOfTwoKeys(t *testing.T) {
 	a := &app{environ: []string{"XDG_CONFIG_HOME=" + t.TempDir(), "CMQ_SECRET_ID=ie"}}
-	require.NoError(t, a.saveContexts(savedContexts{Current: "one", Contexts: map[string]savedContext{"one": {"http://one", "i1", "k1"}}}))
+	require.NoError(t, a.saveContexts(savedContexts{Current: "one", Contexts: map[string]savedContext{"one": {Endpoint: "http://one", SecretID: "i1", SecretKey: "k1"}}}))
 	got, err := a.resolve()
 	require.NoError(t, err)
 	require.Equal(t, "ie k1, from CMQ_SECRET_ID, the saved context one", got.secretID+" "+got.secretKey+", from "+a.idAt+", "+a.secretAt)

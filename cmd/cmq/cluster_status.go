@@ -4,60 +4,135 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/doctor"
 )
 
-// nodeStatus is a line of cmq cluster status.
+// clusterView is what cmq cluster status shows.
+type clusterView struct {
+	Cluster  string           `json:"cluster"`
+	Nodes    []nodeStatus     `json:"nodes"`
+	Sets     []setStatus      `json:"sets"`
+	Changing []adminapi.Move  `json:"changing"` // replicas that move
+	Planned  []adminapi.Move  `json:"planned"`  // and those that follow
+	Findings []doctor.Finding `json:"findings"` // what is wrong, and what to do
+}
+
+// nodeStatus is a node of the cluster.
 type nodeStatus struct {
-	Node    uint64  `json:"node"`
-	Version string  `json:"version,omitempty"`
-	TLS     *string `json:"tls,omitempty"`        // nil: not known, also of release 0.1.0; empty: the node lacks the cluster's secret
-	Plain   *int    `json:"plainLinks,omitempty"` // connections with other nodes that are not encrypted
-	Unknown string  `json:"unknown,omitempty"`    // why there is no more
+	Node     uint64  `json:"node"`
+	Zone     string  `json:"zone,omitempty"`
+	Version  string  `json:"version,omitempty"`
+	Waits    string  `json:"waits,omitempty"` // why clients are not sent there
+	Leads    int     `json:"leads"`           // sets
+	Replicas int     `json:"replicas"`
+	Disk     uint64  `json:"diskBytes,omitempty"`
+	Free     uint64  `json:"freeBytes,omitempty"`
+	FullIn   *int64  `json:"fullInSeconds,omitempty"` // at the pace of the last hour; nil: not soon, or not known
+	TLS      *string `json:"tls,omitempty"`           // nil: not known, also of release 0.1.0; empty: the node lacks the cluster's secret
+	Plain    *int    `json:"plainLinks,omitempty"`    // connections with other nodes that are not encrypted
+	Unknown  string  `json:"unknown,omitempty"`       // why there is no more
+}
+
+// setStatus is a set as its leader sees it.
+type setStatus struct {
+	Set    cmq.SetID             `json:"set"`
+	Leader cmq.NodeID            `json:"leader"` // 0: none is known
+	Nodes  []cmq.NodeID          `json:"nodes"`
+	Behind map[cmq.NodeID]uint64 `json:"behind"` // entries that a replica has yet to get; those that have all are not here
+	Bytes  int64                 `json:"bytes"`  // on the leader's disk
 }
 
 func (a *app) clusterStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "status", Short: "show how the nodes talk to each other", Args: exactly(),
-		Long: "Shows for each node whether it answers, its version, whether it speaks TLS with the others (peer.tls), and how many of its\n" +
-			"connections with them are not encrypted. When there are none on any node, peer.tls can be set to require.\n\n" +
-			"Nodes are asked at their admin addresses. If these are loopback ones, run this on each machine. Exit code 2: not all could be asked.",
+		Use: "status", Short: "show the whole cluster: nodes, data, disks, what is wrong and what to do", Args: exactly(),
+		Long: "Shows for each node how it is, how many sets it leads and has replicas of, the room on its disk, and whether it speaks TLS with the\n" +
+			"others (peer.tls); then which replicas move, what is wrong, and what to do. A set is a part of the cluster's queues.\n\n" +
+			"Any node can be asked, and asks the others; their admin addresses need not be reached from here. One of release 0.1.0 is asked at its\n" +
+			"own. Exit codes: 0 all is well, 1 something is wrong, 2 not all could be asked.",
 	}
-	var admin string
-	a.adminFlag(cmd, &admin)
+	o := &operator{app: a}
+	a.adminFlag(cmd, &o.admin)
+	sets := cmd.Flags().Bool("sets", false, "show each set too: its leader, its nodes, and how far they are behind")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interrupted(cmd.Context())
 		defer stop()
-		who, answers, err := doctor.Nodes(ctx, admin)
+		look, err := doctor.Cluster(ctx, o.admin)
 		if errors.As(err, new(*net.OpError)) {
 			return unreachableError{err}
 		}
 		if err != nil {
 			return err
 		}
-		a.answers(who, admin)
-		list, rows, unknown := []nodeStatus{}, [][]string{}, false
-		for _, x := range answers {
-			s := statusOf(&x)
-			list = append(list, s)
-			rows = append(rows, s.row())
-			unknown = unknown || s.Unknown != ""
-		}
-		if err := a.show(list, []string{"NODE", "ANSWERS", "VERSION", "TLS", "NOT ENCRYPTED"}, rows); err != nil || !unknown {
-			return err
-		}
-		for i := range list {
-			if list[i].Unknown != "" && a.output != "json" {
-				fmt.Fprintf(a.stderr, "cmq: node %d: %s\n", list[i].Node, strings.ReplaceAll(list[i].Unknown, "\n", " "))
+		a.answers(look.Who, o.admin)
+		v := overview(look)
+		nodes, err := o.askNodes(ctx, nil)
+		if err == nil {
+			v.Changing, v.Planned = nodes.Changing, nodes.Planned
+			for i := range v.Nodes {
+				for _, n := range nodes.Nodes {
+					if uint64(n.Node) == v.Nodes[i].Node {
+						v.Nodes[i].Zone = n.Zone
+					}
+				}
 			}
 		}
-		return quietError(exitUsage)
+		if a.output == "json" {
+			err = a.show(v, nil, nil)
+		} else {
+			err = v.print(a, *sets)
+		}
+		switch {
+		case err != nil:
+			return err
+		case len(v.Findings) > 0:
+			return quietError(exitFailure)
+		case slices.ContainsFunc(v.Nodes, func(n nodeStatus) bool { return n.Unknown != "" }):
+			return quietError(exitUsage)
+		}
+		return nil
 	}
 	return cmd
+}
+
+func overview(l *doctor.Look) *clusterView {
+	v := &clusterView{Cluster: l.Cluster, Nodes: []nodeStatus{}, Sets: []setStatus{}, Changing: []adminapi.Move{}, Planned: []adminapi.Move{}, Findings: l.Findings}
+	sets := map[cmq.SetID]setStatus{}
+	for i := range l.Nodes {
+		n := &l.Nodes[i]
+		v.Nodes = append(v.Nodes, statusOf(n))
+		if n.State == nil {
+			continue
+		}
+		for j := range n.State.Sets {
+			t := &n.State.Sets[j]
+			if s, known := sets[t.Set]; !known || t.Leading || s.Leader == 0 {
+				sets[t.Set] = setOf(t)
+			}
+		}
+	}
+	for _, s := range sets {
+		v.Sets = append(v.Sets, s)
+	}
+	slices.SortFunc(v.Sets, func(a, b setStatus) int { return int(a.Set) - int(b.Set) })
+	return v
+}
+
+func setOf(t *adminapi.Set) setStatus {
+	s := setStatus{Set: t.Set, Leader: t.Leader, Nodes: t.Voters, Behind: map[cmq.NodeID]uint64{}, Bytes: t.LogBytes + t.ArchiveBytes}
+	for _, r := range t.Replicas {
+		if t.Leading && r.Match < t.Committed {
+			s.Behind[r.Node] = t.Committed - r.Match
+		}
+	}
+	return s
 }
 
 func statusOf(a *doctor.Answer) nodeStatus {
@@ -65,7 +140,13 @@ func statusOf(a *doctor.Answer) nodeStatus {
 	if a.State == nil {
 		return s
 	}
-	s.Version = a.State.Version
+	s.Version, s.Waits, s.Replicas = a.State.Version, reasons(a.Ready.Failing), len(a.State.Sets)
+	s.Disk, s.Free, s.FullIn = a.State.Disk.Total, a.State.Disk.Free, a.State.Disk.FullIn
+	for i := range a.State.Sets {
+		if a.State.Sets[i].Leading {
+			s.Leads++
+		}
+	}
 	if p := a.State.Peers; p != nil {
 		plain := 0
 		for _, l := range p.Plain {
@@ -76,11 +157,24 @@ func statusOf(a *doctor.Answer) nodeStatus {
 	return s
 }
 
+// reasons sets the name of each check apart from what it says.
+func reasons(failing []string) string {
+	var list []string
+	for _, f := range failing {
+		list = append(list, strings.Replace(f, " ", ": ", 1))
+	}
+	return strings.Join(list, "; ")
+}
+
 func (s *nodeStatus) row() []string {
-	answers, tls, plain := "yes", "unknown", "unknown"
+	if s.Unknown != "" {
+		return []string{fmt.Sprint(s.Node), "does not answer", s.Zone}
+	}
+	state, tls, plain := "ready", "unknown", "unknown"
+	if s.Waits != "" {
+		state = "not ready"
+	}
 	switch {
-	case s.Unknown != "":
-		answers, tls, plain = "no", "", ""
 	case s.TLS != nil && *s.TLS == "":
 		tls = "no secret"
 	case s.TLS != nil:
@@ -89,5 +183,72 @@ func (s *nodeStatus) row() []string {
 	if s.Plain != nil {
 		plain = fmt.Sprint(*s.Plain)
 	}
-	return []string{fmt.Sprint(s.Node), answers, s.Version, tls, plain}
+	return []string{fmt.Sprint(s.Node), state, s.Zone, s.Version, fmt.Sprint(s.Leads), fmt.Sprint(s.Replicas), s.room(), tls, plain}
+}
+
+// room says how much of the disk is free, and until when.
+func (s *nodeStatus) room() string {
+	if s.Disk == 0 {
+		return "unknown"
+	}
+	text := fmt.Sprintf("%s (%d %%)", sizeText(int64(s.Free)), 100*s.Free/s.Disk)
+	if s.FullIn != nil {
+		text += ", full in " + (time.Duration(*s.FullIn) * time.Second).Round(time.Minute).String()
+	}
+	return text
+}
+
+func (v *clusterView) print(a *app, sets bool) error {
+	var rows [][]string
+	for i := range v.Nodes {
+		rows = append(rows, v.Nodes[i].row())
+	}
+	if err := a.table([]string{"NODE", "STATE", "ZONE", "VERSION", "LEADS", "REPLICAS", "DISK FREE", "TLS", "NOT ENCRYPTED"}, rows); err != nil {
+		return err
+	}
+	if sets {
+		rows = nil
+		for _, s := range v.Sets {
+			rows = append(rows, []string{fmt.Sprint(s.Set), s.leader(), numbers(s.Nodes), s.behind(), sizeText(s.Bytes)})
+		}
+		fmt.Fprintln(a.stdout)
+		if err := a.table([]string{"SET", "LEADER", "NODES", "BEHIND", "BYTES"}, rows); err != nil {
+			return err
+		}
+	}
+	var b strings.Builder
+	for _, n := range v.Nodes {
+		if why := n.Unknown + n.Waits; why != "" {
+			fmt.Fprintf(&b, "\nnode %d: %s\n", n.Node, strings.ReplaceAll(why, "\n", " "))
+		}
+	}
+	for _, m := range v.Changing {
+		fmt.Fprintf(&b, "\nset %d moves from nodes %s to nodes %s\n", m.Set, numbers(m.From), numbers(m.To))
+	}
+	if n := len(v.Planned); n > 0 {
+		fmt.Fprintf(&b, "\nsets that move after that: %d; see: cmq node status\n", n)
+	}
+	for _, f := range v.Findings {
+		fmt.Fprintf(&b, "\n%s: %s\n  %s\n  means:  %s\n  do:     %s\n", f.Level, f.Subject, f.What, f.Means, f.Do)
+	}
+	_, err := fmt.Fprint(a.stdout, b.String())
+	return err
+}
+
+func (s *setStatus) leader() string {
+	if s.Leader == 0 {
+		return "none"
+	}
+	return fmt.Sprint(s.Leader)
+}
+
+// behind names the replicas that lack entries.
+func (s *setStatus) behind() string {
+	var list []string
+	for _, id := range s.Nodes {
+		if n := s.Behind[id]; n > 0 {
+			list = append(list, fmt.Sprintf("node %d by %d", id, n))
+		}
+	}
+	return strings.Join(list, ", ")
 }

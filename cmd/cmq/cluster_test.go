@@ -166,5 +166,5 @@ func closeAll(l net.Listener) {
 // TestNodeThatDoesNotAnswer has a short line of its own in cmq cluster status: why it does not answer stands below the table.
 func TestNodeThatDoesNotAnswer(t *testing.T) {
 	s := statusOf(&doctor.Answer{Node: 3, Error: strings.Repeat("connection refused ", 10)})
-	require.Equal(t, []string{"3", "no", "", "", ""}, s.row())
+	require.Equal(t, []string{"3", "does not answer", ""}, s.row())
 }

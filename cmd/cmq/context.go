@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -53,7 +54,7 @@ func (a *app) addContext(name string) error {
 	if err != nil {
 		return err
 	}
-	all.Contexts[name] = savedContext{strings.Join(t.endpoints, ","), t.secretID, t.secretKey}
+	all.Contexts[name] = savedContext{strings.Join(t.endpoints, ","), t.secretID, t.secretKey, absolute(t.ca), absolute(t.cert), absolute(t.certKey)}
 	all.Current = name
 	if err := a.saveContexts(all); err != nil {
 		return err
@@ -146,4 +147,15 @@ func (a *app) removeContext(name string) error {
 		return err
 	}
 	return a.done("removed", name)
+}
+
+// absolute names a file so that it is found from everywhere.
+func absolute(path string) string {
+	if path == "" {
+		return ""
+	}
+	if whole, err := filepath.Abs(path); err == nil {
+		return whole
+	}
+	return path
 }

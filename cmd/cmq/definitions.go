@@ -154,6 +154,9 @@ func (d *subscriptionDefinition) list() (s settings) {
 	if at.BindingKeys != nil {
 		s = append(s, setting{"key", at.BindingKeys})
 	}
+	if at.FilterHeaders != nil {
+		s = append(s, setting{"filter-header", at.FilterHeaders})
+	}
 	if at.NotifyStrategy != "" {
 		s = append(s, setting{"strategy", asTyped(at.NotifyStrategy, strategies)})
 	}

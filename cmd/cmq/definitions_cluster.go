@@ -115,6 +115,7 @@ func (t *topicDefinition) learn(ctx context.Context, c *client.Client) error {
 func subscriptionAt(name string, at *client.SubscriptionAttributes) *subscriptionDefinition {
 	s, p := at.Subscription, &at.Push
 	s.FilterTags, s.BindingKeys = append([]string{}, s.FilterTags...), append([]string{}, s.BindingKeys...)
+	s.FilterHeaders = append([]string{}, s.FilterHeaders...)
 	s.Push = client.PushSettings{Rate: orZero(p.Rate), Concurrency: orZero(p.Concurrency), Ordered: orZero(p.Ordered), Paused: orZero(p.Paused),
 		DeadLetter: orZero(p.DeadLetter), CA: orZero(p.CA), Agent: orZero(p.Agent)}
 	return &subscriptionDefinition{definition: definition{name: name}, settings: s, signed: &at.Signed}

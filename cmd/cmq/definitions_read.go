@@ -128,8 +128,8 @@ func (r *definitionReader) members(path, of string, section *yaml.Node, known []
 			r.flaw(at, "%q is no name: %s", key.Value, nameRule)
 		case known != nil && !slices.Contains(known, key.Value):
 			text := "known are " + strings.Join(known, ", ")
-			if near := nearFlags(key.Value, known); len(near) > 0 {
-				text = "did you mean " + strings.Join(near, " or ") + "?"
+			if similar := flagsLike(key.Value, known); len(similar) > 0 {
+				text = "did you mean " + strings.Join(similar, " or ") + "?"
 			}
 			r.flaw(at, "%s has no %q; %s", of, key.Value, text)
 		default:
@@ -261,6 +261,9 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		}
 		if given("key") && f.keys == nil {
 			d.settings.BindingKeys = []string{}
+		}
+		if given("filter-header") && f.headers == nil {
+			d.settings.FilterHeaders = []string{}
 		}
 		if given("ca") {
 			d.settings.Push.CA = &ca

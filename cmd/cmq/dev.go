@@ -2,19 +2,23 @@ package main
 
 import (
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -40,6 +44,7 @@ type dev struct {
 	conf  config.Config // what all nodes have in common; addresses are those of node 1
 	state devState
 	fresh bool // there is no data yet: what is in state comes into force
+	tls   bool // clients can speak TLS
 	curl  bool // signed requests are printed, too
 	given bool // the key is not that of dev.json, but of the command line
 
@@ -75,6 +80,7 @@ func (a *app) devCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.IntVar(&d.nodes, "nodes", 1, "number of nodes, 1 to 9")
+	f.BoolVar(&d.tls, "tls", false, "make a certificate, so that clients can use https:// and tcps:// too")
 	f.BoolVar(&d.curl, "curl", false, "print signed requests for curl, too")
 	f.StringVar(&d.dir, "data-dir", "cmq-data", "directory for all data (or CMQ_DATA_DIR)")
 	f.StringVar(&d.conf.HTTP.Addr, "http-addr", d.conf.HTTP.Addr, "address of node 1 for clients over HTTP")
@@ -128,6 +134,10 @@ func (d *dev) run(cmd *cobra.Command) error {
 	defer unlock()
 	defer d.removePorts() // what is stopped has no ports
 	ring, err := d.secret()
+	private := config.TLS{}
+	if err == nil && d.tls {
+		private, err = d.certificate()
+	}
 	if err != nil {
 		for _, o := range options {
 			o.listeners.close()
@@ -136,6 +146,7 @@ func (d *dev) run(cmd *cobra.Command) error {
 	}
 	for i := range options {
 		options[i].log, options[i].cluster, options[i].finalize, options[i].secret = log, all, true, ring
+		options[i].config.TLS = private
 	}
 	r := &running{app: d.app, deadline: d.conf.Shutdown.Deadline, notify: &notifier{}}
 	if !signal.Ignored(syscall.SIGHUP) { // as nohup wants it
@@ -249,6 +260,30 @@ func (d *dev) secret() (*secret.Ring, error) {
 	return secret.Read(path)
 }
 
+// certificate gives the certificate for this machine, with an authority of its own. Both are made when they are missing, end soon, or do not
+// name the address that clients get.
+func (d *dev) certificate() (config.TLS, error) {
+	c := &certifying{app: &app{stdout: io.Discard}, dir: d.path("tls"), days: 3650}
+	files := config.TLS{CertFile: c.path("server.pem"), KeyFile: c.path("server-key.pem")}
+	hosts := []string{"localhost", "127.0.0.1", "::1"}
+	at, _, _ := net.SplitHostPort(d.conf.HTTP.Addr)
+	if now, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile); err == nil && time.Until(now.Leaf.NotAfter) > 30*24*time.Hour && (at == "" || now.Leaf.VerifyHostname(at) == nil) {
+		return files, nil
+	}
+	name, _ := os.Hostname()
+	for _, host := range []string{name, at} {
+		if _, err := hostsOf([]string{host}); err == nil && !slices.Contains(hosts, host) { // some machines have names that no certificate can have
+			hosts = append(hosts, host)
+		}
+	}
+	if !exists(c.path("ca-key.pem")) {
+		if err := c.authority(); err != nil {
+			return files, err
+		}
+	}
+	return files, c.server(hosts)
+}
+
 func (d *dev) path(name string) string { return filepath.Join(d.dir, name) }
 
 func (d *dev) removePorts() { os.Remove(d.path("ports.json")) }
@@ -350,6 +385,16 @@ func (d *dev) places(all []ports) string {
 	for _, p := range all {
 		fmt.Fprintf(&b, "  node %d      http://%s   tcp://%s   admin http://%s\n", p.Node, p.HTTP, p.TCP, p.Admin)
 	}
+	if path := d.conf.Console.At(); path != "" {
+		scheme := "http"
+		if d.tls {
+			scheme = "https"
+		}
+		fmt.Fprintf(&b, "  console     %s://%s%s   (sign in with the secret id and key)\n", scheme, all[0].HTTP, path)
+	}
+	if d.tls {
+		b.WriteString("  with TLS    https:// and tcps:// at the same addresses\n")
+	}
 	if len(d.moved) > 0 {
 		fmt.Fprintf(&b, "\n  Other programs use %s, so free ports were taken.\n  They are others at each start: what a terminal has exported before does not count any more.\n\n", strings.Join(d.moved, ", "))
 	}
@@ -359,16 +404,22 @@ func (d *dev) places(all []ports) string {
 // welcome is what can be copied and pasted. program is how cmq is called here.
 func (d *dev) welcome(all []ports, program string) (string, error) {
 	auth := &d.conf.Auth
-	endpoint := "http://" + all[0].HTTP
+	endpoint, more := "http://"+all[0].HTTP, ""
+	if d.tls {
+		endpoint, more = "https://"+all[0].HTTP, " CMQ_SERVER_CA="+quote(absolute(d.path("tls/ca.pem")))
+	}
+	if admin := "http://" + all[0].Admin; admin != defaultAdmin { // there another cluster may answer
+		more += " CMQ_ADMIN=" + admin
+	}
 	var b strings.Builder
 	b.WriteString(d.places(all))
 	fmt.Fprintf(&b, "  secret id   %s\n  secret key  %s\n\n", auth.SecretID, auth.SecretKey)
 	if d.curl {
-		if err := d.requests(&b, endpoint); err != nil {
+		if err := d.requests(&b, "http://"+all[0].HTTP); err != nil {
 			return "", err
 		}
 	}
-	fmt.Fprintf(&b, "Paste into another terminal:\n\n  export CMQ_ENDPOINT=%s CMQ_SECRET_ID=%s CMQ_SECRET_KEY=%s\n", endpoint, quote(auth.SecretID), quote(auth.SecretKey))
+	fmt.Fprintf(&b, "Paste into another terminal:\n\n  export CMQ_ENDPOINT=%s CMQ_SECRET_ID=%s CMQ_SECRET_KEY=%s%s\n", endpoint, quote(auth.SecretID), quote(auth.SecretKey), more)
 	for _, line := range []string{"queue create hello", "send hello 'Hello, world'", "receive hello --delete"} {
 		fmt.Fprintf(&b, "  %s %s\n", program, line)
 	}

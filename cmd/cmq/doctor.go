@@ -30,8 +30,7 @@ func (a *app) doctorCommand() *cobra.Command {
 			"there, free space and inodes against the marks. DIR is the data_dir of a node or the --data-dir of cmq dev; without it,\n" +
 			"that of --config, or CMQ_DATA_DIR. All data is read once.\n\n" +
 			"A running node, by its admin address: health checks, sets without leader, replicas in repair or behind, damage and lost\n" +
-			"messages, space, slow disks, clocks, descriptors, versions. With --all, every node of the cluster whose admin address\n" +
-			"can be reached from here.\n\n" +
+			"messages, space, slow disks, clocks, descriptors, versions. With --all, every node of the cluster, through the first.\n\n" +
 			"Exit codes: 0 healthy, 1 findings, 2 something could not be checked and nothing was found in the rest.",
 	}
 	f := cmd.Flags()

@@ -3,12 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
@@ -21,7 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/dispatch/push/guard"
 )
 
-// advised is a refusal about which the command knows more than the table in advice.go.
+// advised is an error about which the command knows more than the table in advice.go.
 type advised struct {
 	error
 	says string // empty: what the table says
@@ -52,7 +51,8 @@ func (a *app) explain(err error) (says, do string) {
 	case errors.As(err, &broken) && !broken.Sent:
 		return err.Error(), unreached(broken)
 	case reason == nil:
-		return err.Error(), ""
+		errors.As(err, &more)
+		return err.Error(), more.do
 	}
 	says, do = a.advise(reason)
 	if reason != whole {
@@ -70,13 +70,15 @@ func (a *app) explain(err error) (says, do string) {
 
 // unreached says what may be in the way of a request that was not sent.
 func unreached(e *client.TransportError) string {
-	var dial *net.OpError
+	var dial *net.OpError // or an answer of the other side's TLS
 	switch {
 	case errors.Is(e, context.Canceled):
 		return ""
-	case errors.Is(e, http.ErrSchemeMismatch):
-		return "the server there does not speak TLS: name it with http://"
-	case errors.As(e, new(*tls.CertificateVerificationError)), errors.As(e, new(*net.DNSError)):
+	case errors.As(e, new(x509.UnknownAuthorityError)):
+		return "name it with --server-ca FILE, or CMQ_SERVER_CA; cmq cert ca and cmq dev --tls have made it as ca.pem"
+	case errors.As(e, new(*client.HandshakeError)) && errors.As(e, &dial) && dial.Op == "remote error":
+		return "name it with --client-cert FILE and --client-key FILE, or CMQ_CLIENT_CERT and CMQ_CLIENT_KEY; cmq cert client makes one"
+	case errors.As(e, new(*client.HandshakeError)), errors.As(e, new(*net.DNSError)):
 		return "" // says it
 	case errors.Is(e, context.DeadlineExceeded), errors.As(e, &dial) && dial.Op == "dial":
 	default:
@@ -112,7 +114,10 @@ func (a *app) advise(e *client.Error) (says, do string) {
 	if r == nil {
 		return "", ""
 	}
+	_, missing, more := strings.Cut(e.Message, ": ")
 	switch do = a.places().Replace(r.do); {
+	case more && errors.Is(e, client.ErrNoRights): // of a user; the server says which right, and how to see why
+		do = missing
 	case r.do == nameRule:
 		do = a.misnamed() + nameRule
 	case errors.Is(e, client.ErrHandleInvalid) && a.isMessageID():

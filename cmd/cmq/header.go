@@ -33,6 +33,22 @@ func (h headerFlags) json() (string, error) {
 	return string(headers), nil
 }
 
+// headerFilter is what --filter-header asks for; one that is empty takes all away.
+func headerFilter(given []string) ([]string, error) {
+	if len(given) == 1 && given[0] == "" {
+		return []string{}, nil
+	}
+	for _, one := range given {
+		if cmq.CheckHeaderFilter([]string{one}) != nil {
+			return nil, usagef("--filter-header %s: write NAME=TEXT, or NAME for any text; names have letters, digits, -, _ and ., up to 64 of them", oneLine(one, shownError))
+		}
+	}
+	if cmq.CheckHeaderFilter(given) != nil {
+		return nil, usagef("--filter-header: up to 16, and 1 KiB in all")
+	}
+	return given, nil
+}
+
 // options are those with which a message is sent.
 func (m *message) options() client.SendOptions {
 	return client.SendOptions{Delay: m.delay, Headers: client.Headers(m.headers).All()}

@@ -7,9 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/internal/config"
 	"github.com/opencmq/cmq/internal/inspect"
+	"github.com/opencmq/cmq/internal/nearest"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -90,7 +91,7 @@ func (in *inspecting) withQuick(cmd *cobra.Command) *cobra.Command {
 func atMost(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > len(names) {
-			if config.Nearest(args[0], available(cmd)) != "" {
+			if nearest.Word(args[0], available(cmd)) != "" {
 				return unknownCommand(cmd, args)
 			}
 			return usagef("unexpected argument %q; usage: %s", args[len(names)], cmd.UseLine())
@@ -231,18 +232,7 @@ func whose(n *inspect.Node) string {
 }
 
 // sizeText is a number of bytes for people.
-func sizeText(n int64) string {
-	if n < 10_000 {
-		return fmt.Sprintf("%d B", n)
-	}
-	f, unit := float64(n), ""
-	for _, unit = range []string{"KiB", "MiB", "GiB", "TiB"} {
-		if f /= 1024; f < 1000 {
-			break
-		}
-	}
-	return fmt.Sprintf("%.1f %s", f, unit)
-}
+func sizeText(n int64) string { return adminapi.Size(uint64(n)) }
 
 // someSize is sizeText for a number that may not be known.
 func someSize(n *int64) string {

@@ -82,12 +82,12 @@ func (in *inspecting) entriesCommand() *cobra.Command {
 	var r inspect.Range
 	cmd := in.command("entries [DIR]", "entries of the raft log, as they lie in the segment files",
 		"Shows entries of the raft log as they lie in the segment files: index, term, what they do, and of each message the length\n"+
-			"and whether its checksum is right. Bodies are shown with --body only: they are your users' data.",
+			"and whether its checksum is right. Bodies and headers are shown with --body only: they are your users' data.",
 		in.eachSet(func(n *inspect.Node, s *inspect.Set, sec *section) error { return in.entries(n, s, sec, r) }))
 	f := cmd.Flags()
 	f.Uint64Var(&r.From, "from", 0, "lowest index; 0: the first there is")
 	f.IntVar(&r.Count, "count", 20, "how many indexes")
-	f.BoolVar(&r.Body, "body", false, "show the bodies of messages")
+	f.BoolVar(&r.Body, "body", false, "show the bodies and headers of messages")
 	return cmd
 }
 
@@ -132,6 +132,9 @@ func (in *inspecting) bodies(e *inspect.Entry, all bool) (lines [][]string) {
 				text = fmt.Sprintf("%d bytes that are no text; see -o json", b.Length)
 			case b.OK:
 				text = oneLine(b.Text, 100)
+			}
+			if b.Headers != nil {
+				text = oneLine(string(b.Headers), shownHeaders) + " " + text
 			}
 			lines = append(lines, []string{"", "", "", "", "", "", number(b.Length), fmt.Sprintf("slot %d, id %s: %s", b.Slot, b.ID, text)})
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -20,6 +21,7 @@ type moving struct {
 	client.JobOptions
 	dry, detach, yes bool
 	verb             string // what is done to messages
+	home             bool   // they go where they died
 	begin            func(context.Context, *client.Queue, []string, client.JobOptions) (*client.Job, error)
 }
 
@@ -28,7 +30,7 @@ const aboutJobs = "\n\nIt is about what can be received now: what somebody has r
 	"--dry-run counts the messages, shows some, and changes nothing. TIME is as for: cmq queue rewind."
 
 func (a *app) queueRedrive() *cobra.Command {
-	m := moving{verb: "moved", begin: func(ctx context.Context, q *client.Queue, _ []string, o client.JobOptions) (*client.Job, error) {
+	m := moving{verb: "moved", home: true, begin: func(ctx context.Context, q *client.Queue, _ []string, o client.JobOptions) (*client.Job, error) {
 		return q.Redrive(ctx, o)
 	}}
 	return a.moves(&m, &cobra.Command{
@@ -104,7 +106,7 @@ func (m *moving) run(ctx context.Context, a *app, c *client.Client, args []strin
 	job, err := m.begin(ctx, q, args, m.JobOptions)
 	if err != nil || m.detach {
 		if err == nil {
-			err = a.showJobs([]client.Job{*job})
+			err = a.showJob(job)
 		}
 		return err
 	}
@@ -129,27 +131,31 @@ const mostPerSecond = 1_000_000
 // samples is how many messages a dry run shows.
 const samples = 10
 
-// count looks for the messages that the job would be about.
+// count looks for the messages that would leave the queue.
 func (m *moving) count(ctx context.Context, a *app, c *client.Client, q *client.Queue) error {
-	source := ""
-	if m.Source != "" {
-		at, err := queueID(ctx, c, m.Source)
-		if err != nil {
-			return err
-		}
-		source = at
+	names, err := m.queues(ctx, c)
+	if err != nil {
+		return err
 	}
 	o := m.PeekOptions
 	o.State, o.MaxBody, o.Max = client.StateReady, (shownBody+1)*utf8.UTFMax, client.MaxBatch
 	var shown []client.PeekedMessage
-	n := 0
+	n, stay := 0, 0
 	for {
 		page, err := q.Peek(ctx, o)
 		if err != nil {
 			return err
 		}
 		for _, msg := range page.Messages {
-			if source != "" && (msg.Origin == nil || msg.Origin.QueueID != source) {
+			died := ""
+			if msg.Origin != nil {
+				died = names[msg.Origin.QueueID]
+			}
+			if m.Source != "" && died != m.Source {
+				continue
+			}
+			if m.home && died == "" {
+				stay++
 				continue
 			}
 			if n++; len(shown) < samples {
@@ -171,21 +177,29 @@ func (m *moving) count(ctx context.Context, a *app, c *client.Client, q *client.
 		}
 	}
 	fmt.Fprintf(a.stderr, "messages that would be %s: %d\n", m.verb, n)
+	if stay > 0 {
+		fmt.Fprintf(a.stderr, "messages that would stay, because they did not die in a queue that is there: %d\n", stay)
+	}
 	return nil
 }
 
-// queueID is the id of a queue, as dead letters name it.
-func queueID(ctx context.Context, c *client.Client, name string) (string, error) {
-	list, err := allQueues(ctx, c, name)
-	if err != nil {
-		return "", err
+// queues are the names of the queues in which messages may have died, by their ids, if that matters. m.Source is spelt as the queue is.
+func (m *moving) queues(ctx context.Context, c *client.Client) (names map[string]string, err error) {
+	if !m.home && m.Source == "" {
+		return nil, nil
 	}
+	list, err := allQueues(ctx, c, "")
+	names = make(map[string]string, len(list))
+	there := m.Source == ""
 	for _, q := range list {
-		if q.Name == name {
-			return q.ID, nil
+		if names[q.ID] = q.Name; strings.EqualFold(q.Name, m.Source) {
+			m.Source, there = q.Name, true
 		}
 	}
-	return "", usagef("there is no queue %s", name)
+	if err == nil && !there {
+		err = usagef("there is no queue %s", m.Source)
+	}
+	return names, err
 }
 
 // follow waits until the job is over, and shows how far it is.
@@ -216,8 +230,12 @@ func (m *moving) follow(ctx context.Context, a *app, c *client.Client, job *clie
 	if terminal {
 		fmt.Fprint(t.File, "\r\x1b[K")
 	}
-	if err := a.showJobs([]client.Job{*job}); err != nil {
+	if err := a.showJob(job); err != nil {
 		return err
+	}
+	if job.State == client.JobFailed {
+		return advised{fmt.Errorf("the job has ended, because the queue %s was deleted", job.Target), "",
+			"what had not arrived there is still in " + job.Queue + "; begin again with another queue"}
 	}
 	if job.State == client.JobStopped {
 		return advised{fmt.Errorf("the job has stopped, because %d messages that were moved came back dead", job.Returned), "",
@@ -271,7 +289,7 @@ func (a *app) steer(verb, short string, do func(*client.Queue, context.Context, 
 			if job, err = do(c.Queue(args[0]), ctx, job.ID); err != nil {
 				return err
 			}
-			return a.showJobs([]client.Job{*job})
+			return a.showJob(job)
 		})
 	}
 	return cmd
@@ -293,15 +311,23 @@ type jobView struct {
 }
 
 func (a *app) showJobs(jobs []client.Job) error {
-	views, rows := make([]jobView, len(jobs)), make([][]string, len(jobs))
-	for i, j := range jobs {
-		views[i] = jobView(j)
-		what := j.Type
-		if j.Target != "" {
-			what += " to " + j.Target
-		}
-		number := func(n int64) string { return strconv.FormatInt(n, 10) }
-		rows[i] = []string{j.Queue, what, j.State, number(j.Searched), number(j.Moved), number(j.Leaving), number(j.Returned)}
+	return a.show(each(jobs, viewOfJob), jobHeader, each(jobs, jobRow))
+}
+
+// showJob shows the one that a command is about.
+func (a *app) showJob(job *client.Job) error {
+	return a.show(viewOfJob(*job), jobHeader, [][]string{jobRow(*job)})
+}
+
+func viewOfJob(j client.Job) jobView { return jobView(j) }
+
+var jobHeader = []string{"queue", "job", "state", "searched", "done", "leaving", "came back"}
+
+func jobRow(j client.Job) []string {
+	what := j.Type
+	if j.Target != "" {
+		what += " to " + j.Target
 	}
-	return a.show(views, []string{"queue", "job", "state", "searched", "done", "leaving", "came back"}, rows)
+	number := func(n int64) string { return strconv.FormatInt(n, 10) }
+	return []string{j.Queue, what, j.State, number(j.Searched), number(j.Moved), number(j.Leaving), number(j.Returned)}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 	"syscall"
@@ -33,6 +34,10 @@ func TestJobCommands(t *testing.T) {
 		for name, value := range row.want {
 			require.Equal(t, value, f.last.Get(name), "%v: %s", row.args, name)
 		}
+	}
+	for args, first := range map[string]string{"queue redrive dead": "{", "job cancel dead": "{", "job list": "["} {
+		_, out, _ := call(t, url, "", append(strings.Fields(args), "-o", "json")...)
+		require.Equal(t, first, out[:1], args)
 	}
 	// A variable that is not set chooses nothing, and not all.
 	f.last = nil
@@ -78,5 +83,50 @@ func TestJobsGoOn(t *testing.T) {
 		require.Equal(t, want, code)
 		require.Contains(t, errs, "the job goes on")
 		require.NotContains(t, errs, "canceled")
+	}
+}
+
+// TestDryRunCountsWhatLeaves: of dead letters those go home that have one.
+func TestDryRunCountsWhatLeaves(t *testing.T) {
+	f, url := newFakeService(t)
+	message := func(id, died string) object {
+		m := object{"msgId": id, "msgBody": "x", "state": "ready"}
+		if died != "" {
+			m["originalQueueId"] = died
+		}
+		return m
+	}
+	f.lists = map[string]object{
+		"PeekMessage": {"msgInfoList": []any{message("11", "queue-1"), message("12", "queue-2"), message("13", "queue-3"), message("14", "")}},
+		"ListQueue":   {"totalCount": 2, "queueList": []any{object{"queueId": "queue-1", "queueName": "orders"}, object{"queueId": "queue-3", "queueName": "bills"}}},
+	}
+	for args, want := range map[string][]string{
+		"redrive dead":                    {"11", "13"},
+		"redrive dead --from Orders":      {"11"},
+		"move dead orders":                {"11", "12", "13", "14"},
+		"move dead orders --from bills":   {"13"},
+		"delete-messages dead --search x": {"11", "12", "13", "14"},
+	} {
+		code, out, errs := call(t, url, "", append(strings.Fields("queue "+args), "--dry-run")...)
+		require.Equal(t, exitOK, code, errs)
+		var shown []string
+		for _, line := range strings.Split(strings.TrimSpace(out), "\n")[1:] {
+			shown = append(shown, strings.Fields(line)[0])
+		}
+		require.Equal(t, want, shown, args)
+		require.Contains(t, errs, fmt.Sprintf(": %d\n", len(want)), args)
+	}
+	_, _, errs := call(t, url, "", "queue", "redrive", "dead", "--dry-run")
+	require.Contains(t, errs, "would stay, because they did not die in a queue that is there: 2")
+}
+
+// TestJobsEndThemselves: who waits reads why, and what to do.
+func TestJobsEndThemselves(t *testing.T) {
+	for state, want := range map[string]string{"failed": "what had not arrived there is still in dead", "stopped": "see why they died with: cmq queue peek dead"} {
+		f, url := newFakeService(t)
+		f.lists = map[string]object{"StartJob": {"jobInfo": object{"jobId": "7", "queueName": "dead", "jobType": "move", "targetQueueName": "shelf", "state": state}}, "GetQueueAttributes": {}}
+		code, _, errs := call(t, url, "", "queue", "move", "dead", "shelf")
+		require.Equal(t, exitFailure, code)
+		require.Contains(t, errs, want)
 	}
 }

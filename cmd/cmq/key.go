@@ -30,15 +30,36 @@ func (a *app) keyCommand() *cobra.Command {
 }
 
 func (a *app) keyCreate() *cobra.Command {
-	cmd := &cobra.Command{Use: "create", Short: "make a key; its secret is shown now and never again", Args: exactly()}
+	cmd := &cobra.Command{
+		Use: "create [USER]", Short: "make a key; its secret is shown now and never again",
+		Long: "Makes a key; its secret is shown now and never again. Without a USER it may do everything in the account; one of a user what his policies\n" +
+			"allow. A user has at most two keys: enough to replace one.",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			return exactly("USER")(cmd, args)
+		},
+	}
 	o := a.operatorFlags(cmd)
+	account := accountFlag(cmd)
+	var lives time.Duration
+	durationVar(cmd.Flags(), &lives, "expires", 0, "refuse the key after this time, such as 90d (0s: never)")
 	isOperator := cmd.Flags().Bool("operator", false, "a key with rights over the cluster (nodes, keys, versions) and none over messages")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		k, _, err := o.changeKey(cmd, &adminapi.KeyChange{Do: "create", Operator: *isOperator})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c := adminapi.KeyChange{Do: "create", Operator: *isOperator, Account: *account, User: strings.Join(args, "")}
+		if lives > 0 {
+			c.Expires = time.Now().Add(lives)
+		}
+		k, _, err := o.changeKey(cmd, &c)
 		if err != nil {
 			return err
 		}
-		return a.show(viewOfKey(k), nil, [][]string{{"secret id", k.ID}, {"secret key", k.Secret}})
+		rows := [][]string{{"secret id", k.ID}, {"secret key", k.Secret}}
+		if !k.Expires.IsZero() {
+			rows = append(rows, []string{"expires", moment(k.Expires)})
+		}
+		return a.show(viewOfKey(k), nil, rows)
 	}
 	return cmd
 }
@@ -47,26 +68,24 @@ func (a *app) keyList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the keys, without their secrets, and when each was used last", Args: exactly()}
 	o := a.operatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		ctx, stop := interrupted(cmd.Context())
-		defer stop()
-		status, answer, err := o.call(ctx, http.MethodGet, adminapi.KeysPath, nil)
+		keys, err := get[adminapi.Keys](o, cmd, adminapi.KeysPath, "")
 		if err != nil {
 			return err
 		}
-		if status != http.StatusOK {
-			return o.refusal(status, answer)
-		}
-		var keys adminapi.Keys
-		if err := json.Unmarshal(answer, &keys); err != nil {
-			return o.noAdmin()
-		}
 		var rows [][]string
 		for _, k := range keys.Keys {
-			rows = append(rows, []string{k.ID, cmp.Or(k.Account, "operator"), map[bool]string{true: "enabled", false: "disabled"}[k.Enabled], moment(k.Created), moment(k.LastUsed)})
+			rows = append(rows, []string{k.ID, cmp.Or(k.Account, "operator"), cmp.Or(k.User, "-"), stateOfKey(k), moment(k.Created), moment(k.LastUsed), moment(k.Expires)})
 		}
-		return a.show(each(keys.Keys, viewOfKey), []string{"SECRET ID", "ACCOUNT", "STATE", "CREATED", "LAST USED"}, rows)
+		return a.show(each(keys.Keys, viewOfKey), []string{"SECRET ID", "ACCOUNT", "USER", "STATE", "CREATED", "LAST USED", "EXPIRES"}, rows)
 	}
 	return cmd
+}
+
+func stateOfKey(k adminapi.Key) string {
+	if k.Enabled && !k.Expires.IsZero() && !k.Expires.After(time.Now()) {
+		return "expired"
+	}
+	return state(k.Enabled)
 }
 
 // moment is a time in a table; the zero time is not known.
@@ -132,7 +151,7 @@ func (o *operator) changeKey(cmd *cobra.Command, change *adminapi.KeyChange) (k 
 	switch {
 	case err != nil:
 		return k, 0, err
-	case status == http.StatusNotFound && strings.Contains(string(answer), cmq.ErrKeyUnknown.Text):
+	case status == http.StatusNotFound && change.ID != "" && strings.Contains(string(answer), cmq.ErrKeyUnknown.Text):
 		return k, status, fmt.Errorf("there is no access key %s; see: cmq key list", change.ID)
 	case status != http.StatusOK:
 		return k, status, o.refusal(status, answer)

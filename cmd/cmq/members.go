@@ -39,9 +39,9 @@ func (a *app) nodeList() *cobra.Command {
 		}
 		var rows [][]string
 		for _, n := range nodes.Nodes {
-			rows = append(rows, []string{fmt.Sprint(n.Node), stateOf(&n), fmt.Sprint(len(n.Sets)), cmp.Or(n.Version, "unknown"), n.Peer})
+			rows = append(rows, []string{fmt.Sprint(n.Node), stateOf(&n), fmt.Sprint(len(n.Sets)), adminapi.Size(n.Room), cmp.Or(n.Zone, "-"), cmp.Or(n.Version, "unknown"), n.Peer})
 		}
-		return a.show(nodes.Nodes, []string{"NODE", "STATE", "REPLICAS", "VERSION", "PEER ADDRESS"}, rows)
+		return a.show(nodes.Nodes, []string{"NODE", "STATE", "REPLICAS", "ROOM", "ZONE", "VERSION", "PEER ADDRESS"}, rows)
 	}
 	return cmd
 }
@@ -64,19 +64,35 @@ func stateOf(n *adminapi.Member) string {
 func (a *app) nodeStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "show which replicas move, and what follows", Args: exactly(),
-		Long: "Shows the sets that get other replicas, from which nodes to which, and what the cluster will do next and why. A set is a part of\n" +
-			"the cluster's queues; set 0 has the metadata.",
+		Long: "Shows the sets that get other replicas, from which nodes to which, how far that is, and what the cluster will do next and why. A set is\n" +
+			"a part of the cluster's queues; set 0 has the metadata.",
 	}
 	o := a.operatorFlags(cmd)
-	wait := cmd.Flags().Bool("wait", false, "wait until nothing moves any more and nothing is planned")
+	wait := cmd.Flags().Bool("wait", false, "wait until nothing moves any more and nothing is planned; exit code 1 if a node cannot give its replicas away")
+	copies := cmd.Flags().Int("copies", 0, "wait also until each set has that many copies, up to 3, on nodes that answer and have everything")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		for {
-			nodes, err := o.askNodes(cmd.Context(), nil)
+		if *copies < 0 || *copies > mostCopies {
+			return usagef("--copies %d: a set has up to %d copies", *copies, mostCopies)
+		}
+		path := adminapi.NodesPath
+		if *copies > 0 {
+			path += "?" + adminapi.Copies
+		}
+		for said := ""; ; {
+			nodes, err := o.askNodesAt(cmd.Context(), path, nil)
 			if err != nil {
 				return err
 			}
-			if !*wait || len(nodes.Changing)+len(nodes.Planned) == 0 {
+			moving, lacks := len(nodes.Changing)+len(nodes.Planned) > 0, lacksCopies(nodes, *copies)
+			switch stuck := !moving && slices.ContainsFunc(nodes.Nodes, func(n adminapi.Member) bool { return n.Draining && len(n.Sets) > 0 }); {
+			case !*wait && *copies == 0, !moving && lacks == "" && !stuck:
 				return a.showMoves(nodes)
+			case stuck:
+				return cmp.Or(a.showMoves(nodes), error(quietError(exitFailure)))
+			}
+			if lacks != said && lacks != "" {
+				said = lacks
+				fmt.Fprintln(a.stderr, "cmq: "+lacks)
 			}
 			if err := movesRest(cmd.Context()); err != nil {
 				return err
@@ -84,6 +100,27 @@ func (a *app) nodeStatus() *cobra.Command {
 		}
 	}
 	return cmd
+}
+
+// mostCopies is how many nodes have each message.
+const mostCopies = 3
+
+// lacksCopies names the set with the fewest copies, if these are fewer than there should be.
+func lacksCopies(nodes *adminapi.Nodes, copies int) string {
+	least, n := cmq.SetID(0), copies
+	for set, have := range nodes.Copies {
+		if have < n || have == n && n < copies && set < least {
+			least, n = set, have
+		}
+	}
+	if n == copies {
+		return ""
+	}
+	text := fmt.Sprintf("waits: set %d has %d of %d copies", least, n, copies)
+	if len(nodes.Changing)+len(nodes.Planned) == 0 && len(nodes.Waits) > 0 {
+		text += "; " + strings.Join(nodes.Waits, "; ")
+	}
+	return text
 }
 
 // movesPause is how often it is asked how far a change is.
@@ -102,22 +139,45 @@ func movesRest(ctx context.Context) error {
 type moves struct {
 	Changing []adminapi.Move `json:"changing"`
 	Planned  []adminapi.Move `json:"planned"`
+	Waits    []string        `json:"waits,omitempty"`
 }
 
 func (a *app) showMoves(nodes *adminapi.Nodes) error {
 	if a.output != "json" && len(nodes.Changing)+len(nodes.Planned) == 0 {
-		fmt.Fprintln(a.stdout, "nothing moves, and nothing is to be moved")
-		return nil
+		if len(nodes.Waits) == 0 {
+			fmt.Fprintln(a.stdout, "nothing moves, and nothing is to be moved")
+			return nil
+		}
+		fmt.Fprintln(a.stdout, "nothing moves now")
+		return a.showWaits(nodes)
 	}
 	var rows [][]string
 	add := func(when string, list []adminapi.Move) {
 		for _, m := range list {
-			rows = append(rows, []string{fmt.Sprint(m.Set), when, numbers(m.From), numbers(m.To), m.Why})
+			state := when
+			if m.Copied > 0 {
+				state = fmt.Sprintf("%s, %d%%", when, min(99, 100*m.Copied/m.Bytes)) // the rest is that it counts
+			}
+			rows = append(rows, []string{fmt.Sprint(m.Set), state, cmp.Or(numbers(m.From), "a new set"), numbers(m.To), adminapi.Size(m.Bytes), m.Why, cmp.Or(m.Risk, "one node may fail")})
 		}
 	}
 	add("moves", nodes.Changing)
 	add("planned", nodes.Planned)
-	return a.show(moves{nodes.Changing, nodes.Planned}, []string{"SET", "STATE", "FROM NODES", "TO NODES", "WHY"}, rows)
+	err := a.show(moves{nodes.Changing, nodes.Planned, nodes.Waits}, []string{"SET", "STATE", "FROM NODES", "TO NODES", "TO COPY", "WHY", "MEANWHILE"}, rows)
+	if err != nil || a.output == "json" {
+		return err
+	}
+	return a.showWaits(nodes)
+}
+
+// showWaits says what is not done, why, and what to do.
+func (a *app) showWaits(nodes *adminapi.Nodes) error {
+	for _, why := range nodes.Waits {
+		if _, err := fmt.Fprintln(a.stdout, why); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func numbers(nodes []cmq.NodeID) string {
@@ -138,7 +198,7 @@ func (a *app) nodeDrain() *cobra.Command {
 	change := adminapi.NodeChange{Do: "drain"}
 	to := cmd.Flags().Uint16("to", 0, "node that gets the replicas; else those with the fewest")
 	cmd.Flags().BoolVar(&change.Force, "force", false, "also if too few nodes are left for as many replicas as now")
-	cmd.Flags().BoolVar(&change.Try, "dry-run", false, "only show what would be moved")
+	cmd.Flags().BoolVar(&change.Try, "dry-run", false, "only show what would move where, how much that is, and what must not fail meanwhile")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		change.Heir = cmq.NodeID(*to)
 		if change.Node, err = nodeNumber(args[0]); err != nil {
@@ -195,6 +255,9 @@ func (a *app) nodeReplace() *cobra.Command {
 			return err
 		}
 		nodes, err := o.askNodes(cmd.Context(), &adminapi.NodeChange{Do: "drain", Node: old, Heir: heir, Force: true})
+		if err == nil {
+			fmt.Fprintf(a.stderr, "cmq: node %d gives its replicas to node %d. That goes on if this command is ended; cmq node status shows how far it is, cmq node keep %d ends it\n", old, heir, old)
+		}
 		for err == nil && slices.ContainsFunc(nodes.Nodes, func(n adminapi.Member) bool { return n.Node == old && len(n.Sets) > 0 }) {
 			if err = movesRest(cmd.Context()); err == nil {
 				nodes, err = o.askNodes(cmd.Context(), nil)
@@ -214,7 +277,7 @@ func (a *app) nodeReplace() *cobra.Command {
 func (a *app) nodeAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add HOST:PORT", Short: "print the configuration of a node that is to join", Args: exactly("HOST:PORT"),
-		Long: "Prints what the configuration of a new node must have to join this cluster, with a number that was never used. HOST:PORT is where\n" +
+		Long: "Prints what the configuration of a new node must have to join this cluster, with a number that nobody else gets. HOST:PORT is where\n" +
 			"the other nodes will reach it (peer.addr). Start cmq server with it on the new machine, and the cluster gives it replicas.",
 	}
 	o := a.operatorFlags(cmd)
@@ -223,7 +286,7 @@ func (a *app) nodeAdd() *cobra.Command {
 		if _, bad := strconv.ParseUint(port, 10, 16); err != nil || host == "" || bad != nil {
 			return usagef("%q is no address; write host:port, as in 10.0.0.4:7672", args[0])
 		}
-		nodes, err := o.askNodes(cmd.Context(), nil)
+		nodes, err := o.askNodes(cmd.Context(), &adminapi.NodeChange{Do: "add", Peer: args[0]})
 		if err != nil {
 			return err
 		}
@@ -242,6 +305,10 @@ func (a *app) nodeAdd() *cobra.Command {
 			text.WriteString("  secret_file: /etc/cmq/cluster.secret   # the same file as on the other nodes\n")
 		}
 		fmt.Fprintf(&text, "peer:\n  addr: \":%s\"\n  advertise: %q\n", port, args[0])
+		for i, door := range []string{"http", "tcp"} { // on the loopback address, which counts otherwise, no client of another machine finds them
+			fmt.Fprintf(&text, "%s:\n  addr: %q\n", door, net.JoinHostPort(host, []string{"7670", "7671"}[i]))
+		}
+		fmt.Fprintf(&text, "admin:\n  addr: %q   # only operators and monitoring should reach it\n", net.JoinHostPort(host, "7673"))
 		if a.output == "json" {
 			return a.show(joining, nil, nil)
 		}
@@ -285,6 +352,10 @@ func nodeNumber(text string) (cmq.NodeID, error) {
 
 // askNodes asks for the nodes, or changes one first.
 func (o *operator) askNodes(ctx context.Context, change *adminapi.NodeChange) (*adminapi.Nodes, error) {
+	return o.askNodesAt(ctx, adminapi.NodesPath, change)
+}
+
+func (o *operator) askNodesAt(ctx context.Context, path string, change *adminapi.NodeChange) (*adminapi.Nodes, error) {
 	ctx, stop := interrupted(ctx)
 	defer stop()
 	method, body := http.MethodGet, []byte(nil)
@@ -292,7 +363,7 @@ func (o *operator) askNodes(ctx context.Context, change *adminapi.NodeChange) (*
 		method = http.MethodPost
 		body, _ = json.Marshal(change) // numbers and plain words
 	}
-	status, answer, err := o.call(ctx, method, adminapi.NodesPath, body)
+	status, answer, err := o.call(ctx, method, path, body)
 	switch {
 	case err != nil:
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/internal/config"
+	"github.com/opencmq/cmq/internal/nearest"
 )
 
 // message is a message of the input with its settings.
@@ -105,8 +105,8 @@ func fieldOf(name string, topic bool) (field, error) {
 	}
 	all := append([]string{string(bodyField), string(exactField), string(headersField)}, others...)
 	text := fmt.Sprintf("%q is none of %s", name, strings.Join(all, ", "))
-	if near := config.Nearest(name, all); near != "" {
-		text += fmt.Sprintf("; did you mean %q?", near)
+	if suggestion := nearest.Word(name, all); suggestion != "" {
+		text += fmt.Sprintf("; did you mean %q?", suggestion)
 	}
 	return "", errors.New(text)
 }

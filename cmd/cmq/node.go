@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/config"
 	"github.com/opencmq/cmq/internal/dispatch/push/mail"
@@ -58,15 +59,20 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		Secret:      o.secret,
 		PeerTLS:     c.Peer.TLS,
 		Certificate: certificateFiles(c),
+		ClientTLS:   tlsconn.Files{Cert: c.TLS.CertFile, Key: c.TLS.KeyFile, ClientCA: c.TLS.ClientCAFile},
+		TLSRequired: c.TLS.Required,
 		HTTP:        o.listeners.HTTP,
 		TCP:         o.listeners.TCP,
 		Peer:        o.listeners.Peer,
 		Admin:       o.listeners.Admin,
+		Console:     c.Console.At(),
 		TCPDoor: node.TCPDoor{
 			MaxConns: c.Limits.TCPConnections, MaxStrangers: c.Limits.TCPUnauthenticated,
 			AuthTimeout: c.Limits.TCPAuthTimeout, IdleTimeout: c.Limits.TCPIdleTimeout,
 		},
 		Limits:      limits,
+		KeepUsage:   c.Usage.Retention,
+		KeepAudit:   c.Audit.Retention,
 		ClockSkew:   c.Auth.ClockSkew,
 		HostAliases: c.Auth.HostAliases,
 		PushPerHost: c.Push.HostConnections,
@@ -84,6 +90,7 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		Finalize:     o.finalize,
 		Balance:      c.Cluster.Balance == "on",
 		ReplaceAfter: c.Cluster.ReplaceAfter,
+		Zone:         c.Node.Zone,
 	})
 	if err != nil {
 		o.listeners.close()

@@ -13,6 +13,9 @@ import (
 	"golang.org/x/term"
 )
 
+// writesCSV is the annotation of commands that take -o csv.
+const writesCSV = "csv"
+
 // show prints v as JSON, or else as table with this header and these rows.
 func (a *app) show(v any, header []string, rows [][]string) error {
 	if a.output == "json" {

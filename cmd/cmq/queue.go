@@ -281,6 +281,9 @@ func (a *app) queueDelete() *cobra.Command {
 			if unknown != nil {
 				return err
 			}
+			if len(sources.Queues) == 0 {
+				return advised{err, "", "it gets the dead letters of queues that this key has no right to see; ask an operator"}
+			}
 			do := "it gets the dead letters of other queues; end that first:"
 			for _, q := range sources.Queues {
 				do += "\ncmq queue set " + q.Name + " --no-dead-letter"

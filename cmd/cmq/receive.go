@@ -28,7 +28,7 @@ func (a *app) receiveCommand() *cobra.Command {
 			"Work that takes longer keeps its message with: cmq extend QUEUE HANDLE; what cannot be done now goes back with: cmq release\n" +
 			"With -o json there is one JSON object a line. The exit code is 3 if there was no message.\n" +
 			"\n" +
-			"--follow goes on until Ctrl-C or SIGTERM. With --exec it is a worker: a shell runs COMMAND for each message, with the body on its standard\n" +
+			"--follow goes on until Ctrl-C (exit code 130) or SIGTERM (0). With --exec it is a worker: a shell runs COMMAND for each message, with the body on its standard\n" +
 			"input, and CMQ_MSG_ID, CMQ_MSG_QUEUE, CMQ_MSG_RECEIVES (counted from 1), CMQ_MSG_SENT and CMQ_MSG_HANDLE in its environment, and each header as\n" +
 			"CMQ_HEADER_NAME. The message stays locked while the command runs, for however long. Then the exit code of the command says what becomes of it:\n" +
 			"\n" +
@@ -142,7 +142,7 @@ func (r *receiving) goOn(ctx context.Context, a *app, q *client.Queue) error {
 		got += n
 		switch {
 		case ctx.Err() != nil:
-			return nil
+			return stopped(ctx)
 		case err == nil:
 			silent = false
 		case errors.Is(err, client.ErrNoMessage):

@@ -33,8 +33,9 @@ const referenceIntro = "# Command line\n\n" +
 	"| PowerShell | `'cmq completion powershell \\| Out-String \\| Invoke-Expression' >> $PROFILE` |\n"
 
 const referenceOutcome = "\n## Output and exit codes\n\n" +
-	"Commands print tables for people, and with `-o json` one JSON object, or one a line. Errors go to standard error; with `-o json` there is also\n" +
-	"an object on standard output: `{\"error\": {\"exit\": 1, \"message\": \"…\", \"code\": 4440, \"module\": 10100, \"requestId\": \"…\"}}`.\n\n" +
+	"Commands print tables for people, and with `-o json` one JSON object; `list` prints an array, and messages are one object a line.\n" +
+	"Errors go to standard error; with `-o json` there is also an object on standard output:\n" +
+	"`{\"error\": {\"exit\": 1, \"message\": \"…\", \"code\": 4440, \"module\": 10100, \"requestId\": \"…\"}}`.\n\n" +
 	"| in JSON | |\n|---|---|\n" +
 	"| `name`, `id` | of a queue, a topic, a subscription or a context |\n" +
 	"| `msgId`, `msgBody`, `receiptHandle` | of a message; `msgBodyBase64` is its exact body, if that is not UTF-8 |\n" +

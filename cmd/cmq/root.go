@@ -62,6 +62,15 @@ func interrupted(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, signals...)
 }
 
+// stopped is how a command ends that goes on until a signal: after Ctrl-C as shells expect, so that a loop around it ends too, and well when a
+// service manager stops it.
+func stopped(ctx context.Context) error {
+	if cause := context.Cause(ctx); cause != nil && strings.HasPrefix(cause.Error(), os.Interrupt.String()) {
+		return quietError(exitInterrupted)
+	}
+	return nil
+}
+
 func (a *app) env(name string) string {
 	for _, e := range a.environ {
 		if k, v, _ := strings.Cut(e, "="); k == name {
@@ -87,8 +96,8 @@ func (a *app) command() *cobra.Command {
 	root.PersistentFlags().StringVarP(&a.output, "output", "o", "table", "output form: table or json")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		a.ran = cmd
-		if a.output != "table" && a.output != "json" {
-			return usagef("unknown output form %q; -o is table or json", a.output)
+		if csv := cmd.Annotations[writesCSV] != ""; a.output != "table" && a.output != "json" && !(csv && a.output == "csv") {
+			return usagef("unknown output form %q; -o is table or json%s", a.output, map[bool]string{true: ", or csv"}[csv])
 		}
 		a.wholeSeconds(cmd)
 		return nil
@@ -102,7 +111,7 @@ func (a *app) command() *cobra.Command {
 	root.AddCommand(
 		inGroup("client", a.queueCommand(), a.topCommand(), a.sendCommand(), a.receiveCommand(), a.extendCommand(), a.releaseCommand(), a.deadLetterCommand(), a.deleteCommand(), a.jobCommand(), a.topicCommand(), a.subscriptionCommand(), a.exportCommand(), a.applyCommand(), a.diffCommand(), a.contextCommand())...)
 	root.AddCommand(
-		inGroup("tools", a.certCommand(), a.clusterCommand(), a.nodeCommand(), a.keyCommand(), a.inspectCommand(), a.doctorCommand(), a.recoverCommand(), a.benchCommand(), a.simCommand(), a.versionCommand())...)
+		inGroup("tools", a.certCommand(), a.clusterCommand(), a.nodeCommand(), a.accountCommand(), a.userCommand(), a.policyCommand(), a.shareCommand(), a.accessCommand(), a.keyCommand(), a.usageCommand(), a.auditCommand(), a.inspectCommand(), a.doctorCommand(), a.recoverCommand(), a.backupCommand(), a.benchCommand(), a.simCommand(), a.versionCommand())...)
 	parent(root)
 	addAliases(root)
 	root.InitDefaultHelpCmd()
@@ -174,8 +183,8 @@ func flagError(cmd *cobra.Command, err error) error {
 		add := func(f *pflag.Flag) { names = append(names, f.Name) }
 		cmd.Flags().VisitAll(add)
 		cmd.InheritedFlags().VisitAll(add)
-		if near := nearFlags(unknown.GetSpecifiedName(), names); len(near) > 0 {
-			text += fmt.Sprintf("; did you mean --%s?", strings.Join(near, " or --"))
+		if similar := flagsLike(unknown.GetSpecifiedName(), names); len(similar) > 0 {
+			text += fmt.Sprintf("; did you mean --%s?", strings.Join(similar, " or --"))
 		}
 	}
 	var number *strconv.NumError

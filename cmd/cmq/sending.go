@@ -17,8 +17,8 @@ import (
 // maxBody bounds what is read for one message: the largest message any queue takes is 1 MiB.
 const maxBody = 1 << 20
 
-// togetherBytes is how long the bodies of one request may be together: every edition of the service accepts that.
-const togetherBytes = 64 << 10
+// maxBatchBytes is how long the bodies of one request may be together: every edition of the service accepts that.
+const maxBatchBytes = 64 << 10
 
 // sending sends the messages of one command, in their order, and prints their ids.
 type sending struct {
@@ -177,7 +177,7 @@ func fitting(from source, next *[]message) (some []message, err error) {
 			*next = []message{r}
 			return some, err
 		}
-		if len(some) > 0 && (len(some) == client.MaxBatch || size+len(r.body) > togetherBytes || !r.goesWith(&some[0])) {
+		if len(some) > 0 && (len(some) == client.MaxBatch || size+len(r.body) > maxBatchBytes || !r.goesWith(&some[0])) {
 			*next = []message{r}
 			return some, nil
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/opencmq/cmq/internal/config"
+	"github.com/opencmq/cmq/internal/nearest"
 	"github.com/opencmq/cmq/internal/sim"
 )
 
@@ -46,7 +46,7 @@ func (a *app) simCommand() *cobra.Command {
 	f.StringVar(&o.seed, "seed", "1", "first seed, decimal or 0x…")
 	f.IntVar(&o.seeds, "seeds", 0, "number of seeds, counted up from the first (default 1, with --mutants 200)")
 	f.IntVar(&o.steps, "steps", sim.DefaultSteps, "events until the faults end")
-	f.IntVar(&o.nodes, "nodes", 3, "nodes of the cluster")
+	f.IntVar(&o.nodes, "nodes", 0, "nodes of the cluster (default 3, and in one of eight seeds 5, in three zones)")
 	f.StringVar(&o.mode, "mode", "", "safety: everything heals and the history is judged; liveness: a majority heals and must serve; default: each seed in turn the one and the other")
 	f.StringSliceVar(&o.faults, "faults", nil, "faults that may strike, all or none (default all: "+strings.Join(sim.FaultNames(), ", ")+")")
 	f.IntVar(&o.parallel, "parallel", runtime.NumCPU(), "processes that share the seeds")
@@ -81,7 +81,7 @@ func (o *simOptions) check() (err error) {
 			o.seeds = 200
 		}
 	}
-	if o.seeds < 1 || o.steps < 1 || o.nodes < 1 || o.nodes > 7 || o.parallel < 1 {
+	if o.seeds < 1 || o.steps < 1 || o.nodes < 0 || o.nodes > 7 || o.parallel < 1 {
 		return usagef("--seeds, --steps and --parallel are at least 1, --nodes is from 1 to 7")
 	}
 	if m := sim.Mode(o.mode); m != "" && m != sim.Safety && m != sim.Liveness {
@@ -103,8 +103,8 @@ func (o *simOptions) checkFaults() error {
 			continue
 		}
 		text := "there is no fault " + strconv.Quote(name)
-		if near := config.Nearest(name, all); near != "" {
-			text += fmt.Sprintf("; did you mean %q?", near)
+		if suggestion := nearest.Word(name, all); suggestion != "" {
+			text += fmt.Sprintf("; did you mean %q?", suggestion)
 		}
 		return usageError{text}
 	}
@@ -114,6 +114,9 @@ func (o *simOptions) checkFaults() error {
 // config is the simulation of one seed.
 func (o *simOptions) config(seed uint64) sim.Config {
 	c := sim.Config{Seed: seed, Steps: o.steps, Nodes: o.nodes, Mode: sim.Mode(o.mode), Faults: o.faults, Verbose: o.verbose}
+	if c.Nodes == 0 {
+		c.Nodes = sim.NodesOf(seed)
+	}
 	if c.Mode == "" {
 		c.Mode = []sim.Mode{sim.Safety, sim.Liveness}[seed%2]
 	}

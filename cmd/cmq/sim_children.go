@@ -117,6 +117,9 @@ func (a *app) tryMutants(o simOptions) error {
 	if o.mode == "" {
 		o.mode = string(sim.Safety)
 	}
+	if o.nodes == 0 {
+		o.nodes = 3
+	}
 	var (
 		list    []caught
 		rows    [][]string

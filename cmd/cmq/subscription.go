@@ -79,7 +79,7 @@ func (a *app) subscriptionSet() *cobra.Command {
 			if err := t.SetSubscription(ctx, args[1], s); err != nil {
 				return err
 			}
-			if len(s.FilterTags)+len(s.BindingKeys) > 0 {
+			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 {
 				a.doubtSubscription(ctx, c, args[0], args[1])
 			}
 			return a.showSubscription(ctx, t, args[1])
@@ -142,6 +142,7 @@ type subscriptionView struct {
 	Endpoint    string    `json:"endpoint"`
 	Tags        []string  `json:"tags"`
 	Keys        []string  `json:"keys"`
+	Headers     []string  `json:"headers"` // that messages must have
 	Waiting     int64     `json:"waiting"`
 	Strategy    string    `json:"strategy"`
 	Format      string    `json:"format"`
@@ -165,7 +166,7 @@ func (a *app) showSubscription(ctx context.Context, t *client.Topic, name string
 	}
 	p := &at.Push
 	v := subscriptionView{Topic: t.Name(), Name: name, Protocol: at.Protocol, Endpoint: at.Endpoint, Tags: append([]string{}, at.FilterTags...),
-		Keys: append([]string{}, at.BindingKeys...), Waiting: at.MsgCount, Strategy: at.NotifyStrategy, Format: at.NotifyContentFormat,
+		Keys: append([]string{}, at.BindingKeys...), Headers: append([]string{}, at.FilterHeaders...), Waiting: at.MsgCount, Strategy: at.NotifyStrategy, Format: at.NotifyContentFormat,
 		Paused: valueOf(p.Paused), Signed: at.Signed, Rate: valueOf(p.Rate), Concurrency: valueOf(p.Concurrency), Ordered: valueOf(p.Ordered),
 		DeadLetter: valueOf(p.DeadLetter), CA: valueOf(p.CA), Agent: valueOf(p.Agent), Agents: at.Agents, Created: at.Created.UTC(), Modified: at.Modified.UTC()}
 	rows := [][]string{
@@ -183,7 +184,7 @@ func (v *subscriptionView) pushRows() (rows [][]string) {
 		name, value string
 		set         bool
 	}{
-		{"paused", "yes", v.Paused}, {"signed", "yes", v.Signed}, {"rate", strconv.Itoa(v.Rate) + " a second", v.Rate > 0},
+		{"headers", strings.Join(v.Headers, ", "), len(v.Headers) > 0}, {"paused", "yes", v.Paused}, {"signed", "yes", v.Signed}, {"rate", strconv.Itoa(v.Rate) + " a second", v.Rate > 0},
 		{"concurrency", strconv.Itoa(v.Concurrency), v.Concurrency > 0}, {"ordered", "yes", v.Ordered},
 		{"dead letter", v.DeadLetter, v.DeadLetter != ""}, {"certificates", "its own", v.CA != ""},
 		{"agent", v.agentText(), v.Agent != ""},

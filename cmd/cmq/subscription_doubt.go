@@ -24,6 +24,7 @@ func (a *app) doubtSubscription(ctx context.Context, c *client.Client, topic, na
 	}
 	a.doubtCommas("tag", s.FilterTags)
 	a.doubtCommas("key", s.BindingKeys)
+	a.doubtCommas("filter-header", s.FilterHeaders)
 	if s.Protocol != client.ToQueue {
 		return
 	}

@@ -16,6 +16,7 @@ import (
 type subscriptionFlags struct {
 	to                 map[string]*string // protocol → endpoint; of create only
 	tags, keys         []string
+	headers            []string
 	strategy, format   string
 	secret, deadLetter string
 	caFile, agent      string
@@ -61,6 +62,7 @@ func (s *subscriptionFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringArrayVar(&s.tags, "tag", nil, "messages with this tag, up to 16 characters, of a topic that filters by tags; repeat it for up to 5")
 	f.StringArrayVar(&s.keys, "key", nil, "messages whose routing key matches this one, of a topic that filters by keys: up to 64 bytes, words with dots between, where * is one word and # any number; repeat it for up to 5")
+	f.StringArrayVar(&s.headers, "filter-header", nil, "messages whose header is this: `NAME=TEXT`, or NAME for any text; repeat it for up to 16: all names must fit, and of several texts for one name one; empty takes them away")
 	f.StringVar(&s.strategy, "strategy", "exponential", "when a failed delivery is tried again: backoff (3 times, 19s to 29s apart) or exponential (1s, 2s, 4s … 512s apart, for a day)")
 	f.StringVar(&s.format, "format", "json", "what a URL gets: json, simplified (the body as it is) or cloudevents; a queue gets the body as it is")
 	f.StringVar(&s.secret, "push-secret", "", "16 to 256 bytes that sign each delivery; empty takes it away")
@@ -77,6 +79,9 @@ func (s *subscriptionFlags) add(cmd *cobra.Command) {
 func (s *subscriptionFlags) settings(cmd *cobra.Command) (out client.Subscription, err error) {
 	set := cmd.Flags().Changed
 	out.FilterTags, out.BindingKeys = s.tags, s.keys
+	if out.FilterHeaders, err = headerFilter(s.headers); err != nil {
+		return out, err
+	}
 	if set("strategy") {
 		if out.NotifyStrategy, err = oneOf("strategy", s.strategy, strategies); err != nil {
 			return out, err

@@ -2,6 +2,8 @@ package main
 
 import (
 	"cmp"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,6 +27,8 @@ type target struct {
 	context   string
 	keyAt     string // where its access key is from, if not from flags
 
+	ca, cert, certKey string // files for TLS; empty: what the system trusts, and no certificate
+
 	endpointAt string // where the endpoints come from; empty: from flags
 }
 
@@ -33,6 +37,9 @@ type savedContext struct {
 	Endpoint  string `json:"endpoint"`
 	SecretID  string `json:"secretId"`
 	SecretKey string `json:"secretKey"`
+	CAFile    string `json:"caFile,omitempty"`
+	CertFile  string `json:"certFile,omitempty"`
+	KeyFile   string `json:"keyFile,omitempty"`
 }
 
 // savedContexts is the file contexts.json.
@@ -48,6 +55,9 @@ func (a *app) targetFlags(cmds ...*cobra.Command) {
 		f.StringSliceVar(&a.target.endpoints, "endpoint", nil, "address of the service, such as http://127.0.0.1:7670, or tcp://127.0.0.1:7671 for messages; repeat it to name more (or CMQ_ENDPOINT, separated by commas)")
 		f.StringVar(&a.target.secretID, "secret-id", "", "id of the access key (or CMQ_SECRET_ID)")
 		f.StringVar(&a.target.secretKey, "secret-key", "", "secret of the access key (or CMQ_SECRET_KEY)")
+		f.StringVar(&a.target.ca, "server-ca", "", "file with the certificates of the authorities that the server of an https:// or tcps:// endpoint is trusted by; default: those of the system (or CMQ_SERVER_CA)")
+		f.StringVar(&a.target.cert, "client-cert", "", "file with the certificate of this client, if the server wants one (or CMQ_CLIENT_CERT)")
+		f.StringVar(&a.target.certKey, "client-key", "", "file with the private key of --client-cert (or CMQ_CLIENT_KEY)")
 		f.StringVar(&a.target.context, "context", "", "saved context to use, see: cmq context (or CMQ_CONTEXT)")
 	}
 }
@@ -66,6 +76,7 @@ func (a *app) resolve() (target, error) {
 		}
 		t.secretID = cmp.Or(t.secretID, c.SecretID)
 		t.secretKey = cmp.Or(t.secretKey, c.SecretKey)
+		t.ca, t.cert, t.certKey = cmp.Or(t.ca, c.CAFile), cmp.Or(t.cert, c.CertFile), cmp.Or(t.certKey, c.KeyFile)
 		places = append(places, config.KeyPlace{ID: c.SecretID, Secret: c.SecretKey, IDAt: idAt, SecretAt: secretAt})
 	}
 	saved := func(name string) error {
@@ -79,7 +90,7 @@ func (a *app) resolve() (target, error) {
 			return t, err
 		}
 	}
-	from(savedContext{a.env("CMQ_ENDPOINT"), a.env("CMQ_SECRET_ID"), a.env("CMQ_SECRET_KEY")}, "CMQ_ENDPOINT", "CMQ_SECRET_ID", "CMQ_SECRET_KEY")
+	from(savedContext{a.env("CMQ_ENDPOINT"), a.env("CMQ_SECRET_ID"), a.env("CMQ_SECRET_KEY"), a.env("CMQ_SERVER_CA"), a.env("CMQ_CLIENT_CERT"), a.env("CMQ_CLIENT_KEY")}, "CMQ_ENDPOINT", "CMQ_SECRET_ID", "CMQ_SECRET_KEY")
 	if len(t.endpoints) == 0 || t.secretID == "" || t.secretKey == "" {
 		if err := saved(a.env("CMQ_CONTEXT")); err != nil {
 			return t, err
@@ -107,6 +118,13 @@ func (a *app) client(opts ...client.Option) (*client.Client, error) {
 
 // client makes a client for some endpoints.
 func (t *target) client(endpoints []string, opts ...client.Option) (*client.Client, error) {
+	private, err := t.tls()
+	if err != nil {
+		return nil, usageError{err.Error()}
+	}
+	if private != nil {
+		opts = append(opts, client.WithTLS(private))
+	}
 	c, err := client.New(endpoints[0], t.secretID, t.secretKey, append(opts, client.WithEndpoints(endpoints[1:]...))...)
 	if err != nil {
 		text := err.Error()
@@ -118,10 +136,40 @@ func (t *target) client(endpoints []string, opts ...client.Option) (*client.Clie
 	return c, nil
 }
 
+// tls reads the files for TLS; nil: there are none.
+func (t *target) tls() (*tls.Config, error) {
+	if t.ca == "" && t.cert == "" && t.certKey == "" {
+		return nil, nil
+	}
+	c := new(tls.Config)
+	if t.ca != "" {
+		pem, err := os.ReadFile(t.ca)
+		if err != nil {
+			return nil, fmt.Errorf("the certificate of the server's authority (--server-ca): %w", err)
+		}
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("%s has no certificate of an authority", t.ca)
+		}
+	}
+	switch {
+	case t.cert == "" && t.certKey != "":
+		return nil, fmt.Errorf("%s is the key of a certificate that is not named: give both, --client-cert and --client-key (or CMQ_CLIENT_CERT and CMQ_CLIENT_KEY)", t.certKey)
+	case t.cert != "" && t.certKey == "":
+		return nil, fmt.Errorf("the certificate %s is of no use without its private key: give both, --client-cert and --client-key (or CMQ_CLIENT_CERT and CMQ_CLIENT_KEY)", t.cert)
+	case t.cert != "":
+		pair, err := tls.LoadX509KeyPair(t.cert, t.certKey)
+		if err != nil {
+			return nil, fmt.Errorf("the certificate of this client (%s) and its key (%s) cannot be used: %w", t.cert, t.certKey, err)
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	return c, nil
+}
+
 // byProtocol gives the endpoints of TCP and those of HTTP.
 func (t *target) byProtocol() (tcp, http []string) {
 	for _, e := range t.endpoints {
-		if strings.HasPrefix(e, "tcp://") {
+		if strings.HasPrefix(e, "tcp://") || strings.HasPrefix(e, "tcps://") {
 			tcp = append(tcp, e)
 		} else {
 			http = append(http, e)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/accesstest"
 	"github.com/opencmq/cmq/internal/access/httpapi"
 	"github.com/opencmq/cmq/internal/clock"
@@ -35,7 +36,7 @@ func newDoor(t *testing.T) (url string) {
 		}
 		return &cmq.Reply{Payload: cmq.Payload(trial)}, nil
 	})
-	srv := httptest.NewServer(httpapi.New(httpapi.Config{Backend: backend, Keys: accesstest.OneKey("AKIDa", "b", "me"),
+	srv := httptest.NewServer(httpapi.New(httpapi.Config{Backend: access.NewBackend(backend), Keys: accesstest.OneKey("AKIDa", "b", "me"),
 		Protocols: []cmq.Protocol{cmq.ProtocolQueue, cmq.ProtocolHTTP, cmq.ProtocolFunction, cmq.ProtocolMail, cmq.ProtocolSMS}, Endpoint: func(url string) error {
 			if _, err := guard.Endpoint(url); err != nil {
 				return err

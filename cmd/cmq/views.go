@@ -40,14 +40,17 @@ type keyView struct {
 	SecretID  string    `json:"secretId"`
 	SecretKey string    `json:"secretKey,omitempty"` // of a new key only
 	Account   string    `json:"account,omitempty"`
+	User      string    `json:"user,omitempty"` // its name; of the root user's none
+	UserID    string    `json:"userId,omitempty"`
 	Operator  bool      `json:"operator"`
 	Enabled   bool      `json:"enabled"`
 	Created   time.Time `json:"created,omitzero"`
 	LastUsed  time.Time `json:"lastUsed,omitzero"`
+	Expires   time.Time `json:"expires,omitzero"`
 }
 
 func viewOfKey(k adminapi.Key) keyView {
-	return keyView{k.ID, k.Secret, k.Account, k.Operator, k.Enabled, k.Created, k.LastUsed}
+	return keyView{k.ID, k.Secret, k.Account, k.User, k.UserNumber, k.Operator, k.Enabled, k.Created, k.LastUsed, k.Expires}
 }
 
 // each gives the view of everything in a list, which is empty and not null if there is nothing.

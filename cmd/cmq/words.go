@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/opencmq/cmq/internal/config"
+	"github.com/opencmq/cmq/internal/nearest"
 )
 
 // aliases are other words for commands, which other programs have taught people. They work like ours, so none of them may lose anything.
@@ -53,22 +53,22 @@ var meantFlags = map[string]string{
 	"json": "output", "url": "endpoint http", "host": "endpoint admin", "server": "endpoint", "addr": "endpoint admin", "profile": "context", "c": "context config",
 }
 
-// nearFlags gives those of a command's flags that were most likely meant: what others call it, a part of its name, or a slip.
-func nearFlags(typed string, names []string) (near []string) {
+// flagsLike gives those of a command's flags that were most likely meant: what others call it, a part of its name, or a slip.
+func flagsLike(typed string, names []string) (similar []string) {
 	for ours := range strings.FieldsSeq(meantFlags[typed]) {
 		if slices.Contains(names, ours) {
-			near = append(near, ours)
+			similar = append(similar, ours)
 		}
 	}
 	for _, name := range names {
-		if near == nil && len(typed) > 1 && slices.Contains(strings.Split(name, "-"), typed) {
-			return append(near, name)
+		if similar == nil && len(typed) > 1 && slices.Contains(strings.Split(name, "-"), typed) {
+			return append(similar, name)
 		}
 	}
-	if slip := config.Nearest(typed, names); near == nil && slip != "" && len(typed) > 1 {
-		near = append(near, slip)
+	if slip := nearest.Word(typed, names); similar == nil && slip != "" && len(typed) > 1 {
+		similar = append(similar, slip)
 	}
-	return near
+	return similar
 }
 
 // lacking are words for what no command does, and what to do instead.
@@ -96,22 +96,22 @@ func unknownCommand(cmd *cobra.Command, args []string) error {
 	if instead := lacking[cmd.CommandPath()+" "+args[0]]; instead != "" {
 		return usageError{text + "; " + instead}
 	}
-	near := ""
+	suggestion := ""
 	for ours, words := range meant[cmd.CommandPath()] {
 		if slices.Contains(strings.Fields(words), args[0]) {
-			near = "cmq " + ours
+			suggestion = "cmq " + ours
 		}
 	}
-	if near == "" {
-		if near = config.Nearest(args[0], available(cmd)); near == "" {
+	if suggestion == "" {
+		if suggestion = nearest.Word(args[0], available(cmd)); suggestion == "" {
 			return usageError{text + "; see: " + cmd.CommandPath() + " --help"}
 		}
-		near = cmd.CommandPath() + " " + near
+		suggestion = cmd.CommandPath() + " " + suggestion
 	}
 	for _, arg := range args[1:] {
-		near += " " + shellWord(arg)
+		suggestion += " " + shellWord(arg)
 	}
-	return usageError{text + "; did you mean: " + near}
+	return usageError{text + "; did you mean: " + suggestion}
 }
 
 // shellWord is s as it is typed.

@@ -61,7 +61,10 @@ func (w *worker) run(ctx context.Context) error {
 	if now.Err() != nil {
 		return quietError(exitInterrupted)
 	}
-	return w.fatal
+	if w.fatal != nil {
+		return w.fatal
+	}
+	return stopped(signalled)
 }
 
 // watch ends the commands at the second signal.

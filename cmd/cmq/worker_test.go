@@ -128,10 +128,15 @@ func (brokenOutput) Write([]byte) (int, error) { return 0, errors.New("disk full
 
 // TestSignalsWhileWorking: the first signal lets a command finish, the second one ends it, and its message comes again.
 func TestSignalsWhileWorking(t *testing.T) {
-	for signals, want := range map[int]struct {
+	for _, want := range []struct {
+		signals []syscall.Signal
 		code    int
 		settled string
-	}{1: {exitOK, "done"}, 2: {exitInterrupted, "back after 0"}} {
+	}{
+		{[]syscall.Signal{syscall.SIGTERM}, exitOK, "done"}, // a service manager
+		{[]syscall.Signal{syscall.SIGINT}, exitInterrupted, "done"},
+		{[]syscall.Signal{syscall.SIGTERM, syscall.SIGTERM}, exitInterrupted, "back after 0"},
+	} {
 		f, endpoint := newFakeService(t)
 		call(t, endpoint, "", "queue", "create", "q")
 		call(t, endpoint, "", "send", "q", "x")
@@ -144,10 +149,10 @@ func TestSignalsWhileWorking(t *testing.T) {
 			code <- a.run([]string{"receive", "q", "--follow", "--exec", "echo begun; read line <" + release})
 		}()
 		out.next("begun")
-		signalSelf(t, syscall.SIGTERM)
+		signalSelf(t, want.signals[0])
 		errs.next("once more")
-		if signals == 2 {
-			signalSelf(t, syscall.SIGTERM)
+		if len(want.signals) == 2 {
+			signalSelf(t, want.signals[1])
 		} else {
 			w, err := os.OpenFile(release, os.O_WRONLY, 0)
 			require.NoError(t, err)

@@ -64,6 +64,10 @@ groups:
         expr: cmq_peer_certificate_days_left < 14
         labels: {severity: warning}
         annotations: {summary: "the certificate of {{ $labels.instance }} for other nodes expires in {{ $value }} days"}
+      - alert: CmqClientCertificateExpires
+        expr: cmq_client_certificate_days_left < 14
+        labels: {severity: warning}
+        annotations: {summary: "the certificate of {{ $labels.instance }} for clients expires in {{ $value }} days"}
       - alert: CmqPlainLinks
         expr: cmq_peer_plain_links > 0
         for: 1d

@@ -76,13 +76,11 @@ func TestClampWait(t *testing.T) {
 	}
 }
 
-func TestRequestIDs(t *testing.T) {
-	a, b := NewRequestIDs(), NewRequestIDs()
-	if a.Next() == b.Next() {
-		t.Error("two start alike")
-	}
-	a.last.Store(1<<63 - 2)
-	if first, second := a.Next(), a.Next(); first != 1<<63-1 || second != 0 {
-		t.Errorf("%d, %d", first, second)
+// TestRequestIDsTellNothing: their distance is not the number of requests between them, and a signed number takes them.
+func TestRequestIDsTellNothing(t *testing.T) {
+	for range 100 {
+		if a, b := RequestID(), RequestID(); b-a < 1<<20 || a>>63 != 0 {
+			t.Errorf("%d, then %d", a, b)
+		}
 	}
 }

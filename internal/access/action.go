@@ -33,6 +33,7 @@ const (
 	SetJobState                  // ours
 	ListJob                      // ours
 	ListQueueLoad                // ours
+	ListEndpoint                 // ours
 	ConfirmTransaction           // ours; over TCP it is published
 	OpenSession                  // ours; over TCP too
 	CreateTopic
@@ -82,14 +83,15 @@ var actions = [ActionEnd]struct {
 	BatchDeleteMessage:                  {"BatchDeleteMessage", cmq.ErrDelete},
 	ChangeMessageVisibility:             {"ChangeMessageVisibility", cmq.ErrRelock},
 	BatchChangeMessageVisibility:        {"BatchChangeMessageVisibility", cmq.ErrRelock},
-	DeadLetterMessage:                   {"DeadLetterMessage", cmq.ErrRelock},
-	BatchDeadLetterMessage:              {"BatchDeadLetterMessage", cmq.ErrRelock},
+	DeadLetterMessage:                   {"DeadLetterMessage", cmq.ErrGiveUp},
+	BatchDeadLetterMessage:              {"BatchDeadLetterMessage", cmq.ErrGiveUp},
 	ListPreparedMessages:                {"ListPreparedMessages", cmq.ErrInternal},
 	PeekMessage:                         {"PeekMessage", cmq.ErrInternal},
 	StartJob:                            {"StartJob", cmq.ErrInternal},
 	SetJobState:                         {"SetJobState", cmq.ErrInternal},
 	ListJob:                             {"ListJob", cmq.ErrInternal},
 	ListQueueLoad:                       {"ListQueueLoad", cmq.ErrListQueue},
+	ListEndpoint:                        {"ListEndpoint", cmq.ErrInternal},
 	ConfirmTransaction:                  {"ConfirmTransaction", cmq.ErrConfirm},
 	OpenSession:                         {"OpenSession", cmq.ErrInternal},
 	CreateTopic:                         {"CreateTopic", cmq.ErrInternal},

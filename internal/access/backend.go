@@ -2,52 +2,199 @@ package access
 
 import (
 	"context"
+	"math"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// Backend carries out the actions of the API for an account (owner). Names have passed cmq.ValidName and numbers
-// their ranges in cmq.Limits. A refusal that the client caused is a *cmq.Error (found with errors.As); every
-// other error is a failure of the server, which the client sees as "failed". Calls end when ctx does.
-//
-// All methods that name a queue refuse with ErrQueueNotExist when the owner has no such queue.
-type Backend interface {
-	Messages
-	Topics
-	Agents
+// Backend is what doors call. Each method is the one of that name of an Unguarded, and says there what it does; it takes the Target that the
+// Guard made instead of names.
+type Backend struct{ Guard }
 
-	// CreateQueue refuses with ErrQueueExists, ErrQueueLimit, ErrQueueNameBusy, ErrRewindRetention and the
-	// dead-letter errors 10730, 10740 and 10780.
-	CreateQueue(ctx context.Context, owner, name string, settings cmq.QueueSettings) (cmq.QueueID, error)
+// NewBackend puts a guard before what carries out the actions.
+func NewBackend(u Unguarded) *Backend { return &Backend{Guard{u}} }
 
-	// ListQueues gives the owner's queues whose name contains search (any, if it is empty), in order of
-	// creation, then of name: total counts all of them, the list is the part [offset, offset+limit).
-	ListQueues(ctx context.Context, owner, search string, offset, limit int) (total int, queues []*cmq.Queue, err error)
+// at gives what carries out an action on the target.
+func (b *Backend) at(t *Target) Unguarded {
+	if t.by == nil {
+		panic("BUG: nobody was asked whether this is allowed")
+	}
+	return b.unguarded
+}
 
-	// QueueLoads gives what the owner's queues hold and do, counted and cut as ListQueues does it, after they were sorted. It refuses with
-	// ErrNotYet.
-	QueueLoads(ctx context.Context, owner string, order cmq.LoadOrder) (*cmq.LoadList, error)
+// Start puts a call to a queue or topic, or to what an agent delivers.
+func (b *Backend) Start(t Target, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+	to := b.at(&t)
+	if job, ok := call.(*cmq.Job); ok && job.Order != nil {
+		if err := b.feeds(&t, job.Order.Target); err != nil {
+			done(nil, err)
+			return cmq.Answered{}
+		}
+	}
+	t.by.Notes.started(&t, call)
+	if t.id != 0 {
+		return to.StartFor(t.owner, t.name, t.id, call, done)
+	}
+	return to.Start(t.owner, t.name, call, done)
+}
 
-	// QueueAttributes gives the queue, its DeadLetterName filled in, and the sum of its shards' counters.
-	QueueAttributes(ctx context.Context, owner, name string) (*cmq.Queue, cmq.ShardStatus, error)
+func (b *Backend) CreateQueue(ctx context.Context, t Target, settings cmq.QueueSettings) (cmq.QueueID, error) {
+	if err := b.mayUse(&t, &settings); err != nil {
+		return 0, err
+	}
+	return b.at(&t).CreateQueue(t.by.as(ctx), t.owner, t.name, settings)
+}
 
-	// SetQueueAttributes changes what settings gives and returns the queue after it, its DeadLetterName filled
-	// in. It refuses like CreateQueue.
-	SetQueueAttributes(ctx context.Context, owner, name string, settings cmq.QueueSettings) (*cmq.Queue, error)
+func (b *Backend) ListQueues(ctx context.Context, t Target, search string, offset, limit int) (total int, queues []*cmq.Queue, err error) {
+	return part(&t, offset, limit, func(offset, limit int) (int, []*cmq.Queue, error) {
+		return b.at(&t).ListQueues(ctx, t.owner, search, offset, limit)
+	}, b.seesQueue(&t))
+}
 
-	// DeleteQueue refuses with ErrDeadLetterInUse while the queue is some queue's dead-letter queue.
-	DeleteQueue(ctx context.Context, owner, name string) error
+func (b *Backend) QueueLoads(ctx context.Context, t Target, order cmq.LoadOrder) (*cmq.LoadList, error) {
+	if !t.by.Who.Root() {
+		order.Sees = func(name string) bool { return b.sees(&t, name, "") }
+	}
+	return b.at(&t).QueueLoads(ctx, t.owner, order)
+}
 
-	// DeadLetterSources lists the queues whose dead-letter queue is the named one; the rest as ListQueues.
-	DeadLetterSources(ctx context.Context, owner, name, search string, offset, limit int) (total int, queues []*cmq.Queue, err error)
+func (b *Backend) QueueAttributes(ctx context.Context, t Target) (*cmq.Queue, cmq.ShardStatus, error) {
+	return b.at(&t).QueueAttributes(ctx, t.owner, t.name)
+}
 
-	// UnbindDeadLetter clears the dead-letter policy of the named (source) queue; it refuses with
-	// ErrDeadLetterNotExist if it has none.
-	UnbindDeadLetter(ctx context.Context, owner, name string) error
+func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings cmq.QueueSettings) (*cmq.Queue, error) {
+	if err := b.mayUse(&t, &settings); err != nil {
+		return nil, err
+	}
+	return b.at(&t).SetQueueAttributes(t.by.as(ctx), t.owner, t.name, settings)
+}
 
-	// Jobs gives the newest job of each of the owner's queues that had one, by the queue's name. It refuses with ErrNotYet.
-	Jobs(ctx context.Context, owner string) ([]cmq.QueueJob, error)
+func (b *Backend) DeleteQueue(ctx context.Context, t Target) error {
+	return b.at(&t).DeleteQueue(t.by.as(ctx), t.owner, t.name)
+}
 
-	// QueueRoute gives the "host:port" addresses of the TCP door for the queue.
-	QueueRoute(ctx context.Context, owner, name string) ([]string, error)
+func (b *Backend) DeadLetterSources(ctx context.Context, t Target, search string, offset, limit int) (total int, queues []*cmq.Queue, err error) {
+	return part(&t, offset, limit, func(offset, limit int) (int, []*cmq.Queue, error) {
+		return b.at(&t).DeadLetterSources(ctx, t.owner, t.name, search, offset, limit)
+	}, b.seesQueue(&t))
+}
+
+func (b *Backend) UnbindDeadLetter(ctx context.Context, t Target) error {
+	return b.at(&t).UnbindDeadLetter(t.by.as(ctx), t.owner, t.name)
+}
+
+func (b *Backend) Jobs(ctx context.Context, t Target) ([]cmq.QueueJob, error) {
+	jobs, err := b.at(&t).Jobs(ctx, t.owner)
+	return slices.DeleteFunc(jobs, func(j cmq.QueueJob) bool { return !b.sees(&t, j.Queue, "") }), err
+}
+
+func (b *Backend) QueueRoute(ctx context.Context, t Target) ([]string, error) {
+	return b.at(&t).QueueRoute(ctx, t.owner, t.name)
+}
+
+// Endpoints may be asked for by whoever has a key.
+func (b *Backend) Endpoints() (http, tcp []string) { return b.unguarded.Endpoints() }
+
+func (b *Backend) CreateTopic(ctx context.Context, t Target, settings cmq.TopicSettings) (cmq.TopicID, error) {
+	return b.at(&t).CreateTopic(t.by.as(ctx), t.owner, t.name, settings)
+}
+
+func (b *Backend) ListTopics(ctx context.Context, t Target, search string, offset, limit int) (total int, topics []*cmq.Topic, err error) {
+	return part(&t, offset, limit, func(offset, limit int) (int, []*cmq.Topic, error) {
+		return b.at(&t).ListTopics(ctx, t.owner, search, offset, limit)
+	}, func(topic *cmq.Topic) bool { return b.sees(&t, topic.Name, "") })
+}
+
+func (b *Backend) TopicAttributes(ctx context.Context, t Target) (topic *cmq.Topic, messages int64, err error) {
+	return b.at(&t).TopicAttributes(ctx, t.owner, t.name)
+}
+
+func (b *Backend) SetTopicAttributes(ctx context.Context, t Target, settings cmq.TopicSettings) error {
+	return b.at(&t).SetTopicAttributes(t.by.as(ctx), t.owner, t.name, settings)
+}
+
+func (b *Backend) DeleteTopic(ctx context.Context, t Target) error {
+	return b.at(&t).DeleteTopic(t.by.as(ctx), t.owner, t.name)
+}
+
+func (b *Backend) TopicRoute(ctx context.Context, t Target) ([]string, error) {
+	return b.at(&t).TopicRoute(ctx, t.owner, t.name)
+}
+
+func (b *Backend) Subscribe(ctx context.Context, t Target, settings cmq.SubscriptionSettings) (cmq.SubscriptionID, error) {
+	if err := b.mayDeliver(&t, &settings); err != nil {
+		return 0, err
+	}
+	return b.at(&t).Subscribe(t.by.as(ctx), t.owner, t.name, t.subscription, settings)
+}
+
+func (b *Backend) ListSubscriptions(ctx context.Context, t Target, search string, offset, limit int) (total int, subscriptions []*cmq.Subscription, err error) {
+	return part(&t, offset, limit, func(offset, limit int) (int, []*cmq.Subscription, error) {
+		return b.at(&t).ListSubscriptions(ctx, t.owner, t.name, search, offset, limit)
+	}, func(s *cmq.Subscription) bool { return b.sees(&t, t.name, s.Name) })
+}
+
+func (b *Backend) SubscriptionAttributes(ctx context.Context, t Target) (subscription *cmq.Subscription, messages int64, err error) {
+	return b.at(&t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
+}
+
+func (b *Backend) SetSubscriptionAttributes(ctx context.Context, t Target, settings cmq.SubscriptionSettings) error {
+	if err := b.mayDeliver(&t, &settings); err != nil {
+		return err
+	}
+	return b.at(&t).SetSubscriptionAttributes(t.by.as(ctx), t.owner, t.name, t.subscription, settings)
+}
+
+func (b *Backend) ClearFilterTags(ctx context.Context, t Target) error {
+	return b.at(&t).ClearFilterTags(t.by.as(ctx), t.owner, t.name, t.subscription)
+}
+
+func (b *Backend) TestSubscription(ctx context.Context, t Target, body []byte) (*cmq.Trial, error) {
+	return b.at(&t).TestSubscription(ctx, t.owner, t.name, t.subscription, body)
+}
+
+func (b *Backend) Unsubscribe(ctx context.Context, t Target) error {
+	return b.at(&t).Unsubscribe(t.by.as(ctx), t.owner, t.name, t.subscription)
+}
+
+func (b *Backend) AgentSupplies(ctx context.Context, t Target, p cmq.Presence) (list []cmq.Supply, connected int, err error) {
+	list, connected, err = b.at(&t).AgentSupplies(ctx, t.owner, t.name, p)
+	return slices.DeleteFunc(list, func(s cmq.Supply) bool { return !b.sees(&t, s.Topic.Name, s.Subscription.Name) }), connected, err
+}
+
+func (b *Backend) seesQueue(t *Target) func(*cmq.Queue) bool {
+	return func(q *cmq.Queue) bool { return b.sees(t, q.Name, "") }
+}
+
+// part leaves out of a list what the caller may not see, and gives the part [offset, offset+limit) of the rest, and how many these are.
+func part[T any](t *Target, offset, limit int, list func(offset, limit int) (int, []T, error), sees func(T) bool) (int, []T, error) {
+	if t.by.Who.Root() {
+		return list(offset, limit)
+	}
+	_, all, err := list(0, math.MaxInt)
+	all = slices.DeleteFunc(all, func(v T) bool { return !sees(v) })
+	from := min(offset, len(all))
+	return len(all), all[from:min(from+limit, len(all))], err
+}
+
+// mayUse asks whether the queue that the settings name may get the dead letters.
+func (b *Backend) mayUse(t *Target, s *cmq.QueueSettings) error {
+	if s.DeadLetter == nil {
+		return nil
+	}
+	return b.feeds(t, s.DeadLetter.Queue)
+}
+
+// mayDeliver asks whether the queues that the settings name may get the messages, and those that nobody takes.
+func (b *Backend) mayDeliver(t *Target, s *cmq.SubscriptionSettings) error {
+	if s.Protocol != nil && *s.Protocol == cmq.ProtocolQueue && s.Endpoint != nil {
+		if err := b.feeds(t, *s.Endpoint); err != nil {
+			return err
+		}
+	}
+	if s.DeadLetter == nil {
+		return nil
+	}
+	return b.feeds(t, *s.DeadLetter)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/quota"
 )
 
 // Refusal gives the error of the catalogue that tells a client about err, which a Backend returned for the
@@ -22,4 +23,9 @@ func Refusal(action Action, err error) (refusal *cmq.Error, internal bool) {
 		return cmq.ErrThrottled, false
 	}
 	return actions[action].failure, true
+}
+
+// OverQuota is the refusal of a request that exceeds a quota.
+func OverQuota(e *quota.Excess) *cmq.Error {
+	return &cmq.Error{Code: cmq.ErrThrottled.Code, Module: cmq.ErrThrottled.Module, Text: cmq.ErrThrottled.Text + ": " + e.Error()}
 }

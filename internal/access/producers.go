@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -21,7 +22,7 @@ type Producer interface {
 	Address() string
 }
 
-// Queries is the part of a Backend that Producers needs.
+// Queries is the part of an Unguarded that Producers needs.
 type Queries interface {
 	Messages
 	// Transactional lists the owner's queues that take prepared messages.
@@ -70,6 +71,7 @@ func (q *producerQueue) has(number uint64) bool {
 type producerConn struct {
 	number uint64
 	name   string // of the queue, as this producer spells it
+	who    *auth.Principal
 	Producer
 }
 
@@ -101,14 +103,14 @@ func (p *Producers) Number(clientID []byte) uint64 {
 	return numberOf(clientID, p.next)
 }
 
-// Enter says that the connection with this number prepared messages in the owner's queue, or decided about some. It may be said again.
-func (p *Producers) Enter(owner, queue string, number uint64, to Producer) {
+// Enter says that the connection with this number prepared messages in the queue, or decided about some. It may be said again.
+func (p *Producers) Enter(queue Target, number uint64, to Producer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return
 	}
-	key := producerKey{owner, cmq.FoldName(queue)}
+	key := producerKey{queue.owner, cmq.FoldName(queue.name)}
 	q := p.queues[key]
 	if q == nil {
 		ctx, stop := context.WithCancel(p.ctx)
@@ -117,7 +119,7 @@ func (p *Producers) Enter(owner, queue string, number uint64, to Producer) {
 		p.wg.Go(func() { p.carry(ctx, q) })
 	}
 	if !q.has(number) {
-		q.conns = append(q.conns, producerConn{number, queue, to})
+		q.conns = append(q.conns, producerConn{number, queue.name, queue.by.Who, to})
 	}
 }
 
@@ -224,7 +226,7 @@ func (p *Producers) candidates(q *producerQueue, from cmq.Origin) []producerConn
 	}
 	q.turn++
 	first := q.turn % n
-	all := slices.Concat(q.conns[first:], q.conns[:first])
+	all := slices.DeleteFunc(slices.Concat(q.conns[first:], q.conns[:first]), func(c producerConn) bool { return c.who.KeyLost() })
 	distance := func(c producerConn) int {
 		switch {
 		case c.number == from.Conn && from.Node == p.node:

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -61,6 +62,18 @@ func (q *questions) list(name string, after cmq.MsgID, most int) (list []cmq.Pre
 	return list, nil
 }
 
+// me is who signs with the only key.
+var me = func() *auth.Principal {
+	who, _ := auth.NewVerifier(auth.Config{Keys: oneKey{}}).Connect([]byte("id"), nil, []byte(auth.SignConnect("", "id", "", false)), nil)
+	return who
+}()
+
+type oneKey struct{}
+
+func (oneKey) Key(id string) (*cmq.AccessKey, bool) {
+	return &cmq.AccessKey{ID: id, Owner: "me", Enabled: true}, true
+}
+
 func newQuestions() *questions {
 	return &questions{waits: map[string]int{}, give: make(chan []cmq.Query), fail: make(chan error)}
 }
@@ -103,15 +116,15 @@ func (q *questions) open() string {
 
 // seller is a connection that writes down what it is asked.
 type seller struct {
-	mu    sync.Mutex
-	gone  bool
-	asked []string
+	mu           sync.Mutex
+	disconnected bool
+	asked        []string
 }
 
 func (s *seller) Ask(queue string, id cmq.MsgID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gone {
+	if s.disconnected {
 		return false
 	}
 	s.asked = append(s.asked, fmt.Sprint(queue, " ", id))
@@ -141,9 +154,9 @@ func TestProducersAreAsked(t *testing.T) {
 		if one == 0 || one == two {
 			t.Fatal(one, two)
 		}
-		p.Enter("me", "Orders", one, &a)
-		p.Enter("me", "orders", two, &b)
-		p.Enter("me", "orders", two, &b)
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "Orders"}, one, &a)
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "orders"}, two, &b)
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "orders"}, two, &b)
 		if got := q.open(); got != "map[me/orders:1]" {
 			t.Fatal(got)
 		}
@@ -170,7 +183,7 @@ func TestProducersAreAsked(t *testing.T) {
 		a.asked, b.asked = nil, nil
 
 		// The sender is gone, and the door does not know yet.
-		a.gone = true
+		a.disconnected = true
 		q.give <- []cmq.Query{{ID: 5, Origin: cmq.Origin{Node: 3, Conn: one}}}
 		b.want(t, "orders 5")
 		p.Leave(one)
@@ -180,7 +193,7 @@ func TestProducersAreAsked(t *testing.T) {
 		if got := q.open(); got != "map[]" {
 			t.Fatal("nobody is there to be asked: ", got)
 		}
-		p.Enter("me", "orders", two, &b)
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "orders"}, two, &b)
 		if got := q.open(); got != "map[me/orders:1]" {
 			t.Fatal(got)
 		}
@@ -208,12 +221,12 @@ func TestClientsThatComeBackAreAsked(t *testing.T) {
 		q.broken = 3 // the node was stopped, and its sets have no leader yet
 		p := NewProducers(3, q, slog.New(slog.DiscardHandler))
 		defer p.Close()
-		var till, silent, consumer, gone seller
-		p.Return("me", p.Number([]byte("consumer")), &consumer)
+		var till, silent, consumer, disconnected seller
+		p.Return(me, p.Number([]byte("consumer")), &consumer)
 		number, left := p.Number([]byte("till")), p.Number([]byte("till"))
-		p.Return("me", number, &till)
-		p.Return("me", p.Number([]byte("till")), &silent)
-		p.Return("me", left, &gone)
+		p.Return(me, number, &till)
+		p.Return(me, p.Number([]byte("till")), &silent)
+		p.Return(me, left, &disconnected)
 		p.Leave(left)
 		<-time.After(900 * time.Millisecond)
 		till.want(t, "orders 5000")
@@ -221,7 +234,7 @@ func TestClientsThatComeBackAreAsked(t *testing.T) {
 		if got := q.open(); got != "map[]" {
 			t.Fatal("who has not answered takes questions: ", got)
 		}
-		p.Enter("me", "orders", number, &till) // it has answered
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "orders"}, number, &till) // it has answered
 		if got := q.open(); got != "map[me/orders:1]" {
 			t.Fatal(got)
 		}
@@ -236,7 +249,7 @@ func TestClientsThatComeBackAreAsked(t *testing.T) {
 		<-time.After(2 * lastReturnedPause)
 		silent.want(t)
 		consumer.want(t)
-		gone.want(t)
+		disconnected.want(t)
 		p.Leave(number)
 		if got := q.open(); got != "map[]" {
 			t.Fatal(got)
@@ -255,7 +268,7 @@ func TestProducersOutliveFailures(t *testing.T) {
 		p := NewProducers(3, q, slog.New(slog.DiscardHandler))
 		var a seller
 		number := p.Number(nil)
-		p.Enter("me", "q", number, &a)
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "q"}, number, &a)
 		for range 3 {
 			q.fail <- errors.New("no leader")
 			if got := q.open(); got != "map[]" {
@@ -273,7 +286,7 @@ func TestProducersOutliveFailures(t *testing.T) {
 		if got := q.open(); got != "map[]" {
 			t.Fatal(got)
 		}
-		p.Enter("me", "q", number, &a) // there is one of this name again
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "q"}, number, &a) // there is one of this name again
 		if got := q.open(); got != "map[me/q:1]" {
 			t.Fatal(got)
 		}
@@ -281,7 +294,7 @@ func TestProducersOutliveFailures(t *testing.T) {
 		if got := q.open(); got != "map[]" {
 			t.Fatal(got)
 		}
-		p.Enter("me", "q", number, &a)
+		p.Enter(Target{by: &Caller{Who: me}, owner: "me", name: "q"}, number, &a)
 		if got := q.open(); got != "map[]" {
 			t.Fatal(got)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -46,9 +47,10 @@ func clientOf(number uint64) uint64 { return number >> 32 }
 
 // Return says that the connection with this number has logged in. Its client may have prepared messages over another one, perhaps at
 // another node.
-func (p *Producers) Return(owner string, number uint64, to Producer) {
+func (p *Producers) Return(who *auth.Principal, number uint64, to Producer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	owner := who.Account()
 	if p.closed {
 		return
 	}
@@ -58,7 +60,7 @@ func (p *Producers) Return(owner string, number uint64, to Producer) {
 		p.returned[owner] = r
 		p.wg.Go(func() { p.recognize(owner, r) })
 	}
-	r.conns = append(r.conns, producerConn{number: number, Producer: to})
+	r.conns = append(r.conns, producerConn{number: number, who: who, Producer: to})
 	select {
 	case r.came <- struct{}{}:
 	default:

@@ -6,7 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// Topics is the part of a Backend that carries out the actions on topics and subscriptions. All methods that name a
+// Topics is the part of an Unguarded that carries out the actions on topics and subscriptions. All methods that name a
 // topic refuse with ErrTopicNotExist when the owner has no such topic, those that name a subscription as well with
 // ErrSubscriptionNotExist.
 type Topics interface {

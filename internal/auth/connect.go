@@ -3,48 +3,15 @@ package auth
 import (
 	"crypto/subtle"
 	"encoding/base64"
-	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// Session is what somebody has proved: that he knows the secret of a key.
-type Session struct {
-	key  *cmq.AccessKey
-	over chan struct{} // closed when the key does not hold any more; nil: it always does
-	used atomic.Bool   // since Used was called
-}
-
-// Owner is the account of the key.
-func (s *Session) Owner() string { return s.key.Owner }
-
-// Over is closed when the key was taken away, see Recheck.
-func (s *Session) Over() <-chan struct{} { return s.over }
-
-// Ended reports whether Over is closed.
-func (s *Session) Ended() bool {
-	select {
-	case <-s.over:
-		return true
-	default:
-		return false
-	}
-}
-
-func (s *Session) use() {
-	if !s.used.Load() { // most requests only read
-		s.used.Store(true)
-	}
-}
-
-// KeyID is the id of the key.
-func (s *Session) KeyID() string { return s.key.ID }
-
 // Connect verifies the signature with which a client of the TCP protocol logs in (docs/reference/tcp-protocol.md): the HMAC of its
 // client id, followed by the id of its key. There is no time stamp in it, so it is good for ever. The method is
 // HmacSHA256 or sha256, everything else is HmacSHA1. Refusals are those of Verify for the same reasons: ErrKeyUnknown,
-// ErrSignature, ErrKeyDisabled.
-func (v *Verifier) Connect(secretID, clientID, signature, method []byte) (*Session, *cmq.Error) {
+// ErrSignature, ErrKeyDisabled, ErrKeyExpired.
+func (v *Verifier) Connect(secretID, clientID, signature, method []byte) (*Principal, *cmq.Error) {
 	keyed, known := v.lookup(secretID)
 	sha256 := isSHA256(method)
 	h := keyed.get(sha256)
@@ -56,24 +23,39 @@ func (v *Verifier) Connect(secretID, clientID, signature, method []byte) (*Sessi
 	case !valid:
 		return nil, cmq.ErrSignature
 	}
-	return keyed.session()
+	return v.principal(keyed)
 }
 
-// Holds reports whether the session's key is still the same and switched on. It is asked for every request, and counts as a use.
-func (v *Verifier) Holds(s *Session) bool {
-	s.use()
-	key, known := v.config.Keys.Key(s.key.ID)
-	return known && (key == s.key || *key == *s.key)
+// Renew gives who the principal is now; nil if his key is not the same any more, or switched off. It is asked for every request, and counts
+// as a use.
+func (v *Verifier) Renew(p *Principal) *Principal {
+	p.use()
+	key, known := v.config.Keys.Key(p.key.ID)
+	switch {
+	case !known || !same(key, p.key) || v.expired(key):
+		return nil
+	case key.User == "":
+		return p
+	}
+	keyed, known := v.lookup([]byte(key.ID))
+	if !known || !same(keyed.key, p.key) {
+		return nil
+	}
+	return &keyed.proof
 }
 
-// Recheck ends the sessions whose keys were changed, switched off or taken away. It is called when keys may have changed, and reports
-// whether any session has ended since the last call.
+// Recheck ends what goes on for principals whose keys were changed, switched off or taken away, or have expired, or whose users have other rights now. It is
+// called when that may be so, and reports whether there were any since the last call.
 func (v *Verifier) Recheck() (ended bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for id, keyed := range v.keyed {
-		if key, known := v.config.Keys.Key(id); !known || key != keyed.key && *key != *keyed.key {
-			v.dropLocked(id)
+		if key, known := v.config.Keys.Key(id); !known || !same(key, keyed.key) {
+			v.dropLocked(id, cmq.ErrKeyDisabled)
+		} else if v.expired(key) {
+			v.dropLocked(id, cmq.ErrKeyExpired)
+		} else if !v.inForce(keyed) {
+			v.dropLocked(id, cmq.ErrNoMessage)
 		}
 	}
 	ended, v.ended = v.ended, false
@@ -113,6 +95,6 @@ func (h *hasher) base64() []byte {
 
 // SignConnect gives the signature with which a client logs in.
 func SignConnect(clientID, secretID, secret string, sha256 bool) string {
-	h := newKeyedHash("", &cmq.AccessKey{Secret: secret}).get(sha256)
+	h := newHashers(secret).get(sha256)
 	return string(h.signParts([]byte(clientID), []byte(secretID)))
 }

@@ -2,8 +2,10 @@ package auth
 
 import (
 	"testing"
+	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/policy"
 )
 
 // held are keys as a test holds them.
@@ -36,7 +38,7 @@ func TestConnect(t *testing.T) {
 		{"AKIDoff", client, SignConnect(client, "AKIDoff", "testSecretKey", false), "HmacSHA1", cmq.ErrKeyDisabled},
 	} {
 		s, refusal := v.Connect([]byte(row.id), []byte(row.client), []byte(row.signature), []byte(row.method))
-		if refusal != row.refusal || (s == nil) != (refusal != nil) || s != nil && (s.Owner() != "me" || s.KeyID() != row.id) {
+		if refusal != row.refusal || (s == nil) != (refusal != nil) || s != nil && (s.Account() != "me" || s.KeyID() != row.id) {
 			t.Errorf("%v: %v, %v", row, s, refusal)
 		}
 	}
@@ -45,17 +47,17 @@ func TestConnect(t *testing.T) {
 	}
 }
 
-func TestSessionEndsWithItsKey(t *testing.T) {
+func TestPrincipalEndsWithItsKey(t *testing.T) {
 	key := cmq.AccessKey{ID: "a", Secret: "s", Owner: "me", Enabled: true}
 	keys := held{"a": &key}
 	v := NewVerifier(Config{Keys: keys})
 	s, refusal := v.Connect([]byte("a"), nil, []byte(SignConnect("", "a", "s", false)), nil)
-	if refusal != nil || !v.Holds(s) {
-		t.Fatal("session does not hold", refusal)
+	if refusal != nil || v.Renew(s) != s {
+		t.Fatal("principal does not hold", refusal)
 	}
 	same := key
 	keys["a"] = &same
-	if !v.Holds(s) {
+	if v.Renew(s) != s {
 		t.Error("an equal key is another one")
 	}
 	for name, change := range map[string]func(*cmq.AccessKey){
@@ -63,13 +65,13 @@ func TestSessionEndsWithItsKey(t *testing.T) {
 	} {
 		changed := key
 		change(&changed)
-		if keys["a"] = &changed; v.Holds(s) {
-			t.Errorf("session holds although its key changed: %s", name)
+		if keys["a"] = &changed; v.Renew(s) != nil {
+			t.Errorf("principal holds although its key changed: %s", name)
 		}
 	}
 	delete(keys, "a")
-	if v.Holds(s) {
-		t.Error("session of a removed key holds")
+	if v.Renew(s) != nil {
+		t.Error("principal of a removed key holds")
 	}
 }
 
@@ -104,11 +106,11 @@ func TestKeysThatAreNotLoaded(t *testing.T) {
 	}
 }
 
-// TestRecheckEndsSessions: only those whose keys were taken away, and each once.
-func TestRecheckEndsSessions(t *testing.T) {
+// TestRecheckEndsPrincipals: only those whose keys were taken away, and each once.
+func TestRecheckEndsPrincipals(t *testing.T) {
 	keys := held{"a": {ID: "a", Secret: "s", Owner: "me", Enabled: true}, "b": {ID: "b", Secret: "s", Owner: "me", Enabled: true}}
 	v := NewVerifier(Config{Keys: keys})
-	connect := func(id string) *Session {
+	connect := func(id string) *Principal {
 		s, refusal := v.Connect([]byte(id), nil, []byte(SignConnect("", id, "s", false)), nil)
 		if refusal != nil {
 			t.Fatal(refusal)
@@ -119,7 +121,7 @@ func TestRecheckEndsSessions(t *testing.T) {
 	if used := v.Used(); len(used) != 2 || len(v.Used()) != 0 {
 		t.Errorf("used %v", used)
 	}
-	v.Holds(b)
+	v.Renew(b)
 	if used := v.Used(); len(used) != 1 || used[0] != "b" {
 		t.Errorf("used %v", used)
 	}
@@ -134,10 +136,72 @@ func TestRecheckEndsSessions(t *testing.T) {
 	}
 	keys["a"] = &cmq.AccessKey{ID: "a", Secret: "s", Owner: "me", Enabled: true}
 	if again := connect("a"); again.Ended() {
-		t.Error("a key that is back has a session that is over")
+		t.Error("a key that is back has a principal that is over")
 	}
 	keys["b"] = &cmq.AccessKey{ID: "b", Secret: "s", Owner: cmq.Operators, Enabled: true}
 	if _, refusal := v.Connect([]byte("b"), nil, []byte(SignConnect("", "b", "s", false)), nil); refusal != cmq.ErrPermission || !b.Ended() {
 		t.Errorf("an operator's key: %v", refusal)
 	}
 }
+
+// team is the keys of users, with what these may do.
+type team struct {
+	held
+	revision uint64
+	rights   map[string]*policy.Rights
+}
+
+func (t *team) Revision() uint64                  { return t.revision }
+func (t *team) Rights(user string) *policy.Rights { return t.rights[user] }
+
+// TestPrincipalEndsWithItsRights: who waits may ask again, and a connection that has logged in goes on with the new ones. Changes of others
+// are not noticed.
+func TestPrincipalEndsWithItsRights(t *testing.T) {
+	keys := &team{held: held{"a": {ID: "a", Secret: "s", Owner: "1", User: "7", Enabled: true}}, rights: map[string]*policy.Rights{"7": policy.For("7", nil)}}
+	v := NewVerifier(Config{Keys: keys})
+	before, refusal := v.Connect([]byte("a"), nil, []byte(SignConnect("", "a", "s", false)), nil)
+	if refusal != nil || before.Rights() != keys.rights["7"] || before.User() != "7" || before.Root() {
+		t.Fatal(before, refusal)
+	}
+	keys.revision++
+	if v.Recheck() || v.Renew(before) != before {
+		t.Error("ended by the change of another user's rights")
+	}
+	keys.revision++
+	keys.rights["7"] = policy.Root()
+	if !v.Recheck() || !before.Ended() || before.Refusal() != cmq.ErrNoMessage {
+		t.Errorf("goes on with rights that were taken away: %v, %v", before.Ended(), before.Refusal())
+	}
+	now := v.Renew(before)
+	if now == nil || now.Ended() || now.Rights() != keys.rights["7"] {
+		t.Errorf("not renewed: %v", now)
+	}
+	delete(keys.held, "a")
+	if v.Recheck(); v.Renew(now) != nil || now.Refusal() != cmq.ErrKeyDisabled {
+		t.Errorf("goes on without a key: %v", now.Refusal())
+	}
+}
+
+// TestKeyExpires: whoever has it is refused from then on, and what waits for him ends.
+func TestKeyExpires(t *testing.T) {
+	now := time.UnixMilli(1999)
+	v := NewVerifier(Config{Keys: held{"a": {ID: "a", Secret: "s", Owner: "1", Enabled: true, Expires: 2000}}, Clock: func() time.Time { return now }})
+	connect := func() (*Principal, *cmq.Error) {
+		return v.Connect([]byte("a"), nil, []byte(SignConnect("", "a", "s", false)), nil)
+	}
+	who, refusal := connect()
+	if refusal != nil || v.Recheck() || v.Renew(who) != who {
+		t.Fatal("refused before its time:", refusal)
+	}
+	now = now.Add(time.Millisecond)
+	if v.Renew(who) != nil || !v.Recheck() || !who.KeyLost() || who.Refusal() != cmq.ErrKeyExpired {
+		t.Error("goes on with a key that has expired:", who.Refusal())
+	}
+	if _, refusal = connect(); refusal != cmq.ErrKeyExpired {
+		t.Error(refusal)
+	}
+}
+
+func (*team) Root(string) *policy.Rights { return everything }
+
+var everything = policy.Root()

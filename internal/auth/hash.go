@@ -6,25 +6,35 @@ import (
 	"crypto/sha256"
 	"hash"
 	"sync"
+	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/policy"
 )
 
-// keyedHash holds ready hash states of one key: starting an HMAC from its key costs two more blocks and several
-// allocations, setting a used one back costs nothing.
+// keyedHash is a key that was used, and who signs with it.
 type keyedHash struct {
-	id     string // under which the key was found
-	key    *cmq.AccessKey
-	sha1   sync.Pool // *hasher
-	sha256 sync.Pool
-	proof  Session // of whoever signs with it
+	id  string // under which the key was found
+	key *cmq.AccessKey
+	*hashers
+	proof    Principal
+	revision atomic.Uint64 // of the rights that proof has, see Users
 }
 
-// session is that of somebody whose signature is right.
-func (k *keyedHash) session() (*Session, *cmq.Error) {
+// hashers are ready hash states of one key: starting an HMAC from its key costs two more blocks and several
+// allocations, setting a used one back costs nothing.
+type hashers struct {
+	sha1   sync.Pool // *hasher
+	sha256 sync.Pool
+}
+
+// principal is somebody whose signature is right.
+func (v *Verifier) principal(k *keyedHash) (*Principal, *cmq.Error) {
 	switch {
 	case !k.key.Enabled:
 		return nil, cmq.ErrKeyDisabled
+	case v.expired(k.key):
+		return nil, cmq.ErrKeyExpired
 	case k.key.Owner == cmq.Operators:
 		return nil, cmq.ErrPermission
 	}
@@ -32,22 +42,25 @@ func (k *keyedHash) session() (*Session, *cmq.Error) {
 	return &k.proof, nil
 }
 
-func newKeyedHash(id string, key *cmq.AccessKey) *keyedHash {
-	secret := []byte(key.Secret)
-	k := &keyedHash{id: id, key: key, proof: Session{key: key, over: make(chan struct{})}}
-	k.sha1.New = func() any { return &hasher{hash: hmac.New(sha1.New, secret)} }
-	k.sha256.New = func() any { return &hasher{hash: hmac.New(sha256.New, secret)} }
-	return k
+func (v *Verifier) expired(key *cmq.AccessKey) bool {
+	return key.Expires != 0 && key.Expired(v.config.Clock()) // most never do, and need no clock
 }
 
-func (k *keyedHash) get(sha256 bool) *hasher {
+func newHashers(secret string) *hashers {
+	return &hashers{
+		sha1:   sync.Pool{New: func() any { return &hasher{hash: hmac.New(sha1.New, []byte(secret))} }},
+		sha256: sync.Pool{New: func() any { return &hasher{hash: hmac.New(sha256.New, []byte(secret))} }},
+	}
+}
+
+func (k *hashers) get(sha256 bool) *hasher {
 	if sha256 {
 		return k.sha256.Get().(*hasher)
 	}
 	return k.sha1.Get().(*hasher)
 }
 
-func (k *keyedHash) put(h *hasher, sha256 bool) {
+func (k *hashers) put(h *hasher, sha256 bool) {
 	if sha256 {
 		k.sha256.Put(h)
 	} else {
@@ -88,9 +101,9 @@ func (v *Verifier) lookup(id []byte) (keyed *keyedHash, known bool) {
 	key, known := v.config.Keys.Key(kept.id)
 	switch {
 	case !known:
-		v.forget(kept.id)
+		v.forget(kept.id, cmq.ErrKeyDisabled)
 		return v.dummy, false
-	case kept.key == key || *kept.key == *key:
+	case same(kept.key, key) && v.inForce(kept):
 		return kept, true
 	}
 	return v.keep(kept.id, key), true
@@ -112,37 +125,77 @@ func (v *Verifier) first(id string) (keyed *keyedHash, known bool) {
 	return v.keep(id, key), true
 }
 
+// same tells whether a key is what it was.
+func same(a, b *cmq.AccessKey) bool { return a == b || *a == *b }
+
+// inForce tells whether the rights that were found for the key still count.
+func (v *Verifier) inForce(k *keyedHash) bool {
+	if v.users == nil {
+		return true
+	}
+	revision := v.users.Revision()
+	if k.revision.Load() == revision {
+		return true
+	}
+	if v.rightsOf(k.key) != k.proof.rights {
+		return false
+	}
+	k.revision.Store(revision)
+	return true
+}
+
+// rightsOf are those that count now for the user of a key.
+func (v *Verifier) rightsOf(key *cmq.AccessKey) *policy.Rights {
+	if key.User == "" {
+		return v.users.Root(key.Owner)
+	}
+	return v.users.Rights(key.User)
+}
+
+// keep makes a principal for the key as it is now.
 func (v *Verifier) keep(id string, key *cmq.AccessKey) *keyedHash {
-	keyed := newKeyedHash(id, key)
+	keyed := &keyedHash{id: id, key: key, proof: Principal{key: key, rights: v.root, over: make(chan struct{})}}
+	if v.users != nil {
+		keyed.revision.Store(v.users.Revision())
+		keyed.proof.rights = v.rightsOf(key)
+	} else if key.User != "" {
+		keyed.proof.rights = policy.For(key.User, nil) // none
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if other := v.keyed[id]; other != nil && *other.key == *key {
-		return other // somebody was faster
+	refusal := cmq.ErrKeyDisabled
+	if other := v.keyed[id]; other != nil && same(other.key, key) {
+		if other.proof.rights == keyed.proof.rights {
+			return other // somebody was faster
+		}
+		refusal, keyed.hashers = cmq.ErrNoMessage, other.hashers
+	} else {
+		keyed.hashers = newHashers(key.Secret)
 	}
-	v.dropLocked(id)
+	v.dropLocked(id, refusal)
 	v.keyed[id] = keyed
 	return keyed
 }
 
 // dropLocked forgets a key that is not what it was.
-func (v *Verifier) dropLocked(id string) {
+func (v *Verifier) dropLocked(id string, refusal *cmq.Error) {
 	if old := v.keyed[id]; old != nil {
-		close(old.proof.over)
+		old.proof.end(refusal)
 		v.ended = true
 		delete(v.keyed, id)
 	}
 }
 
-func (v *Verifier) forget(id string) {
+func (v *Verifier) forget(id string, refusal *cmq.Error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.dropLocked(id)
+	v.dropLocked(id, refusal)
 }
 
 // Sign gives the signature a client puts on the request: what Verify accepts. Parameters must be sorted; one
 // called Signature is passed over.
 func Sign(r *Request, secret string, sha256 bool) string {
 	tail, _ := appendTail(nil, r.Params, false)
-	h := newKeyedHash("", &cmq.AccessKey{Secret: secret}).get(sha256)
+	h := newHashers(secret).get(sha256)
 	return string(h.sign(r.Method, r.Host, r.Path, tail))
 }

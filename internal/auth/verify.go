@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/policy"
 )
 
 // Keys finds access keys. The value it gives must not change afterwards; a changed key is a new value.
@@ -19,6 +20,16 @@ type Keys interface {
 // that a key does not exist, which would make clients give up, but to ask another server.
 type Loading interface {
 	Loaded() bool
+}
+
+// Users is implemented by Keys of users that may not do everything. Without it these may do nothing.
+type Users interface {
+	// Revision grows with every change of what users may do.
+	Revision() uint64
+	// Rights are those of the user with this number. They are the same value for as long as they do not change.
+	Rights(user string) *policy.Rights
+	// Root are those of the account's root user: another value when other things are shared with the account.
+	Root(account string) *policy.Rights
 }
 
 // unknown is the refusal of an id that has no key.
@@ -61,11 +72,13 @@ type Verifier struct {
 	config Config
 	mu     sync.RWMutex
 	keyed  map[string]*keyedHash // by key id, only of keys that existed when last looked up
-	ended  bool                  // a session has, since Recheck was called
+	ended  bool                  // a principal has, since Recheck was called
 	dummy  *keyedHash
+	users  Users          // nil: only root users may do anything
+	root   *policy.Rights // what these may do
 
-	unsigned *Session  // of requests without a key, see Config.AppIDOwner
-	tails    sync.Pool // *[]byte
+	unsigned *Principal // of requests without a key, see Config.AppIDOwner
+	tails    sync.Pool  // *[]byte
 }
 
 // NewVerifier makes a Verifier.
@@ -73,13 +86,18 @@ func NewVerifier(config Config) *Verifier {
 	if config.Clock == nil {
 		config.Clock = time.Now
 	}
+	const secret = "no request is signed with this"
+	root := policy.Root()
+	users, _ := config.Keys.(Users)
 	return &Verifier{
 		config: config,
+		users:  users,
+		root:   root,
 		keyed:  make(map[string]*keyedHash),
-		dummy:  newKeyedHash("", &cmq.AccessKey{Secret: "no request is signed with this"}),
+		dummy:  &keyedHash{key: &cmq.AccessKey{Secret: secret}, hashers: newHashers(secret)},
 		tails:  sync.Pool{New: func() any { return new([]byte) }},
 
-		unsigned: &Session{key: &cmq.AccessKey{Owner: config.AppIDOwner}},
+		unsigned: &Principal{key: &cmq.AccessKey{Owner: config.AppIDOwner}, rights: root},
 	}
 }
 
@@ -92,10 +110,11 @@ func NewVerifier(config Config) *Verifier {
 //	ErrKeyUnknown        no such SecretId; ErrElsewhere if the keys are not loaded yet
 //	ErrSignature         the signature is not that of the key
 //	ErrKeyDisabled       it is, but the key is switched off
+//	ErrKeyExpired        or it has expired
 //	ErrPermission        the key is an operator's, which has no rights over messages
 //
 // A request of an unknown id costs as many hashes as one with a wrong signature.
-func (v *Verifier) Verify(r *Request) (*Session, *cmq.Error) {
+func (v *Verifier) Verify(r *Request) (*Principal, *cmq.Error) {
 	c, refusal := v.parseCommon(r.Params)
 	if refusal != nil {
 		return nil, refusal
@@ -114,7 +133,7 @@ func (v *Verifier) Verify(r *Request) (*Session, *cmq.Error) {
 	case !valid:
 		return nil, cmq.ErrSignature
 	}
-	return keyed.session()
+	return v.principal(keyed)
 }
 
 // common are the parameters that every signed request carries.

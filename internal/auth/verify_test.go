@@ -74,8 +74,8 @@ func TestWorkedExamples(t *testing.T) {
 			r := request(c.method, c.host, c.path, append(form(t, c.form), "Signature="+sent)...)
 			v := NewVerifier(Config{Keys: testKeys()})
 			for range 3 { // the second time the hash states are used ones
-				if s, err := v.Verify(r); err != nil || s.Owner() != c.owner {
-					t.Fatalf("session %v, error %v", s, err)
+				if s, err := v.Verify(r); err != nil || s.Account() != c.owner {
+					t.Fatalf("principal %v, error %v", s, err)
 				}
 			}
 		})
@@ -131,8 +131,8 @@ func TestCandidates(t *testing.T) {
 			r := signed(c.method, c.signedHost, c.signedPath)
 			r.Host, r.Path = c.host, c.path
 			s, err := v.Verify(r)
-			if c.want != (err == nil && s.Owner() == "alice") {
-				t.Errorf("session %v, error %v", s, err)
+			if c.want != (err == nil && s.Account() == "alice") {
+				t.Errorf("principal %v, error %v", s, err)
 			}
 		})
 	}
@@ -303,7 +303,7 @@ func TestAppIDMode(t *testing.T) {
 		t.Errorf("off by default: %v", err)
 	}
 	v := NewVerifier(Config{Keys: testKeys(), AppIDOwner: "lab"})
-	if s, err := v.Verify(r); err != nil || s.Owner() != "lab" || s.Ended() {
+	if s, err := v.Verify(r); err != nil || s.Account() != "lab" || s.Ended() {
 		t.Errorf("switched on: %v %v", s, err)
 	}
 	for _, items := range [][]string{{"Action=ListQueue"}, {"appId=7", "SecretId=" + exampleID}, {"appId=7", "Signature=x"}} {

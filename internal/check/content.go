@@ -129,8 +129,8 @@ func (c *checker) places(m *message) {
 			if d.op.Queue != own.name {
 				continue
 			}
-			gone := d.deleted != nil && !own.rewoundSince(d.deleted.Call, d.Enqueued)
-			if d.op.Call > dead.op.Return || gone {
+			deleted := d.deleted != nil && !own.rewoundSince(d.deleted.Call, d.Enqueued)
+			if d.op.Call > dead.op.Return || deleted {
 				c.broken("I9", "message %d came out of %s (receive %d, deleted %t) and of %s (receive %d)",
 					m.id, own.name, d.op.ID, d.deleted != nil, dead.op.Queue, dead.op.ID)
 				return

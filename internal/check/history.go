@@ -86,6 +86,7 @@ type Op struct {
 	Decisions []Decision    `json:"decisions,omitempty"`
 
 	Tags         []string      `json:"tags,omitempty"`
+	Headed       []bool        `json:"headed,omitempty"` // of a Publish: which messages have headers; none: no message has
 	Subscription *Subscription `json:"subscription,omitempty"`
 	Refused      string        `json:"refused,omitempty"` // of a Publish: NoSubscription or NoMatch
 
@@ -126,6 +127,8 @@ type Subscription struct {
 	Name  string   `json:"name"`
 	Queue string   `json:"queue"`
 	Tags  []string `json:"tags,omitempty"`
+
+	Headed bool `json:"headed,omitempty"` // and has headers
 }
 
 // Decision commits a prepared message or rolls it back.

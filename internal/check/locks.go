@@ -91,8 +91,8 @@ func (c *checker) counts(m *message) {
 			if before.released != nil {
 				least = before.Count
 			}
-			gone := before.deleted != nil || before.maybe != nil || q.deadLetters()
-			if gone && q.rewoundSince(before.op.Call, d.Enqueued) {
+			mayBeDeleted := before.deleted != nil || before.maybe != nil || q.deadLetters()
+			if mayBeDeleted && q.rewoundSince(before.op.Call, d.Enqueued) {
 				least = 1
 			}
 		}

@@ -49,7 +49,11 @@ func (s *subscription) surely(op *Op) bool { return s.end == nil || s.end.Call >
 
 func (s *subscription) perhaps(op *Op) bool { return s.end == nil || s.end.Return >= op.Call }
 
-func (s *subscription) wants(op *Op) bool {
+// wants is about one message of a publish.
+func (s *subscription) wants(op *Op, i int) bool {
+	if s.Headed && (len(op.Headed) == 0 || !op.Headed[i]) {
+		return false
+	}
 	return len(s.Tags) == 0 || slices.ContainsFunc(s.Tags, func(tag string) bool { return slices.Contains(op.Tags, tag) })
 }
 
@@ -75,17 +79,21 @@ func (c *checker) indexTopics() {
 // indexPublish makes sends of a publish.
 func (c *checker) indexPublish(op *Op) {
 	for _, s := range c.subscriptions[op.Queue] {
-		if !s.wants(op) || !s.perhaps(op) {
-			continue
-		}
-		send := &Op{ID: op.ID, Client: op.Client, Kind: Send, Queue: s.Queue, Phase: op.Phase, Call: op.Call, Return: op.Return, Outcome: op.Outcome, Bodies: op.Bodies}
-		switch {
-		case op.Outcome == OK && s.end != nil: // what it has not delivered ends with it
+		send := &Op{ID: op.ID, Client: op.Client, Kind: Send, Queue: s.Queue, Phase: op.Phase, Call: op.Call, Return: op.Return, Outcome: op.Outcome}
+		if op.Outcome == OK && s.end != nil { // what it has not delivered ends with it
 			send.Outcome, send.Return = Info, Never
-		case op.Outcome == OK:
-			send.IDs = op.IDs
 		}
-		c.indexSend(send)
+		for i, body := range op.Bodies {
+			if !s.wants(op, i) || !s.perhaps(op) {
+				continue
+			}
+			if send.Bodies = append(send.Bodies, body); send.Outcome == OK {
+				send.IDs = append(send.IDs, op.IDs[i])
+			}
+		}
+		if len(send.Bodies) > 0 {
+			c.indexSend(send)
+		}
 	}
 }
 
@@ -98,26 +106,33 @@ func (c *checker) publishes() {
 	}
 }
 
-func (c *checker) publish(op *Op) {
-	var there, wanted *subscription // for sure
-	mayBeThere, mayBeWanted := false, false
-	for _, s := range c.subscriptions[op.Queue] {
-		mayBeThere = mayBeThere || s.perhaps(op)
-		mayBeWanted = mayBeWanted || s.perhaps(op) && s.wants(op)
-		if s.surely(op) {
-			there = s
-			if s.wants(op) {
-				wanted = s
-			}
+// allWanted reports whether each message was wanted by a subscription that was there.
+func (c *checker) allWanted(op *Op, there func(*subscription, *Op) bool) bool {
+	for i := range op.Bodies {
+		if !slices.ContainsFunc(c.subscriptions[op.Queue], func(s *subscription) bool { return there(s, op) && s.wants(op, i) }) {
+			return false
 		}
 	}
+	return true
+}
+
+func (c *checker) publish(op *Op) {
+	var there *subscription // for sure
+	mayBeThere := false
+	for _, s := range c.subscriptions[op.Queue] {
+		mayBeThere = mayBeThere || s.perhaps(op)
+		if s.surely(op) {
+			there = s
+		}
+	}
+	wanted, mayBeWanted := c.allWanted(op, (*subscription).surely), c.allWanted(op, (*subscription).perhaps)
 	switch {
 	case op.Outcome == OK && !mayBeWanted:
 		c.broken("P2", "%s: publish %d with tags %v was confirmed, and no subscription wanted it", op.Queue, op.ID, op.Tags)
 	case op.Refused == NoSubscription && there != nil:
 		c.broken("P1", "%s: publish %d was told that there is no subscription, and there was %s", op.Queue, op.ID, there.Name)
-	case op.Refused == NoMatch && wanted != nil:
-		c.broken("P1", "%s: publish %d with tags %v was told that nobody wants it, and %s did", op.Queue, op.ID, op.Tags, wanted.Name)
+	case op.Refused == NoMatch && wanted:
+		c.broken("P1", "%s: publish %d with tags %v was told that nobody wants it, and somebody did", op.Queue, op.ID, op.Tags)
 	case op.Refused == NoMatch && !mayBeThere:
 		c.broken("P2", "%s: publish %d was told that nobody wants it, and there was no subscription at all", op.Queue, op.ID)
 	}

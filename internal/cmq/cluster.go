@@ -1,7 +1,9 @@
 package cmq
 
 import (
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -10,6 +12,7 @@ type Queue struct {
 	ID         QueueID
 	Name       string // as spelled at creation; compared without case
 	Owner      string // account
+	Creator    string // number of the user who made it; empty: the owner's root user, or that was not noted
 	Attributes QueueAttributes
 	Version    uint64 // grows with every change of Attributes
 	Created    time.Time
@@ -37,6 +40,14 @@ type Set struct {
 	Wanted []NodeID // who is to have them; nil: nothing changes
 	Former []NodeID // nodes that had one, or may have, ascending
 	Index  uint64   // of the entry of the set's log behind which Replicas were told
+	First  First
+}
+
+// First says since when the first node of a set is the first, if the nodes have changed places.
+type First struct {
+	Since   int64  // Unix milliseconds; 0: always
+	Before  NodeID // who was it before
+	Returns int    // how often in a row the one before became it again
 }
 
 // Holders are the nodes that have or get a replica.
@@ -48,6 +59,12 @@ func (s *Set) Holders() []NodeID {
 		}
 	}
 	return all
+}
+
+// MayVote reports whether a node may have a vote: it has or gets a replica, or was to get one and that is being taken back.
+func (s *Set) MayVote(id NodeID) bool {
+	takenBack := s.Wanted != nil && slices.Equal(s.Wanted, s.Replicas)
+	return slices.Contains(s.Holders(), id) || takenBack && slices.Contains(s.Former, id)
 }
 
 // New reports whether a node that is to have a replica never had one before.
@@ -64,12 +81,30 @@ type Node struct {
 	Admin string
 }
 
+// Hides reports whether an address that the node tells clients leads nowhere from other machines, though other nodes reach this one from there.
+func (n *Node) Hides(addr string) bool {
+	return n.Peer != "" && !isLoopback(n.Peer) && isLoopback(addr)
+}
+
+func isLoopback(addr string) bool {
+	host := addr[:max(0, strings.LastIndexByte(addr, ':'))]
+	ip, err := netip.ParseAddr(strings.Trim(host, "[]"))
+	return host == "localhost" || err == nil && ip.IsLoopback()
+}
+
 // AccessKey is a pair of id and secret that signs requests.
 type AccessKey struct {
 	ID      string
 	Secret  string
 	Owner   string // account, or Operators
+	User    string // whose key it is; empty: the root user's, who may do everything in the account
 	Enabled bool
+	Expires int64 // Unix milliseconds; 0: never
+}
+
+// Expired tells whether the key is of no use any more.
+func (k *AccessKey) Expired(now time.Time) bool {
+	return k.Expires != 0 && now.UnixMilli() >= k.Expires
 }
 
 // Operators is the owner of keys that have rights over the cluster: its nodes, keys and versions. They have none over messages, and those

@@ -25,6 +25,13 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code && t.Module == e.Module
 }
 
+// ErrDenied is ErrPermission with what is missing.
+func ErrDenied(what string) *Error {
+	e := *ErrPermission
+	e.Text += ": " + what
+	return &e
+}
+
 // Errors about the request as such.
 var (
 	ErrParameters   = &Error{4000, 10110, "request parameters error"}
@@ -32,7 +39,9 @@ var (
 	ErrPermission   = &Error{4000, 10461, "no cam authentication"}
 	ErrSignature    = &Error{4100, 10030, "authentication failed"}
 	ErrKeyDisabled  = &Error{4100, 10080, "secret id status error"}
+	ErrKeyExpired   = &Error{4100, 10080, "secret id status error: the key has expired"}
 	ErrKeyUnknown   = &Error{4100, 10270, "secret id is not existed"}
+	ErrNotPrivate   = &Error{4100, 11200, "this server takes only requests over TLS: begin its address with https:// or tcps://"}
 	ErrThrottled    = &Error{4420, 10250, "qps throttling"}
 	ErrFrequency    = &Error{4480, 10460, "exceed interface frequency limit, please slow down"}
 	ErrInternal     = &Error{6000, 10050, "server internal error"}
@@ -78,6 +87,7 @@ var (
 	ErrBodyEmpty     = &Error{4000, 10120, "message body can't be empty"}
 	ErrMsgSize       = &Error{4400, 10230, "exceed maximum message size"}
 	ErrBatchSize     = &Error{4470, 10300, "total message size exceed 1MB"}
+	ErrHeaderFilter  = &Error{4000, 10940, "filterHeader must be at most 16 times name=text or name, 1024 bytes in all, with names as headers have them"}                                                     // not published
 	ErrHeaders       = &Error{4000, 10930, "msgHeaders must be a json object of at most 16 texts without control characters, with names of letters, digits, -, _ and . of up to 64 bytes, 4096 bytes in all"} // not published
 	ErrDelayRange    = &Error{4000, 10692, "delay seconds is out of range"}
 	ErrDelayExpires  = &Error{4000, 10692, "delay seconds is out of range: the message would expire before it can be received; raise msgRetentionSeconds of the queue, or finish the upgrade of the cluster: cmq cluster version --finalize"}
@@ -106,6 +116,13 @@ var (
 	ErrRelock          = &Error{6000, 10810, "change message visibility failed"}
 	ErrVisibilityPart  = &Error{6010, 10820, "change message visibility partially failed"}
 	ErrVisibilityBatch = &Error{6020, 10830, "batch change message visibility failed"}
+)
+
+// Errors of messages that are given up, which the published service does not have either: when the server failed, for some handles, and for all.
+var (
+	ErrGiveUp      = &Error{6000, 10970, "dead-letter message failed"}
+	ErrGiveUpPart  = &Error{6010, 10980, "dead-letter message partially failed"}
+	ErrGiveUpBatch = &Error{6020, 10990, "batch dead-letter message failed"}
 )
 
 // Errors about transactions. ErrNotPrepared answers a decision about a message that is not prepared: it never was, or it
@@ -159,9 +176,22 @@ var (
 
 // Errors about access keys, which the published service changes elsewhere.
 var (
-	ErrLastKey   = &Error{4490, 10860, "the last enabled key of an account stays; make another one first"}
+	ErrLastKey   = &Error{4490, 10860, "the last enabled key of the root user of an account stays; make another one first"}
 	ErrKeyExists = &Error{4460, 10870, "secret id is already existed"}
 	ErrKeyLimit  = &Error{4450, 10880, "number of keys has reached the limit"}
+)
+
+// Errors about accounts, users and policies, which the published service changes elsewhere too.
+var (
+	ErrAccountNotExist = &Error{4440, 11000, "account is not existed"}
+	ErrAccountExists   = &Error{4460, 11010, "account is already existed"}
+	ErrAccountInUse    = &Error{4490, 11020, "the account has queues or topics; delete them first"}
+	ErrUserNotExist    = &Error{4440, 11030, "user is not existed"}
+	ErrUserExists      = &Error{4460, 11040, "user is already existed"}
+	ErrPolicyNotExist  = &Error{4440, 11050, "policy is not existed"}
+	ErrPolicyExists    = &Error{4460, 11060, "policy is already existed, or was changed meanwhile"}
+	ErrPolicyInUse     = &Error{4490, 11070, "the policy is attached to users; detach it from them first"}
+	ErrRightsLimit     = &Error{4450, 11080, "number of accounts, users, policies or grants has reached the limit"}
 )
 
 // Errors about jobs, which move or delete messages; the published service has none.

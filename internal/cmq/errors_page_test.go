@@ -42,10 +42,12 @@ var explanations = []explained{
 
 	{ErrParameters, "there are more than 256 parameters; over TCP: the request lacks its body", "look at how the request is made"},
 	{ErrNoAction, "`Action` is missing", "add it"},
-	{ErrPermission, "the key is an operator's, which has no rights over messages", "use an access key of the account"},
+	{ErrPermission, "the user whose key it is has no right to this; what follows in the text says which right, and how to find out why. Or the key is an operator's, which has no rights over messages", "ask whoever manages the users of the account"},
 	{ErrSignature, "the signature does not fit, or the time stamp is too far from the server's clock", "see [When the signature is refused](api/README.md#when-the-signature-is-refused)"},
 	{ErrKeyDisabled, "the access key is switched off", "ask the operator, or use another one"},
+	{ErrKeyExpired, "that was said when it was made", "ask the operator for another one"},
 	{ErrKeyUnknown, "there is no access key of this id", "look at `SecretId`, and at which cluster is asked"},
+	{ErrNotPrivate, "the client spoke no TLS, and `tls.required` is set. Over HTTP the status is 400", "change the address; see [TLS for clients](../operate/security.md#tls-for-clients)"},
 	{ErrThrottled, "the server has too much to do", "repeat in a moment"},
 	{ErrElsewhere, "this node has lost contact with the others, or has just started", "repeat at another node"},
 	{ErrLate("HOW MUCH"), "less than 1 KB of the request came in a second, nothing for 30 s, or not all in 5 minutes", "repeat over a better line, or send less at once"},
@@ -79,6 +81,7 @@ var explanations = []explained{
 	{ErrDeadLetterInUse, "the queue gets dead letters of others", "[unbind](api/queues.md#unbinddeadletterqueue) them first"},
 	{ErrDeadLetterQueue, "`deadLetterQueue` is missing in the policy, or no text", "give the name of a queue"},
 	{ErrDeadLetterPolicy, "`policy` is missing, or neither 0 nor 1", "give one of them"},
+	{ErrHeaderFilter, "what a subscription [wants of headers](api/topics.md#headers) is too much, or no such text", "see what is possible"},
 	{ErrHeaders, "the [headers](api/messages.md#headers) of a message are too many or too long, or no JSON object of texts", "see what is possible; a name may be there once, in whatever case"},
 	{ErrNoDeadLetters, "a message was to go to the dead-letter queue, and the queue has none; the message stays locked", "set a [deadLetterPolicy](api/queues.md#dead-letter-policy), or delete the message"},
 	{ErrDeadLetterBinds, "6 queues have this dead-letter queue already", "make another one"},
@@ -95,8 +98,11 @@ var explanations = []explained{
 	{ErrDiskFull, "most of the queue's nodes have hardly any room on their disks", "repeat later; receives and deletes make room"},
 
 	{ErrRelock, "no answer came in time; the lock may have changed", "repeat"},
+	{ErrGiveUp, "no answer came in time; the message may be a dead letter", "repeat"},
 	{ErrVisibilityPart, "some handles of a batch were refused, the other locks have changed", "see `errorList`"},
 	{ErrVisibilityBatch, "all handles of a batch were refused", "see `errorList`"},
+	{ErrGiveUpPart, "some handles of a batch were refused, the other messages are dead letters", "see `errorList`"},
+	{ErrGiveUpBatch, "all handles of a batch were refused", "see `errorList`"},
 
 	{ErrNotPrepared, "no such message waits for a decision: it never did, or it is decided", "nothing, if the decision was repeated"},
 	{ErrNotAllowed, "a prepared message cannot have a delay or be of a session; a dead-letter queue cannot be transactional", "do without"},
@@ -137,6 +143,15 @@ var explanations = []explained{
 	{ErrNoJob, "the queue had no job, or a newer one, or the job is over", "nothing"},
 	{ErrLastKey, "`cmq key` only: without this key nobody could use the account", "make another key first"},
 	{ErrKeyExists, "`cmq key` only: there is a key of this id", "use another id"},
+	{ErrAccountNotExist, "`cmq account`, `cmq user` and `cmq policy` only: there is no account of this name or number", "look at `cmq account list`"},
+	{ErrAccountExists, "`cmq account` only: there is an account of this name", "use another name"},
+	{ErrAccountInUse, "`cmq account` only: an account is deleted when it is empty", "delete its queues and topics"},
+	{ErrUserNotExist, "`cmq user`, `cmq policy` and `cmq key` only: the account has no such user", "look at `cmq user list`"},
+	{ErrUserExists, "`cmq user` only: the account has a user of this name", "use another name"},
+	{ErrPolicyNotExist, "`cmq policy` and `cmq user` only: the account has no such policy, or the user does not have it", "look at `cmq policy list`"},
+	{ErrPolicyExists, "`cmq policy` only: the account has a policy of this name, or somebody else has just changed it", "look at it with `cmq policy show`, and replace it with `--replace`"},
+	{ErrPolicyInUse, "`cmq policy` only: without the policy its users would have other rights", "detach it from them with `cmq policy detach`"},
+	{ErrRightsLimit, "`cmq account`, `cmq user` and `cmq policy` only: there are as many as [there may be](../operate/accounts.md#limits)", "delete some"},
 	{ErrMembers, "`cmq node` only: somebody else, or the cluster itself, was faster", "look at it with `cmq node status`, and try again when that is over"},
 	{ErrNodeRemoved, "a node that was taken out of the cluster came back", "give it a number that was never used and an empty data directory: `cmq node add` says how"},
 	{ErrKeyLimit, "`cmq key` only: the cluster has as many keys as it takes", "delete some"},
@@ -149,7 +164,7 @@ func outcome(e *Error) string {
 		return "not what `errorList` names"
 	case e.Code == 6000 && e != ErrGetQueue && e != ErrListQueue:
 		return "unknown"
-	case e == ErrDeletePart || e == ErrVisibilityPart || e == ErrConfirmPart:
+	case e == ErrDeletePart || e == ErrVisibilityPart || e == ErrGiveUpPart || e == ErrConfirmPart:
 		return "in part"
 	}
 	return "no"

@@ -75,6 +75,38 @@ func HeaderMap(headers []byte) (all map[string]string) {
 	return all
 }
 
+// HeaderOf finds a header by its name in any case.
+func HeaderOf(all map[string]string, name string) (text string, there bool) {
+	for n, text := range all {
+		if strings.EqualFold(n, name) {
+			return text, true
+		}
+	}
+	return "", false
+}
+
+// Bounds of what a subscription asks of headers.
+const (
+	MaxHeaderFilters     = 16
+	MaxHeaderFilterBytes = 1 << 10 // of all together: each subscription is in the metadata of every node
+)
+
+// CheckHeaderFilter refuses what is no filter by headers: "name=text" wants a header to be this text, and "name" wants there to be one. A
+// message must have what is wanted of every name; of several texts for one name, one.
+func CheckHeaderFilter(filter []string) *Error {
+	size := 0
+	for _, want := range filter {
+		name, text, _ := strings.Cut(want, "=")
+		if size += len(want); !validHeader(name) || !utf8.ValidString(text) || strings.ContainsFunc(text, isControl) {
+			return ErrHeaderFilter
+		}
+	}
+	if len(filter) > MaxHeaderFilters || size > MaxHeaderFilterBytes {
+		return ErrHeaderFilter
+	}
+	return nil
+}
+
 // HeadersIn are the headers of the messages that a call brings: none, or those of each.
 func HeadersIn(call Call) [][]byte {
 	switch c := call.(type) {

@@ -65,10 +65,11 @@ const (
 	JobDone      // it has looked at everything it was to look at
 	JobCancelled // somebody ended it; what it had moved stays where it is
 	JobStopped   // it ended itself, because what it moved came back dead
+	JobFailed    // it ended itself, because the queue to which it moved is gone; what had not arrived there stays
 )
 
 // Known reports whether there is such a state.
-func (s JobState) Known() bool { return s >= JobRuns && s <= JobStopped }
+func (s JobState) Known() bool { return s >= JobRuns && s <= JobFailed }
 
 // Over reports whether the job will do nothing any more.
 func (s JobState) Over() bool { return s >= JobDone }

@@ -36,6 +36,9 @@ const (
 	KindListLoads
 	KindGiveUp
 	KindListReplicas
+	KindReportUsage
+	KindAskReplica
+	KindReadMeters
 
 	KindEnd // one more than the last kind
 )
@@ -62,6 +65,8 @@ var kinds = [KindEnd]traits{
 	KindPeek:         {new: empty[Peek], repeatable: true, since: Level2},
 	KindListLoads:    {new: empty[ListLoads], repeatable: true, since: CountsByQueue},
 	KindListReplicas: {new: empty[ListReplicas], repeatable: true, since: ChangesMembers},
+	KindAskReplica:   {new: empty[AskReplica], repeatable: true, since: ChangesMembers},
+	KindReadMeters:   {new: empty[ReadMeters], repeatable: true, since: CountsUse},
 	// These look at versions, ids and numbers that never come back.
 	KindOpenShard: {new: empty[OpenShard], repeatable: true},
 	KindSetShard:  {new: empty[SetShard], repeatable: true},
@@ -81,8 +86,9 @@ var kinds = [KindEnd]traits{
 	// are put again when their interval is over.
 	KindReceive: {new: empty[Receive], repeatable: true},
 	KindQueries: {new: empty[Queries], repeatable: true},
-	// It says the same as the next one will.
-	KindAttend: {new: empty[Attend], repeatable: true},
+	// These say the same as the next ones will.
+	KindAttend:      {new: empty[Attend], repeatable: true},
+	KindReportUsage: {new: empty[ReportUsage], repeatable: true, since: ChangesMembers},
 	// A second one would store messages twice (Send without a session, Prepare, Publish), fence off the session that the first opened,
 	// or undo what came after the first one's answer (Clear, Rewind); a command to the controller may be refused because of itself.
 	KindSend:         {new: empty[Send]},

@@ -133,7 +133,7 @@ type QueueLoad struct {
 type LoadList struct {
 	Total   int       // queues that match, listed or not
 	Unknown int       // those of them that are not Known
-	Sum     QueueLoad // of the others, without a queue. Dead letters count once for each queue that shares them
+	Sum     QueueLoad // of the others, without a queue. Dead letters count once, however many queues share them
 	Queues  []QueueLoad
 }
 
@@ -142,6 +142,7 @@ type LoadOrder struct {
 	Search        string // in their names
 	By            string // one of LoadOrders; empty: in the order in which they were made
 	Offset, Limit int
+	Sees          func(name string) bool // leaves out queues; nil: none
 }
 
 // LoadOrders are what queues can be sorted by: the names from a to z, and most of all others first.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Peek looks at messages as they stand. Nothing changes (a linearizable read). Reply: Messages, Payload: a Peeked.
@@ -54,12 +53,8 @@ func (p *Peek) hasHeader(m *Message) bool {
 	if p.Header == "" {
 		return true
 	}
-	for name, value := range HeaderMap(m.Headers) {
-		if strings.EqualFold(name, p.Header) {
-			return p.HeaderValue == nil || *p.HeaderValue == value
-		}
-	}
-	return false
+	value, there := HeaderOf(HeaderMap(m.Headers), p.Header)
+	return there && (p.HeaderValue == nil || *p.HeaderValue == value)
 }
 
 // lower is the text with small ASCII letters.

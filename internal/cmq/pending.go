@@ -42,7 +42,7 @@ func Await(ctx context.Context, start func(done func(*Reply, error)) Pending) (*
 }
 
 // Background does in a goroutine what takes several answers, and gives done the outcome.
-func Background(do func(context.Context) (*Reply, error), done func(*Reply, error)) Pending {
+func Background[T any](do func(context.Context) (T, error), done func(T, error)) Pending {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()

@@ -1,12 +1,28 @@
 package cmq
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // ListReplicas asks the leader of a set how its replicas stand. Its request has no Shard. Reply: Numbers, see ReadReplicas.
 type ListReplicas struct{}
 
 // Kind implements Call.
 func (*ListReplicas) Kind() Kind { return KindListReplicas }
+
+// AskReplica asks the leader of a set for what its replicas ask each other, for a backup. Its request has no Shard. Reply: Payload; none: what Who
+// copies is not kept any more.
+type AskReplica struct {
+	Who      uint64 // that is no node's number
+	Question []byte // a message between replicas
+	// Apart is for how long, from now on, no messages come to the set from others, and none that went there are forgotten. The question is answered
+	// when nothing of that kind is under way. Negative: they may again.
+	Apart time.Duration
+}
+
+// Kind implements Call.
+func (*AskReplica) Kind() Kind { return KindAskReplica }
 
 // Replica is one of a set, as its leader sees it.
 type Replica struct {

@@ -369,6 +369,8 @@ type Source struct {
 	DequeueCount int
 	Cause        Cause  // why it died; empty: that was below level TellsDeaths
 	Why          string // what was said by who gave it up
+
+	Since time.Time // when it came to the queue from which a job has moved it, in whole milliseconds; zero: it has not been moved since it died
 }
 
 // ShardStatus are the counters of one shard at one moment.

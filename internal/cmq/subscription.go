@@ -50,7 +50,7 @@ func (s *Subscription) ShardAttributes(t *Topic) ShardAttributes {
 
 // Subscriber is what the subscription's shard needs to know beside its attributes. t is its topic.
 func (s *Subscription) Subscriber(t *Topic) *Subscriber {
-	return &Subscriber{Topic: t.ID.Shard(), Filter: t.Filter, Tags: s.Tags, Keys: s.Keys, Forward: s.Protocol == ProtocolQueue}
+	return &Subscriber{Topic: t.ID.Shard(), Filter: t.Filter, Tags: s.Tags, Keys: s.Keys, Headers: s.Headers, Forward: s.Protocol == ProtocolQueue}
 }
 
 // Equal reports whether both say the same.
@@ -58,7 +58,8 @@ func (s *Subscriber) Equal(o *Subscriber) bool {
 	if s == nil || o == nil {
 		return s == o
 	}
-	return s.Topic == o.Topic && s.Filter == o.Filter && s.Forward == o.Forward && slices.Equal(s.Tags, o.Tags) && slices.Equal(s.Keys, o.Keys)
+	return s.Topic == o.Topic && s.Filter == o.Filter && s.Forward == o.Forward && slices.Equal(s.Tags, o.Tags) && slices.Equal(s.Keys, o.Keys) &&
+		slices.Equal(s.Headers, o.Headers)
 }
 
 // Apply changes what the settings give, except the filter, which is chosen once.
@@ -82,6 +83,9 @@ func (s *SubscriptionSettings) Apply(p *Subscription, deadLetter QueueID) {
 	}
 	if s.Keys != nil {
 		p.Keys = append([]string(nil), *s.Keys...)
+	}
+	if s.Headers != nil {
+		p.Headers = append([]string(nil), *s.Headers...)
 	}
 	s.applyPush(&p.Push, deadLetter)
 	if p.Protocol == ProtocolQueue {

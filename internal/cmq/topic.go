@@ -55,6 +55,7 @@ type Topic struct {
 	ID           TopicID
 	Name         string // as spelled at creation; compared without case, among topics only
 	Owner        string // account
+	Creator      string // as for a Queue
 	Set          SetID  // where its messages and those of its subscriptions are
 	Filter       FilterType
 	MaxMsgSize   int // bytes
@@ -121,6 +122,7 @@ type Subscription struct {
 	Format   Format
 	Tags     []string // for FilterTags; none: every message
 	Keys     []string // for FilterKeys
+	Headers  []string // what headers must be like as well, see CheckHeaderFilter
 	Push     PushAttributes
 	Version  uint64 // grows with every change
 	Created  time.Time
@@ -170,6 +172,7 @@ type SubscriptionSettings struct {
 	Format      *Format
 	Tags        *[]string
 	Keys        *[]string
+	Headers     *[]string
 	Secret      *string
 	Rate        *int64
 	Concurrency *int64
@@ -186,6 +189,8 @@ type Subscriber struct {
 	Filter FilterType
 	Tags   []string
 	Keys   []string
+	// Headers are from level HasHeaders on, see CheckHeaderFilter.
+	Headers []string
 	// Forward says that messages are due for delivery to a queue from the moment they are here: they are handed out by
 	// KindDeadList with numbers, one for each, so that each arrives once. They cannot be received.
 	Forward bool

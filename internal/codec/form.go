@@ -94,6 +94,25 @@ func (f *Form) Bool(v *bool) {
 	}
 }
 
+// BoolAnd is a Bool that also says whether there is more than a release before knew: without more it is the same byte as Bool.
+func (f *Form) BoolAnd(v, more *bool) {
+	if f.Writes {
+		b := byte(0)
+		if *v {
+			b |= 1
+		}
+		if *more {
+			b |= 2
+		}
+		f.Out = append(f.Out, b)
+		return
+	}
+	b := f.Reader.Byte()
+	if *v, *more = b&1 != 0, b&2 != 0; b > 3 {
+		f.Fail()
+	}
+}
+
 // Text is a text behind its length.
 func (f *Form) Text(v *string) {
 	if f.Writes {

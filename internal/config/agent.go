@@ -18,6 +18,9 @@ type Agent struct {
 	SecretID      string   `koanf:"secret_id" doc:"Id of an access key of the account that owns the topics."`
 	SecretKey     string   `koanf:"secret_key" doc:"Secret of the access key." secret:"true"`
 	SecretKeyFile string   `koanf:"secret_key_file" doc:"File that holds the secret of the access key, instead of secret_key."`
+	ServerCA      string   `koanf:"server_ca" doc:"File with the certificates of the authorities that the nodes are trusted by at https:// endpoints. Empty: those of the system."`
+	ClientCert    string   `koanf:"client_cert" doc:"File with the certificate of the agent, if the nodes want one."`
+	ClientKey     string   `koanf:"client_key" doc:"File with the private key of client_cert."`
 
 	Push     AgentPush `koanf:"push"`
 	Log      Log       `koanf:"log"`

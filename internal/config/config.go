@@ -21,12 +21,16 @@ type Config struct {
 	HTTP     Listener `koanf:"http" about:"clients over HTTP"`
 	TCP      Listener `koanf:"tcp" about:"clients over the TCP protocol"`
 	Peer     Peers    `koanf:"peer"`
+	TLS      TLS      `koanf:"tls"`
 	Admin    Listener `koanf:"admin" about:"health, metrics and administration"`
+	Console  Console  `koanf:"console"`
 	Auth     Auth     `koanf:"auth"`
 	Log      Log      `koanf:"log"`
 	Storage  Storage  `koanf:"storage"`
 	Push     Push     `koanf:"push"`
 	Limits   Limits   `koanf:"limits"`
+	Usage    Usage    `koanf:"usage"`
+	Audit    Audit    `koanf:"audit"`
 	Shutdown Shutdown `koanf:"shutdown"`
 
 	idAt, secretAt string
@@ -38,6 +42,8 @@ func (c *Config) KeyFrom() (idAt, secretAt string) { return c.idAt, c.secretAt }
 // Node says who this server is.
 type Node struct {
 	ID uint64 `koanf:"id" doc:"Number of this node, 1 or more, unique in the cluster and never given to another data directory."`
+
+	Zone string `koanf:"zone" doc:"What fails together with this node, such as a rack, a room or a data center: any name. The replicas of a set are in different zones if there are enough. Empty: the node shares none with others."`
 }
 
 // Cluster says who belongs together.
@@ -46,8 +52,8 @@ type Cluster struct {
 	Nodes []Peer `koanf:"nodes" doc:"Where to look for the cluster: a list of {id, peer} with this node in it; as flag or variable \"1=host:port,2=host:port\". A new cluster needs all its nodes in it, and the same list on each. Who holds what is the cluster's own knowledge: a longer list changes nothing about that. Empty: this node is a cluster of its own."`
 	Join  bool   `koanf:"join" doc:"Never found a cluster: join one that is running, which cluster.nodes names some nodes of; its access keys and limits count. The node takes requests and passes them on; it is given replicas as far as the others have more of them."`
 
-	Balance      string        `koanf:"balance" doc:"on: replicas are spread over all nodes, and replaced when their node has been away for cluster.replace_after. off: they stay where they are until cmq node drain. Give all nodes the same." oneof:"on off"`
-	ReplaceAfter time.Duration `koanf:"replace_after" doc:"After what time other nodes get the replicas of one that does not answer, in a cluster of four or more, and never while two are away. 0s: never."`
+	Balance      string        `koanf:"balance" doc:"on: replicas are spread over all nodes, led where there is least to do, and replaced when their node has been away for cluster.replace_after. off: they stay where they are until cmq node drain. Give all nodes the same." oneof:"on off"`
+	ReplaceAfter time.Duration `koanf:"replace_after" doc:"After what time other nodes get the replicas of one that does not answer, in a cluster of four or more; never while another node or a whole zone is missing. 0s: never."`
 
 	SecretFile string `koanf:"secret_file" doc:"File with the secret of the cluster, the same on every node; cmq cluster secret makes it. By it nodes prove that they belong together. Only the user of this node may be able to read it, and it lies outside data_dir."`
 }
@@ -64,6 +70,14 @@ type Listener struct {
 	Advertise string `koanf:"advertise" doc:"host:port that others are told for %s, if it is not the listening address."`
 }
 
+// TLS is how clients are served, over HTTP and the TCP protocol.
+type TLS struct {
+	CertFile     string `koanf:"cert_file" doc:"Certificate that clients see, in PEM, with those between it and its authority. With it https:// and tcps:// work on the same ports as http:// and tcp://. A changed file counts within a minute, or at a SIGHUP."`
+	KeyFile      string `koanf:"key_file" doc:"Private key of tls.cert_file."`
+	Required     bool   `koanf:"required" doc:"Clients that do not speak TLS are refused."`
+	ClientCAFile string `koanf:"client_ca_file" doc:"Certificates of authorities. Clients that speak TLS need a certificate that one of them has signed, beside their access key. Empty: they need none."`
+}
+
 // Peers is how this node and the others talk to each other.
 type Peers struct {
 	Listener `about:"the other nodes of the cluster"`
@@ -75,7 +89,20 @@ type Peers struct {
 	CAFile   string `koanf:"ca_file" doc:"Certificates of the authorities that sign the certificates of nodes."`
 }
 
-// Off as an address opens no listener.
+// Console is the pages for browsers.
+type Console struct {
+	Path string `koanf:"path" doc:"Path of the web console at http.addr, with a slash at both ends. It can stay as it is behind a proxy that takes a part of the path away. \"off\": there is no console."`
+}
+
+// At is the path of the console; empty: there is none.
+func (c *Console) At() string {
+	if c.Path == Off {
+		return ""
+	}
+	return c.Path
+}
+
+// Off as an address opens no listener, and as the path of the console none.
 const Off = "off"
 
 // Auth is the key every new cluster begins with, and how signatures are checked.
@@ -140,6 +167,16 @@ type Limits struct {
 	TCPIdleTimeout     time.Duration `koanf:"tcp_idle_timeout" doc:"A TCP connection on which the client says nothing for so long, not even a heartbeat, is closed; also one that takes so long for one frame."`
 }
 
+// Usage is what was counted of queues and topics.
+type Usage struct {
+	Retention time.Duration `koanf:"retention" doc:"For how long the cluster keeps what went through queues and topics each hour, for cmq usage. If nodes differ, the longest counts."`
+}
+
+// Audit is what the cluster notes of who has done what.
+type Audit struct {
+	Retention time.Duration `koanf:"retention" doc:"For how long the cluster keeps who has changed what, for cmq audit. If nodes differ, the longest counts."`
+}
+
 // Shutdown says how the server stops.
 type Shutdown struct {
 	Deadline time.Duration `koanf:"deadline" doc:"After SIGTERM or Ctrl-C the node hands over leadership and ends open requests; it exits after this time at the latest. A second signal ends it at once." reload:"yes"`
@@ -155,11 +192,14 @@ func Default() Config {
 		TCP:      Listener{Addr: "127.0.0.1:7671"},
 		Peer:     Peers{Listener: Listener{Addr: "127.0.0.1:7672"}},
 		Admin:    Listener{Addr: "127.0.0.1:7673"},
+		Console:  Console{Path: "/console/"},
 		Auth:     Auth{ClockSkew: 2 * time.Hour},
 		Log:      Log{Level: "info", Format: "auto"},
 		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute},
 		Push:     Push{HostConnections: 256, SMTPTLS: "starttls", SMSContentType: "application/json"},
 		Limits:   Limits{QueuesPerOwner: 1000, TopicsPerOwner: 1000, SubscriptionsPerTopic: 500, RequestBytes: 4 << 20, TCPConnections: 20_000, TCPUnauthenticated: 1000, TCPAuthTimeout: 10 * time.Second, TCPIdleTimeout: time.Minute},
+		Usage:    Usage{Retention: 90 * 24 * time.Hour},
+		Audit:    Audit{Retention: 90 * 24 * time.Hour},
 		Shutdown: Shutdown{Deadline: 45 * time.Second},
 	}
 }

@@ -72,9 +72,12 @@ func TestEveryKeyCanBeSetEverywhere(t *testing.T) {
 		if k.Name == "cluster.join" {
 			env = append([]string{"CMQ_CLUSTER_NODES=1=a:1,2=b:2"}, env...)
 		}
-		value := map[string]string{"node.id": "7", "cluster.join": "true", "cluster.balance": "off", "cluster.replace_after": "9s", "cluster.nodes": "1=a:1", "log.level": "error", "log.format": "json",
+		if k.Name == "tls.required" {
+			env = append([]string{"CMQ_TLS_CERT_FILE=cert.pem", "CMQ_TLS_KEY_FILE=key.pem"}, env...)
+		}
+		value := map[string]string{"node.id": "7", "cluster.join": "true", "tls.required": "true", "cluster.balance": "off", "cluster.replace_after": "9s", "cluster.nodes": "1=a:1", "log.level": "error", "log.format": "json", "console.path": "/a/b/",
 			"push.allow": "10.0.0.0/8", "push.smtp_tls": "off", "peer.tls": "off", "push.host_connections": "9", "limits.queues_per_owner": "9", "limits.topics_per_owner": "9", "limits.subscriptions_per_topic": "9", "limits.request_bytes": "70000", "shutdown.deadline": "9s", "auth.clock_skew": "9s", "storage.scrub_pause": "9s",
-			"limits.tcp_connections": "9", "limits.tcp_unauthenticated": "9", "limits.tcp_strangers": "9", "limits.tcp_auth_timeout": "9s", "limits.tcp_idle_timeout": "9s"}[k.Name]
+			"limits.tcp_connections": "9", "limits.tcp_unauthenticated": "9", "limits.tcp_strangers": "9", "limits.tcp_auth_timeout": "9s", "limits.tcp_idle_timeout": "9s", "usage.retention": "99h", "audit.retention": "99h"}[k.Name]
 		if value == "" && strings.HasPrefix(k.Name, "storage.") {
 			value = "1048577"
 		}
@@ -189,6 +192,8 @@ func TestProblems(t *testing.T) {
 			want: `configuration: CMQ_SECRET_KEY: auth.secret_key has blanks or characters outside ASCII`},
 		"no connections": {env: keyEnv, args: []string{"--push-host-connections=-1"},
 			want: `configuration: --push-host-connections: push.host_connections is -1; at least 1, or 0 for any number`},
+		"a console where clients are": {env: keyEnv, args: []string{"--console-path=/"},
+			want: `configuration: --console-path: console.path is "/"; it is a path like /console/, or off`},
 		"proof without a secret": {env: keyEnv, args: []string{"--peer-tls=require"},
 			want: `configuration: --peer-tls: peer.tls is require, but there is no secret by which nodes could prove that they belong to the cluster; name it with cluster.secret_file`},
 		"no topics": {env: keyEnv, args: []string{"--limits-topics-per-owner=0", "--limits-subscriptions-per-topic=-1"},
@@ -320,13 +325,6 @@ func TestAdvertised(t *testing.T) {
 	require.Equal(t, host+":80", config.Listener{}.Advertised("[::]:80"))
 	require.Equal(t, "10.0.0.1:80", config.Listener{}.Advertised("10.0.0.1:80"))
 	require.Equal(t, "me:1", config.Listener{Advertise: "me:1"}.Advertised("10.0.0.1:80"))
-}
-
-func TestNearest(t *testing.T) {
-	words := []string{"receive", "send", "delete"}
-	require.Equal(t, "receive", config.Nearest("recieve", words))
-	require.Equal(t, "send", config.Nearest("sned", words))
-	require.Empty(t, config.Nearest("bench", words))
 }
 
 func TestReferenceIsCurrent(t *testing.T) {

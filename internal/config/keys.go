@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/opencmq/cmq/internal/nearest"
 )
 
 // Key is one setting.
@@ -277,7 +279,7 @@ func parsePeer(e any) (p Peer, err error) {
 		case "peer":
 			p.Addr = fmt.Sprint(v)
 		default:
-			return p, fmt.Errorf("unknown key %q%s", name, didYouMean(name, []string{"id", "peer"}))
+			return p, fmt.Errorf("unknown key %q%s", name, nearest.Hint(name, []string{"id", "peer"}))
 		}
 	}
 	return p, nil

@@ -20,6 +20,8 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/opencmq/cmq/internal/nearest"
 )
 
 // maxFile bounds the configuration file; a real one has a few kilobytes.
@@ -313,8 +315,8 @@ func (l *loader) walk(path, prefix string, m *yaml.Node) (twice bool) {
 			l.unknown++
 		default:
 			l.unknown++
-			l.blamed[Nearest(name, l.names())] = true // it is missing only because of this
-			l.report(at, "", fmt.Sprintf("unknown key %q%s", name, didYouMean(name, l.names())))
+			l.blamed[nearest.Word(name, l.names())] = true // it is missing only because of this
+			l.report(at, "", fmt.Sprintf("unknown key %q%s", name, nearest.Hint(name, l.names())))
 		}
 	}
 	return twice
@@ -336,8 +338,8 @@ func (l *loader) environ(environ []string) {
 		if byEnv[name] != "" || l.aliases[name] != "" || !strings.HasPrefix(name, "CMQ_") {
 			continue
 		}
-		if near := Nearest(name, names); near != "" && distance(name, near) <= 2 {
-			l.report(name, "", fmt.Sprintf("unknown variable; did you mean %q?", near))
+		if suggestion := nearest.Word(name, names); suggestion != "" && nearest.Distance(name, suggestion) <= 2 {
+			l.report(name, "", fmt.Sprintf("unknown variable; did you mean %q?", suggestion))
 		}
 	}
 	p := env.Provider(".", env.Opt{

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"net"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/dispatch/push/guard"
+	"github.com/opencmq/cmq/internal/nearest"
 	"github.com/opencmq/cmq/internal/secret"
 )
 
@@ -18,6 +20,7 @@ func (c *Config) Validate() Problems {
 	v := validator{c: c}
 	v.node()
 	v.listeners()
+	v.console()
 	v.key()
 	v.numbers()
 	v.choices(Keys(), reflect.ValueOf(v.c).Elem())
@@ -42,6 +45,7 @@ func (v *validator) node() {
 	if c.Node.ID == 0 {
 		v.report("node.id", "is 0; nodes are numbered from 1")
 	}
+	v.printable("node.zone", c.Node.Zone)
 	if c.Cluster.Name == "" {
 		v.report("cluster.name", "is empty")
 	}
@@ -60,6 +64,12 @@ func (v *validator) node() {
 	}
 	if slices.Contains(files, "") && !none {
 		v.report("peer.cert_file", "peer.key_file and peer.ca_file belong together; give all three or none")
+	}
+	if (c.TLS.CertFile == "") != (c.TLS.KeyFile == "") {
+		v.report("tls.cert_file", "and tls.key_file belong together; give both or none")
+	}
+	if c.TLS.CertFile == "" && (c.TLS.Required || c.TLS.ClientCAFile != "") {
+		v.report("tls.cert_file", "is empty, and without a certificate nobody can speak TLS")
 	}
 	if len(c.Cluster.Nodes) == 0 {
 		return
@@ -110,6 +120,15 @@ func (v *validator) listeners() {
 		if !strings.HasSuffix(l.Addr, ":0") {
 			used[l.Addr] = l.name
 		}
+	}
+}
+
+// consolePath is a path that looks the same however it is written, and is not the root, where clients of the API are.
+var consolePath = regexp.MustCompile(`^(/[A-Za-z0-9_-][A-Za-z0-9._-]*)+/$`)
+
+func (v *validator) console() {
+	if path := v.c.Console.Path; path != Off && !consolePath.MatchString(path) {
+		v.report("console.path", "is %q; it is a path like /console/, or off", path)
 	}
 }
 
@@ -176,6 +195,11 @@ func (v *validator) numbers() {
 	if n := v.c.Limits.SubscriptionsPerTopic; n < 1 {
 		v.report("limits.subscriptions_per_topic", "is %d; at least 1", n)
 	}
+	for key, d := range map[string]time.Duration{"usage.retention": v.c.Usage.Retention, "audit.retention": v.c.Audit.Retention} {
+		if d < 24*time.Hour || d > 10*366*24*time.Hour {
+			v.report(key, "is %v; from 24h to ten years", d)
+		}
+	}
 	if n := v.c.Limits.RequestBytes; n < 64<<10 || n > 64<<20 {
 		v.report("limits.request_bytes", "is %d; from 65536 to 67108864", n)
 	}
@@ -230,7 +254,7 @@ func (v *validator) choices(keys []Key, values reflect.Value) {
 	for _, k := range keys {
 		s := format(values.FieldByIndex(k.field))
 		if len(k.oneof) > 0 && s != k.Default && !slices.Contains(k.oneof, s) {
-			v.report(k.Name, "is %q; one of %s%s", s, strings.Join(k.oneof, ", "), didYouMean(s, k.oneof))
+			v.report(k.Name, "is %q; one of %s%s", s, strings.Join(k.oneof, ", "), nearest.Hint(s, k.oneof))
 		}
 	}
 }

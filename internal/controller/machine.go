@@ -25,7 +25,9 @@ type MachineConfig struct {
 	Read func(done func(error))
 	// Leader tells who leads, for those who ask here instead; 0: not known. May be nil.
 	Leader func() cmq.NodeID
-	Logger *slog.Logger
+	// OnRecords is told on the leader that there are records for a ledger, in this outbox. It must not block. Nil: nobody brings them there.
+	OnRecords func(outbox cmq.ShardID)
+	Logger    *slog.Logger
 }
 
 // Machine is the replicated state machine of set 0 (see set.Machine, whose rules apply) and the queue of
@@ -89,7 +91,14 @@ func (m *Machine) Submit(req cmq.Request, done func(*cmq.Reply, error)) {
 }
 
 func newWaiter(req cmq.Request, done func(*cmq.Reply, error)) (waiter, error) {
+	ledger, _ := req.Shard.Outbox()
 	call, ok := req.Call.(*cmq.Meta)
+	switch other := req.Call.(type) {
+	case *cmq.DeadList:
+		return waiter{query: query{kind: queryRecords, ledger: ledger, most: other.Max}, done: done}, nil
+	case *cmq.Forget:
+		return waiter{command: meta.Encode(&meta.Forget{Ledger: ledger, Number: other.Number}), done: done}, nil
+	}
 	if !ok {
 		return waiter{}, fmt.Errorf("%w: the controller takes no request of kind %d", meta.ErrFormat, req.Call.Kind())
 	}
@@ -129,6 +138,9 @@ func (m *Machine) read(w waiter) {
 }
 
 func (m *Machine) answerQuery(q query) *cmq.Reply {
+	if q.kind == queryRecords {
+		return m.listRecords(q)
+	}
 	r := &cmq.Reply{Number: m.state.Version()}
 	if !q.asksForMore() || q.have == r.Number {
 		return r
@@ -151,6 +163,7 @@ func (m *Machine) Lead(term uint64) {
 		m.enqueue(waiter{command: meta.Encode(&meta.Raise{Level: cmq.NewestLevel}), done: func(*cmq.Reply, error) {}})
 	}
 	m.cfg.Board.setLeading(true)
+	m.announceRecords()
 }
 
 func (m *Machine) bootstrapped(r *cmq.Reply, err error) {
@@ -233,7 +246,10 @@ func (m *Machine) SetAhead(ms int64) {
 func (m *Machine) SetSpace(set.Space) {}
 
 // Settle notes who has replicas of sets, on a machine that nobody drives (see set.Inherit).
-func (m *Machine) Settle(holders map[cmq.SetID][]cmq.NodeID) { m.state.Settle(holders) }
+func (m *Machine) Settle(holders []cmq.Set) { m.state.Settle(holders) }
+
+// Resettle makes a node the only one, on a machine that nobody drives.
+func (m *Machine) Resettle(node cmq.NodeID) { m.state.Resettle(node) }
 
 // StartImage keeps the state as it is, which costs nothing.
 func (m *Machine) StartImage() { m.image = m.state.Freeze() }
@@ -298,6 +314,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	replies := m.applyAll(batch)
 	m.cfg.Board.put(m.state.Table())
 	m.answer(mine, replies)
+	m.announceRecords()
 }
 
 // applyAll replies with the version of the table that has all of the batch, because that is what is published.

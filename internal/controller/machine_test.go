@@ -361,12 +361,12 @@ func TestQueriesUseReadIndex(t *testing.T) {
 	for _, done := range pending[:3] {
 		done(nil)
 	}
-	gone := errors.New("gone")
-	pending[3](gone)
+	lost := errors.New("gone")
+	pending[3](lost)
 	require.Equal(t, version, sync.reply.Number)
 	require.Empty(t, same.reply.Payload)
 	require.Equal(t, m.state.Encode(), table.reply.Payload)
-	require.Equal(t, gone, failed.err)
+	require.Equal(t, lost, failed.err)
 }
 
 func TestRefusedBootstrapIsSaid(t *testing.T) {

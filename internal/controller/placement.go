@@ -14,21 +14,31 @@ type Situation struct {
 	Nodes []Place // of the cluster, ascending
 	// Balance spreads the replicas over all nodes and replaces those of nodes that are away. Without it only draining nodes lose theirs.
 	Balance bool
+	Now     int64     // Unix milliseconds
+	Next    cmq.SetID // number of the next new set; 0: there are none left
+	Making  bool      // a new set is being made
 }
 
 // Place is a node that has replicas, or may get some.
 type Place struct {
 	Node     cmq.NodeID
 	Up       bool // it answers now
-	Away     bool // it has not answered for so long that its replicas are to be replaced
+	Away     bool // it has not answered for so long that others are to get its replicas, see lost
 	Draining bool
 	Heir     cmq.NodeID // who gets its replicas; 0: whoever has the fewest
 	Force    bool       // it loses them also where no other node can take them
-	Gone     bool       // it has not answered for so long that nothing new is given to it
-	Full     bool       // its disk is getting full
+	Absent   bool       // it has not answered for so long that nothing new is given to it
+	Zone     string     // what fails together with it; empty: no other node
+
+	Directory uint64 // number of its data directory; 0: not known
+
+	Full   bool                 // its disk is, or nothing is known of it
+	Room   uint64               // bytes that its disk takes before it is full
+	Stored map[cmq.SetID]uint64 // bytes of its replicas
+	Leads  map[cmq.SetID]uint64 // the sets that it leads, with the messages a second that it stores, gives out and deletes
 }
 
-// Move gives a set other replicas.
+// Move gives a set other replicas, or makes a new one: then nobody Was.
 type Move struct {
 	Set         cmq.SetID
 	Was, Wanted []cmq.NodeID
@@ -48,31 +58,43 @@ func (s *Situation) NextMove() *Move {
 			return m
 		}
 	}
-	if !s.Balance || slices.ContainsFunc(s.Nodes, func(p Place) bool { return !p.Up }) {
+	if !s.Balance || s.Making || slices.ContainsFunc(s.Nodes, func(p Place) bool { return !p.Up }) {
 		return nil
 	}
-	return s.evened()
-}
-
-// Plan lists the moves that follow each other if nothing else happens.
-func (s *Situation) Plan() (moves []Move) {
-	next := *s
-	next.Sets = slices.Clone(s.Sets)
-	for i := range next.Sets { // what is under way comes to its end
-		if w := next.Sets[i].Wanted; w != nil {
-			next.Sets[i].Replicas, next.Sets[i].Wanted = w, nil
+	if m := s.anotherSet(); m != nil {
+		return m
+	}
+	for i := range s.Sets {
+		if m := s.spread(&s.Sets[i]); m != nil {
+			return m
 		}
 	}
-	for len(moves) < len(s.Sets)*len(s.Nodes) {
+	if m := s.relieved(); m != nil {
+		return m
+	}
+	return s.balance()
+}
+
+// Plan lists the moves that follow each other if nothing else happens, and how it is then.
+func (s *Situation) Plan() (moves []Move, next *Situation) {
+	next = &Situation{Sets: slices.Clone(s.Sets), Nodes: slices.Clone(s.Nodes), Balance: s.Balance, Now: s.Now, Next: s.Next, Making: s.Making}
+	for _, set := range s.Sets { // what is under way comes to its end
+		if set.Wanted != nil {
+			next.follow(&Move{Set: set.ID, Was: set.Replicas, Wanted: set.Wanted})
+		}
+	}
+	for len(moves) < (len(s.Sets)+len(s.Nodes))*len(s.Nodes) {
 		m := next.NextMove()
+		if m == nil {
+			m = next.Relief()
+		}
 		if m == nil {
 			break
 		}
 		moves = append(moves, *m)
-		i := slices.IndexFunc(next.Sets, func(o cmq.Set) bool { return o.ID == m.Set })
-		next.Sets[i].Replicas = m.Wanted
+		next.follow(m)
 	}
-	return moves
+	return moves, next
 }
 
 func (s *Situation) place(id cmq.NodeID) Place {
@@ -85,7 +107,7 @@ func (s *Situation) place(id cmq.NodeID) Place {
 // cancelled takes back a change whose newcomer is gone.
 func (s *Situation) cancelled(set *cmq.Set) *Move {
 	for _, id := range set.Wanted {
-		if p := s.place(id); !slices.Contains(set.Replicas, id) && (p.Gone || p.Away || p.Draining) {
+		if p := s.place(id); !slices.Contains(set.Replicas, id) && (p.Absent || p.Draining) {
 			return &Move{set.ID, set.Replicas, set.Replicas, fmt.Sprintf("node %d, which was to get a replica, does not answer or is to lose its own", id)}
 		}
 	}
@@ -94,35 +116,32 @@ func (s *Situation) cancelled(set *cmq.Set) *Move {
 
 // repaired replaces replicas on nodes that are to lose theirs, and adds some where there are fewer than there should be.
 func (s *Situation) repaired(set *cmq.Set) *Move {
-	useful := 0
-	for _, p := range s.Nodes {
-		if !p.Draining && !(p.Away && s.Balance) {
-			useful++
-		}
-	}
-	want := min(maxReplicas, useful)
+	want := min(maxReplicas, s.useful())
 	if len(set.Replicas) == 1 && want == 2 { // two are worse than one: neither may fail
 		want = 1
 	}
 	wanted, why := slices.Clone(set.Replicas), ""
 	for i := 0; i < len(wanted); i++ {
 		p := s.place(wanted[i])
-		if !p.Draining && !(p.Away && s.Balance) {
+		if !p.Draining && !s.lost(&p) {
 			continue
 		}
 		why = fmt.Sprintf("node %d is to lose its replicas", p.Node)
 		if !p.Draining {
 			why = fmt.Sprintf("node %d has been away for long", p.Node)
 		}
-		if next, ok := s.heir(p, wanted); ok {
-			wanted[i] = next
-		} else if rest := slices.Delete(slices.Clone(wanted), i, i+1); p.Draining && p.Force && len(rest) > 0 && s.up(rest) == len(rest) {
+		rest := slices.Delete(slices.Clone(wanted), i, i+1)
+		if next, ok := s.heir(set, p, rest); ok {
+			if wanted[i] = next; p.Heir != 0 && p.Heir != next {
+				why += fmt.Sprintf("; node %d cannot take this one, or has it", p.Heir)
+			}
+		} else if p.Draining && p.Force && len(rest) > 0 && s.up(rest) == len(rest) && !s.crowded(set, rest) {
 			wanted = rest
 			i--
 		}
 	}
 	for s.Balance && len(wanted) < want {
-		next, ok := s.best(wanted)
+		next, ok := s.best(set, wanted, 0)
 		if !ok {
 			break
 		}
@@ -132,6 +151,16 @@ func (s *Situation) repaired(set *cmq.Set) *Move {
 		return nil
 	}
 	return &Move{set.ID, set.Replicas, wanted, why}
+}
+
+// useful is how many nodes may have replicas.
+func (s *Situation) useful() (n int) {
+	for i := range s.Nodes {
+		if p := &s.Nodes[i]; !p.Draining && !s.lost(p) {
+			n++
+		}
+	}
+	return n
 }
 
 // up is how many of the nodes answer.
@@ -145,21 +174,22 @@ func (s *Situation) up(nodes []cmq.NodeID) (n int) {
 }
 
 // heir is the node that gets a replica of another one.
-func (s *Situation) heir(p Place, not []cmq.NodeID) (cmq.NodeID, bool) {
-	if h := s.place(p.Heir); p.Heir != 0 && h.Up && !h.Draining && !slices.Contains(not, p.Heir) {
+func (s *Situation) heir(set *cmq.Set, p Place, others []cmq.NodeID) (cmq.NodeID, bool) {
+	if h := s.place(p.Heir); p.Heir != 0 && h.Up && !h.Draining && s.fits(&h, set.ID) && !slices.Contains(others, p.Heir) {
 		return p.Heir, true
 	}
-	return s.best(not)
+	return s.best(set, others, p.Node)
 }
 
-// best is the node with the fewest replicas among those that may get one more.
-func (s *Situation) best(not []cmq.NodeID) (best cmq.NodeID, ok bool) {
-	least := 0
+// best is who gets a replica of the set beside those of others, instead of one node: somebody in a zone without any if possible, and with few
+// replicas.
+func (s *Situation) best(set *cmq.Set, others []cmq.NodeID, not cmq.NodeID) (best cmq.NodeID, ok bool) {
+	var least [2]int
 	for _, p := range s.Nodes {
-		if !p.Up || p.Away || p.Draining || p.Full || slices.Contains(not, p.Node) {
+		if !p.Up || p.Draining || !s.fits(&p, set.ID) || p.Node == not || slices.Contains(others, p.Node) {
 			continue
 		}
-		if n := s.load(p.Node); !ok || n < least {
+		if n := [2]int{s.sameZone(p.Node, others), s.load(p.Node)}; !ok || slices.Compare(n[:], least[:]) < 0 {
 			best, least, ok = p.Node, n, true
 		}
 	}
@@ -176,23 +206,45 @@ func (s *Situation) load(id cmq.NodeID) (n int) {
 	return n
 }
 
-// evened moves a replica from the node with most to the one with fewest, if that has at least two fewer.
-func (s *Situation) evened() *Move {
-	to, ok := s.best(nil)
-	if !ok {
-		return nil
-	}
-	from := slices.MaxFunc(s.Nodes, func(a, b Place) int { return cmp.Compare(s.load(a.Node), s.load(b.Node)) }).Node
-	if s.load(from)-s.load(to) < 2 {
-		return nil
-	}
-	for i := range s.Sets {
-		set := &s.Sets[i]
-		if at := slices.Index(set.Replicas, from); set.ID != cmq.ControllerSet && at >= 0 && !slices.Contains(set.Replicas, to) {
-			wanted := slices.Clone(set.Replicas)
-			wanted[at] = to
-			return &Move{set.ID, set.Replicas, wanted, fmt.Sprintf("node %d has %d replicas, and node %d has %d", from, s.load(from), to, s.load(to))}
+// balance moves a replica to a node that has at least two fewer, where the difference is largest.
+func (s *Situation) balance() (best *Move) {
+	most := 1
+	for _, from := range s.Nodes {
+		for _, to := range s.Nodes {
+			if more := s.load(from.Node) - s.load(to.Node); more > most && !to.Draining {
+				if m := s.shifted(from.Node, &to); m != nil {
+					best, most = m, more
+				}
+			}
 		}
 	}
-	return nil
+	return best
+}
+
+// shifted moves a replica from one node to another, where that brings it no nearer to the others of its set. Leadership goes along only if the one
+// leads more sets than the other even then.
+func (s *Situation) shifted(from cmq.NodeID, to *Place) (best *Move) {
+	leads := s.leads(from)-s.leads(to.Node) > 1
+	for i := range s.Sets {
+		set := &s.Sets[i]
+		at := slices.Index(set.Replicas, from)
+		if set.ID == cmq.ControllerSet || at < 0 || slices.Contains(set.Replicas, to.Node) || !s.fits(to, set.ID) || !s.levels(set.ID, from, to) {
+			continue
+		}
+		rest := slices.Delete(slices.Clone(set.Replicas), at, at+1)
+		if right := leads == (at == 0); s.sameZone(to.Node, rest) <= s.sameZone(from, rest) && (right || best == nil) {
+			best = s.instead(set, at, to.Node, fmt.Sprintf("node %d has %d replicas, and node %d has %d", from, s.load(from), to.Node, s.load(to.Node)))
+			if right {
+				break
+			}
+		}
+	}
+	return best
+}
+
+// instead gives a set a replica on a node in the place of another one.
+func (s *Situation) instead(set *cmq.Set, at int, to cmq.NodeID, why string) *Move {
+	wanted := slices.Clone(set.Replicas)
+	wanted[at] = to
+	return &Move{set.ID, set.Replicas, wanted, why}
 }

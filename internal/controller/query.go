@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -17,6 +18,9 @@ import (
 type query struct {
 	kind byte
 	have uint64 // for queryTable and queryChanges: the version the asker has
+
+	ledger cmq.QueueID // for queryRecords: for which they are,
+	most   int         // and how many
 }
 
 const (
@@ -28,6 +32,9 @@ const (
 	queryTable = 0x81
 	// queryChanges → Number as above; Payload: nothing if the asker has it, else one of the bytes below and what it says. From level 2 on.
 	queryChanges = 0x82
+
+	// queryRecords is that of a mover, which puts a cmq.DeadList.
+	queryRecords = 0xff
 
 	wholeTable  = 0 // as for queryTable
 	whatChanged = 1 // see changes.from

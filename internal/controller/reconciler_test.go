@@ -254,7 +254,7 @@ func TestLevelOfSet0ComesToAllSets(t *testing.T) {
 	})
 }
 
-func TestDropOfAShardThatIsGoneIsDone(t *testing.T) {
+func TestDropOfAnUnknownShardIsDone(t *testing.T) {
 	tend(t, func(t *testing.T, w *tended) {
 		q := w.create(t, "q")
 		_, err := w.m.DeleteQueue(t.Context(), owner, "q")

@@ -85,8 +85,8 @@ func (m *Meta) Taker(ctx context.Context, queue cmq.QueueID, source cmq.ShardID)
 	return q
 }
 
-// Gone reports whether there is surely no queue with the number any more.
-func (m *Meta) Gone(ctx context.Context, queue cmq.QueueID) bool {
+// IsDeleted reports whether there is surely no queue with the number any more.
+func (m *Meta) IsDeleted(ctx context.Context, queue cmq.QueueID) bool {
 	return m.Sync(ctx) == nil && m.Table().QueueByID(queue) == nil
 }
 
@@ -165,6 +165,9 @@ func (m *Meta) do(ctx context.Context, payload []byte) (*cmq.Reply, error) {
 
 // command carries out a change and waits for it to be on the board.
 func (m *Meta) command(ctx context.Context, c meta.Command) (*cmq.Reply, error) {
+	if by := cmq.ActorOf(ctx); by != (cmq.Actor{}) && m.Table().Level() >= cmq.TellsActors {
+		c = &meta.By{Actor: by, Command: c}
+	}
 	reply, err := m.do(ctx, meta.Encode(c))
 	if err != nil {
 		return nil, err
@@ -289,13 +292,7 @@ func (m *Meta) SetQuotas(ctx context.Context, node cmq.NodeID, quotas meta.Quota
 	return err
 }
 
-// PutKey adds an access key. This and the following need cmq.KeysChange.
-func (m *Meta) PutKey(ctx context.Context, key cmq.AccessKey) error {
-	_, err := m.command(ctx, &meta.PutKey{Key: key})
-	return err
-}
-
-// EnableKey switches an access key on or off.
+// EnableKey switches an access key on or off. This and the following need cmq.KeysChange.
 func (m *Meta) EnableKey(ctx context.Context, id string, enabled bool) error {
 	_, err := m.command(ctx, &meta.EnableKey{ID: id, Enabled: enabled})
 	return err
@@ -325,6 +322,36 @@ func (m *Meta) Reshaped(ctx context.Context, c *meta.Reshaped) error {
 	return err
 }
 
+// SetZone says in which zone a node is.
+func (m *Meta) SetZone(ctx context.Context, node cmq.NodeID, zone string) error {
+	_, err := m.command(ctx, &meta.SetZone{Node: node, Zone: zone})
+	return err
+}
+
+// MakeSet begins a set; see there.
+func (m *Meta) MakeSet(ctx context.Context, seats []meta.Seat) error {
+	_, err := m.command(ctx, &meta.MakeSet{Seats: seats})
+	return err
+}
+
+// MadeSet says that a node has made its replica of the set.
+func (m *Meta) MadeSet(ctx context.Context, set cmq.SetID, seat meta.Seat) error {
+	_, err := m.command(ctx, &meta.MadeSet{Set: set, Seat: seat})
+	return err
+}
+
+// DropSet gives up a set that is being made.
+func (m *Meta) DropSet(ctx context.Context, set cmq.SetID) error {
+	_, err := m.command(ctx, &meta.DropSet{Set: set})
+	return err
+}
+
+// ExpectNode reserves the number of a node that is to join.
+func (m *Meta) ExpectNode(ctx context.Context, node cmq.NodeID) error {
+	_, err := m.command(ctx, &meta.ExpectNode{Node: node})
+	return err
+}
+
 // DrainNode says whether a node is to lose its replicas.
 func (m *Meta) DrainNode(ctx context.Context, c *meta.DrainNode) error {
 	_, err := m.command(ctx, c)
@@ -337,6 +364,12 @@ func (m *Meta) RemoveNode(ctx context.Context, node cmq.NodeID) error {
 	return err
 }
 
+// NoteRequests takes down requests that this node has refused or let through.
+func (m *Meta) NoteRequests(ctx context.Context, list []cmq.Noted) error {
+	_, err := m.command(ctx, &meta.NoteRequests{List: list})
+	return err
+}
+
 // UseKeys notes that access keys are in use.
 func (m *Meta) UseKeys(ctx context.Context, ids []string) error {
 	_, err := m.command(ctx, &meta.UseKeys{IDs: ids})
@@ -346,5 +379,11 @@ func (m *Meta) UseKeys(ctx context.Context, ids []string) error {
 // DeleteKey removes an access key.
 func (m *Meta) DeleteKey(ctx context.Context, id string) error {
 	_, err := m.command(ctx, &meta.DeleteKey{ID: id})
+	return err
+}
+
+// ChangeRights carries out a change of accounts, users, their keys and policies. The level in force must have cmq.HasUsers.
+func (m *Meta) ChangeRights(ctx context.Context, c meta.Command) error {
+	_, err := m.command(ctx, c)
 	return err
 }

@@ -20,7 +20,7 @@ const module = "github.com/opencmq/cmq/"
 // network, a scheduler or chance. Package time is there for its Duration; which of its names may be used is
 // checked separately.
 var allowed = map[string]bool{
-	"bytes": true, "cmp": true, "crypto/sha256": true, "encoding/binary": true, "errors": true, "fmt": true,
+	"bytes": true, "cmp": true, "crypto/sha256": true, "encoding/binary": true, "encoding/hex": true, "errors": true, "fmt": true,
 	"hash/crc32": true, "iter": true, "math": true, "math/bits": true, "slices": true, "sort": true,
 	"strconv": true, "strings": true, "time": true, "unicode": true, "unique": true, "unicode/utf8": true,
 	"encoding/json": true, "github.com/tidwall/btree": true, "github.com/cespare/xxhash/v2": true,

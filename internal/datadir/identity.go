@@ -67,7 +67,7 @@ type Identity struct {
 	SpokeTLS []cmq.NodeID `json:"spokeTLS,omitempty"`
 	// Left are the sets whose replica here was given up, with the terms and votes in which they ended: should it come back, it may not vote anew.
 	Left []Left `json:"left,omitempty"`
-	// Recovering: cmq recover was interrupted before all sets could do without them.
+	// Recovering: cmq recover was interrupted before all sets could do without them, or cmq backup restore before all were there.
 	Recovering bool `json:"recovering,omitempty"`
 }
 

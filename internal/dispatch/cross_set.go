@@ -72,7 +72,7 @@ func (m *Mover) leave(key topicKey, shard cmq.ShardID) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t := m.topics[key]; t != nil {
-		t.gone(shard)
+		t.drained(shard)
 		m.tidy(key, t)
 	}
 }
@@ -94,8 +94,8 @@ func (m *Mover) tidy(key topicKey, t *topic) {
 	}
 }
 
-// gone notes that nobody has to wait for the outbox.
-func (t *topic) gone(shard cmq.ShardID) {
+// drained notes that nobody has to wait for the outbox.
+func (t *topic) drained(shard cmq.ShardID) {
 	delete(t.looked, shard)
 	for _, c := range t.couriers {
 		select {
@@ -117,7 +117,7 @@ func (m *Mover) offer(key topicKey, to cmq.SetID, o *offer) verdict {
 		go c.run()
 	}
 	c.take(o)
-	t.gone(o.From)
+	t.drained(o.From)
 	m.mu.Unlock()
 	select {
 	case v := <-o.answered:

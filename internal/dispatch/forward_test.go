@@ -171,15 +171,15 @@ func TestWhatIsOverdueGoesToTheDeadLetterQueue(t *testing.T) {
 	}
 }
 
-// TestQueueThatIsGoneIsNotTheSource: somebody may make it anew.
-func TestQueueThatIsGoneIsNotTheSource(t *testing.T) {
+// TestDeletedQueueIsNotTheSource: somebody may make it anew.
+func TestDeletedQueueIsNotTheSource(t *testing.T) {
 	for _, set := range []cmq.SetID{2, 7} {
 		synctest.Test(t, func(t *testing.T) {
-			gone := 3
+			refusals := 3
 			s := &sets{outbox: true, dead: many(3), set: set}
 			s.fail = func(k cmq.Kind) error {
-				if (k == cmq.KindSpread || k == cmq.KindMove) && gone > 0 {
-					gone--
+				if (k == cmq.KindSpread || k == cmq.KindMove) && refusals > 0 {
+					refusals--
 					return cmq.ErrQueueNotExist
 				}
 				return nil

@@ -88,7 +88,7 @@ func (j *Jobs) follow(r *picking.Run, step picking.Step) picking.Step {
 	defer cancel()
 	if step.Find != 0 {
 		to, there := j.target(ctx, step.Find, r.Shard)
-		return r.Found(there, to.Gone)
+		return r.Found(there, to.Deleted)
 	}
 	reply, err := j.do(ctx, step.Set, step.Request)
 	if err == nil && reply.Err != nil {

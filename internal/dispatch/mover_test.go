@@ -248,7 +248,7 @@ func TestUnknownTargetIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestSourceGoneEndsTheMove(t *testing.T) {
+func TestDeletedSourceEndsTheMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &sets{dead: many(3), fail: func(cmq.Kind) error { return cmq.ErrQueueNotExist }}
 		m := s.mover(always)

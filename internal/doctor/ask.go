@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -45,14 +47,10 @@ func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
 	nodes := []*asked{first}
 	reports := []Report{first.report()}
 	if all {
-		for _, o := range first.state.Nodes {
-			if o.ID == first.state.Node {
-				continue
-			}
-			r, a := askOther(ctx, o)
-			reports = append(reports, r)
-			if a != nil {
-				nodes = append(nodes, a)
+		for _, o := range first.others(ctx) {
+			reports = append(reports, o.report)
+			if o.asked != nil {
+				nodes = append(nodes, o.asked)
 			}
 		}
 	}
@@ -63,59 +61,109 @@ func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
 	return reports, nil
 }
 
-// Answer is what a node of a cluster tells of itself, or why it does not.
-type Answer struct {
-	Node  cmq.NodeID      `json:"node"`
-	State *adminapi.State `json:"state,omitempty"`
-	Error string          `json:"error,omitempty"`
+// Look is what an operator sees of a cluster from one of its nodes.
+type Look struct {
+	Who      string // the node that was asked
+	Cluster  string
+	Nodes    []Answer  // all of them, ascending
+	Findings []Finding // about the cluster and all its nodes, the worst first
 }
 
-// Nodes asks the node at an admin address, and the others that it knows at theirs, for their states; who is the first. While it waits for a
-// cluster that is an error.
-func Nodes(ctx context.Context, admin string) (who string, list []Answer, err error) {
+// Answer is what a node of a cluster tells of itself, or why it does not.
+type Answer struct {
+	Node  cmq.NodeID
+	Ready *Health         // nil: it does not answer
+	State *adminapi.State // the same
+	Error string
+}
+
+// Cluster asks the node at an admin address, and through it all others, how they are. While it waits for a cluster that is an error.
+func Cluster(ctx context.Context, admin string) (*Look, error) {
 	base, err := AdminURL(admin)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	first, err := ask(ctx, base)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	if first.state.Waits != "" {
-		return "", nil, fmt.Errorf("node %d waits for a cluster: %s", first.state.Node, first.state.Waits)
+		return nil, fmt.Errorf("node %d waits for a cluster: %s", first.state.Node, first.state.Waits)
 	}
-	for _, o := range first.state.Nodes {
-		a := Answer{Node: o.ID, State: &first.state}
-		if o.ID != first.state.Node {
-			r, other := askOther(ctx, o)
-			if a.State = nil; other != nil {
-				a.State = &other.state
-			}
-			a.Error = strings.Join(r.Unchecked, "; ")
+	nodes := []*asked{first}
+	l := &Look{Who: first.who(), Cluster: first.state.Cluster, Nodes: []Answer{{Node: first.state.Node, Ready: &first.ready, State: &first.state}}}
+	sum := first.report()
+	for _, o := range first.others(ctx) {
+		a := Answer{Node: o.id, Error: strings.Join(o.report.Unchecked, "; ")}
+		if o.asked != nil {
+			a.Ready, a.State = &o.asked.ready, &o.asked.state
+			nodes = append(nodes, o.asked)
 		}
-		list = append(list, a)
+		l.Nodes = append(l.Nodes, a)
+		sum.add(o.report.Findings...)
 	}
-	return first.who(), list, nil
+	sum.add(compare(nodes)...)
+	sum.finish()
+	l.Findings = merged(sum.Findings)
+	slices.SortFunc(l.Nodes, func(a, b Answer) int { return cmp.Compare(a.Node, b.Node) })
+	return l, nil
 }
 
-// askOther checks another node of the cluster. One without an admin address that can be reached from here is not checked, which is
-// no finding: the address may be a loopback one.
-func askOther(ctx context.Context, o adminapi.Node) (Report, *asked) {
-	r := Report{Subject: fmt.Sprintf("node %d", o.ID)}
-	if o.Admin == "" {
-		r.Unchecked = []string{"it has not told an admin address: it is starting, or has none (admin.addr is off)"}
-		return r, nil
+// other is another node of the cluster. One that cannot be asked is not checked, which is no finding.
+type other struct {
+	id     cmq.NodeID
+	report Report
+	asked  *asked // nil: it does not answer
+}
+
+// others asks all other nodes of the cluster that this one knows, at once.
+func (a *asked) others(ctx context.Context) []other {
+	list := make([]other, 0, len(a.state.Nodes))
+	for _, o := range a.state.Nodes {
+		if o.ID != a.state.Node {
+			list = append(list, other{id: o.ID, report: Report{Subject: fmt.Sprintf("node %d", o.ID)}})
+		}
 	}
-	a, err := ask(ctx, "http://"+o.Admin)
-	switch {
-	case err != nil:
-		r.Unchecked = []string{err.Error()}
-		return r, nil
-	case a.state.Node != o.ID: // loopback addresses of nodes on several machines
-		r.Unchecked = []string{fmt.Sprintf("node %d tells of itself on its own machine only: ask there (at %s, here, node %d answers)", o.ID, o.Admin, a.state.Node)}
-		return r, nil
+	var wg sync.WaitGroup
+	for i := range list {
+		wg.Go(func() {
+			o := &list[i]
+			answer, err := a.askOther(ctx, o.id)
+			if err != nil {
+				o.report.Unchecked = []string{err.Error()}
+				return
+			}
+			o.asked, o.report = answer, answer.report()
+		})
 	}
-	return a.report(), a
+	wg.Wait()
+	return list
+}
+
+// askOther asks another node through this one. Release 0.1.0 cannot be asked so, but at its admin address, which may be a loopback one of
+// another machine.
+func (a *asked) askOther(ctx context.Context, id cmq.NodeID) (*asked, error) {
+	o, err := ask(ctx, a.base+adminapi.RelayPath(id))
+	var status *statusError
+	if !errors.As(err, &status) {
+		return o, err
+	}
+	if status.code != http.StatusNotFound && status.code != http.StatusNotImplemented {
+		return nil, errors.New(strings.TrimPrefix(status.text, fmt.Sprintf("node %d ", id)))
+	}
+	i := slices.IndexFunc(a.state.Nodes, func(n adminapi.Node) bool { return n.ID == id })
+	admin := a.state.Nodes[i].Admin
+	if admin == "" {
+		return nil, errors.New("it has not told an admin address: it is starting, or has none (admin.addr is off)")
+	}
+	o, err = ask(ctx, "http://"+admin)
+	if err == nil && o.state.Node != id { // loopback addresses of nodes on several machines
+		err = fmt.Errorf("node %d tells of itself on its own machine only: ask there (at %s, here, node %d answers)", id, admin, o.state.Node)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return o, nil
 }
 
 func (a *asked) who() string {
@@ -127,8 +175,8 @@ func (a *asked) report() Report {
 	r.add(Judge(a.live, a.ready, &a.state)...)
 	r.Checked = []string{
 		fmt.Sprintf("/livez (%d checks)", a.live.Passing+len(a.live.Failing)), fmt.Sprintf("/readyz (%d checks)", a.ready.Passing+len(a.ready.Failing)),
-		fmt.Sprintf("process: version %s, up since %s, %d of %d descriptors, %s of memory", a.state.Version, a.state.Started.UTC().Format(time.RFC3339), a.state.Process.Descriptors, a.state.Process.Limit, size(a.state.Process.Memory)),
-		fmt.Sprintf("disk: %s of %s are free", size(a.state.Disk.Free), size(a.state.Disk.Total)),
+		fmt.Sprintf("process: version %s, up since %s, %d of %d descriptors, %s of memory", a.state.Version, a.state.Started.UTC().Format(time.RFC3339), a.state.Process.Descriptors, a.state.Process.Limit, adminapi.Size(a.state.Process.Memory)),
+		fmt.Sprintf("disk: %s of %s are free", adminapi.Size(a.state.Disk.Free), adminapi.Size(a.state.Disk.Total)),
 	}
 	var sets []string
 	for i := range a.state.Sets {
@@ -222,14 +270,28 @@ func get(ctx context.Context, url string) ([]byte, error) {
 	switch {
 	case errors.As(err, &op):
 		return nil, fmt.Errorf("%s cannot be reached: %w; is the node running, and is this its admin address (admin.addr)?", url, op)
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return nil, fmt.Errorf("%s: the server does not speak TLS at this address, and a node never does at its admin address: begin it with http://", url)
 	case err != nil && ctx.Err() == nil: // something else listens there
 		return nil, fmt.Errorf("%s does not answer as a node of cmq does: is this the admin address (admin.addr)? (%w)", url, err)
 	case err != nil:
 		return nil, err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable {
-		return nil, fmt.Errorf("%s answers %s: is this the admin address (admin.addr) of a node of this version?", url, resp.Status)
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	if err == nil && resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusServiceUnavailable {
+		err = &statusError{url, resp.StatusCode, strings.TrimSpace(string(body))}
 	}
-	return io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	return body, err
+}
+
+// statusError is an answer that is none of a health check.
+type statusError struct {
+	url  string
+	code int
+	text string
+}
+
+func (e *statusError) Error() string {
+	return fmt.Sprintf("%s answers %d %s: is this the admin address (admin.addr) of a node of this version?", e.url, e.code, http.StatusText(e.code))
 }

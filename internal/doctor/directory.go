@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/inspect"
@@ -106,7 +107,7 @@ func (c *checkup) space() {
 	}
 	m := c.marks.For(s.Total)
 	c.r.add(judgeSpace(c.node.Dir, room{s.Total, s.Free, m.Soft, m.Hard, s.Inodes, s.FreeInodes})...)
-	c.r.Checked = append(c.r.Checked, fmt.Sprintf("free space (%s of %s)", size(s.Free), size(s.Total)))
+	c.r.Checked = append(c.r.Checked, fmt.Sprintf("free space (%s of %s)", adminapi.Size(s.Free), adminapi.Size(s.Total)))
 }
 
 // set checks one replica.

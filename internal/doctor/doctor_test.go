@@ -2,6 +2,8 @@ package doctor
 
 import (
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -411,6 +413,16 @@ func TestFindingsOfARunningNode(t *testing.T) {
 		"no contact": {"", "[!] contact too few\n", nil, Error, "/readyz: contact too few", "can do nothing"},
 		"left behind": {"", "[!] set-1-leader none known\n[!] cluster the cluster was recovered without this node\n",
 			func(_ *adminapi.State, t *adminapi.Set) { t.Leader, t.Leading = 0, false }, Error, "recovered without this node", "before cmq recover"},
+		"removed": {"", "[!] set-1-leader none known\n[!] cluster this node was removed\n", func(s *adminapi.State, t *adminapi.Set) {
+			s.Removed, t.Leader, t.Leading, t.Repair = true, 0, false, &adminapi.Repair{Lost: 3}
+		}, Warning, "was removed", "no data that anybody needs"},
+		"gets a replica": {"", "", func(_ *adminapi.State, t *adminapi.Set) {
+			t.Moving, t.Leading, t.Leader, t.Voters, t.Repair = true, false, 2, []cmq.NodeID{2, 3, 4}, &adminapi.Repair{Vote: true, End: true, Image: true}
+		}, "", "", ""},
+		"leads a set that gets another replica": {"", "", func(_ *adminapi.State, t *adminapi.Set) {
+			t.Last, t.Committed, t.Applied, t.Replicas[0].Match = 1e6, 1e6, 1e6, 1e6
+			t.Replicas[1] = adminapi.Replica{Node: 4}
+		}, "", "", ""},
 		"disk failed":  {"", "[!] disk write error\n", nil, Error, "/readyz: disk", ""},
 		"stopping":     {"", "[!] draining the node is stopping\n", func(s *adminapi.State, _ *adminapi.Set) { s.Stopping = true }, Warning, "stopping", "no new requests"},
 		"set hangs":    {"", "", func(_ *adminapi.State, t *adminapi.Set) { t.Hangs = true }, Error, "does not run", ""},
@@ -421,6 +433,12 @@ func TestFindingsOfARunningNode(t *testing.T) {
 		"has the only copy": {"", "", func(s *adminapi.State, t *adminapi.Set) {
 			s.Nodes, t.Voters, t.Replicas = []adminapi.Node{{ID: 1}, {ID: 2}}, []cmq.NodeID{1}, nil
 		}, Warning, "this node has the only copy of set 1", "cannot give them back"},
+		"has the only copy, and others were removed": {"", "", func(s *adminapi.State, t *adminapi.Set) {
+			t.Voters, t.Replicas, s.Nodes, s.Shrunk = []cmq.NodeID{1}, nil, []adminapi.Node{{ID: 1}}, true
+		}, Warning, "this node has the only copy of set 1", "cannot give them back"},
+		"clients look for it on their own machines": {"", "", func(s *adminapi.State, _ *adminapi.Set) {
+			s.Nodes = []adminapi.Node{{ID: 1, HTTP: "127.0.0.1:7670", Peer: "10.0.0.1:7672"}}
+		}, Warning, "only those on its own machine", "do not tell clients"},
 		"had the only copy": {"", "[!] set-1-only-copy this node had it, and has an empty disk now\n", func(s *adminapi.State, _ *adminapi.Set) { s.Sets = nil }, Error, "had it, and has an empty disk", "no leader"},
 		"elected only":      {"", "[!] set-1-leader elected, not yet serving\n", func(_ *adminapi.State, t *adminapi.Set) { t.Leading = false }, Warning, "does not serve yet", ""},
 		"catching up":       {"", "[!] set-1-replica it has yet to catch up\n", nil, Warning, "/readyz: set-1-replica", "one replica less"},
@@ -480,6 +498,13 @@ func TestFindingsOfARunningNode(t *testing.T) {
 		"certificate ends": {"", "", func(s *adminapi.State, _ *adminapi.Set) {
 			s.Peers = &adminapi.Peers{TLS: "require", Expires: new(s.Now.Add(10 * 24 * time.Hour))}
 		}, Warning, "its certificate for other nodes expires", "will not talk to it"},
+		"key ends": {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.KeyExpires = new(s.Now.Add(13 * 24 * time.Hour)) }, Warning, "an access key expires", "is refused"},
+		"certificate for clients ends": {"", "", func(s *adminapi.State, _ *adminapi.Set) {
+			s.ClientCertificateExpires = new(s.Now.Add(-time.Hour))
+		}, Warning, "its certificate for clients expires", "https:// or tcps://"},
+		"certificate for clients begins later": {"", "", func(s *adminapi.State, _ *adminapi.Set) {
+			s.ClientCertificateBegins = new(s.Now.Add(time.Hour))
+		}, Warning, "is not valid before", "https:// or tcps://"},
 		"required":  {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.Peers = &adminapi.Peers{TLS: "require"} }, "", "", ""},
 		"disk full": {"", "", func(s *adminapi.State, _ *adminapi.Set) { s.Disk.Free = 1 << 20 }, Error, "1.0 MiB of 100.0 GiB are free", "Below the hard mark"},
 	} {
@@ -525,10 +550,10 @@ func TestAnotherSecretIsNoLostDisk(t *testing.T) {
 		require.Contains(t, f.Do, "has another secret")
 	}
 	s.Sets[0].Leader, s.Sets[0].Leading = 0, false
-	alone := Health{Failing: []string{"secrets cannot open", "set-1-leader none known"}}
+	single := Health{Failing: []string{"secrets cannot open", "set-1-leader none known"}}
 	for _, waits := range []string{"", "node 2 has another secret than this node (cluster.secret_file)"} {
 		s.Waits = waits
-		list := Judge(Health{}, alone, s)
+		list := Judge(Health{}, single, s)
 		require.Len(t, list, 1)
 		require.Contains(t, list[0].Do, "cluster.secret_file")
 		require.NotContains(t, list[0].Do, "recover")
@@ -537,7 +562,11 @@ func TestAnotherSecretIsNoLostDisk(t *testing.T) {
 
 // TestNodeThatIsStarting has not told the others yet where its operators reach it.
 func TestNodeThatIsStarting(t *testing.T) {
-	r, a := askOther(t.Context(), adminapi.Node{ID: 2, Peer: "10.0.0.2:7672"})
-	require.Nil(t, a)
-	require.Contains(t, r.Unchecked[0], "it is starting")
+	old := httptest.NewServer(http.NotFoundHandler()) // release 0.1.0 does not ask others
+	defer old.Close()
+	a := &asked{base: old.URL, state: adminapi.State{Node: 1, Nodes: []adminapi.Node{{ID: 1}, {ID: 2, Peer: "10.0.0.2:7672"}}}}
+	others := a.others(t.Context())
+	require.Len(t, others, 1)
+	require.Nil(t, others[0].asked)
+	require.Contains(t, others[0].report.Unchecked[0], "it is starting")
 }

@@ -48,3 +48,19 @@ func (r *Report) finish() {
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(a.Level, b.Level) }) // "error" < "warning"
 }
+
+// merged makes one finding of what several nodes say of the same.
+func merged(list []Finding) []Finding {
+	out := []Finding{}
+	for _, f := range list {
+		same := func(o Finding) bool {
+			return o.Level == f.Level && o.What == f.What && o.Means == f.Means && o.Do == f.Do
+		}
+		if i := slices.IndexFunc(out, same); i >= 0 {
+			out[i].Subject += ", " + f.Subject
+			continue
+		}
+		out = append(out, f)
+	}
+	return out
+}

@@ -21,11 +21,13 @@ const (
 	clockOff = 500 * time.Millisecond
 	// silent is how long a leader may not have heard a replica that is well: it answers every heartbeat.
 	silent = 5 * time.Second
-	// gone is how long a node may not answer another one: it does ten times a second.
-	gone = 2 * time.Second
+	// maxQuiet is how long a node may not answer another one: it does ten times a second.
+	maxQuiet = 2 * time.Second
 	// behind is how many entries a replica may lag under load.
 	behind = 10_000
-	// expiresSoon is how long before its end somebody should care for a certificate.
+	// fullSoon is how long before a disk is full somebody should care.
+	fullSoon = 24 * time.Hour
+	// expiresSoon is how long before its end somebody should care for a certificate or a key.
 	expiresSoon = 14 * 24 * time.Hour
 	// fewLeft is which part of the descriptors should be left, as a divisor.
 	fewLeft = 5
@@ -54,6 +56,10 @@ func ParseHealth(text string) (h Health) {
 // Judge says what is wrong with a running node, by what it tells.
 func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	node := fmt.Sprintf("node %d", s.Node)
+	if s.Removed {
+		return []Finding{{Warning, node, "the node was removed from the cluster", "It takes no requests, and has no data that anybody needs.",
+			"Stop it. To use the machine again, begin it anew: cmq node add prints a configuration with another number."}}
+	}
 	for _, f := range live.Failing {
 		list = append(list, Finding{Error, node, "/livez: " + f, "A part of the process does not work any more, and will not by itself.",
 			"Restart the node; if it happens again, keep its log and a goroutine dump (/debug/pprof/goroutine?debug=2) and report it."})
@@ -69,12 +75,30 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 		list = append(list, Finding{Warning, node + ", " + u.Setting, u.What, "The cluster goes on with what is in force, not with the configuration.", u.Do})
 	}
 	list = append(list, judgePeers(node, s.Now, s.Peers)...)
+	if end := s.ClientCertificateExpires; end != nil && s.Now.Add(expiresSoon).After(*end) {
+		list = append(list, Finding{Warning, node, fmt.Sprintf("its certificate for clients expires at %s", end.UTC().Format(time.DateTime)),
+			"Clients that use https:// or tcps:// will not talk to it any more.", "Put a new one in the place of tls.cert_file and tls.key_file; it counts within a minute."})
+	}
+	if from := s.ClientCertificateBegins; from != nil && s.Now.Before(*from) {
+		list = append(list, Finding{Warning, node, fmt.Sprintf("its certificate for clients is not valid before %s, and its clock says %s", from.UTC().Format(time.DateTime), s.Now.UTC().Format(time.DateTime)),
+			"Clients that use https:// or tcps:// will not talk to it until then.", "Set the clock of the node if that is slow; else put a certificate that is valid in the place of tls.cert_file and tls.key_file."})
+	}
+	if end := s.KeyExpires; end != nil && s.Now.Add(expiresSoon).After(*end) {
+		list = append(list, Finding{Warning, node, fmt.Sprintf("an access key expires at %s", end.UTC().Format(time.DateTime)),
+			"Whoever uses it is refused from then on.", "See which one with cmq key list. Make another one with cmq key create, and give it to the clients before that."})
+	}
 	if judgeDistrust(node, &ready, s) == nil {
 		list = append(list, judgeNodes(node, s)...)
 	}
+	for _, o := range s.Nodes {
+		if self := (cmq.Node{Peer: o.Peer}); o.ID == s.Node && self.Hides(o.HTTP) {
+			list = append(list, Finding{Warning, node, "clients are to reach it at " + o.HTTP + ", which only those on its own machine can",
+				"Other nodes do not tell clients of it, so it takes no part of their work.", "Set http.addr and tcp.addr to an address that clients reach, and restart the node."})
+		}
+	}
 	var only []cmq.SetID
 	for i := range s.Sets {
-		if len(s.Nodes) > 1 && slices.Equal(s.Sets[i].Voters, []cmq.NodeID{s.Node}) {
+		if (len(s.Nodes) > 1 || s.Shrunk) && slices.Equal(s.Sets[i].Voters, []cmq.NodeID{s.Node}) {
 			only = append(only, s.Sets[i].Set)
 		}
 	}
@@ -182,7 +206,12 @@ func judgeDisk(node string, d *adminapi.Disk) []Finding {
 	if d.Error != "" {
 		return []Finding{{Error, subject, "the free space cannot be found out: " + d.Error, "A full disk would not be noticed.", "Look whether the file system is mounted and well."}}
 	}
-	return judgeSpace(subject, room{d.Total, d.Free, d.Soft, d.Hard, d.Inodes, d.FreeInodes})
+	list := judgeSpace(subject, room{d.Total, d.Free, d.Soft, d.Hard, d.Inodes, d.FreeInodes})
+	if d.FullIn != nil && len(list) == 0 && time.Duration(*d.FullIn)*time.Second < fullSoon {
+		list = append(list, Finding{Warning, subject, fmt.Sprintf("%s of %s are free, and at the pace of the last hour the node counts as full in %v", adminapi.Size(d.Free), adminapi.Size(d.Total), (time.Duration(*d.FullIn) * time.Second).Round(time.Minute)),
+			"When most nodes of a set are full, sends are refused.", "See which queues grow (cmq queue list --sort active) and receive from them, or enlarge the disk."})
+	}
+	return list
 }
 
 // judgeSet says what is wrong with one replica, and with its set as far as this replica knows. Among strangers that is not whether it has a
@@ -193,6 +222,8 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, strangers bool
 	}
 	outside := len(t.Voters) > 0 && !slices.Contains(t.Voters, s.Node)
 	switch {
+	case t.Moving && !t.Hangs: // what it lacks it never had, or gives up
+		return nil
 	case t.Hangs:
 		add(Error, "the loop of the replica does not run", "Its requests wait.", "Look at the disk; if that is well, restart the node.")
 	case t.Repair != nil:
@@ -283,7 +314,7 @@ func judgeData(subject string, t *adminapi.Set) (list []Finding) {
 			healLive(t.Voters)})
 	}
 	if t.Quarantined > 0 {
-		list = append(list, Finding{Error, subject, fmt.Sprintf("%s deleted since the start because no replica could give %s", count(int(t.Quarantined), "message was", "messages were"), itThem(t.Quarantined)),
+		list = append(list, Finding{Error, subject, fmt.Sprintf("%s deleted since the start because no replica could give %s", count(int(t.Quarantined), "message was", "messages were"), itOrThem(t.Quarantined)),
 			"These messages are lost.", "The node's log has queue and id of each. Check the disks of all nodes of the set."})
 	}
 	if t.WrongStates > 0 {
@@ -303,7 +334,7 @@ func judgeData(subject string, t *adminapi.Set) (list []Finding) {
 	return list
 }
 
-func itThem(n uint64) string {
+func itOrThem(n uint64) string {
 	if n == 1 {
 		return "it"
 	}
@@ -332,26 +363,26 @@ func judgeSpeed(subject string, t *adminapi.Set) (list []Finding) {
 	return list
 }
 
-// isGone reports whether another node does not answer this one.
-func isGone(s *adminapi.State, id cmq.NodeID) bool {
+// isSilent reports whether another node does not answer this one.
+func isSilent(s *adminapi.State, id cmq.NodeID) bool {
 	return slices.ContainsFunc(s.Nodes, func(o adminapi.Node) bool {
-		return o.ID == id && o.Quiet != nil && time.Duration(*o.Quiet)*time.Millisecond > gone
+		return o.ID == id && o.Quiet != nil && time.Duration(*o.Quiet)*time.Millisecond > maxQuiet
 	})
 }
 
 // judgeNodes says which of the others do not answer, whoever leads.
 func judgeNodes(node string, s *adminapi.State) (list []Finding) {
 	for _, o := range s.Nodes {
-		if isGone(s, o.ID) {
+		if isSilent(s, o.ID) {
 			list = append(list, Finding{Error, node, fmt.Sprintf("node %d does not answer", o.ID),
-				"Sets with a replica there go on with the other nodes; one more away, and they may stop.", revive(s, o.ID)})
+				"Sets with a replica there go on with the other nodes; one more away, and they may stop.", adviceForLost(s, o.ID)})
 		}
 	}
 	return list
 }
 
-// revive says what to do about a node that does not answer this one.
-func revive(s *adminapi.State, id cmq.NodeID) string {
+// adviceForLost says what to do about a node that does not answer this one.
+func adviceForLost(s *adminapi.State, id cmq.NodeID) string {
 	if why := distrust(s, id); why != "" {
 		return fmt.Sprintf("Look at its secret: %s. Give it the same file as the other nodes have (cluster.secret_file), and restart it.", why)
 	}
@@ -364,13 +395,13 @@ func judgeReplicas(subject string, s *adminapi.State, t *adminapi.Set) (list []F
 		return nil
 	}
 	for _, r := range t.Replicas {
-		if isGone(s, r.Node) {
-			continue // judgeNodes has said so
+		if isSilent(s, r.Node) || !slices.Contains(t.Voters, r.Node) {
+			continue // judgeNodes has said so, or it is a newcomer
 		}
 		if r.Heard == nil || time.Duration(*r.Heard)*time.Millisecond > silent {
 			list = append(list, Finding{Error, subject, fmt.Sprintf("the replica on node %d does not answer", r.Node),
 				fmt.Sprintf("The set goes on with the others of its %d replicas; one more away, and it may stop.", len(t.Voters)),
-				revive(s, r.Node)})
+				adviceForLost(s, r.Node)})
 			continue
 		}
 		if lag := max(t.Last, r.Match) - r.Match; lag > behind {

@@ -45,7 +45,7 @@ func judgeOnly(subject string, sets []cmq.SetID) []Finding {
 	}
 	return []Finding{{Warning, subject, fmt.Sprintf("this node has the only copy of %s", some(sets)), "A set has the messages of some queues, and set 0 the list of all. If this disk is lost, they are, and most likely the queues of the whole cluster. Other nodes cannot give them back.",
 		"Never empty or delete the data directory. To replace the disk, stop the node and copy the whole directory to the new one; make backups in the same way. " +
-			"To have three copies again, found a new cluster: docs/operate/backup.md."}}
+			"To have three copies again, start other nodes with empty directories: docs/operate/cluster.md."}}
 }
 
 func some(sets []cmq.SetID) string {
@@ -77,7 +77,7 @@ func (r *replica) judge(p inspect.Problem) Finding {
 	switch {
 	case p.Kind == inspect.Torn:
 		f.Level = Warning
-	case p.Alone:
+	case p.SelfHeals:
 		f.Level, f.Do = Warning, "Nothing but to start the node: "+p.Fix+". Check the disk (dmesg, smartctl)."
 	case p.Kind == inspect.Unfinished:
 		f.Level, f.Do = Warning, "Nothing, if the node never held data of this set; else restore the directory, or start the node: the other replicas fill it. "+lastCopies

@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 
+	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/datadir"
 )
 
@@ -17,7 +18,7 @@ const nearly = 2
 
 // judgeSpace says whether there is room on the disk of a directory.
 func judgeSpace(dir string, r room) (list []Finding) {
-	what := fmt.Sprintf("%s of %s are free; the soft mark is %s, the hard mark %s", size(r.free), size(r.total), size(r.soft), size(r.hard))
+	what := fmt.Sprintf("%s of %s are free; the soft mark is %s, the hard mark %s", adminapi.Size(r.free), adminapi.Size(r.total), adminapi.Size(r.soft), adminapi.Size(r.hard))
 	do := "Free space on the disk or enlarge it. Receiving and deleting messages frees space too, some seconds later. Then everything goes on by itself."
 	switch {
 	case r.free < r.hard:
@@ -41,18 +42,4 @@ func judgeSpace(dir string, r room) (list []Finding) {
 		list = append(list, Finding{Warning, dir, what, "Soon the node counts as full.", do})
 	}
 	return list
-}
-
-// size is a number of bytes for people.
-func size(n uint64) string {
-	if n < 10_000 {
-		return fmt.Sprintf("%d B", n)
-	}
-	f, unit := float64(n), ""
-	for _, unit = range []string{"KiB", "MiB", "GiB", "TiB", "PiB"} {
-		if f /= 1024; f < 1000 {
-			break
-		}
-	}
-	return fmt.Sprintf("%.1f %s", f, unit)
 }

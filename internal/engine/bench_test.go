@@ -57,10 +57,10 @@ func (w *mill) turn() {
 // BenchmarkLife is a send, a receive and a delete of one message of 1 KB on the leader, 64 of each in an entry, without the
 // door, raft and the disk.
 func BenchmarkLife(b *testing.B) {
-	const together = 64
+	const perEntry = 64
 	w := newMill()
 	bodies := [][]byte{make([]byte, 1024)}
-	var handles [together][1]cmq.Handle
+	var handles [perEntry][1]cmq.Handle
 	do := func(req cmq.Request, n int, done func(i int, reply *cmq.Reply)) {
 		for i := range n {
 			w.s.Start(req.OnHandles(handles[i][:]), func(reply *cmq.Reply, err error) {
@@ -73,8 +73,8 @@ func BenchmarkLife(b *testing.B) {
 		w.turn()
 	}
 	b.ReportAllocs()
-	for left := b.N; left > 0; left -= together {
-		n := min(left, together)
+	for left := b.N; left > 0; left -= perEntry {
+		n := min(left, perEntry)
 		do(cmq.Request{Shard: testShard, Call: &cmq.Send{Bodies: bodies}}, n, func(int, *cmq.Reply) {})
 		do(cmq.Request{Shard: testShard, Call: &cmq.Receive{Max: 1}}, n, func(i int, reply *cmq.Reply) { handles[i][0] = reply.Messages[0].Handle })
 		do(cmq.Request{Shard: testShard, Call: &cmq.Delete{}}, n, func(_ int, reply *cmq.Reply) {

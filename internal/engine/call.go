@@ -4,6 +4,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/store"
 )
 
@@ -24,8 +25,9 @@ type Result struct {
 	published bool // they are a subscription's
 	shown     broker.Shown
 
-	traffic       *traffic // of the queue that messages were received from; nil: they were not
-	first, waited int64    // as there, and not added to it yet
+	traffic       *traffic     // of the queue that messages were received from; nil: they were not
+	first, waited int64        // as there, and not added to it yet
+	heavier       meter.Weight // by how many bytes the messages are longer than was counted
 }
 
 // trouble is a message that could not be read here.
@@ -79,7 +81,7 @@ type Call struct {
 	queued    int64       // cluster time when it was put into the queue
 	ids       []cmq.MsgID // messages that are asked about
 	taken     int         // messages this receive was counted for in its shard's takes
-	gone      bool        // the caller has gone
+	cancelled bool        // nobody waits for it any more
 	parked    bool
 	tries     int  // how often it waited for references to be read
 	skipIndex bool // it does not wait for references any more
@@ -143,12 +145,6 @@ func sizeOf(req cmq.Request) int {
 	}
 	return n
 }
-
-// own are calls of the engine itself. Nodes do not know them.
-type own struct{}
-
-// Kind implements cmq.Call.
-func (own) Kind() cmq.Kind { return 0 }
 
 // cut is one entry that was proposed and is not applied yet.
 type cut struct {

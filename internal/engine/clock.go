@@ -3,6 +3,7 @@ package engine
 import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // shown is how times are shown and understood.
@@ -13,19 +14,13 @@ func (m *Machine) shown() broker.Shown {
 	return m.b.Shown()
 }
 
-// setClock notes how far the machines' clocks are ahead of cluster time, in milliseconds.
-type setClock struct {
-	own
-	ahead int64
-}
-
 // Ahead implements set.Clocked.
 func (m *Machine) Ahead() int64 { return m.b.Shown().Ahead() }
 
 // SetAhead implements set.Clocked.
 func (m *Machine) SetAhead(ms int64) {
 	if m.leading && m.b.Level() >= cmq.ShowsClocks {
-		req := cmq.Request{Call: &setClock{ahead: ms}}
+		req := cmq.Request{Call: &command.SetClock{Ahead: ms}}
 		m.enqueue(&Call{req: req, size: sizeOf(req)})
 	}
 }

@@ -11,7 +11,7 @@
 //	 parked polls
 //
 // The loop never waits for a disk. A reply leaves it with positions, and whoever wants it reads the messages; send times
-// that are not in memory are read elsewhere, and what needs them is put aside until then. An image is begun in no time,
+// that are not in memory are read elsewhere, and what needs them waits until then. An image is begun in no time,
 // encoded between entries, and brought to the disk by an ImageJob.
 //
 // A message that cannot be read here comes from another replica, and if no replica has it, it is deleted through the log

@@ -342,6 +342,20 @@ func TestEmptyReceiveIsNotProposed(t *testing.T) {
 	require.Equal(t, before, r.index)
 }
 
+// TestDeleteAndNextReceiveShareAnEntry: who takes one message at a time waits for one round, also where only one may be in flight.
+func TestDeleteAndNextReceiveShareAnEntry(t *testing.T) {
+	r := newRig(t)
+	r.open(func(a *cmq.ShardAttributes) { a.MaxInFlight = 1 })
+	r.send("first", "second")
+	deleted, _ := r.submit(cmq.Request{Call: &cmq.Delete{Handles: cmq.HandlesOf(r.receive(1))}})
+	next, _ := r.submit(cmq.Request{Call: &cmq.Receive{Max: 1, Wait: time.Second}})
+	r.cut()
+	r.applyHeld()
+	require.Equal(t, []int{1, 1}, []int{deleted.n, next.n})
+	require.Nil(t, deleted.got.Reply.Errors[0])
+	require.Equal(t, "second", string(next.got.Reply.Messages[0].Body))
+}
+
 func TestParkedPollRidesBehindTheSend(t *testing.T) {
 	r := newRig(t)
 	r.open(nil)
@@ -386,9 +400,9 @@ func TestPollWokenByLockEndAndByDelay(t *testing.T) {
 	require.Equal(t, []string{"later"}, bodies(poll.got.Reply.Messages))
 }
 
-// TestDelayedMessagesComeTogether: a batch waits for delayed messages that are about to fall due, not for longer than that, and not for
+// TestDelayedMessagesAreBatched: a batch waits for delayed messages that are about to fall due, not for longer than that, and not for
 // what is sent.
-func TestDelayedMessagesComeTogether(t *testing.T) {
+func TestDelayedMessagesAreBatched(t *testing.T) {
 	r := newRig(t)
 	r.open(nil)
 	later := func(body string, delay time.Duration) {

@@ -22,9 +22,9 @@ const recheckDelay = 1000
 
 // addMarksOfShares does for the shards of a spread what addMarks does for the shard of other operations: what is past its
 // retention takes no room from what arrives.
-func (m *Machine) addMarksOfShares(op *command.Op) {
-	for i := range op.Shares {
-		if id := op.Shares[i].Shard; m.b.Has(id) {
+func (m *Machine) addMarksOfShares(shares []cmq.Share) {
+	for i := range shares {
+		if id := shares[i].Shard; m.b.Has(id) {
 			m.addMarks(m.shard(id))
 		}
 	}
@@ -41,7 +41,7 @@ func (m *Machine) addMarks(s *shard) (complete bool) {
 		s.busy().marksUnknown = !complete
 	}
 	if len(marks) > 0 {
-		m.builder.Add(command.Op{Kind: command.Expire, Shard: s.id, Marks: marks})
+		m.builder.Add(command.Op{Shard: s.id, Call: &command.Expire{Marks: marks}})
 	}
 	return complete
 }

@@ -20,14 +20,13 @@ const (
 	foldSpan = 16
 )
 
-// foldCall puts deleted messages of many delayed lanes into one.
-type foldCall struct{ own }
-
 // folding is the leader's view of a shard with many lanes of which everything is deleted.
 type folding struct {
 	from  int64 // lanes that fell due before were looked at
 	next  int   // it is looked at again when there are so many
 	busy  bool  // references are being read, or the request is on its way
+	out   bool  // an entry that folds lanes may be on its way: which lanes there will be is not known until it is applied
+	done  int   // how often lanes were folded
 	lanes []command.Folded
 	runs  []command.Run
 }
@@ -93,14 +92,20 @@ func (m *Machine) folded(id cmq.ShardID, f *folding, err error) {
 		m.cfg.Logger.Debug("deleted messages stay in lanes of their own", "set", m.cfg.Set, "shard", id, "err", err)
 		f.busy = false
 	default:
-		req := cmq.Request{Shard: id, Call: new(foldCall)}
+		req := cmq.Request{Shard: id, Call: &command.Fold{Folded: f.lanes, Runs: f.runs}}
 		m.enqueue(&Call{req: req, size: sizeOf(req) + 20*(len(f.lanes)+len(f.runs))})
 	}
 }
 
 // completeFold lets the next lanes have their turn, also if something had happened to these meanwhile, and they were left as they are.
 func (m *Machine) completeFold(id cmq.ShardID) {
-	if f := m.folds[id]; f != nil {
-		f.busy, f.lanes, f.runs = false, nil, nil
+	f := m.folds[id]
+	if f == nil {
+		return
+	}
+	f.busy, f.out, f.lanes, f.runs = false, false, nil, nil
+	f.done++
+	if s := m.shards[id]; s != nil && s.more != nil && !s.more.loading {
+		m.resume(s, nil)
 	}
 }

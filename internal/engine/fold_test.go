@@ -79,3 +79,38 @@ func TestWhatPassedTakesNoMemory(t *testing.T) {
 	require.Less(t, more, 2*foldLeast)
 	require.Less(t, larger, 3*image)
 }
+
+// TestRewindBesideFold: a rewind that is asked for while an entry that folds lanes is on its way brings back what is in them.
+func TestRewindBesideFold(t *testing.T) {
+	r := newRig(t)
+	r.raise(cmq.NewestLevel)
+	r.open(func(a *cmq.ShardAttributes) { a.Rewind = time.Hour })
+	require.Nil(t, r.sendDelayed(5*time.Second, "sent first, due last"))
+	r.now++
+	begin := r.now
+	for range foldLeast - 1 {
+		require.Nil(t, r.sendDelayed(time.Second, "x"))
+		r.now++
+	}
+	r.pass(5 * time.Second)
+	var handles []cmq.Handle
+	for got := r.receive(16); len(got) > 0; got = r.receive(16) {
+		for _, msg := range got {
+			handles = append(handles, msg.Handle)
+		}
+	}
+	last := len(handles) - 1
+	r.delete(handles[:last]...)
+	r.submit(cmq.Request{Call: &cmq.Delete{Handles: handles[last:]}})
+	r.cut()
+	r.applyHeld()
+	r.rest()
+	require.NotNil(t, r.cut(), "the lanes are folded")
+	rewind, _ := r.submit(cmq.Request{Call: &cmq.Rewind{Time: time.UnixMilli(begin)}})
+	r.cut()
+	r.applyHeld()
+	r.settle()
+	require.Equal(t, 1, rewind.n)
+	require.Nil(t, rewind.got.Reply.Err)
+	require.Len(t, r.consume(), foldLeast-1)
+}

@@ -26,27 +26,28 @@ func (m *Machine) job(c *Call, call *cmq.Job) {
 	})
 }
 
-// jobOperation is the command for a call about a job.
-func jobOperation(op *command.Op, call *cmq.Job) *cmq.Error {
-	op.Number = call.ID
+// jobCall is what the log gets for a call about a job.
+func (m *Machine) jobCall(shard cmq.ShardID, call *cmq.Job) (cmq.Call, *cmq.Error) {
 	switch {
 	case call.TakeBack != 0:
-		op.Kind, op.Number = command.TakeBack, call.TakeBack
-	case call.ID == 0:
-		return cmq.ErrParameters
-	case call.Order != nil:
-		op.Kind, op.Order = command.StartJob, cmq.Payload(call.Order)
-	case call.Pick != nil:
-		op.Kind, op.Place, op.Next, op.Looked = command.Pick, inside(call.Pick.Place), inside(call.Pick.Next), uint64(max(call.Pick.Looked, 0))
-		for _, p := range call.Pick.Picked {
-			op.Picked = append(op.Picked, command.Picked{To: p.To, LaneSeq: inside(p.At), N: p.N})
+		back := &command.TakeBack{Number: call.TakeBack}
+		if m.jobStatus(shard).Order.To != 0 { // other messages of a redrive may have homes that are there
+			back.State = cmq.JobFailed
 		}
+		return back, nil
+	case call.ID == 0:
+	case call.Order != nil:
+		return &command.StartJob{ID: call.ID, Order: cmq.Payload(call.Order)}, nil
+	case call.Pick != nil:
+		p := &command.Pick{ID: call.ID, Place: inside(call.Pick.Place), Next: inside(call.Pick.Next), Looked: uint64(max(call.Pick.Looked, 0))}
+		for _, picked := range call.Pick.Picked {
+			p.Picked = append(p.Picked, command.Picked{To: picked.To, LaneSeq: inside(picked.At), N: picked.N})
+		}
+		return p, nil
 	case call.State.Known():
-		op.Kind, op.State = command.SteerJob, call.State
-	default:
-		return cmq.ErrParameters
+		return &command.SteerJob{ID: call.ID, State: call.State}, nil
 	}
-	return nil
+	return nil, cmq.ErrParameters
 }
 
 // inside is a position as the shard has it.

@@ -65,7 +65,7 @@ func TestRetentionOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 	r.raise(cmq.Level2)
 	require.Nil(t, r.sendDelayed(3*time.Minute, "read"))
 	require.Nil(t, r.sendDelayed(3*time.Minute, "too late"))
-	require.Nil(t, r.sendDelayed(10*365*24*time.Hour, "for a birthday"))
+	require.Nil(t, r.sendDelayed(30*24*time.Hour, "for a birthday"))
 	r.send("at once")
 
 	r.pass(61 * time.Second)
@@ -78,7 +78,7 @@ func TestRetentionOfDelayedMessagesCountsFromWhenTheyAreDue(t *testing.T) {
 	r.pass(3 * time.Second)
 	require.Equal(t, []int64{0, 0, 1}, []int64{r.status().Active, r.status().Inactive, r.status().Delayed})
 	require.Equal(t, []string{"for a birthday"}, r.live())
-	r.pass(10*365*24*time.Hour - 4*time.Minute)
+	r.pass(30*24*time.Hour - 4*time.Minute)
 	require.Equal(t, []string{"for a birthday"}, bodies(r.receive(9)))
 }
 

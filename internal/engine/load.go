@@ -16,7 +16,8 @@ type traffic struct {
 	at     cmq.Flow // all, when it began
 	before cmq.Flow // all, when the span before it began
 
-	first, waited atomic.Int64 // see cmq.Flow; those who read the messages know how old they are
+	first, waited atomic.Int64                      // see cmq.Flow; those who read the messages know how old they are
+	heavier       struct{ out, first atomic.Int64 } // see command.Weigh; what is to be told yet
 
 	oldest int64 // send time of the oldest message, when last looked
 	looked int64 // cluster time; 0: never
@@ -123,7 +124,7 @@ func (m *Machine) goOnWithLoads(l *loads) {
 			return false
 		}
 		n++
-		if m.b.Subscriber(id) == nil {
+		if m.b.Subscriber(id) == nil && !id.Internal() {
 			one := m.loadOf(id, &times)
 			list = cmq.AppendLoad(list, id, &one)
 		}

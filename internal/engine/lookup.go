@@ -82,9 +82,9 @@ func (m *Machine) repairRefs(err error, then func(error)) {
 	m.cfg.RepairRefs(damage.Key, damage.Lo, damage.Hi, then)
 }
 
-// await puts a call aside until the references it asked for are read.
+// await lets a call wait until the references it asked for are read.
 func (m *Machine) await(c *Call, s *shard, l lookup) {
-	s.putAside(c)
+	s.awaitRefs(c)
 	m.loadMarks(s, l)
 }
 
@@ -103,10 +103,17 @@ func (m *Machine) loaded(s *shard, err error) {
 		m.cfg.Logger.Warn("references cannot be read", "set", m.cfg.Set, "shard", s.id, "err", err)
 		s.marksAt = m.now + recheckDelay
 	}
-	aside := b.aside
-	b.aside = nil
+	m.resume(s, err)
+	m.housekeep(s)
+}
+
+// resume goes on with the calls that waited for references; err says why references could not be read.
+func (m *Machine) resume(s *shard, err error) {
+	b := s.busy()
+	waiting := b.awaitingRefs
+	b.awaitingRefs = nil
 	s.freeIfIdle()
-	for _, c := range aside {
+	for _, c := range waiting {
 		c.skipIndex = err != nil
 		switch {
 		case err != nil && c.req.Call.Kind() == cmq.KindRewind:
@@ -117,5 +124,4 @@ func (m *Machine) loaded(s *shard, err error) {
 			m.enqueue(c)
 		}
 	}
-	m.housekeep(s)
 }

@@ -29,7 +29,7 @@ type Config struct {
 	Refs msgindex.Options
 
 	// Messages reads messages from this replica's files and gives them, or why they cannot be given, to got, in any
-	// order; i is the place in refs. Neighbours that lie in one entry are best read together. store.ErrGone says that
+	// order; i is the place in refs. Neighbours that lie in one entry are best read together. store.ErrMessageNotFound says that
 	// no file has the message. It is called from any goroutine.
 	Messages func(refs []store.Ref, got func(i int, msg store.Message, err error))
 	// Fetch asks the other replicas for messages that this one cannot read, and keeps those it gets. done is called on the loop
@@ -93,11 +93,15 @@ type Machine struct {
 	said  []lostRefs // those it was logged of that messages are deleted
 
 	leading bool
+	apart   *apart // see KeepApart; nil: it is not
 	term    uint64
 	now     int64 // cluster time of the newest input on the leader
+	reader  command.Reader
 	builder *command.Builder
-	entry   []byte // what Cut gave last
-	number  uint64 // of the newest entry cut
+	handles []cmq.Handle // reused
+	deletes cmq.Delete   // reused
+	entry   []byte       // what Cut gave last
+	number  uint64       // of the newest entry cut
 	queue   callQueue
 	pending []cut
 	shards  map[cmq.ShardID]*shard
@@ -105,6 +109,7 @@ type Machine struct {
 	loads   []*loads // being listed
 	alarms  alarms
 	logAt   int64 // alarm for when the log has been silent for long; 0: none
+	turning bool  // an entry for the end of an hour is on its way, see turnHour
 }
 
 // New makes the machine of an empty set.
@@ -146,12 +151,13 @@ func (m *Machine) Lead(term uint64) {
 		m.fold(id)
 		return true
 	})
+	m.announceRecords()
 	m.watchLog()
 }
 
 // Follow implements set.Machine.
 func (m *Machine) Follow() {
-	m.leading = false
+	m.leading, m.apart, m.turning = false, nil, false
 	waiting := m.queue.calls
 	m.queue = callQueue{}
 	shards := m.shards
@@ -205,12 +211,19 @@ func (m *Machine) Digest() uint64 { return m.b.Sum() }
 func (m *Machine) Waiting() int { return m.queue.bytes }
 
 // Wake implements set.Machine.
-func (m *Machine) Wake() int64 { return m.alarms.next() }
+func (m *Machine) Wake() int64 {
+	at, hour := m.alarms.next(), m.hourEnds()
+	if at == 0 || hour != 0 && hour < at {
+		return hour
+	}
+	return at
+}
 
 // Due implements set.Machine.
 func (m *Machine) Due(now int64) {
 	m.now = max(m.now, now)
 	m.alarms.due(m.now)
+	m.turnHour()
 }
 
 // keptEntry is the largest buffer of an entry that is kept for the next: that of any but a very large message.
@@ -260,40 +273,43 @@ func (m *Machine) writes() cmq.Level {
 // call is in, and whether the entry is too full for it.
 func (m *Machine) add(c *Call) (added, full bool) {
 	s := m.shard(c.req.Shard)
-	if c.gone && c.req.Call.Kind() == cmq.KindReceive {
+	if c.cancelled && c.req.Call.Kind() == cmq.KindReceive {
 		m.untake(c)
 		c.finish(&Result{}, nil)
 		return false, false
 	}
-	if c.gone && c.req.Call.Kind() == cmq.KindQueries {
+	if c.cancelled && c.req.Call.Kind() == cmq.KindQueries {
 		m.completeQueries(c, nil)
 		m.ask(s)
 		return false, false
 	}
-	op, refusal, later := m.operation(c, s)
+	call, refusal, later := m.logged(c, s)
 	if refusal != nil {
 		c.refuse(refusal)
 	}
 	if refusal != nil || later {
 		return false, false
 	}
-	if !m.builder.Fits(&op) {
+	if !m.builder.Fits(call) {
 		return false, true
 	}
-	if op.Kind != command.Expire {
-		m.addMarksOfShares(&op)
+	if _, expires := call.(*command.Expire); !expires {
+		if spread, ok := call.(*cmq.Spread); ok {
+			m.addMarksOfShares(spread.Shares)
+		}
+		m.addWeight(s)
 		complete := m.addMarks(s)
-		if !complete && op.Kind == command.Receive && m.waits(c) {
+		if _, receives := call.(*cmq.Receive); receives && !complete && m.waits(c) {
 			// Nothing is handed out that is past its retention.
-			s.putAside(c)
+			s.awaitRefs(c)
 			return false, false
 		}
-		if !m.builder.Fits(&op) {
+		if !m.builder.Fits(call) {
 			return false, true
 		}
 	}
 	c.op = m.builder.Ops()
-	m.builder.Add(op)
+	m.builder.Add(command.Op{Shard: c.req.Shard, Call: call})
 	return true, false
 }
 
@@ -303,7 +319,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	if data == nil {
 		return
 	}
-	batch, err := command.Parse(data)
+	batch, err := m.reader.Parse(data)
 	if err != nil {
 		panic(fmt.Sprintf("set %d: the entry at index %d cannot be applied: %v; a newer version of cmq may have written it", m.cfg.Set, index, err))
 	}
@@ -379,7 +395,24 @@ func (m *Machine) afterApply() {
 	for _, id := range m.out.Dropped {
 		m.dropView(id)
 	}
+	m.announceRecords()
 	m.watchLog()
 }
 
 func at(ms int64) time.Time { return time.UnixMilli(ms) }
+
+// DropShards drops those of which gone says that nobody needs them, on a machine that nobody drives, as if the entry at index said so.
+func (m *Machine) DropShards(index, term uint64, gone func(cmq.ShardID) bool) {
+	b, found := command.NewBuilder(), false
+	b.Reset(command.Header{Level: m.b.Level(), Time: m.b.Time()})
+	m.b.Shards(func(id cmq.ShardID) bool {
+		if gone(id) {
+			b.Add(command.Op{Shard: id, Call: &cmq.DropShard{}})
+			found = true
+		}
+		return true
+	})
+	if found {
+		m.Apply(index, term, b.Finish(m.b.Time()))
+	}
+}

@@ -20,7 +20,7 @@ func (m *Machine) revealPrepared() {
 	if !mutant.On(mutant.PreparedVisibleAfterLeaderChange) {
 		return
 	}
-	for _, p := range m.b.CommitAlone() {
+	for _, p := range m.b.CommitLocally() {
 		k := msgindex.Key{Shard: uint64(p.Shard), Lane: p.Lane}
 		m.refs.Load().Add(k, p.Seq, p.Index, p.Slot, p.N, m.b.Time(), p.Bytes)
 	}
@@ -31,10 +31,10 @@ func (m *Machine) deleteUnreplicated(c *Call) bool {
 	if !mutant.On(mutant.DeleteNotReplicated) {
 		return false
 	}
-	handles := inward(c.req)
+	handles := m.inward(c.req).(*cmq.Delete).Handles
 	errs := make([]*cmq.Error, len(handles))
 	for i, h := range handles {
-		errs[i] = m.b.DeleteAlone(c.req.Shard, h)
+		errs[i] = m.b.DeleteLocally(c.req.Shard, h)
 	}
 	c.finish(&Result{Reply: cmq.Reply{Errors: errs}}, nil)
 	return true

@@ -64,13 +64,13 @@ func (l *look) from() *command.LaneSeq {
 // mended leaves out those messages that are not asked for, as is known now that they could be read.
 func (l *look) mended(r *Result) {
 	for _, i := range l.unread {
-		if r.at[i].Seq != gone && !l.wants(&r.Reply.Messages[i]) {
-			r.at[i].Seq = gone
+		if r.at[i].Seq != leftOut && !l.wants(&r.Reply.Messages[i]) {
+			r.at[i].Seq = leftOut
 		}
 	}
 	n := 0
 	for i := range l.sights {
-		if r.at[i].Seq != gone {
+		if r.at[i].Seq != leftOut {
 			l.sights[n] = l.sights[i]
 			n++
 		}

@@ -92,9 +92,9 @@ func TestPeekAtEveryState(t *testing.T) {
 	require.Equal(t, r.now+60_000, seen[5].NextVisible.UnixMilli())
 	require.Equal(t, r.now, seen[6].Enqueued.UnixMilli())
 	for i := range seen {
-		one, alone := r.peek(cmq.Peek{ID: seen[i].ID}, 16)
+		one, single := r.peek(cmq.Peek{ID: seen[i].ID}, 16)
 		require.Equal(t, seen[i:i+1], one)
-		require.Equal(t, then.Each[i:i+1], alone.Each)
+		require.Equal(t, then.Each[i:i+1], single.Each)
 		again, _ := r.peek(cmq.Peek{State: cmq.StateAll, From: &then.Each[i].At}, 1)
 		require.Equal(t, one, again)
 	}

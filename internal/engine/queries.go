@@ -149,7 +149,7 @@ func (m *Machine) completeQueries(c *Call, queries []cmq.Query) {
 	case len(queries) > 0:
 		m.stats.Asked.Add(uint64(len(queries)))
 		c.finish(&Result{Reply: cmq.Reply{Queries: slices.Clone(queries)}}, nil)
-	case c.gone || c.until <= m.now:
+	case c.cancelled || c.until <= m.now:
 		c.finish(&Result{}, nil)
 	case !m.leading || s == nil:
 		c.finish(nil, &cmq.NotLeaderError{Set: m.cfg.Set})

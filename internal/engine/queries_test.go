@@ -133,9 +133,9 @@ func TestCarriersThatGo(t *testing.T) {
 	r := newRig(t)
 	r.open(transactional)
 	ids := r.prepare(1, "a")
-	gone, call := r.carrier(1, time.Minute)
+	cancelled, call := r.carrier(1, time.Minute)
 	r.m.Cancel(call)
-	require.Equal(t, 1, gone.n)
+	require.Equal(t, 1, cancelled.n)
 	// This one goes when its query is queued but in no entry: it must not be counted.
 	queued, call := r.carrier(1, time.Minute)
 	r.now += 10_000

@@ -43,6 +43,7 @@ func (m *Machine) ReadBodies(results ...*Result) {
 	m.read(&f)
 	for _, r := range results {
 		r.tellWaits()
+		r.tellWeight()
 		if r.Whole() {
 			r.at = nil
 		}
@@ -141,6 +142,7 @@ func (m *Machine) put(r *Result, i int, ref store.Ref, sent int64, msg *store.Me
 	properties, body := command.Unseal(msg.Origin, msg.Body)
 	out.Body, out.ID, out.Source, out.Enqueued = body, properties.ID, properties.Source, at(r.shown.At(sent))
 	r.countWait(i, sent)
+	r.weigh(i, len(msg.Body))
 	if out.ID == 0 {
 		out.ID = m.id(ref)
 	}
@@ -148,6 +150,8 @@ func (m *Machine) put(r *Result, i int, ref store.Ref, sent int64, msg *store.Me
 		if out.Enqueued = s.Enqueued; !r.dead { // who carries dead letters away says that it came back dead
 			out.Source = nil
 		}
+	} else if s != nil && !s.Since.IsZero() {
+		out.Enqueued = s.Since
 	}
 	out.Headers = properties.Headers
 	if r.published {
@@ -226,12 +230,12 @@ const maxRepairs = 16
 
 // drop leaves a message out.
 func (w *mend) drop(t *trouble) bool {
-	w.r.at[t.i].Seq = gone
+	w.r.at[t.i].Seq = leftOut
 	return true
 }
 
-// gone marks a message to be left out; no position is that high.
-const gone = 1<<64 - 1
+// leftOut marks a message to be left out; no position is that high.
+const leftOut = 1<<64 - 1
 
 // wanted reports whether the message at this place of the result is still there to be read.
 func (m *Machine) wanted(r *Result, i int) bool {
@@ -387,7 +391,7 @@ func (w *mend) finish() error {
 	}
 	messages := r.Reply.Messages[:0]
 	for i := range r.at {
-		if r.at[i].Seq != gone {
+		if r.at[i].Seq != leftOut {
 			messages = append(messages, r.Reply.Messages[i])
 		} else if r.dead {
 			r.Reply.Upto = 0

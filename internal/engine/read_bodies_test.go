@@ -56,9 +56,9 @@ func TestUnreachableMessageIsLeftOutAndStays(t *testing.T) {
 	require.Equal(t, []string{"b"}, bodies(r.receive(16)))
 	require.EqualValues(t, 2, r.status().Inactive)
 	r.pass(time.Minute)
-	alone, _ := r.submit(cmq.Request{Call: &cmq.Receive{Max: 1}})
+	unreadable, _ := r.submit(cmq.Request{Call: &cmq.Receive{Max: 1}})
 	r.settle()
-	require.ErrorIs(t, alone.err, errDamaged, "a reply without messages would be a lie")
+	require.ErrorIs(t, unreadable.err, errDamaged, "a reply without messages would be a lie")
 	delete(r.lost, store.Ref{Index: ids[0].Index(), Slot: ids[0].Slot()})
 	r.pass(time.Minute)
 	require.Equal(t, []string{"a", "b"}, bodies(r.receive(16)))
@@ -82,8 +82,8 @@ func TestMessageThatCannotBeOpenedJustNowStays(t *testing.T) {
 	}
 }
 
-// TestMessageGoneBeforeItIsReadIsLeftOut: somebody emptied the queue, and maintenance was quick.
-func TestMessageGoneBeforeItIsReadIsLeftOut(t *testing.T) {
+// TestMessageDeletedBeforeItIsReadIsLeftOut: somebody emptied the queue, and maintenance was quick.
+func TestMessageDeletedBeforeItIsReadIsLeftOut(t *testing.T) {
 	for name, end := range map[string]cmq.Request{
 		"cleared": {Shard: testShard, Call: &cmq.Clear{}},
 		"dropped": {Shard: testShard, Call: &cmq.DropShard{}},

@@ -171,7 +171,7 @@ func (m *Machine) readSome(r *Result, w *way) (bytes int) {
 		}
 		if p := f.places[found]; !l.ask.InTime(r.shown.At(p.sent)) {
 			f.refs, f.places = f.refs[:found], f.places[:found]
-			some.at[i].Seq = gone
+			some.at[i].Seq = leftOut
 		} else if bytes += int(p.bytes); bytes >= atOnceBytes {
 			n = i + 1
 		}
@@ -186,7 +186,7 @@ func (l *look) take(r, some *Result, run *broker.Seen, n int) int {
 	var failed map[int]trouble
 	for _, t := range some.trouble {
 		if errors.Is(t.err, errNotHeld) { // it has gone meanwhile
-			some.at[t.i].Seq = gone
+			some.at[t.i].Seq = leftOut
 			continue
 		}
 		if failed == nil {
@@ -198,7 +198,7 @@ func (l *look) take(r, some *Result, run *broker.Seen, n int) int {
 		l.then.Searched++
 		msg := &some.Reply.Messages[i]
 		t, unread := failed[i]
-		if some.at[i].Seq == gone || !unread && !l.wants(msg) {
+		if some.at[i].Seq == leftOut || !unread && !l.wants(msg) {
 			continue
 		}
 		if unread {

@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meter"
 )
 
 // Stats counts what one machine did for callers while it led.
@@ -73,17 +74,21 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		c.finish(&Result{Reply: cmq.Reply{Number: r.Number}}, nil)
 	case *cmq.Job:
 		m.answerJob(c, r.Err)
-	case *setClock:
+	case *command.SetClock:
+		m.turning = false
 		delete(m.shards, c.req.Shard)
 	case *cmq.Status:
 		m.answerStatus(c)
-	case *foldCall:
+	case *command.Fold:
 		m.completeFold(c.req.Shard)
-	case *sweepCall:
+	case *command.Expire:
 		if s != nil {
 			s.sweep = false
 		}
 	default:
+		if ledger, _ := c.req.Shard.Outbox(); ledger != 0 {
+			delete(m.shards, c.req.Shard) // it has no shard
+		}
 		c.finish(&Result{Reply: cmq.Reply{Err: r.Err, Number: r.Number}}, nil)
 	}
 }
@@ -150,8 +155,8 @@ func (m *Machine) completeReceive(s *shard, c *Call, r *broker.Result) {
 	case r.Err != nil:
 		c.refuse(r.Err)
 	case len(r.Deliveries) > 0:
-		m.deliver(s, c, r.Deliveries)
-	case c.gone || c.until == 0 || c.until <= m.now:
+		m.deliver(s, c, r)
+	case c.cancelled || c.until == 0 || c.until <= m.now:
 		m.endEmpty(s, c)
 	case !m.leading:
 		c.finish(nil, &cmq.NotLeaderError{Set: m.cfg.Set})
@@ -178,7 +183,8 @@ func newDelivery(n int) *Result {
 	return &Result{at: make([]command.LaneSeq, n), Reply: cmq.Reply{Messages: make([]cmq.Message, n)}}
 }
 
-func (m *Machine) deliver(s *shard, c *Call, deliveries []broker.Delivery) {
+func (m *Machine) deliver(s *shard, c *Call, r *broker.Result) {
+	deliveries := r.Deliveries
 	res := newDelivery(len(deliveries))
 	res.shard, res.published, res.shown = c.req.Shard, m.b.Subscriber(c.req.Shard) != nil, m.shown()
 	for i := range deliveries {
@@ -195,5 +201,6 @@ func (m *Machine) deliver(s *shard, c *Call, deliveries []broker.Delivery) {
 	m.stats.Received.Add(uint64(len(deliveries)))
 	res.traffic = s.flow(m.now)
 	res.traffic.all.Received += int64(len(deliveries))
+	res.heavier = meter.Weight{Out: -r.Weight.Out, First: -r.Weight.First}
 	c.finish(res, nil)
 }

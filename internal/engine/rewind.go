@@ -13,20 +13,28 @@ import (
 // a million lanes: to read some, go through all again, and read on, would take for ever, and those still missing then would come back
 // whole.
 type beginnings struct {
-	from int64 // cluster time
-	at   map[int64]uint64
+	from  int64 // cluster time
+	folds int   // how often lanes had been folded: a lane may have got another's name since
+	at    map[int64]uint64
 }
 
 // rewind turns the moment into positions, lane by lane, and checks that it is neither before what the queue keeps nor after its oldest
 // message (RewindQueue in docs/reference/api/queues.md).
-func (m *Machine) rewind(c *Call, to time.Time, s *shard) (op command.Op, refusal *cmq.Error, later bool) {
-	op = command.Op{Kind: command.Rewind, Shard: s.id}
+func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back cmq.Call, refusal *cmq.Error, later bool) {
 	a, _, ok := m.b.Attributes(s.id)
 	if !ok {
-		return op, cmq.ErrQueueNotExist, false
+		return nil, cmq.ErrQueueNotExist, false
 	}
 	if a.Rewind <= 0 {
-		return op, cmq.ErrNotRewindable, false
+		return nil, cmq.ErrNotRewindable, false
+	}
+	folds := 0
+	if f := m.folds[s.id]; f != nil {
+		if f.out {
+			s.awaitRefs(c)
+			return nil, nil, true
+		}
+		folds = f.done
 	}
 	l, shown := m.lookup(), m.shown()
 	asked := to.UnixMilli()
@@ -36,26 +44,25 @@ func (m *Machine) rewind(c *Call, to time.Time, s *shard) (op command.Op, refusa
 	latest := m.minMsgTime(s.id, &l)
 	switch {
 	case asked < oldest:
-		return op, cmq.ErrRewindTime, false
+		return nil, cmq.ErrRewindTime, false
 	case len(l.wants) > 0 && m.waits(c):
 		m.await(c, s, l)
-		return op, nil, true
+		return nil, nil, true
 	case from > latest:
-		return op, cmq.ErrRewindTime, false
+		return nil, cmq.ErrRewindTime, false
 	}
-	positions, unread := m.behind(c, from)
+	positions, unread := m.behind(c, from, folds)
 	if len(unread.wants) > 0 {
 		m.await(c, s, unread)
-		return op, nil, true
+		return nil, nil, true
 	}
-	op.To = positions
-	return op, nil, false
+	return &command.Rewind{To: positions}, nil, false
 }
 
 // behind gives the first position of each lane that was sent at from or later, and what has to be read to know them all.
-func (m *Machine) behind(c *Call, from int64) (to []command.LaneSeq, unread lookup) {
-	if c.beginnings == nil || c.beginnings.from != from {
-		c.beginnings = &beginnings{from, make(map[int64]uint64)}
+func (m *Machine) behind(c *Call, from int64, folds int) (to []command.LaneSeq, unread lookup) {
+	if c.beginnings == nil || c.beginnings.from != from || c.beginnings.folds != folds {
+		c.beginnings = &beginnings{from, folds, make(map[int64]uint64)}
 	}
 	known := c.beginnings.at
 	unread = m.lookup()

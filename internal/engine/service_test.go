@@ -120,9 +120,9 @@ func TestReceiveGoesOnWhenAllItGotIsLost(t *testing.T) {
 	require.EqualValues(t, 3, b.m.Stats().Quarantined.Load())
 }
 
-// TestReceiveOfAClientThatHasGone: wherever the receive is when its client goes, the message is the next one's, and
+// TestReceiveOfAClientThatDisconnected: wherever the receive is when its client goes, the message is the next one's, and
 // its first receive does not count.
-func TestReceiveOfAClientThatHasGone(t *testing.T) {
+func TestReceiveOfAClientThatDisconnected(t *testing.T) {
 	for name, goes := range map[string]func(b *bench, a *started){
 		"before the loop has it": func(b *bench, a *started) { a.Cancel() },
 		"parked":                 func(b *bench, a *started) { b.take(); a.Cancel() },
@@ -250,9 +250,9 @@ func TestReadersOfABurst(t *testing.T) {
 	require.Zero(t, q.running)
 }
 
-// TestABurstIsReadTogether: a reader asks for the messages of its share at once, and a message that cannot be read is the trouble
+// TestBurstIsReadInOneBatch: a reader asks for the messages of its share at once, and a message that cannot be read is the trouble
 // of its own result alone.
-func TestABurstIsReadTogether(t *testing.T) {
+func TestBurstIsReadInOneBatch(t *testing.T) {
 	b := newBench(t)
 	sent := b.start(cmq.Request{Call: &cmq.Send{Bodies: [][]byte{[]byte("a"), []byte("b"), []byte("c"), []byte("d"), []byte("e"), []byte("f"), []byte("g"), []byte("h")}}})
 	b.turn()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // sweepInterval is the least time between two sweeps of one shard, in milliseconds.
@@ -35,7 +36,7 @@ type busy struct {
 	lane         int64   // where the next look at the delayed lanes goes on, if they are too many for one
 	loading      bool    // references are being read
 	marksUnknown bool    // the marks that are due are not known until then
-	aside        []*Call // waiting for them
+	awaitingRefs []*Call // waiting for them
 
 	asks *asks // nil: nobody waits for queries, and nothing is undecided
 }
@@ -50,7 +51,7 @@ func (s *shard) busy() *busy {
 
 // freeIfIdle drops the shard's waiter state when nobody waits.
 func (s *shard) freeIfIdle() {
-	if b := s.more; b != nil && len(b.parked)+len(b.aside) == 0 && b.wakeAt == 0 && b.lane == 0 && !b.loading && !b.marksUnknown && b.asks.idle() {
+	if b := s.more; b != nil && len(b.parked)+len(b.awaitingRefs) == 0 && b.wakeAt == 0 && b.lane == 0 && !b.loading && !b.marksUnknown && b.asks.idle() {
 		s.more = nil
 	}
 }
@@ -68,7 +69,7 @@ func (s *shard) calls() []*Call {
 	if s.more == nil {
 		return nil
 	}
-	list := slices.Concat(s.more.parked, s.more.aside)
+	list := slices.Concat(s.more.parked, s.more.awaitingRefs)
 	if s.more.asks != nil {
 		list = append(list, s.more.asks.parked...)
 	}
@@ -83,11 +84,11 @@ func (b *busy) unpark() *Call {
 	return c
 }
 
-// putAside lets a call wait for references.
-func (s *shard) putAside(c *Call) {
+// awaitRefs lets a call wait for references that are being read.
+func (s *shard) awaitRefs(c *Call) {
 	c.tries++
 	b := s.busy()
-	b.aside = append(b.aside, c)
+	b.awaitingRefs = append(b.awaitingRefs, c)
 }
 
 func (m *Machine) shard(id cmq.ShardID) *shard {
@@ -285,13 +286,10 @@ func (m *Machine) sweep(s *shard) {
 	m.look(s)
 }
 
-// sweepCall is housekeeping of a shard.
-type sweepCall struct{ own }
-
 // look queues a housekeeping command, whether there is something to do or not.
 func (m *Machine) look(s *shard) {
 	s.sweep, s.swept = true, m.now
-	req := cmq.Request{Shard: s.id, Call: new(sweepCall)}
+	req := cmq.Request{Shard: s.id, Call: new(command.Expire)}
 	m.enqueue(&Call{req: req, size: sizeOf(req)})
 }
 

@@ -35,6 +35,10 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		c.finish(nil, cmq.ErrBusy)
 		return
 	}
+	if m.apart != nil && crosses(req.Call.Kind()) {
+		c.finish(nil, cmq.ErrBusy)
+		return
+	}
 	if m.refuses(req.Call.Kind()) {
 		m.refuseFull(c)
 		return
@@ -63,7 +67,13 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 	case *cmq.Peek:
 		m.peek(c, *call)
 	case *cmq.DeadList:
-		m.deadList(c, call.Max)
+		if ledger, _ := req.Shard.Outbox(); ledger != 0 {
+			m.listRecords(c, call.Max)
+		} else {
+			m.deadList(c, call.Max)
+		}
+	case *cmq.ReadMeters:
+		m.readMeters(c)
 	case *cmq.Raise:
 		m.raise(c, call.Level)
 	case *cmq.Job:
@@ -84,7 +94,7 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 // Cancel says that nobody waits for the call any more. A parked poll ends with an empty result; a call that is on
 // its way ends as it would.
 func (m *Machine) Cancel(c *Call) {
-	c.gone = true
+	c.cancelled = true
 	if c.parked {
 		m.unpark(c)
 		c.finish(&Result{}, nil)
@@ -140,98 +150,78 @@ func (m *Machine) receive(c *Call, call *cmq.Receive) {
 	}
 }
 
-// inward gives the request's handles as the state machine knows them. The request is left as it is: it may be put again.
-func inward(req cmq.Request) []cmq.Handle {
-	queue, outward := req.Shard.Queue(), *cmq.HandlesIn(req.Call)
-	handles := make([]cmq.Handle, len(outward))
-	for i, h := range outward {
-		handles[i] = h.Inward(queue)
+// inward is the request's call with its handles as the state machine knows them, until the next one. The request is left as it is: it may be
+// put again.
+func (m *Machine) inward(req cmq.Request) cmq.Call {
+	m.handles = m.handles[:0]
+	for _, h := range *cmq.HandlesIn(req.Call) {
+		m.handles = append(m.handles, h.Inward(req.Shard.Queue()))
 	}
-	return handles
+	if _, ok := req.Call.(*cmq.Delete); ok {
+		m.deletes.Handles = m.handles
+		return &m.deletes
+	}
+	return req.OnHandles(m.handles).Call
 }
 
-// operation is the command for a request; later if the call was put aside until that can be told.
-func (m *Machine) operation(c *Call, s *shard) (op command.Op, refusal *cmq.Error, later bool) {
-	op.Shard, op.Headers = c.req.Shard, cmq.HeadersIn(c.req.Call)
+// logged is what the log gets for a request; later if the call has to wait until that can be told.
+func (m *Machine) logged(c *Call, s *shard) (logged cmq.Call, refusal *cmq.Error, later bool) {
 	switch call := c.req.Call.(type) {
-	case *cmq.Send:
-		op.Kind, op.Delay, op.Session, op.Bodies = command.Send, call.Delay.Milliseconds(), call.Session, call.Bodies
-	case *cmq.Receive:
-		op.Kind, op.Max, op.Lock = command.Receive, call.Max, call.Lock.Milliseconds()
-	case *cmq.Delete:
-		op.Kind, op.Handles = command.Delete, inward(c.req)
-	case *cmq.Release:
-		op.Kind, op.Handles = command.Release, inward(c.req)
-	case *cmq.Publish:
-		op.Kind, op.Bodies, op.Publication = command.Publish, call.Bodies, call.Publication
-	case *cmq.Prepare:
-		op.Kind, op.Bodies, op.Interval, op.Origin = command.Prepare, call.Bodies, call.Interval.Milliseconds(), call.Origin
-	case *cmq.OpenSession:
-		op.Kind, op.Session.ID = command.OpenSession, call.ID
-	case *cmq.Decide:
-		op.Kind, op.Decisions = command.Decide, call.Decisions
-	case *cmq.Queries:
-		op.Kind, op.IDs = command.Ask, c.ids
+	case *cmq.Send, *cmq.Receive, *cmq.Publish, *cmq.Prepare, *cmq.Decide, *cmq.OpenSession, *cmq.Clear, *cmq.OpenShard, *cmq.DropShard, *cmq.Forget,
+		*cmq.Raise, *command.SetClock:
+		return call, nil, false
+	case *cmq.Delete, *cmq.Release:
+		return m.inward(c.req), nil, false
 	case *cmq.ChangeVisibility:
-		op.Kind, op.Handles, op.Lock = command.ChangeVisibility, inward(c.req), call.Lock.Milliseconds()
-		if a, _, _ := m.b.Attributes(s.id); op.Lock < 0 && (m.b.Level() < cmq.DiesAtOnce || a.DeadLetter.Queue == 0) {
-			op.Lock = -op.Lock
+		change := m.inward(c.req).(*cmq.ChangeVisibility)
+		if a, _, _ := m.b.Attributes(s.id); change.Lock < 0 && (m.b.Level() < cmq.DiesAtOnce || a.DeadLetter.Queue == 0) {
+			change.Lock = -change.Lock
 		}
+		return change, nil, false
 	case *cmq.GiveUp:
-		op.Kind, op.Handles, op.Why = command.GiveUp, inward(c.req), cmq.Reason(call.Why)
-	case *cmq.Clear:
-		op.Kind = command.Clear
-	case *cmq.OpenShard:
-		op.Kind, op.Version, op.Attributes, op.Subscriber = command.Open, call.Version, call.Attributes, call.Subscriber
+		up := m.inward(c.req).(*cmq.GiveUp)
+		up.Why = cmq.Reason(up.Why)
+		return up, nil, false
+	case *cmq.Queries:
+		return &command.Ask{IDs: c.ids}, nil, false
 	case *cmq.SetShard:
-		op.Kind, op.Version, op.Attributes, op.Subscriber = command.Set, call.Version, call.Attributes, call.Subscriber
 		s.marksAt = 0
-	case *cmq.DropShard:
-		op.Kind = command.Drop
+		return call, nil, false
 	case *cmq.Transfer:
-		op.Kind, op.From, op.Base, op.Number = command.Transfer, call.From, call.Base, call.Number
-		op.IDs, op.Sources, op.Bodies = call.IDs, call.Sources, call.Bodies
-		if call.Returned > 0 && m.b.Level() >= cmq.MovesMessages {
-			op.Kind, op.Returned = command.Return, call.Returned
+		if call.Returned > 0 && m.b.Level() < cmq.MovesMessages {
+			one := *call
+			one.Returned, call = 0, &one
 		}
+		return call, nil, false
 	case *cmq.Move:
-		if !m.movable(call) {
-			return op, cmq.ErrParameters, false
+		if m.movable(call) {
+			return call, nil, false
 		}
-		op.Kind, op.From, op.Number, op.IDs, op.Sizes = command.Move, call.From, call.Number, call.IDs, call.Sizes
 	case *cmq.Spread:
-		if !spreadable(call) {
-			return op, cmq.ErrParameters, false
+		if spreadable(call) {
+			return call, nil, false
 		}
-		op.Kind, op.Shares, op.IDs, op.Bodies = command.Spread, call.Shares, call.IDs, call.Bodies
-	case *cmq.Forget:
-		op.Kind, op.Number = command.Forget, call.Number
 	case *cmq.Job:
-		refusal = jobOperation(&op, call)
-	case *cmq.Raise:
-		op.Kind, op.Level = command.Raise, call.Level
-	case *setClock:
-		op.Kind, op.Ahead = command.SetClock, call.ahead
-	case *foldCall:
-		f := m.folds[s.id]
-		if f == nil {
-			return op, nil, true
+		logged, refusal = m.jobCall(s.id, call)
+		return logged, refusal, false
+	case *command.Fold:
+		if f := m.folds[s.id]; f != nil {
+			f.out = true
+			return call, nil, false
 		}
-		op.Kind, op.Folded, op.Runs = command.Fold, f.lanes, f.runs
+		return nil, nil, true
 	case *cmq.Rewind:
 		return m.rewind(c, call.Time, s)
-	case *cmq.Status, *sweepCall:
-		op.Kind = command.Expire
-		complete := false
-		op.Marks, s.marksAt, complete = m.marks(s)
+	case *cmq.Status, *command.Expire:
+		marks, next, complete := m.marks(s)
+		s.marksAt = next
 		if _, asked := call.(*cmq.Status); asked && !complete && m.waits(c) {
-			s.putAside(c)
-			return op, nil, true
+			s.awaitRefs(c)
+			return nil, nil, true
 		}
-	default:
-		return op, cmq.ErrParameters, false
+		return &command.Expire{Marks: marks}, nil, false
 	}
-	return op, refusal, false
+	return nil, cmq.ErrParameters, false
 }
 
 // movable reports whether the ids of a move say where on this set the messages are.

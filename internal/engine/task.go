@@ -19,6 +19,7 @@ import (
 // Run, answered and mend run on the loop. Whoever sets settled gives the answer; messages that come later are
 // released.
 type task struct {
+	set.Link
 	s       *Service
 	req     cmq.Request
 	done    func(*cmq.Reply, error)

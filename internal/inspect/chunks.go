@@ -115,7 +115,7 @@ func (p *Problem) remedy(refs *msgindex.Log, d *msgindex.DamageError) {
 	var left *msgindex.DamageError
 	switch {
 	case err == nil:
-		p.Alone, p.Fix = true, "one byte is wrong, and the checksum tells which, so it puts it right when it has read the file"
+		p.SelfHeals, p.Fix = true, "one byte is wrong, and the checksum tells which, so it puts it right when it has read the file"
 	case errors.As(err, &left):
 		p.Whole = left.Whole
 	}

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -55,9 +56,10 @@ type Body struct {
 	// Of a published message.
 	Tags       []string `json:"tags,omitempty"`
 	RoutingKey string   `json:"routingKey,omitempty"`
-	// Only if they were asked for: the body, as it is if it is text, else in base64.
-	Text  string `json:"body,omitempty"`
-	Bytes []byte `json:"bodyBase64,omitempty"`
+	// Only if they were asked for: the headers, and the body, as it is if it is text, else in base64.
+	Headers json.RawMessage `json:"msgHeaders,omitempty"`
+	Text    string          `json:"body,omitempty"`
+	Bytes   []byte          `json:"bodyBase64,omitempty"`
 }
 
 // Range says which entries to show.
@@ -307,6 +309,10 @@ func describe(c meta.Command) string {
 		return "seal a secret"
 	case *meta.SetClock:
 		return fmt.Sprintf("times are shown with %v added", time.Duration(c.Ahead)*time.Millisecond)
+	case *meta.Forget:
+		return "records have arrived in a ledger"
+	case *meta.By:
+		return describe(c.Command)
 	case *meta.UseKeys:
 		return "used access keys " + strings.Join(c.IDs, ", ")
 	}
@@ -323,16 +329,16 @@ func (e *entries) readOps(out *Entry, data []byte) error {
 	var op command.Op
 	var parts []string
 	for ops := b.Ops(); ops.Next(&op); {
-		o := Operation{Kind: kindName(op.Kind), Shard: op.Shard, Queue: e.name(op.Shard), Count: countOf(&op)}
-		switch op.Kind {
-		case command.Send:
-			o.Delay = op.Delay
-		case command.Spread:
+		o := Operation{Kind: op.Name(), Shard: op.Shard, Queue: e.name(op.Shard), Count: countOf(&op)}
+		switch c := op.Call.(type) {
+		case *cmq.Send:
+			o.Delay = c.Delay.Milliseconds()
+		case *cmq.Spread:
 			o.Queue = "several queues"
-		case command.Raise:
-			o.Queue, o.Level = "", op.Level
-		case command.SetClock:
-			o.Queue, o.Ahead = "", op.Ahead
+		case *cmq.Raise:
+			o.Queue, o.Level = "", c.Level
+		case *command.SetClock:
+			o.Queue, o.Ahead = "", c.Ahead
 		}
 		for i := range op.N {
 			o.Bodies = append(o.Bodies, e.body(data, out.Index, op.First+uint16(i), &b))
@@ -361,11 +367,14 @@ func (e *entries) body(data []byte, index uint64, slot uint16, b *command.Batch)
 	if body.Length = len(sent); properties.ID != 0 {
 		body.ID = properties.ID.String()
 	}
-	if properties.Source != nil {
+	if properties.Source != nil && properties.Source.Queue != 0 {
 		body.Died = e.name(properties.Source.Queue.Shard(0))
 	}
 	if p := properties.Publication; p != nil {
 		body.Tags, body.RoutingKey = p.Tags, p.RoutingKey
+	}
+	if e.Body {
+		body.Headers = properties.Headers
 	}
 	switch {
 	case !e.Body:
@@ -395,46 +404,31 @@ func (o *Operation) text() string {
 	return o.Kind + " " + o.Queue
 }
 
-var kindNames = map[command.Kind]string{
-	command.Send: "send", command.Receive: "receive", command.Delete: "delete", command.Release: "release", command.Rewind: "rewind",
-	command.Clear: "clear", command.Expire: "expire", command.Open: "open", command.Set: "set", command.Drop: "drop",
-	command.Transfer: "transfer", command.Forget: "forget", command.ChangeVisibility: "relock", command.Prepare: "prepare",
-	command.Decide: "decide", command.Ask: "ask", command.OpenSession: "open session", command.Publish: "publish", command.Move: "move",
-	command.Spread: "spread", command.Raise: "raise", command.SetClock: "set clock", command.Fold: "fold",
-	command.StartJob: "start job", command.SteerJob: "steer job", command.Pick: "pick", command.TakeBack: "take back", command.GiveUp: "give up",
-	command.Return: "return",
-}
-
-func kindName(k command.Kind) string {
-	if name, ok := kindNames[k]; ok {
-		return name
-	}
-	return fmt.Sprintf("operation %d", k)
-}
-
 // countOf is how many things an operation is about, 0 if that says nothing.
 func countOf(op *command.Op) int {
-	switch op.Kind {
-	case command.Send, command.Transfer, command.Return, command.Prepare, command.Publish:
+	switch c := op.Call.(type) {
+	case *cmq.Send, *cmq.Transfer, *cmq.Prepare, *cmq.Publish:
 		return op.N
-	case command.Receive:
-		return op.Max
-	case command.Delete, command.Release, command.ChangeVisibility, command.GiveUp:
-		return len(op.Handles)
-	case command.Decide:
-		return len(op.Decisions)
-	case command.Ask, command.Move:
-		return len(op.IDs)
-	case command.Rewind:
-		return len(op.To)
-	case command.Expire:
-		return len(op.Marks)
-	case command.Fold:
-		return len(op.Folded)
-	case command.Pick:
+	case *cmq.Receive:
+		return c.Max
+	case *cmq.Delete, *cmq.Release, *cmq.ChangeVisibility, *cmq.GiveUp:
+		return len(*cmq.HandlesIn(c))
+	case *cmq.Decide:
+		return len(c.Decisions)
+	case *command.Ask:
+		return len(c.IDs)
+	case *cmq.Move:
+		return len(c.IDs)
+	case *command.Rewind:
+		return len(c.To)
+	case *command.Expire:
+		return len(c.Marks)
+	case *command.Fold:
+		return len(c.Folded)
+	case *command.Pick:
 		n := uint64(0)
-		for i := range op.Picked {
-			n += op.Picked[i].N
+		for i := range c.Picked {
+			n += c.Picked[i].N
 		}
 		return int(n)
 	}

@@ -409,6 +409,19 @@ func TestTornTailIsNoDamage(t *testing.T) {
 	require.Equal(t, list[0].Used, torn[0].Problems[0].Offset)
 }
 
+// TestHeadersOfEntries are there with the bodies only.
+func TestHeadersOfEntries(t *testing.T) {
+	w := inspecttest.New(t)
+	w.Apply(command.Op{Shard: w.Work, Call: &cmq.Send{Bodies: [][]byte{[]byte("x")}, Headers: [][]byte{[]byte(`{"a":"b"}`)}}})
+	w.Kill()
+	s := open(t, w)
+	for with, want := range map[bool]string{true: `{"a":"b"}`, false: ""} {
+		list, err := s.Entries(Range{From: 4, Count: 1, Body: with}, func(cmq.ShardID) string { return "q" })
+		require.NoError(t, err)
+		require.Equal(t, want, string(list[0].Ops[0].Bodies[0].Headers))
+	}
+}
+
 func TestEntries(t *testing.T) {
 	w := inspecttest.New(t)
 	w.Send(w.Work, 2, 30)
@@ -520,12 +533,9 @@ func TestSubscriptionsAreShownAmongQueues(t *testing.T) {
 	w := inspecttest.New(t)
 	topic, reader, stranger := cmq.TopicID(3), cmq.SubscriptionID(4), cmq.SubscriptionID(9)
 	for _, s := range []cmq.SubscriptionID{reader, stranger} {
-		w.Apply(command.Op{
-			Kind: command.Open, Shard: s.Shard(), Version: 1, Attributes: cmq.ShardAttributes{MsgRetention: time.Hour, VisibilityTimeout: time.Minute},
-			Subscriber: &cmq.Subscriber{Topic: topic.Shard(), Filter: cmq.FilterTags},
-		})
+		w.Apply(command.Op{Shard: s.Shard(), Call: &cmq.OpenShard{Version: 1, Attributes: cmq.ShardAttributes{MsgRetention: time.Hour, VisibilityTimeout: time.Minute}, Subscriber: &cmq.Subscriber{Topic: topic.Shard(), Filter: cmq.FilterTags}}})
 	}
-	w.Apply(command.Op{Kind: command.Publish, Shard: topic.Shard(), Bodies: [][]byte{make([]byte, 5000), make([]byte, 5000)}})
+	w.Apply(command.Op{Shard: topic.Shard(), Call: &cmq.Publish{Bodies: [][]byte{make([]byte, 5000), make([]byte, 5000)}}})
 	w.Kill()
 	names, err := node(t, w.Dir).Names()
 	require.NoError(t, err)

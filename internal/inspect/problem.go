@@ -19,8 +19,8 @@ type Problem struct {
 	What   string `json:"what"`
 	Fix    string `json:"fix,omitempty"`
 	Kind   Kind   `json:"kind"`
-	// Alone: the node heals it by itself, without the other replicas of the set.
-	Alone bool `json:"healsAlone,omitempty"`
+	// SelfHeals: the node heals it by itself, without the other replicas of the set.
+	SelfHeals bool `json:"healsAlone,omitempty"`
 	// Whole: the file as a whole is missing, of another length or another one, so the only replica of a set waits until it is put back.
 	Whole bool `json:"whole,omitempty"`
 	// Positions that nothing leads to any more, if it is references that cannot be read; nil: nothing in use.
@@ -71,7 +71,7 @@ func (p Problem) String() string {
 func (s *Set) ofDamage(d store.Damage) Problem {
 	p := Problem{
 		File: d.File, Offset: d.Offset, What: d.Why, Fix: fixOf[d.Kind], Kind: Damaged,
-		Alone: d.Kind == store.KindManifest || d.Kind == store.KindImage,
+		SelfHeals: d.Kind == store.KindManifest || d.Kind == store.KindImage,
 	}
 	if _, err := s.fs.Stat(d.File); errors.Is(err, fs.ErrNotExist) {
 		p.Kind = Missing

@@ -103,7 +103,8 @@ func addStored(sums map[cmq.ShardID]int64, data []byte) {
 	}
 	var op command.Op
 	for ops := b.Ops(); ops.Next(&op); {
-		if op.N > 0 && (op.Kind == command.Send || op.Kind == command.Transfer || op.Kind == command.Return) {
+		switch op.Call.(type) {
+		case *cmq.Send, *cmq.Transfer:
 			sums[op.Shard] += int64(b.BodyBytes(op.First, op.N))
 		}
 	}

@@ -79,7 +79,7 @@ func (s *Set) open(n *Node) {
 		s.Problems = append(s.Problems, Problem{File: s.path(segment.SideFile), Kind: Damaged, Fix: fixAsked, What: "term and vote are in doubt: the file was lost, and the log was not closed in order"})
 	}
 	if _, err := s.fs.Stat(s.path(segment.SideFile)); errors.Is(err, fs.ErrNotExist) && !s.store.Log().Amnesia() {
-		s.Problems = append(s.Problems, Problem{File: s.path(segment.SideFile), Kind: Missing, Alone: true, What: "the file is missing",
+		s.Problems = append(s.Problems, Problem{File: s.path(segment.SideFile), Kind: Missing, SelfHeals: true, What: "the file is missing",
 			Fix: "the node makes it again: the log was closed in order, so it knows term and vote"})
 	}
 	if s.store.Log().Short() {
@@ -90,7 +90,7 @@ func (s *Set) open(n *Node) {
 	}
 	s.readImage()
 	if len(s.Voters) == 1 && len(s.Problems) > 0 {
-		s.fixAlone()
+		s.fixSingleReplica()
 	}
 }
 
@@ -109,15 +109,15 @@ func (s *Set) End() (index, term uint64) {
 	return index, term
 }
 
-// fixAlone says of what is lost what the only replica of a set does about it: it has no others to ask.
-func (s *Set) fixAlone() {
+// fixSingleReplica says of what is lost what the only replica of a set does about it: it has no others to ask.
+func (s *Set) fixSingleReplica() {
 	refused := s.Refused()
 	var damage *segment.DamageError
 	errors.As(refused, &damage)
 	for i := range s.Problems {
 		p := &s.Problems[i]
 		switch {
-		case p.Alone || p.Kind != Damaged && p.Kind != Missing:
+		case p.SelfHeals || p.Kind != Damaged && p.Kind != Missing:
 		case refused == nil:
 			p.Fix = fixWithout
 		case damage != nil && damage.File == p.File:
@@ -147,7 +147,7 @@ func (s *Set) Refused() error {
 	shadow := vfs.NewShadow(s.fs)
 	defer shadow.Close()
 	opt := s.options()
-	opt.Alone = len(s.Voters) == 1
+	opt.SingleReplica = len(s.Voters) == 1
 	st, err := store.Open(shadow, s.Dir, opt)
 	if err == nil {
 		return st.Close()

@@ -49,6 +49,9 @@ const (
 	ForgetsTheHint
 	AnswersTwice
 	MovedTwice
+	ZonesForgotten
+	SetNumberUsedAgain
+	CopiedInMotion
 	end
 )
 
@@ -87,6 +90,12 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/node", "TestStrangerOfTheSameName"
 	case FullestDiskCounts:
 		return "internal/sim", "TestOthersServeBesideAFullDisk"
+	case ZonesForgotten:
+		return "internal/sim", "TestLostZone"
+	case SetNumberUsedAgain:
+		return "internal/sim", "TestNewSetGivenUp"
+	case CopiedInMotion:
+		return "internal/node", "TestBackupWhileMessagesChangeSets"
 	case ForgetsTheHint:
 		return "internal/route/search", "TestWhoIsAsked"
 	case AnswersTwice:
@@ -173,6 +182,12 @@ func describe(id ID) description {
 		return description{"AnswersTwice", "A request that was cancelled while it waited for a leader goes on."}
 	case MovedTwice:
 		return description{"MovedTwice", "What a job has moved is put back as well."}
+	case ZonesForgotten:
+		return description{"ZonesForgotten", "Replicas of one set are put into the same zone."}
+	case SetNumberUsedAgain:
+		return description{"SetNumberUsedAgain", "A new set gets the number of one that was given up, of which some nodes have replicas."}
+	case CopiedInMotion:
+		return description{"CopiedInMotion", "Messages go from set to set while a backup finds out where the sets end."}
 	}
 	return description{"None", "No deliberate bug."}
 }

@@ -32,9 +32,23 @@ func (n *Node) adminHandler() http.Handler {
 	mux.Handle("POST "+adminapi.SealingPath, n.operator(n.serveSealing))
 	mux.HandleFunc("GET "+adminapi.NodesPath, func(w http.ResponseWriter, r *http.Request) { n.serveNodes(w, r, nil) })
 	mux.Handle("POST "+adminapi.NodesPath, n.operator(n.serveNodes))
+	mux.HandleFunc("GET "+adminapi.RelayPattern, n.serveRelay)
 	mux.HandleFunc("GET "+adminapi.CanStopPath, n.serveCanStop)
-	mux.Handle("GET "+adminapi.KeysPath, n.operator(n.serveKeys))
-	mux.Handle("POST "+adminapi.KeysPath, n.operator(n.serveKeys))
+	mux.Handle("GET "+adminapi.BackupPath, n.operator(n.serveCluster))
+	mux.Handle("POST "+adminapi.BackupPath, n.operator(n.serveBackup))
+	mux.Handle("GET "+adminapi.AuditPath, n.operator(n.serveAudit))
+	mux.Handle("GET "+adminapi.UsagePath, n.operator(n.serveUsage))
+	for path, handler := range map[string]http.Handler{
+		adminapi.KeysPath:     served(n, n.listKeys, n.changeKey),
+		adminapi.AccountsPath: served(n, n.listAccounts, n.changeAccount),
+		adminapi.UsersPath:    served(n, n.listUsers, n.changeUser),
+		adminapi.PoliciesPath: served(n, n.listPolicies, n.changePolicy),
+		adminapi.SharesPath:   served(n, n.listShares, n.changeShare),
+	} {
+		mux.Handle("GET "+path, handler)
+		mux.Handle("POST "+path, handler)
+	}
+	mux.Handle("POST "+adminapi.ExplainPath, served(n, nil, n.explainAccess))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /metrics/queues", n.serveQueueMetrics)
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)

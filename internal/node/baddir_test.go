@@ -237,5 +237,5 @@ func TestHalfRecoveredDirectoryIsRefused(t *testing.T) {
 	require.NoError(t, dir.Write(id))
 	require.NoError(t, dir.Close())
 	_, err = Start(opt)
-	require.ErrorContains(t, err, "cmq recover was interrupted")
+	require.ErrorContains(t, err, "cmq recover or cmq backup restore was interrupted")
 }

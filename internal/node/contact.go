@@ -58,7 +58,7 @@ func (n *Node) watchContact() {
 			n.contact.woke.Store(int64(time.Since(n.contact.born)))
 		}
 		n.leaveSilent()
-		if away := n.leaveAlone(); away != n.contact.away.Load() {
+		if away := n.reportLostQuorum(); away != n.contact.away.Load() {
 			n.contact.away.Store(away)
 			n.tcpDoor.SendAway(away)
 			n.contact.tell()
@@ -79,17 +79,20 @@ func (n *Node) leaveSilent() {
 	}
 }
 
-// leaveAlone tells replicas whether their leader does not answer, or even too few of the others. It reports whether the latter is so for all
+// reportLostQuorum tells replicas whether their leader does not answer, or even too few of the others. It reports whether the latter is so for all
 // sets, so that this node can do nothing.
-func (n *Node) leaveAlone() (all bool) {
+func (n *Node) reportLostQuorum() (all bool) {
 	all = !n.router.Reaches(cmq.ControllerSet)
 	for _, h := range n.sets.all() {
+		if t := n.meta.Table(); t.Version() > 0 && t.Set(h.id) == nil { // it is being made
+			continue
+		}
 		if n.router.Reaches(h.id) {
 			all = false
 			n.replaceSilent(h)
 			continue
 		}
-		h.host.Exec(func(set.Now) { h.replica.Alone() })
+		h.host.Exec(func(set.Now) { h.replica.QuorumLost() })
 	}
 	return all
 }

@@ -132,8 +132,8 @@ func (n *Node) readyChecks() []check {
 		}
 	}
 	for _, h := range n.sets.all() {
-		if s := n.meta.Table().Set(h.id); s != nil && slices.Contains(s.Wanted, n.opt.ID) && !slices.Contains(s.Replicas, n.opt.ID) {
-			continue // it is yet to be filled, and the set does not need it
+		if moving(n.meta.Table(), h.id, n.opt.ID) {
+			continue
 		}
 		s := h.host.Status()
 		checks = append(checks, check{fmt.Sprintf("set-%d-replica", h.id), n.whole(&s)}, check{fmt.Sprintf("set-%d-leader", h.id), n.led(h, &s)})

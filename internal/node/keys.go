@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -29,14 +30,19 @@ func (n *Node) followKeys() {
 	tick := time.NewTicker(usesPause)
 	defer tick.Stop()
 	unreported := map[string]bool{}
+	rights := uint64(0)
 	for {
 		changed := n.board.Changed()
+		if table := n.meta.Table(); table.Rights() != rights {
+			rights = table.Rights()
+			n.notes.Watch(watched(table))
+		}
 		n.door.Recheck()
 		n.tcpDoor.Recheck()
 		select {
 		case <-changed:
 		case <-tick.C:
-			for _, id := range append(n.door.Used(), n.tcpDoor.Used()...) {
+			for _, id := range slices.Concat(n.door.Used(), n.tcpDoor.Used(), n.console.Used()) {
 				unreported[id] = true
 			}
 			n.reportUses(unreported)
@@ -67,30 +73,32 @@ func (n *Node) reportUses(used map[string]bool) {
 	}
 }
 
-// serveKeys serves adminapi.KeysPath.
-func (n *Node) serveKeys(w http.ResponseWriter, r *http.Request, body []byte) {
-	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
-	defer cancel()
-	var answer any
-	err := n.meta.Sync(ctx)
-	switch {
-	case err != nil:
-	case r.Method == http.MethodGet:
-		answer = n.listKeys()
-	default:
-		var change adminapi.KeyChange
-		if err = json.Unmarshal(body, &change); err != nil {
-			err = &refused{http.StatusBadRequest, "the request cannot be read: " + err.Error()}
-		} else {
-			answer, err = n.changeKey(ctx, &change)
+// served answers an operator as JSON: a GET with what list gives, a POST with what change does. Both see all changes that were answered before.
+func served[C, A any](n *Node, list func(*http.Request) (any, error), change func(context.Context, *C) (A, error)) http.Handler {
+	return n.operator(func(w http.ResponseWriter, r *http.Request, body []byte) {
+		ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+		defer cancel()
+		var answer any
+		var c C
+		err := n.meta.Sync(ctx)
+		switch {
+		case err != nil:
+		case r.Method == http.MethodGet:
+			answer, err = list(r)
+		default:
+			if err = json.Unmarshal(body, &c); err != nil {
+				err = &refused{http.StatusBadRequest, "the request cannot be read: " + err.Error()}
+			} else {
+				answer, err = change(ctx, &c)
+			}
 		}
-	}
-	if err != nil {
-		http.Error(w, err.Error(), statusOf(err))
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer) // the reader may have gone
+		if err != nil {
+			http.Error(w, err.Error(), statusOf(err))
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(answer) // the reader may have gone
+	})
 }
 
 // refused is an answer that is no success.
@@ -115,12 +123,12 @@ func statusOf(err error) int {
 	return http.StatusServiceUnavailable
 }
 
-func (n *Node) listKeys() adminapi.Keys {
+func (n *Node) listKeys(*http.Request) (any, error) {
 	table, list := n.meta.Table(), []adminapi.Key{}
 	for _, key := range table.Keys() {
 		list = append(list, shownKey(table, key))
 	}
-	return adminapi.Keys{Keys: list}
+	return adminapi.Keys{Keys: list}, nil
 }
 
 func shownKey(table *meta.Table, key *cmq.AccessKey) adminapi.Key {
@@ -128,6 +136,12 @@ func shownKey(table *meta.Table, key *cmq.AccessKey) adminapi.Key {
 	k := adminapi.Key{ID: key.ID, Account: key.Owner, Enabled: key.Enabled, Created: history.Created, LastUsed: history.Used}
 	if key.Owner == cmq.Operators {
 		k.Operator, k.Account = true, ""
+	}
+	if key.Expires != 0 {
+		k.Expires = time.UnixMilli(key.Expires).UTC()
+	}
+	if u := table.User(key.User); u != nil {
+		k.User, k.UserNumber = u.Name, u.Number
 	}
 	return k
 }
@@ -163,18 +177,53 @@ func (n *Node) changeKey(ctx context.Context, c *adminapi.KeyChange) (k adminapi
 	return k, err
 }
 
-// createKey draws a key. Its secret is told once.
-func (n *Node) createKey(ctx context.Context, c *adminapi.KeyChange) (adminapi.Key, error) {
-	key := cmq.AccessKey{ID: "AKID" + drawHex(8), Secret: drawHex(16), Owner: n.opt.Key.Owner, Enabled: true}
+// createKey draws a key, of the first account's root user if nobody is named.
+func (n *Node) createKey(ctx context.Context, c *adminapi.KeyChange) (k adminapi.Key, err error) {
+	if !c.Expires.IsZero() && !c.Expires.After(n.clock.Now()) {
+		return k, &refused{http.StatusBadRequest, "the key would have expired already: " + c.Expires.Format(time.RFC3339)}
+	}
 	if c.Operator {
-		key.Owner = cmq.Operators
+		if c.Account+c.User != "" {
+			return k, &refused{http.StatusBadRequest, "an operator's key is of no user and no account"}
+		}
+		return n.putKey(ctx, cmq.Operators, "", c.Expires)
+	}
+	table := n.meta.Table()
+	if c.Account+c.User == "" {
+		return n.putKey(ctx, n.opt.Key.Owner, "", c.Expires)
+	}
+	a, err := accountOf(table, c.Account)
+	if err != nil {
+		return k, err
+	}
+	if c.User == "" {
+		return n.putKey(ctx, a.Number, "", c.Expires)
+	}
+	u, err := userOf(table, a, c.User)
+	switch {
+	case err != nil:
+		return k, err
+	case u.Root():
+		return n.putKey(ctx, u.Account, "", c.Expires)
+	}
+	if k, err = n.putKey(ctx, u.Account, u.Number, c.Expires); errors.Is(err, cmq.ErrKeyLimit) {
+		err = &refused{http.StatusConflict, fmt.Sprintf("user %s has two keys, which is enough to replace one: see which one is not used any more with cmq key list, and delete it", u.Name)}
+	}
+	return k, err
+}
+
+// putKey makes a key; it never expires if that is the zero time. Its secret is told once.
+func (n *Node) putKey(ctx context.Context, owner, user string, expires time.Time) (adminapi.Key, error) {
+	key := cmq.AccessKey{ID: "AKID" + drawHex(8), Secret: drawHex(16), Owner: owner, User: user, Enabled: true}
+	if !expires.IsZero() {
+		key.Expires = expires.UnixMilli()
 	}
 	hidden := key
 	hidden.Secret = n.hide(key.Secret, ownerOfKey(&key))
-	if err := n.meta.PutKey(ctx, hidden); err != nil {
+	if err := n.meta.ChangeRights(ctx, &meta.GiveKey{Key: hidden}); err != nil {
 		return adminapi.Key{}, err
 	}
-	n.log.Info("an access key was made", "key", key.ID, "operator", c.Operator)
+	n.log.Info("an access key was made", "key", key.ID, "account", owner, "user", user)
 	k := shownKey(n.meta.Table(), &key)
 	k.Secret = key.Secret
 	return k, nil

@@ -262,3 +262,29 @@ type address string
 
 func (a address) Network() string { return "tcp" }
 func (a address) String() string  { return string(a) }
+
+// TestKeyExpires: a poll that waits ends within a second after that, and is told why. Somebody else gets what comes then.
+func TestKeyExpires(t *testing.T) {
+	c := startCluster(t, 1)
+	ctx := timeout(t)
+	c.ready(ctx)
+	root := c.client(0, c.createKey(false))
+	_, err := root.CreateQueue(ctx, "q", client.Settings{})
+	require.NoError(t, err)
+	status, text := c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: time.Now().Add(-time.Second)}, nil, nil)
+	require.Equal(t, http.StatusBadRequest, status, text)
+	var k adminapi.Key
+	end := time.Now().Add(300 * time.Millisecond)
+	status, text = c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: end}, &k, nil)
+	require.Equal(t, http.StatusOK, status, text)
+	require.WithinDuration(t, end, k.Expires, time.Millisecond)
+	require.Equal(t, k.Expires, *c.nodes[0].state(ctx).KeyExpires)
+	_, err = c.client(0, k).Queue("q").ReceiveWith(ctx, client.ReceiveOptions{Wait: 20 * time.Second})
+	require.ErrorIs(t, err, client.ErrKeyDisabled)
+	require.ErrorContains(t, err, "the key has expired")
+	require.Less(t, time.Since(end), 10*time.Second, "it did not wait for a message any more")
+	_, err = root.Queue("q").Send(ctx, "a")
+	require.NoError(t, err)
+	_, err = root.Queue("q").Receive(ctx, 0)
+	require.NoError(t, err)
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/httpapi"
 	"github.com/opencmq/cmq/internal/access/tcpapi"
+	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route"
 )
@@ -21,11 +22,18 @@ type keys struct{ n *Node }
 
 // Key implements auth.Keys.
 func (k keys) Key(id string) (*cmq.AccessKey, bool) {
-	key := k.n.meta.Table().Key(id)
-	if key == nil {
+	table := k.n.meta.Table()
+	stored := table.Key(id)
+	if stored == nil {
 		return nil, false
 	}
-	return k.n.vault.key(key)
+	key, ok := k.n.vault.key(stored)
+	if ok && key.Enabled && !table.Usable(stored) {
+		off := *key
+		off.Enabled = false
+		return &off, true
+	}
+	return key, ok
 }
 
 // Loaded implements auth.Loading: a node that has just started does not know any key before it has the table, and one that lacks a line of
@@ -42,28 +50,41 @@ const maxPolls = 100_000
 func (n *Node) startDoors() {
 	n.polls = access.NewPolls(maxPolls)
 	n.producers = access.NewProducers(n.opt.ID, n.router, n.log)
+	backend := access.NewBackend(unguarded{n.router, n})
+	pages := n.newConsole(backend)
 	n.door = httpapi.New(httpapi.Config{
-		Polls:   n.polls,
-		Backend: backend{n.router, n}, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
+		Pages: pages, PagesPath: n.opt.Console,
+		Polls: n.polls, Quotas: n.keeper, Notes: &n.notes,
+		Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.endpointProblem, Protocols: n.protocols(),
-		Producers: n.producers, Away: n.contact.away.Load,
+		Producers: n.producers, Away: n.contact.away.Load, Ready: func() bool { return failing(n.readyChecks()) == nil },
 	})
 	if n.opt.HTTP != nil {
-		n.serve(n.door.NewServer(), n.opt.HTTP)
+		n.serve(n.door.NewServer(), n.maybePrivate(n.opt.HTTP, httpapi.RefusePlain))
 	}
 	n.tcpDoor = tcpapi.New(tcpapi.Config{
-		Producers: n.producers, Polls: n.polls, Backend: n.router, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
+		Producers: n.producers, Polls: n.polls, Quotas: n.keeper, Notes: &n.notes, Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
 		MaxConns: n.opt.TCPDoor.MaxConns, MaxStrangers: n.opt.TCPDoor.MaxStrangers,
 		AuthTimeout: n.opt.TCPDoor.AuthTimeout, IdleTimeout: n.opt.TCPDoor.IdleTimeout,
 	})
 	if n.opt.TCP != nil {
-		n.wg.Go(func() { n.serveTCP(n.opt.TCP) })
+		n.wg.Go(func() { n.serveTCP(n.maybePrivate(n.opt.TCP, tcpapi.RefusePlain)) })
 	}
+	admin := n.adminHandler()
+	n.admin.Store(&admin)
 	if n.opt.Admin != nil {
 		n.serve(&http.Server{
-			Handler: n.adminHandler(), ReadHeaderTimeout: 5 * time.Second, ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
+			Handler: admin, ReadHeaderTimeout: 5 * time.Second, ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
 		}, n.opt.Admin)
 	}
+}
+
+// maybePrivate lets clients speak TLS, if the node has a certificate for them. Who must and does not gets the refusal.
+func (n *Node) maybePrivate(l net.Listener, refusal func(first []byte) []byte) net.Listener {
+	if n.clientTLS == nil {
+		return l
+	}
+	return &tlsconn.Listener{Listener: l, Config: n.clientTLS.Config, Required: n.opt.TLSRequired, Refusal: refusal, Logger: n.log}
 }
 
 // server answers requests over HTTP.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,12 +14,8 @@ import (
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-const (
-	// membersPause is how often a leader looks how far a change of its set's members is.
-	membersPause = 100 * time.Millisecond
-	// leftSuffix ends the name of the directory of a replica that is given up, while it is being removed.
-	leftSuffix = ".left"
-)
+// membersPause is how often a leader looks how far a change of its set's members is.
+const membersPause = 100 * time.Millisecond
 
 // followMembers brings the set to the members that the controller wants, while the replica here leads it, and gives the replica up when the
 // set goes on without it.
@@ -28,13 +23,12 @@ func (n *Node) followMembers(h *hosted) {
 	for h.ctx.Err() == nil {
 		news, led, wait := n.board.Changed(), h.host.Changed(), time.Hour
 		switch s := n.meta.Table().Set(h.id); {
-		case s == nil:
-		case s.Wanted != nil && h.host.Status().Leading:
+		case s != nil && s.Wanted != nil && h.host.Status().Leading:
 			wait = membersPause
 			if err := n.changeMembers(h); err != nil {
 				n.log.Debug("the members of a set could not be changed yet", "set", h.id, "err", err)
 			}
-		case over(s, n.opt.ID):
+		case n.meta.Table().GoesWithout(h.id, n.opt.ID):
 			wait = lastTry
 			if n.giveUp(h) {
 				return
@@ -80,7 +74,11 @@ func (n *Node) changeMembers(h *hosted) error {
 			return a.err
 		}
 		n.log.Info("the set has the replicas that it is to have", "set", h.id, "nodes", a.Voters)
-		return n.meta.Reshaped(ctx, &meta.Reshaped{Set: h.id, Index: a.Index, Voters: a.Voters})
+		err := n.meta.Reshaped(ctx, &meta.Reshaped{Set: h.id, Index: a.Index, Voters: a.Voters})
+		if err == nil {
+			n.yield(h)
+		}
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -93,16 +91,21 @@ func same(voters, nodes []cmq.NodeID) bool {
 	return slices.Equal(voters, nodes)
 }
 
-// over tells whether the set's leader has told that it goes on without the node. After cmq recover none has: old copies stay until there are new ones.
-func over(s *cmq.Set, node cmq.NodeID) bool {
-	return s.Index > 0 && !slices.Contains(s.Holders(), node) && slices.Contains(s.Former, node)
+// moving tells whether the node's replica is to be filled yet or to be removed, so that the set does not need it.
+func moving(t *meta.Table, id cmq.SetID, node cmq.NodeID) bool {
+	s := t.Set(id)
+	return t.GoesWithout(id, node) || t.Version() > 0 && s == nil || s != nil && slices.Contains(s.Wanted, node) && !slices.Contains(s.Replicas, node)
 }
 
 // giveUp removes the replica, if that is still so by the newest table. It reports whether it has.
 func (n *Node) giveUp(h *hosted) bool {
 	ctx, cancel := context.WithTimeout(h.ctx, callLimit)
 	defer cancel()
-	if n.meta.Sync(ctx) != nil || !over(n.meta.Table().Set(h.id), n.opt.ID) {
+	if n.meta.Sync(ctx) != nil || !n.meta.Table().GoesWithout(h.id, n.opt.ID) {
+		return false
+	}
+	if n.meta.Table().Dropped(h.id) && !h.blank() {
+		n.log.Error("the cluster has given up a set before it was there, and this node has queues of it; its replica is kept", "set", h.id, "dir", n.setDir(h.id))
 		return false
 	}
 	n.log.Info("the set goes on without this node; its replica here is removed", "set", h.id)
@@ -132,14 +135,8 @@ func (n *Node) removeReplica(id cmq.SetID, voted segment.HardState) error {
 	if err != nil {
 		return err
 	}
-	dir := n.setDir(id)
-	if _, err := n.fs.Stat(dir + leftSuffix); err == nil { // of an earlier time
-		if err := store.RemoveDir(n.fs, dir+leftSuffix, func() error { return nil }); err != nil {
-			return err
-		}
-	}
-	if err := n.fs.Rename(dir, dir+leftSuffix); err != nil {
-		return fmt.Errorf("rename %s: %w", dir, err)
+	if err := store.GiveUp(n.fs, n.setDir(id)); err != nil {
+		return err
 	}
 	n.removeRests()
 	return nil
@@ -160,8 +157,8 @@ func (n *Node) removeRests() {
 	n.wg.Go(func() {
 		names, err := n.fs.ReadDir(n.opt.DataDir)
 		for _, name := range names {
-			if id, ok := datadir.SetOf(strings.TrimSuffix(name, leftSuffix)); ok && strings.HasSuffix(name, leftSuffix) {
-				if err = store.RemoveDir(n.fs, n.setDir(id)+leftSuffix, n.breathe); err != nil {
+			if id, ok := datadir.SetOf(strings.TrimSuffix(name, store.LeftSuffix)); ok && strings.HasSuffix(name, store.LeftSuffix) {
+				if err = store.RemoveDir(n.fs, n.setDir(id)+store.LeftSuffix, n.breathe); err != nil {
 					break
 				}
 			}

@@ -8,11 +8,11 @@ import (
 
 const (
 	// memoryInterval is how often the process looks whether it is idle.
-	memoryInterval = 5 * time.Second
+	memoryInterval = 2 * time.Second
 	// quietAllocations is how many bytes an idle process allocates in that time at most.
-	quietAllocations = 4 << 20
+	quietAllocations = 2 << 20
 	// memoryWorth is how many bytes must come back to make a collection worth its time.
-	memoryWorth = 32 << 20
+	memoryWorth = 8 << 20
 )
 
 // heap is what the runtime says about the process's memory, in bytes.

@@ -34,6 +34,7 @@ type collector struct {
 	state, wrong                     *prometheus.Desc
 	peerBytes, peerDrops, refused    *prometheus.Desc
 	lost, plainLinks, certificate    *prometheus.Desc
+	clientCertificate                *prometheus.Desc
 	pushed, pushFailed, pushLanes    *prometheus.Desc
 	pushGivenUp, pushUnsettled       *prometheus.Desc
 	pushOpen, pushTries              *prometheus.Desc
@@ -97,6 +98,7 @@ func newCollector(n *Node) *collector {
 		peerDrops:          single("cmq_peer_dropped_total", "Messages and calls to other nodes dropped before sending."),
 		refused:            single("cmq_peer_refused_total", "Connections to the peer port refused: wrong cluster, unknown node, no proof of the cluster's secret, or garbage."),
 		lost:               single("cmq_peer_connections_lost_total", "Connections to other nodes that broke."),
+		clientCertificate:  single("cmq_client_certificate_days_left", "Days until the certificate that clients see expires; missing if there is none."),
 		certificate:        single("cmq_peer_certificate_days_left", "Days until this node's certificate for other nodes expires; missing if it has none."),
 		plainLinks:         single("cmq_peer_plain_links", "Connections with other nodes, in both directions, that are not encrypted."),
 		pushLanes:          single("cmq_push_subscriptions", "Subscriptions that this node delivers to endpoints, because it leads their sets."),
@@ -163,6 +165,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			gauge(c.prepared, float64(h.service.Machine.Stats().Prepared.Load()), label)
 			gauge(c.undecided, float64(h.service.Machine.Stats().Undecided.Load()), label)
 		}
+	}
+	if cert := c.n.clientTLS; cert != nil {
+		gauge(c.clientCertificate, cert.Expires().Sub(c.n.clock.Now()).Hours()/24)
 	}
 	if t := c.n.transport.Load(); t != nil {
 		k := t.Counters()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,13 +14,16 @@ import (
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/httpapi"
 	"github.com/opencmq/cmq/internal/access/tcpapi"
+	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/console"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/dispatch"
 	"github.com/opencmq/cmq/internal/dispatch/push"
 	"github.com/opencmq/cmq/internal/dispatch/push/web"
+	"github.com/opencmq/cmq/internal/quota"
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/set/transport"
 	"github.com/opencmq/cmq/internal/set/transport/proof"
@@ -39,6 +43,9 @@ type Node struct {
 	identity  atomic.Pointer[datadir.Identity] // what the directory says of itself
 	promising sync.Mutex                       // held while a node without a cluster agrees to found one
 
+	expecting sync.Mutex
+	expected  map[string]cmq.NodeID // numbers that this node has given to those who are to join, by their peer addresses
+
 	board      *controller.Board
 	meta       *controller.Meta
 	mover      *dispatch.Mover
@@ -55,21 +62,29 @@ type Node struct {
 	transport  atomic.Pointer[transport.Transport]
 	door       *httpapi.Door
 	tcpDoor    *tcpapi.Door
+	console    *console.Console             // nil: there is none
+	admin      atomic.Pointer[http.Handler] // nil: the doors are not open yet
 	contact    contact
 	producers  *access.Producers
 	operators  operators
+	notes      access.Notes
 	absences   absences
+	usages     usages
 	vault      vault
+	rights     rights
 	polls      *access.Polls
+	keeper     *quota.Keeper // of the quotas of accounts
 
 	// How it proves to other nodes that it belongs here; see private.go.
 	proof       *proof.Prover          // nil: the cluster has no secret, and this node no certificate
 	certificate *proof.Certificate     // nil: there is none
+	clientTLS   *tlsconn.Certificate   // what clients see; nil: they speak no TLS
 	peerTLS     atomic.Pointer[string] // the setting
 	spoke       chan struct{}          // has room for one: it has changed who speaks TLS
 	reread      chan struct{}          // has room for one: the certificate may be a new one
 
 	free atomic.Uint64 // bytes, on the disk of the data directory
+	fill fillRate      // of the same disk
 	full atomic.Int32  // the same disk: a set.Space
 
 	servers []server
@@ -91,6 +106,7 @@ func Start(opt Options) (*Node, error) {
 		heeded: make(chan struct{}), spoke: make(chan struct{}, 1), reread: make(chan struct{}, 1),
 	}
 	n.vault.ring = opt.Secret
+	n.keeper = quota.NewKeeper(n.clock)
 	n.settled = sync.OnceFunc(func() { close(n.heeded) })
 	n.started = n.clock.Now()
 	n.contact.init()
@@ -156,10 +172,10 @@ func (n *Node) start() (err error) {
 	}
 	id := n.dir.Identity()
 	if id.Recovering {
-		return fmt.Errorf("cmq recover was interrupted in %s: run it again, with the same directories and --apply", n.opt.DataDir)
+		return fmt.Errorf("cmq recover or cmq backup restore was interrupted in %s: run the same command again", n.opt.DataDir)
 	}
 	n.identity.Store(&id)
-	if err := n.readCertificate(); err != nil {
+	if err := n.readCertificates(); err != nil {
 		return err
 	}
 	n.mover = dispatch.NewMover(n.do, n.target, n.board.Changed, n.log)
@@ -183,7 +199,7 @@ func (n *Node) start() (err error) {
 	n.reconciler = controller.NewReconciler(controller.ReconcilerConfig{Board: n.board, Meta: n.meta, Do: n.do, Clock: n.clock, Logger: n.log})
 	n.wg.Go(func() { n.reconciler.Run(n.ctx) })
 	n.wg.Go(n.belong)
-	n.wg.Go(n.balance)
+	n.wg.Go(n.yieldAll)
 	n.wg.Go(n.watchSpace)
 	n.removeRests()
 	n.wg.Go(n.returnMemory)
@@ -192,6 +208,9 @@ func (n *Node) start() (err error) {
 	n.startDoors()
 	n.wg.Go(n.watchContact)
 	n.wg.Go(n.followKeys)
+	n.wg.Go(n.keepQuotas)
+	n.wg.Go(n.countBacklogs)
+	n.wg.Go(n.followCertificates)
 	return nil
 }
 
@@ -215,8 +234,10 @@ func (n *Node) belong() {
 	n.wg.Go(n.followTable)
 	n.wg.Go(n.takeSets)
 	n.wg.Go(n.placeReplicas)
+	n.wg.Go(n.reportUsage)
 	n.wg.Go(n.followLevel)
 	n.wg.Go(n.followSettings)
+	n.wg.Go(n.reportNotes)
 	n.wg.Go(n.followSeals)
 	n.wg.Go(n.followRecovered)
 }

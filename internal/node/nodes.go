@@ -1,18 +1,23 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/set/transport"
 )
 
 // serveNodes serves adminapi.NodesPath.
@@ -20,9 +25,19 @@ func (n *Node) serveNodes(w http.ResponseWriter, r *http.Request, body []byte) {
 	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
 	defer cancel()
 	planned := n.situation
-	err := n.meta.Sync(ctx)
+	err := n.current(ctx)
+	if err == nil && n.meta.Table().Level() >= cmq.ChangesMembers {
+		err = n.exchangeUsage(ctx)
+	}
+	if r.URL.Query().Has(adminapi.Balanced) {
+		planned = func(t *meta.Table) *controller.Situation {
+			s := n.situation(t)
+			s.Balance = true
+			return s
+		}
+	}
+	var change adminapi.NodeChange
 	if err == nil && r.Method == http.MethodPost {
-		var change adminapi.NodeChange
 		if err = json.Unmarshal(body, &change); err != nil {
 			err = &refused{http.StatusBadRequest, "the request cannot be read: " + err.Error()}
 		} else if err = n.mayChangeNode(&change); err == nil && change.Try {
@@ -35,18 +50,31 @@ func (n *Node) serveNodes(w http.ResponseWriter, r *http.Request, body []byte) {
 		http.Error(w, err.Error(), statusOf(err))
 		return
 	}
+	list := n.listNodes(planned(n.meta.Table()))
+	if change.Do == "add" {
+		list.Next = change.Node
+	}
+	if r.URL.Query().Has(adminapi.Copies) {
+		list.Copies = map[cmq.SetID]int{}
+		for _, s := range n.meta.Table().Sets() {
+			_, whole, _ := n.whoIsWhole(ctx, s.ID) // without a leader nobody is
+			list.Copies[s.ID] = len(whole)
+		}
+	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(n.listNodes(planned(n.meta.Table()))) // the reader may have gone
+	_ = json.NewEncoder(w).Encode(list) // the reader may have gone
 }
 
 func (n *Node) listNodes(s *controller.Situation) adminapi.Nodes {
 	table := n.meta.Table()
-	out := adminapi.Nodes{Cluster: n.opt.Cluster, Secret: n.opt.Secret != nil, Next: table.NextNode(), Nodes: []adminapi.Member{}, Changing: []adminapi.Move{}, Planned: []adminapi.Move{}}
+	out := adminapi.Nodes{Cluster: n.opt.Cluster, Secret: n.opt.Secret != nil, Next: table.NextNode(), Nodes: []adminapi.Member{}, Changing: []adminapi.Move{}, Planned: []adminapi.Move{},
+		Balance: n.opt.Balance, Waits: s.Waits()}
 	for _, p := range s.Nodes {
 		k := n.knows(p.Node)
-		m := adminapi.Member{Node: p.Node, Peer: table.Node(p.Node).Peer, Version: k.Version, Answers: p.Up, Draining: p.Draining, Sets: []cmq.SetID{}}
+		m := adminapi.Member{Node: p.Node, Peer: table.Node(p.Node).Peer, Zone: p.Zone, Version: k.Version, Answers: p.Up, Draining: p.Draining, Room: p.Room, Sets: []cmq.SetID{}}
 		if !p.Up {
-			m.Quiet = n.absences.of(n, p.Node).Milliseconds()
+			absent, _ := n.absences.of(n, p.Node)
+			m.Quiet = absent.Milliseconds()
 		}
 		for _, set := range table.Sets() {
 			if slices.Contains(set.Replicas, p.Node) {
@@ -55,15 +83,31 @@ func (n *Node) listNodes(s *controller.Situation) adminapi.Nodes {
 		}
 		out.Nodes = append(out.Nodes, m)
 	}
+	if making := table.Making(); making.Set != 0 {
+		m := adminapi.Move{Set: making.Set, From: []cmq.NodeID{}}
+		for _, seat := range making.Seats {
+			m.To = append(m.To, seat.Node)
+		}
+		out.Changing = append(out.Changing, m)
+	}
 	for _, set := range table.Sets() {
 		if set.Wanted != nil {
-			out.Changing = append(out.Changing, adminapi.Move{Set: set.ID, From: set.Replicas, To: set.Wanted})
+			m := controller.Move{Set: set.ID, Was: set.Replicas, Wanted: set.Wanted}
+			change := shown(s, &m)
+			_, change.Copied = s.Copied(&m)
+			out.Changing = append(out.Changing, change)
 		}
 	}
-	for _, m := range s.Plan() {
-		out.Planned = append(out.Planned, adminapi.Move{Set: m.Set, From: m.Was, To: m.Wanted, Why: m.Why})
+	moves, _ := s.Plan()
+	for i := range moves {
+		out.Planned = append(out.Planned, shown(s, &moves[i]))
 	}
 	return out
+}
+
+func shown(s *controller.Situation, m *controller.Move) adminapi.Move {
+	bytes, _ := s.Copied(m)
+	return adminapi.Move{Set: m.Set, From: m.Was, To: m.Wanted, Why: m.Why, Risk: s.Risk(m), Bytes: bytes}
 }
 
 // drained is what would follow if the node were to lose its replicas.
@@ -83,14 +127,24 @@ func (n *Node) mayChangeNode(c *adminapi.NodeChange) error {
 		return &refused{status, fmt.Sprintf(format, args...)}
 	}
 	switch {
+	case c.Do == "add":
+		for _, o := range table.Nodes() {
+			if c.Peer != "" && o.Peer == c.Peer {
+				return refuse(http.StatusConflict, "node %d of the cluster has the address %s; a new node needs one of its own", o.ID, c.Peer)
+			}
+		}
+		return nil
 	case table.Level() < cmq.ChangesMembers:
 		return refuse(http.StatusConflict, "nodes can come and go from level %d on, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize", cmq.ChangesMembers, table.Level())
 	case !slices.Contains([]string{"drain", "keep", "remove"}, c.Do):
-		return refuse(http.StatusBadRequest, "nobody knows how to %q a node; drain, keep or remove", c.Do)
+		return refuse(http.StatusBadRequest, "nobody knows how to %q a node; add, drain, keep or remove", c.Do)
 	case table.Node(c.Node) == nil:
 		return refuse(http.StatusNotFound, "the cluster has no node %d", c.Node)
 	case c.Do == "remove":
 		for _, set := range table.Sets() {
+			if slices.Contains(set.Holders(), c.Node) && table.StateOf(c.Node).Draining {
+				return refuse(http.StatusConflict, "node %d has not given all its replicas to others yet; wait until it has: cmq node status --wait", c.Node)
+			}
 			if slices.Contains(set.Holders(), c.Node) {
 				return refuse(http.StatusConflict, "node %d has replicas, which would be lost; first let others take them: cmq node drain %d", c.Node, c.Node)
 			}
@@ -98,15 +152,46 @@ func (n *Node) mayChangeNode(c *adminapi.NodeChange) error {
 		return nil
 	case c.Do == "keep":
 		return nil
-	case c.Heir != 0 && (table.Node(c.Heir) == nil || c.Heir == c.Node || table.StateOf(c.Heir).Draining):
-		return refuse(http.StatusConflict, "node %d cannot take the replicas of node %d: it is no other node of the cluster, or is to lose its own", c.Heir, c.Node)
+	case c.Heir != 0 && table.Node(c.Heir) == nil:
+		return refuse(http.StatusConflict, "node %d cannot take the replicas of node %d: it has not joined the cluster; start it first (cmq node add prints its configuration)", c.Heir, c.Node)
+	case c.Heir != 0 && c.Heir == c.Node:
+		return refuse(http.StatusConflict, "node %d cannot take its own replicas; name another node", c.Heir)
+	case c.Heir != 0 && table.StateOf(c.Heir).Draining:
+		return refuse(http.StatusConflict, "node %d cannot take the replicas of node %d: it is to lose its own; to end that: cmq node keep %d", c.Heir, c.Node, c.Heir)
 	case c.Heir != 0 && !n.answers(c.Heir):
 		return refuse(http.StatusConflict, "node %d, which is to take the replicas of node %d, does not answer; start it first", c.Heir, c.Node)
 	}
 	if state := table.StateOf(c.Node); state.Draining && state.Heir != c.Heir && !c.Try {
 		return refuse(http.StatusConflict, "node %d is drained already, to %s; end that first: cmq node keep %d", c.Node, heirName(state.Heir), c.Node)
 	}
-	return n.mayDrain(table, c)
+	if err := n.mayDrain(table, c); err != nil {
+		return err
+	}
+	return hasRoom(n.situation(table), c)
+}
+
+// hasRoom refuses to drain a node whose replicas do not fit on the disks of the others.
+func hasRoom(s *controller.Situation, c *adminapi.NodeChange) error {
+	if c.Heir != 0 && s.HasAll(c.Node, c.Heir) {
+		return &refused{http.StatusConflict, fmt.Sprintf("node %d has replicas of all sets that node %d has, and can have no second ones; name another node, or none (cmq node drain %d)", c.Heir, c.Node, c.Node)}
+	}
+	if lacks, room := s.Lacks(c.Node, c.Heir); c.Heir != 0 && lacks > room {
+		return &refused{http.StatusConflict, fmt.Sprintf("node %d has room for %s, and the replicas that it is to get from node %d have %s; make room there, or name another node",
+			c.Heir, adminapi.Size(room), c.Node, adminapi.Size(lacks))}
+	}
+	_, then := drained(s, c).Plan()
+	set := then.Stuck(c.Node)
+	if set == nil {
+		return nil
+	}
+	var rooms []string
+	for _, p := range then.Nodes {
+		if p.Up && !p.Draining && !slices.Contains(set.Replicas, p.Node) {
+			rooms = append(rooms, fmt.Sprintf("node %d has room for %s", p.Node, adminapi.Size(p.Room)))
+		}
+	}
+	return &refused{http.StatusConflict, fmt.Sprintf("node %d has %s of set %d, which fit on no other disk: %s; make room there, or start another node, with cluster.join: true",
+		c.Node, adminapi.Size(then.Size(set.ID)), set.ID, strings.Join(rooms, ", "))}
 }
 
 func heirName(id cmq.NodeID) string {
@@ -148,10 +233,56 @@ func (n *Node) mayDrain(table *meta.Table, c *adminapi.NodeChange) error {
 
 func (n *Node) changeNode(ctx context.Context, c *adminapi.NodeChange) error {
 	n.log.Info("an operator changes what becomes of a node", "other", c.Node, "do", c.Do, "heir", c.Heir)
-	if c.Do == "remove" {
+	switch c.Do {
+	case "add":
+		return n.expect(ctx, c)
+	case "remove":
 		return n.meta.RemoveNode(ctx, c.Node)
 	}
-	return n.meta.DrainNode(ctx, &meta.DrainNode{Node: c.Node, Draining: c.Do == "drain", Heir: c.Heir, Force: c.Force})
+	err := n.meta.DrainNode(ctx, &meta.DrainNode{Node: c.Node, Draining: c.Do == "drain", Heir: c.Heir, Force: c.Force})
+	if err != nil || c.Do == "drain" {
+		return err
+	}
+	for _, s := range n.meta.Table().Sets() { // what takes a replica from it ends at once, also if a node that was to get one is dead
+		if s.Wanted != nil && slices.Contains(s.Replicas, c.Node) && !slices.Contains(s.Wanted, c.Node) {
+			if e := n.meta.Reshape(ctx, &meta.Reshape{Set: s.ID, Was: s.Replicas, Wanted: s.Replicas}); !errors.Is(e, cmq.ErrMembers) { // else it is done
+				err = cmp.Or(err, e)
+			}
+		}
+	}
+	return err
+}
+
+// expect finds a number for a node that is to join, and reserves it. Whoever asks again for the same address gets the same.
+func (n *Node) expect(ctx context.Context, c *adminapi.NodeChange) error {
+	n.expecting.Lock()
+	defer n.expecting.Unlock()
+	if id := n.expected[c.Peer]; id != 0 && n.meta.Table().Node(id) == nil && !n.meta.Table().StateOf(id).Removed {
+		c.Node = id
+		return nil
+	}
+	defer func() {
+		if n.expected == nil {
+			n.expected = map[string]cmq.NodeID{}
+		}
+		if c.Peer != "" {
+			n.expected[c.Peer] = c.Node
+		}
+	}()
+	for {
+		table := n.meta.Table()
+		c.Node = table.NextNode()
+		if table.Level() < cmq.ChangesMembers { // which cannot reserve one
+			return nil
+		}
+		err := n.meta.ExpectNode(ctx, c.Node)
+		if !errors.Is(err, cmq.ErrMembers) {
+			return err
+		}
+		if err := n.meta.Sync(ctx); err != nil { // another operator was faster
+			return err
+		}
+	}
 }
 
 // mostBehind is how many entries a replica may lack and still count as one that has everything within a moment.
@@ -178,7 +309,7 @@ func (n *Node) serveCanStop(w http.ResponseWriter, r *http.Request) {
 
 // canStop says why a node should not stop now; empty: it can.
 func (n *Node) canStop(ctx context.Context, id cmq.NodeID) (why string, err error) {
-	if err := n.meta.Sync(ctx); err != nil {
+	if err := n.current(ctx); err != nil {
 		return "", err
 	}
 	table := n.meta.Table()
@@ -188,28 +319,61 @@ func (n *Node) canStop(ctx context.Context, id cmq.NodeID) (why string, err erro
 	if table.Node(id) == nil {
 		return "", &refused{http.StatusNotFound, fmt.Sprintf("the cluster has no node %d", id)}
 	}
+	silent := map[cmq.NodeID]bool{id: true} // it does not count
+	for _, o := range table.Nodes() {
+		silent[o.ID] = o.ID == id || o.ID != n.opt.ID && !n.answersNow(ctx, o.ID)
+	}
 	for _, s := range table.Sets() {
-		if !slices.Contains(s.Holders(), id) {
+		if !s.MayVote(id) {
 			continue
 		}
-		reply, err := n.do(ctx, s.ID, cmq.Request{Call: &cmq.ListReplicas{}})
+		voters, whole, err := n.whoIsWhole(ctx, s.ID)
 		if err != nil {
 			return fmt.Sprintf("set %d has no leader that says who has its data", s.ID), nil
 		}
-		voters, others := 0, 0
-		for _, r := range cmq.ReadReplicas(reply.Numbers) {
-			if r.Votes {
-				voters++
-				if r.Node != id && r.Present && r.Behind <= mostBehind {
-					others++
-				}
-			}
-		}
+		others := len(slices.DeleteFunc(whole, func(o cmq.NodeID) bool { return silent[o] }))
 		if 2*others <= voters {
 			return fmt.Sprintf("set %d would have no majority: without node %d, %d of its %d replicas are there and have everything", s.ID, id, others, voters), nil
 		}
 	}
 	return "", nil
+}
+
+// nowLimit is how long a node may take to say that it is there.
+const nowLimit = time.Second
+
+// answersNow asks another node. What is known of one that was killed a moment ago is still good.
+func (n *Node) answersNow(ctx context.Context, id cmq.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, nowLimit)
+	defer cancel()
+	_, _, err := n.askAdmin(ctx, id, "/livez")
+	return err == nil || errors.As(err, new(*transport.HandlerError))
+}
+
+// current gets the newest table, or says what it means that there is none.
+func (n *Node) current(ctx context.Context) error {
+	if err := n.meta.Sync(ctx); err != nil {
+		n.log.Debug("the metadata could not be asked for", "err", err)
+		return &refused{http.StatusServiceUnavailable, "too few of the nodes that have the metadata (set 0) answer, so nobody can say what moves or change it; start those that are missing: cmq cluster status names them"}
+	}
+	return nil
+}
+
+// whoIsWhole asks the leader of a set how many replicas vote, and which of them are there and have everything.
+func (n *Node) whoIsWhole(ctx context.Context, id cmq.SetID) (voters int, whole []cmq.NodeID, err error) {
+	reply, err := n.do(ctx, id, cmq.Request{Call: &cmq.ListReplicas{}})
+	if err != nil {
+		return 0, nil, err
+	}
+	for _, r := range cmq.ReadReplicas(reply.Numbers) {
+		if r.Votes {
+			voters++
+			if r.Present && r.Behind <= mostBehind {
+				whole = append(whole, r.Node)
+			}
+		}
+	}
+	return voters, whole, nil
 }
 
 // listReplicas answers how the replicas of a set stand.

@@ -48,6 +48,8 @@ func (n *Node) openSets() error {
 		return err
 	}
 	list, err := n.prepareSets(held)
+	// A directory that nobody noted and that is not whole is no replica: the node ended while it made one. It is made again by whoever wants it.
+	list = slices.DeleteFunc(list, func(o *opening) bool { return o.disk == nil && len(o.h.replicas) == 0 })
 	if err == nil {
 		err = n.mustBeComplete(list)
 	}
@@ -190,7 +192,7 @@ func (n *Node) mustBeComplete(list []*opening) error {
 			continue
 		}
 		dir := n.setDir(o.h.id)
-		if !o.opt.Alone {
+		if !o.opt.SingleReplica {
 			n.log.Warn("the directory of a set is missing; it is filled by the other replicas", "set", o.h.id, "dir", dir)
 			continue
 		}
@@ -272,6 +274,42 @@ func (n *Node) takeSets() {
 				return
 			}
 		}
-		n.pause(changed, lastTry)
+		again := lastTry
+		if err := n.makeNew(); err != nil {
+			n.log.Debug("a new set could not be made here yet", "err", err)
+			again = firstTry
+		}
+		n.pause(changed, again)
 	}
+}
+
+// makeNew makes this node's replica of a set that is being made, and says so. Only what the controller names gives the right to begin one: this
+// directory, which does not know the set.
+func (n *Node) makeNew() error {
+	m, id := n.meta.Table().Making(), n.identity.Load()
+	seat := meta.Seat{Node: n.opt.ID, Directory: uint64(id.Directory)}
+	if !m.Awaits(seat) {
+		return nil
+	}
+	if h := n.sets.get(m.Set); h != nil && !h.blank() {
+		return fmt.Errorf("set %d: this node has an older one of this number", m.Set)
+	} else if h == nil {
+		if slices.ContainsFunc(id.Sets, func(h datadir.Held) bool { return h.Set == m.Set }) {
+			return fmt.Errorf("set %d: this node had a replica, and has lost it", m.Set)
+		}
+		held := datadir.Held{Set: m.Set}
+		for _, s := range m.Seats {
+			held.Replicas = append(held.Replicas, s.Node)
+		}
+		list, err := n.prepareSets([]datadir.Held{held})
+		for _, o := range list {
+			o.begins = true
+		}
+		if err := n.host(list, err); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	defer cancel()
+	return n.meta.MadeSet(ctx, m.Set, seat)
 }

@@ -27,7 +27,7 @@ var (
 	errNoOperator = errors.New("this needs rights over the cluster: call the admin address on the machine of the node, under its loopback address; " +
 		"or sign with an operator's key (cmq key create --operator) or with the secret of the cluster")
 	errNotOperators = errors.New("this key has no rights over the cluster; make one that has with: cmq key create --operator")
-	errBadSignature = errors.New("the signature is wrong: the key is unknown or switched off, its secret is another one, or the clocks of the two machines are minutes apart")
+	errBadSignature = errors.New("the signature is wrong: the key is unknown, switched off or expired, its secret is another one, or the clocks of the two machines are minutes apart")
 )
 
 // maxChange bounds the body of an operator's request.
@@ -53,7 +53,11 @@ func (n *Node) operator(next func(w http.ResponseWriter, r *http.Request, body [
 			http.Error(w, notYet+why, http.StatusServiceUnavailable)
 			return
 		}
-		next(w, r, body)
+		by := cmq.Actor{Account: cmq.Operators, Address: r.RemoteAddr}
+		if s, signed := adminapi.SignatureOf(r); signed {
+			by.Key = s.ID
+		}
+		next(w, r.WithContext(cmq.As(r.Context(), by)), body)
 	}))
 }
 
@@ -132,7 +136,7 @@ func (n *Node) signer(r *http.Request, s *adminapi.Signature, body []byte) error
 	}
 	key, known := keys{n}.Key(s.ID)
 	switch {
-	case !known || !key.Enabled || !s.By(r, body, []byte(key.Secret)):
+	case !known || !key.Enabled || key.Expired(n.clock.Now()) || !s.By(r, body, []byte(key.Secret)):
 		return errBadSignature
 	case key.Owner != cmq.Operators:
 		return errNotOperators

@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/datadir"
@@ -31,6 +32,7 @@ type Options struct {
 	// that leads set 0 count.
 	Balance      bool
 	ReplaceAfter time.Duration
+	Zone         string // what fails together with this node; empty: nothing
 	Key          cmq.AccessKey
 	// KeyIDAt and KeySecretAt name where the halves of Key were given, for people; empty: in the configuration.
 	KeyIDAt, KeySecretAt string
@@ -41,16 +43,23 @@ type Options struct {
 	Certificate proof.Files
 	PeerTLS     string // when other nodes are talked to in TLS: auto, require or off; empty: see peerMode. Without Secret and Certificate never
 
+	// ClientTLS is the certificate that clients see at HTTP and TCP; zero: they speak no TLS. The files are read again when they change.
+	ClientTLS   tlsconn.Files
+	TLSRequired bool // clients that do not speak TLS are refused
+
 	HTTP  net.Listener // nil: no such door
 	TCP   net.Listener
 	Peer  net.Listener // nil: a cluster of one
 	Admin net.Listener
 
 	TCPDoor TCPDoor
+	Console string // path of the web console, at HTTP: begins and ends with a slash; empty: there is none
 
 	Limits      cmq.Limits // cmq.DefaultLimits if zero
 	ClockSkew   time.Duration
 	HostAliases []string
+	KeepUsage   time.Duration // for how long it is kept what queues and topics were used; 0: it is not
+	KeepAudit   time.Duration // for how long it is kept who changed what; 0: it is not
 	Storage     Storage
 	PushPerHost int         // deliveries at once to one host; 0: any number
 	PushAllow   []string    // ranges of addresses, beside public ones, that messages are delivered to

@@ -20,7 +20,7 @@ func (n *Node) startTransport() {
 	cfg := transport.Config{
 		Proof: n.proof, Mode: n.peerMode(), Known: n.identity.Load().SpokeTLS, Spoke: n.spokeTLS,
 		Node: n.opt.ID, Listener: n.opt.Peer, Handler: peerHandler{n}, Asked: n.asked, TooOld: n.outdated, LeftBehind: n.leftBehind, Removed: n.leave,
-		Gone: func(id cmq.NodeID) bool { return n.meta.Table().StateOf(id).Removed }, Dial: n.opt.Dial, Logger: n.log,
+		IsRemoved: func(id cmq.NodeID) bool { return n.meta.Table().StateOf(id).Removed }, Dial: n.opt.Dial, Logger: n.log,
 	}
 	if n.identity.Load().Member() {
 		cfg.Cluster, cfg.Self, cfg.Former, cfg.Force = n.stamp(), n.self(), n.former(), n.identity.Load().Level
@@ -28,9 +28,6 @@ func (n *Node) startTransport() {
 	n.transport.Store(transport.New(cfg))
 	n.wg.Go(n.keepSpoken)
 	n.spokeTLS() // nobody is known any more if this node is not to speak TLS
-	if n.certificate != nil {
-		n.wg.Go(n.followCertificate)
-	}
 }
 
 // self is what this node says of itself to others.
@@ -67,6 +64,12 @@ func (p peerHandler) Receive(from cmq.NodeID, id cmq.SetID, m set.Message) {
 
 // Call implements transport.Handler.
 func (p peerHandler) Call(from cmq.NodeID, payload []byte, reply func([]byte, error) bool) cmq.Pending {
+	switch {
+	case len(payload) > 0 && payload[0] == adminQuestion:
+		return p.n.answerAdmin(payload[1:], reply)
+	case len(payload) > 0 && payload[0] == quotaNews:
+		return p.n.hearQuotas(from, payload[1:], reply)
+	}
 	return p.n.router.Serve(from, payload, reply)
 }
 
@@ -104,23 +107,21 @@ func (h *hosted) campaign() {
 	h.host.Exec(func(set.Now) { h.replica.Campaign() })
 }
 
-// balanceInterval is how often leaders of foreign sets look whether they can give them back.
-const balanceInterval = 10 * time.Second
+// yieldPause is how often leaders look whether another node is to lead their set: one that was restarted may be ready by now.
+const yieldPause = 10 * time.Second
 
-// balance gives leadership back to each set's natural leader, so that every node leads its share.
-func (n *Node) balance() {
-	ticker := time.NewTicker(balanceInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-n.ctx.Done():
-			return
-		}
+func (n *Node) yieldAll() {
+	for n.ctx.Err() == nil {
 		for _, h := range n.sets.all() {
-			if natural := n.natural(h); natural != 0 && natural != n.opt.ID && h.host.Status().Leading {
-				h.host.Exec(func(set.Now) { h.replica.GiveTo(natural) })
-			}
+			n.yield(h)
 		}
+		n.pause(nil, yieldPause)
+	}
+}
+
+// yield gives the leadership of a set to the first of its nodes if that can have it. Who is the first is decided elsewhere, see controller.Relief.
+func (n *Node) yield(h *hosted) {
+	if natural := n.natural(h); natural != 0 && natural != n.opt.ID && h.host.Status().Leading {
+		h.host.Exec(func(set.Now) { h.replica.GiveTo(natural) })
 	}
 }

@@ -15,58 +15,87 @@ const (
 	placePause = time.Second
 	// upWithin is within which time a node must have answered to get a replica.
 	upWithin = 2 * time.Second
-	// goneAfter is after what time a node that does not answer gets no replicas any more that were meant for it.
-	goneAfter = time.Minute
-	// fewestToReplace is how many nodes a cluster must have to replace one that is away: with three there is no other for its replicas.
-	fewestToReplace = 4
+	// absentAfter is after what time a node that does not answer gets no replicas any more that were meant for it.
+	absentAfter = time.Minute
+	// wentTogether is how much later than another one a node may go that went for the same reason: in a rack the last battery is empty then.
+	wentTogether = time.Minute
 )
 
 // placeReplicas has the sets get other replicas while this node leads set 0: those of nodes that are to lose theirs, and what package
 // controller finds beside.
 func (n *Node) placeReplicas() {
+	relief := time.Duration(0) // since when a node has had too much to do; 0: none has
 	for changed := n.board.Changed(); n.ctx.Err() == nil; {
 		n.pause(changed, placePause)
 		changed = n.board.Changed()
 		n.absences.note(n) // whoever leads next knows, too
-		h := n.sets.get(cmq.ControllerSet)
-		if h == nil || !h.host.Status().Leading || n.meta.Table().Level() < cmq.ChangesMembers {
+		h, table := n.sets.get(cmq.ControllerSet), n.meta.Table()
+		if h == nil || !h.host.Status().Leading || table.Level() < cmq.ChangesMembers {
+			relief = 0
 			continue
 		}
-		s := n.situation(n.meta.Table())
+		s := n.situation(table)
 		m := s.NextMove()
-		if m == nil {
-			continue
+		if other := s.Relief(); other == nil {
+			relief = 0
+		} else if relief == 0 {
+			relief = n.clock.Mono()
+		} else if m == nil && n.clock.Mono()-relief >= controller.TooMuchFor {
+			m = other
 		}
-		ctx, cancel := context.WithTimeout(n.ctx, callLimit)
-		err := n.meta.Reshape(ctx, &meta.Reshape{Set: m.Set, Was: m.Was, Wanted: m.Wanted})
-		cancel()
-		if err != nil {
-			n.log.Debug("a set could not get other replicas yet", "set", m.Set, "err", err)
-			continue
+		if err := n.place(table, s, m); err != nil {
+			n.log.Debug("the sets could not get other replicas yet", "err", err)
 		}
+	}
+}
+
+// place has the controller's set note what was found.
+func (n *Node) place(table *meta.Table, s *controller.Situation, m *controller.Move) error {
+	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	defer cancel()
+	if making := table.Making(); making.Set != 0 {
+		if why := s.Hopeless(making); why != "" {
+			n.log.Info("a new set is given up; another one is made instead", "set", making.Set, "why", why)
+			return n.meta.DropSet(ctx, making.Set)
+		}
+	}
+	if m == nil {
+		return nil
+	}
+	if m.Was == nil {
+		n.log.Info("a new set is made", "set", m.Set, "nodes", m.Wanted, "why", m.Why)
+		return n.meta.MakeSet(ctx, s.Seats(m.Wanted))
+	}
+	err := n.meta.Reshape(ctx, &meta.Reshape{Set: m.Set, Was: m.Was, Wanted: m.Wanted})
+	if err == nil {
 		n.log.Info("a set gets other replicas", "set", m.Set, "from", m.Was, "to", m.Wanted, "why", m.Why)
 	}
+	return err
 }
 
 // situation is what this node knows of the others.
 func (n *Node) situation(table *meta.Table) *controller.Situation {
-	s := &controller.Situation{Balance: n.opt.Balance}
+	s := &controller.Situation{Balance: n.opt.Balance, Now: n.clock.Now().UnixMilli()}
 	for _, set := range table.Sets() {
 		s.Sets = append(s.Sets, *set)
 	}
-	away := 0
+	s.Making, s.Next = table.Making().Set != 0, table.NextSet()
+	now := n.clock.Mono()
+	n.absences.note(n) // what is decided is to agree with itself
 	for _, o := range table.Nodes() {
-		state, absent := table.StateOf(o.ID), n.absences.of(n, o.ID)
-		p := controller.Place{Node: o.ID, Up: n.answers(o.ID), Draining: state.Draining, Heir: state.Heir, Force: state.Force, Gone: absent >= goneAfter}
-		if p.Away = n.opt.ReplaceAfter > 0 && absent >= n.opt.ReplaceAfter; p.Away {
-			away++
+		state, usage := table.StateOf(o.ID), n.usages.of(now, o.ID)
+		absent, waited := n.absences.of(n, o.ID)
+		p := controller.Place{
+			Node: o.ID, Up: absent == 0, Away: n.opt.ReplaceAfter > 0 && waited >= n.opt.ReplaceAfter, Absent: absent >= absentAfter,
+			Draining: state.Draining, Heir: state.Heir, Force: state.Force, Zone: state.Zone,
+			Directory: usage.Directory, Room: usage.Room, Full: usage.Room == 0 || usage.Age > usageLasts, Stored: map[cmq.SetID]uint64{}, Leads: map[cmq.SetID]uint64{},
+		}
+		for _, set := range usage.Sets {
+			if p.Stored[set.Set] = set.Bytes; set.Leads {
+				p.Leads[set.Set] = set.Rate
+			}
 		}
 		s.Nodes = append(s.Nodes, p)
-	}
-	if away > 1 || len(s.Nodes) < fewestToReplace { // a rack or a zone is missing: it comes back as a whole, and the rest has no room for all
-		for i := range s.Nodes {
-			s.Nodes[i].Away = false
-		}
 	}
 	return s
 }
@@ -77,36 +106,33 @@ func (n *Node) answers(id cmq.NodeID) bool {
 	return id == n.opt.ID || t != nil && t.Reaches(id) && n.quiet(id) < upWithin
 }
 
-// absences are since when other nodes have not answered. That this one slept for a moment changes nothing about it.
+// absences are the nodes that have not answered this one. That it slept for a moment changes nothing about it.
 type absences struct {
-	mu    sync.Mutex
-	since map[cmq.NodeID]time.Duration // by the monotonic clock
+	mu   sync.Mutex
+	list controller.Absences
 }
 
 // note looks who answers.
 func (a *absences) note(n *Node) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	since := map[cmq.NodeID]time.Duration{}
+	var nodes []cmq.NodeID
 	for _, o := range n.meta.Table().Nodes() {
-		if n.answers(o.ID) {
-			continue
-		}
-		if was, known := a.since[o.ID]; known {
-			since[o.ID] = was
-		} else {
-			since[o.ID] = n.clock.Mono()
-		}
+		nodes = append(nodes, o.ID)
 	}
-	a.since = since
+	a.list.Together = wentTogether
+	a.list.Note(n.clock.Mono(), nodes, n.answers)
 }
 
-// of is for how long a node has not answered; 0: it does.
-func (a *absences) of(n *Node, id cmq.NodeID) time.Duration {
+// of is for how long a node has not answered, and for how long it has been waited for, see controller.Absences; absent is 0 if it answered when
+// note looked.
+func (a *absences) of(n *Node, id cmq.NodeID) (absent, waited time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if since, known := a.since[id]; known {
-		return n.clock.Mono() - since
+	absence, missing := a.list.Of(id)
+	if !missing {
+		return 0, 0
 	}
-	return 0
+	now := n.clock.Mono()
+	return max(now-absence.Since, 1), now - absence.Waited
 }

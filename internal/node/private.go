@@ -1,12 +1,14 @@
 package node
 
 import (
+	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set/transport"
 	"github.com/opencmq/cmq/internal/set/transport/proof"
@@ -34,22 +36,58 @@ func (n *Node) startProof() {
 // certificateEvery is how often it is looked whether the files of the certificate have changed.
 const certificateEvery = time.Minute
 
-// readCertificate reads the node's certificate, if it is to have one.
-func (n *Node) readCertificate() (err error) {
+// readCertificates reads the certificates that the node is to have.
+func (n *Node) readCertificates() (err error) {
 	if n.opt.Certificate != (proof.Files{}) {
-		n.certificate, err = proof.ReadCertificate(n.opt.Certificate, proof.Name{Cluster: n.opt.Cluster, Node: uint64(n.opt.ID)})
+		if n.certificate, err = proof.ReadCertificate(n.opt.Certificate, proof.Name{Cluster: n.opt.Cluster, Node: uint64(n.opt.ID)}); err != nil {
+			return err
+		}
 	}
-	return err
+	if n.opt.ClientTLS != (tlsconn.Files{}) {
+		if n.clientTLS, err = tlsconn.ReadCertificate(n.opt.ClientTLS); err != nil {
+			return fmt.Errorf("the certificate for clients (tls.cert_file, tls.key_file, tls.client_ca_file): %w", err)
+		}
+	}
+	return nil
 }
 
-// followCertificate puts a new certificate in force when the files have changed. A bad one is named, and the old one stays.
-func (n *Node) followCertificate() {
+// certificate is read from files that may change.
+type certificate interface {
+	Reload() (changed bool, err error)
+	Begins() time.Time
+	Expires() time.Time
+}
+
+// outOfTime says why nobody accepts a certificate now; empty: its time is right.
+func outOfTime(c certificate, now time.Time) string {
+	switch {
+	case c.Expires().Before(now):
+		return "the certificate has expired; put a new one in its place, which counts within a minute"
+	case c.Begins().After(now):
+		return "the certificate is not valid yet; set the clock of this machine if that is slow, or put another certificate in its place, which counts within a minute"
+	}
+	return ""
+}
+
+// followCertificates puts new certificates in force when their files have changed. A bad one is named, and the old one stays.
+func (n *Node) followCertificates() {
+	all, said := map[string]certificate{}, map[string]string{}
+	if n.certificate != nil {
+		all["other nodes"] = n.certificate
+	}
+	if n.clientTLS != nil {
+		all["clients"] = n.clientTLS
+	}
+	if len(all) == 0 {
+		return
+	}
+	for who, c := range all {
+		if wrong := outOfTime(c, n.clock.Now()); wrong != "" {
+			n.log.Error(wrong, "for", who, "valid_from", c.Begins(), "expires", c.Expires(), "clock", n.clock.Now())
+		}
+	}
 	tick := time.NewTicker(certificateEvery)
 	defer tick.Stop()
-	if end := n.certificate.Expires(); end.Before(n.clock.Now()) {
-		n.log.Error("the certificate for other nodes has expired; put a new one in its place, which counts within a minute", "expired", end)
-	}
-	var said string
 	for {
 		select {
 		case <-tick.C:
@@ -57,16 +95,18 @@ func (n *Node) followCertificate() {
 		case <-n.ctx.Done():
 			return
 		}
-		changed, err := n.certificate.Reload()
-		switch {
-		case err != nil && err.Error() != said:
-			said = err.Error()
-			n.log.Error("the new certificate for other nodes cannot be used; the old one stays", "err", err, "old_expires", n.certificate.Expires())
-		case changed:
-			n.log.Info("there is a new certificate for other nodes", "expires", n.certificate.Expires())
-		}
-		if err == nil {
-			said = ""
+		for who, c := range all {
+			changed, err := c.Reload()
+			switch {
+			case err == nil:
+				delete(said, who)
+			case err.Error() != said[who]:
+				said[who] = err.Error()
+				n.log.Error("the new certificate cannot be used; the old one stays", "for", who, "err", err, "old_expires", c.Expires())
+			}
+			if changed {
+				n.log.Info("there is a new certificate", "for", who, "expires", c.Expires())
+			}
 		}
 	}
 }

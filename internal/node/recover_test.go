@@ -138,8 +138,8 @@ func TestLostNodeWithItsOldDiskSaysWhatToDo(t *testing.T) {
 	require.ErrorContains(t, err, "the cluster was recovered before, without data, and node 2 of it runs at node2:7672")
 }
 
-// TestSurvivorServesAlone for good, though the metadata still name the others.
-func TestSurvivorServesAlone(t *testing.T) {
+// TestOnlySurvivorServes for good, though the metadata still name the others.
+func TestOnlySurvivorServes(t *testing.T) {
 	t.Parallel()
 	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
 	for _, id := range three {
@@ -167,7 +167,7 @@ func TestTwoOfFiveAreLeftOnTwoMachines(t *testing.T) {
 		m.start(id, five, nil)
 	}
 	m.ready()
-	queues, gone := map[string][]string{}, 0
+	queues, lost := map[string][]string{}, 0
 	for i := range 10 { // in all sets
 		name := fmt.Sprint("q", i)
 		queues[name] = m.send(m.nodes[1], name)
@@ -184,14 +184,14 @@ func TestTwoOfFiveAreLeftOnTwoMachines(t *testing.T) {
 	require.Equal(t, plans[0].NewID, plans[1].NewID)
 	for _, s := range plans[0].Sets {
 		if s.Fate == recovery.Lost {
-			gone += len(s.Queues)
+			lost += len(s.Queues)
 			for _, name := range s.Queues {
 				delete(queues, name)
 			}
 		}
 	}
-	require.Positive(t, gone)
-	require.Len(t, queues, 10-gone)
+	require.Positive(t, lost)
+	require.Len(t, queues, 10-lost)
 	m.start(1, five, nil)
 	m.start(2, five, nil)
 	m.ready()

@@ -46,7 +46,8 @@ func (n *Node) machine(h *hosted) set.Machine {
 	if h.id == cmq.ControllerSet {
 		h.meta = controller.NewMachine(controller.MachineConfig{
 			Node: n.opt.ID, Board: n.board, Bootstrap: n.plan(), Read: read, Logger: n.log,
-			Leader: func() cmq.NodeID { return h.replica.Leader() },
+			Leader:    func() cmq.NodeID { return h.replica.Leader() },
+			OnRecords: func(outbox cmq.ShardID) { n.mover.Notify(h.id, outbox, 0) },
 		})
 		return h.meta
 	}
@@ -61,7 +62,7 @@ func (n *Node) machine(h *hosted) set.Machine {
 		RepairRefs: func(key msgindex.Key, lo, hi uint64, done func(error)) {
 			h.host.Exec(func(set.Now) { h.replica.FetchRefs(key, lo, hi, done) })
 		},
-		Go:   h.aside,
+		Go:   h.runThen,
 		Exec: h.execAndWait,
 		// A piece takes half as long: a search never has more than a third of a processor.
 		Breathe: func() { time.Sleep(time.Millisecond) },
@@ -83,8 +84,8 @@ func (n *Node) queueName(id cmq.QueueID) string {
 	return ""
 }
 
-// aside runs work on another goroutine and what follows on the loop.
-func (h *hosted) aside(work, then func()) {
+// runThen runs work on another goroutine and what follows on the loop.
+func (h *hosted) runThen(work, then func()) {
 	h.work.Go(func() {
 		work()
 		h.host.Exec(func(set.Now) { then() })
@@ -102,6 +103,19 @@ func (h *hosted) execAndWait(call func()) bool {
 	}
 	<-done
 	return true
+}
+
+// blank tells whether the replica is well and has never had a queue.
+func (h *hosted) blank() (blank bool) {
+	h.execAndWait(func() {
+		if blank = h.service != nil && !h.host.Status().Repairing; blank {
+			h.service.Machine.Broker().Shards(func(cmq.ShardID) bool {
+				blank = false
+				return false
+			})
+		}
+	})
+	return blank
 }
 
 func (n *Node) setDir(id cmq.SetID) string {
@@ -136,7 +150,7 @@ func (n *Node) storeOptions(h *hosted) store.Options {
 			SegmentSize: o.SegmentSize, CacheBytes: o.CacheBytes, Background: true, Logger: n.log,
 		},
 		Serial: func(f func() error) error { return h.host.Serial(f) },
-		Voters: set.Voters, Alone: len(h.replicas) == 1,
+		Voters: set.Voters, SingleReplica: len(h.replicas) == 1,
 	}
 	if h.id == cmq.ControllerSet {
 		opt.SegmentSize, opt.CacheBytes = min(o.SegmentSize, controllerSegment), min(o.CacheBytes, controllerSegment)
@@ -160,9 +174,17 @@ func (n *Node) Start(id cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)
 	case *cmq.ListReplicas:
 		n.listReplicas(h, answer)
 		return cmq.Answered{}
+	case *cmq.AskReplica:
+		h.askReplica(call, answer)
+		return cmq.Answered{}
 	case *cmq.Attend:
 		if h.meta != nil {
 			answer(n.attend(h, call))
+			return cmq.Answered{}
+		}
+	case *cmq.ReportUsage:
+		if h.meta != nil {
+			answer(n.takeUsage(h, call))
 			return cmq.Answered{}
 		}
 	}

@@ -59,7 +59,7 @@ func (n *Node) leader(id cmq.SetID) cmq.NodeID {
 func (n *Node) target(ctx context.Context, queue cmq.QueueID, source cmq.ShardID) (transfer.Destination, bool) {
 	q := n.meta.Taker(ctx, queue, source)
 	if q == nil {
-		return transfer.Destination{Gone: queue != 0 && n.meta.Gone(ctx, queue)}, false
+		return transfer.Destination{Deleted: queue != 0 && n.meta.IsDeleted(ctx, queue)}, false
 	}
 	s := q.Shards[0]
 	return transfer.Destination{Set: s.Set, Shard: s.ID, MaxMsgSize: q.Attributes.MaxMsgSize}, true
@@ -81,18 +81,34 @@ func (n *Node) leave() {
 	}
 }
 
-// register puts this node's addresses as they are now into the metadata. It tries until it has succeeded.
+// register puts this node's addresses and zone as they are now into the metadata. It tries until it has succeeded.
 func (n *Node) register() {
 	self := n.advertised()
+	if self.Hides(self.HTTP) || self.Hides(self.TCP) {
+		n.log.Warn("clients on other machines cannot reach this node, though other nodes can, and are not told of it: give http.addr and tcp.addr an address that they reach",
+			"http", self.HTTP, "tcp", self.TCP, "peer", self.Peer)
+	}
 	for wait := firstTry; n.ctx.Err() == nil; wait = min(2*wait, lastTry) {
 		changed := n.board.Changed()
-		known := n.meta.Table().Node(n.opt.ID)
-		if known != nil && *known == self {
+		table := n.meta.Table()
+		known := table.Node(n.opt.ID)
+		there, placed := known != nil && *known == self, table.StateOf(n.opt.ID).Zone == n.opt.Zone
+		if there && placed {
 			return
 		}
-		if n.meta.Table().Version() > 0 {
+		if there && table.Level() < cmq.ChangesMembers { // which knows no zones
+			n.pause(changed, time.Hour)
+			continue
+		}
+		if table.Version() > 0 {
 			ctx, cancel := context.WithTimeout(n.ctx, callLimit)
-			err := n.meta.PutNode(ctx, self)
+			err := error(nil)
+			if !placed && table.Level() >= cmq.ChangesMembers { // first: a new node is given replicas at once
+				err = n.meta.SetZone(ctx, n.opt.ID, n.opt.Zone)
+			}
+			if err == nil && !there {
+				err = n.meta.PutNode(ctx, self)
+			}
 			cancel()
 			if err == nil {
 				continue

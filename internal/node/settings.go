@@ -46,7 +46,7 @@ func (n *Node) followSettings() {
 // quotas are the limits of the configuration that are the cluster's.
 func (n *Node) quotas() meta.Quotas {
 	l := &n.opt.Limits
-	return meta.Quotas{Queues: l.QueuesPerOwner, Topics: l.TopicsPerOwner, Subscriptions: l.SubscriptionsPerTopic}
+	return meta.Quotas{Queues: l.QueuesPerOwner, Topics: l.TopicsPerOwner, Subscriptions: l.SubscriptionsPerTopic, Usage: n.opt.KeepUsage, Audit: n.opt.KeepAudit}
 }
 
 // setQuotas tells the controller what this node's configuration has. One that joined a cluster goes by what that has.

@@ -41,6 +41,9 @@ func (n *Node) watchSpace() {
 		}
 		last = level
 		n.free.Store(space.Free)
+		if err == nil {
+			n.fill.note(n.clock.Now(), space.Free)
+		}
 		n.full.Store(int32(level))
 		for _, h := range n.sets.all() {
 			h.host.Exec(func(set.Now) { h.replica.SetSpace(level) })

@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"os"
 	"runtime/metrics"
+	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/engine"
@@ -29,7 +31,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	table := n.meta.Table()
 	stopping, _ := n.health.state()
 	out := adminapi.State{
-		Now: n.clock.Now(), Started: n.started, Version: n.opt.Version, Node: n.opt.ID, Cluster: n.opt.Cluster, Stopping: stopping, Waits: n.health.waiting(),
+		Now: n.clock.Now(), Started: n.started, Version: n.opt.Version, Node: n.opt.ID, Cluster: n.opt.Cluster, Stopping: stopping, Waits: n.health.waiting(), Removed: n.health.leftBehind() == removed,
 		Disk: n.diskState(),
 		Metadata: adminapi.Metadata{
 			Version: table.Version(), Queues: table.QueueCount(), Topics: table.TopicCount(), Subscriptions: table.SubscriptionCount(),
@@ -47,11 +49,30 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		}
 		out.Nodes = append(out.Nodes, other)
 	}
+	for id := cmq.NodeID(1); id < table.NextNode() && !out.Shrunk; id++ {
+		out.Shrunk = table.StateOf(id).Removed
+	}
 	for _, h := range n.sets.all() {
-		out.Sets = append(out.Sets, h.state(ctx, table))
+		one := h.state(ctx, table)
+		one.Moving = moving(table, h.id, n.opt.ID)
+		out.Sets = append(out.Sets, one)
 	}
 	out.Process, out.Peers = n.processState(), n.peerState()
+	if n.clientTLS != nil {
+		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.clientTLS.Begins()), new(n.clientTLS.Expires())
+	}
+	out.KeyExpires = nextExpiry(table, out.Now)
 	return out
+}
+
+// nextExpiry is when the next access key expires that can be used; nil: none will.
+func nextExpiry(table *meta.Table, now time.Time) (next *time.Time) {
+	for _, k := range table.Keys() {
+		if at := time.UnixMilli(k.Expires).UTC(); k.Expires != 0 && !k.Expired(now) && table.Usable(k) && (next == nil || at.Before(*next)) {
+			next = &at
+		}
+	}
+	return next
 }
 
 func (n *Node) diskState() adminapi.Disk {
@@ -63,7 +84,7 @@ func (n *Node) diskState() adminapi.Disk {
 	}
 	marks := n.opt.Storage.marks().For(space.Total)
 	d.Total, d.Free, d.Soft, d.Hard = space.Total, space.Free, marks.Soft, marks.Hard
-	d.Inodes, d.FreeInodes = space.Inodes, space.FreeInodes
+	d.Inodes, d.FreeInodes, d.FullIn = space.Inodes, space.FreeInodes, n.fill.fullIn(marks.Soft)
 	return d
 }
 

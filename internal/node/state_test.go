@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/doctor"
 )
 
 func readState(t *testing.T, c *cluster, i int) (s adminapi.State) {
@@ -75,6 +77,33 @@ func TestState(t *testing.T) {
 			}
 		}
 	}
+	c.showsEverything(ctx)
+}
+
+// showsEverything: any node shows all, also those that have no admin address, and passes on no other questions.
+func (c *cluster) showsEverything(ctx context.Context) {
+	admin := "http://" + c.opts[0].Admin.Addr().String()
+	look, err := doctor.Cluster(ctx, admin)
+	require.NoError(c.t, err)
+	require.Equal(c.t, "test", look.Cluster)
+	require.Len(c.t, look.Nodes, len(c.nodes))
+	for i, n := range look.Nodes {
+		require.Empty(c.t, n.Error)
+		require.Equal(c.t, cmq.NodeID(i+1), n.State.Node)
+		require.Empty(c.t, n.Ready.Failing)
+	}
+	for path, want := range map[string]int{
+		"2/metrics": http.StatusOK, "1/livez": http.StatusOK, "2/debug/pprof/heap": http.StatusForbidden, "2/cluster/keys": http.StatusForbidden,
+		"9/livez": http.StatusNotFound, "x/livez": http.StatusNotFound,
+	} {
+		status, text := c.get(0, "/cluster/node/"+path)
+		require.Equal(c.t, want, status, text)
+	}
+	c.stop(1)
+	look, err = doctor.Cluster(ctx, admin)
+	require.NoError(c.t, err)
+	require.Nil(c.t, look.Nodes[1].State)
+	require.Contains(c.t, look.Nodes[1].Error, "cannot be reached")
 }
 
 // settled reports that all nodes name the same leader of each set, and it has heard from its followers and knows the time of most.

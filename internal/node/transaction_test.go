@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/accesstest"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -85,7 +86,7 @@ func TestTransactionsAcrossNodesAndLeaders(t *testing.T) {
 	number := producers.Number([]byte("till"))
 	ids, err := n.calls().Prepare(ctx, "1", "orders", [][]byte{[]byte("a"), []byte("b"), []byte("c")}, 0, number)
 	require.NoError(t, err)
-	producers.Enter("1", "orders", number, conn)
+	producers.Enter(accesstest.Queue("1", "orders"), number, conn)
 	asked := map[cmq.MsgID]bool{}
 	for len(asked) < len(ids) { // it may be asked again before it was asked about all
 		asked[conn.next(t)] = true
@@ -130,7 +131,7 @@ func TestProducersThatComeBackElsewhereAreAsked(t *testing.T) {
 	require.NoError(t, err)
 	login := func(node int, client string) (number uint64, at *producer) {
 		number, at = c.nodes[node].producers.Number([]byte(client)), &producer{ctx, make(chan cmq.MsgID)}
-		c.nodes[node].producers.Return("1", number, at)
+		c.nodes[node].producers.Return(accesstest.Principal("1"), number, at)
 		return number, at
 	}
 	_, consumer := login(0, "till")
@@ -145,6 +146,6 @@ func TestProducersThatComeBackElsewhereAreAsked(t *testing.T) {
 	case <-ctx.Done():
 		t.Fatal("nobody asked")
 	}
-	c.nodes[1].producers.Enter("1", "orders", number, till) // it answers: not yet decided
+	c.nodes[1].producers.Enter(accesstest.Queue("1", "orders"), number, till) // it answers: not yet decided
 	require.Equal(t, ids[0], till.next(t), "the question that counts was used up")
 }

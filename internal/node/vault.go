@@ -223,17 +223,17 @@ func (m metadata) SetSubscription(ctx context.Context, owner, topic, name string
 	return m.Meta.SetSubscription(ctx, owner, topic, name, settings)
 }
 
-// backend is the router for doors: agents get secrets in clear, because they sign with them.
-type backend struct {
+// unguarded is the router for doors: agents get secrets in clear, because they sign with them.
+type unguarded struct {
 	*route.Router
 	n *Node
 }
 
 // AgentSupplies implements access.Agents.
-func (b backend) AgentSupplies(ctx context.Context, owner, agent string, p cmq.Presence) ([]cmq.Supply, int, error) {
-	list, connected, err := b.Router.AgentSupplies(ctx, owner, agent, p)
+func (u unguarded) AgentSupplies(ctx context.Context, owner, agent string, p cmq.Presence) ([]cmq.Supply, int, error) {
+	list, connected, err := u.Router.AgentSupplies(ctx, owner, agent, p)
 	for i := range list {
-		s, ok := b.n.vault.subscription(list[i].Topic.Name, list[i].Subscription)
+		s, ok := u.n.vault.subscription(list[i].Topic.Name, list[i].Subscription)
 		if !ok {
 			return nil, 0, cmq.ErrElsewhere
 		}

@@ -122,14 +122,13 @@ func (p *Plan) inherit(id cmq.SetID, node cmq.NodeID) error {
 }
 
 // holders are the nodes with a replica of each set from now on, for the metadata: by these the others know whom to ask, and who must be there.
-func (p *Plan) holders() map[cmq.SetID][]cmq.NodeID {
-	holders := map[cmq.SetID][]cmq.NodeID{}
+func (p *Plan) holders() (holders []cmq.Set) {
 	for _, s := range p.Sets {
 		switch {
 		case s.Fate == Inherited:
-			holders[s.ID] = []cmq.NodeID{s.Heir.Node}
+			holders = append(holders, cmq.Set{ID: s.ID, Replicas: []cmq.NodeID{s.Heir.Node}})
 		case s.Fate == Elsewhere && len(s.Left) == 1: // it is inherited there
-			holders[s.ID] = s.Left
+			holders = append(holders, cmq.Set{ID: s.ID, Replicas: s.Left})
 		}
 	}
 	return holders
@@ -142,8 +141,8 @@ const firstSegment = 1 << 20
 // options are those of a replica that nobody can help.
 func options(n *inspect.Node, id cmq.SetID) store.Options {
 	opt := store.Options{
-		Options: segment.Options{Cluster: uint64(n.Identity.Stamp), Set: uint16(id), Replica: uint64(n.Identity.Node), SegmentSize: firstSegment},
-		Alone:   true,
+		Options:       segment.Options{Cluster: uint64(n.Identity.Stamp), Set: uint16(id), Replica: uint64(n.Identity.Node), SegmentSize: firstSegment},
+		SingleReplica: true,
 	}
 	if id != cmq.ControllerSet {
 		opt.Message, opt.Usable = engine.StoredMessage, engine.UsableEntry

@@ -50,6 +50,19 @@ func (r *Router) attend(ctx context.Context, owner, agent string, p cmq.Presence
 	return int(reply.Number)
 }
 
+// SubscriptionNames gives the names of the owner's subscription with this id.
+func (r *Router) SubscriptionNames(ctx context.Context, owner string, id cmq.SubscriptionID) (topic, subscription string, err error) {
+	t, err := r.findSupply(ctx, owner, "", id, cmq.KindDelete)
+	if err != nil {
+		return "", "", err
+	}
+	s := r.cfg.Meta.Table().SubscriptionByShard(id.Shard())
+	if s == nil {
+		return "", "", cmq.ErrSubscriptionNotExist
+	}
+	return t.Name, s.Name, nil
+}
+
 // StartFor carries out a call on what a subscription has to deliver.
 func (r *Router) StartFor(owner, agent string, id cmq.SubscriptionID, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	return cmq.Background(func(ctx context.Context) (*cmq.Reply, error) { return r.supply(ctx, owner, agent, id, call) }, done)

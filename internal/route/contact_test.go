@@ -95,7 +95,7 @@ func TestRefusedInTheSecondStep(t *testing.T) {
 }
 
 // Node 3 does not hear the leader, and node 2 hears both: requests, polls and what undoes them go through node 2.
-func TestBrokenLinkIsGoneAround(t *testing.T) {
+func TestBrokenLinkIsBypassed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := withQueue(t, 1)
 		r := c.router(3)

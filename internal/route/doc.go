@@ -1,5 +1,5 @@
 // Package route brings an action on a queue or topic to the shard, the set and the node that can carry it out. It is
-// what the doors call: Router is an access.Backend.
+// what the doors call: Router is an access.Unguarded.
 //
 //	door ─► Start ─► Table: queue ─► shard ─► set
 //	                   │

@@ -31,20 +31,22 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o cmq.LoadOrder) 
 		all[i] = loads.of(q)
 		byID[q.ID] = &all[i]
 	}
-	search := cmq.FoldName(o.Search)
+	search, counted := cmq.FoldName(o.Search), make(map[cmq.QueueID]bool) // dead-letter queues that several may share
 	list, found := new(cmq.LoadList), make([]*cmq.QueueLoad, 0, len(all))
 	for i := range all {
-		if !strings.Contains(cmq.FoldName(all[i].Queue.Name), search) {
+		if name := all[i].Queue.Name; !strings.Contains(cmq.FoldName(name), search) || o.Sees != nil && !o.Sees(name) {
 			continue
 		}
 		if dead := byID[all[i].Queue.Attributes.DeadLetter.Queue]; dead != nil {
-			all[i].Dead = dead.Messages()
+			if all[i].Dead = dead.Messages(); !counted[dead.Queue.ID] {
+				counted[dead.Queue.ID] = true
+				list.Sum.Dead += all[i].Dead
+			}
 		}
 		if !all[i].Known {
 			list.Unknown++
 		}
 		list.Sum.Add(&all[i].Load)
-		list.Sum.Dead += all[i].Dead
 		found = append(found, &all[i])
 	}
 	cmq.SortLoads(found, o.By)

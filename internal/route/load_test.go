@@ -42,6 +42,7 @@ func TestLoadsOfAllQueues(t *testing.T) {
 	require.EqualValues(t, 12, all.Queues[3].Lately.Arrived)
 	require.EqualValues(t, []int64{0, 2, 2}, []int64{all.Queues[0].Dead, all.Queues[1].Dead, all.Queues[2].Dead})
 	require.EqualValues(t, 15, all.Sum.Active)
+	require.EqualValues(t, 2, all.Sum.Dead, "both queues have the same ones")
 
 	names, all = list(cmq.LoadOrder{By: "active", Offset: 1, Limit: 2})
 	require.Equal(t, []string{"dead", "orders"}, names)

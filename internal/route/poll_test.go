@@ -130,13 +130,13 @@ func TestPollOfManyShards(t *testing.T) {
 	}
 }
 
-// together is a Local at which two messages arrive for each poll when all have begun, and nobody can take a poll back.
-type together struct {
+// deliversAll is a Local at which two messages arrive for each poll when all have begun, and nobody can take a poll back.
+type deliversAll struct {
 	*node
 	polls sync.WaitGroup
 }
 
-func (l *together) Start(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
+func (l *deliversAll) Start(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
 	if req.Call.Kind() != cmq.KindReceive || req.Wait() <= 0 {
 		return l.node.Start(set, req, done)
 	}
@@ -155,7 +155,7 @@ func TestSurplusIsPutBack(t *testing.T) {
 		c, q := withQueue(t, 3)
 		c.lead(1, 3)
 		c.lead(2, 3)
-		local := &together{node: c.nodes[3]}
+		local := &deliversAll{node: c.nodes[3]}
 		local.polls.Add(3)
 		r := newRouter(route.Config{Node: 3, Meta: c.nodes[3], Local: local, Remote: remote{c.nodes[3]}})
 		got, err := r.Receive(t.Context(), "me", "q", 3, ptr(5*time.Second), 0)

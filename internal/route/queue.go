@@ -263,11 +263,29 @@ func (r *Router) addresses(set cmq.SetID) []string {
 	var addrs []string
 	table := r.cfg.Meta.Table()
 	for _, id := range nodes {
-		if n := table.Node(id); n != nil && n.TCP != "" {
+		if n := table.Node(id); n != nil && r.tells(n, n.TCP) {
 			addrs = append(addrs, n.TCP)
 		}
 	}
 	return addrs
+}
+
+// tells reports whether clients of this node are told an address of another one: not if it is one that only clients on that machine can use.
+func (r *Router) tells(n *cmq.Node, addr string) bool {
+	return addr != "" && (n.ID == r.cfg.Node || !n.Hides(addr))
+}
+
+// Endpoints gives the addresses for clients of all nodes.
+func (r *Router) Endpoints() (http, tcp []string) {
+	for _, n := range r.cfg.Meta.Table().Nodes() {
+		if r.tells(n, n.HTTP) {
+			http = append(http, n.HTTP)
+		}
+		if r.tells(n, n.TCP) {
+			tcp = append(tcp, n.TCP)
+		}
+	}
+	return http, tcp
 }
 
 func (r *Router) believedLeader(set cmq.SetID) cmq.NodeID {

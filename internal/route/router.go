@@ -23,8 +23,12 @@ type Table interface {
 	SubscriptionByShard(cmq.ShardID) *cmq.Subscription             // nil: there is none
 	AllSubscriptions() []*cmq.Subscription                         // by id
 
+	Share(with string, topic bool, as string) *cmq.Sharing // nil: there is none
+	Account(number string) *cmq.Account                    // nil: there is none
+
 	Set(cmq.SetID) *cmq.Set    // nil: there is none
 	Node(cmq.NodeID) *cmq.Node // nil: there is none
+	Nodes() []*cmq.Node        // by id
 	Version() uint64           // grows with every change
 	Level() cmq.Level          // in force
 }

@@ -388,4 +388,11 @@ func TestQueueRouteBeginsWithTheLeader(t *testing.T) {
 	addrs, err := r.QueueRoute(t.Context(), "me", "q")
 	require.NoError(t, err)
 	require.Equal(t, []string{"node2:7671", "node1:7671", "node3:7671"}, addrs)
+
+	require.NoError(t, c.nodes[1].PutNode(t.Context(), cmq.Node{ID: 1, Peer: "10.0.0.1:7672", TCP: "127.0.0.1:7671"}))
+	addrs, err = r.QueueRoute(t.Context(), "me", "q")
+	require.NoError(t, err)
+	require.Equal(t, []string{"node2:7671", "node3:7671"}, addrs, "on another machine that is another server")
+	_, addrs = c.router(1).Endpoints()
+	require.Contains(t, addrs, "127.0.0.1:7671", "who asks there has found it")
 }

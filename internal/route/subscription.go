@@ -47,10 +47,25 @@ func (r *Router) setSubscription(ctx context.Context, t *cmq.Topic, s *cmq.Subsc
 	return err
 }
 
+// mayFilter refuses a filter by headers while there may be nodes that would not understand it. Then nobody has one that could be taken away.
+func (r *Router) mayFilter(settings *cmq.SubscriptionSettings) error {
+	if settings.Headers == nil || r.cfg.Meta.Table().Level() >= cmq.HasHeaders {
+		return nil
+	}
+	if len(*settings.Headers) > 0 {
+		return cmq.ErrNotYet
+	}
+	settings.Headers = nil
+	return nil
+}
+
 // Subscribe makes a subscription. When it returns, what is published reaches it: unlike a queue, whose shard is opened by
 // the first message if need be, it must be known where the topic is before. An error from there means that the
 // subscription is made and will be known later.
 func (r *Router) Subscribe(ctx context.Context, owner, topic, name string, settings cmq.SubscriptionSettings) (cmq.SubscriptionID, error) {
+	if err := r.mayFilter(&settings); err != nil {
+		return 0, err
+	}
 	t, s, err := r.cfg.Meta.Subscribe(ctx, owner, topic, name, settings)
 	if err != nil {
 		return 0, err
@@ -61,6 +76,9 @@ func (r *Router) Subscribe(ctx context.Context, owner, topic, name string, setti
 // SetSubscriptionAttributes changes what settings gives. When it returns, what is published is filtered by it. An error
 // from the shard means that the change is made and will get there later.
 func (r *Router) SetSubscriptionAttributes(ctx context.Context, owner, topic, name string, settings cmq.SubscriptionSettings) error {
+	if err := r.mayFilter(&settings); err != nil {
+		return err
+	}
 	t, s, err := r.cfg.Meta.SetSubscription(ctx, owner, topic, name, settings)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ type checkpoints struct {
 	coding  bool          // an image is being encoded
 	running bool          // a job is out
 	started bool          // the first one, which is about room for all others, was
-	crowded bool          // there was no room for the last one
+	noRoom  bool          // there was no room for the last one
 	image   store.Image   // being made
 	conf    *raftpb.ConfState
 	stop    *atomic.Bool // of the job that is out
@@ -137,6 +137,7 @@ func (c *checkpoints) replaced(now Now, index uint64, size int) {
 // chores are what the background job does beside the image, and what it finds.
 type chores struct {
 	keepFrom uint64
+	keeps    bool // what is deleted, for a backup
 	damaged  *damagedFile
 	missing  []store.Ref
 	roomy    bool // the disk has room for the ballast
@@ -146,7 +147,13 @@ func (c *checkpoints) start(r *Replica, _ Now, job ImageJob) {
 	image, conf, st := c.image, c.conf, r.storage.store
 	c.stop = new(atomic.Bool)
 	throttle := r.throttle(r.cfg.MaintainRate, c.stop)
-	work := &chores{keepFrom: r.keepFrom(), damaged: r.scrub.first(), roomy: r.disks.own == SpaceOK}
+	if r.disks.own != SpaceOK {
+		r.pins.Free()
+	}
+	work := &chores{keeps: r.pins.Messages(), keepFrom: r.keepFrom(), roomy: r.disks.own == SpaceOK}
+	if !work.keeps {
+		work.damaged = r.scrub.first()
+	}
 	saved := false
 	r.jobs = append(r.jobs, &Job{
 		Class: Maintenance, Bytes: c.bytes,
@@ -199,13 +206,13 @@ func sizeOf(parts [][]byte) (n int) {
 func (c *checkpoints) failed(r *Replica, err error) {
 	switch {
 	case err == nil:
-		c.crowded = false
+		c.noRoom = false
 	case errors.Is(err, errStop):
 	case noRoom(err):
-		if !c.crowded {
+		if !c.noRoom {
 			r.log.Error("no space left for an image of the state; trying again until there is", "error", err)
 		}
-		c.crowded = true
+		c.noRoom = true
 	case errors.As(err, new(*msgindex.PartialError)) && len(r.others()) == 0:
 		r.log.Warn("references are damaged and there is no other replica: files that they may lead to stay as they are; cmq doctor says what to do", "error", err)
 	case store.IsDamage(err):
@@ -228,8 +235,10 @@ func (w *chores) run(st *store.Store, live store.Live, throttle func(int) error)
 	if err := st.KeepLast(); err != nil && !noRoom(err) {
 		return err
 	}
-	if _, err := st.Maintain(live, w.keepFrom, throttle); err != nil {
-		return err
+	if !w.keeps {
+		if _, err := st.Maintain(live, w.keepFrom, throttle); err != nil {
+			return err
+		}
 	}
 	if w.roomy {
 		if err := st.KeepBallast(); err != nil && !noRoom(err) {

@@ -121,7 +121,7 @@ func (d *digests) tell(r *Replica, now Now, to cmq.NodeID, index uint64) {
 }
 
 // heard takes the sum of another replica, and finds the own one of that index. One that tells an older sum than the newest
-// does not know ours of that index; it is told again.
+// does not know ours of that index, and one that is wrong and tells its sum again does not know it: both are told.
 func (d *digests) heard(r *Replica, now Now, from cmq.NodeID, m Digest) {
 	const far = digestsKept * digestEvery
 	if m.Index == 0 || m.Index+far < r.applied || m.Index > r.applied+far {
@@ -132,18 +132,20 @@ func (d *digests) heard(r *Replica, now Now, from cmq.NodeID, m Digest) {
 	if sum, ok := d.sum(r, m.Index); ok {
 		d.take(r, m.Index, sum)
 	}
-	if _, ok := d.sums[m.Index][r.id]; ok && !known && m.Index < d.own {
+	own, ok := d.sums[m.Index][r.id]
+	right := d.compare(r, now, m.Index, false)
+	if ok && (!known && m.Index < d.own || known && right && m.Sum != own) {
 		d.tell(r, now, from, m.Index)
 	}
-	d.compare(r, now, m.Index, false)
 }
 
-// compare judges the sums of one index. late: those that are missing should be here by now.
-func (d *digests) compare(r *Replica, now Now, index uint64, late bool) {
+// compare judges the sums of one index. late: those that are missing should be here by now. It reports whether the own sum is
+// a majority's, and not everybody's.
+func (d *digests) compare(r *Replica, now Now, index uint64, late bool) (right bool) {
 	at := d.sums[index]
 	own, ok := at[r.id]
 	if !ok || r.rn == nil || mutant.On(mutant.StatesNotCompared) {
-		return
+		return false
 	}
 	voters := r.conf.GetVoters()
 	count := make(map[uint64]int)
@@ -159,7 +161,7 @@ func (d *digests) compare(r *Replica, now Now, index uint64, late bool) {
 		if known == len(voters) {
 			d.split = 0
 		}
-		return
+		return false
 	}
 	for _, v := range voters {
 		if sum, ok := at[cmq.NodeID(v)]; ok && 2*count[sum] > len(voters) {
@@ -169,8 +171,9 @@ func (d *digests) compare(r *Replica, now Now, index uint64, late bool) {
 	if len(agree) > 0 {
 		d.split = 0
 	}
+	right = slices.Contains(agree, r.id)
 	switch {
-	case slices.Contains(agree, r.id):
+	case right:
 		if index > d.mixed {
 			d.mixed = index
 			r.log.Error("another replica's state differs from the majority's; it will be filled again", "index", index)
@@ -186,6 +189,7 @@ func (d *digests) compare(r *Replica, now Now, index uint64, late bool) {
 		d.mixed = index
 		r.log.Error("the states of replicas differ; waiting for a majority to tell which is right", "index", index)
 	}
+	return right
 }
 
 // askAgain forgets what the others told. They tell it again when digestRepeat has passed, as this replica does, if it still

@@ -174,6 +174,24 @@ func TestWrongStateIsFoundWithinSeconds(t *testing.T) {
 	}
 }
 
+// A wrong replica that has not heard the majority is told again, also if the others know all and nothing happens any more.
+func TestLostSumIsToldAgain(t *testing.T) {
+	c := newTrio(t)
+	l := c.elect(1)
+	c.fillUp(l, 20)
+	c.tick(100)
+	bad := c.members[2]
+	bad.m.entries[3] = "dead and wrong"
+	c.cut[[2]cmq.NodeID{3, 2}] = true
+	c.propose(l, "dead")
+	c.tick(200)
+	require.Len(t, c.members[3].r.digests.sums[l.r.digests.own], 3)
+	require.Zero(t, bad.r.generation)
+	clear(c.cut)
+	c.tick(100)
+	require.Equal(t, 1, bad.r.generation, "it is fenced")
+}
+
 // A replica with a wrong state that is restarted makes it again from its own image, and is found again.
 func TestWrongStateOutlivesARestartAndIsFound(t *testing.T) {
 	c := smallImages(t)

@@ -90,7 +90,8 @@ type group struct {
 //
 // What has neither entries nor another term or vote does not wait for the disk: everything before it is durable by now,
 // and a commit index that is forgotten is learned again. It goes along with the next group. Without this each
-// follower would sync twice for each entry, the second time for the news that the first is committed.
+// follower would sync twice for each entry, the second time for the news that the first is committed. A change of members is another matter: after
+// a start a replica goes by those that it knows to be committed, and the others may be gone that could tell.
 func (r *Replica) startAppend(now Now) bool {
 	if r.disk != nil || r.full != nil || len(r.appendQueue) == 0 || r.failed != nil || r.queueWaits(now) {
 		return false
@@ -106,6 +107,8 @@ func (r *Replica) startAppend(now Now) bool {
 	case g.snapshot != nil:
 		r.startInstall(now, g, nil)
 	case len(g.entries) > 0 || g.hard.Term != r.hard.Term && g.hard.Term != 0 || g.hard.Vote != r.hard.Vote && g.hard.Term != 0:
+		r.appendGroup(now, g)
+	case r.hard.Commit < r.reshaped && r.reshaped <= g.hard.Commit:
 		r.appendGroup(now, g)
 	default:
 		r.unwritten = g.hard
@@ -243,6 +246,8 @@ func (r *Replica) applyConfChange(e *raftpb.Entry) {
 		panic("BUG: a membership change in the log cannot be read: " + err.Error())
 	}
 	r.conf = r.rn.ApplyConfChange(cc)
+	r.reshaped = e.GetIndex()
+	r.appendQueue = append(r.appendQueue, new(raftpb.Message)) // writes down that it is committed, if that is still to be done
 	r.members.tried = 0
 	r.machine.Apply(e.GetIndex(), e.GetTerm(), nil)
 }

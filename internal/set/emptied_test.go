@@ -218,7 +218,7 @@ func TestSetThatWasBegunAnewDoesNotReplaceTheOldOne(t *testing.T) {
 	c.boot(3)
 	// What comes of it depends on who hears whom first. At the worst the states are compared.
 	last.r.fence(c.clock(), index, []cmq.NodeID{1, 2})
-	c.hasty = true
+	c.neverSettles = true
 	for range 400 {
 		c.now += TickInterval
 		last.r.Tick(c.clock())

@@ -305,7 +305,7 @@ func TestLostSnapshotMessageIsRepeated(t *testing.T) {
 }
 
 // Nobody waits for the rest of an image from a node that has gone while another has one, too.
-func TestImageOfAnotherIsTakenWhenItsOwnerHasGone(t *testing.T) {
+func TestImageOfAnotherIsTakenWhenItsOwnerDisconnects(t *testing.T) {
 	c := smallImages(t)
 	l := c.elect(1)
 	c.fillUp(l, 100)

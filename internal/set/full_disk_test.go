@@ -85,8 +85,8 @@ func TestFullLeaderKeepsNoLogForWhoLags(t *testing.T) {
 	}
 }
 
-// alone cuts a member off, both ways.
-func (c *trio) alone(m *member, cut bool) {
+// isolate cuts a member off, both ways, or ends that.
+func (c *trio) isolate(m *member, cut bool) {
 	for _, id := range c.voters {
 		c.cut[[2]cmq.NodeID{m.id, id}], c.cut[[2]cmq.NodeID{id, m.id}] = cut, cut
 	}
@@ -102,7 +102,7 @@ func (c *trio) diverge(id cmq.NodeID) (l, stale *member) {
 		c.appendTo(id, stale.r.term, fmt.Sprintf("live %d, never confirmed", i))
 	}
 	c.boot(id)
-	c.alone(stale, true)
+	c.isolate(stale, true)
 	c.tick(60)
 	l = c.leader()
 	for i := range 15 {
@@ -116,7 +116,7 @@ func TestStateBesideStaleEntries(t *testing.T) {
 	c := smallImages(t)
 	_, small := c.diverge(3)
 	small.r.SetSpace(SpaceHard)
-	c.alone(small, false)
+	c.isolate(small, false)
 	c.lose = func(_ cmq.NodeID, e Envelope) bool { return e.Raft.GetType() == raftpb.MsgApp }
 	c.tick(2)
 	c.lose = nil // it has heard that it is spared
@@ -128,7 +128,7 @@ func TestStateBesideStaleEntries(t *testing.T) {
 func TestStaleMessagesAreNotGiven(t *testing.T) {
 	c := newTrio(t)
 	l, _ := c.diverge(3)
-	c.alone(c.members[3], false)
+	c.isolate(c.members[3], false)
 	c.lose = func(from cmq.NodeID, e Envelope) bool {
 		return e.Raft != nil && (from == 3 || e.To == 3) || from != 3 && e.Response != nil
 	}

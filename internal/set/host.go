@@ -32,12 +32,9 @@ type Host struct {
 	cfg HostConfig
 	r   *Replica
 
-	mu     sync.Mutex
-	inbox  []input
-	spare  []input // empty; becomes the inbox when that is taken
-	peers  int     // messages of peers in inbox
-	flying bool    // an entry of ours is on its way: the loop will turn without being told
-	closed bool
+	inbox  inbox
+	peers  atomic.Int32 // messages of peers in inbox
+	flying atomic.Bool  // an entry of ours is on its way: the loop will turn without being told
 	wake   chan struct{}
 
 	disk    chan *Job
@@ -50,26 +47,29 @@ type Host struct {
 	dropped atomic.Uint64
 }
 
-// input is one thing the loop has to work on.
-type input struct {
-	from  cmq.NodeID
-	msg   Message
-	call  func(now Now)
-	timed Timed
+// delivery is a message of another replica.
+type delivery struct {
+	Link
+	from cmq.NodeID
+	msg  Message
 }
 
 // Timed is a call that wants to know the cluster time, in milliseconds. It is an interface so that a request can be the call
-// itself: there is one for each request, and a function would have to be made for it.
-type Timed interface{ Run(now int64) }
+// itself: there is one for each request, and a function would have to be made for it. It embeds a Link, and is in one inbox at a time.
+type Timed interface {
+	Run(now int64)
+	link() *Link
+}
 
 // TimedFunc is a function as Timed.
-type TimedFunc func(now int64)
+func TimedFunc(f func(now int64)) Timed { return &timedFunc{f: f} }
 
-// Run calls the function.
-func (f TimedFunc) Run(now int64) { f(now) }
+type timedFunc struct {
+	Link
+	f func(now int64)
+}
 
-// keptInbox is the longest inbox whose memory is kept: a turn has about as many inputs as one entry has operations.
-const keptInbox = 4096
+func (t *timedFunc) Run(now int64) { t.f(now) }
 
 // NewHost starts the goroutines. The Replica belongs to the Host from now on.
 func NewHost(r *Replica, cfg HostConfig) *Host {
@@ -104,38 +104,30 @@ func (h *Host) Changed() <-chan struct{} { return *h.changed.Load() }
 
 // Deliver takes a message of another replica; it never blocks.
 func (h *Host) Deliver(from cmq.NodeID, m Message) {
-	h.mu.Lock()
-	if h.closed || h.peers >= maxInbox {
-		h.mu.Unlock()
+	d := &delivery{from: from, msg: m}
+	if h.peers.Add(1) > maxInbox || !h.inbox.put(&d.Link, d) {
+		h.peers.Add(-1)
 		h.dropped.Add(1)
 		return
 	}
-	h.peers++
-	h.inbox = append(h.inbox, input{from: from, msg: m})
-	h.mu.Unlock()
 	h.signal()
 }
 
 // Exec runs call on the loop. It reports false, and does not run it, when the host is stopping.
-func (h *Host) Exec(call func(now Now)) bool { return h.enqueue(input{call: call}, true) }
+func (h *Host) Exec(call func(now Now)) bool { return h.enqueue(new(Link), call, true) }
 
 // ExecTimed is Exec.
-func (h *Host) ExecTimed(call Timed) bool { return h.enqueue(input{timed: call}, true) }
+func (h *Host) ExecTimed(call Timed) bool { return h.enqueue(call.link(), call, true) }
 
 // ExecForNextEntry is ExecTimed for a call that can have no effect before the next entry is cut: while one is on its way the
 // loop is not woken for it, so that all requests of that time cost one turn.
-func (h *Host) ExecForNextEntry(call Timed) bool { return h.enqueue(input{timed: call}, false) }
+func (h *Host) ExecForNextEntry(call Timed) bool { return h.enqueue(call.link(), call, false) }
 
-func (h *Host) enqueue(in input, wake bool) bool {
-	h.mu.Lock()
-	if h.closed {
-		h.mu.Unlock()
+func (h *Host) enqueue(l *Link, input any, wake bool) bool {
+	if !h.inbox.put(l, input) {
 		return false
 	}
-	h.inbox = append(h.inbox, in)
-	wake = wake || !h.flying
-	h.mu.Unlock()
-	if wake {
+	if wake || !h.flying.Load() { // settle looks in the other order, so that one of both sees it
 		h.signal()
 	}
 	return true
@@ -241,48 +233,30 @@ func (h *Host) loop(ctx context.Context) {
 }
 
 func (h *Host) drain(now Now) {
-	h.mu.Lock()
-	inputs := h.inbox
-	h.inbox, h.spare, h.peers = h.spare, nil, 0
-	h.mu.Unlock()
-	for i := range inputs {
-		if in := &inputs[i]; !in.run(h.r, now) {
-			h.r.Step(now, in.from, in.msg)
+	h.inbox.take(func(input any) {
+		if d, ok := input.(*delivery); ok {
+			h.peers.Add(-1)
+			h.r.Step(now, d.from, d.msg)
+			return
 		}
-	}
-	if cap(inputs) > keptInbox {
-		return
-	}
-	clear(inputs)
-	h.mu.Lock()
-	h.spare = inputs[:0]
-	h.mu.Unlock()
+		h.call(input, now)
+	})
 }
 
-// run makes the call, if the input is one.
-func (in *input) run(r *Replica, now Now) bool {
-	switch {
-	case in.call != nil:
-		in.call(now)
-	case in.timed != nil:
-		in.timed.Run(r.Time(now))
-	default:
-		return false
+// call makes a call that was put into the inbox.
+func (h *Host) call(input any, now Now) {
+	switch call := input.(type) {
+	case func(Now):
+		call(now)
+	case Timed:
+		call.Run(h.r.Time(now))
 	}
-	return true
 }
 
 // close refuses further inputs and ends those the machine still holds.
 func (h *Host) close() {
-	h.mu.Lock()
-	h.closed = true
-	inputs := h.inbox
-	h.inbox = nil
-	h.mu.Unlock()
 	now := h.now()
-	for i := range inputs {
-		inputs[i].run(h.r, now) // messages of peers are of no use any more
-	}
+	h.inbox.close(func(input any) { h.call(input, now) }) // messages of peers are of no use any more
 	h.r.Close()
 }
 
@@ -368,11 +342,9 @@ func (h *Host) finish(j *Job) {
 
 // settle notes whether an entry is on its way. If that one has just come, calls may have been left in the inbox.
 func (h *Host) settle() {
-	h.mu.Lock()
-	h.flying = h.r.Flying()
-	left := len(h.inbox) > 0 && !h.flying
-	h.mu.Unlock()
-	if left {
+	flying := h.r.Flying()
+	h.flying.Store(flying)
+	if !flying && !h.inbox.empty() {
 		h.signal()
 	}
 }

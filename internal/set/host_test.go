@@ -56,8 +56,8 @@ func TestHostMakesImagesAndChecksFilesInTheBackground(t *testing.T) {
 // election timeout until that is given up; then the other one is asked.
 func TestStoppingLeaderAsksAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		hosts, gone := map[cmq.NodeID]*Host{}, cmq.NodeID(0)
-		var mu sync.Mutex // of gone
+		hosts, crashed := map[cmq.NodeID]*Host{}, cmq.NodeID(0)
+		var mu sync.Mutex // of crashed
 		for _, id := range []cmq.NodeID{1, 2, 3} {
 			opt := store.Options{
 				Options: segment.Options{Cluster: 9, Set: 4, Replica: uint64(id), SegmentSize: 16 << 10}, Message: wholeEntry,
@@ -71,7 +71,7 @@ func TestStoppingLeaderAsksAnother(t *testing.T) {
 			send := func(e Envelope) {
 				mu.Lock()
 				defer mu.Unlock()
-				if e.To != gone && id != gone {
+				if e.To != crashed && id != crashed {
 					hosts[e.To].Deliver(id, e.Message)
 				}
 			}
@@ -84,7 +84,7 @@ func TestStoppingLeaderAsksAnother(t *testing.T) {
 		require.True(t, hosts[2].Status().Leading)
 
 		mu.Lock()
-		gone = 1
+		crashed = 1
 		mu.Unlock()
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -33,7 +33,7 @@ func leftover(t *testing.T) (*trio, *member) {
 // inherit is what cmq recover does with a replica.
 func (c *trio) inherit(m *member) error {
 	opt := c.options(m.id)
-	opt.Alone, opt.Voters = true, nil
+	opt.SingleReplica, opt.Voters = true, nil
 	st, err := store.Open(m.disk.Mount(), "set", opt)
 	if err != nil {
 		return err

@@ -56,7 +56,7 @@ func (r *Replica) notInstalled(now Now, err error) {
 		r.leaveRaft(&heal.Repair{})
 		r.download = p
 	}
-	r.crowd(now, err)
+	r.makeRoom(now, err)
 	r.withoutImage()
 }
 
@@ -74,7 +74,7 @@ func (r *Replica) installed(now Now, g *group, image store.Image, err error) {
 	r.applied, r.appTerm = image.Index, image.Term
 	r.digests.forget(r.id)
 	r.checkpoint.replaced(now, image.Index, len(p.Image))
-	r.crowded = 0
+	r.noRoomUntil = 0
 	r.log.Info("snapshot installed", "index", image.Index)
 	r.respond(now, g.responses)
 }

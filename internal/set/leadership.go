@@ -58,7 +58,7 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 		if id == uint64(r.id) || !may(id) || !p.RecentActive || p.IsLearner || !r.disks.fit(r, now, cmq.NodeID(id)) {
 			continue
 		}
-		if h := (&heir{id, p.Match, r.near(p.Match), r.disks.peers[cmq.NodeID(id)].space}); best == nil || h.before(best) {
+		if h := (&heir{id, p.Match, r.caughtUp(p.Match), r.disks.peers[cmq.NodeID(id)].space}); best == nil || h.before(best) {
 			best = h
 		}
 	}
@@ -71,16 +71,16 @@ func (r *Replica) handOver(now Now, may func(id uint64) bool) bool {
 // heir is a replica that may lead next.
 type heir struct {
 	id, match uint64
-	near      bool
+	caughtUp  bool
 	space     Space
 }
 
 // before reports whether h is the better one: of those that can lead within a moment, one whose disk has room need not hand over again.
 func (h *heir) before(o *heir) bool {
 	switch {
-	case h.near != o.near:
-		return h.near
-	case h.near && h.space != o.space:
+	case h.caughtUp != o.caughtUp:
+		return h.caughtUp
+	case h.caughtUp && h.space != o.space:
 		return h.space < o.space
 	case h.match != o.match:
 		return h.match > o.match
@@ -88,9 +88,9 @@ func (h *heir) before(o *heir) bool {
 	return h.id < o.id
 }
 
-// near tells of a follower that has the log up to match whether it lacks the newest entries at most. What is still on its way to the next
+// caughtUp tells of a follower that has the log up to match whether it lacks the newest entries at most. What is still on its way to the next
 // leader is waited for by raft, while no new entry is taken: it must be little.
-func (r *Replica) near(match uint64) bool { return match+4 >= r.last }
+func (r *Replica) caughtUp(match uint64) bool { return match+4 >= r.last }
 
 // PeerDown says that the process of another node was seen to die. If it led, the survivors do not wait for the
 // election timeout: they stand at once, one after the other.
@@ -114,8 +114,8 @@ func (r *Replica) standInTurn(now Now, leader cmq.NodeID) {
 	r.campaignAt = now.Mono + 10*time.Millisecond + time.Duration(r.rank(leader))*40*time.Millisecond
 }
 
-// deafFor is how long nothing is taken from a node after PeerSilent.
-const deafFor = 300 * time.Millisecond
+// ignoredFor is how long nothing is taken from a node after PeerSilent.
+const ignoredFor = 300 * time.Millisecond
 
 // PeerSilent says that another node has not answered for long; call it again and again while that is so. If it leads it is to be replaced, though
 // it may still be heard: who hears nobody can confirm nothing.
@@ -123,7 +123,7 @@ func (r *Replica) PeerSilent(now Now, id cmq.NodeID) {
 	if r.rn == nil || r.leader != id && (r.leader != 0 || r.missed != id) {
 		return
 	}
-	r.missed, r.deafUntil = id, now.Mono+deafFor
+	r.missed, r.ignoredUntil = id, now.Mono+ignoredFor
 	if err := r.rn.ForgetLeader(); err == nil && r.campaignAt == 0 && r.rn.BasicStatus().RaftState != raft.StateCandidate {
 		r.standInTurn(now, id)
 	}
@@ -167,9 +167,9 @@ func (r *Replica) rank(leader cmq.NodeID) (n int) {
 	return n
 }
 
-// Alone says that too few of the set's replicas answer this one; call it again and again while that is so. The replica ceases to lead. What
+// QuorumLost says that too few of the set's replicas answer this one; call it again and again while that is so. The replica ceases to lead. What
 // it asked of the others as a leader may have been done: nobody waits here until it is known.
-func (r *Replica) Alone() {
+func (r *Replica) QuorumLost() {
 	if !r.leading {
 		r.machine.Abandon()
 		return
@@ -266,7 +266,7 @@ func (r *Replica) GiveTo(node cmq.NodeID) bool {
 		return false
 	}
 	p, ok := r.rn.Status().Progress[uint64(node)]
-	if !ok || !p.RecentActive || p.IsLearner || !r.near(p.Match) {
+	if !ok || !p.RecentActive || p.IsLearner || !r.caughtUp(p.Match) {
 		return false
 	}
 	r.rn.TransferLeader(uint64(node))

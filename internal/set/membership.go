@@ -107,8 +107,8 @@ func (m *membership) next(conf *raftpb.ConfState, self cmq.NodeID, keepUp func([
 		return nil
 	}
 	newcomers, leavers := without(wanted, conf.GetVoters()), without(conf.GetVoters(), wanted)
-	if gone := without(conf.GetLearners(), wanted); len(gone) > 0 {
-		return &step{"one who has no vote leaves", change(raftpb.ConfChangeTransitionAuto, raftpb.ConfChangeRemoveNode, gone[:1]), nil}
+	if removed := without(conf.GetLearners(), wanted); len(removed) > 0 {
+		return &step{"one who has no vote leaves", change(raftpb.ConfChangeTransitionAuto, raftpb.ConfChangeRemoveNode, removed[:1]), nil}
 	}
 	if blank := without(newcomers, conf.GetLearners()); len(blank) > 0 {
 		return &step{"a newcomer is filled", change(raftpb.ConfChangeTransitionAuto, raftpb.ConfChangeAddLearnerNode, blank[:1]), nil}
@@ -146,7 +146,7 @@ func change(transition raftpb.ConfChangeTransition, kind raftpb.ConfChangeType, 
 func (r *Replica) keepUp(now Now, newcomers []uint64) bool {
 	left := len(newcomers)
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		if slices.Contains(newcomers, id) && r.disks.peers[cmq.NodeID(id)].present(now) && p.State == tracker.StateReplicate && r.near(p.Match) {
+		if slices.Contains(newcomers, id) && r.disks.peers[cmq.NodeID(id)].present(now) && p.State == tracker.StateReplicate && r.caughtUp(p.Match) {
 			left--
 		}
 	})

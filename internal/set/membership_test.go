@@ -2,6 +2,7 @@ package set
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -87,4 +88,30 @@ func TestNobodyVotesBeforeAllNewcomersKeepUp(t *testing.T) {
 	}))
 	m.wanted = []cmq.NodeID{1} // cancelled
 	require.Equal(t, "one who has no vote leaves", m.next(conf, 1, nil).what)
+}
+
+// TestNewVotersKnowThatTheyVote: a set grows from one replica to three, and all fail when nothing has been written since. The two new ones go on without
+// the first.
+func TestNewVotersKnowThatTheyVote(t *testing.T) {
+	c := newTrio(t)
+	l := c.elect(1)
+	c.propose(l, "a")
+	for _, wanted := range [][]cmq.NodeID{{1}, {1, 2, 3}} {
+		l.r.Want(wanted)
+		for range 200 {
+			if m := l.r.Status(c.clock()).Members; !m.Changing && slices.Equal(m.Voters, wanted) {
+				break
+			}
+			c.tick(1)
+		}
+		require.Equal(t, wanted, l.r.Status(c.clock()).Members.Voters)
+	}
+	c.tick(1)
+	for _, id := range c.voters {
+		c.crash(id)
+	}
+	c.boot(2)
+	c.boot(3)
+	c.propose(c.leader(), "b")
+	require.Equal(t, []string{"a", "b"}, c.members[3].m.entries)
 }

@@ -1,9 +1,13 @@
 package set
 
 import (
+	"errors"
+	"slices"
+
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set/fetch"
 	"github.com/opencmq/cmq/internal/set/serve"
+	"github.com/opencmq/cmq/internal/store"
 )
 
 // maxAnswering is how many responses are being read from the disk at a time; whoever asks beyond that asks again.
@@ -16,7 +20,7 @@ func (r *Replica) answer(now Now, from cmq.NodeID, q *fetch.Request) {
 	if q.Kind != fetch.LogEnd { // which is asked for by who does not know that it must be filled
 		r.filling.heard(from, now)
 	}
-	r.pins.Heard(from, now)
+	r.pins.Heard(serve.Who(from), now)
 	a := r.blankResponse(q)
 	reply := func(now Now) {
 		r.envelopes = append(r.envelopes, r.envelope(now, from, Message{Response: a}))
@@ -36,7 +40,45 @@ func (r *Replica) answer(now Now, from cmq.NodeID, q *fetch.Request) {
 	case q.Kind == fetch.Manifest && (wrong || !r.hasImage(q.Lo)):
 		reply(now)
 	default:
-		r.read(from, q, a, reply)
+		r.read(serve.Who(from), q, a, reply)
+	}
+}
+
+// ErrNotKept tells who makes a backup that what it copies is not kept any more, so it has to begin again.
+var ErrNotKept = errors.New("the state that is copied is not kept any more")
+
+// Ask answers somebody who makes a backup, as answer does replicas, if this replica leads. From the answer about an image on, everything that
+// belongs to that is kept, for as long as questions come and the disk has room.
+func (r *Replica) Ask(now Now, who serve.Who, q *fetch.Request, done func(*fetch.Response, error)) {
+	a := r.blankResponse(q)
+	reply := func(Now) { done(a, nil) }
+	if !r.leading {
+		done(nil, &cmq.NotLeaderError{Set: r.set, Leader: r.leader})
+		return
+	}
+	r.pins.Heard(who, now)
+	switch kept := r.pins.Of(who, q.Index) != nil; {
+	case q.Kind == fetch.LogEnd:
+		r.Read(func(_ Now, err error) {
+			a.Verdict, a.Index, a.Term, a.Commit = fetch.Found, r.last, r.term, r.committed()
+			done(a, err)
+		})
+	case q.Kind == fetch.Manifest && r.hasImage(q.Lo):
+		r.read(who, q, a, reply)
+	case q.Kind == fetch.Manifest: // it is being made
+		reply(now)
+	case !kept:
+		done(nil, ErrNotKept)
+	case q.Kind == fetch.Status || r.answering >= maxAnswering:
+		reply(now)
+	default:
+		r.read(who, q, a, func(Now) {
+			if r.pins.Of(who, q.Index) == nil { // it may lack what was deleted since
+				done(nil, ErrNotKept)
+				return
+			}
+			r.complete(q, a, func() { done(a, nil) })
+		})
 	}
 }
 
@@ -49,8 +91,8 @@ func (r *Replica) hasImage(index uint64) bool {
 	return has
 }
 
-// read answers from the disk. The image that a manifest describes is kept, with everything that belongs to it, for the replica that asks.
-func (r *Replica) read(from cmq.NodeID, q *fetch.Request, a *fetch.Response, reply func(Now)) {
+// read answers from the disk. The image that a manifest describes is kept, with everything that belongs to it, for who asks.
+func (r *Replica) read(from serve.Who, q *fetch.Request, a *fetch.Response, reply func(Now)) {
 	st, index, x := r.storage.store, r.storage.image.Index, r.pins.Of(from, q.Index)
 	refs, _ := r.machine.(serve.References)
 	r.answering++
@@ -109,5 +151,24 @@ func (r *Replica) answerEnd(now Now, a *fetch.Response, reply func(Now)) {
 		}
 		a.Verdict, a.Index, a.Term, a.Commit, a.Conf = fetch.Found, r.last, r.term, r.committed(), mustMarshal(r.conf)
 		reply(now)
+	})
+}
+
+// complete looks elsewhere for messages that were asked for and cannot be read here.
+func (r *Replica) complete(q *fetch.Request, a *fetch.Response, done func()) {
+	have := store.RefSet{}
+	for i := range a.Messages {
+		have.Add(a.Messages[i].Ref)
+	}
+	lacking := slices.DeleteFunc(slices.Clone(q.Refs[:min(int(a.Seen), len(q.Refs))]), func(ref store.Ref) bool { return !have.Add(ref) })
+	if len(lacking) == 0 {
+		done()
+		return
+	}
+	r.FetchMessages(lacking, func(found []store.Message, _ error) { // nobody has those that have died
+		if a.Messages = append(a.Messages, found...); len(found) > 0 {
+			a.Verdict = fetch.Found
+		}
+		done()
 	})
 }

@@ -88,8 +88,8 @@ func TestReferencesComeFromWhoeverCanReadThem(t *testing.T) {
 	}
 }
 
-// TestReferencesDamagedEverywhereArePutTogether from what the others can read, and the wrecks of what they cannot.
-func TestReferencesDamagedEverywhereArePutTogether(t *testing.T) {
+// TestReferencesDamagedEverywhereAreReassembled from what the others can read, and the wrecks of what they cannot.
+func TestReferencesDamagedEverywhereAreReassembled(t *testing.T) {
 	c := newTrio(t)
 	l := c.elect(1)
 	all := c.refer()

@@ -91,41 +91,42 @@ type Replica struct {
 	cuts    int    // entries of ours proposed and not applied
 	refused []byte // an entry raft would not take; offered again
 
-	appendQueue []*raftpb.Message
-	hard        segment.HardState // newest given to the disk
-	unwritten   segment.HardState // newer, but only its commit index is: it goes with the next group
-	full        *group            // did not fit the disk; tried again at each tick
-	disk        *Job              // the one append or install that is out
-	diskSince   time.Duration
-	stalled     time.Duration // how long it had been out when it was last found to stall
-	reads       readQueue
-	checkpoint  checkpoints
-	filling     filling
-	catching    catching
-	campaignAt  time.Duration
-	missed      cmq.NodeID    // the leader that PeerSilent was about last
-	deafUntil   time.Duration // until when nothing is taken from it
-	stood       uint64        // the newest term in elections
-	elections   int           // since somebody led, the one that goes on included
-	ticks       int
-	silence     int // ticks since something was heard from the leader
+	appendQueue  []*raftpb.Message
+	hard         segment.HardState // newest given to the disk
+	unwritten    segment.HardState // newer, but only its commit index is: it goes with the next group
+	reshaped     uint64            // the newest change of members that is committed; see startAppend
+	full         *group            // did not fit the disk; tried again at each tick
+	disk         *Job              // the one append or install that is out
+	diskSince    time.Duration
+	stalled      time.Duration // how long it had been out when it was last found to stall
+	reads        readQueue
+	checkpoint   checkpoints
+	filling      filling
+	catching     catching
+	campaignAt   time.Duration
+	missed       cmq.NodeID    // the leader that PeerSilent was about last
+	ignoredUntil time.Duration // until when nothing is taken from it
+	stood        uint64        // the newest term in elections
+	elections    int           // since somebody led, the one that goes on included
+	ticks        int
+	silence      int // ticks since something was heard from the leader
 
-	fetcher    *fetch.Fetcher
-	answering  int           // answers being read
-	keeping    int           // jobs that keep fetched messages
-	pins       serve.Pins    // what is kept for replicas being filled
-	download   *download     // image this replica is fetching
-	noRoomAt   time.Duration // when there was no room for the last one
-	crowded    time.Duration // until when the set can wait for the next; 0: there was room, or is now
-	stuck      time.Duration // since when entries wait for a full disk that the set can do without
-	repair     *repair       // not nil: there is no rn
-	leaving    *leaving
-	generation int // how often rn was thrown away
-	scrub      scrubber
-	digests    digests
-	disks      disks
-	members    membership
-	pause      func(time.Duration) error // lets a background job wait; nil: they never do
+	fetcher     *fetch.Fetcher
+	answering   int           // answers being read
+	keeping     int           // jobs that keep fetched messages
+	pins        serve.Pins    // what is kept for replicas being filled
+	download    *download     // image this replica is fetching
+	noRoomAt    time.Duration // when there was no room for the last one
+	noRoomUntil time.Duration // until when the set can wait for the next; 0: there was room, or is now
+	stuck       time.Duration // since when entries wait for a full disk that the set can do without
+	repair      *repair       // not nil: there is no rn
+	leaving     *leaving
+	generation  int // how often rn was thrown away
+	scrub       scrubber
+	digests     digests
+	disks       disks
+	members     membership
+	pause       func(time.Duration) error // lets a background job wait; nil: they never do
 
 	envelopes []Envelope
 	jobs      []*Job

@@ -221,19 +221,19 @@ type member struct {
 
 // trio is a set of three replicas driven by hand: time passes in ticks, messages arrive at once.
 type trio struct {
-	t       *testing.T
-	voters  []cmq.NodeID
-	members map[cmq.NodeID]*member
-	now     time.Duration
-	cut     map[[2]cmq.NodeID]bool
-	hold    map[cmq.NodeID]bool                 // disk jobs of the node are not run
-	disks   map[cmq.NodeID]func() time.Duration // how long the next write to its log takes; nil: no time
-	seen    map[raftpb.MessageType]int
-	images  int
-	segment map[cmq.NodeID]int64                   // bytes of segments, if not 16 KiB
-	lose    func(from cmq.NodeID, e Envelope) bool // messages that get lost; nil: none
-	log     *slog.Logger                           // of replicas that start from now on; nil: see logger
-	hasty   bool                                   // time goes on even if the set does not come to rest
+	t            *testing.T
+	voters       []cmq.NodeID
+	members      map[cmq.NodeID]*member
+	now          time.Duration
+	cut          map[[2]cmq.NodeID]bool
+	hold         map[cmq.NodeID]bool                 // disk jobs of the node are not run
+	disks        map[cmq.NodeID]func() time.Duration // how long the next write to its log takes; nil: no time
+	seen         map[raftpb.MessageType]int
+	images       int
+	segment      map[cmq.NodeID]int64                   // bytes of segments, if not 16 KiB
+	lose         func(from cmq.NodeID, e Envelope) bool // messages that get lost; nil: none
+	log          *slog.Logger                           // of replicas that start from now on; nil: see logger
+	neverSettles bool                                   // time goes on even if the set does not come to rest
 }
 
 func newTrio(t *testing.T) *trio { return newSet(t, 1, 2, 3) }
@@ -306,7 +306,7 @@ func (c *trio) clock() Now { return Now{Mono: c.now, Wall: epoch + c.now.Millise
 // work runs everything until nothing moves.
 func (c *trio) work() {
 	for n := range 10_000 {
-		moved := n > 300 && c.hasty
+		moved := n > 300 && c.neverSettles
 		if moved {
 			return
 		}
@@ -573,8 +573,8 @@ func TestFollowerThatIsNotHeardWaits(t *testing.T) {
 	require.Equal(t, term, l.r.term)
 }
 
-// A leader that knows that it is alone does not wait until raft looks.
-func TestLeaderThatIsAloneCeasesToLead(t *testing.T) {
+// A leader that knows that it has no quorum does not wait until raft looks.
+func TestLeaderWithoutQuorumCeasesToLead(t *testing.T) {
 	c := newTrio(t)
 	l := c.elect(1)
 	c.tick(2)
@@ -582,11 +582,11 @@ func TestLeaderThatIsAloneCeasesToLead(t *testing.T) {
 		c.cut[[2]cmq.NodeID{1, id}], c.cut[[2]cmq.NodeID{id, 1}] = true, true
 	}
 	c.propose(l, "a")
-	l.r.Alone()
+	l.r.QuorumLost()
 	c.work()
 	require.False(t, l.m.leading)
 	require.False(t, l.m.abandoned)
-	l.r.Alone()
+	l.r.QuorumLost()
 	require.True(t, l.m.abandoned)
 }
 

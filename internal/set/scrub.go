@@ -200,7 +200,7 @@ func (f *damagedFile) advance(st *store.Store, live store.Live, throttle func(in
 		err := live.Each(f.Lo, f.Hi, func(run store.Run) error {
 			for i := range run.N {
 				ref := store.Ref{Index: run.Index, Slot: run.Slot + i}
-				if _, err := st.Message(ref); err != nil && (store.IsDamage(err) || errors.Is(err, store.ErrGone)) {
+				if _, err := st.Message(ref); err != nil && (store.IsDamage(err) || errors.Is(err, store.ErrMessageNotFound)) {
 					f.missing = append(f.missing, ref)
 				} else if err != nil {
 					return err

@@ -166,7 +166,7 @@ func (r *Replica) downloadTook(now Now, p *download, err error) {
 	switch {
 	case err == nil:
 	case noRoom(err):
-		r.crowd(now, err)
+		r.makeRoom(now, err)
 	case store.IsDamage(err):
 		r.log.Error("what was fetched is damaged; it is fetched again", "error", err)
 		r.abandonDownload()
@@ -196,22 +196,22 @@ func (r *Replica) downloaded(now Now) {
 	}
 }
 
-// crowd gives up what there is no room for. A full disk gets back what cannot be of use: messages can, when there is room for more of them.
-func (r *Replica) crowd(now Now, err error) {
+// makeRoom gives up what there is no room for. A full disk gets back what cannot be of use: messages can, when there is room for more of them.
+func (r *Replica) makeRoom(now Now, err error) {
 	p, rest := r.download, downloadRest
-	if r.crowded == 0 {
+	if r.noRoomUntil == 0 {
 		r.log.Error("no space left to be filled; trying again now and then", "error", err)
 	}
 	if p.Useless = diskFull(err); p.Useless {
 		rest = max(crowdedRest, crowdedShare*(now.Mono-p.began))
 	}
-	r.noRoomAt, r.crowded = now.Mono, now.Mono+rest
+	r.noRoomAt, r.noRoomUntil = now.Mono, now.Mono+rest
 	r.abandonDownload()
 }
 
 // rests reports whether no image is fetched, because there was no room for the last one.
 func (r *Replica) rests(now Now) bool {
-	return now.Mono < r.crowded && (r.spared(now) || now.Mono < r.noRoomAt+downloadRest)
+	return now.Mono < r.noRoomUntil && (r.spared(now) || now.Mono < r.noRoomAt+downloadRest)
 }
 
 // settleSnapshot drops a snapshot that raft did not accept: its term is over, or the log caught up meanwhile.

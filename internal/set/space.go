@@ -44,7 +44,7 @@ func (p peerDisk) present(now Now) bool { return p.voted != 0 && now.Mono-p.vote
 // SetSpace says how full this replica's disk is.
 func (r *Replica) SetSpace(level Space) {
 	if level == SpaceOK && r.disks.own != SpaceOK { // a little more may be what was given up for an image
-		r.crowded = 0
+		r.noRoomUntil = 0
 	}
 	r.disks.own = level
 	r.storage.store.Tight(level != SpaceOK)

@@ -71,7 +71,7 @@ func (r *Replica) stepRaft(now Now, from cmq.NodeID, m *Message) {
 	if cmq.NodeID(rm.GetTo()) != r.id || cmq.NodeID(rm.GetFrom()) != from {
 		return
 	}
-	if from == r.missed && now.Mono < r.deafUntil {
+	if from == r.missed && now.Mono < r.ignoredUntil {
 		return
 	}
 	r.hearWord(now, from, rm)

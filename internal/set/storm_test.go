@@ -31,7 +31,7 @@ func newStorm(t *testing.T, seed uint64) *storm {
 	s.unlucky = cmq.NodeID(1 + s.rng.IntN(3))
 	s.elect(1)
 	// A leader and a follower that lost the end of its log tell each other so until the next heartbeat.
-	s.hasty = true
+	s.neverSettles = true
 	loss := s.rng.IntN(8)
 	s.lose = func(cmq.NodeID, Envelope) bool { return s.rng.IntN(100) < loss }
 	return s

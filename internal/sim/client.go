@@ -41,15 +41,15 @@ type call struct {
 
 // attempt is one try of a call at one node.
 type attempt struct {
-	call    *call
-	req     cmq.Request
-	node    *node
-	via     *node // passes it on; nil: the client reaches the node itself
-	inc     int
-	engine  *engine.Call
-	machine *machine
-	gone    bool // the client does not wait any more
-	over    bool // the node has answered
+	call      *call
+	req       cmq.Request
+	node      *node
+	via       *node // passes it on; nil: the client reaches the node itself
+	inc       int
+	engine    *engine.Call
+	machine   *machine
+	cancelled bool // the client does not wait any more
+	over      bool // the node has answered
 }
 
 // leaderWait bounds the search for a leader, as that of a router.
@@ -69,10 +69,8 @@ func (c *client) time() time.Time { return time.Unix(0, 0).Add(c.w.now) }
 // view is what the client's node knows of a set. Others than nodes are beside every node.
 func (c *client) view(id cmq.SetID) search.View {
 	v := search.View{Self: c.id, Answered: c.leaders[id], Random: c.rng.Int64N, Quiet: func(other cmq.NodeID) time.Duration { return c.w.net.quiet(c.id, other) }}
-	for _, n := range c.w.nodes {
-		v.Replicas = append(v.Replicas, n.id)
-	}
-	if n := c.w.node(c.id); n != nil && n.serves() {
+	v.Replicas = c.w.holders(id)
+	if n := c.w.node(c.id); n != nil && n.serves() && n.replica(id) != nil {
 		v.Leader = n.replica(id).r.Leader()
 	}
 	return v
@@ -199,8 +197,8 @@ func (k *call) timeUp() {
 func (a *attempt) hangUp() {
 	a.call.c.w.net.carry(a.call.c.id, a.node.id, false, func() {
 		a.node.exec(func() {
-			a.gone = true
-			if a.machine != nil && a.inc == a.node.incarnation && !a.over {
+			a.cancelled = true
+			if a.engine != nil && a.inc == a.node.incarnation && !a.over {
 				a.machine.Cancel(a.engine)
 				a.machine.p.drive()
 			}
@@ -217,11 +215,11 @@ func (a *attempt) arrive() {
 	}
 	a.inc = n.incarnation
 	n.exec(func() {
-		if !n.serves() {
+		p := n.replica(a.call.set)
+		if !n.serves() || p == nil {
 			a.refuse(cmq.ErrDropped)
 			return
 		}
-		p := n.replica(a.call.set)
 		if !p.r.Leading() {
 			leader := p.r.Leader()
 			if leader == n.id {
@@ -233,6 +231,17 @@ func (a *attempt) arrive() {
 		n.w.trace.mix(6, uint64(n.w.now), uint64(n.id), uint64(a.req.Call.Kind()), uint64(a.req.Shard))
 		a.machine = p.m
 		n.track(a)
+		if ask, ok := a.req.Call.(*cmq.AskReplica); ok {
+			p.askReplica(ask, func(r *cmq.Reply, err error) {
+				if a.over = true; err != nil {
+					a.refuse(err)
+					return
+				}
+				a.respond(func() { a.answered(r) })
+			})
+			p.drive()
+			return
+		}
 		a.engine = p.m.Submit(p.r.Time(n.now()), a.req, func(r *engine.Result, err error) { a.result(p, r, err) })
 		p.drive()
 	})
@@ -280,7 +289,7 @@ func (a *attempt) respond(f func()) {
 func (a *attempt) result(p *replica, r *engine.Result, err error) {
 	a.over = true
 	switch {
-	case err == nil && a.gone && a.req.Call.Kind() == cmq.KindReceive && len(r.Reply.Messages) > 0:
+	case err == nil && a.cancelled && a.req.Call.Kind() == cmq.KindReceive && len(r.Reply.Messages) > 0:
 		a.release(p, r)
 	case err == nil && r.Unread():
 		// The bodies are read by another goroutine, a moment later.

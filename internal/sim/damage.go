@@ -39,9 +39,9 @@ type wound struct {
 	left  string // what was not whole when it was last looked at
 }
 
-// hurt damages a node as soon as that may be done, stopped or running. do draws and acts, and tells whether it did
+// damageWhen damages a node as soon as that may be done, stopped or running. do draws and acts, and tells whether it did
 // anything. Nothing happens if the moment does not come.
-func (f *fault) hurt(n *node, stopped bool, do func() bool) {
+func (f *fault) damageWhen(n *node, stopped bool, do func() bool) {
 	w := f.w
 	if len(w.nodes) < 3 || n.detained || len(w.wounded()) > 0 {
 		return
@@ -171,7 +171,7 @@ type memory struct{ term, last uint64 }
 
 // remembered is what a node's replica had promised, now or when it fell.
 func (n *node) remembered(id cmq.SetID) memory {
-	if n.up && len(n.replicas) >= int(id) {
+	if n.up && n.replica(id) != nil {
 		return n.replica(id).memory()
 	}
 	return n.memories[id]

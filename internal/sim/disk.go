@@ -36,7 +36,7 @@ func (n *node) storeOptions(id cmq.SetID) store.Options {
 // createSet makes a replica that belongs to its set from the beginning: with an image of the empty state at index 1. In some seeds the set
 // began on one node alone, and the others were added by the first entries of the log. Only the newest image of that one node knows of it.
 func (n *node) createSet(id cmq.SetID) (*store.Store, error) {
-	boot, members := checkpoint.Image{Index: 1, Term: 1}, n.w.firstMembers()
+	boot, members := checkpoint.Image{Index: 1, Term: 1}, n.w.firstMembers(id)
 	var added []segment.Entry
 	if founder := n.w.knobs.founder; founder != 0 {
 		for _, other := range members {
@@ -78,7 +78,7 @@ func encode(m proto.Message) []byte {
 	return p
 }
 
-// nodeIDs are the members of every set.
+// nodeIDs are all nodes.
 func (w *world) nodeIDs() []cmq.NodeID {
 	var ids []cmq.NodeID
 	for _, n := range w.nodes {

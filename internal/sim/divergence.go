@@ -20,7 +20,7 @@ func strayed(id cmq.SetID) cmq.ShardID { return cmq.QueueID(900 + int(id)).Shard
 
 func (f *fault) astray() {
 	n, id := f.node(), cmq.SetID(1+f.rng.IntN(f.w.knobs.sets))
-	f.hurt(n, false, func() bool {
+	f.damageWhen(n, false, func() bool {
 		f.say("node %d set %d", n.id, id)
 		n.replica(id).stray = true
 		return true
@@ -43,7 +43,7 @@ func (p *replica) bend(data []byte) []byte {
 	for it.Next(&op) {
 		b.Add(op)
 	}
-	b.Add(command.Op{Kind: command.Open, Shard: strayed(p.set), Version: 1})
+	b.Add(command.Op{Shard: strayed(p.set), Call: &cmq.OpenShard{Version: 1}})
 	p.stray = false
 	p.node.w.stats.hit("replicas gone astray")
 	return b.Finish(batch.Time)
@@ -81,7 +81,7 @@ func (w *world) lostWay() string {
 	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
 		var wrong []cmq.NodeID
 		for _, n := range w.nodes {
-			if n.up && len(n.replicas) >= int(id) && n.replica(id).astray() {
+			if n.up && n.replica(id) != nil && n.replica(id).astray() {
 				wrong = append(wrong, n.id)
 			}
 		}

@@ -18,7 +18,7 @@ type fault struct {
 	strike func(f *fault)
 	group  string // of faults that are switched on together; "": the ordinary ones
 
-	old      *keepsake
+	old      *oldCopy
 	patience int // how often it may yet look whether its moment has come
 }
 
@@ -38,6 +38,7 @@ func kinds() []fault {
 		{name: "pause", lo: 1 * s, hi: 6 * s, strike: (*fault).pause},
 		{name: "cut", lo: 1 * s, hi: 8 * s, strike: (*fault).cut},
 		{name: "away", lo: 8 * s, hi: 20 * s, strike: (*fault).away},
+		{name: "zone", lo: 5 * s, hi: 15 * s, strike: (*fault).zone},
 		{name: "oneway", lo: 1 * s, hi: 8 * s, strike: (*fault).oneWay},
 		{name: "loss", lo: 1 * s, hi: 5 * s, strike: (*fault).loss},
 		{name: "duplicate", lo: 1 * s, hi: 5 * s, strike: (*fault).duplicate},
@@ -66,8 +67,11 @@ func FaultNames() []string {
 
 // allowed tells whether faults of the kind may strike in this run.
 func (k *fault) allowed(cfg *Config) bool {
+	if k.group != "" && cfg.Nodes != copies || k.name == "zone" && cfg.Nodes <= copies {
+		return false // what one of fewer loses, nobody may have; with more nodes the controller moves replicas, which is enough at a time
+	}
 	if cfg.Faults == nil {
-		return k.group == "" || cfg.Nodes >= 3 // what one of fewer loses, nobody may have
+		return true
 	}
 	return slices.Contains(cfg.Faults, k.name) || k.group != "" && slices.Contains(cfg.Faults, k.group)
 }
@@ -121,7 +125,7 @@ func (f *fault) leader() *node {
 	n, id := f.node(), cmq.SetID(1+f.rng.IntN(f.w.knobs.sets))
 	if f.rng.chance(50) {
 		for _, x := range f.w.nodes {
-			if x.serves() && x.replica(id).r.Leading() {
+			if p := x.replica(id); x.serves() && p != nil && p.r.Leading() {
 				return x
 			}
 		}
@@ -227,7 +231,7 @@ func (f *fault) away() {
 	f.sever(in, d)
 	longer := time.Duration(f.rng.IntN(2)) * f.rng.between(10*time.Millisecond, 300*time.Millisecond)
 	f.later(longer, func() { f.sever(out, d-longer) })
-	f.later(time.Second, n.alone)
+	f.later(time.Second, n.quorumLost)
 }
 
 // oneWay cuts some directed links only.
@@ -357,10 +361,7 @@ func (f *fault) transfer() {
 	f.say("set %d", id)
 	for _, n := range f.w.nodes {
 		n.exec(func() {
-			if !n.serves() {
-				return
-			}
-			if p := n.replica(id); p.r.Leading() {
+			if p := n.replica(id); n.serves() && p != nil && p.r.Leading() {
 				p.r.Transfer(n.now())
 				p.drive()
 			}

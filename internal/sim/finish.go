@@ -54,6 +54,15 @@ func (w *world) endOfFaults() {
 	for _, n := range w.nodes {
 		n.heal()
 	}
+	w.rest()
+}
+
+// rest leaves the cluster alone before stock is taken. A backup keeps the sets apart, so what moves between them begins behind its end.
+func (w *world) rest() {
+	if w.copying != nil && !w.copying.over {
+		w.after(wholePoll, w.rest)
+		return
+	}
 	w.after(restTime, func() { w.endPushing(func() { w.endMoving(w.takeStock) }) })
 }
 
@@ -94,7 +103,7 @@ func (n *node) heal() {
 // takeStock reads the counters of all queues at rest, then drains them. Before, every replica must have become whole without being asked for
 // anything: what a consumer happens to read is healed anyway.
 func (w *world) takeStock() {
-	if !w.healed() {
+	if !w.healed() || w.placement != nil && !w.placement.settled() {
 		w.after(wholePoll, w.takeStock)
 		return
 	}
@@ -170,7 +179,7 @@ func (w *world) maybeFinish() {
 			return
 		}
 	}
-	if !w.oracle.caughtUp() || !w.healed() || w.lostWay() != "" {
+	if !w.oracle.caughtUp() || !w.healed() || w.lostWay() != "" || w.placement != nil && !w.placement.settled() {
 		w.after(50*time.Millisecond, w.maybeFinish)
 		return
 	}
@@ -212,6 +221,9 @@ func (w *world) whatWaits() string {
 func (w *world) serveWithMajority() {
 	full := slices.ContainsFunc(w.faults, func(f *fault) bool { return f.name == "fulldisk" })
 	inside := w.majority()
+	if w.placement != nil {
+		w.loseZone(inside)
+	}
 	w.net.calm()
 	for p, l := range w.net.links {
 		if inside[p.from] && inside[p.to] {
@@ -238,8 +250,9 @@ func (w *world) serveWithMajority() {
 
 func (w *world) proveLives() {
 	w.limit = w.now + elections*electionTimeout
-	waiting := w.knobs.sets
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
+	ids := w.setIDs()
+	waiting := len(ids)
+	for _, id := range ids {
 		w.proveLife(id, func() {
 			if waiting--; waiting == 0 {
 				w.phase = finished
@@ -251,6 +264,13 @@ func (w *world) proveLives() {
 // majority chooses who must serve. A damaged node cannot be counted on.
 func (w *world) majority() map[cmq.NodeID]bool {
 	inside := map[cmq.NodeID]bool{}
+	if w.placement != nil {
+		lost := w.placement.spareZone(newStream(w.cfg.Seed, "core"))
+		for _, n := range w.nodes {
+			inside[n.id] = n.zone != lost
+		}
+		return inside
+	}
 	for _, i := range newStream(w.cfg.Seed, "core").Perm(len(w.nodes)) {
 		if n := w.nodes[i]; n.wound == nil && len(inside) < len(w.nodes)/2+1 {
 			inside[n.id] = true

@@ -350,7 +350,7 @@ func TestWhatIsGoodSomewhereIsKept(t *testing.T) {
 	for round := range rounds {
 		rng := rand.New(rand.NewPCG(uint64(round), 9))
 		want := maps.Clone(s.want)
-		got, w := s.play(t, func(disks []*vfs.Disk) (gone []cmq.MsgID) {
+		got, w := s.play(t, func(disks []*vfs.Disk) (removed []cmq.MsgID) {
 			for _, id := range slices.Sorted(maps.Keys(s.want)) {
 				where := rng.IntN(8) // a bit for each replica
 				if where == 7 && id.Index() >= s.floor {
@@ -366,11 +366,11 @@ func TestWhatIsGoodSomewhereIsKept(t *testing.T) {
 				}
 				if all {
 					delete(want, id)
-					gone = append(gone, id)
+					removed = append(removed, id)
 				}
 			}
-			lost += len(gone)
-			return gone
+			lost += len(removed)
+			return removed
 		})
 		require.Equal(t, want, got, "round %d", round)
 		require.Equal(t, uint64(len(s.want)-len(want)), w.quarantined(), "round %d", round)

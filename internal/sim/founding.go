@@ -85,10 +85,14 @@ func (n *node) propose() (*founding.Plan, error) {
 	return plan, n.note(plan.Promise(id))
 }
 
-// sets are those of every cluster, with a replica on each node.
+// sets are those with which the cluster begins.
 func (w *world) sets() (list []datadir.Held) {
 	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
-		list = append(list, datadir.Held{Set: id, Replicas: w.nodeIDs()})
+		held := datadir.Held{Set: id, Replicas: w.nodeIDs()}
+		if w.placement != nil {
+			held.Replicas = w.placement.first[id]
+		}
+		list = append(list, held)
 	}
 	return list
 }

@@ -108,14 +108,14 @@ func (q *queue) takesMoved(m *cmq.Message) bool {
 	return false
 }
 
-// clerks carry out jobs, as package dispatch does on every node.
-type clerks struct {
+// jobRunners carry out jobs, as package dispatch does on every node.
+type jobRunners struct {
 	w      *world
 	active map[moverKey]bool // true: notified again meanwhile
 }
 
 // notify is the machine's notice on the leader's node.
-func (v *clerks) notify(p *replica, shard cmq.ShardID) {
+func (v *jobRunners) notify(p *replica, shard cmq.ShardID) {
 	key := moverKey{p.node.id, p.node.incarnation, shard}
 	if _, running := v.active[key]; running {
 		v.active[key] = true
@@ -132,7 +132,7 @@ func (v *clerks) notify(p *replica, shard cmq.ShardID) {
 
 // clerk carries out the jobs of one shard.
 type clerk struct {
-	v      *clerks
+	v      *jobRunners
 	key    moverKey
 	run    picking.Run
 	client *client

@@ -28,6 +28,8 @@ type knobs struct {
 	foldLeast   int        // for how few moments what is deleted is put into one lane: the default is more than a run has
 	founder     cmq.NodeID // on which the sets began alone; 0: on all
 	late        cmq.NodeID // belongs to no set in the beginning, and to all later; 0: none
+	copied      int        // percent of the seeds in which there is a backup
+	more        int        // so many sets come later, if there are nodes for them
 }
 
 func newKnobs(cfg Config) knobs {
@@ -44,17 +46,21 @@ func newKnobs(cfg Config) knobs {
 		consumers:   1 + s.IntN(3),
 		clears:      s.chance(25),
 		tidy:        s.chance(50),
+		copied:      12,
 	}
 	k.tailBytes = pick(s, []int64{0, 1})
 	k.foldLeast = pick(newStream(cfg.Seed, "folds"), []int{2, 5})
 	k.headers = newStream(cfg.Seed, "headers").chance(50)
 	k.givesUp = newStream(cfg.Seed, "given up").chance(50)
-	if s := newStream(cfg.Seed, "founder"); cfg.Nodes >= 3 && s.chance(33) {
+	if s := newStream(cfg.Seed, "founder"); cfg.Nodes == copies && s.chance(33) {
 		k.founder = cmq.NodeID(1 + s.IntN(cfg.Nodes))
 		k.imageBytes, k.imageEvery = 1<<20, 24*time.Hour // so that images of that time are there for a while
 	}
-	if s := newStream(cfg.Seed, "late"); cfg.Nodes >= 3 && k.founder == 0 && s.chance(30) && changesMembers(&cfg) {
+	if s := newStream(cfg.Seed, "late"); cfg.Nodes == copies && k.founder == 0 && s.chance(30) && changesMembers(&cfg) {
 		k.late = cmq.NodeID(1 + s.IntN(cfg.Nodes))
+	}
+	if cfg.Nodes > copies {
+		k.more = newStream(cfg.Seed, "more sets").IntN(3)
 	}
 	if k.tidy {
 		k.imageBytes, k.segmentSize = min(k.imageBytes, 4<<10), min(k.segmentSize, 16<<10)

@@ -47,23 +47,32 @@ const raiser = 99
 // raise does what the leader of set 0 does: it tells each set until it has the level.
 func (w *world) raise(s stream) {
 	op := w.history.Invoke(&check.Op{Kind: check.Raise, Call: w.now, Level: int(cmq.NewestLevel)})
-	c := &client{w: w, id: raiser, rng: s, leaders: map[cmq.SetID]cmq.NodeID{}}
-	waiting := w.knobs.sets
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
-		var tell func()
-		tell = func() {
-			c.call(id, cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}}, time.Second, func(a answer) {
-				if a.outcome != check.OK {
-					w.after(50*time.Millisecond, tell)
-				} else if waiting--; waiting == 0 {
-					w.stats.hit("levels raised")
-					w.raised = true
-					op.Finish(w.now, check.OK)
-				}
-			})
-		}
-		tell()
+	w.raiser = &client{w: w, id: raiser, rng: s, leaders: map[cmq.SetID]cmq.NodeID{}}
+	ids := w.setIDs()
+	waiting := len(ids)
+	for _, id := range ids {
+		w.tellLevel(id, func() {
+			if waiting--; waiting == 0 {
+				w.stats.hit("levels raised")
+				w.raised = true
+				op.Finish(w.now, check.OK)
+			}
+		})
 	}
+}
+
+// tellLevel tells one set until it has the level; nothing as long as the level is not in force.
+func (w *world) tellLevel(id cmq.SetID, then func()) {
+	if w.raiser == nil {
+		return
+	}
+	w.raiser.call(id, cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}}, time.Second, func(a answer) {
+		if a.outcome != check.OK {
+			w.after(50*time.Millisecond, func() { w.tellLevel(id, then) })
+			return
+		}
+		then()
+	})
 }
 
 // level checks that an entry is written at no higher level than the one in force where it stands, and counts what only leaders do. p has just applied it, before
@@ -76,7 +85,7 @@ func (o *oracle) level(t *setTruth, p *replica, index uint64, data []byte) {
 	t.level = p.m.Broker().Level()
 	it := batch.Ops()
 	for op := (command.Op{}); err == nil && it.Next(&op); {
-		if op.Kind == command.Fold {
+		if _, folds := op.Call.(*command.Fold); folds {
 			o.w.stats.hit("moments put into one")
 		}
 	}

@@ -33,7 +33,7 @@ func (w *world) begin() {
 	w.planRaise()
 	for i, q := range w.queues {
 		if q.push == nil {
-			w.newActor(q, i).openQueue()
+			w.newActor(q, i).openQueue(w.opened)
 		}
 	}
 	for i, t := range w.topics {
@@ -100,18 +100,18 @@ func (a *actor) pausing(next func()) {
 	})
 }
 
-func (a *actor) openQueue() {
+func (a *actor) openQueue(then func()) {
 	q := a.q
 	op := a.invoke(&check.Op{Kind: check.Set, Settings: q.settings()})
 	req := cmq.Request{Shard: q.shard, Call: &cmq.OpenShard{Attributes: q.attrs, Version: q.version}}
 	a.call(q.set, req, 5*time.Second, func(ans answer) {
 		a.finish(op, ans)
 		if ans.outcome != check.OK {
-			a.openQueue()
+			a.openQueue(then)
 			return
 		}
 		q.open = true
-		a.w.opened()
+		then()
 	})
 }
 
@@ -134,41 +134,9 @@ func (w *world) opened() {
 	w.beginPushing()
 	w.beginMoving()
 	number := len(w.queues)
-	next := func(q *queue) *actor {
-		number++
-		return w.newActor(q, number)
-	}
 	for _, q := range w.queues {
-		if q.push != nil { // its only consumers are couriers
-			continue
-		}
-		for range w.knobs.producers {
-			if q.load {
-				a := next(q)
-				switch {
-				case q.attrs.Transaction.On:
-					a.pausing(a.produce)
-				case !q.delays && a.rng.chance(40):
-					a.pausing(a.openSession)
-				default:
-					a.pausing(a.send)
-				}
-			}
-		}
-		for range w.knobs.consumers {
-			if q.kept {
-				break
-			}
-			a := next(q)
-			a.pausing(a.receive)
-		}
-		a := next(q)
-		a.pausing(a.manage)
-		if q.attrs.Transaction.On {
-			for range 2 {
-				a := next(q)
-				a.pausing(a.carry)
-			}
+		if q.push == nil { // else its only consumers are couriers
+			number = w.work(q, number)
 		}
 	}
 	for _, t := range w.topics {
@@ -177,6 +145,61 @@ func (w *world) opened() {
 	for _, f := range w.faults {
 		f.plan()
 	}
+	if w.placement != nil {
+		w.placement.decide()
+	}
+	w.planBackup()
+}
+
+// work lets clients loose on a queue. The last one has number taken, and the answer is that of the last one now.
+func (w *world) work(q *queue, taken int) int {
+	next := func() *actor {
+		taken++
+		return w.newActor(q, taken)
+	}
+	for range w.knobs.producers {
+		if q.load {
+			a := next()
+			switch {
+			case q.attrs.Transaction.On:
+				a.pausing(a.produce)
+			case !q.delays && a.rng.chance(40):
+				a.pausing(a.openSession)
+			default:
+				a.pausing(a.send)
+			}
+		}
+	}
+	for range w.knobs.consumers {
+		if q.kept {
+			break
+		}
+		a := next()
+		a.pausing(a.receive)
+	}
+	a := next()
+	a.pausing(a.manage)
+	if q.attrs.Transaction.On {
+		for range 2 {
+			a := next()
+			a.pausing(a.carry)
+		}
+	}
+	return taken
+}
+
+// populate has clients open a queue on a new set, and work with it.
+func (w *world) populate(id cmq.SetID) {
+	w.stats.hit("new sets")
+	w.tellLevel(id, func() {})
+	if w.phase != loading {
+		return
+	}
+	q := &queue{w: w, name: fmt.Sprint("on set ", id), id: cmq.QueueID(len(w.queues) + 1), set: id, attrs: plain(), load: true, version: 1}
+	q.shard = q.id.Shard(0)
+	w.queues = append(w.queues, q)
+	first := 8000 + 20*int(id)
+	w.newActor(q, first).openQueue(func() { w.work(q, first) })
 }
 
 // body makes the next body of this client: unlike any other, and long enough to be torn.
@@ -344,7 +367,7 @@ func (q *queue) compareSource(m *cmq.Message) {
 // diesInto reports whether it is a subscription whose dead letters go to the queue.
 func (w *world) diesInto(subscription cmq.QueueID, q *queue) bool {
 	s := w.outbox(subscription.Shard(0))
-	return s != nil && s.patience > 0 && s.to == q
+	return s != nil && s.patience > 0 && s.to.id == q.id
 }
 
 // remember keeps a few handles for clients that use old ones.

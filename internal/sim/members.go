@@ -27,8 +27,11 @@ func changesMembers(cfg *Config) bool {
 	return cfg.Mode == Safety && (cfg.Faults == nil || slices.Contains(cfg.Faults, membersGroup) || slices.Contains(cfg.Faults, "members"))
 }
 
-// firstMembers are the nodes of every set when the cluster is founded.
-func (w *world) firstMembers() []cmq.NodeID {
+// firstMembers are the nodes of a set when the cluster is founded.
+func (w *world) firstMembers(id cmq.SetID) []cmq.NodeID {
+	if w.placement != nil {
+		return w.placement.first[id]
+	}
 	return slices.DeleteFunc(w.nodeIDs(), func(id cmq.NodeID) bool { return id == w.knobs.late })
 }
 
@@ -42,7 +45,7 @@ func (w *world) addLate() {
 	n.wound = &wound{since: w.now, left: "it belongs to no set yet"}
 	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
 		shape := w.shapes[id]
-		shape.wanted = w.firstMembers()
+		shape.wanted = w.firstMembers(id)
 		w.after(s.mostly(0, 5*time.Second), func() { shape.wanted = w.nodeIDs() })
 	}
 	w.stats.hit("newcomers")
@@ -105,7 +108,7 @@ func (f *fault) left(n *node, id cmq.SetID, then func()) {
 // tellShape is what a controller and its leader tell each other.
 func (p *replica) tellShape() {
 	s := p.node.w.shapes[p.set]
-	if s.wanted == nil || !p.r.Leading() {
+	if s == nil || s.wanted == nil || !p.r.Leading() {
 		return
 	}
 	p.r.Want(s.wanted)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -55,6 +56,9 @@ type node struct {
 	recoveryCrash int  // the next start crashes at this operation on the disk; 0: it does not
 	abandoned     bool // stays down for ever
 
+	zone   string        // what fails together with it
+	heeded time.Duration // when it asked the controller last, by the monotonic clock
+
 	wound     *wound    // damage that is not healed yet
 	lying     bool      // the disk confirms writes that it does not do
 	detained  bool      // is not started for now
@@ -83,6 +87,7 @@ type replica struct {
 	stray   bool          // it goes astray with one of the next entries
 	fenced  bool          // its disk was seen to know that the state is wrong
 	asked   time.Duration // when it was asked for its members, by the monotonic clock
+	over    bool          // the node has given it up
 
 	pushing  bool // it led when that was last looked at
 	couriers []*courier
@@ -134,8 +139,8 @@ func (n *node) after(d time.Duration, f func()) {
 
 func (n *node) pause() { n.paused = true }
 
-// alone lets the process know that nobody answers it.
-func (n *node) alone() { n.tell((*set.Replica).Alone) }
+// quorumLost lets the process know that nobody answers it.
+func (n *node) quorumLost() { n.tell((*set.Replica).QuorumLost) }
 
 // misses lets the process know that another one does not answer it.
 func (n *node) misses(id cmq.NodeID) {
@@ -210,8 +215,10 @@ func (n *node) boot() {
 
 // openSets opens the replicas that the directory has, and makes those that it should have.
 func (n *node) openSets() {
-	for id := cmq.SetID(1); id <= cmq.SetID(n.w.knobs.sets); id++ {
-		if err := n.open(id); err != nil {
+	for _, id := range n.ownSets() {
+		if err := n.open(id); errors.Is(err, store.ErrNotExist) && n.w.placement != nil { // the process ended while it made the replica
+			n.w.stats.hit("replicas made halfway")
+		} else if err != nil {
 			n.notOpened(id, err)
 			return
 		}
@@ -233,7 +240,7 @@ const spaceInterval = 100 * time.Millisecond
 // watchSpace tells the replicas how full the disk is. Marks are as small as the disks.
 func (n *node) watchSpace() {
 	level := set.SpaceOK
-	switch space, err := n.replicas[0].fs.Space("/"); {
+	switch space, err := n.fs.Space("/"); {
 	case err != nil:
 	case space.Free < 48<<10:
 		level = set.SpaceHard
@@ -247,17 +254,21 @@ func (n *node) watchSpace() {
 }
 
 func (n *node) open(id cmq.SetID) error {
-	p := &replica{node: n, set: id, fs: n.fs}
 	st, err := n.openStore(id)
 	if err != nil {
 		return err
 	}
-	p.st = st
+	return n.host(id, st, n.id == n.w.knobs.late && !n.w.shapes[id].had)
+}
+
+// host begins to work with a replica.
+func (n *node) host(id cmq.SetID, st *store.Store, newcomer bool) (err error) {
+	p := &replica{node: n, set: id, fs: n.fs, st: st}
 	p.m = &machine{p: p, Machine: engine.New(n.w.engineConfig(p))}
 	p.r, err = set.NewReplica(set.Config{
 		Set: id, Node: n.id, Life: uint32(n.incarnation), Machine: p.m, Store: st, Logger: n.logger(),
-		ImageBytes: n.w.knobs.imageBytes, ImageEvery: n.w.knobs.imageEvery, ScrubPause: 30 * time.Second, Replicas: n.w.nodeIDs(),
-		Newcomer: n.id == n.w.knobs.late && !n.w.shapes[id].had, Voted: n.left[id],
+		ImageBytes: n.w.knobs.imageBytes, ImageEvery: n.w.knobs.imageEvery, ScrubPause: 30 * time.Second, Replicas: n.w.holders(id),
+		Newcomer: newcomer, Voted: n.left[id],
 	})
 	if err != nil {
 		return err
@@ -285,6 +296,7 @@ func (n *node) notOpened(id cmq.SetID, err error) {
 
 func (n *node) tick() {
 	now := n.now()
+	n.heedController()
 	for _, p := range n.replicas {
 		p.tellShape()
 		p.r.Tick(now)
@@ -295,7 +307,15 @@ func (n *node) tick() {
 	n.after(set.TickInterval-set.TickInterval/1_000_000*time.Duration(n.ppm), n.tick)
 }
 
-func (n *node) replica(id cmq.SetID) *replica { return n.replicas[id-1] }
+// replica is the node's one of a set; nil: it has none.
+func (n *node) replica(id cmq.SetID) *replica {
+	for _, p := range n.replicas {
+		if p.set == id {
+			return p
+		}
+	}
+	return nil
+}
 
 // receive takes a message of another node.
 func (n *node) receive(id cmq.SetID, from cmq.NodeID, m set.Message) {
@@ -305,14 +325,18 @@ func (n *node) receive(id cmq.SetID, from cmq.NodeID, m set.Message) {
 	if t.on() && n.w.cfg.Verbose {
 		t.say(n.w.now, "node %d set %d ← %d: %s", n.id, id, from, describe(&m))
 	}
-	p := n.replica(id)
-	p.r.Step(n.now(), from, m)
-	p.drive()
+	if p := n.replica(id); p != nil {
+		p.r.Step(n.now(), from, m)
+		p.drive()
+	}
 }
 
 // drive lets the replica work off its input and carries out what it wants. It reports whether the node is still up.
 func (p *replica) drive() bool {
 	n := p.node
+	if p.over {
+		return n.up
+	}
 	out := p.r.Ready(n.now())
 	for i := range out.Envelopes {
 		n.w.net.envelope(p, out.Envelopes[i])
@@ -387,6 +411,9 @@ func (p *replica) nextJob(l *line) {
 // run does a job's work, which may be where the node crashes.
 func (p *replica) run(j *set.Job, then func()) {
 	n := p.node
+	if p.over {
+		return
+	}
 	n.w.trace.mix(3, uint64(n.w.now), uint64(n.id), uint64(p.set), uint64(j.Bytes))
 	j.Run()
 	if n.tripped {
@@ -397,6 +424,9 @@ func (p *replica) run(j *set.Job, then func()) {
 }
 
 func (p *replica) finish(j *set.Job) {
+	if p.over {
+		return
+	}
 	p.r.Done(p.node.now(), j)
 	p.drive()
 }
@@ -522,6 +552,9 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		RepairRefs: func(key msgindex.Key, lo, hi uint64, done func(error)) { p.r.FetchRefs(key, lo, hi, done) },
 		Go: func(work, then func()) {
 			n.after(n.diskLatency(64<<10), func() {
+				if p.over {
+					return
+				}
 				work()
 				then()
 				p.drive()
@@ -534,8 +567,12 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		Read: func(done func(error)) {
 			p.r.Read(func(_ set.Now, err error) { done(err) })
 		},
-		OnDead: func(shard, _ cmq.ShardID) { w.movers.notify(p, shard) },
-		OnJob:  func(shard cmq.ShardID) { w.clerks.notify(p, shard) },
+		OnDead: func(shard, _ cmq.ShardID) {
+			if !shard.Internal() { // there is no ledger here
+				w.movers.notify(p, shard)
+			}
+		},
+		OnJob: func(shard cmq.ShardID) { w.jobRunners.notify(p, shard) },
 	}
 }
 

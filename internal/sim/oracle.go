@@ -3,6 +3,8 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"syscall"
 	"time"
 
@@ -64,13 +66,23 @@ const drift = 1000 // ppm
 func newOracle(w *world) *oracle {
 	o := &oracle{w: w, sets: map[cmq.SetID]*setTruth{}}
 	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
+		o.learns(id)
+	}
+	return o
+}
+
+// learns lets the oracle look at a set from now on.
+func (o *oracle) learns(id cmq.SetID) {
+	if o.sets[id] == nil {
 		o.sets[id] = &setTruth{
 			leaders: map[uint64]cmq.NodeID{}, votes: map[ballot]cmq.NodeID{}, elects: map[ballot]map[cmq.NodeID]bool{}, entries: map[position]uint64{},
 			log: map[uint64]applied{}, digests: map[uint64]stateDigest{}, level: cmq.FirstLevel,
 		}
 	}
-	return o
 }
+
+// known are the sets that there are or were, also those that were given up before they were there.
+func (o *oracle) known() []cmq.SetID { return slices.Sorted(maps.Keys(o.sets)) }
 
 // sent looks at a message on its way out.
 func (o *oracle) sent(from *replica, e *set.Envelope) {
@@ -193,8 +205,8 @@ func (o *oracle) leads(p *replica, term uint64) {
 	if last := p.st.Log().LastIndex(); last < t.commit && t.log[t.commit].term < term {
 		o.w.violation("leader completeness", "set %d: node %d leads term %d with a log up to %d, but index %d is committed", p.set, p.node.id, term, last, t.commit)
 	}
-	if votes := max(len(t.elects[ballot{p.node.id, term}]), 1); 2*votes <= len(o.w.nodes) {
-		o.w.violation("elected by a majority", "set %d: node %d leads term %d with %d votes of %d", p.set, p.node.id, term, votes, len(o.w.nodes))
+	if votes := max(len(t.elects[ballot{p.node.id, term}]), 1); 2*votes <= o.w.copies(p.set) {
+		o.w.violation("elected by a majority", "set %d: node %d leads term %d with %d votes of %d", p.set, p.node.id, term, votes, o.w.copies(p.set))
 	}
 	o.time(t, p, term, false)
 }
@@ -258,7 +270,7 @@ func (w *world) healthy() bool {
 func (o *oracle) provided() {
 	for _, n := range o.w.nodes {
 		for _, p := range n.replicas {
-			if p.r.Status(n.now()).Fetching {
+			if st := p.r.Status(n.now()); st.Fetching || st.Repairing && o.w.placement != nil {
 				continue
 			}
 			if what := p.unreadable(); what != "" {
@@ -270,16 +282,16 @@ func (o *oracle) provided() {
 
 // settled checks at the very end that every replica has everything and that all are equal.
 func (o *oracle) settled() {
-	for id := cmq.SetID(1); id <= cmq.SetID(o.w.knobs.sets); id++ {
+	for _, id := range o.w.setIDs() {
 		var first string
-		for _, n := range o.w.nodes {
-			p := n.replica(id)
+		for _, holder := range o.w.holders(id) {
+			p := o.w.node(holder).replica(id)
 			d := fmt.Sprint(p.m.Broker().Digest())
 			if first == "" {
 				first = d
 			}
 			if d != first {
-				o.w.violation("states differ", "set %d: node %d differs from node 1 at the end", id, n.id)
+				o.w.violation("states differ", "set %d: node %d differs from another one at the end", id, holder)
 			}
 		}
 	}
@@ -287,9 +299,10 @@ func (o *oracle) settled() {
 
 // caughtUp tells whether every replica has applied all there is.
 func (o *oracle) caughtUp() bool {
-	for id, t := range o.sets {
-		for _, n := range o.w.nodes {
-			if !n.serves() || n.replica(id).r.Status(n.now()).Applied < t.commit {
+	for _, id := range o.w.setIDs() {
+		for _, holder := range o.w.holders(id) {
+			n := o.w.node(holder)
+			if p := n.replica(id); !n.serves() || p == nil || p.r.Status(n.now()).Applied < o.sets[id].commit {
 				return false
 			}
 		}

@@ -74,33 +74,37 @@ const (
 
 // world is one simulated cluster with everything around it.
 type world struct {
-	cfg     Config
-	knobs   knobs
-	agenda  agenda
-	now     time.Duration
-	off     time.Duration // how long the cluster was switched off; only its clocks know
-	phase   phase
-	events  int
-	trace   *tracer
-	logger  *slog.Logger
-	nodes   []*node
-	net     *network
-	oracle  *oracle
-	history check.History
-	queues  []*queue
-	topics  []*topic
-	movers  movers
-	clerks  clerks
-	faults  []*fault
-	stats   stats
-	lost    map[store.Ref]bool // messages that were taken from every replica
-	shapes  map[cmq.SetID]*shape
+	cfg        Config
+	knobs      knobs
+	agenda     agenda
+	now        time.Duration
+	off        time.Duration // how long the cluster was switched off; only its clocks know
+	phase      phase
+	events     int
+	trace      *tracer
+	logger     *slog.Logger
+	nodes      []*node
+	net        *network
+	oracle     *oracle
+	history    check.History
+	queues     []*queue
+	topics     []*topic
+	movers     movers
+	jobRunners jobRunners
+	faults     []*fault
+	stats      stats
+	lost       map[store.Ref]bool // messages that were taken from every replica
+	shapes     map[cmq.SetID]*shape
+
+	copying   *copying   // the backup; nil: nobody makes one
+	placement *placement // nil: every node has a replica of each set
 
 	founders  stream            // draws the ids of clusters
 	replies   stream            // which answers get lost
 	lostReply int               // percent
 	headers   map[string]string // of messages, by their bodies
-	raised    bool              // the newest level is in force everywhere
+	raiser    *client           // puts the newest level in force; nil: nobody does yet
+	raised    bool              // it is in force everywhere
 	broken    []string
 	limit     time.Duration // the end must be reached by then
 	ended     time.Duration // when the faults ended
@@ -141,7 +145,7 @@ func newWorld(cfg Config) *world {
 		shapes: map[cmq.SetID]*shape{},
 	}
 	w.logger = w.newLogger()
-	w.clerks = clerks{w: w, active: map[moverKey]bool{}}
+	w.jobRunners = jobRunners{w: w, active: map[moverKey]bool{}}
 	w.movers = movers{w: w, active: map[moverKey]bool{}, offers: map[courierKey][]*offer{}}
 	w.knobs = newKnobs(cfg)
 	w.net = newNetwork(w)
@@ -151,6 +155,9 @@ func newWorld(cfg Config) *world {
 	}
 	for id := 1; id <= cfg.Nodes; id++ {
 		w.nodes = append(w.nodes, newNode(w, cmq.NodeID(id)))
+	}
+	if cfg.Nodes > copies {
+		w.placement = newPlacement(w)
 	}
 	return w
 }
@@ -197,6 +204,17 @@ func (w *world) run() {
 		w.trace.say(0, "the sets began on node %d alone", w.knobs.founder)
 	}
 	w.begin()
+	w.loop()
+	if w.copying != nil {
+		w.copying.stop()
+	}
+	if len(w.broken) == 0 {
+		w.judge()
+	}
+}
+
+// loop lets everything happen until the run is over, or a promise broken.
+func (w *world) loop() {
 	for w.phase != finished && len(w.broken) == 0 {
 		it, ok := w.agenda.pop()
 		if !ok {
@@ -216,9 +234,6 @@ func (w *world) run() {
 			w.violation("liveness", "the end was not reached by %v, long after the faults: %s", w.limit, w.whatWaits())
 		}
 	}
-	if len(w.broken) == 0 {
-		w.judge()
-	}
 }
 
 // judge lets the checker look at the history.
@@ -227,6 +242,7 @@ func (w *world) judge() {
 		for _, v := range check.Check(&w.history).Violations {
 			w.violation(v.Rule, "%s", v.Text)
 		}
+		w.judgeBackup()
 	}
 }
 

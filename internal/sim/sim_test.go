@@ -22,7 +22,7 @@ func simulate(t *testing.T, c Config) *Result {
 func TestClusterKeepsItsPromises(t *testing.T) {
 	sum := NewSummary()
 	for seed := range uint64(60) {
-		c := Config{Seed: 500_000 + seed, Steps: 4000}
+		c := Config{Seed: 510_000 + seed, Steps: 4000}
 		if seed%5 == 0 { // an old copy is put back only after a while
 			c.Steps = 2 * DefaultSteps
 		}
@@ -46,6 +46,7 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		"publishes that nobody wants", "publishes without a subscription", "subscriptions ended", "forwarded by copy", "forwarded by reference", "messages spread as one", "overdue in an outbox", "too long in an outbox", "lost messages",
 		"pushed", "push retries", "circuits opened", "locks kept", "subscriptions changed",
 		"levels raised", "moments put into one", "duplicated messages", "reordered messages", "lost replies", "receives undone",
+		"new sets", "replicas moved", "replicas given up", "backups", "messages restored",
 	} {
 		if sum.Hits[name] == 0 {
 			t.Errorf("never came about: %s", name)

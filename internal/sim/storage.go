@@ -43,7 +43,7 @@ func storageKinds() []fault {
 // rot changes bytes of one or more files of one node, while it runs or while it is stopped.
 func (f *fault) rot() {
 	n, stopped, times := f.node(), f.rng.chance(50), 1+f.rng.IntN(3)
-	f.hurt(n, stopped, func() bool {
+	f.damageWhen(n, stopped, func() bool {
 		done := false
 		for range times {
 			names := n.files(func(string) bool { return true })
@@ -180,7 +180,7 @@ func (s span) touches(o span) bool { return s.first <= o.last && o.first <= s.la
 // badSector makes a part of a file unreadable.
 func (f *fault) badSector() {
 	n, stopped := f.node(), f.rng.chance(50)
-	f.hurt(n, stopped, func() bool {
+	f.damageWhen(n, stopped, func() bool {
 		names := n.files(func(name string) bool { return n.disk.Size(name) > 0 })
 		if len(names) == 0 {
 			return false
@@ -197,7 +197,7 @@ func (f *fault) badSector() {
 // another node's; or a copy leaves out the archive, which is large, and the root, which names it.
 func (f *fault) mixUp() {
 	n, other := f.node(), f.node()
-	f.hurt(n, true, func() bool {
+	f.damageWhen(n, true, func() bool {
 		names := n.files(func(name string) bool { return true })
 		if len(names) < 2 {
 			return false
@@ -247,8 +247,8 @@ func (f *fault) leaveOut(n *node) bool {
 	return len(left) > 0
 }
 
-// keepsake is an old copy of a file or directory of a node.
-type keepsake struct {
+// oldCopy is an old copy of a file or directory of a node.
+type oldCopy struct {
 	node *node
 	name string
 	kept *vfs.Kept
@@ -264,12 +264,12 @@ func (f *fault) stale() {
 		name = pick(f.rng, names)
 	}
 	if k, err := n.disk.Keep(name); err == nil {
-		f.old = &keepsake{n, name, k}
+		f.old = &oldCopy{n, name, k}
 	}
 	if old == nil {
 		return
 	}
-	f.hurt(old.node, true, func() bool {
+	f.damageWhen(old.node, true, func() bool {
 		f.say("node %d: %s as it was a while ago", old.node.id, old.name)
 		return old.node.disk.Put(old.kept, old.name) == nil
 	})
@@ -278,7 +278,7 @@ func (f *fault) stale() {
 // wipe takes away all data of a stopped node.
 func (f *fault) wipe() {
 	n := f.node()
-	f.hurt(n, true, func() bool {
+	f.damageWhen(n, true, func() bool {
 		f.say("node %d loses everything", n.id)
 		n.emptyDisk()
 		return true
@@ -289,7 +289,7 @@ func (f *fault) wipe() {
 // lost, the log ends before what was acknowledged and nobody can tell; rot strikes it later instead.
 func (f *fault) lie() {
 	n, times, elsewhere := f.node(), 1+f.rng.IntN(3), f.rng.chance(50)
-	f.hurt(n, false, func() bool {
+	f.damageWhen(n, false, func() bool {
 		f.say("node %d: %d writes are lost, elsewhere: %t", n.id, times, elsewhere)
 		n.lying = true
 		if elsewhere {

@@ -32,7 +32,7 @@ type subscription struct {
 // makeTopics makes one topic that keeps two of three subscriptions, and one that loses its only one.
 func (w *world) makeTopics(s stream, add func(name string) *queue) {
 	w.newTopic(s, "news", add, []check.Subscription{
-		{Name: "green", Tags: []string{"green"}}, {Name: "only red", Tags: []string{"red"}}, {Name: "red and blue", Tags: []string{"red", "blue"}},
+		{Name: "green", Tags: []string{"green"}}, {Name: "only red", Tags: []string{"red"}}, {Name: "red and blue", Tags: []string{"red", "blue"}, Headed: w.knobs.headers},
 	})
 	w.newTopic(s, "brief", add, []check.Subscription{{Name: "reader"}})
 }
@@ -91,6 +91,9 @@ func (a *actor) subscribe(t *topic, rest []*subscription) {
 		Version: 1, Attributes: s.attributes(),
 		Subscriber: &cmq.Subscriber{Topic: t.id.Shard(), Filter: cmq.FilterTags, Tags: s.Tags, Forward: true},
 	}
+	if s.Headed {
+		open.Subscriber.Headers = []string{"of"}
+	}
 	var opened *check.Op
 	if o := s.to.push; o != nil {
 		open.Attributes, open.Subscriber = s.to.attrs, o.sub.Subscriber(o.topic)
@@ -143,6 +146,9 @@ func (a *actor) publish(t *topic) {
 		op.Bodies, publish.Bodies = append(op.Bodies, b), append(publish.Bodies, []byte(b))
 	}
 	publish.Headers = a.head(publish.Bodies)
+	for _, headers := range publish.Headers {
+		op.Headed = append(op.Headed, len(headers) > 0)
+	}
 	a.invoke(op)
 	a.call(a.q.set, cmq.Request{Shard: t.id.Shard(), Call: publish}, time.Second, func(ans answer) {
 		switch {

@@ -66,7 +66,7 @@ func (f *fault) remount(n *node, old *vfs.Kept, begun int) {
 		return
 	}
 	f.whenWhole(func() {
-		f.hurt(n, true, func() bool {
+		f.damageWhen(n, true, func() bool {
 			n.putBack(old)
 			return true
 		})

@@ -27,15 +27,15 @@ func detach(fd int) (own int, err error) {
 	if kind := st.Mode & unix.S_IFMT; kind != unix.S_IFIFO && kind != unix.S_IFCHR {
 		return 0, fmt.Errorf("file of kind %#x", kind)
 	}
-	hasty, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", fd), unix.O_WRONLY|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
+	nonBlocking, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", fd), unix.O_WRONLY|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0, err
 	}
-	defer unix.Close(hasty)
+	defer unix.Close(nonBlocking)
 	if own, err = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, fd+1); err != nil {
 		return 0, err
 	}
-	if err := unix.Dup3(hasty, fd, 0); err != nil {
+	if err := unix.Dup3(nonBlocking, fd, 0); err != nil {
 		unix.Close(own)
 		return 0, err
 	}

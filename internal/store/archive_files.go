@@ -14,9 +14,9 @@ import (
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-// shelf holds the readers of all files of the archive. Readers take the list as it is and need no lock; whoever changes it
+// archiveFiles holds the readers of all files of the archive. Readers take the list as it is and need no lock; whoever changes it
 // makes a new one.
-type shelf struct {
+type archiveFiles struct {
 	mu    sync.Mutex // of those who change the list
 	list  atomic.Pointer[row]
 	clock atomic.Int64 // counts uses, to find the file used longest ago
@@ -58,11 +58,11 @@ func newFilePiece(f *archive.File) *piece {
 	return &piece{lo: i.Lo, hi: i.Hi, key: pieceKey(i.Name(), i.Number), number: i.Number, name: i.Name(), size: i.Size, file: f}
 }
 
-func (p *piece) get(ref Ref, near *near) (Message, error) {
+func (p *piece) get(ref Ref, cache *entryCache) (Message, error) {
 	if p.file != nil {
 		return p.file.Get(ref)
 	}
-	return near.message(ref, p.message, p.name, func() (segment.Payload, error) { return p.segment.Payload(ref.Index) })
+	return cache.message(ref, p.message, p.name, func() (segment.Payload, error) { return p.segment.Payload(ref.Index) })
 }
 
 // extract finds a message in the data of its entry. What the data itself is found to be wrong with is damage of the file.
@@ -109,7 +109,7 @@ func (p *piece) close() error {
 }
 
 // pieces is the list in force, ascending by lo. It must not be changed.
-func (s *shelf) pieces() []*piece {
+func (s *archiveFiles) pieces() []*piece {
 	if r := s.list.Load(); r != nil {
 		return r.pieces
 	}
@@ -118,7 +118,7 @@ func (s *shelf) pieces() []*piece {
 
 // covering calls f for the pieces whose range has the index, until f returns false. There is one, as a rule; ranges overlap
 // where messages were fetched from other replicas.
-func (s *shelf) covering(index uint64, f func(*piece) bool) {
+func (s *archiveFiles) covering(index uint64, f func(*piece) bool) {
 	r := s.list.Load()
 	if r == nil {
 		return
@@ -131,11 +131,11 @@ func (s *shelf) covering(index uint64, f func(*piece) bool) {
 	}
 }
 
-// add puts pieces on the shelf.
-func (s *shelf) add(pieces ...*piece) { s.replace(pieces, nil) }
+// add puts pieces on the archiveFiles.
+func (s *archiveFiles) add(pieces ...*piece) { s.replace(pieces, nil) }
 
-// replace puts pieces on the shelf and takes others off, in one step.
-func (s *shelf) replace(add, remove []*piece) {
+// replace puts pieces on the archiveFiles and takes others off, in one step.
+func (s *archiveFiles) replace(add, remove []*piece) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := make([]*piece, 0, len(s.pieces())+len(add))
@@ -155,7 +155,7 @@ func (s *shelf) replace(add, remove []*piece) {
 }
 
 // touch notes that a piece is used, and closes the one used longest ago if too many are open.
-func (s *shelf) touch(p *piece) {
+func (s *archiveFiles) touch(p *piece) {
 	if p.used.Swap(s.clock.Add(1)) != 0 {
 		return
 	}
@@ -181,7 +181,7 @@ func (s *shelf) touch(p *piece) {
 	s.open.Store(count)
 }
 
-func (s *shelf) close() error {
+func (s *archiveFiles) close() error {
 	var err error
 	for _, p := range s.pieces() {
 		err = errors.Join(err, p.close())

@@ -175,10 +175,10 @@ var errNoSuch = errors.New("there is none")
 
 // outcome opens a harmed directory and says what came of it. Whatever that is: nothing wrong is served, what is missing is known, and a
 // refusal names a file and a remedy and changes nothing.
-func (d *badDir) outcome(disk *vfs.Disk, alone bool) string {
+func (d *badDir) outcome(disk *vfs.Disk, single bool) string {
 	t := d.t
 	opt := oldOptions()
-	opt.Alone, opt.Usable = alone, usableTestEntry
+	opt.SingleReplica, opt.Usable = single, usableTestEntry
 	before := filesOf(t, disk)
 	s, err := Open(disk.Mount(), "set", opt)
 	if err != nil {
@@ -208,7 +208,7 @@ func (d *badDir) outcome(disk *vfs.Disk, alone bool) string {
 	if !s.Log().Short() && len(s.Log().Holes()) == 0 {
 		require.Equal(t, uint64(529), s.Log().LastIndex(), "acknowledged")
 	}
-	if alone {
+	if single {
 		require.Empty(t, s.Log().Holes())
 		require.False(t, s.Log().Short() || s.Log().Amnesia())
 		require.NotZero(t, base)
@@ -219,12 +219,12 @@ func (d *badDir) outcome(disk *vfs.Disk, alone bool) string {
 	}
 	lost := d.unreadable(s)
 	if len(lost) > 0 {
-		say("%d messages are %s, of entries %d-%d", len(lost), map[bool]string{false: "asked for", true: "lost"}[alone], lost[0].Index, lost[len(lost)-1].Index)
+		say("%d messages are %s, of entries %d-%d", len(lost), map[bool]string{false: "asked for", true: "lost"}[single], lost[0].Index, lost[len(lost)-1].Index)
 	}
 	if s.remade {
 		say("the root is made again")
 	}
-	again := alone && s.Log().FirstIndex() == base+1 // the log begins anew, with what it has behind the image
+	again := single && s.Log().FirstIndex() == base+1 // the log begins anew, with what it has behind the image
 	require.NoError(t, s.Close())
 	for name := range before {
 		if !again || path.Ext(name) == archive.Suffix || path.Ext(name) == "" {
@@ -245,7 +245,7 @@ func (d *badDir) unreadable(s *Store) (lost []Ref) {
 			require.Equal(d.t, Message{Ref: ref, Body: testBody(ref)}, m)
 			continue
 		}
-		require.True(d.t, errors.Is(err, ErrGone) || errors.As(err, new(*segment.DamageError)) || errors.Is(err, segment.ErrUnavailable), "%v", err)
+		require.True(d.t, errors.Is(err, ErrMessageNotFound) || errors.As(err, new(*segment.DamageError)) || errors.Is(err, segment.ErrUnavailable), "%v", err)
 		lost = append(lost, ref)
 	}
 	slices.SortFunc(lost, func(a, b Ref) int { return int(int64(a.Index)-int64(b.Index))*slots + int(a.Slot) - int(b.Slot) })
@@ -261,15 +261,15 @@ func TestBadFiles(t *testing.T) {
 		fmt.Fprintf(&b, "# %s\n", f.what)
 		for _, c := range d.badCases() {
 			row := map[bool]string{}
-			for _, alone := range []bool{false, true} {
+			for _, single := range []bool{false, true} {
 				disk := d.whole.Clone(nil)
 				if err := c.harm(disk, f); errors.Is(err, errNoSuch) {
 					continue
 				} else {
 					require.NoError(t, err, "%s: %s", f.what, c.name)
 				}
-				t.Logf("%s: %s, alone %v", f.what, c.name, alone)
-				row[alone] = d.outcome(disk, alone)
+				t.Logf("%s: %s, single replica %v", f.what, c.name, single)
+				row[single] = d.outcome(disk, single)
 			}
 			if len(row) > 0 {
 				fmt.Fprintf(&b, "\n%s\n  one of three: %s\n  alone:        %s\n", c.name, row[false], row[true])

@@ -116,7 +116,7 @@ func (s *Store) Reserve(bytes int64) error {
 		bytes += 2 * root.Size
 	}
 	free, ballast := s.free()
-	if free < bytes && s.dropGone() {
+	if free < bytes && s.dropTrash() {
 		free, ballast = s.free()
 	}
 	if free+ballast < bytes {
@@ -151,5 +151,5 @@ func (s *Store) Spare(on bool) { s.spared.Store(on) }
 
 // roomForLog is MakeRoom for entries.
 func (s *Store) roomForLog() bool {
-	return !s.spared.Load() && s.MakeRoom(!s.running.Load()) || s.dropGone()
+	return !s.spared.Load() && s.MakeRoom(!s.running.Load()) || s.dropTrash()
 }

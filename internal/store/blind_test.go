@@ -66,7 +66,7 @@ func TestDamagedReferencesKeepTheirFilesOnly(t *testing.T) {
 	require.Zero(t, r.Damaged)
 	live.mustHave(t, s)
 	kept := 0
-	for _, p := range s.shelf.pieces() {
+	for _, p := range s.archiveFiles.pieces() {
 		has := p.lo <= 151 && p.hi > 150 || p.lo <= 350 && p.hi > 350
 		require.Equal(t, has, p.segment != nil, "[%d, %d)", p.lo, p.hi)
 		if has {
@@ -84,11 +84,11 @@ func TestDamagedReferencesKeepTheirFilesOnly(t *testing.T) {
 	}
 	_, err = s.Maintain(live, 1<<60, noThrottle)
 	require.NoError(t, err)
-	require.Len(t, s.shelf.pieces(), kept)
+	require.Len(t, s.archiveFiles.pieces(), kept)
 	live.mustHave(t, s)
 
 	// A file with damage of its own is not written anew without what nobody can name.
-	p := s.shelf.pieces()[0]
+	p := s.archiveFiles.pieces()[0]
 	_, err = s.Rewrite(Damage{Kind: KindArchive, Number: p.key, Lo: p.lo, Hi: p.hi}, live, nil, noThrottle)
 	require.ErrorAs(t, err, new(*msgindex.PartialError))
 	live.mustHave(t, s)

@@ -42,7 +42,7 @@ func (s *Store) Contents() Contents {
 }
 
 // OpenFiles is how many files of the archive are kept open at most.
-func (s *Store) OpenFiles() int { return min(s.opt.OpenFiles, len(s.shelf.pieces())) }
+func (s *Store) OpenFiles() int { return min(s.opt.OpenFiles, len(s.archiveFiles.pieces())) }
 
 // ReadContents reads the root of a directory and nothing else. The errors are those of Open about the root.
 func ReadContents(fsys vfs.FS, dir string, id checkpoint.Identity) (Contents, error) {

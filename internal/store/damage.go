@@ -83,7 +83,7 @@ func (s *Store) Scrub(throttle func(bytes int) error, report func(Damage)) error
 			return err
 		}
 	}
-	for _, p := range s.shelf.pieces() {
+	for _, p := range s.archiveFiles.pieces() {
 		if err := s.scrubPiece(p, throttle, report); err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func (s *Store) named(number uint64) bool {
 
 func (s *Store) scrubPiece(p *piece, throttle func(int) error, report func(Damage)) error {
 	note := func(err error) {
-		if slices.Contains(s.shelf.pieces(), p) && !closedUnder(err) {
+		if slices.Contains(s.archiveFiles.pieces(), p) && !closedUnder(err) {
 			report(damageOf(err, Damage{File: s.path(p.name), Kind: KindArchive, Number: p.key, Lo: p.lo, Hi: p.hi, Awaited: s.awaited(p)}))
 		}
 	}
@@ -175,7 +175,7 @@ func damageOf(err error, d Damage) Damage {
 // Messages that fetch cannot give either are left out, and returned. live is as of the newest image.
 func (s *Store) Rewrite(d Damage, live Live, fetch func([]Ref) ([]Message, error), throttle func(int) error) (lost []Ref, err error) {
 	var p *piece
-	for _, q := range s.shelf.pieces() {
+	for _, q := range s.archiveFiles.pieces() {
 		if q.key == d.Number {
 			p = q
 		}

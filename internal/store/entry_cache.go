@@ -6,19 +6,19 @@ import (
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
-// near keeps the data of entries whose messages are read one after the other, as a consumer of a backlog does. One read of an
+// entryCache keeps the data of entries whose messages are read one after the other, as a consumer of a backlog does. One read of an
 // entry with hundreds of messages costs less than a few reads of messages.
 //
 // Only committed entries may be asked for, whose data never changes. Messages are checked when they are taken out of it, so what
 // the disk gave wrong is found then; forget lets it be read again.
-type near struct {
+type entryCache struct {
 	mu     sync.Mutex
 	turns  uint64
-	recent [nearEntries]*nearEntry
+	recent [maxCachedEntries]*cachedEntry
 }
 
-// nearEntry is an entry of which messages were read lately.
-type nearEntry struct {
+// cachedEntry is an entry of which messages were read lately.
+type cachedEntry struct {
 	index  uint64
 	turn   uint64 // when it was asked for last
 	wanted int    // messages so far
@@ -28,16 +28,16 @@ type nearEntry struct {
 }
 
 const (
-	// nearEntries is how many entries are remembered, and kept at most: a consumer reads one, and several queues share a set.
-	nearEntries = 8
-	// nearWanted is after how many messages an entry is read as a whole: who wants one or two of each does better without.
-	nearWanted = 4
-	// nearSize is the largest entry that is kept: nearly all are smaller, see maxEntryBytes of package set.
-	nearSize = 1 << 20
+	// maxCachedEntries is how many entries are remembered, and kept at most: a consumer reads one, and several queues share a set.
+	maxCachedEntries = 8
+	// readsUntilCached is after how many messages an entry is read as a whole: who wants one or two of each does better without.
+	readsUntilCached = 4
+	// maxCachedSize is the largest entry that is kept: nearly all are smaller, see maxEntryBytes of package set.
+	maxCachedSize = 1 << 20
 )
 
 // payload gives the data of an entry of which n messages will be read; open finds it on the disk.
-func (c *near) payload(index uint64, n int, open func() (segment.Payload, error)) (segment.Payload, error) {
+func (c *entryCache) payload(index uint64, n int, open func() (segment.Payload, error)) (segment.Payload, error) {
 	e, whole := c.touch(index, n)
 	if whole {
 		e.once.Do(func() { e.data = readWhole(open) })
@@ -49,7 +49,7 @@ func (c *near) payload(index uint64, n int, open func() (segment.Payload, error)
 }
 
 // message reads a message of the entry that open finds in the file.
-func (c *near) message(ref Ref, message finder, file string, open func() (segment.Payload, error)) (Message, error) {
+func (c *entryCache) message(ref Ref, message finder, file string, open func() (segment.Payload, error)) (Message, error) {
 	data, err := c.payload(ref.Index, 1, open)
 	if err != nil {
 		return Message{}, err
@@ -66,7 +66,7 @@ func (c *near) message(ref Ref, message finder, file string, open func() (segmen
 }
 
 // touch counts messages of an entry and tells whether it should be read as a whole.
-func (c *near) touch(index uint64, n int) (e *nearEntry, whole bool) {
+func (c *entryCache) touch(index uint64, n int) (e *cachedEntry, whole bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.turns++
@@ -81,18 +81,18 @@ func (c *near) touch(index uint64, n int) (e *nearEntry, whole bool) {
 		}
 	}
 	if e == nil {
-		e = &nearEntry{index: index}
+		e = &cachedEntry{index: index}
 		c.recent[at] = e
 	}
 	e.turn = c.turns
 	e.wanted += n
-	return e, e.wanted >= nearWanted
+	return e, e.wanted >= readsUntilCached
 }
 
 // readWhole reads all data of an entry; nil if it is too much or cannot be read.
 func readWhole(open func() (segment.Payload, error)) segment.Data {
 	p, err := open()
-	if err != nil || p.Size() > nearSize {
+	if err != nil || p.Size() > maxCachedSize {
 		return nil
 	}
 	data := make(segment.Data, p.Size())
@@ -103,7 +103,7 @@ func readWhole(open func() (segment.Payload, error)) segment.Data {
 }
 
 // forget lets go of an entry, or of all if index is 0.
-func (c *near) forget(index uint64) {
+func (c *entryCache) forget(index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, e := range c.recent {
@@ -116,5 +116,5 @@ func (c *near) forget(index uint64) {
 // ForgetCached gives up the memory that only makes reading faster. Whoever wants something reads the disk.
 func (s *Store) ForgetCached() {
 	s.log.ForgetCached()
-	s.near.forget(0)
+	s.entries.forget(0)
 }

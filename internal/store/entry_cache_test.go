@@ -31,33 +31,33 @@ func oneByte(entry segment.Payload, slot uint16) (Message, error) {
 	return Message{Body: p}, nil
 }
 
-func (d *onDisk) get(n *near, index uint64, slot uint16) (string, error) {
+func (d *onDisk) get(n *entryCache, index uint64, slot uint16) (string, error) {
 	m, err := n.message(Ref{Index: index, Slot: slot}, oneByte, "a file", d.open(index))
 	return string(m.Body), err
 }
 
 func TestEntryIsReadOnceWhenMessagesFollowEachOther(t *testing.T) {
-	d, n := &onDisk{data: map[uint64][]byte{7: []byte("abcdefgh")}}, &near{}
+	d, n := &onDisk{data: map[uint64][]byte{7: []byte("abcdefgh")}}, &entryCache{}
 	for i := range uint16(8) {
 		body, err := d.get(n, 7, i)
 		require.NoError(t, err)
 		require.Equal(t, string("abcdefgh"[i]), body)
 	}
-	require.Equal(t, nearWanted, d.reads, "single reads, and then the one of the whole")
+	require.Equal(t, readsUntilCached, d.reads, "single reads, and then the one of the whole")
 
-	for index := range uint64(nearEntries) { // others push it out
+	for index := range uint64(maxCachedEntries) { // others push it out
 		d.data[100+index] = []byte("z")
 		_, err := d.get(n, 100+index, 0)
 		require.NoError(t, err)
 	}
 	_, err := d.get(n, 7, 0)
 	require.NoError(t, err)
-	require.Equal(t, nearWanted+nearEntries+1, d.reads)
+	require.Equal(t, readsUntilCached+maxCachedEntries+1, d.reads)
 }
 
 func TestManyMessagesAtOnceReadTheEntry(t *testing.T) {
-	d, n := &onDisk{data: map[uint64][]byte{7: []byte("abcdefgh")}}, &near{}
-	p, err := n.payload(7, nearWanted, d.open(7))
+	d, n := &onDisk{data: map[uint64][]byte{7: []byte("abcdefgh")}}, &entryCache{}
+	p, err := n.payload(7, readsUntilCached, d.open(7))
 	require.NoError(t, err)
 	require.Equal(t, segment.Data("abcdefgh"), p)
 	p, err = n.payload(7, 1, d.open(7))
@@ -72,23 +72,23 @@ func TestManyMessagesAtOnceReadTheEntry(t *testing.T) {
 }
 
 func TestEntryThatIsTooLargeIsNotKept(t *testing.T) {
-	d, n := &onDisk{data: map[uint64][]byte{7: make([]byte, nearSize+1)}}, &near{}
+	d, n := &onDisk{data: map[uint64][]byte{7: make([]byte, maxCachedSize+1)}}, &entryCache{}
 	for range 3 {
-		p, err := n.payload(7, nearWanted, d.open(7))
+		p, err := n.payload(7, readsUntilCached, d.open(7))
 		require.NoError(t, err)
 		require.IsType(t, &bytes.Reader{}, p)
 	}
 }
 
 func TestEntryThatWasReadWrongIsReadAgain(t *testing.T) {
-	d, n := &onDisk{data: map[uint64][]byte{7: []byte("abxd")}}, &near{}
-	_, err := n.payload(7, nearWanted, d.open(7))
+	d, n := &onDisk{data: map[uint64][]byte{7: []byte("abxd")}}, &entryCache{}
+	_, err := n.payload(7, readsUntilCached, d.open(7))
 	require.NoError(t, err)
 	var damage *segment.DamageError
 	_, err = d.get(n, 7, 2)
 	require.ErrorAs(t, err, &damage)
 
-	_, err = n.payload(7, nearWanted, d.open(7))
+	_, err = n.payload(7, readsUntilCached, d.open(7))
 	require.NoError(t, err)
 	d.data[7] = []byte("abcd") // it was mended
 	body, err := d.get(n, 7, 2)

@@ -57,7 +57,7 @@ func (s *Store) heed(img *Image) []uint64 {
 	}
 	voters := s.opt.Voters(img.ConfState)
 	if len(voters) > 0 {
-		s.sole.Store(len(voters) == 1 && voters[0] == s.opt.Replica)
+		s.onlyReplica.Store(len(voters) == 1 && voters[0] == s.opt.Replica)
 	}
 	return voters
 }
@@ -95,7 +95,7 @@ const keptImages = 2
 
 // changeImages changes the manifest and then removes the files of images that do not count any more.
 func (s *Store) changeImages(made, dead []string, edit func(m *manifest)) error {
-	parted := s.parted
+	discarded := s.discarded
 	err := s.change(made, dead, func(m *manifest) {
 		before := slices.Clone(m.images)
 		edit(m)
@@ -103,19 +103,19 @@ func (s *Store) changeImages(made, dead []string, edit func(m *manifest)) error 
 		if n := len(m.images) - keptImages; n > 0 {
 			m.images = m.images[n:]
 		}
-		s.parted = append(slices.Clone(s.parted), without(before, func(i image) bool {
+		s.discarded = append(slices.Clone(s.discarded), without(before, func(i image) bool {
 			return slices.ContainsFunc(m.images, func(k image) bool { return k.Number == i.Number })
 		})...)
 	})
 	if err != nil {
 		s.mu.Lock()
-		s.parted = parted
+		s.discarded = discarded
 		s.mu.Unlock()
 		return err
 	}
 	m := s.manifest()
 	s.newestIndex.Store(m.newest().Index)
-	s.removeParted()
+	s.removeDiscarded()
 	return nil
 }
 
@@ -140,12 +140,12 @@ func filesOnlyOf(images, others []image) []string {
 	return names
 }
 
-// removeParted removes the files of images that do not count any more and that nobody fetches.
-func (s *Store) removeParted() {
+// removeDiscarded removes the files of images that do not count any more and that nobody fetches.
+func (s *Store) removeDiscarded() {
 	s.mu.Lock()
-	gone := without(s.parted, func(i image) bool { return s.pins[i.Number] > 0 })
-	s.parted = without(s.parted, func(i image) bool { return s.pins[i.Number] == 0 })
-	for _, name := range filesOnlyOf(gone, append(slices.Clone(s.man.images), s.parted...)) {
+	unpinned := without(s.discarded, func(i image) bool { return s.pins[i.Number] > 0 })
+	s.discarded = without(s.discarded, func(i image) bool { return s.pins[i.Number] == 0 })
+	for _, name := range filesOnlyOf(unpinned, append(slices.Clone(s.man.images), s.discarded...)) {
 		s.dead[name] = true
 	}
 	s.mu.Unlock()

@@ -150,7 +150,7 @@ func TestInstallKeepsWhatHasCountedOn(t *testing.T) {
 		require.EqualValues(t, 1001, s.Log().FirstIndex())
 		alive{at(105, 1): true, at(110, 0): true}.mustHave(t, s)
 		_, err := s.Message(at(111, 0)) // the set may have agreed on another entry
-		require.ErrorIs(t, err, ErrGone)
+		require.ErrorIs(t, err, ErrMessageNotFound)
 		disk.Crash(vfs.LoseAll)
 		s, err = Open(disk.Mount(), "set", testOptions())
 		require.NoError(t, err)

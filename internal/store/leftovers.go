@@ -40,8 +40,8 @@ func (s *Store) removeLeftovers() error {
 			continue
 		}
 		remove := s.trash
-		if strings.HasSuffix(name, goneSuffix) {
-			remove = s.unearth
+		if strings.HasSuffix(name, trashSuffix) {
+			remove = s.resumeTrash
 		}
 		if err := remove(name); err != nil {
 			return fmt.Errorf("remove what interrupted work left: %w", err)

@@ -39,20 +39,20 @@ func (p *piece) unsure(weight int64) bool {
 // count counts the files of the archive of which it cannot be told otherwise whether they are sparse.
 func (s *Store) count(w *scale, live Live) error {
 	var unsure []*piece
-	for _, p := range s.shelf.pieces() {
+	for _, p := range s.archiveFiles.pieces() {
 		if p.hi <= w.upto && p.unsure(int64(w.of(p))) {
 			unsure = append(unsure, p)
 		}
 	}
 	for batch := range slices.Chunk(unsure, countBatch) {
-		if err := countTogether(batch, w, live); err != nil {
+		if err := countBatched(batch, w, live); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func countTogether(pieces []*piece, w *scale, live Live) error {
+func countBatched(pieces []*piece, w *scale, live Live) error {
 	found, seen := make([]int64, len(pieces)), RefSet{}
 	lo, hi := bounds(pieces)
 	err := live.Each(lo, hi, func(run Run) error {

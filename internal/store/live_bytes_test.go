@@ -75,7 +75,7 @@ func (a referred) settle(t *testing.T, s *Store) Report {
 			continue
 		}
 		var have int64
-		for _, p := range s.shelf.pieces() {
+		for _, p := range s.archiveFiles.pieces() {
 			have += p.payload()
 		}
 		require.GreaterOrEqual(t, int64(len(a)*bodySize)*100, have*sparse, "the archive has %d bytes", have)

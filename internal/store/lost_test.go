@@ -61,7 +61,7 @@ func TestCrashWhileALostReplicaIsMade(t *testing.T) {
 
 func TestOnlyReplicaIsNotMadeAsALostOne(t *testing.T) {
 	disk, opt := newTestDisk(1), testOptions()
-	opt.Alone = true
+	opt.SingleReplica = true
 	_, err := CreateLost(disk.Mount(), "set", opt)
 	require.ErrorContains(t, err, "only replica")
 	require.Empty(t, disk.Files())

@@ -44,7 +44,7 @@ func (s *Store) Maintain(live Live, keepFrom uint64, throttle func(bytes int) er
 	if live == nil {
 		live = nothing{}
 	}
-	if err := s.removeGone(throttle); err != nil {
+	if err := s.removeTrash(throttle); err != nil {
 		return r, err
 	}
 	w, err := s.weigh(live, keepFrom)
@@ -54,24 +54,24 @@ func (s *Store) Maintain(live Live, keepFrom uint64, throttle func(bytes int) er
 	if err := s.leave(w, &r); err != nil {
 		return r, err
 	}
-	if err := s.removeGone(throttle); err != nil {
+	if err := s.removeTrash(throttle); err != nil {
 		return r, err
 	}
 	if err := s.count(w, live); err != nil {
 		return r, err
 	}
-	for _, p := range s.shelf.pieces() {
+	for _, p := range s.archiveFiles.pieces() {
 		r.Live += p.alive(w.of(p))
 	}
 	for _, group := range s.sparseGroups(w) {
 		if err := s.shrink(group, live, throttle, &r); err != nil {
 			return r, err
 		}
-		if err := s.removeGone(throttle); err != nil {
+		if err := s.removeTrash(throttle); err != nil {
 			return r, err
 		}
 	}
-	for _, p := range s.shelf.pieces() {
+	for _, p := range s.archiveFiles.pieces() {
 		r.Bytes += p.size
 	}
 	return r, nil
@@ -144,12 +144,12 @@ func (nothing) Each(uint64, uint64, func(Run) error) error { return nil }
 // scale weighs files: how many bytes of living messages are in them. A file of weight 0 has none; any other weight is about
 // right.
 type scale struct {
-	pans []pan // ascending by lo; ranges do not overlap but for fetched messages
-	ends []uint64
-	upto uint64 // only files below this are weighed: the state is not older than that
+	files []weighed // ascending by lo; ranges do not overlap but for fetched messages
+	ends  []uint64
+	upto  uint64 // only files below this are weighed: the state is not older than that
 }
 
-type pan struct {
+type weighed struct {
 	lo, hi uint64
 	size   int64
 	bytes  uint64
@@ -161,8 +161,8 @@ type pan struct {
 func (s *Store) weigh(live Live, keepFrom uint64) (*scale, error) {
 	m := s.manifest()
 	w := &scale{upto: m.newest().Index + 1}
-	for _, p := range s.shelf.pieces() {
-		w.pans = append(w.pans, pan{lo: p.lo, hi: p.hi, size: p.size, piece: p})
+	for _, p := range s.archiveFiles.pieces() {
+		w.files = append(w.files, weighed{lo: p.lo, hi: p.hi, size: p.size, piece: p})
 	}
 	var sealed []segment.Info
 	if err := s.opt.Serial(func() error { sealed = s.log.Sealed(); return nil }); err != nil {
@@ -173,12 +173,12 @@ func (s *Store) weigh(live Live, keepFrom uint64) (*scale, error) {
 		if sealed[i].Last >= bound {
 			break
 		}
-		w.pans = append(w.pans, pan{lo: sealed[i].First, hi: sealed[i].Last + 1, size: sealed[i].Size, leaves: &sealed[i]})
+		w.files = append(w.files, weighed{lo: sealed[i].First, hi: sealed[i].Last + 1, size: sealed[i].Size, leaves: &sealed[i]})
 	}
-	slices.SortStableFunc(w.pans, func(a, b pan) int { return cmp.Compare(a.lo, b.lo) })
-	w.ends = make([]uint64, len(w.pans))
-	for i, end := 0, uint64(0); i < len(w.pans); i++ {
-		end = max(end, w.pans[i].hi)
+	slices.SortStableFunc(w.files, func(a, b weighed) int { return cmp.Compare(a.lo, b.lo) })
+	w.ends = make([]uint64, len(w.files))
+	for i, end := 0, uint64(0); i < len(w.files); i++ {
+		end = max(end, w.files[i].hi)
 		w.ends[i] = end
 	}
 	return w, live.Weigh(w.put)
@@ -186,9 +186,9 @@ func (s *Store) weigh(live Live, keepFrom uint64) (*scale, error) {
 
 // put spreads bytes evenly over the entries [lo, hi). No file that has one of them stays at weight 0.
 func (w *scale) put(lo, hi, bytes uint64) {
-	n := sort.Search(len(w.pans), func(i int) bool { return w.pans[i].lo >= hi })
+	n := sort.Search(len(w.files), func(i int) bool { return w.files[i].lo >= hi })
 	for i := n - 1; i >= 0 && w.ends[i] > lo; i-- {
-		p := &w.pans[i]
+		p := &w.files[i]
 		if from, to := max(lo, p.lo), min(hi, p.hi); from < to {
 			p.bytes += uint64(float64(bytes)*float64(to-from)/float64(hi-lo)) + 1
 		}
@@ -201,8 +201,8 @@ func (s *Store) leave(w *scale, r *Report) error {
 	var dead []*piece
 	var names []string
 	var first uint64
-	for i := range w.pans {
-		p := &w.pans[i]
+	for i := range w.files {
+		p := &w.files[i]
 		switch {
 		case p.leaves != nil:
 			first = p.leaves.Number + 1
@@ -223,13 +223,13 @@ func (s *Store) leave(w *scale, r *Report) error {
 	if first == 0 && len(dead) == 0 {
 		return nil
 	}
-	gone := map[uint64]bool{}
+	removed := map[uint64]bool{}
 	for _, p := range dead {
-		gone[p.key] = true
+		removed[p.key] = true
 	}
 	err := s.change(nil, names, func(m *manifest) {
-		m.segments = without(m.segments, func(i segment.Info) bool { return gone[pieceKey(i.Name(), i.Number)] })
-		m.files = without(m.files, func(i archive.Info) bool { return gone[pieceKey(i.Name(), i.Number)] })
+		m.segments = without(m.segments, func(i segment.Info) bool { return removed[pieceKey(i.Name(), i.Number)] })
+		m.files = without(m.files, func(i archive.Info) bool { return removed[pieceKey(i.Name(), i.Number)] })
 		m.segments = append(m.segments, stay...)
 		m.first = max(m.first, first)
 	})
@@ -240,7 +240,7 @@ func (s *Store) leave(w *scale, r *Report) error {
 	for _, info := range stay {
 		add = append(add, newSegmentPiece(segment.OpenSealed(s.fs, s.dir, s.opt.Options, info), s.opt.Message))
 	}
-	s.shelf.replace(add, dead)
+	s.archiveFiles.replace(add, dead)
 	if r.Left > 0 {
 		if err := s.opt.Serial(func() error { return s.log.Forget(r.Left) }); err != nil {
 			return err
@@ -263,7 +263,7 @@ func (s *Store) sparseGroups(w *scale) [][]*piece {
 		}
 		group, bytes, few, anySparse = nil, 0, 0, false
 	}
-	for _, p := range s.shelf.pieces() {
+	for _, p := range s.archiveFiles.pieces() {
 		n := p.alive(w.of(p))
 		isSparse := p.isSparse(n)
 		isSmall := p.size < limit/smallRun
@@ -302,8 +302,8 @@ func (p *piece) payload() int64 {
 
 // of is the weight of a file that is on the scale.
 func (w *scale) of(p *piece) uint64 {
-	for i := sort.Search(len(w.pans), func(i int) bool { return w.pans[i].lo >= p.lo }); i < len(w.pans) && w.pans[i].lo == p.lo; i++ {
-		if q := &w.pans[i]; q.piece == p || q.leaves != nil && pieceKey(q.leaves.Name(), q.leaves.Number) == p.key {
+	for i := sort.Search(len(w.files), func(i int) bool { return w.files[i].lo >= p.lo }); i < len(w.files) && w.files[i].lo == p.lo; i++ {
+		if q := &w.files[i]; q.piece == p || q.leaves != nil && pieceKey(q.leaves.Name(), q.leaves.Number) == p.key {
 			return q.bytes
 		}
 	}
@@ -386,7 +386,7 @@ func (c *copying) run(group []*piece, run Run) error {
 			continue
 		}
 		m, err := c.read(ref)
-		if errors.Is(err, ErrGone) && c.fetch == nil {
+		if errors.Is(err, ErrMessageNotFound) && c.fetch == nil {
 			continue // no file lists it: it is still to be fetched, and Missing names it
 		}
 		if err != nil && c.lost != nil && errors.Is(err, errNowhere) {

@@ -225,7 +225,7 @@ func (s *Store) noteRoot() error {
 func (s *Store) deadNames(m *manifest, dead []string) []string {
 	known := m.names()
 	var names []string
-	for _, list := range [][]string{slices.Sorted(maps.Keys(s.dead)), dead, filesOnlyOf(s.parted, m.images)} {
+	for _, list := range [][]string{slices.Sorted(maps.Keys(s.dead)), dead, filesOnlyOf(s.discarded, m.images)} {
 		for _, name := range list {
 			if !known[name] {
 				known[name] = true
@@ -255,13 +255,13 @@ func (s *Store) takeBack(made []string) {
 // sweep removes files that the manifest in force calls dead; large ones only lose their names, unless the disk is full, and
 // Maintain removes them. What cannot be removed stays dead, and is tried again.
 func (s *Store) sweep() {
-	s.buryDead()
-	if s.gone.tight.Load() {
-		s.dropGone()
+	s.trashDead()
+	if s.trashed.tight.Load() {
+		s.dropTrash()
 	}
 }
 
-func (s *Store) buryDead() {
+func (s *Store) trashDead() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known := s.man.names()

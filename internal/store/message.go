@@ -12,7 +12,7 @@ import (
 // readTries is how often a read is begun again whose file was closed under it.
 const readTries = 8
 
-// Message reads a message and checks it, from the log or the archive. ErrGone if no file has it; *segment.DamageError if
+// Message reads a message and checks it, from the log or the archive. ErrMessageNotFound if no file has it; *segment.DamageError if
 // those that should have it are damaged; or the disk's error. The entry must be committed.
 func (s *Store) Message(ref Ref) (Message, error) {
 	var m Message
@@ -32,9 +32,9 @@ func (s *Store) message(ref Ref) (Message, error) {
 	}
 	failed := err
 	found := false
-	s.shelf.covering(ref.Index, func(p *piece) bool {
-		s.shelf.touch(p)
-		m, err = p.get(ref, &s.near)
+	s.archiveFiles.covering(ref.Index, func(p *piece) bool {
+		s.archiveFiles.touch(p)
+		m, err = p.get(ref, &s.entries)
 		switch {
 		case err == nil:
 			found = true
@@ -51,7 +51,7 @@ func (s *Store) message(ref Ref) (Message, error) {
 	case found:
 		return m, nil
 	case errors.Is(failed, segment.ErrCompacted) || errors.Is(failed, segment.ErrUnavailable):
-		return Message{}, fmt.Errorf("slot %d of entry %d: %w", ref.Slot, ref.Index, ErrGone)
+		return Message{}, fmt.Errorf("slot %d of entry %d: %w", ref.Slot, ref.Index, ErrMessageNotFound)
 	}
 	return Message{}, failed
 }
@@ -68,7 +68,7 @@ func (s *Store) fromLog(ref Ref) (Message, error) {
 	if data != nil {
 		return extract(s.opt.Message, data, ref, anySegment)
 	}
-	m, err := s.near.message(ref, s.opt.Message, anySegment, func() (segment.Payload, error) { return s.log.Payload(ref.Index) })
+	m, err := s.entries.message(ref, s.opt.Message, anySegment, func() (segment.Payload, error) { return s.log.Payload(ref.Index) })
 	if closedUnder(err) {
 		err = segment.ErrCompacted // it has left the log
 	}
@@ -89,8 +89,8 @@ func (s *Store) Has(ref Ref, committed uint64) bool {
 		return true
 	}
 	has := false
-	s.shelf.covering(ref.Index, func(p *piece) bool {
-		s.shelf.touch(p)
+	s.archiveFiles.covering(ref.Index, func(p *piece) bool {
+		s.archiveFiles.touch(p)
 		if !s.lost(p.key) {
 			has, _ = p.has(ref) // a file that cannot be read has nothing
 		}
@@ -149,18 +149,18 @@ func (s *Store) Flush() error {
 
 // exchange puts new files into the archive and takes pieces out, as one change, and removes the files of the latter.
 func (s *Store) exchange(out []*piece, in []archive.Info) error {
-	gone := map[uint64]bool{}
+	removed := map[uint64]bool{}
 	var dead, made []string
 	for _, p := range out {
-		gone[p.key] = true
+		removed[p.key] = true
 		dead = append(dead, p.name)
 	}
 	for i := range in {
 		made = append(made, in[i].Name())
 	}
 	err := s.change(made, dead, func(m *manifest) {
-		m.segments = without(m.segments, func(i segment.Info) bool { return gone[pieceKey(i.Name(), i.Number)] })
-		m.files = append(without(m.files, func(i archive.Info) bool { return gone[pieceKey(i.Name(), i.Number)] }), in...)
+		m.segments = without(m.segments, func(i segment.Info) bool { return removed[pieceKey(i.Name(), i.Number)] })
+		m.files = append(without(m.files, func(i archive.Info) bool { return removed[pieceKey(i.Name(), i.Number)] }), in...)
 	})
 	if err != nil {
 		return err
@@ -169,7 +169,7 @@ func (s *Store) exchange(out []*piece, in []archive.Info) error {
 	for _, info := range in {
 		add = append(add, newFilePiece(archive.Open(s.fs, s.dir, s.archiveID(), info)))
 	}
-	s.shelf.replace(add, out)
+	s.archiveFiles.replace(add, out)
 	return s.discard(out)
 }
 

@@ -65,7 +65,7 @@ func (p *Prepared) Open() (*Store, error) {
 	if s.log != nil {
 		err = errors.Join(err, s.log.Close())
 	}
-	s.shelf.close()
+	s.archiveFiles.close()
 	return nil, errors.Join(fmt.Errorf("open store in %s: %w", s.dir, err), s.lock.Close())
 }
 
@@ -111,11 +111,11 @@ func (s *Store) open(p *Prepared) (err error) {
 		return err
 	}
 	s.openArchive()
-	if s.alone != nil {
-		if err := s.alone.goOn(); err != nil {
+	if s.single != nil {
+		if err := s.single.goOn(); err != nil {
 			return err
 		}
-		s.alone = nil
+		s.single = nil
 	}
 	return s.removeLeftovers()
 }
@@ -136,15 +136,15 @@ func (p *Prepared) prepareLog(m manifest) (err error) {
 	if p.voters, err = s.readVoters(); err != nil {
 		return err
 	}
-	if !s.opt.Alone && segment.InDoubt(s.fs, s.dir, opt) {
-		s.sole.Store(false) // the image came from another replica, and is of the time when this one had no other
+	if !s.opt.SingleReplica && segment.InDoubt(s.fs, s.dir, opt) {
+		s.onlyReplica.Store(false) // the image came from another replica, and is of the time when this one had no other
 	}
-	if s.sole.Load() {
-		a, err := s.judgeAlone()
+	if s.onlyReplica.Load() {
+		a, err := s.judgeSingleReplica()
 		if err != nil {
 			return err
 		}
-		s.alone, opt.Judge = a, a.judge
+		s.single, opt.Judge = a, a.judge
 	}
 	p.log, err = segment.Prepare(s.fs, s.dir, opt)
 	return err
@@ -241,7 +241,7 @@ func (s *Store) fits() error {
 			fit = append(fit, *img)
 		} else { // it is of use only with the log behind it, whose beginning is lost
 			s.noteDamage(Damage{File: s.path(img.Name()), Kind: KindImage, Number: img.Number, Why: why})
-			s.parted = append(s.parted, *img)
+			s.discarded = append(s.discarded, *img)
 		}
 	}
 	m.images = fit
@@ -262,14 +262,14 @@ func (s *Store) fits() error {
 func (s *Store) openArchive() {
 	m := &s.man
 	for _, info := range m.segments {
-		s.shelf.add(newSegmentPiece(segment.OpenSealed(s.fs, s.dir, s.opt.Options, info), s.opt.Message))
+		s.archiveFiles.add(newSegmentPiece(segment.OpenSealed(s.fs, s.dir, s.opt.Options, info), s.opt.Message))
 		s.checkPiece(info.Name(), info.Number, info.First, info.Last+1, info.Size)
 	}
 	for _, info := range m.files {
-		s.shelf.add(newFilePiece(archive.Open(s.fs, s.dir, s.archiveID(), info)))
+		s.archiveFiles.add(newFilePiece(archive.Open(s.fs, s.dir, s.archiveID(), info)))
 		s.checkPiece(info.Name(), info.Number, info.Lo, info.Hi, info.Size)
 	}
-	s.shelf.limit = s.opt.OpenFiles
+	s.archiveFiles.limit = s.opt.OpenFiles
 }
 
 func (s *Store) checkPiece(name string, number, lo, hi uint64, size int64) {

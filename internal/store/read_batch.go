@@ -10,7 +10,7 @@ func (s *Store) Messages(refs []Ref, got func(i int, m Message, err error)) {
 		for i+n < len(refs) && refs[i+n].Index == refs[i].Index {
 			n++
 		}
-		entry := s.together(refs[i], n)
+		entry := s.sharedEntry(refs[i], n)
 		for ; n > 0; n-- {
 			m, err := s.through(entry, refs[i])
 			got(i, m, err)
@@ -19,15 +19,15 @@ func (s *Store) Messages(refs []Ref, got func(i int, m Message, err error)) {
 	}
 }
 
-// together gives the data of an entry of which n messages are to be read, or nil if they are better read one by one.
-func (s *Store) together(ref Ref, n int) segment.Payload {
+// sharedEntry gives the data of an entry of which n messages are to be read, or nil if they are better read one by one.
+func (s *Store) sharedEntry(ref Ref, n int) segment.Payload {
 	if n == 1 {
 		return nil
 	}
 	if data, err := s.log.Cached(ref.Index); err == nil && data != nil {
 		return data
 	}
-	data, err := s.near.payload(ref.Index, n, func() (segment.Payload, error) { return s.entry(ref.Index) })
+	data, err := s.entries.payload(ref.Index, n, func() (segment.Payload, error) { return s.entry(ref.Index) })
 	if err != nil {
 		return nil
 	}
@@ -43,11 +43,11 @@ func (s *Store) entry(index uint64) (segment.Payload, error) {
 	if err == nil {
 		return data, nil
 	}
-	s.shelf.covering(index, func(p *piece) bool {
+	s.archiveFiles.covering(index, func(p *piece) bool {
 		if p.segment == nil {
 			return true
 		}
-		s.shelf.touch(p)
+		s.archiveFiles.touch(p)
 		data, err = p.segment.Payload(index)
 		return err != nil
 	})

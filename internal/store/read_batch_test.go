@@ -52,7 +52,7 @@ func TestNeighboursCostOneRead(t *testing.T) {
 	require.Equal(t, 3, c.reads)
 }
 
-func TestMessagesAreReadTogetherOrAlone(t *testing.T) {
+func TestMessagesAreReadInBatchesOrOneByOne(t *testing.T) {
 	s, err := Create(newTestDisk(1).Mount(), "/store", testOptions(), testImage(10))
 	require.NoError(t, err)
 	defer s.Close()
@@ -63,7 +63,7 @@ func TestMessagesAreReadTogetherOrAlone(t *testing.T) {
 		require.Equal(t, seen, i)
 		seen++
 		if refs[i].Index == 99 {
-			require.ErrorIs(t, err, ErrGone)
+			require.ErrorIs(t, err, ErrMessageNotFound)
 			return
 		}
 		require.NoError(t, err)

@@ -288,7 +288,7 @@ func TestEntriesNobodyAgreedOnStayUnknown(t *testing.T) {
 	alive{at(20, 0): true, at(98, 4): true}.mustHave(t, s)
 	for index := uint64(100); index < 120; index++ {
 		_, err = s.Message(at(index, 0))
-		require.ErrorIs(t, err, ErrGone)
+		require.ErrorIs(t, err, ErrMessageNotFound)
 	}
 }
 

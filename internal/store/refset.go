@@ -19,6 +19,16 @@ func (s RefSet) Add(ref Ref) (added bool) {
 	return before&bit == 0
 }
 
+// Remove takes a message out of the set and reports whether it was there.
+func (s RefSet) Remove(ref Ref) (removed bool) {
+	w, bit := refWord{ref.Index, ref.Slot / 64}, uint64(1)<<(ref.Slot%64)
+	before := s[w]
+	if s[w] = before &^ bit; s[w] == 0 {
+		delete(s, w)
+	}
+	return before&bit != 0
+}
+
 // fresh adds the messages of a run and counts those that were not there before.
 func (s RefSet) fresh(run Run) (n int) {
 	for i := range run.N {

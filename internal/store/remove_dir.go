@@ -1,6 +1,7 @@
 package store
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -9,6 +10,23 @@ import (
 
 // removalStep is how much of a large file is given back to the disk at a time, see trash.go.
 const removalStep = 1 << 20
+
+// LeftSuffix ends the name of the directory of a store that was given up, until RemoveDir has removed it.
+const LeftSuffix = ".left"
+
+// GiveUp gives up a store that nobody uses any more. When it returns, no start finds anything in its directory, not even after a power cut; what is
+// left of it has the LeftSuffix.
+func GiveUp(fsys vfs.FS, dir string) error {
+	if _, err := fsys.Stat(dir + LeftSuffix); err == nil { // of an earlier time
+		if err := RemoveDir(fsys, dir+LeftSuffix, func() error { return nil }); err != nil {
+			return err
+		}
+	}
+	if err := fsys.Rename(dir, dir+LeftSuffix); err != nil {
+		return fmt.Errorf("rename %s: %w", dir, err)
+	}
+	return fsys.SyncDir(filepath.Dir(dir)) // else the removal of files may outlive a power cut, and the new name not
+}
 
 // RemoveDir removes the directory of a store that nobody uses any more, its large files bit by bit: pause is called after each step, and ends
 // the removal with its error.

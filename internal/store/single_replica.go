@@ -27,8 +27,8 @@ import (
 // lostSuffix ends the names of files by which the operator gives a file up.
 const lostSuffix = ".lost"
 
-// alone is what the only replica of a set knows before its log is opened.
-type alone struct {
+// singleReplica is what the only replica of a set knows before its log is opened.
+type singleReplica struct {
 	s      *Store
 	base   uint64                   // entry of the newest image that can be read
 	usable map[uint64]segment.Entry // behind it, and damaged
@@ -37,7 +37,7 @@ type alone struct {
 }
 
 // fix tells the operator what to do about a file.
-func (a *alone) fix(file string) string {
+func (a *singleReplica) fix(file string) string {
 	return fmt.Sprintf("this is the only replica of its set, so nobody can give it back: restore the file, or the whole data directory, from a backup of this moment; "+
 		"or, to go on without what was in it, make an empty file %s%s; nothing was changed", file, lostSuffix)
 }
@@ -46,20 +46,20 @@ func (a *alone) fix(file string) string {
 const fixRestore = "this is the only replica of its set, so nobody can give it back: restore the whole data directory from a backup; nothing was changed"
 
 // refuse is the error about a file, nil if the operator has given it up.
-func (a *alone) refuse(file string, offset int64, why string) error {
+func (a *singleReplica) refuse(file string, offset int64, why string) error {
 	if _, err := a.s.fs.Stat(file + lostSuffix); err == nil {
 		return nil
 	}
 	return &segment.DamageError{File: file, Offset: offset, Why: why, Fix: a.fix(file)}
 }
 
-// judgeAlone looks at all but the log, and makes the log's judge.
-func (s *Store) judgeAlone() (*alone, error) {
+// judgeSingleReplica looks at all but the log, and makes the log's judge.
+func (s *Store) judgeSingleReplica() (*singleReplica, error) {
 	img, err := s.LatestImage()
 	if errors.Is(err, ErrNoImage) {
 		return nil, s.withoutImage()
 	}
-	a := &alone{s: s, base: img.Index, usable: map[uint64]segment.Entry{}}
+	a := &singleReplica{s: s, base: img.Index, usable: map[uint64]segment.Entry{}}
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (s *Store) withoutImage() error {
 }
 
 // judgeArchive refuses files of the archive of which nothing can be read.
-func (a *alone) judgeArchive() error {
+func (a *singleReplica) judgeArchive() error {
 	s := a.s
 	var refused error
 	look := func(file string, err error, close func() error) error {
@@ -111,7 +111,7 @@ func (a *alone) judgeArchive() error {
 
 // awaited tells whether the only replica's file is lost as a whole, and its operator has not given it up.
 func (s *Store) awaited(p *piece) bool {
-	if !s.sole.Load() || p.check() == nil {
+	if !s.onlyReplica.Load() || p.check() == nil {
 		return false
 	}
 	return s.MayBePutBack(p.name)
@@ -121,7 +121,7 @@ func (s *Store) awaited(p *piece) bool {
 // replica may put back. It is no reason to wait if there are other replicas.
 func (s *Store) MayComeBack(ref Ref) bool {
 	found := false
-	s.shelf.covering(ref.Index, func(p *piece) bool {
+	s.archiveFiles.covering(ref.Index, func(p *piece) bool {
 		found = s.awaited(p)
 		return !found
 	})
@@ -131,7 +131,7 @@ func (s *Store) MayComeBack(ref Ref) bool {
 // MayBePutBack tells whether the operator of the only replica may put a file back that is lost as a whole. It is no reason to wait if there are
 // other replicas.
 func (s *Store) MayBePutBack(file string) bool {
-	if !s.sole.Load() {
+	if !s.onlyReplica.Load() {
 		return false
 	}
 	_, err := s.fs.Stat(s.path(filepath.Base(file) + lostSuffix))
@@ -139,7 +139,7 @@ func (s *Store) MayBePutBack(file string) bool {
 }
 
 // judge decides about the log.
-func (a *alone) judge(f *segment.Findings) error {
+func (a *singleReplica) judge(f *segment.Findings) error {
 	var refused error
 	for _, d := range f.Lost {
 		refused = errors.Join(refused, a.refuse(d.File, d.Offset, d.Why))
@@ -157,7 +157,7 @@ func (a *alone) judge(f *segment.Findings) error {
 		return err
 	}
 	for _, e := range damaged {
-		if e.Index > a.base && (e.Intact || a.mayApply(e.Entry)) { // who is alone never replaces an entry
+		if e.Index > a.base && (e.Intact || a.mayApply(e.Entry)) { // the only replica never replaces an entry
 			a.usable[e.Index] = e.Entry
 		}
 	}
@@ -168,20 +168,20 @@ func (a *alone) judge(f *segment.Findings) error {
 }
 
 // mayApply tells whether only messages of the entry are damaged.
-func (a *alone) mayApply(e segment.Entry) bool {
+func (a *singleReplica) mayApply(e segment.Entry) bool {
 	return e.Type == 0 && a.s.opt.Usable != nil && a.s.opt.Usable(e.Data)
 }
 
 // judgeHole refuses to do without entries that nothing else has the effect of.
-func (a *alone) judgeHole(h segment.Hole) error {
+func (a *singleReplica) judgeHole(h segment.Hole) error {
 	var lost []string
 	from := uint64(0)
 	for i := max(h.Lo, a.base+1); i <= h.Hi; i++ {
 		_, ok := a.usable[i]
-		switch gone := i < h.Hi && !ok; {
-		case gone && from == 0:
+		switch missing := i < h.Hi && !ok; {
+		case missing && from == 0:
 			from = i
-		case !gone && from != 0:
+		case !missing && from != 0:
 			lost, from = append(lost, fmt.Sprintf("%d to %d", from, i-1)), 0
 		}
 		if from != 0 && (a.cut == 0 || from < a.cut) {
@@ -199,7 +199,7 @@ func (a *alone) judgeHole(h segment.Hole) error {
 const mostNamed = 8
 
 // goOn makes the log whole again, as judge has found that it can be.
-func (a *alone) goOn() error {
+func (a *singleReplica) goOn() error {
 	s, log := a.s, a.s.log
 	if a.begin {
 		for _, h := range log.Holes() {
@@ -217,7 +217,7 @@ func (a *alone) goOn() error {
 }
 
 // beginAgain begins the log anew behind the image, with what it has there; what was before is in the archive.
-func (a *alone) beginAgain() error {
+func (a *singleReplica) beginAgain() error {
 	s := a.s
 	m := s.manifest()
 	i := slices.IndexFunc(m.images, func(i image) bool { return i.Index == a.base })

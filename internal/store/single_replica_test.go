@@ -14,9 +14,9 @@ import (
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
-func aloneOptions() Options {
+func singleReplicaOptions() Options {
 	o := oldOptions()
-	o.Alone, o.Usable = true, usableTestEntry
+	o.SingleReplica, o.Usable = true, usableTestEntry
 	return o
 }
 
@@ -57,7 +57,7 @@ func TestOnlyReplicaGoesOnWithoutDamagedMessages(t *testing.T) {
 				rot(t, disk, ref)
 			}
 			for range 2 {
-				s, err := Open(disk.Mount(), "set", aloneOptions())
+				s, err := Open(disk.Mount(), "set", singleReplicaOptions())
 				require.NoError(t, err)
 				require.Empty(t, s.Log().Holes())
 				require.Equal(t, uint64(529), s.Log().LastIndex())
@@ -67,7 +67,7 @@ func TestOnlyReplicaGoesOnWithoutDamagedMessages(t *testing.T) {
 				require.NoError(t, err)
 				require.NoError(t, s.Close())
 			}
-			s, err := Open(disk.Mount(), "set", aloneOptions())
+			s, err := Open(disk.Mount(), "set", singleReplicaOptions())
 			require.NoError(t, err)
 			require.NoError(t, s.Log().Append(testEntries(2, 530, 540), segment.HardState{Term: 2, Commit: 539}, true))
 			for range 2 { // the log lets go of everything; what is damaged is written anew without it
@@ -102,13 +102,13 @@ func TestOnlyReplicaGivesUpWhatItsOperatorGivesUp(t *testing.T) {
 		t.Run(f.what, func(t *testing.T) {
 			disk := d.whole.Clone(nil)
 			require.NoError(t, disk.Vanish(f.name))
-			_, err := Open(disk.Mount(), "set", aloneOptions())
+			_, err := Open(disk.Mount(), "set", singleReplicaOptions())
 			var refused *segment.DamageError
 			require.ErrorAs(t, err, &refused)
 			require.Equal(t, f.name, "/"+refused.File)
 			require.Contains(t, refused.Fix, refused.File+lostSuffix)
 			require.NoError(t, vfs.WriteFile(disk.Mount(), f.name+lostSuffix))
-			s, err := Open(disk.Mount(), "set", aloneOptions())
+			s, err := Open(disk.Mount(), "set", singleReplicaOptions())
 			require.NoError(t, err)
 			require.Equal(t, want, s.Log().LastIndex())
 			require.LessOrEqual(t, s.Log().HardState().Commit, want)
@@ -126,7 +126,7 @@ func TestOnlyReplicaGivesUpWhatItsOperatorGivesUp(t *testing.T) {
 				require.NoError(t, err)
 			}
 			require.NoError(t, s.Close())
-			s, err = Open(disk.Mount(), "set", aloneOptions())
+			s, err = Open(disk.Mount(), "set", singleReplicaOptions())
 			require.NoError(t, err)
 			require.NotContains(t, disk.Files(), f.name+lostSuffix)
 			require.Equal(t, lost, d.unreadable(s))
@@ -155,14 +155,14 @@ func TestCrashWhileTheOnlyReplicaBeginsItsLogAnew(t *testing.T) {
 				}
 				return nil
 			})
-			s, err := Open(disk.Mount(), "set", aloneOptions())
+			s, err := Open(disk.Mount(), "set", singleReplicaOptions())
 			done = left > 0
 			if err == nil {
 				_ = s.Close() // the crash may be in it
 			}
 			disk.OnOp(nil)
 			disk.Crash(mode)
-			s, err = Open(disk.Mount(), "set", aloneOptions())
+			s, err = Open(disk.Mount(), "set", singleReplicaOptions())
 			require.NoError(t, err, "operation %d, %v", n, mode)
 			require.Equal(t, uint64(529), s.Log().LastIndex(), "operation %d, %v", n, mode)
 			require.Equal(t, []Ref{at(203, 0), at(453, 3)}, d.unreadable(s), "operation %d, %v", n, mode)
@@ -182,19 +182,19 @@ func TestOnlyReplicaGoesOnWithWhatIsLeftOfAShortenedSegment(t *testing.T) {
 	require.NoError(t, f.Truncate(8000)) // some of its entries
 	require.NoError(t, f.Sync())
 	require.NoError(t, f.Close())
-	_, err = Open(disk.Mount(), "set", aloneOptions())
+	_, err = Open(disk.Mount(), "set", singleReplicaOptions())
 	var refused *segment.DamageError
 	require.ErrorAs(t, err, &refused)
 	require.Contains(t, refused.Fix, refused.File+lostSuffix)
 	require.NoError(t, vfs.WriteFile(disk.Mount(), name+lostSuffix))
-	s, err := Open(disk.Mount(), "set", aloneOptions())
+	s, err := Open(disk.Mount(), "set", singleReplicaOptions())
 	require.NoError(t, err)
 	last := s.Log().LastIndex()
 	require.Greater(t, last, uint64(499))
 	require.Less(t, last, uint64(529))
 	require.NoError(t, s.Log().Append(testEntries(2, last+1, last+4), segment.HardState{Term: 2, Commit: last + 1}, true))
 	require.NoError(t, s.Close())
-	s, err = Open(disk.Mount(), "set", aloneOptions())
+	s, err = Open(disk.Mount(), "set", singleReplicaOptions())
 	require.NoError(t, err)
 	require.NoError(t, s.Close())
 }
@@ -215,7 +215,7 @@ func TestWhatTheOnlyReplicaRefuses(t *testing.T) {
 			t.Run(f.what+" "+how, func(t *testing.T) {
 				disk := d.whole.Clone(nil)
 				require.NoError(t, harm(disk, f.name))
-				s, err := Open(disk.Mount(), "set", aloneOptions())
+				s, err := Open(disk.Mount(), "set", singleReplicaOptions())
 				if slices.Contains(free, f.what) || how == "damaged" {
 					require.NoError(t, err)
 					require.Equal(t, uint64(529), s.Log().LastIndex(), "nothing confirmed is lost")
@@ -233,7 +233,7 @@ func TestWhatTheOnlyReplicaRefuses(t *testing.T) {
 
 // TestRefusalOffersNothingThatHasNoEffect: a directory that is there cannot be given up by a file beside it.
 func TestRefusalOffersNothingThatHasNoEffect(t *testing.T) {
-	a := &alone{s: &Store{fs: vfs.NewDisk(nil).Mount(), dir: "set"}, base: 10}
+	a := &singleReplica{s: &Store{fs: vfs.NewDisk(nil).Mount(), dir: "set"}, base: 10}
 	err := a.judge(&segment.Findings{First: 20})
 	var refused *segment.DamageError
 	require.ErrorAs(t, err, &refused)
@@ -251,15 +251,15 @@ func TestImageSaysWhoIsTheOnlyReplica(t *testing.T) {
 		}
 		return list
 	}
-	for membership, alone := range map[string]bool{"1": true, "123": false, "3": false} {
+	for membership, single := range map[string]bool{"1": true, "123": false, "3": false} {
 		t.Run(membership, func(t *testing.T) {
 			disk, opt := newTestDisk(1), testOptions()
-			opt.Voters, opt.Alone = voters, !alone
+			opt.Voters, opt.SingleReplica = voters, !single
 			boot := testImage(10)
 			boot.ConfState = []byte(membership)
 			s, err := Create(disk.Mount(), "set", opt, boot)
 			require.NoError(t, err)
-			require.Equal(t, alone, s.MayBePutBack("0000000001.seg"))
+			require.Equal(t, single, s.MayBePutBack("0000000001.seg"))
 			mustAppend(t, s, 11, 300)
 			require.NoError(t, s.Close())
 
@@ -271,7 +271,7 @@ func TestImageSaysWhoIsTheOnlyReplica(t *testing.T) {
 			whole := disk.Clone(nil)
 			require.NoError(t, disk.Vanish("set/0000000001.seg"))
 			s, err = Open(disk.Mount(), "set", opt)
-			if alone {
+			if single {
 				require.ErrorContains(t, err, "only replica")
 			} else {
 				require.NoError(t, err)

@@ -312,7 +312,7 @@ func (s *Store) beginBehind(img image, made []string, hs segment.HardState, tail
 		return err
 	}
 	for _, info := range join {
-		s.shelf.add(newSegmentPiece(segment.OpenSealed(s.fs, s.dir, s.opt.Options, info), s.opt.Message))
+		s.archiveFiles.add(newSegmentPiece(segment.OpenSealed(s.fs, s.dir, s.opt.Options, info), s.opt.Message))
 	}
 	s.sweep()
 	return nil

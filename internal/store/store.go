@@ -50,8 +50,8 @@ import (
 var (
 	// ErrNotExist says that there is no store in the directory, or one whose creation was not finished.
 	ErrNotExist = fs.ErrNotExist
-	// ErrGone says that no file holds the message: it is dead, or was lost.
-	ErrGone = errors.New("the message is in no file of this replica")
+	// ErrMessageNotFound says that no file holds the message: it is dead, or was lost.
+	ErrMessageNotFound = errors.New("the message is in no file of this replica")
 	// ErrNotDurable says that an image is of an entry that the log has not on the disk yet.
 	ErrNotDurable = errors.New("the image is ahead of the durable log")
 	// ErrNoImage says that no image can be read: the replica must be filled from its peers.
@@ -93,8 +93,8 @@ type Options struct {
 	// Voters reads from the membership in an image (checkpoint.Image.ConfState) who votes in the set; nil if it cannot be read. The only
 	// replica of a set refuses to go on without what is lost, unless only messages are damaged or the operator says so (single_replica.go).
 	Voters func(membership []byte) []uint64
-	// Alone says that the set has no other replica, as long as no image tells who votes.
-	Alone bool
+	// SingleReplica says that the set has no other replica, as long as no image tells who votes.
+	SingleReplica bool
 	// Usable tells whether the data of an ordinary entry (type 0) that is not what was written can be applied all the same: only
 	// messages in it are damaged. Nil: it never can.
 	Usable func(data []byte) bool
@@ -117,28 +117,28 @@ type Store struct {
 	lock  io.Closer
 	log   *segment.Log
 
-	shelf      shelf
-	near       near
-	adding     *archive.Writer
-	damage     []Damage    // found by Open
-	remade     bool        // the root was made anew, by Open or before
-	incomplete bool        // and it was not looked yet what it lacks; belongs to the jobs of class Maintenance
-	alone      *alone      // of Open; nil: there are other replicas
-	sole       atomic.Bool // there are no other replicas, by the newest image
+	archiveFiles archiveFiles
+	entries      entryCache
+	adding       *archive.Writer
+	damage       []Damage       // found by Open
+	remade       bool           // the root was made anew, by Open or before
+	incomplete   bool           // and it was not looked yet what it lacks; belongs to the jobs of class Maintenance
+	single       *singleReplica // of Open; nil: there are other replicas
+	onlyReplica  atomic.Bool    // there are no other replicas, by the newest image
 
 	ballast sync.Mutex  // held while its files change
 	spared  atomic.Bool // the set can do without this replica: see Spare
 	running atomic.Bool // Open is over
-	gone    gone
+	trashed trashQueue
 
 	mu   sync.Mutex
 	man  manifest
 	next uint64 // number of the next file
 	pins map[uint64]int
-	// parted are images that do not count any more and whose files may be there still: the manifest calls them dead.
-	parted []image
-	dead   map[string]bool // files that do not count any more and may be there still
-	loss   map[uint64]bool // archive pieces that are missing or not what they should be, by key
+	// discarded are images that do not count any more and whose files may be there still: the manifest calls them dead.
+	discarded []image
+	dead      map[string]bool // files that do not count any more and may be there still
+	loss      map[uint64]bool // archive pieces that are missing or not what they should be, by key
 
 	newestIndex atomic.Uint64
 }
@@ -170,7 +170,7 @@ func newStore(fsys vfs.FS, dir string, opt Options, lock io.Closer) *Store {
 	}
 	s := &Store{dir: dir, opt: opt, lock: lock, next: 1, pins: map[uint64]int{}, dead: map[string]bool{}, loss: map[uint64]bool{}}
 	s.opt.Room = s.roomForLog
-	s.sole.Store(opt.Alone)
+	s.onlyReplica.Store(opt.SingleReplica)
 	s.files = vfs.Watch(fsys)
 	s.fs = Readable(s.files, opt.Logger)
 	return s
@@ -207,7 +207,7 @@ func Create(fsys vfs.FS, dir string, opt Options, boot Image) (*Store, error) {
 // from the moment on at which there is a directory. The errors, and what a crash leaves, are as with Create. The only replica of a
 // set is refused: nobody could fill it.
 func CreateLost(fsys vfs.FS, dir string, opt Options) (*Store, error) {
-	if opt.Alone {
+	if opt.SingleReplica {
 		return nil, fmt.Errorf("create store in %s: this is the only replica of its set, so nobody can fill it", dir)
 	}
 	return create(fsys, dir, opt, func(s *Store) ([]image, *segment.Log, error) {
@@ -294,7 +294,7 @@ func (s *Store) NewestIndex() uint64 { return s.newestIndex.Load() }
 
 // Size is how many bytes the files of the log and those of the archive take.
 func (s *Store) Size() (log, archive int64) {
-	for _, p := range s.shelf.pieces() {
+	for _, p := range s.archiveFiles.pieces() {
 		archive += p.size
 	}
 	return s.log.Size(), archive
@@ -305,5 +305,5 @@ func (s *Store) Close() error {
 	if s.adding != nil {
 		s.adding.Abort()
 	}
-	return errors.Join(s.log.Close(), s.shelf.close(), s.lock.Close())
+	return errors.Join(s.log.Close(), s.archiveFiles.close(), s.lock.Close())
 }

@@ -142,7 +142,7 @@ func TestLifeOfAStore(t *testing.T) {
 	require.LessOrEqual(t, s.Log().FirstIndex(), uint64(101))
 	live.mustHave(t, s)
 	_, err = s.Message(at(52, 0))
-	require.ErrorIs(t, err, ErrGone)
+	require.ErrorIs(t, err, ErrMessageNotFound)
 	first := s.Log().FirstIndex()
 	require.NoError(t, s.Close())
 	_, err = Create(disk.Mount(), "data/set-4", testOptions(), testImage(10))
@@ -200,7 +200,7 @@ func TestInstallGoesOnBehindTheImage(t *testing.T) {
 		require.Equal(t, "machine of another", string(img.Data()))
 		live.mustHave(t, s)
 		_, err = s.Message(at(105, 0)) // of an entry the set never agreed on
-		require.ErrorIs(t, err, ErrGone)
+		require.ErrorIs(t, err, ErrMessageNotFound)
 		disk.Crash(vfs.LoseAll)
 		s, err = Open(disk.Mount(), "set", testOptions())
 		require.NoError(t, err)

@@ -24,38 +24,38 @@ import (
 //
 // A disk that is getting full gets everything back at once.
 
-// goneSuffix ends the names of dead files that go bit by bit. They are TempSuffix's too: every version takes them for leftovers.
-const goneSuffix = ".gone" + vfs.TempSuffix
+// trashSuffix ends the names of dead files that go bit by bit. They are TempSuffix's too: every version takes them for leftovers.
+const trashSuffix = ".gone" + vfs.TempSuffix
 
 const (
-	// goneSteps is in how many steps a file as long as a segment goes, and minGoneStep the least that is worth one: a block.
-	goneSteps   = 64
-	minGoneStep = 4 << 10
-	// goneWeight is how many bytes may be given back in the time in which maintenance writes one: at 64 MiB/s a step of 1 MiB
+	// truncateSteps is in how many steps a file as long as a segment goes, and minTruncateStep the least that is worth one: a block.
+	truncateSteps   = 64
+	minTruncateStep = 4 << 10
+	// truncateWeight is how many bytes may be given back in the time in which maintenance writes one: at 64 MiB/s a step of 1 MiB
 	// every 4 ms, with which a sync beside it takes hardly longer than without.
-	goneWeight = 4
-	// goneUsual is how many dead segments there may be at this pace, those of one image at the top speed of one set. With more, it
+	truncateWeight = 4
+	// usualTrash is how many dead segments there may be at this pace, those of one image at the top speed of one set. With more, it
 	// is as much faster, so that the time it takes to remove them grows only with the logarithm of their number.
-	goneUsual = 4
+	usualTrash = 4
 )
 
-// gone is the dead files that are being removed.
-type gone struct {
+// trashQueue is the dead files that are being removed.
+type trashQueue struct {
 	mu    sync.Mutex
-	files []goneFile
+	files []trashFile
 	bytes int64 // of files, and what is left of the one that is being made shorter
 	named bool  // the new names may not be durable yet
 
 	tight atomic.Bool // the disk is getting full
 }
 
-// goneFile is a dead file under its new name, and how long it still is.
-type goneFile struct {
+// trashFile is a dead file under its new name, and how long it still is.
+type trashFile struct {
 	name string
 	size int64
 }
 
-func (g *gone) put(files ...goneFile) {
+func (g *trashQueue) put(files ...trashFile) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, f := range files {
@@ -65,7 +65,7 @@ func (g *gone) put(files ...goneFile) {
 }
 
 // take takes the file that waits longest; it still counts.
-func (g *gone) take() (f goneFile, ok bool) {
+func (g *trashQueue) take() (f trashFile, ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.files) == 0 {
@@ -77,7 +77,7 @@ func (g *gone) take() (f goneFile, ok bool) {
 }
 
 // less counts bytes off and returns how many are left of all.
-func (g *gone) less(n int64) int64 {
+func (g *trashQueue) less(n int64) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.bytes -= n
@@ -85,9 +85,9 @@ func (g *gone) less(n int64) int64 {
 }
 
 // Tight says whether the disk is getting full: then what is dead is removed as fast as the disk can. Any goroutine may call it.
-func (s *Store) Tight(on bool) { s.gone.tight.Store(on) }
+func (s *Store) Tight(on bool) { s.trashed.tight.Store(on) }
 
-func (s *Store) goneStep() int64 { return max(s.fileLimit()/goneSteps, minGoneStep) }
+func (s *Store) truncateStep() int64 { return max(s.fileLimit()/truncateSteps, minTruncateStep) }
 
 // trash removes a dead file that is small, and gives another one its new name.
 func (s *Store) trash(name string) error {
@@ -95,22 +95,22 @@ func (s *Store) trash(name string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	f := goneFile{name + goneSuffix, info.Size}
-	if err != nil || info.Size <= s.goneStep() || s.fs.Rename(s.path(name), s.path(f.name)) != nil {
+	f := trashFile{name + trashSuffix, info.Size}
+	if err != nil || info.Size <= s.truncateStep() || s.fs.Rename(s.path(name), s.path(f.name)) != nil {
 		return s.removeFile(name)
 	}
-	s.gone.mu.Lock()
-	s.gone.named = true
-	s.gone.mu.Unlock()
-	s.gone.put(f)
+	s.trashed.mu.Lock()
+	s.trashed.named = true
+	s.trashed.mu.Unlock()
+	s.trashed.put(f)
 	return nil
 }
 
-// unearth goes on with a file that was buried before the store was opened.
-func (s *Store) unearth(name string) error {
+// resumeTrash goes on with a file that was put into the trash before the store was opened.
+func (s *Store) resumeTrash(name string) error {
 	info, err := s.fs.Stat(s.path(name))
 	if err == nil {
-		s.gone.put(goneFile{name, info.Size})
+		s.trashed.put(trashFile{name, info.Size})
 	}
 	return err
 }
@@ -122,18 +122,18 @@ func (s *Store) removeFile(name string) error {
 	return nil
 }
 
-// removeGone removes what was buried. throttle is told of the bytes written that it is worth; after its error the rest waits for the
+// removeTrash empties the trash step by step. throttle is told of the bytes written that it is worth; after its error the rest waits for the
 // next time, and so does what cannot be removed. One goroutine at a time calls it.
-func (s *Store) removeGone(throttle func(bytes int) error) error {
-	var stay []goneFile
+func (s *Store) removeTrash(throttle func(bytes int) error) error {
+	var stay []trashFile
 	defer func() {
 		for _, f := range stay {
-			s.gone.less(f.size) // it has counted all the time
+			s.trashed.less(f.size) // it has counted all the time
 		}
-		s.gone.put(stay...)
+		s.trashed.put(stay...)
 	}()
 	for {
-		f, ok := s.gone.take()
+		f, ok := s.trashed.take()
 		if !ok {
 			return nil
 		}
@@ -146,14 +146,14 @@ func (s *Store) removeGone(throttle func(bytes int) error) error {
 			stay = append(stay, f)
 			continue
 		}
-		s.gone.less(f.size)
+		s.trashed.less(f.size)
 	}
 }
 
 // shorten makes a file shorter, step by step, until it may be removed: at once if it must be left whole or the disk is full, or if
 // it cannot be done. The error is throttle's.
-func (s *Store) shorten(f *goneFile, throttle func(bytes int) error) error {
-	if s.gone.tight.Load() || !s.ours(f.name) || s.syncNames() != nil {
+func (s *Store) shorten(f *trashFile, throttle func(bytes int) error) error {
+	if s.trashed.tight.Load() || !s.ours(f.name) || s.syncNames() != nil {
 		return nil
 	}
 	file, err := s.fs.OpenFile(s.path(f.name), os.O_RDWR, 0)
@@ -161,15 +161,15 @@ func (s *Store) shorten(f *goneFile, throttle func(bytes int) error) error {
 		return nil
 	}
 	defer file.Close()
-	for step := s.goneStep(); !s.gone.tight.Load(); {
-		if err := throttle(stepWorth(step, s.gone.less(0), s.fileLimit())); err != nil {
+	for step := s.truncateStep(); !s.trashed.tight.Load(); {
+		if err := throttle(stepWorth(step, s.trashed.less(0), s.fileLimit())); err != nil {
 			return err
 		}
 		next := (f.size - 1) / step * step // whole blocks
 		if next <= 0 || file.Truncate(next) != nil {
 			break
 		}
-		s.gone.less(f.size - next)
+		s.trashed.less(f.size - next)
 		f.size = next
 	}
 	return nil
@@ -177,11 +177,11 @@ func (s *Store) shorten(f *goneFile, throttle func(bytes int) error) error {
 
 // stepWorth is how many bytes written a step counts for, with so many bytes waiting.
 func stepWorth(step, waiting, segment int64) int {
-	usual := goneUsual * segment
-	return int(float64(step) / goneWeight * float64(usual) / float64(max(usual, waiting)))
+	usual := usualTrash * segment
+	return int(float64(step) / truncateWeight * float64(usual) / float64(max(usual, waiting)))
 }
 
-// ours tells whether nobody else needs the bytes of a buried file: none of our goroutines, and no other name, as a backup may have
+// ours tells whether nobody else needs the bytes of a file in the trash: none of our goroutines, and no other name, as a backup may have
 // made it.
 func (s *Store) ours(name string) bool {
 	info, err := s.fs.Stat(s.path(name))
@@ -190,36 +190,36 @@ func (s *Store) ours(name string) bool {
 
 // syncNames makes the new names durable.
 func (s *Store) syncNames() error {
-	s.gone.mu.Lock()
-	named := s.gone.named
-	s.gone.named = false
-	s.gone.mu.Unlock()
+	s.trashed.mu.Lock()
+	named := s.trashed.named
+	s.trashed.named = false
+	s.trashed.mu.Unlock()
 	if !named {
 		return nil
 	}
 	err := s.fs.SyncDir(s.dir)
 	if err != nil {
-		s.gone.mu.Lock()
-		s.gone.named = true
-		s.gone.mu.Unlock()
+		s.trashed.mu.Lock()
+		s.trashed.named = true
+		s.trashed.mu.Unlock()
 	}
 	return err
 }
 
-// dropGone gives what was buried back to the disk at once, and reports whether there was anything. Any goroutine may call it.
-func (s *Store) dropGone() bool {
-	s.gone.mu.Lock()
-	files := s.gone.files
-	s.gone.files = nil
+// dropTrash gives the trash back to the disk at once, and reports whether there was anything. Any goroutine may call it.
+func (s *Store) dropTrash() bool {
+	s.trashed.mu.Lock()
+	files := s.trashed.files
+	s.trashed.files = nil
 	for _, f := range files {
-		s.gone.bytes -= f.size
+		s.trashed.bytes -= f.size
 	}
-	s.gone.mu.Unlock()
+	s.trashed.mu.Unlock()
 	freed := false
 	for _, f := range files {
 		if err := s.removeFile(f.name); err != nil {
 			s.logger().Warn("a file that is not needed any more cannot be removed yet", "file", s.path(f.name), "error", err)
-			s.gone.put(f)
+			s.trashed.put(f)
 			continue
 		}
 		freed = true
@@ -231,7 +231,7 @@ func (s *Store) dropGone() bool {
 // was any. last: also of that which is only for what makes room. Any goroutine may call it.
 func (s *Store) MakeRoom(last bool) bool {
 	if last {
-		return s.dropGone() || s.dropBallast(0)
+		return s.dropTrash() || s.dropBallast(0)
 	}
-	return s.dropGone() || s.dropBallast(lastFiles)
+	return s.dropTrash() || s.dropBallast(lastFiles)
 }

@@ -17,17 +17,17 @@ import (
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
-// goneOptions make segments of sixteen steps.
-func goneOptions() Options {
+// trashOptions make segments of sixteen steps.
+func trashOptions() Options {
 	o := testOptions()
-	o.SegmentSize = 16 * minGoneStep
+	o.SegmentSize = 16 * minTruncateStep
 	return o
 }
 
 // withDeadFiles is a store with segments in the archive of which no message lives any more once Maintain is told so.
 func withDeadFiles(t *testing.T, fsys vfs.FS, dir string) *Store {
 	t.Helper()
-	s, err := Create(fsys, dir, goneOptions(), testImage(10))
+	s, err := Create(fsys, dir, trashOptions(), testImage(10))
 	require.NoError(t, err)
 	mustAppend(t, s, 11, 600)
 	require.NoError(t, s.SaveImage(testImage(598)))
@@ -57,13 +57,13 @@ func TestDeadFilesGoBitByBit(t *testing.T) {
 	synced := false
 	disk.OnOp(func(op vfs.Op) error {
 		switch {
-		case op.Kind == vfs.OpRename && strings.HasSuffix(op.To, goneSuffix):
+		case op.Kind == vfs.OpRename && strings.HasSuffix(op.To, trashSuffix):
 			synced = false
 		case op.Kind == vfs.OpSyncDir:
 			synced = true
-		case op.Kind == vfs.OpResize && strings.HasSuffix(op.Name, goneSuffix):
+		case op.Kind == vfs.OpResize && strings.HasSuffix(op.Name, trashSuffix):
 			require.True(t, synced, "a file is made shorter that may have its old name after a crash")
-			name := strings.TrimSuffix(op.Name, goneSuffix)
+			name := strings.TrimSuffix(op.Name, trashSuffix)
 			sizes[name] = append(sizes[name], op.Off)
 		}
 		return nil
@@ -81,20 +81,20 @@ func TestDeadFilesGoBitByBit(t *testing.T) {
 	for _, name := range dead {
 		require.Len(t, sizes[name], 15, name)
 		for i, size := range sizes[name] {
-			require.Equal(t, int64(15-i)*minGoneStep, size, name)
+			require.Equal(t, int64(15-i)*minTruncateStep, size, name)
 		}
 		require.Equal(t, int64(-1), disk.Size(name))
 	}
 	require.GreaterOrEqual(t, len(told), 16*len(dead))
-	require.Empty(t, filesWith(disk, goneSuffix))
-	require.Zero(t, s.gone.less(0))
+	require.Empty(t, filesWith(disk, trashSuffix))
+	require.Zero(t, s.trashed.less(0))
 	last().mustHave(t, s)
 }
 
 // TestSmallDeadFilesGoAtOnce: there is nothing to be spread out.
 func TestSmallDeadFilesGoAtOnce(t *testing.T) {
 	disk := newTestDisk(1)
-	s, err := Create(disk.Mount(), "set", goneOptions(), testImage(10))
+	s, err := Create(disk.Mount(), "set", trashOptions(), testImage(10))
 	require.NoError(t, err)
 	mustAppend(t, s, 11, 14)
 	disk.OnOp(func(op vfs.Op) error {
@@ -122,7 +122,7 @@ func TestPowerCutsWhileDeadFilesGo(t *testing.T) {
 		if op.Kind.Changes() {
 			cuts = append(cuts, cut{disk.Fork(rand.New(rand.NewPCG(0, 0))), op})
 		}
-		if op.Kind == vfs.OpResize && strings.HasSuffix(op.Name, goneSuffix) {
+		if op.Kind == vfs.OpResize && strings.HasSuffix(op.Name, trashSuffix) {
 			resized++
 		}
 		return nil
@@ -137,8 +137,8 @@ func TestPowerCutsWhileDeadFilesGo(t *testing.T) {
 			where := fmt.Sprintf("%v before operation %d (%v of %s at %d), way %d", mode, c.op.N, c.op.Kind, c.op.Name, c.op.Off, way)
 			disk := c.disk.Fork(rng)
 			disk.Crash(mode)
-			opt, rootless := goneOptions(), way >= 5
-			opt.Rand, opt.Alone = rand.NewChaCha8([32]byte{byte(way), 7}), way%2 == 0
+			opt, rootless := trashOptions(), way >= 5
+			opt.Rand, opt.SingleReplica = rand.NewChaCha8([32]byte{byte(way), 7}), way%2 == 0
 			if rootless {
 				require.NoError(t, disk.Vanish("/set/"+manifestName), where)
 			}
@@ -153,7 +153,7 @@ func TestPowerCutsWhileDeadFilesGo(t *testing.T) {
 			last().mustHave(t, s)
 			_, err = s.Maintain(last(), 1<<60, noThrottle)
 			require.NoError(t, err, where)
-			require.Empty(t, filesWith(disk, goneSuffix), where)
+			require.Empty(t, filesWith(disk, trashSuffix), where)
 			require.LessOrEqual(t, len(filesWith(disk, ".seg")), 3, where)
 			last().mustHave(t, s)
 			require.NoError(t, s.Close(), where)
@@ -176,30 +176,30 @@ func TestRemovingGoesOnWhereItStopped(t *testing.T) {
 	}
 	_, err := s.Maintain(last(), 1<<60, stopAt(5))
 	require.ErrorIs(t, err, stop)
-	left := filesWith(disk, goneSuffix)
+	left := filesWith(disk, trashSuffix)
 	require.Greater(t, len(left), 2)
-	require.Equal(t, int64(12*minGoneStep), disk.Size(left[0]))
+	require.Equal(t, int64(12*minTruncateStep), disk.Size(left[0]))
 	waiting := int64(0)
 	for _, name := range left {
 		waiting += disk.Size(name)
 	}
-	require.Equal(t, waiting, s.gone.less(0))
+	require.Equal(t, waiting, s.trashed.less(0))
 	_, err = s.Maintain(last(), 1<<60, stopAt(5)) // it is the turn of the next one
 	require.ErrorIs(t, err, stop)
 	require.NoError(t, s.Close())
 
-	s, err = Open(disk.Mount(), "set", goneOptions())
+	s, err = Open(disk.Mount(), "set", trashOptions())
 	require.NoError(t, err)
-	require.Less(t, s.gone.less(0), waiting)
-	require.Greater(t, s.gone.less(0), waiting-5*minGoneStep)
+	require.Less(t, s.trashed.less(0), waiting)
+	require.Greater(t, s.trashed.less(0), waiting-5*minTruncateStep)
 	foreign, leftovers, err := s.Strangers(disk.Mount())
 	require.NoError(t, err)
 	require.Empty(t, foreign)
 	require.Len(t, leftovers, len(left))
 	_, err = s.Maintain(last(), 1<<60, noThrottle)
 	require.NoError(t, err)
-	require.Empty(t, filesWith(disk, goneSuffix))
-	require.Zero(t, s.gone.less(0))
+	require.Empty(t, filesWith(disk, trashSuffix))
+	require.Zero(t, s.trashed.less(0))
 }
 
 // begunReads is a file system on which the next read of a body in some file ends only when it is let go. As in the kernel, closing the file
@@ -246,10 +246,10 @@ func TestDeadFileThatIsReadStaysWhole(t *testing.T) {
 	b := &begunReads{FS: vfs.OS(), begun: make(chan struct{}), goOn: make(chan struct{})}
 	s := withDeadFiles(t, b, dir)
 	ref := Ref{}
-	s.shelf.covering(100, func(p *piece) bool {
+	s.archiveFiles.covering(100, func(p *piece) bool {
 		ref = at(100, 3)
 		require.NotNil(t, p.segment)
-		_, err := p.get(at(100, 0), &s.near) // its table is in memory from now on
+		_, err := p.get(at(100, 0), &s.entries) // its table is in memory from now on
 		require.NoError(t, err)
 		b.of.Store(&p.name)
 		return false
@@ -271,7 +271,7 @@ func TestDeadFileThatIsReadStaysWhole(t *testing.T) {
 	require.Positive(t, steps, "those that nobody reads went bit by bit")
 	names, err := vfs.OS().ReadDir(dir)
 	require.NoError(t, err)
-	require.NotContains(t, strings.Join(names, " "), goneSuffix)
+	require.NotContains(t, strings.Join(names, " "), trashSuffix)
 	close(b.goOn)
 	got := <-read
 	require.NoError(t, got.err)
@@ -283,7 +283,7 @@ func TestDeadFileThatIsReadStaysWhole(t *testing.T) {
 func TestDeadFileWithAnotherNameStaysWhole(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "set")
 	s := withDeadFiles(t, vfs.OS(), dir)
-	name := s.shelf.pieces()[1].name
+	name := s.archiveFiles.pieces()[1].name
 	backup := filepath.Join(filepath.Dir(dir), "backup")
 	require.NoError(t, os.Link(filepath.Join(dir, name), backup))
 	before, err := os.ReadFile(backup)
@@ -309,7 +309,7 @@ func TestFullDiskGetsDeadFilesAtOnce(t *testing.T) {
 		s.Tight(true)
 		_, err := s.Maintain(last(), 1<<60, never)
 		require.NoError(t, err)
-		require.Empty(t, filesWith(disk, goneSuffix))
+		require.Empty(t, filesWith(disk, trashSuffix))
 	})
 	t.Run("in between", func(t *testing.T) {
 		disk := newTestDisk(1)
@@ -323,7 +323,7 @@ func TestFullDiskGetsDeadFilesAtOnce(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Equal(t, 3, waited)
-		require.Empty(t, filesWith(disk, goneSuffix))
+		require.Empty(t, filesWith(disk, trashSuffix))
 	})
 	t.Run("when room is needed", func(t *testing.T) {
 		disk := newTestDisk(1)
@@ -332,13 +332,13 @@ func TestFullDiskGetsDeadFilesAtOnce(t *testing.T) {
 		stop := errors.New("stop")
 		_, err := s.Maintain(last(), 1<<60, func(int) error { return stop })
 		require.ErrorIs(t, err, stop)
-		gone := filesWith(disk, goneSuffix)
-		require.NotEmpty(t, gone)
+		waiting := filesWith(disk, trashSuffix)
+		require.NotEmpty(t, waiting)
 		disk.SetBudget(disk.Used())
-		for i := uint64(600); len(filesWith(disk, goneSuffix)) > 0; i++ {
+		for i := uint64(600); len(filesWith(disk, trashSuffix)) > 0; i++ {
 			require.NoError(t, s.Log().Append(testEntries(1, i, i+1), segment.HardState{Term: 1, Commit: i - 1}, true))
 		}
-		require.Zero(t, s.gone.less(0))
+		require.Zero(t, s.trashed.less(0))
 		require.Len(t, filesWith(disk, ballastName(0)), 1)
 		require.Len(t, filesWith(disk, ballastName(ballastFiles-1)), 1, "the ballast is not touched while there is something dead")
 		require.True(t, s.MakeRoom(false))
@@ -352,7 +352,7 @@ func TestWhatCannotBeRemovedIsTriedAgain(t *testing.T) {
 	s := withDeadFiles(t, disk.Mount(), "set")
 	first := true
 	disk.OnOp(func(op vfs.Op) error {
-		if first && strings.HasSuffix(op.Name, goneSuffix) && op.Kind == vfs.OpRemove {
+		if first && strings.HasSuffix(op.Name, trashSuffix) && op.Kind == vfs.OpRemove {
 			first = false
 			return errors.New("not now")
 		}
@@ -363,8 +363,8 @@ func TestWhatCannotBeRemovedIsTriedAgain(t *testing.T) {
 	require.False(t, first)
 	_, err = s.Maintain(alive{}, 1<<60, noThrottle)
 	require.NoError(t, err)
-	require.Empty(t, filesWith(disk, goneSuffix))
-	require.Zero(t, s.gone.less(0))
+	require.Empty(t, filesWith(disk, trashSuffix))
+	require.Zero(t, s.trashed.less(0))
 }
 
 // TestPaceOfRemoving: few dead files go gently; however many there are, they take little longer, so they cannot pile up.
@@ -379,15 +379,15 @@ func TestPaceOfRemoving(t *testing.T) {
 	}
 	require.Equal(t, 256<<10, stepWorth(step, segment, segment), "4 ms")
 	require.InDelta(t, 0.25, seconds(1), 0.01)
-	require.InDelta(t, 1, seconds(goneUsual), 0.01)
-	for files := goneUsual; files <= 4096; files *= 2 {
-		require.LessOrEqual(t, seconds(files), 1.01+math.Log(float64(files)/goneUsual), "%d segments", files)
+	require.InDelta(t, 1, seconds(usualTrash), 0.01)
+	for files := usualTrash; files <= 4096; files *= 2 {
+		require.LessOrEqual(t, seconds(files), 1.01+math.Log(float64(files)/usualTrash), "%d segments", files)
 	}
 	// A set that writes 500 MB a second, of which nothing lives on: what is dead at the next image is no more than before.
 	const written = 500 << 20
 	files, most := 4, 0
 	for range 100 {
-		files = max(goneUsual, int(math.Ceil((0.5+seconds(files))*written/segment)))
+		files = max(usualTrash, int(math.Ceil((0.5+seconds(files))*written/segment)))
 		most = max(most, files)
 	}
 	require.Equal(t, most, files, "it has settled")

@@ -25,7 +25,7 @@ func changes(o *options) error {
 	defer closeDoors(doors)
 	var made atomic.Int64
 	grow := func(queues int) error {
-		return together(connections, func(int) error {
+		return inParallel(connections, func(int) error {
 			for i := made.Add(1); i <= int64(queues); i = made.Add(1) {
 				if err := mustQueue(doors[0], fmt.Sprintf("q%06d", i), client.Settings{}); err != nil {
 					return err

@@ -49,6 +49,8 @@ type cluster struct {
 	bin   string
 	dir   string
 	nodes []*process
+
+	reserved map[int]string // addresses for clients of nodes that are not there yet
 }
 
 // process is one `cmq server`.
@@ -68,6 +70,11 @@ func (o *options) newCluster(n int, flags ...string) (*cluster, error) {
 
 // clusterOf is newCluster with another program.
 func (o *options) clusterOf(bin string, n int, flags ...string) (*cluster, error) {
+	return o.clusterWith(bin, n, func(*cluster) error { return nil }, flags...)
+}
+
+// clusterWith is clusterOf with data that prepare puts into the directories of nodes.
+func (o *options) clusterWith(bin string, n int, prepare func(*cluster) error, flags ...string) (*cluster, error) {
 	dir, err := os.MkdirTemp(os.Getenv("CMQ_BENCH_DIR"), "cmq-bench-")
 	if err != nil {
 		return nil, err
@@ -86,6 +93,10 @@ func (o *options) clusterOf(bin string, n int, flags ...string) (*cluster, error
 		}
 		c.nodes = append(c.nodes, p)
 		peers = append(peers, fmt.Sprintf("%d=%s", p.id, p.peer))
+	}
+	if err := prepare(c); err != nil {
+		c.close()
+		return nil, err
 	}
 	for _, p := range c.nodes {
 		p.args = append([]string{"server", "--node-id", strconv.Itoa(p.id), "--data-dir", p.dir(), "--http-addr", p.http, "--tcp-addr", "off",
@@ -136,6 +147,14 @@ func (c *cluster) client() *client.Client {
 		panic(err)
 	}
 	return cl
+}
+
+// addresses are those for clients of all nodes.
+func (c *cluster) addresses() (list []string) {
+	for _, p := range c.nodes {
+		list = append(list, p.http)
+	}
+	return list
 }
 
 // doors are clients that cost little, one for each node.

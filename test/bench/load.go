@@ -28,7 +28,7 @@ func fill(cl *client.Client, queues []string, n, size int, delay func() time.Dur
 	}
 	var next atomic.Int64
 	begin := time.Now()
-	err = together(connections, func(i int) error {
+	err = inParallel(connections, func(i int) error {
 		q := cl.Queue(queues[i%len(queues)])
 		for {
 			k := min(batch, n-int(next.Add(batch))+batch)
@@ -48,10 +48,10 @@ func fill(cl *client.Client, queues []string, n, size int, delay func() time.Dur
 }
 
 // drain receives and deletes until n messages are gone or the queues are empty; keep says which messages are left alone.
-func drain(cl *client.Client, queues []string, n int, keep func(number int64) bool) (rate float64, gone int64, err error) {
+func drain(cl *client.Client, queues []string, n int, keep func(number int64) bool) (rate float64, received int64, err error) {
 	var count, number atomic.Int64
 	begin := time.Now()
-	err = together(connections, func(i int) error {
+	err = inParallel(connections, func(i int) error {
 		q := cl.Queue(queues[i%len(queues)])
 		for count.Load() < int64(n) {
 			messages, err := q.BatchReceive(context.Background(), batch, 0)
@@ -81,8 +81,8 @@ func drain(cl *client.Client, queues []string, n int, keep func(number int64) bo
 	return float64(count.Load()) / time.Since(begin).Seconds(), count.Load(), err
 }
 
-// together runs f n times at once.
-func together(n int, f func(i int) error) error {
+// inParallel runs f n times at once.
+func inParallel(n int, f func(i int) error) error {
 	var wg sync.WaitGroup
 	errs := make([]error, n)
 	for i := range n {

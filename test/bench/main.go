@@ -28,6 +28,7 @@ type options struct {
 	settle   time.Duration
 	limit    time.Duration
 	profiles string
+	haproxy  string
 
 	report   report
 	clusters clusters
@@ -35,7 +36,7 @@ type options struct {
 
 // subjects are what can be measured.
 var subjects = map[string]func(o *options) error{
-	"backlog": backlog, "sparse": sparse, "queues": manyQueues, "rejoin": rejoin, "delayed": delayed, "locked": locked, "publish": publish, "mixed": mixed, "private": private, "pairs": pairs, "changes": changes, "peek": peek, "members": members, "loads": loads,
+	"backlog": backlog, "backup": backup, "sparse": sparse, "queues": manyQueues, "rejoin": rejoin, "delayed": delayed, "locked": locked, "publish": publish, "mixed": mixed, "private": private, "pairs": pairs, "changes": changes, "peek": peek, "members": members, "loads": loads, "tenants": tenants, "flood": flooding,
 }
 
 func main() {
@@ -68,6 +69,7 @@ func run(args []string) error {
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")
 	f.DurationVar(&o.settle, "settle", 2*time.Minute, "how long a node is left alone before it counts as idle: images are made and merged, and memory is given back")
 	f.StringVar(&o.profiles, "profiles", "", "directory for profiles of memory and processor, taken where the subject is measured; default: none")
+	f.StringVar(&o.haproxy, "haproxy", "", "HAProxy program, through which half of the clients go where nodes change; default: none")
 	if err := f.Parse(args[1:]); err != nil {
 		return err
 	}

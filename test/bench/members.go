@@ -18,7 +18,7 @@ import (
 )
 
 // members: nodes come, go and are replaced under load. Two join three, two of the old ones are drained, removed and stopped, and another one is
-// replaced; meanwhile a hundred producers and consumers work, and a backlog lies in other queues.
+// replaced; meanwhile a hundred producers and consumers work, half of them through a balancer, and a backlog lies in other queues.
 func members(o *options) error {
 	if err := room(6 * int64(o.messages) * int64(o.size+64) * 11 / 10); err != nil {
 		return err
@@ -39,7 +39,21 @@ func members(o *options) error {
 	if _, err := fill(cl, backlog, o.messages, o.size, nil); err != nil {
 		return err
 	}
-	l := startLedger(cl, busy)
+	doors := []*client.Client{cl}
+	if o.haproxy != "" {
+		b, err := startBalancer(o.haproxy, c.dir, append(c.addresses(), c.reserve(4, 5, 6)...))
+		if err != nil {
+			return err
+		}
+		defer b.stop()
+		through, err := b.client()
+		if err != nil {
+			return err
+		}
+		defer through.Close()
+		doors = append(doors, through)
+	}
+	l := startLedger(doors, busy)
 	defer l.stop()
 	pause(context.Background(), 3*time.Second)
 	l.take()
@@ -70,9 +84,12 @@ func members(o *options) error {
 
 // join starts a node that the cluster does not know.
 func (c *cluster) join(id int) error {
-	p, knows := &process{c: c, id: id}, c.nodes[2]
+	p, knows := &process{c: c, id: id, http: c.reserved[id]}, c.nodes[2]
 	var err error
 	for _, addr := range []*string{&p.http, &p.peer, &p.admin} {
+		if *addr != "" {
+			continue
+		}
 		if *addr, err = freePort(); err != nil {
 			return err
 		}
@@ -98,6 +115,20 @@ func (c *cluster) join(id int) error {
 	}
 }
 
+// reserve chooses the addresses of nodes that join later.
+func (c *cluster) reserve(ids ...int) (list []string) {
+	c.reserved = map[int]string{}
+	for _, id := range ids {
+		addr, err := freePort()
+		if err != nil {
+			panic(err)
+		}
+		c.reserved[id] = addr
+		list = append(list, addr)
+	}
+	return list
+}
+
 // leave drains a node, takes it out of the cluster and stops it.
 func (c *cluster) leave(id, heir int) error {
 	if err := c.ask(fmt.Sprintf(`{"do":"drain","node":%d,"heir":%d}`, id, heir), nil); err != nil {
@@ -116,11 +147,17 @@ func (c *cluster) leave(id, heir int) error {
 
 // settled waits until no replica moves and none is to be moved.
 func (c *cluster) settled() error {
+	answered := time.Now()
 	for quiet := 0; quiet < 3; pause(context.Background(), 500*time.Millisecond) { // a node that has just come is not known at once
 		var moves struct{ Changing, Planned []json.RawMessage }
 		if err := c.ask("", &moves); err != nil {
-			return err
+			if time.Since(answered) > time.Minute { // a leader may have gone meanwhile
+				return err
+			}
+			quiet = 0
+			continue
 		}
+		answered = time.Now()
 		if quiet++; len(moves.Changing)+len(moves.Planned) > 0 {
 			quiet = 0
 		}
@@ -180,12 +217,12 @@ const (
 	sendEvery = 100 * time.Millisecond
 )
 
-func startLedger(cl *client.Client, queues []string) *ledger {
+func startLedger(doors []*client.Client, queues []string) *ledger {
 	ctx, cancel := context.WithCancel(context.Background())
 	sending, stop := context.WithCancel(ctx)
 	l := &ledger{steady: steady{cancel: cancel}, sending: stop, state: map[string]fate{}}
 	for i := range workers {
-		q := cl.Queue(queues[i%len(queues)])
+		q := doors[i%len(doors)].Queue(queues[i%len(queues)])
 		l.producers.Go(func() {
 			tick := time.NewTicker(sendEvery)
 			defer tick.Stop()

@@ -123,6 +123,6 @@ func (o *options) sendBeside(cl *client.Client, queue, what string, do func(cont
 		<-done
 		p99[turn%2] = append(p99[turn%2], quantile(s.all, 0.99))
 	}
-	alone, beside := p99[0], p99[1]
-	return o.report.bound(quantile(slices.Clone(beside), 0.5) <= quantile(slices.Clone(alone), 1), "p99 of sends in five turns beside %s %v (median within those without), without %v", what, beside, alone)
+	undisturbed, beside := p99[0], p99[1]
+	return o.report.bound(quantile(slices.Clone(beside), 0.5) <= quantile(slices.Clone(undisturbed), 1), "p99 of sends in five turns beside %s %v (median within those without), without %v", what, beside, undisturbed)
 }

@@ -1,15 +1,20 @@
 package main
 
 import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/client"
 )
 
-// private: what TLS between nodes costs. Two clusters of three nodes, one of them without a secret, store, hand out and delete the same
+// private: what TLS costs, between nodes and with clients. Clusters of three nodes with and without it store, hand out and delete the same
 // messages in turns.
 func private(o *options) error {
 	dir, err := os.MkdirTemp("", "cmq-bench-secret-")
@@ -18,22 +23,79 @@ func private(o *options) error {
 	}
 	defer os.RemoveAll(dir)
 	secret := filepath.Join(dir, "secret")
-	if out, err := exec.Command(o.bin, "cluster", "secret", secret).CombinedOutput(); err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+	for _, args := range [][]string{{"cluster", "secret", secret}, {"cert", "ca", "--dir", dir}, {"cert", "server", "127.0.0.1", "--dir", dir}} {
+		if out, err := exec.Command(o.bin, args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
 	}
-	plain := &turn{name: "plain", bin: o.bin, door: (*cluster).firstDoor, load: batches}
-	tls := &turn{name: "TLS", bin: o.bin, flags: []string{"--cluster-secret-file", secret}, door: (*cluster).firstDoor, load: batches}
-	if err := o.takeTurns(5, names("q", 12), plain, tls); err != nil {
+	authority, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
+	if err != nil {
 		return err
 	}
-	for _, row := range []struct {
-		what       string
-		plain, tls float64
-	}{{"sent a second", middle(plain.sent), middle(tls.sent)}, {"received and deleted a second", middle(plain.taken), middle(tls.taken)},
-		{"µs of processor a message, of all nodes", middle(plain.cpu), middle(tls.cpu)}} {
-		o.report.figure("median, %s: %.1f plain, %.1f with TLS (%+.1f %%)", row.what, row.plain, row.tls, 100*(row.tls/row.plain-1))
+	trusted := &tls.Config{RootCAs: x509.NewCertPool()}
+	trusted.RootCAs.AppendCertsFromPEM(authority)
+	to := func(scheme string, more ...client.Option) func(*cluster) (*client.Client, error) {
+		return func(c *cluster) (*client.Client, error) {
+			return client.New(scheme+"://"+c.nodes[0].http, secretID, secretKey, append(more, client.WithTLS(trusted))...)
+		}
+	}
+	certificate := []string{"--tls-cert-file", filepath.Join(dir, "server.pem"), "--tls-key-file", filepath.Join(dir, "server-key.pem")}
+	overTCP := []string{"--tcp-addr", "127.0.0.1:0"}
+	for _, where := range []struct {
+		name       string
+		queues     int
+		plain, tls *turn
+	}{
+		{"between nodes", 12, &turn{door: (*cluster).firstDoor, load: batches}, &turn{flags: []string{"--cluster-secret-file", secret}, door: (*cluster).firstDoor, load: batches}},
+		{"clients over HTTP", 1, &turn{door: to("http"), load: requests, fewer: 5}, &turn{flags: certificate, door: to("https"), load: requests, fewer: 5}},
+		{"clients over TCP", 1, &turn{flags: overTCP, door: to("http", client.WithTCP()), load: singles},
+			&turn{flags: append(overTCP, certificate...), door: to("https", client.WithTCP()), load: singles}},
+	} {
+		plain, tls := where.plain, where.tls
+		plain.name, tls.name, plain.bin, tls.bin = "plain", "TLS", o.bin, o.bin
+		o.report.figure("%s:", where.name)
+		if err := o.takeTurns(5, names("q", where.queues), plain, tls); err != nil {
+			return err
+		}
+		for _, row := range []struct {
+			what       string
+			plain, tls float64
+		}{{"sent a second", middle(plain.sent), middle(tls.sent)}, {"received and deleted a second", middle(plain.taken), middle(tls.taken)},
+			{"µs of processor a message, of all nodes", middle(plain.cpu), middle(tls.cpu)}} {
+			o.report.figure("median, %s: %.1f plain, %.1f with TLS (%+.1f %%)", row.what, row.plain, row.tls, 100*(row.tls/row.plain-1))
+		}
 	}
 	return nil
+}
+
+// requests sends messages over HTTP, one in a request, and takes them out again.
+func requests(cl *client.Client, queues []string, n, size int) (sent, taken float64, err error) {
+	const connections = 64
+	ctx, body, q := context.Background(), strings.Repeat("x", size), cl.Queue(queues[0])
+	n = max(1, n/connections)
+	rate := func(do func() error) (float64, error) {
+		begun := time.Now()
+		err := inParallel(connections, func(int) error {
+			for range n {
+				if err := do(); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		return float64(n*connections) / time.Since(begun).Seconds(), err
+	}
+	if sent, err = rate(func() error { _, err := q.Send(ctx, body); return err }); err != nil {
+		return 0, 0, err
+	}
+	taken, err = rate(func() error {
+		m, err := q.Receive(ctx, 10*time.Second)
+		if err != nil {
+			return err
+		}
+		return q.Delete(ctx, m.Handle)
+	})
+	return sent, taken, err
 }
 
 // batches sends messages over HTTP, many in a request, and takes them out again.
@@ -41,9 +103,9 @@ func batches(cl *client.Client, queues []string, n, size int) (sent, taken float
 	if sent, err = fill(cl, queues, n, size, nil); err != nil {
 		return 0, 0, err
 	}
-	taken, gone, err := drain(cl, queues, n, nil)
-	if err == nil && gone != int64(n) {
-		err = fmt.Errorf("%d messages of %d came", gone, n)
+	taken, received, err := drain(cl, queues, n, nil)
+	if err == nil && received != int64(n) {
+		err = fmt.Errorf("%d messages of %d came", received, n)
 	}
 	return sent, taken, err
 }

@@ -71,7 +71,7 @@ func (o *options) publishTo(n, messages int) error {
 		return err
 	}
 	copies := float64(n * messages)
-	o.report.figure("%d queue(s), %d of them on the topic's set; %d messages of %d B", n, f.near, messages, o.size)
+	o.report.figure("%d queue(s), %d of them on the topic's set; %d messages of %d B", n, f.sameSet, messages, o.size)
 	o.report.figure("  %.0f/s published until confirmed; %.0f/s until all copies were in the queues, which is %.0f copies/s",
 		float64(messages)/confirmed.Seconds(), float64(messages)/all.Seconds(), copies/all.Seconds())
 	f.writings(o, before, after, messages)
@@ -82,13 +82,13 @@ func (o *options) publishTo(n, messages int) error {
 
 // fanOut is a topic and the queues that subscribe it.
 type fanOut struct {
-	cl     *client.Client
-	topic  *client.Topic
-	set    string // of the topic
-	queues []string
-	beside int   // further subscriptions
-	near   int   // queues on the set of the topic: they get references to what is stored there
-	each   int64 // messages that each queue has got
+	cl      *client.Client
+	topic   *client.Topic
+	set     string // of the topic
+	queues  []string
+	beside  int   // further subscriptions
+	sameSet int   // queues on the set of the topic: they get references to what is stored there
+	each    int64 // messages that each queue has got
 }
 
 // newFanOut makes a topic and n queues, which are spread over all sets. Each queue gets two messages.
@@ -116,7 +116,7 @@ func newFanOut(cl *client.Client, name string, n int) (*fanOut, error) {
 	}
 	var err error
 	f.set, err = setOf(f.topic.Publish(ctx, "x", client.PublishOptions{}))
-	f.near = on[f.set]
+	f.sameSet = on[f.set]
 	return f, err
 }
 
@@ -138,7 +138,7 @@ func (f *fanOut) publish(doors []*client.Client, messages, size int) (time.Durat
 	var next atomic.Int64
 	f.each += int64(messages)
 	begin := time.Now()
-	err := together(connections, func(i int) error {
+	err := inParallel(connections, func(i int) error {
 		topic := doors[i%len(doors)].Topic(f.topic.Name())
 		for {
 			k := min(batch, messages-int(next.Add(batch))+batch)
@@ -176,7 +176,7 @@ func (f *fanOut) delivered(limit time.Duration) error {
 func (f *fanOut) writings(o *options, before, after usage, messages int) {
 	own := (after.sets[f.set] - before.sets[f.set]) / 3 / float64(messages)
 	rest := (after.written-before.written)/3/float64(messages) - own
-	all, far := len(f.queues)+f.beside, len(f.queues)-f.near
+	all, far := len(f.queues)+f.beside, len(f.queues)-f.sameSet
 	o.report.figure("  written on each node for a message: %.0f B by the topic's set, which is one body and %.0f B for each of %d subscriptions; %.2f KB by the others, where %d queues are",
 		own, (own-float64(o.size))/float64(all), all, rest/1e3, far)
 }

@@ -177,7 +177,7 @@ func sparse(o *options) error {
 	}
 	kept := int64(0)
 	var mu sync.Mutex
-	_, gone, err := drain(cl, queues, o.messages, func(number int64) bool {
+	_, received, err := drain(cl, queues, o.messages, func(number int64) bool {
 		if number%10_000 != 0 {
 			return false
 		}
@@ -190,7 +190,7 @@ func sparse(o *options) error {
 		return err
 	}
 	live := kept * int64(o.size)
-	o.report.figure("sent %d, received %d, left %d undeleted: %s live", o.messages, gone, kept, mb(live))
+	o.report.figure("sent %d, received %d, left %d undeleted: %s live", o.messages, received, kept, mb(live))
 	var errs []error
 	for _, p := range c.nodes {
 		// Slack: the log behind the older of the two images and the segment in use.
@@ -249,7 +249,7 @@ func manyQueues(o *options) error {
 func (o *options) makeQueues(cl *client.Client) error {
 	begin := time.Now()
 	var next atomic.Int64
-	err := together(connections, func(int) error {
+	err := inParallel(connections, func(int) error {
 		for {
 			i := next.Add(1)
 			if i > int64(o.queues) {

@@ -80,7 +80,7 @@ func (o *options) pendingMemory(c *cluster) error {
 func (o *options) sendDue(q *client.Queue, delay time.Duration, total int) error {
 	var sent atomic.Int64
 	start := time.Now()
-	return together(connections, func(int) error {
+	return inParallel(connections, func(int) error {
 		for {
 			k := sent.Add(batch) - batch
 			if k >= int64(total) {
@@ -120,7 +120,7 @@ type arrivals struct {
 
 // await receives and deletes all messages with polls that wait, until all have come or the time is over.
 func (a *arrivals) await(cl *client.Client, queues []string, until time.Time) error {
-	return together(2*connections, func(i int) error {
+	return inParallel(2*connections, func(i int) error {
 		q := cl.Queue(queues[i%len(queues)])
 		for a.got.Load() < a.total {
 			messages, err := q.BatchReceive(context.Background(), batch, 2*time.Second)
@@ -254,7 +254,7 @@ func (o *options) lockBriefly(cl *client.Client) (a *arrivals, queues []string, 
 	ends := make(map[string]due, total)
 	var taken atomic.Int64
 	begin := time.Now()
-	err = together(connections, func(i int) error {
+	err = inParallel(connections, func(i int) error {
 		q := cl.Queue(queues[i%len(queues)])
 		for {
 			k := taken.Add(batch) - batch

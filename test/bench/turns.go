@@ -15,6 +15,7 @@ type turn struct {
 	bin   string
 	flags []string // further ones of its nodes
 	door  func(c *cluster) (*client.Client, error)
+	fewer int // a load of slow requests gets a part of the messages: one in so many; 0: all
 	load  func(cl *client.Client, queues []string, n, size int) (sent, taken float64, err error)
 
 	sent, taken []float64 // messages a second
@@ -40,6 +41,7 @@ func (o *options) takeTurns(times int, queues []string, kinds ...*turn) error {
 }
 
 func (t *turn) take(o *options, queues []string, messages int) error {
+	messages /= max(1, t.fewer)
 	c, err := o.clusterOf(t.bin, 3, t.flags...)
 	if err != nil {
 		return err

@@ -43,6 +43,7 @@ type Options struct {
 	Dir    func(id int) string // data directory of a node, ids count from 1; nil: one each below a temporary directory
 	Config string              // further lines of every node's configuration, YAML
 	Home   func(id int) Home   // where a node lives; nil: on ports of this process's own address
+	Zone   func(id int) string // what fails together with a node; nil: no other one
 
 	Output func(id int) *os.File // where a node's processes write; nil: a file, which Log reads
 }
@@ -107,8 +108,12 @@ func Start(t testing.TB, o Options) *Cluster {
 		if o.Output != nil {
 			n.output = o.Output(n.ID)
 		}
-		text := fmt.Sprintf("data_dir: %q\nnode: {id: %d}\ncluster:\n  name: e2e\n  nodes:\n%s\nhttp: {addr: %q}\ntcp: {addr: %q}\npeer: {addr: %q}\nadmin: {addr: %q}\nauth: {secret_id: %s, secret_key: %s}\n%s\n",
-			n.Dir, n.ID, strings.Join(seeds, "\n"), a[0], a[1], a[2], a[3], SecretID, SecretKey, o.Config)
+		zone := ""
+		if o.Zone != nil {
+			zone = ", zone: " + o.Zone(n.ID)
+		}
+		text := fmt.Sprintf("data_dir: %q\nnode: {id: %d%s}\ncluster:\n  name: e2e\n  nodes:\n%s\nhttp: {addr: %q}\ntcp: {addr: %q}\npeer: {addr: %q}\nadmin: {addr: %q}\nauth: {secret_id: %s, secret_key: %s}\n%s\n",
+			n.Dir, n.ID, zone, strings.Join(seeds, "\n"), a[0], a[1], a[2], a[3], SecretID, SecretKey, o.Config)
 		require.NoError(t, os.WriteFile(n.config, []byte(text), 0o600))
 		c.Nodes = append(c.Nodes, n)
 	}

@@ -48,6 +48,8 @@ type Totals struct {
 	Duplicates int // deliveries of a message that had been delivered before and whose delete was not confirmed
 	Returned   int // deliveries of a message whose delete was confirmed before they were asked for
 	Damaged    int // deliveries with a body or id that is not what was sent
+
+	BytesConfirmed, BytesDelivered int
 }
 
 // NewLedger makes an empty one.
@@ -136,6 +138,7 @@ func (l *Ledger) Send(ctx context.Context, q *client.Queue, keys []string, size 
 		}
 		l.keys[m.id] = k
 		l.totals.Confirmed++
+		l.totals.BytesConfirmed += len(bodies[i])
 		if !m.tried {
 			l.missing++
 		}
@@ -222,6 +225,7 @@ func (l *Ledger) Delete(ctx context.Context, q *client.Queue, messages []client.
 func (l *Ledger) saw(d *client.Message, asked time.Time) (first bool) {
 	key := keyOf(d.Body)
 	l.totals.Deliveries++
+	l.totals.BytesDelivered += len(d.Body)
 	if d.Body != Body(key, len(d.Body)) {
 		l.totals.Damaged++
 		l.note("message %s has the wrong body %.200q", d.ID, d.Body)
@@ -232,11 +236,11 @@ func (l *Ledger) saw(d *client.Message, asked time.Time) (first bool) {
 		l.totals.Damaged++
 		l.note("message %s was confirmed with id %s and came with id %s", key, m.id, d.ID)
 	}
-	switch gone := !m.deleted.IsZero(); {
-	case gone && m.deleted.Before(asked):
+	switch deleted := !m.deleted.IsZero(); {
+	case deleted && m.deleted.Before(asked):
 		l.totals.Returned++
 		l.note("message %s (%s, sent as %q, received first as %s) came after its delete was confirmed", key, d.ID, m.id, m.came)
-	case m.seen && !gone:
+	case m.seen && !deleted:
 		l.totals.Duplicates++
 	}
 	if first = !m.seen; first {

@@ -1,8 +1,11 @@
 package compat
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,8 +22,12 @@ const (
 	secretKey = "compat0123456789secret"
 )
 
-// binary is set once, before the tests run.
-var binary string
+// These are set once, before the tests run.
+var (
+	binary string
+	certs  string          // directory with the authority and the certificate of all servers, as cmq cert makes them
+	trust  *http.Transport // for clients that know the authority
+)
 
 func TestMain(m *testing.M) {
 	os.Exit(run(m))
@@ -37,7 +44,29 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+	if err := certify(filepath.Join(dir, "certs")); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
 	return m.Run()
+}
+
+// certify makes what the servers and clients of TLS need. Every server speaks it and plain HTTP on one port.
+func certify(dir string) error {
+	for _, args := range [][]string{{"ca"}, {"server", "localhost", "127.0.0.1"}} {
+		if output, err := exec.Command(binary, append([]string{"cert", "--dir", dir}, args...)...).CombinedOutput(); err != nil {
+			return fmt.Errorf("cmq cert %v: %w\n%s", args, err, output)
+		}
+	}
+	certs = dir
+	authority, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
+	if err != nil {
+		return err
+	}
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(authority)
+	trust = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}}
+	return nil
 }
 
 // startTimeout is how long a cluster may take until it serves, on a machine with other work to do.
@@ -47,6 +76,9 @@ const startTimeout = 60 * time.Second
 func startCluster(t *testing.T, nodes int) []string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
+	if err := os.CopyFS(filepath.Join(dir, "tls"), os.DirFS(certs)); err != nil {
+		t.Fatal(err)
+	}
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +86,7 @@ func startCluster(t *testing.T, nodes int) []string {
 	defer log.Close()
 	cmd := exec.Command(binary, "dev", "--nodes", strconv.Itoa(nodes), "--data-dir", dir,
 		"--http-addr", "127.0.0.1:0", "--tcp-addr", "127.0.0.1:0", "--peer-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0",
-		"--secret-id", secretID, "--secret-key", secretKey)
+		"--tls", "--secret-id", secretID, "--secret-key", secretKey)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

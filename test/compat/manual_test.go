@@ -1,14 +1,16 @@
 package compat
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"testing"
 )
 
-// TestClientOfTheManual runs the program that the page about the HTTP API shows.
-func TestClientOfTheManual(t *testing.T) {
+// TestClientsOfTheManual runs the program that the page about the HTTP API shows, and what the page about security says of curl and openssl.
+func TestClientsOfTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/api/README.md")
 	if err != nil {
 		t.Fatal(err)
@@ -17,9 +19,37 @@ func TestClientOfTheManual(t *testing.T) {
 	if program == nil {
 		t.Fatal("the page has no program")
 	}
-	node := exec.Command("node", "-e", string(program[1]))
-	node.Env = append(os.Environ(), "CMQ_ENDPOINT=http://"+startCluster(t, 1)[0], "CMQ_SECRET_ID="+secretID, "CMQ_SECRET_KEY="+secretKey)
-	if output, err := node.CombinedOutput(); err != nil || string(output) != "Hello, world\n" {
+	address := startCluster(t, 1)[0]
+	t.Run("node", func(t *testing.T) {
+		node := exec.Command("node", "-e", string(program[1]))
+		node.Env = append(os.Environ(), "CMQ_ENDPOINT=https://"+address, "CMQ_SECRET_ID="+secretID, "CMQ_SECRET_KEY="+secretKey, "NODE_EXTRA_CA_CERTS="+filepath.Join(certs, "ca.pem"))
+		if output, err := node.CombinedOutput(); err != nil || string(output) != "Hello, world\n" {
+			t.Fatalf("%v\n%s", err, output)
+		}
+	})
+	known, other := filepath.Join(certs, "ca.pem"), filepath.Join(t.TempDir(), "ca.pem")
+	if output, err := exec.Command(binary, "cert", "ca", "--dir", filepath.Dir(other)).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, output)
+	}
+	c := newClient(t, shapes()[0], nil)
+	form := c.sign(address, c.parameters("ListQueue", nil))
+	for _, row := range []struct{ name, program, authority, says string }{
+		{"curl", "curl", known, `"totalCount"`},
+		{"curl, another authority", "curl", other, `curl: \(60\) SSL certificate problem`},
+		{"openssl", "openssl", known, `Verify return code: 0 \(ok\)`},
+		{"openssl, another authority", "openssl", other, `verify error:num=\d+:`},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			args := []string{"-sS", "--cacert", row.authority, "https://" + address + "/v2/index.php", "-d", form}
+			if row.program == "openssl" {
+				args = []string{"s_client", "-connect", address, "-CAfile", row.authority, "-verify_return_error", "-verify_ip", "127.0.0.1"}
+			}
+			cmd := exec.Command(row.program, args...)
+			cmd.Stdin = new(bytes.Reader) // its end is that of the connection
+			output, err := cmd.CombinedOutput()
+			if !regexp.MustCompile(row.says).Match(output) || (err == nil) != (row.authority == known) {
+				t.Errorf("%v\n%s", err, output)
+			}
+		})
 	}
 }

@@ -40,12 +40,14 @@ type sdkResponse struct {
 // methods. It is made for API 3.0, so the actions are given by name.
 func TestTencentGoSDK(t *testing.T) {
 	addresses := startCluster(t, 1)
-	for i, c := range []struct{ sign, method string }{{common.SHA1, "POST"}, {common.SHA256, "POST"}, {common.SHA1, "GET"}, {common.SHA256, "GET"}} {
+	for i, c := range []struct{ sign, method, scheme string }{
+		{common.SHA1, "POST", "HTTP"}, {common.SHA256, "POST", "HTTPS"}, {common.SHA1, "GET", "HTTPS"}, {common.SHA256, "GET", "HTTP"},
+	} {
 		t.Run(c.sign+" "+c.method, func(t *testing.T) {
 			p := profile.NewClientProfile()
 			p.SignMethod = c.sign
-			p.HttpProfile.Scheme, p.HttpProfile.Endpoint, p.HttpProfile.ReqMethod = "HTTP", addresses[0], c.method
-			client := new(common.Client).Init("gz").WithSecretId(secretID, secretKey).WithProfile(p)
+			p.HttpProfile.Scheme, p.HttpProfile.Endpoint, p.HttpProfile.ReqMethod = c.scheme, addresses[0], c.method
+			client := new(common.Client).Init("gz").WithSecretId(secretID, secretKey).WithProfile(p).WithHttpTransport(trust)
 			name := fmt.Sprintf("sdk-%d", i)
 			send := func(action string, r sdkRequest) *sdkResponse {
 				t.Helper()

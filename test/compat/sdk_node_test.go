@@ -3,11 +3,13 @@ package compat
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 )
 
-// TestNodeSDK runs the published package cmq-sdk with all its calls. It is installed as the lock file
-// says, into npm/node_modules, which git does not see.
+// TestNodeSDK runs the published packages cmq-sdk and tencentcloud-sdk-nodejs with all their calls. They are installed as the lock file
+// says, into npm/node_modules, which git does not see. Some of the calls go over HTTPS.
 func TestNodeSDK(t *testing.T) {
 	install := exec.Command("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
 	install.Dir = "npm"
@@ -15,10 +17,11 @@ func TestNodeSDK(t *testing.T) {
 		t.Fatalf("this test needs node and npm: npm ci: %v\n%s", err, output)
 	}
 	onBoth(t, func(t *testing.T, addresses []string) {
-		for _, program := range []string{"queue.js", "topic.js"} {
+		for _, program := range []string{"queue.js", "topic.js", "cloud.js"} {
 			node := exec.Command("node", program)
 			node.Dir = "npm"
-			node.Env = append(os.Environ(), "CMQ_ADDRESS="+addresses[len(addresses)-1], "CMQ_SECRET_ID="+secretID, "CMQ_SECRET_KEY="+secretKey)
+			node.Env = append(os.Environ(), "CMQ_ADDRESSES="+strings.Join(addresses, ","), "NODE_EXTRA_CA_CERTS="+filepath.Join(certs, "ca.pem"),
+				"CMQ_SECRET_ID="+secretID, "CMQ_SECRET_KEY="+secretKey)
 			if output, err := node.CombinedOutput(); err != nil {
 				t.Fatalf("%s: %v\n%s", program, err, output)
 			}

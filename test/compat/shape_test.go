@@ -54,7 +54,7 @@ func shapes() []shape {
 	}
 }
 
-// client is a shape pointed at the nodes of a cluster, which it uses in turn.
+// client is a shape pointed at the nodes of a cluster, which it uses in turn: the third over HTTPS.
 type client struct {
 	t         testing.TB
 	shape     shape
@@ -64,7 +64,7 @@ type client struct {
 }
 
 func newClient(t testing.TB, s shape, addresses []string) *client {
-	transport := &http.Transport{}
+	transport := trust.Clone()
 	t.Cleanup(transport.CloseIdleConnections)
 	return &client{t: t, shape: s, addresses: addresses, http: &http.Client{Transport: transport, Timeout: 45 * time.Second}}
 }
@@ -152,10 +152,14 @@ func (c *client) send(action string, request *http.Request) *answer {
 }
 
 func (c *client) request(action string, items []string) *http.Request {
-	address := c.addresses[c.next%len(c.addresses)]
+	at := c.next % len(c.addresses)
+	address, scheme := c.addresses[at], "http"
+	if at == 2 {
+		scheme = "https"
+	}
 	c.next++
 	form := c.sign(address, c.parameters(action, items))
-	target := "http://" + address + c.shape.path
+	target := scheme + "://" + address + c.shape.path
 	var body io.Reader
 	if c.shape.method == "GET" {
 		target += "?" + form

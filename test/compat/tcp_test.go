@@ -29,7 +29,7 @@ func route(t *testing.T, c *client, queue string) []string {
 func TestWire(t *testing.T) {
 	onBoth(t, func(t *testing.T, addresses []string) {
 		for name, test := range map[string]func(t *testing.T, c *client, doors []string, q string){
-			"life": wireLife, "repeats": wireRepeats, "subscription": wireSubscription, "times": wireTimes, "gone": wireGone, "wrong": wireWrong, "transactions": wireTransactions, "source": wireDeadLetter, "publishes": wirePublishes,
+			"life": wireLife, "repeats": wireRepeats, "subscription": wireSubscription, "times": wireTimes, "gone": wireDisconnected, "wrong": wireWrong, "transactions": wireTransactions, "source": wireDeadLetter, "publishes": wirePublishes,
 		} {
 			t.Run(name, func(t *testing.T) {
 				c := newClient(t, shapes()[0], addresses)
@@ -188,8 +188,8 @@ func wireTimes(t *testing.T, _ *client, doors []string, q string) {
 	}
 }
 
-// wireGone: connections that go away while they wait for a message get none.
-func wireGone(t *testing.T, c *client, doors []string, q string) {
+// wireDisconnected: connections that go away while they wait for a message get none.
+func wireDisconnected(t *testing.T, c *client, doors []string, q string) {
 	c.ok("SetQueueAttributes", "queueName="+q, "visibilityTimeout=43200")
 	for round := range 3 {
 		for _, door := range doors {

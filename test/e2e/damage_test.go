@@ -115,8 +115,8 @@ func TestOnlyNodeSaysWhatItCannotDoWithout(t *testing.T) {
 	stop(t, c, n)
 	segments, err := filepath.Glob(filepath.Join(n.Dir, "set-001", "*.seg"))
 	require.NoError(t, err)
-	aside := filepath.Join(t.TempDir(), "aside.seg")
-	require.NoError(t, os.Rename(segments[0], aside))
+	moved := filepath.Join(t.TempDir(), "aside.seg")
+	require.NoError(t, os.Rename(segments[0], moved))
 	said := refused(t, c, n)
 	require.Contains(t, said, segments[0]+" is damaged: the file is missing")
 	require.Contains(t, said, "restore the file, or the whole data directory, from a backup")
@@ -127,7 +127,7 @@ func TestOnlyNodeSaysWhatItCannotDoWithout(t *testing.T) {
 	require.Contains(t, refused(t, c, n), set+" is missing, though this node has run before")
 	require.NoError(t, os.Rename(set+".aside", set))
 
-	out, err := exec.Command("mv", aside, segments[0]).CombinedOutput() // it may be on another disk
+	out, err := exec.Command("mv", moved, segments[0]).CombinedOutput() // it may be on another disk
 	require.NoError(t, err, "%s", out)
 	c.Start(n)
 	c.WaitReady(n)

@@ -104,8 +104,9 @@ func TestNodeKilledUnderLoad(t *testing.T) {
 }
 
 // The leader of the queue's set is killed under load. How long until the next confirm, for a client that goes to the
-// other nodes? Nothing that was confirmed is lost.
+// other nodes? Nothing that was confirmed is lost, and what the cluster has counted is what its clients did.
 func TestFailOver(t *testing.T) {
+	const longest = 1024 // bytes of a message
 	runs := cluster.Size(t, "CMQ_E2E_FAILOVERS", 2)
 	c := cluster.Start(t, cluster.Options{Binary: binary})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
@@ -122,7 +123,7 @@ func TestFailOver(t *testing.T) {
 		load.Go(func() {
 			for n := 0; sending.Err() == nil; n++ {
 				begun := time.Now().UnixNano()
-				if l.Send(sending, q, []string{fmt.Sprintf("%d-%d", w, n)}, 1024) != nil {
+				if l.Send(sending, q, []string{fmt.Sprintf("%d-%d", w, n)}, 512+n*37%longest/2) != nil {
 					cluster.Pause(sending)
 					continue
 				}
@@ -182,6 +183,7 @@ func TestFailOver(t *testing.T) {
 	totals := l.Totals()
 	require.Zero(t, l.Missing(), "confirmed messages were lost")
 	require.Empty(t, l.Wrong())
+	recount(t, c, "failover", totals, longest)
 	slices.Sort(gaps)
 	t.Logf("%d times the leader was killed: next confirm after p50 %v, max %v; %d confirmed, none lost, %d sends without an answer",
 		runs, gaps[len(gaps)/2].Round(time.Millisecond), gaps[len(gaps)-1].Round(time.Millisecond), totals.Confirmed, totals.Unknown)

@@ -93,13 +93,13 @@ func sendsAfterTheLeader(t *testing.T, c *cluster.Cluster, before func()) (left 
 	id, err := c.Client(0, true).Queue("q").Send(t.Context(), "before")
 	require.NoError(t, err)
 	before()
-	gone := c.Leader(cluster.SetOf(t, id))
-	c.Kill(gone)
+	killed := c.Leader(cluster.SetOf(t, id))
+	c.Kill(killed)
 	require.NoError(t, cluster.Eventually(30*time.Second, func() error {
-		_, err := c.Client(gone.ID, true).Queue("q").Send(t.Context(), "after")
+		_, err := c.Client(killed.ID, true).Queue("q").Send(t.Context(), "after")
 		return err
 	}))
-	return []*cluster.Node{c.Nodes[gone.ID%3], c.Nodes[(gone.ID+1)%3]}
+	return []*cluster.Node{c.Nodes[killed.ID%3], c.Nodes[(killed.ID+1)%3]}
 }
 
 // Nobody reads the logs of three nodes, whose pipes are full, and the leader goes: the others take over. When somebody reads

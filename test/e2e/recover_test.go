@@ -6,7 +6,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -23,9 +27,57 @@ func recoverNode(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// TestLastOfThreeNodesServesAlone when the disks of the others are gone for good, after one command and with its old configuration. A lost
-// disk that turns up does no harm, and the lost nodes come back with new ones.
-func TestLastOfThreeNodesServesAlone(t *testing.T) {
+// late has the other nodes confirm messages while one hangs, which then lacks them, and gives their ids.
+func late(t *testing.T, ctx context.Context, c *cluster.Cluster, hangs *cluster.Node) map[string]bool {
+	t.Helper()
+	c.CreateQueue(ctx, "late")
+	require.NoError(t, cluster.Eventually(time.Minute, func() error {
+		var applied []float64
+		for _, n := range c.Nodes {
+			m, err := n.Metrics()
+			if err != nil {
+				return err
+			}
+			applied = append(applied, m.Sum("cmq_set_applied_index"))
+		}
+		if slices.Min(applied) == 0 || slices.Min(applied) != slices.Max(applied) {
+			return fmt.Errorf("the nodes have applied %v", applied)
+		}
+		return nil
+	}))
+	c.Signal(hangs, syscall.SIGSTOP)
+	ids, q := map[string]bool{}, c.Client(0, true).Queue("late")
+	require.NoError(t, cluster.Eventually(time.Minute, func() error {
+		id, err := q.Send(ctx, "late")
+		if err == nil {
+			ids[id] = true
+		}
+		if len(ids) < 20 {
+			return fmt.Errorf("%d messages confirmed: %w", len(ids), err)
+		}
+		return nil
+	}))
+	return ids
+}
+
+// missing are the ids that cmq recover says may be missing.
+func missing(t *testing.T, report string) func(id string) bool {
+	t.Helper()
+	number := func(s string) uint64 {
+		n, err := strconv.ParseUint(s, 10, 64)
+		require.NoError(t, err)
+		return n
+	}
+	ranges := regexp.MustCompile(`Messages with ids from (\d+) to (\d+) may be missing`).FindAllStringSubmatch(report, -1)
+	require.NotEmpty(t, ranges, report)
+	return func(id string) bool {
+		return slices.ContainsFunc(ranges, func(r []string) bool { return number(r[1]) <= number(id) && number(id) <= number(r[2]) })
+	}
+}
+
+// TestLastOfThreeNodesServes when the disks of the others are gone for good, after one command and with its old configuration. What it
+// lacks is what the command says. A lost disk that turns up does no harm, and the lost nodes come back with new ones.
+func TestLastOfThreeNodesServes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 3, 300)
@@ -33,13 +85,16 @@ func TestLastOfThreeNodesServesAlone(t *testing.T) {
 	out, err := exec.Command(binary, "recover", left.Dir, "--apply").CombinedOutput()
 	require.Error(t, err)
 	require.Contains(t, string(out), "stop it first")
+	confirmed := late(t, ctx, c, left)
 	for _, n := range c.Nodes {
 		c.Kill(n)
 	}
 	require.NoError(t, os.Rename(c.Nodes[0].Dir, found))
 	require.NoError(t, os.RemoveAll(c.Nodes[1].Dir))
 	before := tree(t, left.Dir)
-	require.Contains(t, recoverNode(t, left.Dir), "--apply")
+	report := recoverNode(t, left.Dir)
+	require.Contains(t, report, "--apply")
+	named := missing(t, report)
 	require.Equal(t, before, tree(t, left.Dir), "without --apply nothing is changed")
 	require.Contains(t, recoverNode(t, left.Dir, "--apply"), "Done")
 	require.Contains(t, recoverNode(t, left.Dir, "--apply"), "nothing to do")
@@ -48,6 +103,10 @@ func TestLastOfThreeNodesServesAlone(t *testing.T) {
 	c.WaitReady(left)
 	require.NoError(t, c.Drain(ctx, "damage", l, 2*time.Minute))
 	require.Empty(t, l.Wrong())
+	for id := range confirmed {
+		require.True(t, named(id), "message %s was confirmed without node 3, and is not among those that may be missing:\n%s", id, report)
+	}
+	t.Logf("%d messages were confirmed without the node that is left, all of them named:\n%s", len(confirmed), report)
 	require.NoError(t, l.Send(ctx, c.Client(2, false).Queue("damage"), []string{"still", "works"}, 100))
 	require.NoError(t, c.Drain(ctx, "damage", l, time.Minute))
 

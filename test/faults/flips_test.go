@@ -95,8 +95,8 @@ func flipBytes(t *testing.T, dir string, n int, running bool) (flips []Flip) {
 		if rand.IntN(4) == 0 {
 			at = places[rand.IntN(len(places))]
 		}
-		near := func(f Flip) bool { return f.File == name && max(f.Offset-at, at-f.Offset) <= flipContext }
-		if strings.HasSuffix(name, ".seg") && filling(data, at) || slices.ContainsFunc(flips, near) {
+		tooClose := func(f Flip) bool { return f.File == name && max(f.Offset-at, at-f.Offset) <= flipContext }
+		if strings.HasSuffix(name, ".seg") && filling(data, at) || slices.ContainsFunc(flips, tooClose) {
 			continue
 		}
 		f, err := TryFlip(name, at, byte(1<<rand.IntN(8)))

@@ -88,11 +88,11 @@ func (k *keeper) start() (alarm *os.File, err error) {
 // wait waits until inner and all its processes have ended, and makes sure that they do if outer or the canary has.
 func (k *keeper) wait(outer, alarm *os.File) (int, error) {
 	passSignals(k.inner.Process)
-	gone := make(chan struct{}, 2)
+	closed := make(chan struct{}, 2)
 	for _, f := range []*os.File{outer, alarm} {
 		go func() {
 			io.Copy(io.Discard, f)
-			gone <- struct{}{}
+			closed <- struct{}{}
 		}()
 	}
 	ended := make(chan error, 1)
@@ -100,7 +100,7 @@ func (k *keeper) wait(outer, alarm *os.File) (int, error) {
 	select {
 	case err := <-ended:
 		return exitCode(err)
-	case <-gone:
+	case <-closed:
 	}
 	k.inner.Process.Kill() // if it is ending already, its exit code stays what it is
 	tick := time.NewTicker(releasePause)

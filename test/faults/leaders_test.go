@@ -92,11 +92,11 @@ func TestLeaderGoes(t *testing.T) {
 	require.NoError(t, err)
 	set := cluster.SetOf(t, id)
 	for _, way := range ways() {
-		gone, back := newTally(), newTally()
+		away, back := newTally(), newTally()
 		for range runs {
 			w := c.Watch(ctx, "gaps", l)
 			leader, bring := c.Leader(set), func() {}
-			gone.add(w.Gaps(func() { bring = way.take(c, net, leader) }), leader.ID-1)
+			away.add(w.Gaps(func() { bring = way.take(c, net, leader) }), leader.ID-1)
 			back.add(w.Gaps(func() {
 				bring()
 				for _, n := range c.Nodes {
@@ -105,8 +105,8 @@ func TestLeaderGoes(t *testing.T) {
 			}), leader.ID-1)
 			w.Stop()
 		}
-		t.Logf("the leader is %s:\n%swhen it is back:\n%s", way.name, gone, back.row("all"))
-		assert.LessOrEqual(t, slices.Max(gone["all"]), most, way.name)
+		t.Logf("the leader is %s:\n%swhen it is back:\n%s", way.name, away, back.row("all"))
+		assert.LessOrEqual(t, slices.Max(away["all"]), most, way.name)
 		assert.LessOrEqual(t, slices.Max(back["all"]), most, "%s, and back", way.name)
 	}
 	require.NoError(t, c.Drain(ctx, "gaps", l, 2*time.Minute))

@@ -36,7 +36,7 @@ func Stop(t testing.TB, pid int) {
 		if err != nil {
 			return err
 		}
-		stopped, gone := false, true
+		stopped, ended := false, true
 		for _, task := range tasks {
 			stat, err := os.ReadFile(task)
 			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
@@ -50,9 +50,9 @@ func Stop(t testing.TB, pid int) {
 				return fmt.Errorf("thread %s is not stopped: %.1s", task, state)
 			}
 			stopped = stopped || strings.ContainsAny(state[:1], "Tt")
-			gone = gone && strings.ContainsAny(state[:1], "ZX")
+			ended = ended && strings.ContainsAny(state[:1], "ZX")
 		}
-		if !stopped && !gone {
+		if !stopped && !ended {
 			return fmt.Errorf("no thread of process %d has stopped yet", pid)
 		}
 		return nil

@@ -95,7 +95,7 @@ func (r *run) example(page string, request *block, want string) string {
 }
 
 // varying are members whose values differ in every run.
-var varying = regexp.MustCompile(`"(queueId|topicId|subscriptionId|msgId|receiptHandle|originalQueueId|version|addr|producerAddress|sent|\w*Time(?:Ms)?|tookMilliseconds)":\s*("(?:[^"\\]|\\.)*"|\d+|\[[^\]]*\])`)
+var varying = regexp.MustCompile(`"(queueId|topicId|subscriptionId|msgId|receiptHandle|originalQueueId|version|addr|http|tcp|producerAddress|sent|jobId|(?:searched|done|leaving)MsgNum|\w*Time(?:Ms)?|tookMilliseconds)":\s*("(?:[^"\\]|\\.)*"|\d+|\[[^\]]*\])`)
 
 var requestID = regexp.MustCompile(`"requestId":"\d+"`)
 
@@ -118,7 +118,9 @@ func (r *run) learn(page, answer string) string {
 		if known := r.meant[was]; known != "" && known != is && strings.HasSuffix(name, "Id") {
 			return member // another thing has this id in the page
 		}
-		r.meant[was] = is
+		if !strings.HasSuffix(name, "MsgNum") {
+			r.meant[was] = is
+		}
 		return `"` + name + `":` + old[i][2]
 	})
 }

@@ -37,10 +37,10 @@ func (n *Network) Dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	if l == nil {
 		return nil, fmt.Errorf("dial %s: nobody listens", addr)
 	}
-	near, far := net.Pipe()
+	local, far := net.Pipe()
 	select {
 	case l.dialled <- far:
-		return near, nil
+		return local, nil
 	case <-l.closed:
 		return nil, fmt.Errorf("dial %s: %w", addr, net.ErrClosed)
 	case <-ctx.Done():

@@ -27,10 +27,10 @@ func TestNetwork(t *testing.T) {
 			accepted <- conn
 		}
 	}()
-	near, err := n.Dial(t.Context(), "tcp", "a:1")
+	local, err := n.Dial(t.Context(), "tcp", "a:1")
 	require.NoError(t, err)
 	far := <-accepted
-	go near.Write([]byte("x")) //nolint:errcheck // the read below sees it
+	go local.Write([]byte("x")) //nolint:errcheck // the read below sees it
 	got := make([]byte, 1)
 	_, err = far.Read(got)
 	require.NoError(t, err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -75,6 +76,16 @@ const commands = `
 0 key disable {secretId} --admin {admin}
 0 key enable {secretId} --admin {admin}
 0 key delete {secretId} --admin {admin} --yes
+0 account create shop --admin {admin}
+0 account list --admin {admin}
+0 account show shop --admin {admin}
+0 audit messages on --account shop --admin {admin}
+0 user create anna --account shop --admin {admin}
+0 user grant anna consumer --queue a* --account shop --admin {admin}
+0 user list --account shop --admin {admin}
+0 user show anna --account shop --admin {admin}
+0 policy list --account shop --admin {admin}
+0 access explain anna ReceiveMessage a --account shop --admin {admin}
 0 bench --duration 1s --warmup 0s --rate 1000
 1 doctor {old}
 0 inspect {old}
@@ -148,9 +159,23 @@ func TestCommands(t *testing.T) {
 	p.prepare()
 	for line := range strings.Lines(strings.TrimSpace(commands)) {
 		code, line, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if strings.HasPrefix(line, "key list") {
+			p.noted()
+		}
 		p.run(code, line)
 	}
 	keep(t, "cli.txt", p.lines)
+}
+
+// noted waits until the cluster has noted that a key was used: a part of what a list of keys gives.
+func (p *program) noted() {
+	require.NoError(p.t, cluster.Eventually(time.Minute, func() error {
+		out, err := p.command("key", "list", "--admin", p.known["admin"], "-o", "json").Output()
+		if err == nil && !bytes.Contains(out, []byte(`"lastUsed"`)) {
+			err = errors.New("no key was used")
+		}
+		return err
+	}))
 }
 
 // prepare makes what commands cannot: a prepared message, an endpoint, an address where nobody is, and a directory with damage.

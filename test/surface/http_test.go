@@ -21,8 +21,10 @@ import (
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/accesstest"
 	"github.com/opencmq/cmq/internal/access/httpapi"
+	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/loopback"
 )
 
 // requests are of every action, with the least that they need. All succeed, but for handles and ids that are wrong.
@@ -30,6 +32,7 @@ const requests = `
 CreateQueue queueName=new
 ListQueue clientRequestId=7
 ListQueueLoad limit=1
+ListEndpoint
 GetQueueAttributes queueName=q
 GetQueueAttributes queueName=tx
 SetQueueAttributes queueName=q
@@ -120,17 +123,20 @@ type service struct {
 	t    *testing.T
 	door *httpapi.Door
 	c    *client.Client
+	now  func() time.Time
 	ids  *strings.Replacer // for what requests cannot know: E the epoch of a session, H a handle, P a prepared message, S a subscription and A a handle of it
 }
 
 var keys = accesstest.OneKey("i", "k", "1")
 
-func newService(t *testing.T) *service {
+func newService(t *testing.T) *service { return newServiceFor(t, keys) }
+
+func newServiceFor(t *testing.T, keys auth.Keys) *service {
 	now := clock.NewManual(time.Unix(1_700_000_000, 0))
 	backend := accesstest.New(t, now)
 	c, err := client.New("http://door", "i", "k", client.WithClock(now.Now))
 	require.NoError(t, err)
-	s := &service{t: t, c: c, ids: strings.NewReplacer(), door: httpapi.New(httpapi.Config{Backend: backend, Keys: keys, Clock: now.Now, Logger: slog.New(slog.DiscardHandler)})}
+	s := &service{t: t, c: c, now: now.Now, ids: strings.NewReplacer(), door: httpapi.New(httpapi.Config{Backend: access.NewBackend(backend), Keys: keys, Clock: now.Now, Logger: slog.New(slog.DiscardHandler)})}
 	for line := range strings.Lines(strings.TrimSpace(before)) {
 		s.do(strings.Fields(line))
 	}
@@ -154,7 +160,23 @@ func newService(t *testing.T) *service {
 	return s
 }
 
-var requestID = regexp.MustCompile(`"requestId":"\d+"`)
+// httpDoor is an HTTP door, and where it listens.
+type httpDoor struct {
+	*httpapi.Door
+	addr string
+}
+
+func listenHTTP(t *testing.T, backend *accesstest.Backend, keys auth.Keys) httpDoor {
+	door := httpapi.New(httpapi.Config{Backend: access.NewBackend(backend), Keys: keys, Logger: slog.New(slog.DiscardHandler)})
+	l, err := loopback.Listen()
+	require.NoError(t, err)
+	server := door.NewServer()
+	go server.Serve(l)
+	t.Cleanup(func() { server.Close() })
+	return httpDoor{door, l.Addr().String()}
+}
+
+var requestID = regexp.MustCompile(`(?i)"requestId":"\d+"`)
 
 // do makes a request, an action and its parameters, and gives the answer.
 func (s *service) do(request []string) string {

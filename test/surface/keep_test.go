@@ -41,10 +41,10 @@ func keep(t *testing.T, name string, now []string) {
 			released = append(released, k.lines[r]...)
 		}
 	}
-	if gone := without(released, now); len(gone) > 0 {
+	if removed := without(released, now); len(removed) > 0 {
 		t.Errorf("programs that were written for a release rely on what %s says, and this is not true any more:\n\n\t%s\n\n"+
 			"Keep the old beside the new one, and mark it as deprecated. If the line told of a mistake that is mended now, delete it, and say so in CHANGELOG.md.",
-			name, strings.Join(gone, "\n\t"))
+			name, strings.Join(removed, "\n\t"))
 	}
 	added, next := without(now, released), newest(t)
 	if *update {

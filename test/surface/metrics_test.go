@@ -25,7 +25,7 @@ var (
 
 // monitored looks whether a node has everything that the expressions of the alerts and the dashboard are about, with the labels that they use.
 func monitored(t *testing.T, text string) {
-	labels := map[string]string{"cmq_peer_certificate_days_left": ""} // this node has no certificate
+	labels := map[string]string{"cmq_peer_certificate_days_left": "", "cmq_client_certificate_days_left": ""} // this node has no certificates
 	for _, s := range series.FindAllStringSubmatch(text, -1) {
 		labels[s[1]] = s[2]
 	}

@@ -24,7 +24,7 @@ import (
 // TestTCP: the commands that the door knows, and the fields of its frames, with which the tests of the door speak to it.
 func TestTCP(t *testing.T) {
 	lines := messages("", tcppb.File_cmq_proto.Messages())
-	c := dialTCP(t)
+	c := dialTCP(t, keys, "i")
 	for _, from := range []int32{1000, 10000} {
 		for cmd := from; cmd < from+100; cmd++ {
 			if c.knows(cmd) {
@@ -50,32 +50,45 @@ func messages(in string, all protoreflect.MessageDescriptors) (lines []string) {
 	return lines
 }
 
+// tcpDoor is a TCP door, and where it listens.
+type tcpDoor struct {
+	*tcpapi.Door
+	addr string
+}
+
+func listenTCP(t *testing.T, backend *accesstest.Backend, keys auth.Keys) tcpDoor {
+	log := slog.New(slog.DiscardHandler)
+	producers := access.NewProducers(accesstest.Node, backend, log)
+	door := tcpapi.New(tcpapi.Config{Backend: access.NewBackend(backend), Keys: keys, Producers: producers, Logger: log})
+	l, err := loopback.Listen()
+	require.NoError(t, err)
+	go door.Serve(l)
+	t.Cleanup(func() {
+		l.Close()
+		door.Shutdown(t.Context())
+		producers.Close()
+	})
+	return tcpDoor{door, l.Addr().String()}
+}
+
 // frames is a connection to a TCP door that has logged in.
 type frames struct {
 	t *testing.T
 	net.Conn
 }
 
-func dialTCP(t *testing.T) *frames {
-	log := slog.New(slog.DiscardHandler)
-	backend := accesstest.New(t, clock.Real())
-	producers := access.NewProducers(accesstest.Node, backend, log)
-	door := tcpapi.New(tcpapi.Config{Backend: backend, Keys: keys, Producers: producers, Logger: log})
-	l, err := loopback.Listen()
+func dialTCP(t *testing.T, keys auth.Keys, id string) *frames {
+	return dialTCPAt(t, listenTCP(t, accesstest.New(t, clock.Real()), keys), id)
+}
+
+func dialTCPAt(t *testing.T, door tcpDoor, id string) *frames {
+	conn, err := net.Dial("tcp", door.addr)
 	require.NoError(t, err)
-	go door.Serve(l)
-	conn, err := net.Dial("tcp", l.Addr().String())
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		conn.Close()
-		l.Close()
-		door.Shutdown(t.Context())
-		producers.Close()
-	})
+	t.Cleanup(func() { conn.Close() })
 	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 	c := &frames{t, conn}
 	c.send(&tcppb.CMQProto{Cmd: proto.Int32(1020), Seqno: proto.Int64(1), TcpAuth: &tcppb.Auth{
-		SecretId: proto.String("i"), ClientId: proto.String("c"), SignatureMethod: proto.String("sha256"), Signature: proto.String(auth.SignConnect("c", "i", "k", true)),
+		SecretId: &id, ClientId: proto.String("c"), SignatureMethod: proto.String("sha256"), Signature: proto.String(auth.SignConnect("c", id, "k", true)),
 	}})
 	require.Zero(t, c.next().GetResult())
 	return c

@@ -25,13 +25,13 @@ type load struct {
 	stopSending, stop context.CancelFunc
 	senders, others   sync.WaitGroup
 
-	mu    sync.Mutex
-	open  map[string]bool      // confirmed, and no delete was tried: they must come
-	seen  map[string]bool      // received before
-	tried map[string]bool      // a delete was sent; without an answer it may have been carried out
-	gone  map[string]time.Time // when their delete was confirmed
-	dead  int                  // came out of the dead-letter queue
-	wrong []string
+	mu        sync.Mutex
+	open      map[string]bool      // confirmed, and no delete was tried: they must come
+	seen      map[string]bool      // received before
+	tried     map[string]bool      // a delete was sent; without an answer it may have been carried out
+	deletedAt map[string]time.Time // when their delete was confirmed
+	dead      int                  // came out of the dead-letter queue
+	wrong     []string
 }
 
 // What becomes of a message is the last word of its body.
@@ -50,7 +50,7 @@ const (
 )
 
 func startLoad(t *testing.T, c *cluster.Cluster) *load {
-	l := &load{t: t, c: c, open: map[string]bool{}, seen: map[string]bool{}, tried: map[string]bool{}, gone: map[string]time.Time{}}
+	l := &load{t: t, c: c, open: map[string]bool{}, seen: map[string]bool{}, tried: map[string]bool{}, deletedAt: map[string]time.Time{}}
 	visibility := lock
 	for _, q := range []struct {
 		name string
@@ -118,7 +118,7 @@ func (l *load) receive(ctx context.Context, q *client.Queue, name string) {
 		}
 		l.mu.Lock()
 		for _, m := range done {
-			l.gone[m.Body] = time.Now()
+			l.deletedAt[m.Body] = time.Now()
 		}
 		l.mu.Unlock()
 	}
@@ -130,7 +130,7 @@ func (l *load) done(messages []client.Message, asked time.Time, dead bool) (list
 	defer l.mu.Unlock()
 	for _, m := range messages {
 		kind := m.Body[strings.LastIndexByte(m.Body, ' ')+1:]
-		if gone := l.gone[m.Body]; !gone.IsZero() && gone.Before(asked) {
+		if deleted := l.deletedAt[m.Body]; !deleted.IsZero() && deleted.Before(asked) {
 			l.wrong = append(l.wrong, fmt.Sprintf("%q came after its delete was confirmed", m.Body))
 		}
 		if dead {
@@ -190,5 +190,5 @@ func (l *load) nothingIsLost() {
 	defer l.mu.Unlock()
 	require.Empty(l.t, l.wrong)
 	require.NotZero(l.t, l.dead)
-	l.t.Logf("%d messages received and deleted, %d of them dead", len(l.gone), l.dead)
+	l.t.Logf("%d messages received and deleted, %d of them dead", len(l.deletedAt), l.dead)
 }

@@ -62,8 +62,7 @@ func TestClusterGetsASecret(t *testing.T) {
 		})
 		plainLinks(t, c, 0)
 		mode("require")
-		out, err := exec.Command(this, "cluster", "status", "--admin", c.Nodes[1].Admin).CombinedOutput()
-		require.NoError(t, err, "%s", out)
+		out, _ := exec.Command(this, "cluster", "status", "--admin", c.Nodes[1].Admin).CombinedOutput() // 1 while there are findings
 		require.Len(t, regexp.MustCompile(`(?m) require +0$`).FindAll(out, -1), len(c.Nodes), "%s", out)
 		mode("auto")
 		mode("off")

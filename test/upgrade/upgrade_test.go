@@ -25,15 +25,15 @@ func TestUpgrade(t *testing.T) {
 	})
 	t.Run("a node alone", func(t *testing.T) {
 		t.Parallel()
-		alone(t, released, this)
+		singleNode(t, released, this)
 	})
 }
 
 // settings make small files, so that some leave the log.
 const settings = "storage: {segment_bytes: 1048576, cache_bytes: 1048576}"
 
-// alone is a node that has nobody to wait for.
-func alone(t *testing.T, released, this string) {
+// singleNode is a node that has nobody to wait for.
+func singleNode(t *testing.T, released, this string) {
 	c := cluster.Start(t, cluster.Options{Binary: released, Nodes: 1, Config: settings})
 	c.CreateQueue(t.Context(), "work")
 	q, n := c.SDK(false).Queue("work"), c.Nodes[0]

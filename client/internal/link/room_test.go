@@ -93,8 +93,8 @@ func TestRoomIsGivenInOrder(t *testing.T) {
 // TestRoomOfThoseWhoGiveUp is another's: a place that is not used is given on, whatever the reason.
 func TestRoomOfThoseWhoGiveUp(t *testing.T) {
 	bubble(t, []string{"a"}, func(t *testing.T, w *world) {
-		gone, cancel := context.WithCancel(t.Context())
-		ctxs := repeated(gone, 40)
+		cancelled, cancel := context.WithCancel(t.Context())
+		ctxs := repeated(cancelled, 40)
 		ctxs[39] = t.Context()
 		s := stall(t, w, ctxs, time.Hour)
 		before := s.waiting()

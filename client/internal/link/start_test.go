@@ -93,7 +93,7 @@ func TestGivingUpACallThatWasAnswered(t *testing.T) {
 }
 
 // One end is watched for all calls with a context, and not longer than there are any.
-func TestEndsOfContextsAreWatchedTogether(t *testing.T) {
+func TestEndsOfContextsShareOneWatcher(t *testing.T) {
 	bubble(t, []string{"a"}, func(t *testing.T, w *world) {
 		w.Start("a", func(s *tcptest.Session, r *tcptest.Request) {
 			if r.Cmd == int32(wire.Send) && r.Text(2) != "held" {

@@ -19,7 +19,7 @@ type Request struct {
 	FirstQuery  int64    // of a prepared message: when the server asks first; 0: as the queue is set
 	Tags        []string // Publish, BatchPublish
 	RoutingKey  string   // Publish, BatchPublish
-	Headers     string   // Send, BatchSend, Publish, BatchPublish: of all messages, as JSON
+	Headers     []string // Send, BatchSend, Publish, BatchPublish: as JSON, of all messages or of each
 	Max         int      // BatchReceive: messages
 	Wait        int64    // Receive, BatchReceive: seconds; negative: as the queue is set
 	Lock        int64    // Receive, BatchReceive: seconds; 0: as the queue is set. ChangeVisibility: seconds from now
@@ -167,9 +167,7 @@ func (e *encoder) body(r *Request) {
 
 // sending writes delay_seconds (3), is_transaction (4), first_query_interval (5), session (10000) and msg_headers (10001).
 func (e *encoder) sending(r *Request) {
-	if r.Headers != "" {
-		e.text(10001, r.Headers)
-	}
+	e.texts(10001, r.Headers)
 	if r.Delay > 0 {
 		e.number(3, uint64(r.Delay))
 	}
@@ -204,9 +202,7 @@ func (e *encoder) labels(r *Request) {
 	if r.RoutingKey != "" {
 		e.text(4, r.RoutingKey)
 	}
-	if r.Headers != "" {
-		e.text(10001, r.Headers)
-	}
+	e.texts(10001, r.Headers)
 }
 
 // decision writes a cmq_transaction_confirm_item: msg_id (1), state (2).

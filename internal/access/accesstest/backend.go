@@ -18,7 +18,7 @@ import (
 // Node is the number of the only node.
 const Node cmq.NodeID = 1
 
-var _ access.Backend = (*Backend)(nil)
+var _ access.Unguarded = (*Backend)(nil)
 
 // Backend is a cluster of one node.
 type Backend struct {
@@ -45,7 +45,7 @@ func New(t interface{ Cleanup(func()) }, c clock.Clock, change ...func(*cmq.Limi
 	t.Cleanup(mover.Close)
 	jobs := dispatch.NewJobs(do, b.target, log)
 	t.Cleanup(jobs.Close)
-	plan := controller.Plan(1, []cmq.Node{{ID: Node, TCP: "127.0.0.1:7671"}}, cmq.AccessKey{}, &limits)
+	plan := controller.Plan(1, []cmq.Node{{ID: Node, HTTP: "127.0.0.1:7670", TCP: "127.0.0.1:7671"}}, cmq.AccessKey{}, &limits)
 	b.Router = route.New(route.Config{Node: Node, Meta: metadata{b.Meta}, Local: hooked{b.Hooks, NewSets(c, plan, board, mover.Notify, jobs.Notify)}, Logger: log})
 	b.Put = b.Start
 	return b
@@ -61,7 +61,7 @@ func (m metadata) Table() route.Table { return m.Meta.Table() }
 func (b *Backend) target(ctx context.Context, queue cmq.QueueID, source cmq.ShardID) (transfer.Destination, bool) {
 	q := b.Meta.Taker(ctx, queue, source)
 	if q == nil {
-		return transfer.Destination{Gone: queue != 0 && b.Meta.Gone(ctx, queue)}, false
+		return transfer.Destination{Deleted: queue != 0 && b.Meta.IsDeleted(ctx, queue)}, false
 	}
 	return transfer.Destination{Set: q.Shards[0].Set, Shard: q.Shards[0].ID, MaxMsgSize: q.Attributes.MaxMsgSize}, true
 }

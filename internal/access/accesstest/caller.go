@@ -71,6 +71,12 @@ func (c Caller) Release(ctx context.Context, owner, name string, handles []cmq.H
 	return reply.Errors, err
 }
 
+// GiveUp says that no further delivery helps.
+func (c Caller) GiveUp(ctx context.Context, owner, name string, handles []cmq.Handle, why string) ([]*cmq.Error, error) {
+	reply, err := c.ask(ctx, owner, name, &cmq.GiveUp{Handles: handles, Why: why})
+	return reply.Errors, err
+}
+
 // Prepare sends messages that are not delivered before they are committed.
 func (c Caller) Prepare(ctx context.Context, owner, name string, bodies [][]byte, interval time.Duration, conn uint64) ([]cmq.MsgID, error) {
 	reply, err := c.ask(ctx, owner, name, &cmq.Prepare{Bodies: bodies, Interval: interval, Origin: cmq.Origin{Conn: conn}})

@@ -1,6 +1,10 @@
 package accesstest
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/cmq"
+)
 
 // Keys are access keys by id.
 type Keys map[string]*cmq.AccessKey
@@ -15,3 +19,28 @@ func (k Keys) Key(id string) (*cmq.AccessKey, bool) {
 func OneKey(id, secret, owner string) Keys {
 	return Keys{id: {ID: id, Secret: secret, Owner: owner, Enabled: true}}
 }
+
+// Principal is who signs with a key of the account.
+func Principal(account string) *auth.Principal {
+	who, refusal := auth.NewVerifier(auth.Config{Keys: OneKey("id", "secret", account)}).Connect([]byte("id"), nil, []byte(auth.SignConnect("", "id", "secret", false)), nil)
+	if refusal != nil {
+		panic(refusal)
+	}
+	return who
+}
+
+// Queue is a queue to somebody who may send to it.
+func Queue(account, name string) access.Target {
+	target, refusal := access.NewBackend(alone{}).Authorize(&access.Caller{Who: Principal(account)}, access.SendMessage, name, "")
+	if refusal != nil {
+		panic(refusal)
+	}
+	return target
+}
+
+// alone is a back end whose accounts share nothing.
+type alone struct{ access.Unguarded }
+
+func (alone) Shared(string, bool, string) *cmq.Sharing { return nil }
+
+func (alone) Creator(string, bool, string) string { return "" }

@@ -16,19 +16,25 @@ type Keys struct {
 
 // Key is an access key.
 type Key struct {
-	ID       string    `json:"id"`
-	Secret   string    `json:"secret,omitempty"`  // only in the answer to the request that made it
-	Account  string    `json:"account,omitempty"` // whose queues and topics it is for; empty for an operator
-	Operator bool      `json:"operator"`          // it has rights over the cluster, and none over messages
-	Enabled  bool      `json:"enabled"`
-	Created  time.Time `json:"created,omitzero"`  // zero: with the cluster, or before keys could be made
-	LastUsed time.Time `json:"lastUsed,omitzero"` // to some minutes; zero: it was not since that is noted
+	ID         string    `json:"id"`
+	Secret     string    `json:"secret,omitempty"`  // only in the answer to the request that made it
+	Account    string    `json:"account,omitempty"` // whose queues and topics it is for; empty for an operator
+	User       string    `json:"user,omitempty"`    // whose it is, by name; empty: the root user's of the account, or an operator's
+	UserNumber string    `json:"userNumber,omitempty"`
+	Operator   bool      `json:"operator"` // it has rights over the cluster, and none over messages
+	Enabled    bool      `json:"enabled"`
+	Expires    time.Time `json:"expires,omitzero"`  // it is refused from then on; zero: never
+	Created    time.Time `json:"created,omitzero"`  // zero: with the cluster, or before keys could be made
+	LastUsed   time.Time `json:"lastUsed,omitzero"` // to some minutes; zero: it was not since that is noted
 }
 
 // KeyChange says what is to be done with access keys.
 type KeyChange struct {
-	Do       string `json:"do"`                 // create, enable, disable or delete
-	ID       string `json:"id,omitempty"`       // of the key, but not to create
-	Operator bool   `json:"operator,omitempty"` // to create: for an operator
-	Force    bool   `json:"force,omitempty"`    // to delete: also one that was used lately
+	Do       string    `json:"do"`                 // create, enable, disable or delete
+	ID       string    `json:"id,omitempty"`       // of the key, but not to create
+	Operator bool      `json:"operator,omitempty"` // to create: for an operator
+	Account  string    `json:"account,omitempty"`  // to create: name or number; empty: the first
+	User     string    `json:"user,omitempty"`     // to create: name or number; empty: the root user
+	Expires  time.Time `json:"expires,omitzero"`   // to create: when it is refused; zero: never
+	Force    bool      `json:"force,omitempty"`    // to delete: also one that was used lately
 }

@@ -7,6 +7,12 @@ import "github.com/opencmq/cmq/internal/cmq"
 // (it cannot be done now) or 428 (the same with Force does it).
 const NodesPath = "/cluster/nodes"
 
+// Balanced is a parameter of NodesPath: Planned is what the nodes would do with cluster.balance: on.
+const Balanced = "balanced"
+
+// Copies is a parameter of NodesPath: the answer has Copies too, for which the leader of each set is asked.
+const Copies = "copies"
+
 // CanStopPath answers 200 if the node with the number in the parameter node can stop without a set losing its majority, else 409 with a line
 // that says why not: for a hook that runs before a process is stopped.
 const CanStopPath = "/cluster/can-stop"
@@ -19,17 +25,23 @@ type Nodes struct {
 	Nodes    []Member   `json:"nodes"`    // ascending
 	Changing []Move     `json:"changing"` // under way
 	Planned  []Move     `json:"planned"`  // what follows, one after the other, if nothing else happens
+	Balance  bool       `json:"balance"`  // as cluster.balance says
+	Waits    []string   `json:"waits"`    // why something is not done yet
+
+	Copies map[cmq.SetID]int `json:"copies,omitempty"` // replicas of each set that are there and have everything
 }
 
 // Member is a node of the cluster.
 type Member struct {
 	Node     cmq.NodeID  `json:"node"`
 	Peer     string      `json:"peer"` // its address for other nodes
+	Zone     string      `json:"zone,omitempty"`
 	Version  string      `json:"version,omitempty"`
 	Answers  bool        `json:"answers"`
 	Quiet    int64       `json:"quiet,omitempty"` // milliseconds for which it has not answered
 	Draining bool        `json:"draining,omitempty"`
-	Sets     []cmq.SetID `json:"sets"` // of which it has a replica
+	Room     uint64      `json:"roomBytes"` // free on its disk, without what keeps it from being full
+	Sets     []cmq.SetID `json:"sets"`      // of which it has a replica
 }
 
 // Move gives a set other replicas.
@@ -38,12 +50,17 @@ type Move struct {
 	From []cmq.NodeID `json:"from"`
 	To   []cmq.NodeID `json:"to"`
 	Why  string       `json:"why,omitempty"`
+
+	Bytes  uint64 `json:"bytes"`            // that nodes without a replica have to get
+	Copied uint64 `json:"copied,omitempty"` // of these, while it is under way
+	Risk   string `json:"risk,omitempty"`   // what must not happen meanwhile; empty: one node of the set may fail
 }
 
 // NodeChange says what is to become of a node.
 type NodeChange struct {
-	Do    string     `json:"do"` // drain, keep (the opposite) or remove
+	Do    string     `json:"do"` // drain, keep (the opposite) or remove; add reserves the number that the answer has as Next
 	Node  cmq.NodeID `json:"node"`
+	Peer  string     `json:"peer,omitempty"`  // to add: the address that it will have; asked again, the same node has the same number for it
 	Heir  cmq.NodeID `json:"heir,omitempty"`  // to drain: who gets its replicas; 0: whoever has the fewest
 	Force bool       `json:"force,omitempty"` // also if that leaves fewer replicas of each message
 	Try   bool       `json:"try,omitempty"`   // only say in Planned what would follow

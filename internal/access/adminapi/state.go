@@ -23,15 +23,23 @@ type State struct {
 	Node     cmq.NodeID `json:"node"`
 	Cluster  string     `json:"cluster"`
 	Stopping bool       `json:"stopping"`
-	Waits    string     `json:"waits,omitempty"` // why the node belongs to no cluster yet; empty: it does
+	Removed  bool       `json:"removed,omitempty"` // an operator has taken the node out of the cluster
+	Waits    string     `json:"waits,omitempty"`   // why the node belongs to no cluster yet; empty: it does
 	Process  Process    `json:"process"`
 	Disk     Disk       `json:"disk"`
 	Peers    *Peers     `json:"peers,omitempty"` // nil: the node has no peer address, or runs release 0.1.0
-	Metadata Metadata   `json:"metadata"`
-	Nodes    []Node     `json:"nodes"` // of the cluster, as this node's metadata knows them; ascending
-	Sets     []Set      `json:"sets"`  // with a replica here; ascending
-	Unheeded []Unheeded `json:"unheeded,omitempty"`
-	Sealing  *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
+	// ClientCertificateExpires is when the certificate does that clients see, and ClientCertificateBegins from when on it is valid; nil: there is
+	// none.
+	ClientCertificateExpires *time.Time `json:"clientCertificateExpires,omitempty"`
+	ClientCertificateBegins  *time.Time `json:"clientCertificateBegins,omitempty"`
+	// KeyExpires is when the next access key does; nil: none will.
+	KeyExpires *time.Time `json:"keyExpires,omitempty"`
+	Metadata   Metadata   `json:"metadata"`
+	Nodes      []Node     `json:"nodes"`            // of the cluster, as this node's metadata knows them; ascending
+	Shrunk     bool       `json:"shrunk,omitempty"` // nodes were removed from the cluster
+	Sets       []Set      `json:"sets"`             // with a replica here; ascending
+	Unheeded   []Unheeded `json:"unheeded,omitempty"`
+	Sealing    *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
 }
 
 // Unheeded is a setting of the node's configuration that is not in force, because it is the cluster's and that has another.
@@ -57,9 +65,10 @@ type Disk struct {
 	Dir        string `json:"dir"`
 	Total      uint64 `json:"totalBytes"`
 	Free       uint64 `json:"freeBytes"`
-	Soft       uint64 `json:"softBytes"` // with less free sends are refused
-	Hard       uint64 `json:"hardBytes"` // with less free receives too
-	Inodes     uint64 `json:"inodes"`    // 0: the file system has no limit
+	Soft       uint64 `json:"softBytes"`               // with less free sends are refused
+	Hard       uint64 `json:"hardBytes"`               // with less free receives too
+	FullIn     *int64 `json:"fullInSeconds,omitempty"` // until only softBytes are free, at the pace of the last hour; nil: not soon, or not known
+	Inodes     uint64 `json:"inodes"`                  // 0: the file system has no limit
 	FreeInodes uint64 `json:"freeInodes"`
 	SoftInodes uint64 `json:"softInodes"`
 	HardInodes uint64 `json:"hardInodes"`
@@ -116,8 +125,9 @@ type Set struct {
 	Voters   []cmq.NodeID `json:"voters"`
 	Leader   cmq.NodeID   `json:"leader"` // as this replica knows; 0: it knows none
 	Leading  bool         `json:"leading"`
-	Hangs    bool         `json:"hangs"`    // the loop did not answer in time: what follows is what it published last
-	Fetching bool         `json:"fetching"` // it is being filled from another replica
+	Moving   bool         `json:"moving,omitempty"` // the replica is to come or to go: the set does not need it
+	Hangs    bool         `json:"hangs"`            // the loop did not answer in time: what follows is what it published last
+	Fetching bool         `json:"fetching"`         // it is being filled from another replica
 	Repair   *Repair      `json:"repair,omitempty"`
 	Damage   []Damage     `json:"damage,omitempty"` // found and not healed yet
 

@@ -60,8 +60,8 @@ func (c *Conn) clear() {
 // Net gives the connection below.
 func (c *Conn) Net() net.Conn { return c.net }
 
-// Left reports whether the client is known to send nothing more.
-func (c *Conn) Left() bool { return c.left }
+// Left reports whether the client sends nothing more, which it may have said a moment ago.
+func (c *Conn) Left() bool { return c.left || ended(c.net) }
 
 const (
 	// maxLine is how many requests of one connection are under way at a time.
@@ -70,6 +70,10 @@ const (
 	// receives that find a message are to be answered before; meanwhile a connection takes 9 KiB.
 	moment = 25 * time.Millisecond
 )
+
+// strangersPause is how long somebody waits who has signed nothing and has sent the next request already. With thousands of them in a row he
+// would keep others waiting.
+const strangersPause = time.Millisecond
 
 // run serves the connection to its end, or until it rests.
 func (c *Conn) run() {
@@ -91,6 +95,9 @@ func (c *Conn) run() {
 		}
 		if c.Flush() != nil || c.last {
 			break
+		}
+		if !c.Signed && c.pos < c.end {
+			time.Sleep(strangersPause)
 		}
 		if err := c.begin(); err != nil {
 			if err == errOdd {
@@ -116,7 +123,7 @@ func (c *Conn) begin() error {
 	for r != nil {
 		x := c.server.config.Handler.Begin(c, r, len(c.line) == 0)
 		c.line = append(c.line, x)
-		if c.last || len(c.line) == maxLine || c.old || x.Alone() {
+		if c.last || len(c.line) == maxLine || c.old || x.Barrier() {
 			return nil
 		}
 		r, _ = c.take(false) // what is wrong with it is found again when its turn comes
@@ -230,6 +237,9 @@ const (
 	lingerBytes   = 128 << 20
 	lingerTimeout = 5 * time.Second
 	lingerShortly = time.Second
+	// lingerRate is how much that is in a second, of all clients together. Who sends without end must not take the processor from others.
+	lingerRate  = 128 << 20
+	lingerPiece = 64 << 10
 )
 
 func (c *Conn) close() {
@@ -250,9 +260,26 @@ func (c *Conn) close() {
 func (c *Conn) part(linger time.Duration) {
 	if half, ok := c.net.(interface{ CloseWrite() error }); ok && linger > 0 && half.CloseWrite() == nil {
 		c.net.SetReadDeadline(time.Now().Add(linger))
-		io.CopyN(io.Discard, c.net, lingerBytes)
+		for range lingerBytes / lingerPiece {
+			if _, err := io.CopyN(io.Discard, c.net, lingerPiece); err != nil {
+				break
+			}
+			time.Sleep(c.server.pause())
+		}
 	}
 	c.net.Close()
 	c.server.config.Leave(c.net)
 	c.server.left(c)
+}
+
+// pause is how long whoever has read a piece away has to leave it at that.
+func (s *Server) pause() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	if s.lingering.Before(now) {
+		s.lingering = now
+	}
+	s.lingering = s.lingering.Add(time.Second * lingerPiece / lingerRate)
+	return s.lingering.Sub(now)
 }

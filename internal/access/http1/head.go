@@ -25,6 +25,7 @@ type head struct {
 	closes      bool  // the client wants no further request on this connection
 	expects     bool  // it waits for permission to send the body
 	encoded     bool  // the body has a Content-Encoding
+	browser     bool  // it is a GET of / without a query, by who wants text/html
 }
 
 // chunked is the size of a body that comes in chunks.
@@ -152,7 +153,11 @@ func (h *head) parse(b []byte) error {
 				} else if len(value) > 0 {
 					wrong = cmp.Or(wrong, errExpect)
 				}
+			} else if len(h.path) == 1 && len(h.query) == 0 && h.method == "GET" && fold(name, "accept") {
+				h.browser = bytes.Contains(value, []byte("text/html"))
 			}
+		case len("X-TC-Action"): // its request is signed in headers, which Request does not have
+			odd = odd || fold(name, "x-tc-action")
 		case len("Connection"):
 			if fold(name, "connection") {
 				h.connection(value)
@@ -201,6 +206,11 @@ func (h *head) parse(b []byte) error {
 	}
 	h.expects = h.expects && !h.old && h.size != 0
 	return nil
+}
+
+// forPages reports whether the request is one for what is below a path, or of a browser that was led to no path at all.
+func (h *head) forPages(below string) bool {
+	return below != "" && (h.browser || len(h.path) >= len(below) && string(h.path[:len(below)]) == below)
 }
 
 // Compressed reports whether a Content-Encoding stands for any.

@@ -54,6 +54,9 @@ func (c *Conn) take(wait bool) (*Request, error) {
 	if err := h.parse(c.buf[c.pos : c.pos+n]); err != nil {
 		return nil, err
 	}
+	if h.forPages(c.server.config.Pages) {
+		return nil, errOdd
+	}
 	r := &c.request
 	*r = Request{}
 	c.moved = false
@@ -141,6 +144,8 @@ func (c *Conn) headBy(asked, begun time.Time) (by time.Time, slack time.Duration
 		}
 	case closing && c.had && !s.mayComeAgain(c.answered):
 		by = s.stopped
+	case closing && asked.After(s.stopped): // it was accepted after that, or has just had an answer
+		by = asked.Add(farewell)
 	case closing:
 		by = s.stopped.Add(farewell)
 	case c.had:

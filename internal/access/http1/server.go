@@ -50,8 +50,8 @@ type Handler interface {
 
 // Call is a request under way. Its connection finishes it, after all that were begun before, exactly once.
 type Call interface {
-	// Alone reports whether nothing behind this request may begin before it is finished.
-	Alone() bool
+	// Barrier reports whether nothing behind this request may begin before it is finished.
+	Barrier() bool
 	// Ready reports whether Finish would not wait.
 	Ready() bool
 	// Waits reports whether it waits for something that may take minutes and nothing has ended that: what does so wakes the
@@ -68,6 +68,7 @@ type Call interface {
 type Config struct {
 	Handler Handler
 	Odd     http.Handler // for net/http, of which it gets one request for each connection
+	Pages   string       // the beginning of paths that are Odd's, and so is "/" for browsers; empty: there are none
 
 	MaxHead int // bytes of a request line and headers
 	MaxBody int
@@ -102,7 +103,9 @@ type Server struct {
 
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}
-	first     Conn // before the first connection of a ring
+	lingering time.Time // when the next piece may be read away, see lingerRate
+	cut       bool      // by Close: who connects is not served
+	first     Conn      // before the first connection of a ring
 	running   sync.WaitGroup
 }
 
@@ -120,6 +123,7 @@ func (s *Server) Serve(l net.Listener) error {
 		l.Close()
 		return http.ErrServerClosed
 	}
+	defer s.running.Done()
 	defer l.Close()
 	go s.patrol()
 	pause := time.Duration(0)
@@ -131,6 +135,7 @@ func (s *Server) Serve(l net.Listener) error {
 			s.accept(conn)
 			continue
 		case s.closing.Load():
+			s.lastCall(l)
 			return http.ErrServerClosed
 		}
 		var passing interface{ Temporary() bool } // too many files, or a client that has gone already
@@ -153,6 +158,7 @@ func (s *Server) listen(l net.Listener) bool {
 		return false
 	}
 	s.listeners[l] = struct{}{}
+	s.running.Add(1)
 	return true
 }
 
@@ -160,7 +166,7 @@ func (s *Server) listen(l net.Listener) bool {
 func (s *Server) accept(nc net.Conn) {
 	c := &Conn{server: s, net: nc, until: time.Now().Add(s.config.HeadTimeout)}
 	s.mu.Lock()
-	if s.closing.Load() {
+	if s.cut {
 		s.mu.Unlock()
 		nc.Close()
 		return
@@ -172,7 +178,7 @@ func (s *Server) accept(nc net.Conn) {
 	if surplus := s.config.Enter(nc); surplus != nil {
 		surplus.Close()
 	}
-	if !s.sentry.watch(c) { // thousands may come at the same time, and speak later
+	if s.closing.Load() || !s.sentry.watch(c) { // thousands may come at the same time, and speak later
 		go c.resume(nil)
 	}
 }
@@ -200,12 +206,33 @@ func (s *Server) stop() {
 	s.closing.Store(true)
 	close(s.closed)
 	for l := range s.listeners {
-		l.Close()
+		if waits, ok := l.(deadliner); !ok || waits.SetDeadline(past) != nil { // see lastCall
+			l.Close()
+		}
 	}
 	for c := s.first.next; c != &s.first; c = c.next { // who does not read his answer is not waited for
 		c.net.SetWriteDeadline(s.patience)
 	}
 }
+
+// connecting is how long nobody must have come before a server that stops closes its listener.
+const connecting = 2 * time.Millisecond
+
+// lastCall accepts those who have connected already when the server stops. The kernel would reset their connections, and who has sent a request
+// would not know what became of it.
+func (s *Server) lastCall(l net.Listener) {
+	waits, ok := l.(deadliner)
+	for ok && time.Since(s.stopped) < farewell {
+		waits.SetDeadline(time.Now().Add(connecting))
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		s.accept(conn)
+	}
+}
+
+type deadliner interface{ SetDeadline(time.Time) error }
 
 // farewell is how long a connection that is in use may bring one more request when the server stops. Its answer says that it was the last one. A
 // connection that is closed while a request is on its way leaves the client without knowing what became of that.
@@ -238,6 +265,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) Close() error {
 	s.stop()
 	s.mu.Lock()
+	s.cut = true
+	for l := range s.listeners {
+		l.Close()
+	}
 	for c := s.first.next; c != &s.first; c = c.next {
 		c.net.Close()
 		c.Wake()

@@ -104,6 +104,7 @@ func (k *clerk) Begin(c *Conn, r *Request, first bool) Call {
 	k.mu.Lock()
 	k.begun = append(k.begun, fmt.Sprint(e.text, " ", first))
 	k.mu.Unlock()
+	c.Signed = strings.HasSuffix(text, "signed")
 	if strings.HasPrefix(e.text, "wait") {
 		k.polls <- e
 	} else {
@@ -122,7 +123,7 @@ func isClosed(c chan struct{}) bool {
 }
 
 func (e *errand) Ready() bool      { return isClosed(e.answered) }
-func (e *errand) Alone() bool      { return strings.HasPrefix(e.text, "alone") }
+func (e *errand) Barrier() bool    { return strings.HasPrefix(e.text, "barrier") }
 func (e *errand) Waits() bool      { return !e.Ready() }
 func (e *errand) Until() time.Time { return time.Now().Add(time.Minute) }
 func (e *errand) Shed() {
@@ -159,16 +160,16 @@ func serve(k *clerk, test func(*steps)) (*steps, string) {
 	return s, heads.ReplaceAllString(strings.Join(s.written, " "), "|")
 }
 
-// TestTogether: requests that come with one read are begun before the first is answered, unless one is to be alone, and answered
-// with one write.
-func TestTogether(t *testing.T) {
+// TestPipelinedRequests: requests that come with one read are begun before the first is answered, except behind a barrier, and
+// answered with one write.
+func TestPipelinedRequests(t *testing.T) {
 	k := new(clerk)
-	text := post("a", "b", "alone", "c", "d")
+	text := post("a", "b", "barrier", "c", "d")
 	_, got := serve(k, func(s *steps) { s.give(text[:len(text)-1], text[len(text)-1:], io.EOF) })
-	if want := "|a shed=false left=false|b shed=false left=false|alone shed=false left=false |c shed=false left=false |d shed=false left=false"; got != want {
+	if want := "|a shed=false left=false|b shed=false left=false|barrier shed=false left=false |c shed=false left=false |d shed=false left=false"; got != want {
 		t.Errorf("%q", got)
 	}
-	if want := "[a true b false alone false c true d true]"; fmt.Sprint(k.begun) != want {
+	if want := "[a true b false barrier false c true d true]"; fmt.Sprint(k.begun) != want {
 		t.Errorf("%v", k.begun)
 	}
 }
@@ -503,5 +504,96 @@ func TestLastRequests(t *testing.T) {
 				client.Close()
 			})
 		})
+	}
+}
+
+// halved is a connection whose sending half can be closed.
+type halved struct{ net.Conn }
+
+func (halved) CloseWrite() error { return nil }
+
+// TestGreedyClients: who sends without end, and has not said who he is, leaves time for others.
+func TestGreedyClients(t *testing.T) {
+	for _, row := range []struct {
+		name, text  string
+		least, most time.Duration
+	}{
+		{"requests of a stranger", strings.Repeat(post("barrier"), 100), 50 * time.Millisecond, time.Second},
+		{"requests of somebody known", strings.Repeat(post("barrier, signed"), 100), 0, 0},
+		{"no request", strings.Repeat("\x16", 16<<20), 100 * time.Millisecond, time.Second},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				config := testConfig()
+				config.Handler = new(clerk)
+				server := NewServer(config)
+				client, conn := net.Pipe()
+				server.accept(halved{conn})
+				go io.Copy(io.Discard, client)
+				begun := time.Now()
+				io.WriteString(client, row.text)
+				synctest.Wait()
+				if took := time.Since(begun); took < row.least || took > row.most {
+					t.Error(took)
+				}
+				client.Close()
+				server.running.Wait()
+			})
+		})
+	}
+}
+
+// slow is a listener that does not accept before it is told to.
+type slow struct {
+	*net.TCPListener
+	asked, awake chan struct{}
+}
+
+func (l slow) Accept() (net.Conn, error) {
+	select {
+	case l.asked <- struct{}{}:
+	case <-l.awake:
+	}
+	<-l.awake
+	return l.TCPListener.Accept()
+}
+
+// TestConnectedWhenItStops: who has connected when the server stops gets an answer, though nobody had looked for him yet.
+func TestConnectedWhenItStops(t *testing.T) {
+	config := testConfig()
+	config.Handler = new(clerk)
+	server := NewServer(config)
+	tcp, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener := slow{tcp.(*net.TCPListener), make(chan struct{}), make(chan struct{})}
+	served := make(chan error)
+	go func() { served <- server.Serve(listener) }()
+	var conns [5]net.Conn
+	for i := range conns {
+		if conns[i], err = net.Dial("tcp", tcp.Addr().String()); err != nil {
+			t.Fatal(err)
+		}
+		defer conns[i].Close()
+		io.WriteString(conns[i], post("x"))
+	}
+	<-listener.asked
+	server.stop()
+	close(listener.awake)
+	if err := <-served; err != http.ErrServerClosed {
+		t.Error(err)
+	}
+	for _, conn := range conns {
+		if response, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || !response.Close {
+			t.Error(response, err)
+		}
+	}
+	if err := server.Shutdown(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if conn, err := net.Dial("tcp", tcp.Addr().String()); err == nil {
+		conn.Close()
+		t.Error("it still listens")
 	}
 }

@@ -74,15 +74,16 @@ func TestAnswers(t *testing.T) {
 	r.ok("ClearQueue", "queueName=dead")
 
 	r.want(r.do("QueryQueueRoute", "queueName=orders"), `{"code":0,"message":"","requestId":"1","addr":["127.0.0.1:7671"]}`)
-	r.door.config.Backend = twoNodes{r.fake}
+	r.want(r.do("ListEndpoint"), `{"code":0,"message":"","requestId":"1","http":["127.0.0.1:7670"],"tcp":["127.0.0.1:7671"]}`)
+	r.door.config.Backend = access.NewBackend(twoNodes{r.fake})
 	r.want(r.do("QueryQueueRoute", "queueName=orders"), `{"code":0,"message":"","requestId":"1","addr":["a:1","b:2"]}`)
-	r.door.config.Backend = r.fake
+	r.door.config.Backend = access.NewBackend(r.fake)
 	r.want(r.do("ClearQueue", "queueName=orders"), success)
 	r.want(r.do("DeleteQueue", "queueName=orders"), success)
 }
 
 // twoNodes is a backend that clients may go to at two addresses.
-type twoNodes struct{ access.Backend }
+type twoNodes struct{ access.Unguarded }
 
 func (twoNodes) QueueRoute(context.Context, string, string) ([]string, error) {
 	return []string{"a:1", "b:2"}, nil

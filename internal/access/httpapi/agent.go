@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -15,13 +16,22 @@ import (
 // between two questions.
 const agentStay = 15 * time.Second
 
-// agentName gives the required name of an agent.
-func (c *call) agentName() (string, error) { return c.name("agent", cmq.ErrParameterRange("agent")) }
+// agent gives the required name of an agent.
+func (c *call) agent() (string, error) { return c.name("agent", cmq.ErrParameterRange("agent")) }
+
+// supplied asks whether the agent is allowed the action on the subscription with this id; 0: on all that name it.
+func (c *call) supplied(agent string, id cmq.SubscriptionID) (access.Target, error) {
+	return c.backend().AuthorizeAgent(&c.by, c.action, agent, id)
+}
 
 // listSubscriptionByAgent gives an agent everything it needs to deliver, the secrets of signatures included: they are the
 // account's own. With the version of a list that is still the newest it gives only that.
 func (c *call) listSubscriptionByAgent(ctx context.Context) error {
-	agent, err := c.agentName()
+	agent, err := c.agent()
+	if err != nil {
+		return err
+	}
+	all, err := c.supplied(agent, 0)
 	if err != nil {
 		return err
 	}
@@ -33,7 +43,7 @@ func (c *call) listSubscriptionByAgent(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	list, connected, err := c.backend().AgentSupplies(ctx, c.owner, agent, presence)
+	list, connected, err := c.backend().AgentSupplies(ctx, all, presence)
 	if err != nil {
 		return err
 	}
@@ -123,17 +133,21 @@ func (c *call) subscriptionID() (cmq.SubscriptionID, error) {
 	return id, nil
 }
 
-// supply gives the names that every request for messages of a subscription has.
-func (c *call) supply() (agent string, id cmq.SubscriptionID, err error) {
-	if agent, err = c.agentName(); err != nil {
-		return "", 0, err
+// supply gives what every request for messages of a subscription is about: it names the agent and the subscription.
+func (c *call) supply() (access.Target, error) {
+	agent, err := c.agent()
+	if err != nil {
+		return access.Target{}, err
 	}
-	id, err = c.subscriptionID()
-	return agent, id, err
+	id, err := c.subscriptionID()
+	if err != nil {
+		return access.Target{}, err
+	}
+	return c.supplied(agent, id)
 }
 
 func (c *call) receiveSubscriptionMessage() error {
-	agent, id, err := c.supply()
+	supply, err := c.supply()
 	if err != nil {
 		return err
 	}
@@ -142,7 +156,7 @@ func (c *call) receiveSubscriptionMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.receive(c.startFor(agent, id), int(most), func(messages []cmq.Message) {
+	return c.receive(supply, int(most), func(messages []cmq.Message) {
 		c.envelope(nil)
 		c.key("msgInfoList")
 		for i := range messages {
@@ -151,13 +165,6 @@ func (c *call) receiveSubscriptionMessage() error {
 		}
 		c.out = append(c.out, ']')
 	})
-}
-
-// startFor starts requests on what a subscription has to deliver.
-func (c *call) startFor(agent string, id cmq.SubscriptionID) starter {
-	return func(req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
-		return c.backend().StartFor(c.owner, agent, id, req, done)
-	}
 }
 
 // appendPublished writes a message of a topic: its body byte for byte, and its times to the millisecond.
@@ -181,11 +188,11 @@ func (c *call) appendPublished(m *cmq.Message) {
 }
 
 func (c *call) deleteSubscriptionMessage() error {
-	agent, id, err := c.supply()
+	supply, err := c.supply()
 	if err != nil {
 		return err
 	}
-	return c.onHandle(c.startFor(agent, id), &cmq.Delete{})
+	return c.onHandle(supply, &cmq.Delete{})
 }
 
 // longestRelock is that of a retry: an endpoint may ask for the rest of the day in which a message is delivered.
@@ -193,7 +200,7 @@ const longestRelock = 24 * time.Hour
 
 // changeSubscriptionMessageVisibility takes milliseconds, because the schedule of retries does not go by seconds.
 func (c *call) changeSubscriptionMessageVisibility() error {
-	agent, id, err := c.supply()
+	supply, err := c.supply()
 	if err != nil {
 		return err
 	}
@@ -209,5 +216,5 @@ func (c *call) changeSubscriptionMessageVisibility() error {
 	if err != nil {
 		return err
 	}
-	return c.onHandle(c.startFor(agent, id), req)
+	return c.onHandle(supply, req)
 }

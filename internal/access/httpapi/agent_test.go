@@ -169,8 +169,8 @@ func TestAgentsFailures(t *testing.T) {
 	}
 }
 
-// TestAgentThatHasGone: a poll ends with its client, and what it got all the same is given back and does not count as a try.
-func TestAgentThatHasGone(t *testing.T) {
+// TestAgentThatDisconnected: a poll ends with its client, and what it got all the same is given back and does not count as a try.
+func TestAgentThatDisconnected(t *testing.T) {
 	r := agentRig(t)
 	r.fake.Released = make(chan []cmq.Handle, 1)
 	r.fake.Waiting, r.fake.Cancelled = make(chan cmq.ShardID, 1), make(chan cmq.ShardID, 1)

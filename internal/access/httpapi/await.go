@@ -18,9 +18,6 @@ import (
 //	            ▲                            │ time is up, the client has gone, the server stops
 //	            └────────── Cancel ◄─────────┘
 
-// starter puts a request to a queue, topic or subscription.
-type starter func(cmq.Call, func(*cmq.Reply, error)) cmq.Pending
-
 // started is what a call knows of a request that it has started.
 type started struct {
 	came    chan struct{} // the outcome is there; empty between requests
@@ -54,20 +51,13 @@ func startable(a access.Action) bool {
 	return false
 }
 
-// at starts requests on the queue or topic with this name.
-func (c *call) at(name string) starter {
-	return func(req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
-		return c.backend().Start(c.owner, name, req, done)
-	}
-}
-
 // start puts a request, of whose reply then makes the answer.
-func (c *call) start(to starter, req cmq.Call, then func(*cmq.Reply) error) error {
+func (c *call) start(to access.Target, req cmq.Call, then func(*cmq.Reply) error) error {
 	if c.until.IsZero() {
 		c.until = time.Now().Add(c.door.config.CallTimeout)
 	}
 	c.then = then
-	c.pending = to(req, c.take)
+	c.pending = c.backend().Start(to, req, c.take)
 	return errStarted
 }
 
@@ -81,12 +71,8 @@ func (c *call) take(reply *cmq.Reply, err error) {
 	}
 }
 
-// ask puts a request about messages to a queue or topic and waits for the reply.
-func (c *call) ask(name string, req cmq.Call) (*cmq.Reply, error) {
-	return c.askAt(c.at(name), req)
-}
-
-func (c *call) askAt(to starter, req cmq.Call) (*cmq.Reply, error) {
+// ask puts a request about messages and waits for the reply.
+func (c *call) ask(to access.Target, req cmq.Call) (*cmq.Reply, error) {
 	c.until, c.poll, c.wakes = time.Time{}, false, nil
 	c.start(to, req, nil)
 	return c.outcome()
@@ -101,8 +87,8 @@ func (c *call) outcome() (*cmq.Reply, error) {
 	return c.reply, c.failure
 }
 
-// goneGrace is how long a request goes on whose client sends nothing more.
-const goneGrace = 200 * time.Millisecond
+// halfClosedGrace is how long a poll goes on whose client has closed its sending half, and may still read.
+const halfClosedGrace = 200 * time.Millisecond
 
 // wait returns when the outcome is there. If it had to be taken back, it says why; the reply may have come all the same.
 func (c *call) wait() (ended error) {
@@ -111,9 +97,9 @@ func (c *call) wait() (ended error) {
 		return nil
 	default:
 	}
-	var gone, stopped, refused <-chan struct{}
+	var disconnected, stopped, refused <-chan struct{}
 	if c.poll { // what is asked for otherwise is done even if the client goes away
-		gone, stopped, refused = c.peer.gone(), c.door.config.Polls.Done(), c.who.Over()
+		disconnected, stopped, refused = c.peer.disconnected(), c.door.config.Polls.Done(), c.by.Who.Over()
 	}
 	c.timer.Reset(time.Until(c.until))
 	defer c.timer.Stop()
@@ -122,9 +108,9 @@ func (c *call) wait() (ended error) {
 		return nil
 	case <-c.timer.C:
 		ended = context.DeadlineExceeded
-	case <-gone:
+	case <-disconnected:
 		// Or it has only ended its sending half, and reads on: what is there already is for it.
-		c.timer.Reset(goneGrace)
+		c.timer.Reset(halfClosedGrace)
 		select {
 		case <-c.came:
 			return nil
@@ -135,7 +121,7 @@ func (c *call) wait() (ended error) {
 	case <-stopped:
 		ended = cmq.ErrNoMessage
 	case <-refused:
-		ended = cmq.ErrKeyDisabled
+		ended = c.by.Who.Refusal()
 	}
 	c.pending.Cancel()
 	<-c.came
@@ -147,7 +133,7 @@ func (c *call) Ready() bool { return c.err != errLater && (c.err != errStarted |
 
 // Waits implements http1.Call.
 func (c *call) Waits() bool {
-	return c.err == errStarted && c.poll && len(c.came) == 0 && !c.door.config.Polls.Ended() && !c.who.Ended() && time.Now().Before(c.until)
+	return c.err == errStarted && c.poll && len(c.came) == 0 && !c.door.config.Polls.Ended() && !c.by.Who.Ended() && time.Now().Before(c.until)
 }
 
 // Until implements http1.Call.
@@ -156,7 +142,7 @@ func (c *call) Until() time.Time { return c.until }
 // left reports whether the client is known to send nothing more.
 func (c *call) left() bool {
 	select {
-	case <-c.peer.gone():
+	case <-c.peer.disconnected():
 		return true
 	default:
 		return false

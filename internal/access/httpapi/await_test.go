@@ -12,7 +12,7 @@ import (
 
 // silent is a backend that answers only who takes a request back.
 type silent struct {
-	access.Backend
+	access.Unguarded
 	started chan struct{}                      // closed when a receive has been started; nil: it is for sends
 	cancel  func(done func(*cmq.Reply, error)) // answers a request that is taken back
 }
@@ -42,13 +42,13 @@ func TestSendTakesTooLong(t *testing.T) {
 		{"too late", func(done func(*cmq.Reply, error)) { go done(&cmq.Reply{IDs: []cmq.MsgID{7}}, nil) }, `{"code":0,"message":"","requestId":"1","msgId":"7"}`},
 		{"refused too late", func(done func(*cmq.Reply, error)) { done(nil, cmq.ErrHeapFull) }, refusal("4410", "(10240)reach maximum retention number of message")},
 	} {
-		r.door.config.Backend = silent{Backend: r.fake, cancel: row.cancel}
+		r.door.config.Backend = access.NewBackend(silent{Unguarded: r.fake, cancel: row.cancel})
 		for range 3 {
 			if got := r.do("SendMessage", "queueName=q", "msgBody=x"); got != row.answer {
 				t.Errorf("%s: %s", row.name, got)
 			}
 		}
-		r.door.config.Backend = r.fake
+		r.door.config.Backend = access.NewBackend(r.fake)
 		r.door.config.CallTimeout = time.Minute
 		r.ok("SendMessage", "queueName=q", "msgBody=x")
 		r.door.config.CallTimeout = time.Millisecond
@@ -71,7 +71,7 @@ func TestPollsEndWithTheServer(t *testing.T) {
 		polls := access.NewPolls(0)
 		r := newRig(t, func(c *Config) { c.Polls = polls })
 		started := make(chan struct{})
-		r.door.config.Backend = silent{Backend: r.fake, started: started, cancel: row.cancel}
+		r.door.config.Backend = access.NewBackend(silent{Unguarded: r.fake, started: started, cancel: row.cancel})
 		go func() {
 			<-started
 			polls.End()
@@ -79,7 +79,7 @@ func TestPollsEndWithTheServer(t *testing.T) {
 		if got := r.do("ReceiveMessage", "queueName=q", "pollingWaitSeconds=30"); !strings.Contains(got, row.answer) {
 			t.Errorf("%s: %s", row.name, got)
 		}
-		r.door.config.Backend = broken{r.fake} // is not asked any more
+		r.door.config.Backend = access.NewBackend(broken{r.fake}) // is not asked any more
 		r.want(r.do("ReceiveMessage", "queueName=q"), refusal("7000", "(10200)no message"))
 	}
 }

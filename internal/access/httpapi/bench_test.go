@@ -18,7 +18,7 @@ import (
 )
 
 // instant is a backend that does nothing.
-type instant struct{ access.Backend }
+type instant struct{ access.Unguarded }
 
 func (instant) Start(_, _ string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	done(&cmq.Reply{IDs: make([]cmq.MsgID, len(cmq.BodiesIn(req)))}, nil)
@@ -26,7 +26,7 @@ func (instant) Start(_, _ string, req cmq.Call, done func(*cmq.Reply, error)) cm
 }
 
 func benchDoor() *Door {
-	return New(Config{Backend: instant{}, Keys: accesstest.OneKey(testID, testSecret, "alice"), Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
+	return New(Config{Backend: access.NewBackend(instant{}), Keys: accesstest.OneKey(testID, testSecret, "alice"), Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 }
 
 // discard is a ResponseWriter without cost.

@@ -24,8 +24,8 @@ type call struct {
 	clientID    uint64 // clientRequestId, to be echoed if hasClientID
 	hasClientID bool
 
-	who    *auth.Session
-	owner  string // the account of who
+	cloud  *cloudCall // nil: the request is not of API 3.0
+	by     access.Caller
 	action access.Action
 	named  string // what name gave last; most requests are about the same queue
 
@@ -60,7 +60,7 @@ func (d *Door) newCall(p peer) *call {
 		c = &call{door: d}
 		c.came = make(chan struct{}, 1)
 	}
-	c.peer, c.id = p, d.config.RequestIDs.Next()
+	c.peer, c.id = p, access.RequestID()
 	c.furnish()
 	return c
 }
@@ -94,7 +94,7 @@ func (c *call) Shed() {
 func (c *call) begin(refusal error, first bool) {
 	defer c.rescue(false)
 	if c.err = refusal; refusal == nil {
-		c.err = c.serve(first)
+		c.err = c.inTime(c.serve(first))
 	}
 }
 
@@ -106,7 +106,7 @@ func (c *call) Finish() {
 		c.furnish()
 	}
 	if c.err == errLater {
-		c.err = c.run()
+		c.err = c.inTime(c.run())
 	}
 	if c.err == errStarted {
 		c.err = c.finish()
@@ -157,7 +157,7 @@ func (c *call) release() {
 	c.door.calls.Put(c)
 }
 
-// Alone implements http1.Call.
-func (c *call) Alone() bool {
+// Barrier implements http1.Call.
+func (c *call) Barrier() bool {
 	return c.err != errStarted || c.action == access.ChangeMessageVisibility || c.action == access.BatchChangeMessageVisibility
 }

@@ -9,24 +9,11 @@ import (
 // changeMessageVisibility lets a lock end visibilityTimeout seconds from now, or at once if that is 0. It is an action
 // of ours, under a name the published service does not have.
 func (c *call) changeMessageVisibility() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
-	return c.onHandle(func(req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
-		change, err := c.readLock() // a malformed handle goes first
-		if err != nil {
-			done(nil, err)
-			return cmq.Answered{}
-		}
-		*cmq.HandlesIn(change) = *cmq.HandlesIn(req)
-		return c.at(name)(change, done)
-	}, new(cmq.Release))
-}
-
-// batchChangeMessageVisibility does it to several, all with the same visibilityTimeout.
-func (c *call) batchChangeMessageVisibility() error {
-	name, err := c.queue("queueName")
+	handle, err := c.handle()
 	if err != nil {
 		return err
 	}
@@ -34,7 +21,20 @@ func (c *call) batchChangeMessageVisibility() error {
 	if err != nil {
 		return err
 	}
-	return c.onHandles(name, change, cmq.ErrVisibilityPart, cmq.ErrVisibilityBatch)
+	return c.onThis(handle, queue, change)
+}
+
+// batchChangeMessageVisibility does it to several, all with the same visibilityTimeout.
+func (c *call) batchChangeMessageVisibility() error {
+	queue, err := c.queue("queueName")
+	if err != nil {
+		return err
+	}
+	change, err := c.readLock()
+	if err != nil {
+		return err
+	}
+	return c.onHandles(queue, change, cmq.ErrVisibilityPart, cmq.ErrVisibilityBatch)
 }
 
 // readLock reads what is to become of locks.

@@ -5,17 +5,27 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+
+	"github.com/opencmq/cmq/internal/quota"
 )
 
 // conns is all connections of servers made by NewServer.
 type conns struct {
+	quotas *quota.Keeper
+
 	mu    sync.Mutex
-	all   map[net.Conn]*list.Element // in strangers; nil: it has signed a request
-	perIP map[netip.Addr]int         // all clients without an address (not TCP) share the zero value
+	all   map[net.Conn]*member
+	perIP map[netip.Addr]int // all clients without an address (not TCP) share the zero value
 
 	// strangers have not signed a request yet, in order of their coming. When there is no room, the one that has had most
 	// time gives way: who knows a key needs only a moment.
 	strangers list.List // net.Conn
+}
+
+// member is one connection.
+type member struct {
+	stranger *list.Element // nil: it has signed a request
+	account  string        // that it counts for; empty: none
 }
 
 // enter closes what is beyond the bounds as soon as a connection is accepted.
@@ -37,23 +47,32 @@ func (s *conns) enter(conn net.Conn, most, mostPerIP int) (surplus net.Conn) {
 		surplus = first.Value.(net.Conn)
 		s.remove(surplus)
 	}
-	s.all[conn] = s.strangers.PushBack(conn)
+	s.all[conn] = &member{stranger: s.strangers.PushBack(conn)}
 	s.perIP[address]++
 	return surplus
 }
 
-// known takes the connection of a signed request off the strangers.
-func (s *conns) known(conn net.Conn) {
+// known takes the connection of a signed request off the strangers, and counts it for the account, if that may have one more.
+func (s *conns) known(conn net.Conn, account string) *quota.Excess {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget(conn)
+	m := s.all[conn]
+	if m == nil || m.stranger == nil {
+		return nil
+	}
+	if e := s.quotas.Connect(account); e != nil {
+		return e
+	}
+	m.account = account
+	s.forget(m)
+	return nil
 }
 
 // forget takes the connection off the strangers if it is one.
-func (s *conns) forget(conn net.Conn) {
-	if place := s.all[conn]; place != nil {
-		s.strangers.Remove(place)
-		s.all[conn] = nil
+func (s *conns) forget(m *member) {
+	if m.stranger != nil {
+		s.strangers.Remove(m.stranger)
+		m.stranger = nil
 	}
 }
 
@@ -66,10 +85,14 @@ func (s *conns) leave(conn net.Conn) {
 
 // remove counts a connection no more, if it is counted.
 func (s *conns) remove(conn net.Conn) {
-	if _, counted := s.all[conn]; !counted {
+	m := s.all[conn]
+	if m == nil {
 		return
 	}
-	s.forget(conn)
+	s.forget(m)
+	if m.account != "" {
+		s.quotas.Disconnect(m.account)
+	}
 	delete(s.all, conn)
 	address := addressOf(conn)
 	if s.perIP[address]--; s.perIP[address] == 0 {

@@ -7,7 +7,7 @@ import (
 )
 
 func (c *call) createQueue(ctx context.Context) error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -20,7 +20,7 @@ func (c *call) createQueue(ctx context.Context) error {
 	if _, refusal := settings.Apply(cmq.DefaultQueueAttributes(), 1); refusal != nil {
 		return refusal
 	}
-	id, err := c.backend().CreateQueue(ctx, c.owner, name, settings)
+	id, err := c.backend().CreateQueue(ctx, queue, settings)
 	if err != nil {
 		return err
 	}

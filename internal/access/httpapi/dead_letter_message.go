@@ -4,7 +4,7 @@ import "github.com/opencmq/cmq/internal/cmq"
 
 // deadLetterMessage lets a message that was received go to the dead-letter queue now. It is an action of ours.
 func (c *call) deadLetterMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -12,12 +12,12 @@ func (c *call) deadLetterMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.onHandle(c.at(name), &cmq.GiveUp{Why: cmq.Reason(string(why))})
+	return c.onHandle(queue, &cmq.GiveUp{Why: cmq.Reason(string(why))})
 }
 
 // batchDeadLetterMessage does it to several, all with the same error.
 func (c *call) batchDeadLetterMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -25,5 +25,5 @@ func (c *call) batchDeadLetterMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.onHandles(name, &cmq.GiveUp{Why: cmq.Reason(string(why))}, cmq.ErrVisibilityPart, cmq.ErrVisibilityBatch)
+	return c.onHandles(queue, &cmq.GiveUp{Why: cmq.Reason(string(why))}, cmq.ErrGiveUpPart, cmq.ErrGiveUpBatch)
 }

@@ -3,35 +3,49 @@ package httpapi
 import (
 	"strconv"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
 func (c *call) deleteMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
-	return c.onHandle(c.at(name), &cmq.Delete{})
+	return c.onHandle(queue, &cmq.Delete{})
 }
 
 func (c *call) batchDeleteMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
-	return c.onHandles(name, &cmq.Delete{}, cmq.ErrDeletePart, cmq.ErrDeleteBatch)
+	return c.onHandles(queue, &cmq.Delete{}, cmq.ErrDeletePart, cmq.ErrDeleteBatch)
 }
 
 // onHandle asks for something that is done with the one handle of the client's request.
-func (c *call) onHandle(to starter, req cmq.Call) error {
-	text, err := c.required("receiptHandle")
+func (c *call) onHandle(to access.Target, req cmq.Call) error {
+	handle, err := c.handle()
 	if err != nil {
 		return err
 	}
+	return c.onThis(handle, to, req)
+}
+
+// handle reads the one handle.
+func (c *call) handle() (cmq.Handle, error) {
+	text, err := c.required("receiptHandle")
+	if err != nil {
+		return 0, err
+	}
 	handle, refusal := parseHandle(text)
 	if refusal != nil {
-		return refusal
+		return 0, refusal
 	}
+	return handle, nil
+}
+
+func (c *call) onThis(handle cmq.Handle, to access.Target, req cmq.Call) error {
 	*cmq.HandlesIn(req) = []cmq.Handle{handle}
 	return c.start(to, req, func(reply *cmq.Reply) error {
 		if reply.Errors[0] != nil {
@@ -43,7 +57,7 @@ func (c *call) onHandle(to starter, req cmq.Call) error {
 }
 
 // onHandles asks a queue for something that is done with the listed handles: a malformed one fails like an invalid one, without the others.
-func (c *call) onHandles(name string, req cmq.Call, some, all *cmq.Error) error {
+func (c *call) onHandles(queue access.Target, req cmq.Call, some, all *cmq.Error) error {
 	texts, err := c.list("receiptHandle")
 	if err != nil {
 		return err
@@ -59,7 +73,7 @@ func (c *call) onHandles(name string, req cmq.Call, some, all *cmq.Error) error 
 		}
 	}
 	*cmq.HandlesIn(req) = handles
-	return c.start(c.at(name), req, func(reply *cmq.Reply) error {
+	return c.start(queue, req, func(reply *cmq.Reply) error {
 		for i, refusal := range reply.Errors {
 			refusals[places[i]] = refusal
 		}

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"log/slog"
@@ -18,12 +17,14 @@ import (
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/http1"
 	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/quota"
 )
 
 // Config of a Door. Backend and Keys are required; zero values of the rest mean the defaults named here.
 type Config struct {
-	Backend access.Backend
+	Backend *access.Backend
 	Keys    auth.Keys
 	Limits  cmq.Limits       // cmq.DefaultLimits
 	Clock   func() time.Time // time.Now; only for the window of time stamps
@@ -41,15 +42,23 @@ type Config struct {
 
 	// Away reports whether this server can do nothing for anybody while others can. All requests are refused then.
 	Away func() bool
+	// Ready reports whether a balancer should send clients here; nil: it should unless Away says no.
+	Ready func() bool
 
-	Polls      *access.Polls      // shared with other doors; 100,000 open polls
-	RequestIDs *access.RequestIDs // shared with other doors; own ones
-	Producers  *access.Producers  // knows where producers of prepared messages come from; nil: nobody does
+	Quotas    *quota.Keeper     // shared with other doors; nobody has any
+	Polls     *access.Polls     // shared with other doors; 100,000 open polls
+	Producers *access.Producers // knows where producers of prepared messages come from; nil: nobody does
 
 	CallTimeout   time.Duration // how long the Backend may try, polls apart: 8 s, because clients give up after 10
 	MaxBodyMemory int64         // bytes of all requests beyond 64 KiB at a time: 256 MiB
 	MaxConns      int           // open connections: 20,000; beyond it those that have signed nothing give way to new ones
 	MaxConnsPerIP int           // of one address: as MaxConns
+
+	Notes *access.Notes // what somebody may want to know of later; nil: nothing
+
+	// Pages are for people, below PagesPath, which begins and ends with a slash. A browser that asks for no path is led there. Empty: there are none.
+	Pages     http.Handler
+	PagesPath string
 }
 
 // Door is the HTTP door. It may be used by many goroutines.
@@ -83,14 +92,17 @@ func New(config Config) *Door {
 	if config.Logger == nil {
 		config.Logger = slog.Default()
 	}
+	if config.Quotas == nil {
+		config.Quotas = quota.NewKeeper(clock.Real())
+	}
 	if config.Polls == nil {
 		config.Polls = access.NewPolls(100_000)
 	}
-	if config.RequestIDs == nil {
-		config.RequestIDs = access.NewRequestIDs()
-	}
 	if config.Away == nil {
 		config.Away = func() bool { return false }
+	}
+	if config.Ready == nil {
+		config.Ready = func() bool { return !config.Away() }
 	}
 	if config.Protocols == nil {
 		config.Protocols = []cmq.Protocol{cmq.ProtocolQueue, cmq.ProtocolHTTP, cmq.ProtocolFunction}
@@ -101,7 +113,7 @@ func New(config Config) *Door {
 	orDefault(&config.MaxConnsPerIP, config.MaxConns)
 	d := &Door{config: config}
 	d.verifier = auth.NewVerifier(auth.Config{Keys: config.Keys, Window: config.Window, Clock: config.Clock, Aliases: config.Hosts, AppIDOwner: config.AppIDOwner})
-	d.conns.all, d.conns.perIP = make(map[net.Conn]*list.Element), make(map[netip.Addr]int)
+	d.conns = conns{quotas: config.Quotas, all: make(map[net.Conn]*member), perIP: make(map[netip.Addr]int)}
 	return d
 }
 
@@ -139,6 +151,9 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p := &web{w, r}
 	c := d.newCall(p)
 	c.method, c.host, c.path, c.query, c.encoded = r.Method, r.Host, signedPath(r), []byte(r.URL.RawQuery), slices.ContainsFunc(r.Header["Content-Encoding"], http1.Compressed)
+	if action := r.Header.Get("X-TC-Action"); action != "" {
+		c.cloud = &cloudCall{action: action, version: r.Header.Get("X-TC-Version"), header: r.Header}
+	}
 	var err error
 	c.body, c.reserved, err = p.body(d)
 	c.begin(err, true)
@@ -154,10 +169,20 @@ func signedPath(r *http.Request) string {
 	return path
 }
 
+// readyPath is where balancers ask without a signature whether to send clients here: 200, or 503.
+const readyPath = "/readyz"
+
 // serve does the checks in their order (see the package comment) and runs the action.
 func (c *call) serve(first bool) error {
 	if c.encoded && len(c.body) > 0 {
 		return cmq.ErrUnparsable("body") // no client compresses, and the signature is over the parameters
+	}
+	if c.path == readyPath && len(c.query)+len(c.body) == 0 {
+		if !c.door.config.Ready() {
+			return cmq.ErrElsewhere
+		}
+		c.envelope(nil)
+		return nil
 	}
 	if c.door.config.Away() {
 		return cmq.ErrElsewhere
@@ -165,9 +190,13 @@ func (c *call) serve(first bool) error {
 	if c.method != http.MethodGet && c.method != http.MethodPost {
 		return cmq.ErrMethod(c.method)
 	}
+	if c.cloud != nil {
+		return c.serveSigned()
+	}
 	if err := c.parse(); err != nil {
 		return err
 	}
+	c.findCloud()
 	name, given := auth.Find(c.params, "Action")
 	if !given || len(name) == 0 {
 		return cmq.ErrNoAction
@@ -176,12 +205,17 @@ func (c *call) serve(first bool) error {
 	if signed == nil {
 		signed = c.params
 	}
-	session, refusal := c.door.verifier.Verify(&auth.Request{Method: c.method, Host: c.host, Path: c.path, Params: signed})
-	if refusal != nil {
+	var refusal *cmq.Error
+	if c.by.Who, refusal = c.door.verifier.Verify(&auth.Request{Method: c.method, Host: c.host, Path: c.path, Params: signed}); refusal != nil {
+		c.door.config.Notes.Unsigned(c.peer.conn(), "", refusal)
 		return refusal
 	}
-	c.who, c.owner = session, session.Owner()
-	c.peer.signed(&c.door.conns)
+	if err := c.admit(); err != nil {
+		return err
+	}
+	if c.cloud != nil {
+		return c.serveCloud(c.params)
+	}
 	action, known := access.ParseAction(name)
 	if !known {
 		return cmq.ErrAction(string(name))
@@ -227,16 +261,16 @@ func (c *call) run() error {
 	return managementActions[c.action](c, ctx)
 }
 
-func (c *call) backend() access.Backend { return c.door.config.Backend }
+func (c *call) backend() *access.Backend { return c.door.config.Backend }
 
 // onQueue makes the actions that take the name of a queue and answer nothing.
-func onQueue(do func(b access.Backend, ctx context.Context, owner, name string) error) func(*call, context.Context) error {
+func onQueue(do func(*access.Backend, context.Context, access.Target) error) func(*call, context.Context) error {
 	return func(c *call, ctx context.Context) error {
-		name, err := c.queue("queueName")
+		queue, err := c.queue("queueName")
 		if err != nil {
 			return err
 		}
-		if err := do(c.backend(), ctx, c.owner, name); err != nil {
+		if err := do(c.backend(), ctx, queue); err != nil {
 			return err
 		}
 		c.envelope(nil)
@@ -246,6 +280,9 @@ func onQueue(do func(b access.Backend, ctx context.Context, owner, name string) 
 
 // refuse answers with the error of the catalogue that stands for err, and logs what is the server's fault.
 func (c *call) refuse(err error) {
+	if c.cloud != nil && c.cloud.refusedBy(err, c.id) {
+		return
+	}
 	refusal, internal := access.Refusal(c.action, err)
 	if internal && !c.left() {
 		c.door.logFailure(c, err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/accesstest"
 	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/clock"
@@ -37,7 +38,7 @@ func newRig(t testing.TB, change ...func(*Config)) *rig {
 	c := clock.NewManual(time.Unix(1700000000, 0))
 	r := &rig{t: t, clock: c, fake: accesstest.New(t, c)}
 	config := Config{
-		Backend: r.fake,
+		Backend: access.NewBackend(r.fake),
 		Keys: accesstest.Keys{
 			testID:    {ID: testID, Secret: testSecret, Owner: "alice", Enabled: true},
 			"AKIDbob": {ID: "AKIDbob", Secret: testSecret, Owner: "bob", Enabled: true},
@@ -58,7 +59,7 @@ func newRig(t testing.TB, change ...func(*Config)) *rig {
 // limit begins anew with a backend of other limits.
 func (r *rig) limit(change func(*cmq.Limits)) {
 	r.fake = accesstest.New(r.t, r.clock, change)
-	r.door.config.Backend = r.fake
+	r.door.config.Backend = access.NewBackend(r.fake)
 }
 
 // fields are the parameters of one request; adding one again replaces it, an empty item is passed over.

@@ -289,6 +289,21 @@ func TestSentAway(t *testing.T) {
 	require.Equal(t, http.StatusOK, post("").Code)
 }
 
+// TestBalancersAsk without a key whether clients should be sent here.
+func TestBalancersAsk(t *testing.T) {
+	ready := false
+	r := newRig(t, func(c *Config) { c.Ready = func() bool { return ready } })
+	status := func(target string) int {
+		recorder := httptest.NewRecorder()
+		r.door.ServeHTTP(recorder, httptest.NewRequest("GET", target, nil))
+		return recorder.Code
+	}
+	require.Equal(t, http.StatusServiceUnavailable, status("/readyz"))
+	require.Equal(t, http.StatusOK, status("/"), "who is here already may go on")
+	ready = true
+	require.Equal(t, http.StatusOK, status("/readyz"))
+}
+
 func bodyFor(action string) string {
 	if action == "SendMessage" {
 		return "msgBody=x"
@@ -307,14 +322,14 @@ func handleFor(action string) string {
 func TestPanic(t *testing.T) {
 	r := newRig(t)
 	r.ok("CreateQueue", "queueName=q")
-	r.door.config.Backend = broken{r.fake}
+	r.door.config.Backend = access.NewBackend(broken{r.fake})
 	r.want(r.do("ReceiveMessage", "queueName=q"), refusal("6000", "(10050)server internal error"))
-	r.door.config.Backend = r.fake
+	r.door.config.Backend = access.NewBackend(r.fake)
 	r.ok("ListQueue")
 }
 
 // broken is a backend with a bug.
-type broken struct{ access.Backend }
+type broken struct{ access.Unguarded }
 
 func (broken) Start(string, string, cmq.Call, func(*cmq.Reply, error)) cmq.Pending {
 	panic("BUG: planted")

@@ -7,11 +7,11 @@ import (
 )
 
 func (c *call) getQueueAttributes(ctx context.Context) error {
-	name, err := c.queue("queueName")
+	target, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
-	queue, status, err := c.backend().QueueAttributes(ctx, c.owner, name)
+	queue, status, err := c.backend().QueueAttributes(ctx, target)
 	if err != nil {
 		return err
 	}

@@ -4,11 +4,11 @@ import "context"
 
 // getSubscriptionAttributes answers some fields under two names, because published clients do not agree on one.
 func (c *call) getSubscriptionAttributes(ctx context.Context) error {
-	topic, name, err := c.subscription()
+	subscription, err := c.subscription()
 	if err != nil {
 		return err
 	}
-	s, messages, err := c.backend().SubscriptionAttributes(ctx, c.owner, topic, name)
+	s, messages, err := c.backend().SubscriptionAttributes(ctx, subscription)
 	if err != nil {
 		return err
 	}
@@ -26,6 +26,9 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	c.texts("filterTags", s.Tags)
 	c.texts("bindingKey", s.Keys)
 	c.texts("bindindKey", s.Keys)
+	if len(s.Headers) > 0 {
+		c.texts("filterHeader", s.Headers)
+	}
 	c.pushAttributes(&s.Push)
 	return nil
 }

@@ -3,11 +3,11 @@ package httpapi
 import "context"
 
 func (c *call) getTopicAttributes(ctx context.Context) error {
-	name, err := c.topic()
+	target, err := c.topic()
 	if err != nil {
 		return err
 	}
-	topic, messages, err := c.backend().TopicAttributes(ctx, c.owner, name)
+	topic, messages, err := c.backend().TopicAttributes(ctx, target)
 	if err != nil {
 		return err
 	}

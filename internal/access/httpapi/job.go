@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -17,6 +18,7 @@ const (
 
 var jobStates = map[cmq.JobState]string{
 	cmq.JobRuns: "running", cmq.JobPaused: "paused", cmq.JobDone: "done", cmq.JobCancelled: "cancelled", cmq.JobStopped: "stopped",
+	cmq.JobFailed: "failed",
 }
 
 // mostPerSecond bounds the rate of a job: more is no bound.
@@ -24,7 +26,7 @@ const mostPerSecond = 1_000_000
 
 // startJob begins to move or delete messages of a queue. It is an action of ours, as all here.
 func (c *call) startJob() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -36,7 +38,7 @@ func (c *call) startJob() error {
 	if err != nil {
 		return err
 	}
-	return c.onJob(name, &cmq.Job{ID: uint64(id), Order: order})
+	return c.onJob(queue, &cmq.Job{ID: uint64(id), Order: order})
 }
 
 // jobOrder reads what is to be done.
@@ -49,7 +51,7 @@ func (c *call) jobOrder() (*cmq.Order, error) {
 	switch string(what) {
 	case jobRedrive, jobDelete:
 	case jobMove:
-		if order.Target, err = c.queue("targetQueueName"); err != nil {
+		if order.Target, err = c.queueName("targetQueueName"); err != nil {
 			return nil, err
 		}
 	default:
@@ -60,7 +62,7 @@ func (c *call) jobOrder() (*cmq.Order, error) {
 		return nil, err
 	}
 	if source != nil {
-		if order.Source, err = c.queue("sourceQueueName"); err != nil {
+		if order.Source, err = c.queueName("sourceQueueName"); err != nil {
 			return nil, err
 		}
 	}
@@ -81,7 +83,7 @@ func (c *call) jobOrder() (*cmq.Order, error) {
 
 // setJobState lets a job pause, go on or end.
 func (c *call) setJobState() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -106,16 +108,16 @@ func (c *call) setJobState() error {
 		return cmq.ErrParameterMissing("jobId")
 	}
 	ask.ID = uint64(*id)
-	return c.onJob(name, ask)
+	return c.onJob(queue, ask)
 }
 
 // onJob answers with the job as it is then.
-func (c *call) onJob(name string, ask *cmq.Job) error {
-	reply, err := c.ask(name, ask)
+func (c *call) onJob(queue access.Target, ask *cmq.Job) error {
+	reply, err := c.ask(queue, ask)
 	if err != nil {
 		return err
 	}
-	job := cmq.QueueJob{Queue: name}
+	job := cmq.QueueJob{Queue: queue.Name()}
 	if job.JobStatus, err = cmq.ReadPayload[cmq.JobStatus](reply.Payload); err != nil {
 		return err
 	}
@@ -127,7 +129,11 @@ func (c *call) onJob(name string, ask *cmq.Job) error {
 
 // listJob lists the newest job of each queue that had one.
 func (c *call) listJob(ctx context.Context) error {
-	list, err := c.backend().Jobs(ctx, c.owner)
+	all, err := c.all()
+	if err != nil {
+		return err
+	}
+	list, err := c.backend().Jobs(ctx, all)
 	if err != nil {
 		return err
 	}

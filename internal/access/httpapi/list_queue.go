@@ -8,11 +8,15 @@ import (
 )
 
 func (c *call) listQueue(ctx context.Context) error {
+	all, err := c.all()
+	if err != nil {
+		return err
+	}
 	search, offset, limit, err := c.paging()
 	if err != nil {
 		return err
 	}
-	total, queues, err := c.backend().ListQueues(ctx, c.owner, search, offset, limit)
+	total, queues, err := c.backend().ListQueues(ctx, all, search, offset, limit)
 	if err != nil {
 		return err
 	}
@@ -21,7 +25,7 @@ func (c *call) listQueue(ctx context.Context) error {
 }
 
 func (c *call) listDeadLetterSourceQueues(ctx context.Context) error {
-	name, err := c.queue("deadLetterQueueName")
+	queue, err := c.queue("deadLetterQueueName")
 	if err != nil {
 		return err
 	}
@@ -29,7 +33,7 @@ func (c *call) listDeadLetterSourceQueues(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	total, queues, err := c.backend().DeadLetterSources(ctx, c.owner, name, search, offset, limit)
+	total, queues, err := c.backend().DeadLetterSources(ctx, queue, search, offset, limit)
 	if err != nil {
 		return err
 	}

@@ -14,8 +14,11 @@ const mostLoads = 10_000
 
 // listQueueLoad lists what queues hold and do. It is an action of ours.
 func (c *call) listQueueLoad(ctx context.Context) error {
+	all, err := c.all()
+	if err != nil {
+		return err
+	}
 	order := cmq.LoadOrder{}
-	var err error
 	if order.Search, order.Offset, order.Limit, err = c.page(cmq.Range{Min: 0, Max: math.MaxInt32}, cmq.Range{Min: 0, Max: mostLoads}); err != nil {
 		return err
 	}
@@ -26,7 +29,7 @@ func (c *call) listQueueLoad(ctx context.Context) error {
 	if order.By = string(by); by != nil && !slices.Contains(cmq.LoadOrders, order.By) {
 		return cmq.ErrParameterRange("sortBy")
 	}
-	list, err := c.backend().QueueLoads(ctx, c.owner, order)
+	list, err := c.backend().QueueLoads(ctx, all, order)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func (c *call) listSubscriptionByTopic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	total, subscriptions, err := c.backend().ListSubscriptions(ctx, c.owner, topic, search, offset, limit)
+	total, subscriptions, err := c.backend().ListSubscriptions(ctx, topic, search, offset, limit)
 	if err != nil && !errors.Is(err, cmq.ErrTopicNotExist) { // such a topic has none: clients count on it after deleting one
 		return err
 	}

@@ -3,11 +3,15 @@ package httpapi
 import "context"
 
 func (c *call) listTopic(ctx context.Context) error {
+	all, err := c.all()
+	if err != nil {
+		return err
+	}
 	search, offset, limit, err := c.paging()
 	if err != nil {
 		return err
 	}
-	total, topics, err := c.backend().ListTopics(ctx, c.owner, search, offset, limit)
+	total, topics, err := c.backend().ListTopics(ctx, all, search, offset, limit)
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -35,8 +36,41 @@ func (c *call) required(name string) ([]byte, error) {
 	return value, err
 }
 
-// queue gives the value of a required parameter that names a queue.
-func (c *call) queue(parameter string) (string, error) { return c.name(parameter, cmq.ErrQueueName) }
+// queue gives the queue that a required parameter names, if the action is allowed there.
+func (c *call) queue(parameter string) (access.Target, error) {
+	name, err := c.queueName(parameter)
+	if err != nil {
+		return access.Target{}, err
+	}
+	return c.on(name, "")
+}
+
+// on asks whether the action is allowed on the queue or topic with this name, or on a subscription of the topic.
+func (c *call) on(name, subscription string) (access.Target, error) {
+	target, denied := c.backend().Authorize(&c.by, c.action, name, subscription)
+	if denied != nil {
+		return target, denied
+	}
+	if name != "" {
+		if e := c.door.config.Quotas.TakeOf(c.by.Who.Account(), name); e != nil {
+			return target, e
+		}
+	}
+	if c.action.Sends() {
+		if full := c.door.config.Quotas.Full(target.Account()); full != nil {
+			return target, full
+		}
+	}
+	return target, nil
+}
+
+// all asks whether the action is allowed at all: it is about everything that the account has.
+func (c *call) all() (access.Target, error) { return c.on("", "") }
+
+// queueName gives the value of a required parameter that names a queue.
+func (c *call) queueName(parameter string) (string, error) {
+	return c.name(parameter, cmq.ErrQueueName)
+}
 
 // name gives the value of a required parameter that is the name of something; malformed says that it is none.
 func (c *call) name(parameter string, malformed *cmq.Error) (string, error) {

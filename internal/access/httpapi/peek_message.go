@@ -9,7 +9,7 @@ import (
 
 // peekMessage shows messages and leaves them as they are. It is an action of ours.
 func (c *call) peekMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,7 @@ func (c *call) peekMessage() error {
 		return err
 	}
 	ask.Max = int(limit)
-	reply, err := c.ask(name, &ask)
+	reply, err := c.ask(queue, &ask)
 	if err != nil {
 		return err
 	}

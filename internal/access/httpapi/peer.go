@@ -10,17 +10,18 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/http1"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/quota"
 )
 
 // peer is the client of one request, behind one of two servers: http1, or net/http for what is odd.
 type peer interface {
 	// answer gives it the answer, a whole JSON object. With flush it returns only when that is on its way, so that a
 	// connection known to be broken is an error.
-	answer(body []byte, away, flush bool) error
-	// gone is closed when the client sends nothing more, and may have gone; nil: it has not been seen to.
-	gone() <-chan struct{}
-	// signed takes its connection off the strangers.
-	signed(*conns)
+	answer(mime string, body []byte, away, flush bool) error
+	// disconnected is closed when the client sends nothing more, and may have gone; nil: it has not been seen to.
+	disconnected() <-chan struct{}
+	// signed takes its connection off the strangers. It belongs to the account from now on, unless that has too many.
+	signed(all *conns, account string) *quota.Excess
 	// conn is its connection; nil if that is not known.
 	conn() net.Conn
 }
@@ -32,11 +33,13 @@ type plain struct{ *http1.Conn }
 
 func (p plain) conn() net.Conn { return p.Net() }
 
-func (p plain) signed(all *conns) {
-	if !p.Signed {
-		p.Signed = true
-		all.known(p.Net())
+func (p plain) signed(all *conns, account string) *quota.Excess {
+	if p.Signed {
+		return nil
 	}
+	e := all.known(p.Net(), account)
+	p.Signed = e == nil
+	return e
 }
 
 var closed = func() chan struct{} {
@@ -45,18 +48,18 @@ var closed = func() chan struct{} {
 	return c
 }()
 
-func (p plain) gone() <-chan struct{} {
+func (p plain) disconnected() <-chan struct{} {
 	if p.Left() {
 		return closed
 	}
 	return nil
 }
 
-func (p plain) answer(body []byte, away, flush bool) error {
+func (p plain) answer(mime string, body []byte, away, flush bool) error {
 	if away {
-		p.Answer("503 Service Unavailable", "Content-Type: "+contentType+"\r\nRetry-After: 0\r\n", body)
+		p.Answer("503 Service Unavailable", "Content-Type: "+mime+"\r\nRetry-After: 0\r\n", body)
 	} else {
-		p.Answer("200 OK", "Content-Type: "+contentType+"\r\n", body)
+		p.Answer("200 OK", "Content-Type: "+mime+"\r\n", body)
 	}
 	if flush {
 		return p.Flush()
@@ -70,13 +73,14 @@ type web struct {
 	r *http.Request
 }
 
-func (p *web) conn() net.Conn        { return http1.ConnOf(p.r) }
-func (p *web) gone() <-chan struct{} { return p.r.Context().Done() }
+func (p *web) conn() net.Conn                { return http1.ConnOf(p.r) }
+func (p *web) disconnected() <-chan struct{} { return p.r.Context().Done() }
 
-func (p *web) signed(all *conns) {
+func (p *web) signed(all *conns, account string) *quota.Excess {
 	if conn := p.conn(); conn != nil {
-		all.known(conn)
+		return all.known(conn, account)
 	}
+	return nil
 }
 
 // answerTimeout is how long a client may take to read an answer.
@@ -84,9 +88,9 @@ func answerTimeout(size int) time.Duration {
 	return 10*time.Second + time.Duration(size>>16)*time.Second
 }
 
-func (p *web) answer(body []byte, away, flush bool) error {
+func (p *web) answer(mime string, body []byte, away, flush bool) error {
 	header := p.w.Header()
-	header.Set("Content-Type", contentType)
+	header.Set("Content-Type", mime)
 	header.Set("Content-Length", strconv.Itoa(len(body)))
 	if away {
 		header.Set("Retry-After", "0")

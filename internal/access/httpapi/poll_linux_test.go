@@ -15,7 +15,7 @@ import (
 )
 
 // parked is a backend whose requests wait until they are taken back.
-type parked struct{ access.Backend }
+type parked struct{ access.Unguarded }
 
 func (parked) Start(_, _ string, _ cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	return pending(func() { done(nil, context.Canceled) })
@@ -23,7 +23,7 @@ func (parked) Start(_, _ string, _ cmq.Call, done func(*cmq.Reply, error)) cmq.P
 
 // BenchmarkPoll says how much memory a client takes that waits for a message, without what the backend needs for it.
 func BenchmarkPoll(b *testing.B) {
-	d := New(Config{Backend: parked{}, Keys: accesstest.OneKey(testID, testSecret, "alice"), Logger: slog.New(slog.DiscardHandler)})
+	d := New(Config{Backend: access.NewBackend(parked{}), Keys: accesstest.OneKey(testID, testSecret, "alice"), Logger: slog.New(slog.DiscardHandler)})
 	server := d.NewServer()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

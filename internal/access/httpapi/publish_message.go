@@ -10,7 +10,7 @@ func (c *call) batchPublishMessage() error { return c.publish(c.batchBodies, c.m
 
 // publish stores what read gives, with one set of tags and one key for all. answer is for the ids.
 func (c *call) publish(read func() ([][]byte, error), answer func(*cmq.Reply) error) error {
-	name, err := c.topic()
+	topic, err := c.topic()
 	if err != nil {
 		return err
 	}
@@ -26,7 +26,7 @@ func (c *call) publish(read func() ([][]byte, error), answer func(*cmq.Reply) er
 	if err != nil {
 		return err
 	}
-	return c.start(c.at(name), &cmq.Publish{Bodies: bodies, Headers: headers, Publication: publication}, answer)
+	return c.start(topic, &cmq.Publish{Bodies: bodies, Headers: headers, Publication: publication}, answer)
 }
 
 func (c *call) publication() (p cmq.Publication, err error) {

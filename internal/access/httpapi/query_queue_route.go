@@ -3,11 +3,11 @@ package httpapi
 import "context"
 
 func (c *call) queryQueueRoute(ctx context.Context) error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
-	addresses, err := c.backend().QueueRoute(ctx, c.owner, name)
+	addresses, err := c.backend().QueueRoute(ctx, queue)
 	if err != nil {
 		return err
 	}
@@ -17,11 +17,11 @@ func (c *call) queryQueueRoute(ctx context.Context) error {
 }
 
 func (c *call) queryTopicRoute(ctx context.Context) error {
-	name, err := c.topic()
+	topic, err := c.topic()
 	if err != nil {
 		return err
 	}
-	addresses, err := c.backend().TopicRoute(ctx, c.owner, name)
+	addresses, err := c.backend().TopicRoute(ctx, topic)
 	if err != nil {
 		return err
 	}

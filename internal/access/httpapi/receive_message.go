@@ -6,15 +6,16 @@ import (
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/http1"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
 func (c *call) receiveMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
-	return c.receive(c.at(name), 1, func(messages []cmq.Message) {
+	return c.receive(queue, 1, func(messages []cmq.Message) {
 		c.envelope(nil)
 		c.out = append(c.out, ',')
 		c.appendMessage(&messages[0])
@@ -22,7 +23,7 @@ func (c *call) receiveMessage() error {
 }
 
 func (c *call) batchReceiveMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -34,7 +35,7 @@ func (c *call) batchReceiveMessage() error {
 	if max == nil {
 		return cmq.ErrParameterMissing("numOfMsg")
 	}
-	return c.receive(c.at(name), int(*max), func(messages []cmq.Message) {
+	return c.receive(queue, int(*max), func(messages []cmq.Message) {
 		c.envelope(nil)
 		c.key("msgInfoList")
 		for i := range messages {
@@ -48,7 +49,7 @@ func (c *call) batchReceiveMessage() error {
 
 // receive asks for messages, of which write makes the answer: there is at least one. It ends early when the client goes away, and
 // without a message when the server stops. The parameter visibilityTimeout is ours: without it lock is 0.
-func (c *call) receive(from starter, most int, write func([]cmq.Message)) error {
+func (c *call) receive(from access.Target, most int, write func([]cmq.Message)) error {
 	wait, err := c.pollingWait()
 	if err != nil {
 		return err
@@ -141,10 +142,10 @@ func (c *call) appendMessage(m *cmq.Message) {
 
 // deliver gives the answer with the messages. If the client has gone, before or while it is written, the receive is undone:
 // otherwise the messages would be locked for nobody.
-func (c *call) deliver(messages []cmq.Message, from starter) error {
-	if c.who.Ended() { // while it waited
+func (c *call) deliver(messages []cmq.Message, from access.Target) error {
+	if c.by.Who.Ended() { // while it waited
 		c.undo(messages, from)
-		return cmq.ErrKeyDisabled
+		return c.by.Who.Refusal()
 	}
 	if c.send(true) != nil || c.left() && !c.taken() {
 		c.undo(messages, from)
@@ -155,12 +156,12 @@ func (c *call) deliver(messages []cmq.Message, from starter) error {
 // taken reports whether a client that sends nothing more has read the answer.
 func (c *call) taken() bool {
 	conn := c.peer.conn()
-	return conn != nil && taken(conn)
+	return conn != nil && http1.Taken(conn)
 }
 
 // undo gives the messages back.
-func (c *call) undo(messages []cmq.Message, at starter) {
-	_, err := c.askAt(at, &cmq.Release{Handles: cmq.HandlesOf(messages)})
+func (c *call) undo(messages []cmq.Message, at access.Target) {
+	_, err := c.ask(at, &cmq.Release{Handles: cmq.HandlesOf(messages)})
 	var refusal *cmq.Error
 	if err != nil && !errors.As(err, &refusal) {
 		c.door.logFailure(c, err)

@@ -16,6 +16,9 @@ import (
 
 // envelope begins the answer anew. A nil refusal is success.
 func (c *call) envelope(refusal *cmq.Error) {
+	if c.cloud != nil {
+		c.cloud.refusal = refusal
+	}
 	out := c.out[:0]
 	if refusal == nil {
 		out = append(out, `{"code":0,"message":"","requestId":`...)
@@ -94,6 +97,9 @@ func (c *call) unix(name string, t time.Time) { c.number(name, max(0, t.Unix()))
 // and a client behind a balancer gets to another server with its next connection.
 func (c *call) send(flush bool) error {
 	c.sent = true
+	if c.cloud != nil {
+		return c.peer.answer(cloudType, c.cloud.answer(c), false, flush)
+	}
 	c.out = append(c.out, '}')
-	return c.peer.answer(c.out, c.away, flush)
+	return c.peer.answer(contentType, c.out, c.away, flush)
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -10,7 +11,7 @@ import (
 const latestTime = 253_402_300_799
 
 func (c *call) rewindQueue() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -23,20 +24,20 @@ func (c *call) rewindQueue() error {
 	}
 	// Whether the time is in the queue's window only the Backend knows; its answer is 10680 for all that are not.
 	from := time.Unix(min(max(start, 0), latestTime), 0)
-	return c.tell(name, &cmq.Rewind{Time: from})
+	return c.tell(queue, &cmq.Rewind{Time: from})
 }
 
 func (c *call) clearQueue() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
-	return c.tell(name, &cmq.Clear{})
+	return c.tell(queue, &cmq.Clear{})
 }
 
 // tell asks a queue for something that has no answer but that it is done.
-func (c *call) tell(name string, req cmq.Call) error {
-	if _, err := c.ask(name, req); err != nil {
+func (c *call) tell(queue access.Target, req cmq.Call) error {
+	if _, err := c.ask(queue, req); err != nil {
 		return err
 	}
 	c.envelope(nil)

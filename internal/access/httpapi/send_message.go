@@ -8,7 +8,7 @@ import (
 )
 
 func (c *call) sendMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -16,11 +16,11 @@ func (c *call) sendMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.store(name, bodies, c.msgID)
+	return c.store(queue, bodies, c.msgID)
 }
 
 func (c *call) batchSendMessage() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -28,11 +28,11 @@ func (c *call) batchSendMessage() error {
 	if err != nil {
 		return err
 	}
-	return c.store(name, bodies, c.msgList)
+	return c.store(queue, bodies, c.msgList)
 }
 
 // store sends, once if the request is one of a session. answer is for the ids.
-func (c *call) store(name string, bodies [][]byte, answer func(*cmq.Reply) error) error {
+func (c *call) store(queue access.Target, bodies [][]byte, answer func(*cmq.Reply) error) error {
 	delay, err := c.delay()
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (c *call) store(name string, bodies [][]byte, answer func(*cmq.Reply) error
 	if err != nil {
 		return err
 	}
-	return c.start(c.at(name), &cmq.Send{Bodies: bodies, Headers: headers, Delay: delay, Session: session}, answer)
+	return c.start(queue, &cmq.Send{Bodies: bodies, Headers: headers, Delay: delay, Session: session}, answer)
 }
 
 // headers reads those of n messages, in one parameter for all or a list.

@@ -1,9 +1,13 @@
 package httpapi
 
 import (
+	"fmt"
+	"net/http"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/http1"
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
 // Bounds of a connection. Bodies and answers have deadlines of their own.
@@ -18,7 +22,8 @@ const (
 func (d *Door) NewServer() *http1.Server {
 	s := http1.NewServer(http1.Config{
 		Handler:     d,
-		Odd:         d,
+		Odd:         http.HandlerFunc(d.serveOdd),
+		Pages:       strings.TrimSuffix(d.config.PagesPath, "/"),
 		MaxHead:     maxHeader,
 		MaxBody:     d.config.Limits.RequestBytes,
 		Reserve:     d.reserve,
@@ -34,6 +39,23 @@ func (d *Door) NewServer() *http1.Server {
 	return s
 }
 
+// serveOdd answers what net/http has read: the pages for browsers are not ours.
+func (d *Door) serveOdd(w http.ResponseWriter, r *http.Request) {
+	path := d.config.PagesPath
+	switch {
+	case path == "":
+	case strings.HasPrefix(r.URL.Path, path):
+		d.config.Pages.ServeHTTP(w, r)
+		return
+	case r.URL.Path+"/" == path, r.Method == http.MethodGet && r.RequestURI == "/" && strings.Contains(r.Header.Get("Accept"), "text/html"):
+		at := strings.LastIndexByte(r.URL.Path, '/') + 1
+		w.Header().Set("Location", "."+path[at-1:]) // relative: a proxy may have taken a part of the path away
+		w.WriteHeader(http.StatusSeeOther)
+		return
+	}
+	d.ServeHTTP(w, r)
+}
+
 // reserve asks for memory for large requests, or gives it back.
 func (d *Door) reserve(bytes int64) bool {
 	if d.bodyMemory.Add(bytes) > d.config.MaxBodyMemory && bytes > 0 {
@@ -41,4 +63,11 @@ func (d *Door) reserve(bytes int64) bool {
 		return false
 	}
 	return true
+}
+
+// RefusePlain is what a client gets that speaks no TLS where it must, whatever it asks for.
+func RefusePlain([]byte) []byte {
+	e := cmq.ErrNotPrivate
+	answer := fmt.Sprintf("{\"code\":%d,\"message\":\"(%d)%s\",\"requestId\":\"\"}\n", e.Code, e.Module, e.Text)
+	return fmt.Appendf(nil, "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(answer), answer)
 }

@@ -124,15 +124,15 @@ func TestPipelined(t *testing.T) {
 	c.post("ReceiveMessage", "queueName=q")
 	_, _, first := c.answer()
 	deleted := "receiptHandle=" + field(t, first, "receiptHandle")
-	var together strings.Builder
+	var pipelined strings.Builder
 	for _, request := range [][]string{
 		{"Action=DeleteMessage", "queueName=q", deleted}, {"Action=ReceiveMessage", "queueName=q", "pollingWaitSeconds=3"}, {"Action=ListQueue", "limit=0"},
 		{"Action=SendMessage", "queueName=q", "msgBody=c"}, {"Action=DeleteMessage", "queueName=q", deleted}, {"Action=ReceiveMessage", "queueName=q", "pollingWaitSeconds=3"},
 	} {
 		body := sign("POST", c.host, "/", fields(request...)).Encode()
-		fmt.Fprintf(&together, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", c.host, len(body), body)
+		fmt.Fprintf(&pipelined, "POST / HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", c.host, len(body), body)
 	}
-	c.write(together.String())
+	c.write(pipelined.String())
 	for _, want := range []string{success, `"msgBody":"b"`, `"totalCount":1`, `"msgId":`, "(10260)receipt handle is invalid", `"msgBody":"c"`} {
 		if _, _, body := c.answer(); !strings.Contains(body, want) {
 			t.Errorf("%s, want %s", body, want)
@@ -321,10 +321,10 @@ func TestStrangersGiveWay(t *testing.T) {
 		refused.write("GET / HTTP/1.1\r\nHost: h\r\n\r\n")
 		refused.answer()
 	}
-	for _, gone := range []*client{silent, refused} {
+	for _, disconnected := range []*client{silent, refused} {
 		c := dial(t, address)
 		list(c)
-		gone.closed()
+		disconnected.closed()
 	}
 	list(known)
 	dial(t, address).closed()
@@ -385,9 +385,9 @@ func TestPollDelivers(t *testing.T) {
 	r.want(body, refusal("7000", "(10200)no message"))
 }
 
-// TestGoneWhileWaiting: when the client goes away, its poll ends and a message sent afterwards is for others, whatever the client has
+// TestDisconnectedWhileWaiting: when the client goes away, its poll ends and a message sent afterwards is for others, whatever the client has
 // sent behind the poll.
-func TestGoneWhileWaiting(t *testing.T) {
+func TestDisconnectedWhileWaiting(t *testing.T) {
 	r, address := serveRig(t)
 	r.fake.Waiting, r.fake.Cancelled = make(chan cmq.ShardID, 1), make(chan cmq.ShardID, 1)
 	for i, behind := range []string{"", "\r\n", "GET / HTTP/1.1\r\nHost: h\r\n\r\n"} {
@@ -451,20 +451,20 @@ func TestSendingHalfEnds(t *testing.T) {
 	}
 }
 
-// TestGoneWhenServed: the client goes away between the receive and the answer: the receive is undone.
-func TestGoneWhenServed(t *testing.T) {
+// TestDisconnectedWhenServed: the client goes away between the receive and the answer: the receive is undone.
+func TestDisconnectedWhenServed(t *testing.T) {
 	for _, batch := range []bool{false, true} {
 		r, address := serveRig(t)
 		r.fake.Released = make(chan []cmq.Handle, 1)
-		received, gone := make(chan struct{}), make(chan struct{})
+		received, disconnected := make(chan struct{}), make(chan struct{})
 		r.ok("CreateQueue", "queueName=q")
 		r.ok("BatchSendMessage", "queueName=q", "msgBody.1=x", "msgBody.2=y")
 		r.fake.Received = func() {
 			close(received)
-			<-gone
+			<-disconnected
 		}
 		contexts := make(chan struct{})
-		r.door.config.Backend = watched{r.fake, contexts}
+		r.door.config.Backend = access.NewBackend(watched{r.fake, contexts})
 		c := dial(t, address)
 		want := 1
 		if batch {
@@ -476,12 +476,12 @@ func TestGoneWhenServed(t *testing.T) {
 		<-received
 		c.conn.Close()
 		<-contexts
-		close(gone)
+		close(disconnected)
 		if handles := <-r.fake.Released; len(handles) != want {
 			t.Errorf("released %v", handles)
 		}
 		r.fake.Received = nil
-		r.door.config.Backend = r.fake
+		r.door.config.Backend = access.NewBackend(r.fake)
 		if answer := r.ok("ReceiveMessage", "queueName=q"); !strings.Contains(answer, `"msgBody":"x"`) || !strings.Contains(answer, `"dequeueCount":1`) {
 			t.Error(answer)
 		}

@@ -9,7 +9,7 @@ import (
 // openSession begins a producer session, or takes over the one with this id. It is an action of ours, as are the
 // parameters of a send that belongs to a session.
 func (c *call) openSession() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -17,7 +17,7 @@ func (c *call) openSession() error {
 	if err != nil {
 		return err
 	}
-	reply, err := c.ask(name, &cmq.OpenSession{ID: id})
+	reply, err := c.ask(queue, &cmq.OpenSession{ID: id})
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func (c *call) setQueueAttributes(ctx context.Context) error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -15,14 +15,14 @@ func (c *call) setQueueAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	queue, err := c.backend().SetQueueAttributes(ctx, c.owner, name, settings)
+	changed, err := c.backend().SetQueueAttributes(ctx, queue, settings)
 	if err != nil {
 		return err
 	}
 	c.envelope(nil)
-	c.numbers(cmq.NumbersOf(&queue.Attributes), false)
-	c.transactionPolicy(queue)
-	c.deadLetterPolicy(queue)
+	c.numbers(cmq.NumbersOf(&changed.Attributes), false)
+	c.transactionPolicy(changed)
+	c.deadLetterPolicy(changed)
 	return nil
 }
 

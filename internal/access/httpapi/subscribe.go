@@ -9,7 +9,7 @@ import (
 )
 
 func (c *call) subscribe(ctx context.Context) error {
-	topic, name, err := c.subscription()
+	subscription, err := c.subscription()
 	if err != nil {
 		return err
 	}
@@ -25,7 +25,7 @@ func (c *call) subscribe(ctx context.Context) error {
 		return err
 	}
 	settings.Protocol, settings.Endpoint = &protocol, &endpoint
-	id, err := c.backend().Subscribe(ctx, c.owner, topic, name, settings)
+	id, err := c.backend().Subscribe(ctx, subscription, settings)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (c *call) subscribe(ctx context.Context) error {
 
 // setSubscriptionAttributes changes what is given. One client adds protocol and endpoint, which cannot be changed.
 func (c *call) setSubscriptionAttributes(ctx context.Context) error {
-	topic, name, err := c.subscription()
+	subscription, err := c.subscription()
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (c *call) setSubscriptionAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := c.backend().SetSubscriptionAttributes(ctx, c.owner, topic, name, settings); err != nil {
+	if err := c.backend().SetSubscriptionAttributes(ctx, subscription, settings); err != nil {
 		return err
 	}
 	c.envelope(nil)
@@ -107,8 +107,29 @@ func (c *call) subscriptionSettings() (s cmq.SubscriptionSettings, err error) {
 	if s.Keys, err = c.filter(spellings("bindingKey", "bindindKey"), l.BindingKeys, cmq.ErrBindingKeys, access.CheckBindingKey); err != nil {
 		return s, err
 	}
+	if s.Headers, err = c.headerFilter(); err != nil {
+		return s, err
+	}
 	err = c.pushSettings(&s)
 	return s, err
+}
+
+// headerFilter reads what headers must be like. A single empty text takes away what was wanted before; nil: nothing is said.
+func (c *call) headerFilter() (*[]string, error) {
+	list, err := c.entries("filterHeader", cmq.MaxHeaderFilters)
+	switch {
+	case err == errTooMany:
+		return nil, cmq.ErrHeaderFilter
+	case err != nil || len(list) == 0:
+		return nil, err
+	case len(list) == 1 && len(list[0]) == 0:
+		return new([]string), nil
+	}
+	filter := access.Texts(list)
+	if refusal := cmq.CheckHeaderFilter(filter); refusal != nil {
+		return nil, refusal
+	}
+	return &filter, nil
 }
 
 // word reads an optional parameter that is one of some words; nil if it is not there or empty.

@@ -8,7 +8,7 @@ import (
 // testSubscription delivers a message that nobody published and answers what came of it. That the endpoint did not take it
 // is no failure of the action, which takes as long as the endpoint does.
 func (c *call) testSubscription() error {
-	topic, name, err := c.subscription()
+	subscription, err := c.subscription()
 	if err != nil {
 		return err
 	}
@@ -19,12 +19,12 @@ func (c *call) testSubscription() error {
 	if body != nil {
 		err = c.checkBody(body)
 	} else {
-		body = fmt.Appendf(nil, "This is a test of subscription %s of topic %s. Nobody has published it.", name, topic)
+		body = fmt.Appendf(nil, "This is a test of subscription %s of topic %s. Nobody has published it.", subscription.Subscription(), subscription.Name())
 	}
 	if err != nil {
 		return err
 	}
-	t, err := c.backend().TestSubscription(context.Background(), c.owner, topic, name, body)
+	t, err := c.backend().TestSubscription(context.Background(), subscription, body)
 	if err != nil {
 		return err
 	}

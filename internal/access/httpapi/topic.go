@@ -7,26 +7,36 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// topic gives the name of the topic.
-func (c *call) topic() (string, error) { return c.name("topicName", cmq.ErrTopicName) }
-
-// subscription gives the names of the topic and the subscription.
-func (c *call) subscription() (topic, name string, err error) {
-	if topic, err = c.topic(); err != nil {
-		return "", "", err
+// topic gives the topic that the request is about, if the action is allowed there.
+func (c *call) topic() (access.Target, error) {
+	name, err := c.name("topicName", cmq.ErrTopicName)
+	if err != nil {
+		return access.Target{}, err
 	}
-	name, err = c.name("subscriptionName", cmq.ErrSubscriptionName)
-	return topic, name, err
+	return c.on(name, "")
+}
+
+// subscription gives the subscription that the request is about, if the action is allowed there.
+func (c *call) subscription() (access.Target, error) {
+	topic, err := c.name("topicName", cmq.ErrTopicName)
+	if err != nil {
+		return access.Target{}, err
+	}
+	name, err := c.name("subscriptionName", cmq.ErrSubscriptionName)
+	if err != nil {
+		return access.Target{}, err
+	}
+	return c.on(topic, name)
 }
 
 // onSubscription makes the actions that take the names of a topic and a subscription and answer nothing.
-func onSubscription(do func(b access.Backend, ctx context.Context, owner, topic, name string) error) func(*call, context.Context) error {
+func onSubscription(do func(*access.Backend, context.Context, access.Target) error) func(*call, context.Context) error {
 	return func(c *call, ctx context.Context) error {
-		topic, name, err := c.subscription()
+		subscription, err := c.subscription()
 		if err != nil {
 			return err
 		}
-		if err := do(c.backend(), ctx, c.owner, topic, name); err != nil {
+		if err := do(c.backend(), ctx, subscription); err != nil {
 			return err
 		}
 		c.envelope(nil)
@@ -35,11 +45,11 @@ func onSubscription(do func(b access.Backend, ctx context.Context, owner, topic,
 }
 
 func (c *call) deleteTopic(ctx context.Context) error {
-	name, err := c.topic()
+	topic, err := c.topic()
 	if err != nil {
 		return err
 	}
-	if err := c.backend().DeleteTopic(ctx, c.owner, name); err != nil {
+	if err := c.backend().DeleteTopic(ctx, topic); err != nil {
 		return err
 	}
 	c.envelope(nil)

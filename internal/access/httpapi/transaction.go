@@ -10,7 +10,7 @@ import (
 // listPreparedMessages lists messages that are not decided, for those who have to decide about them when no producer
 // answers. It is an action of ours, as all here: the published service has transactions over TCP only.
 func (c *call) listPreparedMessages() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,7 @@ func (c *call) listPreparedMessages() error {
 	if err != nil {
 		return err
 	}
-	reply, err := c.ask(name, &cmq.ListPrepared{Undecided: undecided != nil && *undecided, After: cmq.MsgID(after), Max: int(limit)})
+	reply, err := c.ask(queue, &cmq.ListPrepared{Undecided: undecided != nil && *undecided, After: cmq.MsgID(after), Max: int(limit)})
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ const (
 // confirmTransaction commits or rolls back the listed messages, all the same way. A malformed id fails like an unknown
 // one, without the others.
 func (c *call) confirmTransaction() error {
-	name, err := c.queue("queueName")
+	queue, err := c.queue("queueName")
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (c *call) confirmTransaction() error {
 		places = append(places, i)
 		decisions = append(decisions, cmq.Decision{ID: cmq.MsgID(id), Commit: *state == stateCommit})
 	}
-	reply, err := c.ask(name, &cmq.Decide{Decisions: decisions})
+	reply, err := c.ask(queue, &cmq.Decide{Decisions: decisions})
 	if err != nil {
 		return err
 	}

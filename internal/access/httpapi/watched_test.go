@@ -9,12 +9,12 @@ import (
 
 // watched is a backend that tells when a receive is taken back.
 type watched struct {
-	access.Backend
+	access.Unguarded
 	ended chan<- struct{}
 }
 
 func (w watched) Start(owner, name string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
-	pending := w.Backend.Start(owner, name, req, done)
+	pending := w.Unguarded.Start(owner, name, req, done)
 	if req.Kind() != cmq.KindReceive {
 		return pending
 	}

@@ -1,6 +1,9 @@
 package tcpapi
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/cmq"
+)
 
 // Results that the published client knows by their numbers, which are not those of the catalogue.
 const (
@@ -27,24 +30,47 @@ func (c *conn) auth() error {
 		c.plain(refusal(e.seqno, e.cmd, refused))
 		return c.failed()
 	}
-	if c.session != nil && string(v.secretID) == c.session.KeyID() && c.door.verifier.Holds(c.session) {
+	if c.renew() && string(v.secretID) == c.by.Who.KeyID() {
 		c.plain(head{e.seqno, e.cmd, resultAuthorized, textAuthorized})
 		return nil
 	}
-	session, refused := c.door.verifier.Connect(v.secretID, v.clientID, v.signature, v.method)
+	who, refused := c.door.verifier.Connect(v.secretID, v.clientID, v.signature, v.method)
 	if refused != nil {
+		c.door.config.Notes.Unsigned(c.net, string(v.secretID), refused)
 		c.plain(refusal(e.seqno, e.cmd, refused))
 		return c.failed()
 	}
-	c.session, c.attempts = session, 0
+	if excess := c.countFor(who.Account()); excess != nil {
+		c.wait(excess.Hold)
+		c.plain(refusal(e.seqno, e.cmd, access.OverQuota(excess)))
+		return c.failed()
+	}
+	c.by, c.attempts = &access.Caller{Who: who, Conn: c.net, Notes: c.door.config.Notes}, 0
 	c.reader.limit = c.door.maxFrame
 	c.door.census.known(c)
 	c.plain(head{seqno: e.seqno, cmd: e.cmd})
 	c.forgetProducer()
 	producers := c.door.config.Producers
 	c.producer = producers.Number(v.clientID)
-	producers.Return(session.Owner(), c.producer, c)
+	producers.Return(who, c.producer, c)
 	return nil
+}
+
+// RefusePlain is the answer to the first frame of a client that speaks no TLS where it must; nil: that is not all there, or none.
+func RefusePlain(first []byte) []byte {
+	if len(first) < headerSize {
+		return nil
+	}
+	length, err := frameLength(first, len(first))
+	if err != nil {
+		return nil
+	}
+	var e envelope
+	if e.parse(first[headerSize:length]) != nil {
+		return nil
+	}
+	h := refusal(e.seqno, e.cmd, cmq.ErrNotPrivate)
+	return h.appendTo(nil, 0)
 }
 
 func (c *conn) failed() error {

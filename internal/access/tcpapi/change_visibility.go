@@ -14,7 +14,7 @@ func (c *conn) changeVisibility() {
 	var v relockView
 	refused := c.body(fieldChangeVisibility, "change_visibility", &v)
 	if refused == nil {
-		r.name, refused = c.queue(v.queue, v.hasQueue)
+		refused = r.onQueue(v.queue, v.hasQueue)
 	}
 	if refused == nil {
 		refused = c.countHandles(v.handles)

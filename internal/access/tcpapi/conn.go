@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/opencmq/cmq/internal/access"
-	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -27,8 +26,9 @@ type conn struct {
 	asked  int64 // number of the last question; under out.mu
 
 	// Only the reader uses these.
-	session   *auth.Session // nil: nobody has said who it is
-	attempts  int           // to say so that failed
+	by        *access.Caller // nil: nobody has said who it is. Requests keep it, so it does not change
+	attempts  int            // to say so that failed
+	account   string         // for which the connection counts; empty: none
 	envelope  envelope
 	views     views
 	queueName string    // the valid name that was used last
@@ -95,6 +95,7 @@ func (c *conn) serve() {
 		c.lost(handedOf(c.out.refuse()))
 	}
 	<-written
+	c.discount()
 	c.net.Close()
 	c.close()
 	c.lost(handedOf(c.out.refuse()))
@@ -172,7 +173,7 @@ func (c *conn) pace() error {
 		return errDrained
 	}
 	now, idle := time.Now(), c.door.config.IdleTimeout
-	if c.session == nil || now.Sub(c.paced) < idle/4 {
+	if c.by == nil || now.Sub(c.paced) < idle/4 {
 		return nil
 	}
 	c.paced = now
@@ -185,7 +186,7 @@ func (c *conn) revoke() {
 	var over []*request
 	c.mu.Lock()
 	for _, r := range c.polls.all() {
-		if r.session.Ended() && c.endLocked(r) {
+		if r.by.Who.Ended() && c.endLocked(r) {
 			over = append(over, r)
 		}
 	}
@@ -261,12 +262,21 @@ func (c *conn) handle(frame []byte, own bool) error {
 	switch {
 	case e.cmd == cmdAuth:
 		return c.auth()
-	case c.session == nil || !c.door.verifier.Holds(c.session):
-		c.session = nil
+	case !c.renew():
 		c.forgetProducer()
 		c.plain(head{e.seqno, e.cmd, resultNotAuthorized, textNotAuthorized})
 		return nil
+	case e.cmd == cmdHeartbeat:
+		c.plain(head{seqno: e.seqno, cmd: e.cmd})
+		return nil
 	}
+	if excess := c.door.config.Quotas.Take(c.by.Who.Account(), len(frame)); excess != nil {
+		c.wait(excess.Hold)
+		if e.oneWay == 0 {
+			c.plain(refusal(e.seqno, e.cmd, access.OverQuota(excess)))
+			return nil
+		}
+	} // who wants no answer would not know that it was not done
 	switch e.cmd {
 	case cmdSend, cmdBatchSend:
 		if !own {
@@ -283,8 +293,6 @@ func (c *conn) handle(frame []byte, own bool) error {
 			e.own()
 		}
 		c.publish()
-	case cmdHeartbeat:
-		c.plain(head{seqno: e.seqno, cmd: e.cmd})
 	case cmdConfirm:
 		c.confirm()
 	case cmdChangeVisibility:
@@ -301,10 +309,26 @@ func (c *conn) handle(frame []byte, own bool) error {
 	return nil
 }
 
+// renew looks whether the key still holds with which the client has logged in, and what it may do now.
+func (c *conn) renew() bool {
+	if c.by == nil {
+		return false
+	}
+	switch who := c.door.verifier.Renew(c.by.Who); who {
+	case nil:
+		c.by = nil
+		return false
+	case c.by.Who:
+	default:
+		c.by = &access.Caller{Who: who, Conn: c.net, Notes: c.door.config.Notes}
+	}
+	return true
+}
+
 // newRequest makes the request of the frame that is being handled.
 func (c *conn) newRequest(action access.Action) *request {
 	e := &c.envelope
-	return &request{c: c, session: c.session, owner: c.session.Owner(), seqno: e.seqno, cmd: e.cmd, oneWay: e.oneWay != 0, action: action, deadline: c.reader.now.Add(c.door.config.CallTimeout)}
+	return &request{c: c, by: c.by, seqno: e.seqno, cmd: e.cmd, oneWay: e.oneWay != 0, action: action, deadline: c.reader.now.Add(c.door.config.CallTimeout)}
 }
 
 // body reads the body of the frame that is being handled.
@@ -319,18 +343,38 @@ func (c *conn) body(num protowire.Number, name string, v view) *cmq.Error {
 	return nil
 }
 
-// queue checks the name of a queue. A client uses few, so the last one is remembered.
-func (c *conn) queue(name []byte, given bool) (string, *cmq.Error) {
+// onQueue checks the name of the queue that the request is about, and whether that is allowed. A client uses few, so the last name is
+// remembered.
+func (r *request) onQueue(name []byte, given bool) *cmq.Error {
+	c := r.c
 	switch {
 	case !given:
-		return "", cmq.ErrParameterMissing("queue_name")
+		return cmq.ErrParameterMissing("queue_name")
 	case c.queueName != "" && string(name) == c.queueName:
 	case !cmq.ValidName(name):
-		return "", cmq.ErrQueueName
+		return cmq.ErrQueueName
 	default:
 		c.queueName = string(name)
 	}
-	return c.queueName, nil
+	return r.on(c.queueName)
+}
+
+// on asks whether the request may be put to the queue or topic with this name.
+func (r *request) on(name string) *cmq.Error {
+	target, denied := r.c.door.config.Backend.Authorize(r.by, r.action, name, "")
+	if denied != nil {
+		return denied.Refusal()
+	}
+	r.target = target
+	if excess := r.c.door.config.Quotas.TakeOf(r.by.Who.Account(), name); excess != nil {
+		if r.c.wait(excess.Hold); !r.oneWay {
+			return access.OverQuota(excess)
+		}
+	}
+	if r.action.Sends() {
+		return r.c.door.config.Quotas.Full(target.Account())
+	}
+	return nil
 }
 
 // plain answers without a body.
@@ -352,19 +396,19 @@ func (c *conn) added() {
 // lost releases what was to be written to a client that has gone.
 func (c *conn) lost(list []delivered) {
 	for i := range list {
-		c.releaseHandles(list[i].owner, list[i].queue, list[i].handles)
+		c.releaseHandles(list[i].from, list[i].handles)
 	}
 }
 
 // release gives messages back that nobody got.
-func (c *conn) release(owner, queue string, messages []cmq.Message) {
+func (c *conn) release(from access.Target, messages []cmq.Message) {
 	if len(messages) > 0 {
-		c.releaseHandles(owner, queue, cmq.HandlesOf(messages))
+		c.releaseHandles(from, cmq.HandlesOf(messages))
 	}
 }
 
-func (c *conn) releaseHandles(owner, queue string, handles []cmq.Handle) {
-	c.door.config.Backend.Start(owner, queue, &cmq.Release{Handles: handles}, func(_ *cmq.Reply, err error) {
+func (c *conn) releaseHandles(from access.Target, handles []cmq.Handle) {
+	c.door.config.Backend.Start(from, &cmq.Release{Handles: handles}, func(_ *cmq.Reply, err error) {
 		var refused *cmq.Error
 		if err != nil && !errors.As(err, &refused) {
 			c.door.logFailure(access.ReceiveMessage, err)

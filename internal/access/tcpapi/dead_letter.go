@@ -11,7 +11,7 @@ func (c *conn) deadLetter() {
 	var v deadLetterView
 	refused := c.body(fieldDeadLetter, "dead_letter", &v)
 	if refused == nil {
-		r.name, refused = c.queue(v.queue, v.hasQueue)
+		refused = r.onQueue(v.queue, v.hasQueue)
 	}
 	if refused == nil {
 		refused = c.countHandles(v.handles)
@@ -23,7 +23,7 @@ func (c *conn) deadLetter() {
 	handles, why := handlesFrom(v.handles), cmq.Reason(string(v.why))
 	if c.begin(r) {
 		r.start(&cmq.GiveUp{Handles: handles, Why: why}, func(reply *cmq.Reply, err error) {
-			r.settled(handles, reply, err, cmq.ErrVisibilityPart, cmq.ErrVisibilityBatch)
+			r.settled(handles, reply, err, cmq.ErrGiveUpPart, cmq.ErrGiveUpBatch)
 		})
 	}
 }

@@ -15,7 +15,7 @@ func (c *conn) delete() {
 	v := c.views.deletes(false)
 	refused := c.body(fieldDelete, "tcp_delete_msg", v)
 	if refused == nil {
-		r.name, refused = c.queue(v.queue, v.hasQueue)
+		refused = r.onQueue(v.queue, v.hasQueue)
 	}
 	if refused == nil && len(v.handles) == 0 {
 		refused = cmq.ErrParameterMissing("receipt_handle")
@@ -49,7 +49,7 @@ func (c *conn) batchDelete() {
 	v := c.views.deletes(true)
 	refused := c.body(fieldBatchDelete, "tcp_batch_delete_msg", v)
 	if refused == nil {
-		r.name, refused = c.queue(v.queue, v.hasQueue)
+		refused = r.onQueue(v.queue, v.hasQueue)
 	}
 	if refused == nil {
 		refused = c.countHandles(v.handles)

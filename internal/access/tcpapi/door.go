@@ -14,12 +14,14 @@ import (
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/quota"
 )
 
 // Config of a Door. Backend, Keys and Producers are required; zero values of the rest mean the defaults named here.
 type Config struct {
-	Backend access.Messages
+	Backend *access.Backend
 	Keys    auth.Keys
 	// Producers asks connections what becomes of their prepared messages.
 	Producers *access.Producers
@@ -27,6 +29,7 @@ type Config struct {
 	Limits cmq.Limits    // cmq.DefaultLimits
 	Logger *slog.Logger  // slog.Default
 	Polls  *access.Polls // shared with other doors; 100,000 open polls
+	Quotas *quota.Keeper // shared with other doors; nobody has any
 
 	CallTimeout   time.Duration // how long the Backend may try, polls apart: 8 s
 	AuthTimeout   time.Duration // how long a connection may take to say who it is: 10 s
@@ -35,6 +38,8 @@ type Config struct {
 	MaxConnsPerIP int           // of one address: as MaxConns
 	MaxStrangers  int           // of those, connections that have not said who they are: 1,000
 	MaxMemory     int64         // bytes of all bodies under way to the Backend; more are refused with 10250: 256 MiB
+
+	Notes *access.Notes // what somebody may want to know of later; nil: nothing
 }
 
 // Door is the TCP door. Its methods may be called concurrently.
@@ -61,6 +66,9 @@ func New(config Config) *Door {
 	}
 	if config.Logger == nil {
 		config.Logger = slog.Default()
+	}
+	if config.Quotas == nil {
+		config.Quotas = quota.NewKeeper(clock.Real())
 	}
 	if config.Polls == nil {
 		config.Polls = access.NewPolls(100_000)

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/opencmq/cmq/internal/access/tlsconn"
 )
 
 // A frame, both ways:
@@ -86,11 +88,16 @@ type frameReader struct {
 
 func newFrameReader(conn net.Conn, chunks *chunks, limit int, pace func() error) *frameReader {
 	r := &frameReader{conn: conn, chunks: chunks, limit: limit, pace: pace}
+	r.try = r.tryFill
+	r.useSocket(conn)
+	return r
+}
+
+// useSocket has what comes read from the socket itself, if conn is one.
+func (r *frameReader) useSocket(conn net.Conn) {
 	if s, ok := conn.(syscall.Conn); ok && readsSockets {
 		r.raw, _ = s.SyscallConn()
 	}
-	r.try = r.tryFill
-	return r
 }
 
 // next gives the protobuf of the next frame, and whether its memory is the caller's to keep; otherwise it is good until
@@ -178,6 +185,9 @@ func (r *frameReader) fill() error {
 	if r.raw == nil {
 		r.chunk = r.chunks.get()
 		r.n, err = r.conn.Read(r.chunk[:])
+		if above, ok := r.conn.(*tlsconn.Conn); ok && above.Socket() != nil { // it does not speak TLS, as is known now
+			r.useSocket(above.Socket())
+		}
 	} else if err = r.raw.Read(r.try); err == nil {
 		err = r.err
 	}

@@ -117,7 +117,7 @@ func TestNothingWaitsForAClient(t *testing.T) {
 func TestTooMuchUnderWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := &silent{}
-		r := newRig(t, func(c *Config) { c.Backend, c.MaxMemory = hung, 3<<20 })
+		r := newRig(t, func(c *Config) { c.Backend, c.MaxMemory = access.NewBackend(hung), 3<<20 })
 		c := r.login()
 		mb := strings.Repeat("x", 1<<20)
 		for i := range 2 {
@@ -138,7 +138,7 @@ func TestTooMuchUnderWay(t *testing.T) {
 func TestReaderWaitsForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := &silent{}
-		r := newRig(t, func(c *Config) { c.Backend = hung })
+		r := newRig(t, func(c *Config) { c.Backend = access.NewBackend(hung) })
 		c := r.login()
 		m := sendTo(1, "jq", "x")
 		m.IsOneway = proto.Int32(1)

@@ -1,11 +1,14 @@
 package tcpapi
 
 import (
+	"bytes"
 	"net"
 	"runtime"
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -21,8 +24,7 @@ type batch struct {
 // delivered are messages in a batch, to be released if it cannot be written up to end.
 type delivered struct {
 	end     int
-	owner   string
-	queue   string
+	from    access.Target
 	handles []cmq.Handle
 }
 
@@ -231,6 +233,12 @@ func (w *pacedWriter) writePart(pieces net.Buffers) (int, error) {
 	if len(pieces) == 1 {
 		return w.conn.Write(pieces[0])
 	}
-	n, err := pieces.WriteTo(w.conn) // writev on a socket
+	conn := w.conn
+	if above, ok := conn.(*tlsconn.Conn); ok {
+		if conn = above.Socket(); conn == nil {
+			return above.Write(bytes.Join(pieces, nil))
+		}
+	}
+	n, err := pieces.WriteTo(conn) // writev on a socket
 	return int(n), err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 
 	pb "github.com/opencmq/cmq/internal/access/tcpapi/tcppb"
@@ -104,9 +105,9 @@ func (r *rig) send(bodies ...string) {
 	require.NoError(r.t, err)
 }
 
-// TestGoneClientsTakeNothing: wherever the poll is when its client goes, the message is the next one's, and its first
+// TestDisconnectedClientsTakeNothing: wherever the poll is when its client goes, the message is the next one's, and its first
 // receive does not count.
-func TestGoneClientsTakeNothing(t *testing.T) {
+func TestDisconnectedClientsTakeNothing(t *testing.T) {
 	for name, goes := range map[string]func(r *rig, c *client){
 		"it waits": func(r *rig, c *client) {
 			c.send(receiveFrom(1, "jq", 30))
@@ -174,7 +175,7 @@ func readSome(c *client, n int) []byte {
 func TestBackendThatDoesNotAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := &silent{}
-		r := newRig(t, func(c *Config) { c.Backend = hung })
+		r := newRig(t, func(c *Config) { c.Backend = access.NewBackend(hung) })
 		c := r.login()
 		for _, row := range []struct {
 			ask  *pb.CMQProto
@@ -201,6 +202,7 @@ func TestBackendThatDoesNotAnswer(t *testing.T) {
 
 // silent is a Backend that never answers by itself.
 type silent struct {
+	access.Unguarded
 	mu        sync.Mutex
 	cancelled int
 	receives  []func(*cmq.Reply, error)
@@ -225,3 +227,5 @@ func (s *silent) Start(_, _ string, req cmq.Call, done func(*cmq.Reply, error)) 
 	}
 	return s
 }
+
+func (*silent) Shared(string, bool, string) *cmq.Sharing { return nil }

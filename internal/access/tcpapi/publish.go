@@ -44,7 +44,9 @@ func (c *conn) checkPublish(r *request, v *publishView) (p cmq.Publication, refu
 	case !cmq.ValidName(v.topic):
 		return p, cmq.ErrTopicName
 	}
-	r.name = string(v.topic)
+	if refused = r.on(string(v.topic)); refused != nil {
+		return p, refused
+	}
 	if r.size, refused = c.checkBodies(v.bodies, v.batch); refused != nil {
 		return p, refused
 	}

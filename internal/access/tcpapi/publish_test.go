@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/accesstest"
 	"github.com/opencmq/cmq/internal/cmq"
 
@@ -150,7 +151,7 @@ func TestPublishFails(t *testing.T) {
 			require.Equal(t, result(want), text(c.call(publishTo(1, "jt", "x"))))
 			require.Equal(t, result(want), text(c.call(publishTo(1, "jt", "x", "y"))))
 		}
-		r.door.config.Backend = &silent{}
+		r.door.config.Backend = access.NewBackend(&silent{})
 		begin := time.Now()
 		require.Equal(t, result(cmq.ErrSendFailed), text(c.call(publishTo(1, "jt", "x"))))
 		require.Equal(t, r.door.config.CallTimeout, time.Since(begin))

@@ -67,7 +67,7 @@ func (c *conn) checkReceive(r *request, v *receiveView) (refused *cmq.Error) {
 	if refused != nil {
 		return refused
 	}
-	if r.name, refused = c.queue(v.queue, v.hasQueue); refused != nil {
+	if refused = r.onQueue(v.queue, v.hasQueue); refused != nil {
 		return refused
 	}
 	limits := &c.door.config.Limits
@@ -138,7 +138,7 @@ func (c *conn) takeWaiting(seqno int64) *request {
 func (r *request) received(reply *cmq.Reply, err error) {
 	if !r.end() {
 		if err == nil {
-			r.c.release(r.owner, r.name, reply.Messages)
+			r.c.release(r.target, reply.Messages)
 		}
 		return
 	}
@@ -156,8 +156,8 @@ func (r *request) received(reply *cmq.Reply, err error) {
 // pollOver answers a poll whose time is up, or whose key was taken away, although the Backend has not said so.
 func (r *request) pollOver() {
 	switch {
-	case r.session.Ended():
-		r.plain(cmq.ErrKeyDisabled)
+	case r.by.Who.Ended():
+		r.plain(r.by.Who.Refusal())
 	case r.poll.counted:
 		r.plain(cmq.ErrNoMessage)
 	default:
@@ -167,15 +167,15 @@ func (r *request) pollOver() {
 
 // deliver writes the answer with the messages. If the client has gone, they are released, now or by the writer.
 func (r *request) deliver(messages []cmq.Message) {
-	if r.session.Ended() { // while it waited
-		r.c.release(r.owner, r.name, messages)
-		r.plain(cmq.ErrKeyDisabled)
+	if r.by.Who.Ended() { // while it waited
+		r.c.release(r.target, messages)
+		r.plain(r.by.Who.Refusal())
 		return
 	}
 	b := r.c.out.open()
 	if b == nil {
 		r.c.out.close()
-		r.c.release(r.owner, r.name, messages)
+		r.c.release(r.target, messages)
 		return
 	}
 	if r.poll.batch {
@@ -187,6 +187,6 @@ func (r *request) deliver(messages []cmq.Message) {
 	if handles[0] = messages[0].Handle; len(messages) > 1 {
 		handles = cmq.HandlesOf(messages)
 	}
-	b.handed = append(b.handed, delivered{b.length(), r.owner, r.name, handles})
+	b.handed = append(b.handed, delivered{b.length(), r.target, handles})
 	r.c.added()
 }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access"
-	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -12,13 +11,12 @@ import (
 // time that is up, and the end of the connection.
 type request struct {
 	c        *conn
-	session  *auth.Session
-	owner    string // its account
+	by       *access.Caller
 	seqno    int64
 	cmd      int32
 	oneWay   bool // no answer is wanted
 	action   access.Action
-	name     string // of the queue or topic
+	target   access.Target // the queue or topic
 	deadline time.Time
 	size     int // bytes of its bodies
 	poll     *poll
@@ -97,7 +95,7 @@ func (r *request) keep(p cmq.Pending) {
 
 // start puts the request to its queue or topic.
 func (r *request) start(req cmq.Call, done func(*cmq.Reply, error)) {
-	r.keep(r.c.door.config.Backend.Start(r.owner, r.name, req, done))
+	r.keep(r.c.door.config.Backend.Start(r.target, req, done))
 }
 
 // end reports whether the caller is the one to answer, and to say with answered that it has.

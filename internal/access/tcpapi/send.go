@@ -61,7 +61,7 @@ func (c *conn) checkSend(r *request, v *sendView) (refused *cmq.Error) {
 	if refused != nil {
 		return refused
 	}
-	if r.name, refused = c.queue(v.queue, v.hasQueue); refused != nil {
+	if refused = r.onQueue(v.queue, v.hasQueue); refused != nil {
 		return refused
 	}
 	if r.size, refused = c.checkBodies(v.bodies, v.batch); refused != nil {

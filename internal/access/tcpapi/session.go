@@ -11,7 +11,7 @@ func (c *conn) openSession() {
 	var v openView
 	refused := c.body(fieldOpenSession, "open_session", &v)
 	if refused == nil {
-		r.name, refused = c.queue(v.queue, v.hasQueue)
+		refused = r.onQueue(v.queue, v.hasQueue)
 	}
 	switch {
 	case refused != nil:

@@ -10,7 +10,7 @@ import (
 // prepare sends messages that nobody receives before they are committed. From now on the connection can be asked what
 // becomes of them.
 func (c *conn) prepare(r *request, v *sendView) {
-	c.door.config.Producers.Enter(r.owner, r.name, c.producer, c)
+	c.door.config.Producers.Enter(r.target, c.producer, c)
 	interval := queryInterval(v.firstQueryInterval, c.door.config.Limits.FirstQueryInterval)
 	r.start(&cmq.Prepare{Bodies: v.bodies, Headers: v.headers, Interval: interval, Origin: cmq.Origin{Conn: c.producer}}, r.sent)
 }
@@ -52,14 +52,15 @@ func (c *conn) Address() string { return c.net.RemoteAddr().String() }
 
 // confirm carries out command 1041. The published client sends it one way, as it were, and does not read the answer.
 func (c *conn) confirm() {
-	r := c.newRequest(access.SendMessage)
+	r := c.newRequest(access.ConfirmTransaction)
 	decisions, refused := c.checkConfirm(r)
 	if refused != nil {
 		r.plain(refused)
 		return
 	}
+	r.action = access.SendMessage // a failure has always been called so here: 10750 comes with a list
 	if c.begin(r) {
-		c.door.config.Producers.Enter(r.owner, r.name, c.producer, c)
+		c.door.config.Producers.Enter(r.target, c.producer, c)
 		r.start(&cmq.Decide{Decisions: decisions}, func(reply *cmq.Reply, err error) { r.decided(decisions, reply, err) })
 	}
 }
@@ -70,7 +71,7 @@ func (c *conn) checkConfirm(r *request) (decisions []cmq.Decision, refused *cmq.
 	if refused = c.body(fieldConfirm, "transaction_confirm", &v); refused != nil {
 		return nil, refused
 	}
-	if r.name, refused = c.queue(v.queue, v.hasQueue); refused != nil {
+	if refused = r.onQueue(v.queue, v.hasQueue); refused != nil {
 		return nil, refused
 	}
 	if n := len(v.items); n == 0 || n > c.door.config.Limits.ReceiveEntries {
@@ -118,7 +119,7 @@ func (r *request) decided(decisions []cmq.Decision, reply *cmq.Reply, err error)
 		h = r.head(cmq.ErrConfirmPart)
 	}
 	if b := r.c.out.open(); b != nil {
-		b.confirmation(h, r.name, list)
+		b.confirmation(h, r.target.Name(), list)
 	}
 	r.c.added()
 }

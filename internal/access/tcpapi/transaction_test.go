@@ -96,6 +96,27 @@ func TestQueries(t *testing.T) {
 	})
 }
 
+// TestQueriesAreForWhoMayAnswer: a producer whose key was taken away is not asked, although it is connected.
+func TestQueriesAreForWhoMayAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.transactional("jtx")
+		r.keys["AKIDtwo"] = &cmq.AccessKey{ID: "AKIDtwo", Secret: goldenSecret, Owner: "me", Enabled: true}
+		sender, other := r.login(), r.dial()
+		require.Zero(t, other.call(authFrame(0, "AKIDtwo", goldenSecret)).GetResult())
+		other.call(prepareIn(1, "jtx", 900, "other"))
+		id := sender.call(prepareIn(1, "jtx", 5, "a")).Msgids[0]
+		synctest.Wait()
+		delete(r.keys, goldenID)
+		r.door.Recheck()
+		began := time.Now()
+		require.Equal(t, id, other.next().TransactionQuery.GetMsgId())
+		require.Equal(t, 5*time.Second, time.Since(began))
+		sender.conn.Close()
+		other.conn.Close()
+	})
+}
+
 func TestQueryInterval(t *testing.T) {
 	limit := cmq.Range{Min: 1, Max: 3600}
 	for n, want := range map[int32]time.Duration{

@@ -42,13 +42,13 @@ func TestSinceLeavesAbsencesOut(t *testing.T) {
 // TestSilenceOfTheLogIsAnAbsence from the level on that says so, and is in the image.
 func TestSilenceOfTheLogIsAnAbsence(t *testing.T) {
 	r := newRig(t)
-	touch := func(at int64) { r.one(at, command.Op{Kind: command.Expire, Shard: 1}) }
+	touch := func(at int64) { r.one(at, command.Op{Shard: 1, Call: &command.Expire{}}) }
 	touch(start)
 	touch(start + day)
 	if len(r.b.absences) != 0 {
 		t.Fatal("at level 1")
 	}
-	r.one(start+2*day, command.Op{Kind: command.Raise, Level: cmq.AbsenceCountsNot})
+	r.one(start+2*day, command.Op{Call: &cmq.Raise{Level: cmq.AbsenceCountsNot}})
 	now := start + 2*day
 	for range 100 {
 		now += shortestAbsence - 1

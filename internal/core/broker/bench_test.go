@@ -13,8 +13,8 @@ func BenchmarkLife(b *testing.B) {
 	benchmarkLife(b, 100_000)
 }
 
-// BenchmarkLifeAlone is the same with nothing else in flight.
-func BenchmarkLifeAlone(b *testing.B) {
+// BenchmarkLifeEmptyQueue is the same with nothing else in flight.
+func BenchmarkLifeEmptyQueue(b *testing.B) {
 	benchmarkLife(b, 0)
 }
 
@@ -22,13 +22,14 @@ func benchmarkLife(b *testing.B, inFlight int) {
 	r := newRig(b)
 	id := cmq.QueueID(1).Shard(0)
 	q := cmq.DefaultQueueAttributes()
-	r.one(start, command.Op{Kind: command.Open, Shard: id, Version: 1, Attributes: q.ShardAttributes})
+	r.one(start, command.Op{Shard: id, Call: &cmq.OpenShard{Version: 1, Attributes: q.ShardAttributes}})
 	for i := 0; i < inFlight; i += 1000 {
-		r.apply(start, command.Op{Kind: command.Send, Shard: id, Bodies: bodies(1000)},
-			command.Op{Kind: command.Receive, Shard: id, Max: 1000})
+		r.apply(start, command.Op{Shard: id, Call: &cmq.Send{Bodies: bodies(1000)}},
+			command.Op{Shard: id, Call: &cmq.Receive{Max: 1000}})
 	}
 	counter := uint64(1) // of the next delivery to delete
 	var batches [][]byte
+	var reader command.Reader
 	refill := func() {
 		for range 1000 {
 			batches = append(batches, lives(r.builder, id, counter))
@@ -43,7 +44,7 @@ func benchmarkLife(b *testing.B, inFlight int) {
 			refill()
 			b.StartTimer()
 		}
-		batch, err := command.Parse(batches[0])
+		batch, err := reader.Parse(batches[0])
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -66,26 +67,26 @@ const livesPerBatch = 100
 func lives(builder *command.Builder, id cmq.ShardID, counter uint64) []byte {
 	builder.Reset(command.Header{Level: cmq.FirstLevel, Proposer: 1, Number: 1})
 	for range livesPerBatch {
-		builder.Add(command.Op{Kind: command.Send, Shard: id, Bodies: [][]byte{{1}}})
+		builder.Add(command.Op{Shard: id, Call: &cmq.Send{Bodies: [][]byte{{1}}}})
 	}
 	for range livesPerBatch / 10 {
-		builder.Add(command.Op{Kind: command.Receive, Shard: id, Max: 10})
+		builder.Add(command.Op{Shard: id, Call: &cmq.Receive{Max: 10}})
 	}
 	for i := range uint64(livesPerBatch) {
 		h := cmq.NewHandle(id.Ordinal(), counter+i)
-		builder.Add(command.Op{Kind: command.Delete, Shard: id, Handles: []cmq.Handle{h}})
+		builder.Add(command.Op{Shard: id, Call: &cmq.Delete{Handles: []cmq.Handle{h}}})
 	}
 	return builder.Finish(start + int64(counter/1000))
 }
 
 // BenchmarkBuild is the leader's side: one batch of 480 messages of 1 KiB.
 func BenchmarkBuild(b *testing.B) {
-	builder, body := command.NewBuilder(), [][]byte{make([]byte, 1024)}
+	builder, send := command.NewBuilder(), &cmq.Send{Bodies: [][]byte{make([]byte, 1024)}}
 	b.ReportAllocs()
 	for b.Loop() {
 		builder.Reset(command.Header{Level: cmq.FirstLevel, Proposer: 1, Number: 1})
 		for range 480 {
-			builder.Add(command.Op{Kind: command.Send, Shard: 1, Bodies: body})
+			builder.Add(command.Op{Shard: 1, Call: send})
 		}
 		b.SetBytes(int64(len(builder.Finish(start))))
 	}
@@ -96,10 +97,10 @@ func BenchmarkDigest(b *testing.B) {
 	r := newRig(b)
 	id := cmq.QueueID(1).Shard(0)
 	q := cmq.DefaultQueueAttributes()
-	r.one(start, command.Op{Kind: command.Open, Shard: id, Version: 1, Attributes: q.ShardAttributes})
+	r.one(start, command.Op{Shard: id, Call: &cmq.OpenShard{Version: 1, Attributes: q.ShardAttributes}})
 	for range 100 {
-		r.apply(start, command.Op{Kind: command.Send, Shard: id, Bodies: bodies(1000)},
-			command.Op{Kind: command.Receive, Shard: id, Max: 1000})
+		r.apply(start, command.Op{Shard: id, Call: &cmq.Send{Bodies: bodies(1000)}},
+			command.Op{Shard: id, Call: &cmq.Receive{Max: 1000}})
 	}
 	b.ReportAllocs()
 	for b.Loop() {

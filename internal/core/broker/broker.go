@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
 	"github.com/opencmq/cmq/internal/mutant"
 	"github.com/tidwall/btree"
@@ -37,24 +38,27 @@ type Broker struct {
 	dead    btree.Set[cmq.ShardID]        // shards with messages for a dead-letter queue or to be forwarded; follows from shards
 	jobs    btree.Set[cmq.ShardID]        // shards that have a job, over or not; follows from shards
 	held    int64                         // prepared messages in all shards; follows from shards
+	meters  meters
+	batch   *command.Batch // being applied
 
 	warm   [warmShards]cmq.ShardID // shards that keep memory to be faster; 0: none
 	warmed int                     // place of the next one
 
-	snapshot  *Snapshot  // being made; nil: none
-	snapshots uint64     // how many were begun
-	op        command.Op // reused
-	sizes     []uint32   // reused
+	snapshot  *Snapshot // being made; nil: none
+	snapshots uint64    // how many were begun
+	sizes     []uint32  // reused
+	shares    []share   // reused
 }
 
 type shard struct {
 	queue.Shard
-	version  uint64      // of the attributes
-	sub      *subscriber // nil: it is a queue's
-	arrivals *[]arrival  // by from; nil: none
-	touched  uint64      // index of the last batch that listed it in Output.Touched
-	warm     bool        // it is in Broker.warm
-	saved    uint64      // number of the last snapshot that has it; that of the newest for shards made since
+	version  uint64       // of the attributes
+	sub      *subscriber  // nil: it is a queue's
+	arrivals *[]arrival   // by from; nil: none
+	touched  uint64       // index of the last batch that listed it in Output.Touched
+	warm     bool         // it is in Broker.warm
+	meter    *meter.Meter // nil: nothing was counted in this hour or the one before
+	saved    uint64       // number of the last snapshot that has it; that of the newest for shards made since
 }
 
 // New makes the empty state of a set.
@@ -91,12 +95,14 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 	if b.rules() >= cmq.ForgetsDropped {
 		b.dropped.settle(b.time)
 	}
+	b.batch = &batch
+	b.turnHour()
 	if mutant.On(mutant.ApplyOrder) && b.options.Replica%2 == 1 {
 		return b.applyBackwards(batch, out)
 	}
-	it := batch.Ops()
-	for it.Next(&b.op) {
-		if err := b.apply(&batch, &b.op, out); err != nil {
+	op, it := command.Op{}, batch.Ops()
+	for it.Next(&op) {
+		if err := b.apply(&batch, &op, out); err != nil {
 			return err
 		}
 	}
@@ -106,13 +112,12 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 
 // applyBackwards is the mutant ApplyOrder: the last operation comes first.
 func (b *Broker) applyBackwards(batch command.Batch, out *Output) error {
-	var ops []command.Op
-	it := batch.Ops()
-	for op := (command.Op{}); it.Next(&op); op = (command.Op{}) {
-		ops = append(ops, op)
-	}
-	for i := len(ops) - 1; i >= 0; i-- {
-		if err := b.apply(&batch, &ops[i], out); err != nil {
+	for i := range batch.Count {
+		op, it := command.Op{}, batch.Ops()
+		for range batch.Count - i {
+			it.Next(&op)
+		}
+		if err := b.apply(&batch, &op, out); err != nil {
 			return err
 		}
 	}
@@ -123,45 +128,51 @@ func (b *Broker) applyBackwards(batch command.Batch, out *Output) error {
 
 // apply carries out one operation and appends its result.
 func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error {
-	out.Results = append(out.Results, Result{Kind: op.Kind, Shard: op.Shard})
+	out.Results = append(out.Results, Result{Kind: op.Number(), Shard: op.Shard})
 	r := &out.Results[len(out.Results)-1]
-	switch op.Kind {
-	case command.Open:
-		b.open(op)
-	case command.Drop:
+	switch c := op.Call.(type) {
+	case *cmq.OpenShard:
+		b.open(op.Shard, c)
+	case *cmq.DropShard:
 		b.drop(op.Shard, out)
 		return nil
-	case command.Publish:
-		b.publish(op, r, out)
+	case *cmq.Publish:
+		b.publish(op, c, r, out)
 		return nil
-	case command.Spread:
-		b.spread(op, r, out)
+	case *cmq.Spread:
+		b.spread(c.Shares, op.First, r, out)
 		return nil
-	case command.Raise:
-		return b.raise(op, r)
-	case command.SetClock:
-		b.setClock(op)
+	case *cmq.Raise:
+		return b.raise(c.Level, r)
+	case *command.SetClock:
+		b.setClock(c.Ahead)
 		return nil
 	}
 	s := b.shards[op.Shard]
+	if forget, ok := op.Call.(*cmq.Forget); ok && op.Shard.Internal() && s == nil {
+		b.forgetRecords(forget.Number)
+		return nil
+	}
 	if s == nil {
 		r.Err = cmq.ErrQueueNotExist
 		return nil
 	}
 	known := true
 	b.touch(op.Shard, s, out, func() { known = b.change(s, batch, op, r, out) })
+	b.request(s, op.Call, r)
 	if !known {
-		return fmt.Errorf("BUG: batch %d has an operation of unknown kind %d", b.index, op.Kind)
+		return fmt.Errorf("BUG: batch %d has a %T", b.index, op.Call)
 	}
 	return nil
 }
 
 // raise puts a higher level in force, for everything that follows. A lower one changes nothing: what was written stays.
-func (b *Broker) raise(op *command.Op, r *Result) error {
-	if op.Level > cmq.NewestLevel {
-		return fmt.Errorf("it puts level %d in force, and this program knows levels up to %d: install a newer version of cmq", op.Level, cmq.NewestLevel)
+func (b *Broker) raise(level cmq.Level, r *Result) error {
+	if level > cmq.NewestLevel {
+		return fmt.Errorf("it puts level %d in force, and this program knows levels up to %d: install a newer version of cmq", level, cmq.NewestLevel)
 	}
-	b.level = max(b.level, op.Level)
+	b.level = max(b.level, level)
+	b.turnHour() // what follows in this batch may be counted
 	r.Number = uint64(b.level)
 	return nil
 }
@@ -176,7 +187,7 @@ func (b *Broker) touch(id cmq.ShardID, s *shard, out *Output, change func()) {
 		s.Settle(b.time)
 	}
 	held := s.HeldCount()
-	change()
+	b.measure(id, s, out, change)
 	if hasDead := s.Dead() > 0; hasDead != hadDead {
 		b.list(id, hasDead)
 	}
@@ -211,47 +222,51 @@ func (b *Broker) list(id cmq.ShardID, dead bool) {
 
 // change carries out an operation on a shard that is there; false if the kind is not known.
 func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Result, out *Output) bool {
-	switch op.Kind {
-	case command.Open: // done
-	case command.Send:
-		b.send(s, op, r, out)
-	case command.Receive:
+	switch c := op.Call.(type) {
+	case *cmq.OpenShard: // done
+	case *cmq.Send:
+		b.send(s, op, c, r, out)
+	case *cmq.Receive:
 		at := len(out.deliveries)
-		out.deliveries, r.Err = s.Receive(b.rules(), b.time, op.Max, op.Lock, out.deliveries)
+		out.deliveries, r.Err = s.Receive(b.rules(), b.time, c.Max, c.Lock.Milliseconds(), out.deliveries)
 		r.Deliveries = out.deliveries[at:len(out.deliveries):len(out.deliveries)]
-	case command.Delete, command.Release, command.ChangeVisibility, command.GiveUp:
-		b.settle(s, op, r, out)
-	case command.Rewind:
-		r.Err = s.Rewind(op.To)
-	case command.Clear:
+	case *cmq.Delete, *cmq.Release, *cmq.ChangeVisibility, *cmq.GiveUp:
+		b.settle(s, c, r, out)
+	case *command.Rewind:
+		r.Err = s.Rewind(c.To)
+	case *cmq.Clear:
 		s.Clear()
 		out.Cleared = append(out.Cleared, op.Shard)
-	case command.Expire:
-		s.Expire(op.Marks)
-	case command.Set:
-		if op.Version > s.version {
-			s.version = op.Version
-			s.adjust(op)
+	case *command.Expire:
+		s.Expire(c.Marks)
+	case *cmq.SetShard:
+		if c.Version > s.version {
+			s.version = c.Version
+			s.adjust(c)
 		}
-	case command.Transfer, command.Return:
-		b.transfer(s, op, r, out)
-	case command.Move:
-		b.move(s, op, r, out)
-	case command.Forget:
-		s.Forget(op.Number)
-	case command.Fold:
-		b.fold(s, op, r, out)
-	case command.StartJob, command.SteerJob, command.Pick, command.TakeBack:
+	case *cmq.Transfer:
+		b.transfer(s, op, c, r, out)
+	case *cmq.Move:
+		b.move(s, op.Shard, c, r, out)
+	case *cmq.Forget:
+		s.Forget(c.Number)
+	case *command.Fold:
+		b.fold(s, op.Shard, c, r, out)
+	case *command.StartJob, *command.SteerJob, *command.Pick, *command.TakeBack:
 		b.job(s, op, r)
-	case command.OpenSession:
-		r.Number = s.OpenSession(op.Session.ID)
-	case command.Prepare:
-		b.prepare(s, batch, op, r)
-	case command.Decide:
-		b.decide(s, op, r, out)
-	case command.Ask:
+	case *cmq.OpenSession:
+		r.Number = s.OpenSession(c.ID)
+	case *cmq.Prepare:
+		b.prepare(s, batch, op, c, r)
+	case *cmq.Decide:
+		b.decide(s, op.Shard, c.Decisions, r, out)
+	case *command.Weigh:
+		if s.meter != nil {
+			s.meter.Weigh(c.Out, c.First)
+		}
+	case *command.Ask:
 		at := len(out.queries)
-		out.queries = s.Ask(b.time, op.IDs, out.queries)
+		out.queries = s.Ask(b.time, c.IDs, out.queries)
 		r.Queries = out.queries[at:len(out.queries):len(out.queries)]
 	default:
 		return false
@@ -259,48 +274,48 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 	return true
 }
 
-func (b *Broker) send(s *shard, op *command.Op, r *Result, out *Output) {
-	if op.Session.ID != 0 && b.repeated(s, op, r) {
+func (b *Broker) send(s *shard, op *command.Op, c *cmq.Send, r *Result, out *Output) {
+	if c.Session.ID != 0 && b.repeated(s, c.Session, r) {
 		return
 	}
-	lane, seq, err := s.Send(b.time, op.Delay, op.N)
+	lane, seq, err := s.Send(b.time, c.Delay.Milliseconds(), op.N)
 	if err != nil {
 		r.Err = err
 		return
 	}
-	if op.Session.ID != 0 {
-		s.Answer(op.Session, queue.Sent{Index: b.index, Slot: op.First, N: op.N})
+	if c.Session.ID != 0 {
+		s.Answer(c.Session, queue.Sent{Index: b.index, Slot: op.First, N: op.N})
 	}
 	r.FirstSlot, r.N = op.First, op.N
 	out.place(op.Shard, lane, seq, op.First, op.N)
 }
 
 // repeated answers a send of a session that was carried out before, or of which that is not known.
-func (b *Broker) repeated(s *shard, op *command.Op, r *Result) bool {
-	answer, known, err := s.Answered(op.Session)
+func (b *Broker) repeated(s *shard, of cmq.Session, r *Result) bool {
+	answer, known, err := s.Answered(of)
 	r.Err = err
 	r.Index, r.FirstSlot, r.N = answer.Index, answer.Slot, answer.N
 	return known || err != nil
 }
 
 // settle carries out Delete, Release, ChangeVisibility and GiveUp: each handle has its own answer.
-func (b *Broker) settle(s *shard, op *command.Op, r *Result, out *Output) {
-	if op.Kind == command.GiveUp && b.rules() < cmq.TellsDeaths {
+func (b *Broker) settle(s *shard, call cmq.Call, r *Result, out *Output) {
+	if _, gives := call.(*cmq.GiveUp); gives && b.rules() < cmq.TellsDeaths {
 		r.Err = cmq.ErrNotYet
 		return
 	}
 	at := len(out.errors)
-	for _, h := range op.Handles {
+	for _, h := range *cmq.HandlesIn(call) {
 		err := (*cmq.Error)(nil)
-		switch op.Kind {
-		case command.Delete:
+		switch c := call.(type) {
+		case *cmq.Delete:
 			err = s.Delete(h)
-		case command.Release:
+		case *cmq.Release:
 			err = s.Release(h)
-		case command.GiveUp:
-			err = s.GiveUp(h, op.Why)
-		default:
-			err = s.ChangeVisibility(b.rules(), b.time, op.Lock, h)
+		case *cmq.GiveUp:
+			err = s.GiveUp(h, c.Why)
+		case *cmq.ChangeVisibility:
+			err = s.ChangeVisibility(b.rules(), b.time, c.Lock.Milliseconds(), h)
 		}
 		out.errors = append(out.errors, err)
 	}
@@ -309,24 +324,27 @@ func (b *Broker) settle(s *shard, op *command.Op, r *Result, out *Output) {
 
 // prepare stores messages that are not sent yet. Their bodies are those of a send; what a decision needs of them is kept
 // in the state, because they have no positions.
-func (b *Broker) prepare(s *shard, batch *command.Batch, op *command.Op, r *Result) {
+func (b *Broker) prepare(s *shard, batch *command.Batch, op *command.Op, c *cmq.Prepare, r *Result) {
 	b.sizes = b.sizes[:0]
 	for i := range op.N {
 		b.sizes = append(b.sizes, batch.BodyBytes(op.First+uint16(i), 1))
 	}
-	if r.Err = s.Prepare(b.time, cmq.NewMsgID(b.set, b.index, op.First), b.sizes, op.Interval, op.Origin); r.Err == nil {
+	if r.Err = s.Prepare(b.time, cmq.NewMsgID(b.set, b.index, op.First), b.sizes, c.Interval.Milliseconds(), c.Origin); r.Err == nil {
 		r.FirstSlot, r.N = op.First, op.N
+		if s.meter != nil {
+			s.meter.Prepare(uint64(batch.BodyBytes(op.First, op.N)))
+		}
 	}
 }
 
 // decide commits and rolls back: each message has its own answer, and a committed one is placed where it was stored.
-func (b *Broker) decide(s *shard, op *command.Op, r *Result, out *Output) {
+func (b *Broker) decide(s *shard, id cmq.ShardID, decisions []cmq.Decision, r *Result, out *Output) {
 	at := len(out.errors)
-	for _, d := range op.Decisions {
+	for _, d := range decisions {
 		seq, bytes, err := s.Decide(d.ID, d.Commit)
 		if err == nil && d.Commit {
 			out.Placed = append(out.Placed, Placed{
-				Shard: op.Shard, Seq: seq, Index: d.ID.Index(), Slot: d.ID.Slot(), N: 1, Bytes: bytes,
+				Shard: id, Seq: seq, Index: d.ID.Index(), Slot: d.ID.Slot(), N: 1, Bytes: bytes,
 			})
 		}
 		out.errors = append(out.errors, err)
@@ -335,12 +353,12 @@ func (b *Broker) decide(s *shard, op *command.Op, r *Result, out *Output) {
 }
 
 // open makes a shard, unless it is there or has been.
-func (b *Broker) open(op *command.Op) {
-	if b.shards[op.Shard] != nil || b.dropped.has(op.Shard) {
+func (b *Broker) open(id cmq.ShardID, c *cmq.OpenShard) {
+	if b.shards[id] != nil || b.dropped.has(id) {
 		return
 	}
-	b.insert(op.Shard, &shard{
-		Shard: queue.New(op.Shard.Ordinal(), op.Attributes), version: op.Version, sub: newSubscriber(op.Subscriber), saved: b.snapshots,
+	b.insert(id, &shard{
+		Shard: queue.New(id.Ordinal(), c.Attributes), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.snapshots,
 	})
 }
 
@@ -352,15 +370,18 @@ func (b *Broker) insert(id cmq.ShardID, s *shard) {
 	if s.HasJob() {
 		b.jobs.Insert(id)
 	}
+	if s.meter != nil {
+		b.meters.open.Insert(id)
+	}
 }
 
 // adjust changes the attributes, and what a subscription asks for.
-func (s *shard) adjust(op *command.Op) {
-	s.change(op.Subscriber)
+func (s *shard) adjust(to *cmq.SetShard) {
+	s.change(to.Subscriber)
 	if s.forwards() {
-		s.Adjust(op.Attributes)
+		s.Adjust(to.Attributes)
 	} else {
-		s.Set(op.Attributes)
+		s.Set(to.Attributes)
 	}
 }
 
@@ -372,6 +393,7 @@ func (b *Broker) drop(id cmq.ShardID, out *Output) {
 		return
 	}
 	b.save(id, s)
+	b.endMeter(id, s)
 	b.held -= s.HeldCount()
 	delete(b.shards, id)
 	b.unsubscribe(id, s)

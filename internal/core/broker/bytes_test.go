@@ -16,7 +16,7 @@ func TestBytes(t *testing.T) {
 	for level := cmq.FirstLevel; level <= cmq.NewestLevel; level++ {
 		l := life{rig: newRig(t), Rand: rand.New(rand.NewPCG(1, 2)), epochs: []uint64{0}, now: 1_000_000}
 		if level > cmq.FirstLevel {
-			l.one(l.now, command.Op{Kind: command.Raise, Level: level})
+			l.one(l.now, command.Op{Call: &cmq.Raise{Level: level}})
 		}
 		l.open()
 		for range 3000 {
@@ -48,23 +48,23 @@ func (l *life) open() {
 				change(&a)
 			}
 		}
-		op := command.Op{Kind: command.Open, Shard: id, Version: 1, Attributes: a}
+		open := &cmq.OpenShard{Version: 1, Attributes: a}
 		if i >= 3 {
-			op.Subscriber = &cmq.Subscriber{Topic: topicID.Shard(), Filter: cmq.FilterTags, Forward: i == 4, Tags: []string{"a", "b", "c"}[i-3:]}
+			open.Subscriber = &cmq.Subscriber{Topic: topicID.Shard(), Filter: cmq.FilterTags, Forward: i == 4, Tags: []string{"a", "b", "c"}[i-3:]}
 		}
-		l.one(l.now, op)
+		l.one(l.now, command.Op{Shard: id, Call: open})
 	}
 }
 
 // work begins a job that moves some messages, deletes others and is not done.
 func (l *life) work(shard cmq.ShardID) {
-	l.one(l.now, command.Op{Kind: command.Send, Shard: shard, Bodies: bodies(9)})
+	l.one(l.now, command.Op{Shard: shard, Call: &cmq.Send{Bodies: bodies(9)}})
 	p := l.out.Placed[0]
 	at := func(i uint64) command.LaneSeq { return command.LaneSeq{Seq: p.Seq + i} }
-	l.apply(l.now, command.Op{Kind: command.StartJob, Shard: shard, Number: 1 << 50, Order: []byte(`{"to":8}`)},
-		command.Op{Kind: command.Pick, Shard: shard, Number: 1 << 50, Next: at(8), Looked: 7, Picked: []command.Picked{
+	l.apply(l.now, command.Op{Shard: shard, Call: &command.StartJob{ID: 1 << 50, Order: []byte(`{"to":8}`)}},
+		command.Op{Shard: shard, Call: &command.Pick{ID: 1 << 50, Next: at(8), Looked: 7, Picked: []command.Picked{
 			{To: 8, LaneSeq: at(1), N: 2}, {LaneSeq: at(4), N: 1}, {To: 9, LaneSeq: at(6), N: 1},
-		}})
+		}}})
 	if r := l.out.Results[1]; r.N != 4 {
 		l.t.Fatalf("%+v", r)
 	}
@@ -77,19 +77,18 @@ func (l *life) step() {
 		ops[i] = l.op()
 	}
 	l.now += pick(l, []int64{0, 1, 100, 1000, 5000, -400, 60_000})
-	for _, r := range l.apply(l.now, ops...) {
+	for i, r := range l.apply(l.now, ops...) {
 		for _, d := range r.Deliveries {
 			l.handles = append(l.handles, d.Handle)
 		}
-		for i := range r.N {
-			if r.Kind == command.Prepare {
+		switch ops[i].Call.(type) {
+		case *cmq.Prepare:
+			for i := range r.N {
 				l.prepared = append(l.prepared, cmq.NewMsgID(7, l.b.Index(), r.FirstSlot+uint16(i)))
 			}
-		}
-		switch r.Kind {
-		case command.OpenSession:
+		case *cmq.OpenSession:
 			l.epochs = append(l.epochs, r.Number)
-		case command.Transfer:
+		case *cmq.Transfer:
 			l.moved = r.Number
 		}
 	}
@@ -97,46 +96,48 @@ func (l *life) step() {
 }
 
 func (l *life) op() command.Op {
-	op := command.Op{Shard: pick(l, shardIDs), Bodies: bodies(1 + l.IntN(3))}
-	op.Kind = pick(l, []command.Kind{
-		command.Send, command.Send, command.Send, command.Send, command.Receive, command.Receive, command.Receive, command.Delete, command.Delete, command.Release, command.ChangeVisibility,
-		command.Prepare, command.Decide, command.Ask, command.OpenSession, command.Publish, command.Publish, command.Transfer, command.Rewind, command.Expire, command.Clear,
-	})
-	switch op.Kind {
-	case command.Send:
-		op.Delay = pick(l, []int64{0, 0, 0, 1, 2000, 61_000, 3_700_000})
+	op, bodies := command.Op{Shard: pick(l, shardIDs)}, bodies(1+l.IntN(3))
+	switch kind := l.IntN(21); kind {
+	case 0, 1, 2, 3:
+		send := &cmq.Send{Bodies: bodies, Delay: ms(pick(l, []int64{0, 0, 0, 1, 2000, 61_000, 3_700_000}))}
 		if l.IntN(3) == 0 {
-			op.Session = cmq.Session{ID: 1 + l.Uint64N(2), Epoch: pick(l, last(l.epochs)), Number: 1 + l.Uint64N(9), Acked: l.Uint64N(3)}
+			send.Session = cmq.Session{ID: 1 + l.Uint64N(2), Epoch: pick(l, last(l.epochs)), Number: 1 + l.Uint64N(9), Acked: l.Uint64N(3)}
 		}
-	case command.Receive:
-		op.Max, op.Lock = l.IntN(6), pick(l, []int64{0, 0, 700, 9000})
-	case command.Delete, command.Release, command.ChangeVisibility:
-		op.Handles, op.Lock = l.handles[len(l.handles)/2:], pick(l, []int64{0, 900, 70_000})
-	case command.Prepare:
-		op.Interval, op.Origin = pick(l, []int64{0, 5000}), cmq.Origin{Node: 4, Conn: 5}
-	case command.Decide:
+		op.Call = send
+	case 4, 5, 6:
+		op.Call = &cmq.Receive{Max: l.IntN(6), Lock: ms(pick(l, []int64{0, 0, 700, 9000}))}
+	case 7, 8, 9, 10:
+		handles, lock := l.handles[len(l.handles)/2:], ms(pick(l, []int64{0, 900, 70_000}))
+		op.Call = []cmq.Call{&cmq.Delete{Handles: handles}, &cmq.Delete{Handles: handles}, &cmq.Release{Handles: handles}, &cmq.ChangeVisibility{Handles: handles, Lock: lock}}[kind-7]
+	case 11:
+		op.Call = &cmq.Prepare{Bodies: bodies, Interval: ms(pick(l, []int64{0, 5000})), Origin: cmq.Origin{Node: 4, Conn: 5}}
+	case 12:
+		decide := new(cmq.Decide)
 		for i, id := range l.prepared {
-			op.Decisions = append(op.Decisions, cmq.Decision{ID: id, Commit: i%3 > 0})
+			decide.Decisions = append(decide.Decisions, cmq.Decision{ID: id, Commit: i%3 > 0})
 		}
-	case command.Ask:
-		op.IDs = l.prepared
-	case command.OpenSession:
-		op.Session.ID = 1 + l.Uint64N(2)
-	case command.Publish:
-		op.Shard, op.Publication.Tags = topicID.Shard(), []string{pick(l, []string{"a", "b", "c"})}
-	case command.Transfer:
-		op.From, op.Number, op.IDs = 50, l.moved, make([]cmq.MsgID, len(op.Bodies))
-	case command.Rewind:
-		op.To = []command.LaneSeq{{Seq: l.Uint64N(2000)}}
-	case command.Expire:
-		op.Marks = []command.Mark{{Low: l.Uint64N(200), Floor: l.Uint64N(100), Age: l.Uint64N(100)}}
-	case command.Clear: // rare
-		if l.IntN(20) > 0 {
-			op.Kind, op.Max = command.Receive, 1
+		op.Call = decide
+	case 13:
+		op.Call = &command.Ask{IDs: l.prepared}
+	case 14:
+		op.Call = &cmq.OpenSession{ID: 1 + l.Uint64N(2)}
+	case 15, 16:
+		op.Shard, op.Call = topicID.Shard(), &cmq.Publish{Bodies: bodies, Publication: cmq.Publication{Tags: []string{pick(l, []string{"a", "b", "c"})}}}
+	case 17:
+		op.Call = &cmq.Transfer{From: 50, Number: l.moved, IDs: make([]cmq.MsgID, len(bodies)), Bodies: bodies}
+	case 18:
+		op.Call = &command.Rewind{To: []command.LaneSeq{{Seq: l.Uint64N(2000)}}}
+	case 19:
+		op.Call = &command.Expire{Marks: []command.Mark{{Low: l.Uint64N(200), Floor: l.Uint64N(100), Age: l.Uint64N(100)}}}
+	case 20: // rare
+		if op.Call = new(cmq.Clear); l.IntN(20) > 0 {
+			op.Call = &cmq.Receive{Max: 1}
 		}
 	}
 	return op
 }
+
+func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 func pick[T any](l *life, list []T) T { return list[l.IntN(len(list))] }
 

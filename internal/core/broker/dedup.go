@@ -51,27 +51,25 @@ func (s *shard) accept(from cmq.ShardID, base, number uint64, n int, room func(n
 }
 
 // transfer stores dead messages of another shard, whatever MaxMsgHeapNum says.
-func (b *Broker) transfer(s *shard, op *command.Op, r *Result, out *Output) {
-	lo, hi, next, err := s.accept(op.From, op.Base, op.Number, op.N, nil)
+func (b *Broker) transfer(s *shard, op *command.Op, c *cmq.Transfer, r *Result, out *Output) {
+	lo, hi, next, err := s.accept(c.From, c.Base, c.Number, op.N, nil)
 	if r.Number, r.Err = next, err; err != nil {
 		return
 	}
 	r.FirstSlot, r.N = op.First+uint16(lo), hi-lo
 	out.place(op.Shard, 0, s.Arrive(r.N), r.FirstSlot, r.N)
-	if op.Kind == command.Return {
-		s.CameBack(min(r.N, op.Returned))
-	}
+	s.CameBack(min(r.N, c.Returned))
 }
 
 // spread gives messages of outboxes of another set to the shards they are for. Several may refer to one message, as when it
 // was published on this set. Each share has its own answer: one queue that is full or gone keeps nothing from the others.
-func (b *Broker) spread(op *command.Op, r *Result, out *Output) {
+func (b *Broker) spread(shares []cmq.Share, first uint16, r *Result, out *Output) {
 	errs, numbers := len(out.errors), len(out.numbers)
-	for i := range op.Shares {
-		share := &op.Shares[i]
+	for i := range shares {
+		share := &shares[i]
 		next, err := uint64(0), cmq.ErrQueueNotExist
 		if s := b.shards[share.Shard]; s != nil {
-			b.touch(share.Shard, s, out, func() { next, err = s.takeShare(share, op.First, out) })
+			b.touch(share.Shard, s, out, func() { next, err = s.takeShare(share, first, out) })
 		}
 		out.errors, out.numbers = append(out.errors, err), append(out.numbers, next)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
-	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // Shown turns cluster time into what people are shown, and back. Cluster time must not jump, or locks would end early; so when the
@@ -73,9 +72,9 @@ func (s Shown) with(from, ahead int64) Shown {
 func (b *Broker) Shown() Shown { return b.shown }
 
 // setClock notes how far ahead of cluster time the clocks of the machines are.
-func (b *Broker) setClock(op *command.Op) {
+func (b *Broker) setClock(ahead int64) {
 	if b.rules() >= cmq.ShowsClocks {
-		b.shown = b.shown.with(b.time, op.Ahead)
+		b.shown = b.shown.with(b.time, ahead)
 	}
 }
 

@@ -46,14 +46,14 @@ func TestManyJumpsOfClocks(t *testing.T) {
 // TestClockIsPartOfTheState from the level on that says so.
 func TestClockIsPartOfTheState(t *testing.T) {
 	r := newRig(t)
-	r.one(start, command.Op{Kind: command.SetClock, Ahead: -5})
+	r.one(start, command.Op{Call: &command.SetClock{Ahead: -5}})
 	if r.b.Shown().Ahead() != 0 {
 		t.Fatal("at level 1")
 	}
-	r.one(start+1, command.Op{Kind: command.Raise, Level: cmq.ShowsClocks})
-	r.one(start+2, command.Op{Kind: command.SetClock, Ahead: 7})
-	r.one(start+2, command.Op{Kind: command.SetClock, Ahead: -5})
-	r.one(start+9, command.Op{Kind: command.SetClock, Ahead: -5})
+	r.one(start+1, command.Op{Call: &cmq.Raise{Level: cmq.ShowsClocks}})
+	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: 7}})
+	r.one(start+2, command.Op{Call: &command.SetClock{Ahead: -5}})
+	r.one(start+9, command.Op{Call: &command.SetClock{Ahead: -5}})
 	b, err := Decode(r.b.set, r.b.Encode(), Options{})
 	if err != nil || len(b.Shown()) != 1 || b.Shown().At(start+1) != start+1 || b.Shown().At(start+2) != start-3 || b.Digest() != r.b.Digest() {
 		t.Fatalf("%+v, %v from the image", b.Shown(), err)

@@ -11,15 +11,15 @@ import (
 func TestDroppedShardsAreForgotten(t *testing.T) {
 	for _, level := range []cmq.Level{cmq.FirstLevel, cmq.ForgetsDropped} {
 		r, now := newRig(t), start
-		r.one(now, command.Op{Kind: command.Raise, Level: level})
+		r.one(now, command.Op{Call: &cmq.Raise{Level: level}})
 		queues := cmq.ShardID(0)
 		size := func(days int) int {
 			for range days * 100 {
 				now += term / 700
 				queues++
-				r.one(now, command.Op{Kind: command.Open, Shard: queues})
-				r.one(now, command.Op{Kind: command.Drop, Shard: queues})
-				r.one(now, command.Op{Kind: command.Open, Shard: queues - min(queues-1, 600)})
+				r.one(now, command.Op{Shard: queues, Call: &cmq.OpenShard{}})
+				r.one(now, command.Op{Shard: queues, Call: &cmq.DropShard{}})
+				r.one(now, command.Op{Shard: queues - min(queues-1, 600), Call: &cmq.OpenShard{}})
 			}
 			if r.b.order.Len() > 0 {
 				t.Fatalf("level %d: %d shards came back", level, r.b.order.Len())
@@ -34,7 +34,7 @@ func TestDroppedShardsAreForgotten(t *testing.T) {
 		if err != nil || restored.Digest() != r.b.Digest() {
 			t.Fatalf("level %d: %v", level, err)
 		}
-		restored.Apply(restored.Index()+1, r.build(now, command.Op{Kind: command.Open, Shard: queues - 600}), &r.out)
+		restored.Apply(restored.Index()+1, r.build(now, command.Op{Shard: queues - 600, Call: &cmq.OpenShard{}}), &r.out)
 		if restored.Has(queues - 600) {
 			t.Errorf("level %d: a shard came back after a restart", level)
 		}

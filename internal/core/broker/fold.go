@@ -7,19 +7,19 @@ import (
 
 // fold puts what is deleted of many delayed lanes into one, see queue's Fold. The messages stay where they were stored, and as old as
 // they are.
-func (b *Broker) fold(s *shard, op *command.Op, r *Result, out *Output) {
+func (b *Broker) fold(s *shard, id cmq.ShardID, c *command.Fold, r *Result, out *Output) {
 	n := uint64(0)
-	for i := range op.Runs {
-		n += uint64(op.Runs[i].N)
+	for i := range c.Runs {
+		n += uint64(c.Runs[i].N)
 	}
-	lane, seq, ok := s.Fold(op.Folded, n)
+	lane, seq, ok := s.Fold(c.Folded, n)
 	if !ok {
 		return
 	}
-	for i := range op.Runs {
-		at := &op.Runs[i]
+	for i := range c.Runs {
+		at := &c.Runs[i]
 		out.Placed = append(out.Placed, Placed{
-			Shard: op.Shard, Lane: lane, Seq: seq, Index: at.Index, Slot: at.Slot, N: int(at.N), Bytes: at.Bytes, Time: at.Time,
+			Shard: id, Lane: lane, Seq: seq, Index: at.Index, Slot: at.Slot, N: int(at.N), Bytes: at.Bytes, Time: at.Time,
 		})
 		seq += uint64(at.N)
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"testing"
 	"time"
 
@@ -37,45 +38,66 @@ func (d *dice) number() uint64 {
 	}
 }
 
+// op makes an operation. What it does not need is rolled, too, so that the bytes which were found to matter go on meaning the same.
 func (d *dice) op() command.Op {
-	op := command.Op{
-		Kind: command.Kind(1 + d.roll(20)), Shard: cmq.ShardID(d.roll(5)),
-		Version: d.number(), Number: d.number(), From: cmq.ShardID(d.roll(2)), Base: d.number(),
-		Delay: int64(d.number()), Lock: int64(d.number()), Max: int(d.number()), Interval: int64(d.number()),
-		Session: cmq.Session{ID: uint64(d.roll(3)), Epoch: d.number(), Number: d.number(), Acked: d.number()},
-	}
+	kind, shard := 1+d.roll(20), cmq.ShardID(d.roll(5))
+	version, number, from, base := d.number(), d.number(), cmq.ShardID(d.roll(2)), d.number()
+	delay, lock, most, interval := d.period(), d.period(), int(d.number()), d.period()
+	session := cmq.Session{ID: uint64(d.roll(3)), Epoch: d.number(), Number: d.number(), Acked: d.number()}
+	var bodies [][]byte
+	var handles []cmq.Handle
+	var to []command.LaneSeq
+	var ids []cmq.MsgID
+	var sizes []uint32
+	var decisions []cmq.Decision
+	var marks []command.Mark
 	for range d.roll(4) {
-		op.Bodies = append(op.Bodies, []byte{1})
-		op.Handles = append(op.Handles, cmq.Handle(d.number()))
-		op.To = append(op.To, command.LaneSeq{Lane: int64(d.number()), Seq: d.number()})
-		op.IDs = append(op.IDs, cmq.NewMsgID(1, d.number(), uint16(d.roll(3))))
-		op.Sizes = append(op.Sizes, uint32(d.number()))
-		op.Decisions = append(op.Decisions, cmq.Decision{ID: cmq.NewMsgID(1, d.number(), uint16(d.roll(3))), Commit: d.roll(2) == 0})
-		op.Marks = append(op.Marks, command.Mark{Lane: int64(d.number()), Low: d.number(), Floor: d.number(), Age: d.number()})
+		bodies = append(bodies, []byte{1})
+		handles = append(handles, cmq.Handle(d.number()))
+		to = append(to, command.LaneSeq{Lane: int64(d.number()), Seq: d.number()})
+		ids = append(ids, cmq.NewMsgID(1, d.number(), uint16(d.roll(3))))
+		sizes = append(sizes, uint32(d.number()))
+		decisions = append(decisions, cmq.Decision{ID: cmq.NewMsgID(1, d.number(), uint16(d.roll(3))), Commit: d.roll(2) == 0})
+		marks = append(marks, command.Mark{Lane: int64(d.number()), Low: d.number(), Floor: d.number(), Age: d.number()})
 	}
-	op.Attributes = cmq.ShardAttributes{
+	open := cmq.OpenShard{Version: version, Attributes: cmq.ShardAttributes{
 		MaxMsgHeapNum: int64(d.number()), VisibilityTimeout: time.Duration(d.number()), Rewind: time.Duration(d.number()),
 		MaxInFlight: d.roll(20) - 3,
 		Transaction: cmq.TransactionPolicy{On: d.roll(4) > 0, FirstQueryInterval: time.Duration(d.number()), MaxQueryCount: d.roll(5) - 1},
 		DeadLetter: cmq.DeadLetterPolicy{
 			Queue: cmq.QueueID(d.roll(2)), Policy: d.roll(3), MaxReceiveCount: d.roll(4), MaxTimeToLive: time.Duration(d.number()),
 		},
-	}
-	if op.Publication = (cmq.Publication{Tags: d.tags(), RoutingKey: d.key()}); d.roll(3) == 2 {
-		op.Subscriber = &cmq.Subscriber{
+	}}
+	publication := cmq.Publication{Tags: d.tags(), RoutingKey: d.key()}
+	if d.roll(3) == 2 {
+		open.Subscriber = &cmq.Subscriber{
 			Topic: cmq.ShardID(d.roll(5)), Filter: cmq.FilterType(d.roll(4)), Tags: d.tags(), Keys: []string{d.key()}, Forward: d.roll(2) == 1,
 		}
 	}
-	if op.Kind == command.Spread && len(op.Bodies) > 0 {
+	call := [...]cmq.Call{
+		&cmq.Send{Bodies: bodies, Delay: delay, Session: session}, &cmq.Receive{Max: most, Lock: lock},
+		&cmq.Delete{Handles: handles}, &cmq.Release{Handles: handles}, &command.Rewind{To: to}, &cmq.Clear{}, &command.Expire{Marks: marks},
+		&open, (*cmq.SetShard)(&open), &cmq.DropShard{}, &cmq.Transfer{From: from, Base: base, Number: number, IDs: ids, Bodies: bodies},
+		&cmq.Forget{Number: number}, &cmq.ChangeVisibility{Handles: handles, Lock: lock},
+		&cmq.Prepare{Bodies: bodies, Interval: interval}, &cmq.Decide{Decisions: decisions}, &command.Ask{IDs: ids}, &cmq.OpenSession{ID: session.ID},
+		&cmq.Publish{Bodies: bodies, Publication: publication}, &cmq.Move{From: from, Number: number, IDs: ids, Sizes: sizes},
+		&cmq.Spread{IDs: ids, Bodies: bodies},
+	}[kind-1]
+	if spread, ok := call.(*cmq.Spread); ok && len(bodies) > 0 {
 		for range d.roll(4) {
 			share := cmq.Share{Shard: cmq.ShardID(d.roll(5)), From: cmq.ShardID(d.roll(2)), Base: d.number(), Number: d.number()}
 			for range d.roll(4) {
-				share.Places = append(share.Places, uint16(d.roll(len(op.Bodies))))
+				share.Places = append(share.Places, uint16(d.roll(len(bodies))))
 			}
-			op.Shares = append(op.Shares, share)
+			spread.Shares = append(spread.Shares, share)
 		}
 	}
-	return op
+	return command.Op{Shard: shard, Call: call}
+}
+
+// period is a number of milliseconds: the longest that there is, if it is extreme.
+func (d *dice) period() time.Duration {
+	return ms(int64(min(d.number(), math.MaxInt64/uint64(time.Millisecond))))
 }
 
 func (d *dice) tags() (tags []string) {

@@ -128,6 +128,7 @@ func (h *history) subscriber(id cmq.ShardID) *cmq.Subscriber {
 	}
 	s := &cmq.Subscriber{Topic: topicID.Shard(), Filter: cmq.FilterTags, Forward: id == shardIDs[4]}
 	s.Tags = rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 0, 2).Draw(h.T, "tags")
+	s.Headers = rapid.SampledFrom([][]string{nil, nil, {"k=1"}, {"k=1", "k=2"}}).Draw(h.T, "header filter")
 	if id == shardIDs[5] {
 		s.Topic, s.Filter = otherTopic.Shard(), cmq.FilterKeys
 		s.Keys = rapid.SliceOfN(rapid.SampledFrom([]string{"#", "a.#", "*.b", "c"}), 0, 2).Draw(h.T, "keys")
@@ -142,12 +143,10 @@ func (h *history) play() {
 			continue // opened on the way, or never
 		}
 		h.version++
-		first = append(first, command.Op{
-			Kind: command.Open, Shard: id, Version: h.version, Attributes: h.attributes.Draw(h.T, "attributes"), Subscriber: h.subscriber(id),
-		})
+		first = append(first, command.Op{Shard: id, Call: &cmq.OpenShard{Version: h.version, Attributes: h.attributes.Draw(h.T, "attributes"), Subscriber: h.subscriber(id)}})
 	}
 	if rapid.Bool().Draw(h.T, "new cluster") {
-		first = append(first, command.Op{Kind: command.Raise, Level: cmq.NewestLevel})
+		first = append(first, command.Op{Call: &cmq.Raise{Level: cmq.NewestLevel}})
 	}
 	h.step(first)
 	for range rapid.IntRange(10, 60).Draw(h.T, "steps") {
@@ -172,99 +171,158 @@ func (h *history) op() command.Op {
 	op := command.Op{Shard: rapid.SampledFrom([]cmq.ShardID{
 		shardIDs[0], shardIDs[0], shardIDs[0], shardIDs[0], shardIDs[1], shardIDs[2], shardIDs[3], shardIDs[3], shardIDs[4], shardIDs[5],
 	}).Draw(h.T, "shard")}
-	op.Kind = rapid.SampledFrom([]command.Kind{
-		command.Send, command.Send, command.Send, command.Receive, command.Receive, command.Receive, command.Receive,
-		command.Delete, command.Delete, command.Delete, command.Release, command.Rewind, command.Clear, command.Expire,
-		command.Expire, command.Open, command.Set, command.Drop, command.Transfer, command.Return, command.Forget,
-		command.ChangeVisibility, command.GiveUp, command.Prepare, command.Prepare, command.Decide, command.Ask,
-		command.OpenSession, command.Publish, command.Publish, command.Publish, command.Move, command.Move,
-		command.Spread, command.Spread, command.Raise, command.SetClock,
-		command.Fold, command.Fold,
-		command.StartJob, command.SteerJob, command.Pick, command.Pick, command.Pick, command.TakeBack,
+	draw := rapid.SampledFrom([]func(*command.Op) cmq.Call{
+		h.send, h.send, h.send, h.receive, h.receive, h.receive, h.receive, h.delete, h.delete, h.delete, h.release, h.rewind, h.clear, h.expire, h.expire,
+		h.open, h.set, h.drop, h.transfer, h.transfer, h.forget, h.change, h.giveUp, h.prepare, h.prepare, h.decide, h.ask, h.openSession,
+		h.publish, h.publish, h.publish, h.move, h.move, h.spread, h.spread, h.raise, h.setClock, h.weigh, h.fold, h.fold,
+		h.startJob, h.steerJob, h.pick, h.pick, h.pick, h.takeBack,
 	}).Draw(h.T, "kind")
-	number := func(name string) uint64 { return rapid.Uint64Range(0, 25).Draw(h.T, name) }
-	switch op.Kind {
-	case command.Send:
-		op.Bodies = bodies(rapid.IntRange(0, 4).Draw(h.T, "n"))
-		op.Session = h.session()
-		op.Delay = rapid.SampledFrom([]int64{0, 0, -5, 1, 2000, 3000, 61_000, 3_700_000}).Draw(h.T, "delay")
-	case command.Receive:
-		op.Max = rapid.IntRange(0, 6).Draw(h.T, "max")
-		op.Lock = rapid.SampledFrom([]int64{0, 0, 1, 700, 9000}).Draw(h.T, "lock")
-	case command.Delete, command.Release:
-		op.Handles = h.someHandles()
-	case command.OpenSession:
-		op.Session.ID = rapid.Uint64Range(1, 3).Draw(h.T, "session")
-	case command.Prepare:
-		op.Bodies = bodies(rapid.IntRange(0, 4).Draw(h.T, "n"))
-		op.Interval = rapid.SampledFrom([]int64{0, 0, 1, 5000}).Draw(h.T, "interval")
-		op.Origin = cmq.Origin{Node: 4, Conn: number("conn")}
-	case command.Decide:
-		for _, id := range h.someIDs() {
-			op.Decisions = append(op.Decisions, cmq.Decision{ID: id, Commit: rapid.Bool().Draw(h.T, "commit")})
-		}
-	case command.Ask:
-		op.IDs = h.someIDs()
-	case command.ChangeVisibility:
-		op.Handles = h.someHandles()
-		op.Lock = rapid.SampledFrom([]int64{-7, 0, 1, 900, 5000, 70_000}).Draw(h.T, "relock")
-	case command.GiveUp:
-		op.Handles, op.Why = h.someHandles(), rapid.SampledFrom([]string{"", "exit status 1"}).Draw(h.T, "why")
-	case command.Rewind:
-		for range rapid.IntRange(0, 2).Draw(h.T, "lanes") {
-			op.To = append(op.To, command.LaneSeq{Lane: h.lane(), Seq: number("to")})
-		}
-	case command.Expire:
-		for range rapid.IntRange(0, 2).Draw(h.T, "marks") {
-			op.Marks = append(op.Marks, command.Mark{Lane: h.lane(), Low: number("low") / 2, Floor: number("floor"), Age: number("age")})
-		}
-	case command.Open, command.Set:
-		h.version++
-		op.Version = h.version - rapid.SampledFrom([]uint64{0, 0, 0, 1}).Draw(h.T, "stale")
-		op.Attributes = h.attributes.Draw(h.T, "attributes")
-		op.Subscriber = h.subscriber(op.Shard)
-	case command.Publish:
-		op.Shard = rapid.SampledFrom([]cmq.TopicID{topicID, topicID, otherTopic, 8}).Draw(h.T, "topic").Shard()
-		op.Bodies = bodies(rapid.IntRange(0, 3).Draw(h.T, "n"))
-		op.Publication.Tags = rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "d"}), 0, 2).Draw(h.T, "message tags")
-		op.Publication.RoutingKey = rapid.SampledFrom([]string{"", "a", "a.b", ".b", "c", "d"}).Draw(h.T, "routing key")
-	case command.Drop, command.Clear: // rare, or nothing else would ever be seen
-		if rapid.IntRange(0, 3).Draw(h.T, "really") > 0 {
-			op.Kind = command.Expire
-		}
-	case command.Transfer, command.Return:
-		op.Returned = rapid.IntRange(0, 3).Draw(h.T, "returned")
-		op.From = rapid.SampledFrom([]cmq.ShardID{50, 40}).Draw(h.T, "from")
-		op.Number = number("number") / 3
-		op.Base = number("base") / 6
-		op.Bodies = bodies(rapid.IntRange(0, 3).Draw(h.T, "n"))
-		op.IDs = make([]cmq.MsgID, len(op.Bodies))
-	case command.Spread:
-		op.Shard = 0
-		op.Bodies = bodies(rapid.IntRange(1, 4).Draw(h.T, "n"))
-		op.IDs = make([]cmq.MsgID, len(op.Bodies))
-		for range rapid.IntRange(0, 4).Draw(h.T, "shares") {
-			op.Shares = append(op.Shares, h.share(len(op.Bodies)))
-		}
-	case command.Move:
-		op.From = rapid.SampledFrom([]cmq.ShardID{shardIDs[4], shardIDs[4], shardIDs[4], shardIDs[3], 99}).Draw(h.T, "from")
-		op.Number, _ = h.a.DeadHead(op.From, 1)
-		op.Number += rapid.SampledFrom([]uint64{0, 0, 0, 1, 1<<64 - 1}).Draw(h.T, "off")
-		for i := range rapid.Uint64Range(0, 4).Draw(h.T, "n") {
-			op.IDs, op.Sizes = append(op.IDs, cmq.NewMsgID(3, number("index"), uint16(i))), append(op.Sizes, uint32(number("size")))
-		}
-	case command.Fold:
-		h.fold(&op)
-	case command.StartJob, command.SteerJob, command.Pick, command.TakeBack:
-		h.job(&op)
-	case command.Forget:
-		op.Number = number("number")
-	case command.Raise:
-		op.Shard, op.Level = 0, cmq.Level(rapid.IntRange(0, int(cmq.NewestLevel)).Draw(h.T, "level"))
-	case command.SetClock:
-		op.Shard, op.Ahead = 0, rapid.SampledFrom([]int64{0, 5000, -4_000_000, 1 << 40}).Draw(h.T, "ahead")
-	}
+	op.Call = draw(&op)
 	return op
+}
+
+func (h *history) number(name string) uint64 { return rapid.Uint64Range(0, 25).Draw(h.T, name) }
+
+func (h *history) period(name string, ms ...time.Duration) time.Duration {
+	return rapid.SampledFrom(ms).Draw(h.T, name) * time.Millisecond
+}
+
+func (h *history) bodies(least, most int) [][]byte {
+	return bodies(rapid.IntRange(least, most).Draw(h.T, "n"))
+}
+
+func (h *history) send(*command.Op) cmq.Call {
+	return &cmq.Send{Bodies: h.bodies(0, 4), Session: h.session(), Delay: h.period("delay", 0, 0, -5, 1, 2000, 3000, 61_000, 3_700_000)}
+}
+
+func (h *history) receive(*command.Op) cmq.Call {
+	return &cmq.Receive{Max: rapid.IntRange(0, 6).Draw(h.T, "max"), Lock: h.period("lock", 0, 0, 1, 700, 9000)}
+}
+
+func (h *history) delete(*command.Op) cmq.Call  { return &cmq.Delete{Handles: h.someHandles()} }
+func (h *history) release(*command.Op) cmq.Call { return &cmq.Release{Handles: h.someHandles()} }
+
+func (h *history) change(*command.Op) cmq.Call {
+	return &cmq.ChangeVisibility{Handles: h.someHandles(), Lock: h.period("relock", -7, 0, 1, 900, 5000, 70_000)}
+}
+
+func (h *history) giveUp(*command.Op) cmq.Call {
+	return &cmq.GiveUp{Handles: h.someHandles(), Why: rapid.SampledFrom([]string{"", "exit status 1"}).Draw(h.T, "why")}
+}
+
+func (h *history) openSession(*command.Op) cmq.Call {
+	return &cmq.OpenSession{ID: rapid.Uint64Range(1, 3).Draw(h.T, "session")}
+}
+
+func (h *history) prepare(*command.Op) cmq.Call {
+	return &cmq.Prepare{Bodies: h.bodies(0, 4), Interval: h.period("interval", 0, 0, 1, 5000), Origin: cmq.Origin{Node: 4, Conn: h.number("conn")}}
+}
+
+func (h *history) decide(*command.Op) cmq.Call {
+	c := new(cmq.Decide)
+	for _, id := range h.someIDs() {
+		c.Decisions = append(c.Decisions, cmq.Decision{ID: id, Commit: rapid.Bool().Draw(h.T, "commit")})
+	}
+	return c
+}
+
+func (h *history) ask(*command.Op) cmq.Call { return &command.Ask{IDs: h.someIDs()} }
+
+func (h *history) rewind(*command.Op) cmq.Call {
+	c := new(command.Rewind)
+	for range rapid.IntRange(0, 2).Draw(h.T, "lanes") {
+		c.To = append(c.To, command.LaneSeq{Lane: h.lane(), Seq: h.number("to")})
+	}
+	return c
+}
+
+func (h *history) expire(*command.Op) cmq.Call {
+	c := new(command.Expire)
+	for range rapid.IntRange(0, 2).Draw(h.T, "marks") {
+		c.Marks = append(c.Marks, command.Mark{Lane: h.lane(), Low: h.number("low") / 2, Floor: h.number("floor"), Age: h.number("age")})
+	}
+	return c
+}
+
+func (h *history) open(op *command.Op) cmq.Call {
+	h.version++
+	return &cmq.OpenShard{
+		Version:    h.version - rapid.SampledFrom([]uint64{0, 0, 0, 1}).Draw(h.T, "stale"),
+		Attributes: h.attributes.Draw(h.T, "attributes"), Subscriber: h.subscriber(op.Shard),
+	}
+}
+
+func (h *history) set(op *command.Op) cmq.Call { return (*cmq.SetShard)(h.open(op).(*cmq.OpenShard)) }
+
+// drop and clear are rare, or nothing else would ever be seen.
+func (h *history) drop(op *command.Op) cmq.Call  { return h.seldom(op, &cmq.DropShard{}) }
+func (h *history) clear(op *command.Op) cmq.Call { return h.seldom(op, &cmq.Clear{}) }
+
+func (h *history) seldom(op *command.Op, call cmq.Call) cmq.Call {
+	if rapid.IntRange(0, 3).Draw(h.T, "really") > 0 {
+		return h.expire(op)
+	}
+	return call
+}
+
+func (h *history) publish(op *command.Op) cmq.Call {
+	op.Shard = rapid.SampledFrom([]cmq.TopicID{topicID, topicID, otherTopic, 8}).Draw(h.T, "topic").Shard()
+	c := &cmq.Publish{Bodies: h.bodies(0, 3), Publication: cmq.Publication{
+		Tags:       rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "d"}), 0, 2).Draw(h.T, "message tags"),
+		RoutingKey: rapid.SampledFrom([]string{"", "a", "a.b", ".b", "c", "d"}).Draw(h.T, "routing key"),
+	}}
+	if rapid.Bool().Draw(h.T, "headed") {
+		for range c.Bodies {
+			c.Headers = append(c.Headers, []byte(rapid.SampledFrom([]string{`{"k":"1"}`, `{"k":"2"}`, `{"k":"3"}`, ""}).Draw(h.T, "headers")))
+		}
+	}
+	return c
+}
+
+func (h *history) transfer(*command.Op) cmq.Call {
+	c := &cmq.Transfer{
+		Returned: max(0, rapid.IntRange(-3, 3).Draw(h.T, "returned")), From: rapid.SampledFrom([]cmq.ShardID{50, 40}).Draw(h.T, "from"),
+		Number: h.number("number") / 3, Base: h.number("base") / 6, Bodies: h.bodies(0, 3),
+	}
+	c.IDs = make([]cmq.MsgID, len(c.Bodies))
+	return c
+}
+
+func (h *history) spread(op *command.Op) cmq.Call {
+	op.Shard = 0
+	c := &cmq.Spread{Bodies: h.bodies(1, 4)}
+	c.IDs = make([]cmq.MsgID, len(c.Bodies))
+	for range rapid.IntRange(0, 4).Draw(h.T, "shares") {
+		c.Shares = append(c.Shares, h.share(len(c.Bodies)))
+	}
+	return c
+}
+
+func (h *history) move(*command.Op) cmq.Call {
+	c := &cmq.Move{From: rapid.SampledFrom([]cmq.ShardID{shardIDs[4], shardIDs[4], shardIDs[4], shardIDs[3], 99}).Draw(h.T, "from")}
+	c.Number, _ = h.a.DeadHead(c.From, 1)
+	c.Number += rapid.SampledFrom([]uint64{0, 0, 0, 1, 1<<64 - 1}).Draw(h.T, "off")
+	for i := range rapid.Uint64Range(0, 4).Draw(h.T, "n") {
+		c.IDs, c.Sizes = append(c.IDs, cmq.NewMsgID(3, 1+h.number("index"), uint16(i))), append(c.Sizes, uint32(h.number("size")))
+	}
+	return c
+}
+
+func (h *history) forget(*command.Op) cmq.Call { return &cmq.Forget{Number: h.number("number")} }
+
+func (h *history) raise(op *command.Op) cmq.Call {
+	op.Shard = 0
+	return &cmq.Raise{Level: cmq.Level(rapid.IntRange(0, int(cmq.NewestLevel)).Draw(h.T, "level"))}
+}
+
+func (h *history) setClock(op *command.Op) cmq.Call {
+	op.Shard = 0
+	return &command.SetClock{Ahead: rapid.SampledFrom([]int64{0, 5000, -4_000_000, 1 << 40}).Draw(h.T, "ahead")}
+}
+
+func (h *history) weigh(*command.Op) cmq.Call {
+	bytes := rapid.Int64Range(-200, 200)
+	return &command.Weigh{Out: bytes.Draw(h.T, "out"), First: bytes.Draw(h.T, "first")}
 }
 
 // share draws one of n messages, mostly numbered as the shard wants it.
@@ -328,21 +386,27 @@ func (h *history) step(ops []command.Op) {
 	for _, op := range ops {
 		first := h.builder.Add(op)
 		r, p := h.m.apply(h.now, op, first)
+		h.m.meter(op.Call, &r, p)
 		want, placed = append(want, r), append(placed, p...)
 	}
 	data := h.builder.Finish(h.now)
 	h.applyTo(h.a, data, &h.out)
 	h.applyTo(h.b, data, &h.outB)
+	for i := range want {
+		want[i].Weight = h.out.Results[i].Weight // the model's messages have no length
+	}
 	h.same("results (-model +broker)", want, h.out.Results)
 	h.same("placed (-model +broker)", placed, h.out.Placed)
 	h.same("results (-replica +other)", h.out.Results, h.outB.Results)
 	h.same("placed (-replica +other)", h.out.Placed, h.outB.Placed)
-	for _, r := range h.out.Results {
-		if r.Kind == command.OpenSession && r.Err == nil {
-			h.epochs = append(h.epochs, r.Number)
-		}
-		for i := range r.N {
-			if r.Kind == command.Prepare {
+	for i, r := range h.out.Results {
+		switch ops[i].Call.(type) {
+		case *cmq.OpenSession:
+			if r.Err == nil {
+				h.epochs = append(h.epochs, r.Number)
+			}
+		case *cmq.Prepare:
+			for i := range r.N {
 				h.prepared = append(h.prepared, cmq.NewMsgID(3, h.a.Index(), r.FirstSlot+uint16(i)))
 			}
 		}
@@ -380,6 +444,7 @@ func (h *history) compare() {
 	if h.a.Sum() != h.b.Sum() {
 		h.Fatal("sums of the replicas differ")
 	}
+	h.compareMeters()
 	asked := []*Broker{h.a, h.b}[rapid.IntRange(0, 1).Draw(h.T, "asked")]
 	now := h.m.time + rapid.SampledFrom([]int64{0, 0, 500, 1000, 10_000, 100_000}).Draw(h.T, "ahead")
 	for _, id := range shardIDs {

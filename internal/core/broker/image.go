@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
 
@@ -19,11 +20,12 @@ import (
 //	set, index, time, sum (8 bytes, little endian)
 //	n, n × id                                      dropped shards
 //	since when they are noted, n, n × id           those of the term before
+//	what was counted, see meters.fields
 //	n, n × shard                                   shards
 //
-//	shard  id, version, subscriber (as in an operation), n, n × (from, next), and what queue writes of it and of its jobs
+//	shard  id, version, subscriber (as in an operation), n, n × (from, next), what queue writes of it and of its jobs, and whether it has a meter, and that
 //
-// Version 5 is that of level 1, and has neither the level and the lists behind it nor terms of dropped shards nor jobs; it is 6 at all others.
+// Version 5 is that of level 1, and has neither the level and the lists behind it nor terms of dropped shards nor jobs nor meters; it is 6 at all others.
 //
 // The file that holds it has a checksum of its own. Replicas that applied the same batches write the same
 // bytes, so the digest of the state is the SHA-256 of the image.
@@ -73,11 +75,12 @@ type head struct {
 	away    Absences
 	shown   Shown
 	dropped *dropped
+	meters  *meters
 	shards  int
 }
 
 func (b *Broker) head() head {
-	return head{b.level, b.set, b.index, b.time, b.sum, b.absences, b.shown, &b.dropped, b.order.Len()}
+	return head{b.level, b.set, b.index, b.time, b.sum, b.absences, b.shown, &b.dropped, &b.meters, b.order.Len()}
 }
 
 func (h *head) append(buf []byte) []byte {
@@ -93,15 +96,29 @@ func (h *head) append(buf []byte) []byte {
 	buf = codec.AppendInt(buf, h.time)
 	buf = binary.LittleEndian.AppendUint64(buf, h.sum)
 	buf = h.dropped.append(buf, h.level)
+	if h.level >= cmq.CountsUse {
+		buf = codec.Append(buf, fieldsOfMeters, h.meters)
+	}
 	return binary.AppendUvarint(buf, uint64(h.shards))
 }
+
+func fieldsOfMeters(f *codec.Form, m *meters) { m.fields(f) }
 
 // appendImage appends what an image says of the shard, without its id.
 func (s *shard) appendImage(buf []byte, level cmq.Level) []byte {
 	if buf = s.AppendImage(s.appendRest(buf)); level >= cmq.MovesMessages {
 		buf = s.AppendDeaths(s.AppendJob(buf))
 	}
+	if level >= cmq.CountsUse {
+		buf = codec.Append(buf, fieldsOfMeter, &s.meter)
+	}
 	return buf
+}
+
+func fieldsOfMeter(f *codec.Form, m **meter.Meter) {
+	if codec.Optional(f, m) {
+		(*m).Fields(f)
+	}
 }
 
 // appendRest appends the part that is not queue's.
@@ -120,6 +137,7 @@ func (s *shard) appendRest(buf []byte) []byte {
 // Decode restores the state of the set from an image. The error says what is wrong with the image.
 func Decode(set cmq.SetID, image []byte, o Options) (*Broker, error) {
 	b := New(set, o)
+	open := &b.meters.open
 	h, err := walk(set, [][]byte{image}, func(id cmq.ShardID, s *shard) error {
 		if s.Dead() > 0 {
 			b.dead.Insert(id)
@@ -132,6 +150,8 @@ func Decode(set cmq.SetID, image []byte, o Options) (*Broker, error) {
 		return nil, err
 	}
 	b.level, b.index, b.time, b.sum, b.absences, b.shown, b.dropped = h.level, h.index, h.time, h.sum, h.away, h.shown, *h.dropped
+	h.meters.open = *open
+	b.meters = *h.meters
 	return b, nil
 }
 
@@ -190,7 +210,10 @@ func readHead(r *codec.Reader, set cmq.SetID) (head, error) {
 		return h, fmt.Errorf("%w: it is of set %d, not %d", errImage, from, set)
 	}
 	h.index, h.time, h.sum = r.Uvarint(), r.Int(), r.Uint64()
-	h.dropped = readDropped(r, h.level)
+	h.dropped, h.meters = readDropped(r, h.level), new(meters)
+	if h.level >= cmq.CountsUse {
+		*h.meters = codec.Read(r, fieldsOfMeters)
+	}
 	// Shards may be in other parts, so their number cannot be checked against what follows here.
 	h.shards = int(min(r.Uvarint(), 1<<40))
 	if r.Bad() || h.time < 0 {
@@ -225,6 +248,9 @@ func readShard(r *codec.Reader, id cmq.ShardID, h *head) (*shard, error) {
 	if err == nil && h.level >= cmq.MovesMessages {
 		q.ReadJob(r)
 		q.ReadDeaths(r)
+	}
+	if err == nil && h.level >= cmq.CountsUse {
+		s.meter = codec.Read(r, fieldsOfMeter)
 	}
 	if err == nil && h.dropped.has(id) {
 		err = errors.New("it is both there and dropped")

@@ -10,17 +10,21 @@ func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 	switch {
 	case b.rules() < cmq.MovesMessages:
 		r.Err = cmq.ErrNotYet
+		return
 	case s.sub != nil:
 		r.Err = cmq.ErrParameters
-	case op.Kind == command.StartJob:
-		if r.Err = s.StartJob(op.Number, op.Order); r.Err == nil {
+		return
+	}
+	switch c := op.Call.(type) {
+	case *command.StartJob:
+		if r.Err = s.StartJob(c.ID, c.Order); r.Err == nil {
 			b.jobs.Insert(op.Shard)
 		}
-	case op.Kind == command.SteerJob:
-		r.Err = s.SteerJob(op.Number, op.State)
-	case op.Kind == command.Pick:
-		r.N, r.Err = s.Pick(op)
-	default:
-		r.N = s.TakeBack(op.Number)
+	case *command.SteerJob:
+		r.Err = s.SteerJob(c.ID, c.State)
+	case *command.Pick:
+		r.N, r.Err = s.Pick(c)
+	case *command.TakeBack:
+		r.N = s.TakeBack(c.Number, c.State)
 	}
 }

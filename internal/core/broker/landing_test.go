@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -52,7 +53,7 @@ func TestManyLocksEndInTurns(t *testing.T) {
 	twin := *s.rig
 	twin.b = other
 	for i := range 3 {
-		op := command.Op{Kind: command.Receive, Shard: s.id, Max: 16}
+		op := command.Op{Shard: s.id, Call: &cmq.Receive{Max: 16}}
 		got, also := fmt.Sprint(s.one(s.now, op)), fmt.Sprint(twin.one(s.now, op))
 		if got != also {
 			t.Fatalf("receive %d: %s on one replica and %s on the other", i, got, also)
@@ -67,7 +68,7 @@ func TestManyLocksEndInTurns(t *testing.T) {
 		t.Fatal("five batches were not enough")
 	}
 	seen := 0
-	for r := s.op(command.Op{Kind: command.Receive, Max: 1000}); len(r.Deliveries) > 0; r = s.op(command.Op{Kind: command.Receive, Max: 1000}) {
+	for r := s.op(&cmq.Receive{Max: 1000}); len(r.Deliveries) > 0; r = s.op(&cmq.Receive{Max: 1000}) {
 		for _, d := range r.Deliveries {
 			if d.Count != 2 {
 				t.Fatalf("%+v", d)
@@ -107,7 +108,7 @@ func TestReceiveFindsWhatHasEnded(t *testing.T) {
 func (s *script) lock(n int) (handles []cmq.Handle) {
 	s.t.Helper()
 	for r := (Result{}); len(handles) < n; {
-		if r = s.op(command.Op{Kind: command.Receive, Max: 1000, Lock: 1000}); r.Err != nil || len(r.Deliveries) == 0 {
+		if r = s.op(&cmq.Receive{Max: 1000, Lock: time.Second}); r.Err != nil || len(r.Deliveries) == 0 {
 			s.t.Fatalf("%d received, then %+v", len(handles), r)
 		}
 		for _, d := range r.Deliveries {

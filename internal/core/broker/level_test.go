@@ -15,10 +15,10 @@ func TestLevelIsPartOfTheState(t *testing.T) {
 		t.Fatal(r.b.Level())
 	}
 	first := r.b.Digest()
-	if got := r.one(start, command.Op{Kind: command.Raise, Level: cmq.Level2}); got.Number != uint64(cmq.Level2) || r.b.Level() != cmq.Level2 {
+	if got := r.one(start, command.Op{Call: &cmq.Raise{Level: cmq.Level2}}); got.Number != uint64(cmq.Level2) || r.b.Level() != cmq.Level2 {
 		t.Fatalf("%+v, level %d", got, r.b.Level())
 	}
-	if got := r.one(start, command.Op{Kind: command.Raise, Level: cmq.FirstLevel}); got.Number != uint64(cmq.Level2) || r.b.Level() != cmq.Level2 {
+	if got := r.one(start, command.Op{Call: &cmq.Raise{Level: cmq.FirstLevel}}); got.Number != uint64(cmq.Level2) || r.b.Level() != cmq.Level2 {
 		t.Fatalf("%+v, level %d after a lower one", got, r.b.Level())
 	}
 	restored, err := Decode(7, r.b.Encode(), Options{})
@@ -29,7 +29,7 @@ func TestLevelIsPartOfTheState(t *testing.T) {
 
 func TestLevelsNobodyKnowsYetAreRefusedByName(t *testing.T) {
 	r := newRig(t)
-	err := r.b.Apply(1, r.build(start, command.Op{Kind: command.Raise, Level: cmq.NewestLevel + 1}), &r.out)
+	err := r.b.Apply(1, r.build(start, command.Op{Call: &cmq.Raise{Level: cmq.NewestLevel + 1}}), &r.out)
 	if err == nil || !strings.Contains(err.Error(), "install a newer version of cmq") {
 		t.Error(err)
 	}
@@ -52,14 +52,14 @@ func TestWhatComesBackAndNewMessagesTakeTurns(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScript(t, nil)
-			s.one(s.now, command.Op{Kind: command.Raise, Level: c.level})
+			s.one(s.now, command.Op{Call: &cmq.Raise{Level: c.level}})
 			s.send(7, 0)
 			s.receive(3, 0, 1, 2)
 			s.set(func(a *cmq.ShardAttributes) { a.MaxInFlight = c.inFlight })
 			s.at(30)
 			var got []uint64
 			for range c.want {
-				d := s.op(command.Op{Kind: command.Receive, Max: 1}).Deliveries[0]
+				d := s.op(&cmq.Receive{Max: 1}).Deliveries[0]
 				got = append(got, d.Seq)
 				s.deleted(d.Handle)
 			}

@@ -4,14 +4,15 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
 	"pgregory.net/rapid"
 )
 
 // fold gives the deleted messages of some lanes other places, if that is all there is in these lanes.
-func (s *modelShard) fold(now int64, op command.Op, r *Result) (placed []Placed) {
+func (s *modelShard) fold(now int64, c *command.Fold, r *Result) (placed []Placed) {
 	last, moved := int64(0), 0
-	for _, f := range op.Folded {
+	for _, f := range c.Folded {
 		if f.Lane <= last || f.Lane > now || !s.inUse(f.Lane) || s.lanes[f.Lane].tail != f.Tail {
 			return nil
 		}
@@ -22,17 +23,17 @@ func (s *modelShard) fold(now int64, op command.Op, r *Result) (placed []Placed)
 		}
 		moved += n
 	}
-	for _, at := range op.Runs {
+	for _, at := range c.Runs {
 		r.N += int(at.N)
 	}
 	if r.N != moved || moved == 0 {
 		r.N = 0
 		return nil
 	}
-	for _, f := range op.Folded {
+	for _, f := range c.Folded {
 		s.cut(f.Lane, func(*message) bool { return true })
 	}
-	for _, at := range op.Runs {
+	for _, at := range c.Runs {
 		p := s.place(last, at.Slot, int(at.N))[0]
 		p.Index, p.Bytes, p.Time = at.Index, at.Bytes, at.Time
 		placed = append(placed, p)
@@ -46,10 +47,10 @@ func (s *modelShard) fold(now int64, op command.Op, r *Result) (placed []Placed)
 }
 
 // fold draws lanes to be folded: mostly those that can be, as they are.
-func (h *history) fold(op *command.Op) {
-	s := h.m.shards[op.Shard]
+func (h *history) fold(op *command.Op) cmq.Call {
+	c, s := new(command.Fold), h.m.shards[op.Shard]
 	if s == nil {
-		return
+		return c
 	}
 	n := uint64(0)
 	for _, lane := range slices.Sorted(maps.Keys(s.lanes)) {
@@ -64,27 +65,28 @@ func (h *history) fold(op *command.Op) {
 		if h.below("wrong floor", 20) == 0 {
 			f.Floor--
 		}
-		op.Folded, n = append(op.Folded, f), n+f.Tail-f.Floor
+		c.Folded, n = append(c.Folded, f), n+f.Tail-f.Floor
 	}
 	for i := uint64(0); i < n && i < 100; {
 		at := command.Run{Index: 5 + i, Slot: uint16(i), N: uint16(min(n-i, 1+uint64(h.below("run", 3)))), Bytes: 7, Time: 900_000 + int64(i)}
-		op.Runs, i = append(op.Runs, at), i+uint64(at.N)
+		c.Runs, i = append(c.Runs, at), i+uint64(at.N)
 	}
+	return c
 }
 
 // work sends delayed messages, receives and deletes them, which happens too seldom by chance.
 func (h *history) work() {
 	shard := shardIDs[h.below("worker's shard", 2)]
 	for range 1 + h.below("moments", 3) {
-		h.step([]command.Op{{Kind: command.Send, Shard: shard, Delay: 1 + int64(h.below("work's delay", 3000)), Bodies: bodies(1 + h.below("work", 2))}})
+		h.step([]command.Op{{Shard: shard, Call: &cmq.Send{Delay: ms(1 + int64(h.below("work's delay", 3000))), Bodies: bodies(1 + h.below("work", 2))}}})
 	}
 	h.now += 3000
-	h.step([]command.Op{{Kind: command.Receive, Shard: shard, Max: 10, Lock: 1 << 40}})
-	done := command.Op{Kind: command.Delete, Shard: shard}
+	h.step([]command.Op{{Shard: shard, Call: &cmq.Receive{Max: 10, Lock: ms(1 << 40)}}})
+	done := new(cmq.Delete)
 	for _, d := range h.out.Results[0].Deliveries {
 		done.Handles = append(done.Handles, d.Handle)
 	}
-	h.step([]command.Op{done})
+	h.step([]command.Op{{Shard: shard, Call: done}})
 }
 
 // below draws a number.

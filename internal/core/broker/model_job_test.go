@@ -8,35 +8,47 @@ import (
 
 // The reference model's jobs.
 
-func (s *modelShard) work(now int64, op command.Op) (n int, err *cmq.Error) {
-	j := &s.job
-	known := j.ID != 0 && j.ID == op.Number
-	leaving := s.count(func(m *message) bool { return m.state == dead && m.to != 0 })
+func (s *modelShard) work(now int64, call cmq.Call) (n int, err *cmq.Error) {
 	switch {
 	case s.level < cmq.Level2:
 		return 0, cmq.ErrNotYet
 	case s.sub != nil:
 		return 0, cmq.ErrParameters
-	case op.Kind == command.TakeBack:
-		return s.takeBack(func(m *message) bool { return m.to != 0 && m.number < op.Number }), nil
-	case op.Kind == command.StartJob && known:
-		return 0, nil
-	case op.Kind == command.StartJob:
-		if j.ID != 0 && j.State < cmq.JobDone || leaving > 0 {
+	}
+	j := &s.job
+	is := func(id uint64) bool { return j.ID != 0 && j.ID == id }
+	switch c := call.(type) {
+	case *command.TakeBack:
+		if n = s.takeBack(func(m *message) bool { return m.to != 0 && m.number < c.Number }); n > 0 && j.ID != 0 {
+			j.Taken -= min(j.Taken, uint64(n))
+			if c.State != 0 && j.State <= cmq.JobDone {
+				j.State = c.State
+			}
+		}
+		return n, nil
+	case *command.StartJob:
+		leaving := s.count(func(m *message) bool { return m.state == dead && m.to != 0 })
+		switch {
+		case is(c.ID):
+			return 0, nil
+		case j.ID != 0 && j.State < cmq.JobDone || leaving > 0:
 			return 0, cmq.ErrJobRuns
 		}
-		*j = Job{ID: op.Number, State: cmq.JobRuns, Order: string(op.Order), Made: now, Tail: s.lanes[0].tail}
-		return 0, nil
-	case op.Kind == command.SteerJob && known && (j.State < cmq.JobDone || j.State == op.State):
-		j.State = op.State
-		return 0, nil
-	case op.Kind == command.SteerJob || !known || j.State != cmq.JobRuns || j.Next != op.Place:
-		return 0, cmq.ErrNoJob
+		*j = Job{ID: c.ID, State: cmq.JobRuns, Order: string(c.Order), Made: now, Tail: s.lanes[0].tail}
+	case *command.SteerJob:
+		if !is(c.ID) || j.State >= cmq.JobDone && j.State != c.State {
+			return 0, cmq.ErrNoJob
+		}
+		j.State = c.State
+	case *command.Pick:
+		if !is(c.ID) || j.State != cmq.JobRuns || j.Next != c.Place {
+			return 0, cmq.ErrNoJob
+		}
+		for _, p := range c.Picked {
+			n += s.pick(p)
+		}
+		j.Next, j.Looked, j.Taken = c.Next, j.Looked+c.Looked, j.Taken+uint64(n)
 	}
-	for _, p := range op.Picked {
-		n += s.pick(p)
-	}
-	j.Next, j.Looked, j.Taken = op.Next, j.Looked+op.Looked, j.Taken+uint64(n)
 	return n, nil
 }
 
@@ -70,37 +82,46 @@ func (s *modelShard) takeBack(is func(*message) bool) (n int) {
 	return n
 }
 
-// job draws an operation on the shard's job: mostly one that fits.
-func (h *history) job(op *command.Op) {
-	op.Number = 1 + uint64(h.below("job", 3))
-	var j Job
+// job draws the id of a job, mostly that of the shard's, if there is one.
+func (h *history) job(op *command.Op) (j Job, id uint64) {
 	if s := h.m.shards[op.Shard]; s != nil {
 		j = s.job
 	}
-	if op.Kind != command.StartJob && h.below("another job", 10) > 0 {
-		op.Number = j.ID
+	if h.below("another job", 10) == 0 {
+		return j, 1 + uint64(h.below("job", 3))
 	}
+	return j, j.ID
+}
+
+func (h *history) startJob(*command.Op) cmq.Call {
+	return &command.StartJob{ID: 1 + uint64(h.below("job", 3)), Order: []byte("order")[:h.below("order", 5)]}
+}
+
+func (h *history) steerJob(op *command.Op) cmq.Call {
+	_, id := h.job(op)
+	states := rapid.SampledFrom([]cmq.JobState{cmq.JobRuns, cmq.JobRuns, cmq.JobPaused, cmq.JobDone, cmq.JobCancelled})
+	return &command.SteerJob{ID: id, State: states.Draw(h.T, "state")}
+}
+
+func (h *history) takeBack(*command.Op) cmq.Call {
+	return &command.TakeBack{Number: uint64(h.below("below", 25)), State: rapid.SampledFrom([]cmq.JobState{0, cmq.JobFailed}).Draw(h.T, "state")}
+}
+
+func (h *history) pick(op *command.Op) cmq.Call {
 	position := func() command.LaneSeq {
 		return command.LaneSeq{Lane: h.lane(), Seq: uint64(h.below("position", 25))}
 	}
-	switch op.Kind {
-	case command.StartJob:
-		op.Order = []byte("order")[:h.below("order", 5)]
-	case command.SteerJob:
-		op.State = rapid.SampledFrom([]cmq.JobState{cmq.JobRuns, cmq.JobRuns, cmq.JobPaused, cmq.JobDone, cmq.JobCancelled}).Draw(h.T, "state")
-	case command.TakeBack:
-		op.Number = uint64(h.below("below", 25))
-	case command.Pick:
-		op.Place, op.Next, op.Looked = j.Next, position(), uint64(h.below("looked", 9))
-		if h.below("elsewhere", 10) == 0 {
-			op.Place.Seq++
-		}
-		for range h.below("picked", 4) {
-			op.Picked = append(op.Picked, command.Picked{
-				To: rapid.SampledFrom([]cmq.QueueID{0, 8, 9}).Draw(h.T, "to"), LaneSeq: position(), N: uint64(h.below("of them", 6)),
-			})
-		}
+	j, id := h.job(op)
+	c := &command.Pick{ID: id, Place: j.Next, Next: position(), Looked: uint64(h.below("looked", 9))}
+	if h.below("elsewhere", 10) == 0 {
+		c.Place.Seq++
 	}
+	for range h.below("picked", 4) {
+		c.Picked = append(c.Picked, command.Picked{
+			To: rapid.SampledFrom([]cmq.QueueID{0, 8, 9}).Draw(h.T, "to"), LaneSeq: position(), N: uint64(h.below("of them", 6)),
+		})
+	}
+	return c
 }
 
 func (h *history) compareJob(asked *Broker, id cmq.ShardID, s *modelShard) {

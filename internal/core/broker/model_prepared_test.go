@@ -5,20 +5,19 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // The reference model's prepared messages: a list that is walked for every question.
 
-func (s *modelShard) prepare(now int64, op command.Op, first uint16) *cmq.Error {
+func (s *modelShard) prepare(now int64, c *cmq.Prepare, first uint16) *cmq.Error {
 	if !s.a.Transaction.On {
 		return cmq.ErrTransaction
 	}
-	if max := s.a.MaxMsgHeapNum; max > 0 && int64(s.heap()+len(op.Bodies)) > max {
+	if max := s.a.MaxMsgHeapNum; max > 0 && int64(s.heap()+len(c.Bodies)) > max {
 		return cmq.ErrHeapFull
 	}
-	for i, body := range op.Bodies {
-		m := &modelHalf{id: cmq.NewMsgID(3, s.index, first+uint16(i)), bytes: uint32(len(body)), interval: op.Interval, origin: op.Origin}
+	for i, body := range c.Bodies {
+		m := &modelHalf{id: cmq.NewMsgID(3, s.index, first+uint16(i)), bytes: uint32(len(body)), interval: c.Interval.Milliseconds(), origin: c.Origin}
 		m.next = now + s.pause(m)
 		s.prepared = append(s.prepared, m)
 	}

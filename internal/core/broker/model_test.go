@@ -20,7 +20,7 @@ const (
 	returned              // received, lock ended
 	dead                  // on the way to the dead-letter queue
 	deleted               // can be rewound
-	gone
+	purged
 )
 
 type message struct {
@@ -77,10 +77,11 @@ type model struct {
 	shards  map[cmq.ShardID]*modelShard
 	dropped map[cmq.ShardID]int // terms that it is remembered for
 	term    int64               // when this one began
+	meters  map[cmq.ShardID]cmq.Counts
 }
 
 func newModel() *model {
-	return &model{level: cmq.FirstLevel, shards: map[cmq.ShardID]*modelShard{}, dropped: map[cmq.ShardID]int{}}
+	return &model{level: cmq.FirstLevel, shards: map[cmq.ShardID]*modelShard{}, dropped: map[cmq.ShardID]int{}, meters: map[cmq.ShardID]cmq.Counts{}}
 }
 
 // begin begins a batch.
@@ -101,153 +102,157 @@ func (m *model) begin(index uint64, now int64) {
 // apply carries out one operation whose first body is in slot first.
 func (m *model) apply(now int64, op command.Op, first uint16) (Result, []Placed) {
 	m.time = max(m.time, now)
-	r := Result{Kind: op.Kind, Shard: op.Shard}
+	r := Result{Kind: op.Number(), Shard: op.Shard}
 	s := m.shards[op.Shard]
-	switch {
-	case op.Kind == command.Drop:
+	switch c := op.Call.(type) {
+	case *cmq.DropShard:
 		m.dropped[op.Shard] = 2
 		delete(m.shards, op.Shard)
 		return r, nil
-	case op.Kind == command.Raise:
-		m.level = max(m.level, op.Level)
+	case *cmq.Raise:
+		m.level = max(m.level, c.Level)
 		r.Number = uint64(m.level)
 		return r, nil
-	case op.Kind == command.SetClock:
+	case *command.SetClock:
 		return r, nil // only what people are shown depends on it
-	case op.Kind == command.Publish:
-		return m.publish(op, first, r)
-	case op.Kind == command.Spread:
-		return m.spread(op, first, r)
-	case op.Kind == command.Open && s == nil && m.dropped[op.Shard] == 0:
-		m.shards[op.Shard] = &modelShard{
-			id: op.Shard, a: op.Attributes, version: op.Version, sub: op.Subscriber,
-			lanes: map[int64]*modelLane{0: {}}, arrived: map[cmq.ShardID]uint64{},
+	case *cmq.Publish:
+		return m.publish(op.Shard, c, first, r)
+	case *cmq.Spread:
+		return m.spread(c, first, r)
+	case *cmq.OpenShard:
+		if s == nil && m.dropped[op.Shard] == 0 {
+			m.shards[op.Shard] = &modelShard{
+				id: op.Shard, a: c.Attributes, version: c.Version, sub: c.Subscriber,
+				lanes: map[int64]*modelLane{0: {}}, arrived: map[cmq.ShardID]uint64{},
+			}
+			return r, nil
 		}
-		return r, nil
-	case s == nil:
+	}
+	if s == nil {
 		r.Err = cmq.ErrQueueNotExist
 		return r, nil
 	}
 	s.settle(m.time)
-	if op.Kind == command.Open || op.Kind == command.Set && op.Version <= s.version {
-		return r, nil
-	}
-	if op.Kind == command.Transfer || op.Kind == command.Return {
-		if next := max(s.arrived[op.From], op.Base); op.Number > next {
-			r.Err, r.Number = cmq.ErrParameters, next
-			return r, nil
-		}
-	}
-	if op.Kind == command.Move {
-		return m.move(s, op, r)
+	if move, ok := op.Call.(*cmq.Move); ok {
+		return m.move(s, move, r)
 	}
 	s.index, s.level = m.index, m.level
-	r, placed := s.apply(m.time, op, first, r)
-	s.messages = slices.DeleteFunc(s.messages, func(m *message) bool { return m.state == gone })
+	r, placed := s.apply(m.time, op.Call, first, r)
+	s.messages = slices.DeleteFunc(s.messages, func(m *message) bool { return m.state == purged })
 	return r, placed
 }
 
-func (s *modelShard) apply(now int64, op command.Op, first uint16, r Result) (Result, []Placed) {
-	switch op.Kind {
-	case command.Send:
-		if op.Session.ID != 0 && s.repeated(op.Session, &r) {
+func (s *modelShard) apply(now int64, call cmq.Call, first uint16, r Result) (Result, []Placed) {
+	switch c := call.(type) {
+	case *cmq.Send:
+		if c.Session.ID != 0 && s.repeated(c.Session, &r) {
 			return r, nil
 		}
-		if max := s.a.MaxMsgHeapNum; max > 0 && int64(s.heap()+len(op.Bodies)) > max {
+		if max := s.a.MaxMsgHeapNum; max > 0 && int64(s.heap()+len(c.Bodies)) > max {
 			r.Err = cmq.ErrHeapFull
 			return r, nil
 		}
 		lane := int64(0)
-		if op.Delay > 0 {
-			lane = dueAt(now, op.Delay)
+		if c.Delay > 0 {
+			lane = dueAt(now, c.Delay.Milliseconds())
 		}
-		r.FirstSlot, r.N = first, len(op.Bodies)
-		if e := s.sessions[op.Session.ID]; e != nil {
-			e.done[op.Session.Number] = modelSent{s.index, first, len(op.Bodies)}
+		r.FirstSlot, r.N = first, len(c.Bodies)
+		if e := s.sessions[c.Session.ID]; e != nil {
+			e.done[c.Session.Number] = modelSent{s.index, first, len(c.Bodies)}
 		}
-		return r, s.place(lane, first, len(op.Bodies))
-	case command.Transfer, command.Return:
-		next := max(s.arrived[op.From], op.Base)
+		return r, s.place(lane, first, len(c.Bodies))
+	case *cmq.Transfer:
+		next := max(s.arrived[c.From], c.Base)
+		if c.Number > next {
+			r.Err, r.Number = cmq.ErrParameters, next
+			return r, nil
+		}
 		r.FirstSlot = first
-		for i := range op.Bodies {
-			if op.Number+uint64(i) < next {
+		for i := range c.Bodies {
+			if c.Number+uint64(i) < next {
 				r.FirstSlot++
 			} else {
 				r.N++
 			}
 		}
 		r.Number = next + uint64(r.N)
-		s.arrived[op.From] = r.Number
-		if op.Kind == command.Return && s.job.ID != 0 && s.job.State < cmq.JobDone {
-			s.job.Back += uint64(min(r.N, op.Returned))
+		s.arrived[c.From] = r.Number
+		if s.job.ID != 0 && s.job.State < cmq.JobDone {
+			s.job.Back += uint64(min(r.N, c.Returned))
 		}
 		return r, s.place(0, r.FirstSlot, r.N)
-	case command.Receive:
-		r.Deliveries, r.Err = s.receive(now, op.Max, op.Lock)
-	case command.Delete, command.Release:
-		for _, h := range op.Handles {
-			r.Errors = append(r.Errors, s.end(h, op.Kind == command.Release))
+	case *cmq.Receive:
+		r.Deliveries, r.Err = s.receive(now, c.Max, c.Lock.Milliseconds())
+	case *cmq.Delete:
+		for _, h := range c.Handles {
+			r.Errors = append(r.Errors, s.end(h, false))
 		}
-	case command.ChangeVisibility:
-		for _, h := range op.Handles {
-			r.Errors = append(r.Errors, s.relock(now, op.Lock, h))
+	case *cmq.Release:
+		for _, h := range c.Handles {
+			r.Errors = append(r.Errors, s.end(h, true))
 		}
-	case command.GiveUp:
+	case *cmq.ChangeVisibility:
+		for _, h := range c.Handles {
+			r.Errors = append(r.Errors, s.relock(now, c.Lock.Milliseconds(), h))
+		}
+	case *cmq.GiveUp:
 		if s.level < cmq.Level2 {
 			r.Err = cmq.ErrNotYet
 			return r, nil
 		}
-		for _, h := range op.Handles {
-			r.Errors = append(r.Errors, s.giveUp(h, op.Why))
+		for _, h := range c.Handles {
+			r.Errors = append(r.Errors, s.giveUp(h, c.Why))
 		}
-	case command.Rewind:
+	case *command.Rewind:
 		if s.a.Rewind == 0 {
 			r.Err = cmq.ErrNotRewindable
 			return r, nil
 		}
-		for _, to := range op.To {
+		for _, to := range c.To {
 			s.rewind(to)
 		}
-	case command.OpenSession:
+	case *cmq.OpenSession:
 		if s.sessions == nil {
 			s.sessions = map[uint64]*modelSession{}
 		}
 		s.opened++
-		s.sessions[op.Session.ID] = &modelSession{epoch: s.opened, low: 1, done: map[uint64]modelSent{}}
+		s.sessions[c.ID] = &modelSession{epoch: s.opened, low: 1, done: map[uint64]modelSent{}}
 		r.Number = s.opened
-	case command.Prepare:
-		r.Err = s.prepare(now, op, first)
+	case *cmq.Prepare:
+		r.Err = s.prepare(now, c, first)
 		if r.Err == nil {
-			r.FirstSlot, r.N = first, len(op.Bodies)
+			r.FirstSlot, r.N = first, len(c.Bodies)
 		}
-	case command.Decide:
-		placed := s.decide(op.Decisions, &r)
+	case *cmq.Decide:
+		placed := s.decide(c.Decisions, &r)
 		return r, placed
-	case command.Ask:
-		r.Queries = s.ask(now, op.IDs)
-	case command.Clear:
+	case *command.Ask:
+		r.Queries = s.ask(now, c.IDs)
+	case *cmq.Clear:
 		s.prepared = nil
 		for _, m := range s.messages {
-			m.state = gone
+			m.state = purged
 		}
 		for _, l := range s.lanes {
 			l.low, l.floor = l.tail, l.tail
 		}
-	case command.Expire:
-		for _, mark := range op.Marks {
+	case *command.Expire:
+		for _, mark := range c.Marks {
 			s.expire(mark)
 		}
-	case command.Fold:
-		placed := s.fold(now, op, &r)
+	case *command.Fold:
+		placed := s.fold(now, c, &r)
 		return r, placed
-	case command.StartJob, command.SteerJob, command.Pick, command.TakeBack:
-		r.N, r.Err = s.work(now, op)
-	case command.Set:
-		s.set(op)
-	case command.Forget:
+	case *command.StartJob, *command.SteerJob, *command.Pick, *command.TakeBack:
+		r.N, r.Err = s.work(now, c)
+	case *cmq.SetShard:
+		if c.Version > s.version {
+			s.set(c)
+		}
+	case *cmq.Forget:
 		s.each(func(m *message) {
-			if m.state == dead && m.number < op.Number {
-				m.state = gone
+			if m.state == dead && m.number < c.Number {
+				m.state = purged
 			}
 		})
 	}
@@ -289,9 +294,9 @@ func (s *modelShard) heap() int {
 	return s.count(func(m *message) bool { return m.state < deleted }) + len(s.prepared)
 }
 
-// inUse says whether the lane has any message that is not gone.
+// inUse says whether the lane has any message that is not purged.
 func (s *modelShard) inUse(lane int64) bool {
-	return lane == 0 || s.count(func(m *message) bool { return m.lane == lane && m.state != gone }) > 0
+	return lane == 0 || s.count(func(m *message) bool { return m.lane == lane && m.state != purged }) > 0
 }
 
 func (s *modelShard) place(lane int64, slot uint16, n int) []Placed {
@@ -366,7 +371,7 @@ func (s *modelShard) remove(m *message) {
 	if s.a.Rewind > 0 && m.seq >= s.lanes[m.lane].floor {
 		m.state = deleted
 	} else {
-		m.state = gone
+		m.state = purged
 	}
 }
 
@@ -506,7 +511,7 @@ func (s *modelShard) expire(mark command.Mark) {
 func (s *modelShard) cut(lane int64, is func(*message) bool) {
 	s.each(func(m *message) {
 		if m.lane == lane && is(m) {
-			m.state = gone
+			m.state = purged
 		}
 	})
 }
@@ -525,11 +530,11 @@ func (s *modelShard) age(lane int64) {
 	}
 }
 
-func (s *modelShard) set(op command.Op) {
+func (s *modelShard) set(c *cmq.SetShard) {
 	was := s.a
-	s.a, s.version = op.Attributes, op.Version
-	if s.sub != nil && op.Subscriber != nil {
-		changed := *op.Subscriber
+	s.a, s.version = c.Attributes, c.Version
+	if s.sub != nil && c.Subscriber != nil {
+		changed := *c.Subscriber
 		changed.Topic, changed.Forward = s.sub.Topic, s.sub.Forward
 		s.sub = &changed
 	}
@@ -544,7 +549,7 @@ func (s *modelShard) set(op command.Op) {
 			m.state = returned
 		}
 		if m.state == deleted && s.a.Rewind == 0 {
-			m.state = gone
+			m.state = purged
 		}
 	})
 	if was.Rewind == 0 && s.a.Rewind > 0 {

@@ -5,29 +5,31 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // Topics in the reference model: all shards are looked at for every message published.
 
 // publish gives the messages to every subscription of the topic that wants them.
-func (m *model) publish(op command.Op, first uint16, r Result) (Result, []Placed) {
+func (m *model) publish(topic cmq.ShardID, c *cmq.Publish, first uint16, r Result) (Result, []Placed) {
+	if len(c.Headers) > 1 && m.readsHeaders(topic) {
+		return m.publishEach(topic, c, first, r)
+	}
 	var placed []Placed
 	r.Err = cmq.ErrNoSubscription
 	for _, id := range m.ids() {
 		s := m.shards[id]
-		if s.sub == nil || s.sub.Topic != op.Shard {
+		if s.sub == nil || s.sub.Topic != topic {
 			continue
 		}
-		if !wants(s.sub, op.Publication) {
+		if !wants(s.sub, c) {
 			if r.Err == cmq.ErrNoSubscription {
 				r.Err = cmq.ErrNoMatch
 			}
 			continue
 		}
-		r.Err, r.FirstSlot, r.N = nil, first, len(op.Bodies)
+		r.Err, r.FirstSlot, r.N = nil, first, len(c.Bodies)
 		s.settle(m.time)
-		placed = append(placed, s.place(0, first, len(op.Bodies))...)
+		placed = append(placed, s.place(0, first, len(c.Bodies))...)
 		if s.sub.Forward {
 			s.each(func(m *message) {
 				if m.lane == 0 && m.state == fresh {
@@ -40,21 +42,59 @@ func (m *model) publish(op command.Op, first uint16, r Result) (Result, []Placed
 	return r, placed
 }
 
+// publishEach gives each message away by itself, if somebody wants each.
+func (m *model) publishEach(topic cmq.ShardID, c *cmq.Publish, first uint16, r Result) (Result, []Placed) {
+	one := func(i int) *cmq.Publish {
+		return &cmq.Publish{Publication: c.Publication, Bodies: c.Bodies[i : i+1], Headers: c.Headers[i : i+1]}
+	}
+	for i := range c.Bodies {
+		if r.Err = m.unwanted(topic, one(i)); r.Err != nil {
+			return r, nil
+		}
+	}
+	var placed []Placed
+	for i := range c.Bodies {
+		_, more := m.publish(topic, one(i), first+uint16(i), r)
+		placed = append(placed, more...)
+	}
+	r.FirstSlot, r.N = first, len(c.Bodies)
+	return r, placed
+}
+
+func (m *model) readsHeaders(topic cmq.ShardID) bool {
+	for _, s := range m.shards {
+		if s.sub != nil && s.sub.Topic == topic && len(s.sub.Headers) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// unwanted is why a message would be refused.
+func (m *model) unwanted(topic cmq.ShardID, c *cmq.Publish) *cmq.Error {
+	for _, s := range m.shards {
+		if s.sub != nil && s.sub.Topic == topic && wants(s.sub, c) {
+			return nil
+		}
+	}
+	return cmq.ErrNoMatch
+}
+
 // move brings messages from the head of an outbox to another shard, which refers to where they were stored first.
-func (m *model) move(s *modelShard, op command.Op, r Result) (Result, []Placed) {
-	from := m.shards[op.From]
+func (m *model) move(s *modelShard, c *cmq.Move, r Result) (Result, []Placed) {
+	from := m.shards[c.From]
 	if from == nil || from == s || from.sub == nil || !from.sub.Forward {
 		r.Err = cmq.ErrParameters
 		return r, nil
 	}
-	if head, _, _ := from.deadHead(1); head < op.Number {
+	if head, _, _ := from.deadHead(1); head < c.Number {
 		r.Err, r.Number = cmq.ErrParameters, head
 		return r, nil
 	}
 	from.settle(m.time)
 	var placed []Placed
-	r.Number = op.Number
-	for i, id := range op.IDs {
+	r.Number = c.Number
+	for i, id := range c.IDs {
 		var moved *message
 		from.each(func(msg *message) {
 			if msg.state == dead && msg.number == r.Number {
@@ -72,26 +112,26 @@ func (m *model) move(s *modelShard, op command.Op, r Result) (Result, []Placed) 
 		}
 		if r.Number++; moved != nil {
 			p := s.place(0, id.Slot(), 1)[0]
-			p.Index, p.Bytes = id.Index(), op.Sizes[i]
+			p.Index, p.Bytes = id.Index(), c.Sizes[i]
 			placed = append(placed, p)
 			r.N++
 		}
 	}
-	if r.Number > op.Number {
+	if r.Number > c.Number {
 		from.each(func(msg *message) {
 			if msg.state == dead && msg.number < r.Number {
-				msg.state = gone
+				msg.state = purged
 			}
 		})
 	}
-	from.messages = slices.DeleteFunc(from.messages, func(m *message) bool { return m.state == gone })
+	from.messages = slices.DeleteFunc(from.messages, func(m *message) bool { return m.state == purged })
 	return r, placed
 }
 
 // spread gives messages to each shard that has a share of them, one after the other.
-func (m *model) spread(op command.Op, first uint16, r Result) (Result, []Placed) {
+func (m *model) spread(c *cmq.Spread, first uint16, r Result) (Result, []Placed) {
 	var placed []Placed
-	for _, share := range op.Shares {
+	for _, share := range c.Shares {
 		s := m.shards[share.Shard]
 		if s == nil {
 			r.Errors, r.Numbers = append(r.Errors, cmq.ErrQueueNotExist), append(r.Numbers, 0)
@@ -138,11 +178,20 @@ func (m *model) ids() (ids []cmq.ShardID) {
 }
 
 // wants is the table of docs/reference/api/topics.md, Filters.
-func wants(s *cmq.Subscriber, p cmq.Publication) bool {
+func wants(s *cmq.Subscriber, c *cmq.Publish) bool {
+	p := &c.Publication
+	if len(s.Headers) > 0 && (len(c.Headers) == 0 || !slices.Contains(s.Headers, header(c.Headers[0]))) {
+		return false
+	}
 	if s.Filter == cmq.FilterKeys {
 		return slices.ContainsFunc(s.Keys, func(key string) bool { return bound(wordsOf(key), wordsOf(p.RoutingKey)) })
 	}
 	return len(s.Tags) == 0 || slices.ContainsFunc(s.Tags, func(tag string) bool { return slices.Contains(p.Tags, tag) })
+}
+
+// header is the only one that messages have in these tests, as subscriptions want it.
+func header(of []byte) string {
+	return strings.NewReplacer(`{"`, "", `":"`, "=", `"}`, "").Replace(string(of))
 }
 
 func wordsOf(key string) []string {

@@ -12,8 +12,8 @@ func (b *Broker) ForgetLocks() {
 	})
 }
 
-// CommitAlone commits every prepared message on this replica, as the mutant PreparedVisibleAfterLeaderChange wants it.
-func (b *Broker) CommitAlone() (placed []Placed) {
+// CommitLocally commits every prepared message on this replica, as the mutant PreparedVisibleAfterLeaderChange wants it.
+func (b *Broker) CommitLocally() (placed []Placed) {
 	b.order.Scan(func(id cmq.ShardID) bool {
 		var held []cmq.MsgID
 		b.shards[id].Held(func(id cmq.MsgID, _ uint32) bool {
@@ -30,11 +30,11 @@ func (b *Broker) CommitAlone() (placed []Placed) {
 	return placed
 }
 
-// DeleteAlone deletes by handle on this replica only, as the mutant DeleteNotReplicated wants it.
-func (b *Broker) DeleteAlone(id cmq.ShardID, h cmq.Handle) *cmq.Error {
+// DeleteLocally deletes by handle on this replica only, as the mutant DeleteNotReplicated wants it.
+func (b *Broker) DeleteLocally(id cmq.ShardID, h cmq.Handle) *cmq.Error {
 	s := b.shards[id]
 	if s == nil {
 		return cmq.ErrQueueNotExist
 	}
-	return s.DeleteAlone(h)
+	return s.DeleteLocally(h)
 }

@@ -2,23 +2,24 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
 
 // Delivery is one message handed out.
 type Delivery = queue.Delivery
 
-// Result answers one operation. Which fields count depends on the kind.
+// Result answers one operation. Which fields count depends on its call.
 type Result struct {
-	Kind       command.Kind
+	Kind       byte // number of the operation's kind in the log
 	Shard      cmq.ShardID
 	Err        *cmq.Error   // the operation as a whole was refused and changed nothing
 	Index      uint64       // Send: the entry that has the messages, if the send is a repetition; 0: this one
 	FirstSlot  uint16       // Send, Prepare, Transfer, Publish: slot of the first message stored
 	N          int          // Send, Prepare, Transfer, Publish: how many were stored, in consecutive slots; Move, Fold: how many were moved
 	Deliveries []Delivery   // Receive
-	Errors     []*cmq.Error // Delete, Release, Relock, Decide, Spread: one for each handle, decision or share, nil: done
+	Weight     meter.Weight // Receive: what the messages were counted with, see command.Weigh
+	Errors     []*cmq.Error // Delete, Release, ChangeVisibility, GiveUp, Decide, Spread: one for each handle, decision or share, nil: done
 	Queries    []cmq.Query  // Ask: those that were due
 	Number     uint64       // Transfer: the next number wanted; Move: the first not moved; OpenSession: the epoch; Raise: the level in force
 	Numbers    []uint64     // Spread: of each share the next number wanted

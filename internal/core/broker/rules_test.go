@@ -72,7 +72,7 @@ func TestRules(t *testing.T) {
 		{"count and first delivery", nil, func(s *script) {
 			s.send(1, 0)
 			s.receive(1, 0)
-			d := s.at(40).op(command.Op{Kind: command.Receive, Max: 1, Lock: 5000}).Deliveries[0]
+			d := s.at(40).op(&cmq.Receive{Max: 1, Lock: 5 * time.Second}).Deliveries[0]
 			if d.Count != 2 || d.First != start || d.Deadline != start+45_000 {
 				s.t.Fatalf("%+v", d)
 			}
@@ -92,7 +92,7 @@ func TestRules(t *testing.T) {
 				s.t.Fatal(err)
 			}
 			s.counts(2, 0, 0, 0)
-			d := s.at(5).op(command.Op{Kind: command.Receive, Max: 1}).Deliveries[0]
+			d := s.at(5).op(&cmq.Receive{Max: 1}).Deliveries[0]
 			if d.Seq != 0 || d.Count != 1 || d.First != start+5000 {
 				s.t.Fatalf("%+v", d)
 			}
@@ -114,7 +114,7 @@ func TestRules(t *testing.T) {
 			s.refused(s.at(1).relock(h, 2*time.Second), nil)
 			s.at(2.999).receive(1)
 			s.invalid(s.at(3).relock(h, time.Minute))
-			d := s.op(command.Op{Kind: command.Receive, Max: 1}).Deliveries[0]
+			d := s.op(&cmq.Receive{Max: 1}).Deliveries[0]
 			if d.Count != 2 {
 				s.t.Fatalf("%+v", d)
 			}
@@ -136,7 +136,7 @@ func TestRules(t *testing.T) {
 			s.refused(s.relock(h, 0), nil)
 			s.counts(2, 0, 0, 0)
 			s.invalid(s.delete(h))
-			d := s.op(command.Op{Kind: command.Receive, Max: 1}).Deliveries[0]
+			d := s.op(&cmq.Receive{Max: 1}).Deliveries[0]
 			if d.Seq != 0 || d.Count != 2 || d.First != start {
 				s.t.Fatalf("%+v", d)
 			}
@@ -241,9 +241,9 @@ func TestRules(t *testing.T) {
 			s.send(1, 0)
 			h := s.receive(1, 0)
 			s.send(1, 0)
-			s.refused(s.op(command.Op{Kind: command.Send, Bodies: bodies(2)}).Err, cmq.ErrHeapFull)
+			s.refused(s.op(&cmq.Send{Bodies: bodies(2)}).Err, cmq.ErrHeapFull)
 			s.send(1, time.Second)
-			s.refused(s.op(command.Op{Kind: command.Send, Bodies: bodies(1)}).Err, cmq.ErrHeapFull)
+			s.refused(s.op(&cmq.Send{Bodies: bodies(1)}).Err, cmq.ErrHeapFull)
 			s.counts(1, 1, 1, 0)
 			s.deleted(h[0])
 			s.send(1, 0)
@@ -251,10 +251,10 @@ func TestRules(t *testing.T) {
 		{"the cap of messages in flight", func(a *cmq.ShardAttributes) { a.MaxInFlight = 2 }, func(s *script) {
 			s.send(4, 0)
 			h := s.receive(4, 0, 1)
-			s.refused(s.op(command.Op{Kind: command.Receive, Max: 1}).Err, cmq.ErrTooMany)
+			s.refused(s.op(&cmq.Receive{Max: 1}).Err, cmq.ErrTooMany)
 			s.deleted(h[0])
 			s.receive(4, 2)
-			if got := s.at(30).op(command.Op{Kind: command.Receive, Max: 4}).Deliveries; len(got) != 2 {
+			if got := s.at(30).op(&cmq.Receive{Max: 4}).Deliveries; len(got) != 2 {
 				s.t.Fatalf("%+v", got)
 			}
 		}},
@@ -269,7 +269,7 @@ func TestRules(t *testing.T) {
 			h := s.receive(2, 0, 1)
 			s.deleted(h[0])
 			s.counts(1, 1, 1, 1)
-			s.op(command.Op{Kind: command.Clear})
+			s.op(&cmq.Clear{})
 			s.counts(0, 0, 0, 0)
 			s.invalid(s.delete(h[1]))
 			s.rewind(0)
@@ -282,7 +282,7 @@ func TestRules(t *testing.T) {
 			s.deleted(s.receive(3, 0, 1, 2)...)
 			s.at(5).rewind(1)
 			s.counts(2, 0, 0, 1)
-			d := s.op(command.Op{Kind: command.Receive, Max: 9}).Deliveries
+			d := s.op(&cmq.Receive{Max: 9}).Deliveries
 			if len(d) != 2 || d[0].Seq != 1 || d[0].Count != 1 || d[0].First != s.now {
 				s.t.Fatalf("%+v", d)
 			}
@@ -336,7 +336,7 @@ func TestRules(t *testing.T) {
 			s.send(2, time.Second)
 			s.deleted(s.at(1).receive(2, 0, 1)...)
 			s.counts(0, 0, 0, 2)
-			s.op(command.Op{Kind: command.Rewind, To: []command.LaneSeq{{Lane: start + 1000, Seq: 1}}})
+			s.op(&command.Rewind{To: []command.LaneSeq{{Lane: start + 1000, Seq: 1}}})
 			s.counts(1, 0, 0, 1)
 			s.receive(2, 1)
 		}},
@@ -385,7 +385,7 @@ func TestRules(t *testing.T) {
 				s.t.Fatal(n, at)
 			}
 			s.receive(1)
-			s.op(command.Op{Kind: command.Forget, Number: 1})
+			s.op(&cmq.Forget{Number: 1})
 			s.counts(0, 0, 0, 0)
 		}},
 		{"policy 0: deleted during the last lock", dies(cmq.PolicyReceives, 1), func(s *script) {
@@ -437,7 +437,7 @@ func TestRules(t *testing.T) {
 			if size := len(s.b.Encode()); size > 200 {
 				s.t.Fatalf("the image has %d bytes", size)
 			}
-			s.op(command.Op{Kind: command.Forget, Number: 999_999})
+			s.op(&cmq.Forget{Number: 999_999})
 			if n, at := s.b.DeadHead(s.id, 9); n != 999_999 || len(at) != 1 || at[0].Seq != 999_999 {
 				s.t.Fatal(n, at)
 			}
@@ -445,14 +445,14 @@ func TestRules(t *testing.T) {
 		{"numbers of dead messages past their retention stay unused", dies(cmq.PolicyReceives, 1), func(s *script) {
 			s.send(3, 0)
 			for _, lock := range []int64{2000, 1000, 3000} { // position 1 dies first, then 0, then 2
-				s.op(command.Op{Kind: command.Receive, Max: 1, Lock: lock})
+				s.op(&cmq.Receive{Max: 1, Lock: time.Duration(lock) * time.Millisecond})
 			}
 			s.at(2).expire(command.Mark{Low: 1})
 			s.at(3).expire(command.Mark{})
 			if n, at := s.b.DeadHead(s.id, 9); n != 0 || len(at) != 1 || at[0].Seq != 1 {
 				s.t.Fatal(n, at)
 			}
-			s.op(command.Op{Kind: command.Forget, Number: 1})
+			s.op(&cmq.Forget{Number: 1})
 			if n, at := s.b.DeadHead(s.id, 9); n != 2 || len(at) != 1 || at[0].Seq != 2 {
 				s.t.Fatal(n, at)
 			}
@@ -463,7 +463,7 @@ func TestRules(t *testing.T) {
 			s.at(30).receive(1)
 			s.set(func(a *cmq.ShardAttributes) { a.DeadLetter = cmq.DeadLetterPolicy{} })
 			s.counts(1, 0, 0, 0)
-			if d := s.op(command.Op{Kind: command.Receive, Max: 1}).Deliveries; len(d) != 1 || d[0].Count != 2 || d[0].First != start {
+			if d := s.op(&cmq.Receive{Max: 1}).Deliveries; len(d) != 1 || d[0].Count != 2 || d[0].First != start {
 				s.t.Fatalf("%+v", d)
 			}
 			if n, at := s.b.DeadHead(s.id, 9); n != 1 || at != nil {
@@ -525,7 +525,7 @@ func TestRules(t *testing.T) {
 			s.receive(1, 0)
 		}},
 		{"an interval of its own", asks, func(s *script) {
-			s.op(command.Op{Kind: command.Prepare, Interval: 500, Bodies: bodies(1)})
+			s.op(&cmq.Prepare{Interval: 500 * time.Millisecond, Bodies: bodies(1)})
 			if at := s.b.NextAsk(s.id); at != start+500 {
 				s.t.Fatal(at)
 			}
@@ -533,13 +533,13 @@ func TestRules(t *testing.T) {
 		{"prepared messages take room", func(a *cmq.ShardAttributes) { asks(a); a.MaxMsgHeapNum = 2 }, func(s *script) {
 			id := s.prepare(1)[0]
 			s.send(1, 0)
-			s.refused(s.op(command.Op{Kind: command.Send, Bodies: bodies(1)}).Err, cmq.ErrHeapFull)
-			s.refused(s.op(command.Op{Kind: command.Prepare, Bodies: bodies(1)}).Err, cmq.ErrHeapFull)
+			s.refused(s.op(&cmq.Send{Bodies: bodies(1)}).Err, cmq.ErrHeapFull)
+			s.refused(s.op(&cmq.Prepare{Bodies: bodies(1)}).Err, cmq.ErrHeapFull)
 			s.refused(s.decide(id, true), nil)
 			s.receive(9, 0, 1)
 		}},
 		{"an ordinary queue takes no prepared messages", nil, func(s *script) {
-			s.refused(s.op(command.Op{Kind: command.Prepare, Bodies: bodies(1)}).Err, cmq.ErrTransaction)
+			s.refused(s.op(&cmq.Prepare{Bodies: bodies(1)}).Err, cmq.ErrTransaction)
 			s.refused(s.decide(1, true), cmq.ErrNotPrepared)
 		}},
 		{"what is prepared stays when the queue becomes an ordinary one", asks, func(s *script) {
@@ -559,7 +559,7 @@ func TestRules(t *testing.T) {
 		}},
 		{"a clear ends what is prepared", asks, func(s *script) {
 			id := s.prepare(1)[0]
-			s.op(command.Op{Kind: command.Clear})
+			s.op(&cmq.Clear{})
 			s.prepared(0, 0)
 			s.refused(s.decide(id, true), cmq.ErrNotPrepared)
 		}},
@@ -582,7 +582,7 @@ func TestRules(t *testing.T) {
 			s.stored(one, 9, e, 1, 0)
 			s.deleted(s.receive(1, 0)...)
 			s.stored(one, 9, e, 1, 0)
-			s.op(command.Op{Kind: command.Clear})
+			s.op(&cmq.Clear{})
 			s.stored(one, 9, e, 1, 0)
 			if two := s.stored(0, 9, e, 2, 0); two == one {
 				s.t.Fatal("what was refused was not stored")
@@ -665,8 +665,8 @@ func TestRules(t *testing.T) {
 		}},
 		{"an older version of the attributes changes nothing", nil, func(s *script) {
 			s.set(rewindable)
-			s.op(command.Op{Kind: command.Set, Version: 2})
-			s.op(command.Op{Kind: command.Open, Version: 9})
+			s.op(&cmq.SetShard{Version: 2})
+			s.op(&cmq.OpenShard{Version: 9})
 			if a, v, ok := s.b.Attributes(s.id); !ok || v != 2 || a.Rewind != time.Hour {
 				s.t.Fatal(a, v)
 			}
@@ -699,7 +699,7 @@ func TestRules(t *testing.T) {
 		for level := cmq.FirstLevel; level <= cmq.NewestLevel; level++ {
 			t.Run(fmt.Sprintf("%s, level %d", c.name, level), func(t *testing.T) {
 				s := newScript(t, c.change)
-				s.one(s.now, command.Op{Kind: command.Raise, Level: level})
+				s.one(s.now, command.Op{Call: &cmq.Raise{Level: level}})
 				c.run(s)
 			})
 		}
@@ -709,13 +709,12 @@ func TestRules(t *testing.T) {
 // TestJob moves messages to two queues, and deletes others.
 func TestJob(t *testing.T) {
 	s := newScript(t, rewindable)
-	job := func(kind command.Kind, state cmq.JobState) *cmq.Error {
-		return s.op(command.Op{Kind: kind, Number: 5, State: state, Order: []byte("order")}).Err
-	}
+	start := func() *cmq.Error { return s.op(&command.StartJob{ID: 5, Order: []byte("order")}).Err }
+	steer := func(state cmq.JobState) *cmq.Error { return s.op(&command.SteerJob{ID: 5, State: state}).Err }
 	place := command.LaneSeq{}
 	pick := func(want int, picked ...command.Picked) {
 		t.Helper()
-		op := command.Op{Kind: command.Pick, Number: 5, Place: place, Next: command.LaneSeq{Seq: place.Seq + 1}, Looked: 1, Picked: picked}
+		op := &command.Pick{ID: 5, Place: place, Next: command.LaneSeq{Seq: place.Seq + 1}, Looked: 1, Picked: picked}
 		if r := s.op(op); r.Err != nil || r.N != want {
 			t.Fatalf("%+v", r)
 		}
@@ -739,10 +738,10 @@ func TestJob(t *testing.T) {
 		}
 	}
 	s.send(10, 0)
-	s.refused(job(command.StartJob, 0), cmq.ErrNotYet)
-	s.one(s.now, command.Op{Kind: command.Raise, Level: cmq.NewestLevel})
-	s.refused(job(command.SteerJob, cmq.JobPaused), cmq.ErrNoJob)
-	s.refused(job(command.StartJob, 0), nil)
+	s.refused(start(), cmq.ErrNotYet)
+	s.one(s.now, command.Op{Call: &cmq.Raise{Level: cmq.NewestLevel}})
+	s.refused(steer(cmq.JobPaused), cmq.ErrNoJob)
+	s.refused(start(), nil)
 	s.receive(2, 0, 1)
 	locked := s.at(30).receive(1, 2) // the others can be received again
 
@@ -751,17 +750,21 @@ func TestJob(t *testing.T) {
 	leaving(0, 7, 0, 1)
 	s.reopened()
 	s.counts(4, 5, 0, 1)
-	s.op(command.Op{Kind: command.Forget, Number: 2})
+	s.op(&cmq.Forget{Number: 2})
 	leaving(2, 8, 4, 5)
 
-	s.refused(job(command.SteerJob, cmq.JobCancelled), nil)
-	s.refused(job(command.SteerJob, cmq.JobRuns), cmq.ErrNoJob)
-	s.refused(s.op(command.Op{Kind: command.StartJob, Number: 6}).Err, cmq.ErrJobRuns) // 4 and 5 are on their way
-	if r := s.op(command.Op{Kind: command.TakeBack, Number: 3}); r.N != 1 {
+	s.refused(steer(cmq.JobCancelled), nil)
+	s.refused(steer(cmq.JobRuns), cmq.ErrNoJob)
+	s.refused(s.op(&command.StartJob{ID: 6}).Err, cmq.ErrJobRuns) // 4 and 5 are on their way
+	before, _ := s.b.Job(s.id)
+	if r := s.op(&command.TakeBack{Number: 3, State: cmq.JobFailed}); r.N != 1 {
 		t.Fatalf("%+v", r)
 	}
-	s.op(command.Op{Kind: command.Forget, Number: 4})
-	s.refused(s.op(command.Op{Kind: command.StartJob, Number: 6}).Err, nil)
+	if after, _ := s.b.Job(s.id); after.Taken != before.Taken-1 || after.State != cmq.JobCancelled {
+		t.Fatalf("%+v after %+v", after, before)
+	}
+	s.op(&cmq.Forget{Number: 4})
+	s.refused(s.op(&command.StartJob{ID: 6}).Err, nil)
 
 	s.deleted(locked...)
 	s.refused(s.rewind(0), nil)
@@ -771,25 +774,25 @@ func TestJob(t *testing.T) {
 func TestDroppedShardStaysDropped(t *testing.T) {
 	s := newScript(t, nil)
 	s.send(1, 0)
-	s.op(command.Op{Kind: command.Drop})
+	s.op(&cmq.DropShard{})
 	if len(s.out.Dropped) != 1 || s.b.Has(s.id) {
 		t.Fatal(s.out.Dropped)
 	}
-	s.op(command.Op{Kind: command.Drop})
+	s.op(&cmq.DropShard{})
 	if len(s.out.Dropped) != 0 {
 		t.Fatal("dropped twice")
 	}
-	s.refused(s.op(command.Op{Kind: command.Open, Version: 2}).Err, cmq.ErrQueueNotExist)
-	s.refused(s.op(command.Op{Kind: command.Send, Bodies: bodies(1)}).Err, cmq.ErrQueueNotExist)
+	s.refused(s.op(&cmq.OpenShard{Version: 2}).Err, cmq.ErrQueueNotExist)
+	s.refused(s.op(&cmq.Send{Bodies: bodies(1)}).Err, cmq.ErrQueueNotExist)
 	s.id++
-	s.op(command.Op{Kind: command.Drop})
-	s.refused(s.op(command.Op{Kind: command.Open, Version: 1}).Err, cmq.ErrQueueNotExist)
+	s.op(&cmq.DropShard{})
+	s.refused(s.op(&cmq.OpenShard{Version: 1}).Err, cmq.ErrQueueNotExist)
 }
 
 func TestTransferArrivesOnce(t *testing.T) {
 	s := newScript(t, func(a *cmq.ShardAttributes) { a.MaxMsgHeapNum = 1 })
 	transfer := func(base, number uint64, n int) Result {
-		return s.op(command.Op{Kind: command.Transfer, From: 5, Base: base, Number: number, Bodies: bodies(n), IDs: make([]cmq.MsgID, n)})
+		return s.op(&cmq.Transfer{From: 5, Base: base, Number: number, Bodies: bodies(n), IDs: make([]cmq.MsgID, n)})
 	}
 	for _, c := range []struct {
 		base, number uint64

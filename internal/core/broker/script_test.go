@@ -26,14 +26,13 @@ func newScript(t *testing.T, change func(*cmq.ShardAttributes)) *script {
 		change(&a)
 	}
 	s := &script{rig: newRig(t), id: cmq.QueueID(9).Shard(3), now: start, n: 1}
-	s.op(command.Op{Kind: command.Open, Version: 1, Attributes: a})
+	s.op(&cmq.OpenShard{Version: 1, Attributes: a})
 	return s
 }
 
-func (s *script) op(op command.Op) Result {
+func (s *script) op(call cmq.Call) Result {
 	s.t.Helper()
-	op.Shard = s.id
-	return s.one(s.now, op)
+	return s.one(s.now, command.Op{Shard: s.id, Call: call})
 }
 
 func (s *script) at(seconds float64) *script {
@@ -43,7 +42,7 @@ func (s *script) at(seconds float64) *script {
 
 func (s *script) send(n int, delay time.Duration) {
 	s.t.Helper()
-	if r := s.op(command.Op{Kind: command.Send, Delay: delay.Milliseconds(), Bodies: bodies(n)}); r.Err != nil || r.N != n {
+	if r := s.op(&cmq.Send{Delay: delay, Bodies: bodies(n)}); r.Err != nil || r.N != n {
 		s.t.Fatalf("send: %+v", r)
 	}
 }
@@ -51,7 +50,7 @@ func (s *script) send(n int, delay time.Duration) {
 // receive wants exactly these positions of whatever lane and gives their handles.
 func (s *script) receive(max int, want ...uint64) []cmq.Handle {
 	s.t.Helper()
-	r := s.op(command.Op{Kind: command.Receive, Max: max})
+	r := s.op(&cmq.Receive{Max: max})
 	if r.Err != nil || len(r.Deliveries) != len(want) {
 		s.t.Fatalf("receive at %d: %+v, want %v", s.now, r, want)
 	}
@@ -67,7 +66,7 @@ func (s *script) receive(max int, want ...uint64) []cmq.Handle {
 
 func (s *script) delete(h cmq.Handle) *cmq.Error {
 	s.t.Helper()
-	return s.op(command.Op{Kind: command.Delete, Handles: []cmq.Handle{h}}).Errors[0]
+	return s.op(&cmq.Delete{Handles: []cmq.Handle{h}}).Errors[0]
 }
 
 func (s *script) deleted(hs ...cmq.Handle) {
@@ -81,18 +80,18 @@ func (s *script) deleted(hs ...cmq.Handle) {
 
 func (s *script) release(h cmq.Handle) *cmq.Error {
 	s.t.Helper()
-	return s.op(command.Op{Kind: command.Release, Handles: []cmq.Handle{h}}).Errors[0]
+	return s.op(&cmq.Release{Handles: []cmq.Handle{h}}).Errors[0]
 }
 
 func (s *script) relock(h cmq.Handle, lock time.Duration) *cmq.Error {
 	s.t.Helper()
-	return s.op(command.Op{Kind: command.ChangeVisibility, Lock: lock.Milliseconds(), Handles: []cmq.Handle{h}}).Errors[0]
+	return s.op(&cmq.ChangeVisibility{Lock: lock, Handles: []cmq.Handle{h}}).Errors[0]
 }
 
 // prepare gives the ids of n prepared messages.
 func (s *script) prepare(n int) (ids []cmq.MsgID) {
 	s.t.Helper()
-	r := s.op(command.Op{Kind: command.Prepare, Origin: cmq.Origin{Node: 2, Conn: 7}, Bodies: bodies(n)})
+	r := s.op(&cmq.Prepare{Origin: cmq.Origin{Node: 2, Conn: 7}, Bodies: bodies(n)})
 	if r.Err != nil || r.N != n {
 		s.t.Fatalf("prepare: %+v", r)
 	}
@@ -104,13 +103,13 @@ func (s *script) prepare(n int) (ids []cmq.MsgID) {
 
 func (s *script) decide(id cmq.MsgID, commit bool) *cmq.Error {
 	s.t.Helper()
-	return s.op(command.Op{Kind: command.Decide, Decisions: []cmq.Decision{{ID: id, Commit: commit}}}).Errors[0]
+	return s.op(&cmq.Decide{Decisions: []cmq.Decision{{ID: id, Commit: commit}}}).Errors[0]
 }
 
 // asked wants that so many of the messages are asked about.
 func (s *script) asked(want int, ids ...cmq.MsgID) {
 	s.t.Helper()
-	if got := s.op(command.Op{Kind: command.Ask, IDs: ids}).Queries; len(got) != want {
+	if got := s.op(&command.Ask{IDs: ids}).Queries; len(got) != want {
 		s.t.Fatalf("asked %v at %d, want %d", got, s.now, want)
 	}
 }
@@ -124,7 +123,7 @@ func (s *script) prepared(all, undecided int64) {
 
 func (s *script) session(id uint64) (epoch uint64) {
 	s.t.Helper()
-	r := s.op(command.Op{Kind: command.OpenSession, Session: cmq.Session{ID: id}})
+	r := s.op(&cmq.OpenSession{ID: id})
 	if r.Err != nil || r.Number == 0 {
 		s.t.Fatalf("%+v", r)
 	}
@@ -134,7 +133,7 @@ func (s *script) session(id uint64) (epoch uint64) {
 // sendOnce gives the id of the message.
 func (s *script) sendOnce(id, epoch, number, acked uint64) (cmq.MsgID, *cmq.Error) {
 	s.t.Helper()
-	r := s.op(command.Op{Kind: command.Send, Session: cmq.Session{ID: id, Epoch: epoch, Number: number, Acked: acked}, Bodies: bodies(1)})
+	r := s.op(&cmq.Send{Session: cmq.Session{ID: id, Epoch: epoch, Number: number, Acked: acked}, Bodies: bodies(1)})
 	if r.Index == 0 {
 		r.Index = s.b.Index()
 	}
@@ -163,12 +162,12 @@ func (s *script) reopened() {
 
 func (s *script) rewind(to uint64) *cmq.Error {
 	s.t.Helper()
-	return s.op(command.Op{Kind: command.Rewind, To: []command.LaneSeq{{Seq: to}}}).Err
+	return s.op(&command.Rewind{To: []command.LaneSeq{{Seq: to}}}).Err
 }
 
 func (s *script) expire(m command.Mark) {
 	s.t.Helper()
-	s.op(command.Op{Kind: command.Expire, Marks: []command.Mark{m}})
+	s.op(&command.Expire{Marks: []command.Mark{m}})
 }
 
 func (s *script) set(change func(*cmq.ShardAttributes)) {
@@ -176,7 +175,7 @@ func (s *script) set(change func(*cmq.ShardAttributes)) {
 	a, _, _ := s.b.Attributes(s.id)
 	change(&a)
 	s.n++
-	s.op(command.Op{Kind: command.Set, Version: uint64(s.n), Attributes: a})
+	s.op(&cmq.SetShard{Version: uint64(s.n), Attributes: a})
 }
 
 // counts wants these counters, in the order active, inactive, delayed, rewindable.

@@ -45,7 +45,7 @@ const heavy = 1024
 func (b *Broker) Snapshot() *Snapshot {
 	b.snapshots++
 	s := &Snapshot{b: b, number: b.snapshots, head: b.head(), order: b.order.Copy(), ahead: make(map[cmq.ShardID]piece), heavy: heavy}
-	s.head.dropped = b.dropped.copy()
+	s.head.dropped, s.head.meters = b.dropped.copy(), b.meters.copy()
 	b.snapshot = s
 	return s
 }
@@ -66,7 +66,11 @@ func (b *Broker) save(id cmq.ShardID, s *shard) {
 
 func (s *shard) freeze() *shard {
 	arrivals := slices.Clone(s.from())
-	return &shard{Shard: s.Freeze(), version: s.version, sub: s.sub, arrivals: &arrivals}
+	frozen := &shard{Shard: s.Freeze(), version: s.version, sub: s.sub, arrivals: &arrivals}
+	if s.meter != nil {
+		frozen.meter = new(*s.meter)
+	}
+	return frozen
 }
 
 // Step goes on with the image: it writes shards until about limit bytes are written, and reports whether the image is
@@ -148,6 +152,6 @@ func (s *Snapshot) Parts() [][]byte {
 		}
 		parts = append(parts, p.data)
 	}
-	s.pieces, s.head.dropped = nil, nil
+	s.pieces, s.head.dropped, s.head.meters = nil, nil, nil
 	return parts
 }

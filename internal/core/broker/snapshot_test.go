@@ -16,13 +16,13 @@ func busy(t *testing.T) *rig {
 	now := int64(1_000_000)
 	for q := range cmq.QueueID(20) {
 		a := cmq.ShardAttributes{VisibilityTimeout: time.Minute, Rewind: time.Hour}
-		r.one(now, command.Op{Kind: command.Open, Shard: (q + 1).Shard(0), Version: 1, Attributes: a})
-		r.one(now, command.Op{Kind: command.Send, Shard: (q + 1).Shard(0), Bodies: bodies(100)})
+		r.one(now, command.Op{Shard: (q + 1).Shard(0), Call: &cmq.OpenShard{Version: 1, Attributes: a}})
+		r.one(now, command.Op{Shard: (q + 1).Shard(0), Call: &cmq.Send{Bodies: bodies(100)}})
 	}
 	for i := range int64(3 * heavy) {
-		r.one(now, command.Op{Kind: command.Send, Shard: heavyShards[0], Bodies: bodies(2), Delay: 1 + i})
-		r.one(now, command.Op{Kind: command.Send, Shard: heavyShards[1], Bodies: bodies(1)})
-		r.one(now, command.Op{Kind: command.Receive, Shard: heavyShards[1], Max: 1})
+		r.one(now, command.Op{Shard: heavyShards[0], Call: &cmq.Send{Bodies: bodies(2), Delay: time.Duration(1+i) * time.Millisecond}})
+		r.one(now, command.Op{Shard: heavyShards[1], Call: &cmq.Send{Bodies: bodies(1)}})
+		r.one(now, command.Op{Shard: heavyShards[1], Call: &cmq.Receive{Max: 1}})
 	}
 	return r
 }
@@ -36,18 +36,18 @@ func churn(r *rig, rounds int64) {
 		now := r.b.Time() + 100
 		for q := range cmq.QueueID(20) {
 			r.apply(now,
-				command.Op{Kind: command.Send, Shard: (q + 1).Shard(0), Bodies: bodies(3), Delay: i % 5 * 700},
-				command.Op{Kind: command.Delete, Shard: (q + 1).Shard(0), Handles: handles},
-				command.Op{Kind: command.Receive, Shard: (q + 1).Shard(0), Max: 5})
+				command.Op{Shard: (q + 1).Shard(0), Call: &cmq.Send{Bodies: bodies(3), Delay: time.Duration(i%5*700) * time.Millisecond}},
+				command.Op{Shard: (q + 1).Shard(0), Call: &cmq.Delete{Handles: handles}},
+				command.Op{Shard: (q + 1).Shard(0), Call: &cmq.Receive{Max: 5}})
 			handles = handles[:0]
 			for _, d := range r.out.Results[2].Deliveries {
 				handles = append(handles, d.Handle)
 			}
 		}
 	}
-	r.one(r.b.Time(), command.Op{Kind: command.Drop, Shard: heavyShards[0]})
-	r.one(r.b.Time(), command.Op{Kind: command.Open, Shard: cmq.QueueID(100).Shard(0)})
-	r.one(r.b.Time(), command.Op{Kind: command.Clear, Shard: heavyShards[1]})
+	r.one(r.b.Time(), command.Op{Shard: heavyShards[0], Call: &cmq.DropShard{}})
+	r.one(r.b.Time(), command.Op{Shard: cmq.QueueID(100).Shard(0), Call: &cmq.OpenShard{}})
+	r.one(r.b.Time(), command.Op{Shard: heavyShards[1], Call: &cmq.Clear{}})
 }
 
 func TestSnapshotIsWrittenBesideApply(t *testing.T) {
@@ -102,19 +102,19 @@ func TestSumTellsHistoriesApart(t *testing.T) {
 	id := heavyShards[0]
 	sums := map[uint64]string{}
 	for name, op := range map[string]command.Op{
-		"nothing":     {Kind: command.Expire, Shard: id},
-		"other queue": {Kind: command.Expire, Shard: heavyShards[1]},
-		"received":    {Kind: command.Receive, Shard: id, Max: 1},
-		"longer lock": {Kind: command.Receive, Shard: id, Max: 1, Lock: 7},
-		"sent":        {Kind: command.Send, Shard: id, Bodies: bodies(1)},
-		"delayed":     {Kind: command.Send, Shard: id, Bodies: bodies(1), Delay: 5},
-		"refused":     {Kind: command.Delete, Shard: id, Handles: []cmq.Handle{1}},
-		"cleared":     {Kind: command.Clear, Shard: id},
-		"expired":     {Kind: command.Expire, Shard: id, Marks: []command.Mark{{Low: 1}}},
+		"nothing":     {Shard: id, Call: &command.Expire{}},
+		"other queue": {Shard: heavyShards[1], Call: &command.Expire{}},
+		"received":    {Shard: id, Call: &cmq.Receive{Max: 1}},
+		"longer lock": {Shard: id, Call: &cmq.Receive{Max: 1, Lock: 7 * time.Millisecond}},
+		"sent":        {Shard: id, Call: &cmq.Send{Bodies: bodies(1)}},
+		"delayed":     {Shard: id, Call: &cmq.Send{Bodies: bodies(1), Delay: 5 * time.Millisecond}},
+		"refused":     {Shard: id, Call: &cmq.Delete{Handles: []cmq.Handle{1}}},
+		"cleared":     {Shard: id, Call: &cmq.Clear{}},
+		"expired":     {Shard: id, Call: &command.Expire{Marks: []command.Mark{{Low: 1}}}},
 	} {
 		r := newRig(t)
-		r.one(1000, command.Op{Kind: command.Open, Shard: id})
-		r.one(1000, command.Op{Kind: command.Send, Shard: id, Bodies: bodies(2)})
+		r.one(1000, command.Op{Shard: id, Call: &cmq.OpenShard{}})
+		r.one(1000, command.Op{Shard: id, Call: &cmq.Send{Bodies: bodies(2)}})
 		r.one(1000, op)
 		restored, err := Decode(7, r.b.Encode(), Options{})
 		if err != nil || restored.Sum() != r.b.Sum() {

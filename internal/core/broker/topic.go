@@ -87,35 +87,61 @@ func (b *Broker) unsubscribe(id cmq.ShardID, s *shard) {
 	}
 }
 
-// publish gives the messages to every subscription that wants them. If none does, they are stored nowhere.
-func (b *Broker) publish(op *command.Op, r *Result, out *Output) {
+// share is messages in consecutive slots that a subscription gets.
+type share struct {
+	subscription
+	first uint16
+	n     int
+}
+
+// publish gives the messages to every subscription that wants them. If there is one that nobody wants, none is stored: what was confirmed is
+// somewhere.
+func (b *Broker) publish(op *command.Op, c *cmq.Publish, r *Result, out *Output) {
 	t := b.topics[op.Shard]
 	if len(t) == 0 {
 		r.Err = cmq.ErrNoSubscription
 		return
 	}
-	r.Err = cmq.ErrNoMatch
-	for _, s := range t {
-		wanted := s.shard.sub.filter.Match(&op.Publication)
-		if wanted {
-			r.Err = nil
+	b.shares = b.shares[:0]
+	alike := groups(t, c.Headers)
+	for i, headers := range alike {
+		before := len(b.shares)
+		for _, s := range t {
+			if filter := s.shard.sub.filter; filter.Match(&c.Publication) && filter.MatchHeaders(headers) || mutant.On(mutant.FilterAfterStore) {
+				b.shares = append(b.shares, share{s, op.First + uint16(i), op.N / len(alike)})
+			}
 		}
-		if wanted || mutant.On(mutant.FilterAfterStore) {
-			b.place(s.id, s.shard, op, out)
+		if len(b.shares) == before {
+			r.Err = cmq.ErrNoMatch
+			return
 		}
 	}
-	if r.Err == nil {
-		r.FirstSlot, r.N = op.First, op.N
+	r.FirstSlot, r.N = op.First, op.N
+	b.published(op)
+	for _, s := range b.shares {
+		b.place(s, out)
 	}
 }
 
-func (b *Broker) place(id cmq.ShardID, s *shard, op *command.Op, out *Output) {
-	b.touch(id, s, out, func() {
-		place := s.Publish
-		if s.forwards() {
-			place = s.Forward
+// groups are the messages that filters cannot tell apart, as their headers: all at once, unless somebody looks at these.
+func groups(t subscriptions, list [][]byte) []map[string]string {
+	if len(list) == 0 || !slices.ContainsFunc(t, func(s subscription) bool { return s.shard.sub.filter.ReadsHeaders() }) {
+		return make([]map[string]string, 1)
+	}
+	each := make([]map[string]string, len(list))
+	for i, headers := range list {
+		each[i] = cmq.HeaderMap(headers)
+	}
+	return each
+}
+
+func (b *Broker) place(s share, out *Output) {
+	b.touch(s.id, s.shard, out, func() {
+		place := s.shard.Publish
+		if s.shard.forwards() {
+			place = s.shard.Forward
 		}
-		out.place(id, 0, place(op.N), op.First, op.N)
+		out.place(s.id, 0, place(s.n), s.first, s.n)
 	})
 }
 

@@ -25,7 +25,7 @@ func (r topicRig) subscribe(id cmq.SubscriptionID, change func(*cmq.Subscriber, 
 	if change != nil {
 		change(&s, &a)
 	}
-	r.one(start, command.Op{Kind: command.Open, Shard: id.Shard(), Version: 1, Attributes: a, Subscriber: &s})
+	r.one(start, command.Op{Shard: id.Shard(), Call: &cmq.OpenShard{Version: 1, Attributes: a, Subscriber: &s}})
 	return id.Shard()
 }
 
@@ -37,7 +37,7 @@ func forward(s *cmq.Subscriber, _ *cmq.ShardAttributes) { s.Forward = true }
 
 func (r topicRig) publish(n int, tags ...string) Result {
 	r.t.Helper()
-	return r.one(start, command.Op{Kind: command.Publish, Shard: theTopic.Shard(), Bodies: bodies(n), Publication: cmq.Publication{Tags: tags}})
+	return r.one(start, command.Op{Shard: theTopic.Shard(), Call: &cmq.Publish{Bodies: bodies(n), Publication: cmq.Publication{Tags: tags}}})
 }
 
 // published wants that the messages are placed in just these shards, which all refer to the same slots.
@@ -68,7 +68,7 @@ func (r topicRig) refused(want *cmq.Error, tags ...string) {
 
 func (r topicRig) receive(id cmq.ShardID, max int) []Delivery {
 	r.t.Helper()
-	return r.one(start, command.Op{Kind: command.Receive, Shard: id, Max: max}).Deliveries
+	return r.one(start, command.Op{Shard: id, Call: &cmq.Receive{Max: max}}).Deliveries
 }
 
 func TestPublishIsPlacedWhereItIsWanted(t *testing.T) {
@@ -87,15 +87,42 @@ func TestPublishIsPlacedWhereItIsWanted(t *testing.T) {
 	}
 }
 
+// TestHeadersChooseMessageByMessage: each of a batch goes where it is wanted, and none is confirmed that goes nowhere.
+func TestHeadersChooseMessageByMessage(t *testing.T) {
+	r := newTopicRig(t)
+	north, both := r.subscribe(1, func(s *cmq.Subscriber, _ *cmq.ShardAttributes) { s.Headers = []string{"of=north"} }),
+		r.subscribe(2, func(s *cmq.Subscriber, _ *cmq.ShardAttributes) { s.Headers = []string{"of"} })
+	publish := func(headers ...string) Result {
+		c := &cmq.Publish{Bodies: bodies(len(headers))}
+		for _, h := range headers {
+			c.Headers = append(c.Headers, []byte(h))
+		}
+		return r.one(start, command.Op{Shard: theTopic.Shard(), Call: c})
+	}
+	if res := publish(`{"of":"north"}`, `{"of":"south"}`); res.Err != nil || res.N != 2 {
+		t.Fatalf("%+v", res)
+	}
+	var slots []string
+	for _, p := range r.out.Placed {
+		slots = append(slots, fmt.Sprint(p.Shard == north, p.Shard == both, p.Slot, p.N))
+	}
+	if want := []string{"true false 0 1", "false true 0 1", "false true 1 1"}; !slices.Equal(slots, want) {
+		t.Errorf("%q", slots)
+	}
+	if res := publish(`{"of":"north"}`, ""); res.Err != cmq.ErrNoMatch || len(r.out.Placed) > 0 {
+		t.Errorf("%+v", res)
+	}
+}
+
 func TestPublishThatNobodyWantsIsStoredNowhere(t *testing.T) {
 	r := newTopicRig(t)
 	r.refused(cmq.ErrNoSubscription, "x")
-	r.one(start, command.Op{Kind: command.Open, Shard: theTopic.Shard() + 1, Version: 1}) // a queue beside it changes nothing
+	r.one(start, command.Op{Shard: theTopic.Shard() + 1, Call: &cmq.OpenShard{Version: 1}}) // a queue beside it changes nothing
 	r.refused(cmq.ErrNoSubscription, "x")
 	id := r.subscribe(2, tagged("y"))
 	r.refused(cmq.ErrNoMatch, "x")
 	r.published(1, []string{"y"}, id)
-	r.one(start, command.Op{Kind: command.Drop, Shard: id})
+	r.one(start, command.Op{Shard: id, Call: &cmq.DropShard{}})
 	r.refused(cmq.ErrNoSubscription, "y")
 	r.subscribe(2, tagged("y")) // the id never comes back
 	r.refused(cmq.ErrNoSubscription, "y")
@@ -120,7 +147,7 @@ func TestSetChangesWhatASubscriptionAsksFor(t *testing.T) {
 	r := newTopicRig(t)
 	id := r.subscribe(2, tagged("x"))
 	set := func(version uint64, s *cmq.Subscriber) {
-		r.one(start, command.Op{Kind: command.Set, Shard: id, Version: version, Subscriber: s})
+		r.one(start, command.Op{Shard: id, Call: &cmq.SetShard{Version: version, Subscriber: s}})
 	}
 	set(2, &cmq.Subscriber{Topic: 1, Filter: cmq.FilterTags, Tags: []string{"y"}, Forward: true})
 	r.refused(cmq.ErrNoMatch, "x")
@@ -136,8 +163,8 @@ func TestSetChangesWhatASubscriptionAsksFor(t *testing.T) {
 func TestQueueDoesNotBecomeASubscription(t *testing.T) {
 	r := newTopicRig(t)
 	queue := cmq.QueueID(4).Shard(0)
-	r.one(start, command.Op{Kind: command.Open, Shard: queue, Version: 1})
-	r.one(start, command.Op{Kind: command.Set, Shard: queue, Version: 2, Subscriber: &cmq.Subscriber{Topic: theTopic.Shard()}})
+	r.one(start, command.Op{Shard: queue, Call: &cmq.OpenShard{Version: 1}})
+	r.one(start, command.Op{Shard: queue, Call: &cmq.SetShard{Version: 2, Subscriber: &cmq.Subscriber{Topic: theTopic.Shard()}}})
 	r.refused(cmq.ErrNoSubscription)
 	if r.b.Subscriber(queue) != nil || r.b.Subscriber(99) != nil {
 		t.Error("it has a subscriber")
@@ -163,12 +190,12 @@ func TestForwardWaitsForAnotherQueueFromTheStart(t *testing.T) {
 		}
 	}
 	dead(0, 0, 1, 2)
-	r.one(start, command.Op{Kind: command.Set, Shard: id, Version: 2, Subscriber: &cmq.Subscriber{}})
+	r.one(start, command.Op{Shard: id, Call: &cmq.SetShard{Version: 2, Subscriber: &cmq.Subscriber{}}})
 	dead(0, 0, 1, 2) // without a dead-letter policy, and yet they wait
 	r.published(1, nil, id)
-	r.one(start, command.Op{Kind: command.Forget, Shard: id, Number: 2})
+	r.one(start, command.Op{Shard: id, Call: &cmq.Forget{Number: 2}})
 	dead(2, 2, 3)
-	r.one(start, command.Op{Kind: command.Expire, Shard: id, Marks: []command.Mark{{Low: 3}}})
+	r.one(start, command.Op{Shard: id, Call: &command.Expire{Marks: []command.Mark{{Low: 3}}}})
 	dead(3, 3)
 	listed := 0
 	r.b.WithDead(func(cmq.ShardID) bool { listed++; return true })
@@ -184,8 +211,8 @@ func TestForwardWaitsForAnotherQueueFromTheStart(t *testing.T) {
 func TestSubscriptionsSurviveAnImage(t *testing.T) {
 	r := newTopicRig(t)
 	a, b := r.subscribe(2, tagged("x")), r.subscribe(3, forward)
-	gone := r.subscribe(4, nil)
-	r.one(start, command.Op{Kind: command.Drop, Shard: gone})
+	unsubscribed := r.subscribe(4, nil)
+	r.one(start, command.Op{Shard: unsubscribed, Call: &cmq.DropShard{}})
 	restored, err := Decode(7, r.b.Encode(), Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -222,7 +249,7 @@ func TestPublishTouchesEverySubscription(t *testing.T) {
 func outboxRig(t *testing.T, heap int64) (r topicRig, queue, outbox cmq.ShardID, ids []cmq.MsgID) {
 	r = newTopicRig(t)
 	queue = cmq.QueueID(8).Shard(0)
-	r.one(start, command.Op{Kind: command.Open, Shard: queue, Version: 1, Attributes: cmq.ShardAttributes{MaxMsgHeapNum: heap}})
+	r.one(start, command.Op{Shard: queue, Call: &cmq.OpenShard{Version: 1, Attributes: cmq.ShardAttributes{MaxMsgHeapNum: heap}}})
 	outbox = r.subscribe(2, forward)
 	r.published(3, nil, outbox)
 	for slot := range uint16(3) {
@@ -233,7 +260,7 @@ func outboxRig(t *testing.T, heap int64) (r topicRig, queue, outbox cmq.ShardID,
 
 func (r topicRig) move(to, from cmq.ShardID, number uint64, ids ...cmq.MsgID) Result {
 	r.t.Helper()
-	return r.one(start, command.Op{Kind: command.Move, Shard: to, From: from, Number: number, IDs: ids, Sizes: make([]uint32, len(ids))})
+	return r.one(start, command.Op{Shard: to, Call: &cmq.Move{From: from, Number: number, IDs: ids, Sizes: make([]uint32, len(ids))}})
 }
 
 func TestMoveRefersToWhatIsStored(t *testing.T) {
@@ -273,7 +300,7 @@ func TestMoveStopsWhereTheQueueIsFull(t *testing.T) {
 // TestMoveOfWhatHasExpired: nobody keeps the bodies any more, so nothing may refer to them.
 func TestMoveOfWhatHasExpired(t *testing.T) {
 	r, queue, outbox, ids := outboxRig(t, 0)
-	r.one(start, command.Op{Kind: command.Expire, Shard: outbox, Marks: []command.Mark{{Low: 2}}})
+	r.one(start, command.Op{Shard: outbox, Call: &command.Expire{Marks: []command.Mark{{Low: 2}}}})
 	if res := r.move(queue, outbox, 0, ids...); res.Err != nil || res.N != 1 || res.Number != 3 || r.out.Placed[0].Slot != 2 {
 		t.Fatalf("%+v, placed %+v", res, r.out.Placed)
 	}
@@ -284,12 +311,12 @@ func TestMoveLeavesWhatIsTooOld(t *testing.T) {
 	r, queue, outbox, ids := outboxRig(t, 0)
 	a, _, _ := r.b.Attributes(outbox)
 	a.DeadLetter = cmq.DeadLetterPolicy{Queue: 8, Policy: cmq.PolicyEither, MaxReceiveCount: 4, MaxTimeToLive: time.Minute}
-	r.one(start, command.Op{Kind: command.Set, Shard: outbox, Version: 99, Attributes: a})
-	r.one(start, command.Op{Kind: command.Expire, Shard: outbox, Marks: []command.Mark{{Age: 2}}})
+	r.one(start, command.Op{Shard: outbox, Call: &cmq.SetShard{Version: 99, Attributes: a}})
+	r.one(start, command.Op{Shard: outbox, Call: &command.Expire{Marks: []command.Mark{{Age: 2}}}})
 	if res := r.move(queue, outbox, 0, ids...); res.Err != nil || res.N != 0 || res.Number != 0 {
 		t.Fatalf("%+v", res)
 	}
-	r.one(start, command.Op{Kind: command.Forget, Shard: outbox, Number: 2})
+	r.one(start, command.Op{Shard: outbox, Call: &cmq.Forget{Number: 2}})
 	if res := r.move(queue, outbox, 2, ids[2]); res.Err != nil || res.N != 1 {
 		t.Fatalf("%+v", res)
 	}
@@ -321,13 +348,13 @@ func TestMoveIsRefused(t *testing.T) {
 // spread gives shares of n messages.
 func (r topicRig) spread(n int, shares ...cmq.Share) Result {
 	r.t.Helper()
-	return r.one(start, command.Op{Kind: command.Spread, Bodies: bodies(n), IDs: make([]cmq.MsgID, n), Shares: shares})
+	return r.one(start, command.Op{Call: &cmq.Spread{Bodies: bodies(n), IDs: make([]cmq.MsgID, n), Shares: shares}})
 }
 
 func TestSharesReferToOneMessage(t *testing.T) {
 	r, queue, _, _ := outboxRig(t, 0)
 	other := cmq.QueueID(78).Shard(0)
-	r.one(start, command.Op{Kind: command.Open, Shard: other, Version: 1, Attributes: cmq.ShardAttributes{VisibilityTimeout: time.Minute, MaxInFlight: 10}})
+	r.one(start, command.Op{Shard: other, Call: &cmq.OpenShard{Version: 1, Attributes: cmq.ShardAttributes{VisibilityTimeout: time.Minute, MaxInFlight: 10}}})
 	res := r.spread(3,
 		cmq.Share{Shard: queue, From: 98, Places: []uint16{0, 1, 2}},
 		cmq.Share{Shard: other, From: 99, Base: 5, Number: 5, Places: []uint16{0, 2}})
@@ -347,7 +374,7 @@ func TestSharesReferToOneMessage(t *testing.T) {
 func TestShareIsTakenByItself(t *testing.T) {
 	r, full, _, _ := outboxRig(t, 2)
 	queue := cmq.QueueID(78).Shard(0)
-	r.one(start, command.Op{Kind: command.Open, Shard: queue, Version: 1, Attributes: cmq.ShardAttributes{VisibilityTimeout: time.Minute, MaxInFlight: 10}})
+	r.one(start, command.Op{Shard: queue, Call: &cmq.OpenShard{Version: 1, Attributes: cmq.ShardAttributes{VisibilityTimeout: time.Minute, MaxInFlight: 10}}})
 	three := []uint16{0, 1, 2}
 	for _, step := range []struct {
 		name   string
@@ -377,7 +404,7 @@ func TestShareIsTakenByItself(t *testing.T) {
 
 func TestDeadLettersComeWhetherThereIsRoomOrNot(t *testing.T) {
 	r, queue, _, _ := outboxRig(t, 2)
-	if res := r.one(start, command.Op{Kind: command.Transfer, Shard: queue, From: 99, Bodies: bodies(3)}); res.Err != nil || res.N != 3 || res.Number != 3 {
+	if res := r.one(start, command.Op{Shard: queue, Call: &cmq.Transfer{From: 99, Bodies: bodies(3)}}); res.Err != nil || res.N != 3 || res.Number != 3 {
 		t.Fatalf("%+v", res)
 	}
 }

@@ -63,14 +63,25 @@ type Batch struct {
 	ops    []byte
 	table  []byte
 	bodies []byte
+	calls  *calls
 }
 
+// calls has one call of each kind, as far as they were read.
+type calls [len(kinds)]cmq.Call
+
+// Reader parses batches, one after the other, and reuses the memory of their operations.
+type Reader struct{ calls calls }
+
+// Parse is Reader.Parse for one batch.
+func Parse(data []byte) (Batch, error) { return new(Reader).Parse(data) }
+
 // Parse checks everything about a batch but the bodies: structure, checksums, every operation.
-func Parse(data []byte) (Batch, error) {
+func (r *Reader) Parse(data []byte) (Batch, error) {
 	b, err := parseHeader(data)
 	if err != nil {
 		return Batch{}, err
 	}
+	b.calls = &r.calls
 	if codec.Checksum(data[headerSize:headerSize+len(b.ops)+len(b.table)]) != binary.LittleEndian.Uint32(data[44:]) {
 		return Batch{}, fmt.Errorf("%w: checksum of the operations", ErrDamaged)
 	}
@@ -137,7 +148,7 @@ func (b *Batch) check() error {
 	}
 	switch {
 	case it.unknown:
-		return fmt.Errorf("%w: operation kind %d", ErrVersion, op.Kind)
+		return fmt.Errorf("%w: operation kind %d", ErrVersion, it.kind)
 	case it.f.Bad() || n != b.Count || it.slot != b.Slots:
 		return fmt.Errorf("%w: operations", ErrDamaged)
 	}
@@ -145,27 +156,37 @@ func (b *Batch) check() error {
 }
 
 // Ops walks the operations of the batch in order.
-func (b *Batch) Ops() Ops { return Ops{f: codec.FormOf(b.ops)} }
+func (b *Batch) Ops() Ops { return Ops{f: codec.FormOf(b.ops), calls: b.calls} }
 
 // Ops is a walk over the operations of a batch.
 type Ops struct {
 	f       codec.Form
+	calls   *calls
 	slot    int
-	unknown bool
+	kind    byte // of the newest operation
+	unknown bool // is that
 }
 
-// Next reads the next operation into op, reusing op's slices, and reports whether there was one. Fields that
-// do not belong to the operation's kind keep what they had.
+// Next reads the next operation and reports whether there was one.
 func (o *Ops) Next(op *Op) bool {
 	if o.f.Len() == 0 {
 		return false
 	}
-	op.read(&o.f)
-	op.First = uint16(o.slot)
-	o.slot += op.N
-	if o.f.Bad() {
-		o.unknown = op.Kind == 0 || op.Kind >= kinds
+	if o.kind = o.f.Byte(); o.kind == 0 || int(o.kind) >= len(kinds) {
+		o.unknown = true
 		return false
 	}
-	return true
+	call := &o.calls[o.kind]
+	if *call == nil {
+		*call = kinds[o.kind].new()
+	}
+	*op = Op{Call: *call, First: uint16(o.slot)}
+	codec.Uint(&o.f, &op.Shard)
+	op.more(&o.f, o.kind)
+	op.fields(&o.f)
+	if c, ok := op.Call.(*cmq.Publish); ok && o.kind == headed && len(c.Headers) != op.N {
+		o.f.Fail()
+	}
+	o.slot += op.N
+	return !o.f.Bad()
 }

@@ -47,53 +47,35 @@ func (b *Builder) Slots() int { return len(b.bodies) }
 // Ops is how many operations the batch has.
 func (b *Builder) Ops() int { return b.count }
 
-// Fits reports whether the batch has slots and bytes left for op. An empty batch takes any operation with
-// up to cmq.MaxSlots bodies that together are shorter than MaxBytes.
-func (b *Builder) Fits(op *Op) bool {
-	size := b.Size() + 128 + len(op.Why) + 10*(len(op.Handles)+len(op.IDs)+len(op.Sizes)) + 11*len(op.Decisions) + 20*len(op.To) + 40*len(op.Marks) +
-		30*len(op.Folded) + 31*len(op.Runs) + len(op.Order) + 40*len(op.Picked)
-	each := slotSize + fixedBytes
-	if op.Kind == Publish {
-		size += publicationSize(&op.Publication)
-		each += publicationSize(&op.Publication)
+// Fits reports whether the batch has slots and bytes left for what the call brings. An empty batch takes any with up to cmq.MaxSlots
+// bodies that together are shorter than MaxBytes. Whatever else a call has finds room in what MaxBytes leaves.
+func (b *Builder) Fits(call cmq.Call) bool {
+	bodies, size := cmq.BodiesIn(call), b.Size()
+	for _, headers := range cmq.HeadersIn(call) {
+		size += 2 * len(headers) // a Publish has them twice
 	}
-	for i := range op.Shares {
-		size += shareBytes + 2*len(op.Shares[i].Places)
+	for _, body := range bodies {
+		size += len(body) + slotSize + fixedBytes
 	}
-	if op.Subscriber != nil {
-		size += textBytes(op.Subscriber.Tags, op.Subscriber.Keys)
-	}
-	for i := range op.Sources {
-		size += len(op.Sources[i].Cause) + len(op.Sources[i].Why) + 2*binary.MaxVarintLen64
-	}
-	for _, headers := range op.Headers {
-		size += len(headers) + binary.MaxVarintLen64
-	}
-	for _, body := range op.Bodies {
-		size += len(body) + each
-	}
-	return len(b.bodies)+len(op.Bodies) <= cmq.MaxSlots && size <= MaxBytes
+	return len(b.bodies)+len(bodies) <= cmq.MaxSlots && size <= MaxBytes
 }
 
-// shareBytes is what a share takes at most, but for its places.
-const shareBytes = 5 * binary.MaxVarintLen64
-
-// Add appends an operation, which must fit, and returns the slot of its first body. IDs and Sources of a Transfer, if
-// there are any, must be as many as its Bodies, and so must the IDs of a Spread; its shares must name places of bodies it has.
+// Add appends an operation, which must fit, and returns the slot of its first body. IDs and Sources of a Transfer, if there
+// are any, must be as many as its Bodies, and so must the IDs of a Spread; its shares must name places of bodies it has.
 func (b *Builder) Add(op Op) (first uint16) {
-	if !b.Fits(&op) || op.Kind == 0 || op.Kind >= kinds || !paired(&op) {
+	number := op.Number()
+	if !b.Fits(op.Call) || number == 0 || !paired(op.Call) {
 		panic("BUG: operation does not fit into the batch")
 	}
-	if op.Kind != Send && op.Kind != Transfer && op.Kind != Return && op.Kind != Prepare && op.Kind != Publish && op.Kind != Spread {
-		op.Bodies, op.Headers = nil, nil
-	}
 	first = uint16(len(b.bodies))
-	f := codec.Writer(append(b.ops, byte(op.Kind)))
+	f := codec.Writer(append(b.ops, number))
+	codec.Uint(&f, &op.Shard)
+	op.more(&f, number)
 	op.fields(&f)
 	b.ops = f.Out
 	b.count++
-	for i, body := range op.Bodies {
-		p := propertiesOf(&op, i)
+	for i, body := range cmq.BodiesIn(op.Call) {
+		p := propertiesOf(op.Call, i)
 		m := sealed{body: body}
 		m.origin, m.head = p.seal(b.header.Level)
 		b.bodies = append(b.bodies, m)
@@ -148,15 +130,9 @@ func publicationSize(p *cmq.Publication) int {
 	if p == nil {
 		return 0
 	}
-	return textBytes(p.Tags) + len(p.RoutingKey) + 2*binary.MaxVarintLen64
-}
-
-// textBytes is at least what texts take.
-func textBytes(lists ...[]string) (n int) {
-	for _, list := range lists {
-		for _, text := range list {
-			n += len(text) + binary.MaxVarintLen64
-		}
+	n := len(p.RoutingKey) + 2*binary.MaxVarintLen64
+	for _, tag := range p.Tags {
+		n += len(tag) + binary.MaxVarintLen64
 	}
 	return n
 }

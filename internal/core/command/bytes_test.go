@@ -14,7 +14,7 @@ func TestBytes(t *testing.T) {
 			b := NewBuilder()
 			b.Reset(Header{Level: level, Proposer: 31, Number: 32})
 			b.Add(op)
-			golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Kind), version+level, b.Finish(33))
+			golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+level, b.Finish(33))
 		}
 	}
 }

@@ -21,43 +21,45 @@ func everyOp() []Op {
 	}
 	shard := cmq.QueueID(1 << 50).Shard(5)
 	return []Op{
-		{Kind: Send, Shard: shard, Delay: 1 << 40, Session: cmq.Session{ID: 1 << 63, Epoch: 36, Number: 37, Acked: 38}, Bodies: [][]byte{[]byte("a"), {}, []byte("ccc")}},
-		{Kind: Receive, Shard: shard, Max: 16, Lock: 30_000},
-		{Kind: Delete, Shard: shard, Handles: []cmq.Handle{1, 1<<63 - 1, 300}},
-		{Kind: Release, Shard: shard, Handles: []cmq.Handle{77}},
-		{Kind: Rewind, Shard: shard, To: []LaneSeq{{0, 5}, {1 << 41, 6}}},
-		{Kind: Clear, Shard: shard},
-		{Kind: Expire, Shard: shard, Marks: []Mark{{1, 2, 3, 4}, {-5, 6, 7, 1<<64 - 1}}},
-		{Kind: Open, Shard: shard, Version: 19, Attributes: attributes, Subscriber: &cmq.Subscriber{
+		{Shard: shard, Call: &cmq.Send{Delay: 1 << 40 * time.Millisecond, Session: cmq.Session{ID: 1 << 63, Epoch: 36, Number: 37, Acked: 38}, Bodies: [][]byte{[]byte("a"), {}, []byte("ccc")}}},
+		{Shard: shard, Call: &cmq.Receive{Max: 16, Lock: 30 * time.Second}},
+		{Shard: shard, Call: &cmq.Delete{Handles: []cmq.Handle{1, 1<<63 - 1, 300}}},
+		{Shard: shard, Call: &cmq.Release{Handles: []cmq.Handle{77}}},
+		{Shard: shard, Call: &Rewind{To: []LaneSeq{{0, 5}, {1 << 41, 6}}}},
+		{Shard: shard, Call: &cmq.Clear{}},
+		{Shard: shard, Call: &Expire{Marks: []Mark{{1, 2, 3, 4}, {-5, 6, 7, 1<<64 - 1}}}},
+		{Shard: shard, Call: &cmq.OpenShard{Version: 19, Attributes: attributes, Subscriber: &cmq.Subscriber{
 			Topic: 45 << 7, Filter: cmq.FilterKeys, Tags: []string{"tag", "订单"}, Keys: []string{"a.*", "#"}, Forward: true,
-		}},
-		{Kind: Set, Shard: shard, Version: 20, Attributes: attributes},
-		{Kind: Drop, Shard: shard},
-		{Kind: Transfer, Shard: shard, From: 21, Base: 22, Number: 23, IDs: []cmq.MsgID{24, 25}, Sources: []cmq.Source{{Queue: 1 << 56, Enqueued: time.UnixMilli(43), DequeueCount: 44}, {}}, Bodies: [][]byte{[]byte("dd"), []byte("e")}},
-		{Kind: Forget, Shard: shard, Number: 26},
-		{Kind: ChangeVisibility, Shard: shard, Lock: 27, Handles: []cmq.Handle{28, 1 << 60}},
-		{Kind: Prepare, Shard: shard, Interval: 29, Origin: cmq.Origin{Node: 30, Conn: 1 << 63}, Bodies: [][]byte{[]byte("f")}},
-		{Kind: Decide, Shard: shard, Decisions: []cmq.Decision{{ID: 1 << 62, Commit: true}, {ID: 34}}},
-		{Kind: Ask, Shard: shard, IDs: []cmq.MsgID{35, 1 << 63}},
-		{Kind: OpenSession, Shard: shard, Session: cmq.Session{ID: 1<<64 - 1}},
-		{Kind: Publish, Shard: shard, Publication: cmq.Publication{Tags: []string{"x", "订单"}, RoutingKey: "a.b"}, Bodies: [][]byte{[]byte("gg"), {}}},
-		{Kind: Move, Shard: shard, From: 46, Number: 47, IDs: []cmq.MsgID{48, 1 << 63}, Sizes: []uint32{49, 1<<32 - 1}},
-		{Kind: Spread, IDs: []cmq.MsgID{50, 1 << 63}, Bodies: [][]byte{[]byte("h"), []byte("ii")}, Shares: []cmq.Share{
+		}}},
+		{Shard: shard, Call: &cmq.SetShard{Version: 20, Attributes: attributes}},
+		{Shard: shard, Call: &cmq.DropShard{}},
+		{Shard: shard, Call: &cmq.Transfer{From: 21, Base: 22, Number: 23, IDs: []cmq.MsgID{24, 25}, Sources: []cmq.Source{{Queue: 1 << 56, Enqueued: time.UnixMilli(43), DequeueCount: 44}, {}}, Bodies: [][]byte{[]byte("dd"), []byte("e")}}},
+		{Shard: shard, Call: &cmq.Forget{Number: 26}},
+		{Shard: shard, Call: &cmq.ChangeVisibility{Lock: 27 * time.Millisecond, Handles: []cmq.Handle{28, 1 << 60}}},
+		{Shard: shard, Call: &cmq.Prepare{Interval: 29 * time.Millisecond, Origin: cmq.Origin{Node: 30, Conn: 1 << 63}, Bodies: [][]byte{[]byte("f")}}},
+		{Shard: shard, Call: &cmq.Decide{Decisions: []cmq.Decision{{ID: 1 << 62, Commit: true}, {ID: 34}}}},
+		{Shard: shard, Call: &Ask{IDs: []cmq.MsgID{35, 1 << 63}}},
+		{Shard: shard, Call: &cmq.OpenSession{ID: 1<<64 - 1}},
+		{Shard: shard, Call: &cmq.Publish{Publication: cmq.Publication{Tags: []string{"x", "订单"}, RoutingKey: "a.b"}, Bodies: [][]byte{[]byte("gg"), {}}}},
+		{Shard: shard, Call: &cmq.Move{From: 46, Number: 47, IDs: []cmq.MsgID{48, 1 << 63}, Sizes: []uint32{49, 1<<32 - 1}}},
+		{Call: &cmq.Spread{IDs: []cmq.MsgID{50, 1 << 63}, Bodies: [][]byte{[]byte("h"), []byte("ii")}, Shares: []cmq.Share{
 			{Shard: shard, From: 51, Base: 52, Number: 1 << 62, Places: []uint16{0, 1}}, {Shard: 53, From: 54, Base: 55, Number: 56, Places: []uint16{1}},
-		}},
-		{Kind: Raise, Level: 1<<16 - 1},
-		{Kind: SetClock, Ahead: -28_800_000},
-		{Kind: Fold, Shard: shard, Folded: []Folded{{1 << 41, 57, 58}, {1<<41 + 60, 61, 1 << 61}}, Runs: []Run{
+		}}},
+		{Call: &cmq.Raise{Level: 1<<16 - 1}},
+		{Call: &SetClock{Ahead: -28_800_000}},
+		{Shard: shard, Call: &Fold{Folded: []Folded{{1 << 41, 57, 58}, {1<<41 + 60, 61, 1 << 61}}, Runs: []Run{
 			{Index: 62, Slot: 63, N: 64, Bytes: 65, Time: 1 << 41}, {Index: 1 << 50, Slot: 1<<16 - 1, N: 1, Bytes: 1<<32 - 1, Time: 1<<41 + 66},
-		}},
-		{Kind: StartJob, Shard: shard, Number: 1<<64 - 1, Order: []byte(`{"to":67}`)},
-		{Kind: SteerJob, Shard: shard, Number: 68, State: cmq.JobStopped},
-		{Kind: Pick, Shard: shard, Number: 69, Place: LaneSeq{0, 70}, Next: LaneSeq{1 << 41, 71}, Looked: 72, Picked: []Picked{
+		}}},
+		{Shard: shard, Call: &StartJob{ID: 1<<64 - 1, Order: []byte(`{"to":67}`)}},
+		{Shard: shard, Call: &SteerJob{ID: 68, State: cmq.JobStopped}},
+		{Shard: shard, Call: &Pick{ID: 69, Place: LaneSeq{0, 70}, Next: LaneSeq{1 << 41, 71}, Looked: 72, Picked: []Picked{
 			{LaneSeq: LaneSeq{0, 73}, N: 74}, {To: 1 << 56, LaneSeq: LaneSeq{1 << 41, 75}, N: 1 << 61},
-		}},
-		{Kind: TakeBack, Shard: shard, Number: 76},
-		{Kind: GiveUp, Shard: shard, Why: "不能读", Handles: []cmq.Handle{77, 1 << 61}},
-		{Kind: Return, Shard: shard, Returned: 2, From: 78, Base: 79, Number: 80},
+		}}},
+		{Shard: shard, Call: &TakeBack{Number: 76, State: cmq.JobFailed}},
+		{Shard: shard, Call: &cmq.GiveUp{Why: "不能读", Handles: []cmq.Handle{77, 1 << 61}}},
+		{Shard: shard, Call: &cmq.Transfer{Returned: 2, From: 78, Base: 79, Number: 80}},
+		{Shard: shard, Call: &cmq.Publish{Publication: cmq.Publication{RoutingKey: "a"}, Headers: [][]byte{[]byte(`{"a":"b"}`)}, Bodies: [][]byte{[]byte("j")}}},
+		{Shard: shard, Call: &Weigh{Out: -81, First: 1 << 40}},
 	}
 }
 
@@ -77,16 +79,27 @@ func encode(ops []Op) []byte {
 	return b.Finish(33)
 }
 
+// TestSubscriberThatReadsHeaders: who asks for nothing of headers is written as by release 0.1.0, which knew none.
+func TestSubscriberThatReadsHeaders(t *testing.T) {
+	for _, s := range []*cmq.Subscriber{{Topic: 1, Headers: []string{"a=b", "c"}, Forward: true}, {Topic: 1, Headers: []string{"c"}}, {Topic: 1, Forward: true}} {
+		data := codec.Append(nil, Subscriber, &s)
+		r := codec.NewReader(data)
+		if got := codec.Read(&r, Subscriber); !got.Equal(s) || r.End() != nil {
+			t.Errorf("%+v, want %+v", got, s)
+		}
+	}
+}
+
 func TestBatchGivesBackEveryOperation(t *testing.T) {
 	ops := everyOp()
-	if len(ops) != int(kinds)-1 {
-		t.Fatalf("%d operations for %d kinds", len(ops), kinds-1)
+	if len(ops) != len(kinds)-1 {
+		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}
 	b, err := Parse(encode(ops))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.Header != (Header{cmq.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 10 {
+	if b.Header != (Header{cmq.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 11 {
 		t.Fatalf("%+v", b)
 	}
 	it, slot := b.Ops(), 0
@@ -95,14 +108,22 @@ func TestBatchGivesBackEveryOperation(t *testing.T) {
 		if !it.Next(&got) {
 			t.Fatalf("operation %d is missing", i)
 		}
-		want.N, want.First = len(want.Bodies), uint16(slot)
+		want.N, want.First = len(cmq.BodiesIn(want.Call)), uint16(slot)
 		slot += want.N
-		want.Bodies = nil
-		if want.Kind == Transfer || want.Kind == Spread {
-			want.IDs, want.Sources = nil, nil
+		switch c := want.Call.(type) { // the slots have the rest
+		case *cmq.Send:
+			c.Bodies = nil
+		case *cmq.Prepare:
+			c.Bodies = nil
+		case *cmq.Publish:
+			c.Bodies = nil
+		case *cmq.Transfer:
+			c.IDs, c.Sources, c.Bodies = nil, nil, nil
+		case *cmq.Spread:
+			c.IDs, c.Bodies = nil, nil
 		}
-		if !reflect.DeepEqual(got, want) {
-			t.Errorf("%+v, want %+v", got, want)
+		if !reflect.DeepEqual(got, want) || got.Number() != byte(i+1) || got.Name() == "" {
+			t.Errorf("%+v with %+v, want %+v", got, got.Call, want.Call)
 		}
 	}
 	if it.Next(&Op{}) {
@@ -122,7 +143,7 @@ func TestReadMessage(t *testing.T) {
 			t.Errorf("slot %d: %+v, %v", slot, got, err)
 		}
 	}
-	if _, err := ReadMessage(data, 10); !errors.Is(err, ErrDamaged) {
+	if _, err := ReadMessage(data, 11); !errors.Is(err, ErrDamaged) {
 		t.Error(err)
 	}
 }
@@ -141,7 +162,7 @@ func (c *counted) ReadAt(p []byte, off int64) (int, error) {
 
 func TestReadSlotReadsTheMessageOnly(t *testing.T) {
 	big := bytes.Repeat([]byte("0123456789"), 1000)
-	data := encode([]Op{{Kind: Send, Bodies: [][]byte{big, []byte("a"), {}, big[:500]}}})
+	data := encode([]Op{{Call: &cmq.Send{Bodies: [][]byte{big, []byte("a"), {}, big[:500]}}}})
 	for slot := range uint16(4) {
 		p := &counted{Reader: bytes.NewReader(data)}
 		got, err := ReadSlot(p, slot)
@@ -165,7 +186,7 @@ func TestReadSlotReadsTheMessageOnly(t *testing.T) {
 
 // TestReadSlotFindsEveryFlippedByte in what it reads, and nothing else matters to it.
 func TestReadSlotFindsEveryFlippedByte(t *testing.T) {
-	data := encode([]Op{{Kind: Send, Bodies: [][]byte{bytes.Repeat([]byte("x"), wholeBatch), []byte("body")}}})
+	data := encode([]Op{{Call: &cmq.Send{Bodies: [][]byte{bytes.Repeat([]byte("x"), wholeBatch), []byte("body")}}}})
 	for at := range data {
 		data[at] ^= 0x10
 		got, err := ReadSlot(bytes.NewReader(data), 1)
@@ -199,7 +220,7 @@ func TestBuilderCounts(t *testing.T) {
 			}
 			b.Add(op)
 		}
-		if size := b.Size(); b.Slots() != 10 || len(b.Finish(3)) != size {
+		if size := b.Size(); b.Slots() != 11 || len(b.Finish(3)) != size {
 			t.Fatalf("round %d: %d slots, size %d", round, b.Slots(), size)
 		}
 	}
@@ -211,13 +232,13 @@ func TestBuilderCounts(t *testing.T) {
 func TestBuilderRefusesMoreThanTheSlots(t *testing.T) {
 	b := NewBuilder()
 	b.Reset(Header{Level: cmq.FirstLevel, Proposer: 1, Number: 1})
-	op := Op{Kind: Send, Bodies: make([][]byte, cmq.MaxSlots)}
-	if !b.Fits(&op) {
+	send := &cmq.Send{Bodies: make([][]byte, cmq.MaxSlots)}
+	if !b.Fits(send) {
 		t.Fatal("an empty batch takes MaxSlots bodies")
 	}
-	b.Add(op)
-	op.Bodies = op.Bodies[:1]
-	if b.Fits(&op) {
+	b.Add(Op{Call: send})
+	send.Bodies = send.Bodies[:1]
+	if b.Fits(send) {
 		t.Fatal("one body too many")
 	}
 	if batch, err := Parse(b.Finish(1)); err != nil || batch.Slots != cmq.MaxSlots {
@@ -228,16 +249,16 @@ func TestBuilderRefusesMoreThanTheSlots(t *testing.T) {
 			t.Fatal("Add did not refuse")
 		}
 	}()
-	b.Add(op)
+	b.Add(Op{Call: send})
 }
 
 func TestNegativeDurationsBecomeZero(t *testing.T) {
-	b, err := Parse(encode([]Op{{Kind: Open, Attributes: cmq.ShardAttributes{Rewind: -time.Hour}}}))
+	b, err := Parse(encode([]Op{{Call: &cmq.OpenShard{Attributes: cmq.ShardAttributes{Rewind: -time.Hour}}}}))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var op Op
-	if it := b.Ops(); !it.Next(&op) || op.Attributes.Rewind != 0 {
+	if it := b.Ops(); !it.Next(&op) || op.Call.(*cmq.OpenShard).Attributes.Rewind != 0 {
 		t.Fatalf("%+v", op)
 	}
 }
@@ -245,7 +266,7 @@ func TestNegativeDurationsBecomeZero(t *testing.T) {
 // TestEveryFlippedBitIsFound: in the operations and the slot table by Parse, in a body by ReadMessage.
 func TestEveryFlippedBitIsFound(t *testing.T) {
 	data := encode(everyOp())
-	bodies := 8 + 2 + 3 + 2*deadBytes + 2*publicationBytes // bytes at the end
+	bodies := 8 + 2 + 3 + 2*deadBytes + 2*publicationBytes + 15 // bytes at the end, 15 of the headed Publish
 	for at := range data {
 		for bit := range 8 {
 			data[at] ^= 1 << bit
@@ -267,7 +288,7 @@ func TestEveryFlippedBitIsFound(t *testing.T) {
 }
 
 func anyDamaged(data []byte) bool {
-	for slot := range uint16(10) {
+	for slot := range uint16(11) {
 		if _, err := ReadMessage(data, slot); errors.Is(err, ErrDamaged) {
 			return true
 		}
@@ -285,7 +306,7 @@ func TestUnknownVersionAndKind(t *testing.T) {
 	}
 	b := NewBuilder()
 	b.Reset(Header{Level: cmq.FirstLevel, Proposer: 1, Number: 1})
-	b.ops, b.count = append(b.ops, byte(kinds), 0), 1
+	b.ops, b.count = append(b.ops, byte(len(kinds)), 0), 1
 	if _, err := Parse(b.Finish(1)); !errors.Is(err, ErrVersion) {
 		t.Error(err)
 	}

@@ -14,133 +14,83 @@ import (
 //
 //	operation         kind (1 byte), shard, then what fields lists
 //	Fold              n, n × (lane - the one before, floor, tail - floor), n, n × (index - the one before, slot, n, bytes, time - the one before)
-//	bodies            how many
+//	messages          how many
 //
 // Lists have their length in front, texts too.
 
-// read reads the next operation, reusing the slices of the one before; of the other fields only those are set that belong to the kind,
-// because clearing them all takes longer than the rest. Slots are the caller's business.
-func (op *Op) read(f *codec.Form) {
-	op.Kind, op.N = Kind(f.Byte()), 0
-	op.Handles, op.To, op.Marks = op.Handles[:0], op.To[:0], op.Marks[:0]
-	op.Decisions, op.IDs, op.Sizes, op.Shares = op.Decisions[:0], op.IDs[:0], op.Sizes[:0], op.Shares[:0]
-	op.Folded, op.Runs, op.Picked = op.Folded[:0], op.Runs[:0], op.Picked[:0]
-	op.fields(f)
-}
-
-// fields lists what an operation of this kind has behind its kind.
+// fields lists what an operation has behind its shard.
 func (op *Op) fields(f *codec.Form) {
-	codec.Uint(f, &op.Shard)
-	switch op.Kind {
-	case Send:
-		codec.Int(f, &op.Delay)
-		session(f, &op.Session)
-		op.bodies(f)
-	case Receive:
-		most(f, &op.Max)
-		codec.Int(f, &op.Lock)
-	case Delete, Release:
-		codec.Uints(f, &op.Handles)
-	case ChangeVisibility:
-		codec.Int(f, &op.Lock)
-		codec.Uints(f, &op.Handles)
-	case GiveUp:
-		f.Text(&op.Why)
-		codec.Uints(f, &op.Handles)
-	case Rewind:
-		for i := range codec.List(f, &op.To, 2) {
-			op.To[i].fields(f)
+	switch c := op.Call.(type) {
+	case *Rewind:
+		for i := range codec.List(f, &c.To, 2) {
+			c.To[i].fields(f)
 		}
-	case Expire:
-		for i := range codec.List(f, &op.Marks, 4) {
-			m := &op.Marks[i]
+	case *Expire:
+		for i := range codec.List(f, &c.Marks, 4) {
+			m := &c.Marks[i]
 			codec.Int(f, &m.Lane)
 			codec.Uint(f, &m.Low)
 			codec.Uint(f, &m.Floor)
 			codec.Uint(f, &m.Age)
 		}
-	case Open, Set:
-		codec.Uint(f, &op.Version)
-		Attributes(f, &op.Attributes)
-		Subscriber(f, &op.Subscriber)
-	case Transfer, Return:
-		if op.Kind == Return {
-			most(f, &op.Returned)
-		}
-		codec.Uint(f, &op.From)
-		codec.Uint(f, &op.Base)
-		codec.Uint(f, &op.Number)
-		op.bodies(f)
-	case Move:
-		codec.Uint(f, &op.From)
-		codec.Uint(f, &op.Number)
-		sized(f, &op.IDs, &op.Sizes)
-	case Spread:
-		op.bodies(f)
-		shares(f, &op.Shares)
-		if !f.Writes && !op.places(op.N) {
+	case *Ask:
+		codec.Uints(f, &c.IDs)
+	case *SetClock:
+		codec.Int(f, &c.Ahead)
+	case *Fold:
+		c.fields(f)
+	case *StartJob:
+		codec.Uint(f, &c.ID)
+		f.Bytes(&c.Order)
+	case *SteerJob:
+		codec.Uint(f, &c.ID)
+		if codec.Uint(f, &c.State); !c.State.Known() {
 			f.Fail()
 		}
-	case Forget, TakeBack:
-		codec.Uint(f, &op.Number)
-	case StartJob:
-		codec.Uint(f, &op.Number)
-		f.Bytes(&op.Order)
-	case SteerJob:
-		codec.Uint(f, &op.Number)
-		if codec.Uint(f, &op.State); !op.State.Known() {
+	case *Pick:
+		codec.Uint(f, &c.ID)
+		c.Place.fields(f)
+		c.Next.fields(f)
+		codec.Uint(f, &c.Looked)
+		for i := range codec.List(f, &c.Picked, 4) {
+			codec.Uint(f, &c.Picked[i].To)
+			c.Picked[i].LaneSeq.fields(f)
+			codec.Uint(f, &c.Picked[i].N)
+		}
+	case *TakeBack:
+		codec.Uint(f, &c.Number)
+		if codec.Uint(f, &c.State); c.State != 0 && !c.State.Known() {
 			f.Fail()
 		}
-	case Pick:
-		codec.Uint(f, &op.Number)
-		op.Place.fields(f)
-		op.Next.fields(f)
-		codec.Uint(f, &op.Looked)
-		for i := range codec.List(f, &op.Picked, 4) {
-			codec.Uint(f, &op.Picked[i].To)
-			op.Picked[i].LaneSeq.fields(f)
-			codec.Uint(f, &op.Picked[i].N)
-		}
-	case Prepare:
-		codec.Int(f, &op.Interval)
-		Origin(f, &op.Origin)
-		op.bodies(f)
-	case Decide:
-		decisions(f, &op.Decisions)
-	case Ask:
-		codec.Uints(f, &op.IDs)
-	case OpenSession:
-		codec.Uint(f, &op.Session.ID)
-	case Raise:
-		codec.Uint(f, &op.Level)
-	case SetClock:
-		codec.Int(f, &op.Ahead)
-	case Fold:
-		op.fold(f)
-	case Publish:
-		publication(f, &op.Publication)
-		op.bodies(f)
-	case Clear, Drop:
+	case *Weigh:
+		codec.Int(f, &c.Out)
+		codec.Int(f, &c.First)
+	case *cmq.Raise:
+		codec.Uint(f, &c.Level)
 	default:
-		f.Fail()
+		callFields(f, c, op)
 	}
 }
 
-// CallFields lists what a call has, for nodes that put it to each other: as its operation has it, with the bodies, and what the log has
-// elsewhere or does not need. The fields of all others are JSON.
-func CallFields(f *codec.Form, call cmq.Call) {
+// CallFields lists what a call has, for nodes that put it to each other.
+func CallFields(f *codec.Form, call cmq.Call) { callFields(f, call, nil) }
+
+// callFields lists what a call has, in the log as that of op, and between nodes. What op is needed for only one of them has.
+func callFields(f *codec.Form, call cmq.Call, op *Op) {
 	switch c := call.(type) {
 	case *cmq.Send:
 		f.Duration(&c.Delay)
 		session(f, &c.Session)
-		bodies(f, &c.Bodies)
-		bodies(f, &c.Headers)
+		op.messages(f, &c.Bodies, &c.Headers)
 	case *cmq.Receive:
 		most(f, &c.Max)
-		f.Duration(&c.Lock)
-		f.Duration(&c.Wait)
-	case *cmq.Delete, *cmq.Release:
-		codec.Uints(f, cmq.HandlesIn(c))
+		if f.Duration(&c.Lock); op == nil {
+			f.Duration(&c.Wait)
+		}
+	case *cmq.Delete:
+		codec.Uints(f, &c.Handles)
+	case *cmq.Release:
+		codec.Uints(f, &c.Handles)
 	case *cmq.ChangeVisibility:
 		f.Duration(&c.Lock)
 		codec.Uints(f, &c.Handles)
@@ -154,29 +104,33 @@ func CallFields(f *codec.Form, call cmq.Call) {
 		Attributes(f, &c.Attributes)
 		Subscriber(f, &c.Subscriber)
 	case *cmq.SetShard:
-		CallFields(f, (*cmq.OpenShard)(c))
+		callFields(f, (*cmq.OpenShard)(c), op)
 	case *cmq.DeadList:
 		most(f, &c.Max)
 	case *cmq.Transfer:
 		codec.Uint(f, &c.From)
 		codec.Uint(f, &c.Base)
 		codec.Uint(f, &c.Number)
-		most(f, &c.Returned)
-		codec.Uints(f, &c.IDs)
-		for i := range codec.List(f, &c.Sources, 5) {
-			Source(f, &c.Sources[i])
+		if op == nil {
+			most(f, &c.Returned)
+			codec.Uints(f, &c.IDs)
+			for i := range codec.List(f, &c.Sources, 5) {
+				Source(f, &c.Sources[i])
+			}
 		}
-		bodies(f, &c.Bodies)
-		bodies(f, &c.Headers)
+		op.messages(f, &c.Bodies, &c.Headers)
 	case *cmq.Move:
 		codec.Uint(f, &c.From)
 		codec.Uint(f, &c.Number)
 		sized(f, &c.IDs, &c.Sizes)
 	case *cmq.Spread:
-		codec.Uints(f, &c.IDs)
-		bodies(f, &c.Bodies)
-		bodies(f, &c.Headers)
-		shares(f, &c.Shares)
+		if op == nil {
+			codec.Uints(f, &c.IDs)
+		}
+		op.messages(f, &c.Bodies, &c.Headers)
+		if shares(f, &c.Shares); op != nil && !f.Writes && !within(c.Shares, op.N) {
+			f.Fail()
+		}
 	case *cmq.Forget:
 		codec.Uint(f, &c.Number)
 	case *cmq.Meta:
@@ -184,8 +138,7 @@ func CallFields(f *codec.Form, call cmq.Call) {
 	case *cmq.Prepare:
 		f.Duration(&c.Interval)
 		Origin(f, &c.Origin)
-		bodies(f, &c.Bodies)
-		bodies(f, &c.Headers)
+		op.messages(f, &c.Bodies, &c.Headers)
 	case *cmq.Decide:
 		decisions(f, &c.Decisions)
 	case *cmq.Queries:
@@ -196,8 +149,7 @@ func CallFields(f *codec.Form, call cmq.Call) {
 		codec.Uint(f, &c.ID)
 	case *cmq.Publish:
 		publication(f, &c.Publication)
-		bodies(f, &c.Bodies)
-		bodies(f, &c.Headers)
+		op.messages(f, &c.Bodies, &c.Headers)
 	case *cmq.Clear, *cmq.Status, *cmq.DropShard:
 	default: // it is rare, and may get further fields without a new form
 		if f.Writes {
@@ -225,9 +177,14 @@ func session(f *codec.Form, s *cmq.Session) {
 	codec.Uint(f, &s.Acked)
 }
 
-// bodies is how many there are: the slots have them.
-func (op *Op) bodies(f *codec.Form) {
-	n := uint64(len(op.Bodies))
+// messages are what a call brings. In the log it is only how many there are: the slots have them.
+func (op *Op) messages(f *codec.Form, sent, headers *[][]byte) {
+	if op == nil {
+		bodies(f, sent)
+		bodies(f, headers)
+		return
+	}
+	n := uint64(len(*sent))
 	if codec.Uint(f, &n); f.Writes {
 		return
 	}
@@ -282,9 +239,9 @@ func shares(f *codec.Form, list *[]cmq.Share) {
 	}
 }
 
-// places reports whether the shares are of n bodies.
-func (op *Op) places(n int) bool {
-	return !slices.ContainsFunc(op.Shares, func(s cmq.Share) bool {
+// within reports whether the shares are of n messages.
+func within(shares []cmq.Share, n int) bool {
+	return !slices.ContainsFunc(shares, func(s cmq.Share) bool {
 		return slices.ContainsFunc(s.Places, func(p uint16) bool { return int(p) >= n })
 	})
 }
@@ -301,6 +258,7 @@ func Source(f *codec.Form, s *cmq.Source) {
 	f.Time(&s.Enqueued)
 	codec.Int(f, &s.DequeueCount)
 	death(f, s)
+	f.Time(&s.Since)
 }
 
 // death is why a message died.
@@ -345,7 +303,10 @@ func Subscriber(f *codec.Form, s **cmq.Subscriber) {
 	codec.Int(f, &(*s).Filter)
 	f.Texts(&(*s).Tags)
 	f.Texts(&(*s).Keys)
-	f.Bool(&(*s).Forward)
+	more := len((*s).Headers) > 0
+	if f.BoolAnd(&(*s).Forward, &more); more {
+		f.Texts(&(*s).Headers)
+	}
 }
 
 func publication(f *codec.Form, p *cmq.Publication) {
@@ -363,18 +324,18 @@ func Publication(f *codec.Form, p **cmq.Publication) {
 	}
 }
 
-func (op *Op) fold(f *codec.Form) {
+func (c *Fold) fields(f *codec.Form) {
 	lane := int64(0)
-	for i := range codec.List(f, &op.Folded, 3) {
-		l := &op.Folded[i]
+	for i := range codec.List(f, &c.Folded, 3) {
+		l := &c.Folded[i]
 		since(f, &l.Lane, &lane)
 		codec.Uint(f, &l.Floor)
 		tail := l.Floor
 		since(f, &l.Tail, &tail)
 	}
 	index, time := uint64(0), int64(0)
-	for i := range codec.List(f, &op.Runs, 5) {
-		r := &op.Runs[i]
+	for i := range codec.List(f, &c.Runs, 5) {
+		r := &c.Runs[i]
 		since(f, &r.Index, &index)
 		codec.Uint(f, &r.Slot)
 		codec.Uint(f, &r.N)

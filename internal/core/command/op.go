@@ -2,100 +2,66 @@ package command
 
 import "github.com/opencmq/cmq/internal/cmq"
 
-// Kind says what an operation does. The numbers are part of the format and are never reused.
-type Kind uint8
-
-// The operations. The comment names the fields of Op that count besides Shard.
-const (
-	Send             Kind = iota + 1 // Delay, Session, Bodies
-	Receive                          // Max, Lock
-	Delete                           // Handles
-	Release                          // Handles
-	Rewind                           // To
-	Clear                            //
-	Expire                           // Marks; none: only ended locks are carried out
-	Open                             // Version, Attributes, Subscriber
-	Set                              // Version, Attributes, Subscriber
-	Drop                             //
-	Transfer                         // From, Base, Number, IDs, Sources, Bodies
-	Forget                           // Number
-	ChangeVisibility                 // Handles, Lock; 0: the lock ends now; less: and the message dies, from level DiesAtOnce on
-	Prepare                          // Interval, Origin, Bodies
-	Decide                           // Decisions
-	Ask                              // IDs
-	OpenSession                      // Session.ID
-	Publish                          // Publication, Bodies; Shard is a topic's
-	Move                             // From, Number, IDs, Sizes
-	Spread                           // Shares, IDs, Bodies; Shard is 0: each share has its own
-	Raise                            // Level; Shard is 0: it is the whole set's
-	SetClock                         // Ahead; Shard is 0: it is the whole set's
-	Fold                             // Folded, Runs; from level FoldsLanes on
-	StartJob                         // Number: its id, Order; this and what follows from level MovesMessages on
-	SteerJob                         // Number, State
-	Pick                             // Number, Place, Next, Looked, Picked
-	TakeBack                         // Number
-	GiveUp                           // Handles, Why; from level TellsDeaths on
-	Return                           // Returned, and as Transfer; from level MovesMessages on
-	kinds
-
-	Newest = kinds - 1
-)
-
-// Op is one operation on one shard. A Builder reads it, Ops.Next fills it. Times are milliseconds.
+// Op is one operation: a call that changes a shard, or the whole set if it names none. Most calls are those of requests, see package cmq;
+// the others are below.
 type Op struct {
-	Kind  Kind
 	Shard cmq.ShardID
+	Call  cmq.Call // one that was read has no messages, nor what belongs to them but for headers that filters read, and is good until the next one is read
 
-	Delay  int64    // how long the messages stay hidden
-	Bodies [][]byte // for a Builder only; a parsed operation has First and N instead
+	First uint16 // slot of the first message that came with it
+	N     int    // how many came, in consecutive slots
+}
 
-	Headers [][]byte // for a Builder only: none, or those of each body
+// Rewind makes what was deleted active again, from these positions on.
+type Rewind struct{ To []LaneSeq }
 
-	Max  int
-	Lock int64 // Receive: 0 is the queue's VisibilityTimeout
+// Expire notes how far time has come; with no marks only ended locks are carried out.
+type Expire struct{ Marks []Mark }
 
-	Handles []cmq.Handle
-	Why     string // what went wrong with them
-	To      []LaneSeq
-	Marks   []Mark
+// Ask counts queries to the producers of prepared messages that are due.
+type Ask struct{ IDs []cmq.MsgID }
 
-	Version    uint64
-	Attributes cmq.ShardAttributes
-	Subscriber *cmq.Subscriber // nil: the shard is a queue's; once read it is never changed
+// SetClock notes how far the clocks of the machines are ahead of cluster time, in milliseconds.
+type SetClock struct{ Ahead int64 }
 
-	From    cmq.ShardID  // the shard whose dead messages arrive
-	Base    uint64       // every number below it is settled at From: arrived, expired or taken back
-	Number  uint64       // Transfer: number of the first message; Forget, TakeBack: first number to keep; of a job: its id
-	IDs     []cmq.MsgID  // Ask, Move; Transfer, Spread, for a Builder only: the ids the messages were born with
-	Sources []cmq.Source // Transfer, for a Builder only: where the messages died
-
-	Returned int // Return: how many of the messages a job had moved before they died
-
-	Interval  int64 // Prepare: 0: the queue's FirstQueryInterval
-	Origin    cmq.Origin
-	Decisions []cmq.Decision
-	Session   cmq.Session
-
-	Publication cmq.Publication
-
-	Level cmq.Level // that is in force from here on
-	Ahead int64     // SetClock: clocks less cluster time
-
-	Sizes  []uint32    // Move: bytes of each message; as many as IDs
-	Shares []cmq.Share // Spread; Places count from First
-
+// Fold puts what is deleted of many delayed lanes into one; from level FoldsLanes on.
+type Fold struct {
 	Folded []Folded // ascending
 	Runs   []Run    // the messages of all Folded, in the order in which they were stored
+}
 
-	Order  []byte       // of a job: what it is to do, which only leaders read
-	State  cmq.JobState // that a job is to have
-	Place  LaneSeq      // where the job must be
-	Next   LaneSeq      // where it goes on
-	Looked uint64       // messages between the two
-	Picked []Picked     // those of them that leave the queue
+// StartJob begins a job; this and what follows is there from level MovesMessages on.
+type StartJob struct {
+	ID    uint64
+	Order []byte // what it is to do, which only leaders read
+}
 
-	First uint16 // slot of the first body
-	N     int    // how many bodies, in consecutive slots
+// SteerJob lets a job pause, go on or end.
+type SteerJob struct {
+	ID    uint64
+	State cmq.JobState
+}
+
+// Pick lets messages leave, as a job wants it.
+type Pick struct {
+	ID     uint64   // of the job
+	Place  LaneSeq  // where it must be
+	Next   LaneSeq  // where it goes on
+	Looked uint64   // messages between the two
+	Picked []Picked // those of them that leave the queue
+}
+
+// TakeBack keeps what a job moves and is numbered below Number: the queue that it was for is gone.
+type TakeBack struct {
+	Number uint64
+	State  cmq.JobState // that the job has then; 0: it keeps its own
+}
+
+// Weigh tells how long the messages were that a shard has given out. The state does not know that, and has counted with averages: these are
+// the differences.
+type Weigh struct {
+	Out   int64 // bytes of all of them
+	First int64 // of those that nobody had received before
 }
 
 // LaneSeq is a position: place Seq in lane Lane. Lane 0 is the main lane; any other lane is named by the

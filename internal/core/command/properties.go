@@ -24,12 +24,14 @@ type Properties struct {
 //
 // Properties, numbers little endian:
 //
-//	0  what there is  1   bit 0: id; bit 1: source; bit 2: publication; bit 3: death, from level TellsDeaths on; bit 4: headers, from level HasHeaders on
+//	0  what there is  1   bit 0: id; bit 1: source; bit 2: publication; bit 3: death, from level TellsDeaths on; bit 4: headers, from level HasHeaders on;
+//	                      bit 5: since, from level MovesMessages on
 //	…  id             8
 //	…  source             queue 8, sent to it (Unix milliseconds) 8, deliveries there 4
 //	…  publication        as in an operation, see fields.go
 //	…  death              texts cause, what was said
 //	…  headers            text
+//	…  since              Unix milliseconds 8: when a dead letter that was moved came to where it was moved from
 //	…  body
 //
 // So no other message pays for them, and whoever keeps, moves or repairs messages keeps, moves and repairs them: they are
@@ -42,10 +44,11 @@ const (
 	hasPublication
 	hasDeath
 	hasHeaders
+	hasSince
 )
 
 // fixedBytes is what properties take at most, but for texts.
-const fixedBytes = 1 + 8 + (8 + 8 + 4)
+const fixedBytes = 1 + 8 + (8 + 8 + 4) + 8
 
 // seal gives the origin for a message with these properties, and what belongs in front of its body.
 func (p *Properties) seal(level cmq.Level) (origin uint64, head []byte) {
@@ -80,6 +83,10 @@ func (p *Properties) seal(level cmq.Level) (origin uint64, head []byte) {
 		flags |= hasHeaders
 		head = codec.AppendBytes(head, p.Headers)
 	}
+	if p.Source != nil && !p.Source.Since.IsZero() {
+		flags |= hasSince
+		head = binary.LittleEndian.AppendUint64(head, uint64(p.Source.Since.UnixMilli()))
+	}
 	head[0] = flags
 	return described, head
 }
@@ -109,46 +116,49 @@ func Unseal(origin uint64, stored []byte) (p Properties, body []byte) {
 	if flags&hasHeaders != 0 {
 		r.Bytes(&p.Headers)
 	}
+	if flags&hasSince != 0 && p.Source != nil {
+		p.Source.Since = time.UnixMilli(int64(r.Uint64()))
+	}
 	if r.Bad() {
 		return Properties{}, stored
 	}
 	return p, r.Rest()
 }
 
-// propertiesOf are those of the i-th message that an operation brings.
-func propertiesOf(op *Op, i int) (p Properties) {
-	if len(op.Headers) > 0 {
-		p.Headers = op.Headers[i]
+// propertiesOf are those of the i-th message that a call brings.
+func propertiesOf(call cmq.Call, i int) (p Properties) {
+	if headers := cmq.HeadersIn(call); len(headers) > 0 {
+		p.Headers = headers[i]
 	}
-	switch op.Kind {
-	case Publish:
-		p.Publication = &op.Publication
-	case Spread:
-		p.ID = op.IDs[i]
-	case Transfer, Return:
-		if len(op.IDs) > 0 {
-			p.ID = op.IDs[i]
+	switch c := call.(type) {
+	case *cmq.Publish:
+		p.Publication = &c.Publication
+	case *cmq.Spread:
+		p.ID = c.IDs[i]
+	case *cmq.Transfer:
+		if len(c.IDs) > 0 {
+			p.ID = c.IDs[i]
 		}
-		if len(op.Sources) > 0 {
-			p.Source = &op.Sources[i]
+		if len(c.Sources) > 0 {
+			p.Source = &c.Sources[i]
 		}
 	}
 	return p
 }
 
-// paired reports whether the lists of an operation that belong together are as long as each other.
-func paired(op *Op) bool {
-	n := len(op.Bodies)
-	if len(op.Headers) != 0 && len(op.Headers) != n {
+// paired reports whether the lists of a call that belong together are as long as each other.
+func paired(call cmq.Call) bool {
+	n, headers := len(cmq.BodiesIn(call)), len(cmq.HeadersIn(call))
+	if headers != 0 && headers != n {
 		return false
 	}
-	switch op.Kind {
-	case Transfer, Return:
-		return (len(op.IDs) == 0 || len(op.IDs) == n) && (len(op.Sources) == 0 || len(op.Sources) == n)
-	case Move:
-		return len(op.IDs) == len(op.Sizes)
-	case Spread:
-		return len(op.IDs) == n && op.places(n)
+	switch c := call.(type) {
+	case *cmq.Transfer:
+		return (len(c.IDs) == 0 || len(c.IDs) == n) && (len(c.Sources) == 0 || len(c.Sources) == n)
+	case *cmq.Move:
+		return len(c.IDs) == len(c.Sizes)
+	case *cmq.Spread:
+		return len(c.IDs) == n && within(c.Shares, n)
 	}
 	return true
 }

@@ -18,6 +18,7 @@ func TestProperties(t *testing.T) {
 		"an id and tags":             {ID: 1<<64 - 2, Publication: &cmq.Publication{Tags: []string{"a"}}},
 		"a source":                   {Source: &cmq.Source{Queue: 1 << 56, Enqueued: time.UnixMilli(1 << 41), DequeueCount: 1<<32 - 1}},
 		"a cause":                    {Source: &cmq.Source{Queue: 2, Enqueued: time.UnixMilli(3), Cause: cmq.CauseConsumer, Why: "exit status 1"}},
+		"a dead letter moved":        {Source: &cmq.Source{Queue: 2, Enqueued: time.UnixMilli(3), Since: time.UnixMilli(4)}},
 		"headers":                    {Headers: []byte(`{"a":"b"}`)},
 		"an id and headers":          {ID: 9, Headers: []byte(`{"a":"b"}`)},
 		"everything":                 {ID: 1, Source: &cmq.Source{Queue: 2, Enqueued: time.UnixMilli(0)}, Publication: &cmq.Publication{RoutingKey: "k"}, Headers: []byte(`{}`)},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/test/golden"
@@ -23,7 +24,7 @@ func TestBytes(t *testing.T) {
 	image := s.Encode()
 	golden.Bytes(t, "image of the controller", image[4], image)
 	s.Apply(&Raise{cmq.NewestLevel}, start+7)
-	s.Apply(&SetQuotas{2, Quotas{6, 7, 8}}, start+8)
+	s.Apply(&SetQuotas{2, Quotas{6, 7, 8, time.Hour, 2 * time.Hour}}, start+8)
 	s.Apply(&PutKey{cmq.AccessKey{ID: "new", Secret: "s", Owner: owner, Enabled: true}}, start+9)
 	s.Apply(&UseKeys{[]string{"new"}}, start+10)
 	s.Apply(&HoldSeals{2, []string{"a", "b"}}, start+11)
@@ -31,6 +32,12 @@ func TestBytes(t *testing.T) {
 	set := s.Table().Sets()[1]
 	s.Apply(&Reshape{set.ID, set.Replicas, set.Replicas[1:]}, start+13)
 	s.Apply(&DrainNode{set.Replicas[0], true, 0, true}, start+14)
+	s.Apply(&SetZone{set.Replicas[0], "z"}, start+15)
+	s.Apply(&MakeSet{[]Seat{{set.Replicas[1], 50}}}, start+16)
+	s.Apply(&DropSet{s.making.Set}, start+17)
+	s.Apply(&MakeSet{[]Seat{{set.Replicas[1], 50}, {set.Replicas[2], 60}}}, start+18)
+	s.Apply(&MadeSet{s.making.Set, Seat{set.Replicas[1], 50}}, start+19)
+	addSecondAccount(t, s)
 	image = s.Encode()
 	golden.Bytes(t, "image of the controller", image[4], image)
 	queue := EncodeQueue(s.Table().Queue(owner, "source"))

@@ -40,10 +40,11 @@ func commands() []Command {
 		&Subscribe{"o", "t", "s", fullSubscriptionSettings()},
 		&SetSubscription{"o", "t", "s", fullSubscriptionSettings()},
 		&SetSubscription{"o", "t", "s", cmq.SubscriptionSettings{Tags: ptr([]string(nil))}},
+		&SetSubscription{"o", "t", "s", cmq.SubscriptionSettings{Headers: ptr([]string{"a=b"})}},
 		&Unsubscribe{"o", "t", "s"},
 		&DeleteTopic{"o", "t"},
 		&Raise{cmq.Level2},
-		&SetQuotas{5, Quotas{6, 7, 8}},
+		&SetQuotas{5, Quotas{6, 7, 8, 9, 10}},
 		&EnableKey{"i", true},
 		&UseKeys{[]string{"i", "j"}},
 		&HoldSeals{5, []string{"a", "b"}},
@@ -53,6 +54,28 @@ func commands() []Command {
 		&Reshaped{4, 9, []cmq.NodeID{5, 7}, true},
 		&DrainNode{5, true, 6, true},
 		&RemoveNode{5},
+		&SetZone{5, "z"},
+		&MakeSet{[]Seat{{5, 50}, {6, 60}}},
+		&MadeSet{7, Seat{5, 50}},
+		&DropSet{7},
+		&ExpectNode{5},
+		&CreateAccount{cmq.Account{Number: "12", Name: "a", Enabled: true, Quotas: cmq.AccountQuotas{Queues: 1, Topics: 2, Connections: 3, Requests: 4, QueueRequests: 7, Bytes: 5, Backlog: 6}}},
+		&EnableAccount{"12", true},
+		&LimitAccount{"12", cmq.AccountQuotas{Queues: 1, Topics: 2, Connections: 3, Requests: 4, QueueRequests: 7, Bytes: 5, Backlog: 6}},
+		&DeleteAccount{"12"},
+		&CreateUser{cmq.User{Number: "13", Account: "12", Name: "u", Home: "1", Enabled: true, Grants: []cmq.Grant{{Policy: "p", Preset: true, Queue: "q", Topic: "t"}}}},
+		&EnableUser{"13", true},
+		&DeleteUser{"13"},
+		&GiveKey{cmq.AccessKey{ID: "k", Secret: "s", Owner: "12", User: "13", Enabled: true, Expires: 5}},
+		&SetGrant{"13", cmq.Grant{Policy: "p", Preset: true, Queue: "q", Topic: "t"}, true},
+		&PutPolicy{cmq.Policy{Account: "12", Name: "p", Document: "{}", Lenient: true, Version: 1}},
+		&DeletePolicy{"12", "p"},
+		&PutShare{cmq.Sharing{With: "12", As: "a", Topic: true, Owner: "1", Name: "b", Preset: "consumer"}},
+		&DropShare{With: "12", As: "a", Topic: true},
+		&Forget{cmq.UsageLedger, 5},
+		&AuditAccount{"12", true},
+		&NoteRequests{[]cmq.Noted{{Actor: cmq.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, Action: "b", On: "o", Why: "w", Times: 3}}},
+		&By{cmq.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, &Unbind{"o", "n"}},
 	}
 }
 
@@ -148,7 +171,9 @@ func TestTopicsAndSubscriptionsComeBackAsTheyWere(t *testing.T) {
 		},
 		Version: 11, Created: time.UnixMilli(12).UTC(), Modified: time.UnixMilli(13).UTC(),
 	}
-	for _, s := range []*cmq.Subscription{nil, sub} {
+	picky := *sub
+	picky.Headers, picky.Push.Ordered = []string{"a=b", "c"}, false
+	for _, s := range []*cmq.Subscription{nil, sub, &picky} {
 		b := EncodeTopic(topic, s)
 		gotTopic, gotSub, err := DecodeTopic(b)
 		require.NoError(t, err)
@@ -175,9 +200,9 @@ func lived(t testing.TB) *State {
 	s := cluster(t)
 	create(t, s, "dead", cmq.QueueSettings{})
 	create(t, s, "source", deadLetter("dead"))
-	gone := s.Apply(&CreateQueue{Owner: owner, Name: "gone", Shards: 3}, start+1).Queue
+	deleted := s.Apply(&CreateQueue{Owner: owner, Name: "gone", Shards: 3}, start+1).Queue
 	require.Nil(t, s.Apply(&DeleteQueue{owner, "gone"}, start+2).Err)
-	require.Nil(t, s.Apply(&Done{gone.Shards[1].ID, 2}, start+2).Err)
+	require.Nil(t, s.Apply(&Done{deleted.Shards[1].ID, 2}, start+2).Err)
 	settled := create(t, s, "settled", cmq.QueueSettings{})
 	require.Nil(t, s.Apply(&Done{settled.Shards[0].ID, 1}, start+3).Err)
 	require.Nil(t, s.Apply(&SetQueue{owner, "settled", cmq.QueueSettings{VisibilityTimeout: ptr(int64(9))}}, start+4).Err)
@@ -239,7 +264,7 @@ func TestImageDetectsEveryFlippedByte(t *testing.T) {
 }
 
 // An image whose checksum is right but whose parts do not fit together is refused as well.
-func TestImageMustFitTogether(t *testing.T) {
+func TestImageMustBeConsistent(t *testing.T) {
 	rows := map[string]func(s *State){
 		"queue id not given out": func(s *State) { s.nextQueue = 1 },
 		"bound to nothing":       func(s *State) { s.queues.Delete(s.find(owner, "dead").ID); s.tasks.Delete(cmq.QueueID(1).Shard(0)) },

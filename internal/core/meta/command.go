@@ -9,7 +9,9 @@ import (
 
 // Command is one change of the metadata: Bootstrap, PutNode, CreateQueue, SetQueue, DeleteQueue, Unbind,
 // CreateTopic, SetTopic, DeleteTopic, Subscribe, SetSubscription, Unsubscribe, Done, PutKey, DeleteKey, EnableKey, UseKeys, HoldSeals,
-// Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode or RemoveNode.
+// Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode, RemoveNode, SetZone,
+// MakeSet, MadeSet, DropSet, ExpectNode, CreateAccount, EnableAccount, DeleteAccount, CreateUser, EnableUser, DeleteUser, GiveKey, SetGrant,
+// PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests or AuditAccount.
 type Command interface {
 	kind() kind
 	fields(f *form)
@@ -131,6 +133,30 @@ const (
 	kindReshaped   kind = 24
 	kindDrainNode  kind = 25
 	kindRemoveNode kind = 26
+	kindSetZone    kind = 27
+	kindMakeSet    kind = 28
+	kindMadeSet    kind = 29
+	kindDropSet    kind = 30
+	kindExpectNode kind = 31
+
+	kindCreateAccount kind = 32
+	kindEnableAccount kind = 33
+	kindDeleteAccount kind = 34
+	kindCreateUser    kind = 35
+	kindEnableUser    kind = 36
+	kindDeleteUser    kind = 37
+	kindGiveKey       kind = 38
+	kindSetGrant      kind = 39
+	kindPutPolicy     kind = 40
+	kindDeletePolicy  kind = 41
+	kindLimitAccount  kind = 42
+	kindPutShare      kind = 43
+	kindDropShare     kind = 44
+
+	kindForget       kind = 48
+	kindBy           kind = 49
+	kindNoteRequests kind = 50
+	kindAuditAccount kind = 51
 )
 
 // commandVersion is the version of the encoding written. A replica that meets a newer one must stop.
@@ -180,7 +206,10 @@ func (k kind) command() Command {
 		new(Bootstrap), new(PutNode), new(CreateQueue), new(SetQueue), new(DeleteQueue), new(Unbind), new(Done), new(PutKey), new(DeleteKey),
 		new(CreateTopic), new(SetTopic), new(DeleteTopic), new(Subscribe), new(SetSubscription), new(Unsubscribe),
 		new(Raise), new(SetQuotas), new(EnableKey), new(UseKeys), new(HoldSeals), new(Reseal), new(SetClock),
-		new(Reshape), new(Reshaped), new(DrainNode), new(RemoveNode),
+		new(Reshape), new(Reshaped), new(DrainNode), new(RemoveNode), new(SetZone), new(MakeSet), new(MadeSet), new(DropSet), new(ExpectNode),
+		new(CreateAccount), new(EnableAccount), new(DeleteAccount), new(CreateUser), new(EnableUser), new(DeleteUser), new(GiveKey), new(SetGrant),
+		new(PutPolicy), new(DeletePolicy), new(LimitAccount), new(PutShare), new(DropShare), new(Forget), new(By), new(NoteRequests),
+		new(AuditAccount),
 	} {
 		if c.kind() == k {
 			return c

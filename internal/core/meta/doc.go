@@ -1,6 +1,6 @@
 // Package meta is the state machine which the controller replicates: the nodes, the sets and their replicas,
-// the queues and where their shards live, the topics and their subscriptions, the access keys, and the tasks that are
-// still to be carried out on shards. It holds every rule that needs the whole picture: names are unique, limits of
+// the queues and where their shards live, the topics and their subscriptions, the accounts, their users, access
+// keys and policies, and the tasks that are still to be carried out on shards. It holds every rule that needs the whole picture: names are unique, limits of
 // queues, topics and subscriptions, dead-letter queues do not nest.
 //
 // It is a function. State.Apply takes a Command and the time of its batch, and changes the state or refuses

@@ -21,8 +21,9 @@ import (
 //	     5        level and how far clocks are ahead, but in version 5
 //	              cluster, limits, table version, next id, time, sum
 //	              then each a count and that many, in ascending order of their ids:
-//	              nodes | sets | access keys | queues | topics | subscriptions | graves | tasks | and from version 6 on
-//	              quotas, by node | histories of keys | seals, by node | states of nodes | members, of each set
+//	              nodes | sets | access keys | queues | topics | subscriptions | from version 6 on ledgers | graves | tasks | and from version 6 on
+//	              quotas, by node | histories of keys | seals, by node | states of nodes | members, of each set | the set that is being made, and those given up
+//	              revision of rights | accounts | users | policies | shares
 //	   n-4     4  CRC32C of everything before it, little endian
 const (
 	imageMagic   = 0x49514d43 // "CMQI"
@@ -90,17 +91,24 @@ func (t *tables) fields(f *form) {
 		*id = (*s).ID
 	})
 	tree(f, "keys", t.keys, func(id *string, k **cmq.AccessKey) {
-		accessKey(f, made(f, k))
+		if accessKey(f, made(f, k)); t.level > cmq.FirstLevel {
+			text(f, &(*k).User)
+			signed(f, &(*k).Expires)
+		}
 		*id = (*k).ID
 	})
 	tree(f, "queues", t.queues, func(id *cmq.QueueID, q **cmq.Queue) {
-		queue(f, made(f, q))
+		if queue(f, made(f, q)); t.level > cmq.FirstLevel {
+			text(f, &(*q).Creator)
+		}
 		if *id = (*q).ID; f.reads() {
 			f.admit(t, *q)
 		}
 	})
 	tree(f, "topics", t.topics, func(id *cmq.TopicID, one **cmq.Topic) {
-		topic(f, made(f, one))
+		if topic(f, made(f, one)); t.level > cmq.FirstLevel {
+			text(f, &(*one).Creator)
+		}
 		if *id = (*one).ID; f.reads() {
 			f.admitTopic(t, *one)
 		}
@@ -111,6 +119,14 @@ func (t *tables) fields(f *form) {
 			f.admitSubscription(t, *s)
 		}
 	})
+	if t.level >= cmq.CountsUse {
+		for i := range codec.List(&f.Form, &t.ledgers, 8) {
+			queue(f, made(f, &t.ledgers[i]))
+		}
+		t.buried.Fields(&f.Form)
+		t.audits.Fields(&f.Form)
+		text(f, &t.lastAudit)
+	}
 	tree(f, "graves", t.graves, func(id *cmq.QueueID, g **Grave) {
 		grave(f, made(f, g))
 		*id = (*g).Queue
@@ -145,6 +161,8 @@ func (t *tables) fields(f *form) {
 			members(f, s)
 			return true
 		})
+		t.makingFields(f)
+		t.rightsFields(f)
 	}
 	if f.reads() {
 		f.checkReferences(t)
@@ -278,7 +296,7 @@ func (t *tables) shard(shard cmq.ShardID) (cmq.SetID, bool) {
 		topic, _ := t.topics.Get(sub.Topic)
 		return topic.Set, true
 	}
-	if q, ok := t.queues.Get(shard.Queue()); ok {
+	if q := t.byID(shard.Queue()); q != nil {
 		if i := slices.IndexFunc(q.Shards, func(s cmq.Shard) bool { return s.ID == shard }); i >= 0 {
 			return q.Shards[i].Set, true
 		}

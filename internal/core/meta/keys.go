@@ -9,7 +9,7 @@ import (
 // maxKeys is how many access keys a cluster may have: many times what people can look after.
 const maxKeys = 10_000
 
-// PutKey adds an access key. Below cmq.KeysChange it also replaces the one with the same id.
+// PutKey adds an access key that does not expire. Below cmq.KeysChange it also replaces the one with the same id.
 type PutKey struct{ Key cmq.AccessKey }
 
 // DeleteKey removes an access key. From cmq.KeysChange on the last one that an account can use stays.
@@ -43,7 +43,7 @@ func (c *UseKeys) fields(f *form) { texts(f, &c.IDs) }
 func validKey(k *cmq.AccessKey) bool { return k.ID != "" && k.Secret != "" && validOwner(k.Owner) }
 
 func (s *State) putKey(c *PutKey) Result {
-	if !validKey(&c.Key) {
+	if !validKey(&c.Key) || c.Key.Expires < 0 {
 		return Result{Err: cmq.ErrParameters}
 	}
 	old, known := s.keys.Get(c.Key.ID)
@@ -60,8 +60,13 @@ func (s *State) putKey(c *PutKey) Result {
 	}
 	key := c.Key
 	s.keys.Set(key.ID, &key)
-	s.changed()
+	s.changedRights()
 	return Result{}
+}
+
+func (s *State) dropKey(id string) {
+	s.keys.Delete(id)
+	s.histories.Delete(id)
 }
 
 func (s *State) deleteKey(c *DeleteKey) Result {
@@ -72,9 +77,8 @@ func (s *State) deleteKey(c *DeleteKey) Result {
 	if s.level >= cmq.KeysChange && s.needed(key) {
 		return Result{Err: cmq.ErrLastKey}
 	}
-	s.keys.Delete(c.ID)
-	s.histories.Delete(c.ID)
-	s.changed()
+	s.dropKey(c.ID)
+	s.changedRights()
 	return Result{}
 }
 
@@ -93,18 +97,19 @@ func (s *State) enableKey(c *EnableKey) Result {
 	key := *old
 	key.Enabled = c.Enabled
 	s.keys.Set(key.ID, &key)
-	s.changed()
+	s.changedRights()
 	return Result{}
 }
 
-// needed tells whether the key is the last one that its account can use. Operators need none: there is another way in for them.
+// needed tells whether the key is the last one that the root user of its account can use. Operators need none: there is another way in for them.
 func (s *State) needed(key *cmq.AccessKey) bool {
-	if !key.Enabled || key.Owner == cmq.Operators {
+	if !key.Enabled || key.Owner == cmq.Operators || key.User != "" {
 		return false
 	}
 	last := true
+	now := time.UnixMilli(s.now + s.ahead)
 	s.keys.Scan(func(id string, other *cmq.AccessKey) bool {
-		last = id == key.ID || other.Owner != key.Owner || !other.Enabled
+		last = id == key.ID || other.Owner != key.Owner || other.User != "" || !other.Enabled || other.Expired(now)
 		return last
 	})
 	return last

@@ -1,12 +1,18 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
 
 // Quotas are the limits that an operator sets in the configuration of the nodes.
 type Quotas struct {
 	Queues        int // of one owner
 	Topics        int // of one owner
 	Subscriptions int // of one topic
+
+	Usage, Audit time.Duration // for which their ledgers keep records; 0: for as long as others say
 }
 
 // SetQuotas says what a node's configuration has. The largest number that any node has counts, so it does not matter in which order
@@ -27,10 +33,12 @@ func quotas(f *form, q *Quotas) {
 	small(f, &q.Queues)
 	small(f, &q.Topics)
 	small(f, &q.Subscriptions)
+	signed(f, &q.Usage)
+	signed(f, &q.Audit)
 }
 
 func (s *State) setQuotas(c *SetQuotas) Result {
-	if s.level < cmq.LimitsCount || c.Node == 0 || min(c.Quotas.Queues, c.Quotas.Topics, c.Quotas.Subscriptions) < 1 {
+	if s.level < cmq.LimitsCount || c.Node == 0 || min(c.Quotas.Queues, c.Quotas.Topics, c.Quotas.Subscriptions) < 1 || min(c.Quotas.Usage, c.Quotas.Audit) < 0 {
 		return Result{Err: cmq.ErrParameters}
 	}
 	if old, ok := s.quotas.Get(c.Node); ok && *old == c.Quotas {
@@ -46,15 +54,23 @@ func (s *State) setQuotas(c *SetQuotas) Result {
 // countQuotas puts the largest numbers in force.
 func (s *State) countQuotas() {
 	s.maxQueues, s.maxTopics, s.maxSubscriptions = 0, 0, 0
+	usage, audit := time.Duration(0), time.Duration(0)
 	s.quotas.Scan(func(_ cmq.NodeID, q *Quotas) bool {
 		s.maxQueues, s.maxTopics, s.maxSubscriptions = max(s.maxQueues, q.Queues), max(s.maxTopics, q.Topics), max(s.maxSubscriptions, q.Subscriptions)
+		usage, audit = max(usage, q.Usage), max(audit, q.Audit)
 		return true
 	})
+	s.keepLedger(cmq.UsageLedger, usage)
+	s.keepLedger(cmq.AuditLedger, audit)
 }
 
 // Quotas are those in force.
 func (t *Table) Quotas() Quotas {
-	return Quotas{Queues: t.maxQueues, Topics: t.maxTopics, Subscriptions: t.maxSubscriptions}
+	q := Quotas{Queues: t.maxQueues, Topics: t.maxTopics, Subscriptions: t.maxSubscriptions}
+	for _, l := range t.ledgers {
+		*map[cmq.QueueID]*time.Duration{cmq.UsageLedger: &q.Usage, cmq.AuditLedger: &q.Audit}[l.ID] = l.Attributes.MsgRetention
+	}
+	return q
 }
 
 // QuotasOf is what the node's configuration had when it said so last; the zero value: it never did.

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -12,7 +13,7 @@ import (
 func TestLargestQuotaOfTheNodesCounts(t *testing.T) {
 	s := cluster(t)
 	set := func(node cmq.NodeID, queues int) *cmq.Error {
-		return s.Apply(&SetQuotas{node, Quotas{queues, 10, 10}}, start).Err
+		return s.Apply(&SetQuotas{node, Quotas{queues, 10, 10, 0, 0}}, start).Err
 	}
 	require.Equal(t, cmq.ErrParameters, set(1, 2), "before the level that knows it")
 	require.Nil(t, s.Apply(&Raise{cmq.LimitsCount}, start).Err)
@@ -24,16 +25,40 @@ func TestLargestQuotaOfTheNodesCounts(t *testing.T) {
 	require.Equal(t, cmq.ErrQueueLimit, s.Apply(third, start).Err)
 	require.Nil(t, set(2, 3))
 	require.Nil(t, set(1, 2))
-	require.Equal(t, Quotas{3, 10, 10}, s.Table().Quotas())
-	require.Equal(t, Quotas{2, 10, 10}, s.Table().QuotasOf(1))
+	require.Equal(t, Quotas{3, 10, 10, 0, 0}, s.Table().Quotas())
+	require.Equal(t, Quotas{2, 10, 10, 0, 0}, s.Table().QuotasOf(1))
 	restored, err := DecodeState(s.Encode())
 	require.NoError(t, err)
 	for _, s := range []*State{s, restored} {
 		require.Nil(t, s.Apply(third, start).Err)
-		require.Nil(t, s.Apply(&SetQuotas{2, Quotas{1, 1, 1}}, start).Err, "less than there are: nothing is taken away")
-		require.Equal(t, Quotas{2, 10, 10}, s.Table().Quotas())
+		require.Nil(t, s.Apply(&SetQuotas{2, Quotas{1, 1, 1, 0, 0}}, start).Err, "less than there are: nothing is taken away")
+		require.Equal(t, Quotas{2, 10, 10, 0, 0}, s.Table().Quotas())
 	}
 	require.Equal(t, s.Digest(), restored.Digest())
 	require.Equal(t, cmq.ErrParameters, set(1, 0))
 	require.Equal(t, cmq.ErrParameters, set(0, 1))
+}
+
+// TestLedgerHasNoName: it is a queue that is opened, changed and found by its number only, and counts for no limit.
+func TestLedgerHasNoName(t *testing.T) {
+	s := cluster(t)
+	require.Nil(t, s.Apply(&Raise{cmq.CountsUse}, start).Err)
+	require.Nil(t, s.Apply(&SetQuotas{Node: 1, Quotas: Quotas{Queues: 1, Topics: 1, Subscriptions: 1, Usage: time.Hour}}, 5).Err)
+	l := s.Table().QueueByID(cmq.UsageLedger)
+	require.Equal(t, time.Hour, l.Attributes.MsgRetention)
+	require.Equal(t, []Task{{Kind: OpenShard, Shard: l.Shards[0].ID, Set: l.Shards[0].Set, Version: 1, Attributes: l.Attributes.ShardAttributes}}, s.Table().Tasks())
+	require.Empty(t, s.Table().AllQueues())
+	require.Empty(t, s.Table().Queues(cmq.Operators))
+
+	require.Nil(t, s.Apply(&Done{Shard: l.Shards[0].ID, Version: 1}, 6).Err)
+	require.Nil(t, s.Apply(&SetQuotas{Node: 2, Quotas: Quotas{Queues: 1, Topics: 1, Subscriptions: 1, Usage: 2 * time.Hour}}, 7).Err)
+	tasks := s.Table().Tasks()
+	require.Len(t, tasks, 1)
+	require.Equal(t, SetShard, tasks[0].Kind)
+	require.Equal(t, 2*time.Hour, tasks[0].Attributes.MsgRetention)
+
+	again, err := DecodeState(s.Encode())
+	require.NoError(t, err)
+	require.Equal(t, s.Digest(), again.Digest())
+	require.Equal(t, 2*time.Hour, again.Table().Quotas().Usage)
 }

@@ -10,7 +10,7 @@ import (
 // Which nodes have the replicas of a set is the set's own state. Here is which are to have them, and what a leader of the set has told of that
 // last. So who plans the next step knows what is under way, and a node knows when its replica is not needed any more.
 
-// Reshape says which nodes are to have the replicas of a set, the one that is to lead first. Was is what whoever decided this believed: if that
+// Reshape says which nodes are to have the replicas of a set, the one that is to lead first: they may also only change places. Was is what whoever decided this believed: if that
 // is not so any more, or another change is under way, it is refused. To want those who have them ends a change.
 type Reshape struct {
 	Set         cmq.SetID
@@ -33,8 +33,18 @@ type DrainNode struct {
 	Force    bool       // also where no other node can take them
 }
 
+// SetZone says in which zone a node is: what fails together, such as a room or a data center. A node tells it before it joins, so that its first
+// replicas are in the right place.
+type SetZone struct {
+	Node cmq.NodeID
+	Zone string // empty: it shares none with others
+}
+
 // RemoveNode takes a node without replicas out of the cluster. Its number is never used again.
 type RemoveNode struct{ Node cmq.NodeID }
+
+// ExpectNode reserves the number of a node that is to join, so that nobody else is told the same.
+type ExpectNode struct{ Node cmq.NodeID }
 
 // NodeState is what the cluster has decided about a node.
 type NodeState struct {
@@ -42,12 +52,15 @@ type NodeState struct {
 	Heir     cmq.NodeID // who gets them; 0: whoever has the fewest
 	Force    bool       // also where no other node can take them
 	Removed  bool
+	Zone     string // empty: it shares none with others
 }
 
 func (c *Reshape) kind() kind    { return kindReshape }
 func (c *Reshaped) kind() kind   { return kindReshaped }
 func (c *DrainNode) kind() kind  { return kindDrainNode }
 func (c *RemoveNode) kind() kind { return kindRemoveNode }
+func (c *SetZone) kind() kind    { return kindSetZone }
+func (c *ExpectNode) kind() kind { return kindExpectNode }
 
 func (c *Reshape) fields(f *form) {
 	setID(f, &c.Set)
@@ -71,11 +84,19 @@ func (c *DrainNode) fields(f *form) {
 
 func (c *RemoveNode) fields(f *form) { unsigned(f, &c.Node) }
 
+func (c *ExpectNode) fields(f *form) { unsigned(f, &c.Node) }
+
+func (c *SetZone) fields(f *form) {
+	unsigned(f, &c.Node)
+	text(f, &c.Zone)
+}
+
 func nodeState(f *form, s *NodeState) {
 	f.Bool(&s.Draining)
 	unsigned(f, &s.Heir)
 	f.Bool(&s.Force)
 	f.Bool(&s.Removed)
+	text(f, &s.Zone)
 }
 
 // members is what an image has of a set beside its replicas.
@@ -83,6 +104,9 @@ func members(f *form, s *cmq.Set) {
 	codec.Uints(&f.Form, &s.Wanted)
 	codec.Uints(&f.Form, &s.Former)
 	unsigned(f, &s.Index)
+	signed(f, &s.First.Since)
+	unsigned(f, &s.First.Before)
+	small(f, &s.First.Returns)
 }
 
 func (s *State) reshape(c *Reshape) Result {
@@ -127,6 +151,12 @@ func (s *State) reshaped(c *Reshaped) Result {
 	set := *old
 	set.Index, set.Replicas, set.Wanted = c.Index, old.Wanted, nil
 	set.Former = slices.DeleteFunc(union(old.Former, old.Replicas), func(id cmq.NodeID) bool { return slices.Contains(set.Replicas, id) })
+	if first := set.Replicas[0]; first != old.Replicas[0] && sameNodes(set.Replicas, old.Replicas) {
+		set.First = cmq.First{Since: s.now, Before: old.Replicas[0]}
+		if first == old.First.Before {
+			set.First.Returns = old.First.Returns + 1
+		}
+	}
 	s.sets.Set(set.ID, &set)
 	s.changed()
 	return Result{}
@@ -145,10 +175,60 @@ func (s *State) drainNode(c *DrainNode) Result {
 	if _, ok := s.nodes.Get(c.Node); !ok || s.level < cmq.ChangesMembers {
 		return Result{Err: cmq.ErrParameters}
 	}
-	if state := (NodeState{Draining: c.Draining, Heir: c.Heir, Force: c.Force}); s.StateOf(c.Node) != state {
-		s.states.Set(c.Node, &state)
+	if c.Draining && !c.Force && s.needs(c.Node) { // who asked has seen enough others, but another operator was faster
+		return Result{Err: cmq.ErrMembers}
+	}
+	state := s.StateOf(c.Node)
+	state.Draining, state.Heir, state.Force = c.Draining, c.Heir, c.Force
+	s.setState(c.Node, state)
+	return Result{}
+}
+
+// needs reports whether a set would have fewer replicas without the node and those that are drained already.
+func (s *State) needs(node cmq.NodeID) (needed bool) {
+	others := 0
+	s.nodes.Scan(func(id cmq.NodeID, _ *cmq.Node) bool {
+		if id != node && !s.StateOf(id).Draining {
+			others++
+		}
+		return true
+	})
+	s.sets.Scan(func(_ cmq.SetID, set *cmq.Set) bool {
+		needed = slices.Contains(set.Replicas, node) && len(set.Replicas) > others
+		return !needed
+	})
+	return needed
+}
+
+func (s *State) setState(node cmq.NodeID, state NodeState) {
+	if s.StateOf(node) != state {
+		s.states.Set(node, &state)
 		s.changed()
 	}
+}
+
+func (s *State) setZone(c *SetZone) Result {
+	state := s.StateOf(c.Node)
+	switch {
+	case s.level < cmq.ChangesMembers || c.Node == 0 || len(c.Zone) > maxString:
+		return Result{Err: cmq.ErrParameters}
+	case state.Removed:
+		return Result{Err: cmq.ErrNodeRemoved}
+	}
+	state.Zone = c.Zone
+	s.setState(c.Node, state)
+	return Result{}
+}
+
+func (s *State) expectNode(c *ExpectNode) Result {
+	switch {
+	case s.level < cmq.ChangesMembers || c.Node == 0:
+		return Result{Err: cmq.ErrParameters}
+	case c.Node < s.NextNode(): // somebody was faster
+		return Result{Err: cmq.ErrMembers}
+	}
+	s.states.Set(c.Node, &NodeState{})
+	s.changed()
 	return Result{}
 }
 
@@ -158,7 +238,7 @@ func (s *State) removeNode(c *RemoveNode) Result {
 	}
 	held := false
 	s.sets.Scan(func(_ cmq.SetID, set *cmq.Set) bool {
-		held = slices.Contains(set.Replicas, c.Node) || slices.Contains(set.Wanted, c.Node)
+		held = set.MayVote(c.Node)
 		return !held
 	})
 	if held {
@@ -175,7 +255,7 @@ func (s *State) removeNode(c *RemoveNode) Result {
 	return Result{}
 }
 
-// NextNode is a number that no node of the cluster ever had.
+// NextNode is a number that no node of the cluster ever had, or is to have.
 func (t *tables) NextNode() cmq.NodeID {
 	known, _, _ := t.nodes.Max()
 	decided, _, _ := t.states.Max()
@@ -188,4 +268,11 @@ func (t *tables) StateOf(node cmq.NodeID) NodeState {
 		return *s
 	}
 	return NodeState{}
+}
+
+// GoesWithout tells whether the set's leader has told that it goes on without the node, or the set was given up before it was there. After cmq recover
+// nobody has told: old copies stay until there are new ones.
+func (t *Table) GoesWithout(set cmq.SetID, node cmq.NodeID) bool {
+	s := t.Set(set)
+	return t.Dropped(set) || s != nil && s.Index > 0 && !s.MayVote(node) && slices.Contains(s.Former, node)
 }

@@ -23,7 +23,14 @@ func TestReplicasMove(t *testing.T) {
 	require.Equal(t, cmq.ErrParameters, tell(&Reshape{old.ID, old.Replicas, nil}))
 	require.Equal(t, cmq.ErrMembers, tell(&Reshape{old.ID, wanted, wanted}), "somebody else was faster")
 
+	next := s.NextNode()
+	require.Nil(t, tell(&ExpectNode{next}))
+	require.Equal(t, cmq.ErrMembers, tell(&ExpectNode{next}), "somebody else was told so")
+	require.Equal(t, next+1, s.Table().NextNode())
+
 	require.Nil(t, tell(&DrainNode{leaves, true, 0, false}))
+	require.Equal(t, cmq.ErrMembers, tell(&DrainNode{old.Replicas[1], true, 0, false}), "another operator was faster, and now there are too few others")
+	require.Nil(t, tell(&DrainNode{leaves, true, 0, false}), "the same again")
 	require.Nil(t, tell(&Reshape{old.ID, old.Replicas, wanted}))
 	set := s.Table().Set(old.ID)
 	require.True(t, set.New(9))
@@ -38,6 +45,13 @@ func TestReplicasMove(t *testing.T) {
 	require.Nil(t, s.Table().Set(old.ID).Wanted)
 
 	require.Nil(t, tell(&Reshape{old.ID, old.Replicas, wanted}))
+	require.Nil(t, tell(&Reshape{old.ID, old.Replicas, old.Replicas}))
+	require.False(t, s.Table().GoesWithout(old.ID, 9), "it may vote until the set has taken that back")
+	require.Equal(t, cmq.ErrMembers, tell(&RemoveNode{9}))
+	require.Nil(t, tell(&Reshaped{old.ID, 7, old.Replicas, false}))
+	require.True(t, s.Table().GoesWithout(old.ID, 9))
+
+	require.Nil(t, tell(&Reshape{old.ID, old.Replicas, wanted}))
 	require.False(t, s.Table().Set(old.ID).New(9), "it may have got a vote before that was taken back")
 	require.Equal(t, cmq.ErrMembers, tell(&RemoveNode{leaves}))
 	require.Nil(t, tell(&Reshaped{old.ID, 5, wanted, false}))
@@ -46,6 +60,18 @@ func TestReplicasMove(t *testing.T) {
 	set = s.Table().Set(old.ID)
 	require.Equal(t, wanted, set.Replicas)
 	require.Equal(t, []cmq.NodeID{leaves}, set.Former)
+
+	places := func(at int64, nodes ...cmq.NodeID) cmq.First {
+		was := s.Table().Set(old.ID)
+		require.Nil(t, s.Apply(&Reshape{old.ID, was.Replicas, nodes}, at).Err)
+		require.Nil(t, s.Apply(&Reshaped{old.ID, was.Index + 1, nodes, false}, at).Err)
+		return s.Table().Set(old.ID).First
+	}
+	a, b := wanted[0], wanted[1]
+	rest := wanted[2:]
+	require.Zero(t, set.First, "it got other nodes")
+	require.Equal(t, cmq.First{Since: start + 1, Before: a}, places(start+1, append([]cmq.NodeID{b, a}, rest...)...))
+	require.Equal(t, cmq.First{Since: start + 2, Before: b, Returns: 1}, places(start+2, append([]cmq.NodeID{a, b}, rest...)...))
 
 	for _, other := range s.Table().Sets() {
 		if other.ID != old.ID {

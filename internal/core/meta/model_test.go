@@ -20,11 +20,22 @@ type model struct {
 	created  int         // queues, topics and subscriptions, all of which draw from one counter
 	dropping []cmq.Shard // with Epoch as the version of the task
 	limit    int
+	newest   bool   // the newest level is in force
+	by       string // user of account 1 who asks for everything; empty: nobody does
+}
+
+// creator is who has made what is being made, if that is kept.
+func (m *model) creator(owner string) string {
+	if m.newest && m.by != owner && owner == "1" {
+		return m.by
+	}
+	return ""
 }
 
 type modelQueue struct {
 	id          cmq.QueueID
 	owner, name string
+	creator     string
 	retention   int64
 	rewind      int64
 	lock        int64
@@ -141,7 +152,7 @@ func (m *model) create(c *CreateQueue, now int64) *cmq.Error {
 	case count >= m.limit:
 		return cmq.ErrQueueLimit
 	}
-	q, err := m.apply(modelQueue{owner: c.Owner, name: c.Name, retention: 345600, lock: 30, inFlight: cmq.DefaultMaxInFlight, created: now, version: 1, want: 1}, nil, &c.Settings)
+	q, err := m.apply(modelQueue{owner: c.Owner, name: c.Name, creator: m.creator(c.Owner), retention: 345600, lock: 30, inFlight: cmq.DefaultMaxInFlight, created: now, version: 1, want: 1}, nil, &c.Settings)
 	if err != nil {
 		return err
 	}
@@ -280,7 +291,7 @@ func (m *model) describe(owner string) (list []string) {
 		if q.dlq != nil {
 			dlq = q.dlq.id
 		}
-		list = append(list, fmt.Sprint(q.name, q.id, q.version, q.retention, q.rewind, q.lock, q.inFlight, dlq, q.policy, q.count, q.age, len(m.sources(q)), q.sets, q.transaction))
+		list = append(list, fmt.Sprint(q.name, q.creator, q.id, q.version, q.retention, q.rewind, q.lock, q.inFlight, dlq, q.policy, q.count, q.age, len(m.sources(q)), q.sets, q.transaction))
 	}
 	return list
 }
@@ -293,7 +304,7 @@ func describeTable(t *Table, owner string) (list []string) {
 			sets = append(sets, s.Set)
 		}
 		d := &a.DeadLetter
-		list = append(list, fmt.Sprint(q.Name, q.ID, q.Version, int64(a.MsgRetention/time.Second), int64(a.Rewind/time.Second),
+		list = append(list, fmt.Sprint(q.Name, q.Creator, q.ID, q.Version, int64(a.MsgRetention/time.Second), int64(a.Rewind/time.Second),
 			int64(a.VisibilityTimeout/time.Second), a.MaxInFlight, d.Queue, d.Policy, d.MaxReceiveCount, int64(d.MaxTimeToLive/time.Second),
 			len(t.Sources(q.ID)), sets, a.Transaction.On))
 	}
@@ -354,6 +365,9 @@ func TestStateAgainstModel(t *testing.T) {
 
 		step := func(t *rapid.T, c Command, want *cmq.Error) {
 			version := state.Version()
+			if m.newest && m.by != "" {
+				c = &By{cmq.Actor{Account: "1", User: m.by}, c}
+			}
 			got, other := state.Apply(c, now), replica.Apply(c, now)
 			require.Equal(t, want, got.Err)
 			require.Equal(t, got, other)
@@ -390,8 +404,13 @@ func TestStateAgainstModel(t *testing.T) {
 				m.done(task.Shard, version)
 				step(t, &Done{task.Shard, version}, nil)
 			},
-			"time passes": func(t *rapid.T) { now += rapid.Int64Range(0, 1000).Draw(t, "ms") },
-			"publish":     func(*rapid.T) { published = state.Table(); image = published.Encode() },
+			"finish the upgrade": func(t *rapid.T) {
+				step(t, &Raise{cmq.NewestLevel}, nil)
+				m.newest = true
+			},
+			"somebody else comes": func(t *rapid.T) { m.by = rapid.SampledFrom([]string{"", "1", "7"}).Draw(t, "by") },
+			"time passes":         func(t *rapid.T) { now += rapid.Int64Range(0, 1000).Draw(t, "ms") },
+			"publish":             func(*rapid.T) { published = state.Table(); image = published.Encode() },
 			"replica restarts": func(t *rapid.T) {
 				s, err := DecodeState(replica.Encode())
 				require.NoError(t, err)

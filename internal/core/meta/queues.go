@@ -78,7 +78,7 @@ func (t *tables) release(dlq, source cmq.QueueID) {
 // isDeadLetter reports whether the dead letters of a queue, or what a subscription gives up, go to the queue.
 func (t *tables) isDeadLetter(id cmq.QueueID) bool {
 	_, ok := t.sources.Get(id)
-	return ok || lenOf(t.mourners, id) > 0
+	return ok || lenOf(t.deadLetterUsers, id) > 0
 }
 
 func (s *State) createQueue(c *CreateQueue) Result {
@@ -102,9 +102,9 @@ func (s *State) planQueue(c *CreateQueue) (*cmq.Queue, *cmq.Error) {
 		return nil, cmq.ErrQueueName
 	case !validOwner(c.Owner) || c.Shards < 1 || c.Shards > cmq.MaxShards:
 		return nil, cmq.ErrParameters
-	case s.find(c.Owner, c.Name) != nil:
+	case s.find(c.Owner, c.Name) != nil || s.Share(c.Owner, false, c.Name) != nil:
 		return nil, cmq.ErrQueueExists
-	case lenOf(s.owned, c.Owner) >= s.maxQueues:
+	case lenOf(s.owned, c.Owner) >= orDefault(s.quotasOfAccount(c.Owner).Queues, s.maxQueues):
 		return nil, cmq.ErrQueueLimit
 	}
 	attributes, err := s.change(nil, c.Owner, cmq.DefaultQueueAttributes(), &c.Settings)
@@ -112,13 +112,21 @@ func (s *State) planQueue(c *CreateQueue) (*cmq.Queue, *cmq.Error) {
 		return nil, err
 	}
 	q := &cmq.Queue{
-		ID: s.nextQueue, Name: c.Name, Owner: c.Owner, Attributes: attributes,
+		ID: s.nextQueue, Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Attributes: attributes,
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
 	}
 	if q.Shards = s.place(q.ID, c.Shards); q.Shards == nil {
 		return nil, cmq.ErrInternal
 	}
 	return q, nil
+}
+
+// creator is the user for whom a thing of this account is being made; empty: it is its root user.
+func (s *State) creator(owner string) string {
+	if s.actor.Account != owner || s.actor.User == owner {
+		return ""
+	}
+	return s.actor.User
 }
 
 // place chooses a set for each shard: the one with the least load, the lowest number among equals. It is nil
@@ -264,13 +272,15 @@ func (s *State) deleteQueue(c *DeleteQueue) Result {
 	case s.isDeadLetter(q.ID):
 		return Result{Err: cmq.ErrDeadLetterInUse}
 	}
-	gone := *q
-	gone.Version++
+	deleted := *q
+	deleted.Version++
 	s.remove(q)
+	s.endShares(q.Owner, q.Name, false)
 	s.graves.Set(q.ID, &Grave{Queue: q.ID, Owner: q.Owner, Name: q.Name, Deleted: s.nowTime(), Shards: len(q.Shards)})
+	s.bury(&cmq.Buried{ID: q.ID, Account: q.Owner, Queue: q.Name})
 	for _, shard := range q.Shards {
-		s.tasks.Set(shard.ID, task{Kind: DropShard, Set: shard.Set, Version: gone.Version})
+		s.tasks.Set(shard.ID, task{Kind: DropShard, Set: shard.Set, Version: deleted.Version})
 	}
 	s.changed()
-	return Result{Queue: &gone}
+	return Result{Queue: &deleted}
 }

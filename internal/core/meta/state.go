@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/outbox"
 )
 
 // State is the metadata of a cluster. The zero value is not usable; see New. One goroutine owns it.
@@ -14,6 +15,7 @@ type State struct {
 	tables
 	// published is the snapshot of the version it says, kept so that equal versions share one.
 	published *Table
+	actor     cmq.Actor // for whom a command is being carried out
 }
 
 // tables is everything a State holds. Values behind pointers and in slices are never changed once they are in:
@@ -44,6 +46,18 @@ type tables struct {
 	histories *btree.Map[string, *KeyHistory]    // of access keys; from cmq.KeysChange on
 	seals     *btree.Map[cmq.NodeID, []string]   // see HoldSeals; from cmq.SealsSecrets on
 	states    *btree.Map[cmq.NodeID, *NodeState] // from cmq.ChangesMembers on
+	making    Making                             // from cmq.ChangesMembers on
+	givenUp   []cmq.SetID                        // see DropSet, ascending
+	ledgers   []*cmq.Queue                       // from cmq.CountsUse on
+	buried    outbox.Outbox                      // records for cmq.UsageLedger, see bury
+	audits    outbox.Outbox                      // records for cmq.AuditLedger
+	lastAudit string                             // SHA-256 of the newest of them
+
+	rights   uint64                           // grows with every change of the following and of keys; all from cmq.HasUsers on
+	accounts *btree.Map[string, *cmq.Account] // by number; without the first one as long as nothing is said of it
+	users    *btree.Map[string, *cmq.User]    // by number; without root users
+	policies *btree.Map[string, *cmq.Policy]  // see nameKey
+	shares   *btree.Map[string, *cmq.Sharing] // see shareKey
 
 	topics        *btree.Map[cmq.TopicID, *cmq.Topic]
 	subscriptions *btree.Map[cmq.SubscriptionID, *cmq.Subscription]
@@ -58,7 +72,8 @@ type tables struct {
 	topicsOf          *btree.Map[string, *btree.Set[cmq.TopicID]]             // by owner
 	subscriptionNames *btree.Map[string, cmq.SubscriptionID]                  // see subscriptionKey
 	subscribed        *btree.Map[cmq.TopicID, *btree.Set[cmq.SubscriptionID]] // by topic
-	mourners          *btree.Map[cmq.QueueID, *btree.Set[cmq.SubscriptionID]] // that give up to this dead-letter queue
+	deadLetterUsers   *btree.Map[cmq.QueueID, *btree.Set[cmq.SubscriptionID]] // that give up to this dead-letter queue
+	userNames         *btree.Map[string, string]                              // their numbers, see nameKey
 }
 
 func newTables() tables {
@@ -75,6 +90,11 @@ func newTables() tables {
 		histories: &btree.Map[string, *KeyHistory]{},
 		seals:     &btree.Map[cmq.NodeID, []string]{},
 		states:    &btree.Map[cmq.NodeID, *NodeState]{},
+		accounts:  &btree.Map[string, *cmq.Account]{},
+		users:     &btree.Map[string, *cmq.User]{},
+		policies:  &btree.Map[string, *cmq.Policy]{},
+		shares:    &btree.Map[string, *cmq.Sharing]{},
+		userNames: &btree.Map[string, string]{},
 		names:     &btree.Map[string, cmq.QueueID]{},
 		owned:     &btree.Map[string, *btree.Set[cmq.QueueID]]{},
 		sources:   &btree.Map[cmq.QueueID, []cmq.QueueID]{},
@@ -86,7 +106,7 @@ func newTables() tables {
 		topicsOf:          &btree.Map[string, *btree.Set[cmq.TopicID]]{},
 		subscriptionNames: &btree.Map[string, cmq.SubscriptionID]{},
 		subscribed:        &btree.Map[cmq.TopicID, *btree.Set[cmq.SubscriptionID]]{},
-		mourners:          &btree.Map[cmq.QueueID, *btree.Set[cmq.SubscriptionID]]{},
+		deadLetterUsers:   &btree.Map[cmq.QueueID, *btree.Set[cmq.SubscriptionID]]{},
 	}
 }
 
@@ -103,6 +123,11 @@ func (t *tables) snapshot() tables {
 	c.histories = t.histories.Copy()
 	c.seals = t.seals.Copy()
 	c.states = t.states.Copy()
+	c.accounts = t.accounts.Copy()
+	c.users = t.users.Copy()
+	c.policies = t.policies.Copy()
+	c.shares = t.shares.Copy()
+	c.userNames = t.userNames.Copy()
 	c.names = t.names.Copy()
 	c.owned = t.owned.Copy()
 	c.sources = t.sources.Copy()
@@ -113,7 +138,7 @@ func (t *tables) snapshot() tables {
 	c.topicsOf = t.topicsOf.Copy()
 	c.subscriptionNames = t.subscriptionNames.Copy()
 	c.subscribed = t.subscribed.Copy()
-	c.mourners = t.mourners.Copy()
+	c.deadLetterUsers = t.deadLetterUsers.Copy()
 	return c
 }
 
@@ -178,6 +203,15 @@ func (s *State) Freeze() *Table { return &Table{tables: s.snapshot()} }
 // now does. The answer is the same on every replica, refusals included.
 func (s *State) Apply(c Command, now int64) Result {
 	s.now = max(s.now, now)
+	before := s.version
+	r := s.carryOut(c)
+	if s.version != before {
+		s.audit(c)
+	}
+	return r
+}
+
+func (s *State) carryOut(c Command) Result {
 	switch c := c.(type) {
 	case *Bootstrap:
 		return s.bootstrap(c)
@@ -231,6 +265,50 @@ func (s *State) Apply(c Command, now int64) Result {
 		return s.drainNode(c)
 	case *RemoveNode:
 		return s.removeNode(c)
+	case *SetZone:
+		return s.setZone(c)
+	case *MakeSet:
+		return s.makeSet(c)
+	case *MadeSet:
+		return s.madeSet(c)
+	case *DropSet:
+		return s.dropSet(c)
+	case *ExpectNode:
+		return s.expectNode(c)
+	case *CreateAccount:
+		return s.createAccount(c)
+	case *EnableAccount:
+		return s.enableAccount(c)
+	case *LimitAccount:
+		return s.limitAccount(c)
+	case *AuditAccount:
+		return s.auditAccount(c)
+	case *PutShare:
+		return s.putShare(c)
+	case *DropShare:
+		return s.dropShare(c)
+	case *DeleteAccount:
+		return s.deleteAccount(c)
+	case *CreateUser:
+		return s.createUser(c)
+	case *EnableUser:
+		return s.enableUser(c)
+	case *DeleteUser:
+		return s.deleteUser(c)
+	case *GiveKey:
+		return s.giveKey(c)
+	case *SetGrant:
+		return s.setGrant(c)
+	case *PutPolicy:
+		return s.putPolicy(c)
+	case *DeletePolicy:
+		return s.deletePolicy(c)
+	case *Forget:
+		return s.forget(c)
+	case *By:
+		return s.by(c)
+	case *NoteRequests:
+		return s.noteRequests(c)
 	}
 	panic(fmt.Sprintf("BUG: command %T has no rule", c))
 }
@@ -330,13 +408,28 @@ func (c *Bootstrap) valid() bool {
 }
 
 // Settle notes who has replicas of sets from now on. It is no command, for it is done when nobody else is left who has this state: with cmq recover.
-func (s *State) Settle(holders map[cmq.SetID][]cmq.NodeID) {
-	for _, old := range s.sets.Values() {
-		if nodes, ok := holders[old.ID]; ok {
-			set := *old
-			set.Replicas, set.Wanted, set.Former, set.Index = nodes, nil, union(set.Former, set.Replicas), 0
-			s.sets.Set(set.ID, &set)
+func (s *State) Settle(holders []cmq.Set) {
+	for i := range holders {
+		id := holders[i].ID
+		set := cmq.Set{ID: id}
+		if old, ok := s.sets.Get(id); ok { // else this state is older than the set, whose number must not be given to another one
+			set = *old
 		}
+		set.Replicas, set.Wanted, set.Former, set.Index = holders[i].Replicas, nil, union(set.Former, set.Replicas), 0
+		s.sets.Set(id, &set)
+	}
+	s.making = Making{}
+	s.changed()
+}
+
+// Resettle makes a node the only one of the cluster, with a replica of each set: for what a backup has, which the nodes of that time know nothing of. It
+// is no command for the same reason as Settle.
+func (s *State) Resettle(node cmq.NodeID) {
+	s.nodes, s.seals, s.states = &btree.Map[cmq.NodeID, *cmq.Node]{}, &btree.Map[cmq.NodeID, []string]{}, &btree.Map[cmq.NodeID, *NodeState]{}
+	s.nodes.Set(node, &cmq.Node{ID: node})
+	for _, old := range s.sets.Values() {
+		set := cmq.Set{ID: old.ID, Replicas: []cmq.NodeID{node}}
+		s.sets.Set(set.ID, &set)
 	}
 	s.changed()
 }

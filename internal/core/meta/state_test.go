@@ -280,15 +280,15 @@ func TestTasksSurviveUntilDone(t *testing.T) {
 	s.Apply(&SetQueue{owner, "q", cmq.QueueSettings{PollingWaitSeconds: ptr(int64(5))}}, start)
 	require.Empty(t, s.Table().Tasks(), "the shards do not care how long a poll waits")
 
-	gone := s.Apply(&DeleteQueue{owner, "q"}, start).Queue
-	task(DropShard, gone.Version)
+	deleted := s.Apply(&DeleteQueue{owner, "q"}, start).Queue
+	task(DropShard, deleted.Version)
 	require.Len(t, s.Table().Graves(), 1)
-	done(gone.Version - 1) // late news of a change
-	task(DropShard, gone.Version)
-	done(gone.Version)
+	done(deleted.Version - 1) // late news of a change
+	task(DropShard, deleted.Version)
+	done(deleted.Version)
 	require.Empty(t, s.Table().Tasks())
 	require.Empty(t, s.Table().Graves())
-	done(gone.Version)
+	done(deleted.Version)
 }
 
 // F-M9: the namesake of a deleted queue has nothing of it, and its shards are dropped by exact id.

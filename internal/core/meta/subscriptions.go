@@ -17,7 +17,7 @@ func (t *tables) addSubscription(topic *cmq.Topic, sub *cmq.Subscription) {
 	t.subscriptions.Set(sub.ID, sub)
 	t.subscriptionNames.Set(subscriptionKey(topic.ID, sub.Name), sub.ID)
 	t.subscribed.Set(topic.ID, with(t.subscribed, topic.ID, sub.ID))
-	t.mourn(sub)
+	t.addDeadLetterUser(sub)
 	t.addLoad(topic.Set, 1)
 }
 
@@ -26,18 +26,20 @@ func (t *tables) removeSubscription(sub *cmq.Subscription) {
 	t.subscriptions.Delete(sub.ID)
 	t.subscriptionNames.Delete(subscriptionKey(sub.Topic, sub.Name))
 	without(t.subscribed, sub.Topic, sub.ID)
-	t.unmourn(sub)
+	t.dropDeadLetterUser(sub)
 }
 
-// mourn notes which queue takes what the subscription gives up, if one does.
-func (t *tables) mourn(sub *cmq.Subscription) {
+// addDeadLetterUser notes which queue takes what the subscription gives up, if one does.
+func (t *tables) addDeadLetterUser(sub *cmq.Subscription) {
 	if dlq := sub.Push.DeadLetter; dlq != 0 {
-		t.mourners.Set(dlq, with(t.mourners, dlq, sub.ID))
+		t.deadLetterUsers.Set(dlq, with(t.deadLetterUsers, dlq, sub.ID))
 	}
 }
 
-// unmourn undoes mourn.
-func (t *tables) unmourn(sub *cmq.Subscription) { without(t.mourners, sub.Push.DeadLetter, sub.ID) }
+// dropDeadLetterUser undoes addDeadLetterUser.
+func (t *tables) dropDeadLetterUser(sub *cmq.Subscription) {
+	without(t.deadLetterUsers, sub.Push.DeadLetter, sub.ID)
+}
 
 func (t *tables) findSubscription(topic cmq.TopicID, name string) *cmq.Subscription {
 	if !cmq.ValidName(name) {
@@ -106,6 +108,9 @@ func (s *State) changeSubscription(topic *cmq.Topic, old *cmq.Subscription, sett
 	if err := checkSubscriptionSettings(settings); err != nil {
 		return nil, err
 	}
+	if settings.Headers != nil && s.level < cmq.HasHeaders {
+		return nil, cmq.ErrNotYet
+	}
 	if settings.Protocol != nil && *settings.Protocol != old.Protocol {
 		return nil, cmq.ErrProtocol
 	}
@@ -151,8 +156,8 @@ func (s *State) setSubscription(c *SetSubscription) Result {
 	sub.Modified = s.nowTime()
 	s.subscriptions.Set(sub.ID, sub)
 	if old.Push.DeadLetter != sub.Push.DeadLetter {
-		s.unmourn(old)
-		s.mourn(sub)
+		s.dropDeadLetterUser(old)
+		s.addDeadLetterUser(sub)
 	}
 	if old.ShardAttributes(topic) != sub.ShardAttributes(topic) || !old.Subscriber(topic).Equal(sub.Subscriber(topic)) {
 		s.changeShard(cmq.Shard{ID: sub.ID.Shard(), Set: topic.Set}, sub.Version)
@@ -174,12 +179,13 @@ func (s *State) unsubscribe(c *Unsubscribe) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	gone := *sub
-	gone.Version++
+	deleted := *sub
+	deleted.Version++
 	s.removeSubscription(sub)
 	id := cmq.QueueID(sub.ID)
 	s.graves.Set(id, &Grave{Queue: id, Topic: topic.ID, Owner: sub.Owner, Name: sub.Name, Deleted: s.nowTime(), Shards: 1})
-	s.tasks.Set(sub.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: gone.Version})
+	s.tasks.Set(sub.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: deleted.Version})
+	s.bury(&cmq.Buried{ID: id, Account: sub.Owner, Topic: topic.Name, Subscription: sub.Name})
 	s.changed()
-	return Result{Topic: topic, Subscription: &gone}
+	return Result{Topic: topic, Subscription: &deleted}
 }

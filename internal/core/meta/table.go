@@ -26,10 +26,9 @@ func (t *Table) Level() cmq.Level { return t.level }
 // Queue finds a queue by its owner and its name in any case; nil: there is none.
 func (t *Table) Queue(owner, name string) *cmq.Queue { return t.find(owner, name) }
 
-// QueueByID finds a queue by its number; nil: there is none.
+// QueueByID finds a queue by its number, or a ledger; nil: there is none.
 func (t *Table) QueueByID(id cmq.QueueID) *cmq.Queue {
-	q, _ := t.queues.Get(id)
-	return q
+	return t.byID(id)
 }
 
 // Queues lists the owner's queues by creation time, then by name.
@@ -118,6 +117,12 @@ func (t *Table) Subscriptions(topic cmq.TopicID) []*cmq.Subscription {
 	return list
 }
 
+// Deleted tells whether there was a queue, topic or subscription to which the shard belonged, and is none any more.
+func (t *Table) Deleted(shard cmq.ShardID) bool {
+	id := shard.Queue()
+	return id < t.nextQueue && t.QueueByID(id) == nil && t.TopicByID(cmq.TopicID(id)) == nil && t.SubscriptionByShard(shard) == nil
+}
+
 // AllSubscriptions lists the subscriptions of all topics by number.
 func (t *Table) AllSubscriptions() []*cmq.Subscription { return t.subscriptions.Values() }
 
@@ -174,7 +179,7 @@ func (t *Table) Tasks() []Task {
 	list := make([]Task, 0, t.tasks.Len())
 	t.tasks.Scan(func(shard cmq.ShardID, pending task) bool {
 		task := Task{Kind: pending.Kind, Shard: shard, Set: pending.Set, Version: pending.Version}
-		if q, ok := t.queues.Get(shard.Queue()); ok {
+		if q := t.byID(shard.Queue()); q != nil {
 			task.Attributes = q.Attributes.ShardAttributes
 		}
 		if sub := t.SubscriptionByShard(shard); sub != nil {

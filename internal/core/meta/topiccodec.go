@@ -30,17 +30,21 @@ func subscription(f *form, s *cmq.Subscription) {
 	text(f, &s.Format)
 	texts(f, &s.Tags)
 	texts(f, &s.Keys)
-	push(f, &s.Push)
+	more := len(s.Headers) > 0
+	push(f, &s.Push, &more)
 	unsigned(f, &s.Version)
 	moment(f, &s.Created)
-	moment(f, &s.Modified)
+	if moment(f, &s.Modified); more {
+		texts(f, &s.Headers)
+	}
 }
 
-func push(f *form, a *cmq.PushAttributes) {
+// push lists the attributes and, in a bit that was free, whether the subscription has more than release 0.1.0 knew.
+func push(f *form, a *cmq.PushAttributes, more *bool) {
 	text(f, &a.Secret)
 	small(f, &a.Rate)
 	small(f, &a.Concurrency)
-	f.Bool(&a.Ordered)
+	f.BoolAnd(&a.Ordered, more)
 	f.Bool(&a.Paused)
 	unsigned(f, &a.DeadLetter)
 	longText(f, &a.CA, maxCertificates)

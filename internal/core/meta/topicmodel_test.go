@@ -21,6 +21,7 @@ const (
 type modelTopic struct {
 	id          cmq.TopicID
 	owner, name string
+	creator     string
 	set         cmq.SetID
 	filter      cmq.FilterType
 	size        int64
@@ -114,7 +115,7 @@ func (m *model) createTopic(c *CreateTopic, now int64) *cmq.Error {
 	case count >= maxModelTopics:
 		return cmq.ErrTopicLimit
 	}
-	topic := &modelTopic{owner: c.Owner, name: c.Name, set: m.emptiest(), filter: 1, size: 65536, retention: 86400, version: 1, created: now, modified: now}
+	topic := &modelTopic{owner: c.Owner, name: c.Name, creator: m.creator(c.Owner), set: m.emptiest(), filter: 1, size: 65536, retention: 86400, version: 1, created: now, modified: now}
 	if c.Settings.Filter != nil {
 		topic.filter = *c.Settings.Filter
 	}
@@ -280,7 +281,7 @@ func (m *model) describeTopics(owner string) (list []string) {
 		if topic.owner != owner {
 			continue
 		}
-		list = append(list, fmt.Sprint(topic.id, topic.name, topic.set, topic.filter, topic.size, topic.retention, topic.version, topic.created, topic.modified))
+		list = append(list, fmt.Sprint(topic.id, topic.name, topic.creator, topic.set, topic.filter, topic.size, topic.retention, topic.version, topic.created, topic.modified))
 		subs := slices.Clone(topic.subs)
 		slices.SortFunc(subs, func(a, b *modelSubscription) int {
 			return cmp.Or(cmp.Compare(a.created, b.created), cmp.Compare(strings.ToLower(a.name), strings.ToLower(b.name)))
@@ -298,7 +299,7 @@ func (m *model) describeTopics(owner string) (list []string) {
 
 func describeTopics(t *Table, owner string) (list []string) {
 	for _, topic := range t.Topics(owner) {
-		list = append(list, fmt.Sprint(topic.ID, topic.Name, topic.Set, topic.Filter, int64(topic.MaxMsgSize), int64(topic.MsgRetention/time.Second),
+		list = append(list, fmt.Sprint(topic.ID, topic.Name, topic.Creator, topic.Set, topic.Filter, int64(topic.MaxMsgSize), int64(topic.MsgRetention/time.Second),
 			topic.Version, topic.Created.UnixMilli(), topic.Modified.UnixMilli()))
 		for _, s := range t.Subscriptions(topic.ID) {
 			list = append(list, fmt.Sprint(s.ID, s.Topic, s.Name, s.Protocol, s.Endpoint, s.Strategy, s.Tags, s.Keys, s.Push.Ordered, s.Push.Agent, s.Push.DeadLetter,

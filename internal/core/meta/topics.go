@@ -49,9 +49,9 @@ func (s *State) planTopic(c *CreateTopic) (*cmq.Topic, *cmq.Error) {
 		return nil, cmq.ErrTopicName
 	case !validOwner(c.Owner):
 		return nil, cmq.ErrParameters
-	case s.findTopic(c.Owner, c.Name) != nil:
+	case s.findTopic(c.Owner, c.Name) != nil || s.Share(c.Owner, true, c.Name) != nil:
 		return nil, cmq.ErrTopicExists
-	case lenOf(s.topicsOf, c.Owner) >= s.maxTopics:
+	case lenOf(s.topicsOf, c.Owner) >= orDefault(s.quotasOfAccount(c.Owner).Topics, s.maxTopics):
 		return nil, cmq.ErrTopicLimit
 	}
 	if err := checkTopicSettings(&c.Settings); err != nil {
@@ -62,7 +62,7 @@ func (s *State) planTopic(c *CreateTopic) (*cmq.Topic, *cmq.Error) {
 		return nil, cmq.ErrInternal
 	}
 	topic := &cmq.Topic{
-		ID: cmq.TopicID(s.nextQueue), Name: c.Name, Owner: c.Owner, Set: place[0].Set, Filter: cmq.FilterTags,
+		ID: cmq.TopicID(s.nextQueue), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Set: place[0].Set, Filter: cmq.FilterTags,
 		MaxMsgSize: cmq.DefaultQueueAttributes().MaxMsgSize, MsgRetention: cmq.DefaultTopicRetention,
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
 	}
@@ -121,6 +121,8 @@ func (s *State) deleteTopic(c *DeleteTopic) Result {
 		return Result{Err: cmq.ErrTopicInUse}
 	}
 	s.removeTopic(topic)
+	s.bury(&cmq.Buried{ID: cmq.QueueID(topic.ID), Account: topic.Owner, Topic: topic.Name})
+	s.endShares(topic.Owner, topic.Name, true)
 	s.changed()
 	return Result{Topic: topic}
 }

@@ -234,12 +234,23 @@ func TestTasksOfASubscription(t *testing.T) {
 	require.Equal(t, time.UnixMilli(start+1).UTC(), s.Table().SubscriptionByShard(shard).Modified)
 	done(5)
 
-	gone := s.Apply(&Unsubscribe{owner, "news", "reader"}, start+4).Subscription
-	require.Equal(t, Task{Kind: DropShard, Shard: shard, Set: topic.Set, Version: gone.Version}, only())
+	byHeader := cmq.SubscriptionSettings{Headers: ptr([]string{"tenant=north"})}
+	require.Equal(t, cmq.ErrNotYet, s.Apply(&SetSubscription{owner, "news", "reader", byHeader}, start+4).Err, "release 0.1.0 could not read it")
+	require.Nil(t, s.Apply(&Raise{cmq.HasHeaders}, start+4).Err)
+	require.Equal(t, cmq.ErrHeaderFilter, s.Apply(&SetSubscription{owner, "news", "reader", cmq.SubscriptionSettings{Headers: ptr([]string{"="})}}, start+4).Err)
+	set(byHeader)
+	require.Equal(t, *byHeader.Headers, only().Subscriber.Headers)
+	image, err := DecodeState(s.Encode())
+	require.NoError(t, err)
+	require.Equal(t, *byHeader.Headers, image.Table().SubscriptionByShard(shard).Headers)
+	done(6)
+
+	deleted := s.Apply(&Unsubscribe{owner, "news", "reader"}, start+4).Subscription
+	require.Equal(t, Task{Kind: DropShard, Shard: shard, Set: topic.Set, Version: deleted.Version}, only())
 	require.Nil(t, s.Table().SubscriptionByShard(shard))
 	require.Nil(t, s.Table().SubscriptionByShard(dead.Shards[0].ID))
 	require.Equal(t, []*Grave{{Queue: cmq.QueueID(sub.ID), Topic: topic.ID, Owner: owner, Name: "reader", Deleted: time.UnixMilli(start + 4).UTC(), Shards: 1}}, s.Table().Graves())
-	done(gone.Version)
+	done(deleted.Version)
 	require.Empty(t, s.Table().Tasks())
 	require.Empty(t, s.Table().Graves())
 }

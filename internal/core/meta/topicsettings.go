@@ -26,6 +26,7 @@ func subscriptionSettings(f *form, s *cmq.SubscriptionSettings) {
 	option(&o, &s.DeadLetter, text)
 	option(&o, &s.CA, func(f *form, v *string) { longText(f, v, maxCertificates) })
 	option(&o, &s.Agent, text)
+	option(&o, &s.Headers, texts)
 }
 
 // checkTopicSettings refuses what no door lets through and what would overflow here.
@@ -56,6 +57,8 @@ func checkSubscriptionSettings(s *cmq.SubscriptionSettings) *cmq.Error {
 		return cmq.ErrFilterTags
 	case s.Keys != nil && len(*s.Keys) > limits.BindingKeys:
 		return cmq.ErrBindingKeys
+	case s.Headers != nil && cmq.CheckHeaderFilter(*s.Headers) != nil:
+		return cmq.ErrHeaderFilter
 	case s.Rate != nil && (*s.Rate < 0 || *s.Rate > maxSeconds):
 		return cmq.ErrParameterRange("rate")
 	case s.Concurrency != nil && (*s.Concurrency < 0 || *s.Concurrency > maxSeconds):

@@ -23,7 +23,7 @@ import (
 //	n, n × half                 the prepared ones, by id
 //	opened, uses, n, n × session  by id; if none was ever opened: 0
 //
-//	lane    due, low, floor-low, age-low (two's complement), cursor-floor, tail-cursor, skip, gone
+//	lane    due, low, floor-low, age-low (two's complement), cursor-floor, tail-cursor, skip, purged
 //	spans   n, n × (lo - end of the one before, length)
 //	flight  counter, lane, seq, deadline, first, count
 //	run     lane, seq, n, count, first
@@ -95,7 +95,7 @@ func appendRun(b []byte, r run) []byte {
 
 func appendLane(b []byte, l *lane) []byte {
 	b = appendNumbers(b, uint64(l.due), l.low, l.floor-l.low, l.age-l.low, l.cursor-l.floor, l.tail-l.cursor)
-	return appendSpans(appendSpans(b, l.skip()), l.gone())
+	return appendSpans(appendSpans(b, l.skip()), l.purged())
 }
 
 func appendSpans(b []byte, s spans) []byte {
@@ -211,7 +211,7 @@ func (s *Shard) readFlights(r *codec.Reader) {
 		}
 		last = f.counter
 		s.enlist(r, run{lane: f.lane, seq: f.seq, n: 1})
-		s.fly(f)
+		s.addFlight(f)
 	}
 }
 
@@ -286,8 +286,8 @@ func (s *Shard) sound() bool {
 	}
 	for i, l := range lanes {
 		live := newSpans(used[i])
-		if live.n != l.live || union(live, l.gone()).n != live.n+l.gone().n ||
-			union(live, l.gone()).from(l.cursor).minus(l.skip()).n != 0 || l.tail > s.sent {
+		if live.n != l.live || union(live, l.purged()).n != live.n+l.purged().n ||
+			union(live, l.purged()).from(l.cursor).minus(l.skip()).n != 0 || l.tail > s.sent {
 			return false
 		}
 	}

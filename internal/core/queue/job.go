@@ -73,16 +73,16 @@ func (s *Shard) SteerJob(id uint64, state cmq.JobState) *cmq.Error {
 // Pick carries out a piece of the job: of the positions that were chosen, those leave whose messages can be received, or could if they
 // were due. What somebody has received meanwhile stays his. It gives how many left. The error is ErrNoJob if the job does not run or is
 // not where whoever chose thought it was; then nothing changes.
-func (s *Shard) Pick(op *command.Op) (n int, err *cmq.Error) {
+func (s *Shard) Pick(c *command.Pick) (n int, err *cmq.Error) {
 	j := s.job
-	if j == nil || j.ID != op.Number || j.State != cmq.JobRuns || j.Next != op.Place {
+	if j == nil || j.ID != c.ID || j.State != cmq.JobRuns || j.Next != c.Place {
 		return 0, cmq.ErrNoJob
 	}
 	taken := uint64(0)
-	for _, p := range op.Picked {
+	for _, p := range c.Picked {
 		taken += s.pick(p)
 	}
-	j.Next, j.Looked, j.Taken = op.Next, j.Looked+op.Looked, j.Taken+taken
+	j.Next, j.Looked, j.Taken = c.Next, j.Looked+c.Looked, j.Taken+taken
 	return int(taken), nil
 }
 
@@ -122,12 +122,19 @@ func (s *Shard) pick(p command.Picked) (n uint64) {
 	return n + fresh.n
 }
 
-// TakeBack returns what a job moves, and is numbered below number, to those that can be received here: its queue is gone.
-func (s *Shard) TakeBack(number uint64) (n int) {
+// TakeBack returns what a job moves, and is numbered below number, to those that can be received here: its queue is gone. The job has not taken
+// them then, and gets the state, unless that is 0 or it ended for another reason.
+func (s *Shard) TakeBack(number uint64, state cmq.JobState) (n int) {
 	s.dead.takeBack(number, func(to cmq.QueueID) bool { return to != 0 }, func(r run) {
 		s.returned.add(r)
 		n += int(r.n)
 	})
+	if j := s.job; j != nil && n > 0 { // there is no newer one while its messages are on their way
+		j.Taken -= min(j.Taken, uint64(n))
+		if state != 0 && (!j.State.Over() || j.State == cmq.JobDone) {
+			j.State = state
+		}
+	}
 	return n
 }
 

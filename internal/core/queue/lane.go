@@ -4,7 +4,7 @@ package queue
 // messages sent without delay, every other lane the messages that fall due at one moment.
 //
 // Invariants: low ≤ floor ≤ cursor ≤ tail and age ≤ tail; skip lies in [cursor, tail) and does not begin
-// at cursor; gone lies in [floor, tail) and, above the cursor, within skip.
+// at cursor; purged lies in [floor, tail) and, above the cursor, within skip.
 type lane struct {
 	due    int64  // Unix milliseconds; 0: the main lane
 	low    uint64 // retention floor: below it every message is gone, whatever it was
@@ -23,8 +23,8 @@ type lane struct {
 // holes are the positions of a lane that are not what the marks say. They are never changed in place, so copies of
 // a lane may share them.
 type holes struct {
-	skip spans // positions the cursor passes over: they were in use when a rewind moved it back
-	gone spans // positions at or above floor that no rewind brings back: deleted while nothing could be, or moved away
+	skip   spans // positions the cursor passes over: they were in use when a rewind moved it back
+	purged spans // positions at or above floor that no rewind brings back: deleted while nothing could be, or moved away
 }
 
 func (l *lane) skip() spans {
@@ -34,20 +34,20 @@ func (l *lane) skip() spans {
 	return l.holes.skip
 }
 
-func (l *lane) gone() spans {
+func (l *lane) purged() spans {
 	if l.holes == nil {
 		return spans{}
 	}
-	return l.holes.gone
+	return l.holes.purged
 }
 
-func (l *lane) setSkip(s spans) { l.setHoles(s, l.gone()) }
+func (l *lane) setSkip(s spans) { l.setHoles(s, l.purged()) }
 
-func (l *lane) setGone(s spans) { l.setHoles(l.skip(), s) }
+func (l *lane) setPurged(s spans) { l.setHoles(l.skip(), s) }
 
-func (l *lane) setHoles(skip, gone spans) {
-	if l.holes = nil; len(skip.list)+len(gone.list) > 0 {
-		l.holes = &holes{skip: skip, gone: gone}
+func (l *lane) setHoles(skip, purged spans) {
+	if l.holes = nil; len(skip.list)+len(purged.list) > 0 {
+		l.holes = &holes{skip: skip, purged: purged}
 	}
 }
 
@@ -56,7 +56,7 @@ func (l *lane) pending() uint64 { return l.tail - l.cursor - l.skip().n }
 
 // deleted counts the positions at or above floor that are deleted and can be brought back.
 func (l *lane) deleted() uint64 {
-	return l.cursor - l.floor + l.skip().n - (l.live - l.under) - l.gone().n
+	return l.cursor - l.floor + l.skip().n - (l.live - l.under) - l.purged().n
 }
 
 // seek moves the cursor to at or, where that is to be passed over, behind it.

@@ -39,7 +39,7 @@ func (s *Shard) liveOf(l *lane, listed []run) spans {
 	}
 	used := newSpans(list)
 	if s.rewinds() {
-		return union(used, newSpans([]span{{l.floor, l.tail}}).minus(l.gone()))
+		return union(used, newSpans([]span{{l.floor, l.tail}}).minus(l.purged()))
 	}
 	return union(used, newSpans([]span{{l.cursor, l.tail}}).minus(l.skip()))
 }
@@ -73,7 +73,7 @@ func (s *Shard) Numbers() [16]uint64 {
 	l := &s.main
 	opened, uses := s.sessions.numbers()
 	return [...]uint64{
-		l.low, l.floor, l.age, l.cursor, l.tail, l.skip().n + l.gone().n<<32, s.sent, s.counter,
+		l.low, l.floor, l.age, l.cursor, l.tail, l.skip().n + l.purged().n<<32, s.sent, s.counter,
 		uint64(s.flights.len()), s.returned.n, s.dead.len() + s.dead.number()<<32, s.delayed.total(),
 		uint64(s.HeldCount()), uint64(s.NextAsk()), opened, uses,
 	}

@@ -100,14 +100,14 @@ func (s *Shard) hand(turns bool, now, deadline int64, n uint64, out []Delivery) 
 		case turns && s.counter%2 == 0 && s.fresh() > 0:
 			out = s.handNew(turns, now, deadline, 1, out)
 		default:
-			out = append(out, s.deliver(s.comeBack(now), deadline))
+			out = append(out, s.deliver(s.nextReturned(now), deadline))
 		}
 	}
 	return out
 }
 
-// comeBack takes the next message that was received before.
-func (s *Shard) comeBack(now int64) run {
+// nextReturned takes the next message that was received before.
+func (s *Shard) nextReturned(now int64) run {
 	r := s.returned.pop()
 	if r.first == 0 {
 		r.first = now
@@ -141,15 +141,15 @@ func (s *Shard) handNew(turns bool, now, deadline int64, n uint64, out []Deliver
 func (s *Shard) deliver(r run, deadline int64) Delivery {
 	s.counter++
 	f := flight{counter: s.counter, seq: r.seq, lane: r.lane, deadline: deadline, first: r.first, count: r.count + 1}
-	s.fly(f)
+	s.addFlight(f)
 	return Delivery{
 		Lane: f.lane, Seq: f.seq, Handle: cmq.NewHandle(s.ordinal, f.counter),
 		Count: int(f.count), First: f.first, Deadline: f.deadline,
 	}
 }
 
-// fly puts a message into the in-flight table.
-func (s *Shard) fly(f flight) {
+// addFlight puts a message into the in-flight table.
+func (s *Shard) addFlight(f flight) {
 	if s.flights == nil {
 		s.flights = &flights{}
 	}
@@ -255,11 +255,11 @@ func (s *Shard) Clear() {
 	t := s.main.tail
 	s.main = lane{low: t, floor: t, age: t, cursor: t, tail: t}
 	s.delayed, s.flights, s.returned, s.prepared = nil, nil, returned{}, nil
-	s.noneDead()
+	s.clearDead()
 }
 
-// noneDead empties the dead list; its numbers go on.
-func (s *Shard) noneDead() {
+// clearDead empties the dead list; its numbers go on.
+func (s *Shard) clearDead() {
 	if s.dead != nil {
 		s.dead = &deadList{next: s.dead.next}
 	}
@@ -285,7 +285,7 @@ func (s *Shard) Forget(number uint64) {
 			for ; i < len(arrived) && arrived[i].lane == l.due; i++ {
 				list = append(list, span{max(arrived[i].seq, l.floor), arrived[i].seq + arrived[i].n})
 			}
-			l.setGone(l.gone().with(newSpans(list)))
+			l.setPurged(l.purged().with(newSpans(list)))
 		}
 	}
 	for _, r := range arrived {

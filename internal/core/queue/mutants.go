@@ -17,8 +17,8 @@ func (s *Shard) ForgetLocks() {
 	s.now = now
 }
 
-// DeleteAlone deletes by handle on this replica only, as the mutant DeleteNotReplicated wants it.
-func (s *Shard) DeleteAlone(h cmq.Handle) *cmq.Error {
+// DeleteLocally deletes by handle on this replica only, as the mutant DeleteNotReplicated wants it.
+func (s *Shard) DeleteLocally(h cmq.Handle) *cmq.Error {
 	f, ok := s.take(h)
 	if !ok {
 		return cmq.ErrHandleInvalid

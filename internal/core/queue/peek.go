@@ -320,7 +320,7 @@ func (w *stretch) unlisted(l *lane, listed []Seen) []Seen {
 		w.addSpans(l, fresh, Seen{State: state, Until: until})
 	}
 	if v.has(cmq.StateDeleted) && v.rewinds {
-		kept := newSpans([]span{{l.floor, l.tail}}).minus(l.gone()).minus(fresh).minus(newSpans(own))
+		kept := newSpans([]span{{l.floor, l.tail}}).minus(l.purged()).minus(fresh).minus(newSpans(own))
 		w.addSpans(l, kept, Seen{State: cmq.StateDeleted})
 	}
 	return listed

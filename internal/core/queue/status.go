@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/delay"
+	"github.com/opencmq/cmq/internal/core/meter"
 )
 
 // Status counts the shard's messages as they are at now, which must not be before the last operation.
@@ -266,4 +267,10 @@ func (s *Shard) info(l *lane) LaneInfo {
 		i.Passed += l.deleted()
 	}
 	return i
+}
+
+// Stock counts the messages that nobody has received, or as if nobody had since a rewind, and the others.
+func (s *Shard) Stock() meter.Stock {
+	waiting := s.main.pending() + s.delayed.total()
+	return meter.Stock{Waiting: waiting, Taken: s.heap() - waiting}
 }

@@ -300,8 +300,8 @@ func TestDeadMessagesCostTheSameEach(t *testing.T) {
 			s.Forget(i + 4)
 		}
 		runtime.ReadMemStats(&after)
-		if gone := s.main.gone(); gone.n != n || uint64(len(gone.list)) != n || s.main.deleted() != n || s.main.live != 0 {
-			t.Fatalf("%d are gone in %d spans, %d can be brought back", gone.n, len(gone.list), s.main.deleted())
+		if purged := s.main.purged(); purged.n != n || uint64(len(purged.list)) != n || s.main.deleted() != n || s.main.live != 0 {
+			t.Fatalf("%d are purged in %d spans, %d can be brought back", purged.n, len(purged.list), s.main.deleted())
 		}
 		return after.TotalAlloc - before.TotalAlloc
 	}

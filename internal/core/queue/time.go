@@ -29,7 +29,7 @@ func (s *Shard) rewind(l *lane, to uint64) {
 	}
 	before := l.pending()
 	kept := l.skip().minus(l.skip().from(to))
-	l.setSkip(union(kept, s.used(l, to), l.gone().from(to)))
+	l.setSkip(union(kept, s.used(l, to), l.purged().from(to)))
 	l.seek(min(l.cursor, to))
 	s.changed(l, before)
 	if s.ages() {
@@ -111,7 +111,7 @@ func (s *Shard) raiseFloor(l *lane, floor uint64) {
 	}
 	l.floor = floor
 	if l.holes != nil {
-		l.setGone(l.gone().from(floor))
+		l.setPurged(l.purged().from(floor))
 	}
 	if l.live == 0 || l.oldest >= floor {
 		return
@@ -155,7 +155,7 @@ func (s *Shard) pass(l *lane, limit uint64) {
 func (s *Shard) Set(a cmq.ShardAttributes) {
 	s.Adjust(a)
 	if a.DeadLetter.Queue == 0 {
-		s.revive()
+		s.returnDead()
 	}
 }
 
@@ -174,7 +174,7 @@ func (s *Shard) Adjust(a cmq.ShardAttributes) {
 	switch {
 	case old.Rewind <= 0 && a.Rewind > 0:
 		for _, l := range s.opened() {
-			l.setGone(union(l.gone(), l.skip().minus(s.used(l, l.cursor))))
+			l.setPurged(union(l.purged(), l.skip().minus(s.used(l, l.cursor))))
 			s.raiseFloor(l, l.cursor)
 		}
 	case old.Rewind > 0 && a.Rewind <= 0:
@@ -187,7 +187,7 @@ func (s *Shard) Adjust(a cmq.ShardAttributes) {
 	}
 }
 
-// revive returns all dead messages to the living. What a job moves goes on.
-func (s *Shard) revive() {
+// returnDead returns all dead messages to the living. What a job moves goes on.
+func (s *Shard) returnDead() {
 	s.dead.takeBack(s.dead.number(), func(to cmq.QueueID) bool { return to == 0 }, s.returned.add)
 }

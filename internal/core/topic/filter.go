@@ -11,11 +11,13 @@ type Filter struct {
 	by   cmq.FilterType
 	tags []string
 	keys []binding
+
+	headers []header
 }
 
 // NewFilter makes the filter of a subscription.
 func NewFilter(s *cmq.Subscriber) *Filter {
-	f := &Filter{by: s.Filter, tags: slices.Clone(s.Tags)}
+	f := &Filter{by: s.Filter, tags: slices.Clone(s.Tags), headers: headers(s.Headers)}
 	if f.by == cmq.FilterKeys {
 		for _, key := range s.Keys {
 			f.keys = append(f.keys, bind(key))
@@ -24,7 +26,7 @@ func NewFilter(s *cmq.Subscriber) *Filter {
 	return f
 }
 
-// Match reports whether the message is for the subscription.
+// Match reports whether the message is for the subscription, by its tags or key.
 //
 // With FilterKeys one of the binding keys must match; a subscription without any gets nothing. Otherwise tags decide:
 // a subscription without tags gets every message, whatever binding keys it has; one with tags gets those messages that

@@ -65,6 +65,36 @@ func TestFilterLooksAtItsOwnKindOnly(t *testing.T) {
 	}
 }
 
+func TestHeaders(t *testing.T) {
+	for name, r := range map[string]struct {
+		filter  []string
+		headers string
+		want    bool
+	}{
+		"nothing wanted, nothing there":            {nil, "", true},
+		"nothing wanted":                           {nil, `{"a":"1"}`, true},
+		"the text is there":                        {[]string{"a=1"}, `{"a":"1","b":"2"}`, true},
+		"another text is there":                    {[]string{"a=1"}, `{"a":"2"}`, false},
+		"no header is there":                       {[]string{"a=1"}, "", false},
+		"names are compared without case":          {[]string{"Trace-ID=1"}, `{"trace-id":"1"}`, true},
+		"texts are compared with case":             {[]string{"a=x"}, `{"a":"X"}`, false},
+		"any text will do":                         {[]string{"a"}, `{"a":""}`, true},
+		"any text, and none is there":              {[]string{"a"}, `{"b":"1"}`, false},
+		"an empty text is one":                     {[]string{"a="}, `{"a":"1"}`, false},
+		"one of two texts":                         {[]string{"a=1", "a=2"}, `{"a":"2"}`, true},
+		"none of two texts":                        {[]string{"a=1", "A=2"}, `{"a":"3"}`, false},
+		"one of two names":                         {[]string{"a=1", "b=2"}, `{"a":"1"}`, false},
+		"both names":                               {[]string{"a=1", "b=2"}, `{"b":"2","a":"1"}`, true},
+		"a text with the sign between name and it": {[]string{"a=b=c"}, `{"a":"b=c"}`, true},
+		"a text beyond ASCII":                      {[]string{"a=订单"}, `{"a":"\u8ba2\u5355"}`, true},
+	} {
+		f := NewFilter(&cmq.Subscriber{Filter: cmq.FilterTags, Headers: r.filter})
+		if got := f.MatchHeaders(cmq.HeaderMap([]byte(r.headers))); got != r.want || f.ReadsHeaders() != (len(r.filter) > 0) {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
 func TestFilterKeepsNothingOfTheCaller(t *testing.T) {
 	s := cmq.Subscriber{Filter: cmq.FilterTags, Tags: []string{"a"}}
 	f := NewFilter(&s)

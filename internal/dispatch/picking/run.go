@@ -146,10 +146,13 @@ func (r *Run) look() Step {
 	return r.pick()
 }
 
-// Found says whether the queue is there; gone, that it never will be again. If neither is known, it has to be asked again.
-func (r *Run) Found(there, gone bool) Step {
-	if !there && !gone {
+// Found says whether the queue is there; deleted, that it never will be again. If neither is known, it has to be asked again.
+func (r *Run) Found(there, deleted bool) Step {
+	if !there && !deleted {
 		return r.fail(errUnknown)
+	}
+	if !there && r.pending == r.status.Order.To {
+		return r.steer(cmq.JobFailed)
 	}
 	r.homes[r.pending] = there
 	return r.look()

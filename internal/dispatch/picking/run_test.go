@@ -74,6 +74,15 @@ func TestDeadLettersGoHome(t *testing.T) {
 	require.Equal(t, "done", say(r.Answered(answer(status), nil)))
 }
 
+// TestTargetIsDeleted: the job does not go on to look at messages that have nowhere to go.
+func TestTargetIsDeleted(t *testing.T) {
+	r := Run{Set: 1, Shard: 9 << 7}
+	r.Begin()
+	r.Answered(answer(cmq.JobStatus{ID: 5, State: cmq.JobRuns, Made: 100, Tail: 7, Order: cmq.Order{To: 30}}), nil)
+	require.Equal(t, "find 30", say(r.Answered(messages(0, nil, 0, 0), nil)))
+	require.Equal(t, "state 6 of 5", say(r.Found(false, true)))
+}
+
 func TestWhatToDoNext(t *testing.T) {
 	for _, row := range []struct {
 		name   string

@@ -310,8 +310,8 @@ func bodies(prefix string, n int) (out []string) {
 	return out
 }
 
-// near wants each time to be within a second of the other list's.
-func near(t *testing.T, want, got []time.Duration) {
+// sameTimes wants each time to be within a second of the other list's.
+func sameTimes(t *testing.T, want, got []time.Duration) {
 	t.Helper()
 	require.Len(t, got, len(want))
 	for i := range want {

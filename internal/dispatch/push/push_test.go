@@ -60,7 +60,7 @@ func TestAWholeDay(t *testing.T) {
 		r.pass(86014 * time.Second)
 		require.Len(t, r.shard(id).messages, 1, "nothing is dropped before its schedule ends")
 		r.pass(386 * time.Second)
-		near(t, exponential(177), e.of("m"))
+		sameTimes(t, exponential(177), e.of("m"))
 		require.Empty(t, r.shard(id).messages)
 		require.EqualValues(t, 1, r.Stats().GivenUp.Load())
 		require.EqualValues(t, 177, r.Stats().Failed.Load())
@@ -116,8 +116,8 @@ func TestOrderedWithGrowingPauses(t *testing.T) {
 		r.Update(r.outlets)
 		r.sets.publish(id, "a", "b")
 		r.pass(8 * time.Second)
-		near(t, exponential(4), e.of("a"))
-		near(t, []time.Duration{7 * time.Second}, e.of("b"))
+		sameTimes(t, exponential(4), e.of("a"))
+		sameTimes(t, []time.Duration{7 * time.Second}, e.of("b"))
 	})
 }
 
@@ -132,7 +132,7 @@ func TestRetryAfterMakesThePauseLonger(t *testing.T) {
 		r.Update(r.outlets)
 		r.sets.publish(id, "m")
 		r.pass(2 * time.Minute)
-		near(t, []time.Duration{0, time.Minute}, e.of("m"))
+		sameTimes(t, []time.Duration{0, time.Minute}, e.of("m"))
 	})
 }
 
@@ -269,7 +269,7 @@ func TestAnotherLeaderGoesOn(t *testing.T) {
 		other := r.dispatcher()
 		other.Update(r.outlets)
 		r.pass(1000 * time.Second)
-		near(t, exponential(11), e.of("m"))
+		sameTimes(t, exponential(11), e.of("m"))
 		for i, s := range e.seen {
 			require.Equal(t, i+1, s.try)
 		}

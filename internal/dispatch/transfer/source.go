@@ -43,7 +43,7 @@ var (
 
 // Destination is the shard of a queue that takes messages from elsewhere.
 type Destination struct {
-	Gone       bool // there is no such queue any more; the rest does not count
+	Deleted    bool // there is no such queue any more; the rest does not count
 	Set        cmq.SetID
 	Shard      cmq.ShardID
 	MaxMsgSize int // of the queue, in bytes
@@ -148,7 +148,7 @@ func (s *Source) listed(reply *cmq.Reply) Step {
 // Found says where the target is; ok is false if that is not known, or nothing is to be delivered to it now.
 func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	switch {
-	case s.deaths.Moved && to.Gone:
+	case s.deaths.Moved && to.Deleted:
 		return s.takeBack()
 	case !ok:
 		return s.fail(ErrNoTarget)
@@ -260,7 +260,7 @@ func transfer(from, to cmq.ShardID, dead *cmq.Reply, listed *cmq.DeadListed) cmq
 	return cmq.Request{Shard: to, Call: call}
 }
 
-// stays is what a message keeps when a job moves it to a queue: where it died, unless it comes back there, or else when it was sent.
+// stays is what a message keeps when a job moves it to a queue: when it was sent, and where it died unless it comes back there.
 func stays(msg *cmq.Message, to cmq.QueueID) cmq.Source {
 	switch {
 	case msg.Source == nil:
@@ -268,7 +268,9 @@ func stays(msg *cmq.Message, to cmq.QueueID) cmq.Source {
 	case msg.Source.Queue == to:
 		return cmq.Source{Enqueued: msg.Source.Enqueued}
 	}
-	return *msg.Source
+	s := *msg.Source
+	s.Since = msg.Enqueued
+	return s
 }
 
 // move is the request that makes messages those of a queue on the same set.

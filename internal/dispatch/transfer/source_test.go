@@ -62,15 +62,16 @@ func TestMoved(t *testing.T) {
 	list.Messages[0].Enqueued = start
 	list.Messages[1].Source = &cmq.Source{Queue: 9, Enqueued: died, DequeueCount: 3}
 	list.Messages[2].Source = &cmq.Source{Queue: 8, Enqueued: died, DequeueCount: 3}
+	list.Messages[2].Enqueued = start
 	s := Source{Set: 1, Shard: 5}
 	s.Begin()
 	require.Equal(t, "find 9", say(s.Answered(list, nil)))
 	step := s.Found(Destination{Set: 2, Shard: cmq.QueueID(9).Shard(0)}, true, start)
-	require.Equal(t, []cmq.Source{{Enqueued: start}, {Enqueued: died}, {Queue: 8, Enqueued: died, DequeueCount: 3}}, step.Request.Call.(*cmq.Transfer).Sources)
+	require.Equal(t, []cmq.Source{{Enqueued: start}, {Enqueued: died}, {Queue: 8, Enqueued: died, DequeueCount: 3, Since: start}}, step.Request.Call.(*cmq.Transfer).Sources)
 	require.Equal(t, "rest 50ms news true", say(s.Answered(nil, cmq.ErrQueueNotExist)))
 	s.Rested(true)
 	s.Answered(list, nil)
-	step = s.Found(Destination{Gone: true}, false, start)
+	step = s.Found(Destination{Deleted: true}, false, start)
 	require.Equal(t, &cmq.Job{TakeBack: 10}, step.Request.Call)
 }
 

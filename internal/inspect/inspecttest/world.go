@@ -79,7 +79,7 @@ func New(t testing.TB, replicas ...cmq.NodeID) *World {
 		if shard == w.Work {
 			a.Rewind = time.Hour
 		}
-		w.Apply(command.Op{Kind: command.Open, Shard: shard, Version: 1, Attributes: a})
+		w.Apply(command.Op{Shard: shard, Call: &cmq.OpenShard{Version: 1, Attributes: a}})
 	}
 	t.Cleanup(w.Kill)
 	return w
@@ -169,24 +169,24 @@ func (w *World) Send(shard cmq.ShardID, n, size int) { w.SendLater(shard, n, siz
 // SendLater is Send with a delay.
 func (w *World) SendLater(shard cmq.ShardID, n, size int, delay time.Duration) {
 	w.t.Helper()
-	op := command.Op{Kind: command.Send, Shard: shard, Delay: delay.Milliseconds()}
+	send := &cmq.Send{Delay: delay}
 	for i := range n {
 		text := fmt.Sprintf("message %d of entry %d ", i, w.index+1)
-		op.Bodies = append(op.Bodies, []byte((text + strings.Repeat(".", size))[:size]))
+		send.Bodies = append(send.Bodies, []byte((text + strings.Repeat(".", size))[:size]))
 	}
-	w.Apply(op)
+	w.Apply(command.Op{Shard: shard, Call: send})
 }
 
 // Delete appends two entries that receive n messages and delete them.
 func (w *World) Delete(shard cmq.ShardID, n int) {
 	w.t.Helper()
-	w.Apply(command.Op{Kind: command.Receive, Shard: shard, Max: n, Lock: 30_000})
-	op := command.Op{Kind: command.Delete, Shard: shard}
+	w.Apply(command.Op{Shard: shard, Call: &cmq.Receive{Max: n, Lock: 30 * time.Second}})
+	deletes := new(cmq.Delete)
 	for range n {
 		w.counters[shard]++
-		op.Handles = append(op.Handles, cmq.NewHandle(0, w.counters[shard]))
+		deletes.Handles = append(deletes.Handles, cmq.NewHandle(0, w.counters[shard]))
 	}
-	w.Apply(op)
+	w.Apply(command.Op{Shard: shard, Call: deletes})
 }
 
 // Image makes an image of the state and does what a node does behind one: segments leave the log, files in which little

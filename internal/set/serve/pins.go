@@ -4,13 +4,19 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/clock"
-	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set/fetch"
 	"github.com/opencmq/cmq/internal/store"
 )
 
-// Pins keep an image, its files and the messages it needs for the replicas that fetch it, each the one it asked for last.
-type Pins map[cmq.NodeID]*Pin
+// Pins keep an image and its files for those who fetch it, each the one it asked for last.
+type Pins map[Who]*Pin
+
+// Who fetches an image: a replica, by its node, or somebody with a number that no node has, who makes a backup. For that one the messages are kept,
+// too: it does not follow the set, which goes on deleting them.
+type Who uint64
+
+// Outside reports whether it is no replica..
+func (w Who) Outside() bool { return w >= 1<<63 }
 
 // Pin is one of them.
 type Pin struct {
@@ -22,7 +28,7 @@ type Pin struct {
 }
 
 // Keep keeps it instead of what was kept for the replica.
-func (p *Pins) Keep(who cmq.NodeID, x *Pin, now clock.Reading) {
+func (p *Pins) Keep(who Who, x *Pin, now clock.Reading) {
 	if *p == nil {
 		*p = make(Pins)
 	}
@@ -34,14 +40,14 @@ func (p *Pins) Keep(who cmq.NodeID, x *Pin, now clock.Reading) {
 }
 
 // Heard notes that the replica still asks.
-func (p Pins) Heard(who cmq.NodeID, now clock.Reading) {
+func (p Pins) Heard(who Who, now clock.Reading) {
 	if x := p[who]; x != nil {
 		x.At = now.Mono
 	}
 }
 
 // Of is what is kept for a replica; nil if that is not the image it asks for.
-func (p Pins) Of(who cmq.NodeID, index uint64) *Pin {
+func (p Pins) Of(who Who, index uint64) *Pin {
 	if x := p[who]; x != nil && x.Index == index {
 		return x
 	}
@@ -52,6 +58,26 @@ func (p Pins) Of(who cmq.NodeID, index uint64) *Pin {
 func (p Pins) Expire(now clock.Reading) {
 	for who, x := range p {
 		if now.Mono-x.At > PinExpiry {
+			delete(p, who)
+			x.Release()
+		}
+	}
+}
+
+// Messages reports whether messages are kept that the set deletes.
+func (p Pins) Messages() bool {
+	for who := range p {
+		if who.Outside() {
+			return true
+		}
+	}
+	return false
+}
+
+// Free lets go what is kept for others than replicas: there is no room for it.
+func (p Pins) Free() {
+	for who, x := range p {
+		if who.Outside() {
 			delete(p, who)
 			x.Release()
 		}

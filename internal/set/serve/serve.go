@@ -102,7 +102,7 @@ func readMessages(st *store.Store, q *fetch.Request, a *fetch.Response) {
 		case err == nil:
 			a.Messages = append(a.Messages, m)
 			bytes += len(m.Body) + 64
-		case errors.Is(err, store.ErrGone), store.IsDamage(err):
+		case errors.Is(err, store.ErrMessageNotFound), store.IsDamage(err):
 		default:
 			a.Verdict = fetch.Retry // the disk cannot tell now
 			return

@@ -38,12 +38,12 @@ type calls struct {
 }
 
 type pendingCall struct {
-	l    *link
-	id   uint64
-	done func([]byte, error)
-	late func([]byte) // may be nil
-	sent atomic.Bool  // the writer has taken it: the peer may have seen it
-	gone bool         // cancelled, done was called; under calls.mu
+	l         *link
+	id        uint64
+	done      func([]byte, error)
+	late      func([]byte) // may be nil
+	sent      atomic.Bool  // the writer has taken it: the peer may have seen it
+	cancelled bool         // done was called; under calls.mu
 }
 
 // start registers the call and queues the request, under one lock, so that a call is either failed with its
@@ -94,10 +94,10 @@ func (l *link) giveUp() {
 func (c *calls) giveUp(p *pendingCall) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.gone || c.pending[p.id] != p {
+	if p.cancelled || c.pending[p.id] != p {
 		return false
 	}
-	p.gone = true
+	p.cancelled = true
 	return true
 }
 
@@ -146,7 +146,7 @@ func (l *link) drain() (taken []*pendingCall) {
 // failAll ends calls, without a lock: what hears of it may make the next call.
 func failAll(calls []*pendingCall, err error) {
 	for _, p := range calls {
-		if !p.gone {
+		if !p.cancelled {
 			p.done(nil, err)
 		}
 	}
@@ -162,7 +162,7 @@ func (l *link) replied(h header, payload []byte) error {
 	switch {
 	case p == nil:
 		return nil // the connection on which it was asked is another one
-	case p.gone:
+	case p.cancelled:
 		if h.flags == replyOK && p.late != nil {
 			p.late(body)
 		}

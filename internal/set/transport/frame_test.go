@@ -51,7 +51,7 @@ func TestFrameEndsEarly(t *testing.T) {
 	}
 }
 
-func TestLengthAloneCostsNoMemory(t *testing.T) {
+func TestLengthWithoutDataCostsNoMemory(t *testing.T) {
 	var head [headerSize]byte
 	binary.LittleEndian.PutUint32(head[:], maxFrame)
 	var before, after runtime.MemStats

@@ -3,6 +3,7 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -94,6 +95,20 @@ func (n *measure) entries(list []*raftpb.Entry) {
 		n.bytes(e.Data)
 	}
 }
+
+// Encode writes a request or a response as it travels between replicas, for those who ask them and are none.
+func Encode(m *set.Message) []byte {
+	var e encoder
+	o := outgoing{m: m}
+	_, copies := o.sizes()
+	e.room(copies)
+	e.message(o)
+	e.flush()
+	return slices.Concat(e.pieces...)
+}
+
+// Decode reads what Encode wrote. Bodies and parts of files alias it.
+func Decode(payload []byte) (set.Message, error) { return decodeMessage(payload) }
 
 // sizes are the payload's length and how much of it the encoder copies.
 func (o outgoing) sizes() (payload, copies int) {

@@ -45,9 +45,9 @@ type Config struct {
 	Listener net.Listener
 	// TooOld is told, each time, when another node says that this one's program does not know the level in force. May be nil.
 	TooOld func(error)
-	// Gone tells which nodes were taken out of the cluster, and Removed is told, each time, when another node says that this one was. May be nil.
-	Gone    func(cmq.NodeID) bool
-	Removed func()
+	// IsRemoved tells which nodes were taken out of the cluster, and Removed is told, each time, when another node says that this one was. May be nil.
+	IsRemoved func(cmq.NodeID) bool
+	Removed   func()
 	// LeftBehind is told, each time, when another node says that the cluster was recovered without this one. May be nil.
 	LeftBehind func()
 	// Asked answers the question of a node that belongs to no cluster yet, see Ask. Nil: such questions are refused.
@@ -234,7 +234,7 @@ func (t *Transport) Start(to cmq.NodeID, payload []byte, done func([]byte, error
 func (t *Transport) Belong(cluster uint64, self Self, former ...uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	own := membership{stamp: cluster, self: self, former: former, force: t.cfg.Force, removed: t.cfg.Gone}
+	own := membership{stamp: cluster, self: self, former: former, force: t.cfg.Force, removed: t.cfg.IsRemoved}
 	if old := t.own.Load(); old != nil {
 		own.force = old.force
 	}
@@ -309,7 +309,7 @@ func (t *Transport) SetPeers(addrs map[cmq.NodeID][]string) {
 		t.mu.Unlock()
 		return
 	}
-	gone := t.removeLocked(addrs)
+	stopped := t.removeLocked(addrs)
 	for id, addr := range addrs {
 		if id != t.cfg.Node && t.peers[id] == nil {
 			t.peers[id] = t.newPeer(id, addr)
@@ -317,21 +317,21 @@ func (t *Transport) SetPeers(addrs map[cmq.NodeID][]string) {
 	}
 	t.publishLocked()
 	t.mu.Unlock()
-	for _, p := range gone {
+	for _, p := range stopped {
 		p.wg.Wait()
 	}
 }
 
 // removeLocked stops the peers that are not in addrs and tells the others where they may be. The caller waits for those that are stopped.
 func (t *Transport) removeLocked(addrs map[cmq.NodeID][]string) []*peer {
-	var gone []*peer
+	var stopped []*peer
 	for id, p := range t.peers {
 		if list, stays := addrs[id]; stays {
 			p.move(list)
 			continue
 		}
 		p.cancel()
-		gone = append(gone, p)
+		stopped = append(stopped, p)
 		delete(t.peers, id)
 		for k := range kinds {
 			if c := t.accepted[incomingKey{id, k}]; c != nil {
@@ -339,7 +339,7 @@ func (t *Transport) removeLocked(addrs map[cmq.NodeID][]string) []*peer {
 			}
 		}
 	}
-	return gone
+	return stopped
 }
 
 func (t *Transport) newPeer(id cmq.NodeID, addrs []string) *peer {

@@ -561,7 +561,7 @@ func BenchmarkCall(b *testing.B) {
 	})
 }
 
-func BenchmarkCallAlone(b *testing.B) {
+func BenchmarkCallSequential(b *testing.B) {
 	a, _, _, _ := pair(b, nil)
 	payload := make([]byte, 1024)
 	b.ResetTimer()

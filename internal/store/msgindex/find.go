@@ -98,7 +98,7 @@ func (w *finder) inTables(tables []*table) bool {
 					ln.parts(func(runs []Run) bool {
 						// In a delayed lane entries rise.
 						for i := sort.Search(len(runs), func(i int) bool { return runs[i].Index >= w.index }); i < len(runs) && runs[i].Index == w.index; i++ {
-							if r := &runs[i]; w.has(r) && !w.fate.gone(r) {
+							if r := &runs[i]; w.has(r) && !w.fate.dropsRun(r) {
 								found, places = append(found, ln.key), append(places, r.Seq+uint64(w.slot-r.Slot))
 							}
 						}

@@ -90,9 +90,9 @@ func encodeImage(v *view, numbers []uint32) []byte {
 			b = u(b, uint64(e.lanes))
 			b = appendSource(b, lv.source(n))
 		}
-		b = u(b, uint64(len(lv.gone)))
+		b = u(b, uint64(len(lv.droppedShards)))
 		shard = 0
-		for _, s := range lv.gone {
+		for _, s := range lv.droppedShards {
 			b = u(b, s-shard)
 			shard = s
 		}
@@ -259,10 +259,10 @@ func (r *imageReader) level() *level {
 	shard = 0
 	for n := r.Count(1); n > 0 && !r.Bad(); n-- {
 		step := r.Uvarint()
-		if shard += step; step == 0 && len(lv.gone) > 0 || shard < step {
+		if shard += step; step == 0 && len(lv.droppedShards) > 0 || shard < step {
 			r.Fail()
 		}
-		lv.gone = append(lv.gone, shard)
+		lv.droppedShards = append(lv.droppedShards, shard)
 	}
 	if runs != lv.runs || lv.live > lv.runs {
 		r.Fail()

@@ -111,7 +111,7 @@ func (m *merge) fresh(k Key, fate fate) []*lane {
 	m.keys = m.keys[1:]
 	var lanes []*lane
 	for _, t := range m.f.tables {
-		if ln := t.lane(k); ln != nil && !fate.gone(ln.last()) {
+		if ln := t.lane(k); ln != nil && !fate.dropsRun(ln.last()) {
 			lanes = append(lanes, ln)
 		}
 	}
@@ -123,7 +123,7 @@ func eachFresh(lanes []*lane, from uint64, fate fate, f func(Run) error) (err er
 	for _, ln := range lanes {
 		ln.parts(func(runs []Run) bool {
 			for i := range runs {
-				if r := &runs[i]; r.end() > from && !fate.gone(r) {
+				if r := &runs[i]; r.end() > from && !fate.dropsRun(r) {
 					if err = f(*r); err != nil {
 						return false
 					}

@@ -64,16 +64,16 @@ func (m *merge) plan() {
 // without is a copy of the level that knows which shards have been dropped.
 func (lv *level) without(tables []*table) *level {
 	c := *lv
-	c.gone = slices.Clone(lv.gone)
+	c.droppedShards = slices.Clone(lv.droppedShards)
 	for _, t := range tables {
 		for shard := range t.dropped {
 			if lv.mayHave(shard) {
-				c.gone = append(c.gone, shard)
+				c.droppedShards = append(c.droppedShards, shard)
 			}
 		}
 	}
-	slices.Sort(c.gone)
-	c.gone = slices.Compact(c.gone)
+	slices.Sort(c.droppedShards)
+	c.droppedShards = slices.Compact(c.droppedShards)
 	return &c
 }
 

@@ -196,14 +196,14 @@ func TestTheLoopDoesNotTouchTheDisk(t *testing.T) {
 // A shard that is dropped has nothing at once, wherever it was; one that comes back has only what was added since.
 func TestDroppedShard(t *testing.T) {
 	w, _ := filled(t)
-	gone := needed{}
+	before := needed{}
 	for k, low := range w.low {
-		gone[k] = low
+		before[k] = low
 	}
 	w.freeze()
 	w.drop(1)
 	check := func() {
-		for k, low := range gone {
+		for k, low := range before {
 			if k.Shard != 1 {
 				continue
 			}

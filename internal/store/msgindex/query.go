@@ -61,11 +61,11 @@ func (l *Log) recentBefore(k Key, time int64) (seq uint64, found, any bool) {
 		if ln == nil {
 			continue
 		}
-		if fate.gone(ln.last()) {
+		if fate.dropsRun(ln.last()) {
 			break
 		}
 		any = any || ln.last().Time >= time
-		if r := ln.before(func(r *Run) bool { return r.Time >= time }); r != nil && !fate.gone(r) {
+		if r := ln.before(func(r *Run) bool { return r.Time >= time }); r != nil && !fate.dropsRun(r) {
 			return r.end(), true, any
 		}
 	}
@@ -113,10 +113,10 @@ func (l *Log) recent(k Key, seq uint64) (Run, bool) {
 	fate := fateOf(l.tables, k.Shard)
 	for _, t := range l.tables {
 		ln := t.lane(k)
-		if ln == nil || fate.gone(ln.last()) {
+		if ln == nil || fate.dropsRun(ln.last()) {
 			continue
 		}
-		if r := ln.find(func(r *Run) bool { return r.end() > seq && !fate.gone(r) }); r != nil {
+		if r := ln.find(func(r *Run) bool { return r.end() > seq && !fate.dropsRun(r) }); r != nil {
 			return *r, true
 		}
 	}
@@ -240,11 +240,11 @@ func (l *Log) recentRuns(k Key) (all [][]Run) {
 	fate := fateOf(l.tables, k.Shard)
 	for _, t := range l.tables {
 		ln := t.lane(k)
-		if ln == nil || fate.gone(ln.last()) {
+		if ln == nil || fate.dropsRun(ln.last()) {
 			continue
 		}
 		for _, runs := range ln.snapshot() {
-			for len(runs) > 0 && fate.gone(&runs[0]) {
+			for len(runs) > 0 && fate.dropsRun(&runs[0]) {
 				runs = runs[1:]
 			}
 			all = append(all, runs)

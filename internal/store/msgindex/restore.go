@@ -87,7 +87,7 @@ func (b *located) mix(copies [][]byte) (found []byte) {
 }
 
 // differences are the stretches [lo, hi) in which copies are not all the same, and in how many ways they can be mixed: at most maxMixes. If
-// there are too many, those that are near each other count as one, for damage comes in stretches.
+// there are too many, those with a small gap between them count as one, for damage comes in stretches.
 func differences(copies [][]byte) (list [][2]int, ways int) {
 	if len(copies) < 2 {
 		return nil, 0
@@ -97,8 +97,8 @@ func differences(copies [][]byte) (list [][2]int, ways int) {
 			list = append(list, [2]int{i, i + 1})
 		}
 	}
-	for near := 0; ; near = 2*near + 1 {
-		list = join(list, near)
+	for gap := 0; ; gap = 2*gap + 1 {
+		list = join(list, gap)
 		if ways = power(len(copies), len(list)); ways <= maxMixes {
 			return list, ways
 		}
@@ -106,10 +106,10 @@ func differences(copies [][]byte) (list [][2]int, ways int) {
 }
 
 // join makes one of stretches with at most so many bytes between them.
-func join(list [][2]int, near int) [][2]int {
+func join(list [][2]int, gap int) [][2]int {
 	joined := list[:0]
 	for _, s := range list {
-		if n := len(joined); n > 0 && s[0]-joined[n-1][1] <= near {
+		if n := len(joined); n > 0 && s[0]-joined[n-1][1] <= gap {
 			joined[n-1][1] = s[1]
 		} else {
 			joined = append(joined, s)

@@ -194,5 +194,5 @@ func fateOf(tables []*table, shard uint64) (f fate) {
 	return f
 }
 
-// gone reports whether the run is of before a drop.
-func (f fate) gone(r *Run) bool { return f.dropped && r.Index <= f.index }
+// dropsRun reports whether the run is of before a drop.
+func (f fate) dropsRun(r *Run) bool { return f.dropped && r.Index <= f.index }

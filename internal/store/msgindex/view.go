@@ -95,13 +95,13 @@ func (v *view) file(number uint32) *File {
 
 // level is runs of delayed lanes in the order of shards, lanes and positions.
 type level struct {
-	file   uint32 // 0: the bodies are in memory and in the image
-	runs   uint64
-	live   uint64 // of the runs, as the newest Merge estimated it
-	blocks []entry
-	bodies [][]byte
-	holes  bool     // there is an entry without a block
-	gone   []uint64 // shards dropped since the level was written, ascending: what it has of them counts no more
+	file          uint32 // 0: the bodies are in memory and in the image
+	runs          uint64
+	live          uint64 // of the runs, as the newest Merge estimated it
+	blocks        []entry
+	bodies        [][]byte
+	holes         bool     // there is an entry without a block
+	droppedShards []uint64 // shards dropped since the level was written, ascending: what it has of them counts no more
 	weights
 }
 
@@ -141,7 +141,7 @@ func (lv *level) search(k Key, seq uint64) int {
 
 // dropped reports whether what the level has of a shard counts no more.
 func (lv *level) dropped(shard uint64) bool {
-	_, ok := slices.BinarySearch(lv.gone, shard)
+	_, ok := slices.BinarySearch(lv.droppedShards, shard)
 	return ok
 }
 

@@ -143,14 +143,14 @@ func (c *readCache) truncate(index uint64) { c.forget(func(i uint64) bool { retu
 // dropBefore forgets the entries before index.
 func (c *readCache) dropBefore(index uint64) { c.forget(func(i uint64) bool { return i < index }) }
 
-func (c *readCache) forget(gone func(index uint64) bool) {
+func (c *readCache) forget(stale func(index uint64) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.generation++
 	clear(c.reading)
 	for el := c.recent.Front(); el != nil; {
 		next := el.Next()
-		if gone(el.Value.(*cached).entry.Index) {
+		if stale(el.Value.(*cached).entry.Index) {
 			c.removeLocked(el)
 		}
 		el = next

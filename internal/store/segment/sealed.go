@@ -56,12 +56,12 @@ func (l *Log) Forget(n int) error {
 		return nil
 	}
 	l.mu.Lock()
-	gone := l.segs[:n:n]
+	forgotten := l.segs[:n:n]
 	l.segs = append([]*segment(nil), l.segs[n:]...)
 	l.read.dropBefore(l.segs[0].table.first)
 	l.mu.Unlock()
 	l.countLost()
-	return closeAll(gone)
+	return closeAll(forgotten)
 }
 
 func closeAll(segs []*segment) error {

@@ -58,7 +58,7 @@ async function queueLife(c, queueName, waits) {
 (async () => {
   await queueLife(client('HmacSHA256', '/v2/index.php'), 'Node-256', true);
   await queueLife(client('HmacSHA1', '/v2/index.php'), 'Node-1', false);
-  await queueLife(client('HmacSHA256', '/'), 'Node_root', false);
+  await queueLife(client('HmacSHA256', '/', true), 'Node_root', false);
 })().catch((error) => {
   console.error(error);
   process.exit(1);

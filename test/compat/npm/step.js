@@ -1,21 +1,24 @@
-// What the programs that run calls of the published package cmq-sdk have in common: clients of the server CMQ_ADDRESS
-// (host:port) with the key CMQ_SECRET_ID / CMQ_SECRET_KEY, and steps that print one line each.
+// What the programs that run calls of the published package cmq-sdk have in common: clients of the last server of CMQ_ADDRESSES
+// (host:port,…) with the key CMQ_SECRET_ID / CMQ_SECRET_KEY, and steps that print one line each.
 //
-// The package builds its own host names, so connections are led to the server below HTTP, as a DNS entry would.
+// The package builds its own host names, so connections are led to the server below HTTP, as a DNS entry would. With extranet it speaks HTTPS.
 'use strict';
 
 const assert = require('assert').strict;
 const http = require('http');
+const https = require('https');
 const net = require('net');
+const tls = require('tls');
 const { CMQ } = require('cmq-sdk');
 
-const [host, port] = process.env.CMQ_ADDRESS.split(':');
+const [host, port] = process.env.CMQ_ADDRESSES.split(',').pop().split(':');
 http.globalAgent.createConnection = (options, done) => net.createConnection({ host, port }, done);
+https.globalAgent.createConnection = () => tls.connect({ host, port, servername: 'localhost' });
 
-const client = (signatureMethod, path) => CMQ.NEW({
+const client = (signatureMethod, path, extranet = false) => CMQ.NEW({
   path,
   signatureMethod,
-  extranet: false,
+  extranet,
   secretId: process.env.CMQ_SECRET_ID,
   secretKey: process.env.CMQ_SECRET_KEY,
   region: 'gz',

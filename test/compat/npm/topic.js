@@ -109,8 +109,8 @@ async function routerLife(c, topicName) {
 
 (async () => {
   await tagLife(client('HmacSHA256', '/v2/index.php'), 'Tags-256');
-  await tagLife(client('HmacSHA1', '/'), 'Tags-1');
-  await routerLife(client('HmacSHA256', '/'), 'Routes-256');
+  await tagLife(client('HmacSHA1', '/', true), 'Tags-1');
+  await routerLife(client('HmacSHA256', '/', true), 'Routes-256');
   await routerLife(client('HmacSHA1', '/v2/index.php'), 'Routes_1');
 })().catch((error) => {
   console.error(error);

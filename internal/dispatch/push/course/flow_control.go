@@ -201,16 +201,16 @@ func (g *gate) began(id cmq.MsgID, now time.Time) bool {
 	return known
 }
 
-// missing notes that what is due was not received. If a message came that is not due, the rest is gone, with its
+// missing notes that what is due was not received. If a message came that is not due, the rest is deleted, with its
 // retention or a clear, because what comes back is handed out first; else it is looked for a little while longer. It is also
 // looked for where others arrange retries: then what came may be one of theirs.
-func (g *gate) missing(now time.Time, gone bool) {
-	gone = gone && !g.shared
-	for len(g.due) > 0 && !g.due[0].at.After(now) && (gone || now.Sub(g.due[0].at) > lostAfter) {
+func (g *gate) missing(now time.Time, deleted bool) {
+	deleted = deleted && !g.shared
+	for len(g.due) > 0 && !g.due[0].at.After(now) && (deleted || now.Sub(g.due[0].at) > lostAfter) {
 		delete(g.waiting, g.due[0].id)
 		g.drop()
 	}
-	if !gone {
+	if !deleted {
 		g.lastNew = now
 	}
 }

@@ -16,8 +16,8 @@ func ParseAllowed(list []string) (Allowed, error) {
 		s = strings.TrimSpace(s)
 		p, err := netip.ParsePrefix(s)
 		if err != nil {
-			a, alone := netip.ParseAddr(s)
-			if alone != nil || a.Zone() != "" {
+			a, addrErr := netip.ParseAddr(s)
+			if addrErr != nil || a.Zone() != "" {
 				return nil, fmt.Errorf("%q, which is neither a range of addresses, such as 10.0.0.0/8 or fd00::/8, nor an address", s)
 			}
 			p = netip.PrefixFrom(a, a.BitLen())

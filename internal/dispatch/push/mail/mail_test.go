@@ -94,9 +94,9 @@ func (s *server) piped(t *testing.T, how Server) *Target {
 	target, err := New(how)
 	require.NoError(t, err)
 	target.connect = func(context.Context, string, string) (net.Conn, error) {
-		near, far := net.Pipe()
+		local, far := net.Pipe()
 		go s.serve(far)
-		return near, nil
+		return local, nil
 	}
 	return target
 }
@@ -189,8 +189,8 @@ func TestSilentServer(t *testing.T) {
 	silent := func(t *testing.T) *Target {
 		target := newServer().piped(t, Server{TLS: Never})
 		target.connect = func(context.Context, string, string) (net.Conn, error) {
-			near, _ := net.Pipe()
-			return near, nil
+			local, _ := net.Pipe()
+			return local, nil
 		}
 		return target
 	}

@@ -116,10 +116,10 @@ func TestManySubscriptionsOfOneHost(t *testing.T) {
 	}
 	require.NoError(t, target.Deliver(t.Context(), delivery(other.URL, cmq.FormatSimplified)))
 
-	gone, cancel := context.WithCancel(t.Context())
+	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	var f *push.Failure
-	require.ErrorAs(t, target.Deliver(gone, delivery(slow.URL, cmq.FormatSimplified)), &f)
+	require.ErrorAs(t, target.Deliver(cancelled, delivery(slow.URL, cmq.FormatSimplified)), &f)
 	require.ErrorIs(t, f, context.Canceled)
 
 	close(release)

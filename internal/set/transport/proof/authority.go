@@ -11,6 +11,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
+	"net"
 	"net/url"
 	"time"
 )
@@ -50,11 +51,36 @@ func ReadAuthority(cert, key []byte) (*Authority, error) {
 	return &Authority{pair.Leaf, signer}, nil
 }
 
+// Expires is when the authority does, and all that it has signed.
+func (a *Authority) Expires() time.Time { return a.cert.NotAfter }
+
 // Issue makes a certificate with its key for a node, both in PEM. It does not outlast the authority.
 func (a *Authority) Issue(name Name, lasts time.Duration) (cert, key []byte, err error) {
 	return a.sign(&x509.Certificate{
 		Subject: pkix.Name{CommonName: fmt.Sprintf("node %d of %s", name.Node, name.Cluster)}, URIs: []*url.URL{name.URI()},
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}, lasts)
+}
+
+// IssueServer makes a certificate with its key for what clients know under these names and addresses.
+func (a *Authority) IssueServer(hosts []string, lasts time.Duration) (cert, key []byte, err error) {
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: hosts[0]}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+	for _, host := range hosts {
+		if ip := net.ParseIP(host); ip != nil {
+			template.IPAddresses = append(template.IPAddresses, ip)
+		} else {
+			template.DNSNames = append(template.DNSNames, host)
+		}
+	}
+	return a.sign(template, lasts)
+}
+
+// IssueClient makes a certificate with its key for a client, which servers know by the name.
+func (a *Authority) IssueClient(name string, lasts time.Duration) (cert, key []byte, err error) {
+	return a.sign(&x509.Certificate{
+		Subject: pkix.Name{CommonName: name}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}, lasts)
 }
 

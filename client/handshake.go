@@ -1,0 +1,135 @@
+package client
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// HandshakeError says why no connection with TLS came about: what is wrong, at which end, and what to do. The request was not made.
+type HandshakeError struct {
+	Text string
+	Err  error // of crypto/tls or crypto/x509
+}
+
+// Error gives the text.
+func (e *HandshakeError) Error() string { return e.Text }
+
+// Unwrap gives the cause, for example an x509.UnknownAuthorityError.
+func (e *HandshakeError) Unwrap() error { return e.Err }
+
+// privacy is what the client brings to a handshake; nil: the default.
+type privacy struct{ *tls.Config }
+
+// now is the time by which certificates are judged.
+func (p privacy) now() time.Time {
+	if p.Config != nil && p.Time != nil {
+		return p.Time()
+	}
+	return time.Now()
+}
+
+func (p privacy) trusts() bool { return p.Config != nil && p.RootCAs != nil }
+
+func (p privacy) certified() bool {
+	return p.Config != nil && (len(p.Certificates) > 0 || p.GetClientCertificate != nil)
+}
+
+// failed gives the error of a handshake its words. plain is how an address begins that speaks no TLS.
+func (p privacy) failed(err error, plain string) error {
+	if known := p.known(err); known != nil {
+		return known
+	}
+	do := ": begin it with " + plain + ", or give the server a certificate (tls.cert_file)"
+	switch {
+	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)):
+		return &HandshakeError{"the server does not speak TLS at this address" + do, err}
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return &HandshakeError{"the server hangs up when it is greeted with TLS, and most likely speaks none at this address" + do, err}
+	}
+	return err
+}
+
+// known is failed for errors that only a handshake has, also of one that this side took for done: in TLS 1.3 the client's certificate is looked
+// at later. nil: it is another one.
+func (p privacy) known(err error) error {
+	var (
+		unknown x509.UnknownAuthorityError
+		host    x509.HostnameError
+		invalid x509.CertificateInvalidError
+		told    *net.OpError
+		says    string
+	)
+	switch {
+	case errors.As(err, &unknown) && p.trusts():
+		says = "the certificate of the server is not signed by the authority that this client was given: give it the server's, if you trust that"
+	case errors.As(err, &unknown):
+		says = "this client does not know the authority that has signed the certificate of the server: give it the certificate of that, if you trust it"
+	case errors.As(err, &host):
+		says = fmt.Sprintf("the certificate of the server is for %s, and not for %s: use a name that it has, or give the server one that has this name too", namesOf(host.Certificate), host.Host)
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		says = outOfTime(invalid.Cert, p.now())
+	case errors.As(err, &invalid):
+		says = fmt.Sprintf("the server needs another certificate: %v", invalid)
+	case errors.As(err, &told) && told.Op == "remote error":
+		says = p.refused(told.Err.Error())
+	}
+	if says == "" {
+		return nil
+	}
+	return &HandshakeError{says, err}
+}
+
+// refused is what the alert of a server means; empty: nothing about the handshake.
+func (p privacy) refused(alert string) string {
+	alert = strings.TrimPrefix(alert, "tls: ")
+	switch {
+	case alert == "certificate required" && p.certified(), // a client keeps to itself what the server has said it would refuse
+		alert == "unknown certificate authority":
+		return "the certificate of this client is not signed by an authority that the server accepts: give it one that is, or add its authority at the server (tls.client_ca_file)"
+	case alert == "certificate required":
+		return "the server wants a certificate of this client, which has none: give it one of an authority that the server accepts (tls.client_ca_file)"
+	case strings.Contains(alert, "certificate"):
+		return fmt.Sprintf("the server refuses the certificate of this client (%s): give it one that is for clients, has not expired, and is signed by an authority that the server accepts (tls.client_ca_file)", alert)
+	case alert == "handshake failure", alert == "protocol version not supported", alert == "insufficient security level":
+		return fmt.Sprintf("the server refuses to speak TLS with this client (%s): it wants a certificate of the client, or another version of TLS", alert)
+	}
+	return ""
+}
+
+// namesOf lists the names and addresses that a certificate is for.
+func namesOf(cert *x509.Certificate) string {
+	names := cert.DNSNames
+	for _, ip := range cert.IPAddresses {
+		names = append(names, ip.String())
+	}
+	const most = 5
+	if len(names) > most {
+		names = append(names[:most:most], fmt.Sprintf("%d more", len(names)-most))
+	}
+	if len(names) == 0 {
+		return "no name or address"
+	}
+	return strings.Join(names, ", ")
+}
+
+// outOfTime says that a certificate does not count at a time. The clock may be what is wrong.
+func outOfTime(cert *x509.Certificate, now time.Time) string {
+	whose := "the certificate of the server"
+	if cert.IsCA {
+		whose = "the certificate of the server's authority"
+	}
+	if now.Before(cert.NotBefore) {
+		return fmt.Sprintf("%s is not valid before %s, and the clock of this machine says %s: set the clock that is wrong, or give the server another certificate", whose, utc(cert.NotBefore), utc(now))
+	}
+	return fmt.Sprintf("%s expired at %s: give the server a new one; or is the clock of this machine wrong? It says %s", whose, utc(cert.NotAfter), utc(now))
+}
+
+func utc(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }

@@ -1,0 +1,152 @@
+package client_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/accesstest"
+	"github.com/opencmq/cmq/internal/access/httpapi"
+	"github.com/opencmq/cmq/internal/access/tcpapi"
+	"github.com/opencmq/cmq/internal/access/tlsconn"
+	"github.com/opencmq/cmq/internal/clock"
+	"github.com/opencmq/cmq/internal/set/transport/proof"
+)
+
+// authority makes certificates for tests.
+type authority struct {
+	*proof.Authority
+	pem []byte
+}
+
+func newAuthority(t *testing.T) authority {
+	a, pem, _, err := proof.NewAuthority(time.Hour)
+	require.NoError(t, err)
+	return authority{a, pem}
+}
+
+func (a authority) pool() *x509.CertPool {
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(a.pem)
+	return pool
+}
+
+func (a authority) client(t *testing.T, lasts time.Duration) []tls.Certificate {
+	cert, key, err := a.IssueClient("app", lasts)
+	require.NoError(t, err)
+	pair, err := tls.X509KeyPair(cert, key)
+	require.NoError(t, err)
+	return []tls.Certificate{pair}
+}
+
+// privateDoors runs both doors with a certificate of the authority; with lasts 0 they have none.
+func privateDoors(t *testing.T, a authority, host string, lasts time.Duration, required, clientsToo bool) map[string]string {
+	listen := func(refusal func([]byte) []byte) net.Listener {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		t.Cleanup(func() { l.Close() })
+		return l
+	}
+	if lasts != 0 {
+		dir := t.TempDir()
+		cert, key, err := a.IssueServer([]string{host}, lasts)
+		require.NoError(t, err)
+		files := tlsconn.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
+		ca := filepath.Join(dir, "ca.pem")
+		for name, data := range map[string][]byte{files.Cert: cert, files.Key: key, ca: a.pem} {
+			require.NoError(t, os.WriteFile(name, data, 0o600))
+		}
+		if clientsToo {
+			files.ClientCA = ca
+		}
+		c, err := tlsconn.ReadCertificate(files)
+		require.NoError(t, err)
+		plain := listen
+		listen = func(refusal func([]byte) []byte) net.Listener {
+			return &tlsconn.Listener{Listener: plain(nil), Config: c.Config, Required: required, Refusal: refusal}
+		}
+	}
+	at, log, keys := accesstest.New(t, clock.Real()), slog.New(slog.DiscardHandler), accesstest.OneKey(testID, testKey, "me")
+	backend, producers := access.NewBackend(at), access.NewProducers(accesstest.Node, at, log)
+	t.Cleanup(producers.Close)
+	web, frames := listen(httpapi.RefusePlain), listen(tcpapi.RefusePlain)
+	go httpapi.New(httpapi.Config{Backend: backend, Keys: keys, Logger: log}).NewServer().Serve(web)
+	go tcpapi.New(tcpapi.Config{Backend: backend, Keys: keys, Producers: producers, Logger: log}).Serve(frames)
+	return map[string]string{"http": web.Addr().String(), "https": web.Addr().String(), "tcp": frames.Addr().String(), "tcps": frames.Addr().String()}
+}
+
+// TestHandshakesThatFail: whatever is wrong with TLS at one of the ends, over both protocols, a client says what, at which end, and what to do;
+// and it knows that nothing was sent.
+func TestHandshakesThatFail(t *testing.T) {
+	ours, others := newAuthority(t), newAuthority(t)
+	const here = "127.0.0.1"
+	trusting := func() *tls.Config { return &tls.Config{RootCAs: ours.pool()} }
+	slow := func() time.Time { return time.Now().Add(-2 * time.Hour) } // certificates count from an hour before they were made
+	for name, row := range map[string]struct {
+		host                 string
+		lasts                time.Duration
+		required, clientsToo bool
+		config               *tls.Config
+		private, plain       string // what is said over https and tcps, and over http and tcp; empty: it works
+	}{
+		"plain server": {"", 0, false, false, trusting(), "speaks? (TLS|none) at this address.*: begin it with (http|tcp)://, or give the server a certificate", ""},
+		"both":         {here, time.Hour, false, false, trusting(), "", ""},
+		"TLS only":     {here, time.Hour, true, false, trusting(), "", "takes only requests over TLS: begin its address with https:// or tcps://"},
+		"authority not known": {here, time.Hour, false, false, nil,
+			"this client does not know the authority that has signed the certificate of the server: give it", ""},
+		"another authority": {here, time.Hour, false, false, &tls.Config{RootCAs: others.pool()},
+			"the server is not signed by the authority that this client was given: give it the server's", ""},
+		"another name": {"cmq.example.com", time.Hour, false, false, trusting(),
+			"the certificate of the server is for cmq.example.com, and not for 127.0.0.1: use a name that it has, or give the server one", ""},
+		"expired": {here, -time.Minute, false, false, trusting(),
+			`the certificate of the server expired at \d.* UTC: give the server a new one; or is the clock of this machine wrong`, ""},
+		"not valid yet": {here, time.Hour, false, false, &tls.Config{RootCAs: ours.pool(), Time: slow},
+			"the certificate of the server('s authority)? is not valid before .*, and the clock of this machine says .*: set the clock that is wrong", ""},
+		"client without certificate": {here, time.Hour, false, true, trusting(),
+			`the server wants a certificate of this client, which has none: give it one .*tls\.client_ca_file`, ""},
+		"client of another authority": {here, time.Hour, false, true, &tls.Config{RootCAs: ours.pool(), Certificates: others.client(t, time.Hour)},
+			`the certificate of this client is not signed by an authority that the server accepts: give it one .*tls\.client_ca_file`, ""},
+		"client expired": {here, time.Hour, false, true, &tls.Config{RootCAs: ours.pool(), Certificates: ours.client(t, -time.Minute)},
+			`the server refuses the certificate of this client \(expired certificate\): give it one`, ""},
+		"client accepted": {here, time.Hour, false, true, &tls.Config{RootCAs: ours.pool(), Certificates: ours.client(t, time.Hour)}, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			for scheme, addr := range privateDoors(t, ours, row.host, row.lasts, row.required, row.clientsToo) {
+				c := newClient(t, scheme+"://"+addr, client.WithTLS(row.config), client.WithRetries(0))
+				_, err := c.Queue("nobody-made-it").Send(t.Context(), "x")
+				private, says := strings.HasSuffix(scheme, "s"), row.plain
+				if private {
+					says = row.private
+				}
+				if says == "" {
+					require.ErrorIs(t, err, client.ErrQueueNotExist, scheme)
+					continue
+				}
+				require.Regexp(t, says, err.Error())
+				if !private {
+					continue
+				}
+				require.Contains(t, err.Error(), "SendMessage: "+scheme+"://"+addr)
+				if scheme == "https" {
+					_, asked := c.Agent("plant").Subscriptions(t.Context(), "")
+					require.Regexp(t, says, asked.Error(), "an agent logs it")
+				}
+				require.Equal(t, client.NotStored, client.OutcomeOf(err), err)
+				var why *client.HandshakeError
+				require.True(t, errors.As(err, &why) && why.Err != nil, "%v", err)
+			}
+		})
+	}
+}

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+)
+
+func (a *app) shareCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "share", Short: "queues and topics that several accounts use",
+		Long: "A queue or topic belongs to one account, which can let others at it: as consumer, producer or viewer, and under a name that it has there.\n" +
+			"What is kept counts for the account whose it is, requests for the one that makes them.",
+	}
+	cmd.AddCommand(a.shareList(),
+		a.shareChange("add NAME --with ACCOUNT PRESET", "share", "let another account at a queue or topic", "Its users need the right to the name there as well, see cmq user."),
+		a.shareChange("remove NAME --with ACCOUNT", "unshare", "take that back; who waits for a message of it is told within a second", ""))
+	return parent(cmd)
+}
+
+func (a *app) shareChange(use, do, short, long string) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: exactly("NAME")}
+	if do == "share" {
+		cmd.Args = exactly("NAME", "PRESET")
+	}
+	o := a.operatorFlags(cmd)
+	c := &adminapi.ShareChange{Do: do}
+	f := cmd.Flags()
+	topic := f.Bool("topic", false, "it is a topic, not a queue")
+	f.StringVar(&c.Owner, "account", "", "`ACCOUNT` whose it is, by name or number (default: the first)")
+	f.StringVar(&c.With, "with", "", "`ACCOUNT` that may use it, by name or number (default: the first)")
+	if do == "share" {
+		f.StringVar(&c.As, "as", "", "what it is called there (default: the same)")
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if c.Queue = args[0]; *topic {
+			c.Queue, c.Topic = "", args[0]
+		}
+		if do == "share" {
+			c.Preset = args[1]
+		}
+		x, err := post[adminapi.Share](o, cmd, adminapi.SharesPath, c)
+		if err != nil {
+			return err
+		}
+		return a.show(shareView(x), nil, [][]string{{do + "d", x.Queue + x.Topic, "with " + x.With, "as " + x.As, x.Preset}})
+	}
+	return cmd
+}
+
+// shareView is a share in JSON.
+type shareView adminapi.Share
+
+func (a *app) shareList() *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "list what is shared, and with whom", Args: exactly()}
+	o := a.operatorFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		list, err := get[adminapi.Shares](o, cmd, adminapi.SharesPath, "")
+		if err != nil {
+			return err
+		}
+		var rows [][]string
+		for _, x := range list.Shares {
+			kind := "queue"
+			if x.Topic != "" {
+				kind = "topic"
+			}
+			rows = append(rows, []string{kind, x.Queue + x.Topic, x.Owner, x.With, x.As, x.Preset})
+		}
+		return a.show(each(list.Shares, func(x adminapi.Share) shareView { return shareView(x) }), []string{"KIND", "NAME", "OF ACCOUNT", "SHARED WITH", "AS", "PRESET"}, rows)
+	}
+	return cmd
+}

@@ -1,0 +1,17 @@
+package adminapi
+
+import "fmt"
+
+// Size is a number of bytes for people.
+func Size(n uint64) string {
+	if n < 10_000 {
+		return fmt.Sprintf("%d B", n)
+	}
+	f, unit := float64(n), ""
+	for _, unit = range []string{"KiB", "MiB", "GiB", "TiB", "PiB"} {
+		if f /= 1024; f < 1000 {
+			break
+		}
+	}
+	return fmt.Sprintf("%.1f %s", f, unit)
+}

@@ -1,0 +1,110 @@
+package access
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/policy"
+)
+
+// member is the key of a user who may send to orders, in 200 statements.
+type member struct{ rights *policy.Rights }
+
+func (member) Key(id string) (*cmq.AccessKey, bool) {
+	return &cmq.AccessKey{ID: id, Owner: "me", User: "7", Enabled: true}, true
+}
+func (member) Revision() uint64               { return 1 }
+func (m member) Rights(string) *policy.Rights { return m.rights }
+
+func (m member) Root(string) *policy.Rights { return m.rights }
+
+// unshared is an account with which nothing is shared.
+type unshared struct{ Unguarded }
+
+func (unshared) Shared(string, bool, string) *cmq.Sharing { return nil }
+
+func (unshared) Creator(account string, _ bool, name string) string {
+	return map[string]string{"made": "7", "other": account}[name]
+}
+
+func (unshared) Start(string, string, cmq.Call, func(*cmq.Reply, error)) cmq.Pending {
+	return cmq.Answered{}
+}
+
+// newMember is somebody with these policies.
+func newMember(t testing.TB, documents ...string) *Caller {
+	var all []policy.Policy
+	for _, text := range documents {
+		d, err := policy.Parse(text, policy.Options{Account: "me"})
+		require.NoError(t, err)
+		all = append(all, policy.Policy{Document: d})
+	}
+	who, refusal := auth.NewVerifier(auth.Config{Keys: member{policy.For("7", all)}}).Connect([]byte("id"), nil, []byte(auth.SignConnect("", "id", "", false)), nil)
+	require.Nil(t, refusal)
+	return &Caller{Who: who}
+}
+
+// many are 200 policies, one of which allows to send to q150.
+func many() (documents []string) {
+	for i := range 200 {
+		documents = append(documents, fmt.Sprintf(`{"version":"2.0","statement":[{"effect":"allow","action":"cmqqueue:SendMessage","resource":"qcs::cmqqueue:::queueName/uin/*/q%d"}]}`, i))
+	}
+	return documents
+}
+
+// TestBackendTakesNoTargetThatNobodyMade: the compiler refuses names in place of a Target; an empty one is left.
+func TestBackendTakesNoTargetThatNobodyMade(t *testing.T) {
+	require.Panics(t, func() { _ = NewBackend(nil).DeleteQueue(t.Context(), Target{}) })
+}
+
+// TestAuthorizeCostsNoMemory: it is asked for every message, and so are the notes of what passes.
+func TestAuthorizeCostsNoMemory(t *testing.T) {
+	b := NewBackend(unshared{})
+	send := &cmq.Send{}
+	for _, by := range []*Caller{{Who: me, Notes: new(Notes)}, newMember(t, many()...)} {
+		require.Zero(t, testing.AllocsPerRun(100, func() {
+			target, denied := b.Authorize(by, SendMessage, "q150", "")
+			if denied != nil || target.Name() != "q150" {
+				t.Fail()
+			}
+			b.Start(target, send, nil)
+		}))
+	}
+}
+
+// TestCreatorUsesWhatHeMade, and nothing else; of what is not there he is told so by the back end.
+func TestCreatorUsesWhatHeMade(t *testing.T) {
+	text, err := policy.PresetNamed("QCloudCmqQueueCreaterFullAccess").Text(policy.Scope{})
+	require.NoError(t, err)
+	b, by := NewBackend(unshared{}), newMember(t, text)
+	for name, allowed := range map[string]bool{"made": true, "missing": true, "other": false} {
+		_, denied := b.Authorize(by, SendMessage, name, "")
+		require.Equal(t, allowed, denied == nil, name)
+	}
+	_, denied := b.Authorize(by, CreateQueue, "other", "")
+	require.Nil(t, denied)
+}
+
+// BenchmarkAuthorize is what rights cost of a message, for the root user and for one with 200 statements.
+func BenchmarkAuthorize(b *testing.B) {
+	for name, by := range map[string]*Caller{"root": {Who: me}, "user": newMember(b, many()...)} {
+		b.Run(name, func(b *testing.B) {
+			backend := NewBackend(unshared{})
+			b.ReportAllocs()
+			for b.Loop() {
+				backend.Authorize(by, SendMessage, "q150", "")
+			}
+		})
+	}
+}
+
+// TestEveryActionHasARight: a new one needs a row in package policy, or is among those that need none.
+func TestEveryActionHasARight(t *testing.T) {
+	for a := CreateQueue; a < ActionEnd; a++ {
+		require.Equal(t, a == ListEndpoint, rights[a] == 0, "%s", a)
+	}
+}

@@ -1,0 +1,46 @@
+package http1
+
+import (
+	"io"
+	"net"
+	"testing"
+)
+
+// TestTaken: who has ended only its sending half takes an answer, who has gone does not. Both have left before anybody reads that.
+func TestTaken(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	for _, disconnected := range []bool{false, true} {
+		client, err := net.Dial("tcp", listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		conn, err := listener.Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		c := &Conn{net: conn}
+		if c.Left() {
+			t.Error("the client has left before it has")
+		}
+		if disconnected {
+			client.Close()
+		} else {
+			client.(*net.TCPConn).CloseWrite()
+		}
+		if !c.Left() {
+			t.Error("the client has left, and that is not known")
+		}
+		if _, err := io.WriteString(conn, "answer"); err != nil {
+			t.Fatal(err)
+		}
+		if Taken(conn) == disconnected {
+			t.Errorf("disconnected %t, taken %t", disconnected, !disconnected)
+		}
+	}
+}

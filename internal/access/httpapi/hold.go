@@ -1,0 +1,61 @@
+package httpapi
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/quota"
+)
+
+// hold puts off the answer to a request that exceeds a quota: a client that repeats it at once would get no more by that, but keep the
+// server busy. It waits as polls do, and costs no more.
+func (c *call) hold(e *quota.Excess) error {
+	var refusal error = access.OverQuota(e)
+	if c.cloud != nil && e.Rate > 0 {
+		refusal = &cloudError{"RequestLimitExceeded", fmt.Sprintf("Your current request times equals to `%d` in a second, which exceeds the frequency limit `%d` for a second. "+
+			"Please reduce the frequency of calls. (%s)", e.Rate+1, e.Rate, e)}
+	}
+	c.until, c.poll = time.Now().Add(e.Hold+pollGrace), true
+	if p, ok := c.peer.(plain); ok {
+		c.wakes = p.Conn
+	}
+	h := &held{done: func() { c.take(nil, refusal) }}
+	h.timer = time.AfterFunc(e.Hold, h.done)
+	c.pending = h
+	return errStarted
+}
+
+// held is an answer that is put off.
+type held struct {
+	timer *time.Timer
+	done  func()
+}
+
+// Cancel implements cmq.Pending.
+func (h *held) Cancel() {
+	if h.timer.Stop() {
+		h.done()
+	}
+}
+
+// admit notes where the request comes from, now that it is known who has signed it, and asks whether his account may do more.
+func (c *call) admit() error {
+	c.by.Conn, c.by.Request, c.by.Notes = c.peer.conn(), c.id, c.door.config.Notes
+	account := c.by.Who.Account()
+	if e := c.peer.signed(&c.door.conns, account); e != nil {
+		return e
+	}
+	if e := c.door.config.Quotas.Take(account, len(c.query)+len(c.body)); e != nil {
+		return e
+	}
+	return nil
+}
+
+// inTime holds the call if that is what err asks for.
+func (c *call) inTime(err error) error {
+	if e, is := err.(*quota.Excess); is {
+		return c.hold(e)
+	}
+	return err
+}

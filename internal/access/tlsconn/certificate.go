@@ -1,0 +1,83 @@
+package tlsconn
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+)
+
+// Files are those of the server's certificate, in PEM.
+type Files struct {
+	Cert, Key string
+	ClientCA  string // clients must have a certificate that one of these authorities has signed; empty: they need none
+}
+
+// Certificate is that which clients see, read from files that may change.
+type Certificate struct {
+	files Files
+	now   atomic.Pointer[loaded]
+}
+
+// loaded is what the files said.
+type loaded struct {
+	raw    [3][]byte
+	config *tls.Config
+	leaf   *x509.Certificate
+}
+
+// ReadCertificate reads the files.
+func ReadCertificate(files Files) (*Certificate, error) {
+	c := &Certificate{files: files}
+	_, err := c.Reload()
+	return c, err
+}
+
+// Config is for connections that begin now.
+func (c *Certificate) Config() *tls.Config { return c.now.Load().config }
+
+// Expires is when the certificate does.
+func (c *Certificate) Expires() time.Time { return c.now.Load().leaf.NotAfter }
+
+// Begins is from when on clients accept it.
+func (c *Certificate) Begins() time.Time { return c.now.Load().leaf.NotBefore }
+
+// Reload reads the files again, and reports whether they have changed. After an error the old ones stay in use.
+func (c *Certificate) Reload() (changed bool, err error) {
+	next := new(loaded)
+	for i, path := range []string{c.files.Cert, c.files.Key, c.files.ClientCA} {
+		if path == "" {
+			continue
+		}
+		if next.raw[i], err = os.ReadFile(path); err != nil {
+			return false, err
+		}
+	}
+	if old := c.now.Load(); old != nil && bytes.Equal(old.raw[0], next.raw[0]) && bytes.Equal(old.raw[1], next.raw[1]) && bytes.Equal(old.raw[2], next.raw[2]) {
+		return false, nil
+	}
+	cert, err := tls.X509KeyPair(next.raw[0], next.raw[1])
+	if err != nil {
+		return false, fmt.Errorf("%s and %s: %w", c.files.Cert, c.files.Key, err)
+	}
+	next.leaf = cert.Leaf
+	if c.now.Load() != nil && time.Now().After(next.leaf.NotAfter) {
+		return false, fmt.Errorf("%s expired at %s", c.files.Cert, next.leaf.NotAfter.UTC().Format(time.RFC3339))
+	}
+	if c.now.Load() != nil && time.Now().Before(next.leaf.NotBefore) {
+		return false, fmt.Errorf("%s is not valid before %s", c.files.Cert, next.leaf.NotBefore.UTC().Format(time.RFC3339))
+	}
+	next.config = &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"}}
+	if c.files.ClientCA != "" {
+		next.config.ClientCAs, next.config.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
+		if !next.config.ClientCAs.AppendCertsFromPEM(next.raw[2]) {
+			return false, errors.New(c.files.ClientCA + " has no certificate of an authority")
+		}
+	}
+	c.now.Store(next)
+	return true, nil
+}

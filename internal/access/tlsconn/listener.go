@@ -1,0 +1,37 @@
+package tlsconn
+
+import (
+	"crypto/tls"
+	"errors"
+	"log/slog"
+	"net"
+	"time"
+)
+
+// Listener gives connections that may become encrypted.
+type Listener struct {
+	net.Listener
+	Config   func() *tls.Config        // as it is now
+	Required bool                      // connections that do not begin with TLS get Refusal and are closed
+	Refusal  func(first []byte) []byte // to what such a client has said first
+	Logger   *slog.Logger              // hears of handshakes that fail; nil: nobody does
+
+	failures failures
+}
+
+// Accept implements net.Listener.
+func (l *Listener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &Conn{Conn: conn, listener: l}, nil
+}
+
+// SetDeadline ends an Accept that waits.
+func (l *Listener) SetDeadline(t time.Time) error {
+	if below, ok := l.Listener.(interface{ SetDeadline(time.Time) error }); ok {
+		return below.SetDeadline(t)
+	}
+	return errors.ErrUnsupported
+}

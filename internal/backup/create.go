@@ -1,0 +1,364 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/set/fetch"
+)
+
+// Options say how a backup is made.
+type Options struct {
+	Rate int64             // bytes a second that are read from the cluster; 0: as many as it gives
+	Say  func(text string) // is told what is going on
+	Temp string            // directory for files that are needed meanwhile; empty: the system's
+	Work Worker            // nil: the system's clock, goroutines and files, with those in Temp
+}
+
+// Result is what Create did.
+type Result struct {
+	*Manifest
+	Copied int64 `json:"copied"` // bytes; the rest of the backup was there already
+}
+
+const (
+	// objectBytes is about how long an object becomes: it is in memory as a whole.
+	objectBytes = 32 << 20
+	// mostBeginnings is how often a backup begins again without getting any further.
+	mostBeginnings = 5
+)
+
+// Create makes a backup, or goes on with one that broke off. What an earlier one has of the messages is not copied again. As long as it is not whole the
+// earlier one is what Read gives.
+func Create(ctx context.Context, from Source, to Place, opt Options) (*Result, error) {
+	if opt.Say == nil {
+		opt.Say = func(string) {}
+	}
+	if opt.Work == nil {
+		opt.Work = system(opt.Temp)
+	}
+	c := &creation{asker: newAsker(from, opt.Rate, opt.Work), to: to, opt: opt}
+	for tries := 0; ; {
+		had := c.copied
+		m, err := c.run(ctx)
+		if err == nil {
+			return &Result{Manifest: m, Copied: c.copied}, nil
+		}
+		if tries++; c.copied > had {
+			tries = 0
+		}
+		if !errors.Is(err, set.ErrNotKept) || tries == mostBeginnings {
+			return nil, err
+		}
+		opt.Say(fmt.Sprintf("%v; beginning again with what is copied already", err))
+	}
+}
+
+// creation is a backup that is being made.
+type creation struct {
+	*asker
+	to     Place
+	opt    Options
+	copied int64 // bytes, in all tries
+
+	m     *Manifest // this one
+	last  *Manifest // the last whole one; nil: there is none
+	found *Manifest // what there is of messages from earlier ones, whole or not
+	noted time.Time // when found was written last
+}
+
+func (c *creation) run(ctx context.Context) (*Manifest, error) {
+	cluster, err := c.source.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.m = &Manifest{Format: format, Cluster: cluster.Name, ID: cluster.ID, Stamp: cluster.Stamp, Level: cluster.Level, Began: c.Now().UTC()}
+	if err := c.lookBack(ctx); err != nil {
+		return nil, err
+	}
+	defer c.Beside(ctx, c.remind)()
+	images, err := c.cut(ctx, cluster.Sets)
+	if err != nil {
+		return nil, err
+	}
+	for i := range c.m.Sets { // first, for nothing else is lost when a log is cut short
+		if err := c.copyLog(ctx, &c.m.Sets[i]); err != nil {
+			return nil, err
+		}
+	}
+	for i := range c.m.Sets {
+		if err := c.copySet(ctx, &c.m.Sets[i], images[i]); err != nil {
+			return nil, err
+		}
+		c.opt.Say(fmt.Sprintf("set %d is copied, %d of %d", c.m.Sets[i].ID, i+1, len(c.m.Sets)))
+	}
+	c.m.Ended = c.Now().UTC()
+	if err := c.m.write(ctx, c.to, manifestName); err != nil {
+		return nil, err
+	}
+	return c.m, c.tidy(ctx)
+}
+
+// lookBack finds out what is there already.
+func (c *creation) lookBack(ctx context.Context) error {
+	c.found = &Manifest{Format: format, Cluster: c.m.Cluster, ID: c.m.ID}
+	names, err := c.to.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	if len(names) > 0 && !slices.Contains(names, manifestName) && !slices.Contains(names, unfinishedName) { // tidy would remove some of it
+		return fmt.Errorf("%s has something else in it, such as %s: choose an empty place", c.to, names[0])
+	}
+	there := map[string]bool{}
+	for _, name := range names {
+		there[name] = true
+	}
+	lacks := func(p Piece) bool { return slices.ContainsFunc(p.Blob, func(o Object) bool { return !there[o.Name] }) }
+	for _, name := range []string{manifestName, unfinishedName} {
+		m, err := read(ctx, c.to, name)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			continue
+		case err != nil:
+			return err
+		case m.ID != c.m.ID:
+			return fmt.Errorf("%s has a backup of another cluster (%q, id %v), and this one is %q, id %v: choose an empty place. A cluster that was recovered or restored is another one",
+				c.to, m.Cluster, m.ID, c.m.Cluster, c.m.ID)
+		case name == manifestName:
+			c.last = m
+		}
+		for _, s := range m.Sets {
+			c.know(s.ID, slices.DeleteFunc(slices.Clone(s.Messages), lacks)...)
+		}
+	}
+	return c.found.write(ctx, c.to, unfinishedName)
+}
+
+// know notes pieces of messages that are there for good. Of two that overlap the later one has what is needed.
+func (c *creation) know(id cmq.SetID, pieces ...Piece) {
+	s := c.found.set(id)
+	if s == nil {
+		c.found.Sets = append(c.found.Sets, Set{ID: id})
+		s = &c.found.Sets[len(c.found.Sets)-1]
+	}
+	for _, p := range pieces {
+		s.Messages = append(slices.DeleteFunc(s.Messages, func(o Piece) bool { return o.Lo < p.Hi && p.Lo < o.Hi }), p)
+	}
+	slices.SortFunc(s.Messages, func(a, b Piece) int { return cmp.Compare(a.Lo, b.Lo) })
+}
+
+// cut has each set keep its newest image, and decides up to where it is copied. The controller's set comes last, so that it knows every queue.
+func (c *creation) cut(ctx context.Context, sets []cmq.SetID) (images []*fetch.Response, err error) {
+	for _, id := range sets {
+		image, err := c.keep(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		images = append(images, image)
+		c.m.Sets = append(c.m.Sets, Set{ID: id, Index: image.Index, Term: image.Term})
+	}
+	if len(sets) == 0 || sets[0] != cmq.ControllerSet {
+		return nil, errors.New("the cluster does not name the set of its metadata")
+	}
+	for tries := 0; ; tries++ {
+		ok, err := c.atOnce(ctx, c.m.Sets[1:])
+		if err != nil {
+			return nil, err
+		}
+		if ok {
+			break
+		}
+		if tries == mostBeginnings {
+			return nil, fmt.Errorf("no moment was found at which all sets have a leader for %v", apart)
+		}
+	}
+	if c.m.Sets[0].End, _, err = c.end(ctx, sets[0], 0); err != nil {
+		return nil, err
+	}
+	now, err := c.source.Cluster(ctx)
+	if err == nil && !slices.Equal(now.Sets, sets) {
+		err = fmt.Errorf("the cluster has got another set: %w", set.ErrNotKept)
+	}
+	return images, err
+}
+
+// apart is for how long the sets exchange no messages. It takes two answers of each.
+const apart = 10 * time.Second
+
+// atOnce finds out where the sets end while nothing is on its way between them, see the package comment. False: that took too long, or a set has got
+// another leader meanwhile, who did not know of it.
+func (c *creation) atOnce(ctx context.Context, sets []Set) (ok bool, err error) {
+	terms, began := make([]uint64, len(sets)), c.Now()
+	defer func() { // whoever cannot be told finds out by itself
+		_ = c.All(len(sets), func(i int) error {
+			_, _, err := c.once(ctx, sets[i].ID, fetch.Request{Kind: fetch.Status, Index: sets[i].Index}, -1)
+			return err
+		})
+	}()
+	if err := c.All(len(sets), func(i int) (err error) {
+		_, terms[i], err = c.end(ctx, sets[i].ID, apart)
+		return err
+	}); err != nil {
+		return false, err
+	}
+	ok = true
+	var mu sync.Mutex
+	err = c.All(len(sets), func(i int) error {
+		end, term, err := c.end(ctx, sets[i].ID, 0)
+		mu.Lock()
+		defer mu.Unlock()
+		sets[i].End, ok = end, ok && term == terms[i]
+		return err
+	})
+	return ok && c.Now().Sub(began) < apart, err
+}
+
+// put writes bytes as one object of a set. Its name says what it is, and is good for these bytes only.
+func (c *creation) put(ctx context.Context, id cmq.SetID, what string, data []byte) (Object, error) {
+	sum := codec.Checksum(data)
+	o := Object{Name: fmt.Sprintf("set-%03d/%s-%08x", id, what, sum), Size: int64(len(data)), Sum: sum}
+	if err := c.to.Put(ctx, o.Name, data); err != nil {
+		return o, fmt.Errorf("write %s to %s: %w", o.Name, c.to, err)
+	}
+	c.copied += o.Size
+	return o, nil
+}
+
+// copyLog copies the entries behind the image, up to the end.
+func (c *creation) copyLog(ctx context.Context, s *Set) error {
+	var data []byte
+	first := s.Index + 1
+	for next := first; next <= s.End; {
+		a, raw, err := c.ask(ctx, s.ID, fetch.Request{Kind: fetch.Entries, Index: s.Index, Lo: next, Hi: s.End + 1})
+		if err != nil {
+			return err
+		}
+		if len(a.Entries) == 0 || a.Entries[0].GetIndex() != next {
+			return fmt.Errorf("the log of set %d lacks the entry %d on the node that leads it: %w", s.ID, next, set.ErrNotKept)
+		}
+		next = a.Entries[len(a.Entries)-1].GetIndex() + 1
+		if data = appendAnswer(data, raw); len(data) < objectBytes && next <= s.End {
+			continue
+		}
+		o, err := c.put(ctx, s.ID, fmt.Sprintf("log-%d-%d", first, next-1), data)
+		if err != nil {
+			return err
+		}
+		s.Log = append(s.Log, o)
+		first, data = next, nil
+	}
+	return nil
+}
+
+// copySet copies the image, and what belongs to it.
+func (c *creation) copySet(ctx context.Context, s *Set, image *fetch.Response) error {
+	state, err := c.copyPart(ctx, s, "image", fetch.Request{Kind: fetch.Image, Index: s.Index}, int64(image.Size), &s.Image)
+	if err != nil {
+		return err
+	}
+	if codec.Checksum(state) != image.Sum {
+		return fmt.Errorf("the state of set %d is not what its leader said it would be: %w", s.ID, set.ErrNotKept)
+	}
+	m, err := newMessages(c, s, state)
+	if err != nil {
+		return err
+	}
+	defer m.close()
+	for _, f := range image.Files {
+		refs := Refs{File: f}
+		name := strings.TrimSuffix(f.Name, refsSuffix)
+		data, err := c.known(ctx, s.ID, &refs)
+		if err != nil {
+			return err
+		}
+		if data == nil {
+			if data, err = c.copyPart(ctx, s, name, fetch.Request{Kind: fetch.File, Index: s.Index, Name: f.Name}, f.Size, &refs.Blob); err != nil {
+				return err
+			}
+		}
+		if codec.Checksum(data) != f.CRC {
+			return fmt.Errorf("the file of references %s of set %d is not the one that was begun with, as when a node has gone and another one leads the set: %w", f.Name, s.ID, set.ErrNotKept)
+		}
+		if err := m.file(f, data); err != nil {
+			return err
+		}
+		s.Refs = append(s.Refs, refs)
+	}
+	return m.copy(ctx)
+}
+
+const refsSuffix = ".chunk"
+
+// known gives the bytes of a file of references that the last backup has; nil: it has not.
+func (c *creation) known(ctx context.Context, id cmq.SetID, f *Refs) ([]byte, error) {
+	if c.last == nil || c.last.set(id) == nil {
+		return nil, nil
+	}
+	for _, old := range c.last.set(id).Refs {
+		if old.File != f.File {
+			continue
+		}
+		data, err := getAll(ctx, c.to, old.Blob)
+		if errors.As(err, new(*DamageError)) {
+			return nil, nil
+		}
+		f.Blob = old.Blob
+		return data, err
+	}
+	return nil, nil
+}
+
+// copyPart copies what has a size, and gives it.
+func (c *creation) copyPart(ctx context.Context, s *Set, what string, q fetch.Request, size int64, blob *Blob) ([]byte, error) {
+	all := make([]byte, 0, size)
+	for int64(len(all)) < size {
+		q.Offset = uint64(len(all))
+		a, _, err := c.ask(ctx, s.ID, q)
+		if err != nil {
+			return nil, err
+		}
+		if len(a.Data) == 0 || int64(len(all)+len(a.Data)) > size {
+			return nil, fmt.Errorf("%s of set %d is not as long as its leader said: %w", what, s.ID, set.ErrNotKept)
+		}
+		all = append(all, a.Data...)
+	}
+	for lo := 0; lo < len(all); lo += objectBytes {
+		o, err := c.put(ctx, s.ID, fmt.Sprintf("%s-%d-%d", what, s.Index, lo/objectBytes), all[lo:min(lo+objectBytes, len(all))])
+		if err != nil {
+			return nil, err
+		}
+		*blob = append(*blob, o)
+	}
+	return all, nil
+}
+
+// tidy removes what does not belong to the backup.
+func (c *creation) tidy(ctx context.Context) error {
+	needed := map[string]bool{}
+	c.m.objects(func(o Object) { needed[o.Name] = true })
+	names, err := c.to.List(ctx, "set-")
+	if err != nil {
+		return err
+	}
+	if err := c.to.Remove(ctx, unfinishedName); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, name := range names {
+		if !needed[name] {
+			if err := c.to.Remove(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// Queue says of which queue messages are wanted.
+type Queue struct {
+	Name  string
+	Owner string // account; empty: whichever has the only queue of that name
+	Temp  string // directory with room for the queue's part of the backup; empty: the system's
+}
+
+// pageMessages is how many messages are read at a time.
+const pageMessages = 200
+
+// Messages calls f for each message that a queue had, also those that were locked, delayed or on their way to a dead-letter queue; not for those
+// that were deleted, or not committed.
+func Messages(ctx context.Context, from Place, q Queue, f func(*cmq.Message, cmq.State) error) error {
+	m, err := Read(ctx, from)
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(q.Temp, "cmq-backup-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	to := Target{FS: vfs.OS(), Dir: dir, Node: 1}
+	queue, err := find(ctx, from, to, m, &q)
+	if err != nil {
+		return err
+	}
+	for _, shard := range queue.Shards {
+		s := m.set(shard.Set)
+		if s == nil {
+			return fmt.Errorf("the backup lacks set %d, on which the queue was", shard.Set)
+		}
+		r, err := unpack(ctx, from, to, m, s)
+		if err != nil {
+			return err
+		}
+		err = r.messages(ctx, shard.ID, f)
+		if err = errors.Join(err, r.store.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// find looks the queue up in the metadata of the backup.
+func find(ctx context.Context, from Place, to Target, m *Manifest, q *Queue) (*cmq.Queue, error) {
+	r, err := unpack(ctx, from, to, m, m.set(cmq.ControllerSet))
+	if err != nil {
+		return nil, err
+	}
+	_, _, err = set.CarryOut(r.store, r.machine)
+	if err = errors.Join(err, r.store.Close()); err != nil {
+		return nil, err
+	}
+	all := slices.DeleteFunc(r.board.Table().AllQueues(), func(o *cmq.Queue) bool {
+		return cmq.FoldName(o.Name) != cmq.FoldName(q.Name) || q.Owner != "" && o.Owner != q.Owner
+	})
+	switch len(all) {
+	case 0:
+		return nil, fmt.Errorf("the backup has no queue %s", q.Name)
+	case 1:
+		return all[0], nil
+	}
+	return nil, fmt.Errorf("%d accounts have a queue %s: say which, as in --account %s", len(all), q.Name, all[0].Owner)
+}
+
+// messages reads what is in a shard, as somebody who looks at a queue does: the machine takes itself for a leader, and nobody else is there.
+func (r *restoring) messages(ctx context.Context, shard cmq.ShardID, f func(*cmq.Message, cmq.State) error) error {
+	l := loop{make(chan func(now int64)), make(chan struct{})}
+	defer close(l.over)
+	cfg := r.cfg
+	cfg.Messages = func(refs []store.Ref, got func(int, store.Message, error)) { r.store.Messages(refs, got) }
+	cfg.Fetch = func(_ []store.Ref, done func([]store.Message, error)) { done(nil, set.ErrLost) }
+	cfg.Read = func(done func(error)) { done(nil) }
+	cfg.Go = func(work, then func()) {
+		go func() {
+			work()
+			l.Exec(set.TimedFunc(func(int64) { then() }))
+		}()
+	}
+	cfg.Exec = func(call func()) bool {
+		called := make(chan struct{})
+		return l.Exec(set.TimedFunc(func(int64) { call(); close(called) })) && l.wait(called)
+	}
+	cfg.OnDead = func(cmq.ShardID, cmq.ShardID) {}
+	m := engine.New(cfg)
+	_, term, err := set.CarryOut(r.store, m)
+	if err != nil {
+		return err
+	}
+	m.Lead(term + 1)
+	go l.run(m)
+	s := &engine.Service{Machine: m, Loop: l, Go: func(read func()) { go read() }}
+	for at := (*cmq.Position)(nil); ; {
+		req := cmq.Request{Shard: shard, Call: &cmq.Peek{Max: pageMessages, State: cmq.StateAll, From: at}}
+		reply, err := cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return s.Start(req, done) })
+		if err == nil && reply.Err != nil {
+			err = reply.Err
+		}
+		if err != nil {
+			return err
+		}
+		seen, err := cmq.ReadPayload[cmq.Peeked](reply.Payload)
+		if err != nil {
+			return err
+		}
+		for i := range reply.Messages {
+			if state := seen.Each[i].State; state != cmq.StateDeleted && state != cmq.StatePrepared {
+				if err := f(&reply.Messages[i], state); err != nil {
+					return err
+				}
+			}
+		}
+		if at = seen.Next; at == nil {
+			return nil
+		}
+	}
+}
+
+// loop is the goroutine of a machine without a replica, for which no time passes.
+type loop struct {
+	calls chan func(now int64)
+	over  chan struct{}
+}
+
+func (l loop) run(m *engine.Machine) {
+	for {
+		select {
+		case call := <-l.calls:
+			call(m.Time())
+		case <-l.over:
+			return
+		}
+	}
+}
+
+// Exec implements engine.Loop.
+func (l loop) Exec(call set.Timed) bool {
+	go func() { // it may be called on the loop
+		select {
+		case l.calls <- call.Run:
+		case <-l.over:
+		}
+	}()
+	return true
+}
+
+// ExecForNextEntry implements engine.Loop.
+func (l loop) ExecForNextEntry(call set.Timed) bool { return l.Exec(call) }
+
+func (l loop) wait(called chan struct{}) bool {
+	select {
+	case <-called:
+		return true
+	case <-l.over:
+		return false
+	}
+}

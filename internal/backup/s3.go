@@ -1,0 +1,234 @@
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+)
+
+// S3 is a bucket as a Place, or the part of one whose names begin with Prefix. Who may use it is said here and nowhere else: no file is looked for,
+// and no address of a cloud is asked for keys.
+type S3 struct {
+	// Endpoint is where the bucket is: its name is in the place of {bucket}, or else in front of the path. Empty: at Amazon.
+	Endpoint       string
+	Region         string // empty: us-east-1
+	Bucket, Prefix string
+	ID, Key        string // access key
+	Token          string // of a key that is good for a time; empty: it needs none
+}
+
+const (
+	// s3Tries is how often a request is put that the service could not answer, each time after twice as long.
+	s3Tries = 5
+	s3Pause = 200 * time.Millisecond
+	// s3Limit is how long one of them may take: an object at 300 KB a second.
+	s3Limit = 2 * time.Minute
+)
+
+// s3Client does not follow the service elsewhere: a signature is for one address.
+var s3Client = &http.Client{
+	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 4, IdleConnTimeout: time.Minute},
+	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+}
+
+func (s *S3) String() string { return "s3://" + s.Bucket + "/" + s.Prefix }
+
+// Put implements Place.
+func (s *S3) Put(ctx context.Context, name string, data []byte) error {
+	_, err := s.do(ctx, http.MethodPut, s.name(name), nil, data)
+	return err
+}
+
+// Get implements Place.
+func (s *S3) Get(ctx context.Context, name string) ([]byte, error) {
+	return s.do(ctx, http.MethodGet, s.name(name), nil, nil)
+}
+
+// Remove implements Place.
+func (s *S3) Remove(ctx context.Context, name string) error {
+	_, err := s.do(ctx, http.MethodDelete, s.name(name), nil, nil)
+	return err
+}
+
+// List implements Place.
+func (s *S3) List(ctx context.Context, prefix string) (names []string, err error) {
+	query := url.Values{"list-type": {"2"}, "prefix": {s.name(prefix)}}
+	for {
+		answer, err := s.do(ctx, http.MethodGet, "", query, nil)
+		if err != nil {
+			return nil, err
+		}
+		var page struct {
+			Contents              []struct{ Key string }
+			IsTruncated           bool
+			NextContinuationToken string
+		}
+		if err := xml.Unmarshal(answer, &page); err != nil {
+			return nil, fmt.Errorf("%s: the list of objects cannot be read: %w", s, err)
+		}
+		for _, o := range page.Contents {
+			names = append(names, strings.TrimPrefix(o.Key, s.name("")))
+		}
+		if !page.IsTruncated || page.NextContinuationToken == "" {
+			return names, nil
+		}
+		query.Set("continuation-token", page.NextContinuationToken)
+	}
+}
+
+// name is the name of an object in the bucket.
+func (s *S3) name(name string) string {
+	if s.Prefix == "" {
+		return name
+	}
+	return strings.Trim(s.Prefix, "/") + "/" + name
+}
+
+// url is where an object is; empty: the bucket.
+func (s *S3) url(object string, query url.Values) (*url.URL, error) {
+	endpoint := cmp.Or(s.Endpoint, "https://{bucket}.s3."+s.region()+".amazonaws.com")
+	in := strings.Contains(endpoint, "{bucket}")
+	u, err := url.Parse(strings.ReplaceAll(endpoint, "{bucket}", s.Bucket))
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return nil, fmt.Errorf("%q is no address of an S3 service, such as https://s3.example.com", s.Endpoint)
+	}
+	path := strings.TrimSuffix(u.Path, "/") + "/"
+	if !in {
+		path += s.Bucket + "/"
+	}
+	u.Path = strings.TrimSuffix(path+object, "/")
+	if u.Path == "" {
+		u.Path = "/"
+	}
+	u.RawPath, u.RawQuery = escape(u.Path), strings.ReplaceAll(query.Encode(), "+", "%20")
+	return u, nil
+}
+
+func (s *S3) region() string { return cmp.Or(s.Region, "us-east-1") }
+
+// do puts a request until it is answered, and gives the body of the answer.
+func (s *S3) do(ctx context.Context, method, object string, query url.Values, data []byte) ([]byte, error) {
+	u, err := s.url(object, query)
+	if err != nil {
+		return nil, err
+	}
+	for try, wait := 1, s3Pause; ; try, wait = try+1, 2*wait {
+		answer, again, err := s.once(ctx, method, u, data)
+		if err == nil || !again || try == s3Tries {
+			return answer, err
+		}
+		if system("").Pause(ctx, wait) != nil {
+			return nil, err
+		}
+	}
+}
+
+// once puts a request once; again: it may be answered the next time.
+func (s *S3) once(ctx context.Context, method string, u *url.URL, data []byte) (answer []byte, again bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, s3Limit)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), bytes.NewReader(data))
+	if err != nil {
+		return nil, false, err
+	}
+	s.sign(req, data, time.Now())
+	resp, err := s3Client.Do(req)
+	if err != nil {
+		return nil, true, fmt.Errorf("%s: %w", s, err)
+	}
+	defer resp.Body.Close()
+	if answer, err = io.ReadAll(resp.Body); err != nil {
+		return nil, true, fmt.Errorf("%s: %w", s, err)
+	}
+	if resp.StatusCode/100 == 2 {
+		return answer, false, nil
+	}
+	return nil, resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests, s.refusal(resp, answer)
+}
+
+// refusal says why the service refuses, and what to do.
+func (s *S3) refusal(resp *http.Response, answer []byte) error {
+	var no struct{ Code, Message, Region string }
+	_ = xml.Unmarshal(answer, &no) // a proxy may have answered
+	switch no.Code {
+	case "NoSuchKey":
+		return fs.ErrNotExist
+	case "NoSuchBucket":
+		return fmt.Errorf("there is no bucket %s at %s: make it first, or name another one", s.Bucket, resp.Request.URL.Host)
+	case "InvalidAccessKeyId", "SignatureDoesNotMatch":
+		return fmt.Errorf("%s does not take the access key %s: look at AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (%s)", resp.Request.URL.Host, s.ID, no.Code)
+	case "AccessDenied":
+		return fmt.Errorf("the access key %s may not do this in the bucket %s; it needs to list, read, write and delete objects", s.ID, s.Bucket)
+	}
+	if region := cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), no.Region); region != "" && region != s.region() {
+		return fmt.Errorf("the bucket %s is in the region %s, not %s: set AWS_REGION", s.Bucket, region, s.region())
+	}
+	if resp.StatusCode == http.StatusNotFound && no.Code == "" {
+		return fs.ErrNotExist
+	}
+	return errors.New(strings.TrimSpace(fmt.Sprintf("%s answers %s for %s: %s %s", resp.Request.URL.Host, resp.Status, s, no.Code, no.Message)))
+}
+
+// sign signs a request as Signature Version 4 of Amazon says.
+func (s *S3) sign(req *http.Request, data []byte, now time.Time) {
+	hash := sha256.Sum256(data)
+	date := now.UTC().Format("20060102T150405Z")
+	headers := map[string]string{"host": req.URL.Host, "x-amz-content-sha256": hex.EncodeToString(hash[:]), "x-amz-date": date}
+	if s.Token != "" {
+		headers["x-amz-security-token"] = s.Token
+	}
+	var names []string
+	for name, value := range headers {
+		if names = append(names, name); name != "host" {
+			req.Header.Set(name, value)
+		}
+	}
+	slices.Sort(names)
+	canonical := req.Method + "\n" + escape(req.URL.Path) + "\n" + req.URL.RawQuery + "\n"
+	for _, name := range names {
+		canonical += name + ":" + headers[name] + "\n"
+	}
+	signed := strings.Join(names, ";")
+	canonical += "\n" + signed + "\n" + headers["x-amz-content-sha256"]
+	scope := date[:8] + "/" + s.region() + "/s3/aws4_request"
+	sum := sha256.Sum256([]byte(canonical))
+	key := []byte("AWS4" + s.Key)
+	for part := range strings.SplitSeq(scope, "/") {
+		key = mac(key, part)
+	}
+	signature := hex.EncodeToString(mac(key, "AWS4-HMAC-SHA256\n"+date+"\n"+scope+"\n"+hex.EncodeToString(sum[:])))
+	req.Header.Set("Authorization", fmt.Sprintf("AWS4-HMAC-SHA256 Credential=%s/%s,SignedHeaders=%s,Signature=%s", s.ID, scope, signed, signature))
+}
+
+func mac(key []byte, text string) []byte {
+	h := hmac.New(sha256.New, key)
+	h.Write([]byte(text))
+	return h.Sum(nil)
+}
+
+// escape writes a path as the signature has it: all but letters, digits and -._~/ as %XX.
+func escape(text string) string {
+	var b strings.Builder
+	for _, c := range []byte(text) {
+		switch {
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', strings.IndexByte("-._~/", c) >= 0:
+			b.WriteByte(c)
+		default:
+			fmt.Fprintf(&b, "%%%02X", c)
+		}
+	}
+	return b.String()
+}

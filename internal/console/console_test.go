@@ -1,0 +1,338 @@
+package console_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/secret"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+var (
+	key      = cmq.AccessKey{ID: "AKIDtest", Secret: "secret", Owner: "1", Enabled: true}
+	patience = time.Minute
+)
+
+// site is a node whose disk is in memory, and somebody who looks at its console.
+type site struct {
+	t       *testing.T
+	address string // http://host:port
+	client  *client.Client
+	admin   string // the same, for operators
+	browser *http.Client
+}
+
+func open(t *testing.T, change ...func(*node.Options)) *site {
+	web, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	address := web.Addr().String()
+	admin, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	opt := node.Options{
+		ID: 1, DataDir: "data", Cluster: "test", Key: key, HTTP: web, Admin: admin, Console: "/console/", Version: "test",
+		Nodes: []cmq.Node{{ID: 1, HTTP: address}}, FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(),
+		Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), KeepAudit: 24 * time.Hour, KeepUsage: 24 * time.Hour,
+	}
+	for _, f := range change {
+		f(&opt)
+	}
+	n, err := node.Start(opt)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		require.NoError(t, n.Stop(ctx))
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	require.NoError(t, n.Ready(ctx))
+	s := &site{t: t, address: "http://" + address, admin: "http://" + admin.Addr().String()}
+	s.client, err = client.New(s.address, key.ID, key.Secret)
+	require.NoError(t, err)
+	t.Cleanup(func() { s.client.Close() })
+	s.browser = s.newBrowser()
+	require.Eventually(t, func() bool { // until then it lacks some actions
+		var levels adminapi.Levels
+		answer, err := http.Get(s.admin + adminapi.LevelsPath)
+		require.NoError(t, err)
+		defer answer.Body.Close()
+		require.NoError(t, json.NewDecoder(answer.Body).Decode(&levels))
+		return levels.Level == cmq.NewestLevel && len(levels.Behind) == 0
+	}, patience, time.Millisecond)
+	return s
+}
+
+// newBrowser is one that nobody has signed in with.
+func (s *site) newBrowser() *http.Client {
+	jar, err := cookiejar.New(nil)
+	require.NoError(s.t, err)
+	return &http.Client{Jar: jar, Timeout: patience}
+}
+
+func (s *site) do(r *http.Request) (status int, page string) {
+	s.t.Helper()
+	answer, err := s.browser.Do(r)
+	require.NoError(s.t, err)
+	defer answer.Body.Close()
+	body, err := io.ReadAll(answer.Body)
+	require.NoError(s.t, err)
+	if strings.HasPrefix(answer.Header.Get("Content-Type"), "text/html") {
+		wellFormed(s.t, r.URL.String(), string(body))
+	}
+	return answer.StatusCode, string(body)
+}
+
+// get gives a page below the root of the console.
+func (s *site) get(path string) (status int, page string) {
+	s.t.Helper()
+	r, err := http.NewRequest(http.MethodGet, s.address+"/console/"+path, nil)
+	require.NoError(s.t, err)
+	return s.do(r)
+}
+
+// page gives a page that there is.
+func (s *site) page(path string) string {
+	s.t.Helper()
+	status, page := s.get(path)
+	require.Equal(s.t, 200, status, "%s: %s", path, page)
+	return page
+}
+
+// post sends a form of pairs of names and values, as the page of the same origin does.
+func (s *site) post(path string, fields ...string) (status int, page string) {
+	s.t.Helper()
+	form := url.Values{}
+	for i := 0; i < len(fields); i += 2 {
+		form.Add(fields[i], fields[i+1])
+	}
+	r, err := http.NewRequest(http.MethodPost, s.address+"/console/"+path, strings.NewReader(form.Encode()))
+	require.NoError(s.t, err)
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	r.Header.Set("Origin", s.address)
+	return s.do(r)
+}
+
+func (s *site) signIn(k cmq.AccessKey) {
+	s.t.Helper()
+	status, page := s.post("sign-in", "id", k.ID, "secret", k.Secret)
+	require.Equal(s.t, 200, status, page)
+}
+
+// asOperator asks the admin handler for something, as somebody on the machine of the node.
+func (s *site) asOperator(path, body string) string {
+	s.t.Helper()
+	answer, err := http.Post(s.admin+path, "application/json", strings.NewReader(body))
+	require.NoError(s.t, err)
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	require.NoError(s.t, err)
+	require.Equal(s.t, 200, answer.StatusCode, "%s", text)
+	return string(text)
+}
+
+// newKey makes an access key; who is a part of the request.
+func (s *site) newKey(who string) cmq.AccessKey {
+	var made adminapi.Key
+	require.NoError(s.t, json.Unmarshal([]byte(s.asOperator(adminapi.KeysPath, `{"do":"create"`+who+`}`)), &made))
+	return cmq.AccessKey{ID: made.ID, Secret: made.Secret}
+}
+
+func TestSignIn(t *testing.T) {
+	s := open(t)
+	status, page := s.get("queues?search=a")
+	require.Equal(t, 401, status)
+	require.Contains(t, page, `name="next" value="queues?search=a"`)
+	for name, wrong := range map[string]cmq.AccessKey{
+		"secret": {ID: key.ID, Secret: "another"}, "id": {ID: "nobody", Secret: key.Secret}, "nothing": {}, "markup": {ID: `"><script>alert(1)</script>`},
+	} {
+		status, page := s.post("sign-in", "id", wrong.ID, "secret", wrong.Secret)
+		require.Equal(t, 403, status, name)
+		require.Contains(t, page, "There is no such key, or its secret is another one.", name)
+		require.NotContains(t, page, "<script>alert", name)
+	}
+	status, page = s.post("sign-in", "id", key.ID, "secret", key.Secret, "next", "queues?search=a")
+	require.Equal(t, 200, status)
+	require.Contains(t, page, "No queue has “a” in its name.")
+	require.Contains(t, s.page(""), "Your first message")
+	_, page = s.post("sign-out")
+	require.Contains(t, page, `name="secret"`)
+	status, _ = s.get("")
+	require.Equal(t, 401, status)
+}
+
+// TestNobodyIsLedElsewhere: what follows after a sign-in is a page of the console.
+func TestNobodyIsLedElsewhere(t *testing.T) {
+	s := open(t)
+	s.browser.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	for _, next := range []string{"https://evil.example/", "//evil.example", `/\evil.example`, "javascript:alert(1)", "../../v2", "a/../../..", "/x"} {
+		r, err := http.NewRequest("POST", s.address+"/console/sign-in", strings.NewReader(url.Values{"id": {key.ID}, "secret": {key.Secret}, "next": {next}}.Encode()))
+		require.NoError(t, err)
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		answer, err := s.browser.Do(r)
+		require.NoError(t, err)
+		answer.Body.Close()
+		require.Equal(t, 303, answer.StatusCode)
+		require.Equal(t, "./", answer.Header.Get("Location"), next)
+	}
+}
+
+// TestSessionEndsWithItsKey: one that is switched off counts no more, whatever the cookie says.
+func TestSessionEndsWithItsKey(t *testing.T) {
+	s := open(t)
+	k := s.newKey("")
+	s.signIn(k)
+	s.page("queues")
+	s.asOperator(adminapi.KeysPath, `{"do":"disable","id":"`+k.ID+`"}`)
+	status, _ := s.get("queues")
+	require.Equal(t, 401, status)
+	status, page := s.post("sign-in", "id", k.ID, "secret", k.Secret)
+	require.Equal(t, 403, status)
+	require.Contains(t, page, "This key is switched off.")
+}
+
+// TestEveryNodeKnowsTheSession: nodes with the same secret accept each other's, and others do not. Cookies do not tell ports apart.
+func TestEveryNodeKnowsTheSession(t *testing.T) {
+	ring := func(text string) func(*node.Options) {
+		path := filepath.Join(t.TempDir(), "secret")
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		r, err := secret.Read(path)
+		require.NoError(t, err)
+		return func(o *node.Options) { o.Secret = r }
+	}
+	text := secret.New()
+	first, second, other := open(t, ring(text)), open(t, ring(text)), open(t, ring(secret.New()))
+	first.signIn(key)
+	second.browser, other.browser = first.browser, first.browser
+	second.page("queues")
+	status, _ := other.get("queues")
+	require.Equal(t, 401, status)
+}
+
+// TestForgedRequest: a form of another web page is refused, whoever has signed in.
+func TestForgedRequest(t *testing.T) {
+	s := open(t)
+	s.signIn(key)
+	for name, value := range map[string]string{"Origin": "https://evil.example", "Sec-Fetch-Site": "cross-site"} {
+		r, err := http.NewRequest("POST", s.address+"/console/sign-out", nil)
+		require.NoError(t, err)
+		r.Header.Set(name, value)
+		status, page := s.do(r)
+		require.Equal(t, 403, status)
+		require.Contains(t, page, "Another web page has sent this request")
+	}
+	s.page("queues")
+}
+
+// TestEveryAnswerIsProtected also where there is no page.
+func TestEveryAnswerIsProtected(t *testing.T) {
+	s := open(t)
+	for _, path := range []string{"", "nothing", "a//b", "static/old/console.css"} {
+		answer, err := s.browser.Get(s.address + "/console/" + path)
+		require.NoError(t, err)
+		answer.Body.Close()
+		require.Contains(t, answer.Header.Get("Content-Security-Policy"), "default-src 'none'; script-src 'self'", path)
+		require.Equal(t, "nosniff", answer.Header.Get("X-Content-Type-Options"), path)
+		require.Equal(t, "no-store", answer.Header.Get("Cache-Control"), path)
+	}
+	page := s.pageOf(401, "")
+	for _, name := range []string{"console.css", "console.js", "icon.svg"} {
+		_, rest, found := strings.Cut(page, `"./static/`)
+		require.True(t, found)
+		edition, _, _ := strings.Cut(rest, "/")
+		answer, err := s.browser.Get(s.address + "/console/static/" + edition + "/" + name)
+		require.NoError(t, err)
+		answer.Body.Close()
+		require.Equal(t, 200, answer.StatusCode)
+		require.Contains(t, answer.Header.Get("Cache-Control"), "immutable")
+	}
+}
+
+func (s *site) pageOf(want int, path string) string {
+	s.t.Helper()
+	status, page := s.get(path)
+	require.Equal(s.t, want, status, "%s: %s", path, page)
+	return page
+}
+
+// TestPages: each is there in each language, well-formed, and says what it is for.
+func TestPages(t *testing.T) {
+	s := open(t)
+	ctx := t.Context()
+	for _, name := range []string{"orders-dead", "orders", "empty"} {
+		settings := client.Settings{}
+		if name == "orders" {
+			settings = client.Settings{DeadLetter: &client.DeadLetterPolicy{Queue: "orders-dead", MaxReceiveCount: 3}, Rewind: new(time.Hour), Transactional: new(true)}
+		}
+		_, err := s.client.CreateQueue(ctx, name, settings)
+		require.NoError(t, err)
+	}
+	_, err := s.client.Queue("orders").Send(ctx, "one")
+	require.NoError(t, err)
+	s.signIn(key)
+	for _, lang := range []string{"en", "zh"} {
+		s.post("look", "lang", lang)
+		for path, want := range map[string][]string{
+			"":                           {"orders", "cmq top"},
+			"queues":                     {`<a href="./queue/orders">orders</a>`, "cmq queue list --sort name"},
+			"queues?search=dead&sort=in": {"orders-dead", "cmq queue list --sort in --search dead"},
+			"queues?page=7&sort=nothing": {"cmq queue list --sort name"},
+			"queue/orders":               {"orders-dead", "get_queue(\"orders\")", "cmq queue attributes orders"},
+			"queue/orders-dead":          {`href="./../queue/orders"`},
+			"queue/ORDERS":               {"<h1>orders</h1>"},
+			"sign-in":                    {`type="password"`},
+			"new-queue":                  {`name="visibilityTimeout" value="30s"`, "cmq queue create NAME"},
+			"queue/orders/messages":      {"<code>one</code>", "cmq queue peek orders"},
+			"queue/orders/messages?search=ON&since=1h&tail=1": {"<code>one</code>", "--search ON --since 1h --tail"},
+			"queue/orders/messages?json=a..b":                 {`class="bad"`},
+			"queue/orders/messages?id=x&position=9":           {`class="bad"`},
+			"queue/orders/send":                               {"cmq send orders"},
+			"queue/orders/jobs":                               {"cmq queue redrive orders"},
+			"queue/orders/settings":                           {`name="deadLetter" value="orders-dead"`, `name="receives" value="3"`},
+			"queue/orders/delete":                             {"cmq queue delete orders", `pattern="orders"`},
+			"queue/orders/clear":                              {"cmq queue clear orders"},
+		} {
+			page := s.page(path)
+			for _, text := range want {
+				require.Contains(t, page, text, path)
+			}
+			require.Contains(t, page, `<html lang="`+lang+`"`)
+		}
+		for path, status := range map[string]int{"queue/gone": 404, "queue/" + strings.Repeat("x", 999): 404, "queue/%3Cscript%3E": 404, "nothing": 404, "queue/gone/messages": 404, "queue/orders/message/1": 404} {
+			s.pageOf(status, path)
+		}
+	}
+}
+
+// TestManyQueues: one page has fifty of them, and who searches finds among all.
+func TestManyQueues(t *testing.T) {
+	s := open(t)
+	for i := range 120 {
+		_, err := s.client.CreateQueue(t.Context(), fmt.Sprintf("queue-%03d", i), client.Settings{})
+		require.NoError(t, err)
+	}
+	s.signIn(key)
+	page := s.page("queues?page=3")
+	require.Equal(t, 20, strings.Count(page, `href="./queue/queue-1`))
+	require.Contains(t, page, "101 to 120 of 120")
+	require.NotContains(t, page, `rel="next"`)
+	require.Contains(t, s.page("queues?search=queue-11"), "1 to 10 of 10")
+}

@@ -1,0 +1,201 @@
+package console
+
+import (
+	"cmp"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/http1"
+	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// A session is a cookie that says which access key has signed in, and until when that counts:
+//
+//	END "." HMAC-SHA256 in hex "." ID in base64
+//
+// It is signed with a key of the cluster and with the secret of the access key: so every node knows it, nobody can make one, and it ends when
+// the key is switched off, deleted or gets another secret. A browser may have two, one of a key for messages and one of an operator's key.
+
+// SessionUse is the use for which the cluster's secret signs sessions.
+const SessionUse = "console session"
+
+// sessionTime is how long one counts: a working day.
+const sessionTime = 12 * time.Hour
+
+// seal is the signature of a session. cluster is empty where there is no secret.
+func seal(cluster []byte, key *cmq.AccessKey, end string) string {
+	mac := hmac.New(sha256.New, append(cluster[:len(cluster):len(cluster)], key.Secret...))
+	fmt.Fprintf(mac, "cmq console\n%s\n%s", end, key.ID)
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+// sealing is Config.Sealing with at least one key.
+func (c *Console) sealing() [][]byte {
+	if keys := c.config.Sealing(); len(keys) > 0 {
+		return keys
+	}
+	return [][]byte{nil}
+}
+
+// session makes the value of a cookie.
+func (c *Console) session(key *cmq.AccessKey, now time.Time) string {
+	end := strconv.FormatInt(now.Add(sessionTime).Unix(), 10)
+	return end + "." + seal(c.sealing()[0], key, end) + "." + base64.RawURLEncoding.EncodeToString([]byte(key.ID))
+}
+
+// signedIn gives the key that a cookie stands for; nil: none any more.
+func (c *Console) signedIn(cookie string, now time.Time) *cmq.AccessKey {
+	parts := strings.Split(cookie, ".")
+	if len(parts) != 3 {
+		return nil
+	}
+	end, err := strconv.ParseInt(parts[0], 10, 64)
+	id, wrong := base64.RawURLEncoding.DecodeString(parts[2])
+	if err != nil || wrong != nil || now.Unix() >= end {
+		return nil
+	}
+	key, known := c.config.Keys.Key(string(id))
+	if !known || !key.Enabled {
+		return nil
+	}
+	for _, cluster := range c.sealing() {
+		if hmac.Equal([]byte(seal(cluster, key, parts[0])), []byte(parts[1])) {
+			return key
+		}
+	}
+	return nil
+}
+
+// prove signs in with an access key as clients of the TCP protocol do. operator: it is one's key, which has no rights over messages.
+func (c *Console) prove(id, secret string) (who *auth.Principal, operator bool, refusal *cmq.Error) {
+	const client = "console"
+	who, refusal = c.verifier.Connect([]byte(id), []byte(client), []byte(auth.SignConnect(client, id, secret, true)), []byte("sha256"))
+	return who, refusal != nil && refusal.Is(cmq.ErrPermission), refusal
+}
+
+// cookies are named after the cluster: ports do not tell cookies apart, and somebody may look at two clusters on one machine.
+func (v *visit) cookie(kind string) string {
+	sum := sha256.Sum256([]byte(v.config.Cluster))
+	name := fmt.Sprintf("cmq-%s-%x", kind, sum[:4])
+	if v.private() {
+		return "__Host-" + name
+	}
+	return name
+}
+
+// private reports whether the browser speaks TLS, with this node or a proxy.
+func (v *visit) private() bool {
+	if v.r.TLS != nil || v.r.Header.Get("X-Forwarded-Proto") == "https" {
+		return true
+	}
+	conn, ok := http1.ConnOf(v.r).(interface{ Private() bool })
+	return ok && conn.Private()
+}
+
+func (v *visit) setCookie(kind, value string, lasts time.Duration) {
+	cookie := &http.Cookie{Name: v.cookie(kind), Value: value, Path: "/", Secure: v.private(), HttpOnly: true, SameSite: http.SameSiteLaxMode, MaxAge: int(lasts / time.Second)}
+	if value == "" {
+		cookie.MaxAge = -1
+	}
+	http.SetCookie(v.w, cookie)
+}
+
+func (v *visit) readCookie(kind string) string {
+	cookie, err := v.r.Cookie(v.cookie(kind))
+	if err != nil {
+		return ""
+	}
+	return cookie.Value
+}
+
+// Kinds of cookies.
+const (
+	forMessages = "key"
+	forCluster  = "operator"
+	forLook     = "look"
+)
+
+// recognize finds out who signed in.
+func (v *visit) recognize() {
+	now := time.Now()
+	if key := v.signedIn(v.readCookie(forMessages), now); key != nil && key.Owner != cmq.Operators {
+		if who, _, refusal := v.prove(key.ID, key.Secret); refusal == nil {
+			v.by = &access.Caller{Who: who, Conn: http1.ConnOf(v.r), Request: v.request, Notes: v.config.Notes}
+			v.Account, v.Key, v.Root = who.Account(), who.KeyID(), who.Root()
+		}
+	}
+	if key := v.signedIn(v.readCookie(forCluster), now); key != nil && key.Owner == cmq.Operators {
+		v.operator, v.Operator = key, key.ID
+	}
+}
+
+// starting reports whether this node does not know all keys yet.
+func (c *Console) starting() bool {
+	keys, ok := c.config.Keys.(auth.Loading)
+	return ok && !keys.Loaded()
+}
+
+// signInForm is what the page to sign in shows.
+type signInForm struct {
+	Next string // where to go on, below the root of the console
+	Why  string // the reason why somebody has to; empty: he wants to
+	ID   string
+	Bad  string // what was wrong
+}
+
+func (v *visit) signInPage() {
+	v.show(http.StatusOK, "signin", v.t("signin.title"), &signInForm{Next: v.r.FormValue("next")})
+}
+
+// askToSignIn is the answer to who needs to have signed in with a key of another kind.
+func (v *visit) askToSignIn(why string) {
+	next := strings.TrimPrefix(v.r.URL.Path, "/")
+	if v.r.URL.RawQuery != "" && v.r.Method == http.MethodGet {
+		next += "?" + v.r.URL.RawQuery
+	}
+	v.show(http.StatusUnauthorized, "signin", v.t("signin.title"), &signInForm{Next: next, Why: why})
+}
+
+func (v *visit) signIn() {
+	form := &signInForm{Next: v.r.FormValue("next"), ID: strings.TrimSpace(v.r.FormValue("id"))}
+	secret := strings.TrimSpace(v.r.FormValue("secret"))
+	_, operator, refusal := v.prove(form.ID, secret)
+	key, known := v.config.Keys.Key(form.ID)
+	if !known {
+		refusal, operator = cmp.Or(refusal, cmq.ErrKeyUnknown), false
+	}
+	if refusal != nil && !operator {
+		switch {
+		case v.starting():
+			form.Bad = v.t("signin.starting")
+		case refusal.Is(cmq.ErrKeyDisabled):
+			form.Bad = v.t("signin.disabled")
+		default: // whether there is such a key is nobody's business
+			form.Bad = v.t("signin.wrong")
+		}
+		v.config.Notes.Unsigned(http1.ConnOf(v.r), form.ID, refusal)
+		v.show(http.StatusForbidden, "signin", v.t("signin.title"), form)
+		return
+	}
+	kind, next := forMessages, form.Next
+	if operator {
+		kind, next = forCluster, cmp.Or(next, "cluster") // the first page is about messages
+	}
+	v.setCookie(kind, v.session(key, time.Now()), sessionTime)
+	v.leave(next)
+}
+
+func (v *visit) signOut() {
+	v.setCookie(forMessages, "", 0)
+	v.setCookie(forCluster, "", 0)
+	v.leave("sign-in")
+}

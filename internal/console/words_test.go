@@ -1,0 +1,89 @@
+package console
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	wanted   = regexp.MustCompile(`\bt\(?\s*"([a-zA-Z.]+)"`)
+	composed = regexp.MustCompile(`"([a-zA-Z]+\.)" `) // {{t (print "load." .)}}
+	quoted   = regexp.MustCompile(`"([a-z]+\.[a-zA-Z.]+)"`)
+	verbs    = regexp.MustCompile(`%(\[\d\])?[a-z]`)
+)
+
+// TestNoLanguageLacksAText: the catalogues have the same keys, with the same number of values in each text; what is asked for is there, and
+// what is there is asked for.
+func TestNoLanguageLacksAText(t *testing.T) {
+	first := languages()[0]
+	used := map[string]bool{}
+	begins := []string{"unit.", "done."}
+	read := func(files fs.FS, pattern string) {
+		names, err := fs.Glob(files, pattern)
+		require.NoError(t, err)
+		for _, name := range names {
+			text, err := fs.ReadFile(files, name)
+			require.NoError(t, err)
+			for _, m := range wanted.FindAllStringSubmatch(string(text), -1) {
+				if !strings.HasSuffix(m[1], ".") { // the rest is put behind it
+					require.True(t, first.has(m[1]), "%s asks for %s", name, m[1])
+				}
+			}
+			for _, m := range quoted.FindAllStringSubmatch(string(text), -1) {
+				used[m[1]], used[m[1]+".do"] = true, true
+			}
+			for _, m := range composed.FindAllStringSubmatch(string(text), -1) {
+				begins = append(begins, m[1])
+			}
+		}
+	}
+	read(pageFiles, "pages/*.html")
+	read(os.DirFS("."), "[a-z]*.go")
+	for key, text := range first.texts {
+		require.NotEmpty(t, text, key)
+		require.True(t, used[key] || slices.ContainsFunc(begins, func(b string) bool { return strings.HasPrefix(key, b) }), "nobody asks for %s", key)
+	}
+	for _, w := range languages()[1:] {
+		require.ElementsMatch(t, slices.Collect(maps.Keys(first.texts)), slices.Collect(maps.Keys(w.texts)), w.Code)
+		for key, text := range w.texts {
+			require.Len(t, verbs.FindAllString(text, -1), len(verbs.FindAllString(first.texts[key], -1)), "%s of %s", key, w.Code)
+		}
+	}
+}
+
+func TestLanguageOfTheBrowser(t *testing.T) {
+	for accept, want := range map[string]string{
+		"": "en", "zh-CN,zh;q=0.9,en;q=0.8": "zh", "de-DE, zh-Hant;q=0.5": "zh", "fr": "en", "en-GB,zh": "en",
+	} {
+		require.Equal(t, want, wordsFor("", accept).Code, accept)
+	}
+	require.Equal(t, "zh", wordsFor("zh", "en").Code)
+}
+
+func TestTextOfOthersIsShownNotObeyed(t *testing.T) {
+	for text, want := range map[string]string{
+		"a\x00b\xff\x1b[2J": `a\u0000b\xff\u001b[2J`, "safe\u202egnp.exe": `safe\u202egnp.exe`, "two\nlines\tof\r": "two\nlines\tof\\u000d", "队列 ✓": "队列 ✓",
+	} {
+		require.Equal(t, want, visible(text))
+	}
+	require.Equal(t, "a b c…", oneLine("a\nb  c"+strings.Repeat(" d", 1<<20), 6))
+}
+
+func TestNumbersAsPeopleReadThem(t *testing.T) {
+	require.Equal(t, "-1\u202f234\u202f567", number(-1234567))
+	require.Equal(t, "999", number(999))
+	require.Equal(t, "1.5 KiB", size(1536))
+	require.Equal(t, "0.3", rate(0.3))
+	require.Equal(t, "1\u202f235", rate(1234.6))
+	en := languages()[0]
+	require.Equal(t, "1 d 2 h", en.span(26*3600e9))
+	require.Equal(t, "15 d", en.span(15*24*3600e9+3600e9))
+	require.Equal(t, "250 ms", en.span(250e6))
+}

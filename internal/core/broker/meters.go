@@ -1,0 +1,305 @@
+package broker
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meter"
+	"github.com/opencmq/cmq/internal/core/outbox"
+)
+
+// meters are what goes through the shards of the set, counted by the hour of the cluster's clock, from level CountsUse on.
+//
+//	shard's meter ──end of the hour, or of the shard──► closed ──► record in the outbox ──► cmq.UsageLedger
+//
+// An hour of a hundred thousand shards is not closed at once: each batch closes some, and a shard that is used before its turn is closed then.
+type meters struct {
+	hour  int64                    // the one that is counted now; 0: nothing was counted yet
+	begun int64                    // cluster time at which it began
+	next  cmq.ShardID              // shards from here on may have earlier hours, while closes
+	going bool                     // that is so
+	open  btree.Set[cmq.ShardID]   // shards that have a meter; follows from them
+	topic map[cmq.ShardID]*counted // topics that were published to in this hour; they have no shard
+	order btree.Set[cmq.ShardID]   // the same, for walking; follows from topic
+
+	closed []uint64 // see cmq.AppendMetered; it is only appended to
+	out    outbox.Outbox
+}
+
+// counted are the counts of a topic in an hour.
+type counted = cmq.Counts
+
+const (
+	// closesAtOnce is how many shards a batch closes the hour of: some hundred microseconds.
+	closesAtOnce = 512
+	// closedAtOnce is how many numbers one record has at least, unless the hour is over.
+	closedAtOnce = 8192
+)
+
+// turnHour begins another hour if it is time, and goes on closing the one before.
+func (b *Broker) turnHour() {
+	if b.rules() < cmq.CountsUse {
+		return
+	}
+	m, shown := &b.meters, b.shown.At(b.time)
+	if hour := shown / meter.HourLong; hour != m.hour {
+		b.closeTopics()
+		m.hour, m.begun = hour, b.time-shown%meter.HourLong
+		m.next, m.going = 0, true
+	}
+	if !m.going {
+		return
+	}
+	var ids []cmq.ShardID
+	m.open.Ascend(m.next, func(id cmq.ShardID) bool {
+		ids = append(ids, id)
+		return len(ids) < closesAtOnce
+	})
+	for _, id := range ids {
+		s := b.shards[id]
+		if b.save(id, s); s.meter.Hour != m.hour {
+			b.closeHour(id, s)
+		}
+	}
+	if m.going = len(ids) == closesAtOnce; m.going {
+		m.next = ids[len(ids)-1] + 1
+	}
+	if len(m.closed) > 0 && (!m.going || len(m.closed) >= closedAtOnce) {
+		m.out.Add(b.time, encodeMetered(m.out.Next(), m.closed))
+		m.closed = nil
+	}
+}
+
+// metered gives the meter of a shard for the hour that is counted now; nil: the shard is not counted.
+func (b *Broker) metered(id cmq.ShardID, s *shard) *meter.Meter {
+	if b.rules() < cmq.CountsUse || id.Internal() {
+		return nil
+	}
+	switch m := &b.meters; {
+	case s.meter == nil:
+		s.meter = meter.New(m.hour, b.time, m.begun+meter.HourLong)
+		m.open.Insert(id)
+	case s.meter.Hour != m.hour:
+		b.closeHour(id, s)
+		if s.meter == nil {
+			return b.metered(id, s)
+		}
+	}
+	s.meter.Pass(b.time)
+	return s.meter
+}
+
+// closeHour ends the hour of a shard's meter.
+func (b *Broker) closeHour(id cmq.ShardID, s *shard) {
+	m, hour := &b.meters, s.meter.Hour
+	counts, goesOn := s.meter.Close(m.begun, m.hour, m.begun+meter.HourLong)
+	b.keep(id, hour, &counts)
+	if !goesOn {
+		s.meter = nil
+		m.open.Delete(id)
+	}
+}
+
+// keep takes down what was counted in an hour that is over, or of a shard that is.
+func (b *Broker) keep(id cmq.ShardID, hour int64, counts *cmq.Counts) {
+	if *counts == (cmq.Counts{}) {
+		return
+	}
+	b.meters.closed = cmq.AppendMetered(b.meters.closed, &cmq.Metered{Shard: id, Hour: hour, Counts: *counts})
+	b.sum = mix(mix(b.sum, uint64(id), uint64(hour)), counts.Held^counts.Requests, counts.InBytes^counts.OutBytes<<1)
+}
+
+func (b *Broker) closeTopics() {
+	m := &b.meters
+	m.order.Scan(func(id cmq.ShardID) bool {
+		b.keep(id, m.hour, m.topic[id])
+		return true
+	})
+	m.topic, m.order = nil, btree.Set[cmq.ShardID]{}
+}
+
+// endMeter takes down the last hour of a shard that is dropped.
+func (b *Broker) endMeter(id cmq.ShardID, s *shard) {
+	if s.meter == nil {
+		return
+	}
+	if b.metered(id, s); s.meter != nil {
+		b.keep(id, s.meter.Hour, &s.meter.Counts)
+		b.meters.open.Delete(id)
+	}
+}
+
+// measure lets change change the shard, and counts what comes and goes by that.
+func (b *Broker) measure(id cmq.ShardID, s *shard, out *Output, change func()) {
+	m := b.metered(id, s)
+	if m == nil {
+		change()
+		return
+	}
+	before, placed, given := s.Stock(), len(out.Placed), len(out.deliveries)
+	change()
+	came, size := uint64(0), uint64(0)
+	for i := placed; i < len(out.Placed); i++ {
+		if p := &out.Placed[i]; p.Shard == id && p.Time == 0 { // else they were here, and are folded
+			came += uint64(p.N)
+			if size += uint64(p.Bytes); p.Index == 0 {
+				size += uint64(b.batch.BodyBytes(p.Slot, p.N))
+			}
+		}
+	}
+	m.Change(before, s.Stock(), came, size, uint64(len(out.deliveries)-given))
+}
+
+// request counts a request that has changed something.
+func (b *Broker) request(s *shard, call cmq.Call, r *Result) {
+	m := s.meter
+	if m == nil || r.Err != nil || r.Index != 0 {
+		return
+	}
+	switch call.(type) {
+	case *cmq.Send, *cmq.Prepare:
+		m.Requests++
+	case *cmq.Receive:
+		if len(r.Deliveries) > 0 {
+			m.Requests++
+			r.Weight = m.Given
+		}
+	case *cmq.Delete, *cmq.ChangeVisibility, *cmq.GiveUp, *cmq.Decide:
+		done := uint64(0)
+		for _, err := range r.Errors {
+			if err == nil {
+				done++
+			}
+		}
+		if done > 0 {
+			m.Requests++
+		}
+		if _, deletes := call.(*cmq.Delete); deletes {
+			m.Deleted += done
+		}
+	}
+}
+
+// published counts what was published to a topic.
+func (b *Broker) published(op *command.Op) {
+	if b.rules() < cmq.CountsUse {
+		return
+	}
+	m := &b.meters
+	c := m.topic[op.Shard]
+	if c == nil {
+		if m.topic == nil {
+			m.topic = make(map[cmq.ShardID]*counted)
+		}
+		c = new(counted)
+		m.topic[op.Shard] = c
+		m.order.Insert(op.Shard)
+	}
+	c.Requests, c.In, c.InBytes = c.Requests+1, c.In+uint64(op.N), c.InBytes+uint64(b.batch.BodyBytes(op.First, op.N))
+}
+
+// encodeMetered is the body of a record: its number, and what was counted, as numbers of variable length.
+func encodeMetered(number uint64, list []uint64) []byte {
+	body := binary.AppendUvarint(make([]byte, 0, 3*len(list)), number)
+	for _, n := range list {
+		body = binary.AppendUvarint(body, n)
+	}
+	return body
+}
+
+// DecodeMetered reads the body of a record in cmq.UsageLedger: the number that the set gave it, and a list for cmq.ReadMetered.
+func DecodeMetered(body []byte) (number uint64, list []uint64, ok bool) {
+	r := codec.NewReader(body)
+	for number = r.Uvarint(); r.Len() > 0 && !r.Bad(); {
+		list = append(list, r.Uvarint())
+	}
+	return number, list, !r.Bad()
+}
+
+// Meters gives all that was counted and is not known to be in the ledger, see cmq.ReadMetered, and the number of the first record whose
+// part is in it. What a shard keeps is counted until now.
+func (b *Broker) Meters(now int64) (number uint64, list []uint64) {
+	m := &b.meters
+	number, records := m.out.Head(m.out.Len())
+	add := func(of []uint64) {
+		cmq.ReadMetered(of, func(one *cmq.Metered) { list = cmq.AppendMetered(list, one) })
+	}
+	for i := range records {
+		_, part, _ := DecodeMetered(records[i].Body)
+		add(part)
+	}
+	add(m.closed)
+	m.order.Scan(func(id cmq.ShardID) bool {
+		list = cmq.AppendMetered(list, &cmq.Metered{Shard: id, Hour: m.hour, Counts: *m.topic[id]})
+		return true
+	})
+	m.open.Scan(func(id cmq.ShardID) bool {
+		one := *b.shards[id].meter
+		one.Pass(min(b.at(now), one.Ends))
+		if one.Counts != (cmq.Counts{}) {
+			list = cmq.AppendMetered(list, &cmq.Metered{Shard: id, Hour: one.Hour, Counts: one.Counts})
+		}
+		return true
+	})
+	return number, list
+}
+
+// Records gives the number of the first record that is to go to the ledger, and up to most from it on.
+func (b *Broker) Records(most int) (number uint64, list []outbox.Record) {
+	return b.meters.out.Head(most)
+}
+
+// HourEnds is when there has to be another batch for what was counted to get on; 0: nothing was counted.
+func (b *Broker) HourEnds() int64 {
+	switch m := &b.meters; {
+	case m.going:
+		return b.time + 1
+	case m.open.Len()+m.order.Len()+len(m.closed) > 0:
+		return m.begun + meter.HourLong
+	}
+	return 0
+}
+
+// forgetRecords is for records that have arrived.
+func (b *Broker) forgetRecords(number uint64) { b.meters.out.Forget(number) }
+
+// copy is the meters for an image, without those of shards.
+func (m *meters) copy() *meters {
+	c := &meters{hour: m.hour, begun: m.begun, next: m.next, going: m.going, closed: m.closed, out: m.out, topic: make(map[cmq.ShardID]*counted, len(m.topic))}
+	m.order.Scan(func(id cmq.ShardID) bool {
+		c.topic[id] = new(*m.topic[id])
+		c.order.Insert(id)
+		return true
+	})
+	return c
+}
+
+// fields lists what an image has in front of the shards.
+func (m *meters) fields(f *codec.Form) {
+	codec.Int(f, &m.hour)
+	codec.Int(f, &m.begun)
+	codec.Uint(f, &m.next)
+	f.Bool(&m.going)
+	var topics []uint64
+	m.order.Scan(func(id cmq.ShardID) bool {
+		topics = cmq.AppendMetered(topics, &cmq.Metered{Shard: id, Hour: m.hour, Counts: *m.topic[id]})
+		return true
+	})
+	codec.Uints(f, &topics)
+	codec.Uints(f, &m.closed)
+	m.out.Fields(f)
+	if f.Writes {
+		return
+	}
+	m.closed = slices.Clip(m.closed)
+	m.topic = make(map[cmq.ShardID]*counted)
+	cmq.ReadMetered(topics, func(one *cmq.Metered) {
+		m.topic[one.Shard] = &one.Counts
+		m.order.Insert(one.Shard)
+	})
+}

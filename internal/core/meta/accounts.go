@@ -1,0 +1,206 @@
+package meta
+
+import "github.com/opencmq/cmq/internal/cmq"
+
+// maxAccounts is how many accounts a cluster may have, see cmq.ErrRightsLimit.
+const maxAccounts = 10_000
+
+// CreateAccount adds an account. The proposer draws its number.
+type CreateAccount struct{ Account cmq.Account }
+
+// EnableAccount switches an account on or off: all that it has stays, and nobody can use it.
+type EnableAccount struct {
+	Number  string
+	Enabled bool
+}
+
+// LimitAccount gives an account its quotas.
+type LimitAccount struct {
+	Number string
+	Quotas cmq.AccountQuotas
+}
+
+// AuditAccount says whether requests about the messages of an account are audited too.
+type AuditAccount struct {
+	Number   string
+	Messages bool
+}
+
+// DeleteAccount removes an account that has no queues and no topics, with its users, keys and policies. The first account stays.
+type DeleteAccount struct{ Number string }
+
+func (c *CreateAccount) kind() kind { return kindCreateAccount }
+func (c *EnableAccount) kind() kind { return kindEnableAccount }
+func (c *LimitAccount) kind() kind  { return kindLimitAccount }
+func (c *AuditAccount) kind() kind  { return kindAuditAccount }
+func (c *DeleteAccount) kind() kind { return kindDeleteAccount }
+
+func (c *CreateAccount) fields(f *form) { account(f, &c.Account) }
+
+func (c *EnableAccount) fields(f *form) {
+	text(f, &c.Number)
+	f.Bool(&c.Enabled)
+}
+
+func (c *LimitAccount) fields(f *form) {
+	text(f, &c.Number)
+	accountQuotas(f, &c.Quotas)
+}
+
+func (c *AuditAccount) fields(f *form) {
+	text(f, &c.Number)
+	f.Bool(&c.Messages)
+}
+
+func (c *DeleteAccount) fields(f *form) { text(f, &c.Number) }
+
+func account(f *form, a *cmq.Account) {
+	names(f, &a.Number, &a.Name)
+	f.Bool(&a.Enabled)
+	accountQuotas(f, &a.Quotas)
+	f.Bool(&a.AuditsMessages)
+}
+
+func accountQuotas(f *form, q *cmq.AccountQuotas) {
+	small(f, &q.Queues)
+	small(f, &q.Topics)
+	small(f, &q.Connections)
+	signed(f, &q.Requests)
+	signed(f, &q.QueueRequests)
+	signed(f, &q.Bytes)
+	signed(f, &q.Backlog)
+}
+
+func validAccount(a *cmq.Account) bool {
+	return cmq.ValidAccountNumber(a.Number) && cmq.ValidUserName(a.Name) && validQuotas(&a.Quotas)
+}
+
+func validQuotas(q *cmq.AccountQuotas) bool {
+	return min(int64(q.Queues), int64(q.Topics), int64(q.Connections), q.Requests, q.QueueRequests, q.Bytes, q.Backlog) >= 0
+}
+
+// changedRights is changed for whatever users, their keys and rights are.
+func (s *State) changedRights() {
+	if s.level >= cmq.HasUsers {
+		s.rights++
+	}
+	s.changed()
+}
+
+func (s *State) createAccount(c *CreateAccount) Result {
+	_, user := s.users.Get(c.Account.Number)
+	switch old := s.Account(c.Account.Number); {
+	case s.level < cmq.HasUsers || !validAccount(&c.Account):
+		return Result{Err: cmq.ErrParameters}
+	case old != nil && *old == c.Account:
+		return Result{}
+	case old != nil || user || s.accountNamed(c.Account.Name) != nil:
+		return Result{Err: cmq.ErrAccountExists}
+	case s.accounts.Len() >= maxAccounts:
+		return Result{Err: cmq.ErrRightsLimit}
+	}
+	a := c.Account
+	s.accounts.Set(a.Number, &a)
+	s.changedRights()
+	return Result{}
+}
+
+func (s *State) enableAccount(c *EnableAccount) Result {
+	return s.changeAccount(c.Number, func(a *cmq.Account) { a.Enabled = c.Enabled })
+}
+
+func (s *State) limitAccount(c *LimitAccount) Result {
+	if !validQuotas(&c.Quotas) {
+		return Result{Err: cmq.ErrParameters}
+	}
+	return s.changeAccount(c.Number, func(a *cmq.Account) { a.Quotas = c.Quotas })
+}
+
+func (s *State) auditAccount(c *AuditAccount) Result {
+	return s.changeAccount(c.Number, func(a *cmq.Account) { a.AuditsMessages = c.Messages })
+}
+
+func (s *State) changeAccount(number string, change func(*cmq.Account)) Result {
+	old := s.Account(number)
+	switch {
+	case s.level < cmq.HasUsers:
+		return Result{Err: cmq.ErrParameters}
+	case old == nil:
+		return Result{Err: cmq.ErrAccountNotExist}
+	}
+	a := *old
+	if change(&a); a == *old {
+		return Result{}
+	}
+	s.accounts.Set(a.Number, &a)
+	s.changedRights()
+	return Result{}
+}
+
+func (s *State) deleteAccount(c *DeleteAccount) Result {
+	switch {
+	case s.level < cmq.HasUsers || c.Number == cmq.FirstAccount:
+		return Result{Err: cmq.ErrParameters}
+	case s.Account(c.Number) == nil:
+		return Result{Err: cmq.ErrAccountNotExist}
+	case lenOf(s.owned, c.Number)+lenOf(s.topicsOf, c.Number) > 0:
+		return Result{Err: cmq.ErrAccountInUse}
+	}
+	for _, u := range s.users.Values() {
+		if u.Account == c.Number || u.Home == c.Number {
+			s.dropUser(u)
+		}
+	}
+	for _, k := range s.keys.Values() {
+		if k.Owner == c.Number {
+			s.dropKey(k.ID)
+		}
+	}
+	for _, p := range s.policiesOf(c.Number) {
+		s.policies.Delete(nameKey(p.Account, p.Name))
+	}
+	for _, x := range s.SharedWith(c.Number) {
+		s.shares.Delete(shareKey(x.With, x.Topic, x.As))
+	}
+	s.accounts.Delete(c.Number)
+	s.changedRights()
+	return Result{}
+}
+
+// Account finds an account by its number; nil: there is none.
+func (t *tables) Account(number string) *cmq.Account {
+	if a, ok := t.accounts.Get(number); ok {
+		return a
+	}
+	if number == cmq.FirstAccount {
+		return &cmq.Account{Number: number, Name: "first", Enabled: true}
+	}
+	return nil
+}
+
+// Accounts lists the accounts by number.
+func (t *tables) Accounts() (list []*cmq.Account) {
+	if _, stored := t.accounts.Get(cmq.FirstAccount); !stored {
+		list = append(list, t.Account(cmq.FirstAccount))
+	}
+	return append(list, t.accounts.Values()...)
+}
+
+func (t *tables) accountNamed(name string) *cmq.Account {
+	for _, a := range t.Accounts() {
+		if cmq.FoldName(a.Name) == cmq.FoldName(name) {
+			return a
+		}
+	}
+	return nil
+}
+
+func (t *tables) quotasOfAccount(number string) cmq.AccountQuotas {
+	if a, ok := t.accounts.Get(number); ok {
+		return a.Quotas
+	}
+	return cmq.AccountQuotas{}
+}
+
+// Rights grows with every change of accounts, users, their policies and keys, and not with queues.
+func (t *Table) Rights() uint64 { return t.rights }

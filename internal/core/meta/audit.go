@@ -1,0 +1,195 @@
+package meta
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+// By is a command that somebody has asked for. What comes of it is that of the command.
+type By struct {
+	Actor   cmq.Actor
+	Command Command
+}
+
+func (c *By) kind() kind { return kindBy }
+
+func (c *By) fields(f *form) {
+	names(f, &c.Actor.Account, &c.Actor.User, &c.Actor.Key, &c.Actor.Address, &c.Actor.Request)
+	if f.Writes {
+		f.Out = append(f.Out, Encode(c.Command)...)
+		return
+	}
+	command, err := Decode(f.Rest())
+	if _, nested := command.(*By); err != nil || nested {
+		f.fail("command of somebody")
+		return
+	}
+	c.Command = command
+}
+
+// NoteRequests takes down requests that a node has refused or let through. It changes nothing else.
+type NoteRequests struct{ List []cmq.Noted }
+
+func (c *NoteRequests) kind() kind { return kindNoteRequests }
+
+func (c *NoteRequests) fields(f *form) {
+	for i := range codec.List(&f.Form, &c.List, 9) {
+		r := &c.List[i]
+		names(f, &r.Account, &r.User, &r.Key, &r.Address, &r.Request, &r.Action, &r.On, &r.Why)
+		unsigned(f, &r.Times)
+	}
+}
+
+func (s *State) noteRequests(c *NoteRequests) Result {
+	if s.level < cmq.TellsActors {
+		return Result{Err: cmq.ErrParameters}
+	}
+	for i := range c.List {
+		r := &c.List[i]
+		s.takeDown(cmq.Audited{Actor: r.Actor, Action: r.Action, On: r.On, Refused: r.Why, Times: r.Times})
+	}
+	return Result{}
+}
+
+// by carries out a command for somebody.
+func (s *State) by(c *By) Result {
+	if s.level < cmq.TellsActors {
+		return Result{Err: cmq.ErrParameters}
+	}
+	s.actor = c.Actor
+	defer func() { s.actor = cmq.Actor{} }()
+	return s.Apply(c.Command, s.now)
+}
+
+// audit takes down a command that has changed something: so there is no change without a record, and no record without a change.
+func (s *State) audit(c Command) {
+	if action, on := audited(c); action != "" {
+		s.takeDown(cmq.Audited{Actor: s.actor, Action: action, On: on})
+	}
+}
+
+// takeDown puts a record behind the others.
+func (s *State) takeDown(r cmq.Audited) {
+	if s.ledger(cmq.AuditLedger) == nil {
+		return
+	}
+	r.Number, r.Previous, r.Time = s.audits.Next(), s.lastAudit, time.UnixMilli(s.now+s.ahead).UTC().Format("2006-01-02T15:04:05.000Z")
+	record := cmq.Payload(&r)
+	sum := sha256.Sum256(record)
+	s.lastAudit = hex.EncodeToString(sum[:])
+	s.audits.Add(s.now, record)
+}
+
+func sharedThing(topic bool) string {
+	if topic {
+		return "topic "
+	}
+	return "queue "
+}
+
+// undecided is for a command of which nobody has said whether it is audited; a test sees to it that there is none.
+const undecided = "Change"
+
+// audited says in the words of people what a command does, and to what; nothing for what the cluster notes for itself. The texts are part of the state:
+// they never change.
+func audited(c Command) (action, on string) {
+	onOff := func(on bool) string {
+		if on {
+			return "Enable"
+		}
+		return "Disable"
+	}
+	switch c := c.(type) {
+	case *CreateQueue:
+		return "CreateQueue", "queue " + c.Owner + "/" + c.Name
+	case *SetQueue:
+		return "SetQueueAttributes", "queue " + c.Owner + "/" + c.Name
+	case *DeleteQueue:
+		return "DeleteQueue", "queue " + c.Owner + "/" + c.Name
+	case *Unbind:
+		return "UnbindDeadLetter", "queue " + c.Owner + "/" + c.Name
+	case *CreateTopic:
+		return "CreateTopic", "topic " + c.Owner + "/" + c.Name
+	case *SetTopic:
+		return "SetTopicAttributes", "topic " + c.Owner + "/" + c.Name
+	case *DeleteTopic:
+		return "DeleteTopic", "topic " + c.Owner + "/" + c.Name
+	case *Subscribe:
+		return "Subscribe", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
+	case *SetSubscription:
+		return "SetSubscriptionAttributes", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
+	case *Unsubscribe:
+		return "Unsubscribe", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
+	case *PutKey:
+		return "CreateKey", "key " + c.Key.ID + " of " + c.Key.Owner
+	case *GiveKey:
+		if c.Key.User == "" {
+			return "CreateKey", "key " + c.Key.ID + " of " + c.Key.Owner
+		}
+		return "CreateKey", "key " + c.Key.ID + " of user " + c.Key.User
+	case *EnableKey:
+		return onOff(c.Enabled) + "Key", "key " + c.ID
+	case *DeleteKey:
+		return "DeleteKey", "key " + c.ID
+	case *CreateAccount:
+		return "CreateAccount", "account " + c.Account.Number
+	case *EnableAccount:
+		return onOff(c.Enabled) + "Account", "account " + c.Number
+	case *LimitAccount:
+		return "LimitAccount", "account " + c.Number
+	case *AuditAccount:
+		return onOff(c.Messages) + "MessageAudit", "account " + c.Number
+	case *DeleteAccount:
+		return "DeleteAccount", "account " + c.Number
+	case *CreateUser:
+		return "CreateUser", "user " + c.User.Number + " of " + c.User.Account
+	case *EnableUser:
+		return onOff(c.Enabled) + "User", "user " + c.Number
+	case *DeleteUser:
+		return "DeleteUser", "user " + c.Number
+	case *SetGrant:
+		if c.Given {
+			return "AttachPolicy", "user " + c.User + " policy " + c.Grant.Policy
+		}
+		return "DetachPolicy", "user " + c.User + " policy " + c.Grant.Policy
+	case *PutPolicy:
+		return "PutPolicy", "policy " + c.Policy.Account + "/" + c.Policy.Name
+	case *DeletePolicy:
+		return "DeletePolicy", "policy " + c.Account + "/" + c.Name
+	case *PutShare:
+		return "Share", sharedThing(c.Share.Topic) + c.Share.Owner + "/" + c.Share.Name + " with " + c.Share.With + " as " + c.Share.Preset
+	case *DropShare:
+		return "Unshare", sharedThing(c.Topic) + c.With + "/" + c.As
+	case *Raise:
+		return "Finalize", fmt.Sprintf("level %d", c.Level)
+	case *SetQuotas:
+		return "SetLimits", fmt.Sprintf("node %d", c.Node)
+	case *PutNode:
+		return "SetAddresses", fmt.Sprintf("node %d", c.Node.ID)
+	case *SetZone:
+		return "SetZone", fmt.Sprintf("node %d", c.Node)
+	case *DrainNode:
+		if c.Draining {
+			return "DrainNode", fmt.Sprintf("node %d", c.Node)
+		}
+		return "KeepNode", fmt.Sprintf("node %d", c.Node)
+	case *RemoveNode:
+		return "RemoveNode", fmt.Sprintf("node %d", c.Node)
+	case *ExpectNode:
+		return "AddNode", fmt.Sprintf("node %d", c.Node)
+	case *Reshape:
+		return "MoveReplicas", fmt.Sprintf("set %d", c.Set)
+	case *MakeSet:
+		return "MakeSet", ""
+	case *DropSet:
+		return "DropSet", fmt.Sprintf("set %d", c.Set)
+	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget:
+		return "", ""
+	}
+	return undecided, ""
+}

@@ -1,0 +1,77 @@
+package meta
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// TestEachChangeHasItsRecord, and nothing else has: not what was refused, what changes nothing, nor what the cluster notes for itself.
+func TestEachChangeHasItsRecord(t *testing.T) {
+	s := cluster(t)
+	require.Nil(t, s.Apply(&Raise{cmq.NewestLevel}, start).Err)
+	require.Nil(t, s.Apply(&SetQuotas{1, Quotas{Queues: 1, Topics: 1, Subscriptions: 1, Audit: time.Hour}}, start).Err)
+	by := cmq.Actor{Account: owner, User: "7", Key: "id", Address: "10.0.0.1:5", Request: "9"}
+	again := roundTrip(t, &By{by, &CreateQueue{Owner: owner, Name: "a", Shards: 1}})
+	require.Nil(t, s.Apply(again, start+1).Err)
+	require.NotNil(t, s.Apply(again, start+2).Err, "it is there")
+	require.Nil(t, s.Apply(&Done{Shard: s.Table().Queue(owner, "a").Shards[0].ID, Version: 1}, start+3).Err)
+	require.Nil(t, s.Apply(&SetZone{1, "z"}, start+4).Err)
+	require.Nil(t, s.Apply(&SetZone{1, "z"}, start+5).Err, "it is in that")
+
+	restored, err := DecodeState(s.Encode())
+	require.NoError(t, err)
+	require.Nil(t, restored.Apply(&By{by, &DeleteQueue{owner, "a"}}, start+6).Err)
+	_, list := restored.Records(cmq.AuditLedger, 99)
+	var actions []string
+	last := ""
+	for i := range list {
+		r, err := cmq.ReadPayload[cmq.Audited](list[i].Body)
+		require.NoError(t, err)
+		require.EqualValues(t, i, r.Number)
+		require.Equal(t, last, r.Previous)
+		sum := sha256.Sum256(list[i].Body)
+		last = hex.EncodeToString(sum[:])
+		if actions = append(actions, r.Action); r.Action == "DeleteQueue" || r.Action == "CreateQueue" {
+			require.Equal(t, by, r.Actor)
+			require.Equal(t, "queue "+owner+"/a", r.On)
+		} else {
+			require.Zero(t, r.Actor)
+		}
+	}
+	require.Equal(t, []string{"SetLimits", "CreateQueue", "SetZone", "DeleteQueue"}, actions)
+	restored.Apply(&NoteRequests{[]cmq.Noted{{Actor: by, Action: "SendMessage", On: "queue b", Why: "no", Times: 1000}}}, start+7)
+	_, list = restored.Records(cmq.AuditLedger, 99)
+	refused, err := cmq.ReadPayload[cmq.Audited](list[4].Body)
+	require.NoError(t, err)
+	require.Equal(t, last, refused.Previous)
+	require.Equal(t, cmq.Audited{Number: 4, Previous: last, Time: refused.Time, Actor: by, Action: "SendMessage", On: "queue b", Refused: "no", Times: 1000}, refused)
+	restored.Apply(&Forget{cmq.AuditLedger, 4}, start+7)
+	number, list := restored.Records(cmq.AuditLedger, 99)
+	require.EqualValues(t, 4, number)
+	require.Len(t, list, 1)
+}
+
+func roundTrip(t *testing.T, c Command) Command {
+	again, err := Decode(Encode(c))
+	require.NoError(t, err)
+	require.Equal(t, c, again)
+	return again
+}
+
+// TestEachCommandIsAuditedOrNot: somebody has decided.
+func TestEachCommandIsAuditedOrNot(t *testing.T) {
+	for k := range kind(255) {
+		if c := k.command(); c != nil {
+			action, _ := audited(c)
+			require.NotEqual(t, undecided, action, "%T", c)
+		}
+	}
+	_, err := Decode(Encode(&By{Command: &By{Command: &Unbind{}}}))
+	require.ErrorIs(t, err, ErrFormat)
+}

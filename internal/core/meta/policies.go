@@ -1,0 +1,127 @@
+package meta
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+const (
+	maxPolicies = 1_500    // of an account, as published
+	maxDocument = 24 << 10 // bytes; package policy takes no longer ones
+)
+
+// PutPolicy adds a policy, or puts it in the place of one. What its document means is judged before, by package policy.
+type PutPolicy struct{ Policy cmq.Policy } // Version: 1 for a new one, else one more than that of the one that is replaced
+
+// DeletePolicy removes a policy that is attached to nobody.
+type DeletePolicy struct{ Account, Name string }
+
+func (c *PutPolicy) kind() kind    { return kindPutPolicy }
+func (c *DeletePolicy) kind() kind { return kindDeletePolicy }
+
+func (c *PutPolicy) fields(f *form)    { policy(f, &c.Policy) }
+func (c *DeletePolicy) fields(f *form) { names(f, &c.Account, &c.Name) }
+
+func policy(f *form, p *cmq.Policy) {
+	names(f, &p.Account, &p.Name)
+	longText(f, &p.Document, maxDocument)
+	f.Bool(&p.Lenient)
+	unsigned(f, &p.Version)
+}
+
+func (s *State) putPolicy(c *PutPolicy) Result {
+	p := c.Policy
+	old, version := s.Policy(p.Account, p.Name), uint64(0)
+	if old != nil {
+		version = old.Version
+	}
+	switch {
+	case s.level < cmq.HasUsers || !cmq.ValidUserName(p.Name) || p.Document == "":
+		return Result{Err: cmq.ErrParameters}
+	case s.Account(p.Account) == nil:
+		return Result{Err: cmq.ErrAccountNotExist}
+	case old != nil && *old == p:
+		return Result{}
+	case p.Version != version+1:
+		return Result{Err: cmq.ErrPolicyExists}
+	case old == nil && len(s.policiesOf(p.Account)) >= maxPolicies:
+		return Result{Err: cmq.ErrRightsLimit}
+	}
+	s.policies.Set(nameKey(p.Account, p.Name), &p)
+	s.changedRights()
+	return Result{}
+}
+
+func (s *State) deletePolicy(c *DeletePolicy) Result {
+	switch {
+	case s.level < cmq.HasUsers:
+		return Result{Err: cmq.ErrParameters}
+	case s.Policy(c.Account, c.Name) == nil:
+		return Result{Err: cmq.ErrPolicyNotExist}
+	case len(s.Holders(c.Account, c.Name)) > 0:
+		return Result{Err: cmq.ErrPolicyInUse}
+	}
+	s.policies.Delete(nameKey(c.Account, c.Name))
+	s.changedRights()
+	return Result{}
+}
+
+// Policy finds a policy of an account by its name in any case; nil: there is none.
+func (t *tables) Policy(account, name string) *cmq.Policy {
+	p, _ := t.policies.Get(nameKey(account, name))
+	return p
+}
+
+// Policies lists the policies of an account by name.
+func (t *Table) Policies(account string) []*cmq.Policy { return t.policiesOf(account) }
+
+func (t *tables) policiesOf(account string) (list []*cmq.Policy) {
+	t.policies.Ascend(nameKey(account, ""), func(_ string, p *cmq.Policy) bool {
+		if p.Account == account {
+			list = append(list, p)
+		}
+		return p.Account == account
+	})
+	return list
+}
+
+// Holders lists the users to whom a policy of the account is attached, by name.
+func (t *tables) Holders(account, name string) (list []*cmq.User) {
+	for _, u := range t.Users(account) {
+		if slices.ContainsFunc(u.Grants, func(g cmq.Grant) bool { return !g.Preset && cmq.FoldName(g.Policy) == cmq.FoldName(name) }) {
+			list = append(list, u)
+		}
+	}
+	return list
+}
+
+// rightsFields are accounts, users, policies and shares in an image.
+func (t *tables) rightsFields(f *form) {
+	unsigned(f, &t.rights)
+	tree(f, "accounts", t.accounts, func(number *string, a **cmq.Account) {
+		account(f, made(f, a))
+		if *number = (*a).Number; f.reads() && !validAccount(*a) {
+			f.fail("account")
+		}
+	})
+	tree(f, "users", t.users, func(number *string, u **cmq.User) {
+		user(f, made(f, u))
+		if *number = (*u).Number; !f.reads() {
+			return
+		}
+		if t.Account((*u).Account) == nil || t.userNamed((*u).Account, (*u).Name) != nil {
+			f.fail("account or name of a user")
+			return
+		}
+		t.userNames.Set(nameKey((*u).Account, (*u).Name), *number)
+	})
+	tree(f, "policies", t.policies, func(key *string, p **cmq.Policy) {
+		policy(f, made(f, p))
+		*key = nameKey((*p).Account, (*p).Name)
+	})
+	tree(f, "shares", t.shares, func(key *string, x **cmq.Sharing) {
+		share(f, made(f, x))
+		*key = shareKey((*x).With, (*x).Topic, (*x).As)
+	})
+}

@@ -1,0 +1,127 @@
+package meta
+
+import "github.com/opencmq/cmq/internal/cmq"
+
+// maxShares is how many accounts may have a share of one queue or topic.
+const maxShares = 100
+
+// PutShare lets an account at a queue or topic of another one, or changes what it may do there.
+type PutShare struct{ Share cmq.Sharing }
+
+// DropShare takes that back.
+type DropShare struct {
+	With, As string
+	Topic    bool
+}
+
+func (c *PutShare) kind() kind  { return kindPutShare }
+func (c *DropShare) kind() kind { return kindDropShare }
+
+func (c *PutShare) fields(f *form) { share(f, &c.Share) }
+
+func (c *DropShare) fields(f *form) {
+	names(f, &c.With, &c.As)
+	f.Bool(&c.Topic)
+}
+
+func share(f *form, s *cmq.Sharing) {
+	names(f, &s.With, &s.As)
+	f.Bool(&s.Topic)
+	names(f, &s.Owner, &s.Name)
+	text(f, &s.Preset)
+}
+
+// shareKey orders shares by the account that has them.
+func shareKey(with string, topic bool, as string) string {
+	if topic {
+		return with + "\x00t" + cmq.FoldName(as)
+	}
+	return with + "\x00q" + cmq.FoldName(as)
+}
+
+func (s *State) putShare(c *PutShare) Result {
+	x := c.Share
+	old := s.Share(x.With, x.Topic, x.As)
+	switch {
+	case s.level < cmq.HasUsers || !cmq.ValidName(x.As) || x.Preset == "" || x.With == x.Owner:
+		return Result{Err: cmq.ErrParameters}
+	case s.Account(x.With) == nil || s.Account(x.Owner) == nil:
+		return Result{Err: cmq.ErrAccountNotExist}
+	case old != nil && *old == x:
+		return Result{}
+	case x.Topic && s.findTopic(x.Owner, x.Name) == nil:
+		return Result{Err: cmq.ErrTopicNotExist}
+	case !x.Topic && s.find(x.Owner, x.Name) == nil:
+		return Result{Err: cmq.ErrQueueNotExist}
+	case x.Topic && (s.findTopic(x.With, x.As) != nil || old != nil && !sameThing(old, &x)):
+		return Result{Err: cmq.ErrTopicExists}
+	case !x.Topic && (s.find(x.With, x.As) != nil || old != nil && !sameThing(old, &x)):
+		return Result{Err: cmq.ErrQueueExists}
+	case old == nil && len(s.sharesOf(x.Owner, x.Name, x.Topic)) >= maxShares:
+		return Result{Err: cmq.ErrRightsLimit}
+	}
+	s.shares.Set(shareKey(x.With, x.Topic, x.As), &x)
+	s.changedRights()
+	return Result{}
+}
+
+// sameThing tells whether two shares are of the same queue or topic.
+func sameThing(a, b *cmq.Sharing) bool {
+	return a.Owner == b.Owner && a.Topic == b.Topic && cmq.FoldName(a.Name) == cmq.FoldName(b.Name)
+}
+
+func (s *State) dropShare(c *DropShare) Result {
+	switch {
+	case s.level < cmq.HasUsers:
+		return Result{Err: cmq.ErrParameters}
+	case s.Share(c.With, c.Topic, c.As) == nil && c.Topic:
+		return Result{Err: cmq.ErrTopicNotExist}
+	case s.Share(c.With, c.Topic, c.As) == nil:
+		return Result{Err: cmq.ErrQueueNotExist}
+	}
+	s.shares.Delete(shareKey(c.With, c.Topic, c.As))
+	s.changedRights()
+	return Result{}
+}
+
+// endShares takes back all shares of a queue or topic that is deleted.
+func (s *State) endShares(owner, name string, topic bool) {
+	for _, x := range s.sharesOf(owner, name, topic) {
+		s.shares.Delete(shareKey(x.With, x.Topic, x.As))
+		s.rights++
+	}
+}
+
+// Share finds what an account calls by this name and another one owns; nil: nothing.
+func (t *tables) Share(with string, topic bool, as string) *cmq.Sharing {
+	if t.shares.Len() == 0 { // as almost everywhere
+		return nil
+	}
+	x, _ := t.shares.Get(shareKey(with, topic, as))
+	return x
+}
+
+// SharedWith lists what other accounts let this one at.
+func (t *tables) SharedWith(account string) (list []*cmq.Sharing) {
+	t.shares.Ascend(account+"\x00", func(_ string, x *cmq.Sharing) bool {
+		if x.With == account {
+			list = append(list, x)
+		}
+		return x.With == account
+	})
+	return list
+}
+
+// Shares lists all, by the account that has them.
+func (t *tables) Shares() []*cmq.Sharing { return t.shares.Values() }
+
+func (t *tables) sharesOf(owner, name string, topic bool) (list []*cmq.Sharing) {
+	name = cmq.FoldName(name)
+	t.shares.Scan(func(_ string, x *cmq.Sharing) bool {
+		if x.Owner == owner && x.Topic == topic && cmq.FoldName(x.Name) == name {
+			list = append(list, x)
+		}
+		return true
+	})
+	return list
+}

@@ -1,0 +1,274 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+// Limits of what an account has, as the published service has them. Beyond: cmq.ErrRightsLimit, and cmq.ErrKeyLimit for keys.
+const (
+	maxUsers      = 1_000
+	maxGrants     = 200 // of a user
+	maxKeysOfUser = 2   // so many are needed to replace one; those of a root user have no such limit, for programs of old clusters share them
+)
+
+// CreateUser adds a user to an account. The proposer draws the number.
+type CreateUser struct{ User cmq.User }
+
+// EnableUser switches a user on or off, and with it all his keys.
+type EnableUser struct {
+	Number  string
+	Enabled bool
+}
+
+// DeleteUser removes a user with his keys.
+type DeleteUser struct{ Number string }
+
+// GiveKey adds an access key, also of a user or one that expires, which PutKey cannot.
+type GiveKey struct{ Key cmq.AccessKey }
+
+// SetGrant attaches a policy to a user, or detaches it.
+type SetGrant struct {
+	User  string
+	Grant cmq.Grant
+	Given bool
+}
+
+func (c *CreateUser) kind() kind { return kindCreateUser }
+func (c *EnableUser) kind() kind { return kindEnableUser }
+func (c *DeleteUser) kind() kind { return kindDeleteUser }
+func (c *GiveKey) kind() kind    { return kindGiveKey }
+func (c *SetGrant) kind() kind   { return kindSetGrant }
+
+func (c *CreateUser) fields(f *form) { user(f, &c.User) }
+
+func (c *EnableUser) fields(f *form) {
+	text(f, &c.Number)
+	f.Bool(&c.Enabled)
+}
+
+func (c *DeleteUser) fields(f *form) { text(f, &c.Number) }
+
+func (c *GiveKey) fields(f *form) {
+	accessKey(f, &c.Key)
+	text(f, &c.Key.User)
+	signed(f, &c.Key.Expires)
+}
+
+func (c *SetGrant) fields(f *form) {
+	text(f, &c.User)
+	grant(f, &c.Grant)
+	f.Bool(&c.Given)
+}
+
+func user(f *form, u *cmq.User) {
+	names(f, &u.Number, &u.Account, &u.Name, &u.Home)
+	f.Bool(&u.Enabled)
+	for i := range codec.List(&f.Form, &u.Grants, 4) {
+		grant(f, &u.Grants[i])
+	}
+	if !f.Writes && len(u.Grants) == 0 {
+		u.Grants = nil
+	}
+}
+
+func grant(f *form, g *cmq.Grant) {
+	text(f, &g.Policy)
+	f.Bool(&g.Preset)
+	names(f, &g.Queue, &g.Topic)
+}
+
+func (s *State) createUser(c *CreateUser) Result {
+	u := c.User
+	old, known := s.users.Get(u.Number)
+	switch {
+	case s.level < cmq.HasUsers || !cmq.ValidAccountNumber(u.Number) || !cmq.ValidUserName(u.Name) || len(u.Grants) > 0 || u.Home == u.Account:
+		return Result{Err: cmq.ErrParameters}
+	case s.Account(u.Account) == nil || u.Home != "" && s.Account(u.Home) == nil:
+		return Result{Err: cmq.ErrAccountNotExist}
+	case known && old.Account == u.Account && old.Name == u.Name && old.Home == u.Home:
+		return Result{}
+	case known || s.Account(u.Number) != nil || s.userNamed(u.Account, u.Name) != nil:
+		return Result{Err: cmq.ErrUserExists}
+	case len(s.Users(u.Account)) >= maxUsers:
+		return Result{Err: cmq.ErrRightsLimit}
+	}
+	s.putUser(&u)
+	s.changedRights()
+	return Result{}
+}
+
+func (t *tables) putUser(u *cmq.User) {
+	t.users.Set(u.Number, u)
+	t.userNames.Set(nameKey(u.Account, u.Name), u.Number)
+}
+
+// changeUser puts a changed copy of the user in his place.
+func (s *State) changeUser(number string, change func(*cmq.User) *cmq.Error) Result {
+	old, ok := s.users.Get(number)
+	switch {
+	case s.level < cmq.HasUsers:
+		return Result{Err: cmq.ErrParameters}
+	case !ok:
+		return Result{Err: cmq.ErrUserNotExist}
+	}
+	u := *old
+	if err := change(&u); err != nil {
+		return Result{Err: err}
+	}
+	if u.Enabled == old.Enabled && slices.Equal(u.Grants, old.Grants) {
+		return Result{}
+	}
+	s.users.Set(number, &u)
+	s.changedRights()
+	return Result{}
+}
+
+func (s *State) enableUser(c *EnableUser) Result {
+	return s.changeUser(c.Number, func(u *cmq.User) *cmq.Error {
+		u.Enabled = c.Enabled
+		return nil
+	})
+}
+
+func (s *State) setGrant(c *SetGrant) Result {
+	return s.changeUser(c.User, func(u *cmq.User) *cmq.Error {
+		at, has := slices.BinarySearchFunc(u.Grants, c.Grant, compareGrants)
+		switch {
+		case !c.Given && !has:
+			return cmq.ErrPolicyNotExist
+		case !c.Given:
+			u.Grants = slices.Delete(slices.Clone(u.Grants), at, at+1)
+		case !has && !s.grantable(u, &c.Grant):
+			return cmq.ErrPolicyNotExist
+		case !has && len(u.Grants) >= maxGrants:
+			return cmq.ErrRightsLimit
+		case !has:
+			u.Grants = slices.Insert(slices.Clone(u.Grants), at, c.Grant)
+		}
+		return nil
+	})
+}
+
+// grantable tells whether there is such a policy. What presets there are only the program knows that proposes.
+func (t *tables) grantable(u *cmq.User, g *cmq.Grant) bool {
+	if g.Preset {
+		return cmq.ValidUserName(g.Policy) && len(g.Queue) <= maxScope && len(g.Topic) <= maxScope
+	}
+	return t.Policy(u.Account, g.Policy) != nil && g.Queue == "" && g.Topic == ""
+}
+
+// maxScope is the length of the names for which a preset is given: that of a queue's name, and some stars.
+const maxScope = 2 * cmq.MaxNameLength
+
+func compareGrants(a, b cmq.Grant) int {
+	order := cmp.Or(cmp.Compare(cmq.FoldName(a.Policy), cmq.FoldName(b.Policy)), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Topic, b.Topic))
+	switch {
+	case order != 0 || a.Preset == b.Preset:
+		return order
+	case a.Preset:
+		return 1
+	}
+	return -1
+}
+
+func (s *State) deleteUser(c *DeleteUser) Result {
+	u, ok := s.users.Get(c.Number)
+	switch {
+	case s.level < cmq.HasUsers:
+		return Result{Err: cmq.ErrParameters}
+	case !ok:
+		return Result{Err: cmq.ErrUserNotExist}
+	}
+	s.dropUser(u)
+	s.changedRights()
+	return Result{}
+}
+
+func (s *State) dropUser(u *cmq.User) {
+	for _, k := range s.keysOfUser(u.Number) {
+		s.dropKey(k.ID)
+	}
+	s.users.Delete(u.Number)
+	s.userNames.Delete(nameKey(u.Account, u.Name))
+}
+
+func (s *State) giveKey(c *GiveKey) Result {
+	if c.Key.User == "" && s.level >= cmq.HasUsers {
+		return s.putKey(&PutKey{c.Key})
+	}
+	u, ok := s.users.Get(c.Key.User)
+	old, known := s.keys.Get(c.Key.ID)
+	switch {
+	case s.level < cmq.HasUsers || !validKey(&c.Key) || c.Key.Expires < 0:
+		return Result{Err: cmq.ErrParameters}
+	case !ok || u.Account != c.Key.Owner:
+		return Result{Err: cmq.ErrUserNotExist}
+	case known && *old == c.Key:
+		return Result{}
+	case known:
+		return Result{Err: cmq.ErrKeyExists}
+	case s.keys.Len() >= maxKeys || len(s.keysOfUser(u.Number)) >= maxKeysOfUser:
+		return Result{Err: cmq.ErrKeyLimit}
+	}
+	key := c.Key
+	s.keys.Set(key.ID, &key)
+	s.histories.Set(key.ID, &KeyHistory{Created: s.nowTime()})
+	s.changedRights()
+	return Result{}
+}
+
+func (t *tables) keysOfUser(number string) (list []*cmq.AccessKey) {
+	t.keys.Scan(func(_ string, k *cmq.AccessKey) bool {
+		if k.User == number {
+			list = append(list, k)
+		}
+		return true
+	})
+	return list
+}
+
+// User finds a user by number, root users too; nil: there is none.
+func (t *tables) User(number string) *cmq.User {
+	if u, ok := t.users.Get(number); ok {
+		return u
+	}
+	if a := t.Account(number); a != nil {
+		return &cmq.User{Number: number, Account: number, Name: "root", Enabled: true}
+	}
+	return nil
+}
+
+// Users lists the users of an account by name, without its root user.
+func (t *tables) Users(account string) (list []*cmq.User) {
+	t.userNames.Ascend(nameKey(account, ""), func(_, number string) bool {
+		u, _ := t.users.Get(number)
+		if u.Account == account {
+			list = append(list, u)
+		}
+		return u.Account == account
+	})
+	return list
+}
+
+func (t *tables) userNamed(account, name string) *cmq.User {
+	number, _ := t.userNames.Get(nameKey(account, name))
+	u, _ := t.users.Get(number)
+	return u
+}
+
+// Usable tells whether somebody can sign in with the key: it, its user and the accounts of both are enabled.
+func (t *Table) Usable(k *cmq.AccessKey) bool {
+	on := func(account string) bool {
+		a, ok := t.accounts.Get(account)
+		return !ok || a.Enabled
+	}
+	if k.User == "" {
+		return k.Enabled && on(k.Owner)
+	}
+	u, ok := t.users.Get(k.User)
+	return ok && k.Enabled && u.Enabled && on(u.Account) && on(u.Home)
+}

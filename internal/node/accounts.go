@@ -1,0 +1,163 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"math/big"
+	"net/http"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/nearest"
+)
+
+// drawNumber gives the number of a new account or user: 12 digits, at random. That two are the same does not happen, and would be refused.
+func drawNumber() string {
+	const least = 100_000_000_000
+	n, _ := rand.Int(rand.Reader, big.NewInt(9*least)) // never fails
+	return fmt.Sprint(n.Int64() + least)
+}
+
+// changesUsers says why accounts, users and policies cannot be changed yet.
+func changesUsers(table *meta.Table) error {
+	if table.Level() >= cmq.HasUsers {
+		return nil
+	}
+	return &refused{http.StatusConflict, fmt.Sprintf("accounts, users and policies are there from level %d on, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize", cmq.HasUsers, table.Level())}
+}
+
+func unknownDo(do, what, known string) error {
+	return &refused{http.StatusBadRequest, fmt.Sprintf("nobody knows how to %q %s; %s", do, what, known)}
+}
+
+// accountOf finds an account by its name or number; the first one if none is given.
+func accountOf(table *meta.Table, who string) (*cmq.Account, error) {
+	if who == "" {
+		who = cmq.FirstAccount
+	}
+	var names []string
+	for _, a := range table.Accounts() {
+		if a.Number == who || cmq.FoldName(a.Name) == cmq.FoldName(who) {
+			return a, nil
+		}
+		names = append(names, a.Name)
+	}
+	return nil, &refused{http.StatusNotFound, fmt.Sprintf("there is no account %s%s; see: cmq account list", who, nearest.Hint(who, names))}
+}
+
+func (n *Node) listAccounts(r *http.Request) (any, error) {
+	table, list := n.meta.Table(), []adminapi.Account{}
+	if who := r.FormValue("account"); who != "" {
+		a, err := accountOf(table, who)
+		if err != nil {
+			return nil, err
+		}
+		return adminapi.Accounts{Accounts: append(list, shownAccount(table, a))}, nil
+	}
+	for _, a := range table.Accounts() {
+		list = append(list, shownAccount(table, a))
+	}
+	return adminapi.Accounts{Accounts: list}, nil
+}
+
+func shownAccount(table *meta.Table, a *cmq.Account) adminapi.Account {
+	return adminapi.Account{
+		Number: a.Number, Name: a.Name, Enabled: a.Enabled, Queues: len(table.Queues(a.Number)), Topics: len(table.Topics(a.Number)),
+		Users: len(table.Users(a.Number)), Quotas: shownQuotas(&a.Quotas), Audits: a.AuditsMessages,
+	}
+}
+
+func (n *Node) changeAccount(ctx context.Context, c *adminapi.AccountChange) (shown adminapi.Account, err error) {
+	table := n.meta.Table()
+	if err := changesUsers(table); err != nil {
+		return shown, err
+	}
+	if c.Do == "create" {
+		return n.createAccount(ctx, c)
+	}
+	a, err := accountOf(table, c.Account)
+	if err != nil {
+		return shown, err
+	}
+	switch shown = shownAccount(table, a); c.Do {
+	case "enable", "disable":
+		shown.Enabled = c.Do == "enable"
+		err = n.meta.ChangeRights(ctx, &meta.EnableAccount{Number: a.Number, Enabled: shown.Enabled})
+	case "limit":
+		quotas, problem := quotasOf(&c.Quotas)
+		if problem != nil {
+			return shown, problem
+		}
+		shown.Quotas = c.Quotas
+		err = n.meta.ChangeRights(ctx, &meta.LimitAccount{Number: a.Number, Quotas: quotas})
+	case "audit":
+		shown.Audits = c.Audits
+		err = n.meta.ChangeRights(ctx, &meta.AuditAccount{Number: a.Number, Messages: c.Audits})
+	case "delete":
+		if a.Number == cmq.FirstAccount {
+			return shown, &refused{http.StatusConflict, "the first account stays: the key in the configuration of the nodes belongs to it; it can be disabled"}
+		}
+		if err = n.meta.ChangeRights(ctx, &meta.DeleteAccount{Number: a.Number}); errors.Is(err, cmq.ErrAccountInUse) {
+			err = &refused{http.StatusConflict, fmt.Sprintf("account %s has %d queues and %d topics; delete them first", a.Name, shown.Queues, shown.Topics)}
+		}
+	default:
+		err = unknownDo(c.Do, "an account", "create, limit, audit, enable, disable or delete")
+	}
+	if err == nil {
+		n.log.Info("an account was changed", "account", a.Number, "do", c.Do)
+	}
+	return shown, err
+}
+
+func quotasOf(q *adminapi.Quotas) (cmq.AccountQuotas, error) {
+	if min(int64(q.Queues), int64(q.Topics), int64(q.Connections), q.Requests, q.QueueRequests, q.Bytes, q.Messages) < 0 {
+		return cmq.AccountQuotas{}, &refused{http.StatusBadRequest, "a limit is a number above 0, or 0 for none"}
+	}
+	return cmq.AccountQuotas{
+		Queues: q.Queues, Topics: q.Topics, Connections: q.Connections, Requests: q.Requests, QueueRequests: q.QueueRequests, Bytes: q.Bytes, Backlog: q.Messages,
+	}, nil
+}
+
+func shownQuotas(q *cmq.AccountQuotas) adminapi.Quotas {
+	return adminapi.Quotas{
+		Queues: q.Queues, Topics: q.Topics, Connections: q.Connections, Requests: q.Requests, QueueRequests: q.QueueRequests, Bytes: q.Bytes, Messages: q.Backlog,
+	}
+}
+
+// createAccount makes an account with the first key of its root user.
+func (n *Node) createAccount(ctx context.Context, c *adminapi.AccountChange) (shown adminapi.Account, err error) {
+	quotas, err := quotasOf(&c.Quotas)
+	if err != nil {
+		return shown, err
+	}
+	a := cmq.Account{Number: drawNumber(), Name: c.Account, Enabled: true, Quotas: quotas}
+	if err := validName(a.Name, "an account"); err != nil {
+		return shown, err
+	}
+	err = n.meta.ChangeRights(ctx, &meta.CreateAccount{Account: a})
+	switch {
+	case errors.Is(err, cmq.ErrAccountExists):
+		return shown, &refused{http.StatusConflict, fmt.Sprintf("there is an account %s; use another name. If you have just made it, and were interrupted before its key was shown, make one with: cmq key create --account %s", a.Name, a.Name)}
+	case err != nil:
+		return shown, err
+	}
+	n.log.Info("an account was made", "account", a.Number, "name", a.Name)
+	key, err := n.putKey(ctx, a.Number, "", time.Time{})
+	if err != nil {
+		return shown, fmt.Errorf("account %s was made, but no key for it (%w); make one with: cmq key create --account %s", a.Number, err, a.Number)
+	}
+	shown = shownAccount(n.meta.Table(), &a)
+	shown.Key = &key
+	return shown, nil
+}
+
+func validName(name, of string) error {
+	if cmq.ValidUserName(name) {
+		return nil
+	}
+	return &refused{http.StatusBadRequest, fmt.Sprintf("%q cannot be the name of %s: it has 1 to 64 letters, digits and +=,.@_-, and not only digits", name, of)}
+}

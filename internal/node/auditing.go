@@ -1,0 +1,101 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// serveAudit serves adminapi.AuditPath. What has not arrived in the ledger comes from the state of set 0, which is asked first and says from which
+// record on.
+func (n *Node) serveAudit(w http.ResponseWriter, r *http.Request, _ []byte) {
+	ctx, cancel := context.WithTimeout(r.Context(), usageLimit)
+	defer cancel()
+	from := time.Unix(0, 0)
+	var err error
+	if text := r.URL.Query().Get("from"); text != "" {
+		if from, err = time.Parse(time.RFC3339, text); err != nil {
+			http.Error(w, fmt.Sprintf("from is no time in RFC 3339: %q", text), http.StatusBadRequest)
+			return
+		}
+	}
+	var lines [][]byte
+	if lines, err = n.auditLines(ctx, from); err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/x-ndjson")
+	for _, line := range lines {
+		if _, err := io.WriteString(w, string(line)+"\n"); err != nil {
+			return // the reader has gone
+		}
+	}
+}
+
+func (n *Node) auditLines(ctx context.Context, from time.Time) (lines [][]byte, err error) {
+	pending, err := n.do(ctx, cmq.ControllerSet, cmq.Request{Shard: cmq.AuditLedger.Outbox(cmq.ControllerSet), Call: &cmq.DeadList{Max: 1 << 30}})
+	if err != nil {
+		return nil, err
+	}
+	add := func(body []byte) {
+		if one, err := cmq.ReadPayload[cmq.Audited](body); err == nil && one.Time >= from.UTC().Format("2006-01-02T15:04:05.000Z") {
+			lines = append(lines, body)
+		}
+	}
+	err = n.readLedger(ctx, cmq.AuditLedger, from, func(_ cmq.SetID, msg *cmq.Message) {
+		if one, err := cmq.ReadPayload[cmq.Audited](msg.Body); err == nil && one.Number < pending.Number {
+			add(msg.Body)
+		}
+	})
+	for i := range pending.Messages {
+		add(pending.Messages[i].Body)
+	}
+	return lines, err
+}
+
+// notesPause is how often a node tells what it has refused, and let through of requests about messages: a thousand alike are one record.
+const notesPause = 10 * time.Second
+
+// mostNotes is how many are told at once: with the longest names they fit into a command.
+const mostNotes = 250
+
+// reportNotes has them taken down. What cannot be told now is tried again; a node that stops or fails loses those of the last seconds.
+func (n *Node) reportNotes() {
+	var list []cmq.Noted
+	for n.ctx.Err() == nil {
+		n.pause(nil, notesPause)
+		if len(list) == 0 {
+			list = n.notes.Take()
+		}
+		list = n.report(list)
+	}
+}
+
+// report tells the cluster of requests, and gives those that are left because of a failure.
+func (n *Node) report(list []cmq.Noted) (left []cmq.Noted) {
+	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	defer cancel()
+	for len(list) > 0 {
+		part := list[:min(len(list), mostNotes)]
+		if n.meta.Table().Level() < cmq.TellsActors || n.meta.NoteRequests(ctx, part) != nil {
+			break
+		}
+		list = list[len(part):]
+	}
+	return list
+}
+
+// watched are the accounts whose requests about messages are audited.
+func watched(table *meta.Table) (accounts []string) {
+	for _, a := range table.Accounts() {
+		if a.AuditsMessages {
+			accounts = append(accounts, a.Number)
+		}
+	}
+	return accounts
+}

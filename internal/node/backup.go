@@ -1,0 +1,100 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/set/fetch"
+	"github.com/opencmq/cmq/internal/set/serve"
+	"github.com/opencmq/cmq/internal/set/transport"
+)
+
+// serveCluster tells who makes a backup what there is.
+func (n *Node) serveCluster(w http.ResponseWriter, r *http.Request, _ []byte) {
+	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+	defer cancel()
+	if err := n.meta.Sync(ctx); err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	id, table := n.identity.Load(), n.meta.Table()
+	out := adminapi.Copied{Name: n.opt.Cluster, ID: id.ID.String(), Stamp: id.Stamp.String(), Level: table.Level()}
+	for _, s := range table.Sets() {
+		out.Sets = append(out.Sets, s.ID)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(out) // the reader may have gone
+}
+
+// serveBackup serves adminapi.BackupPath.
+func (n *Node) serveBackup(w http.ResponseWriter, r *http.Request, body []byte) {
+	id, err := strconv.ParseUint(r.URL.Query().Get("set"), 10, 16)
+	who, badWho := strconv.ParseUint(r.URL.Query().Get("who"), 10, 64)
+	apart, badApart := time.ParseDuration(cmp.Or(r.URL.Query().Get("apart"), "0"))
+	if err != nil || id > uint64(cmq.MaxSetID) || badWho != nil || badApart != nil || apart > engine.MostApart {
+		http.Error(w, "of which set, and for whom? "+adminapi.BackupPath+"?set=1&who=18446744073709551615", http.StatusBadRequest)
+		return
+	}
+	if level := n.meta.Table().Level(); level < cmq.KindAskReplica.Since() {
+		http.Error(w, fmt.Sprintf("a running cluster can be copied from level %d on, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize",
+			cmq.KindAskReplica.Since(), level), http.StatusConflict)
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+	defer cancel()
+	reply, err := n.do(ctx, cmq.SetID(id), cmq.Request{Call: &cmq.AskReplica{Who: who, Question: body, Apart: apart}})
+	switch {
+	case err != nil:
+		http.Error(w, fmt.Sprintf("set %d: %v", id, err), statusOf(err))
+	case reply.Err != nil:
+		http.Error(w, fmt.Sprintf("set %d: %v", id, reply.Err), statusOf(reply.Err))
+	case len(reply.Payload) == 0:
+		http.Error(w, fmt.Sprintf("set %d: %v", id, set.ErrNotKept), http.StatusGone)
+	default:
+		w.Header().Set("Content-Type", "application/octet-stream")
+		_, _ = w.Write(reply.Payload) // the reader may have gone
+	}
+}
+
+// askReplica answers what somebody asks who makes a backup.
+func (h *hosted) askReplica(call *cmq.AskReplica, done func(*cmq.Reply, error)) {
+	m, err := transport.Decode(call.Question)
+	if err != nil || m.Request == nil || !serve.Who(call.Who).Outside() {
+		done(&cmq.Reply{Err: cmq.ErrParameters}, nil)
+		return
+	}
+	if !h.host.Exec(func(now set.Now) {
+		if h.service != nil && !h.service.Machine.KeepApart(call.Who, call.Apart, h.after) {
+			busy := &fetch.Response{ID: m.Request.ID, Kind: m.Request.Kind, Verdict: fetch.Retry}
+			done(&cmq.Reply{Payload: transport.Encode(&set.Message{Response: busy})}, nil)
+			return
+		}
+		h.replica.Ask(now, serve.Who(call.Who), m.Request, func(a *fetch.Response, err error) {
+			switch {
+			case errors.Is(err, set.ErrNotKept):
+				done(&cmq.Reply{}, nil)
+			case err != nil:
+				done(nil, err)
+			default:
+				done(&cmq.Reply{Payload: transport.Encode(&set.Message{Response: a})}, nil)
+			}
+		})
+	}) {
+		done(nil, cmq.ErrStopping)
+	}
+}
+
+// after calls f on the loop when a time is over.
+func (h *hosted) after(d time.Duration, f func()) {
+	time.AfterFunc(d, func() { h.host.Exec(func(set.Now) { f() }) })
+}

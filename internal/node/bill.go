@@ -1,0 +1,126 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// bill adds up what was counted, as somebody wants it.
+type bill struct {
+	from, to time.Time
+	per      time.Duration
+	accounts bool // by account, not by queue
+
+	mu    sync.Mutex
+	sums  map[item]*cmq.Counts
+	names map[cmq.QueueID]cmq.Buried
+}
+
+// item is what has a row of its own.
+type item struct {
+	at int64 // in units of per since 1970
+	id cmq.QueueID
+}
+
+// newBill reads what is asked for.
+func newBill(r *http.Request) (*bill, error) {
+	b := &bill{to: time.Unix(1<<40, 0), sums: make(map[item]*cmq.Counts), names: make(map[cmq.QueueID]cmq.Buried)}
+	q := r.URL.Query()
+	for _, t := range []struct {
+		name string
+		to   *time.Time
+	}{{"from", &b.from}, {"to", &b.to}} {
+		if text := q.Get(t.name); text != "" {
+			at, err := time.Parse(time.RFC3339, text)
+			if err != nil {
+				return nil, &refused{http.StatusBadRequest, fmt.Sprintf("%s is no time in RFC 3339: %q", t.name, text)}
+			}
+			*t.to = at
+		}
+	}
+	switch per := q.Get("per"); per {
+	case "hour", "":
+		b.per = time.Hour
+	case "day":
+		b.per = 24 * time.Hour
+	default:
+		return nil, &refused{http.StatusBadRequest, fmt.Sprintf("per is hour or day, not %q", per)}
+	}
+	switch by := q.Get("by"); by {
+	case "queue", "":
+	case "account":
+		b.accounts = true
+	default:
+		return nil, &refused{http.StatusBadRequest, fmt.Sprintf("by is account or queue, not %q", by)}
+	}
+	return b, nil
+}
+
+// knows takes over what numbers stand for now.
+func (b *bill) knows(table *meta.Table) {
+	for _, q := range table.AllQueues() {
+		b.names[q.ID] = cmq.Buried{ID: q.ID, Account: q.Owner, Queue: q.Name}
+	}
+	for _, t := range table.AllTopics() {
+		b.names[cmq.QueueID(t.ID)] = cmq.Buried{ID: cmq.QueueID(t.ID), Account: t.Owner, Topic: t.Name}
+	}
+	for _, s := range table.AllSubscriptions() {
+		b.names[cmq.QueueID(s.ID)] = cmq.Buried{ID: cmq.QueueID(s.ID), Account: s.Owner, Topic: table.TopicByID(s.Topic).Name, Subscription: s.Name}
+	}
+	_, list := table.Records(cmq.UsageLedger, 1<<30) // that are on their way
+	for i := range list {
+		if one, err := cmq.ReadPayload[cmq.Buried](list[i].Body); err == nil {
+			b.names[one.ID] = one
+		}
+	}
+}
+
+// add adds what a set has counted.
+func (b *bill) add(list []uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	cmq.ReadMetered(list, func(one *cmq.Metered) {
+		at := time.Unix(one.Hour*3600, 0)
+		if at.Before(b.from) || !at.Before(b.to) {
+			return
+		}
+		i := item{one.Hour / int64(b.per/time.Hour), one.Shard.Queue()}
+		if b.sums[i] == nil {
+			b.sums[i] = new(cmq.Counts)
+		}
+		b.sums[i].Add(&one.Counts)
+	})
+}
+
+// usage is the bill when it has everything.
+func (b *bill) usage() adminapi.Usage {
+	rows := make(map[adminapi.UsageRow]cmq.Counts)
+	for i, counts := range b.sums {
+		name := b.names[i.id]
+		row := adminapi.UsageRow{Time: time.Unix(i.at*int64(b.per/time.Second), 0).UTC(), Account: name.Account}
+		if !b.accounts {
+			row.Queue, row.Topic, row.Subscription, row.ID = name.Queue, name.Topic, name.Subscription, i.id.String()
+		}
+		sum := rows[row]
+		sum.Add(counts)
+		rows[row] = sum
+	}
+	u := adminapi.Usage{Rows: make([]adminapi.UsageRow, 0, len(rows))}
+	for row, counts := range rows {
+		row.Counts = counts
+		u.Rows = append(u.Rows, row)
+	}
+	slices.SortFunc(u.Rows, func(a, b adminapi.UsageRow) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Topic, b.Topic),
+			cmp.Compare(a.Subscription, b.Subscription), cmp.Compare(a.ID, b.ID))
+	})
+	return u
+}

@@ -1,0 +1,128 @@
+package node
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access/tlsconn"
+	"github.com/opencmq/cmq/internal/set/transport/proof"
+)
+
+// certify writes a new certificate for clients to the files.
+func certify(t *testing.T, a *proof.Authority, files tlsconn.Files) {
+	cert, key, err := a.IssueServer([]string{"localhost", "127.0.0.1"}, time.Hour)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(files.Key, key, 0o600))
+	require.NoError(t, os.WriteFile(files.Cert, cert, 0o600))
+}
+
+// TestClientsSpeakTLS or not, on the same ports over both protocols, also while they wait for messages; and no request fails while the certificate
+// is replaced, neither on connections that are open nor on new ones.
+func TestClientsSpeakTLS(t *testing.T) {
+	dir, trusted := t.TempDir(), x509.NewCertPool()
+	files := tlsconn.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem")}
+	a, ca, _, err := proof.NewAuthority(time.Hour)
+	require.NoError(t, err)
+	require.True(t, trusted.AppendCertsFromPEM(ca))
+	certify(t, a, files)
+	c := startCluster(t, 1, withTCP(t), func(o *Options) { o.ClientTLS, o.Nodes[0].TCP = files, o.TCP.Addr().String() })
+	ctx := timeout(t)
+	c.ready(ctx)
+	http, tcp := c.opts[0].HTTP.Addr().String(), c.opts[0].TCP.Addr().String()
+	connect := func(endpoints ...string) *client.Client {
+		cl, err := client.New(endpoints[0], testKey.ID, testKey.Secret, client.WithEndpoints(endpoints[1:]...), client.WithTLS(&tls.Config{RootCAs: trusted}), client.WithRetries(0))
+		require.NoError(t, err)
+		return cl
+	}
+	var clients []*client.Client
+	for _, endpoints := range [][]string{{"https://" + http}, {"https://" + http, "tcps://" + tcp}, {"http://" + http}, {"http://" + http, "tcp://" + tcp}} {
+		clients = append(clients, connect(endpoints...))
+		defer clients[len(clients)-1].Close()
+	}
+	for _, queue := range []string{"q", "anew"} {
+		_, err = clients[0].CreateQueue(ctx, queue, client.Settings{})
+		require.NoError(t, err)
+	}
+	var (
+		work        errgroup.Group
+		kept, fresh atomic.Int64 // messages sent over connections that stay, and over one of their own
+	)
+	replaced := make(chan struct{})
+	until := func(count *atomic.Int64, one func() error) {
+		work.Go(func() error {
+			for {
+				if err := one(); err != nil {
+					return err
+				}
+				count.Add(1)
+				select {
+				case <-replaced:
+					return nil
+				default:
+				}
+			}
+		})
+	}
+	for i, cl := range clients {
+		q, from := cl.Queue("q"), clients[(i+1)%len(clients)].Queue("q")
+		until(&kept, func() error {
+			sent := make(chan error, 1)
+			go func() { _, err := from.Send(ctx, "x"); sent <- err }()
+			m, err := q.Receive(ctx, 30*time.Second)
+			if err = errors.Join(err, <-sent); err != nil {
+				return err
+			}
+			return q.Delete(ctx, m.Handle)
+		})
+	}
+	for _, endpoint := range []string{"https://" + http, "tcps://" + tcp} {
+		until(&fresh, func() error {
+			cl := connect(endpoint)
+			defer cl.Close()
+			_, err := cl.Queue("anew").Send(ctx, "x")
+			return err
+		})
+	}
+	require.Equal(t, c.nodes[0].clientTLS.Expires(), *c.nodes[0].state(ctx).ClientCertificateExpires)
+	const times = 5
+	for range times {
+		before, had := c.nodes[0].clientTLS.Config(), [2]int64{kept.Load(), fresh.Load()}
+		certify(t, a, files)
+		c.nodes[0].SetPeerTLS("") // as a SIGHUP does
+		require.Eventually(t, func() bool { return c.nodes[0].clientTLS.Config() != before }, patience, time.Millisecond)
+		conn, err := tls.Dial("tcp", http, &tls.Config{RootCAs: trusted})
+		require.NoError(t, err)
+		require.NotEqual(t, before.Certificates[0].Leaf.SerialNumber, conn.ConnectionState().PeerCertificates[0].SerialNumber)
+		require.NoError(t, conn.Close())
+		require.Eventually(t, func() bool { return kept.Load() > had[0]+10 && fresh.Load() > had[1]+10 }, patience, time.Millisecond)
+	}
+	close(replaced)
+	require.NoError(t, work.Wait())
+	t.Logf("the certificate was replaced %d times: 0 of %d messages failed, %d of them over a connection of their own", times, kept.Load()+fresh.Load(), fresh.Load())
+}
+
+// validFor is a certificate that counts from one time to another.
+type validFor [2]time.Time
+
+func (v validFor) Begins() time.Time     { return v[0] }
+func (v validFor) Expires() time.Time    { return v[1] }
+func (v validFor) Reload() (bool, error) { return false, nil }
+
+// TestCertificateOutOfTime: a node that starts with one says so, and that its clock may be what is wrong.
+func TestCertificateOutOfTime(t *testing.T) {
+	now := time.Now()
+	c := validFor{now.Add(-time.Hour), now.Add(time.Hour)}
+	require.Empty(t, outOfTime(c, now))
+	require.Contains(t, outOfTime(c, now.Add(2*time.Hour)), "has expired")
+	require.Contains(t, outOfTime(c, now.Add(-2*time.Hour)), "not valid yet; set the clock of this machine")
+}

@@ -1,0 +1,119 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/policy"
+)
+
+// explainAccess says whether somebody may do something, and which statement decides.
+func (n *Node) explainAccess(_ context.Context, q *adminapi.Question) (answer adminapi.Answer, err error) {
+	table := n.meta.Table()
+	var u *cmq.User
+	var key *cmq.AccessKey
+	if q.Key != "" {
+		switch key = table.Key(q.Key); {
+		case key == nil:
+			return answer, &refused{http.StatusNotFound, fmt.Sprintf("there is no access key %s; see: cmq key list", q.Key)}
+		case key.Owner == cmq.Operators:
+			return answer, &refused{http.StatusConflict, fmt.Sprintf("%s is an operator's key: it has rights over the cluster, and none over messages", q.Key)}
+		case key.User != "":
+			u = table.User(key.User)
+		default:
+			u = &cmq.User{Number: key.Owner, Account: key.Owner, Name: "root", Enabled: true}
+		}
+	} else {
+		a, err := accountOf(table, q.Account)
+		if err != nil {
+			return answer, err
+		}
+		if u, err = userOf(table, a, q.User); err != nil {
+			return answer, err
+		}
+	}
+	action, on, what, err := asked(u, q)
+	if err != nil {
+		return answer, err
+	}
+	on.Creator = u.Number
+	if action != policy.ActionNamed("CreateQueue") && action != policy.ActionNamed("CreateTopic") {
+		on.Creator = cmp.Or(n.router.Creator(u.Account, on.Kind&policy.Queue == 0, on.Name), u.Number) // as the guard judges
+	}
+	in := &policy.Circumstances{Time: n.clock.Now()}
+	if q.From != "" {
+		if in.Address, err = netip.ParseAddr(q.From); err != nil {
+			return answer, &refused{http.StatusBadRequest, fmt.Sprintf("%q is no address", q.From)}
+		}
+	}
+	d := n.rights.rightsOf(table, u).Decide(action, on, in)
+	answer = adminapi.Answer{
+		Allowed: d.Allowed, User: u.Name, Number: u.Number, Account: u.Account, Action: action.String(), Resource: what,
+		Reason: d.Reason(), Policy: d.Policy, Statement: d.Statement, Text: d.Text,
+	}
+	if d.Unmet != "" && q.From == "" && strings.HasSuffix(d.Unmet, "qcs:ip") {
+		answer.Reason += "; say from which address with --from"
+	}
+	shared := table.Share(u.Account, on.Kind&policy.Queue == 0, on.Name)
+	if preset := policy.PresetNamed(sharedAs(shared)); preset != nil && answer.Allowed && !preset.Allows(action) {
+		answer.Allowed = false
+		answer.Reason = fmt.Sprintf("%s belongs to account %s, which shares it as preset %s: that does not allow it", what, shared.Owner, shared.Preset)
+	}
+	if on.Kind == policy.Subscription && on.Subscription == "" && !answer.Allowed {
+		answer.Reason += fmt.Sprintf("; that is about all subscriptions of the topic: for one of them, ask for %s/NAME", on.Name)
+	}
+	if off := n.switchedOff(table, u, key); off != "" {
+		answer.Allowed, answer.Reason = false, off
+	}
+	return answer, nil
+}
+
+func sharedAs(x *cmq.Sharing) string {
+	if x == nil {
+		return ""
+	}
+	return x.Preset
+}
+
+// switchedOff says why nobody can sign in as the user, or with the key if one is given.
+func (n *Node) switchedOff(table *meta.Table, u *cmq.User, key *cmq.AccessKey) string {
+	for _, number := range []string{u.Account, u.Home} {
+		if a := table.Account(number); a != nil && !a.Enabled {
+			return fmt.Sprintf("account %s (%s) is disabled", a.Number, a.Name)
+		}
+	}
+	switch {
+	case !u.Enabled:
+		return fmt.Sprintf("user %s is disabled", u.Name)
+	case key != nil && !key.Enabled:
+		return fmt.Sprintf("key %s is disabled", key.ID)
+	case key != nil && key.Expired(n.clock.Now()):
+		return fmt.Sprintf("key %s has expired", key.ID)
+	}
+	return ""
+}
+
+// asked finds the action and what it is to work on, and names that for people.
+func asked(u *cmq.User, q *adminapi.Question) (a policy.Action, on policy.Resource, what string, err error) {
+	name := q.Action[strings.LastIndex(q.Action, ":")+1:]
+	if a = policy.ActionNamed(name); a == 0 {
+		return a, on, "", &refused{http.StatusBadRequest, policy.NoAction(name)}
+	}
+	on.Kind = a.Kind()
+	on.Name, on.Subscription, _ = strings.Cut(q.Resource, "/")
+	what = map[policy.Kind]string{policy.Queue: "queue ", policy.Topic: "topic ", policy.Subscription: "subscription "}[on.Kind] + q.Resource
+	if on.Kind == policy.Subscription && on.Subscription == "" {
+		what = "topic " + on.Name
+	}
+	if !cmq.ValidName(on.Name) || on.Subscription != "" && (on.Kind != policy.Subscription || !cmq.ValidName(on.Subscription)) {
+		return a, on, "", &refused{http.StatusBadRequest, fmt.Sprintf("%q cannot be the name of what %s works on; write the name of a queue or topic, or TOPIC/NAME for a subscription", q.Resource, a)}
+	}
+	return a, on, what, nil
+}

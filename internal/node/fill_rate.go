@@ -1,0 +1,56 @@
+package node
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// fillSample is how often the free space is noted, and fillSamples how many notes are kept: an hour of them.
+	fillSample  = time.Minute
+	fillSamples = 60
+	// fillLeast is after how many notes something is said, and fillHorizon how soon the disk must be full.
+	fillLeast   = 10
+	fillHorizon = 30 * 24 * time.Hour
+)
+
+// fillRate tells when a disk will be full if it goes on as in the last hour.
+type fillRate struct {
+	mu    sync.Mutex
+	next  time.Time
+	notes []uint64 // free bytes, a minute from each other
+}
+
+func (f *fillRate) note(now time.Time, free uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now.Before(f.next) {
+		return
+	}
+	if f.next = f.next.Add(fillSample); f.next.Before(now) { // the first note, or the clock was put forward
+		f.next = now.Add(fillSample)
+	}
+	if f.notes = append(f.notes, free); len(f.notes) > fillSamples {
+		f.notes = f.notes[1:]
+	}
+}
+
+// fullIn says when there will be no more free than the mark; nil: not soon, or not known.
+func (f *fillRate) fullIn(mark uint64) *int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	n := len(f.notes)
+	if n < fillLeast {
+		return nil
+	}
+	first, last := f.notes[0], f.notes[n-1]
+	if last <= mark || last >= first {
+		return nil
+	}
+	took := time.Duration(n-1) * fillSample
+	left := float64(last-mark) / float64(first-last) * took.Seconds()
+	if left > fillHorizon.Seconds() {
+		return nil
+	}
+	return new(int64(left))
+}

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+)
+
+// What is counted lies in two places: in the ledger, and what has not arrived there in the states of the sets. These are asked first, and say from which
+// record on: so nothing is missing, and nothing there twice.
+
+// usageLimit is how long it may take to read a ledger.
+const usageLimit = time.Minute
+
+// serveUsage serves adminapi.UsagePath.
+func (n *Node) serveUsage(w http.ResponseWriter, r *http.Request, _ []byte) {
+	ctx, cancel := context.WithTimeout(r.Context(), usageLimit)
+	defer cancel()
+	bill, err := newBill(r)
+	if err == nil {
+		err = n.readUsage(ctx, bill)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(bill.usage()) // the reader may have gone
+}
+
+// readUsage puts everything that was counted into the bill.
+func (n *Node) readUsage(ctx context.Context, b *bill) error {
+	if err := n.meta.Sync(ctx); err != nil {
+		return err
+	}
+	table := n.meta.Table()
+	if table.Level() < cmq.CountsUse {
+		return &refused{http.StatusConflict, fmt.Sprintf("usage is counted from level %d on, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize", cmq.CountsUse, table.Level())}
+	}
+	b.knows(table)
+	begins := make([]uint64, cmq.MaxSetID+1) // first records that count from here and not from the ledger
+	group, asking := errgroup.WithContext(ctx)
+	for _, s := range table.Sets() {
+		if s.ID == cmq.ControllerSet {
+			continue
+		}
+		group.Go(func() error {
+			reply, err := n.do(asking, s.ID, cmq.Request{Call: &cmq.ReadMeters{}})
+			if err == nil && reply.Err != nil {
+				err = reply.Err
+			}
+			if err != nil {
+				return fmt.Errorf("set %d does not tell what it has counted: %w", s.ID, err)
+			}
+			begins[s.ID] = reply.Number
+			b.add(reply.Numbers)
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return n.readLedger(ctx, cmq.UsageLedger, b.from, func(set cmq.SetID, msg *cmq.Message) {
+		if set == cmq.ControllerSet {
+			if one, err := cmq.ReadPayload[cmq.Buried](msg.Body); err == nil {
+				b.names[one.ID] = one
+			}
+		} else if number, list, ok := broker.DecodeMetered(msg.Body); ok && number < begins[set] {
+			b.add(list)
+		}
+	})
+}
+
+// readLedger visits the records that have arrived in a ledger since a moment, with the set that each is from.
+func (n *Node) readLedger(ctx context.Context, id cmq.QueueID, since time.Time, visit func(cmq.SetID, *cmq.Message)) error {
+	l := n.meta.Table().QueueByID(id)
+	if l == nil {
+		return nil // nothing can have arrived
+	}
+	ask := cmq.Peek{Max: 1000, Since: since.UnixMilli()}
+	for {
+		reply, err := n.do(ctx, l.Shards[0].Set, cmq.Request{Shard: l.Shards[0].ID, Call: new(ask)})
+		switch {
+		case err != nil:
+			return err
+		case reply.Err != nil && reply.Err.Is(cmq.ErrQueueNotExist): // it is not open yet
+			return nil
+		case reply.Err != nil:
+			return reply.Err
+		}
+		for i := range reply.Messages {
+			if msg := &reply.Messages[i]; msg.Source != nil {
+				_, set := msg.Source.Queue.Shard(0).Outbox()
+				visit(set, msg)
+			}
+		}
+		then, err := cmq.ReadPayload[cmq.Peeked](reply.Payload)
+		if err != nil || then.Next == nil {
+			return err
+		}
+		ask.From = then.Next
+	}
+}

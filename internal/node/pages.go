@@ -1,0 +1,43 @@
+package node
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/console"
+)
+
+// newConsole makes the pages for browsers; nil: they are switched off.
+func (n *Node) newConsole(backend *access.Backend) http.Handler {
+	if n.opt.Console == "" {
+		return nil
+	}
+	n.console = console.New(console.Config{
+		Path: n.opt.Console, Cluster: n.opt.Cluster, Version: n.opt.Version,
+		Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Quotas: n.keeper, Notes: &n.notes,
+		Admin: http.HandlerFunc(n.askSelf), Sealing: n.sessionKeys, Hosts: n.opt.HostAliases, Logger: n.log,
+		Protocols: n.protocols(), Endpoint: n.endpointProblem,
+	})
+	return n.console
+}
+
+// sessionKeys are those by which all nodes know who signed in.
+func (n *Node) sessionKeys() [][]byte {
+	if n.opt.Secret == nil {
+		return nil
+	}
+	return n.opt.Secret.Keys(console.SessionUse)
+}
+
+// askSelf answers an operator as the admin address does, whether there is one or not.
+func (n *Node) askSelf(w http.ResponseWriter, r *http.Request) {
+	admin := n.admin.Load()
+	if admin == nil {
+		http.Error(w, errStarting.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	(*admin).ServeHTTP(w, r)
+}
+
+var errStarting = errors.New("this node is starting")

@@ -1,0 +1,119 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/nearest"
+	"github.com/opencmq/cmq/internal/policy"
+)
+
+func noPolicy(table *meta.Table, account, name string) error {
+	var names []string
+	for _, p := range table.Policies(account) {
+		names = append(names, p.Name)
+	}
+	for _, p := range policy.Presets() {
+		names = append(names, p.Name)
+	}
+	return &refused{http.StatusNotFound, fmt.Sprintf("account %s has no policy %s%s; see: cmq policy list --account %s", account, name, nearest.Hint(name, names), account)}
+}
+
+func (n *Node) listPolicies(r *http.Request) (any, error) {
+	table, list := n.meta.Table(), []adminapi.Policy{}
+	a, err := accountOf(table, r.FormValue("account"))
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range table.Policies(a.Number) {
+		list = append(list, shownPolicy(table, p))
+	}
+	for _, p := range policy.Presets() {
+		text, _ := p.Text(policy.Scope{}) // good for all of them
+		shown := adminapi.Policy{Name: p.Name, Preset: true, About: p.Help, Document: text, Users: []string{}}
+		for _, u := range table.Users(a.Number) {
+			for _, g := range u.Grants {
+				if g.Preset && g.Policy == p.Name {
+					shown.Users = append(shown.Users, u.Name)
+					break
+				}
+			}
+		}
+		list = append(list, shown)
+	}
+	return adminapi.Policies{Policies: list}, nil
+}
+
+func shownPolicy(table *meta.Table, p *cmq.Policy) adminapi.Policy {
+	shown := adminapi.Policy{Name: p.Name, Document: p.Document, Version: p.Version, Users: []string{}}
+	for _, u := range table.Holders(p.Account, p.Name) {
+		shown.Users = append(shown.Users, u.Name)
+	}
+	return shown
+}
+
+func (n *Node) changePolicy(ctx context.Context, c *adminapi.PolicyChange) (shown adminapi.Policy, err error) {
+	table := n.meta.Table()
+	if err := changesUsers(table); err != nil {
+		return shown, err
+	}
+	a, err := accountOf(table, c.Account)
+	if err != nil {
+		return shown, err
+	}
+	if policy.PresetNamed(c.Name) != nil {
+		return shown, &refused{http.StatusConflict, fmt.Sprintf("%s is a preset, which cannot be changed; use another name", c.Name)}
+	}
+	old := table.Policy(a.Number, c.Name)
+	switch {
+	case c.Do == "import":
+		return n.importPolicy(ctx, a, old, c)
+	case c.Do != "delete":
+		return shown, unknownDo(c.Do, "a policy", "import or delete")
+	case old == nil:
+		return shown, noPolicy(table, a.Number, c.Name)
+	}
+	shown = shownPolicy(table, old)
+	err = n.meta.ChangeRights(ctx, &meta.DeletePolicy{Account: a.Number, Name: c.Name})
+	if errors.Is(err, cmq.ErrPolicyInUse) {
+		err = &refused{http.StatusConflict, fmt.Sprintf("policy %s is attached to %s; detach it first: cmq policy detach %s USER", old.Name, strings.Join(shown.Users, ", "), old.Name)}
+	}
+	if err == nil {
+		n.log.Info("a policy was deleted", "account", a.Number, "policy", old.Name)
+	}
+	return shown, err
+}
+
+func (n *Node) importPolicy(ctx context.Context, a *cmq.Account, old *cmq.Policy, c *adminapi.PolicyChange) (shown adminapi.Policy, err error) {
+	if err := validName(c.Name, "a policy"); err != nil {
+		return shown, err
+	}
+	document, err := policy.Parse(c.Document, policy.Options{Account: a.Number, Lenient: c.Lenient})
+	if err != nil {
+		return shown, &refused{http.StatusBadRequest, err.Error()}
+	}
+	if document.Len() == 0 {
+		return shown, &refused{http.StatusBadRequest, "none of its statements is about queues or topics"}
+	}
+	p := cmq.Policy{Account: a.Number, Name: c.Name, Document: c.Document, Lenient: c.Lenient, Version: 1}
+	if old != nil && c.Replace {
+		p.Name, p.Version = old.Name, old.Version+1
+	}
+	err = n.meta.ChangeRights(ctx, &meta.PutPolicy{Policy: p})
+	switch {
+	case errors.Is(err, cmq.ErrPolicyExists) && !c.Replace:
+		return shown, &refused{http.StatusConflict, fmt.Sprintf("account %s has a policy %s; --replace puts the new one in its place, for all who have it", a.Number, c.Name)}
+	case err != nil:
+		return shown, err
+	}
+	n.log.Info("a policy was imported", "account", a.Number, "policy", p.Name, "version", p.Version)
+	shown = shownPolicy(n.meta.Table(), &p)
+	shown.Notes = document.Notes
+	return shown, nil
+}

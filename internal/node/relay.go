@@ -1,0 +1,117 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/set/transport"
+)
+
+// A question for the admin address of another node goes over the connection that the nodes have with each other:
+//
+//	question: u8 = 254, where requests of package route have their version | path and query
+//	answer:   status u16, little endian | body
+const adminQuestion = 0xfe
+
+// serveRelay serves adminapi.RelayPath.
+func (n *Node) serveRelay(w http.ResponseWriter, r *http.Request) {
+	id, err := strconv.ParseUint(r.PathValue("node"), 10, 16)
+	path := "/" + r.PathValue("path")
+	switch {
+	case err != nil || n.meta.Table().Node(cmq.NodeID(id)) == nil:
+		http.Error(w, fmt.Sprintf("the cluster has no node %q", r.PathValue("node")), http.StatusNotFound)
+		return
+	case !adminapi.Relayed(path):
+		http.Error(w, "ask for this at the admin address of the node itself", http.StatusForbidden)
+		return
+	case cmq.NodeID(id) == n.opt.ID:
+		(*n.admin.Load()).ServeHTTP(w, adminRequest(r.Context(), path+"?"+r.URL.RawQuery))
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+	defer cancel()
+	status, body, err := n.askAdmin(ctx, cmq.NodeID(id), path+"?"+r.URL.RawQuery)
+	switch {
+	case errors.As(err, new(*transport.HandlerError)):
+		http.Error(w, err.Error(), http.StatusNotImplemented)
+		return
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusBadGateway)
+		return
+	}
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // the reader may have gone
+}
+
+// askAdmin puts a question to the admin handler of another node.
+func (n *Node) askAdmin(ctx context.Context, to cmq.NodeID, target string) (status int, body []byte, err error) {
+	t := n.transport.Load()
+	if t == nil {
+		return 0, nil, errors.New("this node has no peer address")
+	}
+	type reply struct {
+		answer []byte
+		err    error
+	}
+	replies := make(chan reply, 1)
+	pending := t.Start(to, append([]byte{adminQuestion}, target...), func(answer []byte, err error) { replies <- reply{answer, err} }, nil)
+	select {
+	case r := <-replies:
+		if r.err == nil && len(r.answer) < 2 {
+			r.err = fmt.Errorf("node %d gives an answer that makes no sense", to)
+		}
+		if r.err != nil {
+			return 0, nil, r.err
+		}
+		return int(binary.LittleEndian.Uint16(r.answer)), r.answer[2:], nil
+	case <-ctx.Done():
+		pending.Cancel()
+		return 0, nil, fmt.Errorf("node %d does not answer in time", to)
+	}
+}
+
+// answerAdmin is the other side of askAdmin.
+func (n *Node) answerAdmin(question []byte, reply func([]byte, error) bool) cmq.Pending {
+	return cmq.Background(func(ctx context.Context) ([]byte, error) {
+		req := adminRequest(ctx, string(question))
+		if !adminapi.Relayed(req.URL.Path) {
+			return nil, fmt.Errorf("%s is not for other nodes", strconv.QuoteToASCII(req.URL.Path))
+		}
+		admin := n.admin.Load()
+		if admin == nil {
+			return nil, fmt.Errorf("node %d is starting", n.opt.ID)
+		}
+		answer := &recorded{header: http.Header{}, status: http.StatusOK}
+		(*admin).ServeHTTP(answer, req)
+		return append(binary.LittleEndian.AppendUint16(nil, uint16(answer.status)), answer.body.Bytes()...), nil
+	}, func(answer []byte, err error) { reply(answer, err) })
+}
+
+// adminRequest is a GET that came over no connection of HTTP. A target that cannot be read has an empty path.
+func adminRequest(ctx context.Context, target string) *http.Request {
+	u, err := url.Parse(target)
+	if err != nil {
+		u = new(url.URL)
+	}
+	r := &http.Request{Method: http.MethodGet, URL: u, Header: http.Header{}, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
+	return r.WithContext(ctx)
+}
+
+// recorded is an answer that is kept.
+type recorded struct {
+	header http.Header
+	status int
+	body   bytes.Buffer
+}
+
+func (r *recorded) Header() http.Header         { return r.header }
+func (r *recorded) WriteHeader(status int)      { r.status = status }
+func (r *recorded) Write(b []byte) (int, error) { return r.body.Write(b) }

@@ -1,0 +1,105 @@
+package node
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/policy"
+)
+
+// rights keeps what users may do. A user has the same ones for as long as they do not change: what goes on for him need not end.
+type rights struct {
+	mu sync.Mutex
+	of map[string]compiled // by the user's number
+}
+
+// compiled is what a user may do, and what that follows from.
+type compiled struct {
+	grants   []cmq.Grant
+	policies []cmq.Policy
+	shares   []*cmq.Sharing // with the account
+	rights   *policy.Rights
+}
+
+// mostRights is for how many users rights are kept. With more it begins anew.
+const mostRights = 10_000
+
+// Revision implements auth.Users.
+func (k keys) Revision() uint64 { return k.n.meta.Table().Rights() }
+
+// Rights implements auth.Users. Who was deleted has none.
+func (k keys) Rights(user string) *policy.Rights {
+	table := k.n.meta.Table()
+	u := table.User(user)
+	if u == nil {
+		u = &cmq.User{Number: user}
+	}
+	return k.n.rights.rightsOf(table, u)
+}
+
+// Root implements auth.Users.
+func (k keys) Root(account string) *policy.Rights {
+	shares := k.n.meta.Table().SharedWith(account)
+	if len(shares) == 0 {
+		return everything
+	}
+	return k.n.rights.keep(account, compiled{shares: shares}, policy.Root)
+}
+
+// everything are the rights of the root user of an account with which nothing is shared.
+var everything = policy.Root()
+
+func (r *rights) rightsOf(table *meta.Table, u *cmq.User) *policy.Rights {
+	if u.Root() {
+		return policy.Root()
+	}
+	now := compiled{grants: u.Grants, shares: table.SharedWith(u.Account)}
+	for _, g := range u.Grants {
+		if p := table.Policy(u.Account, g.Policy); p != nil && !g.Preset {
+			now.policies = append(now.policies, *p)
+		}
+	}
+	return r.keep(u.Number, now, func() *policy.Rights { return compile(table, u) })
+}
+
+// keep gives the rights that a user has already, or makes them if they follow from something else now.
+func (r *rights) keep(user string, now compiled, compile func() *policy.Rights) *policy.Rights {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if known, ok := r.of[user]; ok && slices.Equal(known.grants, now.grants) && slices.Equal(known.policies, now.policies) && slices.Equal(known.shares, now.shares) {
+		return known.rights
+	}
+	now.rights = compile()
+	if r.of == nil || len(r.of) >= mostRights {
+		r.of = map[string]compiled{}
+	}
+	r.of[user] = now
+	return now.rights
+}
+
+// compile reads the policies of a user. One that cannot be read may be one that was to deny: it denies everything.
+func compile(table *meta.Table, u *cmq.User) *policy.Rights {
+	var all []policy.Policy
+	for _, g := range u.Grants {
+		text, options := documentOf(table, u.Account, &g)
+		d, err := policy.Parse(text, options)
+		if err != nil {
+			d = policy.Closed(err)
+		}
+		all = append(all, policy.Policy{Name: g.Policy, Document: d})
+	}
+	return policy.For(u.Number, all)
+}
+
+// documentOf is the text of a policy that somebody has; empty, which cannot be read, if this program does not have it.
+func documentOf(table *meta.Table, account string, g *cmq.Grant) (text string, o policy.Options) {
+	o.Account = account
+	if preset := policy.PresetNamed(g.Policy); g.Preset && preset != nil {
+		text, _ = preset.Text(policy.Scope{Queue: g.Queue, Topic: g.Topic}) // an error leaves it empty
+	} else if p := table.Policy(account, g.Policy); !g.Preset && p != nil {
+		text, o.Lenient = p.Document, p.Lenient
+	}
+	return text, o
+}

@@ -1,0 +1,107 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/nearest"
+)
+
+// sharable are the presets for which a queue or topic can be shared. Who may change it, or what it belongs to, is its account's own affair.
+var sharable = []string{"consumer", "producer", "viewer"}
+
+func (n *Node) listShares(*http.Request) (any, error) {
+	list := []adminapi.Share{}
+	for _, x := range n.meta.Table().Shares() {
+		list = append(list, shownShare(x))
+	}
+	return adminapi.Shares{Shares: list}, nil
+}
+
+func shownShare(x *cmq.Sharing) adminapi.Share {
+	shown := adminapi.Share{Owner: x.Owner, With: x.With, As: x.As, Preset: x.Preset}
+	if x.Topic {
+		shown.Topic = x.Name
+	} else {
+		shown.Queue = x.Name
+	}
+	return shown
+}
+
+func (n *Node) changeShare(ctx context.Context, c *adminapi.ShareChange) (shown adminapi.Share, err error) {
+	table := n.meta.Table()
+	if err := changesUsers(table); err != nil {
+		return shown, err
+	}
+	owner, err := accountOf(table, c.Owner)
+	if err != nil {
+		return shown, err
+	}
+	with, err := accountOf(table, c.With)
+	if err != nil {
+		return shown, err
+	}
+	if (c.Queue == "") == (c.Topic == "") {
+		return shown, &refused{http.StatusBadRequest, "say which queue or which topic, and not both"}
+	}
+	x := &cmq.Sharing{With: with.Number, Topic: c.Topic != "", Owner: owner.Number, Name: c.Queue + c.Topic, Preset: c.Preset}
+	x.As = cmp.Or(c.As, x.Name)
+	switch c.Do {
+	case "share":
+		err = n.share(ctx, table, x, with.Name)
+	case "unshare":
+		x, err = n.unshare(ctx, table, x)
+	default:
+		err = unknownDo(c.Do, "a queue with other accounts", "share or unshare")
+	}
+	if err != nil {
+		return shown, err
+	}
+	n.log.Info("a share was changed", "do", c.Do, "owner", x.Owner, "name", x.Name, "with", x.With, "as", x.As)
+	return shownShare(x), nil
+}
+
+func (n *Node) share(ctx context.Context, table *meta.Table, x *cmq.Sharing, with string) error {
+	what := "queue"
+	if x.Topic {
+		what = "topic"
+	}
+	switch known := nearest.Hint(x.Preset, sharable); {
+	case x.With == x.Owner:
+		return &refused{http.StatusBadRequest, "an account need not share with itself; for its users there are policies: cmq user grant"}
+	case !cmq.ValidName(x.As):
+		return &refused{http.StatusBadRequest, fmt.Sprintf("%q cannot be the name of a %s", x.As, what)}
+	case x.Preset != sharable[0] && x.Preset != sharable[1] && x.Preset != sharable[2]:
+		return &refused{http.StatusBadRequest, fmt.Sprintf("a %s is shared as consumer, producer or viewer, not as %q%s", what, x.Preset, known)}
+	case x.Topic && table.Topic(x.Owner, x.Name) == nil, !x.Topic && table.Queue(x.Owner, x.Name) == nil:
+		return &refused{http.StatusNotFound, fmt.Sprintf("account %s has no %s %s", x.Owner, what, x.Name)}
+	}
+	err := n.meta.ChangeRights(ctx, &meta.PutShare{Share: *x})
+	if errors.Is(err, cmq.ErrQueueExists) || errors.Is(err, cmq.ErrTopicExists) {
+		return &refused{http.StatusConflict, fmt.Sprintf("account %s has something else under the name %s; give it another one there, with --as", with, x.As)}
+	}
+	return err
+}
+
+// unshare takes back all shares that an account has of a thing, under whatever names, and gives one of them.
+func (n *Node) unshare(ctx context.Context, table *meta.Table, like *cmq.Sharing) (last *cmq.Sharing, err error) {
+	for _, x := range table.SharedWith(like.With) {
+		if x.Owner != like.Owner || x.Topic != like.Topic || cmq.FoldName(x.Name) != cmq.FoldName(like.Name) {
+			continue
+		}
+		if err := n.meta.ChangeRights(ctx, &meta.DropShare{With: x.With, As: x.As, Topic: x.Topic}); err != nil {
+			return nil, err
+		}
+		last = x
+	}
+	if last == nil {
+		return nil, &refused{http.StatusNotFound, fmt.Sprintf("%s of account %s is not shared with account %s; see: cmq share list", like.Name, like.Owner, like.With)}
+	}
+	return last, nil
+}

@@ -1,0 +1,110 @@
+package policy
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Preset is a policy that every account has. It is code, so that a later release can mend it.
+type Preset struct {
+	Name string
+	Help string // what it allows
+
+	classes []Class  // for actions of ours
+	fixed   []string // services and resources of one with a published name; such cannot be narrowed
+}
+
+var presets = []Preset{
+	{Name: "consumer", Help: "receive and delete messages, see settings", classes: []Class{Look, Receive}},
+	{Name: "producer", Help: "send and publish messages, see settings", classes: []Class{Look, Send}},
+	{Name: "manager", Help: "everything", classes: []Class{Look, Send, Receive, Manage}},
+	{Name: "viewer", Help: "see settings and counts, but no messages", classes: []Class{Look}},
+
+	{Name: "QCloudCmqQueueFullAccess", Help: "everything with queues", fixed: []string{"cmqqueue:*", "*"}},
+	{Name: "QCloudCmqTopicFullAccess", Help: "everything with topics", fixed: []string{"cmqtopic:*", "*"}},
+	{Name: "QCloudCmqQueueCreaterFullAccess", Help: "everything with queues that the user made", fixed: []string{"cmqqueue:*", "qcs::cmqqueue:::queueName/uin/${uin}/*"}},
+	{Name: "QCloudCmqTopicCreaterFullAccess", Help: "everything with topics that the user made", fixed: []string{"cmqtopic:*", "qcs::cmqtopic:::topicName/uin/${uin}/*"}},
+	{Name: "QCloudTDMQFullAccess", Help: "everything", fixed: []string{"tdmq:*", "*"}},
+	{Name: "QCloudTDMQReadOnlyAccess", Help: "see settings and counts, but no messages", classes: []Class{Look}, fixed: []string{"", "*"}},
+}
+
+// Presets are all, those with names of ours first.
+func Presets() []Preset { return slices.Clone(presets) }
+
+// PresetNamed finds a preset; nil: there is none with this name.
+func PresetNamed(name string) *Preset {
+	for i := range presets {
+		if presets[i].Name == name {
+			return &presets[i]
+		}
+	}
+	return nil
+}
+
+// Allows tells whether an action is in the preset.
+func (p *Preset) Allows(a Action) bool { return slices.Contains(p.classes, a.Class()) }
+
+// Narrows tells whether the preset can be given for a part of the queues and topics.
+func (p *Preset) Narrows() bool { return p.fixed == nil }
+
+// Scope is the part of an account's queues and topics for which a preset is given: names, in which '*' stands for any text. With none of
+// both it is everything, with only one of them nothing of the other kind.
+type Scope struct{ Queue, Topic string }
+
+// Text is the preset's document for a scope.
+func (p *Preset) Text(in Scope) (string, error) {
+	type part struct {
+		Effect   string   `json:"effect"`
+		Action   []string `json:"action"`
+		Resource []string `json:"resource"`
+	}
+	var parts []part
+	add := func(kind Kind, resource string) {
+		parts = append(parts, part{"allow", p.actions(kind), []string{resource}})
+	}
+	switch {
+	case in != (Scope{}) && !p.Narrows():
+		return "", fmt.Errorf("%s has its queues and topics in itself; use consumer, producer, manager or viewer for a part of them", p.Name)
+	case in == (Scope{}):
+		resource := "*"
+		if p.fixed != nil {
+			resource = p.fixed[1]
+		}
+		add(Queue|Topic|Subscription, resource)
+	}
+	for _, s := range []struct {
+		what, name, resource string
+		kind                 Kind
+	}{
+		{"queue", in.Queue, "qcs::cmqqueue:::queueName/uin/*/", Queue},
+		{"topic", in.Topic, "qcs::cmqtopic:::topicName/uin/*/", Topic | Subscription},
+	} {
+		if s.name == "" {
+			continue
+		}
+		if !isName(strings.ToLower(s.name)) {
+			return "", fmt.Errorf("no %s can have the name %s; write a name, or its beginning with a *, as in orders-*", s.what, shown(s.name))
+		}
+		add(s.kind, s.resource+s.name)
+	}
+	text, err := json.Marshal(struct {
+		Version   string `json:"version"`
+		Statement []part `json:"statement"`
+	}{"2.0", parts})
+	return string(text), err
+}
+
+// actions are the names of those that the preset allows on such things.
+func (p *Preset) actions(kind Kind) (names []string) {
+	if p.classes == nil {
+		return p.fixed[:1]
+	}
+	for a := Action(1); int(a) < len(rows); a++ {
+		if rows[a].kind&kind != 0 && slices.Contains(p.classes, rows[a].class) {
+			names = append(names, a.Qualified())
+		}
+	}
+	return names
+}

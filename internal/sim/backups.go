@@ -1,0 +1,343 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/backup"
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/controller"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/set/fetch"
+	"github.com/opencmq/cmq/internal/set/serve"
+	"github.com/opencmq/cmq/internal/set/transport"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// In some seeds the cluster is copied while it works and while faults strike. That is the whole of package backup, as a coroutine: it goes on when the
+// network has brought an answer. In the end the copy is restored into a cluster of one node, which is simulated too, without faults, until its queues
+// are empty. What came out of them must be what the clients of the first cluster know.
+
+// copying is a backup that is being made.
+type copying struct {
+	w      *world
+	rng    stream
+	client *client
+	place  shelf
+	resume func() (waits, bool) // lets it go on, until it waits for something
+	stop   func()
+	answer []byte // to what it waited for
+	failed error
+
+	began, ended time.Duration // ended: 0 as long as it is not whole
+	time         int64         // of the cluster, when it ended
+	over         bool          // nothing is asked of the sets any more
+}
+
+// waits is what a backup waits for: the answer of a set, or the end of a pause.
+type waits struct {
+	set      cmq.SetID
+	question *cmq.AskReplica
+	pause    time.Duration
+}
+
+// planBackup has somebody copy the cluster, in some seeds.
+func (w *world) planBackup() {
+	s := newStream(w.cfg.Seed, "backup")
+	if at := s.between(300*time.Millisecond, 4*time.Second); s.chance(w.knobs.copied) && w.cfg.Mode == Safety && w.placement == nil {
+		w.after(at, func() {
+			if w.phase == loading {
+				w.copy(s)
+			}
+		})
+	}
+}
+
+// copier is the end of the network's links that whoever makes a backup has.
+const copier = 98
+
+func (w *world) copy(s stream) {
+	c := &copying{w: w, rng: s, client: &client{w: w, id: copier, rng: s, leaders: map[cmq.SetID]cmq.NodeID{}}, place: shelf{}, began: w.now}
+	w.copying = c
+	c.resume, c.stop = iter.Pull(func(yield func(waits) bool) {
+		work := &worker{copying: c, wait: yield}
+		_, err := backup.Create(context.Background(), work, c.place, backup.Options{Work: work})
+		c.failed = err
+	})
+	w.trace.say(w.now, "a backup begins")
+	c.goOn()
+}
+
+// goOn lets the backup work until it waits again.
+func (c *copying) goOn() {
+	next, more := c.resume()
+	switch {
+	case !more:
+		c.end()
+	case next.question == nil:
+		c.w.after(next.pause, c.goOn)
+	default:
+		c.client.call(next.set, cmq.Request{Call: next.question}, 2*time.Second, func(a answer) {
+			c.answer, c.failed = nil, backup.ErrBusy
+			if a.outcome == check.OK {
+				if c.answer, c.failed = a.reply.Payload, nil; len(c.answer) == 0 {
+					c.failed = backup.ErrNotKept
+				}
+			}
+			c.goOn()
+		})
+	}
+}
+
+func (c *copying) end() {
+	w := c.w
+	c.over = true
+	w.trace.say(w.now, "the backup has ended: %v", c.failed)
+	switch {
+	case c.failed != nil && strings.Contains(c.failed.Error(), "no moment was found"), errors.Is(c.failed, backup.ErrNotKept):
+		w.stats.hit("backups given up")
+	case c.failed != nil:
+		w.violation("backup", "%v", c.failed)
+	default:
+		w.stats.hit("backups")
+		c.ended = w.now
+		for _, n := range w.nodes {
+			for _, p := range n.replicas {
+				c.time = max(c.time, p.r.Time(n.now()))
+			}
+		}
+	}
+}
+
+// askReplica answers the question of a backup, as package node does.
+func (p *replica) askReplica(ask *cmq.AskReplica, done func(*cmq.Reply, error)) {
+	n := p.node
+	m, err := transport.Decode(ask.Question)
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	reply := func(a *fetch.Response) { done(&cmq.Reply{Payload: transport.Encode(&set.Message{Response: a})}, nil) }
+	if !p.m.KeepApart(ask.Who, ask.Apart, n.after) {
+		reply(&fetch.Response{ID: m.Request.ID, Kind: m.Request.Kind, Verdict: fetch.Retry})
+		return
+	}
+	p.r.Ask(n.now(), serve.Who(ask.Who), m.Request, func(a *fetch.Response, err error) {
+		switch {
+		case errors.Is(err, set.ErrNotKept):
+			done(&cmq.Reply{}, nil)
+		case err != nil:
+			done(nil, err)
+		default:
+			reply(a)
+		}
+	})
+}
+
+// worker is what a backup has around it: the simulated cluster, time, and a disk that keeps everything. It does one thing after the other, and is slow.
+type worker struct {
+	*copying
+	wait func(waits) bool
+}
+
+// Cluster implements backup.Source.
+func (c *worker) Cluster(context.Context) (*backup.Cluster, error) {
+	out := &backup.Cluster{Name: clusterName, ID: 1, Stamp: cluster, Level: cmq.NewestLevel, Sets: []cmq.SetID{cmq.ControllerSet}}
+	out.Sets = append(out.Sets, c.w.setIDs()...)
+	return out, nil
+}
+
+// Ask implements backup.Source. The controller's set has a state that says nothing but which sets there are.
+func (c *worker) Ask(_ context.Context, id cmq.SetID, question *cmq.AskReplica) ([]byte, error) {
+	if id == cmq.ControllerSet {
+		return c.tellController(question)
+	}
+	c.wait(waits{set: id, question: question})
+	return c.answer, c.failed
+}
+
+func (c *worker) tellController(question *cmq.AskReplica) ([]byte, error) {
+	m, err := transport.Decode(question.Question)
+	if err != nil {
+		return nil, err
+	}
+	state, nodes := meta.New(), []cmq.Node{{ID: 1}}
+	plan := controller.Plan(cluster, nodes, cmq.AccessKey{}, &cmq.Limits{})
+	state.ApplyBatch(&meta.Batch{Level: cmq.FirstLevel, Commands: []meta.Command{plan}})
+	image := state.Table().Encode()
+	a := &fetch.Response{ID: m.Request.ID, Kind: m.Request.Kind, Verdict: fetch.Found, Index: 2, Term: 1, Commit: 2, Size: uint64(len(image)), Sum: codec.Checksum(image)}
+	if m.Request.Kind == fetch.Image {
+		a.Data = image[m.Request.Offset:]
+	}
+	return transport.Encode(&set.Message{Response: a}), nil
+}
+
+// Now implements backup.Worker.
+func (c *worker) Now() time.Time { return time.UnixMilli(epoch).Add(c.w.now) }
+
+// Pause implements backup.Worker.
+func (c *worker) Pause(_ context.Context, d time.Duration) error {
+	c.wait(waits{pause: d})
+	return nil
+}
+
+// All implements backup.Worker.
+func (c *worker) All(n int, f func(i int) error) error {
+	var errs []error
+	for i := range n {
+		c.wait(waits{pause: c.rng.mostly(0, 500*time.Millisecond)})
+		errs = append(errs, f(i))
+	}
+	return errors.Join(errs...)
+}
+
+// Beside implements backup.Worker. Nothing has to be reminded: a run is shorter than what is kept is kept for.
+func (c *worker) Beside(context.Context, func(context.Context)) (end func()) { return func() {} }
+
+// Scratch implements backup.Worker.
+func (c *worker) Scratch() (fsys vfs.FS, dir string, remove func(), err error) {
+	fsys = vfs.NewDisk(newStream(c.w.cfg.Seed, "scratch").Rand).Mount()
+	return fsys, "/scratch", func() {}, fsys.MkdirAll("/scratch", 0o700)
+}
+
+// shelf is a backup.Place in memory.
+type shelf map[string][]byte
+
+func (s shelf) String() string { return "the shelf" }
+
+// Put implements backup.Place.
+func (s shelf) Put(_ context.Context, name string, data []byte) error {
+	s[name] = slices.Clone(data)
+	return nil
+}
+
+// Get implements backup.Place.
+func (s shelf) Get(_ context.Context, name string) ([]byte, error) {
+	if data, ok := s[name]; ok {
+		return data, nil
+	}
+	return nil, fs.ErrNotExist
+}
+
+// List implements backup.Place.
+func (s shelf) List(_ context.Context, prefix string) (names []string, err error) {
+	for name := range s {
+		if strings.HasPrefix(name, prefix) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// Remove implements backup.Place.
+func (s shelf) Remove(_ context.Context, name string) error {
+	delete(s, name)
+	return nil
+}
+
+// restored is a cluster of one node that begins with the backup.
+func (c *copying) restored() (*world, error) {
+	w := c.w
+	r := newWorld(Config{Seed: w.cfg.Seed, Nodes: 1, Faults: []string{}, Trace: w.cfg.Trace, Verbose: w.cfg.Verbose})
+	r.knobs = w.knobs
+	r.knobs.founder, r.knobs.late, r.knobs.copied = 0, 0, 0
+	r.oracle = newOracle(r)
+	for id, t := range r.oracle.sets {
+		r.shapes[id], t.level = &shape{}, cmq.NewestLevel
+	}
+	r.off = time.Duration(c.time-epoch) * time.Millisecond
+	r.headers, r.raised, r.topics = w.headers, true, w.topics
+	for _, q := range w.queues {
+		again := *q
+		again.w, again.push, again.handles, again.sent, again.drained, again.decided = r, nil, nil, nil, false, true
+		r.queues = append(r.queues, &again)
+	}
+	for _, q := range r.queues {
+		if q.dead != nil {
+			q.dead = r.queueByID(q.dead.id)
+		}
+	}
+	_, err := backup.Restore(context.Background(), c.place, backup.Target{FS: r.nodes[0].disk.Mount(), Dir: dataDir, Node: 1, Cluster: clusterName})
+	return r, err
+}
+
+// judgeBackup restores what was copied, and compares it with what the clients know.
+func (w *world) judgeBackup() {
+	c := w.copying
+	if c == nil || c.ended == 0 {
+		return
+	}
+	r, err := c.restored()
+	if err != nil {
+		w.violation("restore", "%v", err)
+		return
+	}
+	r.nodes[0].start()
+	r.endOfFaults()
+	r.loop()
+	for _, v := range r.broken {
+		w.violation("restored cluster", "%s", v)
+	}
+	there := map[string]int{}
+	for _, op := range r.history.Ops {
+		for _, m := range op.Messages {
+			if op.Kind == check.Receive {
+				there[m.Body]++
+			}
+		}
+	}
+	w.stats.hits["messages restored"] += len(there)
+	for body, must := range c.known() {
+		if n := there[body]; n > 1 {
+			w.violation("backup", "message %.12q is there %d times after a restore", body, n)
+		} else if must && n == 0 {
+			w.violation("backup", "message %.12q, confirmed before the backup began at %v, is not there after a restore", body, c.began)
+		}
+	}
+}
+
+// known are the messages that clients sent to queues, and whether each must be in the backup: it was confirmed before that began, and nobody has tried to
+// delete it before that ended. Where messages are cleared, expire or can be rewound, nothing is said of them.
+func (c *copying) known() map[string]bool {
+	w, known, body := c.w, map[string]bool{}, map[string]string{}
+	unsure := w.off > 0 || slices.ContainsFunc(w.history.Jumps, func(j check.Jump) bool { return j.Ahead.Abs() > time.Minute })
+	key := func(op *check.Op, h cmq.Handle) string { return sprint(op.Queue, " ", h) }
+	for _, op := range w.history.Ops {
+		for _, m := range op.Messages {
+			body[key(op, m.Handle)] = m.Body
+		}
+		q := w.queueNamed(op.Queue)
+		if q == nil || !q.load || q.attrs.Transaction.On || op.Kind != check.Send && op.Kind != check.Resend {
+			continue
+		}
+		must := op.Outcome == check.OK && op.Return < c.began && !unsure && !w.knobs.clears && q.attrs.MsgRetention == time.Hour
+		for _, b := range op.Bodies {
+			known[b] = known[b] || must
+		}
+	}
+	for _, op := range w.history.Ops {
+		for _, h := range op.Handles {
+			if b := body[key(op, h)]; op.Kind == check.Delete && op.Call < c.ended && known[b] {
+				known[b] = false
+			}
+		}
+	}
+	return known
+}
+
+func (w *world) queueNamed(name string) *queue {
+	for _, q := range w.queues {
+		if q.name == name {
+			return q
+		}
+	}
+	return nil
+}

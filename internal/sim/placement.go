@@ -1,0 +1,417 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/controller"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/segment"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// A cluster of more than three nodes is as real ones are: each set has replicas on three of them, the nodes are in zones, and the controller decides who
+// has what, and when there is another set. Its state is the real one, and package controller decides. There is one copy of it, which no fault touches:
+// that replicas keep a state alike, the data sets prove. What nodes do about it is here as in package node: a moment after they heard of it.
+
+const (
+	// copies is how many replicas a set has in such a cluster.
+	copies = 3
+	// awayAfter and absentAfter are cluster.replace_after and the time after which a node gets nothing new, for runs of 20 seconds.
+	awayAfter   = 3 * time.Second
+	absentAfter = time.Second
+	// wentTogether is how much later another node may go that went for the same reason.
+	wentTogether = time.Second
+	// heedEvery is how often a node looks what the controller has decided.
+	heedEvery = 100 * time.Millisecond
+)
+
+// NodesOf is how many nodes the cluster of a seed has, if nobody says: three, where all faults strike, or now and then five.
+func NodesOf(seed uint64) int {
+	if seed%16 == 6 || seed%16 == 9 { // in either mode
+		return 5
+	}
+	return 3
+}
+
+// placement is the controller of such a cluster.
+type placement struct {
+	w      *world
+	rng    stream
+	state  *meta.State
+	number uint64 // of the entry applied last
+	silent controller.Absences
+	first  map[cmq.SetID][]cmq.NodeID // with which the sets began
+}
+
+// newPlacement founds the cluster. Where a zone is lost for good in the end, the replicas are where they belong from the beginning.
+func newPlacement(w *world) *placement {
+	c := &placement{w: w, rng: newStream(w.cfg.Seed, "placement"), state: meta.New(), silent: controller.Absences{Together: wentTogether}, first: map[cmq.SetID][]cmq.NodeID{}}
+	var nodes []cmq.Node
+	for _, n := range w.nodes {
+		nodes = append(nodes, cmq.Node{ID: n.id})
+	}
+	plan := controller.Plan(cluster, nodes, cmq.AccessKey{}, &cmq.Limits{})
+	plan.Sets = plan.Sets[:1+w.knobs.sets]
+	c.do(plan)
+	c.do(&meta.Raise{Level: cmq.NewestLevel})
+	for i, at := range c.rng.Perm(len(w.nodes)) {
+		w.nodes[i].zone = string(rune('a' + at%copies))
+		c.do(&meta.SetZone{Node: w.nodes[i].id, Zone: w.nodes[i].zone})
+	}
+	for m := c.begun(); m != nil && w.cfg.Mode == Liveness; m = c.begun() {
+		c.do(&meta.Reshape{Set: m.Set, Was: m.Was, Wanted: m.Wanted})
+		c.do(&meta.Reshaped{Set: m.Set, Index: 1, Voters: m.Wanted})
+	}
+	for _, s := range c.state.Table().Sets() {
+		c.first[s.ID] = s.Replicas
+	}
+	return c
+}
+
+// begun is what would move next if all nodes were there, and no new set came.
+func (c *placement) begun() *controller.Move {
+	s := c.situation()
+	s.Next = 0
+	for i := range s.Nodes {
+		s.Nodes[i].Up, s.Nodes[i].Away, s.Nodes[i].Absent = true, false, false
+	}
+	return s.NextMove()
+}
+
+// do has the state take a command.
+func (c *placement) do(command meta.Command) *cmq.Error {
+	c.number++
+	return c.state.ApplyBatch(&meta.Batch{Level: cmq.NewestLevel, Proposer: 1, Number: c.number, Time: c.now(), Commands: []meta.Command{command}})[0].Err
+}
+
+func (c *placement) now() int64 { return epoch + c.w.now.Milliseconds() }
+
+// reaches tells whether the node and the controller hear each other: that is where most nodes are.
+func (c *placement) reaches(n *node) bool {
+	heard := 0
+	for _, o := range c.w.nodes {
+		if o.up && !o.paused && c.w.net.quiet(n.id, o.id) == 0 {
+			heard++
+		}
+	}
+	return n.up && !n.paused && n.member && 2*heard > len(c.w.nodes)
+}
+
+// situation is what the controller knows.
+func (c *placement) situation() *controller.Situation {
+	table := c.state.Table()
+	s := &controller.Situation{Balance: true, Now: c.now(), Making: table.Making().Set != 0}
+	for _, set := range table.Sets() {
+		s.Sets = append(s.Sets, *set)
+	}
+	if len(s.Sets)-1 < c.w.knobs.sets+c.w.knobs.more {
+		s.Next = table.NextSet()
+	}
+	for _, n := range c.w.nodes {
+		absent, waited := time.Duration(0), time.Duration(0)
+		if a, silent := c.silent.Of(n.id); silent {
+			absent, waited = c.w.now-a.Since, c.w.now-a.Waited
+		}
+		state := table.StateOf(n.id)
+		p := controller.Place{
+			Node: n.id, Up: absent == 0, Away: waited >= awayAfter, Absent: absent >= absentAfter, Zone: state.Zone, Draining: state.Draining, Stored: map[cmq.SetID]uint64{},
+		}
+		if n.dir != nil {
+			p.Directory = uint64(n.dir.Identity().Directory)
+		}
+		if space, err := n.disk.Mount().Space("/"); err == nil {
+			p.Room, p.Full = space.Free, space.Free < 128<<10
+		}
+		for _, r := range n.replicas {
+			log, archive := r.st.Size()
+			p.Stored[r.set] = uint64(log + archive)
+		}
+		if set := table.Set(cmq.ControllerSet); slices.Contains(set.Replicas, n.id) {
+			p.Stored[set.ID] = 0
+		}
+		s.Nodes = append(s.Nodes, p)
+	}
+	return s
+}
+
+// decide takes the next step, again and again.
+func (c *placement) decide() {
+	c.w.after(c.rng.between(50*time.Millisecond, 500*time.Millisecond), c.decide)
+	c.silent.Note(c.w.now, c.w.nodeIDs(), func(id cmq.NodeID) bool { return c.reaches(c.w.node(id)) })
+	s, making := c.situation(), c.state.Table().Making()
+	if making.Set != 0 {
+		if why := s.Hopeless(making); why != "" {
+			c.say("set %d is given up before it is there: %s", making.Set, why)
+			c.w.stats.hit("new sets given up")
+			c.do(&meta.DropSet{Set: making.Set})
+			return
+		}
+	}
+	switch m := s.NextMove(); {
+	case m == nil:
+	case m.Was == nil:
+		c.say("set %d is made on nodes %v: %s", m.Set, m.Wanted, m.Why)
+		c.w.oracle.learns(m.Set)
+		c.do(&meta.MakeSet{Seats: s.Seats(m.Wanted)})
+	default:
+		c.say("set %d moves from nodes %v to %v: %s", m.Set, m.Was, m.Wanted, m.Why)
+		c.w.stats.hit("replicas moved")
+		c.do(&meta.Reshape{Set: m.Set, Was: m.Was, Wanted: m.Wanted})
+		if m.Set == cmq.ControllerSet { // its replicas are nowhere
+			c.do(&meta.Reshaped{Set: m.Set, Index: c.state.Table().Set(m.Set).Index + 1, Voters: m.Wanted})
+		}
+	}
+}
+
+func (c *placement) say(format string, args ...any) {
+	c.w.trace.mix(11, uint64(c.w.now), c.number)
+	c.w.trace.say(c.w.now, "controller: "+format, args...)
+}
+
+// settled tells whether everybody has what is to be there, and nothing is to move.
+func (c *placement) settled() bool {
+	table := c.state.Table()
+	if c.silent.Any() || table.Making().Set != 0 || c.situation().NextMove() != nil {
+		return false
+	}
+	for _, n := range c.w.nodes {
+		for _, p := range n.replicas {
+			if s := table.Set(p.set); s == nil || !slices.Contains(s.Replicas, n.id) || p.r.Status(n.now()).Repairing {
+				return false
+			}
+		}
+	}
+	return !slices.ContainsFunc(table.Sets(), func(s *cmq.Set) bool { return s.Wanted != nil })
+}
+
+// setIDs are the sets that there are.
+func (w *world) setIDs() (ids []cmq.SetID) {
+	if w.placement == nil {
+		for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
+			ids = append(ids, id)
+		}
+		return ids
+	}
+	for _, s := range w.placement.state.Table().Sets() {
+		if s.ID != cmq.ControllerSet {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// holders are the nodes that have a replica of a set, or are to have one.
+func (w *world) holders(id cmq.SetID) (nodes []cmq.NodeID) {
+	if w.placement == nil {
+		return w.nodeIDs()
+	}
+	table := w.placement.state.Table()
+	if s := table.Set(id); s != nil {
+		return s.Holders()
+	}
+	for _, seat := range table.Making().Seats {
+		nodes = append(nodes, seat.Node)
+	}
+	return nodes
+}
+
+// copies is how many replicas of a set vote.
+func (w *world) copies(cmq.SetID) int {
+	if w.placement == nil {
+		return len(w.nodes)
+	}
+	return copies
+}
+
+// ownSets are the sets of which a node that starts has a replica, or is to make one because it founds the cluster.
+func (n *node) ownSets() (ids []cmq.SetID) {
+	if n.w.placement == nil {
+		return n.w.setIDs()
+	}
+	id := n.dir.Identity()
+	for _, h := range id.Sets {
+		if id.Promised == id.ID && slices.Contains(h.Replicas, n.id) {
+			ids = append(ids, h.Set)
+		}
+	}
+	for _, s := range n.w.oracle.known() {
+		if _, err := n.fs.Stat(directory(s)); err == nil && !slices.Contains(ids, s) {
+			ids = append(ids, s)
+		}
+	}
+	return ids
+}
+
+// heedController does what the controller has decided, as far as it concerns the node.
+func (n *node) heedController() {
+	c := n.w.placement
+	if c == nil || n.now().Mono-n.heeded < heedEvery || !c.reaches(n) {
+		return
+	}
+	n.heeded = n.now().Mono
+	table := c.state.Table()
+	n.after(n.rng.mostly(0, 20*time.Millisecond), func() { n.heed(table) })
+}
+
+func (n *node) heed(t *meta.Table) {
+	for _, p := range slices.Clone(n.replicas) {
+		s := t.Set(p.set)
+		if t.GoesWithout(p.set, n.id) {
+			n.giveUp(p)
+		} else if s != nil && s.Wanted != nil && p.r.Leading() {
+			p.r.Want(s.Wanted)
+			p.r.Members(func(m set.Members, err error) {
+				if err == nil && n.w.placement.reaches(n) {
+					n.w.placement.say("node %d tells that set %d has nodes %v at %d, changing %v", n.id, p.set, m.Voters, m.Index, m.Changing)
+					n.w.placement.do(&meta.Reshaped{Set: p.set, Index: m.Index, Voters: m.Voters, Changing: m.Changing})
+				}
+			})
+			p.drive()
+		}
+		if !n.up {
+			return
+		}
+	}
+	for _, s := range t.Sets() {
+		if s.ID == cmq.ControllerSet || n.replica(s.ID) != nil || !slices.Contains(s.Holders(), n.id) {
+			continue
+		}
+		n.w.stats.hit("replicas taken")
+		if !n.add(s.ID, s.New(n.id), func() (*store.Store, error) { return store.CreateLost(n.fs, directory(s.ID), n.storeOptions(s.ID)) }) {
+			return
+		}
+	}
+	n.makeNew(t.Making())
+}
+
+// add makes a replica while the node runs, and reports whether it could.
+func (n *node) add(id cmq.SetID, newcomer bool, create func() (*store.Store, error)) bool {
+	st, err := create()
+	if err == nil {
+		err = n.host(id, st, newcomer)
+	}
+	if err != nil {
+		n.notOpened(id, err)
+	}
+	return err == nil
+}
+
+// makeNew makes the node's replica of a new set, and says so.
+func (n *node) makeNew(m *meta.Making) {
+	seat := meta.Seat{Node: n.id, Directory: uint64(n.dir.Identity().Directory)}
+	if !m.Awaits(seat) {
+		return
+	}
+	if n.replica(m.Set) == nil {
+		conf := &raftpb.ConfState{}
+		for _, s := range m.Seats {
+			conf.Voters = append(conf.Voters, uint64(s.Node))
+		}
+		boot := store.Image{Image: checkpoint.Image{Index: 1, Term: 1, ConfState: encode(conf)}}
+		if !n.add(m.Set, false, func() (*store.Store, error) { return store.Create(n.fs, directory(m.Set), n.storeOptions(m.Set), boot) }) {
+			return
+		}
+	}
+	n.after(n.rng.mostly(0, 50*time.Millisecond), func() {
+		c := n.w.placement
+		if c.reaches(n) && c.do(&meta.MadeSet{Set: m.Set, Seat: seat}) == nil && c.state.Table().Set(m.Set) != nil {
+			n.w.populate(m.Set)
+		}
+	})
+}
+
+// giveUp removes a replica that the set does not need any more, while the node runs.
+func (n *node) giveUp(p *replica) {
+	n.w.stats.hit("replicas given up")
+	n.w.trace.say(n.w.now, "node %d gives up its replica of set %d", n.id, p.set)
+	for _, a := range n.attempts {
+		if a.machine != nil && a.machine.p == p {
+			a.reset()
+		}
+	}
+	for _, c := range p.couriers {
+		c.close()
+	}
+	if n.left == nil {
+		n.left = map[cmq.SetID]segment.HardState{}
+	}
+	n.left[p.set], p.over = p.st.Log().HardState(), true
+	n.replicas = slices.DeleteFunc(n.replicas, func(o *replica) bool { return o == p })
+	err := p.st.Close()
+	if err == nil {
+		err = store.GiveUp(n.fs, directory(p.set))
+	}
+	if err == nil {
+		err = store.RemoveDir(n.fs, directory(p.set)+store.LeftSuffix, func() error { return nil })
+	}
+	if n.tripped {
+		n.fall("power cut while it removed a replica")
+	} else if err != nil {
+		n.kill(vfs.KillProcess, "a replica cannot be removed: "+err.Error())
+	}
+}
+
+// spareZone is the zone that is lost in the end: any one, since replicas are in different zones. While some are to move yet, because a node that was away
+// was replaced by one in the zone of another, it is one without which all sets go on; empty: there is none.
+func (c *placement) spareZone(rng stream) string {
+	moving := c.begun() != nil
+	for _, i := range rng.Perm(len(c.w.nodes)) {
+		zone := c.w.nodes[i].zone
+		if !moving {
+			return zone
+		}
+		inside := func(nodes []cmq.NodeID) (n int) {
+			for _, id := range nodes {
+				if c.w.node(id).zone == zone {
+					n++
+				}
+			}
+			return n
+		}
+		if !slices.ContainsFunc(c.state.Table().Sets(), func(s *cmq.Set) bool { return inside(s.Replicas) > 1 || inside(s.Wanted) > 1 }) {
+			return zone
+		}
+	}
+	return ""
+}
+
+// zone has all nodes of one zone cut off, or without power, for a while.
+func (f *fault) zone() {
+	w, lost, dark, d := f.w, f.node().zone, f.rng.chance(50), f.rng.between(2*time.Second, 9*time.Second)
+	var pairs []pair
+	for _, n := range w.nodes {
+		if n.zone != lost {
+			continue
+		}
+		if dark {
+			n.detained = true
+			n.kill(pick(f.rng, vfs.CrashModes()[1:]), "its zone has no power")
+			f.later(d, func() { n.detained = false; n.start() })
+			continue
+		}
+		for _, o := range w.nodes {
+			if o.zone != lost {
+				pairs = append(pairs, pair{n.id, o.id}, pair{o.id, n.id})
+			}
+		}
+	}
+	f.say("%s, without power %t", lost, dark)
+	f.sever(pairs, d)
+}
+
+// loseZone ends the nodes outside of a majority for good.
+func (w *world) loseZone(inside map[cmq.NodeID]bool) {
+	for _, n := range w.nodes {
+		if !inside[n.id] {
+			n.abandoned = true
+			n.kill(vfs.KillProcess, "its zone is lost")
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// A zone is lost for good: all sets go on, for none has two replicas in it.
+func TestLostZone(t *testing.T) {
+	for seed := range uint64(4) {
+		simulate(t, Config{Seed: seed, Nodes: 5, Mode: Liveness, Steps: 1000, Faults: []string{}})
+	}
+}
+
+// A node fails while it is to make its replica of a new set. That is given up, and another one is made.
+func TestNewSetGivenUp(t *testing.T) {
+	for seed := range uint64(3) {
+		defer replaceCryptoRand(seed)()
+		w := newWorld(Config{Seed: seed, Nodes: 5, Steps: 5000, Faults: []string{}})
+		w.knobs.more = 1
+		var watch func()
+		watch = func() {
+			m := w.placement.state.Table().Making()
+			missing := slices.IndexFunc(m.Seats, func(s meta.Seat) bool { return !slices.Contains(m.Made, s.Node) })
+			if len(m.Made) == 0 || missing < 0 {
+				w.after(time.Millisecond, watch)
+				return
+			}
+			n := w.node(m.Seats[missing].Node)
+			n.detained = true
+			n.kill(vfs.KillProcess, "it is to make a replica")
+			w.after(3*absentAfter, func() { n.detained = false; n.start() })
+		}
+		w.after(0, watch)
+		w.run()
+		r := w.result()
+		for _, v := range r.Violations {
+			t.Errorf("seed %d: %s", seed, v)
+		}
+		if r.Hits["new sets given up"] == 0 || r.Hits["new sets"] == 0 {
+			t.Errorf("seed %d: %v", seed, r.Hits)
+		}
+	}
+}

@@ -1,0 +1,276 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+)
+
+// backup: three nodes are copied while producers send and publish, and while messages go from set to set: those of each work queue die at
+// once, and a topic delivers to three queues. The second of two backups is restored into one node and into five. Every message that was confirmed
+// before it was begun must be there, and none twice.
+func backup(o *options) error {
+	if err := room(8 * int64(o.messages) * int64(o.size+64)); err != nil {
+		return err
+	}
+	c, err := o.newCluster(3)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	place, err := os.MkdirTemp(os.Getenv("CMQ_BENCH_DIR"), "cmq-bench-backup-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(place)
+	cl := c.client()
+	defer cl.Close()
+	w, err := newCrossing(cl)
+	if err != nil {
+		return err
+	}
+	if err := w.fill(o.messages, o.size); err != nil {
+		return err
+	}
+	stop := w.start()
+	defer stop()
+	pause(context.Background(), time.Duration(o.seconds)*time.Second/2)
+	var before [2]int
+	for _, which := range []string{"first", "second"} {
+		before = w.confirmed()
+		text, err := c.copyTo(place)
+		if err != nil {
+			return err
+		}
+		during := w.confirmed()
+		o.report.figure("%s backup: %s; %d messages were confirmed before, and %d meanwhile", which, text, before[0]+before[1], during[0]+during[1]-before[0]-before[1])
+		pause(context.Background(), time.Duration(o.seconds)*time.Second/2)
+	}
+	stop()
+	c.kill()
+	var errs []error
+	for _, n := range []int{1, 5} {
+		errs = append(errs, o.restored(w, place, n, before))
+	}
+	return errors.Join(errs...)
+}
+
+// kill ends all nodes, and leaves their data.
+func (c *cluster) kill() {
+	for _, p := range c.nodes {
+		p.kill()
+	}
+}
+
+// copyTo makes a backup, and gives what the command says of it in a line.
+func (c *cluster) copyTo(place string) (string, error) {
+	begin := time.Now()
+	var said strings.Builder
+	cmd := exec.Command(c.bin, "backup", "create", place, "--admin", "http://"+c.nodes[1].admin)
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("cmq backup create: %w: %s", err, said.String())
+	}
+	text := strings.Join(strings.Fields(string(out)), " ")
+	return fmt.Sprintf("%s, in %v", text[strings.Index(text, "size"):], time.Since(begin).Round(100*time.Millisecond)), nil
+}
+
+// restored makes a cluster of n nodes of the backup, and judges what is in its queues.
+func (o *options) restored(w *crossing, place string, n int, before [2]int) error {
+	c, err := o.clusterWith(o.bin, n, func(c *cluster) error {
+		out, err := exec.Command(c.bin, "backup", "restore", place, c.nodes[0].dir()).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("cmq backup restore: %w: %s", err, out)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	if n > 2 {
+		if err := c.settled(); err != nil {
+			return err
+		}
+	}
+	cl := c.client()
+	defer cl.Close()
+	lost, doubled, total := w.judge(cl, before)
+	return o.report.bound(lost+doubled == 0, "restored into %d nodes: %d messages, of those confirmed before the backup %d are missing, and %d are there twice (0)", n, total, lost, doubled)
+}
+
+// crossing is messages that go from set to set.
+type crossing struct {
+	cl         *client.Client
+	topic      *client.Topic
+	work, dead []string // a message is in one of them
+	news       []string // what is published is in each
+
+	mu   sync.Mutex
+	sent [2][]string // bodies in the order in which they were confirmed: sent, published
+}
+
+func newCrossing(cl *client.Client) (*crossing, error) {
+	w := &crossing{cl: cl, work: names("work", 3), dead: names("dead", 3), news: names("news", 3)}
+	ctx, second := context.Background(), 5*time.Second
+	for _, q := range append(w.dead, w.news...) {
+		if err := mustQueue(cl, q, client.Settings{MaxMsgHeapNum: most()}); err != nil {
+			return nil, err
+		}
+	}
+	for i, q := range w.work { // its dead-letter queue is on another set
+		dead := &client.DeadLetterPolicy{Queue: w.dead[(i+1)%len(w.dead)], MaxReceiveCount: 100}
+		if err := mustQueue(cl, q, client.Settings{MaxMsgHeapNum: most(), VisibilityTimeout: &second, DeadLetter: dead}); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := cl.CreateTopic(ctx, "news", client.TopicSettings{}); err != nil {
+		return nil, err
+	}
+	w.topic = cl.Topic("news")
+	for _, q := range w.news {
+		if _, err := w.topic.Subscribe(ctx, q, client.Subscription{Protocol: client.ToQueue, Endpoint: q}); err != nil {
+			return nil, err
+		}
+	}
+	return w, nil
+}
+
+// fill stores messages that nobody touches.
+func (w *crossing) fill(n, size int) error {
+	filler := strings.Repeat("x", size)
+	return inParallel(connections, func(i int) error {
+		for k := i * batch; k < n; k += connections * batch {
+			var bodies []string
+			for j := range min(batch, n-k) {
+				bodies = append(bodies, fmt.Sprintf("stored %d %s", k+j, filler))
+			}
+			if _, err := w.cl.Queue(w.dead[i%len(w.dead)]).BatchSend(context.Background(), bodies, 0); err != nil {
+				return err
+			}
+			w.note(0, bodies...)
+		}
+		return nil
+	})
+}
+
+func (w *crossing) note(kind int, bodies ...string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sent[kind] = append(w.sent[kind], bodies...)
+}
+
+// confirmed is how many messages were sent, and how many published.
+func (w *crossing) confirmed() [2]int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return [2]int{len(w.sent[0]), len(w.sent[1])}
+}
+
+// start begins to send, to publish, and to give up what is in the work queues, until stop is called.
+func (w *crossing) start() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	for i := range 12 {
+		q := w.cl.Queue(w.work[i%len(w.work)])
+		wg.Go(func() {
+			for n := 0; ctx.Err() == nil; n++ {
+				if body := fmt.Sprintf("sent %d/%d", i, n); i%4 > 0 {
+					if _, err := q.Send(ctx, body); err == nil {
+						w.note(0, body)
+					}
+				} else if _, err := w.topic.Publish(ctx, body, client.PublishOptions{}); err == nil {
+					w.note(1, body)
+				}
+			}
+		})
+	}
+	for _, q := range w.work {
+		wg.Go(func() {
+			_ = w.cl.Queue(q).Consume(ctx, func(context.Context, *client.Message) error {
+				return client.GiveUp(errors.New("it must go to another set"))
+			}, client.ConsumerOptions{})
+		})
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// judge empties the queues, and counts what of the first messages is missing, and what of all is there more than once.
+func (w *crossing) judge(cl *client.Client, before [2]int) (lost, doubled, total int) {
+	lists := [][]string{append(w.work, w.dead...)}
+	for _, q := range w.news {
+		lists = append(lists, []string{q})
+	}
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	for i, queues := range lists {
+		kind := min(i, 1)
+		must := w.sent[kind][:before[kind]]
+		wg.Go(func() {
+			there := empty(cl, queues, must)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, body := range must {
+				if there[body] == 0 {
+					lost++
+				}
+			}
+			for _, n := range there {
+				total += n
+				doubled += n - 1
+			}
+		})
+	}
+	wg.Wait()
+	return lost, doubled, total
+}
+
+// empty takes what is in some queues until everything has come that must, and for long nothing else does.
+func empty(cl *client.Client, queues, must []string) map[string]int {
+	there, last := map[string]int{}, time.Now()
+	var mu sync.Mutex
+	missing := func() bool {
+		for _, body := range must {
+			if there[body] == 0 {
+				return true
+			}
+		}
+		return false
+	}
+	more := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		quiet := time.Since(last)
+		return quiet < 7*time.Second || quiet < time.Minute && missing() // locks end after 5 s
+	}
+	_ = inParallel(len(queues), func(i int) error {
+		for q := cl.Queue(queues[i]); more(); {
+			messages, err := q.BatchReceive(context.Background(), batch, time.Second)
+			if err != nil || len(messages) == 0 {
+				continue
+			}
+			var handles []string
+			mu.Lock()
+			for _, m := range messages {
+				there[m.Body]++
+				handles = append(handles, m.Handle)
+			}
+			last = time.Now()
+			mu.Unlock()
+			_ = q.BatchDelete(context.Background(), handles) // what comes again counts as doubled
+		}
+		return nil
+	})
+	return there
+}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+)
+
+// balancer is HAProxy in front of the nodes, as docs/operate/cluster.md has it.
+type balancer struct {
+	cmd  *exec.Cmd
+	addr string
+}
+
+const haproxyConfig = `defaults
+    mode http
+    timeout connect 1s
+    timeout client 60s
+    timeout server 60s
+frontend clients
+    bind %s
+    default_backend nodes
+backend nodes
+    balance leastconn
+    option httpchk GET /readyz
+    option redispatch
+    retry-on conn-failure
+    default-server check inter 500ms fall 1 rise 1
+`
+
+// startBalancer starts the program for nodes at these addresses, of which some may come later.
+func startBalancer(program, dir string, nodes []string) (*balancer, error) {
+	addr, err := freePort()
+	if err != nil {
+		return nil, err
+	}
+	var config strings.Builder
+	fmt.Fprintf(&config, haproxyConfig, addr)
+	for i, node := range nodes {
+		fmt.Fprintf(&config, "    server node%d %s\n", i+1, node)
+	}
+	file := filepath.Join(dir, "haproxy.cfg")
+	if err := os.WriteFile(file, []byte(config.String()), 0o600); err != nil {
+		return nil, err
+	}
+	b := &balancer{exec.Command(program, "-db", "-f", file), addr}
+	b.cmd.Stderr = os.Stderr
+	return b, b.cmd.Start()
+}
+
+// client speaks to the balancer alone, as a program does that knows nothing of nodes.
+func (b *balancer) client() (*client.Client, error) {
+	cl, err := client.New("http://"+b.addr, secretID, secretKey)
+	if err != nil {
+		return nil, err
+	}
+	answered := 0 // in a row: at first the balancer takes all nodes for ready
+	for begin := time.Now(); answered < 40; pause(context.Background(), 50*time.Millisecond) {
+		answered++
+		if _, err := cl.ListQueues(context.Background(), client.ListOptions{Limit: 1}); err != nil {
+			answered = 0
+			if time.Since(begin) > time.Minute {
+				return nil, err
+			}
+		}
+	}
+	return cl, nil
+}
+
+func (b *balancer) stop() error { return errors.Join(b.cmd.Process.Kill(), b.cmd.Wait()) }

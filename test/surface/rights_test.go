@@ -1,0 +1,308 @@
+package surface
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/accesstest"
+	"github.com/opencmq/cmq/internal/access/tcpapi/tcppb"
+	"github.com/opencmq/cmq/internal/clock"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/policy"
+)
+
+// page is where the matrix stands in the manual, below text that people write.
+const page, ruler = "../../docs/reference/rights.md", "| action |"
+
+// inCloud are the actions of API 3.0 that need the right of one of 2.0, and what they call parameters that 2.0 calls otherwise.
+var inCloud = map[string]string{
+	"CreateQueue": "CreateCmqQueue", "SetQueueAttributes": "ModifyCmqQueueAttribute", "DeleteQueue": "DeleteCmqQueue", "ClearQueue": "ClearCmqQueue",
+	"RewindQueue": "RewindCmqQueue", "UnbindDeadLetterQueue": "UnbindCmqDeadLetter", "ListQueue": "DescribeCmqQueues", "GetQueueAttributes": "DescribeCmqQueueDetail",
+	"ListDeadLetterSourceQueues": "DescribeCmqDeadLetterSourceQueues", "CreateTopic": "CreateCmqTopic", "SetTopicAttributes": "ModifyCmqTopicAttribute",
+	"DeleteTopic": "DeleteCmqTopic", "ListTopic": "DescribeCmqTopics", "GetTopicAttributes": "DescribeCmqTopicDetail", "Subscribe": "CreateCmqSubscribe",
+	"SetSubscriptionAttributes": "ModifyCmqSubscriptionAttribute", "Unsubscribe": "DeleteCmqSubscribe", "ClearSubscriptionFilterTags": "ClearCmqSubscriptionFilterTags",
+	"ListSubscriptionByTopic": "DescribeCmqSubscriptionDetail", "SendMessage": "SendCmqMsg", "PublishMessage": "PublishCmqMsg",
+}
+
+// overTCP are the commands that need the right of an action, and the fields of a frame with their bodies.
+var overTCP = map[string]struct {
+	command int32
+	body    protoreflect.Name
+}{
+	"SendMessage": {1021, "tcp_send_msg"}, "BatchSendMessage": {1022, "tcp_batch_send_msg"}, "ReceiveMessage": {1023, "tcp_pull_msg"},
+	"BatchReceiveMessage": {1024, "tcp_batch_pull_msg"}, "DeleteMessage": {1025, "tcp_delete_msg"}, "BatchDeleteMessage": {1026, "tcp_batch_delete_msg"},
+	"PublishMessage": {1027, "tcp_publish_msg"}, "BatchPublishMessage": {1028, "tcp_batch_publish_msg"}, "ConfirmTransaction": {1041, "transaction_confirm"},
+	"BatchChangeMessageVisibility": {10001, "change_visibility"}, "OpenSession": {10003, "open_session"}, "BatchDeadLetterMessage": {10005, "dead_letter"},
+}
+
+// presets are the columns.
+var presets = []string{"consumer", "producer", "manager", "viewer"}
+
+// rooted are users, and the key with which the things of the account were made.
+type rooted struct{ *accesstest.Users }
+
+func (r rooted) Key(id string) (*cmq.AccessKey, bool) {
+	if key, is := keys[id]; is {
+		return key, true
+	}
+	return r.Users.Key(id)
+}
+
+// newTeam has a user for each preset, with its name; "nobody", who has no policy; and the root user of an account "2".
+func newTeam(t *testing.T) rooted {
+	team := rooted{new(accesstest.Users)}
+	for _, name := range presets {
+		text, err := policy.PresetNamed(name).Text(policy.Scope{})
+		require.NoError(t, err)
+		team.Grant("1", name, text)
+	}
+	team.Grant("1", "nobody")
+	team.Grant("2", "2")
+	return team
+}
+
+// as gives the service to another caller.
+func (s *service) as(user string) *service {
+	c, err := client.New("http://door", user, accesstest.Secret, client.WithClock(s.now))
+	require.NoError(s.t, err)
+	other := *s
+	other.c = c
+	return &other
+}
+
+var denied = regexp.MustCompile(`\(10461\)no cam authentication: user \S+ with key \S+ has no right to cmq(queue|topic):\w+ on (queue|topic) \S+; to see why: cmq access explain --key |` +
+	`"UnauthorizedOperation","Message":"\[request id:\d+\]you are not authorized to perform operation \(tdmq:\w+\)\\nresource \(qcs::tdmq::uin/1:(queue|topic|subscription)/\S+\) has no permission\\n`)
+
+// allowed makes a request as a user. He may do it if it is not refused for lack of a right; and see it in a list if that is what root sees.
+func (s *service) allowed(user string, request []string) bool {
+	answer := s.as(user).do(request)
+	if strings.HasPrefix(request[0], "List") || strings.HasPrefix(request[0], "Describe") {
+		return answer == s.do(request)
+	}
+	require.Equal(s.t, denied.MatchString(answer), strings.Contains(answer, "10461") || strings.Contains(answer, "Unauthorized"), answer)
+	return !denied.MatchString(answer)
+}
+
+// clouded is the request in API 3.0.
+func clouded(request []string) []string {
+	as := []string{inCloud[request[0]], "Version=2020-02-17"}
+	for _, p := range request[1:] {
+		if p = strings.Replace(p, "msgBody", "MsgContent", 1); p != "clientRequestId=7" { // 3.0 has none
+			as = append(as, strings.ToUpper(p[:1])+p[1:])
+		}
+	}
+	if request[0] == "UnbindDeadLetterQueue" {
+		as[2] = "Source" + as[2]
+	}
+	return as
+}
+
+// allowed tells whether a command is refused for lack of a right.
+func (c *frames) allowed(action string) bool { return c.result(action) != cmq.ErrPermission.Module }
+
+// result is the answer to a request that names a queue or topic, and nothing else.
+func (c *frames) result(action string) int {
+	how := overTCP[action]
+	m := &tcppb.CMQProto{Cmd: &how.command, Seqno: proto.Int64(1)}
+	field := m.ProtoReflect().Descriptor().Fields().ByName(how.body)
+	body := m.ProtoReflect().Mutable(field).Message()
+	for _, name := range []protoreflect.Name{"queue_name", "topic_name"} {
+		if f := field.Message().Fields().ByName(name); f != nil {
+			body.Set(f, protoreflect.ValueOfString("none"))
+		}
+	}
+	c.send(m)
+	return int(c.next().GetResult())
+}
+
+// TestRights: who may do what, for every action, preset and protocol, is what the manual says.
+func TestRights(t *testing.T) {
+	lines := strings.Split(strings.TrimSpace(requests), "\n")
+	slices.Reverse(lines) // what is deleted is needed before
+	first := map[string][]string{}
+	for _, line := range lines {
+		request := strings.Fields(line)
+		first[request[0]] = request
+	}
+	may := map[string]map[string]bool{}
+	for a := access.CreateQueue; a < access.ActionEnd; a++ {
+		require.Contains(t, first, a.String(), "requests lacks an action")
+		may[a.String()] = map[string]bool{}
+	}
+	team := newTeam(t)
+	for _, user := range append([]string{"nobody"}, presets...) {
+		s, tcp := newServiceFor(t, team), dialTCP(t, team, user)
+		s.do(strings.Fields("StartJob queueName=many jobType=delete jobId=5 searchWord=none")) // one to be listed
+		for _, line := range lines {
+			request := strings.Fields(line)
+			action := request[0]
+			if !slices.Equal(request, first[action]) {
+				continue
+			}
+			now := s.allowed(user, request)
+			may[action][user] = now
+			if inCloud[action] != "" {
+				require.Equal(t, now, s.allowed(user, clouded(request)), "%s over API 3.0 as %s", action, user)
+			}
+			if _, is := overTCP[action]; is {
+				require.Equal(t, now, tcp.allowed(action), "%s over TCP as %s", action, user)
+			}
+		}
+	}
+	var table bytes.Buffer
+	fmt.Fprintf(&table, "%s %s | API 3.0 | TCP |\n|---|%s---|---|\n", ruler, strings.Join(presets, " | "), strings.Repeat("---|", len(presets)))
+	for a := access.CreateQueue; a < access.ActionEnd; a++ {
+		name := a.String()
+		fmt.Fprintf(&table, "| %s |", name)
+		for _, user := range presets {
+			fmt.Fprintf(&table, " %s |", map[bool]string{true: "yes"}[may[name][user]])
+		}
+		command := ""
+		if how, is := overTCP[name]; is {
+			command = fmt.Sprint(how.command)
+		}
+		fmt.Fprintf(&table, " %s | %s |\n", inCloud[name], command)
+		require.Equal(t, a == access.ListEndpoint, may[name]["nobody"], "%s without any policy", name)
+	}
+	text, err := os.ReadFile(page)
+	require.NoError(t, err)
+	above, _, found := strings.Cut(string(text), ruler)
+	require.True(t, found)
+	want := above + strings.ReplaceAll(table.String(), "  ", " ")
+	if *update {
+		require.NoError(t, os.WriteFile(page, []byte(want), 0o644))
+		return
+	}
+	require.Equal(t, want, string(text), "run: go test ./test/surface -run TestRights -update")
+}
+
+// TestOtherAccounts: who asks for what another account has gets the answer that he would get if it did not exist.
+func TestOtherAccounts(t *testing.T) {
+	there, missing := newServiceFor(t, newTeam(t)).as("2"), newServiceFor(t, newTeam(t)).as("2")
+	names := strings.NewReplacer("=queue", "=queue", "=dead", "=no-dead", "=q", "=no-q", "=tx", "=no-tx", "=many", "=no-many", "=tags", "=no-tags", "=keys", "=no-keys", "=empty", "=no-empty")
+	made := regexp.MustCompile(`\d+|no-`)
+	for line := range strings.Lines(strings.TrimSpace(requests)) {
+		request := strings.Fields(line)
+		require.Equal(t, made.ReplaceAllString(missing.do(strings.Fields(names.Replace(line))), ""), made.ReplaceAllString(there.do(request), ""), line)
+		if inCloud[request[0]] != "" {
+			require.Equal(t, made.ReplaceAllString(missing.do(clouded(strings.Fields(names.Replace(line)))), ""), made.ReplaceAllString(there.do(clouded(request)), ""), line)
+		}
+	}
+	backend := accesstest.New(t, clock.Real())
+	_, err := backend.CreateQueue(t.Context(), "1", "none", cmq.QueueSettings{})
+	require.NoError(t, err)
+	require.Equal(t, cmq.ErrQueueNotExist.Module, dialTCPAt(t, listenTCP(t, backend, newTeam(t)), "2").result("ReceiveMessage"))
+}
+
+// TestRightsByAddress: conditions see where a client comes from, over both protocols.
+func TestRightsByAddress(t *testing.T) {
+	team := newTeam(t)
+	const text = `{"version":"2.0","statement":[{"effect":"allow","action":"*","resource":"*"},
+		{"effect":"deny","action":"*","resource":"*","condition":{"ip_equal":{"qcs:ip":"127.0.0.0/8"}}}]}`
+	team.Grant("1", "anna", text)
+	team.Grant("1", "bert", strings.Replace(text, "127.0", "10.0", 1))
+	backend := accesstest.New(t, clock.Real())
+	_, err := backend.CreateQueue(t.Context(), "1", "q", cmq.QueueSettings{})
+	require.NoError(t, err)
+	for _, url := range []string{"http://" + listenHTTP(t, backend, team).addr, "tcp://" + listenTCP(t, backend, team).addr} {
+		for user, want := range map[string]error{"anna": client.ErrNoRights, "bert": nil} {
+			c, err := client.New(url, user, accesstest.Secret)
+			require.NoError(t, err)
+			_, err = c.Queue("q").Send(t.Context(), "x")
+			require.ErrorIs(t, err, want, "%s at %s", user, url)
+			c.Close()
+		}
+	}
+}
+
+// TestRightsOfWhatIsNamedToo: messages cannot be led into a queue to which one may not send, and a list does not show what one may not see.
+func TestRightsOfWhatIsNamedToo(t *testing.T) {
+	team := newTeam(t)
+	text, err := policy.PresetNamed("manager").Text(policy.Scope{Queue: "q*", Topic: "t*"})
+	require.NoError(t, err)
+	team.Grant("1", "anna", text)
+	s := newServiceFor(t, team)
+	s.do(strings.Fields("CreateQueue queueName=qa"))
+	anna := s.as("anna")
+	for _, row := range [][2]string{
+		{"ListQueue limit=1", `"totalCount":2,"queueList":[{"queueName":"q"}]`},
+		{"ListQueue offset=1", `"totalCount":2,"queueList":[{"queueName":"qa"}]`},
+		{"ListQueue offset=2", `"totalCount":2,"queueList":[]`},
+		{"ListDeadLetterSourceQueues deadLetterQueueName=qa", `"totalCount":0,"queueList":[]`},
+		{"ListTopic", `"totalCount":1,"topicList":[{"topicName":"tags"}]`},
+		{"ListQueueLoad", `"totalCount":2,`},
+	} {
+		require.Contains(t, regexp.MustCompile(`"\w+Id":"[^"]+",`).ReplaceAllString(anna.do(strings.Fields(row[0])), ""), row[1], row[0])
+	}
+	for _, line := range []string{
+		`CreateQueue queueName=q1 deadLetterPolicy={"deadLetterQueue":"INTO","policy":0,"maxReceiveCount":3}`,
+		`SetQueueAttributes queueName=q deadLetterPolicy={"deadLetterQueue":"INTO","policy":0,"maxReceiveCount":3}`,
+		"StartJob queueName=q jobType=move targetQueueName=INTO",
+		"Subscribe topicName=tags subscriptionName=a protocol=queue endpoint=INTO",
+		"Subscribe topicName=tags subscriptionName=b protocol=http endpoint=http://127.0.0.1/ deadLetterQueueName=INTO",
+		"SetSubscriptionAttributes topicName=tags subscriptionName=full deadLetterQueueName=INTO",
+	} {
+		require.Contains(t, anna.do(strings.Fields(strings.Replace(line, "INTO", "many", 1))),
+			"user anna with key anna has no right to cmqqueue:SendMessage on queue many; to see why: cmq access explain --key anna SendMessage many", line)
+		require.Contains(t, anna.do(strings.Fields(strings.Replace(line, "INTO", "qa", 1))), `{"code":0,`, line)
+	}
+}
+
+// TestRightTakenAwayEndsPolls: over both protocols, and no message stays with somebody who may not have it.
+func TestRightTakenAwayEndsPolls(t *testing.T) {
+	team := newTeam(t)
+	consumer, err := policy.PresetNamed("consumer").Text(policy.Scope{})
+	require.NoError(t, err)
+	viewer, err := policy.PresetNamed("viewer").Text(policy.Scope{})
+	require.NoError(t, err)
+	team.Grant("1", "anna", consumer)
+	backend := accesstest.New(t, clock.Real())
+	const polls = 100
+	backend.Waiting = make(chan cmq.ShardID, 10*polls)
+	_, err = backend.CreateQueue(t.Context(), "1", "q", cmq.QueueSettings{})
+	require.NoError(t, err)
+	http, tcp := listenHTTP(t, backend, team), listenTCP(t, backend, team)
+	ended := make(chan error, polls)
+	for i := range polls {
+		c, err := client.New([]string{"http://" + http.addr, "tcp://" + tcp.addr}[i%2], "anna", accesstest.Secret)
+		require.NoError(t, err)
+		t.Cleanup(func() { c.Close() })
+		go func() {
+			for {
+				if _, err := c.Queue("q").Receive(t.Context(), 30*time.Second); !errors.Is(err, client.ErrNoMessage) {
+					ended <- err
+					return
+				}
+			}
+		}()
+	}
+	for range polls {
+		<-backend.Waiting
+	}
+	began := time.Now()
+	team.Grant("1", "anna", viewer)
+	http.Recheck()
+	tcp.Recheck()
+	for range polls {
+		require.ErrorIs(t, <-ended, client.ErrNoRights)
+	}
+	require.Less(t, time.Since(began), 10*time.Second, "they would wait for 30 s")
+	_, err = backend.Send(t.Context(), "1", "q", [][]byte{[]byte("x")}, 0)
+	require.NoError(t, err)
+	list, err := backend.Receive(t.Context(), "1", "q", 1, new(time.Duration), 0)
+	require.NoError(t, err)
+	require.Equal(t, 1, list[0].DequeueCount, "it was locked for somebody who may not have it")
+}
