@@ -150,6 +150,26 @@ func TestPagesAreShort(t *testing.T) {
 	}
 }
 
+// designPages are ARCHITECTURE.md and every DESIGN.md.
+func designPages(t *testing.T) []string {
+	return slices.DeleteFunc(pages(t), func(page string) bool {
+		return page != "ARCHITECTURE.md" && filepath.Base(page) != "DESIGN.md"
+	})
+}
+
+// Design pages are read in an editor, beside the code. Tables and drawings must fit too.
+func TestDesignPagesAreNarrow(t *testing.T) {
+	all := designPages(t)
+	require.Greater(t, len(all), 1)
+	for _, page := range all {
+		text, err := os.ReadFile(page)
+		require.NoError(t, err)
+		for i, line := range strings.Split(string(text), "\n") {
+			assert.Less(t, utf8.RuneCountInString(line), 100, "%s:%d is too wide", page, i+1)
+		}
+	}
+}
+
 var target = regexp.MustCompile("`make ([a-z0-9-]+)")
 
 // What a page says to make is in the Makefile.
