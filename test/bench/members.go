@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,6 +54,11 @@ func members(o *options) error {
 		defer through.Close()
 		doors = append(doors, through)
 	}
+	filled := time.Now()
+	if err := c.awaitIdle(o.settle); err != nil {
+		return err
+	}
+	o.report.figure("the nodes were idle %v after the backlog was filled in", time.Since(filled).Round(time.Second))
 	l := startLedger(doors, busy)
 	defer l.stop()
 	pause(context.Background(), 3*time.Second)
@@ -60,7 +66,8 @@ func members(o *options) error {
 	pause(context.Background(), time.Duration(o.seconds)*time.Second)
 	quiet, text := l.take()
 	o.report.figure("sends while nothing changes: %s", text)
-	for _, step := range []struct {
+	var broken error
+	for i, step := range []struct {
 		what string
 		do   func() error
 	}{
@@ -70,16 +77,47 @@ func members(o *options) error {
 		{"node 6 joins and replaces node 4", func() error { return errors.Join(c.join(6), c.leave(4, 6)) }},
 	} {
 		begin := time.Now()
+		profiled := make(chan error, 1)
+		go func(stays *process) {
+			profiled <- stays.profile(o.profiles, "profile?seconds=15", fmt.Sprintf("members-step%d", i+1))
+		}(c.nodes[2])
 		if err := errors.Join(step.do(), c.settled()); err != nil {
 			return fmt.Errorf("%s: %w", step.what, err)
 		}
 		slow, text := l.take()
-		o.report.figure("%s, in %v: %s, %.2f times the p99 of before", step.what, time.Since(begin).Round(100*time.Millisecond), text, float64(slow)/float64(quiet))
+		broken = cmp.Or(o.report.bound(slow <= 2*quiet, "%s, in %v: %s; %.2f times the quiet p99 (2)",
+			step.what, time.Since(begin).Round(100*time.Millisecond), text, float64(slow)/float64(quiet)), broken)
+		if err := <-profiled; err != nil {
+			return err
+		}
 	}
 	lost, doubled, confirmed, unknown := l.settle()
 	err = o.report.bound(lost+doubled == 0, "of %d messages confirmed meanwhile, %d were lost and %d came again after their delete (0); the outcome of %d sends was unknown", confirmed, lost, doubled, unknown)
 	_, total, drained := drain(cl, backlog, o.messages, nil)
-	return errors.Join(err, drained, o.report.bound(total == int64(o.messages), "%d of %d messages of the backlog are there (all)", total, o.messages))
+	return errors.Join(cmp.Or(err, broken), drained, o.report.bound(total == int64(o.messages), "%d of %d messages of the backlog are there (all)", total, o.messages))
+}
+
+// awaitIdle waits until the nodes have finished their background work: for five seconds in a row, their files keep
+// their size and each node uses less than a twentieth of a core.
+func (c *cluster) awaitIdle(limit time.Duration) error {
+	var lastCPU time.Duration
+	var lastDisk int64
+	for begin, idle := time.Now(), 0; idle < 5; pause(context.Background(), time.Second) {
+		if time.Since(begin) > limit {
+			return fmt.Errorf("the nodes are still busy after %v; raise -settle", limit)
+		}
+		var cpu time.Duration
+		var disk int64
+		for _, p := range c.nodes {
+			cpu += p.cpu()
+			disk += p.disk()
+		}
+		if idle++; disk != lastDisk || cpu-lastCPU > time.Duration(len(c.nodes))*time.Second/20 {
+			idle = 0
+		}
+		lastCPU, lastDisk = cpu, disk
+	}
+	return nil
 }
 
 // join starts a node that the cluster does not know.
@@ -224,6 +262,7 @@ func startLedger(doors []*client.Client, queues []string) *ledger {
 	for i := range workers {
 		q := doors[i%len(doors)].Queue(queues[i%len(queues)])
 		l.producers.Go(func() {
+			pause(sending, time.Duration(i)*sendEvery/workers) // in step, the producers would measure their own burst
 			tick := time.NewTicker(sendEvery)
 			defer tick.Stop()
 			for n := 0; sending.Err() == nil; n++ {
