@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -173,6 +174,9 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 		t.IdleConnTimeout = maxIdleTime
 		if c.settings.tls != nil {
 			t.TLSClientConfig = c.settings.tls.Clone()
+		}
+		if slices.ContainsFunc(c.addresses, func(a Address) bool { return a.TLS }) {
+			t.DialContext = keepingAlerts(t.DialContext)
 		}
 		c.transport = httpTransport{&http.Client{Transport: t}, privacy{c.settings.tls}}
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -146,6 +147,48 @@ func TestHandshakesThatFail(t *testing.T) {
 				require.Equal(t, client.NotStored, client.OutcomeOf(err), err)
 				var why *client.HandshakeError
 				require.True(t, errors.As(err, &why) && why.Err != nil, "%v", err)
+			}
+		})
+	}
+}
+
+// abruptServer wants a certificate of its clients, and hangs up right after the handshake without reading on.
+func abruptServer(t *testing.T, a authority) string {
+	cert, key, err := a.IssueServer([]string{"127.0.0.1"}, time.Hour)
+	require.NoError(t, err)
+	pair, err := tls.X509KeyPair(cert, key)
+	require.NoError(t, err)
+	config := &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	var serving sync.WaitGroup
+	t.Cleanup(func() { l.Close(); serving.Wait() })
+	serving.Go(func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			tls.Server(conn, config).Handshake()
+			conn.(*net.TCPConn).SetLinger(0)
+			conn.Close()
+		}
+	})
+	return l.Addr().String()
+}
+
+// In TLS 1.3 the refusal of a client's certificate races with the first request. The client reports the refusal
+// whichever wins. A long request is still being written when the refusal comes.
+func TestRefusedCertificateRacesWithRequest(t *testing.T) {
+	a := newAuthority(t)
+	doors, abrupt := privateDoors(t, a, "127.0.0.1", time.Hour, false, true), abruptServer(t, a)
+	for name, endpoint := range map[string]string{
+		"https": "https://" + doors["https"], "https, reset": "https://" + abrupt,
+		"tcps": "tcps://" + doors["tcps"], "tcps, reset": "tcps://" + abrupt,
+	} {
+		t.Run(name, func(t *testing.T) {
+			for size := 1; size <= 1<<20; size *= 2 {
+				c := newClient(t, endpoint, client.WithTLS(&tls.Config{RootCAs: a.pool()}), client.WithRetries(0))
+				_, err := c.Queue("q").Send(t.Context(), strings.Repeat("x", size))
+				require.ErrorContains(t, err, "wants a certificate of this client", "%d bytes", size)
+				require.Equal(t, client.NotStored, client.OutcomeOf(err))
+				c.Close()
 			}
 		})
 	}

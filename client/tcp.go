@@ -126,7 +126,7 @@ func privately(dial func(context.Context, string) (net.Conn, error), config *tls
 		if host, _, err := net.SplitHostPort(addr); err == nil && own.ServerName == "" {
 			own.ServerName = host
 		}
-		private := tls.Client(conn, own)
+		private := tls.Client(&alertConn{Conn: conn}, own)
 		if err := private.HandshakeContext(ctx); err != nil {
 			conn.Close()
 			return nil, privacy{own}.failed(err, "tcp://")

@@ -2,11 +2,13 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptrace"
 )
@@ -44,9 +46,10 @@ type httpTransport struct {
 
 func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []byte) ([]byte, error) {
 	var looking, found bool // for a connection
+	var conn net.Conn
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { looking = true },
-		GotConn: func(httptrace.GotConnInfo) { found = true },
+		GotConn: func(got httptrace.GotConnInfo) { found, conn = true, got.Conn },
 	})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to.URL, bytes.NewReader(form))
 	if err != nil {
@@ -55,7 +58,7 @@ func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []by
 	req.Header.Set("Content-Type", formType)
 	resp, err := t.c.Do(req)
 	if err != nil {
-		return dst, t.failed(to, err, isDialError(err) || looking && !found)
+		return dst, t.failed(to, conn, err, isDialError(err) || looking && !found)
 	}
 	defer resp.Body.Close()
 	buf := bytes.NewBuffer(dst)
@@ -68,10 +71,10 @@ func (t httpTransport) RoundTrip(ctx context.Context, to Address, form, dst []by
 	return buf.Bytes(), nil
 }
 
-// failed is the error of a request that got no answer.
-func (t httpTransport) failed(to Address, err error, unsent bool) error {
+// failed is the error of a request that got no answer. conn is its connection, if it had one.
+func (t httpTransport) failed(to Address, conn net.Conn, err error, unsent bool) error {
 	if to.TLS {
-		if known := t.privacy.known(err); known != nil {
+		if known := cmp.Or(t.privacy.known(err), t.privacy.known(readError(conn))); known != nil {
 			return NotSent(known)
 		}
 	}

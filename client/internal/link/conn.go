@@ -50,7 +50,7 @@ type Conn struct {
 	kicked  bool             // kick has a value, or the writer is about to look
 	room    room             // who waits until out is taken
 	retired bool             // no new calls; close when the last one is answered
-	err     error            // set once: the connection is over
+	err     error            // not nil: the connection is over
 	timer   *time.Timer      // runs beat
 	fast    bool             // the timer is set to pulse, not to heartbeat
 	beaten  time.Duration    // when the last heartbeat was sent, since born
@@ -406,8 +406,19 @@ func (c *Conn) read() {
 				err = ErrEnded
 			}
 			c.fail(err)
+			c.preferAlert(err)
 			return
 		}
+	}
+}
+
+// preferAlert makes a TLS alert of the server the reason why the connection failed. The writer may have failed
+// first, but only as a consequence.
+func (c *Conn) preferAlert(err error) {
+	if op := new(net.OpError); errors.As(err, &op) && op.Op == "remote error" {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.err = err
 	}
 }
 
