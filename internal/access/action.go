@@ -33,6 +33,8 @@ const (
 	SetJobState                  // ours
 	ListJob                      // ours
 	ListQueueLoad                // ours
+	GetQueueHistory              // ours
+	ListAlarm                    // ours
 	ListEndpoint                 // ours
 	ConfirmTransaction           // ours; over TCP it is published
 	OpenSession                  // ours; over TCP too
@@ -51,6 +53,7 @@ const (
 	ClearSubscriptionFilterTags
 	Unsubscribe
 	TestSubscription        // ours
+	GetSubscriptionHistory  // ours
 	ListSubscriptionByAgent // ours, as the rest: of agents
 	ReceiveSubscriptionMessage
 	DeleteSubscriptionMessage
@@ -91,6 +94,8 @@ var actions = [ActionEnd]struct {
 	SetJobState:                         {"SetJobState", cmq.ErrInternal},
 	ListJob:                             {"ListJob", cmq.ErrInternal},
 	ListQueueLoad:                       {"ListQueueLoad", cmq.ErrListQueue},
+	GetQueueHistory:                     {"GetQueueHistory", cmq.ErrInternal},
+	ListAlarm:                           {"ListAlarm", cmq.ErrInternal},
 	ListEndpoint:                        {"ListEndpoint", cmq.ErrInternal},
 	ConfirmTransaction:                  {"ConfirmTransaction", cmq.ErrConfirm},
 	OpenSession:                         {"OpenSession", cmq.ErrInternal},
@@ -109,6 +114,7 @@ var actions = [ActionEnd]struct {
 	ClearSubscriptionFilterTags:         {"ClearSubscriptionFilterTags", cmq.ErrInternal},
 	Unsubscribe:                         {"Unsubscribe", cmq.ErrInternal},
 	TestSubscription:                    {"TestSubscription", cmq.ErrInternal},
+	GetSubscriptionHistory:              {"GetSubscriptionHistory", cmq.ErrInternal},
 	ListSubscriptionByAgent:             {"ListSubscriptionByAgent", cmq.ErrInternal},
 	ReceiveSubscriptionMessage:          {"ReceiveSubscriptionMessage", cmq.ErrReceive},
 	DeleteSubscriptionMessage:           {"DeleteSubscriptionMessage", cmq.ErrDelete},

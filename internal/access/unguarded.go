@@ -17,6 +17,7 @@ type Unguarded interface {
 	Messages
 	Topics
 	Agents
+	Monitoring
 
 	// CreateQueue refuses with ErrQueueExists, ErrQueueLimit, ErrQueueNameBusy, ErrRewindRetention and the
 	// dead-letter errors 10730, 10740 and 10780.

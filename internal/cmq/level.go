@@ -48,6 +48,7 @@ const (
 	TellsDeaths      = Level2 // who has a message can give it up and say why, and dead letters say why they died
 	ShortRequests    = Level2 // what nodes ask each other has the fields of its kind, and not those of all
 	HasUsers         = Level2 // there are accounts beside the first, users with policies, and their keys
+	Monitors         = Level2 // nodes tell each other their metrics, and the metadata has alarms
 	SealsSecrets     = Level2 // secrets in the metadata may be sealed, see package seal
 	CountsUse        = Level2 // what goes through queues and topics, and what is kept there, is counted by the hour, see package meter
 	TellsActors      = Level2 // changes of the metadata say who has asked for them, and are noted in a ledger

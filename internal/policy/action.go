@@ -86,6 +86,9 @@ var rows = [...]row{
 	44: {"ReceiveSubscriptionMessage", "", Subscription, Receive},
 	45: {"DeleteSubscriptionMessage", "", Subscription, Receive},
 	46: {"ChangeSubscriptionMessageVisibility", "", Subscription, Receive},
+	47: {"GetQueueHistory", "", Queue, Look},
+	48: {"GetSubscriptionHistory", "", Subscription, Look},
+	49: {"ListAlarm", "", Queue, Look},
 }
 
 // unnamed are the actions that no policy can name, with the reason.

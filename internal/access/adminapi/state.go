@@ -38,6 +38,7 @@ type State struct {
 	Nodes      []Node     `json:"nodes"`            // of the cluster, as this node's metadata knows them; ascending
 	Shrunk     bool       `json:"shrunk,omitempty"` // nodes were removed from the cluster
 	Sets       []Set      `json:"sets"`             // with a replica here; ascending
+	Firing     []Firing   `json:"firing,omitempty"` // by rule
 	Unheeded   []Unheeded `json:"unheeded,omitempty"`
 	Sealing    *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
 }
