@@ -77,6 +77,9 @@ e2e: ## only the end-to-end tests, with real processes
 redrive: ## three processes, 100,000 dead letters put back, the leader killed three times
 	CMQ_E2E_DEAD_LETTERS=100000 CMQ_E2E_DEAD_LETTER_KILLS=3 $(GO) test -count=1 -v -timeout 40m -run TestDeadLettersGoHome ./test/e2e
 
+traces: ## 10,000 messages are pushed, die and are put back while leaders are killed and all disks replaced; 1,000 traces are compared with what clients saw
+	CMQ_E2E_TRACED=10000 CMQ_E2E_TRACE_KILLS=6 $(GO) test -count=1 -v -timeout 40m -run TestTracesThroughFailover ./test/e2e
+
 e2e-big: ## three processes, 200,000 messages of 1 KB, one killed and started again
 	CMQ_E2E_MESSAGES=200000 $(GO) test -count=1 -v -timeout 30m -run TestNodeKilledUnderLoad ./test/e2e
 

@@ -36,11 +36,12 @@ var mayImport = map[string][]string{
 
 	"internal/core/command": {"internal/cmq", "internal/codec", "internal/mutant"},
 	"internal/core/delay":   {"internal/cmq", "internal/mutant"},
+	"internal/core/event":   {"internal/cmq"},
 	"internal/core/meter":   {"internal/cmq", "internal/codec"},
 	"internal/core/outbox":  {"internal/codec"},
-	"internal/core/queue":   {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter"},
+	"internal/core/queue":   {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/event"},
 	"internal/core/topic":   {"internal/cmq"},
-	"internal/core/broker":  {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic"},
+	"internal/core/broker":  {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic", "internal/core/event"},
 	"internal/core/meta":    {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/outbox"},
 
 	"internal/store":            {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/..."},
@@ -49,13 +50,16 @@ var mayImport = map[string][]string{
 	"internal/store/archive":    {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/segment"},
 	"internal/store/msgindex":   {"internal/codec", "internal/vfs", "internal/mutant"},
 
+	"internal/trace":      {"internal/cmq", "internal/codec", "internal/core/event", "internal/vfs"},
+	"internal/trace/otlp": {"internal/cmq"},
+
 	"internal/set/fetch":           {"internal/cmq", "internal/clock", "internal/store", "internal/store/msgindex", "internal/store/segment"},
 	"internal/set/serve":           {"internal/cmq", "internal/clock", "internal/set/fetch", "internal/store", "internal/store/msgindex", "internal/store/segment"},
 	"internal/set/heal":            {"internal/cmq", "internal/clock", "internal/mutant", "internal/set/fetch", "internal/store", "internal/store/msgindex", "internal/store/segment"},
 	"internal/set":                 {"internal/cmq", "internal/store/...", "internal/clock", "internal/mutant", "internal/set/fetch", "internal/set/heal", "internal/set/serve"},
 	"internal/set/transport/proof": {},
 	"internal/set/transport":       {"internal/set/transport/proof", "internal/cmq", "internal/codec", "internal/set", "internal/set/fetch", "internal/clock", "internal/store", "internal/store/msgindex"},
-	"internal/engine":              {"internal/cmq", "internal/codec", "internal/core/...", "internal/set", "internal/store/...", "internal/vfs", "internal/clock", "internal/mutant"},
+	"internal/engine":              {"internal/cmq", "internal/codec", "internal/core/...", "internal/set", "internal/store/...", "internal/vfs", "internal/clock", "internal/mutant", "internal/trace"},
 	"internal/controller":          {"internal/cmq", "internal/codec", "internal/clock", "internal/core/meta", "internal/mutant", "internal/set", "internal/store", "internal/store/msgindex"},
 
 	"internal/auth":                 {"internal/cmq", "internal/clock", "internal/policy"},
@@ -73,7 +77,7 @@ var mayImport = map[string][]string{
 	"internal/dispatch/push/retry":  {"internal/cmq"},
 	"internal/agent":                {"internal/cmq", "internal/dispatch/push", "internal/dispatch/push/guard", "internal/dispatch/push/web", "client"},
 	"internal/access":               {"internal/cmq", "internal/auth", "internal/clock", "internal/policy", "internal/quota"},
-	"internal/access/accesstest":    {"internal/cmq", "internal/access", "internal/auth", "internal/clock", "internal/policy", "internal/controller", "internal/core/...", "internal/dispatch", "internal/dispatch/transfer", "internal/engine", "internal/route", "internal/set", "internal/store"},
+	"internal/access/accesstest":    {"internal/cmq", "internal/access", "internal/auth", "internal/clock", "internal/policy", "internal/controller", "internal/core/...", "internal/dispatch", "internal/dispatch/transfer", "internal/engine", "internal/route", "internal/set", "internal/store", "internal/trace", "internal/vfs"},
 	"internal/access/adminapi":      {"internal/cmq"},
 	"internal/access/http1":         {},
 	"internal/access/httpapi":       {"internal/cmq", "internal/access", "internal/access/http1", "internal/auth", "internal/clock", "internal/policy", "internal/quota"},

@@ -153,16 +153,39 @@ func (a *Agent) Receive(ctx context.Context, subscriptionID string, o ReceiveOpt
 // Delete ends a delivery: the subscription has the message no more. ErrHandleInvalid means that the lock had ended or the
 // message was deleted before.
 func (a *Agent) Delete(ctx context.Context, subscriptionID, handle string) error {
+	return a.Finish(ctx, subscriptionID, handle, nil)
+}
+
+// PushResult is how a try to deliver a message has ended, for its trace.
+type PushResult struct {
+	Delivered bool
+	Answer    string // of the endpoint, or why there was none; 200 bytes are kept
+}
+
+func (r *PushResult) appendTo(params []Param) []Param {
+	if r == nil {
+		return params
+	}
+	return append(params, Param{"delivered", strconv.FormatBool(r.Delivered)}, Param{"answer", r.Answer})
+}
+
+// Finish is Delete that says how the last try has ended; nil says nothing.
+func (a *Agent) Finish(ctx context.Context, subscriptionID, handle string, result *PushResult) error {
 	params := a.params(Param{"subscriptionId", subscriptionID}, Param{"receiptHandle", handle})
-	return a.c.call(ctx, "DeleteSubscriptionMessage", params, onlyUnsent, nil)
+	return a.c.call(ctx, "DeleteSubscriptionMessage", result.appendTo(params), onlyUnsent, nil)
 }
 
 // ChangeVisibility lets the lock of a message end d from now (whole milliseconds, at most a day); 0: at once. After as many
 // receives as the subscription's strategy has tries, a message goes to the dead-letter queue, if there is one, instead.
 func (a *Agent) ChangeVisibility(ctx context.Context, subscriptionID, handle string, d time.Duration) error {
+	return a.Retry(ctx, subscriptionID, handle, d, nil)
+}
+
+// Retry is ChangeVisibility that says how the try has ended; nil says nothing.
+func (a *Agent) Retry(ctx context.Context, subscriptionID, handle string, d time.Duration, result *PushResult) error {
 	params := a.params(Param{"subscriptionId", subscriptionID}, Param{"receiptHandle", handle},
 		Param{"visibilityTimeoutMs", strconv.FormatInt(d.Milliseconds(), 10)})
-	return a.c.call(ctx, "ChangeSubscriptionMessageVisibility", params, onlyUnsent, nil)
+	return a.c.call(ctx, "ChangeSubscriptionMessageVisibility", result.appendTo(params), onlyUnsent, nil)
 }
 
 // Release gives a message back that nobody tried to deliver: it can be received again at once, and this receive is no try. Release

@@ -79,6 +79,7 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		PushAllow:   c.Push.Allow,
 		Mail:        mail.Server{Addr: c.Push.SMTPAddr, From: c.Push.SMTPFrom, User: c.Push.SMTPUser, Password: c.Push.SMTPPassword, TLS: c.Push.SMTPTLS},
 		SMS:         sms.Gateway{URL: c.Push.SMSURL, Body: c.Push.SMSBody, ContentType: c.Push.SMSContentType, Authorization: c.Push.SMSAuthorization},
+		Trace:       node.Trace{MaxBytes: int64(c.Trace.MaxBytes), Endpoint: c.Trace.OTLPEndpoint, Authorization: c.Trace.OTLPAuthorization},
 		Storage: node.Storage{
 			SegmentSize: int64(c.Storage.SegmentBytes), CacheBytes: int64(c.Storage.CacheBytes),
 			SoftFree: uint64(c.Storage.SoftFreeBytes), HardFree: uint64(c.Storage.HardFreeBytes),

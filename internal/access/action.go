@@ -29,6 +29,7 @@ const (
 	BatchDeadLetterMessage       // ours
 	ListPreparedMessages         // ours
 	PeekMessage                  // ours
+	TraceMessage                 // ours
 	StartJob                     // ours
 	SetJobState                  // ours
 	ListJob                      // ours
@@ -90,6 +91,7 @@ var actions = [ActionEnd]struct {
 	BatchDeadLetterMessage:              {"BatchDeadLetterMessage", cmq.ErrGiveUp},
 	ListPreparedMessages:                {"ListPreparedMessages", cmq.ErrInternal},
 	PeekMessage:                         {"PeekMessage", cmq.ErrInternal},
+	TraceMessage:                        {"TraceMessage", cmq.ErrInternal},
 	StartJob:                            {"StartJob", cmq.ErrInternal},
 	SetJobState:                         {"SetJobState", cmq.ErrInternal},
 	ListJob:                             {"ListJob", cmq.ErrInternal},

@@ -19,5 +19,5 @@ type Agents interface {
 	// StartFor carries out a call on what a subscription has to deliver: Receive, Delete, ChangeVisibility or Release. It refuses with ErrSubscriptionNotExist if the owner has no subscription with
 	// this id, and a receive also if the subscription does not name the agent: what an agent has received it may settle,
 	// whoever delivers the next message.
-	StartFor(owner, agent string, id cmq.SubscriptionID, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending
+	StartFor(by cmq.Caller, owner, agent string, id cmq.SubscriptionID, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending
 }

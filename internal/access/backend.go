@@ -34,9 +34,9 @@ func (b *Backend) Start(t Target, call cmq.Call, done func(*cmq.Reply, error)) c
 	}
 	t.by.Notes.started(&t, call)
 	if t.id != 0 {
-		return to.StartFor(t.owner, t.name, t.id, call, done)
+		return to.StartFor(t.by.traced(), t.owner, t.name, t.id, call, done)
 	}
-	return to.Start(t.owner, t.name, call, done)
+	return to.Start(t.by.traced(), t.owner, t.name, call, done)
 }
 
 func (b *Backend) CreateQueue(ctx context.Context, t Target, settings cmq.QueueSettings) (cmq.QueueID, error) {
@@ -87,6 +87,30 @@ func (b *Backend) UnbindDeadLetter(ctx context.Context, t Target) error {
 func (b *Backend) Jobs(ctx context.Context, t Target) ([]cmq.QueueJob, error) {
 	jobs, err := b.at(&t).Jobs(ctx, t.owner)
 	return slices.DeleteFunc(jobs, func(j cmq.QueueJob) bool { return !b.sees(&t, j.Queue, "") }), err
+}
+
+// Trace leaves out the queues on which the caller lacks the right, and the subscriptions whose settings they may not see. What a consumer said
+// of a message may quote it, so it is only for those who may look at messages.
+func (b *Backend) Trace(ctx context.Context, t Target, id cmq.MsgID) (*cmq.Trace, error) {
+	trace, err := b.at(&t).Trace(ctx, t.owner, id)
+	if err != nil {
+		return nil, err
+	}
+	trace.Keep(func(p *cmq.Place) bool {
+		if p.Topic != "" {
+			return b.may(t.by, GetSubscriptionAttributes, p.Topic, p.Subscription)
+		}
+		return b.sees(&t, p.Queue, "")
+	})
+	for i := range trace.Steps {
+		if s := &trace.Steps[i]; s.Kind == cmq.StepDied && !b.may(t.by, PeekMessage, s.At.Queue, "") {
+			s.Text = ""
+		}
+	}
+	if len(trace.Steps) == 0 {
+		return new(cmq.Trace), nil // the same as for a message that never was
+	}
+	return trace, nil
 }
 
 func (b *Backend) QueueRoute(ctx context.Context, t Target) ([]string, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
 	"strconv"
 	"time"
 
@@ -19,17 +20,32 @@ type Caller struct {
 
 	Request uint64 // id of the request; 0: it has none
 	Notes   *Notes // of what the caller does, and has no right to; nil: nobody keeps any
+
+	Pushed *cmq.PushResult // what an agent reports with the request; nil: nothing
+}
+
+// traced is the caller as the traces of messages name them.
+func (c *Caller) traced() cmq.Caller {
+	by := c.Who.At(c.address())
+	if c.Pushed != nil {
+		return by.Reporting(*c.Pushed)
+	}
+	return by
+}
+
+// address is where the caller's connection comes from, if that is known.
+func (c *Caller) address() netip.Addr {
+	if c.Conn != nil {
+		if a, ok := c.Conn.RemoteAddr().(*net.TCPAddr); ok {
+			return a.AddrPort().Addr().Unmap()
+		}
+	}
+	return netip.Addr{}
 }
 
 // circumstances are those of the request. They are not kept with the caller: thousands of polls may wait, each with its own.
 func (c *Caller) circumstances() *policy.Circumstances {
-	in := &policy.Circumstances{Time: time.Now()}
-	if c.Conn != nil {
-		if a, ok := c.Conn.RemoteAddr().(*net.TCPAddr); ok {
-			in.Address = a.AddrPort().Addr().Unmap()
-		}
-	}
-	return in
+	return &policy.Circumstances{Time: time.Now(), Address: c.address()}
 }
 
 // as is the context for changes that the caller makes: they are noted with who he is.

@@ -31,7 +31,7 @@ func (unshared) Creator(account string, _ bool, name string) string {
 	return map[string]string{"made": "7", "other": account}[name]
 }
 
-func (unshared) Start(string, string, cmq.Call, func(*cmq.Reply, error)) cmq.Pending {
+func (unshared) Start(cmq.Caller, string, string, cmq.Call, func(*cmq.Reply, error)) cmq.Pending {
 	return cmq.Answered{}
 }
 

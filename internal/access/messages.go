@@ -8,8 +8,8 @@ import (
 
 // Messages carries out requests about the messages of the owner's queues, and topics.
 //
-// Start puts a call to the queue with this name, or to the topic for a Publish, and gives done the answer, see cmq.Pending. The call and
-// what it points to belong to the backend until then, bodies for ever. A refusal that the client caused is a *cmq.Error (found
+// Start puts a call to the queue with this name, or to the topic for a Publish, and gives done the answer, see cmq.Pending. by is for
+// traces. The call and what it points to belong to the backend until then, bodies for ever. A refusal that the client caused is a *cmq.Error (found
 // with errors.As). All refuse with ErrQueueNotExist, or ErrTopicNotExist, when there is none; what has new messages also with ErrMsgSize,
 // ErrHeapFull, ErrTooMany and ErrDiskFull.
 //
@@ -33,10 +33,10 @@ import (
 //	Clear
 //	Publish           once for every subscription that matches, or none. ErrNoSubscription, ErrRoutingKey
 type Messages interface {
-	Start(owner, name string, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending
+	Start(by cmq.Caller, owner, name string, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending
 }
 
 // Ask is Start for those who wait for the answer.
 func Ask(ctx context.Context, m Messages, owner, name string, call cmq.Call) (*cmq.Reply, error) {
-	return cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return m.Start(owner, name, call, done) })
+	return cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return m.Start("", owner, name, call, done) })
 }

@@ -35,7 +35,7 @@ func (q *questions) Transactional(context.Context, string) (names []string, err 
 	return names, nil
 }
 
-func (q *questions) Start(owner, name string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+func (q *questions) Start(by cmq.Caller, owner, name string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	return cmq.Background(func(ctx context.Context) (reply *cmq.Reply, err error) {
 		reply = new(cmq.Reply)
 		switch call := req.(type) {

@@ -51,6 +51,10 @@ type Unguarded interface {
 	// Jobs gives the newest job of each of the owner's queues that had one, by the queue's name. It refuses with ErrNotYet.
 	Jobs(ctx context.Context, owner string) ([]cmq.QueueJob, error)
 
+	// Trace tells what has happened to a message in the owner's queues and subscriptions; it has no steps if there is no such message. It refuses
+	// with ErrNotYet.
+	Trace(ctx context.Context, owner string, id cmq.MsgID) (*cmq.Trace, error)
+
 	// QueueRoute gives the "host:port" addresses of the TCP door for the queue.
 	QueueRoute(ctx context.Context, owner, name string) ([]string, error)
 

@@ -20,8 +20,8 @@ import (
 type Service interface {
 	Subscriptions(ctx context.Context, known string) (*client.AgentSubscriptions, error)
 	Receive(ctx context.Context, subscriptionID string, o client.ReceiveOptions) ([]client.PublishedMessage, error)
-	Delete(ctx context.Context, subscriptionID, handle string) error
-	ChangeVisibility(ctx context.Context, subscriptionID, handle string, d time.Duration) error
+	Finish(ctx context.Context, subscriptionID, handle string, result *client.PushResult) error
+	Retry(ctx context.Context, subscriptionID, handle string, d time.Duration, result *client.PushResult) error
 	Leave(ctx context.Context) error
 }
 

@@ -72,7 +72,9 @@ func (s *service) call(ctx context.Context, name, id string, req cmq.Call) (*cmq
 		return nil, err
 	}
 	number, _ := cmq.ParseSubscriptionID(id)
-	reply, err := cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return s.StartFor(owner, "plant", number, req, done) })
+	reply, err := cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending {
+		return s.StartFor("", owner, "plant", number, req, done)
+	})
 	switch {
 	case errors.Is(err, cmq.ErrSubscriptionNotExist):
 		return nil, client.ErrNotSubscribed
@@ -111,11 +113,11 @@ func (s *service) settle(ctx context.Context, name, id, handle string, req cmq.C
 	return err
 }
 
-func (s *service) Delete(ctx context.Context, id, handle string) error {
+func (s *service) Finish(ctx context.Context, id, handle string, _ *client.PushResult) error {
 	return s.settle(ctx, "delete", id, handle, &cmq.Delete{})
 }
 
-func (s *service) ChangeVisibility(ctx context.Context, id, handle string, d time.Duration) error {
+func (s *service) Retry(ctx context.Context, id, handle string, d time.Duration, _ *client.PushResult) error {
 	return s.settle(ctx, "relock", id, handle, &cmq.ChangeVisibility{Lock: d})
 }
 

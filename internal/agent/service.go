@@ -13,6 +13,10 @@ import (
 // do is push.Do over the door of a node. Sets are the cluster's business.
 func (a *Agent) do(ctx context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
 	id := cmq.SubscriptionID(req.Shard.Queue()).String()
+	var result *client.PushResult
+	if r, reported := req.By.PushResult(); reported {
+		result = &client.PushResult{Delivered: r.Taken, Answer: r.Answer}
+	}
 	switch call := req.Call.(type) {
 	case *cmq.Status:
 		// How many messages are in retry nobody tells an agent. There may be some, as after a change of leader.
@@ -20,9 +24,9 @@ func (a *Agent) do(ctx context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Repl
 	case *cmq.Receive:
 		return a.receive(ctx, id, call)
 	case *cmq.Delete:
-		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Delete(ctx, id, handle) })
+		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Finish(ctx, id, handle, result) })
 	case *cmq.ChangeVisibility:
-		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.ChangeVisibility(ctx, id, handle, call.Lock) })
+		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Retry(ctx, id, handle, call.Lock, result) })
 	}
 	panic(fmt.Sprintf("BUG: push asks an agent for a request of kind %d", req.Call.Kind()))
 }

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"net/netip"
 	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -16,6 +17,29 @@ type Principal struct {
 	over    chan struct{} // closed when it is another one's turn; nil: never
 	refusal *cmq.Error    // set before that
 	used    atomic.Bool   // since Used was called
+
+	callers [16]atomic.Pointer[located] // what At gave last, by the end of the address
+}
+
+// located is a principal at an address.
+type located struct {
+	address netip.Addr
+	caller  cmq.Caller
+}
+
+// At names the principal at an address, which may be invalid, for the traces of messages. Most calls take no memory.
+func (p *Principal) At(address netip.Addr) cmq.Caller {
+	slot := &p.callers[int(address.As16()[15])%len(p.callers)]
+	if known := slot.Load(); known != nil && known.address == address {
+		return known.caller
+	}
+	who := cmq.Who{Account: p.key.Owner, User: p.key.User, Key: p.key.ID}
+	if address.IsValid() {
+		who.Address = address.String()
+	}
+	caller := who.Caller()
+	slot.Store(&located{address, caller})
+	return caller
 }
 
 // Account is the one that the key belongs to.

@@ -36,7 +36,7 @@ func ReadHeaders(text []byte) ([]byte, *Error) {
 		}
 		names[small] = true
 	}
-	return ascii(Payload(all)), nil
+	return ASCII(Payload(all)), nil
 }
 
 func isControl(r rune) bool { return r < ' ' || r == 0x7f }
@@ -48,8 +48,8 @@ func validHeader(name string) bool {
 	})
 }
 
-// ascii is the same JSON without other characters.
-func ascii(text []byte) []byte {
+// ASCII is the same JSON without other characters.
+func ASCII(text []byte) []byte {
 	if !bytes.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf }) {
 		return text
 	}
@@ -83,6 +83,17 @@ func HeaderOf(all map[string]string, name string) (text string, there bool) {
 		}
 	}
 	return "", false
+}
+
+// TraceContext gives the headers traceparent and tracestate of W3C Trace Context; empty: the message has none.
+func TraceContext(headers []byte) (parent, state string) {
+	if !contains(headers, []byte("traceparent")) { // most are not worth parsing
+		return "", ""
+	}
+	all := HeaderMap(headers)
+	parent, _ = HeaderOf(all, "traceparent")
+	state, _ = HeaderOf(all, "tracestate")
+	return parent, state
 }
 
 // Bounds of what a subscription asks of headers.

@@ -39,6 +39,7 @@ const (
 	KindReportUsage
 	KindAskReplica
 	KindReadMeters
+	KindReadTrace
 
 	KindEnd // one more than the last kind
 )
@@ -67,6 +68,7 @@ var kinds = [KindEnd]traits{
 	KindListReplicas: {new: empty[ListReplicas], repeatable: true, since: ChangesMembers},
 	KindAskReplica:   {new: empty[AskReplica], repeatable: true, since: ChangesMembers},
 	KindReadMeters:   {new: empty[ReadMeters], repeatable: true, since: CountsUse},
+	KindReadTrace:    {new: empty[ReadTrace], repeatable: true, since: Traces},
 	// These look at versions, ids and numbers that never come back.
 	KindOpenShard: {new: empty[OpenShard], repeatable: true},
 	KindSetShard:  {new: empty[SetShard], repeatable: true},

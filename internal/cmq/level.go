@@ -51,6 +51,7 @@ const (
 	Monitors         = Level2 // nodes tell each other their metrics, and the metadata has alarms
 	SealsSecrets     = Level2 // secrets in the metadata may be sealed, see package seal
 	CountsUse        = Level2 // what goes through queues and topics, and what is kept there, is counted by the hour, see package meter
+	Traces           = Level2 // operations say who has asked for them, and what they do to messages is kept, see package trace
 	TellsActors      = Level2 // changes of the metadata say who has asked for them, and are noted in a ledger
 )
 

@@ -18,16 +18,16 @@ type Answered struct{}
 func (Answered) Cancel() {}
 
 // Await starts a request and waits for its answer. When ctx ends it is cancelled; what it brought all the same is returned.
-func Await(ctx context.Context, start func(done func(*Reply, error)) Pending) (*Reply, error) {
+func Await[T any](ctx context.Context, start func(done func(T, error)) Pending) (none T, _ error) {
 	if err := ctx.Err(); err != nil {
-		return nil, err
+		return none, err
 	}
 	type answer struct {
-		reply *Reply
+		reply T
 		err   error
 	}
 	came := make(chan answer, 1)
-	pending := start(func(reply *Reply, err error) { came <- answer{reply, err} })
+	pending := start(func(reply T, err error) { came <- answer{reply, err} })
 	select {
 	case a := <-came:
 		return a.reply, a.err
@@ -36,7 +36,7 @@ func Await(ctx context.Context, start func(done func(*Reply, error)) Pending) (*
 	pending.Cancel()
 	a := <-came
 	if a.err != nil {
-		return nil, ctx.Err()
+		return none, ctx.Err()
 	}
 	return a.reply, nil
 }

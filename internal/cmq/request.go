@@ -11,6 +11,7 @@ import (
 type Request struct {
 	Shard ShardID
 	Call  Call
+	By    Caller
 }
 
 // Call is what is asked of a shard: one of the types below, each of which is a kind of its own. Whoever has started a request does not

@@ -27,6 +27,7 @@ type Config struct {
 	Auth     Auth     `koanf:"auth"`
 	Log      Log      `koanf:"log"`
 	Storage  Storage  `koanf:"storage"`
+	Trace    Trace    `koanf:"trace"`
 	Push     Push     `koanf:"push"`
 	Limits   Limits   `koanf:"limits"`
 	Usage    Usage    `koanf:"usage"`
@@ -129,6 +130,15 @@ type Storage struct {
 	FetchRate     int           `koanf:"fetch_rate" doc:"Bytes a second at which a replica that is far behind or damaged fetches messages from the others." size:"true"`
 	ScrubRate     int           `koanf:"scrub_rate" doc:"Bytes a second at which each replica reads its files again to find damage. 0: never." size:"true"`
 	ScrubPause    time.Duration `koanf:"scrub_pause" doc:"How long a replica waits after it has read all its files before it begins again."`
+}
+
+// Trace says what is done with the traces of messages.
+type Trace struct {
+	MaxBytes int `koanf:"max_bytes" doc:"How much of this node's disk the traces of messages may take. Beyond it the oldest go before their time. 0: a tenth of the disk." size:"true"`
+
+	OTLPEndpoint          string `koanf:"otlp_endpoint" doc:"URL of an OpenTelemetry collector (OTLP over HTTP, such as http://collector:4318) that gets spans of messages with a sampled header traceparent. Empty: none are made."`
+	OTLPAuthorization     string `koanf:"otlp_authorization" doc:"Header Authorization of the calls to the collector. Empty: none." secret:"true"`
+	OTLPAuthorizationFile string `koanf:"otlp_authorization_file" doc:"File that holds that header, instead of trace.otlp_authorization."`
 }
 
 // Push says how messages are delivered to endpoints.

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net"
+	"net/url"
 	"reflect"
 	"regexp"
 	"slices"
@@ -23,6 +24,7 @@ func (c *Config) Validate() Problems {
 	v.console()
 	v.key()
 	v.numbers()
+	v.trace()
 	v.choices(Keys(), reflect.ValueOf(v.c).Elem())
 	v.push()
 	return v.problems
@@ -35,6 +37,16 @@ type validator struct {
 
 func (v *validator) report(key, format string, args ...any) {
 	v.problems = append(v.problems, Problem{Key: key, Text: fmt.Sprintf(format, args...)})
+}
+
+func (v *validator) trace() {
+	t := &v.c.Trace
+	if t.MaxBytes != 0 && t.MaxBytes < 1<<20 {
+		v.report("trace.max_bytes", "is %d; give at least 1MiB, or 0 for a tenth of the disk", t.MaxBytes)
+	}
+	if u, err := url.Parse(t.OTLPEndpoint); t.OTLPEndpoint != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+		v.report("trace.otlp_endpoint", "is no URL for OTLP over HTTP; write it as http://collector:4318")
+	}
 }
 
 func (v *validator) node() {

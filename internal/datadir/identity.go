@@ -137,6 +137,9 @@ func SetDir(dir string, id cmq.SetID) string {
 	return filepath.Join(dir, fmt.Sprintf("%s%03d", setPrefix, id))
 }
 
+// TraceDir is where a replica keeps what has happened to its messages.
+func TraceDir(dir string, id cmq.SetID) string { return SetDir(filepath.Join(dir, "traces"), id) }
+
 // SetOf is the set whose directory has this name; ok is false for other names.
 func SetOf(name string) (id cmq.SetID, ok bool) {
 	digits, ok := strings.CutPrefix(name, setPrefix)

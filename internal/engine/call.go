@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/trace"
 )
 
 // Result is the outcome of a request. If it is Unread, the messages of the reply are not in it yet: ReadBodies reads them away
@@ -18,6 +19,7 @@ type Result struct {
 	at      []command.LaneSeq // positions of Reply.Messages
 	dead    bool              // they are the head of the dead list, not deliveries
 	looks   *look             // somebody only looks, at what is still to be found; nil: nobody
+	trace   *trace.Query      // is to be answered; nil: none
 	held    bool              // the records of Reply.Prepared are to be read
 	trouble []trouble         // what Fill could not read
 	tries   int               // of ReadRepair
@@ -40,7 +42,7 @@ type trouble struct {
 }
 
 // Unread reports whether messages have to be read before the reply is complete.
-func (r *Result) Unread() bool { return len(r.at) > 0 || r.held || r.looks != nil }
+func (r *Result) Unread() bool { return len(r.at) > 0 || r.held || r.looks != nil || r.trace != nil }
 
 // unread is how many messages are to be read; the records of prepared messages count for one, as little of them is kept.
 func (r *Result) unread() int {
@@ -58,7 +60,7 @@ func (r *Result) Whole() bool { return len(r.trouble) == 0 }
 
 // searches reports whether very many messages may have to be read to know what is in the reply.
 func (r *Result) searches() bool {
-	return r.looks != nil && r.looks.ask.Searches() && (r.looks.ask.ID == 0 || r.looks.adopts)
+	return r.trace != nil || r.looks != nil && r.looks.ask.Searches() && (r.looks.ask.ID == 0 || r.looks.adopts)
 }
 
 // readers is how many may read such results at a time.

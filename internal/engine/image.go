@@ -36,7 +36,10 @@ var (
 // StartImage implements set.Machine.
 func (m *Machine) StartImage() {
 	refs := m.refs.Load()
-	m.image = &imageJob{m: m, refs: refs, frozen: refs.Freeze(), snapshot: m.b.Snapshot()}
+	m.image = &imageJob{m: m, refs: refs, frozen: refs.Freeze(), snapshot: m.b.Snapshot(), time: m.traceTime()}
+	if m.cfg.Traces != nil {
+		m.cfg.Traces.Seal()
+	}
 }
 
 // StepImage implements set.Machine.
@@ -71,6 +74,9 @@ func (m *Machine) Restore(_ uint64, image []byte, files []msgindex.File) error {
 	}
 	m.b = b
 	m.refs.Store(refs)
+	if m.cfg.Traces != nil {
+		m.cfg.Traces.Resume(m.lastTraced())
+	}
 	return nil
 }
 
@@ -90,10 +96,14 @@ type imageJob struct {
 	refs     *msgindex.Log
 	frozen   *msgindex.Frozen
 	snapshot *broker.Snapshot
+	time     int64 // by which traces expire
 }
 
 // Run implements set.ImageJob.
 func (j *imageJob) Run(throttle func(bytes int) error) (parts [][]byte, files []msgindex.File, live store.Live, err error) {
+	if traces := j.m.cfg.Traces; traces != nil { // what is before the image is not applied again
+		traces.Save(j.time)
+	}
 	state := imageState{set: j.m.cfg.Set, parts: j.snapshot.Parts()}
 	refs, files, err := j.frozen.Merge(needed{state}, throttle)
 	if err != nil {

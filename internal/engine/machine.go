@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
+	"github.com/opencmq/cmq/internal/trace"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -44,6 +45,11 @@ type Config struct {
 	Go func(work, then func())
 	// Exec runs call on the loop and waits for it; false if the loop has ended.
 	Exec func(call func()) bool
+
+	// Traces keeps what happens to messages, and Holders tells the leader which nodes have an entry as of the call. A machine that takes no
+	// requests needs neither.
+	Traces  *trace.Index
+	Holders func() func(index uint64) []cmq.NodeID
 
 	// Breathe is called between the pieces of a search, for others to have the processors; nil: nobody is there.
 	Breathe func()
@@ -309,7 +315,7 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		}
 	}
 	c.op = m.builder.Ops()
-	m.builder.Add(command.Op{Shard: c.req.Shard, Call: call})
+	m.builder.Add(command.Op{Shard: c.req.Shard, Call: call, By: c.req.By})
 	return true, false
 }
 
@@ -323,9 +329,11 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	if err != nil {
 		panic(fmt.Sprintf("set %d: the entry at index %d cannot be applied: %v; a newer version of cmq may have written it", m.cfg.Set, index, err))
 	}
+	traced := m.lastTraced()
 	if err := m.b.Apply(index, batch, &m.out); err != nil {
 		panic(fmt.Sprintf("set %d: the entry at index %d cannot be applied: %v", m.cfg.Set, index, err))
 	}
+	m.record(traced)
 	refs := m.refs.Load()
 	for _, p := range m.out.Placed {
 		k := msgindex.Key{Shard: uint64(p.Shard), Lane: p.Lane}

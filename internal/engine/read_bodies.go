@@ -30,6 +30,10 @@ func (m *Machine) ReadBodies(results ...*Result) {
 			m.readLooks(r)
 			continue
 		}
+		if r.trace != nil {
+			r.Reply.Payload = cmq.Payload(m.cfg.Traces.Find(*r.trace))
+			continue
+		}
 		if r.held {
 			m.readHeld(r)
 			continue

@@ -72,6 +72,8 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		} else {
 			m.deadList(c, call.Max)
 		}
+	case *cmq.ReadTrace:
+		m.readTrace(c, call.ID)
 	case *cmq.ReadMeters:
 		m.readMeters(c)
 	case *cmq.Raise:

@@ -135,6 +135,7 @@ func (n *Node) removeReplica(id cmq.SetID, voted segment.HardState) error {
 	if err != nil {
 		return err
 	}
+	n.removeTraces(id)
 	if err := store.GiveUp(n.fs, n.setDir(id)); err != nil {
 		return err
 	}

@@ -13,34 +13,35 @@ import (
 type collector struct {
 	n *Node
 
-	connections, ready               *prometheus.Desc
-	tcpConns                         *prometheus.Desc
-	tcpUnauthenticated, tcpStrangers *prometheus.Desc
-	tcpRefused, tcpBad, polls        *prometheus.Desc
-	queues, topics, subscriptions    *prometheus.Desc
-	tableVersion                     *prometheus.Desc
-	leader, term, applied            *prometheus.Desc
-	logFirst, logLast, dropped       *prometheus.Desc
-	sent, received, deleted          *prometheus.Desc
-	released, empty, busy            *prometheus.Desc
-	full, mended, quarantined        *prometheus.Desc
-	prepared, undecided              *prometheus.Desc
-	committed, rolledBack, asked     *prometheus.Desc
-	repeated                         *prometheus.Desc
-	free, diskFull, space, image     *prometheus.Desc
-	logBytes, archiveBytes           *prometheus.Desc
-	written                          *prometheus.Desc
-	damage, scrubs                   *prometheus.Desc
-	state, wrong                     *prometheus.Desc
-	peerBytes, peerDrops, refused    *prometheus.Desc
-	lost, plainLinks, certificate    *prometheus.Desc
-	clientCertificate                *prometheus.Desc
-	pushed, pushFailed, pushLanes    *prometheus.Desc
-	pushGivenUp, pushUnsettled       *prometheus.Desc
-	pushOpen, pushTries              *prometheus.Desc
-	pushWaiting                      *prometheus.Desc
-	agents, agentsMissed             *prometheus.Desc
-	linesDropped                     *prometheus.Desc
+	connections, ready                  *prometheus.Desc
+	tcpConns                            *prometheus.Desc
+	tcpUnauthenticated, tcpStrangers    *prometheus.Desc
+	tcpRefused, tcpBad, polls           *prometheus.Desc
+	queues, topics, subscriptions       *prometheus.Desc
+	tableVersion                        *prometheus.Desc
+	leader, term, applied               *prometheus.Desc
+	logFirst, logLast, dropped          *prometheus.Desc
+	sent, received, deleted             *prometheus.Desc
+	released, empty, busy               *prometheus.Desc
+	full, mended, quarantined           *prometheus.Desc
+	prepared, undecided                 *prometheus.Desc
+	committed, rolledBack, asked        *prometheus.Desc
+	repeated                            *prometheus.Desc
+	free, diskFull, space, image        *prometheus.Desc
+	logBytes, archiveBytes              *prometheus.Desc
+	traceBytes, traceGaps, spansDropped *prometheus.Desc
+	written                             *prometheus.Desc
+	damage, scrubs                      *prometheus.Desc
+	state, wrong                        *prometheus.Desc
+	peerBytes, peerDrops, refused       *prometheus.Desc
+	lost, plainLinks, certificate       *prometheus.Desc
+	clientCertificate                   *prometheus.Desc
+	pushed, pushFailed, pushLanes       *prometheus.Desc
+	pushGivenUp, pushUnsettled          *prometheus.Desc
+	pushOpen, pushTries                 *prometheus.Desc
+	pushWaiting                         *prometheus.Desc
+	agents, agentsMissed                *prometheus.Desc
+	linesDropped                        *prometheus.Desc
 }
 
 func newCollector(n *Node) *collector {
@@ -90,6 +91,9 @@ func newCollector(n *Node) *collector {
 		logBytes:           perSet("cmq_set_log_bytes", "Bytes of this replica's log files."),
 		archiveBytes:       perSet("cmq_set_archive_bytes", "Bytes of this replica's files of messages that have left the log."),
 		written:            perSet("cmq_set_written_bytes_total", "Bytes this replica has written to its files since the process started."),
+		traceBytes:         perSet("cmq_set_trace_bytes", "Bytes of this replica's files with traces of messages."),
+		traceGaps:          perSet("cmq_set_trace_gaps", "Stretches of the log of which this replica lacks the traces, and asks the others for them."),
+		spansDropped:       single("cmq_spans_dropped_total", "Spans that did not get to the OpenTelemetry collector since the process started."),
 		damage:             perSet("cmq_damage_found_total", "Damaged places found in the files of this replica since the process started."),
 		scrubs:             perSet("cmq_scrub_passes_total", "How often all files of this replica have been read to find damage since the process started."),
 		state:              perSet("cmq_set_state", "What this replica is: 0 a normal one, 1 being filled, 2 in repair."),
@@ -132,6 +136,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ready = 0
 	}
 	gauge(c.ready, ready)
+	counter(c.spansDropped, c.n.spans.Dropped())
 	counter(c.linesDropped, c.n.opt.LinesDropped())
 	gauge(c.connections, float64(c.n.door.Conns()))
 	tcp := c.n.tcpDoor.Stats()
@@ -158,6 +163,10 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		logBytes, archiveBytes := h.store.Size()
 		gauge(c.logBytes, float64(logBytes), label)
 		gauge(c.archiveBytes, float64(archiveBytes), label)
+		if h.traces != nil {
+			gauge(c.traceBytes, float64(h.traces.Size()), label)
+			gauge(c.traceGaps, float64(len(h.traces.Gaps())), label)
+		}
 		counter(c.written, h.written.Load(), label)
 		counter(c.dropped, h.host.Dropped(), label)
 		if h.service != nil {

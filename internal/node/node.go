@@ -27,6 +27,7 @@ import (
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/set/transport"
 	"github.com/opencmq/cmq/internal/set/transport/proof"
+	"github.com/opencmq/cmq/internal/trace/otlp"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -57,6 +58,7 @@ type Node struct {
 	leads      chan struct{} // has room for one: this node leads other sets than before
 	left       chan struct{} // has room for one: the cluster was recovered without this node
 	reconciler *controller.Reconciler
+	spans      *otlp.Exporter // nil: none are wanted
 	router     *route.Router
 	sets       *sets
 	transport  atomic.Pointer[transport.Transport]
@@ -183,6 +185,7 @@ func (n *Node) start() (err error) {
 	n.attendance = dispatch.NewAttendance(n.clock)
 	n.meta = controller.NewMeta(controller.MetaConfig{Board: n.board, Do: n.do, Replica: n.keepsTable})
 	n.router = n.newRouter()
+	n.startSpans()
 	if err := n.startPush(); err != nil {
 		return err
 	}

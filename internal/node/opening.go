@@ -87,6 +87,9 @@ func (n *Node) host(list []*opening, err error) error {
 		n.wg.Go(func() { n.watchLeaders(h) })
 		n.wg.Go(func() { n.watchFromOutside(h) })
 		n.wg.Go(func() { n.followMembers(h) })
+		if h.traces != nil {
+			n.wg.Go(func() { n.fillTraces(h) })
+		}
 		if len(h.replicas) == 1 {
 			h.campaign()
 		}
@@ -210,6 +213,9 @@ func (n *Node) mustBeComplete(list []*opening) error {
 // open opens the replica's store, or makes it, and readies the replica. It does not run yet.
 func (n *Node) open(o *opening) error {
 	h := o.h
+	if o.disk == nil { // they may be of another history
+		n.removeTraces(h.id)
+	}
 	machine := n.machine(h)
 	st, err := n.openStore(o)
 	if err != nil {

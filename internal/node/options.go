@@ -61,6 +61,7 @@ type Options struct {
 	KeepUsage   time.Duration // for how long it is kept what queues and topics were used; 0: it is not
 	KeepAudit   time.Duration // for how long it is kept who changed what; 0: it is not
 	Storage     Storage
+	Trace       Trace
 	PushPerHost int         // deliveries at once to one host; 0: any number
 	PushAllow   []string    // ranges of addresses, beside public ones, that messages are delivered to
 	Mail        mail.Server // where mails are handed in; without Addr none are sent
@@ -83,6 +84,13 @@ type TCPDoor struct {
 	MaxStrangers int           // of these, connections that have not said who they are
 	AuthTimeout  time.Duration // for saying so
 	IdleTimeout  time.Duration // for saying anything, once that is done
+}
+
+// Trace says what is done with the traces of messages.
+type Trace struct {
+	MaxBytes      int64  // on the disk, of all replicas together; 0: a tenth of it
+	Endpoint      string // of an OpenTelemetry collector; empty: no spans are made
+	Authorization string // header for it
 }
 
 // Storage says how the disk is used.

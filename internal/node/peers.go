@@ -65,6 +65,8 @@ func (p peerHandler) Receive(from cmq.NodeID, id cmq.SetID, m set.Message) {
 // Call implements transport.Handler.
 func (p peerHandler) Call(from cmq.NodeID, payload []byte, reply func([]byte, error) bool) cmq.Pending {
 	switch {
+	case len(payload) > 0 && payload[0] == traceQuestion:
+		return p.n.exportTraces(payload[1:], reply)
 	case len(payload) > 0 && payload[0] == adminQuestion:
 		return p.n.answerAdmin(payload[1:], reply)
 	case len(payload) > 0 && payload[0] == quotaNews:

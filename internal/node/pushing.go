@@ -45,8 +45,17 @@ func (n *Node) startPush() error {
 			return err
 		}
 	}
-	n.pusher = push.New(push.Config{Do: n.do, Logger: n.log, Targets: targets})
+	n.pusher = push.New(push.Config{Do: n.doPush, Logger: n.log, Targets: targets})
 	return nil
+}
+
+// doPush is do for the deliveries of this node, which traces name.
+func (n *Node) doPush(ctx context.Context, id cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	result, reported := req.By.PushResult()
+	if req.By = (cmq.Who{Node: n.opt.ID}).Caller(); reported {
+		req.By = req.By.Reporting(result)
+	}
+	return n.do(ctx, id, req)
 }
 
 // protocols are those that subscriptions may have here: to a queue, and what there is a target for.

@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
+	"github.com/opencmq/cmq/internal/trace"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -32,6 +33,7 @@ type hosted struct {
 	ctx      context.Context // ends when this node gives the replica up, or stops
 	cancel   context.CancelFunc
 	service  *engine.Service     // data sets
+	traces   *trace.Index        // data sets
 	meta     *controller.Machine // set 0
 	work     sync.WaitGroup      // goroutines that read for the machine
 	// elsewhere is the node that leads the set while that goes on without this replica; 0: nobody answers. See outside.go.
@@ -51,6 +53,7 @@ func (n *Node) machine(h *hosted) set.Machine {
 		})
 		return h.meta
 	}
+	h.traces = n.openTraces(h.id)
 	m := engine.New(engine.Config{
 		Set: h.id, Node: n.opt.ID, Logger: n.log, Read: read,
 		FS: h.fs, Dir: n.setDir(h.id),
@@ -71,6 +74,8 @@ func (n *Node) machine(h *hosted) set.Machine {
 		Wall:    func() int64 { return n.clock.Now().UnixMilli() },
 
 		QueueName: n.queueName,
+		Traces:    h.traces,
+		Holders:   func() func(uint64) []cmq.NodeID { return h.replica.Holders() },
 	})
 	h.service = &engine.Service{Machine: m, Loop: h, Go: h.work.Go}
 	return m
@@ -190,6 +195,9 @@ func (n *Node) Start(id cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)
 	}
 	if h.meta != nil {
 		return h.startMeta(req, answer)
+	}
+	if n.spans != nil {
+		return h.service.Start(req, n.spans.Watch(req, answer))
 	}
 	return h.service.Start(req, answer)
 }

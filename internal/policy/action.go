@@ -89,6 +89,7 @@ var rows = [...]row{
 	47: {"GetQueueHistory", "", Queue, Look},
 	48: {"GetSubscriptionHistory", "", Subscription, Look},
 	49: {"ListAlarm", "", Queue, Look},
+	50: {"TraceMessage", "", Queue, Look},
 }
 
 // unnamed are the actions that no policy can name, with the reason.

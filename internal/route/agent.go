@@ -64,16 +64,16 @@ func (r *Router) SubscriptionNames(ctx context.Context, owner string, id cmq.Sub
 }
 
 // StartFor carries out a call on what a subscription has to deliver.
-func (r *Router) StartFor(owner, agent string, id cmq.SubscriptionID, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
-	return cmq.Background(func(ctx context.Context) (*cmq.Reply, error) { return r.supply(ctx, owner, agent, id, call) }, done)
+func (r *Router) StartFor(by cmq.Caller, owner, agent string, id cmq.SubscriptionID, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+	return cmq.Background(func(ctx context.Context) (*cmq.Reply, error) { return r.supply(ctx, by, owner, agent, id, call) }, done)
 }
 
-func (r *Router) supply(ctx context.Context, owner, agent string, id cmq.SubscriptionID, call cmq.Call) (*cmq.Reply, error) {
+func (r *Router) supply(ctx context.Context, by cmq.Caller, owner, agent string, id cmq.SubscriptionID, call cmq.Call) (*cmq.Reply, error) {
 	topic, err := r.findSupply(ctx, owner, agent, id, call.Kind())
 	if err != nil {
 		return nil, err
 	}
-	req := cmq.Request{Shard: id.Shard(), Call: call}
+	req := cmq.Request{Shard: id.Shard(), Call: call, By: by}
 	reply, err := refused(r.Do(ctx, topic.Set, req))
 	if errors.Is(err, cmq.ErrQueueNotExist) {
 		err = cmq.ErrSubscriptionNotExist

@@ -233,7 +233,7 @@ func TestAnswerThatCrossesTheCancellation(t *testing.T) {
 		_, err := c.router(1).Send(t.Context(), "me", "q", bodies("x"), 0)
 		require.NoError(t, err)
 		var answers []*cmq.Reply
-		p := r.Start("me", "q", &cmq.Receive{Max: 1, Wait: time.Minute}, func(reply *cmq.Reply, err error) {
+		p := r.Start("", "me", "q", &cmq.Receive{Max: 1, Wait: time.Minute}, func(reply *cmq.Reply, err error) {
 			require.NoError(t, err)
 			answers = append(answers, reply)
 		})
@@ -322,7 +322,7 @@ func TestOneAnswer(t *testing.T) {
 			c.lead(1, 0)
 			time.AfterFunc(10*time.Second, func() { c.lead(1, 2); c.router(3).LeaderChanged(1, 2) })
 			var answers atomic.Int64
-			p := c.router(3).Start("me", "q", &cmq.Receive{Max: 1, Wait: 15 * time.Second}, func(*cmq.Reply, error) { answers.Add(1) })
+			p := c.router(3).Start("", "me", "q", &cmq.Receive{Max: 1, Wait: 15 * time.Second}, func(*cmq.Reply, error) { answers.Add(1) })
 			<-time.After(after)
 			p.Cancel()
 			p.Cancel()
@@ -350,7 +350,7 @@ func BenchmarkSend(b *testing.B) {
 	body := bodies("x")
 	b.ReportAllocs()
 	for range b.N {
-		r.Start("me", "q", &cmq.Send{Bodies: body}, func(reply *cmq.Reply, err error) {
+		r.Start("", "me", "q", &cmq.Send{Bodies: body}, func(reply *cmq.Reply, err error) {
 			if err != nil || len(reply.IDs) != 1 {
 				b.Fatal(reply, err)
 			}
@@ -381,7 +381,7 @@ func TestRefusalOfAnOverloadedSetCostsNoGoroutine(t *testing.T) {
 						stack string
 					}
 					ch := make(chan outcome, 1)
-					r.Start("me", "q", &cmq.Send{Bodies: bodies("x", "y")},
+					r.Start("", "me", "q", &cmq.Send{Bodies: bodies("x", "y")},
 						func(_ *cmq.Reply, err error) { ch <- outcome{err, string(debug.Stack())} })
 					o := <-ch
 					require.ErrorIs(t, o.err, way.want)

@@ -19,7 +19,7 @@ func (c *call) publish(ctx context.Context, publish *cmq.Publish) (*cmq.Reply, e
 	case t.ID == c.topic:
 		return nil, cmq.ErrNoSubscription
 	}
-	return refused(c.r.Do(ctx, t.Set, cmq.Request{Shard: t.ID.Shard(), Call: publish}))
+	return refused(c.r.Do(ctx, t.Set, cmq.Request{Shard: t.ID.Shard(), Call: publish, By: c.req.By}))
 }
 
 // unpublishable says what is wrong with messages for this topic.

@@ -66,7 +66,7 @@ func newRouter(cfg route.Config) router {
 
 // AgentCall is StartFor for those who wait.
 func (r router) AgentCall(ctx context.Context, owner, agent string, id cmq.SubscriptionID, req cmq.Call) (*cmq.Reply, error) {
-	return cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return r.StartFor(owner, agent, id, req, done) })
+	return cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return r.StartFor("", owner, agent, id, req, done) })
 }
 
 func (c *cluster) router(id cmq.NodeID) router { return c.nodes[id].router }

@@ -43,7 +43,7 @@ func (c *call) decideAt(ctx context.Context, q *cmq.Queue, shard cmq.Shard, deci
 	if len(places) == 0 {
 		return nil
 	}
-	reply, err := c.r.onShard(ctx, q, shard, cmq.Request{Call: part})
+	reply, err := c.r.onShard(ctx, q, shard, cmq.Request{Call: part, By: c.req.By})
 	if err != nil {
 		return err
 	}

@@ -88,6 +88,23 @@ var stateNames = map[tracker.StateType]string{
 	tracker.StateProbe: "probe", tracker.StateReplicate: "replicate", tracker.StateSnapshot: "snapshot",
 }
 
+// Holders makes a function that lists the nodes whose log has a committed entry, as far as the leader knows now. Any goroutine may call that.
+func (r *Replica) Holders() func(index uint64) []cmq.NodeID {
+	progress := r.rn.Status().Progress
+	for id := range r.filling {
+		delete(progress, id)
+	}
+	return func(index uint64) (nodes []cmq.NodeID) {
+		for id, p := range progress {
+			if p.Match >= index {
+				nodes = append(nodes, cmq.NodeID(id))
+			}
+		}
+		slices.Sort(nodes)
+		return nodes
+	}
+}
+
 // Followers are the replicas of the set as its leader sees them, itself among them.
 func (r *Replica) Followers(now Now) (list []cmq.Replica) {
 	for id, p := range r.rn.Status().Progress {

@@ -57,6 +57,9 @@ const leaderWait = 8 * time.Second
 
 // call sends a request and reports how it ended, at the latest after the timeout.
 func (c *client) call(id cmq.SetID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
+	if req.By == "" {
+		req.By = caller(c.id).Caller()
+	}
 	k := &call{c: c, set: id, req: req, deadline: c.w.now + timeout, done: done}
 	c.w.agenda.push(k.deadline, k.timeUp)
 	v := c.view(id)

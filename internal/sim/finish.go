@@ -184,6 +184,7 @@ func (w *world) maybeFinish() {
 		return
 	}
 	w.oracle.settled()
+	w.judgeTraces()
 	w.phase = finished
 }
 

@@ -237,7 +237,7 @@ func TestEveryFlippedByteIsHealed(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	victim := 1
 	d := s.disks[victim]
-	names := slices.DeleteFunc(d.Files(), func(name string) bool { return strings.HasSuffix(name, "LOCK") || ofTheNode(name) })
+	names := slices.DeleteFunc(d.Files(), func(name string) bool { return strings.HasSuffix(name, "LOCK") || ofTheNode(name) || ofTraces(name) })
 	tried := map[string]int{}
 	for _, name := range names {
 		p, err := vfs.ReadFile(d.Mount(), name)

@@ -18,9 +18,12 @@ type actor struct {
 	session *session
 }
 
+// firstActor is the first end of the network's links that actors have.
+const firstActor = 100
+
 func (w *world) newActor(q *queue, number int) *actor {
 	return &actor{q: q, number: number, client: &client{
-		w: w, id: cmq.NodeID(100 + number), rng: newStream(w.cfg.Seed, fmt.Sprint("client ", number)), leaders: map[cmq.SetID]cmq.NodeID{},
+		w: w, id: cmq.NodeID(firstActor + number), rng: newStream(w.cfg.Seed, fmt.Sprint("client ", number)), leaders: map[cmq.SetID]cmq.NodeID{},
 	}}
 }
 

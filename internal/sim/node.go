@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
+	"github.com/opencmq/cmq/internal/trace"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -80,6 +81,7 @@ type replica struct {
 	m       *machine
 	fs      vfs.FS
 	st      *store.Store
+	traces  *trace.Index
 	disk    line
 	care    line          // of jobs of class Maintenance
 	wakeAt  time.Duration // the wake-up that is planned, by the monotonic clock
@@ -264,6 +266,7 @@ func (n *node) open(id cmq.SetID) error {
 // host begins to work with a replica.
 func (n *node) host(id cmq.SetID, st *store.Store, newcomer bool) (err error) {
 	p := &replica{node: n, set: id, fs: n.fs, st: st}
+	p.traces = p.openTraces()
 	p.m = &machine{p: p, Machine: engine.New(n.w.engineConfig(p))}
 	p.r, err = set.NewReplica(set.Config{
 		Set: id, Node: n.id, Life: uint32(n.incarnation), Machine: p.m, Store: st, Logger: n.logger(),
@@ -561,6 +564,7 @@ func (w *world) engineConfig(p *replica) engine.Config {
 			})
 		},
 		ClusterTime: true,
+		Traces:      p.traces,
 		FoldLeast:   w.knobs.foldLeast,
 		Exec:        func(call func()) bool { call(); return true },
 		Wall:        func() int64 { return n.now().Wall },

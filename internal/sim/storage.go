@@ -303,7 +303,7 @@ func (f *fault) lie() {
 }
 
 func mayLie(name string) bool {
-	return !strings.Contains(name, ".seg") && !strings.Contains(name, "hardstate") && !strings.Contains(name, "LOCK") && !ofTheNode(name)
+	return !strings.Contains(name, ".seg") && !strings.Contains(name, "hardstate") && !strings.Contains(name, "LOCK") && !ofTheNode(name) && !ofTraces(name)
 }
 
 // ofTheNode tells of the file that says whose directory it is. Damaged, it is refused until a person puts it back.
@@ -375,6 +375,6 @@ func (n *node) ill() bool {
 // files lists the files of the node's sets that accept takes.
 func (n *node) files(accept func(name string) bool) []string {
 	return slices.DeleteFunc(n.disk.Files(), func(name string) bool {
-		return strings.HasSuffix(name, "LOCK") || ofTheNode(name) || !accept(name)
+		return strings.HasSuffix(name, "LOCK") || ofTheNode(name) || ofTraces(name) || !accept(name)
 	})
 }

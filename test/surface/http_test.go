@@ -70,6 +70,7 @@ StartJob queueName=q jobType=redrive jobId=5
 StartJob queueName=q jobType=move jobId=5 targetQueueName=dead sourceQueueName=tx messagesPerSecond=9
 SetJobState queueName=q jobId=5 state=wrong
 ListJob
+TraceMessage msgId=P
 ConfirmTransaction queueName=tx msgId.1=P state=1
 ConfirmTransaction queueName=tx msgId.1=wrong state=1
 OpenSession queueName=q sessionId=8
@@ -97,6 +98,7 @@ TestSubscription topicName=tags subscriptionName=full
 ListSubscriptionByAgent agent=plant instance=7
 ReceiveSubscriptionMessage agent=plant subscriptionId=S
 DeleteSubscriptionMessage agent=plant subscriptionId=S receiptHandle=A
+DeleteSubscriptionMessage agent=plant subscriptionId=S receiptHandle=A delivered=1 answer=x
 ChangeSubscriptionMessageVisibility agent=plant subscriptionId=S receiptHandle=A visibilityTimeoutMs=1
 `
 

@@ -9,11 +9,11 @@ import (
 
 // Caller has a method for each kind of request about messages, which waits for the answer.
 type Caller struct {
-	Put func(owner, name string, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending
+	Put func(by cmq.Caller, owner, name string, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending
 }
 
 func (c Caller) ask(ctx context.Context, owner, name string, call cmq.Call) (*cmq.Reply, error) {
-	reply, err := cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return c.Put(owner, name, call, done) })
+	reply, err := cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return c.Put("", owner, name, call, done) })
 	if reply == nil {
 		reply = new(cmq.Reply)
 	}

@@ -3,6 +3,7 @@ package accesstest
 import (
 	"bytes"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/trace"
+	"github.com/opencmq/cmq/internal/vfs"
 )
 
 // Sets are the sets of a cluster. Each has one replica, which leads until Lead says otherwise.
@@ -36,9 +39,11 @@ func NewSets(c clock.Clock, plan *meta.Bootstrap, board *controller.Board, moves
 		r := newReplica(c)
 		s.data[known.ID] = &engine.Service{Loop: r, Go: func(f func()) { f() }, Machine: engine.New(engine.Config{
 			Set: known.ID, Node: Node, Logger: slog.New(slog.DiscardHandler), Messages: r.messages,
-			Go:   func(work, then func()) { work(); r.Exec(set.TimedFunc(func(int64) { then() })) },
-			Exec: func(call func()) bool { call(); return true }, // bodies are read on the loop, too
-			Read: func(done func(error)) { done(nil) },
+			Go:      func(work, then func()) { work(); r.Exec(set.TimedFunc(func(int64) { then() })) },
+			Exec:    func(call func()) bool { call(); return true },                                                // bodies are read on the loop, too
+			Traces:  trace.Open(trace.Config{FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), Dir: "traces"}), // without images nothing is saved
+			Holders: func() func(uint64) []cmq.NodeID { return func(uint64) []cmq.NodeID { return []cmq.NodeID{Node} } },
+			Read:    func(done func(error)) { done(nil) },
 			OnDead: func(shard, topic cmq.ShardID) {
 				if moves != nil {
 					moves(known.ID, shard, topic)

@@ -44,6 +44,7 @@ var managementActions = [access.ActionEnd]func(*call, context.Context) error{
 	access.ListDeadLetterSourceQueues:  (*call).listDeadLetterSourceQueues,
 	access.UnbindDeadLetterQueue:       onQueue((*access.Backend).UnbindDeadLetter),
 	access.QueryQueueRoute:             (*call).queryQueueRoute,
+	access.TraceMessage:                (*call).traceMessage,
 	access.ListJob:                     (*call).listJob,
 	access.ListQueueLoad:               (*call).listQueueLoad,
 	access.GetQueueHistory:             (*call).getQueueHistory,

@@ -21,7 +21,26 @@ func (c *call) agent() (string, error) { return c.name("agent", cmq.ErrParameter
 
 // supplied asks whether the agent is allowed the action on the subscription with this id; 0: on all that name it.
 func (c *call) supplied(agent string, id cmq.SubscriptionID) (access.Target, error) {
-	return c.backend().AuthorizeAgent(&c.by, c.action, agent, id)
+	by, err := c.reporter()
+	if err != nil {
+		return access.Target{}, err
+	}
+	return c.backend().AuthorizeAgent(by, c.action, agent, id)
+}
+
+// reporter is the caller, with how a try has ended if the request says that.
+func (c *call) reporter() (*access.Caller, error) {
+	if c.action != access.DeleteSubscriptionMessage && c.action != access.ChangeSubscriptionMessageVisibility {
+		return &c.by, nil
+	}
+	taken, err := c.boolean("delivered")
+	if err != nil || taken == nil {
+		return &c.by, err
+	}
+	answer, err := c.find("answer")
+	by := c.by
+	by.Pushed = &cmq.PushResult{Taken: *taken, Answer: cmq.Reason(string(beginning(answer, cmq.MaxPushAnswer)))}
+	return &by, err
 }
 
 // listSubscriptionByAgent gives an agent everything it needs to deliver, the secrets of signatures included: they are the

@@ -21,7 +21,7 @@ type pending func()
 
 func (p pending) Cancel() { p() }
 
-func (s silent) Start(_, _ string, _ cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+func (s silent) Start(_ cmq.Caller, _, _ string, _ cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	if s.started != nil {
 		close(s.started)
 	}

@@ -20,7 +20,7 @@ import (
 // instant is a backend that does nothing.
 type instant struct{ access.Unguarded }
 
-func (instant) Start(_, _ string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+func (instant) Start(_ cmq.Caller, _, _ string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	done(&cmq.Reply{IDs: make([]cmq.MsgID, len(cmq.BodiesIn(req)))}, nil)
 	return cmq.Answered{}
 }

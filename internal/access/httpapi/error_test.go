@@ -331,7 +331,7 @@ func TestPanic(t *testing.T) {
 // broken is a backend with a bug.
 type broken struct{ access.Unguarded }
 
-func (broken) Start(string, string, cmq.Call, func(*cmq.Reply, error)) cmq.Pending {
+func (broken) Start(cmq.Caller, string, string, cmq.Call, func(*cmq.Reply, error)) cmq.Pending {
 	panic("BUG: planted")
 }
 

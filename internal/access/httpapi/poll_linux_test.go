@@ -17,7 +17,7 @@ import (
 // parked is a backend whose requests wait until they are taken back.
 type parked struct{ access.Unguarded }
 
-func (parked) Start(_, _ string, _ cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+func (parked) Start(_ cmq.Caller, _, _ string, _ cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	return pending(func() { done(nil, context.Canceled) })
 }
 

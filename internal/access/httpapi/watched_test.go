@@ -13,8 +13,8 @@ type watched struct {
 	ended chan<- struct{}
 }
 
-func (w watched) Start(owner, name string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
-	pending := w.Unguarded.Start(owner, name, req, done)
+func (w watched) Start(by cmq.Caller, owner, name string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+	pending := w.Unguarded.Start(by, owner, name, req, done)
 	if req.Kind() != cmq.KindReceive {
 		return pending
 	}

@@ -216,7 +216,7 @@ func (s *silent) Cancel() {
 	s.cancelled++
 }
 
-func (s *silent) Start(_, _ string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+func (s *silent) Start(_ cmq.Caller, _, _ string, req cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch call := req.(type) {

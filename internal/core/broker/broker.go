@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
 	"github.com/opencmq/cmq/internal/mutant"
@@ -40,6 +41,7 @@ type Broker struct {
 	held    int64                         // prepared messages in all shards; follows from shards
 	meters  meters
 	batch   *command.Batch // being applied
+	caller  cmq.Caller     // of the operation being applied
 
 	warm   [warmShards]cmq.ShardID // shards that keep memory to be faster; 0: none
 	warmed int                     // place of the next one
@@ -130,6 +132,7 @@ func (b *Broker) applyBackwards(batch command.Batch, out *Output) error {
 func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error {
 	out.Results = append(out.Results, Result{Kind: op.Number(), Shard: op.Shard})
 	r := &out.Results[len(out.Results)-1]
+	b.caller = op.By
 	switch c := op.Call.(type) {
 	case *cmq.OpenShard:
 		b.open(op.Shard, c)
@@ -184,10 +187,13 @@ func (b *Broker) touch(id cmq.ShardID, s *shard, out *Output, change func()) {
 	if s.touched != b.index {
 		s.touched = b.index
 		out.Touched = append(out.Touched, id)
+		s.ReportTo(b.eventsOf(id, "", out)) // what time brings is nobody's doing
 		s.Settle(b.time)
 	}
 	held := s.HeldCount()
+	s.ReportTo(b.eventsOf(id, b.caller, out))
 	b.measure(id, s, out, change)
+	s.ReportTo(nil)
 	if hasDead := s.Dead() > 0; hasDead != hadDead {
 		b.list(id, hasDead)
 	}
@@ -287,7 +293,7 @@ func (b *Broker) send(s *shard, op *command.Op, c *cmq.Send, r *Result, out *Out
 		s.Answer(c.Session, queue.Sent{Index: b.index, Slot: op.First, N: op.N})
 	}
 	r.FirstSlot, r.N = op.First, op.N
-	out.place(op.Shard, lane, seq, op.First, op.N)
+	b.put(event.Sent, 0, Placed{Shard: op.Shard, Lane: lane, Seq: seq, Slot: op.First, N: op.N}, out)
 }
 
 // repeated answers a send of a session that was carried out before, or of which that is not known.
@@ -343,9 +349,7 @@ func (b *Broker) decide(s *shard, id cmq.ShardID, decisions []cmq.Decision, r *R
 	for _, d := range decisions {
 		seq, bytes, err := s.Decide(d.ID, d.Commit)
 		if err == nil && d.Commit {
-			out.Placed = append(out.Placed, Placed{
-				Shard: id, Seq: seq, Index: d.ID.Index(), Slot: d.ID.Slot(), N: 1, Bytes: bytes,
-			})
+			b.put(event.Committed, 0, Placed{Shard: id, Seq: seq, Index: d.ID.Index(), Slot: d.ID.Slot(), N: 1, Bytes: bytes}, out)
 		}
 		out.errors = append(out.errors, err)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // arrival says how far the dead messages of another shard have arrived here.
@@ -57,7 +58,7 @@ func (b *Broker) transfer(s *shard, op *command.Op, c *cmq.Transfer, r *Result, 
 		return
 	}
 	r.FirstSlot, r.N = op.First+uint16(lo), hi-lo
-	out.place(op.Shard, 0, s.Arrive(r.N), r.FirstSlot, r.N)
+	b.put(event.Arrived, c.From, Placed{Shard: op.Shard, Seq: s.Arrive(r.N), Slot: r.FirstSlot, N: r.N}, out)
 	s.CameBack(min(r.N, c.Returned))
 }
 
@@ -69,7 +70,7 @@ func (b *Broker) spread(shares []cmq.Share, first uint16, r *Result, out *Output
 		share := &shares[i]
 		next, err := uint64(0), cmq.ErrQueueNotExist
 		if s := b.shards[share.Shard]; s != nil {
-			b.touch(share.Shard, s, out, func() { next, err = s.takeShare(share, first, out) })
+			b.touch(share.Shard, s, out, func() { next, err = b.takeShare(s, share, first, out) })
 		}
 		out.errors, out.numbers = append(out.errors, err), append(out.numbers, next)
 	}
@@ -79,7 +80,7 @@ func (b *Broker) spread(shares []cmq.Share, first uint16, r *Result, out *Output
 
 // takeShare stores what a share has for the shard and gives the number wanted next. Messages that lie in consecutive slots are
 // placed together.
-func (s *shard) takeShare(share *cmq.Share, first uint16, out *Output) (next uint64, err *cmq.Error) {
+func (b *Broker) takeShare(s *shard, share *cmq.Share, first uint16, out *Output) (next uint64, err *cmq.Error) {
 	lo, hi, next, err := s.accept(share.From, share.Base, share.Number, len(share.Places), s.Room)
 	if err != nil {
 		return next, err
@@ -90,7 +91,7 @@ func (s *shard) takeShare(share *cmq.Share, first uint16, out *Output) (next uin
 		for n < len(places) && places[n] == places[n-1]+1 {
 			n++
 		}
-		out.place(share.Shard, 0, seq, first+places[0], n)
+		b.put(event.Arrived, share.From, Placed{Shard: share.Shard, Seq: seq, Slot: first + places[0], N: n}, out)
 		seq, places = seq+uint64(n), places[n:]
 	}
 	return next, nil

@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // fold puts what is deleted of many delayed lanes into one, see queue's Fold. The messages stay where they were stored, and as old as
@@ -18,9 +19,7 @@ func (b *Broker) fold(s *shard, id cmq.ShardID, c *command.Fold, r *Result, out 
 	}
 	for i := range c.Runs {
 		at := &c.Runs[i]
-		out.Placed = append(out.Placed, Placed{
-			Shard: id, Lane: lane, Seq: seq, Index: at.Index, Slot: at.Slot, N: int(at.N), Bytes: at.Bytes, Time: at.Time,
-		})
+		b.put(event.Folded, 0, Placed{Shard: id, Lane: lane, Seq: seq, Index: at.Index, Slot: at.Slot, N: int(at.N), Bytes: at.Bytes, Time: at.Time}, out)
 		seq += uint64(at.N)
 	}
 	r.N = int(n)

@@ -382,6 +382,7 @@ func (h *history) step(ops []command.Op) {
 	h.builder.Reset(command.Header{Level: h.a.Level(), Proposer: 1, Number: h.a.Index() + 1})
 	var want []Result
 	var placed []Placed
+	before, traced := h.m.standings(), h.a.Level() >= cmq.Traces
 	h.m.begin(h.a.Index()+1, h.now)
 	for _, op := range ops {
 		first := h.builder.Add(op)
@@ -399,6 +400,10 @@ func (h *history) step(ops []command.Op) {
 	h.same("placed (-model +broker)", placed, h.out.Placed)
 	h.same("results (-replica +other)", h.out.Results, h.outB.Results)
 	h.same("placed (-replica +other)", h.out.Placed, h.outB.Placed)
+	h.same("events (-replica +other)", h.out.Events(), h.outB.Events())
+	if traced {
+		h.compareEvents(before)
+	}
 	for i, r := range h.out.Results {
 		switch ops[i].Call.(type) {
 		case *cmq.OpenSession:

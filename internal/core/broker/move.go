@@ -1,6 +1,9 @@
 package broker
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/event"
+)
 
 // move brings messages from the head of an outbox to a queue of the same set. The queue refers to where they were stored
 // first, which their ids say, so nothing is written a second time; and because both shards are at hand the outbox forgets
@@ -18,6 +21,7 @@ func (b *Broker) move(s *shard, id cmq.ShardID, c *cmq.Move, r *Result, out *Out
 	}
 	b.touch(c.From, from, out, func() {
 		if r.Number = b.adopt(s, from, id, c, r, out); r.Number > c.Number {
+			from.ReportTo(b.eventsOf(c.From, b.caller, out)) // the last events were those of the queue
 			from.Forget(r.Number)
 		}
 	})
@@ -40,9 +44,7 @@ func (b *Broker) adopt(s, from *shard, to cmq.ShardID, c *cmq.Move, r *Result, o
 			}
 			return number
 		}
-		out.Placed = append(out.Placed, Placed{
-			Shard: to, Seq: s.Arrive(1), Index: id.Index(), Slot: id.Slot(), N: 1, Bytes: c.Sizes[i],
-		})
+		b.put(event.Arrived, c.From, Placed{Shard: to, Seq: s.Arrive(1), Index: id.Index(), Slot: id.Slot(), N: 1, Bytes: c.Sizes[i]}, out)
 		r.N++
 	}
 	return c.Number + uint64(len(c.IDs))

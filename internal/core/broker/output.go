@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
 )
@@ -54,6 +55,7 @@ type Output struct {
 	// Dropped lists the shards that ceased to exist.
 	Dropped []cmq.ShardID
 
+	events     event.List
 	deliveries []Delivery   // backs Results[i].Deliveries
 	errors     []*cmq.Error // backs Results[i].Errors
 	queries    []cmq.Query  // backs Results[i].Queries
@@ -61,13 +63,10 @@ type Output struct {
 }
 
 func (o *Output) reset() {
-	o.Results, o.Placed = o.Results[:0], o.Placed[:0]
+	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }
 
-func (o *Output) place(shard cmq.ShardID, lane int64, seq uint64, slot uint16, n int) {
-	if n > 0 {
-		o.Placed = append(o.Placed, Placed{Shard: shard, Lane: lane, Seq: seq, Slot: slot, N: n})
-	}
-}
+// Events are what happened to messages, in order; none below level Traces.
+func (o *Output) Events() []event.Event { return o.events.Events }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/topic"
 	"github.com/opencmq/cmq/internal/mutant"
 )
@@ -137,11 +138,11 @@ func groups(t subscriptions, list [][]byte) []map[string]string {
 
 func (b *Broker) place(s share, out *Output) {
 	b.touch(s.id, s.shard, out, func() {
-		place := s.shard.Publish
+		how, place := event.Published, s.shard.Publish
 		if s.shard.forwards() {
-			place = s.shard.Forward
+			how, place = event.Forwarded, s.shard.Forward
 		}
-		out.place(s.id, 0, place(s.n), s.first, s.n)
+		b.put(how, 0, Placed{Shard: s.id, Seq: place(s.n), Slot: s.first, N: s.n}, out)
 	})
 }
 

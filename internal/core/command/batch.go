@@ -63,14 +63,14 @@ type Batch struct {
 	ops    []byte
 	table  []byte
 	bodies []byte
-	calls  *calls
+	reader *Reader
 }
 
-// calls has one call of each kind, as far as they were read.
-type calls [len(kinds)]cmq.Call
-
 // Reader parses batches, one after the other, and reuses the memory of their operations.
-type Reader struct{ calls calls }
+type Reader struct {
+	calls   [len(kinds)]cmq.Call // one of each kind, as far as they were read
+	callers []cmq.Caller         // by their numbers
+}
 
 // Parse is Reader.Parse for one batch.
 func Parse(data []byte) (Batch, error) { return new(Reader).Parse(data) }
@@ -81,7 +81,7 @@ func (r *Reader) Parse(data []byte) (Batch, error) {
 	if err != nil {
 		return Batch{}, err
 	}
-	b.calls = &r.calls
+	b.reader = r
 	if codec.Checksum(data[headerSize:headerSize+len(b.ops)+len(b.table)]) != binary.LittleEndian.Uint32(data[44:]) {
 		return Batch{}, fmt.Errorf("%w: checksum of the operations", ErrDamaged)
 	}
@@ -156,12 +156,13 @@ func (b *Batch) check() error {
 }
 
 // Ops walks the operations of the batch in order.
-func (b *Batch) Ops() Ops { return Ops{f: codec.FormOf(b.ops), calls: b.calls} }
+func (b *Batch) Ops() Ops { return Ops{f: codec.FormOf(b.ops), reader: b.reader} }
 
 // Ops is a walk over the operations of a batch.
 type Ops struct {
 	f       codec.Form
-	calls   *calls
+	reader  *Reader
+	callers int // that were read
 	slot    int
 	kind    byte // of the newest operation
 	unknown bool // is that
@@ -172,15 +173,19 @@ func (o *Ops) Next(op *Op) bool {
 	if o.f.Len() == 0 {
 		return false
 	}
-	if o.kind = o.f.Byte(); o.kind == 0 || int(o.kind) >= len(kinds) {
+	first := o.f.Byte()
+	if o.kind = first &^ hasCaller; o.kind == 0 || int(o.kind) >= len(kinds) {
 		o.unknown = true
 		return false
 	}
-	call := &o.calls[o.kind]
+	call := &o.reader.calls[o.kind]
 	if *call == nil {
 		*call = kinds[o.kind].new()
 	}
 	*op = Op{Call: *call, First: uint16(o.slot)}
+	if first&hasCaller != 0 {
+		op.By = o.readCaller()
+	}
 	codec.Uint(&o.f, &op.Shard)
 	op.more(&o.f, o.kind)
 	op.fields(&o.f)

@@ -11,11 +11,12 @@ import (
 // Builder collects operations for one batch and writes it. Bodies are only referred to until Finish, which
 // copies each of them once; until then their bytes must not change. A Builder is used by one goroutine.
 type Builder struct {
-	header Header
-	ops    []byte
-	count  int
-	bytes  int // of all bodies
-	bodies []sealed
+	header  Header
+	ops     []byte
+	count   int
+	bytes   int // of all bodies
+	bodies  []sealed
+	callers []cmq.Caller // by their numbers
 }
 
 // sealed is a message with its properties.
@@ -32,7 +33,7 @@ func (b *Builder) Reset(h Header) {
 	clear(b.bodies)
 	*b = Builder{
 		header: h,
-		ops:    b.ops[:0], bodies: b.bodies[:0],
+		ops:    b.ops[:0], bodies: b.bodies[:0], callers: b.callers[:0],
 	}
 }
 
@@ -68,7 +69,8 @@ func (b *Builder) Add(op Op) (first uint16) {
 		panic("BUG: operation does not fit into the batch")
 	}
 	first = uint16(len(b.bodies))
-	f := codec.Writer(append(b.ops, number))
+	f := codec.Writer(b.ops)
+	b.writeKind(&f, number, op.By)
 	codec.Uint(&f, &op.Shard)
 	op.more(&f, number)
 	op.fields(&f)

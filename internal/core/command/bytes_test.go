@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/test/golden"
 )
@@ -15,6 +17,35 @@ func TestBytes(t *testing.T) {
 			b.Reset(Header{Level: level, Proposer: 31, Number: 32})
 			b.Add(op)
 			golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+level, b.Finish(33))
+		}
+	}
+}
+
+func TestCallersAreLoggedFromTheirLevelOn(t *testing.T) {
+	var r Reader
+	for _, level := range []cmq.Level{cmq.Traces, cmq.FirstLevel} {
+		for _, callers := range []int{3, 2 * recentCallers, 1} {
+			b := NewBuilder()
+			b.Reset(Header{Level: level})
+			var want, got []cmq.Caller
+			for i := range 3 * callers {
+				by := cmq.Who{Account: "1", User: "2", Key: fmt.Sprint(callers + i%callers), Address: "::1", Node: 3}.Caller().Reporting(cmq.PushResult{Answer: "no"})
+				b.Add(Op{Call: &cmq.Clear{}, By: by})
+				b.Add(Op{Call: &cmq.Clear{}})
+				if level < cmq.Traces {
+					by = ""
+				}
+				want = append(want, by, "")
+			}
+			batch, err := r.Parse(b.Finish(33))
+			require.NoError(t, err)
+			for op, ops := (Op{}), batch.Ops(); ops.Next(&op); {
+				got = append(got, op.By)
+			}
+			require.Equal(t, want, got)
+			if callers == 3 {
+				golden.Bytes(t, "batch with callers", version+level, b.Finish(33))
+			}
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // Numbers have the variable length of encoding/binary, times are milliseconds. What is listed here is both written and read. Slots are given
 // out in the order of the operations and therefore not written:
 //
-//	operation         kind (1 byte), shard, then what fields lists
+//	operation         kind (1 byte), caller if there is one (see caller.go), shard, then what fields lists
 //	Fold              n, n × (lane - the one before, floor, tail - floor), n, n × (index - the one before, slot, n, bytes, time - the one before)
 //	messages          how many
 //

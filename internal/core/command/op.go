@@ -6,7 +6,8 @@ import "github.com/opencmq/cmq/internal/cmq"
 // the others are below.
 type Op struct {
 	Shard cmq.ShardID
-	Call  cmq.Call // one that was read has no messages, nor what belongs to them but for headers that filters read, and is good until the next one is read
+	Call  cmq.Call   // one that was read has no messages, nor what belongs to them but for headers that filters read, and is good until the next one is read
+	By    cmq.Caller // not written below level Traces
 
 	First uint16 // slot of the first message that came with it
 	N     int    // how many came, in consecutive slots

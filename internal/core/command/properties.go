@@ -125,6 +125,19 @@ func Unseal(origin uint64, stored []byte) (p Properties, body []byte) {
 	return p, r.Rest()
 }
 
+// BornAs is the id that the message in a slot has brought from another shard; 0 if it is born in this batch.
+func (b *Batch) BornAs(slot uint16) cmq.MsgID {
+	s := b.table[int(slot)*slotSize:]
+	if origin := binary.LittleEndian.Uint64(s[8:]); origin != described {
+		return cmq.MsgID(origin)
+	}
+	at, length, _ := place(s, slot, int64(len(b.bodies))) // who reads the message finds that damage
+	if r := codec.NewReader(b.bodies[at : at+length]); r.Byte()&hasID != 0 {
+		return cmq.MsgID(r.Uint64())
+	}
+	return 0
+}
+
 // propertiesOf are those of the i-th message that a call brings.
 func propertiesOf(call cmq.Call, i int) (p Properties) {
 	if headers := cmq.HeadersIn(call); len(headers) > 0 {

@@ -4,6 +4,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // Job is an order to move or delete messages of the shard, and how far it has come. The leader reads messages, chooses among them and
@@ -92,6 +93,7 @@ func (s *Shard) pick(p command.Picked) (n uint64) {
 	s.returned.within(p.Lane, p.Seq, hi, func(r run) {
 		n += r.n
 		if p.To == 0 {
+			s.report(event.Discarded, r)
 			s.removeLive(r)
 		} else {
 			s.leave(deadRun{run: r, to: p.To})
@@ -110,7 +112,9 @@ func (s *Shard) pick(p command.Picked) (n uint64) {
 	}
 	before := l.pending()
 	l.setSkip(union(l.skip(), fresh))
-	if p.To != 0 {
+	if p.To == 0 {
+		s.reportSpans(event.Discarded, l.due, fresh)
+	} else {
 		for _, f := range fresh.list {
 			l.enlist(f.lo, f.hi-f.lo)
 			s.leave(deadRun{run: run{lane: l.due, seq: f.lo, n: f.hi - f.lo}, to: p.To})
@@ -126,7 +130,7 @@ func (s *Shard) pick(p command.Picked) (n uint64) {
 // them then, and gets the state, unless that is 0 or it ended for another reason.
 func (s *Shard) TakeBack(number uint64, state cmq.JobState) (n int) {
 	s.dead.takeBack(number, func(to cmq.QueueID) bool { return to != 0 }, func(r run) {
-		s.returned.add(r)
+		s.keep(r)
 		n += int(r.n)
 	})
 	if j := s.job; j != nil && n > 0 { // there is no newer one while its messages are on their way

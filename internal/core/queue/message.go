@@ -7,6 +7,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/delay"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // Send stores n messages, hidden for wait milliseconds, in consecutive positions from seq of the lane. It
@@ -36,6 +37,8 @@ func (s *Shard) Publish(n int) (seq uint64) {
 // another queue, as dead ones do.
 func (s *Shard) Forward(n int) (seq uint64) {
 	seq = s.place(0, uint64(n))
+	defer s.ReportTo(s.events)
+	s.ReportTo(nil) // they do not die
 	s.pass(&s.main, s.main.tail)
 	return seq
 }
@@ -142,6 +145,7 @@ func (s *Shard) deliver(r run, deadline int64) Delivery {
 	s.counter++
 	f := flight{counter: s.counter, seq: r.seq, lane: r.lane, deadline: deadline, first: r.first, count: r.count + 1}
 	s.addFlight(f)
+	s.reportLock(event.Received, &f, deadline)
 	return Delivery{
 		Lane: f.lane, Seq: f.seq, Handle: cmq.NewHandle(s.ordinal, f.counter),
 		Count: int(f.count), First: f.first, Deadline: f.deadline,
@@ -163,7 +167,9 @@ func (s *Shard) Delete(h cmq.Handle) *cmq.Error {
 	if !ok {
 		return cmq.ErrHandleInvalid
 	}
-	s.removeLive(run{lane: f.lane, seq: f.seq, n: 1})
+	r := run{lane: f.lane, seq: f.seq, n: 1}
+	s.report(event.Deleted, r)
+	s.removeLive(r)
 	return nil
 }
 
@@ -177,6 +183,7 @@ func (s *Shard) Release(h cmq.Handle) *cmq.Error {
 		f.first = 0
 	}
 	r := run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}
+	s.report(event.Released, r)
 	if s.exceedsAge(s.lane(f.lane), f.seq) {
 		s.die(r)
 	} else {
@@ -195,12 +202,15 @@ func (s *Shard) ChangeVisibility(level cmq.Level, now, lock int64, h cmq.Handle)
 			return cmq.ErrHandleInvalid
 		}
 		s.flights.move(s.counterOf(h), until(now, lock))
+		f := s.flights.get(s.counterOf(h))
+		s.reportLock(event.LockChanged, f, f.deadline)
 		return nil
 	}
 	f, ok := s.take(h)
 	if !ok {
 		return cmq.ErrHandleInvalid
 	}
+	s.reportLock(event.LockEnded, &f, now)
 	if lock < 0 && level >= cmq.DiesAtOnce && s.hasDeadLetterQueue() {
 		s.remember(f)
 		s.die(run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first})
@@ -252,6 +262,7 @@ func (s *Shard) take(h cmq.Handle) (flight, bool) {
 
 // Clear ends every message, also those that could be rewound and those that are not decided.
 func (s *Shard) Clear() {
+	s.events.Add(event.Event{Kind: event.Cleared})
 	t := s.main.tail
 	s.main = lane{low: t, floor: t, age: t, cursor: t, tail: t}
 	s.delayed, s.flights, s.returned, s.prepared = nil, nil, returned{}, nil
@@ -289,6 +300,7 @@ func (s *Shard) Forget(number uint64) {
 		}
 	}
 	for _, r := range arrived {
+		s.report(event.Left, r)
 		s.removeLive(r)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/tidwall/btree"
 )
 
@@ -118,6 +119,7 @@ func (s *Shard) Prepare(now int64, id cmq.MsgID, bytes []uint32, interval int64,
 	case s.full(len(bytes)):
 		return cmq.ErrHeapFull
 	}
+	s.events.Add(event.Event{Kind: event.Prepared, Lane: PreparedLane, Seq: uint64(id), N: uint64(len(bytes)), ID: id})
 	for i, n := range bytes {
 		if s.prepared == nil {
 			s.prepared = newPrepared()
@@ -147,9 +149,11 @@ func (s *Shard) Decide(id cmq.MsgID, commit bool) (seq uint64, bytes uint32, err
 	if s.prepared.len() == 0 {
 		s.prepared = nil
 	}
+	outcome := event.RolledBack
 	if commit {
-		seq = s.place(0, 1)
+		outcome, seq = event.Left, s.place(0, 1)
 	}
+	s.report(outcome, run{lane: PreparedLane, seq: uint64(id), n: 1})
 	return seq, h.bytes, nil
 }
 
@@ -166,6 +170,7 @@ func (s *Shard) Ask(now int64, ids []cmq.MsgID, out []cmq.Query) []cmq.Query {
 		}
 		h.next = until(now, s.interval(&h))
 		s.prepared.put(h)
+		s.events.Add(event.Event{Kind: event.Queried, Lane: PreparedLane, Seq: uint64(id), N: 1, Count: uint32(h.count)})
 		out = append(out, cmq.Query{ID: id, Count: int(h.count), Origin: h.origin})
 	}
 	return out

@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/delay"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // Shard is the state of one shard of one queue. All times are cluster time in Unix milliseconds and must
@@ -27,6 +28,7 @@ type Shard struct {
 	sessions *sessions // nil: nobody ever opened one
 	job      *Job      // the newest; nil: there was none
 
+	events  *event.List // see ReportTo
 	ordinal uint8
 	past    map[uint64]run // ended deliveries by counter; only kept by a mutant
 }
@@ -102,6 +104,7 @@ func (s *Shard) land(n int) bool {
 		if !ok {
 			return false
 		}
+		s.reportLock(event.LockEnded, &f, f.deadline)
 		s.unlock(f)
 	}
 	return true
@@ -145,7 +148,14 @@ func (s *Shard) leave(r deadRun) {
 	if s.dead == nil {
 		s.dead = &deadList{}
 	}
+	s.reportLeaving(&r)
 	s.dead.add(r)
+}
+
+// keep makes messages that were taken off the dead list receivable again.
+func (s *Shard) keep(r run) {
+	s.report(event.Kept, r)
+	s.returned.add(r)
 }
 
 // exceedsReceives reports whether the dead-letter policy ends a message after this many receives.

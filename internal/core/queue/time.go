@@ -3,6 +3,7 @@ package queue
 import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // Rewind makes the deleted messages at or behind the given positions receivable again, as if never
@@ -30,6 +31,7 @@ func (s *Shard) rewind(l *lane, to uint64) {
 	before := l.pending()
 	kept := l.skip().minus(l.skip().from(to))
 	l.setSkip(union(kept, s.used(l, to), l.purged().from(to)))
+	s.reportPending(event.Rewound, l, to, l.tail)
 	l.seek(min(l.cursor, to))
 	s.changed(l, before)
 	if s.ages() {
@@ -81,6 +83,7 @@ func (s *Shard) raiseLow(l *lane, low uint64) {
 		s.kill(l, low)
 	}
 	if l.cursor < low {
+		s.reportPending(event.Expired, l, l.cursor, low)
 		l.seek(low)
 	}
 	s.raiseFloor(l, low)
@@ -88,7 +91,10 @@ func (s *Shard) raiseLow(l *lane, low uint64) {
 
 // kill ends the live messages below low.
 func (s *Shard) kill(l *lane, low uint64) {
-	removeLive := func(r run) { l.removeLive(r.seq, r.n) }
+	expire := func(r run) {
+		s.report(event.Expired, r)
+		l.removeLive(r.seq, r.n)
+	}
 	var ended []uint64
 	s.flights.each(func(f *flight) {
 		if f.lane == l.due && f.seq < low {
@@ -97,10 +103,10 @@ func (s *Shard) kill(l *lane, low uint64) {
 	})
 	for _, counter := range ended {
 		f, _ := s.flights.remove(counter)
-		l.removeLive(f.seq, 1)
+		expire(run{lane: f.lane, seq: f.seq, n: 1})
 	}
-	s.returned.below(l.due, low, removeLive)
-	s.dead.below(l.due, low, removeLive)
+	s.returned.below(l.due, low, expire)
+	s.dead.below(l.due, low, expire)
 	l.oldest = low
 }
 
@@ -189,5 +195,5 @@ func (s *Shard) Adjust(a cmq.ShardAttributes) {
 
 // returnDead returns all dead messages to the living. What a job moves goes on.
 func (s *Shard) returnDead() {
-	s.dead.takeBack(s.dead.number(), func(to cmq.QueueID) bool { return to == 0 }, s.returned.add)
+	s.dead.takeBack(s.dead.number(), func(to cmq.QueueID) bool { return to == 0 }, s.keep)
 }

@@ -22,6 +22,7 @@ type Delivery struct {
 	Subscription *cmq.Subscription
 	Message      *cmq.Message // as the subscription's shard handed it out
 	Record       *Record      // filled in by the target; nil: nobody wants to know
+	Status       int          // filled in by a target that speaks HTTP with the endpoint
 }
 
 // Tags are those the message was published with.

@@ -3,6 +3,7 @@ package push
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 func (c *courier) try(topic *cmq.Topic, t *course.Try) {
 	defer c.d.tries.Done()
 	stopKeeping := c.keep(t)
-	err := c.d.deliver(topic, t)
+	status, err := c.d.deliver(topic, t)
 	stopKeeping()
 	if c.d.ctx.Err() != nil && err != nil {
 		c.cut(topic, t, err)
@@ -23,11 +24,13 @@ func (c *courier) try(topic *cmq.Topic, t *course.Try) {
 	var o course.Outcome
 	if err == nil {
 		c.d.stats.Delivered.Add(1)
-		o.Taken = true
+		if o.Taken = true; status != 0 {
+			o.Answer = fmt.Sprint(Answered, " ", status)
+		}
 	} else {
 		c.d.stats.Failed.Add(1)
 		f := failureOf(err)
-		o.Final, o.After, o.Random = f.Final, f.After, rand.Float64()
+		o.Final, o.After, o.Answer, o.Random = f.Final, f.After, f.Public(), rand.Float64()
 	}
 	c.mu.Lock()
 	v := t.Ended(time.Now(), o)
@@ -36,15 +39,17 @@ func (c *courier) try(topic *cmq.Topic, t *course.Try) {
 	c.write(topic, t, v.Write, err)
 }
 
-// deliver brings the message to the target for the subscription's protocol.
-func (d *Dispatcher) deliver(topic *cmq.Topic, t *course.Try) error {
+// deliver brings the message to the target for the subscription's protocol, and gives the Status of the delivery.
+func (d *Dispatcher) deliver(topic *cmq.Topic, t *course.Try) (status int, err error) {
 	target, err := d.target(t.Subscription)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	d.stats.InFlight.Add(1)
 	defer d.stats.InFlight.Add(-1)
-	return target.Deliver(d.ctx, &Delivery{Request: rand.Uint64N(1 << 53), Topic: topic, Subscription: t.Subscription, Message: t.Message})
+	delivery := &Delivery{Request: rand.Uint64N(1 << 53), Topic: topic, Subscription: t.Subscription, Message: t.Message}
+	err = target.Deliver(d.ctx, delivery)
+	return delivery.Status, err
 }
 
 // target is what delivers for the subscription. One that names another agent than this is for a network that is not this

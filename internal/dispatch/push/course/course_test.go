@@ -69,7 +69,7 @@ func TestFates(t *testing.T) {
 			v := begun(t, s).try(t, later, 1, row.try).Ended(later, row.o)
 			require.Equal(t, row.fate, v.Fate)
 			*cmq.HandlesIn(row.write) = []cmq.Handle{cmq.Handle(row.try)}
-			require.Equal(t, cmq.Request{Shard: s.ID.Shard(), Call: row.write}, v.Write)
+			require.Equal(t, cmq.Request{Shard: s.ID.Shard(), Call: row.write, By: cmq.Caller("").Reporting(cmq.PushResult{Taken: v.Fate == Delivered})}, v.Write)
 			require.Equal(t, row.fate == Again, v.Wait > 0)
 		})
 	}

@@ -57,6 +57,7 @@ type Outcome struct {
 	Taken  bool          // the endpoint has taken the message
 	Final  bool          // else: no further try can succeed
 	After  time.Duration // else: it asks not to be tried again before that has passed; 0: it does not
+	Answer string        // for the trace of the message
 	Random float64       // drawn anew, at least 0 and less than 1
 }
 
@@ -82,6 +83,7 @@ type Verdict struct {
 // Ended takes the outcome, and says what is to be written down of it. The reply goes to Written.
 func (t *Try) Ended(now time.Time, o Outcome) Verdict {
 	t.verdict = t.judge(now, o)
+	t.verdict.Write.By = t.verdict.Write.By.Reporting(cmq.PushResult{Taken: o.Taken, Answer: o.Answer})
 	return t.verdict
 }
 

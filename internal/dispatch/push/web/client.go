@@ -138,6 +138,7 @@ type Request struct {
 	Header   http.Header
 	Body     []byte
 	Record   *push.Record // nil: nobody wants to know
+	Status   *int         // gets that of the answer; may be nil
 }
 
 // Do makes the request and returns nil if the answer's status is 2xx, else a *push.Failure.
@@ -162,6 +163,9 @@ func (c *Client) Do(ctx context.Context, r *Request) error {
 		io.CopyN(io.Discard, resp.Body, maxAnswer)
 	}
 	resp.Body.Close()
+	if r.Status != nil {
+		*r.Status = resp.StatusCode
+	}
 	if r.Record != nil {
 		r.Record.Status = resp.StatusCode
 	}

@@ -27,6 +27,7 @@ const userAgent = "Qcloud Notification Service Agent"
 //	x-cmq-message-id: 6942316962
 //	x-cmq-message-tag: a, b             left out if there are none
 //	x-cmq-message-headers: {"a":"b"}    left out if there are none
+//	traceparent, tracestate             if they are among these
 //	x-cmq-push-…                        if the subscription has a secret, see sign
 //	x-cmq-request-id: 2394928734
 //
@@ -54,7 +55,7 @@ func request(d *push.Delivery, now time.Time) *Request {
 	if secret := d.Subscription.Push.Secret; secret != "" {
 		sign(h, secret, now, body)
 	}
-	return &Request{Endpoint: d.Subscription.Endpoint, CA: d.Subscription.Push.CA, Header: h, Body: body, Record: d.Record}
+	return &Request{Endpoint: d.Subscription.Endpoint, CA: d.Subscription.Push.CA, Header: h, Body: body, Record: d.Record, Status: &d.Status}
 }
 
 // headers are those that every delivery has.
@@ -70,6 +71,11 @@ func headers(d *push.Delivery) http.Header {
 	}
 	if len(d.Message.Headers) > 0 {
 		h["x-cmq-message-headers"] = []string{string(d.Message.Headers)} // which is ASCII
+	}
+	if parent, state := cmq.TraceContext(d.Message.Headers); parent != "" {
+		if h["traceparent"] = []string{parent}; state != "" {
+			h["tracestate"] = []string{state}
+		}
 	}
 	return h
 }

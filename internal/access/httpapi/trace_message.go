@@ -1,0 +1,80 @@
+package httpapi
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// traceMessage tells what has happened to a message. It is an action of ours.
+func (c *call) traceMessage(ctx context.Context) error {
+	all, err := c.all()
+	if err != nil {
+		return err
+	}
+	text, err := c.required("msgId")
+	if err != nil {
+		return err
+	}
+	id, err := strconv.ParseUint(string(text), 10, 64)
+	if err != nil || id == 0 {
+		return cmq.ErrParameterRange("msgId")
+	}
+	trace, err := c.backend().Trace(ctx, all, cmq.MsgID(id))
+	if err != nil {
+		return err
+	}
+	steps, copies := []tracedStep{}, []tracedCopy{}
+	for _, s := range trace.Steps {
+		step := tracedStep{
+			Time: s.Time, Event: s.Kind, tracedPlace: placeOf(s.At), By: s.By, Count: s.Count, Until: s.Until, Reason: s.Cause, Text: s.Text, Nodes: s.Nodes,
+		}
+		if s.Kind == cmq.StepArrived {
+			step.From = placeOf(s.Other)
+		} else {
+			step.To = placeOf(s.Other)
+		}
+		steps = append(steps, step)
+	}
+	for _, p := range trace.Copies {
+		copies = append(copies, tracedCopy{placeOf(p.At), p.State, p.Until, p.By})
+	}
+	c.envelope(nil)
+	c.key("complete")
+	c.out = strconv.AppendBool(c.out, !trace.Incomplete)
+	c.key("eventList")
+	c.out = append(c.out, cmq.ASCII(cmq.Payload(steps))...)
+	c.key("stateList")
+	c.out = append(c.out, cmq.ASCII(cmq.Payload(copies))...)
+	return nil
+}
+
+type tracedPlace struct {
+	Queue        string `json:"queueName,omitempty"`
+	Topic        string `json:"topicName,omitempty"`
+	Subscription string `json:"subscriptionName,omitempty"`
+}
+
+func placeOf(p cmq.Place) tracedPlace { return tracedPlace{p.Queue, p.Topic, p.Subscription} }
+
+type tracedStep struct {
+	Time  int64        `json:"timeMs"`
+	Event cmq.StepKind `json:"event"`
+	tracedPlace
+	By     cmq.Who      `json:"by,omitzero"`
+	From   tracedPlace  `json:"from,omitzero"`
+	To     tracedPlace  `json:"to,omitzero"`
+	Count  int          `json:"count,omitempty"`
+	Until  int64        `json:"untilMs,omitempty"`
+	Reason cmq.Cause    `json:"reason,omitempty"`
+	Text   string       `json:"text,omitempty"`
+	Nodes  []cmq.NodeID `json:"nodes,omitempty"`
+}
+
+type tracedCopy struct {
+	tracedPlace
+	State cmq.State `json:"state"`
+	Until int64     `json:"untilMs,omitempty"`
+	By    cmq.Who   `json:"by,omitzero"`
+}

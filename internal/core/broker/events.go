@@ -1,0 +1,39 @@
+package broker
+
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/event"
+)
+
+// eventsOf gives the list for what a caller does to the messages of a shard; nil if that is not traced.
+func (b *Broker) eventsOf(id cmq.ShardID, by cmq.Caller, out *Output) *event.List {
+	if b.rules() < cmq.Traces || id.Internal() {
+		return nil
+	}
+	out.events.Shard, out.events.By = id, by
+	return &out.events
+}
+
+// put notes that messages have got positions, and how. from is the shard that they come from, if any.
+func (b *Broker) put(how event.Kind, from cmq.ShardID, p Placed, out *Output) {
+	if p.N == 0 {
+		return
+	}
+	out.Placed = append(out.Placed, p)
+	events := b.eventsOf(p.Shard, b.caller, out)
+	e := event.Event{Kind: how, Lane: p.Lane, Seq: p.Seq, N: uint64(p.N), ID: cmq.NewMsgID(b.set, b.index, p.Slot), Other: from}
+	switch {
+	case events == nil:
+	case p.Index != 0:
+		e.ID = cmq.NewMsgID(b.set, p.Index, p.Slot)
+		events.Add(e)
+	case how == event.Arrived: // each brings its id
+		for i := range p.N {
+			e.Seq, e.N, e.ID = p.Seq+uint64(i), 1, b.batch.BornAs(p.Slot+uint16(i))
+			events.Add(e)
+		}
+	default:
+		e.Until = p.Lane
+		events.Add(e)
+	}
+}

@@ -1,0 +1,85 @@
+// Package event is what applying an entry does to messages, as values. Queues report events, and package trace keeps them. They are no part
+// of the replicated state, but every replica gets the same ones from the same entry.
+//
+// The core knows positions, not ids. So only an event that gives messages their positions has an id, and all later ones name the position.
+package event
+
+import "github.com/opencmq/cmq/internal/cmq"
+
+// Kind says what happened. The numbers are stored in files and never reused.
+type Kind uint8
+
+// The kinds, with the fields that they have beside the position.
+const (
+	Sent      Kind = iota + 1 // ID; Until if delayed
+	Published                 // ID: to a subscription that pushes
+	Forwarded                 // ID: published to a subscription that delivers to a queue
+	Prepared                  // ID
+	Committed                 // ID
+	Arrived                   // ID, Other
+	Folded                    // ID: deleted messages get other positions
+
+	Queried // Count
+	RolledBack
+	Received    // Count, Until
+	LockChanged // Until
+	LockEnded   // Until: when
+	Released
+	Deleted
+	Discarded // by a job
+	Exhausted // Other: dead, because it was received too often
+	Outdated  // Other: dead, because it is too old
+	GivenUp   // Other, Text: dead, because its consumer says so
+	Picked    // Other: a job moves it
+	Kept      // what was to leave stays
+	Left      // it has got another position, here or elsewhere
+	Rewound   // those of the positions that were deleted can be received again
+	Expired
+	Cleared // all messages of the shard; it has no position
+
+	KindEnd // one more than the last kind
+)
+
+// Places reports whether events of the kind give messages their positions.
+func (k Kind) Places() bool { return k <= Folded }
+
+// Event is the same thing happening to N messages in consecutive positions.
+type Event struct {
+	Kind   Kind
+	Count  uint32
+	Shard  cmq.ShardID
+	Lane   int64
+	Seq, N uint64
+	ID     cmq.MsgID   // of the first message; the others follow
+	Other  cmq.ShardID // where they come from, or a shard of the queue they go to
+	Until  int64       // cluster time
+	By     cmq.Caller
+	Text   string
+}
+
+// List collects the events of one entry. A nil List ignores them.
+type List struct {
+	Events []Event
+
+	Shard cmq.ShardID // of the events that are added next
+	By    cmq.Caller  // likewise
+}
+
+// Add appends an event, or extends the last one by it.
+func (l *List) Add(e Event) {
+	if l == nil || e.N == 0 && e.Kind != Cleared {
+		return
+	}
+	e.Shard, e.By = l.Shard, l.By
+	if n := len(l.Events); n > 0 && l.Events[n-1].extendedBy(&e) {
+		l.Events[n-1].N += e.N
+		return
+	}
+	l.Events = append(l.Events, e)
+}
+
+func (e *Event) extendedBy(next *Event) bool {
+	return e.Kind == next.Kind && e.Seq+e.N == next.Seq && e.Shard == next.Shard && e.Lane == next.Lane &&
+		(!e.Kind.Places() || e.ID+cmq.MsgID(e.N) == next.ID && e.ID.Index() == next.ID.Index()) &&
+		e.Count == next.Count && e.Until == next.Until && e.Other == next.Other && e.By == next.By && e.Text == next.Text
+}

@@ -1,0 +1,132 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/datadir"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/trace"
+	"github.com/opencmq/cmq/internal/trace/otlp"
+)
+
+// A node that lacks a part of its index of traces asks the others for it:
+//
+//	question: u8 = 250, where requests of package route have their version | set | from | to
+//	answer:   see trace.Index.Export
+const traceQuestion = 0xfa
+
+// Gaps are looked for every gapsPause. Those that nobody could fill are asked for again less and less often, at least every gapsLongestPause.
+const (
+	gapsPause        = time.Second
+	gapsLongestPause = time.Minute
+)
+
+// openTraces opens the index of a replica.
+func (n *Node) openTraces(id cmq.SetID) *trace.Index {
+	return trace.Open(trace.Config{FS: n.fs, Dir: datadir.TraceDir(n.opt.DataDir, id), Logger: n.log.With("set", id), Room: n.traceRoom})
+}
+
+// removeTraces removes the index of a replica that is not there any more.
+func (n *Node) removeTraces(id cmq.SetID) {
+	if err := store.RemoveDir(n.fs, datadir.TraceDir(n.opt.DataDir, id), func() error { return nil }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		n.log.Warn("the traces of a replica that this node no longer has cannot be removed", "set", id, "error", err)
+	}
+}
+
+// traceRoom is trace.Config.Room: the replicas share what traces may take. On a full disk that is a tenth as much, since messages go first.
+func (n *Node) traceRoom() (limit int64, full bool) {
+	space, err := n.fs.Space(n.opt.DataDir)
+	if limit = n.opt.Trace.MaxBytes; limit == 0 {
+		if limit = int64(space.Total / 10); err != nil {
+			return 1 << 62, false // nothing is dropped on a guess
+		}
+	}
+	if full = set.Space(n.full.Load()) != set.SpaceOK; full {
+		limit /= 10
+	}
+	replicas := int64(0)
+	for _, h := range n.sets.all() {
+		if h.traces != nil {
+			replicas++
+		}
+	}
+	return limit / max(replicas, 1), full
+}
+
+// fillTraces closes the gaps in the index of a replica, for as long as this node has it.
+func (n *Node) fillTraces(h *hosted) {
+	for wait := gapsPause; h.ctx.Err() == nil; pause(h.ctx, wait, nil) {
+		gaps, filled := h.traces.Gaps(), false
+		for _, gap := range gaps {
+			filled = n.fillGap(h, gap) || filled
+		}
+		switch {
+		case filled:
+			wait = firstTry // a file each time: 40 MiB a second at most
+		case len(gaps) == 0:
+			wait = gapsPause
+		default:
+			wait = min(2*wait, gapsLongestPause)
+		}
+	}
+}
+
+// fillGap gets one file from the first replica that has any of the gap.
+func (n *Node) fillGap(h *hosted, gap trace.Span) bool {
+	s := n.meta.Table().Set(h.id)
+	if s == nil {
+		return false
+	}
+	for _, peer := range s.Holders() {
+		if peer == n.opt.ID {
+			continue
+		}
+		question := []byte{traceQuestion}
+		for _, number := range []uint64{uint64(h.id), gap.From, gap.To} {
+			question = binary.AppendUvarint(question, number)
+		}
+		ctx, cancel := context.WithTimeout(h.ctx, callLimit)
+		answer, err := cmq.Await(ctx, func(done func([]byte, error)) cmq.Pending { return peerCalls{n}.Start(peer, question, done, nil) })
+		cancel()
+		if err != nil {
+			continue
+		}
+		if filled, err := h.traces.Import(answer); filled {
+			return true
+		} else if err != nil {
+			n.log.Warn("traces of messages from another node cannot be kept", "set", h.id, "peer", peer, "error", err)
+		}
+	}
+	return false
+}
+
+// exportTraces is the other side of fillGap.
+func (n *Node) exportTraces(question []byte, reply func([]byte, error) bool) cmq.Pending {
+	r := codec.NewReader(question)
+	h, gap := n.sets.get(cmq.SetID(r.UpTo(uint64(cmq.MaxSetID)))), trace.Span{From: r.Uvarint(), To: r.Uvarint()}
+	return cmq.Background(func(context.Context) ([]byte, error) {
+		if r.End() != nil || h == nil || h.traces == nil || !h.execAndWait(h.traces.Seal) {
+			return nil, r.End()
+		}
+		return h.traces.Export(gap), nil
+	}, func(answer []byte, err error) { reply(answer, err) })
+}
+
+// startSpans begins to export spans, if they are wanted.
+func (n *Node) startSpans() {
+	if n.opt.Trace.Endpoint == "" {
+		return
+	}
+	n.spans = otlp.New(otlp.Config{
+		Endpoint: n.opt.Trace.Endpoint, Authorization: n.opt.Trace.Authorization,
+		Cluster: n.opt.Cluster, Node: n.opt.ID, Version: n.opt.Version, Place: n.router.Place, Logger: n.log,
+	})
+	n.wg.Go(func() { n.spans.Run(n.ctx) })
+}

@@ -1,0 +1,123 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// traceWait bounds the question to one set, so that what the others know is told before the client gives up.
+const traceWait = 5 * time.Second
+
+// Trace tells what has happened to a message in the owner's queues and subscriptions. It may have gone to any of their sets, so all are asked.
+func (r *Router) Trace(ctx context.Context, owner string, id cmq.MsgID) (*cmq.Trace, error) {
+	if err := r.sync(ctx); err != nil {
+		return nil, err
+	}
+	table := r.cfg.Meta.Table()
+	if table.Level() < cmq.Traces {
+		return nil, cmq.ErrNotYet
+	}
+	ctx, cancel := context.WithTimeout(ctx, traceWait)
+	defer cancel()
+	sets := setsOf(table, owner)
+	parts, errs := make([]cmq.Trace, len(sets)), make([]error, len(sets))
+	var wg sync.WaitGroup
+	for i, set := range sets {
+		wg.Go(func() { parts[i], errs[i] = r.readTrace(ctx, set, id) })
+	}
+	wg.Wait()
+	all := new(cmq.Trace)
+	for i, part := range parts {
+		all.Steps, all.Copies = append(all.Steps, part.Steps...), append(all.Copies, part.Copies...)
+		all.Incomplete = all.Incomplete || part.Incomplete || errs[i] != nil
+	}
+	all.Steps = inOrder(all.Steps)
+	if all.Keep(func(p *cmq.Place) bool { return resolve(table, p) == owner }); len(all.Steps) == 0 {
+		return all, errors.Join(errs...) // that there is none only all sets can say
+	}
+	return all, nil
+}
+
+func (r *Router) readTrace(ctx context.Context, set cmq.SetID, id cmq.MsgID) (cmq.Trace, error) {
+	reply, err := refused(r.Do(ctx, set, cmq.Request{Call: &cmq.ReadTrace{ID: id}}))
+	if err != nil {
+		return cmq.Trace{}, err
+	}
+	return cmq.ReadPayload[cmq.Trace](reply.Payload)
+}
+
+// setsOf lists the sets that have queues or topics of an account.
+func setsOf(table Table, owner string) (sets []cmq.SetID) {
+	for _, q := range table.Queues(owner) {
+		for _, shard := range q.Shards {
+			sets = append(sets, shard.Set)
+		}
+	}
+	for _, t := range table.Topics(owner) {
+		sets = append(sets, t.Set)
+	}
+	slices.Sort(sets)
+	return slices.Compact(sets)
+}
+
+// Place names the queue, subscription or topic that a shard is of.
+func (r *Router) Place(shard cmq.ShardID) cmq.Place {
+	p := cmq.Place{Shard: shard}
+	resolve(r.cfg.Meta.Table(), &p)
+	return p
+}
+
+// resolve gives a place its names, and tells whose it is; empty: it is deleted.
+func resolve(table Table, p *cmq.Place) (owner string) {
+	if q := table.QueueByID(p.Shard.Queue()); q != nil {
+		p.Queue = q.Name
+		return q.Owner
+	}
+	topic := cmq.TopicID(p.Shard.Queue())
+	if s := table.SubscriptionByShard(p.Shard); s != nil {
+		topic, p.Subscription = s.Topic, s.Name
+	}
+	if t := table.TopicByID(topic); t != nil {
+		p.Topic, owner = t.Name, t.Owner
+	}
+	return owner
+}
+
+// inOrder merges the steps of all shards by time. Each set has a clock of its own, so the order within a shard stays whatever the times say,
+// and a message arrives only after it has left.
+func inOrder(steps []cmq.Step) []cmq.Step {
+	var shards []cmq.ShardID
+	rest := make(map[cmq.ShardID][]cmq.Step)
+	for _, s := range steps {
+		if rest[s.At.Shard] == nil {
+			shards = append(shards, s.At.Shard)
+		}
+		rest[s.At.Shard] = append(rest[s.At.Shard], s)
+	}
+	leaving := make(map[cmq.ShardID]bool)
+	early := func(s *cmq.Step) bool {
+		return s.Kind == cmq.StepArrived && !leaving[s.Other.Shard] && len(rest[s.Other.Shard]) > 0
+	}
+	for i := range steps {
+		var next *cmq.Step
+		for _, shard := range shards {
+			if len(rest[shard]) == 0 {
+				continue
+			}
+			if s := &rest[shard][0]; next == nil || early(next) && !early(s) || early(next) == early(s) && s.Time < next.Time {
+				next = s
+			}
+		}
+		at := next.At.Shard
+		steps[i], rest[at] = *next, rest[at][1:]
+		if leaving[at] = next.Kind == cmq.StepDied || next.Kind == cmq.StepMoved; next.Kind == cmq.StepArrived {
+			leaving[next.Other.Shard] = false
+		}
+	}
+	return steps
+}

@@ -1,0 +1,110 @@
+package sim
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/datadir"
+	"github.com/opencmq/cmq/internal/trace"
+)
+
+// Each replica keeps the traces of its messages on its disk, through whatever crashes it or fills that. At the end the replicas close each
+// other's gaps, and must tell of some messages what the clients did with them.
+
+// tracesJudged is how many operations of a run are looked up.
+const tracesJudged = 12
+
+func (p *replica) openTraces() *trace.Index {
+	return trace.Open(trace.Config{
+		FS: p.fs, Dir: datadir.TraceDir(dataDir, p.set), Logger: p.node.logger(),
+		Room: func() (int64, bool) { return math.MaxInt64, p.node.size >= 0 },
+	})
+}
+
+// ofTraces tells the files of traces. Their damage is found only by who reads them, so no node could be asked to be whole in time.
+func ofTraces(name string) bool { return strings.Contains(name, ".trace") }
+
+// caller is who a client is in traces.
+func caller(id cmq.NodeID) cmq.Who { return cmq.Who{Key: fmt.Sprint("client ", id)} }
+
+// shareTraces lets the replicas of a set close each other's gaps, and gives the indexes that have none then.
+func (w *world) shareTraces(id cmq.SetID) (indexes []*trace.Index) {
+	for _, holder := range w.holders(id) {
+		x := w.node(holder).replica(id).traces
+		x.Seal()
+		indexes = append(indexes, x)
+	}
+	for more := true; more; {
+		more = false
+		for _, x := range indexes {
+			for _, other := range indexes {
+				for _, gap := range x.Gaps() {
+					if filled, _ := x.Import(other.Export(gap)); filled {
+						w.stats.hit("gaps of traces filled")
+						more = true
+					}
+				}
+			}
+		}
+	}
+	return slices.DeleteFunc(indexes, func(x *trace.Index) bool { return len(x.Gaps()) > 0 })
+}
+
+// judgeTraces looks for confirmed sends and receives in the traces of their messages.
+func (w *world) judgeTraces() {
+	indexes := make(map[cmq.SetID][]*trace.Index)
+	for _, id := range w.setIDs() {
+		indexes[id] = w.shareTraces(id)
+	}
+	var seen []sighting
+	traced, since := make(map[cmq.MsgID]bool), check.Never
+	for _, op := range w.history.Ops {
+		switch {
+		case op.Outcome != check.OK:
+		case op.Kind == check.Raise:
+			since = op.Return
+		case op.Kind == check.Receive:
+			for _, m := range op.Messages {
+				if traced[m.ID] {
+					seen = append(seen, sighting{op, m.ID, m.Count})
+				}
+			}
+		case op.Call > since && (op.Kind == check.Send || op.Kind == check.Prepare || op.Kind == check.Publish):
+			for _, id := range op.IDs {
+				if traced[id] = true; op.Kind != check.Publish {
+					seen = append(seen, sighting{op, id, 0})
+				}
+			}
+		}
+	}
+	rng := newStream(w.cfg.Seed, "traces")
+	for range min(len(seen), tracesJudged) {
+		s := pick(rng, seen)
+		if q := w.queues[slices.IndexFunc(w.queues, func(q *queue) bool { return q.name == s.op.Queue })]; q.push == nil && len(indexes[q.set]) > 0 {
+			w.judgeTrace(pick(rng, indexes[q.set]), q, s)
+		}
+	}
+}
+
+// sighting is a message that a client has sent, or received for the count-th time.
+type sighting struct {
+	op    *check.Op
+	id    cmq.MsgID
+	count int
+}
+
+func (w *world) judgeTrace(x *trace.Index, q *queue, s sighting) {
+	applied := w.node(w.holders(q.set)[0]).replica(q.set).m.Broker().Index()
+	t := x.Find(trace.Query{ID: s.id, Set: q.set, Applied: applied, Nodes: func(uint64) []cmq.NodeID { return nil }})
+	kind := map[check.Kind]cmq.StepKind{check.Send: cmq.StepSent, check.Prepare: cmq.StepPrepared, check.Receive: cmq.StepReceived}[s.op.Kind]
+	w.stats.hit("traces judged")
+	if !slices.ContainsFunc(t.Steps, func(step cmq.Step) bool {
+		return step.Kind == kind && step.At.Shard == q.shard && step.Count == s.count && step.By == caller(cmq.NodeID(firstActor+s.op.Client))
+	}) {
+		w.violation("trace", "message %d was %s in operation %d, by client %d, and its trace is %+v", s.id, kind, s.op.ID, s.op.Client, t)
+	}
+}

@@ -1,0 +1,117 @@
+package trace
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// mostBlocks bounds what is read from files for one message: about a second of work.
+const mostBlocks = 8192
+
+// Query asks for the trace of a message in one set.
+type Query struct {
+	ID  cmq.MsgID
+	Set cmq.SetID // whose index is asked
+	// Applied is the last entry that counts, and Now the time that users are shown for the moment at which it was the last.
+	Applied uint64
+	Now     int64
+	// Nodes lists those that have an entry.
+	Nodes func(index uint64) []cmq.NodeID
+}
+
+// Find tells what has happened to a message in this set, as far as it is sealed.
+func (x *Index) Find(q Query) cmq.Trace {
+	s := search{story: newStory(&q)}
+	known := uint64(0) // nothing has happened up to this entry that the story lacks
+	if q.ID.Set() == q.Set {
+		known = max(q.ID.Index(), 1) - 1
+	}
+	for _, p := range x.list() {
+		if p.To = min(p.To, q.Applied); p.To <= max(known, p.From) {
+			continue
+		}
+		if p.From > known {
+			s.missed()
+		}
+		if err := x.search(&s, p); err != nil {
+			s.missed()
+			x.recheck(p.From)
+		}
+		known = p.To
+	}
+	if known < q.Applied {
+		s.missed()
+	}
+	return s.end()
+}
+
+// search is a story that is being read from the parts of an index, in their order.
+type search struct {
+	*story
+	blocks int // that were read from files
+}
+
+// missed notes that entries are not known. That says little in a set in which the message has not been seen: all ask every set.
+func (s *search) missed() {
+	s.incomplete = s.incomplete || len(s.stays) > 0 || s.ID.Set() == s.Set
+}
+
+func (x *Index) search(s *search, p part) error {
+	switch {
+	case !p.saved():
+		return s.readBlock(p.Span, p.block)
+	case p.blank():
+		return nil
+	}
+	return x.withFile(p.From, func(f *file) error {
+		if f.last < p.To {
+			return errDamaged
+		}
+		return s.readFile(p.Span, f)
+	})
+}
+
+// readFile reads the blocks that are listed under the story's keys. Each may give the message another position, and so more keys.
+func (s *search) readFile(within Span, f *file) error {
+	var offsets []uint32
+	for looked, next := 0, uint32(0); ; offsets = offsets[1:] {
+		if looked < len(s.keys) {
+			for _, k := range s.keys[looked:] {
+				offsets = f.appendOffsets(offsets, k, next)
+			}
+			slices.Sort(offsets)
+			offsets, looked = slices.Compact(offsets), len(s.keys)
+		}
+		if len(offsets) == 0 || f.err != nil {
+			return f.err
+		}
+		if s.blocks++; s.blocks > mostBlocks {
+			s.incomplete = true
+			return nil
+		}
+		if err := s.readBlock(within, f.block(offsets[0])); err != nil {
+			return err
+		}
+		next = offsets[0] + 1
+	}
+}
+
+func (s *search) readBlock(within Span, block []byte) error {
+	return decode(block, func(r *record) {
+		if within.has(r.index) {
+			s.take(r)
+		}
+	})
+}
+
+// recheck reads a file whole that could not be searched, unless it has just expired: if it is damaged, it becomes a gap.
+func (x *Index) recheck(from uint64) {
+	x.files.Lock()
+	defer x.files.Unlock()
+	for _, p := range x.list() {
+		if p.From == from && p.saved() {
+			x.load(p)
+		}
+	}
+}
