@@ -14,7 +14,11 @@ const (
 	// long it may take to say so. How long an answer takes says nothing: a receive waits for a message.
 	quietFor    = 500 * time.Millisecond
 	proofWithin = 500 * time.Millisecond
-	// lookEvery is how often that is looked at while requests are under way.
+	// A probe queues behind the requests under way, each of which may be opening a connection. So each of them adds
+	// gracePerRequest, up to maxGrace, to the time before they are given up. New requests go elsewhere meanwhile.
+	gracePerRequest = 2 * time.Millisecond
+	maxGrace        = 2 * time.Second
+	// lookEvery is how often endpoints are looked at while requests are under way.
 	lookEvery = 100 * time.Millisecond
 )
 
@@ -145,28 +149,61 @@ func (s *endpoints) look() {
 	}
 }
 
-// prove lets an endpoint show that it is there. If it does not, and another one does, that is used from now on. If none does it may
-// be this side that is cut off, and everybody waits on.
+// prove probes an endpoint, and leaves it if it stays silent while another one answers. If none answers, this side
+// may be cut off, and the requests keep waiting.
+//
+// The probe stays open to the end. It may be late because this process is busy, and then the answer of another
+// endpoint only shows that the worst is over.
 func (s *endpoints) prove(ctx context.Context, e *endpoint) {
 	defer e.asking.Store(false)
-	if s.answers(ctx, e) {
-		return
-	}
-	for _, other := range s.after(e) {
-		if used := s.now(); other != e && s.answers(ctx, other) {
-			if used.endpoint == e {
-				s.current.CompareAndSwap(used, &choice{other})
-			}
-			e.giveUp()
-			return
+	var probe sync.WaitGroup
+	defer probe.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	began, heard := time.Now(), e.heard.Load()
+	probe.Go(func() {
+		if s.answers(ctx, e) {
+			cancel()
+		}
+	})
+	silentFor := func(d time.Duration) bool {
+		select {
+		case <-time.After(d):
+			return e.heard.Load() == heard
+		case <-ctx.Done():
+			return false
 		}
 	}
+	if !silentFor(proofWithin / 2) {
+		return
+	}
+	used, other := s.now(), s.another(ctx, e)
+	if other == nil || !silentFor(time.Since(began)) { // as long again
+		return
+	}
+	if used.endpoint == e {
+		s.current.CompareAndSwap(used, &choice{other})
+	}
+	if silentFor(min(time.Duration(e.open.Load())*gracePerRequest, maxGrace)) {
+		e.giveUp()
+	}
+}
+
+// another returns the first endpoint after e that answers in time, or nil.
+func (s *endpoints) another(ctx context.Context, e *endpoint) *endpoint {
+	for _, other := range s.after(e) {
+		limited, cancel := context.WithTimeout(ctx, proofWithin)
+		found := other != e && s.answers(limited, other)
+		cancel()
+		if found {
+			return other
+		}
+	}
+	return nil
 }
 
 // answers asks an endpoint for any answer at all: the request has no action, so nothing is done for it.
 func (s *endpoints) answers(ctx context.Context, e *endpoint) bool {
-	ctx, cancel := context.WithTimeout(ctx, proofWithin)
-	defer cancel()
 	_, err := s.c.transport.RoundTrip(ctx, e.Address, nil, nil)
 	if err == nil {
 		e.hear(s)
