@@ -218,16 +218,26 @@ func (s *Server) stop() {
 // connecting is how long nobody must have come before a server that stops closes its listener.
 const connecting = 2 * time.Millisecond
 
+const (
+	// lastLooks is how often in a row nobody must have come. An Accept whose deadline has passed does not ask the
+	// kernel, so one timeout may only mean that this goroutine had to wait for a processor.
+	lastLooks = 3
+	// lastAccepts is how many connections are accepted however long that takes.
+	lastAccepts = 32
+)
+
 // lastCall accepts those who have connected already when the server stops. The kernel would reset their connections, and who has sent a request
 // would not know what became of it.
 func (s *Server) lastCall(l net.Listener) {
 	waits, ok := l.(deadliner)
-	for ok && time.Since(s.stopped) < farewell {
+	for accepted, empty := 0, 0; ok && empty < lastLooks && (accepted < lastAccepts || time.Since(s.stopped) < farewell); {
 		waits.SetDeadline(time.Now().Add(connecting))
 		conn, err := l.Accept()
 		if err != nil {
-			return
+			empty++
+			continue
 		}
+		accepted, empty = accepted+1, 0
 		s.accept(conn)
 	}
 }

@@ -547,14 +547,18 @@ func TestGreedyClients(t *testing.T) {
 type slow struct {
 	*net.TCPListener
 	asked, awake chan struct{}
+	calls        int
 }
 
-func (l slow) Accept() (net.Conn, error) {
+func (l *slow) Accept() (net.Conn, error) {
 	select {
 	case l.asked <- struct{}{}:
 	case <-l.awake:
 	}
 	<-l.awake
+	if l.calls++; l.calls == 3 {
+		l.SetDeadline(past) // as if the goroutine had waited for a processor
+	}
 	return l.TCPListener.Accept()
 }
 
@@ -567,7 +571,7 @@ func TestConnectedWhenItStops(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener := slow{tcp.(*net.TCPListener), make(chan struct{}), make(chan struct{})}
+	listener := &slow{TCPListener: tcp.(*net.TCPListener), asked: make(chan struct{}), awake: make(chan struct{})}
 	served := make(chan error)
 	go func() { served <- server.Serve(listener) }()
 	var conns [5]net.Conn
