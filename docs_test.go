@@ -150,7 +150,7 @@ func TestPagesAreShort(t *testing.T) {
 	}
 }
 
-// designPages are ARCHITECTURE.md and every DESIGN.md.
+// designPages are ARCHITECTURE.md and the design pages of packages.
 func designPages(t *testing.T) []string {
 	return slices.DeleteFunc(pages(t), func(page string) bool {
 		return page != "ARCHITECTURE.md" && filepath.Base(page) != "DESIGN.md"
