@@ -8,7 +8,10 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io"
 	"io/fs"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -51,7 +54,7 @@ func TestCoreIsPure(t *testing.T) {
 	if err != nil || len(packages) < 5 {
 		t.Fatalf("%d packages, %v", len(packages), err)
 	}
-	imports := importer.ForCompiler(fset, "source", nil)
+	imports := importer.ForCompiler(fset, "gc", exportData(t))
 	for dir, files := range packages {
 		t.Run(dir, func(t *testing.T) {
 			info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
@@ -69,6 +72,23 @@ func TestCoreIsPure(t *testing.T) {
 			}
 		})
 	}
+}
+
+// exportData finds the compiled types of the core and its imports in the build cache. Checking the standard library
+// from source takes many times as long.
+func exportData(t *testing.T) importer.Lookup {
+	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", "./...")
+	list.Env, list.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	out, err := list.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := map[string]string{}
+	for line := range strings.Lines(string(out)) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		files[path] = file
+	}
+	return func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }
 }
 
 func TestImpureCodeIsFound(t *testing.T) {
