@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -59,10 +60,19 @@ func runDevWith(t *testing.T, change, onReady func(*devRun), args ...string) (in
 // interrupt sends this process the signal of Ctrl-C; the command under test listens to it at that time.
 func interrupt(t *testing.T) { signalSelf(t, os.Interrupt) }
 
+// signalSelf returns when the signal has been delivered. One that is still on its way would hit the next test.
 func signalSelf(t *testing.T, s os.Signal) {
+	delivered := make(chan os.Signal, 1)
+	if signal.Ignored(s) {
+		close(delivered)
+	} else {
+		signal.Notify(delivered, s)
+		defer signal.Stop(delivered)
+	}
 	self, err := os.FindProcess(os.Getpid())
 	require.NoError(t, err)
 	require.NoError(t, self.Signal(s))
+	<-delivered
 }
 
 func TestDevWritesPortsAndKeepsItsKey(t *testing.T) {
