@@ -274,11 +274,16 @@ func TestKeyExpires(t *testing.T) {
 	status, text := c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: time.Now().Add(-time.Second)}, nil, nil)
 	require.Equal(t, http.StatusBadRequest, status, text)
 	var k adminapi.Key
-	end := time.Now().Add(300 * time.Millisecond)
-	status, text = c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: end}, &k, nil)
+	var end time.Time
+	var reported *time.Time
+	for life := 300 * time.Millisecond; !time.Now().Before(end); life *= 2 { // on a busy machine it may expire before it is seen
+		end = time.Now().Add(life)
+		status, text = c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: end}, &k, nil)
+		reported = c.nodes[0].state(ctx).KeyExpires
+	}
 	require.Equal(t, http.StatusOK, status, text)
 	require.WithinDuration(t, end, k.Expires, time.Millisecond)
-	require.Equal(t, k.Expires, *c.nodes[0].state(ctx).KeyExpires)
+	require.Equal(t, &k.Expires, reported)
 	_, err = c.client(0, k).Queue("q").ReceiveWith(ctx, client.ReceiveOptions{Wait: 20 * time.Second})
 	require.ErrorIs(t, err, client.ErrKeyDisabled)
 	require.ErrorContains(t, err, "the key has expired")
