@@ -77,6 +77,7 @@ var kinds = [KindEnd]traits{
 	KindMove:      {new: empty[Move], repeatable: true},
 	KindSpread:    {new: empty[Spread], repeatable: true},
 	KindForget:    {new: empty[Forget], repeatable: true},
+	KindRaise:     {new: empty[Raise], repeatable: true},
 	KindJob:       {new: empty[Job], repeatable: true, since: MovesMessages},
 	// A handle and a decision work once, so one that comes late finds nothing; a lock that is moved late is still held by who asked.
 	KindDelete:           {new: empty[Delete], repeatable: true, once: true},
@@ -101,7 +102,6 @@ var kinds = [KindEnd]traits{
 	KindRewind:       {new: empty[Rewind]},
 	KindMeta:         {new: empty[Meta]},
 	KindTestDelivery: {new: empty[TestDelivery]},
-	KindRaise:        {new: empty[Raise]},
 }
 
 func empty[T any, P interface {

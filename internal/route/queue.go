@@ -99,7 +99,18 @@ func refused(reply *cmq.Reply, err error) (*cmq.Reply, error) {
 // tellShard lets a shard's set know what the metadata decided about the queue.
 func (r *Router) tellShard(ctx context.Context, kind cmq.Kind, q *cmq.Queue, shard cmq.Shard) error {
 	wanted := &cmq.OpenShard{Version: q.Version, Attributes: q.Attributes.ShardAttributes}
-	_, err := refused(r.Do(ctx, shard.Set, cmq.Request{Shard: shard.ID, Call: wanted.As(kind)}))
+	return r.tellSet(ctx, shard.Set, cmq.Request{Shard: shard.ID, Call: wanted.As(kind)})
+}
+
+// tellSet puts a decision of the metadata to a set, behind their level. The controller raises that too, but a client may be quicker: its first
+// messages in a new set would be refused for their headers, and have no traces.
+func (r *Router) tellSet(ctx context.Context, set cmq.SetID, req cmq.Request) error {
+	if level := r.cfg.Meta.Table().Level(); level > cmq.FirstLevel && req.Call.Kind() == cmq.KindOpenShard {
+		if _, err := refused(r.Do(ctx, set, cmq.Request{Call: &cmq.Raise{Level: level}})); err != nil {
+			return err
+		}
+	}
+	_, err := refused(r.Do(ctx, set, req))
 	return err
 }
 

@@ -25,7 +25,7 @@ func (r *Router) findSubscription(ctx context.Context, owner, topic, name string
 // subscription is deleted, which our table may not.
 func (r *Router) tellSubscription(ctx context.Context, kind cmq.Kind, t *cmq.Topic, s *cmq.Subscription) error {
 	wanted := &cmq.OpenShard{Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t)}
-	_, err := refused(r.Do(ctx, t.Set, cmq.Request{Shard: s.ID.Shard(), Call: wanted.As(kind)}))
+	err := r.tellSet(ctx, t.Set, cmq.Request{Shard: s.ID.Shard(), Call: wanted.As(kind)})
 	switch {
 	case errors.Is(err, cmq.ErrQueueNotExist):
 		return cmq.ErrSubscriptionNotExist
