@@ -60,7 +60,12 @@ func (b *Backend) QueueLoads(ctx context.Context, t Target, order cmq.LoadOrder)
 }
 
 func (b *Backend) QueueAttributes(ctx context.Context, t Target) (*cmq.Queue, cmq.ShardStatus, error) {
-	return b.at(&t).QueueAttributes(ctx, t.owner, t.name)
+	q, status, err := b.at(&t).QueueAttributes(ctx, t.owner, t.name)
+	if err == nil && t.borrowed() {
+		q = new(*q)
+		q.DeadLetterName = ""
+	}
+	return q, status, err
 }
 
 func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings cmq.QueueSettings) (*cmq.Queue, error) {
@@ -75,6 +80,9 @@ func (b *Backend) DeleteQueue(ctx context.Context, t Target) error {
 }
 
 func (b *Backend) DeadLetterSources(ctx context.Context, t Target, search string, offset, limit int) (total int, queues []*cmq.Queue, err error) {
+	if t.borrowed() {
+		return 0, nil, nil
+	}
 	return part(&t, offset, limit, func(offset, limit int) (int, []*cmq.Queue, error) {
 		return b.at(&t).DeadLetterSources(ctx, t.owner, t.name, search, offset, limit)
 	}, b.seesQueue(&t))
@@ -154,13 +162,27 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings cmq.Subscrip
 }
 
 func (b *Backend) ListSubscriptions(ctx context.Context, t Target, search string, offset, limit int) (total int, subscriptions []*cmq.Subscription, err error) {
-	return part(&t, offset, limit, func(offset, limit int) (int, []*cmq.Subscription, error) {
+	total, list, err := part(&t, offset, limit, func(offset, limit int) (int, []*cmq.Subscription, error) {
 		return b.at(&t).ListSubscriptions(ctx, t.owner, t.name, search, offset, limit)
 	}, func(s *cmq.Subscription) bool { return b.sees(&t, t.name, s.Name) })
+	for _, s := range list {
+		subscriptions = append(subscriptions, t.shown(s))
+	}
+	return total, subscriptions, err
 }
 
 func (b *Backend) SubscriptionAttributes(ctx context.Context, t Target) (subscription *cmq.Subscription, messages int64, err error) {
-	return b.at(&t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
+	subscription, messages, err = b.at(&t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
+	return t.shown(subscription), messages, err
+}
+
+// shown is a subscription of the target as the caller may see it: where another account delivers to is its own business.
+func (t *Target) shown(s *cmq.Subscription) *cmq.Subscription {
+	if s != nil && t.borrowed() {
+		s = new(*s)
+		s.Endpoint, s.Push.DeadLetterName = "", ""
+	}
+	return s
 }
 
 func (b *Backend) SetSubscriptionAttributes(ctx context.Context, t Target, settings cmq.SubscriptionSettings) error {

@@ -37,6 +37,9 @@ func (t *Target) Account() string { return t.owner }
 // Subscription is the name of the subscription, as it was asked for; empty if the target is none.
 func (t *Target) Subscription() string { return t.subscription }
 
+// borrowed reports whether the target is another account's, which shares it. Nothing else of that account may be named then.
+func (t *Target) borrowed() bool { return t.owner != t.by.Who.Account() }
+
 // Authorize asks whether the caller may do this to the queue or topic with this name, or to a subscription of the topic. Lists of all that the
 // account has have no name.
 func (g *Guard) Authorize(by *Caller, do Action, name, subscription string) (Target, *Denied) {

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
@@ -107,4 +108,44 @@ func TestEveryActionHasARight(t *testing.T) {
 	for a := CreateQueue; a < ActionEnd; a++ {
 		require.Equal(t, a == ListEndpoint, rights[a] == 0, "%s", a)
 	}
+}
+
+// lending is an account that shares one queue and one topic, which lead to things that it does not share.
+type lending struct{ unshared }
+
+func (lending) Shared(_ string, _ bool, name string) *cmq.Sharing {
+	return &cmq.Sharing{Owner: "other", Name: name, Preset: "viewer"}
+}
+
+func (lending) QueueAttributes(context.Context, string, string) (*cmq.Queue, cmq.ShardStatus, error) {
+	return &cmq.Queue{Name: "q", DeadLetterName: "private"}, cmq.ShardStatus{}, nil
+}
+
+func (lending) DeadLetterSources(context.Context, string, string, string, int, int) (int, []*cmq.Queue, error) {
+	return 1, []*cmq.Queue{{Name: "private"}}, nil
+}
+
+func (lending) SubscriptionAttributes(context.Context, string, string, string) (*cmq.Subscription, int64, error) {
+	s := &cmq.Subscription{Name: "s", Endpoint: "private"}
+	s.Push.DeadLetterName = "private"
+	return s, 0, nil
+}
+
+func (l lending) ListSubscriptions(ctx context.Context, _, _, _ string, _, _ int) (int, []*cmq.Subscription, error) {
+	s, _, err := l.SubscriptionAttributes(ctx, "", "", "")
+	return 1, []*cmq.Subscription{s}, err
+}
+
+func TestWhatIsSharedNamesNothingElseOfItsOwner(t *testing.T) {
+	b, ctx := NewBackend(lending{}), t.Context()
+	target, denied := b.Authorize(&Caller{Who: me}, GetQueueAttributes, "q", "")
+	require.Nil(t, denied)
+	q, _, _ := b.QueueAttributes(ctx, target)
+	require.Equal(t, &cmq.Queue{Name: "q"}, q)
+	total, sources, _ := b.DeadLetterSources(ctx, target, "", 0, 10)
+	require.Zero(t, total+len(sources))
+	s, _, _ := b.SubscriptionAttributes(ctx, target)
+	require.Equal(t, &cmq.Subscription{Name: "s"}, s)
+	_, list, _ := b.ListSubscriptions(ctx, target, "", 0, 10)
+	require.Equal(t, []*cmq.Subscription{s}, list)
 }

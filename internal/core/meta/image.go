@@ -19,7 +19,7 @@ import (
 //	     0     4  magic "CMQI", little endian
 //	     4     1  version: 5 at level 1, else 6
 //	     5        level and how far clocks are ahead, but in version 5
-//	              cluster, limits, table version, next id, time, sum
+//	              cluster, limits, table version, next id, from version 6 on the ranges of ids, time, sum
 //	              then each a count and that many, in ascending order of their ids:
 //	              nodes | sets | access keys | queues | topics | subscriptions | from version 6 on ledgers | graves | tasks | and from version 6 on
 //	              quotas, by node | histories of keys | seals, by node | states of nodes | members, of each set | the set that is being made, and those given up
@@ -79,7 +79,9 @@ func (t *tables) fields(f *form) {
 	small(f, &t.maxTopics)
 	small(f, &t.maxSubscriptions)
 	unsigned(f, &t.version)
-	unsigned(f, &t.nextQueue)
+	if unsigned(f, &t.nextQueue); t.level >= cmq.HasUsers {
+		t.idRangeFields(f)
+	}
 	signed(f, &t.now)
 	unsigned(f, &t.sum)
 	tree(f, "nodes", t.nodes, func(id *cmq.NodeID, n **cmq.Node) {
@@ -225,7 +227,7 @@ func grave(f *form, g *Grave) {
 
 // admit checks the queue by itself and puts it into the indexes.
 func (f *form) admit(t *tables, q *cmq.Queue) {
-	if q.ID == 0 || q.ID >= t.nextQueue || !cmq.ValidName(q.Name) || !validOwner(q.Owner) {
+	if q.ID == 0 || !t.given(q.ID) || !cmq.ValidName(q.Name) || !validOwner(q.Owner) {
 		f.fail("id or name of a queue")
 		return
 	}
@@ -245,7 +247,7 @@ func (f *form) admit(t *tables, q *cmq.Queue) {
 // admitTopic checks the topic by itself and puts it into the indexes.
 func (f *form) admitTopic(t *tables, topic *cmq.Topic) {
 	_, queue := t.queues.Get(cmq.QueueID(topic.ID))
-	if topic.ID == 0 || cmq.QueueID(topic.ID) >= t.nextQueue || queue || !cmq.ValidName(topic.Name) || !validOwner(topic.Owner) {
+	if topic.ID == 0 || !t.given(cmq.QueueID(topic.ID)) || queue || !cmq.ValidName(topic.Name) || !validOwner(topic.Owner) {
 		f.fail("id or name of a topic")
 		return
 	}
@@ -260,7 +262,7 @@ func (f *form) admitTopic(t *tables, topic *cmq.Topic) {
 func (f *form) admitSubscription(t *tables, sub *cmq.Subscription) {
 	_, queue := t.queues.Get(cmq.QueueID(sub.ID))
 	_, other := t.topics.Get(cmq.TopicID(sub.ID))
-	if sub.ID == 0 || cmq.QueueID(sub.ID) >= t.nextQueue || queue || other || !cmq.ValidName(sub.Name) {
+	if sub.ID == 0 || !t.given(cmq.QueueID(sub.ID)) || queue || other || !cmq.ValidName(sub.Name) {
 		f.fail("id or name of a subscription")
 		return
 	}

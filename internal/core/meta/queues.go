@@ -86,7 +86,7 @@ func (s *State) createQueue(c *CreateQueue) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	s.nextQueue++
+	s.useID(c.Owner)
 	s.insert(q)
 	for _, shard := range q.Shards {
 		s.tasks.Set(shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: q.Version})
@@ -112,7 +112,7 @@ func (s *State) planQueue(c *CreateQueue) (*cmq.Queue, *cmq.Error) {
 		return nil, err
 	}
 	q := &cmq.Queue{
-		ID: s.nextQueue, Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Attributes: attributes,
+		ID: s.nextID(c.Owner), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Attributes: attributes,
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
 	}
 	if q.Shards = s.place(q.ID, c.Shards); q.Shards == nil {

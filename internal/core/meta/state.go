@@ -30,7 +30,7 @@ type tables struct {
 
 	level     cmq.Level   // in force in the controller's set, and soon in the others
 	version   uint64      // grows with every change
-	nextQueue cmq.QueueID // never used so far, by a queue, topic or subscription; ids are not reused
+	nextQueue cmq.QueueID // the next id of the first account, see ids.go
 	now       int64       // latest batch time, Unix milliseconds
 	ahead     int64       // of the clocks that people see
 	sum       uint64      // of all batches and what came of them, see State.Sum
@@ -54,6 +54,7 @@ type tables struct {
 	lastAudit string                             // SHA-256 of the newest of them
 
 	rights   uint64                           // grows with every change of the following and of keys; all from cmq.HasUsers on
+	idRanges *btree.Map[cmq.QueueID, idRange] // of the other accounts, by number
 	accounts *btree.Map[string, *cmq.Account] // by number; without the first one as long as nothing is said of it
 	users    *btree.Map[string, *cmq.User]    // by number; without root users
 	policies *btree.Map[string, *cmq.Policy]  // see nameKey
@@ -90,6 +91,7 @@ func newTables() tables {
 		histories: &btree.Map[string, *KeyHistory]{},
 		seals:     &btree.Map[cmq.NodeID, []string]{},
 		states:    &btree.Map[cmq.NodeID, *NodeState]{},
+		idRanges:  &btree.Map[cmq.QueueID, idRange]{},
 		accounts:  &btree.Map[string, *cmq.Account]{},
 		users:     &btree.Map[string, *cmq.User]{},
 		policies:  &btree.Map[string, *cmq.Policy]{},
@@ -123,6 +125,7 @@ func (t *tables) snapshot() tables {
 	c.histories = t.histories.Copy()
 	c.seals = t.seals.Copy()
 	c.states = t.states.Copy()
+	c.idRanges = t.idRanges.Copy()
 	c.accounts = t.accounts.Copy()
 	c.users = t.users.Copy()
 	c.policies = t.policies.Copy()

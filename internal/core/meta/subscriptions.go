@@ -75,7 +75,7 @@ func (s *State) subscribe(c *Subscribe) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	s.nextQueue++
+	s.useID(topic.Owner)
 	s.addSubscription(topic, sub)
 	s.tasks.Set(sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
 	s.changed()
@@ -97,7 +97,7 @@ func (s *State) planSubscription(topic *cmq.Topic, c *Subscribe) (*cmq.Subscript
 		return nil, cmq.ErrEndpointFormat
 	}
 	return s.changeSubscription(topic, &cmq.Subscription{
-		ID: cmq.SubscriptionID(s.nextQueue), Topic: topic.ID, Name: c.Name, Owner: topic.Owner,
+		ID: cmq.SubscriptionID(s.nextID(topic.Owner)), Topic: topic.ID, Name: c.Name, Owner: topic.Owner,
 		Protocol: *c.Settings.Protocol, Strategy: cmq.ExponentialRetry, Format: c.Settings.Protocol.DefaultFormat(),
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
 	}, &c.Settings)

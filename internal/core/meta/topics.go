@@ -36,7 +36,7 @@ func (s *State) createTopic(c *CreateTopic) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	s.nextQueue++
+	s.useID(c.Owner)
 	s.addTopic(topic)
 	s.changed()
 	return Result{Topic: topic}
@@ -57,12 +57,13 @@ func (s *State) planTopic(c *CreateTopic) (*cmq.Topic, *cmq.Error) {
 	if err := checkTopicSettings(&c.Settings); err != nil {
 		return nil, err
 	}
-	place := s.place(s.nextQueue, 1)
+	id := s.nextID(c.Owner)
+	place := s.place(id, 1)
 	if place == nil {
 		return nil, cmq.ErrInternal
 	}
 	topic := &cmq.Topic{
-		ID: cmq.TopicID(s.nextQueue), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Set: place[0].Set, Filter: cmq.FilterTags,
+		ID: cmq.TopicID(id), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Set: place[0].Set, Filter: cmq.FilterTags,
 		MaxMsgSize: cmq.DefaultQueueAttributes().MaxMsgSize, MsgRetention: cmq.DefaultTopicRetention,
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
 	}
