@@ -56,8 +56,8 @@ dead-code: ## fail if there is a function that nobody calls, tests included
 	@found=$$($(GO) tool -modfile=tools/go.mod deadcode -test ./...) || exit 1; \
 	if grep -v 'func: Example' <<< "$$found"; then echo "make: nobody calls these"; exit 1; fi
 
-# These tests run in one goroutine, where the race detector finds nothing and takes six times as long. BESIDE are the exceptions: a test that
-# starts goroutines belongs there.
+# These tests and the root package's run in one goroutine, where the race detector finds nothing and takes six times as long. BESIDE are the
+# exceptions: a test that starts goroutines belongs there.
 SERIAL := internal/core/broker internal/set internal/sim internal/store internal/store/archive internal/store/msgindex internal/store/segment
 BESIDE := (TestSnapshotIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChecksFilesInTheBackground|TestStoppingLeaderAsksAnother|TestCrashAtEveryWrite|TestDeadFileThatIsReadStaysWhole)
 
@@ -67,9 +67,9 @@ WAITING := internal/node test/e2e test/upgrade test/compat
 
 race: ## all tests with the race detector where there can be a race, the end-to-end tests among them
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) \
-		$(WAITING:%=./%) $$($(GO) list ./... | grep -v $(SERIAL:%=-e '/%$$'))
+		$(WAITING:%=./%) $$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$'))
 	CGO_ENABLED=1 $(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%)
-	$(GO) test -vet=off $(SERIAL:%=./%)
+	$(GO) test -vet=off . $(SERIAL:%=./%)
 
 e2e: ## only the end-to-end tests, with real processes
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -count=1 -v -timeout 15m ./test/e2e

@@ -158,10 +158,16 @@ type source struct {
 
 func (s *source) dir() string { return path.Dir(s.name) }
 
+// parsed keeps the results of sources, by root: parsing is most of these tests' time.
+var parsed = map[string][]source{}
+
 // sources parses all Go files below root, without data and what has a module of its own: tools, and the comparison with other queues.
 func sources(t *testing.T, root string) []source {
 	t.Helper()
-	var all []source
+	all, known := parsed[root]
+	if known {
+		return all
+	}
 	err := filepath.WalkDir(root, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -187,6 +193,7 @@ func sources(t *testing.T, root string) []source {
 		return err
 	})
 	require.NoError(t, err)
+	parsed[root] = all
 	return all
 }
 
