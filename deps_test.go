@@ -77,19 +77,24 @@ var mayImport = map[string][]string{
 	"internal/dispatch/push/retry":  {"internal/cmq"},
 	"internal/agent":                {"internal/cmq", "internal/dispatch/push", "internal/dispatch/push/guard", "internal/dispatch/push/web", "client"},
 	"internal/access":               {"internal/cmq", "internal/auth", "internal/clock", "internal/policy", "internal/quota"},
-	"internal/access/accesstest":    {"internal/cmq", "internal/access", "internal/auth", "internal/clock", "internal/policy", "internal/controller", "internal/core/...", "internal/dispatch", "internal/dispatch/transfer", "internal/engine", "internal/route", "internal/set", "internal/store", "internal/trace", "internal/vfs"},
+	"internal/access/accesstest":    {"internal/cmq", "internal/access", "internal/auth", "internal/clock", "internal/policy", "internal/controller", "internal/core/...", "internal/dispatch", "internal/dispatch/transfer", "internal/engine", "internal/route", "internal/set", "internal/store", "internal/trace", "internal/vfs", "internal/history", "internal/monitor"},
 	"internal/access/adminapi":      {"internal/cmq"},
 	"internal/access/http1":         {},
 	"internal/access/httpapi":       {"internal/cmq", "internal/access", "internal/access/http1", "internal/auth", "internal/clock", "internal/policy", "internal/quota"},
 	"internal/access/tcpapi":        {"internal/cmq", "internal/access", "internal/access/tlsconn", "internal/auth", "internal/clock", "internal/quota"},
 	"internal/access/tlsconn":       {},
 	"internal/access/tcpapi/tcppb":  {}, // for tests
-	"internal/console":              {"internal/cmq", "internal/access", "internal/access/adminapi", "internal/access/http1", "internal/auth", "internal/quota"},
+	"internal/console":              {"internal/cmq", "internal/access", "internal/access/adminapi", "internal/access/http1", "internal/auth", "internal/quota", "internal/core/topic", "internal/doctor"},
 
 	"internal/datadir":             {"internal/cmq", "internal/vfs"},
 	"internal/founding":            {"internal/cmq", "internal/datadir", "internal/mutant"},
 	"internal/inspect":             {"internal/cmq", "internal/datadir", "internal/core/...", "internal/engine", "internal/store/...", "internal/vfs"},
 	"internal/inspect/inspecttest": {"internal/cmq", "internal/datadir", "internal/core/...", "internal/engine", "internal/store/...", "internal/vfs"},
+
+	"internal/history":      {"internal/cmq", "internal/codec", "internal/vfs"},
+	"internal/alarm":        {"internal/cmq", "internal/history"},
+	"internal/alarm/notify": {"internal/cmq", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/web"},
+	"internal/monitor":      {"internal/cmq", "internal/clock", "internal/codec", "internal/core/meta", "internal/history", "internal/alarm/..."},
 
 	"internal/doctor": {"internal/cmq", "internal/datadir", "internal/inspect", "internal/access/adminapi", "internal/store/segment", "internal/vfs"},
 
@@ -144,7 +149,7 @@ var maySkip = []string{"test/faults/privilege.go"}
 
 // pure says which packages are functions of their input: what they would need for anything else is not imported.
 func pure(dir string) bool {
-	return strings.HasPrefix(dir, "internal/core/") || dir == "internal/dispatch/push/course" || dir == "internal/set/fetch"
+	return strings.HasPrefix(dir, "internal/core/") || dir == "internal/dispatch/push/course" || dir == "internal/set/fetch" || dir == "internal/alarm"
 }
 
 var impure = []string{"os", "net", "syscall", "sync", "sync/atomic", "math/rand", "math/rand/v2", "crypto/rand", "log", "log/slog", "context", "io/fs", "golang.org/x/sys/unix"}

@@ -17,12 +17,13 @@ import (
 
 // clusterView is what cmq cluster status shows.
 type clusterView struct {
-	Cluster  string           `json:"cluster"`
-	Nodes    []nodeStatus     `json:"nodes"`
-	Sets     []setStatus      `json:"sets"`
-	Changing []adminapi.Move  `json:"changing"` // replicas that move
-	Planned  []adminapi.Move  `json:"planned"`  // and those that follow
-	Findings []doctor.Finding `json:"findings"` // what is wrong, and what to do
+	Cluster  string            `json:"cluster"`
+	Nodes    []nodeStatus      `json:"nodes"`
+	Sets     []setStatus       `json:"sets"`
+	Changing []adminapi.Move   `json:"changing"` // replicas that move
+	Planned  []adminapi.Move   `json:"planned"`  // and those that follow
+	Findings []doctor.Finding  `json:"findings"` // what is wrong, and what to do
+	Alarms   []adminapi.Firing `json:"alarms,omitempty"`
 }
 
 // nodeStatus is a node of the cluster.
@@ -54,9 +55,9 @@ func (a *app) clusterStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "show the whole cluster: nodes, data, disks, what is wrong and what to do", Args: exactly(),
 		Long: "Shows for each node how it is, how many sets it leads and has replicas of, the room on its disk, and whether it speaks TLS with the\n" +
-			"others (peer.tls); then which replicas move, what is wrong, and what to do. A set is a part of the cluster's queues.\n\n" +
+			"others (peer.tls); then which replicas move, active alarms, what is wrong, and what to do. A set is a part of the cluster's queues.\n\n" +
 			"Any node can be asked, and asks the others; their admin addresses need not be reached from here. One of release 0.1.0 is asked at its\n" +
-			"own. Exit codes: 0 all is well, 1 something is wrong, 2 not all could be asked.",
+			"own. Exit codes: 0 all is well, 1 something is wrong, 2 not all could be asked. Alarms do not change them.",
 	}
 	o := &operator{app: a}
 	a.adminFlag(cmd, &o.admin)
@@ -104,12 +105,15 @@ func (a *app) clusterStatusCommand() *cobra.Command {
 
 func overview(l *doctor.Look) *clusterView {
 	v := &clusterView{Cluster: l.Cluster, Nodes: []nodeStatus{}, Sets: []setStatus{}, Changing: []adminapi.Move{}, Planned: []adminapi.Move{}, Findings: l.Findings}
-	sets := map[cmq.SetID]setStatus{}
+	sets, newest := map[cmq.SetID]setStatus{}, uint64(0)
 	for i := range l.Nodes {
 		n := &l.Nodes[i]
 		v.Nodes = append(v.Nodes, statusOf(n))
 		if n.State == nil {
 			continue
+		}
+		if n.State.Metadata.Version > newest {
+			v.Alarms, newest = n.State.Firing, n.State.Metadata.Version
 		}
 		for j := range n.State.Sets {
 			t := &n.State.Sets[j]
@@ -227,6 +231,9 @@ func (v *clusterView) print(a *app, sets bool) error {
 	}
 	if n := len(v.Planned); n > 0 {
 		fmt.Fprintf(&b, "\nsets that move after that: %d; see: cmq node status\n", n)
+	}
+	for _, f := range v.Alarms {
+		fmt.Fprintf(&b, "\nalarm %s (%s): %d firing; see: cmq alarm list\n", f.Rule, f.Severity, f.Alarms)
 	}
 	for _, f := range v.Findings {
 		fmt.Fprintf(&b, "\n%s: %s\n  %s\n  means:  %s\n  do:     %s\n", f.Level, f.Subject, f.What, f.Means, f.Do)

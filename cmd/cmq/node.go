@@ -73,6 +73,7 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		Limits:      limits,
 		KeepUsage:   c.Usage.Retention,
 		KeepAudit:   c.Audit.Retention,
+		Monitor:     node.Monitor{Interval: c.Monitor.Interval, MaxQueues: c.Monitor.MaxQueues},
 		ClockSkew:   c.Auth.ClockSkew,
 		HostAliases: c.Auth.HostAliases,
 		PushPerHost: c.Push.HostConnections,

@@ -123,6 +123,11 @@ func (a *app) showUsage(u adminapi.Usage, book *prices, accounts bool) error {
 	if a.output != "csv" {
 		return a.table(head, rows)
 	}
+	return a.csv(head, rows)
+}
+
+// csv writes a file for spreadsheets.
+func (a *app) csv(head []string, rows [][]string) error {
 	w := csv.NewWriter(a.stdout)
 	for _, row := range append([][]string{head}, rows...) {
 		for i := range row {

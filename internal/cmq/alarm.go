@@ -28,7 +28,7 @@ type AlarmRule struct {
 	Name    string  `json:"name"`
 	Scopes  []Scope `json:"scopes"`
 	Account string  `json:"account,omitempty"` // only subjects of the account with this number
-	Match   string  `json:"match,omitempty"`   // only subjects with such a name; * stands for any text
+	Match   string  `json:"match,omitempty"`   // only subjects with such a name; * stands for any text, and commas separate patterns
 	Except  string  `json:"except,omitempty"`  // but not those with such a name
 
 	Metric     Metric  `json:"metric"`

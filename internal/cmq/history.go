@@ -42,7 +42,7 @@ type Series struct {
 	Subject
 	Metric Metric `json:"metric"`
 	Values Values `json:"values"` // in the metric's unit
-	// LeftOut says that samples are missing because more queues were busy than history.max_queues allows.
+	// LeftOut says that samples are missing because more queues were busy than monitor.max_queues allows.
 	LeftOut bool `json:"leftOut,omitempty"`
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ListLoads asks a set for what its queues hold and do, all in one answer (a linearizable read). Its request has no Shard. Reply: Numbers,
+// ListLoads asks a set for what its queues and subscriptions hold and do, all in one answer (a linearizable read). Its request has no Shard. Reply: Numbers,
 // see ReadLoads.
 type ListLoads struct{}
 
@@ -21,6 +21,8 @@ type Load struct {
 	Oldest int64
 	// Lately is what went through in the last LoadSpan, and All since the node that answers began to lead.
 	Lately, All Flow
+	// Undecided counts prepared messages whose producers are no longer asked.
+	Undecided int64
 }
 
 // Flow is what has gone through a queue.
@@ -38,12 +40,13 @@ const LoadSpan = 10 * time.Second
 
 // numbers are the fields of a load in the order in which they travel. New ones go behind the others. They are an array, because thousands of
 // loads are gone through for one answer.
-func (l *Load) numbers() [16]*int64 {
+func (l *Load) numbers() [17]*int64 {
 	f, a := &l.Lately, &l.All
 	return [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
 		&f.Arrived, &f.Received, &f.Deleted, &f.Empty, &f.First, &f.Waited,
 		&a.Arrived, &a.Received, &a.Deleted, &a.Empty, &a.First, &a.Waited,
+		&l.Undecided,
 	}
 }
 
@@ -52,6 +55,7 @@ func (l *Load) Add(other *Load) {
 	l.Active += other.Active
 	l.Inactive += other.Inactive
 	l.Delayed += other.Delayed
+	l.Undecided += other.Undecided
 	l.Oldest = max(l.Oldest, other.Oldest)
 	l.Lately.Add(other.Lately)
 	l.All.Add(other.All)

@@ -32,6 +32,7 @@ type Config struct {
 	Limits   Limits   `koanf:"limits"`
 	Usage    Usage    `koanf:"usage"`
 	Audit    Audit    `koanf:"audit"`
+	Monitor  Monitor  `koanf:"monitor"`
 	Shutdown Shutdown `koanf:"shutdown"`
 
 	idAt, secretAt string
@@ -182,6 +183,12 @@ type Usage struct {
 	Retention time.Duration `koanf:"retention" doc:"For how long the cluster keeps what went through queues and topics each hour, for cmq usage. If nodes differ, the longest counts."`
 }
 
+// Monitor is about the history of metrics, and alarms.
+type Monitor struct {
+	Interval  time.Duration `koanf:"interval" doc:"How often metrics are measured and alarms evaluated: 1s, 2s, 5s or 10s. The heartbeat, the pauses between notifications and the forecast of a full disk shrink with it."`
+	MaxQueues int           `koanf:"max_queues" doc:"How many queues and subscriptions that are not idle have their history recorded at one time. Beyond it the smallest are left out; alarms and totals still cover them."`
+}
+
 // Audit is what the cluster notes of who has done what.
 type Audit struct {
 	Retention time.Duration `koanf:"retention" doc:"For how long the cluster keeps who has changed what, for cmq audit. If nodes differ, the longest counts."`
@@ -210,6 +217,7 @@ func Default() Config {
 		Limits:   Limits{QueuesPerOwner: 1000, TopicsPerOwner: 1000, SubscriptionsPerTopic: 500, RequestBytes: 4 << 20, TCPConnections: 20_000, TCPUnauthenticated: 1000, TCPAuthTimeout: 10 * time.Second, TCPIdleTimeout: time.Minute},
 		Usage:    Usage{Retention: 90 * 24 * time.Hour},
 		Audit:    Audit{Retention: 90 * 24 * time.Hour},
+		Monitor:  Monitor{Interval: 10 * time.Second, MaxQueues: 10_000},
 		Shutdown: Shutdown{Deadline: 45 * time.Second},
 	}
 }

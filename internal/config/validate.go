@@ -27,6 +27,7 @@ func (c *Config) Validate() Problems {
 	v.trace()
 	v.choices(Keys(), reflect.ValueOf(v.c).Elem())
 	v.push()
+	v.monitor()
 	return v.problems
 }
 
@@ -268,5 +269,15 @@ func (v *validator) choices(keys []Key, values reflect.Value) {
 		if len(k.oneof) > 0 && s != k.Default && !slices.Contains(k.oneof, s) {
 			v.report(k.Name, "is %q; one of %s%s", s, strings.Join(k.oneof, ", "), nearest.Hint(s, k.oneof))
 		}
+	}
+}
+
+func (v *validator) monitor() {
+	m := &v.c.Monitor
+	if !slices.Contains([]time.Duration{time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second}, m.Interval) {
+		v.report("monitor.interval", "is %v; give 1s, 2s, 5s or 10s", m.Interval)
+	}
+	if m.MaxQueues < 1 || m.MaxQueues > 1_000_000 {
+		v.report("monitor.max_queues", "is %d; give 1 to 1000000", m.MaxQueues)
 	}
 }

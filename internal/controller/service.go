@@ -387,3 +387,9 @@ func (m *Meta) ChangeRights(ctx context.Context, c meta.Command) error {
 	_, err := m.command(ctx, c)
 	return err
 }
+
+// ChangeAlarms carries out a change of alarms, their rules or channels. The level in force must have cmq.Monitors.
+func (m *Meta) ChangeAlarms(ctx context.Context, c meta.AlarmCommand) error {
+	_, err := m.command(ctx, c)
+	return err
+}

@@ -175,6 +175,9 @@ func Read(fsys vfs.FS, dir string) (Identity, error) {
 	return id, nil
 }
 
+// HistoryDir is where a node keeps the history of metrics.
+func HistoryDir(dir string) string { return filepath.Join(dir, "history") }
+
 // anySet is the name of a set's directory in dir; empty: there is none.
 func anySet(fsys vfs.FS, dir string) (string, error) {
 	names, err := fsys.ReadDir(dir)

@@ -124,7 +124,7 @@ func (m *Machine) goOnWithLoads(l *loads) {
 			return false
 		}
 		n++
-		if m.b.Subscriber(id) == nil && !id.Internal() {
+		if !id.Internal() {
 			one := m.loadOf(id, &times)
 			list = cmq.AppendLoad(list, id, &one)
 		}
@@ -162,7 +162,7 @@ func (m *Machine) loadOf(id cmq.ShardID, times *lookup) cmq.Load {
 	}
 	return cmq.Load{
 		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Oldest: max(0, m.now-t.oldest),
-		Lately: t.lately(m.now), All: t.total(),
+		Lately: t.lately(m.now), All: t.total(), Undecided: m.shard(id).undecided(),
 	}
 }
 

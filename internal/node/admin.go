@@ -38,12 +38,15 @@ func (n *Node) adminHandler() http.Handler {
 	mux.Handle("POST "+adminapi.BackupPath, n.operator(n.serveBackup))
 	mux.Handle("GET "+adminapi.AuditPath, n.operator(n.serveAudit))
 	mux.Handle("GET "+adminapi.UsagePath, n.operator(n.serveUsage))
+	mux.Handle("POST "+adminapi.HistoryPath, n.operator(n.serveHistory))
+	mux.Handle("GET "+adminapi.AlarmEventsPath, served[any, any](n, n.listAlarmEvents, nil))
 	for path, handler := range map[string]http.Handler{
 		adminapi.KeysPath:     served(n, n.listKeys, n.changeKey),
 		adminapi.AccountsPath: served(n, n.listAccounts, n.changeAccount),
 		adminapi.UsersPath:    served(n, n.listUsers, n.changeUser),
 		adminapi.PoliciesPath: served(n, n.listPolicies, n.changePolicy),
 		adminapi.SharesPath:   served(n, n.listShares, n.changeShare),
+		adminapi.AlarmsPath:   served(n, n.listAlarms, n.changeAlarms),
 	} {
 		mux.Handle("GET "+path, handler)
 		mux.Handle("POST "+path, handler)

@@ -11,7 +11,7 @@ func TestWhenADiskIsFull(t *testing.T) {
 	const gib = 1 << 30
 	start := time.Unix(1_800_000_000, 0)
 	after := func(minutes int, free func(minute int) uint64) *int64 {
-		f := new(fillRate)
+		f := &fillRate{every: time.Minute}
 		for s := range minutes * 60 {
 			f.note(start.Add(time.Duration(s)*time.Second), free(s/60))
 		}

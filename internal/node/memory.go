@@ -35,6 +35,13 @@ func readHeap() heap {
 	}
 }
 
+// memoryInUse is how many bytes the runtime has taken from the system and not given back.
+func memoryInUse() uint64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64() - samples[1].Value.Uint64()
+}
+
 // waste is what is held beyond live objects: garbage, free memory, and the gaps between objects.
 func (h heap) waste() uint64 { return h.held - min(h.live, h.held) }
 

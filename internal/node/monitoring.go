@@ -2,14 +2,112 @@ package node
 
 import (
 	"context"
+	"time"
 
+	"github.com/opencmq/cmq/internal/alarm/notify"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/datadir"
+	"github.com/opencmq/cmq/internal/dispatch/push/guard"
+	"github.com/opencmq/cmq/internal/dispatch/push/mail"
+	"github.com/opencmq/cmq/internal/dispatch/push/web"
+	"github.com/opencmq/cmq/internal/history"
+	"github.com/opencmq/cmq/internal/monitor"
 )
 
+// notifyPatience is how long a node that stops waits for notifications under way. Otherwise the next leader would repeat them.
+const notifyPatience = 5 * time.Second
+
+// monitoring is a node's history and alarms; see package monitor.
+type monitoring struct {
+	*monitor.Monitor
+	store  *history.Store
+	sender notify.Sender
+
+	stop    context.CancelFunc // ends the evaluations; nil: they have not begun
+	stopped chan struct{}      // closed when no notification is under way after that
+}
+
+func (n *Node) startMonitoring() (err error) {
+	m := &n.monitoring
+	if n.opt.Mail.Addr != "" {
+		if m.sender.Mail, err = mail.New(n.opt.Mail); err != nil {
+			return err
+		}
+	}
+	m.sender.Web = web.NewClient(guard.New(guard.Config{Allow: anywhere, Own: n.ownAddresses}), 0)
+	if m.store, err = history.Open(n.fs, datadir.HistoryDir(n.opt.DataDir), n.opt.Monitor.MaxQueues); err != nil {
+		n.log.Warn("a part of the history of metrics cannot be read", "error", err)
+	}
+	m.Monitor = monitor.New(monitor.Config{Meta: n.meta, Store: m.store, Interval: n.opt.Monitor.Interval, Clock: n.clock, Logger: n.log})
+	return nil
+}
+
+// runMonitoring needs the doors, whose connections it counts.
+func (n *Node) runMonitoring() {
+	ctx, stop := context.WithCancel(n.ctx)
+	n.monitoring.stop, n.monitoring.stopped = stop, make(chan struct{})
+	samples := make(chan *monitor.Sample, 1)
+	n.wg.Go(n.reportMetrics)
+	n.wg.Go(func() { n.watchMetrics(ctx, samples) })
+	n.wg.Go(func() { n.recordHistory(samples) })
+	n.wg.Go(n.fillHistory)
+}
+
+func (n *Node) stopMonitoring(ctx context.Context) {
+	if m := &n.monitoring; m.stop != nil {
+		m.stop()
+		pause(ctx, notifyPatience, m.stopped)
+	}
+}
+
+// eachInterval calls do a delay after each multiple of the interval, so that all nodes work in step. do gets that multiple.
+func (n *Node) eachInterval(ctx context.Context, delay time.Duration, do func(at time.Time)) {
+	for interval := n.opt.Monitor.Interval; ; {
+		now := n.clock.Now().Add(-delay)
+		at := now.Add(interval / 10).Truncate(interval).Add(interval) // not the same one again if the clock lags behind the timer
+		if pause(ctx, at.Sub(now), nil); ctx.Err() != nil {
+			return
+		}
+		do(at)
+	}
+}
+
+func (n *Node) monitors() bool {
+	return n.meta.Table().Level() >= cmq.Monitors && n.health.leftBehind() == ""
+}
+
+// watchMetrics takes a sample once the reports of an interval have had time to arrive, and acts on it.
+func (n *Node) watchMetrics(ctx context.Context, samples chan<- *monitor.Sample) {
+	notifier := monitor.Notifier{Meta: n.meta, Cluster: n.opt.Cluster, Send: n.notify, Logger: n.log}
+	n.eachInterval(ctx, n.opt.Monitor.Interval/4, func(at time.Time) {
+		if !n.monitors() || n.contact.away.Load() { // a node that is cut off would record that all the others are down
+			return
+		}
+		sample, leading := n.monitoring.Sample(at), n.board.Leading()
+		select {
+		case samples <- sample:
+		default: // a disk that hangs must not hold up alarms
+		}
+		ctx, cancel := context.WithTimeout(ctx, callLimit)
+		defer cancel()
+		if err := n.monitoring.Evaluate(ctx, sample, leading); err != nil {
+			n.log.Debug("changes of alarms are left to the next evaluation", "err", err)
+		} else if leading {
+			notifier.Tick(n.ctx)
+		}
+	})
+	close(samples)
+	notifier.Wait()
+	n.monitoring.sender.Web.Close()
+	close(n.monitoring.stopped)
+}
+
 // History implements access.Monitoring.
-func (u unguarded) History(context.Context, []cmq.Subject, cmq.HistoryQuery) (*cmq.History, error) {
-	return nil, cmq.ErrNotYet
+func (u unguarded) History(ctx context.Context, subjects []cmq.Subject, q cmq.HistoryQuery) (*cmq.History, error) {
+	return u.n.monitoring.History(ctx, subjects, q)
 }
 
 // Alarms implements access.Monitoring.
-func (u unguarded) Alarms(context.Context, string) ([]cmq.Alarm, error) { return nil, cmq.ErrNotYet }
+func (u unguarded) Alarms(ctx context.Context, owner string) ([]cmq.Alarm, error) {
+	return u.n.monitoring.Alarms(ctx, owner)
+}

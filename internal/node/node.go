@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 	"github.com/opencmq/cmq/internal/dispatch"
 	"github.com/opencmq/cmq/internal/dispatch/push"
 	"github.com/opencmq/cmq/internal/dispatch/push/web"
+	"github.com/opencmq/cmq/internal/history"
 	"github.com/opencmq/cmq/internal/quota"
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/set/transport"
@@ -72,6 +74,7 @@ type Node struct {
 	notes      access.Notes
 	absences   absences
 	usages     usages
+	monitoring monitoring
 	vault      vault
 	rights     rights
 	polls      *access.Polls
@@ -108,6 +111,7 @@ func Start(opt Options) (*Node, error) {
 		heeded: make(chan struct{}), spoke: make(chan struct{}, 1), reread: make(chan struct{}, 1),
 	}
 	n.vault.ring = opt.Secret
+	n.fill.every = fillSample * opt.Monitor.Interval
 	n.keeper = quota.NewKeeper(n.clock)
 	n.settled = sync.OnceFunc(func() { close(n.heeded) })
 	n.started = n.clock.Now()
@@ -138,6 +142,7 @@ func withDefaults(opt Options) Options {
 	if opt.Storage.FetchRate == 0 {
 		opt.Storage.FetchRate = 64 << 20
 	}
+	opt.Monitor = Monitor{cmp.Or(opt.Monitor.Interval, history.Step), cmp.Or(opt.Monitor.MaxQueues, 10_000)}
 	if opt.Key.Owner == "" {
 		opt.Key.Owner = firstOwner
 	}
@@ -189,6 +194,9 @@ func (n *Node) start() (err error) {
 	if err := n.startPush(); err != nil {
 		return err
 	}
+	if err := n.startMonitoring(); err != nil {
+		return err
+	}
 	switch {
 	case id.Member():
 		err = n.openSets()
@@ -213,6 +221,7 @@ func (n *Node) start() (err error) {
 	n.wg.Go(n.followKeys)
 	n.wg.Go(n.keepQuotas)
 	n.wg.Go(n.countBacklogs)
+	n.runMonitoring()
 	n.wg.Go(n.followCertificates)
 	return nil
 }
@@ -266,6 +275,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	n.health.drain()
 	err := n.stopDoors(ctx)
 	n.stopPush(ctx)
+	n.stopMonitoring(ctx)
 	n.cancel()
 	n.wg.Wait()
 	if n.mover != nil {

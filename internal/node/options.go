@@ -58,6 +58,7 @@ type Options struct {
 	Limits      cmq.Limits // cmq.DefaultLimits if zero
 	ClockSkew   time.Duration
 	HostAliases []string
+	Monitor     Monitor
 	KeepUsage   time.Duration // for how long it is kept what queues and topics were used; 0: it is not
 	KeepAudit   time.Duration // for how long it is kept who changed what; 0: it is not
 	Storage     Storage
@@ -76,6 +77,12 @@ type Options struct {
 	LinesDropped func() uint64
 	// Failed is told when the node cannot go on: a disk failed, or data is damaged. Nil: panic.
 	Failed func(error)
+}
+
+// Monitor is about the history of metrics, and alarms.
+type Monitor struct {
+	Interval  time.Duration // between samples; divides 10 s, which it is if zero
+	MaxQueues int           // with a history at one time; 10,000 if zero
 }
 
 // TCPDoor bounds the connections of the TCP door; what is zero is tcpapi's default.

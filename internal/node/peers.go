@@ -67,6 +67,10 @@ func (p peerHandler) Call(from cmq.NodeID, payload []byte, reply func([]byte, er
 	switch {
 	case len(payload) > 0 && payload[0] == traceQuestion:
 		return p.n.exportTraces(payload[1:], reply)
+	case len(payload) > 0 && payload[0] == metricsNews:
+		return p.n.hearMetrics(from, payload[1:], reply)
+	case len(payload) > 0 && payload[0] == historyQuestion:
+		return p.n.exportHistory(payload[1:], reply)
 	case len(payload) > 0 && payload[0] == adminQuestion:
 		return p.n.answerAdmin(payload[1:], reply)
 	case len(payload) > 0 && payload[0] == quotaNews:

@@ -71,10 +71,11 @@ func (s *queueSamples) collect(ch chan<- prometheus.Metric, queue string, l *cmq
 // out: it says nothing of the consumers.
 func (n *Node) queueLoads(table *meta.Table) (loads map[cmq.QueueID]*cmq.Load, dead int64) {
 	ofSubscriptions := make(map[cmq.QueueID]bool)
+	loads = n.askLoads()
 	for _, s := range table.AllSubscriptions() {
 		ofSubscriptions[s.Push.DeadLetter] = true
+		delete(loads, cmq.QueueID(s.ID))
 	}
-	loads = n.askLoads()
 	for id, l := range loads {
 		if l.Messages() > 0 && (ofSubscriptions[id] || len(table.Sources(id)) > 0) {
 			dead += l.Messages()
@@ -92,19 +93,11 @@ func (n *Node) askLoads() map[cmq.QueueID]*cmq.Load {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, h := range n.sets.all() {
-		if h.service == nil || h.host.Leader() != n.opt.ID {
-			continue
-		}
 		wg.Go(func() {
-			reply, err := cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending {
-				return h.service.Start(cmq.Request{Call: &cmq.ListLoads{}}, done)
-			})
-			if err != nil || reply.Err != nil {
-				return // who leads now tells
-			}
+			answer, _ := h.loads(ctx, n.opt.ID) // otherwise who leads now tells
 			mu.Lock()
 			defer mu.Unlock()
-			cmq.ReadLoads(reply.Numbers, func(id cmq.ShardID, l *cmq.Load) {
+			cmq.ReadLoads(answer, func(id cmq.ShardID, l *cmq.Load) {
 				if sum := all[id.Queue()]; sum != nil {
 					sum.Add(l)
 				} else {

@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/monitor"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -27,6 +28,7 @@ type hosted struct {
 	replicas []cmq.NodeID
 	fs       vfs.FS        // counts in written
 	written  atomic.Uint64 // bytes, since the start
+	meter    monitor.Meter // belongs to reportMetrics
 	store    *store.Store
 	replica  *set.Replica // belongs to host
 	host     *set.Host

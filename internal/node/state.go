@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"os"
-	"runtime/metrics"
+	"runtime"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -37,7 +37,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 			Version: table.Version(), Queues: table.QueueCount(), Topics: table.TopicCount(), Subscriptions: table.SubscriptionCount(),
 			Tasks: len(table.Tasks()),
 		},
-		Nodes: []adminapi.Node{}, Sets: []adminapi.Set{}, Unheeded: n.unheeded(table),
+		Nodes: []adminapi.Node{}, Sets: []adminapi.Set{}, Unheeded: n.unheeded(table), Firing: firing(table),
 	}
 	if sealing := n.sealing(table); sealing.Key != "" {
 		out.Sealing = &sealing
@@ -99,11 +99,7 @@ const (
 )
 
 func (n *Node) processState() adminapi.Process {
-	p := adminapi.Process{PID: os.Getpid(), Connections: n.door.Conns()}
-	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/sched/goroutines:goroutines"}}
-	metrics.Read(samples)
-	p.Memory = samples[0].Value.Uint64() - samples[1].Value.Uint64()
-	p.Goroutines = int(samples[2].Value.Uint64())
+	p := adminapi.Process{PID: os.Getpid(), Connections: n.door.Conns(), Memory: memoryInUse(), Goroutines: runtime.NumGoroutine()}
 	if fds, err := os.ReadDir("/proc/self/fd"); err == nil {
 		p.Descriptors = len(fds)
 	}

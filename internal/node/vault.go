@@ -31,6 +31,8 @@ type opened[T any] struct{ sealed, clear *T }
 // What secrets belong to.
 func ownerOfKey(k *cmq.AccessKey) []string { return []string{"key", k.ID, k.Owner} }
 
+func ownerOfChannel(name string) []string { return []string{"channel", name} }
+
 func ownerOfPush(owner, topic, subscription string) []string {
 	return []string{"push", owner, cmq.FoldName(topic), cmq.FoldName(subscription)}
 }
@@ -142,6 +144,9 @@ type hidden struct {
 func secrets(table *meta.Table) (list []hidden) {
 	for _, k := range table.Keys() {
 		list = append(list, hidden{meta.Reseal{Key: k.ID, Old: k.Secret}, ownerOfKey(k)})
+	}
+	for _, ch := range table.AlarmChannels() {
+		list = append(list, hidden{meta.Reseal{Channel: ch.Name, Old: ch.Secret}, ownerOfChannel(ch.Name)})
 	}
 	for _, s := range table.AllSubscriptions() {
 		if topic := table.TopicByID(s.Topic); topic != nil && s.Push.Secret != "" {

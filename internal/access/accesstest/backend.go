@@ -25,6 +25,7 @@ type Backend struct {
 	*route.Router
 	Caller
 	*Hooks
+	monitoring
 	Meta *controller.Meta
 }
 
@@ -41,6 +42,7 @@ func New(t interface{ Cleanup(func()) }, c clock.Clock, change ...func(*cmq.Limi
 	}
 	board := controller.NewBoard()
 	b.Meta = controller.NewMeta(controller.MetaConfig{Board: board, Do: do, Replica: func() bool { return true }})
+	b.monitoring = newMonitoring(b.Meta, c, log)
 	mover := dispatch.NewMover(do, b.target, board.Changed, log)
 	t.Cleanup(mover.Close)
 	jobs := dispatch.NewJobs(do, b.target, log)

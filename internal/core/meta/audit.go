@@ -1,10 +1,10 @@
 package meta
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
-	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
@@ -78,7 +78,7 @@ func (s *State) takeDown(r cmq.Audited) {
 	if s.ledger(cmq.AuditLedger) == nil {
 		return
 	}
-	r.Number, r.Previous, r.Time = s.audits.Next(), s.lastAudit, time.UnixMilli(s.now+s.ahead).UTC().Format("2006-01-02T15:04:05.000Z")
+	r.Number, r.Previous, r.Time = s.audits.Next(), s.lastAudit, s.wallTime().Format("2006-01-02T15:04:05.000Z")
 	record := cmq.Payload(&r)
 	sum := sha256.Sum256(record)
 	s.lastAudit = hex.EncodeToString(sum[:])
@@ -188,7 +188,22 @@ func audited(c Command) (action, on string) {
 		return "MakeSet", ""
 	case *DropSet:
 		return "DropSet", fmt.Sprintf("set %d", c.Set)
-	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget:
+	case *PutAlarmRule:
+		return "PutAlarmRule", "rule " + c.Rule.Name
+	case *DeleteAlarmRule:
+		return "DeleteAlarmRule", "rule " + c.Name
+	case *PutAlarmChannel:
+		return "PutAlarmChannel", "channel " + c.Channel.Name + " to " + c.Channel.Target
+	case *DeleteAlarmChannel:
+		return "DeleteAlarmChannel", "channel " + c.Name
+	case *PutSilence:
+		return "SilenceAlarms", "rule " + cmp.Or(c.Silence.Rule, "*") + " for " + cmp.Or(c.Silence.Account, "*") + "/" + cmp.Or(c.Silence.Match, "*")
+	case *DeleteSilence:
+		return "EndSilence", fmt.Sprintf("silence %d", c.ID)
+	case *AcknowledgeAlarm:
+		return "AcknowledgeAlarm", fmt.Sprintf("alarm %d", c.ID)
+	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget,
+		*UpdateAlarms, *ClaimNotification, *SettleNotification:
 		return "", ""
 	}
 	return undecided, ""

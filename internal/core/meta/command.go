@@ -11,7 +11,7 @@ import (
 // CreateTopic, SetTopic, DeleteTopic, Subscribe, SetSubscription, Unsubscribe, Done, PutKey, DeleteKey, EnableKey, UseKeys, HoldSeals,
 // Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode, RemoveNode, SetZone,
 // MakeSet, MadeSet, DropSet, ExpectNode, CreateAccount, EnableAccount, DeleteAccount, CreateUser, EnableUser, DeleteUser, GiveKey, SetGrant,
-// PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests or AuditAccount.
+// PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests, AuditAccount or an AlarmCommand.
 type Command interface {
 	kind() kind
 	fields(f *form)
@@ -157,6 +157,17 @@ const (
 	kindBy           kind = 49
 	kindNoteRequests kind = 50
 	kindAuditAccount kind = 51
+
+	kindPutAlarmRule       kind = 52
+	kindDeleteAlarmRule    kind = 53
+	kindPutAlarmChannel    kind = 54
+	kindDeleteAlarmChannel kind = 55
+	kindPutSilence         kind = 56
+	kindDeleteSilence      kind = 57
+	kindAcknowledgeAlarm   kind = 58
+	kindUpdateAlarms       kind = 59
+	kindClaimNotification  kind = 60
+	kindSettleNotification kind = 61
 )
 
 // commandVersion is the version of the encoding written. A replica that meets a newer one must stop.
@@ -210,6 +221,8 @@ func (k kind) command() Command {
 		new(CreateAccount), new(EnableAccount), new(DeleteAccount), new(CreateUser), new(EnableUser), new(DeleteUser), new(GiveKey), new(SetGrant),
 		new(PutPolicy), new(DeletePolicy), new(LimitAccount), new(PutShare), new(DropShare), new(Forget), new(By), new(NoteRequests),
 		new(AuditAccount),
+		new(PutAlarmRule), new(DeleteAlarmRule), new(PutAlarmChannel), new(DeleteAlarmChannel), new(PutSilence), new(DeleteSilence),
+		new(AcknowledgeAlarm), new(UpdateAlarms), new(ClaimNotification), new(SettleNotification),
 	} {
 		if c.kind() == k {
 			return c

@@ -23,7 +23,7 @@ import (
 //	              then each a count and that many, in ascending order of their ids:
 //	              nodes | sets | access keys | queues | topics | subscriptions | from version 6 on ledgers | graves | tasks | and from version 6 on
 //	              quotas, by node | histories of keys | seals, by node | states of nodes | members, of each set | the set that is being made, and those given up
-//	              revision of rights | accounts | users | policies | shares
+//	              revision of rights | accounts | users | policies | shares | alarm rules | channels | silences | alarms | their events
 //	   n-4     4  CRC32C of everything before it, little endian
 const (
 	imageMagic   = 0x49514d43 // "CMQI"
@@ -165,6 +165,7 @@ func (t *tables) fields(f *form) {
 		})
 		t.makingFields(f)
 		t.rightsFields(f)
+		t.alarms.fields(f)
 	}
 	if f.reads() {
 		f.checkReferences(t)
@@ -183,7 +184,7 @@ func made[T any](f *form, v **T) *T {
 }
 
 // tree is a count and that many values, whose keys ascend.
-func tree[K id, V any](f *form, what string, m *btree.Map[K, V], one func(*K, *V)) {
+func tree[K cmp.Ordered, V any](f *form, what string, m *btree.Map[K, V], one func(*K, *V)) {
 	n := uint64(m.Len())
 	if f.Writes {
 		unsigned(f, &n)

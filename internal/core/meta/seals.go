@@ -13,11 +13,12 @@ type HoldSeals struct {
 	Seals []string
 }
 
-// Reseal replaces the secret of an access key, or that of a subscription, by the same in another form. If it is not Old any more, somebody
+// Reseal replaces the secret of an access key, a subscription or an alarm channel by the same in another form. If it is not Old any more, somebody
 // has changed it meanwhile, and nothing happens.
 type Reseal struct {
-	Key          string             // id; empty: it is of a subscription
-	Subscription cmq.SubscriptionID // 0: it is of a key
+	Key          string // id; only one of these three is given
+	Subscription cmq.SubscriptionID
+	Channel      string
 	Old, New     string
 }
 
@@ -32,7 +33,7 @@ func (c *HoldSeals) fields(f *form) {
 func (c *Reseal) fields(f *form) {
 	text(f, &c.Key)
 	unsigned(f, &c.Subscription)
-	names(f, &c.Old, &c.New)
+	names(f, &c.Channel, &c.Old, &c.New)
 }
 
 func (s *State) holdSeals(c *HoldSeals) Result {
@@ -55,6 +56,12 @@ func (s *State) reseal(c *Reseal) Result {
 		key := *old
 		key.Secret = c.New
 		s.keys.Set(key.ID, &key)
+		s.changed()
+	}
+	if old := s.AlarmChannel(c.Channel); old != nil && old.Secret == c.Old {
+		ch := *old
+		ch.Secret = c.New
+		s.alarms.channels.Set(ch.Name, &ch)
 		s.changed()
 	}
 	if old, ok := s.subscriptions.Get(c.Subscription); ok && old.Push.Secret == c.Old {

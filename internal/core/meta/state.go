@@ -63,6 +63,8 @@ type tables struct {
 	topics        *btree.Map[cmq.TopicID, *cmq.Topic]
 	subscriptions *btree.Map[cmq.SubscriptionID, *cmq.Subscription]
 
+	alarms alarms
+
 	// Derived from the above, not encoded.
 	names   *btree.Map[string, cmq.QueueID]             // see nameKey
 	owned   *btree.Map[string, *btree.Set[cmq.QueueID]] // by owner; the order of ids is that of creation
@@ -81,6 +83,7 @@ func newTables() tables {
 	return tables{
 		level:     cmq.FirstLevel,
 		nextQueue: 1,
+		alarms:    newAlarms(),
 		nodes:     &btree.Map[cmq.NodeID, *cmq.Node]{},
 		sets:      &btree.Map[cmq.SetID, *cmq.Set]{},
 		queues:    &btree.Map[cmq.QueueID, *cmq.Queue]{},
@@ -115,6 +118,7 @@ func newTables() tables {
 // snapshot is a copy that later changes of t do not reach. It takes O(1).
 func (t *tables) snapshot() tables {
 	c := *t
+	c.alarms = t.alarms.snapshot()
 	c.nodes = t.nodes.Copy()
 	c.sets = t.sets.Copy()
 	c.queues = t.queues.Copy()
@@ -312,6 +316,8 @@ func (s *State) carryOut(c Command) Result {
 		return s.by(c)
 	case *NoteRequests:
 		return s.noteRequests(c)
+	case AlarmCommand:
+		return s.changeAlarms(c)
 	}
 	panic(fmt.Sprintf("BUG: command %T has no rule", c))
 }

@@ -56,7 +56,7 @@ func New(s Server) (*Target, error) {
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
 		return nil, fmt.Errorf("the SMTP server's address %q has no usable port", s.Addr)
 	}
-	from, err := address(s.From)
+	from, err := Address(s.From)
 	if err != nil {
 		return nil, fmt.Errorf("the sender of mails %q is no address", s.From)
 	}
@@ -68,7 +68,7 @@ func New(s Server) (*Target, error) {
 
 // Deliver implements push.Target. The endpoint is one address.
 func (t *Target) Deliver(ctx context.Context, d *push.Delivery) error {
-	to, err := address(d.Subscription.Endpoint)
+	to, err := Address(d.Subscription.Endpoint)
 	if err != nil {
 		return &push.Failure{Reason: push.Invalid, Err: err}
 	}
@@ -92,8 +92,25 @@ func (t *Target) Deliver(ctx context.Context, d *push.Delivery) error {
 	return nil
 }
 
-// address reads exactly one address, without a name.
-func address(s string) (string, error) {
+// Send hands in a mail of the cluster's own. A repetition has the same id, which becomes the Message-ID.
+func (t *Target) Send(ctx context.Context, to, id, subject, text string) error {
+	m := gomail.NewMsg()
+	to, err := Address(to)
+	if err = errors.Join(err, m.From(t.server.From), m.To(to)); err != nil {
+		return err
+	}
+	m.Subject(line(subject))
+	m.SetMessageIDWithValue(id + t.from[strings.LastIndexByte(t.from, '@'):])
+	m.SetGenHeader("Auto-Submitted", "auto-generated")
+	m.SetBodyString(gomail.TypeTextPlain, text)
+	if err := t.handIn(ctx, to, m); err != nil {
+		return fmt.Errorf("SMTP server %s: %w", t.server.Addr, err)
+	}
+	return nil
+}
+
+// Address reads exactly one address, without a name.
+func Address(s string) (string, error) {
 	a, err := netmail.ParseAddress(s)
 	if err != nil || a.Name != "" || strings.ContainsAny(s, "\r\n<>") {
 		return "", errors.New("the endpoint is not one e-mail address")

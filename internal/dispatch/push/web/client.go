@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -132,9 +133,10 @@ func (c *Client) forgetOldest() {
 
 // Request is what is posted.
 type Request struct {
-	Method   string // POST if empty
-	Endpoint string // URL
-	CA       string // PEM; empty: the machine's
+	Method   string    // POST if empty
+	Endpoint string    // URL
+	CA       string    // PEM; empty: the machine's
+	Response io.Writer // gets the beginning of the answer's body; may be nil
 	Header   http.Header
 	Body     []byte
 	Record   *push.Record // nil: nobody wants to know
@@ -160,7 +162,7 @@ func (c *Client) Do(ctx context.Context, r *Request) error {
 	if resp.StatusCode != http.StatusSwitchingProtocols { // then the body is the connection, which nothing would end
 		stop := time.AfterFunc(drainTime, cancel)
 		defer stop.Stop()
-		io.CopyN(io.Discard, resp.Body, maxAnswer)
+		io.CopyN(cmp.Or(r.Response, io.Discard), resp.Body, maxAnswer)
 	}
 	resp.Body.Close()
 	if r.Status != nil {

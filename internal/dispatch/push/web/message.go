@@ -53,7 +53,7 @@ func request(d *push.Delivery, now time.Time) *Request {
 		cloudEvent(h, d)
 	}
 	if secret := d.Subscription.Push.Secret; secret != "" {
-		sign(h, secret, now, body)
+		Sign(h, secret, now, body)
 	}
 	return &Request{Endpoint: d.Subscription.Endpoint, CA: d.Subscription.Push.CA, Header: h, Body: body, Record: d.Record, Status: &d.Status}
 }

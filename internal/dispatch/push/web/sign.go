@@ -17,13 +17,13 @@ const (
 	headerSignature = "x-cmq-push-signature" // "sha256=" and 64 hexadecimal digits
 )
 
-// sign adds the signature, the HMAC-SHA256 under the subscription's secret of
+// Sign adds the signature, the HMAC-SHA256 under the subscription's secret of
 //
 //	time stamp "\n" nonce "\n" body
 //
 // A receiver checks it with the time stamp and the nonce as they are in the headers and the body as it came, and refuses
 // old time stamps. client.VerifyPush does that.
-func sign(h http.Header, secret string, now time.Time, body []byte) {
+func Sign(h http.Header, secret string, now time.Time, body []byte) {
 	var nonce [16]byte
 	rand.Read(nonce[:]) // never fails
 	stamp, once := strconv.FormatInt(now.Unix(), 10), hex.EncodeToString(nonce[:])

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func (a *app) alarmCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "alarm", Short: "alarms, their rules, and where they are sent",
+		Long: "The cluster raises an alarm when a metric stays beyond the threshold of a rule. Some rules are on from the start. Add a channel\n" +
+			"to be told by webhook, mail or chat. These commands take an operator: see cmq key.",
+	}
+	cmd.AddCommand(a.alarmList(), a.alarmHistory(), a.alarmAck(), a.alarmSilence(), a.alarmSilences(), a.alarmUnsilence(), a.alarmRuleCommand(), a.alarmChannelCommand())
+	return parent(cmd)
+}
+
+func (o *operator) alarms(cmd *cobra.Command, limit int) (adminapi.Alarms, error) {
+	return get[adminapi.Alarms](o, cmd, adminapi.AlarmsPath+"?limit="+strconv.Itoa(limit), "")
+}
+
+func (o *operator) changeAlarms(cmd *cobra.Command, c *adminapi.AlarmChange) (adminapi.Alarms, error) {
+	return post[adminapi.Alarms](o, cmd, adminapi.AlarmsPath, c)
+}
+
+// alarmAction is a command that applies a change to the thing that its one argument, NAME or ID, stands for.
+func (a *app) alarmAction(verb, arg, short, done string, c *adminapi.AlarmChange) *cobra.Command {
+	cmd := &cobra.Command{Use: verb + " " + arg, Short: short, Args: exactly(arg)}
+	o := a.operatorFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if arg == "NAME" {
+			c.Name = args[0]
+		} else if c.ID, err = strconv.ParseUint(args[0], 10, 64); err != nil {
+			return usagef("%q is no ID; take the number in the first column of the list", args[0])
+		}
+		after, err := o.changeAlarms(cmd, c)
+		if err != nil {
+			return err
+		}
+		if c.Do == adminapi.DeleteRule && len(rulesNamed(&after, c.Name)) > 0 {
+			done = "reset"
+		}
+		return a.show(map[string]string{done: args[0]}, nil, [][]string{{done, args[0]}})
+	}
+	return cmd
+}
+
+func (a *app) alarmList() *cobra.Command {
+	cmd := &cobra.Command{Use: "list", Short: "list the active alarms, critical ones first", Args: exactly()}
+	o := a.operatorFlags(cmd)
+	limit := cmd.Flags().Int("limit", 100, "list at most this many")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		all, err := o.alarms(cmd, *limit)
+		if err != nil {
+			return err
+		}
+		defer a.alarmNotes(&all)
+		return a.show(all.Active, []string{"ID", "SEVERITY", "RULE", "SUBJECT", "VALUE", "SINCE", "NOTE"}, each(all.Active, func(one cmq.Alarm) []string {
+			return []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, one.Subject.String(), one.Metric.Info().Unit.Format(one.Value), moment(one.Since), alarmNote(&one)}
+		}))
+	}
+	return cmd
+}
+
+// alarmNotes says what the list does not show.
+func (a *app) alarmNotes(all *adminapi.Alarms) {
+	if all.Total > len(all.Active) {
+		fmt.Fprintf(a.stderr, "cmq: these are %d of %d; --limit shows more\n", len(all.Active), all.Total)
+	}
+	if all.LeftOut > 0 {
+		fmt.Fprintf(a.stderr, "cmq: %d more would fire, but the cluster keeps at most %d\n", all.LeftOut, cmq.MaxAlarms)
+	}
+	if !slices.ContainsFunc(all.Channels, func(ch cmq.AlarmChannel) bool { return ch.Kind != cmq.ChannelHeartbeat }) {
+		fmt.Fprintln(a.stderr, "cmq: alarms are sent nowhere yet; see: cmq alarm channel set --help")
+	}
+	for _, ch := range all.Channels {
+		if ch.Failure != "" {
+			fmt.Fprintf(a.stderr, "cmq: channel %s fails: %s\n", ch.Name, oneLine(ch.Failure, 200))
+		}
+	}
+}
+
+func alarmNote(one *cmq.Alarm) string {
+	switch {
+	case one.Comment != "":
+		return "acknowledged: " + oneLine(one.Comment, 60)
+	case !one.Acknowledged.IsZero():
+		return "acknowledged"
+	case one.Silenced:
+		return "silenced"
+	}
+	return ""
+}
+
+func (a *app) alarmHistory() *cobra.Command {
+	cmd := &cobra.Command{Use: "history", Short: "list when alarms fired and cleared, newest first", Args: exactly()}
+	o := a.operatorFlags(cmd)
+	rule, limit := cmd.Flags().String("rule", "", "only those of the rule with this `NAME`"), cmd.Flags().Int("limit", 100, "list at most this many")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		page, err := get[adminapi.AlarmEvents](o, cmd, adminapi.AlarmEventsPath+"?"+url.Values{"rule": {*rule}, "limit": {strconv.Itoa(*limit)}}.Encode(), "")
+		if err != nil {
+			return err
+		}
+		if page.More {
+			defer fmt.Fprintln(a.stderr, "cmq: there are older ones; --limit shows more")
+		}
+		return a.show(page.Events, []string{"TIME", "EVENT", "ID", "RULE", "SUBJECT", "NOTE"}, each(page.Events, func(e cmq.AlarmEvent) []string {
+			return []string{moment(e.Time), string(e.Change), fmt.Sprint(e.Alarm.ID), e.Alarm.Rule, e.Alarm.Subject.String(), alarmNote(&e.Alarm)}
+		}))
+	}
+	return cmd
+}
+
+func (a *app) alarmAck() *cobra.Command {
+	c := &adminapi.AlarmChange{Do: adminapi.Acknowledge}
+	cmd := a.alarmAction("ack", "ID", "acknowledge an alarm, so that others see it is being handled", "acknowledged", c)
+	cmd.Flags().StringVar(&c.Comment, "comment", "", "`TEXT` for the other operators")
+	return cmd
+}
+
+func (a *app) alarmSilence() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "silence", Short: "keep new alarms from being sent for a while", Args: exactly(),
+		Long: "Keeps new alarms from being sent for a while: all of them, unless flags narrow it down. They are still listed, and one that outlasts\n" +
+			"the silence is sent then.",
+	}
+	o, f, c := a.operatorFlags(cmd), cmd.Flags(), &adminapi.AlarmChange{Do: adminapi.Silence}
+	var lasts time.Duration
+	durationVar(f, &lasts, "for", time.Hour, "how long it lasts, at most 90d")
+	f.StringVar(&c.Silence.Rule, "rule", "", "only alarms of the rule with this `NAME`")
+	f.StringVar(&c.Silence.Account, "account", "", "only alarms of this `ACCOUNT`, by name or number")
+	f.StringVar(&c.Silence.Match, "match", "", "only queues, subscriptions or nodes whose name fits one of these `PATTERNS`, such as orders-*,billing")
+	f.StringVar(&c.Silence.Comment, "comment", "", "`TEXT` that says why")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		c.Silence.Until = time.Now().Add(lasts)
+		after, err := o.changeAlarms(cmd, c)
+		if err != nil {
+			return err
+		}
+		return a.showSilences(slices.DeleteFunc(after.Silences, func(s cmq.Silence) bool { return s.Until.UnixMilli() != c.Silence.Until.UnixMilli() }))
+	}
+	return cmd
+}
+
+// alarmSetup is a command that shows a part of how alarms are set up.
+func (a *app) alarmSetup(use, short string, show func(*adminapi.Alarms) error) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Args: exactly()}
+	o := a.operatorFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		all, err := o.alarms(cmd, 0)
+		if err != nil {
+			return err
+		}
+		return show(&all)
+	}
+	return cmd
+}
+
+func (a *app) alarmSilences() *cobra.Command {
+	return a.alarmSetup("silences", "list the silences in force", func(all *adminapi.Alarms) error { return a.showSilences(all.Silences) })
+}
+
+func (a *app) showSilences(list []cmq.Silence) error {
+	return a.show(list, []string{"ID", "RULE", "ACCOUNT", "MATCH", "UNTIL", "COMMENT"}, each(list, func(s cmq.Silence) []string {
+		return []string{fmt.Sprint(s.ID), cmp.Or(s.Rule, "*"), cmp.Or(s.Account, "*"), cmp.Or(s.Match, "*"), moment(s.Until), oneLine(s.Comment, 60)}
+	}))
+}
+
+func (a *app) alarmUnsilence() *cobra.Command {
+	return a.alarmAction("unsilence", "ID", "end a silence", "ended", &adminapi.AlarmChange{Do: adminapi.Unsilence})
+}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func (a *app) alarmChannelCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "channel", Short: "where alarms are sent"}
+	cmd.AddCommand(
+		a.alarmSetup("list", "list the channels, and whether they can be reached", func(all *adminapi.Alarms) error { return a.showChannels(all.Channels) }),
+		a.alarmChannelSet(),
+		a.alarmAction("test", "NAME", "send a test, and say whether it was accepted", "accepted", &adminapi.AlarmChange{Do: adminapi.TestChannel}),
+		a.alarmAction("delete", "NAME", "delete a channel", "deleted", &adminapi.AlarmChange{Do: adminapi.DeleteChannel}))
+	return parent(cmd)
+}
+
+func (a *app) showChannels(list []cmq.AlarmChannel) error {
+	return a.show(list, []string{"NAME", "KIND", "TARGET", "GETS", "LAST SENT", "FAILURE"}, each(list, func(ch cmq.AlarmChannel) []string {
+		gets := "all"
+		if ch.Kind == cmq.ChannelHeartbeat {
+			gets = "-"
+		} else if ch.CriticalOnly {
+			gets = "critical"
+		}
+		return []string{ch.Name, string(ch.Kind), ch.Target, gets, moment(ch.LastSent), cmp.Or(oneLine(ch.Failure, 200), "-")}
+	}))
+}
+
+func (a *app) alarmChannelSet() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set NAME KIND ADDRESS", Short: "add a channel, or replace one", Args: exactly("NAME", "KIND", "ADDRESS"),
+		Long: "Adds a channel, or replaces the one of that name. KIND is webhook, slack, wecom, dingtalk or lark with a URL, or mail with a mail\n" +
+			"address. The kind heartbeat gets no alarms: its URL is called every minute, so that a service outside notices a dead cluster.\n\n" +
+			"A URL often holds a token, so only its host is ever shown. Write @FILE to read the address or the secret from a file.",
+	}
+	o, c := a.operatorFlags(cmd), &adminapi.AlarmChange{Do: adminapi.PutChannel}
+	cmd.Flags().StringVar(&c.Channel.Secret, "signing-secret", "", "`SECRET` that signs requests of the kinds webhook, dingtalk and lark")
+	cmd.Flags().BoolVar(&c.Channel.CriticalOnly, "critical-only", false, "send no warnings there")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c.Channel.Name, c.Channel.Kind, c.Channel.Address = args[0], cmq.ChannelKind(args[1]), args[2]
+		for _, text := range []*string{&c.Channel.Address, &c.Channel.Secret} {
+			if file, ok := strings.CutPrefix(*text, "@"); ok {
+				data, err := readSmall(file)
+				if err != nil {
+					return usageError{err.Error()}
+				}
+				if *text = strings.TrimSpace(string(data)); *text == "" {
+					return usagef("%s is empty", file)
+				}
+			}
+		}
+		after, err := o.changeAlarms(cmd, c)
+		if err != nil {
+			return err
+		}
+		return a.showChannels(slices.DeleteFunc(after.Channels, func(ch cmq.AlarmChannel) bool { return ch.Name != args[0] }))
+	}
+	return cmd
+}

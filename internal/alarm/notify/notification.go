@@ -1,0 +1,125 @@
+// Package notify puts alarms into the formats of webhooks, mail and chat services, and sends them. What is sent when, and what happens after
+// a failure, is decided in package monitor.
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Notification is one message to one channel.
+type Notification struct {
+	ID      string // the same whenever it is sent again
+	Cluster string
+	Channel string
+	Events  []*cmq.AlarmEvent // oldest first
+	Advice  map[string]string // by rule
+	Lost    int               // events that were forgotten before the channel could be reached
+	Test    bool
+}
+
+// group is the alarms of one rule that fire, or that have cleared.
+type group struct {
+	rule     string
+	severity cmq.Severity
+	cleared  bool
+	events   []*cmq.AlarmEvent
+}
+
+// groups has what fires first, and of that the critical. Only the latest event of a rule and subject counts, so that nobody is left with a
+// state that is over.
+func (n *Notification) groups() (all []*group) {
+	type instance struct {
+		rule string
+		cmq.Subject
+	}
+	latest := map[instance]*cmq.AlarmEvent{}
+	for _, e := range n.Events {
+		latest[instance{e.Alarm.Rule, e.Alarm.Subject}] = e
+	}
+	for _, e := range n.Events {
+		if latest[instance{e.Alarm.Rule, e.Alarm.Subject}] != e {
+			continue
+		}
+		cleared := e.Change == cmq.AlarmCleared
+		i := slices.IndexFunc(all, func(g *group) bool { return g.rule == e.Alarm.Rule && g.cleared == cleared })
+		if i < 0 {
+			i, all = len(all), append(all, &group{rule: e.Alarm.Rule, severity: e.Alarm.Severity, cleared: cleared})
+		}
+		all[i].events = append(all[i].events, e)
+	}
+	slices.SortStableFunc(all, func(a, b *group) int { return cmp.Compare(a.rank(), b.rank()) })
+	return all
+}
+
+func (g *group) rank() int {
+	switch {
+	case g.cleared:
+		return 2
+	case g.severity == cmq.Critical:
+		return 0
+	}
+	return 1
+}
+
+func (g *group) heading() string {
+	text := [...]string{"CRITICAL", "WARNING", "CLEARED"}[g.rank()] + " " + g.rule
+	if len(g.events) > 1 {
+		text += fmt.Sprintf(" (%d)", len(g.events))
+	}
+	return text
+}
+
+// title is the notification in one line.
+func (n *Notification) title() string {
+	prefix, groups := "[cmq "+n.Cluster+"] ", n.groups()
+	switch {
+	case n.Test:
+		return prefix + "Test of channel " + n.Channel
+	case len(groups) == 0:
+		return prefix + "Alarms were missed"
+	case len(groups) > 1:
+		return fmt.Sprintf("%s%s and %d more", prefix, groups[0].heading(), len(groups)-1)
+	case len(groups[0].events) == 1:
+		return prefix + groups[0].heading() + ": " + groups[0].events[0].Alarm.Subject.String()
+	}
+	return prefix + groups[0].heading()
+}
+
+// text is the notification for people. It names at most perRule subjects of a rule and has at most size bytes.
+func (n *Notification) text(perRule, size int) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "cmq cluster %s\n", n.Cluster)
+	if n.Test {
+		return b.String() + "\nThis is a test of channel " + n.Channel + ". Alarms will arrive here."
+	}
+	if n.Lost > 0 {
+		fmt.Fprintf(&b, "\n%d older events were dropped before they could be sent. See cmq alarm list.\n", n.Lost)
+	}
+	for _, g := range n.groups() {
+		fmt.Fprintf(&b, "\n%s\n", g.heading())
+		for _, e := range g.events[:min(perRule, len(g.events))] {
+			if a := &e.Alarm; g.cleared {
+				fmt.Fprintf(&b, "- %s, after %s (alarm %d)\n", a.Subject, cmq.UnitSeconds.Format(e.Time.Sub(a.Since).Seconds()), a.ID)
+			} else {
+				fmt.Fprintf(&b, "- %s (alarm %d)\n", a.Summary(), a.ID)
+			}
+		}
+		if more := len(g.events) - perRule; more > 0 {
+			fmt.Fprintf(&b, "- and %d more\n", more)
+		}
+		if advice := n.Advice[g.rule]; advice != "" && !g.cleared {
+			fmt.Fprintln(&b, advice)
+		}
+	}
+	const rest = "\nThere is more: see cmq alarm history."
+	text := strings.TrimSpace(b.String())
+	if len(text) > size {
+		text = text[:strings.LastIndexByte(text[:size-len(rest)], '\n')+1] + rest
+	}
+	return text
+}

@@ -1,0 +1,142 @@
+package meta
+
+import (
+	"math"
+	"math/bits"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+func (c *PutAlarmRule) kind() kind       { return kindPutAlarmRule }
+func (c *DeleteAlarmRule) kind() kind    { return kindDeleteAlarmRule }
+func (c *PutAlarmChannel) kind() kind    { return kindPutAlarmChannel }
+func (c *DeleteAlarmChannel) kind() kind { return kindDeleteAlarmChannel }
+func (c *PutSilence) kind() kind         { return kindPutSilence }
+func (c *DeleteSilence) kind() kind      { return kindDeleteSilence }
+func (c *AcknowledgeAlarm) kind() kind   { return kindAcknowledgeAlarm }
+func (c *UpdateAlarms) kind() kind       { return kindUpdateAlarms }
+func (c *ClaimNotification) kind() kind  { return kindClaimNotification }
+func (c *SettleNotification) kind() kind { return kindSettleNotification }
+
+func (c *PutAlarmRule) fields(f *form)       { alarmRule(f, &c.Rule) }
+func (c *DeleteAlarmRule) fields(f *form)    { text(f, &c.Name) }
+func (c *PutAlarmChannel) fields(f *form)    { alarmChannel(f, &c.Channel) }
+func (c *DeleteAlarmChannel) fields(f *form) { text(f, &c.Name) }
+func (c *PutSilence) fields(f *form)         { silence(f, &c.Silence) }
+func (c *DeleteSilence) fields(f *form)      { unsigned(f, &c.ID) }
+
+func (c *AcknowledgeAlarm) fields(f *form) {
+	unsigned(f, &c.ID)
+	text(f, &c.Comment)
+}
+
+func (c *UpdateAlarms) fields(f *form) {
+	unsigned(f, &c.After)
+	codec.Uints(&f.Form, &c.Clear)
+	codec.Uints(&f.Form, &c.Unsilence)
+	for i := range codec.List(&f.Form, &c.Fire, 13) {
+		alarm(f, &c.Fire[i])
+	}
+}
+
+func (c *ClaimNotification) fields(f *form) {
+	text(f, &c.Channel)
+	unsigned(f, &c.After)
+	unsigned(f, &c.Upto)
+}
+
+func (c *SettleNotification) fields(f *form) {
+	names(f, &c.Channel, &c.Failure)
+	unsigned(f, &c.Upto)
+	f.Bool(&c.Delivered)
+}
+
+func (a *alarms) fields(f *form) {
+	tree(f, "alarm rules", a.rules, func(name *string, r **cmq.AlarmRule) {
+		alarmRule(f, made(f, r))
+		*name = (*r).Name
+	})
+	tree(f, "alarm channels", a.channels, func(name *string, ch **cmq.AlarmChannel) {
+		alarmChannel(f, made(f, ch))
+		*name = (*ch).Name
+	})
+	unsigned(f, &a.lastSilence)
+	tree(f, "silences", a.silences, func(id *uint64, s **cmq.Silence) {
+		silence(f, made(f, s))
+		*id = (*s).ID
+	})
+	tree(f, "alarms", a.active, func(id *uint64, one **cmq.Alarm) {
+		alarm(f, made(f, one))
+		*id = (*one).ID
+	})
+	tree(f, "alarm events", a.events, func(number *uint64, e **cmq.AlarmEvent) {
+		unsigned(f, &made(f, e).Number)
+		moment(f, &(*e).Time)
+		text(f, &(*e).Change)
+		alarm(f, &(*e).Alarm)
+		*number = (*e).Number
+	})
+}
+
+func alarmRule(f *form, r *cmq.AlarmRule) {
+	names(f, &r.Name, &r.Account, &r.Match, &r.Except, &r.Advice)
+	for i := range codec.List(&f.Form, &r.Scopes, 1) {
+		text(f, &r.Scopes[i])
+	}
+	metric(f, &r.Metric)
+	f.Bool(&r.Below)
+	float(f, &r.Threshold)
+	signed(f, &r.ForSeconds)
+	if codec.Optional(&f.Form, &r.Clear) {
+		float(f, r.Clear)
+	}
+	signed(f, &r.ClearForSeconds)
+	text(f, &r.Severity)
+	texts(f, &r.Channels)
+	f.Bool(&r.Disabled)
+}
+
+func alarmChannel(f *form, ch *cmq.AlarmChannel) {
+	names(f, &ch.Name, &ch.Target, &ch.Secret, &ch.Failure)
+	text(f, &ch.Kind)
+	f.Bool(&ch.CriticalOnly)
+	maybeMoment(f, &ch.LastSent)
+	unsigned(f, &ch.Sent)
+	unsigned(f, &ch.Claimed)
+}
+
+func silence(f *form, s *cmq.Silence) {
+	unsigned(f, &s.ID)
+	names(f, &s.Rule, &s.Account, &s.Match, &s.By, &s.Comment)
+	moment(f, &s.Until)
+}
+
+func alarm(f *form, a *cmq.Alarm) {
+	unsigned(f, &a.ID)
+	names(f, &a.Rule, &a.Account, &a.Name, &a.AcknowledgedBy, &a.Comment)
+	text(f, &a.Scope)
+	text(f, &a.Severity)
+	metric(f, &a.Metric)
+	float(f, &a.Value)
+	maybeMoment(f, &a.Since)
+	f.Bool(&a.Silenced)
+	maybeMoment(f, &a.Acknowledged)
+}
+
+func metric(f *form, m *cmq.Metric) {
+	if unsigned(f, m); !f.Writes && *m >= cmq.MetricEnd {
+		f.fail("metric")
+	}
+}
+
+// float is a finite number. Its bytes are reversed, which makes round ones short.
+func float(f *form, v *float64) {
+	n := bits.ReverseBytes64(math.Float64bits(*v))
+	if unsigned(f, &n); f.Writes {
+		return
+	}
+	if *v = math.Float64frombits(bits.ReverseBytes64(n)); math.IsNaN(*v) || math.IsInf(*v, 0) {
+		f.fail("number that is not finite")
+	}
+}

@@ -1,0 +1,278 @@
+package meta
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/tidwall/btree"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// alarms is what the cluster keeps about them, from cmq.Monitors on. Whether a rule fires is decided elsewhere, see package alarm.
+type alarms struct {
+	rules    *btree.Map[string, *cmq.AlarmRule] // without built-in ones that nobody has changed
+	channels *btree.Map[string, *cmq.AlarmChannel]
+	silences *btree.Map[uint64, *cmq.Silence]
+	active   *btree.Map[uint64, *cmq.Alarm]
+	events   *btree.Map[uint64, *cmq.AlarmEvent] // the newest cmq.MaxAlarmEvents
+
+	lastSilence uint64
+}
+
+func newAlarms() alarms {
+	return alarms{
+		rules: new(btree.Map[string, *cmq.AlarmRule]), channels: new(btree.Map[string, *cmq.AlarmChannel]),
+		silences: new(btree.Map[uint64, *cmq.Silence]), active: new(btree.Map[uint64, *cmq.Alarm]), events: new(btree.Map[uint64, *cmq.AlarmEvent]),
+	}
+}
+
+func (a *alarms) snapshot() alarms {
+	return alarms{a.rules.Copy(), a.channels.Copy(), a.silences.Copy(), a.active.Copy(), a.events.Copy(), a.lastSilence}
+}
+
+// AlarmCommand is a Command about alarms. A refusal is cmq.ErrParameters: the caller checks first, so it means that somebody else was faster.
+type AlarmCommand interface {
+	Command
+	apply(s *State) (ok bool)
+}
+
+func (s *State) changeAlarms(c AlarmCommand) Result {
+	if s.level < cmq.Monitors || !c.apply(s) {
+		return Result{Err: cmq.ErrParameters}
+	}
+	s.changed()
+	return Result{}
+}
+
+// PutAlarmRule adds a rule or replaces the one of its name.
+type PutAlarmRule struct{ Rule cmq.AlarmRule }
+
+func (c *PutAlarmRule) apply(s *State) bool {
+	_, exists := s.alarms.rules.Get(c.Rule.Name)
+	if !exists && s.alarms.rules.Len() >= cmq.MaxAlarmRules || slices.ContainsFunc(c.Rule.Channels, func(name string) bool { return s.AlarmChannel(name) == nil }) {
+		return false
+	}
+	s.alarms.rules.Set(c.Rule.Name, new(c.Rule))
+	return true
+}
+
+// DeleteAlarmRule removes a rule. The next evaluation clears its alarms.
+type DeleteAlarmRule struct{ Name string }
+
+func (c *DeleteAlarmRule) apply(s *State) bool {
+	_, found := s.alarms.rules.Delete(c.Name)
+	return found
+}
+
+// PutAlarmChannel adds a channel, which gets the events from now on, or replaces one, which keeps what it has yet to send.
+type PutAlarmChannel struct{ Channel cmq.AlarmChannel }
+
+func (c *PutAlarmChannel) apply(s *State) bool {
+	ch, old := c.Channel, s.AlarmChannel(c.Channel.Name)
+	if old == nil && s.alarms.channels.Len() >= cmq.MaxAlarmChannels {
+		return false
+	}
+	ch.Sent, ch.Claimed = s.LastAlarmEvent(), s.LastAlarmEvent()
+	if old != nil && old.Kind != cmq.ChannelHeartbeat {
+		ch.Sent, ch.Claimed, ch.LastSent = old.Sent, old.Claimed, old.LastSent
+	}
+	s.alarms.channels.Set(ch.Name, &ch)
+	return true
+}
+
+// DeleteAlarmChannel removes a channel that no rule names.
+type DeleteAlarmChannel struct{ Name string }
+
+func (c *DeleteAlarmChannel) apply(s *State) bool {
+	if s.RuleWithChannel(c.Name) != nil {
+		return false
+	}
+	_, found := s.alarms.channels.Delete(c.Name)
+	return found
+}
+
+// PutSilence adds a silence under the next number, and forgets those that are over.
+type PutSilence struct{ Silence cmq.Silence }
+
+func (c *PutSilence) apply(s *State) bool {
+	if len(s.Silences(s.wallTime())) >= cmq.MaxSilences {
+		return false
+	}
+	for _, old := range s.alarms.silences.Values() {
+		if !old.Until.After(s.wallTime()) {
+			s.alarms.silences.Delete(old.ID)
+		}
+	}
+	s.alarms.lastSilence++
+	silence := c.Silence
+	silence.ID, silence.By = s.alarms.lastSilence, s.actorName()
+	s.alarms.silences.Set(silence.ID, &silence)
+	return true
+}
+
+// DeleteSilence ends a silence.
+type DeleteSilence struct{ ID uint64 }
+
+func (c *DeleteSilence) apply(s *State) bool {
+	_, found := s.alarms.silences.Delete(c.ID)
+	return found
+}
+
+// AcknowledgeAlarm notes who is taking care of an active alarm.
+type AcknowledgeAlarm struct {
+	ID      uint64
+	Comment string
+}
+
+func (c *AcknowledgeAlarm) apply(s *State) bool {
+	old := s.Alarm(c.ID)
+	if old == nil {
+		return false
+	}
+	a := *old
+	a.Acknowledged, a.AcknowledgedBy, a.Comment = s.wallTime(), s.actorName(), c.Comment
+	s.recordAlarm(cmq.AlarmAcknowledged, a)
+	return true
+}
+
+// UpdateAlarms is the outcome of an evaluation. It counts only if After is still the newest event, so neither a repetition nor a deposed
+// leader raises an alarm twice.
+type UpdateAlarms struct {
+	After     uint64
+	Clear     []uint64
+	Unsilence []uint64
+	Fire      []cmq.Alarm // they get their ID and Since here
+}
+
+func (c *UpdateAlarms) apply(s *State) bool {
+	if c.After != s.LastAlarmEvent() {
+		return false
+	}
+	for _, id := range c.Clear {
+		if a := s.Alarm(id); a != nil {
+			s.recordAlarm(cmq.AlarmCleared, *a)
+		}
+	}
+	for _, id := range c.Unsilence {
+		if old := s.Alarm(id); old != nil && old.Silenced {
+			a := *old
+			a.Silenced = false
+			s.recordAlarm(cmq.AlarmUnsilenced, a)
+		}
+	}
+	for _, a := range c.Fire {
+		a.ID, a.Since = s.LastAlarmEvent()+1, s.wallTime()
+		s.recordAlarm(cmq.AlarmFired, a)
+	}
+	return true
+}
+
+func (s *State) recordAlarm(change cmq.AlarmChange, a cmq.Alarm) {
+	e := &cmq.AlarmEvent{Number: s.LastAlarmEvent() + 1, Time: s.wallTime(), Change: change, Alarm: a}
+	if s.alarms.events.Set(e.Number, e); s.alarms.events.Len() > cmq.MaxAlarmEvents {
+		s.alarms.events.PopMin()
+	}
+	if change == cmq.AlarmCleared {
+		s.alarms.active.Delete(a.ID)
+	} else {
+		s.alarms.active.Set(a.ID, &e.Alarm)
+	}
+}
+
+// ClaimNotification fixes the events (After, Upto] as a channel's next notification. Whoever sends it, however often, sends these.
+type ClaimNotification struct {
+	Channel     string
+	After, Upto uint64
+}
+
+func (c *ClaimNotification) apply(s *State) bool {
+	old := s.AlarmChannel(c.Channel)
+	if old == nil || old.Sent != c.After || old.Claimed != c.After || c.Upto <= c.After || c.Upto > s.LastAlarmEvent() {
+		return false
+	}
+	ch := *old
+	ch.Claimed = c.Upto
+	s.alarms.channels.Set(ch.Name, &ch)
+	return true
+}
+
+// SettleNotification says what became of the claimed notification. After a failure it stays claimed.
+type SettleNotification struct {
+	Channel   string
+	Upto      uint64
+	Delivered bool // false without a failure: there was nothing in it for this channel
+	Failure   string
+}
+
+func (c *SettleNotification) apply(s *State) bool {
+	old := s.AlarmChannel(c.Channel)
+	if old == nil || old.Claimed != c.Upto {
+		return false
+	}
+	ch := *old
+	if ch.Failure = c.Failure; c.Failure == "" {
+		ch.Sent = c.Upto
+	}
+	if c.Delivered {
+		ch.LastSent = s.wallTime()
+	}
+	s.alarms.channels.Set(ch.Name, &ch)
+	return true
+}
+
+// wallTime is the time of the batch as people's clocks show it.
+func (s *State) wallTime() time.Time { return time.UnixMilli(s.now + s.ahead).UTC() }
+
+func (s *State) actorName() string { return cmp.Or(s.actor.Key, s.actor.Address) }
+
+// AlarmRules lists those that operators have made or changed, by name.
+func (t *tables) AlarmRules() []*cmq.AlarmRule { return t.alarms.rules.Values() }
+
+// RuleWithChannel finds a rule that names the channel; nil: none does.
+func (t *tables) RuleWithChannel(name string) *cmq.AlarmRule {
+	for _, r := range t.AlarmRules() {
+		if slices.Contains(r.Channels, name) {
+			return r
+		}
+	}
+	return nil
+}
+
+// AlarmChannels lists them by name.
+func (t *tables) AlarmChannels() []*cmq.AlarmChannel { return t.alarms.channels.Values() }
+
+// AlarmChannel finds one; nil: there is none.
+func (t *tables) AlarmChannel(name string) *cmq.AlarmChannel {
+	ch, _ := t.alarms.channels.Get(name)
+	return ch
+}
+
+// Silences lists those in force, oldest first.
+func (t *tables) Silences(now time.Time) []*cmq.Silence {
+	return slices.DeleteFunc(t.alarms.silences.Values(), func(s *cmq.Silence) bool { return !s.Until.After(now) })
+}
+
+// Alarms lists the active ones, oldest first.
+func (t *tables) Alarms() []*cmq.Alarm { return t.alarms.active.Values() }
+
+// Alarm finds an active one; nil: there is none.
+func (t *tables) Alarm(id uint64) *cmq.Alarm {
+	a, _ := t.alarms.active.Get(id)
+	return a
+}
+
+// LastAlarmEvent is the number of the newest event; 0: there was none.
+func (t *tables) LastAlarmEvent() uint64 {
+	number, _, _ := t.alarms.events.Max()
+	return number
+}
+
+// AlarmEvents visits those of the events (after, upto] that are still kept, newest first.
+func (t *tables) AlarmEvents(after, upto uint64) iter.Seq[*cmq.AlarmEvent] {
+	return func(yield func(*cmq.AlarmEvent) bool) {
+		t.alarms.events.Descend(upto, func(number uint64, e *cmq.AlarmEvent) bool { return number > after && yield(e) })
+	}
+}

@@ -1,0 +1,13 @@
+// Package monitor turns what nodes measure into history and alarms.
+//
+//	each node: Meter ──Report──► every node: sample ─┬─► history.Store, on its own disk
+//	                                                 └─► alarm.Evaluator
+//	                                                        │ only the leader of set 0
+//	                                                        ▼
+//	                                         set 0: alarms and events ──► claim, send, settle ──► channels
+//
+// A node measures only the sets that it leads, once per interval however many nodes there are, and reports only queues that are not idle.
+// Nothing enters a raft log unless an alarm changes.
+//
+// Package node calls a Monitor at the right times and carries reports and frames between nodes.
+package monitor

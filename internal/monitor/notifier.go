@@ -1,0 +1,148 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/opencmq/cmq/internal/alarm"
+	"github.com/opencmq/cmq/internal/alarm/notify"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// Pauses of a channel, in ticks.
+const (
+	groupTicks     = 3 // after a notification, so that what follows is grouped
+	heartbeatTicks = 6
+	maxRetryTicks  = 6
+)
+
+// metaLimit bounds one request to set 0, with room for an election.
+const metaLimit = 10 * time.Second
+
+// Notifier sends the events of alarms to their channels. A notification is claimed in set 0, sent, and then settled there. So none is lost
+// with a leader, and one is repeated, under the same id, only if its acceptance was not recorded.
+type Notifier struct {
+	Meta    Meta
+	Cluster string
+	Send    func(context.Context, *cmq.AlarmChannel, *notify.Notification) error
+	Logger  *slog.Logger
+
+	lines map[string]*line // by channel
+	wg    sync.WaitGroup
+}
+
+// line is the way to one channel. While it is busy, its other fields belong to the attempt.
+type line struct {
+	busy     atomic.Bool
+	pause    int // ticks
+	failures int
+	accepted string // id of the last notification that the channel took
+}
+
+// Tick starts an attempt for each channel that is due; a slow one holds up no other. The leader of set 0 calls it after each evaluation, so
+// the heartbeat stops when evaluations do.
+func (n *Notifier) Tick(ctx context.Context) {
+	table := n.Meta.Table()
+	if n.lines == nil {
+		n.lines = map[string]*line{}
+	}
+	maps.DeleteFunc(n.lines, func(name string, _ *line) bool { return table.AlarmChannel(name) == nil })
+	for _, ch := range table.AlarmChannels() {
+		l := n.lines[ch.Name]
+		if l == nil {
+			l = new(line)
+			n.lines[ch.Name] = l
+		}
+		if l.busy.Load() {
+			continue
+		}
+		if l.pause = max(0, l.pause-1); l.pause > 0 || ch.Kind != cmq.ChannelHeartbeat && ch.Sent == table.LastAlarmEvent() {
+			continue
+		}
+		l.busy.Store(true)
+		n.wg.Go(func() {
+			defer l.busy.Store(false)
+			if err := n.attempt(ctx, ch, l); err != nil {
+				n.Logger.Debug("a notification waits for set 0", "channel", ch.Name, "err", err)
+			}
+		})
+	}
+}
+
+// Wait returns when no attempt is under way.
+func (n *Notifier) Wait() { n.wg.Wait() }
+
+func (n *Notifier) attempt(ctx context.Context, ch *cmq.AlarmChannel, l *line) error {
+	if err := n.claim(ctx, ch); err != nil {
+		return err
+	}
+	table := n.Meta.Table()
+	if ch = table.AlarmChannel(ch.Name); ch == nil {
+		return nil
+	}
+	settle := n.send(ctx, ch, notificationOf(table, ch, n.Cluster), l)
+	if settle.Failure != "" && (ctx.Err() != nil || l.failures > 1 && ch.Failure != "") || settle.Failure+ch.Failure == "" && ch.Sent == ch.Claimed {
+		return nil // nothing new to record
+	}
+	if settle.Failure != "" {
+		n.Logger.Warn("an alarm channel cannot be reached; it is tried again", "channel", ch.Name, "error", settle.Failure)
+	}
+	ctx, cancel := context.WithTimeout(ctx, metaLimit)
+	defer cancel()
+	return n.Meta.ChangeAlarms(ctx, settle)
+}
+
+// claim fixes the next notification, unless one is open. Either way it takes a majority, so a deposed leader sends nothing stale.
+func (n *Notifier) claim(ctx context.Context, ch *cmq.AlarmChannel) error {
+	ctx, cancel := context.WithTimeout(ctx, metaLimit)
+	defer cancel()
+	if ch.Kind == cmq.ChannelHeartbeat || ch.Claimed > ch.Sent {
+		return n.Meta.Sync(ctx)
+	}
+	return n.Meta.ChangeAlarms(ctx, &meta.ClaimNotification{Channel: ch.Name, After: ch.Sent, Upto: n.Meta.Table().LastAlarmEvent()})
+}
+
+func (n *Notifier) send(ctx context.Context, ch *cmq.AlarmChannel, note *notify.Notification, l *line) *meta.SettleNotification {
+	settle, heartbeat := &meta.SettleNotification{Channel: ch.Name, Upto: ch.Claimed}, ch.Kind == cmq.ChannelHeartbeat
+	if !heartbeat && (len(note.Events)+note.Lost == 0 || l.accepted == note.ID) {
+		settle.Delivered = l.accepted == note.ID
+		return settle
+	}
+	switch err := n.Send(ctx, ch, note); {
+	case err != nil:
+		l.failures++
+		l.pause, settle.Failure = min(l.failures, maxRetryTicks), fmt.Sprintf("%.500s", err)
+	case heartbeat:
+		l.failures, l.pause = 0, heartbeatTicks
+	default:
+		l.failures, l.pause, l.accepted, settle.Delivered = 0, groupTicks, note.ID, true
+	}
+	return settle
+}
+
+// notificationOf has those of the claimed events that concern the channel.
+func notificationOf(table *meta.Table, ch *cmq.AlarmChannel, cluster string) *notify.Notification {
+	note := &notify.Notification{Cluster: cluster, Channel: ch.Name, Advice: map[string]string{}, Lost: int(ch.Claimed - ch.Sent)}
+	elsewhere := map[string]bool{}
+	for _, r := range alarm.Rules(table.AlarmRules()) {
+		note.Advice[r.Name], elsewhere[r.Name] = r.Advice, len(r.Channels) > 0 && !slices.Contains(r.Channels, ch.Name)
+	}
+	stamp := int64(0) // keeps ids apart when numbers repeat after a backup was restored
+	for e := range table.AlarmEvents(ch.Sent, ch.Claimed) {
+		note.Lost--
+		stamp = max(stamp, e.Time.UnixMilli())
+		if a := &e.Alarm; e.Change != cmq.AlarmAcknowledged && !a.Silenced && !elsewhere[a.Rule] && (!ch.CriticalOnly || a.Severity == cmq.Critical) {
+			note.Events = append(note.Events, e)
+		}
+	}
+	slices.Reverse(note.Events)
+	note.ID = fmt.Sprintf("%s-%d-%x", ch.Name, ch.Claimed, table.Cluster()^uint64(stamp))
+	return note
+}

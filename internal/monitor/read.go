@@ -1,0 +1,116 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/history"
+)
+
+// lookupLimit bounds the wait for a name that this node has not heard of. The history must answer when no leader does.
+const lookupLimit = time.Second
+
+// History implements access.Monitoring.
+func (m *Monitor) History(ctx context.Context, subjects []cmq.Subject, q cmq.HistoryQuery) (*cmq.History, error) {
+	now := m.cfg.Clock.Now()
+	to := cmp.Or(q.To, now)
+	from := cmp.Or(q.From, to.Add(-time.Hour))
+	switch {
+	case m.cfg.Meta.Table().Level() < cmq.Monitors:
+		return nil, cmq.ErrNotYet
+	case !from.Before(to):
+		return nil, cmq.ErrParameterRange("startTime")
+	case q.Points < 0 || q.Points > cmq.MaxHistoryPoints:
+		return nil, cmq.ErrParameterRange("points")
+	case len(subjects) > cmq.MaxHistorySubjects:
+		return nil, cmq.ErrParameterRange("subjects")
+	case len(q.Metrics) > int(cmq.MetricEnd):
+		return nil, cmq.ErrParameterRange("metrics")
+	}
+	wanted, series := m.findAll(ctx, subjects), 1
+	for i := range wanted {
+		w := &wanted[i]
+		if w.Metrics = q.Metrics; len(q.Metrics) == 0 {
+			w.Metrics = w.Scope.Metrics()
+		}
+		if slices.ContainsFunc(w.Metrics, func(m cmq.Metric) bool { return w.Scope.Check(m) != nil }) {
+			return nil, cmq.ErrParameterRange("metrics")
+		}
+		series += len(w.Metrics)
+	}
+	return m.cfg.Store.Query(wanted, from, to, now, min(cmp.Or(q.Points, 360), cmq.MaxHistoryValues/series-1))
+}
+
+func (m *Monitor) findAll(ctx context.Context, subjects []cmq.Subject) (wanted []history.Wanted) {
+	if slices.ContainsFunc(subjects, func(s cmq.Subject) bool { return find(m.cfg.Meta.Table(), s).Key == 0 }) {
+		ctx, cancel := context.WithTimeout(ctx, lookupLimit)
+		defer cancel()
+		_ = m.cfg.Meta.Sync(ctx) // otherwise the table at hand has to do
+	}
+	for _, s := range subjects {
+		if w := find(m.cfg.Meta.Table(), s); w.Key != 0 {
+			wanted = append(wanted, w)
+		}
+	}
+	return wanted
+}
+
+// find gives no key if there is no such subject.
+func find(table *meta.Table, s cmq.Subject) history.Wanted {
+	w := history.Wanted{Subject: s}
+	switch s.Scope {
+	case cmq.ScopeQueue:
+		if q := table.Queue(s.Account, s.Name); q != nil {
+			w.Key, w.Created = history.QueueKey(q.ID), q.Created
+		}
+	case cmq.ScopeSubscription:
+		topicName, name, _ := strings.Cut(s.Name, "/")
+		if topic := table.Topic(s.Account, topicName); topic != nil {
+			if sub := table.Subscription(topic.ID, name); sub != nil {
+				w.Key, w.Created = history.QueueKey(sub.ID), sub.Created
+			}
+		}
+	case cmq.ScopeAccount:
+		w.Key = history.AccountKey(s.Account)
+	case cmq.ScopeNode: // also one that was removed
+		if id, err := strconv.ParseUint(s.Name, 10, 16); err == nil && (table.Node(cmq.NodeID(id)) != nil || table.StateOf(cmq.NodeID(id)).Removed) {
+			w.Key = history.NodeKey(cmq.NodeID(id))
+		}
+	case cmq.ScopeCluster:
+		w.Key = history.ClusterKey
+	}
+	return w
+}
+
+// Alarms implements access.Monitoring.
+func (m *Monitor) Alarms(_ context.Context, owner string) (list []cmq.Alarm, err error) {
+	table := m.cfg.Meta.Table()
+	if table.Level() < cmq.Monitors {
+		return nil, cmq.ErrNotYet
+	}
+	for _, a := range ByUrgency(table) {
+		if a.Account == owner {
+			list = append(list, *a)
+		}
+	}
+	return list, nil
+}
+
+// ByUrgency lists the active alarms: critical ones first, then the newest.
+func ByUrgency(table *meta.Table) (list []*cmq.Alarm) {
+	all := table.Alarms()
+	for _, critical := range []bool{true, false} {
+		for _, a := range slices.Backward(all) {
+			if (a.Severity == cmq.Critical) == critical {
+				list = append(list, a)
+			}
+		}
+	}
+	return list
+}

@@ -1,0 +1,95 @@
+package monitor
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/history"
+)
+
+// Report is what one node has measured in one interval.
+type Report struct {
+	Interval time.Duration // until its next report
+	Node     history.Row
+	Sets     []SetReport // that it leads
+}
+
+// SetReport has a row for each shard of a set that is not idle, under the key of its queue.
+type SetReport struct {
+	Set  cmq.SetID
+	Term uint64
+	Rows []history.Row
+}
+
+// Append encodes the report.
+func (r *Report) Append(b []byte) []byte {
+	f := codec.Writer(b)
+	r.fields(&f)
+	return f.Out
+}
+
+// ReadReport decodes what Append wrote.
+func ReadReport(data []byte) (*Report, error) {
+	f, r := codec.FormOf(data), new(Report)
+	r.fields(&f)
+	return r, f.End()
+}
+
+func (r *Report) fields(f *codec.Form) {
+	row := func(r *history.Row) {
+		if f.Writes {
+			f.Out = r.Append(f.Out)
+		} else {
+			r.Read(&f.Reader)
+		}
+	}
+	codec.Int(f, &r.Interval)
+	row(&r.Node)
+	for i := range codec.List(f, &r.Sets, 3) {
+		s := &r.Sets[i]
+		codec.Uint(f, &s.Set)
+		codec.Uint(f, &s.Term)
+		for j := range codec.List(f, &s.Rows, 3) {
+			row(&s.Rows[j])
+		}
+	}
+}
+
+// Meter turns the counters of one set's leader into rates. The zero value is ready.
+type Meter struct {
+	term uint64
+	at   time.Duration
+	seen map[cmq.ShardID]cmq.Flow
+}
+
+// Measure reads an answer to cmq.ListLoads. now is of a monotonic clock.
+func (m *Meter) Measure(set cmq.SetID, term uint64, loads []uint64, now, interval time.Duration) SetReport {
+	if m.seen == nil || m.term != term { // a new leader counts from zero
+		*m = Meter{term: term, at: now - interval}
+	}
+	seconds := max(now-m.at, time.Millisecond).Seconds()
+	report, seen := SetReport{Set: set, Term: term}, make(map[cmq.ShardID]cmq.Flow, len(m.seen))
+	cmq.ReadLoads(loads, func(id cmq.ShardID, l *cmq.Load) {
+		if l.All != (cmq.Flow{}) {
+			seen[id] = l.All
+		}
+		flow := l.All.Since(m.seen[id])
+		row := history.Row{Key: history.QueueKey(id.Queue()), Values: [cmq.MetricEnd]float64{
+			cmq.MetricActive: float64(l.Active), cmq.MetricLocked: float64(l.Inactive), cmq.MetricDelayed: float64(l.Delayed),
+			cmq.MetricUndecided: float64(l.Undecided), cmq.MetricOldest: float64(l.Oldest) / 1000, cmq.MetricWait: flow.Wait().Seconds(),
+			cmq.MetricIn: float64(flow.Arrived) / seconds, cmq.MetricReceived: float64(flow.Received) / seconds,
+			cmq.MetricOut: float64(flow.Deleted) / seconds, cmq.MetricEmpty: float64(flow.Empty) / seconds,
+		}}
+		if !row.Idle() {
+			report.Rows = append(report.Rows, row)
+		}
+	})
+	m.at, m.seen = now, seen
+	return report
+}
+
+// Countdown is the value of a metric such as expires-in. It stays above 0, which would mean that nothing is coming.
+func Countdown(left time.Duration) float64 {
+	return max(left.Round(time.Second), time.Millisecond).Seconds()
+}

@@ -1,0 +1,189 @@
+package monitor
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/opencmq/cmq/internal/alarm"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/history"
+)
+
+// messageMetrics are those that come from the leaders of sets.
+const messageMetrics history.Mask = 1<<(cmq.MetricExpiresIn+1) - 2
+
+// sampler puts the reports of all nodes together.
+type sampler struct {
+	table   *meta.Table
+	leaders map[cmq.SetID]cmq.NodeID
+	rows    map[history.Key]*history.Row // without idle queues
+	idle    *history.Row                 // stands for all of these
+	list    []alarm.Measurement
+}
+
+// sampleOf measures every subject in the table. A node without a report is down, unless it is too early to say.
+func sampleOf(table *meta.Table, reports map[cmq.NodeID]*Report, now time.Time, early bool) []alarm.Measurement {
+	s := sampler{table: table, leaders: map[cmq.SetID]cmq.NodeID{}, rows: map[history.Key]*history.Row{}, idle: new(history.Row)}
+	s.list = make([]alarm.Measurement, 0, table.QueueCount()+table.SubscriptionCount()+16)
+	s.addSets(reports, early)
+	s.addNodes(reports, early)
+	s.addBacklogs()
+	s.addAccounts(now)
+	return append(s.list, alarm.Measurement{Subject: cmq.Subject{Scope: cmq.ScopeCluster}, Row: s.row(history.ClusterKey)})
+}
+
+func (s *sampler) row(key history.Key) *history.Row {
+	r := s.rows[key]
+	if r == nil {
+		r = &history.Row{Key: key}
+		s.rows[key] = r
+	}
+	return r
+}
+
+// addUp adds a part to a whole. Of times, the worst counts.
+func addUp(whole, part *history.Row) {
+	whole.Unknown |= part.Unknown
+	for m := range cmq.MetricEnd {
+		switch sum, v, info := &whole.Values[m], part.Values[m], m.Info(); {
+		case v == 0:
+		case info.Unit != cmq.UnitSeconds:
+			*sum += v
+		case info.Rollup == cmq.RollupSoonest && *sum > 0:
+			*sum = min(*sum, v)
+		default:
+			*sum = max(*sum, v)
+		}
+	}
+}
+
+// addSets takes each set from its latest leader.
+func (s *sampler) addSets(reports map[cmq.NodeID]*Report, early bool) {
+	latest := map[cmq.SetID]*SetReport{}
+	for node, report := range reports {
+		for i, set := range report.Sets {
+			if other := latest[set.Set]; other == nil || other.Term < set.Term {
+				latest[set.Set], s.leaders[set.Set] = &report.Sets[i], node
+			}
+		}
+	}
+	cluster := s.row(history.ClusterKey)
+	for _, set := range s.table.Sets() {
+		switch report := latest[set.ID]; {
+		case report != nil:
+			for i := range report.Rows {
+				addUp(s.row(report.Rows[i].Key), &report.Rows[i])
+			}
+		case set.ID == cmq.ControllerSet:
+		case early:
+			cluster.Unknown |= 1 << cmq.MetricLeaderless
+		default:
+			cluster.Values[cmq.MetricLeaderless]++
+		}
+	}
+}
+
+func (s *sampler) addNodes(reports map[cmq.NodeID]*Report, early bool) {
+	const presence = 1<<cmq.MetricDown | 1<<cmq.MetricReplicasMissing
+	for _, node := range s.table.Nodes() {
+		row := s.row(history.NodeKey(node.ID))
+		switch report := reports[node.ID]; {
+		case report != nil:
+			addUp(row, &report.Node)
+		case early:
+			row.Unknown = history.AllMetrics
+		default:
+			row.Unknown, row.Values[cmq.MetricDown] = history.AllMetrics&^presence, 1
+			for _, set := range s.table.Sets() {
+				if slices.Contains(set.Replicas, node.ID) {
+					row.Values[cmq.MetricReplicasMissing]++
+				}
+			}
+		}
+		addUp(s.row(history.ClusterKey), &history.Row{Unknown: row.Unknown & presence, Values: row.Values})
+		s.list = append(s.list, alarm.Measurement{Subject: cmq.Subject{Scope: cmq.ScopeNode, Name: strconv.Itoa(int(node.ID))}, Row: row})
+	}
+}
+
+// addBacklogs adds queues and subscriptions.
+func (s *sampler) addBacklogs() {
+	queues, subscriptions, forDead := s.table.AllQueues(), s.table.AllSubscriptions(), map[cmq.QueueID]bool{}
+	for _, sub := range subscriptions {
+		forDead[sub.Push.DeadLetter] = true
+	}
+	for _, q := range queues {
+		forDead[q.Attributes.DeadLetter.Queue] = true
+		for _, shard := range q.Shards {
+			s.needs(history.QueueKey(q.ID), shard.Set)
+		}
+	}
+	for _, q := range queues {
+		subject := cmq.Subject{Scope: cmq.ScopeQueue, Account: q.Owner, Name: q.Name}
+		s.addBacklog(subject, history.QueueKey(q.ID), q.Shards[0].Set, &q.Attributes.ShardAttributes, forDead[q.ID])
+	}
+	for _, sub := range subscriptions {
+		topic := s.table.TopicByID(sub.Topic)
+		s.needs(history.QueueKey(sub.ID), topic.Set)
+		subject := cmq.Subject{Scope: cmq.ScopeSubscription, Account: sub.Owner, Name: topic.Name + "/" + sub.Name}
+		s.addBacklog(subject, history.QueueKey(sub.ID), topic.Set, new(sub.ShardAttributes(topic)), false)
+	}
+}
+
+// needs marks a queue as unknown if nobody has reported its set.
+func (s *sampler) needs(key history.Key, set cmq.SetID) {
+	if s.leaders[set] == 0 {
+		s.row(key).Unknown = messageMetrics
+	}
+}
+
+func (s *sampler) addBacklog(subject cmq.Subject, key history.Key, set cmq.SetID, a *cmq.ShardAttributes, forDead bool) {
+	dead := s.rows[history.QueueKey(a.DeadLetter.Queue)]
+	if s.rows[key] == nil && dead == nil {
+		s.list = append(s.list, alarm.Measurement{Subject: subject, Row: s.idle})
+		return
+	}
+	row := s.row(key)
+	// The countdown starts at half the retention. Otherwise every message of a queue that keeps them for a day would be about to expire.
+	if age := time.Duration(row.Values[cmq.MetricOldest] * float64(time.Second)); age > a.MsgRetention/2 && !a.DeadLetter.Ages() {
+		row.Values[cmq.MetricExpiresIn] = Countdown(a.MsgRetention - age)
+	}
+	if forDead { // its messages wait for a person, so their age says nothing about consumers
+		row.Values[cmq.MetricDeadHere], row.Values[cmq.MetricOldest] = messages(row), 0
+	}
+	row.Values[cmq.MetricDead] = row.Values[cmq.MetricDeadHere] // totals count a shared dead-letter queue once
+	for _, whole := range []history.Key{history.AccountKey(subject.Account), history.NodeKey(s.leaders[set]), history.ClusterKey} {
+		addUp(s.row(whole), row)
+	}
+	if row.Values[cmq.MetricDead] = 0; dead != nil {
+		if row.Values[cmq.MetricDead] = messages(dead); dead.Unknown.Has(cmq.MetricActive) {
+			row.Unknown |= 1 << cmq.MetricDead
+		}
+	}
+	s.list = append(s.list, alarm.Measurement{Subject: subject, Row: row})
+}
+
+func messages(r *history.Row) float64 {
+	return r.Values[cmq.MetricActive] + r.Values[cmq.MetricLocked] + r.Values[cmq.MetricDelayed]
+}
+
+// addAccounts counts the operators as an account that has nothing but keys.
+func (s *sampler) addAccounts(now time.Time) {
+	for _, k := range s.table.Keys() {
+		if k.Expires != 0 && !k.Expired(now) && s.table.Usable(k) {
+			var row history.Row
+			row.Values[cmq.MetricKeyExpiresIn] = Countdown(time.UnixMilli(k.Expires).Sub(now))
+			addUp(s.row(history.AccountKey(k.Owner)), &row)
+			addUp(s.row(history.ClusterKey), &row)
+		}
+	}
+	numbers := []string{cmq.Operators}
+	for _, a := range s.table.Accounts() {
+		numbers = append(numbers, a.Number)
+	}
+	s.row(history.AccountKey(cmq.Operators)).Unknown = messageMetrics
+	for _, number := range numbers {
+		s.list = append(s.list, alarm.Measurement{Subject: cmq.Subject{Scope: cmq.ScopeAccount, Account: number}, Row: s.row(history.AccountKey(number))})
+	}
+}

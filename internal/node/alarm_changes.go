@@ -1,0 +1,132 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/alarm"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/nearest"
+)
+
+func (n *Node) changeAlarms(ctx context.Context, c *adminapi.AlarmChange) (*adminapi.Alarms, error) {
+	table := n.meta.Table()
+	if err := hasMonitoring(table); err != nil {
+		return nil, err
+	}
+	if c.Do == adminapi.TestChannel {
+		return n.shownAlarms(0, alarmPage), n.testChannel(ctx, table, c.Name)
+	}
+	command, err := n.alarmCommand(table, c)
+	if err != nil {
+		return nil, err
+	}
+	if err = n.meta.ChangeAlarms(ctx, command); errors.Is(err, cmq.ErrParameters) {
+		err = &refused{http.StatusConflict, "the alarms have changed meanwhile; look again, and repeat this if it still applies"}
+	}
+	return n.shownAlarms(0, alarmPage), err
+}
+
+// alarmCommand checks a change, so that a refusal can say what to do.
+func (n *Node) alarmCommand(table *meta.Table, c *adminapi.AlarmChange) (meta.AlarmCommand, error) {
+	switch c.Do {
+	case adminapi.PutRule:
+		return putRule(table, c.Rule)
+	case adminapi.DeleteRule:
+		if alarm.IsBuiltIn(c.Name) && alarm.Find(table.AlarmRules(), c.Name) == nil {
+			return nil, &refused{http.StatusConflict, fmt.Sprintf("rule %s is built in and unchanged; to switch it off: cmq alarm rule set %[1]s --disabled", c.Name)}
+		}
+		return &meta.DeleteAlarmRule{Name: c.Name}, ruleExists(table, c.Name)
+	case adminapi.PutChannel:
+		return n.putChannel(table, &c.Channel)
+	case adminapi.DeleteChannel:
+		if r := table.RuleWithChannel(c.Name); r != nil {
+			return nil, &refused{http.StatusConflict, fmt.Sprintf("rule %s sends to channel %s; change the rule first", r.Name, c.Name)}
+		}
+		return &meta.DeleteAlarmChannel{Name: c.Name}, channelExists(table, c.Name)
+	case adminapi.Silence:
+		return n.putSilence(table, c.Silence)
+	case adminapi.Unsilence:
+		if !slices.ContainsFunc(table.Silences(n.clock.Now()), func(s *cmq.Silence) bool { return s.ID == c.ID }) {
+			return nil, &refused{http.StatusNotFound, fmt.Sprintf("silence %d is not in force; see: cmq alarm silences", c.ID)}
+		}
+		return &meta.DeleteSilence{ID: c.ID}, nil
+	case adminapi.Acknowledge:
+		if table.Alarm(c.ID) == nil {
+			return nil, &refused{http.StatusNotFound, fmt.Sprintf("alarm %d is not active; see: cmq alarm list", c.ID)}
+		}
+		return &meta.AcknowledgeAlarm{ID: c.ID, Comment: c.Comment}, badRequest(alarm.CheckText("comment", c.Comment))
+	}
+	return nil, unknownDo(c.Do, "alarms", "there are put-rule, delete-rule, put-channel, delete-channel, test-channel, silence, unsilence and acknowledge")
+}
+
+func putRule(table *meta.Table, r cmq.AlarmRule) (meta.AlarmCommand, error) {
+	r.Severity = cmp.Or(r.Severity, cmq.Warning)
+	if err := cmp.Or(badRequest(alarm.CheckRule(&r)), toAccountNumber(table, &r.Account)); err != nil {
+		return nil, err
+	}
+	for _, name := range r.Channels {
+		if err := channelExists(table, name); err != nil {
+			return nil, err
+		}
+		if table.AlarmChannel(name).Kind == cmq.ChannelHeartbeat {
+			return nil, badRequest(fmt.Errorf("channel %s is a heartbeat, which gets no alarms", name))
+		}
+	}
+	if stored := table.AlarmRules(); alarm.Find(stored, r.Name) == nil && len(stored) >= cmq.MaxAlarmRules {
+		return nil, tooMany(cmq.MaxAlarmRules, "rules")
+	}
+	return &meta.PutAlarmRule{Rule: r}, nil
+}
+
+func (n *Node) putSilence(table *meta.Table, s cmq.Silence) (meta.AlarmCommand, error) {
+	err := cmp.Or(badRequest(alarm.CheckSilence(&s, n.clock.Now())), toAccountNumber(table, &s.Account))
+	if s.By = ""; s.Rule != "" {
+		err = cmp.Or(err, ruleExists(table, s.Rule))
+	}
+	if len(table.Silences(n.clock.Now())) >= cmq.MaxSilences {
+		err = cmp.Or(err, tooMany(cmq.MaxSilences, "silences"))
+	}
+	return &meta.PutSilence{Silence: s}, err
+}
+
+// toAccountNumber replaces an account's name by its number. Empty stays empty.
+func toAccountNumber(table *meta.Table, who *string) error {
+	if *who == "" || *who == cmq.Operators {
+		return nil
+	}
+	account, err := accountOf(table, *who)
+	if err == nil {
+		*who = account.Number
+	}
+	return err
+}
+
+func tooMany(most int, what string) error {
+	return &refused{http.StatusConflict, fmt.Sprintf("a cluster has at most %d %s; remove one first", most, what)}
+}
+
+func ruleExists(table *meta.Table, name string) error {
+	return amongNames("rule", name, alarm.Rules(table.AlarmRules()), func(r *cmq.AlarmRule) string { return r.Name })
+}
+
+func channelExists(table *meta.Table, name string) error {
+	return amongNames("channel", name, table.AlarmChannels(), func(ch *cmq.AlarmChannel) string { return ch.Name })
+}
+
+func amongNames[T any](what, name string, all []T, nameOf func(T) string) error {
+	var names []string
+	for _, v := range all {
+		names = append(names, nameOf(v))
+	}
+	if slices.Contains(names, name) {
+		return nil
+	}
+	return &refused{http.StatusNotFound, fmt.Sprintf("there is no %s %.80q%s; see: cmq alarm %[1]s list", what, name, nearest.Hint(name, names))}
+}

@@ -1,0 +1,61 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/alarm"
+	"github.com/opencmq/cmq/internal/alarm/notify"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/seal"
+)
+
+// putChannel seals address and secret before they get into a log.
+func (n *Node) putChannel(table *meta.Table, c *adminapi.NewChannel) (meta.AlarmCommand, error) {
+	target, err := n.monitoring.sender.Check(&notify.Destination{Kind: c.Kind, Address: c.Address, Secret: c.Secret})
+	if err = cmp.Or(alarm.CheckName("channel", c.Name), err); err != nil {
+		return nil, badRequest(err)
+	}
+	if table.AlarmChannel(c.Name) == nil && len(table.AlarmChannels()) >= cmq.MaxAlarmChannels {
+		return nil, tooMany(cmq.MaxAlarmChannels, "channels")
+	}
+	if r := table.RuleWithChannel(c.Name); r != nil && c.Kind == cmq.ChannelHeartbeat {
+		return nil, badRequest(fmt.Errorf("rule %s sends to channel %s, and a heartbeat gets no alarms; choose another name", r.Name, c.Name))
+	}
+	return &meta.PutAlarmChannel{Channel: cmq.AlarmChannel{
+		Name: c.Name, Kind: c.Kind, Target: target, CriticalOnly: c.CriticalOnly, Secret: n.hide(c.Address+"\n"+c.Secret, ownerOfChannel(c.Name)),
+	}}, nil
+}
+
+// notify makes one attempt to send to a channel.
+func (n *Node) notify(ctx context.Context, ch *cmq.AlarmChannel, note *notify.Notification) (err error) {
+	secret := ch.Secret
+	if seal.Sealed(secret) {
+		if secret, err = seal.Open(n.vault.sealingKeys(), secret, ownerOfChannel(ch.Name)...); err != nil {
+			return fmt.Errorf("node %d cannot open the channel's address: %w", n.opt.ID, err)
+		}
+	}
+	to := notify.Destination{Kind: ch.Kind}
+	to.Address, to.Secret, _ = strings.Cut(secret, "\n")
+	return n.monitoring.sender.Send(ctx, &to, note)
+}
+
+// testChannel sends a test from this node.
+func (n *Node) testChannel(ctx context.Context, table *meta.Table, name string) error {
+	if err := channelExists(table, name); err != nil {
+		return err
+	}
+	test := cmq.Alarm{Rule: "test", Subject: cmq.Subject{Scope: cmq.ScopeCluster}, Severity: cmq.Warning, Since: n.clock.Now().UTC()}
+	err := n.notify(ctx, table.AlarmChannel(name), &notify.Notification{
+		ID: name + "-test-" + drawHex(8), Cluster: n.opt.Cluster, Channel: name, Test: true, Events: []*cmq.AlarmEvent{{Change: cmq.AlarmFired, Alarm: test}},
+	})
+	if err != nil {
+		return &refused{http.StatusBadGateway, fmt.Sprintf("the test from node %d did not arrive: %v", n.opt.ID, err)}
+	}
+	return nil
+}

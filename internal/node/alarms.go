@@ -1,0 +1,112 @@
+package node
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/alarm"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/monitor"
+)
+
+// alarmPage is how many alarms or events are listed unless the request says otherwise.
+const alarmPage = 100
+
+// hasMonitoring says why there are no alarms and no history yet.
+func hasMonitoring(table *meta.Table) error {
+	switch {
+	case table.Version() == 0:
+		return errStarting
+	case table.Level() >= cmq.Monitors:
+		return nil
+	}
+	return &refused{http.StatusConflict, fmt.Sprintf("history and alarms need level %d, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize", cmq.Monitors, table.Level())}
+}
+
+// badRequest gives an error the status 400; nil stays nil.
+func badRequest(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &refused{http.StatusBadRequest, err.Error()}
+}
+
+// readCount reads a parameter into to, if it is given.
+func readCount(r *http.Request, name string, to *int) (err error) {
+	if text := r.FormValue(name); text != "" {
+		if *to, err = strconv.Atoi(text); err != nil || *to < 0 {
+			return badRequest(fmt.Errorf("%s must be a number, 0 or more, not %.64q", name, text))
+		}
+	}
+	return nil
+}
+
+func (n *Node) listAlarms(r *http.Request) (any, error) {
+	offset, limit := 0, alarmPage
+	if err := cmp.Or(hasMonitoring(n.meta.Table()), readCount(r, "offset", &offset), readCount(r, "limit", &limit)); err != nil {
+		return nil, err
+	}
+	return n.shownAlarms(offset, limit), nil
+}
+
+func (n *Node) shownAlarms(offset, limit int) *adminapi.Alarms {
+	table := n.meta.Table()
+	active, stored, count := monitor.ByUrgency(table), table.AlarmRules(), map[string]int{}
+	for _, a := range active {
+		count[a.Rule]++
+	}
+	page := active[min(offset, len(active)):]
+	out := &adminapi.Alarms{
+		Total: len(active), LeftOut: n.monitoring.LeftOut(), Active: copies(page[:min(limit, len(page))]),
+		Channels: copies(table.AlarmChannels()), Silences: copies(table.Silences(n.clock.Now())),
+	}
+	for _, r := range alarm.Rules(stored) {
+		builtIn := alarm.IsBuiltIn(r.Name)
+		out.Rules = append(out.Rules, adminapi.AlarmRule{AlarmRule: *r, BuiltIn: builtIn, Changed: builtIn && slices.Contains(stored, r), Firing: count[r.Name]})
+	}
+	return out
+}
+
+func copies[T any](list []*T) []T {
+	out := make([]T, len(list))
+	for i, v := range list {
+		out[i] = *v
+	}
+	return out
+}
+
+func (n *Node) listAlarmEvents(r *http.Request) (any, error) {
+	table, rule, before, limit := n.meta.Table(), r.FormValue("rule"), 0, alarmPage
+	if err := cmp.Or(hasMonitoring(table), readCount(r, "before", &before), readCount(r, "limit", &limit)); err != nil {
+		return nil, err
+	}
+	out := adminapi.AlarmEvents{Events: []cmq.AlarmEvent{}}
+	for e := range table.AlarmEvents(0, uint64(cmp.Or(before, math.MaxInt)-1)) {
+		if rule != "" && e.Alarm.Rule != rule {
+			continue
+		}
+		if out.More = len(out.Events) == limit; out.More {
+			break
+		}
+		out.Events = append(out.Events, *e)
+	}
+	return out, nil
+}
+
+// firing counts the active alarms by rule, critical ones first.
+func firing(table *meta.Table) (list []adminapi.Firing) {
+	for _, a := range monitor.ByUrgency(table) {
+		i := slices.IndexFunc(list, func(f adminapi.Firing) bool { return f.Rule == a.Rule })
+		if i < 0 {
+			i, list = len(list), append(list, adminapi.Firing{Rule: a.Rule, Severity: a.Severity})
+		}
+		list[i].Alarms++
+	}
+	return list
+}

@@ -1,0 +1,126 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/monitor"
+)
+
+// A node asks the others for what its history lacks:
+//
+//	question: u8 = 251, where requests of package route have their version | history.Store.Inventory
+//	answer:   history.Store.Export
+const historyQuestion = 0xfb
+
+const (
+	// fillIntervals is after how many intervals a node asks again. It asks after each at first, when a gap is likely.
+	fillIntervals = 6
+	// fillPause comes between two answers, which keeps the transfer to about 20 MiB a second.
+	fillPause = 100 * time.Millisecond
+)
+
+// recordHistory writes nothing on a full disk: messages need the room.
+func (n *Node) recordHistory(samples <-chan *monitor.Sample) {
+	var warned time.Time
+	for sample := range samples {
+		if !n.hasRoom() {
+			continue
+		}
+		if err := n.monitoring.Record(sample); err != nil && time.Since(warned) > time.Hour {
+			warned = time.Now()
+			n.log.Warn("the history of metrics cannot be written; this node's charts will have a gap", "error", err)
+		}
+	}
+}
+
+func (n *Node) fillHistory() {
+	round := 0
+	n.eachInterval(n.ctx, n.opt.Monitor.Interval/2, func(time.Time) {
+		t := n.transport.Load()
+		if t == nil || !n.monitors() {
+			return
+		}
+		if round++; round > fillIntervals && round%fillIntervals != 0 {
+			return
+		}
+		for _, peer := range t.Peers() {
+			for n.hasRoom() && n.fetchHistory(peer) {
+				n.pause(nil, fillPause)
+			}
+		}
+	})
+}
+
+// fetchHistory reports whether the peer had anything of use.
+func (n *Node) fetchHistory(peer cmq.NodeID) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	defer cancel()
+	question := append([]byte{historyQuestion}, n.monitoring.store.Inventory(n.clock.Now())...)
+	frames, err := cmq.Await(ctx, func(done func([]byte, error)) cmq.Pending { return peerCalls{n}.Start(peer, question, done, nil) })
+	stored := 0
+	if err == nil {
+		stored, err = n.monitoring.store.Import(frames, n.clock.Now())
+	}
+	if err != nil {
+		n.log.Debug("history could not be fetched", "peer", peer, "err", err)
+	}
+	return stored > 0
+}
+
+// exportHistory is the other side of fetchHistory.
+func (n *Node) exportHistory(inventory []byte, reply func([]byte, error) bool) cmq.Pending {
+	return cmq.Background(func(context.Context) ([]byte, error) { return n.monitoring.store.Export(inventory) },
+		func(answer []byte, err error) { reply(answer, err) })
+}
+
+// serveHistory serves adminapi.HistoryPath.
+func (n *Node) serveHistory(w http.ResponseWriter, r *http.Request, body []byte) {
+	h, err := n.queryHistory(r.Context(), body)
+	if err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(h) // the reader may have gone
+}
+
+func (n *Node) queryHistory(ctx context.Context, body []byte) (*cmq.History, error) {
+	var q adminapi.HistoryQuery
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, badRequest(fmt.Errorf("the request cannot be read: %w", err))
+	}
+	if err := hasMonitoring(n.meta.Table()); err != nil {
+		return nil, err
+	}
+	for i := range q.Subjects {
+		s := &q.Subjects[i]
+		for _, m := range append(slices.Clip(q.Metrics), cmq.MetricActive) { // which every scope has
+			if err := s.Scope.Check(m); err != nil {
+				return nil, badRequest(err)
+			}
+		}
+		if s.Scope != cmq.ScopeNode && s.Scope != cmq.ScopeCluster {
+			account, err := accountOf(n.meta.Table(), s.Account)
+			if err != nil {
+				return nil, err
+			}
+			s.Account = account.Number
+		}
+	}
+	h, err := n.monitoring.History(ctx, q.Subjects, q.HistoryQuery)
+	switch {
+	case errors.As(err, new(*cmq.Error)):
+		return nil, badRequest(err)
+	case err == nil && len(h.Series) == 0 && len(q.Subjects) > 0:
+		return nil, &refused{http.StatusNotFound, fmt.Sprintf("there is no %.200s", q.Subjects[0])}
+	}
+	return h, err
+}

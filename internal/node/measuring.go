@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/history"
+	"github.com/opencmq/cmq/internal/monitor"
+	"github.com/opencmq/cmq/internal/set"
+)
+
+// What a node has measured goes to all others:
+//
+//	news:   u8 = 252, where requests of package route have their version | monitor.Report
+//	answer: empty
+const metricsNews = 0xfc
+
+// reportMetrics measures this node and the sets that it leads. It measures at level 1 too, so that the first rates it reports are right.
+func (n *Node) reportMetrics() {
+	var sent []cmq.Pending
+	n.eachInterval(n.ctx, 0, func(time.Time) {
+		for _, p := range sent {
+			p.Cancel() // nothing piles up for a node that hangs
+		}
+		sent = nil
+		report := n.measure()
+		n.monitoring.Hear(n.opt.ID, report)
+		if t := n.transport.Load(); t != nil && n.monitors() {
+			news := report.Append([]byte{metricsNews})
+			for _, to := range t.Peers() {
+				sent = append(sent, t.Start(to, news, func([]byte, error) {}, nil))
+			}
+		}
+	})
+}
+
+// hearMetrics is the other side of reportMetrics.
+func (n *Node) hearMetrics(from cmq.NodeID, news []byte, reply func([]byte, error) bool) cmq.Pending {
+	return cmq.Background(func(context.Context) ([]byte, error) {
+		report, err := monitor.ReadReport(news)
+		if err == nil {
+			n.monitoring.Hear(from, report)
+		}
+		return nil, err
+	}, func(answer []byte, err error) { reply(answer, err) })
+}
+
+// measure asks all replicas at once, so that one which hangs hides no other.
+func (n *Node) measure() *monitor.Report {
+	interval := n.opt.Monitor.Interval
+	ctx, cancel := context.WithTimeout(n.ctx, max(interval/2, loadsLimit))
+	defer cancel()
+	report, whole := &monitor.Report{Interval: interval, Node: n.vitals()}, map[cmq.SetID]bool{}
+	values := &report.Node.Values
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, h := range n.sets.all() {
+		wg.Go(func() {
+			status := h.host.Status()
+			replica, _, turns := h.report(ctx)
+			loads, leads := h.loads(ctx, n.opt.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			whole[h.id] = turns && n.whole(&status) == nil
+			values[cmq.MetricSync] = max(values[cmq.MetricSync], replica.Sync.Seconds())
+			if leads {
+				report.Sets = append(report.Sets, h.meter.Measure(h.id, status.Term, loads, n.clock.Mono(), interval))
+			}
+		})
+	}
+	wg.Wait()
+	for _, s := range n.meta.Table().Sets() {
+		if slices.Contains(s.Replicas, n.opt.ID) && !whole[s.ID] {
+			values[cmq.MetricReplicasMissing]++
+		}
+	}
+	return report
+}
+
+// loads is the answer to cmq.ListLoads, if this node leads the set.
+func (h *hosted) loads(ctx context.Context, self cmq.NodeID) (answer []uint64, ok bool) {
+	if h.service == nil || h.host.Leader() != self {
+		return nil, false
+	}
+	reply, err := cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending {
+		return h.service.Start(cmq.Request{Call: &cmq.ListLoads{}}, done)
+	})
+	if err != nil || reply.Err != nil {
+		return nil, false
+	}
+	return reply.Numbers, true
+}
+
+// vitals are the metrics of the process, its disk and its certificates.
+func (n *Node) vitals() (row history.Row) {
+	row.Values[cmq.MetricMemory], row.Values[cmq.MetricConnections] = float64(memoryInUse()), float64(n.door.Conns())
+	disk := n.diskState()
+	switch row.Values[cmq.MetricDiskFree] = float64(disk.Free); {
+	case disk.Error != "":
+		row.Unknown = 1<<cmq.MetricDiskFree | 1<<cmq.MetricDiskFullIn
+	case !n.hasRoom():
+		row.Values[cmq.MetricDiskFullIn] = monitor.Countdown(0)
+	case disk.FullIn != nil:
+		row.Values[cmq.MetricDiskFullIn] = monitor.Countdown(time.Duration(*disk.FullIn) * time.Second)
+	case !n.fill.known(): // a restart does not clear the alarm
+		row.Unknown = 1 << cmq.MetricDiskFullIn
+	}
+	var ends []time.Time
+	if n.certificate != nil {
+		ends = append(ends, n.certificate.Expires())
+	}
+	if n.clientTLS != nil {
+		ends = append(ends, n.clientTLS.Expires())
+	}
+	if len(ends) > 0 {
+		row.Values[cmq.MetricCertificateExpiresIn] = monitor.Countdown(slices.MinFunc(ends, time.Time.Compare).Sub(n.clock.Now()))
+	}
+	return row
+}
+
+func (n *Node) hasRoom() bool { return set.Space(n.full.Load()) == set.SpaceOK }
