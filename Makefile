@@ -12,7 +12,7 @@ FAILOVER_RUNS ?= 2
 SIM_SEEDS     ?= 300
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench backup-proof loads-bench alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
@@ -121,6 +121,15 @@ peek-bench: ## looking at messages in a queue of 5 million, and searching it: ho
 
 loads-bench: ## what 10,000 queues hold and do, as a list and as metrics: how long it takes, and what sends notice; 1 minute on a quiet machine
 	$(GO) run ./test/bench loads -queues 10000 -nodes 3
+
+history-bench: ## memory, disk and answer times of the history with 10,000 busy queues and full rings; needs 1 GB of disk
+	$(GO) test -p 1 -run '^$$' -bench 'FullRings|Interval' -benchtime 60x ./internal/history ./internal/monitor
+
+console-bench: ## page times of the console with 10,000 queues
+	$(GO) test ./internal/console -run '^$$' -bench Pages -benchtime 20x
+
+alarms-proof: ## each built-in alarm fires once and clears, with the leader killed in between; 6 minutes, and 1 GB of /dev/shm
+	CMQ_E2E_ALARMS=8 $(GO) test -count=1 -v -timeout 30m -exec 'env TMPDIR=/dev/shm GOTMPDIR=' -run TestBuiltInAlarms ./test/e2e
 
 members-bench: ## nodes join, are drained, removed and replaced under 100 producers and consumers, with 2 GB of messages; needs 20 GB of disk
 	$(GO) run ./test/bench members -messages 32000 -size 65536

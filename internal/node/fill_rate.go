@@ -52,11 +52,15 @@ func (f *fillRate) fullIn(mark uint64) *int64 {
 	if n < fillLeast {
 		return nil
 	}
-	first, last := f.notes[0], f.notes[n-1]
+	steepest := uint64(0) // is left out: one large file is no trend
+	for i, before := range f.notes[:n-1] {
+		steepest = max(steepest, before-min(before, f.notes[i+1]))
+	}
+	first, last := f.notes[0]-min(f.notes[0], steepest), f.notes[n-1]
 	if last <= mark || last >= first {
 		return nil
 	}
-	took := time.Duration(n-1) * f.every
+	took := time.Duration(n-2) * f.every
 	left := float64(last-mark) / float64(first-last) * took.Seconds()
 	if left > fillHorizon.Seconds() {
 		return nil

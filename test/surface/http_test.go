@@ -32,6 +32,8 @@ const requests = `
 CreateQueue queueName=new
 ListQueue clientRequestId=7
 ListQueueLoad limit=1
+GetQueueHistory queueName=q points=1
+ListAlarm
 ListEndpoint
 GetQueueAttributes queueName=q
 GetQueueAttributes queueName=tx
@@ -94,6 +96,7 @@ SetSubscriptionAttributes topicName=tags subscriptionName=full
 SetSubscriptionAttributes topicName=keys subscriptionName=all
 ClearSubscriptionFilterTags topicName=tags subscriptionName=full
 Unsubscribe topicName=tags subscriptionName=full
+GetSubscriptionHistory topicName=tags subscriptionName=full points=1
 TestSubscription topicName=tags subscriptionName=full
 ListSubscriptionByAgent agent=plant instance=7
 ReceiveSubscriptionMessage agent=plant subscriptionId=S
@@ -158,6 +161,7 @@ func newServiceFor(t *testing.T, keys auth.Keys) *service {
 	handle := in(s.do([]string{"ReceiveMessage", "queueName=q"}), "receiptHandle")
 	sub := in(s.do([]string{"ListSubscriptionByAgent", "agent=plant", "instance=7"}), "subscriptionId")
 	other := in(s.do([]string{"ReceiveSubscriptionMessage", "agent=plant", "subscriptionId=" + sub}), "receiptHandle")
+	require.NoError(t, backend.Sample())
 	s.ids = strings.NewReplacer("=E", "="+epoch, "=H", "="+handle, "=P", "="+fmt.Sprint(uint64(prepared[0])), "=S", "="+sub, "=A", "="+other)
 	return s
 }

@@ -244,6 +244,11 @@ func TestRightsOfWhatIsNamedToo(t *testing.T) {
 		{"ListDeadLetterSourceQueues deadLetterQueueName=qa", `"totalCount":0,"queueList":[]`},
 		{"ListTopic", `"totalCount":1,"topicList":[{"topicName":"tags"}]`},
 		{"ListQueueLoad", `"totalCount":2,`},
+		{"ListAlarm", `"totalCount":0,`}, // the one that fires is of the queue dead
+		{"GetQueueHistory", "on all its queues"},
+		{"GetQueueHistory queueName=q metrics=locked,dead startTime=1699999990", `"values":[1]},{"metric":"dead","unit":"count","leftOut":false,"values":[1]}`},
+		{"GetQueueHistory queueName=q metrics=memory", "parameter metrics"},
+		{"GetQueueHistory queueName=qb", `"code":4440`},
 	} {
 		require.Contains(t, regexp.MustCompile(`"\w+Id":"[^"]+",`).ReplaceAllString(anna.do(strings.Fields(row[0])), ""), row[1], row[0])
 	}

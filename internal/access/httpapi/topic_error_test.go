@@ -351,7 +351,7 @@ func TestTopicFailures(t *testing.T) {
 	r.want(r.do("Subscribe", subscribing("t", "subscriptionName=more")...), refusal("4500", "(10480)number of subscription has reached the limit"))
 	r.fake.Fail(errors.New("disk on fire"))
 	for a := access.CreateTopic; a < access.ListSubscriptionByAgent; a++ {
-		if a == access.QueryTopicRoute { // the node knows it by itself
+		if a == access.QueryTopicRoute || a == access.GetSubscriptionHistory { // the node knows it by itself
 			continue
 		}
 		want := refusal("6000", "(10050)server internal error")

@@ -38,6 +38,9 @@ func TestBytes(t *testing.T) {
 	s.Apply(&MakeSet{[]Seat{{set.Replicas[1], 50}, {set.Replicas[2], 60}}}, start+18)
 	s.Apply(&MadeSet{s.making.Set, Seat{set.Replicas[1], 50}}, start+19)
 	addSecondAccount(t, s)
+	for _, c := range alarmCommands()[:7] {
+		s.Apply(c, start+20)
+	}
 	image = s.Encode()
 	golden.Bytes(t, "image of the controller", image[4], image)
 	queue := EncodeQueue(s.Table().Queue(owner, "source"))

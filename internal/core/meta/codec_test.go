@@ -20,7 +20,7 @@ func commands() []Command {
 	}
 	key := cmq.AccessKey{ID: "i", Secret: "s", Owner: "o", Enabled: true}
 	node := cmq.Node{ID: 5, HTTP: "h", TCP: "t", Peer: "p", Admin: "a"}
-	return []Command{
+	return append([]Command{
 		&Bootstrap{
 			Cluster: 1, MaxQueues: 2, MaxSources: 3, Nodes: []cmq.Node{node},
 			Sets: []cmq.Set{{ID: 4, Replicas: []cmq.NodeID{5, 6}}}, Key: key, MaxTopics: 7, MaxSubscriptions: 8,
@@ -48,7 +48,7 @@ func commands() []Command {
 		&EnableKey{"i", true},
 		&UseKeys{[]string{"i", "j"}},
 		&HoldSeals{5, []string{"a", "b"}},
-		&Reseal{"i", 7, "old", "new"},
+		&Reseal{"i", 7, "c", "old", "new"},
 		&SetClock{-5},
 		&Reshape{4, []cmq.NodeID{5, 6}, []cmq.NodeID{5, 7}},
 		&Reshaped{4, 9, []cmq.NodeID{5, 7}, true},
@@ -76,7 +76,7 @@ func commands() []Command {
 		&AuditAccount{"12", true},
 		&NoteRequests{[]cmq.Noted{{Actor: cmq.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, Action: "b", On: "o", Why: "w", Times: 3}}},
 		&By{cmq.Actor{Account: "12", User: "13", Key: "k", Address: "a", Request: "r"}, &Unbind{"o", "n"}},
-	}
+	}, alarmCommands()...)
 }
 
 func fullTopicSettings() cmq.TopicSettings {

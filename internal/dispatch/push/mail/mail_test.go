@@ -120,6 +120,17 @@ func TestMailIsHandedIn(t *testing.T) {
 	require.NotContains(t, got, "\nBcc:")
 }
 
+func TestMailOfTheCluster(t *testing.T) {
+	s := newServer()
+	target, err := New(Server{Addr: s.listen(t), From: "cmq@shop.example", TLS: Never})
+	require.NoError(t, err)
+	require.NoError(t, target.Send(t.Context(), "ops@shop.example", "ops-7", "two\nlines", "it fires"))
+	got := <-s.mail
+	for _, want := range []string{"RCPT TO:<ops@shop.example>", "Message-ID: <ops-7@shop.example>", "Subject: two lines", "it fires"} {
+		require.Contains(t, got, want)
+	}
+}
+
 // TestMailIsRefused: a receiver that does not exist is not tried again; what the operator or time can mend is.
 func TestMailIsRefused(t *testing.T) {
 	for _, c := range []struct {

@@ -1,0 +1,222 @@
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// alarmScene is a cluster, and the receiver of its webhook and heartbeat.
+type alarmScene struct {
+	*cluster.Cluster
+	t   *testing.T
+	dir string
+	via *cluster.Node // that commands go to
+
+	mu             sync.Mutex
+	bodies         map[string]string   // by the notification's id
+	told           map[string][]string // statuses, by rule and subject
+	beats, repeats int
+}
+
+func (s *alarmScene) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return // its sender was killed
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.URL.Path == "/beat" {
+		s.beats++
+		return
+	}
+	var n struct {
+		ID     string
+		Alerts []struct {
+			Status string
+			Labels map[string]string
+		}
+	}
+	assert.NoError(s.t, cmp.Or(client.VerifyPush(r.Header, body, time.Hour, "s3cret"), json.Unmarshal(body, &n)))
+	if first, again := s.bodies[n.ID]; again {
+		assert.Equal(s.t, first, string(body))
+		s.repeats++
+		return
+	}
+	s.bodies[n.ID] = string(body)
+	for _, a := range n.Alerts {
+		name := a.Labels["alertname"] + " " + a.Labels[a.Labels["scope"]]
+		s.told[name] = append(s.told[name], a.Status)
+	}
+}
+
+func (s *alarmScene) try(format string, args ...any) (string, error) {
+	cmd := exec.CommandContext(s.t.Context(), binary, strings.Fields(fmt.Sprintf(format, args...))...)
+	if cmd.Dir = s.dir; s.via != nil {
+		cmd.Env = []string{"CMQ_ADMIN=" + s.via.Admin, "CMQ_ENDPOINT=http://" + s.via.HTTP, "CMQ_SECRET_ID=" + cluster.SecretID, "CMQ_SECRET_KEY=" + cluster.SecretKey, "HOME=" + s.dir}
+	}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func (s *alarmScene) cmq(format string, args ...any) string {
+	s.t.Helper()
+	out, err := s.try(format, args...)
+	require.NoError(s.t, err, out)
+	return out
+}
+
+func (s *alarmScene) until(what any, holds func() bool) {
+	s.t.Helper()
+	require.Eventually(s.t, holds, 5*time.Minute, 200*time.Millisecond, "%v", what)
+}
+
+func (s *alarmScene) await(status string, alarms ...string) {
+	s.t.Helper()
+	for _, name := range alarms {
+		s.until(name+" "+status, func() bool {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return slices.Contains(s.told[name], status)
+		})
+	}
+}
+
+// fillDisk writes 2 MiB a second, until free removes them.
+func (s *alarmScene) fillDisk() (free func()) {
+	f, err := os.Create(filepath.Join(s.dir, "ballast"))
+	require.NoError(s.t, err)
+	go func() {
+		for range time.Tick(time.Second) {
+			if _, err := f.Write(make([]byte, 2<<20)); err != nil {
+				return
+			}
+		}
+	}()
+	s.t.Cleanup(func() { f.Close() })
+	return func() { require.NoError(s.t, cmp.Or(f.Close(), os.Remove(f.Name()))) }
+}
+
+// Each built-in alarm fires once and clears once, while the leader is killed in between and comes back with an empty disk. It then has the
+// history from before.
+//
+// make alarms-proof keeps the rules as they are, but for the hour of old-messages; it needs a temporary directory that nobody else fills.
+// Otherwise no rule waits, and the two that take a minute to provoke are left out.
+func TestBuiltInAlarms(t *testing.T) {
+	full := cluster.Size(t, "CMQ_E2E_ALARMS", 6) == 8
+	s := &alarmScene{t: t, dir: t.TempDir(), bodies: map[string]string{}, told: map[string][]string{}}
+	receiver := httptest.NewServer(s)
+	t.Cleanup(receiver.Close)
+	s.cmq("cert ca")
+	s.cmq("cert server localhost")
+	s.Cluster = cluster.Start(t, cluster.Options{Binary: binary, Config: fmt.Sprintf(
+		"monitor: {interval: 1s}\nstorage: {segment_bytes: 1MiB}\ntls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem}", s.dir)})
+	s.via = s.Nodes[0]
+	renew := func(days int) {
+		s.cmq("cert server localhost --days %d", days)
+		for _, n := range s.Nodes {
+			if n.Pid() != 0 {
+				s.Signal(n, syscall.SIGHUP)
+			}
+		}
+	}
+	s.cmq("alarm channel set ops webhook %s --signing-secret s3cret", receiver.URL)
+	s.cmq("alarm channel set outside heartbeat %s/beat", receiver.URL)
+	s.cmq("alarm rule set old-messages --match slow --above 1s")
+	alarms := []string{"dead-letters dead", "old-messages slow", "undecided-transactions tx", "key-expiring 1", "certificate-expiring 1", "certificate-expiring 2", "certificate-expiring 3"}
+	freeDisk := func() {}
+	if full {
+		s.cmq("queue create short --retention 4m")
+		s.cmq("send short x")
+		alarms, freeDisk = append(alarms, "messages-expiring short", "disk-filling 1", "disk-filling 2", "disk-filling 3"), s.fillDisk()
+	} else {
+		for _, rule := range []string{"dead-letters", "old-messages", "undecided-transactions", "disk-filling --disabled", "replica-missing --disabled"} {
+			s.cmq("alarm rule set %s --for 0s --clear-for 0s", rule)
+		}
+	}
+
+	for _, line := range []string{
+		"queue create slow", "send slow x", "queue create dead", "queue create work --dead-letter dead --max-receives 1 --visibility-timeout 1s", "send work x",
+		"queue create tx --transactional --first-query 1s --max-queries 1",
+	} {
+		s.cmq("%s", line)
+	}
+	_, err := s.SDK(false).Queue("work").Receive(t.Context(), 20*time.Second)
+	require.NoError(t, err)
+	prepared, err := s.SDK(true).Queue("tx").SendPrepared(t.Context(), "x", 0)
+	require.NoError(t, err)
+	key := strings.Fields(s.cmq("key create --expires 3d"))[2]
+	renew(5)
+	s.await("firing", alarms...)
+	var recorded string
+	s.until("history", func() bool {
+		out, _ := s.try("history queue slow --metric active -o csv")
+		before, _, found := strings.Cut(out, ",1\n")
+		recorded = before[strings.LastIndexByte(before, '\n')+1:] + ",1\n"
+		return found
+	})
+
+	leader := s.Leader(0)
+	s.Kill(leader)
+	s.via, alarms = s.Nodes[leader.ID%3], append(alarms, fmt.Sprint("replica-missing ", leader.ID))
+	repeat := func(format string, args ...any) { // elections are under way
+		s.until(format, func() bool { _, err := s.try(format, args...); return err == nil })
+	}
+	if !full { // without its minute, the rule would fire for any node that a busy machine holds up
+		repeat("alarm rule set replica-missing --disabled=false --match %d", leader.ID)
+	}
+	s.await("firing", alarms...)
+	status, _ := s.try("cluster status")
+	require.Contains(t, status, "alarm certificate-expiring (warning): 3 firing")
+	list, _ := s.try("alarm list")
+	t.Logf("node %d led set 0 and was killed:\n%s", leader.ID, list)
+
+	repeat("queue clear slow --yes")
+	repeat("queue clear dead --yes")
+	s.cmq("queue decide tx rollback %s", prepared)
+	s.cmq("key delete %s --yes", key)
+	if freeDisk(); full {
+		s.cmq("queue clear short --yes")
+	}
+	renew(365)
+	require.NoError(t, os.RemoveAll(leader.Dir))
+	s.Start(leader)
+	s.await("resolved", alarms...)
+	s.via = leader
+	s.until("history on the empty disk", func() bool {
+		out, _ := s.try("history queue slow --metric active -o csv")
+		return strings.Contains(out, recorded)
+	})
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	require.ElementsMatch(t, alarms, slices.Collect(maps.Keys(s.told)))
+	if !full {
+		alarms = alarms[:len(alarms)-1] // the same goes for the node that is back
+	}
+	for _, name := range alarms {
+		require.Equal(t, []string{"firing", "resolved"}, s.told[name], name)
+		t.Logf("%-26s %v", name, s.told[name])
+	}
+	require.Positive(t, s.beats)
+	t.Logf("%d notifications, %d repeated, %d heartbeats; node %d has its history again", len(s.bodies), s.repeats, s.beats, leader.ID)
+}
