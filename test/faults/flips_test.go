@@ -73,6 +73,9 @@ func flipBytes(t *testing.T, dir string, n int, running bool) (flips []Flip) {
 				return nil // the node has removed it just now
 			}
 			base := filepath.Base(name)
+			if name == filepath.Join(dir, "history") {
+				return filepath.SkipDir // it is no part of a replica, and is mended only when it is read
+			}
 			if err == nil && e.Type().IsRegular() && filepath.Dir(name) != dir && !slices.Contains([]string{"LOCK", "MANIFEST.bad"}, base) &&
 				!strings.HasPrefix(base, "ballast-") && !strings.HasSuffix(name, ".tmp") && !strings.HasSuffix(name, ".part") && !(running && base == "hardstate") {
 				files = append(files, name)

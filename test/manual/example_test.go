@@ -95,7 +95,7 @@ func (r *run) example(page string, request *block, want string) string {
 }
 
 // varying are members whose values differ in every run.
-var varying = regexp.MustCompile(`"(queueId|topicId|subscriptionId|msgId|receiptHandle|originalQueueId|version|addr|http|tcp|producerAddress|sent|jobId|(?:searched|done|leaving)MsgNum|\w*Time(?:Ms)?|timeMs|untilMs|tookMilliseconds)":\s*("(?:[^"\\]|\\.)*"|\d+|\[[^\]]*\])`)
+var varying = regexp.MustCompile(`"(queueId|topicId|subscriptionId|msgId|receiptHandle|originalQueueId|version|addr|http|tcp|producerAddress|sent|jobId|values|(?:searched|done|leaving)MsgNum|\w*Time(?:Ms)?|timeMs|untilMs|tookMilliseconds)":\s*("(?:[^"\\]|\\.)*"|\d+|\[[^\]]*\])`)
 
 var requestID = regexp.MustCompile(`"requestId":"\d+"`)
 
