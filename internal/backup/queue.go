@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/engine"
@@ -17,7 +18,7 @@ import (
 // Queue says of which queue messages are wanted.
 type Queue struct {
 	Name  string
-	Owner string // account; empty: whichever has the only queue of that name
+	Owner string // account, by name or number; empty: whichever has the only queue of that name
 	Temp  string // directory with room for the queue's part of the backup; empty: the system's
 }
 
@@ -68,16 +69,23 @@ func find(ctx context.Context, from Place, to Target, m *Manifest, q *Queue) (*c
 	if err = errors.Join(err, r.store.Close()); err != nil {
 		return nil, err
 	}
-	all := slices.DeleteFunc(r.board.Table().AllQueues(), func(o *cmq.Queue) bool {
-		return cmq.FoldName(o.Name) != cmq.FoldName(q.Name) || q.Owner != "" && o.Owner != q.Owner
-	})
-	switch len(all) {
-	case 0:
+	table := r.board.Table()
+	all := slices.DeleteFunc(table.AllQueues(), func(o *cmq.Queue) bool { return cmq.FoldName(o.Name) != cmq.FoldName(q.Name) })
+	if len(all) == 0 {
 		return nil, fmt.Errorf("the backup has no queue %s", q.Name)
-	case 1:
-		return all[0], nil
 	}
-	return nil, fmt.Errorf("%d accounts have a queue %s: say which, as in --account %s", len(all), q.Name, all[0].Owner)
+	var owners []string
+	for _, o := range all {
+		name := o.Owner
+		if a := table.Account(o.Owner); a != nil {
+			name = a.Name
+		}
+		if q.Owner == o.Owner || strings.EqualFold(q.Owner, name) || q.Owner == "" && len(all) == 1 {
+			return o, nil
+		}
+		owners = append(owners, name)
+	}
+	return nil, fmt.Errorf("these accounts have a queue %s: %s; name one of them with --account", q.Name, strings.Join(owners, ", "))
 }
 
 // messages reads what is in a shard, as somebody who looks at a queue does: the machine takes itself for a leader, and nobody else is there.
