@@ -91,10 +91,14 @@ func (g *Guard) sees(t *Target, name, subscription string) bool {
 
 // feeds asks whether messages may get from the target into a queue: one could as well send them there.
 func (g *Guard) feeds(t *Target, queue string) error {
-	if queue != "" {
-		if denied := g.denied(t.by, SendMessage, queue, ""); denied != nil {
-			return denied
-		}
+	if queue == "" {
+		return nil
+	}
+	if denied := g.denied(t.by, SendMessage, queue, ""); denied != nil {
+		return denied
+	}
+	if g.unguarded.Shared(t.owner, false, queue) != nil {
+		return cmq.ErrDenied("queue " + queue + " is shared by another account; subscriptions, dead letters and jobs lead only to the account's own queues")
 	}
 	return nil
 }

@@ -148,4 +148,6 @@ func TestWhatIsSharedNamesNothingElseOfItsOwner(t *testing.T) {
 	require.Equal(t, &cmq.Subscription{Name: "s"}, s)
 	_, list, _ := b.ListSubscriptions(ctx, target, "", 0, 10)
 	require.Equal(t, []*cmq.Subscription{s}, list)
+	_, err := b.Subscribe(ctx, target, cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("q")})
+	require.ErrorContains(t, err, "is shared by another account")
 }
