@@ -9,7 +9,7 @@ import (
 type Trace struct {
 	Events   []TraceEvent // oldest first; none: the account has no such message, or its trace has expired
 	States   []TraceState // where it is now, or has ended: one place, or one for each subscription that wanted it
-	Complete bool         // otherwise events may be missing
+	Complete bool         // otherwise events may be missing, even all
 }
 
 // Place is a queue, or a subscription of a topic.

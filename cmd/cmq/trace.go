@@ -39,6 +39,10 @@ func (a *app) traceCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(t.Events) == 0 && !t.Complete {
+				return fmt.Errorf("the traces of the time of message %s are missing, which says nothing of the message: look for that with cmq queue peek QUEUE --id %[1]s. "+
+					"A node may be fetching them from the others now; or they were lost with a disk, are from before a restore, or made room (trace.max_bytes)", id)
+			}
 			if len(t.Events) == 0 {
 				return fmt.Errorf("no trace of message %s in the queues and topics that this key may see. Is it the id, and not the receipt handle? "+
 					"A trace is kept for as long as its queue keeps messages, and goes with the queue", id)
@@ -46,6 +50,7 @@ func (a *app) traceCommand() *cobra.Command {
 			return a.showTrace(id, t)
 		})
 	}
+	a.targetFlags(cmd)
 	return cmd
 }
 
@@ -57,6 +62,9 @@ func (a *app) showTrace(id string, t *client.Trace) error {
 	}
 	for _, s := range t.States {
 		rows = append(rows, []string{"now", s.Name(), s.State, cmp.Or(callerText(s.By), "-"), labelled("until ", traceTime(s.Until))})
+	}
+	if len(t.States) == 0 {
+		rows = append(rows, []string{"now", "-", "elsewhere", "-", "it went to a queue that is deleted, or that this key may not see"})
 	}
 	if !t.Complete {
 		defer fmt.Fprintln(a.stderr, "events may be missing: some nodes do not answer or lack a part of their traces, or the message has thousands")
@@ -98,7 +106,11 @@ var (
 )
 
 func eventDetails(e *client.TraceEvent) string {
-	parts := []string{labelled("from ", e.From.Name()), cmp.Or(traceReasons[e.Reason], e.Reason), oneLine(e.Text, 200), labelled("goes to ", e.To.Name())}
+	reason := cmp.Or(traceReasons[e.Reason], e.Reason)
+	if e.Topic != "" && e.Event == "died" {
+		reason = "pushing was given up"
+	}
+	parts := []string{labelled("from ", e.From.Name()), reason, oneLine(e.Text, 200), labelled("goes to ", e.To.Name())}
 	if label := countLabels[e.Event]; label != "" {
 		parts = append(parts, label+strconv.Itoa(e.Count))
 	}

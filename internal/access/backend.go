@@ -116,7 +116,7 @@ func (b *Backend) Trace(ctx context.Context, t Target, id cmq.MsgID) (*cmq.Trace
 		}
 	}
 	if len(trace.Steps) == 0 {
-		return new(cmq.Trace), nil // the same as for a message that never was
+		return &cmq.Trace{Incomplete: trace.Unrecorded}, nil // the same as for a message that never was
 	}
 	return trace, nil
 }
@@ -180,7 +180,7 @@ func (b *Backend) SubscriptionAttributes(ctx context.Context, t Target) (subscri
 func (t *Target) shown(s *cmq.Subscription) *cmq.Subscription {
 	if s != nil && t.borrowed() {
 		s = new(*s)
-		s.Endpoint, s.Push.DeadLetterName = "", ""
+		s.Endpoint, s.Push.DeadLetterName, s.Push.Agent = "", "", ""
 	}
 	return s
 }

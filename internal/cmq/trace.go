@@ -13,6 +13,8 @@ type Trace struct {
 	Copies []Copy `json:"copies,omitempty"` // where it is now, or has ended: one place, or one for each subscription that wanted it
 	// Incomplete says that steps may be missing: a set did not answer, its leader lacks a part of the index, or there are too many.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Unrecorded says that the index lacks the entry which the id names. That is so, or not, whether there is such a message or not.
+	Unrecorded bool `json:"unrecorded,omitempty"`
 }
 
 // Place is a queue or a subscription. Sets know only the shard; the router adds the names.

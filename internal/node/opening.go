@@ -90,6 +90,9 @@ func (n *Node) host(list []*opening, err error) error {
 		if h.traces != nil {
 			n.wg.Go(func() { n.fillTraces(h) })
 		}
+		if h.traces != nil && n.opt.Storage.ScrubRate > 0 {
+			n.wg.Go(h.scrubTraces)
+		}
 		if len(h.replicas) == 1 {
 			h.campaign()
 		}

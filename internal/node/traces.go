@@ -28,6 +28,9 @@ const (
 	gapsLongestPause = time.Minute
 )
 
+// traceScrubPause is the time between two files: 30 GiB are checked in a day.
+const traceScrubPause = 10 * time.Second
+
 // openTraces opens the index of a replica.
 func (n *Node) openTraces(id cmq.SetID) *trace.Index {
 	return trace.Open(trace.Config{FS: n.fs, Dir: datadir.TraceDir(n.opt.DataDir, id), Logger: n.log.With("set", id), Room: n.traceRoom})
@@ -75,6 +78,13 @@ func (n *Node) fillTraces(h *hosted) {
 		default:
 			wait = min(2*wait, gapsLongestPause)
 		}
+	}
+}
+
+// scrubTraces checks one file after the other of the index of a replica.
+func (h *hosted) scrubTraces() {
+	for next := uint64(0); h.ctx.Err() == nil; pause(h.ctx, traceScrubPause, nil) {
+		next = h.traces.Scrub(next)
 	}
 }
 

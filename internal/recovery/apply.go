@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -15,6 +16,7 @@ import (
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
+	"github.com/opencmq/cmq/internal/trace"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -156,8 +158,10 @@ func machine(fsys vfs.FS, n *inspect.Node, d inspect.SetDir) (set.Machine, *cont
 		board := controller.NewBoard()
 		return controller.NewMachine(controller.MachineConfig{Node: n.Identity.Node, Board: board}), board
 	}
+	silent := slog.New(slog.DiscardHandler)
+	traces := trace.Open(trace.Config{FS: fsys, Dir: datadir.TraceDir(n.Dir, d.ID), Logger: silent, Room: func() (int64, bool) { return math.MaxInt64, false }})
 	return engine.New(engine.Config{
-		Set: d.ID, Node: n.Identity.Node, Logger: slog.New(slog.DiscardHandler), FS: fsys, Dir: d.Dir,
+		Set: d.ID, Node: n.Identity.Node, Logger: silent, Traces: traces, FS: fsys, Dir: d.Dir,
 		Refs: msgindex.Options{Cluster: uint64(n.Identity.Stamp), Set: uint16(d.ID)},
 	}), nil
 }

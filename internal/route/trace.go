@@ -35,6 +35,7 @@ func (r *Router) Trace(ctx context.Context, owner string, id cmq.MsgID) (*cmq.Tr
 	for i, part := range parts {
 		all.Steps, all.Copies = append(all.Steps, part.Steps...), append(all.Copies, part.Copies...)
 		all.Incomplete = all.Incomplete || part.Incomplete || errs[i] != nil
+		all.Unrecorded = all.Unrecorded || part.Unrecorded
 	}
 	all.Steps = inOrder(all.Steps)
 	if all.Keep(func(p *cmq.Place) bool { return resolve(table, p) == owner }); len(all.Steps) == 0 {
@@ -65,11 +66,11 @@ func setsOf(table Table, owner string) (sets []cmq.SetID) {
 	return slices.Compact(sets)
 }
 
-// Place names the queue, subscription or topic that a shard is of.
-func (r *Router) Place(shard cmq.ShardID) cmq.Place {
-	p := cmq.Place{Shard: shard}
-	resolve(r.cfg.Meta.Table(), &p)
-	return p
+// Place names the queue, subscription or topic that a shard is of, and its account.
+func (r *Router) Place(shard cmq.ShardID) (p cmq.Place, owner string) {
+	p.Shard = shard
+	owner = resolve(r.cfg.Meta.Table(), &p)
+	return p, owner
 }
 
 // resolve gives a place its names, and tells whose it is; empty: it is deleted.

@@ -19,7 +19,8 @@ import (
 //	trailer   magic "cmqt" 4, version 4, offset of the table 4, last entry 8, kept until (Unix milliseconds) 8, check 4
 //
 // Its name is the entry after which it counts, and it counts up to its last entry or to where the next file begins. So a file of another
-// replica fits into any gap that it overlaps. A file without blocks says that there is nothing to know about its entries any more.
+// replica fits into any gap that it overlaps. A file without blocks says that there is nothing to know about its entries any more; if
+// its time is not over, that is because they have made room.
 const (
 	magic       = "cmqt"
 	version     = 1

@@ -31,18 +31,16 @@ func (x *Index) Find(q Query) cmq.Trace {
 		if p.To = min(p.To, q.Applied); p.To <= max(known, p.From) {
 			continue
 		}
-		if p.From > known {
-			s.missed()
+		if s.missed(Span{known, p.From}); p.blank() && p.until > q.Now { // it has made room
+			s.missed(p.Span)
 		}
 		if err := x.search(&s, p); err != nil {
-			s.missed()
-			x.recheck(p.From)
+			s.missed(p.Span)
+			x.Scrub(p.From) // it may only have expired meanwhile
 		}
 		known = p.To
 	}
-	if known < q.Applied {
-		s.missed()
-	}
+	s.missed(Span{known, q.Applied})
 	return s.end()
 }
 
@@ -53,8 +51,9 @@ type search struct {
 }
 
 // missed notes that entries are not known. That says little in a set in which the message has not been seen: all ask every set.
-func (s *search) missed() {
-	s.incomplete = s.incomplete || len(s.stays) > 0 || s.ID.Set() == s.Set
+func (s *search) missed(entries Span) {
+	s.unrecorded = s.unrecorded || s.ID.Set() == s.Set && entries.has(s.ID.Index())
+	s.incomplete = s.incomplete || s.unrecorded || entries.From < entries.To && len(s.stays) > 0
 }
 
 func (x *Index) search(s *search, p part) error {
@@ -103,15 +102,4 @@ func (s *search) readBlock(within Span, block []byte) error {
 			s.take(r)
 		}
 	})
-}
-
-// recheck reads a file whole that could not be searched, unless it has just expired: if it is damaged, it becomes a gap.
-func (x *Index) recheck(from uint64) {
-	x.files.Lock()
-	defer x.files.Unlock()
-	for _, p := range x.list() {
-		if p.From == from && p.saved() {
-			x.load(p)
-		}
-	}
 }

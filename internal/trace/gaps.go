@@ -65,3 +65,17 @@ func (x *Index) Import(exported []byte) (bool, error) {
 	err = x.write(s, d)
 	return err == nil, err
 }
+
+// Scrub checks the first file that begins at an entry or behind it, so that damage becomes a gap while others can fill it. It gives the entry
+// to go on with; 0 behind the last file.
+func (x *Index) Scrub(from uint64) (next uint64) {
+	x.files.Lock()
+	defer x.files.Unlock()
+	for _, p := range x.list() {
+		if p.From >= from && p.saved() {
+			x.load(p)
+			return p.To
+		}
+	}
+	return 0
+}

@@ -37,7 +37,7 @@ type Entry struct {
 	After, Index uint64 // no entry between the two has events
 	Time         int64
 	Ahead        int64 // is added to cluster time for users
-	Until        int64 // its events are kept at least until then
+	Until        int64 // its events are kept at least until then; 0 if it has none
 }
 
 // Index has the events of one replica. Resume, Add and Seal belong to the goroutine that applies entries; any may call the other methods.
@@ -49,9 +49,10 @@ type Index struct {
 	end     uint64        // the last entry applied
 	sealed  atomic.Uint64 // the last one before the open block
 
-	files sync.Mutex // held by whoever changes files; before mu
-	mu    sync.Mutex
-	parts []part // ascending, without overlaps
+	files  sync.Mutex // held by whoever changes files; before mu
+	warned int64      // when it was logged last that traces make room; under files
+	mu     sync.Mutex
+	parts  []part // ascending, without overlaps
 }
 
 // part is a file, or a block that is not saved yet.

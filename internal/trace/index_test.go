@@ -157,7 +157,7 @@ func TestEntriesThatAreAppliedAgainReplaceWhatWasThere(t *testing.T) {
 	r := newReplica()
 	r.run(300, 300)
 	r.open()
-	r.Add(Entry{After: 100, Index: 300, Until: kept}, nil) // as after a recovery from an older copy
+	r.Add(Entry{After: 100, Index: 300}, nil) // as after a recovery from an older copy
 	r.Seal()
 	r.Save(0)
 	r.open()
@@ -201,8 +201,11 @@ func TestNoDamageGivesAWrongTrace(t *testing.T) {
 		if at%2 == 0 {
 			r.open()
 		}
-		r.apply(91)
-		require.Equal(t, cmq.Trace{Incomplete: true}, r.find(5), "byte %d", at)
+		if r.apply(91); at%3 == 0 {
+			r.Scrub(0)
+			require.Equal(t, []Span{{0, 90}}, r.Gaps())
+		}
+		require.Equal(t, cmq.Trace{Incomplete: true, Unrecorded: true}, r.find(5), "byte %d", at)
 		r.fillFrom(t, whole)
 		r.knows(t, 5)
 	}
@@ -224,7 +227,7 @@ func TestOldestTracesMakeRoom(t *testing.T) {
 	r.text, r.limit = 100, 200<<10
 	r.run(5000, 10)
 	require.LessOrEqual(t, r.Size(), r.limit)
-	require.Empty(t, r.find(2).Steps)
+	require.Equal(t, cmq.Trace{Incomplete: true, Unrecorded: true}, r.find(2))
 	r.knows(t, 4200)
 }
 

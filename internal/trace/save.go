@@ -15,6 +15,8 @@ const (
 	rewrites  = 32
 	// unsavedBytes bounds the memory of blocks that cannot be saved.
 	unsavedBytes = 16 << 20
+	// warnEvery is how often it is logged that traces make room: an hour.
+	warnEvery = 3_600_000
 )
 
 // Save writes the sealed blocks to files, and lets go of what is due at the cluster time now, or finds no room. It must come before the log lets
@@ -55,6 +57,9 @@ func (x *Index) saveBlocks() error {
 
 // takesMore reports whether a part is a file to which the blocks behind it are added.
 func takesMore(p *part, behind []part) bool {
+	if p.blank() && p.until != 0 { // it goes on saying that events were dropped
+		return false
+	}
 	return p.saved() && p.To == behind[0].From && p.size < min(max(smallFile, rewrites*unsaved(behind)), fileBytes)
 }
 
@@ -106,20 +111,28 @@ func (x *Index) expire(now, limit int64) {
 			continue
 		}
 		if len(run) > 0 && run[len(run)-1].To != p.From {
-			x.blankOut(run)
+			x.blankOut(run, now)
 			run = nil
 		}
 		run, size = append(run, p), size-p.size
 	}
-	x.blankOut(run)
+	x.blankOut(run, now)
 }
 
-func (x *Index) blankOut(run []part) {
+func (x *Index) blankOut(run []part, now int64) {
 	if len(run) == 0 || len(run) == 1 && run[0].blank() {
 		return
 	}
 	all := Span{run[0].From, run[len(run)-1].To}
-	if err := x.write(all, &draft{Span: all}); err != nil { // room is needed all the more
+	blank := &draft{Span: all}
+	for _, p := range run {
+		blank.until = max(blank.until, p.until)
+	}
+	if blank.until > now && x.warned <= now-warnEvery {
+		x.warned = now
+		x.cfg.Logger.Warn("the oldest traces of messages are dropped before their time, for lack of room; the setting trace.max_bytes gives them more")
+	}
+	if err := x.write(all, blank); err != nil { // room is needed all the more
 		x.cfg.Logger.Warn("it cannot be noted that traces of messages have expired", "error", err)
 		x.drop(part{Span: all})
 	}

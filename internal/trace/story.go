@@ -13,11 +13,11 @@ const mostSteps = 4000
 // story turns the events of one message, in the order of the log, into what users read.
 type story struct {
 	*Query
-	stays      []*stay
-	byShard    map[cmq.ShardID][]*stay
-	keys       []key // under which its events are listed
-	steps      []cmq.Step
-	incomplete bool
+	stays                  []*stay
+	byShard                map[cmq.ShardID][]*stay
+	keys                   []key // under which its events are listed
+	steps                  []cmq.Step
+	incomplete, unrecorded bool // see cmq.Trace
 }
 
 // stay is the message in one position.
@@ -194,5 +194,5 @@ func (s *story) end() cmq.Trace {
 		}
 		copies = append(copies, c)
 	}
-	return cmq.Trace{Steps: s.steps, Copies: copies, Incomplete: s.incomplete}
+	return cmq.Trace{Steps: s.steps, Copies: copies, Incomplete: s.incomplete, Unrecorded: s.unrecorded}
 }

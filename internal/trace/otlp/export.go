@@ -23,8 +23,8 @@ type Config struct {
 	Authorization string // header of that name; empty: none
 	Cluster       string
 	Node          cmq.NodeID
-	Version       string                      // of the program
-	Place         func(cmq.ShardID) cmq.Place // gives a shard its names; a topic's has no subscription
+	Version       string                                           // of the program
+	Place         func(cmq.ShardID) (at cmq.Place, account string) // gives a shard its names; a topic's has no subscription
 	Logger        *slog.Logger
 }
 
@@ -146,6 +146,7 @@ func (e *Exporter) post(ctx context.Context, body []byte) error {
 // Numbers of OTLP's enumerations.
 const (
 	kindServer  = 2
+	kindClient  = 3
 	statusError = 2
 )
 
@@ -166,7 +167,8 @@ func (e *Exporter) encode(batch []span) []byte {
 }
 
 func (e *Exporter) object(s *span) object {
-	at, who := e.cfg.Place(s.shard), s.by.Who()
+	at, account := e.cfg.Place(s.shard)
+	who := s.by.Who()
 	result, pushed := s.by.PushResult()
 	o := object{
 		"traceId": s.trace, "parentSpanId": s.span, "spanId": fmt.Sprintf("%016x", rand.Uint64()|1), "traceState": s.state,
@@ -175,8 +177,11 @@ func (e *Exporter) object(s *span) object {
 		"attributes": attributes(
 			"messaging.system", "cmq", "messaging.operation.name", s.name, "messaging.operation.type", s.kind, "messaging.message.id", s.id.String(),
 			"messaging.destination.name", at.Queue+at.Topic, "messaging.destination.subscription.name", at.Subscription,
-			"messaging.client.id", who.Key, "client.address", who.Address, "cmq.push.answer", result.Answer,
+			"messaging.client.id", who.Key, "client.address", who.Address, "cmq.account", account, "cmq.push.answer", result.Answer,
 		),
+	}
+	if pushed {
+		o["kind"] = kindClient
 	}
 	if pushed && !result.Taken {
 		o["status"] = object{"code": statusError, "message": result.Answer}
