@@ -42,7 +42,8 @@ func builtIn() []*cmq.AlarmRule {
 		Name: "key-expiring", Scopes: []cmq.Scope{cmq.ScopeAccount}, Metric: cmq.MetricKeyExpiresIn, Below: true, Threshold: 7 * day, Severity: cmq.Warning,
 		Advice: "Find the key with cmq key list, give its users a new one, and delete it.",
 	}, {
-		Name: "certificate-expiring", Scopes: nodes, Metric: cmq.MetricCertificateExpiresIn, Below: true, Threshold: 14 * day, Severity: cmq.Warning,
+		Name: "certificate-expiring", Scopes: nodes, Metric: cmq.MetricCertificateExpiresIn, Below: true, Threshold: 14 * day,
+		ClearForSeconds: minute, Severity: cmq.Warning,
 		Advice: "Replace the certificate's files. The node reads them again without a restart.",
 	}}
 }

@@ -83,7 +83,7 @@ func served[C, A any](n *Node, list func(*http.Request) (any, error), change fun
 		err := n.meta.Sync(ctx)
 		switch {
 		case err != nil:
-		case r.Method == http.MethodGet:
+		case r.Method != http.MethodPost:
 			answer, err = list(r)
 		default:
 			if err = json.Unmarshal(body, &c); err != nil {

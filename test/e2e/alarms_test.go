@@ -101,6 +101,15 @@ func (s *alarmScene) await(status string, alarms ...string) {
 	}
 }
 
+// awaitHistory waits until the node has a record, from before that time, of the message in the queue slow.
+func (s *alarmScene) awaitHistory(before time.Time) {
+	s.t.Helper()
+	s.until("history", func() bool {
+		out, _ := s.try("history queue slow --metric active --from 30m --to %d -o csv", before.Unix())
+		return strings.Contains(out, ",1\n")
+	})
+}
+
 // fillDisk writes 2 MiB a second, until free removes them.
 func (s *alarmScene) fillDisk() (free func()) {
 	f, err := os.Create(filepath.Join(s.dir, "ballast"))
@@ -120,7 +129,7 @@ func (s *alarmScene) fillDisk() (free func()) {
 // history from before.
 //
 // make alarms-proof keeps the rules as they are, but for the hour of old-messages; it needs a temporary directory that nobody else fills.
-// Otherwise no rule waits, and the two that take a minute to provoke are left out.
+// Otherwise the rules wait seconds, and the two that take a minute to provoke are left out.
 func TestBuiltInAlarms(t *testing.T) {
 	full := cluster.Size(t, "CMQ_E2E_ALARMS", 6) == 8
 	s := &alarmScene{t: t, dir: t.TempDir(), bodies: map[string]string{}, told: map[string][]string{}}
@@ -149,8 +158,8 @@ func TestBuiltInAlarms(t *testing.T) {
 		s.cmq("send short x")
 		alarms, freeDisk = append(alarms, "messages-expiring short", "disk-filling 1", "disk-filling 2", "disk-filling 3"), s.fillDisk()
 	} else {
-		for _, rule := range []string{"dead-letters", "old-messages", "undecided-transactions", "disk-filling --disabled", "replica-missing --disabled"} {
-			s.cmq("alarm rule set %s --for 0s --clear-for 0s", rule)
+		for _, rule := range []string{"dead-letters", "old-messages", "undecided-transactions", "certificate-expiring", "disk-filling --disabled", "replica-missing --disabled"} {
+			s.cmq("alarm rule set %s --for 0s --clear-for 3s", rule)
 		}
 	}
 
@@ -167,15 +176,11 @@ func TestBuiltInAlarms(t *testing.T) {
 	key := strings.Fields(s.cmq("key create --expires 3d"))[2]
 	renew(5)
 	s.await("firing", alarms...)
-	var recorded string
-	s.until("history", func() bool {
-		out, _ := s.try("history queue slow --metric active -o csv")
-		before, _, found := strings.Cut(out, ",1\n")
-		recorded = before[strings.LastIndexByte(before, '\n')+1:] + ",1\n"
-		return found
-	})
+	for _, s.via = range s.Nodes {
+		s.awaitHistory(time.Now().Add(time.Hour))
+	}
 
-	leader := s.Leader(0)
+	leader, killed := s.Leader(0), time.Now()
 	s.Kill(leader)
 	s.via, alarms = s.Nodes[leader.ID%3], append(alarms, fmt.Sprint("replica-missing ", leader.ID))
 	repeat := func(format string, args ...any) { // elections are under way
@@ -202,16 +207,13 @@ func TestBuiltInAlarms(t *testing.T) {
 	s.Start(leader)
 	s.await("resolved", alarms...)
 	s.via = leader
-	s.until("history on the empty disk", func() bool {
-		out, _ := s.try("history queue slow --metric active -o csv")
-		return strings.Contains(out, recorded)
-	})
+	s.awaitHistory(killed.Truncate(10 * time.Second))
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	require.ElementsMatch(t, alarms, slices.Collect(maps.Keys(s.told)))
 	if !full {
-		alarms = alarms[:len(alarms)-1] // the same goes for the node that is back
+		alarms = alarms[:len(alarms)-1] // a busy machine may hold up the node that is back, too
 	}
 	for _, name := range alarms {
 		require.Equal(t, []string{"firing", "resolved"}, s.told[name], name)
