@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/config"
 	"github.com/opencmq/cmq/internal/sim"
 )
@@ -96,6 +97,8 @@ func (a *app) argument(cmd *cobra.Command, place string) suggestion {
 		return a.topicNames
 	case "SUBSCRIPTION":
 		return a.subscriptionNames
+	case "KIND":
+		return fixedNames(cmq.ChannelKinds...)
 	case "CONTEXT":
 		return a.contextNames
 	}
@@ -109,6 +112,17 @@ func fixed(words ...string) suggestion {
 	return func([]string, string) []string { return slices.Clone(words) }
 }
 
+func fixedNames[T ~string](words ...T) suggestion {
+	return fixed(each(words, func(w T) string { return string(w) })...)
+}
+
+func metricNames([]string, string) (names []string) {
+	for m := cmq.MetricActive; m < cmq.MetricEnd; m++ {
+		names = append(names, m.String())
+	}
+	return names
+}
+
 // flagValues are those of the flags of which anything is known.
 func (a *app) flagValues(cmd *cobra.Command) map[string]suggestion {
 	values := map[string]suggestion{
@@ -116,7 +130,7 @@ func (a *app) flagValues(cmd *cobra.Command) map[string]suggestion {
 		"encoding": fixed(append([]string{"utf-16le", "gb18030"}, common...)...), "faults": fixed(sim.FaultNames()...),
 		"filter": fixed(sortedKeys(filters)...), "strategy": fixed(sortedKeys(strategies)...), "format": fixed(sortedKeys(formats)...),
 		"mode": fixed("send", "receive", "both"), "state": fixed("ready", "locked", "delayed", "dead", "deleted", "prepared", "all"),
-		"sort": fixed(loadOrder...),
+		"sort": fixed(loadOrder...), "metric": metricNames, "scope": fixedNames(cmq.Scopes...), "severity": fixedNames(cmq.Warning, cmq.Critical),
 	}
 	if cmd.Name() == "sim" {
 		values["mode"] = fixed("safety", "liveness")

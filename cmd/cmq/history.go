@@ -32,7 +32,7 @@ func (a *app) historyCommand() *cobra.Command {
 	node := []cmq.Metric{cmq.MetricDown, cmq.MetricIn, cmq.MetricOut, cmq.MetricDiskFree, cmq.MetricSync, cmq.MetricMemory, cmq.MetricConnections}
 	cmd.AddCommand(
 		a.historyOf(cmq.ScopeQueue, "a queue", messages, "QUEUE"),
-		a.historyOf(cmq.ScopeSubscription, "a subscription", messages, "TOPIC", "NAME"),
+		a.historyOf(cmq.ScopeSubscription, "a subscription", messages, "TOPIC", "SUBSCRIPTION"),
 		a.historyOf(cmq.ScopeAccount, "all queues and subscriptions of an account", messages),
 		a.historyOf(cmq.ScopeNode, "a node; this takes an operator", node, "ID"),
 		a.historyOf(cmq.ScopeCluster, "the cluster; this takes an operator", append(messages, cmq.MetricDown)))
