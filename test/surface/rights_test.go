@@ -89,7 +89,7 @@ var denied = regexp.MustCompile(`\(10461\)no cam authentication: user \S+ with k
 // allowed makes a request as a user. He may do it if it is not refused for lack of a right; and see it in a list if that is what root sees.
 func (s *service) allowed(user string, request []string) bool {
 	answer := s.as(user).do(request)
-	if strings.HasPrefix(request[0], "List") || strings.HasPrefix(request[0], "Describe") {
+	if strings.HasPrefix(request[0], "List") || strings.HasPrefix(request[0], "Describe") || request[0] == "TraceMessage" {
 		return answer == s.do(request)
 	}
 	require.Equal(s.t, denied.MatchString(answer), strings.Contains(answer, "10461") || strings.Contains(answer, "Unauthorized"), answer)
