@@ -73,8 +73,8 @@ func flipBytes(t *testing.T, dir string, n int, running bool) (flips []Flip) {
 				return nil // the node has removed it just now
 			}
 			base := filepath.Base(name)
-			if name == filepath.Join(dir, "history") {
-				return filepath.SkipDir // it is no part of a replica, and is mended only when it is read
+			if name == filepath.Join(dir, "history") || name == filepath.Join(dir, "traces") {
+				return filepath.SkipDir // these are no part of a replica's state, and have tests of their own
 			}
 			if err == nil && e.Type().IsRegular() && filepath.Dir(name) != dir && !slices.Contains([]string{"LOCK", "MANIFEST.bad"}, base) &&
 				!strings.HasPrefix(base, "ballast-") && !strings.HasSuffix(name, ".tmp") && !strings.HasSuffix(name, ".part") && !(running && base == "hardstate") {
