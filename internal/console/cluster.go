@@ -1,57 +1,39 @@
 package console
 
 import (
-	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
+	"sync"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/doctor"
 )
 
-// clusterPage is the nodes, and what is on them.
-type clusterPage struct {
-	adminapi.Nodes
-	States map[cmq.NodeID]*adminapi.State // of those that answer
-	Sets   []setRow
-}
+// members are the nodes of the cluster, and what becomes of their replicas.
+type members struct{ adminapi.Nodes }
 
-// setRow is a set as its leader sees it, or whoever knows of it.
-type setRow struct {
-	adminapi.Set
-	Behind []adminapi.Replica // that lack entries
-}
-
-// Lacks is how many entries a replica has yet to get.
-func (s *setRow) Lacks(r adminapi.Replica) uint64 { return s.Committed - r.Match }
-
-// Bytes is what the set has on its leader's disk.
-func (s *setRow) Bytes() int64 { return s.LogBytes + s.ArchiveBytes }
-
-// Leads counts the sets that a node leads.
-func (p *clusterPage) Leads(node cmq.NodeID) (n int) {
-	for i := range p.Sets {
-		if p.Sets[i].Leader == node {
-			n++
-		}
+func (v *visit) members(query string) (*members, error) {
+	nodes, err := admin[adminapi.Nodes](v, http.MethodGet, adminapi.NodesPath+query, nil)
+	if err != nil {
+		return nil, err
 	}
-	return n
+	return &members{nodes}, nil
 }
 
 // Zones are the nodes by what fails together.
-func (p *clusterPage) Zones() (zones []string) {
-	for _, n := range p.Nodes.Nodes {
-		if !slices.Contains(zones, n.Zone) {
-			zones = append(zones, n.Zone)
-		}
+func (m *members) Zones() map[string][]adminapi.Member {
+	zones := map[string][]adminapi.Member{}
+	for _, n := range m.Nodes.Nodes {
+		zones[n.Zone] = append(zones[n.Zone], n)
 	}
-	slices.Sort(zones)
 	return zones
 }
 
 // Away is how many nodes do not answer.
-func (p *clusterPage) Away() (n int) {
-	for _, one := range p.Nodes.Nodes {
+func (m *members) Away() (n int) {
+	for _, one := range m.Nodes.Nodes {
 		if !one.Answers {
 			n++
 		}
@@ -59,40 +41,119 @@ func (p *clusterPage) Away() (n int) {
 	return n
 }
 
-func (v *visit) cluster() {
-	v.Menu, v.Commands = "cluster", []string{"cmq cluster status --sets", "cmq node status"}
-	nodes, err := admin[adminapi.Nodes](v, http.MethodGet, adminapi.NodesPath, nil)
-	if err != nil {
-		v.refuseAdmin(err)
-		return
+// numbered finds a node by the text of its number; nil: there is none.
+func (m *members) numbered(text string) *adminapi.Member {
+	if i := slices.IndexFunc(m.Nodes.Nodes, func(n adminapi.Member) bool { return fmt.Sprint(n.Node) == text }); i >= 0 {
+		return &m.Nodes.Nodes[i]
 	}
-	data := &clusterPage{Nodes: nodes, States: map[cmq.NodeID]*adminapi.State{}}
-	sets := map[cmq.SetID]setRow{}
-	for _, n := range nodes.Nodes {
-		if !n.Answers {
+	return nil
+}
+
+// nodeReport is what a node tells of itself, and what cmq doctor makes of that.
+type nodeReport struct {
+	*adminapi.State // nil: it does not answer
+	Findings        []doctor.Finding
+}
+
+func (v *visit) report(n *adminapi.Member) nodeReport {
+	if !n.Answers {
+		return nodeReport{}
+	}
+	state, err := admin[*adminapi.State](v, http.MethodGet, adminapi.RelayPath(n.Node)+adminapi.StatePath, nil)
+	if err != nil {
+		return nodeReport{} // pages say that nothing is known of it
+	}
+	health := func(path string) doctor.Health {
+		text, _ := v.raw(http.MethodGet, adminapi.RelayPath(n.Node)+path+"?verbose", nil) // a refusal lists what fails
+		return doctor.ParseHealth(string(text))
+	}
+	return nodeReport{state, doctor.Judge(health("/livez"), health("/readyz"), state)}
+}
+
+// reports asks all nodes at once.
+func (v *visit) reports(m *members) []nodeReport {
+	list := make([]nodeReport, len(m.Nodes.Nodes))
+	var asked sync.WaitGroup
+	for i := range list {
+		asked.Go(func() { list[i] = v.report(&m.Nodes.Nodes[i]) })
+	}
+	asked.Wait()
+	return list
+}
+
+// clusterPage is the nodes, and what is on them.
+type clusterPage struct {
+	*members
+	Doubt   string       // why they are only the last known ones; empty: they are current
+	Reports []nodeReport // in the order of the nodes
+	Sets    map[cmq.SetID]*setRow
+}
+
+// setRow is a set as its leader sees it, or whoever knows of it.
+type setRow struct {
+	adminapi.Set
+	Behind map[cmq.NodeID]uint64 // entries that replicas have yet to get
+}
+
+// Bytes is what the set has on its leader's disk.
+func (s *setRow) Bytes() int64 { return s.LogBytes + s.ArchiveBytes }
+
+// Leads counts the sets that a node leads.
+func (p *clusterPage) Leads(node cmq.NodeID) (n int) {
+	for _, s := range p.Sets {
+		if s.Leader == node {
+			n++
+		}
+	}
+	return n
+}
+
+// lastKnown are the members as this node remembers them, for when the cluster has no majority to say who they are.
+func (v *visit) lastKnown() (*members, error) {
+	own, err := admin[adminapi.State](v, http.MethodGet, adminapi.StatePath, nil)
+	m := &members{}
+	for _, n := range own.Nodes {
+		m.Nodes.Nodes = append(m.Nodes.Nodes, adminapi.Member{Node: n.ID, Peer: n.Peer, Answers: true}) // until it is asked
+	}
+	return m, err
+}
+
+func (v *visit) cluster() (err error) {
+	data := &clusterPage{Sets: map[cmq.SetID]*setRow{}}
+	if data.members, err = v.members(""); err != nil {
+		data.Doubt = err.Error()
+		if data.members, err = v.lastKnown(); err != nil {
+			return err
+		}
+	}
+	data.Reports = v.reports(data.members)
+	for i, report := range data.Reports {
+		member := &data.Nodes.Nodes[i]
+		if report.State == nil {
+			member.Answers = member.Answers && data.Doubt == ""
 			continue
 		}
-		state, err := admin[adminapi.State](v, http.MethodGet, adminapi.RelayPath(n.Node)+adminapi.StatePath, nil)
-		if err != nil {
-			continue // the page says that nothing is known of it
-		}
-		data.States[n.Node] = &state
-		for _, s := range state.Sets {
-			if known, there := sets[s.Set]; there && !s.Leading && known.Leader != 0 {
+		member.Version = report.Version
+		for _, s := range report.Sets {
+			if known := data.Sets[s.Set]; known != nil && !s.Leading && known.Leader != 0 {
 				continue
 			}
-			row := setRow{Set: s}
+			data.Sets[s.Set] = &setRow{s, map[cmq.NodeID]uint64{}}
 			for _, r := range s.Replicas {
 				if s.Leading && r.Match < s.Committed {
-					row.Behind = append(row.Behind, r)
+					data.Sets[s.Set].Behind[r.Node] = s.Committed - r.Match
 				}
 			}
-			sets[s.Set] = row
 		}
 	}
-	for _, s := range sets {
-		data.Sets = append(data.Sets, s)
+	v.Commands = []string{"cmq cluster status --sets", "cmq node status"}
+	return v.page("cluster", v.t("menu.cluster"), data)
+}
+
+func (v *visit) clusterCharts() error {
+	c := v.charts(clusterPanels, "cluster", v.operatorHistory(cmq.Subject{Scope: cmq.ScopeCluster}))
+	if v.exporting() {
+		return v.exportHistory(c)
 	}
-	slices.SortFunc(data.Sets, func(a, b setRow) int { return cmp.Compare(a.Set.Set, b.Set.Set) })
-	v.show(http.StatusOK, "cluster", v.t("menu.cluster"), data)
+	return v.page("cluster-charts", v.t("menu.cluster"), c)
 }

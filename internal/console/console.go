@@ -12,7 +12,6 @@ import (
 	"path"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access"
@@ -51,7 +50,6 @@ type Console struct {
 	handler  http.Handler
 	files    map[string]*file // by name
 	edition  string           // of the files: a part of their address, so that browsers may keep them
-	pages    func() pages     // are read when the first one is asked for: most nodes are never looked at
 }
 
 //go:embed static
@@ -62,7 +60,7 @@ type file struct{ plain, packed []byte }
 
 // New makes a Console.
 func New(config Config) *Console {
-	c := &Console{config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys}), files: map[string]*file{}, pages: sync.OnceValue(parsePages)}
+	c := &Console{config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys}), files: map[string]*file{}}
 	c.readFiles()
 	guarded := http.NewCrossOriginProtection()
 	for _, host := range config.Hosts {
@@ -85,49 +83,6 @@ func (c *Console) Used() []string {
 		return nil
 	}
 	return c.verifier.Used()
-}
-
-// routes says which page is where.
-func (c *Console) routes() http.Handler {
-	mux := http.NewServeMux()
-	on := func(pattern string, do func(*visit)) {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) { do(c.visit(w, r)) })
-	}
-	mux.HandleFunc("GET /static/{edition}/{name}", c.serveFile)
-	on("GET /sign-in", (*visit).signInPage)
-	on("POST /sign-in", (*visit).signIn)
-	on("POST /sign-out", (*visit).signOut)
-	on("POST /look", (*visit).look)
-	on("GET /{$}", account((*visit).overview))
-	on("GET /queues", account((*visit).queues))
-	on("GET /new-queue", account((*visit).newQueuePage))
-	on("POST /new-queue", account((*visit).createQueue))
-	on("GET /queue/{name}", account((*visit).queue))
-	on("GET /queue/{name}/messages", account((*visit).messages))
-	on("GET /queue/{name}/message/{id}", account((*visit).message))
-	on("GET /queue/{name}/send", account((*visit).sendPage))
-	on("POST /queue/{name}/send", account((*visit).send))
-	on("GET /queue/{name}/jobs", account((*visit).jobs))
-	on("POST /queue/{name}/jobs", account((*visit).startJob))
-	on("POST /queue/{name}/job", account((*visit).setJob))
-	on("POST /queue/{name}/rewind", account((*visit).rewind))
-	on("GET /queue/{name}/settings", account((*visit).settingsPage))
-	on("POST /queue/{name}/settings", account((*visit).setQueue))
-	on("GET /queue/{name}/delete", account((*visit).deletePage))
-	on("POST /queue/{name}/delete", account((*visit).deleteQueue))
-	on("GET /queue/{name}/clear", account((*visit).clearPage))
-	on("POST /queue/{name}/clear", account((*visit).clearQueue))
-	on("GET /topics", account((*visit).topics))
-	on("POST /topics", account((*visit).createTopic))
-	on("GET /topic/{name}", account((*visit).topic))
-	on("POST /topic/{name}", account((*visit).changeTopic))
-	on("GET /access", operators((*visit).access))
-	on("POST /access", operators((*visit).changeAccess))
-	on("GET /cluster", operators((*visit).cluster))
-	on("GET /audit", operators((*visit).audit))
-	on("GET /usage", operators((*visit).usage))
-	on("/", func(v *visit) { v.fail(http.StatusNotFound, "error.noPage", nil) })
-	return mux
 }
 
 // policy lets a page use what is in this package, and nothing else.

@@ -1,15 +1,8 @@
 package console_test
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"log/slog"
-	"math/rand/v2"
-	"net"
 	"net/http"
-	"net/http/cookiejar"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -24,137 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/secret"
-	"github.com/opencmq/cmq/internal/vfs"
 )
-
-var (
-	key      = cmq.AccessKey{ID: "AKIDtest", Secret: "secret", Owner: "1", Enabled: true}
-	patience = time.Minute
-)
-
-// site is a node whose disk is in memory, and somebody who looks at its console.
-type site struct {
-	t       *testing.T
-	address string // http://host:port
-	client  *client.Client
-	admin   string // the same, for operators
-	browser *http.Client
-}
-
-func open(t *testing.T, change ...func(*node.Options)) *site {
-	web, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	address := web.Addr().String()
-	admin, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	opt := node.Options{
-		ID: 1, DataDir: "data", Cluster: "test", Key: key, HTTP: web, Admin: admin, Console: "/console/", Version: "test",
-		Nodes: []cmq.Node{{ID: 1, HTTP: address}}, FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(),
-		Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), KeepAudit: 24 * time.Hour, KeepUsage: 24 * time.Hour,
-	}
-	for _, f := range change {
-		f(&opt)
-	}
-	n, err := node.Start(opt)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		require.NoError(t, n.Stop(ctx))
-	})
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	require.NoError(t, n.Ready(ctx))
-	s := &site{t: t, address: "http://" + address, admin: "http://" + admin.Addr().String()}
-	s.client, err = client.New(s.address, key.ID, key.Secret)
-	require.NoError(t, err)
-	t.Cleanup(func() { s.client.Close() })
-	s.browser = s.newBrowser()
-	require.Eventually(t, func() bool { // until then it lacks some actions
-		var levels adminapi.Levels
-		answer, err := http.Get(s.admin + adminapi.LevelsPath)
-		require.NoError(t, err)
-		defer answer.Body.Close()
-		require.NoError(t, json.NewDecoder(answer.Body).Decode(&levels))
-		return levels.Level == cmq.NewestLevel && len(levels.Behind) == 0
-	}, patience, time.Millisecond)
-	return s
-}
-
-// newBrowser is one that nobody has signed in with.
-func (s *site) newBrowser() *http.Client {
-	jar, err := cookiejar.New(nil)
-	require.NoError(s.t, err)
-	return &http.Client{Jar: jar, Timeout: patience}
-}
-
-func (s *site) do(r *http.Request) (status int, page string) {
-	s.t.Helper()
-	answer, err := s.browser.Do(r)
-	require.NoError(s.t, err)
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	require.NoError(s.t, err)
-	if strings.HasPrefix(answer.Header.Get("Content-Type"), "text/html") {
-		wellFormed(s.t, r.URL.String(), string(body))
-	}
-	return answer.StatusCode, string(body)
-}
-
-// get gives a page below the root of the console.
-func (s *site) get(path string) (status int, page string) {
-	s.t.Helper()
-	r, err := http.NewRequest(http.MethodGet, s.address+"/console/"+path, nil)
-	require.NoError(s.t, err)
-	return s.do(r)
-}
-
-// page gives a page that there is.
-func (s *site) page(path string) string {
-	s.t.Helper()
-	status, page := s.get(path)
-	require.Equal(s.t, 200, status, "%s: %s", path, page)
-	return page
-}
-
-// post sends a form of pairs of names and values, as the page of the same origin does.
-func (s *site) post(path string, fields ...string) (status int, page string) {
-	s.t.Helper()
-	form := url.Values{}
-	for i := 0; i < len(fields); i += 2 {
-		form.Add(fields[i], fields[i+1])
-	}
-	r, err := http.NewRequest(http.MethodPost, s.address+"/console/"+path, strings.NewReader(form.Encode()))
-	require.NoError(s.t, err)
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	r.Header.Set("Origin", s.address)
-	return s.do(r)
-}
-
-func (s *site) signIn(k cmq.AccessKey) {
-	s.t.Helper()
-	status, page := s.post("sign-in", "id", k.ID, "secret", k.Secret)
-	require.Equal(s.t, 200, status, page)
-}
-
-// asOperator asks the admin handler for something, as somebody on the machine of the node.
-func (s *site) asOperator(path, body string) string {
-	s.t.Helper()
-	answer, err := http.Post(s.admin+path, "application/json", strings.NewReader(body))
-	require.NoError(s.t, err)
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	require.NoError(s.t, err)
-	require.Equal(s.t, 200, answer.StatusCode, "%s", text)
-	return string(text)
-}
-
-// newKey makes an access key; who is a part of the request.
-func (s *site) newKey(who string) cmq.AccessKey {
-	var made adminapi.Key
-	require.NoError(s.t, json.Unmarshal([]byte(s.asOperator(adminapi.KeysPath, `{"do":"create"`+who+`}`)), &made))
-	return cmq.AccessKey{ID: made.ID, Secret: made.Secret}
-}
 
 func TestSignIn(t *testing.T) {
 	s := open(t)
@@ -266,13 +129,6 @@ func TestEveryAnswerIsProtected(t *testing.T) {
 	}
 }
 
-func (s *site) pageOf(want int, path string) string {
-	s.t.Helper()
-	status, page := s.get(path)
-	require.Equal(s.t, want, status, "%s: %s", path, page)
-	return page
-}
-
 // TestPages: each is there in each language, well-formed, and says what it is for.
 func TestPages(t *testing.T) {
 	s := open(t)
@@ -295,9 +151,13 @@ func TestPages(t *testing.T) {
 			"queues":                     {`<a href="./queue/orders">orders</a>`, "cmq queue list --sort name"},
 			"queues?search=dead&sort=in": {"orders-dead", "cmq queue list --sort in --search dead"},
 			"queues?page=7&sort=nothing": {"cmq queue list --sort name"},
-			"queue/orders":               {"orders-dead", "get_queue(\"orders\")", "cmq queue attributes orders"},
+			"queue/orders":               {"orders-dead", "cmq queue attributes orders"},
 			"queue/orders-dead":          {`href="./../queue/orders"`},
 			"queue/ORDERS":               {"<h1>orders</h1>"},
+			"queue/orders/use":           {`get_queue("orders")`},
+			"find?q=orders":              {"<h1>orders</h1>"},
+			"find?q=dead":                {"--search dead"},
+			"find?q=17":                  {"cmq trace 17"},
 			"sign-in":                    {`type="password"`},
 			"new-queue":                  {`name="visibilityTimeout" value="30s"`, "cmq queue create NAME"},
 			"queue/orders/messages":      {"<code>one</code>", "cmq queue peek orders"},
@@ -307,7 +167,7 @@ func TestPages(t *testing.T) {
 			"queue/orders/send":                               {"cmq send orders"},
 			"queue/orders/jobs":                               {"cmq queue redrive orders"},
 			"queue/orders/settings":                           {`name="deadLetter" value="orders-dead"`, `name="receives" value="3"`},
-			"queue/orders/delete":                             {"cmq queue delete orders", `pattern="orders"`},
+			"queue/orders/delete":                             {"cmq queue delete orders", `name="confirm" required`},
 			"queue/orders/clear":                              {"cmq queue clear orders"},
 		} {
 			page := s.page(path)
@@ -335,4 +195,11 @@ func TestManyQueues(t *testing.T) {
 	require.Contains(t, page, "101 to 120 of 120")
 	require.NotContains(t, page, `rel="next"`)
 	require.Contains(t, s.page("queues?search=queue-11"), "1 to 10 of 10")
+	require.Contains(t, s.page("queues?search=queue-0&sort=in"), `href="./queues?page=2&amp;search=queue-0&amp;sort=in"`)
+	s.accepted("queue/queue-119/send", "body", "x")
+	require.Contains(t, s.page("queues?busy=1"), "1 to 1 of 1")
+
+	s.confirm("", "queue/queue-000/settings", "deadLetter", "queue-001", "receives", "1")
+	require.Contains(t, s.refused("queues", "queue", "queue-001", "queue", "queue-002", "confirm", "delete 2"), "Deleted 1 of 2. These are still there: queue-001")
+	s.pageOf(404, "queue/queue-002")
 }

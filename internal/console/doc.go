@@ -7,10 +7,11 @@
 // access.Guard as this key. What is about the cluster is asked of the node's own admin handler, in requests that are signed with the
 // operator's key which signed in.
 //
-// Pages are made by the server (pages/*.html), and work without script; the one script there is (static/console.js) keeps numbers fresh.
-// All links are relative to the page they are on, so that a proxy may serve the console below another path. Texts are in words/*.json,
-// one file a language.
+// Pages are made by the server (pages/*.html), charts included, and work without script; the modules in static keep numbers fresh and add
+// keyboard, pointer and local time. All links are relative to the page they are on, so that a proxy may serve the console below another
+// path. Texts are in words/*.json, one file a language.
 //
-// The files: console.go (what is where, and what every answer has), session.go (who signed in), visit.go (one request), view.go and
-// words.go (values to text), operate.go (questions to the admin handler), and one file per page or family of pages.
+// Begin with routes.go, which lists the pages. What they share is in session.go (who signed in), visit.go (one request), operate.go
+// (questions to the admin handler), input.go (text to values), view.go, words.go and chart.go (values to text), form.go (settings, with a
+// review of the changes) and confirm.go (the question before an act). Most other files are one page, or a family of them.
 package console

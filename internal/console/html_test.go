@@ -13,17 +13,24 @@ import (
 var alone = []string{"meta", "link", "input", "br", "img", "hr"}
 
 var (
-	tag       = regexp.MustCompile(`(?s)<(/?)([a-zA-Z][a-zA-Z0-9]*)((?:\s+[a-zA-Z-]+(?:="[^"<]*")?)*)\s*(/?)>`)
+	tag       = regexp.MustCompile(`(?s)^<(/?)([a-zA-Z][a-zA-Z0-9]*)((?:\s+[a-zA-Z-]+(?:="[^"<]*")?)*)\s*(/?)>`)
 	attribute = regexp.MustCompile(`([a-zA-Z-]+)(?:="([^"<]*)")?`)
-	entity    = regexp.MustCompile(`&(#?[a-zA-Z0-9]+;)?`)
 )
 
 // wellFormed wants every element to end where it should, every '<' and '&' in a text to be escaped, and no id twice. What is no tag of that
 // form is a mistake of a template, or a text that got through.
-func wellFormed(t *testing.T, where, page string) {
+func wellFormed(t testing.TB, where, page string) {
 	t.Helper()
 	rest, found := strings.CutPrefix(page, "<!doctype html>")
 	require.True(t, found, "%s begins with %.80q", where, page)
+	must := func(ok bool, what string) { // pages have too many tags for require
+		if !ok {
+			t.Fatalf("%s: %s: %.200q", where, what, rest)
+		}
+	}
+	for _, broken := range []string{"ZgotmplZ", "%!", "&lt;nil&gt;", "&lt;no value&gt;"} {
+		must(!strings.Contains(page, broken), "a value is written as "+broken)
+	}
 	var open, ids []string
 	for rest != "" {
 		at := strings.IndexByte(rest, '<')
@@ -31,30 +38,29 @@ func wellFormed(t *testing.T, where, page string) {
 		if at >= 0 {
 			text = rest[:at]
 		}
-		for _, e := range entity.FindAllString(text, -1) {
-			require.Greater(t, len(e), 1, "%s: a bare & in %.200q", where, text)
+		for _, after, more := strings.Cut(text, "&"); more; _, after, more = strings.Cut(after, "&") {
+			must(strings.IndexByte(after[:min(6, len(after))], ';') > 1, "a bare &")
 		}
 		if at < 0 {
 			break
 		}
 		rest = rest[at:]
-		m := tag.FindStringSubmatchIndex(rest)
-		require.True(t, m != nil && m[0] == 0, "%s: no tag, in %v: %.200q", where, open, rest)
+		m := tag.FindStringSubmatchIndex(rest[:strings.IndexByte(rest, '>')+1])
+		must(m != nil, "no tag")
 		name := rest[m[4]:m[5]]
 		var names []string
 		for _, a := range attribute.FindAllStringSubmatch(rest[m[6]:m[7]], -1) {
-			require.NotContains(t, names, a[1], "%s: twice in %s", where, rest[:m[1]])
+			must(!slices.Contains(names, a[1]), "an attribute twice")
 			names = append(names, a[1])
-			require.False(t, strings.HasPrefix(a[1], "on") || a[1] == "style", "%s: the content policy forbids %s", where, a[0])
+			must(!strings.HasPrefix(a[1], "on") && a[1] != "style", "the content policy forbids an attribute")
 			if a[1] == "id" {
-				require.NotContains(t, ids, a[2], where)
+				must(!slices.Contains(ids, a[2]), "an id twice")
 				ids = append(ids, a[2])
 			}
 		}
 		switch {
 		case m[2] != m[3]: // an end
-			require.NotEmpty(t, open, "%s: </%s> ends nothing", where, name)
-			require.Equal(t, open[len(open)-1], name, "%s: %.200q", where, rest)
+			must(len(open) > 0 && open[len(open)-1] == name, "the end of another element")
 			open = open[:len(open)-1]
 		case !slices.Contains(alone, name) && m[8] == m[9]:
 			open = append(open, name)

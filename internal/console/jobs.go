@@ -1,10 +1,12 @@
 package console
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"math"
 	"math/rand/v2"
-	"net/http"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,133 +14,200 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// jobsPage is for moving messages, and for bringing deleted ones back.
-type jobsPage struct {
-	queueHead
-	Job          *cmq.QueueJob // the newest; nil: there was none, or nobody may see it
-	Sources      []*cmq.Queue  // whose dead letters come here
-	Bad          string
-	Why, NoWhile string // why the visitor may not start a job, and not rewind; empty: he may
-}
+// job is the newest one of a queue.
+type job struct{ cmq.QueueJob }
 
 // Kind names what the job does.
-func (p *jobsPage) Kind() string {
+func (j job) Kind() string {
 	switch {
-	case p.Job.Order.Delete:
-		return "job.delete"
-	case p.Job.Order.Target != "":
-		return "job.move"
+	case j.Order.Delete:
+		return "delete"
+	case j.Order.Target != "":
+		return "move"
 	}
-	return "job.redrive"
+	return "redrive"
 }
 
 var jobStates = map[cmq.JobState]string{
 	cmq.JobRuns: "running", cmq.JobPaused: "paused", cmq.JobDone: "done", cmq.JobCancelled: "cancelled", cmq.JobStopped: "stopped", cmq.JobFailed: "failed",
 }
 
-// State names how the job stands.
-func (p *jobsPage) State() string { return "state." + jobStates[p.Job.State] }
+// Stands names the state of the job.
+func (j job) Stands() string { return jobStates[j.State] }
 
 // Done is how many messages have arrived, or are deleted.
-func (p *jobsPage) Done() uint64 { return p.Job.Taken - min(p.Job.Leaving, p.Job.Taken) }
+func (j job) Done() uint64 { return j.Taken - min(j.Leaving, j.Taken) }
 
-// Runs and Pauses tell what can be done with the job.
-func (p *jobsPage) Runs() bool { return p.Job.State == cmq.JobRuns }
+// jobsPage is jobs, and for one queue the forms that begin them.
+type jobsPage struct {
+	Jobs []job
+	Paging
+	Sources []*cmq.Queue
+}
 
-// Pauses reports whether the job can go on.
-func (p *jobsPage) Pauses() bool { return p.Job.State == cmq.JobPaused }
-
-func (v *visit) jobs() { v.showJobs("") }
-
-func (v *visit) showJobs(bad string) {
-	head, ok := v.head("jobs")
-	if !ok {
-		return
-	}
-	data := &jobsPage{queueHead: head, Bad: bad, Why: v.may(access.StartJob, head.Name), NoWhile: v.may(access.RewindQueue, head.Name)}
-	ctx, cancel := v.ctx()
-	defer cancel()
-	if all, err := v.target(access.ListJob, "", ""); err == nil {
+// listJobs gives that of one queue, or without a name those of all: first those that are not over, then the newest.
+func (v *visit) listJobs(queue string) (*jobsPage, error) {
+	data := &jobsPage{}
+	return data, v.call(access.ListJob, "", func(ctx context.Context, all access.Target) error {
 		list, err := v.config.Backend.Jobs(ctx, all)
-		for i := range list {
-			if err == nil && cmq.FoldName(list[i].Queue) == cmq.FoldName(head.Name) && list[i].ID != 0 {
-				data.Job = &list[i]
+		for _, j := range list {
+			if j.ID != 0 && (queue == "" || strings.EqualFold(j.Queue, queue)) {
+				data.Jobs = append(data.Jobs, job{j})
 			}
 		}
-	}
-	data.Sources = v.sources(ctx, head.Name)
-	v.Commands = []string{"cmq queue redrive " + quote(head.Name), "cmq queue rewind " + quote(head.Name) + " --help"}
-	status := http.StatusOK
-	if bad != "" {
-		status = http.StatusConflict
-	}
-	v.show(status, "jobs", v.t("title.jobs", head.Name), data)
+		slices.SortStableFunc(data.Jobs, func(a, b job) int {
+			return cmp.Or(cmp.Compare(min(a.State, cmq.JobDone), min(b.State, cmq.JobDone)), cmp.Compare(b.Made, a.Made))
+		})
+		data.Jobs, data.Paging = paged(v, data.Jobs)
+		return err
+	})
 }
 
-// startJob begins to put dead letters back, to move messages, or to delete some.
-func (v *visit) startJob() {
-	name := v.r.PathValue("name")
-	order := &cmq.Order{Source: strings.TrimSpace(v.r.FormValue("source"))}
-	a := asked{State: string(cmq.StateAll), Search: v.r.FormValue("search"), Since: v.r.FormValue("since")}
-	look, bad := v.peekFor(&a)
-	order.Which = cmq.Peek{Word: look.Word, Since: look.Since}
-	switch v.r.FormValue("do") {
+func (v *visit) jobs() error {
+	data, err := v.listJobs("")
+	if err != nil {
+		return err
+	}
+	v.Commands, v.Curl = []string{"cmq job list"}, v.curl(access.ListJob)
+	return v.page("all-jobs", v.t("menu.jobs"), data)
+}
+
+func (v *visit) queueJobs(q *queueHead) error {
+	data, err := v.listJobs(q.Name)
+	if err != nil { // a rewind needs neither other sets nor level 2
+		v.Bad = cmp.Or(v.Bad, saying(err))
+	}
+	data.Sources = v.sources(q)
+	v.Commands = []string{"cmq queue redrive " + q.Name + v.filterFlags() + " --dry-run", "cmq queue rewind " + q.Name + " --to 1h"}
+	return v.page("jobs", v.t("title.jobs", q.Name), data)
+}
+
+func (v *visit) changeJob(q *queueHead) error {
+	do := v.value("do")
+	if do == "rewind" {
+		return v.rewind(q)
+	}
+	state := map[string]cmq.JobState{"pause": cmq.JobPaused, "resume": cmq.JobRuns, "cancel": cmq.JobCancelled}[do]
+	if state == 0 {
+		return v.startJob(q)
+	}
+	id, ok := parseNumber(v.value("job"))
+	if !ok || id < 1 {
+		return cmq.ErrNoJob
+	}
+	if _, err := v.ask(access.SetJobState, q.Name, &cmq.Job{ID: uint64(id), State: state}); err != nil {
+		return err
+	}
+	return v.done("access", "queue/"+q.Name+"/jobs")
+}
+
+// jobRates are the messages a second to which a job can be bounded; 0: it is not.
+var jobRates = cmq.Range{Min: 0, Max: 1_000_000}
+
+// jobOrder reads what a job is to do, and gives the command for it.
+func (v *visit) jobOrder(q *queueHead) (order *cmq.Order, command string, err error) {
+	order = &cmq.Order{Source: v.value("source")}
+	if order.Which, err = v.filter(); err != nil {
+		return nil, "", err
+	}
+	rate, ok := parseNumber(cmp.Or(v.value("rate"), "0"))
+	if order.Rate = int(rate); !ok || !jobRates.Holds(rate) {
+		return nil, "", v.wrong("bad.setting", v.t("jobs.rate"), oneLine(v.value("rate"), 40), v.between(jobRates))
+	}
+	which := v.filterFlags() + flags("from", order.Source)
+	switch v.value("do") {
 	case "redrive":
-	case "move":
-		if order.Target = strings.TrimSpace(v.r.FormValue("target")); !cmq.ValidName(order.Target) {
-			bad = v.t("bad.target")
-		}
+		command = "redrive " + q.Name
 	case "delete":
-		if order.Delete = true; a.Search == "" { // else it would be all
-			bad = v.t("bad.search")
+		if order.Delete, command = true, "delete-messages "+q.Name; which == "" {
+			return nil, "", v.wrong("bad.search")
 		}
 	default:
-		bad = v.t("bad.target")
+		if order.Target = v.value("target"); order.Target == "" {
+			return nil, "", v.wrong("bad.target")
+		}
+		command = "move " + q.Name + " " + order.Target
 	}
-	if text := strings.TrimSpace(v.r.FormValue("rate")); text != "" {
-		rate, err := strconv.ParseInt(text, 10, 32)
-		if order.Rate = int(rate); err != nil || rate < 1 || rate > 1_000_000 {
-			bad = v.t("bad.rate")
+	for _, name := range []string{order.Source, order.Target} {
+		if _, err := v.queueNamed(name); name != "" && err != nil {
+			return nil, "", fmt.Errorf("%s: %s", oneLine(name, 64), saying(err))
 		}
 	}
-	if order.Source != "" && !cmq.ValidName(order.Source) {
-		bad = v.t("bad.target")
-	}
-	if bad != "" {
-		v.showJobs(bad)
-		return
-	}
-	if _, err := v.ask(access.StartJob, name, &cmq.Job{ID: 1 + rand.Uint64N(math.MaxInt64), Order: order}); err != nil {
-		v.showJobs(saying(err))
-		return
-	}
-	v.leave("queue/" + name + "/jobs?done=started")
+	return order, "cmq queue " + command + which + flags("rate", v.value("rate")), nil
 }
 
-func (v *visit) setJob() {
-	name := v.r.PathValue("name")
-	id, err := strconv.ParseUint(v.r.FormValue("id"), 10, 63)
-	state := map[string]cmq.JobState{"pause": cmq.JobPaused, "resume": cmq.JobRuns, "cancel": cmq.JobCancelled}[v.r.FormValue("do")]
-	if err == nil && state != 0 {
-		_, err = v.ask(access.SetJobState, name, &cmq.Job{ID: id, State: state})
-	}
+// startJob begins to put dead letters back, to move messages, or to delete some, after a dry run.
+func (v *visit) startJob(q *queueHead) error {
+	order, command, err := v.jobOrder(q)
 	if err != nil {
-		v.showJobs(saying(err))
-		return
+		return err
 	}
-	v.leave("queue/" + name + "/jobs")
+	what := v.t("job." + job{cmq.QueueJob{JobStatus: cmq.JobStatus{Order: *order}}}.Kind())
+	c := &confirmation{Title: what + ": " + q.Name, Button: what, Command: command, Harmless: !order.Delete, Why: v.Denied("StartJob", q.Name)}
+	if order.Target != "" {
+		c.Title += " → " + order.Target
+	}
+	if order.Delete && order.Which.ID == 0 {
+		c.Type = q.Name
+	}
+	if !v.confirming() || v.value("confirm") != c.Type {
+		v.dryRun(q, order, c)
+	}
+	if !v.confirmed(c) {
+		return nil
+	}
+	if _, err := v.ask(access.StartJob, q.Name, &cmq.Job{ID: 1 + rand.Uint64N(math.MaxInt64), Order: order}); err != nil {
+		return err
+	}
+	return v.done("started", "queue/"+q.Name+"/jobs")
 }
 
-func (v *visit) rewind() {
-	name := v.r.PathValue("name")
-	back, ok := parseSpan(v.r.FormValue("back"))
-	if !ok || back == 0 {
-		v.showJobs(v.t("bad.span"))
-		return
+// samples is how many messages a dry run shows.
+const samples = 10
+
+// dryRun counts the messages that a job would take, and says so in the confirmation.
+func (v *visit) dryRun(q *queueHead, order *cmq.Order, c *confirmation) {
+	died := map[cmq.QueueID]bool{} // the queues in which a message must have
+	anywhere := order.Source == "" && (order.Delete || order.Target != "")
+	unlisted := v.call(access.ListQueue, "", func(ctx context.Context, all access.Target) error {
+		_, queues, err := v.config.Backend.ListQueues(ctx, all, order.Source, 0, math.MaxInt32)
+		for _, one := range queues {
+			died[one.ID] = order.Source == "" || strings.EqualFold(one.Name, order.Source)
+		}
+		return err
+	})
+	look := order.Which
+	look.State = cmq.StateReady
+	f, err := v.scan(q.Name, look, math.MaxInt, func(m *seen) bool {
+		return m.State == cmq.StateReady && (anywhere || m.Source != nil && died[m.Source.Queue])
+	})
+	count := v.t("dry.count", number(f.Count))
+	if err = cmp.Or(err, unlisted); err != nil {
+		count = v.t("dry.unknown", saying(err))
+	} else if f.Next != "" {
+		count = v.t("dry.partial", number(f.Count), number(f.Searched), q.count())
 	}
-	if _, err := v.ask(access.RewindQueue, name, &cmq.Rewind{Time: time.Now().Add(-back).Truncate(time.Second)}); err != nil {
-		v.showJobs(saying(err))
-		return
+	c.Says, c.Messages = []string{count, v.t("dry.about")}, firstOf(f.Messages, samples)
+	if order.Delete && q.Attributes.Rewind > 0 {
+		c.Says = append(c.Says, v.t("dry.undo", v.words.span(q.Attributes.Rewind)))
+	} else if order.Delete {
+		c.Says = append(c.Says, v.t("dry.forGood"))
 	}
-	v.leave("queue/" + name + "?done=rewound")
+}
+
+func (v *visit) rewind(q *queueHead) error {
+	to, ok := parseMoment(v.value("back"))
+	if to = to.Truncate(time.Second); !ok {
+		return v.wrong("bad.moment")
+	}
+	if !v.confirmed(&confirmation{
+		Title: v.t("jobs.rewind") + ": " + q.Name, Button: v.t("jobs.rewind"), Command: "cmq queue rewind " + q.Name + " --to " + exact(to),
+		Says: []string{v.t("jobs.rewindSays", exact(to), number(q.Status.Rewindable))},
+	}) {
+		return nil
+	}
+	if _, err := v.ask(access.RewindQueue, q.Name, &cmq.Rewind{Time: to}); err != nil {
+		return err
+	}
+	return v.done("rewound", "queue/"+q.Name)
 }

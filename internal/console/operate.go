@@ -50,7 +50,7 @@ func operators(do func(*visit)) func(*visit) {
 	}
 }
 
-// raw asks the node's admin handler for something, signed with the operator's key as from any other machine.
+// raw asks the node's admin handler for something, signed with the operator's key as from any other machine. A refusal has a body too.
 func (v *visit) raw(method, path string, body any) ([]byte, error) {
 	var text []byte
 	if body != nil {
@@ -73,7 +73,7 @@ func (v *visit) raw(method, path string, body any) ([]byte, error) {
 	a := &answer{header: http.Header{}, status: http.StatusOK}
 	v.config.Admin.ServeHTTP(a, r)
 	if a.status != http.StatusOK {
-		return nil, &refusedByAdmin{a.status, strings.TrimSpace(a.body.String())}
+		return a.body.Bytes(), &refusedByAdmin{a.status, strings.TrimSpace(a.body.String())}
 	}
 	return a.body.Bytes(), nil
 }
@@ -87,11 +87,13 @@ func admin[A any](v *visit, method, path string, body any) (given A, err error) 
 	return given, err
 }
 
-// refuseAdmin answers with what the admin handler refused.
-func (v *visit) refuseAdmin(err error) {
-	status := http.StatusBadGateway
-	if no, is := err.(*refusedByAdmin); is {
-		status = no.status
-	}
-	v.fail(status, "error.operator", err)
+// order asks the admin handler for a change whose answer is of no interest.
+func (v *visit) order(path string, change any) error {
+	_, err := v.raw(http.MethodPost, path, change)
+	return err
+}
+
+// missing is the error for something that is not in a list of the admin handler.
+func (v *visit) missing(name string) error {
+	return &refusedByAdmin{http.StatusNotFound, v.t("error.missing", oneLine(name, 64))}
 }

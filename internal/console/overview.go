@@ -1,67 +1,62 @@
 package console
 
 import (
-	"net/http"
-	"slices"
+	"math"
+	"time"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// overview is the first page: how much there is and whether it moves.
+// overview is the first page: how much there is, whether it moves, and what is wrong.
 type overview struct {
 	*cmq.LoadList
-	Waiting []cmq.QueueLoad // the longest
-	NoQueue string          // why the visitor may not make a queue; empty: he may
-	Address string          // for clients
+	Busy, Waiting []*cmq.QueueLoad
+	Alarms        []cmq.Alarm
+	Firing        int
+	Charts        *charts
+
+	// For operators only:
+	Nodes   *members
+	Changes []cmq.Audited
 }
 
-// mostShown is how many queues a list on the first page has.
-const mostShown = 8
+// mostShown is how many rows a list on the first page has.
+const mostShown = 6
 
-func (v *visit) overview() {
-	v.Menu, v.Commands = "overview", []string{"cmq top"}
-	busy, err := v.loads(cmq.LoadOrder{By: "active", Limit: mostShown})
-	if err != nil {
-		v.refuse(err)
-		return
+func (v *visit) overview() (err error) {
+	v.Commands, v.Curl = []string{"cmq top"}, v.curl(access.ListQueueLoad)
+	data := &overview{Charts: v.charts(messagePanels[:2], "account", v.historyOf(access.GetQueueHistory, ""))}
+	if v.exporting() {
+		return v.exportHistory(data.Charts)
 	}
-	busy.Queues = slices.DeleteFunc(busy.Queues, func(q cmq.QueueLoad) bool { return q.Known && q.Messages()+q.Lately.Arrived == 0 })
-	data := &overview{LoadList: busy, NoQueue: v.may(access.CreateQueue, "new"), Address: v.address()}
-	if busy.Total > 0 {
-		old, err := v.loads(cmq.LoadOrder{By: "oldest", Limit: mostShown})
-		if err != nil {
-			v.refuse(err)
-			return
+	if data.LoadList, err = v.loads(cmq.LoadOrder{Limit: math.MaxInt32}); err != nil {
+		return err
+	}
+	for i := range data.Queues {
+		q := &data.Queues[i]
+		if !isEmpty(*q) {
+			data.Busy = append(data.Busy, q)
 		}
-		for _, q := range old.Queues {
-			if q.Oldest > 0 {
-				data.Waiting = append(data.Waiting, q)
-			}
+		if q.Oldest > 0 {
+			data.Waiting = append(data.Waiting, q)
 		}
 	}
-	v.show(http.StatusOK, "overview", v.t("menu.overview"), data)
+	cmq.SortLoads(data.Busy, "active")
+	cmq.SortLoads(data.Waiting, "oldest")
+	data.Busy, data.Waiting = firstOf(data.Busy, mostShown), firstOf(data.Waiting, mostShown)
+	// What follows is left out if it cannot be had; its own page says why.
+	if alarms, err := v.activeAlarms(0, mostShown); err == nil {
+		data.Alarms, data.Firing = alarms.Active, alarms.Total
+	}
+	if v.operator != nil {
+		data.Nodes, _ = v.members("")
+	}
+	if v.operator != nil && v.r.Header.Get("Cmq-Live") == "" { // the audit costs too much for every refresh
+		text, _ := v.auditSince(time.Now().Add(-time.Hour))
+		data.Changes = audited(firstOf(newestLines(text, isChange), mostShown))
+	}
+	return v.page("overview", v.t("menu.overview"), data)
 }
 
-// loads asks what queues hold and do.
-func (v *visit) loads(order cmq.LoadOrder) (*cmq.LoadList, error) {
-	all, err := v.target(access.ListQueueLoad, "", "")
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := v.ctx()
-	defer cancel()
-	return v.config.Backend.QueueLoads(ctx, all, order)
-}
-
-// address is where clients find the cluster.
-func (v *visit) address() string {
-	scheme := "http://"
-	if v.private() {
-		scheme = "https://"
-	}
-	if http, _ := v.config.Backend.Endpoints(); len(http) > 0 && http[0] != "" {
-		return scheme + http[0]
-	}
-	return scheme + v.r.Host
-}
+func firstOf[T any](list []T, n int) []T { return list[:min(n, len(list))] }

@@ -2,10 +2,9 @@ package console
 
 import (
 	"context"
+	"errors"
 	"math"
-	"net/http"
-	"strings"
-	"time"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
@@ -15,112 +14,124 @@ import (
 type queueHead struct {
 	*cmq.Queue
 	Status cmq.ShardStatus
-	Tab    string // that is open
+	Shared bool // it is another account's
+	Hidden bool // the visitor may not see its settings and numbers: only its name is known
 }
 
-// head finds the queue that the address names, which may have been deleted while somebody looked at it. Who may not see its settings knows its
-// name only. It reports false if the answer is given.
-func (v *visit) head(tab string) (head queueHead, ok bool) {
+// count is how many messages the queue has, for people.
+func (q *queueHead) count() string {
+	if q.Hidden {
+		return "?"
+	}
+	return number(q.Status.Active + q.Status.Inactive + q.Status.Delayed + q.Status.Prepared)
+}
+
+// queueHead finds the queue that the address names, which may have been deleted while somebody looked at it.
+func (v *visit) queueHead() (*queueHead, error) {
 	name := v.r.PathValue("name")
-	v.Menu = "queues"
-	head = queueHead{Queue: &cmq.Queue{Name: name}, Tab: tab}
-	if !cmq.ValidName(name) {
-		v.refuse(cmq.ErrQueueNotExist)
-		return head, false
+	q, err := v.queueNamed(name)
+	if errors.Is(err, cmq.ErrQueueNotExist) && v.Favours(name) {
+		v.setFavourites(v.favouritesBut(name))
 	}
-	if why := v.may(access.GetQueueAttributes, name); why != "" && tab != "numbers" {
-		return head, true
-	}
-	to, err := v.target(access.GetQueueAttributes, name, "")
-	if err == nil {
-		ctx, cancel := v.ctx()
-		defer cancel()
-		head.Queue, head.Status, err = v.config.Backend.QueueAttributes(ctx, to)
-	}
-	if err == nil && to.Account() != v.Account {
-		shared := *head.Queue // by another account, and called what that has chosen
-		shared.Name = name
-		head.Queue = &shared
-	}
-	if err != nil {
-		v.refuse(err)
-	}
-	return head, err == nil
+	return q, err
 }
 
-// sources are the queues whose dead letters come to the named one, as far as the visitor may know.
-func (v *visit) sources(ctx context.Context, name string) []*cmq.Queue {
-	all, err := v.target(access.ListDeadLetterSourceQueues, name, "")
-	if err != nil {
+func (v *visit) queueNamed(name string) (*queueHead, error) {
+	if !cmq.ValidName(name) {
+		return nil, cmq.ErrQueueNotExist
+	}
+	q := &queueHead{Queue: &cmq.Queue{Name: name}, Hidden: v.Denied("GetQueueAttributes", name) != ""}
+	if q.Hidden {
+		return q, nil
+	}
+	return q, v.call(access.GetQueueAttributes, name, func(ctx context.Context, to access.Target) (err error) {
+		q.Queue, q.Status, err = v.config.Backend.QueueAttributes(ctx, to)
+		if q.Shared = to.Account() != v.Account; err == nil && q.Shared {
+			q.Queue = new(*q.Queue)
+			q.Name = name // its owner has another one for it
+		}
+		return err
+	})
+}
+
+// mustSee refuses whoever may not see the settings of the queue.
+func (v *visit) mustSee(q *queueHead) error {
+	return v.call(access.GetQueueAttributes, q.Name, func(context.Context, access.Target) error { return nil })
+}
+
+// sources are the queues whose dead letters come to this one, as far as the visitor may know.
+func (v *visit) sources(q *queueHead) (list []*cmq.Queue) {
+	if v.Denied("ListDeadLetterSourceQueues", q.Name) != "" {
 		return nil
 	}
-	_, list, _ := v.config.Backend.DeadLetterSources(ctx, all, "", 0, pageSize) // pages say enough without it
+	_ = v.call(access.ListDeadLetterSourceQueues, q.Name, func(ctx context.Context, to access.Target) (err error) {
+		_, list, err = v.config.Backend.DeadLetterSources(ctx, to, "", 0, pageSize)
+		return err
+	}) // pages say enough without it
 	return list
 }
 
-// queuePage is what a queue holds and does, and how it is set.
-type queuePage struct {
-	queueHead
-	Load    *cmq.QueueLoad // nil: nobody says it now
-	Numbers []setting
-	Sources []*cmq.Queue // whose dead letters come here
-	Address string       // for clients
-}
-
-// setting is one number of a queue.
-type setting struct {
-	Name string
-	Text string
-}
-
-func (v *visit) queue() {
-	head, ok := v.head("numbers")
-	if !ok {
-		return
-	}
-	v.Commands = []string{"cmq queue attributes " + quote(head.Name)}
-	ctx, cancel := v.ctx()
-	defer cancel()
-	data := &queuePage{queueHead: head, Address: v.address(), Sources: v.sources(ctx, head.Name)}
-	if list, err := v.loads(cmq.LoadOrder{Search: data.Name, Limit: math.MaxInt32}); err == nil {
+// load is what goes through a queue; nil: that is not known now.
+func (v *visit) load(q *queueHead) *cmq.QueueLoad {
+	if list, err := v.loads(cmq.LoadOrder{Search: q.Name, Limit: math.MaxInt32}); err == nil {
 		for i := range list.Queues {
-			if q := &list.Queues[i]; q.Queue.ID == data.ID && q.Known {
-				data.Load = q
+			if one := &list.Queues[i]; one.Queue.ID == q.ID && one.Known {
+				return one
 			}
 		}
 	}
-	data.Numbers = v.settings(&data.Attributes)
-	v.show(http.StatusOK, "queue", data.Name, data)
+	return nil
 }
 
-// settings are those of a queue, as people read them.
-func (v *visit) settings(a *cmq.QueueAttributes) (list []setting) {
-	for _, n := range cmq.NumbersOf(a) {
-		if n.Transactional && !a.Transaction.On {
-			continue
-		}
-		text := number(n.Shown())
-		switch value := n.Value.(type) {
-		case *time.Duration:
-			if text = v.words.span(*value); *value == 0 {
-				text = v.t("value.off")
-			}
-		case *int:
-			if n.Name == "maxMsgSize" {
-				text = size(int64(*value))
-			}
-		}
-		list = append(list, setting{n.Name, text})
-	}
-	return list
+// queuePage is what a queue holds and does.
+type queuePage struct {
+	Load    *cmq.QueueLoad
+	Sources []*cmq.Queue
+	Alarms  []cmq.Alarm
+	Charts  *charts
 }
 
-// quote makes a text one word of a shell.
-func quote(s string) string {
-	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
-		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,", r)
-	}) {
-		return s
+func (v *visit) queue(q *queueHead) error {
+	if err := v.mustSee(q); err != nil {
+		return err
 	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	v.Commands, v.Curl = []string{"cmq queue attributes " + q.Name}, v.curl(access.GetQueueAttributes, "queueName="+q.Name)
+	data := &queuePage{Charts: v.charts(messagePanels, "queue "+q.Name, v.historyOf(access.GetQueueHistory, q.Name))}
+	if v.exporting() {
+		return v.exportHistory(data.Charts)
+	}
+	data.Load, data.Sources = v.load(q), v.sources(q)
+	alarms, _ := v.accountAlarms() // the page of alarms says why there are none
+	data.Alarms = slices.DeleteFunc(alarms, func(a cmq.Alarm) bool { return a.Scope != cmq.ScopeQueue || a.Name != q.Name })
+	return v.page("queue", q.Name, data)
+}
+
+// deadLettersPage links a queue with its dead-letter queue, and with those whose dead-letter queue it is.
+type deadLettersPage struct {
+	Sources []*cmq.Queue
+	Found   found  // that died in this queue
+	Why     string // they cannot be shown
+}
+
+func (v *visit) deadLetters(q *queueHead) error {
+	if err := v.mustSee(q); err != nil {
+		return err
+	}
+	data := &deadLettersPage{Sources: v.sources(q)}
+	v.Commands = []string{"cmq queue attributes " + q.Name}
+	if dead := q.DeadLetterName; dead != "" {
+		v.Commands = []string{"cmq queue peek " + dead + " --tail", "cmq queue redrive " + dead + " --from " + q.Name}
+		if data.Why = v.Denied("PeekMessage", dead); data.Why == "" {
+			var err error
+			diedHere := func(m *seen) bool { return m.Source != nil && m.Source.Queue == q.ID }
+			if data.Found, err = v.scan(dead, cmq.Peek{State: cmq.StateReady, Back: true}, pageSize, diedHere); err != nil {
+				return err
+			}
+		}
+	}
+	return v.page("dead-letters", q.Name, data)
+}
+
+func (v *visit) use(q *queueHead) error {
+	return v.page("use", q.Name, v.curl(access.SendMessage, "msgBody=hello", "queueName="+q.Name))
 }

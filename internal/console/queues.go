@@ -1,48 +1,23 @@
 package console
 
 import (
-	"net/http"
+	"context"
+	"fmt"
+	"math"
 	"slices"
-	"strconv"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// pageSize is how many rows a list has on one page.
-const pageSize = 50
-
-// Paging says which part of a list is shown.
-type Paging struct {
-	Page  int // the first one is 1
-	Pages int
-	First int // number of the first row that is shown
-	Last  int
-	Of    int // rows in all
-}
-
-func newPaging(page, shown, total int) Paging {
-	return Paging{Page: page, Pages: (total + pageSize - 1) / pageSize, First: (page-1)*pageSize + min(1, shown), Last: (page-1)*pageSize + shown, Of: total}
-}
-
-// Before and After are the neighbours of the page; 0: there is none.
-func (p Paging) Before() int { return p.Page - 1 }
-
-// After is the next page; 0: there is none.
-func (p Paging) After() int {
-	if p.Page >= p.Pages {
-		return 0
-	}
-	return p.Page + 1
-}
-
-// pageAsked is the page that a request wants.
-func (v *visit) pageAsked() int {
-	page, err := strconv.Atoi(v.r.FormValue("page"))
-	if err != nil || page < 1 || page > 1<<20 {
-		return 1
-	}
-	return page
+// loads asks what queues hold and do.
+func (v *visit) loads(order cmq.LoadOrder) (list *cmq.LoadList, err error) {
+	err = v.call(access.ListQueueLoad, "", func(ctx context.Context, all access.Target) error {
+		list, err = v.config.Backend.QueueLoads(ctx, all, order)
+		return err
+	})
+	return list, err
 }
 
 // queueList is the page of all queues.
@@ -50,27 +25,70 @@ type queueList struct {
 	*cmq.LoadList
 	Paging
 	Search, Sort string
-	Columns      []string // of cmq.LoadOrders
-	NoQueue      string   // why the visitor may not make one; empty: he may
+	Columns      []string
+	Sparklines   map[string]string // paths, by the name of the queue
 }
 
-func (v *visit) queues() {
-	v.Menu = "queues"
-	data := &queueList{Search: v.r.FormValue("search"), Sort: v.r.FormValue("sort"), Columns: cmq.LoadOrders, NoQueue: v.may(access.CreateQueue, "new")}
+func isEmpty(q cmq.QueueLoad) bool { return q.Known && q.Messages()+q.Dead+q.Lately.Arrived == 0 }
+
+func (v *visit) queues() (err error) {
+	data := &queueList{Search: v.value("search"), Sort: v.value("sort"), Columns: cmq.LoadOrders}
 	if !slices.Contains(cmq.LoadOrders, data.Sort) {
 		data.Sort = "name"
 	}
-	page := v.pageAsked()
-	var err error
-	if data.LoadList, err = v.loads(cmq.LoadOrder{Search: data.Search, By: data.Sort, Offset: (page - 1) * pageSize, Limit: pageSize}); err != nil {
-		v.refuse(err)
-		return
+	if data.LoadList, err = v.loads(cmq.LoadOrder{Search: data.Search, By: data.Sort, Limit: math.MaxInt32}); err != nil {
+		return err
 	}
-	data.Paging = newPaging(page, len(data.Queues), data.Total)
-	command := "cmq queue list --sort " + data.Sort
-	if data.Search != "" {
-		command += " --search " + quote(data.Search)
+	if v.value("busy") != "" {
+		data.Queues = slices.DeleteFunc(data.Queues, isEmpty)
 	}
-	v.Commands = []string{command}
-	v.show(http.StatusOK, "queues", v.t("menu.queues"), data)
+	data.Queues, data.Paging = paged(v, data.Queues)
+	data.Sparklines = v.sparklines(data.Queues)
+	v.Commands, v.Curl = []string{"cmq queue list" + flags("sort", data.Sort, "search", data.Search)}, v.curl(access.ListQueueLoad)
+	return v.page("queues", v.t("menu.queues"), data)
+}
+
+// find leads from the search in the menu to a message or a queue. Names begin with a letter, so a number is an ID.
+func (v *visit) find() error {
+	text := v.value("q")
+	if id, ok := parseID(text); ok {
+		v.leave(string(link("trace", "id", id)))
+	} else if q, err := v.queueNamed(text); err == nil && !q.Hidden {
+		v.leave("queue/" + q.Name)
+	} else {
+		v.leave(string(link("queues", "search", text)))
+	}
+	return nil
+}
+
+// deleteQueues deletes those that are selected, and names each that it could not.
+func (v *visit) deleteQueues() error {
+	names := v.r.PostForm["queue"]
+	if len(names) == 0 || len(names) > pageSize || slices.ContainsFunc(names, func(name string) bool { return !cmq.ValidName(name) }) {
+		return v.wrong("bad.selection", pageSize)
+	}
+	c := v.deletion(v.t("queues.selected"), v.t("queues.deleteAbout"),
+		"cmq queue delete "+strings.Join(names, "\ncmq queue delete "))
+	c.Type = fmt.Sprint("delete ", len(names))
+	for _, name := range names {
+		q, err := v.queueNamed(name)
+		if err != nil {
+			return fmt.Errorf("%s: %s", name, saying(err))
+		}
+		c.Says = append(c.Says, v.t("queues.holds", name, q.count()))
+	}
+	if !v.confirmed(c) {
+		return nil
+	}
+	var failed []string
+	for _, name := range names {
+		if err := v.call(access.DeleteQueue, name, v.config.Backend.DeleteQueue); err != nil {
+			failed = append(failed, name+": "+saying(err))
+		}
+	}
+	if len(failed) > 0 {
+		return v.wrong("queues.partly", len(names)-len(failed), len(names), strings.Join(failed, "; "))
+	}
+	v.setFavourites(v.favouritesBut(names...))
+	return v.done("access", "queues")
 }

@@ -119,9 +119,10 @@ func (v *visit) readCookie(kind string) string {
 
 // Kinds of cookies.
 const (
-	forMessages = "key"
-	forCluster  = "operator"
-	forLook     = "look"
+	forMessages   = "key"
+	forCluster    = "operator"
+	forLook       = "look"
+	forFavourites = "favourites"
 )
 
 // recognize finds out who signed in.
@@ -158,11 +159,7 @@ func (v *visit) signInPage() {
 
 // askToSignIn is the answer to who needs to have signed in with a key of another kind.
 func (v *visit) askToSignIn(why string) {
-	next := strings.TrimPrefix(v.r.URL.Path, "/")
-	if v.r.URL.RawQuery != "" && v.r.Method == http.MethodGet {
-		next += "?" + v.r.URL.RawQuery
-	}
-	v.show(http.StatusUnauthorized, "signin", v.t("signin.title"), &signInForm{Next: next, Why: why})
+	v.show(http.StatusUnauthorized, "signin", v.t("signin.title"), &signInForm{Next: v.Here, Why: why})
 }
 
 func (v *visit) signIn() {

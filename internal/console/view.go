@@ -10,6 +10,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -21,32 +22,32 @@ import (
 //go:embed pages/*.html
 var pageFiles embed.FS
 
-// pages are the templates, by language and name. Those that begin with an underscore are parts of all others.
-type pages map[string]*template.Template
-
-func (p pages) of(lang, page string) *template.Template { return p[lang+" "+page] }
-
-func parsePages() pages {
-	all := pages{}
+// pages are the templates, by language and name: "en queue". Each is parsed when it is first shown, since most nodes are never looked at.
+// Files whose names begin with an underscore are parts of all others.
+var pages = sync.OnceValue(func() map[string]func() *template.Template {
+	all := map[string]func() *template.Template{}
 	names, _ := fs.Glob(pageFiles, "pages/[a-z]*.html")
 	for _, w := range languages() {
 		common := template.Must(template.New("_frame.html").Funcs(functions(w)).ParseFS(pageFiles, "pages/_*.html"))
 		for _, name := range names {
-			all[w.Code+" "+strings.TrimSuffix(path.Base(name), ".html")] = template.Must(template.Must(common.Clone()).ParseFS(pageFiles, name))
+			all[w.Code+" "+strings.TrimSuffix(path.Base(name), ".html")] = sync.OnceValue(func() *template.Template {
+				return template.Must(template.Must(common.Clone()).ParseFS(pageFiles, name))
+			})
 		}
 	}
 	return all
-}
+})
 
 // functions are what templates can do with values.
 func functions(w *words) template.FuncMap {
 	return template.FuncMap{
-		"t": w.text, "n": number, "rate": rate, "visible": visible, "one": oneLine,
+		"t": w.text, "has": w.has, "n": number, "rate": rate, "visible": visible, "one": oneLine,
 		"per":  func(lately int64) string { return rate(cmq.PerSecond(lately)) },
-		"age":  func(ms int64) string { return w.span(time.Duration(ms) * time.Millisecond) },
+		"age":  w.age,
 		"span": w.span, "ago": w.ago, "exact": exact, "bytes": size,
-		"seconds": func(s *int64) string { return w.span(time.Duration(*s) * time.Second) }, "used": func(r adminapi.UsageRow) string { return nameOf(&r) },
-		"past": func(t time.Time) bool { return !t.IsZero() && t.Before(time.Now()) },
+		"seconds": func(s int64) string { return w.span(time.Duration(s) * time.Second) }, "used": func(r adminapi.UsageRow) string { return nameOf(&r) },
+		"past":  func(t time.Time) bool { return !t.IsZero() && t.Before(time.Now()) },
+		"milli": time.UnixMilli, "quote": quote, "tidy": tidy, "measure": w.measure, "metric": w.metric, "subject": w.subject,
 		"link": link, "dict": dict, "list": func(values ...any) []any { return values },
 	}
 }
@@ -95,6 +96,9 @@ func (w *words) span(d time.Duration) string {
 		unit time.Duration
 		key  string
 	}{{24 * time.Hour, "unit.d"}, {time.Hour, "unit.h"}, {time.Minute, "unit.m"}, {time.Second, "unit.s"}}
+	if d > 0 && d < time.Millisecond {
+		return w.text("unit.us", d.Microseconds())
+	}
 	if d < time.Second {
 		return w.text("unit.ms", d.Milliseconds())
 	}
@@ -113,15 +117,25 @@ func (w *words) span(d time.Duration) string {
 	return ""
 }
 
+// age is span for milliseconds, of which 0 means that there is nothing to have an age.
+func (w *words) age(ms int64) string {
+	if ms == 0 {
+		return "–"
+	}
+	return w.span(time.Duration(ms) * time.Millisecond)
+}
+
 // ago says how long something is over, or how long it will be until it comes.
 func (w *words) ago(at time.Time) string {
-	if d := time.Since(at); d >= 0 {
+	if d := time.Since(at); d.Abs() < time.Second {
+		return w.text("time.now")
+	} else if d > 0 {
 		return w.text("time.ago", w.span(d))
 	}
 	return w.text("time.in", w.span(time.Until(at)))
 }
 
-func exact(at time.Time) string { return at.UTC().Format(time.RFC3339) }
+func exact(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.999Z") }
 
 // visible is a text that others have written, in a form that a page shows and does not obey: control characters, marks that change the
 // direction of what follows, and bytes that are no character are escaped. Lines stay.
@@ -171,7 +185,7 @@ func oneLine(text string, most int) string {
 func link(to string, pairs ...any) template.URL {
 	query := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {
-		if value := fmt.Sprint(pairs[i+1]); pairs[i+1] != nil && value != "" && value != "0" {
+		if value := fmt.Sprint(pairs[i+1]); pairs[i+1] != nil && value != "" {
 			query.Set(fmt.Sprint(pairs[i]), value)
 		}
 	}

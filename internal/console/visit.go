@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"html/template"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -42,18 +43,24 @@ type frame struct {
 	Root         bool   // the key is of the account's root user
 	Operator     string // id of the operator's key; empty: none
 
-	Menu     string   // entry that is marked
-	Title    string   // of the page
-	Commands []string // of the CLI, that do the same
-	Done     string   // what was done just now
-	Data     any
+	Menu       string     // entry that is marked
+	Title      string     // of the page
+	Commands   []string   // of the CLI, that do the same
+	Done       string     // what was done just now
+	Bad        string     // why what was asked for is not done
+	Curl       string     // a request to the API that does the same
+	Live       bool       // the page can be asked for again: it is no answer to a form
+	Form       url.Values // of the request, so that a refused form keeps what was typed
+	Favourites []string   // names of queues
+	Head       any        // the queue, topic or account that the page is about
+	Data       any
 }
 
 func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 	v := &visit{Console: c, w: w, r: r, request: access.RequestID()}
 	here := strings.TrimPrefix(r.URL.Path, "/")
 	v.frame = frame{Up: "./" + strings.Repeat("../", strings.Count(here, "/")), Edition: c.edition, Cluster: c.config.Cluster, Version: c.config.Version, Here: here}
-	if r.URL.RawQuery != "" && r.Method == http.MethodGet {
+	if r.URL.RawQuery != "" {
 		v.Here += "?" + r.URL.RawQuery
 	}
 	look := strings.Split(v.readCookie(forLook)+"..", ".")
@@ -62,6 +69,7 @@ func (c *Console) visit(w http.ResponseWriter, r *http.Request) *visit {
 	if look[1] == "light" || look[1] == "dark" {
 		v.Theme = look[1]
 	}
+	v.Live, v.Favourites = r.Method == http.MethodGet, v.favourites()
 	v.recognize()
 	return v
 }
@@ -115,30 +123,70 @@ func account(do func(*visit)) func(*visit) {
 // callTime is how long a question to the cluster may take: the page has to come before people lose patience.
 const callTime = 8 * time.Second
 
-func (v *visit) ctx() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(v.r.Context()), callTime)
-}
-
-// may asks whether the visitor may do something, and gives the reason if he may not. Nothing is noted: he has not tried it.
-func (v *visit) may(do access.Action, name string) (why string) {
+// Denied says why the visitor may not carry out an action on a queue, a topic or TOPIC/SUBSCRIPTION; it is empty if they may. Nothing is
+// audited, because nothing was tried.
+func (v *visit) Denied(action, on string) string {
+	do, known := access.ParseAction([]byte(action))
+	if !known {
+		panic("BUG: no action " + action)
+	}
 	asks := *v.by
 	asks.Notes = nil
-	if _, denied := v.config.Backend.Authorize(&asks, do, name, ""); denied != nil {
+	name, subscription, _ := strings.Cut(on, "/")
+	if _, denied := v.config.Backend.Authorize(&asks, do, name, subscription); denied != nil {
 		return denied.Error()
 	}
 	return ""
 }
 
-// target asks for the right to do something to a queue or topic, or to a subscription.
-func (v *visit) target(do access.Action, name, subscription string) (access.Target, error) {
-	if name != "" && !cmq.ValidName(name) || subscription != "" && !cmq.ValidName(subscription) {
-		return access.Target{}, cmq.ErrQueueNotExist
+// call asks for the right to an action on a queue, a topic, TOPIC/SUBSCRIPTION or, without a name, the account, and then carries it out.
+func (v *visit) call(do access.Action, on string, carry func(context.Context, access.Target) error) error {
+	name, subscription, both := strings.Cut(on, "/")
+	if on != "" && !cmq.ValidName(name) || both && !cmq.ValidName(subscription) {
+		return v.wrong("bad.name")
 	}
-	t, denied := v.config.Backend.Authorize(v.by, do, name, subscription)
+	to, denied := v.config.Backend.Authorize(v.by, do, name, subscription)
 	if denied != nil {
-		return t, denied
+		return denied
 	}
-	return t, nil
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), callTime)
+	defer cancel()
+	return carry(ctx, to)
+}
+
+// ask puts a call to a queue or topic and waits for the reply.
+func (v *visit) ask(do access.Action, name string, call cmq.Call) (reply *cmq.Reply, err error) {
+	err = v.call(do, name, func(ctx context.Context, to access.Target) error {
+		reply, err = cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return v.config.Backend.Start(to, call, done) })
+		return err
+	})
+	return reply, err
+}
+
+// wrong is an error in the visitor's language.
+func (v *visit) wrong(key string, values ...any) error { return errors.New(v.t(key, values...)) }
+
+// done sends the browser to a page that says what was done.
+func (v *visit) done(what, next string, pairs ...any) error {
+	v.leave(string(link(next, append(pairs, "done", what)...)))
+	return nil
+}
+
+// With is the address of this page with other values for some parameters. It leads to the start of a list unless they name a page.
+func (v *visit) With(pairs ...any) template.URL {
+	here, _, _ := strings.Cut(v.Here, "?")
+	return v.To(here, pairs...)
+}
+
+// To is With for another page.
+func (v *visit) To(page string, pairs ...any) template.URL {
+	changed := dict(pairs...)
+	for name, values := range v.r.URL.Query() {
+		if _, given := changed[name]; !given && name != "done" && name != "page" {
+			pairs = append(pairs, name, values[0])
+		}
+	}
+	return link(v.Up+page, pairs...)
 }
 
 // trouble is what a page says that cannot be shown.
@@ -153,14 +201,21 @@ type trouble struct {
 func (v *visit) refuse(err error) {
 	status, key := http.StatusBadGateway, "error.failed"
 	var denied *access.Denied
+	var byAdmin *refusedByAdmin
 	refusal, internal := access.Refusal(access.GetQueueAttributes, err)
 	switch {
+	case errors.As(err, &byAdmin):
+		status, key = byAdmin.status, "error.operator"
 	case errors.As(err, &denied):
 		status, key = http.StatusForbidden, "error.denied"
 	case refusal.Is(cmq.ErrQueueNotExist):
 		status, key = http.StatusNotFound, "error.noQueue"
 	case refusal.Is(cmq.ErrTopicNotExist):
 		status, key = http.StatusNotFound, "error.noTopic"
+	case refusal.Is(cmq.ErrSubscriptionNotExist):
+		status, key = http.StatusNotFound, "error.noSubscription"
+	case refusal.Is(cmq.ErrNotYet):
+		status, key = http.StatusConflict, "error.notYet"
 	case refusal.Is(cmq.ErrThrottled):
 		status, key = http.StatusServiceUnavailable, "error.busy"
 	case internal:
@@ -198,12 +253,12 @@ func saying(err error) string {
 
 // show answers with a page.
 func (v *visit) show(status int, page, title string, data any) {
-	v.Title, v.Data = title, data
-	if done := v.r.URL.Query().Get("done"); done != "" && v.words.has("done."+done) {
+	v.Title, v.Data, v.Form = title, data, v.r.Form
+	if done := v.r.URL.Query().Get("done"); v.Live && v.words.has("done."+done) {
 		v.Done = v.t("done." + done)
 	}
 	var body bytes.Buffer
-	if err := v.pages().of(v.Lang, page).Execute(&body, &v.frame); err != nil {
+	if err := pages()[v.Lang+" "+page]().Execute(&body, v); err != nil {
 		v.config.Logger.Error("BUG: a page of the console cannot be made", "page", page, "error", err)
 		http.Error(v.w, v.t("error.failed"), http.StatusInternalServerError)
 		return
@@ -211,4 +266,14 @@ func (v *visit) show(status int, page, title string, data any) {
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.WriteHeader(status)
 	_, _ = v.w.Write(body.Bytes()) // the reader may have gone
+}
+
+// page shows a page, which may have to say that a form was refused.
+func (v *visit) page(name, title string, data any) error {
+	status := http.StatusOK
+	if v.Bad != "" && !v.Live {
+		status = http.StatusConflict
+	}
+	v.show(status, name, title, data)
+	return nil
 }

@@ -14,7 +14,7 @@ import (
 
 var (
 	wanted   = regexp.MustCompile(`\bt\(?\s*"([a-zA-Z.]+)"`)
-	composed = regexp.MustCompile(`"([a-zA-Z]+\.)" `) // {{t (print "load." .)}}
+	composed = regexp.MustCompile(`"([a-zA-Z]+\.)"[ +]`) // {{t (print "load." .)}}
 	quoted   = regexp.MustCompile(`"([a-z]+\.[a-zA-Z.]+)"`)
 	verbs    = regexp.MustCompile(`%(\[\d\])?[a-z]`)
 )
@@ -65,25 +65,4 @@ func TestLanguageOfTheBrowser(t *testing.T) {
 		require.Equal(t, want, wordsFor("", accept).Code, accept)
 	}
 	require.Equal(t, "zh", wordsFor("zh", "en").Code)
-}
-
-func TestTextOfOthersIsShownNotObeyed(t *testing.T) {
-	for text, want := range map[string]string{
-		"a\x00b\xff\x1b[2J": `a\u0000b\xff\u001b[2J`, "safe\u202egnp.exe": `safe\u202egnp.exe`, "two\nlines\tof\r": "two\nlines\tof\\u000d", "队列 ✓": "队列 ✓",
-	} {
-		require.Equal(t, want, visible(text))
-	}
-	require.Equal(t, "a b c…", oneLine("a\nb  c"+strings.Repeat(" d", 1<<20), 6))
-}
-
-func TestNumbersAsPeopleReadThem(t *testing.T) {
-	require.Equal(t, "-1\u202f234\u202f567", number(-1234567))
-	require.Equal(t, "999", number(999))
-	require.Equal(t, "1.5 KiB", size(1536))
-	require.Equal(t, "0.3", rate(0.3))
-	require.Equal(t, "1\u202f235", rate(1234.6))
-	en := languages()[0]
-	require.Equal(t, "1 d 2 h", en.span(26*3600e9))
-	require.Equal(t, "15 d", en.span(15*24*3600e9+3600e9))
-	require.Equal(t, "250 ms", en.span(250e6))
 }

@@ -3,6 +3,7 @@ package browser
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +15,6 @@ import (
 // cluster is a cmq dev.
 type cluster struct {
 	t       *testing.T
-	binary  string
 	dir     string
 	address string // of HTTP
 	admin   string
@@ -31,27 +31,43 @@ func quoted(text string) string {
 	return string(b)
 }
 
-func start(t *testing.T) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), binary: os.Getenv("CMQ_BINARY")}
-	if c.binary == "" {
-		c.binary = filepath.Join(c.dir, "cmq")
-		build := exec.Command("go", "build", "-o", c.binary, "./cmd/cmq")
-		build.Dir = "../.."
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+// binary is the cmq that all journeys run.
+var binary = os.Getenv("CMQ_BINARY")
+
+func TestMain(m *testing.M) {
+	if binary == "" {
+		dir, err := os.MkdirTemp("", "cmq-browser")
+		if err != nil {
+			panic(err)
+		}
+		defer os.RemoveAll(dir)
+		binary = filepath.Join(dir, "cmq")
+		if out, err := exec.Command("go", "build", "-C", "../..", "-o", binary, "./cmd/cmq").CombinedOutput(); err != nil {
+			panic(fmt.Sprintf("%v: %s", err, out))
 		}
 	}
-	data := filepath.Join(c.dir, "data")
-	free := "127.0.0.1:0"
-	dev := exec.Command(c.binary, "dev", "--data-dir", data, "--http-addr", free, "--tcp-addr", free, "--peer-addr", free, "--admin-addr", free)
-	dev.Stderr = os.Stderr
-	if err := dev.Start(); err != nil {
-		t.Fatal(err)
+	m.Run()
+}
+
+const free = "127.0.0.1:0"
+
+// serve runs a node, or several, until the test ends.
+func (c *cluster) serve(args ...string) {
+	cmd := exec.Command(binary, append(args, "--http-addr", free, "--tcp-addr", free, "--admin-addr", free, "--log-level", "error")...)
+	cmd.Env, cmd.Stderr = []string{"HOME=" + c.dir}, os.Stderr
+	if err := cmd.Start(); err != nil {
+		c.t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = dev.Process.Signal(os.Interrupt)
-		_ = dev.Wait()
+	c.t.Cleanup(func() {
+		_ = cmd.Process.Kill() // nobody needs its data
+		_ = cmd.Wait()
 	})
+}
+
+func start(t *testing.T, flags ...string) *cluster {
+	c := &cluster{t: t, dir: t.TempDir()}
+	data := filepath.Join(c.dir, "data")
+	c.serve(append([]string{"dev", "--data-dir", data, "--peer-addr", free}, flags...)...)
 	var ports []struct{ HTTP, Admin string }
 	c.read(filepath.Join(data, "ports.json"), &ports)
 	var key struct{ SecretID, SecretKey string }
@@ -79,14 +95,39 @@ func (c *cluster) read(path string, into any) {
 	}
 }
 
-// cmq runs a command, as somebody with a terminal would.
-func (c *cluster) cmq(args ...string) string {
+// shell runs commands, as somebody with a terminal would.
+func (c *cluster) shell(script string) string {
 	c.t.Helper()
-	cmd := exec.Command(c.binary, args...)
-	cmd.Env = append(os.Environ(), "CMQ_ENDPOINT="+c.address, "CMQ_ADMIN="+c.admin, "CMQ_SECRET_ID="+c.id, "CMQ_SECRET_KEY="+c.secret, "HOME="+c.dir)
+	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-ec", `cmq() { "$0" "$@"; }; `+script, binary)
+	cmd.Dir, cmd.WaitDelay = c.dir, time.Second
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + c.dir, "CMQ_ENDPOINT=" + c.address, "CMQ_ADMIN=" + c.admin, "CMQ_SECRET_ID=" + c.id, "CMQ_SECRET_KEY=" + c.secret}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		c.t.Fatalf("cmq %s: %v: %s", strings.Join(args, " "), err, out)
+		c.t.Fatalf("%s: %v: %s", script, err, out)
 	}
 	return string(out)
+}
+
+// says wants commands to print a text.
+func (c *cluster) says(script, want string) {
+	c.t.Helper()
+	if got := c.shell(script); !strings.Contains(got, want) {
+		c.t.Fatalf("%s: no %q in:\n%s", script, want, got)
+	}
+}
+
+// newKey makes an access key.
+func (c *cluster) newKey(whose string) (id, secret string) {
+	words := strings.Fields(c.shell("cmq key create " + whose))
+	return words[2], words[5]
+}
+
+// knows wants the command line to have a command and its flags, without carrying it out. A group of commands takes any word.
+func (c *cluster) knows(command string) {
+	c.t.Helper()
+	if help := c.shell(command + " --help"); strings.Contains(help, "Available Commands") {
+		c.t.Errorf("%s is no command", command)
+	}
 }

@@ -2,148 +2,196 @@ package browser
 
 import (
 	"fmt"
-	"strings"
+	"regexp"
 	"testing"
-	"time"
 )
 
-func TestJourneys(t *testing.T) {
-	b := openTab(t)
-	c := start(t)
+// shop is a queue with orders, a dead-letter queue, and some others.
+const shop = `cmq queue create orders-dead
+cmq queue create orders --dead-letter orders-dead --max-receives 3 --rewind 24h --visibility-timeout 10m
+for q in invoices mail-outbound thumbnails; do cmq queue create $q; done
+for i in $(seq 17 28); do echo '{"order":'$i',"sku":"A-1"}'; done | cmq send orders --lines
+`
 
-	// Somebody opens the address that cmq dev has printed, or only the host.
+// stuck lets the first order die.
+const stuck = `cmq dead-letter orders $(cmq receive orders | awk 'NR == 2 { print $2 }') --error 'no stock for <A-1>'
+until cmq queue peek orders-dead | grep -q A-1; do :; done
+`
+
+func TestFirstMessage(t *testing.T) {
+	c := start(t)
+	b := openTab(c)
 	b.open(c.address + "/")
-	b.sees("Sign in")
 	b.pictures("signin")
-	b.fill("[name=id]", c.id)
-	b.fill("[name=secret]", c.secret)
-	b.press("Sign in")
+	b.signIn(c.id, c.secret)
 	b.sees("Your first message")
 	b.pictures("first")
-
-	// The first message, without a terminal.
-	b.press("Queues")
-	b.press("New queue")
-	b.fill("[name=name]", "orders-dead")
-	b.pictures("new-queue")
 	b.press("Create the queue")
-	b.sees("The queue is there.")
-	b.press("Queues")
-	b.press("New queue")
-	b.fill("[name=name]", "orders")
-	b.fill("[name=rewindSeconds]", "1d")
-	b.fill("[name=deadLetter]", "orders-dead")
-	b.fill("[name=receives]", "3")
-	b.press("Create the queue")
-	b.sees("The queue is there.")
-	b.press("Send")
-	b.fill("[name=body]", `{"id": 17, "sku": "A-1", "amount": 3}`)
+	b.fill("body", `{"hello": `)
+	b.sees("Not valid JSON")
+	b.fill("body", `{"hello": "world"}`)
+	b.sees("Valid JSON")
 	b.pictures("send")
 	b.press("Send it")
 	b.sees("is stored")
-	b.press("Look at it")
-	b.sees("searched 1 messages, found 1")
-	for i := range 30 {
-		c.cmq("queue", "create", fmt.Sprintf("service-%02d-events", i))
-	}
-	for range 5 {
-		c.cmq("send", "orders", `{"id":17,"sku":"A-1","amount":3}`)
-	}
-	c.cmq("receive", "orders")
-	b.press("Overview")
-	b.sees("Most messages")
-	b.pictures("overview")
-	b.press("Queues")
-	b.pictures("queues")
-	b.press("orders")
-	b.sees("Use it")
-	b.pictures("queue")
+	b.press("Next: receive it")
+	b.press("Receive one message")
+	b.sees(`{"hello": "world"}`)
+	b.pictures("receive")
+	b.press("Done: delete it")
+	b.sees("whole life")
+	b.pictures("use")
+	c.says(b.read(`document.querySelector('details:last-of-type pre span').textContent`), `"msgId"`) // the lines for curl
+	c.says("cmq receive hello --body", "hello")
+}
 
-	// A stuck order is found and put back.
-	handle := strings.Fields(c.cmq("receive", "orders"))
-	c.cmq("dead-letter", "orders", handle[6], "--error", "no stock for <A-1>")
-	for latest := time.Now().Add(patience); !strings.Contains(c.cmq("queue", "peek", "orders-dead"), "A-1"); { // it is on its way
-		if time.Now().After(latest) {
-			t.Fatal("the dead letter never arrived")
-		}
-	}
+func TestFindAStuckOrderAndPutItBack(t *testing.T) {
+	c, b := begin(t, shop+stuck)
+	b.press("orders")
+	b.press("Dead letters")
+	b.pictures("dead-letters")
 	b.press("Messages")
 	b.pictures("messages")
+	b.fill("json", "order=17")
+	b.press("Find")
+	b.press("Search its dead letters")
+	b.press(`{"order":17,"sku":"A-1"}`)
+	b.sees("no stock for <A-1>")
+	b.press("JSON")
+	b.pictures("message")
+	b.press("Put back into orders")
+	b.sees("Messages that match: 1.")
+	b.pictures("dry-run")
+	b.press("Put dead letters back")
+	b.sees("1 done.")
+	b.pictures("jobs")
+	c.says("cmq queue peek orders --json-path order=17", "ready")
+}
+
+func TestWhoSlowsThisQueue(t *testing.T) {
+	c, b := begin(t, shop+"cmq user create billing; cmq user grant billing consumer")
+	id, secret := c.newKey("billing")
+	c.shell("cmq receive orders --max 4 --secret-id " + id + " --secret-key " + secret + "; cmq receive orders")
+	b.asOperator("Usage")
 	b.press("Overview")
 	b.press("orders")
-	b.press("orders-dead")
-	b.press("Messages")
-	b.sees("sku")
-	b.press(`{"id":17,"sku":"A-1","amount":3}`)
-	b.sees("About it")
-	b.pictures("message")
-	b.press("Move and rewind")
-	b.pictures("jobs")
-	b.press("Put dead letters back")
-	b.sees("The job has begun.")
+	b.press("Consumers")
+	b.wait(`/^` + id + `.*billing\s+4\s/.test(document.querySelector('#consumers tbody tr').innerText)`)
+	b.pictures("consumers")
+}
+
+func TestTraceADeletedMessage(t *testing.T) {
+	c, b := begin(t, "cmq queue create orders")
+	id := regexp.MustCompile(`\d{6,}`).FindString(c.shell("cmq send orders paid"))
+	c.shell("cmq receive orders --delete")
+	b.keys("/" + id + "\r")
+	b.sees("Received #1")
+	b.sees("Deleted")
+	b.pictures("trace")
+}
+
+func TestChangeSettingsWhileSomebodyElseDoes(t *testing.T) {
+	c, b := begin(t, shop)
+	b.press("orders")
 	b.press("Settings")
 	b.pictures("settings")
-	b.press("Delete the queue")
-	b.pictures("delete")
-	b.press("Queues")
-	b.press("orders")
+	c.shell("cmq queue set orders --max-size 2048 --retention 48h")
+	b.fill("visibilityTimeout", "2m")
+	b.fill("msgRetentionSeconds", "7d")
+	b.press("Review changes")
+	b.sees("Somebody else has changed “Retention”")
+	b.pictures("diff")
+	b.press("Save")
+	b.wait(`['visibilityTimeout', 'msgRetentionSeconds', 'maxMsgSize'].map(n => document.getElementsByName(n)[0].value).join() === '2m,7d,2048'`)
+}
 
-	// Numbers are fresh without a hand.
-	const ready = `document.querySelector('#numbers dd').innerText`
-	b.run(`window.before = ` + ready)
-	c.cmq("send", "orders", "one more")
-	b.wait(ready + ` === String(Number(window.before) + 1)`)
-	b.sees("live")
-	b.press("中文")
-	b.sees("死信队列")
-	b.pictures("queue-zh")
-	b.press("EN")
+func TestSendAFile(t *testing.T) {
+	_, b := begin(t, "cmq queue create files")
+	b.goTo("queue/files/send")
+	b.run(`{ const files = new DataTransfer(); files.items.add(new File([new Uint8Array([0, 255, 13, 10])], 'a.bin')); document.querySelector('[type=file]').files = files.files; true }`)
+	b.press("Send it")
+	b.press("Look at it")
+	b.press("Send a copy")
+	b.press("Look at it")
+	b.press("Hex")
+	b.sees("00 ff 0d 0a")
+	b.sees("2 ready")
+}
 
-	// What is published reaches a queue.
+func TestPublishWithAPreview(t *testing.T) {
+	c, b := begin(t, shop)
 	b.press("Topics")
-	b.run(`document.querySelector('main details').open = true`)
-	b.fill("[name=name]", "order-events")
-	b.press("New topic")
-	b.sees("The topic is there.")
-	b.fill("[name=subscription]", "to-orders")
-	b.fill("[name=endpoint]", "orders")
-	b.press("Subscribe")
-	b.sees("to-orders")
-	b.pictures("topic")
-	b.press("Topics")
+	b.fill("name", "order-events")
 	b.pictures("topics")
+	b.press("Create the topic")
+	b.press("New subscription")
+	b.fill("subscription", "billing")
+	b.fill("endpoint", "invoices")
+	b.fill("tags", "paid")
+	b.pictures("subscribe")
+	b.press("Subscribe")
+	c.shell("cmq subscription create order-events mail --queue mail-outbound --tag shipped")
+	b.sees("mail-outbound")
+	b.pictures("topic")
+	b.press("Publish")
+	b.fill("body", "order 17")
+	b.fill("tags", "paid")
+	b.press("Who would get it?")
+	b.wait(`/Would get it\s+billing\s+Would not\s+mail/.test(document.body.innerText)`)
+	b.pictures("publish")
+	b.press("Publish it")
+	b.press("Trace it")
+	b.sees("Arrived")
+	c.says("cmq receive invoices --body", "order 17")
+}
 
-	// An operator looks at the cluster, and makes a key for a colleague who may only send.
-	b.press("Cluster")
-	b.sees("This page is for operators.")
-	b.pictures("needs-operator")
-	key := strings.Fields(c.cmq("key", "create", "--operator", "--admin", c.admin))
-	b.fill("[name=id]", key[2])
-	b.fill("[name=secret]", key[5])
-	b.press("Sign in")
-	b.sees("All nodes answer (1).")
-	b.pictures("cluster")
-	b.press("Access")
-	b.fill("input[name=user]", "ann")
-	b.press("New user")
-	b.sees("may do nothing yet")
-	b.fill("form.fields select[name=policy]", "producer")
-	b.fill("form.fields [name=queue]", "orders")
-	b.press("Give a policy")
-	b.sees("producer on queue orders")
-	b.press("New key")
-	b.sees("Copy it now")
-	b.wait(`[...document.querySelectorAll('tr')].some(row => row.innerText.startsWith('AKID') && row.innerText.includes('ann'))`)
-	b.pictures("access")
-	b.press("Audit")
-	b.sees("CreateQueue")
-	b.pictures("audit")
-	b.press("Usage")
-	b.pictures("usage")
+func TestCleanUpByKeyboard(t *testing.T) {
+	c, b := begin(t, shop)
+	b.press("Queues")
+	b.keys("/" + down + " " + escape)
+	b.wait(`!document.querySelector('.pick :checked')`)
+	b.keys("/" + down + " " + down + " ")
+	b.sees("paused")
+	b.pictures("queues")
+	b.press("Delete selected…")
+	b.sees("mail-outbound (messages: 0)")
+	b.keys("delete 2\r")
+	b.sees("1 to 3 of 3")
+	c.says("cmq queue list | grep -c -e invoices -e mail || true", "0")
+}
 
-	// A queue is deleted while somebody looks at it.
-	b.open(c.address + "/console/queue/service-00-events")
-	b.sees("Use it")
-	c.cmq("queue", "delete", "service-00-events", "--yes")
-	b.sees("It may have been deleted while you looked at it.")
+func TestReadTheCharts(t *testing.T) {
+	c, b := begin(t, shop)
+	b.press("orders")
+	b.press("☆")
+	for i := 1; b.read(`String(document.querySelector('.chart path.s0')?.getAttribute('d').split('L').length > 3)`) != "true"; i++ {
+		c.shell(fmt.Sprintf("seq %d | cmq send orders --lines; cmq receive orders --max 4 --delete", 4+i*i))
+		b.wait(fmt.Sprintf(`document.querySelector('#numbers dd').innerText.replace(/\D/g, '') === '%d'`, 12+i*(i+1)*(2*i+1)/6)) // without a hand
+	}
+	b.pictures("queue")
+	point := func(event, share string) string {
+		return `{ const plot = document.querySelector('.chart svg'), box = plot.getBoundingClientRect()
+			plot.dispatchEvent(new PointerEvent('` + event + `', {bubbles: true, clientX: box.left + box.width * ` + share + `})) }`
+	}
+	b.wait(point("pointermove", "0.5") + `[...document.querySelectorAll('.chart output')].every(e => e.textContent)`)
+	b.run(point("pointerdown", "0.8") + point("pointerup", "1"))
+	b.wait(`/range=\d+-\d+/.test(location.search) && document.querySelectorAll('.chart').length === 4`)
+}
+
+func TestInChinese(t *testing.T) {
+	_, b := begin(t, shop+stuck)
+	b.asOperator("Access")
+	b.press("中文")
+	b.pictures("zh-access")
+	b.press("概览")
+	b.sees("吞吐")
+	b.pictures("zh-overview")
+	b.press("orders")
+	b.press("死信")
+	b.press(`{"order":17,"sku":"A-1"}`)
+	b.sees("成为死信")
+	b.pictures("zh-message")
+	b.press("告警")
+	b.press("规则")
+	b.pictures("zh-rules")
 }

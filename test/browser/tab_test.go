@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,20 +14,26 @@ import (
 
 // tab is a page that is open in Chromium. Everything that the tests want of chromedp is here.
 type tab struct {
-	t   *testing.T
-	ctx context.Context
+	t     *testing.T
+	ctx   context.Context
+	c     *cluster
+	width int64
 }
+
+// Widths of screens.
+const wide, phone = 1280, 390
 
 // patience bounds what takes a moment when the machine has nothing else to do.
 const patience = time.Minute
 
 // openTab starts a browser with nothing in it.
-func openTab(t *testing.T) *tab {
+func openTab(c *cluster) *tab {
+	t := c.t
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Fatal("no chromium is on the PATH; make browser installs it")
 	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.UserDataDir(t.TempDir()),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
 		chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
 	if os.Geteuid() == 0 {
 		options = append(options, chromedp.NoSandbox) // without it Chromium does not start for root
@@ -37,10 +44,10 @@ func openTab(t *testing.T) *tab {
 	t.Cleanup(cancel)
 	ctx, cancel = chromedp.NewContext(ctx)
 	t.Cleanup(cancel)
-	if err := chromedp.Do(ctx, chromedp.EmulateViewport(1280, 800)); err != nil { // the browser lives as long as this context
+	if err := chromedp.Do(ctx, chromedp.EmulateViewport(wide, 800)); err != nil { // the browser lives as long as this context
 		t.Fatal(err)
 	}
-	return &tab{t, ctx}
+	return &tab{t, ctx, c, wide}
 }
 
 func (b *tab) do(steps ...chromedp.Action[chromedp.Void]) {
@@ -48,29 +55,37 @@ func (b *tab) do(steps ...chromedp.Action[chromedp.Void]) {
 	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
-		b.picture("failed")
+		b.picture("failed-" + b.t.Name())
 		b.t.Fatal(err)
 	}
 }
 
 func (b *tab) open(address string) { b.t.Helper(); b.do(chromedp.Navigate(address)) }
 
-// fill puts a text into a field, which is empty or has something else in it.
+// fill puts a text into the first visible field with this name.
 func (b *tab) fill(field, text string) {
 	b.t.Helper()
-	b.do(chromedp.SetValue(chromedp.CSS(field), text))
+	b.wait(`(() => {
+		const one = [...document.getElementsByName(` + quoted(field) + `)].find(e => e.checkVisibility())
+		one.value = ` + quoted(text) + `
+		return one.dispatchEvent(new Event('input', {bubbles: true})) && one.dispatchEvent(new Event('change'))
+	})()`)
 }
 
-// press presses the button, or follows the link, that has this text, and waits for the next page.
+// press presses the button, or follows the link, that has this text, and waits for the next page, whose commands have to exist.
 func (b *tab) press(text string) {
 	b.t.Helper()
 	b.run(`window.leaving = true`)
 	b.wait(`(() => {
-		const one = [...document.querySelectorAll('main a, main button, header a, header button')].find(e => e.textContent.trim() === ` + quoted(text) + ` && !e.disabled)
+		const one = ['main button', 'main a', 'header :is(a, button)'].flatMap(s => [...document.querySelectorAll(s)])
+			.find(e => e.checkVisibility() && e.textContent.trim() === ` + quoted(text) + ` && !e.disabled)
 		if (one) one.click()
 		return Boolean(one)
 	})()`)
 	b.wait(`!window.leaving && document.readyState === 'complete'`)
+	for command := range strings.Lines(b.read(`[...document.querySelectorAll('.cli > pre > span')].map(e => e.textContent).join('\n')`)) {
+		b.c.knows(strings.TrimSpace(command))
+	}
 }
 
 // sees waits until a text is on the page.
@@ -84,14 +99,14 @@ func (b *tab) wait(expression string) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, patience)
 	defer cancel()
-	for {
+	for range time.Tick(20 * time.Millisecond) {
 		ok, err := chromedp.Run(ctx, chromedp.Evaluate[bool](expression))
 		if ok {
 			return
 		}
 		if ctx.Err() != nil {
-			b.picture("failed")
-			b.t.Fatalf("never true: %s (%v); the page says:\n%s", expression, err, b.text())
+			b.picture("failed-" + b.t.Name())
+			b.t.Fatalf("never true: %s (%v); the page says:\n%s", expression, err, b.read(`document.querySelector('main').innerText`))
 		}
 	}
 }
@@ -103,8 +118,8 @@ func (b *tab) run(script string) {
 	}
 }
 
-func (b *tab) text() string {
-	text, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string](`document.body.innerText`))
+func (b *tab) read(expression string) string {
+	text, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string](expression))
 	return text
 }
 
@@ -123,16 +138,73 @@ func (b *tab) picture(name string) {
 	}
 }
 
-// pictures leaves four: wide and narrow, light and dark. A page that is wider than the screen of a phone is a mistake.
+// pictures leaves four: wide and narrow, light and dark. A page that is wider than the screen is a mistake, and so is a field without a label.
 func (b *tab) pictures(name string) {
 	b.t.Helper()
-	for _, width := range []int64{1280, 390} {
+	if fields := b.read(`[...document.querySelectorAll('input:not([type=hidden]), select, textarea')].filter(e => !e.labels.length && !e.ariaLabel).map(e => e.name).join()`); fields != "" {
+		b.t.Errorf("%s has no label for %s", name, fields)
+	}
+	for screen, width := range map[string]int64{"wide": wide, "phone": phone} {
 		b.do(chromedp.EmulateViewport(width, 800))
-		b.wait(`document.documentElement.scrollWidth <= window.innerWidth`)
-		for _, theme := range []string{"light", "dark"} {
+		if b.read(`String(document.documentElement.scrollWidth > innerWidth)`) != "false" {
+			b.t.Errorf("%s is wider than %d pixels", name, width)
+		}
+		for _, theme := range []string{"dark", "light"} {
 			b.run(`document.documentElement.dataset.theme = ` + quoted(theme))
-			b.picture(name + "-" + map[int64]string{1280: "wide", 390: "phone"}[width] + "-" + theme)
+			b.picture(name + "-" + screen + "-" + theme)
 		}
 	}
-	b.do(chromedp.EmulateViewport(1280, 800))
+	b.resize(b.width)
+}
+
+func (b *tab) resize(width int64) {
+	b.width = width
+	b.do(chromedp.EmulateViewport(width, 800))
+}
+
+// keys types on the keyboard. A leading slash is the shortcut, which chromedp would type into the field although the page has taken it.
+func (b *tab) keys(text string) {
+	b.t.Helper()
+	text, shortcut := strings.CutPrefix(text, "/")
+	if shortcut {
+		b.wait(`!document.activeElement.dispatchEvent(new KeyboardEvent('keydown', {key: '/', bubbles: true, cancelable: true}))`)
+	}
+	b.do(chromedp.KeyEvent(text))
+}
+
+// Keys that are no characters, as chromedp spells them.
+const down, escape = "\u0301", "\x1b"
+
+func (b *tab) click(selector string) {
+	b.t.Helper()
+	b.run(`document.querySelector(` + quoted(selector) + `).click()`)
+}
+
+// goTo opens a page of the console.
+func (b *tab) goTo(path string) { b.t.Helper(); b.open(b.c.address + "/console/" + path) }
+
+func (b *tab) signIn(id, secret string) {
+	b.t.Helper()
+	b.fill("id", id)
+	b.fill("secret", secret)
+	b.press("Sign in")
+}
+
+// begin starts a cluster, runs commands against it, and signs in with a browser.
+func begin(t *testing.T, script string, flags ...string) (*cluster, *tab) {
+	c := start(t, flags...)
+	c.shell(script)
+	b := openTab(c)
+	b.goTo("")
+	b.signIn(c.id, c.secret)
+	b.fill("every", "2")
+	return c, b
+}
+
+// asOperator opens an entry of the menu that asks for an operator's key.
+func (b *tab) asOperator(menu string) {
+	b.t.Helper()
+	b.press(menu)
+	b.sees("cmq key create --operator")
+	b.signIn(b.c.newKey("--operator"))
 }

@@ -1,0 +1,84 @@
+package console
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// consumersPage is who holds which messages of a queue.
+type consumersPage struct {
+	Load      *cmq.QueueLoad
+	Consumers []*consumer // whoever has held a message longest comes first
+	Held      []held
+	Next      string
+	Users     map[string]string // names by number, which only operators may know
+}
+
+// held is a message in flight. Without a trace, By and Since are zero.
+type held struct {
+	seen
+	By    cmq.Who
+	Since time.Time
+}
+
+// consumer is one key at one address.
+type consumer struct {
+	cmq.Who
+	Holds int
+	Again int       // of these, how many were delivered before
+	Since time.Time // when it got the one that it has held longest
+}
+
+func (v *visit) consumers(q *queueHead) error {
+	from, _ := v.position() // else from the head
+	f, err := v.scan(q.Name, cmq.Peek{State: cmq.StateLocked, From: from}, pageSize, nil)
+	if err != nil {
+		return err
+	}
+	data := &consumersPage{Load: v.load(q), Next: f.Next, Users: map[string]string{}}
+	if v.operator != nil {
+		users, _ := v.usersOf(v.Account) // keys tell consumers apart too
+		for _, u := range users {
+			data.Users[u.Number] = u.Name
+		}
+	}
+	begun := time.Now()
+	for _, m := range f.Messages {
+		one := held{seen: m}
+		if time.Since(begun) < callTime {
+			one.By, one.Since = v.holder(&m)
+		}
+		data.Held = append(data.Held, one)
+	}
+	data.Consumers = consumersOf(data.Held)
+	v.Commands = []string{"cmq queue peek " + q.Name + " --state locked", "cmq trace ID"}
+	return v.page("consumers", q.Name, data)
+}
+
+// holder is who received a message last, and when.
+func (v *visit) holder(m *seen) (cmq.Who, time.Time) {
+	if t, err := v.trace(m.ID); err == nil {
+		for _, s := range slices.Backward(t.Steps) {
+			if s.Kind == cmq.StepReceived && strings.EqualFold(s.At.Queue, m.Queue) {
+				return s.By, time.UnixMilli(s.Time)
+			}
+		}
+	}
+	return cmq.Who{}, time.Time{}
+}
+
+func consumersOf(messages []held) (list []*consumer) {
+	for _, m := range slices.SortedStableFunc(slices.Values(messages), func(a, b held) int { return a.Since.Compare(b.Since) }) {
+		i := slices.IndexFunc(list, func(c *consumer) bool { return c.Who == m.By })
+		if i < 0 {
+			i, list = len(list), append(list, &consumer{Who: m.By, Since: m.Since})
+		}
+		if list[i].Holds++; m.DequeueCount > 1 {
+			list[i].Again++
+		}
+	}
+	return list
+}

@@ -1,0 +1,169 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// states are those of messages that the browser of messages offers, as the API names them.
+var states = []cmq.State{cmq.StateReady, cmq.StateLocked, cmq.StateDelayed, cmq.StateDead, cmq.StateDeleted, cmq.StatePrepared, cmq.StateAll}
+
+// seen is a message that was looked at, and how it stands.
+type seen struct {
+	cmq.Message
+	cmq.Sight
+	Queue string
+}
+
+// Path leads to the page of the message.
+func (s seen) Path() string { return fmt.Sprintf("queue/%s/message/%d", s.Queue, uint64(s.ID)) }
+
+// Position is that of the message, for addresses.
+func (s seen) Position() string { return positionText(&s.At) }
+
+// DeadLetter reports whether the message waits in the queue to which it came when it died.
+func (s seen) DeadLetter() bool {
+	return s.State == cmq.StateReady && s.Source != nil && s.Source.Queue != 0 && s.Source.Since.IsZero()
+}
+
+// Preview is the beginning of the body.
+func (s seen) Preview() string { return oneLine(string(firstOf(s.Body, 1024)), 160) }
+
+func positionText(p *cmq.Position) string {
+	if p == nil {
+		return ""
+	}
+	text, _ := p.MarshalText()
+	return string(text)
+}
+
+// found is what a scan of a queue has come across.
+type found struct {
+	Messages []seen // the first pageSize of them
+	Count    int
+	Searched int    // messages that were looked at
+	Next     string // position at which to go on; empty: the scan has reached the end
+}
+
+// searchTime is how long one page may look for messages: then it says how far it has come.
+const searchTime = 3 * time.Second
+
+// leastSearched is how many messages it looks at all the same, so that a slow node still gets through a short queue.
+const leastSearched = pageSize
+
+// scan looks for up to most messages, without changing any. keep, unless nil, narrows what look asks for.
+func (v *visit) scan(queue string, look cmq.Peek, most int, keep func(*seen) bool) (f found, err error) {
+	for begun := time.Now(); ; {
+		look.Max = min(v.config.Limits.BatchEntries, most-f.Count)
+		reply, err := v.ask(access.PeekMessage, queue, new(look))
+		if err != nil {
+			return f, err
+		}
+		then, err := cmq.ReadPayload[cmq.Peeked](reply.Payload)
+		if err != nil {
+			return f, err
+		}
+		for i := range reply.Messages {
+			if m := (seen{reply.Messages[i], then.Each[i], queue}); keep == nil || keep(&m) {
+				if f.Count++; f.Count <= pageSize {
+					f.Messages = append(f.Messages, m)
+				}
+			}
+		}
+		f.Searched += max(then.Searched, len(reply.Messages))
+		look.From, f.Next = then.Next, positionText(then.Next)
+		if then.Next == nil || f.Count >= most || time.Since(begun) > searchTime && f.Searched >= leastSearched {
+			return f, nil
+		}
+	}
+}
+
+// filter reads which messages are meant, for looking and for jobs.
+func (v *visit) filter() (look cmq.Peek, err error) {
+	look.Word = []byte(v.r.FormValue("search"))
+	if text := v.value("id"); text != "" {
+		var ok bool
+		if look.ID, ok = parseID(text); !ok {
+			return look, v.wrong("bad.id")
+		}
+	}
+	if path, value, given := strings.Cut(v.value("json"), "="); path != "" || given {
+		if look.JSON = cmq.JSONPath(path); !look.JSON.Valid() {
+			return look, v.wrong("bad.json")
+		}
+		if given {
+			look.Value = &value
+		}
+	}
+	if name, value, given := strings.Cut(v.value("header"), "="); name != "" || given {
+		if look.Header = name; name == "" {
+			return look, v.wrong("bad.header")
+		}
+		if given {
+			look.HeaderValue = &value
+		}
+	}
+	for name, to := range map[string]*int64{"since": &look.Since, "until": &look.Until} {
+		if text := v.value(name); text != "" {
+			at, ok := parseMoment(text)
+			if *to = max(1, at.UnixMilli()); !ok {
+				return look, v.wrong("bad.moment")
+			}
+		}
+	}
+	return look, nil
+}
+
+// filterFlags is the filter as the command line has it.
+func (v *visit) filterFlags() string {
+	return flags("id", v.value("id"), "search", v.r.FormValue("search"), "json-path", v.value("json"), "header", v.value("header"), "since", v.value("since"), "until", v.value("until"))
+}
+
+// position reads where a scan is to begin; nil: at an end.
+func (v *visit) position() (*cmq.Position, error) {
+	text, at := v.value("position"), new(cmq.Position)
+	if text == "" {
+		return nil, nil
+	}
+	if at.UnmarshalText([]byte(text)) != nil {
+		return nil, v.wrong("bad.position")
+	}
+	return at, nil
+}
+
+// messageList is the browser of messages.
+type messageList struct {
+	found
+	States   []cmq.State
+	Searches bool
+}
+
+func (v *visit) messages(q *queueHead) error {
+	look, badFilter := v.filter()
+	from, err := v.position()
+	look.State, look.Back, look.From = cmq.State(v.value("state")), v.value("tail") != "", from
+	if !look.State.Known() {
+		if look.State = cmq.StateReady; look.Searches() { // who looks for an order does not know that somebody works on it
+			look.State = cmq.StateAll
+		}
+	}
+	data := &messageList{States: states, Searches: look.Searches()}
+	if err = cmp.Or(badFilter, err); err != nil {
+		v.Bad = err.Error()
+	} else if data.found, err = v.scan(q.Name, look, pageSize, nil); err != nil {
+		return err
+	}
+	command := "cmq queue peek " + q.Name + v.filterFlags() + flags("state", v.value("state"), "position", v.value("position"))
+	if look.Back {
+		command += " --tail"
+	}
+	if v.Commands = []string{command}; v.r.URL.RawQuery == "" {
+		v.Curl = v.curl(access.PeekMessage, "queueName="+q.Name)
+	}
+	return v.page("messages", v.t("title.messages", q.Name), data)
+}

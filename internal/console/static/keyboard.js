@@ -1,0 +1,38 @@
+// A slash leads to the search, arrows walk through a table, space selects a row, and Escape backs out.
+
+function walk(from, by) {
+  const row = from.closest('tbody tr')
+  if (!row && (by < 0 || !from.matches('main [type=search]'))) return false // elsewhere arrows scroll
+  const rows = [...(row?.parentNode ?? document).querySelectorAll('main tbody tr:has(a)')]
+  const next = rows[rows.indexOf(row) + by]
+  next?.querySelector('a').focus()
+  return Boolean(next)
+}
+
+// Each reports whether it has used the key.
+const keys = {
+  '/'(target) {
+    if (target.matches('input:not([type=checkbox]), textarea, select')) return false
+    const search = document.querySelector('main [type=search]') ?? document.querySelector('[type=search]')
+    search?.focus()
+    return Boolean(search)
+  },
+  ArrowDown: target => walk(target, 1),
+  ArrowUp: target => walk(target, -1),
+  ' '(target) {
+    const box = target.closest('a')?.closest('tbody tr')?.querySelector('[type=checkbox]')
+    box?.click()
+    return Boolean(box)
+  },
+  Escape(target) {
+    document.querySelector('[data-cancel]')?.click()
+    for (const box of document.querySelectorAll('.pick :checked')) box.checked = false
+    target.closest('details')?.removeAttribute('open')
+    target.blur()
+    return false
+  },
+}
+
+document.addEventListener('keydown', (event) => {
+  if (!event.ctrlKey && !event.metaKey && !event.altKey && !event.isComposing && keys[event.key]?.(event.target)) event.preventDefault()
+})

@@ -1,0 +1,85 @@
+// Keeps a page fresh: asks for it again, and takes over the parts that are marked as live.
+
+import { remembered, written } from './time.js'
+
+export const bar = document.getElementById('fresh')
+const every = remembered('every', '5')
+const attention = 30_000 // a pointer or a focus that has rested so long holds nothing up
+
+let updated = Date.now()
+let asked = updated
+let touched = 0
+let asking = false
+let trouble = '' // lost, or out
+
+const parts = () => bar.dataset.on ? [...document.querySelectorAll('[data-live]')] : []
+
+function edited(field) {
+  if (field.type === 'checkbox') return field.checked !== field.defaultChecked
+  if (field.options) return field.selectedIndex > 0 && !field.selectedOptions[0].defaultSelected
+  return field.value !== field.defaultValue
+}
+
+// busy reports whether somebody reads, marks or fills in what would be replaced.
+function busy(part) {
+  const marked = getSelection()
+  if (!marked.isCollapsed && marked.containsNode(part, true) || [...part.querySelectorAll('input, select')].some(edited)) return true
+  return Date.now() - touched < attention && part.querySelector(':is(table, .stats, .chart, a, button):hover, :focus') !== null
+}
+
+function replace(part, now, dress) {
+  const scrolled = [...part.querySelectorAll('.table')].map(table => table.scrollLeft)
+  const focused = part.querySelector('a:focus')?.href
+  part.replaceWith(now)
+  dress(now)
+  now.querySelectorAll('.table').forEach((table, i) => { table.scrollLeft = scrolled[i] ?? 0 })
+  if (focused) [...now.querySelectorAll('a')].find(link => link.href === focused)?.focus({ preventScroll: true })
+}
+
+// refresh gives the trouble that it had. It never gives up: a node comes back, and somebody may sign in in another tab.
+async function refresh(dress) {
+  const answer = await fetch(location.href, { headers: { 'Cmq-Live': '1' }, signal: AbortSignal.timeout(30_000) })
+  const page = new DOMParser().parseFromString(await answer.text(), 'text/html').getElementById('page')
+  if (answer.status === 401) return 'out'
+  if (page && [403, 404].includes(answer.status)) { // what was looked at is gone, or the right to it
+    replace(document.getElementById('page'), page, dress)
+    return ''
+  }
+  if (!answer.ok || !page) return 'lost'
+  if (parts().some(busy)) return ''
+  for (const part of parts()) {
+    const now = page.querySelector(`#${part.getAttribute('id')}`) // the id of a form may be one of its fields
+    if (now) replace(part, now, dress)
+  }
+  updated = Date.now()
+  return ''
+}
+
+function say() {
+  const live = parts().length > 0
+  let text = bar.dataset.now.replace('%s', Math.round((Date.now() - updated) / 1000))
+  if (parts().some(busy)) text = `${bar.dataset.paused} · ${text}`
+  if (trouble) text = bar.dataset.lost.replace('%s', written(updated, 'moment'))
+  Object.assign(bar.querySelector('span'), { textContent: text, hidden: !live || trouble === 'out' })
+  bar.querySelector('a').hidden = trouble !== 'out'
+  bar.classList.toggle('lost', trouble !== '')
+  bar.hidden = !live && !document.querySelector('time')
+  every.hidden = !live
+}
+
+export function keepFresh(dress) {
+  async function tick() {
+    const due = every.value > 0 && Math.abs(Date.now() - asked) > every.value * 1000 - 500 // the clock may have been set back
+    if (due && !asking && !document.hidden && parts().length > 0 && !parts().some(busy)) {
+      asking = true
+      trouble = await refresh(dress).catch(() => 'lost')
+      asking = false
+      asked = Date.now()
+    }
+    say()
+  }
+  for (const event of ['pointermove', 'pointerdown', 'keydown']) document.addEventListener(event, () => { touched = Date.now() })
+  document.addEventListener('visibilitychange', tick)
+  setInterval(tick, 1000)
+  say()
+}

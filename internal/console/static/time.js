@@ -1,0 +1,30 @@
+// Shows times in the reader's zone, or in UTC. The server writes UTC.
+
+// remembered is a choice of the bar above the page, which this browser keeps.
+export function remembered(name, first) {
+  const choice = document.querySelector(`#fresh [name=${name}]`)
+  choice.value = localStorage.getItem(`cmq.${name}`) ?? first
+  choice.addEventListener('change', () => localStorage.setItem(`cmq.${name}`, choice.value))
+  return choice
+}
+
+const zone = remembered('zone', '')
+const clock = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23', timeZoneName: 'short' }
+const day = { ...clock, month: 'short', day: 'numeric' }
+const moment = { ...day, second: '2-digit' }
+const styles = { clock, day, moment, step: { ...moment, fractionalSecondDigits: 3 }, exact: { ...moment, year: 'numeric', fractionalSecondDigits: 3 } }
+const formats = {}
+
+export function written(at, style) {
+  formats[style + zone.value] ??= new Intl.DateTimeFormat(document.documentElement.lang, { ...styles[style], timeZone: zone.value || undefined })
+  return formats[style + zone.value].format(new Date(at))
+}
+
+export function showTimes(part) {
+  for (const time of part.querySelectorAll('time[datetime]')) {
+    time.title = written(time.dateTime, 'exact')
+    if (time.dataset.show) time.textContent = written(time.dateTime, time.dataset.show)
+  }
+}
+
+zone.addEventListener('change', () => showTimes(document))
