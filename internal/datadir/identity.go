@@ -137,8 +137,14 @@ func SetDir(dir string, id cmq.SetID) string {
 	return filepath.Join(dir, fmt.Sprintf("%s%03d", setPrefix, id))
 }
 
+// Names of the directories that a node has beside those of its sets.
+const (
+	TracesName  = "traces"
+	HistoryName = "history"
+)
+
 // TraceDir is where a replica keeps what has happened to its messages.
-func TraceDir(dir string, id cmq.SetID) string { return SetDir(filepath.Join(dir, "traces"), id) }
+func TraceDir(dir string, id cmq.SetID) string { return SetDir(filepath.Join(dir, TracesName), id) }
 
 // SetOf is the set whose directory has this name; ok is false for other names.
 func SetOf(name string) (id cmq.SetID, ok bool) {
@@ -176,7 +182,7 @@ func Read(fsys vfs.FS, dir string) (Identity, error) {
 }
 
 // HistoryDir is where a node keeps the history of metrics.
-func HistoryDir(dir string) string { return filepath.Join(dir, "history") }
+func HistoryDir(dir string) string { return filepath.Join(dir, HistoryName) }
 
 // anySet is the name of a set's directory in dir; empty: there is none.
 func anySet(fsys vfs.FS, dir string) (string, error) {

@@ -60,6 +60,8 @@ func busy(t *testing.T) *inspecttest.World {
 func TestFind(t *testing.T) {
 	w := inspecttest.New(t)
 	w.Close()
+	require.NoError(t, os.MkdirAll(datadir.HistoryDir(w.Dir), 0o700))
+	require.NoError(t, os.MkdirAll(datadir.TraceDir(w.Dir, 1), 0o700))
 	n := node(t, w.Dir)
 	require.NoError(t, n.Unknown)
 	require.Equal(t, inspecttest.Cluster, n.Identity.Cluster)
