@@ -103,15 +103,15 @@ func (h httpCarrier) batchDelete(ctx context.Context, queue string, handles []st
 }
 
 func (h httpCarrier) changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error {
-	return h.relock(ctx, []Param{{"queueName", queue}, {"visibilityTimeout", seconds(d)}}, handles)
+	return h.changeLocks(ctx, []Param{{"queueName", queue}, {"visibilityTimeout", seconds(d)}}, handles)
 }
 
 // release is a change to 0 at services that do not know "uncounted": then the receives count.
 func (h httpCarrier) release(ctx context.Context, queue string, handles []string) error {
-	return h.relock(ctx, []Param{{"queueName", queue}, {"visibilityTimeout", "0"}, {"uncounted", "true"}}, handles)
+	return h.changeLocks(ctx, []Param{{"queueName", queue}, {"visibilityTimeout", "0"}, {"uncounted", "true"}}, handles)
 }
 
-func (h httpCarrier) relock(ctx context.Context, params []Param, handles []string) error {
+func (h httpCarrier) changeLocks(ctx context.Context, params []Param, handles []string) error {
 	return h.onHandles(ctx, "ChangeMessageVisibility", params, handles)
 }
 

@@ -474,14 +474,14 @@ func (t *tcpCarrier) batchDelete(ctx context.Context, queue string, handles []st
 func (t *tcpCarrier) changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error {
 	call := t.call(wire.ChangeVisibility, queue)
 	call.Request.Lock = wholeSeconds(d)
-	return t.relock(ctx, call, handles)
+	return t.changeLocks(ctx, call, handles)
 }
 
 // release is a change to 0 at services that do not know the field: then the receives count.
 func (t *tcpCarrier) release(ctx context.Context, queue string, handles []string) error {
 	call := t.call(wire.ChangeVisibility, queue)
 	call.Request.Uncounted = true
-	return t.relock(ctx, call, handles)
+	return t.changeLocks(ctx, call, handles)
 }
 
 func (t *tcpCarrier) deadLetter(ctx context.Context, queue string, handles []string, why string) error {
@@ -490,7 +490,7 @@ func (t *tcpCarrier) deadLetter(ctx context.Context, queue string, handles []str
 	return t.onHandles(ctx, "DeadLetterMessage", call, handles)
 }
 
-func (t *tcpCarrier) relock(ctx context.Context, call *link.Call, handles []string) error {
+func (t *tcpCarrier) changeLocks(ctx context.Context, call *link.Call, handles []string) error {
 	return t.onHandles(ctx, "ChangeMessageVisibility", call, handles)
 }
 
