@@ -24,7 +24,9 @@ func TestInbox(t *testing.T) {
 	for by := range producers {
 		wg.Go(func() {
 			for b.put(new(Link), sent{by, put[by]}) {
-				put[by]++
+				if put[by]++; put[by]%100 == 0 {
+					runtime.Gosched() // or the inbox grows by a whole time slice of each producer
+				}
 			}
 		})
 	}
