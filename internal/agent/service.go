@@ -28,7 +28,7 @@ func (a *Agent) do(ctx context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Repl
 	case *cmq.ChangeVisibility:
 		return a.settle(call.Handles, func(handle string) error { return a.cfg.Service.Retry(ctx, id, handle, call.Lock, result) })
 	}
-	panic(fmt.Sprintf("BUG: push asks an agent for a request of kind %d", req.Call.Kind()))
+	panic(fmt.Sprintf("BUG: push asks an agent for a request of kind %s", req.Call.Kind()))
 }
 
 func (a *Agent) receive(ctx context.Context, id string, call *cmq.Receive) (*cmq.Reply, error) {

@@ -46,8 +46,15 @@ const (
 
 // traits is what the way to a leader has to know of a kind.
 type traits struct {
-	// new makes an empty call, to be read into.
+	name string
+	// new makes an empty call, to be read into: its type has the fields of the kind.
 	new func() Call
+	// clients: it may be put to a queue or topic by name, for whoever has the right to the action. All others are the cluster's own.
+	clients bool
+	// logged: it changes a data set, through its log.
+	logged bool
+	// waits: a leader may keep it until there is something to answer with.
+	waits bool
 	// repeatable: a second time does no harm when nobody knows whether the first was carried out, and even if that is carried out
 	// after the second.
 	repeatable bool
@@ -60,48 +67,48 @@ type traits struct {
 
 var kinds = [KindEnd]traits{
 	// These only read.
-	KindStatus:       {new: empty[Status], repeatable: true},
-	KindDeadList:     {new: empty[DeadList], repeatable: true},
-	KindListPrepared: {new: empty[ListPrepared], repeatable: true},
-	KindPeek:         {new: empty[Peek], repeatable: true, since: Level2},
-	KindListLoads:    {new: empty[ListLoads], repeatable: true, since: CountsByQueue},
-	KindListReplicas: {new: empty[ListReplicas], repeatable: true, since: ChangesMembers},
-	KindAskReplica:   {new: empty[AskReplica], repeatable: true, since: ChangesMembers},
-	KindReadMeters:   {new: empty[ReadMeters], repeatable: true, since: CountsUse},
-	KindReadTrace:    {new: empty[ReadTrace], repeatable: true, since: Traces},
+	KindStatus:       {name: "Status", new: empty[Status], repeatable: true},
+	KindDeadList:     {name: "DeadList", new: empty[DeadList], repeatable: true},
+	KindListPrepared: {name: "ListPrepared", new: empty[ListPrepared], clients: true, repeatable: true},
+	KindPeek:         {name: "Peek", new: empty[Peek], clients: true, repeatable: true, since: Level2},
+	KindListLoads:    {name: "ListLoads", new: empty[ListLoads], repeatable: true, since: CountsByQueue},
+	KindListReplicas: {name: "ListReplicas", new: empty[ListReplicas], repeatable: true, since: ChangesMembers},
+	KindAskReplica:   {name: "AskReplica", new: empty[AskReplica], repeatable: true, since: ChangesMembers},
+	KindReadMeters:   {name: "ReadMeters", new: empty[ReadMeters], repeatable: true, since: CountsUse},
+	KindReadTrace:    {name: "ReadTrace", new: empty[ReadTrace], repeatable: true, since: Traces},
 	// These look at versions, ids and numbers that never come back.
-	KindOpenShard: {new: empty[OpenShard], repeatable: true},
-	KindSetShard:  {new: empty[SetShard], repeatable: true},
-	KindDropShard: {new: empty[DropShard], repeatable: true},
-	KindTransfer:  {new: empty[Transfer], repeatable: true},
-	KindMove:      {new: empty[Move], repeatable: true},
-	KindSpread:    {new: empty[Spread], repeatable: true},
-	KindForget:    {new: empty[Forget], repeatable: true},
-	KindRaise:     {new: empty[Raise], repeatable: true},
-	KindJob:       {new: empty[Job], repeatable: true, since: MovesMessages},
+	KindOpenShard: {name: "OpenShard", new: empty[OpenShard], logged: true, repeatable: true},
+	KindSetShard:  {name: "SetShard", new: empty[SetShard], logged: true, repeatable: true},
+	KindDropShard: {name: "DropShard", new: empty[DropShard], logged: true, repeatable: true},
+	KindTransfer:  {name: "Transfer", new: empty[Transfer], logged: true, repeatable: true},
+	KindMove:      {name: "Move", new: empty[Move], logged: true, repeatable: true},
+	KindSpread:    {name: "Spread", new: empty[Spread], logged: true, repeatable: true},
+	KindForget:    {name: "Forget", new: empty[Forget], logged: true, repeatable: true},
+	KindRaise:     {name: "Raise", new: empty[Raise], logged: true, repeatable: true},
+	KindJob:       {name: "Job", new: empty[Job], clients: true, logged: true, repeatable: true, since: MovesMessages},
 	// A handle and a decision work once, so one that comes late finds nothing; a lock that is moved late is still held by who asked.
-	KindDelete:           {new: empty[Delete], repeatable: true, once: true},
-	KindRelease:          {new: empty[Release], repeatable: true, once: true},
-	KindChangeVisibility: {new: empty[ChangeVisibility], repeatable: true, once: true},
-	KindGiveUp:           {new: empty[GiveUp], repeatable: true, once: true, since: TellsDeaths},
-	KindDecide:           {new: empty[Decide], repeatable: true, once: true},
+	KindDelete:           {name: "Delete", new: empty[Delete], clients: true, logged: true, repeatable: true, once: true},
+	KindRelease:          {name: "Release", new: empty[Release], clients: true, logged: true, repeatable: true, once: true},
+	KindChangeVisibility: {name: "ChangeVisibility", new: empty[ChangeVisibility], clients: true, logged: true, repeatable: true, once: true},
+	KindGiveUp:           {name: "GiveUp", new: empty[GiveUp], clients: true, logged: true, repeatable: true, once: true, since: TellsDeaths},
+	KindDecide:           {name: "Decide", new: empty[Decide], clients: true, logged: true, repeatable: true, once: true},
 	// What was received unseen is hidden until its locks end, as if the client had not got the reply; queries that were counted unseen
 	// are put again when their interval is over.
-	KindReceive: {new: empty[Receive], repeatable: true},
-	KindQueries: {new: empty[Queries], repeatable: true},
+	KindReceive: {name: "Receive", new: empty[Receive], clients: true, logged: true, waits: true, repeatable: true},
+	KindQueries: {name: "Queries", new: empty[Queries], clients: true, logged: true, waits: true, repeatable: true},
 	// These say the same as the next ones will.
-	KindAttend:      {new: empty[Attend], repeatable: true},
-	KindReportUsage: {new: empty[ReportUsage], repeatable: true, since: ChangesMembers},
+	KindAttend:      {name: "Attend", new: empty[Attend], repeatable: true},
+	KindReportUsage: {name: "ReportUsage", new: empty[ReportUsage], repeatable: true, since: ChangesMembers},
 	// A second one would store messages twice (Send without a session, Prepare, Publish), fence off the session that the first opened,
 	// or undo what came after the first one's answer (Clear, Rewind); a command to the controller may be refused because of itself.
-	KindSend:         {new: empty[Send]},
-	KindPrepare:      {new: empty[Prepare]},
-	KindPublish:      {new: empty[Publish]},
-	KindOpenSession:  {new: empty[OpenSession]},
-	KindClear:        {new: empty[Clear]},
-	KindRewind:       {new: empty[Rewind]},
-	KindMeta:         {new: empty[Meta]},
-	KindTestDelivery: {new: empty[TestDelivery]},
+	KindSend:         {name: "Send", new: empty[Send], clients: true, logged: true},
+	KindPrepare:      {name: "Prepare", new: empty[Prepare], clients: true, logged: true},
+	KindPublish:      {name: "Publish", new: empty[Publish], clients: true, logged: true},
+	KindOpenSession:  {name: "OpenSession", new: empty[OpenSession], clients: true, logged: true},
+	KindClear:        {name: "Clear", new: empty[Clear], clients: true, logged: true},
+	KindRewind:       {name: "Rewind", new: empty[Rewind], clients: true, logged: true},
+	KindMeta:         {name: "Meta", new: empty[Meta]},
+	KindTestDelivery: {name: "TestDelivery", new: empty[TestDelivery]},
 }
 
 func empty[T any, P interface {
@@ -113,11 +120,30 @@ func empty[T any, P interface {
 
 // New makes an empty call of the kind; nil: there is no such kind.
 func (k Kind) New() Call {
-	if k >= KindEnd || kinds[k].new == nil {
+	if k.traits().new == nil {
 		return nil
 	}
 	return kinds[k].new()
 }
+
+// traits are zero for operations that no node puts to another.
+func (k Kind) traits() (t traits) {
+	if k < KindEnd {
+		t = kinds[k]
+	}
+	return t
+}
+
+func (k Kind) String() string { return k.traits().name }
+
+// ForClients reports whether the kind may be put to a queue or topic by name.
+func (k Kind) ForClients() bool { return k.traits().clients }
+
+// Logged reports whether the kind changes a data set.
+func (k Kind) Logged() bool { return k.traits().logged }
+
+// Waits reports whether a leader may keep a call of the kind until there is something to answer with.
+func (k Kind) Waits() bool { return k.traits().waits }
 
 // Repeatable reports whether the request may be put again when nobody knows whether it was carried out. A session stores each send
 // once, however often it is put.

@@ -107,7 +107,7 @@ func fill(share []unread) {
 	wanted := share[:0]
 	for _, u := range share {
 		if u.t.settled.Load() {
-			u.t.release(&u.r.Reply)
+			u.t.giveBack(u.r.Reply.Deliveries())
 			continue
 		}
 		wanted, results = append(wanted, u), append(results, u.r)

@@ -89,6 +89,10 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		}
 		m.enqueue(c)
 	default:
+		if !call.Kind().Logged() {
+			c.refuse(cmq.ErrParameters)
+			return
+		}
 		m.enqueue(c)
 	}
 }

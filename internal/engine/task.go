@@ -68,7 +68,7 @@ func (t *task) answered(r *Result, err error) {
 	case !r.Unread():
 		t.finish(&r.Reply, nil)
 	case t.settled.Load():
-		t.release(&r.Reply)
+		t.giveBack(r.Reply.Deliveries())
 	case r.searches():
 		t.s.searchers.add(t.s.Go, unread{t, r})
 	default:
@@ -78,7 +78,7 @@ func (t *task) answered(r *Result, err error) {
 
 // filled takes the result when its messages were read.
 func (t *task) filled(r *Result) {
-	t.undo(r.Surplus)
+	t.giveBack(r.Surplus)
 	switch {
 	case r.Whole():
 		t.complete(r)
@@ -109,8 +109,8 @@ func (t *task) complete(r *Result) {
 func (t *task) finish(reply *cmq.Reply, err error) {
 	if t.settled.CompareAndSwap(false, true) {
 		t.done(reply, err)
-	} else if reply != nil {
-		t.release(reply)
+	} else {
+		t.giveBack(reply.Deliveries())
 	}
 }
 
@@ -119,7 +119,7 @@ func (t *task) Cancel() {
 	if !t.settled.CompareAndSwap(false, true) {
 		return
 	}
-	if t.req.Call.Kind() == cmq.KindReceive || t.req.Call.Kind() == cmq.KindQueries {
+	if t.req.Call.Kind().Waits() {
 		t.s.Loop.Exec(set.TimedFunc(func(int64) {
 			if t.call != nil {
 				t.s.Machine.Cancel(t.call)
@@ -129,23 +129,12 @@ func (t *task) Cancel() {
 	t.done(nil, context.Canceled)
 }
 
-// release undoes a receive nobody waits for.
-func (t *task) release(reply *cmq.Reply) {
-	if t.req.Call.Kind() != cmq.KindReceive {
-		return
-	}
-	handles := make([]cmq.Handle, len(reply.Messages))
-	for i := range handles {
-		handles[i] = reply.Messages[i].Handle
-	}
-	t.undo(handles)
-}
-
-// undo releases deliveries.
-func (t *task) undo(handles []cmq.Handle) {
-	if len(handles) == 0 {
-		return
-	}
-	undo := cmq.Request{Shard: t.req.Shard, Call: &cmq.Release{Handles: handles}}
-	t.s.Loop.Exec(set.TimedFunc(func(now int64) { t.s.Machine.Submit(now, undo, nil) }))
+// giveBack is cmq.GiveBack at this replica.
+func (t *task) giveBack(deliveries []cmq.Handle) {
+	cmq.GiveBack(deliveries, func(call cmq.Call, done func(*cmq.Reply, error)) {
+		t.s.Start(cmq.Request{Shard: t.req.Shard, Call: call}, done)
+	},
+		func(err error) {
+			t.s.Machine.cfg.Logger.Debug("messages stay locked", "set", t.s.Machine.cfg.Set, "err", err)
+		})
 }

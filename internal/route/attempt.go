@@ -7,7 +7,7 @@ type attempt struct {
 	q        *question
 	node     cmq.NodeID
 	via      cmq.NodeID  // the node that passes it on; 0: this one asks itself
-	receives cmq.ShardID // it asks this one for messages; 0: it does not
+	shard    cmq.ShardID // that another node is asked about
 	waits    bool        // a poll elsewhere, which can be called back
 	recalled bool        // another node leads now; under question.mu
 }
@@ -18,9 +18,7 @@ func (a *attempt) start(req cmq.Request) cmq.Pending {
 	if a.node == r.cfg.Node {
 		return r.cfg.Local.Start(a.q.set, req, func(reply *cmq.Reply, err error) { a.q.answered(a, reply, err) })
 	}
-	if req.Call.Kind() == cmq.KindReceive {
-		a.receives = req.Shard
-	}
+	a.shard = req.Shard
 	if a.waits = req.Wait() > 0; a.waits {
 		r.polls.enter(a)
 	}
@@ -67,24 +65,16 @@ func (a *attempt) recall() {
 
 // late takes the answer to an attempt that was given up.
 func (a *attempt) late(payload []byte) {
-	if a.receives == 0 {
-		return
-	}
 	if reply, err := decodeAnswer(payload); err == nil {
-		a.q.r.giveBack(a.q.set, a.receives, reply.Messages)
+		a.q.r.giveBack(a.q.set, a.shard, reply.Deliveries())
 	}
 }
 
-// giveBack lets others receive messages that were locked for somebody who does not wait for them any more. If it fails, they come
-// back when their locks end.
-func (r *Router) giveBack(set cmq.SetID, shard cmq.ShardID, messages []cmq.Message) {
-	if len(messages) == 0 {
-		return
-	}
-	q := &question{r: r, set: set, done: func(_ *cmq.Reply, err error) {
-		if err != nil {
-			r.log.Info("messages stay locked", "set", uint64(set), "count", len(messages), "err", err)
-		}
-	}}
-	q.ask(cmq.Request{Shard: shard, Call: &cmq.Release{Handles: cmq.HandlesOf(messages)}})
+// giveBack is cmq.GiveBack at the leader of a set.
+func (r *Router) giveBack(set cmq.SetID, shard cmq.ShardID, deliveries []cmq.Handle) {
+	cmq.GiveBack(deliveries, func(call cmq.Call, done func(*cmq.Reply, error)) {
+		(&question{r: r, set: set, done: done}).ask(cmq.Request{Shard: shard, Call: call})
+	}, func(err error) {
+		r.log.Info("messages stay locked", "set", uint64(set), "count", len(deliveries), "err", err)
+	})
 }

@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -52,6 +53,9 @@ func (r *Router) Start(by cmq.Caller, owner, name string, what cmq.Call, done fu
 
 // aim chooses the shard to ask first; none if this takes more than one answer.
 func (c *call) aim() (shard cmq.Shard, refusal error) {
+	if !c.req.Call.Kind().ForClients() {
+		return shard, cmq.ErrParameters
+	}
 	table := c.r.cfg.Meta.Table()
 	if table.Level() < cmq.HasHeaders && len(cmq.HeadersIn(c.req.Call)) > 0 {
 		return shard, cmq.ErrNotYet
@@ -155,7 +159,7 @@ func (c *call) carryOut(ctx context.Context) (reply *cmq.Reply, err error) {
 		case *cmq.Rewind, *cmq.Clear:
 			reply, err = c.onAll(ctx, q)
 		default:
-			return cmq.ErrParameters
+			return fmt.Errorf("BUG: there is no way for a %s", what.Kind())
 		}
 		return err
 	})

@@ -123,7 +123,7 @@ func (c *call) pollAll(ctx context.Context, q *cmq.Queue, shards []cmq.Shard, mo
 		func(shard cmq.Shard, reply *cmq.Reply) (enough bool) {
 			fit := min(len(reply.Messages), most-len(all.Messages))
 			all.Messages = append(all.Messages, reply.Messages[:fit]...)
-			c.r.giveBack(shard.Set, shard.ID, reply.Messages[fit:])
+			c.r.giveBack(shard.Set, shard.ID, cmq.HandlesOf(reply.Messages[fit:]))
 			return len(all.Messages) > 0
 		})
 	if len(all.Messages) > 0 {

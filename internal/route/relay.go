@@ -40,9 +40,7 @@ func (r *Router) relay(payload []byte, reply func([]byte, error) bool) cmq.Pendi
 		return cmq.Answered{}
 	}
 	a := &attempt{q: &question{r: r, set: set}}
-	if req.Call.Kind() == cmq.KindReceive {
-		a.receives = req.Shard
-	}
+	a.shard = req.Shard
 	return r.cfg.Remote.Start(node, request, func(answer []byte, err error) {
 		if err != nil {
 			answer = encodeAnswer(request[0], nil, err)

@@ -19,8 +19,8 @@ func (r *Router) Serve(_ cmq.NodeID, payload []byte, reply func([]byte, error) b
 		return cmq.Answered{}
 	}
 	return r.cfg.Local.Start(set, req, func(answer *cmq.Reply, err error) {
-		if !reply(encodeAnswer(payload[0], answer, err), nil) && err == nil && req.Call.Kind() == cmq.KindReceive {
-			r.giveBack(set, req.Shard, answer.Messages)
+		if !reply(encodeAnswer(payload[0], answer, err), nil) {
+			r.giveBack(set, req.Shard, answer.Deliveries())
 		}
 	})
 }

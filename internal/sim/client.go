@@ -293,7 +293,7 @@ func (a *attempt) result(p *replica, r *engine.Result, err error) {
 	a.over = true
 	switch {
 	case err == nil && a.cancelled && a.req.Call.Kind() == cmq.KindReceive && len(r.Reply.Messages) > 0:
-		a.release(p, r)
+		a.giveBack(p, r)
 	case err == nil && r.Unread():
 		// The bodies are read by another goroutine, a moment later.
 		a.over = false
@@ -331,13 +331,14 @@ func (a *attempt) filled(p *replica, r *engine.Result, err error) {
 	a.respond(func() { a.answered(&reply) })
 }
 
-// release undoes a receive nobody waits for, as engine.Service does.
-func (a *attempt) release(p *replica, r *engine.Result) {
-	undo := cmq.Request{Shard: a.req.Shard, Call: &cmq.Release{Handles: cmq.HandlesOf(r.Reply.Messages)}}
+// giveBack is cmq.GiveBack as engine.Service calls it.
+func (a *attempt) giveBack(p *replica, r *engine.Result) {
 	n := p.node
-	n.w.stats.hit("receives undone")
-	n.after(0, func() {
-		p.m.Submit(p.r.Time(n.now()), undo, nil)
-		p.drive()
-	})
+	cmq.GiveBack(r.Reply.Deliveries(), func(call cmq.Call, _ func(*cmq.Reply, error)) {
+		n.w.stats.hit("receives undone")
+		n.after(0, func() {
+			p.m.Submit(p.r.Time(n.now()), cmq.Request{Shard: a.req.Shard, Call: call}, nil)
+			p.drive()
+		})
+	}, nil)
 }

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"errors"
 	"time"
 	"unicode/utf8"
 
@@ -144,11 +143,11 @@ func (c *call) appendMessage(m *cmq.Message) {
 // otherwise the messages would be locked for nobody.
 func (c *call) deliver(messages []cmq.Message, from access.Target) error {
 	if c.by.Who.Ended() { // while it waited
-		c.undo(messages, from)
+		c.giveBack(messages, from)
 		return c.by.Who.Refusal()
 	}
 	if c.send(true) != nil || c.left() && !c.taken() {
-		c.undo(messages, from)
+		c.giveBack(messages, from)
 	}
 	return errSent
 }
@@ -159,11 +158,8 @@ func (c *call) taken() bool {
 	return conn != nil && http1.Taken(conn)
 }
 
-// undo gives the messages back.
-func (c *call) undo(messages []cmq.Message, at access.Target) {
-	_, err := c.ask(at, &cmq.Release{Handles: cmq.HandlesOf(messages)})
-	var refusal *cmq.Error
-	if err != nil && !errors.As(err, &refusal) {
-		c.door.logFailure(c, err)
-	}
+// giveBack is cmq.GiveBack as the client.
+func (c *call) giveBack(messages []cmq.Message, at access.Target) {
+	cmq.GiveBack(cmq.HandlesOf(messages), func(call cmq.Call, done func(*cmq.Reply, error)) { done(c.ask(at, call)) },
+		func(err error) { c.door.logFailure(c, err) })
 }

@@ -396,22 +396,12 @@ func (c *conn) added() {
 // lost releases what was to be written to a client that has gone.
 func (c *conn) lost(list []delivered) {
 	for i := range list {
-		c.releaseHandles(list[i].from, list[i].handles)
+		c.giveBack(list[i].from, list[i].handles)
 	}
 }
 
-// release gives messages back that nobody got.
-func (c *conn) release(from access.Target, messages []cmq.Message) {
-	if len(messages) > 0 {
-		c.releaseHandles(from, cmq.HandlesOf(messages))
-	}
-}
-
-func (c *conn) releaseHandles(from access.Target, handles []cmq.Handle) {
-	c.door.config.Backend.Start(from, &cmq.Release{Handles: handles}, func(_ *cmq.Reply, err error) {
-		var refused *cmq.Error
-		if err != nil && !errors.As(err, &refused) {
-			c.door.logFailure(access.ReceiveMessage, err)
-		}
-	})
+// giveBack is cmq.GiveBack as the client.
+func (c *conn) giveBack(from access.Target, deliveries []cmq.Handle) {
+	cmq.GiveBack(deliveries, func(call cmq.Call, done func(*cmq.Reply, error)) { c.door.config.Backend.Start(from, call, done) },
+		func(err error) { c.door.logFailure(access.ReceiveMessage, err) })
 }

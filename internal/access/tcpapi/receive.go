@@ -137,9 +137,7 @@ func (c *conn) takeWaiting(seqno int64) *request {
 // received answers with messages.
 func (r *request) received(reply *cmq.Reply, err error) {
 	if !r.end() {
-		if err == nil {
-			r.c.release(r.target, reply.Messages)
-		}
+		r.c.giveBack(r.target, reply.Deliveries())
 		return
 	}
 	defer r.answered()
@@ -168,14 +166,14 @@ func (r *request) pollOver() {
 // deliver writes the answer with the messages. If the client has gone, they are released, now or by the writer.
 func (r *request) deliver(messages []cmq.Message) {
 	if r.by.Who.Ended() { // while it waited
-		r.c.release(r.target, messages)
+		r.c.giveBack(r.target, cmq.HandlesOf(messages))
 		r.plain(r.by.Who.Refusal())
 		return
 	}
 	b := r.c.out.open()
 	if b == nil {
 		r.c.out.close()
-		r.c.release(r.target, messages)
+		r.c.giveBack(r.target, cmq.HandlesOf(messages))
 		return
 	}
 	if r.poll.batch {
