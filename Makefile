@@ -59,7 +59,7 @@ dead-code: ## fail if there is a function that nobody calls, tests included
 # These tests and the root package's run in one goroutine, where the race detector finds nothing and takes six times as long. BESIDE are the
 # exceptions: a test that starts goroutines belongs there.
 SERIAL := internal/core/broker internal/set internal/sim internal/store internal/store/archive internal/store/msgindex internal/store/segment
-BESIDE := (TestSnapshotIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChecksFilesInTheBackground|TestStoppingLeaderAsksAnother|TestCrashAtEveryWrite|TestDeadFileThatIsReadStaysWhole)
+BESIDE := (TestImageIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChecksFilesInTheBackground|TestStoppingLeaderAsksAnother|TestCrashAtEveryWrite|TestDeadFileThatIsReadStaysWhole)
 
 # These wait for clusters most of the time, for minutes. They start first; with two places more than there are processors the others compute
 # meanwhile.

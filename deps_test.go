@@ -44,11 +44,11 @@ var mayImport = map[string][]string{
 	"internal/core/broker":  {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic", "internal/core/event"},
 	"internal/core/meta":    {"internal/cmq", "internal/codec", "internal/mutant", "internal/core/outbox"},
 
-	"internal/store":            {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/..."},
-	"internal/store/segment":    {"internal/codec", "internal/vfs", "internal/mutant"},
-	"internal/store/checkpoint": {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/segment"},
-	"internal/store/archive":    {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/segment"},
-	"internal/store/msgindex":   {"internal/codec", "internal/vfs", "internal/mutant"},
+	"internal/store":           {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/..."},
+	"internal/store/segment":   {"internal/codec", "internal/vfs", "internal/mutant"},
+	"internal/store/imagefile": {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/segment"},
+	"internal/store/archive":   {"internal/codec", "internal/vfs", "internal/mutant", "internal/store/segment"},
+	"internal/store/msgindex":  {"internal/codec", "internal/vfs", "internal/mutant"},
 
 	"internal/trace":      {"internal/cmq", "internal/codec", "internal/core/event", "internal/vfs"},
 	"internal/trace/otlp": {"internal/cmq"},

@@ -37,7 +37,7 @@ var refusals = []refusal{
 	{err: cmq.ErrSendFailed, do: "nobody knows whether the message is stored: sent again, it may be there twice"},
 	{err: cmq.ErrReceive, do: "try again; messages that were on their way come back when their locks end"},
 	{err: cmq.ErrDelete, do: "try again; an invalid handle then means that it was deleted"},
-	{err: cmq.ErrRelock, do: mayBeDone},
+	{err: cmq.ErrVisibility, do: mayBeDone},
 	{err: cmq.ErrGiveUp, do: mayBeDone},
 	{err: cmq.ErrSetQueue, do: mayBeDone + ", with: cmq queue attributes {queue}"},
 	{err: cmq.ErrDeleteQueue, do: mayBeDone + ", with: cmq queue list"},

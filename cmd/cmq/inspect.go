@@ -53,7 +53,7 @@ func (a *app) inspectCommand() *cobra.Command {
 	cmd.AddCommand(
 		in.withQuick(in.command("segments [DIR]", "segment files of the log and of the archive", "", in.eachSet(in.segments))),
 		in.entriesCommand(),
-		in.command("images [DIR]", "images of the state (checkpoints)", "", in.eachSet(in.images)),
+		in.command("images [DIR]", "images of the state", "", in.eachSet(in.images)),
 		in.chunksCommand(),
 		in.withQuick(in.command("archive [DIR]", "files of messages that have left the log, with live and dead bytes", "", in.eachSet(in.archive))),
 		in.command("queues [DIR]", "queues, with live and dead bytes", queuesHelp, in.eachSet(in.queues)),

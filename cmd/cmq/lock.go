@@ -21,7 +21,7 @@ func (a *app) extendCommand() *cobra.Command {
 			"that has ended already cannot be prolonged: the message may have gone to another worker.",
 	}
 	durationVar(cmd.Flags(), &lock, "for", 0, "how long from now, 1s to 12h")
-	return a.relocking(cmd, &lock, time.Second, "extended", func(ctx context.Context, q *client.Queue, handles []string) error {
+	return a.changesLocks(cmd, &lock, time.Second, "extended", func(ctx context.Context, q *client.Queue, handles []string) error {
 		return q.BatchChangeVisibility(ctx, handles, lock)
 	})
 }
@@ -36,7 +36,7 @@ func (a *app) releaseCommand() *cobra.Command {
 	}
 	durationVar(cmd.Flags(), &lock, "after", 0, "how long nobody receives them yet, up to 12h")
 	cmd.Flags().BoolVar(&uncounted, "uncounted", false, "as if the messages had not been received; at once only")
-	return a.relocking(cmd, &lock, 0, "released", func(ctx context.Context, q *client.Queue, handles []string) error {
+	return a.changesLocks(cmd, &lock, 0, "released", func(ctx context.Context, q *client.Queue, handles []string) error {
 		switch {
 		case !uncounted:
 			return q.BatchChangeVisibility(ctx, handles, lock)
@@ -56,13 +56,13 @@ func (a *app) deadLetterCommand() *cobra.Command {
 			"Whoever looks there sees the --error. The queue must have a dead-letter queue; else nothing is done, and the messages stay locked.",
 	}
 	cmd.Flags().StringVar(&why, "error", "", "`TEXT` that says what is wrong with them; 1 KiB of it is kept")
-	return a.relocking(cmd, &lock, 0, "dead-lettered", func(ctx context.Context, q *client.Queue, handles []string) error {
+	return a.changesLocks(cmd, &lock, 0, "dead-lettered", func(ctx context.Context, q *client.Queue, handles []string) error {
 		return q.BatchDeadLetter(ctx, handles, why)
 	})
 }
 
-// relocking makes cmd change the locks of the messages that its arguments name.
-func (a *app) relocking(cmd *cobra.Command, lock *time.Duration, least time.Duration, done string, change func(context.Context, *client.Queue, []string) error) *cobra.Command {
+// changesLocks makes cmd change the locks of the messages that its arguments name.
+func (a *app) changesLocks(cmd *cobra.Command, lock *time.Duration, least time.Duration, done string, change func(context.Context, *client.Queue, []string) error) *cobra.Command {
 	a.targetFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *lock < least || *lock > longestLock {

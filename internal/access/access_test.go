@@ -35,7 +35,7 @@ func TestRefusal(t *testing.T) {
 		DeleteQueue: cmq.ErrDeleteQueue, RewindQueue: cmq.ErrInternal, ClearQueue: cmq.ErrInternal, ListDeadLetterSourceQueues: cmq.ErrListQueue,
 		UnbindDeadLetterQueue: cmq.ErrSetQueue, QueryQueueRoute: cmq.ErrInternal, SendMessage: cmq.ErrSendFailed, BatchSendMessage: cmq.ErrSendFailed,
 		ReceiveMessage: cmq.ErrReceive, BatchReceiveMessage: cmq.ErrReceive, DeleteMessage: cmq.ErrDelete, BatchDeleteMessage: cmq.ErrDelete,
-		ChangeMessageVisibility: cmq.ErrRelock, BatchChangeMessageVisibility: cmq.ErrRelock,
+		ChangeMessageVisibility: cmq.ErrVisibility, BatchChangeMessageVisibility: cmq.ErrVisibility,
 		CreateTopic: cmq.ErrInternal, PublishMessage: cmq.ErrSendFailed, BatchPublishMessage: cmq.ErrSendFailed, Subscribe: cmq.ErrInternal, Unsubscribe: cmq.ErrInternal,
 	} {
 		if got, internal := Refusal(action, broken); got != want || !internal {

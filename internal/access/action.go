@@ -85,8 +85,8 @@ var actions = [ActionEnd]struct {
 	BatchReceiveMessage:                 {"BatchReceiveMessage", cmq.ErrReceive},
 	DeleteMessage:                       {"DeleteMessage", cmq.ErrDelete},
 	BatchDeleteMessage:                  {"BatchDeleteMessage", cmq.ErrDelete},
-	ChangeMessageVisibility:             {"ChangeMessageVisibility", cmq.ErrRelock},
-	BatchChangeMessageVisibility:        {"BatchChangeMessageVisibility", cmq.ErrRelock},
+	ChangeMessageVisibility:             {"ChangeMessageVisibility", cmq.ErrVisibility},
+	BatchChangeMessageVisibility:        {"BatchChangeMessageVisibility", cmq.ErrVisibility},
 	DeadLetterMessage:                   {"DeadLetterMessage", cmq.ErrGiveUp},
 	BatchDeadLetterMessage:              {"BatchDeadLetterMessage", cmq.ErrGiveUp},
 	ListPreparedMessages:                {"ListPreparedMessages", cmq.ErrInternal},
@@ -120,7 +120,7 @@ var actions = [ActionEnd]struct {
 	ListSubscriptionByAgent:             {"ListSubscriptionByAgent", cmq.ErrInternal},
 	ReceiveSubscriptionMessage:          {"ReceiveSubscriptionMessage", cmq.ErrReceive},
 	DeleteSubscriptionMessage:           {"DeleteSubscriptionMessage", cmq.ErrDelete},
-	ChangeSubscriptionMessageVisibility: {"ChangeSubscriptionMessageVisibility", cmq.ErrRelock},
+	ChangeSubscriptionMessageVisibility: {"ChangeSubscriptionMessageVisibility", cmq.ErrVisibility},
 }
 
 func (a Action) String() string { return actions[a].name }

@@ -20,7 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/set/fetch"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -184,7 +184,7 @@ func unpack(ctx context.Context, from Place, to Target, m *Manifest, s *Set) (_ 
 	if r.conf, err = proto.Marshal(&raftpb.ConfState{Voters: []uint64{uint64(to.Node)}}); err != nil {
 		return nil, err
 	}
-	if r.store, err = store.Create(to.FS, dir, opt, store.Image{Image: checkpoint.Image{Index: 1, Term: 1, ConfState: r.conf}}); err != nil {
+	if r.store, err = store.Create(to.FS, dir, opt, store.Image{Image: imagefile.Image{Index: 1, Term: 1, ConfState: r.conf}}); err != nil {
 		return nil, err
 	}
 	if err = r.image(ctx); err == nil {
@@ -237,7 +237,7 @@ func (r *restoring) image(ctx context.Context) error {
 			return err
 		}
 	}
-	image := store.Image{Image: checkpoint.Image{Index: r.set.Index, Term: r.set.Term, ConfState: r.conf, Parts: [][]byte{data}}, Refs: files}
+	image := store.Image{Image: imagefile.Image{Index: r.set.Index, Term: r.set.Term, ConfState: r.conf, Parts: [][]byte{data}}, Refs: files}
 	if err := staging.Finish(image, segment.HardState{Term: r.set.Term, Commit: r.set.Index}); err != nil {
 		return err
 	}

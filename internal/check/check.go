@@ -115,11 +115,11 @@ type message struct {
 // delivery is one message of one Receive with what was done with its handle.
 type delivery struct {
 	*Delivery
-	op       *Op
-	deleted  *Op   // first Delete that was carried out
-	maybe    *Op   // a Delete of unknown outcome
-	released *Op   // a Release not failed
-	relocks  []*Op // not failed, this handle not refused
+	op          *Op
+	deleted     *Op   // first Delete that was carried out
+	maybe       *Op   // a Delete of unknown outcome
+	released    *Op   // a Release not failed
+	lockChanges []*Op // not failed, this handle not refused
 }
 
 func (c *checker) broken(rule, format string, args ...any) {
@@ -161,7 +161,7 @@ func (c *checker) index() {
 	}
 	for _, op := range c.h.Ops {
 		switch op.Kind {
-		case Delete, Release, Relock:
+		case Delete, Release, ChangeVisibility:
 			c.indexHandles(op)
 		case Decide:
 			c.indexDecisions(op)
@@ -325,9 +325,9 @@ func (c *checker) indexHandles(op *Op) {
 		case d == nil:
 		case op.Kind == Release:
 			d.released = op
-		case op.Kind == Relock:
+		case op.Kind == ChangeVisibility:
 			if done || op.Outcome == Info {
-				d.relocks = append(d.relocks, op)
+				d.lockChanges = append(d.lockChanges, op)
 			}
 		case op.Outcome == Info:
 			d.maybe = op

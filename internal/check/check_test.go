@@ -118,8 +118,8 @@ func (st *story) decide(at time.Duration, prepare *Op, commit bool) *Op {
 	return op
 }
 
-func (st *story) relock(at time.Duration, receive *Op, lock time.Duration) *Op {
-	return st.add(&Op{Kind: Relock, Queue: receive.Queue, Call: at, Handles: []cmq.Handle{receive.Messages[0].Handle}, Lock: lock, Done: []bool{true}}, OK)
+func (st *story) setVisibility(at time.Duration, receive *Op, lock time.Duration) *Op {
+	return st.add(&Op{Kind: ChangeVisibility, Queue: receive.Queue, Call: at, Handles: []cmq.Handle{receive.Messages[0].Handle}, Lock: lock, Done: []bool{true}}, OK)
 }
 
 func (st *story) drain(at time.Duration, send *Op, place, count int) *Op {
@@ -190,7 +190,7 @@ func TestHistoryOnPaper(t *testing.T) {
 	st.status(40*ms, 1)
 	st.rewind(50*ms, 0)
 	st.decide(55*ms, st.prepare(52*ms, "p"), true)
-	st.relock(57*ms, r, time.Second)
+	st.setVisibility(57*ms, r, time.Second)
 	st.add(&Op{Kind: Receive, Queue: "q", Call: 60 * ms, Max: 1, Lock: time.Second}, Info)
 	st.add(&Op{Kind: Send, Queue: "q", Call: 70 * ms, Bodies: []string{"c"}, Delay: time.Second, Client: 4}, Fail)
 	st.add(&Op{Kind: Subscribe, Queue: "t", Call: 80 * ms, Subscription: &Subscription{Name: "s", Queue: "q", Tags: []string{"a"}}}, OK)

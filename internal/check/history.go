@@ -12,19 +12,19 @@ type Kind string
 
 // The operations a history knows.
 const (
-	Send    Kind = "send"    // Bodies, Delay → IDs
-	Resend  Kind = "resend"  // Bodies → IDs: a Send of a session, put again
-	Prepare Kind = "prepare" // Bodies → IDs: nobody may see them before they are committed
-	Decide  Kind = "decide"  // Decisions → Done
-	Receive Kind = "receive" // Max, Lock → Messages
-	Peek    Kind = "peek"    // State, Max → Messages, without handles and locks
-	Delete  Kind = "delete"  // Handles → Done
-	Release Kind = "release" // Handles → Done
-	Relock  Kind = "relock"  // Handles, Lock (from now; 0: at once) → Done
-	Rewind  Kind = "rewind"  // To
-	Clear   Kind = "clear"
-	Set     Kind = "set"    // Settings; the first one creates the queue
-	Status  Kind = "status" // → Counts
+	Send             Kind = "send"    // Bodies, Delay → IDs
+	Resend           Kind = "resend"  // Bodies → IDs: a Send of a session, put again
+	Prepare          Kind = "prepare" // Bodies → IDs: nobody may see them before they are committed
+	Decide           Kind = "decide"  // Decisions → Done
+	Receive          Kind = "receive" // Max, Lock → Messages
+	Peek             Kind = "peek"    // State, Max → Messages, without handles and locks
+	Delete           Kind = "delete"  // Handles → Done
+	Release          Kind = "release" // Handles → Done
+	ChangeVisibility Kind = "relock"  // Handles, Lock (from now; 0: at once) → Done
+	Rewind           Kind = "rewind"  // To
+	Clear            Kind = "clear"
+	Set              Kind = "set"    // Settings; the first one creates the queue
+	Status           Kind = "status" // → Counts
 
 	// Operations on a topic, whose name is in Queue.
 	Subscribe   Kind = "subscribe"   // Subscription

@@ -32,10 +32,10 @@ func (c *checker) exclusive(d, next *delivery) {
 	earliest := d.heldUntil() - c.ahead(d.op.Call, next.op.Return)
 	if next.op.Return < earliest {
 		c.broken("I5", "%s: message %d was received by client %d at %v (receive %d) while client %d held its lock of %v since %v (receive %d), changed %d times, until %v",
-			d.op.Queue, d.ID, next.op.Client, next.op.Return, next.op.ID, d.op.Client, d.op.Lock, d.op.Call, d.op.ID, len(d.relocks), earliest)
+			d.op.Queue, d.ID, next.op.Client, next.op.Return, next.op.ID, d.op.Client, d.op.Lock, d.op.Call, d.op.ID, len(d.lockChanges), earliest)
 		return
 	}
-	if len(d.relocks) == 0 && next.op.Lock > 0 && next.Until-next.op.Lock.Milliseconds() < d.Until {
+	if len(d.lockChanges) == 0 && next.op.Lock > 0 && next.Until-next.op.Lock.Milliseconds() < d.Until {
 		c.broken("I5", "%s: message %d was delivered again at cluster time %d (receive %d), before the lock of receive %d ended at %d",
 			d.op.Queue, d.ID, next.Until-next.op.Lock.Milliseconds(), next.op.ID, d.op.ID, d.Until)
 	}
@@ -47,7 +47,7 @@ func (d *delivery) heldUntil() time.Duration {
 	end := func(op *Op) time.Duration { return op.Call + op.Lock - Eps(op.Lock) }
 	least := func(of *Op) time.Duration {
 		at := end(of)
-		for _, op := range d.relocks {
+		for _, op := range d.lockChanges {
 			if op != of && op.Return > of.Call {
 				at = min(at, end(op))
 			}
@@ -55,7 +55,7 @@ func (d *delivery) heldUntil() time.Duration {
 		return at
 	}
 	until := least(d.op)
-	for _, op := range d.relocks {
+	for _, op := range d.lockChanges {
 		if op.Outcome == OK {
 			until = max(until, least(op))
 		}
@@ -122,7 +122,7 @@ func (q *queue) maxReceives() int {
 	return most
 }
 
-// handles checks that a delete or relock within the lock, with the only handle there is, is not refused (I6). A delete or release
+// handles checks that a delete or lock change within the lock, with the only handle there is, is not refused (I6). A delete or release
 // with the same handle that was called before this one returned may have come first.
 func (c *checker) handles() {
 	users := map[handleKey][]*Op{}
@@ -134,7 +134,7 @@ func (c *checker) handles() {
 		}
 	}
 	for _, op := range c.h.Ops {
-		if op.Kind != Delete && op.Kind != Relock || op.Outcome != OK {
+		if op.Kind != Delete && op.Kind != ChangeVisibility || op.Outcome != OK {
 			continue
 		}
 		for i, h := range op.Handles {

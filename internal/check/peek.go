@@ -88,7 +88,7 @@ func (c *checker) prepared(seen *delivery, m *message) {
 // the message they are carried out, and it could be received in between.
 func (d *delivery) heldWithoutGap() time.Duration {
 	end := d.op.Call + d.op.Lock - Eps(d.op.Lock)
-	for _, op := range d.relocks {
+	for _, op := range d.lockChanges {
 		if op.Return > end {
 			return min(d.heldUntil(), end)
 		}

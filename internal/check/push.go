@@ -7,7 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// A subscription that pushes is a queue whose only consumers are the nodes that push: what they receive, delete and relock is
+// A subscription that pushes is a queue whose only consumers are the nodes that push: what they receive, delete and extend is
 // in the history like what any consumer does, and all rules of queues hold. So nothing is lost, locks exclude, and a message
 // that was tried as often as it may be comes out of the dead-letter queue. Beside that the endpoint writes down what came to
 // it (Deliver). Nobody may say that a message was delivered unless the endpoint has said so before, and what is done after a
@@ -47,7 +47,7 @@ type push struct {
 	schedule *Schedule
 	delivers []*Op                   // by call
 	tries    map[cmq.Handle][]*Op    // Delivers of a handle
-	written  map[cmq.Handle][]*Op    // Deletes and Relocks of a handle, whatever came of them
+	written  map[cmq.Handle][]*Op    // Deletes and ChangeVisibilities of a handle, whatever came of them
 	received map[cmq.Handle]*receipt // what was given out under the handle
 }
 
@@ -92,7 +92,7 @@ func (p *push) index(op *Op) {
 			p.delivers = append(p.delivers, op)
 			p.tries[op.Handles[0]] = append(p.tries[op.Handles[0]], op)
 		}
-	case Delete, Relock:
+	case Delete, ChangeVisibility:
 		for _, h := range op.Handles {
 			p.written[h] = append(p.written[h], op)
 		}
@@ -117,7 +117,7 @@ func (c *checker) tried(p *push, op *Op) {
 	if op.Heard == 0 {
 		return
 	}
-	want := "delete or relock"
+	want := "delete or lock change"
 	if op.Outcome == OK {
 		want = "delete"
 	}
@@ -128,7 +128,7 @@ func (c *checker) tried(p *push, op *Op) {
 
 // wrote checks what was asked to be written down of a try (D1, D3).
 func (c *checker) wrote(p *push, op *Op) {
-	if op.Kind != Delete && op.Kind != Relock || len(op.Handles) != 1 {
+	if op.Kind != Delete && op.Kind != ChangeVisibility || len(op.Handles) != 1 {
 		return
 	}
 	r := p.received[op.Handles[0]]
@@ -136,7 +136,7 @@ func (c *checker) wrote(p *push, op *Op) {
 		return // the rules of handles see to that
 	}
 	last := r.d.Count >= p.schedule.Tries || p.schedule.over(r, op)
-	if op.Kind == Relock {
+	if op.Kind == ChangeVisibility {
 		c.paused(p, op, r, last)
 		return
 	}
@@ -166,7 +166,7 @@ func (c *checker) paused(p *push, op *Op, r *receipt, last bool) {
 	}
 	if last {
 		if !s.DeadNext || op.Lock != 0 {
-			c.broken("D3", "%s: relock %d arranged a try after the last one, %d, of message %d", p.queue, op.ID, r.d.Count, r.d.ID)
+			c.broken("D3", "%s: lock change %d arranged a try after the last one, %d, of message %d", p.queue, op.ID, r.d.Count, r.d.ID)
 		}
 		return
 	}
@@ -178,7 +178,7 @@ func (c *checker) paused(p *push, op *Op, r *receipt, last bool) {
 		pause.Most = max(pause.Most, try.After)
 	}
 	if op.Lock < pause.Least-s.Slack || op.Lock > pause.Most+s.Slack {
-		c.broken("D3", "%s: after try %d of message %d, relock %d arranged a pause of %v; the schedule wants %v to %v",
+		c.broken("D3", "%s: after try %d of message %d, lock change %d arranged a pause of %v; the schedule wants %v to %v",
 			p.queue, r.d.Count, r.d.ID, op.ID, op.Lock, pause.Least, pause.Most)
 	}
 }

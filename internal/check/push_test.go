@@ -45,7 +45,7 @@ func (st *story) try(at time.Duration, r *Op, o Outcome) *Op {
 func (st *story) fail(at time.Duration, p *Op, count int, pause time.Duration) *Op {
 	r := st.get(at, p, count)
 	st.try(at+3*ms, r, Fail)
-	return st.relock(at+10*ms, r, pause)
+	return st.setVisibility(at+10*ms, r, pause)
 }
 
 // taken tries a message that the endpoint takes.
@@ -100,7 +100,7 @@ func badPushes() []badHistory {
 		row("D4", "taken, and arranged again", func(st *story) {
 			r := st.get(20*ms, st.publish(10*ms, "a"), 1)
 			st.try(23*ms, r, OK)
-			st.relock(30*ms, r, 95*ms)
+			st.setVisibility(30*ms, r, 95*ms)
 		}),
 		row("D4", "refused, and nothing is arranged", func(st *story) { st.try(23*ms, st.get(20*ms, st.publish(10*ms, "a"), 1), Fail) }),
 		row("D5", "an earlier one is still there", func(st *story) {
@@ -131,7 +131,7 @@ func badPushes() []badHistory {
 		{"I1", "given up, and not in the dead-letter queue", pushStory(true, func(st *story) {
 			r := st.get(20*ms, st.publish(10*ms, "a"), 4)
 			st.try(23*ms, r, Fail)
-			st.relock(30*ms, r, 0)
+			st.setVisibility(30*ms, r, 0)
 			st.empty("shop")
 			st.dry(3*time.Second, "dead")
 		})},
@@ -184,7 +184,7 @@ func TestGoodPushesPass(t *testing.T) {
 		"the lock is extended": {false, func(st *story) {
 			p := st.publish(10*ms, "a")
 			r := st.get(20*ms, p, 1)
-			st.relock(80*ms, r, 100*ms)
+			st.setVisibility(80*ms, r, 100*ms)
 			st.try(150*ms, r, OK)
 			st.delete(160*ms, r)
 			st.empty("shop")

@@ -113,7 +113,7 @@ var ErrElsewhere = &Error{4420, 10250, "this server has no contact with the othe
 // Errors of the change of a lock's end, which the published service does not have: for all handles, for some of
 // them, and when the server failed.
 var (
-	ErrRelock          = &Error{6000, 10810, "change message visibility failed"}
+	ErrVisibility      = &Error{6000, 10810, "change message visibility failed"}
 	ErrVisibilityPart  = &Error{6010, 10820, "change message visibility partially failed"}
 	ErrVisibilityBatch = &Error{6020, 10830, "batch change message visibility failed"}
 )

@@ -97,7 +97,7 @@ var explanations = []explained{
 	{ErrNoMessage, "there was no message in the time that the receive waited. This is no failure", "ask again"},
 	{ErrDiskFull, "most of the queue's nodes have hardly any room on their disks", "repeat later; receives and deletes make room"},
 
-	{ErrRelock, "no answer came in time; the lock may have changed", "repeat"},
+	{ErrVisibility, "no answer came in time; the lock may have changed", "repeat"},
 	{ErrGiveUp, "no answer came in time; the message may be a dead letter", "repeat"},
 	{ErrVisibilityPart, "some handles of a batch were refused, the other locks have changed", "see `errorList`"},
 	{ErrVisibilityBatch, "all handles of a batch were refused", "see `errorList`"},

@@ -9,8 +9,8 @@ import (
 // Absences are the nodes that do not answer. Those that went at the same time may come back one after the other, as those of a zone do: when the first
 // of them is back, the others have their whole time again.
 type Absences struct {
-	Together time.Duration // how much later than another one a node may go that goes with it
-	of       map[cmq.NodeID]Absence
+	Window time.Duration // how much later than another one a node may go that goes with it
+	of     map[cmq.NodeID]Absence
 }
 
 // Absence is since when a node has not answered, by a monotonic clock.
@@ -36,7 +36,7 @@ func (a *Absences) Note(now time.Duration, nodes []cmq.NodeID, answers func(cmq.
 	}
 	for _, since := range back {
 		for id, m := range missing {
-			if (m.Since - since).Abs() <= a.Together {
+			if (m.Since - since).Abs() <= a.Window {
 				missing[id] = Absence{m.Since, now}
 			}
 		}

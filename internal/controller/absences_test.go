@@ -12,7 +12,7 @@ import (
 
 // TestThoseWhoWentTogetherAreWaitedFor: a node is waited for as long as ever when the first of its zone is back, and only then.
 func TestThoseWhoWentTogetherAreWaitedFor(t *testing.T) {
-	a := Absences{Together: time.Second}
+	a := Absences{Window: time.Second}
 	at := func(now time.Duration, away ...cmq.NodeID) {
 		a.Note(now, []cmq.NodeID{1, 2, 3, 4}, func(id cmq.NodeID) bool { return !slices.Contains(away, id) })
 	}

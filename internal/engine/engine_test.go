@@ -496,21 +496,21 @@ func TestCancelledReceiveNotYetCutTakesNothing(t *testing.T) {
 	require.Equal(t, []string{"kept"}, bodies(r.receive(1)))
 }
 
-func (r *rig) relock(lock time.Duration, handles ...cmq.Handle) []*cmq.Error {
+func (r *rig) setVisibility(lock time.Duration, handles ...cmq.Handle) []*cmq.Error {
 	return r.do(cmq.Request{Call: &cmq.ChangeVisibility{Lock: lock, Handles: handles}}).Errors
 }
 
-func TestRelockMovesTheEndOfALock(t *testing.T) {
+func TestChangeVisibilityMovesTheEndOfALock(t *testing.T) {
 	r := newRig(t)
 	r.open(nil)
 	r.send("x")
 	h := r.receive(1)[0].Handle
 	poll, _ := r.submit(cmq.Request{Call: &cmq.Receive{Max: 1, Wait: time.Hour}})
 	r.pass(29 * time.Second)
-	require.Equal(t, []*cmq.Error{nil, cmq.ErrHandleInvalid}, r.relock(time.Minute, h, 77))
+	require.Equal(t, []*cmq.Error{nil, cmq.ErrHandleInvalid}, r.setVisibility(time.Minute, h, 77))
 	r.pass(59_999 * time.Millisecond)
 	require.Zero(t, poll.n, "the lock was extended")
-	require.Equal(t, []*cmq.Error{nil}, r.relock(5*time.Second, h))
+	require.Equal(t, []*cmq.Error{nil}, r.setVisibility(5*time.Second, h))
 	r.pass(4_999 * time.Millisecond)
 	require.Zero(t, poll.n)
 	r.pass(time.Millisecond)
@@ -518,11 +518,11 @@ func TestRelockMovesTheEndOfALock(t *testing.T) {
 	h = poll.got.Reply.Messages[0].Handle
 
 	poll, _ = r.submit(cmq.Request{Call: &cmq.Receive{Max: 1, Wait: time.Minute}})
-	require.Equal(t, []*cmq.Error{nil}, r.relock(0, h))
+	require.Equal(t, []*cmq.Error{nil}, r.setVisibility(0, h))
 	r.settle()
 	require.Equal(t, 1, poll.n, "given back at once")
 	require.Equal(t, 3, poll.got.Reply.Messages[0].DequeueCount)
-	require.Equal(t, []*cmq.Error{cmq.ErrHandleInvalid}, r.relock(time.Minute, h))
+	require.Equal(t, []*cmq.Error{cmq.ErrHandleInvalid}, r.setVisibility(time.Minute, h))
 }
 
 func TestReleaseUndoesTheReceive(t *testing.T) {

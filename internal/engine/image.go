@@ -36,14 +36,14 @@ var (
 // StartImage implements set.Machine.
 func (m *Machine) StartImage() {
 	refs := m.refs.Load()
-	m.image = &imageJob{m: m, refs: refs, frozen: refs.Freeze(), snapshot: m.b.Snapshot(), time: m.traceTime()}
+	m.image = &imageJob{m: m, refs: refs, frozen: refs.Freeze(), writer: m.b.BeginImage(), time: m.traceTime()}
 	if m.cfg.Traces != nil {
 		m.cfg.Traces.Seal()
 	}
 }
 
 // StepImage implements set.Machine.
-func (m *Machine) StepImage(limit int) (done bool) { return m.image.snapshot.Step(limit) }
+func (m *Machine) StepImage(limit int) (done bool) { return m.image.writer.Step(limit) }
 
 // TakeImage implements set.Machine.
 func (m *Machine) TakeImage() set.ImageJob {
@@ -92,11 +92,11 @@ func splitImage(image []byte) (state, refs []byte, err error) {
 
 // imageJob is an image on its way to the disk.
 type imageJob struct {
-	m        *Machine
-	refs     *msgindex.Log
-	frozen   *msgindex.Frozen
-	snapshot *broker.Snapshot
-	time     int64 // by which traces expire
+	m      *Machine
+	refs   *msgindex.Log
+	frozen *msgindex.Frozen
+	writer *broker.ImageWriter
+	time   int64 // by which traces expire
 }
 
 // Run implements set.ImageJob.
@@ -104,7 +104,7 @@ func (j *imageJob) Run(throttle func(bytes int) error) (parts [][]byte, files []
 	if traces := j.m.cfg.Traces; traces != nil { // what is before the image is not applied again
 		traces.Save(j.time)
 	}
-	state := imageState{set: j.m.cfg.Set, parts: j.snapshot.Parts()}
+	state := imageState{set: j.m.cfg.Set, parts: j.writer.Parts()}
 	refs, files, err := j.frozen.Merge(needed{state}, throttle)
 	if err != nil {
 		return nil, nil, nil, err

@@ -111,7 +111,7 @@ func TestNoFurtherDeliveryHelps(t *testing.T) {
 				a.DeadLetter = cmq.DeadLetterPolicy{Queue: c.queue, Policy: cmq.PolicyReceives, MaxReceiveCount: 9}
 			})
 			r.send("a")
-			require.Equal(t, []*cmq.Error{nil}, r.relock(cmq.HelpsNot(5*time.Second), r.receive(1)[0].Handle))
+			require.Equal(t, []*cmq.Error{nil}, r.setVisibility(cmq.HelpsNot(5*time.Second), r.receive(1)[0].Handle))
 			r.pass(4 * time.Second)
 			require.Empty(t, r.receive(1))
 			require.Equal(t, c.dead, r.m.b.Dead(testShard))

@@ -11,7 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -126,9 +126,9 @@ func (n *Node) identify() {
 }
 
 // owner is who should own the files of a set's directory: what the node's identity says, or else the files themselves.
-func (n *Node) owner(s SetDir) (checkpoint.Identity, error) {
+func (n *Node) owner(s SetDir) (imagefile.Identity, error) {
 	if n.Unknown == nil {
-		return checkpoint.Identity{Cluster: uint64(n.Identity.Stamp), Set: uint16(s.ID), Replica: uint64(n.Identity.Node)}, nil
+		return imagefile.Identity{Cluster: uint64(n.Identity.Stamp), Set: uint16(s.ID), Replica: uint64(n.Identity.Node)}, nil
 	}
 	return store.Owner(n.fs, s.Dir)
 }

@@ -2,7 +2,7 @@ package inspect
 
 import (
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 )
 
 // Image is a state of the set's machine on the disk.
@@ -31,7 +31,7 @@ func (s *Set) Images() []Image {
 		for _, f := range info.Refs {
 			out.RefBytes += f.Size
 		}
-		err := checkpoint.Verify(s.shadow, s.Dir, s.Owner, info.Info, func(int) error { return nil })
+		err := imagefile.Verify(s.shadow, s.Dir, s.Owner, info.Info, func(int) error { return nil })
 		if err != nil && !s.replaced(out.File) {
 			out.Problems = append(out.Problems, problemOf(err, s.path(out.File)))
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -23,7 +23,7 @@ import (
 // Set is a replica that was opened to be looked at.
 type Set struct {
 	SetDir
-	Owner    checkpoint.Identity
+	Owner    imagefile.Identity
 	Running  bool           // a node uses the directory
 	Contents store.Contents // zero if the root cannot be read
 	Problems []Problem      // what was found when it was opened

@@ -20,7 +20,7 @@ const (
 	TornTailKept
 	NoDirectorySync
 	ApplyOrder
-	CheckpointNotAtomic
+	ImageNotAtomic
 	ChunkLost
 	CompactionDropsLive
 	EmptyLiveSet
@@ -124,8 +124,8 @@ func describe(id ID) description {
 		return description{"NoDirectorySync", "Creates, renames and removes are not followed by a directory fsync."}
 	case ApplyOrder:
 		return description{"ApplyOrder", "Two operations of one batch are applied in the wrong order on some replicas."}
-	case CheckpointNotAtomic:
-		return description{"CheckpointNotAtomic", "An image carries the index of the entry after the one it was made behind."}
+	case ImageNotAtomic:
+		return description{"ImageNotAtomic", "An image carries the index of the entry after the one it was made behind."}
 	case ChunkLost:
 		return description{"ChunkLost", "An image leaves out one chunk of references."}
 	case CompactionDropsLive:

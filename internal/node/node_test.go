@@ -246,7 +246,7 @@ func TestDeadLettersMoveBetweenSets(t *testing.T) {
 	require.Nil(t, got[0].Source)
 
 	// It knows where it died for as long as it is there.
-	_, err = r.Relock(ctx, "1", "dead", []cmq.Handle{moved[0].Handle}, 0)
+	_, err = r.ChangeVisibility(ctx, "1", "dead", []cmq.Handle{moved[0].Handle}, 0)
 	require.NoError(t, err)
 	for i := range c.nodes {
 		c.stop(i)

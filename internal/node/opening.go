@@ -19,7 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/seal"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -251,7 +251,7 @@ func (n *Node) openStore(o *opening) (*store.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, err := store.Create(o.h.fs, dir, o.opt, store.Image{Image: checkpoint.Image{Index: bootIndex, Term: 1, ConfState: confState}})
+	st, err := store.Create(o.h.fs, dir, o.opt, store.Image{Image: imagefile.Image{Index: bootIndex, Term: 1, ConfState: confState}})
 	if err != nil {
 		return nil, err
 	}

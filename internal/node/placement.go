@@ -17,8 +17,8 @@ const (
 	upWithin = 2 * time.Second
 	// absentAfter is after what time a node that does not answer gets no replicas any more that were meant for it.
 	absentAfter = time.Minute
-	// wentTogether is how much later than another one a node may go that went for the same reason: in a rack the last battery is empty then.
-	wentTogether = time.Minute
+	// sameFailure is how much later than another one a node may go that went for the same reason: in a rack the last battery is empty then.
+	sameFailure = time.Minute
 )
 
 // placeReplicas has the sets get other replicas while this node leads set 0: those of nodes that are to lose theirs, and what package
@@ -120,7 +120,7 @@ func (a *absences) note(n *Node) {
 	for _, o := range n.meta.Table().Nodes() {
 		nodes = append(nodes, o.ID)
 	}
-	a.list.Together = wentTogether
+	a.list.Window = sameFailure
 	a.list.Note(n.clock.Mono(), nodes, n.answers)
 }
 

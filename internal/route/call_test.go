@@ -158,9 +158,9 @@ func deletes(more cmq.Handle) func(m messages) string {
 		if more != 0 {
 			list = append(list, more)
 		}
-		relocked, err := m.Relock(ctx, "me", "q", list, time.Minute)
+		lockChanged, err := m.ChangeVisibility(ctx, "me", "q", list, time.Minute)
 		errs, err2 := m.Delete(ctx, "me", "q", list)
-		return fmt.Sprint(relocked, err, errs, err2)
+		return fmt.Sprint(lockChanged, err, errs, err2)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-func TestRelockFindsTheShards(t *testing.T) {
+func TestChangeVisibilityFindsTheShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, q := withQueue(t, 3)
 		r := c.router(2)
@@ -26,7 +26,7 @@ func TestRelockFindsTheShards(t *testing.T) {
 			all = append(all, got...)
 		}
 		hs := append(handles(all), 1<<63, cmq.NewHandle(9, 1))
-		errs, err := r.Relock(t.Context(), "me", "q", hs, time.Minute)
+		errs, err := r.ChangeVisibility(t.Context(), "me", "q", hs, time.Minute)
 		require.NoError(t, err)
 		require.Equal(t, []*cmq.Error{nil, nil, nil, cmq.ErrHandleInvalid, cmq.ErrHandleInvalid}, errs)
 		for _, s := range q.Shards {
@@ -34,7 +34,7 @@ func TestRelockFindsTheShards(t *testing.T) {
 				require.Equal(t, time.Now().Add(time.Minute), m.NextVisible)
 			}
 		}
-		errs, err = r.Relock(t.Context(), "me", "q", hs[:1], 0)
+		errs, err = r.ChangeVisibility(t.Context(), "me", "q", hs[:1], 0)
 		require.NoError(t, err)
 		require.Nil(t, errs[0])
 		again, err := r.Receive(t.Context(), "me", "q", 1, nil, 0)
@@ -43,9 +43,9 @@ func TestRelockFindsTheShards(t *testing.T) {
 	})
 }
 
-// TestRelockRepeatedAfterALostAnswer: a lock that is extended twice is extended; of one that was ended and then has an
+// TestChangeVisibilityRepeatedAfterALostAnswer: a lock that is extended twice is extended; of one that was ended and then has an
 // invalid handle nobody knows who ended it.
-func TestRelockRepeatedAfterALostAnswer(t *testing.T) {
+func TestChangeVisibilityRepeatedAfterALostAnswer(t *testing.T) {
 	for _, lock := range []time.Duration{time.Minute, 0} {
 		c, _ := withQueue(t, 1)
 		r := c.router(1)
@@ -61,7 +61,7 @@ func TestRelockRepeatedAfterALostAnswer(t *testing.T) {
 			}
 			return nil
 		}
-		errs, err := r.Relock(t.Context(), "me", "q", handles(got), lock)
+		errs, err := r.ChangeVisibility(t.Context(), "me", "q", handles(got), lock)
 		if lock == 0 {
 			require.ErrorIs(t, err, cmq.ErrUnknownOutcome)
 			continue

@@ -56,7 +56,7 @@ func TestFencedReplicaKeepsItsLog(t *testing.T) {
 	bad := c.members[2]
 	for range 2 {
 		c.fillUp(l, 60)
-		bad.r.checkpoint.want(2)
+		bad.r.imager.want(2)
 		c.tick(50)
 	}
 	log := bad.st.Log()
@@ -103,7 +103,7 @@ func TestSumOfAnEarlierProcessIsNotBelieved(t *testing.T) {
 	require.NotEqual(t, l.r.digests.sums[index][1], l.r.digests.sums[index][2], "node 2 told a wrong sum")
 	healed.m.bent = 0
 	c.propose(l, "dead")
-	healed.r.checkpoint.want(2)
+	healed.r.imager.want(2)
 	c.tick(40)
 	c.crash(2)
 	c.boot(2)
@@ -202,7 +202,7 @@ func TestWrongStateOutlivesARestartAndIsFound(t *testing.T) {
 	c.cut[[2]cmq.NodeID{3, 1}], c.cut[[2]cmq.NodeID{3, 2}] = true, true // nobody hears of it yet
 	c.lose = func(_ cmq.NodeID, e Envelope) bool { return e.Digest != nil }
 	c.fillUp(l, 100)
-	bad.r.checkpoint.want(2)
+	bad.r.imager.want(2)
 	c.tick(40)
 	require.Zero(t, bad.r.generation)
 	c.crash(3)

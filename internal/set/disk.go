@@ -96,7 +96,7 @@ func (r *Replica) startAppend(now Now) bool {
 	if r.disk != nil || r.full != nil || len(r.appendQueue) == 0 || r.failed != nil || r.queueWaits(now) {
 		return false
 	}
-	if r.appendQueue[0].GetSnapshot() != nil && !r.checkpoint.halt() {
+	if r.appendQueue[0].GetSnapshot() != nil && !r.imager.halt() {
 		return false // an image of the state that is about to be replaced must be out of the way first
 	}
 	g := r.takeGroup()
@@ -223,7 +223,7 @@ func (r *Replica) apply(now Now, m *raftpb.Message) {
 
 func (r *Replica) applyEntry(e *raftpb.Entry) {
 	r.applied, r.appTerm = e.GetIndex(), e.GetTerm()
-	r.checkpoint.bytes += len(e.GetData()) + 64
+	r.imager.bytes += len(e.GetData()) + 64
 	switch e.GetType() {
 	case raftpb.EntryNormal:
 		if r.leading && len(e.GetData()) > 0 && r.cuts > 0 {

@@ -250,10 +250,10 @@ func TestImageIsMadeInTimeThoughLittleHappens(t *testing.T) {
 	c.tick(650)
 	require.Greater(t, l.r.storage.image.Index, uint64(2))
 	first := l.r.storage.image.Index
-	require.False(t, l.r.checkpoint.again)
+	require.False(t, l.r.imager.again)
 	c.tick(650)
 	require.Equal(t, first, l.r.storage.image.Index)
-	require.True(t, l.r.checkpoint.again, "both images are of the newest state")
+	require.True(t, l.r.imager.again, "both images are of the newest state")
 	c.tick(1300)
 	c.propose(c.leader(), "b")
 	c.tick(2)

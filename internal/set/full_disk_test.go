@@ -44,7 +44,7 @@ func TestReplicaOnAFullDiskTakesTheStateInsteadOfTheLog(t *testing.T) {
 	c := smallImages(t)
 	l, small := c.elect(1), c.members[3]
 	c.fillUp(l, 20)
-	small.r.checkpoint.want(1) // and the ballast
+	small.r.imager.want(1) // and the ballast
 	c.tick(4)
 	small.disk.SetBudget(small.disk.Used() + 100<<10)
 	for i := range 600 {
@@ -79,7 +79,7 @@ func TestFullLeaderKeepsNoLogForWhoLags(t *testing.T) {
 		l.r.SetSpace(level)
 		c.members[2].r.SetSpace(level)
 		c.fillUp(l, 300)
-		l.r.checkpoint.want(2)
+		l.r.imager.want(2)
 		c.tick(4)
 		require.Equal(t, level == SpaceOK, l.st.Log().FirstIndex() < 30, "%v: the log begins at %d", level, l.st.Log().FirstIndex())
 	}

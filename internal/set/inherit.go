@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set/heal"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
@@ -31,7 +31,7 @@ func Inherit(st *store.Store, m Machine, node cmq.NodeID, settle func()) error {
 	if err != nil {
 		return err
 	}
-	image := store.Image{Image: checkpoint.Image{Index: index, Term: term, Time: m.Time(), ConfState: before.ConfState}}
+	image := store.Image{Image: imagefile.Image{Index: index, Term: term, Time: m.Time(), ConfState: before.ConfState}}
 	if err := takeImage(m, &image, st.SaveImage); err != nil {
 		return err
 	}

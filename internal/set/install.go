@@ -5,7 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/set/heal"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 )
 
 // startInstall makes image, files and messages that were fetched the state of this replica, as one disk job. then, which may be nil, is called
@@ -15,7 +15,7 @@ func (r *Replica) startInstall(now Now, g *group, then func()) {
 	if p == nil || !p.Done || p.Index != g.snapshot.GetMetadata().GetIndex() {
 		panic("BUG: raft accepted a snapshot whose data is not here")
 	}
-	image := store.Image{Image: checkpoint.Image{Index: p.Index, Term: p.Term, ConfState: mustMarshal(p.Conf)}, Refs: p.Files}
+	image := store.Image{Image: imagefile.Image{Index: p.Index, Term: p.Term, ConfState: mustMarshal(p.Conf)}, Refs: p.Files}
 	st, generation := r.storage.store, r.generation
 	p.installing = true
 	r.startDisk(now, &Job{
@@ -73,7 +73,7 @@ func (r *Replica) installed(now Now, g *group, image store.Image, err error) {
 	r.storage.image, r.storage.conf, r.conf = image, p.Conf, p.Conf
 	r.applied, r.appTerm = image.Index, image.Term
 	r.digests.forget(r.id)
-	r.checkpoint.replaced(now, image.Index, len(p.Image))
+	r.imager.replaced(now, image.Index, len(p.Image))
 	r.noRoomUntil = 0
 	r.log.Info("snapshot installed", "index", image.Index)
 	r.respond(now, g.responses)

@@ -68,7 +68,7 @@ func (r *Replica) membersNow() Members {
 // reshape takes the next step, if this replica leads and there is one.
 func (r *Replica) reshape(now Now) {
 	m := &r.members
-	if c := &r.checkpoint; r.leading && m.wanted != nil && !c.running && !c.coding && len(without(everybody(r.conf), everybody(r.storage.conf))) > 0 {
+	if c := &r.imager; r.leading && m.wanted != nil && !c.running && !c.coding && len(without(everybody(r.conf), everybody(r.storage.conf))) > 0 {
 		c.want(1) // raft fills newcomers from it only if they are in it
 	}
 	if !r.leading || now.Mono-m.tried < stepPause || r.rn.BasicStatus().LeadTransferee != raft.None {

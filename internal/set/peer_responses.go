@@ -86,7 +86,7 @@ func (r *Replica) Ask(now Now, who serve.Who, q *fetch.Request, done func(*fetch
 func (r *Replica) hasImage(index uint64) bool {
 	has := r.storage.image.Index != 0 && r.storage.image.Index >= index
 	if !has && r.rn != nil && r.applied >= index {
-		r.checkpoint.want(1)
+		r.imager.want(1)
 	}
 	return has
 }

@@ -22,7 +22,7 @@ func (s *scrubber) foundRefs(r *Replica, lanes []laneDamage) {
 	for _, d := range lanes {
 		s.stats.Damaged++
 		if d.lo == d.hi {
-			r.checkpoint.want(1)
+			r.imager.want(1)
 			continue
 		}
 		r.log.Error("references are damaged", "shard", d.key.Shard, "lane", d.key.Lane, "from", d.lo, "to", d.hi)
@@ -68,7 +68,7 @@ func (f *refsFetch) ask(from uint64) {
 				return fetch.Nothing
 			}
 			f.refs.RepairRefs(f.key, f.lo, f.hi, f.runs)
-			f.r.checkpoint.want(1)
+			f.r.imager.want(1)
 			f.done(nil)
 			return fetch.Nothing
 		},
@@ -100,7 +100,7 @@ func (f *refsFetch) salvage(sure bool) {
 			switch {
 			case err == nil:
 				f.r.log.Info("references that no replica could read were put together from what is left of them", "shard", f.key.Shard, "lane", f.key.Lane, "from", f.lo, "to", f.hi)
-				f.r.checkpoint.want(1)
+				f.r.imager.want(1)
 				f.done(nil)
 			case errors.As(err, &damage) && sure && !(damage.Whole && f.r.storage.store.MayBePutBack(damage.File)):
 				f.done(ErrLost)

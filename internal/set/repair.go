@@ -56,7 +56,7 @@ func (r *Replica) leaveRaft(p *heal.Repair) {
 		r.stopLeading()
 	}
 	r.abandonDownload()
-	r.checkpoint.halt()
+	r.imager.halt()
 	r.rn, r.leader, r.leaving = nil, 0, nil
 	r.appendQueue, r.full, r.unwritten = nil, nil, segment.HardState{}
 	r.filling, r.campaignAt = nil, 0
@@ -88,7 +88,7 @@ func (r *Replica) misses(leader cmq.NodeID, index uint64) {
 // repairOn takes the next step of a repair, unless one is under way.
 func (r *Replica) repairOn(now Now) {
 	p := r.repair
-	if p == nil || p.halted || p.busy || now.Mono < p.wait || r.disk != nil || r.failed != nil || !r.checkpoint.halt() {
+	if p == nil || p.halted || p.busy || now.Mono < p.wait || r.disk != nil || r.failed != nil || !r.imager.halt() {
 		return
 	}
 	if p.since == 0 {
@@ -163,7 +163,7 @@ func (r *Replica) reseeded(now Now) {
 	g := &group{hard: r.storage.log().HardState(), snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &index, Term: &term}}}
 	g.hard.Commit = max(g.hard.Commit, index)
 	r.startInstall(now, g, func() {
-		r.checkpoint.want(2)
+		r.imager.want(2)
 		p.Reseeded()
 	})
 }
@@ -173,7 +173,7 @@ func (r *Replica) recovered(now Now) {
 	r.log.Info("repaired; this replica takes part again", "after", now.Mono-r.repair.since)
 	r.scrub.retired = max(r.scrub.retired, r.repair.Retired)
 	r.repair = nil
-	r.checkpoint.want(1) // behind it missing messages are looked for: entries that the image has the effect of did not come back
+	r.imager.want(1) // behind it missing messages are looked for: entries that the image has the effect of did not come back
 	if term, err := r.storage.Term(r.storage.log().LastIndex()); err == nil {
 		r.clock.forget(term)
 	}

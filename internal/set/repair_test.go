@@ -177,7 +177,7 @@ func TestMessagesOfALostLogAreFetchedBehindTheRepair(t *testing.T) {
 	c := newTrio(t)
 	c.fillUp(c.elect(1), 20)
 	m := c.members[2]
-	m.r.checkpoint.want(keptImages)
+	m.r.imager.want(keptImages)
 	c.tick(2)
 	c.crash(2)
 	c.vanish(2, ".seg")
@@ -427,7 +427,7 @@ func TestLogThatEndsBeforeItsImageIsRepaired(t *testing.T) {
 			c.tick(2)
 			c.fillUp(l, 1)
 			m := c.members[2]
-			m.r.checkpoint.want(1)
+			m.r.imager.want(1)
 			c.work()
 			last := m.st.Log().LastIndex()
 			require.Equal(t, last, m.st.NewestIndex())

@@ -100,7 +100,7 @@ type Replica struct {
 	diskSince    time.Duration
 	stalled      time.Duration // how long it had been out when it was last found to stall
 	reads        readQueue
-	checkpoint   checkpoints
+	imager       imager
 	filling      filling
 	catching     catching
 	campaignAt   time.Duration
@@ -188,7 +188,7 @@ func NewReplica(cfg Config) (*Replica, error) {
 			return nil, fmt.Errorf("set %d: image at index %d: %w", cfg.Set, image.Index, err)
 		}
 	}
-	r.checkpoint.last, r.checkpoint.size = image.Index, len(image.Data())
+	r.imager.last, r.imager.size = image.Index, len(image.Data())
 	r.last = max(st.log().LastIndex(), r.applied)
 	r.hard = st.log().HardState()
 	if p := heal.Diagnose(st.log(), !lost); p != nil {
@@ -380,7 +380,7 @@ func (r *Replica) turn(now Now) {
 		}
 	}
 	r.scrub.check(r, now)
-	r.checkpoint.step(r, now)
+	r.imager.step(r, now)
 	r.repairOn(now)
 	r.catching.step(r)
 	r.fetcher.Run(now, r.others, func(to cmq.NodeID, q fetch.Request) {
@@ -499,7 +499,7 @@ func (r *Replica) machineWake(now Now) time.Duration {
 
 func (r *Replica) wake(now Now) time.Duration {
 	wake := r.machineWake(now)
-	for _, at := range []time.Duration{r.campaignAt, r.fetcher.Wake(), r.checkpoint.wake(now)} {
+	for _, at := range []time.Duration{r.campaignAt, r.fetcher.Wake(), r.imager.wake(now)} {
 		if at != 0 && (wake == 0 || at < wake) {
 			wake = at
 		}

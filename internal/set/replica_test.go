@@ -20,7 +20,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -271,7 +271,7 @@ func (c *trio) options(id cmq.NodeID) store.Options {
 func newRand() *rand.Rand { return rand.New(rand.NewPCG(7, 7)) }
 
 func bootImage(conf *raftpb.ConfState) store.Image {
-	return store.Image{Image: checkpoint.Image{Index: 1, Term: 1, ConfState: mustMarshal(conf)}}
+	return store.Image{Image: imagefile.Image{Index: 1, Term: 1, ConfState: mustMarshal(conf)}}
 }
 
 func (c *trio) boot(id cmq.NodeID) {

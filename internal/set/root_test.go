@@ -130,7 +130,7 @@ func TestReplicaThatLostItsWholeLogGoesOn(t *testing.T) {
 	c.fillUp(l, 200)
 	c.tick(2)
 	m := c.members[2]
-	m.r.checkpoint.want(1)
+	m.r.imager.want(1)
 	c.tick(5)
 	require.Equal(t, m.m.index, m.r.storage.image.Index)
 	// The leader knows that two has the image's entry, and of no entry behind it.

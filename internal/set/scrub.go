@@ -110,7 +110,7 @@ func (s *scrubber) found(r *Replica, now Now, found []store.Damage) {
 			}
 			s.treat(d)
 		case store.KindImage, store.KindManifest:
-			r.checkpoint.want(1)
+			r.imager.want(1)
 		case store.KindSpare:
 			r.onDisk(r.storage.log().RenewSpare, func(Now) {}) // one job among others: no append waits for it
 		}
@@ -132,12 +132,12 @@ func (s *scrubber) treat(d store.Damage) {
 // replicas that lag or are filled. Then they are looked for as files of the archive.
 func (s *scrubber) awaitRetired(r *Replica, now Now) {
 	switch {
-	case s.retired == 0 || r.checkpoint.running:
+	case s.retired == 0 || r.imager.running:
 	case r.storage.log().FirstIndex() > s.retired:
 		s.retired = 0
 		s.soon()
-	case r.applied >= s.retired && now.Mono-r.checkpoint.since >= pressedEvery && r.keepFrom() > s.retired:
-		r.checkpoint.want(keptImages)
+	case r.applied >= s.retired && now.Mono-r.imager.since >= pressedEvery && r.keepFrom() > s.retired:
+		r.imager.want(keptImages)
 	}
 }
 
@@ -151,7 +151,7 @@ func (s *scrubber) first() *damagedFile {
 
 // healArchive brings the damaged files forward, one by one: an image's job looks what is missing and writes anew, in between that is fetched.
 func (s *scrubber) healArchive(r *Replica, now Now) {
-	if r.checkpoint.running {
+	if r.imager.running {
 		return
 	}
 	// A blind one is found again by the next pass: the references may be repaired by then.
@@ -160,7 +160,7 @@ func (s *scrubber) healArchive(r *Replica, now Now) {
 	switch {
 	case f == nil:
 	case !f.looked || f.ready:
-		r.checkpoint.want(1)
+		r.imager.want(1)
 	case !f.fetching:
 		f.fetching, f.found = true, make(map[store.Ref]store.Message)
 		s.fetch(r, now, f.missing, func(now Now, got []store.Message, then func(Now)) {

@@ -214,7 +214,7 @@ func TestFullDiskHasRoomForAnImage(t *testing.T) {
 		}
 		return n
 	}
-	l.r.checkpoint.want(1)
+	l.r.imager.want(1)
 	c.tick(2)
 	whole := ballast()
 	require.Positive(t, whole)
@@ -229,7 +229,7 @@ func TestFullDiskHasRoomForAnImage(t *testing.T) {
 
 	l.disk.SetBudget(-1)
 	l.r.SetSpace(SpaceOK)
-	l.r.checkpoint.want(1)
+	l.r.imager.want(1)
 	c.tick(2)
 	require.Equal(t, whole, ballast())
 }
@@ -248,7 +248,7 @@ func TestFullDiskGetsBackWhatIsDeadAtOnce(t *testing.T) {
 		})
 		l.r.SetSpace(level)
 		c.fillUp(l, 300)
-		l.r.checkpoint.want(2)
+		l.r.imager.want(2)
 		c.tick(4)
 		require.Greater(t, l.st.Log().FirstIndex(), uint64(100))
 		require.Equal(t, level == SpaceOK, steps > 0, "%v: %d steps", level, steps)

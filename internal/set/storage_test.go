@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -17,7 +17,7 @@ import (
 // of the entry before. Raft starts all the same.
 func TestEmptyLogThatKnowsNoTermBehindItsImage(t *testing.T) {
 	conf := &raftpb.ConfState{Voters: []uint64{1, 2, 3}}
-	st, err := store.Create(vfs.NewDisk(newRand()).Mount(), "set", store.Options{}, store.Image{Image: checkpoint.Image{Index: 12, ConfState: mustMarshal(conf)}})
+	st, err := store.Create(vfs.NewDisk(newRand()).Mount(), "set", store.Options{}, store.Image{Image: imagefile.Image{Index: 12, ConfState: mustMarshal(conf)}})
 	require.NoError(t, err)
 	defer st.Close()
 	image, err := st.LatestImage()

@@ -402,7 +402,7 @@ func (a *actor) treat(op *check.Op) {
 		case p < 85:
 			a.w.after(a.rng.between(0, op.Lock), func() { a.handle(check.Release, []cmq.Handle{h}) })
 		case p < 94:
-			a.w.after(a.rng.between(0, op.Lock), func() { a.relock(h, id) })
+			a.w.after(a.rng.between(0, op.Lock), func() { a.setVisibility(h, id) })
 		}
 	}
 	if len(soon) > 0 {
@@ -418,8 +418,8 @@ func (q *queue) givesUp() bool {
 // reason is what is said of a message that is given up.
 func reason(id cmq.MsgID) string { return fmt.Sprint("no good: ", id) }
 
-// relock gives a message back, or up, or shortens or extends its lock and deletes it about when the new one ends.
-func (a *actor) relock(h cmq.Handle, id cmq.MsgID) {
+// setVisibility gives a message back, or up, or shortens or extends its lock and deletes it about when the new one ends.
+func (a *actor) setVisibility(h cmq.Handle, id cmq.MsgID) {
 	if a.w.phase != loading {
 		return
 	}
@@ -431,7 +431,7 @@ func (a *actor) relock(h cmq.Handle, id cmq.MsgID) {
 	if giveUp {
 		lock = 0
 	}
-	op := a.invoke(&check.Op{Kind: check.Relock, Handles: []cmq.Handle{h}, Lock: lock})
+	op := a.invoke(&check.Op{Kind: check.ChangeVisibility, Handles: []cmq.Handle{h}, Lock: lock})
 	req := cmq.Request{Shard: a.q.shard, Call: &cmq.ChangeVisibility{Handles: op.Handles, Lock: lock}}
 	if giveUp {
 		req.Call = &cmq.GiveUp{Handles: op.Handles, Why: reason(id)}

@@ -11,7 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -26,8 +26,8 @@ const (
 	// awayAfter and absentAfter are cluster.replace_after and the time after which a node gets nothing new, for runs of 20 seconds.
 	awayAfter   = 3 * time.Second
 	absentAfter = time.Second
-	// wentTogether is how much later another node may go that went for the same reason.
-	wentTogether = time.Second
+	// sameFailure is how much later another node may go that went for the same reason.
+	sameFailure = time.Second
 	// heedEvery is how often a node looks what the controller has decided.
 	heedEvery = 100 * time.Millisecond
 )
@@ -52,7 +52,7 @@ type placement struct {
 
 // newPlacement founds the cluster. Where a zone is lost for good in the end, the replicas are where they belong from the beginning.
 func newPlacement(w *world) *placement {
-	c := &placement{w: w, rng: newStream(w.cfg.Seed, "placement"), state: meta.New(), silent: controller.Absences{Together: wentTogether}, first: map[cmq.SetID][]cmq.NodeID{}}
+	c := &placement{w: w, rng: newStream(w.cfg.Seed, "placement"), state: meta.New(), silent: controller.Absences{Window: sameFailure}, first: map[cmq.SetID][]cmq.NodeID{}}
 	var nodes []cmq.Node
 	for _, n := range w.nodes {
 		nodes = append(nodes, cmq.Node{ID: n.id})
@@ -314,7 +314,7 @@ func (n *node) makeNew(m *meta.Making) {
 		for _, s := range m.Seats {
 			conf.Voters = append(conf.Voters, uint64(s.Node))
 		}
-		boot := store.Image{Image: checkpoint.Image{Index: 1, Term: 1, ConfState: encode(conf)}}
+		boot := store.Image{Image: imagefile.Image{Index: 1, Term: 1, ConfState: encode(conf)}}
 		if !n.add(m.Set, false, func() (*store.Store, error) { return store.Create(n.fs, directory(m.Set), n.storeOptions(m.Set), boot) }) {
 			return
 		}

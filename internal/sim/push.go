@@ -303,7 +303,7 @@ func (c *courier) ask(of cmq.Request, then func(*cmq.Reply, error)) *call {
 	case *cmq.ChangeVisibility:
 		lock = call.Lock
 		req.Call = &cmq.ChangeVisibility{Handles: call.Handles, Lock: faster(lock)}
-		op = &check.Op{Kind: check.Relock, Handles: call.Handles, Lock: faster(lock)}
+		op = &check.Op{Kind: check.ChangeVisibility, Handles: call.Handles, Lock: faster(lock)}
 	}
 	if op != nil {
 		c.invoke(op)

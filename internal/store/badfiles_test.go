@@ -16,7 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/store/archive"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -59,7 +59,7 @@ func newBadDir(t *testing.T) *badDir {
 	d := &badDir{t: t, whole: disk, early: early, live: live, files: []badFile{
 		{"root", "/set/" + manifestName},
 		{"side file", "/set/" + segment.SideFile},
-		{"newest image", filesWith(disk, checkpoint.Suffix)[1]},
+		{"newest image", filesWith(disk, imagefile.Suffix)[1]},
 		{"newest segment", seg(last)},
 		{"segment behind the images", seg(last - 1)},
 		{"first segment of the log", seg(first)},

@@ -133,7 +133,7 @@ func (a *author) step() {
 	case n < 66:
 		a.mark()
 	case n < 80:
-		a.checkpoint()
+		a.makeImage()
 	case n < 94:
 		a.maintain()
 	case n < 98:
@@ -214,8 +214,8 @@ func (a *author) mark() {
 	a.do(func(m *moment) { m.hs = hs }, func() error { return a.s.Log().Append(nil, hs, false) })
 }
 
-// checkpoint saves an image of the last committed entry, now and then with another file of references.
-func (a *author) checkpoint() {
+// makeImage saves an image of the last committed entry, now and then with another file of references.
+func (a *author) makeImage() {
 	index := a.now.sure
 	img := testImage(index)
 	img.Term = a.now.term(index)

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/mutant"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -20,7 +20,7 @@ type Kind uint8
 const (
 	KindLog      Kind = iota + 1 // a segment of the log: its entries are fetched, Log.Rebuild
 	KindArchive                  // a file of the archive: Rewrite
-	KindImage                    // an image: the next checkpoint replaces it
+	KindImage                    // an image: the next image replaces it
 	KindRefs                     // references: package msgindex knows which
 	KindManifest                 // the root: the next change replaces it
 	KindSpare                    // a segment that was made ahead: Log.RenewSpare
@@ -72,7 +72,7 @@ func (s *Store) Scrub(throttle func(bytes int) error, report func(Damage)) error
 	for i := range m.images {
 		img := &m.images[i]
 		var stop error
-		err := checkpoint.Verify(s.fs, s.dir, identityOf(&s.opt), img.Info, func(n int) error { stop = throttle(n); return stop })
+		err := imagefile.Verify(s.fs, s.dir, identityOf(&s.opt), img.Info, func(n int) error { stop = throttle(n); return stop })
 		switch {
 		case stop != nil:
 			return stop

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/mutant"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/segment"
 )
 
@@ -31,7 +31,7 @@ func (s *Store) LatestImage() (Image, error) {
 }
 
 func (s *Store) readImage(i *image) (Image, error) {
-	img, err := checkpoint.Load(s.fs, s.dir, identityOf(&s.opt), i.Info)
+	img, err := imagefile.Load(s.fs, s.dir, identityOf(&s.opt), i.Info)
 	return Image{Image: img, Refs: i.refs}, segment.Disowned(err)
 }
 
@@ -68,7 +68,7 @@ func (s *Store) SaveImage(img Image) error {
 	if durable := s.log.DurableIndex(); img.Index > durable {
 		return fmt.Errorf("%w: image of entry %d, log up to %d", ErrNotDurable, img.Index, durable)
 	}
-	if mutant.On(mutant.CheckpointNotAtomic) && img.Index < s.log.DurableIndex() {
+	if mutant.On(mutant.ImageNotAtomic) && img.Index < s.log.DurableIndex() {
 		img.Index++
 	}
 	info, err := s.save(&img)
@@ -83,11 +83,11 @@ func (s *Store) SaveImage(img Image) error {
 }
 
 // save makes an image durable, with the names of its files of references.
-func (s *Store) save(img *Image) (checkpoint.Info, error) {
+func (s *Store) save(img *Image) (imagefile.Info, error) {
 	s.heed(img)
 	file := img.Image
 	file.Files = appendRefs(nil, img.Refs)
-	return checkpoint.Save(s.fs, s.dir, identityOf(&s.opt), s.number(), &file)
+	return imagefile.Save(s.fs, s.dir, identityOf(&s.opt), s.number(), &file)
 }
 
 // keptImages is how many images are kept: the newest, and one to fall back on.

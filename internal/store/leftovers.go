@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/store/archive"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -85,7 +85,7 @@ func (s *Store) leftover(name string) bool {
 	if strings.HasPrefix(name, refPrefix) {
 		return s.laterRefs(name)
 	}
-	for _, suffix := range []string{archive.Suffix, checkpoint.Suffix} {
+	for _, suffix := range []string{archive.Suffix, imagefile.Suffix} {
 		digits, ok := strings.CutSuffix(name, suffix)
 		n, err := strconv.ParseUint(digits, 10, 64)
 		if ok && err == nil && n >= s.man.next {

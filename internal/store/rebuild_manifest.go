@@ -11,7 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/store/archive"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -107,10 +107,10 @@ func (s *Store) gather() (manifest, error) {
 
 // take puts an image or an archive file into the root.
 func (s *Store) take(m *manifest, name string) error {
-	number, ok := numbered(name, checkpoint.Suffix)
+	number, ok := numbered(name, imagefile.Suffix)
 	if ok {
 		m.next = max(m.next, number+1)
-		info, img, err := checkpoint.Identify(s.fs, s.dir, identityOf(&s.opt), number)
+		info, img, err := imagefile.Identify(s.fs, s.dir, identityOf(&s.opt), number)
 		if err != nil {
 			return s.unusable(name, err)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/codec"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -22,7 +22,7 @@ type Staging struct {
 	sum         uint32
 	files       map[string]vfs.File // open parts
 	done        Image
-	info        checkpoint.Info
+	info        imagefile.Info
 	hs          segment.HardState
 }
 

@@ -1,5 +1,5 @@
 // Package store is the directory of one replica of one set: a log (package segment), images of the state machine (package
-// checkpoint), files of references that belong to the images (written by package msgindex), and the archive: what the log
+// imagefile), files of references that belong to the images (written by package msgindex), and the archive: what the log
 // has let go of and messages still need, as segments or as files with living messages only (package archive). One file, the
 // manifest, says which of them count.
 //
@@ -15,7 +15,7 @@
 //	hardstate             term and vote                                   (package segment)
 //	0000000007.seg        a segment, of the log or archived               (package segment)
 //	0000000009.arc        messages                                        (package archive)
-//	0000000012.image      a state of the machine                          (package checkpoint)
+//	0000000012.image      a state of the machine                          (package imagefile)
 //	refs-….chunk          references of an image                          (package msgindex)
 //	ballast-2             room kept for a full disk                       (ballast.go)
 //	*.lost                the operator's word that the file of that name need not be waited for (single_replica.go)
@@ -40,7 +40,7 @@ import (
 	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/store/archive"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -90,7 +90,7 @@ type Options struct {
 	Message func(entry segment.Payload, slot uint16) (Message, error)
 	// Serial runs f on the goroutine that appends to the log and waits for it; nil: f is called directly.
 	Serial func(f func() error) error
-	// Voters reads from the membership in an image (checkpoint.Image.ConfState) who votes in the set; nil if it cannot be read. The only
+	// Voters reads from the membership in an image (imagefile.Image.ConfState) who votes in the set; nil if it cannot be read. The only
 	// replica of a set refuses to go on without what is lost, unless only messages are damaged or the operator says so (single_replica.go).
 	Voters func(membership []byte) []uint64
 	// SingleReplica says that the set has no other replica, as long as no image tells who votes.
@@ -104,7 +104,7 @@ type Options struct {
 
 // Image is a state of the machine. Refs are the files of references that belong to it.
 type Image struct {
-	checkpoint.Image
+	imagefile.Image
 	Refs []msgindex.File
 }
 
@@ -151,8 +151,8 @@ const (
 	fixReplace = "restore the directory if there is a copy of exactly this moment; else, " + segment.FixFill
 )
 
-func identityOf(opt *Options) checkpoint.Identity {
-	return checkpoint.Identity{Cluster: opt.Cluster, Set: opt.Set, Replica: opt.Replica}
+func identityOf(opt *Options) imagefile.Identity {
+	return imagefile.Identity{Cluster: opt.Cluster, Set: opt.Set, Replica: opt.Replica}
 }
 
 func (s *Store) archiveID() archive.ID {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/store/archive"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -72,7 +72,7 @@ func testEntries(term, lo, hi uint64) []segment.Entry {
 }
 
 func testImage(index uint64) Image {
-	return Image{Image: checkpoint.Image{Index: index, Term: 1, ConfState: []byte("conf"), Time: int64(1000 + index), Parts: [][]byte{[]byte("machine "), []byte(fmt.Sprint("after ", index))}}}
+	return Image{Image: imagefile.Image{Index: index, Term: 1, ConfState: []byte("conf"), Time: int64(1000 + index), Parts: [][]byte{[]byte("machine "), []byte(fmt.Sprint("after ", index))}}}
 }
 
 // alive is a Live over a set of messages.

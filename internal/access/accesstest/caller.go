@@ -59,8 +59,8 @@ func (c Caller) Delete(ctx context.Context, owner, name string, handles []cmq.Ha
 	return reply.Errors, err
 }
 
-// Relock changes locks.
-func (c Caller) Relock(ctx context.Context, owner, name string, handles []cmq.Handle, lock time.Duration) ([]*cmq.Error, error) {
+// ChangeVisibility changes locks.
+func (c Caller) ChangeVisibility(ctx context.Context, owner, name string, handles []cmq.Handle, lock time.Duration) ([]*cmq.Error, error) {
 	reply, err := c.ask(ctx, owner, name, &cmq.ChangeVisibility{Handles: handles, Lock: lock})
 	return reply.Errors, err
 }

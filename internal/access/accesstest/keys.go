@@ -31,16 +31,16 @@ func Principal(account string) *auth.Principal {
 
 // Queue is a queue to somebody who may send to it.
 func Queue(account, name string) access.Target {
-	target, refusal := access.NewBackend(alone{}).Authorize(&access.Caller{Who: Principal(account)}, access.SendMessage, name, "")
+	target, refusal := access.NewBackend(unshared{}).Authorize(&access.Caller{Who: Principal(account)}, access.SendMessage, name, "")
 	if refusal != nil {
 		panic(refusal)
 	}
 	return target
 }
 
-// alone is a back end whose accounts share nothing.
-type alone struct{ access.Unguarded }
+// unshared is a back end whose accounts share nothing.
+type unshared struct{ access.Unguarded }
 
-func (alone) Shared(string, bool, string) *cmq.Sharing { return nil }
+func (unshared) Shared(string, bool, string) *cmq.Sharing { return nil }
 
-func (alone) Creator(string, bool, string) string { return "" }
+func (unshared) Creator(string, bool, string) string { return "" }

@@ -214,8 +214,8 @@ func (c *call) deleteSubscriptionMessage() error {
 	return c.onHandle(supply, &cmq.Delete{})
 }
 
-// longestRelock is that of a retry: an endpoint may ask for the rest of the day in which a message is delivered.
-const longestRelock = 24 * time.Hour
+// longestLock is that of a retry: an endpoint may ask for the rest of the day in which a message is delivered.
+const longestLock = 24 * time.Hour
 
 // changeSubscriptionMessageVisibility takes milliseconds, because the schedule of retries does not go by seconds.
 func (c *call) changeSubscriptionMessageVisibility() error {
@@ -224,7 +224,7 @@ func (c *call) changeSubscriptionMessageVisibility() error {
 		return err
 	}
 	const name = "visibilityTimeoutMs"
-	lock, err := c.integer(name, cmq.Range{Min: 0, Max: longestRelock.Milliseconds()})
+	lock, err := c.integer(name, cmq.Range{Min: 0, Max: longestLock.Milliseconds()})
 	if err != nil {
 		return err
 	}

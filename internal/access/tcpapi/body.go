@@ -215,8 +215,8 @@ func (v *deleteView) merge(b []byte) error {
 	return f.err
 }
 
-// relockView is a ChangeVisibility (10001).
-type relockView struct {
+// visibilityView is a ChangeVisibility (10001).
+type visibilityView struct {
 	queue    []byte
 	hasQueue bool
 	handles  []uint64
@@ -225,7 +225,7 @@ type relockView struct {
 	undo     bool // uncounted
 }
 
-func (v *relockView) merge(b []byte) error {
+func (v *visibilityView) merge(b []byte) error {
 	f := fields{rest: b}
 	for f.next() {
 		switch {

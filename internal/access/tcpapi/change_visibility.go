@@ -11,7 +11,7 @@ import (
 // With uncounted it must be 0, and the receives are undone.
 func (c *conn) changeVisibility() {
 	r := c.newRequest(access.BatchChangeMessageVisibility)
-	var v relockView
+	var v visibilityView
 	refused := c.body(fieldChangeVisibility, "change_visibility", &v)
 	if refused == nil {
 		refused = r.onQueue(v.queue, v.hasQueue)

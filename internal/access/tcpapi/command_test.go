@@ -54,7 +54,7 @@ func TestCommands(t *testing.T) {
 			}
 			return m
 		}
-		relock := func(queue string, lock uint32, handles ...uint64) *pb.CMQProto {
+		setVisibility := func(queue string, lock uint32, handles ...uint64) *pb.CMQProto {
 			m := ask(7, cmdChangeVisibility)
 			m.ChangeVisibility = &pb.ChangeVisibility{QueueName: &queue, VisibleTimeout: &lock, ReceiptHandleList: handles}
 			return m
@@ -153,17 +153,17 @@ func TestCommands(t *testing.T) {
 			}), result(cmq.ErrNotAllowed)},
 			{"confirm nothing", confirm("jq"), result(cmq.ErrParameterBatch("item"))},
 			{"confirm, no body", ask(9, cmdConfirm), result(cmq.ErrParameterMissing("transaction_confirm"))},
-			{"change visibility", relock("jq", 60, h(5)), ok},
+			{"change visibility", setVisibility("jq", 60, h(5)), ok},
 			{"dead letter, no dead-letter queue", giveUp("jq", h(5)), result(cmq.ErrGiveUpBatch) + ` del_result:{receipt_handle:#11 err_code:10920 err_msg:"the queue has no dead-letter queue: set its deadLetterPolicy"}`},
-			{"change visibility in part", relock("jq", 0, h(5), h(1)), result(cmq.ErrVisibilityPart) + ` del_result:{receipt_handle:#5 err_code:10260 err_msg:"receipt handle is invalid"}`},
-			{"change visibility, none valid", relock("jq", 5, h(1)), result(cmq.ErrVisibilityBatch) + ` del_result:{receipt_handle:#5 err_code:10260 err_msg:"receipt handle is invalid"}`},
-			{"change visibility of none", relock("jq", 5), result(cmq.ErrParameterBatch("receipt_handle_list"))},
-			{"change visibility of 257", relock("jq", 5, make([]uint64, 257)...), result(cmq.ErrParameterBatch("receipt_handle_list"))},
-			{"change visibility, too long", relock("jq", 43201, h(5)), result(cmq.ErrParameterRange("visible_timeout"))},
-			{"change visibility, no time", with(relock("jq", 5, h(5)), func(m *pb.CMQProto) { m.ChangeVisibility.VisibleTimeout = nil }), result(cmq.ErrParameterMissing("visible_timeout"))},
-			{"change visibility, unknown queue", relock("none", 5, h(5)), result(cmq.ErrQueueNotExist)},
-			{"change visibility, wrong name", relock("j q", 5, h(5)), result(cmq.ErrQueueName)},
-			{"change visibility, uncounted but later", with(relock("jq", 5, h(5)), func(m *pb.CMQProto) { m.ChangeVisibility.Uncounted = proto.Bool(true) }), result(cmq.ErrParameterRange("visible_timeout"))},
+			{"change visibility in part", setVisibility("jq", 0, h(5), h(1)), result(cmq.ErrVisibilityPart) + ` del_result:{receipt_handle:#5 err_code:10260 err_msg:"receipt handle is invalid"}`},
+			{"change visibility, none valid", setVisibility("jq", 5, h(1)), result(cmq.ErrVisibilityBatch) + ` del_result:{receipt_handle:#5 err_code:10260 err_msg:"receipt handle is invalid"}`},
+			{"change visibility of none", setVisibility("jq", 5), result(cmq.ErrParameterBatch("receipt_handle_list"))},
+			{"change visibility of 257", setVisibility("jq", 5, make([]uint64, 257)...), result(cmq.ErrParameterBatch("receipt_handle_list"))},
+			{"change visibility, too long", setVisibility("jq", 43201, h(5)), result(cmq.ErrParameterRange("visible_timeout"))},
+			{"change visibility, no time", with(setVisibility("jq", 5, h(5)), func(m *pb.CMQProto) { m.ChangeVisibility.VisibleTimeout = nil }), result(cmq.ErrParameterMissing("visible_timeout"))},
+			{"change visibility, unknown queue", setVisibility("none", 5, h(5)), result(cmq.ErrQueueNotExist)},
+			{"change visibility, wrong name", setVisibility("j q", 5, h(5)), result(cmq.ErrQueueName)},
+			{"change visibility, uncounted but later", with(setVisibility("jq", 5, h(5)), func(m *pb.CMQProto) { m.ChangeVisibility.Uncounted = proto.Bool(true) }), result(cmq.ErrParameterRange("visible_timeout"))},
 			{"change visibility, nothing", ask(7, cmdChangeVisibility), result(cmq.ErrParameterMissing("change_visibility"))},
 			{"dead letter, none valid", giveUp("jq", h(1)), result(cmq.ErrGiveUpBatch) + ` del_result:{receipt_handle:#5 err_code:10260 err_msg:"receipt handle is invalid"}`},
 			{"dead letter, no handle", giveUp("jq"), result(cmq.ErrParameterBatch("receipt_handle_list"))},
@@ -230,12 +230,12 @@ func TestFailuresOfTheBackend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		c := r.login()
-		relockOne := ask(1, cmdChangeVisibility)
-		relockOne.ChangeVisibility = &pb.ChangeVisibility{QueueName: proto.String("jq"), VisibleTimeout: proto.Uint32(5), ReceiptHandleList: []uint64{1}}
+		changeOneLock := ask(1, cmdChangeVisibility)
+		changeOneLock.ChangeVisibility = &pb.ChangeVisibility{QueueName: proto.String("jq"), VisibleTimeout: proto.Uint32(5), ReceiptHandleList: []uint64{1}}
 		for err, want := range map[error]map[*pb.CMQProto]*cmq.Error{
 			errors.New("disk on fire"): {sendTo(1, "jq", "a"): cmq.ErrSendFailed, batchSendTo(1, "jq", 0, "a"): cmq.ErrSendFailed,
 				receiveFrom(1, "jq", 3): cmq.ErrReceive, batchReceiveFrom(1, "jq", 3, 3): cmq.ErrReceive, batchReceiveFrom(2, "jq", 3, 0): cmq.ErrReceive,
-				deleteFrom(1, "jq", 1): cmq.ErrDelete, batchDeleteFrom(1, "jq", 1): cmq.ErrDelete, relockOne: cmq.ErrRelock},
+				deleteFrom(1, "jq", 1): cmq.ErrDelete, batchDeleteFrom(1, "jq", 1): cmq.ErrDelete, changeOneLock: cmq.ErrVisibility},
 			cmq.ErrBusy:     {sendTo(1, "jq", "a"): cmq.ErrThrottled, receiveFrom(1, "jq", 3): cmq.ErrThrottled},
 			cmq.ErrHeapFull: {sendTo(1, "jq", "a"): cmq.ErrHeapFull},
 			cmq.ErrTooMany:  {receiveFrom(1, "jq", 3): cmq.ErrTooMany},

@@ -204,7 +204,7 @@ func FuzzBatchDelete(f *testing.F) {
 func FuzzChangeVisibility(f *testing.F) {
 	wrong(f, &pb.ChangeVisibility{QueueName: proto.String("jq"), ReceiptHandleList: []uint64{1, 1 << 63, 0}, VisibleTimeout: proto.Uint32(1 << 31), Uncounted: proto.Bool(true)})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		v := new(relockView)
+		v := new(visibilityView)
 		agree(t, data, new(pb.ChangeVisibility), v, func() bool { return !v.hasQueue || !v.hasLock },
 			func(m *pb.ChangeVisibility) []any {
 				return []any{m.GetQueueName(), append([]uint64{}, m.ReceiptHandleList...), m.GetVisibleTimeout(), m.GetUncounted()}
@@ -310,17 +310,17 @@ func FuzzConfirm(f *testing.F) {
 func TestLongListsTakeNoMemory(t *testing.T) {
 	const entries = 1 << 20
 	empty := bytes.Repeat([]byte{0x12, 0}, entries)
-	send, publish, deleted, packed, relocked, confirm := &sendView{batch: true}, &publishView{batch: true}, &deleteView{batch: true}, &deleteView{batch: true}, &relockView{}, &confirmView{}
+	send, publish, deleted, packed, lockChanged, confirm := &sendView{batch: true}, &publishView{batch: true}, &deleteView{batch: true}, &deleteView{batch: true}, &visibilityView{}, &confirmView{}
 	for v, list := range map[view][]byte{
 		send: empty, publish: append(empty, bytes.Repeat([]byte{0x1a, 0}, entries)...),
-		deleted: bytes.Repeat([]byte{0x10, 5}, entries), relocked: bytes.Repeat([]byte{0x10, 5}, entries),
+		deleted: bytes.Repeat([]byte{0x10, 5}, entries), lockChanged: bytes.Repeat([]byte{0x10, 5}, entries),
 		packed: protowire.AppendBytes([]byte{0x12}, bytes.Repeat([]byte{5}, entries)), confirm: bytes.Repeat([]byte{0x12, 4, 8, 1, 0x10, 1}, entries),
 	} {
 		require.NoError(t, v.merge(list))
 	}
 	for name, n := range map[string]int{
 		"bodies": cap(send.bodies), "published": cap(publish.bodies), "tags": cap(publish.tags), "handles": cap(deleted.handles),
-		"packed": cap(packed.handles), "locks": cap(relocked.handles), "items": cap(confirm.items),
+		"packed": cap(packed.handles), "locks": cap(lockChanged.handles), "items": cap(confirm.items),
 	} {
 		require.GreaterOrEqual(t, n, keptEntries, name)
 		require.Less(t, n, 2*keptEntries, name)

@@ -46,10 +46,10 @@ type Broker struct {
 	warm   [warmShards]cmq.ShardID // shards that keep memory to be faster; 0: none
 	warmed int                     // place of the next one
 
-	snapshot  *Snapshot // being made; nil: none
-	snapshots uint64    // how many were begun
-	sizes     []uint32  // reused
-	shares    []share   // reused
+	writer  *ImageWriter // being made; nil: none
+	writers uint64       // how many were begun
+	sizes   []uint32     // reused
+	shares  []share      // reused
 }
 
 type shard struct {
@@ -60,7 +60,7 @@ type shard struct {
 	touched  uint64       // index of the last batch that listed it in Output.Touched
 	warm     bool         // it is in Broker.warm
 	meter    *meter.Meter // nil: nothing was counted in this hour or the one before
-	saved    uint64       // number of the last snapshot that has it; that of the newest for shards made since
+	saved    uint64       // number of the last writer that has it; that of the newest for shards made since
 }
 
 // New makes the empty state of a set.
@@ -362,7 +362,7 @@ func (b *Broker) open(id cmq.ShardID, c *cmq.OpenShard) {
 		return
 	}
 	b.insert(id, &shard{
-		Shard: queue.New(id.Ordinal(), c.Attributes), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.snapshots,
+		Shard: queue.New(id.Ordinal(), c.Attributes), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers,
 	})
 }
 

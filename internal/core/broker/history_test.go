@@ -99,8 +99,8 @@ type history struct {
 	lanes      []int64      // ever sent to
 	version    uint64
 
-	snapshot *Snapshot // of b, being made
-	image    []byte    // what it must give
+	writer *ImageWriter // of b, being made
+	image  []byte       // what it must give
 }
 
 func newHistory(t *rapid.T, a *rapid.Generator[cmq.ShardAttributes]) *history {
@@ -159,7 +159,7 @@ func (h *history) play() {
 		}
 		h.step(ops)
 		h.compare()
-		h.goOnWithSnapshot()
+		h.goOnWithImage()
 		if rapid.IntRange(0, 7).Draw(h.T, "restore") == 0 {
 			h.restore()
 		}
@@ -610,25 +610,25 @@ func (h *history) compareHeld(asked *Broker, id cmq.ShardID, s *modelShard) {
 	}
 }
 
-// goOnWithSnapshot begins a snapshot now and then, and takes steps of it between the batches.
-func (h *history) goOnWithSnapshot() {
-	if h.snapshot == nil {
-		if rapid.IntRange(0, 3).Draw(h.T, "snapshot") > 0 {
+// goOnWithImage begins a writer now and then, and takes steps of it between the batches.
+func (h *history) goOnWithImage() {
+	if h.writer == nil {
+		if rapid.IntRange(0, 3).Draw(h.T, "writer") > 0 {
 			return
 		}
-		h.snapshot, h.image = h.b.Snapshot(), h.b.Encode()
-		h.snapshot.heavy = rapid.SampledFrom([]int{-1, 3, heavy}).Draw(h.T, "heavy")
+		h.writer, h.image = h.b.BeginImage(), h.b.Encode()
+		h.writer.heavy = rapid.SampledFrom([]int{-1, 3, heavy}).Draw(h.T, "heavy")
 	}
-	if h.snapshot.Step(rapid.SampledFrom([]int{0, 0, 1, 1 << 20}).Draw(h.T, "limit")) {
-		h.compareSnapshot()
-		h.snapshot = nil
+	if h.writer.Step(rapid.SampledFrom([]int{0, 0, 1, 1 << 20}).Draw(h.T, "limit")) {
+		h.compareImage()
+		h.writer = nil
 	}
 }
 
-func (h *history) compareSnapshot() {
-	parts := h.snapshot.Parts()
+func (h *history) compareImage() {
+	parts := h.writer.Parts()
 	if !bytes.Equal(bytes.Join(parts, nil), h.image) {
-		h.Fatal("the snapshot is not the image of the moment it was begun")
+		h.Fatal("the writer is not the image of the moment it was begun")
 	}
 	want, err := Decode(3, h.image, Options{})
 	if err != nil {
@@ -698,5 +698,5 @@ func (h *history) restore() {
 	if !bytes.Equal(b.Encode(), image) {
 		h.Fatal("the image changes by decoding and encoding")
 	}
-	h.b, h.snapshot = b, nil
+	h.b, h.writer = b, nil
 }

@@ -157,7 +157,7 @@ func Decode(set cmq.SetID, image []byte, o Options) (*Broker, error) {
 
 // WalkImage visits the shards of an image of the set in the order of their ids, holding one in memory at a time,
 // until f returns an error, which it returns. The image may be in several parts if they were cut as by
-// Snapshot.Parts. Shards must not be changed.
+// ImageWriter.Parts. Shards must not be changed.
 func WalkImage(set cmq.SetID, parts [][]byte, f func(cmq.ShardID, *queue.Shard) error) error {
 	_, err := walk(set, parts, func(id cmq.ShardID, s *shard) error { return f(id, &s.Shard) })
 	return err

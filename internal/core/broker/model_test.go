@@ -193,7 +193,7 @@ func (s *modelShard) apply(now int64, call cmq.Call, first uint16, r Result) (Re
 		}
 	case *cmq.ChangeVisibility:
 		for _, h := range c.Handles {
-			r.Errors = append(r.Errors, s.relock(now, c.Lock.Milliseconds(), h))
+			r.Errors = append(r.Errors, s.setVisibility(now, c.Lock.Milliseconds(), h))
 		}
 	case *cmq.GiveUp:
 		if s.level < cmq.Level2 {
@@ -447,8 +447,8 @@ func (s *modelShard) end(h cmq.Handle, release bool) *cmq.Error {
 	return cmq.ErrHandleInvalid
 }
 
-// relock changes when the lock of the message with this handle ends.
-func (s *modelShard) relock(now, lock int64, h cmq.Handle) *cmq.Error {
+// setVisibility changes when the lock of the message with this handle ends.
+func (s *modelShard) setVisibility(now, lock int64, h cmq.Handle) *cmq.Error {
 	for _, m := range s.messages {
 		if m.state != locked || m.handle != h {
 			continue

@@ -83,7 +83,7 @@ func (s *script) release(h cmq.Handle) *cmq.Error {
 	return s.op(&cmq.Release{Handles: []cmq.Handle{h}}).Errors[0]
 }
 
-func (s *script) relock(h cmq.Handle, lock time.Duration) *cmq.Error {
+func (s *script) setVisibility(h cmq.Handle, lock time.Duration) *cmq.Error {
 	s.t.Helper()
 	return s.op(&cmq.ChangeVisibility{Lock: lock, Handles: []cmq.Handle{h}}).Errors[0]
 }

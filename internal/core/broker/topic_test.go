@@ -227,21 +227,21 @@ func TestSubscriptionsSurviveAnImage(t *testing.T) {
 	}
 }
 
-// TestPublishTouchesEverySubscription: locks that ended by then are carried out, and a snapshot has what was before.
+// TestPublishTouchesEverySubscription: locks that ended by then are carried out, and a writer has what was before.
 func TestPublishTouchesEverySubscription(t *testing.T) {
 	r := newTopicRig(t)
 	a, b := r.subscribe(2, nil), r.subscribe(3, forward)
 	r.published(1, nil, a, b)
 	before := r.b.Encode()
-	snapshot := r.b.Snapshot()
+	writer := r.b.BeginImage()
 	r.published(1, nil, a, b)
 	if !slices.Equal(r.out.Touched, []cmq.ShardID{a, b}) {
 		t.Errorf("touched %v", r.out.Touched)
 	}
-	for !snapshot.Step(1) {
+	for !writer.Step(1) {
 	}
-	if got := slices.Concat(snapshot.Parts()...); !slices.Equal(got, before) {
-		t.Error("the snapshot has what came later")
+	if got := slices.Concat(writer.Parts()...); !slices.Equal(got, before) {
+		t.Error("the writer has what came later")
 	}
 }
 

@@ -6,7 +6,7 @@
 //	shard of the subscription                 courier (one for each subscription)            target
 //	receive, locked for 30 s  ──────────────► a goroutine for each try ────────────────────► Deliver
 //	delete                    ◄────────────── it was taken                            ◄───── nil
-//	relock: the lock ends when the next try is due; the count of receives is the count of tries ◄── *Failure
+//	extend: the lock ends when the next try is due; the count of receives is the count of tries ◄── *Failure
 //	delete, or the dead-letter queue of the shard's policy ◄── the last try has failed
 //
 // So a change of leader forgets neither what is to be delivered, nor how often it was tried, nor when the next try is due.

@@ -24,7 +24,7 @@ import (
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -109,7 +109,7 @@ func (w *World) create(id cmq.SetID, replicas []cmq.NodeID) *store.Store {
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(conf)
 	require.NoError(w.t, err)
-	s, err := store.Create(vfs.OS(), w.SetDir(id), w.options(id), store.Image{Image: checkpoint.Image{Index: 1, Term: 1, ConfState: data}})
+	s, err := store.Create(vfs.OS(), w.SetDir(id), w.options(id), store.Image{Image: imagefile.Image{Index: 1, Term: 1, ConfState: data}})
 	require.NoError(w.t, err)
 	return s
 }
@@ -203,7 +203,7 @@ func (w *World) Image() {
 	conf, err := w.store.LatestImage()
 	require.NoError(w.t, err)
 	err = w.store.SaveImage(store.Image{
-		Image: checkpoint.Image{Index: w.index, Term: 1, ConfState: conf.ConfState, Time: w.now, Parts: parts}, Refs: files,
+		Image: imagefile.Image{Index: w.index, Term: 1, ConfState: conf.ConfState, Time: w.now, Parts: parts}, Refs: files,
 	})
 	require.NoError(w.t, err)
 	_, err = w.store.Maintain(live, w.index, free)

@@ -16,7 +16,7 @@ func TestBytes(t *testing.T) {
 		w.send(Key{Shard: 1}, 2, 1, 30)
 		w.send(Key{Shard: 2, Lane: 1_000_000 + i%3}, 1, 1, 40)
 	}
-	w.checkpoint(t)
+	w.makeImage(t)
 	require.NotEmpty(t, w.files)
 	for _, f := range w.files {
 		p, err := vfs.ReadFile(w.fs, dir+"/"+f.Name)

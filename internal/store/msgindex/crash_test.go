@@ -13,7 +13,7 @@ import (
 
 const imageFile = dir + "/image"
 
-// work sends, takes and makes checkpoints until the disk fails. It returns all calls ever made and, by image, how many of them
+// work sends, takes and makes images until the disk fails. It returns all calls ever made and, by image, how many of them
 // are in it.
 func (w *world) work(t *testing.T, seed uint64) (all []added, in map[string]int) {
 	rng := rand.New(rand.NewPCG(seed, 5))
@@ -95,7 +95,7 @@ func crash(t *testing.T, mode vfs.CrashMode, stop int) {
 	require.NoError(t, w.reopen(testOptions()))
 	require.NoError(t, w.l.Verify(nil, func(d *DamageError) { t.Errorf("%v at operation %d: %v", mode, stop, d) }))
 	w.check(t)
-	w.checkpoint(t)
+	w.makeImage(t)
 	w.check(t)
 }
 
@@ -146,7 +146,7 @@ func TestMergeThatFailsAtEveryOperation(t *testing.T) {
 		require.Equal(t, before, after)
 		w.l.cache.empty()
 		w.check(t)
-		w.checkpoint(t)
+		w.makeImage(t)
 		w.check(t)
 	}
 }

@@ -28,14 +28,14 @@ func filled(t *testing.T) (w, twin *world) {
 				w.entry()
 				w.send(k, 1+rng.IntN(3), 1, 50)
 			}
-			w.checkpoint(t)
+			w.makeImage(t)
 		}
 		require.GreaterOrEqual(t, len(w.files), 2)
 	}
 	return w, twin
 }
 
-func (w *world) checkpoint(t require.TestingT) {
+func (w *world) makeImage(t require.TestingT) {
 	w.freeze()
 	require.NoError(t, w.merge(nil))
 	require.NoError(t, w.install())
@@ -92,7 +92,7 @@ func TestEveryByteFlipped(t *testing.T) {
 	}
 }
 
-// A damaged file is repaired from a twin, before or after a checkpoint, and the checkpoint after that needs the twin no more.
+// A damaged file is repaired from a twin, before or after an image, and the image after that needs the twin no more.
 func TestRepair(t *testing.T) {
 	hurt := map[string]func(t *testing.T, w *world, f File){
 		"missing": func(t *testing.T, w *world, f File) { require.NoError(t, w.fs.Remove(dir+"/"+f.Name)) },
@@ -118,7 +118,7 @@ func TestRepair(t *testing.T) {
 		},
 	}
 	for name, hurt := range hurt {
-		for _, when := range []string{"at once", "after a checkpoint", "after a restart"} {
+		for _, when := range []string{"at once", "after an image", "after a restart"} {
 			t.Run(name+", "+when, func(t *testing.T) {
 				w, twin := filled(t)
 				for _, f := range w.files {
@@ -126,11 +126,11 @@ func TestRepair(t *testing.T) {
 				}
 				w.l.cache.empty()
 				switch when {
-				case "after a checkpoint":
-					w.checkpoint(t)
+				case "after an image":
+					w.makeImage(t)
 				case "after a restart":
 					require.Error(t, w.touch())
-					w.checkpoint(t)
+					w.makeImage(t)
 					require.NoError(t, w.reopen(testOptions()))
 				}
 				require.NotZero(t, mend(t, w, twin))
@@ -139,7 +139,7 @@ func TestRepair(t *testing.T) {
 					w.entry()
 					w.send(Key{Shard: 1}, 1, 1, 50)
 					w.send(Key{Shard: 1, Lane: 1000}, 1, 1, 50)
-					w.checkpoint(t)
+					w.makeImage(t)
 				}
 				w.disk.OnOp(nil)
 				require.NoError(t, w.reopen(testOptions()))
@@ -223,7 +223,7 @@ func TestRepairOfAnOldLevel(t *testing.T) {
 				w.entry()
 				w.send(k, 1, 1, 10)
 			}
-			w.checkpoint(t)
+			w.makeImage(t)
 		}
 		require.Greater(t, len(w.l.current().levels), 2)
 	}
@@ -234,7 +234,7 @@ func TestRepairOfAnOldLevel(t *testing.T) {
 	// What a peer gave for one level hides the next one until the Merge has written it.
 	for range 4 {
 		require.NotZero(t, mend(t, w, twin))
-		w.checkpoint(t)
+		w.makeImage(t)
 		w.l.cache.empty()
 		if w.touch() == nil {
 			break

@@ -7,7 +7,7 @@
 // position (retention, rewind); and so are the bytes, because that tells how much of a file is alive. The state machine
 // itself never needs any of this.
 //
-// The map is larger than memory. What was added since the last checkpoint is in tables; Freeze hands them over and
+// The map is larger than memory. What was added since the last image is in tables; Freeze hands them over and
 // Merge, in the background, brings them to the disk and gives an image, which names the files and finds the way in them.
 // What is not needed any more is left out. There are two layouts, for there are two shapes:
 //

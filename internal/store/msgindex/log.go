@@ -112,7 +112,7 @@ func (l *Log) current() *view {
 	return l.view
 }
 
-// Pending is about how many bytes of memory hold what the next Merge brings to the disk, to see when a checkpoint is due.
+// Pending is about how many bytes of memory hold what the next Merge brings to the disk, to see when an image is due.
 func (l *Log) Pending() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

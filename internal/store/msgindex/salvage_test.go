@@ -69,7 +69,7 @@ func (w *world) salvage(others ...*world) (err error) {
 	return err
 }
 
-// whole checks that everything is there, and that after two checkpoints nothing is damaged.
+// whole checks that everything is there, and that after two images nothing is damaged.
 func (w *world) whole(t *testing.T) {
 	t.Helper()
 	w.check(t)
@@ -78,7 +78,7 @@ func (w *world) whole(t *testing.T) {
 		w.entry()
 		w.send(Key{Shard: 1}, 1, 1, 50)
 		w.send(Key{Shard: 1, Lane: 1000}, 1, 1, 50)
-		w.checkpoint(t)
+		w.makeImage(t)
 	}
 	w.reload(t)
 	w.check(t)

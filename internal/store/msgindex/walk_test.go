@@ -11,7 +11,7 @@ import (
 func TestWalksFindWhatIsAlive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(testOptions())
-		for range rapid.IntRange(1, 4).Draw(t, "checkpoints") {
+		for range rapid.IntRange(1, 4).Draw(t, "images") {
 			for range rapid.IntRange(0, 60).Draw(t, "sends") {
 				k := Key{Shard: rapid.Uint64Range(1, 3).Draw(t, "shard"), Lane: rapid.Int64Range(0, 6).Draw(t, "lane")}
 				if rapid.Bool().Draw(t, "main") {

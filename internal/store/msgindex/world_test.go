@@ -19,7 +19,7 @@ func testOptions() Options {
 	return Options{Cluster: 7, Set: 3, TailBytes: 100, CacheBytes: 6000, runs: 8, inImage: 12}
 }
 
-// needed is what a checkpoint of the state machine says.
+// needed is what an image of the state machine says.
 type needed map[Key]uint64
 
 func (n needed) Shards(f func(shard uint64, lanes iter.Seq2[int64, uint64]) error) error {
@@ -214,7 +214,7 @@ func (w *world) merge(throttle func(int) error) error {
 	return err
 }
 
-// install is the end of a checkpoint: the image is saved, the files that are left over are removed.
+// install is the end of an image: the image is saved, the files that are left over are removed.
 func (w *world) install() error {
 	w.l.Install(w.frozen)
 	w.frozen = nil

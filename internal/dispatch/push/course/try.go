@@ -29,7 +29,7 @@ func (t *Try) Keep() cmq.Request {
 	if mutant.On(mutant.DeliveredBeforeDone) {
 		return t.remove()
 	}
-	return t.relock(LockTime)
+	return t.setVisibility(LockTime)
 }
 
 // Kept takes the reply to Keep, which was asked at the given time.
@@ -44,7 +44,7 @@ func carriedOut(reply *cmq.Reply, err error) bool {
 	return err == nil && len(reply.Errors) == 1 && reply.Errors[0] == nil
 }
 
-func (t *Try) relock(lock time.Duration) cmq.Request {
+func (t *Try) setVisibility(lock time.Duration) cmq.Request {
 	return cmq.Request{Shard: t.course.shard, Call: &cmq.ChangeVisibility{Handles: []cmq.Handle{t.Message.Handle}, Lock: lock}}
 }
 
@@ -96,11 +96,11 @@ func (t *Try) judge(now time.Time, o Outcome) Verdict {
 	wait, again := f.Next()
 	switch {
 	case again && !o.Final:
-		return Verdict{Fate: Again, Wait: wait, Write: t.relock(wait)}
+		return Verdict{Fate: Again, Wait: wait, Write: t.setVisibility(wait)}
 	case again && s.Push.DeadLetter != 0:
-		return Verdict{Fate: Dead, Write: t.relock(cmq.HelpsNot(wait))}
+		return Verdict{Fate: Dead, Write: t.setVisibility(cmq.HelpsNot(wait))}
 	case s.Push.DeadLetter != 0: // the lock ends, and the message dies of that or of its age
-		return Verdict{Fate: Dead, Write: t.relock(0)}
+		return Verdict{Fate: Dead, Write: t.setVisibility(0)}
 	}
 	return Verdict{Fate: Dropped, Write: t.remove()}
 }

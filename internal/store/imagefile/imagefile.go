@@ -1,4 +1,4 @@
-// Package checkpoint is the file of an image of a state machine: what the machine was after a certain log entry, so that
+// Package imagefile is the file of an image of a state machine: what the machine was after a certain log entry, so that
 // a restart need not replay the log from its beginning. It knows nothing of the machine; the image is bytes.
 //
 // An image is one file, written beside, synced and renamed, so that it is there whole or not at all. The index it
@@ -7,7 +7,7 @@
 // can be made again.
 //
 // Package store is the only caller.
-package checkpoint
+package imagefile
 
 import (
 	"encoding/binary"

@@ -8,13 +8,13 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Snapshot is the image of the state at one moment, written while batches go on being applied: Step writes shard
+// ImageWriter writes the image of the state at one moment while batches go on being applied: Step writes shard
 // after shard, and a shard that is about to change before its turn is written first. So the state is never
 // held twice, and no batch waits for more than the shards it touches.
 //
 // A shard with a long list of messages in flight or of lanes is not written on the way but frozen, which is quick,
 // and written by Parts, for which the owner of the Broker need not wait.
-type Snapshot struct {
+type ImageWriter struct {
 	b      *Broker
 	number uint64
 	head   head
@@ -41,18 +41,18 @@ const pieceSize = 256 << 10
 // heavy is how long a list a shard may have and be written on the way: that takes about 50 µs.
 const heavy = 1024
 
-// Snapshot begins an image of the state as it is now. There is one at a time: it ends one that is not done.
-func (b *Broker) Snapshot() *Snapshot {
-	b.snapshots++
-	s := &Snapshot{b: b, number: b.snapshots, head: b.head(), order: b.order.Copy(), ahead: make(map[cmq.ShardID]piece), heavy: heavy}
+// BeginImage begins an image of the state as it is now. There is one at a time: it ends one that is not done.
+func (b *Broker) BeginImage() *ImageWriter {
+	b.writers++
+	s := &ImageWriter{b: b, number: b.writers, head: b.head(), order: b.order.Copy(), ahead: make(map[cmq.ShardID]piece), heavy: heavy}
 	s.head.dropped, s.head.meters = b.dropped.copy(), b.meters.copy()
-	b.snapshot = s
+	b.writer = s
 	return s
 }
 
-// save lets the snapshot have the shard as it is, which is about to change.
+// save lets the writer have the shard as it is, which is about to change.
 func (b *Broker) save(id cmq.ShardID, s *shard) {
-	n := b.snapshot
+	n := b.writer
 	if n == nil || s.saved == n.number {
 		return
 	}
@@ -75,7 +75,7 @@ func (s *shard) freeze() *shard {
 
 // Step goes on with the image: it writes shards until about limit bytes are written, and reports whether the image is
 // done.
-func (s *Snapshot) Step(limit int) (done bool) {
+func (s *ImageWriter) Step(limit int) (done bool) {
 	if s.done {
 		return true
 	}
@@ -88,14 +88,14 @@ func (s *Snapshot) Step(limit int) (done bool) {
 		limit -= s.take(id)
 		return true
 	})
-	if s.done = done; done && s.b.snapshot == s {
-		s.b.snapshot = nil
+	if s.done = done; done && s.b.writer == s {
+		s.b.writer = nil
 	}
 	return done
 }
 
 // take puts the next shard into the image and gives its cost in bytes.
-func (s *Snapshot) take(id cmq.ShardID) int {
+func (s *ImageWriter) take(id cmq.ShardID) int {
 	gap := uint64(id - s.last)
 	s.last = id
 	if p, ok := s.ahead[id]; ok {
@@ -121,13 +121,13 @@ func (s *Snapshot) take(id cmq.ShardID) int {
 }
 
 // freeze appends a shard that is to be written later.
-func (s *Snapshot) freeze(gap uint64, sh *shard) {
+func (s *ImageWriter) freeze(gap uint64, sh *shard) {
 	s.pieces = append(s.pieces, piece{data: binary.AppendUvarint(nil, gap), frozen: sh})
 	s.open = false
 }
 
 // small gives the piece to which the next shard can be appended, with the shard's id in it.
-func (s *Snapshot) small(gap uint64) *[]byte {
+func (s *ImageWriter) small(gap uint64) *[]byte {
 	if !s.open || len(s.pieces[len(s.pieces)-1].data) >= pieceSize {
 		s.pieces = append(s.pieces, piece{})
 		s.open = true
@@ -139,9 +139,9 @@ func (s *Snapshot) small(gap uint64) *[]byte {
 
 // Parts is the image, to be joined in this order, once Step has reported that it is done. It may be called
 // once, by any goroutine. No shard lies in two parts.
-func (s *Snapshot) Parts() [][]byte {
+func (s *ImageWriter) Parts() [][]byte {
 	if !s.done {
-		panic("BUG: parts of a snapshot that is not done")
+		panic("BUG: parts of a writer that is not done")
 	}
 	parts := [][]byte{s.head.append(nil)}
 	for i := range s.pieces {

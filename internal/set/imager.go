@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/store/checkpoint"
+	"github.com/opencmq/cmq/internal/store/imagefile"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
@@ -24,9 +24,9 @@ const (
 // errStop ends a background job that is in somebody's way.
 var errStop = errors.New("the background job was stopped")
 
-// checkpoints decides when the state is written out, which is what lets the log's beginning go. The state is encoded in
+// imager decides when the state is written out, which is what lets the log's beginning go. The state is encoded in
 // slices between turns of the loop; what needs the disk is one job in the background.
-type checkpoints struct {
+type imager struct {
 	bytes   int           // of log applied since the newest image
 	since   time.Duration // when the newest image was done
 	last    uint64        // its index
@@ -43,11 +43,11 @@ type checkpoints struct {
 }
 
 // want has n images made in any case. With two, everything before the newest can leave the log.
-func (c *checkpoints) want(n int) { c.wanted = max(c.wanted, n) }
+func (c *imager) want(n int) { c.wanted = max(c.wanted, n) }
 
 // due tells whether it is time for an image. When nothing happens for long there is one more of the same index: then both
 // images that are kept are the newest, and the log before can go.
-func (c *checkpoints) due(r *Replica, now Now) bool {
+func (c *imager) due(r *Replica, now Now) bool {
 	if r.download != nil && r.download.Done || r.repair != nil || r.failed != nil || r.applied == 0 {
 		return false
 	}
@@ -67,7 +67,7 @@ func (c *checkpoints) due(r *Replica, now Now) bool {
 }
 
 // step begins an image when it is due, and goes on with the one being encoded.
-func (c *checkpoints) step(r *Replica, now Now) {
+func (c *imager) step(r *Replica, now Now) {
 	switch {
 	case c.running:
 	case !c.started:
@@ -75,7 +75,7 @@ func (c *checkpoints) step(r *Replica, now Now) {
 	case c.coding:
 		c.encode(r, now)
 	case c.due(r, now):
-		c.image = store.Image{Image: checkpoint.Image{Index: r.applied, Term: r.appTerm, Time: r.machine.Time(), ConfState: mustMarshal(r.conf)}}
+		c.image = store.Image{Image: imagefile.Image{Index: r.applied, Term: r.appTerm, Time: r.machine.Time(), ConfState: mustMarshal(r.conf)}}
 		c.conf = r.conf
 		c.wanted, c.coding = max(c.wanted-1, 0), true
 		c.bytes = 0
@@ -85,7 +85,7 @@ func (c *checkpoints) step(r *Replica, now Now) {
 }
 
 // keepBallast makes room for a full disk before the first image does.
-func (c *checkpoints) keepBallast(r *Replica) {
+func (c *imager) keepBallast(r *Replica) {
 	c.started = true
 	keep := r.storage.store.KeepBallast
 	if r.disks.own != SpaceOK {
@@ -104,7 +104,7 @@ func (c *checkpoints) keepBallast(r *Replica) {
 	}})
 }
 
-func (c *checkpoints) encode(r *Replica, now Now) {
+func (c *imager) encode(r *Replica, now Now) {
 	if !r.machine.StepImage(sliceBytes) {
 		return
 	}
@@ -113,7 +113,7 @@ func (c *checkpoints) encode(r *Replica, now Now) {
 }
 
 // wake is when step has something to do though nothing arrives.
-func (c *checkpoints) wake(now Now) time.Duration {
+func (c *imager) wake(now Now) time.Duration {
 	if c.coding {
 		return now.Mono
 	}
@@ -122,7 +122,7 @@ func (c *checkpoints) wake(now Now) time.Duration {
 
 // halt ends the background job, because the files or the state are about to be replaced. It reports whether it is out of the way
 // already; if not, it soon is.
-func (c *checkpoints) halt() bool {
+func (c *imager) halt() bool {
 	if c.running {
 		c.stop.Store(true)
 	}
@@ -130,7 +130,7 @@ func (c *checkpoints) halt() bool {
 }
 
 // replaced notes that the state is another one now, of which there is an image.
-func (c *checkpoints) replaced(now Now, index uint64, size int) {
+func (c *imager) replaced(now Now, index uint64, size int) {
 	c.bytes, c.since, c.last, c.size, c.again, c.coding = 0, now.Mono, index, size, false, false
 }
 
@@ -143,7 +143,7 @@ type chores struct {
 	roomy    bool // the disk has room for the ballast
 }
 
-func (c *checkpoints) start(r *Replica, _ Now, job ImageJob) {
+func (c *imager) start(r *Replica, _ Now, job ImageJob) {
 	image, conf, st := c.image, c.conf, r.storage.store
 	c.stop = new(atomic.Bool)
 	throttle := r.throttle(r.cfg.MaintainRate, c.stop)
@@ -203,7 +203,7 @@ func sizeOf(parts [][]byte) (n int) {
 }
 
 // failed tells what became of a job. Lack of room passes; damage is found and healed by the scrubber.
-func (c *checkpoints) failed(r *Replica, err error) {
+func (c *imager) failed(r *Replica, err error) {
 	switch {
 	case err == nil:
 		c.noRoom = false

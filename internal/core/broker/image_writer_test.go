@@ -50,31 +50,31 @@ func churn(r *rig, rounds int64) {
 	r.one(r.b.Time(), command.Op{Shard: heavyShards[1], Call: &cmq.Clear{}})
 }
 
-func TestSnapshotIsWrittenBesideApply(t *testing.T) {
+func TestImageIsWrittenBesideApply(t *testing.T) {
 	r := busy(t)
 	for _, before := range []bool{false, true} { // Parts while shards change that were frozen in their turn, or before it
 		want := r.b.Encode()
-		s := r.b.Snapshot()
+		s := r.b.BeginImage()
 		if before {
 			churn(r, 3)
 		}
 		for steps := 0; !s.Step(1 << 10); steps++ {
 			if steps > 1000 {
-				t.Fatal("the snapshot is never done")
+				t.Fatal("the writer is never done")
 			}
 		}
 		parts := make(chan [][]byte)
 		go func() { parts <- s.Parts() }()
 		churn(r, 30)
 		if got := bytes.Join(<-parts, nil); !bytes.Equal(got, want) {
-			t.Fatal("the image is not that of the moment of the snapshot")
+			t.Fatal("the image is not that of the moment of the writer")
 		}
 	}
 }
 
 func TestWalkImageFindsDamage(t *testing.T) {
 	r := busy(t)
-	s := r.b.Snapshot()
+	s := r.b.BeginImage()
 	s.Step(1 << 30)
 	parts := s.Parts()
 	visit := func(cmq.ShardID, *queue.Shard) error { return nil }
