@@ -2,8 +2,10 @@ package console
 
 import (
 	"errors"
+	"maps"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -85,6 +87,9 @@ func (v *visit) value(name string) string { return tidy(v.r.FormValue(name)) }
 // tidy trims a text, and undoes the CR LF with which browsers end lines.
 func tidy(text string) string { return strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n")) }
 
+// viewParameters say what a page shows. Only they count in the address to which a form is sent: a link must not add to what was typed.
+var viewParameters = []string{"account", "policy", "rule", "first", "position", "view", "range", "sort", "page", "busy", "undecided"}
+
 // readForm reads the request, and reports false if it had to be refused. Uploads stay in memory: the body is bounded by the same number.
 func (v *visit) readForm() bool {
 	most := int64(v.config.Limits.RequestBytes)
@@ -93,6 +98,10 @@ func (v *visit) readForm() bool {
 		err = v.r.ParseMultipartForm(most)
 	}
 	if err == nil || errors.Is(err, http.ErrNotMultipart) {
+		if v.r.Method == http.MethodPost {
+			maps.DeleteFunc(v.r.Form, func(name string, _ []string) bool { return !slices.Contains(viewParameters, name) })
+			maps.Copy(v.r.Form, v.r.PostForm)
+		}
 		return true
 	}
 	v.fail(http.StatusBadRequest, "error.form", v.wrong("error.formLimit", err, size(most)))

@@ -54,7 +54,7 @@ func TestQueueFromItsMakingToItsEnd(t *testing.T) {
 	require.EqualValues(t, 2_000_000, is.MaxMsgHeapNum)
 	require.Nil(t, is.DeadLetter)
 
-	_, page = s.post("queue/orders/send", "body", "two\r\nlines", "delay", "", "header", "tenant: 42")
+	_, page = s.post("queue/orders/send?body=of+a+link&copies=2", "body", "two\r\nlines", "delay", "", "header", "tenant: 42")
 	id := regexp.MustCompile(`Message (\d+) is stored`).FindStringSubmatch(page)
 	require.NotNil(t, id, page)
 	page = s.page("queue/orders/message/" + id[1])
@@ -123,6 +123,8 @@ func TestDeadLettersGoBack(t *testing.T) {
 	require.Contains(t, s.accepted("queue/dead/jobs", "do", "delete", "search", "never"), "Messages that match: 20.")
 	require.Contains(t, s.refused("queue/dead/jobs", "do", "delete", "search", "never", "confirm", ""), "so nothing was done")
 	require.NotContains(t, s.page("jobs"), "queue/dead", "a dry run begins no job")
+	_, one := s.submit(s.page("queue/dead/message/"+m.ID), "queue/dead/jobs", "do", "delete")
+	require.Contains(t, one, "Messages that match: 1.", "the buttons of a message are about it alone")
 	page := s.confirm("", "queue/dead/jobs", "do", "redrive", "source", "orders")
 	require.Contains(t, page, "The job has begun.")
 	require.Eventually(t, func() bool { return messages(orders) == 1 }, patience, time.Millisecond)
@@ -178,11 +180,17 @@ func TestWithoutARight(t *testing.T) {
 	}
 	for path, fields := range map[string][]string{
 		"queue/orders/send": {"body", "x"}, "queue/orders/settings": {"visibilityTimeout", "1m"}, "queue/orders/delete": {"confirm", "orders"}, "new-queue": {"name", "mine"},
-		"queue/orders/jobs": {"do", "move", "target", "orders"}, "queue/orders/clear": {"confirm", "orders"}, "queue/orders/jobs?do=rewind": {"back", "1h"}, "queue/orders/receive": nil,
+		"queue/orders/jobs": {"do", "move", "target", "orders"}, "queue/orders/clear": {"confirm", "orders"}, "queue/orders/jobs?rewind": {"do", "rewind", "back", "1h"}, "queue/orders/receive": nil,
 	} {
 		status, page := s.post(path, append(fields, "confirm", "")...)
 		require.Equal(t, 409, status, path)
 		require.Contains(t, page, "has no right to", path)
+	}
+	for _, tab := range []string{"messages", "message/1", "consumers", "dead-letters", "transactions", "settings"} {
+		s.pageOf(403, "queue/secret/"+tab)
+	}
+	for _, tab := range []string{"send", "receive", "jobs", "permissions", "activity", "use", "delete"} {
+		require.NotContains(t, s.page("queue/secret/"+tab), `id="counts"`)
 	}
 	status, page := s.get("queue/secret")
 	require.Equal(t, 403, status)

@@ -49,6 +49,7 @@ func TestPagesForOperators(t *testing.T) {
 	s.browser = s.newBrowser()
 	s.signIn(s.newKey(`,"operator":true`))
 	require.Contains(t, s.pageOf(401, "queues"), "which has no rights over messages")
+	require.Contains(t, s.page("alarms"), "cmq alarm list")
 }
 
 // TestKeyForAColleague who may only send: the operator makes it, sees its secret once, and finds out what it may do.

@@ -1,4 +1,4 @@
-// Package browser uses the web console as people do: in a real browser, Chromium, against a cmq dev of its own. It has a module of its own, so that
+// Package browser uses the web console as people do: in a real browser, Chromium, against a cmq dev for each journey. It has a module of its own, so that
 // the server does not get what drives the browser. make browser installs Chromium for it.
 //
 // CMQ_BINARY names a cmq that is built already. With CMQ_SHOTS=DIRECTORY they leave pictures of the pages there: wide and as a phone shows them,
