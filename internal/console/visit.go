@@ -7,6 +7,7 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -222,6 +223,9 @@ func (v *visit) refuse(err error) {
 		v.config.Logger.Warn("a page of the console failed", "path", v.r.URL.Path, "request_id", v.request, "error", err)
 	default:
 		status = http.StatusConflict
+	}
+	if name := v.r.PathValue("name"); status == http.StatusNotFound && byAdmin == nil { // the text of the API would only repeat the title
+		err = errors.New(oneLine(path.Join(name, v.r.PathValue("subscription")), 130))
 	}
 	v.fail(status, key, err)
 }
