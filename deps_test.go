@@ -93,7 +93,7 @@ var mayImport = map[string][]string{
 
 	"internal/history":      {"internal/cmq", "internal/codec", "internal/vfs"},
 	"internal/alarm":        {"internal/cmq", "internal/history"},
-	"internal/alarm/notify": {"internal/cmq", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/web"},
+	"internal/alarm/notify": {"internal/cmq", "internal/dispatch/push", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/web"},
 	"internal/monitor":      {"internal/cmq", "internal/clock", "internal/codec", "internal/core/meta", "internal/history", "internal/alarm/..."},
 
 	"internal/doctor": {"internal/cmq", "internal/datadir", "internal/inspect", "internal/access/adminapi", "internal/store/segment", "internal/vfs"},

@@ -2,10 +2,12 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,7 +31,30 @@ func (o *operator) alarms(cmd *cobra.Command, limit int) (adminapi.Alarms, error
 }
 
 func (o *operator) changeAlarms(cmd *cobra.Command, c *adminapi.AlarmChange) (adminapi.Alarms, error) {
-	return post[adminapi.Alarms](o, cmd, adminapi.AlarmsPath, c)
+	after, err := post[adminapi.Alarms](o, cmd, adminapi.AlarmsPath, c)
+	for _, warning := range after.Warnings {
+		fmt.Fprintln(o.app.stderr, "cmq:", warning)
+	}
+	return after, err
+}
+
+// patterns is a flag of comma-separated patterns that adds up when it is repeated.
+type patterns string
+
+func (p *patterns) String() string { return string(*p) }
+func (p *patterns) Type() string   { return "string" }
+
+func (p *patterns) Set(text string) error {
+	*p = patterns(strings.Trim(string(*p)+","+text, ","))
+	return nil
+}
+
+func parseListedID(text string) (uint64, error) {
+	id, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		return 0, usagef("%q is no ID; take the number in the first column of the list", text)
+	}
+	return id, nil
 }
 
 // alarmAction is a command that applies a change to the thing that its one argument, NAME or ID, stands for.
@@ -39,8 +64,8 @@ func (a *app) alarmAction(verb, arg, short, done string, c *adminapi.AlarmChange
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if arg == "NAME" {
 			c.Name = args[0]
-		} else if c.ID, err = strconv.ParseUint(args[0], 10, 64); err != nil {
-			return usagef("%q is no ID; take the number in the first column of the list", args[0])
+		} else if c.ID, err = parseListedID(args[0]); err != nil {
+			return err
 		}
 		after, err := o.changeAlarms(cmd, c)
 		if err != nil {
@@ -57,14 +82,23 @@ func (a *app) alarmAction(verb, arg, short, done string, c *adminapi.AlarmChange
 func (a *app) alarmList() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the active alarms, critical ones first", Args: exactly()}
 	o := a.operatorFlags(cmd)
-	limit := cmd.Flags().Int("limit", 100, "list at most this many")
+	f := cmd.Flags()
+	f.Int("limit", 100, "list at most this many")
+	f.String("rule", "", "only those of the rule with this `NAME`")
+	f.String("severity", "", "only those of this `SEVERITY`: warning or critical")
+	f.String("account", "", "only those of this `ACCOUNT`, by name or number")
+	f.Var(new(patterns), "match", "only subjects whose name fits one of these `PATTERNS`, such as orders-*,billing")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		all, err := o.alarms(cmd, *limit)
+		query := url.Values{}
+		for _, name := range []string{"limit", "rule", "severity", "account", "match"} {
+			query.Set(name, f.Lookup(name).Value.String())
+		}
+		all, err := get[adminapi.Alarms](o, cmd, adminapi.AlarmsPath+"?"+query.Encode(), "")
 		if err != nil {
 			return err
 		}
 		defer a.alarmNotes(&all)
-		return a.show(all.Active, []string{"ID", "SEVERITY", "RULE", "SUBJECT", "VALUE", "SINCE", "NOTE"}, each(all.Active, func(one cmq.Alarm) []string {
+		return a.show(all.Active, []string{"ID", "SEVERITY", "RULE", "SUBJECT", "VALUE WHEN FIRED", "SINCE", "NOTE"}, each(all.Active, func(one cmq.Alarm) []string {
 			return []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, one.Subject.String(), one.Metric.Info().Unit.Format(one.Value), moment(one.Since), alarmNote(&one)}
 		}))
 	}
@@ -110,20 +144,41 @@ func (a *app) alarmHistory() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if *rule != "" && len(page.Events) == 0 && !page.More { // a deleted rule may still have events
+			if all, err := o.alarms(cmd, 0); err == nil && len(rulesNamed(&all, *rule)) == 0 {
+				return fmt.Errorf("there is no rule %q; see: cmq alarm rule list", *rule)
+			}
+		}
 		if page.More {
 			defer fmt.Fprintln(a.stderr, "cmq: there are older ones; --limit shows more")
 		}
 		return a.show(page.Events, []string{"TIME", "EVENT", "ID", "RULE", "SUBJECT", "NOTE"}, each(page.Events, func(e cmq.AlarmEvent) []string {
-			return []string{moment(e.Time), string(e.Change), fmt.Sprint(e.Alarm.ID), e.Alarm.Rule, e.Alarm.Subject.String(), alarmNote(&e.Alarm)}
+			return []string{moment(e.Time), string(e.Change), fmt.Sprint(e.Alarm.ID), e.Alarm.Rule, e.Alarm.Subject.String(), cmp.Or(string(e.Reason), alarmNote(&e.Alarm))}
 		}))
 	}
 	return cmd
 }
 
 func (a *app) alarmAck() *cobra.Command {
-	c := &adminapi.AlarmChange{Do: adminapi.Acknowledge}
-	cmd := a.alarmAction("ack", "ID", "acknowledge an alarm, so that others see it is being handled", "acknowledged", c)
-	cmd.Flags().StringVar(&c.Comment, "comment", "", "`TEXT` for the other operators")
+	cmd := &cobra.Command{Use: "ack ID...", Short: "acknowledge alarms, so that others see they are being handled", Args: atLeast("ID")}
+	o, comment := a.operatorFlags(cmd), cmd.Flags().String("comment", "", "`TEXT` for the other operators (default: the alarm keeps its comment)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		ids := make([]uint64, len(args))
+		for i := range args {
+			if ids[i], err = parseListedID(args[i]); err != nil {
+				return err
+			}
+		}
+		done := []uint64{}
+		for _, id := range ids {
+			if _, err = o.changeAlarms(cmd, &adminapi.AlarmChange{Do: adminapi.Acknowledge, ID: id, Comment: *comment}); err != nil {
+				break
+			}
+			done = append(done, id)
+		}
+		rows := each(done, func(id uint64) []string { return []string{"acknowledged", fmt.Sprint(id)} })
+		return errors.Join(err, a.show(map[string][]uint64{"acknowledged": done}, nil, rows))
+	}
 	return cmd
 }
 
@@ -138,9 +193,14 @@ func (a *app) alarmSilence() *cobra.Command {
 	durationVar(f, &lasts, "for", time.Hour, "how long it lasts, at most 90d")
 	f.StringVar(&c.Silence.Rule, "rule", "", "only alarms of the rule with this `NAME`")
 	f.StringVar(&c.Silence.Account, "account", "", "only alarms of this `ACCOUNT`, by name or number")
-	f.StringVar(&c.Silence.Match, "match", "", "only queues, subscriptions or nodes whose name fits one of these `PATTERNS`, such as orders-*,billing")
+	f.Var((*patterns)(&c.Silence.Match), "match", "only queues, subscriptions or nodes whose name fits one of these `PATTERNS`, such as orders-*,billing")
 	f.StringVar(&c.Silence.Comment, "comment", "", "`TEXT` that says why")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		for _, name := range []string{"rule", "account", "match"} {
+			if f.Changed(name) && f.Lookup(name).Value.String() == "" {
+				return usagef("--%s is empty; to silence alarms regardless of it, leave the flag out", name)
+			}
+		}
 		c.Silence.Until = time.Now().Add(lasts)
 		after, err := o.changeAlarms(cmd, c)
 		if err != nil {

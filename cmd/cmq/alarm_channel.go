@@ -35,23 +35,25 @@ func (a *app) showChannels(list []cmq.AlarmChannel) error {
 
 func (a *app) alarmChannelSet() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set NAME KIND ADDRESS", Short: "add a channel, or replace one", Args: exactly("NAME", "KIND", "ADDRESS"),
-		Long: "Adds a channel, or replaces the one of that name. KIND is webhook, slack, wecom, dingtalk or lark with a URL, or mail with a mail\n" +
+		Use: "set NAME KIND ADDRESS", Short: "add a channel, or change one", Args: exactly("NAME", "KIND", "ADDRESS"),
+		Long: "Adds a channel, or changes the one of that name. KIND is webhook, slack, wecom, dingtalk or lark with a URL, or mail with a mail\n" +
 			"address. The kind heartbeat gets no alarms: its URL is called every minute, so that a service outside notices a dead cluster.\n\n" +
-			"A URL often holds a token, so only its host is ever shown. Write @FILE to read the address or the secret from a file.",
+			"A URL often holds a token, so only its host is ever shown. Write @FILE to read the address or the secret from a file.\n" +
+			"A channel keeps --critical-only, and its secret while its kind stays; --critical-only=false and --signing-secret '' remove them.",
 	}
 	o, c := a.operatorFlags(cmd), &adminapi.AlarmChange{Do: adminapi.PutChannel}
 	cmd.Flags().StringVar(&c.Channel.Secret, "signing-secret", "", "`SECRET` that signs requests of the kinds webhook, dingtalk and lark")
 	cmd.Flags().BoolVar(&c.Channel.CriticalOnly, "critical-only", false, "send no warnings there")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c.Channel.Name, c.Channel.Kind, c.Channel.Address = args[0], cmq.ChannelKind(args[1]), args[2]
+		c.Channel.KeepSecret, c.Channel.KeepCriticalOnly = !cmd.Flags().Changed("signing-secret"), !cmd.Flags().Changed("critical-only")
 		for _, text := range []*string{&c.Channel.Address, &c.Channel.Secret} {
 			if file, ok := strings.CutPrefix(*text, "@"); ok {
 				data, err := readSmall(file)
 				if err != nil {
 					return usageError{err.Error()}
 				}
-				if *text = strings.TrimSpace(string(data)); *text == "" {
+				if *text = strings.TrimSpace(strings.TrimPrefix(string(data), "\ufeff")); *text == "" {
 					return usagef("%s is empty", file)
 				}
 			}

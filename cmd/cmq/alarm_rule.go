@@ -59,8 +59,10 @@ func (a *app) alarmRuleSet() *cobra.Command {
 			"    cmq alarm rule set backlog --match 'orders-*' --metric active --above 10000 --for 5m --clear 1000",
 	}
 	o, flags := a.operatorFlags(cmd), newRuleFlags(cmd.Flags())
-	cmd.MarkFlagsMutuallyExclusive("above", "below")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if flags.Changed("above") && flags.Changed("below") {
+			return usagef("give --above or --below, not both; to watch both sides, make two rules")
+		}
 		all, err := o.alarms(cmd, 0)
 		if err != nil {
 			return err
@@ -92,8 +94,8 @@ func newRuleFlags(set *pflag.FlagSet) *ruleFlags {
 	f := &ruleFlags{FlagSet: set}
 	f.StringSliceVar(&f.scopes, "scope", nil, "`SCOPES` to watch: queue, subscription, account, node or cluster (default: the first that has the metric)")
 	f.String("account", "", "watch only this `ACCOUNT`, by name or number")
-	f.String("match", "", "watch only names that fit one of these `PATTERNS`, such as orders-*,billing")
-	f.String("except", "", "leave out names that fit one of these `PATTERNS`")
+	f.Var(new(patterns), "match", "watch only names that fit one of these `PATTERNS`, such as orders-*,billing")
+	f.Var(new(patterns), "except", "leave out names that fit one of these `PATTERNS`")
 	f.String("metric", "", "`NAME` of the metric")
 	f.String("above", "", "fire when the metric is above this `VALUE`")
 	f.String("below", "", "fire when the metric is below this `VALUE`")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"io"
 	"io/fs"
 	"math"
 	"net/http"
@@ -15,12 +16,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
 func TestAlarmAndHistoryCommands(t *testing.T) {
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/t0ken" {
+		body, _ := io.ReadAll(r.Body)
+		signed := client.VerifyPush(r.Header, body, time.Hour, "t0ken") == nil
+		if r.URL.Path != "/t0ken" || !signed {
 			w.WriteHeader(http.StatusForbidden)
 		}
 	}))
@@ -36,6 +40,8 @@ func TestAlarmAndHistoryCommands(t *testing.T) {
 			{"alarm channel set ops webhook URL/wrong", exitOK, "ops webhook 127.0.0.1"},
 			{"alarm channel test ops", exitFailure, "did not arrive"},
 			{"alarm channel set ops webhook URL/t0ken --signing-secret t0ken -o json", exitOK, `"kind": "webhook"`},
+			{"alarm channel set ops webhook URL/other --critical-only", exitOK, "critical"},
+			{"alarm channel set ops webhook URL/t0ken", exitOK, "critical"},
 			{"alarm channel test ops", exitOK, "accepted ops"},
 			{"alarm channel test opz", exitFailure, `no channel "opz"`},
 			{"alarm channel set x pager URL", exitFailure, "no kind of channel"},
@@ -48,6 +54,9 @@ func TestAlarmAndHistoryCommands(t *testing.T) {
 			{"alarm rule set deep --metric active --above 10 --channel x", exitFailure, `no channel "x"`},
 			{"alarm rule set deep --metric active --above 10 --clear 2 --channel ops --account first", exitOK, "deep queue of account 1 active > 10 at 2 warning ops ok"},
 			{"alarm rule set deep --for 5m", exitOK, "active > 10 for 5m at 2 warning ops"},
+			{"alarm rule set deep --match a --match b --except c --except d", exitOK, "queue a,b except c,d"},
+			{"alarm rule set deep", exitOK, "matches nothing that exists now cmq: no channel gets the rule's warning alarms"},
+			{"alarm rule set deep --above 5 --below 9", exitUsage, "not both"},
 			{"alarm rule set room --metric disk-free --below 1M --disabled", exitOK, "room node disk-free < 1MiB at 1MiB warning all disabled"},
 			{"alarm channel delete ops", exitFailure, "rule deep sends to channel ops"},
 			{"alarm rule delete deep", exitOK, "deleted deep"},
@@ -64,6 +73,12 @@ func TestAlarmAndHistoryCommands(t *testing.T) {
 			{"alarm ack dead-letters", exitUsage, "is no ID"},
 			{"alarm history --limit -1", exitFailure, "0 or more"},
 			{"audit list", exitOK, "PutAlarmChannel channel ops to 127.0.0.1"},
+			{"audit list", exitOK, "rule room (disabled): disk-free < 1048576 for 0s"},
+			{"alarm silence --match=", exitUsage, "--match is empty"},
+			{"alarm silence --match typo", exitOK, "matches nothing"},
+			{"alarm history --rule typo", exitFailure, "no rule"},
+			{"alarm list --severity high", exitFailure, "warning or critical"},
+			{"history queue q --account 1 --secret-id x", exitUsage, "only its own account"},
 			{"history cluster --metric in,down -o csv", exitOK, "TIME,IN,DOWN"},
 			{"history node 9", exitFailure, "there is no node 9"},
 			{"history queue q --account first", exitFailure, "there is no queue q"},

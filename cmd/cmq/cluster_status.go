@@ -24,6 +24,8 @@ type clusterView struct {
 	Planned  []adminapi.Move   `json:"planned"`  // and those that follow
 	Findings []doctor.Finding  `json:"findings"` // what is wrong, and what to do
 	Alarms   []adminapi.Firing `json:"alarms,omitempty"`
+
+	FailingChannels []string `json:"failingChannels,omitempty"` // of alarms
 }
 
 // nodeStatus is a node of the cluster.
@@ -113,7 +115,7 @@ func overview(l *doctor.Look) *clusterView {
 			continue
 		}
 		if n.State.Metadata.Version > newest {
-			v.Alarms, newest = n.State.Firing, n.State.Metadata.Version
+			v.Alarms, v.FailingChannels, newest = n.State.Firing, n.State.FailingChannels, n.State.Metadata.Version
 		}
 		for j := range n.State.Sets {
 			t := &n.State.Sets[j]
@@ -234,6 +236,9 @@ func (v *clusterView) print(a *app, sets bool) error {
 	}
 	for _, f := range v.Alarms {
 		fmt.Fprintf(&b, "\nalarm %s (%s): %d firing; see: cmq alarm list\n", f.Rule, f.Severity, f.Alarms)
+	}
+	for _, name := range v.FailingChannels {
+		fmt.Fprintf(&b, "\nalarm channel %s fails; see: cmq alarm channel list\n", name)
 	}
 	for _, f := range v.Findings {
 		fmt.Fprintf(&b, "\n%s: %s\n  %s\n  means:  %s\n  do:     %s\n", f.Level, f.Subject, f.What, f.Means, f.Do)

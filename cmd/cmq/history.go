@@ -67,6 +67,8 @@ func (a *app) historyOf(scope cmq.Scope, what string, columns []cmq.Metric, name
 		var h cmq.History
 		if subject.Name = strings.Join(args, "/"); ofAccount && !slices.ContainsFunc([]string{"account", "admin", "operator-id", "secret-file"}, cmd.Flags().Changed) {
 			h, err = a.ownHistory(cmd, subject, q)
+		} else if slices.ContainsFunc([]string{"secret-id", "secret-key"}, cmd.Flags().Changed) {
+			return usagef("an access key reads only its own account; leave out either --secret-id and --secret-key, or --account and the operator's flags")
 		} else {
 			h, err = post[cmq.History](o, cmd, adminapi.HistoryPath, adminapi.HistoryQuery{Subjects: []cmq.Subject{subject}, HistoryQuery: q})
 		}
@@ -162,6 +164,8 @@ func (a *app) showHistory(h *cmq.History) error {
 	}
 	if first > len(rows) && a.output != "json" {
 		fmt.Fprintln(a.stderr, "cmq: there are no values in this period; a sample is recorded every 10 seconds")
+	} else if a.output != "json" {
+		defer fmt.Fprintf(a.stderr, "cmq: each row covers %s\n", cmq.UnitSeconds.Format(float64(h.StepSeconds)))
 	}
 	return a.show(h, head, rows[min(first, len(rows)):])
 }

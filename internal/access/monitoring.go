@@ -61,11 +61,12 @@ func (b *Backend) QueueHistories(ctx context.Context, t Target, names []string, 
 }
 
 // Alarms lists the account's active alarms. A user sees those of the queues that ListAlarm allows, and of the subscriptions whose history
-// they may read. Which operator acknowledged an alarm, and with what words, stays among operators.
+// they may read. Which operator acknowledged an alarm, and with what words, stays among operators. So do the channels, and
+// the id, which counts the alarms of all accounts.
 func (b *Backend) Alarms(ctx context.Context, t Target) ([]cmq.Alarm, error) {
 	list, err := b.at(&t).Alarms(ctx, t.owner)
 	for i := range list {
-		list[i].AcknowledgedBy, list[i].Comment = "", ""
+		list[i].ID, list[i].Channels, list[i].AcknowledgedBy, list[i].Comment = 0, nil, "", ""
 	}
 	return slices.DeleteFunc(list, func(a cmq.Alarm) bool {
 		switch topic, name, _ := strings.Cut(a.Name, "/"); a.Scope {

@@ -33,10 +33,16 @@ func CheckRule(r *cmq.AlarmRule) error {
 		return fmt.Errorf("the alarm would clear at %s, where it still fires (%s); move the clear value to the other side of the threshold", unit.Format(clearAt), r.Condition())
 	case min(r.ForSeconds, r.ClearForSeconds) < 0 || max(r.ForSeconds, r.ClearForSeconds) > day:
 		return errors.New("the durations of a rule are between 0 and 24 hours")
-	case r.Severity != cmq.Warning && r.Severity != cmq.Critical:
-		return fmt.Errorf("the severity is warning or critical, not %.64q", r.Severity)
 	case len(r.Channels) > cmq.MaxAlarmChannels:
 		return fmt.Errorf("a rule names at most %d channels", cmq.MaxAlarmChannels)
+	}
+	return CheckSeverity(r.Severity)
+}
+
+// CheckSeverity says what is wrong with a severity.
+func CheckSeverity(s cmq.Severity) error {
+	if s != cmq.Warning && s != cmq.Critical {
+		return fmt.Errorf("the severity is warning or critical, not %.64q", s)
 	}
 	return nil
 }
@@ -78,8 +84,13 @@ func CheckName(of, name string) error {
 
 // CheckText says what is wrong with an operator's own words.
 func CheckText(what, text string) error {
-	if len(text) > maxText || strings.ContainsFunc(text, unicode.IsControl) {
-		return fmt.Errorf("the %s must be one line of at most %d bytes", what, maxText)
+	for _, r := range text {
+		if unicode.IsControl(r) {
+			return fmt.Errorf("the %s has the control character %q; write one line of plain text", what, r)
+		}
+	}
+	if len(text) > maxText {
+		return fmt.Errorf("the %s has %d bytes; shorten it to %d", what, len(text), maxText)
 	}
 	return nil
 }

@@ -23,18 +23,28 @@ type Input struct {
 	Silences []*cmq.Silence // in force
 	Active   []*cmq.Alarm
 	Sample   []Measurement // of every subject that exists
+	Interval time.Duration // between samples
+
+	// Standby asks only for changes that have waited out a duration and are an interval overdue: a leader that has restarted misses those.
+	Standby bool
+	// Partial says that some node was not heard. The leader may hear it, so a standby leaves nodes and the cluster alone.
+	Partial bool
 }
 
 // Changes is what has to happen to the active alarms.
 type Changes struct {
-	Fire             []cmq.Alarm
-	Clear, Unsilence []uint64
-	LeftOut          int // would fire too, but for cmq.MaxAlarms
+	Fire      []cmq.Alarm
+	Clear     []cmq.Clearing // to be applied before Fire
+	Unsilence []uint64
+	LeftOut   int // would fire too, but for cmq.MaxAlarms
 }
 
 // Evaluator remembers since when each alarm has been due to fire or clear. It asks for a change again and again until Input.Active shows
-// it, so every node can evaluate while only the leader acts, and a new leader knows how long each condition has held.
-type Evaluator struct{ since map[pending]time.Duration }
+// it, so every node can evaluate, and a new leader knows how long each condition has held.
+type Evaluator struct {
+	since  map[pending]time.Duration
+	ranOut map[uint64]bool // active alarms whose countdown has reached its last interval
+}
 
 // instance is a rule applied to one subject.
 type instance struct {
@@ -52,21 +62,27 @@ type pending struct {
 // Evaluate applies the rules to a sample. An unknown value neither fires nor clears, and does not interrupt a duration.
 func (e *Evaluator) Evaluate(in *Input) Changes {
 	v := evaluation{Input: in, before: e.since, since: map[pending]time.Duration{}, unseen: make(map[instance]*cmq.Alarm, len(in.Active))}
+	v.ranOut = map[uint64]bool{}
 	for _, a := range in.Active {
+		if e.ranOut[a.ID] {
+			v.ranOut[a.ID] = true
+		}
 		v.unseen[instance{a.Rule, a.Metric, a.Subject}] = a
 	}
 	for _, r := range in.Rules {
 		for i := range in.Sample {
-			if m := &in.Sample[i]; covers(r, &m.Subject) {
+			if m := &in.Sample[i]; Covers(r, &m.Subject) {
 				v.judge(r, m)
 			}
 		}
 	}
-	for _, a := range v.unseen { // its subject is gone, or its rule no longer covers it
-		v.Clear = append(v.Clear, a.ID)
+	if !in.Standby {
+		for _, a := range v.unseen {
+			v.clear(a, whyUnseen(Find(in.Rules, a.Rule), a))
+		}
 	}
-	slices.Sort(v.Clear)
-	e.since = v.since
+	slices.SortFunc(v.Clear, func(a, b cmq.Clearing) int { return cmp.Compare(a.ID, b.ID) })
+	e.since, e.ranOut = v.since, v.ranOut
 	return v.Changes
 }
 
@@ -75,6 +91,7 @@ type evaluation struct {
 	Changes
 	before, since map[pending]time.Duration
 	unseen        map[instance]*cmq.Alarm
+	ranOut        map[uint64]bool
 }
 
 func (v *evaluation) judge(r *cmq.AlarmRule, m *Measurement) {
@@ -92,33 +109,78 @@ func (v *evaluation) judge(r *cmq.AlarmRule, m *Measurement) {
 		return
 	}
 	value := m.Values[r.Metric]
-	bad := beyond(r, value, p.limit) && (value > 0 || r.Metric.Info().Rollup != cmq.RollupSoonest)
-	switch {
-	case bad && p.firing && active.Silenced && !v.silenced(&id):
-		v.Unsilence = append(v.Unsilence, active.ID)
-	case bad == p.firing || !v.held(p, wait):
-	case p.firing:
-		v.Clear = append(v.Clear, active.ID)
-	case len(v.Active)+len(v.Fire) >= cmq.MaxAlarms && (m.Scope == cmq.ScopeQueue || m.Scope == cmq.ScopeSubscription):
+	if p.firing && value > 0 && value <= v.Interval.Seconds() && (r.Metric == cmq.MetricExpiresIn || r.Metric == cmq.MetricKeyExpiresIn) {
+		v.ranOut[active.ID] = true
+	}
+	if bad := violates(r, value, p.limit); bad == p.firing {
+		if bad && !v.Standby {
+			v.revise(r, active, &id, value)
+		}
+		return
+	}
+	switch overdue := v.held(p) - time.Duration(wait)*time.Second; {
+	case overdue < 0:
+	case !p.firing && len(v.Active)+len(v.Fire) >= cmq.MaxAlarms && (m.Scope == cmq.ScopeQueue || m.Scope == cmq.ScopeSubscription):
 		v.LeftOut++
+	case v.Standby && (wait == 0 || overdue < v.Interval || v.Partial && m.Account == ""):
+	case !p.firing:
+		v.fire(r, &id, value)
+	case v.ranOut[active.ID]:
+		v.clear(active, cmq.ClearExpired)
+	case r.Below != active.Below || violates(r, value, active.Threshold):
+		v.clear(active, cmq.ClearRuleChanged)
 	default:
-		v.Fire = append(v.Fire, cmq.Alarm{Rule: r.Name, Subject: m.Subject, Severity: r.Severity, Metric: r.Metric, Value: value, Silenced: v.silenced(&id)})
+		v.clear(active, cmq.ClearRecovered)
 	}
 }
 
-// held notes that a change is due, and reports whether it has been for so many seconds.
-func (v *evaluation) held(p pending, seconds int64) bool {
+// revise brings an alarm that goes on firing in line with its rule and the silences.
+func (v *evaluation) revise(r *cmq.AlarmRule, a *cmq.Alarm, id *instance, value float64) {
+	switch {
+	case a.Severity != r.Severity: // other channels may get it now, and receivers tell alerts apart by their labels
+		v.clear(a, cmq.ClearRuleChanged)
+		v.fire(r, id, value)
+	case a.Silenced && !v.silenced(id):
+		v.Unsilence = append(v.Unsilence, a.ID)
+	}
+}
+
+func (v *evaluation) fire(r *cmq.AlarmRule, id *instance, value float64) {
+	v.Fire = append(v.Fire, cmq.Alarm{
+		Rule: r.Name, Subject: id.subject, Severity: r.Severity, Metric: r.Metric, Value: value, Threshold: r.Threshold, Below: r.Below, Silenced: v.silenced(id),
+	})
+}
+
+func (v *evaluation) clear(a *cmq.Alarm, why cmq.ClearReason) {
+	v.Clear = append(v.Clear, cmq.Clearing{ID: a.ID, Reason: why})
+}
+
+// whyUnseen says why an alarm's rule was not applied to its subject.
+func whyUnseen(r *cmq.AlarmRule, a *cmq.Alarm) cmq.ClearReason {
+	switch {
+	case r == nil:
+		return cmq.ClearRuleDeleted
+	case r.Disabled:
+		return cmq.ClearRuleDisabled
+	case r.Metric != a.Metric || !Covers(r, &a.Subject):
+		return cmq.ClearRuleChanged
+	}
+	return cmq.ClearSubjectDeleted
+}
+
+// held notes that the condition for a change holds, and returns for how long it has.
+func (v *evaluation) held(p pending) time.Duration {
 	since, waits := v.before[p]
 	if !waits {
 		since = v.Now
 	}
 	v.since[p] = since
-	return (v.Now - since).Round(time.Second) >= time.Duration(seconds)*time.Second // or jitter would cost a whole interval
+	return (v.Now - since).Round(time.Second) // or jitter would cost a whole interval
 }
 
 func (v *evaluation) silenced(id *instance) bool {
 	return slices.ContainsFunc(v.Silences, func(s *cmq.Silence) bool {
-		return (s.Rule == "" || s.Rule == id.rule) && selects(s.Account, s.Match, &id.subject)
+		return (s.Rule == "" || s.Rule == id.rule) && Selects(s.Account, s.Match, &id.subject)
 	})
 }
 
@@ -126,11 +188,18 @@ func beyond(r *cmq.AlarmRule, value, limit float64) bool {
 	return r.Below && value < limit || !r.Below && value > limit
 }
 
-func covers(r *cmq.AlarmRule, s *cmq.Subject) bool {
-	return !r.Disabled && slices.Contains(r.Scopes, s.Scope) && selects(r.Account, r.Match, s) && (r.Except == "" || !matches(r.Except, s.Name))
+// violates is like beyond, but ignores a countdown that does not run.
+func violates(r *cmq.AlarmRule, value, limit float64) bool {
+	return beyond(r, value, limit) && (value > 0 || r.Metric.Info().Rollup != cmq.RollupSoonest)
 }
 
-func selects(account, patterns string, s *cmq.Subject) bool {
+// Covers reports whether a rule watches the subject.
+func Covers(r *cmq.AlarmRule, s *cmq.Subject) bool {
+	return !r.Disabled && slices.Contains(r.Scopes, s.Scope) && Selects(r.Account, r.Match, s) && (r.Except == "" || !matches(r.Except, s.Name))
+}
+
+// Selects reports whether the subject is of the account and fits one of the patterns. Either may be empty.
+func Selects(account, patterns string, s *cmq.Subject) bool {
 	return (account == "" || account == s.Account) && (patterns == "" || matches(patterns, s.Name))
 }
 

@@ -115,3 +115,32 @@ func TestBadRules(t *testing.T) {
 		require.ErrorContains(t, CheckRule(&r), want)
 	}
 }
+
+func TestClearingSaysWhy(t *testing.T) {
+	value := func(in *Input, v float64) { in.Sample[0].Values[cmq.MetricExpiresIn] = v }
+	for i, c := range []struct {
+		left   float64
+		change func(*Input)
+		want   cmq.ClearReason
+		fires  int
+	}{
+		{50, func(in *Input) { value(in, 0) }, cmq.ClearRecovered, 0},
+		{5, func(in *Input) { value(in, 0) }, cmq.ClearExpired, 0},
+		{50, func(in *Input) { in.Sample = nil }, cmq.ClearSubjectDeleted, 0},
+		{50, func(in *Input) { in.Rules = nil }, cmq.ClearRuleDeleted, 0},
+		{50, func(in *Input) { in.Rules[0].Disabled = true }, cmq.ClearRuleDisabled, 0},
+		{50, func(in *Input) { in.Rules[0].Except = "q" }, cmq.ClearRuleChanged, 0},
+		{50, func(in *Input) { in.Rules[0].Threshold = 20 }, cmq.ClearRuleChanged, 0},
+		{50, func(in *Input) { in.Rules[0].Severity, in.Rules[0].ForSeconds = cmq.Critical, 60 }, cmq.ClearRuleChanged, 1},
+	} {
+		r, e := backlogRule(), Evaluator{}
+		r.Metric, r.Below, r.Threshold = cmq.MetricExpiresIn, true, 100
+		in := &Input{Interval: history.Step, Rules: []*cmq.AlarmRule{&r}, Sample: []Measurement{measured(cmq.ScopeQueue, "q", r.Metric, c.left)}}
+		in.Active = []*cmq.Alarm{&e.Evaluate(in).Fire[0]}
+		require.Zero(t, e.Evaluate(in), i)
+		c.change(in)
+		got := e.Evaluate(in)
+		require.Equal(t, []cmq.Clearing{{Reason: c.want}}, got.Clear, i)
+		require.Len(t, got.Fire, c.fires, i)
+	}
+}

@@ -2,6 +2,7 @@ package cmq
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -60,13 +61,18 @@ func (r *AlarmRule) Condition() string {
 
 // Alarm is a rule that fires for one subject.
 type Alarm struct {
-	ID   uint64 `json:"id"` // the number of the event that raised it
+	ID   uint64 `json:"id"` // the number of the event that raised it; accounts get 0
 	Rule string `json:"rule"`
 	Subject
 	Severity Severity  `json:"severity"`
 	Metric   Metric    `json:"metric"`
 	Value    float64   `json:"value"` // when it fired
 	Since    time.Time `json:"since"`
+	// Of its rule, when it fired.
+	Threshold float64 `json:"threshold"`
+	Below     bool    `json:"below,omitempty"`
+	// Channels are those that its rule named when it was sent, so that the same ones learn of its end. None: all.
+	Channels []string `json:"channels,omitempty"`
 	// Silenced says that it fired during a silence, so no channel has been told. They are told if it outlasts the silence.
 	Silenced bool `json:"silenced,omitempty"`
 
@@ -77,8 +83,11 @@ type Alarm struct {
 
 // Summary says in one line what is wrong.
 func (a *Alarm) Summary() string {
-	info := a.Metric.Info()
-	return fmt.Sprintf("%s: %s: %s", a.Subject, info.Help, info.Unit.Format(a.Value))
+	info, side := a.Metric.Info(), "above"
+	if a.Below {
+		side = "below"
+	}
+	return fmt.Sprintf("%s: %s: %s, %s %s", a.Subject, info.Help, info.Unit.Format(a.Value), side, info.Unit.Format(a.Threshold))
 }
 
 // AlarmChange is what happens to an alarm.
@@ -92,11 +101,31 @@ const (
 	AlarmCleared      AlarmChange = "cleared"
 )
 
+// ClearReason is why an alarm has cleared.
+type ClearReason string
+
+// The reasons.
+const (
+	ClearRecovered      ClearReason = "recovered"
+	ClearExpired        ClearReason = "time ran out" // messages or a key have expired, unless they were removed after the last sample
+	ClearSubjectDeleted ClearReason = "subject deleted"
+	ClearRuleDeleted    ClearReason = "rule deleted"
+	ClearRuleDisabled   ClearReason = "rule disabled"
+	ClearRuleChanged    ClearReason = "rule changed"
+)
+
+// Clearing ends an alarm.
+type Clearing struct {
+	ID     uint64
+	Reason ClearReason
+}
+
 // AlarmEvent is an entry in the history of alarms.
 type AlarmEvent struct {
 	Number uint64      `json:"number"` // counts from 1
 	Time   time.Time   `json:"time"`
 	Change AlarmChange `json:"change"`
+	Reason ClearReason `json:"reason,omitempty"`
 	Alarm  Alarm       `json:"alarm"` // after the change
 }
 
@@ -134,10 +163,16 @@ type AlarmChannel struct {
 	Kind         ChannelKind `json:"kind"`
 	Target       string      `json:"target"` // the mail address, or the URL's host: the rest of a URL is often a token
 	CriticalOnly bool        `json:"criticalOnly,omitempty"`
-	LastSent     time.Time   `json:"lastSent,omitzero"` // not kept for heartbeats
+	LastSent     time.Time   `json:"lastSent,omitzero"`
 	Failure      string      `json:"failure,omitempty"` // why it cannot be reached; empty: the last try succeeded
 
 	Secret string `json:"-"` // the address, a newline and the signing secret; may be sealed
 	// Events up to Sent are done with. Those after it up to Claimed are the notification that is being sent.
 	Sent, Claimed uint64 `json:"-"`
+	Missed        uint64 `json:"-"` // events that it refused; its next notification counts them
+}
+
+// Gets reports whether the channel is sent alarms of this severity from a rule that names these channels.
+func (ch *AlarmChannel) Gets(severity Severity, named []string) bool {
+	return ch.Kind != ChannelHeartbeat && (!ch.CriticalOnly || severity == Critical) && (len(named) == 0 || slices.Contains(named, ch.Name))
 }

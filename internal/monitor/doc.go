@@ -2,12 +2,12 @@
 //
 //	each node: Meter ──Report──► every node: sample ─┬─► history.Store, on its own disk
 //	                                                 └─► alarm.Evaluator
-//	                                                        │ only the leader of set 0
+//	                                                        │ the leader of set 0; others if it is late
 //	                                                        ▼
 //	                                         set 0: alarms and events ──► claim, send, settle ──► channels
 //
 // A node measures only the sets that it leads, once per interval however many nodes there are, and reports only queues that are not idle.
-// Nothing enters a raft log unless an alarm changes.
+// Nothing enters a raft log unless an alarm changes or a channel is called.
 //
 // Package node calls a Monitor at the right times and carries reports and frames between nodes.
 package monitor

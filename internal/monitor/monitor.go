@@ -65,15 +65,18 @@ func (m *Monitor) Hear(from cmq.NodeID, r *Report) {
 type Sample struct {
 	at   time.Time
 	list []alarm.Measurement
+
+	partial, stale bool // a node's report is missing; one is from an earlier interval
 }
 
 // Sample puts the newest reports together.
 func (m *Monitor) Sample(at time.Time) *Sample {
 	now, reports := m.cfg.Clock.Mono(), map[cmq.NodeID]*Report{}
+	table, s := m.cfg.Meta.Table(), &Sample{at: at}
 	m.mu.Lock()
 	for node, h := range m.heard {
 		if now-h.at < patience*h.Interval {
-			reports[node] = h.Report
+			reports[node], s.stale = h.Report, s.stale || now-h.at > h.Interval
 		} else {
 			delete(m.heard, node)
 		}
@@ -84,7 +87,8 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 	}
 	m.sampled = now
 	m.run++
-	return &Sample{at, sampleOf(m.cfg.Meta.Table(), reports, at, m.run < patience)}
+	s.list, s.partial = sampleOf(table, reports, at, m.run < patience), len(reports) < len(table.Nodes())
+	return s
 }
 
 // Record adds a sample to the history.
@@ -101,17 +105,30 @@ func (m *Monitor) Record(s *Sample) error {
 // changesAtOnce is how many changes of each kind fit into a command, with the longest names.
 const changesAtOnce = 500
 
-// Evaluate applies the rules to a sample. Only the node that leads set 0 commits the outcome.
+// Evaluate applies the rules to a sample. The node that leads set 0 commits the outcome. Another one commits what is overdue, if its
+// reports and its table are up to date.
 func (m *Monitor) Evaluate(ctx context.Context, s *Sample, leading bool) error {
 	table := m.cfg.Meta.Table()
 	c := m.evaluator.Evaluate(&alarm.Input{
 		Now: m.cfg.Clock.Mono(), Rules: alarm.Rules(table.AlarmRules()), Silences: table.Silences(s.at), Active: table.Alarms(), Sample: s.list,
+		Interval: m.cfg.Interval, Standby: !leading, Partial: s.partial,
 	})
 	m.leftOut.Store(int64(c.LeftOut))
+	if !leading {
+		if s.stale || len(c.Fire)+len(c.Clear) == 0 {
+			return nil
+		}
+		if err := m.cfg.Meta.Sync(ctx); err != nil || m.cfg.Meta.Table().Version() != table.Version() {
+			return err
+		}
+	}
 	last := table.LastAlarmEvent()
 	defer func() { m.logEvents(table.LastAlarmEvent(), last) }()
-	for leading && len(c.Fire)+len(c.Clear)+len(c.Unsilence) > 0 {
-		update := &meta.UpdateAlarms{After: last, Fire: take(&c.Fire), Clear: take(&c.Clear), Unsilence: take(&c.Unsilence)}
+	for len(c.Fire)+len(c.Clear)+len(c.Unsilence) > 0 {
+		update := &meta.UpdateAlarms{After: last, Clear: take(&c.Clear), Unsilence: take(&c.Unsilence)}
+		if len(c.Clear) == 0 { // an alarm must not fire before the one that it replaces has cleared
+			update.Fire = take(&c.Fire)
+		}
 		if err := m.cfg.Meta.ChangeAlarms(ctx, update); err != nil {
 			return err
 		}
@@ -136,7 +153,7 @@ func (m *Monitor) logEvents(after, upto uint64) {
 		switch count[a.Rule]++; {
 		case count[a.Rule] > loggedPerRule:
 		case e.Change == cmq.AlarmCleared:
-			m.cfg.Logger.Info("an alarm has cleared", "alarm", a.ID, "rule", a.Rule, "subject", a.Subject.String())
+			m.cfg.Logger.Info("an alarm has cleared", "alarm", a.ID, "rule", a.Rule, "subject", a.Subject.String(), "reason", e.Reason)
 		default:
 			m.cfg.Logger.Warn("an alarm fires", "alarm", a.ID, "rule", a.Rule, "severity", a.Severity, "what", a.Summary(), "silenced", a.Silenced)
 		}

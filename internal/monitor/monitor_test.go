@@ -222,10 +222,12 @@ func TestChannelsGetWhatConcernsThem(t *testing.T) {
 	in := newInbox(z, cmq.AlarmChannel{Name: "all"}, cmq.AlarmChannel{Name: "team"}, cmq.AlarmChannel{Name: "pager", CriticalOnly: true})
 	z.must(&meta.PutAlarmRule{Rule: cmq.AlarmRule{Name: "theirs", Channels: []string{"team"}}})
 	z.fire(cmq.Alarm{Rule: "theirs"}, cmq.Alarm{Severity: cmq.Critical}, cmq.Alarm{Silenced: true}, cmq.Alarm{Silenced: true})
-	z.must(&meta.UpdateAlarms{After: 4, Clear: []uint64{3}, Unsilence: []uint64{4}})
+	z.must(&meta.UpdateAlarms{After: 4, Clear: []cmq.Clearing{{ID: 3}}, Unsilence: []uint64{4}})
 	z.must(&meta.AcknowledgeAlarm{ID: 2})
+	z.must(&meta.PutAlarmRule{Rule: cmq.AlarmRule{Name: "theirs", Channels: []string{"all"}}})
+	z.must(&meta.UpdateAlarms{After: 7, Clear: []cmq.Clearing{{ID: 1}}}) // goes where its firing went
 	tick(in.notifier(z), 9)
-	for channel, want := range map[string][]uint64{"all": {2, 4}, "team": {1, 2, 4}, "pager": {2}} {
+	for channel, want := range map[string][]uint64{"all": {2, 4}, "team": {1, 2, 4, 1}, "pager": {2}} {
 		require.Len(t, in.got[channel], 1)
 		var ids []uint64
 		for _, e := range in.got[channel][0].Events {
@@ -235,19 +237,73 @@ func TestChannelsGetWhatConcernsThem(t *testing.T) {
 	}
 }
 
-func TestHeartbeatNeedsAMajorityAndWritesOnlyChanges(t *testing.T) {
+func TestHeartbeatNeedsAMajority(t *testing.T) {
 	z := newSetZero(t)
 	in := newInbox(z, cmq.AlarmChannel{Name: "c", Kind: cmq.ChannelHeartbeat})
-	n, version := in.notifier(z), z.state.Version()
+	n := in.notifier(z)
 	for _, down := range []bool{false, true, false} {
 		in.down = func() bool { return down }
 		tick(n, 2*heartbeatTicks)
 		require.Equal(t, down, z.state.AlarmChannel("c").Failure == "lost")
 	}
-	require.Equal(t, version+2, z.state.Version())
+	require.NotZero(t, z.state.AlarmChannel("c").LastSent)
 	z.loses = func() bool { return true }
 	tick(n, 2*heartbeatTicks)
 	require.Len(t, in.got["c"], 4)
+}
+
+func TestRefusedNotificationMakesWayAndStopsTheHeartbeat(t *testing.T) {
+	for _, refused := range []bool{true, false} {
+		z := newSetZero(t)
+		in := newInbox(z, cmq.AlarmChannel{Name: "c"}, cmq.AlarmChannel{Name: "beat", Kind: cmq.ChannelHeartbeat})
+		n := in.notifier(z)
+		accept := n.Send
+		n.Send = func(ctx context.Context, ch *cmq.AlarmChannel, note *notify.Notification) error {
+			if len(note.Events) > 0 && note.Events[0].Number == 1 {
+				return &notify.Failure{Text: "no", Refused: refused}
+			}
+			return accept(ctx, ch, note)
+		}
+		z.fire(cmq.Alarm{}, cmq.Alarm{})
+		tick(n, 50)
+		require.Zero(t, z.state.AlarmChannel("c").Sent, "it holds nothing up")
+		require.Len(t, in.got["beat"], 1)
+		z.fire(cmq.Alarm{})
+		if tick(n, 50); !refused {
+			require.Zero(t, z.state.AlarmChannel("c").Sent, "an outage loses nothing")
+			continue
+		}
+		require.Len(t, in.got["c"], 1)
+		require.Equal(t, 2, in.got["c"][0].Lost)
+		require.Greater(t, len(in.got["beat"]), 1)
+	}
+}
+
+func TestRetryAfterIsHeeded(t *testing.T) {
+	z, tries := newSetZero(t), 0
+	n := newInbox(z, cmq.AlarmChannel{Name: "c"}).notifier(z)
+	n.Interval, n.Send = history.Step, func(context.Context, *cmq.AlarmChannel, *notify.Notification) error {
+		tries++
+		return &notify.Failure{Text: "later", After: 10 * history.Step}
+	}
+	z.fire(cmq.Alarm{})
+	tick(n, 11)
+	require.Equal(t, 1, tries)
+	tick(n, 1)
+	require.Equal(t, 2, tries)
+}
+
+// The leader, which keeps restarting, never acts. This node does not hear node 2, and must not call it down.
+func TestFollowerRaisesWhatIsOverdue(t *testing.T) {
+	z, now := newSetZero(t), clock.NewManual(noon)
+	m, loads := New(Config{Meta: z, Interval: history.Step, Clock: now, Logger: quiet}), manyQueues(z, 1, cmq.Load{Active: 1})
+	z.must(&meta.PutAlarmRule{Rule: cmq.AlarmRule{Name: "r", Scopes: []cmq.Scope{cmq.ScopeQueue}, Metric: cmq.MetricActive, ForSeconds: 40}})
+	for i := range 20 {
+		m.Hear(1, report(t, new(Meter), 1, 0, loads))
+		require.NoError(t, m.Evaluate(t.Context(), m.Sample(noon), false))
+		require.Len(t, z.state.Alarms(), min(i/5, 1), i)
+		now.Advance(history.Step)
+	}
 }
 
 func manyQueues(z *setZero, n int, load cmq.Load) map[cmq.ShardID]cmq.Load {

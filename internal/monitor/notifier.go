@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -23,16 +24,23 @@ const (
 	maxRetryTicks  = 6
 )
 
+// maxRefusals is how often a receiver may refuse a notification before it is given up in favour of later ones.
+const maxRefusals = 5
+
+// maxRetryAfter bounds the pause that a receiver can ask for.
+const maxRetryAfter = 15 * time.Minute
+
 // metaLimit bounds one request to set 0, with room for an election.
 const metaLimit = 10 * time.Second
 
 // Notifier sends the events of alarms to their channels. A notification is claimed in set 0, sent, and then settled there. So none is lost
 // with a leader, and one is repeated, under the same id, only if its acceptance was not recorded.
 type Notifier struct {
-	Meta    Meta
-	Cluster string
-	Send    func(context.Context, *cmq.AlarmChannel, *notify.Notification) error
-	Logger  *slog.Logger
+	Meta     Meta
+	Cluster  string
+	Interval time.Duration // between ticks
+	Send     func(context.Context, *cmq.AlarmChannel, *notify.Notification) error
+	Logger   *slog.Logger
 
 	lines map[string]*line // by channel
 	wg    sync.WaitGroup
@@ -44,6 +52,10 @@ type line struct {
 	pause    int // ticks
 	failures int
 	accepted string // id of the last notification that the channel took
+
+	secret   string               // of the channel, to notice that it was replaced
+	failed   *notify.Notification // in the last attempt
+	refusals int                  // of that notification
 }
 
 // Tick starts an attempt for each channel that is due; a slow one holds up no other. The leader of set 0 calls it after each evaluation, so
@@ -63,6 +75,12 @@ func (n *Notifier) Tick(ctx context.Context) {
 		if l.busy.Load() {
 			continue
 		}
+		if l.secret != ch.Secret {
+			l.secret, l.pause, l.failed = ch.Secret, 0, nil
+		}
+		if ch.Kind == cmq.ChannelHeartbeat && undeliverable(table) {
+			continue
+		}
 		if l.pause = max(0, l.pause-1); l.pause > 0 || ch.Kind != cmq.ChannelHeartbeat && ch.Sent == table.LastAlarmEvent() {
 			continue
 		}
@@ -74,6 +92,19 @@ func (n *Notifier) Tick(ctx context.Context) {
 			}
 		})
 	}
+}
+
+// undeliverable reports whether some rule has channels and all of them fail.
+func undeliverable(table *meta.Table) bool {
+	return slices.ContainsFunc(alarm.Rules(table.AlarmRules()), func(r *cmq.AlarmRule) bool {
+		its := ChannelsOf(table, r)
+		return !r.Disabled && len(its) > 0 && !slices.ContainsFunc(its, func(ch *cmq.AlarmChannel) bool { return ch.Failure == "" })
+	})
+}
+
+// ChannelsOf lists the channels that get a rule's alarms.
+func ChannelsOf(table *meta.Table, r *cmq.AlarmRule) []*cmq.AlarmChannel {
+	return slices.DeleteFunc(table.AlarmChannels(), func(ch *cmq.AlarmChannel) bool { return !ch.Gets(r.Severity, r.Channels) })
 }
 
 // Wait returns when no attempt is under way.
@@ -88,10 +119,13 @@ func (n *Notifier) attempt(ctx context.Context, ch *cmq.AlarmChannel, l *line) e
 		return nil
 	}
 	settle := n.send(ctx, ch, notificationOf(table, ch, n.Cluster), l)
-	if settle.Failure != "" && (ctx.Err() != nil || l.failures > 1 && ch.Failure != "") || settle.Failure+ch.Failure == "" && ch.Sent == ch.Claimed {
+	switch {
+	case settle.Missed > 0:
+		n.Logger.Warn("an alarm channel keeps refusing a notification; it is given up", "channel", ch.Name, "events", settle.Missed, "error", settle.Failure)
+	case settle.Failure == "":
+	case ctx.Err() != nil || l.failures > 1 && ch.Failure != "":
 		return nil // nothing new to record
-	}
-	if settle.Failure != "" {
+	default:
 		n.Logger.Warn("an alarm channel cannot be reached; it is tried again", "channel", ch.Name, "error", settle.Failure)
 	}
 	ctx, cancel := context.WithTimeout(ctx, metaLimit)
@@ -115,30 +149,63 @@ func (n *Notifier) send(ctx context.Context, ch *cmq.AlarmChannel, note *notify.
 		settle.Delivered = l.accepted == note.ID
 		return settle
 	}
+	if l.failed != nil && l.failed.ID == note.ID && l.failed.Lost == note.Lost {
+		note.Progress = l.failed.Progress
+	} else {
+		l.refusals = 0
+	}
 	switch err := n.Send(ctx, ch, note); {
 	case err != nil:
-		l.failures++
-		l.pause, settle.Failure = min(l.failures, maxRetryTicks), fmt.Sprintf("%.500s", err)
+		l.failed, settle.Failure = note, fmt.Sprintf("%.500s", err)
+		if l.backOff(err, n.Interval); l.refusals >= maxRefusals && othersWait(n.Meta.Table(), ch) {
+			l.failures, settle.Missed = 0, uint64(note.Untold())
+		}
 	case heartbeat:
-		l.failures, l.pause = 0, heartbeatTicks
+		l.failures, l.pause, settle.Delivered = 0, heartbeatTicks, true
 	default:
-		l.failures, l.pause, l.accepted, settle.Delivered = 0, groupTicks, note.ID, true
+		l.failures, l.failed, l.pause, l.accepted, settle.Delivered = 0, nil, groupTicks, note.ID, true
 	}
 	return settle
 }
 
+func (l *line) backOff(err error, tick time.Duration) {
+	l.failures++
+	l.pause = min(l.failures, maxRetryTicks)
+	if f, ok := errors.AsType[*notify.Failure](err); ok {
+		if f.Refused {
+			l.refusals++
+		}
+		if f.After > 0 { // rounded up, and one more because the next tick may be imminent
+			l.pause = max(l.pause, int((min(f.After, maxRetryAfter)+tick-1)/tick)+1)
+		}
+	}
+}
+
+// othersWait reports whether the claimed notification holds up later events.
+func othersWait(table *meta.Table, ch *cmq.AlarmChannel) bool {
+	for e := range table.AlarmEvents(ch.Claimed, table.LastAlarmEvent()) {
+		if concerns(e, ch) {
+			return true
+		}
+	}
+	return false
+}
+
+func concerns(e *cmq.AlarmEvent, ch *cmq.AlarmChannel) bool {
+	return e.Change != cmq.AlarmAcknowledged && !e.Alarm.Silenced && ch.Gets(e.Alarm.Severity, e.Alarm.Channels)
+}
+
 // notificationOf has those of the claimed events that concern the channel.
 func notificationOf(table *meta.Table, ch *cmq.AlarmChannel, cluster string) *notify.Notification {
-	note := &notify.Notification{Cluster: cluster, Channel: ch.Name, Advice: map[string]string{}, Lost: int(ch.Claimed - ch.Sent)}
-	elsewhere := map[string]bool{}
+	note := &notify.Notification{Cluster: cluster, Channel: ch.Name, Advice: map[string]string{}, Lost: int(ch.Claimed - ch.Sent + ch.Missed)}
 	for _, r := range alarm.Rules(table.AlarmRules()) {
-		note.Advice[r.Name], elsewhere[r.Name] = r.Advice, len(r.Channels) > 0 && !slices.Contains(r.Channels, ch.Name)
+		note.Advice[r.Name] = r.Advice
 	}
 	stamp := int64(0) // keeps ids apart when numbers repeat after a backup was restored
 	for e := range table.AlarmEvents(ch.Sent, ch.Claimed) {
 		note.Lost--
 		stamp = max(stamp, e.Time.UnixMilli())
-		if a := &e.Alarm; e.Change != cmq.AlarmAcknowledged && !a.Silenced && !elsewhere[a.Rule] && (!ch.CriticalOnly || a.Severity == cmq.Critical) {
+		if concerns(e, ch) {
 			note.Events = append(note.Events, e)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/alarm"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/history"
@@ -113,4 +114,9 @@ func ByUrgency(table *meta.Table) (list []*cmq.Alarm) {
 		}
 	}
 	return list
+}
+
+// AnySubject reports whether the table has a subject that fits.
+func AnySubject(table *meta.Table, fits func(*cmq.Subject) bool) bool {
+	return slices.ContainsFunc(sampleOf(table, nil, time.Time{}, true), func(m alarm.Measurement) bool { return fits(&m.Subject) })
 }

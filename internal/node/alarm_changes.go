@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/alarm"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/monitor"
 	"github.com/opencmq/cmq/internal/nearest"
 )
 
@@ -21,7 +22,7 @@ func (n *Node) changeAlarms(ctx context.Context, c *adminapi.AlarmChange) (*admi
 		return nil, err
 	}
 	if c.Do == adminapi.TestChannel {
-		return n.shownAlarms(0, alarmPage), n.testChannel(ctx, table, c.Name)
+		return n.shownAlarms(0, alarmPage, nil), n.testChannel(ctx, table, c.Name)
 	}
 	command, err := n.alarmCommand(table, c)
 	if err != nil {
@@ -30,7 +31,33 @@ func (n *Node) changeAlarms(ctx context.Context, c *adminapi.AlarmChange) (*admi
 	if err = n.meta.ChangeAlarms(ctx, command); errors.Is(err, cmq.ErrParameters) {
 		err = &refused{http.StatusConflict, "the alarms have changed meanwhile; look again, and repeat this if it still applies"}
 	}
-	return n.shownAlarms(0, alarmPage), err
+	shown := n.shownAlarms(0, alarmPage, nil)
+	shown.Warnings = alarmWarnings(table, command)
+	return shown, err
+}
+
+// alarmWarnings says why a valid change has no effect for now.
+func alarmWarnings(table *meta.Table, command meta.AlarmCommand) (list []string) {
+	switch c := command.(type) {
+	case *meta.PutAlarmRule:
+		if c.Rule.Disabled {
+			return nil
+		}
+		if !monitor.AnySubject(table, func(s *cmq.Subject) bool { return alarm.Covers(&c.Rule, s) }) {
+			list = append(list, "the rule matches nothing that exists now")
+		}
+		if len(table.AlarmChannels()) > 0 && len(monitor.ChannelsOf(table, &c.Rule)) == 0 {
+			list = append(list, fmt.Sprintf("no channel gets the rule's %s alarms; see: cmq alarm channel list", c.Rule.Severity))
+		}
+	case *meta.PutSilence:
+		r := alarm.Find(alarm.Rules(table.AlarmRules()), c.Silence.Rule)
+		if !monitor.AnySubject(table, func(s *cmq.Subject) bool {
+			return alarm.Selects(c.Silence.Account, c.Silence.Match, s) && (r == nil || alarm.Covers(r, s))
+		}) {
+			list = append(list, "the silence matches nothing that exists now")
+		}
+	}
+	return list
 }
 
 // alarmCommand checks a change, so that a refusal can say what to do.

@@ -17,11 +17,22 @@ import (
 
 // putChannel seals address and secret before they get into a log.
 func (n *Node) putChannel(table *meta.Table, c *adminapi.NewChannel) (meta.AlarmCommand, error) {
+	old := table.AlarmChannel(c.Name)
+	if old != nil && c.KeepCriticalOnly {
+		c.CriticalOnly = old.CriticalOnly
+	}
+	if old != nil && c.KeepSecret && old.Kind == c.Kind {
+		to, err := n.destination(old)
+		if err != nil {
+			return nil, fmt.Errorf("%w; give --signing-secret, or an empty one for none", err)
+		}
+		c.Secret = to.Secret
+	}
 	target, err := n.monitoring.sender.Check(&notify.Destination{Kind: c.Kind, Address: c.Address, Secret: c.Secret})
 	if err = cmp.Or(alarm.CheckName("channel", c.Name), err); err != nil {
 		return nil, badRequest(err)
 	}
-	if table.AlarmChannel(c.Name) == nil && len(table.AlarmChannels()) >= cmq.MaxAlarmChannels {
+	if old == nil && len(table.AlarmChannels()) >= cmq.MaxAlarmChannels {
 		return nil, tooMany(cmq.MaxAlarmChannels, "channels")
 	}
 	if r := table.RuleWithChannel(c.Name); r != nil && c.Kind == cmq.ChannelHeartbeat {
@@ -33,16 +44,24 @@ func (n *Node) putChannel(table *meta.Table, c *adminapi.NewChannel) (meta.Alarm
 }
 
 // notify makes one attempt to send to a channel.
-func (n *Node) notify(ctx context.Context, ch *cmq.AlarmChannel, note *notify.Notification) (err error) {
+func (n *Node) notify(ctx context.Context, ch *cmq.AlarmChannel, note *notify.Notification) error {
+	to, err := n.destination(ch)
+	if err != nil {
+		return err
+	}
+	return n.monitoring.sender.Send(ctx, to, note)
+}
+
+func (n *Node) destination(ch *cmq.AlarmChannel) (to *notify.Destination, err error) {
 	secret := ch.Secret
 	if seal.Sealed(secret) {
 		if secret, err = seal.Open(n.vault.sealingKeys(), secret, ownerOfChannel(ch.Name)...); err != nil {
-			return fmt.Errorf("node %d cannot open the channel's address: %w", n.opt.ID, err)
+			return nil, fmt.Errorf("node %d cannot open the channel's address: %w", n.opt.ID, err)
 		}
 	}
-	to := notify.Destination{Kind: ch.Kind}
+	to = &notify.Destination{Kind: ch.Kind}
 	to.Address, to.Secret, _ = strings.Cut(secret, "\n")
-	return n.monitoring.sender.Send(ctx, &to, note)
+	return to, nil
 }
 
 // testChannel sends a test from this node.

@@ -52,14 +52,30 @@ func (n *Node) listAlarms(r *http.Request) (any, error) {
 	if err := cmp.Or(hasMonitoring(n.meta.Table()), readCount(r, "offset", &offset), readCount(r, "limit", &limit)); err != nil {
 		return nil, err
 	}
-	return n.shownAlarms(offset, limit), nil
+	table, rule, account, severity := n.meta.Table(), r.FormValue("rule"), r.FormValue("account"), cmq.Severity(r.FormValue("severity"))
+	err := toAccountNumber(table, &account)
+	if rule != "" {
+		err = cmp.Or(err, ruleExists(table, rule))
+	}
+	if severity != "" {
+		err = cmp.Or(err, badRequest(alarm.CheckSeverity(severity)))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return n.shownAlarms(offset, limit, func(a *cmq.Alarm) bool {
+		return rule != "" && a.Rule != rule || severity != "" && a.Severity != severity || !alarm.Selects(account, r.FormValue("match"), &a.Subject)
+	}), nil
 }
 
-func (n *Node) shownAlarms(offset, limit int) *adminapi.Alarms {
+func (n *Node) shownAlarms(offset, limit int, omit func(*cmq.Alarm) bool) *adminapi.Alarms {
 	table := n.meta.Table()
 	active, stored, count := monitor.ByUrgency(table), table.AlarmRules(), map[string]int{}
 	for _, a := range active {
 		count[a.Rule]++
+	}
+	if omit != nil {
+		active = slices.DeleteFunc(active, omit)
 	}
 	page := active[min(offset, len(active)):]
 	out := &adminapi.Alarms{
@@ -109,4 +125,13 @@ func firing(table *meta.Table) (list []adminapi.Firing) {
 		list[i].Alarms++
 	}
 	return list
+}
+
+func failingChannels(table *meta.Table) (names []string) {
+	for _, ch := range table.AlarmChannels() {
+		if ch.Failure != "" {
+			names = append(names, ch.Name)
+		}
+	}
+	return names
 }

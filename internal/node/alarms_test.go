@@ -44,6 +44,7 @@ func TestNotificationOutlivesItsLeader(t *testing.T) {
 		leader = n.leader(cmq.ControllerSet)
 		return leader != 0 && n.meta.Table().AlarmChannel("ops").Failure != ""
 	})
+	require.Equal(t, []string{"ops"}, failingChannels(n.meta.Table()))
 	m.stop(leader)
 	n = m.nodes[leader%3+1]
 	accepts.Store(true)
@@ -57,6 +58,11 @@ func TestNotificationOutlivesItsLeader(t *testing.T) {
 	own, err := n.monitoring.Alarms(t.Context(), cmq.FirstAccount)
 	require.NoError(t, err)
 	require.Len(t, own, 1)
+	for query, want := range map[string]int{"rule=empty&account=first": 1, "rule=empty&severity=critical": 0, "match=x": 0, "rule=dead-letters": 0} {
+		list, err := n.listAlarms(httptest.NewRequest(http.MethodGet, "/?"+query, nil))
+		require.NoError(t, err)
+		require.Len(t, list.(*adminapi.Alarms).Active, want, query)
+	}
 	change(adminapi.AlarmChange{Do: adminapi.Acknowledge, ID: own[0].ID, Comment: "mine"})
 	page, err := n.listAlarmEvents(httptest.NewRequest(http.MethodGet, "/?rule=empty&limit=1", nil))
 	require.NoError(t, err)

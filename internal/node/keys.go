@@ -83,6 +83,7 @@ func served[C, A any](n *Node, list func(*http.Request) (any, error), change fun
 		err := n.meta.Sync(ctx)
 		switch {
 		case err != nil:
+			err = fmt.Errorf("%w; this needs a majority of the nodes of set 0, see: cmq cluster status", err)
 		case r.Method != http.MethodPost:
 			answer, err = list(r)
 		default:

@@ -18,7 +18,7 @@ type collector struct {
 	tcpUnauthenticated, tcpStrangers    *prometheus.Desc
 	tcpRefused, tcpBad, polls           *prometheus.Desc
 	queues, topics, subscriptions       *prometheus.Desc
-	tableVersion                        *prometheus.Desc
+	tableVersion, failingChannels       *prometheus.Desc
 	leader, term, applied               *prometheus.Desc
 	logFirst, logLast, dropped          *prometheus.Desc
 	sent, received, deleted             *prometheus.Desc
@@ -62,6 +62,7 @@ func newCollector(n *Node) *collector {
 		queues:             single("cmq_queues", "Queues in this node's table of metadata."),
 		topics:             single("cmq_topics", "Topics in this node's table of metadata."),
 		subscriptions:      single("cmq_subscriptions", "Subscriptions of all topics in this node's table of metadata."),
+		failingChannels:    single("cmq_alarm_channels_failing", "Alarm channels whose last notification or heartbeat did not arrive."),
 		tableVersion:       single("cmq_metadata_version", "Version of this node's table of metadata."),
 		leader:             perSet("cmq_set_leader", "Node that leads the set as this node knows, 0 if it knows none."),
 		term:               perSet("cmq_set_term", "Raft term of this node's replica."),
@@ -136,6 +137,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ready = 0
 	}
 	gauge(c.ready, ready)
+	gauge(c.failingChannels, float64(len(failingChannels(table))))
 	counter(c.spansDropped, c.n.spans.Dropped())
 	counter(c.linesDropped, c.n.opt.LinesDropped())
 	gauge(c.connections, float64(c.n.door.Conns()))

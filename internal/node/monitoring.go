@@ -78,7 +78,7 @@ func (n *Node) monitors() bool {
 
 // watchMetrics takes a sample once the reports of an interval have had time to arrive, and acts on it.
 func (n *Node) watchMetrics(ctx context.Context, samples chan<- *monitor.Sample) {
-	notifier := monitor.Notifier{Meta: n.meta, Cluster: n.opt.Cluster, Send: n.notify, Logger: n.log}
+	notifier := monitor.Notifier{Meta: n.meta, Cluster: n.opt.Cluster, Interval: n.opt.Monitor.Interval, Send: n.notify, Logger: n.log}
 	n.eachInterval(ctx, n.opt.Monitor.Interval/4, func(at time.Time) {
 		if !n.monitors() || n.contact.away.Load() { // a node that is cut off would record that all the others are down
 			return

@@ -37,7 +37,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 			Version: table.Version(), Queues: table.QueueCount(), Topics: table.TopicCount(), Subscriptions: table.SubscriptionCount(),
 			Tasks: len(table.Tasks()),
 		},
-		Nodes: []adminapi.Node{}, Sets: []adminapi.Set{}, Unheeded: n.unheeded(table), Firing: firing(table),
+		Nodes: []adminapi.Node{}, Sets: []adminapi.Set{}, Unheeded: n.unheeded(table), Firing: firing(table), FailingChannels: failingChannels(table),
 	}
 	if sealing := n.sealing(table); sealing.Key != "" {
 		out.Sealing = &sealing

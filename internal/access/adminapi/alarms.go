@@ -5,8 +5,8 @@ import "github.com/opencmq/cmq/internal/cmq"
 // The paths of alarms speak JSON and need rights over the cluster, see Sign. Refusals are a line of text with the status 400, 404, 409 or,
 // for a test that did not arrive, 502.
 const (
-	// AlarmsPath answers a GET with Alarms; the parameters offset and limit (100 unless given) page through the active ones. A POST takes
-	// an AlarmChange and answers with Alarms as they are then.
+	// AlarmsPath answers a GET with Alarms; the parameters offset and limit (100 unless given) page through the active ones, and rule,
+	// severity, account and match select among them. A POST takes an AlarmChange and answers with Alarms as they are then.
 	AlarmsPath = "/cluster/alarms"
 	// AlarmEventsPath answers a GET with AlarmEvents. Parameters: rule, before (an event's number) and limit (100 unless given).
 	AlarmEventsPath = "/cluster/alarms/events"
@@ -14,12 +14,13 @@ const (
 
 // Alarms is what fires, and how alarms are set up.
 type Alarms struct {
-	Total    int                `json:"total"`             // active alarms, listed or not
-	LeftOut  int                `json:"leftOut,omitempty"` // more that would fire, but for cmq.MaxAlarms
-	Active   []cmq.Alarm        `json:"active"`            // critical ones first, then the newest
-	Rules    []AlarmRule        `json:"rules"`             // by name
-	Channels []cmq.AlarmChannel `json:"channels"`          // by name
-	Silences []cmq.Silence      `json:"silences"`          // in force, oldest first
+	Total    int                `json:"total"`              // active alarms, listed or not
+	LeftOut  int                `json:"leftOut,omitempty"`  // more that would fire, but for cmq.MaxAlarms
+	Active   []cmq.Alarm        `json:"active"`             // critical ones first, then the newest
+	Rules    []AlarmRule        `json:"rules"`              // by name
+	Channels []cmq.AlarmChannel `json:"channels"`           // by name
+	Silences []cmq.Silence      `json:"silences"`           // in force, oldest first
+	Warnings []string           `json:"warnings,omitempty"` // why the change just made may not do what was meant
 }
 
 // AlarmRule is a rule and its state.
@@ -66,6 +67,10 @@ type NewChannel struct {
 	Address      string          `json:"address"`          // a URL, or one mail address
 	Secret       string          `json:"secret,omitempty"` // signs requests of the kinds webhook, dingtalk and lark
 	CriticalOnly bool            `json:"criticalOnly,omitempty"`
+
+	// These take the setting from the channel that is replaced; the secret only if its kind is the same.
+	KeepSecret       bool `json:"keepSecret,omitempty"`
+	KeepCriticalOnly bool `json:"keepCriticalOnly,omitempty"`
 }
 
 // Firing counts the active alarms of one rule. It names no queue, because State is open to whoever reaches the admin address.

@@ -39,8 +39,11 @@ type State struct {
 	Shrunk     bool       `json:"shrunk,omitempty"` // nodes were removed from the cluster
 	Sets       []Set      `json:"sets"`             // with a replica here; ascending
 	Firing     []Firing   `json:"firing,omitempty"` // by rule
-	Unheeded   []Unheeded `json:"unheeded,omitempty"`
-	Sealing    *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
+
+	FailingChannels []string `json:"failingChannels,omitempty"` // of alarms, by name
+
+	Unheeded []Unheeded `json:"unheeded,omitempty"`
+	Sealing  *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
 }
 
 // Unheeded is a setting of the node's configuration that is not in force, because it is the cluster's and that has another.

@@ -34,8 +34,7 @@ func (c *call) listAlarm(ctx context.Context) error {
 		if i > 0 {
 			c.out = append(c.out, ',')
 		}
-		c.out = strconv.AppendUint(append(c.out, `{"alarmId":`...), a.ID, 10)
-		c.text("rule", a.Rule)
+		c.out = appendString(append(c.out, `{"rule":`...), a.Rule)
 		c.text("severity", string(a.Severity))
 		c.text("scope", string(a.Scope))
 		c.text("name", a.Name)

@@ -62,7 +62,7 @@ func chatRefusal(answer []byte) error {
 		return errors.New("the answer is not that of the chat service; check the channel's kind and URL")
 	}
 	if code := cmp.Or(a.ErrCode, a.Code); code != 0 {
-		return fmt.Errorf("the chat service refuses with code %d: %.200q", code, cmp.Or(a.ErrMsg, a.Msg))
+		return fmt.Errorf("%w with code %d: %q", errChatRefuses, code, cmp.Or(a.ErrMsg, a.Msg))
 	}
 	return nil
 }

@@ -18,8 +18,10 @@ type Notification struct {
 	Channel string
 	Events  []*cmq.AlarmEvent // oldest first
 	Advice  map[string]string // by rule
-	Lost    int               // events that were forgotten before the channel could be reached
+	Lost    int               // events that the channel refused, or that were forgotten before it could be reached
 	Test    bool
+
+	Progress Progress // kept by Send
 }
 
 // group is the alarms of one rule that fire, or that have cleared.
@@ -28,6 +30,7 @@ type group struct {
 	severity cmq.Severity
 	cleared  bool
 	events   []*cmq.AlarmEvent
+	fired    []int // for each of them, how often its rule fired for its subject in this notification
 }
 
 // groups has what fires first, and of that the critical. Only the latest event of a rule and subject counts, so that nobody is left with a
@@ -37,9 +40,12 @@ func (n *Notification) groups() (all []*group) {
 		rule string
 		cmq.Subject
 	}
-	latest := map[instance]*cmq.AlarmEvent{}
+	latest, fired := map[instance]*cmq.AlarmEvent{}, map[instance]int{}
 	for _, e := range n.Events {
 		latest[instance{e.Alarm.Rule, e.Alarm.Subject}] = e
+		if e.Change != cmq.AlarmCleared {
+			fired[instance{e.Alarm.Rule, e.Alarm.Subject}]++
+		}
 	}
 	for _, e := range n.Events {
 		if latest[instance{e.Alarm.Rule, e.Alarm.Subject}] != e {
@@ -51,6 +57,7 @@ func (n *Notification) groups() (all []*group) {
 			i, all = len(all), append(all, &group{rule: e.Alarm.Rule, severity: e.Alarm.Severity, cleared: cleared})
 		}
 		all[i].events = append(all[i].events, e)
+		all[i].fired = append(all[i].fired, fired[instance{e.Alarm.Rule, e.Alarm.Subject}])
 	}
 	slices.SortStableFunc(all, func(a, b *group) int { return cmp.Compare(a.rank(), b.rank()) })
 	return all
@@ -72,6 +79,21 @@ func (g *group) heading() string {
 		text += fmt.Sprintf(" (%d)", len(g.events))
 	}
 	return text
+}
+
+func (g *group) line(i int) string {
+	e := g.events[i]
+	text := e.Alarm.Summary()
+	if g.cleared {
+		if g.fired[i] == 0 { // the reader was told what is wrong
+			text = e.Alarm.Subject.String()
+		}
+		text += fmt.Sprintf("; %s after %s", e.Reason, cmq.UnitSeconds.Format(e.Time.Sub(e.Alarm.Since).Seconds()))
+	}
+	if g.fired[i] > 1 {
+		text += fmt.Sprintf("; fired %d times", g.fired[i])
+	}
+	return fmt.Sprintf("%s (alarm %d)", text, e.Alarm.ID)
 }
 
 // title is the notification in one line.
@@ -98,16 +120,12 @@ func (n *Notification) text(perRule, size int) string {
 		return b.String() + "\nThis is a test of channel " + n.Channel + ". Alarms will arrive here."
 	}
 	if n.Lost > 0 {
-		fmt.Fprintf(&b, "\n%d older events were dropped before they could be sent. See cmq alarm list.\n", n.Lost)
+		fmt.Fprintf(&b, "\n%d older events could not be delivered. See cmq alarm list.\n", n.Lost)
 	}
 	for _, g := range n.groups() {
 		fmt.Fprintf(&b, "\n%s\n", g.heading())
-		for _, e := range g.events[:min(perRule, len(g.events))] {
-			if a := &e.Alarm; g.cleared {
-				fmt.Fprintf(&b, "- %s, after %s (alarm %d)\n", a.Subject, cmq.UnitSeconds.Format(e.Time.Sub(a.Since).Seconds()), a.ID)
-			} else {
-				fmt.Fprintf(&b, "- %s (alarm %d)\n", a.Summary(), a.ID)
-			}
+		for i := range min(perRule, len(g.events)) {
+			fmt.Fprintln(&b, "-", g.line(i))
 		}
 		if more := len(g.events) - perRule; more > 0 {
 			fmt.Fprintf(&b, "- and %d more\n", more)

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,9 +58,19 @@ func (s *Sender) Check(to *Destination) (target string, err error) {
 	return u.Host, s.Web.Check(to.Address)
 }
 
-// Send makes one attempt. It returns nil when the other side has accepted the whole notification.
+// Send makes one attempt. It returns nil when the other side has accepted the whole notification, and otherwise a *Failure.
 func (s *Sender) Send(ctx context.Context, to *Destination, n *Notification) error {
-	header := http.Header{"Content-Type": {"application/json"}, "User-Agent": {"cmq"}}
+	if err := s.send(ctx, to, n); err != nil {
+		return failureOf(err, to)
+	}
+	return nil
+}
+
+func jsonHeader() http.Header {
+	return http.Header{"Content-Type": {"application/json"}, "User-Agent": {"cmq"}}
+}
+
+func (s *Sender) send(ctx context.Context, to *Destination, n *Notification) error {
 	switch to.Kind {
 	case cmq.ChannelHeartbeat:
 		return s.Web.Do(ctx, &web.Request{Method: http.MethodGet, Endpoint: to.Address, Header: http.Header{"User-Agent": {"cmq"}}})
@@ -69,22 +80,48 @@ func (s *Sender) Send(ctx context.Context, to *Destination, n *Notification) err
 		}
 		return s.Mail.Send(ctx, to.Address, n.ID, n.title(), n.text(mailPerRule, mailBytes))
 	case cmq.ChannelWebhook:
-		for _, w := range n.webhooks() {
-			body := cmq.Payload(w)
-			if header.Set("X-Cmq-Notification-Id", w.ID); to.Secret != "" {
-				web.Sign(header, to.Secret, time.Now(), body)
-			}
-			if err := s.Web.Do(ctx, &web.Request{Endpoint: to.Address, Header: header, Body: body}); err != nil {
-				return err
-			}
-		}
-		return nil
+		return s.postAll(ctx, to, n, n.parts()...)
 	}
 	address, body := chatRequest(to, n.text(chatPerRule, chatBytes), time.Now())
 	var answer bytes.Buffer
-	err := s.Web.Do(ctx, &web.Request{Endpoint: address, Header: header, Body: cmq.Payload(body), Response: &answer})
+	err := s.Web.Do(ctx, &web.Request{Endpoint: address, Header: jsonHeader(), Body: cmq.Payload(body), Response: &answer})
 	if err != nil || to.Kind == cmq.ChannelSlack {
 		return err
 	}
 	return chatRefusal(answer.Bytes())
+}
+
+// postAll sends parts of a webhook in order. One that is refused does not keep the others back.
+func (s *Sender) postAll(ctx context.Context, to *Destination, n *Notification, parts ...part) (refusal error) {
+	for _, p := range parts {
+		err := s.post(ctx, to, n, p)
+		if err != nil && !refused(err) {
+			return err
+		}
+		refusal = cmp.Or(refusal, err)
+	}
+	return refusal
+}
+
+// post sends a part unless it has arrived, and in halves if it is too large.
+func (s *Sender) post(ctx context.Context, to *Destination, n *Notification, p part) error {
+	switch n.Progress.parts[p.id] {
+	case accepted:
+		return nil
+	case halved:
+		return s.postAll(ctx, to, n, p.halves()...)
+	}
+	header, body := jsonHeader(), cmq.Payload(n.webhook(p))
+	if header.Set("X-Cmq-Notification-Id", p.id); to.Secret != "" {
+		web.Sign(header, to.Secret, time.Now(), body)
+	}
+	err := s.Web.Do(ctx, &web.Request{Endpoint: to.Address, Header: header, Body: body})
+	switch {
+	case err == nil:
+		n.Progress.mark(p, accepted)
+	case hasStatus(err, http.StatusRequestEntityTooLarge) && len(p.events) > 1:
+		n.Progress.mark(p, halved)
+		return s.postAll(ctx, to, n, p.halves()...)
+	}
+	return err
 }

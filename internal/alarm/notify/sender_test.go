@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,16 +41,51 @@ type request struct {
 // send sends to a server that gives this answer.
 func send(t *testing.T, to Destination, n *Notification, answer string) (chan request, error) {
 	got := make(chan request, 10)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s, address := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		got <- request{r.Header, body}
 		io.WriteString(w, answer)
-	}))
-	defer server.Close()
-	s := Sender{Web: web.NewClient(guard.New(guard.Config{Allow: guard.Allowed{netip.MustParsePrefix("127.0.0.0/8")}}), time.Minute)}
-	defer s.Web.Close()
-	to.Address = server.URL
+	})
+	to.Address = address + to.Address
 	return got, s.Send(t.Context(), &to, n)
+}
+
+func serve(t *testing.T, h http.HandlerFunc) (s *Sender, address string) {
+	server := httptest.NewServer(h)
+	t.Cleanup(server.Close)
+	s = &Sender{Web: web.NewClient(guard.New(guard.Config{Allow: guard.Allowed{netip.MustParsePrefix("127.0.0.0/8")}}), time.Minute)}
+	t.Cleanup(s.Web.Close)
+	return s, server.URL
+}
+
+// The receiver takes 8 KiB, never the alarm of q7, and asks for a pause at every fifth request.
+func TestWebhookIsSplitAndResumed(t *testing.T) {
+	var requests, alerts atomic.Int64
+	s, address := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch body, _ := io.ReadAll(r.Body); {
+		case requests.Add(1)%5 == 0:
+			w.Header().Set("Retry-After", "90")
+			w.WriteHeader(http.StatusTooManyRequests)
+		case len(body) > 8<<10 || strings.Contains(string(body), `"q7"`):
+			w.WriteHeader(http.StatusRequestEntityTooLarge)
+		default:
+			alerts.Add(int64(strings.Count(string(body), "fingerprint")))
+		}
+	})
+	n, f := notification(301), new(Failure)
+	for i := 0; i < 100 && !f.Refused; i++ {
+		require.ErrorAs(t, s.Send(t.Context(), &Destination{Kind: cmq.ChannelWebhook, Address: address}, n), &f)
+		require.NotEqual(t, f.Refused, f.After == 90*time.Second)
+	}
+	require.True(t, f.Refused)
+	require.EqualValues(t, 300, alerts.Load())
+	require.Equal(t, 1, n.Untold())
+}
+
+func TestEchoedTokensAreHidden(t *testing.T) {
+	to := Destination{cmq.ChannelLark, "/hook/t0ken?key=an%2Bother", "s3cret"}
+	_, err := send(t, to, notification(1), `{"code":1,"msg":"bad t0ken an+other an%2Bother s3cret"}`)
+	require.ErrorContains(t, err, `"bad *** *** *** ***"`)
 }
 
 func TestWebhookGetsEveryAlarmSigned(t *testing.T) {
@@ -68,29 +104,31 @@ func TestWebhookGetsEveryAlarmSigned(t *testing.T) {
 	require.Len(t, parts[0].Alerts, maxAlerts)
 	require.Equal(t, []string{"firing", "resolved"}, []string{parts[0].Status, parts[1].Status})
 	require.Equal(t, labels{"alertname": "dead", "severity": "warning", "cluster": "prod", "scope": "queue", "account": "1"}, parts[0].CommonLabels)
-	require.Equal(t, "q500", parts[1].Alerts[0].Labels["queue"])
+	require.Equal(t, "q50", parts[1].Alerts[0].Labels["queue"])
 	require.Equal(t, noon.Add(time.Minute), parts[1].Alerts[0].EndsAt)
 }
 
 func TestThousandsAreOneShortText(t *testing.T) {
 	n := notification(3000)
-	n.Events[0].Change = cmq.AlarmCleared
+	n.Events[0].Change, n.Events[0].Reason = cmq.AlarmCleared, cmq.ClearRuleDisabled
 	require.Equal(t, "[cmq prod] WARNING dead (2999) and 1 more", n.title())
 	require.Equal(t, `cmq cluster prod
 
 WARNING dead (2999)
-- queue q1: messages in this dead-letter queue: 3 (alarm 2)
+- queue q1: messages in this dead-letter queue: 3, above 0 (alarm 2)
 - and 2998 more
 Tell <!channel>.
 
 CLEARED dead
-- queue q0, after 1m (alarm 1)`, n.text(1, chatBytes))
+- queue q0; rule disabled after 1m (alarm 1)`, n.text(1, chatBytes))
 	long := n.text(100, chatBytes)
 	require.LessOrEqual(t, len(long), chatBytes)
 	require.True(t, strings.HasSuffix(long, "see cmq alarm history."))
 
 	n.Events = append(n.Events[:1], notification(1).Events...)
 	require.Equal(t, "[cmq prod] WARNING dead: queue q0", n.title(), "it cleared and fires again")
+	n.Events = append(notification(1).Events, n.Events...)
+	require.Contains(t, n.text(1, chatBytes), "fired 2 times")
 }
 
 // The signatures were computed with Python's hmac.

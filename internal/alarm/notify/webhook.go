@@ -11,9 +11,6 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// maxAlerts keeps a webhook's body below the megabyte that proxies commonly allow.
-const maxAlerts = 500
-
 type labels = map[string]string
 
 // webhook has the shape of Alertmanager's webhook, version 4, and an id.
@@ -41,24 +38,15 @@ type alert struct {
 	Fingerprint  string    `json:"fingerprint"`
 }
 
-// webhooks are the requests of one notification. A program gets every alarm, so thousands take several, each with an id of its own.
-func (n *Notification) webhooks() []*webhook {
-	all := []*webhook{n.newWebhook(n.ID)}
-	all[0].TruncatedAlerts = n.Lost
-	for _, e := range n.Events {
-		if len(all[len(all)-1].Alerts) == maxAlerts {
-			all = append(all, n.newWebhook(fmt.Sprintf("%s.%d", n.ID, len(all)+1)))
-		}
-		all[len(all)-1].add(n.alert(e))
+func (n *Notification) webhook(p part) *webhook {
+	w := &webhook{
+		ID: p.id, Version: "4", GroupKey: fmt.Sprintf("{}:{cluster=%q}", n.Cluster), Status: "resolved", Receiver: n.Channel,
+		GroupLabels: labels{"cluster": n.Cluster}, CommonLabels: labels{}, CommonAnnotations: labels{}, Alerts: []alert{}, TruncatedAlerts: p.lost,
 	}
-	return all
-}
-
-func (n *Notification) newWebhook(id string) *webhook {
-	return &webhook{
-		ID: id, Version: "4", GroupKey: fmt.Sprintf("{}:{cluster=%q}", n.Cluster), Status: "resolved", Receiver: n.Channel,
-		GroupLabels: labels{"cluster": n.Cluster}, CommonLabels: labels{}, CommonAnnotations: labels{}, Alerts: []alert{},
+	for _, e := range p.events {
+		w.add(n.alert(e))
 	}
+	return w
 }
 
 func (w *webhook) add(a alert) {
@@ -80,6 +68,7 @@ func (n *Notification) alert(e *cmq.AlarmEvent) alert {
 		Annotations: labels{
 			"summary": a.Summary(), "description": n.Advice[a.Rule],
 			"alarm": strconv.FormatUint(a.ID, 10), "metric": a.Metric.String(), "value": strconv.FormatFloat(a.Value, 'f', -1, 64),
+			"threshold": strconv.FormatFloat(a.Threshold, 'f', -1, 64),
 		},
 		Fingerprint: fmt.Sprintf("%016x", xxhash.Sum64String(n.Cluster+"\n"+a.Rule+"\n"+string(a.Scope)+"\n"+a.Account+"\n"+a.Name)),
 	}
@@ -90,7 +79,7 @@ func (n *Notification) alert(e *cmq.AlarmEvent) alert {
 		out.Labels[string(a.Scope)] = a.Name
 	}
 	if e.Change == cmq.AlarmCleared {
-		out.Status, out.EndsAt = "resolved", e.Time
+		out.Status, out.EndsAt, out.Annotations["reason"] = "resolved", e.Time, string(e.Reason)
 	}
 	if n.Test {
 		out.Annotations = labels{"summary": n.title()}

@@ -33,7 +33,10 @@ func (c *AcknowledgeAlarm) fields(f *form) {
 
 func (c *UpdateAlarms) fields(f *form) {
 	unsigned(f, &c.After)
-	codec.Uints(&f.Form, &c.Clear)
+	for i := range codec.List(&f.Form, &c.Clear, 2) {
+		unsigned(f, &c.Clear[i].ID)
+		text(f, &c.Clear[i].Reason)
+	}
 	codec.Uints(&f.Form, &c.Unsilence)
 	for i := range codec.List(&f.Form, &c.Fire, 13) {
 		alarm(f, &c.Fire[i])
@@ -50,6 +53,7 @@ func (c *SettleNotification) fields(f *form) {
 	names(f, &c.Channel, &c.Failure)
 	unsigned(f, &c.Upto)
 	f.Bool(&c.Delivered)
+	unsigned(f, &c.Missed)
 }
 
 func (a *alarms) fields(f *form) {
@@ -74,6 +78,7 @@ func (a *alarms) fields(f *form) {
 		unsigned(f, &made(f, e).Number)
 		moment(f, &(*e).Time)
 		text(f, &(*e).Change)
+		text(f, &(*e).Reason)
 		alarm(f, &(*e).Alarm)
 		*number = (*e).Number
 	})
@@ -104,6 +109,7 @@ func alarmChannel(f *form, ch *cmq.AlarmChannel) {
 	maybeMoment(f, &ch.LastSent)
 	unsigned(f, &ch.Sent)
 	unsigned(f, &ch.Claimed)
+	unsigned(f, &ch.Missed)
 }
 
 func silence(f *form, s *cmq.Silence) {
@@ -122,6 +128,9 @@ func alarm(f *form, a *cmq.Alarm) {
 	maybeMoment(f, &a.Since)
 	f.Bool(&a.Silenced)
 	maybeMoment(f, &a.Acknowledged)
+	float(f, &a.Threshold)
+	f.Bool(&a.Below)
+	texts(f, &a.Channels)
 }
 
 func metric(f *form, m *cmq.Metric) {

@@ -77,7 +77,7 @@ func (c *PutAlarmChannel) apply(s *State) bool {
 	}
 	ch.Sent, ch.Claimed = s.LastAlarmEvent(), s.LastAlarmEvent()
 	if old != nil && old.Kind != cmq.ChannelHeartbeat {
-		ch.Sent, ch.Claimed, ch.LastSent = old.Sent, old.Claimed, old.LastSent
+		ch.Sent, ch.Claimed, ch.Missed, ch.LastSent = old.Sent, old.Claimed, old.Missed, old.LastSent
 	}
 	s.alarms.channels.Set(ch.Name, &ch)
 	return true
@@ -133,7 +133,7 @@ func (c *AcknowledgeAlarm) apply(s *State) bool {
 		return false
 	}
 	a := *old
-	a.Acknowledged, a.AcknowledgedBy, a.Comment = s.wallTime(), s.actorName(), c.Comment
+	a.Acknowledged, a.AcknowledgedBy, a.Comment = s.wallTime(), s.actorName(), cmp.Or(c.Comment, a.Comment)
 	s.recordAlarm(cmq.AlarmAcknowledged, a)
 	return true
 }
@@ -142,35 +142,35 @@ func (c *AcknowledgeAlarm) apply(s *State) bool {
 // leader raises an alarm twice.
 type UpdateAlarms struct {
 	After     uint64
-	Clear     []uint64
+	Clear     []cmq.Clearing
 	Unsilence []uint64
-	Fire      []cmq.Alarm // they get their ID and Since here
+	Fire      []cmq.Alarm // they get their ID, Since and Channels here
 }
 
 func (c *UpdateAlarms) apply(s *State) bool {
 	if c.After != s.LastAlarmEvent() {
 		return false
 	}
-	for _, id := range c.Clear {
-		if a := s.Alarm(id); a != nil {
-			s.recordAlarm(cmq.AlarmCleared, *a)
+	for _, end := range c.Clear {
+		if a := s.Alarm(end.ID); a != nil {
+			s.recordAlarm(cmq.AlarmCleared, *a).Reason = end.Reason
 		}
 	}
 	for _, id := range c.Unsilence {
 		if old := s.Alarm(id); old != nil && old.Silenced {
 			a := *old
-			a.Silenced = false
+			a.Silenced, a.Channels = false, s.channelsOf(a.Rule)
 			s.recordAlarm(cmq.AlarmUnsilenced, a)
 		}
 	}
 	for _, a := range c.Fire {
-		a.ID, a.Since = s.LastAlarmEvent()+1, s.wallTime()
+		a.ID, a.Since, a.Channels = s.LastAlarmEvent()+1, s.wallTime(), s.channelsOf(a.Rule)
 		s.recordAlarm(cmq.AlarmFired, a)
 	}
 	return true
 }
 
-func (s *State) recordAlarm(change cmq.AlarmChange, a cmq.Alarm) {
+func (s *State) recordAlarm(change cmq.AlarmChange, a cmq.Alarm) *cmq.AlarmEvent {
 	e := &cmq.AlarmEvent{Number: s.LastAlarmEvent() + 1, Time: s.wallTime(), Change: change, Alarm: a}
 	if s.alarms.events.Set(e.Number, e); s.alarms.events.Len() > cmq.MaxAlarmEvents {
 		s.alarms.events.PopMin()
@@ -180,6 +180,14 @@ func (s *State) recordAlarm(change cmq.AlarmChange, a cmq.Alarm) {
 	} else {
 		s.alarms.active.Set(a.ID, &e.Alarm)
 	}
+	return e
+}
+
+func (s *State) channelsOf(rule string) []string {
+	if r, ok := s.alarms.rules.Get(rule); ok {
+		return r.Channels
+	}
+	return nil
 }
 
 // ClaimNotification fixes the events (After, Upto] as a channel's next notification. Whoever sends it, however often, sends these.
@@ -199,12 +207,13 @@ func (c *ClaimNotification) apply(s *State) bool {
 	return true
 }
 
-// SettleNotification says what became of the claimed notification. After a failure it stays claimed.
+// SettleNotification says what became of the claimed notification. After a failure it stays claimed, unless it is given up.
 type SettleNotification struct {
 	Channel   string
 	Upto      uint64
 	Delivered bool // false without a failure: there was nothing in it for this channel
 	Failure   string
+	Missed    uint64 // above 0: it is given up, and so many events did not arrive
 }
 
 func (c *SettleNotification) apply(s *State) bool {
@@ -213,8 +222,8 @@ func (c *SettleNotification) apply(s *State) bool {
 		return false
 	}
 	ch := *old
-	if ch.Failure = c.Failure; c.Failure == "" {
-		ch.Sent = c.Upto
+	if ch.Failure = c.Failure; c.Failure == "" || c.Missed > 0 {
+		ch.Sent, ch.Missed = c.Upto, c.Missed
 	}
 	if c.Delivered {
 		ch.LastSent = s.wallTime()

@@ -16,17 +16,17 @@ import (
 func alarmCommands() []Command {
 	later := time.UnixMilli(start + 1000).UTC()
 	return []Command{
-		&PutAlarmChannel{cmq.AlarmChannel{Name: "c", Kind: cmq.ChannelMail, Target: "t", CriticalOnly: true, LastSent: later, Failure: "f", Secret: "s", Sent: 1, Claimed: 2}},
+		&PutAlarmChannel{cmq.AlarmChannel{Name: "c", Kind: cmq.ChannelMail, Target: "t", CriticalOnly: true, LastSent: later, Failure: "f", Secret: "s", Sent: 1, Claimed: 2, Missed: 3}},
 		&PutAlarmRule{cmq.AlarmRule{
 			Name: "r", Scopes: cmq.Scopes[:2], Account: "a", Match: "m", Except: "e", Metric: cmq.MetricIn, Below: true, Threshold: 1.5, ForSeconds: 2,
 			Clear: new(3.0), ClearForSeconds: 4, Severity: cmq.Critical, Channels: []string{"c"}, Advice: "d", Disabled: true,
 		}},
 		&PutSilence{cmq.Silence{ID: 1, Rule: "r", Account: "a", Match: "m", Until: later, By: "b", Comment: "c"}},
-		&UpdateAlarms{0, []uint64{7}, []uint64{8}, []cmq.Alarm{{
+		&UpdateAlarms{0, []cmq.Clearing{{ID: 7, Reason: cmq.ClearExpired}}, []uint64{8}, []cmq.Alarm{{
 			ID: 1, Rule: "r", Subject: cmq.Subject{Scope: cmq.ScopeQueue, Account: "a", Name: "n"}, Severity: cmq.Warning, Metric: cmq.MetricOut, Value: 2,
-			Since: later, Silenced: true, Acknowledged: later, AcknowledgedBy: "b", Comment: "c",
+			Since: later, Silenced: true, Acknowledged: later, AcknowledgedBy: "b", Comment: "c", Threshold: 3, Below: true, Channels: []string{"c"},
 		}}},
-		&AcknowledgeAlarm{1, "c"}, &ClaimNotification{"c", 0, 2}, &SettleNotification{"c", 2, true, "f"},
+		&AcknowledgeAlarm{1, "c"}, &ClaimNotification{"c", 0, 2}, &SettleNotification{"c", 2, true, "f", 1},
 		&DeleteSilence{1}, &DeleteAlarmRule{"r"}, &DeleteAlarmChannel{"c"},
 	}
 }
@@ -44,6 +44,7 @@ func TestAlarmsNeedTheirLevel(t *testing.T) {
 type alarmModel struct {
 	rule, channel        bool
 	events, sent, claims uint64
+	missed               uint64
 	active               map[uint64]bool
 }
 
@@ -54,7 +55,7 @@ func (m *alarmModel) step(rng *rand.Rand) (c Command, ok bool) {
 	switch after := stale(m.events); rng.IntN(10) {
 	case 0:
 		if !m.channel {
-			m.channel, m.sent, m.claims = true, m.events, m.events
+			m.channel, m.sent, m.claims, m.missed = true, m.events, m.events, 0
 		}
 		return &PutAlarmChannel{cmq.AlarmChannel{Name: "c"}}, true
 	case 1:
@@ -77,7 +78,7 @@ func (m *alarmModel) step(rng *rand.Rand) (c Command, ok bool) {
 			m.events++
 			delete(m.active, id)
 		}
-		return &UpdateAlarms{After: after, Clear: []uint64{id}}, ok
+		return &UpdateAlarms{After: after, Clear: []cmq.Clearing{{ID: id, Reason: cmq.ClearRecovered}}}, ok
 	case 6:
 		if ok = after == m.events; ok && silenced {
 			m.events, m.active[id] = m.events+1, false
@@ -95,9 +96,9 @@ func (m *alarmModel) step(rng *rand.Rand) (c Command, ok bool) {
 		}
 		return &ClaimNotification{"c", from, m.events}, ok
 	}
-	settle := &SettleNotification{Channel: "c", Upto: stale(m.claims), Failure: "x"[:rng.IntN(2)]}
-	if ok = m.channel && settle.Upto == m.claims; ok && settle.Failure == "" {
-		m.sent = m.claims
+	settle := &SettleNotification{Channel: "c", Upto: stale(m.claims), Failure: "x"[:rng.IntN(2)], Missed: rng.Uint64N(2)}
+	if ok = m.channel && settle.Upto == m.claims; ok && (settle.Failure == "" || settle.Missed > 0) {
+		m.sent, m.missed = m.claims, settle.Missed
 	}
 	return settle, ok
 }
@@ -124,7 +125,7 @@ func TestAlarmsFollowTheModel(t *testing.T) {
 		require.True(t, maps.Equal(m.active, active))
 		require.Equal(t, m.events, s.LastAlarmEvent())
 		if ch := s.AlarmChannel("c"); m.channel {
-			require.Equal(t, []uint64{m.sent, m.claims}, []uint64{ch.Sent, ch.Claimed})
+			require.Equal(t, []uint64{m.sent, m.claims, m.missed}, []uint64{ch.Sent, ch.Claimed, ch.Missed})
 		}
 	}
 }
@@ -140,4 +141,12 @@ func TestEventsAndSilencesAreBounded(t *testing.T) {
 	}
 	require.Nil(t, s.Apply(&By{cmq.Actor{Key: "k"}, &PutSilence{cmq.Silence{Until: time.UnixMilli(start + 20)}}}, start+10).Err)
 	require.Equal(t, []*cmq.Silence{{ID: cmq.MaxSilences + 1, By: "k", Until: time.UnixMilli(start + 20)}}, s.Silences(time.Time{}))
+}
+
+func TestSecondAcknowledgementKeepsTheComment(t *testing.T) {
+	s := cluster(t)
+	for _, c := range []Command{&Raise{cmq.Monitors}, &UpdateAlarms{Fire: make([]cmq.Alarm, 1)}, &AcknowledgeAlarm{1, "mine"}, &AcknowledgeAlarm{ID: 1}} {
+		require.Nil(t, s.Apply(c, start).Err)
+	}
+	require.Equal(t, "mine", s.Alarm(1).Comment)
 }

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
@@ -189,7 +191,7 @@ func audited(c Command) (action, on string) {
 	case *DropSet:
 		return "DropSet", fmt.Sprintf("set %d", c.Set)
 	case *PutAlarmRule:
-		return "PutAlarmRule", "rule " + c.Rule.Name
+		return "PutAlarmRule", auditedRule(&c.Rule)
 	case *DeleteAlarmRule:
 		return "DeleteAlarmRule", "rule " + c.Name
 	case *PutAlarmChannel:
@@ -197,7 +199,8 @@ func audited(c Command) (action, on string) {
 	case *DeleteAlarmChannel:
 		return "DeleteAlarmChannel", "channel " + c.Name
 	case *PutSilence:
-		return "SilenceAlarms", "rule " + cmp.Or(c.Silence.Rule, "*") + " for " + cmp.Or(c.Silence.Account, "*") + "/" + cmp.Or(c.Silence.Match, "*")
+		return "SilenceAlarms", "rule " + cmp.Or(c.Silence.Rule, "*") + " for " + cmp.Or(c.Silence.Account, "*") + "/" + cmp.Or(c.Silence.Match, "*") +
+			" until " + c.Silence.Until.UTC().Format(time.RFC3339)
 	case *DeleteSilence:
 		return "EndSilence", fmt.Sprintf("silence %d", c.ID)
 	case *AcknowledgeAlarm:
@@ -207,4 +210,23 @@ func audited(c Command) (action, on string) {
 		return "", ""
 	}
 	return undecided, ""
+}
+
+// auditedRule has all that decides whether a rule fires and who is told. The text is replicated state, so it does without the
+// formatting of units, which a later release may change.
+func auditedRule(r *cmq.AlarmRule) string {
+	state, sign := string(r.Severity), ">"
+	if r.Below {
+		sign = "<"
+	}
+	if r.Disabled {
+		state = "disabled"
+	}
+	text := fmt.Sprintf("rule %s (%s): %s %s %.15g for %ds, clears at %.15g for %ds, to %s, on %v %s/%s", r.Name, state, r.Metric, sign, r.Threshold, r.ForSeconds,
+		*cmp.Or(r.Clear, &r.Threshold), r.ClearForSeconds, cmp.Or(strings.Join(r.Channels, ","), "all"),
+		r.Scopes, cmp.Or(r.Account, "*"), cmp.Or(r.Match, "*"))
+	if r.Except != "" {
+		text += " except " + r.Except
+	}
+	return text
 }
