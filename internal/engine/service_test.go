@@ -197,7 +197,7 @@ func TestReadersPileUp(t *testing.T) {
 	for range 1000 {
 		t := &task{s: s, req: cmq.Request{Call: &cmq.Receive{}}}
 		t.settled.Store(true)
-		q.add(wg.Go, unread{t, &Result{Reply: cmq.Reply{Messages: make([]cmq.Message, 1)}}})
+		q.add(wg.Go, unread{t, &Result{Reply: cmq.Reply{Messages: []cmq.Message{{Handle: 1}}}}})
 	}
 	for range maxReaders {
 		<-entered
@@ -219,7 +219,7 @@ func TestReadersBehindASlowOne(t *testing.T) {
 	for range cap(entered) {
 		t := &task{s: s, req: cmq.Request{Call: &cmq.Receive{}}}
 		t.settled.Store(true)
-		q.add(wg.Go, unread{t, &Result{Reply: cmq.Reply{Messages: make([]cmq.Message, 1)}}})
+		q.add(wg.Go, unread{t, &Result{Reply: cmq.Reply{Messages: []cmq.Message{{Handle: 1}}}}})
 		<-entered
 	}
 	close(leave)
@@ -239,7 +239,7 @@ func TestReadersOfABurst(t *testing.T) {
 	for range 100 {
 		t := &task{s: s, req: cmq.Request{Call: &cmq.Receive{}}}
 		t.settled.Store(true)
-		q.add(start, unread{t, &Result{Reply: cmq.Reply{Messages: make([]cmq.Message, 1)}}})
+		q.add(start, unread{t, &Result{Reply: cmq.Reply{Messages: []cmq.Message{{Handle: 1}}}}})
 	}
 	require.Len(t, started, 1)
 	started[0]()
