@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"math"
 	"math/bits"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -91,10 +90,10 @@ func alarmRule(f *form, r *cmq.AlarmRule) {
 	}
 	metric(f, &r.Metric)
 	f.Bool(&r.Below)
-	float(f, &r.Threshold)
+	float(f, cmq.FloatBits{Of: &r.Threshold})
 	signed(f, &r.ForSeconds)
 	if codec.Optional(&f.Form, &r.Clear) {
-		float(f, r.Clear)
+		float(f, cmq.FloatBits{Of: r.Clear})
 	}
 	signed(f, &r.ClearForSeconds)
 	text(f, &r.Severity)
@@ -124,11 +123,11 @@ func alarm(f *form, a *cmq.Alarm) {
 	text(f, &a.Scope)
 	text(f, &a.Severity)
 	metric(f, &a.Metric)
-	float(f, &a.Value)
+	float(f, cmq.FloatBits{Of: &a.Value})
 	maybeMoment(f, &a.Since)
 	f.Bool(&a.Silenced)
 	maybeMoment(f, &a.Acknowledged)
-	float(f, &a.Threshold)
+	float(f, cmq.FloatBits{Of: &a.Threshold})
 	f.Bool(&a.Below)
 	texts(f, &a.Channels)
 }
@@ -140,12 +139,12 @@ func metric(f *form, m *cmq.Metric) {
 }
 
 // float is a finite number. Its bytes are reversed, which makes round ones short.
-func float(f *form, v *float64) {
-	n := bits.ReverseBytes64(math.Float64bits(*v))
+func float(f *form, v cmq.FloatBits) {
+	n := bits.ReverseBytes64(v.Get())
 	if unsigned(f, &n); f.Writes {
 		return
 	}
-	if *v = math.Float64frombits(bits.ReverseBytes64(n)); math.IsNaN(*v) || math.IsInf(*v, 0) {
+	if !v.Set(bits.ReverseBytes64(n)) {
 		f.fail("number that is not finite")
 	}
 }

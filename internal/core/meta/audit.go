@@ -222,8 +222,8 @@ func auditedRule(r *cmq.AlarmRule) string {
 	if r.Disabled {
 		state = "disabled"
 	}
-	text := fmt.Sprintf("rule %s (%s): %s %s %.15g for %ds, clears at %.15g for %ds, to %s, on %v %s/%s", r.Name, state, r.Metric, sign, r.Threshold, r.ForSeconds,
-		*cmp.Or(r.Clear, &r.Threshold), r.ClearForSeconds, cmp.Or(strings.Join(r.Channels, ","), "all"),
+	text := fmt.Sprintf("rule %s (%s): %s %s %s for %ds, clears at %s for %ds, to %s, on %v %s/%s", r.Name, state, r.Metric, sign, cmq.FloatBits{Of: &r.Threshold}, r.ForSeconds,
+		cmq.FloatBits{Of: cmp.Or(r.Clear, &r.Threshold)}, r.ClearForSeconds, cmp.Or(strings.Join(r.Channels, ","), "all"),
 		r.Scopes, cmp.Or(r.Account, "*"), cmp.Or(r.Match, "*"))
 	if r.Except != "" {
 		text += " except " + r.Except
