@@ -38,6 +38,7 @@ func (r *Router) Trace(ctx context.Context, owner string, id cmq.MsgID) (*cmq.Tr
 		all.Unrecorded = all.Unrecorded || part.Unrecorded
 	}
 	all.Steps = inOrder(all.Steps)
+	all.Incomplete = all.Incomplete || broken(all)
 	if all.Keep(func(p *cmq.Place) bool { return resolve(table, p) == owner }); len(all.Steps) == 0 {
 		return all, errors.Join(errs...) // that there is none only all sets can say
 	}
@@ -87,6 +88,22 @@ func resolve(table Table, p *cmq.Place) (owner string) {
 		p.Topic, owner = t.Name, t.Owner
 	}
 	return owner
+}
+
+// broken reports whether a message has come from a shard that tells nothing of that, or has left for nowhere. No set can notice this alone.
+func broken(t *cmq.Trace) bool {
+	leaving := make(map[cmq.ShardID]int)
+	for _, s := range t.Steps {
+		switch s.Kind {
+		case cmq.StepPublished, cmq.StepDied, cmq.StepMoved:
+			leaving[s.At.Shard]++
+		case cmq.StepArrived:
+			if leaving[s.Other.Shard]--; leaving[s.Other.Shard] < 0 {
+				return true
+			}
+		}
+	}
+	return len(t.Steps) > 0 && len(t.Copies) == 0
 }
 
 // inOrder merges the steps of all shards by time. Each set has a clock of its own, so the order within a shard stays whatever the times say,

@@ -20,4 +20,9 @@ func TestMessageArrivesAfterItHasLeftWhateverTheClocksSay(t *testing.T) {
 		{Time: 81, Kind: cmq.StepArrived, At: dead, Other: queue},
 	}
 	require.Equal(t, s, inOrder([]cmq.Step{s[2], s[3], s[6], s[0], s[1], s[4], s[5]}))
+
+	there := []cmq.Copy{{At: dead}}
+	require.False(t, broken(&cmq.Trace{Steps: s, Copies: there}))
+	require.True(t, broken(&cmq.Trace{Steps: []cmq.Step{s[0], s[1], s[4]}, Copies: there}), "the second set has lost its part")
+	require.True(t, broken(&cmq.Trace{Steps: s[:2]}), "it has left, and not arrived")
 }
