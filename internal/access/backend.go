@@ -32,7 +32,7 @@ func (b *Backend) Start(t Target, call cmq.Call, done func(*cmq.Reply, error)) c
 			return cmq.Answered{}
 		}
 	}
-	t.by.Notes.started(&t, call)
+	done = t.by.Notes.started(&t, call, done)
 	if t.id != 0 {
 		return to.StartFor(t.by.traced(), t.owner, t.name, t.id, call, done)
 	}

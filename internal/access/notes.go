@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"maps"
 	"net"
 	"slices"
@@ -81,19 +82,42 @@ func (n *Notes) Refused(one cmq.Noted) {
 }
 
 // started adds a call that goes to the back end, if it is to be noted. Those that manage a queue (rewind and clear it, move what it has) always are: they
-// change no metadata, which would note them by itself. It is asked for every message.
-func (n *Notes) started(t *Target, call cmq.Call) {
+// change no metadata, which would note them by itself. It is asked for every message, and returns what to call in place of done.
+func (n *Notes) started(t *Target, call cmq.Call, done func(*cmq.Reply, error)) func(*cmq.Reply, error) {
 	if n == nil {
-		return
+		return done
 	}
 	watched := n.watched.Load()
-	if manages := rights[t.action].Class() == policy.Manage; !manages && (watched == nil || !(*watched)[t.owner] && !(*watched)[t.by.Who.Account()]) {
-		return
+	manages := rights[t.action].Class() == policy.Manage
+	if !manages && (watched == nil || !(*watched)[t.owner] && !(*watched)[t.by.Who.Account()]) {
+		return done
 	}
 	if _, undoes := call.(*cmq.Release); undoes {
-		return // the server gives back what did not arrive
+		return done // the server gives back what did not arrive
 	}
 	one := cmq.Noted{Actor: t.by.actor(), Action: t.action.String(), On: t.what()}
+	if manages {
+		return n.withOutcome(one, done)
+	}
+	n.pass(one)
+	return done
+}
+
+// withOutcome notes a call when it is answered. One whose outcome is unknown may have happened, so it does not count as refused.
+func (n *Notes) withOutcome(one cmq.Noted, done func(*cmq.Reply, error)) func(*cmq.Reply, error) {
+	return func(reply *cmq.Reply, err error) {
+		var refusal *cmq.Error
+		if errors.As(err, &refusal) {
+			one.Why = refusal.Text
+			n.Refused(one)
+		} else {
+			n.pass(one)
+		}
+		done(reply, err)
+	}
+}
+
+func (n *Notes) pass(one cmq.Noted) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.passed.add(one, mostPassed)
