@@ -97,7 +97,7 @@ func (v *visit) quotaForm(a *accessHead) *form {
 }
 
 func (v *visit) quotas(a *accessHead) error {
-	v.Commands = []string{"cmq account show " + a.Number, "cmq audit messages on" + a.flag()}
+	v.Commands = []string{"cmq account show " + a.Number}
 	return v.page("quotas", v.t("tab.quotas"), v.quotaForm(a))
 }
 

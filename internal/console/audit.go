@@ -48,17 +48,18 @@ func audited(lines [][]byte) (list []cmq.Audited) {
 }
 
 func (v *visit) audit() error {
-	return v.showAudit(v.t("menu.audit"), "1d", func([]byte) bool { return true })
+	return v.showAudit(v.t("menu.audit"), "1d", "", func([]byte) bool { return true })
 }
 
 // activity is the audit of one queue.
 func (v *visit) activity(q *queueHead) error {
+	pipe := " | grep -iE " + quote("queue ("+v.Account+"/)?"+q.Name+"([^a-z0-9_-]|$)")
 	if v.operator == nil {
-		v.Commands = []string{"cmq audit list --from 7d"}
+		v.Commands = []string{"cmq audit list --from 7d" + pipe}
 		return v.page("audit", q.Name, nil)
 	}
 	name := strings.ToLower(q.Name)
-	return v.showAudit(q.Name, "7d", func(line []byte) bool {
+	return v.showAudit(q.Name, "7d", pipe, func(line []byte) bool {
 		has := func(text string) bool { return bytes.Contains(line, []byte(text)) }
 		on := `"on":"queue ` + v.Account + "/" + name // refusals have the account beside the name
 		return has(on+`"`) || has(on+" ") || has(`"on":"queue `+name+`"`) && has(`"account":"`+v.Account+`"`)
@@ -66,9 +67,10 @@ func (v *visit) activity(q *queueHead) error {
 }
 
 // showAudit shows the records that the request searches for, among those that keep picks by their line in lower case.
-func (v *visit) showAudit(title, since string, keep func(line []byte) bool) error {
+// pipe does for the commands what keep does.
+func (v *visit) showAudit(title, since, pipe string, keep func(line []byte) bool) error {
 	data := &auditPage{Since: cmp.Or(v.value("since"), since)}
-	v.Commands = []string{"cmq audit list --from " + quote(data.Since), "cmq audit export --from " + quote(data.Since)}
+	v.Commands = []string{"cmq audit list --from " + quote(data.Since) + pipe, "cmq audit export --from " + quote(data.Since) + pipe}
 	from, ok := parseMoment(data.Since)
 	if !ok {
 		v.Bad = v.t("bad.moment")
@@ -94,4 +96,13 @@ func (v *visit) showAudit(title, since string, keep func(line []byte) bool) erro
 	list, data.Paging = paged(v, list)
 	data.Records = audited(list)
 	return v.page("audit", title, data)
+}
+
+// Own shortens "queue 1/orders" to "queue orders" for a visitor of account 1.
+func (v *visit) Own(on string) string {
+	kind, rest, _ := strings.Cut(on, " ")
+	if name, own := strings.CutPrefix(rest, v.Account+"/"); own {
+		return kind + " " + name
+	}
+	return on
 }

@@ -14,7 +14,6 @@ type consumersPage struct {
 	Consumers []*consumer // whoever has held a message longest comes first
 	Held      []held
 	Next      string
-	Users     map[string]string // names by number, which only operators may know
 }
 
 // held is a message in flight. Without a trace, By and Since are zero.
@@ -38,13 +37,7 @@ func (v *visit) consumers(q *queueHead) error {
 	if err != nil {
 		return err
 	}
-	data := &consumersPage{Load: v.load(q), Next: f.Next, Users: map[string]string{}}
-	if v.operator != nil {
-		users, _ := v.usersOf(v.Account) // keys tell consumers apart too
-		for _, u := range users {
-			data.Users[u.Number] = u.Name
-		}
-	}
+	data := &consumersPage{Load: v.load(q), Next: f.Next}
 	begun := time.Now()
 	for _, m := range f.Messages {
 		one := held{seen: m}

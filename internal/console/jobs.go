@@ -78,7 +78,13 @@ func (v *visit) queueJobs(q *queueHead) error {
 		v.Bad = cmp.Or(v.Bad, saying(err))
 	}
 	data.Sources = v.sources(q)
-	v.Commands = []string{"cmq queue redrive " + q.Name + v.filterFlags() + " --dry-run", "cmq queue rewind " + q.Name + " --to 1h"}
+	v.Commands = []string{"cmq queue move " + q.Name + " TARGET" + v.filterFlags() + " --dry-run"}
+	if len(data.Sources) > 0 {
+		v.Commands = []string{"cmq queue redrive " + q.Name + v.filterFlags() + flags("from", v.value("source")) + " --dry-run"}
+	}
+	if q.Attributes.Rewind > 0 {
+		v.Commands = append(v.Commands, "cmq queue rewind "+q.Name+" --to TIME")
+	}
 	return v.page("jobs", v.t("title.jobs", q.Name), data)
 }
 
@@ -144,6 +150,9 @@ func (v *visit) startJob(q *queueHead) error {
 	}
 	what := v.t("job." + job{cmq.QueueJob{JobStatus: cmq.JobStatus{Order: *order}}}.Kind())
 	c := &confirmation{Title: what + ": " + q.Name, Button: what, Command: command, Harmless: !order.Delete, Why: v.Denied("StartJob", q.Name)}
+	if id := order.Which.ID; id != 0 {
+		c.Title = v.t("title.message", id) + " · " + c.Title
+	}
 	if order.Target != "" {
 		c.Title += " → " + order.Target
 	}

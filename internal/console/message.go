@@ -8,7 +8,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
+	"strings"
+	"unicode"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
@@ -20,7 +23,8 @@ type messagePage struct {
 	Views      []string // in which the body can be shown
 	View, Text string
 	Heads      map[string]string
-	Died       string // name of the queue in which it did; empty: it did not, or the queue is not known any more
+	Died       string  // name of the queue in which it did; empty: it did not, or the queue is not known any more
+	Holder     cmq.Who // of its lock; zero: none, or unknown
 	Trace      *cmq.Trace
 	NoTrace    string // why there is none
 }
@@ -65,6 +69,9 @@ func (v *visit) message(q *queueHead) error {
 	if err != nil {
 		data.NoTrace = saying(err)
 	}
+	if m.State == cmq.StateLocked {
+		data.Holder, _ = v.holder(m)
+	}
 	data.Views, data.View, data.Text = bodyAs(m.Body, v.value("view"))
 	if m.Source != nil {
 		for _, source := range v.sources(q) {
@@ -87,7 +94,7 @@ func bodyAs(body []byte, wanted string) (views []string, view, text string) {
 	var indented bytes.Buffer
 	if indentedSize(body) <= mostIndented && json.Indent(&indented, body, "", "  ") == nil {
 		if views = slices.Insert(views, 1, "json"); wanted == "json" {
-			return views, wanted, indented.String()
+			return views, wanted, unescaped(indented.String())
 		}
 	}
 	switch wanted {
@@ -128,4 +135,20 @@ func (v *visit) resend(q *queueHead) error {
 		return cmp.Or(err, v.wrong("error.noMessage"))
 	}
 	return v.store(q, m.Body, m.Headers, 0, 1)
+}
+
+var jsonEscapes = regexp.MustCompile(`(?:\\u[0-9a-fA-F]{4})+|\\.`)
+
+// unescaped is the same JSON with printable characters in place of their \u escapes.
+func unescaped(text string) string {
+	needsEscape := func(r rune) bool {
+		return r == '"' || r == '\\' || r == unicode.ReplacementChar || !unicode.IsGraphic(r)
+	}
+	return jsonEscapes.ReplaceAllStringFunc(text, func(escape string) string {
+		var plain string
+		if json.Unmarshal([]byte(`"`+escape+`"`), &plain) != nil || strings.ContainsFunc(plain, needsEscape) {
+			return escape
+		}
+		return plain
+	})
 }

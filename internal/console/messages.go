@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf16"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
@@ -141,6 +143,8 @@ type messageList struct {
 	found
 	States   []cmq.State
 	Searches bool
+	OnlyPath bool   // the JSON filter has no value
+	Escaped  string // the text searched for, as ASCII-only JSON has it; empty: the same
 }
 
 func (v *visit) messages(q *queueHead) error {
@@ -152,7 +156,10 @@ func (v *visit) messages(q *queueHead) error {
 			look.State = cmq.StateAll
 		}
 	}
-	data := &messageList{States: states, Searches: look.Searches()}
+	data := &messageList{States: states, Searches: look.Searches(), OnlyPath: look.JSON != "" && look.Value == nil}
+	if text := string(look.Word); escaped(text) != text {
+		data.Escaped = escaped(text)
+	}
 	if err = cmp.Or(badFilter, err); err != nil {
 		v.Bad = err.Error()
 	} else if data.found, err = v.scan(q.Name, look, pageSize, nil); err != nil {
@@ -166,4 +173,17 @@ func (v *visit) messages(q *queueHead) error {
 		v.Curl = v.curl(access.PeekMessage, "queueName="+q.Name)
 	}
 	return v.page("messages", v.t("title.messages", q.Name), data)
+}
+
+// escaped writes what is not ASCII with the \u escapes of JSON.
+func escaped(text string) string {
+	var b strings.Builder
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit <= unicode.MaxASCII {
+			b.WriteByte(byte(unit))
+		} else {
+			fmt.Fprintf(&b, `\u%04x`, unit)
+		}
+	}
+	return b.String()
 }

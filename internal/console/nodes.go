@@ -16,11 +16,12 @@ import (
 // nodePage is one node, and the steps by which it joins or leaves.
 type nodePage struct {
 	*members
-	Member *adminapi.Member // nil: it has not joined yet
-	Report nodeReport
-	NoStop string // why it cannot stop now; empty: it can
-	Charts *charts
-	Config string // with which it joins
+	Member   *adminapi.Member // nil: it has not joined yet
+	Report   nodeReport
+	NoStop   string // why it cannot stop now; empty: it can
+	Charts   *charts
+	Config   string // with which it joins
+	Loopback bool   // it joins on the machine of another node
 }
 
 func (v *visit) node() error {
@@ -123,6 +124,7 @@ func (v *visit) addPage() error {
 	data := &nodePage{members: m}
 	id, reserved := parseNumber(v.value("node"))
 	if host, port, err := v.peerAsked(); err == nil && reserved {
+		data.Loopback = host == "localhost" || net.ParseIP(host).IsLoopback()
 		data.Config, data.Member = joinConfig(&m.Nodes, id, host, port), m.numbered(v.value("node"))
 	}
 	v.Commands = []string{"cmq node add " + quote(cmp.Or(v.value("peer"), "HOST:PORT")), "cmq node status --wait"}

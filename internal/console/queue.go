@@ -108,6 +108,7 @@ func (v *visit) queue(q *queueHead) error {
 
 // deadLettersPage links a queue with its dead-letter queue, and with those whose dead-letter queue it is.
 type deadLettersPage struct {
+	Held    found // the newest that other queues have sent here
 	Sources []*cmq.Queue
 	Found   found  // that died in this queue
 	Why     string // they cannot be shown
@@ -119,6 +120,13 @@ func (v *visit) deadLetters(q *queueHead) error {
 	}
 	data := &deadLettersPage{Sources: v.sources(q)}
 	v.Commands = []string{"cmq queue attributes " + q.Name}
+	if len(data.Sources) > 0 && v.Denied("PeekMessage", q.Name) == "" {
+		v.Commands = []string{"cmq queue peek " + q.Name + " --tail"}
+		var err error
+		if data.Held, err = v.scan(q.Name, cmq.Peek{State: cmq.StateReady, Back: true}, pageSize, (*seen).DeadLetter); err != nil {
+			return err
+		}
+	}
 	if dead := q.DeadLetterName; dead != "" {
 		v.Commands = []string{"cmq queue peek " + dead + " --tail", "cmq queue redrive " + dead + " --from " + q.Name}
 		if data.Why = v.Denied("PeekMessage", dead); data.Why == "" {

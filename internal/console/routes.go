@@ -118,6 +118,9 @@ func (r *route) serve(v *visit) {
 		v.Bad = saying(err)
 	}
 	if err := r.show(v); err != nil {
+		if v.Bad == saying(err) {
+			v.Bad = "" // said once is enough
+		}
 		v.refuse(err)
 	}
 }

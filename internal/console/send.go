@@ -21,7 +21,7 @@ type sent struct {
 }
 
 func (v *visit) sendPage(q *queueHead) error {
-	v.Commands, v.Curl = []string{"cmq send " + q.Name + " 'Hello, world'"}, v.curl(access.SendMessage, "msgBody=hello", "queueName="+q.Name)
+	v.Commands, v.Curl = []string{v.sendCommand(q)}, v.curl(access.SendMessage, "msgBody=hello", "queueName="+q.Name)
 	var data sent
 	if id, ok := parseID(v.value("id")); ok && v.Live {
 		data.ID = id
@@ -29,6 +29,18 @@ func (v *visit) sendPage(q *queueHead) error {
 		data.Took, _ = parseNumber(v.value("took"))
 	}
 	return v.page("send", v.t("title.send", q.Name), data)
+}
+
+// sendCommand has placeholders for the body and the headers, which do not belong in the address of a page.
+func (v *visit) sendCommand(q *queueHead) string {
+	command := "cmq send " + q.Name + " BODY"
+	if v.value("headers") == "true" {
+		command += " --header NAME=TEXT"
+	}
+	if seconds, ok := parseNumber(v.value("delayed")); ok && seconds > 0 {
+		command += flags("delay", (time.Duration(seconds) * time.Second).String())
+	}
+	return command
 }
 
 func (v *visit) send(q *queueHead) error {
@@ -71,7 +83,8 @@ func (v *visit) store(q *queueHead, body, headers []byte, delay time.Duration, c
 		}
 		stored, last = stored+n, reply.IDs[n-1]
 	}
-	v.leave(string(link("queue/"+q.Name+"/send", "id", last, "stored", copies, "took", max(1, time.Since(begun).Milliseconds()), "first", v.value("first"))))
+	v.leave(string(link("queue/"+q.Name+"/send", "id", last, "stored", copies, "took", max(1, time.Since(begun).Milliseconds()), "first", v.value("first"),
+		"delayed", int64(delay/time.Second), "headers", len(headers) > 0)))
 	return nil
 }
 

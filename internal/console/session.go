@@ -151,19 +151,21 @@ type signInForm struct {
 	Why  string // the reason why somebody has to; empty: he wants to
 	ID   string
 	Bad  string // what was wrong
+
+	Operator bool // only an operator's key will do
 }
 
 func (v *visit) signInPage() {
-	v.show(http.StatusOK, "signin", v.t("signin.title"), &signInForm{Next: v.r.FormValue("next")})
+	v.show(http.StatusOK, "signin", v.t("signin.title"), &signInForm{Next: v.r.FormValue("next"), Operator: v.value("operator") != ""})
 }
 
 // askToSignIn is the answer to who needs to have signed in with a key of another kind.
 func (v *visit) askToSignIn(why string) {
-	v.show(http.StatusUnauthorized, "signin", v.t("signin.title"), &signInForm{Next: v.Here, Why: why})
+	v.show(http.StatusUnauthorized, "signin", v.t("signin.title"), &signInForm{Next: v.Here, Why: why, Operator: why == v.t("signin.needsOperator")})
 }
 
 func (v *visit) signIn() {
-	form := &signInForm{Next: v.r.FormValue("next"), ID: strings.TrimSpace(v.r.FormValue("id"))}
+	form := &signInForm{Next: v.r.FormValue("next"), ID: strings.TrimSpace(v.r.FormValue("id")), Operator: v.value("operator") != ""}
 	secret := strings.TrimSpace(v.r.FormValue("secret"))
 	_, operator, refusal := v.prove(form.ID, secret)
 	key, known := v.config.Keys.Key(form.ID)
@@ -180,6 +182,11 @@ func (v *visit) signIn() {
 			form.Bad = v.t("signin.wrong")
 		}
 		v.config.Notes.Unsigned(http1.ConnOf(v.r), form.ID, refusal)
+		v.show(http.StatusForbidden, "signin", v.t("signin.title"), form)
+		return
+	}
+	if form.Operator && !operator {
+		form.Why, form.Bad = v.t("signin.needsOperator"), v.t("signin.notOperator")
 		v.show(http.StatusForbidden, "signin", v.t("signin.title"), form)
 		return
 	}

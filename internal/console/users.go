@@ -33,6 +33,24 @@ func (v *visit) usersOf(account string) ([]adminapi.User, error) {
 	return all.Users, err
 }
 
+// UserName is the name of a user, which only operators may know; empty: unknown.
+func (v *visit) UserName(account, number string) string {
+	if v.operator == nil || account == "" || number == "" {
+		return ""
+	}
+	if v.userNames == nil {
+		v.userNames = map[string]map[string]string{}
+	}
+	if v.userNames[account] == nil {
+		v.userNames[account] = map[string]string{}
+		users, _ := v.usersOf(account) // the key is shown in any case
+		for _, u := range users {
+			v.userNames[account][u.Number] = u.Name
+		}
+	}
+	return v.userNames[account][number]
+}
+
 func (v *visit) users(a *accessHead) error {
 	users, noUsers := v.usersOf(a.Number)
 	policies, noPolicies := v.policiesOf(a)

@@ -27,6 +27,8 @@ type visit struct {
 	by       *access.Caller // nil: nobody signed in with a key for messages
 	operator *cmq.AccessKey // nil: nobody signed in with an operator's key
 
+	userNames map[string]map[string]string // names by account and number, as far as UserName has asked
+
 	frame
 }
 

@@ -44,8 +44,8 @@ func judgeOnly(subject string, sets []cmq.SetID) []Finding {
 		return nil
 	}
 	return []Finding{{Warning, subject, fmt.Sprintf("this node has the only copy of %s", some(sets)), "A set has the messages of some queues, and set 0 the list of all. If this disk is lost, they are, and most likely the queues of the whole cluster. Other nodes cannot give them back.",
-		"Never empty or delete the data directory. To replace the disk, stop the node and copy the whole directory to the new one; make backups in the same way. " +
-			"To have three copies again, start other nodes with empty directories: docs/operate/cluster.md."}}
+		"Never empty or delete the data directory. To replace the disk, stop the node and copy the whole directory to the new one. Make backups with cmq backup. " +
+			"Three copies need three nodes; start the missing ones with empty directories: docs/operate/cluster.md."}}
 }
 
 func some(sets []cmq.SetID) string {

@@ -194,4 +194,8 @@ func TestInChinese(t *testing.T) {
 	b.press("告警")
 	b.press("规则")
 	b.pictures("zh-rules")
+	b.goTo("queue/orders/send")
+	b.run(`document.querySelector('[name=body]').value = 'draft'`)
+	b.press("EN")
+	b.wait(`document.documentElement.lang === 'en' && document.querySelector('[name=body]')?.value === 'draft'`)
 }

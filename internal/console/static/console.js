@@ -45,10 +45,24 @@ function checkJSON(body) {
 
 document.addEventListener('input', ({ target }) => {
   if (target.matches('[data-json]')) checkJSON(target)
+  const limit = target.files && target.form.querySelector('[data-largest]')
+  if (limit) target.setCustomValidity(target.files[0]?.size > Number(limit.dataset.largest) ? limit.textContent : '')
   if (target.matches('[role=search] [type=checkbox]')) target.form.requestSubmit()
   if (target.matches('[data-all]')) {
     for (const box of target.closest('table').querySelectorAll('tbody [type=checkbox]:enabled')) box.checked = target.checked
   }
+})
+
+// Changing language or colours loads the page again. What was typed comes along, except passwords.
+const fields = () => [...document.querySelectorAll('main :is(textarea, input:not([type]), [type=search])')]
+document.querySelector('.looks')?.addEventListener('submit', () => {
+  const typed = (field) => !bar.dataset.on || field.value !== field.defaultValue
+  sessionStorage.setItem('draft', JSON.stringify(fields().map((field) => typed(field) ? [field.name, field.value] : [])))
+})
+const draft = JSON.parse(sessionStorage.getItem('draft')) ?? []
+sessionStorage.removeItem('draft')
+fields().forEach((field, i) => {
+  if (draft[i]?.[0] === field.name) field.value = draft[i][1]
 })
 
 // On a phone, tabs scroll sideways.

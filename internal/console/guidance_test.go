@@ -1,0 +1,37 @@
+package console_test
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestPagesSayHowToGoOn(t *testing.T) {
+	s := open(t)
+	s.signIn(key)
+	_, page := s.submit(s.pageOf(401, "cluster"), "sign-in", "id", key.ID, "secret", key.Secret)
+	require.Contains(t, page, "not for operators")
+
+	s.signInTwice()
+	require.NotContains(t, s.accepted("access/accounts", "do", "create", "name", "partner"), `class="looks"`)
+
+	s.submit(s.page("new-queue"), "new-queue", "name", "q")
+	page = s.accepted("queue/q/send", "body", `{"name":"\u5f20\u4e09 \\u5f20 \u0022"}`, "header", "a=b")
+	require.Contains(t, page, "cmq send q BODY --header")
+	message := "queue/q/" + regexp.MustCompile(`message/\d+`).FindString(page)
+	require.Contains(t, s.page(message+"?view=json"), `张三 \\u5f20 \u0022`)
+	require.Contains(t, s.page("queue/q/messages?search=%E5%BC%A0"), `>\u5f20</a>`)
+	require.Contains(t, s.page("queue/q/messages?json=4711"), "?search=4711")
+	require.NotContains(t, s.page("queue/q/jobs"), "cmq queue rewind")
+
+	s.accepted("queue/q/receive", "do", "receive")
+	s.comes(message, "Held by:")
+
+	_, page = s.post("queue/gone/send", "body", "my draft")
+	require.Contains(t, page, "my draft")
+	require.Len(t, complaint.FindAllString(page, -1), 1)
+
+	s.refused("queue/q/jobs", "do", "rewind", "back", "1h", "confirm", "")
+	require.Contains(t, s.comes("queue/q/activity", "RewindQueue"), "refused × 1")
+}
