@@ -131,6 +131,7 @@ func (v *visit) changeChannel() error {
 	default:
 		change.Do, change.Channel = adminapi.PutChannel, adminapi.NewChannel{
 			Name: v.value("name"), Kind: cmq.ChannelKind(v.value("kind")), Address: v.value("address"), Secret: v.value("secret"), CriticalOnly: v.value("critical") != "",
+			KeepSecret: v.value("secret") == "",
 		}
 	}
 	return v.changeAlarms(change, done, "alarms/channels")
