@@ -65,17 +65,29 @@ type List struct {
 	By    cmq.Caller  // likewise
 }
 
-// Add appends an event, or extends the last one by it.
+// lookBack is how many events are looked at for one that the next extends: the sends, receives and deletes of a busy queue come in turns.
+const lookBack = 4
+
+// Add appends an event, or extends one of the last by it. The events of each message keep their order.
 func (l *List) Add(e Event) {
 	if l == nil || e.N == 0 && e.Kind != Cleared {
 		return
 	}
 	e.Shard, e.By = l.Shard, l.By
-	if n := len(l.Events); n > 0 && l.Events[n-1].extendedBy(&e) {
-		l.Events[n-1].N += e.N
-		return
+	for i := len(l.Events) - 1; i >= max(len(l.Events)-lookBack, 0); i-- {
+		if old := &l.Events[i]; old.extendedBy(&e) {
+			old.N += e.N
+			return
+		} else if !old.disjoint(&e) {
+			break
+		}
 	}
 	l.Events = append(l.Events, e)
+}
+
+// disjoint reports whether two events are surely of different messages. In another lane or shard a message has another position.
+func (e *Event) disjoint(o *Event) bool {
+	return e.Shard == o.Shard && e.Lane == o.Lane && e.Kind != Cleared && o.Kind != Cleared && (e.Seq+e.N <= o.Seq || o.Seq+o.N <= e.Seq)
 }
 
 func (e *Event) extendedBy(next *Event) bool {
