@@ -12,7 +12,7 @@ FAILOVER_RUNS ?= 2
 SIM_SEEDS     ?= 300
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
