@@ -80,11 +80,19 @@ func (c *checker) lost(m *message, s stay, after time.Duration) bool {
 // lastDelivery is the latest delivery that ended after a moment, nil if there is none.
 func (m *message) lastDelivery(after time.Duration) (last *delivery) {
 	for _, d := range m.deliveries {
-		if d.op.Return > after && (last == nil || d.op.Call > last.op.Call) {
+		if d.op.Return > after && (last == nil || d.follows(last)) {
 			last = d
 		}
 	}
 	return last
+}
+
+// follows reports whether a delivery of a message counts as later than another. One as a dead letter is, however long its poll had waited.
+func (d *delivery) follows(other *delivery) bool {
+	if dead := d.From != ""; dead != (other.From != "") {
+		return dead
+	}
+	return d.op.Call > other.op.Call
 }
 
 // seenBy is what a delivery says of where the message is, which was at s before.
