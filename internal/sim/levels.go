@@ -61,9 +61,10 @@ func (w *world) raise(s stream) {
 	}
 }
 
-// tellLevel tells one set until it has the level; nothing as long as the level is not in force.
+// tellLevel tells one set until it has the level, if that is in force, and then goes on.
 func (w *world) tellLevel(id cmq.SetID, then func()) {
 	if w.raiser == nil {
+		then()
 		return
 	}
 	w.raiser.call(id, cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}}, time.Second, func(a answer) {
@@ -82,7 +83,10 @@ func (o *oracle) level(t *setTruth, p *replica, index uint64, data []byte) {
 	if err == nil && batch.Level > t.level {
 		o.w.violation("written ahead", "set %d: the entry at index %d is of level %d, and level %d is in force", p.set, index, batch.Level, t.level)
 	}
-	t.level = p.m.Broker().Level()
+	if level := p.m.Broker().Level(); level != t.level {
+		o.w.trace.say(o.w.now, "set %d has level %d at index %d", p.set, level, index)
+		t.level = level
+	}
 	it := batch.Ops()
 	for op := (command.Op{}); err == nil && it.Next(&op); {
 		if _, folds := op.Call.(*command.Fold); folds {

@@ -191,10 +191,13 @@ func (w *world) work(q *queue, taken int) int {
 	return taken
 }
 
-// populate has clients open a queue on a new set, and work with it.
+// populate has clients open a queue on a new set, and work with it. As with a router, the set has the level in force before.
 func (w *world) populate(id cmq.SetID) {
 	w.stats.hit("new sets")
-	w.tellLevel(id, func() {})
+	w.tellLevel(id, func() { w.openOn(id) })
+}
+
+func (w *world) openOn(id cmq.SetID) {
 	if w.phase != loading {
 		return
 	}
