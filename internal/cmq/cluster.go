@@ -17,7 +17,8 @@ type Queue struct {
 	Version    uint64 // grows with every change of Attributes
 	Created    time.Time
 	Modified   time.Time
-	Shards     []Shard
+	Shards     []Shard // by ordinal; at least one is active
+	Placed     Placement
 
 	// DeadLetterName is the name of Attributes.DeadLetter.Queue. Whoever reads a queue for a door fills it in
 	// (in a copy); it is not stored with the queue.
@@ -26,9 +27,10 @@ type Queue struct {
 
 // Shard says where one shard of a queue lives.
 type Shard struct {
-	ID    ShardID
-	Set   SetID
-	Epoch uint64 // grows with every change of owner
+	ID     ShardID
+	Set    SetID
+	Epoch  uint64 // of the queue when the shard came to its set. Only one with epoch 1 may be opened by whoever misses it
+	Sealed bool   // it takes no new messages, and serves those that it has
 }
 
 // Set says which nodes hold the replicas of a set.

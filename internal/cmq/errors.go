@@ -207,6 +207,16 @@ var (
 	ErrNodeRemoved = &Error{4490, 10960, "the node was removed from the cluster; start it with another number and an empty data directory"}
 )
 
+// Errors about relocations. The first two stay between nodes: nothing was done, and whoever routes tries where the queue is now.
+var (
+	ErrMoved      = &Error{6000, 11300, "the shard is not served by this set now"}
+	ErrSealed     = &Error{6000, 11310, "other shards of the queue take this now"}
+	ErrRelocating = &Error{4490, 11320, "the queue or topic is being moved, or has just been; look again, and wait until that is over"}
+)
+
+// ErrRelocation is for a move, split or merge that cannot be done.
+func ErrRelocation(why string) *Error { return &Error{4000, 11330, "it cannot be relocated: " + why} }
+
 // ErrParameterKey is for a malformed parameter name.
 func ErrParameterKey(p string) *Error {
 	return &Error{4000, 10310, "error: parameter " + short(p) + " key format error"}

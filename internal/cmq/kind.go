@@ -41,6 +41,10 @@ const (
 	KindReadMeters
 	KindReadTrace
 
+	KindHandover
+	KindExport
+	KindFollow
+	KindWatch
 	KindEnd // one more than the last kind
 )
 
@@ -75,6 +79,7 @@ var kinds = [KindEnd]traits{
 	KindListReplicas: {name: "ListReplicas", new: empty[ListReplicas], repeatable: true, since: ChangesMembers},
 	KindAskReplica:   {name: "AskReplica", new: empty[AskReplica], repeatable: true, since: ChangesMembers},
 	KindReadMeters:   {name: "ReadMeters", new: empty[ReadMeters], repeatable: true, since: CountsUse},
+	KindWatch:        {name: "Watch", new: empty[Watch], waits: true, repeatable: true, since: Relocates},
 	KindReadTrace:    {name: "ReadTrace", new: empty[ReadTrace], repeatable: true, since: Traces},
 	// These look at versions, ids and numbers that never come back.
 	KindOpenShard: {name: "OpenShard", new: empty[OpenShard], logged: true, repeatable: true},
@@ -84,6 +89,8 @@ var kinds = [KindEnd]traits{
 	KindMove:      {name: "Move", new: empty[Move], logged: true, repeatable: true},
 	KindSpread:    {name: "Spread", new: empty[Spread], logged: true, repeatable: true},
 	KindForget:    {name: "Forget", new: empty[Forget], logged: true, repeatable: true},
+	KindHandover:  {name: "Handover", new: empty[Handover], logged: true, repeatable: true, since: Relocates},
+	KindFollow:    {name: "Follow", new: empty[Follow], logged: true, repeatable: true, since: Relocates},
 	KindRaise:     {name: "Raise", new: empty[Raise], logged: true, repeatable: true},
 	KindJob:       {name: "Job", new: empty[Job], clients: true, logged: true, repeatable: true, since: MovesMessages},
 	// A handle and a decision work once, so one that comes late finds nothing; a lock that is moved late is still held by who asked.
@@ -100,13 +107,15 @@ var kinds = [KindEnd]traits{
 	KindAttend:      {name: "Attend", new: empty[Attend], repeatable: true},
 	KindReportUsage: {name: "ReportUsage", new: empty[ReportUsage], repeatable: true, since: ChangesMembers},
 	// A second one would store messages twice (Send without a session, Prepare, Publish), fence off the session that the first opened,
-	// or undo what came after the first one's answer (Clear, Rewind); a command to the controller may be refused because of itself.
+	// or undo what came after the first one's answer (Clear, Rewind); a command to the controller may be refused because of itself;
+	// a feed has gone on.
 	KindSend:         {name: "Send", new: empty[Send], clients: true, logged: true},
 	KindPrepare:      {name: "Prepare", new: empty[Prepare], clients: true, logged: true},
 	KindPublish:      {name: "Publish", new: empty[Publish], clients: true, logged: true},
 	KindOpenSession:  {name: "OpenSession", new: empty[OpenSession], clients: true, logged: true},
 	KindClear:        {name: "Clear", new: empty[Clear], clients: true, logged: true},
 	KindRewind:       {name: "Rewind", new: empty[Rewind], clients: true, logged: true},
+	KindExport:       {name: "Export", new: empty[Export], since: Relocates},
 	KindMeta:         {name: "Meta", new: empty[Meta]},
 	KindTestDelivery: {name: "TestDelivery", new: empty[TestDelivery]},
 }

@@ -52,6 +52,7 @@ const (
 	SealsSecrets     = Level2 // secrets in the metadata may be sealed, see package seal
 	CountsUse        = Level2 // what goes through queues and topics, and what is kept there, is counted by the hour, see package meter
 	Traces           = Level2 // operations say who has asked for them, and what they do to messages is kept, see package trace
+	Relocates        = Level2 // queues and topics move to other sets, and queues are spread over several
 	TellsActors      = Level2 // changes of the metadata say who has asked for them, and are noted in a ledger
 )
 

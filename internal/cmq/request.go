@@ -12,6 +12,9 @@ type Request struct {
 	Shard ShardID
 	Call  Call
 	By    Caller
+	// Epoch is that of the layout by which the asker goes, if it matters that it knows all shards of the queue; else 0. A shard that was sealed for a
+	// later one answers ErrSealed: at once, or to a receive or watch when it has no messages.
+	Epoch uint64
 }
 
 // Call is what is asked of a shard: one of the types below, each of which is a kind of its own. Whoever has started a request does not
@@ -28,9 +31,10 @@ type Send struct {
 
 // Receive gives out messages, and locks them. Reply: Messages; none: nothing came in time.
 type Receive struct {
-	Max  int
-	Lock time.Duration // 0: the queue's VisibilityTimeout
-	Wait time.Duration // for a message
+	Max   int
+	Lock  time.Duration // 0: the queue's VisibilityTimeout
+	Wait  time.Duration // for a message
+	Probe bool          // other shards are asked too, so it does not count as an empty receive if there is none here
 }
 
 // QueuesWait is the Wait of a Receive that waits for as long as its queue says.
@@ -251,6 +255,8 @@ func (r Request) Wait() time.Duration {
 		return c.Wait
 	case *Queries:
 		return c.Wait
+	case *Watch:
+		return c.Wait
 	}
 	return 0
 }
@@ -265,6 +271,8 @@ func (r Request) Waiting(wait time.Duration) Request {
 	case *Queries:
 		one := *c
 		one.Wait, r.Call = wait, &one
+	case *Watch:
+		r.Call = &Watch{wait}
 	}
 	return r
 }

@@ -57,6 +57,7 @@ type Topic struct {
 	Owner        string // account
 	Creator      string // as for a Queue
 	Set          SetID  // where its messages and those of its subscriptions are
+	Placed       Placement
 	Filter       FilterType
 	MaxMsgSize   int // bytes
 	MsgRetention time.Duration

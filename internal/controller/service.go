@@ -393,3 +393,27 @@ func (m *Meta) ChangeAlarms(ctx context.Context, c meta.AlarmCommand) error {
 	_, err := m.command(ctx, c)
 	return err
 }
+
+// Relocate begins a move, split or merge. This and the following need cmq.Relocates.
+func (m *Meta) Relocate(ctx context.Context, c *meta.Relocate) error {
+	_, err := m.command(ctx, c)
+	return err
+}
+
+// Relocated reports how far one has come.
+func (m *Meta) Relocated(ctx context.Context, c *meta.Relocated) error {
+	_, err := m.command(ctx, c)
+	return err
+}
+
+// CancelRelocation asks for one to be given up.
+func (m *Meta) CancelRelocation(ctx context.Context, of meta.Subject) error {
+	_, err := m.command(ctx, &meta.CancelRelocation{Subject: of})
+	return err
+}
+
+// Pin says whether the controller leaves a queue or topic where it is.
+func (m *Meta) Pin(ctx context.Context, of meta.Subject, pinned bool) error {
+	_, err := m.command(ctx, &meta.Pin{Subject: of, Pinned: pinned})
+	return err
+}

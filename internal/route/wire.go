@@ -12,7 +12,7 @@ import (
 
 // What travels between Routers:
 //
-//	request:  version u8 = 7 | set | kind u8 | shard | caller | what the call has, see command.CallFields
+//	request:  version u8 = 7 | set | kind u8 | shard | epoch | caller | what the call has, see command.CallFields
 //	answer:   version u8, that of the request | outcome u8 | by outcome:
 //	            0 reply        see replyFields
 //	            1 not leader   set | leader
@@ -60,6 +60,7 @@ func encodeRequest(level cmq.Level, set cmq.SetID, req cmq.Request) []byte {
 	codec.Uint(&f, &set)
 	f.Out = append(f.Out, byte(req.Call.Kind()))
 	codec.Uint(&f, &req.Shard)
+	codec.Uint(&f, &req.Epoch)
 	f.Text((*string)(&req.By))
 	command.CallFields(&f, req.Call)
 	return f.Out
@@ -75,6 +76,7 @@ func decodeRequest(b []byte) (set cmq.SetID, req cmq.Request, err error) {
 		codec.Uint(&f, &set)
 		req.Call = cmq.Kind(f.Byte()).New()
 		codec.Uint(&f, &req.Shard)
+		codec.Uint(&f, &req.Epoch)
 		f.Text((*string)(&req.By))
 		if req.Call != nil {
 			command.CallFields(&f, req.Call)

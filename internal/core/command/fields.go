@@ -86,6 +86,7 @@ func callFields(f *codec.Form, call cmq.Call, op *Op) {
 		most(f, &c.Max)
 		if f.Duration(&c.Lock); op == nil {
 			f.Duration(&c.Wait)
+			f.Bool(&c.Probe)
 		}
 	case *cmq.Delete:
 		codec.Uints(f, &c.Handles)
@@ -150,6 +151,16 @@ func callFields(f *codec.Form, call cmq.Call, op *Op) {
 	case *cmq.Publish:
 		publication(f, &c.Publication)
 		op.messages(f, &c.Bodies, &c.Headers)
+	case *cmq.Handover:
+		handover(f, c)
+	case *cmq.Export:
+		codec.Uint(f, &c.Epoch)
+		feed(f, &c.Feed)
+		codec.Uints(f, &c.Has)
+	case *cmq.Follow:
+		f.Bytes(&c.Pieces)
+	case *cmq.Watch:
+		f.Duration(&c.Wait)
 	case *cmq.Clear, *cmq.Status, *cmq.DropShard:
 	default: // it is rare, and may get further fields without a new form
 		if f.Writes {

@@ -190,6 +190,18 @@ func audited(c Command) (action, on string) {
 		return "MakeSet", ""
 	case *DropSet:
 		return "DropSet", fmt.Sprintf("set %d", c.Set)
+	case *Relocate:
+		if c.Way == cmq.Retiring {
+			return "", ""
+		}
+		return "Relocate", fmt.Sprintf("%s%s/%s by %s to sets %v", sharedThing(c.Topic), c.Owner, c.Name, c.Way, c.Sets)
+	case *CancelRelocation:
+		return "CancelRelocation", sharedThing(c.Topic) + c.Owner + "/" + c.Name
+	case *Pin:
+		if c.Pinned {
+			return "Pin", sharedThing(c.Topic) + c.Owner + "/" + c.Name
+		}
+		return "Unpin", sharedThing(c.Topic) + c.Owner + "/" + c.Name
 	case *PutAlarmRule:
 		return "PutAlarmRule", auditedRule(&c.Rule)
 	case *DeleteAlarmRule:
@@ -205,7 +217,7 @@ func audited(c Command) (action, on string) {
 		return "EndSilence", fmt.Sprintf("silence %d", c.ID)
 	case *AcknowledgeAlarm:
 		return "AcknowledgeAlarm", fmt.Sprintf("alarm %d", c.ID)
-	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget,
+	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget, *Relocated,
 		*UpdateAlarms, *ClaimNotification, *SettleNotification:
 		return "", ""
 	}

@@ -220,7 +220,9 @@ const queueVersion = 3
 // EncodeQueue gives the bytes of one queue, for answers to other nodes: a version (1 byte) and the fields.
 func EncodeQueue(q *cmq.Queue) []byte {
 	f := writing([]byte{queueVersion})
-	queue(f, q)
+	if queue(f, q); q.Placed != (cmq.Placement{}) { // release 0.1.0 reads nothing behind it
+		layout(f, q)
+	}
 	return f.Out
 }
 
@@ -230,6 +232,8 @@ func DecodeQueue(data []byte) (*cmq.Queue, error) {
 	if err := f.version("queue", queueVersion); err != nil {
 		return nil, err
 	}
-	queue(f, q)
+	if queue(f, q); f.Len() > 0 {
+		layout(f, q)
+	}
 	return q, f.end()
 }

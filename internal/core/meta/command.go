@@ -11,7 +11,8 @@ import (
 // CreateTopic, SetTopic, DeleteTopic, Subscribe, SetSubscription, Unsubscribe, Done, PutKey, DeleteKey, EnableKey, UseKeys, HoldSeals,
 // Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode, RemoveNode, SetZone,
 // MakeSet, MadeSet, DropSet, ExpectNode, CreateAccount, EnableAccount, DeleteAccount, CreateUser, EnableUser, DeleteUser, GiveKey, SetGrant,
-// PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests, AuditAccount or an AlarmCommand.
+// PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests, AuditAccount,
+// Relocate, Relocated, CancelRelocation, Pin or an AlarmCommand.
 type Command interface {
 	kind() kind
 	fields(f *form)
@@ -68,7 +69,7 @@ type SetTopic struct {
 	Settings cmq.TopicSettings
 }
 
-// DeleteTopic deletes a topic without subscriptions. It has no shard, so nothing is left to do.
+// DeleteTopic deletes a topic without subscriptions. It has no shard, so a task is left only if it was relocated.
 type DeleteTopic struct{ Owner, Name string }
 
 // Subscribe makes a subscription. Settings must have a protocol and an endpoint.
@@ -168,6 +169,11 @@ const (
 	kindUpdateAlarms       kind = 59
 	kindClaimNotification  kind = 60
 	kindSettleNotification kind = 61
+
+	kindRelocate         kind = 62
+	kindRelocated        kind = 63
+	kindCancelRelocation kind = 64
+	kindPin              kind = 65
 )
 
 // commandVersion is the version of the encoding written. A replica that meets a newer one must stop.
@@ -223,6 +229,7 @@ func (k kind) command() Command {
 		new(AuditAccount),
 		new(PutAlarmRule), new(DeleteAlarmRule), new(PutAlarmChannel), new(DeleteAlarmChannel), new(PutSilence), new(DeleteSilence),
 		new(AcknowledgeAlarm), new(UpdateAlarms), new(ClaimNotification), new(SettleNotification),
+		new(Relocate), new(Relocated), new(CancelRelocation), new(Pin),
 	} {
 		if c.kind() == k {
 			return c

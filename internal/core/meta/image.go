@@ -24,6 +24,7 @@ import (
 //	              nodes | sets | access keys | queues | topics | subscriptions | from version 6 on ledgers | graves | tasks | and from version 6 on
 //	              quotas, by node | histories of keys | seals, by node | states of nodes | members, of each set | the set that is being made, and those given up
 //	              revision of rights | accounts | users | policies | shares | alarm rules | channels | silences | alarms | their events
+//	                relocations under way | those that are over
 //	   n-4     4  CRC32C of everything before it, little endian
 const (
 	imageMagic   = 0x49514d43 // "CMQI"
@@ -102,6 +103,7 @@ func (t *tables) fields(f *form) {
 	tree(f, "queues", t.queues, func(id *cmq.QueueID, q **cmq.Queue) {
 		if queue(f, made(f, q)); t.level > cmq.FirstLevel {
 			text(f, &(*q).Creator)
+			layout(f, *q)
 		}
 		if *id = (*q).ID; f.reads() {
 			f.admit(t, *q)
@@ -110,6 +112,7 @@ func (t *tables) fields(f *form) {
 	tree(f, "topics", t.topics, func(id *cmq.TopicID, one **cmq.Topic) {
 		if topic(f, made(f, one)); t.level > cmq.FirstLevel {
 			text(f, &(*one).Creator)
+			placement(f, &(*one).Placed)
 		}
 		if *id = (*one).ID; f.reads() {
 			f.admitTopic(t, *one)
@@ -166,6 +169,7 @@ func (t *tables) fields(f *form) {
 		t.makingFields(f)
 		t.rightsFields(f)
 		t.alarms.fields(f)
+		t.relocationFields(f)
 	}
 	if f.reads() {
 		f.checkReferences(t)
@@ -232,7 +236,7 @@ func (f *form) admit(t *tables, q *cmq.Queue) {
 		f.fail("id or name of a queue")
 		return
 	}
-	if t.find(q.Owner, q.Name) != nil || len(q.Shards) == 0 || len(q.Shards) > cmq.MaxShards {
+	if t.find(q.Owner, q.Name) != nil || len(q.Active()) == 0 || len(q.Shards) > cmq.MaxShards {
 		f.fail("name or shards of a queue")
 		return
 	}

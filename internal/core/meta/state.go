@@ -65,6 +65,9 @@ type tables struct {
 
 	alarms alarms
 
+	relocations *btree.Map[cmq.QueueID, *cmq.Relocation] // that are under way; this and the following from cmq.Relocates on
+	relocated   []*cmq.Relocation                        // the last ones that are over, oldest first
+
 	// Derived from the above, not encoded.
 	names   *btree.Map[string, cmq.QueueID]             // see nameKey
 	owned   *btree.Map[string, *btree.Set[cmq.QueueID]] // by owner; the order of ids is that of creation
@@ -81,29 +84,30 @@ type tables struct {
 
 func newTables() tables {
 	return tables{
-		level:     cmq.FirstLevel,
-		nextQueue: 1,
-		alarms:    newAlarms(),
-		nodes:     &btree.Map[cmq.NodeID, *cmq.Node]{},
-		sets:      &btree.Map[cmq.SetID, *cmq.Set]{},
-		queues:    &btree.Map[cmq.QueueID, *cmq.Queue]{},
-		keys:      &btree.Map[string, *cmq.AccessKey]{},
-		tasks:     &btree.Map[cmq.ShardID, task]{},
-		graves:    &btree.Map[cmq.QueueID, *Grave]{},
-		quotas:    &btree.Map[cmq.NodeID, *Quotas]{},
-		histories: &btree.Map[string, *KeyHistory]{},
-		seals:     &btree.Map[cmq.NodeID, []string]{},
-		states:    &btree.Map[cmq.NodeID, *NodeState]{},
-		idRanges:  &btree.Map[cmq.QueueID, idRange]{},
-		accounts:  &btree.Map[string, *cmq.Account]{},
-		users:     &btree.Map[string, *cmq.User]{},
-		policies:  &btree.Map[string, *cmq.Policy]{},
-		shares:    &btree.Map[string, *cmq.Sharing]{},
-		userNames: &btree.Map[string, string]{},
-		names:     &btree.Map[string, cmq.QueueID]{},
-		owned:     &btree.Map[string, *btree.Set[cmq.QueueID]]{},
-		sources:   &btree.Map[cmq.QueueID, []cmq.QueueID]{},
-		load:      &btree.Map[cmq.SetID, int]{},
+		level:       cmq.FirstLevel,
+		nextQueue:   1,
+		relocations: &btree.Map[cmq.QueueID, *cmq.Relocation]{},
+		alarms:      newAlarms(),
+		nodes:       &btree.Map[cmq.NodeID, *cmq.Node]{},
+		sets:        &btree.Map[cmq.SetID, *cmq.Set]{},
+		queues:      &btree.Map[cmq.QueueID, *cmq.Queue]{},
+		keys:        &btree.Map[string, *cmq.AccessKey]{},
+		tasks:       &btree.Map[cmq.ShardID, task]{},
+		graves:      &btree.Map[cmq.QueueID, *Grave]{},
+		quotas:      &btree.Map[cmq.NodeID, *Quotas]{},
+		histories:   &btree.Map[string, *KeyHistory]{},
+		seals:       &btree.Map[cmq.NodeID, []string]{},
+		states:      &btree.Map[cmq.NodeID, *NodeState]{},
+		idRanges:    &btree.Map[cmq.QueueID, idRange]{},
+		accounts:    &btree.Map[string, *cmq.Account]{},
+		users:       &btree.Map[string, *cmq.User]{},
+		policies:    &btree.Map[string, *cmq.Policy]{},
+		shares:      &btree.Map[string, *cmq.Sharing]{},
+		userNames:   &btree.Map[string, string]{},
+		names:       &btree.Map[string, cmq.QueueID]{},
+		owned:       &btree.Map[string, *btree.Set[cmq.QueueID]]{},
+		sources:     &btree.Map[cmq.QueueID, []cmq.QueueID]{},
+		load:        &btree.Map[cmq.SetID, int]{},
 
 		topics:            &btree.Map[cmq.TopicID, *cmq.Topic]{},
 		subscriptions:     &btree.Map[cmq.SubscriptionID, *cmq.Subscription]{},
@@ -119,6 +123,7 @@ func newTables() tables {
 func (t *tables) snapshot() tables {
 	c := *t
 	c.alarms = t.alarms.snapshot()
+	c.relocations = t.relocations.Copy()
 	c.nodes = t.nodes.Copy()
 	c.sets = t.sets.Copy()
 	c.queues = t.queues.Copy()
@@ -316,6 +321,14 @@ func (s *State) carryOut(c Command) Result {
 		return s.by(c)
 	case *NoteRequests:
 		return s.noteRequests(c)
+	case *Relocate:
+		return s.relocate(c)
+	case *Relocated:
+		return s.advance(c)
+	case *CancelRelocation:
+		return s.cancelRelocation(c)
+	case *Pin:
+		return s.pin(c)
 	case AlarmCommand:
 		return s.changeAlarms(c)
 	}

@@ -122,6 +122,12 @@ func (s *State) deleteTopic(c *DeleteTopic) Result {
 		return Result{Err: cmq.ErrTopicInUse}
 	}
 	s.removeTopic(topic)
+	if topic.Placed.Relocations > 0 { // its set knows of it
+		id := cmq.QueueID(topic.ID)
+		s.graves.Set(id, &Grave{Queue: id, Owner: topic.Owner, Name: topic.Name, Deleted: s.nowTime(), Shards: 1})
+		s.tasks.Set(topic.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: topic.Version})
+		s.addLoad(topic.Set, 1)
+	}
 	s.bury(&cmq.Buried{ID: cmq.QueueID(topic.ID), Account: topic.Owner, Topic: topic.Name})
 	s.endShares(topic.Owner, topic.Name, true)
 	s.changed()

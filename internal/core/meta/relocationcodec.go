@@ -1,0 +1,87 @@
+package meta
+
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+func (c *Relocate) kind() kind         { return kindRelocate }
+func (c *Relocated) kind() kind        { return kindRelocated }
+func (c *CancelRelocation) kind() kind { return kindCancelRelocation }
+func (c *Pin) kind() kind              { return kindPin }
+
+func (s *Subject) fields(f *form) {
+	names(f, &s.Owner, &s.Name)
+	f.Bool(&s.Topic)
+}
+
+func (c *Relocate) fields(f *form) {
+	c.Subject.fields(f)
+	unsigned(f, &c.Epoch)
+	unsigned(f, &c.Way)
+	unsigned(f, &c.Ordinal)
+	codec.Uints(&f.Form, &c.Sets)
+	text(f, &c.Why)
+}
+
+func (c *Relocated) fields(f *form) {
+	unsigned(f, &c.Of)
+	unsigned(f, &c.Epoch)
+	unsigned(f, &c.Stage)
+	unsigned(f, &c.Floor)
+	text(f, &c.Why)
+}
+
+func (c *Pin) fields(f *form) {
+	c.Subject.fields(f)
+	f.Bool(&c.Pinned)
+}
+
+func placement(f *form, p *cmq.Placement) {
+	unsigned(f, &p.Relocations)
+	unsigned(f, &p.Floor)
+	signed(f, &p.Since)
+	f.Bool(&p.Pinned)
+}
+
+// layout is what a queue has from level cmq.Relocates on.
+func layout(f *form, q *cmq.Queue) {
+	placement(f, &q.Placed)
+	for i := range q.Shards {
+		f.Bool(&q.Shards[i].Sealed)
+	}
+}
+
+func relocation(f *form, r *cmq.Relocation) {
+	unsigned(f, &r.Of)
+	f.Bool(&r.Topic)
+	names(f, &r.Owner, &r.Name, &r.Why)
+	unsigned(f, &r.Epoch)
+	unsigned(f, &r.Way)
+	unsigned(f, &r.Stage)
+	unsigned(f, &r.Version)
+	signed(f, &r.Began)
+	signed(f, &r.Ended)
+	for _, list := range []*[]cmq.Shard{&r.From, &r.To} {
+		for i := range codec.List(&f.Form, list, 4) {
+			s := &(*list)[i]
+			unsigned(f, &s.ID)
+			setID(f, &s.Set)
+			unsigned(f, &s.Epoch)
+			f.Bool(&s.Sealed)
+		}
+	}
+	if f.reads() && (len(r.From) == 0 || len(r.To) == 0 && r.Way != cmq.Retiring) {
+		f.fail("shards of a relocation")
+	}
+}
+
+func (t *tables) relocationFields(f *form) {
+	tree(f, "relocations", t.relocations, func(of *cmq.QueueID, r **cmq.Relocation) {
+		relocation(f, made(f, r))
+		*of = (*r).Of
+	})
+	for i := range codec.List(&f.Form, &t.relocated, 12) {
+		relocation(f, made(f, &t.relocated[i]))
+	}
+}
