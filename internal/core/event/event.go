@@ -37,11 +37,13 @@ const (
 	Expired
 	Cleared // all messages of the shard; it has no position
 
+	Relocated // ID: it is in a copy of its shard, at the position that it has at the owner. The copy may take over later, or never
+
 	KindEnd // one more than the last kind
 )
 
 // Places reports whether events of the kind give messages their positions.
-func (k Kind) Places() bool { return k <= Folded }
+func (k Kind) Places() bool { return k <= Folded || k == Relocated }
 
 // Event is the same thing happening to N messages in consecutive positions.
 type Event struct {
