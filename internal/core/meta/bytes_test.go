@@ -48,4 +48,10 @@ func TestBytes(t *testing.T) {
 	news := s.Table().Topic(owner, "news")
 	topic := EncodeTopic(news, s.Table().Subscription(news.ID, "reader"))
 	golden.Bytes(t, "settings of a topic", topic[0], topic)
+
+	moving := relocated(t).Table()
+	image, queue, topic = moving.Encode(), EncodeQueue(moving.Queue(owner, "q")), EncodeTopic(moving.Topic(owner, "t"), nil)
+	golden.Bytes(t, "image of the controller amid relocations", image[4], image)
+	golden.Bytes(t, "settings of a relocated queue", queue[0], queue)
+	golden.Bytes(t, "settings of a relocated topic", topic[0], topic)
 }

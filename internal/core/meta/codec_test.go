@@ -59,6 +59,10 @@ func commands() []Command {
 		&MadeSet{7, Seat{5, 50}},
 		&DropSet{7},
 		&ExpectNode{5},
+		&Relocate{Subject{"o", "n", true}, 2, cmq.Retiring, 4, []cmq.SetID{5, 6}, "w"},
+		&Relocated{1, 2, cmq.Switched, 4, "w"},
+		&CancelRelocation{Subject{"o", "n", true}},
+		&Pin{Subject{"o", "n", true}, true},
 		&CreateAccount{cmq.Account{Number: "12", Name: "a", Enabled: true, Quotas: cmq.AccountQuotas{Queues: 1, Topics: 2, Connections: 3, Requests: 4, QueueRequests: 7, Bytes: 5, Backlog: 6}}},
 		&EnableAccount{"12", true},
 		&LimitAccount{"12", cmq.AccountQuotas{Queues: 1, Topics: 2, Connections: 3, Requests: 4, QueueRequests: 7, Bytes: 5, Backlog: 6}},
@@ -345,6 +349,9 @@ func FuzzDecode(f *testing.F) {
 	for _, c := range commands() {
 		f.Add(Encode(c))
 	}
+	f.Add(Encode(&Relocated{Of: 1, Epoch: 6, Stage: cmq.Finished}))
+	f.Add(Encode(&Relocated{Of: 2, Epoch: 2, Stage: cmq.Finished}))
+	moving := relocated(f).Encode()
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c, err := Decode(data)
 		if err != nil {
@@ -359,6 +366,11 @@ func FuzzDecode(f *testing.F) {
 		New().Apply(c, start)
 		_, err = DecodeState(s.Encode())
 		require.NoError(t, err, "whatever a command does, the state can be stored")
+		s, err = DecodeState(moving)
+		require.NoError(t, err)
+		s.Apply(c, start)
+		_, err = DecodeState(s.Encode())
+		require.NoError(t, err, "also amid relocations")
 	})
 }
 
@@ -379,6 +391,7 @@ func FuzzParseBatch(f *testing.F) {
 
 func FuzzDecodeState(f *testing.F) {
 	f.Add(lived(f).Encode())
+	f.Add(relocated(f).Encode())
 	f.Add(New().Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_, err := DecodeState(data)
@@ -390,6 +403,10 @@ func FuzzDecodeState(f *testing.F) {
 			return
 		}
 		s, r := New(), reading(data[5:len(data)-4])
+		if data[4] == imageVersion {
+			level(r, &s.level)
+			signed(r, &s.ahead)
+		}
 		s.fields(r)
 		if r.end() == nil {
 			_, err := DecodeState(s.Encode())
