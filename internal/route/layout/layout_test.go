@@ -1,0 +1,108 @@
+package layout_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
+)
+
+type table struct {
+	queue      *cmq.Queue
+	topic      *cmq.Topic
+	relocation *cmq.Relocation
+}
+
+func (t table) QueueByID(cmq.QueueID) *cmq.Queue       { return t.queue }
+func (t table) TopicByID(cmq.TopicID) *cmq.Topic       { return t.topic }
+func (t table) Relocation(cmq.QueueID) *cmq.Relocation { return t.relocation }
+
+const id = cmq.QueueID(7)
+
+// on is a queue with a shard on each of the sets.
+func on(epoch uint64, sets ...cmq.SetID) *cmq.Queue {
+	q := &cmq.Queue{ID: id, Name: "q", Placed: cmq.Placement{Relocations: epoch - 1}}
+	for i, set := range sets {
+		q.Shards = append(q.Shards, cmq.Shard{ID: id.Shard(uint8(i)), Set: set})
+	}
+	return q
+}
+
+func copyTo(epoch uint64, set cmq.SetID) *cmq.Relocation {
+	return &cmq.Relocation{Of: id, Epoch: epoch, Way: cmq.Copying, To: on(epoch, set).Shards}
+}
+
+func TestNextLayout(t *testing.T) {
+	for name, c := range map[string]struct {
+		table         table
+		refused, next *cmq.Queue
+	}{
+		"the table is newer":                {table{queue: on(2, 2), relocation: copyTo(3, 3)}, on(1, 1), on(2, 2)},
+		"the table has the relocation":      {table{queue: on(1, 1), relocation: copyTo(2, 2)}, on(1, 1), on(2, 2)},
+		"the copy has not taken over":       {table{queue: on(1, 1), relocation: copyTo(2, 2)}, on(2, 2), on(2, 2)},
+		"the guess was given up":            {table{queue: on(2, 1)}, on(2, 2), on(2, 1)},
+		"the guess was right, and moves on": {table{queue: on(2, 2), relocation: copyTo(3, 3)}, on(2, 2), on(3, 3)},
+		"it has switched":                   {table{queue: on(2, 2), relocation: copyTo(2, 2)}, on(2, 2), on(2, 2)},
+		"the table knows nothing":           {table{queue: on(1, 1)}, on(1, 1), on(1, 1)},
+	} {
+		require.Equal(t, c.next, layout.Next(c.table, c.refused), name)
+	}
+}
+
+func TestTopicIsAQueueOfOneShard(t *testing.T) {
+	moving := table{topic: &cmq.Topic{ID: cmq.TopicID(id), Set: 1}, relocation: copyTo(2, 2)}
+	q := layout.Of(moving, id)
+	require.Equal(t, []cmq.Shard{{ID: moving.topic.ID.Shard(), Set: 1, Epoch: 1}}, q.Shards)
+	require.Equal(t, on(2, 2).Shards, layout.Next(moving, q).Shards)
+}
+
+func TestTrailRestsLongerAndGivesUp(t *testing.T) {
+	moving, now := table{queue: on(1, 1), relocation: copyTo(2, 2)}, time.Unix(1, 0)
+	trail := layout.Trail{Limit: 60 * time.Millisecond}
+	q := trail.Refused(moving, moving.queue, now).Queue
+	var rests []int64
+	step := trail.Refused(moving, q, now)
+	for ; step.Err == nil; step = trail.Refused(moving, q, now) {
+		rests, now = append(rests, step.Rest.Milliseconds()), now.Add(step.Rest)
+	}
+	require.Equal(t, []int64{1, 2, 4, 8, 16, 20, 20}, rests)
+	require.ErrorIs(t, step.Err, cmq.ErrNoContact)
+	require.False(t, layout.Outdated(step.Err))
+	require.ErrorIs(t, trail.Refused(table{}, q, now).Err, cmq.ErrQueueNotExist)
+}
+
+func TestTimeThatAPollWaitedDoesNotCount(t *testing.T) {
+	known, trail := table{queue: on(1, 1)}, layout.Trail{Limit: time.Second}
+	trail.Refused(known, known.queue, time.Unix(1, 0))
+	require.NoError(t, trail.Refused(known, known.queue, time.Unix(30, 0)).Err)
+}
+
+func TestCommittedTrailDoesNotGuess(t *testing.T) {
+	moving, trail := table{queue: on(1, 1), relocation: copyTo(2, 2)}, layout.Trail{Limit: time.Second, Committed: true}
+	require.Equal(t, layout.Step{Rest: time.Millisecond}, trail.Refused(moving, moving.queue, time.Unix(1, 0)))
+}
+
+func TestOnlyActiveShardsTake(t *testing.T) {
+	q := on(2, 1, 2, 3)
+	q.Shards[0].Sealed = true
+	require.Equal(t, q.Shards[1:], layout.Takers(q, &cmq.Send{}, 0))
+	require.Equal(t, []cmq.Shard{q.Shards[2], q.Shards[1]}, layout.Takers(q, &cmq.Send{}, 1))
+	require.Equal(t, q.Shards[2:], layout.Takers(q, &cmq.Send{Session: cmq.Session{ID: 5}}, 0))
+	require.Equal(t, q.Shards[2:], layout.Takers(q, &cmq.OpenSession{ID: 5}, 0))
+}
+
+func TestEveryShardGetsItsTurn(t *testing.T) {
+	q := on(2, 1, 2, 3, 4, 5)
+	q.Shards[0].Sealed, q.Shards[1].Sealed = true, true
+	first := make(map[cmq.SetID]int)
+	for turn := range uint64(16) {
+		order := layout.Givers(q, turn, func(s cmq.ShardID) bool { return s.Ordinal() == 2 })
+		require.ElementsMatch(t, q.Shards, order)
+		require.Equal(t, q.Shards[2], order[4], "it was seen empty")
+		first[order[0].Set]++
+	}
+	require.Equal(t, map[cmq.SetID]int{1: 6, 2: 6, 4: 2, 5: 2}, first)
+}
