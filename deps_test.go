@@ -63,7 +63,7 @@ var mayImport = map[string][]string{
 	"internal/controller":          {"internal/cmq", "internal/codec", "internal/clock", "internal/core/meta", "internal/mutant", "internal/set", "internal/store", "internal/store/msgindex"},
 
 	"internal/auth":                 {"internal/cmq", "internal/clock", "internal/policy"},
-	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/layout", "internal/route/search"},
+	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/layout", "internal/route/search", "internal/trace"},
 	"internal/route/layout":         {"internal/cmq"},
 	"internal/route/search":         {"internal/cmq", "internal/mutant"},
 	"internal/dispatch":             {"internal/cmq", "internal/clock", "internal/dispatch/transfer", "internal/dispatch/picking"},

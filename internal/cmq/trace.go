@@ -1,7 +1,7 @@
 package cmq
 
-// ReadTrace asks a set what has happened to a message in its shards (a linearizable read). Its request has no Shard. Reply: Payload, a Trace
-// without names.
+// ReadTrace asks a set what has happened to a message in its shards (a linearizable read). Its request has no Shard. Reply: Payload, the
+// Findings of package trace.
 type ReadTrace struct{ ID MsgID }
 
 // Kind implements Call.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/trace"
 )
 
 // traceWait bounds the question to one set, so that what the others know is told before the client gives up.
@@ -25,32 +26,27 @@ func (r *Router) Trace(ctx context.Context, owner string, id cmq.MsgID) (*cmq.Tr
 	ctx, cancel := context.WithTimeout(ctx, traceWait)
 	defer cancel()
 	sets := setsOf(table, owner)
-	parts, errs := make([]cmq.Trace, len(sets)), make([]error, len(sets))
+	parts, errs := make([]trace.Findings, len(sets)), make([]error, len(sets))
 	var wg sync.WaitGroup
 	for i, set := range sets {
 		wg.Go(func() { parts[i], errs[i] = r.readTrace(ctx, set, id) })
 	}
 	wg.Wait()
-	all := new(cmq.Trace)
-	for i, part := range parts {
-		all.Steps, all.Copies = append(all.Steps, part.Steps...), append(all.Copies, part.Copies...)
-		all.Incomplete = all.Incomplete || part.Incomplete || errs[i] != nil
-		all.Unrecorded = all.Unrecorded || part.Unrecorded
-	}
+	all := new(trace.Tell(parts...))
 	all.Steps = inOrder(all.Steps)
-	all.Incomplete = all.Incomplete || broken(all)
+	all.Incomplete = all.Incomplete || errors.Join(errs...) != nil || broken(all)
 	if all.Keep(func(p *cmq.Place) bool { return resolve(table, p) == owner }); len(all.Steps) == 0 {
 		return all, errors.Join(errs...) // that there is none only all sets can say
 	}
 	return all, nil
 }
 
-func (r *Router) readTrace(ctx context.Context, set cmq.SetID, id cmq.MsgID) (cmq.Trace, error) {
+func (r *Router) readTrace(ctx context.Context, set cmq.SetID, id cmq.MsgID) (trace.Findings, error) {
 	reply, err := refused(r.Do(ctx, set, cmq.Request{Call: &cmq.ReadTrace{ID: id}}))
 	if err != nil {
-		return cmq.Trace{}, err
+		return trace.Findings{}, err
 	}
-	return cmq.ReadPayload[cmq.Trace](reply.Payload)
+	return cmq.ReadPayload[trace.Findings](reply.Payload)
 }
 
 // setsOf lists the sets that have queues or topics of an account.

@@ -99,7 +99,7 @@ type sighting struct {
 
 func (w *world) judgeTrace(x *trace.Index, q *queue, s sighting) {
 	applied := w.node(w.holders(q.set)[0]).replica(q.set).m.Broker().Index()
-	t := x.Find(trace.Query{ID: s.id, Set: q.set, Applied: applied, Nodes: func(uint64) []cmq.NodeID { return nil }})
+	t := trace.Tell(x.Find(trace.Query{ID: s.id, Set: q.set, Applied: applied, Nodes: func(uint64) []cmq.NodeID { return nil }}))
 	kind := map[check.Kind]cmq.StepKind{check.Send: cmq.StepSent, check.Prepare: cmq.StepPrepared, check.Receive: cmq.StepReceived}[s.op.Kind]
 	w.stats.hit("traces judged")
 	if !slices.ContainsFunc(t.Steps, func(step cmq.Step) bool {

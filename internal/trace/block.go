@@ -29,6 +29,7 @@ const (
 	fieldLane
 	fieldOther
 	fieldText
+	fieldEpoch
 	fieldEnd
 )
 
@@ -67,7 +68,7 @@ func (c *encoder) add(entry *Entry, events []event.Event) {
 		e := &events[i]
 		f := fields{
 			fieldN: e.N, fieldSeq: e.Seq, fieldID: uint64(e.ID), fieldShard: uint64(e.Shard), fieldBy: c.number(string(e.By)),
-			fieldCount: uint64(e.Count), fieldLane: uint64(e.Lane), fieldOther: uint64(e.Other), fieldText: c.number(e.Text),
+			fieldCount: uint64(e.Count), fieldLane: uint64(e.Lane), fieldOther: uint64(e.Other), fieldText: c.number(e.Text), fieldEpoch: e.Epoch,
 		}
 		if e.Until != 0 {
 			f[fieldUntil] = uint64(e.Until + entry.Ahead)
@@ -153,6 +154,7 @@ func decode(block []byte, visit func(*record)) error {
 		rec.Event = event.Event{
 			Kind: kind, N: f[fieldN], Seq: f[fieldSeq], ID: cmq.MsgID(f[fieldID]), Until: int64(f[fieldUntil]), Shard: cmq.ShardID(f[fieldShard]),
 			By: cmq.Caller(text(f[fieldBy])), Count: uint32(f[fieldCount]), Lane: int64(f[fieldLane]), Other: cmq.ShardID(f[fieldOther]), Text: text(f[fieldText]),
+			Epoch: f[fieldEpoch],
 		}
 		if f.predict(kind); !r.Bad() {
 			visit(&rec)

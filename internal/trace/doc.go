@@ -1,7 +1,7 @@
 // Package trace keeps what has happened to the messages of one replica, for longer than the log and the messages are kept, and tells the
 // story of one of them.
 //
-//	Apply ──events──► block in memory ──Save, with each image──► file ──Find──► story ──► cmq.Trace
+//	Apply ──events──► block in memory ──Save, with each image──► file ──Find──► Findings ──Tell, with other sets'──► cmq.Trace
 //	                                                               ▲
 //	                                    another replica ──Export, Import
 //
@@ -10,5 +10,5 @@
 // a gap, and so has one with a damaged file; since all replicas get the same events, another one's file closes it.
 //
 // The files: block.go and file.go (formats), keys.go (which blocks to read), index.go (what there is), save.go (writing and expiry), gaps.go
-// (copying between replicas), find.go and story.go (reading).
+// (copying between replicas), find.go and findings.go (reading), story.go (telling).
 package trace

@@ -20,10 +20,10 @@ type Query struct {
 	Nodes func(index uint64) []cmq.NodeID
 }
 
-// Find tells what has happened to a message in this set, as far as it is sealed.
-func (x *Index) Find(q Query) cmq.Trace {
-	s := search{story: newStory(&q)}
-	known := uint64(0) // nothing has happened up to this entry that the story lacks
+// Find gives what has happened to a message in this set, as far as it is sealed.
+func (x *Index) Find(q Query) Findings {
+	s := search{sieve: newSieve(&q)}
+	known := uint64(0) // nothing has happened up to this entry that was not found
 	if q.ID.Set() == q.Set {
 		known = max(q.ID.Index(), 1) - 1
 	}
@@ -41,19 +41,19 @@ func (x *Index) Find(q Query) cmq.Trace {
 		known = p.To
 	}
 	s.missed(Span{known, q.Applied})
-	return s.end()
+	return s.found
 }
 
-// search is a story that is being read from the parts of an index, in their order.
+// search reads the parts of an index into a sieve, in their order.
 type search struct {
-	*story
+	*sieve
 	blocks int // that were read from files
 }
 
 // missed notes that entries are not known. That says little in a set in which the message has not been seen: all ask every set.
 func (s *search) missed(entries Span) {
-	s.unrecorded = s.unrecorded || s.ID.Set() == s.Set && entries.has(s.ID.Index())
-	s.incomplete = s.incomplete || s.unrecorded || entries.From < entries.To && len(s.stays) > 0
+	s.found.Unrecorded = s.found.Unrecorded || s.ID.Set() == s.Set && entries.has(s.ID.Index())
+	s.found.Incomplete = s.found.Incomplete || s.found.Unrecorded || entries.From < entries.To && len(s.shards) > 0
 }
 
 func (x *Index) search(s *search, p part) error {
@@ -71,7 +71,7 @@ func (x *Index) search(s *search, p part) error {
 	})
 }
 
-// readFile reads the blocks that are listed under the story's keys. Each may give the message another position, and so more keys.
+// readFile reads the blocks that are listed under the sieve's keys. Each may give the message another position, and so more keys.
 func (s *search) readFile(within Span, f *file) error {
 	var offsets []uint32
 	for looked, next := 0, uint32(0); ; offsets = offsets[1:] {
@@ -86,7 +86,7 @@ func (s *search) readFile(within Span, f *file) error {
 			return f.err
 		}
 		if s.blocks++; s.blocks > mostBlocks {
-			s.incomplete = true
+			s.found.Incomplete = true
 			return nil
 		}
 		if err := s.readBlock(within, f.block(offsets[0])); err != nil {

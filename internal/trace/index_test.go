@@ -67,7 +67,7 @@ func (r *replica) run(upto, each uint64) {
 }
 
 func (r *replica) find(i uint64) cmq.Trace {
-	return r.Find(Query{ID: cmq.NewMsgID(1, i, 0), Set: 1, Applied: r.applied, Now: int64(r.applied), Nodes: func(uint64) []cmq.NodeID { return nil }})
+	return Tell(r.Find(Query{ID: cmq.NewMsgID(1, i, 0), Set: 1, Applied: r.applied, Now: int64(r.applied), Nodes: func(uint64) []cmq.NodeID { return nil }}))
 }
 
 func traceOf(i uint64) cmq.Trace {
@@ -111,7 +111,7 @@ func TestBytes(t *testing.T) {
 	r.apply(100)
 	for kind := event.Sent; kind < event.KindEnd; kind++ {
 		entry := Entry{After: r.end, Index: r.end + 2, Time: 200, Ahead: 3, Until: 400}
-		r.Add(entry, []event.Event{{Kind: kind, Count: 5, Shard: 6, Lane: 7, Seq: 8, N: 9 << kind, ID: 10, Other: 11, Until: 12, By: "13", Text: string(meanings[kind].step)}})
+		r.Add(entry, []event.Event{{Kind: kind, Count: 5, Shard: 6, Lane: 7, Seq: 8, N: 9 << kind, ID: 10, Other: 11, Until: 12, By: "13", Epoch: 14, Text: string(meanings[kind].step)}})
 	}
 	r.Seal()
 	golden.Bytes(t, "file of traces", version, r.Export(Span{0, r.end}))
@@ -268,7 +268,7 @@ func FuzzFilesAndBlocks(f *testing.F) {
 		r.apply(81)
 		filled, _ := r.Import(data)
 		require.Equal(t, filled, r.Size() > 0)
-		s := newStory(&Query{ID: cmq.NewMsgID(1, 5, 0), Nodes: func(uint64) []cmq.NodeID { return nil }})
+		s := newSieve(&Query{ID: cmq.NewMsgID(1, 5, 0), Nodes: func(uint64) []cmq.NodeID { return nil }})
 		_ = decode(data, s.take)
 	})
 }

@@ -10,12 +10,10 @@ import (
 // mostSteps bounds a story. Of a longer one the beginning and the end are told.
 const mostSteps = 4000
 
-// story turns the events of one message, in the order of the log, into what users read.
+// story turns the events of one message, those of each shard in their order, into what users read.
 type story struct {
-	*Query
 	stays                  []*stay
 	byShard                map[cmq.ShardID][]*stay
-	keys                   []key // under which its events are listed
 	steps                  []cmq.Step
 	incomplete, unrecorded bool // see cmq.Trace
 }
@@ -26,10 +24,9 @@ type stay struct {
 	pushes bool      // the shard is that of a subscription with an endpoint
 	state  cmq.State // empty: it has left
 	until  int64     // when time ends that state
+	now    int64     // by the clock that until is of
 	holder cmq.Who   // of the lock
 }
-
-func (p *stay) become(state cmq.State, until int64) { p.state, p.until = state, until }
 
 // alive reports whether the shard still holds the message.
 func (p *stay) alive() bool {
@@ -72,54 +69,55 @@ var meanings = [event.KindEnd]struct {
 	event.Cleared:     {step: cmq.StepCleared, state: cmq.StateCleared},
 }
 
-func newStory(q *Query) *story {
-	return &story{Query: q, byShard: make(map[cmq.ShardID][]*stay), keys: []key{idKey(q.ID)}}
-}
+func newStory() *story { return &story{byShard: make(map[cmq.ShardID][]*stay)} }
 
-// take takes the next event, of whichever messages.
-func (s *story) take(r *record) {
-	if r.Kind.Places() {
-		if i := uint64(s.ID - r.ID); i < r.N {
-			s.happen(s.place(r, i), r)
-		}
+// take takes the next fact. now is the present by the clock of its set.
+func (s *story) take(f *Fact, now int64) {
+	known := func(p *stay) bool { return p.position == f.position() }
+	if f.Kind.Places() {
+		s.happen(s.place(f), f, now)
 		return
 	}
-	for _, p := range s.byShard[r.Shard] {
-		if p.concerns(r) {
-			s.happen(p, r)
+	if f.Kind != event.Cleared && !slices.ContainsFunc(s.byShard[f.Shard], known) { // the set that had the shard before tells nothing
+		s.place(f)
+		s.incomplete = true
+	}
+	for _, p := range s.byShard[f.Shard] {
+		if p.concerns(f) {
+			s.happen(p, f, now)
 		}
 	}
 }
 
-func (p *stay) concerns(r *record) bool {
-	if r.Kind == event.Cleared {
+func (p *stay) concerns(f *Fact) bool {
+	if f.Kind == event.Cleared {
 		return p.alive()
 	}
-	return p.lane == r.Lane && p.seq-r.Seq < r.N && (r.Kind != event.Rewound || p.state == cmq.StateDeleted)
+	return p.position == f.position() && (f.Kind != event.Rewound || p.state == cmq.StateDeleted)
 }
 
-// place begins a stay in the i-th position of an event.
-func (s *story) place(r *record, i uint64) *stay {
-	for _, old := range s.byShard[r.Shard] {
-		if r.Kind == event.Folded && old.lane != 0 {
+// place begins a stay in the position of a fact.
+func (s *story) place(f *Fact) *stay {
+	for _, old := range s.byShard[f.Shard] {
+		if f.Kind == event.Folded && old.lane != 0 {
 			old.state = ""
 		}
 	}
-	p := &stay{position: position{r.Shard, r.Lane, r.Seq + i}, pushes: r.Kind == event.Published}
-	s.stays, s.byShard[r.Shard], s.keys = append(s.stays, p), append(s.byShard[r.Shard], p), p.appendKeys(s.keys)
+	p := &stay{position: f.position(), pushes: f.Kind == event.Published}
+	s.stays, s.byShard[f.Shard] = append(s.stays, p), append(s.byShard[f.Shard], p)
 	return p
 }
 
-func (s *story) happen(p *stay, r *record) {
-	m, before := meanings[r.Kind], p.state
+func (s *story) happen(p *stay, f *Fact, now int64) {
+	m, before := meanings[f.Kind], p.state
 	step := cmq.Step{
-		Time: r.time, Kind: m.step, At: cmq.Place{Shard: r.Shard}, By: r.By.Who(), Other: cmq.Place{Shard: r.Other},
-		Count: int(r.Count), Until: r.Until, Cause: m.cause, Text: r.Text,
+		Time: f.Time, Kind: m.step, At: cmq.Place{Shard: f.Shard}, By: f.By.Who(), Other: cmq.Place{Shard: f.Other},
+		Count: int(f.Count), Until: f.Until, Cause: m.cause, Text: f.Text,
 	}
-	p.become(m.state, r.Until)
-	switch r.Kind {
+	p.state, p.until, p.now = m.state, f.Until, now
+	switch f.Kind {
 	case event.Sent, event.Published, event.Forwarded, event.Prepared, event.Arrived:
-		step.Nodes = s.Nodes(r.index)
+		step.Nodes = f.Nodes
 	case event.Received:
 		if p.holder = step.By; p.pushes {
 			step.Kind, step.Until = cmq.StepPushing, 0
@@ -128,17 +126,17 @@ func (s *story) happen(p *stay, r *record) {
 		if before == cmq.StateRetrying { // the next try says enough
 			return
 		}
-		step.Time, step.Until = r.Until, 0
-		if r.Until < r.time { // somebody else's request only came across it
+		step.Time, step.Until = f.Until, 0
+		if f.Until < f.Time { // somebody else's request only came across it
 			step.By = cmq.Who{}
 		}
 	case event.Exhausted, event.Outdated:
 		step.By = cmq.Who{}
 	}
-	switch result, reported := r.By.PushResult(); {
+	switch result, reported := f.By.PushResult(); {
 	case reported && before == cmq.StateLocked:
 		s.pushEnded(p, step, result)
-	case reported && r.Kind == event.LockChanged: // the same result was logged again
+	case reported && f.Kind == event.LockChanged: // the same result was logged again
 		p.state = before
 	default:
 		s.tell(step)
@@ -183,7 +181,7 @@ func (s *story) end() cmq.Trace {
 		switch {
 		case p.state == "":
 			continue
-		case waits && p.until > s.Now:
+		case waits && p.until > p.now:
 			if c.Until = p.until; p.state == cmq.StateLocked {
 				c.By = p.holder
 			}

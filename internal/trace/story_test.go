@@ -12,14 +12,31 @@ import (
 	"github.com/opencmq/cmq/internal/core/event"
 )
 
-// told is the story of message 7 at the time 100. The i-th event is of the time i+1, and of one message unless it says otherwise.
-func told(events ...event.Event) cmq.Trace {
-	s := newStory(&Query{ID: 7, Now: 100, Nodes: func(uint64) []cmq.NodeID { return nil }})
+// found is what a set knows of message 7 at the time 100. The i-th event is of the time i+1, and of one message unless it says otherwise.
+func found(events ...event.Event) Findings {
+	s := newSieve(&Query{ID: 7, Now: 100, Nodes: func(uint64) []cmq.NodeID { return nil }})
 	for i, e := range events {
 		e.N = max(e.N, 1)
 		s.take(&record{Event: e, time: int64(i + 1)})
 	}
-	return s.end()
+	return s.found
+}
+
+func told(events ...event.Event) cmq.Trace { return Tell(found(events...)) }
+
+// words are the steps of a trace, and then how the message stands.
+func words(trace cmq.Trace) string {
+	text := ""
+	for _, s := range trace.Steps {
+		text += fmt.Sprintln(s.Kind, s.By.Key, s.Cause, s.Text)
+	}
+	for _, c := range trace.Copies {
+		text += fmt.Sprintln("="+c.State, c.By.Key)
+	}
+	if trace.Incomplete {
+		text += "incomplete"
+	}
+	return strings.Join(strings.Fields(text), " ")
 }
 
 func TestStories(t *testing.T) {
@@ -52,15 +69,41 @@ func TestStories(t *testing.T) {
 		"dropped":       {[]e{published, received, {Kind: event.Deleted, By: failed}}, "published pushing pushFailed 500 dropped =dropped"},
 		"dies of tries": {[]e{published, received, {Kind: event.LockEnded, Until: 3, By: failed}, {Kind: event.Exhausted, By: failed}}, "published pushing pushFailed 500 died maxReceiveCount =dead"},
 	} {
-		trace, text := told(row.events...), ""
-		for _, s := range trace.Steps {
-			text += fmt.Sprintln(s.Kind, s.By.Key, s.Cause, s.Text)
-		}
-		for _, c := range trace.Copies {
-			text += fmt.Sprintln("="+c.State, c.By.Key)
-		}
-		require.Equal(t, row.want, strings.Join(strings.Fields(text), " "), name)
+		require.Equal(t, row.want, words(told(row.events...)), name)
 	}
+}
+
+func TestStoriesOfShardsThatWereCopied(t *testing.T) {
+	type e = event.Event
+	failed := cmq.Caller("").Reporting(cmq.PushResult{Answer: "500"})
+	sent, staged := e{Kind: event.Sent, ID: 7}, e{Kind: event.Relocated, ID: 7}
+	at := func(epoch uint64, kind event.Kind) e { return e{Kind: kind, Epoch: epoch} }
+	for name, row := range map[string]struct {
+		first, second []e
+		want          string
+	}{
+		"nothing happens there": {[]e{sent, {Kind: event.Received, Until: 200}}, []e{staged}, "sent received =locked"},
+		"the lock goes along":   {[]e{sent, {Kind: event.Received, Until: 50}}, []e{staged, at(2, event.Deleted)}, "sent received deleted =deleted"},
+		"given up and repeated": {[]e{sent}, []e{staged, staged, at(3, event.Deleted)}, "sent deleted =deleted"},
+		"there and back":        {[]e{sent, staged, at(3, event.Rewound)}, []e{staged, at(2, event.Deleted)}, "sent deleted rewound =ready"},
+		"cleared there":         {[]e{sent}, []e{staged, at(2, event.Cleared)}, "sent cleared =cleared"},
+		"deleted while staged":  {[]e{sent, {Kind: event.Deleted}}, []e{staged, at(2, event.Cleared)}, "sent deleted =deleted"},
+		"back without it":       {[]e{sent, at(3, event.Cleared)}, []e{staged, at(2, event.Deleted)}, "sent deleted =deleted"},
+		"the first set is mute": {nil, []e{staged, at(2, event.Deleted)}, "deleted =deleted incomplete"},
+		"committed there":       {[]e{{Kind: event.Prepared, ID: 7, Lane: 9}}, []e{{Kind: event.Relocated, ID: 7, Lane: 9}, {Kind: event.Left, Lane: 9, Epoch: 2}, {Kind: event.Committed, ID: 7, Epoch: 2}}, "prepared committed =ready"},
+		"pushed on":             {[]e{{Kind: event.Published, ID: 7}, {Kind: event.Received}}, []e{staged, {Kind: event.LockChanged, By: failed, Epoch: 2}, at(2, event.LockEnded), {Kind: event.Received, Until: 200, Epoch: 2}}, "published pushing pushFailed 500 pushing =locked"},
+	} {
+		require.Equal(t, row.want, words(Tell(found(row.first...), found(row.second...))), name)
+		require.Equal(t, row.want, words(Tell(found(row.second...), found(row.first...))), name)
+	}
+}
+
+func TestLongStoryKeepsHowEachCopyStands(t *testing.T) {
+	tries := slices.Repeat([]event.Event{{Kind: event.Received}}, mostSteps/2)
+	other := []event.Event{{Kind: event.Published, ID: 7, Shard: 1}, {Kind: event.Received, Shard: 1}, {Kind: event.Deleted, Shard: 1}}
+	f := found(slices.Concat([]event.Event{{Kind: event.Published, ID: 7}}, tries, other, tries, tries, tries)...)
+	require.Less(t, len(f.Facts), mostSteps+10)
+	require.Equal(t, []cmq.Copy{{State: cmq.StateReady}, {At: cmq.Place{Shard: 1}, State: cmq.StateDeleted}}, Tell(f).Copies)
 }
 
 func TestLongStoryKeepsItsBeginningAndItsEnd(t *testing.T) {

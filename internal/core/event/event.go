@@ -57,6 +57,7 @@ type Event struct {
 	Until  int64       // cluster time
 	By     cmq.Caller
 	Text   string
+	Epoch  uint64 // orders the sets that have had the shard: it is higher at each than at the one before
 }
 
 // List collects the events of one entry. A nil List ignores them.
@@ -64,6 +65,7 @@ type List struct {
 	Events []Event
 
 	Shard cmq.ShardID // of the events that are added next
+	Epoch uint64      // likewise
 	By    cmq.Caller  // likewise
 }
 
@@ -75,7 +77,7 @@ func (l *List) Add(e Event) {
 	if l == nil || e.N == 0 && e.Kind != Cleared {
 		return
 	}
-	e.Shard, e.By = l.Shard, l.By
+	e.Shard, e.Epoch, e.By = l.Shard, l.Epoch, l.By
 	for i := len(l.Events) - 1; i >= max(len(l.Events)-lookBack, 0); i-- {
 		if old := &l.Events[i]; old.extendedBy(&e) {
 			old.N += e.N
@@ -95,5 +97,5 @@ func (e *Event) disjoint(o *Event) bool {
 func (e *Event) extendedBy(next *Event) bool {
 	return e.Kind == next.Kind && e.Seq+e.N == next.Seq && e.Shard == next.Shard && e.Lane == next.Lane &&
 		(!e.Kind.Places() || e.ID+cmq.MsgID(e.N) == next.ID && e.ID.Index() == next.ID.Index()) &&
-		e.Count == next.Count && e.Until == next.Until && e.Other == next.Other && e.By == next.By && e.Text == next.Text
+		e.Count == next.Count && e.Until == next.Until && e.Other == next.Other && e.By == next.By && e.Text == next.Text && e.Epoch == next.Epoch
 }
