@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -171,7 +170,7 @@ func (c *creation) cut(ctx context.Context, sets []cmq.SetID) (images []*fetch.R
 		return nil, errors.New("the cluster does not name the set of its metadata")
 	}
 	for tries := 0; ; tries++ {
-		ok, err := c.atOnce(ctx, c.m.Sets[1:])
+		ok, err := c.atOnce(ctx, &c.m.Sets[0], c.m.Sets[1:])
 		if err != nil {
 			return nil, err
 		}
@@ -182,9 +181,6 @@ func (c *creation) cut(ctx context.Context, sets []cmq.SetID) (images []*fetch.R
 			return nil, fmt.Errorf("no moment was found at which all sets have a leader for %v", apart)
 		}
 	}
-	if c.m.Sets[0].End, _, err = c.end(ctx, sets[0], 0); err != nil {
-		return nil, err
-	}
 	now, err := c.source.Cluster(ctx)
 	if err == nil && !slices.Equal(now.Sets, sets) {
 		err = fmt.Errorf("the cluster has got another set: %w", set.ErrNotKept)
@@ -192,35 +188,45 @@ func (c *creation) cut(ctx context.Context, sets []cmq.SetID) (images []*fetch.R
 	return images, err
 }
 
-// apart is for how long the sets exchange no messages. It takes two answers of each.
+// apart is for how long the sets exchange no messages. It takes three answers of each.
 const apart = 10 * time.Second
 
 // atOnce finds out where the sets end while nothing is on its way between them, see the package comment. False: that took too long, or a set has got
 // another leader meanwhile, who did not know of it.
-func (c *creation) atOnce(ctx context.Context, sets []Set) (ok bool, err error) {
-	terms, began := make([]uint64, len(sets)), c.Now()
-	defer func() { // whoever cannot be told finds out by itself
-		_ = c.All(len(sets), func(i int) error {
-			_, _, err := c.once(ctx, sets[i].ID, fetch.Request{Kind: fetch.Status, Index: sets[i].Index}, -1)
-			return err
-		})
+func (c *creation) atOnce(ctx context.Context, controller *Set, sets []Set) (ok bool, err error) {
+	defer func() {
+		if err != nil { // whoever cannot be told finds out by itself
+			_ = c.All(len(sets), func(i int) error {
+				_, _, err := c.once(ctx, sets[i].ID, fetch.Request{Kind: fetch.Status, Index: sets[i].Index}, -1)
+				return err
+			})
+		}
 	}()
+	began := c.Now()
+	before, err := c.terms(ctx, sets, apart)
+	if err != nil {
+		return false, err
+	}
 	if err := c.All(len(sets), func(i int) (err error) {
-		_, terms[i], err = c.end(ctx, sets[i].ID, apart)
+		sets[i].End, _, err = c.end(ctx, sets[i].ID, 0)
 		return err
 	}); err != nil {
 		return false, err
 	}
-	ok = true
-	var mu sync.Mutex
-	err = c.All(len(sets), func(i int) error {
-		end, term, err := c.end(ctx, sets[i].ID, 0)
-		mu.Lock()
-		defer mu.Unlock()
-		sets[i].End, ok = end, ok && term == terms[i]
+	if controller.End, _, err = c.end(ctx, controller.ID, 0); err != nil {
+		return false, err
+	}
+	after, err := c.terms(ctx, sets, -1)
+	return slices.Equal(before, after) && c.Now().Sub(began) < apart, err
+}
+
+// terms tells the leaders of sets to keep apart or not, see cmq.AskReplica, and gives their terms.
+func (c *creation) terms(ctx context.Context, sets []Set, apart time.Duration) ([]uint64, error) {
+	terms := make([]uint64, len(sets))
+	return terms, c.All(len(sets), func(i int) (err error) {
+		_, terms[i], err = c.end(ctx, sets[i].ID, apart)
 		return err
 	})
-	return ok && c.Now().Sub(began) < apart, err
 }
 
 // put writes bytes as one object of a set. Its name says what it is, and is good for these bytes only.

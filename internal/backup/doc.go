@@ -26,5 +26,9 @@
 // goes between them: the leaders refuse it, and whoever moves messages tries again. What is half way is in both copies, and after a restore
 // the source sends it again, and the target does not take it twice.
 //
-// The controller's set is asked last, because every queue that a set has must be in the metadata.
+// The steps of relocations, and what a copy follows, are refused meanwhile too. So the sets are copied as they were between two steps, and
+// after a restore the relocation goes on from there, as after any change of leaders.
+//
+// The controller's set is asked last, because every queue and relocation that a set has must be in the metadata; but before the sets may go on,
+// because the metadata must not know of a step that their copies lack.
 package backup

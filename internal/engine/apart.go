@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/mutant"
 )
 
-// MostApart is for how long a set may be kept from exchanging messages with others: dead letters and what topics deliver wait meanwhile.
+// MostApart is for how long a set may be kept from exchanging messages with others: dead letters, what topics deliver, and relocations wait meanwhile.
 const MostApart = 10 * time.Second
 
 // apart is for whom a set exchanges no messages with others.
@@ -38,7 +38,12 @@ func (m *Machine) KeepApart(who uint64, d time.Duration, after func(d time.Durat
 	return !slices.ContainsFunc(m.queue.calls, under) && !slices.ContainsFunc(m.pending, func(e cut) bool { return slices.ContainsFunc(e.calls, under) })
 }
 
-// crosses reports whether a request is a step of messages on their way from one set to another. Who puts it tries again when it is refused.
+// crosses reports whether a request is a step of messages, or of a whole family, on their way from one set to another. Who puts it tries again
+// when it is refused.
 func crosses(kind cmq.Kind) bool {
-	return kind == cmq.KindTransfer || kind == cmq.KindSpread || kind == cmq.KindForget
+	switch kind {
+	case cmq.KindTransfer, cmq.KindSpread, cmq.KindForget, cmq.KindHandover, cmq.KindFollow:
+		return true
+	}
+	return false
 }

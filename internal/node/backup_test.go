@@ -55,7 +55,7 @@ func (c copied) Ask(ctx context.Context, id cmq.SetID, q *cmq.AskReplica) ([]byt
 // TestBackupWhileMessagesChangeSets: at each moment of a backup dead letters go from each set to another one, and are there once when it is restored.
 func TestBackupWhileMessagesChangeSets(t *testing.T) {
 	t.Parallel()
-	const sets, moments = 3, 2*3 + 1 // two questions to each set, and one to that of the controller
+	const sets, moments = 3, 3*3 + 1 // three questions to each set, and one to that of the controller
 	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
 	for _, id := range three {
 		m.start(id, three, nil)
@@ -107,7 +107,7 @@ func TestBackupWhileMessagesChangeSets(t *testing.T) {
 	deleted := n.meta.Table().Queue("1", "deleted").Shards[0]
 	kills, held := 0, 0
 	kill := func() {
-		if kills++; kills == moments { // its set is copied, and the controller's is not
+		if kills++; kills == 2*sets+1 { // its set is copied, and the controller's is not
 			require.NoError(t, n.router.DeleteQueue(ctx, "1", "deleted"))
 		}
 		for _, q := range work {
