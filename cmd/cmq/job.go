@@ -15,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// moving is cmq queue redrive, move and delete-messages.
+// moving is cmq queue redrive, move-messages and delete-messages.
 type moving struct {
 	peeking
 	client.JobOptions
@@ -40,12 +40,12 @@ func (a *app) queueRedrive() *cobra.Command {
 	})
 }
 
-func (a *app) queueMove() *cobra.Command {
+func (a *app) queueMoveMessages() *cobra.Command {
 	m := moving{verb: "moved", begin: func(ctx context.Context, q *client.Queue, args []string, o client.JobOptions) (*client.Job, error) {
 		return q.MoveMessages(ctx, args[1], o)
 	}}
 	return a.moves(&m, &cobra.Command{
-		Use: "move NAME TARGET", Short: "move messages to another queue", Args: exactly("NAME", "TARGET"),
+		Use: "move-messages NAME TARGET", Short: "move messages to another queue", Args: exactly("NAME", "TARGET"),
 		Long: "Moves messages to another queue, which has to be there. They keep their ids and send times, and their receives are counted from 1 again." + aboutJobs,
 	})
 }

@@ -21,7 +21,7 @@ func TestJobCommands(t *testing.T) {
 	}{
 		{[]string{"queue", "redrive", "dead", "--from", "orders", "--rate", "5", "--search", "x"},
 			map[string]string{"Action": "StartJob", "jobType": "redrive", "sourceQueueName": "orders", "messagesPerSecond": "5", "searchWord": "x"}},
-		{[]string{"queue", "move", "dead", "shelf", "--id", "19"}, map[string]string{"jobType": "move", "targetQueueName": "shelf", "msgId": "19"}},
+		{[]string{"queue", "move-messages", "dead", "shelf", "--id", "19"}, map[string]string{"jobType": "move", "targetQueueName": "shelf", "msgId": "19"}},
 		{[]string{"queue", "delete-messages", "dead", "--yes", "--json-path", "a=1"}, map[string]string{"jobType": "delete", "jsonPath": "a", "jsonValue": "1"}},
 		{[]string{"job", "pause", "dead"}, map[string]string{"Action": "SetJobState", "jobId": "7", "state": "paused"}},
 		{[]string{"job", "resume", "dead"}, map[string]string{"state": "running"}},
@@ -41,7 +41,7 @@ func TestJobCommands(t *testing.T) {
 	}
 	// A variable that is not set chooses nothing, and not all.
 	f.last = nil
-	for _, command := range []string{"peek dead", "redrive dead", "move dead shelf", "delete-messages dead --yes"} {
+	for _, command := range []string{"peek dead", "redrive dead", "move-messages dead shelf", "delete-messages dead --yes"} {
 		for _, flag := range []string{"--id", "--search", "--json-path", "--since", "--until", "--from"} {
 			if flag == "--from" && command == "peek dead" {
 				flag = "--state"
@@ -101,11 +101,11 @@ func TestDryRunCountsWhatLeaves(t *testing.T) {
 		"ListQueue":   {"totalCount": 2, "queueList": []any{object{"queueId": "queue-1", "queueName": "orders"}, object{"queueId": "queue-3", "queueName": "bills"}}},
 	}
 	for args, want := range map[string][]string{
-		"redrive dead":                    {"11", "13"},
-		"redrive dead --from Orders":      {"11"},
-		"move dead orders":                {"11", "12", "13", "14"},
-		"move dead orders --from bills":   {"13"},
-		"delete-messages dead --search x": {"11", "12", "13", "14"},
+		"redrive dead":                           {"11", "13"},
+		"redrive dead --from Orders":             {"11"},
+		"move-messages dead orders":              {"11", "12", "13", "14"},
+		"move-messages dead orders --from bills": {"13"},
+		"delete-messages dead --search x":        {"11", "12", "13", "14"},
 	} {
 		code, out, errs := call(t, url, "", append(strings.Fields("queue "+args), "--dry-run")...)
 		require.Equal(t, exitOK, code, errs)
@@ -125,7 +125,7 @@ func TestJobsEndThemselves(t *testing.T) {
 	for state, want := range map[string]string{"failed": "what had not arrived there is still in dead", "stopped": "see why they died with: cmq queue peek dead"} {
 		f, url := newFakeService(t)
 		f.lists = map[string]object{"StartJob": {"jobInfo": object{"jobId": "7", "queueName": "dead", "jobType": "move", "targetQueueName": "shelf", "state": state}}, "GetQueueAttributes": {}}
-		code, _, errs := call(t, url, "", "queue", "move", "dead", "shelf")
+		code, _, errs := call(t, url, "", "queue", "move-messages", "dead", "shelf")
 		require.Equal(t, exitFailure, code)
 		require.Contains(t, errs, want)
 	}

@@ -19,9 +19,10 @@ import (
 func (a *app) queueCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "queue", Short: "create, list, change and delete queues"}
 	cmd.AddCommand(a.queueCreate(), a.queueList(), a.queueAttributes(), a.queuePeek(), a.queueSet(), a.queueDelete(), a.queueRewind(), a.queueClear(),
-		a.queueRedrive(), a.queueMove(), a.queueDeleteMessages(),
+		a.queueRedrive(), a.queueMoveMessages(), a.queueDeleteMessages(),
 		a.queueUndecided(), a.queueDecide())
 	a.targetFlags(cmd.Commands()...)
+	cmd.AddCommand(a.placementCommands()...)
 	return parent(cmd)
 }
 

@@ -165,7 +165,7 @@ func TestPages(t *testing.T) {
 			"queue/orders/messages?json=a..b":                 {`class="bad"`},
 			"queue/orders/messages?id=x&position=9":           {`class="bad"`},
 			"queue/orders/send":                               {"cmq send orders"},
-			"queue/orders/jobs":                               {"cmq queue move orders TARGET"},
+			"queue/orders/jobs":                               {"cmq queue move-messages orders TARGET"},
 			"queue/orders/settings":                           {`name="deadLetter" value="orders-dead"`, `name="receives" value="3"`},
 			"queue/orders/delete":                             {"cmq queue delete orders", `name="confirm" required`},
 			"queue/orders/clear":                              {"cmq queue clear orders"},

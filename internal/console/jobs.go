@@ -78,7 +78,7 @@ func (v *visit) queueJobs(q *queueHead) error {
 		v.Bad = cmp.Or(v.Bad, saying(err))
 	}
 	data.Sources = v.sources(q)
-	v.Commands = []string{"cmq queue move " + q.Name + " TARGET" + v.filterFlags() + " --dry-run"}
+	v.Commands = []string{"cmq queue move-messages " + q.Name + " TARGET" + v.filterFlags() + " --dry-run"}
 	if len(data.Sources) > 0 {
 		v.Commands = []string{"cmq queue redrive " + q.Name + v.filterFlags() + flags("from", v.value("source")) + " --dry-run"}
 	}

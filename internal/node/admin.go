@@ -40,13 +40,16 @@ func (n *Node) adminHandler() http.Handler {
 	mux.Handle("GET "+adminapi.UsagePath, n.operator(n.serveUsage))
 	mux.Handle("POST "+adminapi.HistoryPath, n.operator(n.serveHistory))
 	mux.Handle("GET "+adminapi.AlarmEventsPath, served[any, any](n, n.listAlarmEvents, nil))
+	mux.Handle("GET "+adminapi.RelocationsPath, served[any, any](n, n.listRelocations, nil))
+	mux.Handle("GET "+adminapi.EmptyingPath, served[any, any](n, n.showEmptying, nil))
 	for path, handler := range map[string]http.Handler{
-		adminapi.KeysPath:     served(n, n.listKeys, n.changeKey),
-		adminapi.AccountsPath: served(n, n.listAccounts, n.changeAccount),
-		adminapi.UsersPath:    served(n, n.listUsers, n.changeUser),
-		adminapi.PoliciesPath: served(n, n.listPolicies, n.changePolicy),
-		adminapi.SharesPath:   served(n, n.listShares, n.changeShare),
-		adminapi.AlarmsPath:   served(n, n.listAlarms, n.changeAlarms),
+		adminapi.KeysPath:      served(n, n.listKeys, n.changeKey),
+		adminapi.AccountsPath:  served(n, n.listAccounts, n.changeAccount),
+		adminapi.UsersPath:     served(n, n.listUsers, n.changeUser),
+		adminapi.PoliciesPath:  served(n, n.listPolicies, n.changePolicy),
+		adminapi.SharesPath:    served(n, n.listShares, n.changeShare),
+		adminapi.AlarmsPath:    served(n, n.listAlarms, n.changeAlarms),
+		adminapi.PlacementPath: served(n, n.showLayout, n.changeLayout),
 	} {
 		mux.Handle("GET "+path, handler)
 		mux.Handle("POST "+path, handler)

@@ -1,0 +1,187 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func (a *app) clusterMovesCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "moves", Short: "list the moves, splits and merges of queues and topics: those under way, and the last ones",
+		Long: "Lists what is being moved, split or merged, by the controller or by operators, and why; then the last ones that are over, newest first.\n" +
+			"Replicas that move between nodes are shown by: cmq node status.",
+	}
+	cmd.AddCommand(a.clusterMovesCancel())
+	o := a.operatorFlags(parent(cmd))
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		list, err := request[adminapi.Relocations](o, cmd, http.MethodGet, adminapi.RelocationsPath, nil)
+		if err != nil {
+			return err
+		}
+		if len(list.UnderWay)+len(list.Over) == 0 {
+			return a.tell(list, "no queue or topic is being moved, and none has been")
+		}
+		rows := each(slices.Concat(list.UnderWay, list.Over), func(r adminapi.Relocation) []string {
+			state := progressOf(&r)
+			if r.Over() {
+				state = r.Stage + " after " + took(&r)
+			}
+			return append([]string{r.Began.Local().Format(time.DateTime)}, append(relocationRow(r), state, r.Why)...)
+		})
+		return a.show(list, slices.Concat([]string{"BEGAN"}, relocationHeader, []string{"STATE", "WHY"}), rows)
+	}
+	return cmd
+}
+
+var relocationHeader = []string{"ACCOUNT", "NAME", "WHAT", "FROM SETS", "TO SETS"}
+
+func relocationRow(r adminapi.Relocation) []string {
+	name, what := r.Name, r.Verb
+	if r.Topic {
+		name += " (topic)"
+	}
+	if r.Verb == "move" {
+		what += " by " + r.Way
+	}
+	return []string{r.Account, name, what, setList(r.From), setList(r.To)}
+}
+
+func (a *app) clusterMovesCancel() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "cancel NAME", Short: "give up the move, split or merge of a queue or topic", Args: exactly("NAME"),
+		Long: "Gives up what is under way, and waits until the queue is as it was. Once the old set has handed over, that is too late: then the\n" +
+			"relocation is finished, and the exit code is 1.",
+	}
+	r := &relocator{operator: a.operatorFlags(cmd)}
+	account := accountFlag(cmd)
+	topic := cmd.Flags().Bool("topic", false, "NAME is a topic")
+	noWait := cmd.Flags().Bool("no-wait", false, "do not wait for the end")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, stop := interrupted(cmd.Context())
+		defer stop()
+		l, err := r.change(ctx, adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0], Topic: *topic}, Do: "cancel"})
+		switch {
+		case err != nil:
+			return err
+		case l.Relocation == nil:
+			return a.tell(l, "nothing is under way: "+whereItIs(l))
+		case *noWait:
+			return a.tell(l, fmt.Sprintf("the %s is given up, unless it is too late for that; see: cmq cluster moves%s", l.Relocation.Verb, r.flags("")))
+		}
+		m, err := r.await(ctx, l.Relocation)
+		if err != nil {
+			return err
+		}
+		if m.Stage != cmq.GivenUp.String() {
+			return fmt.Errorf("too late: the %s is finished, and %s %s is on %s", m.Verb, m.Kind(), m.Name, setNames(m.To))
+		}
+		l.Relocation = m
+		return a.tell(l, "cancelled: "+whereItIs(l))
+	}
+	return cmd
+}
+
+func (a *app) clusterEmptyCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "empty SET", Short: "copy all queues and topics off a set", Args: exactly("SET"),
+		Long: "Copies the queues and topics of all accounts from a set to the others, one after the other and while they are in use; pinned ones too.\n" +
+			"The cluster's own ledgers of usage and audit stay. The set stays too, and gets new queues as any other.\n\n" +
+			"After Ctrl-C the copy that is under way goes on, and no other begins. Repeat the command for the rest.",
+	}
+	r := &relocator{operator: a.operatorFlags(cmd)}
+	to := cmd.Flags().String("to", "", "`SET` that gets everything (default: those with the least to do)")
+	dry := cmd.Flags().Bool("dry-run", false, "only show what would go where")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		set, err := setNumber(args[0])
+		if err != nil {
+			return err
+		}
+		path := fmt.Sprintf("%s?set=%d", adminapi.EmptyingPath, set)
+		if *to != "" {
+			other, err := setNumber(*to)
+			if err != nil {
+				return err
+			}
+			path += fmt.Sprint("&to=", other)
+		}
+		ctx, stop := interrupted(cmd.Context())
+		defer stop()
+		var e adminapi.Emptying
+		if err := r.ask(ctx, path, nil, &e); err != nil {
+			return err
+		}
+		if *dry && len(e.Moves) > 0 {
+			return a.showEmptying(&e)
+		}
+		return r.empty(ctx, path, e)
+	}
+	return cmd
+}
+
+func (a *app) showEmptying(e *adminapi.Emptying) error {
+	rows := each(e.Moves, func(r adminapi.Relocation) []string { return append(relocationRow(r), shardRow(r.From[0])[4]) })
+	if err := a.show(e, append(slices.Clone(relocationHeader), "MESSAGES"), rows); err != nil || a.output == "json" {
+		return err
+	}
+	return a.tell(nil, "clients: the requests of each wait a moment while it is handed over"+staying(e), "nothing was changed; without --dry-run this is done")
+}
+
+func staying(e *adminapi.Emptying) string {
+	if len(e.Stays) == 0 {
+		return ""
+	}
+	return "\nwhat stays there: the cluster's own records of " + strings.Join(e.Stays, " and ")
+}
+
+// empty carries out a plan, and then that for what is still on the set or has come there, for as long as that gets anywhere.
+func (r *relocator) empty(ctx context.Context, path string, e adminapi.Emptying) error {
+	done := []adminapi.Relocation{}
+	for len(e.Moves) > 0 {
+		before, refusals := len(done), []error(nil)
+		for i, planned := range e.Moves {
+			m, err := r.copyOff(ctx, &planned)
+			switch {
+			case ctx.Err() != nil, errors.As(err, new(unreachableError)):
+				r.say(fmt.Sprintf("set %d is not empty yet; repeat the command for the rest", e.Set))
+				return errors.Join(err, ctx.Err())
+			case err != nil:
+				refusals = append(refusals, err)
+			case m != nil:
+				done = append(done, *m)
+				r.sayAll([]string{fmt.Sprintf("%d of %d: %s %s of account %s is on %s, after %s", i+1, len(e.Moves), m.Kind(), m.Name, m.Account, setNames(m.To), took(m))})
+			}
+		}
+		e = adminapi.Emptying{}
+		if err := r.ask(ctx, path, nil, &e); err != nil {
+			return err
+		}
+		if len(e.Moves) > 0 && len(done) == before && refusals != nil {
+			return fmt.Errorf("set %d is not empty:\n%w", e.Set, errors.Join(refusals...))
+		}
+	}
+	e.Moves = done
+	return r.app.tell(e, fmt.Sprintf("set %d has no queues or topics%s", e.Set, staying(&e)))
+}
+
+// copyOff carries out one move of a plan, and gives it as it has ended; nil: there was nothing to do.
+func (r *relocator) copyOff(ctx context.Context, planned *adminapi.Relocation) (*adminapi.Relocation, error) {
+	l, err := r.change(ctx, adminapi.PlacementChange{Subject: planned.Subject, Do: "move", From: planned.From[0].Set, To: setsOf(planned.To), Way: planned.Way})
+	if err != nil || l.Relocation == nil {
+		return nil, err
+	}
+	m, err := r.await(ctx, l.Relocation)
+	if err == nil && m.Stage == cmq.GivenUp.String() {
+		return nil, givenUp(m)
+	}
+	return m, err
+}

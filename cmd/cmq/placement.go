@@ -1,0 +1,227 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+const aboutOperators = "\n\nThis is an operator's command, as cmq cluster is: it goes to the admin address of any node, and takes no access key of an account."
+
+const aboutRelocations = "\n\nThe command waits for the end; Ctrl-C ends only the waiting. It can be repeated: if that is so already, or under way, nothing begins.\n" +
+	"The controller may change it again when the load asks for that, unless it is pinned." + aboutOperators
+
+// placementCommands are the operator's commands among those for queues.
+func (a *app) placementCommands() []*cobra.Command {
+	return []*cobra.Command{a.queueShards(), a.queueMove(), a.queueSplit(), a.queueMerge(),
+		a.queuePin("pin", "let the controller leave a queue where it is"), a.queuePin("unpin", "let the controller move, split and merge a queue again")}
+}
+
+func (a *app) queueMove() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "move NAME --to SET", Short: "move a queue to another set, while it is in use",
+		Long: "Moves a queue to another set, in one of two ways. Sealing: a shard on the new set takes what is sent from now on, and the old one is\n" +
+			"retired when consumers have emptied it. Copying: the shard goes there with all its messages. A queue that keeps order (maxInFlight 1) is\n" +
+			"copied, and others are sealed. To bring messages to another queue, see: cmq queue move-messages." + aboutRelocations,
+		Example: "  cmq queue move orders --to 2 --dry-run\n  cmq queue move orders --from 1 --to 3 --copy",
+	}
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 2 {
+			return usagef("this moves a queue to another set: cmq queue move %s --to SET\nmessages go to another queue with: cmq queue move-messages %[1]s %s", shellWord(args[0]), shellWord(args[1]))
+		}
+		return exactly("NAME")(cmd, args)
+	}
+	f := cmd.Flags()
+	to := f.String("to", "", "`SET` that gets it")
+	from := f.String("from", "", "`SET` of the shard that is to move, if the queue has several")
+	copying := f.Bool("copy", false, "copy its messages there, so that nothing stays behind")
+	sealing := f.Bool("seal", false, "copy nothing: consumers empty the old shard")
+	return a.relocating(cmd, func(c *adminapi.PlacementChange) (err error) {
+		switch {
+		case *copying && *sealing:
+			return usagef("--copy and --seal exclude each other")
+		case *copying:
+			c.Way = cmq.Copying.String()
+		case *sealing:
+			c.Way = cmq.Sealing.String()
+		}
+		if *from != "" {
+			if c.From, err = setNumber(*from); err != nil {
+				return err
+			}
+		}
+		c.To, err = destination(*to)
+		return err
+	})
+}
+
+func (a *app) topicMove() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "move NAME --to SET", Short: "move a topic and its subscriptions to another set, while they are in use", Args: exactly("NAME"),
+		Long: "Copies a topic to another set, with its subscriptions and what they have still to deliver. A message that several of them wait for is\n" +
+			"stored once for each there." + aboutRelocations,
+	}
+	to := cmd.Flags().String("to", "", "`SET` that gets it")
+	return a.relocating(cmd, func(c *adminapi.PlacementChange) (err error) {
+		c.Topic = true
+		c.To, err = destination(*to)
+		return err
+	})
+}
+
+func (a *app) queueSplit() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "split NAME", Short: "spread a queue over several sets", Args: exactly("NAME"),
+		Long: "Gives a queue a shard on each of several sets, which share what is sent from now on. No message moves, and a receive finds those of all\n" +
+			"shards, in no certain order. Without --to it keeps its sets, and gets those with the least to do, under other leaders." + aboutRelocations,
+		Example: "  cmq queue split orders --shards 3 --dry-run\n  cmq queue split orders --to 1,2 --pin",
+	}
+	shards := cmd.Flags().Int("shards", 0, "how many shards are to take new messages (default: 2, or as many as it has)")
+	to := cmd.Flags().String("to", "", "`SETS` that are to take new messages, with commas between")
+	return a.relocating(cmd, func(c *adminapi.PlacementChange) (err error) {
+		switch c.Shards = *shards; {
+		case cmd.Flags().Changed("shards") && *to != "":
+			return usagef("--shards and --to exclude each other: there is one shard on each set of --to")
+		case cmd.Flags().Changed("shards") && (*shards < 2 || *shards > cmq.MaxActiveShards):
+			return usagef("--shards is from 2 to %d; for one: cmq queue merge %s", cmq.MaxActiveShards, shellWord(c.Name))
+		}
+		c.To, err = setNumbers(*to)
+		return err
+	})
+}
+
+func (a *app) queueMerge() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "merge NAME", Short: "let one set take all new messages of a queue again", Args: exactly("NAME"),
+		Long: "Lets one shard take all that is sent from now on. The others are sealed, and retired when consumers have emptied them; no message moves.\n" +
+			"Without --to it is the shard with the most messages." + aboutRelocations,
+	}
+	to := cmd.Flags().String("to", "", "`SET` that is to take new messages")
+	return a.relocating(cmd, func(c *adminapi.PlacementChange) (err error) {
+		c.To, err = setNumbers(*to)
+		return err
+	})
+}
+
+// relocating completes a command that moves, splits or merges. fill reads its own flags.
+func (a *app) relocating(cmd *cobra.Command, fill func(*adminapi.PlacementChange) error) *cobra.Command {
+	r := &relocator{operator: a.operatorFlags(cmd)}
+	account := accountFlag(cmd)
+	f := cmd.Flags()
+	pin := f.Bool("pin", false, "let the controller leave it there")
+	dry := f.Bool("dry-run", false, "only say what would happen")
+	noWait := f.Bool("no-wait", false, "do not wait for the end")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c := adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0]}, Do: cmd.Name(), Pin: *pin}
+		if err := fill(&c); err != nil {
+			return err
+		}
+		ctx, stop := interrupted(cmd.Context())
+		defer stop()
+		return r.run(ctx, c, *dry, !*noWait)
+	}
+	return cmd
+}
+
+func destination(to string) ([]cmq.SetID, error) {
+	if to == "" {
+		return nil, usagef("--to SET is missing; the sets are listed by: cmq cluster status --sets")
+	}
+	return setNumbers(to)
+}
+
+func setNumbers(text string) (sets []cmq.SetID, err error) {
+	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ' ' }) {
+		set, err := setNumber(word)
+		if err != nil {
+			return nil, err
+		}
+		sets = append(sets, set)
+	}
+	return sets, nil
+}
+
+func setNumber(text string) (cmq.SetID, error) {
+	n, err := strconv.ParseUint(text, 10, 16)
+	switch {
+	case err != nil:
+		return 0, usagef("%q is no number of a set; the sets are listed by: cmq cluster status --sets", text)
+	case cmq.SetID(n) == cmq.ControllerSet:
+		return 0, usagef("set 0 has the metadata, and no messages; the sets for those begin with 1")
+	}
+	return cmq.SetID(n), nil
+}
+
+func (a *app) queuePin(do, short string) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: do + " NAME", Short: short, Args: exactly("NAME"),
+		Long: "The controller does not move, split or merge a queue that is pinned, whatever its load. Operators still can." + aboutOperators,
+	}
+	r := &relocator{operator: a.operatorFlags(cmd)}
+	account := accountFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, stop := interrupted(cmd.Context())
+		defer stop()
+		l, err := r.change(ctx, adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0]}, Do: do})
+		if err != nil {
+			return err
+		}
+		return a.tell(l, whereItIs(l))
+	}
+	return cmd
+}
+
+func (a *app) queueShards() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "shards NAME", Short: "show on which sets a queue is, and what each part holds and does", Args: exactly("NAME"),
+		Long: "Shows the shards of a queue, and the move, split or merge that is under way. An active shard takes new messages. A sealed one only serves\n" +
+			"those that it has, and is retired when it is empty." + aboutOperators,
+	}
+	o := a.operatorFlags(cmd)
+	account := accountFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		l, err := request[*adminapi.Layout](o, cmd, http.MethodGet, layoutPath(adminapi.Subject{Account: *account, Name: args[0]}), nil)
+		if err != nil {
+			return err
+		}
+		if err := a.show(l, []string{"SHARD", "SET", "LEADER", "STATE", "MESSAGES", "IN/S", "OUT/S"}, each(l.Shards, shardRow)); err != nil || a.output == "json" {
+			return err
+		}
+		if l.Pinned {
+			fmt.Fprintln(a.stdout, "pinned: the controller leaves it where it is")
+		}
+		if r := l.Relocation; r != nil {
+			fmt.Fprintf(a.stdout, "under way: %s (%s); %s\n", headline(r), r.Why, progressOf(r))
+		}
+		return nil
+	}
+	return cmd
+}
+
+func layoutPath(s adminapi.Subject) string {
+	return adminapi.PlacementPath + "?" + url.Values{"account": {s.Account}, s.Kind(): {s.Name}}.Encode()
+}
+
+func shardRow(s adminapi.Shard) []string {
+	row := []string{fmt.Sprint(s.Ordinal), fmt.Sprint(s.Set), "-", map[bool]string{false: "active", true: "sealed"}[s.Sealed], "-", "-", "-"}
+	if s.Load != nil {
+		row[2], row[4], row[5], row[6] = fmt.Sprint("node ", s.Leader), fmt.Sprint(s.Load.Messages), fmt.Sprintf("%.1f", s.Load.In), fmt.Sprintf("%.1f", s.Load.Out)
+	}
+	return row
+}
+
+// tell prints v as JSON, or else the lines.
+func (a *app) tell(v any, lines ...string) error {
+	if a.output == "json" {
+		return a.show(v, nil, nil)
+	}
+	_, err := fmt.Fprintln(a.stdout, strings.Join(lines, "\n"))
+	return err
+}

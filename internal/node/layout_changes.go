@@ -1,0 +1,331 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// byOperator is the reason of the relocations that begin here.
+const byOperator = "an operator asked for it"
+
+// relocates says why nothing can be relocated yet.
+func relocates(table *meta.Table) error {
+	if table.Level() >= cmq.Relocates {
+		return nil
+	}
+	return refusef(http.StatusConflict, "queues and topics can be moved from level %d on, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize", cmq.Relocates, table.Level())
+}
+
+// changeLayout serves a POST of adminapi.PlacementPath.
+func (n *Node) changeLayout(ctx context.Context, c *adminapi.PlacementChange) (l adminapi.Layout, err error) {
+	table := n.meta.Table()
+	if err := relocates(table); err != nil {
+		return l, err
+	}
+	s, q, err := layoutOf(table, c.Subject)
+	if err != nil {
+		return l, err
+	}
+	r := table.Relocation(q.ID)
+	switch c.Do {
+	case "move", "split", "merge":
+		l, err = n.relocateByHand(ctx, table, s, q, c)
+	case "pin", "unpin":
+		l = (&inventory{table: table}).layout(s, q, r)
+		if l.Pinned = c.Do == "pin"; !c.Try {
+			err = n.meta.Pin(ctx, s, l.Pinned)
+		}
+	case "cancel":
+		if r != nil && r.Way == cmq.Retiring {
+			r = nil
+		}
+		if l = (&inventory{table: table}).layout(s, q, r); r != nil && !c.Try {
+			err = n.meta.CancelRelocation(ctx, s)
+		}
+	default:
+		err = unknownDo(c.Do, "a queue or topic", "move, split, merge, pin, unpin or cancel")
+	}
+	for _, o := range table.Nodes() {
+		if o.Admin != "" && o.ID != n.opt.ID && !o.Hides(o.Admin) {
+			l.Admins = append(l.Admins, o.Admin)
+		}
+	}
+	return l, err
+}
+
+// relocateByHand begins what it takes for the queue to be where the change wants it.
+func (n *Node) relocateByHand(ctx context.Context, table *meta.Table, s meta.Subject, q *cmq.Queue, c *adminapi.PlacementChange) (l adminapi.Layout, err error) {
+	if err := checkChange(table, q, c); err != nil {
+		return l, err
+	}
+	v := &inventory{table: table}
+	if c.Try || len(c.To) == 0 {
+		v = n.inventory(ctx, table, messageSets(table))
+	}
+	command, r, err := v.relocationFor(s, q, c)
+	if err != nil {
+		return l, err
+	}
+	l = v.layout(s, q, r)
+	if l.Pinned = l.Pinned || c.Pin; c.Try {
+		if command != nil {
+			l.Relocation = new(v.planned(r))
+		}
+		return l, nil
+	}
+	if c.Pin { // first, or the controller might undo it at once
+		err = n.meta.Pin(ctx, s, true)
+	}
+	if err == nil && command != nil {
+		if err = n.meta.Relocate(ctx, command); errors.Is(err, cmq.ErrRelocating) {
+			err = refusef(http.StatusLocked, "another relocation of %s has just begun", q.Name)
+		}
+	}
+	return l, err
+}
+
+// relocationFor finds the relocation that a change takes, and the command that begins it. There is no command if it is under way, and neither if
+// the queue is as it is wanted.
+func (v *inventory) relocationFor(s meta.Subject, q *cmq.Queue, c *adminapi.PlacementChange) (*meta.Relocate, *cmq.Relocation, error) {
+	if r := v.table.Relocation(q.ID); r != nil {
+		return nil, r, v.leadsThere(r, q, c)
+	}
+	command, err := v.command(q, c)
+	if command == nil {
+		return nil, nil, err
+	}
+	if slices.ContainsFunc(v.table.Tasks(), func(t meta.Task) bool { return t.Kind == meta.OpenShard && t.Shard.Queue() == q.ID }) {
+		return nil, nil, refusef(http.StatusLocked, "%s is new, and %s has not opened it yet", q.Name, setNames(setsOf(q.Shards)))
+	}
+	command.Subject, command.Epoch, command.Why = s, q.Placed.Epoch(), byOperator
+	r, refusal := v.table.Preview(command)
+	if refusal != nil {
+		return nil, nil, refusef(http.StatusConflict, "%s %s: %s", c.Kind(), q.Name, refusal.Text)
+	}
+	return command, r, nil
+}
+
+// leadsThere says why a relocation that is under way is not the one that the change asks for.
+func (v *inventory) leadsThere(r *cmq.Relocation, q *cmq.Queue, c *adminapi.PlacementChange) error {
+	switch {
+	case r.Way == cmq.Retiring:
+		return refusef(http.StatusLocked, "a sealed shard of %s on set %d has run empty, and is being retired", q.Name, r.From[0].Set)
+	case r.Stage == cmq.Cancelling:
+		return refusef(http.StatusLocked, "a %s of %s to %s is being cancelled", r.Verb(), q.Name, setNames(setsOf(r.To)))
+	}
+	if more, err := v.command(q.After(r), c); more == nil && err == nil {
+		return nil
+	}
+	return refusef(http.StatusConflict, "a %s of %s to %s is under way (%s); wait until it is over, or cancel it; see: cmq cluster moves",
+		r.Verb(), q.Name, setNames(setsOf(r.To)), r.Why)
+}
+
+// checkChange refuses what makes no sense, wherever the queue is.
+func checkChange(table *meta.Table, q *cmq.Queue, c *adminapi.PlacementChange) error {
+	sets := messageSets(table)
+	for i, set := range c.To {
+		if slices.Contains(c.To[:i], set) {
+			return refusef(http.StatusBadRequest, "set %d is named twice", set)
+		}
+		if err := checkSet(sets, set); err != nil {
+			return err
+		}
+	}
+	split := c.Do == "split"
+	switch {
+	case c.From != 0 && !slices.Contains(sets, c.From):
+		return checkSet(sets, c.From)
+	case c.Way != "" && c.Way != cmq.Sealing.String() && c.Way != cmq.Copying.String():
+		return refusef(http.StatusBadRequest, "nothing moves by %q; the ways are sealing and copying", c.Way)
+	case c.Topic && (c.Do != "move" || c.Way == cmq.Sealing.String()):
+		return refusef(http.StatusBadRequest, "a topic is on one set, and moves by copying")
+	case c.Do == "move" && len(c.To) != 1, c.Do == "merge" && len(c.To) > 1:
+		return refusef(http.StatusBadRequest, "a %s goes to one set", c.Do)
+	case c.Do == "move" && c.From == c.To[0]:
+		return refusef(http.StatusBadRequest, "a move goes from one set to another, and both are set %d", c.From)
+	case split && (len(c.To) == 1 || c.Shards == 1 || c.Shards < 0):
+		return refusef(http.StatusBadRequest, "a split takes two shards or more; for one: cmq queue merge %s", q.Name)
+	case split && q.Ordered():
+		return refusef(http.StatusConflict, "queue %s keeps the order of its messages (maxInFlight is 1), which takes a single shard; it can go to a set that has less to do: cmq queue move %s --to SET", q.Name, q.Name)
+	case split && len(sets) == 1:
+		return errOneSet(sets[0])
+	case split && c.Shards > len(sets):
+		return refusef(http.StatusConflict, "%d shards take as many sets, and the cluster has %d for messages: %s", c.Shards, len(sets), setNames(sets))
+	}
+	return nil
+}
+
+// checkSet refuses a set that has no messages.
+func checkSet(sets []cmq.SetID, set cmq.SetID) error {
+	switch {
+	case slices.Contains(sets, set):
+		return nil
+	case len(sets) == 1:
+		return errOneSet(sets[0])
+	}
+	return refusef(http.StatusNotFound, "there is no set %d for messages; there are %s", set, setNames(sets))
+}
+
+func errOneSet(set cmq.SetID) error {
+	return refusef(http.StatusConflict, "the cluster has one set for messages, set %d, so there is nowhere else to go; from three nodes on it has one for each node (to try it: cmq dev --nodes 3)", set)
+}
+
+// command gives way, shard and sets of what it takes for a queue to be as the change wants it; nil: nothing, or there is an error.
+func (v *inventory) command(q *cmq.Queue, c *adminapi.PlacementChange) (*meta.Relocate, error) {
+	active, sets := q.Active(), c.To
+	switch {
+	case c.Do == "move", c.Do == "merge" && len(active) == 1 && len(sets) == 1:
+		return moveCommand(q, c)
+	case len(sets) > 0:
+	case c.Do == "merge":
+		sets = v.choose(active, 1)
+	case c.Shards == 0:
+		sets = v.choose(active, max(2, len(setsOf(active))))
+	default:
+		sets = v.choose(active, c.Shards)
+	}
+	if len(sets) == len(active) && slices.Equal(slices.Sorted(slices.Values(sets)), setsOf(active)) {
+		return nil, nil
+	}
+	return &meta.Relocate{Way: cmq.Sealing, Sets: sets}, nil
+}
+
+func moveCommand(q *cmq.Queue, c *adminapi.PlacementChange) (*meta.Relocate, error) {
+	active, to := q.Active(), c.To[0]
+	copying := c.Way == cmq.Copying.String() || c.Way == "" && (c.Topic || q.Ordered())
+	if c.From == 0 && len(active) > 1 {
+		return nil, refusef(http.StatusConflict, "queue %s has %d active shards, on %s; say with --from which one is to move, or make one of them: cmq queue merge %s --to %d",
+			q.Name, len(active), setNames(setsOf(active)), q.Name, to)
+	}
+	from, movable := cmp.Or(c.From, active[0].Set), active
+	if copying {
+		movable = slices.Concat(active, q.Shards)
+	}
+	i := slices.IndexFunc(movable, func(s cmq.Shard) bool { return s.Set == from })
+	switch {
+	case from == to, i < 0 && slices.Contains(setsOf(movable), to):
+		return nil, nil
+	case i < 0 && slices.Contains(setsOf(q.Shards), from):
+		return nil, refusef(http.StatusConflict, "the shard of %s on set %d is sealed already; --copy takes its messages away from there", q.Name, from)
+	case i < 0:
+		return nil, refusef(http.StatusConflict, "%s %s has nothing on set %d; it is on %s", c.Kind(), q.Name, from, setNames(setsOf(q.Shards)))
+	case copying:
+		return &meta.Relocate{Way: cmq.Copying, Ordinal: movable[i].ID.Ordinal(), Sets: c.To}, nil
+	}
+	others := slices.DeleteFunc(setsOf(active), func(set cmq.SetID) bool { return set == from || set == to })
+	return &meta.Relocate{Way: cmq.Sealing, Sets: append(others, to)}, nil
+}
+
+// choose finds so many sets for a queue. Those of its active shards come first, the fullest in front, so that few messages are left behind. Then
+// come sets that answer, under other leaders, with the least to do.
+func (v *inventory) choose(active []cmq.Shard, count int) (sets []cmq.SetID) {
+	messages := func(s cmq.Shard) int64 { return new(v.load(s)).Messages() }
+	for _, s := range slices.SortedStableFunc(slices.Values(active), func(a, b cmq.Shard) int { return cmp.Compare(messages(b), messages(a)) }) {
+		if len(sets) < count && !slices.Contains(sets, s.Set) {
+			sets = append(sets, s.Set)
+		}
+	}
+	for len(sets) < count {
+		others := slices.DeleteFunc(messageSets(v.table), func(set cmq.SetID) bool { return slices.Contains(sets, set) })
+		sets = append(sets, lightest(others, func(set cmq.SetID) []int64 {
+			s := v.sets[set]
+			if s == nil {
+				return []int64{1}
+			}
+			shared := slices.DeleteFunc(slices.Clone(sets), func(o cmq.SetID) bool { return v.sets[o] == nil || v.sets[o].leader != s.leader })
+			return []int64{0, int64(len(shared)), s.work, int64(len(s.shards))}
+		}))
+	}
+	return sets
+}
+
+// lightest is the first of the sets with the least weights, of which the earlier ones count more.
+func lightest(sets []cmq.SetID, weights func(cmq.SetID) []int64) cmq.SetID {
+	return slices.MinFunc(sets, func(a, b cmq.SetID) int { return slices.Compare(weights(a), weights(b)) })
+}
+
+// showEmptying serves adminapi.EmptyingPath.
+func (n *Node) showEmptying(r *http.Request) (any, error) {
+	table := n.meta.Table()
+	if err := relocates(table); err != nil {
+		return nil, err
+	}
+	sets := messageSets(table)
+	set, err := setParameter(r, "set", sets)
+	if err != nil {
+		return nil, err
+	}
+	others := slices.DeleteFunc(slices.Clone(sets), func(o cmq.SetID) bool { return o == set })
+	if len(others) == 0 {
+		return nil, errOneSet(set)
+	}
+	if r.FormValue("to") != "" {
+		to, err := setParameter(r, "to", sets)
+		if err != nil {
+			return nil, err
+		}
+		if to == set {
+			return nil, refusef(http.StatusBadRequest, "set %d cannot be emptied into itself", set)
+		}
+		others = []cmq.SetID{to}
+	}
+	return n.inventory(r.Context(), table, sets).emptying(set, others), nil
+}
+
+func setParameter(r *http.Request, name string, sets []cmq.SetID) (cmq.SetID, error) {
+	set, err := strconv.ParseUint(r.FormValue(name), 10, 16)
+	if err != nil {
+		return 0, refusef(http.StatusBadRequest, "the parameter %s is the number of a set, and %q is none", name, r.FormValue(name))
+	}
+	return cmq.SetID(set), checkSet(sets, cmq.SetID(set))
+}
+
+// emptying shares out what is on a set among others.
+func (v *inventory) emptying(set cmq.SetID, others []cmq.SetID) adminapi.Emptying {
+	e := adminapi.Emptying{Set: set, Moves: []adminapi.Relocation{}, Stays: []string{}}
+	work, shards := map[cmq.SetID]int64{}, map[cmq.SetID]int64{} // that each gets
+	add := func(q *cmq.Queue, topic bool) {
+		for _, shard := range q.Shards {
+			if shard.Set != set {
+				continue
+			}
+			there := shard
+			there.Set = lightest(others, func(o cmq.SetID) []int64 {
+				s := v.sets[o]
+				if s == nil {
+					return []int64{2}
+				}
+				twice := min(1, slices.Index(setsOf(q.Shards), o)+1) // two shards on one set carry no more than one
+				return []int64{int64(twice), s.work + work[o], int64(len(s.shards)) + shards[o]}
+			})
+			lately := v.load(shard).Lately
+			work[there.Set] += lately.Arrived + lately.Received + lately.Deleted
+			shards[there.Set]++
+			e.Moves = append(e.Moves, v.planned(&cmq.Relocation{
+				Of: q.ID, Topic: topic, Owner: q.Owner, Name: q.Name, Epoch: q.Placed.Epoch() + 1, Way: cmq.Copying, Why: byOperator,
+				From: []cmq.Shard{shard}, To: []cmq.Shard{there},
+			}))
+		}
+	}
+	for _, q := range v.table.AllQueues() {
+		add(q, false)
+	}
+	for _, t := range v.table.AllTopics() {
+		q, _ := v.table.Layout(meta.Subject{Owner: t.Owner, Name: t.Name, Topic: true}) // it is there
+		add(q, true)
+	}
+	for i, id := range []cmq.QueueID{cmq.UsageLedger, cmq.AuditLedger} {
+		if q := v.table.QueueByID(id); q != nil && slices.Contains(setsOf(q.Shards), set) {
+			e.Stays = append(e.Stays, []string{"usage", "audit"}[i])
+		}
+	}
+	return e
+}

@@ -1,0 +1,259 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/nearest"
+)
+
+// What operators are told of where queues and topics are. What they change is in layout_changes.go.
+
+func refusef(status int, format string, args ...any) error {
+	return &refused{status, fmt.Sprintf(format, args...)}
+}
+
+// layoutOf finds a queue, or a topic in the form of one.
+func layoutOf(table *meta.Table, s adminapi.Subject) (meta.Subject, *cmq.Queue, error) {
+	account, err := accountOf(table, s.Account)
+	if err != nil {
+		return meta.Subject{}, nil, err
+	}
+	subject := meta.Subject{Owner: account.Number, Name: s.Name, Topic: s.Topic}
+	if q, missing := table.Layout(subject); missing == nil {
+		return subject, q, nil
+	}
+	var names []string
+	if s.Topic {
+		for _, t := range table.Topics(account.Number) {
+			names = append(names, t.Name)
+		}
+	} else {
+		for _, q := range table.Queues(account.Number) {
+			names = append(names, q.Name)
+		}
+	}
+	hint := nearest.Hint(s.Name, names)
+	if hint == "" && s.Account == "" && len(table.Accounts()) > 1 {
+		hint = "; if it is another account's, name that with --account"
+	}
+	return subject, nil, refusef(http.StatusNotFound, "account %s has no %s %s%s", cmp.Or(account.Name, account.Number), s.Kind(), s.Name, hint)
+}
+
+// messageSets are all but set 0.
+func messageSets(table *meta.Table) (sets []cmq.SetID) {
+	for _, s := range table.Sets() {
+		if s.ID != cmq.ControllerSet {
+			sets = append(sets, s.ID)
+		}
+	}
+	return sets
+}
+
+// setsOf are those of some shards, ascending and each once.
+func setsOf(shards ...[]cmq.Shard) (sets []cmq.SetID) {
+	for _, s := range slices.Concat(shards...) {
+		sets = append(sets, s.Set)
+	}
+	slices.Sort(sets)
+	return slices.Compact(sets)
+}
+
+// setNames is "set 1" or "sets 1, 2".
+func setNames(sets []cmq.SetID) string {
+	numbers := strings.ReplaceAll(strings.Trim(fmt.Sprint(sets), "[]"), " ", ", ")
+	if len(sets) == 1 {
+		return "set " + numbers
+	}
+	return "sets " + numbers
+}
+
+// inventory is what some sets have said that they hold and do.
+type inventory struct {
+	table *meta.Table
+	sets  map[cmq.SetID]*stock // that were asked; nil: it did not answer
+}
+
+// stock is the answer of one set.
+type stock struct {
+	leader cmq.NodeID
+	shards map[cmq.ShardID]*cmq.Load
+	work   int64 // messages that came and went lately
+}
+
+// inventory asks sets, all at the same time.
+func (n *Node) inventory(ctx context.Context, table *meta.Table, sets []cmq.SetID) *inventory {
+	ctx, cancel := context.WithTimeout(ctx, setLimit)
+	defer cancel()
+	v := &inventory{table: table, sets: map[cmq.SetID]*stock{}}
+	if table.Level() < cmq.CountsByQueue {
+		return v
+	}
+	stocks := make([]*stock, len(sets))
+	var wg sync.WaitGroup
+	for i, set := range sets {
+		wg.Go(func() { stocks[i] = n.stock(ctx, set) })
+	}
+	wg.Wait()
+	for i, set := range sets {
+		v.sets[set] = stocks[i]
+	}
+	return v
+}
+
+func (n *Node) stock(ctx context.Context, set cmq.SetID) *stock {
+	reply, err := n.do(ctx, set, cmq.Request{Call: &cmq.ListLoads{}})
+	if err != nil || reply.Err != nil {
+		return nil
+	}
+	s := &stock{leader: cmp.Or(n.leader(set), n.router.Answered(set)), shards: map[cmq.ShardID]*cmq.Load{}}
+	cmq.ReadLoads(reply.Numbers, func(id cmq.ShardID, l *cmq.Load) {
+		s.shards[id] = l
+		s.work += l.Lately.Arrived + l.Lately.Received + l.Lately.Deleted
+	})
+	return s
+}
+
+// load is that of a shard, or of all subscriptions if the shard stands for a topic. It is zero if the set has not answered.
+func (v *inventory) load(shard cmq.Shard) (sum cmq.Load) {
+	s := v.sets[shard.Set]
+	if s == nil {
+		return sum
+	}
+	ids := []cmq.ShardID{shard.ID}
+	for _, sub := range v.table.Subscriptions(cmq.TopicID(shard.ID.Queue())) {
+		ids = append(ids, sub.ID.Shard())
+	}
+	for _, id := range ids {
+		if l := s.shards[id]; l != nil {
+			sum.Add(l)
+		}
+	}
+	return sum
+}
+
+func (v *inventory) shards(shards []cmq.Shard) []adminapi.Shard {
+	list := []adminapi.Shard{}
+	for _, shard := range shards {
+		one := adminapi.Shard{Ordinal: shard.ID.Ordinal(), Set: shard.Set, Sealed: shard.Sealed}
+		if s := v.sets[shard.Set]; s != nil {
+			l := v.load(shard)
+			one.Leader, one.Load = s.leader, &adminapi.ShardLoad{Messages: l.Messages(), In: cmq.PerSecond(l.Lately.Arrived), Out: cmq.PerSecond(l.Lately.Deleted)}
+		}
+		list = append(list, one)
+	}
+	return list
+}
+
+func (v *inventory) relocation(r *cmq.Relocation) adminapi.Relocation {
+	out := adminapi.Relocation{
+		Subject: adminapi.Subject{Account: r.Owner, Name: r.Name, Topic: r.Topic}, ID: r.Of, Epoch: r.Epoch,
+		Verb: r.Verb(), Way: r.Way.String(), Stage: r.Stage.String(), From: v.shards(r.From), To: v.shards(r.To), Why: r.Why, Began: time.UnixMilli(r.Began).UTC(),
+	}
+	if r.Stage >= cmq.Finished {
+		out.Ended = time.UnixMilli(r.Ended).UTC()
+	}
+	for _, set := range setsOf(r.From, r.To) {
+		if s, asked := v.sets[set]; asked && s == nil {
+			out.Waits = append(out.Waits, fmt.Sprintf("set %d has no leader that answers", set))
+		}
+	}
+	return out
+}
+
+// planned shows a relocation that has not begun.
+func (v *inventory) planned(r *cmq.Relocation) adminapi.Relocation {
+	out := v.relocation(r)
+	out.Stage, out.Began = adminapi.Planned, time.Time{}
+	return out
+}
+
+// layout shows a queue with a relocation, which may be nil.
+func (v *inventory) layout(s meta.Subject, q *cmq.Queue, r *cmq.Relocation) adminapi.Layout {
+	l := adminapi.Layout{
+		Subject: adminapi.Subject{Account: q.Owner, Name: q.Name, Topic: s.Topic}, Epoch: q.Placed.Epoch(), Ordered: q.Ordered(), Pinned: q.Placed.Pinned,
+		Shards: v.shards(q.Shards), Sets: messageSets(v.table),
+	}
+	if r != nil {
+		l.Relocation = new(v.relocation(r))
+	}
+	return l
+}
+
+// showLayout serves a GET of adminapi.PlacementPath.
+func (n *Node) showLayout(r *http.Request) (any, error) {
+	table := n.meta.Table()
+	s, q, err := layoutOf(table, adminapi.Subject{Account: r.FormValue("account"), Name: cmp.Or(r.FormValue("topic"), r.FormValue("queue")), Topic: r.FormValue("topic") != ""})
+	if err != nil {
+		return nil, err
+	}
+	under, sets := table.Relocation(q.ID), setsOf(q.Shards)
+	if under != nil {
+		sets = setsOf(q.Shards, under.To)
+	}
+	return n.inventory(r.Context(), table, sets).layout(s, q, under), nil
+}
+
+// listRelocations serves adminapi.RelocationsPath.
+func (n *Node) listRelocations(r *http.Request) (any, error) {
+	if r.URL.Query().Has("id") {
+		id, _ := strconv.ParseUint(r.FormValue("id"), 10, 64) // no relocation has 0
+		epoch, _ := strconv.ParseUint(r.FormValue("epoch"), 10, 64)
+		return n.awaitRelocation(r.Context(), cmq.QueueID(id), epoch)
+	}
+	table := n.meta.Table()
+	var shards []cmq.Shard
+	for _, one := range table.Relocations() {
+		shards = slices.Concat(shards, one.From, one.To)
+	}
+	now, past := n.inventory(r.Context(), table, setsOf(shards)), &inventory{table: table}
+	list := adminapi.Relocations{UnderWay: []adminapi.Relocation{}, Over: []adminapi.Relocation{}}
+	for _, one := range table.Relocations() {
+		list.UnderWay = append(list.UnderWay, now.relocation(one))
+	}
+	for _, one := range slices.Backward(table.Relocated()) {
+		list.Over = append(list.Over, past.relocation(one))
+	}
+	return list, nil
+}
+
+// endWait is how long one request waits for the end of a relocation, before it says how far that is.
+const endWait = time.Second
+
+func (n *Node) awaitRelocation(ctx context.Context, id cmq.QueueID, epoch uint64) (adminapi.Relocation, error) {
+	waiting, cancel := context.WithTimeout(ctx, endWait)
+	defer cancel()
+	for {
+		changed, table := n.board.Changed(), n.meta.Table()
+		r := findRelocation(table, id, epoch)
+		switch {
+		case r == nil:
+			return adminapi.Relocation{}, refusef(http.StatusNotFound, "no such relocation is under way, or among the last ones that are over")
+		case r.Stage >= cmq.Finished:
+			return (&inventory{table: table}).relocation(r), nil
+		case waiting.Err() != nil:
+			return n.inventory(ctx, table, setsOf(r.From, r.To)).relocation(r), nil
+		}
+		pause(waiting, endWait, changed)
+	}
+}
+
+// findRelocation finds one that is under way or remembered; nil: there is none.
+func findRelocation(table *meta.Table, id cmq.QueueID, epoch uint64) *cmq.Relocation {
+	for _, r := range slices.Concat(table.Relocations(), table.Relocated()) {
+		if r.Of == id && r.Epoch == epoch {
+			return r
+		}
+	}
+	return nil
+}
