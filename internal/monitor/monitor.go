@@ -38,6 +38,7 @@ type Monitor struct {
 
 	sampled time.Duration // when the last sample was taken
 	run     int           // samples since the last pause
+	shards  shards        // as they were reported for the last sample
 
 	mu    sync.Mutex
 	heard map[cmq.NodeID]heard
@@ -83,11 +84,12 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 	}
 	m.mu.Unlock()
 	if now-m.sampled > patience*max(m.cfg.Interval, history.Step) { // this node was away, and knows nothing of the time between
-		m.run, m.evaluator = 0, alarm.Evaluator{}
+		m.run, m.evaluator, m.shards = 0, alarm.Evaluator{}, nil
 	}
 	m.sampled = now
 	m.run++
-	s.list, s.partial = sampleOf(table, reports, at, m.run < patience), len(reports) < len(table.Nodes())
+	s.list, m.shards = sampleOf(table, reports, m.shards, at, m.run < patience)
+	s.partial = len(reports) < len(table.Nodes())
 	return s
 }
 

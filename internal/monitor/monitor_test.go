@@ -139,9 +139,41 @@ func TestSample(t *testing.T) {
 	})
 }
 
+func TestSampleOfAQueueThatIsRelocated(t *testing.T) {
+	z, both := newSetZero(t), []cmq.NodeID{1, 2}
+	z.state = meta.New()
+	z.must(&meta.Bootstrap{Cluster: 7, MaxQueues: 10, Nodes: []cmq.Node{{ID: 1}, {ID: 2}}, Sets: []cmq.Set{{Replicas: both}, {ID: 1, Replicas: both}, {ID: 2, Replicas: both}}})
+	z.must(&meta.Raise{Level: cmq.Relocates})
+	m := New(Config{Meta: z, Interval: history.Step, Clock: clock.NewManual(noon), Logger: quiet})
+	first := z.queue("q", cmq.QueueSettings{})
+	second, q := first.Queue().Shard(1), meta.Subject{Owner: "1", Name: "q"}
+	z.must(&meta.Done{Shard: first, Version: z.Table().Tasks()[0].Version})
+	type loads = map[cmq.ShardID]cmq.Load
+	sample := func(sets ...loads) []string { // node n leads set n
+		for i, set := range sets {
+			r := report(t, new(Meter), 1, 0, set)
+			r.Sets[0].Set = cmq.SetID(i + 1)
+			m.Hear(cmq.NodeID(i+1), r)
+		}
+		all := shown(m.Sample(noon))
+		return []string{all["queue q"], all["node 1"], all["node 2"]}
+	}
+	five := loads{first: {Active: 5}}
+
+	z.must(&meta.Relocate{Subject: q, Epoch: 1, Way: cmq.Copying, Sets: []cmq.SetID{2}})
+	require.Equal(t, []string{"active=5", "active=5", ""}, sample(five, nil))
+	require.Equal(t, []string{"active=5", "active=5", ""}, sample(nil, nil), "between the two sets")
+	require.Equal(t, []string{"active=5", "", "active=5"}, sample(five, five), "before the handover here, and behind it there")
+	z.must(&meta.Relocated{Of: first.Queue(), Epoch: 2, Stage: cmq.Finished})
+	require.Equal(t, []string{"", "", ""}, sample(nil, nil), "it has run empty")
+
+	z.must(&meta.Relocate{Subject: q, Epoch: 2, Way: cmq.Sealing, Sets: []cmq.SetID{1, 2}})
+	require.Equal(t, []string{"active=7 oldest=1m", "active=2 oldest=1m", "active=5"}, sample(loads{second: {Active: 2, Oldest: 60_000}}, five))
+}
+
 func TestRatesComeFromCounters(t *testing.T) {
 	m := new(Meter)
-	rows := func(term uint64, seconds, arrived int64) []history.Row {
+	rows := func(term uint64, seconds, arrived int64) []ShardRow {
 		return report(t, m, term, time.Duration(seconds)*time.Second, map[cmq.ShardID]cmq.Load{1: {All: cmq.Flow{Arrived: arrived}}}).Sets[0].Rows
 	}
 	require.EqualValues(t, 10, rows(1, 10, 100)[0].Values[cmq.MetricIn])

@@ -118,5 +118,6 @@ func ByUrgency(table *meta.Table) (list []*cmq.Alarm) {
 
 // AnySubject reports whether the table has a subject that fits.
 func AnySubject(table *meta.Table, fits func(*cmq.Subject) bool) bool {
-	return slices.ContainsFunc(sampleOf(table, nil, time.Time{}, true), func(m alarm.Measurement) bool { return fits(&m.Subject) })
+	list, _ := sampleOf(table, nil, nil, time.Time{}, true)
+	return slices.ContainsFunc(list, func(m alarm.Measurement) bool { return fits(&m.Subject) })
 }

@@ -15,11 +15,17 @@ type Report struct {
 	Sets     []SetReport // that it leads
 }
 
-// SetReport has a row for each shard of a set that is not idle, under the key of its queue.
+// SetReport has a row for each shard that a set serves and that is not idle.
 type SetReport struct {
 	Set  cmq.SetID
 	Term uint64
-	Rows []history.Row
+	Rows []ShardRow
+}
+
+// ShardRow is the row of a shard, under the key of its queue.
+type ShardRow struct {
+	Shard cmq.ShardID
+	history.Row
 }
 
 // Append encodes the report.
@@ -51,7 +57,8 @@ func (r *Report) fields(f *codec.Form) {
 		codec.Uint(f, &s.Set)
 		codec.Uint(f, &s.Term)
 		for j := range codec.List(f, &s.Rows, 3) {
-			row(&s.Rows[j])
+			codec.Uint(f, &s.Rows[j].Shard)
+			row(&s.Rows[j].Row)
 		}
 	}
 }
@@ -82,7 +89,7 @@ func (m *Meter) Measure(set cmq.SetID, term uint64, loads []uint64, now, interva
 			cmq.MetricOut: float64(flow.Deleted) / seconds, cmq.MetricEmpty: float64(flow.Empty) / seconds,
 		}}
 		if !row.Idle() {
-			report.Rows = append(report.Rows, row)
+			report.Rows = append(report.Rows, ShardRow{id, row})
 		}
 	})
 	m.at, m.seen = now, seen

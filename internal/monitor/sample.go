@@ -16,22 +16,33 @@ const messageMetrics history.Mask = 1<<(cmq.MetricExpiresIn+1) - 2
 
 // sampler puts the reports of all nodes together.
 type sampler struct {
-	table   *meta.Table
-	leaders map[cmq.SetID]cmq.NodeID
-	rows    map[history.Key]*history.Row // without idle queues
-	idle    *history.Row                 // stands for all of these
-	list    []alarm.Measurement
+	table          *meta.Table
+	leaders        map[cmq.SetID]cmq.NodeID
+	shards, before shards                       // as reported now, and for the sample before
+	rows           map[history.Key]*history.Row // without idle queues
+	idle           *history.Row                 // stands for all of these
+	list           []alarm.Measurement
 }
 
-// sampleOf measures every subject in the table. A node without a report is down, unless it is too early to say.
-func sampleOf(table *meta.Table, reports map[cmq.NodeID]*Report, now time.Time, early bool) []alarm.Measurement {
-	s := sampler{table: table, leaders: map[cmq.SetID]cmq.NodeID{}, rows: map[history.Key]*history.Row{}, idle: new(history.Row)}
+// shards has the row of each shard that is not idle.
+type shards map[cmq.ShardID]reported
+
+// reported is a row, and the set that it is from.
+type reported struct {
+	*history.Row
+	set cmq.SetID
+}
+
+// sampleOf measures every subject in the table, and gives the shards for the next sample. A node without a report is down, unless it is too
+// early to say.
+func sampleOf(table *meta.Table, reports map[cmq.NodeID]*Report, before shards, now time.Time, early bool) ([]alarm.Measurement, shards) {
+	s := sampler{table: table, leaders: map[cmq.SetID]cmq.NodeID{}, shards: make(shards, len(before)), before: before, rows: map[history.Key]*history.Row{}, idle: new(history.Row)}
 	s.list = make([]alarm.Measurement, 0, table.QueueCount()+table.SubscriptionCount()+16)
 	s.addSets(reports, early)
 	s.addNodes(reports, early)
 	s.addBacklogs()
 	s.addAccounts(now)
-	return append(s.list, alarm.Measurement{Subject: cmq.Subject{Scope: cmq.ScopeCluster}, Row: s.row(history.ClusterKey)})
+	return append(s.list, alarm.Measurement{Subject: cmq.Subject{Scope: cmq.ScopeCluster}, Row: s.row(history.ClusterKey)}), s.shards
 }
 
 func (s *sampler) row(key history.Key) *history.Row {
@@ -59,7 +70,7 @@ func addUp(whole, part *history.Row) {
 	}
 }
 
-// addSets takes each set from its latest leader.
+// addSets takes each set from its latest leader. Nodes do not measure at the very same time, so two sets may report a shard that is handed over.
 func (s *sampler) addSets(reports map[cmq.NodeID]*Report, early bool) {
 	latest := map[cmq.SetID]*SetReport{}
 	for node, report := range reports {
@@ -74,7 +85,7 @@ func (s *sampler) addSets(reports map[cmq.NodeID]*Report, early bool) {
 		switch report := latest[set.ID]; {
 		case report != nil:
 			for i := range report.Rows {
-				addUp(s.row(report.Rows[i].Key), &report.Rows[i])
+				s.shards[report.Rows[i].Shard] = reported{&report.Rows[i].Row, set.ID}
 			}
 		case set.ID == cmq.ControllerSet:
 		case early:
@@ -107,6 +118,14 @@ func (s *sampler) addNodes(reports map[cmq.NodeID]*Report, early bool) {
 	}
 }
 
+// backlog is a queue or a subscription.
+type backlog struct {
+	subject    cmq.Subject
+	key        history.Key
+	attributes *cmq.ShardAttributes
+	forDead    bool // it is somebody's dead-letter queue
+}
+
 // addBacklogs adds queues and subscriptions.
 func (s *sampler) addBacklogs() {
 	queues, subscriptions, forDead := s.table.AllQueues(), s.table.AllSubscriptions(), map[cmq.QueueID]bool{}
@@ -115,19 +134,34 @@ func (s *sampler) addBacklogs() {
 	}
 	for _, q := range queues {
 		forDead[q.Attributes.DeadLetter.Queue] = true
-		for _, shard := range q.Shards {
-			s.needs(history.QueueKey(q.ID), shard.Set)
-		}
 	}
+	all := make([]backlog, 0, len(queues)+len(subscriptions))
 	for _, q := range queues {
-		subject := cmq.Subject{Scope: cmq.ScopeQueue, Account: q.Owner, Name: q.Name}
-		s.addBacklog(subject, history.QueueKey(q.ID), q.Shards[0].Set, &q.Attributes.ShardAttributes, forDead[q.ID])
+		b := backlog{cmq.Subject{Scope: cmq.ScopeQueue, Account: q.Owner, Name: q.Name}, history.QueueKey(q.ID), &q.Attributes.ShardAttributes, forDead[q.ID]}
+		for _, shard := range q.Shards {
+			s.needs(b.key, shard.Set)
+		}
+		if r := s.table.Relocation(q.ID); r != nil && r.Way != cmq.Retiring { // it may have passed its point of no return
+			q = q.After(r)
+		}
+		for _, shard := range q.Shards {
+			s.addShard(&b, shard.ID, shard.Set)
+		}
+		all = append(all, b)
 	}
 	for _, sub := range subscriptions {
 		topic := s.table.TopicByID(sub.Topic)
-		s.needs(history.QueueKey(sub.ID), topic.Set)
 		subject := cmq.Subject{Scope: cmq.ScopeSubscription, Account: sub.Owner, Name: topic.Name + "/" + sub.Name}
-		s.addBacklog(subject, history.QueueKey(sub.ID), topic.Set, new(sub.ShardAttributes(topic)), false)
+		b, set := backlog{subject, history.QueueKey(sub.ID), new(sub.ShardAttributes(topic)), false}, topic.Set
+		s.needs(b.key, set)
+		if r := s.table.Relocation(cmq.QueueID(topic.ID)); r != nil {
+			set = r.To[0].Set
+		}
+		s.addShard(&b, sub.ID.Shard(), set)
+		all = append(all, b)
+	}
+	for i := range all { // each needs the sum of its dead-letter queue
+		s.addBacklog(&all[i])
 	}
 }
 
@@ -138,30 +172,48 @@ func (s *sampler) needs(key history.Key, set cmq.SetID) {
 	}
 }
 
-func (s *sampler) addBacklog(subject cmq.Subject, key history.Key, set cmq.SetID, a *cmq.ShardAttributes, forDead bool) {
-	dead := s.rows[history.QueueKey(a.DeadLetter.Queue)]
-	if s.rows[key] == nil && dead == nil {
-		s.list = append(s.list, alarm.Measurement{Subject: subject, Row: s.idle})
-		return
+// addShard adds a shard to its backlog and to the node that leads it. home is the set that has it, or is to get it.
+func (s *sampler) addShard(b *backlog, id cmq.ShardID, home cmq.SetID) {
+	part, ok := s.shards[id]
+	if last := s.before[id]; !ok && last.set != home { // neither set may have served it when it was measured
+		part = last
 	}
-	row := s.row(key)
+	if part.Row != nil {
+		addUp(s.row(b.key), part.Row)
+		row := *part.Row
+		b.judge(&row)
+		addUp(s.row(history.NodeKey(s.leaders[part.set])), &row)
+	}
+}
+
+// judge fills in what the ages of its messages mean, in the row of the backlog or of one of its shards.
+func (b *backlog) judge(row *history.Row) {
 	// The countdown starts at half the retention. Otherwise every message of a queue that keeps them for a day would be about to expire.
-	if age := time.Duration(row.Values[cmq.MetricOldest] * float64(time.Second)); age > a.MsgRetention/2 && !a.DeadLetter.Ages() {
+	if age, a := time.Duration(row.Values[cmq.MetricOldest]*float64(time.Second)), b.attributes; age > a.MsgRetention/2 && !a.DeadLetter.Ages() {
 		row.Values[cmq.MetricExpiresIn] = Countdown(a.MsgRetention - age)
 	}
-	if forDead { // its messages wait for a person, so their age says nothing about consumers
+	if b.forDead { // its messages wait for a person, so their age says nothing about consumers
 		row.Values[cmq.MetricDeadHere], row.Values[cmq.MetricOldest] = messages(row), 0
 	}
 	row.Values[cmq.MetricDead] = row.Values[cmq.MetricDeadHere] // totals count a shared dead-letter queue once
-	for _, whole := range []history.Key{history.AccountKey(subject.Account), history.NodeKey(s.leaders[set]), history.ClusterKey} {
-		addUp(s.row(whole), row)
+}
+
+func (s *sampler) addBacklog(b *backlog) {
+	dead := s.rows[history.QueueKey(b.attributes.DeadLetter.Queue)]
+	if s.rows[b.key] == nil && dead == nil {
+		s.list = append(s.list, alarm.Measurement{Subject: b.subject, Row: s.idle})
+		return
 	}
+	row := s.row(b.key)
+	b.judge(row)
+	addUp(s.row(history.AccountKey(b.subject.Account)), row)
+	addUp(s.row(history.ClusterKey), row)
 	if row.Values[cmq.MetricDead] = 0; dead != nil {
 		if row.Values[cmq.MetricDead] = messages(dead); dead.Unknown.Has(cmq.MetricActive) {
 			row.Unknown |= 1 << cmq.MetricDead
 		}
 	}
-	s.list = append(s.list, alarm.Measurement{Subject: subject, Row: row})
+	s.list = append(s.list, alarm.Measurement{Subject: b.subject, Row: row})
 }
 
 func messages(r *history.Row) float64 {

@@ -74,6 +74,7 @@ type Node struct {
 	notes      access.Notes
 	absences   absences
 	usages     usages
+	flows      flows
 	monitoring monitoring
 	vault      vault
 	rights     rights

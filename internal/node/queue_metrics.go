@@ -89,6 +89,8 @@ func (n *Node) queueLoads(table *meta.Table) (loads map[cmq.QueueID]*cmq.Load, d
 func (n *Node) askLoads() map[cmq.QueueID]*cmq.Load {
 	ctx, cancel := context.WithTimeout(context.Background(), loadsLimit)
 	defer cancel()
+	n.flows.mu.Lock() // an answer that was overtaken would look like that of a new leader
+	defer n.flows.mu.Unlock()
 	all := make(map[cmq.QueueID]*cmq.Load)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -98,6 +100,7 @@ func (n *Node) askLoads() map[cmq.QueueID]*cmq.Load {
 			mu.Lock()
 			defer mu.Unlock()
 			cmq.ReadLoads(answer, func(id cmq.ShardID, l *cmq.Load) {
+				n.flows.count(h.id, id, l.All)
 				if sum := all[id.Queue()]; sum != nil {
 					sum.Add(l)
 				} else {
@@ -107,7 +110,48 @@ func (n *Node) askLoads() map[cmq.QueueID]*cmq.Load {
 		})
 	}
 	wg.Wait()
+	n.flows.settle(all)
 	return all
+}
+
+// flows keeps the counters of a queue from going back when one of its shards leaves this node and another stays. Prometheus would take that for
+// a restart, and all that the other has counted for new.
+type flows struct {
+	mu     sync.Mutex
+	queues map[cmq.QueueID]*flow
+}
+
+type flow struct {
+	total cmq.Flow
+	seen  map[cmq.Shard]cmq.Flow
+}
+
+// count takes what the leader of a set has counted of a shard.
+func (f *flows) count(set cmq.SetID, id cmq.ShardID, all cmq.Flow) {
+	if all == (cmq.Flow{}) && f.queues[id.Queue()] == nil {
+		return // most queues are idle
+	}
+	if f.queues == nil {
+		f.queues = make(map[cmq.QueueID]*flow)
+	}
+	q, shard := f.queues[id.Queue()], cmq.Shard{ID: id, Set: set}
+	if q == nil {
+		q = &flow{seen: make(map[cmq.Shard]cmq.Flow)}
+		f.queues[id.Queue()] = q
+	}
+	q.total.Add(all.Since(q.seen[shard]))
+	q.seen[shard] = all
+}
+
+// settle gives the loads their totals, and forgets the queues that have none.
+func (f *flows) settle(loads map[cmq.QueueID]*cmq.Load) {
+	for id, q := range f.queues {
+		if l := loads[id]; l != nil {
+			l.All = q.total
+		} else {
+			delete(f.queues, id)
+		}
+	}
 }
 
 // queueCollector gives those queues metrics of their own that matter most, and one set of them to all others.

@@ -48,3 +48,22 @@ func deepestOf(loads map[cmq.QueueID]*cmq.Load) (n int64) {
 	}
 	return n
 }
+
+func TestCountersOfAQueueStayWhenAShardLeaves(t *testing.T) {
+	var f flows
+	const q = cmq.QueueID(1)
+	arrived := func(bySet map[cmq.SetID]int64) int64 {
+		for set, n := range bySet {
+			f.count(set, q.Shard(uint8(set)), cmq.Flow{Arrived: n})
+		}
+		loads := map[cmq.QueueID]*cmq.Load{q: {}}
+		f.settle(loads)
+		return loads[q].All.Arrived
+	}
+	require.EqualValues(t, 150, arrived(map[cmq.SetID]int64{1: 100, 2: 50}))
+	require.EqualValues(t, 151, arrived(map[cmq.SetID]int64{2: 51}))
+	require.EqualValues(t, 152, arrived(map[cmq.SetID]int64{1: 101, 2: 51}), "the set had only not answered")
+	require.EqualValues(t, 155, arrived(map[cmq.SetID]int64{1: 3, 2: 51}), "it counts from zero")
+	f.settle(nil)
+	require.Empty(t, f.queues)
+}
