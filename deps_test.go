@@ -65,7 +65,7 @@ var mayImport = map[string][]string{
 	"internal/auth":                 {"internal/cmq", "internal/clock", "internal/policy"},
 	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/layout", "internal/route/search", "internal/trace"},
 	"internal/route/layout":         {"internal/cmq"},
-	"internal/route/search":         {"internal/cmq", "internal/mutant"},
+	"internal/route/search":         {"internal/cmq", "internal/mutant", "internal/route/layout"},
 	"internal/dispatch":             {"internal/cmq", "internal/clock", "internal/dispatch/transfer", "internal/dispatch/picking"},
 	"internal/dispatch/transfer":    {"internal/cmq", "internal/mutant"},
 	"internal/dispatch/picking":     {"internal/cmq"},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // attendWait bounds the question who is there: the answer is worth no more.
@@ -73,13 +74,9 @@ func (r *Router) supply(ctx context.Context, by cmq.Caller, owner, agent string,
 	if err != nil {
 		return nil, err
 	}
-	req := cmq.Request{Shard: id.Shard(), Call: call, By: by}
-	reply, err := refused(r.Do(ctx, topic.Set, req))
+	reply, err := r.tour(layout.OfTopic(topic)).atTopic(ctx, cmq.Request{Shard: id.Shard(), Call: call, By: by})
 	if errors.Is(err, cmq.ErrQueueNotExist) {
 		err = cmq.ErrSubscriptionNotExist
-	}
-	if err == nil {
-		err = answers(topic.Set, req, reply)
 	}
 	return reply, err
 }

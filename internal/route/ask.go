@@ -143,6 +143,9 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 	switch {
 	case err == nil:
 		known.Store(uint64(a.node))
+		if outdated(reply) {
+			q.r.refresh()
+		}
 		q.done(q.search.Settle(reply))
 		return
 	case cancelled:

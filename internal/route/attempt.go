@@ -1,6 +1,11 @@
 package route
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
+)
 
 // attempt is a question put to one node.
 type attempt struct {
@@ -70,10 +75,17 @@ func (a *attempt) late(payload []byte) {
 	}
 }
 
-// giveBack is cmq.GiveBack at the leader of a set.
+// giveBack is cmq.GiveBack at the leader of a set, or where the shard has gone from there.
 func (r *Router) giveBack(set cmq.SetID, shard cmq.ShardID, deliveries []cmq.Handle) {
 	cmq.GiveBack(deliveries, func(call cmq.Call, done func(*cmq.Reply, error)) {
-		(&question{r: r, set: set, done: done}).ask(cmq.Request{Shard: shard, Call: call})
+		req := cmq.Request{Shard: shard, Call: call}
+		(&question{r: r, set: set, done: func(reply *cmq.Reply, err error) {
+			if reply, err = refused(reply, err); !layout.Outdated(err) {
+				done(reply, err)
+				return
+			}
+			cmq.Background(func(ctx context.Context) (*cmq.Reply, error) { return r.Follow(ctx, req) }, done)
+		}}).ask(req)
 	}, func(err error) {
 		r.log.Info("messages stay locked", "set", uint64(set), "count", len(deliveries), "err", err)
 	})

@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // call is a request about the messages of a queue or topic. Most need one answer from one shard, and cost no goroutine:
 //
 //	Start ──► table ──► one shard ──► its leader ──┬── the answer ────────────────────────────► done
-//	                │                              └── it does not have the shard, or is full ──┐
+//	                │                              └── the shard is not there, sealed or full ──┐
 //	                └── not in the table, or several shards ──► goroutine ◄─────────────────────┘
 type call struct {
 	question
@@ -21,7 +22,9 @@ type call struct {
 	done        func(*cmq.Reply, error)
 	began       time.Time
 	wait        time.Duration // that was asked for
-	topic       cmq.TopicID   // that was asked; 0: none
+	queue       *cmq.Queue    // that was asked first, or
+	topic       *cmq.Topic    // the topic; nil: none
+	refusal     error         // why that did not do
 	others      bool          // there are other shards to ask
 
 	background cmq.Pending // the goroutine; under question.mu
@@ -65,21 +68,22 @@ func (c *call) aim() (shard cmq.Shard, refusal error) {
 		if t == nil {
 			return shard, nil
 		}
-		c.topic = t.ID
+		c.topic = t
 		return cmq.Shard{ID: t.ID.Shard(), Set: t.Set}, unpublishable(t, publish)
 	}
 	q := table.Queue(c.owner, c.name)
 	if q == nil || len(q.Shards) == 0 || table.Level() < c.req.Call.Kind().Since() {
 		return shard, nil
 	}
+	c.queue = q
 	switch what := c.req.Call.(type) {
 	case *cmq.Send, *cmq.Prepare, *cmq.OpenSession:
-		shards := c.r.takers(q, what)
+		shards := layout.Takers(q, what, c.r.turns.send(q))
 		c.others = len(shards) > 1
 		return shards[0], c.r.refuse(q, what)
 	case *cmq.Receive:
 		if len(q.Shards) == 1 {
-			what.Wait = c.waitAt(q)
+			what.Wait, c.req.Epoch = c.waitAt(q), q.Placed.Epoch()
 			return q.Shards[0], nil
 		}
 	case *cmq.Delete, *cmq.ChangeVisibility, *cmq.Release, *cmq.GiveUp:
@@ -92,6 +96,7 @@ func (c *call) aim() (shard cmq.Shard, refusal error) {
 func (c *call) answered(reply *cmq.Reply, err error) {
 	if reply, err = refused(reply, err); err != nil {
 		if c.goesOn(err) {
+			c.refusal = err
 			c.goOn()
 		} else {
 			c.done(nil, err)
@@ -103,8 +108,7 @@ func (c *call) answered(reply *cmq.Reply, err error) {
 
 // goesOn reports whether a refusal may be due to this node's table, or other shards have room.
 func (c *call) goesOn(err error) bool {
-	return errors.Is(err, cmq.ErrQueueNotExist) || errors.Is(err, cmq.ErrNoSubscription) ||
-		c.others && (errors.Is(err, cmq.ErrHeapFull) || errors.Is(err, cmq.ErrDiskFull))
+	return missing(err) || layout.Outdated(err) || c.others && (errors.Is(err, cmq.ErrHeapFull) || errors.Is(err, cmq.ErrDiskFull))
 }
 
 // goOn does in a goroutine what takes more than one answer.
@@ -139,28 +143,7 @@ func (c *call) carryOut(ctx context.Context) (reply *cmq.Reply, err error) {
 		if c.r.cfg.Meta.Table().Level() < c.req.Call.Kind().Since() {
 			return cmq.ErrNotYet
 		}
-		switch what := c.req.Call.(type) {
-		case *cmq.Send, *cmq.Prepare, *cmq.OpenSession:
-			reply, err = c.store(ctx, q)
-		case *cmq.Receive:
-			reply, err = c.receive(ctx, q, what.Max)
-		case *cmq.Delete, *cmq.ChangeVisibility, *cmq.Release, *cmq.GiveUp:
-			reply, err = c.onHandles(ctx, q, *cmq.HandlesIn(what))
-		case *cmq.Decide:
-			reply, err = c.decide(ctx, q, what.Decisions)
-		case *cmq.Queries:
-			reply, err = c.queries(ctx, q)
-		case *cmq.ListPrepared:
-			reply, err = c.prepared(ctx, q, *what)
-		case *cmq.Job:
-			reply, err = c.job(ctx, q, what)
-		case *cmq.Peek:
-			reply, err = c.peek(ctx, q, *what)
-		case *cmq.Rewind, *cmq.Clear:
-			reply, err = c.onAll(ctx, q)
-		default:
-			return fmt.Errorf("BUG: there is no way for a %s", what.Kind())
-		}
+		reply, err = c.travel(ctx, c.r.tour(q), c.onTour)
 		return err
 	})
 	if err != nil {
@@ -169,12 +152,41 @@ func (c *call) carryOut(ctx context.Context) (reply *cmq.Reply, err error) {
 	return reply, nil
 }
 
-// onAll puts the request to every shard of the queue, up to the first that fails.
-func (c *call) onAll(ctx context.Context, q *cmq.Queue) (reply *cmq.Reply, err error) {
-	for _, shard := range q.Shards {
-		if reply, err = c.r.onShard(ctx, q, shard, c.req); err != nil {
-			return nil, err
-		}
+// travel lets the call go its way. If the first attempt was refused for its layout, the tour goes on from there.
+func (c *call) travel(ctx context.Context, t *tour, way func(context.Context, *tour) (*cmq.Reply, error)) (reply *cmq.Reply, err error) {
+	if layout.Outdated(c.refusal) {
+		t.q = c.queue
+		err, c.refusal = t.goOn(ctx, c.refusal), nil
 	}
-	return reply, nil
+	if err == nil {
+		reply, err = way(ctx, t)
+	}
+	return t.settle(c.req, reply, err)
+}
+
+// onTour goes the way of the call's kind.
+func (c *call) onTour(ctx context.Context, t *tour) (*cmq.Reply, error) {
+	switch what := c.req.Call.(type) {
+	case *cmq.Send, *cmq.Prepare, *cmq.OpenSession:
+		return t.answer(ctx, c.store)
+	case *cmq.Receive:
+		return t.answer(ctx, c.receive)
+	case *cmq.Queries:
+		return t.answer(ctx, c.queries)
+	case *cmq.Peek:
+		return t.answer(ctx, c.peek)
+	case *cmq.Delete, *cmq.ChangeVisibility, *cmq.Release, *cmq.GiveUp:
+		return c.onHandles(ctx, t, *cmq.HandlesIn(what))
+	case *cmq.Decide:
+		return c.decide(ctx, t, what.Decisions)
+	case *cmq.ListPrepared:
+		return c.prepared(ctx, t, *what)
+	case *cmq.Job:
+		return c.job(ctx, t, what)
+	case *cmq.Rewind:
+		return c.rewind(ctx, t, what.Time)
+	case *cmq.Clear:
+		return c.clear(ctx, t)
+	}
+	return nil, fmt.Errorf("BUG: there is no way for a %s", c.req.Call.Kind())
 }

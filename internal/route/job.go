@@ -1,56 +1,103 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // job begins a job at the queue, lets it pause, go on or end, or only asks for it. Each shard has its own part.
-func (c *call) job(ctx context.Context, q *cmq.Queue, ask *cmq.Job) (*cmq.Reply, error) {
+func (c *call) job(ctx context.Context, t *tour, ask *cmq.Job) (*cmq.Reply, error) {
 	one := cmq.Job{ID: ask.ID, State: ask.State}
 	if ask.Order != nil {
-		order, err := c.aimed(ctx, q, *ask.Order)
+		order, err := c.aimed(ctx, t.q, *ask.Order)
+		if err == nil {
+			err = vacant(ctx, t, ask.ID)
+		}
 		if err != nil {
 			return nil, err
 		}
 		one.Order = &order
 	}
-	var all cmq.JobStatus
-	answered := false
-	for _, shard := range q.Shards {
-		reply, err := c.r.onShard(ctx, q, shard, cmq.Request{Call: &one})
-		if errors.Is(err, cmq.ErrNoJob) { // it may be over in one shard only
-			continue
+	parts, err := jobParts(ctx, t, &one)
+	if err != nil {
+		if one.Order != nil && len(parts) > 0 { // it was not begun everywhere, so it is begun nowhere
+			c.r.cancelJob(ctx, t.q, ask.ID)
 		}
-		if err != nil {
-			if one.Order != nil && answered { // it was not begun everywhere, so it is begun nowhere
-				c.r.cancelJob(ctx, q, ask.ID)
-			}
-			return nil, err
-		}
-		part, err := cmq.ReadPayload[cmq.JobStatus](reply.Payload)
-		if err != nil {
-			return nil, err
-		}
-		all.Add(&part)
-		answered = true
+		return nil, err
 	}
-	if !answered || all.ID == 0 {
+	all := newestJob(parts)
+	if all.ID == 0 {
 		return nil, cmq.ErrNoJob
 	}
 	return &cmq.Reply{Payload: cmq.Payload(all)}, nil
 }
 
+// vacant refuses a job while another one runs. A shard that the queue has got since that began would not.
+func vacant(ctx context.Context, t *tour, id uint64) error {
+	if len(t.q.Shards) <= 1 {
+		return nil
+	}
+	parts, err := jobParts(ctx, t, &cmq.Job{})
+	if last := newestJob(parts); err == nil && last.ID != 0 && last.ID != id && (!last.State.Over() || last.Leaving > 0) {
+		return cmq.ErrJobRuns
+	}
+	return err
+}
+
+// jobParts puts a call to every shard, up to the first that fails, and gives their answers.
+func jobParts(ctx context.Context, t *tour, call *cmq.Job) (parts []cmq.JobStatus, err error) {
+	err = t.each(ctx, func(shard cmq.Shard) error {
+		reply, err := t.ask(ctx, shard, cmq.Request{Call: call})
+		if errors.Is(err, cmq.ErrNoJob) { // it may be over in one shard only
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		part, err := cmq.ReadPayload[cmq.JobStatus](reply.Payload)
+		parts = append(parts, part)
+		return err
+	})
+	return parts, err
+}
+
+// newestJob adds up the parts of the job that is not over, or else of the last one. Shards that are younger than a job have no part in it.
+func newestJob(parts []cmq.JobStatus) (all cmq.JobStatus) {
+	var newest cmq.JobStatus
+	for _, p := range parts {
+		if over := newest.State.Over(); p.ID != 0 && (newest.ID == 0 || over && (!p.State.Over() || p.Made > newest.Made)) {
+			newest = p
+		}
+	}
+	for i := range parts {
+		if parts[i].ID == newest.ID {
+			all.Add(&parts[i])
+		}
+	}
+	return all
+}
+
 // cancelJob ends a job wherever it is.
 func (r *Router) cancelJob(ctx context.Context, q *cmq.Queue, id uint64) {
-	for _, shard := range q.Shards {
-		if _, err := r.onShard(ctx, q, shard, cmq.Request{Call: &cmq.Job{ID: id, State: cmq.JobCancelled}}); err != nil && !errors.Is(err, cmq.ErrNoJob) {
-			r.cfg.Logger.Warn("a part of a job that was refused goes on", "queue", q.Name, "shard", shard.ID, "error", err)
+	t := r.tour(q)
+	var failed error
+	err := t.each(ctx, func(shard cmq.Shard) error {
+		_, err := t.ask(ctx, shard, cmq.Request{Call: &cmq.Job{ID: id, State: cmq.JobCancelled}})
+		if layout.Outdated(err) {
+			return err
 		}
+		if !errors.Is(err, cmq.ErrNoJob) {
+			failed = errors.Join(failed, err)
+		}
+		return nil
+	})
+	if err = errors.Join(failed, err); err != nil {
+		r.log.Warn("a part of a job that was refused goes on", "queue", q.Name, "error", err)
 	}
 }
 
@@ -81,17 +128,9 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]cmq.QueueJob, error)
 	if table.Level() < cmq.MovesMessages {
 		return nil, cmq.ErrNotYet
 	}
-	names := make(map[cmq.ShardID]string)
-	var sets []cmq.SetID
-	for _, q := range table.Queues(owner) {
-		for _, shard := range q.Shards {
-			names[shard.ID] = q.Name
-			sets = append(sets, shard.Set)
-		}
-	}
-	slices.Sort(sets)
-	jobs := make(map[string]*cmq.QueueJob)
-	for _, set := range slices.Compact(sets) {
+	queues := table.Queues(owner)
+	found := make(map[place]cmq.JobStatus)
+	for _, set := range setsWith(table, queues) {
 		reply, err := refused(r.Do(ctx, set, cmq.Request{Call: &cmq.Job{}}))
 		if err != nil {
 			return nil, err
@@ -100,20 +139,16 @@ func (r *Router) Jobs(ctx context.Context, owner string) ([]cmq.QueueJob, error)
 		if err != nil {
 			return nil, err
 		}
-		for i := range parts {
-			name, own := names[parts[i].Shard]
-			if !own {
-				continue
-			}
-			if jobs[name] == nil {
-				jobs[name] = &cmq.QueueJob{Queue: name}
-			}
-			jobs[name].Add(&parts[i])
+		for _, part := range parts {
+			found[place{part.Shard, set}] = part
 		}
 	}
-	list := make([]cmq.QueueJob, 0, len(jobs))
-	for _, name := range slices.Sorted(maps.Keys(jobs)) {
-		list = append(list, *jobs[name])
+	list := []cmq.QueueJob{}
+	for _, q := range queues {
+		if parts := partsOf(table, q, found); len(parts) > 0 {
+			list = append(list, cmq.QueueJob{Queue: q.Name, JobStatus: newestJob(parts)})
+		}
 	}
+	slices.SortFunc(list, func(a, b cmq.QueueJob) int { return cmp.Compare(a.Queue, b.Queue) })
 	return list, nil
 }

@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -23,12 +22,13 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o cmq.LoadOrder) 
 	if err := r.sync(ctx); err != nil {
 		return nil, err
 	}
-	queues := r.cfg.Meta.Table().Queues(owner)
-	loads := r.loads(ctx, queues)
+	table := r.cfg.Meta.Table()
+	queues := table.Queues(owner)
+	loads := r.loads(ctx, setsWith(table, queues))
 	byID := make(map[cmq.QueueID]*cmq.QueueLoad, len(queues))
 	all := make([]cmq.QueueLoad, len(queues))
 	for i, q := range queues {
-		all[i] = loads.of(q)
+		all[i] = loads.of(table, q)
 		byID[q.ID] = &all[i]
 	}
 	search, counted := cmq.FoldName(o.Search), make(map[cmq.QueueID]bool) // dead-letter queues that several may share
@@ -61,36 +61,67 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o cmq.LoadOrder) 
 // setLoads is what sets have answered.
 type setLoads struct {
 	known  map[cmq.SetID]bool
-	shards map[cmq.ShardID]*cmq.Load
+	shards map[place]*cmq.Load
 }
 
 // of adds up the shards of a queue. One that is not open yet has nothing.
-func (l *setLoads) of(q *cmq.Queue) cmq.QueueLoad {
+func (l *setLoads) of(table Table, q *cmq.Queue) cmq.QueueLoad {
 	sum := cmq.QueueLoad{Queue: q, Known: true}
 	for _, shard := range q.Shards {
 		if !l.known[shard.Set] {
 			return cmq.QueueLoad{Queue: q}
 		}
-		if one := l.shards[shard.ID]; one != nil {
-			sum.Add(one)
-		}
+	}
+	for _, one := range partsOf(table, q, l.shards) {
+		sum.Add(one)
 	}
 	return sum
 }
 
-// loads asks the sets of these queues.
-func (r *Router) loads(ctx context.Context, queues []*cmq.Queue) *setLoads {
-	ctx, cancel := context.WithTimeout(ctx, loadWait)
-	defer cancel()
-	l := &setLoads{known: make(map[cmq.SetID]bool), shards: make(map[cmq.ShardID]*cmq.Load, len(queues))}
+// place is a shard on a set.
+type place struct {
+	shard cmq.ShardID
+	set   cmq.SetID
+}
+
+// placesOf lists where shards of the queue may be: where the table has them, and then where a relocation takes them.
+func placesOf(table Table, q *cmq.Queue) []cmq.Shard {
+	if r := table.Relocation(q.ID); r != nil {
+		return slices.Concat(q.Shards, r.To)
+	}
+	return q.Shards
+}
+
+// setsWith lists the sets that may have shards of the queues.
+func setsWith(table Table, queues []*cmq.Queue) (sets []cmq.SetID) {
 	for _, q := range queues {
-		for _, shard := range q.Shards {
-			l.known[shard.Set] = false
+		for _, shard := range placesOf(table, q) {
+			sets = append(sets, shard.Set)
 		}
 	}
+	slices.Sort(sets)
+	return slices.Compact(sets)
+}
+
+// partsOf picks from what sets have said of their shards that about the queue's. One that is being copied is on two sets, and counts once.
+func partsOf[T any](table Table, q *cmq.Queue, said map[place]T) (parts []T) {
+	var counted [cmq.MaxShards]bool
+	for _, shard := range placesOf(table, q) {
+		if part, there := said[place{shard.ID, shard.Set}]; there && !counted[shard.ID.Ordinal()] {
+			parts, counted[shard.ID.Ordinal()] = append(parts, part), true
+		}
+	}
+	return parts
+}
+
+// loads asks the sets.
+func (r *Router) loads(ctx context.Context, sets []cmq.SetID) *setLoads {
+	ctx, cancel := context.WithTimeout(ctx, loadWait)
+	defer cancel()
+	l := &setLoads{known: make(map[cmq.SetID]bool), shards: make(map[place]*cmq.Load)}
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	for _, set := range slices.Sorted(maps.Keys(l.known)) {
+	for _, set := range sets {
 		wg.Go(func() {
 			reply, err := refused(r.Do(ctx, set, cmq.Request{Call: &cmq.ListLoads{}}))
 			if err != nil {
@@ -100,7 +131,7 @@ func (r *Router) loads(ctx context.Context, queues []*cmq.Queue) *setLoads {
 			mu.Lock()
 			defer mu.Unlock()
 			l.known[set] = true
-			cmq.ReadLoads(reply.Numbers, func(id cmq.ShardID, load *cmq.Load) { l.shards[id] = load })
+			cmq.ReadLoads(reply.Numbers, func(id cmq.ShardID, load *cmq.Load) { l.shards[place{id, set}] = load })
 		})
 	}
 	wg.Wait()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // refuse says why the queue does not take the messages, whoever leads its sets.
@@ -31,14 +32,14 @@ func (r *Router) refuse(q *cmq.Queue, call cmq.Call) error {
 }
 
 // store puts new messages to one shard, or to the next if that is full.
-func (c *call) store(ctx context.Context, q *cmq.Queue) (*cmq.Reply, error) {
-	if err := c.r.refuse(q, c.req.Call); err != nil {
+func (c *call) store(ctx context.Context, t *tour) (*cmq.Reply, error) {
+	if err := c.r.refuse(t.q, c.req.Call); err != nil {
 		return nil, err
 	}
-	err := noShards(q)
-	for _, shard := range c.r.takers(q, c.req.Call) {
+	err := noShards(t.q)
+	for _, shard := range layout.Takers(t.q, c.req.Call, c.r.turns.send(t.q)) {
 		var reply *cmq.Reply
-		reply, err = c.r.onShard(ctx, q, shard, c.req)
+		reply, err = t.ask(ctx, shard, c.req)
 		if !errors.Is(err, cmq.ErrHeapFull) && !errors.Is(err, cmq.ErrDiskFull) {
 			return reply, err
 		}
@@ -46,34 +47,7 @@ func (c *call) store(ctx context.Context, q *cmq.Queue) (*cmq.Reply, error) {
 	return nil, err
 }
 
-// takers are the shards that may take new messages, in the order in which to ask them. Those of a session belong to the one
-// that remembers what the session has sent.
-func (r *Router) takers(q *cmq.Queue, call cmq.Call) []cmq.Shard {
-	session := uint64(0)
-	switch c := call.(type) {
-	case *cmq.Send:
-		session = c.Session.ID
-	case *cmq.OpenSession:
-		session = c.ID
-	}
-	if session == 0 || len(q.Shards) == 0 {
-		return r.shuffled(q)
-	}
-	i := session % uint64(len(q.Shards))
-	return q.Shards[i : i+1]
-}
-
 func noShards(q *cmq.Queue) error { return fmt.Errorf("queue %s has no shards", q.Name) }
-
-// shuffled gives the shards of the queue, beginning with another one each time.
-func (r *Router) shuffled(q *cmq.Queue) []cmq.Shard {
-	n := len(q.Shards)
-	if n <= 1 {
-		return q.Shards
-	}
-	first := int(r.turn.Add(1) % uint64(n))
-	return append(q.Shards[first:n:n], q.Shards[:first]...)
-}
 
 // waitAt is how long a receive waits at the queue. Its leader counts whole milliseconds, from the one that has begun, and of a clock
 // that may be a little fast, but a client must not see its poll end early.
@@ -89,17 +63,18 @@ func (c *call) waitAt(q *cmq.Queue) time.Duration {
 }
 
 // receive asks one shard after the other, and then waits at all of them.
-func (c *call) receive(ctx context.Context, q *cmq.Queue, most int) (*cmq.Reply, error) {
+func (c *call) receive(ctx context.Context, t *tour) (*cmq.Reply, error) {
+	q, most := t.q, c.req.Call.(*cmq.Receive).Max
 	until := c.began.Add(c.waitAt(q))
-	shards := c.r.shuffled(q)
+	shards := layout.Givers(q, c.r.turns.receive(q), func(cmq.ShardID) bool { return false })
 	switch len(shards) {
 	case 0:
 		return nil, noShards(q)
 	case 1:
-		return c.poll(ctx, q, shards[0], until)
+		return c.poll(ctx, t, shards[0], until)
 	}
 	for _, shard := range shards {
-		reply, err := c.poll(ctx, q, shard, time.Time{})
+		reply, err := c.poll(ctx, t, shard, time.Time{})
 		if err != nil || len(reply.Messages) > 0 {
 			return reply, err
 		}
@@ -107,19 +82,19 @@ func (c *call) receive(ctx context.Context, q *cmq.Queue, most int) (*cmq.Reply,
 	if time.Until(until) <= 0 {
 		return &cmq.Reply{}, nil
 	}
-	return c.pollAll(ctx, q, shards, most, until)
+	return c.pollAll(ctx, t, shards, most, until)
 }
 
 // poll asks one shard, waiting until the given time.
-func (c *call) poll(ctx context.Context, q *cmq.Queue, shard cmq.Shard, until time.Time) (*cmq.Reply, error) {
-	return c.r.onShard(ctx, q, shard, c.req.Waiting(time.Until(until)))
+func (c *call) poll(ctx context.Context, t *tour, shard cmq.Shard, until time.Time) (*cmq.Reply, error) {
+	return t.ask(ctx, shard, c.req.Waiting(time.Until(until)))
 }
 
 // pollAll waits at all shards at once, because the next message may come to any of them. The first answer ends the others; what they
 // got all the same is added as far as it fits, and the rest is given back.
-func (c *call) pollAll(ctx context.Context, q *cmq.Queue, shards []cmq.Shard, most int, until time.Time) (*cmq.Reply, error) {
+func (c *call) pollAll(ctx context.Context, t *tour, shards []cmq.Shard, most int, until time.Time) (*cmq.Reply, error) {
 	all := &cmq.Reply{}
-	err := atOnce(ctx, shards, func(ctx context.Context, shard cmq.Shard) (*cmq.Reply, error) { return c.poll(ctx, q, shard, until) },
+	err := atOnce(ctx, shards, func(ctx context.Context, shard cmq.Shard) (*cmq.Reply, error) { return c.poll(ctx, t, shard, until) },
 		func(shard cmq.Shard, reply *cmq.Reply) (enough bool) {
 			fit := min(len(reply.Messages), most-len(all.Messages))
 			all.Messages = append(all.Messages, reply.Messages[:fit]...)
@@ -132,7 +107,8 @@ func (c *call) pollAll(ctx context.Context, q *cmq.Queue, shards []cmq.Shard, mo
 	return all, err
 }
 
-// atOnce asks all shards at the same time. take gets one reply after the other; when it has enough, those without an answer are cancelled.
+// atOnce asks all shards at the same time. take gets one reply after the other; when it has enough, or a shard says that the
+// layout is outdated, those without an answer are cancelled.
 func atOnce(ctx context.Context, shards []cmq.Shard, ask func(context.Context, cmq.Shard) (*cmq.Reply, error), take func(cmq.Shard, *cmq.Reply) (enough bool)) error {
 	asking, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -148,7 +124,9 @@ func atOnce(ctx context.Context, shards []cmq.Shard, ask func(context.Context, c
 			case err == nil && take(shard, reply):
 				cancel()
 			case err != nil && asking.Err() == nil:
-				failed = err
+				if failed = err; layout.Outdated(err) {
+					cancel()
+				}
 			}
 		})
 	}
@@ -160,34 +138,67 @@ func atOnce(ctx context.Context, shards []cmq.Shard, ask func(context.Context, c
 }
 
 // onHandles puts the request to the shards that gave out the handles, up to the first that fails, and their answers in order.
-func (c *call) onHandles(ctx context.Context, q *cmq.Queue, handles []cmq.Handle) (*cmq.Reply, error) {
+func (c *call) onHandles(ctx context.Context, t *tour, handles []cmq.Handle) (*cmq.Reply, error) {
 	all := &cmq.Reply{Errors: make([]*cmq.Error, len(handles))}
 	for i := range all.Errors {
 		all.Errors[i] = cmq.ErrHandleInvalid
 	}
+	if err := t.widen(ctx, handles); err != nil {
+		return nil, err
+	}
 	begun := false
-	for _, shard := range q.Shards {
+	err := t.each(ctx, func(shard cmq.Shard) error {
 		part, places := of(shard, handles)
 		if len(places) == 0 {
-			continue
+			return nil
 		}
 		one := c.req.OnHandles(part)
-		reply, err := c.r.onShard(ctx, q, shard, one)
+		reply, err := t.ask(ctx, shard, one)
 		if err == nil {
 			err = answers(shard.Set, one, reply)
 		}
-		if err != nil && begun {
-			err = later(err)
-		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 		begun = true
 		for i, refusal := range reply.Errors {
 			all.Errors[places[i]] = refusal
 		}
+		return nil
+	})
+	if begun {
+		err = later(err)
 	}
-	return all, nil
+	return all, err
+}
+
+// widen goes on to a layout that has the shards of all handles, if there is one: another node may know of a shard before this one does.
+func (t *tour) widen(ctx context.Context, handles []cmq.Handle) error {
+	if t.r.cfg.Meta.Table().Level() < cmq.Relocates || t.widenBy(t.r.cfg.Meta.Table(), handles) {
+		return nil
+	}
+	if err := t.r.sync(ctx); err != nil {
+		return err
+	}
+	t.widenBy(t.r.cfg.Meta.Table(), handles)
+	return nil
+}
+
+// widenBy is widen as far as a table knows, and reports whether all shards are found.
+func (t *tour) widenBy(table Table, handles []cmq.Handle) bool {
+	lacking := func(q *cmq.Queue) (n int) {
+		for _, h := range handles {
+			if _, there := q.Find(h.Ordinal()); !there && h>>63 == 0 {
+				n++
+			}
+		}
+		return n
+	}
+	t.q = layout.Current(table, t.q)
+	if next := layout.Next(table, t.q); lacking(next) < lacking(t.q) {
+		t.q = next
+	}
+	return lacking(t.q) == 0
 }
 
 // of gives the handles that the shard gave out, and their places in the list.
@@ -210,12 +221,8 @@ func sameShard(q *cmq.Queue, handles []cmq.Handle) (none cmq.Shard) {
 			return none
 		}
 	}
-	for _, shard := range q.Shards {
-		if shard.ID.Ordinal() == handles[0].Ordinal() {
-			return shard
-		}
-	}
-	return none
+	shard, _ := q.Find(handles[0].Ordinal())
+	return shard
 }
 
 // answers sees to it that a reply has one answer for each handle of a request. A leader of release 0.1.0 does not say which receives it

@@ -9,8 +9,9 @@ import (
 )
 
 // peek looks at the shard in which the position is. When that has nothing more, the next one follows: the one before, if it goes backwards.
-func (c *call) peek(ctx context.Context, q *cmq.Queue, ask cmq.Peek) (*cmq.Reply, error) {
-	shards, first := q.Shards, func(ordinal uint8) cmq.Position { return cmq.Position{Ordinal: ordinal} }
+func (c *call) peek(ctx context.Context, t *tour) (*cmq.Reply, error) {
+	ask := *c.req.Call.(*cmq.Peek)
+	shards, first := t.q.Shards, func(ordinal uint8) cmq.Position { return cmq.Position{Ordinal: ordinal} }
 	if ask.Back {
 		shards = slices.Clone(shards)
 		slices.Reverse(shards)
@@ -28,7 +29,7 @@ func (c *call) peek(ctx context.Context, q *cmq.Queue, ask cmq.Peek) (*cmq.Reply
 	if ask.From != nil && shards[i].ID.Ordinal() != ask.From.Ordinal {
 		ask.From = nil
 	}
-	reply, err := c.r.onShard(ctx, q, shards[i], cmq.Request{Call: &ask})
+	reply, err := t.ask(ctx, shards[i], cmq.Request{Call: &ask})
 	if err != nil || i+1 == len(shards) || ask.ID != 0 && len(reply.Messages) > 0 {
 		return reply, err
 	}

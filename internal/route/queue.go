@@ -1,13 +1,14 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // sync brings the table up to date. It is repeated when the answer was lost: asking twice does no harm.
@@ -55,37 +56,13 @@ func (r *Router) onQueue(ctx context.Context, owner, name string, do func(q *cmq
 	return err
 }
 
-// onShard carries out a request at one shard and returns its refusals as errors. A shard that does not exist
-// although the metadata has it was not opened yet, or our table is stale: what is right is done, and the
-// request is put once more. req.Shard is filled in.
-func (r *Router) onShard(ctx context.Context, q *cmq.Queue, shard cmq.Shard, req cmq.Request) (*cmq.Reply, error) {
-	req.Shard = shard.ID
-	began := time.Now()
-	reply, err := refused(r.Do(ctx, shard.Set, req))
-	if !errors.Is(err, cmq.ErrQueueNotExist) {
-		return reply, err
+// reopen opens a shard that its set misses. That is right only for one that the queue was made with: any other got its messages, or the memory
+// of sessions and transfers, from a relocation, and an empty one would be a second owner.
+func (r *Router) reopen(ctx context.Context, q *cmq.Queue, shard cmq.Shard) error {
+	if shard.Epoch > 1 {
+		return cmq.ErrMoved
 	}
-	shard, err = r.reopen(ctx, q.ID, shard.ID)
-	if err != nil {
-		return nil, err
-	}
-	return refused(r.Do(ctx, shard.Set, req.Waiting(req.Wait()-time.Since(began))))
-}
-
-// reopen opens the shard where the fresh table has it; ErrQueueNotExist if it has not.
-func (r *Router) reopen(ctx context.Context, queue cmq.QueueID, id cmq.ShardID) (cmq.Shard, error) {
-	if err := r.sync(ctx); err != nil {
-		return cmq.Shard{}, err
-	}
-	q := r.cfg.Meta.Table().QueueByID(queue)
-	if q == nil {
-		return cmq.Shard{}, cmq.ErrQueueNotExist
-	}
-	i := slices.IndexFunc(q.Shards, func(s cmq.Shard) bool { return s.ID == id })
-	if i < 0 {
-		return cmq.Shard{}, cmq.ErrQueueNotExist
-	}
-	return q.Shards[i], r.tellShard(ctx, cmq.KindOpenShard, q, q.Shards[i])
+	return r.tellShard(ctx, cmq.KindOpenShard, q, shard)
 }
 
 // refused makes an error of the refusal in a reply.
@@ -115,18 +92,25 @@ func (r *Router) tellSet(ctx context.Context, set cmq.SetID, req cmq.Request) er
 }
 
 // tell tells all shards, and the controller about those that have carried it out. The controller repeats what
-// is not reported, so an error is no reason to undo anything.
+// is not reported, so an error is no reason to undo anything. A shard that is to be changed and is not open is opened with the change.
 func (r *Router) tell(ctx context.Context, kind cmq.Kind, q *cmq.Queue) error {
 	var first error
-	for _, shard := range q.Shards {
+	err := r.errand(q).each(ctx, func(shard cmq.Shard) error {
 		err := r.tellShard(ctx, kind, q, shard)
-		if err == nil {
-			r.report(ctx, shard, q)
-		} else if first == nil {
-			first = later(err)
+		if kind == cmq.KindSetShard && errors.Is(err, cmq.ErrQueueNotExist) {
+			err = r.reopen(ctx, q, shard)
 		}
-	}
-	return first
+		switch {
+		case err == nil:
+			r.report(ctx, shard, q)
+		case !layout.Outdated(err):
+			first = cmp.Or(first, err)
+		case kind != cmq.KindDropShard: // the table does not say where a deleted queue goes; its relocation sees to that
+			return err
+		}
+		return nil
+	})
+	return later(cmp.Or(first, err))
 }
 
 func (r *Router) report(ctx context.Context, shard cmq.Shard, q *cmq.Queue) {
@@ -155,16 +139,7 @@ func (r *Router) SetQueueAttributes(ctx context.Context, owner, name string, set
 	if err != nil {
 		return nil, err
 	}
-	return r.named(q), r.setShards(ctx, q)
-}
-
-// setShards tells the shards new attributes. A shard that is not open is opened with them.
-func (r *Router) setShards(ctx context.Context, q *cmq.Queue) error {
-	err := r.tell(ctx, cmq.KindSetShard, q)
-	if errors.Is(err, cmq.ErrQueueNotExist) {
-		err = r.tell(ctx, cmq.KindOpenShard, q)
-	}
-	return err
+	return r.named(q), r.tell(ctx, cmq.KindSetShard, q)
 }
 
 // UnbindDeadLetter clears the queue's dead-letter policy.
@@ -173,7 +148,7 @@ func (r *Router) UnbindDeadLetter(ctx context.Context, owner, name string) error
 	if err != nil {
 		return err
 	}
-	return r.setShards(ctx, q)
+	return r.tell(ctx, cmq.KindSetShard, q)
 }
 
 // DeleteQueue deletes a queue: first its name, then its messages. An error from a shard means that nodes
@@ -252,7 +227,7 @@ func page[T any](all []T, search string, offset, limit int, name func(T) string)
 	return total, list
 }
 
-// QueueRoute gives the TCP addresses of the nodes with a replica of the queue's (first) set, the one that led
+// QueueRoute gives the TCP addresses of the nodes with a replica of the set of the queue's first active shard, the one that led
 // it last in front.
 func (r *Router) QueueRoute(ctx context.Context, owner, name string) ([]string, error) {
 	q, err := r.find(ctx, owner, name)
@@ -262,7 +237,7 @@ func (r *Router) QueueRoute(ctx context.Context, owner, name string) ([]string, 
 	if len(q.Shards) == 0 {
 		return nil, nil
 	}
-	return r.addresses(q.Shards[0].Set), nil
+	return r.addresses(q.Active()[0].Set), nil
 }
 
 // addresses are the TCP addresses of the nodes with a replica of the set, the one that led it last in front.
@@ -313,14 +288,19 @@ func (r *Router) QueueAttributes(ctx context.Context, owner, name string) (*cmq.
 		return nil, cmq.ShardStatus{}, err
 	}
 	var sum cmq.ShardStatus
-	for i, shard := range q.Shards {
-		reply, err := r.onShard(ctx, q, shard, cmq.Request{Call: &cmq.Status{}})
+	t, first := r.tour(q), true
+	err = t.each(ctx, func(shard cmq.Shard) error {
+		reply, err := t.ask(ctx, shard, cmq.Request{Call: &cmq.Status{}})
 		if err != nil {
-			return nil, cmq.ShardStatus{}, err
+			return err
 		}
-		if sum = add(sum, reply.Status); i == 0 {
-			sum = reply.Status
+		if sum = add(sum, reply.Status); first {
+			sum, first = reply.Status, false
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, cmq.ShardStatus{}, err
 	}
 	return r.named(q), sum, nil
 }

@@ -23,6 +23,8 @@ type Table interface {
 	SubscriptionByShard(cmq.ShardID) *cmq.Subscription             // nil: there is none
 	AllSubscriptions() []*cmq.Subscription                         // by id
 
+	Relocation(of cmq.QueueID) *cmq.Relocation // of a queue or topic; nil: none is under way
+
 	Share(with string, topic bool, as string) *cmq.Sharing // nil: there is none
 	Account(number string) *cmq.Account                    // nil: there is none
 
@@ -98,12 +100,28 @@ type Router struct {
 	cfg     Config
 	log     *slog.Logger
 	leaders [cmq.MaxSetID + 1]atomic.Uint64 // node that answered last; 0: none
-	turn    atomic.Uint64                   // where the next round of shards or replicas begins
+	turns   turns
 	polls   polls
 	rests   rests
+
+	refreshing atomic.Bool // a newer table is being looked for
 }
 
-// New makes a Router. It has no goroutines but those of requests that need more than one answer, which end with the request.
+// turns count the sends and the receives of queues with several shards, so that each begins with another shard. One count for all would let
+// a client that sends and receives in turn send to the same shard for ever; few queues share theirs.
+type turns [256]struct{ sends, receives atomic.Uint64 }
+
+func (t *turns) send(q *cmq.Queue) uint64 {
+	if len(q.Shards) <= 1 {
+		return 0
+	}
+	return t[uint8(q.ID)].sends.Add(1)
+}
+
+func (t *turns) receive(q *cmq.Queue) uint64 { return t[uint8(q.ID)].receives.Add(1) }
+
+// New makes a Router. It has no goroutines but those of requests that need more than one answer, which end with the request, and
+// one that looks for a newer table for a moment after a set has said that this one is behind.
 func New(cfg Config) *Router {
 	if cfg.Leader == nil {
 		cfg.Leader = func(cmq.SetID) cmq.NodeID { return 0 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // findSubscription looks the subscription up as of now.
@@ -22,10 +23,23 @@ func (r *Router) findSubscription(ctx context.Context, owner, topic, name string
 
 // tellSubscription lets the set of the topic know what the metadata decided about a subscription, and the controller
 // that it does. What is not reported is repeated by the controller. A set that has dropped the shard knows that the
-// subscription is deleted, which our table may not.
+// subscription is deleted, which our table may not. A shard that is to be changed and is not open is opened with the change.
 func (r *Router) tellSubscription(ctx context.Context, kind cmq.Kind, t *cmq.Topic, s *cmq.Subscription) error {
 	wanted := &cmq.OpenShard{Version: s.Version, Attributes: s.ShardAttributes(t), Subscriber: s.Subscriber(t)}
-	err := r.tellSet(ctx, t.Set, cmq.Request{Shard: s.ID.Shard(), Call: wanted.As(kind)})
+	errand, again := r.errand(layout.OfTopic(t)), false
+	err := errand.repeat(ctx, func() error {
+		// If it has ended since, the old set may have been told, and the new one would open what nobody drops.
+		if again && kind != cmq.KindDropShard && r.cfg.Meta.Table().SubscriptionByShard(s.ID.Shard()) == nil {
+			return cmq.ErrQueueNotExist
+		}
+		again = true
+		set := errand.q.Shards[0].Set
+		err := r.tellSet(ctx, set, cmq.Request{Shard: s.ID.Shard(), Call: wanted.As(kind)})
+		if kind == cmq.KindSetShard && errors.Is(err, cmq.ErrQueueNotExist) {
+			err = r.tellSet(ctx, set, cmq.Request{Shard: s.ID.Shard(), Call: wanted})
+		}
+		return err
+	})
 	switch {
 	case errors.Is(err, cmq.ErrQueueNotExist):
 		return cmq.ErrSubscriptionNotExist
@@ -33,18 +47,9 @@ func (r *Router) tellSubscription(ctx context.Context, kind cmq.Kind, t *cmq.Top
 		return later(err)
 	}
 	if err := r.cfg.Meta.Done(ctx, s.ID.Shard(), s.Version); err != nil {
-		r.log.Info("shard is ready, the controller does not know", "subscription", s.Name, "set", uint64(t.Set), "err", err)
+		r.log.Info("shard is ready, the controller does not know", "subscription", s.Name, "set", uint64(errand.q.Shards[0].Set), "err", err)
 	}
 	return nil
-}
-
-// setSubscription tells the shard what has changed. A shard that is not open is opened with it.
-func (r *Router) setSubscription(ctx context.Context, t *cmq.Topic, s *cmq.Subscription) error {
-	err := r.tellSubscription(ctx, cmq.KindSetShard, t, s)
-	if errors.Is(err, cmq.ErrSubscriptionNotExist) {
-		err = r.tellSubscription(ctx, cmq.KindOpenShard, t, s)
-	}
-	return err
 }
 
 // mayFilter refuses a filter by headers while there may be nodes that would not understand it. Then nobody has one that could be taken away.
@@ -83,7 +88,7 @@ func (r *Router) SetSubscriptionAttributes(ctx context.Context, owner, topic, na
 	if err != nil {
 		return err
 	}
-	return r.setSubscription(ctx, t, s)
+	return r.tellSubscription(ctx, cmq.KindSetShard, t, s)
 }
 
 // ClearFilterTags removes the filter tags, so that the subscription gets every message.
@@ -146,7 +151,7 @@ func (r *Router) namedSubscription(s *cmq.Subscription) *cmq.Subscription {
 // backlog is how many messages the subscription has still to deliver: none for a shard that is not open, because the set
 // does not know of the subscription yet.
 func (r *Router) backlog(ctx context.Context, t *cmq.Topic, s *cmq.Subscription) (int64, error) {
-	reply, err := refused(r.Do(ctx, t.Set, cmq.Request{Shard: s.ID.Shard(), Call: &cmq.Status{}}))
+	reply, err := r.tour(layout.OfTopic(t)).atTopic(ctx, cmq.Request{Shard: s.ID.Shard(), Call: &cmq.Status{}})
 	switch {
 	case errors.Is(err, cmq.ErrQueueNotExist):
 		return 0, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // TestSubscription delivers the body to the subscription's endpoint at once, from the node that delivers what is published
@@ -22,7 +23,7 @@ func (r *Router) TestSubscription(ctx context.Context, owner, topic, name string
 		return &cmq.Trial{Reason: "agent", Advice: "What this subscription gets is delivered by the agent " + s.Push.Agent +
 			" in a network of its own, which the service cannot reach. Publish a message, and look at the agent's log."}, nil
 	}
-	reply, err := refused(r.Do(ctx, t.Set, cmq.Request{Shard: s.ID.Shard(), Call: &cmq.TestDelivery{Body: body}}))
+	reply, err := r.tour(layout.OfTopic(t)).atTopic(ctx, cmq.Request{Shard: s.ID.Shard(), Call: &cmq.TestDelivery{Body: body}})
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func (r *Router) SetTopicAttributes(ctx context.Context, owner, name string, set
 		return err
 	}
 	return r.eachSubscription(t, func(s *cmq.Subscription) error {
-		err := r.setSubscription(ctx, t, s)
+		err := r.tellSubscription(ctx, cmq.KindSetShard, t, s)
 		if errors.Is(err, cmq.ErrSubscriptionNotExist) {
 			return nil // it has ended meanwhile
 		}

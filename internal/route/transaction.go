@@ -12,38 +12,39 @@ import (
 
 // decide commits and rolls back prepared messages and gives one error per decision, in order: nil, ErrNotPrepared, or
 // ErrTransaction if the queue is not transactional.
-func (c *call) decide(ctx context.Context, q *cmq.Queue, decisions []cmq.Decision) (*cmq.Reply, error) {
+func (c *call) decide(ctx context.Context, t *tour, decisions []cmq.Decision) (*cmq.Reply, error) {
 	all := &cmq.Reply{Errors: make([]*cmq.Error, len(decisions))}
 	for i := range all.Errors {
-		if all.Errors[i] = cmq.ErrNotPrepared; !q.Attributes.Transaction.On {
+		if all.Errors[i] = cmq.ErrNotPrepared; !t.q.Attributes.Transaction.On {
 			all.Errors[i] = cmq.ErrTransaction
 		}
 	}
-	for i, shard := range q.Shards {
-		if err := c.decideAt(ctx, q, shard, decisions, all.Errors); err != nil {
-			if i > 0 {
-				err = later(err)
-			}
-			return nil, err
-		}
+	// An id tells where the message was prepared. Its shard is still there unless it was copied.
+	likely := make(map[cmq.SetID]int)
+	for _, d := range decisions {
+		likely[d.ID.Set()]++
 	}
-	return all, nil
+	order := func(a, b cmq.Shard) int { return cmp.Compare(likely[b.Set], likely[a.Set]) }
+	err := t.eachBy(ctx, order, func(shard cmq.Shard) error { return c.decideAt(ctx, t, shard, decisions, all.Errors) })
+	if slices.Contains(all.Errors, nil) {
+		err = later(err)
+	}
+	return all, err
 }
 
-// decideAt puts the decisions that no shard has carried out yet to one that may have the messages: an id tells the set,
-// and a set may have several shards of the queue.
-func (c *call) decideAt(ctx context.Context, q *cmq.Queue, shard cmq.Shard, decisions []cmq.Decision, errs []*cmq.Error) error {
+// decideAt puts to a shard the decisions that no other has carried out.
+func (c *call) decideAt(ctx context.Context, t *tour, shard cmq.Shard, decisions []cmq.Decision, errs []*cmq.Error) error {
 	part := new(cmq.Decide)
 	var places []int
 	for i, d := range decisions {
-		if errs[i] != nil && d.ID.Set() == shard.Set {
+		if errs[i] != nil {
 			part.Decisions, places = append(part.Decisions, d), append(places, i)
 		}
 	}
 	if len(places) == 0 {
 		return nil
 	}
-	reply, err := c.r.onShard(ctx, q, shard, cmq.Request{Call: part, By: c.req.By})
+	reply, err := t.ask(ctx, shard, cmq.Request{Call: part, By: c.req.By})
 	if err != nil {
 		return err
 	}
@@ -72,23 +73,26 @@ func (r *Router) Transactional(ctx context.Context, owner string) (names []strin
 }
 
 // prepared lists prepared messages of all shards, by id. A set gives fewer at a time than one may want.
-func (c *call) prepared(ctx context.Context, q *cmq.Queue, ask cmq.ListPrepared) (*cmq.Reply, error) {
+func (c *call) prepared(ctx context.Context, t *tour, ask cmq.ListPrepared) (*cmq.Reply, error) {
 	var list []cmq.Prepared
-	for _, shard := range q.Shards {
-		one := ask
-		for here := 0; here < ask.Max; {
-			one.Max = ask.Max - here
-			reply, err := c.r.onShard(ctx, q, shard, cmq.Request{Call: &one})
+	err := t.each(ctx, func(shard cmq.Shard) error {
+		var here []cmq.Prepared
+		for one := ask; len(here) < ask.Max; one.After = here[len(here)-1].ID {
+			one.Max = ask.Max - len(here)
+			reply, err := t.ask(ctx, shard, cmq.Request{Call: &one})
 			if err != nil {
-				return nil, err
+				return err
 			}
 			if len(reply.Prepared) == 0 {
 				break
 			}
-			list = append(list, reply.Prepared...)
-			here += len(reply.Prepared)
-			one.After = list[len(list)-1].ID
+			here = append(here, reply.Prepared...)
 		}
+		list = append(list, here...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(list, func(a, b cmq.Prepared) int { return cmp.Compare(a.ID, b.ID) })
 	return &cmq.Reply{Prepared: list[:min(ask.Max, len(list))]}, nil
@@ -96,13 +100,13 @@ func (c *call) prepared(ctx context.Context, q *cmq.Queue, ask cmq.ListPrepared)
 
 // queries waits at all shards at once until producers are to be asked about prepared messages. The first answer ends the others; what
 // they got all the same is added, because it was counted.
-func (c *call) queries(ctx context.Context, q *cmq.Queue) (*cmq.Reply, error) {
-	if len(q.Shards) == 0 {
-		return nil, noShards(q)
+func (c *call) queries(ctx context.Context, t *tour) (*cmq.Reply, error) {
+	if len(t.q.Shards) == 0 {
+		return nil, noShards(t.q)
 	}
 	all, until := &cmq.Reply{}, c.began.Add(c.wait)
-	err := atOnce(ctx, q.Shards, func(ctx context.Context, shard cmq.Shard) (*cmq.Reply, error) {
-		return c.r.onShard(ctx, q, shard, c.req.Waiting(time.Until(until)))
+	err := atOnce(ctx, t.q.Shards, func(ctx context.Context, shard cmq.Shard) (*cmq.Reply, error) {
+		return t.ask(ctx, shard, c.req.Waiting(time.Until(until)))
 	}, func(_ cmq.Shard, reply *cmq.Reply) (enough bool) {
 		all.Queries = append(all.Queries, reply.Queries...)
 		return len(all.Queries) > 0

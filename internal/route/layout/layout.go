@@ -57,11 +57,30 @@ func OfTopic(t *cmq.Topic) *cmq.Queue {
 	}
 }
 
+// Committed reports whether q is the layout that the table has.
+func Committed(table Table, q *cmq.Queue) bool {
+	now := Of(table, q.ID)
+	return now != nil && same(now, q)
+}
+
+func same(a, b *cmq.Queue) bool {
+	return a.Placed.Epoch() == b.Placed.Epoch() && slices.Equal(a.Shards, b.Shards)
+}
+
+// EpochFor is the cmq.Request.Epoch of a call that goes by q. Who asks about the whole queue must learn of shards that it does not know.
+func EpochFor(q *cmq.Queue, call cmq.Call) uint64 {
+	switch call.(type) {
+	case *cmq.Receive, *cmq.Watch, *cmq.Clear, *cmq.Rewind, *cmq.Status, *cmq.Decide, *cmq.Queries, *cmq.Job, *cmq.ListPrepared, *cmq.Peek:
+		return q.Placed.Epoch()
+	}
+	return 0
+}
+
 // Current is the table's layout if that knows better than q, and else q itself. It may know better at the same epoch: q was then the outcome
 // of a relocation that has been given up.
 func Current(table Table, q *cmq.Queue) *cmq.Queue {
 	now := Of(table, q.ID)
-	if now == nil || now.Placed.Epoch() < q.Placed.Epoch() || now.Placed.Epoch() == q.Placed.Epoch() && slices.Equal(now.Shards, q.Shards) {
+	if now == nil || now.Placed.Epoch() < q.Placed.Epoch() || same(now, q) {
 		return q
 	}
 	return now

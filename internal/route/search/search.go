@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/mutant"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 const (
@@ -214,17 +215,34 @@ func (s *Search) Unclear() bool { return s.unclear }
 // honest is the error that ends the search: one that says that nothing was done must not stand for an earlier attempt of which nobody
 // knows. What became of that does not matter to whoever wanted to receive.
 func (s *Search) honest(err error) error {
-	if s.unclear && s.req.Call.Kind() != cmq.KindReceive {
+	if kind := s.req.Call.Kind(); s.unclear && kind != cmq.KindReceive && kind != cmq.KindWatch {
 		return fmt.Errorf("set %d: an earlier attempt has no answer: %w; the last one: %v", s.set, cmq.ErrUnknownOutcome, err)
 	}
 	return err
 }
 
 // Settle makes the answer of a leader's reply. If an earlier attempt may have been carried out, a refusal leaves open what became of
-// that one, and nobody knows.
+// that one, and nobody knows. If the shard has gone on to another place since, the error is the refusal as well as cmq.ErrUnknownOutcome:
+// the request may be put there, and what comes of that is for Repeated.
 func (s *Search) Settle(reply *cmq.Reply) (*cmq.Reply, error) {
-	if s.unclear && s.refusesRepetition(reply) {
+	kind := s.req.Call.Kind()
+	switch {
+	case !s.unclear:
+	case reply.Err != nil && layout.Outdated(reply.Err) && kind.ForClients() && kind.Logged() && !kind.Waits():
+		return nil, fmt.Errorf("set %d: an earlier attempt has no answer: %w; the last one: %w", s.set, cmq.ErrUnknownOutcome, reply.Err)
+	case refusesRepetition(s.req, reply):
 		return nil, fmt.Errorf("set %d: the request was repeated: %w", s.set, cmq.ErrUnknownOutcome)
+	}
+	return reply, nil
+}
+
+// Repeated makes the answer to a request that was put at another place after an attempt which may have been carried out.
+func Repeated(req cmq.Request, reply *cmq.Reply, err error) (*cmq.Reply, error) {
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("an attempt before the shard moved has no answer: %w; the last one: %v", cmq.ErrUnknownOutcome, err)
+	case refusesRepetition(req, reply):
+		return nil, fmt.Errorf("the request was repeated where the shard has moved: %w", cmq.ErrUnknownOutcome)
 	}
 	return reply, nil
 }
@@ -232,11 +250,11 @@ func (s *Search) Settle(reply *cmq.Reply) (*cmq.Reply, error) {
 // refusesRepetition reports whether the refusal is of the last attempt alone. A delete may find its handles invalid because of an earlier
 // one. The send of a session is refused without a look at what the session has stored when a disk is full: asked once more, a leader that
 // has room will tell.
-func (s *Search) refusesRepetition(reply *cmq.Reply) bool {
-	if s.req.Call.Kind() == cmq.KindSend {
+func refusesRepetition(req cmq.Request, reply *cmq.Reply) bool {
+	if req.Call.Kind() == cmq.KindSend {
 		return reply.Err != nil
 	}
-	return s.req.Once() && slices.ContainsFunc(reply.Errors, func(e *cmq.Error) bool { return e != nil })
+	return req.Once() && slices.ContainsFunc(reply.Errors, func(e *cmq.Error) bool { return e != nil })
 }
 
 // NoLeaderError says that no leader of a set was found in time. The request was surely not carried out.

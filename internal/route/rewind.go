@@ -1,0 +1,91 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// rewindTries is how often a shard is asked to rewind when another one has. Its range of times moves, but only once a second.
+const rewindTries = 3
+
+// clear drops the messages of every shard.
+func (c *call) clear(ctx context.Context, t *tour) (*cmq.Reply, error) {
+	begun := false
+	err := t.each(ctx, func(shard cmq.Shard) error {
+		_, err := t.ask(ctx, shard, c.req)
+		begun = begun || err == nil
+		return err
+	})
+	if begun {
+		err = later(err)
+	}
+	return &cmq.Reply{}, err
+}
+
+// rewind lets all shards rewind, or none. A shard refuses a time behind its oldest message, so the one with the oldest of all decides.
+func (c *call) rewind(ctx context.Context, t *tour, to time.Time) (*cmq.Reply, error) {
+	var first cmq.Shard
+	err := t.repeat(ctx, func() (err error) {
+		if first, err = oldestShard(ctx, t); err == nil {
+			_, err = t.ask(ctx, first, c.req)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = t.each(ctx, func(shard cmq.Shard) error {
+		if shard.ID == first.ID {
+			return nil
+		}
+		return c.rewindToo(ctx, t, shard, to)
+	})
+	if errors.As(err, new(*cmq.Error)) && !errors.Is(err, cmq.ErrQueueNotExist) {
+		err = fmt.Errorf("only a part of the queue is rewound: %w: %v", cmq.ErrUnknownOutcome, err)
+	}
+	return &cmq.Reply{}, later(err)
+}
+
+// oldestShard is the one with the oldest message that is not deleted.
+func oldestShard(ctx context.Context, t *tour) (oldest cmq.Shard, _ error) {
+	switch len(t.q.Shards) {
+	case 0:
+		return oldest, noShards(t.q)
+	case 1:
+		return t.q.Shards[0], nil
+	}
+	var sent time.Time
+	for i, shard := range t.q.Shards {
+		reply, err := t.ask(ctx, shard, cmq.Request{Call: &cmq.Status{}})
+		if err != nil {
+			return oldest, err
+		}
+		if i == 0 || reply.Status.MinMsgTime.Before(sent) {
+			oldest, sent = shard, reply.Status.MinMsgTime
+		}
+	}
+	return oldest, nil
+}
+
+// rewindToo rewinds a shard when another one has. If the time is not in its range any more, it takes the nearest that is.
+func (c *call) rewindToo(ctx context.Context, t *tour, shard cmq.Shard, to time.Time) error {
+	for tries := 1; ; tries++ {
+		_, err := t.ask(ctx, shard, cmq.Request{Call: &cmq.Rewind{Time: to}, By: c.req.By})
+		if !errors.Is(err, cmq.ErrRewindTime) || tries == rewindTries {
+			return err
+		}
+		reply, err := t.ask(ctx, shard, cmq.Request{Call: &cmq.Status{}})
+		if err != nil {
+			return err
+		}
+		if earliest := reply.Status.Now.Truncate(time.Second).Add(-t.q.Attributes.Rewind); to.Before(earliest) {
+			to = earliest
+		} else if to.After(reply.Status.MinMsgTime) {
+			to = reply.Status.MinMsgTime
+		}
+	}
+}
