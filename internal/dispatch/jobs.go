@@ -21,14 +21,14 @@ type Jobs struct {
 	wg     sync.WaitGroup
 
 	mu     sync.Mutex
-	active map[cmq.ShardID]bool // true: notified again meanwhile
+	active map[place]bool // true: notified again meanwhile
 	closed bool
 }
 
 // NewJobs makes one that does nothing yet; Close ends it.
 func NewJobs(do Do, target Target, log *slog.Logger) *Jobs {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Jobs{do: do, target: target, log: log, ctx: ctx, stop: stop, active: make(map[cmq.ShardID]bool)}
+	return &Jobs{do: do, target: target, log: log, ctx: ctx, stop: stop, active: make(map[place]bool)}
 }
 
 // Notify says that a shard of a set this node leads has a job that runs. It never blocks.
@@ -38,11 +38,12 @@ func (j *Jobs) Notify(set cmq.SetID, shard cmq.ShardID) {
 	if j.closed {
 		return
 	}
-	if _, running := j.active[shard]; running {
-		j.active[shard] = true
+	at := place{set, shard}
+	if _, running := j.active[at]; running {
+		j.active[at] = true
 		return
 	}
-	j.active[shard] = false
+	j.active[at] = false
 	j.wg.Go(func() { j.work(&picking.Run{Set: set, Shard: shard}) })
 }
 
@@ -57,17 +58,18 @@ func (j *Jobs) Close() {
 
 // work goes on with a job until there is nothing to do and no notice came meanwhile.
 func (j *Jobs) work(r *picking.Run) {
+	at := place{r.Set, r.Shard}
 	for {
 		for step := r.Begin(); !step.Done && j.ctx.Err() == nil; {
 			step = j.follow(r, step)
 		}
 		j.mu.Lock()
-		if again := j.active[r.Shard]; !again || j.ctx.Err() != nil {
-			delete(j.active, r.Shard)
+		if again := j.active[at]; !again || j.ctx.Err() != nil {
+			delete(j.active, at)
 			j.mu.Unlock()
 			return
 		}
-		j.active[r.Shard] = false
+		j.active[at] = false
 		j.mu.Unlock()
 	}
 }

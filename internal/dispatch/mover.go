@@ -29,6 +29,12 @@ type Do func(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, e
 // source is the shard; false if that is not known, or nothing is to be delivered to it now.
 type Target func(ctx context.Context, queue cmq.QueueID, source cmq.ShardID) (transfer.Destination, bool)
 
+// place is a shard on a set. One that has moved may be announced by its new set while this node still works for the old one.
+type place struct {
+	set   cmq.SetID
+	shard cmq.ShardID
+}
+
 // Mover moves messages from dead lists to their queues. Notices may come from any goroutine.
 type Mover struct {
 	do     Do
@@ -41,7 +47,7 @@ type Mover struct {
 	slots  chan struct{}
 
 	mu     sync.Mutex
-	active map[cmq.ShardID]bool // true: notified again meanwhile
+	active map[place]bool // true: notified again meanwhile
 	topics map[topicKey]*topic
 	closed bool
 }
@@ -55,7 +61,7 @@ func NewMover(do Do, target Target, news func() <-chan struct{}, log *slog.Logge
 	ctx, stop := context.WithCancel(context.Background())
 	return &Mover{
 		do: do, target: target, news: news, log: log, ctx: ctx, stop: stop,
-		slots: make(chan struct{}, maxRequests), active: make(map[cmq.ShardID]bool), topics: make(map[topicKey]*topic),
+		slots: make(chan struct{}, maxRequests), active: make(map[place]bool), topics: make(map[topicKey]*topic),
 	}
 }
 
@@ -67,11 +73,12 @@ func (m *Mover) Notify(set cmq.SetID, shard, topic cmq.ShardID) {
 	if m.closed {
 		return
 	}
-	if _, running := m.active[shard]; running {
-		m.active[shard] = true
+	at := place{set, shard}
+	if _, running := m.active[at]; running {
+		m.active[at] = true
 		return
 	}
-	m.active[shard] = false
+	m.active[at] = false
 	j := &job{topic: topic, source: transfer.Source{Set: set, Shard: shard, Outbox: topic != 0, Patience: transfer.Patience}}
 	if topic != 0 {
 		m.topicOf(j.key()).looked[shard] = true
@@ -101,20 +108,20 @@ func (j *job) key() topicKey { return topicKey{j.source.Set, j.topic} }
 // work moves the shard's dead messages until none is left and no notice came meanwhile.
 func (m *Mover) work(j *job) {
 	defer m.wg.Done()
-	shard := j.source.Shard
+	at := place{j.source.Set, j.source.Shard}
 	for {
 		for step := j.source.Begin(); !step.Done && m.ctx.Err() == nil; {
 			step = m.follow(j, step)
 		}
-		m.leave(j.key(), shard)
+		m.leave(j.key(), at.shard)
 		m.mu.Lock()
-		again := m.active[shard] && m.ctx.Err() == nil
+		again := m.active[at] && m.ctx.Err() == nil
 		if !again {
-			delete(m.active, shard)
+			delete(m.active, at)
 			m.mu.Unlock()
 			return
 		}
-		m.active[shard] = false
+		m.active[at] = false
 		m.mu.Unlock()
 	}
 }
@@ -143,7 +150,7 @@ func (m *Mover) follow(j *job, step transfer.Step) transfer.Step {
 	case cmq.KindDeadList:
 		j.news = m.news()
 		m.look(j.key(), j.source.Shard)
-	case cmq.KindMove, cmq.KindTransfer:
+	case cmq.KindMove, cmq.KindTransfer, cmq.KindSpread:
 		m.leave(j.key(), j.source.Shard)
 	}
 	select {
@@ -163,13 +170,13 @@ func (m *Mover) rest(j *job, step transfer.Step) (news bool) {
 		changed = nil
 	}
 	select {
-	case <-time.After(transfer.FirstRetry):
+	case <-time.After(step.Least):
 	case <-m.ctx.Done():
 	}
 	select {
 	case <-changed:
 		return true
-	case <-time.After(step.Rest - transfer.FirstRetry):
+	case <-time.After(step.Rest - step.Least):
 	case <-m.ctx.Done():
 	}
 	return false

@@ -31,6 +31,7 @@ type sets struct {
 	sources []cmq.Source
 	next    uint64
 	set     cmq.SetID                 // of the queue if it is above 2
+	former  cmq.SetID                 // the source has moved away from it
 	room    int                       // of a bounded queue; 0: any
 	overdue int                       // of the messages of an outbox
 	none    bool                      // there is no dead-letter queue
@@ -41,7 +42,7 @@ type sets struct {
 	calls   int
 }
 
-func (s *sets) do(_ context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+func (s *sets) do(_ context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.calls++
@@ -50,7 +51,10 @@ func (s *sets) do(_ context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Reply, 
 			return nil, err
 		}
 	}
-	reply := s.carryOut(req)
+	if set == s.former {
+		return &cmq.Reply{Err: cmq.ErrMoved}, nil
+	}
+	reply := s.carryOut(set, req)
 	if s.after != nil {
 		if err := s.after(req.Call.Kind()); err != nil {
 			return nil, err
@@ -59,7 +63,7 @@ func (s *sets) do(_ context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Reply, 
 	return reply, nil
 }
 
-func (s *sets) carryOut(req cmq.Request) *cmq.Reply {
+func (s *sets) carryOut(set cmq.SetID, req cmq.Request) *cmq.Reply {
 	switch call := req.Call.(type) {
 	case *cmq.DeadList:
 		r := &cmq.Reply{Queue: 22, Number: s.base, Base: s.base}
@@ -69,7 +73,7 @@ func (s *sets) carryOut(req cmq.Request) *cmq.Reply {
 		r.Overdue = min(s.overdue, len(s.dead))
 		for i := range min(len(s.dead), call.Max) {
 			number := s.base + uint64(i)
-			r.Messages = append(r.Messages, cmq.Message{ID: cmq.MsgID(number), Body: []byte(s.dead[i]), Enqueued: time.Unix(int64(number), 0), DequeueCount: int(number)})
+			r.Messages = append(r.Messages, cmq.Message{ID: cmq.NewMsgID(set, number, 0), Body: []byte(s.dead[i]), Enqueued: time.Unix(int64(number), 0), DequeueCount: int(number)})
 		}
 		return r
 	case *cmq.Move:
@@ -268,5 +272,20 @@ func TestCloseInterrupts(t *testing.T) {
 		m.Close()
 		m.Notify(1, source, s.topic())
 		require.NotEmpty(t, s.dead)
+	})
+}
+
+// TestSourceMovesWithinTheNode: its new set announces it while the mover still works for the old one.
+func TestSourceMovesWithinTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &sets{dead: many(3), former: 1}
+		m := s.mover(always)
+		defer m.Close()
+		s.mu.Lock()
+		m.Notify(1, source, 0)
+		m.Notify(7, source, 0)
+		s.mu.Unlock()
+		m.wait(t)
+		require.Equal(t, many(3), s.came())
 	})
 }

@@ -49,11 +49,14 @@ func (n *Node) startPush() error {
 	return nil
 }
 
-// doPush is do for the deliveries of this node, which traces name.
+// doPush is do for the deliveries of this node, which traces name. Receives stay at the set that it leads, and outcomes follow the topic.
 func (n *Node) doPush(ctx context.Context, id cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
 	result, reported := req.By.PushResult()
 	if req.By = (cmq.Who{Node: n.opt.ID}).Caller(); reported {
 		req.By = req.By.Reporting(result)
+	}
+	if cmq.HandlesIn(req.Call) != nil {
+		return n.router.Follow(ctx, req)
 	}
 	return n.do(ctx, id, req)
 }

@@ -54,15 +54,13 @@ func (n *Node) leader(id cmq.SetID) cmq.NodeID {
 	return 0
 }
 
-// target says which shard takes what comes from the dead list of source (see dispatch.Target): always the same one of a
-// queue, because it remembers how far the source's messages have arrived.
+// target says which shard takes what comes from the dead list of source, see dispatch.Target.
 func (n *Node) target(ctx context.Context, queue cmq.QueueID, source cmq.ShardID) (transfer.Destination, bool) {
 	q := n.meta.Taker(ctx, queue, source)
 	if q == nil {
 		return transfer.Destination{Deleted: queue != 0 && n.meta.IsDeleted(ctx, queue)}, false
 	}
-	s := q.Shards[0]
-	return transfer.Destination{Set: s.Set, Shard: s.ID, MaxMsgSize: q.Attributes.MaxMsgSize}, true
+	return transfer.Into(q, source), true
 }
 
 // advertised is this node with the addresses it advertises now.

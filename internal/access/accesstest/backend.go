@@ -65,5 +65,5 @@ func (b *Backend) target(ctx context.Context, queue cmq.QueueID, source cmq.Shar
 	if q == nil {
 		return transfer.Destination{Deleted: queue != 0 && b.Meta.IsDeleted(ctx, queue)}, false
 	}
-	return transfer.Destination{Set: q.Shards[0].Set, Shard: q.Shards[0].ID, MaxMsgSize: q.Attributes.MaxMsgSize}, true
+	return transfer.Into(q, source), true
 }

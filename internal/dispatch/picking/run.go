@@ -76,7 +76,7 @@ func (r *Run) ask(call cmq.Call) Step {
 // Answered takes the answer to the request of the last step; a refusal is an error.
 func (r *Run) Answered(reply *cmq.Reply, err error) Step {
 	switch {
-	case errors.Is(err, cmq.ErrQueueNotExist), errors.Is(err, cmq.ErrNoJob):
+	case errors.Is(err, cmq.ErrQueueNotExist), errors.Is(err, cmq.ErrNoJob), errors.Is(err, cmq.ErrMoved): // its new set announces the job
 		return Step{Done: true}
 	case err != nil:
 		return r.fail(err)

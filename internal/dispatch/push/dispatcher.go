@@ -14,7 +14,8 @@ import (
 // callLimit bounds one call to a set, beside the time a receive waits.
 const callLimit = 10 * time.Second
 
-// Do carries out a request at the leader of a set, wherever that is.
+// Do carries out a request at the leader of a set, wherever that is. One about a delivery must follow its topic to another set: a try that is
+// not written down there is made again.
 type Do func(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error)
 
 // Outlet is a subscription that delivers from here, with what it belongs to.
@@ -91,6 +92,9 @@ func (d *Dispatcher) Update(outlets []Outlet) {
 		wanted[shard] = true
 		switch c := d.byShard[shard]; {
 		case c == nil:
+			d.open(shard, o)
+		case c.set != o.Set: // the topic has moved
+			c.close()
 			d.open(shard, o)
 		case !c.serves(o):
 			c.change(o)

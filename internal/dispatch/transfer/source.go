@@ -7,11 +7,12 @@
 //
 // The shard of a subscription that delivers to a queue is an outbox: everything is on its dead list from the start. A queue on the outbox's
 // own set gets a reference to the stored message instead of a copy, in one step. What several outboxes of a topic have for another set goes
-// there together (spread.go).
+// there together (spread.go). After a relocation neither may be possible for the older messages: those are copied, each outbox by itself.
 package transfer
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -29,6 +30,9 @@ const (
 	// FirstRetry and LastRetry are the shortest and the longest pause before something is tried again.
 	FirstRetry = 50 * time.Millisecond
 	LastRetry  = 5 * time.Second
+
+	// Handover is the shortest pause when the queue is being relocated, which takes two commits.
+	Handover = 2 * time.Millisecond
 
 	// Patience is for how long a message that is too long for its queue holds up those behind it: as long as the tries of BACKOFF_RETRY, the
 	// strategy that keeps order, take at most. Another leader begins anew.
@@ -49,6 +53,12 @@ type Destination struct {
 	MaxMsgSize int // of the queue, in bytes
 }
 
+// Into is the shard of the queue that takes what comes from source: the one that remembers how far that has arrived.
+func Into(q *cmq.Queue, source cmq.ShardID) Destination {
+	home := q.Home(source.Key())
+	return Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize}
+}
+
 // Source is a shard whose dead list is moved. It is not for use by several goroutines at a time.
 type Source struct {
 	Set      cmq.SetID
@@ -59,6 +69,7 @@ type Source struct {
 	phase   phase
 	list    *cmq.Reply // the head of the dead list
 	deaths  cmq.DeadListed
+	to      Destination  // of an outbox's list
 	refused uint64       // number of the message that was too long for the queue
 	since   time.Time    // when that was seen first; zero: none was
 	givenUp *cmq.Message // on its way
@@ -72,6 +83,7 @@ const (
 	listing phase = iota
 	moving        // by reference: the source forgets, too
 	copying
+	spreading // the list of an outbox, by itself
 	forgetting
 )
 
@@ -83,9 +95,10 @@ type Step struct {
 	Rest    time.Duration // then, or on news of queues if News, Rested
 	Done    bool          // there is nothing left to move
 
-	Set  cmq.SetID
-	News bool
-	Err  error // why it rests
+	Set   cmq.SetID
+	News  bool
+	Least time.Duration // of the rest, whatever news there are
+	Err   error         // why it rests
 
 	GivenUp *cmq.Message // was too long for the queue for too long: it went to the dead-letter queue, or is gone
 }
@@ -106,8 +119,10 @@ func (s *Source) Begin() Step {
 // Answered takes the answer to the request of the last step; a refusal is an error.
 func (s *Source) Answered(reply *cmq.Reply, err error) Step {
 	switch {
-	case errors.Is(err, cmq.ErrQueueNotExist) && (s.phase == listing || s.phase == forgetting):
-		return Step{Done: true} // the source is gone, its messages with it
+	case (errors.Is(err, cmq.ErrQueueNotExist) || errors.Is(err, cmq.ErrMoved)) && (s.phase == listing || s.phase == forgetting):
+		return Step{Done: true} // the source is gone, its messages with it; another set that has them announces them
+	case errors.Is(err, cmq.ErrParameters) && s.phase == moving: // one of the shards was not here when they were stored
+		return s.spread()
 	case err != nil:
 		return s.fail(err)
 	}
@@ -119,6 +134,11 @@ func (s *Source) Answered(reply *cmq.Reply, err error) Step {
 			return s.takeBack()
 		}
 		return s.forget(reply.Number)
+	case spreading:
+		if refusal := reply.Errors[0]; refusal != nil {
+			return s.fail(refusal)
+		}
+		return s.forget(reply.Numbers[0])
 	}
 	step := s.Begin()
 	step.GivenUp, s.givenUp, s.retry = s.givenUp, nil, 0
@@ -162,11 +182,23 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	case len(fit) < len(s.list.Messages):
 		s.list.Messages, s.list.Upto = fit, 0
 	}
-	if to.Set != s.Set {
-		return Step{Set: to.Set, Offer: &Offer{From: s.Shard, To: to.Shard, List: s.list}}
+	s.to = to
+	switch {
+	case slices.ContainsFunc(fit, func(m cmq.Message) bool { return m.ID.Set() != s.Set }): // the topic has moved, so ids do not grow
+		return s.spread()
+	case to.Set != s.Set:
+		return Step{Set: to.Set, Offer: s.offer()}
 	}
 	s.phase = moving
 	return Step{Set: to.Set, Request: move(s.Shard, to.Shard, s.list.Number, s.list.Messages)}
+}
+
+func (s *Source) offer() *Offer { return &Offer{From: s.Shard, To: s.to.Shard, List: s.list} }
+
+// spread copies what an outbox has listed, without waiting for others.
+func (s *Source) spread() Step {
+	s.phase = spreading
+	return Step{Set: s.to.Set, Request: alone(s.offer()).Request()}
 }
 
 // copy transfers dead letters.
@@ -219,8 +251,12 @@ func (s *Source) fail(err error) Step {
 		err = ErrNoTarget
 	}
 	s.givenUp = nil
-	s.retry = min(max(2*s.retry, FirstRetry), LastRetry)
-	return Step{Rest: s.retry, News: errors.Is(err, ErrNoTarget) || errors.Is(err, errTooLarge), Err: err}
+	least, relocated := FirstRetry, errors.Is(err, cmq.ErrMoved) || errors.Is(err, cmq.ErrSealed)
+	if relocated {
+		least = Handover
+	}
+	s.retry = min(max(2*s.retry, least), LastRetry)
+	return Step{Rest: s.retry, Least: least, News: relocated || errors.Is(err, ErrNoTarget) || errors.Is(err, errTooLarge), Err: err}
 }
 
 // Rested goes on after a rest, which news of queues ended or not.

@@ -16,7 +16,7 @@ var start = time.Unix(1_000_000, 0)
 func deadList(queue cmq.QueueID, sizes ...int) *cmq.Reply {
 	r := &cmq.Reply{Queue: queue, Number: 7, Base: 7}
 	for i, n := range sizes {
-		r.Messages = append(r.Messages, cmq.Message{ID: cmq.MsgID(i + 1), Body: make([]byte, n)})
+		r.Messages = append(r.Messages, cmq.Message{ID: cmq.NewMsgID(1, uint64(i+1), 0), Body: make([]byte, n)})
 	}
 	return r
 }
@@ -38,6 +38,8 @@ func say(step Step) string {
 		return fmt.Sprintf("move %d at %d", call.Number, step.Set)
 	case *cmq.Transfer:
 		return fmt.Sprintf("transfer %d at %d", call.Number, step.Set)
+	case *cmq.Spread:
+		return fmt.Sprintf("spread %d of %d at %d", call.Shares[0].Places, call.Shares[0].Number, step.Set)
 	case *cmq.Forget:
 		return fmt.Sprintf("forget %d at %d", call.Number, step.Set)
 	}
@@ -129,7 +131,7 @@ func TestPatienceWithWhatIsTooLong(t *testing.T) {
 		}
 		step = s.Answered(&cmq.Reply{}, nil)
 		require.Equal(t, "list 0 at 1", say(step))
-		require.EqualValues(t, 1, step.GivenUp.ID)
+		require.Equal(t, cmq.NewMsgID(1, 1, 0), step.GivenUp.ID)
 	}
 }
 
@@ -180,4 +182,48 @@ func TestTransferStaysSmall(t *testing.T) {
 	call := transfer(1, 2, &cmq.Reply{Messages: []cmq.Message{{Body: big}, {Body: big}, {Body: big}}, Number: 7, Base: 7}, new(cmq.DeadListed)).Call.(*cmq.Transfer)
 	require.Len(t, call.Bodies, 1)
 	require.EqualValues(t, 7, call.Number)
+}
+
+// TestOlderThanTheShard: what may not be moved by reference is copied, within the set too.
+func TestOlderThanTheShard(t *testing.T) {
+	s := Source{Set: 1, Shard: 5, Outbox: true}
+	s.Begin()
+	s.Answered(deadList(0, 1, 1), nil)
+	require.Equal(t, "move 7 at 1", say(s.Found(Destination{Set: 1, Shard: 6, MaxMsgSize: 1}, true, start)))
+	require.Equal(t, "spread [0 1] of 7 at 1", say(s.Answered(nil, cmq.ErrParameters)))
+	require.Equal(t, "forget 9 at 1", say(s.Answered(&cmq.Reply{Numbers: []uint64{9}, Errors: []*cmq.Error{nil}}, nil)))
+}
+
+// TestIDsOfAnotherSet do not grow, and go in the order of the list.
+func TestIDsOfAnotherSet(t *testing.T) {
+	for to := cmq.SetID(1); to <= 2; to++ {
+		list := deadList(0, 1, 1, 1)
+		list.Messages[0].ID = cmq.NewMsgID(3, 1, 0)
+		s := Source{Set: 1, Shard: 5, Outbox: true}
+		s.Begin()
+		s.Answered(list, nil)
+		step := s.Found(Destination{Set: to, Shard: 6, MaxMsgSize: 1}, true, start)
+		require.Equal(t, fmt.Sprint("spread [0 1 2] of 7 at ", to), say(step))
+		require.Equal(t, []cmq.MsgID{cmq.NewMsgID(3, 1, 0), cmq.NewMsgID(1, 2, 0), cmq.NewMsgID(1, 3, 0)}, step.Request.Call.(*cmq.Spread).IDs)
+		require.Equal(t, "rest 50ms news false", say(s.Answered(&cmq.Reply{Numbers: []uint64{7}, Errors: []*cmq.Error{cmq.ErrHeapFull}}, nil)))
+	}
+}
+
+// TestRelocations: a queue that moves is waited for briefly; a source that has moved is another mover's.
+func TestRelocations(t *testing.T) {
+	s := Source{Set: 1, Shard: 5}
+	transfer := func() {
+		s.Begin()
+		s.Answered(deadList(9, 1), nil)
+		s.Found(Destination{Set: 2, Shard: 6}, true, start)
+	}
+	transfer()
+	require.Equal(t, "rest 2ms news true", say(s.Answered(nil, cmq.ErrSealed)))
+	transfer()
+	require.Equal(t, "rest 4ms news true", say(s.Answered(nil, cmq.ErrMoved)))
+	transfer()
+	require.Equal(t, "forget 8 at 1", say(s.Answered(&cmq.Reply{Number: 8}, nil)))
+	require.Equal(t, "done", say(s.Answered(nil, cmq.ErrMoved)))
+	s.Begin()
+	require.Equal(t, "done", say(s.Answered(nil, cmq.ErrMoved)))
 }

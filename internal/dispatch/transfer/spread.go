@@ -62,6 +62,15 @@ func Pack(offers []*Offer) *Load {
 	return l
 }
 
+// alone is the load of one offer, whatever the order of its ids.
+func alone(o *Offer) *Load {
+	part := Part{Offer: o}
+	for i := range o.List.Messages {
+		part.Places = append(part.Places, uint16(i))
+	}
+	return &Load{messages: o.List.Messages, Parts: []Part{part}}
+}
+
 // window is offers of which messages up to the same id go.
 type window struct {
 	offers []*Offer
