@@ -80,7 +80,9 @@ func encodeRequest01(b []byte, set cmq.SetID, req cmq.Request) []byte {
 func decodeRequest01(f *codec.Form) (set cmq.SetID, req cmq.Request) {
 	var q request01
 	q.fields(f, &set)
-	if req.Shard, req.Call = q.Shard, q.Kind.New(); req.Call != nil && !f.Bad() {
+	if req.Shard, req.Call = q.Shard, q.Kind.New(); q.Kind >= cmq.KindHandover { // this form has no room for what they say
+		f.Fail()
+	} else if req.Call != nil && !f.Bad() {
 		q.carry(req.Call, true)
 	}
 	return set, req

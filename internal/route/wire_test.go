@@ -76,7 +76,12 @@ func everyRequest(level cmq.Level) (list []cmq.Request) {
 	for kind := range cmq.KindEnd {
 		if call := kind.New(); call != nil && kind.Since() <= level {
 			next.fill(reflect.ValueOf(call).Elem())
-			list = append(list, cmq.Request{Shard: 7, Call: call}, cmq.Request{Call: kind.New()})
+			other := kind.New()
+			if h, ok := call.(*cmq.Handover); ok { // each step has its own fields
+				other = &cmq.Handover{Step: cmq.StepInherit, Part: cmq.Part{Nth: 1, Of: 2}, From: cmq.Part{Nth: 3, Of: 4}, Legacy: h.Legacy}
+				h.Step, h.Part, h.From, h.Legacy = cmq.StepOpen, cmq.Part{}, cmq.Part{}, nil
+			}
+			list = append(list, cmq.Request{Shard: 7, Call: call}, cmq.Request{Call: other})
 		}
 	}
 	return list
