@@ -66,6 +66,8 @@ type Config struct {
 	QueueName func(cmq.QueueID) string
 	// FoldLeast is for how many delayed lanes it is worth to put into one what is deleted of them: foldLeast if 0.
 	FoldLeast int
+	// MaxRate is how many messages a second the leader stores at most; 0: as many as it can.
+	MaxRate int
 	// ClusterTime shows times as the state has them: for a judge who knows nothing else.
 	ClusterTime bool
 	// Wall is the local wall clock in milliseconds; only the mutant RetentionByWallClock asks for it.
@@ -97,6 +99,9 @@ type Machine struct {
 	image *imageJob  // being made
 	mends []*mend    // results that wait for other replicas
 	said  []lostRefs // those it was logged of that messages are deleted
+
+	work     map[cmq.ShardID]cmq.Work // see TakeWork
+	throttle throttle
 
 	leading bool
 	apart   *apart // see KeepApart; nil: it is not
@@ -164,7 +169,7 @@ func (m *Machine) Lead(term uint64) {
 // Follow implements set.Machine.
 func (m *Machine) Follow() {
 	m.leading, m.apart, m.turning = false, nil, false
-	waiting := m.queue.calls
+	waiting := append(m.queue.calls, m.throttle.clear()...)
 	m.queue = callQueue{}
 	shards := m.shards
 	m.shards = make(map[cmq.ShardID]*shard)

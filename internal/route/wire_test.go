@@ -49,6 +49,8 @@ func (next *values) fill(v reflect.Value) {
 		v.SetString("text")
 	case reflect.Bool:
 		v.SetBool(true)
+	case reflect.Float64:
+		v.SetFloat(float64(next.n) / 4)
 	case reflect.Uint8:
 		v.SetUint(uint64(next.n%12) + 1)
 	case reflect.Uint64, reflect.Uint32, reflect.Uint16:

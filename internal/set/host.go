@@ -45,6 +45,7 @@ type Host struct {
 	stopped <-chan struct{}
 	done    sync.WaitGroup
 	dropped atomic.Uint64
+	strain  strainMeter // belongs to the loop
 }
 
 // delivery is a message of another replica.
@@ -219,6 +220,7 @@ func (h *Host) loop(ctx context.Context) {
 		h.carryOut(ctx, out)
 		h.publish(now, ticked)
 		h.settle()
+		h.strain.turn(now.Mono, h.cfg.Clock.Mono(), h.r.pipeline(), h.r.disk != nil)
 		if out.Failed != nil {
 			h.close()
 			h.cfg.Failed(out.Failed)

@@ -248,7 +248,7 @@ func (r *Replica) cut(now Now) {
 		if err := r.rn.Propose(r.refused); err != nil {
 			return // offered again after the next input
 		}
-		r.refused = nil
+		r.cutSize, r.refused = len(r.refused), nil
 		r.cuts++
 		for r.rn.HasReady() && r.failed == nil {
 			r.handle(now, r.rn.Ready())

@@ -89,6 +89,7 @@ type Replica struct {
 	appTerm uint64 // term of the entry applied last
 
 	cuts    int    // entries of ours proposed and not applied
+	cutSize int    // bytes of the newest of them
 	refused []byte // an entry raft would not take; offered again
 
 	appendQueue  []*raftpb.Message
