@@ -92,6 +92,9 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		Finalize:     o.finalize,
 		Balance:      c.Cluster.Balance == "on",
 		ReplaceAfter: c.Cluster.ReplaceAfter,
+		Spread:       c.Cluster.Balance == "on" && c.Cluster.Spread == "on",
+		MergeAfter:   c.Cluster.MergeAfter,
+		SetRate:      c.Limits.SetRate,
 		Zone:         c.Node.Zone,
 	})
 	if err != nil {

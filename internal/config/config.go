@@ -57,6 +57,9 @@ type Cluster struct {
 	Balance      string        `koanf:"balance" doc:"on: replicas are spread over all nodes, led where there is least to do, and replaced when their node has been away for cluster.replace_after. off: they stay where they are until cmq node drain. Give all nodes the same." oneof:"on off"`
 	ReplaceAfter time.Duration `koanf:"replace_after" doc:"After what time other nodes get the replicas of one that does not answer, in a cluster of four or more; never while another node or a whole zone is missing. 0s: never."`
 
+	Spread     string        `koanf:"spread" doc:"on: a queue that is too hot for its set is spread over several, queues are moved away from a busy set, and spread ones are merged when they are quiet. off, or with cluster.balance off: only cmq queue move, split and merge do that. Give all nodes the same." oneof:"on off"`
+	MergeAfter time.Duration `koanf:"merge_after" doc:"For how long a spread queue must have been quiet before its shards are merged, from 10s on. Give all nodes the same."`
+
 	SecretFile string `koanf:"secret_file" doc:"File with the secret of the cluster, the same on every node; cmq cluster secret makes it. By it nodes prove that they belong together. Only the user of this node may be able to read it, and it lies outside data_dir."`
 }
 
@@ -169,6 +172,8 @@ type Limits struct {
 
 	SubscriptionsPerTopic int `koanf:"subscriptions_per_topic" doc:"Subscriptions one topic may have. What is published is noted once for each that it is for."`
 
+	SetRate int `koanf:"set_rate" doc:"Messages a second that one set stores at most. Further sends wait, and are refused as busy if that would be for more than a second; receives and deletes are not limited. A set near this rate counts as busy, so its queues are spread. Give all nodes the same. 0: as many as it can."`
+
 	RequestBytes int `koanf:"request_bytes" doc:"Largest HTTP request, url-encoded, in bytes." size:"true"`
 
 	TCPConnections     int           `koanf:"tcp_connections" doc:"Connections of clients over the TCP protocol that are kept open. More are closed at once."`
@@ -204,7 +209,7 @@ func Default() Config {
 	return Config{
 		DataDir:  "cmq-data",
 		Node:     Node{ID: 1},
-		Cluster:  Cluster{Name: "cmq", Balance: "on", ReplaceAfter: 15 * time.Minute},
+		Cluster:  Cluster{Name: "cmq", Balance: "on", ReplaceAfter: 15 * time.Minute, Spread: "on", MergeAfter: 10 * time.Minute},
 		HTTP:     Listener{Addr: "127.0.0.1:7670"},
 		TCP:      Listener{Addr: "127.0.0.1:7671"},
 		Peer:     Peers{Listener: Listener{Addr: "127.0.0.1:7672"}},

@@ -216,6 +216,10 @@ func (v *validator) numbers() {
 	if n := v.c.Limits.RequestBytes; n < 64<<10 || n > 64<<20 {
 		v.report("limits.request_bytes", "is %d; from 65536 to 67108864", n)
 	}
+	v.between("limits.set_rate", v.c.Limits.SetRate, 0, 100_000_000)
+	if d := v.c.Cluster.MergeAfter; d < 10*time.Second {
+		v.report("cluster.merge_after", "is %s; at least 10s, for loads are measured every 5s", shortDuration(d))
+	}
 	v.tcp()
 	v.shutdown(v.c.Shutdown)
 }

@@ -1,10 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/set"
 )
@@ -42,6 +45,8 @@ type collector struct {
 	pushWaiting                         *prometheus.Desc
 	agents, agentsMissed                *prometheus.Desc
 	linesDropped                        *prometheus.Desc
+	setBusy, spread, sealed             *prometheus.Desc
+	relocations, finished, givenUp      *prometheus.Desc
 }
 
 func newCollector(n *Node) *collector {
@@ -116,6 +121,12 @@ func newCollector(n *Node) *collector {
 		agents:             single("cmq_agents", "Agents that are connected; on the node that leads set 0, else 0."),
 		agentsMissed:       single("cmq_agent_subscriptions_waiting", "Subscriptions of agents of which none is connected, so that nothing is delivered; on the node that leads set 0, else 0."),
 		pushUnsettled:      single("cmq_push_unsettled_total", "Messages that an endpoint has taken, but that may be delivered again because this could not be written down in time."),
+		setBusy:            perSet("cmq_set_busy_ratio", "How much of what the set can take was in use in the last 5 s, from 0 to 1: of its loop, of the bytes that may be on their way, or of limits.set_rate, whichever is most; on the leader, else 0."),
+		spread:             single("cmq_spread_queues", "Queues of which several shards take new messages, in this node's table of metadata."),
+		sealed:             single("cmq_sealed_shards", "Shards that take no new messages and are not retired yet, in this node's table of metadata."),
+		relocations:        single("cmq_relocations", "Moves, splits, merges and retirements under way, in this node's table of metadata."),
+		finished:           single("cmq_relocations_finished_total", "Moves, splits and merges that were carried out while this node led set 0.", "verb"),
+		givenUp:            single("cmq_relocations_given_up_total", "Moves, splits and merges that were given up or cancelled while this node led set 0.", "verb"),
 		linesDropped:       single("cmq_log_lines_dropped_total", "Lines of the log that were not written since the process started, because nobody read them."),
 	}
 }
@@ -155,6 +166,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.subscriptions, float64(table.SubscriptionCount()))
 	gauge(c.tableVersion, float64(table.Version()))
 	c.collectPush(gauge, counter)
+	c.collectRelocations(gauge, counter, table)
 	for _, h := range c.n.sets.all() {
 		label := strconv.Itoa(int(h.id))
 		status := h.host.Status()
@@ -173,6 +185,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		counter(c.dropped, h.host.Dropped(), label)
 		if h.service != nil {
 			c.collectEngine(counter, h.service.Machine.Stats(), label)
+			gauge(c.setBusy, cmp.Or(h.newestLoad(c.n.clock.Mono()), new(cmq.SetLoad)).Busy, label)
 			gauge(c.prepared, float64(h.service.Machine.Stats().Prepared.Load()), label)
 			gauge(c.undecided, float64(h.service.Machine.Stats().Undecided.Load()), label)
 		}
@@ -215,6 +228,23 @@ func (c *collector) collectPush(gauge func(*prometheus.Desc, float64, ...string)
 	connected, waiting := c.n.agents()
 	gauge(c.agents, float64(connected))
 	gauge(c.agentsMissed, float64(waiting))
+}
+
+func (c *collector) collectRelocations(gauge func(*prometheus.Desc, float64, ...string), counter sampler, table *meta.Table) {
+	spread, sealed := 0, 0
+	for _, q := range table.AllQueues() {
+		active := len(q.Active())
+		if sealed += len(q.Shards) - active; active > 1 {
+			spread++
+		}
+	}
+	gauge(c.spread, float64(spread))
+	gauge(c.sealed, float64(sealed))
+	gauge(c.relocations, float64(len(table.Relocations())))
+	for _, verb := range []string{"move", "split", "merge"} {
+		counter(c.finished, c.n.outcomes.of(verb, cmq.Finished), verb)
+		counter(c.givenUp, c.n.outcomes.of(verb, cmq.GivenUp), verb)
+	}
 }
 
 type sampler func(d *prometheus.Desc, v uint64, labels ...string)

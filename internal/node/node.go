@@ -75,6 +75,8 @@ type Node struct {
 	absences   absences
 	usages     usages
 	flows      flows
+	loads      loads
+	outcomes   outcomes
 	monitoring monitoring
 	vault      vault
 	rights     rights
@@ -143,6 +145,7 @@ func withDefaults(opt Options) Options {
 	if opt.Storage.FetchRate == 0 {
 		opt.Storage.FetchRate = 64 << 20
 	}
+	opt.MergeAfter = cmp.Or(opt.MergeAfter, 10*time.Minute)
 	opt.Monitor = Monitor{cmp.Or(opt.Monitor.Interval, history.Step), cmp.Or(opt.Monitor.MaxQueues, 10_000)}
 	if opt.Key.Owner == "" {
 		opt.Key.Owner = firstOwner
@@ -247,6 +250,7 @@ func (n *Node) belong() {
 	n.wg.Go(n.followTable)
 	n.wg.Go(n.takeSets)
 	n.wg.Go(n.placeReplicas)
+	n.wg.Go(n.placeQueues)
 	n.wg.Go(n.reportUsage)
 	n.wg.Go(n.followLevel)
 	n.wg.Go(n.followSettings)

@@ -32,8 +32,13 @@ type Options struct {
 	// that leads set 0 count.
 	Balance      bool
 	ReplaceAfter time.Duration
-	Zone         string // what fails together with this node; empty: nothing
-	Key          cmq.AccessKey
+	// Spread lets the controller move and spread busy queues, and merge those that have been quiet for MergeAfter; 10 minutes if zero. The options
+	// of the node that leads set 0 count.
+	Spread     bool
+	MergeAfter time.Duration
+	SetRate    int    // messages a second that a set stores at most while this node leads it; 0: as many as it can
+	Zone       string // what fails together with this node; empty: nothing
+	Key        cmq.AccessKey
 	// KeyIDAt and KeySecretAt name where the halves of Key were given, for people; empty: in the configuration.
 	KeyIDAt, KeySecretAt string
 

@@ -29,6 +29,7 @@ type hosted struct {
 	fs       vfs.FS        // counts in written
 	written  atomic.Uint64 // bytes, since the start
 	meter    monitor.Meter // belongs to reportMetrics
+	load     loadMeter
 	store    *store.Store
 	replica  *set.Replica // belongs to host
 	host     *set.Host
@@ -75,6 +76,7 @@ func (n *Node) machine(h *hosted) set.Machine {
 		OnJob:   func(shard cmq.ShardID) { n.jobs.Notify(h.id, shard) },
 		Wall:    func() int64 { return n.clock.Now().UnixMilli() },
 
+		MaxRate:   n.opt.SetRate,
 		QueueName: n.queueName,
 		Traces:    h.traces,
 		Holders:   func() func(uint64) []cmq.NodeID { return h.replica.Holders() },

@@ -67,6 +67,7 @@ func (u *usages) of(now time.Duration, id cmq.NodeID) cmq.Usage {
 func (n *Node) reportUsage() {
 	for wait := firstTry; n.ctx.Err() == nil; {
 		changed, pause := n.board.Changed(), usagePause
+		n.measureLoads()
 		table := n.meta.Table()
 		if table.Level() < cmq.ChangesMembers {
 			n.pause(changed, time.Hour)
@@ -95,6 +96,7 @@ func (n *Node) exchangeUsage(ctx context.Context) error {
 	}
 	list, err := cmq.ReadPayload[[]cmq.Usage](reply.Payload)
 	n.usages.note(n.clock.Mono(), list...)
+	n.noteLoads()
 	return err
 }
 
@@ -120,7 +122,7 @@ func (n *Node) usage() cmq.Usage {
 	rates := n.rates()
 	for _, h := range n.sets.all() {
 		log, archive := h.store.Size()
-		u.Sets = append(u.Sets, cmq.SetUsage{Set: h.id, Bytes: uint64(log + archive), Leads: h.host.Status().Leading, Rate: rates[h.id]})
+		u.Sets = append(u.Sets, cmq.SetUsage{Set: h.id, Bytes: uint64(log + archive), Leads: h.host.Status().Leading, Rate: rates[h.id], Load: h.newestLoad(n.clock.Mono())})
 	}
 	return u
 }

@@ -39,6 +39,7 @@ var metricGroups = []struct{ heading, pattern string }{
 	{"Clients", `^cmq_(http_|tcp_|polls)`},
 	{"Deliveries to endpoints", `^cmq_(push|agent)`},
 	{"Disks and damage", `^cmq_(disk|damage|scrub|set_(space|written|log_bytes|archive))`},
+	{"Queues that move and spread", `^cmq_(set_busy|relocations|spread|sealed)`},
 	{"Sets", `^cmq_set_`},
 	{"Other nodes", `^cmq_peer_`},
 	{"The node", `^cmq_`},
