@@ -62,6 +62,8 @@ var mayImport = map[string][]string{
 	"internal/engine":              {"internal/cmq", "internal/codec", "internal/core/...", "internal/set", "internal/store/...", "internal/vfs", "internal/clock", "internal/mutant", "internal/trace"},
 	"internal/controller":          {"internal/cmq", "internal/codec", "internal/clock", "internal/core/meta", "internal/mutant", "internal/set", "internal/store", "internal/store/msgindex"},
 
+	"internal/relocate": {"internal/cmq", "internal/core/meta", "internal/mutant"},
+
 	"internal/auth":                 {"internal/cmq", "internal/clock", "internal/policy"},
 	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/layout", "internal/route/search", "internal/trace"},
 	"internal/route/layout":         {"internal/cmq"},

@@ -28,7 +28,7 @@ type HandoverStep uint8
 
 // The steps. The numbers are part of the log.
 const (
-	StepOpen    HandoverStep = iota + 1 // makes an heir, empty and sealed
+	StepOpen    HandoverStep = iota + 1 // makes an heir, empty and sealed; a shard that is there stays as it is
 	StepSeal                            // ends new messages, with no way back. Reply: Payload, the legacy: what it remembers of its keys
 	StepInherit                         // gives an heir one legacy. It is active when it has all
 	StepRetire                          // drops a sealed shard if it is empty. Reply: Base, above all that it has counted

@@ -90,6 +90,7 @@ type Call struct {
 	asked     bool // it has been through the log, or past it, and only its answer is missing
 
 	beginnings *beginnings // of a rewind
+	pieces     *following  // of a Follow
 }
 
 // taker takes the outcome of a call, once.
@@ -127,6 +128,10 @@ func sizeOf(req cmq.Request) int {
 		if call.Pick != nil {
 			n += 40 * len(call.Pick.Picked)
 		}
+	case *cmq.Handover:
+		n += len(call.Legacy)
+	case *cmq.Follow:
+		n += len(call.Pieces)
 	case *cmq.Queries:
 		n += 10 * maxAsks
 	case *cmq.Spread:

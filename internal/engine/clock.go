@@ -14,6 +14,17 @@ func (m *Machine) shown() broker.Shown {
 	return m.b.Shown()
 }
 
+// shownOf is the same for the times of a shard, which may have its own.
+func (m *Machine) shownOf(id cmq.ShardID) broker.Shown {
+	if m.cfg.ClusterTime {
+		return nil
+	}
+	return m.b.ShownOf(id)
+}
+
+// timeOf is the shard's own time now. Its lanes and the send times of its messages are of that; alarms are of the set's.
+func (m *Machine) timeOf(id cmq.ShardID) int64 { return m.b.TimeOf(id, m.now) }
+
 // Ahead implements set.Clocked.
 func (m *Machine) Ahead() int64 { return m.b.Shown().Ahead() }
 

@@ -20,6 +20,8 @@
 // Queries about prepared messages go the way of messages: whoever can pass them on to producers parks a call, and a query is
 // put into the log when it is due and somebody waits for it; see asks.
 //
+// A family that is copied to another set is given out by a feed (feed.go, seed.go), and taken in as pieces (handover.go).
+//
 // Nothing is proposed for a poll that would come back empty. A parked poll is queued right behind the send that feeds
 // it, so both travel in one entry.
 package engine

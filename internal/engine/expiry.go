@@ -24,7 +24,7 @@ const recheckDelay = 1000
 // retention takes no room from what arrives.
 func (m *Machine) addMarksOfShares(shares []cmq.Share) {
 	for i := range shares {
-		if id := shares[i].Shard; m.b.Has(id) {
+		if id := shares[i].Shard; m.b.Serves(id) {
 			m.addMarks(m.shard(id))
 		}
 	}
@@ -50,14 +50,15 @@ func (m *Machine) addMarks(s *shard) (complete bool) {
 // never too high; if they are not complete, they may be too low for now.
 func (m *Machine) marks(s *shard) (marks []command.Mark, next int64, complete bool) {
 	a, _, ok := m.b.Attributes(s.id)
-	if !ok {
+	if !ok || !m.b.Serves(s.id) {
 		return nil, math.MaxInt64, true
 	}
-	p := passing{lookup: m.lookup(), shard: s.id, level: m.b.Level(), now: m.retentionTime()}
+	now := m.timeOf(s.id)
+	p := passing{lookup: m.lookup(), shard: s.id, level: m.b.Level(), now: m.b.TimeOf(s.id, m.retentionTime())}
 	// Time in which nobody could receive does not count for retention. It does for the age, since that does not end a message but moves it,
 	// and for the rewind window, since a rewind names a moment.
-	since, changes := m.b.Absences(m.now).Since(m.now, a.Kept().Milliseconds())
-	retention := m.now - since
+	since, changes := m.b.AbsencesOf(s.id, m.now).Since(now, a.Kept().Milliseconds())
+	retention := now - since
 	p.next = changes
 	lanes, window := int64(0), int64(math.MaxInt64)
 	all := m.eachLane(s, func(l broker.LaneInfo) {
@@ -78,16 +79,16 @@ func (m *Machine) marks(s *shard) (marks []command.Mark, next int64, complete bo
 	// No delivery depends on the rewind window: once a second is enough. And to look at thousands of lanes for
 	// every entry would cost more than what it finds.
 	if window != math.MaxInt64 {
-		p.next = min(p.next, max(window, m.now+recheckDelay))
+		p.next = min(p.next, max(window, now+recheckDelay))
 	}
 	if !all {
-		p.next = min(p.next, m.now+recheckDelay)
+		p.next = min(p.next, now+recheckDelay)
 	}
 	if len(p.wants) > 0 {
 		m.loadMarks(s, p.lookup)
-		p.next = m.now + recheckDelay
+		p.next = now + recheckDelay
 	}
-	return marks, max(p.next, m.now+lanes/16), p.exact
+	return marks, max(m.b.SetTime(s.id, p.next), m.now+lanes/16), p.exact
 }
 
 // eachLane visits the lanes of a shard, or the most urgent ones and some others if there are very many. It reports whether

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -35,7 +36,7 @@ type folding struct {
 // takes no memory then. Where the messages lie, and when they were sent, is read from the references and becomes part of the log.
 func (m *Machine) fold(id cmq.ShardID) {
 	n, least := m.b.Spent(id), m.cfg.foldLeast()
-	if n < least || m.b.Level() < cmq.FoldsLanes || m.space > set.SpaceOK {
+	if n < least || m.b.Level() < cmq.FoldsLanes || m.space > set.SpaceOK || m.b.Role(id) != broker.Owner {
 		return
 	}
 	f := m.folds[id]
@@ -81,6 +82,9 @@ func (f *folding) read(refs *msgindex.Log, id cmq.ShardID) error {
 	}
 	f.lanes = lanes
 	slices.SortFunc(f.runs, func(a, b command.Run) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot)) })
+	if !slices.IsSortedFunc(f.runs, func(a, b command.Run) int { return cmp.Compare(a.Time, b.Time) }) {
+		f.lanes = nil // they were copied lane by lane, and one lane needs both in order
+	}
 	return nil
 }
 

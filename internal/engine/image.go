@@ -161,14 +161,14 @@ func neededLanes(s *queue.Shard) iter.Seq2[int64, uint64] {
 // held is told of them.
 type imageLive struct {
 	imageState
-	held func(shard cmq.ShardID, id cmq.MsgID, bytes uint32) error
+	held func(shard cmq.ShardID, h broker.Half) error
 }
 
 // Shards implements msgindex.Live.
 func (l imageLive) Shards(f func(shard uint64, spans iter.Seq[msgindex.Span]) error) error {
 	return broker.WalkImage(l.set, l.parts, func(shard cmq.ShardID, s *queue.Shard) (err error) {
-		s.Held(func(id cmq.MsgID, bytes uint32) bool {
-			err = l.held(shard, id, bytes)
+		s.Held(func(h broker.Half) bool {
+			err = l.held(shard, h)
 			return err == nil
 		})
 		if err != nil {
@@ -189,9 +189,9 @@ type frozenLive struct {
 
 // Weigh implements store.Live.
 func (l *frozenLive) Weigh(f func(lo, hi, bytes uint64)) error {
-	live := imageLive{l.imageState, func(_ cmq.ShardID, id cmq.MsgID, bytes uint32) error {
+	live := imageLive{l.imageState, func(_ cmq.ShardID, h broker.Half) error {
 		if !mutant.On(mutant.PreparedNotLive) {
-			f(id.Index(), id.Index()+1, max(uint64(bytes), 1))
+			f(h.Index, h.Index+1, max(uint64(h.Bytes), 1))
 		}
 		return nil
 	}}
@@ -200,11 +200,11 @@ func (l *frozenLive) Weigh(f func(lo, hi, bytes uint64)) error {
 
 // Each implements store.Live.
 func (l *frozenLive) Each(lo, hi uint64, f func(store.Run) error) error {
-	live := imageLive{l.imageState, func(_ cmq.ShardID, id cmq.MsgID, bytes uint32) error {
-		if id.Index() < lo || id.Index() >= hi || mutant.On(mutant.PreparedNotLive) {
+	live := imageLive{l.imageState, func(_ cmq.ShardID, h broker.Half) error {
+		if h.Index < lo || h.Index >= hi || mutant.On(mutant.PreparedNotLive) {
 			return nil
 		}
-		return f(store.Run{Index: id.Index(), Slot: id.Slot(), N: 1, Bytes: bytes})
+		return f(store.Run{Index: h.Index, Slot: h.Slot, N: 1, Bytes: h.Bytes})
 	}}
 	return l.frozen.Each(live, lo, hi, l.throttle, func(_ msgindex.Key, r msgindex.Run) error {
 		return f(store.Run{Index: r.Index, Slot: r.Slot, N: r.N, Bytes: r.Bytes})

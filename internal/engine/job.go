@@ -59,8 +59,8 @@ func (m *Machine) answerJob(c *Call, refusal *cmq.Error) {
 		c.finish(&Result{Reply: cmq.Reply{Payload: cmq.Payload(m.jobs())}}, nil)
 		return
 	}
-	if refusal == nil && !m.b.Has(c.req.Shard) {
-		refusal = cmq.ErrQueueNotExist
+	if refusal == nil {
+		refusal = m.b.Lacks(c.req.Shard)
 	}
 	if refusal != nil {
 		c.refuse(refusal)

@@ -45,6 +45,9 @@ func (m *Machine) silent(now int64) {
 // signLife writes an entry. What is in it does not matter.
 func (m *Machine) signLife() {
 	m.b.Shards(func(id cmq.ShardID) bool {
+		if !m.b.Serves(id) {
+			return true
+		}
 		if s := m.shard(id); !s.sweep {
 			m.look(s)
 		}

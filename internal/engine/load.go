@@ -124,7 +124,7 @@ func (m *Machine) goOnWithLoads(l *loads) {
 			return false
 		}
 		n++
-		if !id.Internal() {
+		if !id.Internal() && m.b.Serves(id) {
 			one := m.loadOf(id, &times)
 			list = cmq.AppendLoad(list, id, &one)
 		}
@@ -153,7 +153,7 @@ func (m *Machine) loadOf(id cmq.ShardID, times *lookup) cmq.Load {
 	st, _ := m.b.Status(id, m.now)
 	t := m.shard(id).flow(m.now)
 	if st.Active+st.Inactive == 0 {
-		t.oldest = m.now
+		t.oldest = m.timeOf(id)
 	} else if t.looked == 0 || m.now-t.looked >= st.Inactive/lockedLook {
 		wants := len(times.wants)
 		if t.oldest, t.looked = m.minMsgTime(id, times), m.now; len(times.wants) > wants {
@@ -161,7 +161,7 @@ func (m *Machine) loadOf(id cmq.ShardID, times *lookup) cmq.Load {
 		}
 	}
 	return cmq.Load{
-		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Oldest: max(0, m.now-t.oldest),
+		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Oldest: max(0, m.timeOf(id)-t.oldest),
 		Lately: t.lately(m.now), All: t.total(), Undecided: m.shard(id).undecided(),
 	}
 }

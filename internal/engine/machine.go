@@ -68,6 +68,8 @@ type Config struct {
 	FoldLeast int
 	// MaxRate is how many messages a second the leader stores at most; 0: as many as it can.
 	MaxRate int
+	// ExportBytes is about how much of a family goes to its copy at a time: exportBytes if 0.
+	ExportBytes int
 	// ClusterTime shows times as the state has them: for a judge who knows nothing else.
 	ClusterTime bool
 	// Wall is the local wall clock in milliseconds; only the mutant RetentionByWallClock asks for it.
@@ -84,6 +86,8 @@ func (c *Config) queueName(id cmq.QueueID) string {
 }
 
 func (c *Config) foldLeast() int { return cmp.Or(c.FoldLeast, foldLeast) }
+
+func (c *Config) exportBytes() int { return cmp.Or(c.ExportBytes, exportBytes) }
 
 func (c *Config) options() broker.Options { return broker.Options{Replica: uint64(c.Node)} }
 
@@ -117,7 +121,9 @@ type Machine struct {
 	pending []cut
 	shards  map[cmq.ShardID]*shard
 	folds   map[cmq.ShardID]*folding
-	loads   []*loads // being listed
+	feeds   map[cmq.ShardID]*feed // by family
+	fed     uint64                // feeds that were begun
+	loads   []*loads              // being listed
 	alarms  alarms
 	logAt   int64 // alarm for when the log has been silent for long; 0: none
 	turning bool  // an entry for the end of an hour is on its way, see turnHour
@@ -148,22 +154,31 @@ func (m *Machine) Broker() *broker.Broker { return m.b }
 // Lead implements set.Machine.
 func (m *Machine) Lead(term uint64) {
 	m.leading, m.term = true, term
-	m.folds = make(map[cmq.ShardID]*folding)
+	m.folds, m.feeds = make(map[cmq.ShardID]*folding), make(map[cmq.ShardID]*feed)
 	// What this replica took for the time when it led before may have been ahead of what was agreed on since.
 	m.now = m.b.Time()
 	m.forgetLocks()
 	m.revealPrepared()
 	m.b.Shards(func(id cmq.ShardID) bool {
-		s := m.shard(id)
-		m.housekeep(s)
-		m.announceDead(s)
-		m.announceJob(id)
-		m.watchUndecided(s)
-		m.fold(id)
+		if m.b.Serves(id) {
+			m.attend(id)
+		}
 		return true
 	})
 	m.announceRecords()
 	m.watchLog()
+}
+
+// attend looks what there is to do for a shard that is served here.
+func (m *Machine) attend(id cmq.ShardID) {
+	s := m.shard(id)
+	m.feed(s)
+	m.ask(s)
+	m.housekeep(s)
+	m.announceDead(s)
+	m.announceJob(id)
+	m.watchUndecided(s)
+	m.fold(id)
 }
 
 // Follow implements set.Machine.
@@ -185,6 +200,9 @@ func (m *Machine) Follow() {
 		l.c.finish(nil, err)
 	}
 	m.loads = nil
+	for _, family := range sortedShards(m.feeds) {
+		m.endFeed(family, err)
+	}
 	for _, id := range sortedShards(shards) {
 		for _, c := range shards[id].calls() {
 			c.finish(nil, err)
@@ -283,6 +301,10 @@ func (m *Machine) writes() cmq.Level {
 // add puts the call's operation into the entry, behind the housekeeping its shard needs first. It reports whether the
 // call is in, and whether the entry is too full for it.
 func (m *Machine) add(c *Call) (added, full bool) {
+	if c.pieces != nil {
+		added = m.addPieces(c)
+		return added, !added
+	}
 	s := m.shard(c.req.Shard)
 	if c.cancelled && c.req.Call.Kind() == cmq.KindReceive {
 		m.untake(c)
@@ -304,7 +326,7 @@ func (m *Machine) add(c *Call) (added, full bool) {
 	if !m.builder.Fits(call) {
 		return false, true
 	}
-	if _, expires := call.(*command.Expire); !expires {
+	if _, expires := call.(*command.Expire); !expires && call.Kind() != cmq.KindHandover {
 		if spread, ok := call.(*cmq.Spread); ok {
 			m.addMarksOfShares(spread.Shares)
 		}
@@ -342,16 +364,18 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	refs := m.refs.Load()
 	for _, p := range m.out.Placed {
 		k := msgindex.Key{Shard: uint64(p.Shard), Lane: p.Lane}
-		if p.Index != 0 {
-			refs.Add(k, p.Seq, p.Index, p.Slot, p.N, cmp.Or(p.Time, m.b.Time()), p.Bytes)
-			continue
+		if p.Index == 0 {
+			p.Index, p.Bytes = index, batch.BodyBytes(p.Slot, p.N)
 		}
-		refs.Add(k, p.Seq, index, p.Slot, p.N, m.b.Time(), batch.BodyBytes(p.Slot, p.N))
+		refs.Add(k, p.Seq, p.Index, p.Slot, p.N, cmp.Or(p.Time, p.Now), p.Bytes)
 	}
 	for _, id := range m.out.Dropped {
 		refs.DropShard(uint64(id))
 	}
 	m.stats.Prepared.Store(m.b.Held())
+	if len(m.feeds) > 0 {
+		m.ship(&batch)
+	}
 	m.settle(index, term, batch.Header)
 	if m.leading {
 		m.afterApply()
@@ -388,7 +412,11 @@ func (m *Machine) settle(index, term uint64, batch command.Header) {
 
 // afterApply lets the leader look again at every shard the entry touched.
 func (m *Machine) afterApply() {
+	m.relocated()
 	for i := range m.out.Placed {
+		if !m.b.Serves(m.out.Placed[i].Shard) {
+			continue
+		}
 		s := m.shard(m.out.Placed[i].Shard)
 		s.marksAt = min(s.marksAt, m.firstExpiry(s.id, m.out.Placed[i].Lane))
 		if m.out.Placed[i].Time == 0 { // otherwise it was here already, and is folded
@@ -396,17 +424,12 @@ func (m *Machine) afterApply() {
 		}
 	}
 	for _, id := range m.out.Touched {
-		s := m.shard(id)
-		m.feed(s)
-		m.ask(s)
-		m.housekeep(s)
-		m.announceDead(s)
-		m.announceJob(id)
-		m.watchUndecided(s)
-		m.fold(id)
+		if m.b.Serves(id) {
+			m.attend(id)
+		}
 	}
 	for _, id := range m.out.Dropped {
-		m.dropView(id)
+		m.dropView(id, cmq.ErrQueueNotExist)
 	}
 	m.announceRecords()
 	m.watchLog()

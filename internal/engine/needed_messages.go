@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
@@ -27,8 +28,8 @@ func (m *Machine) Census(f func(key msgindex.Key, r msgindex.Run) error, lost fu
 		return err
 	}
 	l := live.(*frozenLive)
-	all := imageLive{l.imageState, func(shard cmq.ShardID, id cmq.MsgID, bytes uint32) error {
-		return f(msgindex.Key{Shard: uint64(shard)}, msgindex.Run{Index: id.Index(), Slot: id.Slot(), N: 1, Bytes: bytes})
+	all := imageLive{l.imageState, func(shard cmq.ShardID, h broker.Half) error {
+		return f(msgindex.Key{Shard: uint64(shard)}, msgindex.Run{Index: h.Index, Slot: h.Slot, N: 1, Bytes: h.Bytes})
 	}}
 	err = l.frozen.Each(all, 0, math.MaxUint64, free, f)
 	var partial *msgindex.PartialError

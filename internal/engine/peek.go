@@ -40,15 +40,15 @@ func (m *Machine) peek(c *Call, ask cmq.Peek) {
 		switch {
 		case err != nil:
 			c.finish(nil, err)
-		case !m.b.Has(c.req.Shard):
-			c.refuse(cmq.ErrQueueNotExist)
+		case !m.b.Serves(c.req.Shard):
+			c.refuse(m.b.Lacks(c.req.Shard))
 		case l.most == 0:
 			c.finish(&Result{}, nil)
 		default:
 			a, _, _ := m.b.Attributes(c.req.Shard)
-			l.policy, l.adopts, l.now = a.DeadLetter, m.b.Adopts(c.req.Shard), m.now
+			l.policy, l.adopts, l.now = a.DeadLetter, m.b.Adopts(c.req.Shard), m.timeOf(c.req.Shard)
 			l.view = m.b.View(c.req.Shard, m.now, l.ask.State, l.from(), l.ask.Back)
-			c.finish(&Result{shard: c.req.Shard, looks: l, shown: m.shown()}, nil)
+			c.finish(&Result{shard: c.req.Shard, looks: l, shown: m.shownOf(c.req.Shard)}, nil)
 		}
 	})
 }

@@ -16,11 +16,11 @@ func (m *Machine) listPrepared(c *Call, ask *cmq.ListPrepared) {
 		switch {
 		case err != nil:
 			c.finish(nil, err)
-		case !m.b.Has(c.req.Shard):
-			c.refuse(cmq.ErrQueueNotExist)
+		case !m.b.Serves(c.req.Shard):
+			c.refuse(m.b.Lacks(c.req.Shard))
 		default:
 			list := m.b.ListPrepared(c.req.Shard, m.now, ask.After, ask.Undecided, min(ask.Max, maxListed))
-			c.finish(&Result{Reply: cmq.Reply{Prepared: list}, held: len(list) > 0, shown: m.shown()}, nil)
+			c.finish(&Result{Reply: cmq.Reply{Prepared: list}, held: len(list) > 0, shown: m.shownOf(c.req.Shard)}, nil)
 		}
 	})
 }
@@ -30,16 +30,21 @@ func (m *Machine) listPrepared(c *Call, ask *cmq.ListPrepared) {
 func (m *Machine) readHeld(r *Result) {
 	r.held = false
 	list := r.Reply.Prepared
-	refs := make([]store.Ref, len(list))
+	var refs []store.Ref
+	var places []int
 	for i := range list {
 		if next := list[i].Next; !next.IsZero() {
 			list[i].Next = at(r.shown.At(next.UnixMilli()))
 		}
-		refs[i] = store.Ref{Index: list[i].ID.Index(), Slot: list[i].ID.Slot()}
+		if sent := list[i].Sent; !sent.IsZero() { // it was copied, and the state knows
+			list[i].Sent = at(r.shown.At(sent.UnixMilli()))
+			continue
+		}
+		refs, places = append(refs, store.Ref{Index: list[i].ID.Index(), Slot: list[i].ID.Slot()}), append(places, i)
 	}
 	m.cfg.Messages(refs, func(i int, msg store.Message, err error) {
 		if err == nil {
-			list[i].Sent = at(r.shown.At(msg.Time))
+			list[places[i]].Sent = at(r.shown.At(msg.Time))
 		}
 	})
 }

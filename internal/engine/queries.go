@@ -151,6 +151,10 @@ func (m *Machine) completeQueries(c *Call, queries []cmq.Query) {
 		c.finish(&Result{Reply: cmq.Reply{Queries: slices.Clone(queries)}}, nil)
 	case c.cancelled || c.until <= m.now:
 		c.finish(&Result{}, nil)
+	case !m.b.Serves(c.req.Shard):
+		c.refuse(m.b.Lacks(c.req.Shard))
+	case m.b.Outdated(c.req.Shard, c.req.Epoch):
+		c.refuse(cmq.ErrSealed)
 	case !m.leading || s == nil:
 		c.finish(nil, &cmq.NotLeaderError{Set: m.cfg.Set})
 	default:

@@ -161,8 +161,7 @@ func (m *Machine) readSome(r *Result, w *way) (bytes int) {
 	for i := 0; i < n; i++ {
 		some.at[i] = w.place(i)
 		if run.Lane == broker.PreparedLane {
-			id := cmq.MsgID(some.at[i].Seq)
-			f.add(store.Ref{Index: id.Index(), Slot: id.Slot()}, place{r: some, i: i})
+			f.add(store.Ref{Index: run.Half.Index, Slot: run.Half.Slot}, place{r: some, i: i, sent: run.Half.Sent})
 			continue
 		}
 		found := len(f.refs)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 
@@ -72,6 +73,10 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 	case *cmq.Raise:
 		delete(m.shards, c.req.Shard) // it is the set that was changed
 		c.finish(&Result{Reply: cmq.Reply{Number: r.Number}}, nil)
+	case *cmq.Handover:
+		m.completeHandover(c, call, r)
+	case *cmq.Follow:
+		m.completeFollow(c)
 	case *cmq.Job:
 		m.answerJob(c, r.Err)
 	case *command.SetClock:
@@ -138,7 +143,7 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 		ids = make([]cmq.MsgID, r.N)
 	}
 	for i := range ids {
-		ids[i] = cmq.NewMsgID(m.cfg.Set, index, r.FirstSlot+uint16(i))
+		ids[i] = cmq.NewMsgID(cmp.Or(r.Set, m.cfg.Set), index, r.FirstSlot+uint16(i))
 	}
 	res.Reply.IDs = ids[:r.N]
 	c.finish(&res.Result, nil)
@@ -156,6 +161,8 @@ func (m *Machine) completeReceive(s *shard, c *Call, r *broker.Result) {
 		c.refuse(r.Err)
 	case len(r.Deliveries) > 0:
 		m.deliver(s, c, r)
+	case !m.b.Serves(c.req.Shard): // behind it in the entry
+		c.refuse(m.b.Lacks(c.req.Shard))
 	case c.cancelled || c.until == 0 || c.until <= m.now:
 		m.endEmpty(s, c)
 	case !m.leading:
@@ -186,7 +193,7 @@ func newDelivery(n int) *Result {
 func (m *Machine) deliver(s *shard, c *Call, r *broker.Result) {
 	deliveries := r.Deliveries
 	res := newDelivery(len(deliveries))
-	res.shard, res.published, res.shown = c.req.Shard, m.b.Subscriber(c.req.Shard) != nil, m.shown()
+	res.shard, res.published, res.shown = c.req.Shard, m.b.Subscriber(c.req.Shard) != nil, m.shownOf(c.req.Shard)
 	for i := range deliveries {
 		d := &deliveries[i]
 		until := d.Deadline

@@ -22,8 +22,8 @@ type beginnings struct {
 // message (RewindQueue in docs/reference/api/queues.md).
 func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back cmq.Call, refusal *cmq.Error, later bool) {
 	a, _, ok := m.b.Attributes(s.id)
-	if !ok {
-		return nil, cmq.ErrQueueNotExist, false
+	if !ok || !m.b.Serves(s.id) {
+		return nil, m.b.Lacks(s.id), false
 	}
 	if a.Rewind <= 0 {
 		return nil, cmq.ErrNotRewindable, false
@@ -36,11 +36,11 @@ func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back cmq.Call, refusa
 		}
 		folds = f.done
 	}
-	l, shown := m.lookup(), m.shown()
+	l, shown := m.lookup(), m.shownOf(s.id)
 	asked := to.UnixMilli()
 	from := shown.Since(asked)
 	// The window's beginning is counted in whole seconds, as the API does.
-	oldest := (shown.At(m.now)/1000 - int64(a.Rewind.Seconds())) * 1000
+	oldest := (shown.At(m.timeOf(s.id))/1000 - int64(a.Rewind.Seconds())) * 1000
 	latest := m.minMsgTime(s.id, &l)
 	switch {
 	case asked < oldest:

@@ -29,9 +29,10 @@ type shard struct {
 
 // busy is what the view of a shard has beside, if somebody waits or references are read.
 type busy struct {
-	parked []*Call // polls waiting for a message, oldest first
-	wakeAt int64   // alarm for them
-	gather int64   // until then messages that are due wait for others, see gathers; 0: for none
+	parked  []*Call // polls waiting for a message, oldest first
+	watches []*Call
+	wakeAt  int64 // alarm for them
+	gather  int64 // until then messages that are due wait for others, see gathers; 0: for none
 
 	lane         int64   // where the next look at the delayed lanes goes on, if they are too many for one
 	loading      bool    // references are being read
@@ -51,7 +52,7 @@ func (s *shard) busy() *busy {
 
 // freeIfIdle drops the shard's waiter state when nobody waits.
 func (s *shard) freeIfIdle() {
-	if b := s.more; b != nil && len(b.parked)+len(b.awaitingRefs) == 0 && b.wakeAt == 0 && b.lane == 0 && !b.loading && !b.marksUnknown && b.asks.idle() {
+	if b := s.more; b != nil && len(b.parked)+len(b.watches)+len(b.awaitingRefs) == 0 && b.wakeAt == 0 && b.lane == 0 && !b.loading && !b.marksUnknown && b.asks.idle() {
 		s.more = nil
 	}
 }
@@ -64,12 +65,15 @@ func (s *shard) parks() int {
 	return len(s.more.parked)
 }
 
+// awaited reports whether anybody waits for a message.
+func (s *shard) awaited() bool { return s.more != nil && len(s.more.parked)+len(s.more.watches) > 0 }
+
 // calls lists the calls that wait, for whatever.
 func (s *shard) calls() []*Call {
 	if s.more == nil {
 		return nil
 	}
-	list := slices.Concat(s.more.parked, s.more.awaitingRefs)
+	list := slices.Concat(s.more.parked, s.more.watches, s.more.awaitingRefs)
 	if s.more.asks != nil {
 		list = append(list, s.more.asks.parked...)
 	}
@@ -100,8 +104,8 @@ func (m *Machine) shard(id cmq.ShardID) *shard {
 	return s
 }
 
-// dropView forgets a dropped shard; its polls hear that the queue is gone.
-func (m *Machine) dropView(id cmq.ShardID) {
+// dropView forgets a shard that is not served here any more, and tells those who wait there why.
+func (m *Machine) dropView(id cmq.ShardID, why *cmq.Error) {
 	s := m.shards[id]
 	if s == nil {
 		return
@@ -110,11 +114,11 @@ func (m *Machine) dropView(id cmq.ShardID) {
 	delete(m.folds, id)
 	m.stats.Undecided.Add(-s.undecided())
 	for _, c := range s.calls() {
-		c.refuse(cmq.ErrQueueNotExist)
+		c.refuse(why)
 	}
 }
 
-func sortedShards(shards map[cmq.ShardID]*shard) []cmq.ShardID {
+func sortedShards[T any](shards map[cmq.ShardID]T) []cmq.ShardID {
 	ids := make([]cmq.ShardID, 0, len(shards))
 	for id := range shards {
 		ids = append(ids, id)
@@ -130,11 +134,11 @@ func (m *Machine) ready(s *shard) int64 {
 
 // feed queues parked polls for the messages that are ready.
 func (m *Machine) feed(s *shard) {
-	if s.parks() == 0 || m.refuses(cmq.KindReceive) {
+	if !s.awaited() || m.refuses(cmq.KindReceive) {
 		return
 	}
 	ready := m.ready(s)
-	if m.gathers(s, ready) {
+	if s.parks() > 0 && m.gathers(s, ready) {
 		m.watch(s)
 		return
 	}
@@ -146,6 +150,9 @@ func (m *Machine) feed(s *shard) {
 		}
 		m.take(s, c, ready)
 		ready -= int64(c.taken)
+	}
+	if ready > 0 {
+		m.ring(s, ready)
 	}
 	m.watch(s)
 }
@@ -181,7 +188,7 @@ func (m *Machine) untake(c *Call) {
 
 // watch sets the alarm for the moment the passing of time makes something ready for a parked poll.
 func (m *Machine) watch(s *shard) {
-	if s.parks() == 0 {
+	if !s.awaited() {
 		return
 	}
 	b := s.more
@@ -204,6 +211,10 @@ func (m *Machine) watch(s *shard) {
 }
 
 func (m *Machine) park(s *shard, c *Call) {
+	if m.b.Outdated(s.id, c.req.Epoch) {
+		c.refuse(cmq.ErrSealed)
+		return
+	}
 	c.parked = true
 	b := s.busy()
 	b.parked = append(b.parked, c)
@@ -218,8 +229,14 @@ func (m *Machine) park(s *shard, c *Call) {
 
 // endEmpty ends a receive for which there was no message.
 func (m *Machine) endEmpty(s *shard, c *Call) {
-	m.stats.Empty.Add(1)
-	s.flow(m.now).all.Empty++
+	if m.b.Outdated(c.req.Shard, c.req.Epoch) {
+		c.refuse(cmq.ErrSealed)
+		return
+	}
+	if !c.req.Call.(*cmq.Receive).Probe {
+		m.stats.Empty.Add(1)
+		s.flow(m.now).all.Empty++
+	}
 	c.finish(&Result{}, nil)
 }
 
@@ -230,8 +247,11 @@ func (m *Machine) unpark(c *Call) {
 		return
 	}
 	list := &s.more.parked
-	if c.req.Call.Kind() == cmq.KindQueries {
+	switch c.req.Call.Kind() {
+	case cmq.KindQueries:
 		list = &s.more.asks.parked
+	case cmq.KindWatch:
+		list = &s.more.watches
 	}
 	if i := slices.Index(*list, c); i >= 0 {
 		*list = slices.Delete(*list, i, i+1)
@@ -299,7 +319,7 @@ func (m *Machine) firstExpiry(id cmq.ShardID, lane int64) int64 {
 	if !ok {
 		return math.MaxInt64
 	}
-	sent := m.b.Time()
+	sent := m.b.TimeOf(id, m.b.Time())
 	from := sent // retention and age count from here
 	if m.b.Level() >= cmq.RetentionFromDue {
 		from = min(max(sent, lane), math.MaxInt64/2)
@@ -311,7 +331,7 @@ func (m *Machine) firstExpiry(id cmq.ShardID, lane int64) int64 {
 	if a.Rewind > 0 {
 		at = min(at, sent+a.Rewind.Milliseconds())
 	}
-	return at
+	return m.b.SetTime(id, at)
 }
 
 // announceDead tells the mover of messages waiting for the dead-letter queue.

@@ -43,6 +43,10 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		c.finish(nil, cmq.ErrBusy)
 		return
 	}
+	if refusal := m.misdirected(req); refusal != nil {
+		c.refuse(refusal)
+		return
+	}
 	if m.refuses(req.Call.Kind()) {
 		m.refuseFull(c)
 		return
@@ -54,6 +58,14 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 	switch call := req.Call.(type) {
 	case *cmq.Receive:
 		m.receive(c, call)
+	case *cmq.Watch:
+		m.watchFor(c, call)
+	case *cmq.Handover:
+		m.handover(c, call)
+	case *cmq.Export:
+		m.export(c, call)
+	case *cmq.Follow:
+		m.follow(c, call)
 	case *cmq.Send:
 		m.send(c, call)
 	case *cmq.Delete:
@@ -178,7 +190,7 @@ func (m *Machine) inward(req cmq.Request) cmq.Call {
 func (m *Machine) logged(c *Call, s *shard) (logged cmq.Call, refusal *cmq.Error, later bool) {
 	switch call := c.req.Call.(type) {
 	case *cmq.Send, *cmq.Receive, *cmq.Publish, *cmq.Prepare, *cmq.Decide, *cmq.OpenSession, *cmq.Clear, *cmq.OpenShard, *cmq.DropShard, *cmq.Forget,
-		*cmq.Raise, *command.SetClock:
+		*cmq.Raise, *cmq.Handover, *command.SetClock:
 		return call, nil, false
 	case *cmq.Delete, *cmq.Release:
 		return m.inward(c.req), nil, false
@@ -256,9 +268,9 @@ const maxLanesTimed = 1024
 // minMsgTime is the send time of the oldest message that is due and not deleted, now if there is none. One that was delayed counts from the
 // moment at which it was due: a rewind begins no later than this, and whoever was reminded after a month could not rewind before.
 func (m *Machine) minMsgTime(id cmq.ShardID, l *lookup) int64 {
-	oldest, n := int64(math.MaxInt64), 0
+	oldest, n, now := int64(math.MaxInt64), 0, m.timeOf(id)
 	m.b.Undeleted(id, func(i broker.LaneInfo) bool {
-		if i.Lane > m.now {
+		if i.Lane > now {
 			return false
 		}
 		if n++; i.Oldest < i.Tail {
@@ -271,7 +283,7 @@ func (m *Machine) minMsgTime(id cmq.ShardID, l *lookup) int64 {
 		return n < maxLanesTimed
 	})
 	if oldest == math.MaxInt64 {
-		return m.now
+		return now
 	}
 	return oldest
 }
@@ -314,11 +326,11 @@ func (m *Machine) Status(now int64, id cmq.ShardID) (cmq.ShardStatus, *cmq.Error
 
 func (m *Machine) counters(id cmq.ShardID, l *lookup) (cmq.ShardStatus, *cmq.Error) {
 	st, ok := m.b.Status(id, m.now)
-	if !ok {
-		return st, cmq.ErrQueueNotExist
+	if !ok || !m.b.Serves(id) {
+		return cmq.ShardStatus{}, m.b.Lacks(id)
 	}
-	shown := m.shown()
-	st.MinMsgTime, st.Now = at(shown.At(m.minMsgTime(id, l))), at(shown.At(m.now))
+	shown := m.shownOf(id)
+	st.MinMsgTime, st.Now = at(shown.At(m.minMsgTime(id, l))), at(shown.At(m.timeOf(id)))
 	return st, nil
 }
 
@@ -331,7 +343,7 @@ func (m *Machine) deadList(c *Call, limit int) {
 	}
 	number, dead := m.b.DeadHead(c.req.Shard, limit)
 	to, moved := m.b.DeadQueue(c.req.Shard)
-	r := &Result{Reply: cmq.Reply{Queue: to, Number: number, Base: number}, shard: c.req.Shard, dead: true, shown: m.shown()}
+	r := &Result{Reply: cmq.Reply{Queue: to, Number: number, Base: number}, shard: c.req.Shard, dead: true, shown: m.shownOf(c.req.Shard)}
 	if m.b.Dead(r.shard) == int64(len(dead)) {
 		r.Reply.Upto = cmq.NewMsgID(m.cfg.Set, m.b.Index(), cmq.MaxSlots-1)
 	}
@@ -347,17 +359,17 @@ func (m *Machine) deadList(c *Call, limit int) {
 		}
 	}
 	if moved || m.b.Subscriber(r.shard) == nil || r.Reply.Overdue > 0 { // others did not die
-		r.Reply.Payload = cmq.Payload(m.deaths(moved, a.DeadLetter, dead))
+		r.Reply.Payload = cmq.Payload(m.deaths(r.shard, moved, a.DeadLetter, dead))
 	}
 	c.finish(r, nil)
 }
 
 // deaths says why messages leave a shard.
-func (m *Machine) deaths(moved bool, policy cmq.DeadLetterPolicy, dead []broker.Dead) cmq.DeadListed {
+func (m *Machine) deaths(id cmq.ShardID, moved bool, policy cmq.DeadLetterPolicy, dead []broker.Dead) cmq.DeadListed {
 	if moved {
 		return cmq.DeadListed{Moved: true}
 	}
-	list := cmq.DeadListed{Policy: policy, Now: at(m.shown().At(m.now))}
+	list := cmq.DeadListed{Policy: policy, Now: at(m.shownOf(id).At(m.timeOf(id)))}
 	for i := range dead {
 		if dead[i].Given {
 			if list.GivenUp == nil {

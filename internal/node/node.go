@@ -251,6 +251,7 @@ func (n *Node) belong() {
 	n.wg.Go(n.takeSets)
 	n.wg.Go(n.placeReplicas)
 	n.wg.Go(n.placeQueues)
+	n.wg.Go(n.carryRelocations)
 	n.wg.Go(n.reportUsage)
 	n.wg.Go(n.followLevel)
 	n.wg.Go(n.followSettings)

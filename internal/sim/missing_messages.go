@@ -15,8 +15,8 @@ import (
 // the state needs is worked out anew from the state as it is, not taken from what maintenance was told.
 func (p *replica) unreadable() (what string) {
 	err := broker.WalkImage(p.set, [][]byte{p.m.Broker().Encode()}, func(id cmq.ShardID, s *corequeue.Shard) (err error) {
-		s.Held(func(msg cmq.MsgID, _ uint32) bool {
-			err = p.readable(store.Ref{Index: msg.Index(), Slot: msg.Slot()})
+		s.Held(func(h corequeue.Half) bool {
+			err = p.readable(store.Ref{Index: h.Index, Slot: h.Slot})
 			return err == nil
 		})
 		if err != nil {

@@ -32,16 +32,20 @@ type Broker struct {
 	absences Absences
 	shown    Shown
 
-	shards  map[cmq.ShardID]*shard // for finding
-	order   btree.Set[cmq.ShardID] // the same, for walking
-	dropped dropped
-	topics  map[cmq.ShardID]subscriptions // subscriptions by topic; follows from shards
-	dead    btree.Set[cmq.ShardID]        // shards with messages for a dead-letter queue or to be forwarded; follows from shards
-	jobs    btree.Set[cmq.ShardID]        // shards that have a job, over or not; follows from shards
-	held    int64                         // prepared messages in all shards; follows from shards
-	meters  meters
-	batch   *command.Batch // being applied
-	caller  cmq.Caller     // of the operation being applied
+	shards    map[cmq.ShardID]*shard // for finding
+	order     btree.Set[cmq.ShardID] // the same, for walking
+	dropped   dropped
+	topics    map[cmq.ShardID]subscriptions // subscriptions by topic; follows from shards
+	dead      btree.Set[cmq.ShardID]        // shards with messages for a dead-letter queue or to be forwarded; follows from shards
+	jobs      btree.Set[cmq.ShardID]        // shards that have a job, over or not; follows from shards
+	held      int64                         // prepared messages in all shards; follows from shards
+	seats     seats
+	meters    meters
+	batch     *command.Batch // being applied
+	caller    cmq.Caller     // of the operation being applied
+	step      uint64         // counts batches and pieces: a shard is settled once in each
+	piece     followed
+	following *seat // of the copy that the operation being applied is for; nil: it is no operation of a piece
 
 	warm   [warmShards]cmq.ShardID // shards that keep memory to be faster; 0: none
 	warmed int                     // place of the next one
@@ -57,6 +61,9 @@ type shard struct {
 	version  uint64       // of the attributes
 	sub      *subscriber  // nil: it is a queue's
 	arrivals *[]arrival   // by from; nil: none
+	seat     *seat        // of its family; nil: it has none
+	adopts   bool         // messages have come with the ids that they had elsewhere
+	settled  uint64       // see Broker.step
 	touched  uint64       // index of the last batch that listed it in Output.Touched
 	warm     bool         // it is in Broker.warm
 	meter    *meter.Meter // nil: nothing was counted in this hour or the one before
@@ -95,9 +102,12 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 	b.absences = b.Absences(batch.Time)
 	b.index, b.time = index, max(b.time, batch.Time)
 	if b.rules() >= cmq.ForgetsDropped {
-		b.dropped.settle(b.time)
+		if b.dropped.settle(b.time) {
+			b.forgetGone()
+		}
 	}
-	b.batch = &batch
+	b.batch, b.piece = &batch, followed{}
+	b.step++
 	b.turnHour()
 	if mutant.On(mutant.ApplyOrder) && b.options.Replica%2 == 1 {
 		return b.applyBackwards(batch, out)
@@ -133,11 +143,29 @@ func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error 
 	out.Results = append(out.Results, Result{Kind: op.Number(), Shard: op.Shard})
 	r := &out.Results[len(out.Results)-1]
 	b.caller = op.By
+	if b.piece.left > 0 {
+		return b.follow(batch, op, r, out)
+	}
+	return b.carryOut(batch, op, r, out)
+}
+
+func (b *Broker) carryOut(batch *command.Batch, op *command.Op, r *Result, out *Output) error {
 	switch c := op.Call.(type) {
 	case *cmq.OpenShard:
-		b.open(op.Shard, c)
+		if r.Err = b.open(op.Shard, c); r.Err != nil {
+			return nil
+		}
 	case *cmq.DropShard:
-		b.drop(op.Shard, out)
+		b.drop(op.Shard, r, out)
+		return nil
+	case *cmq.Handover:
+		b.handover(op.Shard, c, r, out)
+		return nil
+	case *command.Piece:
+		b.beginPiece(op.Shard, c)
+		return nil
+	case *command.Stage, *command.Install, *command.TakeOver:
+		r.Err = cmq.ErrParameters
 		return nil
 	case *cmq.Publish:
 		b.publish(op, c, r, out)
@@ -156,10 +184,10 @@ func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error 
 		b.forgetRecords(forget.Number)
 		return nil
 	}
-	if s == nil {
-		r.Err = cmq.ErrQueueNotExist
+	if r.Err = b.refusal(op.Shard, s, op.Call); r.Err != nil {
 		return nil
 	}
+	s.seat.ships(r)
 	known := true
 	b.touch(op.Shard, s, out, func() { known = b.change(s, batch, op, r, out) })
 	b.request(s, op.Call, r)
@@ -167,6 +195,22 @@ func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error 
 		return fmt.Errorf("BUG: batch %d has a %T", b.index, op.Call)
 	}
 	return nil
+}
+
+// refusal says why an operation does not touch a shard, which may be nil.
+func (b *Broker) refusal(id cmq.ShardID, s *shard, call cmq.Call) *cmq.Error {
+	switch {
+	case s == nil:
+		return b.Lacks(id)
+	case !b.admits(s.seat):
+		return cmq.ErrMoved
+	case s.seat == nil:
+		return nil
+	}
+	if kind := call.Kind(); s.seat.role == Shipping && (kind == cmq.KindMove || kind == new(command.Fold).Kind()) {
+		return cmq.ErrParameters // they say where bodies lie here, so no copy could follow them
+	}
+	return s.seat.refuses(call)
 }
 
 // raise puts a higher level in force, for everything that follows. A lower one changes nothing: what was written stays.
@@ -187,14 +231,19 @@ func (b *Broker) touch(id cmq.ShardID, s *shard, out *Output, change func()) {
 	if s.touched != b.index {
 		s.touched = b.index
 		out.Touched = append(out.Touched, id)
+	}
+	reported := len(out.events.Events)
+	if s.settled != b.step {
+		s.settled = b.step
 		s.ReportTo(b.eventsOf(id, "", out)) // what time brings is nobody's doing
-		s.Settle(b.time)
+		s.Settle(b.now(s, 0))
 	}
 	held := s.HeldCount()
 	s.ReportTo(b.eventsOf(id, b.caller, out))
 	b.measure(id, s, out, change)
 	s.ReportTo(nil)
-	if hasDead := s.Dead() > 0; hasDead != hadDead {
+	s.seat.retime(id, out.events.Events[reported:])
+	if hasDead := s.Dead() > 0; hasDead != hadDead && s.seat.serves() {
 		b.list(id, hasDead)
 	}
 	b.held += s.HeldCount() - held
@@ -234,7 +283,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		b.send(s, op, c, r, out)
 	case *cmq.Receive:
 		at := len(out.deliveries)
-		out.deliveries, r.Err = s.Receive(b.rules(), b.time, c.Max, c.Lock.Milliseconds(), out.deliveries)
+		out.deliveries, r.Err = s.Receive(b.rules(), b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
 		r.Deliveries = out.deliveries[at:len(out.deliveries):len(out.deliveries)]
 	case *cmq.Delete, *cmq.Release, *cmq.ChangeVisibility, *cmq.GiveUp:
 		b.settle(s, c, r, out)
@@ -263,7 +312,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 	case *cmq.OpenSession:
 		r.Number = s.OpenSession(c.ID)
 	case *cmq.Prepare:
-		b.prepare(s, batch, op, c, r)
+		b.prepare(s, batch, op, c, r, out)
 	case *cmq.Decide:
 		b.decide(s, op.Shard, c.Decisions, r, out)
 	case *command.Weigh:
@@ -272,7 +321,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		}
 	case *command.Ask:
 		at := len(out.queries)
-		out.queries = s.Ask(b.time, c.IDs, out.queries)
+		out.queries = s.Ask(b.now(s, 0), c.IDs, out.queries)
 		r.Queries = out.queries[at:len(out.queries):len(out.queries)]
 	default:
 		return false
@@ -284,23 +333,35 @@ func (b *Broker) send(s *shard, op *command.Op, c *cmq.Send, r *Result, out *Out
 	if c.Session.ID != 0 && b.repeated(s, c.Session, r) {
 		return
 	}
-	lane, seq, err := s.Send(b.time, c.Delay.Milliseconds(), op.N)
+	lane, seq, err := s.Send(b.now(s, 0), c.Delay.Milliseconds(), op.N)
 	if err != nil {
 		r.Err = err
 		return
 	}
 	if c.Session.ID != 0 {
-		s.Answer(c.Session, queue.Sent{Index: b.index, Slot: op.First, N: op.N})
+		sent := queue.Sent{Index: b.index, Slot: op.First, N: op.N}
+		if id := b.firstID(op); b.following != nil {
+			sent = queue.Sent{Set: id.Set(), Index: id.Index(), Slot: id.Slot(), N: op.N}
+		}
+		s.Answer(c.Session, sent)
 	}
 	r.FirstSlot, r.N = op.First, op.N
 	b.put(event.Sent, 0, Placed{Shard: op.Shard, Lane: lane, Seq: seq, Slot: op.First, N: op.N}, out)
+}
+
+// firstID is that of the first message that an operation sends: they are born here, unless a copy follows it.
+func (b *Broker) firstID(op *command.Op) cmq.MsgID {
+	if b.following != nil && op.N > 0 {
+		return b.batch.BornAs(op.First)
+	}
+	return cmq.NewMsgID(b.set, b.index, op.First)
 }
 
 // repeated answers a send of a session that was carried out before, or of which that is not known.
 func (b *Broker) repeated(s *shard, of cmq.Session, r *Result) bool {
 	answer, known, err := s.Answered(of)
 	r.Err = err
-	r.Index, r.FirstSlot, r.N = answer.Index, answer.Slot, answer.N
+	r.Set, r.Index, r.FirstSlot, r.N = answer.Set, answer.Index, answer.Slot, answer.N
 	return known || err != nil
 }
 
@@ -321,7 +382,7 @@ func (b *Broker) settle(s *shard, call cmq.Call, r *Result, out *Output) {
 		case *cmq.GiveUp:
 			err = s.GiveUp(h, c.Why)
 		case *cmq.ChangeVisibility:
-			err = s.ChangeVisibility(b.rules(), b.time, c.Lock.Milliseconds(), h)
+			err = s.ChangeVisibility(b.rules(), b.now(s, 0), c.Lock.Milliseconds(), h)
 		}
 		out.errors = append(out.errors, err)
 	}
@@ -330,16 +391,23 @@ func (b *Broker) settle(s *shard, call cmq.Call, r *Result, out *Output) {
 
 // prepare stores messages that are not sent yet. Their bodies are those of a send; what a decision needs of them is kept
 // in the state, because they have no positions.
-func (b *Broker) prepare(s *shard, batch *command.Batch, op *command.Op, c *cmq.Prepare, r *Result) {
+func (b *Broker) prepare(s *shard, batch *command.Batch, op *command.Op, c *cmq.Prepare, r *Result, out *Output) {
 	b.sizes = b.sizes[:0]
 	for i := range op.N {
 		b.sizes = append(b.sizes, batch.BodyBytes(op.First+uint16(i), 1))
 	}
-	if r.Err = s.Prepare(b.time, cmq.NewMsgID(b.set, b.index, op.First), b.sizes, c.Interval.Milliseconds(), c.Origin); r.Err == nil {
-		r.FirstSlot, r.N = op.First, op.N
-		if s.meter != nil {
-			s.meter.Prepare(uint64(batch.BodyBytes(op.First, op.N)))
-		}
+	first, now := b.firstID(op), b.now(s, 0)
+	if r.Err = s.Prepare(now, first, b.sizes, c.Interval.Milliseconds(), c.Origin); r.Err != nil {
+		return
+	}
+	r.FirstSlot, r.N = op.First, op.N
+	if s.meter != nil {
+		s.meter.Prepare(uint64(batch.BodyBytes(op.First, op.N)))
+	}
+	for i := 0; i < op.N && b.following != nil; i++ {
+		id := first + cmq.MsgID(i)
+		s.Lodge(queue.Half{ID: id, Index: b.index, Slot: op.First + uint16(i), Bytes: b.sizes[i], Sent: now})
+		b.relocated(op.Shard, PreparedLane, uint64(id), id, out)
 	}
 }
 
@@ -347,9 +415,9 @@ func (b *Broker) prepare(s *shard, batch *command.Batch, op *command.Op, c *cmq.
 func (b *Broker) decide(s *shard, id cmq.ShardID, decisions []cmq.Decision, r *Result, out *Output) {
 	at := len(out.errors)
 	for _, d := range decisions {
-		seq, bytes, err := s.Decide(d.ID, d.Commit)
+		seq, h, err := s.Decide(d.ID, d.Commit)
 		if err == nil && d.Commit {
-			b.put(event.Committed, 0, Placed{Shard: id, Seq: seq, Index: d.ID.Index(), Slot: d.ID.Slot(), N: 1, Bytes: bytes}, out)
+			b.put(event.Committed, 0, Placed{Shard: id, Seq: seq, Index: h.Index, Slot: h.Slot, N: 1, Bytes: h.Bytes, id: h.ID}, out)
 		}
 		out.errors = append(out.errors, err)
 	}
@@ -357,13 +425,21 @@ func (b *Broker) decide(s *shard, id cmq.ShardID, decisions []cmq.Decision, r *R
 }
 
 // open makes a shard, unless it is there or has been.
-func (b *Broker) open(id cmq.ShardID, c *cmq.OpenShard) {
-	if b.shards[id] != nil || b.dropped.has(id) {
-		return
+func (b *Broker) open(id cmq.ShardID, c *cmq.OpenShard) *cmq.Error {
+	switch {
+	case b.shards[id] != nil:
+		return nil
+	case c.Subscriber != nil && !b.admits(b.seatOf(c.Subscriber.Topic)):
+		return cmq.ErrMoved
+	case b.following != nil:
+		b.welcome(id)
+	case b.dropped.has(id) || b.seatOf(id) != nil:
+		return b.Lacks(id)
 	}
 	b.insert(id, &shard{
 		Shard: queue.New(id.Ordinal(), c.Attributes), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers,
 	})
+	return nil
 }
 
 // insert puts a shard where it can be found.
@@ -371,6 +447,18 @@ func (b *Broker) insert(id cmq.ShardID, s *shard) {
 	b.shards[id] = s
 	b.order.Insert(id)
 	b.subscribe(id, s)
+	b.held += s.HeldCount()
+	if s.seat, _ = b.seats.Get(s.family(id)); s.seat != nil {
+		s.ShareOut(s.seat.part.Of)
+	}
+	if s.seat.serves() {
+		b.enlist(id, s)
+	}
+}
+
+// enlist puts a shard that is served into the lists of what there is to do.
+func (b *Broker) enlist(id cmq.ShardID, s *shard) {
+	b.list(id, s.Dead() > 0)
 	if s.HasJob() {
 		b.jobs.Insert(id)
 	}
@@ -389,20 +477,38 @@ func (s *shard) adjust(to *cmq.SetShard) {
 	}
 }
 
-// drop ends a shard, and its id, even if the shard never was.
-func (b *Broker) drop(id cmq.ShardID, out *Output) {
-	b.dropped.add(id)
+// drop ends a shard or a topic, and its id, even if it never was; a family in whatever role. A subscription is dropped where its topic is served.
+func (b *Broker) drop(id cmq.ShardID, r *Result, out *Output) {
 	s := b.shards[id]
-	if s == nil {
-		return
+	if s != nil && s.sub != nil {
+		if !b.admits(s.seat) {
+			r.Err = cmq.ErrMoved
+			return
+		}
+		s.seat.ships(r)
 	}
+	b.dropped.add(id)
+	if _, seated := b.seats.Delete(id); seated || s != nil {
+		for _, m := range b.members(id) {
+			b.remove(m.id, m.shard, out)
+		}
+	}
+}
+
+// remove takes a shard away, with its messages.
+func (b *Broker) remove(id cmq.ShardID, s *shard, out *Output) {
 	b.save(id, s)
 	b.endMeter(id, s)
+	b.unlist(id, s)
+	out.Dropped = append(out.Dropped, id)
+}
+
+// unlist undoes insert.
+func (b *Broker) unlist(id cmq.ShardID, s *shard) {
 	b.held -= s.HeldCount()
 	delete(b.shards, id)
 	b.unsubscribe(id, s)
 	b.order.Delete(id)
 	b.dead.Delete(id)
 	b.jobs.Delete(id)
-	out.Dropped = append(out.Dropped, id)
 }

@@ -28,12 +28,7 @@ func (s *shard) from() []arrival {
 // above it means that messages would be lost and refuses them all. Those of [lo, hi) are to be stored now: all that are new, or
 // as many as room says there is room for.
 func (s *shard) accept(from cmq.ShardID, base, number uint64, n int, room func(n int) int) (lo, hi int, next uint64, err *cmq.Error) {
-	list := s.from()
-	i, found := slices.BinarySearchFunc(list, from, func(a arrival, from cmq.ShardID) int { return cmp.Compare(a.from, from) })
-	if next = base; found {
-		next = max(next, list[i].next)
-	}
-	if number > next {
+	if next = max(base, s.wanted(from)); number > next {
 		return 0, 0, next, cmq.ErrParameters
 	}
 	lo = int(min(next-number, uint64(n)))
@@ -43,12 +38,30 @@ func (s *shard) accept(from cmq.ShardID, base, number uint64, n int, room func(n
 		}
 	}
 	next += uint64(hi - lo)
-	if !found {
-		list = slices.Insert(list, i, arrival{from: from})
-		s.arrivals = &list
-	}
-	list[i].next = next
+	s.adopts = true
+	s.arrived(from, next)
 	return lo, hi, next, nil
+}
+
+func (s *shard) arrival(from cmq.ShardID) (i int, found bool) {
+	return slices.BinarySearchFunc(s.from(), from, func(a arrival, from cmq.ShardID) int { return cmp.Compare(a.from, from) })
+}
+
+// wanted is the transfer number that is wanted next of a shard.
+func (s *shard) wanted(from cmq.ShardID) uint64 {
+	if i, found := s.arrival(from); found {
+		return s.from()[i].next
+	}
+	return 0
+}
+
+// arrived notes that what a shard has numbered below next is here.
+func (s *shard) arrived(from cmq.ShardID, next uint64) {
+	i, found := s.arrival(from)
+	if !found {
+		s.arrivals = new(slices.Insert(s.from(), i, arrival{from: from}))
+	}
+	s.from()[i].next = max(s.from()[i].next, next)
 }
 
 // transfer stores dead messages of another shard, whatever MaxMsgHeapNum says.
@@ -68,8 +81,12 @@ func (b *Broker) spread(shares []cmq.Share, first uint16, r *Result, out *Output
 	errs, numbers := len(out.errors), len(out.numbers)
 	for i := range shares {
 		share := &shares[i]
-		next, err := uint64(0), cmq.ErrQueueNotExist
-		if s := b.shards[share.Shard]; s != nil {
+		s, next := b.shards[share.Shard], uint64(0)
+		err := b.refusal(share.Shard, s, &cmq.Transfer{From: share.From})
+		if err == nil {
+			if s.seat != nil && s.seat.role == Shipping {
+				r.ShippedShares = append(r.ShippedShares, i)
+			}
 			b.touch(share.Shard, s, out, func() { next, err = b.takeShare(s, share, first, out) })
 		}
 		out.errors, out.numbers = append(out.errors, err), append(out.numbers, next)

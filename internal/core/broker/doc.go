@@ -4,5 +4,6 @@
 //
 // It reads no clock: a batch brings its time, and time never goes back. It knows positions, not bodies: where
 // a position lies in the log is what Output.Placed tells the reference log. Questions about the state take
-// a time as well and change nothing that shows. A Broker is used by one goroutine.
+// a time as well and change nothing that shows. A family that has come from another set has its own time (clock.go); questions take and give the
+// set's, unless they are about lanes or messages. A Broker is used by one goroutine.
 package broker

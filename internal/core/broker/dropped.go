@@ -21,18 +21,24 @@ type dropped struct {
 // term is a week, in milliseconds.
 const term = 7 * 24 * 3600 * 1000
 
-// settle begins a new term if it is time. It comes before the operations of each batch.
-func (d *dropped) settle(now int64) {
+// settle begins a new term if it is time, and reports whether it did. It comes before the operations of each batch.
+func (d *dropped) settle(now int64) bool {
 	if d.since != 0 && now-d.since < term {
-		return
+		return false
 	}
 	if d.since != 0 {
 		d.recent, d.earlier = btree.Set[cmq.ShardID]{}, d.recent
 	}
 	d.since = now
+	return true
 }
 
 func (d *dropped) add(id cmq.ShardID) { d.recent.Insert(id) }
+
+func (d *dropped) remove(id cmq.ShardID) {
+	d.recent.Delete(id)
+	d.earlier.Delete(id)
+}
 
 func (d *dropped) has(id cmq.ShardID) bool { return d.recent.Contains(id) || d.earlier.Contains(id) }
 

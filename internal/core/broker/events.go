@@ -1,13 +1,15 @@
 package broker
 
 import (
+	"cmp"
+
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/event"
 )
 
 // eventsOf gives the list for what a caller does to the messages of a shard; nil if that is not traced.
 func (b *Broker) eventsOf(id cmq.ShardID, by cmq.Caller, out *Output) *event.List {
-	if b.rules() < cmq.Traces || id.Internal() {
+	if b.rules() < cmq.Traces || id.Internal() || b.following != nil {
 		return nil
 	}
 	out.events.Shard, out.events.By = id, by
@@ -19,13 +21,17 @@ func (b *Broker) put(how event.Kind, from cmq.ShardID, p Placed, out *Output) {
 	if p.N == 0 {
 		return
 	}
+	if p.Now = b.TimeOf(p.Shard, b.time); b.following != nil {
+		b.placeCopies(p, out)
+		return
+	}
 	out.Placed = append(out.Placed, p)
 	events := b.eventsOf(p.Shard, b.caller, out)
 	e := event.Event{Kind: how, Lane: p.Lane, Seq: p.Seq, N: uint64(p.N), ID: cmq.NewMsgID(b.set, b.index, p.Slot), Other: from}
 	switch {
 	case events == nil:
 	case p.Index != 0:
-		e.ID = cmq.NewMsgID(b.set, p.Index, p.Slot)
+		e.ID = cmp.Or(p.id, cmq.NewMsgID(b.set, p.Index, p.Slot))
 		events.Add(e)
 	case how == event.Arrived: // each brings its id
 		for i := range p.N {
@@ -35,5 +41,17 @@ func (b *Broker) put(how event.Kind, from cmq.ShardID, p Placed, out *Output) {
 	default:
 		e.Until = p.Lane
 		events.Add(e)
+	}
+}
+
+// retime gives the events of a shard with its own time that of the set.
+func (t *seat) retime(id cmq.ShardID, events []event.Event) {
+	if t.skew() == 0 {
+		return
+	}
+	for i := range events {
+		if events[i].Shard == id {
+			events[i].Until = t.back(events[i].Until)
+		}
 	}
 }

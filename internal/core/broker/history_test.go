@@ -554,7 +554,8 @@ func (h *history) comparePrepared(asked *Broker, id cmq.ShardID, s *modelShard, 
 		h.Fatalf("next end of waiting at %d, model %d", at, want)
 	}
 	var held, want []cmq.MsgID
-	asked.shards[id].Held(func(id cmq.MsgID, bytes uint32) bool {
+	asked.shards[id].Held(func(h Half) bool {
+		id, bytes := h.ID, h.Bytes
 		held = append(held, id, cmq.MsgID(bytes))
 		return true
 	})

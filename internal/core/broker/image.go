@@ -21,11 +21,13 @@ import (
 //	n, n × id                                      dropped shards
 //	since when they are noted, n, n × id           those of the term before
 //	what was counted, see meters.fields
+//	n, n × seat                                        see seat.fields
 //	n, n × shard                                   shards
 //
-//	shard  id, version, subscriber (as in an operation), n, n × (from, next), what queue writes of it and of its jobs, and whether it has a meter, and that
+//	shard  id, version, subscriber (as in an operation), n, n × (from, next), what queue writes of it and of its jobs, and whether it has a meter, and that;
+//	        whether it adopts, and what queue writes of copied messages
 //
-// Version 5 is that of level 1, and has neither the level and the lists behind it nor terms of dropped shards nor jobs nor meters; it is 6 at all others.
+// Version 5 is that of level 1, and has neither the level and the lists behind it nor terms of dropped shards nor jobs nor meters nor seats; it is 6 at all others.
 //
 // The file that holds it has a checksum of its own. Replicas that applied the same batches write the same
 // bytes, so the digest of the state is the SHA-256 of the image.
@@ -76,11 +78,12 @@ type head struct {
 	shown   Shown
 	dropped *dropped
 	meters  *meters
+	seats   *seats
 	shards  int
 }
 
 func (b *Broker) head() head {
-	return head{b.level, b.set, b.index, b.time, b.sum, b.absences, b.shown, &b.dropped, &b.meters, b.order.Len()}
+	return head{b.level, b.set, b.index, b.time, b.sum, b.absences, b.shown, &b.dropped, &b.meters, &b.seats, b.order.Len()}
 }
 
 func (h *head) append(buf []byte) []byte {
@@ -99,6 +102,9 @@ func (h *head) append(buf []byte) []byte {
 	if h.level >= cmq.CountsUse {
 		buf = codec.Append(buf, fieldsOfMeters, h.meters)
 	}
+	if h.level >= cmq.Relocates {
+		buf = codec.Append(buf, fieldsOfSeats, h.seats)
+	}
 	return binary.AppendUvarint(buf, uint64(h.shards))
 }
 
@@ -111,6 +117,9 @@ func (s *shard) appendImage(buf []byte, level cmq.Level) []byte {
 	}
 	if level >= cmq.CountsUse {
 		buf = codec.Append(buf, fieldsOfMeter, &s.meter)
+	}
+	if level >= cmq.Relocates {
+		buf = s.AppendCopied(codec.Append(buf, (*codec.Form).Bool, &s.adopts))
 	}
 	return buf
 }
@@ -126,8 +135,12 @@ func (s *shard) appendRest(buf []byte) []byte {
 	buf = binary.AppendUvarint(buf, s.version)
 	subscriber := s.subscriber()
 	buf = codec.Append(buf, command.Subscriber, &subscriber)
-	buf = binary.AppendUvarint(buf, uint64(len(s.from())))
-	for _, a := range s.from() {
+	return appendArrivals(buf, s.from())
+}
+
+func appendArrivals(buf []byte, list []arrival) []byte {
+	buf = binary.AppendUvarint(buf, uint64(len(list)))
+	for _, a := range list {
 		buf = binary.AppendUvarint(buf, uint64(a.from))
 		buf = binary.AppendUvarint(buf, a.next)
 	}
@@ -137,21 +150,19 @@ func (s *shard) appendRest(buf []byte) []byte {
 // Decode restores the state of the set from an image. The error says what is wrong with the image.
 func Decode(set cmq.SetID, image []byte, o Options) (*Broker, error) {
 	b := New(set, o)
-	open := &b.meters.open
+	var all subscriptions
 	h, err := walk(set, [][]byte{image}, func(id cmq.ShardID, s *shard) error {
-		if s.Dead() > 0 {
-			b.dead.Insert(id)
-		}
-		b.held += s.HeldCount()
-		b.insert(id, s)
+		all = append(all, subscription{id, s})
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	b.level, b.index, b.time, b.sum, b.absences, b.shown, b.dropped = h.level, h.index, h.time, h.sum, h.away, h.shown, *h.dropped
-	h.meters.open = *open
-	b.meters = *h.meters
+	b.meters, b.seats = *h.meters, *h.seats
+	for _, one := range all {
+		b.insert(one.id, one.shard)
+	}
 	return b, nil
 }
 
@@ -179,7 +190,10 @@ func walk(set cmq.SetID, parts [][]byte, f func(cmq.ShardID, *shard) error) (hea
 			r, parts = codec.NewReader(parts[0]), parts[1:]
 		}
 		last = readID(&r, last, i)
-		s, err := readShard(&r, last, &h)
+		s, err := readShard(&r, last, h.level, h.timeOf)
+		if err == nil && h.dropped.has(last) {
+			err = fmt.Errorf("%w: shard %d is both there and dropped", errImage, last)
+		}
 		if err == nil {
 			err = f(last, s)
 		}
@@ -214,6 +228,9 @@ func readHead(r *codec.Reader, set cmq.SetID) (head, error) {
 	if h.level >= cmq.CountsUse {
 		*h.meters = codec.Read(r, fieldsOfMeters)
 	}
+	if h.seats = new(seats); h.level >= cmq.Relocates {
+		*h.seats = codec.Read(r, fieldsOfSeats)
+	}
 	// Shards may be in other parts, so their number cannot be checked against what follows here.
 	h.shards = int(min(r.Uvarint(), 1<<40))
 	if r.Bad() || h.time < 0 {
@@ -231,9 +248,13 @@ func readID(r *codec.Reader, last cmq.ShardID, i int) cmq.ShardID {
 	return id
 }
 
-func readShard(r *codec.Reader, id cmq.ShardID, h *head) (*shard, error) {
-	s := &shard{version: r.Uvarint(), sub: newSubscriber(codec.Read(r, command.Subscriber))}
-	var list []arrival
+// timeOf is the own time of a family when the image was made.
+func (h *head) timeOf(family cmq.ShardID) int64 {
+	t, _ := h.seats.Get(family)
+	return t.at(h.time)
+}
+
+func readArrivals(r *codec.Reader) (list []arrival) {
 	for n := r.Count(2); n > 0; n-- {
 		a := arrival{from: cmq.ShardID(r.Uvarint()), next: r.Uvarint()}
 		if k := len(list); k > 0 && list[k-1].from >= a.from {
@@ -241,19 +262,25 @@ func readShard(r *codec.Reader, id cmq.ShardID, h *head) (*shard, error) {
 		}
 		list = append(list, a)
 	}
-	if len(list) > 0 {
-		s.arrivals = &list
+	return list
+}
+
+func readShard(r *codec.Reader, id cmq.ShardID, level cmq.Level, timeOf func(family cmq.ShardID) int64) (*shard, error) {
+	s := &shard{version: r.Uvarint(), sub: newSubscriber(codec.Read(r, command.Subscriber))}
+	if list := readArrivals(r); len(list) > 0 {
+		s.arrivals, s.adopts = &list, true
 	}
-	q, err := queue.ReadImage(r, id.Ordinal(), h.time)
-	if err == nil && h.level >= cmq.MovesMessages {
+	q, err := queue.ReadImage(r, id.Ordinal(), timeOf(s.family(id)))
+	if err == nil && level >= cmq.MovesMessages {
 		q.ReadJob(r)
 		q.ReadDeaths(r)
 	}
-	if err == nil && h.level >= cmq.CountsUse {
+	if err == nil && level >= cmq.CountsUse {
 		s.meter = codec.Read(r, fieldsOfMeter)
 	}
-	if err == nil && h.dropped.has(id) {
-		err = errors.New("it is both there and dropped")
+	if err == nil && level >= cmq.Relocates {
+		s.adopts = codec.Read(r, (*codec.Form).Bool)
+		q.ReadCopied(r)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: shard %d: %w", errImage, id, err)

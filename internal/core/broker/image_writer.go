@@ -46,6 +46,7 @@ func (b *Broker) BeginImage() *ImageWriter {
 	b.writers++
 	s := &ImageWriter{b: b, number: b.writers, head: b.head(), order: b.order.Copy(), ahead: make(map[cmq.ShardID]piece), heavy: heavy}
 	s.head.dropped, s.head.meters = b.dropped.copy(), b.meters.copy()
+	s.head.seats = copySeats(&b.seats)
 	b.writer = s
 	return s
 }
@@ -66,7 +67,7 @@ func (b *Broker) save(id cmq.ShardID, s *shard) {
 
 func (s *shard) freeze() *shard {
 	arrivals := slices.Clone(s.from())
-	frozen := &shard{Shard: s.Freeze(), version: s.version, sub: s.sub, arrivals: &arrivals}
+	frozen := &shard{Shard: s.Freeze(), version: s.version, sub: s.sub, arrivals: &arrivals, adopts: s.adopts}
 	if s.meter != nil {
 		frozen.meter = new(*s.meter)
 	}
@@ -152,6 +153,6 @@ func (s *ImageWriter) Parts() [][]byte {
 		}
 		parts = append(parts, p.data)
 	}
-	s.pieces, s.head.dropped, s.head.meters = nil, nil, nil
+	s.pieces, s.head.dropped, s.head.meters, s.head.seats = nil, nil, nil, nil
 	return parts
 }

@@ -17,7 +17,7 @@ func (b *Broker) job(s *shard, op *command.Op, r *Result) {
 	}
 	switch c := op.Call.(type) {
 	case *command.StartJob:
-		if r.Err = s.StartJob(c.ID, c.Order); r.Err == nil {
+		if r.Err = s.StartJob(c.ID, c.Order); r.Err == nil && s.seat.serves() {
 			b.jobs.Insert(op.Shard)
 		}
 	case *command.SteerJob:

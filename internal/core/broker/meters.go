@@ -81,6 +81,11 @@ func (b *Broker) metered(id cmq.ShardID, s *shard) *meter.Meter {
 		return nil
 	}
 	switch m := &b.meters; {
+	case !s.seat.serves(): // a copy only keeps track of the bytes that it has
+		if s.meter == nil {
+			s.meter = new(meter.Meter)
+		}
+		return s.meter
 	case s.meter == nil:
 		s.meter = meter.New(m.hour, b.time, m.begun+meter.HourLong)
 		m.open.Insert(id)
@@ -123,9 +128,9 @@ func (b *Broker) closeTopics() {
 	m.topic, m.order = nil, btree.Set[cmq.ShardID]{}
 }
 
-// endMeter takes down the last hour of a shard that is dropped.
+// endMeter takes down the last hour of a shard that is dropped, or yields.
 func (b *Broker) endMeter(id cmq.ShardID, s *shard) {
-	if s.meter == nil {
+	if s.meter == nil || !s.seat.serves() {
 		return
 	}
 	if b.metered(id, s); s.meter != nil {
@@ -187,7 +192,7 @@ func (b *Broker) request(s *shard, call cmq.Call, r *Result) {
 
 // published counts what was published to a topic.
 func (b *Broker) published(op *command.Op) {
-	if b.rules() < cmq.CountsUse {
+	if b.rules() < cmq.CountsUse || b.following != nil {
 		return
 	}
 	m := &b.meters

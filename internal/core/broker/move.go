@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/event"
 )
@@ -11,7 +13,7 @@ import (
 // for which the queue has no room stay.
 func (b *Broker) move(s *shard, id cmq.ShardID, c *cmq.Move, r *Result, out *Output) {
 	from := b.shards[c.From]
-	if from == nil || from == s || !from.forwards() {
+	if from == nil || from == s || !from.forwards() || !from.seat.holds(c.IDs) || !s.seat.holds(c.IDs) {
 		r.Err = cmq.ErrParameters
 		return
 	}
@@ -23,8 +25,16 @@ func (b *Broker) move(s *shard, id cmq.ShardID, c *cmq.Move, r *Result, out *Out
 		if r.Number = b.adopt(s, from, id, c, r, out); r.Number > c.Number {
 			from.ReportTo(b.eventsOf(c.From, b.caller, out)) // the last events were those of the queue
 			from.Forget(r.Number)
+			if b.rules() >= cmq.Relocates { // after a relocation somebody may bring a copy of them
+				s.arrived(c.From, r.Number)
+			}
 		}
 	})
+}
+
+// holds reports whether a family may refer to messages where their ids say: it has been here since they were stored, and no copy follows it.
+func (t *seat) holds(ids []cmq.MsgID) bool {
+	return t == nil || t.role == Owner && !slices.ContainsFunc(ids, func(id cmq.MsgID) bool { return id.Index() <= t.since })
 }
 
 // adopt places what still waits and finds room, up to what is too old by now, and gives the number of the first that it did not.
@@ -32,7 +42,7 @@ func (b *Broker) adopt(s, from *shard, to cmq.ShardID, c *cmq.Move, r *Result, o
 	for i, id := range c.IDs {
 		number := c.Number + uint64(i)
 		waits, overdue := from.Waits(number)
-		if !waits {
+		if !waits || b.rules() >= cmq.Relocates && number < s.wanted(c.From) {
 			continue
 		}
 		if overdue {

@@ -16,13 +16,13 @@ func (b *Broker) ForgetLocks() {
 func (b *Broker) CommitLocally() (placed []Placed) {
 	b.order.Scan(func(id cmq.ShardID) bool {
 		var held []cmq.MsgID
-		b.shards[id].Held(func(id cmq.MsgID, _ uint32) bool {
-			held = append(held, id)
+		b.shards[id].Held(func(h Half) bool {
+			held = append(held, h.ID)
 			return true
 		})
 		for _, h := range held {
-			seq, bytes, _ := b.shards[id].Decide(h, true)
-			placed = append(placed, Placed{Shard: id, Seq: seq, Index: h.Index(), Slot: h.Slot(), N: 1, Bytes: bytes})
+			seq, was, _ := b.shards[id].Decide(h, true)
+			placed = append(placed, Placed{Shard: id, Seq: seq, Index: was.Index, Slot: was.Slot, N: 1, Bytes: was.Bytes})
 		}
 		return true
 	})

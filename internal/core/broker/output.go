@@ -15,6 +15,7 @@ type Result struct {
 	Kind       byte // number of the operation's kind in the log
 	Shard      cmq.ShardID
 	Err        *cmq.Error   // the operation as a whole was refused and changed nothing
+	Set        cmq.SetID    // Send: the set of that entry; 0: this one
 	Index      uint64       // Send: the entry that has the messages, if the send is a repetition; 0: this one
 	FirstSlot  uint16       // Send, Prepare, Transfer, Publish: slot of the first message stored
 	N          int          // Send, Prepare, Transfer, Publish: how many were stored, in consecutive slots; Move, Fold: how many were moved
@@ -24,6 +25,9 @@ type Result struct {
 	Queries    []cmq.Query  // Ask: those that were due
 	Number     uint64       // Transfer: the next number wanted; Move: the first not moved; OpenSession: the epoch; Raise: the level in force
 	Numbers    []uint64     // Spread: of each share the next number wanted
+
+	Shipped       cmq.ShardID // the family whose copy has to follow the operation; 0: none
+	ShippedShares []int       // Spread: the shares that the copies of their shards have to follow
 }
 
 // Placed says where new messages were put: N messages from the slot of the entry on are the positions from
@@ -38,6 +42,9 @@ type Placed struct {
 	N     int
 	Bytes uint32 // of the messages, if they are of another batch
 	Time  int64  // when they were sent, if not now
+	Now   int64  // the shard's own time
+
+	id cmq.MsgID // of a prepared message
 }
 
 // Output is what applying one batch gave. It is reused: everything in it is good until the next Apply with
@@ -54,6 +61,11 @@ type Output struct {
 	Cleared []cmq.ShardID
 	// Dropped lists the shards that ceased to exist.
 	Dropped []cmq.ShardID
+	// Yielded lists the shards that ceased to be served here because of a relocation, Arrived those that began to, and Sealed those that have learnt of a new
+	// layout of their queue.
+	Yielded, Arrived, Sealed []cmq.ShardID
+	// Spoiled lists the families whose copies could not follow.
+	Spoiled []cmq.ShardID
 
 	events     event.List
 	deliveries []Delivery   // backs Results[i].Deliveries
@@ -65,6 +77,7 @@ type Output struct {
 func (o *Output) reset() {
 	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
+	o.Yielded, o.Arrived, o.Sealed, o.Spoiled = o.Yielded[:0], o.Arrived[:0], o.Sealed[:0], o.Spoiled[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }
 

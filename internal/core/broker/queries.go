@@ -24,7 +24,10 @@ type Seen = queue.Seen
 // PreparedLane is where a View has what is prepared.
 const PreparedLane = queue.PreparedLane
 
-// at is the time a question is answered for: now, but never before the last batch.
+// Half is a prepared message.
+type Half = queue.Half
+
+// at is the set's time for which a question is answered: now, but never before the last batch.
 func (b *Broker) at(now int64) int64 { return max(now, b.time) }
 
 // Has reports whether the shard is there.
@@ -54,14 +57,14 @@ func (b *Broker) Status(id cmq.ShardID, now int64) (cmq.ShardStatus, bool) {
 	if s == nil {
 		return cmq.ShardStatus{}, false
 	}
-	return s.Status(b.at(now)), true
+	return s.Status(b.now(s, now)), true
 }
 
 // Ready counts the messages a receive at now could be given. At the cap of messages in flight a receive is
 // refused all the same.
 func (b *Broker) Ready(id cmq.ShardID, now int64) int64 {
 	if s := b.shards[id]; s != nil {
-		return s.Ready(b.at(now))
+		return s.Ready(b.now(s, now))
 	}
 	return 0
 }
@@ -70,7 +73,7 @@ func (b *Broker) Ready(id cmq.ShardID, now int64) int64 {
 // 0: none.
 func (b *Broker) NextWake(id cmq.ShardID, now int64) int64 {
 	if s := b.shards[id]; s != nil {
-		return s.NextWake(b.at(now))
+		return s.seat.back(s.NextWake(b.now(s, now)))
 	}
 	return 0
 }
@@ -79,7 +82,7 @@ func (b *Broker) NextWake(id cmq.ShardID, now int64) int64 {
 // are in the dead list only after the next operation on the shard. An Expire without marks will do.
 func (b *Broker) Dying(id cmq.ShardID, now int64) bool {
 	s := b.shards[id]
-	return s != nil && s.Dying(b.at(now))
+	return s != nil && s.Dying(b.now(s, now))
 }
 
 // Landing reports whether more locks of the shard had ended by the last batch that touched it than one batch carries out:
@@ -158,7 +161,7 @@ func (b *Broker) Held() int64 { return b.held }
 // Prepared counts the prepared messages of a shard, and those of them nobody is asked about any more at now.
 func (b *Broker) Prepared(id cmq.ShardID, now int64) (all, undecided int64) {
 	if s := b.shards[id]; s != nil {
-		return s.Prepared(b.at(now))
+		return s.Prepared(b.now(s, now))
 	}
 	return 0, 0
 }
@@ -167,7 +170,7 @@ func (b *Broker) Prepared(id cmq.ShardID, now int64) (all, undecided int64) {
 // only those nobody is asked about any more. Sent is left empty.
 func (b *Broker) ListPrepared(id cmq.ShardID, now int64, after cmq.MsgID, undecided bool, max int) []cmq.Prepared {
 	if s := b.shards[id]; s != nil {
-		return s.List(b.at(now), after, undecided, max, nil)
+		return s.List(b.now(s, now), after, undecided, max, nil)
 	}
 	return nil
 }
@@ -176,14 +179,14 @@ func (b *Broker) ListPrepared(id cmq.ShardID, now int64, after cmq.MsgID, undeci
 // false.
 func (b *Broker) Asks(id cmq.ShardID, now int64, yield func(cmq.MsgID, cmq.Origin) bool) {
 	if s := b.shards[id]; s != nil {
-		s.Asks(b.at(now), yield)
+		s.Asks(b.now(s, now), yield)
 	}
 }
 
 // NextAsk is when the shard's first prepared message is, or was, due for a query; 0: none will be.
 func (b *Broker) NextAsk(id cmq.ShardID) int64 {
 	if s := b.shards[id]; s != nil {
-		return s.NextAsk()
+		return s.seat.back(s.NextAsk())
 	}
 	return 0
 }
@@ -192,7 +195,7 @@ func (b *Broker) NextAsk(id cmq.ShardID) int64 {
 // for the last time before; 0: none will.
 func (b *Broker) NextUndecided(id cmq.ShardID, now int64) int64 {
 	if s := b.shards[id]; s != nil {
-		return s.NextUndecided(b.at(now))
+		return s.seat.back(s.NextUndecided(b.now(s, now)))
 	}
 	return 0
 }
@@ -221,11 +224,12 @@ func (b *Broker) DeadHead(id cmq.ShardID, max int) (number uint64, at []Dead) {
 // View looks at the messages of a shard that are in a state at now, from a place on; nil: from the head or, backwards, from the tail.
 // Nothing changes. The shard must be there.
 func (b *Broker) View(id cmq.ShardID, now int64, state cmq.State, from *command.LaneSeq, back bool) *View {
-	return b.shards[id].View(b.at(now), state, from, back)
+	s := b.shards[id]
+	return s.View(b.now(s, now), state, from, back)
 }
 
 // Adopts reports whether a shard may have messages that came from others, with the ids they had there.
 func (b *Broker) Adopts(id cmq.ShardID) bool {
 	s := b.shards[id]
-	return s != nil && len(s.from()) > 0
+	return s != nil && (s.adopts || s.seat != nil && s.seat.clock != nil)
 }

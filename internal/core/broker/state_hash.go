@@ -30,13 +30,19 @@ func (b *Broker) addUp(out *Output) {
 	for _, id := range out.Touched {
 		if s := b.shards[id]; s != nil {
 			b.warmUp(id, s)
-			n := s.Numbers()
-			for i := 0; i < len(n); i += 2 {
-				sum = mix(sum, n[i], n[i+1])
-			}
+			sum = s.mixInto(sum)
 		}
 	}
 	b.sum = sum
+}
+
+// mixInto takes in the counters of a shard.
+func (s *shard) mixInto(sum uint64) uint64 {
+	n := s.Numbers()
+	for i := 0; i < len(n); i += 2 {
+		sum = mix(sum, n[i], n[i+1])
+	}
+	return sum
 }
 
 func mixResult(sum uint64, r *Result) uint64 {

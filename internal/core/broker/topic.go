@@ -98,7 +98,11 @@ type share struct {
 // publish gives the messages to every subscription that wants them. If there is one that nobody wants, none is stored: what was confirmed is
 // somewhere.
 func (b *Broker) publish(op *command.Op, c *cmq.Publish, r *Result, out *Output) {
-	t := b.topics[op.Shard]
+	t, seat := b.topics[op.Shard], b.seatOf(op.Shard)
+	if !b.admits(seat) {
+		r.Err = cmq.ErrMoved
+		return
+	}
 	if len(t) == 0 {
 		r.Err = cmq.ErrNoSubscription
 		return
@@ -118,6 +122,7 @@ func (b *Broker) publish(op *command.Op, c *cmq.Publish, r *Result, out *Output)
 		}
 	}
 	r.FirstSlot, r.N = op.First, op.N
+	seat.ships(r)
 	b.published(op)
 	for _, s := range b.shares {
 		b.place(s, out)

@@ -64,18 +64,11 @@ func (b *Builder) Fits(call cmq.Call) bool {
 // Add appends an operation, which must fit, and returns the slot of its first body. IDs and Sources of a Transfer, if there
 // are any, must be as many as its Bodies, and so must the IDs of a Spread; its shares must name places of bodies it has.
 func (b *Builder) Add(op Op) (first uint16) {
-	number := op.Number()
-	if !b.Fits(op.Call) || number == 0 || !paired(op.Call) {
+	if !b.Fits(op.Call) || !paired(op.Call) {
 		panic("BUG: operation does not fit into the batch")
 	}
-	first = uint16(len(b.bodies))
-	f := codec.Writer(b.ops)
-	b.writeKind(&f, number, op.By)
-	codec.Uint(&f, &op.Shard)
-	op.more(&f, number)
-	op.fields(&f)
-	b.ops = f.Out
-	b.count++
+	first, op.N = uint16(len(b.bodies)), 0
+	b.write(&op)
 	for i, body := range cmq.BodiesIn(op.Call) {
 		p := propertiesOf(op.Call, i)
 		m := sealed{body: body}
@@ -84,6 +77,32 @@ func (b *Builder) Add(op Op) (first uint16) {
 		b.bytes += len(m.head) + len(body)
 	}
 	return first
+}
+
+// AddStored appends an operation as it was read from another batch, with its messages as they are stored. There must be slots for them.
+func (b *Builder) AddStored(op Op, messages []Stored) {
+	if op.N = len(messages); len(b.bodies)+op.N > cmq.MaxSlots {
+		panic("BUG: operation does not fit into the batch")
+	}
+	b.write(&op)
+	for _, m := range messages {
+		b.bodies = append(b.bodies, sealed{origin: m.Origin, body: m.Body})
+		b.bytes += len(m.Body)
+	}
+}
+
+func (b *Builder) write(op *Op) {
+	number := op.Number()
+	if number == 0 {
+		panic("BUG: no log has such an operation")
+	}
+	f := codec.Writer(b.ops)
+	b.writeKind(&f, number, op.By)
+	codec.Uint(&f, &op.Shard)
+	op.more(&f, number)
+	op.fields(&f)
+	b.ops = f.Out
+	b.count++
 }
 
 // Finish writes the batch, stamped with the cluster time in Unix milliseconds. The bytes are new and belong

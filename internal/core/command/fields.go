@@ -65,6 +65,16 @@ func (op *Op) fields(f *codec.Form) {
 	case *Weigh:
 		codec.Int(f, &c.Out)
 		codec.Int(f, &c.First)
+	case *Piece:
+		c.fields(f)
+	case *Stage:
+		c.fields(f, op)
+	case *Install:
+		codec.Uint(f, &c.Offset)
+		f.Bool(&c.Last)
+		f.Bytes(&c.Bytes)
+	case *TakeOver:
+		codec.Uint(f, &c.Sum)
 	case *cmq.Raise:
 		codec.Uint(f, &c.Level)
 	default:
@@ -155,7 +165,7 @@ func callFields(f *codec.Form, call cmq.Call, op *Op) {
 		handover(f, c)
 	case *cmq.Export:
 		codec.Uint(f, &c.Epoch)
-		feed(f, &c.Feed)
+		Feed(f, &c.Feed)
 		codec.Uints(f, &c.Has)
 	case *cmq.Follow:
 		f.Bytes(&c.Pieces)
@@ -195,7 +205,7 @@ func (op *Op) messages(f *codec.Form, sent, headers *[][]byte) {
 		bodies(f, headers)
 		return
 	}
-	n := uint64(len(*sent))
+	n := uint64(max(len(*sent), op.N))
 	if codec.Uint(f, &n); f.Writes {
 		return
 	}

@@ -46,6 +46,11 @@ var kinds = [...]kind{
 	headed:   {"publish", cmq.KindPublish.New},
 
 	31: {"weigh", func() cmq.Call { return new(Weigh) }},
+	32: {"hand over", cmq.KindHandover.New},
+	33: {"piece", func() cmq.Call { return new(Piece) }},
+	34: {"stage", func() cmq.Call { return new(Stage) }},
+	35: {"install", func() cmq.Call { return new(Install) }},
+	36: {"take over", func() cmq.Call { return new(TakeOver) }},
 }
 
 // Calls that have more than the one with the lower number.
@@ -104,6 +109,10 @@ const (
 	kindPick
 	kindTakeBack
 	kindWeigh
+	kindPiece
+	kindStage
+	kindInstall
+	kindTakeOver
 )
 
 // Kind implements cmq.Call.
@@ -117,3 +126,7 @@ func (*SteerJob) Kind() cmq.Kind { return kindSteerJob }
 func (*Pick) Kind() cmq.Kind     { return kindPick }
 func (*TakeBack) Kind() cmq.Kind { return kindTakeBack }
 func (*Weigh) Kind() cmq.Kind    { return kindWeigh }
+func (*Piece) Kind() cmq.Kind    { return kindPiece }
+func (*Stage) Kind() cmq.Kind    { return kindStage }
+func (*Install) Kind() cmq.Kind  { return kindInstall }
+func (*TakeOver) Kind() cmq.Kind { return kindTakeOver }

@@ -82,6 +82,11 @@ func ReadMessage(data []byte, slot uint16) (Stored, error) {
 	if err != nil {
 		return Stored{}, err
 	}
+	return b.Message(slot)
+}
+
+// Message verifies the message in a slot. Its body is part of the batch's bytes.
+func (b *Batch) Message(slot uint16) (Stored, error) {
 	if int(slot) >= b.Slots {
 		return Stored{}, noSlot(slot, b.Slots)
 	}

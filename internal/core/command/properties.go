@@ -125,6 +125,18 @@ func Unseal(origin uint64, stored []byte) (p Properties, body []byte) {
 	return p, r.Rest()
 }
 
+// Named is the message with the id of the place where it was born, unless it has brought one: as a copy has to store it.
+func (m Stored) Named(id cmq.MsgID) Stored {
+	switch {
+	case m.Origin == 0:
+		m.Origin = uint64(id)
+	case m.Origin == described && len(m.Body) > 0 && m.Body[0]&hasID == 0:
+		head := append(make([]byte, 0, 8+len(m.Body)), m.Body[0]|hasID)
+		m.Body = append(binary.LittleEndian.AppendUint64(head, uint64(id)), m.Body[1:]...)
+	}
+	return m
+}
+
 // BornAs is the id that the message in a slot has brought from another shard; 0 if it is born in this batch.
 func (b *Batch) BornAs(slot uint16) cmq.MsgID {
 	s := b.table[int(slot)*slotSize:]

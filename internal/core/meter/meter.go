@@ -129,6 +129,11 @@ func (m *Meter) Close(at, hour, ends int64) (counts cmq.Counts, goesOn bool) {
 	return counts, m.waiting+m.taken > 0 || counts != cmq.Counts{}
 }
 
+// Resume goes on counting for a shard that has come from another set, which has counted what was until now.
+func (m *Meter) Resume(hour, now, ends int64) {
+	m.Hour, m.Ends, m.since, m.Counts, m.rest = hour, ends, now, cmq.Counts{}, 0
+}
+
 // Fields lists what an image has of it.
 func (m *Meter) Fields(f *codec.Form) {
 	codec.Int(f, &m.Hour)

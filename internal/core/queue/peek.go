@@ -41,6 +41,7 @@ type Seen struct {
 	Count           int         // deliveries so far
 	First           int64       // time of the first one; 0: there was none
 	Until           int64       // when it can be received: its lock ends, or it is due; 0: now, or this is not known
+	Half            Half        // of a prepared one
 }
 
 // PreparedLane is the lane of prepared messages, which have no position: their ids stand for that.
@@ -289,7 +290,7 @@ func (v *View) listed(add func(Seen)) {
 	}
 	if v.prepared != nil {
 		v.prepared.all.Scan(func(h half) bool {
-			visit(Seen{LaneSeq: command.LaneSeq{Lane: PreparedLane, Seq: uint64(h.id)}, N: 1, State: cmq.StatePrepared})
+			visit(Seen{LaneSeq: command.LaneSeq{Lane: PreparedLane, Seq: uint64(h.id)}, N: 1, State: cmq.StatePrepared, Half: h.public()})
 			return true
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// half is one prepared message: stored, and without a position until it is committed. Its id says where it is stored.
+// half is one prepared message: stored, and without a position until it is committed. Its id says where it is stored, unless it was copied.
 type half struct {
 	id       cmq.MsgID
 	bytes    uint32
@@ -19,6 +19,30 @@ type half struct {
 	next     int64  // see phase
 	phase    phase
 	origin   cmq.Origin
+	copied   *copied // nil: it was prepared on this set
+}
+
+// copied is what a prepared message has that came from another set. It is never changed, only replaced.
+type copied struct {
+	index uint64
+	slot  uint16
+	sent  int64
+}
+
+// Half is a prepared message, and where it is stored.
+type Half struct {
+	ID    cmq.MsgID
+	Index uint64
+	Slot  uint16
+	Bytes uint32
+	Sent  int64 // when it was prepared; 0: at the time of the entry that has it
+}
+
+func (h *half) public() Half {
+	if c := h.copied; c != nil {
+		return Half{h.id, c.index, c.slot, h.bytes, c.sent}
+	}
+	return Half{ID: h.id, Index: h.id.Index(), Slot: h.id.Slot(), Bytes: h.bytes}
 }
 
 // phase says what is due at a prepared message's next.
@@ -141,10 +165,10 @@ func (s *Shard) interval(h *half) int64 {
 
 // Decide ends the prepared message: committed, it gets the next position of the main lane, as if it had been sent now.
 // The error is ErrNotPrepared if there is none with this id, be it that it was decided before.
-func (s *Shard) Decide(id cmq.MsgID, commit bool) (seq uint64, bytes uint32, err *cmq.Error) {
+func (s *Shard) Decide(id cmq.MsgID, commit bool) (seq uint64, was Half, err *cmq.Error) {
 	h, ok := s.prepared.take(id)
 	if !ok {
-		return 0, 0, cmq.ErrNotPrepared
+		return 0, was, cmq.ErrNotPrepared
 	}
 	if s.prepared.len() == 0 {
 		s.prepared = nil
@@ -154,7 +178,7 @@ func (s *Shard) Decide(id cmq.MsgID, commit bool) (seq uint64, bytes uint32, err
 		outcome, seq = event.Left, s.place(0, 1)
 	}
 	s.report(outcome, run{lane: PreparedLane, seq: uint64(id), n: 1})
-	return seq, h.bytes, nil
+	return seq, h.public(), nil
 }
 
 // Ask counts a query for each of the messages that is due for one at now, and appends it to out.
@@ -240,7 +264,7 @@ func (h *half) over(now int64) bool {
 }
 
 // List appends to out the prepared messages with ids above after, ascending, up to max of them, as they are at now;
-// only those nobody is asked about any more if undecided says so. Sent is left empty: when is not known here. It costs
+// only those nobody is asked about any more if undecided says so. Sent is left empty, but for those that were copied. It costs
 // as much as what it passes.
 func (s *Shard) List(now int64, after cmq.MsgID, undecided bool, max int, out []cmq.Prepared) []cmq.Prepared {
 	if s.prepared == nil || after == math.MaxUint64 {
@@ -255,6 +279,9 @@ func (s *Shard) List(now int64, after cmq.MsgID, undecided bool, max int, out []
 			return true
 		}
 		p := cmq.Prepared{ID: h.id, Bytes: int(h.bytes), Queries: int(h.count), Origin: h.origin}
+		if h.copied != nil {
+			p.Sent = time.UnixMilli(h.copied.sent)
+		}
 		if !over {
 			p.Next = time.UnixMilli(h.next)
 		}
@@ -264,11 +291,11 @@ func (s *Shard) List(now int64, after cmq.MsgID, undecided bool, max int, out []
 	return out
 }
 
-// Held visits the ids of the prepared messages, ascending, with their sizes in bytes, until yield returns false. They
+// Held visits the prepared messages, by id, until yield returns false. They
 // are live, but have no positions that Live could give.
-func (s *Shard) Held(yield func(id cmq.MsgID, bytes uint32) bool) {
+func (s *Shard) Held(yield func(Half) bool) {
 	if s.prepared != nil {
-		s.prepared.all.Scan(func(h half) bool { return yield(h.id, h.bytes) })
+		s.prepared.all.Scan(func(h half) bool { return yield(h.public()) })
 	}
 }
 

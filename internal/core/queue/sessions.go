@@ -41,6 +41,7 @@ type session struct {
 type sent struct {
 	number uint64
 	index  uint64
+	set    cmq.SetID // 0: the shard's
 	slot   uint16
 	n      uint16
 }
@@ -83,6 +84,7 @@ func (t *sessions) evict() {
 
 // Sent says what became of a send: its messages are in N slots of the entry from Slot on.
 type Sent struct {
+	Set   cmq.SetID // 0: the shard's
 	Index uint64
 	Slot  uint16
 	N     int
@@ -107,7 +109,7 @@ func (s *Shard) Answered(of cmq.Session) (answer Sent, known bool, err *cmq.Erro
 	at, known := e.find(of.Number)
 	if known {
 		d := &e.done[at]
-		answer = Sent{d.index, d.slot, int(d.n)}
+		answer = Sent{d.set, d.index, d.slot, int(d.n)}
 	}
 	return answer, known, nil
 }
@@ -131,7 +133,7 @@ func (s *Shard) Answer(of cmq.Session, a Sent) {
 	if at < len(e.done) {
 		e.done = slices.Clone(e.done) // a frozen copy may share it, and bears appending only
 	}
-	e.done = slices.Insert(e.done, at, sent{of.Number, a.Index, a.Slot, uint16(a.N)})
+	e.done = slices.Insert(e.done, at, sent{of.Number, a.Index, a.Set, a.Slot, uint16(a.N)})
 }
 
 func (e *session) find(number uint64) (int, bool) {
@@ -178,6 +180,9 @@ func (t *sessions) numbers() (opened, uses uint64) {
 	return t.opened, t.uses
 }
 
+// indexBits are those of an index; the image has the set of an answer above them.
+const indexBits = 40
+
 // appendSessions appends what the image says of the sessions.
 func (s *Shard) appendSessions(b []byte) []byte {
 	t := s.sessions
@@ -192,7 +197,7 @@ func (s *Shard) appendSessions(b []byte) []byte {
 		last = e.id
 		number := uint64(0)
 		for _, d := range e.done {
-			b = appendNumbers(b, d.number-number, d.index, uint64(d.slot), uint64(d.n))
+			b = appendNumbers(b, d.number-number, d.index|uint64(d.set)<<indexBits, uint64(d.slot), uint64(d.n))
 			number = d.number
 		}
 	}
@@ -224,7 +229,8 @@ func (e *session) readDone(r *codec.Reader) {
 	number := uint64(0)
 	for n := r.Count(4); n > 0; n-- {
 		number += r.Uvarint()
-		d := sent{number: number, index: r.Uvarint(), slot: readUint16(r), n: readUint16(r)}
+		entry := r.UpTo(uint64(cmq.MaxSetID)<<indexBits | cmq.MaxIndex)
+		d := sent{number: number, index: entry & cmq.MaxIndex, set: cmq.SetID(entry >> indexBits), slot: readUint16(r), n: readUint16(r)}
 		if d.number <= last || len(e.done) == window {
 			r.Fail()
 			return

@@ -30,6 +30,7 @@ type Shard struct {
 
 	events  *event.List // see ReportTo
 	ordinal uint8
+	among   uint8          // see ShareOut
 	past    map[uint64]run // ended deliveries by counter; only kept by a mutant
 }
 
@@ -70,17 +71,17 @@ func (s *Shard) heap() uint64 {
 
 // full reports whether n more messages would be more than MaxMsgHeapNum.
 func (s *Shard) full(n int) bool {
-	m := s.attributes.Value().MaxMsgHeapNum
-	return m > 0 && s.heap()+uint64(n) > uint64(m)
+	m := s.limit()
+	return m > 0 && s.heap()+uint64(n) > m
 }
 
 // Room counts how many of n more messages MaxMsgHeapNum leaves room for.
 func (s *Shard) Room(n int) int {
-	m := s.attributes.Value().MaxMsgHeapNum
-	if m <= 0 {
+	m := s.limit()
+	if m == 0 {
 		return n
 	}
-	return int(min(uint64(n), uint64(m)-min(s.heap(), uint64(m))))
+	return int(min(uint64(n), m-min(s.heap(), m)))
 }
 
 // maxLanding is how many locks a batch ends in a shard; the others have ended too, but their messages stay in the

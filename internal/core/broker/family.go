@@ -1,0 +1,92 @@
+package broker
+
+import (
+	"encoding/binary"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// Family is the state of one at one moment, for a copy. Any goroutine may use it. It is written as
+//
+//	level, set, its own time, standing, clock, n, n × (id, shard as in an image)
+type Family struct {
+	level   cmq.Level
+	set     cmq.SetID
+	time    int64
+	clock   clock // only how its times are shown, and its absences
+	members subscriptions
+	standing
+}
+
+// Freeze takes the state of a family that has a seat, at the set's time now. That costs little, see queue's Freeze.
+func (b *Broker) Freeze(family cmq.ShardID, now int64) *Family {
+	t := b.seatOf(family)
+	f := &Family{level: b.level, set: b.set, time: t.at(b.time), standing: t.standing, members: b.members(family)}
+	f.clock.shown, f.clock.away = b.ShownOf(family), b.AbsencesOf(family, b.time)
+	if t.role == Yielded { // nobody has been able to receive since
+		f.time = t.at(b.at(now))
+		f.clock.away = f.clock.away.until(t.time).with(t.time, f.time)
+	}
+	for i := range f.members {
+		f.members[i].shard = f.members[i].shard.freeze()
+	}
+	return f
+}
+
+// Shards visits its shards, by id. They must not be changed.
+func (f *Family) Shards(yield func(cmq.ShardID, *queue.Shard) bool) {
+	for _, m := range f.members {
+		if !yield(m.id, &m.shard.Shard) {
+			return
+		}
+	}
+}
+
+// Encode writes it, for command.Install.
+func (f *Family) Encode() []byte {
+	w := codec.Writer(nil)
+	f.fields(&w)
+	buf := binary.AppendUvarint(w.Out, uint64(len(f.members)))
+	for _, m := range f.members {
+		buf = m.shard.appendImage(binary.AppendUvarint(buf, uint64(m.id)), f.level)
+	}
+	return buf
+}
+
+func (f *Family) fields(form *codec.Form) {
+	codec.Uint(form, &f.level)
+	codec.Uint(form, &f.set)
+	codec.Int(form, &f.time)
+	f.standing.fields(form)
+	f.clock.fields(form)
+}
+
+// readFamily reads what Encode wrote of the family with this id.
+func readFamily(data []byte, id cmq.ShardID) (f Family, ok bool) {
+	r := codec.FormOf(data)
+	if f.fields(&r); f.level < cmq.Relocates || f.level > cmq.NewestLevel {
+		return f, false
+	}
+	for n, last := r.Count(2), cmq.ShardID(0); n > 0; n-- {
+		member := cmq.ShardID(r.Uvarint())
+		s, err := readShard(&r.Reader, member, f.level, func(cmq.ShardID) int64 { return f.time })
+		if err != nil || member <= last || s.family(member) != id {
+			return Family{}, false
+		}
+		f.members, last = append(f.members, subscription{member, s}), member
+	}
+	return f, r.End() == nil
+}
+
+// SumOf is a fingerprint of the counters of a family: equal at an owner and at a copy that has followed up to there.
+func (b *Broker) SumOf(family cmq.ShardID) (sum uint64) {
+	for _, m := range b.members(family) {
+		sum = m.shard.mixInto(mix(sum, uint64(m.id), m.shard.version))
+		for _, a := range m.shard.from() {
+			sum = mix(sum, uint64(a.from), a.next)
+		}
+	}
+	return sum
+}

@@ -1,0 +1,237 @@
+package broker
+
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
+	"github.com/opencmq/cmq/internal/core/meter"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// followed is the piece of a feed whose operations are being applied.
+type followed struct {
+	seat *seat // nil: they are skipped
+	left int   // operations still to come
+	time int64 // of the owner
+}
+
+// beginPiece takes a piece if it is the one that the copy wants next, or begins a later feed.
+func (b *Broker) beginPiece(family cmq.ShardID, c *command.Piece) {
+	b.piece = followed{left: c.Ops, time: c.Time}
+	t := b.seatOf(family)
+	if !t.copying() || t.id != family || t.epoch != c.Epoch || t.since == b.index {
+		return // the index of messages must hear of a former copy's end before it gets anything of this one
+	}
+	if t.feed.Before(c.Feed) && c.Number == 1 {
+		t.role, t.feed, t.next = Seeding, c.Feed, 1
+	}
+	if t.feed == c.Feed && t.next == c.Number {
+		t.next++
+		b.piece.seat = t
+		b.step++
+	}
+}
+
+// follow carries out an operation of a piece. Whatever does not fit spoils the copy, until another feed seeds it again.
+func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Output) error {
+	b.piece.left--
+	t, fits := b.piece.seat, false
+	if t == nil {
+		return nil
+	}
+	switch c := op.Call.(type) {
+	case *command.Stage:
+		fits = b.stage(t, op, c, out)
+	case *command.Install:
+		fits = b.install(t, c, out)
+	case *command.TakeOver:
+		fits = b.takeOver(t, c.Sum, out)
+	default:
+		if fits = t.role == Following && b.concerns(t, op); fits {
+			t.time, b.following = b.piece.time, t
+			defer func() { b.following = nil }()
+			return b.carryOut(batch, op, r, out)
+		}
+	}
+	if !fits {
+		t.role, t.next, t.state, b.piece.seat = Seeding, 0, nil, nil
+		out.Spoiled = append(out.Spoiled, t.id)
+	}
+	if !t.copying() {
+		b.piece.seat = nil
+	}
+	return nil
+}
+
+// concerns reports whether an operation is one that a family's owner ships, and touches nothing else.
+func (b *Broker) concerns(t *seat, op *command.Op) bool {
+	switch c := op.Call.(type) {
+	case *cmq.Handover, *command.Piece, *cmq.Raise, *command.SetClock, *cmq.Move, *command.Fold:
+		return false
+	case *cmq.Spread:
+		return true // each share is looked at
+	case *cmq.OpenShard:
+		if b.shards[op.Shard] == nil {
+			return c.Subscriber != nil && c.Subscriber.Topic == t.id
+		}
+	case *cmq.DropShard:
+		return op.Shard != t.id && b.seatOf(op.Shard) == t
+	}
+	return b.seatOf(op.Shard) == t
+}
+
+// admits reports whether an operation may change a family now: one of a piece its copy, any other one that is served.
+func (b *Broker) admits(t *seat) bool {
+	if b.following != nil {
+		return t == b.following
+	}
+	return t.serves()
+}
+
+// ships notes that an operation has to be shipped if its family is.
+func (t *seat) ships(r *Result) {
+	if t != nil && t.role == Shipping {
+		r.Shipped = t.id
+	}
+}
+
+// guest finds or makes a shard of a copy; nil: the id is that of another family's.
+func (b *Broker) guest(t *seat, id cmq.ShardID) *shard {
+	if s := b.shards[id]; s != nil {
+		if s.seat != t {
+			return nil
+		}
+		b.save(id, s)
+		return s
+	}
+	s := &shard{Shard: queue.New(id.Ordinal(), cmq.ShardAttributes{}), saved: b.writers}
+	if id != t.id {
+		s.sub = newSubscriber(&cmq.Subscriber{Topic: t.id})
+		b.welcome(id)
+	}
+	b.insert(id, s)
+	return s
+}
+
+// welcome forgets that the shard of a subscription has left: it is back with its topic.
+func (b *Broker) welcome(id cmq.ShardID) {
+	b.seats.Delete(id)
+	b.dropped.remove(id)
+}
+
+// stage places messages that a copy does not have yet.
+func (b *Broker) stage(t *seat, op *command.Op, c *command.Stage, out *Output) bool {
+	s := b.guest(t, op.Shard)
+	if s == nil {
+		return false
+	}
+	t.role = Seeding
+	slot := op.First
+	for _, run := range c.Runs {
+		if run.Lane == PreparedLane {
+			h := queue.Half{ID: cmq.MsgID(run.Seq), Index: b.index, Slot: slot, Bytes: b.batch.BodyBytes(slot, 1), Sent: run.Sent}
+			if s.StageHalf(h) {
+				b.held++
+				b.relocated(op.Shard, PreparedLane, run.Seq, h.ID, out)
+			}
+		} else if had := s.Stage(run.Lane, run.Seq, uint64(run.N)); had < uint64(run.N) {
+			b.placeCopies(Placed{Shard: op.Shard, Lane: run.Lane, Seq: run.Seq + had, Slot: slot + uint16(had), N: int(run.N) - int(had), Time: run.Sent}, out)
+		}
+		slot += run.N
+	}
+	return true
+}
+
+// placeCopies notes that messages have got positions in a copy.
+func (b *Broker) placeCopies(p Placed, out *Output) {
+	out.Placed = append(out.Placed, p)
+	for i := range p.N {
+		id := p.id
+		if id == 0 {
+			id = b.batch.BornAs(p.Slot + uint16(i))
+		}
+		b.relocated(p.Shard, p.Lane, p.Seq+uint64(i), id, out)
+	}
+}
+
+// relocated reports where a copy has a message. What else a copy does to it, the owner has reported.
+func (b *Broker) relocated(shard cmq.ShardID, lane int64, seq uint64, id cmq.MsgID, out *Output) {
+	out.events.Shard, out.events.By = shard, ""
+	out.events.Add(event.Event{Kind: event.Relocated, Lane: lane, Seq: seq, N: 1, ID: id})
+}
+
+// install collects the family's state, and with its last part puts it in the place of what was staged.
+func (b *Broker) install(t *seat, c *command.Install, out *Output) bool {
+	if c.Offset == 0 {
+		t.role, t.state = Seeding, nil
+	}
+	if c.Offset != uint64(len(t.state)) {
+		return false
+	}
+	if t.state = append(t.state, c.Bytes...); !c.Last {
+		return true
+	}
+	f, ok := readFamily(t.state, t.id)
+	for _, m := range f.members {
+		staged := b.guest(t, m.id)
+		ok = ok && staged != nil && m.shard.Succeed(&staged.Shard, f.set)
+	}
+	if !ok {
+		return false
+	}
+	t.role, t.state, t.time, t.standing, t.clock = Following, nil, f.time, f.standing, &f.clock
+	for _, old := range b.members(t.id) {
+		if _, stays := f.members.find(old.id); stays {
+			b.unlist(old.id, old.shard)
+		} else {
+			b.remove(old.id, old.shard, out)
+		}
+	}
+	for _, m := range f.members {
+		m.shard.saved = b.writers
+		b.insert(m.id, m.shard)
+	}
+	return true
+}
+
+// takeOver lets a copy serve. Its time goes on from that of the piece, which is a moment old: so nothing ends early.
+func (b *Broker) takeOver(t *seat, sum uint64, out *Output) bool {
+	if t.role != Following || b.SumOf(t.id) != sum {
+		return false
+	}
+	own := max(t.time, b.piece.time)
+	skew := own - b.time
+	c := &clock{skew: skew, from: b.time, shown: t.clock.shown.with(own, b.shown.Ahead()-skew), away: t.clock.away}
+	*t = seat{id: t.id, role: Owner, epoch: t.epoch, since: b.index, standing: t.standing, clock: c}
+	for _, m := range b.members(t.id) {
+		b.save(m.id, m.shard)
+		if m.shard.meter != nil {
+			m.shard.meter.Resume(b.meters.hour, b.time, b.meters.begun+meter.HourLong)
+		}
+		b.enlist(m.id, m.shard)
+		out.Arrived = append(out.Arrived, m.id)
+	}
+	return true
+}
+
+// Followed says where a copy stands, and whether it has all pieces of a feed below a number.
+func (b *Broker) Followed(family cmq.ShardID, epoch uint64, feed cmq.Feed, number uint64) (p cmq.Progress, has bool) {
+	switch t := b.seatOf(family); {
+	case t == nil || t.epoch != epoch || t.over:
+		return cmq.Over, true
+	case t.copying():
+		return cmq.UnderWay, t.feed == feed && t.next >= number
+	}
+	return cmq.Passed, true
+}
+
+// Ends lists shard, lane and end of each lane of a family: a copy has every message below that it can need.
+func (b *Broker) Ends(family cmq.ShardID) (list []uint64) {
+	for _, m := range b.members(family) {
+		m.shard.LanesFrom(0, func(l LaneInfo) bool {
+			list = append(list, uint64(m.id), uint64(l.Lane), l.Tail)
+			return true
+		})
+	}
+	return list
+}

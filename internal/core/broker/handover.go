@@ -1,0 +1,163 @@
+package broker
+
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// handover carries out a step of a relocation, and answers where that stands here. Package relocate says how the steps follow each other.
+func (b *Broker) handover(id cmq.ShardID, c *cmq.Handover, r *Result, out *Output) {
+	t, err := b.seatFor(id, c)
+	if r.Err = err; err != nil || c.Epoch < t.epoch || c.Epoch == t.epoch && t.over {
+		return // cmq.Over
+	}
+	var p cmq.Progress
+	switch c.Step {
+	case cmq.StepOpen:
+		p, r.Err = b.openHeir(t, c, out)
+	case cmq.StepSeal:
+		p, r.Err = b.seal(t, c.Epoch, out)
+	case cmq.StepInherit:
+		p, r.Err = b.inherit(t, c, out)
+	case cmq.StepRetire:
+		p = b.retire(t, c.Epoch, out)
+	case cmq.StepHost:
+		p, r.Err = b.host(t, c.Epoch, out)
+	case cmq.StepShip:
+		p, r.Err = t.ship(c.Epoch)
+	case cmq.StepYield:
+		p, r.Err = b.yield(t, c.Epoch, out)
+	case cmq.StepStay:
+		p = t.stay(c.Epoch)
+	case cmq.StepLeave:
+		p = b.leave(t, c.Epoch, out)
+	}
+	r.Number = uint64(p)
+	b.sum = mix(b.sum, uint64(t.role)|uint64(t.heard)<<8, t.epoch)
+}
+
+// seatFor finds the seat that a step is for, or makes the one that the family has had without saying.
+func (b *Broker) seatFor(id cmq.ShardID, c *cmq.Handover) (*seat, *cmq.Error) {
+	switch s := b.shards[id]; {
+	case b.rules() < cmq.Relocates:
+		return nil, cmq.ErrNotYet
+	case b.dropped.has(id):
+		return nil, cmq.ErrQueueNotExist
+	case s != nil && (s.sub != nil || c.Topic):
+		return nil, cmq.ErrParameters
+	}
+	if t, ok := b.seats.Get(id); ok {
+		return t, nil
+	}
+	t, members := &seat{id: id, role: Owner, epoch: 1}, b.members(id)
+	if comes := c.Step == cmq.StepOpen || c.Step == cmq.StepHost || c.Step == cmq.StepLeave; comes && len(members) == 0 {
+		t.role, t.time = Gone, b.time
+	} else if len(members) == 0 && !c.Topic {
+		return nil, cmq.ErrQueueNotExist
+	}
+	b.seats.Set(id, t)
+	for _, m := range members {
+		m.shard.seat = t
+	}
+	return t, nil
+}
+
+// enter notes that a relocation has come here.
+func (t *seat) enter(epoch uint64) { t.epoch, t.over, t.made = epoch, false, false }
+
+// passed reports whether the relocation has passed its point of no return at this, its source.
+func (t *seat) passed(epoch uint64) bool {
+	return t.epoch == epoch && (t.role == Yielded || t.role == Gone || t.layout == epoch)
+}
+
+func (t *seat) ship(epoch uint64) (cmq.Progress, *cmq.Error) {
+	switch {
+	case t.passed(epoch):
+		return cmq.Passed, nil
+	case !t.serves():
+		return 0, cmq.ErrMoved
+	}
+	t.enter(epoch)
+	t.role = Shipping
+	return cmq.UnderWay, nil
+}
+
+func (b *Broker) yield(t *seat, epoch uint64, out *Output) (cmq.Progress, *cmq.Error) {
+	switch {
+	case t.passed(epoch):
+		return cmq.Passed, nil
+	case t.role != Shipping || t.epoch != epoch:
+		return 0, cmq.ErrParameters
+	}
+	for _, m := range b.members(t.id) {
+		b.save(m.id, m.shard)
+		b.endMeter(m.id, m.shard)
+		b.dead.Delete(m.id)
+		b.jobs.Delete(m.id)
+		out.Yielded = append(out.Yielded, m.id)
+	}
+	t.role, t.time = Yielded, t.at(b.time)
+	return cmq.Passed, nil
+}
+
+func (t *seat) stay(epoch uint64) cmq.Progress {
+	if t.passed(epoch) {
+		return cmq.Passed
+	}
+	if t.enter(epoch); t.role == Shipping {
+		t.role = Owner
+	}
+	t.over = true
+	return cmq.Over
+}
+
+func (b *Broker) host(t *seat, epoch uint64, out *Output) (cmq.Progress, *cmq.Error) {
+	switch {
+	case t.epoch == epoch && t.copying():
+		return cmq.UnderWay, nil
+	case t.epoch == epoch:
+		return cmq.Passed, nil
+	case t.serves():
+		return 0, cmq.ErrParameters // there would be two owners
+	}
+	b.vacate(t, out)
+	*t = seat{id: t.id, role: Seeding, epoch: epoch, since: b.index}
+	return cmq.UnderWay, nil
+}
+
+// leave never drops what is served, but for an heir that has never been active.
+func (b *Broker) leave(t *seat, epoch uint64, out *Output) cmq.Progress {
+	if t.serves() && !(t.made && t.epoch == epoch) {
+		return cmq.Over
+	}
+	passed := t.passed(epoch)
+	b.vacate(t, out)
+	if t.epoch, t.over = epoch, !passed; passed {
+		return cmq.Passed
+	}
+	return cmq.Over
+}
+
+// vacate drops the shards of a family, which may come again.
+func (b *Broker) vacate(t *seat, out *Output) {
+	for _, m := range b.members(t.id) {
+		if b.remove(m.id, m.shard, out); m.id != t.id {
+			b.seats.Set(m.id, &seat{id: m.id, role: Gone, time: b.time})
+		}
+		out.Yielded = append(out.Yielded, m.id)
+	}
+	*t = seat{id: t.id, role: Gone, epoch: t.epoch, floor: t.floor, time: b.time}
+}
+
+// Floor is above all that a shard had counted which was retired.
+func (b *Broker) Floor(id cmq.ShardID) uint64 {
+	if t := b.seatOf(id); t != nil {
+		return t.floor
+	}
+	return 0
+}
+
+// Begun reports whether the relocation of this epoch has come to a family here.
+func (b *Broker) Begun(family cmq.ShardID, epoch uint64) bool {
+	t := b.seatOf(family)
+	return t != nil && t.epoch == epoch
+}

@@ -1,0 +1,88 @@
+package queue
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+// NewHeir makes an empty shard whose deliveries, transfer numbers and positions all begin at floor.
+func NewHeir(ordinal uint8, a cmq.ShardAttributes, floor uint64) Shard {
+	s := New(ordinal, a)
+	s.counter, s.sent = floor, floor
+	s.main = lane{low: floor, floor: floor, age: floor, cursor: floor, tail: floor}
+	if floor > 0 {
+		s.dead = &deadList{next: floor}
+	}
+	return s
+}
+
+// Counted is at or above all that the shard has counted: a floor for one that gets its ordinal.
+func (s *Shard) Counted() uint64 { return max(s.counter, s.sent, s.dead.number()) }
+
+// Empty reports whether there is nothing that anybody could ask for, not even by a rewind.
+func (s *Shard) Empty() bool {
+	return s.heap() == 0 && s.Status(s.now).Rewindable == 0 && !s.Works()
+}
+
+// ShareOut gives the shard its share of MaxMsgHeapNum as one of so many. No image has that.
+func (s *Shard) ShareOut(among uint8) { s.among = among }
+
+// limit is how many messages the shard may hold; 0: any number.
+func (s *Shard) limit() uint64 {
+	n := uint64(max(s.among, 1))
+	return (uint64(max(s.attributes.Value().MaxMsgHeapNum, 0)) + n - 1) / n
+}
+
+// AppendSessions appends the sessions, for heirs.
+func (s *Shard) AppendSessions(b []byte) []byte { return s.appendSessions(b) }
+
+// ForgetSessions forgets those whose ids are another shard's. Their epochs stay used.
+func (s *Shard) ForgetSessions(foreign func(cmq.Key) bool) {
+	if s.sessions != nil {
+		s.sessions.list = slices.DeleteFunc(s.sessions.list, func(e session) bool { return foreign(cmq.Key(e.id)) })
+	}
+}
+
+// InheritSessions reads what AppendSessions wrote on the set from, and takes those sessions that it is to have. It changes nothing if that cannot be read.
+func (s *Shard) InheritSessions(r *codec.Reader, from cmq.SetID, mine func(cmq.Key) bool) {
+	var old Shard
+	if old.readSessions(r); r.Bad() || old.sessions == nil {
+		return
+	}
+	if s.sessions == nil {
+		s.sessions = new(sessions)
+	}
+	s.ForgetSessions(mine)
+	old.sessions.bornAt(from)
+	t := s.sessions
+	for _, e := range old.sessions.list {
+		if mine(cmq.Key(e.id)) {
+			e.used += t.uses
+			i, _ := t.find(e.id)
+			t.list = slices.Insert(t.list, i, e)
+		}
+	}
+	t.opened, t.uses = max(t.opened, old.sessions.opened), max(t.uses, old.sessions.uses)
+	for i := range t.list {
+		t.uses = max(t.uses, t.list[i].used)
+	}
+	for len(t.list) > maxSessions {
+		t.evict()
+	}
+}
+
+// bornAt names the set in the answers of sessions that were just read from there.
+func (t *sessions) bornAt(set cmq.SetID) {
+	if t == nil {
+		return
+	}
+	for _, e := range t.list {
+		for i := range e.done {
+			if e.done[i].set == 0 {
+				e.done[i].set = set
+			}
+		}
+	}
+}

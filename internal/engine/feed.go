@@ -1,0 +1,166 @@
+package engine
+
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
+)
+
+// Bounds of a feed.
+const (
+	// exportBytes is about how much one Export gives: the copy's set stores it as one entry.
+	exportBytes = 1 << 20
+	// mostBehind is for how many Exports a feed keeps operations. Beyond that it seeds the copy again, which needs no memory.
+	mostBehind = 64
+	// A family that is written to faster than it is copied yields all the same after so many seedings, or so many Exports of operations. It waits
+	// for the rest then.
+	mostSeedings = 8
+	mostChases   = 256
+)
+
+// feed is what the leader has for the copy of a family: first a seed, then the operations that were applied behind the seed's state.
+type feed struct {
+	id     cmq.Feed
+	family cmq.ShardID
+	epoch  uint64
+	next   uint64 // number of the next piece
+	call   *Call  // for which messages are being read; seed and has are the reader's meanwhile
+
+	has      holdings
+	seed     *seed // nil: it was given whole
+	seedings int
+	chases   int
+
+	behind []broker.Piece // operations, oldest first
+	bytes  int            // of them
+	broken bool           // some are missing, so the copy needs a newer seed
+}
+
+// load is pieces for one Export.
+type load struct {
+	batches      [][]byte
+	bytes, slots int
+	limit        int // of bytes
+}
+
+// takes adds a piece if there is room for it.
+func (l *load) takes(p broker.Piece) bool {
+	if len(l.batches) > 0 && (l.bytes+len(p.Data) > l.limit || l.slots+p.Slots > cmq.MaxSlots) {
+		return false
+	}
+	l.batches, l.bytes, l.slots = append(l.batches, p.Data), l.bytes+len(p.Data), l.slots+p.Slots
+	return true
+}
+
+// export gives the next pieces of a feed, or begins one. There is one for a family: who had the one before is refused, and begins anew if it still matters.
+func (m *Machine) export(c *Call, ask *cmq.Export) {
+	family := c.req.Shard
+	role, f := m.b.Role(family), m.feeds[family]
+	switch {
+	case role != broker.Shipping && role != broker.Yielded || !m.b.Begun(family, ask.Epoch):
+		c.refuse(cmq.ErrMoved)
+		return
+	case ask.Feed == cmq.Feed{}:
+		m.endFeed(family, cmq.ErrDropped)
+		m.fed++
+		f = &feed{id: cmq.Feed{Term: m.term, Number: m.fed}, family: family, epoch: ask.Epoch, next: 1, has: holdingsOf(ask.Has), broken: true}
+		m.feeds[family] = f
+	case f == nil || f.id != ask.Feed || f.call != nil:
+		c.finish(nil, cmq.ErrDropped)
+		return
+	}
+	// A seed goes on although it will be of no use: its messages are, and to find out what is missing costs as much as the family is large.
+	if f.seed == nil && f.broken {
+		f.seed, f.behind, f.bytes, f.broken = &seed{state: m.b.Freeze(family, m.now), level: m.b.Level(), set: m.cfg.Set}, nil, 0, false
+		f.seedings++
+	}
+	l := &load{limit: m.cfg.exportBytes()}
+	if f.seed == nil {
+		m.give(c, f, l)
+		return
+	}
+	f.call = c
+	s, broken := f.seed, f.broken
+	m.cfg.Go(func() { m.sow(s, &f.has, broken, l) }, func() { m.sown(f, l) })
+}
+
+// sown goes on when a part of the seed has been read.
+func (m *Machine) sown(f *feed, l *load) {
+	c := f.call
+	if f.call = nil; m.feeds[f.family] != f {
+		return
+	}
+	s := f.seed
+	if s.failed != nil && !f.has.failedAgain(s.failed) {
+		f.broken, s.done = true, true // most likely it was deleted since the seed's state, and its space has been used again
+	} else if s.failed != nil {
+		m.endFeed(f.family, nil)
+		m.mendForCopy(s.failed, func(err error) { c.finish(nil, err) })
+		return
+	}
+	if s.done {
+		f.seed = nil
+	}
+	m.give(c, f, l)
+}
+
+// give answers with what of the seed is in the load and, once that is whole, with operations.
+func (m *Machine) give(c *Call, f *feed, l *load) {
+	follows, yielded := f.seed == nil && !f.broken, m.b.Role(f.family) == broker.Yielded
+	for follows && len(f.behind) > 0 && l.takes(f.behind[0]) {
+		f.bytes -= len(f.behind[0].Data)
+		f.behind[0], f.behind = broker.Piece{}, f.behind[1:]
+	}
+	if follows {
+		f.chases++
+	}
+	if follows && yielded && len(f.behind) == 0 {
+		b := newPiece(m.b.Level())
+		b.Add(command.Op{Shard: f.family, Call: &command.TakeOver{Sum: m.b.SumOf(f.family)}})
+		l.batches = append(l.batches, b.Finish(m.b.TimeOf(f.family, m.now)))
+	}
+	pieces := command.Pieces{Epoch: f.epoch, Feed: f.id, First: f.next, Final: yielded, Batches: l.batches}
+	f.next += uint64(len(l.batches))
+	r := &Result{Reply: cmq.Reply{Payload: codec.Append(make([]byte, 0, l.bytes+256), fieldsOfPieces, &pieces), Numbers: []uint64{f.id.Term, f.id.Number}}}
+	if follows && f.bytes <= l.limit || f.seedings > mostSeedings || f.chases > mostChases {
+		r.Reply.Number = 1
+	}
+	c.finish(r, nil)
+}
+
+func fieldsOfPieces(f *codec.Form, p *command.Pieces) { p.Fields(f) }
+
+func newPiece(level cmq.Level) *command.Builder {
+	b := command.NewBuilder()
+	b.Reset(command.Header{Level: level})
+	return b
+}
+
+// endFeed forgets the feed of a family. err is for whoever waits for it.
+func (m *Machine) endFeed(family cmq.ShardID, err error) {
+	if f := m.feeds[family]; f != nil && f.call != nil {
+		f.call.finish(nil, err)
+	}
+	delete(m.feeds, family)
+}
+
+// ship gives the feeds what the entry that was just applied did to their families.
+func (m *Machine) ship(batch *command.Batch) {
+	for _, family := range sortedShards(m.feeds) {
+		f, role := m.feeds[family], m.b.Role(family)
+		if role != broker.Shipping && role != broker.Yielded {
+			m.endFeed(family, cmq.ErrDropped)
+			continue
+		}
+		if f.broken {
+			continue
+		}
+		p, err := m.b.Piece(family, batch, &m.out)
+		if f.bytes += len(p.Data); err != nil || f.bytes > mostBehind*m.cfg.exportBytes() {
+			f.behind, f.bytes, f.broken = nil, 0, true
+		} else if p.Data != nil {
+			f.behind = append(f.behind, p)
+		}
+	}
+}

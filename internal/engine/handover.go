@@ -1,0 +1,171 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/set"
+)
+
+// misdirected says why a request is for another set or shard, as far as can be told before it is in the log. The core has the last word.
+func (m *Machine) misdirected(req cmq.Request) *cmq.Error {
+	switch req.Call.(type) {
+	case *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.DropShard, *cmq.ReadTrace:
+		return nil
+	case *cmq.Receive, *cmq.Watch: // they may have what is here
+	default:
+		if m.b.Outdated(req.Shard, req.Epoch) {
+			return cmq.ErrSealed
+		}
+	}
+	return m.b.Refuses(req.Shard, req.Call)
+}
+
+// handover takes a step of a relocation. A set that is short of room is given nothing new, but what has begun here goes on.
+func (m *Machine) handover(c *Call, call *cmq.Handover) {
+	comes := call.Step == cmq.StepOpen || call.Step == cmq.StepHost
+	switch {
+	case m.b.Level() < cmq.Relocates:
+		c.refuse(cmq.ErrNotYet)
+	case call.Step == 0 || call.Step >= cmq.StepEnd:
+		c.refuse(cmq.ErrParameters)
+	case comes && m.space >= set.SpaceSoft && !m.b.Begun(c.req.Shard, call.Epoch) && !m.b.Serves(c.req.Shard):
+		m.refuseFull(c)
+	default:
+		m.enqueue(c)
+	}
+}
+
+func (m *Machine) completeHandover(c *Call, call *cmq.Handover, r *broker.Result) {
+	id, reply := c.req.Shard, cmq.Reply{Err: r.Err, Number: r.Number}
+	if r.Err == nil && cmq.Progress(r.Number) != cmq.Over {
+		switch call.Step {
+		case cmq.StepSeal:
+			reply.Payload = m.b.Legacy(id)
+		case cmq.StepRetire:
+			reply.Base = m.b.Floor(id)
+		case cmq.StepHost:
+			reply.Numbers = m.b.Ends(id)
+		}
+	}
+	m.forgetView(id)
+	c.finish(&Result{Reply: reply}, nil)
+}
+
+// forgetView forgets the view that a request has made of what is not served here.
+func (m *Machine) forgetView(id cmq.ShardID) {
+	if !m.b.Serves(id) {
+		m.dropView(id, cmq.ErrMoved)
+	}
+}
+
+// relocated ends what waits at shards that the entry has taken away or sealed, and begins anew with those that it has brought.
+func (m *Machine) relocated() {
+	for _, id := range m.out.Yielded {
+		m.dropView(id, cmq.ErrMoved)
+	}
+	for _, id := range m.out.Arrived {
+		if m.dropView(id, cmq.ErrMoved); m.b.Serves(id) {
+			m.attend(id)
+		}
+	}
+	for _, id := range m.out.Sealed {
+		if s := m.shards[id]; s != nil {
+			m.endOutdated(s)
+		}
+	}
+	for _, id := range m.out.Spoiled {
+		m.cfg.Logger.Error("the copy of a queue or topic has not come to the state of its owner, and is made again", "set", m.cfg.Set, "shard", id)
+	}
+}
+
+// endOutdated sends those back to their routers who wait without knowing where new messages go now.
+func (m *Machine) endOutdated(s *shard) {
+	for _, c := range s.calls() {
+		if c.parked && m.b.Outdated(s.id, c.req.Epoch) {
+			m.unpark(c)
+			c.refuse(cmq.ErrSealed)
+		}
+	}
+}
+
+// following is a cmq.Follow that was read.
+type following struct {
+	command.Pieces
+	batches  []command.Batch
+	messages []command.Stored // of all, verified
+}
+
+// follow takes pieces for the copy of a family. Those that a family waits for are taken as long as anything is.
+func (m *Machine) follow(c *Call, call *cmq.Follow) {
+	f, ok := readPieces(call.Pieces)
+	switch {
+	case !ok:
+		c.refuse(cmq.ErrParameters)
+	case m.space >= set.SpaceHard || m.space >= set.SpaceSoft && !f.Final:
+		m.refuseFull(c)
+	case len(f.batches) == 0:
+		c.finish(&Result{Reply: cmq.Reply{Number: uint64(cmq.UnderWay)}}, nil)
+	case m.b.Level() < cmq.Relocates:
+		c.refuse(cmq.ErrNotYet)
+	default:
+		c.pieces = f
+		m.enqueue(c)
+	}
+}
+
+func readPieces(data []byte) (f *following, ok bool) {
+	f = new(following)
+	r := codec.FormOf(data)
+	if f.Fields(&r); r.End() != nil {
+		return nil, false
+	}
+	var reader command.Reader
+	for _, data := range f.Batches {
+		batch, err := reader.Parse(data)
+		if err != nil || len(f.messages)+batch.Slots > cmq.MaxSlots {
+			return nil, false
+		}
+		f.batches, f.messages = append(f.batches, batch), slices.Grow(f.messages, batch.Slots)
+		for slot := range uint16(batch.Slots) {
+			msg, err := batch.Message(slot)
+			if err != nil {
+				return nil, false
+			}
+			f.messages = append(f.messages, msg)
+		}
+	}
+	return f, true
+}
+
+// addPieces puts them into the entry, all or none.
+func (m *Machine) addPieces(c *Call) (fit bool) {
+	f := c.pieces
+	messages := f.messages
+	if m.builder.Slots()+len(messages) > cmq.MaxSlots {
+		return false
+	}
+	c.op = m.builder.Ops()
+	for i := range f.batches {
+		batch := &f.batches[i]
+		head := &command.Piece{Epoch: f.Epoch, Feed: f.Feed, Number: f.First + uint64(i), Time: batch.Time, Ops: batch.Count}
+		m.builder.Add(command.Op{Shard: c.req.Shard, Call: head})
+		for op, ops := (command.Op{}), batch.Ops(); ops.Next(&op); messages = messages[op.N:] {
+			m.builder.AddStored(op, messages[:op.N])
+		}
+	}
+	return true
+}
+
+func (m *Machine) completeFollow(c *Call) {
+	f := c.pieces
+	progress, has := m.b.Followed(c.req.Shard, f.Epoch, f.Feed, f.First+uint64(len(f.batches)))
+	if !has {
+		c.refuse(cmq.ErrParameters)
+		return
+	}
+	c.finish(&Result{Reply: cmq.Reply{Number: uint64(progress)}}, nil)
+}

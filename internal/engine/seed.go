@@ -1,0 +1,217 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+)
+
+// seed is a family at one moment, on its way to a copy: the messages that this lacks, then the state. It is read away from the loop.
+type seed struct {
+	state *broker.Family
+	level cmq.Level
+	set   cmq.SetID
+
+	planned bool
+	lacking []stretch // of messages, in the order in which they go
+	encoded []byte
+	offset  int // of what has not gone of that
+	done    bool
+	failed  *unreadable
+}
+
+// stretch is positions [lo, hi) of a lane, or one prepared message.
+type stretch struct {
+	key    msgindex.Key
+	lo, hi uint64
+	half   *broker.Half
+}
+
+// unreadable is a message that could not be read for a copy.
+type unreadable struct {
+	at  stretch
+	ref *store.Ref // nil: its reference is what could not be read
+	err error
+}
+
+// holdings are the messages that a copy has, or will have when it has got what a feed has given.
+type holdings struct {
+	ends     map[msgindex.Key]uint64 // all of a lane below this
+	prepared map[cmq.MsgID]bool
+	failed   *unreadable // with the seed before
+}
+
+// holdingsOf reads what broker's Ends gave.
+func holdingsOf(ends []uint64) holdings {
+	h := holdings{ends: make(map[msgindex.Key]uint64), prepared: make(map[cmq.MsgID]bool)}
+	for ; len(ends) >= 3; ends = ends[3:] {
+		h.ends[msgindex.Key{Shard: ends[0], Lane: int64(ends[1])}] = ends[2]
+	}
+	return h
+}
+
+// failedAgain notes a failure, and reports whether the message had failed before the present seed's state was taken, which still needs it.
+func (h *holdings) failedAgain(u *unreadable) bool {
+	before := h.failed
+	h.failed = u
+	return before != nil && before.at.key == u.at.key && before.at.lo == u.at.lo
+}
+
+// plan lists the messages that the state needs and the copy lacks.
+func (s *seed) plan(has *holdings) {
+	s.planned = true
+	for id, shard := range s.state.Shards {
+		shard.Live(func(lane int64, lo, hi uint64) bool {
+			key := msgindex.Key{Shard: uint64(id), Lane: lane}
+			if lo = max(lo, has.ends[key]); lo < hi {
+				s.lacking = append(s.lacking, stretch{key: key, lo: lo, hi: hi})
+			}
+			return true
+		})
+		for h := range shard.Held {
+			if !has.prepared[h.ID] {
+				s.lacking = append(s.lacking, stretch{msgindex.Key{Shard: uint64(id), Lane: broker.PreparedLane}, uint64(h.ID), uint64(h.ID) + 1, &h})
+			}
+		}
+	}
+}
+
+// sow puts the next part of a seed into the load. One that no operations will follow ends behind its messages.
+func (m *Machine) sow(s *seed, has *holdings, outdated bool, l *load) {
+	if !s.planned {
+		s.plan(has)
+	}
+	if len(s.lacking) > 0 {
+		m.stage(s, has, l)
+	}
+	switch {
+	case len(s.lacking) > 0 || s.failed != nil:
+	case outdated:
+		s.done = true
+	default:
+		s.install(l)
+	}
+}
+
+// install adds the next part of the state, if there is room.
+func (s *seed) install(l *load) {
+	if s.encoded == nil {
+		s.encoded = s.state.Encode()
+	}
+	end := min(s.offset+l.limit, len(s.encoded))
+	b := newPiece(s.level)
+	b.Add(command.Op{Call: &command.Install{Offset: uint64(s.offset), Last: end == len(s.encoded), Bytes: s.encoded[s.offset:end]}})
+	if l.takes(broker.Piece{Data: b.Finish(0)}) {
+		s.offset, s.done = end, end == len(s.encoded)
+	}
+}
+
+// seedling is a message of a seed.
+type seedling struct {
+	key  msgindex.Key
+	seq  uint64
+	sent int64
+	command.Stored
+	err error
+}
+
+// stage adds the next messages, up to the first that cannot be read.
+func (m *Machine) stage(s *seed, has *holdings, l *load) {
+	list, refs := s.locate(m.refs.Load(), l.limit)
+	m.cfg.Messages(refs, func(i int, msg store.Message, err error) {
+		one := &list[i]
+		one.Stored = command.Stored{Origin: msg.Origin, Body: msg.Body}.Named(m.id(refs[i]))
+		one.sent, one.err = cmp.Or(one.sent, msg.Time), err
+	})
+	if i := slices.IndexFunc(list, func(one seedling) bool { return one.err != nil }); i >= 0 {
+		s.failed, list = &unreadable{stretch{key: list[i].key, lo: list[i].seq}, &refs[i], list[i].err}, list[:i]
+	}
+	if len(list) == 0 {
+		return
+	}
+	b := newPiece(s.level)
+	for len(list) > 0 {
+		list = addStage(b, list, has)
+	}
+	l.takes(broker.Piece{Data: b.Finish(0), Slots: b.Slots()})
+}
+
+// addStage adds the messages of the first shard, and gives the others.
+func addStage(b *command.Builder, list []seedling, has *holdings) (rest []seedling) {
+	var c command.Stage
+	var messages []command.Stored
+	shard := list[0].key.Shard
+	for ; len(list) > 0 && list[0].key.Shard == shard; list = list[1:] {
+		one := &list[0]
+		messages = append(messages, one.Stored)
+		if one.key.Lane == broker.PreparedLane {
+			has.prepared[cmq.MsgID(one.seq)] = true
+		} else {
+			has.ends[one.key] = one.seq + 1
+			if n := len(c.Runs) - 1; n >= 0 && c.Runs[n].Lane == one.key.Lane && c.Runs[n].Seq+uint64(c.Runs[n].N) == one.seq && c.Runs[n].Sent == one.sent {
+				c.Runs[n].N++
+				continue
+			}
+		}
+		c.Runs = append(c.Runs, command.Staged{LaneSeq: command.LaneSeq{Lane: one.key.Lane, Seq: one.seq}, N: 1, Sent: one.sent})
+	}
+	b.AddStored(command.Op{Shard: cmq.ShardID(shard), Call: &c}, messages)
+	return list
+}
+
+// errLoaded ends a walk over references.
+var errLoaded = errors.New("enough for one load")
+
+// locate takes the next messages off what is lacking, about so many bytes, and finds out where they lie.
+func (s *seed) locate(index *msgindex.Log, limit int) (list []seedling, refs []store.Ref) {
+	bytes := 0
+	full := func() bool { return bytes >= limit || len(list) == cmq.MaxSlots }
+	add := func(at *stretch, ref store.Ref, sent int64, size uint32) {
+		list, refs = append(list, seedling{key: at.key, seq: at.lo, sent: sent}), append(refs, ref)
+		at.lo, bytes = at.lo+1, bytes+int(size)
+	}
+	for len(s.lacking) > 0 && !full() {
+		at, err := &s.lacking[0], error(nil)
+		if h := at.half; h != nil {
+			add(at, store.Ref{Index: h.Index, Slot: h.Slot}, h.Sent, h.Bytes)
+		} else {
+			err = index.Runs(at.key, at.lo, at.hi, func(r msgindex.Run) error {
+				if r.Seq != at.lo {
+					return errNotHeld
+				}
+				for i := range r.N {
+					if add(at, store.Ref{Index: r.Index, Slot: r.Slot + i}, r.Time, r.Bytes/uint32(r.N)); full() {
+						return errLoaded
+					}
+				}
+				return nil
+			})
+		}
+		if at.lo == at.hi {
+			s.lacking = s.lacking[1:]
+		} else if !full() {
+			s.failed = &unreadable{at: *at, err: cmp.Or(err, errNotHeld)}
+			break
+		}
+	}
+	return list, refs
+}
+
+// mendForCopy has the other replicas give what could not be read here. done is told why this feed ends; the next one may fare better.
+func (m *Machine) mendForCopy(u *unreadable, done func(error)) {
+	failed := func(why error) {
+		done(fmt.Errorf("set %d, shard %d: position %d of lane %d cannot be copied: %w", m.cfg.Set, u.at.key.Shard, u.at.lo, u.at.key.Lane, errors.Join(u.err, why)))
+	}
+	if u.ref == nil {
+		m.repairRefs(u.err, failed)
+		return
+	}
+	m.cfg.Fetch([]store.Ref{*u.ref}, func(_ []store.Message, err error) { failed(err) })
+}

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/relocate"
+)
+
+const (
+	// carryPause is how soon a node that has begun to lead takes up the relocations of that set. Senders may be waiting for it.
+	carryPause = 20 * time.Millisecond
+	// longestCarryPause is the longest rest after a failed attempt.
+	longestCarryPause = 500 * time.Millisecond
+	// carryComplaint is how often the log says that a relocation does not get on.
+	carryComplaint = 10 * time.Second
+)
+
+// carriers is the cluster as package relocate needs it.
+type carriers struct{ n *Node }
+
+// Do implements relocate.Cluster.
+func (c carriers) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	return c.n.do(ctx, set, req)
+}
+
+// Table implements relocate.Cluster.
+func (c carriers) Table() *meta.Table { return c.n.meta.Table() }
+
+// Relocated implements relocate.Cluster.
+func (c carriers) Relocated(ctx context.Context, report *meta.Relocated) error {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	return c.n.meta.Relocated(ctx, report)
+}
+
+// Rest implements relocate.Cluster.
+func (carriers) Rest(ctx context.Context, d time.Duration) { pause(ctx, d, nil) }
+
+// carryRelocations carries out those whose first old set this node leads.
+func (n *Node) carryRelocations() {
+	var carried sync.Map // cmq.QueueID
+	for n.ctx.Err() == nil {
+		changed, wait := n.board.Changed(), time.Hour
+		for _, r := range n.meta.Table().Relocations() {
+			if wait = carryPause; !n.carries(r) {
+				continue
+			}
+			if _, running := carried.LoadOrStore(r.Of, true); !running {
+				n.wg.Go(func() {
+					defer carried.Delete(r.Of)
+					n.carry(r)
+				})
+			}
+		}
+		n.pause(changed, wait)
+	}
+}
+
+func (n *Node) carries(r *cmq.Relocation) bool { return n.leader(r.From[0].Set) == n.opt.ID }
+
+// carry tries until the relocation is over, or another node's to carry.
+func (n *Node) carry(r *cmq.Relocation) {
+	log := n.log.With("name", r.Name, "account", r.Owner, "what", r.Verb(), "by", r.Way.String(), "epoch", r.Epoch)
+	complained, epoch := n.clock.Mono(), r.Epoch
+	for wait := time.Millisecond; n.ctx.Err() == nil && r != nil && r.Epoch == epoch && n.carries(r); wait = min(2*wait, longestCarryPause) {
+		err := relocate.Carry(n.ctx, carriers{n}, r)
+		if err == nil {
+			n.logRelocated(r)
+			return
+		}
+		if now := n.clock.Mono(); now-complained >= carryComplaint && n.ctx.Err() == nil {
+			complained = now
+			log.Warn("a relocation does not get on, and is tried again", "err", err)
+		} else {
+			log.Debug("a relocation is tried again", "err", err)
+		}
+		n.pause(nil, wait)
+		r = n.meta.Table().Relocation(r.Of)
+	}
+}
+
+// logRelocated says how a move, split or merge has ended.
+func (n *Node) logRelocated(r *cmq.Relocation) {
+	for _, over := range n.meta.Table().Relocated() {
+		if over.Of == r.Of && over.Epoch == r.Epoch {
+			n.log.Info("a relocation is over", "name", r.Name, "account", r.Owner, "what", r.Verb(), "by", r.Way.String(), "outcome", over.Stage.String(), "why", over.Why)
+		}
+	}
+}
