@@ -143,6 +143,7 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 	switch {
 	case err == nil:
 		known.Store(uint64(a.node))
+		q.r.answers[q.set&cmq.MaxSetID].Add(1)
 		if outdated(reply) {
 			q.r.refresh()
 		}

@@ -17,8 +17,11 @@
 // again after Sync, and a shard that a set does not have is opened again if the synchronised table lists it.
 // The reverse does not happen: a queue or shard missing in the metadata is never deleted because of that.
 //
+// A set refuses what a relocation has taken from it, and the request goes on a tour: package layout says where to ask next. Polls of a queue
+// with several shards wait at their own node (poll.go, vigil.go).
+//
 // A subscription has one shard, on the set of its topic. It is opened before Subscribe answers, because a publish goes to
 // the subscriptions its set knows.
 //
-// Router holds no state but guesses about leaders. It knows neither raft nor the engine; node plugs them in.
+// Router holds no state but guesses about leaders and empty shards, and the polls that wait. It knows neither raft nor the engine; node plugs them in.
 package route

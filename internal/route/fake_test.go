@@ -1,6 +1,7 @@
 package route_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type cluster struct {
 	told   map[cmq.ShardID]*cmq.OpenShard // what sets were told of shards last
 	asked  []string                       // "node:kind", every Local.Start
 
+	noSync    bool // set 0 answers nobody who asks for news
 	newLeader bool // set 0's does not know yet which agents are there
 
 	// before and after run around every Local.Start; an error is its answer.
@@ -272,14 +274,30 @@ func (n *node) Table() route.Table {
 }
 
 // fallBehind lets the node have news of the metadata only when it asks for them.
-func (n *node) fallBehind() { n.behind = n.c.board.Table() }
+func (n *node) fallBehind() {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.behind = n.c.board.Table()
+}
 
 // Sync is that of route.Meta.
 func (n *node) Sync(ctx context.Context) error {
 	n.c.mu.Lock()
+	if n.c.noSync {
+		n.c.mu.Unlock()
+		return fmt.Errorf("set 0: %w", cmp.Or(idle(ctx, 8*time.Second), cmq.ErrNoContact))
+	}
 	defer n.c.mu.Unlock()
 	if n.syncs++; n.behind != nil {
 		n.behind = n.c.board.Table()
+	}
+	return ctx.Err()
+}
+
+func idle(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
 	}
 	return ctx.Err()
 }

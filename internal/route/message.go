@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -62,79 +61,19 @@ func (c *call) waitAt(q *cmq.Queue) time.Duration {
 	return wait + wait/1000 + 2*time.Millisecond
 }
 
-// receive asks one shard after the other, and then waits at all of them.
+// receive waits at the shard, if there is only one.
 func (c *call) receive(ctx context.Context, t *tour) (*cmq.Reply, error) {
-	q, most := t.q, c.req.Call.(*cmq.Receive).Max
-	until := c.began.Add(c.waitAt(q))
-	shards := layout.Givers(q, c.r.turns.receive(q), func(cmq.ShardID) bool { return false })
-	switch len(shards) {
+	var until time.Time
+	if wait := c.waitAt(t.q); wait > 0 {
+		until = c.began.Add(wait)
+	}
+	switch len(t.q.Shards) {
 	case 0:
-		return nil, noShards(q)
+		return nil, noShards(t.q)
 	case 1:
-		return c.poll(ctx, t, shards[0], until)
+		return t.ask(ctx, t.q.Shards[0], c.req.Waiting(time.Until(until)))
 	}
-	for _, shard := range shards {
-		reply, err := c.poll(ctx, t, shard, time.Time{})
-		if err != nil || len(reply.Messages) > 0 {
-			return reply, err
-		}
-	}
-	if time.Until(until) <= 0 {
-		return &cmq.Reply{}, nil
-	}
-	return c.pollAll(ctx, t, shards, most, until)
-}
-
-// poll asks one shard, waiting until the given time.
-func (c *call) poll(ctx context.Context, t *tour, shard cmq.Shard, until time.Time) (*cmq.Reply, error) {
-	return t.ask(ctx, shard, c.req.Waiting(time.Until(until)))
-}
-
-// pollAll waits at all shards at once, because the next message may come to any of them. The first answer ends the others; what they
-// got all the same is added as far as it fits, and the rest is given back.
-func (c *call) pollAll(ctx context.Context, t *tour, shards []cmq.Shard, most int, until time.Time) (*cmq.Reply, error) {
-	all := &cmq.Reply{}
-	err := atOnce(ctx, shards, func(ctx context.Context, shard cmq.Shard) (*cmq.Reply, error) { return c.poll(ctx, t, shard, until) },
-		func(shard cmq.Shard, reply *cmq.Reply) (enough bool) {
-			fit := min(len(reply.Messages), most-len(all.Messages))
-			all.Messages = append(all.Messages, reply.Messages[:fit]...)
-			c.r.giveBack(shard.Set, shard.ID, cmq.HandlesOf(reply.Messages[fit:]))
-			return len(all.Messages) > 0
-		})
-	if len(all.Messages) > 0 {
-		return all, nil
-	}
-	return all, err
-}
-
-// atOnce asks all shards at the same time. take gets one reply after the other; when it has enough, or a shard says that the
-// layout is outdated, those without an answer are cancelled.
-func atOnce(ctx context.Context, shards []cmq.Shard, ask func(context.Context, cmq.Shard) (*cmq.Reply, error), take func(cmq.Shard, *cmq.Reply) (enough bool)) error {
-	asking, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var mu sync.Mutex
-	var failed error
-	var wg sync.WaitGroup
-	for _, shard := range shards {
-		wg.Go(func() {
-			reply, err := ask(asking, shard)
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case err == nil && take(shard, reply):
-				cancel()
-			case err != nil && asking.Err() == nil:
-				if failed = err; layout.Outdated(err) {
-					cancel()
-				}
-			}
-		})
-	}
-	wg.Wait()
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return failed
+	return c.pollShards(ctx, t.q, until)
 }
 
 // onHandles puts the request to the shards that gave out the handles, up to the first that fails, and their answers in order.

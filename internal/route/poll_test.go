@@ -1,12 +1,13 @@
 package route_test
 
 import (
+	"sync/atomic"
 	"context"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -130,34 +131,154 @@ func TestPollOfManyShards(t *testing.T) {
 	}
 }
 
-// deliversAll is a Local at which two messages arrive for each poll when all have begun, and nobody can take a poll back.
-type deliversAll struct {
-	*node
-	polls sync.WaitGroup
+// count is how many requests of a kind the leaders have got.
+func (c *cluster) count(kind cmq.Kind) *atomic.Int64 {
+	n := new(atomic.Int64)
+	c.before = func(_ cmq.NodeID, req cmq.Request) error {
+		if req.Call.Kind() == kind {
+			n.Add(1)
+		}
+		return nil
+	}
+	return n
 }
 
-func (l *deliversAll) Start(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
-	if req.Call.Kind() != cmq.KindReceive || req.Wait() <= 0 {
+// poll begins a receive of one message at a node.
+func (c *cluster) poll(t *testing.T, id cmq.NodeID, wait time.Duration) <-chan []cmq.Message {
+	came := make(chan []cmq.Message, 1)
+	go func() {
+		got, err := c.router(id).Receive(t.Context(), "me", "q", 1, &wait, 0)
+		assert.NoError(t, err)
+		came <- got
+	}()
+	return came
+}
+
+// TestPollsShareTheirWatches: however many wait, a shard has one watch of their node, and as many ask as there are messages.
+func TestPollsShareTheirWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, q := withQueue(t, 3)
+		watches := c.count(cmq.KindWatch)
+		var polls []<-chan []cmq.Message
+		for range 20 {
+			polls = append(polls, c.poll(t, 3, 5*time.Second))
+			synctest.Wait()
+		}
+		require.EqualValues(t, 3, watches.Load())
+		receives, began := c.count(cmq.KindReceive), time.Now()
+		c.ask(q.Shards[1].ID, &cmq.Send{Bodies: bodies("a", "b", "c")})
+		for _, poll := range polls[:3] {
+			require.Len(t, <-poll, 1, "those that came first")
+		}
+		synctest.Wait()
+		require.EqualValues(t, 3, receives.Load())
+		require.Zero(t, time.Since(began))
+		for _, poll := range polls[3:] {
+			require.Empty(t, <-poll)
+		}
+		watches = c.count(cmq.KindWatch)
+		<-time.After(time.Minute)
+		require.Zero(t, watches.Load(), "nobody waits")
+	})
+}
+
+func TestReceiveOfManyShardsCountsOnce(t *testing.T) {
+	for _, wait := range []time.Duration{0, 15 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c, _ := withQueue(t, 3)
+			asked, counted := map[cmq.ShardID]bool{}, 0
+			c.before = func(_ cmq.NodeID, req cmq.Request) error {
+				if receive, ok := req.Call.(*cmq.Receive); ok {
+					if asked[req.Shard] = true; !receive.Probe {
+						counted++
+					}
+				}
+				return nil
+			}
+			require.Empty(t, <-c.poll(t, 3, wait))
+			require.Len(t, asked, 3)
+			require.Equal(t, 1, counted)
+		})
+	}
+}
+
+// TestSetInTroubleHoldsUpNoOther: a message on another shard is received within 100 ms, whether it was there first or the receive.
+func TestSetInTroubleHoldsUpNoOther(t *testing.T) {
+	for name, trouble := range map[string]func(*cluster){
+		"no leader": func(c *cluster) { c.lead(2, 0) },
+		"hangs":     func(c *cluster) { c.hung = 2 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, q := withQueue(t, 2)
+				trouble(c)
+				send := func() time.Time {
+					_, err := c.do(t.Context(), 1, cmq.Request{Shard: q.Shards[0].ID, Call: &cmq.Send{Bodies: bodies("x")}})
+					require.NoError(t, err)
+					return time.Now()
+				}
+				for _, wait := range []time.Duration{0, 0, 20 * time.Second, 20 * time.Second} { // twice, for shards take turns
+					<-time.After(time.Second)
+					sent := send()
+					require.Len(t, <-c.poll(t, 3, wait), 1)
+					require.Less(t, time.Since(sent), 100*time.Millisecond)
+				}
+				poll := c.poll(t, 3, 20*time.Second)
+				<-time.After(15 * time.Second)
+				sent := send()
+				require.Len(t, <-poll, 1)
+				require.Zero(t, time.Since(sent))
+				require.Empty(t, <-c.poll(t, 3, time.Second))
+				require.Less(t, time.Since(sent), 1100*time.Millisecond)
+			})
+		})
+	}
+}
+
+func TestPollOfManyShardsFails(t *testing.T) {
+	for name, way := range map[string]struct {
+		wait    time.Duration
+		trouble func(*cluster)
+		want    error
+	}{
+		"it cannot say that all are empty": {0, func(c *cluster) { c.lead(2, 0) }, cmq.ErrNoContact},
+		"no set can be reached":            {time.Minute, func(c *cluster) { c.lead(1, 0); c.lead(2, 0) }, cmq.ErrNoContact},
+		"the queue is deleted": {time.Minute, func(c *cluster) {
+			time.AfterFunc(time.Second, func() { c.router(1).DeleteQueue(context.Background(), "me", "q") })
+		}, cmq.ErrQueueNotExist},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := withQueue(t, 2)
+				way.trouble(c)
+				_, err := c.router(3).Receive(t.Context(), "me", "q", 1, &way.wait, 0)
+				require.ErrorIs(t, err, way.want)
+			})
+		})
+	}
+}
+
+// slow is a Local whose answers to receives take a second, and cannot be taken back.
+type slow struct{ *node }
+
+func (l slow) Start(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
+	if req.Call.Kind() != cmq.KindReceive {
 		return l.node.Start(set, req, done)
 	}
-	l.polls.Done()
-	go func() {
-		l.polls.Wait()
-		l.c.ask(req.Shard, &cmq.Send{Bodies: bodies("x", "y")})
-		l.node.Start(set, req, done)
-	}()
+	l.node.Start(set, req, func(reply *cmq.Reply, err error) { time.AfterFunc(time.Second, func() { done(reply, err) }) })
 	return cmq.Answered{}
 }
 
-// TestSurplusIsPutBack: messages arrive at all shards in the same moment, fewer were asked for.
+// TestSurplusIsPutBack: all shards stall, and then all have messages; fewer were asked for.
 func TestSurplusIsPutBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, q := withQueue(t, 3)
 		c.lead(1, 3)
 		c.lead(2, 3)
-		local := &deliversAll{node: c.nodes[3]}
-		local.polls.Add(3)
-		r := newRouter(route.Config{Node: 3, Meta: c.nodes[3], Local: local, Remote: remote{c.nodes[3]}})
+		for _, s := range q.Shards {
+			c.ask(s.ID, &cmq.Send{Bodies: bodies("x", "y")})
+		}
+		r := newRouter(route.Config{Node: 3, Meta: c.nodes[3], Local: slow{c.nodes[3]}, Remote: remote{c.nodes[3]}})
 		got, err := r.Receive(t.Context(), "me", "q", 3, ptr(5*time.Second), 0)
 		require.NoError(t, err)
 		require.Len(t, got, 3)

@@ -100,7 +100,10 @@ type Router struct {
 	cfg     Config
 	log     *slog.Logger
 	leaders [cmq.MaxSetID + 1]atomic.Uint64 // node that answered last; 0: none
+	answers [cmq.MaxSetID + 1]atomic.Uint32 // counts those of its leaders
 	turns   turns
+	empty   emptiness
+	vigils  vigils
 	polls   polls
 	rests   rests
 
@@ -135,5 +138,5 @@ func New(cfg Config) *Router {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	return &Router{cfg: cfg, log: cfg.Logger}
+	return &Router{cfg: cfg, log: cfg.Logger, empty: emptiness{began: time.Now()}, vigils: vigils{of: make(map[cmq.QueueID]*vigil)}}
 }

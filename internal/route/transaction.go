@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // decide commits and rolls back prepared messages and gives one error per decision, in order: nil, ErrNotPrepared, or
@@ -115,4 +117,34 @@ func (c *call) queries(ctx context.Context, t *tour) (*cmq.Reply, error) {
 		return all, nil
 	}
 	return all, err
+}
+
+// atOnce asks all shards at the same time. take gets one reply after the other; when it has enough, or a shard says that the
+// layout is outdated, those without an answer are cancelled.
+func atOnce(ctx context.Context, shards []cmq.Shard, ask func(context.Context, cmq.Shard) (*cmq.Reply, error), take func(cmq.Shard, *cmq.Reply) (enough bool)) error {
+	asking, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var mu sync.Mutex
+	var failed error
+	var wg sync.WaitGroup
+	for _, shard := range shards {
+		wg.Go(func() {
+			reply, err := ask(asking, shard)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err == nil && take(shard, reply):
+				cancel()
+			case err != nil && asking.Err() == nil:
+				if failed = err; layout.Outdated(err) {
+					cancel()
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return failed
 }

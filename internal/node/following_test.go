@@ -1,0 +1,287 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// journeys are three nodes whose queues and topics are relocated while they are used.
+type journeys struct {
+	*testing.T
+	ctx   context.Context
+	nodes []*Node
+}
+
+// at takes the nodes in turn.
+func (j journeys) at(i int) calls { return j.nodes[i%len(j.nodes)].calls() }
+
+func (j journeys) queue(name string, settings cmq.QueueSettings) meta.Subject {
+	_, err := j.at(0).CreateQueue(j.ctx, "1", name, settings)
+	require.NoError(j, err)
+	return meta.Subject{Owner: "1", Name: name}
+}
+
+func (j journeys) topic(name string, subscriptions ...cmq.SubscriptionSettings) meta.Subject {
+	_, err := j.at(0).CreateTopic(j.ctx, "1", name, cmq.TopicSettings{})
+	require.NoError(j, err)
+	for i, s := range subscriptions {
+		_, err = j.at(0).Subscribe(j.ctx, "1", name, fmt.Sprint("sub", i), s)
+		require.NoError(j, err)
+	}
+	return meta.Subject{Owner: "1", Name: name, Topic: true}
+}
+
+// settled waits until no relocation of the subject is under way, and gives its layout.
+func (j journeys) settled(of meta.Subject) *cmq.Queue {
+	n := j.nodes[0]
+	require.NoError(j, n.meta.Sync(j.ctx))
+	for {
+		changed, table := n.board.Changed(), n.meta.Table()
+		q, refusal := table.Layout(of)
+		require.Nil(j, refusal)
+		if table.Relocation(q.ID) == nil {
+			return q
+		}
+		n.pause(changed, time.Second)
+		require.NoError(j, j.ctx.Err())
+	}
+}
+
+// relocate takes the subject, or by copying its first active shard, to the sets so many behind the one that this is on.
+func (j journeys) relocate(of meta.Subject, way cmq.Way, behind ...cmq.SetID) {
+	for {
+		q := j.settled(of)
+		first := q.Active()[0]
+		c := &meta.Relocate{Subject: of, Epoch: q.Placed.Epoch(), Way: way, Ordinal: first.ID.Ordinal()}
+		for _, n := range behind {
+			c.Sets = append(c.Sets, (first.Set-1+n)%3+1)
+		}
+		if err := j.nodes[0].meta.Relocate(j.ctx, c); !errors.Is(err, cmq.ErrRelocating) { // else the controller retires a shard
+			require.NoError(j, err)
+			j.settled(of)
+			return
+		}
+	}
+}
+
+// everyWay copies a queue, splits it, and merges it elsewhere. It calls then after each.
+func (j journeys) everyWay(q meta.Subject, then func()) {
+	j.relocate(q, cmq.Copying, 1)
+	then()
+	j.relocate(q, cmq.Sealing, 0, 1, 2)
+	then()
+	j.relocate(q, cmq.Sealing, 1)
+	then()
+}
+
+// during calls do again and again, with 0, 1, …, until relocations returns, and gives how often.
+func (j journeys) during(relocations func(), do func(i int) error) (n int) {
+	ctx, stop := context.WithCancel(j.ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ; ctx.Err() == nil && assert.NoError(j, do(n)); n++ {
+			pause(ctx, time.Millisecond, nil)
+		}
+	})
+	defer wg.Wait() // also if the test ends here
+	defer stop()
+	relocations()
+	stop()
+	wg.Wait()
+	return n
+}
+
+func numbered(i int) [][]byte { return [][]byte{fmt.Appendf(nil, "%06d", i)} }
+
+// drain takes the n numbered messages from a queue, which must have no others.
+func (j journeys) drain(queue string, n int) {
+	var got, want []string
+	for i := range n {
+		want = append(want, string(numbered(i)[0]))
+	}
+	for wait, more := 10*time.Second, true; more; {
+		if len(got) >= n {
+			wait = 0
+		}
+		messages, err := j.at(len(got)).Receive(j.ctx, "1", queue, 16, &wait, time.Minute)
+		require.NoError(j, err)
+		for _, m := range messages {
+			got = append(got, string(m.Body))
+		}
+		more = len(messages) > 0
+	}
+	slices.Sort(got)
+	require.Equal(j, want, got)
+}
+
+func TestClientsNoticeNoRelocation(t *testing.T) {
+	m, ids := newInMemory(t), []cmq.NodeID{1, 2, 3}
+	var nodes []*Node
+	for _, id := range ids {
+		nodes = append(nodes, m.start(id, ids, allowLoopback))
+	}
+	m.ready()
+	require.Eventually(t, func() bool { return nodes[0].meta.Table().Level() >= cmq.Relocates }, soon, time.Millisecond)
+	var wg sync.WaitGroup
+	for name, test := range map[string]func(journeys){
+		"parked polls and handles": journeys.pollsAndHandles, "sessions": journeys.sessions, "transactions": journeys.transactions,
+		"dead letters": journeys.deadLetters, "topic to queues": journeys.topicToQueues, "push": journeys.push,
+	} {
+		ctx := m.timeout()
+		wg.Go(func() { t.Run(name, func(t *testing.T) { test(journeys{t, ctx, nodes}) }) })
+	}
+	wg.Wait()
+	t.Run("no message waits", func(t *testing.T) { journeys{t, m.timeout(), nodes}.noMessageWaits() })
+}
+
+// pollsAndHandles: all polls begin before the first relocation, and all handles are used after the last.
+func (j journeys) pollsAndHandles() {
+	q, wait, came := j.queue("polled", cmq.QueueSettings{}), 30*time.Second, make(chan []cmq.Message, 9)
+	for i := range cap(came) {
+		go func() {
+			messages, err := j.at(i).Receive(j.ctx, "1", q.Name, 1, &wait, time.Minute)
+			assert.NoError(j, err)
+			came <- messages
+		}()
+	}
+	var handles []cmq.Handle
+	j.everyWay(q, func() {
+		for i := range 3 {
+			_, err := j.at(0).Send(j.ctx, "1", q.Name, numbered(i), 0)
+			require.NoError(j, err)
+			handles = append(handles, cmq.HandlesOf(<-came)...)
+		}
+	})
+	errs, err := j.at(1).Delete(j.ctx, "1", q.Name, handles)
+	require.NoError(j, err)
+	require.Equal(j, make([]*cmq.Error, 9), errs)
+	errs, err = j.at(2).Delete(j.ctx, "1", q.Name, handles)
+	require.NoError(j, err)
+	require.NotContains(j, errs, (*cmq.Error)(nil))
+}
+
+// sessions: every send is repeated at another node.
+func (j journeys) sessions() {
+	q := j.queue("produced", cmq.QueueSettings{})
+	epoch, err := j.at(0).OpenSession(j.ctx, "1", q.Name, 5)
+	require.NoError(j, err)
+	j.drain(q.Name, j.during(func() { j.everyWay(q, func() {}) }, func(i int) error {
+		session := cmq.Session{ID: 5, Epoch: epoch, Number: uint64(i + 1), Acked: uint64(i)}
+		first, err := j.at(i).SendOnce(j.ctx, "1", q.Name, numbered(i), 0, session)
+		second, err2 := j.at(i+1).SendOnce(j.ctx, "1", q.Name, numbered(i), 0, session)
+		assert.Equal(j, first, second)
+		return errors.Join(err, err2)
+	}))
+}
+
+func (j journeys) transactions() {
+	q := j.queue("prepared", cmq.QueueSettings{Transaction: new(true)})
+	var decisions []cmq.Decision
+	prepare := func() {
+		ids, err := j.at(len(decisions)).Prepare(j.ctx, "1", q.Name, numbered(len(decisions)), time.Minute, 1)
+		require.NoError(j, err)
+		decisions = append(decisions, cmq.Decision{ID: ids[0], Commit: true})
+	}
+	prepare()
+	j.everyWay(q, prepare)
+	errs, err := j.at(1).Confirm(j.ctx, "1", q.Name, decisions)
+	require.NoError(j, err)
+	require.Equal(j, make([]*cmq.Error, 4), errs)
+	j.drain(q.Name, 4)
+}
+
+// deadLetters: both ends are relocated.
+func (j journeys) deadLetters() {
+	dead, wait := j.queue("dead", cmq.QueueSettings{}), 10*time.Second
+	q := j.queue("dying", cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: dead.Name, Policy: cmq.PolicyReceives, MaxReceiveCount: 5}})
+	j.drain(dead.Name, j.during(func() { j.everyWay(dead, func() {}); j.everyWay(q, func() {}) }, func(i int) error {
+		_, err := j.at(i).Send(j.ctx, "1", q.Name, numbered(i), 0)
+		messages, err2 := j.at(i+1).Receive(j.ctx, "1", q.Name, 1, &wait, 0)
+		errs, err3 := j.at(i+2).GiveUp(j.ctx, "1", q.Name, cmq.HandlesOf(messages), "no use")
+		assert.Equal(j, []*cmq.Error{nil}, errs)
+		return errors.Join(err, err2, err3)
+	}))
+}
+
+// topicToQueues: the topic comes to the set of each queue and leaves it. One subscription has a backlog from all of these sets.
+func (j journeys) topicToQueues() {
+	q, late := j.queue("subscribed", cmq.QueueSettings{}), "subscribed-late"
+	topic := j.topic("forwarded", toQueue(q.Name), toQueue(late))
+	n := j.during(func() { j.everyWay(q, func() { j.relocate(topic, cmq.Copying, 1) }) }, func(i int) error {
+		_, err := j.at(i).Publish(j.ctx, "1", topic.Name, numbered(i), cmq.Publication{})
+		return err
+	})
+	j.queue(late, cmq.QueueSettings{})
+	j.drain(q.Name, n)
+	j.drain(late, n)
+}
+
+// push: the first push is under way until the topic has moved.
+func (j journeys) push() {
+	endpoint, began, moved := newReceiver(j.T), make(chan struct{}), make(chan struct{})
+	begin, release := sync.OnceFunc(func() { close(began) }), sync.OnceFunc(func() { close(moved) })
+	defer release()
+	endpoint.cut = func(*http.Request, string) bool {
+		begin()
+		<-moved
+		return false
+	}
+	topic := j.topic("pushed", toHTTP(endpoint.URL))
+	n := j.during(func() {
+		<-began
+		j.relocate(topic, cmq.Copying, 1)
+		release()
+		j.relocate(topic, cmq.Copying, 1)
+	}, func(i int) error {
+		_, err := j.at(i).Publish(j.ctx, "1", topic.Name, numbered(i), cmq.Publication{})
+		return err
+	})
+	require.Eventually(j, func() bool { // sooner than a lock would end
+		_, backlog, err := j.at(0).TopicAttributes(j.ctx, "1", topic.Name)
+		return err == nil && backlog == 0
+	}, 20*time.Second, 5*time.Millisecond)
+	for body, times := range endpoint.wait(j.ctx, j.T, n) {
+		require.Equal(j, 1, times, body)
+	}
+}
+
+// noMessageWaits: a poll at any node gets a message on any shard within 100 ms. Each has some tries, for a busy machine may take longer
+// for anything; the router's own tests show the bound with a clock that stands still.
+func (j journeys) noMessageWaits() {
+	q, wait := j.queue("spread", cmq.QueueSettings{}), 20*time.Second
+	require.NoError(j, j.nodes[0].meta.Pin(j.ctx, q, true))
+	j.relocate(q, cmq.Sealing, 0, 1, 2)
+	var waits []time.Duration
+	for i := range j.nodes {
+		for _, shard := range j.settled(q).Shards {
+			best := time.Hour
+			for tries := 0; tries < 5 && best >= 100*time.Millisecond; tries++ {
+				sent := make(chan time.Time, 1)
+				time.AfterFunc(10*time.Millisecond, func() { // the poll is likely to sleep by then
+					sent <- time.Now()
+					_, err := j.nodes[0].do(j.ctx, shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Send{Bodies: numbered(i)}})
+					assert.NoError(j, err)
+				})
+				messages, err := j.at(i).Receive(j.ctx, "1", q.Name, 1, &wait, time.Minute)
+				require.NoError(j, err)
+				require.Len(j, messages, 1)
+				best = min(best, time.Since(<-sent))
+			}
+			waits = append(waits, best)
+		}
+	}
+	j.Log("from the send to the poll's answer:", waits)
+	require.Less(j, slices.Max(waits), 100*time.Millisecond)
+}

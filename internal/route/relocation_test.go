@@ -1,0 +1,426 @@
+package route_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/relocate"
+)
+
+// carrier carries out a relocation in the cluster.
+type carrier struct {
+	*cluster
+	t *testing.T
+	r *cmq.Relocation
+	// hold runs before each step and each report; an error stops the carrier there.
+	hold func(step any) error
+}
+
+var (
+	theQueue = meta.Subject{Owner: "me", Name: "q"}
+	theTopic = meta.Subject{Owner: "me", Name: "news", Topic: true}
+	errHeld  = errors.New("held")
+)
+
+// begin puts a relocation of shard 0, or of all that are active, into the metadata.
+func (c *cluster) begin(t *testing.T, of meta.Subject, way cmq.Way, sets ...cmq.SetID) *carrier {
+	q, refusal := c.board.Table().Layout(of)
+	require.Nil(t, refusal)
+	require.NoError(t, c.nodes[1].Relocate(t.Context(), &meta.Relocate{Subject: of, Epoch: q.Placed.Epoch(), Way: way, Sets: sets}))
+	return &carrier{cluster: c, t: t, r: c.board.Table().Relocation(q.ID)}
+}
+
+// finish takes the relocation to its end.
+func (c *carrier) finish() {
+	c.hold = func(any) error { return nil }
+	assert.NoError(c.t, relocate.Carry(c.t.Context(), c, c.board.Table().Relocation(c.r.Of)))
+}
+
+// upTo takes it as far as a cmq.HandoverStep, or the report of a cmq.Stage.
+func (c *carrier) upTo(steps ...any) *carrier {
+	c.hold = func(step any) error {
+		for _, held := range steps {
+			if step == held {
+				return errHeld
+			}
+		}
+		return nil
+	}
+	require.ErrorIs(c.t, relocate.Carry(c.t.Context(), c, c.r), errHeld)
+	return c
+}
+
+// unreported leaves the data sets as they are at its end, and set 0 as it was at the beginning.
+func (c *carrier) unreported() *carrier { return c.upTo(cmq.Switched, cmq.Finished) }
+
+func (c *carrier) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	if h, ok := req.Call.(*cmq.Handover); ok {
+		if err := c.hold(h.Step); err != nil {
+			return nil, err
+		}
+	}
+	return c.do(ctx, set, req)
+}
+
+func (c *carrier) Table() *meta.Table { return c.board.Table() }
+
+func (c *carrier) Relocated(ctx context.Context, report *meta.Relocated) error {
+	if err := c.hold(report.Stage); err != nil {
+		return err
+	}
+	return c.nodes[1].Relocated(ctx, report)
+}
+
+func (*carrier) Rest(context.Context, time.Duration) {}
+
+// ways are relocations of a queue that is on set 1.
+var ways = map[string]struct {
+	way  cmq.Way
+	sets []cmq.SetID
+}{"split": {cmq.Sealing, []cmq.SetID{1, 2}}, "seal": {cmq.Sealing, []cmq.SetID{2}}, "copy": {cmq.Copying, []cmq.SetID{2}}}
+
+// afterRelocations runs a test for each way and for each kind of ignorance. Node 3 knows nothing of the outcome when relocate has returned.
+func afterRelocations(t *testing.T, test func(t *testing.T, c *cluster, relocate func())) {
+	for name, w := range ways {
+		t.Run(name+", the table is behind", func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := withQueue(t, 1)
+				test(t, c, func() {
+					c.nodes[3].fallBehind()
+					c.begin(t, theQueue, w.way, w.sets...).finish()
+				})
+			})
+		})
+		t.Run(name+", set 0 is down", func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := withQueue(t, 1)
+				var began time.Time
+				test(t, c, func() {
+					c.begin(t, theQueue, w.way, w.sets...).unreported()
+					c.mu.Lock()
+					defer c.mu.Unlock()
+					c.noSync, began = true, time.Now()
+				})
+				require.Less(t, time.Since(began), 10*time.Millisecond, "nothing waits for set 0")
+				<-time.After(time.Minute) // for who looks for news
+			})
+		})
+	}
+}
+
+func TestMessagesFollowTheQueue(t *testing.T) {
+	afterRelocations(t, func(t *testing.T, c *cluster, relocate func()) {
+		r, ctx := c.router(3), t.Context()
+		_, err := r.Send(ctx, "me", "q", bodies("held", "old"), 0)
+		require.NoError(t, err)
+		held := <-c.poll(t, 3, 0)
+		relocate()
+		for range 2 {
+			_, err = r.Send(ctx, "me", "q", bodies("new"), 0)
+			require.NoError(t, err)
+		}
+		for range 3 {
+			held = append(held, <-c.poll(t, 3, 0)...)
+		}
+		require.ElementsMatch(t, []string{"held", "old", "new", "new"}, texts(held))
+		require.Empty(t, <-c.poll(t, 3, 0))
+		errs, err := r.Delete(ctx, "me", "q", handles(held))
+		require.NoError(t, err)
+		require.Equal(t, make([]*cmq.Error, 4), errs)
+	})
+}
+
+// TestWhatAnotherNodeHasDoneIsFound: the first thing that a node does with an old table is about a shard that it does not know.
+func TestWhatAnotherNodeHasDoneIsFound(t *testing.T) {
+	for name, first := range map[string]func(*testing.T, *cluster){
+		"receive": func(t *testing.T, c *cluster) {
+			require.Len(t, append(<-c.poll(t, 3, 0), <-c.poll(t, 3, 0)...), 2)
+		},
+		"delete": func(t *testing.T, c *cluster) {
+			errs, err := c.router(3).Delete(t.Context(), "me", "q", handles(append(<-c.poll(t, 2, 0), <-c.poll(t, 2, 0)...)))
+			require.NoError(t, err)
+			require.Equal(t, make([]*cmq.Error, 2), errs)
+		},
+		"clear": func(t *testing.T, c *cluster) { require.NoError(t, c.router(3).ClearQueue(t.Context(), "me", "q")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			afterRelocations(t, func(t *testing.T, c *cluster, relocate func()) {
+				relocate()
+				for session := range uint64(2) { // one for each shard
+					epoch, err := c.router(2).OpenSession(t.Context(), "me", "q", session+1)
+					require.NoError(t, err)
+					_, err = c.router(2).SendOnce(t.Context(), "me", "q", bodies("x"), 0, cmq.Session{ID: session + 1, Epoch: epoch, Number: 1})
+					require.NoError(t, err)
+				}
+				first(t, c)
+				require.Empty(t, <-c.poll(t, 2, 0))
+			})
+		})
+	}
+}
+
+func TestSessionsAndTransactionsFollowTheQueue(t *testing.T) {
+	afterRelocations(t, func(t *testing.T, c *cluster, relocate func()) {
+		r, ctx := c.router(3), t.Context()
+		epoch, err := r.OpenSession(ctx, "me", "q", 7)
+		require.NoError(t, err)
+		session := cmq.Session{ID: 7, Epoch: epoch, Number: 1}
+		sent, err := r.SendOnce(ctx, "me", "q", bodies("once"), 0, session)
+		require.NoError(t, err)
+		relocate()
+		again, err := r.SendOnce(ctx, "me", "q", bodies("once"), 0, session)
+		require.NoError(t, err)
+		require.Equal(t, sent, again)
+	})
+	afterRelocations(t, func(t *testing.T, c *cluster, relocate func()) {
+		r, ctx := c.router(3), t.Context()
+		c.change(t, cmq.QueueSettings{Transaction: ptr(true)})
+		before, err := r.Prepare(ctx, "me", "q", bodies("before"), 0, 1)
+		require.NoError(t, err)
+		relocate()
+		after, err := r.Prepare(ctx, "me", "q", bodies("after"), 0, 1)
+		require.NoError(t, err)
+		list, err := r.Prepared(ctx, "me", "q", false, 0, 10)
+		require.NoError(t, err)
+		require.Len(t, list, 2)
+		errs, err := r.Confirm(ctx, "me", "q", []cmq.Decision{{ID: before[0], Commit: true}, {ID: after[0]}, {ID: 1}})
+		require.NoError(t, err)
+		require.Equal(t, []*cmq.Error{nil, nil, cmq.ErrNotPrepared}, errs)
+		require.Equal(t, []string{"before"}, texts(<-c.poll(t, 3, 0)))
+	})
+}
+
+func TestParkedPollFollowsTheQueue(t *testing.T) {
+	afterRelocations(t, func(t *testing.T, c *cluster, relocate func()) {
+		polls := []<-chan []cmq.Message{c.poll(t, 3, time.Minute), c.poll(t, 3, time.Minute)}
+		synctest.Wait()
+		relocate()
+		for range polls {
+			_, err := c.router(2).Send(t.Context(), "me", "q", bodies("x"), 0)
+			require.NoError(t, err)
+		}
+		for _, poll := range polls {
+			require.Len(t, <-poll, 1)
+		}
+	})
+}
+
+// TestSendWaitsForTheHeir: not much longer than that takes, and not for ever.
+func TestSendWaitsForTheHeir(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := withQueue(t, 1)
+		carrier := c.begin(t, theQueue, cmq.Sealing, 2).upTo(cmq.StepInherit)
+		began := time.Now()
+		_, err := c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
+		require.ErrorIs(t, err, cmq.ErrNoContact)
+		require.NotErrorAs(t, err, new(*cmq.Error))
+		require.InDelta(t, 8, time.Since(began).Seconds(), 0.1)
+
+		began = time.Now()
+		time.AfterFunc(5*time.Millisecond, carrier.finish)
+		_, err = c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
+		require.NoError(t, err)
+		require.Equal(t, 7*time.Millisecond, time.Since(began))
+	})
+}
+
+// TestWrongGuess: the relocation in the table was given up, and the queue has moved by a later one.
+func TestWrongGuess(t *testing.T) {
+	for name, w := range ways {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := withQueue(t, 1)
+				first := c.begin(t, theQueue, w.way, w.sets...)
+				c.nodes[3].fallBehind()
+				require.NoError(t, c.nodes[1].CancelRelocation(t.Context(), theQueue))
+				first.finish()
+				c.begin(t, theQueue, cmq.Sealing, 2).finish()
+				c.begin(t, theQueue, cmq.Copying, 2).finish()
+				_, err := c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
+				require.NoError(t, err)
+				require.Len(t, <-c.poll(t, 1, 0), 1)
+			})
+		})
+	}
+}
+
+// loseAnswer loses the first answer to a request of the kind, and the queue is relocated before that is repeated.
+func (c *cluster) loseAnswer(kind cmq.Kind, carrier *carrier) {
+	lose := onceOf(kind, cmq.ErrUnknownOutcome)
+	c.after = func(n cmq.NodeID, req cmq.Request) error {
+		err := lose(n, req)
+		if err != nil {
+			go carrier.finish()
+		}
+		return err
+	}
+}
+
+func TestLostAnswerBeforeARelocation(t *testing.T) {
+	t.Run("a delete is not refused because of itself", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c, q := withQueue(t, 1)
+			c.ask(q.Shards[0].ID, &cmq.Send{Bodies: bodies("x")})
+			held := <-c.poll(t, 3, 0)
+			c.loseAnswer(cmq.KindDelete, c.begin(t, theQueue, cmq.Copying, 2))
+			_, err := c.router(1).Delete(t.Context(), "me", "q", handles(held))
+			require.ErrorIs(t, err, cmq.ErrUnknownOutcome)
+			require.NotErrorAs(t, err, new(*cmq.Error))
+		})
+	})
+	for name, w := range ways {
+		t.Run("the send of a session is stored once, "+name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := withQueue(t, 1)
+				epoch, err := c.router(1).OpenSession(t.Context(), "me", "q", 7)
+				require.NoError(t, err)
+				c.loseAnswer(cmq.KindSend, c.begin(t, theQueue, w.way, w.sets...))
+				ids, err := c.router(1).SendOnce(t.Context(), "me", "q", bodies("x"), 0, cmq.Session{ID: 7, Epoch: epoch, Number: 1})
+				require.NoError(t, err)
+				require.Equal(t, ids[0], (<-c.poll(t, 3, 0))[0].ID)
+				require.Empty(t, <-c.poll(t, 3, 0))
+			})
+		})
+	}
+}
+
+func TestRetiredShardIsSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, q := withQueue(t, 1)
+		c.ask(q.Shards[0].ID, &cmq.Send{Bodies: bodies("x")})
+		old := handles(<-c.poll(t, 3, 0))
+		c.ask(q.Shards[0].ID, &cmq.Delete{Handles: old})
+		c.begin(t, theQueue, cmq.Sealing, 2).finish()
+		c.begin(t, theQueue, cmq.Retiring).unreported()
+		errs, err := c.router(3).Delete(t.Context(), "me", "q", old)
+		require.NoError(t, err)
+		require.Equal(t, []*cmq.Error{cmq.ErrHandleInvalid}, errs)
+		require.Empty(t, <-c.poll(t, 3, 0))
+		require.Empty(t, <-c.poll(t, 3, time.Second))
+		_, _, err = c.router(3).QueueAttributes(t.Context(), "me", "q")
+		require.NoError(t, err)
+		addresses, err := c.router(3).QueueRoute(t.Context(), "me", "q")
+		require.NoError(t, err)
+		require.Equal(t, "node2:7671", addresses[0])
+	})
+}
+
+// TestRewindOfManyShards: a time that one shard refuses is refused before another has rewound.
+func TestRewindOfManyShards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, q := withQueue(t, 2)
+		c.change(t, cmq.QueueSettings{RewindSeconds: ptr[int64](60)})
+		r, began := c.router(3), time.Now()
+		c.ask(q.Shards[1].ID, &cmq.Send{Bodies: bodies("stays")})
+		<-time.After(10 * time.Second)
+		c.ask(q.Shards[0].ID, &cmq.Send{Bodies: bodies("deleted")})
+		c.ask(q.Shards[0].ID, &cmq.Delete{Handles: handles(c.ask(q.Shards[0].ID, &cmq.Receive{Max: 1}).Messages)})
+		require.ErrorIs(t, r.RewindQueue(t.Context(), "me", "q", began.Add(5*time.Second)), cmq.ErrRewindTime)
+		active, _ := c.holds(q.Shards[0].ID)
+		require.Zero(t, active)
+
+		// The earliest time that there is, and the second shard is asked when that has passed.
+		c.after = func(_ cmq.NodeID, req cmq.Request) error {
+			if req.Call.Kind() == cmq.KindRewind && req.Shard == q.Shards[1].ID {
+				c.leader[1] = 0
+				time.AfterFunc(2*time.Second, func() { c.lead(1, 1) })
+			}
+			return nil
+		}
+		require.NoError(t, r.RewindQueue(t.Context(), "me", "q", time.Now().Add(-time.Minute)))
+		active, _ = c.holds(q.Shards[0].ID)
+		require.Equal(t, 1, active)
+	})
+}
+
+func TestJobThatIsOlderThanAShard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := withQueue(t, 1)
+		job := func(call *cmq.Job) (cmq.JobStatus, error) {
+			reply, err := cmq.Await(t.Context(), func(done func(*cmq.Reply, error)) cmq.Pending { return c.router(3).Start("", "me", "q", call, done) })
+			if err != nil {
+				return cmq.JobStatus{}, err
+			}
+			return cmq.ReadPayload[cmq.JobStatus](reply.Payload)
+		}
+		c.begin(t, theQueue, cmq.Sealing, 2).finish()
+		c.begin(t, theQueue, cmq.Retiring).finish()
+		_, err := job(&cmq.Job{ID: 1, Order: &cmq.Order{Delete: true}})
+		require.NoError(t, err)
+		c.begin(t, theQueue, cmq.Sealing, 1, 2).finish() // the new one has ordinal 0
+		_, err = job(&cmq.Job{ID: 2, Order: &cmq.Order{Delete: true}})
+		require.ErrorIs(t, err, cmq.ErrJobRuns)
+		status, err := job(&cmq.Job{})
+		require.NoError(t, err)
+		require.Equal(t, []any{uint64(1), cmq.JobRuns}, []any{status.ID, status.State})
+		list, err := c.router(3).Jobs(t.Context(), "me")
+		require.NoError(t, err)
+		require.Equal(t, []cmq.QueueJob{{Queue: "q", JobStatus: status}}, list)
+	})
+}
+
+// TestChangeWaitsForTheTable: it is told where the metadata has the shard, when it has.
+func TestChangeWaitsForTheTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, q := withQueue(t, 1)
+		c.ask(q.Shards[0].ID, &cmq.Send{Bodies: bodies("x")})
+		carrier := c.begin(t, theQueue, cmq.Copying, 2).unreported()
+		loads, err := c.router(3).QueueLoads(t.Context(), "me", cmq.LoadOrder{Limit: 1})
+		require.NoError(t, err)
+		require.EqualValues(t, 1, loads.Sum.Messages())
+
+		time.AfterFunc(time.Second, carrier.finish)
+		c.change(t, cmq.QueueSettings{VisibilityTimeout: ptr[int64](77)})
+		got := <-c.poll(t, 3, 0)
+		require.Equal(t, 77*time.Second, time.Until(got[0].NextVisible).Round(time.Second))
+
+		carrier = c.begin(t, theQueue, cmq.Copying, 1).unreported()
+		require.NoError(t, c.router(3).DeleteQueue(t.Context(), "me", "q"))
+		carrier.finish()
+	})
+}
+
+func TestTopicIsFollowed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := newCluster(), t.Context()
+		r := c.router(3)
+		_, err := r.CreateTopic(ctx, "me", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		subscribe := func(name string) (cmq.SubscriptionID, error) {
+			return r.Subscribe(ctx, "me", "news", name, cmq.SubscriptionSettings{Protocol: ptr(cmq.ProtocolHTTP), Endpoint: ptr("http://" + name), Agent: ptr("office")})
+		}
+		publish := func() {
+			_, err := r.Publish(ctx, "me", "news", bodies("x"), cmq.Publication{})
+			require.NoError(t, err)
+		}
+		first, err := subscribe("first")
+		require.NoError(t, err)
+		publish()
+		held, err := r.AgentCall(ctx, "me", "office", first, &cmq.Receive{Max: 1, Lock: time.Minute})
+		require.NoError(t, err)
+
+		carrier := c.begin(t, theTopic, cmq.Copying, 2).unreported()
+		publish()
+		deleted, err := r.AgentCall(ctx, "me", "office", first, &cmq.Delete{Handles: handles(held.Messages)})
+		require.NoError(t, err)
+		require.Equal(t, []*cmq.Error{nil}, deleted.Errors)
+		time.AfterFunc(time.Second, carrier.finish)
+		_, err = subscribe("second")
+		require.NoError(t, err)
+
+		c.nodes[3].fallBehind()
+		c.begin(t, theTopic, cmq.Copying, 1).finish()
+		publish()
+		_, backlog, err := r.TopicAttributes(ctx, "me", "news")
+		require.NoError(t, err)
+		require.EqualValues(t, 2+1, backlog)
+	})
+}
