@@ -92,8 +92,8 @@ func (r *relief) noHelp(to *outlook) string {
 	switch from := r.from; {
 	case to.awaits || !to.settled():
 		return measuring(to)
-	case to.busy > roomy:
-		return fmt.Sprintf("set %d is %s busy", to.id, percent(to.busy))
+	case to.most() > roomy:
+		return fmt.Sprintf("set %d is %s busy", to.id, percent(to.most()))
 	case to.Sync >= slowSync && to.Sync >= slowerBy*from.Sync:
 		return fmt.Sprintf("a write of set %d takes %d ms", to.id, to.Sync.Milliseconds())
 	case from.Bound == cmq.ByLimit: // each set has its own
@@ -123,7 +123,7 @@ func (r *relief) split(t tenant) (whyNot string) {
 	each := total / float64(len(active)+len(free))
 	highest := r.from.busy - t.load.Busy + each
 	for _, o := range free {
-		sets, highest = append(sets, o.id), max(highest, o.busy+each)
+		sets, highest = append(sets, o.id), max(highest, o.most()+each)
 	}
 	switch {
 	case t.Placed.Pinned:
@@ -158,7 +158,7 @@ func (r *relief) move(tenants []tenant) bool {
 	var choices []choice
 	for _, t := range tenants {
 		for _, to := range r.free(t) {
-			then := to.busy + t.load.Busy
+			then := to.most() + t.load.Busy
 			if highest := max(then, r.from.busy-t.load.Busy); then < hot && highest <= r.from.busy-worth && r.movable(t, to) {
 				choices = append(choices, choice{t, to, highest, r.rests(t.subject, moveRests, givenUpRests)})
 			}

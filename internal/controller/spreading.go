@@ -102,6 +102,9 @@ type outlook struct {
 	awaits bool
 }
 
+// most is what a set that is to get more is judged by. What leaves it makes no room until that was measured: those who stay may have waited for it.
+func (o *outlook) most() float64 { return max(o.busy, o.Busy) }
+
 // settled reports whether all of the measurement is of the set as it is now.
 func (o *outlook) settled() bool { return o.began() >= o.changed }
 
@@ -204,7 +207,7 @@ func (p *planner) merge(q *subject) {
 	if !isQuiet || !known || len(q.Active()) == 1 || q.Placed.Pinned || p.engaged[q.ID] {
 		return
 	}
-	then := func(s cmq.Shard) float64 { return p.sets[s.Set].busy - p.load(s).Busy + total }
+	then := func(s cmq.Shard) float64 { return p.sets[s.Set].most() - p.load(s).Busy + total }
 	unfit := func(s cmq.Shard) string {
 		switch o := p.sets[s.Set]; {
 		case then(s) > roomy:

@@ -1,0 +1,76 @@
+package engine
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func sendOf(n int) cmq.Request {
+	call := new(cmq.Send)
+	for range n {
+		call.Bodies = append(call.Bodies, []byte("x"))
+	}
+	return cmq.Request{Call: call}
+}
+
+func TestLeaderKeepsToItsRate(t *testing.T) {
+	r := newRig(t)
+	r.m.cfg.MaxRate = 1000
+	r.open(nil)
+	var answers []*answer
+	for range 1000 { // three times the rate for ten seconds
+		for range 3 {
+			a, _ := r.submit(sendOf(10))
+			answers = append(answers, a)
+		}
+		r.settle()
+		r.pass(10 * time.Millisecond)
+	}
+	require.InDelta(t, 10_000+throttleBurst, r.m.Stats().Sent.Load(), 10)
+	require.Len(t, r.receive(16), 16, "a receive passes those that wait")
+
+	r.pass((throttleWait + 1) * time.Millisecond)
+	last, refused := cmq.MsgID(0), 0
+	for _, a := range answers {
+		if require.Equal(t, 1, a.n); a.err != nil {
+			require.ErrorIs(t, a.err, cmq.ErrBusy)
+			refused++
+			continue
+		}
+		require.Greater(t, a.got.Reply.IDs[0], last, "in the order in which they came")
+		last = a.got.Reply.IDs[0]
+	}
+	require.EqualValues(t, 30_000-10*refused, r.m.TakeWork()[testShard].Stored, "what was refused is no load")
+}
+
+func TestWhoWaitsForTheRateHearsOfAnotherLeader(t *testing.T) {
+	r := newRig(t)
+	r.m.cfg.MaxRate = 20
+	r.open(nil)
+	r.do(sendOf(16))
+	a, _ := r.submit(sendOf(1))
+	r.settle()
+	require.Zero(t, a.n)
+	r.m.Follow()
+	require.ErrorAs(t, a.err, new(*cmq.NotLeaderError))
+}
+
+func TestWorkIsCountedByShard(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	r.m.TakeWork()
+	r.send("a", "b", "c")
+	r.delete(r.receive(2)[0].Handle)
+	work := r.m.TakeWork()[testShard]
+	require.Equal(t, cmq.Work{Requests: 3, Stored: 3, Handles: 1, Bytes: work.Bytes}, work)
+	require.Greater(t, work.Bytes, int64(3))
+	require.EqualValues(t, 2, r.m.Held(testShard))
+	require.Empty(t, r.m.TakeWork())
+
+	c := &Call{req: sendOf(1)}
+	require.Zero(t, testing.AllocsPerRun(100, func() { r.m.countWork(c) }))
+}
