@@ -23,6 +23,7 @@ import (
 
 // rig drives one machine that leads a set of one: what is cut is applied at once, or when the test says so.
 type rig struct {
+	set   cmq.SetID
 	t     *testing.T
 	m     *Machine
 	fs    vfs.FS
@@ -54,8 +55,10 @@ const start = int64(1_700_000_000_000)
 
 var testShard = cmq.QueueID(7).Shard(0)
 
-func newRig(t *testing.T) *rig {
-	r := &rig{t: t, log: make(map[uint64][]byte), index: 1, term: 2, now: start, fs: vfs.NewDisk(rand.New(rand.NewPCG(1, 2))).Mount(),
+func newRig(t *testing.T) *rig { return newRigOf(t, 3, start) }
+
+func newRigOf(t *testing.T, set cmq.SetID, now int64) *rig {
+	r := &rig{set: set, t: t, log: make(map[uint64][]byte), index: 1, term: 2, now: now, fs: vfs.NewDisk(rand.New(rand.NewPCG(1, 2))).Mount(),
 		lost: make(map[store.Ref]error), peers: make(map[store.Ref]verdict)}
 	r.m = New(r.config())
 	r.m.Apply(2, r.term, nil)
@@ -66,7 +69,7 @@ func newRig(t *testing.T) *rig {
 
 func (r *rig) config() Config {
 	return Config{
-		Set: 3, Node: 1, Logger: slog.New(slog.DiscardHandler),
+		Set: r.set, ExportBytes: 256, Node: 1, Logger: slog.New(slog.DiscardHandler),
 		FS: r.fs, Messages: r.messages, Fetch: r.fetch,
 		Go: func(work, then func()) {
 			r.loads++

@@ -382,7 +382,7 @@ func (h *history) step(ops []command.Op) {
 	h.builder.Reset(command.Header{Level: h.a.Level(), Proposer: 1, Number: h.a.Index() + 1})
 	var want []Result
 	var placed []Placed
-	before, traced := h.m.standings(), h.a.Level() >= cmq.Traces
+	before, traced := h.m.conditions(), h.a.Level() >= cmq.Traces
 	h.m.begin(h.a.Index()+1, h.now)
 	for _, op := range ops {
 		first := h.builder.Add(op)
@@ -395,6 +395,9 @@ func (h *history) step(ops []command.Op) {
 	h.applyTo(h.b, data, &h.outB)
 	for i := range want {
 		want[i].Weight = h.out.Results[i].Weight // the model's messages have no length
+	}
+	for i := range placed {
+		placed[i].Now = h.m.time
 	}
 	h.same("results (-model +broker)", want, h.out.Results)
 	h.same("placed (-model +broker)", placed, h.out.Placed)
@@ -427,7 +430,7 @@ func (h *history) step(ops []command.Op) {
 // same compares lists, to which none is as good as an empty one, and shows the difference properly.
 func (h *history) same(what string, want, got any) {
 	if !reflect.DeepEqual(want, got) && fmt.Sprint(want) != fmt.Sprint(got) {
-		h.Fatalf("%s:\n%s", what, cmp.Diff(want, got, cmpopts.EquateEmpty()))
+		h.Fatalf("%s:\n%s", what, cmp.Diff(want, got, cmpopts.EquateEmpty(), cmp.AllowUnexported(Placed{})))
 	}
 }
 
@@ -555,8 +558,7 @@ func (h *history) comparePrepared(asked *Broker, id cmq.ShardID, s *modelShard, 
 	}
 	var held, want []cmq.MsgID
 	asked.shards[id].Held(func(h Half) bool {
-		id, bytes := h.ID, h.Bytes
-		held = append(held, id, cmq.MsgID(bytes))
+		held = append(held, h.ID, cmq.MsgID(h.Bytes))
 		return true
 	})
 	for _, m := range s.prepared {

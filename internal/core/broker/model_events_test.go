@@ -14,37 +14,37 @@ type spot struct {
 	seq   uint64
 }
 
-// standing is what its events must tell of a message that is neither deleted nor gone.
-type standing struct {
+// condition is what its events must tell of a message that is neither deleted nor gone.
+type condition struct {
 	state    state // fresh stands for returned, too
 	deadline int64
 }
 
-func (m *model) standings() map[spot]standing {
-	all := make(map[spot]standing)
+func (m *model) conditions() map[spot]condition {
+	all := make(map[spot]condition)
 	for id, s := range m.shards {
 		for _, msg := range s.messages {
 			switch at := (spot{id, msg.lane, msg.seq}); msg.state {
 			case fresh, returned:
-				all[at] = standing{state: fresh}
+				all[at] = condition{state: fresh}
 			case locked:
-				all[at] = standing{locked, msg.deadline}
+				all[at] = condition{locked, msg.deadline}
 			case dead:
-				all[at] = standing{state: dead}
+				all[at] = condition{state: dead}
 			}
 		}
 		for _, half := range s.prepared {
-			all[spot{id, PreparedLane, uint64(half.id)}] = standing{state: fresh}
+			all[spot{id, PreparedLane, uint64(half.id)}] = condition{state: fresh}
 		}
 	}
 	return all
 }
 
 // compareEvents: the events of a batch lead from how the model's messages stood before it to how they stand now.
-func (h *history) compareEvents(all map[spot]standing) {
+func (h *history) compareEvents(all map[spot]condition) {
 	for _, e := range h.out.Events() {
 		if e.Kind == event.Cleared {
-			maps.DeleteFunc(all, func(at spot, _ standing) bool { return at.shard == e.Shard })
+			maps.DeleteFunc(all, func(at spot, _ condition) bool { return at.shard == e.Shard })
 		}
 		for i := range e.N {
 			at := spot{e.Shard, e.Lane, e.Seq + i}
@@ -53,24 +53,24 @@ func (h *history) compareEvents(all map[spot]standing) {
 			}
 			switch e.Kind {
 			case event.Received, event.LockChanged:
-				all[at] = standing{locked, e.Until}
+				all[at] = condition{locked, e.Until}
 			case event.Forwarded, event.Exhausted, event.Outdated, event.GivenUp, event.Picked:
-				all[at] = standing{state: dead}
+				all[at] = condition{state: dead}
 			case event.Deleted, event.Discarded, event.Folded, event.RolledBack, event.Left, event.Expired:
 				delete(all, at)
 			default:
-				all[at] = standing{state: fresh}
+				all[at] = condition{state: fresh}
 			}
 		}
 	}
-	want := h.m.standings()
+	want := h.m.conditions()
 	// Histories also send to subscriptions that forward, as no node does; the next publication takes these messages along, unreported.
-	for _, of := range []map[spot]standing{all, want} {
+	for _, of := range []map[spot]condition{all, want} {
 		for at, stands := range of {
 			if s := h.m.shards[at.shard]; s == nil {
 				delete(of, at)
 			} else if s.sub != nil && s.sub.Forward && stands.state == fresh {
-				of[at] = standing{state: dead}
+				of[at] = condition{state: dead}
 			}
 		}
 	}

@@ -24,6 +24,10 @@ func (s *modelShard) prepare(now int64, c *cmq.Prepare, first uint16) *cmq.Error
 	return nil
 }
 
+func (m *modelHalf) half() Half {
+	return Half{ID: m.id, Index: m.id.Index(), Slot: m.id.Slot(), Bytes: m.bytes}
+}
+
 // pause is the time between two queries.
 func (s *modelShard) pause(m *modelHalf) int64 {
 	if m.interval > 0 {
@@ -52,7 +56,7 @@ func (s *modelShard) decide(decisions []cmq.Decision, r *Result) (placed []Place
 		s.prepared = slices.DeleteFunc(s.prepared, func(o *modelHalf) bool { return o == m })
 		if d.Commit {
 			p := s.place(0, d.ID.Slot(), 1)[0]
-			p.Index, p.Bytes = d.ID.Index(), m.bytes
+			p.Index, p.Bytes, p.id = d.ID.Index(), m.bytes, d.ID
 			placed = append(placed, p)
 		}
 	}

@@ -606,7 +606,7 @@ func (s *modelShard) look(now int64, of cmq.State, back bool) (list []Seen) {
 		list = append(list, p)
 	}
 	for _, m := range s.prepared {
-		list = append(list, Seen{LaneSeq: command.LaneSeq{Lane: PreparedLane, Seq: uint64(m.id)}, N: 1, State: cmq.StatePrepared})
+		list = append(list, Seen{LaneSeq: command.LaneSeq{Lane: PreparedLane, Seq: uint64(m.id)}, N: 1, State: cmq.StatePrepared, Half: m.half()})
 	}
 	part := func(lane int64) int {
 		switch lane {

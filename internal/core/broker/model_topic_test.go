@@ -101,6 +101,9 @@ func (m *model) move(s *modelShard, c *cmq.Move, r Result) (Result, []Placed) {
 				moved = msg
 			}
 		})
+		if m.level >= cmq.Relocates && r.Number < s.arrived[c.From] {
+			moved = nil
+		}
 		if moved != nil && from.old(moved) {
 			break
 		}
@@ -118,6 +121,9 @@ func (m *model) move(s *modelShard, c *cmq.Move, r Result) (Result, []Placed) {
 		}
 	}
 	if r.Number > c.Number {
+		if m.level >= cmq.Relocates {
+			s.arrived[c.From] = max(s.arrived[c.From], r.Number)
+		}
 		from.each(func(msg *message) {
 			if msg.state == dead && msg.number < r.Number {
 				msg.state = purged

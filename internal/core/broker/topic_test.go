@@ -361,7 +361,8 @@ func TestSharesReferToOneMessage(t *testing.T) {
 	if fmt.Sprint(res.Errors, res.Numbers) != "[<nil> <nil>] [3 7]" {
 		t.Fatalf("%+v", res)
 	}
-	want := []Placed{{Shard: queue, Slot: 0, N: 3}, {Shard: other, Slot: 0, N: 1}, {Shard: other, Seq: 1, Slot: 2, N: 1}}
+	now := r.b.Time()
+	want := []Placed{{Shard: queue, Slot: 0, N: 3, Now: now}, {Shard: other, Slot: 0, N: 1, Now: now}, {Shard: other, Seq: 1, Slot: 2, N: 1, Now: now}}
 	if !slices.Equal(r.out.Placed, want) {
 		t.Errorf("placed %+v, want %+v", r.out.Placed, want)
 	}

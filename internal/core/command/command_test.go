@@ -60,6 +60,11 @@ func everyOp() []Op {
 		{Shard: shard, Call: &cmq.Transfer{Returned: 2, From: 78, Base: 79, Number: 80}},
 		{Shard: shard, Call: &cmq.Publish{Publication: cmq.Publication{RoutingKey: "a"}, Headers: [][]byte{[]byte(`{"a":"b"}`)}, Bodies: [][]byte{[]byte("j")}}},
 		{Shard: shard, Call: &Weigh{Out: -81, First: 1 << 40}},
+		{Shard: shard, Call: &cmq.Handover{Step: cmq.StepInherit, Epoch: 82, Part: cmq.Part{Nth: 1, Of: 2}, From: cmq.Part{Nth: 3, Of: 4}, Legacy: []byte("k")}},
+		{Shard: shard, Call: &Piece{Epoch: 83, Feed: cmq.Feed{Term: 84, Number: 85}, Number: 86, Time: 1 << 41, Ops: 87}},
+		{Shard: shard, Call: &Stage{}},
+		{Shard: shard, Call: &Install{Offset: 88, Last: true, Bytes: []byte("l")}},
+		{Shard: shard, Call: &TakeOver{Sum: 1<<64 - 1}},
 	}
 }
 
@@ -128,6 +133,45 @@ func TestBatchGivesBackEveryOperation(t *testing.T) {
 	}
 	if it.Next(&Op{}) {
 		t.Error("one operation too many")
+	}
+}
+
+// TestStoredMessagesKeepWhatTheyHave: a copy has each message's id and all its other properties, however often it is copied.
+func TestStoredMessagesKeepWhatTheyHave(t *testing.T) {
+	from, err := Parse(encode(everyOp()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var messages []Stored
+	for slot := range uint16(from.Slots) {
+		m, err := from.Message(slot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		messages = append(messages, m.Named(cmq.NewMsgID(7, 8, slot)).Named(99))
+	}
+	stage := &Stage{Runs: []Staged{{LaneSeq{0, 1}, 2, 3}, {LaneSeq{1 << 41, 4}, uint16(from.Slots - 2), 1 << 41}}}
+	b := NewBuilder()
+	b.Reset(Header{Level: cmq.Level2})
+	b.AddStored(Op{Shard: 5, Call: stage}, messages)
+	to, err := Parse(b.Finish(6))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if op, ops := (Op{}), to.Ops(); !ops.Next(&op) || !reflect.DeepEqual(op, Op{Shard: 5, Call: stage, N: from.Slots}) {
+		t.Errorf("%+v", op)
+	}
+	for slot := range uint16(from.Slots) {
+		old, _ := from.Message(slot)
+		want, wantBody := Unseal(old.Origin, old.Body)
+		if want.ID == 0 {
+			want.ID = cmq.NewMsgID(7, 8, slot)
+		}
+		copied, err := to.Message(slot)
+		got, body := Unseal(copied.Origin, copied.Body)
+		if err != nil || !reflect.DeepEqual(got, want) || string(body) != string(wantBody) || to.BornAs(slot) != want.ID {
+			t.Errorf("slot %d: %+v %q, want %+v %q: %v", slot, got, body, want, wantBody, err)
+		}
 	}
 }
 

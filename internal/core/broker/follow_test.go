@@ -1,0 +1,230 @@
+package broker
+
+import (
+	"bytes"
+	"flag"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// TestCopiesFollow plays random histories to a set from which two families are shipped to one with another time. After every entry each copy
+// has the state of its owner: so no operation's result depends on more than its family.
+func TestCopiesFollow(t *testing.T) {
+	if err := flag.Set("rapid.checks", "150"); err != nil {
+		t.Fatal(err)
+	}
+	kinds := list(attributes(transactions, rewind), attributes(either, rewind), attributes(receives), attributes(age, transactions))
+	rapid.Check(t, func(t *rapid.T) {
+		h := newHistory(t, rapid.OneOf(kinds...))
+		c := &copies{history: h, to: New(9, Options{}), skew: rapid.SampledFrom([]int64{0, -900_000, 1 << 33}).Draw(t, "skew")}
+		c.play(shardIDs[0], topicID.Shard())
+	})
+}
+
+// copies is a history whose broker a is copied.
+type copies struct {
+	*history
+	to     *Broker
+	skew   int64
+	pieces map[cmq.ShardID]uint64 // given of each family that follows
+}
+
+func (c *copies) play(families ...cmq.ShardID) {
+	first := []command.Op{{Call: &cmq.Raise{Level: cmq.NewestLevel}}}
+	c.there(first...)
+	for _, id := range shardIDs {
+		c.version++
+		first = append(first, command.Op{Shard: id, Call: &cmq.OpenShard{Version: c.version, Attributes: c.attributes.Draw(c.T, "attributes"), Subscriber: c.subscriber(id)}})
+	}
+	c.here(first...)
+	c.run()
+	c.pieces = make(map[cmq.ShardID]uint64)
+	for _, family := range families {
+		if c.here(c.handover(family, cmq.StepShip)); c.out.Results[0].Err == nil {
+			c.there(c.handover(family, cmq.StepHost))
+			c.seed(family)
+		}
+	}
+	c.run()
+	for _, family := range families {
+		if c.a.Role(family) != Shipping {
+			continue // it was deleted
+		}
+		c.here(c.op(), c.handover(family, cmq.StepYield), c.op())
+		if c.a.Role(family) != Yielded {
+			continue
+		}
+		c.give(family, c.a.Time(), func(b *command.Builder) {
+			b.Add(command.Op{Shard: family, Call: &command.TakeOver{Sum: c.a.SumOf(family)}})
+		})
+		if c.to.Role(family) != Owner || c.to.TimeOf(family, c.to.Time()) != c.a.Time() {
+			c.Fatalf("the copy is %v at %d, the owner has yielded at %d", c.to.Role(family), c.to.TimeOf(family, c.to.Time()), c.a.Time())
+		}
+		delete(c.pieces, family)
+	}
+}
+
+func (c *copies) handover(family cmq.ShardID, step cmq.HandoverStep) command.Op {
+	return command.Op{Shard: family, Call: &cmq.Handover{Step: step, Epoch: 2, Topic: family == topicID.Shard()}}
+}
+
+// op draws one, but no send without messages: nobody makes one, and it has no id that would tell where its session was answered.
+func (c *copies) op() command.Op {
+	for {
+		op := c.history.op()
+		if send, ok := op.Call.(*cmq.Send); !ok || len(send.Bodies) > 0 {
+			return op
+		}
+	}
+}
+
+func (c *copies) run() {
+	for range rapid.IntRange(5, 40).Draw(c.T, "steps") {
+		ops := make([]command.Op, rapid.IntRange(1, 4).Draw(c.T, "ops"))
+		for i := range ops {
+			ops[i] = c.op()
+		}
+		c.here(ops...)
+		if c.below("restore", 8) == 0 {
+			restored, err := Decode(9, c.to.Encode(), Options{})
+			if err != nil || restored.Digest() != c.to.Digest() {
+				c.Fatalf("the image of the copies' set: %v", err)
+			}
+			c.to = restored
+		}
+	}
+}
+
+// here applies an entry at the owner, and lets the copies follow.
+func (c *copies) here(ops ...command.Op) {
+	c.now += rapid.SampledFrom([]int64{0, 1, 999, 5000, 60_000}).Draw(c.T, "later")
+	batch := c.apply(c.a, c.now, &c.out, func(b *command.Builder) {
+		for _, op := range ops {
+			b.Add(op)
+		}
+	})
+	for i, r := range c.out.Results {
+		if _, opens := ops[i].Call.(*cmq.OpenSession); opens && r.Err == nil {
+			c.epochs = append(c.epochs, r.Number)
+		}
+		for k := 0; k < r.N && ops[i].Call.Kind() == cmq.KindPrepare; k++ {
+			c.prepared = append(c.prepared, cmq.NewMsgID(3, c.a.Index(), r.FirstSlot+uint16(k)))
+		}
+		for _, d := range r.Deliveries {
+			c.handles = append(c.handles, d.Handle)
+		}
+	}
+	for _, p := range c.out.Placed {
+		c.lanes = append(c.lanes, p.Lane)
+	}
+	for _, family := range []cmq.ShardID{shardIDs[0], topicID.Shard()} {
+		if c.pieces[family] > 0 && c.a.Role(family) != Absent {
+			c.follow(family, &batch)
+			c.equal(family)
+		}
+	}
+}
+
+func (c *copies) follow(family cmq.ShardID, from *command.Batch) {
+	piece, err := c.a.Piece(family, from, &c.out)
+	if err != nil {
+		c.Fatal(err)
+	}
+	if piece.Data == nil {
+		return
+	}
+	batch, err := command.Parse(piece.Data)
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.give(family, batch.Time, func(b *command.Builder) {
+		for op, ops := (command.Op{}), batch.Ops(); ops.Next(&op); {
+			messages := make([]command.Stored, op.N)
+			for i := range messages {
+				messages[i], _ = batch.Message(op.First + uint16(i))
+			}
+			b.AddStored(op, messages)
+		}
+	})
+}
+
+func (c *copies) seed(family cmq.ShardID) {
+	state := c.a.Freeze(family, c.now)
+	for id, s := range state.Shards {
+		stage := func(lane int64, lo, hi uint64) bool {
+			c.give(family, 0, func(b *command.Builder) {
+				run := command.Staged{LaneSeq: command.LaneSeq{Lane: lane, Seq: lo}, N: uint16(hi - lo), Sent: 1}
+				b.AddStored(command.Op{Shard: id, Call: &command.Stage{Runs: []command.Staged{run}}}, make([]command.Stored, hi-lo))
+			})
+			return true
+		}
+		s.Live(stage)
+		s.Held(func(h Half) bool { return stage(PreparedLane, uint64(h.ID), uint64(h.ID)+1) })
+	}
+	c.give(family, 0, func(b *command.Builder) { b.Add(command.Op{Call: &command.Install{Last: true, Bytes: state.Encode()}}) })
+	c.equal(family)
+}
+
+// give gives a copy its next piece, twice.
+func (c *copies) give(family cmq.ShardID, time int64, ops func(*command.Builder)) {
+	var count command.Builder
+	ops(&count)
+	c.pieces[family]++
+	for range 2 {
+		c.apply(c.to, c.now+c.skew, &c.outB, func(b *command.Builder) {
+			b.Add(command.Op{Shard: family, Call: &command.Piece{Epoch: 2, Feed: cmq.Feed{Term: 1}, Number: c.pieces[family], Time: time, Ops: count.Ops()}})
+			ops(b)
+		})
+		if len(c.outB.Spoiled) > 0 {
+			c.Fatalf("piece %d of %d does not fit", c.pieces[family], family)
+		}
+	}
+}
+
+func (c *copies) there(ops ...command.Op) {
+	c.apply(c.to, c.now+c.skew, &c.outB, func(b *command.Builder) {
+		for _, op := range ops {
+			b.Add(op)
+		}
+	})
+}
+
+func (c *copies) apply(to *Broker, now int64, out *Output, ops func(*command.Builder)) command.Batch {
+	c.builder.Reset(command.Header{Level: cmq.NewestLevel})
+	ops(c.builder)
+	batch, err := command.Parse(c.builder.Finish(now))
+	if err == nil {
+		err = to.Apply(to.Index()+1, batch, out)
+	}
+	if err != nil {
+		c.Fatal(err)
+	}
+	return batch
+}
+
+// equal compares the images of a family's shards, but for where bodies lie and what was metered.
+func (c *copies) equal(family cmq.ShardID) {
+	image := func(b *Broker) (all []byte) {
+		for _, m := range b.members(family) {
+			s, err := readShard(new(codec.NewReader(m.shard.appendImage(nil, b.level))), m.id, b.level, func(cmq.ShardID) int64 { return 0 })
+			if err != nil {
+				c.Fatal(err)
+			}
+			var nowhere queue.Shard
+			m.shard.Held(func(h Half) bool { return nowhere.StageHalf(Half{ID: h.ID, Sent: 1}) })
+			s.Succeed(&nowhere, 3)
+			s.meter = nil
+			all = s.appendImage(all, b.level)
+		}
+		return all
+	}
+	if want, got := image(c.a), image(c.to); !bytes.Equal(want, got) || c.a.SumOf(family) != c.to.SumOf(family) {
+		c.Fatalf("family %d at the owner and at the copy:\n%x\n%x", family, want, got)
+	}
+}

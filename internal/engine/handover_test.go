@@ -1,0 +1,358 @@
+package engine
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/store"
+)
+
+// twoSets are at the newest level, and the first has the shard. The time of the second is ahead by so much.
+func twoSets(t *testing.T, ahead time.Duration, change func(*cmq.ShardAttributes)) (a, b *rig) {
+	a, b = newRig(t), newRigOf(t, 4, start+ahead.Milliseconds())
+	for _, r := range []*rig{a, b} {
+		r.do(cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}})
+	}
+	a.open(change)
+	return a, b
+}
+
+func (r *rig) step(id cmq.ShardID, h cmq.Handover) *cmq.Reply {
+	reply := r.do(cmq.Request{Shard: id, Call: &h})
+	require.Nil(r.t, reply.Err, "%v", h.Step)
+	return reply
+}
+
+func (r *rig) progress(step cmq.HandoverStep, epoch uint64) cmq.Progress {
+	return cmq.Progress(r.step(testShard, cmq.Handover{Step: step, Epoch: epoch}).Number)
+}
+
+// copying is the shard on its way to another set.
+type copying struct {
+	from, to *rig
+	next     *cmq.Export
+	near     bool
+}
+
+func beginCopy(from, to *rig, epoch uint64) *copying {
+	has := to.step(testShard, cmq.Handover{Step: cmq.StepHost, Epoch: epoch}).Numbers
+	from.progress(cmq.StepShip, epoch)
+	return &copying{from: from, to: to, next: &cmq.Export{Epoch: epoch, Has: has}}
+}
+
+func (c *copying) export() *cmq.Follow {
+	reply := c.from.do(cmq.Request{Call: c.next})
+	require.Nil(c.from.t, reply.Err)
+	c.next, c.near = &cmq.Export{Epoch: c.next.Epoch, Feed: cmq.Feed{Term: reply.Numbers[0], Number: reply.Numbers[1]}}, reply.Number == 1
+	return &cmq.Follow{Pieces: reply.Payload}
+}
+
+func (c *copying) carry() cmq.Progress {
+	reply := c.to.do(cmq.Request{Call: c.export()})
+	require.Nil(c.to.t, reply.Err)
+	return cmq.Progress(reply.Number)
+}
+
+func (c *copying) catchUp() {
+	for c.near = false; !c.near; {
+		c.carry()
+	}
+}
+
+func (c *copying) finish() {
+	c.catchUp()
+	require.Equal(c.from.t, cmq.Passed, c.from.progress(cmq.StepYield, c.next.Epoch))
+	for c.carry() != cmq.Passed {
+	}
+	c.from.progress(cmq.StepLeave, c.next.Epoch)
+}
+
+func numbered(n int) (list []string) {
+	for i := range n {
+		list = append(list, fmt.Sprintf("%03d%s", i, strings.Repeat("x", 60)))
+	}
+	return list
+}
+
+func TestCopyKeepsEverything(t *testing.T) {
+	for _, ahead := range []time.Duration{0, 100 * time.Hour, -100 * time.Hour} {
+		t.Run(ahead.String(), func(t *testing.T) {
+			a, b := twoSets(t, ahead, func(a *cmq.ShardAttributes) { a.Rewind, a.Transaction.On = time.Hour, true })
+			pass := func(d time.Duration) { a.pass(d); b.pass(d) }
+			session := cmq.Session{ID: 9, Epoch: a.do(cmq.Request{Call: &cmq.OpenSession{ID: 9}}).Number, Number: 1}
+			once := cmq.Request{Call: &cmq.Send{Bodies: [][]byte{[]byte("once")}, Headers: [][]byte{[]byte(`{"k":"v"}`)}, Session: session}}
+			prepare := func(body string) cmq.MsgID {
+				return a.do(cmq.Request{Call: &cmq.Prepare{Bodies: [][]byte{[]byte(body)}}}).IDs[0]
+			}
+
+			a.send("deleted", "held", "comes back")
+			first := a.receive(3)
+			a.delete(first[0].Handle)
+			early := prepare("prepared early")
+			a.do(cmq.Request{Call: &cmq.Send{Bodies: [][]byte{[]byte("delayed")}, Delay: 40 * time.Second}})
+			pass(10 * time.Second)
+			c := beginCopy(a, b, 2)
+			c.catchUp()
+			ids, late := a.do(once).IDs, prepare("prepared late")
+			c.finish()
+			require.Equal(t, cmq.ErrMoved, a.do(once).Err)
+			require.Equal(t, cmq.ErrMoved, a.do(cmq.Request{Call: &cmq.OpenShard{Version: 1}}).Err, "a stale router makes no second owner")
+			b.restart()
+
+			require.Equal(t, ids, b.do(once).IDs)
+			require.Equal(t, []*cmq.Error{nil, cmq.ErrHandleInvalid}, b.delete(first[1].Handle, first[0].Handle))
+			listed := b.do(cmq.Request{Call: &cmq.ListPrepared{Max: 5}}).Prepared
+			require.Equal(t, []int64{start, start + 10_000}, []int64{listed[0].Sent.UnixMilli(), listed[1].Sent.UnixMilli() - ahead.Milliseconds()})
+			b.do(cmq.Request{Call: &cmq.Decide{Decisions: []cmq.Decision{{ID: early, Commit: true}, {ID: late, Commit: true}}}})
+			got := b.receive(16)
+			require.Equal(t, []string{"once", "prepared early", "prepared late"}, bodies(got))
+			require.Equal(t, []cmq.MsgID{ids[0], early, late}, []cmq.MsgID{got[0].ID, got[1].ID, got[2].ID})
+			require.JSONEq(t, `{"k":"v"}`, string(got[0].Headers))
+			require.Equal(t, b.now+30_000, got[0].NextVisible.UnixMilli(), "by the clocks of the new set")
+			b.delete(cmq.HandlesOf(got)...)
+
+			for _, want := range []struct {
+				after time.Duration
+				body  string
+			}{{20 * time.Second, "comes back"}, {10 * time.Second, "delayed"}} {
+				poll, _ := b.submit(cmq.Request{Call: &cmq.Receive{Max: 1, Wait: time.Minute}})
+				b.pass(want.after - time.Millisecond)
+				require.Zero(t, poll.n, want.body)
+				b.pass(time.Millisecond)
+				require.Equal(t, []string{want.body}, bodies(poll.got.Reply.Messages))
+				require.Equal(t, start, poll.got.Reply.Messages[0].Enqueued.UnixMilli())
+				b.delete(poll.got.Reply.Messages[0].Handle)
+			}
+			require.EqualValues(t, 7, b.status().Rewindable)
+			b.pass(time.Hour + time.Second)
+			require.Zero(t, b.status().Rewindable)
+		})
+	}
+}
+
+func TestCopyThereAndBackUnderLoad(t *testing.T) {
+	a, b := twoSets(t, time.Minute, nil)
+	all := numbered(120)
+	a.send(all[:20]...)
+	held := a.receive(1)
+	a.delete(cmq.HandlesOf(a.receive(9))...) // a gap
+	rest := all[20:]
+	for epoch := uint64(2); epoch < 6; epoch++ {
+		c := beginCopy(a, b, epoch)
+		for range 25 {
+			a.send(rest[0])
+			rest = rest[1:]
+			c.carry()
+			if len(rest)%10 == 0 { // the feed ends with its leader, and the next one goes on where the copy is
+				a.restart()
+				b.restart()
+				c = beginCopy(a, b, epoch)
+			}
+		}
+		c.finish()
+		require.False(t, a.m.Broker().Has(testShard))
+		a, b = b, a
+	}
+	a.restart()
+	require.Equal(t, all[10:], bodies(a.receive(200)))
+	a.setVisibility(0, held[0].Handle)
+	require.Equal(t, all[:1], bodies(a.receive(200)))
+}
+
+func TestCopyThatFallsBehindIsSeededAgain(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	c := beginCopy(a, b, 2)
+	c.catchUp()
+	all := numbered(300)
+	for _, body := range all {
+		a.send(body)
+	}
+	require.Zero(t, a.m.feeds[testShard].bytes, "they take no memory")
+	c.finish()
+	require.Equal(t, all, bodies(b.receive(400)))
+}
+
+func TestCopyOfMessagesThatCannotBeRead(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	all := numbered(12)
+	ids := a.send(all...)
+	ref := func(i int) store.Ref { return store.Ref{Index: ids[i].Index(), Slot: ids[i].Slot()} }
+	c := beginCopy(a, b, 2)
+	c.carry()
+	a.delete(cmq.HandlesOf(a.receive(8))...)
+	a.lost[ref(6)] = store.ErrMessageNotFound // deleted since, and compacted away
+	c.carry()
+	require.Zero(t, a.fetched)
+
+	a.lost[ref(10)], a.peers[ref(10)] = store.ErrMessageNotFound, here
+	var failed *answer
+	for failed == nil || failed.err == nil {
+		failed, _ = a.submit(cmq.Request{Call: c.next})
+		a.settle()
+	}
+	require.ErrorContains(t, failed.err, "position 10 of lane 0 cannot be copied")
+	require.Equal(t, 1, a.fetched, "the other replicas are asked for what is still needed")
+	delete(a.lost, ref(10))
+	beginCopy(a, b, 2).finish()
+	require.Equal(t, all[8:], bodies(b.receive(16)))
+}
+
+func TestPiecesAreTakenOnceAndInOrder(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	c := beginCopy(a, b, 2)
+	c.catchUp()
+	a.send("1")
+	first := c.export()
+	a.send("2")
+	second := c.export()
+	require.Equal(t, cmq.ErrParameters, b.do(cmq.Request{Call: second}).Err)
+	for _, pieces := range []*cmq.Follow{first, first, second, first} {
+		require.Nil(t, b.do(cmq.Request{Call: pieces}).Err)
+	}
+	require.Equal(t, cmq.ErrMoved, b.do(cmq.Request{Call: &cmq.Receive{Max: 1}}).Err)
+	c.finish()
+	require.Equal(t, []string{"1", "2"}, bodies(b.receive(16)))
+}
+
+func TestYieldAndStayExcludeEachOther(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	a.send("x")
+	beginCopy(a, b, 2).catchUp()
+	require.Equal(t, cmq.Over, a.progress(cmq.StepStay, 2))
+	require.Equal(t, cmq.Over, a.progress(cmq.StepYield, 2))
+	b.progress(cmq.StepLeave, 2)
+	require.Equal(t, cmq.Over, b.progress(cmq.StepHost, 2))
+	require.Equal(t, broker.Gone, b.m.Broker().Role(testShard))
+
+	c := beginCopy(a, b, 3)
+	a.receive(1)
+	poll, _ := a.submit(cmq.Request{Call: &cmq.Receive{Max: 1, Wait: time.Minute}})
+	require.Equal(t, cmq.Passed, a.progress(cmq.StepYield, 3))
+	require.Equal(t, cmq.ErrMoved, poll.got.Reply.Err)
+	require.Equal(t, cmq.Passed, a.progress(cmq.StepStay, 3))
+	c.finish()
+	for _, epoch := range []uint64{2, 3} {
+		b.progress(cmq.StepLeave, epoch)
+	}
+	require.EqualValues(t, 1, b.status().Inactive, "no late step drops an owner")
+}
+
+// heirs seals the old shards and lets the new ones inherit.
+func heirs(epoch, floor uint64, from, to map[cmq.ShardID]*rig) {
+	for id, r := range to {
+		r.step(id, cmq.Handover{Step: cmq.StepOpen, Epoch: epoch, Version: 1, Attributes: cmq.DefaultQueueAttributes().ShardAttributes, Floor: floor})
+	}
+	for id, r := range from {
+		r.step(id, cmq.Handover{Step: cmq.StepSeal, Epoch: epoch})
+	}
+	for nth, heir := range sortedShards(to) {
+		for i, old := range sortedShards(from) { // each is asked anew, also when it has become an heir
+			legacy := from[old].step(old, cmq.Handover{Step: cmq.StepSeal, Epoch: epoch}).Payload
+			to[heir].step(heir, cmq.Handover{
+				Step: cmq.StepInherit, Epoch: epoch, Legacy: legacy,
+				Part: cmq.Part{Nth: uint8(nth), Of: uint8(len(to))}, From: cmq.Part{Nth: uint8(i), Of: uint8(len(from))},
+			})
+		}
+	}
+}
+
+func TestSplitAndMergeStoreRepetitionsOnce(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	other := testShard + 1
+	one, both := map[cmq.ShardID]*rig{testShard: a}, map[cmq.ShardID]*rig{testShard: a, other: b}
+	var calls []cmq.Call // of an even key, and of an odd one
+	for key := uint64(10); key < 12; key++ {
+		session := cmq.Session{ID: key, Epoch: a.do(cmq.Request{Call: &cmq.OpenSession{ID: key}}).Number, Number: 1}
+		calls = append(calls, &cmq.Send{Bodies: [][]byte{{1}}, Session: session}, &cmq.Transfer{From: cmq.QueueID(key).Shard(0), IDs: []cmq.MsgID{5}, Bodies: [][]byte{{2}}})
+	}
+	var answers []*cmq.Reply
+	for _, call := range calls {
+		answers = append(answers, a.do(cmq.Request{Call: call}))
+	}
+
+	heirs(2, 0, one, both)
+	a.restart()
+	b.restart()
+	for i, call := range calls {
+		home, foreign := []cmq.ShardID{testShard, other}[i/2], []cmq.ShardID{other, testShard}[i/2]
+		require.Equal(t, answers[i], both[home].do(cmq.Request{Shard: home, Call: call}))
+		require.Equal(t, cmq.ErrSealed, both[foreign].do(cmq.Request{Shard: foreign, Call: call}).Err)
+	}
+	heirs(3, 0, both, one)
+	for i, call := range calls {
+		require.Equal(t, answers[i], a.do(cmq.Request{Call: call}))
+	}
+	require.Len(t, a.receive(16), 4)
+	require.True(t, b.m.Broker().Drained(other))
+}
+
+func TestRetiredOrdinalRepeatsNoHandle(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	here, there := map[cmq.ShardID]*rig{testShard: a}, map[cmq.ShardID]*rig{testShard + 1: b}
+	a.send("old")
+	heirs(2, 0, here, there)
+	require.Equal(t, cmq.ErrSealed, a.do(cmq.Request{Call: &cmq.Send{Bodies: [][]byte{{1}}}}).Err)
+	old := a.receive(1)[0].Handle
+	require.Equal(t, cmq.Over, a.progress(cmq.StepRetire, 3))
+	a.delete(old)
+	require.Equal(t, cmq.Over, a.progress(cmq.StepRetire, 3), "the metadata has heard that it stays")
+	floor := a.step(testShard, cmq.Handover{Step: cmq.StepRetire, Epoch: 4}).Base
+
+	heirs(5, floor, there, here)
+	a.send("new")
+	a.restart()
+	require.Equal(t, []string{"new"}, bodies(a.receive(1)))
+	require.Equal(t, []*cmq.Error{cmq.ErrHandleInvalid}, a.delete(old))
+}
+
+func TestWhoWaitsByAnOldLayoutIsSentBack(t *testing.T) {
+	a, _ := twoSets(t, 0, nil)
+	var stale, current []*answer
+	calls := []cmq.Call{&cmq.Receive{Max: 1, Wait: time.Minute}, &cmq.Watch{Wait: time.Minute}, &cmq.Queries{Max: 1, Wait: time.Minute}}
+	wait := func(list *[]*answer, epoch uint64) {
+		for _, call := range calls {
+			got, _ := a.submit(cmq.Request{Call: call, Epoch: epoch})
+			*list = append(*list, got)
+		}
+	}
+	wait(&stale, 1)
+	a.progress(cmq.StepSeal, 2)
+	wait(&stale, 1)
+	wait(&current, 2)
+	for _, got := range stale {
+		require.Equal(t, cmq.ErrSealed, got.got.Reply.Err)
+	}
+	for _, got := range current {
+		require.Zero(t, got.n)
+	}
+}
+
+func TestWatch(t *testing.T) {
+	r, _ := twoSets(t, 0, nil)
+	watch := func() *answer {
+		a, _ := r.submit(cmq.Request{Call: &cmq.Watch{Wait: time.Minute}})
+		return a
+	}
+	w := watch()
+	r.submit(cmq.Request{Call: &cmq.Receive{Max: 1, Wait: time.Minute}})
+	r.send("for the parked receive")
+	require.Zero(t, w.n)
+	r.send("a", "b")
+	require.EqualValues(t, 2, w.got.Reply.Number)
+	require.EqualValues(t, 2, watch().got.Reply.Number, "it has locked nothing")
+
+	r.receive(2)
+	w = watch()
+	r.pass(30 * time.Second)
+	require.EqualValues(t, 3, w.got.Reply.Number, "locks have ended")
+	r.delete(cmq.HandlesOf(r.receive(3))...)
+	w = watch()
+	r.pass(time.Minute)
+	require.Zero(t, w.got.Reply.Number)
+}
