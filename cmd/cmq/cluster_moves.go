@@ -46,14 +46,18 @@ func (a *app) clusterMovesCommand() *cobra.Command {
 var relocationHeader = []string{"ACCOUNT", "NAME", "WHAT", "FROM SETS", "TO SETS"}
 
 func relocationRow(r adminapi.Relocation) []string {
-	name, what := r.Name, r.Verb
-	if r.Topic {
-		name += " (topic)"
-	}
+	what := r.Verb
 	if r.Verb == "move" {
 		what += " by " + r.Way
 	}
-	return []string{r.Account, name, what, setList(r.From), setList(r.To)}
+	return []string{r.Account, nameCell(r.Subject), what, setList(r.From), setList(r.To)}
+}
+
+func nameCell(s adminapi.Subject) string {
+	if s.Topic {
+		return s.Name + " (topic)"
+	}
+	return s.Name
 }
 
 func (a *app) clusterMovesCancel() *cobra.Command {

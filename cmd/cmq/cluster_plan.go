@@ -1,7 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"net/http"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -13,7 +16,9 @@ func (a *app) clusterPlanCommand() *cobra.Command {
 		Use: "plan", Short: "show what the cluster would do next, and why", Args: exactly(),
 		Long: "Shows which replicas would move where to have them in different zones, on all nodes alike, and away from nodes that are lost, one step\n" +
 			"after the other if nothing else happens; and what is waited for. With cluster.balance: on the cluster does it by itself. With off it only\n" +
-			"moves what cmq node drain asks for, and this shows what there would be to do.",
+			"moves what cmq node drain asks for, and this shows what there would be to do.\n\n" +
+			"Below that come the queues and topics that the controller would split, move or merge by their load, why, and what it waits for; also with\n" +
+			"cluster.spread: off. This part takes an operator.",
 	}
 	o := a.operatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -21,10 +26,42 @@ func (a *app) clusterPlanCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if a.output != "json" && !nodes.Balance {
+		queues, unknown := request[*adminapi.Plan](o, cmd, http.MethodGet, adminapi.PlanPath, nil)
+		if unknown != nil { // the rest takes no rights
+			fmt.Fprintf(a.stderr, "cmq: what would become of queues is not shown: %v\n", unknown)
+		}
+		if a.output == "json" {
+			return a.show(clusterPlan{moves{nodes.Changing, nodes.Planned, nodes.Waits}, queues}, nil, nil)
+		}
+		if !nodes.Balance {
 			fmt.Fprintln(a.stdout, "cluster.balance is off: only what cmq node status shows is done")
 		}
-		return a.showMoves(nodes)
+		if len(nodes.Changing)+len(nodes.Planned) == 0 {
+			fmt.Fprint(a.stdout, "replicas: ")
+		}
+		if err := a.showMoves(nodes); err != nil || unknown != nil {
+			return err
+		}
+		return a.showSteps(queues)
 	}
 	return cmd
+}
+
+// clusterPlan is what cmq cluster plan prints as JSON.
+type clusterPlan struct {
+	moves
+	Queues *adminapi.Plan `json:"queues,omitempty"`
+}
+
+func (a *app) showSteps(plan *adminapi.Plan) error {
+	fmt.Fprintln(a.stdout)
+	if !plan.Spread {
+		fmt.Fprintln(a.stdout, "cluster.spread or cluster.balance is off: the controller splits, moves and merges nothing for its load")
+	}
+	if len(plan.Steps) == 0 {
+		return a.tell(nil, "queues and topics: none is to be split, moved or merged")
+	}
+	return a.table(slices.Concat(relocationHeader, []string{"WHY", "WAITS"}), each(plan.Steps, func(s adminapi.Step) []string {
+		return []string{s.Account, nameCell(s.Subject), s.Verb, numbers(s.From), cmp.Or(numbers(s.To), "-"), s.Why, cmp.Or(s.Waits, "-")}
+	}))
 }

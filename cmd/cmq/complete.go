@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/config"
 	"github.com/opencmq/cmq/internal/sim"
@@ -85,7 +87,7 @@ func (a *app) arguments(cmd *cobra.Command) cobra.CompletionFunc {
 // argument is what may stand in a place of a command; nil: nobody knows.
 func (a *app) argument(cmd *cobra.Command, place string) suggestion {
 	if place == "NAME" {
-		place = map[string]string{"queue": "QUEUE", "topic": "TOPIC", "subscription": "SUBSCRIPTION", "context": "CONTEXT"}[cmd.Parent().Name()]
+		place = map[string]string{"queue": "QUEUE", "topic": "TOPIC", "subscription": "SUBSCRIPTION", "context": "CONTEXT", "moves": "MOVING"}[cmd.Parent().Name()]
 		if cmd.Name() == "create" || cmd.Name() == "add" {
 			return nil
 		}
@@ -101,6 +103,10 @@ func (a *app) argument(cmd *cobra.Command, place string) suggestion {
 		return fixedNames(cmq.ChannelKinds...)
 	case "CONTEXT":
 		return a.contextNames
+	case "SET":
+		return a.setNumbers(cmd)
+	case "MOVING":
+		return a.movingNames(cmd)
 	}
 	if words := strings.Split(place, "|"); len(words) > 1 {
 		return fixed(words...)
@@ -134,6 +140,11 @@ func (a *app) flagValues(cmd *cobra.Command) map[string]suggestion {
 	}
 	if cmd.Name() == "sim" {
 		values["mode"] = fixed("safety", "liveness")
+	}
+	for _, name := range []string{"to", "from"} {
+		if f := cmd.Flags().Lookup(name); f != nil && strings.HasPrefix(f.Usage, "`SET") {
+			values[name] = a.setNumbers(cmd)
+		}
 	}
 	for _, k := range append(config.Keys(), config.AgentKeys()...) {
 		if v := k.Values(); v != nil {
@@ -186,6 +197,41 @@ func (a *app) subscriptionNames(args []string, begun string) []string {
 		}
 		return names
 	})
+}
+
+// askAdmin asks the admin address that a command has, as far as it is typed. Without an answer it changes nothing.
+func (a *app) askAdmin(cmd *cobra.Command, path string, answer any) {
+	flag := func(name string) string { return cmd.Flag(name).Value.String() }
+	o := &operator{app: a, admin: flag("admin"), id: flag("operator-id"), key: flag("operator-key"), secretFile: flag("secret-file"), named: true}
+	ctx, stop := context.WithTimeout(context.Background(), suggestTime)
+	defer stop()
+	_, _ = askOnce(ctx, o, path, nil, answer)
+}
+
+// setNumbers are those of the sets for messages, behind those that are typed with commas.
+func (a *app) setNumbers(cmd *cobra.Command) suggestion {
+	return func(_ []string, begun string) []string {
+		var nodes adminapi.Nodes
+		a.askAdmin(cmd, adminapi.NodesPath, &nodes)
+		typed, words := begun[:strings.LastIndex(begun, ",")+1], map[string]bool{}
+		for _, n := range nodes.Nodes {
+			for _, set := range n.Sets {
+				if set != cmq.ControllerSet && !slices.Contains(strings.Split(typed, ","), fmt.Sprint(set)) {
+					words[typed+fmt.Sprint(set)] = true
+				}
+			}
+		}
+		return sortedKeys(words)
+	}
+}
+
+// movingNames are those of the queues and topics that are being relocated.
+func (a *app) movingNames(cmd *cobra.Command) suggestion {
+	return func([]string, string) []string {
+		var list adminapi.Relocations
+		a.askAdmin(cmd, adminapi.RelocationsPath, &list)
+		return each(list.UnderWay, func(r adminapi.Relocation) string { return r.Name })
+	}
 }
 
 func (a *app) contextNames([]string, string) []string {

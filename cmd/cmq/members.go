@@ -180,9 +180,9 @@ func (a *app) showWaits(nodes *adminapi.Nodes) error {
 	return nil
 }
 
-func numbers(nodes []cmq.NodeID) string {
+func numbers[ID cmq.NodeID | cmq.SetID](ids []ID) string {
 	var list []string
-	for _, id := range nodes {
+	for _, id := range ids {
 		list = append(list, fmt.Sprint(id))
 	}
 	return strings.Join(list, ", ")

@@ -182,7 +182,7 @@ func (a *app) queueShards() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "shards NAME", Short: "show on which sets a queue is, and what each part holds and does", Args: exactly("NAME"),
 		Long: "Shows the shards of a queue, and the move, split or merge that is under way. An active shard takes new messages. A sealed one only serves\n" +
-			"those that it has, and is retired when it is empty." + aboutOperators,
+			"those that it has, and is retired when it is empty. LOAD is how much it uses of what its set can take." + aboutOperators,
 	}
 	o := a.operatorFlags(cmd)
 	account := accountFlag(cmd)
@@ -191,7 +191,7 @@ func (a *app) queueShards() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.show(l, []string{"SHARD", "SET", "LEADER", "STATE", "MESSAGES", "IN/S", "OUT/S"}, each(l.Shards, shardRow)); err != nil || a.output == "json" {
+		if err := a.show(l, []string{"SHARD", "SET", "LEADER", "STATE", "MESSAGES", "IN/S", "OUT/S", "LOAD"}, each(l.Shards, shardRow)); err != nil || a.output == "json" {
 			return err
 		}
 		if l.Pinned {
@@ -210,9 +210,12 @@ func layoutPath(s adminapi.Subject) string {
 }
 
 func shardRow(s adminapi.Shard) []string {
-	row := []string{fmt.Sprint(s.Ordinal), fmt.Sprint(s.Set), "-", map[bool]string{false: "active", true: "sealed"}[s.Sealed], "-", "-", "-"}
+	row := []string{fmt.Sprint(s.Ordinal), fmt.Sprint(s.Set), "-", map[bool]string{false: "active", true: "sealed"}[s.Sealed], "-", "-", "-", "-"}
 	if s.Load != nil {
 		row[2], row[4], row[5], row[6] = fmt.Sprint("node ", s.Leader), fmt.Sprint(s.Load.Messages), fmt.Sprintf("%.1f", s.Load.In), fmt.Sprintf("%.1f", s.Load.Out)
+	}
+	if s.Load != nil && s.Load.Busy != nil {
+		row[7] = fmt.Sprintf("%.0f %%", 100**s.Load.Busy)
 	}
 	return row
 }

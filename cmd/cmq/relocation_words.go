@@ -17,9 +17,7 @@ func setsOf(shards []adminapi.Shard) []cmq.SetID {
 }
 
 // setList is "1, 2".
-func setList(shards []adminapi.Shard) string {
-	return strings.Join(each(setsOf(shards), func(set cmq.SetID) string { return fmt.Sprint(set) }), ", ")
-}
+func setList(shards []adminapi.Shard) string { return numbers(setsOf(shards)) }
 
 // setNames is "set 1" or "sets 1, 2".
 func setNames(shards []adminapi.Shard) string {
@@ -66,6 +64,9 @@ func preview(l *adminapi.Layout, c *adminapi.PlacementChange) []string {
 			add("%s", line)
 		}
 		add("clients: sends wait a moment; a receive finds the messages of all shards, in no certain order; receipt handles stay good")
+		if l.MaxInFlight > 0 {
+			add("its maxInFlight of %d counts for each shard, also for a sealed one", l.MaxInFlight)
+		}
 	}
 	if l.Pinned {
 		add("it is pinned: the controller leaves it there")

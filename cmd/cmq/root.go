@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -168,6 +169,9 @@ func exactly(names ...string) cobra.PositionalArgs {
 	}
 }
 
+// clientFlags are those that people may give to an operator's command out of habit.
+var clientFlags = []string{"endpoint", "secret-id", "secret-key", "context"}
+
 // flagError names the nearest flag for an unknown one.
 func flagError(cmd *cobra.Command, err error) error {
 	if errors.Is(err, pflag.ErrHelp) {
@@ -178,7 +182,9 @@ func flagError(cmd *cobra.Command, err error) error {
 	}
 	text := err.Error()
 	var unknown *pflag.NotExistError
-	if errors.As(err, &unknown) {
+	if errors.As(err, &unknown) && cmd.Flags().Lookup("operator-id") != nil && slices.Contains(clientFlags, unknown.GetSpecifiedName()) {
+		text += "\nthis is an operator's command: it goes to --admin, and from another machine it takes --operator-id and --operator-key, not an account's key"
+	} else if unknown != nil {
 		var names []string
 		add := func(f *pflag.Flag) { names = append(names, f.Name) }
 		cmd.Flags().VisitAll(add)

@@ -42,6 +42,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.Handle("GET "+adminapi.AlarmEventsPath, served[any, any](n, n.listAlarmEvents, nil))
 	mux.Handle("GET "+adminapi.RelocationsPath, served[any, any](n, n.listRelocations, nil))
 	mux.Handle("GET "+adminapi.EmptyingPath, served[any, any](n, n.showEmptying, nil))
+	mux.Handle("GET "+adminapi.PlanPath, served[any, any](n, n.showPlan, nil))
 	for path, handler := range map[string]http.Handler{
 		adminapi.KeysPath:      served(n, n.listKeys, n.changeKey),
 		adminapi.AccountsPath:  served(n, n.listAccounts, n.changeAccount),

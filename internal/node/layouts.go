@@ -184,6 +184,9 @@ func (v *inventory) layout(s meta.Subject, q *cmq.Queue, r *cmq.Relocation) admi
 		Subject: adminapi.Subject{Account: q.Owner, Name: q.Name, Topic: s.Topic}, Epoch: q.Placed.Epoch(), Ordered: q.Ordered(), Pinned: q.Placed.Pinned,
 		Shards: v.shards(q.Shards), Sets: messageSets(v.table),
 	}
+	if q.Attributes.MaxInFlight < cmq.DefaultMaxInFlight {
+		l.MaxInFlight = q.Attributes.MaxInFlight
+	}
 	if r != nil {
 		l.Relocation = new(v.relocation(r))
 	}
@@ -201,7 +204,31 @@ func (n *Node) showLayout(r *http.Request) (any, error) {
 	if under != nil {
 		sets = setsOf(q.Shards, under.To)
 	}
-	return n.inventory(r.Context(), table, sets).layout(s, q, under), nil
+	l, loads := n.inventory(r.Context(), table, sets).layout(s, q, under), n.shardLoads(q)
+	for i, shard := range q.Shards {
+		if load, known := loads[shard.ID]; known && l.Shards[i].Load != nil {
+			l.Shards[i].Load.Busy = &load.Busy
+		}
+	}
+	return l, nil
+}
+
+// showPlan serves adminapi.PlanPath.
+func (n *Node) showPlan(r *http.Request) (any, error) {
+	plan := adminapi.Plan{Spread: n.opt.Spread, Steps: []adminapi.Step{}}
+	if n.meta.Table().Level() < cmq.Relocates {
+		return plan, nil
+	}
+	if err := n.exchangeUsage(r.Context()); err != nil {
+		return nil, err
+	}
+	for _, s := range n.plannedRelocations(n.meta.Table(), true) {
+		plan.Steps = append(plan.Steps, adminapi.Step{
+			Subject: adminapi.Subject{Account: s.Owner, Name: s.Name, Topic: s.Topic},
+			Verb:    s.Verb, From: append([]cmq.SetID{}, s.From...), To: append([]cmq.SetID{}, s.To...), Why: s.Why, Waits: s.Waits,
+		})
+	}
+	return plan, nil
 }
 
 // listRelocations serves adminapi.RelocationsPath.

@@ -21,6 +21,9 @@ const RelocationsPath = "/cluster/relocations"
 // looks, and needs rights over the cluster.
 const EmptyingPath = "/cluster/emptying"
 
+// PlanPath is where it serves the Plan. This needs rights over the cluster, too.
+const PlanPath = "/cluster/plan"
+
 // Subject is a queue or a topic.
 type Subject struct {
 	Account string `json:"account"` // by name or number; empty: the first. Answers have the number
@@ -39,12 +42,13 @@ func (s Subject) Kind() string {
 // Layout is where a queue or topic is.
 type Layout struct {
 	Subject
-	Epoch      uint64      `json:"epoch"` // grows with each relocation
-	Ordered    bool        `json:"ordered"`
-	Pinned     bool        `json:"pinned"`
-	Shards     []Shard     `json:"shards"`               // by ordinal; a topic has one, which stands for those of its subscriptions
-	Relocation *Relocation `json:"relocation,omitempty"` // under way, or what a change that is tried would begin
-	Sets       []cmq.SetID `json:"sets"`                 // all that the cluster has for messages
+	Epoch       uint64      `json:"epoch"` // grows with each relocation
+	Ordered     bool        `json:"ordered"`
+	MaxInFlight int         `json:"maxInFlight,omitempty"` // of each shard, if it was lowered
+	Pinned      bool        `json:"pinned"`
+	Shards      []Shard     `json:"shards"`               // by ordinal; a topic has one, which stands for those of its subscriptions
+	Relocation  *Relocation `json:"relocation,omitempty"` // under way, or what a change that is tried would begin
+	Sets        []cmq.SetID `json:"sets"`                 // all that the cluster has for messages
 
 	Admins []string `json:"admins,omitempty"` // where to ask how a relocation goes on if this node fails
 }
@@ -63,6 +67,8 @@ type ShardLoad struct {
 	Messages int64   `json:"messages"` // that can be received, are locked or delayed
 	In       float64 `json:"inPerSecond"`
 	Out      float64 `json:"outPerSecond"` // deleted
+	// Busy is the part of what its set can take that it uses, from 0 to 1, as the controller sees it; nil: that is not known, or was not asked.
+	Busy *float64 `json:"busy,omitempty"`
 }
 
 // Planned is the stage of a relocation that has not begun. The others are those of cmq.Stage.
@@ -113,4 +119,20 @@ type Emptying struct {
 	Set   cmq.SetID    `json:"set"`
 	Moves []Relocation `json:"moves"` // a copy for each shard and topic
 	Stays []string     `json:"stays"` // the cluster's own ledgers there: usage, audit
+}
+
+// Plan is what the controller does with queues and topics next, or would do with cluster.spread: on.
+type Plan struct {
+	Spread bool   `json:"spread"` // it goes by the load; otherwise it only looks after what was relocated
+	Steps  []Step `json:"steps"`
+}
+
+// Step is one of a Plan.
+type Step struct {
+	Subject
+	Verb  string      `json:"verb"` // split, move, merge, retire or cancel; stay, if nothing can be done for a busy set
+	From  []cmq.SetID `json:"from"`
+	To    []cmq.SetID `json:"to"`
+	Why   string      `json:"why"`
+	Waits string      `json:"waits,omitempty"` // what for; empty: it is done now
 }

@@ -1,0 +1,271 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+)
+
+// pasted is a terminal into which the line of cmq dev was pasted.
+type pasted struct {
+	t       *testing.T
+	environ []string
+}
+
+func paste(t *testing.T, r *devRun) *pasted {
+	_, line, _ := strings.Cut(r.out.String(), "export ")
+	line, _, _ = strings.Cut(line, "\n")
+	return &pasted{t, strings.Fields(strings.ReplaceAll(line, "'", ""))}
+}
+
+func (p *pasted) run(line string) (code int, stdout, stderr string) {
+	var out, errs bytes.Buffer
+	a := &app{stdin: strings.NewReader(""), stdout: &out, stderr: &errs, environ: append([]string{"HOME=/nowhere"}, p.environ...)}
+	return a.run(strings.Fields(line)), out.String(), errs.String()
+}
+
+// says runs a command that succeeds and prints these texts.
+func (p *pasted) says(line string, texts ...string) string {
+	p.t.Helper()
+	code, out, errs := p.run(line)
+	require.Equal(p.t, exitOK, code, "%s: %s", line, errs)
+	for _, text := range texts {
+		require.Contains(p.t, out, text, line)
+	}
+	return out
+}
+
+func (p *pasted) fails(line string, code int, text string) {
+	p.t.Helper()
+	got, _, errs := p.run(line)
+	require.Equal(p.t, code, got, "%s: %s", line, errs)
+	require.Contains(p.t, errs, text, line)
+}
+
+// shards is the sets of a queue, with an s behind those where it is sealed.
+func (p *pasted) shards(name string) string {
+	p.t.Helper()
+	var l adminapi.Layout
+	require.NoError(p.t, json.Unmarshal([]byte(p.says("queue shards -o json "+name)), &l))
+	return strings.Join(each(l.Shards, func(s adminapi.Shard) string { return fmt.Sprint(s.Set, map[bool]string{true: "s"}[s.Sealed]) }), " ")
+}
+
+// TestPlacementByHand goes through all commands on three real nodes, with nothing but what cmq dev tells to paste.
+func TestPlacementByHand(t *testing.T) {
+	withDev(t, t.TempDir(), func(at ports, r *devRun) {
+		p := paste(t, r)
+		p.says("cluster moves", "none has been")
+		p.says("queue create orders --max-in-flight 50")
+		p.says("queue create steps --max-in-flight 1")
+		p.says("topic create events")
+		p.says("subscription create events all --queue nowhere")
+		p.says("topic publish events a b")
+		p.says("send orders a b c")
+		p.says("send steps a b")
+		require.Equal(t, "1 2", p.shards("orders")+" "+p.shards("steps"))
+
+		for line, words := range map[string]string{"queue move o": "orders\n", "cluster empty 2": "2\n", "queue split orders --to 2,": "2,1\n2,3\n", "cluster moves cancel o": ""} {
+			require.Equal(t, words+":4\n", p.says("__completeNoDesc "+line), line)
+		}
+		refusesBadPlacements(p)
+		sealsByHand(p)
+		copiesByHand(p)
+		repeatsWhatWasNotAnswered(p, at.Admin)
+		emptiesASet(p)
+
+		p.says("cluster moves", "events (topic)", "move by copying", "split", "merge", "finished after", "an operator asked for it")
+		p.says("audit list --only changes", "Relocate", "Pin", "Unpin")
+		require.Equal(t, "a\nb\n", p.says("receive steps --delete --body")+p.says("receive steps --delete --body"))
+	}, "--nodes", "3")
+}
+
+func refusesBadPlacements(p *pasted) {
+	for line, text := range map[string]string{
+		"queue move orders":                           "--to SET is missing",
+		"queue move orders shelf":                     "cmq queue move-messages orders shelf",
+		"queue move orders --to two":                  `"two" is no number of a set`,
+		"queue move orders --to 0":                    "set 0 has the metadata",
+		"queue move orders --to 2 --copy --seal":      "exclude each other",
+		"queue move orders --to 2 --secret-id AKIDa":  "an operator's command",
+		"queue split orders --shards 1":               "--shards is from 2 to 32",
+		"queue split orders --shards 2 --to 1,2":      "exclude each other",
+		"cluster empty all":                           `"all" is no number of a set`,
+		"cluster moves stop orders":                   "unknown command",
+		"queue move orders --to 2 --operator-id only": "go together",
+	} {
+		p.fails(line, exitUsage, text)
+	}
+	var key keyView
+	require.NoError(p.t, json.Unmarshal([]byte(p.says("key create -o json")), &key))
+	for line, text := range map[string]string{
+		"queue move order --to 2":              `has no queue order; did you mean "orders"?`,
+		"topic move orders --to 2":             "has no topic orders",
+		"queue shards orders --account nobody": "there is no account nobody",
+		"queue move orders --to 9":             "there is no set 9 for messages; there are sets 1, 2, 3",
+		"queue move orders --to 2,3":           "a move goes to one set",
+		"queue move orders --from 2 --to 3":    "has nothing on set 2; it is on set 1",
+		"queue move steps --to 1 --seal":       "keeps the order of its messages",
+		"queue split steps":                    "cmq queue move steps --to SET",
+		"queue split orders --shards 4":        "the cluster has 3",
+		"queue split orders --to 2":            "cmq queue merge orders",
+		"queue split orders --to 2,2":          "set 2 is named twice",
+		"cluster empty 1 --to 1":               "into itself",
+		"queue pin orders --operator-id " + key.SecretID + " --operator-key " + key.SecretKey: "this key has no rights over the cluster",
+	} {
+		p.fails(line, exitFailure, text)
+	}
+}
+
+func sealsByHand(p *pasted) {
+	t := p.t
+	p.says("queue move orders --to 2 --pin --dry-run", "by sealing", "maxInFlight of 50 counts for each shard", "shard 1 on set 2 is opened", "shard 0 on set 1 is sealed: it keeps its 3 messages", "nothing was changed")
+	require.NotContains(t, p.says("queue shards orders"), "pinned")
+	p.says("queue move orders --to 1", "nothing to do: queue orders is on set 1")
+	p.says("queue move orders --to 2 --pin", "finished in", "is on set 2, and pinned; a sealed shard on set 1 still has 3 messages")
+	p.says("queue move orders --from 1 --to 2", "nothing to do")
+	p.fails("queue move orders --from 1 --to 3", exitFailure, "sealed already; --copy")
+
+	p.says("queue split orders --shards 3", "shard 0 on set 1 takes new messages again", "is on sets 1, 2, 3")
+	p.says("queue split orders", "nothing to do")
+	p.says("cluster plan", "replicas: nothing moves", "queues and topics: none is to be")
+	p.says("queue unpin orders")
+	require.Eventually(t, func() bool { return strings.Contains(p.says("cluster plan"), "its 3 shards together use") }, time.Minute, 50*time.Millisecond)
+	p.says("cluster plan -o json", `"planned"`, `"verb": "merge"`)
+	p.says("queue pin orders", "is on sets 1, 2, 3, and pinned")
+	p.fails("queue move orders --to 3", exitFailure, "say with --from")
+	p.says("queue merge orders", "is on set 1, and pinned") // which has the messages
+	p.says("queue merge orders", "nothing to do")
+	p.says("cluster moves cancel orders", "nothing is under way")
+	require.NotContains(t, p.says("queue unpin orders"), "pinned")
+}
+
+func copiesByHand(p *pasted) {
+	p.says("queue move steps --to 3", "by copying, because it keeps the order", "copied with its 2 messages", "queue steps is on set 3")
+	require.Equal(p.t, "3", p.shards("steps"))
+	var l adminapi.Layout
+	require.NoError(p.t, json.Unmarshal([]byte(p.says("topic move events --to 1 -o json")), &l))
+	require.Equal(p.t, "finished", l.Relocation.Stage)
+	require.EqualValues(p.t, 1, l.Shards[0].Set)
+	require.EqualValues(p.t, 2, l.Shards[0].Load.Messages)
+}
+
+// repeatsWhatWasNotAnswered: the node takes the change and is gone before it has answered. The others tell how it ends.
+func repeatsWhatWasNotAnswered(p *pasted, admin string) {
+	var posts atomic.Int32
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: admin})
+	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.RemoteAddr = "" // it is not to say that it is a proxy
+		switch posts.Add(1) {
+		case 1:
+			proxy.ServeHTTP(w, r)
+			return
+		case 2:
+			proxy.ServeHTTP(httptest.NewRecorder(), r)
+		}
+		panic(http.ErrAbortHandler)
+	}))
+	defer failing.Close()
+	before := strings.Count(p.says("cluster moves"), "\n")
+	p.says("queue move steps --to 1 --admin "+failing.URL, "queue steps is on set 1")
+	require.Equal(p.t, before+1, strings.Count(p.says("cluster moves"), "\n"))
+}
+
+func emptiesASet(p *pasted) {
+	var key keyView
+	p.says("account create shop")
+	require.NoError(p.t, json.Unmarshal([]byte(p.says("key create --account shop -o json")), &key))
+	p.says("queue create carts --secret-id " + key.SecretID + " --secret-key " + key.SecretKey)
+	p.fails("queue merge carts", exitFailure, "name that with --account")
+	p.says("queue move carts --account shop --to 1 --copy")
+
+	p.says("cluster empty 1 --dry-run", "carts", "orders", "steps", "events (topic)", "records of usage and audit", "nothing was changed")
+	p.says("cluster empty 1 --to 2", "4 of 4: topic events", "set 1 has no queues or topics", "records of usage and audit")
+	require.Equal(p.t, "2 2", p.shards("steps")+" "+p.shards("carts --account shop"))
+	p.says("cluster empty 1", "set 1 has no queues or topics")
+}
+
+func TestNowhereToMoveWithOneSet(t *testing.T) {
+	withDev(t, t.TempDir(), func(_ ports, r *devRun) {
+		p := paste(t, r)
+		p.says("queue create orders")
+		for _, line := range []string{"queue move orders --to 2", "queue split orders", "cluster empty 1"} {
+			p.fails(line, exitFailure, "the cluster has one set for messages")
+		}
+		p.says("queue merge orders", "nothing to do")
+	})
+}
+
+// TestHowAWaitEnds has a node answer with what real ones cannot be made to at a given moment.
+func TestHowAWaitEnds(t *testing.T) {
+	type step func(http.ResponseWriter)
+	at := func(stage string, change ...func(*adminapi.Relocation)) *adminapi.Relocation {
+		r := &adminapi.Relocation{
+			Subject: adminapi.Subject{Account: "7", Name: "q"}, Verb: "move", Way: "copying", Stage: stage, Why: "set 2 has no room",
+			From: []adminapi.Shard{{Set: 1}}, To: []adminapi.Shard{{Set: 2}}, Began: time.Unix(10, 0),
+		}
+		if stage == "finished" || stage == "given up" {
+			r.Ended = time.Unix(12, 0)
+		}
+		for _, f := range change {
+			f(r)
+		}
+		return r
+	}
+	answer := func(v any) step { return func(w http.ResponseWriter) { json.NewEncoder(w).Encode(v) } }
+	refuse := func(status int) step { return func(w http.ResponseWriter) { http.Error(w, "not now", status) } }
+	layout := func(r *adminapi.Relocation) step {
+		return answer(adminapi.Layout{Subject: at("").Subject, Shards: at("").From, Relocation: r})
+	}
+	planned, begun, gone := layout(at("planned")), layout(at("begun")), step(func(http.ResponseWriter) { panic(http.ErrAbortHandler) })
+	stuck := answer(at("begun", func(r *adminapi.Relocation) { r.Waits = []string{"set 2 has no leader"} }))
+	const move, cancel = "queue move q --to 2", "cluster moves cancel q"
+	for name, row := range map[string]struct {
+		line  string
+		steps []step // the last one is repeated
+		code  int
+		says  string
+	}{
+		"a retirement is waited for": {move, []step{refuse(423), planned, refuse(423), begun, answer(at("finished")), layout(nil)}, exitOK, "finished in 2s"},
+		"set 0 has no leader":        {move, []step{planned, begun, refuse(503), answer(at("finished")), layout(nil)}, exitOK, "finished in 2s"},
+		"a set is in the way":        {move, []step{planned, begun, stuck, answer(at("finished")), layout(nil)}, exitOK, "waits: set 2 has no leader"},
+		"it was under way":           {move, []step{begun, begun, answer(at("finished")), layout(nil)}, exitOK, "under way already"},
+		"it is not waited for":       {move + " --no-wait", []step{planned, begun, gone}, exitOK, "under way: move queue q from set 1 to set 2"},
+		"given up":                   {move, []step{planned, begun, answer(at("given up"))}, exitFailure, "given up: set 2 has no room; it is where it was, on set 1"},
+		"nobody answers the change":  {move, []step{planned, gone}, exitUnreachable, "it may have begun all the same"},
+		"nobody answers later":       {move, []step{planned, begun, gone}, exitUnreachable, "does not depend on this command"},
+		"Ctrl-C":                     {move, []step{planned, begun, func(http.ResponseWriter) { interrupt(t) }, stuck}, exitInterrupted, "cmq cluster moves cancel q --account 7 --admin"},
+		"cancelled":                  {cancel, []step{begun, answer(at("given up"))}, exitOK, "cancelled: queue q is on set 1"},
+		"cancelled too late":         {cancel, []step{begun, answer(at("finished"))}, exitFailure, "too late: the move is finished, and queue q is on set 2"},
+	} {
+		var mu sync.Mutex
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			mu.Lock()
+			defer mu.Unlock()
+			next := row.steps[0]
+			row.steps = row.steps[min(1, len(row.steps)-1):]
+			next(w)
+		}))
+		var out bytes.Buffer
+		a := &app{stdout: &out, stderr: &out}
+		if row.code == exitUnreachable {
+			a.patience = time.Nanosecond
+		}
+		code := a.run(append(strings.Fields(row.line), "--admin", node.URL))
+		node.Close()
+		require.Equal(t, row.code, code, "%s: %s", name, &out)
+		require.Contains(t, out.String(), row.says, name)
+	}
+}
