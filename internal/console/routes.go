@@ -52,6 +52,9 @@ var routes = []route{
 	{"alarms/channels", "alarms", operators, alarmSetup("channels", "cmq alarm channel list"), (*visit).changeChannel},
 	{"cluster", "cluster", operators, (*visit).cluster, nil},
 	{"cluster/charts", "cluster", operators, (*visit).clusterCharts, nil},
+	{"cluster/moves", "cluster", operators, (*visit).relocations, nil},
+	placementRoute("queue"),
+	placementRoute("topic"),
 	{"cluster/add", "cluster", operators, (*visit).addPage, (*visit).addNode},
 	{"cluster/node/{node}", "cluster", operators, (*visit).node, (*visit).changeNode},
 	{"cluster/upgrade", "cluster", operators, (*visit).upgrade, (*visit).finalize},
@@ -73,6 +76,10 @@ func queueRoute(path string, show, change func(*visit, *queueHead) error) route 
 
 func topicRoute(path string, show, change func(*visit, *topicHead) error) route {
 	return route{"topic/{name}" + path, "topics", account, about((*visit).topicHead, show), about((*visit).topicHead, change)}
+}
+
+func placementRoute(kind string) route {
+	return route{"cluster/" + kind + "/{name}", "cluster", operators, about(layout(kind), (*visit).placement), about(layout(kind), (*visit).changePlacement)}
 }
 
 func accessRoute(path string, show, change func(*visit, *accessHead) error) route {
