@@ -30,10 +30,6 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		return
 	}
 	m.now = max(m.now, now)
-	if m.throttles(c) {
-		return
-	}
-	m.countWork(c)
 	if m.queue.refuses(c, m.now) {
 		m.stats.Busy.Add(1)
 		c.finish(nil, cmq.ErrBusy)
@@ -55,6 +51,10 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		c.refuse(cmq.ErrNotYet)
 		return
 	}
+	if m.throttles(c) {
+		return
+	}
+	m.countWork(c)
 	switch call := req.Call.(type) {
 	case *cmq.Receive:
 		m.receive(c, call)

@@ -77,7 +77,7 @@ func (n *Node) measureLoad(h *hosted) *cmq.SetLoad {
 	if !h.onLoop(ctx, func(set.Now) {
 		for i := range load.Shards {
 			s := &load.Shards[i]
-			s.Held = machine.Held(s.Shard)
+			s.Held, s.Drained = machine.Held(s.Shard), machine.Broker().Drained(s.Shard)
 		}
 	}) {
 		return nil
