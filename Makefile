@@ -12,7 +12,7 @@ FAILOVER_RUNS ?= 2
 SIM_SEEDS     ?= 300
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
@@ -133,6 +133,9 @@ alarms-proof: ## each built-in alarm fires once and clears, with the leader kill
 
 members-bench: ## nodes join, are drained, removed and replaced under 100 producers and consumers, with 2 GB of messages; needs 20 GB of disk
 	$(GO) run ./test/bench members -messages 32000 -size 65536
+
+spread-proof: ## one queue is offered twice what a set may store: spread within 30 s, 1.7 times the rate, merged when quiet, nothing lost; 1 minute
+	$(GO) run ./test/bench spread -rate 1000
 
 backup-proof: ## three nodes are copied under load, and restored into one node and into five: nothing missing, nothing twice; 5 minutes, 10 GB of disk
 	$(GO) run ./test/bench backup -messages 200000 -seconds 80

@@ -36,7 +36,7 @@ type options struct {
 
 // subjects are what can be measured.
 var subjects = map[string]func(o *options) error{
-	"backlog": backlog, "backup": backup, "sparse": sparse, "queues": manyQueues, "rejoin": rejoin, "delayed": delayed, "locked": locked, "publish": publish, "mixed": mixed, "private": private, "pairs": pairs, "changes": changes, "peek": peek, "members": members, "loads": loads, "tenants": tenants, "flood": flooding,
+	"backlog": backlog, "backup": backup, "sparse": sparse, "queues": manyQueues, "rejoin": rejoin, "delayed": delayed, "locked": locked, "publish": publish, "mixed": mixed, "private": private, "pairs": pairs, "changes": changes, "peek": peek, "members": members, "loads": loads, "tenants": tenants, "flood": flooding, "spread": spread,
 }
 
 func main() {
@@ -63,7 +63,7 @@ func run(args []string) error {
 	f.IntVar(&o.messages, "messages", 1_000_000, "messages")
 	f.IntVar(&o.size, "size", 1024, "bytes of a message")
 	f.IntVar(&o.queues, "queues", 100_000, "queues")
-	f.IntVar(&o.rate, "rate", 20_000, "messages that fall due, or whose lock ends, in a second")
+	f.IntVar(&o.rate, "rate", 20_000, "messages that fall due, or whose lock ends, in a second; for spread, that a set may store")
 	f.IntVar(&o.seconds, "seconds", 20, "for how many seconds they do")
 	f.DurationVar(&o.every, "every", 50*time.Millisecond, "from one publish of a stream to the next")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")
