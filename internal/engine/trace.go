@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/trace"
 )
 
@@ -36,7 +37,14 @@ func (m *Machine) record(after uint64) {
 func (m *Machine) tracedUntil() int64 {
 	due, retention := m.b.Time(), time.Duration(0)
 	for i := range m.out.Placed {
-		due = max(due, min(m.out.Placed[i].Lane, math.MaxInt64/2))
+		if p := &m.out.Placed[i]; p.Lane != 0 {
+			due = max(due, m.b.SetTime(p.Shard, min(p.Lane, math.MaxInt64/2)))
+		}
+	}
+	for i := range m.out.Events() {
+		if m.out.Events()[i].Kind == event.Relocated { // all later events are found by it, and a copy has no attributes yet
+			retention = broker.LongestRetention * time.Millisecond
+		}
 	}
 	for _, id := range m.out.Touched {
 		if a, _, ok := m.b.Attributes(id); ok && !id.Internal() {

@@ -29,6 +29,7 @@ type Table interface {
 	Account(number string) *cmq.Account                    // nil: there is none
 
 	Set(cmq.SetID) *cmq.Set    // nil: there is none
+	Sets() []*cmq.Set          // by id
 	Node(cmq.NodeID) *cmq.Node // nil: there is none
 	Nodes() []*cmq.Node        // by id
 	Version() uint64           // grows with every change

@@ -49,15 +49,23 @@ func (r *Router) readTrace(ctx context.Context, set cmq.SetID, id cmq.MsgID) (tr
 	return cmq.ReadPayload[trace.Findings](reply.Payload)
 }
 
-// setsOf lists the sets that have queues or topics of an account.
+// setsOf lists the sets that have queues or topics of an account, or may have had them: the metadata do not say where one was before.
 func setsOf(table Table, owner string) (sets []cmq.SetID) {
+	relocated := false
 	for _, q := range table.Queues(owner) {
+		relocated = relocated || q.Placed.Relocations > 0 || table.Relocation(q.ID) != nil
 		for _, shard := range q.Shards {
 			sets = append(sets, shard.Set)
 		}
 	}
 	for _, t := range table.Topics(owner) {
+		relocated = relocated || t.Placed.Relocations > 0 || table.Relocation(cmq.QueueID(t.ID)) != nil
 		sets = append(sets, t.Set)
+	}
+	for _, s := range table.Sets() {
+		if relocated && s.ID != cmq.ControllerSet {
+			sets = append(sets, s.ID)
+		}
 	}
 	slices.Sort(sets)
 	return slices.Compact(sets)

@@ -12,8 +12,19 @@ func (b *Broker) eventsOf(id cmq.ShardID, by cmq.Caller, out *Output) *event.Lis
 	if b.rules() < cmq.Traces || id.Internal() || b.following != nil {
 		return nil
 	}
-	out.events.Shard, out.events.By = id, by
+	out.events.Shard, out.events.Epoch, out.events.By = id, b.seatOf(id).tenure(), by
 	return &out.events
+}
+
+// tenure is the Epoch of a family's events; also for no seat. Both sets of a move have its epoch, and the one that ships comes first.
+func (t *seat) tenure() uint64 {
+	switch {
+	case t == nil:
+		return 0
+	case t.role == Shipping:
+		return 2*t.epoch - 1
+	}
+	return 2 * t.epoch
 }
 
 // put notes that messages have got positions, and how. from is the shard that they come from, if any.
