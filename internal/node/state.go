@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -61,8 +62,24 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	if n.clientTLS != nil {
 		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.clientTLS.Begins()), new(n.clientTLS.Expires())
 	}
-	out.KeyExpires = nextExpiry(table, out.Now)
+	out.KeyExpires, out.SlowRelocations = nextExpiry(table, out.Now), n.slowRelocations(ctx, table, out.Now)
 	return out
+}
+
+// slowRelocations lists those that have been under way for a minute, with what they wait for. Most take milliseconds.
+func (n *Node) slowRelocations(ctx context.Context, table *meta.Table, now time.Time) (list []adminapi.Relocation) {
+	var slow []*cmq.Relocation
+	var shards []cmq.Shard
+	for _, r := range table.Relocations() {
+		if now.Sub(time.UnixMilli(r.Began)) > time.Minute {
+			slow, shards = append(slow, r), slices.Concat(shards, r.From, r.To)
+		}
+	}
+	sets := n.inventory(ctx, table, setsOf(shards))
+	for _, r := range slow {
+		list = append(list, sets.relocation(r))
+	}
+	return list
 }
 
 // nextExpiry is when the next access key expires that can be used; nil: none will.

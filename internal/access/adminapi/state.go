@@ -42,6 +42,8 @@ type State struct {
 
 	FailingChannels []string `json:"failingChannels,omitempty"` // of alarms, by name
 
+	SlowRelocations []Relocation `json:"slowRelocations,omitempty"` // that have been under way for more than a minute
+
 	Unheeded []Unheeded `json:"unheeded,omitempty"`
 	Sealing  *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
 }
