@@ -101,9 +101,9 @@ var mayImport = map[string][]string{
 
 	"internal/doctor": {"internal/cmq", "internal/datadir", "internal/inspect", "internal/access/adminapi", "internal/store/segment", "internal/vfs"},
 
-	"internal/recovery": {"internal/cmq", "internal/datadir", "internal/founding", "internal/inspect", "internal/controller", "internal/core/meta", "internal/engine", "internal/set/...", "internal/store/...", "internal/vfs", "internal/trace"},
+	"internal/recovery": {"internal/cmq", "internal/datadir", "internal/founding", "internal/inspect", "internal/controller", "internal/core/broker", "internal/core/meta", "internal/engine", "internal/set/...", "internal/store/...", "internal/vfs", "internal/trace"},
 
-	"internal/backup": {"internal/cmq", "internal/codec", "internal/datadir", "internal/controller", "internal/core/meta", "internal/engine", "internal/set/...", "internal/store/...", "internal/vfs"},
+	"internal/backup": {"internal/cmq", "internal/codec", "internal/datadir", "internal/controller", "internal/core/broker", "internal/core/meta", "internal/engine", "internal/set/...", "internal/store/...", "internal/vfs"},
 
 	"internal/config": {"internal/nearest", "internal/cmq", "internal/dispatch/push/guard", "internal/secret"},
 	"internal/check":  {"internal/cmq"},

@@ -246,7 +246,12 @@ func (m *Machine) SetAhead(ms int64) {
 func (m *Machine) SetSpace(set.Space) {}
 
 // Settle notes who has replicas of sets, on a machine that nobody drives (see set.Inherit).
-func (m *Machine) Settle(holders []cmq.Set) { m.state.Settle(holders) }
+func (m *Machine) Settle(holders []cmq.Set, layouts ...*cmq.Queue) {
+	m.state.Settle(holders)
+	for _, q := range layouts {
+		m.state.Relayout(q)
+	}
+}
 
 // Resettle makes a node the only one, on a machine that nobody drives.
 func (m *Machine) Resettle(node cmq.NodeID) { m.state.Resettle(node) }

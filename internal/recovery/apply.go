@@ -118,7 +118,13 @@ func (p *Plan) inherit(id cmq.SetID, node cmq.NodeID) error {
 	m, _ := machine(p.fs, n, d)
 	var settle func()
 	if c, ok := m.(*controller.Machine); ok {
-		settle = func() { c.Settle(p.holders()) }
+		settle = func() { c.Settle(p.holders(), p.layouts...) }
+	} else if reseats := p.set(id).reseats; len(reseats) > 0 {
+		settle = func() {
+			for _, r := range reseats {
+				m.(*engine.Machine).Reseat(r.seat, r.members...)
+			}
+		}
 	}
 	return errors.Join(set.Inherit(st, m, node, settle), st.Close())
 }

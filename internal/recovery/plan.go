@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/inspect"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -18,10 +20,14 @@ type Plan struct {
 	Survivors []cmq.NodeID   `json:"survivors"` // those on other machines among them
 	Lost      []cmq.NodeID   `json:"lost"`
 	Sets      []Set          `json:"sets"`
+	Relocated []Verdict      `json:"relocated,omitempty"`
+	// Unchecked: an inherited set has taken part in relocations, and the metadata to compare it with are not here.
+	Unchecked bool `json:"relocationsUnchecked,omitempty"`
 
-	fs    vfs.FS
-	nodes []*inspect.Node
-	begun bool // an earlier Apply was interrupted
+	fs      vfs.FS
+	nodes   []*inspect.Node
+	begun   bool         // an earlier Apply was interrupted
+	layouts []*cmq.Queue // that the metadata get
 }
 
 // Set is what is left of one set.
@@ -37,7 +43,8 @@ type Set struct {
 	Others []cmq.NodeID `json:"others,omitempty"`
 	Queues []string     `json:"queues,omitempty"` // and topics, if nothing is left
 
-	newest *Copy // here, and also if it is not the heir
+	newest  *Copy    // here, and also if it is not the heir
+	reseats []reseat // that the heir gets
 }
 
 // Fate is what becomes of a set.
@@ -69,6 +76,8 @@ type Copy struct {
 	Refused  string   `json:"refused,omitempty"`
 
 	voters []cmq.NodeID
+	seats  []broker.Seat // of a data set
+	table  *meta.Table   // of the controller's
 }
 
 // seen is what was found of a set.

@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/datadir"
+	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/inspect"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/set/transport/proof"
@@ -90,6 +91,7 @@ func Survey(fsys vfs.FS, r Request) (*Plan, error) {
 		}
 	}
 	slices.Sort(p.Lost)
+	p.settleRelocations()
 	if err := p.identify(r.ID); err != nil || table == nil || !p.Needed() {
 		return p, err
 	}
@@ -224,10 +226,12 @@ func copyOf(fsys vfs.FS, n *inspect.Node, d inspect.SetDir) (*Copy, *meta.Table,
 		return c, nil, nil
 	}
 	c.Time = m.Time()
-	if board == nil {
-		return c, nil, nil
+	if data, ok := m.(*engine.Machine); ok {
+		c.seats = data.Broker().Seats()
+	} else {
+		c.table = board.Table()
 	}
-	return c, board.Table(), nil
+	return c, c.table, nil
 }
 
 // takeTable adds what the metadata say of sets.

@@ -28,6 +28,23 @@ func (p *Plan) Text() string {
 			fmt.Fprintf(&b, "  %s\n", line)
 		}
 	}
+	for _, v := range p.Relocated {
+		kind := "queue"
+		if v.Topic {
+			kind = "topic"
+		}
+		fmt.Fprintf(&b, "\n%s %s of account %s:\n", kind, v.Name, v.Owner)
+		for _, line := range v.Done {
+			fmt.Fprintf(&b, "  %s\n", line)
+		}
+		for _, line := range v.Open {
+			fmt.Fprintf(&b, "  not put right: %s\n", line)
+		}
+	}
+	if p.Unchecked {
+		b.WriteString("\nQueues have moved to or from these sets, and the metadata that say where they are now are not here. " +
+			"Give the directory of a node with set 0, too: otherwise a queue may be left with two owners or none.\n")
+	}
 	return b.String()
 }
 
@@ -38,7 +55,7 @@ func nodes(ids []cmq.NodeID) string {
 	return "nodes " + list(ids)
 }
 
-func list(ids []cmq.NodeID) string {
+func list[ID cmq.NodeID | cmq.SetID](ids []ID) string {
 	if len(ids) == 0 {
 		return "none"
 	}

@@ -47,12 +47,10 @@ type carrier struct {
 
 // Carry takes a relocation to its end. After an error call it again, with the record as the table has it by then.
 func Carry(ctx context.Context, cluster Cluster, r *cmq.Relocation) error {
-	c := &carrier{Cluster: cluster, Relocation: r}
-	switch {
-	case c.Table().Deleted(r.From[0].ID):
+	// Also one that has switched begins at the top: after cmq recover the new set may have lost what the old one is about to drop.
+	c := &carrier{Cluster: cluster, Relocation: r, passed: r.Stage == cmq.Switched}
+	if c.Table().Deleted(r.From[0].ID) {
 		return c.dropAll(ctx)
-	case r.Stage == cmq.Switched:
-		return c.leave(ctx)
 	}
 	err := c.advance(ctx)
 	if why := reason(""); errors.As(err, &why) && !c.passed {

@@ -156,7 +156,7 @@ func (b *Broker) placeCopies(p Placed, out *Output) {
 
 // relocated reports where a copy has a message. What else a copy does to it, the owner has reported.
 func (b *Broker) relocated(shard cmq.ShardID, lane int64, seq uint64, id cmq.MsgID, out *Output) {
-	out.events.Shard, out.events.By = shard, ""
+	out.events.Shard, out.events.Epoch, out.events.By = shard, 0, ""
 	out.events.Add(event.Event{Kind: event.Relocated, Lane: lane, Seq: seq, N: 1, ID: id})
 }
 
@@ -205,13 +205,18 @@ func (b *Broker) takeOver(t *seat, sum uint64, out *Output) bool {
 	*t = seat{id: t.id, role: Owner, epoch: t.epoch, since: b.index, standing: t.standing, clock: c}
 	for _, m := range b.members(t.id) {
 		b.save(m.id, m.shard)
-		if m.shard.meter != nil {
-			m.shard.meter.Resume(b.meters.hour, b.time, b.meters.begun+meter.HourLong)
-		}
-		b.enlist(m.id, m.shard)
+		b.resume(m.id, m.shard)
 		out.Arrived = append(out.Arrived, m.id)
 	}
 	return true
+}
+
+// resume counts a shard again that was not served, and lists what there is to do for it.
+func (b *Broker) resume(id cmq.ShardID, s *shard) {
+	if s.meter != nil {
+		s.meter.Resume(b.meters.hour, b.time, b.meters.begun+meter.HourLong)
+	}
+	b.enlist(id, s)
 }
 
 // Followed says where a copy stands, and whether it has all pieces of a feed below a number.

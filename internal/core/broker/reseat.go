@@ -1,0 +1,107 @@
+package broker
+
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// Seat is what a set is to a family, for those who look at a set that does not run, or mend it.
+type Seat struct {
+	Family cmq.ShardID
+	Role   Role
+	Epoch  uint64 // of the newest relocation that has come here; 1: none has
+	Over   bool   // that was given up
+	Layout uint64 // epoch at which it was last sealed, or began to inherit
+	Floor  uint64 // of a shard that was retired
+	Sealed bool
+	Part   cmq.Part
+}
+
+// Seat gives that of a family, or of the family of a shard.
+func (b *Broker) Seat(id cmq.ShardID) Seat {
+	t := b.seatOf(id)
+	if t == nil {
+		if s := b.shards[id]; s != nil {
+			id = s.family(id)
+		}
+		return Seat{Family: id, Role: b.Role(id), Epoch: 1}
+	}
+	return Seat{t.id, t.role, t.epoch, t.over, t.layout, t.floor, t.sealed, t.part}
+}
+
+// Seats lists those of all families that the set has or remembers.
+func (b *Broker) Seats() []Seat {
+	var all seats
+	b.seats.Scan(func(id cmq.ShardID, t *seat) bool {
+		all.Set(id, t)
+		return true
+	})
+	b.order.Scan(func(id cmq.ShardID) bool {
+		all.Set(b.shards[id].family(id), nil)
+		return true
+	})
+	list := make([]Seat, 0, all.Len())
+	for _, family := range all.Keys() {
+		list = append(list, b.Seat(family))
+	}
+	return list
+}
+
+// Member is a shard that a family is to have.
+type Member struct {
+	ID cmq.ShardID
+	cmq.OpenShard
+	Floor uint64 // where its counters begin if it has to be made
+}
+
+// Reseat makes a family Owner, Yielded or Gone, whatever it was. It is no operation, for it is done when nobody else is left who has this state.
+// An owner keeps the messages that it had, unless it was still being given them; members that it lacks begin empty.
+func (b *Broker) Reseat(want Seat, members []Member, out *Output) {
+	out.reset()
+	t, seated := b.seats.Get(want.Family)
+	if !seated {
+		t = &seat{id: want.Family, role: Owner}
+		b.seats.Set(t.id, t)
+	}
+	if want.Role == Gone || t.role == Seeding {
+		b.vacate(t, out)
+	}
+	switch {
+	case t.role == Following && want.Role == Owner:
+		b.piece = followed{}
+		b.takeOver(t, b.SumOf(t.id), out)
+	case t.role == Gone:
+		t.since = b.index
+	case want.Role == Yielded && t.serves():
+		t.role = Shipping
+		_, _ = b.yield(t, t.epoch, out) // it does not refuse what is shipped
+	}
+	resumes := t.role == Yielded && want.Role == Owner
+	t.enter(want.Epoch)
+	t.role, t.over, t.sealed, t.part = want.Role, want.Over, want.Sealed, want.Part
+	for i := range members {
+		b.provide(t, &members[i])
+	}
+	for _, m := range b.members(t.id) {
+		m.shard.seat = t
+		m.shard.ShareOut(t.part.Of)
+		if resumes {
+			b.resume(m.id, m.shard)
+		}
+	}
+}
+
+// provide makes a member of a family, or gives it the attributes that it has missed.
+func (b *Broker) provide(t *seat, m *Member) {
+	if s := b.shards[m.ID]; s != nil {
+		if s.version < m.Version {
+			s.version = m.Version
+			s.adjust(m.As(cmq.KindSetShard).(*cmq.SetShard))
+		}
+		return
+	}
+	if m.ID != t.id {
+		b.welcome(m.ID)
+	}
+	b.insert(m.ID, &shard{Shard: queue.NewHeir(m.ID.Ordinal(), m.Attributes, m.Floor), version: m.Version, sub: newSubscriber(m.Subscriber), saved: b.writers})
+}
