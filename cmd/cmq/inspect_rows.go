@@ -278,6 +278,9 @@ func (in *inspecting) queues(n *inspect.Node, s *inspect.Set, sec *section) erro
 			q.Name, idText(&q), number(q.Shard.Ordinal()), number(q.Active), number(q.Inactive), number(q.Delayed), number(q.Rewind),
 			number(q.Messages), sizeText(q.Live), sizeText(q.Dead),
 		})
+		if note := q.Standing(); note != "" {
+			sec.notes = append(sec.notes, fmt.Sprintf("shard %d of %s %s", q.Shard.Ordinal(), q.Name, note))
+		}
 	}
 	sec.below = append(sec.below, census.Lost...)
 	sec.known(census, nil)

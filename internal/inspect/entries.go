@@ -36,14 +36,17 @@ type Entry struct {
 
 // Operation is one operation of a data set's entry.
 type Operation struct {
-	Kind   string      `json:"kind"`
-	Shard  cmq.ShardID `json:"shard"`
-	Queue  string      `json:"queue"` // its name, or else its id
-	Count  int         `json:"count"` // messages, handles or positions
-	Delay  int64       `json:"delayMilliseconds,omitempty"`
-	Level  cmq.Level   `json:"level,omitempty"`             // that is in force from here on
-	Ahead  int64       `json:"aheadMilliseconds,omitempty"` // of what is shown for cluster time from here on
-	Bodies []Body      `json:"bodies,omitempty"`
+	Kind     string      `json:"kind"`
+	Shard    cmq.ShardID `json:"shard"`
+	Queue    string      `json:"queue"` // its name, or else its id
+	Count    int         `json:"count"` // messages, handles or positions
+	Delay    int64       `json:"delayMilliseconds,omitempty"`
+	Level    cmq.Level   `json:"level,omitempty"`             // that is in force from here on
+	Ahead    int64       `json:"aheadMilliseconds,omitempty"` // of what is shown for cluster time from here on
+	Step     string      `json:"step,omitempty"`              // of a relocation
+	Epoch    uint64      `json:"epoch,omitempty"`             // of that relocation
+	Followed bool        `json:"followed,omitempty"`          // it is for a copy of the shard, and comes from the owner
+	Bodies   []Body      `json:"bodies,omitempty"`
 }
 
 // Body is one message of an entry.
@@ -313,6 +316,14 @@ func describe(c meta.Command) string {
 		return "records have arrived in a ledger"
 	case *meta.By:
 		return describe(c.Command)
+	case *meta.Relocate:
+		return fmt.Sprintf("relocate %s by %v, from epoch %d, to sets %v", c.Name, c.Way, c.Epoch, c.Sets)
+	case *meta.Relocated:
+		return fmt.Sprintf("relocation of %v to epoch %d is %v", c.Of, c.Epoch, c.Stage)
+	case *meta.CancelRelocation:
+		return "cancel the relocation of " + c.Name
+	case *meta.Pin:
+		return map[bool]string{true: "pin ", false: "unpin "}[c.Pinned] + c.Name
 	case *meta.UseKeys:
 		return "used access keys " + strings.Join(c.IDs, ", ")
 	}
@@ -328,8 +339,8 @@ func (e *entries) readOps(out *Entry, data []byte) error {
 	out.Time, out.Proposer = b.Time, cmq.NodeID(b.Proposer)
 	var op command.Op
 	var parts []string
-	for ops := b.Ops(); ops.Next(&op); {
-		o := Operation{Kind: op.Name(), Shard: op.Shard, Queue: e.name(op.Shard), Count: countOf(&op)}
+	for ops, followed := b.Ops(), 0; ops.Next(&op); followed-- {
+		o := Operation{Kind: op.Name(), Shard: op.Shard, Queue: e.name(op.Shard), Count: countOf(&op), Followed: followed > 0}
 		switch c := op.Call.(type) {
 		case *cmq.Send:
 			o.Delay = c.Delay.Milliseconds()
@@ -339,6 +350,10 @@ func (e *entries) readOps(out *Entry, data []byte) error {
 			o.Queue, o.Level = "", c.Level
 		case *command.SetClock:
 			o.Queue, o.Ahead = "", c.Ahead
+		case *cmq.Handover:
+			o.Step, o.Epoch = c.Step.String(), c.Epoch
+		case *command.Piece:
+			o.Epoch, followed = c.Epoch, c.Ops+1
 		}
 		for i := range op.N {
 			o.Bodies = append(o.Bodies, e.body(data, out.Index, op.First+uint16(i), &b))
@@ -396,6 +411,10 @@ func (o *Operation) text() string {
 		return fmt.Sprintf("level %d is in force", o.Level)
 	case o.Ahead != 0:
 		return fmt.Sprintf("times are shown with %v added", time.Duration(o.Ahead)*time.Millisecond)
+	case o.Step != "":
+		return fmt.Sprintf("%s %s: %s, epoch %d", o.Kind, o.Queue, o.Step, o.Epoch)
+	case o.Epoch > 0:
+		return fmt.Sprintf("the copy of %s follows %d, epoch %d", o.Queue, o.Count, o.Epoch)
 	case len(o.Bodies) > 0:
 		return fmt.Sprintf("%s %d × %d B to %s", o.Kind, len(o.Bodies), bytes/len(o.Bodies), o.Queue)
 	case o.Count > 0:
@@ -407,8 +426,10 @@ func (o *Operation) text() string {
 // countOf is how many things an operation is about, 0 if that says nothing.
 func countOf(op *command.Op) int {
 	switch c := op.Call.(type) {
-	case *cmq.Send, *cmq.Transfer, *cmq.Prepare, *cmq.Publish:
+	case *cmq.Send, *cmq.Transfer, *cmq.Prepare, *cmq.Publish, *command.Stage:
 		return op.N
+	case *command.Piece:
+		return c.Ops
 	case *cmq.Receive:
 		return c.Max
 	case *cmq.Delete, *cmq.Release, *cmq.ChangeVisibility, *cmq.GiveUp:

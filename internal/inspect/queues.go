@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/store/segment"
@@ -18,6 +19,8 @@ type Queue struct {
 	Topic    cmq.TopicID `json:"topic,omitempty"` // of the subscription; 0: it is a queue
 	Shard    cmq.ShardID `json:"shard"`
 	Set      cmq.SetID   `json:"set"`
+	Role     string      `json:"role"` // what the set is to the shard, see broker.Role
+	Sealed   bool        `json:"sealed,omitempty"`
 	Applied  uint64      `json:"applied"` // index of the set's last entry that is counted
 	Active   int64       `json:"active"`
 	Inactive int64       `json:"inactive"`
@@ -28,6 +31,24 @@ type Queue struct {
 	// Dead is the bytes of the queue's messages in segments that nobody needs any more. What is dead in files of messages is no
 	// queue's, for these do not say whose it was.
 	Dead int64 `json:"dead"`
+}
+
+// Standing says what a relocation has made of the shard on this set; empty: it is served as any other, or was deleted.
+func (q *Queue) Standing() string {
+	switch q.Role {
+	case broker.Shipping.String():
+		return "is served here, and is being copied to another set"
+	case broker.Yielded.String():
+		return "was handed over to another set, and is not served here"
+	case broker.Seeding.String(), broker.Following.String():
+		return "is a copy that has not taken over yet"
+	case broker.Gone.String():
+		return "has left this set"
+	}
+	if q.Sealed {
+		return "is sealed: it takes no new messages"
+	}
+	return ""
 }
 
 // Queues lists what is in the queues of a set, by set and shard. name gives names of queues.
@@ -44,28 +65,30 @@ func (s *Set) Queues(names *Names) ([]Queue, *Census, error) {
 		return nil, nil, err
 	}
 	var list []Queue
-	broker := s.machine.Broker()
+	state := s.machine.Broker()
 	add := func(id cmq.ShardID) bool {
 		share := c.Shards[id]
 		q := Queue{
 			Name: names.Of(id), Owner: names.owner(id), ID: id.Queue(), Shard: id, Set: s.ID, Applied: c.Applied,
 			Messages: share.Messages, Live: share.Bytes, Dead: max(stored[id]-share.InSegments, 0),
 		}
-		if sub := broker.Subscriber(id); sub != nil {
+		seat := state.Seat(id)
+		q.Role, q.Sealed = seat.Role.String(), seat.Sealed
+		if sub := state.Subscriber(id); sub != nil {
 			q.Topic = cmq.TopicID(sub.Topic.Queue())
 			if _, known := names.subscription(id); known == nil {
 				q.Name = cmq.SubscriptionID(id.Queue()).String()
 			}
 		}
-		if st, ok := broker.Status(id, broker.Time()); ok {
+		if st, ok := state.Status(id, state.Time()); ok {
 			q.Active, q.Inactive, q.Delayed, q.Rewind = st.Active, st.Inactive, st.Delayed, st.Rewindable
 		}
 		list = append(list, q)
 		return true
 	}
-	broker.Shards(add)
+	state.Shards(add)
 	for id := range stored {
-		if !broker.Has(id) {
+		if !state.Has(id) {
 			add(id)
 		}
 	}
@@ -104,7 +127,7 @@ func addStored(sums map[cmq.ShardID]int64, data []byte) {
 	var op command.Op
 	for ops := b.Ops(); ops.Next(&op); {
 		switch op.Call.(type) {
-		case *cmq.Send, *cmq.Transfer:
+		case *cmq.Send, *cmq.Transfer, *command.Stage:
 			sums[op.Shard] += int64(b.BodyBytes(op.First, op.N))
 		}
 	}
