@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,9 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
@@ -38,11 +42,15 @@ func Messages(ctx context.Context, from Place, q Queue, f func(*cmq.Message, cmq
 	}
 	defer os.RemoveAll(dir)
 	to := Target{FS: vfs.OS(), Dir: dir, Node: 1}
-	queue, err := find(ctx, from, to, m, &q)
+	table, err := readTable(ctx, from, to, m)
 	if err != nil {
 		return err
 	}
-	for _, shard := range queue.Shards {
+	queue, err := find(table, &q)
+	if err != nil {
+		return err
+	}
+	return eachShard(queue, table.Relocation(queue.ID), func(shard cmq.Shard, yielded bool) error {
 		s := m.set(shard.Set)
 		if s == nil {
 			return fmt.Errorf("the backup lacks set %d, on which the queue was", shard.Set)
@@ -51,25 +59,45 @@ func Messages(ctx context.Context, from Place, q Queue, f func(*cmq.Message, cmq
 		if err != nil {
 			return err
 		}
-		err = r.messages(ctx, shard.ID, f)
-		if err = errors.Join(err, r.store.Close()); err != nil {
+		err = r.messages(ctx, shard.ID, yielded, f)
+		return cmp.Or(errors.Join(r.store.Close(), os.RemoveAll(datadir.SetDir(dir, s.ID))), err) // the set may have another shard
+	})
+}
+
+// eachShard reads each shard of a queue where it was. The metadata may not know how far its relocation had come, so the sets are tried: one that
+// does not serve a shard refuses, unless it is to give what it has yielded.
+func eachShard(q *cmq.Queue, r *cmq.Relocation, read func(shard cmq.Shard, yielded bool) error) error {
+	if r != nil && r.Way != cmq.Retiring {
+		q = q.After(r)
+	}
+	for _, shard := range q.Shards {
+		err := read(shard, false)
+		switch missing := errors.Is(err, cmq.ErrMoved) || errors.Is(err, cmq.ErrQueueNotExist); {
+		case !missing || r == nil:
+		case r.Way == cmq.Copying && shard.ID == r.From[0].ID:
+			err = read(r.From[0], true)
+		case r.Makes(shard), r.Way == cmq.Retiring && shard.ID == r.From[0].ID:
+			err = nil // it has no messages yet, or none any more
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// find looks the queue up in the metadata of the backup.
-func find(ctx context.Context, from Place, to Target, m *Manifest, q *Queue) (*cmq.Queue, error) {
+// readTable reads the metadata of the backup.
+func readTable(ctx context.Context, from Place, to Target, m *Manifest) (*meta.Table, error) {
 	r, err := unpack(ctx, from, to, m, m.set(cmq.ControllerSet))
 	if err != nil {
 		return nil, err
 	}
 	_, _, err = set.CarryOut(r.store, r.machine)
-	if err = errors.Join(err, r.store.Close()); err != nil {
-		return nil, err
-	}
-	table := r.board.Table()
+	return r.board.Table(), errors.Join(err, r.store.Close())
+}
+
+// find looks the queue up.
+func find(table *meta.Table, q *Queue) (*cmq.Queue, error) {
 	all := slices.DeleteFunc(table.AllQueues(), func(o *cmq.Queue) bool { return cmq.FoldName(o.Name) != cmq.FoldName(q.Name) })
 	if len(all) == 0 {
 		return nil, fmt.Errorf("the backup has no queue %s", q.Name)
@@ -89,7 +117,7 @@ func find(ctx context.Context, from Place, to Target, m *Manifest, q *Queue) (*c
 }
 
 // messages reads what is in a shard, as somebody who looks at a queue does: the machine takes itself for a leader, and nobody else is there.
-func (r *restoring) messages(ctx context.Context, shard cmq.ShardID, f func(*cmq.Message, cmq.State) error) error {
+func (r *restoring) messages(ctx context.Context, shard cmq.ShardID, yielded bool, f func(*cmq.Message, cmq.State) error) error {
 	l := loop{make(chan func(now int64)), make(chan struct{})}
 	defer close(l.over)
 	cfg := r.cfg
@@ -111,6 +139,10 @@ func (r *restoring) messages(ctx context.Context, shard cmq.ShardID, f func(*cmq
 	_, term, err := set.CarryOut(r.store, m)
 	if err != nil {
 		return err
+	}
+	if seat := m.Broker().Seat(shard); yielded && seat.Role == broker.Yielded {
+		seat.Role = broker.Owner
+		m.Reseat(seat)
 	}
 	m.Lead(term + 1)
 	go l.run(m)

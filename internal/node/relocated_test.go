@@ -1,0 +1,403 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/backup"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/datadir"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// What lies around the path of messages, when queues have been relocated: traces, bills, backups and recovery.
+
+// movable is three nodes with three sets for messages, of which node 1 is asked.
+type movable struct{ *inMemory }
+
+func newMovable(t *testing.T) movable {
+	t.Parallel()
+	m := movable{newInMemory(t)}
+	m.startAll()
+	require.Eventually(t, func() bool {
+		l, ok, err := m.nodes[1].finalize(m.timeout())
+		return err == nil && ok && len(l.Behind) == 0
+	}, soon, time.Millisecond)
+	return m
+}
+
+func (m movable) startAll() {
+	three := []cmq.NodeID{1, 2, 3}
+	for _, id := range three {
+		m.start(id, three, nil)
+	}
+	m.ready()
+}
+
+func queueNamed(name string) meta.Subject { return meta.Subject{Owner: "1", Name: name} }
+
+// layout waits until nothing is under way for a queue or topic, and gives where it is.
+func (m movable) layout(s meta.Subject) (q *cmq.Queue) {
+	m.t.Helper()
+	n := m.nodes[1]
+	require.NoError(m.t, n.meta.Sync(m.timeout()))
+	require.Eventually(m.t, func() bool {
+		table := n.meta.Table()
+		q, _ = table.Layout(s)
+		return table.Relocation(q.ID) == nil && len(table.Tasks()) == 0
+	}, soon, time.Millisecond, "the relocation of %s does not end", s.Name)
+	return q
+}
+
+// begin begins a relocation to the sets that are so many behind that of the first active shard, in a ring.
+func (m movable) begin(s meta.Subject, way cmq.Way, further ...cmq.SetID) {
+	m.t.Helper()
+	q := m.layout(s)
+	from := q.Active()[0]
+	c := &meta.Relocate{Subject: s, Epoch: q.Placed.Epoch(), Way: way, Ordinal: from.ID.Ordinal()}
+	for _, n := range further {
+		c.Sets = append(c.Sets, (from.Set-1+n)%3+1)
+	}
+	require.NoError(m.t, m.nodes[1].meta.Relocate(m.timeout(), c))
+}
+
+func (m movable) relocate(s meta.Subject, way cmq.Way, further ...cmq.SetID) *cmq.Queue {
+	m.t.Helper()
+	m.begin(s, way, further...)
+	q := m.layout(s)
+	past := m.nodes[1].meta.Table().Relocated()
+	require.Equal(m.t, cmq.Finished, past[len(past)-1].Stage, past[len(past)-1].Why)
+	return q
+}
+
+func (m movable) create(name string, s cmq.QueueSettings) meta.Subject {
+	_, err := m.nodes[1].router.CreateQueue(m.timeout(), "1", name, s)
+	require.NoError(m.t, err)
+	return queueNamed(name)
+}
+
+func (m movable) put(queue, body string) cmq.MsgID {
+	m.t.Helper()
+	ids, err := m.nodes[1].calls().Send(m.timeout(), "1", queue, [][]byte{[]byte(body)}, 0)
+	require.NoError(m.t, err)
+	return ids[0]
+}
+
+func (m movable) take(queue string) []cmq.Handle {
+	m.t.Helper()
+	got, err := m.nodes[1].calls().Receive(m.timeout(), "1", queue, 1, new(10*time.Second), 0)
+	require.NoError(m.t, err)
+	require.Len(m.t, got, 1)
+	return []cmq.Handle{got[0].Handle}
+}
+
+// drain receives what a queue has now.
+func (m movable) drain(queue string) (bodies []string) {
+	m.t.Helper()
+	for {
+		got, err := m.nodes[1].calls().Receive(m.timeout(), "1", queue, 16, zero(), 0)
+		require.NoError(m.t, err)
+		if len(got) == 0 {
+			return bodies
+		}
+		for _, msg := range got {
+			bodies = append(bodies, string(msg.Body))
+		}
+	}
+}
+
+// traces waits until the trace of a message is this one.
+func (m movable) traces(id cmq.MsgID, want ...string) {
+	m.t.Helper()
+	require.EventuallyWithT(m.t, func(t *assert.CollectT) {
+		trace, err := m.nodes[1].router.Trace(m.timeout(), "1", id)
+		require.NoError(t, err)
+		var told []string
+		for _, s := range trace.Steps {
+			told = append(told, fmt.Sprint(s.At, " ", s.Kind))
+		}
+		for _, c := range trace.Copies {
+			told = append(told, fmt.Sprint(c.At, " is ", c.State))
+		}
+		require.Equal(t, want, told)
+		require.False(t, trace.Incomplete)
+	}, soon, time.Millisecond)
+}
+
+func TestTraceFollowsAMessageFromSetToSet(t *testing.T) {
+	m := newMovable(t)
+	ctx, calls := m.timeout(), m.nodes[1].calls()
+	dead := m.create("dead", cmq.QueueSettings{})
+	work := m.create("work", cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: "dead", Policy: cmq.PolicyReceives, MaxReceiveCount: 9}})
+	m.relocate(dead, cmq.Sealing, 1, 2)
+
+	id := m.put("work", "m")
+	m.relocate(work, cmq.Copying, 1)
+	m.traces(id, "work sent", "work is ready")
+	handles := m.take("work")
+	m.relocate(work, cmq.Copying, 2) // back
+	m.traces(id, "work sent", "work received", "work is locked")
+	_, err := calls.GiveUp(ctx, "1", "work", handles, "")
+	require.NoError(t, err)
+	_, err = calls.Delete(ctx, "1", "dead", m.take("dead"))
+	require.NoError(t, err)
+
+	m.relocate(work, cmq.Sealing, 1)
+	q := m.layout(work)
+	_ = m.nodes[1].meta.Relocate(ctx, &meta.Relocate{Subject: work, Epoch: q.Placed.Epoch(), Way: cmq.Retiring}) // the controller may be quicker
+	require.Eventually(t, func() bool { return len(m.layout(work).Shards) == 1 }, soon, time.Millisecond)
+	m.traces(id, "work sent", "work received", "work died", "dead arrived", "dead received", "dead deleted", "dead is deleted")
+}
+
+func TestTraceOfAMessageWhoseTopicHasMoved(t *testing.T) {
+	m := newMovable(t)
+	ctx, calls, news := m.timeout(), m.nodes[1].calls(), meta.Subject{Owner: "1", Name: "news", Topic: true}
+	_, err := calls.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+	require.NoError(t, err)
+	_, err = calls.Subscribe(ctx, "1", "news", "reader", toQueue("later"))
+	require.NoError(t, err)
+	ids, err := calls.Publish(ctx, "1", "news", [][]byte{[]byte("m")}, cmq.Publication{})
+	require.NoError(t, err)
+	m.relocate(news, cmq.Copying, 1)
+	m.traces(ids[0], "news/reader published", "news/reader is moving")
+	m.create("later", cmq.QueueSettings{})
+	m.traces(ids[0], "news/reader published", "later arrived", "later is ready")
+}
+
+func TestRelocatedQueueIsCountedOnce(t *testing.T) {
+	m := newMovable(t)
+	q := m.create("q", cmq.QueueSettings{})
+	m.put("q", "a")
+	m.relocate(q, cmq.Copying, 1)
+	m.put("q", "b")
+	id := m.relocate(q, cmq.Sealing, 0, 1, 2).ID
+	m.put("q", "c")
+	m.put("q", "d")
+
+	b := &bill{to: time.Unix(1<<40, 0), per: 1 << 62, sums: map[item]*cmq.Counts{}, names: map[cmq.QueueID]cmq.Buried{}}
+	require.NoError(t, m.nodes[1].readUsage(m.timeout(), b))
+	require.Len(t, b.usage().Rows, 1)
+	require.EqualValues(t, 4, b.usage().Rows[0].Counts.In)
+
+	var sum cmq.Load
+	for _, n := range m.nodes {
+		if l := n.askLoads()[id]; l != nil {
+			sum.Add(l)
+		}
+	}
+	require.EqualValues(t, 4, sum.Active)
+}
+
+// TestBackupWhileQueuesAreRelocated: relocations begin before the sets are kept apart, and get as far as they can at each moment.
+func TestBackupWhileQueuesAreRelocated(t *testing.T) {
+	m := newMovable(t)
+	n, sent := m.nodes[1], map[string]map[cmq.MsgID]string{}
+	put := func(queue string) {
+		body := fmt.Sprint(queue, "-", len(sent[queue]))
+		sent[queue][m.put(queue, body)] = body
+	}
+	const moments = 3*3 + 1
+	for i := range 2 * moments {
+		name := fmt.Sprint("q", i)
+		m.create(name, cmq.QueueSettings{})
+		sent[name] = map[cmq.MsgID]string{}
+		put(name)
+	}
+	for _, name := range []string{"q0", "q1"} { // a sealed shard and an active one on the same set
+		m.relocate(queueNamed(name), cmq.Sealing, 1)
+		put(name)
+		m.relocate(queueNamed(name), cmq.Copying, 2)
+		put(name)
+	}
+	next := 0
+	moment := func() {
+		if next < 14 { // no more are under way than may be
+			m.begin(queueNamed(fmt.Sprint("q", next)), cmq.Copying, 1)
+			m.begin(queueNamed(fmt.Sprint("q", next+1)), cmq.Sealing, 1, 2)
+			next += 2
+		}
+	}
+	ctx, place := m.timeout(), backup.Dir(t.TempDir())
+	_, err := backup.Create(ctx, copied{n, new(sync.Mutex), moment}, place, backup.Options{Temp: t.TempDir()})
+	require.NoError(t, err)
+	m.stop(1, 2, 3)
+
+	for _, name := range []string{"q0", "q1", "q12", "q13"} {
+		require.Equal(t, sent[name], backedUp(t, place, name))
+	}
+	m.restore(place)
+	for name, bodies := range sent {
+		m.layout(queueNamed(name))
+		m.put(name, "new")
+		require.ElementsMatch(t, append(slices.Collect(maps.Values(bodies)), "new"), m.drain(name))
+	}
+}
+
+// TestBackupOfAQueueThatNobodyServes: its set has yielded, and the copy has not taken over.
+func TestBackupOfAQueueThatNobodyServes(t *testing.T) {
+	m := newMovable(t)
+	q, n := m.create("q", cmq.QueueSettings{}), m.nodes[1]
+	id := m.put("q", "m")
+	from := m.layout(q).Shards[0]
+	ctx, place := m.timeout(), backup.Dir(t.TempDir())
+	m.yield(from)
+	asked := 0
+	_, err := backup.Create(ctx, copied{n, new(sync.Mutex), func() {
+		if asked++; asked == 4 { // the sets are apart
+			m.begin(q, cmq.Copying, 1)
+		}
+	}}, place, backup.Options{Temp: t.TempDir()})
+	require.NoError(t, err)
+	m.stop(1, 2, 3)
+	require.Equal(t, map[cmq.MsgID]string{id: "m"}, backedUp(t, place, "q"))
+	m.restore(place)
+	require.NotEqual(t, from.Set, m.layout(q).Shards[0].Set, "the move goes on")
+	require.Equal(t, []string{"m"}, m.drain("q"))
+}
+
+// yield lets a shard that was never relocated end its ownership, of which the metadata know nothing.
+func (m movable) yield(shard cmq.Shard) {
+	for _, step := range []cmq.HandoverStep{cmq.StepShip, cmq.StepYield} {
+		reply, err := m.nodes[1].do(m.timeout(), shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Handover{Step: step, Epoch: 2}})
+		require.NoError(m.t, err)
+		require.Nil(m.t, reply.Err)
+	}
+}
+
+func backedUp(t *testing.T, place backup.Place, queue string) map[cmq.MsgID]string {
+	all := map[cmq.MsgID]string{}
+	require.NoError(t, backup.Messages(t.Context(), place, backup.Queue{Name: queue, Temp: t.TempDir()}, func(msg *cmq.Message, _ cmq.State) error {
+		require.NotContains(t, all, msg.ID)
+		all[msg.ID] = string(msg.Body)
+		return nil
+	}))
+	return all
+}
+
+// restore starts node 1 alone, from a backup.
+func (m movable) restore(place backup.Place) {
+	m.empty(1)
+	r, err := backup.Restore(m.timeout(), place, backup.Target{FS: m.disks[1].Mount(), Dir: "data", Node: 1})
+	require.NoError(m.t, err)
+	require.Zero(m.t, r.Missing)
+	m.start(1, []cmq.NodeID{1}, nil)
+	m.ready()
+}
+
+// rewinder notes the files of node 1, and gives what puts those of a set back.
+func (m movable) rewinder() (rewind func(cmq.SetID)) {
+	fs, files := m.disks[1].Mount(), map[cmq.SetID]map[string][]byte{}
+	for id := range cmq.SetID(4) {
+		names, err := fs.ReadDir(datadir.SetDir("data", id))
+		require.NoError(m.t, err)
+		files[id] = map[string][]byte{}
+		for _, name := range names {
+			path := filepath.Join(datadir.SetDir("data", id), name)
+			files[id][path], err = vfs.ReadFile(fs, path)
+			require.NoError(m.t, err)
+		}
+	}
+	return func(id cmq.SetID) {
+		fs := m.disks[1].Mount()
+		require.NoError(m.t, store.RemoveDir(fs, datadir.SetDir("data", id), func() error { return nil }))
+		require.NoError(m.t, vfs.MakeDirs(fs, datadir.SetDir("data", id)))
+		for path, data := range files[id] {
+			f, err := fs.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
+			require.NoError(m.t, err)
+			_, err = f.WriteAt(data, 0)
+			require.NoError(m.t, errors.Join(err, f.Close()))
+		}
+	}
+}
+
+// TestRecoveryOfSetsThatHaveGoneBack: a queue is copied, one is moved by sealing, and a topic is copied, all from one set to the next. Then some
+// sets are as they were before.
+func TestRecoveryOfSetsThatHaveGoneBack(t *testing.T) {
+	const metadata, source, target = 0, 1, 2
+	for name, row := range map[string]struct {
+		back           []cmq.SetID
+		copied, sealed []string
+		says           string
+	}{
+		"none":                {nil, []string{"old", "new"}, []string{"old", "new"}, ""},
+		"the metadata":        {[]cmq.SetID{metadata}, []string{"old", "new"}, []string{"old", "new"}, "It takes messages on set 2."},
+		"the source":          {[]cmq.SetID{source}, []string{"old", "new"}, []string{"old", "new"}, "Set 1 drops its older state of shard 0."},
+		"the target":          {[]cmq.SetID{target}, nil, []string{"old"}, "Shard 0 begins empty on set 2"},
+		"both":                {[]cmq.SetID{source, target}, []string{"old"}, []string{"old"}, "It takes messages on set 1."},
+		"metadata and source": {[]cmq.SetID{metadata, source}, []string{"old", "new"}, []string{"old", "new"}, "Shard 0 on set 1 is sealed."},
+		"metadata and target": {[]cmq.SetID{metadata, target}, nil, []string{"old"}, "Shard 0 on set 1 takes messages again."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMovable(t)
+			copied, sealed, news := m.create("copied", cmq.QueueSettings{}), m.create("sealed", cmq.QueueSettings{}), meta.Subject{Owner: "1", Name: "news", Topic: true}
+			m.create("reader", cmq.QueueSettings{})
+			_, err := m.nodes[1].router.CreateTopic(m.timeout(), "1", "news", cmq.TopicSettings{})
+			require.NoError(t, err)
+			_, err = m.nodes[1].router.Subscribe(m.timeout(), "1", "news", "s", toQueue("reader"))
+			require.NoError(t, err)
+			for _, s := range []meta.Subject{copied, sealed, news} {
+				if at := m.layout(s).Shards[0].Set; at != source {
+					m.relocate(s, cmq.Copying, 3+source-at)
+				}
+			}
+			m.put("copied", "old")
+			m.put("sealed", "old")
+			m.everywhere()
+			m.stop(1, 2, 3)
+			rewind := m.rewinder()
+
+			m.startAll()
+			m.relocate(copied, cmq.Copying, 1)
+			m.relocate(sealed, cmq.Sealing, 1)
+			m.relocate(news, cmq.Copying, 1)
+			m.put("copied", "new")
+			m.put("sealed", "new")
+			m.everywhere()
+			m.stop(1, 2, 3)
+			for _, set := range row.back {
+				rewind(set)
+			}
+
+			plan := m.recover(1)
+			require.Contains(t, plan.Text(), row.says)
+			require.Equal(t, row.says == "", len(plan.Relocated) == 0)
+			require.NotContains(t, plan.Text(), "not put right")
+			m.start(1, []cmq.NodeID{1, 2, 3}, nil)
+			m.ready()
+			for queue, want := range map[string][]string{"copied": row.copied, "sealed": row.sealed} {
+				m.put(queue, "recovered")
+				m.relocate(queueNamed(queue), cmq.Copying, 2) // which a second owner there would refuse
+				require.ElementsMatch(t, append(want, "recovered"), m.drain(queue), queue)
+			}
+			m.relocate(news, cmq.Copying, 2)
+			_, err = m.nodes[1].calls().Publish(m.timeout(), "1", "news", [][]byte{[]byte("m")}, cmq.Publication{})
+			require.NoError(t, err)
+			m.take("reader")
+		})
+	}
+}
+
+func TestRecoveryGivesAQueueBackThatHasYieldedToNobody(t *testing.T) {
+	m := newMovable(t)
+	q := m.create("q", cmq.QueueSettings{})
+	m.put("q", "m")
+	m.yield(m.layout(q).Shards[0])
+	m.everywhere()
+	m.stop(1, 2, 3)
+	require.Contains(t, m.recover(1).Text(), "serves shard 0 again")
+	m.start(1, []cmq.NodeID{1, 2, 3}, nil)
+	m.ready()
+	require.Equal(t, []string{"m"}, m.drain("q"))
+}
