@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,6 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/datadir"
+	"github.com/opencmq/cmq/internal/inspect"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -227,6 +229,12 @@ func TestBackupWhileQueuesAreRelocated(t *testing.T) {
 			m.begin(queueNamed(fmt.Sprint("q", next)), cmq.Copying, 1)
 			m.begin(queueNamed(fmt.Sprint("q", next+1)), cmq.Sealing, 1, 2)
 			next += 2
+			wait, stop := context.WithTimeout(m.timeout(), 30*time.Millisecond) // in vain while the sets are apart
+			defer stop()
+			r := n.meta.Table().Queue("1", fmt.Sprint("q", next-1))
+			for changed := n.board.Changed(); wait.Err() == nil && n.meta.Table().Relocation(r.ID) != nil; changed = n.board.Changed() {
+				pause(wait, soon, changed)
+			}
 		}
 	}
 	ctx, place := m.timeout(), backup.Dir(t.TempDir())
@@ -257,6 +265,8 @@ func TestBackupOfAQueueThatNobodyServes(t *testing.T) {
 	_, err := backup.Create(ctx, copied{n, new(sync.Mutex), func() {
 		if asked++; asked == 4 { // the sets are apart
 			m.begin(q, cmq.Copying, 1)
+			assert.Empty(t, n.slowRelocations(ctx, n.meta.Table(), time.Now()))
+			assert.Len(t, n.slowRelocations(ctx, n.meta.Table(), time.Now().Add(time.Hour)), 1, "for the doctor")
 		}
 	}}, place, backup.Options{Temp: t.TempDir()})
 	require.NoError(t, err)
@@ -267,10 +277,10 @@ func TestBackupOfAQueueThatNobodyServes(t *testing.T) {
 	require.Equal(t, []string{"m"}, m.drain("q"))
 }
 
-// yield lets a shard that was never relocated end its ownership, of which the metadata know nothing.
+// yield lets a shard end its ownership, of which the metadata know nothing.
 func (m movable) yield(shard cmq.Shard) {
 	for _, step := range []cmq.HandoverStep{cmq.StepShip, cmq.StepYield} {
-		reply, err := m.nodes[1].do(m.timeout(), shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Handover{Step: step, Epoch: 2}})
+		reply, err := m.nodes[1].do(m.timeout(), shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Handover{Step: step, Epoch: shard.Epoch + 1}})
 		require.NoError(m.t, err)
 		require.Nil(m.t, reply.Err)
 	}
@@ -389,13 +399,40 @@ func TestRecoveryOfSetsThatHaveGoneBack(t *testing.T) {
 	}
 }
 
+// inspected is what cmq inspect says of the entries and shards of node 1.
+func (m movable) inspected() (text string) {
+	nodes, err := inspect.Find(m.disks[1].Mount(), "data")
+	require.NoError(m.t, err)
+	names, err := nodes[0].Names()
+	require.NoError(m.t, err)
+	for _, d := range nodes[0].Sets {
+		s := nodes[0].Open(d)
+		defer s.Close()
+		entries, err := s.Entries(inspect.Range{Count: 1000}, names.Of)
+		require.NoError(m.t, err)
+		for _, e := range entries {
+			text += fmt.Sprintln(e.Summary)
+		}
+		shards, _, err := s.Queues(names)
+		require.NoError(m.t, err)
+		for _, q := range shards {
+			text += fmt.Sprintln(q.Name, q.Standing())
+		}
+	}
+	return text
+}
+
 func TestRecoveryGivesAQueueBackThatHasYieldedToNobody(t *testing.T) {
 	m := newMovable(t)
 	q := m.create("q", cmq.QueueSettings{})
 	m.put("q", "m")
-	m.yield(m.layout(q).Shards[0])
+	m.yield(m.relocate(q, cmq.Copying, 1).Shards[0])
 	m.everywhere()
 	m.stop(1, 2, 3)
+	text := m.inspected()
+	for _, want := range []string{"relocate q by copying", "the copy of q follows", "stage 1 × 1 B to q", "hand over q: yield, epoch 3", "q was handed over", "q has left this set"} {
+		require.Contains(t, text, want)
+	}
 	require.Contains(t, m.recover(1).Text(), "serves shard 0 again")
 	m.start(1, []cmq.NodeID{1, 2, 3}, nil)
 	m.ready()
