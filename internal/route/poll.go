@@ -14,9 +14,13 @@ import (
 const (
 	// stall is for how long a set may answer nothing at all until a poll turns to the other shards. A set that is only slow answers others
 	// meanwhile, and is waited for: asking all shards at once would add to the load just when there is too much.
-	stall = 25 * time.Millisecond
-	// justSeen is for how long a shard that had nothing is taken for empty.
-	justSeen = 50 * time.Millisecond
+	stall = 60 * time.Millisecond
+	// stallTicks is how often in that time the poll looks.
+	stallTicks = 3
+
+	// For how long a shard is taken for empty when it had nothing, and when it has stalled.
+	justSeen    = 50 * time.Millisecond
+	justStalled = 500 * time.Millisecond
 )
 
 // poll is a receive of a queue with several shards. It puts probes, which do not wait, to one shard after the other, and sleeps in between
@@ -167,21 +171,22 @@ func (b *probe) receive(ctx context.Context, req cmq.Request) error {
 
 // await waits for the answer to a probe, and reports whether that came. One that stalls goes on by itself.
 func (p *poll) await(ctx context.Context, b *probe) bool {
-	ticker := time.NewTicker(stall)
+	ticker := time.NewTicker(stall / stallTicks)
 	defer ticker.Stop()
 	answers := &p.r.answers[b.shard.Set&cmq.MaxSetID]
-	for heard := answers.Load(); !p.over(ctx); {
+	for heard, silent := answers.Load(), 0; !p.over(ctx); {
 		select {
 		case answer := <-p.answers:
 			if p.take(answer); answer == b {
 				return true
 			}
 		case <-ticker.C:
-			if answers.Load() == heard || b.astray.Load() {
-				p.r.empty.note(b.shard.ID, true)
+			if now := answers.Load(); now != heard && !b.astray.Load() {
+				heard, silent = now, 0
+			} else if silent++; silent == stallTicks {
+				p.r.empty.note(b.shard.ID, justStalled)
 				return false
 			}
-			heard = answers.Load()
 		}
 	}
 	return false
@@ -196,12 +201,12 @@ func (p *poll) take(b *probe) {
 	fit := min(len(b.got), p.ask.Max-len(p.got))
 	p.got = append(p.got, b.got[:fit]...)
 	p.r.giveBack(b.shard.Set, b.shard.ID, cmq.HandlesOf(b.got[fit:]))
-	if errors.Is(b.err, context.Canceled) {
-		return
-	}
-	p.r.empty.note(b.shard.ID, len(b.got) == 0)
 	switch {
+	case errors.Is(b.err, context.Canceled):
+	case len(b.got) > 0:
+		p.r.empty.note(b.shard.ID, 0)
 	case b.err == nil:
+		p.r.empty.note(b.shard.ID, justSeen)
 		p.served = true
 	case errors.Is(b.err, cmq.ErrTooMany), errors.Is(b.err, cmq.ErrDiskFull):
 		p.failed = b.err
@@ -222,12 +227,9 @@ func (e *emptiness) of(shard cmq.ShardID) *atomic.Int64 {
 	return &e.until[(uint64(shard.Queue())*(cmq.MaxActiveShards+1)+uint64(shard.Ordinal()))%uint64(len(e.until))]
 }
 
-func (e *emptiness) note(shard cmq.ShardID, empty bool) {
-	until := time.Duration(0)
-	if empty {
-		until = time.Since(e.began) + justSeen
-	}
-	e.of(shard).Store(int64(until))
+// note lets the shard be taken for empty for so long.
+func (e *emptiness) note(shard cmq.ShardID, d time.Duration) {
+	e.of(shard).Store(int64(time.Since(e.began) + d))
 }
 
 func (e *emptiness) has(shard cmq.ShardID) bool {

@@ -1,8 +1,8 @@
 package route_test
 
 import (
-	"sync/atomic"
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -256,6 +256,25 @@ func TestPollOfManyShardsFails(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestPollThatIsRefusedRests: the shard has messages, but gives none out for a second.
+func TestPollThatIsRefusedRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, q := withQueue(t, 2)
+		c.ask(q.Shards[0].ID, &cmq.Send{Bodies: bodies("x")})
+		began, refused := time.Now(), 0
+		c.before = func(_ cmq.NodeID, req cmq.Request) error {
+			if req.Call.Kind() != cmq.KindReceive || time.Since(began) >= time.Second {
+				return nil
+			}
+			refused++
+			return cmq.ErrBusy
+		}
+		require.Len(t, <-c.poll(t, 3, time.Minute), 1)
+		require.Less(t, time.Since(began), 1100*time.Millisecond)
+		require.Less(t, refused, 60)
+	})
 }
 
 // slow is a Local whose answers to receives take a second, and cannot be taken back.

@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/relocate"
+	"github.com/opencmq/cmq/internal/route"
 )
 
 // carrier carries out a relocation in the cluster.
@@ -422,5 +423,95 @@ func TestTopicIsFollowed(t *testing.T) {
 		_, backlog, err := r.TopicAttributes(ctx, "me", "news")
 		require.NoError(t, err)
 		require.EqualValues(t, 2+1, backlog)
+	})
+}
+
+// TestSubscriptionThatEndsWhileItsTopicMoves is not opened at the new set.
+func TestSubscriptionThatEndsWhileItsTopicMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := newCluster(), t.Context()
+		_, err := c.router(3).CreateTopic(ctx, "me", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		carrier := c.begin(t, theTopic, cmq.Copying, 2).unreported()
+		time.AfterFunc(time.Second, func() {
+			_, _, err := c.nodes[1].Unsubscribe(ctx, "me", "news", "brief")
+			assert.NoError(t, err)
+			carrier.finish()
+		})
+		_, err = c.router(3).Subscribe(ctx, "me", "news", "brief", cmq.SubscriptionSettings{Protocol: ptr(cmq.ProtocolQueue), Endpoint: ptr("q")})
+		require.ErrorIs(t, err, cmq.ErrSubscriptionNotExist)
+		<-time.After(time.Second)
+		_, err = c.router(3).Publish(ctx, "me", "news", bodies("x"), cmq.Publication{})
+		require.ErrorIs(t, err, cmq.ErrNoSubscription)
+	})
+}
+
+func TestOnlyAShardOfTheFirstEpochIsOpened(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := withQueue(t, 1)
+		carrier := c.begin(t, theQueue, cmq.Copying, 2)
+		require.NoError(t, c.nodes[1].Relocated(t.Context(), &meta.Relocated{Of: carrier.r.Of, Epoch: carrier.r.Epoch, Stage: cmq.Finished})) // set 2 has nothing
+		opened := c.count(cmq.KindOpenShard)
+		_, err := c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
+		require.ErrorIs(t, err, cmq.ErrNoContact)
+		require.Zero(t, opened.Load())
+	})
+}
+
+func TestQueriesFollowTheQueue(t *testing.T) {
+	for name, w := range ways {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := withTransactions(t, 1)
+				prepared := make(chan []cmq.MsgID, 1)
+				time.AfterFunc(time.Second, func() {
+					c.begin(t, theQueue, w.way, w.sets...).finish()
+					ids, err := c.router(3).Prepare(t.Context(), "me", "q", bodies("x"), time.Second, 1)
+					assert.NoError(t, err)
+					prepared <- ids
+				})
+				queries, err := c.router(3).Queries(t.Context(), "me", "q", 1, 20*time.Second)
+				require.NoError(t, err)
+				require.Len(t, queries, 1)
+				require.Equal(t, (<-prepared)[0], queries[0].ID)
+			})
+		})
+	}
+}
+
+// TestUnclaimedMessagesFollowTheQueue: the answer to a receive comes when nobody waits for it, and the queue has moved.
+func TestUnclaimedMessagesFollowTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, q := withQueue(t, 1)
+		c.ask(q.Shards[0].ID, &cmq.Send{Bodies: bodies("x")})
+		c.nodes[1].router = newRouter(route.Config{Node: 1, Meta: c.nodes[1], Local: slow{c.nodes[1]}, Remote: remote{c.nodes[1]}})
+		c.router(3).LeaderChanged(1, 1)
+		c.router(3).Start("", "me", "q", &cmq.Receive{Max: 1}, func(*cmq.Reply, error) {}).Cancel()
+		c.begin(t, theQueue, cmq.Copying, 2).finish()
+		require.Empty(t, <-c.poll(t, 3, 0))
+		require.Len(t, <-c.poll(t, 3, 2*time.Second), 1)
+	})
+}
+
+// TestWatchesFollowTheQueue: a poll sleeps while shards are added, copied and retired, with a table that knows none of it.
+func TestWatchesFollowTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := withQueue(t, 1)
+		c.begin(t, theQueue, cmq.Sealing, 2).finish()
+		c.nodes[3].fallBehind()
+		poll := c.poll(t, 3, time.Minute)
+		for _, next := range []func() *carrier{
+			func() *carrier { return c.begin(t, theQueue, cmq.Retiring) },
+			func() *carrier { return c.begin(t, theQueue, cmq.Sealing, 1) },
+			func() *carrier { return c.begin(t, theQueue, cmq.Copying, 2) },
+		} {
+			synctest.Wait()
+			next().finish()
+		}
+		_, err := c.router(1).Send(t.Context(), "me", "q", bodies("x"), 0)
+		require.NoError(t, err)
+		sent := time.Now()
+		require.Len(t, <-poll, 1)
+		require.Less(t, time.Since(sent), 10*time.Millisecond)
 	})
 }

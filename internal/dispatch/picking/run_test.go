@@ -125,4 +125,6 @@ func TestTwoAtWork(t *testing.T) {
 	require.Equal(t, "done", say(r.Answered(nil, cmq.ErrNoJob)))
 	r.Begin()
 	require.Equal(t, "done", say(r.Answered(nil, cmq.ErrQueueNotExist)))
+	r.Begin()
+	require.Equal(t, "done", say(r.Answered(nil, cmq.ErrMoved)))
 }

@@ -16,6 +16,8 @@ import (
 
 // sets is all shards of subscriptions, as small as can be: messages in order, locks, counts, dead letters.
 type sets struct {
+	former cmq.SetID // the topic has moved away from it
+
 	mu      sync.Mutex
 	shards  map[cmq.ShardID]*shard
 	handles cmq.Handle
@@ -61,7 +63,10 @@ func (s *sets) notify() {
 	s.changed = make(chan struct{})
 }
 
-func (s *sets) do(ctx context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+func (s *sets) do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	if set == s.former {
+		return &cmq.Reply{Err: cmq.ErrMoved}, nil
+	}
 	until := time.Now().Add(req.Wait())
 	for {
 		if s.before != nil {

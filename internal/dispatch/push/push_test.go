@@ -493,3 +493,19 @@ func TestATestDelivery(t *testing.T) {
 		require.Zero(t, r.Stats().Failed.Load())
 	})
 }
+
+// TestTopicMovesWithinTheNode, which leads both sets: the old one is asked no more.
+func TestTopicMovesWithinTheNode(t *testing.T) {
+	bubble(t, func(t *testing.T, r *rig) {
+		id, e := r.subscribe(cmq.ExponentialRetry, good)
+		r.sets.former = r.outlets[0].Set
+		r.Update(r.outlets)
+		r.sets.publish(id, "m")
+		r.pass(time.Minute)
+		require.Empty(t, e.seen)
+		r.outlets[0].Set++
+		r.Update(r.outlets)
+		synctest.Wait()
+		require.Len(t, e.seen, 1)
+	})
+}

@@ -188,3 +188,21 @@ func TestRefusedRepetition(t *testing.T) {
 		require.NoError(t, err)
 	}
 }
+
+// TestShardLeavesAfterALostAnswer: the request may go on, but nobody may take it for not done.
+func TestShardLeavesAfterALostAnswer(t *testing.T) {
+	req, moved := cmq.Request{Call: &cmq.Delete{}}, &cmq.Reply{Err: cmq.ErrMoved}
+	s := new(Search)
+	newWorld().run(s, req, cmq.ErrUnknownOutcome)
+	_, err := s.Settle(moved)
+	require.ErrorIs(t, err, cmq.ErrMoved)
+	require.ErrorIs(t, err, cmq.ErrUnknownOutcome)
+
+	_, err = Repeated(req, &cmq.Reply{Errors: []*cmq.Error{nil}}, nil)
+	require.NoError(t, err)
+	_, err = Repeated(req, &cmq.Reply{Errors: []*cmq.Error{cmq.ErrHandleInvalid}}, nil)
+	require.ErrorIs(t, err, cmq.ErrUnknownOutcome)
+	_, err = Repeated(req, nil, cmq.ErrNoContact)
+	require.ErrorIs(t, err, cmq.ErrUnknownOutcome)
+	require.NotErrorIs(t, err, cmq.ErrNoContact)
+}
