@@ -29,6 +29,50 @@ func TestBytes(t *testing.T) {
 	}
 }
 
+// TestBytesOfRelocations: what sets hand over to each other, and an image with seats in several roles.
+func TestBytesOfRelocations(t *testing.T) {
+	l := life{rig: newRig(t), Rand: rand.New(rand.NewPCG(3, 4)), epochs: []uint64{0}, now: 1_000_000}
+	l.one(l.now, command.Op{Call: &cmq.Raise{Level: cmq.Relocates}})
+	l.open()
+	for range 1000 {
+		l.step()
+	}
+	do := func(op command.Op) {
+		if r := l.one(l.now, op); r.Err != nil {
+			t.Fatalf("%+v: %v", op.Call, r.Err)
+		}
+	}
+	step := func(family cmq.ShardID, h cmq.Handover) {
+		h.Epoch, h.Topic = 2, family == topicID.Shard()
+		do(command.Op{Shard: family, Call: &h})
+	}
+	old, heir := shardIDs[0], shardIDs[0].Queue().Shard(9)
+	step(heir, cmq.Handover{Step: cmq.StepOpen, Version: 1, Attributes: cmq.DefaultQueueAttributes().ShardAttributes, Floor: 500})
+	step(old, cmq.Handover{Step: cmq.StepSeal})
+	golden.Bytes(t, "legacy of a sealed shard", cmq.Relocates, l.b.Legacy(old))
+	step(heir, cmq.Handover{Step: cmq.StepInherit, Part: cmq.Part{Nth: 1, Of: 2}, From: cmq.Part{Of: 1}, Legacy: l.b.Legacy(old)})
+
+	step(shardIDs[1], cmq.Handover{Step: cmq.StepShip})
+	step(topicID.Shard(), cmq.Handover{Step: cmq.StepShip})
+	step(topicID.Shard(), cmq.Handover{Step: cmq.StepYield})
+	golden.Bytes(t, "state of a topic that has yielded", cmq.Relocates, l.b.Freeze(topicID.Shard(), l.now+5).Encode())
+
+	roles := map[cmq.ShardID]Role{old: Owner, heir: Owner, shardIDs[1]: Shipping, topicID.Shard(): Yielded}
+	for i, role := range []Role{Seeding, Gone} {
+		copied := cmq.QueueID(90 + i).Shard(0)
+		if step(copied, cmq.Handover{Step: cmq.StepHost}); role == Gone {
+			step(copied, cmq.Handover{Step: cmq.StepLeave})
+		}
+		roles[copied] = role
+	}
+	for family, want := range roles {
+		if got := l.b.Role(family); got != want {
+			t.Errorf("family %d is %v, want %v", family, got, want)
+		}
+	}
+	golden.Bytes(t, "image of queues amid relocations", cmq.Relocates, l.b.Encode())
+}
+
 // life is always the same, though it looks random.
 type life struct {
 	*rig
