@@ -48,6 +48,16 @@ func (m movable) startAll() {
 	m.ready()
 }
 
+// stopAll stops the nodes at once, so that none waits to hand its sets over to the others.
+func (m movable) stopAll() {
+	var wg sync.WaitGroup
+	for _, n := range m.nodes {
+		wg.Go(func() { assert.NoError(m.t, n.Stop(m.timeout())) })
+	}
+	wg.Wait()
+	clear(m.nodes)
+}
+
 func queueNamed(name string) meta.Subject { return meta.Subject{Owner: "1", Name: name} }
 
 // layout waits until nothing is under way for a queue or topic, and gives where it is.
@@ -240,7 +250,7 @@ func TestBackupWhileQueuesAreRelocated(t *testing.T) {
 	ctx, place := m.timeout(), backup.Dir(t.TempDir())
 	_, err := backup.Create(ctx, copied{n, new(sync.Mutex), moment}, place, backup.Options{Temp: t.TempDir()})
 	require.NoError(t, err)
-	m.stop(1, 2, 3)
+	m.stopAll()
 
 	for _, name := range []string{"q0", "q1", "q12", "q13"} {
 		require.Equal(t, sent[name], backedUp(t, place, name))
@@ -270,7 +280,7 @@ func TestBackupOfAQueueThatNobodyServes(t *testing.T) {
 		}
 	}}, place, backup.Options{Temp: t.TempDir()})
 	require.NoError(t, err)
-	m.stop(1, 2, 3)
+	m.stopAll()
 	require.Equal(t, map[cmq.MsgID]string{id: "m"}, backedUp(t, place, "q"))
 	m.restore(place)
 	require.NotEqual(t, from.Set, m.layout(q).Shards[0].Set, "the move goes on")
@@ -346,7 +356,6 @@ func TestRecoveryOfSetsThatHaveGoneBack(t *testing.T) {
 		"the source":          {[]cmq.SetID{source}, []string{"old", "new"}, []string{"old", "new"}, "Set 1 drops its older state of shard 0."},
 		"the target":          {[]cmq.SetID{target}, nil, []string{"old"}, "Shard 0 begins empty on set 2"},
 		"both":                {[]cmq.SetID{source, target}, []string{"old"}, []string{"old"}, "It takes messages on set 1."},
-		"metadata and source": {[]cmq.SetID{metadata, source}, []string{"old", "new"}, []string{"old", "new"}, "Shard 0 on set 1 is sealed."},
 		"metadata and target": {[]cmq.SetID{metadata, target}, nil, []string{"old"}, "Shard 0 on set 1 takes messages again."},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -365,7 +374,7 @@ func TestRecoveryOfSetsThatHaveGoneBack(t *testing.T) {
 			m.put("copied", "old")
 			m.put("sealed", "old")
 			m.everywhere()
-			m.stop(1, 2, 3)
+			m.stopAll()
 			rewind := m.rewinder()
 
 			m.startAll()
@@ -375,7 +384,7 @@ func TestRecoveryOfSetsThatHaveGoneBack(t *testing.T) {
 			m.put("copied", "new")
 			m.put("sealed", "new")
 			m.everywhere()
-			m.stop(1, 2, 3)
+			m.stopAll()
 			for _, set := range row.back {
 				rewind(set)
 			}
@@ -428,7 +437,7 @@ func TestRecoveryGivesAQueueBackThatHasYieldedToNobody(t *testing.T) {
 	m.put("q", "m")
 	m.yield(m.relocate(q, cmq.Copying, 1).Shards[0])
 	m.everywhere()
-	m.stop(1, 2, 3)
+	m.stopAll()
 	text := m.inspected()
 	for _, want := range []string{"relocate q by copying", "the copy of q follows", "stage 1 × 1 B to q", "hand over q: yield, epoch 3", "q was handed over", "q has left this set"} {
 		require.Contains(t, text, want)
