@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -61,7 +59,23 @@ func (a *app) showSteps(plan *adminapi.Plan) error {
 	if len(plan.Steps) == 0 {
 		return a.tell(nil, "queues and topics: none is to be split, moved or merged")
 	}
-	return a.table(slices.Concat(relocationHeader, []string{"WHY", "WAITS"}), each(plan.Steps, func(s adminapi.Step) []string {
-		return []string{s.Account, nameCell(s.Subject), s.Verb, numbers(s.From), cmp.Or(numbers(s.To), "-"), s.Why, cmp.Or(s.Waits, "-")}
-	}))
+	return a.tell(nil, each(plan.Steps, stepText)...)
+}
+
+// stepText has several lines, because reasons are too long for a table.
+func stepText(s adminapi.Step) string {
+	subject := fmt.Sprintf("%s %s of account %s", s.Kind(), s.Name, s.Account)
+	what, when := fmt.Sprintf("%s %s from %s to %s", s.Verb, subject, namesOfSets(s.From), namesOfSets(s.To)), "waits: "+s.Waits
+	switch s.Verb {
+	case "stay":
+		what, when = fmt.Sprintf("%s stays on %s", subject, namesOfSets(s.From)), "but:   "+s.Waits
+	case "retire":
+		what = fmt.Sprintf("retire the shard of %s on %s", subject, namesOfSets(s.From))
+	case "cancel":
+		what = fmt.Sprintf("cancel what takes %s to %s", subject, namesOfSets(s.To))
+	}
+	if s.Waits == "" {
+		when = "it is due"
+	}
+	return fmt.Sprintf("%s\n  why:   %s\n  %s", what, s.Why, when)
 }

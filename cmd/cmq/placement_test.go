@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -70,6 +71,9 @@ func TestPlacementByHand(t *testing.T) {
 		p.says("cluster moves", "none has been")
 		p.says("queue create orders --max-in-flight 50")
 		p.says("queue create steps --max-in-flight 1")
+		p.says("queue create wide")
+		p.says("cluster plan", "replicas: nothing moves", "queues and topics: none is to be")
+		p.says("queue split wide --to 2,3")
 		p.says("topic create events")
 		p.says("subscription create events all --queue nowhere")
 		p.says("topic publish events a b")
@@ -88,6 +92,12 @@ func TestPlacementByHand(t *testing.T) {
 
 		p.says("cluster moves", "events (topic)", "move by copying", "split", "merge", "finished after", "an operator asked for it")
 		p.says("audit list --only changes", "Relocate", "Pin", "Unpin")
+		require.EventuallyWithT(t, func(t *assert.CollectT) { // loads are told every few seconds
+			_, out, errs := p.run("cluster plan")
+			require.Contains(t, out, "merge queue wide of account 1 from sets 2, 3 to set", errs)
+		}, time.Minute, 50*time.Millisecond)
+		p.says("cluster plan -o json", `"planned"`, `"verb": "merge"`, "its 2 shards together use")
+		p.says("queue shards wide", " %")
 		require.Equal(t, "a\nb\n", p.says("receive steps --delete --body")+p.says("receive steps --delete --body"))
 	}, "--nodes", "3")
 }
@@ -112,6 +122,7 @@ func refusesBadPlacements(p *pasted) {
 	require.NoError(p.t, json.Unmarshal([]byte(p.says("key create -o json")), &key))
 	for line, text := range map[string]string{
 		"queue move order --to 2":              `has no queue order; did you mean "orders"?`,
+		"queue split events":                   "that is a topic",
 		"topic move orders --to 2":             "has no topic orders",
 		"queue shards orders --account nobody": "there is no account nobody",
 		"queue move orders --to 9":             "there is no set 9 for messages; there are sets 1, 2, 3",
@@ -140,13 +151,9 @@ func sealsByHand(p *pasted) {
 
 	p.says("queue split orders --shards 3", "shard 0 on set 1 takes new messages again", "is on sets 1, 2, 3")
 	p.says("queue split orders", "nothing to do")
-	p.says("cluster plan", "replicas: nothing moves", "queues and topics: none is to be")
-	p.says("queue unpin orders")
-	require.Eventually(t, func() bool { return strings.Contains(p.says("cluster plan"), "its 3 shards together use") }, time.Minute, 50*time.Millisecond)
-	p.says("cluster plan -o json", `"planned"`, `"verb": "merge"`)
 	p.says("queue pin orders", "is on sets 1, 2, 3, and pinned")
 	p.fails("queue move orders --to 3", exitFailure, "say with --from")
-	p.says("queue merge orders", "is on set 1, and pinned") // which has the messages
+	p.says("queue merge orders", "shard 2 on set 3 is sealed, and then retired", "is on set 1, and pinned") // which has the messages
 	p.says("queue merge orders", "nothing to do")
 	p.says("cluster moves cancel orders", "nothing is under way")
 	require.NotContains(t, p.says("queue unpin orders"), "pinned")
@@ -155,6 +162,7 @@ func sealsByHand(p *pasted) {
 func copiesByHand(p *pasted) {
 	p.says("queue move steps --to 3", "by copying, because it keeps the order", "copied with its 2 messages", "queue steps is on set 3")
 	require.Equal(p.t, "3", p.shards("steps"))
+	p.says("topic move events --to 3", "the 2 messages that they have to deliver", "topic events is on set 3")
 	var l adminapi.Layout
 	require.NoError(p.t, json.Unmarshal([]byte(p.says("topic move events --to 1 -o json")), &l))
 	require.Equal(p.t, "finished", l.Relocation.Stage)
@@ -241,6 +249,7 @@ func TestHowAWaitEnds(t *testing.T) {
 		"a retirement is waited for": {move, []step{refuse(423), planned, refuse(423), begun, answer(at("finished")), layout(nil)}, exitOK, "finished in 2s"},
 		"set 0 has no leader":        {move, []step{planned, begun, refuse(503), answer(at("finished")), layout(nil)}, exitOK, "finished in 2s"},
 		"a set is in the way":        {move, []step{planned, begun, stuck, answer(at("finished")), layout(nil)}, exitOK, "waits: set 2 has no leader"},
+		"it is looked at":            {"queue shards q", []step{layout(at("begun", func(r *adminapi.Relocation) { r.Copied = 3 << 20 }))}, exitOK, "3.0 MiB so far"},
 		"it was under way":           {move, []step{begun, begun, answer(at("finished")), layout(nil)}, exitOK, "under way already"},
 		"it is not waited for":       {move + " --no-wait", []step{planned, begun, gone}, exitOK, "under way: move queue q from set 1 to set 2"},
 		"given up":                   {move, []step{planned, begun, answer(at("given up"))}, exitFailure, "given up: set 2 has no room; it is where it was, on set 1"},

@@ -20,11 +20,13 @@ func setsOf(shards []adminapi.Shard) []cmq.SetID {
 func setList(shards []adminapi.Shard) string { return numbers(setsOf(shards)) }
 
 // setNames is "set 1" or "sets 1, 2".
-func setNames(shards []adminapi.Shard) string {
-	if len(setsOf(shards)) == 1 {
-		return "set " + setList(shards)
+func setNames(shards []adminapi.Shard) string { return namesOfSets(setsOf(shards)) }
+
+func namesOfSets(sets []cmq.SetID) string {
+	if len(sets) == 1 {
+		return "set " + numbers(sets)
 	}
-	return "sets " + setList(shards)
+	return "sets " + numbers(slices.Sorted(slices.Values(sets)))
 }
 
 // held says how many messages a shard has.
@@ -107,7 +109,11 @@ func fates(l *adminapi.Layout) (lines []string) {
 		lines = append(lines, fmt.Sprintf("shard %d on set %d %s", s.Ordinal, s.Set, fate))
 	}
 	for _, s := range r.From {
-		if !has(r.To, s) {
+		switch {
+		case has(r.To, s):
+		case s.Load != nil && s.Load.Messages == 0:
+			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed, and then retired: no message waits there", s.Ordinal, s.Set))
+		default:
 			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed: it keeps its %s for consumers, and is retired when it is empty", s.Ordinal, s.Set, held(s)))
 		}
 	}
@@ -138,6 +144,8 @@ func progressOf(r *adminapi.Relocation) string {
 		return "being cancelled"
 	case r.Stage == cmq.Switched.String():
 		return fmt.Sprintf("handed over; %s drops what it had", setNames(r.From))
+	case r.Copied > 0:
+		return fmt.Sprintf("copying %s, %s so far", held(r.From[0]), adminapi.Size(r.Copied))
 	case r.Copies():
 		return "copying " + held(r.From[0])
 	}

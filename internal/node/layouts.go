@@ -44,10 +44,12 @@ func layoutOf(table *meta.Table, s adminapi.Subject) (meta.Subject, *cmq.Queue, 
 		}
 	}
 	hint := nearest.Hint(s.Name, names)
-	if hint == "" && s.Account == "" && len(table.Accounts()) > 1 {
+	if !s.Topic && table.Topic(account.Number, s.Name) != nil {
+		hint = "; that is a topic"
+	} else if hint == "" && s.Account == "" && len(table.Accounts()) > 1 {
 		hint = "; if it is another account's, name that with --account"
 	}
-	return subject, nil, refusef(http.StatusNotFound, "account %s has no %s %s%s", cmp.Or(account.Name, account.Number), s.Kind(), s.Name, hint)
+	return subject, nil, refusef(http.StatusNotFound, "account %s has no %s %s%s", account.Number, s.Kind(), s.Name, hint)
 }
 
 // messageSets are all but set 0.
@@ -210,6 +212,7 @@ func (n *Node) showLayout(r *http.Request) (any, error) {
 			l.Shards[i].Load.Busy = &load.Busy
 		}
 	}
+	n.addCopied(r.Context(), l.Relocation)
 	return l, nil
 }
 
@@ -246,7 +249,9 @@ func (n *Node) listRelocations(r *http.Request) (any, error) {
 	now, past := n.inventory(r.Context(), table, setsOf(shards)), &inventory{table: table}
 	list := adminapi.Relocations{UnderWay: []adminapi.Relocation{}, Over: []adminapi.Relocation{}}
 	for _, one := range table.Relocations() {
-		list.UnderWay = append(list.UnderWay, now.relocation(one))
+		shown := now.relocation(one)
+		n.addCopied(r.Context(), &shown)
+		list.UnderWay = append(list.UnderWay, shown)
 	}
 	for _, one := range slices.Backward(table.Relocated()) {
 		list.Over = append(list.Over, past.relocation(one))
@@ -269,7 +274,9 @@ func (n *Node) awaitRelocation(ctx context.Context, id cmq.QueueID, epoch uint64
 		case r.Stage >= cmq.Finished:
 			return (&inventory{table: table}).relocation(r), nil
 		case waiting.Err() != nil:
-			return n.inventory(ctx, table, setsOf(r.From, r.To)).relocation(r), nil
+			shown := n.inventory(ctx, table, setsOf(r.From, r.To)).relocation(r)
+			n.addCopied(ctx, &shown)
+			return shown, nil
 		}
 		pause(waiting, endWait, changed)
 	}

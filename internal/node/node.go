@@ -77,6 +77,7 @@ type Node struct {
 	flows      flows
 	loads      loads
 	outcomes   outcomes
+	copied     copyProgress
 	monitoring monitoring
 	vault      vault
 	rights     rights

@@ -26,7 +26,11 @@ type carriers struct{ n *Node }
 func (c carriers) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	return c.n.do(ctx, set, req)
+	reply, err := c.n.do(ctx, set, req)
+	if err == nil {
+		c.n.copied.note(req)
+	}
+	return reply, err
 }
 
 // Table implements relocate.Cluster.
@@ -54,6 +58,7 @@ func (n *Node) carryRelocations() {
 			if _, running := carried.LoadOrStore(r.Of, true); !running {
 				n.wg.Go(func() {
 					defer carried.Delete(r.Of)
+					defer n.copied.forget(r.Of)
 					n.carry(r)
 				})
 			}

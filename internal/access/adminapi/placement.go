@@ -24,6 +24,9 @@ const EmptyingPath = "/cluster/emptying"
 // PlanPath is where it serves the Plan. This needs rights over the cluster, too.
 const PlanPath = "/cluster/plan"
 
+// CopiedPath is where nodes ask each other for Relocation.Copied: a JSON object of bytes by the ID of the relocation.
+const CopiedPath = "/debug/copied"
+
 // Subject is a queue or a topic.
 type Subject struct {
 	Account string `json:"account"` // by name or number; empty: the first. Answers have the number
@@ -88,6 +91,8 @@ type Relocation struct {
 	Began time.Time   `json:"began,omitzero"`
 	Ended time.Time   `json:"ended,omitzero"`
 	Waits []string    `json:"waits,omitempty"` // what is in its way
+
+	Copied uint64 `json:"copiedBytes,omitempty"` // while it is under way, since the leader of the old set took it up
 }
 
 // Over reports whether it is finished or was given up.

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"sync"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// copyProgress counts the bytes that this node has brought to the copies that it is making, for operators who wait.
+type copyProgress struct {
+	mu    sync.Mutex
+	bytes map[cmq.QueueID]uint64
+}
+
+// note counts a request that was answered, if it is for a copy.
+func (c *copyProgress) note(req cmq.Request) {
+	follow, ok := req.Call.(*cmq.Follow)
+	if !ok {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytes == nil {
+		c.bytes = map[cmq.QueueID]uint64{}
+	}
+	c.bytes[req.Shard.Queue()] += uint64(len(follow.Pieces))
+}
+
+func (c *copyProgress) forget(of cmq.QueueID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.bytes, of)
+}
+
+func (c *copyProgress) json() []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	text, _ := json.Marshal(c.bytes) // numbers
+	return text
+}
+
+// serveCopied serves adminapi.CopiedPath.
+func (n *Node) serveCopied(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(n.copied.json()) // the reader may have gone
+}
+
+// addCopied asks the node that makes a copy how far that is. If it does not say, nothing is added.
+func (n *Node) addCopied(ctx context.Context, r *adminapi.Relocation) {
+	if r == nil || !r.Copies() || r.From[0].Leader == 0 {
+		return
+	}
+	text := n.copied.json()
+	if carrier := r.From[0].Leader; carrier != n.opt.ID {
+		ctx, cancel := context.WithTimeout(ctx, nowLimit)
+		defer cancel()
+		_, text, _ = n.askAdmin(ctx, carrier, adminapi.CopiedPath)
+	}
+	var bytes map[cmq.QueueID]uint64
+	if json.Unmarshal(text, &bytes) == nil {
+		r.Copied = bytes[r.ID]
+	}
+}
