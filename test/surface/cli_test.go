@@ -69,6 +69,10 @@ const commands = `
 0 subscription clear-tags t s
 0 subscription delete t s --yes
 0 topic delete t --yes
+0 queue merge q --admin {admin}
+0 queue pin q --admin {admin}
+0 cluster moves --admin {admin}
+0 cluster plan --admin {admin}
 0 queue delete q --yes
 0 cluster reseal --admin {admin}
 0 key list --admin {admin}
