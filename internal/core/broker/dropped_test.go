@@ -40,3 +40,26 @@ func TestDroppedShardsAreForgotten(t *testing.T) {
 		}
 	}
 }
+
+// TestRetirementOutlastsAnAbsence: whoever carries it on after the cluster was off for weeks must learn how it ended.
+func TestRetirementOutlastsAnAbsence(t *testing.T) {
+	r, id := newRig(t), cmq.QueueID(1).Shard(0)
+	step := func(now int64, step cmq.HandoverStep, epoch uint64) Result {
+		r.one(now, command.Op{Shard: id, Call: &cmq.Handover{Step: step, Epoch: epoch}})
+		return r.out.Results[0]
+	}
+	r.one(start, command.Op{Call: &cmq.Raise{Level: cmq.Relocates}})
+	r.one(start, command.Op{Shard: id, Call: &cmq.OpenShard{}})
+	step(start, cmq.StepSeal, 2)
+	step(start, cmq.StepRetire, 3)
+	now := start + 3*term
+	if got := step(now, cmq.StepRetire, 3); got.Err != nil || cmq.Progress(got.Number) != cmq.Passed {
+		t.Errorf("the repeated step is answered with %d, %v", got.Number, got.Err)
+	}
+	for end := now + 2*term; now <= end; now += shortestAbsence - 1 {
+		r.one(now, command.Op{Call: &cmq.Raise{}})
+	}
+	if role := r.b.Role(id); role != Absent {
+		t.Errorf("the seat is still %v after two terms in which the set was there", role)
+	}
+}

@@ -187,10 +187,12 @@ func (b *Broker) Drained(id cmq.ShardID) bool {
 // seats are all of a set, by family.
 type seats = btree.Map[cmq.ShardID, *seat]
 
-// forgetGone forgets the seats that have been Gone for a term.
+// forgetGone forgets the seats that have been Gone for a term. Absences do not count: set 0 may not have heard of a retirement when the cluster
+// was switched off, and only the seat can tell it.
 func (b *Broker) forgetGone() {
+	since, _ := b.absences.Since(b.time, term)
 	for _, t := range b.seats.Values() {
-		if t.role == Gone && b.time-t.time >= term {
+		if t.role == Gone && t.time <= since {
 			b.seats.Delete(t.id)
 		}
 	}
