@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 	"time"
 
@@ -43,6 +44,8 @@ func Check(h *History) *Report {
 	c := &checker{h: h, report: &Report{}, perRule: map[string]int{}}
 	c.index()
 	c.sends()
+	c.receives()
+	c.ordered()
 	c.publishes()
 	for _, m := range c.order {
 		c.identity(m)
@@ -384,6 +387,11 @@ func (q *queue) rewoundFrom(t time.Duration, enqueued int64) time.Duration {
 		}
 	}
 	return first
+}
+
+// moves tells whether jobs ever moved messages of the queue.
+func (q *queue) moves() bool {
+	return slices.ContainsFunc(q.settings, func(op *Op) bool { return op.Settings.Moves })
 }
 
 // deadLetters tells whether the queue ever had a dead-letter policy.

@@ -1,48 +1,5 @@
 package check
 
-import (
-	"sort"
-	"time"
-
-	"github.com/opencmq/cmq/internal/cmq"
-)
-
-// sends checks the order of ids: of two sends to one queue, one after the other, the later has the larger ids (I4).
-// Ids carry the set's log index, so this holds within a set, and a queue of these histories lives in one set.
-func (c *checker) sends() {
-	type edge struct {
-		at   time.Duration
-		call bool
-		op   *Op
-	}
-	byQueue := map[string][]edge{}
-	for _, op := range c.h.Ops {
-		if (op.Kind == Send || op.Kind == Prepare) && op.Outcome == OK {
-			byQueue[op.Queue] = append(byQueue[op.Queue], edge{op.Call, true, op}, edge{op.Return, false, op})
-		}
-	}
-	for _, name := range c.names {
-		edges := byQueue[name]
-		sort.SliceStable(edges, func(i, j int) bool {
-			return edges[i].at < edges[j].at || edges[i].at == edges[j].at && edges[i].call && !edges[j].call
-		})
-		var returned cmq.MsgID // largest id of the sends that have returned
-		floor := map[*Op]cmq.MsgID{}
-		for _, e := range edges {
-			if e.call {
-				floor[e.op] = returned
-				continue
-			}
-			for _, id := range e.op.IDs {
-				if id <= floor[e.op] {
-					c.broken("I4", "%s: send %d got id %d although id %d had been given out before it began", e.op.Queue, e.op.ID, id, floor[e.op])
-				}
-				returned = max(returned, id)
-			}
-		}
-	}
-}
-
 // bodyOf is what is known of the body of a delivery; nil: nobody sent it.
 func (c *checker) bodyOf(d *delivery) *sent {
 	return c.byBody[bodyKey{c.scopeOf(d.Delivery, d.op.Queue), d.Body}]

@@ -20,6 +20,10 @@
 //
 //	S1 a send is stored once, however often it is put
 //
+// and of queues that are relocated (order.go):
+//
+//	R1 the handles of an ordinal grow     R2 order is kept where it was asked for
+//
 // and of looking at messages (peek.go), which changes nothing:
 //
 //	L1 what is shown is not deleted     L2 what is shown as ready is not locked

@@ -105,7 +105,7 @@ type Op struct {
 // Delivery is one message of a Receive.
 type Delivery struct {
 	ID       cmq.MsgID  `json:"id"`
-	Handle   cmq.Handle `json:"handle"` // grows with every delivery of a queue
+	Handle   cmq.Handle `json:"handle"` // grows with every delivery of a shard
 	Body     string     `json:"body"`
 	Count    int        `json:"count"`          // dequeue count
 	Enqueued int64      `json:"enqueued"`       // ms
@@ -142,6 +142,7 @@ type Settings struct {
 	Retention   time.Duration `json:"retention"`
 	Rewind      time.Duration `json:"rewind,omitempty"`
 	Fed         bool          `json:"fed,omitempty"`          // a subscription delivers to it, and nobody else
+	Ordered     bool          `json:"ordered,omitempty"`      // it gives out one message at a time, and has no delays and rewinds
 	DeadLetter  string        `json:"dead_letter,omitempty"`  // name of the dead-letter queue
 	Moves       bool          `json:"moves,omitempty"`        // messages are moved there, whenever somebody likes
 	MaxReceives int           `json:"max_receives,omitempty"` // policy 0

@@ -189,15 +189,14 @@ func (c *checker) inOrder(p *push) {
 	if !p.schedule.InOrder {
 		return
 	}
-	var newest cmq.MsgID
+	var tried procession
 	for _, op := range p.delivers {
 		d := c.byHandle[handleKey{p.queue, op.Handles[0]}]
 		if d == nil || op.Call >= d.heldUntil()-c.ahead(d.op.Call, op.Call) {
 			continue
 		}
-		if d.ID < newest {
-			c.broken("D5", "%s: message %d was tried at %v (%d), after message %d", p.queue, d.ID, op.Call, op.ID, newest)
+		if later := tried.add(d.ID, c.bodyOf(d)); later != 0 {
+			c.broken("D5", "%s: message %d was tried at %v (%d), after message %d", p.queue, d.ID, op.Call, op.ID, later)
 		}
-		newest = max(newest, d.ID)
 	}
 }

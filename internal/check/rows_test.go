@@ -76,6 +76,23 @@ func badContents() []badHistory {
 			s.IDs[0] = 9
 			st.send(20*ms, "b").IDs[0] = 8
 		}),
+		bad("R1", "a handle below an older one", func(st *story, s *Op) {
+			st.receive(40*ms, st.send(20*ms, "b"), 0, 1)
+			st.receive(30*ms, s, 0, 1)
+		}),
+		bad("R1", "an ordinal that is used again counts from the beginning", func(st *story, s *Op) {
+			st.receive(20*ms, s, 0, 1).Messages[0].Handle = cmq.NewHandle(1, 7)
+			st.receive(40*ms, st.send(30*ms, "b"), 0, 1).Messages[0].Handle = cmq.NewHandle(1, 1)
+		}),
+		badWith("R2", "a later message first", Settings{Ordered: true}, func(st *story, s *Op) {
+			st.delete(40*ms, st.receive(30*ms, st.send(20*ms, "b"), 0, 1))
+			st.receive(50*ms, s, 0, 1)
+		}),
+		badWith("R2", "a later message of another set first", Settings{Ordered: true}, func(st *story, s *Op) {
+			s.IDs[0] = cmq.NewMsgID(2, 1, 0)
+			st.delete(40*ms, st.receive(30*ms, st.send(20*ms, "b"), 0, 1))
+			st.receive(50*ms, s, 0, 1)
+		}),
 		bad("I4", "an id too few", func(st *story, s *Op) {
 			b := st.send(20*ms, "b", "c")
 			b.IDs = b.IDs[:1]

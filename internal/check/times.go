@@ -8,7 +8,8 @@ import (
 )
 
 // delay checks that no delivery came before the delay was over, by true time and exactly by cluster time (I10),
-// and none long after the retention (I24), which a dead letter has anew.
+// and none long after the retention (I24), which a dead letter has anew. One that a job has moved has that too, but shows when it was
+// sent, by the clock of another set: its age in the queue is not known.
 func (c *checker) delay(m *message) {
 	for _, d := range m.deliveries {
 		s := c.bodyOf(d)
@@ -19,7 +20,8 @@ func (c *checker) delay(m *message) {
 			c.early(d, s.op)
 		}
 		_, longest := c.queue(d.op.Queue).retention()
-		if longest == 0 || d.op.Lock == 0 {
+		moved := s.op.Queue != d.op.Queue && c.queue(s.op.Queue).moves()
+		if longest == 0 || d.op.Lock == 0 || moved {
 			continue
 		}
 		if c.raised(cmq.RetentionFromDue, d.op.Return) {
