@@ -93,6 +93,9 @@ type Call struct {
 	pieces     *following  // of a Follow
 }
 
+// Parked reports whether the call waits at its shard for something to be answered with.
+func (c *Call) Parked() bool { return c.parked && c.done != nil }
+
 // taker takes the outcome of a call, once.
 type taker interface{ answered(*Result, error) }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/mutant"
 	"github.com/opencmq/cmq/internal/set"
 )
 
@@ -73,7 +74,7 @@ func (m *Machine) relocated() {
 		}
 	}
 	for _, id := range m.out.Sealed {
-		if s := m.shards[id]; s != nil {
+		if s := m.shards[id]; s != nil && !mutant.On(mutant.PollLeftBehind) {
 			m.endOutdated(s)
 		}
 	}

@@ -52,6 +52,17 @@ const (
 	ZonesForgotten
 	SetNumberUsedAgain
 	CopiedInMotion
+	ThawedByTimer
+	AnswersAfterYield
+	SealLeavesSessions
+	DeadNumbersAnew
+	HandlesAnew
+	IDTakenForPlace
+	ImportedNow
+	PollLeftBehind
+	GapAccepted
+	PieceAppliedTwice
+	FollowsInOwnTime
 	end
 )
 
@@ -96,6 +107,8 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/sim", "TestNewSetGivenUp"
 	case CopiedInMotion:
 		return "internal/node", "TestBackupWhileMessagesChangeSets"
+	case GapAccepted, PieceAppliedTwice:
+		return "internal/engine", "TestPiecesAreTakenOnceAndInOrder"
 	case ForgetsTheHint:
 		return "internal/route/search", "TestWhoIsAsked"
 	case AnswersTwice:
@@ -188,6 +201,28 @@ func describe(id ID) description {
 		return description{"SetNumberUsedAgain", "A new set gets the number of one that was given up, of which some nodes have replicas."}
 	case CopiedInMotion:
 		return description{"CopiedInMotion", "Messages go from set to set while a backup finds out where the sets end."}
+	case ThawedByTimer:
+		return description{"ThawedByTimer", "A family that has yielded is served again if it is still there a second later."}
+	case AnswersAfterYield:
+		return description{"AnswersAfterYield", "The old owner of a family goes on taking requests after it has yielded."}
+	case SealLeavesSessions:
+		return description{"SealLeavesSessions", "The legacy of a sealed shard has no producer sessions."}
+	case DeadNumbersAnew:
+		return description{"DeadNumbersAnew", "A shard with the ordinal of a retired one numbers its dead letters from the beginning."}
+	case HandlesAnew:
+		return description{"HandlesAnew", "A shard with the ordinal of a retired one numbers its handles from the beginning."}
+	case IDTakenForPlace:
+		return description{"IDTakenForPlace", "A prepared message that was copied to another set is read where its id says."}
+	case ImportedNow:
+		return description{"ImportedNow", "Messages that were copied to another set are as young as their copies."}
+	case PollLeftBehind:
+		return description{"PollLeftBehind", "Polls stay parked at a shard that is sealed."}
+	case GapAccepted:
+		return description{"GapAccepted", "A copy takes a piece although it lacks one before it."}
+	case PieceAppliedTwice:
+		return description{"PieceAppliedTwice", "A copy applies a piece again that is put again."}
+	case FollowsInOwnTime:
+		return description{"FollowsInOwnTime", "A copy applies operations at the time of its own set instead of the piece's."}
 	}
 	return description{"None", "No deliberate bug."}
 }

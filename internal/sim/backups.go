@@ -36,6 +36,7 @@ type copying struct {
 	stop   func()
 	answer []byte // to what it waited for
 	failed error
+	table  *meta.Table // as of where set 0 ends
 
 	began, ended time.Duration // ended: 0 as long as it is not whole
 	time         int64         // of the cluster, when it ended
@@ -154,7 +155,7 @@ func (c *worker) Cluster(context.Context) (*backup.Cluster, error) {
 	return out, nil
 }
 
-// Ask implements backup.Source. The controller's set has a state that says nothing but which sets there are.
+// Ask implements backup.Source. The controller's set has a state that says nothing but which sets there are; the metadata is kept beside.
 func (c *worker) Ask(_ context.Context, id cmq.SetID, question *cmq.AskReplica) ([]byte, error) {
 	if id == cmq.ControllerSet {
 		return c.tellController(question)
@@ -167,6 +168,9 @@ func (c *worker) tellController(question *cmq.AskReplica) ([]byte, error) {
 	m, err := transport.Decode(question.Question)
 	if err != nil {
 		return nil, err
+	}
+	if m.Request.Kind == fetch.LogEnd {
+		c.table = c.w.metadata.table()
 	}
 	state, nodes := meta.New(), []cmq.Node{{ID: 1}}
 	plan := controller.Plan(cluster, nodes, cmq.AccessKey{}, &cmq.Limits{})
@@ -254,7 +258,11 @@ func (c *copying) restored() (*world, error) {
 		r.shapes[id], t.level = &shape{}, cmq.NewestLevel
 	}
 	r.off = time.Duration(c.time-epoch) * time.Millisecond
-	r.headers, r.raised, r.topics = w.headers, true, w.topics
+	r.headers, r.raised, r.topics, r.restored = w.headers, true, w.topics, true
+	var err error
+	if r.metadata.state, err = meta.DecodeState(c.table.Encode()); err != nil {
+		return nil, err
+	}
 	for _, q := range w.queues {
 		again := *q
 		again.w, again.push, again.handles, again.sent, again.drained, again.decided = r, nil, nil, nil, false, true
@@ -265,7 +273,10 @@ func (c *copying) restored() (*world, error) {
 			q.dead = r.queueByID(q.dead.id)
 		}
 	}
-	_, err := backup.Restore(context.Background(), c.place, backup.Target{FS: r.nodes[0].disk.Mount(), Dir: dataDir, Node: 1, Cluster: clusterName})
+	if w.relocator != nil {
+		r.newRelocator()
+	}
+	_, err = backup.Restore(context.Background(), c.place, backup.Target{FS: r.nodes[0].disk.Mount(), Dir: dataDir, Node: 1, Cluster: clusterName})
 	return r, err
 }
 
@@ -281,8 +292,11 @@ func (w *world) judgeBackup() {
 		return
 	}
 	r.nodes[0].start()
+	r.metadata.tell()
 	r.endOfFaults()
 	r.loop()
+	r.nodes[0].endCarriers()
+	w.stats.hits["relocations restored"] += len(c.table.Relocations())
 	for _, v := range r.broken {
 		w.violation("restored cluster", "%s", v)
 	}

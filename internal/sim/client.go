@@ -19,6 +19,15 @@ type client struct {
 	alive   func() bool              // nil: always
 }
 
+// newClient is one in the node's process, which ends with it.
+func (n *node) newClient(name string) *client {
+	inc := n.incarnation
+	return &client{
+		w: n.w, id: n.id, rng: newStream(n.w.cfg.Seed, name), leaders: map[cmq.SetID]cmq.NodeID{},
+		alive: func() bool { return n.up && n.incarnation == inc },
+	}
+}
+
 // answer is how a call ended.
 type answer struct {
 	reply   *cmq.Reply
@@ -27,16 +36,18 @@ type answer struct {
 
 // call is one request on its way.
 type call struct {
-	c        *client
-	set      cmq.SetID
-	req      cmq.Request
-	search   search.Search
-	deadline time.Duration
-	done     func(answer)
-	again    func() // a request whose outcome is unknown is put once more; nil: nobody wants to know
-	ended    bool
-	failed   *answer  // the search has ended with it, which is known in a moment; nil: it goes on
-	current  *attempt // nil while it rests
+	c         *client
+	set       cmq.SetID
+	req       cmq.Request
+	search    search.Search
+	deadline  time.Duration
+	done      func(answer)
+	again     func()                        // a request whose outcome is unknown is put once more; nil: nobody wants to know
+	passes    func(when string) (lost bool) // it is before or behind its commit; nil: nobody wants to know
+	ended     bool
+	failed    *answer  // the search has ended with it, which is known in a moment; nil: it goes on
+	unsettled error    // why a reply does not say what became of it; nil: there is no such reply
+	current   *attempt // nil while it rests
 }
 
 // attempt is one try of a call at one node.
@@ -149,6 +160,7 @@ func (a *attempt) answered(reply *cmq.Reply) {
 	settled, err := k.search.Settle(reply)
 	switch {
 	case err != nil:
+		k.unsettled = err
 		k.end(failure(err))
 	case settled.Err != nil: // what the API refuses was not done
 		k.end(answer{reply: settled, outcome: check.Fail})
@@ -245,6 +257,9 @@ func (a *attempt) arrive() {
 			p.drive()
 			return
 		}
+		if a.call.passes != nil {
+			a.call.passes(before)
+		}
 		a.engine = p.m.Submit(p.r.Time(n.now()), a.req, func(r *engine.Result, err error) { a.result(p, r, err) })
 		p.drive()
 	})
@@ -291,7 +306,12 @@ func (a *attempt) respond(f func()) {
 // result is the machine's answer, on the node's loop.
 func (a *attempt) result(p *replica, r *engine.Result, err error) {
 	a.over = true
+	if err == nil {
+		p.node.w.oracle.answers(a, &r.Reply)
+	}
 	switch {
+	case err == nil && a.call.passes != nil && a.call.passes(behind):
+		a.refuse(cmq.ErrUnknownOutcome)
 	case err == nil && a.cancelled && a.req.Call.Kind() == cmq.KindReceive && len(r.Reply.Messages) > 0:
 		a.giveBack(p, r)
 	case err == nil && r.Unread():

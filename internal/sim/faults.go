@@ -25,6 +25,9 @@ type fault struct {
 // membersGroup is that of changes of membership.
 const membersGroup = "membership"
 
+// relocationGroup is that of faults which strike at relocations.
+const relocationGroup = "relocation"
+
 // storageGroup is the group of faults that damage what was stored. The name stands for all of them in Config.Faults.
 const storageGroup = "storage"
 
@@ -52,6 +55,7 @@ func kinds() []fault {
 		{name: "transfer", lo: 300 * ms, hi: 3 * s, strike: (*fault).transfer},
 		{name: "forget", lo: 2 * s, hi: 10 * s, strike: (*fault).forget},
 		{name: "lostreply", lo: 1 * s, hi: 5 * s, strike: (*fault).lostReply},
+		{name: "ambush", lo: 300 * ms, hi: 2 * s, strike: (*fault).lieInWait, group: relocationGroup},
 		{name: "members", lo: 3 * s, hi: 10 * s, strike: (*fault).members, group: membersGroup},
 	}, storageKinds()...)
 }
@@ -62,12 +66,12 @@ func FaultNames() []string {
 	for _, k := range kinds() {
 		names = append(names, k.name)
 	}
-	return append(names, storageGroup, membersGroup)
+	return append(names, storageGroup, membersGroup, relocationGroup)
 }
 
 // allowed tells whether faults of the kind may strike in this run.
 func (k *fault) allowed(cfg *Config) bool {
-	if k.group != "" && cfg.Nodes != copies || k.name == "zone" && cfg.Nodes <= copies {
+	if k.group != "" && k.group != relocationGroup && cfg.Nodes != copies || k.name == "zone" && cfg.Nodes <= copies {
 		return false // what one of fewer loses, nobody may have; with more nodes the controller moves replicas, which is enough at a time
 	}
 	if cfg.Faults == nil {
@@ -81,7 +85,11 @@ func (w *world) makeFaults() {
 	for _, k := range kinds() {
 		f := k
 		f.w, f.rng = w, newStream(w.cfg.Seed, "fault "+k.name)
-		if on := f.rng.chance(50); !on || !k.allowed(&w.cfg) {
+		on := f.rng.chance(50)
+		if k.group == relocationGroup { // few seeds have relocations, so most of those have it
+			on = w.knobs.relocates && (on || f.rng.chance(50))
+		}
+		if !on || !k.allowed(&w.cfg) {
 			continue
 		}
 		w.faults = append(w.faults, &f)
@@ -188,7 +196,11 @@ func (f *fault) off() {
 }
 
 func (f *fault) pause() {
-	n, d := f.leader(), f.rng.mostly(50*time.Millisecond, 4*time.Second)
+	f.halt(f.leader(), f.rng.mostly(50*time.Millisecond, 4*time.Second))
+}
+
+// halt pauses a node for a while.
+func (f *fault) halt(n *node, d time.Duration) {
 	f.say("node %d for %v", n.id, d)
 	inc := n.incarnation
 	n.pause()

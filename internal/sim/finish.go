@@ -57,9 +57,10 @@ func (w *world) endOfFaults() {
 	w.rest()
 }
 
-// rest leaves the cluster alone before stock is taken. A backup keeps the sets apart, so what moves between them begins behind its end.
+// rest leaves the cluster alone before stock is taken. A backup keeps the sets apart, so what moves between them begins behind its end;
+// and time stands still for what is being handed over.
 func (w *world) rest() {
-	if w.copying != nil && !w.copying.over {
+	if w.copying != nil && !w.copying.over || w.metadata.unfinished() != "" {
 		w.after(wholePoll, w.rest)
 		return
 	}
@@ -184,13 +185,14 @@ func (w *world) maybeFinish() {
 		return
 	}
 	w.oracle.settled()
+	w.oracle.tidy()
 	w.judgeTraces()
 	w.phase = finished
 }
 
 // whatWaits says what keeps the run from ending.
 func (w *world) whatWaits() string {
-	s := ""
+	s := w.metadata.unfinished()
 	for _, n := range w.nodes {
 		if !n.up {
 			s += fmt.Sprintf("node %d is down; ", n.id)
@@ -256,10 +258,20 @@ func (w *world) proveLives() {
 	for _, id := range ids {
 		w.proveLife(id, func() {
 			if waiting--; waiting == 0 {
-				w.phase = finished
+				w.limit = w.now + endLimit
+				w.proveRelocations()
 			}
 		})
 	}
+}
+
+// proveRelocations waits for those that are under way: the majority must bring them to an end too.
+func (w *world) proveRelocations() {
+	if len(w.metadata.table().Relocations()) > 0 {
+		w.after(wholePoll, w.proveRelocations)
+		return
+	}
+	w.phase = finished
 }
 
 // majority chooses who must serve. A damaged node cannot be counted on.

@@ -37,9 +37,7 @@ func quiet(cfg Config) *world {
 		maxBody: 64, think: 50 * time.Millisecond,
 	}
 	w.oracle = newOracle(w)
-	q := &queue{w: w, name: "plain", id: 1, set: 1, attrs: plain(), version: 1}
-	q.shard = q.id.Shard(0)
-	w.queues = []*queue{q}
+	w.addQueue("plain", 1).load = false
 	w.phase = settling
 	w.limit = 1 << 60
 	return w

@@ -44,7 +44,7 @@ func (a *actor) order() {
 	if a.q.job != 0 && a.rng.chance(50) {
 		ask = &cmq.Job{ID: a.q.job, State: pick(a.rng, []cmq.JobState{cmq.JobPaused, cmq.JobRuns, cmq.JobRuns, cmq.JobCancelled})}
 	}
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: ask}, time.Second, func(ans answer) {
+	a.ask(ask, time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			a.q.job = ask.ID
 			a.w.stats.hit("jobs begun or steered")
@@ -62,18 +62,21 @@ func (w *world) endMoving(then func()) {
 		}
 	}
 	for i, q := range w.queues {
-		if q.moved {
+		if !q.moved {
+			continue
+		}
+		for _, shard := range w.metadata.table().QueueByID(q.id).Shards {
 			n++
-			w.newActor(q, 7500+i).endOrders(done)
+			w.newActor(q, 7500+i).endOrders(shard, done)
 		}
 	}
 	done()
 }
 
-// endOrders cancels the queue's newest job until nothing is on its way.
-func (a *actor) endOrders(then func()) {
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: &cmq.Job{}}, time.Second, func(ans answer) {
-		again := func(answer) { a.w.after(100*time.Millisecond, func() { a.endOrders(then) }) }
+// endOrders cancels the newest job of a shard until nothing is on its way.
+func (a *actor) endOrders(shard cmq.Shard, then func()) {
+	a.call(shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Job{}}, time.Second, func(ans answer) {
+		again := func(answer) { a.w.after(100*time.Millisecond, func() { a.endOrders(shard, then) }) }
 		switch {
 		case ans.reply != nil && ans.reply.Err != nil && ans.reply.Err.Is(cmq.ErrNotYet): // there never was one
 			then()
@@ -84,7 +87,7 @@ func (a *actor) endOrders(then func()) {
 		}
 		switch job, _ := cmq.ReadPayload[cmq.JobStatus](ans.reply.Payload); {
 		case job.ID != 0 && !job.State.Over():
-			a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: &cmq.Job{ID: job.ID, State: cmq.JobCancelled}}, time.Second, again)
+			a.call(shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Job{ID: job.ID, State: cmq.JobCancelled}}, time.Second, again)
 		case job.Leaving > 0:
 			again(ans)
 		default:
@@ -116,17 +119,14 @@ type jobRunners struct {
 
 // notify is the machine's notice on the leader's node.
 func (v *jobRunners) notify(p *replica, shard cmq.ShardID) {
-	key := moverKey{p.node.id, p.node.incarnation, shard}
+	key := moverKey{p.node.id, p.node.incarnation, place{shard, p.set}}
 	if _, running := v.active[key]; running {
 		v.active[key] = true
 		return
 	}
 	v.active[key] = false
 	n := p.node
-	c := &clerk{v: v, key: key, run: picking.Run{Set: p.set, Shard: shard}, client: &client{
-		w: v.w, id: n.id, rng: newStream(v.w.cfg.Seed, fmt.Sprint("clerk ", key)), leaders: map[cmq.SetID]cmq.NodeID{},
-		alive: func() bool { return n.up && n.incarnation == key.incarnation },
-	}}
+	c := &clerk{v: v, key: key, run: picking.Run{Set: p.set, Shard: shard}, client: n.newClient(fmt.Sprint("clerk ", key))}
 	n.after(0, func() { c.follow(c.run.Begin()) })
 }
 

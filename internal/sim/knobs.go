@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/check"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // knobs are sizes and rates of one seed. Small ones make rare things common: a new segment every few entries, an image
@@ -30,6 +31,13 @@ type knobs struct {
 	late        cmq.NodeID // belongs to no set in the beginning, and to all later; 0: none
 	copied      int        // percent of the seeds in which there is a backup
 	more        int        // so many sets come later, if there are nodes for them
+
+	raises    bool          // the newest level is put in force
+	relocates bool          // queues and topics are moved, split and merged
+	skewed    bool          // the sets begin with times that are hours apart
+	exported  int           // bytes of a family that go to its copy at a time; 0: the default, which is more than a run has
+	restless  time.Duration // average pause between two relocations
+	lag       time.Duration // with which a node hears of a change of the metadata, at most
 }
 
 func newKnobs(cfg Config) knobs {
@@ -62,6 +70,16 @@ func newKnobs(cfg Config) knobs {
 	if cfg.Nodes > copies {
 		k.more = newStream(cfg.Seed, "more sets").IntN(3)
 	}
+	k.raises = newStream(cfg.Seed, "raises").chance(75)
+	if s := newStream(cfg.Seed, "relocation knobs"); k.sets > 1 && k.raises {
+		k.relocates, k.skewed = true, s.chance(50)
+		k.restless = pick(s, []time.Duration{40 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond})
+		k.lag = pick(s, []time.Duration{2 * time.Millisecond, 50 * time.Millisecond, 500 * time.Millisecond})
+		k.exported = pick(s, []int{0, 0, 300 + 2*k.maxBody, 1000 + 10*k.maxBody})
+		if s.chance(30) {
+			k.sets++
+		}
+	}
 	if k.tidy {
 		k.imageBytes, k.segmentSize = min(k.imageBytes, 4<<10), min(k.segmentSize, 16<<10)
 		k.think = min(k.think, 150*time.Millisecond)
@@ -81,12 +99,15 @@ type queue struct {
 	w       *world
 	name    string
 	id      cmq.QueueID
-	shard   cmq.ShardID
-	set     cmq.SetID
+	family  cmq.QueueID  // itself, or the topic of a subscription,
+	subject meta.Subject // under which the metadata says where it is
+	shard   cmq.ShardID  // with which it began,
+	set     cmq.SetID    // and where
 	attrs   cmq.ShardAttributes
 	version uint64
 	dead    *queue  // its dead-letter queue
 	delays  bool    // half of its messages are delayed
+	ordered bool    // it gives out one message at a time, always
 	load    bool    // has producers
 	fed     bool    // by a subscription
 	kept    bool    // nobody receives its messages before the end
@@ -98,6 +119,7 @@ type queue struct {
 
 	handles []cmq.Handle        // given out lately, for clients that use old ones
 	sent    map[cmq.MsgID]int64 // when what was received from it was sent
+	clock   time.Duration       // by how much its times were seen to be ahead of true time
 	drained bool
 
 	prepared  []cmq.MsgID // ever
@@ -116,11 +138,7 @@ func plain() cmq.ShardAttributes {
 func (w *world) makeQueues() {
 	s := newStream(w.cfg.Seed, "queues")
 	add := func(name string) *queue {
-		q := &queue{w: w, name: name, id: cmq.QueueID(len(w.queues) + 1), attrs: plain(), load: true, version: 1}
-		q.shard = q.id.Shard(0)
-		q.set = cmq.SetID(1 + s.IntN(w.knobs.sets))
-		w.queues = append(w.queues, q)
-		return q
+		return w.addQueue(name, cmq.SetID(1+s.IntN(w.knobs.sets)))
 	}
 	deadFor := func(q *queue) {
 		q.dead = add(q.name + " dead")
@@ -178,18 +196,38 @@ func (w *world) makeQueues() {
 	w.makePushes(add)
 	w.shareDeadLetters()
 	w.makeMoves(add)
+	if w.knobs.relocates && s.chance(50) {
+		q := add("ordered")
+		q.ordered, q.attrs.MaxInFlight = true, 1
+	}
+	for _, q := range w.queues {
+		if q.push == nil {
+			w.metadata.describe(q)
+		}
+	}
+}
+
+// addQueue makes a plain queue that begins on a set.
+func (w *world) addQueue(name string, set cmq.SetID) *queue {
+	q := w.metadata.createQueue(name)
+	q.set = set
+	w.metadata.describe(q)
+	w.queues = append(w.queues, q)
+	return q
 }
 
 func (w *world) queueByID(id cmq.QueueID) *queue {
-	if id == 0 || int(id) > len(w.queues) {
-		return nil
+	for _, q := range w.queues {
+		if q.id == id {
+			return q
+		}
 	}
-	return w.queues[id-1]
+	return nil
 }
 
 // settings are the attributes as the checker wants them.
 func (q *queue) settings() *check.Settings {
-	s := &check.Settings{Retention: q.attrs.MsgRetention, Rewind: q.attrs.Rewind, Fed: q.fed}
+	s := &check.Settings{Retention: q.attrs.MsgRetention, Rewind: q.attrs.Rewind, Fed: q.fed, Ordered: q.ordered}
 	if q.push != nil {
 		s.Schedule = q.push.schedule()
 	}

@@ -12,16 +12,19 @@ import (
 // others in the middle of the load, while leaders change and replicas are down; in the rest never. Until then nodes are upgraded one
 // by one.
 func (w *world) planRaise() {
-	switch s := newStream(w.cfg.Seed, "levels"); s.IntN(4) {
-	case 0:
+	switch s := newStream(w.cfg.Seed, "levels"); {
+	case !w.knobs.raises:
 		w.upgrade(loadTime)
-	case 1:
+	case s.chance(33):
 		w.raise(s)
 	default:
 		at := s.between(0, loadTime)
+		if w.knobs.relocates { // which wait for it
+			at /= 4
+		}
 		w.upgrade(at)
 		w.after(at, func() {
-			if w.phase == loading {
+			if w.phase <= loading {
 				w.raise(s)
 			}
 		})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/check"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // actor is one client program working on one queue. It does one thing after the other.
@@ -16,6 +17,8 @@ type actor struct {
 	number  int
 	counter int // of the bodies it made
 	session *session
+	table   *meta.Table // by which it goes; nil: it takes the newest
+	turn    uint64      // at the shards of its queue
 }
 
 // firstActor is the first end of the network's links that actors have.
@@ -29,6 +32,7 @@ func (w *world) newActor(q *queue, number int) *actor {
 
 // begin starts the nodes, opens the queues and then lets the clients and the faults loose.
 func (w *world) begin() {
+	w.skewClocks()
 	w.startAll()
 	w.addLate()
 	w.makeQueues()
@@ -134,6 +138,7 @@ func (w *world) opened() {
 		return
 	}
 	w.phase = loading
+	w.beginRelocating()
 	w.beginPushing()
 	w.beginMoving()
 	number := len(w.queues)
@@ -201,9 +206,7 @@ func (w *world) openOn(id cmq.SetID) {
 	if w.phase != loading {
 		return
 	}
-	q := &queue{w: w, name: fmt.Sprint("on set ", id), id: cmq.QueueID(len(w.queues) + 1), set: id, attrs: plain(), load: true, version: 1}
-	q.shard = q.id.Shard(0)
-	w.queues = append(w.queues, q)
+	q := w.addQueue(fmt.Sprint("on set ", id), id)
 	first := 8000 + 20*int(id)
 	w.newActor(q, first).openQueue(func() { w.work(q, first) })
 }
@@ -263,7 +266,7 @@ func (a *actor) send() {
 		timeout = 12 * time.Second
 	}
 	a.invoke(op)
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: send}, timeout, func(ans answer) {
+	a.ask(send, timeout, func(ans answer) {
 		if ans.outcome == check.OK {
 			op.IDs = ans.reply.IDs
 		}
@@ -298,7 +301,7 @@ func (a *actor) receive() {
 // take receives and hands over the operation when it has ended.
 func (a *actor) take(receive *cmq.Receive, timeout time.Duration, then func(op *check.Op)) {
 	op := a.invoke(&check.Op{Kind: check.Receive, Max: receive.Max, Lock: receive.Lock})
-	k := a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: receive}, timeout, func(ans answer) {
+	k := a.ask(receive, timeout, func(ans answer) {
 		a.took(op, ans)
 		a.finish(op, ans)
 		then(op)
@@ -323,6 +326,7 @@ func (a *actor) took(op *check.Op, ans answer) {
 			Enqueued: m.Enqueued.UnixMilli(), Until: m.NextVisible.UnixMilli(), From: a.w.diedIn(m),
 		})
 		a.q.remember(m.Handle)
+		a.q.clock = m.NextVisible.Sub(time.UnixMilli(epoch)) - op.Lock - a.w.now - a.w.off
 		a.q.compareSource(m)
 		a.w.compareHeaders(a.q, m)
 	}
@@ -344,6 +348,9 @@ func (q *queue) compareSource(m *cmq.Message) {
 	if q.load || q.fed {
 		if q.sent == nil {
 			q.sent = map[cmq.MsgID]int64{}
+		}
+		if sent, seen := q.sent[m.ID]; seen && sent != m.Enqueued.UnixMilli() {
+			q.w.violation("send time", "%s: message %d was sent at %d, and now at %d", q.name, m.ID, sent, m.Enqueued.UnixMilli())
 		}
 		q.sent[m.ID] = m.Enqueued.UnixMilli()
 		if m.Source != nil && !q.w.diesInto(m.Source.Queue, q) {
@@ -435,12 +442,12 @@ func (a *actor) setVisibility(h cmq.Handle, id cmq.MsgID) {
 		lock = 0
 	}
 	op := a.invoke(&check.Op{Kind: check.ChangeVisibility, Handles: []cmq.Handle{h}, Lock: lock})
-	req := cmq.Request{Shard: a.q.shard, Call: &cmq.ChangeVisibility{Handles: op.Handles, Lock: lock}}
+	var call cmq.Call = &cmq.ChangeVisibility{Handles: op.Handles, Lock: lock}
 	if giveUp {
-		req.Call = &cmq.GiveUp{Handles: op.Handles, Why: reason(id)}
+		call = &cmq.GiveUp{Handles: op.Handles, Why: reason(id)}
 		a.w.stats.hit("messages given up")
 	}
-	k := a.call(a.q.set, req, time.Second, func(ans answer) {
+	k := a.ask(call, time.Second, func(ans answer) {
 		a.done(op, ans)
 		a.finish(op, ans)
 		if ans.outcome == check.OK && op.Done[0] {
@@ -473,11 +480,11 @@ func (a *actor) handle(kind check.Kind, handles []cmq.Handle) {
 
 func (a *actor) remove(kind check.Kind, handles []cmq.Handle, then func(op *check.Op)) {
 	op := a.invoke(&check.Op{Kind: kind, Handles: handles})
-	req := cmq.Request{Shard: a.q.shard, Call: &cmq.Delete{Handles: handles}}
+	var call cmq.Call = &cmq.Delete{Handles: handles}
 	if kind == check.Release {
-		req.Call = &cmq.Release{Handles: handles}
+		call = &cmq.Release{Handles: handles}
 	}
-	a.call(a.q.set, req, time.Second, func(ans answer) {
+	a.ask(call, time.Second, func(ans answer) {
 		if kind == check.Delete {
 			a.done(op, ans)
 		}
@@ -510,7 +517,7 @@ func (a *actor) manage() {
 func (a *actor) peek(ask cmq.Peek, next func()) {
 	ask.Max = 1 + a.rng.IntN(5)
 	op := a.invoke(&check.Op{Kind: check.Peek, State: ask.State, Max: ask.Max})
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: &ask}, time.Second, func(ans answer) {
+	a.ask(&ask, time.Second, func(ans answer) {
 		var then cmq.Peeked
 		if ans.outcome == check.OK {
 			then, _ = cmq.ReadPayload[cmq.Peeked](ans.reply.Payload)
@@ -534,7 +541,7 @@ func (a *actor) peek(ask cmq.Peek, next func()) {
 
 func (a *actor) status(then func(op *check.Op)) {
 	op := a.invoke(&check.Op{Kind: check.Status})
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: &cmq.Status{}}, time.Second, func(ans answer) {
+	a.ask(&cmq.Status{}, time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			s := ans.reply.Status
 			op.Counts = &check.Counts{Active: s.Active, Inactive: s.Inactive, Delayed: s.Delayed, Rewindable: s.Rewindable, Prepared: s.Prepared}
@@ -546,9 +553,12 @@ func (a *actor) status(then func(op *check.Op)) {
 
 func (a *actor) rewind(next func()) {
 	back := a.rng.mostly(0, min(a.q.attrs.Rewind, 10*time.Second))
+	if a.w.knobs.skewed {
+		back -= a.q.clock
+	}
 	to := time.UnixMilli(epoch + (a.w.now + a.w.off - back).Milliseconds())
 	op := a.invoke(&check.Op{Kind: check.Rewind, To: to.UnixMilli()})
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: &cmq.Rewind{Time: to}}, time.Second, func(ans answer) {
+	a.ask(&cmq.Rewind{Time: to}, time.Second, func(ans answer) {
 		a.finish(op, ans)
 		if ans.outcome == check.OK {
 			a.w.stats.hit("rewinds")
@@ -559,7 +569,7 @@ func (a *actor) rewind(next func()) {
 
 func (a *actor) clear(next func()) {
 	op := a.invoke(&check.Op{Kind: check.Clear})
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: &cmq.Clear{}}, time.Second, func(ans answer) {
+	a.ask(&cmq.Clear{}, time.Second, func(ans answer) {
 		a.finish(op, ans)
 		if ans.outcome == check.OK {
 			a.w.stats.hit("clears")
@@ -568,24 +578,21 @@ func (a *actor) clear(next func()) {
 	})
 }
 
-// set changes an attribute. The new one is in the history whether the change arrives or not: the rules then allow both.
+// set changes an attribute. The shards hear of it sooner or later: the rules allow the old one and the new.
 func (a *actor) set(next func()) {
 	q := a.q
 	switch {
 	case q.attrs.DeadLetter.MaxReceiveCount > 0:
 		q.attrs.DeadLetter.MaxReceiveCount = 1 + a.rng.IntN(3)
-	case q.attrs.MaxInFlight < 10:
+	case q.attrs.MaxInFlight < 10 && !q.ordered:
 		q.attrs.MaxInFlight = 1 + a.rng.IntN(5)
 	case q.attrs.Rewind > 0 && a.rng.chance(20) && !a.w.knobs.tidy:
 		q.attrs.Rewind = a.rng.between(time.Second, time.Hour).Truncate(time.Second)
 	default:
 		q.attrs.VisibilityTimeout = a.rng.between(time.Second, 3*time.Second).Truncate(time.Second)
 	}
-	q.version++
-	op := a.invoke(&check.Op{Kind: check.Set, Settings: q.settings()})
-	req := cmq.Request{Shard: q.shard, Call: &cmq.SetShard{Attributes: q.attrs, Version: q.version}}
-	a.call(q.set, req, time.Second, func(ans answer) {
-		a.finish(op, ans)
-		next()
-	})
+	a.finish(a.invoke(&check.Op{Kind: check.Set, Settings: q.settings()}), answer{outcome: check.OK})
+	a.w.metadata.change(q)
+	a.w.metadata.tell()
+	next()
 }

@@ -84,9 +84,18 @@ func (w *world) judgeTraces() {
 	rng := newStream(w.cfg.Seed, "traces")
 	for range min(len(seen), tracesJudged) {
 		s := pick(rng, seen)
-		if q := w.queues[slices.IndexFunc(w.queues, func(q *queue) bool { return q.name == s.op.Queue })]; q.push == nil && len(indexes[q.set]) > 0 {
-			w.judgeTrace(pick(rng, indexes[q.set]), q, s)
+		q, sets := w.queueNamed(s.op.Queue), w.setIDs()
+		if w.relocator == nil {
+			sets = []cmq.SetID{q.set}
 		}
+		if q.push != nil || slices.ContainsFunc(sets, func(id cmq.SetID) bool { return len(indexes[id]) == 0 }) {
+			continue
+		}
+		var found []trace.Findings
+		for _, id := range sets {
+			found = append(found, pick(rng, indexes[id]).Find(trace.Query{ID: s.id, Set: id, Applied: w.broker(id).Index(), Nodes: func(uint64) []cmq.NodeID { return nil }}))
+		}
+		w.judgeTrace(trace.Tell(found...), q, s)
 	}
 }
 
@@ -97,13 +106,11 @@ type sighting struct {
 	count int
 }
 
-func (w *world) judgeTrace(x *trace.Index, q *queue, s sighting) {
-	applied := w.node(w.holders(q.set)[0]).replica(q.set).m.Broker().Index()
-	t := trace.Tell(x.Find(trace.Query{ID: s.id, Set: q.set, Applied: applied, Nodes: func(uint64) []cmq.NodeID { return nil }}))
+func (w *world) judgeTrace(t cmq.Trace, q *queue, s sighting) {
 	kind := map[check.Kind]cmq.StepKind{check.Send: cmq.StepSent, check.Prepare: cmq.StepPrepared, check.Receive: cmq.StepReceived}[s.op.Kind]
 	w.stats.hit("traces judged")
 	if !slices.ContainsFunc(t.Steps, func(step cmq.Step) bool {
-		return step.Kind == kind && step.At.Shard == q.shard && step.Count == s.count && step.By == caller(cmq.NodeID(firstActor+s.op.Client))
+		return step.Kind == kind && step.At.Shard.Queue() == q.id && step.Count == s.count && step.By == caller(cmq.NodeID(firstActor+s.op.Client))
 	}) {
 		w.violation("trace", "message %d was %s in operation %d, by client %d, and its trace is %+v", s.id, kind, s.op.ID, s.op.Client, t)
 	}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/opencmq/cmq/internal/check"
@@ -21,24 +20,21 @@ type movers struct {
 type moverKey struct {
 	node        cmq.NodeID
 	incarnation int
-	shard       cmq.ShardID
+	place
 }
 
 const moveTimeout = 2 * time.Second
 
 // notify is the machine's notice on the leader's node.
 func (v *movers) notify(p *replica, shard cmq.ShardID) {
-	key := moverKey{p.node.id, p.node.incarnation, shard}
+	key := moverKey{p.node.id, p.node.incarnation, place{shard, p.set}}
 	if _, running := v.active[key]; running {
 		v.active[key] = true
 		return
 	}
 	v.active[key] = false
 	n := p.node
-	m := &mover{v: v, key: key, outbox: v.w.outbox(shard), client: &client{
-		w: v.w, id: n.id, rng: newStream(v.w.cfg.Seed, fmt.Sprint("mover ", key)), leaders: map[cmq.SetID]cmq.NodeID{},
-		alive: func() bool { return n.up && n.incarnation == key.incarnation },
-	}}
+	m := &mover{v: v, key: key, outbox: v.w.outbox(shard), client: n.newClient(fmt.Sprint("mover ", key))}
 	m.source = transfer.Source{Set: p.set, Shard: shard, Outbox: m.outbox != nil}
 	n.after(0, func() { m.follow(m.source.Begin()) })
 }
@@ -76,6 +72,7 @@ func (m *mover) follow(step transfer.Step) {
 			if err == nil {
 				m.v.w.stats.hit(map[cmq.Kind]string{
 					cmq.KindDeadList: "dead lists", cmq.KindTransfer: "dead-letter transfers", cmq.KindMove: "forwarded by reference", cmq.KindForget: "dead lists shortened",
+					cmq.KindSpread: "forwarded after a relocation",
 				}[step.Request.Call.Kind()])
 			}
 			m.follow(m.source.Answered(reply, err))
@@ -102,14 +99,19 @@ func (m *mover) find(id cmq.QueueID) (to transfer.Destination, ok bool) {
 		if q == nil {
 			return to, false
 		}
-		return transfer.Destination{Set: q.set, Shard: q.shard}, true
+		return m.home(q), true
 	}
 	s := m.outbox
-	to = transfer.Destination{Set: s.to.set, Shard: s.to.shard, MaxMsgSize: math.MaxInt}
-	if s.patience > 0 && s.to.set != m.source.Set && m.client.rng.chance(5) {
+	to = m.home(s.to)
+	if s.patience > 0 && to.Set != m.source.Set && m.client.rng.chance(5) {
 		to.MaxMsgSize = 0
 	}
 	return to, true
+}
+
+// home is the shard of a queue that takes what comes from this source, as far as the node knows.
+func (m *mover) home(q *queue) transfer.Destination {
+	return transfer.Into(m.v.w.node(m.key.node).knows().QueueByID(q.id), m.source.Shard)
 }
 
 func (m *mover) overdue() {

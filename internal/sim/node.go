@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/mutant"
@@ -59,6 +60,10 @@ type node struct {
 
 	zone   string        // what fails together with it
 	heeded time.Duration // when it asked the controller last, by the monotonic clock
+
+	table    *meta.Table // the newest that it has heard of; nil: nothing is relocated
+	learning bool        // it is about to hear of a newer one
+	carriers []*carrier
 
 	wound     *wound    // damage that is not healed yet
 	lying     bool      // the disk confirms writes that it does not do
@@ -194,6 +199,7 @@ func (n *node) start() {
 		n.armCrash(n.recoveryCrash, false, n.tripMode)
 		n.recoveryCrash = 0
 	}
+	n.forgetTables()
 	n.run(n.boot)
 }
 
@@ -353,7 +359,7 @@ func (p *replica) drive() bool {
 	}
 	p.planWake(out.Wake)
 	p.wasWarm = p.r.Time(n.now()) != 0
-	p.lookForCouriers()
+	p.noticeLeading()
 	return p.watchFence()
 }
 
@@ -485,6 +491,7 @@ func (n *node) fall(why string) {
 	n.disk.FailSyncs(0)
 	n.incarnation++
 	n.replicas = nil
+	n.endCarriers()
 	attempts := n.attempts
 	n.attempts = nil
 	for _, a := range attempts {
@@ -546,7 +553,7 @@ func (m *machine) Lead(term uint64) {
 func (w *world) engineConfig(p *replica) engine.Config {
 	n := p.node
 	return engine.Config{
-		Set: p.set, Node: n.id, Logger: n.logger(),
+		Set: p.set, Node: n.id, Logger: slog.New(overheard{n.logger().Handler(), w}),
 		FS: p.fs, Dir: directory(p.set), Refs: msgindex.Options{Cluster: cluster, Set: uint16(p.set), TailBytes: w.knobs.tailBytes},
 		Messages: func(refs []store.Ref, got func(int, store.Message, error)) { p.st.Messages(refs, got) },
 		Fetch: func(refs []store.Ref, done func([]store.Message, error)) {
@@ -565,6 +572,7 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		},
 		ClusterTime: true,
 		Traces:      p.traces,
+		ExportBytes: w.knobs.exported,
 		FoldLeast:   w.knobs.foldLeast,
 		Exec:        func(call func()) bool { call(); return true },
 		Wall:        func() int64 { return n.now().Wall },

@@ -21,6 +21,9 @@ import (
 type oracle struct {
 	w    *world
 	sets map[cmq.SetID]*setTruth
+
+	tenures []tenure
+	numbers map[cmq.ShardID]uint64 // of the next dead letter that is to arrive
 }
 
 // setTruth is what is known about one set.
@@ -64,7 +67,7 @@ const digestEvery = 8
 const drift = 1000 // ppm
 
 func newOracle(w *world) *oracle {
-	o := &oracle{w: w, sets: map[cmq.SetID]*setTruth{}}
+	o := &oracle{w: w, sets: map[cmq.SetID]*setTruth{}, numbers: map[cmq.ShardID]uint64{}}
 	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
 		o.learns(id)
 	}
@@ -140,6 +143,7 @@ func (o *oracle) applied(p *replica, index, term uint64, data []byte) {
 	o.w.trace.mix(7, uint64(p.node.id), uint64(p.set), index, h)
 	if index > t.commit {
 		t.commit = index
+		o.owners(p)
 		if p.r.Leading() && data != nil {
 			o.time(t, p, term, true)
 		}

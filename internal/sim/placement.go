@@ -17,8 +17,8 @@ import (
 )
 
 // A cluster of more than three nodes is as real ones are: each set has replicas on three of them, the nodes are in zones, and the controller decides who
-// has what, and when there is another set. Its state is the real one, and package controller decides. There is one copy of it, which no fault touches:
-// that replicas keep a state alike, the data sets prove. What nodes do about it is here as in package node: a moment after they heard of it.
+// has what, and when there is another set. Package controller decides, from the metadata. What nodes do about it is here as in package node: a moment
+// after they heard of it.
 
 const (
 	// copies is how many replicas a set has in such a cluster.
@@ -42,25 +42,15 @@ func NodesOf(seed uint64) int {
 
 // placement is the controller of such a cluster.
 type placement struct {
-	w      *world
+	*metadata
 	rng    stream
-	state  *meta.State
-	number uint64 // of the entry applied last
 	silent controller.Absences
 	first  map[cmq.SetID][]cmq.NodeID // with which the sets began
 }
 
 // newPlacement founds the cluster. Where a zone is lost for good in the end, the replicas are where they belong from the beginning.
 func newPlacement(w *world) *placement {
-	c := &placement{w: w, rng: newStream(w.cfg.Seed, "placement"), state: meta.New(), silent: controller.Absences{Window: sameFailure}, first: map[cmq.SetID][]cmq.NodeID{}}
-	var nodes []cmq.Node
-	for _, n := range w.nodes {
-		nodes = append(nodes, cmq.Node{ID: n.id})
-	}
-	plan := controller.Plan(cluster, nodes, cmq.AccessKey{}, &cmq.Limits{})
-	plan.Sets = plan.Sets[:1+w.knobs.sets]
-	c.do(plan)
-	c.do(&meta.Raise{Level: cmq.NewestLevel})
+	c := &placement{metadata: w.metadata, rng: newStream(w.cfg.Seed, "placement"), silent: controller.Absences{Window: sameFailure}, first: map[cmq.SetID][]cmq.NodeID{}}
 	for i, at := range c.rng.Perm(len(w.nodes)) {
 		w.nodes[i].zone = string(rune('a' + at%copies))
 		c.do(&meta.SetZone{Node: w.nodes[i].id, Zone: w.nodes[i].zone})
@@ -69,7 +59,7 @@ func newPlacement(w *world) *placement {
 		c.do(&meta.Reshape{Set: m.Set, Was: m.Was, Wanted: m.Wanted})
 		c.do(&meta.Reshaped{Set: m.Set, Index: 1, Voters: m.Wanted})
 	}
-	for _, s := range c.state.Table().Sets() {
+	for _, s := range c.table().Sets() {
 		c.first[s.ID] = s.Replicas
 	}
 	return c
@@ -85,28 +75,9 @@ func (c *placement) begun() *controller.Move {
 	return s.NextMove()
 }
 
-// do has the state take a command.
-func (c *placement) do(command meta.Command) *cmq.Error {
-	c.number++
-	return c.state.ApplyBatch(&meta.Batch{Level: cmq.NewestLevel, Proposer: 1, Number: c.number, Time: c.now(), Commands: []meta.Command{command}})[0].Err
-}
-
-func (c *placement) now() int64 { return epoch + c.w.now.Milliseconds() }
-
-// reaches tells whether the node and the controller hear each other: that is where most nodes are.
-func (c *placement) reaches(n *node) bool {
-	heard := 0
-	for _, o := range c.w.nodes {
-		if o.up && !o.paused && c.w.net.quiet(n.id, o.id) == 0 {
-			heard++
-		}
-	}
-	return n.up && !n.paused && n.member && 2*heard > len(c.w.nodes)
-}
-
 // situation is what the controller knows.
 func (c *placement) situation() *controller.Situation {
-	table := c.state.Table()
+	table := c.table()
 	s := &controller.Situation{Balance: true, Now: c.now(), Making: table.Making().Set != 0}
 	for _, set := range table.Sets() {
 		s.Sets = append(s.Sets, *set)
@@ -145,7 +116,7 @@ func (c *placement) situation() *controller.Situation {
 func (c *placement) decide() {
 	c.w.after(c.rng.between(50*time.Millisecond, 500*time.Millisecond), c.decide)
 	c.silent.Note(c.w.now, c.w.nodeIDs(), func(id cmq.NodeID) bool { return c.reaches(c.w.node(id)) })
-	s, making := c.situation(), c.state.Table().Making()
+	s, making := c.situation(), c.table().Making()
 	if making.Set != 0 {
 		if why := s.Hopeless(making); why != "" {
 			c.say("set %d is given up before it is there: %s", making.Set, why)
@@ -165,7 +136,7 @@ func (c *placement) decide() {
 		c.w.stats.hit("replicas moved")
 		c.do(&meta.Reshape{Set: m.Set, Was: m.Was, Wanted: m.Wanted})
 		if m.Set == cmq.ControllerSet { // its replicas are nowhere
-			c.do(&meta.Reshaped{Set: m.Set, Index: c.state.Table().Set(m.Set).Index + 1, Voters: m.Wanted})
+			c.do(&meta.Reshaped{Set: m.Set, Index: c.table().Set(m.Set).Index + 1, Voters: m.Wanted})
 		}
 	}
 }
@@ -177,7 +148,7 @@ func (c *placement) say(format string, args ...any) {
 
 // settled tells whether everybody has what is to be there, and nothing is to move.
 func (c *placement) settled() bool {
-	table := c.state.Table()
+	table := c.table()
 	if c.silent.Any() || table.Making().Set != 0 || c.situation().NextMove() != nil {
 		return false
 	}
@@ -199,7 +170,7 @@ func (w *world) setIDs() (ids []cmq.SetID) {
 		}
 		return ids
 	}
-	for _, s := range w.placement.state.Table().Sets() {
+	for _, s := range w.placement.table().Sets() {
 		if s.ID != cmq.ControllerSet {
 			ids = append(ids, s.ID)
 		}
@@ -212,7 +183,7 @@ func (w *world) holders(id cmq.SetID) (nodes []cmq.NodeID) {
 	if w.placement == nil {
 		return w.nodeIDs()
 	}
-	table := w.placement.state.Table()
+	table := w.placement.table()
 	if s := table.Set(id); s != nil {
 		return s.Holders()
 	}
@@ -256,7 +227,7 @@ func (n *node) heedController() {
 		return
 	}
 	n.heeded = n.now().Mono
-	table := c.state.Table()
+	table := c.table()
 	n.after(n.rng.mostly(0, 20*time.Millisecond), func() { n.heed(table) })
 }
 
@@ -321,7 +292,7 @@ func (n *node) makeNew(m *meta.Making) {
 	}
 	n.after(n.rng.mostly(0, 50*time.Millisecond), func() {
 		c := n.w.placement
-		if c.reaches(n) && c.do(&meta.MadeSet{Set: m.Set, Seat: seat}) == nil && c.state.Table().Set(m.Set) != nil {
+		if c.reaches(n) && c.do(&meta.MadeSet{Set: m.Set, Seat: seat}).Err == nil && c.table().Set(m.Set) != nil {
 			n.w.populate(m.Set)
 		}
 	})
@@ -375,7 +346,7 @@ func (c *placement) spareZone(rng stream) string {
 			}
 			return n
 		}
-		if !slices.ContainsFunc(c.state.Table().Sets(), func(s *cmq.Set) bool { return inside(s.Replicas) > 1 || inside(s.Wanted) > 1 }) {
+		if !slices.ContainsFunc(c.table().Sets(), func(s *cmq.Set) bool { return inside(s.Replicas) > 1 || inside(s.Wanted) > 1 }) {
 			return zone
 		}
 	}

@@ -24,7 +24,7 @@ func TestNewSetGivenUp(t *testing.T) {
 		w.knobs.more = 1
 		var watch func()
 		watch = func() {
-			m := w.placement.state.Table().Making()
+			m := w.placement.table().Making()
 			missing := slices.IndexFunc(m.Seats, func(s meta.Seat) bool { return !slices.Contains(m.Made, s.Node) })
 			if len(m.Made) == 0 || missing < 0 {
 				w.after(time.Millisecond, watch)

@@ -40,8 +40,7 @@ func (w *world) makePushes(add func(name string) *queue) {
 	if !s.chance(35) {
 		return
 	}
-	id := cmq.QueueID(700 + 100*len(w.topics))
-	t := &topic{w: w, id: cmq.TopicID(id), place: &queue{w: w, name: "orders", set: cmq.SetID(1 + s.IntN(w.knobs.sets))}}
+	t := w.metadata.createTopic("orders", cmq.SetID(1+s.IntN(w.knobs.sets)))
 	w.topics = append(w.topics, t)
 	shop := &cmq.Subscription{Name: "shop", Strategy: cmq.ExponentialRetry}
 	shop.Push.Concurrency = pick(s, []int{0, 0, 1, 4})
@@ -58,10 +57,9 @@ func (w *world) makePushes(add func(name string) *queue) {
 // push adds a subscription that pushes. What it gives up goes to a dead-letter queue or nowhere.
 func (t *topic) push(s stream, sub *cmq.Subscription, add func(name string) *queue) {
 	w := t.w
-	q := add(sub.Name)
-	q.load, q.fed, q.set = false, true, t.place.set
-	sub.ID, sub.Topic, sub.Protocol = cmq.SubscriptionID(q.id), t.id, cmq.ProtocolHTTP
-	q.shard = sub.ID.Shard()
+	sub.ID, sub.Topic, sub.Protocol = w.metadata.subscribe(t), t.id, cmq.ProtocolHTTP
+	q := &queue{w: w, name: sub.Name, id: cmq.QueueID(sub.ID), family: t.place.family, subject: t.place.subject, shard: sub.ID.Shard(), set: t.place.set, fed: true}
+	w.queues = append(w.queues, q)
 	if sub.Strategy == cmq.BackoffRetry && s.chance(60) {
 		q.dead = add(sub.Name + " dead")
 		q.dead.load = false
@@ -138,14 +136,14 @@ func (w *world) alter(q *queue, s stream) {
 	})
 }
 
-// lookForCouriers notices that the replica has begun or ceased to lead. The node hears of that a moment later.
-func (p *replica) lookForCouriers() {
+// noticeLeading notices that the replica has begun or ceased to lead. The node hears of that a moment later.
+func (p *replica) noticeLeading() {
 	leading := p.r.Leading()
 	if leading == p.pushing {
 		return
 	}
-	if p.pushing = leading; len(p.node.w.pushes()) > 0 {
-		p.node.after(p.node.rng.between(0, 50*time.Millisecond), p.updateCouriers)
+	if p.pushing = leading; len(p.node.w.pushes()) > 0 || p.node.table != nil {
+		p.node.after(p.node.rng.between(0, 50*time.Millisecond), p.node.followTable)
 	}
 }
 
@@ -155,7 +153,7 @@ func (p *replica) updateCouriers() {
 	var kept []*courier
 	for i, q := range w.pushes() {
 		c := p.courier(q)
-		wanted := p.pushing && q.set == p.set && !q.push.sub.Push.Paused && w.phase >= loading && w.phase < draining
+		wanted := p.pushing && p.node.knows().TopicByID(q.push.topic.ID).Set == p.set && !q.push.sub.Push.Paused && w.phase >= loading && w.phase < draining
 		switch {
 		case c != nil && !wanted:
 			c.close()
@@ -163,7 +161,7 @@ func (p *replica) updateCouriers() {
 			c.change()
 			kept = append(kept, c)
 		case wanted:
-			c = newCourier(p.node, q, i)
+			c = newCourier(p, q, i)
 			kept = append(kept, c)
 			c.step()
 		}
@@ -213,7 +211,7 @@ func (w *world) stopPushing() {
 
 // whenEmpty asks until the queue has nothing any more.
 func (a *actor) whenEmpty(then func()) {
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: &cmq.Status{}}, time.Second, func(ans answer) {
+	a.ask(&cmq.Status{}, time.Second, func(ans answer) {
 		if ans.outcome == check.OK && ans.reply.Status.Active+ans.reply.Status.Inactive+ans.reply.Status.Delayed == 0 {
 			a.q.idle = true
 			then()
@@ -228,17 +226,16 @@ type courier struct {
 	*actor
 	node   *node
 	course *course.Course
-	asked  *call // of the course; nil: it waits
-	turn   int   // of steps; a wait for an earlier one is over
+	asked  *errand // of the course; nil: it waits
+	steps  int     // so far; a wait for an earlier one is over
 	closed bool
 }
 
-func newCourier(n *node, q *queue, i int) *courier {
-	inc := n.incarnation
-	return &courier{node: n, course: course.New(q.push.sub), actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: &client{
-		w: n.w, id: n.id, rng: newStream(n.w.cfg.Seed, fmt.Sprint("courier ", n.id, inc, q.name, n.w.now)), leaders: map[cmq.SetID]cmq.NodeID{q.set: n.id},
-		alive: func() bool { return n.up && n.incarnation == inc },
-	}}}
+func newCourier(p *replica, q *queue, i int) *courier {
+	n := p.node
+	c := n.newClient(fmt.Sprint("courier ", n.id, n.incarnation, q.name, n.w.now))
+	c.leaders[p.set] = n.id
+	return &courier{node: n, course: course.New(q.push.sub), actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: c}}
 }
 
 // now is what the course takes for the time.
@@ -255,8 +252,8 @@ func (c *courier) step() {
 	if c.closed || c.asked != nil {
 		return
 	}
-	c.turn++
-	turn, step := c.turn, c.course.Next(c.now())
+	c.steps++
+	turn, step := c.steps, c.course.Next(c.now())
 	switch {
 	case step.Ask.Call != nil:
 		c.asked = c.ask(step.Ask, func(reply *cmq.Reply, err error) {
@@ -268,7 +265,7 @@ func (c *courier) step() {
 		})
 	case !step.Until.IsZero():
 		c.pause(step.Until.Sub(c.now()), func() {
-			if c.turn == turn {
+			if c.steps == turn {
 				c.step()
 			}
 		})
@@ -290,7 +287,7 @@ func (c *courier) close() {
 }
 
 // ask carries out a request of the course and writes it into the history.
-func (c *courier) ask(of cmq.Request, then func(*cmq.Reply, error)) *call {
+func (c *courier) ask(of cmq.Request, then func(*cmq.Reply, error)) *errand {
 	req, lock := of, time.Duration(0)
 	var op *check.Op // nil: it changes nothing
 	switch call := of.Call.(type) {
@@ -308,7 +305,7 @@ func (c *courier) ask(of cmq.Request, then func(*cmq.Reply, error)) *call {
 	if op != nil {
 		c.invoke(op)
 	}
-	k := c.call(c.q.set, req, req.Wait()+time.Second, func(ans answer) {
+	k := c.actor.ask(req.Call, req.Wait()+time.Second, func(ans answer) {
 		c.node.exec(func() {
 			if op != nil {
 				c.note(op, ans)

@@ -15,6 +15,9 @@ type session struct {
 	id     uint64
 	epoch  uint64
 	number uint64 // of the newest request
+
+	fenced  uint64 // the producer has given up the epochs up to this one
+	haunted bool   // nobody knows what became of an attempt to open it, so any epoch may end
 }
 
 // openSession begins a session, as often as it takes.
@@ -22,11 +25,15 @@ func (a *actor) openSession() {
 	if a.session == nil {
 		a.session = &session{id: 1 + uint64(a.number)}
 	}
-	req := cmq.Request{Shard: a.q.shard, Call: &cmq.OpenSession{ID: a.session.id}}
-	a.call(a.q.set, req, time.Second, func(ans answer) {
+	a.session.fenced = a.session.epoch
+	a.ask(&cmq.OpenSession{ID: a.session.id}, time.Second, func(ans answer) {
 		if ans.outcome != check.OK {
+			a.session.haunted = a.session.haunted || ans.outcome == check.Info
 			a.pausing(a.openSession)
 			return
+		}
+		if ans.reply.Number <= a.session.epoch {
+			a.w.violation("session", "%s: session %d got epoch %d after epoch %d", a.q.name, a.session.id, ans.reply.Number, a.session.epoch)
 		}
 		a.session.epoch, a.session.number = ans.reply.Number, 0
 		a.pausing(a.sendOnce)
@@ -50,7 +57,7 @@ func (a *actor) sendOnce() {
 	send.Headers = a.head(send.Bodies)
 	a.put(op, send, func(again, lost bool) {
 		switch {
-		case lost:
+		case lost, !again && a.w.knobs.relocates && a.rng.chance(3):
 			a.pausing(a.openSession)
 		case again:
 			a.repeat(op, send)
@@ -90,13 +97,16 @@ func (a *actor) putAgain(op *check.Op, send *cmq.Send, then func(again, lost boo
 // put makes one attempt. again says that its outcome is unknown, lost that it will remain so.
 func (a *actor) put(op *check.Op, send *cmq.Send, then func(again, lost bool)) {
 	a.invoke(op)
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: send}, time.Second, func(ans answer) {
+	a.ask(send, time.Second, func(ans answer) {
 		lost := false
 		switch {
 		case ans.outcome == check.OK:
 			op.IDs = ans.reply.IDs
 		case ans.reply != nil && ans.reply.Err != nil:
 			lost = errors.Is(ans.reply.Err, cmq.ErrSession) || errors.Is(ans.reply.Err, cmq.ErrRequestOld)
+		}
+		if s := a.session; lost && errors.Is(ans.reply.Err, cmq.ErrSession) && send.Session.Epoch > s.fenced && !s.haunted {
+			a.w.violation("session", "%s: session %d is not known any more in epoch %d", a.q.name, s.id, send.Session.Epoch)
 		}
 		if lost {
 			ans.outcome = check.Info

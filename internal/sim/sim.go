@@ -96,6 +96,9 @@ type world struct {
 	lost       map[store.Ref]bool // messages that were taken from every replica
 	shapes     map[cmq.SetID]*shape
 
+	metadata  *metadata
+	relocator *relocator // nil: everything stays where it is
+	ambush    ambush
 	copying   *copying   // the backup; nil: nobody makes one
 	placement *placement // nil: every node has a replica of each set
 
@@ -105,6 +108,7 @@ type world struct {
 	headers   map[string]string // of messages, by their bodies
 	raiser    *client           // puts the newest level in force; nil: nobody does yet
 	raised    bool              // it is in force everywhere
+	restored  bool              // from a backup
 	broken    []string
 	limit     time.Duration // the end must be reached by then
 	ended     time.Duration // when the faults ended
@@ -156,6 +160,7 @@ func newWorld(cfg Config) *world {
 	for id := 1; id <= cfg.Nodes; id++ {
 		w.nodes = append(w.nodes, newNode(w, cmq.NodeID(id)))
 	}
+	w.metadata = newMetadata(w)
 	if cfg.Nodes > copies {
 		w.placement = newPlacement(w)
 	}
@@ -207,6 +212,9 @@ func (w *world) run() {
 	w.loop()
 	if w.copying != nil {
 		w.copying.stop()
+	}
+	for _, n := range w.nodes {
+		n.endCarriers()
 	}
 	if len(w.broken) == 0 {
 		w.judge()

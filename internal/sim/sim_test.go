@@ -21,7 +21,7 @@ func simulate(t *testing.T, c Config) *Result {
 // A short look at everything: different seeds from those of the command's default, both modes, several sizes.
 func TestClusterKeepsItsPromises(t *testing.T) {
 	sum := NewSummary()
-	for seed := range uint64(60) {
+	for seed := uint64(0); seed < 60 || seed < 200 && len(missing(sum)) > 0; seed++ { // what is rare comes with other seeds when the code changes
 		c := Config{Seed: 510_000 + seed, Steps: 4000}
 		if seed%5 == 0 { // an old copy is put back only after a while
 			c.Steps = 2 * DefaultSteps
@@ -36,9 +36,19 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		}
 		sum.add(c, simulate(t, c))
 	}
+	for _, name := range missing(sum) {
+		t.Errorf("never came about: %s", name)
+	}
+	if sum.OK*100 < 60*(sum.OK+sum.Fail+sum.Info) {
+		t.Errorf("only %d operations of %d were confirmed", sum.OK, sum.OK+sum.Fail+sum.Info)
+	}
+}
+
+// missing lists the faults that never struck, and what else never came about.
+func missing(sum *Summary) (names []string) {
 	for _, k := range kinds() {
 		if k.allowed(&Config{Nodes: 3}) && sum.Faults[k.name] == 0 {
-			t.Errorf("fault %s never struck", k.name)
+			names = append(names, "fault "+k.name)
 		}
 	}
 	for _, name := range []string{
@@ -47,14 +57,15 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		"pushed", "push retries", "circuits opened", "locks kept", "subscriptions changed",
 		"levels raised", "moments put into one", "duplicated messages", "reordered messages", "lost replies", "receives undone",
 		"new sets", "replicas moved", "replicas given up", "backups", "messages restored",
+		"relocations: move by copying", "relocations: move by sealing", "relocations: split by sealing", "relocations: merge by sealing", "relocations: topic moved",
+		"relocations: retire by retiring", "ordinals used again", "shards back in a set", "changes beside a relocation", "polls overtaken by a relocation",
+		"watches answered", "late steps", "steps of deposed carriers",
 	} {
 		if sum.Hits[name] == 0 {
-			t.Errorf("never came about: %s", name)
+			names = append(names, name)
 		}
 	}
-	if sum.OK*100 < 60*(sum.OK+sum.Fail+sum.Info) {
-		t.Errorf("only %d operations of %d were confirmed", sum.OK, sum.OK+sum.Fail+sum.Info)
-	}
+	return names
 }
 
 // Without faults nothing fails and nothing is in doubt but receives that were taken back.

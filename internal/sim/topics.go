@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/check"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // A topic of a run has subscriptions that deliver to queues on any set. What is published is mostly wanted by some of them,
@@ -14,9 +15,10 @@ import (
 type topic struct {
 	w             *world
 	id            cmq.TopicID
-	place         *queue // a stand-in that says where the topic is; it has no shard
+	place         *queue // a stand-in that says where the topic is
 	subscriptions []*subscription
 	leaves        *subscription // the one that ends; nil: none does
+	guest         *subscription // comes and goes beside relocations, and wants nothing; nil: there is none now
 }
 
 // subscription is one that delivers to a queue.
@@ -39,11 +41,9 @@ func (w *world) makeTopics(s stream, add func(name string) *queue) {
 
 // newTopic makes a topic of which the first subscription may end.
 func (w *world) newTopic(s stream, name string, add func(name string) *queue, subscriptions []check.Subscription) {
-	id := cmq.QueueID(700 + 100*len(w.topics))
-	t := &topic{w: w, id: cmq.TopicID(id), place: &queue{w: w, name: name, set: cmq.SetID(1 + s.IntN(w.knobs.sets))}}
+	t := w.metadata.createTopic(name, cmq.SetID(1+s.IntN(w.knobs.sets)))
 	for _, of := range subscriptions {
-		id++
-		sub := &subscription{Subscription: of, id: cmq.SubscriptionID(id), to: add(of.Name)}
+		sub := &subscription{Subscription: of, id: w.metadata.subscribe(t), to: add(of.Name)}
 		sub.Queue = sub.to.name
 		if s.chance(50) {
 			sub.patience = s.between(20*time.Millisecond, time.Second).Truncate(time.Millisecond)
@@ -68,14 +68,25 @@ func (w *world) subscribed() bool {
 	return true
 }
 
-// outbox finds the subscription to a queue whose shard it is; nil if it is that of something else.
-func (w *world) outbox(shard cmq.ShardID) *subscription {
+// subscription finds the one whose shard it is; nil if it is that of something else.
+func (w *world) subscription(shard cmq.ShardID) (*topic, *subscription) {
 	for _, t := range w.topics {
+		if t.guest != nil && t.guest.id.Shard() == shard {
+			return t, t.guest
+		}
 		for _, s := range t.subscriptions {
-			if s.id.Shard() == shard && s.to.push == nil {
-				return s
+			if s.id.Shard() == shard {
+				return t, s
 			}
 		}
+	}
+	return nil, nil
+}
+
+// outbox is the same for subscriptions to queues.
+func (w *world) outbox(shard cmq.ShardID) *subscription {
+	if _, s := w.subscription(shard); s != nil && s.to.push == nil {
+		return s
 	}
 	return nil
 }
@@ -87,23 +98,16 @@ func (a *actor) subscribe(t *topic, rest []*subscription) {
 		return
 	}
 	s := rest[0]
-	open := &cmq.OpenShard{
-		Version: 1, Attributes: s.attributes(),
-		Subscriber: &cmq.Subscriber{Topic: t.id.Shard(), Filter: cmq.FilterTags, Tags: s.Tags, Forward: true},
-	}
-	if s.Headed {
-		open.Subscriber.Headers = []string{"of"}
-	}
 	var opened *check.Op
-	if o := s.to.push; o != nil {
-		open.Attributes, open.Subscriber = s.to.attrs, o.sub.Subscriber(o.topic)
+	if s.to.push != nil {
 		opened = a.w.history.Invoke(&check.Op{Client: a.number, Kind: check.Set, Queue: s.to.name, Call: a.w.now, Settings: s.to.settings()})
 	}
 	op := a.invoke(&check.Op{Kind: check.Subscribe, Subscription: &s.Subscription})
-	a.call(a.q.set, cmq.Request{Shard: s.id.Shard(), Call: open}, 5*time.Second, func(ans answer) {
+	a.call(a.q.set, cmq.Request{Shard: s.id.Shard(), Call: s.shard(t, 1)}, 5*time.Second, func(ans answer) {
 		a.finish(op, ans)
 		if ans.outcome == check.OK {
 			s.on, rest = true, rest[1:]
+			a.w.metadata.do(&meta.Done{Shard: s.id.Shard(), Version: 1})
 			if opened != nil {
 				opened.Finish(a.w.now, check.OK)
 				s.to.open = true
@@ -111,6 +115,18 @@ func (a *actor) subscribe(t *topic, rest []*subscription) {
 		}
 		a.subscribe(t, rest)
 	})
+}
+
+// shard is what the set of the topic is told of the subscription.
+func (s *subscription) shard(t *topic, version uint64) *cmq.OpenShard {
+	if o := s.to.push; o != nil {
+		return &cmq.OpenShard{Version: version, Attributes: s.to.attrs, Subscriber: o.sub.Subscriber(o.topic)}
+	}
+	wants := &cmq.Subscriber{Topic: t.id.Shard(), Filter: cmq.FilterTags, Tags: s.Tags, Forward: true}
+	if s.Headed {
+		wants.Headers = []string{"of"}
+	}
+	return &cmq.OpenShard{Version: version, Attributes: s.attributes(), Subscriber: wants}
 }
 
 func (s *subscription) attributes() cmq.ShardAttributes {
@@ -131,7 +147,11 @@ func (t *topic) begin(number int) int {
 	if t.leaves != nil {
 		number++
 		a := t.w.newActor(t.place, number)
-		a.w.after(a.rng.between(100*time.Millisecond, time.Second), func() { a.unsubscribe(t) })
+		latest := time.Second
+		if t.w.knobs.relocates {
+			latest = loadTime / 2
+		}
+		a.w.after(a.rng.between(100*time.Millisecond, latest), func() { a.unsubscribe(t) })
 	}
 	return number
 }
@@ -150,7 +170,7 @@ func (a *actor) publish(t *topic) {
 		op.Headed = append(op.Headed, len(headers) > 0)
 	}
 	a.invoke(op)
-	a.call(a.q.set, cmq.Request{Shard: t.id.Shard(), Call: publish}, time.Second, func(ans answer) {
+	a.ask(publish, time.Second, func(ans answer) {
 		switch {
 		case ans.outcome == check.OK:
 			op.IDs = ans.reply.IDs
@@ -173,10 +193,28 @@ func (a *actor) unsubscribe(t *topic) {
 		return
 	}
 	op := a.invoke(&check.Op{Kind: check.Unsubscribe, Subscription: &t.leaves.Subscription})
-	a.call(a.q.set, cmq.Request{Shard: t.leaves.id.Shard(), Call: &cmq.DropShard{}}, time.Second, func(ans answer) {
-		a.finish(op, ans)
-		if ans.outcome == check.OK {
-			a.w.stats.hit("subscriptions ended")
-		}
-	})
+	m := a.w.metadata
+	m.told[t.leaves.id.Shard()] = func() {
+		a.finish(op, answer{outcome: check.OK})
+		a.w.stats.hit("subscriptions ended")
+	}
+	m.unsubscribe(t, t.leaves.id)
+	m.tell()
+}
+
+// meddle gives a subscription a new version, or lets the guest come or go. That is only beside one that stays, so that the topic has
+// subscriptions with it as without.
+func (t *topic) meddle(rng stream) {
+	m, last := t.w.metadata, t.subscriptions[len(t.subscriptions)-1]
+	switch {
+	case last == t.leaves:
+	case rng.chance(30):
+		m.resubscribe(t, last.id)
+	case t.guest == nil:
+		t.guest = &subscription{Subscription: check.Subscription{Tags: []string{"white"}}, id: m.subscribe(t), to: t.place}
+	default:
+		m.unsubscribe(t, t.guest.id)
+		t.guest = nil
+	}
+	m.tell()
 }

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -25,7 +26,7 @@ func (a *actor) prepare() {
 		prepare.Interval = a.rng.between(50*time.Millisecond, time.Second).Truncate(time.Millisecond)
 	}
 	a.invoke(op)
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: prepare}, time.Second, func(ans answer) {
+	a.ask(prepare, time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			op.IDs = ans.reply.IDs
 			a.q.prepared = append(a.q.prepared, op.IDs...)
@@ -77,7 +78,7 @@ func (a *actor) decide(ids []cmq.MsgID, commit bool, then func(op *check.Op)) {
 		decide.Decisions = append(decide.Decisions, cmq.Decision{ID: id, Commit: commit})
 	}
 	a.invoke(op)
-	a.call(a.q.set, cmq.Request{Shard: a.q.shard, Call: decide}, time.Second, func(ans answer) {
+	a.ask(decide, time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			op.Done = make([]bool, len(ids))
 			for i := range ids {
@@ -91,11 +92,8 @@ func (a *actor) decide(ids []cmq.MsgID, commit bool, then func(op *check.Op)) {
 
 // carry waits for queries at some node and passes them on.
 func (a *actor) carry() {
-	req := cmq.Request{Shard: a.q.shard, Call: &cmq.Queries{
-		Max:  1 + a.rng.IntN(10),
-		Wait: a.rng.between(50*time.Millisecond, time.Second), Node: pick(a.rng, a.w.nodes).id,
-	}}
-	a.call(a.q.set, req, req.Wait()+time.Second, func(ans answer) {
+	queries := &cmq.Queries{Max: 1 + a.rng.IntN(10), Wait: a.rng.between(50*time.Millisecond, time.Second), Node: pick(a.rng, a.w.nodes).id}
+	a.ask(queries, queries.Wait+time.Second, func(ans answer) {
 		if ans.outcome == check.OK {
 			for _, q := range ans.reply.Queries {
 				a.asked(q)
@@ -145,8 +143,7 @@ func (a *actor) decideRest() {
 // from it. What is left is of producers who do not know that it is stored.
 func (a *actor) listPrepared(after cmq.MsgID, then func()) {
 	const atATime = 3
-	req := cmq.Request{Shard: a.q.shard, Call: &cmq.ListPrepared{Max: atATime, After: after}}
-	a.call(a.q.set, req, time.Second, func(ans answer) {
+	a.ask(&cmq.ListPrepared{Max: atATime, After: after}, time.Second, func(ans answer) {
 		if ans.outcome != check.OK {
 			a.w.after(50*time.Millisecond, func() { a.listPrepared(after, then) })
 			return
@@ -158,7 +155,8 @@ func (a *actor) listPrepared(after cmq.MsgID, then func()) {
 			}
 		}
 		a.w.stats.hit("lists of what is prepared")
-		if len(list) == atATime {
+		if len(list) >= atATime {
+			slices.SortFunc(list, func(a, b cmq.Prepared) int { return cmp.Compare(a.ID, b.ID) })
 			a.listPrepared(list[atATime-1].ID, then)
 			return
 		}

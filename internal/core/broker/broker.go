@@ -109,6 +109,9 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 	b.batch, b.piece = &batch, followed{}
 	b.step++
 	b.turnHour()
+	if mutant.On(mutant.ThawedByTimer) {
+		b.thaw()
+	}
 	if mutant.On(mutant.ApplyOrder) && b.options.Replica%2 == 1 {
 		return b.applyBackwards(batch, out)
 	}

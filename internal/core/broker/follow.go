@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // followed is the piece of a feed whose operations are being applied.
@@ -25,8 +26,9 @@ func (b *Broker) beginPiece(family cmq.ShardID, c *command.Piece) {
 	if t.feed.Before(c.Feed) && c.Number == 1 {
 		t.role, t.feed, t.next = Seeding, c.Feed, 1
 	}
-	if t.feed == c.Feed && t.next == c.Number {
-		t.next++
+	wanted := c.Number == t.next || c.Number > t.next && mutant.On(mutant.GapAccepted) || c.Number < t.next && mutant.On(mutant.PieceAppliedTwice)
+	if t.feed == c.Feed && wanted {
+		t.next = max(t.next, c.Number+1)
 		b.piece.seat = t
 		b.step++
 	}
@@ -48,7 +50,9 @@ func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Ou
 		fits = b.takeOver(t, c.Sum, out)
 	default:
 		if fits = t.role == Following && b.concerns(t, op); fits {
-			t.time, b.following = b.piece.time, t
+			if t.time, b.following = b.piece.time, t; mutant.On(mutant.FollowsInOwnTime) {
+				t.time = b.time
+			}
 			defer func() { b.following = nil }()
 			return b.carryOut(batch, op, r, out)
 		}
@@ -128,6 +132,9 @@ func (b *Broker) stage(t *seat, op *command.Op, c *command.Stage, out *Output) b
 	t.role = Seeding
 	slot := op.First
 	for _, run := range c.Runs {
+		if mutant.On(mutant.ImportedNow) {
+			run.Sent = b.time
+		}
 		if run.Lane == PreparedLane {
 			h := queue.Half{ID: cmq.MsgID(run.Seq), Index: b.index, Slot: slot, Bytes: b.batch.BodyBytes(slot, 1), Sent: run.Sent}
 			if s.StageHalf(h) {

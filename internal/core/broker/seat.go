@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // Role is what a set is to a family: a shard of a queue, or a topic with the shards of its subscriptions.
@@ -60,7 +61,9 @@ type standing struct {
 }
 
 // serves reports whether the family takes requests here; also for no seat.
-func (t *seat) serves() bool { return t == nil || t.role == Owner || t.role == Shipping }
+func (t *seat) serves() bool {
+	return t == nil || t.role == Owner || t.role == Shipping || t.role == Yielded && mutant.On(mutant.AnswersAfterYield)
+}
 
 // copying reports whether the family is a copy here.
 func (t *seat) copying() bool { return t != nil && (t.role == Seeding || t.role == Following) }
@@ -194,6 +197,15 @@ func (b *Broker) forgetGone() {
 	for _, t := range b.seats.Values() {
 		if t.role == Gone && t.time <= since {
 			b.seats.Delete(t.id)
+		}
+	}
+}
+
+// thaw is the mutant ThawedByTimer.
+func (b *Broker) thaw() {
+	for _, t := range b.seats.Values() {
+		if t.role == Yielded && t.at(b.time)-t.time > 1000 {
+			t.role = Owner
 		}
 	}
 }

@@ -5,14 +5,17 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // NewHeir makes an empty shard whose deliveries, transfer numbers and positions all begin at floor.
 func NewHeir(ordinal uint8, a cmq.ShardAttributes, floor uint64) Shard {
 	s := New(ordinal, a)
-	s.counter, s.sent = floor, floor
+	if s.counter, s.sent = floor, floor; mutant.On(mutant.HandlesAnew) {
+		s.counter = 0
+	}
 	s.main = lane{low: floor, floor: floor, age: floor, cursor: floor, tail: floor}
-	if floor > 0 {
+	if floor > 0 && !mutant.On(mutant.DeadNumbersAnew) {
 		s.dead = &deadList{next: floor}
 	}
 	return s
@@ -36,7 +39,12 @@ func (s *Shard) limit() uint64 {
 }
 
 // AppendSessions appends the sessions, for heirs.
-func (s *Shard) AppendSessions(b []byte) []byte { return s.appendSessions(b) }
+func (s *Shard) AppendSessions(b []byte) []byte {
+	if mutant.On(mutant.SealLeavesSessions) {
+		s = new(Shard)
+	}
+	return s.appendSessions(b)
+}
 
 // ForgetSessions forgets those whose ids are another shard's. Their epochs stay used.
 func (s *Shard) ForgetSessions(foreign func(cmq.Key) bool) {

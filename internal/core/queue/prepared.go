@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/core/event"
+	"github.com/opencmq/cmq/internal/mutant"
 	"github.com/tidwall/btree"
 )
 
@@ -39,7 +40,7 @@ type Half struct {
 }
 
 func (h *half) public() Half {
-	if c := h.copied; c != nil {
+	if c := h.copied; c != nil && !mutant.On(mutant.IDTakenForPlace) {
 		return Half{h.id, c.index, c.slot, h.bytes, c.sent}
 	}
 	return Half{ID: h.id, Index: h.id.Index(), Slot: h.id.Slot(), Bytes: h.bytes}

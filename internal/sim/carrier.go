@@ -1,0 +1,152 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/relocate"
+)
+
+// carrier runs relocate.Carry on a node that believes it leads the set of a relocation's first shard, as package node does. That is a
+// coroutine: it goes on when the network has brought an answer.
+type carrier struct {
+	node   *node
+	client *client
+	of     *cmq.Relocation
+	cancel context.CancelFunc
+	resume func() (struct{}, bool) // lets it go on, until it waits for something
+	stop   func()
+	wait   func(struct{}) bool
+	doomed bool // the node has no reason for it any more, and will notice
+}
+
+// stepTimeout is how long a carrier waits for an answer.
+const stepTimeout = 2 * time.Second
+
+// updateCarriers begins and ends carriers, by the node's table and by what it leads.
+func (n *node) updateCarriers() {
+	if n.table == nil {
+		return
+	}
+	var mine []*cmq.Relocation
+	for _, r := range n.table.Relocations() {
+		if p := n.replica(r.From[0].Set); p != nil && p.r.Leading() {
+			mine = append(mine, r)
+		}
+	}
+	for _, c := range n.carriers {
+		if !c.doomed && !slices.ContainsFunc(mine, c.carries) {
+			c.doomed = true
+			n.after(c.client.rng.mostly(0, 2*time.Second), c.cancel)
+		}
+	}
+	for _, r := range mine {
+		if !slices.ContainsFunc(n.carriers, func(c *carrier) bool { return !c.doomed && c.carries(r) }) {
+			n.carry(r)
+		}
+	}
+}
+
+func (c *carrier) carries(r *cmq.Relocation) bool { return c.of.Of == r.Of && c.of.Epoch == r.Epoch }
+
+func (n *node) carry(r *cmq.Relocation) {
+	ctx, cancel := context.WithCancel(context.Background())
+	c := &carrier{node: n, of: r, cancel: cancel, client: n.newClient(fmt.Sprint("carrier ", n.id, r.Of, n.w.now))}
+	n.carriers = append(n.carriers, c)
+	c.resume, c.stop = iter.Pull(func(yield func(struct{}) bool) {
+		c.wait = yield
+		if err := relocate.Carry(ctx, c, r); err != nil && ctx.Err() == nil {
+			n.w.trace.say(n.w.now, "node %d fails with %s: %v", n.id, n.w.describe(r), err)
+			n.w.stats.hit("relocations begun again")
+		}
+		c.Rest(ctx, c.client.rng.between(10*time.Millisecond, 200*time.Millisecond))
+	})
+	n.after(0, c.goOn)
+}
+
+// goOn lets it work until it waits again. If it has ended and the relocation has not, another one begins.
+func (c *carrier) goOn() {
+	if _, more := c.resume(); !more {
+		c.cancel()
+		c.node.carriers = slices.DeleteFunc(c.node.carriers, func(o *carrier) bool { return o == c })
+		c.node.updateCarriers()
+	}
+}
+
+// endCarriers is the end of their process.
+func (n *node) endCarriers() {
+	for _, c := range n.carriers {
+		c.cancel()
+		c.stop()
+	}
+	n.carriers = nil
+}
+
+// Do implements relocate.Cluster.
+func (c *carrier) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	w, got := c.node.w, answer{}
+	k := c.client.call(set, req, stepTimeout, func(a answer) {
+		got = a
+		c.node.exec(c.goOn)
+	})
+	w.ambush.see(c, k)
+	c.wait(struct{}{})
+	if w.trace.on() {
+		w.trace.say(w.now, "carrier on node %d: %s %d.%d, epoch %d, at set %d: %s",
+			c.node.id, stepOf(req.Call), req.Shard.Queue(), req.Shard.Ordinal(), c.of.Epoch, set, got.brief())
+	}
+	if got.reply == nil {
+		return nil, cmq.ErrUnknownOutcome
+	}
+	if c.doomed {
+		w.stats.hit("steps of deposed carriers")
+	}
+	return got.reply, nil
+}
+
+func (a answer) brief() string {
+	switch {
+	case a.reply == nil:
+		return string(a.outcome)
+	case a.reply.Err != nil:
+		return a.reply.Err.Error()
+	}
+	return fmt.Sprintf("%d %v, %d bytes", a.reply.Number, a.reply.Numbers, len(a.reply.Payload))
+}
+
+// Table implements relocate.Cluster.
+func (c *carrier) Table() *meta.Table { return c.node.table }
+
+// Relocated implements relocate.Cluster.
+func (c *carrier) Relocated(ctx context.Context, report *meta.Relocated) error {
+	w, step := c.node.w, "report "+report.Stage.String()
+	w.ambush.reach(c, moment{step, before})
+	if c.Rest(ctx, w.net.latency()+w.knobs.disk); ctx.Err() != nil || !w.metadata.reaches(c.node) {
+		return cmq.ErrNoContact
+	}
+	if err := w.relocator.report(report); err != nil {
+		return err
+	}
+	w.ambush.reach(c, moment{step, behind})
+	if c.Rest(ctx, w.net.latency()); ctx.Err() != nil || w.loseReply() {
+		return cmq.ErrUnknownOutcome
+	}
+	c.node.table = w.metadata.table()
+	return nil
+}
+
+// Rest implements relocate.Cluster.
+func (c *carrier) Rest(ctx context.Context, d time.Duration) {
+	if ctx.Err() == nil {
+		c.node.after(d, c.goOn)
+		c.wait(struct{}{})
+	}
+}

@@ -1,0 +1,284 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/route/layout"
+	"github.com/opencmq/cmq/internal/route/search"
+)
+
+// errand is a call to a queue or topic on its way to the shards, as a router takes it there. Package layout says which shards those are, and
+// where it goes on when one of them refuses it because of a relocation.
+type errand struct {
+	*actor
+	what     cmq.Call
+	began    time.Duration
+	deadline time.Duration
+	done     func(answer)
+	again    func() // see call
+
+	layout  *cmq.Queue
+	trail   layout.Trail
+	calls   []*call // that are under way
+	round   int     // answers to an earlier one are not wanted any more
+	unclear bool    // an attempt may have been carried out whose answer was lost
+	begun   bool    // one shard of several has carried it out
+	decided []bool  // of a Decide
+	ended   bool
+}
+
+// ask puts a call to the actor's queue and reports how it ended, at the latest after the timeout.
+func (a *actor) ask(what cmq.Call, timeout time.Duration, done func(answer)) *errand {
+	if a.rng.chance(20) {
+		a.table = nil
+	}
+	e := &errand{actor: a, what: what, began: a.w.now, deadline: a.w.now + timeout, done: done, trail: layout.Trail{Limit: leaderWait}}
+	e.goBy(layout.Of(a.knows(), a.q.family))
+	return e
+}
+
+// knows is the table of the node that the actor is in, or talks to. That of a client outside grows old until it looks again.
+func (a *actor) knows() *meta.Table {
+	if n := a.w.node(a.id); n != nil {
+		return n.knows()
+	}
+	if a.table == nil {
+		a.table = a.w.metadata.table()
+	}
+	return a.table
+}
+
+// goBy begins from the top, by a layout.
+func (e *errand) goBy(q *cmq.Queue) {
+	if e.layout != nil && len(q.Shards) < len(e.layout.Shards) { // no shard refuses the wrong guess that it was retired
+		q = layout.Current(e.w.metadata.table(), q)
+	}
+	e.layout = q
+	e.turn++
+	switch c := e.what.(type) {
+	case *cmq.Send, *cmq.Prepare, *cmq.Publish, *cmq.OpenSession:
+		e.put(layout.Takers(q, c, e.turn)[0], cmq.Request{Call: c}, e.end)
+	case *cmq.Delete, *cmq.Release, *cmq.ChangeVisibility, *cmq.GiveUp:
+		e.onHandles(*cmq.HandlesIn(c))
+	case *cmq.Receive:
+		e.receive(layout.Givers(q, e.turn, func(cmq.ShardID) bool { return false }), nil)
+	case *cmq.Queries:
+		e.put(pick(e.rng, q.Shards), e.waiting(c), e.end)
+	case *cmq.Peek:
+		e.peek(*c)
+	default:
+		e.toAll(q.Shards, nil)
+	}
+}
+
+// waiting is a request that waits for what is left of the errand's time to wait.
+func (e *errand) waiting(c cmq.Call) cmq.Request {
+	return cmq.Request{Call: c}.Waiting(e.began + cmq.Request{Call: e.what}.Wait() - e.w.now)
+}
+
+// put asks one shard. If that says that the layout is outdated, the errand goes on by another one.
+func (e *errand) put(s cmq.Shard, req cmq.Request, then func(answer)) {
+	if req.Shard, req.Epoch = s.ID, layout.EpochFor(e.layout, req.Call); e.q.subject.Topic {
+		req.Shard = e.q.shard
+	}
+	var k *call
+	round := e.round
+	k = e.call(s.Set, req, e.deadline-e.w.now, func(ans answer) {
+		if e.calls = slices.DeleteFunc(e.calls, func(o *call) bool { return o == k }); round != e.round {
+			return
+		}
+		if !e.misled(k, ans) {
+			then(ans)
+			return
+		}
+		e.unclear = e.unclear || k.search.Unclear()
+		e.refused()
+	})
+	k.again = func() {
+		if e.again != nil && req.Call.Kind() != cmq.KindWatch {
+			e.again()
+		}
+	}
+	e.calls = append(e.calls, k)
+}
+
+// misled tells whether a call was refused because of the layout. That a set misses something counts only where the metadata has it now.
+func (e *errand) misled(k *call, ans answer) bool {
+	switch {
+	case ans.reply == nil || ans.reply.Err == nil:
+		return layout.Outdated(k.unsettled)
+	case ans.reply.Err.Is(cmq.ErrQueueNotExist) || ans.reply.Err.Is(cmq.ErrNoSubscription):
+		return !layout.Committed(e.w.metadata.table(), e.layout)
+	}
+	return layout.Outdated(ans.reply.Err)
+}
+
+// hangUp takes back what is under way.
+func (e *errand) hangUp() {
+	e.round++
+	for _, k := range slices.Clone(e.calls) {
+		k.timeUp()
+	}
+}
+
+func (e *errand) refused() {
+	e.w.stats.hit("requests that followed a relocation")
+	e.hangUp()
+	switch step := e.trail.Refused(e.knows(), e.layout, e.time()); {
+	case step.Err != nil || e.w.now+step.Rest >= e.deadline:
+		e.end(answer{outcome: check.Fail})
+	case step.Queue != nil:
+		e.goBy(step.Queue)
+	default:
+		// A wait of seconds in steps of milliseconds would be most of a run's events.
+		rest := min(max(step.Rest, (e.w.now-e.began)/2), e.deadline-e.w.now)
+		e.w.after(rest, func() {
+			if e.table = nil; e.w.now >= e.deadline {
+				e.end(answer{outcome: check.Fail})
+			} else if !e.ended && (e.alive == nil || e.alive()) {
+				e.goBy(e.trail.Next(e.knows(), e.layout))
+			}
+		})
+	}
+}
+
+// timeUp ends it now.
+func (e *errand) timeUp() {
+	e.deadline = e.w.now
+	if len(e.calls) > 0 {
+		e.calls[0].timeUp()
+	}
+	e.end(answer{outcome: check.Fail})
+}
+
+// end gives the answer, which must not say that nothing was done if something may have been. For a receive that is in the history already.
+func (e *errand) end(ans answer) {
+	if e.ended || e.alive != nil && !e.alive() {
+		return
+	}
+	e.ended = true
+	e.hangUp()
+	if e.unclear && ans.outcome == check.OK {
+		if _, err := search.Repeated(cmq.Request{Call: e.what}, ans.reply, nil); err != nil {
+			ans = failure(err)
+		}
+	}
+	if ans.outcome == check.Fail && (e.begun || e.unclear && e.what.Kind() != cmq.KindReceive) {
+		ans = answer{outcome: check.Info}
+	}
+	e.done(ans)
+}
+
+// onHandles asks the shard that gave out the handles, which are those of one receive. Only the newest table can say that there is none.
+func (e *errand) onHandles(handles []cmq.Handle) {
+	if s, ok := e.layout.Find(handles[0].Ordinal()); ok {
+		e.put(s, cmq.Request{Call: e.what}, e.end)
+		return
+	}
+	e.table = nil
+	if next := layout.Next(e.knows(), e.layout); next != e.layout {
+		e.goBy(next)
+		return
+	}
+	e.w.stats.hit("handles of retired shards")
+	invalid := &cmq.Reply{Errors: slices.Repeat([]*cmq.Error{cmq.ErrHandleInvalid}, len(handles))}
+	e.w.after(0, func() { e.end(answer{reply: invalid, outcome: check.OK}) })
+}
+
+// receive asks one shard after the other, and watches all if none has anything. The only shard of a queue is waited at. failed is why one
+// that was asked before could not tell.
+func (e *errand) receive(shards []cmq.Shard, failed *answer) {
+	switch {
+	case len(e.layout.Shards) == 1:
+		e.put(shards[0], e.waiting(e.what), e.end)
+	case len(shards) > 0:
+		probe := *e.what.(*cmq.Receive)
+		probe.Wait, probe.Probe = 0, true
+		e.put(shards[0], cmq.Request{Call: &probe}, func(ans answer) {
+			switch {
+			case ans.outcome == check.Fail && e.w.now < e.deadline:
+				e.receive(shards[1:], &ans)
+			case ans.outcome == check.OK && len(ans.reply.Messages) == 0:
+				e.receive(shards[1:], failed)
+			default:
+				e.end(ans)
+			}
+		})
+	case failed != nil:
+		e.end(*failed)
+	case e.waiting(e.what).Wait() < time.Millisecond:
+		e.end(answer{reply: &cmq.Reply{}, outcome: check.OK})
+	default:
+		e.watch()
+	}
+}
+
+// watch waits at all shards, and receives from the first that has messages.
+func (e *errand) watch() {
+	for _, s := range e.layout.Shards {
+		e.put(s, e.waiting(&cmq.Watch{}), func(ans answer) {
+			switch {
+			case ans.outcome != check.OK: // it has locked nothing
+				e.end(answer{outcome: check.Fail})
+			case ans.reply.Number > 0:
+				e.w.stats.hit("watches answered")
+				e.hangUp()
+				e.receive([]cmq.Shard{s}, nil)
+			case len(e.calls) == 0:
+				e.end(answer{reply: &cmq.Reply{}, outcome: check.OK})
+			}
+		})
+	}
+}
+
+// peek goes on in the shard of the page before, or begins in any.
+func (e *errand) peek(ask cmq.Peek) {
+	s, goesOn := cmq.Shard{}, false
+	if ask.From != nil {
+		s, goesOn = e.layout.Find(ask.From.Ordinal)
+	}
+	if !goesOn {
+		s, ask.From = pick(e.rng, e.layout.Shards), nil
+	}
+	e.put(s, cmq.Request{Call: &ask}, e.end)
+}
+
+// toAll asks one shard after the other, up to the first that fails, and adds up their replies.
+func (e *errand) toAll(shards []cmq.Shard, sum *cmq.Reply) {
+	e.put(shards[0], cmq.Request{Call: e.what}, func(ans answer) {
+		if ans.outcome != check.OK {
+			e.end(ans)
+			return
+		}
+		e.begun = e.begun || e.what.Kind().Logged()
+		if sum = e.add(sum, ans.reply); len(shards) > 1 {
+			e.toAll(shards[1:], sum)
+			return
+		}
+		e.end(answer{reply: sum, outcome: check.OK})
+	})
+}
+
+// add puts a shard's reply to those before. A decision that a shard has carried out stays so, by whichever layout the errand goes on.
+func (e *errand) add(sum, r *cmq.Reply) *cmq.Reply {
+	if sum == nil {
+		sum = &cmq.Reply{Errors: slices.Clone(r.Errors)}
+	}
+	if e.decided == nil {
+		e.decided = make([]bool, len(r.Errors))
+	}
+	for i, err := range r.Errors {
+		if e.decided[i] = e.decided[i] || err == nil; e.decided[i] {
+			sum.Errors[i] = nil
+		}
+	}
+	sum.Prepared = append(sum.Prepared, r.Prepared...)
+	s := &sum.Status
+	s.Active, s.Inactive, s.Delayed = s.Active+r.Status.Active, s.Inactive+r.Status.Inactive, s.Delayed+r.Status.Delayed
+	s.Rewindable, s.Prepared = s.Rewindable+r.Status.Rewindable, s.Prepared+r.Status.Prepared
+	return sum
+}

@@ -1,0 +1,238 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/controller"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// metadata is set 0. Its state is the real one, but there is one copy of it, which no fault touches: that replicas keep a state alike, the data
+// sets prove. Faults decide who reaches it, and nodes hear of its changes late.
+type metadata struct {
+	w       *world
+	rng     stream
+	state   *meta.State
+	number  uint64        // of the entry applied last
+	recent  []*meta.Table // the newest last
+	telling map[cmq.ShardID]bool
+	told    map[cmq.ShardID]func() // is called when the shard's set has been told all
+}
+
+const (
+	// owner has all queues and topics.
+	owner = cmq.FirstAccount
+	// recentTables is how far a node may be thrown back by a start, until it has read its log again.
+	recentTables = 8
+	// teller is the end of the network's links from which sets are told what the metadata has decided.
+	teller = 97
+)
+
+func newMetadata(w *world) *metadata {
+	m := &metadata{w: w, rng: newStream(w.cfg.Seed, "metadata"), state: meta.New(), telling: map[cmq.ShardID]bool{}, told: map[cmq.ShardID]func(){}}
+	var nodes []cmq.Node
+	for _, n := range w.nodes {
+		nodes = append(nodes, cmq.Node{ID: n.id})
+	}
+	plan := controller.Plan(cluster, nodes, cmq.AccessKey{}, &cmq.Limits{})
+	for len(plan.Sets) <= w.knobs.sets {
+		plan.Sets = append(plan.Sets, cmq.Set{ID: cmq.SetID(len(plan.Sets)), Replicas: w.nodeIDs()})
+	}
+	plan.Sets = plan.Sets[:1+w.knobs.sets]
+	m.must(plan)
+	m.must(&meta.Raise{Level: cmq.NewestLevel})
+	return m
+}
+
+// table is the newest there is.
+func (m *metadata) table() *meta.Table { return m.state.Table() }
+
+func (m *metadata) now() int64 { return epoch + m.w.now.Milliseconds() }
+
+// do has the state take a command.
+func (m *metadata) do(command meta.Command) meta.Result {
+	m.number++
+	result := m.state.ApplyBatch(&meta.Batch{Level: cmq.NewestLevel, Proposer: 1, Number: m.number, Time: m.now(), Commands: []meta.Command{command}})[0]
+	if m.w.relocator != nil && !slices.Contains(m.recent, m.table()) {
+		m.publish()
+	}
+	return result
+}
+
+// must is do for what cannot be refused.
+func (m *metadata) must(command meta.Command) meta.Result {
+	result := m.do(command)
+	if result.Err != nil {
+		panic(fmt.Sprintf("BUG: %+v is refused: %v", command, result.Err))
+	}
+	return result
+}
+
+// publish lets the nodes hear of a change, each after a while of its own.
+func (m *metadata) publish() {
+	m.recent = append(m.recent[max(0, len(m.recent)+1-recentTables):], m.table())
+	for _, n := range m.w.nodes {
+		if !n.learning {
+			n.learning = true
+			m.w.after(m.rng.mostly(0, m.w.knobs.lag), n.learn)
+		}
+	}
+}
+
+// learn gives the node the newest table, as soon as it reaches set 0.
+func (n *node) learn() {
+	m := n.w.metadata
+	if n.learning = !m.reaches(n); n.learning {
+		n.w.after(heedEvery, n.learn)
+		return
+	}
+	n.table = m.table()
+	n.exec(n.followTable)
+}
+
+// forgetTables throws a node that starts back to an older table.
+func (n *node) forgetTables() {
+	m := n.w.metadata
+	if len(m.recent) == 0 {
+		return
+	}
+	if old := pick(m.rng, m.recent); old.Version() < n.table.Version() {
+		n.table = old
+	}
+	if !n.learning {
+		n.learning = true
+		n.w.after(m.rng.mostly(0, time.Second), n.learn)
+	}
+}
+
+// knows is the table by which the node goes. Where nothing is relocated, its age does not matter.
+func (n *node) knows() *meta.Table {
+	if n.table == nil {
+		return n.w.metadata.table()
+	}
+	return n.table
+}
+
+// followTable begins and ends the work that depends on where things are.
+func (n *node) followTable() {
+	for _, p := range n.replicas {
+		p.updateCouriers()
+	}
+	n.updateCarriers()
+}
+
+// reaches tells whether the node and set 0 hear each other: that is where most nodes are.
+func (m *metadata) reaches(n *node) bool {
+	heard := 0
+	for _, o := range m.w.nodes {
+		if o.up && !o.paused && m.w.net.quiet(n.id, o.id) == 0 {
+			heard++
+		}
+	}
+	return n.up && !n.paused && n.member && 2*heard > len(m.w.nodes)
+}
+
+// The records of a run's queues, topics and subscriptions have names of their own, for those of the run have blanks.
+func (m *metadata) newName() string { return sprint("n", m.number) }
+
+// createQueue makes the record of a queue, which describe fills in.
+func (m *metadata) createQueue(name string) *queue {
+	q := m.must(&meta.CreateQueue{Owner: owner, Name: m.newName(), Shards: 1}).Queue
+	m.must(&meta.Done{Shard: q.Shards[0].ID, Version: q.Version}) // a client opens it
+	return &queue{
+		w: m.w, name: name, id: q.ID, family: q.ID, shard: q.ID.Shard(0), subject: meta.Subject{Owner: owner, Name: q.Name}, attrs: plain(), load: true, version: q.Version,
+	}
+}
+
+// describe writes into the newest record of a queue what no command can say: on which set it begins, and times of less than a second.
+func (m *metadata) describe(q *queue) {
+	record := m.table().QueueByID(q.id)
+	if record.Attributes.ShardAttributes = q.attrs; !q.open {
+		record.Shards[0].Set = q.set
+	}
+}
+
+// change gives the queue a new version with the attributes that it has now.
+func (m *metadata) change(q *queue) {
+	other := int64(cmq.DefaultQueueAttributes().VisibilityTimeout / time.Second) // than any that a run has
+	q.version = m.must(&meta.SetQueue{Owner: owner, Name: q.subject.Name, Settings: cmq.QueueSettings{VisibilityTimeout: &other}}).Queue.Version
+	m.describe(q)
+}
+
+// createTopic makes the record of a topic on a set.
+func (m *metadata) createTopic(name string, set cmq.SetID) *topic {
+	t := m.must(&meta.CreateTopic{Owner: owner, Name: m.newName()}).Topic
+	t.Set = set
+	return &topic{w: m.w, id: t.ID, place: &queue{
+		w: m.w, name: name, set: set, family: cmq.QueueID(t.ID), shard: t.ID.Shard(), subject: meta.Subject{Owner: owner, Name: t.Name, Topic: true},
+	}}
+}
+
+// subscribe makes the record of a subscription. It says only that there is one, and its version.
+func (m *metadata) subscribe(t *topic) cmq.SubscriptionID {
+	settings := cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolHTTP), Endpoint: new("http://nowhere")}
+	return m.must(&meta.Subscribe{Owner: owner, Topic: t.place.subject.Name, Name: m.newName(), Settings: settings}).Subscription.ID
+}
+
+// resubscribe gives a subscription a new version.
+func (m *metadata) resubscribe(t *topic, id cmq.SubscriptionID) {
+	name := m.table().SubscriptionByShard(id.Shard()).Name
+	m.must(&meta.SetSubscription{Owner: owner, Topic: t.place.subject.Name, Name: name, Settings: cmq.SubscriptionSettings{Tags: &[]string{m.newName()}}})
+}
+
+func (m *metadata) unsubscribe(t *topic, id cmq.SubscriptionID) {
+	m.must(&meta.Unsubscribe{Owner: owner, Topic: t.place.subject.Name, Name: m.table().SubscriptionByShard(id.Shard()).Name})
+}
+
+// tell does what the controller does with its tasks: it puts each to its set, until that has carried it out.
+func (m *metadata) tell() {
+	for _, task := range m.table().Tasks() {
+		if !m.telling[task.Shard] {
+			m.telling[task.Shard] = true
+			m.put(task)
+		}
+	}
+}
+
+func (m *metadata) put(task meta.Task) {
+	wanted := &cmq.OpenShard{Version: task.Version, Attributes: task.Attributes, Subscriber: task.Subscriber}
+	if t, s := m.w.subscription(task.Shard); s != nil {
+		wanted = s.shard(t, task.Version)
+	}
+	kind := map[meta.TaskKind]cmq.Kind{meta.OpenShard: cmq.KindOpenShard, meta.SetShard: cmq.KindSetShard, meta.DropShard: cmq.KindDropShard}[task.Kind]
+	c := &client{w: m.w, id: teller, rng: m.rng, leaders: map[cmq.SetID]cmq.NodeID{}}
+	c.call(task.Set, cmq.Request{Shard: task.Shard, Call: wanted.As(kind)}, time.Second, func(a answer) {
+		if a.outcome == check.OK {
+			m.do(&meta.Done{Shard: task.Shard, Version: task.Version})
+		}
+		if m.pending(task.Shard) {
+			m.w.after(heedEvery, func() { delete(m.telling, task.Shard); m.tell() })
+			return
+		}
+		delete(m.telling, task.Shard)
+		if then := m.told[task.Shard]; then != nil {
+			delete(m.told, task.Shard)
+			then()
+		}
+	})
+}
+
+// pending tells whether the shard's set has yet to be told something.
+func (m *metadata) pending(shard cmq.ShardID) bool {
+	return slices.ContainsFunc(m.table().Tasks(), func(t meta.Task) bool { return t.Shard == shard })
+}
+
+// unfinished says what the sets have not carried out yet; nothing if they have all.
+func (m *metadata) unfinished() (s string) {
+	for _, r := range m.table().Relocations() {
+		s += fmt.Sprintf("%s is %s; ", m.w.describe(r), r.Stage)
+	}
+	for _, t := range m.table().Tasks() {
+		s += fmt.Sprintf("set %d has yet to %s shard %d; ", t.Set, t.Kind, t.Shard)
+	}
+	return s
+}

@@ -1,0 +1,226 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// relocator is an operator who cannot leave anything where it is. It moves, splits and merges queues, retires their sealed shards, moves topics
+// and cancels some of that, in random order. Carriers (carrier.go) do the work.
+type relocator struct {
+	w         *world
+	rng       stream
+	favourite *queue // gets a good part of all relocations, so that it comes back to ordinals and sets that it has left
+	patient   bool   // the favourite is left alone until its sealed shards are retired
+	been      map[place]bool
+}
+
+// place is a shard on a set.
+type place struct {
+	shard cmq.ShardID
+	set   cmq.SetID
+}
+
+// beginRelocating lets it loose, in the seeds that have one.
+func (w *world) beginRelocating() {
+	if w.knobs.relocates {
+		r := w.newRelocator()
+		r.favourite, r.patient = pick(r.rng, r.subjects()), r.rng.chance(60)
+		for _, q := range r.subjects() {
+			if q.dead != nil && r.rng.chance(40) { // its shards number what they give to another queue
+				r.favourite = q
+			}
+		}
+		r.plan()
+	}
+}
+
+// newRelocator makes one that begins nothing yet. From now on nodes have tables of their own, and carry out what is in them.
+func (w *world) newRelocator() *relocator {
+	w.relocator = &relocator{w: w, rng: newStream(w.cfg.Seed, "relocations"), been: map[place]bool{}}
+	for _, n := range w.nodes {
+		n.table = w.metadata.table()
+	}
+	return w.relocator
+}
+
+// subjects are the queues and topics of the run.
+func (r *relocator) subjects() (list []*queue) {
+	for _, q := range r.w.queues {
+		if q.push == nil && q.open {
+			list = append(list, q)
+		}
+	}
+	for _, t := range r.w.topics {
+		list = append(list, t.place)
+	}
+	return list
+}
+
+func (r *relocator) plan() {
+	r.w.after(r.rng.mostly(0, 3*r.w.knobs.restless), func() {
+		if r.w.phase != loading {
+			return
+		}
+		if r.w.raised {
+			r.act()
+		}
+		r.plan()
+	})
+}
+
+// act begins a relocation, if the metadata has nothing against it.
+func (r *relocator) act() {
+	q := r.favourite
+	if r.rng.chance(50) {
+		q = pick(r.rng, r.subjects())
+	}
+	m := r.w.metadata
+	layout, _ := m.table().Layout(q.subject)
+	command := r.choose(q, layout)
+	if q == r.favourite && r.patient && len(layout.Active()) < len(layout.Shards) && command.Way != cmq.Retiring {
+		return
+	}
+	command.Subject, command.Epoch = q.subject, layout.Placed.Epoch()
+	if m.do(command).Err != nil {
+		return
+	}
+	begun := m.table().Relocation(layout.ID)
+	r.say("%s begins", r.w.describe(begun))
+	r.w.oracle.watch(begun)
+	if r.rng.chance(15) {
+		r.w.after(r.rng.mostly(0, r.w.someCommits()), func() { m.must(&meta.CancelRelocation{Subject: q.subject}) })
+	}
+	if r.rng.chance(30) {
+		r.w.after(r.rng.mostly(0, r.w.someCommits()), func() { r.meddle(q) })
+	}
+}
+
+// someCommits is about how long a relocation takes that nothing disturbs.
+func (w *world) someCommits() time.Duration { return 40 * (w.knobs.disk + w.net.spread) }
+
+// choose says what becomes of a queue or topic. A shard that has run empty is mostly retired, and one that has not sometimes asked to be.
+func (r *relocator) choose(q *queue, layout *cmq.Queue) *meta.Relocate {
+	for _, s := range layout.Shards {
+		if s.Sealed && (r.w.drained(s) && r.rng.chance(70) || r.rng.chance(5)) {
+			return &meta.Relocate{Way: cmq.Retiring, Ordinal: s.ID.Ordinal()}
+		}
+	}
+	sets := r.w.setIDs()
+	r.rng.Shuffle(len(sets), func(i, j int) { sets[i], sets[j] = sets[j], sets[i] })
+	if q.subject.Topic || q.ordered || r.rng.chance(30) {
+		s := pick(r.rng, layout.Shards)
+		sets = slices.DeleteFunc(sets, func(id cmq.SetID) bool { return id == s.Set })
+		return &meta.Relocate{Way: cmq.Copying, Ordinal: s.ID.Ordinal(), Sets: sets[:1]}
+	}
+	if active := layout.Active(); len(active) == 1 && active[0].Set == sets[0] {
+		slices.Reverse(sets)
+	}
+	if len(layout.Active()) == len(sets) || r.rng.chance(60) {
+		return &meta.Relocate{Way: cmq.Sealing, Sets: sets[:1+r.rng.IntN(len(sets)-1)]}
+	}
+	return &meta.Relocate{Way: cmq.Sealing, Sets: sets[:2+r.rng.IntN(len(sets)-1)]}
+}
+
+// drained tells whether a replica of the shard's set has it sealed and empty.
+func (w *world) drained(s cmq.Shard) bool {
+	return slices.ContainsFunc(w.nodes, func(n *node) bool {
+		p := n.replica(s.Set)
+		return p != nil && p.m.Broker().Drained(s.ID)
+	})
+}
+
+// meddle changes the attributes of a queue, or the subscriptions of a topic.
+func (r *relocator) meddle(q *queue) {
+	if r.w.phase != loading {
+		return
+	}
+	r.w.stats.hit("changes beside a relocation")
+	for _, t := range r.w.topics {
+		if t.place == q {
+			t.meddle(r.rng)
+			return
+		}
+	}
+	a := r.w.newActor(q, 9000)
+	a.rng = r.rng
+	a.set(func() {})
+}
+
+// report commits what a carrier reports.
+func (r *relocator) report(report *meta.Relocated) *cmq.Error {
+	m := r.w.metadata
+	before := m.table().Relocation(report.Of)
+	if err := m.do(report).Err; err != nil || before == nil {
+		return err
+	}
+	if m.table().Relocation(report.Of) == nil {
+		r.say("%s is %s %s", r.w.describe(before), report.Stage, report.Why)
+		r.count(before, report.Stage)
+	}
+	m.tell()
+	return nil
+}
+
+// count notes what kind of relocation has ended.
+func (r *relocator) count(of *cmq.Relocation, end cmq.Stage) {
+	hit := r.w.stats.hit
+	switch {
+	case end == cmq.GivenUp:
+		hit("relocations given up, " + of.Way.String())
+		return
+	case of.Topic:
+		hit("relocations: topic moved")
+	case of.Way == cmq.Copying && of.From[0].Sealed:
+		hit("relocations: sealed shard copied")
+	default:
+		hit("relocations: " + of.Verb() + " by " + of.Way.String())
+	}
+	for _, s := range of.From {
+		r.been[place{s.ID, s.Set}], r.been[place{shard: s.ID}] = true, true
+	}
+	for _, s := range of.To {
+		if of.Makes(s) && r.been[place{s.ID, s.Set}] {
+			hit("shards back in a set")
+		}
+		if of.Makes(s) && of.Way == cmq.Sealing && r.been[place{shard: s.ID}] {
+			hit("ordinals used again")
+		}
+	}
+}
+
+func (r *relocator) say(format string, args ...any) {
+	r.w.trace.mix(12, uint64(r.w.now), r.w.metadata.number)
+	r.w.trace.say(r.w.now, "relocator: "+format, args...)
+}
+
+// describe names a relocation, for people.
+func (w *world) describe(r *cmq.Relocation) string {
+	name := ""
+	for _, q := range w.relocator.subjects() {
+		if q.family == r.Of {
+			name = q.name
+		}
+	}
+	list := func(shards []cmq.Shard) (words []string) {
+		for _, s := range shards {
+			words = append(words, fmt.Sprintf("%d@%d", s.ID.Ordinal(), s.Set))
+		}
+		return words
+	}
+	return fmt.Sprintf("%s %s (%d), epoch %d, from %v to %v", r.Way, name, r.Of, r.Epoch, list(r.From), list(r.To))
+}
+
+// skewClocks has the nodes of some seeds begin with wall clocks that are hours apart, so that sets do whose first leaders differ.
+func (w *world) skewClocks() {
+	if s := newStream(w.cfg.Seed, "skew"); w.knobs.skewed {
+		for _, n := range w.nodes {
+			n.offset = s.between(-10*time.Hour, 10*time.Hour)
+			w.after(s.between(2*time.Second, 4*time.Second), func() { n.offset = 0 })
+		}
+	}
+}
