@@ -9,10 +9,11 @@ export CGO_ENABLED := 0
 # How much the tests do that can do more or less; `make e2e-big` and `make failover` raise them.
 E2E_MESSAGES  ?= 3000
 FAILOVER_RUNS ?= 2
+RELOCATIONS   ?= 1000
 SIM_SEEDS     ?= 300
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
@@ -79,6 +80,12 @@ redrive: ## three processes, 100,000 dead letters put back, the leader killed th
 
 traces: ## 10,000 messages are pushed, die and are put back while leaders are killed and all disks replaced; 1,000 traces are compared with what clients saw
 	CMQ_E2E_TRACED=10000 CMQ_E2E_TRACE_KILLS=6 $(GO) test -count=1 -v -timeout 40m -run TestTracesThroughFailover ./test/e2e
+
+ordered-moves: ## an ordered queue is moved 50 times under load: order kept, no client has an error; prints the gaps; for a quiet machine
+	CMQ_E2E_ORDERED_MOVES=50 $(GO) test -count=1 -v -timeout 30m -run TestOrderedQueueMoves ./test/e2e
+
+relocations: ## 1,000 moves, splits and merges under load, one of four nodes killed every 5 s: none lost or doubled, every handle good once; 5 minutes
+	CMQ_E2E_RELOCATIONS=$(RELOCATIONS) CMQ_E2E_RELOCATION_NODES=4 $(GO) test -count=1 -v -timeout 40m -run TestRelocationsThroughKills ./test/e2e
 
 e2e-big: ## three processes, 200,000 messages of 1 KB, one killed and started again
 	CMQ_E2E_MESSAGES=200000 $(GO) test -count=1 -v -timeout 30m -run TestNodeKilledUnderLoad ./test/e2e

@@ -1,0 +1,71 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// operator uses the API for relocations, each time at a node that it picks blindly.
+type operator struct{ c *cluster.Cluster }
+
+// adminRefusal is an answer that is not 200.
+type adminRefusal struct {
+	status int
+	text   string
+}
+
+func (r adminRefusal) Error() string { return fmt.Sprintf("status %d: %s", r.status, r.text) }
+
+var adminClient = &http.Client{Timeout: 20 * time.Second}
+
+// ask gets a path, or posts the change to it.
+func (o operator) ask(path string, change *adminapi.PlacementChange, answer any) (err error) {
+	url := "http://" + o.c.Nodes[rand.IntN(len(o.c.Nodes))].Admin + path
+	var resp *http.Response
+	if change == nil {
+		resp, err = adminClient.Get(url)
+	} else {
+		body, _ := json.Marshal(change) // it has strings and numbers
+		resp, err = adminClient.Post(url, "application/json", bytes.NewReader(body))
+	}
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(resp.Body) // the status says enough
+		return adminRefusal{resp.StatusCode, string(text)}
+	}
+	return json.NewDecoder(resp.Body).Decode(answer)
+}
+
+// insist asks until it is answered with 200.
+func (o operator) insist(path string, change *adminapi.PlacementChange, answer any) error {
+	return cluster.Eventually(time.Minute, func() error { return o.ask(path, change, answer) })
+}
+
+func (o operator) layout(s adminapi.Subject) (l adminapi.Layout, err error) {
+	err = o.insist(adminapi.PlacementPath+"?"+s.Kind()+"="+s.Name, nil, &l)
+	return l, err
+}
+
+// await gives the relocation as it has ended.
+func (o operator) await(r *adminapi.Relocation) (ended adminapi.Relocation, err error) {
+	path := fmt.Sprintf("%s?id=%d&epoch=%d", adminapi.RelocationsPath, r.ID, r.Epoch)
+	err = cluster.Eventually(time.Minute, func() error {
+		err := o.ask(path, nil, &ended)
+		if err == nil && !ended.Over() {
+			err = fmt.Errorf("it does not end: %+v", ended)
+		}
+		return err
+	})
+	return ended, err
+}

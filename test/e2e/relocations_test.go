@@ -1,0 +1,430 @@
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"os/exec"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/inspect"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// Six queues and a topic are moved, split and merged at random, all at the same time and under load, while a node is killed every five seconds.
+// Package check judges what the clients saw: nothing is lost or doubled, no lock or delay is short, no handle is refused in its time. Each handle is
+// then used again, and must be refused. make relocations does 1,000.
+func TestRelocationsThroughKills(t *testing.T) {
+	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: cluster.Size(t, "CMQ_E2E_RELOCATION_NODES", 3)})
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	s := &storm{
+		witness:  &witness{t: t, ctx: ctx, began: time.Now(), counts: map[string]int{}},
+		operator: operator{c}, sdk: c.SDKFrom("tcp", 0, client.WithRetries(0)),
+		total: cluster.Size(t, "CMQ_E2E_RELOCATIONS", 20), begun: make(chan *adminapi.Relocation), over: map[string]bool{}, names: map[string]string{},
+	}
+	sending, stopSending := context.WithCancel(ctx)
+	receiving, stopReceiving := context.WithCancel(ctx)
+	var producers, consumers, movers sync.WaitGroup
+	defer func() { cancel(); movers.Wait(); producers.Wait(); consumers.Wait() }()
+	s.create()
+	s.startProducers(sending, &producers)
+	s.startConsumers(receiving, &consumers)
+
+	var moving context.Context
+	moving, s.enough = context.WithCancel(ctx)
+	for _, o := range s.subjects {
+		movers.Go(func() { s.keepRelocating(moving, o) })
+	}
+	s.keepKilling(moving)
+	movers.Wait()
+	require.False(t, t.Failed(), "the clients have given up")
+	stopSending()
+	producers.Wait()
+	s.rollBackOrphans()
+	assert.NoError(t, cluster.Eventually(time.Minute, s.atRest))
+	stopReceiving()
+	consumers.Wait()
+
+	s.judge()
+	require.NoError(t, cluster.Eventually(time.Minute, s.onlyOwnersHaveCopies))
+}
+
+const ordinalsReused = "ordinals retired and used again"
+
+// storm is the clients, the operator and the killer of that test.
+type storm struct {
+	*witness
+	operator
+	sdk      *client.Client
+	subjects []*observed       // queues, and then the topic
+	names    map[string]string // by id, which is all that inspect knows of a node without the metadata
+	total    int               // of relocations that are to finish
+	enough   context.CancelFunc
+	begun    chan *adminapi.Relocation // tells the killer, if that waits
+
+	tallying sync.Mutex
+	over     map[string]bool // relocations that are counted
+	finished int
+}
+
+func (s *storm) queues() []*observed { return s.subjects[:len(s.subjects)-1] }
+
+func (s *storm) subject(name string) *observed {
+	return s.subjects[slices.IndexFunc(s.subjects, func(o *observed) bool { return o.name == name })]
+}
+
+func (s *storm) create() {
+	admin := s.c.SDK(false)
+	for _, q := range []struct {
+		*observed
+		settings client.Settings
+		checked  check.Settings
+	}{
+		{observed: &observed{name: "plain"}},
+		{observed: &observed{name: "dead", source: "orders"}},
+		{&observed{name: "orders"}, client.Settings{DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 2}}, check.Settings{DeadLetter: "dead", MaxReceives: 2}},
+		{&observed{name: "bank"}, client.Settings{Transactional: new(true), FirstQuery: new(time.Hour)}, check.Settings{}},
+		{&observed{name: "ordered", ordered: true}, client.Settings{MaxInFlight: new(1)}, check.Settings{Ordered: true}},
+		{&observed{name: "fed"}, client.Settings{}, check.Settings{Fed: true}},
+	} {
+		q.settings.VisibilityTimeout = new(witnessLock)
+		op := s.invoke(&check.Op{Kind: check.Set, Queue: q.name, Settings: &q.checked})
+		id, err := admin.CreateQueue(s.ctx, q.name, q.settings)
+		require.True(s.t, s.finish(op, err), err)
+		s.subjects, s.names[id] = append(s.subjects, q.observed), q.name
+	}
+	_, err := admin.CreateTopic(s.ctx, "news", client.TopicSettings{})
+	require.NoError(s.t, err)
+	op := s.invoke(&check.Op{Kind: check.Subscribe, Queue: "news", Subscription: &check.Subscription{Name: "to-fed", Queue: "fed"}})
+	id, err := admin.Topic("news").Subscribe(s.ctx, "to-fed", client.Subscription{Protocol: client.ToQueue, Endpoint: "fed"})
+	require.True(s.t, s.finish(op, err), err)
+	s.subjects, s.names[id] = append(s.subjects, &observed{name: "news", topic: true}), "news/to-fed"
+}
+
+// rest waits for a random time up to most, and reports whether to go on.
+func rest(ctx context.Context, most time.Duration) bool {
+	select {
+	case <-time.After(rand.N(most)):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+func (s *storm) startProducers(ctx context.Context, producers *sync.WaitGroup) {
+	start := func(produce func()) {
+		producers.Go(func() {
+			for rest(ctx, 200*time.Millisecond) {
+				produce()
+			}
+		})
+	}
+	inSession := func(q *client.Queue) {
+		session, err := q.OpenSession(s.ctx)
+		require.NoError(s.t, err)
+		start(s.inSession(q, session))
+	}
+	for i := range s.c.Nodes {
+		node := s.c.Client(i, false)
+		start(func() {
+			s.send(node.Queue("plain"), s.bodies("", 4), time.Duration(max(0, rand.IntN(8)-5))*time.Second)
+		})
+		start(func() { s.send(node.Queue("orders"), s.bodies([]string{"", doomed}[rand.IntN(2)], 2), 0) })
+		start(func() { s.publish(node.Topic("news")) })
+		inSession(s.c.Client(i, true).Queue("plain"))
+	}
+	for _, name := range []string{"plain", "orders", "ordered"} {
+		inSession(s.sdk.Queue(name))
+	}
+	start(func() { s.prepare(s.sdk.Queue("bank"), s.subject("bank"), producers) })
+}
+
+// startConsumers lets one poll each queue at each node, and one over TCP.
+func (s *storm) startConsumers(ctx context.Context, consumers *sync.WaitGroup) {
+	clients := []*client.Client{s.sdk}
+	for i := range s.c.Nodes {
+		clients = append(clients, s.c.Client(i, false))
+	}
+	for _, o := range s.queues() {
+		for _, c := range clients {
+			consumers.Go(func() {
+				for ctx.Err() == nil {
+					s.consume(c.Queue(o.name), o, consumers)
+				}
+			})
+		}
+	}
+}
+
+// keepKilling waits each time until a relocation has just begun: most take milliseconds, and chance alone would seldom hit one.
+func (s *storm) keepKilling(ctx context.Context) {
+	for next := time.After(time.Second / 2); ; {
+		select {
+		case <-next:
+			next = time.After(5 * time.Second)
+		case <-ctx.Done():
+			return
+		}
+		var leaders []*cluster.Node // by set
+		for set := range uint64(len(s.c.Nodes) + 1) {
+			leaders = append(leaders, s.c.Leader(set))
+		}
+		select {
+		case r := <-s.begun:
+			victim := leaders[[]cmq.SetID{r.From[0].Set, r.From[0].Set, r.To[0].Set, cmq.ControllerSet}[rand.IntN(4)]]
+			for _, o := range s.queues() { // a node repeats a receive whose answer it has lost, so that dequeue counts may skip one
+				s.invoke(&check.Op{Kind: check.Receive, Queue: o.name}).Finish(0, check.Info)
+			}
+			rest(ctx, 10*time.Millisecond)
+			s.c.Kill(victim)
+			s.count("kills", 1)
+			rest(ctx, time.Second)
+			s.c.Start(victim)
+			s.c.WaitReady(victim)
+		case <-ctx.Done():
+		}
+	}
+}
+
+// keepRelocating relocates one queue or topic again and again, and after each time uses the handles again that are spent.
+func (s *storm) keepRelocating(ctx context.Context, o *observed) {
+	defer s.enough()
+	used := usedHandles{s: s, o: o, living: map[uint8][]string{}, retired: map[uint8][]string{}}
+	for rest(ctx, 600*time.Millisecond) && s.goesOn() {
+		before, err := s.layoutAtLeisure(ctx, o)
+		if !assert.NoError(s.t, err) {
+			return
+		}
+		used.noteRetired(before.Shards)
+		ended, err := s.relocate(randomChange(&before))
+		if !assert.NoError(s.t, err) || !assert.NoError(s.t, s.tally()) {
+			return
+		}
+		if ended.Stage == cmq.Finished.String() {
+			o.wasRelocated()
+			used.again(ended.To)
+		}
+	}
+}
+
+// layoutAtLeisure now and then leaves the controller the time to retire a sealed shard: its set must keep a leader for two reports of its load.
+func (s *storm) layoutAtLeisure(ctx context.Context, o *observed) (adminapi.Layout, error) {
+	subject := adminapi.Subject{Name: o.name, Topic: o.topic}
+	l, err := s.layout(subject)
+	if rand.IntN(20) > 0 || !slices.ContainsFunc(l.Shards, func(s adminapi.Shard) bool { return s.Sealed }) {
+		return l, err
+	}
+	for shards, since := len(l.Shards), time.Now(); err == nil && len(l.Shards) == shards && time.Since(since) < 20*time.Second && rest(ctx, 400*time.Millisecond); {
+		l, err = s.layout(subject)
+	}
+	return l, err
+}
+
+// randomChange is a move of any shard by copying, or other sets for the new messages.
+func randomChange(l *adminapi.Layout) *adminapi.PlacementChange {
+	c := &adminapi.PlacementChange{Subject: l.Subject, Do: "move", Pin: true}
+	sets := slices.Clone(l.Sets)
+	rand.Shuffle(len(sets), func(i, j int) { sets[i], sets[j] = sets[j], sets[i] })
+	active := slices.DeleteFunc(slices.Clone(l.Shards), func(s adminapi.Shard) bool { return s.Sealed })
+	switch n := rand.IntN(10); {
+	case l.Topic || l.Ordered || n < 2:
+		c.Way, c.From = cmq.Copying.String(), l.Shards[rand.IntN(len(l.Shards))].Set
+	case n < 4:
+		c.Way, c.From = cmq.Sealing.String(), active[rand.IntN(len(active))].Set
+	case n < 9 && len(active) > 1:
+		c.Do, c.To = "merge", sets[:1]
+		return c
+	default:
+		c.Do, c.To = "split", sets[:2+rand.IntN(len(sets)-1)]
+		return c
+	}
+	c.To = slices.DeleteFunc(sets, func(set cmq.SetID) bool { return set == c.From })[:1]
+	return c
+}
+
+// relocate asks once, cancels now and then, and gives the relocation as it has ended; zero: none is known to have begun.
+func (s *storm) relocate(change *adminapi.PlacementChange) (ended adminapi.Relocation, err error) {
+	var l adminapi.Layout
+	err = s.ask(adminapi.PlacementPath, change, &l)
+	if refusal, ok := errors.AsType[adminRefusal](err); ok && refusal.status < http.StatusConflict {
+		return ended, err
+	}
+	if err != nil || l.Relocation == nil {
+		return ended, nil
+	}
+	select {
+	case s.begun <- l.Relocation:
+	default:
+	}
+	if rand.IntN(10) == 0 && s.ask(adminapi.PlacementPath, &adminapi.PlacementChange{Subject: l.Subject, Do: "cancel"}, new(adminapi.Layout)) == nil {
+		s.count("cancellations asked for", 1)
+	}
+	return s.await(l.Relocation)
+}
+
+// tally counts by the cluster's list, which also has those whose beginning was not answered.
+func (s *storm) tally() error {
+	var list adminapi.Relocations
+	err := s.insist(adminapi.RelocationsPath, nil, &list)
+	s.tallying.Lock()
+	defer s.tallying.Unlock()
+	for _, r := range list.Over {
+		key := fmt.Sprint(r.ID, " ", r.Epoch)
+		if s.over[key] {
+			continue
+		}
+		s.over[key] = true
+		s.count(fmt.Sprintf("relocations %s: %s of a %s by %s", r.Stage, r.Verb, r.Kind(), r.Way), 1)
+		if r.Ended.Sub(r.Began) > 500*time.Millisecond {
+			s.count("relocations that took more than half a second", 1)
+		}
+		if r.Stage == cmq.Finished.String() {
+			s.finished++
+		}
+	}
+	if s.finished >= s.total {
+		s.enough()
+	}
+	return err
+}
+
+// usedHandles are those of a queue that were used twice, by ordinal: they get a third turn when a new shard has the ordinal.
+type usedHandles struct {
+	s               *storm
+	o               *observed
+	living, retired map[uint8][]string
+}
+
+func (u *usedHandles) noteRetired(shards []adminapi.Shard) {
+	for ordinal, handles := range u.living {
+		if !slices.ContainsFunc(shards, func(s adminapi.Shard) bool { return s.Ordinal == ordinal }) {
+			u.retired[ordinal] = append(u.retired[ordinal], handles...)
+			delete(u.living, ordinal)
+		}
+	}
+}
+
+// again uses what was spent since the last time, and what the heirs' predecessors gave out.
+func (u *usedHandles) again(heirs []adminapi.Shard) {
+	q, spent := u.s.sdk.Queue(u.o.name), u.o.takeSpent()
+	u.s.reuse(q, spent, "handles refused the second time")
+	for i, h := range parseAll[cmq.Handle](spent...) {
+		u.living[h.Ordinal()] = append(u.living[h.Ordinal()], spent[i])
+	}
+	for _, heir := range heirs {
+		if old := u.retired[heir.Ordinal]; len(old) > 0 {
+			u.s.count(ordinalsReused, 1)
+			u.s.reuse(q, old, "handles refused by a new shard with their ordinal")
+			delete(u.retired, heir.Ordinal)
+		}
+	}
+}
+
+// rollBackOrphans decides about messages whose prepare was not answered.
+func (s *storm) rollBackOrphans() {
+	q := s.c.SDK(false).Queue("bank")
+	for s.goesOn() {
+		orphans, err := q.PreparedMessages(s.ctx, client.PreparedOptions{})
+		if !assert.NoError(s.t, err) || len(orphans) == 0 {
+			return
+		}
+		var ids []string
+		for _, m := range orphans {
+			ids = append(ids, m.ID)
+		}
+		s.count("prepared messages that were left undecided", len(ids))
+		s.decide(q, ids, false)
+	}
+}
+
+// atRest wants no relocation, and nothing in the outbox and the queues. Messages go only to what is looked at later, except that two looks may miss
+// a dead letter on its way; judge would not.
+func (s *storm) atRest() error {
+	var list adminapi.Relocations
+	if err := s.ask(adminapi.RelocationsPath, nil, &list); err != nil || len(list.UnderWay) > 0 {
+		return fmt.Errorf("relocations under way: %+v, %v", list.UnderWay, err)
+	}
+	c := s.c.Client(0, true)
+	if outbox, err := c.Topic("news").Subscription(s.ctx, "to-fed"); err != nil || outbox.MsgCount > 0 {
+		return fmt.Errorf("the subscription has %+v, %v", outbox, err)
+	}
+	for _, name := range []string{"plain", "orders", "bank", "ordered", "fed", "dead"} {
+		a, err := c.Queue(name).Attributes(s.ctx)
+		if err != nil || a.ActiveMsgNum != 0 || a.InactiveMsgNum != 0 || a.DelayMsgNum != 0 || a.PreparedMsgNum != 0 {
+			return fmt.Errorf("queue %s has %+v, %v", name, a, err)
+		}
+	}
+	return nil
+}
+
+// judge ends the history with a drain that must find nothing, so that only a delete accounts for a message.
+func (s *storm) judge() {
+	for _, o := range s.queues() {
+		assert.Empty(s.t, s.receive(s.sdk.Queue(o.name), o, 0, check.PhaseDrain), o.name)
+		s.reuse(s.sdk.Queue(o.name), o.takeSpent(), "handles refused the second time")
+	}
+	report := check.Check(&s.history)
+	s.t.Logf("%d relocations finished in %v; %d messages, %d deliveries; of %d requests %d were refused and %d have an unknown outcome",
+		s.finished, time.Since(s.began).Round(time.Second), report.Messages, report.Deliveries, len(s.history.Ops), report.Fail, report.Info)
+	for _, what := range slices.Sorted(maps.Keys(s.counts)) {
+		s.t.Logf("%7d %s", s.counts[what], what)
+	}
+	for _, v := range report.Violations {
+		s.t.Error(v)
+	}
+	require.GreaterOrEqual(s.t, s.finished, s.total)
+	if s.total >= 1000 { // shorter runs may miss it
+		assert.Positive(s.t, s.counts[ordinalsReused], ordinalsReused)
+	}
+}
+
+// onlyOwnersHaveCopies compares what is in the directories with where the metadata has everything.
+func (s *storm) onlyOwnersHaveCopies() error {
+	want, have := map[string]bool{}, map[string]bool{}
+	for _, o := range s.subjects {
+		l, err := s.layout(adminapi.Subject{Name: o.name, Topic: o.topic})
+		if err != nil {
+			return err
+		}
+		name := o.name
+		if o.topic {
+			name += "/to-fed"
+		}
+		for _, shard := range l.Shards {
+			want[fmt.Sprintf("set %d is owner of shard %d of %s", shard.Set, shard.Ordinal, name)] = true
+		}
+	}
+	for _, n := range s.c.Nodes {
+		out, err := exec.CommandContext(s.ctx, binary, "inspect", "queues", n.Dir, "-o", "json").Output()
+		var sets []struct{ Rows []inspect.Queue }
+		if err := errors.Join(err, json.Unmarshal(out, &sets)); err != nil {
+			return err
+		}
+		for _, set := range sets {
+			for _, q := range set.Rows {
+				if there := q.Role != broker.Gone.String() && q.Role != broker.Absent.String(); (there || q.Messages > 0) && q.ID != cmq.UsageLedger && q.ID != cmq.AuditLedger {
+					have[fmt.Sprintf("set %d is %s of shard %d of %s", q.Set, q.Role, q.Shard.Ordinal(), cmp.Or(s.names[q.Name], q.Name))] = true
+				}
+			}
+		}
+	}
+	if !maps.Equal(want, have) {
+		return fmt.Errorf("the metadata says %q, and the directories %q", slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(have)))
+	}
+	return nil
+}

@@ -1,0 +1,311 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+const (
+	// witnessLock is short, for what a killed node has received stays away that long; and longer than a handle is held.
+	witnessLock = 4 * time.Second
+	longestHold = witnessLock * 5 / 8
+	// doomed begins the body of a message that consumers give back until it is a dead letter.
+	doomed = "doomed"
+)
+
+// witness is clients that write down all that they ask and are answered, for package check. They repeat nothing unless it says so.
+type witness struct {
+	t     *testing.T
+	ctx   context.Context // of requests: none is broken off when its client is told to stop
+	began time.Time
+	keys  atomic.Int64
+
+	mu      sync.Mutex
+	history check.History
+	counts  map[string]int
+}
+
+// observed is a queue or topic with what its clients know of its relocations.
+type observed struct {
+	name           string
+	topic, ordered bool
+	source         string // of its dead letters
+
+	mu        sync.Mutex
+	relocated chan struct{} // closed when the next one has finished
+	spent     []string      // handles that were used since somebody last took them
+}
+
+func (o *observed) nextRelocation() <-chan struct{} {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.relocated == nil {
+		o.relocated = make(chan struct{})
+	}
+	return o.relocated
+}
+
+func (o *observed) wasRelocated() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.relocated != nil {
+		close(o.relocated)
+		o.relocated = nil
+	}
+}
+
+func (o *observed) spend(handles []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.spent = append(o.spent, handles...)
+}
+
+func (o *observed) takeSpent() (handles []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	handles, o.spent = o.spent, nil
+	return handles
+}
+
+func (w *witness) count(what string, n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.counts[what] += n
+}
+
+func (w *witness) invoke(op *check.Op) *check.Op {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	op.Call = time.Since(w.began)
+	return w.history.Invoke(op)
+}
+
+// finish notes the outcome, and reports whether there was an answer.
+func (w *witness) finish(op *check.Op, err error) bool {
+	outcome := check.OK
+	if err != nil {
+		if outcome = check.Info; client.OutcomeOf(err) == client.NotStored && !op.Session { // that of a session is put again
+			outcome = check.Fail
+		}
+		w.failed(op.Queue, string(op.Kind), err)
+	}
+	op.Finish(time.Since(w.began), outcome)
+	return err == nil
+}
+
+// failed wants the error to be one that a killed node explains, and pauses. One that has just started refuses as if it throttled.
+func (w *witness) failed(queue, what string, err error) {
+	refusal, ok := errors.AsType[*client.Error](err)
+	never := []int{cmq.ErrMoved.Module, cmq.ErrSealed.Module, client.ErrSession.Module, client.ErrRequestOld.Module}
+	if ok && !errors.Is(err, client.ErrThrottled) && (refusal.Code != cmq.ErrInternal.Code || slices.Contains(never, refusal.Module)) {
+		w.t.Errorf("%s: %s at %v: %v", queue, what, time.Since(w.began), err)
+	}
+	w.count("requests that failed", 1)
+	cluster.Pause(w.ctx)
+}
+
+// bodies makes some that no other message has.
+func (w *witness) bodies(prefix string, most int) (list []string) {
+	for range 1 + rand.IntN(most) {
+		list = append(list, cluster.Body(fmt.Sprint(prefix, w.keys.Add(1)), 20+rand.IntN(500)))
+	}
+	return list
+}
+
+func parseAll[T ~uint64](texts ...string) (list []T) {
+	for _, text := range texts {
+		n, _ := strconv.ParseUint(text, 10, 64) // the checker finds that nobody knows 0
+		list = append(list, T(n))
+	}
+	return list
+}
+
+func (w *witness) send(q *client.Queue, bodies []string, delay time.Duration) {
+	op := w.invoke(&check.Op{Kind: check.Send, Queue: q.Name(), Bodies: bodies, Delay: delay})
+	ids, err := q.BatchSend(w.ctx, bodies, delay)
+	op.IDs = parseAll[cmq.MsgID](ids...)
+	w.finish(op, err)
+}
+
+func (w *witness) publish(topic *client.Topic) {
+	op := w.invoke(&check.Op{Kind: check.Publish, Queue: topic.Name(), Bodies: w.bodies("", 3)})
+	ids, err := topic.BatchPublish(w.ctx, op.Bodies, client.PublishOptions{})
+	op.IDs = parseAll[cmq.MsgID](ids...)
+	w.finish(op, err)
+}
+
+// inSession gives a producer that puts each request until it is answered, and now and then an old one again, which must get its old ids.
+func (w *witness) inSession(q *client.Queue, s client.Session) func() {
+	var requests [][]string
+	put := func(kind check.Kind, number int) bool {
+		op := w.invoke(&check.Op{Kind: kind, Queue: q.Name(), Bodies: requests[number-1], Session: true})
+		ids, err := q.SendNumbered(w.ctx, s, uint64(number), op.Bodies, 0)
+		op.IDs = parseAll[cmq.MsgID](ids...)
+		return w.finish(op, err)
+	}
+	return func() {
+		requests = append(requests, w.bodies("", 2))
+		for kind := check.Send; !put(kind, len(requests)) && w.goesOn(); kind = check.Resend {
+		}
+		if rand.IntN(4) == 0 && put(check.Resend, len(requests)-rand.IntN(min(len(requests), 100))) {
+			w.count("old sends of sessions put again", 1)
+		}
+	}
+}
+
+func (w *witness) goesOn() bool { return w.ctx.Err() == nil && !w.t.Failed() }
+
+// mayHold calls use: mostly at once, else beside the caller, when the queue has been relocated or that takes too long.
+func (w *witness) mayHold(o *observed, holders *sync.WaitGroup, what string, n int, use func()) {
+	if o.ordered || rand.IntN(4) > 0 {
+		use()
+		return
+	}
+	relocated := o.nextRelocation()
+	holders.Go(func() {
+		select {
+		case <-relocated:
+			w.count(what+" held across a relocation", n)
+		case <-time.After(longestHold):
+		}
+		use()
+	})
+}
+
+func (w *witness) prepare(q *client.Queue, o *observed, holders *sync.WaitGroup) {
+	op := w.invoke(&check.Op{Kind: check.Prepare, Queue: q.Name(), Bodies: w.bodies("", 3)})
+	ids, err := q.BatchSendPrepared(w.ctx, op.Bodies, 0)
+	if op.IDs = parseAll[cmq.MsgID](ids...); w.finish(op, err) {
+		w.mayHold(o, holders, "prepared messages", len(ids), func() { w.decide(q, ids, rand.IntN(4) > 0) })
+	}
+}
+
+// decide goes on until it is answered.
+func (w *witness) decide(q *client.Queue, ids []string, commit bool) {
+	state := client.Rollback
+	if commit {
+		state = client.Commit
+	}
+	var decisions []client.Decision
+	var noted []check.Decision
+	for i, id := range parseAll[cmq.MsgID](ids...) {
+		decisions, noted = append(decisions, client.Decision{ID: ids[i], State: state}), append(noted, check.Decision{ID: id, Commit: commit})
+	}
+	for answered := false; !answered && w.goesOn(); {
+		op := w.invoke(&check.Op{Kind: check.Decide, Queue: q.Name(), Decisions: noted})
+		err := q.Confirm(w.ctx, decisions...)
+		op.Done, err = carriedOut(ids, err)
+		answered = w.finish(op, err)
+	}
+}
+
+// carriedOut says for each handle or id whether it was accepted. The error is nil if each was either that, or refused as invalid.
+func carriedOut(items []string, err error) ([]bool, error) {
+	refused := map[string]error{}
+	if batch, ok := errors.AsType[*client.BatchError](err); ok {
+		for _, f := range batch.Failed {
+			refused[f.Handle] = f.Err
+		}
+	} else if confirm, ok := errors.AsType[*client.ConfirmError](err); ok {
+		for _, f := range confirm.Failed {
+			refused[f.ID] = f.Err
+		}
+	} else if err != nil {
+		return nil, err
+	}
+	done := make([]bool, len(items))
+	for i, item := range items {
+		err := refused[item]
+		if done[i] = err == nil; !done[i] && !errors.Is(err, client.ErrHandleInvalid) && !errors.Is(err, client.ErrNotPrepared) {
+			return nil, err
+		}
+	}
+	return done, nil
+}
+
+func (w *witness) receive(q *client.Queue, o *observed, wait time.Duration, phase check.Phase) []client.Message {
+	op := w.invoke(&check.Op{Kind: check.Receive, Queue: o.name, Max: 1 + rand.IntN(client.MaxBatch), Lock: witnessLock, Phase: phase})
+	messages, err := q.ReceiveWith(w.ctx, client.ReceiveOptions{Max: op.Max, Wait: wait})
+	if errors.Is(err, client.ErrNoMessage) {
+		err = nil
+	} else if o.ordered && errors.Is(err, client.ErrTooMany) { // its one message is with somebody else
+		err = nil
+		rest(w.ctx, time.Second)
+	}
+	for _, m := range messages {
+		op.Messages = append(op.Messages, check.Delivery{
+			ID: parseAll[cmq.MsgID](m.ID)[0], Handle: parseAll[cmq.Handle](m.Handle)[0], Body: m.Body, Count: m.DequeueCount,
+			Enqueued: m.Enqueued.UnixMilli(), Until: m.NextVisible.UnixMilli(), From: o.source,
+		})
+	}
+	w.finish(op, err)
+	return messages
+}
+
+// consume polls once, and deletes what has come, or gives it back if it is to die.
+func (w *witness) consume(q *client.Queue, o *observed, holders *sync.WaitGroup) {
+	var good, bad []string
+	for _, m := range w.receive(q, o, time.Second, check.PhaseLoad) {
+		if m.Origin != nil {
+			w.count("deliveries of dead letters", 1)
+		}
+		if strings.HasPrefix(m.Body, doomed) && m.Origin == nil {
+			bad = append(bad, m.Handle)
+		} else {
+			good = append(good, m.Handle)
+		}
+	}
+	if len(bad) > 0 {
+		op := w.invoke(&check.Op{Kind: check.ChangeVisibility, Queue: o.name, Handles: parseAll[cmq.Handle](bad...)})
+		done, err := carriedOut(bad, q.BatchChangeVisibility(w.ctx, bad, 0))
+		op.Done = done
+		w.finish(op, err)
+	}
+	if len(good) > 0 {
+		w.mayHold(o, holders, "handles", len(good), func() { w.delete(q, o, good) })
+	}
+}
+
+// delete goes on until it is answered.
+func (w *witness) delete(q *client.Queue, o *observed, handles []string) {
+	for w.goesOn() {
+		op := w.invoke(&check.Op{Kind: check.Delete, Queue: o.name, Handles: parseAll[cmq.Handle](handles...)})
+		done, err := carriedOut(handles, q.BatchDelete(w.ctx, handles))
+		if op.Done = done; w.finish(op, err) {
+			o.spend(handles)
+			return
+		}
+	}
+}
+
+// reuse wants handles that were used to be refused.
+func (w *witness) reuse(q *client.Queue, handles []string, what string) {
+	for some := range slices.Chunk(handles, client.MaxWide) {
+		for w.goesOn() {
+			done, err := carriedOut(some, q.BatchDelete(w.ctx, some))
+			if err != nil {
+				w.failed(q.Name(), "delete with used handles", err)
+				continue
+			}
+			if i := slices.Index(done, true); i >= 0 {
+				w.t.Errorf("%s: handle %s was good twice", q.Name(), some[i])
+			}
+			w.count(what, len(some))
+			break
+		}
+	}
+}
