@@ -32,7 +32,7 @@ const (
 	StepSeal                            // ends new messages, with no way back. Reply: Payload, the legacy: what it remembers of its keys
 	StepInherit                         // gives an heir one legacy. It is active when it has all
 	StepRetire                          // drops a sealed shard if it is empty. Reply: Base, above all that it has counted
-	StepHost                            // makes room for a copy. Reply: Numbers, what it has: shard, lane and end of each lane
+	StepHost                            // makes room for a copy. Reply: Base, which names it; Numbers, what it has: shard, lane and end of each lane
 	StepShip                            // lets the owner be copied
 	StepYield                           // ends the ownership, with no way back. The copy is the owner when it has followed up to here
 	StepStay                            // gives the relocation up, unless the family was sealed or has yielded
@@ -56,11 +56,14 @@ const (
 
 // Export asks the leader of a family that is shipped for the next pieces of a feed: its messages, its state, and then its operations as they
 // are applied. A feed gives each piece once, and ends with the leadership. Reply: Payload, the pieces, for a Follow; Numbers, the Feed; Number, 1
-// if the copy is then so near that the family should yield.
+// if the copy is then so near that the family should yield. ErrRelocation says why it cannot be copied.
 type Export struct {
 	Epoch uint64
-	Feed  Feed     // zero: begin one
-	Has   []uint64 // for a new one: as StepHost gave it
+	Feed  Feed // zero: begin one
+
+	// For a new one, as StepHost gave them:
+	Copy uint64
+	Has  []uint64
 }
 
 // Feed names a stream of pieces. A later one has a higher term, or the same and a higher number.

@@ -13,10 +13,11 @@ const (
 	exportBytes = 1 << 20
 	// mostBehind is for how many Exports a feed keeps operations. Beyond that it seeds the copy again, which needs no memory.
 	mostBehind = 64
-	// A family that is written to faster than it is copied yields all the same after so many seedings, or so many Exports of operations. It waits
-	// for the rest then.
-	mostSeedings = 8
-	mostChases   = 256
+	// mostChases is after how many Exports of operations a family yields, though the copy is not near: it waits for mostBehind at most.
+	mostChases = 256
+	// mostOverruns is how often a feed may fall further behind than that. The family is written to faster than it is copied then, and stays: if it
+	// yielded, nobody could tell for how long it would wait.
+	mostOverruns = 8
 )
 
 // feed is what the leader has for the copy of a family: first a seed, then the operations that were applied behind the seed's state.
@@ -24,12 +25,13 @@ type feed struct {
 	id     cmq.Feed
 	family cmq.ShardID
 	epoch  uint64
+	copy   uint64
 	next   uint64 // number of the next piece
 	call   *Call  // for which messages are being read; seed and has are the reader's meanwhile
 
 	has      holdings
 	seed     *seed // nil: it was given whole
-	seedings int
+	overruns int
 	chases   int
 
 	behind []broker.Piece // operations, oldest first
@@ -64,16 +66,19 @@ func (m *Machine) export(c *Call, ask *cmq.Export) {
 	case ask.Feed == cmq.Feed{}:
 		m.endFeed(family, cmq.ErrDropped)
 		m.fed++
-		f = &feed{id: cmq.Feed{Term: m.term, Number: m.fed}, family: family, epoch: ask.Epoch, next: 1, has: holdingsOf(ask.Has), broken: true}
+		f = &feed{id: cmq.Feed{Term: m.term, Number: m.fed}, family: family, epoch: ask.Epoch, copy: ask.Copy, next: 1, has: holdings{told: ask.Has}, broken: true}
 		m.feeds[family] = f
 	case f == nil || f.id != ask.Feed || f.call != nil:
 		c.finish(nil, cmq.ErrDropped)
+		return
+	case f.overruns >= mostOverruns && role == broker.Shipping:
+		m.endFeed(family, nil)
+		c.refuse(cmq.ErrRelocation("messages come faster than they are copied; try again when there are fewer"))
 		return
 	}
 	// A seed goes on although it will be of no use: its messages are, and to find out what is missing costs as much as the family is large.
 	if f.seed == nil && f.broken {
 		f.seed, f.behind, f.bytes, f.broken = &seed{state: m.b.Freeze(family, m.now), level: m.b.Level(), set: m.cfg.Set}, nil, 0, false
-		f.seedings++
 	}
 	l := &load{limit: m.cfg.exportBytes()}
 	if f.seed == nil {
@@ -96,7 +101,7 @@ func (m *Machine) sown(f *feed, l *load) {
 		f.broken, s.done = true, true // most likely it was deleted since the seed's state, and its space has been used again
 	} else if s.failed != nil {
 		m.endFeed(f.family, nil)
-		m.mendForCopy(s.failed, func(err error) { c.finish(nil, err) })
+		m.mendForCopy(c, s.failed)
 		return
 	}
 	if s.done {
@@ -120,10 +125,10 @@ func (m *Machine) give(c *Call, f *feed, l *load) {
 		b.Add(command.Op{Shard: f.family, Call: &command.TakeOver{Sum: m.b.SumOf(f.family)}})
 		l.batches = append(l.batches, b.Finish(m.b.TimeOf(f.family, m.now)))
 	}
-	pieces := command.Pieces{Epoch: f.epoch, Feed: f.id, First: f.next, Final: yielded, Batches: l.batches}
+	pieces := command.Pieces{Epoch: f.epoch, Copy: f.copy, Feed: f.id, First: f.next, Final: yielded, Batches: l.batches}
 	f.next += uint64(len(l.batches))
 	r := &Result{Reply: cmq.Reply{Payload: codec.Append(make([]byte, 0, l.bytes+256), fieldsOfPieces, &pieces), Numbers: []uint64{f.id.Term, f.id.Number}}}
-	if follows && f.bytes <= l.limit || f.seedings > mostSeedings || f.chases > mostChases {
+	if follows && f.bytes <= l.limit || f.chases > mostChases {
 		r.Reply.Number = 1
 	}
 	c.finish(r, nil)
@@ -159,6 +164,7 @@ func (m *Machine) ship(batch *command.Batch) {
 		p, err := m.b.Piece(family, batch, &m.out)
 		if f.bytes += len(p.Data); err != nil || f.bytes > mostBehind*m.cfg.exportBytes() {
 			f.behind, f.bytes, f.broken = nil, 0, true
+			f.overruns++
 		} else if p.Data != nil {
 			f.behind = append(f.behind, p)
 		}

@@ -54,18 +54,19 @@ func (m *Machine) fold(id cmq.ShardID) {
 		return
 	}
 	f.busy, f.from = true, f.lanes[len(f.lanes)-1].Lane+1
-	refs, err := m.refs.Load(), error(nil)
-	m.cfg.Go(func() { err = f.read(refs, id) }, func() { m.folded(id, f, err) })
+	refs, since, err := m.refs.Load(), m.b.Since(id), error(nil)
+	m.cfg.Go(func() { err = f.read(refs, id, since) }, func() { m.folded(id, f, err) })
 }
 
-// read looks up where the messages of the lanes lie. Lanes of which not every reference is there stay as they are.
-func (f *folding) read(refs *msgindex.Log, id cmq.ShardID) error {
+// read looks up where the messages of the lanes lie. Lanes of which not every reference is there stay as they are, and so do those with
+// messages that were copied here up to the index since: these do not lie in the order in which they were sent.
+func (f *folding) read(refs *msgindex.Log, id cmq.ShardID, since uint64) error {
 	f.runs = nil
 	lanes := f.lanes[:0]
 	for _, l := range f.lanes {
 		next, had := l.Floor, len(f.runs)
 		err := refs.Runs(msgindex.Key{Shard: uint64(id), Lane: l.Lane}, l.Floor, l.Tail, func(r msgindex.Run) error {
-			if r.Seq == next {
+			if r.Seq == next && r.Index > since {
 				next += uint64(r.N)
 				f.runs = append(f.runs, command.Run{Index: r.Index, Slot: r.Slot, N: r.N, Bytes: r.Bytes, Time: r.Time})
 			}
@@ -82,9 +83,6 @@ func (f *folding) read(refs *msgindex.Log, id cmq.ShardID) error {
 	}
 	f.lanes = lanes
 	slices.SortFunc(f.runs, func(a, b command.Run) int { return cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Slot, b.Slot)) })
-	if !slices.IsSortedFunc(f.runs, func(a, b command.Run) int { return cmp.Compare(a.Time, b.Time) }) {
-		f.lanes = nil // they were copied lane by lane, and one lane needs both in order
-	}
 	return nil
 }
 

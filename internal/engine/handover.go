@@ -49,7 +49,9 @@ func (m *Machine) completeHandover(c *Call, call *cmq.Handover, r *broker.Result
 		case cmq.StepRetire:
 			reply.Base = m.b.Floor(id)
 		case cmq.StepHost:
-			reply.Numbers = m.b.Ends(id)
+			if reply.Base = m.b.Since(id); !m.b.Serves(id) {
+				reply.Numbers = m.b.Ends(id)
+			}
 		}
 	}
 	m.forgetView(id)
@@ -152,7 +154,7 @@ func (m *Machine) addPieces(c *Call) (fit bool) {
 	c.op = m.builder.Ops()
 	for i := range f.batches {
 		batch := &f.batches[i]
-		head := &command.Piece{Epoch: f.Epoch, Feed: f.Feed, Number: f.First + uint64(i), Time: batch.Time, Ops: batch.Count}
+		head := &command.Piece{Epoch: f.Epoch, Copy: f.Copy, Feed: f.Feed, Number: f.First + uint64(i), Time: batch.Time, Ops: batch.Count}
 		m.builder.Add(command.Op{Shard: c.req.Shard, Call: head})
 		for op, ops := (command.Op{}), batch.Ops(); ops.Next(&op); messages = messages[op.N:] {
 			m.builder.AddStored(op, messages[:op.N])

@@ -41,9 +41,9 @@ type copying struct {
 }
 
 func beginCopy(from, to *rig, epoch uint64) *copying {
-	has := to.step(testShard, cmq.Handover{Step: cmq.StepHost, Epoch: epoch}).Numbers
+	host := to.step(testShard, cmq.Handover{Step: cmq.StepHost, Epoch: epoch})
 	from.progress(cmq.StepShip, epoch)
-	return &copying{from: from, to: to, next: &cmq.Export{Epoch: epoch, Has: has}}
+	return &copying{from: from, to: to, next: &cmq.Export{Epoch: epoch, Copy: host.Base, Has: host.Numbers}}
 }
 
 func (c *copying) export() *cmq.Follow {
@@ -178,6 +178,55 @@ func TestCopyThatFallsBehindIsSeededAgain(t *testing.T) {
 	require.Equal(t, all, bodies(b.receive(400)))
 }
 
+func TestCopyThatNeverCatchesUpIsRefused(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	c := beginCopy(a, b, 2)
+	for range mostOverruns {
+		c.catchUp()
+		a.send(numbered(300)...)
+	}
+	require.ErrorContains(t, a.do(cmq.Request{Call: c.next}).Err, "faster than they are copied")
+}
+
+// TestSpoiledCopyBeginsAnew: neither what it has, nor a feed that was begun for that, counts.
+func TestSpoiledCopyBeginsAnew(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	all := numbered(5)
+	a.send(all...)
+	c := beginCopy(a, b, 2)
+	c.catchUp()
+	late := beginCopy(a, b, 2)
+
+	a.send("the copy never gets this")
+	a.m.feeds[testShard].behind = nil
+	a.progress(cmq.StepYield, 2)
+	for _, stale := range []*copying{c, late} {
+		require.Equal(t, cmq.ErrParameters, b.do(cmq.Request{Call: stale.export()}).Err)
+		require.False(t, b.m.Broker().Has(testShard))
+	}
+	beginCopy(a, b, 2).finish()
+	require.Equal(t, append(all, "the copy never gets this"), bodies(b.receive(16)))
+}
+
+// TestPiecesOfOthersDoNotSettleAShard: how many locks a batch ends is bounded, so it shows how often a shard was settled.
+func TestPiecesOfOthersDoNotSettleAShard(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	other := testShard + 128
+	b.do(cmq.Request{Shard: other, Call: &cmq.OpenShard{Version: 1, Attributes: cmq.DefaultQueueAttributes().ShardAttributes}})
+	for range 2 {
+		b.do(cmq.Request{Shard: other, Call: &cmq.Send{Bodies: make([][]byte, cmq.MaxSlots)}})
+		b.do(cmq.Request{Shard: other, Call: &cmq.Receive{Max: cmq.MaxSlots}})
+	}
+	pieces := beginCopy(a, b, 2).export()
+	b.now += time.Minute.Milliseconds()
+	for _, req := range []cmq.Request{{Shard: other, Call: &cmq.Delete{}}, {Call: pieces}, {Shard: other, Call: &cmq.Delete{}}} {
+		b.submit(req)
+	}
+	b.cut()
+	b.applyHeld()
+	require.True(t, b.m.Broker().Landing(other))
+}
+
 func TestCopyOfMessagesThatCannotBeRead(t *testing.T) {
 	a, b := twoSets(t, 0, nil)
 	all := numbered(12)
@@ -198,6 +247,15 @@ func TestCopyOfMessagesThatCannotBeRead(t *testing.T) {
 	}
 	require.ErrorContains(t, failed.err, "position 10 of lane 0 cannot be copied")
 	require.Equal(t, 1, a.fetched, "the other replicas are asked for what is still needed")
+	a.peers[ref(10)] = nobody
+	for c = beginCopy(a, b, 2); ; {
+		reply := a.do(cmq.Request{Call: c.next})
+		if reply.Err != nil {
+			require.ErrorContains(t, reply.Err, "damaged on every replica")
+			break
+		}
+		c.next = &cmq.Export{Epoch: 2, Feed: cmq.Feed{Term: reply.Numbers[0], Number: reply.Numbers[1]}}
+	}
 	delete(a.lost, ref(10))
 	beginCopy(a, b, 2).finish()
 	require.Equal(t, all[8:], bodies(b.receive(16)))
@@ -290,6 +348,21 @@ func TestSplitAndMergeStoreRepetitionsOnce(t *testing.T) {
 	}
 	require.Len(t, a.receive(16), 4)
 	require.True(t, b.m.Broker().Drained(other))
+}
+
+func TestMergeKeepsTheSessionsThatAreInUse(t *testing.T) {
+	a, b := twoSets(t, 0, nil)
+	one, both := map[cmq.ShardID]*rig{testShard: a}, map[cmq.ShardID]*rig{testShard: a, testShard + 1: b}
+	heirs(2, 0, one, both)
+	var last [2]cmq.Session
+	for id := uint64(2); id < 2+2*1024; id++ {
+		shard := testShard + cmq.ShardID(id%2)
+		last[id%2] = cmq.Session{ID: id, Epoch: both[shard].do(cmq.Request{Shard: shard, Call: &cmq.OpenSession{ID: id}}).Number, Number: 1}
+	}
+	heirs(3, 0, both, one)
+	for _, session := range last {
+		require.Nil(t, a.do(cmq.Request{Call: &cmq.Send{Bodies: [][]byte{{1}}, Session: session}}).Err)
+	}
 }
 
 func TestRetiredOrdinalRepeatsNoHandle(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
@@ -43,18 +44,18 @@ type unreadable struct {
 
 // holdings are the messages that a copy has, or will have when it has got what a feed has given.
 type holdings struct {
+	told     []uint64                // as broker's Ends gave it, until it is read
 	ends     map[msgindex.Key]uint64 // all of a lane below this
 	prepared map[cmq.MsgID]bool
 	failed   *unreadable // with the seed before
 }
 
-// holdingsOf reads what broker's Ends gave.
-func holdingsOf(ends []uint64) holdings {
-	h := holdings{ends: make(map[msgindex.Key]uint64), prepared: make(map[cmq.MsgID]bool)}
-	for ; len(ends) >= 3; ends = ends[3:] {
-		h.ends[msgindex.Key{Shard: ends[0], Lane: int64(ends[1])}] = ends[2]
+// read takes in what the copy has told.
+func (h *holdings) read() {
+	h.ends, h.prepared = make(map[msgindex.Key]uint64), make(map[cmq.MsgID]bool)
+	for ; len(h.told) >= 3; h.told = h.told[3:] {
+		h.ends[msgindex.Key{Shard: h.told[0], Lane: int64(h.told[1])}] = h.told[2]
 	}
-	return h
 }
 
 // failedAgain notes a failure, and reports whether the message had failed before the present seed's state was taken, which still needs it.
@@ -66,7 +67,9 @@ func (h *holdings) failedAgain(u *unreadable) bool {
 
 // plan lists the messages that the state needs and the copy lacks.
 func (s *seed) plan(has *holdings) {
-	s.planned = true
+	if s.planned = true; has.ends == nil {
+		has.read()
+	}
 	for id, shard := range s.state.Shards {
 		shard.Live(func(lane int64, lo, hi uint64) bool {
 			key := msgindex.Key{Shard: uint64(id), Lane: lane}
@@ -204,10 +207,14 @@ func (s *seed) locate(index *msgindex.Log, limit int) (list []seedling, refs []s
 	return list, refs
 }
 
-// mendForCopy has the other replicas give what could not be read here. done is told why this feed ends; the next one may fare better.
-func (m *Machine) mendForCopy(u *unreadable, done func(error)) {
+// mendForCopy has the other replicas give what could not be read here. The call is told why its feed ends; the next one may fare better.
+func (m *Machine) mendForCopy(c *Call, u *unreadable) {
 	failed := func(why error) {
-		done(fmt.Errorf("set %d, shard %d: position %d of lane %d cannot be copied: %w", m.cfg.Set, u.at.key.Shard, u.at.lo, u.at.key.Lane, errors.Join(u.err, why)))
+		if errors.Is(why, set.ErrLost) {
+			c.refuse(cmq.ErrRelocation("one of its messages is damaged on every replica; that is deleted when it would be received"))
+			return
+		}
+		c.finish(nil, fmt.Errorf("set %d, shard %d: position %d of lane %d cannot be copied: %w", m.cfg.Set, u.at.key.Shard, u.at.lo, u.at.key.Lane, errors.Join(u.err, why)))
 	}
 	if u.ref == nil {
 		m.repairRefs(u.err, failed)

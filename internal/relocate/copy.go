@@ -23,7 +23,7 @@ func (c *carrier) copy(ctx context.Context) error {
 		return err
 	}
 	c.passed = cmq.Progress(ship.Number) == cmq.Passed
-	for export := (&cmq.Export{Epoch: c.Epoch, Has: host.Numbers}); ; {
+	for export := (&cmq.Export{Epoch: c.Epoch, Copy: host.Base, Has: host.Numbers}); ; {
 		pieces, err := c.ask(ctx, from, export)
 		if err != nil {
 			return fmt.Errorf("export: %w", err)

@@ -162,7 +162,7 @@ func (c *carrier) step(ctx context.Context, at cmq.Shard, h cmq.Handover) (*cmq.
 	return reply, nil
 }
 
-// ask makes an error of a refusal. A set without room is a reason to give up.
+// ask makes an error of a refusal. A set without room is a reason to give up, and so is a family that cannot be copied.
 func (c *carrier) ask(ctx context.Context, at cmq.Shard, call cmq.Call) (*cmq.Reply, error) {
 	reply, err := c.Do(ctx, at.Set, cmq.Request{Shard: at.ID, Call: call})
 	switch {
@@ -171,6 +171,8 @@ func (c *carrier) ask(ctx context.Context, at cmq.Shard, call cmq.Call) (*cmq.Re
 		return reply, nil
 	case reply.Err.Is(cmq.ErrDiskFull):
 		return nil, reason(fmt.Sprintf("the disks of set %d are full", at.Set))
+	case reply.Err.Is(cmq.ErrRelocation("")):
+		return nil, reason(reply.Err.Text)
 	default:
 		err = reply.Err
 	}

@@ -43,7 +43,7 @@ type Broker struct {
 	meters    meters
 	batch     *command.Batch // being applied
 	caller    cmq.Caller     // of the operation being applied
-	step      uint64         // counts batches and pieces: a shard is settled once in each
+	pieces    uint64         // that were followed
 	piece     followed
 	following *seat // of the copy that the operation being applied is for; nil: it is no operation of a piece
 
@@ -63,7 +63,7 @@ type shard struct {
 	arrivals *[]arrival   // by from; nil: none
 	seat     *seat        // of its family; nil: it has none
 	adopts   bool         // messages have come with the ids that they had elsewhere
-	settled  uint64       // see Broker.step
+	settled  uint64       // see Broker.turn
 	touched  uint64       // index of the last batch that listed it in Output.Touched
 	warm     bool         // it is in Broker.warm
 	meter    *meter.Meter // nil: nothing was counted in this hour or the one before
@@ -107,7 +107,6 @@ func (b *Broker) Apply(index uint64, batch command.Batch, out *Output) error {
 		}
 	}
 	b.batch, b.piece = &batch, followed{}
-	b.step++
 	b.turnHour()
 	if mutant.On(mutant.ThawedByTimer) {
 		b.thaw()
@@ -236,8 +235,8 @@ func (b *Broker) touch(id cmq.ShardID, s *shard, out *Output, change func()) {
 		out.Touched = append(out.Touched, id)
 	}
 	reported := len(out.events.Events)
-	if s.settled != b.step {
-		s.settled = b.step
+	if turn := b.turn(); s.settled != turn {
+		s.settled = turn
 		s.ReportTo(b.eventsOf(id, "", out)) // what time brings is nobody's doing
 		s.Settle(b.now(s, 0))
 	}
@@ -288,6 +287,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		at := len(out.deliveries)
 		out.deliveries, r.Err = s.Receive(b.rules(), b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
 		r.Deliveries = out.deliveries[at:len(out.deliveries):len(out.deliveries)]
+		s.seat.delivered(r.Deliveries)
 	case *cmq.Delete, *cmq.Release, *cmq.ChangeVisibility, *cmq.GiveUp:
 		b.settle(s, c, r, out)
 	case *command.Rewind:

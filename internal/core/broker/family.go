@@ -80,8 +80,9 @@ func readFamily(data []byte, id cmq.ShardID) (f Family, ok bool) {
 	return f, r.End() == nil
 }
 
-// SumOf is a fingerprint of the counters of a family: equal at an owner and at a copy that has followed up to there.
+// SumOf is a fingerprint of the counters and deliveries of a family that has a seat: equal at an owner and at a copy that has followed up to there.
 func (b *Broker) SumOf(family cmq.ShardID) (sum uint64) {
+	sum = b.seatOf(family).trail
 	for _, m := range b.members(family) {
 		sum = m.shard.mixInto(mix(sum, uint64(m.id), m.shard.version))
 		for _, a := range m.shard.from() {

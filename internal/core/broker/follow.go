@@ -20,8 +20,8 @@ type followed struct {
 func (b *Broker) beginPiece(family cmq.ShardID, c *command.Piece) {
 	b.piece = followed{left: c.Ops, time: c.Time}
 	t := b.seatOf(family)
-	if !t.copying() || t.id != family || t.epoch != c.Epoch || t.since == b.index {
-		return // the index of messages must hear of a former copy's end before it gets anything of this one
+	if !t.copying() || t.id != family || t.epoch != c.Epoch || t.since != c.Copy {
+		return // a feed leaves out what the copy had for which it was begun
 	}
 	if t.feed.Before(c.Feed) && c.Number == 1 {
 		t.role, t.feed, t.next = Seeding, c.Feed, 1
@@ -30,11 +30,11 @@ func (b *Broker) beginPiece(family cmq.ShardID, c *command.Piece) {
 	if t.feed == c.Feed && wanted {
 		t.next = max(t.next, c.Number+1)
 		b.piece.seat = t
-		b.step++
+		b.pieces++
 	}
 }
 
-// follow carries out an operation of a piece. Whatever does not fit spoils the copy, until another feed seeds it again.
+// follow carries out an operation of a piece. Whatever does not fit spoils the copy: nothing of it can be trusted, and it begins anew.
 func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Output) error {
 	b.piece.left--
 	t, fits := b.piece.seat, false
@@ -58,13 +58,34 @@ func (b *Broker) follow(batch *command.Batch, op *command.Op, r *Result, out *Ou
 		}
 	}
 	if !fits {
-		t.role, t.next, t.state, b.piece.seat = Seeding, 0, nil, nil
+		for _, m := range b.members(t.id) {
+			b.remove(m.id, m.shard, out)
+		}
+		*t, b.piece.seat = seat{id: t.id, role: Seeding, epoch: t.epoch, since: b.index}, nil
 		out.Spoiled = append(out.Spoiled, t.id)
 	}
 	if !t.copying() {
 		b.piece.seat = nil
 	}
 	return nil
+}
+
+// turn names the batch or, for a copy, the piece. A shard is settled once in each: how often decides how many locks have ended.
+func (b *Broker) turn() uint64 {
+	if b.following != nil {
+		return 1<<63 | b.pieces
+	}
+	return b.index
+}
+
+// delivered notes which messages got which handles, of which counters know nothing, as long as there is a copy to compare that with.
+func (t *seat) delivered(list []Delivery) {
+	if t == nil || t.role == Owner {
+		return
+	}
+	for _, d := range list {
+		t.trail = mix(mix(t.trail, uint64(d.Lane), d.Seq), uint64(d.Handle), uint64(d.Deadline))
+	}
 }
 
 // concerns reports whether an operation is one that a family's owner ships, and touches nothing else.
@@ -237,13 +258,24 @@ func (b *Broker) Followed(family cmq.ShardID, epoch uint64, feed cmq.Feed, numbe
 	return cmq.Passed, true
 }
 
-// Ends lists shard, lane and end of each lane of a family: a copy has every message below that it can need.
+// mostEnds bounds what Ends lists beside the main lanes. The messages of further lanes are sent again, and skipped.
+const mostEnds = 1 << 16
+
+// Ends lists shard, lane and end of the lanes of a family: a copy has every message below that it can need.
 func (b *Broker) Ends(family cmq.ShardID) (list []uint64) {
 	for _, m := range b.members(family) {
 		m.shard.LanesFrom(0, func(l LaneInfo) bool {
 			list = append(list, uint64(m.id), uint64(l.Lane), l.Tail)
-			return true
+			return len(list) < 3*mostEnds
 		})
 	}
 	return list
+}
+
+// Since is the index at which a family came to this set, or its copy was begun; 0: it has always been here.
+func (b *Broker) Since(id cmq.ShardID) uint64 {
+	if t := b.seatOf(id); t != nil {
+		return t.since
+	}
+	return 0
 }

@@ -178,7 +178,7 @@ func (c *copies) give(family cmq.ShardID, time int64, ops func(*command.Builder)
 	c.pieces[family]++
 	for range 2 {
 		c.apply(c.to, c.now+c.skew, &c.outB, func(b *command.Builder) {
-			b.Add(command.Op{Shard: family, Call: &command.Piece{Epoch: 2, Feed: cmq.Feed{Term: 1}, Number: c.pieces[family], Time: time, Ops: count.Ops()}})
+			b.Add(command.Op{Shard: family, Call: &command.Piece{Epoch: 2, Copy: c.to.Since(family), Feed: cmq.Feed{Term: 1}, Number: c.pieces[family], Time: time, Ops: count.Ops()}})
 			ops(b)
 		})
 		if len(c.outB.Spoiled) > 0 {

@@ -48,7 +48,7 @@ type seat struct {
 
 	// Of a copy:
 	feed  cmq.Feed
-	next  uint64 // number of the piece that is wanted; 0: only another feed helps
+	next  uint64 // number of the piece that is wanted
 	state []byte // as far as it was installed; it is only appended to
 }
 
@@ -58,6 +58,7 @@ type standing struct {
 	sealed bool
 	part   cmq.Part // of the keys; that it had, while it is sealed
 	heard  uint32   // legacies of that epoch that it has, a bit each
+	trail  uint64   // see delivered
 }
 
 // serves reports whether the family takes requests here; also for no seat.
@@ -184,7 +185,7 @@ func (b *Broker) Part(id cmq.ShardID) (p cmq.Part, active bool) {
 // Drained reports whether the shard is sealed, and nothing is left in it.
 func (b *Broker) Drained(id cmq.ShardID) bool {
 	s := b.shards[id]
-	return s != nil && s.seat != nil && s.seat.role == Owner && s.seat.sealed && s.Empty()
+	return s != nil && s.seat != nil && s.seat.role == Owner && s.seat.sealed && s.Empty(b.now(s, 0))
 }
 
 // seats are all of a set, by family.
@@ -261,4 +262,5 @@ func (s *standing) fields(f *codec.Form) {
 	f.Bool(&s.sealed)
 	command.Part(f, &s.part)
 	codec.Uint(f, &s.heard)
+	codec.Uint(f, &s.trail)
 }

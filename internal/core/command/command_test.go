@@ -61,7 +61,7 @@ func everyOp() []Op {
 		{Shard: shard, Call: &cmq.Publish{Publication: cmq.Publication{RoutingKey: "a"}, Headers: [][]byte{[]byte(`{"a":"b"}`)}, Bodies: [][]byte{[]byte("j")}}},
 		{Shard: shard, Call: &Weigh{Out: -81, First: 1 << 40}},
 		{Shard: shard, Call: &cmq.Handover{Step: cmq.StepInherit, Epoch: 82, Part: cmq.Part{Nth: 1, Of: 2}, From: cmq.Part{Nth: 3, Of: 4}, Legacy: []byte("k")}},
-		{Shard: shard, Call: &Piece{Epoch: 83, Feed: cmq.Feed{Term: 84, Number: 85}, Number: 86, Time: 1 << 41, Ops: 87}},
+		{Shard: shard, Call: &Piece{Epoch: 83, Copy: 89, Feed: cmq.Feed{Term: 84, Number: 85}, Number: 86, Time: 1 << 41, Ops: 87}},
 		{Shard: shard, Call: &Stage{}},
 		{Shard: shard, Call: &Install{Offset: 88, Last: true, Bytes: []byte("l")}},
 		{Shard: shard, Call: &TakeOver{Sum: 1<<64 - 1}},

@@ -166,6 +166,7 @@ func callFields(f *codec.Form, call cmq.Call, op *Op) {
 	case *cmq.Export:
 		codec.Uint(f, &c.Epoch)
 		Feed(f, &c.Feed)
+		codec.Uint(f, &c.Copy)
 		codec.Uints(f, &c.Has)
 	case *cmq.Follow:
 		f.Bytes(&c.Pieces)

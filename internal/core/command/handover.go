@@ -44,6 +44,7 @@ func Feed(f *codec.Form, feed *cmq.Feed) {
 // This and what follows is there from level Relocates on.
 type Piece struct {
 	Epoch  uint64
+	Copy   uint64 // see cmq.Export
 	Feed   cmq.Feed
 	Number uint64 // in the feed, from 1
 	Time   int64
@@ -72,6 +73,7 @@ type TakeOver struct{ Sum uint64 }
 
 func (c *Piece) fields(f *codec.Form) {
 	codec.Uint(f, &c.Epoch)
+	codec.Uint(f, &c.Copy)
 	Feed(f, &c.Feed)
 	codec.Uint(f, &c.Number)
 	codec.Int(f, &c.Time)
@@ -98,9 +100,10 @@ func (c *Stage) fields(f *codec.Form, op *Op) {
 
 // Pieces are what one Export gives and one Follow takes: batches of operations on one family, in which every message has its id.
 //
-//	epoch, feed, number of the first, final, n, n × batch
+//	epoch, copy, feed, number of the first, final, n, n × batch
 type Pieces struct {
 	Epoch   uint64
+	Copy    uint64
 	Feed    cmq.Feed
 	First   uint64
 	Final   bool // the family has yielded, so that it waits for them
@@ -110,6 +113,7 @@ type Pieces struct {
 // Fields lists what they have.
 func (p *Pieces) Fields(f *codec.Form) {
 	codec.Uint(f, &p.Epoch)
+	codec.Uint(f, &p.Copy)
 	Feed(f, &p.Feed)
 	codec.Uint(f, &p.First)
 	f.Bool(&p.Final)

@@ -24,10 +24,13 @@ func NewHeir(ordinal uint8, a cmq.ShardAttributes, floor uint64) Shard {
 // Counted is at or above all that the shard has counted: a floor for one that gets its ordinal.
 func (s *Shard) Counted() uint64 { return max(s.counter, s.sent, s.dead.number()) }
 
-// Empty reports whether there is nothing that anybody could ask for, not even by a rewind.
-func (s *Shard) Empty() bool {
-	return s.heap() == 0 && s.Status(s.now).Rewindable == 0 && !s.Works()
+// Empty reports whether there is nothing that anybody could ask for, not even by a rewind. That includes how far a job has come.
+func (s *Shard) Empty(now int64) bool {
+	return s.heap() == 0 && s.Status(now).Rewindable == 0 && (s.job == nil || !s.Works() && now-s.job.Made >= jobShown)
 }
+
+// jobShown is for how long after its beginning a job keeps a shard from being empty, in milliseconds: its counts are a part of the queue's.
+const jobShown = 3600 * 1000
 
 // ShareOut gives the shard its share of MaxMsgHeapNum as one of so many. No image has that.
 func (s *Shard) ShareOut(among uint8) { s.among = among }
@@ -65,20 +68,27 @@ func (s *Shard) InheritSessions(r *codec.Reader, from cmq.SetID, mine func(cmq.K
 	s.ForgetSessions(mine)
 	old.sessions.bornAt(from)
 	t := s.sessions
+	uses := max(t.uses, old.sessions.uses)
+	t.advance(uses)
+	old.sessions.advance(uses)
 	for _, e := range old.sessions.list {
 		if mine(cmq.Key(e.id)) {
-			e.used += t.uses
 			i, _ := t.find(e.id)
 			t.list = slices.Insert(t.list, i, e)
 		}
 	}
-	t.opened, t.uses = max(t.opened, old.sessions.opened), max(t.uses, old.sessions.uses)
-	for i := range t.list {
-		t.uses = max(t.uses, t.list[i].used)
-	}
+	t.opened = max(t.opened, old.sessions.opened)
 	for len(t.list) > maxSessions {
 		t.evict()
 	}
+}
+
+// advance raises the count of uses, and leaves each session as long unused as it is: so those of two shards can be compared.
+func (t *sessions) advance(uses uint64) {
+	for i := range t.list {
+		t.list[i].used += uses - t.uses
+	}
+	t.uses = uses
 }
 
 // bornAt names the set in the answers of sessions that were just read from there.
