@@ -73,6 +73,9 @@ func (c *call) receive(ctx context.Context, t *tour) (*cmq.Reply, error) {
 	case 1:
 		return t.ask(ctx, t.q.Shards[0], c.req.Waiting(time.Until(until)))
 	}
+	if t.q.Ordered() {
+		return c.receiveInOrder(ctx, t, until)
+	}
 	return c.pollShards(ctx, t.q, until)
 }
 

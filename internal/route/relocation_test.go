@@ -139,6 +139,36 @@ func TestMessagesFollowTheQueue(t *testing.T) {
 	})
 }
 
+func TestOrderThatIsAskedForLateHoldsOverSealedShards(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := withQueue(t, 1)
+		r, ctx := c.router(3), t.Context()
+		for set, texts := range [][]string{{"a1", "a2"}, {"b1", "b2"}} {
+			_, err := r.Send(ctx, "me", "q", bodies(texts...), 0)
+			require.NoError(t, err)
+			c.begin(t, theQueue, cmq.Sealing, cmq.SetID(2-set)).finish()
+			<-time.After(time.Second)
+		}
+		_, err := r.SetQueueAttributes(ctx, "me", "q", cmq.QueueSettings{MaxInFlight: new(int64(1))})
+		require.NoError(t, err)
+		_, err = r.Send(ctx, "me", "q", bodies("c1"), 0)
+		require.NoError(t, err)
+		for _, want := range []string{"a1", "a2", "b1", "b2", "c1"} {
+			got := <-c.poll(t, 3, time.Second)
+			require.Equal(t, []string{want}, texts(got))
+			more, _ := r.Receive(ctx, "me", "q", 1, nil, 0)
+			require.Empty(t, more, "while %s is locked", want)
+			_, err = r.Delete(ctx, "me", "q", handles(got))
+			require.NoError(t, err)
+		}
+		waiting := c.poll(t, 3, time.Minute)
+		<-time.After(time.Second)
+		_, err = r.Send(ctx, "me", "q", bodies("late"), 0)
+		require.NoError(t, err)
+		require.Equal(t, []string{"late"}, texts(<-waiting))
+	})
+}
+
 // TestWhatAnotherNodeHasDoneIsFound: the first thing that a node does with an old table is about a shard that it does not know.
 func TestWhatAnotherNodeHasDoneIsFound(t *testing.T) {
 	for name, first := range map[string]func(*testing.T, *cluster){

@@ -1,0 +1,45 @@
+package route
+
+import (
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// lookAgain is for how long a receive in order waits at one shard before it looks at all of them again.
+const lookAgain = 50 * time.Millisecond
+
+// receiveInOrder is the receive of a queue that was given an order when it had several shards, until the sealed ones have drained. It asks only
+// the shard with the oldest message that is not deleted: while that is locked, nothing else is given out.
+func (c *call) receiveInOrder(ctx context.Context, t *tour, until time.Time) (*cmq.Reply, error) {
+	for {
+		shard, err := nextInOrder(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		ask, left := *c.req.Call.(*cmq.Receive), max(time.Until(until), 0)
+		ask.Wait, ask.Probe = min(left, lookAgain), left > lookAgain
+		reply, err := t.ask(ctx, shard, cmq.Request{Call: &ask, By: c.req.By})
+		if err != nil || len(reply.Messages) > 0 || !ask.Probe {
+			return reply, err
+		}
+	}
+}
+
+// nextInOrder is the shard with the oldest message that is due, or the one to which the next is sent if there is none.
+func nextInOrder(ctx context.Context, t *tour) (next cmq.Shard, _ error) {
+	next = t.q.Active()[0]
+	var oldest time.Time
+	for _, shard := range t.q.Shards {
+		reply, err := t.ask(ctx, shard, cmq.Request{Call: &cmq.Status{}})
+		if err != nil {
+			return next, err
+		}
+		has := &reply.Status
+		if has.Active+has.Inactive > 0 && (oldest.IsZero() || has.MinMsgTime.Before(oldest) || has.MinMsgTime.Equal(oldest) && shard.Sealed) {
+			next, oldest = shard, has.MinMsgTime
+		}
+	}
+	return next, nil
+}
