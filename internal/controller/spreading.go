@@ -179,6 +179,9 @@ func (p *planner) add(q *subject, c meta.Relocate, waits ...string) *Step {
 			p.count(r)
 		}
 	}
+	if step.Verb == "split" { // each hot set of a queue asks for it
+		p.steps = slices.DeleteFunc(p.steps, func(s Step) bool { return s.Subject == step.Subject && s.Verb == step.Verb })
+	}
 	p.steps = append(p.steps, step)
 	return &p.steps[len(p.steps)-1]
 }
@@ -225,15 +228,31 @@ func (p *planner) merge(q *subject) {
 		notYet("quiet", p.since(max(since, q.Placed.Since)), p.MergeAfter), p.rests(q, 0, givenUpRests), unfit(into))
 }
 
-// retire drops a sealed shard that has run empty. Its leader must have seen that in this epoch: so a retirement that was given up is not tried
-// again for the same reason.
+// retire drops a sealed shard that has run empty. Since its leader saw that, the queue must have had no relocation but the retirement of other
+// shards: so one follows the other at once, and one that was given up is not tried again for the same reason.
 func (p *planner) retire(q *subject) {
 	for _, shard := range q.Shards {
-		if load := p.load(shard); shard.Sealed && load.Drained && load.Epoch == q.Placed.Epoch() && !p.engaged[q.ID] {
+		if load := p.load(shard); shard.Sealed && load.Drained && !p.engaged[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placed.Epoch() {
 			why := fmt.Sprintf("shard %d is sealed and has run empty", shard.ID.Ordinal())
 			p.add(q, meta.Relocate{Way: cmq.Retiring, Ordinal: shard.ID.Ordinal(), Why: why}).Urgent = true
+			return
 		}
 	}
+}
+
+// retiredSince counts the shards that the queue was seen with in an epoch or later, and has no more.
+func (p *planner) retiredSince(q *subject, epoch uint64) (n uint64) {
+	for _, o := range p.sets {
+		for _, load := range o.Shards {
+			if load.Shard.Queue() != q.ID || load.Epoch < epoch {
+				continue
+			}
+			if _, there := q.Find(load.Shard.Ordinal()); !there {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // rests says that the last relocation is not long enough ago, by whether it was carried out or given up; empty: it is.

@@ -193,7 +193,7 @@ func TestHotQueueIsSpreadAndMergedWhenQuiet(t *testing.T) {
 	require.Equal(t, []string{
 		"split q [1] [1 2]", "split q [1 2] [1 2 3 4]", "merge q [1 2 3 4] [1]", "retire q [2] []", "retire q [3] []", "retire q [4] []",
 	}, m.done)
-	require.Equal(t, []int{10, 610, 1805, 1810, 1815, 1820}, m.doneAt)
+	require.Equal(t, []int{10, 610, 1805, 1810, 1811, 1812}, m.doneAt)
 }
 
 func TestWhatTheControllerDoesWithQueues(t *testing.T) {
@@ -338,6 +338,15 @@ func TestRetirementThatWasGivenUpWaitsForAnotherReport(t *testing.T) {
 	m.outcome = cmq.GivenUp
 	m.run(14)
 	require.Equal(t, []int{5, 10}, m.doneAt)
+}
+
+func TestSplitIsListedOnce(t *testing.T) {
+	m := newModel(t, 5)
+	m.create("q", 1, 260, plain)
+	m.byHand("q", cmq.Sealing, 1, 2)
+	m.end(cmq.Finished, 0)
+	m.run(5)
+	require.Equal(t, []string{"split q: hot for 5 s of 10 s"}, m.waiting())
 }
 
 func TestRelocationToALostSetIsCancelled(t *testing.T) {

@@ -59,20 +59,26 @@ func (n *Node) plannedRelocations(table *meta.Table, byLoad bool) []controller.S
 
 // placeQueues does what package controller finds, while this node leads set 0.
 func (n *Node) placeQueues() {
-	followed := n.clock.Mono() // when it last did not
-	for table := n.meta.Table(); n.ctx.Err() == nil; n.pause(nil, placePause) {
-		before := table
-		table = n.meta.Table()
+	followed := n.clock.Mono()  // when it last did not
+	var retired <-chan struct{} // so that the next sealed shard of a queue need not wait for the pause
+	for table := n.meta.Table(); n.ctx.Err() == nil; n.pause(retired, placePause) {
+		before, changed := table, n.board.Changed()
+		table, retired = n.meta.Table(), nil
 		if h := n.sets.get(cmq.ControllerSet); h == nil || !h.host.Status().Leading {
 			followed = n.clock.Mono()
 			continue
 		}
 		n.outcomes.note(before.Relocated(), table.Relocated())
 		informed := n.clock.Mono()-followed >= controller.HotFor // every node has told it twice
-		for _, step := range n.plannedRelocations(table, n.opt.Spread) {
+		steps := n.plannedRelocations(table, n.opt.Spread)
+		for _, step := range steps {
 			if step.Waits == "" && (informed || step.Urgent) && !n.takeStep(&step) {
 				break // the next ones count on it
 			}
+		}
+		if slices.ContainsFunc(table.Relocations(), func(r *cmq.Relocation) bool { return r.Way == cmq.Retiring }) ||
+			slices.ContainsFunc(steps, func(s controller.Step) bool { return s.Verb == "retire" }) {
+			retired = changed
 		}
 	}
 }
