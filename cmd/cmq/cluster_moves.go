@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -87,7 +88,7 @@ func (a *app) clusterMovesCancel() *cobra.Command {
 			return err
 		}
 		if m.Stage != cmq.GivenUp.String() {
-			return fmt.Errorf("too late: the %s is finished, and %s %s is on %s", m.Verb, m.Kind(), m.Name, setNames(m.To))
+			return fmt.Errorf("too late: the %s is finished, and %s is on %s", m.Verb, title(m.Subject, r.shared), setNames(m.To))
 		}
 		l.Relocation = m
 		return a.tell(l, "cancelled: "+whereItIs(l))
@@ -97,27 +98,33 @@ func (a *app) clusterMovesCancel() *cobra.Command {
 
 func (a *app) clusterEmptyCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "empty SET", Short: "copy all queues and topics off a set", Args: exactly("SET"),
+		Use: "empty SET...", Short: "copy all queues and topics off a set, or several",
 		Long: "Copies the queues and topics of all accounts from a set to the others, one after the other and while they are in use; pinned ones too.\n" +
-			"The cluster's own ledgers of usage and audit stay. The set stays too, and gets new queues as any other.\n\n" +
+			"The cluster's own ledgers of usage and audit stay. The set stays too, and gets new queues as any other; so name all sets that\n" +
+			"are to be empty in one command, or give --to.\n\n" +
 			"After Ctrl-C the copy that is under way goes on, and no other begins. Repeat the command for the rest.",
 	}
+	cmd.Args = func(cmd *cobra.Command, args []string) error { return exactly("SET")(cmd, args[:min(1, len(args))]) }
 	r := &relocator{operator: a.operatorFlags(cmd)}
 	to := cmd.Flags().String("to", "", "`SET` that gets everything (default: those with the least to do)")
 	dry := cmd.Flags().Bool("dry-run", false, "only show what would go where")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		set, err := setNumber(args[0])
-		if err != nil {
-			return err
+		query := url.Values{}
+		for _, arg := range args {
+			set, err := setNumber(arg)
+			if err != nil {
+				return err
+			}
+			query.Add("set", fmt.Sprint(set))
 		}
-		path := fmt.Sprintf("%s?set=%d", adminapi.EmptyingPath, set)
 		if *to != "" {
 			other, err := setNumber(*to)
 			if err != nil {
 				return err
 			}
-			path += fmt.Sprint("&to=", other)
+			query.Set("to", fmt.Sprint(other))
 		}
+		path := adminapi.EmptyingPath + "?" + query.Encode()
 		ctx, stop := interrupted(cmd.Context())
 		defer stop()
 		var e adminapi.Emptying
@@ -133,8 +140,11 @@ func (a *app) clusterEmptyCommand() *cobra.Command {
 }
 
 func (a *app) showEmptying(e *adminapi.Emptying) error {
-	rows := each(e.Moves, func(r adminapi.Relocation) []string { return append(relocationRow(r), shardRow(r.From[0])[4]) })
-	if err := a.show(e, append(slices.Clone(relocationHeader), "MESSAGES"), rows); err != nil || a.output == "json" {
+	rows := each(e.Moves, func(r adminapi.Relocation) []string {
+		shard := shardRow(r.From[0])
+		return append(relocationRow(r), shard[0], shard[3], shard[4])
+	})
+	if err := a.show(e, append(slices.Clone(relocationHeader), "SHARD", "STATE", "MESSAGES"), rows); err != nil || a.output == "json" {
 		return err
 	}
 	return a.tell(nil, "clients: the requests of each wait a moment while it is handed over"+staying(e), "nothing was changed; without --dry-run this is done")
@@ -156,13 +166,13 @@ func (r *relocator) empty(ctx context.Context, path string, e adminapi.Emptying)
 			m, err := r.copyOff(ctx, &planned)
 			switch {
 			case ctx.Err() != nil, errors.As(err, new(unreachableError)):
-				r.say(fmt.Sprintf("set %d is not empty yet; repeat the command for the rest", e.Set))
+				r.say(fmt.Sprintf("not everything has left %s yet; repeat the command for the rest", namesOfSets(e.Sets)))
 				return errors.Join(err, ctx.Err())
 			case err != nil:
 				refusals = append(refusals, err)
 			case m != nil:
 				done = append(done, *m)
-				r.sayAll([]string{fmt.Sprintf("%d of %d: %s %s of account %s is on %s, after %s", i+1, len(e.Moves), m.Kind(), m.Name, m.Account, setNames(m.To), took(m))})
+				r.sayAll([]string{fmt.Sprintf("%d of %d: %s is on %s, after %s", i+1, len(e.Moves), moved(m), setNames(m.To), took(m))})
 			}
 		}
 		e = adminapi.Emptying{}
@@ -170,11 +180,19 @@ func (r *relocator) empty(ctx context.Context, path string, e adminapi.Emptying)
 			return err
 		}
 		if len(e.Moves) > 0 && len(done) == before && refusals != nil {
-			return fmt.Errorf("set %d is not empty:\n%w", e.Set, errors.Join(refusals...))
+			return fmt.Errorf("not everything has left %s:\n%w", namesOfSets(e.Sets), errors.Join(refusals...))
 		}
 	}
 	e.Moves = done
-	return r.app.tell(e, fmt.Sprintf("set %d has no queues or topics%s", e.Set, staying(&e)))
+	return r.app.tell(e, fmt.Sprintf("no queue or topic is on %s%s", namesOfSets(e.Sets), staying(&e)))
+}
+
+// moved names what a copy has taken along.
+func moved(m *adminapi.Relocation) string {
+	if m.Topic {
+		return title(m.Subject, true)
+	}
+	return fmt.Sprintf("shard %d of %s", m.From[0].Ordinal, title(m.Subject, true))
 }
 
 // copyOff carries out one move of a plan, and gives it as it has ended; nil: there was nothing to do.
@@ -183,9 +201,5 @@ func (r *relocator) copyOff(ctx context.Context, planned *adminapi.Relocation) (
 	if err != nil || l.Relocation == nil {
 		return nil, err
 	}
-	m, err := r.await(ctx, l.Relocation)
-	if err == nil && m.Stage == cmq.GivenUp.String() {
-		return nil, givenUp(m)
-	}
-	return m, err
+	return r.carried(ctx, l.Relocation)
 }

@@ -64,7 +64,7 @@ func (a *app) showSteps(plan *adminapi.Plan) error {
 
 // stepText has several lines, because reasons are too long for a table.
 func stepText(s adminapi.Step) string {
-	subject := fmt.Sprintf("%s %s of account %s", s.Kind(), s.Name, s.Account)
+	subject := title(s.Subject, true)
 	what, when := fmt.Sprintf("%s %s from %s to %s", s.Verb, subject, namesOfSets(s.From), namesOfSets(s.To)), "waits: "+s.Waits
 	switch s.Verb {
 	case "stay":

@@ -35,6 +35,7 @@ func (a *app) queuePeek() *cobra.Command {
 		Long: "Prints messages from the head of the queue on and leaves them as they are: nothing is locked, no receive is counted, and the order\n" +
 			"stays. Those that can be received are shown, or those in another --state: locked and delayed ones with the time until which they are,\n" +
 			"dead ones on their way to the dead-letter queue, deleted ones that a rewind can bring back, prepared ones, or all.\n" +
+			"A queue with several shards is shown one shard after the other, not by time: with --tail, its newest message need not come first.\n" +
 			"\n" +
 			"--id, --search and --json-path look for messages in the whole queue and in all states, which takes some seconds for a million; Ctrl-C ends it.\n" +
 			"Tables show how bodies begin; -o json, one object a line, and --body have them whole. If there may be more messages, standard error says\n" +
@@ -42,7 +43,7 @@ func (a *app) queuePeek() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&p.State, "state", client.StateReady, "which messages: ready, locked, delayed, dead, deleted, prepared or all; a search looks at all if this is not given")
-	f.BoolVar(&p.NewestFirst, "tail", false, "from the tail of the queue on, the newest first")
+	f.BoolVar(&p.NewestFirst, "tail", false, "from the tail of the queue on, the newest first; a queue with several shards is shown shard by shard")
 	p.filters(f)
 	f.StringVar(&p.ID, "id", "", "only the message with this id, whatever its state")
 	f.IntVar(&p.max, "max", 10, "messages at most")
@@ -157,7 +158,8 @@ func (p *peeking) run(ctx context.Context, a *app, c *client.Client, q *client.Q
 	died := origins{c: c, dead: q}
 	var rows []client.PeekedMessage
 	var failed error
-	begun := false // a page was answered: Position is where to go on
+	shards := map[uint8]bool{} // in which messages were found
+	begun := false             // a page was answered: Position is where to go on
 	for left := p.max; left > 0; {
 		p.Max = min(left, client.MaxBatch)
 		page, err := q.Peek(ctx, p.PeekOptions)
@@ -168,6 +170,9 @@ func (p *peeking) run(ctx context.Context, a *app, c *client.Client, q *client.Q
 		begun = true
 		if left -= len(page.Messages); table {
 			rows = append(rows, page.Messages...)
+		}
+		for _, m := range page.Messages {
+			shards[shardOf(m.Position)] = true
 		}
 		s.at(page, p.max-left)
 		if !p.bodies {
@@ -205,6 +210,9 @@ func (p *peeking) run(ctx context.Context, a *app, c *client.Client, q *client.Q
 	if failed == nil && s.found == 0 && p.Position == "" && p.State == client.StateReady {
 		sayOthers(ctx, a, q)
 	}
+	if len(shards) > 1 || p.NewestFirst && p.Position != "" && beginsElsewhere(ctx, q, shards) {
+		fmt.Fprintln(a.stderr, "the queue has several shards, which are shown one after the other: the order by time holds only within each")
+	}
 	if p.Position != "" {
 		fmt.Fprintf(a.stderr, "there may be more; go on with: --position %s\n", p.Position)
 	}
@@ -212,6 +220,30 @@ func (p *peeking) run(ctx context.Context, a *app, c *client.Client, q *client.Q
 		return quietError(exitInterrupted)
 	}
 	return failed
+}
+
+// shardOf is the ordinal in a position; 0 if it has none.
+func shardOf(position string) uint8 {
+	var at cmq.Position
+	if at.UnmarshalText([]byte(position)) != nil {
+		return 0
+	}
+	return at.Ordinal
+}
+
+// beginsElsewhere reports whether the queue has a shard before the one in which messages were found.
+func beginsElsewhere(ctx context.Context, q *client.Queue, found map[uint8]bool) bool {
+	if len(found) == 0 || found[0] {
+		return false
+	}
+	head, err := q.Peek(ctx, client.PeekOptions{State: client.StateAll, Max: 1, MaxBody: 1})
+	if err != nil {
+		return false // the answer stands without it
+	}
+	if len(head.Messages) > 0 {
+		return !found[shardOf(head.Messages[0].Position)]
+	}
+	return head.Next != "" && !found[shardOf(head.Next)]
 }
 
 // sayOthers tells who was shown nothing that there are messages which nobody can receive now.

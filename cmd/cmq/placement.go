@@ -20,16 +20,25 @@ const aboutRelocations = "\n\nThe command waits for the end; Ctrl-C ends only th
 
 // placementCommands are the operator's commands among those for queues.
 func (a *app) placementCommands() []*cobra.Command {
-	return []*cobra.Command{a.queueShards(), a.queueMove(), a.queueSplit(), a.queueMerge(),
-		a.queuePin("pin", "let the controller leave a queue where it is"), a.queuePin("unpin", "let the controller move, split and merge a queue again")}
+	return append(a.whereCommands("queue", "move, split and merge"), a.queueMove(), a.queueSplit(), a.queueMerge())
+}
+
+// whereCommands are those that queues and topics have alike. does is what the controller does with that kind.
+func (a *app) whereCommands(kind, does string) []*cobra.Command {
+	return []*cobra.Command{
+		a.shardsCommand(kind),
+		a.pinCommand(kind, "pin", "let the controller leave a "+kind+" where it is"),
+		a.pinCommand(kind, "unpin", "let the controller "+does+" a "+kind+" again"),
+	}
 }
 
 func (a *app) queueMove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move NAME --to SET", Short: "move a queue to another set, while it is in use",
 		Long: "Moves a queue to another set, in one of two ways. Sealing: a shard on the new set takes what is sent from now on, and the old one is\n" +
-			"retired when consumers have emptied it. Copying: the shard goes there with all its messages. A queue that keeps order (maxInFlight 1) is\n" +
-			"copied, and others are sealed. To bring messages to another queue, see: cmq queue move-messages." + aboutRelocations,
+			"retired when consumers have emptied it. Copying: each shard goes there with all its messages, sealed ones too, one after the other;\n" +
+			"with --from, those of that set. A queue that keeps order (maxInFlight 1) is copied, and others are sealed.\n" +
+			"To bring messages to another queue, see: cmq queue move-messages." + aboutRelocations,
 		Example: "  cmq queue move orders --to 2 --dry-run\n  cmq queue move orders --from 1 --to 3 --copy",
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -40,7 +49,7 @@ func (a *app) queueMove() *cobra.Command {
 	}
 	f := cmd.Flags()
 	to := f.String("to", "", "`SET` that gets it")
-	from := f.String("from", "", "`SET` of the shard that is to move, if the queue has several")
+	from := f.String("from", "", "`SET` that it is to leave, if it is on several")
 	copying := f.Bool("copy", false, "copy its messages there, so that nothing stays behind")
 	sealing := f.Bool("seal", false, "copy nothing: consumers empty the old shard")
 	return a.relocating(cmd, func(c *adminapi.PlacementChange) (err error) {
@@ -159,17 +168,17 @@ func setNumber(text string) (cmq.SetID, error) {
 	return cmq.SetID(n), nil
 }
 
-func (a *app) queuePin(do, short string) *cobra.Command {
+func (a *app) pinCommand(kind, do, short string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: do + " NAME", Short: short, Args: exactly("NAME"),
-		Long: "The controller does not move, split or merge a queue that is pinned, whatever its load. Operators still can." + aboutOperators,
+		Long: "The controller leaves a " + kind + " that is pinned where it is, whatever its load. Operators can still change that." + aboutOperators,
 	}
 	r := &relocator{operator: a.operatorFlags(cmd)}
 	account := accountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interrupted(cmd.Context())
 		defer stop()
-		l, err := r.change(ctx, adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0]}, Do: do})
+		l, err := r.change(ctx, adminapi.PlacementChange{Subject: adminapi.Subject{Account: *account, Name: args[0], Topic: kind == "topic"}, Do: do})
 		if err != nil {
 			return err
 		}
@@ -178,27 +187,38 @@ func (a *app) queuePin(do, short string) *cobra.Command {
 	return cmd
 }
 
-func (a *app) queueShards() *cobra.Command {
+func (a *app) shardsCommand(kind string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "shards NAME", Short: "show on which sets a queue is, and what each part holds and does", Args: exactly("NAME"),
 		Long: "Shows the shards of a queue, and the move, split or merge that is under way. An active shard takes new messages. A sealed one only serves\n" +
-			"those that it has, and is retired when it is empty. LOAD is how much it uses of what its set can take." + aboutOperators,
+			"those that it has, and is retired when it has none, not even prepared or rewindable ones, and no job of the queue began in the last hour.\n" +
+			"LOAD is how much it uses of what its set can take." + aboutOperators,
+	}
+	if kind == "topic" {
+		cmd.Short = "show on which set a topic is, and what it holds and does"
+		cmd.Long = "Shows the one shard of a topic, which stands for its subscriptions, whether it is pinned, and the move that is under way." + aboutOperators
 	}
 	o := a.operatorFlags(cmd)
 	account := accountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		l, err := request[*adminapi.Layout](o, cmd, http.MethodGet, layoutPath(adminapi.Subject{Account: *account, Name: args[0]}), nil)
+		l, err := request[*adminapi.Layout](o, cmd, http.MethodGet, layoutPath(adminapi.Subject{Account: *account, Name: args[0], Topic: kind == "topic"}), nil)
 		if err != nil {
 			return err
 		}
-		if err := a.show(l, []string{"SHARD", "SET", "LEADER", "STATE", "MESSAGES", "IN/S", "OUT/S", "LOAD"}, each(l.Shards, shardRow)); err != nil || a.output == "json" {
+		if err := a.show(l, []string{"SHARD", "SET", "LEADER", "STATE", "MESSAGES", "PREPARED", "REWINDABLE", "IN/S", "OUT/S", "LOAD"}, each(l.Shards, shardRow)); err != nil || a.output == "json" {
 			return err
+		}
+		if l.SeveralAccounts {
+			fmt.Fprintln(a.stdout, "this is "+title(l.Subject, true))
+		}
+		for _, shards := range sealedBySet(l) {
+			fmt.Fprintln(a.stdout, whySealedStay(shards))
 		}
 		if l.Pinned {
 			fmt.Fprintln(a.stdout, "pinned: the controller leaves it where it is")
 		}
 		if r := l.Relocation; r != nil {
-			fmt.Fprintf(a.stdout, "under way: %s (%s); %s\n", headline(r), r.Why, progressOf(r))
+			fmt.Fprintf(a.stdout, "under way: %s (%s); %s\n", headline(l), r.Why, progressOf(r))
 		}
 		return nil
 	}
@@ -210,12 +230,13 @@ func layoutPath(s adminapi.Subject) string {
 }
 
 func shardRow(s adminapi.Shard) []string {
-	row := []string{fmt.Sprint(s.Ordinal), fmt.Sprint(s.Set), "-", map[bool]string{false: "active", true: "sealed"}[s.Sealed], "-", "-", "-", "-"}
+	row := []string{fmt.Sprint(s.Ordinal), fmt.Sprint(s.Set), "-", map[bool]string{false: "active", true: "sealed"}[s.Sealed], "-", "-", "-", "-", "-", "-"}
 	if s.Load != nil {
-		row[2], row[4], row[5], row[6] = fmt.Sprint("node ", s.Leader), fmt.Sprint(s.Load.Messages), fmt.Sprintf("%.1f", s.Load.In), fmt.Sprintf("%.1f", s.Load.Out)
+		row[2], row[4], row[5], row[6] = fmt.Sprint("node ", s.Leader), fmt.Sprint(s.Load.Messages), fmt.Sprint(s.Load.Prepared), fmt.Sprint(s.Load.Rewindable)
+		row[7], row[8] = fmt.Sprintf("%.1f", s.Load.In), fmt.Sprintf("%.1f", s.Load.Out)
 	}
 	if s.Load != nil && s.Load.Busy != nil {
-		row[7] = fmt.Sprintf("%.0f %%", 100**s.Load.Busy)
+		row[9] = fmt.Sprintf("%.0f %%", 100**s.Load.Busy)
 	}
 	return row
 }

@@ -87,6 +87,7 @@ func TestPlacementByHand(t *testing.T) {
 		refusesBadPlacements(p)
 		sealsByHand(p)
 		copiesByHand(p)
+		copiesAllShards(p)
 		repeatsWhatWasNotAnswered(p, at.Admin)
 		emptiesASet(p)
 
@@ -133,6 +134,8 @@ func refusesBadPlacements(p *pasted) {
 		"queue split orders --shards 4":        "the cluster has 3",
 		"queue split orders --to 2":            "cmq queue merge orders",
 		"queue split orders --to 2,2":          "set 2 is named twice",
+		"cluster empty 1 2 3":                  "nowhere else to go",
+		"cluster empty 1 2 --to 2":             "set 2 cannot be emptied into itself",
 		"cluster empty 1 --to 1":               "into itself",
 		"queue pin orders --operator-id " + key.SecretID + " --operator-key " + key.SecretKey: "this key has no rights over the cluster",
 	} {
@@ -168,6 +171,30 @@ func copiesByHand(p *pasted) {
 	require.Equal(p.t, "finished", l.Relocation.Stage)
 	require.EqualValues(p.t, 1, l.Shards[0].Set)
 	require.EqualValues(p.t, 2, l.Shards[0].Load.Messages)
+	p.says("topic pin events", "topic events is on set 1, and pinned")
+	p.says("topic shards events", "pinned")
+	require.NotContains(p.t, p.says("topic unpin events"), "pinned")
+}
+
+// copiesAllShards: a queue has a sealed shard with a message, one with a message for a rewind, and an active one.
+func copiesAllShards(p *pasted) {
+	p.says("queue create layers --rewind 1h")
+	p.says("queue move layers --to 1 --copy --pin")
+	p.says("send layers a")
+	p.says("receive layers --delete")
+	p.says("queue move layers --to 2", "it keeps its 1 deleted message for a rewind")
+	p.says("queue shards layers", "a sealed shard on set 1 still has 1 deleted message for a rewind")
+	p.says("send layers b")
+	p.says("queue move layers --to 3")
+	p.says("send layers c d")
+	_, _, errs := p.run("queue peek layers --tail --max 1")
+	require.Contains(p.t, errs, "several shards")
+
+	p.says("queue move layers --to 3 --copy", "from sets 1, 2 to set 3", "2 sealed shards on set 3 still have 1 message and 1 deleted message for a rewind")
+	p.says("queue move layers --to 3 --copy", "nothing to do")
+	p.says("queue move layers --from 3 --to 2 --copy --no-wait", "shard 0 on set 3", "shard 1 on set 3", "only shard 2 is being copied; 2 more on set 3")
+	p.says("queue move layers --from 3 --to 2 --copy", "finished in")
+	require.Equal(p.t, "2s 2s 2", p.shards("layers"))
 }
 
 // repeatsWhatWasNotAnswered: the node takes the change and is gone before it has answered. The others tell how it ends.
@@ -197,12 +224,13 @@ func emptiesASet(p *pasted) {
 	require.NoError(p.t, json.Unmarshal([]byte(p.says("key create --account shop -o json")), &key))
 	p.says("queue create carts --secret-id " + key.SecretID + " --secret-key " + key.SecretKey)
 	p.fails("queue merge carts", exitFailure, "name that with --account")
-	p.says("queue move carts --account shop --to 1 --copy")
+	p.says("queue move carts --account shop --to 1 --copy", "queue carts of account ")
+	p.says("queue shards orders", "queue orders of account 1")
 
 	p.says("cluster empty 1 --dry-run", "carts", "orders", "steps", "events (topic)", "records of usage and audit", "nothing was changed")
-	p.says("cluster empty 1 --to 2", "4 of 4: topic events", "set 1 has no queues or topics", "records of usage and audit")
+	p.says("cluster empty 1 --to 2", "4 of 4: topic events", "no queue or topic is on set 1", "records of usage and audit")
 	require.Equal(p.t, "2 2", p.shards("steps")+" "+p.shards("carts --account shop"))
-	p.says("cluster empty 1", "set 1 has no queues or topics")
+	p.says("cluster empty 1", "no queue or topic is on set 1")
 }
 
 func TestNowhereToMoveWithOneSet(t *testing.T) {
@@ -253,6 +281,8 @@ func TestHowAWaitEnds(t *testing.T) {
 		"it was under way":           {move, []step{begun, begun, answer(at("finished")), layout(nil)}, exitOK, "under way already"},
 		"it is not waited for":       {move + " --no-wait", []step{planned, begun, gone}, exitOK, "under way: move queue q from set 1 to set 2"},
 		"given up":                   {move, []step{planned, begun, answer(at("given up"))}, exitFailure, "given up: set 2 has no room; it is where it was, on set 1"},
+		"deleted":                    {move, []step{planned, begun, answer(at("given up", func(r *adminapi.Relocation) { r.Why = "it was deleted" }))}, exitFailure, "given up: it was deleted\n"},
+		"refused after all":          {move, []step{planned, refuse(409)}, exitFailure, "not now"},
 		"nobody answers the change":  {move, []step{planned, gone}, exitUnreachable, "it may have begun all the same"},
 		"nobody answers later":       {move, []step{planned, begun, gone}, exitUnreachable, "does not depend on this command"},
 		"Ctrl-C":                     {move, []step{planned, begun, func(http.ResponseWriter) { interrupt(t) }, stuck}, exitInterrupted, "cmq cluster moves cancel q --account 7 --admin"},
@@ -276,5 +306,8 @@ func TestHowAWaitEnds(t *testing.T) {
 		node.Close()
 		require.Equal(t, row.code, code, "%s: %s", name, &out)
 		require.Contains(t, out.String(), row.says, name)
+		if name == "refused after all" {
+			require.NotContains(t, out.String(), "is copied")
+		}
 	}
 }

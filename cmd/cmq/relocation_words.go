@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,37 +30,93 @@ func namesOfSets(sets []cmq.SetID) string {
 	return "sets " + numbers(slices.Sorted(slices.Values(sets)))
 }
 
-// held says how many messages a shard has.
-func held(s adminapi.Shard) string {
-	switch {
-	case s.Load == nil:
-		return "messages"
-	case s.Load.Messages == 1:
-		return "1 message"
+// title names a queue or topic, with its account if the cluster has several.
+func title(s adminapi.Subject, severalAccounts bool) string {
+	if severalAccounts {
+		return fmt.Sprintf("%s %s of account %s", s.Kind(), s.Name, s.Account)
 	}
-	return fmt.Sprintf("%d messages", s.Load.Messages)
+	return s.Kind() + " " + s.Name
 }
 
-// headline says in one line what a relocation does.
-func headline(r *adminapi.Relocation) string {
-	if len(r.To) == 0 {
-		return fmt.Sprintf("retire the empty shard of %s %s on %s", r.Kind(), r.Name, setNames(r.From))
+// sumOf is what some shards hold together, and whether that is known of all.
+func sumOf(shards ...adminapi.Shard) (sum adminapi.ShardLoad, known bool) {
+	for _, s := range shards {
+		if s.Load == nil {
+			return sum, false
+		}
+		sum.Messages += s.Load.Messages
+		sum.Prepared += s.Load.Prepared
+		sum.Rewindable += s.Load.Rewindable
 	}
-	return fmt.Sprintf("%s %s %s from %s to %s, by %s", r.Verb, r.Kind(), r.Name, setNames(r.From), setNames(r.To), r.Way)
+	return sum, true
+}
+
+// holdNothing reports whether the shards are known to have no message of any kind.
+func holdNothing(shards ...adminapi.Shard) bool {
+	sum, known := sumOf(shards...)
+	return known && sum == adminapi.ShardLoad{}
+}
+
+// held says how many messages some shards have.
+func held(shards ...adminapi.Shard) string {
+	sum, known := sumOf(shards...)
+	if !known {
+		return "messages"
+	}
+	var parts []string
+	add := func(n int64, one, many string) {
+		if n == 1 {
+			parts = append(parts, "1 "+one)
+		} else if n > 1 {
+			parts = append(parts, fmt.Sprint(n, " ", many))
+		}
+	}
+	add(sum.Messages, "message", "messages")
+	add(sum.Prepared, "prepared message", "prepared messages")
+	add(sum.Rewindable, "deleted message for a rewind", "deleted messages for a rewind")
+	return cmp.Or(strings.Join(parts, " and "), "0 messages")
+}
+
+// afterJobs is what keeps a sealed shard that has no messages.
+const afterJobs = "not before an hour after the last job of the queue began"
+
+// headline says in one line what the relocation of a layout does.
+func headline(l *adminapi.Layout) string {
+	r, name := l.Relocation, title(l.Subject, l.SeveralAccounts)
+	if len(r.To) == 0 {
+		return fmt.Sprintf("retire the empty shard of %s on %s", name, setNames(r.From))
+	}
+	return fmt.Sprintf("%s %s from %s to %s, by %s", r.Verb, name, setNames(slices.Concat(r.From, l.Remaining)), setNames(r.To), r.Way)
+}
+
+// remaining is a further line for a move that copies several shards, of which only one has begun.
+func remaining(l *adminapi.Layout) string {
+	if len(l.Remaining) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("\nonly shard %d is being copied; %d more on %s will not follow unless you repeat the command", l.Relocation.From[0].Ordinal, len(l.Remaining), setNames(l.Remaining))
 }
 
 // preview says what the relocation of a layout is going to do.
 func preview(l *adminapi.Layout, c *adminapi.PlacementChange) []string {
 	r := l.Relocation
-	lines := []string{headline(r) + whyThatWay(l, c)}
+	lines := []string{headline(l) + whyThatWay(l, c)}
 	add := func(format string, args ...any) { lines = append(lines, "  "+fmt.Sprintf(format, args...)) }
 	switch {
 	case r.Topic:
 		add("it is copied while it is in use, with its subscriptions and the %s that they have to deliver", held(r.From[0]))
-		add("a message that several subscriptions wait for is stored once for each on set %d", r.To[0].Set)
+		if l.Subscriptions > 1 {
+			add("a message is stored once for each subscription that waits for it: on set %d the backlog may take up to %d times the room", r.To[0].Set, l.Subscriptions)
+		}
 		add("clients: requests wait a moment while it is handed over; nothing is lost, and nobody has to connect again")
 	case r.Copies():
-		add("shard %d is copied with its %s while it is in use; nothing of it stays on set %d", r.From[0].Ordinal, held(r.From[0]), r.From[0].Set)
+		shards := slices.Concat(r.From, l.Remaining)
+		for _, s := range shards {
+			add("shard %d on set %d is copied with its %s while it is in use", s.Ordinal, s.Set, held(s))
+		}
+		if c.Do == "move" {
+			add("then nothing of the queue stays on %s", setNames(shards))
+		}
 		add("clients: requests wait a moment while it is handed over; order, ids, receipt handles, locks and delays stay")
 	default:
 		for _, line := range fates(l) {
@@ -111,10 +168,10 @@ func fates(l *adminapi.Layout) (lines []string) {
 	for _, s := range r.From {
 		switch {
 		case has(r.To, s):
-		case s.Load != nil && s.Load.Messages == 0:
-			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed, and then retired: no message waits there", s.Ordinal, s.Set))
+		case holdNothing(s):
+			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed, and then retired, as it has no messages; %s", s.Ordinal, s.Set, afterJobs))
 		default:
-			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed: it keeps its %s for consumers, and is retired when it is empty", s.Ordinal, s.Set, held(s)))
+			lines = append(lines, fmt.Sprintf("shard %d on set %d is sealed: it keeps its %s, and is retired when it is empty", s.Ordinal, s.Set, held(s)))
 		}
 	}
 	return lines
@@ -123,16 +180,41 @@ func fates(l *adminapi.Layout) (lines []string) {
 // whereItIs says that in one line.
 func whereItIs(l *adminapi.Layout) string {
 	active := slices.DeleteFunc(slices.Clone(l.Shards), func(s adminapi.Shard) bool { return s.Sealed })
-	text := fmt.Sprintf("%s %s is on %s", l.Kind(), l.Name, setNames(active))
+	text := fmt.Sprintf("%s is on %s", title(l.Subject, l.SeveralAccounts), setNames(active))
 	if l.Pinned {
 		text += ", and pinned"
 	}
-	for _, s := range l.Shards {
-		if s.Sealed && s.Load != nil && s.Load.Messages > 0 {
-			text += fmt.Sprintf("; a sealed shard on set %d still has %s", s.Set, held(s))
+	for _, shards := range sealedBySet(l) {
+		if !holdNothing(shards...) {
+			text += "; " + whySealedStay(shards)
 		}
 	}
 	return text
+}
+
+// sealedBySet groups the sealed shards.
+func sealedBySet(l *adminapi.Layout) (groups [][]adminapi.Shard) {
+	for _, set := range l.OnSets() {
+		if shards := slices.DeleteFunc(slices.Clone(l.Shards), func(s adminapi.Shard) bool { return !s.Sealed || s.Set != set }); len(shards) > 0 {
+			groups = append(groups, shards)
+		}
+	}
+	return groups
+}
+
+// whySealedStay says what keeps the sealed shards of one set.
+func whySealedStay(shards []adminapi.Shard) string {
+	who, has, is := "a sealed shard on "+setNames(shards), "has", "is"
+	if len(shards) > 1 {
+		who, has, is = fmt.Sprintf("%d sealed shards on %s", len(shards), setNames(shards)), "have", "are"
+	}
+	if _, known := sumOf(shards...); !known {
+		return who + " may still have messages"
+	}
+	if holdNothing(shards...) {
+		return fmt.Sprintf("%s %s empty, and %s retired soon, but %s", who, is, is, afterJobs)
+	}
+	return fmt.Sprintf("%s still %s %s", who, has, held(shards...))
 }
 
 // progressOf says how far a relocation is that is under way.

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -18,6 +20,7 @@ type relocator struct {
 	*operator
 	others []string // admin addresses, for when its own fails
 	known  bool     // the cluster has answered, so a failure is not of the address
+	shared bool     // it has several accounts
 	said   string   // on standard error, last
 }
 
@@ -32,57 +35,102 @@ const (
 
 // run is a command that moves, splits or merges.
 func (r *relocator) run(ctx context.Context, c adminapi.PlacementChange, dry, wait bool) error {
-	a := r.app
 	c.Try = true
 	l, err := r.change(ctx, c)
 	if err != nil {
 		return err
 	}
-	if m := l.Relocation; m != nil && m.Stage == adminapi.Planned {
-		if dry {
-			return a.tell(l, append(preview(l, &c), "nothing was changed; without --dry-run this is done")...)
-		}
-		r.sayAll(preview(l, &c))
-		if len(c.To) == 0 { // what was shown is done
-			c.To, c.Shards = setsOf(m.To), 0
-		}
-	} else if m != nil && wait && !dry {
-		r.say("under way already: " + headline(m))
+	planned := l.Relocation != nil && l.Relocation.Stage == adminapi.Planned
+	if planned && dry {
+		return r.app.tell(l, append(preview(l, &c), "nothing was changed; without --dry-run this is done")...)
 	}
-	if c.Try = dry; !dry {
-		if l, err = r.change(ctx, c); err != nil {
-			return r.perhaps(ctx, err)
+	if !dry {
+		if l, err = r.begin(ctx, &c, l); err != nil {
+			return err
 		}
 	}
-	switch m := l.Relocation; {
-	case m == nil:
-		return a.tell(l, "nothing to do: "+whereItIs(l))
+	switch {
+	case l.Relocation == nil:
+		return r.app.tell(l, "nothing to do: "+whereItIs(l))
 	case dry || !wait:
-		return a.tell(l, "under way: "+headline(m), "see how far it is with: cmq cluster moves"+r.flags(""))
+		return r.app.tell(l, "under way: "+headline(l)+remaining(l), "see how far it is with: cmq cluster moves"+r.flags(""))
+	case !planned:
+		r.say("under way already: " + headline(l))
 	}
-	return r.finish(ctx, l)
+	return r.finish(ctx, c, l)
 }
 
-// finish waits for the end of the relocation, and says how it ended and where the queue is.
-func (r *relocator) finish(ctx context.Context, l *adminapi.Layout) error {
-	m, err := r.await(ctx, l.Relocation)
+// begin makes the change that was tried, and says what it does once the cluster has taken it.
+func (r *relocator) begin(ctx context.Context, c *adminapi.PlacementChange, tried *adminapi.Layout) (*adminapi.Layout, error) {
+	plan := tried.Relocation
+	planned := plan != nil && plan.Stage == adminapi.Planned
+	if c.Try = false; planned && len(c.To) == 0 { // so that a repetition chooses no others
+		c.To, c.Shards = setsOf(plan.To), 0
+	}
+	l, err := r.change(ctx, *c)
+	switch {
+	case err != nil:
+		return nil, r.perhaps(ctx, err)
+	case !planned || l.Relocation == nil:
+	case l.Relocation.Epoch == plan.Epoch && slices.Equal(setsOf(l.Relocation.To), setsOf(plan.To)):
+		r.sayAll(preview(tried, c)) // the same, with the numbers of messages
+	default:
+		r.sayAll(preview(l, c))
+	}
+	return l, nil
+}
+
+// finish waits for the end of the change, and says how it ended and where the queue is.
+func (r *relocator) finish(ctx context.Context, c adminapi.PlacementChange, l *adminapi.Layout) error {
+	last, err := r.awaitAll(ctx, c, l)
 	if err != nil {
 		return err
 	}
-	if m.Stage == cmq.GivenUp.String() {
-		return givenUp(m)
+	whole := *last
+	if len(l.Remaining) > 0 {
+		whole.Began = l.Relocation.Began
 	}
 	now := new(adminapi.Layout)
 	if r.ask(ctx, layoutPath(l.Subject), nil, now) != nil { // it may be deleted
-		l.Relocation = m
-		return r.app.tell(l, "finished in "+took(m))
+		l.Relocation, l.Remaining = last, nil
+		return r.app.tell(l, "finished in "+took(&whole))
 	}
-	now.Relocation = m
-	return r.app.tell(now, fmt.Sprintf("finished in %s: %s", took(m), whereItIs(now)))
+	now.Relocation = last
+	return r.app.tell(now, fmt.Sprintf("finished in %s: %s", took(&whole), whereItIs(now)))
 }
 
-func givenUp(m *adminapi.Relocation) error {
-	return fmt.Errorf("the %s of %s was given up: %s; it is where it was, on %s", m.Verb, m.Name, m.Why, setNames(m.From))
+// awaitAll repeats the change for each shard that remains to be copied, and gives the last relocation when it is finished.
+func (r *relocator) awaitAll(ctx context.Context, c adminapi.PlacementChange, l *adminapi.Layout) (last *adminapi.Relocation, err error) {
+	for l.Relocation != nil {
+		if last, err = r.carried(ctx, l.Relocation); err == nil && len(l.Remaining) == 0 {
+			break
+		}
+		left := len(l.Remaining)
+		if err == nil {
+			r.say(fmt.Sprintf("shard %d is on %s; %d more to copy", last.To[0].Ordinal, setNames(last.To), left))
+			l, err = r.change(ctx, c)
+		}
+		if err != nil {
+			if left > 0 {
+				r.say("not all shards are copied; repeat the command for the rest")
+			}
+			return nil, err
+		}
+	}
+	return last, nil
+}
+
+// carried gives the relocation when it is finished. That it was given up is an error.
+func (r *relocator) carried(ctx context.Context, m *adminapi.Relocation) (*adminapi.Relocation, error) {
+	m, err := r.await(ctx, m)
+	if err != nil || m.Stage != cmq.GivenUp.String() {
+		return m, err
+	}
+	text := fmt.Sprintf("the %s of %s was given up: %s", m.Verb, title(m.Subject, r.shared), m.Why)
+	if !strings.HasSuffix(m.Why, "it was deleted") {
+		text += "; it is where it was, on " + setNames(m.From)
+	}
+	return nil, errors.New(text)
 }
 
 // perhaps is the error of a change whose answer may have been lost.
@@ -157,7 +205,7 @@ func (r *relocator) change(ctx context.Context, c adminapi.PlacementChange) (*ad
 	if err := r.ask(ctx, adminapi.PlacementPath, body, l); err != nil {
 		return nil, err
 	}
-	r.others, l.Admins = l.Admins, nil
+	r.others, r.shared, l.Admins = l.Admins, l.SeveralAccounts, nil
 	return l, nil
 }
 

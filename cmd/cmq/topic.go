@@ -18,7 +18,7 @@ func (a *app) topicCommand() *cobra.Command {
 	}
 	cmd.AddCommand(a.topicCreate(), a.topicList(), a.topicShow(), a.topicSet(), a.topicDelete(), a.topicPublish())
 	a.targetFlags(cmd.Commands()...)
-	cmd.AddCommand(a.topicMove())
+	cmd.AddCommand(append(a.whereCommands("topic", "move"), a.topicMove())...)
 	return parent(cmd)
 }
 

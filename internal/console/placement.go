@@ -49,9 +49,7 @@ func (v *visit) placement(l *adminapi.Layout) error {
 		return err
 	}
 	v.Commands = []string{fmt.Sprintf("cmq %s move %s --to SET --dry-run --account %s", l.Kind(), l.Name, l.Account)}
-	if !l.Topic {
-		v.Commands = append(v.Commands, fmt.Sprintf("cmq queue shards %s --account %s", l.Name, l.Account))
-	}
+	v.Commands = append(v.Commands, fmt.Sprintf("cmq %s shards %s --account %s", l.Kind(), l.Name, l.Account))
 	own := slices.DeleteFunc(slices.Concat(all.UnderWay, all.Over), func(r adminapi.Relocation) bool { return r.Subject != l.Subject })
 	return v.page("placement", l.Name, own)
 }
@@ -70,11 +68,13 @@ func (v *visit) changePlacement(l *adminapi.Layout) error {
 	}
 	done := "access"
 	if slices.Contains([]string{"move", "split", "merge"}, c.Do) {
-		question, err := v.tryPlacement(c)
+		question, more, err := v.tryPlacement(c)
 		if err != nil || !v.confirmed(question) {
 			return err
 		}
-		done = "relocating"
+		if done = "relocating"; more {
+			done = "relocatingFirst"
+		}
 	}
 	if err := v.order(adminapi.PlacementPath, &c); err != nil {
 		return err
@@ -82,16 +82,17 @@ func (v *visit) changePlacement(l *adminapi.Layout) error {
 	return v.done(done, placementPage(l.Subject), "account", l.Account)
 }
 
-// tryPlacement says what a change would do. The form gets the sets that were chosen, so that what is shown is done.
-func (v *visit) tryPlacement(c adminapi.PlacementChange) (*confirmation, error) {
+// tryPlacement says what a change would do, and whether it must be repeated for more shards. The form gets the sets that were chosen, so that
+// what is shown is done.
+func (v *visit) tryPlacement(c adminapi.PlacementChange) (question *confirmation, more bool, err error) {
 	c.Try = true
 	l, err := admin[*adminapi.Layout](v, http.MethodPost, adminapi.PlacementPath, &c)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	r := l.Relocation
 	if r == nil || r.Stage != adminapi.Planned {
-		return nil, v.wrong("place.already")
+		return nil, false, v.wrong("place.already")
 	}
 	if len(c.To) == 0 {
 		for _, s := range r.To {
@@ -100,7 +101,7 @@ func (v *visit) tryPlacement(c adminapi.PlacementChange) (*confirmation, error) 
 	}
 	to := strings.ReplaceAll(strings.Trim(fmt.Sprint(c.To), "[]"), " ", ",")
 	v.r.PostForm.Set("to", to)
-	question := &confirmation{
+	question = &confirmation{
 		Title: l.Name + ": " + v.t("verb."+r.Verb), Button: v.t("verb." + r.Verb), Harmless: true, Says: v.consequences(l),
 		Command: fmt.Sprint("cmq ", l.Kind(), " ", c.Do, " ", l.Name) + flags("from", v.value("from"), "to", to, "account", l.Account),
 	}
@@ -110,7 +111,7 @@ func (v *visit) tryPlacement(c adminapi.PlacementChange) (*confirmation, error) 
 	if c.Pin {
 		question.Command += " --pin"
 	}
-	return question, nil
+	return question, len(l.Remaining) > 0, nil
 }
 
 // consequences are those of the relocation of a layout.
@@ -120,10 +121,19 @@ func (v *visit) consequences(l *adminapi.Layout) (says []string) {
 		if s.Load == nil {
 			return "?"
 		}
+		if s.Load.Prepared+s.Load.Rewindable > 0 {
+			return v.t("place.held", number(s.Load.Messages), number(s.Load.Prepared), number(s.Load.Rewindable))
+		}
 		return number(s.Load.Messages)
 	}
 	if r.Copies() {
 		says = append(says, v.t("place.copied", r.From[0].Set, r.To[0].Set, messages(r.From[0])), v.t("place.copyingAbout"))
+		for _, s := range l.Remaining {
+			says = append(says, v.t("place.remains", s.Ordinal, s.Set, messages(s)))
+		}
+		if l.Subscriptions > 1 {
+			says = append(says, v.t("place.times", l.Subscriptions))
+		}
 	} else {
 		for _, s := range r.To {
 			says = append(says, v.t("place.takes", s.Ordinal, s.Set))

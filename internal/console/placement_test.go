@@ -69,6 +69,9 @@ func TestSplitAndMove(t *testing.T) {
 	require.Contains(t, s.page("queue/orders"), "<dd>1, 3")
 	require.NotContains(t, s.accepted(at, "do", "unpin"), "Pinned")
 
+	s.confirm("", at, "do", "move", "from", "3", "to", "1", "way", "copying")
+	s.comes(at, `<select name="from"><option value="1">set 1</option></select>`) // which has both shards
+
 	s.accepted("topics", "name", "events")
 	require.Contains(t, s.page("topic/events"), "cluster/topic/events?account=1")
 	s.accepted("look", "lang", "zh")

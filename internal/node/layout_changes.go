@@ -69,12 +69,16 @@ func (n *Node) relocateByHand(ctx context.Context, table *meta.Table, s meta.Sub
 	v := &inventory{table: table}
 	if c.Try || len(c.To) == 0 {
 		v = n.inventory(ctx, table, messageSets(table))
+		n.countShards(ctx, v, s, q)
 	}
 	command, r, err := v.relocationFor(s, q, c)
 	if err != nil {
 		return l, err
 	}
 	l = v.layout(s, q, r)
+	if r != nil && c.Do == "move" && byCopying(q, c) {
+		l.Remaining = v.shards(toCopy(q.After(r), c))
+	}
 	if l.Pinned = l.Pinned || c.Pin; c.Try {
 		if command != nil {
 			l.Relocation = new(v.planned(r))
@@ -85,11 +89,20 @@ func (n *Node) relocateByHand(ctx context.Context, table *meta.Table, s meta.Sub
 		err = n.meta.Pin(ctx, s, true)
 	}
 	if err == nil && command != nil {
-		if err = n.meta.Relocate(ctx, command); errors.Is(err, cmq.ErrRelocating) {
-			err = refusef(http.StatusLocked, "another relocation of %s has just begun", q.Name)
-		}
+		err = n.meta.Relocate(ctx, command)
+	}
+	var refusal *cmq.Error
+	switch {
+	case errors.Is(err, cmq.ErrRelocating):
+		err = refusef(http.StatusLocked, "another relocation of %s has just begun", q.Name)
+	case errors.As(err, &refusal):
+		err = cannotRelocate(c, refusal)
 	}
 	return l, err
+}
+
+func cannotRelocate(c *adminapi.PlacementChange, refusal *cmq.Error) error {
+	return refusef(http.StatusConflict, "%s %s: %s", c.Kind(), c.Name, refusal.Text)
 }
 
 // relocationFor finds the relocation that a change takes, and the command that begins it. There is no command if it is under way, and neither if
@@ -106,9 +119,10 @@ func (v *inventory) relocationFor(s meta.Subject, q *cmq.Queue, c *adminapi.Plac
 		return nil, nil, refusef(http.StatusLocked, "%s is new, and %s has not opened it yet", q.Name, setNames(setsOf(q.Shards)))
 	}
 	command.Subject, command.Epoch, command.Why = s, q.Placed.Epoch(), byOperator
+	command.Sets = slices.Sorted(slices.Values(command.Sets)) // new shards are numbered in this order, whoever has chosen the sets
 	r, refusal := v.table.Preview(command)
 	if refusal != nil {
-		return nil, nil, refusef(http.StatusConflict, "%s %s: %s", c.Kind(), q.Name, refusal.Text)
+		return nil, nil, cannotRelocate(c, refusal)
 	}
 	return command, r, nil
 }
@@ -121,7 +135,9 @@ func (v *inventory) leadsThere(r *cmq.Relocation, q *cmq.Queue, c *adminapi.Plac
 	case r.Stage == cmq.Cancelling:
 		return refusef(http.StatusLocked, "a %s of %s to %s is being cancelled", r.Verb(), q.Name, setNames(setsOf(r.To)))
 	}
-	if more, err := v.command(q.After(r), c); more == nil && err == nil {
+	more, err := v.command(q.After(r), c)
+	oneOfSeveral := more != nil && more.Way == cmq.Copying && r.Way == cmq.Copying && r.To[0].Set == c.To[0] && (c.From == 0 || c.From == r.From[0].Set)
+	if more == nil && err == nil || oneOfSeveral {
 		return nil
 	}
 	return refusef(http.StatusConflict, "a %s of %s to %s is under way (%s); wait until it is over, or cancel it; see: cmq cluster moves",
@@ -200,28 +216,44 @@ func (v *inventory) command(q *cmq.Queue, c *adminapi.PlacementChange) (*meta.Re
 
 func moveCommand(q *cmq.Queue, c *adminapi.PlacementChange) (*meta.Relocate, error) {
 	active, to := q.Active(), c.To[0]
-	copying := c.Way == cmq.Copying.String() || c.Way == "" && (c.Topic || q.Ordered())
 	if c.From == 0 && len(active) > 1 {
 		return nil, refusef(http.StatusConflict, "queue %s has %d active shards, on %s; say with --from which one is to move, or make one of them: cmq queue merge %s --to %d",
 			q.Name, len(active), setNames(setsOf(active)), q.Name, to)
 	}
-	from, movable := cmp.Or(c.From, active[0].Set), active
-	if copying {
-		movable = slices.Concat(active, q.Shards)
+	from, movable := cmp.Or(c.From, active[0].Set), setsOf(active)
+	if byCopying(q, c) {
+		if shards := toCopy(q, c); len(shards) > 0 {
+			return &meta.Relocate{Way: cmq.Copying, Ordinal: shards[0].ID.Ordinal(), Sets: c.To}, nil
+		}
+		movable = setsOf(q.Shards)
 	}
-	i := slices.IndexFunc(movable, func(s cmq.Shard) bool { return s.Set == from })
-	switch {
-	case from == to, i < 0 && slices.Contains(setsOf(movable), to):
+	switch there := slices.Contains(movable, from); {
+	case from == to, !there && slices.Contains(movable, to):
 		return nil, nil
-	case i < 0 && slices.Contains(setsOf(q.Shards), from):
+	case !there && slices.Contains(setsOf(q.Shards), from):
 		return nil, refusef(http.StatusConflict, "the shard of %s on set %d is sealed already; --copy takes its messages away from there", q.Name, from)
-	case i < 0:
+	case !there:
 		return nil, refusef(http.StatusConflict, "%s %s has nothing on set %d; it is on %s", c.Kind(), q.Name, from, setNames(setsOf(q.Shards)))
-	case copying:
-		return &meta.Relocate{Way: cmq.Copying, Ordinal: movable[i].ID.Ordinal(), Sets: c.To}, nil
 	}
 	others := slices.DeleteFunc(setsOf(active), func(set cmq.SetID) bool { return set == from || set == to })
 	return &meta.Relocate{Way: cmq.Sealing, Sets: append(others, to)}, nil
+}
+
+// byCopying reports whether a move is by copying.
+func byCopying(q *cmq.Queue, c *adminapi.PlacementChange) bool {
+	return c.Way == cmq.Copying.String() || c.Way == "" && (c.Topic || q.Ordered())
+}
+
+// toCopy lists the shards that a move by copying has still to take, in their order. A merge leaves sealed ones where they are.
+func toCopy(q *cmq.Queue, c *adminapi.PlacementChange) []cmq.Shard {
+	return slices.DeleteFunc(activeFirst(q), func(s cmq.Shard) bool {
+		return s.Set == c.To[0] || c.From != 0 && s.Set != c.From || s.Sealed && c.Do == "merge"
+	})
+}
+
+// activeFirst gives the shards in the order in which they leave a set, so that it soon gets no more messages.
+func activeFirst(q *cmq.Queue) []cmq.Shard {
+	return slices.Concat(q.Active(), slices.DeleteFunc(slices.Clone(q.Shards), func(s cmq.Shard) bool { return !s.Sealed }))
 }
 
 // choose finds so many sets for a queue. Those of its active shards come first, the fullest in front, so that few messages are left behind. Then
@@ -259,56 +291,76 @@ func (n *Node) showEmptying(r *http.Request) (any, error) {
 		return nil, err
 	}
 	sets := messageSets(table)
-	set, err := setParameter(r, "set", sets)
+	emptied, err := setParameters(r, "set", sets)
 	if err != nil {
 		return nil, err
 	}
-	others := slices.DeleteFunc(slices.Clone(sets), func(o cmq.SetID) bool { return o == set })
-	if len(others) == 0 {
-		return nil, errOneSet(set)
+	others, err := setParameters(r, "to", sets)
+	if err != nil {
+		return nil, err
 	}
-	if r.FormValue("to") != "" {
-		to, err := setParameter(r, "to", sets)
+	isEmptied := func(set cmq.SetID) bool { return slices.Contains(emptied, set) }
+	switch i := slices.IndexFunc(others, isEmptied); {
+	case len(emptied) == 0:
+		return nil, refusef(http.StatusBadRequest, "the parameter set is missing")
+	case len(sets) == 1:
+		return nil, errOneSet(sets[0])
+	case i >= 0:
+		return nil, refusef(http.StatusBadRequest, "set %d cannot be emptied into itself", others[i])
+	case len(emptied) == len(sets):
+		return nil, refusef(http.StatusConflict, "the cluster has only %s for messages, so there is nowhere else to go", setNames(sets))
+	case len(others) == 0:
+		others = slices.DeleteFunc(slices.Clone(sets), isEmptied)
+	}
+	return n.inventory(r.Context(), table, sets).emptying(emptied, others), nil
+}
+
+// setParameters are the sets that the parameters of a name have, ascending and each once.
+func setParameters(r *http.Request, name string, sets []cmq.SetID) (named []cmq.SetID, err error) {
+	for _, text := range r.URL.Query()[name] {
+		set, err := strconv.ParseUint(text, 10, 16)
 		if err != nil {
+			return nil, refusef(http.StatusBadRequest, "the parameter %s is the number of a set, and %q is none", name, text)
+		}
+		if err := checkSet(sets, cmq.SetID(set)); err != nil {
 			return nil, err
 		}
-		if to == set {
-			return nil, refusef(http.StatusBadRequest, "set %d cannot be emptied into itself", set)
-		}
-		others = []cmq.SetID{to}
+		named = append(named, cmq.SetID(set))
 	}
-	return n.inventory(r.Context(), table, sets).emptying(set, others), nil
+	slices.Sort(named)
+	return slices.Compact(named), nil
 }
 
-func setParameter(r *http.Request, name string, sets []cmq.SetID) (cmq.SetID, error) {
-	set, err := strconv.ParseUint(r.FormValue(name), 10, 16)
-	if err != nil {
-		return 0, refusef(http.StatusBadRequest, "the parameter %s is the number of a set, and %q is none", name, r.FormValue(name))
-	}
-	return cmq.SetID(set), checkSet(sets, cmq.SetID(set))
-}
+// noticeableWork is the step in which the work of sets is compared, in messages of a cmq.LoadSpan. Below it the number of shards decides, or a
+// few messages would send everything to one set.
+const noticeableWork = 1000
 
-// emptying shares out what is on a set among others.
-func (v *inventory) emptying(set cmq.SetID, others []cmq.SetID) adminapi.Emptying {
-	e := adminapi.Emptying{Set: set, Moves: []adminapi.Relocation{}, Stays: []string{}}
+// emptying shares out what is on some sets among others.
+func (v *inventory) emptying(sets, others []cmq.SetID) adminapi.Emptying {
+	e := adminapi.Emptying{Sets: sets, Moves: []adminapi.Relocation{}, Stays: []string{}}
+	emptied := func(s cmq.Shard) bool { return slices.Contains(sets, s.Set) }
 	work, shards := map[cmq.SetID]int64{}, map[cmq.SetID]int64{} // that each gets
 	add := func(q *cmq.Queue, topic bool) {
-		for _, shard := range q.Shards {
-			if shard.Set != set {
+		taking := setsOf(q.Active())
+		for _, shard := range activeFirst(q) {
+			if !emptied(shard) {
 				continue
 			}
 			there := shard
 			there.Set = lightest(others, func(o cmq.SetID) []int64 {
-				s := v.sets[o]
+				s, twice := v.sets[o], int64(0)
 				if s == nil {
 					return []int64{2}
 				}
-				twice := min(1, slices.Index(setsOf(q.Shards), o)+1) // two shards on one set carry no more than one
-				return []int64{int64(twice), s.work + work[o], int64(len(s.shards)) + shards[o]}
+				if !shard.Sealed && slices.Contains(taking, o) { // two shards on one set carry no more than one
+					twice = 1
+				}
+				return []int64{twice, (s.work + work[o]) / noticeableWork, int64(len(s.shards)) + shards[o]}
 			})
 			lately := v.load(shard).Lately
 			work[there.Set] += lately.Arrived + lately.Received + lately.Deleted
 			shards[there.Set]++
+			taking = append(taking, there.Set)
 			e.Moves = append(e.Moves, v.planned(&cmq.Relocation{
 				Of: q.ID, Topic: topic, Owner: q.Owner, Name: q.Name, Epoch: q.Placed.Epoch() + 1, Way: cmq.Copying, Why: byOperator,
 				From: []cmq.Shard{shard}, To: []cmq.Shard{there},
@@ -323,7 +375,7 @@ func (v *inventory) emptying(set cmq.SetID, others []cmq.SetID) adminapi.Emptyin
 		add(q, true)
 	}
 	for i, id := range []cmq.QueueID{cmq.UsageLedger, cmq.AuditLedger} {
-		if q := v.table.QueueByID(id); q != nil && slices.Contains(setsOf(q.Shards), set) {
+		if q := v.table.QueueByID(id); q != nil && slices.ContainsFunc(q.Shards, emptied) {
 			e.Stays = append(e.Stays, []string{"usage", "audit"}[i])
 		}
 	}

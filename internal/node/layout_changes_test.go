@@ -40,6 +40,10 @@ func TestWhatAChangeTakes(t *testing.T) {
 		"a merge keeps the fullest shard":                      {[]step{opened, begin(cmq.Sealing, 1, 3), finish}, 0, change{Do: "merge"}, "sealing to [3]"},
 		"one of several moves, and the others stay":            {[]step{opened, begin(cmq.Sealing, 1, 3), finish}, 0, change{Do: "move", From: 3, To: sets{4}}, "sealing to [1 4]"},
 		"a sealed shard can be copied":                         {[]step{opened, begin(cmq.Sealing, 3), finish}, 0, change{Do: "move", From: 1, To: sets{3}, Way: "copying"}, "copying to [3]"},
+		"a copy takes sealed shards, too":                      {[]step{opened, begin(cmq.Sealing, 3), finish}, 0, change{Do: "move", To: sets{3}, Way: "copying"}, "copying to [3]"},
+		"a repetition joins one of several copies":             {[]step{opened, begin(cmq.Sealing, 3), finish, begin(cmq.Copying, 4)}, 0, change{Do: "move", To: sets{4}, Way: "copying"}, "under way"},
+		"but none to another set":                              {[]step{opened, begin(cmq.Sealing, 3), finish, begin(cmq.Copying, 4)}, 0, change{Do: "move", To: sets{2}, Way: "copying"}, "409"},
+		"new shards are numbered by their sets":                {[]step{opened}, 0, change{Do: "split", To: sets{4, 3, 1}}, "sealing to [1 3 4]"},
 		"two shards on one set are merged":                     {[]step{opened, begin(cmq.Sealing, 1, 3), finish, begin(cmq.Copying, 3), finish}, 0, change{Do: "merge"}, "sealing to [3]"},
 		"a repetition joins what is under way":                 {[]step{opened, begin(cmq.Sealing, 1, 3)}, 0, change{Do: "split"}, "under way"},
 		"a repetition after the end does nothing":              {[]step{opened, begin(cmq.Copying, 2), finish}, 0, change{Do: "move", From: 1, To: sets{2}}, "nothing"},
@@ -66,12 +70,27 @@ func TestWhatAChangeTakes(t *testing.T) {
 			got = fmt.Sprint(statusOf(err))
 		case command != nil:
 			got = fmt.Sprint(r.Way, " to ", setsOf(r.To))
+			require.IsIncreasing(t, command.Sets, name)
 			require.Nil(t, state.Apply(command, 1).Err, name)
 		case r != nil:
 			got = "under way"
 		}
 		require.Equal(t, row.want, got, name)
 	}
+}
+
+// TestEmptyingSharesOut: a few messages of work do not send everything to the other set.
+func TestEmptyingSharesOut(t *testing.T) {
+	state := fourSets(t)
+	for i := range 16 {
+		require.Nil(t, state.Apply(&meta.CreateQueue{Owner: cmq.FirstAccount, Name: fmt.Sprint("q", i), Shards: 1}, 1).Err)
+	}
+	v := &inventory{table: state.Table(), sets: map[cmq.SetID]*stock{1: {}, 2: {}, 3: {work: 9}, 4: {}}}
+	gets := map[cmq.SetID]int{}
+	for _, m := range v.emptying([]cmq.SetID{1, 2}, []cmq.SetID{3, 4}).Moves {
+		gets[m.To[0].Set]++
+	}
+	require.Equal(t, map[cmq.SetID]int{3: 4, 4: 4}, gets)
 }
 
 func TestNothingMovesBeforeTheUpgradeIsFinished(t *testing.T) {

@@ -84,6 +84,8 @@ func setNames(sets []cmq.SetID) string {
 type inventory struct {
 	table *meta.Table
 	sets  map[cmq.SetID]*stock // that were asked; nil: it did not answer
+
+	counters map[cmq.ShardID]cmq.ShardStatus // of the shards that were asked one by one
 }
 
 // stock is the answer of one set.
@@ -126,6 +128,32 @@ func (n *Node) stock(ctx context.Context, set cmq.SetID) *stock {
 	return s
 }
 
+// countShards asks the shards of a queue for what the loads of their sets leave out: messages that are prepared, or kept for a rewind.
+func (n *Node) countShards(ctx context.Context, v *inventory, s meta.Subject, q *cmq.Queue) {
+	if s.Topic {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, setLimit)
+	defer cancel()
+	counters := make([]cmq.ShardStatus, len(q.Shards))
+	var wg sync.WaitGroup
+	for i, shard := range q.Shards {
+		if v.sets[shard.Set] == nil {
+			continue
+		}
+		wg.Go(func() {
+			if reply, err := n.do(ctx, shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Status{}}); err == nil {
+				counters[i] = reply.Status
+			}
+		})
+	}
+	wg.Wait()
+	v.counters = map[cmq.ShardID]cmq.ShardStatus{}
+	for i, shard := range q.Shards {
+		v.counters[shard.ID] = counters[i]
+	}
+}
+
 // load is that of a shard, or of all subscriptions if the shard stands for a topic. It is zero if the set has not answered.
 func (v *inventory) load(shard cmq.Shard) (sum cmq.Load) {
 	s := v.sets[shard.Set]
@@ -151,6 +179,7 @@ func (v *inventory) shards(shards []cmq.Shard) []adminapi.Shard {
 		if s := v.sets[shard.Set]; s != nil {
 			l := v.load(shard)
 			one.Leader, one.Load = s.leader, &adminapi.ShardLoad{Messages: l.Messages(), In: cmq.PerSecond(l.Lately.Arrived), Out: cmq.PerSecond(l.Lately.Deleted)}
+			one.Load.Prepared, one.Load.Rewindable = v.counters[shard.ID].Prepared, v.counters[shard.ID].Rewindable
 		}
 		list = append(list, one)
 	}
@@ -184,7 +213,10 @@ func (v *inventory) planned(r *cmq.Relocation) adminapi.Relocation {
 func (v *inventory) layout(s meta.Subject, q *cmq.Queue, r *cmq.Relocation) adminapi.Layout {
 	l := adminapi.Layout{
 		Subject: adminapi.Subject{Account: q.Owner, Name: q.Name, Topic: s.Topic}, Epoch: q.Placed.Epoch(), Ordered: q.Ordered(), Pinned: q.Placed.Pinned,
-		Shards: v.shards(q.Shards), Sets: messageSets(v.table),
+		Shards: v.shards(q.Shards), Sets: messageSets(v.table), SeveralAccounts: len(v.table.Accounts()) > 1,
+	}
+	if s.Topic {
+		l.Subscriptions = len(v.table.Subscriptions(cmq.TopicID(q.ID)))
 	}
 	if q.Attributes.MaxInFlight < cmq.DefaultMaxInFlight {
 		l.MaxInFlight = q.Attributes.MaxInFlight
@@ -206,7 +238,9 @@ func (n *Node) showLayout(r *http.Request) (any, error) {
 	if under != nil {
 		sets = setsOf(q.Shards, under.To)
 	}
-	l, loads := n.inventory(r.Context(), table, sets).layout(s, q, under), n.shardLoads(q)
+	v := n.inventory(r.Context(), table, sets)
+	n.countShards(r.Context(), v, s, q)
+	l, loads := v.layout(s, q, under), n.shardLoads(q)
 	for i, shard := range q.Shards {
 		if load, known := loads[shard.ID]; known && l.Shards[i].Load != nil {
 			l.Shards[i].Load.Busy = &load.Busy

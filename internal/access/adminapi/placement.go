@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -9,7 +10,8 @@ import (
 // PlacementPath is where the admin address serves the Layout of the queue or topic that the parameters account and queue or topic name. A POST
 // takes a PlacementChange, and answers with the Layout as it is then, without waiting for a relocation to end. Both need rights over the cluster.
 //
-// A change says what is wanted, so it can be repeated: if that is so or under way, nothing begins. Refusals have a line of text and the status
+// A change says what is wanted, so it can be repeated: if that is so or under way, nothing begins. A move that copies several shards begins
+// with one, and is repeated until Layout.Remaining is empty. Refusals have a line of text and the status
 // 400 (it makes no sense), 404 (no such queue, topic or set), 409 (it cannot be done) or 423 (not yet: ask again in a moment).
 const PlacementPath = "/cluster/placement"
 
@@ -17,8 +19,8 @@ const PlacementPath = "/cluster/placement"
 // for its end. This needs rights over the cluster, too.
 const RelocationsPath = "/cluster/relocations"
 
-// EmptyingPath is where it serves the Emptying of the set in the parameter set; the parameter to may name the set that gets everything. It only
-// looks, and needs rights over the cluster.
+// EmptyingPath is where it serves the Emptying of the sets in the parameter set, which may be repeated; the parameter to may name the set that
+// gets everything. It only looks, and needs rights over the cluster.
 const EmptyingPath = "/cluster/emptying"
 
 // PlanPath is where it serves the Plan. This needs rights over the cluster, too.
@@ -53,7 +55,21 @@ type Layout struct {
 	Relocation  *Relocation `json:"relocation,omitempty"` // under way, or what a change that is tried would begin
 	Sets        []cmq.SetID `json:"sets"`                 // all that the cluster has for messages
 
+	// Remaining are the shards that the change has still to copy after Relocation. Each begins when the change is repeated.
+	Remaining       []Shard `json:"remaining,omitempty"`
+	Subscriptions   int     `json:"subscriptions,omitempty"`   // of a topic
+	SeveralAccounts bool    `json:"severalAccounts,omitempty"` // the cluster has, so the name alone may mislead
+
 	Admins []string `json:"admins,omitempty"` // where to ask how a relocation goes on if this node fails
+}
+
+// OnSets lists the sets that have a shard, ascending.
+func (l *Layout) OnSets() (sets []cmq.SetID) {
+	for _, s := range l.Shards {
+		sets = append(sets, s.Set)
+	}
+	slices.Sort(sets)
+	return slices.Compact(sets)
 }
 
 // Shard is a part of a queue.
@@ -70,6 +86,9 @@ type ShardLoad struct {
 	Messages int64   `json:"messages"` // that can be received, are locked or delayed
 	In       float64 `json:"inPerSecond"`
 	Out      float64 `json:"outPerSecond"` // deleted
+	// These keep a sealed shard, too. They are counted for a queue's Layout.
+	Prepared   int64 `json:"prepared,omitempty"`
+	Rewindable int64 `json:"rewindable,omitempty"`
 	// Busy is the part of what its set can take that it uses, from 0 to 1, as the controller sees it; nil: that is not known, or was not asked.
 	Busy *float64 `json:"busy,omitempty"`
 }
@@ -112,16 +131,16 @@ type PlacementChange struct {
 	Subject
 	Do     string      `json:"do"`               // move, split, merge, pin, unpin or cancel
 	To     []cmq.SetID `json:"to,omitempty"`     // move: one set. Split and merge choose by themselves without
-	From   cmq.SetID   `json:"from,omitempty"`   // move: the set of the shard; 0: the queue has only one that is active
+	From   cmq.SetID   `json:"from,omitempty"`   // move: the set that is left; 0: all others, if only one shard is active
 	Shards int         `json:"shards,omitempty"` // split, without To: how many are to be active; 0: two
 	Way    string      `json:"way,omitempty"`    // move: sealing or copying; empty: copying for topics and ordered queues, else sealing
 	Pin    bool        `json:"pin,omitempty"`    // the controller is to leave it there
 	Try    bool        `json:"try,omitempty"`    // change nothing, and say in Layout.Relocation what would begin
 }
 
-// Emptying is how to get everything off a set.
+// Emptying is how to get everything off some sets.
 type Emptying struct {
-	Set   cmq.SetID    `json:"set"`
+	Sets  []cmq.SetID  `json:"sets"`
 	Moves []Relocation `json:"moves"` // a copy for each shard and topic
 	Stays []string     `json:"stays"` // the cluster's own ledgers there: usage, audit
 }
