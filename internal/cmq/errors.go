@@ -207,10 +207,11 @@ var (
 	ErrNodeRemoved = &Error{4490, 10960, "the node was removed from the cluster; start it with another number and an empty data directory"}
 )
 
-// Errors about relocations. The first two stay between nodes: nothing was done, and whoever routes tries where the queue is now.
+// Errors about relocations. The first three stay between nodes: nothing was done, and whoever asked tries another place, or another way.
 var (
 	ErrMoved      = &Error{6000, 11300, "the shard is not served by this set now"}
 	ErrSealed     = &Error{6000, 11310, "other shards of the queue take this now"}
+	ErrByCopy     = &Error{6000, 11340, "the shard cannot refer to messages where they were stored first"}
 	ErrRelocating = &Error{4490, 11320, "the queue or topic is being moved, or has just been; look again, and wait until that is over"}
 )
 

@@ -210,7 +210,7 @@ func (b *Broker) refusal(id cmq.ShardID, s *shard, call cmq.Call) *cmq.Error {
 		return nil
 	}
 	if kind := call.Kind(); s.seat.role == Shipping && (kind == cmq.KindMove || kind == new(command.Fold).Kind()) {
-		return cmq.ErrParameters // they say where bodies lie here, so no copy could follow them
+		return cmq.ErrByCopy // they say where bodies lie here, so no copy could follow them
 	}
 	return s.seat.refuses(call)
 }

@@ -13,8 +13,12 @@ import (
 // for which the queue has no room stay.
 func (b *Broker) move(s *shard, id cmq.ShardID, c *cmq.Move, r *Result, out *Output) {
 	from := b.shards[c.From]
-	if from == nil || from == s || !from.forwards() || !from.seat.holds(c.IDs) || !s.seat.holds(c.IDs) {
+	if from == nil || from == s || !from.forwards() {
 		r.Err = cmq.ErrParameters
+		return
+	}
+	if !from.seat.holds(c.IDs) || !s.seat.holds(c.IDs) {
+		r.Err = cmq.ErrByCopy
 		return
 	}
 	if head, _ := from.DeadHead(1); head < c.Number {

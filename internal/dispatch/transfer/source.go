@@ -121,7 +121,7 @@ func (s *Source) Answered(reply *cmq.Reply, err error) Step {
 	switch {
 	case (errors.Is(err, cmq.ErrQueueNotExist) || errors.Is(err, cmq.ErrMoved)) && (s.phase == listing || s.phase == forgetting):
 		return Step{Done: true} // the source is gone, its messages with it; another set that has them announces them
-	case errors.Is(err, cmq.ErrParameters) && s.phase == moving: // one of the shards was not here when they were stored
+	case errors.Is(err, cmq.ErrByCopy): // one of the shards was not here when they were stored
 		return s.spread()
 	case err != nil:
 		return s.fail(err)

@@ -190,7 +190,7 @@ func TestOlderThanTheShard(t *testing.T) {
 	s.Begin()
 	s.Answered(deadList(0, 1, 1), nil)
 	require.Equal(t, "move 7 at 1", say(s.Found(Destination{Set: 1, Shard: 6, MaxMsgSize: 1}, true, start)))
-	require.Equal(t, "spread [0 1] of 7 at 1", say(s.Answered(nil, cmq.ErrParameters)))
+	require.Equal(t, "spread [0 1] of 7 at 1", say(s.Answered(nil, cmq.ErrByCopy)))
 	require.Equal(t, "forget 9 at 1", say(s.Answered(&cmq.Reply{Numbers: []uint64{9}, Errors: []*cmq.Error{nil}}, nil)))
 }
 
