@@ -154,6 +154,11 @@ var explanations = []explained{
 	{ErrRightsLimit, "`cmq account`, `cmq user` and `cmq policy` only: there are as many as [there may be](../operate/accounts.md#limits)", "delete some"},
 	{ErrMembers, "`cmq node` only: somebody else, or the cluster itself, was faster", "look at it with `cmq node status`, and try again when that is over"},
 	{ErrNodeRemoved, "a node that was taken out of the cluster came back", "give it a number that was never used and an empty data directory: `cmq node add` says how"},
+	{ErrMoved, "between nodes only: the queue or topic has moved, and the node asks where it is now", "nothing: clients do not get it"},
+	{ErrSealed, "between nodes only: the queue was moved, split or merged, and the node asks another shard", "nothing: clients do not get it"},
+	{ErrByCopy, "between nodes only: a topic or its queue was moved, and the node copies what the topic has for it", "nothing: clients do not get it"},
+	{ErrRelocating, "operators only: somebody else, or the controller, was faster", "look at `cmq cluster moves`, and try again when that is over"},
+	{ErrRelocation("WHY"), "operators only: a [move, split or merge](../operate/placement.md) is not possible", "see what it says"},
 	{ErrKeyLimit, "`cmq key` only: the cluster has as many keys as it takes", "delete some"},
 }
 
@@ -162,7 +167,7 @@ func outcome(e *Error) string {
 	switch {
 	case e == ErrConfirm:
 		return "not what `errorList` names"
-	case e.Code == 6000 && e != ErrGetQueue && e != ErrListQueue:
+	case e.Code == 6000 && !slices.Contains([]*Error{ErrGetQueue, ErrListQueue, ErrMoved, ErrSealed, ErrByCopy}, e):
 		return "unknown"
 	case e == ErrDeletePart || e == ErrVisibilityPart || e == ErrGiveUpPart || e == ErrConfirmPart:
 		return "in part"

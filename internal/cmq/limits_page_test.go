@@ -90,6 +90,7 @@ const limitsHead = `# Limits
 Those with a setting can be changed in the [configuration](configuration.md) of the nodes. Names of queues, topics and
 subscriptions have 1 to %d letters, digits, ` + "`-` and `_`" + `, and begin with a letter. Connections have
 limits of their own, over [HTTP](api/README.md#a-request) and over the [TCP protocol](tcp-protocol.md#limits).
+So do [queues that move and spread](../operate/placement.md#limits).
 `
 
 func TestLimitsPageIsCurrent(t *testing.T) {
