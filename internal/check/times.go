@@ -30,10 +30,32 @@ func (c *checker) delay(m *message) {
 		if c.raised(cmq.AbsenceCountsNot, d.op.Return) {
 			longest += c.ahead(0, d.op.Return)
 		}
+		if d.age() > longest+scanSlack && c.raised(cmq.AbsenceCountsNot, d.op.Return) {
+			longest += c.silences(d.op.Queue, d.op.Return)
+		}
 		if d.age() > longest+scanSlack {
 			c.broken("I24", "%s: message %d was delivered at the age of %v (receive %d); the retention is %v", d.op.Queue, d.ID, d.age(), d.op.ID, longest)
 		}
 	}
+}
+
+// silences is for how long nothing was confirmed of a queue right before cluster time jumped, up to a moment. An absence begins with the last entry
+// of the log, so it includes the time in which the set had no leader before it was switched off.
+func (c *checker) silences(queue string, to time.Duration) (sum time.Duration) {
+	last := time.Duration(0)
+	for _, j := range c.h.Jumps {
+		if j.At > to {
+			break
+		}
+		for _, op := range c.h.Ops {
+			logged := op.Kind == Send || op.Kind == Delete || op.Kind == Receive && len(op.Messages) > 0
+			if logged && op.Queue == queue && op.Outcome == OK && op.Return <= j.At {
+				last = max(last, op.Call)
+			}
+		}
+		sum, last = sum+j.At-last, j.At
+	}
+	return sum
 }
 
 // raised reports whether the level may have been in force at that time.

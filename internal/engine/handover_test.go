@@ -365,8 +365,13 @@ func TestMergeKeepsTheSessionsThatAreInUse(t *testing.T) {
 	}
 }
 
-func TestRetiredOrdinalRepeatsNoHandle(t *testing.T) {
-	a, b := twoSets(t, 0, nil)
+func TestRetiredOrdinalRepeatsNoNumber(t *testing.T) {
+	a, b := twoSets(t, 0, func(a *cmq.ShardAttributes) { a.DeadLetter = cmq.DeadLetterPolicy{Queue: 8, MaxReceiveCount: 5} })
+	nextDead := func() uint64 { return a.do(cmq.Request{Call: &cmq.DeadList{Max: 1}}).Number }
+	a.send("dies")
+	a.do(cmq.Request{Call: &cmq.GiveUp{Handles: cmq.HandlesOf(a.receive(1))}})
+	a.do(cmq.Request{Call: &cmq.Forget{Number: 1}})
+	require.EqualValues(t, 1, nextDead())
 	here, there := map[cmq.ShardID]*rig{testShard: a}, map[cmq.ShardID]*rig{testShard + 1: b}
 	a.send("old")
 	heirs(2, 0, here, there)
@@ -382,6 +387,7 @@ func TestRetiredOrdinalRepeatsNoHandle(t *testing.T) {
 	a.restart()
 	require.Equal(t, []string{"new"}, bodies(a.receive(1)))
 	require.Equal(t, []*cmq.Error{cmq.ErrHandleInvalid}, a.delete(old))
+	require.Positive(t, nextDead(), "the dead-letter queue would take number 0 for one that it has")
 }
 
 func TestWhoWaitsByAnOldLayoutIsSentBack(t *testing.T) {

@@ -109,6 +109,10 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/node", "TestBackupWhileMessagesChangeSets"
 	case GapAccepted, PieceAppliedTwice:
 		return "internal/engine", "TestPiecesAreTakenOnceAndInOrder"
+	case DeadNumbersAnew:
+		return "internal/engine", "TestRetiredOrdinalRepeatsNoNumber"
+	case ScrubSkipsBlock:
+		return "internal/store/archive", "TestEveryFlippedByteIsReported"
 	case ForgetsTheHint:
 		return "internal/route/search", "TestWhoIsAsked"
 	case AnswersTwice:
