@@ -3,6 +3,7 @@ package route_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -474,6 +475,28 @@ func TestSubscriptionThatEndsWhileItsTopicMoves(t *testing.T) {
 		_, err = c.router(3).Publish(ctx, "me", "news", bodies("x"), cmq.Publication{})
 		require.ErrorIs(t, err, cmq.ErrNoSubscription)
 	})
+}
+
+// TestQueueThatIsDeletedOnItsWay leaves nothing on either set, though the metadata knows only the old one.
+func TestQueueThatIsDeletedOnItsWay(t *testing.T) {
+	for name, w := range ways {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, _ := withQueue(t, 1)
+				_, err := c.router(3).Send(t.Context(), "me", "q", bodies("x"), 0)
+				require.NoError(t, err)
+				carrier := c.begin(t, theQueue, w.way, w.sets...).unreported()
+				require.NoError(t, c.router(3).DeleteQueue(t.Context(), "me", "q"))
+				carrier.finish()
+				require.Empty(t, c.board.Table().Relocations())
+				for _, shard := range slices.Concat(carrier.r.From, carrier.r.To) {
+					reply, err := c.do(t.Context(), shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Status{}})
+					require.NoError(t, err)
+					require.Equal(t, cmq.ErrQueueNotExist, reply.Err)
+				}
+			})
+		})
+	}
 }
 
 func TestOnlyAShardOfTheFirstEpochIsOpened(t *testing.T) {

@@ -124,10 +124,10 @@ func (c *cluster) newKey(whose string) (id, secret string) {
 	return words[2], words[5]
 }
 
-// knows wants the command line to have a command and its flags, without carrying it out. A group of commands takes any word.
+// knows wants the command line to have a command and its flags, without carrying it out. A mere group of commands takes any word, and has no flags of its own.
 func (c *cluster) knows(command string) {
 	c.t.Helper()
-	if help := c.shell(command + " --help"); strings.Contains(help, "Available Commands") {
+	if help := c.shell(command + " --help"); strings.Contains(help, "Available Commands") && strings.Contains(help, "Flags:\n  -h, --help") {
 		c.t.Errorf("%s is no command", command)
 	}
 }

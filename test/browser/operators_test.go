@@ -61,6 +61,22 @@ func TestAddANodeAndReplaceAnother(t *testing.T) {
 	b.press("Charts")
 }
 
+func TestSpreadAQueue(t *testing.T) {
+	c, b := begin(t, shop, "--nodes", "3")
+	b.asOperator("Cluster")
+	c.shell("cmq queue split orders --to 1,2,3 && cmq queue merge orders --to 1")
+	b.press("Queues that move")
+	b.pictures("moves")
+	b.goTo("cluster/queue/orders")
+	b.pictures("placement")
+	b.fill("to", "3")
+	b.press("Dry run")
+	b.pictures("placement-preview")
+	b.press("Move")
+	b.sees("1 → 3")
+	c.says("cmq queue peek orders", `"order":17`)
+}
+
 func TestAnswerAnAlarmOnAPhone(t *testing.T) {
 	c, b := begin(t, shop+stuck)
 	b.resize(phone)
