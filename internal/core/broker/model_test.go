@@ -481,6 +481,9 @@ func (s *modelShard) giveUp(h cmq.Handle, why string) *cmq.Error {
 }
 
 func (s *modelShard) rewind(to command.LaneSeq) {
+	if l := s.lanes[to.Lane]; l == nil || max(to.Seq, l.floor) >= l.tail {
+		return // nor does anything die that was taken back when it was too old
+	}
 	s.each(func(m *message) {
 		if m.lane == to.Lane && m.seq >= to.Seq && m.state == deleted {
 			m.state, m.count, m.first = fresh, 0, 0
