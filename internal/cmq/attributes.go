@@ -58,6 +58,7 @@ type ShardAttributes struct {
 	DeadLetter        DeadLetterPolicy
 	Transaction       TransactionPolicy
 	MaxInFlight       int // messages locked at a time, in each shard; DefaultMaxInFlight if 0
+	Site              SitePolicy
 }
 
 // DefaultMaxInFlight caps the locked messages of one shard where nothing else is set: each takes some 100 bytes of memory.

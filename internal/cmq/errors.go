@@ -218,6 +218,17 @@ var (
 // ErrRelocation is for a move, split or merge that cannot be done.
 func ErrRelocation(why string) *Error { return &Error{4000, 11330, "it cannot be relocated: " + why} }
 
+// Errors of two sites.
+var (
+	ErrOtherSite    = &Error{6000, 11350, "the queue or topic is not served by this site now"}
+	ErrSiteDown     = &Error{6000, 11360, "this needs the other site, which is out of reach; nothing was done, try again"}
+	ErrSiteBehind   = &Error{4490, 11370, "the other site has not caught up yet"}
+	ErrSitesChanged = &Error{4490, 11380, "the link has just been changed; look again"}
+)
+
+// ErrSite is for what cannot be done with a link.
+func ErrSite(why string) *Error { return &Error{4000, 11390, why} }
+
 // ErrParameterKey is for a malformed parameter name.
 func ErrParameterKey(p string) *Error {
 	return &Error{4000, 10310, "error: parameter " + short(p) + " key format error"}

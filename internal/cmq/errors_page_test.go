@@ -159,6 +159,11 @@ var explanations = []explained{
 	{ErrByCopy, "between nodes only: a topic or its queue was moved, and the node copies what the topic has for it", "nothing: clients do not get it"},
 	{ErrRelocating, "operators only: somebody else, or the controller, was faster", "look at `cmq cluster moves`, and try again when that is over"},
 	{ErrRelocation("WHY"), "operators only: a [move, split or merge](../operate/placement.md) is not possible", "see what it says"},
+	{ErrOtherSite, "between nodes only: the node asks the other site", "nothing: clients do not get it"},
+	{ErrSiteDown, "the link between two sites is down, and the queue is active at the other one or waits for it", "try again, also at the other site"},
+	{ErrSiteBehind, "operators only: a planned switch needs the other site to be up to date", "look at `cmq site status`"},
+	{ErrSitesChanged, "operators only: somebody else was faster", "look at `cmq site status`, and try again"},
+	{ErrSite("WHY"), "operators only: something cannot be done with the link between two sites", "see what it says"},
 	{ErrKeyLimit, "`cmq key` only: the cluster has as many keys as it takes", "delete some"},
 }
 
@@ -167,7 +172,7 @@ func outcome(e *Error) string {
 	switch {
 	case e == ErrConfirm:
 		return "not what `errorList` names"
-	case e.Code == 6000 && !slices.Contains([]*Error{ErrGetQueue, ErrListQueue, ErrMoved, ErrSealed, ErrByCopy}, e):
+	case e.Code == 6000 && !slices.Contains([]*Error{ErrGetQueue, ErrListQueue, ErrMoved, ErrSealed, ErrByCopy, ErrOtherSite, ErrSiteDown}, e):
 		return "unknown"
 	case e == ErrDeletePart || e == ErrVisibilityPart || e == ErrGiveUpPart || e == ErrConfirmPart:
 		return "in part"

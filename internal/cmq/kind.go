@@ -45,6 +45,8 @@ const (
 	KindExport
 	KindFollow
 	KindWatch
+	KindTwin
+	KindTrail
 	KindEnd // one more than the last kind
 )
 
@@ -91,6 +93,8 @@ var kinds = [KindEnd]traits{
 	KindForget:    {name: "Forget", new: empty[Forget], logged: true, repeatable: true},
 	KindHandover:  {name: "Handover", new: empty[Handover], logged: true, repeatable: true, since: Relocates},
 	KindFollow:    {name: "Follow", new: empty[Follow], logged: true, repeatable: true, since: Relocates},
+	KindTwin:      {name: "Twin", new: empty[Twin], logged: true, repeatable: true, since: HasSites},
+	KindTrail:     {name: "Trail", new: empty[Trail], logged: true, repeatable: true, since: HasSites},
 	KindRaise:     {name: "Raise", new: empty[Raise], logged: true, repeatable: true},
 	KindJob:       {name: "Job", new: empty[Job], clients: true, logged: true, repeatable: true, since: MovesMessages},
 	// A handle and a decision work once, so one that comes late finds nothing; a lock that is moved late is still held by who asked.

@@ -53,6 +53,7 @@ const (
 	CountsUse        = Level2 // what goes through queues and topics, and what is kept there, is counted by the hour, see package meter
 	Traces           = Level2 // operations say who has asked for them, and what they do to messages is kept, see package trace
 	Relocates        = Level2 // queues and topics move to other sets, and queues are spread over several
+	HasSites         = Level2 // a cluster may be linked with another, which has a twin of each queue and topic
 	TellsActors      = Level2 // changes of the metadata say who has asked for them, and are noted in a ledger
 )
 

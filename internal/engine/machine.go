@@ -64,6 +64,9 @@ type Config struct {
 	OnJob func(shard cmq.ShardID)
 	// QueueName is for people who read the log. Nil or empty: the name is not known, and the id has to do.
 	QueueName func(cmq.QueueID) string
+	// Link is the other site. Nil: there is none, and families that have twins go on as if it never answered.
+	Link Link
+
 	// FoldLeast is for how many delayed lanes it is worth to put into one what is deleted of them: foldLeast if 0.
 	FoldLeast int
 	// MaxRate is how many messages a second the leader stores at most; 0: as many as it can.

@@ -73,6 +73,8 @@ func (op *Op) fields(f *codec.Form) {
 		codec.Uint(f, &c.Offset)
 		f.Bool(&c.Last)
 		f.Bytes(&c.Bytes)
+	case *Trailing:
+		c.fields(f)
 	case *TakeOver:
 		codec.Uint(f, &c.Sum)
 	case *cmq.Raise:
@@ -170,6 +172,10 @@ func callFields(f *codec.Form, call cmq.Call, op *Op) {
 		codec.Uints(f, &c.Has)
 	case *cmq.Follow:
 		f.Bytes(&c.Pieces)
+	case *cmq.Twin:
+		twin(f, c)
+	case *cmq.Trail:
+		f.Bytes(&c.Parcels)
 	case *cmq.Watch:
 		f.Duration(&c.Wait)
 	case *cmq.Clear, *cmq.Status, *cmq.DropShard:
@@ -300,7 +306,15 @@ func Attributes(f *codec.Form, a *cmq.ShardAttributes) {
 	codec.Int(f, &a.DeadLetter.MaxReceiveCount)
 	period(f, &a.DeadLetter.MaxTimeToLive)
 	codec.Int(f, &a.MaxInFlight)
-	f.Bool(&a.Transaction.On)
+	linked := a.Site != cmq.SitePolicy{} // from level HasSites on
+	if f.BoolAnd(&a.Transaction.On, &linked); linked {
+		codec.Uint(f, &a.Site.Mode)
+		if codec.Uint(f, &a.Site.Home); a.Site.Mode > cmq.SiteWait || a.Site.Home > cmq.LastSite {
+			f.Fail()
+		}
+	} else if !f.Writes {
+		a.Site = cmq.SitePolicy{}
+	}
 	period(f, &a.Transaction.FirstQueryInterval)
 	codec.Int(f, &a.Transaction.MaxQueryCount)
 }

@@ -51,6 +51,8 @@ var kinds = [...]kind{
 	34: {"stage", func() cmq.Call { return new(Stage) }},
 	35: {"install", func() cmq.Call { return new(Install) }},
 	36: {"take over", func() cmq.Call { return new(TakeOver) }},
+	37: {"twin", cmq.KindTwin.New},
+	38: {"trail", func() cmq.Call { return new(Trailing) }},
 }
 
 // Calls that have more than the one with the lower number.
@@ -113,6 +115,7 @@ const (
 	kindStage
 	kindInstall
 	kindTakeOver
+	kindTrailing
 )
 
 // Kind implements cmq.Call.
@@ -129,4 +132,5 @@ func (*Weigh) Kind() cmq.Kind    { return kindWeigh }
 func (*Piece) Kind() cmq.Kind    { return kindPiece }
 func (*Stage) Kind() cmq.Kind    { return kindStage }
 func (*Install) Kind() cmq.Kind  { return kindInstall }
+func (*Trailing) Kind() cmq.Kind { return kindTrailing }
 func (*TakeOver) Kind() cmq.Kind { return kindTakeOver }

@@ -202,6 +202,11 @@ func audited(c Command) (action, on string) {
 			return "Pin", sharedThing(c.Topic) + c.Owner + "/" + c.Name
 		}
 		return "Unpin", sharedThing(c.Topic) + c.Owner + "/" + c.Name
+	case *PutSites:
+		if c.Action == "" {
+			return "", ""
+		}
+		return c.Action, "site " + c.Sites.Other.Name
 	case *PutAlarmRule:
 		return "PutAlarmRule", auditedRule(&c.Rule)
 	case *DeleteAlarmRule:

@@ -12,7 +12,7 @@ import (
 // Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode, RemoveNode, SetZone,
 // MakeSet, MadeSet, DropSet, ExpectNode, CreateAccount, EnableAccount, DeleteAccount, CreateUser, EnableUser, DeleteUser, GiveKey, SetGrant,
 // PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests, AuditAccount,
-// Relocate, Relocated, CancelRelocation, Pin or an AlarmCommand.
+// Relocate, Relocated, CancelRelocation, Pin, PutSites or an AlarmCommand.
 type Command interface {
 	kind() kind
 	fields(f *form)
@@ -174,6 +174,8 @@ const (
 	kindRelocated        kind = 63
 	kindCancelRelocation kind = 64
 	kindPin              kind = 65
+
+	kindPutSites kind = 66
 )
 
 // commandVersion is the version of the encoding written. A replica that meets a newer one must stop.
@@ -229,7 +231,7 @@ func (k kind) command() Command {
 		new(AuditAccount),
 		new(PutAlarmRule), new(DeleteAlarmRule), new(PutAlarmChannel), new(DeleteAlarmChannel), new(PutSilence), new(DeleteSilence),
 		new(AcknowledgeAlarm), new(UpdateAlarms), new(ClaimNotification), new(SettleNotification),
-		new(Relocate), new(Relocated), new(CancelRelocation), new(Pin),
+		new(Relocate), new(Relocated), new(CancelRelocation), new(Pin), new(PutSites),
 	} {
 		if c.kind() == k {
 			return c

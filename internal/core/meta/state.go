@@ -68,6 +68,8 @@ type tables struct {
 	relocations *btree.Map[cmq.QueueID, *cmq.Relocation] // that are under way; this and the following from cmq.Relocates on
 	relocated   []*cmq.Relocation                        // the last ones that are over, oldest first
 
+	sites cmq.Sites // from cmq.HasSites on
+
 	// Derived from the above, not encoded.
 	names   *btree.Map[string, cmq.QueueID]             // see nameKey
 	owned   *btree.Map[string, *btree.Set[cmq.QueueID]] // by owner; the order of ids is that of creation
@@ -329,6 +331,8 @@ func (s *State) carryOut(c Command) Result {
 		return s.cancelRelocation(c)
 	case *Pin:
 		return s.pin(c)
+	case *PutSites:
+		return s.putSites(c)
 	case AlarmCommand:
 		return s.changeAlarms(c)
 	}

@@ -1,0 +1,112 @@
+package cmq
+
+import "slices"
+
+// SiteID is the number of a cluster among those that are, or ever were, linked with each other. It is chosen when the cluster is founded, and
+// gives it a range of set numbers of its own, so that no two sites make the same message id.
+type SiteID uint8
+
+// The numbers of sites.
+const (
+	FirstSite SiteID = 1
+	LastSite  SiteID = 9
+)
+
+// The first site has the sets below laterSets, and each other one setsOfSite of those above. So ids stay below 2^63.
+const (
+	laterSets  SetID = 1024
+	setsOfSite SetID = 128
+)
+
+// Sets are the lowest and the highest number that a data set of the site can have.
+func (s SiteID) Sets() (first, last SetID) {
+	if s <= FirstSite {
+		return 1, laterSets - 1
+	}
+	first = laterSets + SetID(s-2)*setsOfSite
+	return first, first + setsOfSite - 1
+}
+
+// Site is the one to which a data set belongs.
+func (s SetID) Site() SiteID {
+	if s < laterSets {
+		return FirstSite
+	}
+	return 2 + SiteID((s-laterSets)/setsOfSite)
+}
+
+// SiteMode says when a queue or topic confirms. The numbers are stored.
+type SiteMode uint8
+
+// The modes, from the weakest to the strictest.
+const (
+	SiteAsync SiteMode = iota // when the active site has it
+	SiteGoOn                  // when both have it; after some seconds without the other site, when the active one has it
+	SiteWait                  // when both have it, and never else
+)
+
+// SitePolicy is what a queue or topic is to two sites.
+type SitePolicy struct {
+	Mode SiteMode
+	Home SiteID // where it was active first; 0: its cluster is not linked
+}
+
+// SwitchID numbers the switches of a pair of sites. No two have the same, also if both sites begin one at once.
+type SwitchID uint64
+
+// Next is an order of the site that comes after this one.
+func (o SwitchID) Next(by SiteID) SwitchID { return (o>>4+1)<<4 | SwitchID(by) }
+
+// By is the site that gave the order.
+func (o SwitchID) By() SiteID { return SiteID(o & 15) }
+
+// Sites is what the metadata of a cluster says about its link. Values are immutable once published. It is stored as JSON.
+type Sites struct {
+	Revision uint64 `json:"revision"` // grows with every change
+
+	Other  Site   `json:"other,omitzero"`   // zero: there is no link
+	Secret string `json:"secret,omitempty"` // of the pair, sealed; there is one before the other site has come
+	Paused bool   `json:"paused,omitempty"` // no messages go over the link
+
+	// Leader is the site that takes changes of accounts, queues and topics, since the order Reign. Of two records the later reign counts.
+	Leader SiteID   `json:"leader,omitempty"`
+	Reign  SwitchID `json:"reign,omitempty"`
+
+	Witness string `json:"witness,omitempty"` // host:port; empty: there is none
+
+	Switch *Switch  `json:"switch,omitempty"` // the newest that was ordered here
+	Forced *Switch  `json:"forced,omitempty"` // the newest of these that was forced
+	Heeded SwitchID `json:"heeded,omitempty"` // the newest forced switch of the other site after which all sets here have ceded
+
+	// Alone says that an operator has declared the other site gone: nothing here waits for it. It ends when that is heard again.
+	Alone bool `json:"alone,omitempty"`
+}
+
+// Linked reports whether there is another site.
+func (s *Sites) Linked() bool { return s.Other.Number != 0 }
+
+// Site is a cluster as the other site knows it.
+type Site struct {
+	Number  SiteID   `json:"number"`
+	Name    string   `json:"name"`
+	Cluster uint64   `json:"cluster,string"`
+	Addrs   []string `json:"addrs"`          // of the link, one for each node
+	HTTP    []string `json:"http,omitempty"` // for clients
+	TCP     []string `json:"tcp,omitempty"`
+}
+
+// Switch makes a site the active one for some queues and topics, or for all.
+type Switch struct {
+	Order  SwitchID  `json:"order"`
+	To     SiteID    `json:"to"`
+	Forced bool      `json:"forced,omitempty"`
+	Only   []QueueID `json:"only,omitempty"` // queues and topics; none: all, and the metadata
+
+	Began int64  `json:"began"`           // Unix milliseconds
+	Heard int64  `json:"heard,omitempty"` // forced: when the other site was heard last
+	Ended int64  `json:"ended,omitempty"`
+	Why   string `json:"why,omitempty"` // it was given up
+}
+
+// Names reports whether the switch is about a queue or topic.
+func (s *Switch) Names(id QueueID) bool { return len(s.Only) == 0 || slices.Contains(s.Only, id) }
