@@ -112,7 +112,7 @@ func (a *app) command() *cobra.Command {
 	root.AddCommand(
 		inGroup("client", a.queueCommand(), a.topCommand(), a.sendCommand(), a.receiveCommand(), a.extendCommand(), a.releaseCommand(), a.deadLetterCommand(), a.deleteCommand(), a.traceCommand(), a.jobCommand(), a.topicCommand(), a.subscriptionCommand(), a.exportCommand(), a.applyCommand(), a.diffCommand(), a.contextCommand())...)
 	root.AddCommand(
-		inGroup("tools", a.certCommand(), a.clusterCommand(), a.nodeCommand(), a.accountCommand(), a.userCommand(), a.policyCommand(), a.shareCommand(), a.accessCommand(), a.keyCommand(), a.historyCommand(), a.alarmCommand(), a.usageCommand(), a.auditCommand(), a.inspectCommand(), a.doctorCommand(), a.recoverCommand(), a.backupCommand(), a.benchCommand(), a.simCommand(), a.versionCommand())...)
+		inGroup("tools", a.certCommand(), a.clusterCommand(), a.siteCommand(), a.nodeCommand(), a.accountCommand(), a.userCommand(), a.policyCommand(), a.shareCommand(), a.accessCommand(), a.keyCommand(), a.historyCommand(), a.alarmCommand(), a.usageCommand(), a.auditCommand(), a.inspectCommand(), a.doctorCommand(), a.recoverCommand(), a.backupCommand(), a.benchCommand(), a.simCommand(), a.versionCommand())...)
 	parent(root)
 	addAliases(root)
 	root.InitDefaultHelpCmd()

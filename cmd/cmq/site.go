@@ -1,0 +1,18 @@
+package main
+
+import "github.com/spf13/cobra"
+
+func (a *app) siteCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "site", Short: "link two clusters, and switch between them",
+		Long: "Two linked clusters are sites. Each queue and topic is active at one of them and has a copy at the other; both take requests for it.\n" +
+			"These are an operator's commands, and go to the admin address of any node of a site.",
+	}
+	// The link.
+
+	// Switching.
+
+	// After a forced switch.
+
+	return parent(cmd)
+}
