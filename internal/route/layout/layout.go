@@ -30,6 +30,7 @@ const (
 type Table interface {
 	QueueByID(cmq.QueueID) *cmq.Queue
 	TopicByID(cmq.TopicID) *cmq.Topic
+	SubscriptionByShard(cmq.ShardID) *cmq.Subscription
 	Relocation(of cmq.QueueID) *cmq.Relocation // that is under way
 }
 
@@ -47,6 +48,20 @@ func Of(table Table, id cmq.QueueID) *cmq.Queue {
 		return OfTopic(t)
 	}
 	return nil
+}
+
+// Find gives the place of a shard of a queue, topic or subscription, and the layout that says so. The place of a subscription is that of its topic.
+// Both are zero if the table has none.
+func Find(table Table, id cmq.ShardID) (cmq.Shard, *cmq.Queue) {
+	if s := table.SubscriptionByShard(id); s != nil {
+		id = s.Topic.Shard()
+	}
+	if q := Of(table, id.Queue()); q != nil {
+		if shard, there := q.Find(id.Ordinal()); there {
+			return shard, q
+		}
+	}
+	return cmq.Shard{}, nil
 }
 
 // OfTopic is the layout of a topic.

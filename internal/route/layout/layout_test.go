@@ -16,9 +16,10 @@ type table struct {
 	relocation *cmq.Relocation
 }
 
-func (t table) QueueByID(cmq.QueueID) *cmq.Queue       { return t.queue }
-func (t table) TopicByID(cmq.TopicID) *cmq.Topic       { return t.topic }
-func (t table) Relocation(cmq.QueueID) *cmq.Relocation { return t.relocation }
+func (t table) QueueByID(cmq.QueueID) *cmq.Queue                  { return t.queue }
+func (t table) TopicByID(cmq.TopicID) *cmq.Topic                  { return t.topic }
+func (t table) Relocation(cmq.QueueID) *cmq.Relocation            { return t.relocation }
+func (t table) SubscriptionByShard(cmq.ShardID) *cmq.Subscription { return nil }
 
 const id = cmq.QueueID(7)
 

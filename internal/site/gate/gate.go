@@ -1,0 +1,107 @@
+// Package gate takes what the other site ships, and hands each parcel to the set that has its family here. It keeps nothing between shipments, and
+// has no goroutines or clocks: the node and the simulator both run it.
+package gate
+
+import (
+	"sync/atomic"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/route/layout"
+)
+
+// Start puts a request to the leader of a set of this site. See cmq.Pending for done.
+type Start func(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending
+
+// Pass starts one cmq.Trail for each set that a shipment has parcels for, all before it returns, so that shipments which are passed in order reach
+// the sets in order. done gets command.Receipts, one for each parcel: the zero one if the table lacks the family, or its set has failed or was
+// cancelled. An error says that the shipment does not parse.
+func Pass(table layout.Table, shipment []byte, start Start, done func(receipts []byte, err error)) cmq.Pending {
+	parcels, err := command.ReadParcels(shipment)
+	if err != nil {
+		done(nil, err)
+		return cmq.Answered{}
+	}
+	shares := split(table, parcels)
+	receipts := make(command.Receipts, len(parcels))
+	if len(shares) == 0 {
+		done(receipts.Encode(), nil)
+		return cmq.Answered{}
+	}
+	var open atomic.Int32
+	open.Store(int32(len(shares)))
+	started := make(trails, len(shares))
+	for i, s := range shares {
+		whole := len(s.places) == len(parcels)
+		trail := &cmq.Trail{Parcels: shipment}
+		if !whole {
+			trail.Parcels = s.of(parcels).Encode()
+		}
+		started[i] = start(s.set, cmq.Request{Call: trail}, func(reply *cmq.Reply, err error) {
+			if err == nil && reply.Err == nil {
+				if whole {
+					done(reply.Payload, nil)
+					return
+				}
+				s.note(reply.Payload, receipts)
+			}
+			if open.Add(-1) == 0 {
+				done(receipts.Encode(), nil)
+			}
+		})
+	}
+	return started
+}
+
+// share is the part of a shipment that is for one set.
+type share struct {
+	set    cmq.SetID
+	places []int // of its parcels
+}
+
+// split gives the shares in the order of their first parcels.
+func split(table layout.Table, parcels command.Parcels) (shares []share) {
+	for place := range parcels {
+		shard, _ := layout.Find(table, parcels[place].Family)
+		if shard.ID == 0 {
+			continue
+		}
+		i := 0
+		for i < len(shares) && shares[i].set != shard.Set {
+			i++
+		}
+		if i == len(shares) {
+			shares = append(shares, share{set: shard.Set})
+		}
+		shares[i].places = append(shares[i].places, place)
+	}
+	return shares
+}
+
+func (s share) of(all command.Parcels) command.Parcels {
+	own := make(command.Parcels, len(s.places))
+	for i, place := range s.places {
+		own[i] = all[place]
+	}
+	return own
+}
+
+// note puts the set's receipts in their places.
+func (s share) note(answer []byte, all command.Receipts) {
+	own, err := command.ReadReceipts(answer)
+	if err != nil || len(own) != len(s.places) {
+		return
+	}
+	for i, place := range s.places {
+		all[place] = own[i]
+	}
+}
+
+type trails []cmq.Pending
+
+// Cancel implements cmq.Pending.
+func (t trails) Cancel() {
+	for _, p := range t {
+		p.Cancel()
+	}
+}
