@@ -96,6 +96,8 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		MergeAfter:   c.Cluster.MergeAfter,
 		SetRate:      c.Limits.SetRate,
 		Zone:         c.Node.Zone,
+		Site:         cmq.SiteID(c.Site.Number),
+		SiteName:     c.Site.Name,
 	})
 	if err != nil {
 		o.listeners.close()

@@ -100,6 +100,7 @@ type QueueSettings struct {
 	Trace               *bool
 	MaxInFlight         *int64 // messages locked at a time, in each shard
 	DeadLetter          *DeadLetterSettings
+	SiteMode            *SiteMode // from level HasSites on; it counts while the cluster is linked
 }
 
 // DeadLetterSettings is a dead-letter policy as a client gives it: the queue by name.
@@ -175,6 +176,7 @@ func (s *QueueSettings) Apply(a QueueAttributes, deadLetter QueueID) (QueueAttri
 	}
 	set(&a.Transaction.On, s.Transaction)
 	set(&a.Trace, s.Trace)
+	set(&a.Site.Mode, s.SiteMode)
 	if d := s.DeadLetter; d != nil {
 		a.DeadLetter = d.policy(deadLetter)
 	}

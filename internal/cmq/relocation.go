@@ -95,6 +95,9 @@ func (p Placement) Epoch() uint64 { return p.Relocations + 1 }
 // Ordered reports whether order is asked for: such a queue has one shard, and moves by copying.
 func (q *Queue) Ordered() bool { return q.Attributes.MaxInFlight == 1 }
 
+// Linked reports whether it has a twin at another site: such a queue keeps its shards, and moves by copying.
+func (q *Queue) Linked() bool { return q.Attributes.Site.Home != 0 }
+
 // Active lists the shards that take new messages, by ordinal. The list must not be changed.
 func (q *Queue) Active() []Shard {
 	sealed := func(s Shard) bool { return s.Sealed }

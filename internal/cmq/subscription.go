@@ -35,6 +35,7 @@ func (s *Subscription) ShardAttributes(t *Topic) ShardAttributes {
 		VisibilityTimeout: subscriptionLock,
 		MsgRetention:      t.MsgRetention,
 		MaxInFlight:       DefaultMaxInFlight,
+		Site:              t.Site,
 	}
 	if s.InOrder() {
 		a.MaxInFlight = 1
@@ -69,6 +70,7 @@ func (s *TopicSettings) Apply(t *Topic) {
 	}
 	setSeconds(&t.MsgRetention, s.MsgRetentionSeconds)
 	set(&t.Trace, s.Trace)
+	set(&t.Site.Mode, s.SiteMode)
 }
 
 // Apply changes what the settings give. deadLetter is the queue that s.DeadLetter names and is not used without one. A

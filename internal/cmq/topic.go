@@ -62,7 +62,8 @@ type Topic struct {
 	MaxMsgSize   int // bytes
 	MsgRetention time.Duration
 	Trace        bool
-	Version      uint64 // grows with every change of an attribute
+	Site         SitePolicy // also that of its subscriptions
+	Version      uint64     // grows with every change of an attribute
 	Created      time.Time
 	Modified     time.Time
 }
@@ -74,6 +75,7 @@ type TopicSettings struct {
 	MsgRetentionSeconds *int64
 	Filter              *FilterType // at creation only
 	Trace               *bool
+	SiteMode            *SiteMode // as for a queue
 }
 
 // Protocol says how a subscription delivers.

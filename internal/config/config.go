@@ -18,6 +18,7 @@ type Config struct {
 
 	Node     Node     `koanf:"node"`
 	Cluster  Cluster  `koanf:"cluster"`
+	Site     Site     `koanf:"site"`
 	HTTP     Listener `koanf:"http" about:"clients over HTTP"`
 	TCP      Listener `koanf:"tcp" about:"clients over the TCP protocol"`
 	Peer     Peers    `koanf:"peer"`
@@ -61,6 +62,12 @@ type Cluster struct {
 	MergeAfter time.Duration `koanf:"merge_after" doc:"For how long a spread queue must have been quiet before its shards are merged, from 10s on. Give all nodes the same."`
 
 	SecretFile string `koanf:"secret_file" doc:"File with the secret of the cluster, the same on every node; cmq cluster secret makes it. By it nodes prove that they belong together. Only the user of this node may be able to read it, and it lies outside data_dir."`
+}
+
+// Site is the cluster as one of two that are linked.
+type Site struct {
+	Number int    `koanf:"number" doc:"Number of this cluster among those that are linked with each other, from 1 to 9. It counts when the cluster is founded, and never changes. Give all nodes the same, and the other site another one."`
+	Name   string `koanf:"name" doc:"What operators call this cluster when it is one of two sites. Give all nodes the same. Empty: site- and its number."`
 }
 
 // Peer is one node of the seed list.
@@ -210,6 +217,7 @@ func Default() Config {
 		DataDir:  "cmq-data",
 		Node:     Node{ID: 1},
 		Cluster:  Cluster{Name: "cmq", Balance: "on", ReplaceAfter: 15 * time.Minute, Spread: "on", MergeAfter: 10 * time.Minute},
+		Site:     Site{Number: 1},
 		HTTP:     Listener{Addr: "127.0.0.1:7670"},
 		TCP:      Listener{Addr: "127.0.0.1:7671"},
 		Peer:     Peers{Listener: Listener{Addr: "127.0.0.1:7672"}},

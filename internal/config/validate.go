@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/push/guard"
 	"github.com/opencmq/cmq/internal/nearest"
 	"github.com/opencmq/cmq/internal/secret"
@@ -20,6 +21,7 @@ import (
 func (c *Config) Validate() Problems {
 	v := validator{c: c}
 	v.node()
+	v.site()
 	v.listeners()
 	v.console()
 	v.key()
@@ -106,6 +108,16 @@ func (v *validator) node() {
 	}
 	if c.Peer.Addr == Off {
 		v.report("peer.addr", "is off, but cluster.nodes lists other nodes")
+	}
+}
+
+func (v *validator) site() {
+	s := &v.c.Site
+	v.printable("site.name", s.Name)
+	if s.Number < int(cmq.FirstSite) || s.Number > int(cmq.LastSite) {
+		v.report("site.number", "is %d; sites are numbered from %d to %d", s.Number, cmq.FirstSite, cmq.LastSite)
+	} else if first, last := cmq.SiteID(s.Number).Sets(); !v.c.Cluster.Join && len(v.c.Cluster.Nodes) > int(last-first)+1 {
+		v.report("cluster.nodes", "has more than the %d nodes with which site %d can be founded", last-first+1, s.Number)
 	}
 }
 

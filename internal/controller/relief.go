@@ -130,6 +130,8 @@ func (r *relief) split(t tenant) (whyNot string) {
 		return "it is pinned"
 	case t.topic:
 		return "a topic is not spread"
+	case t.Linked():
+		return "it has the same shards at both sites, so it is not spread"
 	case t.Ordered():
 		return "it keeps the order of its messages, so it is not spread"
 	case t.limitsLocks():
@@ -211,4 +213,4 @@ func (s *subject) limitsLocks() bool {
 }
 
 // copied reports whether it moves by copying.
-func (s *subject) copied() bool { return s.topic || s.limitsLocks() }
+func (s *subject) copied() bool { return s.topic || s.Linked() || s.limitsLocks() }

@@ -165,6 +165,9 @@ func (m *Meta) do(ctx context.Context, payload []byte) (*cmq.Reply, error) {
 
 // command carries out a change and waits for it to be on the board.
 func (m *Meta) command(ctx context.Context, c meta.Command) (*cmq.Reply, error) {
+	if setsSiteMode(c) && m.Table().Level() < cmq.HasSites { // a replica of an older release could not read it
+		return nil, cmq.ErrNotYet
+	}
 	if by := cmq.ActorOf(ctx); by != (cmq.Actor{}) && m.Table().Level() >= cmq.TellsActors {
 		c = &meta.By{Actor: by, Command: c}
 	}
@@ -179,6 +182,20 @@ func (m *Meta) command(ctx context.Context, c meta.Command) (*cmq.Reply, error) 
 		_ = m.fetch(ctx)
 	}
 	return reply, nil
+}
+
+func setsSiteMode(c meta.Command) bool {
+	switch c := c.(type) {
+	case *meta.CreateQueue:
+		return c.Settings.SiteMode != nil
+	case *meta.SetQueue:
+		return c.Settings.SiteMode != nil
+	case *meta.CreateTopic:
+		return c.Settings.SiteMode != nil
+	case *meta.SetTopic:
+		return c.Settings.SiteMode != nil
+	}
+	return false
 }
 
 // change carries out a change of a queue.
@@ -236,7 +253,7 @@ func (m *Meta) CreateTopic(ctx context.Context, owner, name string, settings cmq
 	return topic, err
 }
 
-// SetTopic changes a topic's attributes and returns it as it is then. If its retention is another one, the shards of its
+// SetTopic changes a topic's attributes and returns it as it is then. If its retention or site policy is another one, the shards of its
 // subscriptions have to be told, under the versions that these then have.
 func (m *Meta) SetTopic(ctx context.Context, owner, name string, settings cmq.TopicSettings) (*cmq.Topic, error) {
 	topic, _, err := m.changeTopic(ctx, &meta.SetTopic{Owner: owner, Name: name, Settings: settings})

@@ -28,6 +28,8 @@ const (
 	moveRests  = 5 * time.Minute
 	// givenUpRests is the same after one that was given up, by an operator or for a reason that may well last.
 	givenUpRests = 5 * time.Minute
+	// twinRests takes its place for a linked queue, whose move is refused for as long as the other site is the active one.
+	twinRests = 24 * time.Hour
 	// orderRests takes its place where the order of messages depends on a merge.
 	orderRests = 10 * time.Second
 	// leaderlessFor is after how long without a leader of a set that is to get a shard the relocation is cancelled.
@@ -207,7 +209,7 @@ func (p *planner) order(q *subject) {
 func (p *planner) merge(q *subject) {
 	since, isQuiet := p.Loads.quiet[q.ID]
 	total, known := p.Loads.ofShards(p.Now, q.Shards)
-	if !isQuiet || !known || len(q.Active()) == 1 || q.Placed.Pinned || p.engaged[q.ID] {
+	if !isQuiet || !known || len(q.Active()) == 1 || q.Placed.Pinned || q.Linked() || p.engaged[q.ID] {
 		return
 	}
 	then := func(s cmq.Shard) float64 { return p.sets[s.Set].most() - p.load(s).Busy + total }
@@ -232,7 +234,7 @@ func (p *planner) merge(q *subject) {
 // shards: so one follows the other at once, and one that was given up is not tried again for the same reason.
 func (p *planner) retire(q *subject) {
 	for _, shard := range q.Shards {
-		if load := p.load(shard); shard.Sealed && load.Drained && !p.engaged[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placed.Epoch() {
+		if load := p.load(shard); shard.Sealed && load.Drained && !q.Linked() && !p.engaged[q.ID] && load.Epoch+p.retiredSince(q, load.Epoch) == q.Placed.Epoch() {
 			why := fmt.Sprintf("shard %d is sealed and has run empty", shard.ID.Ordinal())
 			p.add(q, meta.Relocate{Way: cmq.Retiring, Ordinal: shard.ID.Ordinal(), Why: why}).Urgent = true
 			return
@@ -258,6 +260,9 @@ func (p *planner) retiredSince(q *subject, epoch uint64) (n uint64) {
 // rests says that the last relocation is not long enough ago, by whether it was carried out or given up; empty: it is.
 func (p *planner) rests(q *subject, done, givenUp time.Duration) string {
 	what, rest := "its last relocation ended", done
+	if q.Linked() {
+		givenUp = twinRests
+	}
 	if slices.ContainsFunc(p.Table.Relocated(), func(r *cmq.Relocation) bool {
 		return r.Of == q.ID && r.Ended == q.Placed.Since && r.Stage == cmq.GivenUp
 	}) {

@@ -18,6 +18,7 @@ type Node struct {
 	Joins   bool           `json:"joins,omitzero"`   // it is told to join a cluster and never founds one
 	Level   uint16         `json:"level,omitzero"`   // newest level of formats its program can write
 	Version string         `json:"version,omitzero"` // of its program
+	Site    cmq.SiteID     `json:"site,omitzero"`    // the number in its configuration; 0: the first
 	Cluster datadir.Number `json:"cluster,omitzero"` // that it is a member of
 	Stamp   datadir.Number `json:"stamp,omitzero"`   // in the headers of that cluster's files
 	Promise datadir.Number `json:"promise,omitzero"` // the cluster that it has agreed to found
@@ -28,6 +29,8 @@ type Node struct {
 	InForce uint16 `json:"inForce,omitzero"` // the level in force in the cluster that it is a member of; 0: the first
 	Release string `json:"release,omitzero"` // the first that knows it
 }
+
+func (n *Node) site() cmq.SiteID { return max(n.Site, cmq.FirstSite) }
 
 // Step is what a node without a cluster does next.
 type Step int
@@ -110,6 +113,9 @@ func enter(self *Node, members []Node) Decision {
 	if first.Name != self.Name {
 		return wait("node %d belongs to a cluster named %q, and this one is to be in %q (cluster.name)", first.ID, first.Name, self.Name)
 	}
+	if first.site() != self.site() {
+		return wait("node %d belongs to site %d, and this one is to be in site %d (site.number)", first.ID, first.site(), self.site())
+	}
 	for i := range members {
 		if m := &members[i]; m.InForce > self.Level {
 			return wait("level %d is in force in the cluster of node %d, and this program knows levels up to %d: install cmq %s or newer", m.InForce, m.ID, self.Level, m.Release)
@@ -143,6 +149,8 @@ func differ(self, other *Node) string {
 	switch {
 	case other.Name != self.Name:
 		return fmt.Sprintf("cluster.name is %q here and %q on node %d", self.Name, other.Name, other.ID)
+	case other.site() != self.site():
+		return fmt.Sprintf("site.number is %d here and %d on node %d; write the same on all", self.site(), other.site(), other.ID)
 	case !sameNodes(self.List, other.List):
 		return fmt.Sprintf("cluster.nodes names nodes %v here and %v on node %d; write the same list on all", self.List, other.List, other.ID)
 	case other.Level != self.Level:

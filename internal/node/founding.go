@@ -43,7 +43,7 @@ func (n *Node) identify(id datadir.Identity) error {
 func (n *Node) record() founding.Node {
 	id := n.identity.Load()
 	r := founding.Node{
-		ID: n.opt.ID, Name: n.opt.Cluster, Joins: n.opt.Join, Level: uint16(cmq.NewestLevel), Version: n.opt.Version,
+		ID: n.opt.ID, Name: n.opt.Cluster, Joins: n.opt.Join, Level: uint16(cmq.NewestLevel), Version: n.opt.Version, Site: n.opt.Site,
 		Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, Votes: n.takesPart(),
 	}
 	if id.Level > cmq.FirstLevel {
@@ -111,12 +111,12 @@ func (n *Node) propose() (*founding.Plan, error) {
 	n.promising.Lock()
 	defer n.promising.Unlock()
 	id := *n.identity.Load()
-	if id.Promised == 0 || len(id.Sets) == 0 {
+	if id.Promised == 0 || len(id.Sets) == 0 || n.ofThisSite(id.Sets) != nil {
 		id.Promised, id.Sets = datadir.Draw(), nil
 		if mutant.On(mutant.StrangerByName) {
 			id.Promised = datadir.Number(datadir.ClusterID(n.opt.Cluster))
 		}
-		for _, s := range controller.Plan(uint64(id.Promised), n.opt.Nodes, n.opt.Key, &n.opt.Limits).Sets {
+		for _, s := range controller.Plan(uint64(id.Promised), n.opt.Nodes, n.opt.Key, &n.opt.Limits).AtSite(n.opt.Site).Sets {
 			id.Sets = append(id.Sets, datadir.Held{Set: s.ID, Replicas: s.Replicas})
 		}
 		if err := n.identify(id); err != nil {

@@ -241,7 +241,7 @@ func moveCommand(q *cmq.Queue, c *adminapi.PlacementChange) (*meta.Relocate, err
 
 // byCopying reports whether a move is by copying.
 func byCopying(q *cmq.Queue, c *adminapi.PlacementChange) bool {
-	return c.Way == cmq.Copying.String() || c.Way == "" && (c.Topic || q.Ordered())
+	return c.Way == cmq.Copying.String() || c.Way == "" && (c.Topic || q.Ordered() || q.Linked())
 }
 
 // toCopy lists the shards that a move by copying has still to take, in their order. A merge leaves sealed ones where they are.

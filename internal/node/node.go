@@ -146,6 +146,8 @@ func withDefaults(opt Options) Options {
 	if opt.Storage.FetchRate == 0 {
 		opt.Storage.FetchRate = 64 << 20
 	}
+	opt.Site = cmp.Or(opt.Site, cmq.FirstSite)
+	opt.SiteName = cmp.Or(opt.SiteName, fmt.Sprintf("site-%d", opt.Site))
 	opt.MergeAfter = cmp.Or(opt.MergeAfter, 10*time.Minute)
 	opt.Monitor = Monitor{cmp.Or(opt.Monitor.Interval, history.Step), cmp.Or(opt.Monitor.MaxQueues, 10_000)}
 	if opt.Key.Owner == "" {

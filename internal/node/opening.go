@@ -44,6 +44,9 @@ const bootIndex = 1
 // none is refused.
 func (n *Node) openSets() error {
 	held, err := n.held()
+	if err == nil {
+		err = n.ofThisSite(held)
+	}
 	if err != nil {
 		return err
 	}
@@ -54,6 +57,17 @@ func (n *Node) openSets() error {
 		err = n.mustBeComplete(list)
 	}
 	return n.host(list, err)
+}
+
+// ofThisSite refuses the sets of a cluster that was founded with another number than the configuration has.
+func (n *Node) ofThisSite(held []datadir.Held) error {
+	for _, h := range held {
+		if site := h.Set.Site(); h.Set != cmq.ControllerSet && site != n.opt.Site {
+			return fmt.Errorf("site.number is %d, but the cluster in %s was founded as site %d, and that never changes: write site.number: %d; nothing was changed",
+				n.opt.Site, n.opt.DataDir, site, site)
+		}
+	}
+	return nil
 }
 
 // host opens replicas and shows them to the node, all or none. err is why it should not.
@@ -156,7 +170,7 @@ func (n *Node) plan() *meta.Bootstrap {
 	if keys := n.vault.sealingKeys(); keys != nil && key.Secret != "" { // all nodes of a new cluster have its secret
 		key.Secret = seal.Seal(keys[0], key.Secret, ownerOfKey(&key)...)
 	}
-	b := controller.Plan(uint64(id.ID), n.opt.Nodes, key, &n.opt.Limits)
+	b := controller.Plan(uint64(id.ID), n.opt.Nodes, key, &n.opt.Limits).AtSite(n.opt.Site)
 	if len(id.Sets) > 0 && !mutant.On(mutant.HeldByList) {
 		b.Sets = nil
 		for _, h := range id.Sets {

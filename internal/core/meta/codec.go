@@ -220,8 +220,9 @@ const queueVersion = 3
 // EncodeQueue gives the bytes of one queue, for answers to other nodes: a version (1 byte) and the fields.
 func EncodeQueue(q *cmq.Queue) []byte {
 	f := writing([]byte{queueVersion})
-	if queue(f, q); q.Placed != (cmq.Placement{}) { // release 0.1.0 reads nothing behind it
+	if queue(f, q); q.Placed != (cmq.Placement{}) || q.Attributes.Site != (cmq.SitePolicy{}) { // release 0.1.0 reads nothing behind it
 		layout(f, q)
+		sitePolicy(f, &q.Attributes.Site)
 	}
 	return f.Out
 }
@@ -234,6 +235,7 @@ func DecodeQueue(data []byte) (*cmq.Queue, error) {
 	}
 	if queue(f, q); f.Len() > 0 {
 		layout(f, q)
+		sitePolicy(f, &q.Attributes.Site)
 	}
 	return q, f.end()
 }

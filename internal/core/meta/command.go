@@ -69,7 +69,7 @@ type SetTopic struct {
 	Settings cmq.TopicSettings
 }
 
-// DeleteTopic deletes a topic without subscriptions. It has no shard, so a task is left only if it was relocated.
+// DeleteTopic deletes a topic without subscriptions. It has no shard, so a task is left only if it was relocated or is linked.
 type DeleteTopic struct{ Owner, Name string }
 
 // Subscribe makes a subscription. Settings must have a protocol and an endpoint.

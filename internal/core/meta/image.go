@@ -104,6 +104,7 @@ func (t *tables) fields(f *form) {
 		if queue(f, made(f, q)); t.level > cmq.FirstLevel {
 			text(f, &(*q).Creator)
 			layout(f, *q)
+			sitePolicy(f, &(*q).Attributes.Site)
 		}
 		if *id = (*q).ID; f.reads() {
 			f.admit(t, *q)
@@ -113,6 +114,7 @@ func (t *tables) fields(f *form) {
 		if topic(f, made(f, one)); t.level > cmq.FirstLevel {
 			text(f, &(*one).Creator)
 			placement(f, &(*one).Placed)
+			sitePolicy(f, &(*one).Site)
 		}
 		if *id = (*one).ID; f.reads() {
 			f.admitTopic(t, *one)

@@ -12,9 +12,6 @@ import (
 // directories; each makes its replica and says so with MadeSet; when all have, there is the set. If one of them cannot, the attempt is given up with
 // DropSet, and its number with it.
 
-// LastNewSet is the highest number that a new set gets. The numbers behind it are left to a second site.
-const LastNewSet cmq.SetID = 1023
-
 // MakeSet begins a set on these nodes, the one that is to lead first.
 type MakeSet struct{ Seats []Seat }
 
@@ -124,13 +121,13 @@ func (s *State) dropSet(c *DropSet) Result {
 	return Result{}
 }
 
-// NextSet is the number of the next new set; 0: there are none left.
+// NextSet is the number of the next new set; 0: this site has none left.
 func (t *tables) NextSet() cmq.SetID {
 	last, _, _ := t.sets.Max()
 	if len(t.givenUp) > 0 && !mutant.On(mutant.SetNumberUsedAgain) {
 		last = max(last, t.givenUp[len(t.givenUp)-1])
 	}
-	if last >= LastNewSet {
+	if _, highest := t.Site().Sets(); last >= highest {
 		return 0
 	}
 	return last + 1

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -111,6 +112,7 @@ func (s *State) planQueue(c *CreateQueue) (*cmq.Queue, *cmq.Error) {
 	if err != nil {
 		return nil, err
 	}
+	attributes.Site.Home = s.home()
 	q := &cmq.Queue{
 		ID: s.nextID(c.Owner), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Attributes: attributes,
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
@@ -164,7 +166,7 @@ func (s *State) place(id cmq.QueueID, shards int) []cmq.Shard {
 // change gives the attributes after the settings, with all the rules about them. q is the queue, nil if it is
 // being made.
 func (s *State) change(q *cmq.Queue, owner string, a cmq.QueueAttributes, settings *cmq.QueueSettings) (cmq.QueueAttributes, *cmq.Error) {
-	if err := checkSettings(settings); err != nil {
+	if err := cmp.Or(checkSettings(settings), s.checkMode(settings.SiteMode)); err != nil {
 		return a, err
 	}
 	var dlq cmq.QueueID

@@ -79,7 +79,8 @@ func (t *tables) Layout(s Subject) (*cmq.Queue, *cmq.Error) {
 	}
 	return &cmq.Queue{
 		ID: cmq.QueueID(topic.ID), Name: topic.Name, Owner: topic.Owner, Placed: topic.Placed,
-		Shards: []cmq.Shard{{ID: topic.ID.Shard(), Set: topic.Set, Epoch: topic.Placed.Epoch()}},
+		Attributes: cmq.QueueAttributes{ShardAttributes: cmq.ShardAttributes{Site: topic.Site}},
+		Shards:     []cmq.Shard{{ID: topic.ID.Shard(), Set: topic.Set, Epoch: topic.Placed.Epoch()}},
 	}, nil
 }
 
@@ -116,6 +117,8 @@ func (t *tables) planRelocation(c *Relocate) (*cmq.Relocation, *cmq.Error) {
 		why = planCopy(r, q, c)
 	case c.Topic:
 		why = "a topic is on one set, and moves by copying"
+	case q.Linked():
+		why = "it has the same shards at both sites, so it is neither split nor merged, and moves by copying"
 	case c.Way == cmq.Sealing:
 		why = planSealing(r, q, c.Sets)
 	case c.Way == cmq.Retiring:

@@ -21,6 +21,7 @@ func queueSettings(f *form, s *cmq.QueueSettings) {
 		}
 		option(&o, n.Given, signed)
 	}
+	option(&o, &s.SiteMode, unsigned)
 }
 
 func deadLetterPolicy(f *form, d *cmq.DeadLetterSettings) {

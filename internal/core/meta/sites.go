@@ -1,7 +1,10 @@
 package meta
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
 )
@@ -36,11 +39,117 @@ func (s *State) putSites(c *PutSites) Result {
 	case c.Sites.Revision != s.sites.Revision:
 		return Result{Err: cmq.ErrSitesChanged}
 	}
+	was := s.sites.Linked()
+	if !was && c.Sites.Linked() {
+		if why := s.whyNotLink(&c.Sites); why != "" {
+			return Result{Err: cmq.ErrSite(why)}
+		}
+	}
 	s.sites = c.Sites
 	s.sites.Revision++
+	if was != s.sites.Linked() {
+		s.rehome()
+	}
 	s.changed()
 	return Result{}
 }
+
+// whyNotLink says what stands in the way of a new link; empty: nothing.
+func (t *tables) whyNotLink(to *cmq.Sites) string {
+	switch {
+	case to.Other.Number == t.Site():
+		return fmt.Sprintf("both clusters are site %d; found the empty one anew with another site.number", t.Site())
+	case t.relocations.Len() > 0:
+		return "a queue or topic is being moved, split or merged; link when that is over, see: cmq cluster moves"
+	case to.Leader == to.Other.Number && t.queues.Len()+t.topics.Len() > 0:
+		return "this cluster has queues or topics, and only an empty one can join another site"
+	}
+	return ""
+}
+
+// home is that of a queue or topic which is made now.
+func (t *tables) home() cmq.SiteID {
+	if !t.sites.Linked() {
+		return 0
+	}
+	return t.Site()
+}
+
+// rehome tells all queues and topics that the link has come or gone.
+func (s *State) rehome() {
+	for _, old := range s.queues.Values() {
+		q := new(*old)
+		q.Attributes.Site.Home, q.Version = s.home(), q.Version+1
+		s.queues.Set(q.ID, q)
+		for _, shard := range q.Shards {
+			s.changeShard(shard, q.Version)
+		}
+	}
+	for _, old := range s.topics.Values() {
+		topic := new(*old)
+		topic.Site.Home, topic.Version = s.home(), topic.Version+1
+		s.topics.Set(topic.ID, topic)
+		s.changeSubscriptions(topic)
+	}
+}
+
+// checkMode refuses a mode that cannot be stored; nil is none.
+func (t *tables) checkMode(mode *cmq.SiteMode) *cmq.Error {
+	switch {
+	case mode == nil:
+		return nil
+	case t.level < cmq.HasSites:
+		return cmq.ErrNotYet
+	case *mode > cmq.SiteWait:
+		return cmq.ErrParameterRange("sitePolicy")
+	}
+	return nil
+}
+
+func sitePolicy(f *form, p *cmq.SitePolicy) {
+	unsigned(f, &p.Mode)
+	if unsigned(f, &p.Home); p.Mode > cmq.SiteWait || p.Home > cmq.LastSite {
+		f.fail("site policy")
+	}
+}
+
+// AtSite gives the data sets of a plan, which count from 1, the numbers of a site.
+func (c *Bootstrap) AtSite(site cmq.SiteID) *Bootstrap {
+	first, _ := site.Sets()
+	for i := range c.Sets {
+		if c.Sets[i].ID != cmq.ControllerSet {
+			c.Sets[i].ID += first - 1
+		}
+	}
+	return c
+}
+
+// Family is what is active at one site or the other as a whole: a shard of a queue, or a topic with its subscriptions.
+type Family struct {
+	Shard       cmq.ShardID
+	Set         cmq.SetID // of this site
+	Topic       bool
+	Owner, Name string
+	Policy      cmq.SitePolicy
+}
+
+// Families lists all by their shards, without the ledgers.
+func (t *Table) Families() []Family {
+	list := make([]Family, 0, t.queues.Len()+t.topics.Len())
+	for _, q := range t.queues.Values() {
+		for _, shard := range q.Shards {
+			list = append(list, Family{shard.ID, shard.Set, false, q.Owner, q.Name, q.Attributes.Site})
+		}
+	}
+	for _, topic := range t.topics.Values() {
+		list = append(list, Family{topic.ID.Shard(), topic.Set, true, topic.Owner, topic.Name, topic.Site})
+	}
+	slices.SortFunc(list, func(a, b Family) int { return cmp.Compare(a.Shard, b.Shard) })
+	return list
+}
+
+// Follows reports whether the other site leads the accounts, queues and topics.
+func (t *tables) Follows() bool { return t.sites.Linked() && t.sites.Leader == t.sites.Other.Number }
 
 // Sites is what is known about the link.
 func (t *Table) Sites() *cmq.Sites { return &t.sites }

@@ -80,7 +80,8 @@ func topicWith(f *form, t *cmq.Topic, sub **cmq.Subscription) {
 	if codec.Optional(&f.Form, sub) {
 		subscription(f, *sub)
 	}
-	if f.Writes && t.Placed != (cmq.Placement{}) || !f.Writes && f.Len() > 0 { // release 0.1.0 reads nothing behind it
+	if f.Writes && (t.Placed != cmq.Placement{} || t.Site != cmq.SitePolicy{}) || !f.Writes && f.Len() > 0 { // release 0.1.0 reads nothing behind it
 		placement(f, &t.Placed)
+		sitePolicy(f, &t.Site)
 	}
 }

@@ -1,6 +1,10 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"cmp"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
 
 // addTopic puts a new topic into the table and every index that is derived from it. A topic counts as one shard in the
 // load of its set, so that topics which nobody has subscribed to yet do not all go to one.
@@ -54,7 +58,7 @@ func (s *State) planTopic(c *CreateTopic) (*cmq.Topic, *cmq.Error) {
 	case lenOf(s.topicsOf, c.Owner) >= orDefault(s.quotasOfAccount(c.Owner).Topics, s.maxTopics):
 		return nil, cmq.ErrTopicLimit
 	}
-	if err := checkTopicSettings(&c.Settings); err != nil {
+	if err := cmp.Or(checkTopicSettings(&c.Settings), s.checkMode(c.Settings.SiteMode)); err != nil {
 		return nil, err
 	}
 	id := s.nextID(c.Owner)
@@ -64,7 +68,7 @@ func (s *State) planTopic(c *CreateTopic) (*cmq.Topic, *cmq.Error) {
 	}
 	topic := &cmq.Topic{
 		ID: cmq.TopicID(id), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Set: place[0].Set, Filter: cmq.FilterTags,
-		MaxMsgSize: cmq.DefaultQueueAttributes().MaxMsgSize, MsgRetention: cmq.DefaultTopicRetention,
+		MaxMsgSize: cmq.DefaultQueueAttributes().MaxMsgSize, MsgRetention: cmq.DefaultTopicRetention, Site: cmq.SitePolicy{Home: s.home()},
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
 	}
 	if c.Settings.Filter != nil {
@@ -74,13 +78,13 @@ func (s *State) planTopic(c *CreateTopic) (*cmq.Topic, *cmq.Error) {
 	return topic, nil
 }
 
-// setTopic changes a topic. Its retention is that of all its subscriptions.
+// setTopic changes a topic. Its retention and its site policy are those of all its subscriptions.
 func (s *State) setTopic(c *SetTopic) Result {
 	old := s.findTopic(c.Owner, c.Name)
 	if old == nil {
 		return Result{Err: cmq.ErrTopicNotExist}
 	}
-	if err := checkTopicSettings(&c.Settings); err != nil {
+	if err := cmp.Or(checkTopicSettings(&c.Settings), s.checkMode(c.Settings.SiteMode)); err != nil {
 		return Result{Err: err}
 	}
 	topic := *old
@@ -90,7 +94,7 @@ func (s *State) setTopic(c *SetTopic) Result {
 	}
 	topic.Modified = s.nowTime()
 	s.topics.Set(topic.ID, &topic)
-	if topic.MsgRetention != old.MsgRetention {
+	if topic.MsgRetention != old.MsgRetention || topic.Site != old.Site {
 		s.changeSubscriptions(&topic)
 	}
 	s.changed()
@@ -122,7 +126,7 @@ func (s *State) deleteTopic(c *DeleteTopic) Result {
 		return Result{Err: cmq.ErrTopicInUse}
 	}
 	s.removeTopic(topic)
-	if topic.Placed.Relocations > 0 { // its set knows of it
+	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 { // its set knows of it
 		id := cmq.QueueID(topic.ID)
 		s.graves.Set(id, &Grave{Queue: id, Owner: topic.Owner, Name: topic.Name, Deleted: s.nowTime(), Shards: 1})
 		s.tasks.Set(topic.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: topic.Version})

@@ -8,6 +8,7 @@ func topicSettings(f *form, s *cmq.TopicSettings) {
 	option(&o, &s.MsgRetentionSeconds, signed)
 	option(&o, &s.Filter, small)
 	option(&o, &s.Trace, boolean)
+	option(&o, &s.SiteMode, unsigned)
 }
 
 func subscriptionSettings(f *form, s *cmq.SubscriptionSettings) {
