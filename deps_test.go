@@ -64,8 +64,10 @@ var mayImport = map[string][]string{
 
 	"internal/relocate": {"internal/cmq", "internal/core/meta", "internal/mutant"},
 
-	"internal/site/gate": {"internal/cmq", "internal/core/command", "internal/route/layout"},
-	"internal/site/link": {"internal/cmq", "internal/codec"},
+	"internal/site/gate":      {"internal/cmq", "internal/core/command", "internal/route/layout"},
+	"internal/site/switching": {"internal/cmq", "internal/core/meta", "internal/mutant", "internal/site/witness"},
+	"internal/site/witness":   {"internal/cmq", "internal/mutant", "internal/site/link", "internal/vfs"},
+	"internal/site/link":      {"internal/cmq", "internal/codec"},
 
 	"internal/auth":                 {"internal/cmq", "internal/clock", "internal/policy"},
 	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/layout", "internal/route/search", "internal/trace"},

@@ -72,11 +72,15 @@ type Sites struct {
 	Leader SiteID   `json:"leader,omitempty"`
 	Reign  SwitchID `json:"reign,omitempty"`
 
-	Witness string `json:"witness,omitempty"` // host:port; empty: there is none
+	Witness    string     `json:"witness,omitempty"` // host:port; empty: there is none
+	Witnessing Witnessing `json:"witnessing,omitzero"`
 
 	Switch *Switch  `json:"switch,omitempty"` // the newest that was ordered here
 	Forced *Switch  `json:"forced,omitempty"` // the newest of these that was forced
 	Heeded SwitchID `json:"heeded,omitempty"` // the newest forced switch of the other site after which all sets here have ceded
+	Obeyed SwitchID `json:"obeyed,omitempty"` // the newest forced switch of this site that the other one has heeded
+	// Against is the newest forced switch of the other site that a node here has heard of. Only its order and names count.
+	Against *Switch `json:"against,omitempty"`
 
 	// Alone says that an operator has declared the other site gone: nothing here waits for it. It ends when that is heard again.
 	Alone bool `json:"alone,omitempty"`
@@ -101,6 +105,10 @@ type Switch struct {
 	To     SiteID    `json:"to"`
 	Forced bool      `json:"forced,omitempty"`
 	Only   []QueueID `json:"only,omitempty"` // queues and topics; none: all, and the metadata
+
+	Back    bool `json:"back,omitempty"`    // it is a return
+	Stopped bool `json:"stopped,omitempty"` // forced: an operator has said that the other site is stopped
+	Cleared bool `json:"cleared,omitempty"` // forced: the other site confirms no more; from here on it is not given up
 
 	Began int64  `json:"began"`           // Unix milliseconds
 	Heard int64  `json:"heard,omitempty"` // forced: when the other site was heard last

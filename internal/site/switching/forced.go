@@ -1,0 +1,232 @@
+package switching
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/witness"
+)
+
+// takeOver is Order for a forced switch.
+func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPlan, error) {
+	s := t.Sites()
+	p := &cmq.SwitchPlan{Switch: cmq.Switch{To: r.To, Forced: true, Only: withEarlier(s, r.Only), Stopped: r.Stopped}, Witnessed: s.Witnessed()}
+	p.Switch.Heard, p.Behind = c.LastHeard(ctx)
+	all, err := survey(ctx, c, t, &p.Switch)
+	p.Families = len(all) - len(all.in(cmq.TwinActive))
+	p.Whole, p.Blank = len(all.that(twin.whole)), len(all.in(cmq.TwinNone, cmq.TwinBlank))
+	p.Checks = []cmq.SwitchCheck{passing("leaders of the new site", text(err))}
+
+	there, err := c.Ask(ctx, Question{})
+	p.Reachable = err == nil
+	known, against := max(highest(s), there.Highest, all.highest()), later(s.Against, there.Forced)
+	if s.Witness != "" {
+		a, err := askWitness(ctx, c, s, asking(t.Site(), s))
+		known, against = max(known, a.Own, a.Forced.ID()), later(against, a.Forced)
+		p.Running, p.WentOn = err == nil && a.Silent < c.Term(), a.Alone
+		p.Checks = append(p.Checks, lasting("witness", when(err != nil, text(err)+"; if it is gone too: cmq site witness --remove --old-site-is-stopped")))
+	}
+	p.Switch.Order = known.Next(t.Site())
+	p.Checks = append(p.Checks,
+		passing("earlier switches", when(taking(s), "a forced one is under way")),
+		lasting("switches of the old site", when(!witness.MayForce(&p.Switch, s.Heeded, against), overrules(s))),
+		lasting("one owner", doubt(s, &p.Switch, all)))
+	if r.DryRun || p.Obstacle() != nil {
+		return p, nil
+	}
+	return p, change(ctx, c, "ForceSite", func(now *cmq.Sites) error {
+		if highest(now) > known || now.Switch.ID() != s.Switch.ID() || taking(now) {
+			return refuse("another switch has just begun")
+		}
+		p.Switch.Began = c.Now()
+		now.Switch = new(p.Switch)
+		now.Forced = now.Switch
+		return nil
+	})
+}
+
+// withEarlier adds the names of a forced switch that the other site has not heeded, for that learns only of the newest.
+func withEarlier(s *cmq.Sites, only []cmq.QueueID) []cmq.QueueID {
+	switch {
+	case !unobeyed(s):
+		return only
+	case len(only) == 0 || len(s.Forced.Only) == 0:
+		return nil
+	}
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(only, s.Forced.Only))))
+}
+
+// taking reports whether a forced switch is past its point of no return, and not over.
+func taking(s *cmq.Sites) bool { return s.Switch.UnderWay() && s.Switch.Cleared }
+
+func overrules(s *cmq.Sites) string {
+	return fmt.Sprintf("%[1]s has forced a switch itself, which this site has not heeded; if %[1]s has stopped since, add --old-site-is-stopped", s.Other.Name)
+}
+
+// doubt says why the other site might go on confirming; empty: it will not.
+func doubt(sites *cmq.Sites, s *cmq.Switch, all twins) string {
+	if s.Stopped || sites.Witnessed() {
+		return ""
+	}
+	return all.that(func(f twin) bool { return !f.safe() }).
+		say("without a witness nothing keeps the old site from confirming for %s; stop it, and add --old-site-is-stopped")
+}
+
+// force carries out a forced switch, from the top.
+func force(ctx context.Context, c Cluster, t Table) error {
+	s := t.Sites().Switch
+	if !s.Cleared {
+		if cleared, err := clearWay(ctx, c, t); !cleared {
+			return err
+		}
+	}
+	if len(s.Only) == 0 {
+		if err := c.TakeLead(ctx, s.Order); err != nil { // first, so that no more queues come from there
+			return err
+		}
+	}
+	t, err := linked(ctx, c)
+	if err != nil || !current(t.Sites(), s.Order) {
+		return err
+	}
+	left, err := take(ctx, c, t)
+	if err != nil {
+		return err
+	}
+	return end(ctx, c, s.Order, left)
+}
+
+// clearWay stops the other site. Set 0 decides whether the switch is cleared or given up, so a leader that is late takes nothing of one that was
+// given up, which the other site may have heeded by then.
+func clearWay(ctx context.Context, c Cluster, t Table) (cleared bool, err error) {
+	sites, s := t.Sites(), t.Sites().Switch
+	why, err := stop(ctx, c, t)
+	if err != nil {
+		return false, err
+	}
+	if why == "" && !s.Stopped && !sites.Witnessed() {
+		all, err := survey(ctx, c, t, s)
+		if err != nil {
+			return false, err
+		}
+		why = doubt(sites, s, all)
+	}
+	err = amend(ctx, c, s.Order, func(now *cmq.Sites, s *cmq.Switch) error {
+		if s.Cleared {
+			return nil
+		}
+		if now.Witnessing.Stage != sites.Witnessing.Stage {
+			return cmq.ErrSitesChanged
+		}
+		if s.Why = cmp.Or(why, when(overtaken(now, s), overrules(now))); s.Why != "" {
+			s.Ended = c.Now()
+			return nil
+		}
+		s.Cleared, now.Alone = true, now.Alone || len(s.Only) == 0
+		return nil
+	})
+	if err != nil {
+		return false, err
+	}
+	t, err = linked(ctx, c)
+	return err == nil && taking(t.Sites()), err
+}
+
+// overtaken reports whether a forced switch of the other site counts, and not this one. A witness has decided that, unless it is overruled.
+func overtaken(sites *cmq.Sites, s *cmq.Switch) bool {
+	if sites.Witnessed() {
+		return sites.Heeded > s.Order || sites.Against.ID() > s.Order && sites.Against.Stopped
+	}
+	return sites.Heeded > s.Order || !witness.MayForce(s, sites.Heeded, sites.Against)
+}
+
+// stop returns when no node of the other site has a lease that does not name the switch, or says why the switch must be given up.
+func stop(ctx context.Context, c Cluster, t Table) (why string, err error) {
+	sites, s := t.Sites(), t.Sites().Switch
+	if sites.Witness != "" {
+		q := asking(t.Site(), sites)
+		q.Force = s
+		a, err := askWitness(ctx, c, sites, q)
+		if err != nil {
+			return "", err
+		}
+		if a.Own != s.Order {
+			return overrules(sites), Note(ctx, c, a.Forced)
+		}
+	}
+	_, err = c.Ask(ctx, Question{})
+	reachable := err == nil
+	if reachable {
+		if a, err := c.Ask(ctx, Question{Forced: s}); err == nil {
+			return "", Note(ctx, c, a.Forced) // all its nodes know
+		}
+	}
+	if sites.Witness != "" || reachable {
+		c.Rest(ctx, c.Term()+c.Term()/10) // no clock is so much slower than another
+	}
+	return "", ctx.Err()
+}
+
+// take makes the families active, and says which it has left because they have ceased to be safe.
+func take(ctx context.Context, c Cluster, t Table) (left string, err error) {
+	s := t.Sites().Switch
+	all, err := survey(ctx, c, t, s)
+	if err != nil {
+		return "", err
+	}
+	var away time.Duration
+	if s.Heard != 0 {
+		away = time.Duration(max(0, c.Now()-s.Heard)) * time.Millisecond
+	}
+	var steps []Step
+	var unsafe twins
+	for _, f := range all {
+		switch {
+		case max(f.status.Mark.Era, f.status.CededTo) >= s.Order:
+		case s.Stopped || t.Sites().Witnessed() || f.safe():
+			steps = append(steps, step(f.Family, cmq.Twin{Step: cmq.TwinTake, Order: s.Order, Away: away}))
+		default:
+			unsafe = append(unsafe, f)
+		}
+	}
+	return doubt(t.Sites(), s, unsafe), doAll(ctx, c, steps)
+}
+
+// GoOn declares the other site gone: no queue waits for it, and no node that starts. It takes nothing from that site.
+func GoOn(ctx context.Context, c Cluster, stopped, dryRun bool) (*cmq.SwitchPlan, error) {
+	t, err := linked(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	s := t.Sites()
+	_, err = c.Ask(ctx, Question{})
+	p := &cmq.SwitchPlan{Reachable: err == nil, Witnessed: s.Witnessed()}
+	p.Switch.Heard, _ = c.LastHeard(ctx)
+	p.Checks = []cmq.SwitchCheck{
+		lasting("link", when(p.Reachable, s.Other.Name+" answers, so it is not gone")),
+		lasting("one owner", when(!stopped && !p.Witnessed, "without a witness "+s.Other.Name+" may have taken queues by force; stop it, and add --old-site-is-stopped")),
+	}
+	against := s.Against
+	if s.Witness != "" {
+		q := asking(t.Site(), s)
+		if !dryRun && p.Obstacle() == nil { // for the preview of a forced switch there
+			q.Alone, q.Revision = true, q.Revision+1
+		}
+		a, err := askWitness(ctx, c, s, q)
+		against, p.Running = later(against, a.Forced), err == nil && a.Silent < c.Term()
+		p.Checks = append(p.Checks, lasting("witness", when(err != nil, text(err)+"; if it is gone too: cmq site witness --remove --old-site-is-stopped")))
+	}
+	p.Checks = append(p.Checks, warning("switches of the other site", when(against.ID() > s.Heeded,
+		s.Other.Name+" has forced a switch; what it has taken stays there, unless it is forced back")))
+	if dryRun || p.Obstacle() != nil {
+		return p, nil
+	}
+	return p, change(ctx, c, "GoOnAlone", func(s *cmq.Sites) error {
+		s.Alone = true
+		return nil
+	})
+}

@@ -1,0 +1,112 @@
+package switching
+
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Request is a switch that an operator asks for.
+type Request struct {
+	To      cmq.SiteID    `json:"to"`             // 0: back to the site that was left
+	Only    []cmq.QueueID `json:"only,omitempty"` // none: all
+	Force   bool          `json:"force,omitempty"`
+	Stopped bool          `json:"stopped,omitempty"` // the operator's word that the old site is
+	DryRun  bool          `json:"dryRun,omitempty"`
+	Back    bool          `json:"back,omitempty"` // set by Order
+}
+
+// Order goes through the check list. If that has no obstacle and it is no dry run, it orders the switch, which Tend carries out. A planned switch
+// may be asked for at either site, and a forced one at the site that takes over.
+func Order(ctx context.Context, c Cluster, r Request) (*cmq.SwitchPlan, error) {
+	t, err := linked(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	other := t.Sites().Other
+	switch {
+	case r.Force && r.To != t.Site():
+		return nil, refuse("a forced switch is ordered at the site that takes over: ask a node of %s", other.Name)
+	case r.Force:
+		return takeOver(ctx, c, t, r)
+	}
+	a, err := c.Ask(ctx, Question{})
+	if err != nil {
+		return unreached(r, other, err), nil
+	}
+	if r.To == 0 {
+		if r.To, r.Back = left(t, later(t.Sites().Switch, a.Switch)), true; r.To == 0 {
+			return nil, refuse("there was no switch, so there is nothing to return from")
+		}
+	}
+	if r.To != t.Site() {
+		return giveAway(ctx, c, r)
+	}
+	a, err = c.Ask(ctx, Question{Order: &r})
+	return a.Plan, err
+}
+
+// left is the site to which a return goes after a switch. A return may be repeated, and go queue by queue.
+func left(t Table, last *cmq.Switch) cmq.SiteID {
+	switch {
+	case last == nil:
+		return 0
+	case last.Back:
+		return last.To
+	case last.To == t.Site():
+		return t.Sites().Other.Number
+	}
+	return t.Site()
+}
+
+func unreached(r Request, other cmq.Site, err error) *cmq.SwitchPlan {
+	return &cmq.SwitchPlan{Switch: cmq.Switch{To: r.To, Only: r.Only}, Checks: []cmq.SwitchCheck{passing("link", other.Name+" does not answer: "+err.Error())}}
+}
+
+// Last is the newest switch of either site, as far as the other one answers; nil: there was none. With an order it is that of the site which gave it.
+func Last(ctx context.Context, c Cluster, order cmq.SwitchID) (*cmq.Switch, error) {
+	t, err := linked(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if order.By() == t.Site() {
+		return t.Sites().Switch, nil
+	}
+	a, err := c.Ask(ctx, Question{})
+	if order != 0 {
+		return a.Switch, err
+	}
+	return later(t.Sites().Switch, a.Switch), nil
+}
+
+// passing is a check whose trouble ends by itself.
+func passing(name, trouble string) cmq.SwitchCheck {
+	return cmq.SwitchCheck{Name: name, Trouble: trouble, Passing: trouble != ""}
+}
+
+// lasting is one whose trouble needs an operator.
+func lasting(name, trouble string) cmq.SwitchCheck {
+	return cmq.SwitchCheck{Name: name, Trouble: trouble}
+}
+
+// warning is one whose trouble does not prevent the switch.
+func warning(name, trouble string) cmq.SwitchCheck {
+	return cmq.SwitchCheck{Name: name, Trouble: trouble, Warning: trouble != ""}
+}
+
+func when(is bool, trouble string) string {
+	if is {
+		return trouble
+	}
+	return ""
+}
+
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	if e, ok := err.(*cmq.Error); ok {
+		return e.Text
+	}
+	return err.Error()
+}

@@ -1,0 +1,90 @@
+package switching
+
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/witness"
+)
+
+// Question is what one site asks the other. At most one field is set; with none it asks for a lease. It travels as JSON.
+type Question struct {
+	Ready   *Request       `json:"ready,omitempty"`   // whether it can take over
+	Order   *Request       `json:"order,omitempty"`   // a planned switch, which the site that gives away carries out
+	Forced  *cmq.Switch    `json:"forced,omitempty"`  // all its nodes are to stop at once
+	Witness *WitnessChange `json:"witness,omitempty"` // it is to go on to a stage
+}
+
+// Answer says how the record of a site stood at some time after the question. So each is a lease.
+type Answer struct {
+	Switch  *cmq.Switch  `json:"switch,omitempty"`
+	Forced  *cmq.Switch  `json:"forced,omitempty"`
+	Heeded  cmq.SwitchID `json:"heeded,omitempty"`
+	Highest cmq.SwitchID `json:"highest,omitempty"`
+
+	Witness   uint64 `json:"witness,string,omitempty"` // its number
+	Witnessed bool   `json:"witnessed,omitempty"`
+
+	Plan *cmq.SwitchPlan `json:"plan,omitempty"` // for Ready and Order
+}
+
+// Serve answers a question of the other site.
+func Serve(ctx context.Context, c Cluster, q Question) (Answer, error) {
+	plan, err := act(ctx, c, q)
+	if err != nil {
+		return Answer{}, err
+	}
+	t, err := linked(ctx, c)
+	if err != nil {
+		return Answer{}, err
+	}
+	s := t.Sites()
+	return Answer{s.Switch, s.Forced, s.Heeded, highest(s), s.Witnessing.ID, s.Witnessed(), plan}, nil
+}
+
+func act(ctx context.Context, c Cluster, q Question) (*cmq.SwitchPlan, error) {
+	switch {
+	case q.Ready != nil:
+		return readiness(ctx, c, *q.Ready)
+	case q.Order != nil:
+		return giveAway(ctx, c, *q.Order)
+	case q.Witness != nil:
+		return nil, q.Witness.apply(ctx, c)
+	case q.Forced != nil:
+		if err := Note(ctx, c, q.Forced); err != nil {
+			return nil, err
+		}
+		return nil, c.Spread(ctx)
+	}
+	return nil, nil
+}
+
+// Note writes down a forced switch of the other site, which fences all nodes here for what it names; nil is none.
+func Note(ctx context.Context, c Cluster, forced *cmq.Switch) error {
+	if forced == nil {
+		return nil
+	}
+	return change(ctx, c, "", func(s *cmq.Sites) error {
+		if forced.Order <= max(s.Against.ID(), s.Heeded) {
+			return errSame
+		}
+		s.Against = forced
+		return nil
+	})
+}
+
+func asking(site cmq.SiteID, s *cmq.Sites) witness.Question {
+	return witness.Question{Site: site, Revision: s.Revision, Alone: s.Alone, Heeded: s.Heeded}
+}
+
+// askWitness makes an error of a refusal.
+func askWitness(ctx context.Context, c Cluster, s *cmq.Sites, q witness.Question) (witness.Answer, error) {
+	a, err := c.Witness(ctx, s, q)
+	switch {
+	case err != nil:
+		return witness.Answer{}, refuse("the witness %s does not answer: %v", s.Witness, err)
+	case a.Refusal != "":
+		return witness.Answer{}, refuse("the witness %s refuses: %s", s.Witness, a.Refusal)
+	}
+	return a, nil
+}

@@ -1,0 +1,106 @@
+package switching
+
+import (
+	"context"
+	"errors"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Busy reports whether a record has work for Tend that should not wait.
+func Busy(s *cmq.Sites) bool { return s.Switch.UnderWay() || unheeded(s) || unobeyed(s) || s.Alone }
+
+// Tend does what the record of a site calls for: it carries out the switch that is under way, heeds those of the other site, and notes that this is
+// back. The leader of set 0 calls it when the record changes, and a few times in each Term. It may be cut off anywhere, and an earlier leader may
+// still be at it.
+func Tend(ctx context.Context, c Cluster) error {
+	t, err := c.Table(ctx)
+	if err != nil || !t.Sites().Linked() {
+		return err
+	}
+	switch s := t.Sites().Switch; {
+	case !s.UnderWay():
+	case s.Forced:
+		err = force(ctx, c, t)
+	default:
+		err = yield(ctx, c, s)
+	}
+	if errors.Is(err, errOver) {
+		err = nil
+	}
+	return errors.Join(err, meet(ctx, c))
+}
+
+// meet acts on what the other site says. The record is read first, so the answer is not older than it.
+func meet(ctx context.Context, c Cluster) error {
+	t, err := linked(ctx, c)
+	if err != nil {
+		return err
+	}
+	was := t.Sites()
+	there, err := c.Ask(ctx, Question{})
+	if err != nil {
+		return nil // nothing can be done until it is back
+	}
+	if err := catchUp(ctx, c, was, there); err != nil {
+		return err
+	}
+	forced := later(there.Forced, was.Against)
+	if forced.ID() <= was.Heeded || there.Forced.UnderWay() || taking(was) {
+		return nil
+	}
+	return heed(ctx, c, t, forced.Order)
+}
+
+// catchUp writes down what an answer says that the record does not.
+func catchUp(ctx context.Context, c Cluster, was *cmq.Sites, there Answer) error {
+	update := func(s *cmq.Sites) error {
+		before := *s
+		s.Obeyed = max(s.Obeyed, there.Heeded)
+		if there.Forced.ID() > s.Heeded {
+			s.Against = later(s.Against, there.Forced)
+		}
+		if was.Alone && !unobeyed(s) {
+			s.Alone = false
+		}
+		// The other site has had it, or it could not have come so far here. So it was removed there.
+		if w := was.Witnessing; w.Stage != cmq.WitnessJoining && w.ID != there.Witness && w.ID == s.Witnessing.ID && !s.Switch.UnderWay() {
+			s.Witness, s.Witnessing = "", cmq.Witnessing{}
+		}
+		if s.Obeyed == before.Obeyed && s.Against == before.Against && s.Alone == before.Alone && s.Witness == before.Witness {
+			return errSame
+		}
+		return nil
+	}
+	if errors.Is(update(new(*was)), errSame) {
+		return nil
+	}
+	return change(ctx, c, "", update)
+}
+
+// heed lets every set cede what a forced switch has taken, and then lifts the fence. A family that moves may be on neither set when that is asked,
+// so the pass counts only if none does.
+func heed(ctx context.Context, c Cluster, before Table, order cmq.SwitchID) error {
+	if err := doAll(ctx, c, toAllSets(before, cmq.Twin{Step: cmq.TwinHeed, Order: order})); err != nil {
+		return err
+	}
+	after, err := linked(ctx, c)
+	if err != nil {
+		return err
+	}
+	if len(before.Relocations())+len(after.Relocations()) > 0 || lastMove(before) != lastMove(after) {
+		return errors.New("a queue or topic is being moved")
+	}
+	return change(ctx, c, "", func(s *cmq.Sites) error {
+		s.Heeded = max(s.Heeded, order)
+		return nil
+	})
+}
+
+// lastMove tells the relocation that has ended last from all others.
+func lastMove(t Table) (id [2]uint64) {
+	if over := t.Relocated(); len(over) > 0 {
+		id = [2]uint64{uint64(over[len(over)-1].Of), over[len(over)-1].Epoch}
+	}
+	return id
+}

@@ -1,0 +1,141 @@
+package switching
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// WitnessChange takes a site to a stage of a witness. Without a stage it ends it.
+type WitnessChange struct {
+	Addr string `json:"addr"`
+	cmq.Witnessing
+}
+
+// AddWitness sets a witness at both sites. It comes into force only when every node of both needs leases. If the same one was set before, but not to
+// the end, it goes on with that. The stage of w is ignored.
+func AddWitness(ctx context.Context, c Cluster, w WitnessChange, dryRun bool) error {
+	t, err := linked(ctx, c)
+	if err != nil {
+		return err
+	}
+	s := t.Sites()
+	if s.Witness == w.Addr && string(s.Witnessing.Key) == string(w.Key) {
+		w.ID = s.Witnessing.ID
+	}
+	if w.Stage = cmq.WitnessJoining; s.Witnessing.ID != w.ID {
+		if err := w.to(new(*s)); err != nil {
+			return err
+		}
+	}
+	if _, err := c.Ask(ctx, Question{}); err != nil {
+		return refuse("%s does not answer, and a witness is set at both sites: %v", s.Other.Name, err)
+	}
+	if err := c.Spread(ctx); err != nil || dryRun {
+		return err
+	}
+	q, with := asking(t.Site(), s), *s
+	q.Enrol, with.Witness, with.Witnessing = true, w.Addr, w.Witnessing
+	if _, err := askWitness(ctx, c, &with, q); err != nil {
+		return err
+	}
+	// Twice: that both are still joining when both have joined shows that no removal has passed in between.
+	return w.atBoth(ctx, c, t, cmq.WitnessJoining, cmq.WitnessJoining, cmq.WitnessInForce)
+}
+
+// RemoveWitness ends the witness at both sites, and does not need it for that. On the word that the other site is stopped, it does so here if that
+// does not answer, and declares it gone.
+func RemoveWitness(ctx context.Context, c Cluster, stopped, dryRun bool) error {
+	t, err := linked(ctx, c)
+	if err != nil {
+		return err
+	}
+	s := t.Sites()
+	there, err := c.Ask(ctx, Question{})
+	w := WitnessChange{s.Witness, s.Witnessing}
+	if w.ID == 0 {
+		w.ID = there.Witness
+	}
+	switch {
+	case w.ID == 0:
+		return refuse("there is no witness")
+	case err != nil && !stopped:
+		return refuse("%s does not answer; if it is stopped, and stays so until it reaches this site, add --old-site-is-stopped", s.Other.Name)
+	case dryRun:
+		return nil
+	case err == nil:
+		return w.atBoth(ctx, c, t, cmq.WitnessLeaving, "")
+	}
+	last, _ := askWitness(ctx, c, s, asking(t.Site(), s)) // if it is there, what it knows is not lost
+	return change(ctx, c, "RemoveWitness", func(s *cmq.Sites) error {
+		s.Witness, s.Witnessing, s.Alone, s.Against = "", cmq.Witnessing{}, true, later(s.Against, last.Forced)
+		if s.Switch.UnderWay() && s.Switch.Forced {
+			s.Switch = new(*s.Switch)
+			s.Switch.Stopped, s.Forced = true, s.Switch
+		}
+		return nil
+	})
+}
+
+// atBoth takes both sites through stages. The same site is first whoever does it, so two operators cannot pass each other unseen.
+func (w WitnessChange) atBoth(ctx context.Context, c Cluster, t Table, stages ...cmq.WitnessStage) error {
+	other := t.Sites().Other
+	for _, w.Stage = range stages {
+		for _, site := range []cmq.SiteID{min(t.Site(), other.Number), max(t.Site(), other.Number)} {
+			var err error
+			if site == t.Site() {
+				err = w.apply(ctx, c)
+			} else if _, err = c.Ask(ctx, Question{Witness: &w}); err != nil {
+				err = fmt.Errorf("at %s: %s", other.Name, text(err))
+			}
+			if err != nil {
+				return refuse("%s; run this again, or remove the witness", text(err))
+			}
+		}
+	}
+	return nil
+}
+
+func (w WitnessChange) apply(ctx context.Context, c Cluster) error {
+	action := map[cmq.WitnessStage]string{cmq.WitnessInForce: "SetWitness", "": "RemoveWitness"}[w.Stage]
+	if w.Stage != cmq.WitnessJoining {
+		return change(ctx, c, action, w.to)
+	}
+	t, err := linked(ctx, c)
+	if err != nil {
+		return err
+	}
+	with := *t.Sites()
+	with.Witness, with.Witnessing = w.Addr, w.Witnessing
+	if _, err := askWitness(ctx, c, &with, asking(t.Site(), &with)); err != nil {
+		return err
+	}
+	if err := change(ctx, c, action, w.to); err != nil {
+		return err
+	}
+	return c.Spread(ctx)
+}
+
+// to changes a record.
+func (w WitnessChange) to(s *cmq.Sites) error {
+	has, same := s.Witnessing.Stage, s.Witnessing.ID == w.ID
+	switch ends := w.Stage == cmq.WitnessLeaving || w.Stage == ""; {
+	case ends && !same, same && has == w.Stage, same && has == cmq.WitnessInForce && w.Stage == cmq.WitnessJoining:
+		return errSame
+	case w.Stage == "":
+		s.Witness, s.Witnessing = "", cmq.Witnessing{}
+	case !ends && has == cmq.WitnessLeaving, w.Stage == cmq.WitnessInForce && !same:
+		return refuse("the witness is being removed")
+	case !same && has != "":
+		return refuse("%s is the witness; first: cmq site witness --remove", s.Witness)
+	case unobeyed(s):
+		// A new witness would not know of it, and without leases a node that has not heard of it would answer again.
+		return refuse("%s has not heeded the last forced switch yet", s.Other.Name)
+	case same:
+		s.Witnessing.Stage = w.Stage
+	default:
+		s.Witness, s.Witnessing = w.Addr, w.Witnessing
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+// Package witness is the third place of two sites. It remembers the newest forced switch of each, and tells it to the other with every lease. State
+// decides, without clock or disk; Server keeps one in a directory and answers over TLS.
+package witness
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Question is put by a node of a site.
+type Question struct {
+	Pair  string     `json:"pair"` // the same at both sites, and at no others
+	Site  cmq.SiteID `json:"site"`
+	Enrol bool       `json:"enrol,omitempty"` // a witness that serves nobody is to serve this pair
+
+	// Of the site's record:
+	Revision uint64       `json:"revision"`
+	Alone    bool         `json:"alone,omitempty"`
+	Heeded   cmq.SwitchID `json:"heeded,omitempty"`
+
+	Force *cmq.Switch `json:"force,omitempty"` // to be told to the other site from now on
+}
+
+// Answer is a lease, unless it is a refusal.
+type Answer struct {
+	Refusal string `json:"refusal,omitempty"` // it does not serve the pair
+
+	Own cmq.SwitchID `json:"own,omitempty"` // the newest forced switch of the site that asks: a Force was accepted if it is this one
+
+	// Of the other site:
+	Forced *cmq.Switch   `json:"forced,omitempty"`
+	Alone  bool          `json:"alone,omitempty"`
+	Silent time.Duration `json:"silent"` // since it has asked, or the witness has started
+}
+
+// State is all that a witness knows. The zero one serves nobody. Its JSON is what must survive a restart.
+type State struct {
+	Pair  string                 `json:"pair"`
+	Sites [cmq.LastSite + 1]Site `json:"sites"` // by number
+}
+
+// Site is what a witness knows of one.
+type Site struct {
+	Forced *cmq.Switch `json:"forced,omitempty"`
+	Alone  bool        `json:"alone,omitempty"`
+
+	revision uint64 // from which Alone is
+	asked    time.Duration
+}
+
+// Answer answers at a time since the start of the witness. If it says changed, the state must be on disk before this or a later answer leaves.
+func (s *State) Answer(q Question, now time.Duration) (a Answer, changed bool) {
+	switch {
+	case q.Pair == "" || q.Site < cmq.FirstSite || q.Site > cmq.LastSite:
+		return Answer{Refusal: "the question names no site"}, false
+	case s.Pair == "" && q.Enrol:
+		s.Pair, changed = q.Pair, true
+	case s.Pair == "":
+		return Answer{Refusal: "it remembers nothing of these sites; remove it and set it again"}, false
+	case s.Pair != q.Pair:
+		return Answer{Refusal: "it serves another pair of sites; start one with an empty directory"}, false
+	}
+	own, other := &s.Sites[q.Site], s.otherThan(q.Site)
+	own.asked = now
+	if q.Revision >= own.revision {
+		changed = changed || own.Alone != q.Alone
+		own.revision, own.Alone = q.Revision, q.Alone
+	}
+	if q.Force.ID() > own.Forced.ID() && MayForce(q.Force, q.Heeded, other.Forced) {
+		own.Forced, changed = q.Force, true
+	}
+	return Answer{Own: own.Forced.ID(), Forced: other.Forced, Alone: other.Alone, Silent: now - other.asked}, changed
+}
+
+// MayForce reports whether a site may force a switch although the other one has: if it has heeded that, or overrules it on an operator's word.
+func MayForce(s *cmq.Switch, heeded cmq.SwitchID, other *cmq.Switch) bool {
+	return other.ID() <= heeded || s.Stopped && s.Order > other.Order
+}
+
+// otherThan is the other site of the pair. All other numbers are zero.
+func (s *State) otherThan(site cmq.SiteID) (other Site) {
+	for number, known := range s.Sites {
+		if cmq.SiteID(number) != site && known != (Site{}) {
+			other = known
+		}
+	}
+	return other
+}
