@@ -26,6 +26,7 @@ type Settings struct {
 	Rewind            *time.Duration // deleted messages can be rewound this long after their send
 	MaxInFlight       *int           // messages locked at a time; 1 to 10,000,000. An extension of cmq
 	DeadLetter        *DeadLetterPolicy
+	Site              SiteMode // 0 is as nil
 
 	// Whether the queue takes prepared messages, see Queue.SendPrepared. An extension of cmq.
 	Transactional *bool
@@ -43,6 +44,7 @@ type Attributes struct {
 	Rewind            time.Duration
 	MaxInFlight       int               // see Settings; 0: the service does not say
 	DeadLetter        *DeadLetterPolicy // nil: none
+	Site              SiteMode          // 0: the service does not say, as it has one site
 	Created           time.Time
 	Modified          time.Time
 	ActiveMsgNum      int64     // can be received now
@@ -187,7 +189,7 @@ func (s Settings) params(name string) []Param {
 	if s.MaxQueryCount != nil {
 		p = append(p, Param{"maxQueryCount", strconv.Itoa(*s.MaxQueryCount)})
 	}
-	return p
+	return s.Site.params(p)
 }
 
 // wirePolicy is the JSON text inside the parameter deadLetterPolicy.
@@ -231,6 +233,7 @@ type wireAttributes struct {
 	MaxQueryCount       int    `json:"maxQueryCount"`
 	PreparedMsgNum      int64  `json:"preparedMsgNum"`
 	UndecidedMsgNum     int64  `json:"undecidedMsgNum"`
+	wireSite
 }
 
 func (w *wireAttributes) attributes() *Attributes {
@@ -242,6 +245,7 @@ func (w *wireAttributes) attributes() *Attributes {
 		MsgRetention:      time.Duration(w.MsgRetentionSeconds) * time.Second,
 		Rewind:            time.Duration(w.RewindSeconds) * time.Second,
 		MaxInFlight:       w.MaxInFlight,
+		Site:              w.mode(),
 		Created:           time.Unix(w.CreateTime, 0),
 		Modified:          time.Unix(w.LastModifyTime, 0),
 		ActiveMsgNum:      w.ActiveMsgNum,

@@ -34,6 +34,7 @@ type TopicSettings struct {
 	MaxMsgSize   int           // bytes, 1024 to 1 MiB; default 64 KiB
 	MsgRetention time.Duration // 1 minute to 1 day, rounded up to whole seconds; default 1 day. An extension of cmq
 	Filter       Filter        // default ByTags; cannot be changed later
+	Site         SiteMode      // default SiteAsync
 }
 
 // TopicAttributes is the state of a topic.
@@ -41,7 +42,8 @@ type TopicAttributes struct {
 	MaxMsgSize   int           // bytes
 	MsgRetention time.Duration // a message goes this long after it was published, delivered or not
 	Filter       Filter
-	MsgCount     int64 // messages not delivered to all subscriptions yet
+	Site         SiteMode // 0: the service does not say, as it has one site
+	MsgCount     int64    // messages not delivered to all subscriptions yet
 	Created      time.Time
 	Modified     time.Time
 }
@@ -80,7 +82,7 @@ func (s *TopicSettings) params(p []Param) []Param {
 	if s.MsgRetention > 0 {
 		p = append(p, Param{"msgRetentionSeconds", seconds(s.MsgRetention)})
 	}
-	return p
+	return s.Site.params(p)
 }
 
 // ListTopics gives one page of the account's topics.
@@ -104,12 +106,13 @@ func (t *Topic) Attributes(ctx context.Context) (*TopicAttributes, error) {
 		CreateTime          int64 `json:"createTime"`
 		LastModifyTime      int64 `json:"lastModifyTime"`
 		FilterType          int   `json:"filterType"`
+		wireSite
 	}
 	if err := t.c.call(ctx, "GetTopicAttributes", t.params(), always, &w); err != nil {
 		return nil, err
 	}
 	return &TopicAttributes{MaxMsgSize: w.MaxMsgSize, MsgRetention: time.Duration(w.MsgRetentionSeconds) * time.Second, Filter: Filter(w.FilterType),
-		MsgCount: w.MsgCount, Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
+		Site: w.mode(), MsgCount: w.MsgCount, Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
 }
 
 // SetMaxMsgSize changes how many bytes a message may have, from 1024 to 1 MiB.

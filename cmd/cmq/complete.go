@@ -134,6 +134,7 @@ func (a *app) flagValues(cmd *cobra.Command) map[string]suggestion {
 	values := map[string]suggestion{
 		"output": fixed("table", "json"), "context": a.contextNames, "dead-letter": a.queueNames, "queue": a.queueNames,
 		"encoding": fixed(append([]string{"utf-16le", "gb18030"}, common...)...), "faults": fixed(sim.FaultNames()...),
+		"site-policy": fixed("async", "sync"), "site-down": fixed("wait", "go-on"),
 		"filter": fixed(sortedKeys(filters)...), "strategy": fixed(sortedKeys(strategies)...), "format": fixed(sortedKeys(formats)...),
 		"mode": fixed("send", "receive", "both"), "state": fixed("ready", "locked", "delayed", "dead", "deleted", "prepared", "all"),
 		"sort": fixed(loadOrder...), "metric": metricNames, "scope": fixedNames(cmq.Scopes...), "severity": fixedNames(cmq.Warning, cmq.Critical),

@@ -127,6 +127,7 @@ func (q *queueDefinition) list() (s settings) {
 	s.add("transactional", at.Transactional)
 	s.add("first-query", at.FirstQuery)
 	s.add("max-queries", at.MaxQueryCount)
+	s.addSite(at.Site)
 	return s
 }
 
@@ -140,6 +141,7 @@ func (t *topicDefinition) list() (s settings) {
 	if kept := t.settings.MsgRetention; kept != 0 {
 		s.add("retention", &kept)
 	}
+	s.addSite(t.settings.Site)
 	return s
 }
 

@@ -68,7 +68,7 @@ func (q *queueDefinition) learn(ctx context.Context, c *client.Client) error {
 	}
 	q.settings = client.Settings{
 		MaxMsgHeapNum: &at.MaxMsgHeapNum, PollingWait: &at.PollingWait, VisibilityTimeout: &at.VisibilityTimeout, MaxMsgSize: &at.MaxMsgSize,
-		MsgRetention: &at.MsgRetention, Rewind: &at.Rewind, DeadLetter: at.DeadLetter, Transactional: &at.Transactional,
+		MsgRetention: &at.MsgRetention, Rewind: &at.Rewind, DeadLetter: at.DeadLetter, Transactional: &at.Transactional, Site: at.Site,
 	}
 	if at.MaxInFlight != 0 {
 		q.settings.MaxInFlight = &at.MaxInFlight
@@ -92,7 +92,7 @@ func (t *topicDefinition) learn(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	t.settings = client.TopicSettings{MaxMsgSize: at.MaxMsgSize, MsgRetention: at.MsgRetention, Filter: at.Filter}
+	t.settings = client.TopicSettings{MaxMsgSize: at.MaxMsgSize, MsgRetention: at.MsgRetention, Filter: at.Filter, Site: at.Site}
 	t.subscriptions = make(map[string]*subscriptionDefinition)
 	subscriptions, err := allSubscriptions(ctx, topic, "")
 	if err != nil {

@@ -111,6 +111,7 @@ func (p *plan) queue(q *queueDefinition, want, is *definitions) *step {
 		}
 		return s
 	}
+	change.settings.Site = siteChange(change.settings.Site, old.settings.Site)
 	takeOut(reflect.ValueOf(&change.settings).Elem(), reflect.ValueOf(old.settings))
 	if change.settings == (client.Settings{}) {
 		return nil
@@ -175,6 +176,7 @@ func (p *plan) topic(t, old *topicDefinition) *step {
 		return s
 	}
 	change := *t
+	change.settings.Site = siteChange(change.settings.Site, old.settings.Site)
 	takeOut(reflect.ValueOf(&change.settings).Elem(), reflect.ValueOf(old.settings))
 	if change.settings == (client.TopicSettings{}) {
 		return nil

@@ -214,14 +214,17 @@ func (r *definitionReader) topics(path string, section *yaml.Node) {
 			return
 		}
 		r.all.topics[cmq.FoldName(name)] = t
-		var s client.TopicSettings
+		var s topicSettings
 		t.cmd = asTypedCommand("topic", name)
-		topicFlags(t.cmd, &s)
+		s.flags(t.cmd)
 		filter := t.cmd.Flags().String("filter", "", "tags or keys")
 		given := r.flags(path, "a topic", section, t.cmd, map[string]func(*yaml.Node){
 			"subscriptions": func(all *yaml.Node) { r.subscriptions(path, t, all) },
 		})
-		t.settings = onlyGiven(t.cmd, s)
+		var err error
+		if t.settings, err = s.settings(t.cmd); err != nil {
+			r.flaw(at, "%s: %s", name, strings.ReplaceAll(err.Error(), "--", ""))
+		}
 		if given("filter") {
 			if t.settings.Filter = filters[*filter]; t.settings.Filter == 0 {
 				r.flaw(at, "%s: filter %q is neither tags nor keys", name, *filter)

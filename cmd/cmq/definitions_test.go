@@ -17,9 +17,9 @@ func fileWith(t *testing.T, text string) string {
 }
 
 const someDefinitions = `queues:
-  dead:
+  dead: {site-policy: async}
   orders: {retention: 7d, rewind: 1d, dead-letter: DEAD, max-receives: 5, max-size: 1M, polling-wait: 5s}
-  aged: {dead-letter: dead, max-ttl: 1h}
+  aged: {dead-letter: dead, max-ttl: 1h, site-policy: sync, site-down: go-on}
   "on": {transactional: true, first-query: 10s, max-in-flight: 010}
 topics:
   news:
@@ -27,7 +27,7 @@ topics:
     subscriptions:
       desk: {queue: Orders, tag: [sport, 1.10], paused: true}
       hook: {http: "https://example.com/hook", push-secret: 0123456789abcdef, rate: 20, dead-letter: dead, strategy: backoff, format: cloudevents}
-  routes: {filter: keys, retention: 1h, subscriptions: {eu: {queue: orders, key: "#.eu"}}}
+  routes: {site-policy: sync, filter: keys, retention: 1h, subscriptions: {eu: {queue: orders, key: "#.eu"}}}
   calls: {subscriptions: {phone: {sms: +4930123456}, post: {mail: ann@example.com}, code: {function: "http://example.com/f"}}}
 `
 
@@ -42,7 +42,8 @@ func TestDefinitionsGoRound(t *testing.T) {
 
 	exported := must(t, one, "export")
 	require.NotContains(t, exported, "0123456789abcdef")
-	for _, line := range []string{`"on":`, "retention: 168h", "max-size: 1M", "max-size: 2000", "max-in-flight: 10", `tag: [sport, "1.10"]`, "signed: true", "max-receives: 5", "max-ttl: 1h"} {
+	for _, line := range []string{`"on":`, "retention: 168h", "max-size: 1M", "max-size: 2000", "max-in-flight: 10", `tag: [sport, "1.10"]`, "signed: true", "max-receives: 5", "max-ttl: 1h",
+		"site-policy: sync", "site-down: go-on", "site-down: wait"} {
 		require.Contains(t, exported, line+"\n")
 	}
 	all := fileWith(t, exported)

@@ -47,6 +47,7 @@ type queueSettings struct {
 	transactional                                  bool
 	firstQuery                                     time.Duration
 	maxQueries                                     int
+	site                                           sitePolicy
 }
 
 func (s *queueSettings) flags(cmd *cobra.Command) {
@@ -64,11 +65,14 @@ func (s *queueSettings) flags(cmd *cobra.Command) {
 	durationVar(f, &s.firstQuery, "first-query", 5*time.Second, "time without a decision after which a producer is asked, and again after it, 1s to 1h")
 	f.IntVar(&s.maxQueries, "max-queries", 15, "how often a producer is asked, 1 to 100")
 	durationVar(f, &s.maxTTL, "max-ttl", 0, "age at which a message goes to the dead-letter queue, 5m to 12h")
+	s.site.flags(cmd)
 }
 
 // settings gives the values of those flags that were set.
-func (s *queueSettings) settings(cmd *cobra.Command) (client.Settings, error) {
-	var out client.Settings
+func (s *queueSettings) settings(cmd *cobra.Command) (out client.Settings, err error) {
+	if out.Site, err = s.site.mode(cmd); err != nil {
+		return out, err
+	}
 	set := cmd.Flags().Changed
 	for name, field := range map[string]struct {
 		to   **time.Duration
@@ -199,6 +203,7 @@ type attributesView struct {
 	DeadLetter            *deadLetterViews `json:"deadLetter,omitempty"`
 	Created               time.Time        `json:"created"`
 	Modified              time.Time        `json:"modified"`
+	sitePolicy
 }
 
 type deadLetterViews struct {
@@ -218,7 +223,7 @@ func (a *app) showAttributes(ctx context.Context, q *client.Queue) error {
 		Oldest: at.MinMsgTime.UTC(), MaxMessages: at.MaxMsgHeapNum, MaxSize: at.MaxMsgSize,
 		PollingWaitSeconds: int64(at.PollingWait / time.Second), VisibilityTimeoutSecs: int64(at.VisibilityTimeout / time.Second),
 		RetentionSeconds: int64(at.MsgRetention / time.Second), RewindSeconds: int64(at.Rewind / time.Second), MaxInFlight: at.MaxInFlight,
-		Created: at.Created.UTC(), Modified: at.Modified.UTC(),
+		Created: at.Created.UTC(), Modified: at.Modified.UTC(), sitePolicy: sitePolicies[at.Site],
 	}
 	dead := "none"
 	if d := at.DeadLetter; d != nil {
@@ -248,7 +253,7 @@ func (a *app) showAttributes(ctx context.Context, q *client.Queue) error {
 		rows = append(rows, []string{"prepared", count(v.Prepared)}, []string{"undecided", count(v.Undecided)},
 			[]string{"first query", at.FirstQuery.String()}, []string{"max queries", strconv.Itoa(at.MaxQueryCount)})
 	}
-	return a.show(v, nil, rows)
+	return a.show(v, nil, append(rows, v.rows()...))
 }
 
 // holdsNothing reports whether there is no oldest message: the service gives the time of now for it, up to which the queue can be rewound.

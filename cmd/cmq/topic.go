@@ -22,34 +22,45 @@ func (a *app) topicCommand() *cobra.Command {
 	return parent(cmd)
 }
 
-// topicFlags are the flags of create and set.
-func topicFlags(cmd *cobra.Command, s *client.TopicSettings) {
-	f := cmd.Flags()
-	sizeVar(f, &s.MaxMsgSize, "max-size", 65536, "largest message, in bytes or as in 64K, 1K to 1M")
-	durationVar(f, &s.MsgRetention, "retention", 24*time.Hour, "how long a message is kept for subscriptions that do not have it yet, 1m to 24h")
+// topicSettings are the flags of create and set.
+type topicSettings struct {
+	size      int
+	retention time.Duration
+	site      sitePolicy
 }
 
-// onlyGiven takes out what no flag was given for: the defaults in help texts are the server's.
-func onlyGiven(cmd *cobra.Command, s client.TopicSettings) client.TopicSettings {
-	if !cmd.Flags().Changed("max-size") {
-		s.MaxMsgSize = 0
+func (s *topicSettings) flags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	sizeVar(f, &s.size, "max-size", 65536, "largest message, in bytes or as in 64K, 1K to 1M")
+	durationVar(f, &s.retention, "retention", 24*time.Hour, "how long a message is kept for subscriptions that do not have it yet, 1m to 24h")
+	s.site.flags(cmd)
+}
+
+// settings gives the values of those flags that were set: the defaults in help texts are the server's.
+func (s *topicSettings) settings(cmd *cobra.Command) (out client.TopicSettings, err error) {
+	if cmd.Flags().Changed("max-size") {
+		out.MaxMsgSize = s.size
 	}
-	if !cmd.Flags().Changed("retention") {
-		s.MsgRetention = 0
+	if cmd.Flags().Changed("retention") {
+		out.MsgRetention = s.retention
 	}
-	return s
+	out.Site, err = s.site.mode(cmd)
+	return out, err
 }
 
 // filters are the values of --filter.
 var filters = map[string]client.Filter{"tags": client.ByTags, "keys": client.ByKey}
 
 func (a *app) topicCreate() *cobra.Command {
-	var s client.TopicSettings
+	var s topicSettings
 	cmd := &cobra.Command{Use: "create NAME", Short: "create a topic", Args: exactly("NAME")}
-	topicFlags(cmd, &s)
+	s.flags(cmd)
 	filter := cmd.Flags().String("filter", "tags", "by what subscriptions choose messages: tags or keys; it cannot be changed later")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		settings := onlyGiven(cmd, s)
+		settings, err := s.settings(cmd)
+		if err != nil {
+			return err
+		}
 		var known bool
 		if settings.Filter, known = filters[*filter]; !known {
 			return usagef("--filter %q is neither tags nor keys", *filter)
@@ -101,11 +112,14 @@ func allTopics(ctx context.Context, c *client.Client, search string) ([]client.T
 }
 
 func (a *app) topicSet() *cobra.Command {
-	var s client.TopicSettings
+	var s topicSettings
 	cmd := &cobra.Command{Use: "set NAME", Short: "change settings of a topic; flags that are not given change nothing", Args: exactly("NAME")}
-	topicFlags(cmd, &s)
+	s.flags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		settings := onlyGiven(cmd, s)
+		settings, err := s.settings(cmd)
+		if err != nil {
+			return err
+		}
 		if settings == (client.TopicSettings{}) {
 			return usagef("nothing to change; see: %s --help", cmd.CommandPath())
 		}
@@ -138,6 +152,7 @@ type topicView struct {
 	RetentionSeconds int64     `json:"retentionSeconds"`
 	Created          time.Time `json:"created"`
 	Modified         time.Time `json:"modified"`
+	sitePolicy
 }
 
 func (a *app) showTopic(ctx context.Context, t *client.Topic) error {
@@ -146,12 +161,12 @@ func (a *app) showTopic(ctx context.Context, t *client.Topic) error {
 		return err
 	}
 	v := topicView{Name: t.Name(), Filter: asTyped(at.Filter, filters), Waiting: at.MsgCount, MaxSize: at.MaxMsgSize,
-		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC()}
-	return a.show(v, nil, [][]string{
+		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC(), sitePolicy: sitePolicies[at.Site]}
+	return a.show(v, nil, append([][]string{
 		{"name", v.Name}, {"filter", v.Filter}, {"waiting", strconv.FormatInt(v.Waiting, 10)}, {"max size", strconv.Itoa(v.MaxSize)},
 		{"retention", at.MsgRetention.String()},
 		{"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)},
-	})
+	}, v.rows()...))
 }
 
 func (a *app) topicDelete() *cobra.Command {

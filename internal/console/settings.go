@@ -39,7 +39,7 @@ func (v *visit) queueForm(q *cmq.Queue) *form {
 		age.Now = shortSpan(int64(d.MaxTimeToLive / time.Second))
 	}
 	target := &field{Name: "deadLetter", Label: v.t("setting.deadLetter"), Now: q.DeadLetterName, Hint: v.t("settings.deadHint")}
-	return v.form(general, group{v.t("load.dead"), []*field{target, receives, age}}, transactions)
+	return v.form(general, group{v.t("load.dead"), []*field{target, receives, age}}, transactions, v.sitePolicy(a.Site.Mode))
 }
 
 // queueChanges reads what the form changes about a queue.
@@ -52,7 +52,7 @@ func (v *visit) queueChanges(f *form, q *cmq.Queue) (s cmq.QueueSettings, err er
 			*n.Given = f.number(n.Name, n.Range)
 		}
 	}
-	s.Transaction = f.on("transactional")
+	s.Transaction, s.SiteMode = f.on("transactional"), f.siteMode()
 	target, receives, age := f.field("deadLetter"), f.field("receives"), f.field("age")
 	if unbinds := target.changed() && target.Value == ""; !unbinds && (target.changed() || receives.changed() || age.changed()) {
 		if !cmq.ValidName(target.Value) || (receives.Value == "") == (age.Value == "") {
@@ -114,7 +114,7 @@ func (v *visit) setQueue(q *queueHead) error {
 	if err = cmp.Or(v.mustSee(q), err); err != nil {
 		return err
 	}
-	command, unbinds := "cmq queue set "+q.Name, q.DeadLetterName != "" && f.value("deadLetter") == ""
+	command, unbinds := "cmq queue set "+q.Name+siteFlags(settings.SiteMode), q.DeadLetterName != "" && f.value("deadLetter") == ""
 	if unbinds {
 		command += " --no-dead-letter"
 	} else if d := settings.DeadLetter; d != nil {

@@ -101,7 +101,7 @@ func (v *visit) topicForm(t *topicHead) *form {
 	return v.form(group{v.t("tab.messages"), []*field{
 		{Name: "size", Flag: "max-size", Label: v.t("setting.maxMsgSize"), Now: strconv.Itoa(t.MaxMsgSize), Hint: v.between(l.MaxMsgSize)},
 		{Name: "retention", Flag: "retention", Label: v.t("setting.msgRetentionSeconds"), Now: shortSpan(int64(t.MsgRetention / time.Second)), Hint: v.within(l.TopicRetention)},
-	}})
+	}}, v.sitePolicy(t.Site.Mode))
 }
 
 func (v *visit) topicSettings(t *topicHead) error {
@@ -111,8 +111,8 @@ func (v *visit) topicSettings(t *topicHead) error {
 
 func (v *visit) setTopic(t *topicHead) error {
 	f, l := v.topicForm(t), &v.config.Limits
-	settings := cmq.TopicSettings{MaxMsgSize: f.number("size", l.MaxMsgSize), MsgRetentionSeconds: f.seconds("retention", l.TopicRetention)}
-	return f.review(t.Name, "cmq topic set "+t.Name, func() error {
+	settings := cmq.TopicSettings{MaxMsgSize: f.number("size", l.MaxMsgSize), MsgRetentionSeconds: f.seconds("retention", l.TopicRetention), SiteMode: f.siteMode()}
+	return f.review(t.Name, "cmq topic set "+t.Name+siteFlags(settings.SiteMode), func() error {
 		return v.call(access.SetTopicAttributes, t.Name, func(ctx context.Context, to access.Target) error {
 			if err := v.config.Backend.SetTopicAttributes(ctx, to, settings); err != nil {
 				return err

@@ -84,7 +84,7 @@ func renamed(from, to string) func(*call, cloudParams) error {
 
 // queueParams translates the attributes of a queue. Programs send 0 and empty texts for what they do not want.
 func queueParams(c *call, given cloudParams) error {
-	_ = lowered("QueueName", "MaxMsgHeapNum", "PollingWaitSeconds", "VisibilityTimeout", "MaxMsgSize", "MsgRetentionSeconds", "RewindSeconds", "Trace")(c, given)
+	_ = lowered("QueueName", "MaxMsgHeapNum", "PollingWaitSeconds", "VisibilityTimeout", "MaxMsgSize", "MsgRetentionSeconds", "RewindSeconds", "Trace", "SitePolicy", "SiteDown")(c, given)
 	transaction, chosen := given.take("Transaction")
 	if chosen {
 		c.give("transaction", transaction)
@@ -113,7 +113,7 @@ func queueParams(c *call, given cloudParams) error {
 }
 
 func topicParams(c *call, given cloudParams) error {
-	return lowered("TopicName", "MaxMsgSize", "MsgRetentionSeconds", "FilterType", "Trace")(c, given)
+	return lowered("TopicName", "MaxMsgSize", "MsgRetentionSeconds", "FilterType", "Trace", "SitePolicy", "SiteDown")(c, given)
 }
 
 func subscriptionParams(c *call, given cloudParams) error {

@@ -38,6 +38,7 @@ type cloudQueue struct {
 	TransactionPolicy   *struct{ FirstQueryInterval, MaxQueryCount int64 }
 	Tags                []struct{}
 	Status              int `json:",omitempty"` // 1: it works
+	siteWords
 }
 
 type cloudPolicy struct {
@@ -68,6 +69,7 @@ type cloudTopic struct {
 	Tags                []struct{}
 	Trace               bool
 	Status              int `json:",omitempty"`
+	siteWords
 }
 
 // cloudSubscription is a subscription in answers of API 3.0.
@@ -150,6 +152,7 @@ func (c *call) cloudQueue(ctx context.Context, name string) (*cloudQueue, error)
 		VisibilityTimeout: whole(a.VisibilityTimeout), MaxMsgSize: a.MaxMsgSize, RewindSeconds: whole(a.Rewind), CreateTime: c.when(q.Created), LastModifyTime: c.when(q.Modified),
 		ActiveMsgNum: s.Active, InactiveMsgNum: s.Inactive, DelayMsgNum: s.Delayed, RewindMsgNum: s.Rewindable, MinMsgTime: max(0, s.MinMsgTime.Unix()),
 		MaxDelaySeconds: c.door.config.Limits.DelaySeconds.Max, Transaction: a.Transaction.On, Trace: a.Trace, CreateUin: number(cmp.Or(q.Creator, q.Owner)), DeadLetterSource: named(sources), Tags: []struct{}{}, Status: c.status(),
+ siteWords: siteWordsOf(a.Site),
 	}
 	if d := &a.DeadLetter; d.Queue != 0 {
 		out.DeadLetterPolicy = &cloudPolicy{q.DeadLetterName, q.DeadLetterName, d.Policy, whole(d.MaxTimeToLive), int64(d.MaxReceiveCount)}
@@ -274,6 +277,7 @@ func (c *call) cloudTopic(ctx context.Context, name string) (*cloudTopic, error)
 	return &cloudTopic{
 		TopicID: t.ID.String(), TopicName: t.Name, MsgRetentionSeconds: whole(t.MsgRetention), MaxMsgSize: t.MaxMsgSize, FilterType: int(t.Filter), CreateTime: c.when(t.Created),
 		LastModifyTime: c.when(t.Modified), MsgCount: messages, CreateUin: number(cmp.Or(t.Creator, t.Owner)), Tags: []struct{}{}, Trace: t.Trace, Status: c.status(),
+		siteWords: siteWordsOf(t.Site),
 	}, nil
 }
 

@@ -49,6 +49,9 @@ func (c *call) settings() (s cmq.QueueSettings, err error) {
 	if s.Transaction, err = c.transaction(); err != nil {
 		return s, err
 	}
+	if s.SiteMode, err = c.siteMode(); err != nil {
+		return s, err
+	}
 	s.Trace, err = c.boolean("trace")
 	return s, err
 }

@@ -43,14 +43,17 @@ func (c *call) setTopicAttributes(ctx context.Context) error {
 	return nil
 }
 
-// topicSettings reads the attributes that CreateTopic and SetTopicAttributes have in common. The last two are published
-// only for API 3.0.
+// topicSettings reads the attributes that CreateTopic and SetTopicAttributes have in common. Retention and trace are
+// published only for API 3.0.
 func (c *call) topicSettings() (s cmq.TopicSettings, err error) {
 	l := &c.door.config.Limits
 	if s.MaxMsgSize, err = c.integer("maxMsgSize", l.MaxMsgSize); err != nil {
 		return s, err
 	}
 	if s.MsgRetentionSeconds, err = c.integer("msgRetentionSeconds", l.TopicRetention); err != nil {
+		return s, err
+	}
+	if s.SiteMode, err = c.siteMode(); err != nil {
 		return s, err
 	}
 	s.Trace, err = c.boolean("trace")

@@ -34,5 +34,6 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 		c.number("undecidedMsgNum", status.Undecided)
 	}
 	c.deadLetterPolicy(queue)
+	c.sitePolicy(queue.Attributes.Site)
 	return nil
 }

@@ -18,5 +18,6 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	c.unix("createTime", topic.Created)
 	c.unix("lastModifyTime", topic.Modified)
 	c.number("filterType", int64(topic.Filter))
+	c.sitePolicy(topic.Site)
 	return nil
 }

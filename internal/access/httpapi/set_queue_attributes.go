@@ -23,6 +23,7 @@ func (c *call) setQueueAttributes(ctx context.Context) error {
 	c.numbers(cmq.NumbersOf(&changed.Attributes), false)
 	c.transactionPolicy(changed)
 	c.deadLetterPolicy(changed)
+	c.sitePolicy(changed.Attributes.Site)
 	return nil
 }
 
