@@ -125,9 +125,10 @@ var mayImport = map[string][]string{
 	"test/surface":  {},
 	"test/upgrade":  {},
 
-	"client":                  {"client/internal/link", "client/internal/wire"},
+	"client":                  {"client/internal/link", "client/internal/near", "client/internal/wire"},
 	"client/internal/wire":    {},
-	"client/internal/link":    {"client/internal/wire"},
+	"client/internal/near":    {},
+	"client/internal/link":    {"client/internal/near", "client/internal/wire"},
 	"client/internal/tcptest": {},
 
 	"cmd/cmq": {"internal/nearest", "internal/policy", "client", "internal/access/adminapi", "internal/access/tlsconn", "internal/agent", "internal/backup", "internal/cmq", "internal/config", "internal/node", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/sms", "internal/datadir", "internal/inspect", "internal/doctor", "internal/recovery", "internal/secret", "internal/set/transport/proof", "internal/sim", "internal/check", "internal/vfs", "internal/stdio"},

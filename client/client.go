@@ -69,7 +69,8 @@ func WithToken(token string) Option {
 }
 
 // WithEndpoints adds addresses of the same service, of both protocols. They are tried in turn when one cannot be
-// reached, hangs while another one answers, or sends its clients away. For what goes over which protocol see the comment of the package.
+// reached, hangs while another one answers, or sends its clients away. With addresses of two sites the
+// client keeps to the near one. For what goes over which protocol see the comment of the package.
 func WithEndpoints(more ...string) Option {
 	return func(c *Client) error {
 		for _, e := range more {
@@ -346,12 +347,20 @@ func (c *Client) mayRepeat(ctx context.Context, attempt int, err error, safe saf
 }
 
 func (c *Client) attempt(ctx context.Context, action string, params []Param, wait time.Duration, decode decoder) error {
-	to := c.endpoints.now()
+	subject := subjectOf(params)
+	to := c.endpoints.to(subject)
 	err := c.ask(ctx, to.endpoint, action, params, wait, decode)
 	if errors.As(err, new(*TransportError)) {
+		if ctx.Err() == nil {
+			to.SetLost(true)
+		}
 		c.endpoints.leave(to) // the next one is tried by everybody
 		return err
 	}
+	if otherSiteMay(err) {
+		c.endpoints.detours.Refused(subject, to.endpoint)
+	}
+	c.endpoints.maybeSurvey()
 	c.endpoints.maybeLearn()
 	return err
 }
@@ -397,7 +406,7 @@ func repeatable(err error, safe safety) bool {
 	if errors.As(err, &t) {
 		return !t.Sent || safe != onlyUnsent
 	}
-	return errors.Is(err, ErrThrottled) || errors.Is(err, ErrFrequency) || errors.Is(err, ErrDiskFull)
+	return errors.Is(err, ErrThrottled) || errors.Is(err, ErrFrequency) || errors.Is(err, ErrDiskFull) || otherSiteMay(err)
 }
 
 // pause waits before the next attempt: 50 ms doubled each time, half of it by chance.

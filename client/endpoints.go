@@ -1,12 +1,15 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/opencmq/cmq/client/internal/near"
 )
 
 const (
@@ -25,8 +28,8 @@ const (
 // errHung is why a request was given up before its time.
 var errHung = fmt.Errorf("the server hangs while others answer: %w", context.DeadlineExceeded)
 
-// endpoints chooses among the addresses of HTTP: one is used until it cannot be reached, sends its clients away or hangs, then the
-// next. With one address there is nothing to choose.
+// endpoints chooses among the addresses of HTTP: one is used until it cannot be reached, sends its clients away or hangs, or another one is much
+// nearer. With one address there is nothing to choose.
 type endpoints struct {
 	c       *Client
 	given   []*endpoint
@@ -35,6 +38,8 @@ type endpoints struct {
 	born    time.Time
 	watched atomic.Bool  // look is going to run
 	learned atomic.Int64 // when learn ran last; nanoseconds since born
+	pace    near.Pace[*endpoint]
+	detours near.Detours[*endpoint]
 }
 
 // choice is one decision for an endpoint: whoever fails with it leaves it, but not a later decision for the same one.
@@ -43,6 +48,7 @@ type choice struct{ *endpoint }
 // endpoint is one of them.
 type endpoint struct {
 	Address
+	near.Place
 	open   atomic.Int32 // requests under way
 	heard  atomic.Int64 // when it answered last or, if nothing was under way, was asked; nanoseconds since born
 	asking atomic.Bool  // whether it is there
@@ -77,11 +83,13 @@ func (s *endpoints) leave(from *choice) {
 	s.current.CompareAndSwap(from, &choice{s.after(from.endpoint)[0]})
 }
 
-// after lists all endpoints, beginning behind e and ending with it.
+// after lists all endpoints, near ones first and lost ones last; among equals it begins behind e and ends with it.
 func (s *endpoints) after(e *endpoint) []*endpoint {
 	list := *s.list.Load()
 	i := slices.Index(list, e) + 1 // 0: it is not named any more
-	return slices.Concat(list[i:], list[:i])
+	list = slices.Concat(list[i:], list[:i])
+	slices.SortStableFunc(list, func(a, b *endpoint) int { return cmp.Compare(a.Rank(), b.Rank()) })
+	return list
 }
 
 // carry makes a round trip to e, which is given up when the endpoint is.
@@ -99,6 +107,7 @@ func (s *endpoints) carry(ctx context.Context, e *endpoint, form, dst []byte) ([
 	switch {
 	case err == nil:
 		e.hear(s)
+		e.SetLost(false)
 	case life.Err() != nil && wasSent(err):
 		err = errHung
 	case life.Err() != nil:
@@ -181,7 +190,7 @@ func (s *endpoints) prove(ctx context.Context, e *endpoint) {
 	if other == nil || !silentFor(time.Since(began)) { // as long again
 		return
 	}
-	if used.endpoint == e {
+	if e.SetLost(true); used.endpoint == e {
 		s.current.CompareAndSwap(used, &choice{other})
 	}
 	if silentFor(min(time.Duration(e.open.Load())*gracePerRequest, maxGrace)) {
@@ -197,6 +206,9 @@ func (s *endpoints) another(ctx context.Context, e *endpoint) *endpoint {
 		cancel()
 		if found {
 			return other
+		}
+		if other != e && ctx.Err() == nil {
+			other.SetLost(true)
 		}
 	}
 	return nil

@@ -28,27 +28,32 @@ func (s *endpoints) learn(ctx context.Context) {
 		return
 	}
 	old, list := *s.list.Load(), slices.Clone(s.given)
-	for _, host := range named {
-		same := func(e *endpoint) bool { return e.Host == host }
-		if slices.ContainsFunc(list, same) {
-			continue
-		}
-		if i := slices.IndexFunc(old, same); i >= 0 {
-			list = append(list, old[i])
-		} else if e := s.given[0].at(host); e != nil && s.belongs(ctx, e, named) {
-			list = append(list, e)
+	for _, site := range [][]string{named.HTTP, named.OtherHTTP} {
+		for _, host := range site {
+			same := func(e *endpoint) bool { return e.Host == host }
+			if slices.ContainsFunc(list, same) {
+				continue
+			}
+			if i := slices.IndexFunc(old, same); i >= 0 {
+				list = append(list, old[i])
+			} else if e := s.given[0].at(host); e != nil && s.belongs(ctx, e, site) {
+				list = append(list, e)
+			}
 		}
 	}
 	s.list.Store(&list)
 }
 
+// namedEndpoints are those of the site that answers, and of the other one.
+type namedEndpoints struct {
+	HTTP      []string `json:"http"`
+	OtherHTTP []string `json:"otherSiteHttp"`
+}
+
 // named gives the addresses that an endpoint says the service has.
-func (s *endpoints) named(ctx context.Context, e *endpoint) ([]string, error) {
-	var out struct {
-		HTTP []string `json:"http"`
-	}
-	err := s.c.ask(ctx, e, "ListEndpoint", nil, 0, into(&out))
-	return out.HTTP, err
+func (s *endpoints) named(ctx context.Context, e *endpoint) (out namedEndpoints, err error) {
+	err = s.c.ask(ctx, e, "ListEndpoint", nil, 0, into(&out))
+	return out, err
 }
 
 // belongs reports whether there is a node of the same service: what is private there may be another machine here.
@@ -56,7 +61,7 @@ func (s *endpoints) belongs(ctx context.Context, e *endpoint, named []string) bo
 	ctx, cancel := context.WithTimeout(ctx, proofWithin)
 	defer cancel()
 	same, err := s.named(ctx, e)
-	return err == nil && slices.Equal(same, named)
+	return err == nil && slices.Equal(same.HTTP, named)
 }
 
 // at is the same service at another host; nil: that is no address.

@@ -30,6 +30,7 @@ func (o Outcome) String() string {
 // OutcomeOf classifies the error of a send, or of any other request that changes something:
 //
 //	nil                                              Stored
+//	ErrSiteDown                                      NotStored
 //	*Error with Code 6000 (the server failed)        Unknown
 //	*Error, any other refusal                        NotStored
 //	*TransportError with Sent                        Unknown
@@ -60,7 +61,7 @@ func OutcomeOf(err error) Outcome {
 		}
 		return NotStored
 	case errors.As(err, &refused):
-		if refused.Code == codeServerFailed {
+		if refused.Code == codeServerFailed && !otherSiteMay(refused) {
 			return Unknown
 		}
 		return NotStored
@@ -71,7 +72,7 @@ func OutcomeOf(err error) Outcome {
 }
 
 // codeServerFailed is the code of all refusals that are not the caller's fault. Where the service knows that nothing
-// was done it uses another one.
+// was done it uses another one, except for want of the other site.
 const codeServerFailed = 6000
 
 // Temporary reports whether the same request may succeed later without anybody changing it: the service could not be

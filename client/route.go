@@ -3,11 +3,13 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/client/internal/link"
+	"github.com/opencmq/cmq/client/internal/near"
 )
 
 const (
@@ -19,11 +21,16 @@ const (
 )
 
 // routes knows, for each queue and topic, the addresses to speak to, the leader's first. The service names them over
-// HTTP; without an endpoint of HTTP the given ones are used in their order.
+// HTTP; without an endpoint of HTTP the given ones are used in their order. Those of a far site go last.
 type routes struct {
 	t     *tcpCarrier
 	given []*link.Target
-	asks  bool // there is somebody to ask
+	asks  bool  // there is somebody to ask
+	fixed route // of every queue, if there is nobody
+
+	surveyed atomic.Pointer[[]*link.Target] // all addresses, if they may be of two sites
+	pace     near.Pace[*link.Target]
+	detours  near.Detours[*link.Target]
 
 	born   time.Time
 	ctx    context.Context // ends with close
@@ -53,9 +60,24 @@ type route struct {
 func (r *routes) init(t *tcpCarrier) {
 	r.t, r.born, r.all, r.asks = t, time.Now(), make(map[routeKey]*route), len(t.c.addresses) > 0
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	for _, addr := range t.c.doors {
-		r.given = append(r.given, t.pool.Target(addr))
+	r.given = r.targets(t.c.doors)
+	if !r.asks {
+		r.fixed.to.Store(&r.given)
+		r.survey(r.given)
 	}
+}
+
+// survey has these addresses measured from now on.
+func (r *routes) survey(all []*link.Target) { r.surveyed.Store(new(withMore(nil, all))) }
+
+// withMore appends the addresses that the list lacks.
+func withMore(list, more []*link.Target) []*link.Target {
+	for _, t := range more {
+		if !slices.Contains(list, t) {
+			list = append(list, t)
+		}
+	}
+	return list
 }
 
 func (r *routes) close() {
@@ -96,23 +118,24 @@ func (r *routes) of(ctx context.Context, topic bool, name string) ([]*link.Targe
 	if to := r.known(topic, name); to != nil {
 		return to, nil
 	}
-	return r.first(ctx, r.entry(topic, name))
+	if err := r.first(ctx, r.entry(topic, name)); err != nil {
+		return nil, err
+	}
+	return r.known(topic, name), nil
 }
 
 // known is of that does not wait: it gives nil if nobody has asked yet.
 func (r *routes) known(topic bool, name string) []*link.Target {
+	now := time.Since(r.born)
 	if !r.asks {
-		return r.given
+		return r.choose(&r.fixed, name, now)
 	}
 	e := r.entry(topic, name)
-	to := e.to.Load()
-	if to == nil {
-		return nil
-	}
-	if r.age(e) > routeAge {
+	to := r.choose(e, name, now)
+	if to != nil && now-time.Duration(e.asked.Load()) > routeAge {
 		r.refresh(e)
 	}
-	return *to
+	return to
 }
 
 func (r *routes) age(e *route) time.Duration {
@@ -130,21 +153,17 @@ func (r *routes) doubt(topic bool, name string) {
 }
 
 // first asks, unless another caller does so at the moment.
-func (r *routes) first(ctx context.Context, e *route) ([]*link.Target, error) {
+func (r *routes) first(ctx context.Context, e *route) error {
 	select {
 	case e.gate <- struct{}{}:
 		defer func() { <-e.gate }()
 	case <-ctx.Done():
-		return nil, &TransportError{Endpoint: r.likely(), Action: e.action(), Err: ctx.Err()}
+		return &TransportError{Endpoint: r.likely(), Action: e.action(), Err: ctx.Err()}
 	}
-	if to := e.to.Load(); to != nil {
-		return *to, nil
+	if e.to.Load() != nil {
+		return nil
 	}
-	err := r.ask(ctx, e)
-	if to := e.to.Load(); to != nil {
-		return *to, nil
-	}
-	return nil, err
+	return r.ask(ctx, e)
 }
 
 // refresh asks in the background, unless somebody does so at the moment.
@@ -182,22 +201,32 @@ func (r *routes) ask(ctx context.Context, e *route) error {
 		param = "topicName"
 	}
 	var out struct {
-		Addr []string `json:"addr"`
+		Addr      []string `json:"addr"`
+		OtherSite []string `json:"otherSiteAddr"`
 	}
 	err := r.t.c.call(ctx, e.action(), []Param{{param, e.key.name}}, always, &out)
 	e.asked.Store(int64(time.Since(r.born)))
-	var to []*link.Target
-	for _, addr := range out.Addr {
-		to = append(to, r.t.pool.Target(addr))
-	}
+	to := r.targets(out.Addr)
 	if err == nil && len(to) == 0 {
 		err = &TransportError{Endpoint: r.t.c.addresses[0].URL, Action: e.action(), Err: errNoRoute}
 	}
 	if err != nil && e.to.Load() == nil && len(r.given) > 0 {
 		to, err = r.given, nil
 	}
-	if err == nil {
-		e.to.Store(&to)
+	if err != nil {
+		return err
 	}
-	return err
+	named := len(to)
+	if to = withMore(withMore(slices.Clip(to), r.targets(out.OtherSite)), r.given); len(to) > named {
+		r.survey(to)
+	}
+	e.to.Store(&to)
+	return nil
+}
+
+func (r *routes) targets(addrs []string) (to []*link.Target) {
+	for _, addr := range addrs {
+		to = append(to, r.t.pool.Target(addr))
+	}
+	return to
 }

@@ -83,6 +83,7 @@ func startBackground[T any](ctx context.Context, c *Client, call func(ctx contex
 type started struct {
 	t    *tcpCarrier
 	call *link.Call
+	conn *link.Conn // of the first attempt
 
 	ctx    context.Context // of the caller, and of op
 	op     observation
@@ -113,8 +114,8 @@ func (q *Queue) start(ctx context.Context, kind OpKind, count int, cmd wire.Cmd,
 // run sends the request at once if nothing has to be waited for, else from a goroutine.
 func (s *started) run() {
 	t, r := s.t, &s.call.Request
-	conn := t.pool.Ready(t.routes.known(isPublish(r.Cmd), r.Name))
-	if conn != nil && conn.Start(s.ctx, s.call, t.c.timeout+s.wait) {
+	s.conn = t.pool.Ready(t.routes.known(isPublish(r.Cmd), r.Name))
+	if s.conn != nil && s.conn.Start(s.ctx, s.call, t.c.timeout+s.wait) {
 		return
 	}
 	began := t.c.background.run(s.ctx, func(ctx context.Context) { s.endBackground(t.do(ctx, s.action, s.call, s.wait, onlyUnsent)) })
@@ -126,7 +127,7 @@ func (s *started) run() {
 // answered is called by the connection with the outcome of the first attempt.
 func (s *started) answered(_ *link.Call, err error) {
 	t := s.t
-	err = t.outcome(s.action, s.call, err)
+	err = t.outcome(s.action, s.conn, s.call, err)
 	if t.c.mayRepeat(s.ctx, 0, err, onlyUnsent) && t.c.background.run(s.ctx, func(ctx context.Context) { s.endBackground(s.again(ctx, err)) }) {
 		return
 	}

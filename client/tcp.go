@@ -204,17 +204,21 @@ func (t *tcpCarrier) attempt(ctx context.Context, action string, call *link.Call
 	if err == nil {
 		err = conn.Do(ctx, call, t.c.timeout+wait)
 	}
-	return t.outcome(action, call, err)
+	return t.outcome(action, conn, call, err)
 }
 
 // outcome is the error of a call that was attempted: err of package link, or a refusal in the answer.
-func (t *tcpCarrier) outcome(action string, call *link.Call, err error) error {
+func (t *tcpCarrier) outcome(action string, conn *link.Conn, call *link.Call, err error) error {
 	if err != nil {
 		t.routes.doubt(isPublish(call.Request.Cmd), call.Request.Name)
 		return t.failure(action, err)
 	}
 	if r := call.Answer.Result; r != 0 {
-		return refusal(action, r, call.Answer.Error)
+		refused := refusal(action, r, call.Answer.Error)
+		if otherSiteMay(refused) {
+			t.routes.detours.Refused(call.Request.Name, t.pool.Target(conn.Addr()))
+		}
+		return refused
 	}
 	return nil
 }
@@ -271,7 +275,7 @@ func codeOf(module int32) int {
 		return 4480
 	case 10770, 10780, 10790, 10920:
 		return 4490
-	case 10050, 10090, 10130, 10140, 10810, 10840, 10850, 10970:
+	case 10050, 10090, 10130, 10140, 10810, 10840, 10850, 10970, 11350, 11360:
 		return codeServerFailed
 	case 10150, 10820, 10980:
 		return 6010

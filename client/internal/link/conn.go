@@ -432,6 +432,7 @@ func (c *Conn) answer(body []byte) error {
 		return c.query(body)
 	case cmd == wire.Heartbeat:
 		c.answers.Store(true)
+		c.beatAnswered(seq)
 		return nil
 	}
 	c.mu.Lock()
@@ -457,6 +458,24 @@ func (c *Conn) answer(body []byte) error {
 		return ErrNotAuthorized
 	}
 	return err
+}
+
+// beatAnswered finishes the call that a heartbeat was, if it was one.
+func (c *Conn) beatAnswered(seq int64) {
+	c.mu.Lock()
+	call := c.calls[seq]
+	waits := call != nil && call.Request.Cmd == wire.Heartbeat
+	if waits {
+		c.takeLocked(seq)
+	}
+	done := c.doneLocked()
+	c.mu.Unlock()
+	if waits {
+		call.finish()
+	}
+	if done {
+		c.fail(ErrNotAuthorized)
+	}
 }
 
 // missLocked remembers a receive that is given up: messages that come for it all the same are locked for nobody.

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/client/internal/near"
 	"github.com/opencmq/cmq/client/internal/wire"
 )
 
@@ -48,6 +49,7 @@ type Pool struct {
 
 // Target is one address.
 type Target struct {
+	near.Place
 	addr  string
 	slots []slot
 }
@@ -57,9 +59,10 @@ func (t *Target) Addr() string { return t.addr }
 
 // slot is one of the connections to an address.
 type slot struct {
-	pool *Pool
-	addr string
-	conn atomic.Pointer[Conn] // nil: none is usable
+	pool  *Pool
+	addr  string
+	place *near.Place
+	conn  atomic.Pointer[Conn] // nil: none is usable
 
 	mu       sync.Mutex
 	busy     bool           // an attempt is under way
@@ -82,7 +85,7 @@ func (p *Pool) Target(addr string) *Target {
 	if t == nil {
 		t = &Target{addr: addr, slots: make([]slot, max(p.options.Connections, 1))}
 		for i := range t.slots {
-			t.slots[i].pool, t.slots[i].addr = p, addr
+			t.slots[i].pool, t.slots[i].addr, t.slots[i].place = p, addr, &t.Place
 		}
 		p.targets[addr] = t
 	}
@@ -101,6 +104,19 @@ func (p *Pool) Get(ctx context.Context, to []*Target, timeout time.Duration) (*C
 
 // Ready is Get that does not wait: it gives nil if there is no connection.
 func (p *Pool) Ready(to []*Target) *Conn { return p.ready(to, p.turn.Add(1)) }
+
+// Answers reports whether an address answers a heartbeat in time. It connects if it must.
+func (p *Pool) Answers(ctx context.Context, t *Target) bool {
+	c, err := p.wait(ctx, []*Target{t}, 0, p.options.Timeout)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, proofWithin) // a server that knows no heartbeats must not seem to hang
+	defer cancel()
+	call := NewCall()
+	call.Request = wire.Request{Cmd: wire.Heartbeat}
+	return c.Do(ctx, call, p.options.Timeout+proofWithin) == nil
+}
 
 func (p *Pool) ready(to []*Target, turn uint32) *Conn {
 	for i, t := range to {
@@ -222,6 +238,7 @@ func (s *slot) attempt() {
 	if err == nil {
 		c, err = s.pool.connect(s.addr)
 	}
+	s.place.SetLost(err != nil)
 	s.mu.Lock()
 	if err == nil {
 		s.conn.Store(c)

@@ -152,7 +152,7 @@ func (c *call) cloudQueue(ctx context.Context, name string) (*cloudQueue, error)
 		VisibilityTimeout: whole(a.VisibilityTimeout), MaxMsgSize: a.MaxMsgSize, RewindSeconds: whole(a.Rewind), CreateTime: c.when(q.Created), LastModifyTime: c.when(q.Modified),
 		ActiveMsgNum: s.Active, InactiveMsgNum: s.Inactive, DelayMsgNum: s.Delayed, RewindMsgNum: s.Rewindable, MinMsgTime: max(0, s.MinMsgTime.Unix()),
 		MaxDelaySeconds: c.door.config.Limits.DelaySeconds.Max, Transaction: a.Transaction.On, Trace: a.Trace, CreateUin: number(cmp.Or(q.Creator, q.Owner)), DeadLetterSource: named(sources), Tags: []struct{}{}, Status: c.status(),
- siteWords: siteWordsOf(a.Site),
+		siteWords: siteWordsOf(a.Site),
 	}
 	if d := &a.DeadLetter; d.Queue != 0 {
 		out.DeadLetterPolicy = &cloudPolicy{q.DeadLetterName, q.DeadLetterName, d.Policy, whole(d.MaxTimeToLive), int64(d.MaxReceiveCount)}

@@ -45,6 +45,9 @@ type Config struct {
 	// Ready reports whether a balancer should send clients here; nil: it should unless Away says no.
 	Ready func() bool
 
+	// OtherSite gives the cluster with which this one is linked, zero if there is none; nil: there never is.
+	OtherSite func() cmq.Site
+
 	Quotas    *quota.Keeper     // shared with other doors; nobody has any
 	Polls     *access.Polls     // shared with other doors; 100,000 open polls
 	Producers *access.Producers // knows where producers of prepared messages come from; nil: nobody does

@@ -11,8 +11,7 @@ func (c *call) queryQueueRoute(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.envelope(nil)
-	c.texts("addr", addresses)
+	c.route(addresses)
 	return nil
 }
 
@@ -25,7 +24,15 @@ func (c *call) queryTopicRoute(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.route(addresses)
+	return nil
+}
+
+// route answers with addresses. Those of the other site stand apart, because published clients choose among all that they get.
+func (c *call) route(addresses []string) {
 	c.envelope(nil)
 	c.texts("addr", addresses)
-	return nil
+	if other := c.otherSite().TCP; len(other) > 0 {
+		c.texts("otherSiteAddr", other)
+	}
 }

@@ -1,0 +1,70 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/opencmq/cmq/client/internal/link"
+	"github.com/opencmq/cmq/client/internal/near"
+)
+
+// errOtherSite is what a site says that does not serve a queue, and has not passed the request on.
+var errOtherSite = &Error{Code: codeServerFailed, Module: 11350}
+
+// otherSiteMay reports whether a refusal says that nothing was done, and that the other site may serve the request.
+func otherSiteMay(err error) bool {
+	return errors.Is(err, ErrSiteDown) || errors.Is(err, errOtherSite)
+}
+
+// subjectOf is the queue or topic that a request over HTTP is about; empty: none.
+func subjectOf(params []Param) string {
+	if len(params) > 0 && (params[0].Name == "queueName" || params[0].Name == "topicName") {
+		return params[0].Value
+	}
+	return ""
+}
+
+// to is the endpoint for a request about a queue or topic.
+func (s *endpoints) to(subject string) *choice {
+	if other := s.detours.For(subject, *s.list.Load()); other != nil {
+		return &choice{other[0]}
+	}
+	return s.now()
+}
+
+// maybeSurvey measures the round trips in the background if it is time, and goes over to a nearer endpoint.
+func (s *endpoints) maybeSurvey() {
+	all := *s.list.Load()
+	if !s.pace.Due(time.Since(s.born), all) {
+		return
+	}
+	s.c.background.run(context.Background(), func(ctx context.Context) {
+		near.Survey(ctx, all, s.answers)
+		if used := s.now(); used.Far() {
+			if next := s.after(used.endpoint)[0]; next.Rank() < used.Rank() {
+				s.current.CompareAndSwap(used, &choice{next})
+			}
+		}
+	})
+}
+
+// choose gives the addresses of a route in the order in which they are to be used now.
+func (r *routes) choose(e *route, name string, age time.Duration) []*link.Target {
+	to := e.to.Load()
+	if to == nil {
+		return nil
+	}
+	if all := r.surveyed.Load(); all != nil && r.pace.Due(age, *all) {
+		r.t.c.background.run(context.Background(), func(ctx context.Context) { near.Survey(ctx, *all, r.t.pool.Answers) })
+	}
+	if other := r.detours.For(name, *to); other != nil {
+		return other
+	}
+	if sorted := near.First(*to); sorted != nil {
+		stored := sorted // so that only this path allocates
+		e.to.CompareAndSwap(to, &stored)
+		return sorted
+	}
+	return *to
+}
