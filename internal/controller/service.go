@@ -20,6 +20,8 @@ type MetaConfig struct {
 	// Replica reports whether this node has a replica of set 0, whose Machine keeps the board up to date. Otherwise
 	// Meta fetches the table from the leader. Nil: never.
 	Replica func() bool
+	// Other is the other site, for as long as the table says that there is one. Nil: there never is.
+	Other OtherSite
 }
 
 // Meta is the metadata as the rest of the node sees it, on any node. Its methods may be called by many
@@ -87,7 +89,13 @@ func (m *Meta) Taker(ctx context.Context, queue cmq.QueueID, source cmq.ShardID)
 
 // IsDeleted reports whether there is surely no queue with the number any more.
 func (m *Meta) IsDeleted(ctx context.Context, queue cmq.QueueID) bool {
-	return m.Sync(ctx) == nil && m.Table().QueueByID(queue) == nil
+	if m.Sync(ctx) != nil {
+		return false
+	}
+	if table := m.Table(); table.Sites().Linked() { // the other site may have made it just now
+		return table.Deleted(queue.Shard(0))
+	}
+	return m.Table().QueueByID(queue) == nil
 }
 
 // taker looks the name of the subscription's queue up each time: it may be made after the subscription, or anew.
@@ -168,6 +176,14 @@ func (m *Meta) command(ctx context.Context, c meta.Command) (*cmq.Reply, error) 
 	if setsSiteMode(c) && m.Table().Level() < cmq.HasSites { // a replica of an older release could not read it
 		return nil, cmq.ErrNotYet
 	}
+	if m.cfg.Other != nil && m.Table().ChangesFacts(c) {
+		return m.atLeadingSite(ctx, c)
+	}
+	return m.Commit(ctx, c)
+}
+
+// Commit carries out a change at this site, whichever leads, and waits for it to be on the board.
+func (m *Meta) Commit(ctx context.Context, c meta.Command) (*cmq.Reply, error) {
 	if by := cmq.ActorOf(ctx); by != (cmq.Actor{}) && m.Table().Level() >= cmq.TellsActors {
 		c = &meta.By{Actor: by, Command: c}
 	}
@@ -182,20 +198,6 @@ func (m *Meta) command(ctx context.Context, c meta.Command) (*cmq.Reply, error) 
 		_ = m.fetch(ctx)
 	}
 	return reply, nil
-}
-
-func setsSiteMode(c meta.Command) bool {
-	switch c := c.(type) {
-	case *meta.CreateQueue:
-		return c.Settings.SiteMode != nil
-	case *meta.SetQueue:
-		return c.Settings.SiteMode != nil
-	case *meta.CreateTopic:
-		return c.Settings.SiteMode != nil
-	case *meta.SetTopic:
-		return c.Settings.SiteMode != nil
-	}
-	return false
 }
 
 // change carries out a change of a queue.

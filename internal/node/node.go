@@ -80,6 +80,7 @@ type Node struct {
 	copied     copyProgress
 	monitoring monitoring
 	vault      vault
+	views      views
 	rights     rights
 	polls      *access.Polls
 	keeper     *quota.Keeper // of the quotas of accounts
@@ -195,7 +196,7 @@ func (n *Node) start() (err error) {
 	n.mover = dispatch.NewMover(n.do, n.target, n.board.Changed, n.log)
 	n.jobs = dispatch.NewJobs(n.do, n.target, n.log)
 	n.attendance = dispatch.NewAttendance(n.clock)
-	n.meta = controller.NewMeta(controller.MetaConfig{Board: n.board, Do: n.do, Replica: n.keepsTable})
+	n.meta = controller.NewMeta(controller.MetaConfig{Board: n.board, Do: n.do, Replica: n.keepsTable, Other: leadingSite{n}})
 	n.router = n.newRouter()
 	n.startSpans()
 	if err := n.startPush(); err != nil {
@@ -223,6 +224,7 @@ func (n *Node) start() (err error) {
 	n.wg.Go(n.returnMemory)
 	boundGarbage(n.ctx, mostGarbage)
 	n.wg.Go(n.watchOutlets)
+	n.startFacts()
 	n.startDoors()
 	n.wg.Go(n.watchContact)
 	n.wg.Go(n.followKeys)
@@ -261,6 +263,7 @@ func (n *Node) belong() {
 	n.wg.Go(n.reportNotes)
 	n.wg.Go(n.followSeals)
 	n.wg.Go(n.followRecovered)
+	n.wg.Go(n.followFacts)
 }
 
 // keepsTable reports whether a replica of set 0 here keeps the table up to date. Otherwise it is fetched.

@@ -4,16 +4,53 @@ import (
 	"context"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/link"
 )
 
-// yieldLead lets the other site lead the accounts, queues and topics, and returns when it does.
-func (n *Node) yieldLead(context.Context, cmq.SwitchID) error { return cmq.ErrNotYet }
+// yieldLead lets the other site lead the accounts, queues and topics, and returns when it does. It may be repeated, and does nothing after a
+// later order. Until the other site has all facts, neither takes changes.
+func (n *Node) yieldLead(ctx context.Context, order cmq.SwitchID) error {
+	if err := n.meta.Sync(ctx); err != nil {
+		return err
+	}
+	if table := n.meta.Table(); !table.Follows() {
+		if _, err := n.meta.Commit(ctx, &meta.SetLead{Leader: table.Sites().Other.Number, Reign: order}); err != nil {
+			return err
+		}
+	}
+	for q := (factsQuestion{Reign: n.meta.Table().Sites().Reign, Await: true}); ; {
+		if a, err := callAsJSON[factsAnswer](ctx, n, link.Facts, &q); err != nil || a.Reign >= q.Reign {
+			return err
+		}
+	}
+}
 
-// takeLead makes this site lead them, without the other one.
-func (n *Node) takeLead(context.Context, cmq.SwitchID) error { return cmq.ErrNotYet }
+// takeLead makes this site lead them, without the other one. It may be repeated, and does nothing after a later order.
+func (n *Node) takeLead(ctx context.Context, order cmq.SwitchID) error {
+	_, err := n.meta.Commit(ctx, &meta.SetLead{Leader: n.opt.Site, Reign: order, Forced: true})
+	return err
+}
 
-// factsBehind reports whether the site that follows lacks changes that the leading one has made.
-func (n *Node) factsBehind(context.Context) (bool, error) { return false, cmq.ErrNotYet }
+// factsBehind reports whether the site that follows lacks changes that the leading one had made a moment ago. Either site may ask.
+func (n *Node) factsBehind(ctx context.Context) (bool, error) {
+	if err := n.meta.Sync(ctx); err != nil {
+		return false, err
+	}
+	table, q := n.meta.Table(), factsQuestion{Await: true}
+	if !table.Follows() {
+		q.Mark = table.Lead().Mark
+	}
+	a, err := callAsJSON[factsAnswer](ctx, n, link.Facts, &q)
+	if err != nil {
+		return false, err
+	}
+	if !table.Follows() {
+		return a.Lead.Mark.Before(q.Mark), nil
+	}
+	_, has := n.awaitTable(ctx, factsHold, func(t *meta.Table) bool { return !t.Lead().Mark.Before(a.Lead.Mark) })
+	return !has, nil
+}
 
 // factNotes says what this site had changed after the other one took the lead, and what became of it.
-func (n *Node) factNotes() []string { return nil }
+func (n *Node) factNotes() []string { return n.meta.Table().Notes() }

@@ -207,6 +207,10 @@ func audited(c Command) (action, on string) {
 			return "", ""
 		}
 		return c.Action, "site " + c.Sites.Other.Name
+	case *SetLead:
+		return "SetLeadingSite", fmt.Sprintf("site %d", c.Leader)
+	case *Keep:
+		return "KeepQueuesAndTopics", "the other site"
 	case *PutAlarmRule:
 		return "PutAlarmRule", auditedRule(&c.Rule)
 	case *DeleteAlarmRule:
@@ -222,7 +226,7 @@ func audited(c Command) (action, on string) {
 		return "EndSilence", fmt.Sprintf("silence %d", c.ID)
 	case *AcknowledgeAlarm:
 		return "AcknowledgeAlarm", fmt.Sprintf("alarm %d", c.ID)
-	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget, *Relocated,
+	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget, *Relocated, *Adopt,
 		*UpdateAlarms, *ClaimNotification, *SettleNotification:
 		return "", ""
 	}

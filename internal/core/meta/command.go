@@ -12,7 +12,7 @@ import (
 // Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode, RemoveNode, SetZone,
 // MakeSet, MadeSet, DropSet, ExpectNode, CreateAccount, EnableAccount, DeleteAccount, CreateUser, EnableUser, DeleteUser, GiveKey, SetGrant,
 // PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests, AuditAccount,
-// Relocate, Relocated, CancelRelocation, Pin, PutSites or an AlarmCommand.
+// Relocate, Relocated, CancelRelocation, Pin, PutSites, SetLead, Adopt, Keep or an AlarmCommand.
 type Command interface {
 	kind() kind
 	fields(f *form)
@@ -176,6 +176,9 @@ const (
 	kindPin              kind = 65
 
 	kindPutSites kind = 66
+	kindSetLead  kind = 67
+	kindAdopt    kind = 68
+	kindKeep     kind = 69
 )
 
 // commandVersion is the version of the encoding written. A replica that meets a newer one must stop.
@@ -231,7 +234,7 @@ func (k kind) command() Command {
 		new(AuditAccount),
 		new(PutAlarmRule), new(DeleteAlarmRule), new(PutAlarmChannel), new(DeleteAlarmChannel), new(PutSilence), new(DeleteSilence),
 		new(AcknowledgeAlarm), new(UpdateAlarms), new(ClaimNotification), new(SettleNotification),
-		new(Relocate), new(Relocated), new(CancelRelocation), new(Pin), new(PutSites),
+		new(Relocate), new(Relocated), new(CancelRelocation), new(Pin), new(PutSites), new(SetLead), new(Adopt), new(Keep),
 	} {
 		if c.kind() == k {
 			return c

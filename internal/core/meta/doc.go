@@ -18,5 +18,8 @@
 // A topic is on one set and has no shard there. Each of its subscriptions has one, on the same set, which is opened,
 // changed and dropped like that of a queue.
 //
+// Of two linked sites one leads. Its accounts, rights, queues and topics are Facts, which the other one takes over by Adopt and places on its own
+// sets; a deletion is adopted only as such.
+//
 // Package controller feeds the State and carries out the tasks.
 package meta

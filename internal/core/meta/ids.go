@@ -35,7 +35,7 @@ func (t *tables) nextID(account string) cmq.QueueID {
 	for n := cmq.QueueID(xxhash.Sum64String(account)); ; {
 		n = n%lastRange + 1
 		if r, taken := t.idRanges.Get(n); !taken {
-			return n<<countBits + 1
+			return n<<countBits + max(1, t.lead.Floor)
 		} else if r.account == account && (r.next+1)>>countBits == n {
 			return r.next
 		}
@@ -44,14 +44,11 @@ func (t *tables) nextID(account string) cmq.QueueID {
 
 // useID uses up what nextID gave.
 func (t *tables) useID(account string) {
-	if id := t.nextID(account); id>>countBits == 0 {
-		t.nextQueue++
-	} else {
-		t.idRanges.Set(id>>countBits, idRange{account, id + 1})
-	}
+	id := t.nextID(account)
+	t.claim(id, account, id+1)
 }
 
-// given reports whether an id has been used.
+// given reports whether an id has been used, or skipped.
 func (t *tables) given(id cmq.QueueID) bool {
 	r, _ := t.idRanges.Get(id >> countBits)
 	return id < t.nextQueue || id < r.next

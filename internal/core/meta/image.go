@@ -24,7 +24,7 @@ import (
 //	              nodes | sets | access keys | queues | topics | subscriptions | from version 6 on ledgers | graves | tasks | and from version 6 on
 //	              quotas, by node | histories of keys | seals, by node | states of nodes | members, of each set | the set that is being made, and those given up
 //	              revision of rights | accounts | users | policies | shares | alarm rules | channels | silences | alarms | their events
-//	                relocations under way | those that are over | sites
+//	                relocations under way | those that are over | sites | the lead
 //	   n-4     4  CRC32C of everything before it, little endian
 const (
 	imageMagic   = 0x49514d43 // "CMQI"
@@ -173,6 +173,7 @@ func (t *tables) fields(f *form) {
 		t.alarms.fields(f)
 		t.relocationFields(f)
 		sites(f, &t.sites)
+		t.leadFields(f)
 	}
 	if f.reads() {
 		f.checkReferences(t)

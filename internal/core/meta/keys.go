@@ -67,6 +67,7 @@ func (s *State) putKey(c *PutKey) Result {
 func (s *State) dropKey(id string) {
 	s.keys.Delete(id)
 	s.histories.Delete(id)
+	s.disown(id)
 }
 
 func (s *State) deleteKey(c *DeleteKey) Result {

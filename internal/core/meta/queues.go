@@ -29,13 +29,18 @@ func (t *tables) find(owner, name string) *cmq.Queue {
 
 // insert puts a new queue into the table and every index that is derived from it.
 func (t *tables) insert(q *cmq.Queue) {
+	t.index(q)
+	for _, s := range q.Shards {
+		t.addLoad(s.Set, 1)
+	}
+}
+
+// index undoes remove.
+func (t *tables) index(q *cmq.Queue) {
 	t.queues.Set(q.ID, q)
 	t.names.Set(nameKey(q.Owner, q.Name), q.ID)
 	t.owned.Set(q.Owner, with(t.owned, q.Owner, q.ID))
 	t.bind(q.Attributes.DeadLetter.Queue, q.ID)
-	for _, s := range q.Shards {
-		t.addLoad(s.Set, 1)
-	}
 }
 
 // remove takes the queue out of everything but load, which counts its shards until they are dropped.
@@ -274,15 +279,20 @@ func (s *State) deleteQueue(c *DeleteQueue) Result {
 	case s.isDeadLetter(q.ID):
 		return Result{Err: cmq.ErrDeadLetterInUse}
 	}
+	s.endShares(q.Owner, q.Name, false)
+	s.changed()
+	return Result{Queue: s.dropQueue(q)}
+}
+
+// dropQueue leaves a grave and the tasks to drop its shards, and gives the queue with the version of these.
+func (s *State) dropQueue(q *cmq.Queue) *cmq.Queue {
 	deleted := *q
 	deleted.Version++
 	s.remove(q)
-	s.endShares(q.Owner, q.Name, false)
 	s.graves.Set(q.ID, &Grave{Queue: q.ID, Owner: q.Owner, Name: q.Name, Deleted: s.nowTime(), Shards: len(q.Shards)})
 	s.bury(&cmq.Buried{ID: q.ID, Account: q.Owner, Queue: q.Name})
 	for _, shard := range q.Shards {
 		s.tasks.Set(shard.ID, task{Kind: DropShard, Set: shard.Set, Version: deleted.Version})
 	}
-	s.changed()
-	return Result{Queue: &deleted}
+	return &deleted
 }

@@ -48,7 +48,7 @@ func (s *State) putSites(c *PutSites) Result {
 	s.sites = c.Sites
 	s.sites.Revision++
 	if was != s.sites.Linked() {
-		s.rehome()
+		s.relink()
 	}
 	s.changed()
 	return Result{}
@@ -63,6 +63,8 @@ func (t *tables) whyNotLink(to *cmq.Sites) string {
 		return "a queue or topic is being moved, split or merged; link when that is over, see: cmq cluster moves"
 	case to.Leader == to.Other.Number && t.queues.Len()+t.topics.Len() > 0:
 		return "this cluster has queues or topics, and only an empty one can join another site"
+	case to.Leader == to.Other.Number && len(t.Accounts())+t.users.Len()+t.policies.Len() > 1:
+		return "this cluster has accounts, users or policies of its own, and only an empty one can join another site"
 	}
 	return ""
 }
@@ -75,11 +77,23 @@ func (t *tables) home() cmq.SiteID {
 	return t.Site()
 }
 
-// rehome tells all queues and topics that the link has come or gone.
-func (s *State) rehome() {
+// relink begins the facts anew, and tells all queues and topics that the link has come or gone.
+func (s *State) relink() {
+	s.lead, s.deeds, s.notes, s.ownKeys = Lead{Floor: s.lead.Floor}, nil, nil, nil
+	if s.Follows() {
+		s.ownKeys = s.keys.Keys()
+	} else if s.sites.Linked() {
+		s.lead.Mark = Mark{s.sites.Reign, 1}
+	}
+	s.retell(0, func(p *cmq.SitePolicy) { p.Home = s.home() })
+}
+
+// retell gives every queue, topic and subscription a new version, at least this one, and leaves tasks to tell their shards.
+func (s *State) retell(least uint64, change func(*cmq.SitePolicy)) {
 	for _, old := range s.queues.Values() {
 		q := new(*old)
-		q.Attributes.Site.Home, q.Version = s.home(), q.Version+1
+		q.Version = max(q.Version+1, least)
+		change(&q.Attributes.Site)
 		s.queues.Set(q.ID, q)
 		for _, shard := range q.Shards {
 			s.changeShard(shard, q.Version)
@@ -87,9 +101,10 @@ func (s *State) rehome() {
 	}
 	for _, old := range s.topics.Values() {
 		topic := new(*old)
-		topic.Site.Home, topic.Version = s.home(), topic.Version+1
+		topic.Version = max(topic.Version+1, least)
+		change(&topic.Site)
 		s.topics.Set(topic.ID, topic)
-		s.changeSubscriptions(topic)
+		s.changeSubscriptions(topic, least)
 	}
 }
 

@@ -68,7 +68,13 @@ type tables struct {
 	relocations *btree.Map[cmq.QueueID, *cmq.Relocation] // that are under way; this and the following from cmq.Relocates on
 	relocated   []*cmq.Relocation                        // the last ones that are over, oldest first
 
-	sites cmq.Sites // from cmq.HasSites on
+	sites     cmq.Sites // this and the following from cmq.HasSites on
+	lead      Lead
+	adoptions uint64
+	ownKeys   []string                       // see OwnKey
+	deeds     []deed                         // oldest first
+	notes     []string                       // see Notes
+	gaps      *btree.Map[cmq.QueueID, []Gap] // by range of ids
 
 	// Derived from the above, not encoded.
 	names   *btree.Map[string, cmq.QueueID]             // see nameKey
@@ -90,6 +96,7 @@ func newTables() tables {
 		nextQueue:   1,
 		relocations: &btree.Map[cmq.QueueID, *cmq.Relocation]{},
 		alarms:      newAlarms(),
+		gaps:        &btree.Map[cmq.QueueID, []Gap]{},
 		nodes:       &btree.Map[cmq.NodeID, *cmq.Node]{},
 		sets:        &btree.Map[cmq.SetID, *cmq.Set]{},
 		queues:      &btree.Map[cmq.QueueID, *cmq.Queue]{},
@@ -126,6 +133,7 @@ func (t *tables) snapshot() tables {
 	c := *t
 	c.alarms = t.alarms.snapshot()
 	c.relocations = t.relocations.Copy()
+	c.gaps = t.gaps.Copy()
 	c.nodes = t.nodes.Copy()
 	c.sets = t.sets.Copy()
 	c.queues = t.queues.Copy()
@@ -217,10 +225,16 @@ func (s *State) Freeze() *Table { return &Table{tables: s.snapshot()} }
 // now does. The answer is the same on every replica, refusals included.
 func (s *State) Apply(c Command, now int64) Result {
 	s.now = max(s.now, now)
-	before := s.version
+	before, ofFacts := s.version, s.ChangesFacts(c)
+	if ofFacts && s.Follows() {
+		return Result{Err: cmq.ErrOtherSite}
+	}
 	r := s.carryOut(c)
-	if s.version != before {
-		s.audit(c)
+	if s.version == before {
+		return r
+	}
+	if s.audit(c); ofFacts {
+		s.count(c, &r)
 	}
 	return r
 }
@@ -333,6 +347,12 @@ func (s *State) carryOut(c Command) Result {
 		return s.pin(c)
 	case *PutSites:
 		return s.putSites(c)
+	case *SetLead:
+		return s.setLead(c)
+	case *Adopt:
+		return s.adopt(c)
+	case *Keep:
+		return s.keep(c)
 	case AlarmCommand:
 		return s.changeAlarms(c)
 	}

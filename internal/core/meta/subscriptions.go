@@ -179,6 +179,12 @@ func (s *State) unsubscribe(c *Unsubscribe) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	s.changed()
+	return Result{Topic: topic, Subscription: s.dropSubscription(topic, sub)}
+}
+
+// dropSubscription is as dropQueue.
+func (s *State) dropSubscription(topic *cmq.Topic, sub *cmq.Subscription) *cmq.Subscription {
 	deleted := *sub
 	deleted.Version++
 	s.removeSubscription(sub)
@@ -186,6 +192,5 @@ func (s *State) unsubscribe(c *Unsubscribe) Result {
 	s.graves.Set(id, &Grave{Queue: id, Topic: topic.ID, Owner: sub.Owner, Name: sub.Name, Deleted: s.nowTime(), Shards: 1})
 	s.tasks.Set(sub.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: deleted.Version})
 	s.bury(&cmq.Buried{ID: id, Account: sub.Owner, Topic: topic.Name, Subscription: sub.Name})
-	s.changed()
-	return Result{Topic: topic, Subscription: &deleted}
+	return &deleted
 }

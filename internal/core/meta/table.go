@@ -120,7 +120,7 @@ func (t *Table) Subscriptions(topic cmq.TopicID) []*cmq.Subscription {
 // Deleted tells whether there was a queue, topic or subscription to which the shard belonged, and is none any more.
 func (t *Table) Deleted(shard cmq.ShardID) bool {
 	id := shard.Queue()
-	return t.given(id) && t.QueueByID(id) == nil && t.TopicByID(cmq.TopicID(id)) == nil && t.SubscriptionByShard(shard) == nil
+	return t.knows(id) && t.QueueByID(id) == nil && t.TopicByID(cmq.TopicID(id)) == nil && t.SubscriptionByShard(shard) == nil
 }
 
 // AllSubscriptions lists the subscriptions of all topics by number.

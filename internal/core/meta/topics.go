@@ -95,14 +95,14 @@ func (s *State) setTopic(c *SetTopic) Result {
 	topic.Modified = s.nowTime()
 	s.topics.Set(topic.ID, &topic)
 	if topic.MsgRetention != old.MsgRetention || topic.Site != old.Site {
-		s.changeSubscriptions(&topic)
+		s.changeSubscriptions(&topic, 0)
 	}
 	s.changed()
 	return Result{Topic: &topic}
 }
 
-// changeSubscriptions gives all subscriptions of the topic a new version, and leaves tasks to tell their shards.
-func (s *State) changeSubscriptions(topic *cmq.Topic) {
+// changeSubscriptions gives all subscriptions of the topic a new version, at least this one, and leaves tasks to tell their shards.
+func (s *State) changeSubscriptions(topic *cmq.Topic, least uint64) {
 	ids, ok := s.subscribed.Get(topic.ID)
 	if !ok {
 		return
@@ -110,7 +110,7 @@ func (s *State) changeSubscriptions(topic *cmq.Topic) {
 	ids.Scan(func(id cmq.SubscriptionID) bool {
 		old, _ := s.subscriptions.Get(id)
 		sub := *old
-		sub.Version++
+		sub.Version = max(sub.Version+1, least)
 		s.subscriptions.Set(id, &sub)
 		s.changeShard(cmq.Shard{ID: id.Shard(), Set: topic.Set}, sub.Version)
 		return true
@@ -125,6 +125,13 @@ func (s *State) deleteTopic(c *DeleteTopic) Result {
 	case lenOf(s.subscribed, topic.ID) > 0:
 		return Result{Err: cmq.ErrTopicInUse}
 	}
+	s.dropTopic(topic)
+	s.endShares(topic.Owner, topic.Name, true)
+	s.changed()
+	return Result{Topic: topic}
+}
+
+func (s *State) dropTopic(topic *cmq.Topic) {
 	s.removeTopic(topic)
 	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 { // its set knows of it
 		id := cmq.QueueID(topic.ID)
@@ -133,7 +140,4 @@ func (s *State) deleteTopic(c *DeleteTopic) Result {
 		s.addLoad(topic.Set, 1)
 	}
 	s.bury(&cmq.Buried{ID: cmq.QueueID(topic.ID), Account: topic.Owner, Topic: topic.Name})
-	s.endShares(topic.Owner, topic.Name, true)
-	s.changed()
-	return Result{Topic: topic}
 }

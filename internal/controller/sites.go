@@ -1,0 +1,107 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// OtherSite is the cluster with which this one is linked.
+type OtherSite interface {
+	// Change has it carry out a command, and gives the payload of its reply when this node's table shows the change. cmq.ErrOtherSite says, after
+	// a while in which the lead may have come here, that it does not lead.
+	Change(ctx context.Context, c meta.Command) ([]byte, error)
+	// Await waits a moment for it to have the facts up to a mark.
+	Await(ctx context.Context, mark meta.Mark)
+}
+
+// handovers is how often a change finds that the site to which it is put does not lead, before it is refused.
+const handovers = 20
+
+// atLeadingSite carries out a change of what both sites have.
+func (m *Meta) atLeadingSite(ctx context.Context, c meta.Command) (*cmq.Reply, error) {
+	for range handovers {
+		carryOut := m.lead
+		if m.Table().Follows() {
+			carryOut = m.passOn
+		}
+		if reply, err := carryOut(ctx, c); !errors.Is(err, cmq.ErrOtherSite) {
+			return reply, err
+		}
+		if err := m.Sync(ctx); err != nil {
+			return nil, cmq.ErrSiteDown // whatever it says, nothing was changed
+		}
+	}
+	return nil, cmq.ErrSiteDown
+}
+
+func (m *Meta) lead(ctx context.Context, c meta.Command) (*cmq.Reply, error) {
+	reply, err := m.Commit(ctx, c)
+	if err == nil {
+		m.cfg.Other.Await(ctx, m.Table().Lead().Mark)
+	}
+	return reply, err
+}
+
+// passOn has the other site carry out a change. The reply names the sets of this one: those from before, for what was deleted.
+func (m *Meta) passOn(ctx context.Context, c meta.Command) (*cmq.Reply, error) {
+	before := m.Table()
+	payload, err := m.cfg.Other.Change(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	switch c.(type) {
+	case *meta.CreateQueue, *meta.SetQueue, *meta.DeleteQueue, *meta.Unbind:
+		payload, err = queueHere(payload, m.Table(), before)
+	case *meta.CreateTopic, *meta.SetTopic, *meta.DeleteTopic, *meta.Subscribe, *meta.SetSubscription, *meta.Unsubscribe:
+		payload, err = topicHere(payload, m.Table(), before)
+	}
+	return &cmq.Reply{Payload: payload}, err
+}
+
+// errFleeting is for a change of something that has come and gone without this node having seen it.
+var errFleeting = fmt.Errorf("it was made and deleted within a moment: %w", cmq.ErrUnknownOutcome)
+
+func queueHere(payload []byte, now, before *meta.Table) ([]byte, error) {
+	q, err := meta.DecodeQueue(payload)
+	if err != nil {
+		return nil, err
+	}
+	here := cmp.Or(now.QueueByID(q.ID), before.QueueByID(q.ID))
+	if here == nil {
+		return nil, errFleeting
+	}
+	q.Shards, q.Placed = here.Shards, here.Placed
+	return meta.EncodeQueue(q), nil
+}
+
+func topicHere(payload []byte, now, before *meta.Table) ([]byte, error) {
+	topic, sub, err := meta.DecodeTopic(payload)
+	if err != nil {
+		return nil, err
+	}
+	here := cmp.Or(now.TopicByID(topic.ID), before.TopicByID(topic.ID))
+	if here == nil {
+		return nil, errFleeting
+	}
+	topic.Set, topic.Placed = here.Set, here.Placed
+	return meta.EncodeTopic(topic, sub), nil
+}
+
+func setsSiteMode(c meta.Command) bool {
+	switch c := c.(type) {
+	case *meta.CreateQueue:
+		return c.Settings.SiteMode != nil
+	case *meta.SetQueue:
+		return c.Settings.SiteMode != nil
+	case *meta.CreateTopic:
+		return c.Settings.SiteMode != nil
+	case *meta.SetTopic:
+		return c.Settings.SiteMode != nil
+	}
+	return false
+}

@@ -1,0 +1,203 @@
+package meta
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+// Fact is one thing that two sites have alike. Where its shards lie is not part of it.
+type Fact struct {
+	// Value is a *cmq.Account, *cmq.User, *cmq.Policy, *cmq.AccessKey, *cmq.Queue, *cmq.Topic, *cmq.Subscription, *cmq.Sharing or *Counter.
+	Value any
+	Topic string // of a subscription: the name of its topic, with which its secret is sealed
+	Gone  bool   // it is to be deleted
+}
+
+// The kinds of facts, each behind those that it needs. The numbers are part of the log.
+const (
+	factAccount byte = iota + 1
+	factUser
+	factPolicy
+	factKey
+	factQueue
+	factTopic
+	factSubscription
+	factShare
+	factCounter
+)
+
+// Key tells the fact from all others, and orders it behind the kinds that it needs.
+func (x Fact) Key() string {
+	named := func(kind byte, name string) string { return string(rune(kind)) + name }
+	numbered := func(kind byte, id uint64) string { return string(binary.BigEndian.AppendUint64([]byte{kind}, id)) }
+	switch v := x.Value.(type) {
+	case *cmq.Account:
+		return named(factAccount, v.Number)
+	case *cmq.User:
+		return named(factUser, v.Number)
+	case *cmq.Policy:
+		return named(factPolicy, nameKey(v.Account, v.Name))
+	case *cmq.AccessKey:
+		return named(factKey, v.ID)
+	case *cmq.Queue:
+		return numbered(factQueue, uint64(v.ID))
+	case *cmq.Topic:
+		return numbered(factTopic, uint64(v.ID))
+	case *cmq.Subscription:
+		return numbered(factSubscription, uint64(v.ID))
+	case *cmq.Sharing:
+		return named(factShare, shareKey(v.With, v.Topic, v.As))
+	case *Counter:
+		return numbered(factCounter, uint64(v.Next>>countBits))
+	}
+	panic(fmt.Sprintf("BUG: %T is no fact", x.Value))
+}
+
+// ID is that of a queue, topic or subscription; 0: it is none of these.
+func (x Fact) ID() cmq.QueueID {
+	switch v := x.Value.(type) {
+	case *cmq.Queue:
+		return v.ID
+	case *cmq.Topic:
+		return cmq.QueueID(v.ID)
+	case *cmq.Subscription:
+		return cmq.QueueID(v.ID)
+	}
+	return 0
+}
+
+// Essence is the same at both sites if they agree on the fact.
+func (x Fact) Essence() []byte {
+	f := writing(nil)
+	x.essence(f)
+	return f.Out
+}
+
+// essence lists all but how often it was relocated, which each site counts for itself.
+func (x *Fact) essence(f *form) (placed *cmq.Placement) {
+	var kind byte
+	if f.Writes {
+		kind = x.Key()[0]
+	}
+	switch unsigned(f, &kind); kind {
+	case factAccount:
+		account(f, valueOf[cmq.Account](f, x))
+	case factUser:
+		user(f, valueOf[cmq.User](f, x))
+	case factPolicy:
+		policy(f, valueOf[cmq.Policy](f, x))
+	case factKey:
+		k := valueOf[cmq.AccessKey](f, x)
+		accessKey(f, k)
+		text(f, &k.User)
+		signed(f, &k.Expires)
+	case factQueue:
+		q := valueOf[cmq.Queue](f, x)
+		queueFact(f, q)
+		return &q.Placed
+	case factTopic:
+		t := valueOf[cmq.Topic](f, x)
+		topicFact(f, t)
+		return &t.Placed
+	case factSubscription:
+		subscription(f, valueOf[cmq.Subscription](f, x))
+		text(f, &x.Topic)
+	case factShare:
+		share(f, valueOf[cmq.Sharing](f, x))
+	case factCounter:
+		valueOf[Counter](f, x).fields(f)
+	default:
+		f.fail("kind of a fact")
+	}
+	return nil
+}
+
+// valueOf is the fact's value, made if it is read.
+func valueOf[T any](f *form, x *Fact) *T {
+	if !f.Writes {
+		x.Value = new(T)
+	}
+	return x.Value.(*T)
+}
+
+func queueFact(f *form, q *cmq.Queue) {
+	unsigned(f, &q.ID)
+	names(f, &q.Name, &q.Owner, &q.Creator)
+	attributes(f, &q.Attributes)
+	sitePolicy(f, &q.Attributes.Site)
+	unsigned(f, &q.Version)
+	moment(f, &q.Created)
+	moment(f, &q.Modified)
+	for i := range codec.List(&f.Form, &q.Shards, 2) {
+		unsigned(f, &q.Shards[i].ID)
+		f.Bool(&q.Shards[i].Sealed)
+	}
+}
+
+func topicFact(f *form, t *cmq.Topic) {
+	if f.Writes {
+		t = new(*t)
+		t.Set = 0
+	}
+	topic(f, t)
+	text(f, &t.Creator)
+	sitePolicy(f, &t.Site)
+}
+
+func facts(f *form, list *[]Fact) {
+	for i := range codec.List(&f.Form, list, 4) {
+		x := &(*list)[i]
+		if placed := x.essence(f); placed != nil {
+			unsigned(f, &placed.Relocations)
+			unsigned(f, &placed.Floor)
+		}
+		f.Bool(&x.Gone)
+	}
+}
+
+// EncodeFacts gives the bytes of a list, for the other site.
+func EncodeFacts(list []Fact) []byte {
+	f := writing(nil)
+	facts(f, &list)
+	return f.Out
+}
+
+// DecodeFacts reads what EncodeFacts wrote. Errors wrap ErrFormat.
+func DecodeFacts(data []byte) (list []Fact, err error) {
+	f := reading(data)
+	facts(f, &list)
+	return list, f.end()
+}
+
+// Facts lists all that the other site is to have too, by their keys.
+func (t *Table) Facts() []Fact {
+	var list []Fact
+	list = appendFacts(list, t.accounts.Values())
+	list = appendFacts(list, t.users.Values())
+	list = appendFacts(list, t.policies.Values())
+	for _, k := range t.keys.Values() {
+		if !t.OwnKey(k.ID) {
+			list = append(list, Fact{Value: k})
+		}
+	}
+	list = appendFacts(list, t.queues.Values())
+	list = appendFacts(list, t.topics.Values())
+	for _, sub := range t.subscriptions.Values() {
+		list = append(list, Fact{Value: sub, Topic: t.TopicByID(sub.Topic).Name})
+	}
+	list = appendFacts(list, t.shares.Values())
+	for _, n := range append([]cmq.QueueID{0}, t.idRanges.Keys()...) {
+		list = append(list, Fact{Value: new(t.counter(n))})
+	}
+	return list
+}
+
+func appendFacts[T any](list []Fact, values []*T) []Fact {
+	for _, v := range values {
+		list = append(list, Fact{Value: v})
+	}
+	return list
+}

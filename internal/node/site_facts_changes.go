@@ -1,0 +1,147 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/seal"
+	"github.com/opencmq/cmq/internal/site/facts"
+	"github.com/opencmq/cmq/internal/site/link"
+)
+
+const (
+	// shareLimit is how long a change at the leading site waits for the other one to have it.
+	shareLimit = time.Second
+	// handoverPause is how long a change waits for the lead to arrive here, when the other site does not have it any more.
+	handoverPause = 100 * time.Millisecond
+)
+
+// changeQuestion is what the site that follows asks by link.Changes.
+type changeQuestion struct {
+	Actor   cmq.Actor
+	Command []byte // with secrets in clear
+}
+
+type changeAnswer struct {
+	Payload []byte
+	Mark    meta.Mark // that has the change
+}
+
+// leadingSite is the other site, for changes of the metadata. It implements controller.OtherSite.
+type leadingSite struct{ n *Node }
+
+func (o leadingSite) Change(ctx context.Context, c meta.Command) ([]byte, error) {
+	c, err := meta.Decode(meta.Encode(c)) // the caller's stays sealed
+	if err == nil {
+		err = withSecrets(c, o.n.openSecret)
+	}
+	if err != nil {
+		return nil, err
+	}
+	a, err := callAsJSON[changeAnswer](ctx, o.n, link.Changes, &changeQuestion{cmq.ActorOf(ctx), meta.Encode(c)})
+	if errors.Is(err, cmq.ErrOtherSite) {
+		o.n.awaitTable(ctx, handoverPause, func(t *meta.Table) bool { return !t.Follows() })
+	}
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := o.n.awaitTable(ctx, callLimit, func(t *meta.Table) bool { return !t.Lead().Mark.Before(a.Mark) }); !ok {
+		return nil, fmt.Errorf("the leading site has made the change, which has not arrived here yet: %w", cmq.ErrUnknownOutcome)
+	}
+	return a.Payload, nil
+}
+
+func (o leadingSite) Await(ctx context.Context, mark meta.Mark) {
+	if !o.n.linkStatus().Up {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shareLimit)
+	defer cancel()
+	_, _ = callAsJSON[factsAnswer](ctx, o.n, link.Facts, &factsQuestion{Mark: mark, Await: true}) // it gets there later
+}
+
+func (n *Node) answerChange(ctx context.Context, q *changeQuestion) (*changeAnswer, error) {
+	c, err := meta.Decode(q.Command)
+	if err != nil {
+		return nil, err
+	}
+	if !n.meta.Table().ChangesFacts(c) {
+		return nil, cmq.ErrSite("the other site does not take this change from here; ask one of its nodes")
+	}
+	if err := withSecrets(c, n.sealSecret); err != nil {
+		return nil, err
+	}
+	reply, err := n.meta.Commit(cmq.As(ctx, q.Actor), c)
+	if err != nil {
+		return nil, err
+	}
+	table := n.meta.Table()
+	if table.Version() < reply.Number {
+		return nil, cmq.ErrUnknownOutcome
+	}
+	return &changeAnswer{reply.Payload, table.Lead().Mark}, nil
+}
+
+// Each site seals with keys of its own, so secrets cross the link in clear, inside its TLS.
+
+// recast gives a secret, which belongs to owner, in another form.
+type recast func(secret string, owner []string) (string, error)
+
+func (n *Node) openSecret(secret string, owner []string) (string, error) {
+	if !seal.Sealed(secret) {
+		return secret, nil
+	}
+	return seal.Open(n.vault.sealingKeys(), secret, owner...)
+}
+
+func (n *Node) sealSecret(secret string, owner []string) (string, error) {
+	if secret == "" {
+		return "", nil
+	}
+	return n.hide(secret, owner), nil
+}
+
+// withSecret gives the fact with its secret, if it has one, in another form.
+func withSecret(x meta.Fact, form recast) (_ meta.Fact, err error) {
+	x = facts.Changed(x, func(k *cmq.AccessKey) { k.Secret, err = form(k.Secret, ownerOfKey(k)) })
+	x = facts.Changed(x, func(s *cmq.Subscription) {
+		s.Push.Secret, err = form(s.Push.Secret, ownerOfPush(s.Owner, x.Topic, s.Name))
+	})
+	return x, err
+}
+
+// withSecrets puts the secrets of a command into another form.
+func withSecrets(c meta.Command, form recast) (err error) {
+	ofFacts := func(list []meta.Fact) []meta.Fact {
+		list = slices.Clone(list)
+		for i := 0; i < len(list) && err == nil; i++ {
+			list[i], err = withSecret(list[i], form)
+		}
+		return list
+	}
+	ofPush := func(c *meta.Subscribe) {
+		if secret := c.Settings.Secret; secret != nil {
+			*secret, err = form(*secret, ownerOfPush(c.Owner, c.Topic, c.Name))
+		}
+	}
+	switch c := c.(type) {
+	case *meta.PutKey:
+		c.Key.Secret, err = form(c.Key.Secret, ownerOfKey(&c.Key))
+	case *meta.GiveKey:
+		c.Key.Secret, err = form(c.Key.Secret, ownerOfKey(&c.Key))
+	case *meta.Subscribe:
+		ofPush(c)
+	case *meta.SetSubscription:
+		ofPush((*meta.Subscribe)(c))
+	case *meta.Adopt:
+		c.Facts = ofFacts(c.Facts)
+	case *meta.Keep:
+		c.Facts = ofFacts(c.Facts)
+	}
+	return err
+}

@@ -1,0 +1,119 @@
+package facts
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// Offers lists the queues, topics and subscriptions that own has and leader has never heard of, behind the accounts that they need: this site
+// has made them after the other one took the lead. Each is made to fit in there. One whose name is taken gets the number of the site behind it, and
+// one whose dead-letter queue is gone has none.
+func Offers(own, leader View, site cmq.SiteID) []meta.Fact {
+	missed := own.pick(leader.misses)
+	if len(missed) == 0 {
+		return nil
+	}
+	o := offering{own: own, leader: leader, site: site, here: own.names(), there: leader.names(), offered: map[string]meta.Fact{}}
+	for _, e := range missed {
+		o.addAccount(e.Fact)
+		o.add(o.fit(e.Fact))
+	}
+	return deadLetterQueuesFirst(o.list)
+}
+
+// offering is a list of offers in the making.
+type offering struct {
+	own, leader View
+	site        cmq.SiteID
+	here, there map[string]bool // names that are taken
+	offered     map[string]meta.Fact
+	list        []meta.Fact
+}
+
+func (o *offering) add(x meta.Fact) {
+	scope, name := scopeOf(x)
+	if o.there[scope+cmq.FoldName(name)] {
+		free := name
+		for n := 1; o.there[scope+cmq.FoldName(free)] || o.here[scope+cmq.FoldName(free)]; n++ {
+			suffix := strings.TrimSuffix(fmt.Sprintf("-site%d-%d", o.site, n), "-1")
+			free = name[:min(len(name), cmq.MaxNameLength-len(suffix))] + suffix
+		}
+		x, o.here[scope+cmq.FoldName(free)] = withName(x, free), true
+	}
+	o.offered[x.Key()], o.list = x, append(o.list, x)
+}
+
+// addAccount offers the owner of a queue or topic, if the leader lacks it.
+func (o *offering) addAccount(x meta.Fact) {
+	account := &cmq.Account{}
+	switch v := x.Value.(type) {
+	case *cmq.Queue:
+		account.Number = v.Owner
+	case *cmq.Topic:
+		account.Number = v.Owner
+	}
+	key := meta.Fact{Value: account}.Key()
+	if _, done := o.offered[key]; !done && o.own[key] != nil && o.leader[key] == nil && account.Number != cmq.FirstAccount {
+		o.add(o.own[key].Fact)
+	}
+}
+
+// fit lets a fact refer only to what the leader has or gets.
+func (o *offering) fit(x meta.Fact) meta.Fact {
+	if id := deadLetterOf(x); id != 0 && !o.takesDead(id) {
+		x = Changed(withoutDeadLetter(x), func(q *cmq.Queue) { q.Version++ })
+		x = Changed(x, func(s *cmq.Subscription) { s.Version++ })
+	}
+	if sub, ok := x.Value.(*cmq.Subscription); ok {
+		key := meta.Fact{Value: &cmq.Topic{ID: sub.Topic}}.Key()
+		if topic, ok := o.offered[key]; ok {
+			x.Topic = nameOf(topic)
+		} else if o.leader[key] != nil {
+			x.Topic = nameOf(o.leader[key].Fact)
+		}
+	}
+	return x
+}
+
+// takesDead reports whether a queue that is a dead-letter queue here can be one at the leader.
+func (o *offering) takesDead(id cmq.QueueID) bool {
+	x := meta.Fact{Value: &cmq.Queue{ID: id}}
+	if !o.leader.has(x) {
+		return o.leader.misses(o.own[x.Key()])
+	}
+	q := o.leader[x.Key()].Value.(*cmq.Queue)
+	return q.Attributes.DeadLetter.Queue == 0 && !q.Attributes.Transaction.On
+}
+
+// names are all that are taken, each behind its scope.
+func (v View) names() map[string]bool {
+	taken := make(map[string]bool, len(v))
+	for _, e := range v {
+		scope, name := scopeOf(e.Fact)
+		taken[scope+cmq.FoldName(name)] = true
+	}
+	return taken
+}
+
+// scopeOf gives the name of a fact, and within what that is unique.
+func scopeOf(x meta.Fact) (scope, name string) {
+	switch v := x.Value.(type) {
+	case *cmq.Account:
+		return "account/", v.Name
+	case *cmq.Queue:
+		return "queue/" + v.Owner + "/", v.Name
+	case *cmq.Topic:
+		return "topic/" + v.Owner + "/", v.Name
+	case *cmq.Subscription:
+		return v.Topic.String() + "/", v.Name
+	case *cmq.Sharing:
+		if v.Topic {
+			return "topic/" + v.With + "/", v.As
+		}
+		return "queue/" + v.With + "/", v.As
+	}
+	return "", ""
+}
