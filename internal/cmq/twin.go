@@ -27,6 +27,7 @@ type Twin struct {
 	Step  TwinStep
 	Order SwitchID
 	Topic bool
+	Home  SiteID // TwinYield of a topic, of which its set knows nothing as long as nobody has subscribed
 
 	Away   time.Duration // TwinTake: since the other site was heard last, which does not count for retention
 	Mark   Mark          // TwinNote

@@ -84,6 +84,7 @@ type Call struct {
 	ids       []cmq.MsgID // messages that are asked about
 	taken     int         // messages this receive was counted for in its shard's takes
 	cancelled bool        // nobody waits for it any more
+	guarded   bool        // its answer passes confirm
 	parked    bool
 	tries     int  // how often it waited for references to be read
 	skipIndex bool // it does not wait for references any more
@@ -91,6 +92,7 @@ type Call struct {
 
 	beginnings *beginnings // of a rewind
 	pieces     *following  // of a Follow
+	trailing   *trailing   // of a Trail
 }
 
 // Parked reports whether the call waits at its shard for something to be answered with.
@@ -135,6 +137,8 @@ func sizeOf(req cmq.Request) int {
 		n += len(call.Legacy)
 	case *cmq.Follow:
 		n += len(call.Pieces)
+	case *cmq.Trail:
+		n += len(call.Parcels)
 	case *cmq.Queries:
 		n += 10 * maxAsks
 	case *cmq.Spread:

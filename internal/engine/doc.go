@@ -22,6 +22,8 @@
 //
 // A family that is copied to another set is given out by a feed (feed.go, seed.go), and taken in as pieces (handover.go).
 //
+// A family that has a twin at another site ships to it (streams.go), and its replies may wait for that (confirm.go). A twin trails (trail.go).
+//
 // Nothing is proposed for a poll that would come back empty. A parked poll is queued right behind the send that feeds
 // it, so both travel in one entry.
 package engine

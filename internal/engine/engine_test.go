@@ -41,6 +41,7 @@ type rig struct {
 	loads     int
 	reads     []int // messages asked for at once
 	wall      int64
+	wire      wire
 }
 
 // verdict is what the other replicas say of a message: it is here, nobody has it, or cannot tell.
@@ -75,6 +76,7 @@ func (r *rig) config() Config {
 			r.loads++
 			r.elsewhere = append(r.elsewhere, func() { work(); then() })
 		},
+		Link:   &r.wire,
 		Exec:   func(call func()) bool { call(); return true },
 		Read:   func(done func(error)) { done(nil) },
 		OnDead: func(s, _ cmq.ShardID) { r.dead = append(r.dead, s) },

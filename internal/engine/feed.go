@@ -152,6 +152,7 @@ func (m *Machine) endFeed(family cmq.ShardID, err error) {
 
 // ship gives the feeds what the entry that was just applied did to their families.
 func (m *Machine) ship(batch *command.Batch) {
+	pieces := m.b.Pieces(batch, &m.out, func(family cmq.ShardID) bool { return m.feeds[family] != nil && !m.feeds[family].broken })
 	for _, family := range sortedShards(m.feeds) {
 		f, role := m.feeds[family], m.b.Role(family)
 		if role != broker.Shipping && role != broker.Yielded {
@@ -161,8 +162,8 @@ func (m *Machine) ship(batch *command.Batch) {
 		if f.broken {
 			continue
 		}
-		p, err := m.b.Piece(family, batch, &m.out)
-		if f.bytes += len(p.Data); err != nil || f.bytes > mostBehind*m.cfg.exportBytes() {
+		p := pieces[family]
+		if f.bytes += len(p.Data); p.Err != nil || f.bytes > mostBehind*m.cfg.exportBytes() {
 			f.behind, f.bytes, f.broken = nil, 0, true
 			f.overruns++
 		} else if p.Data != nil {

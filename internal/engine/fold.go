@@ -39,6 +39,9 @@ func (m *Machine) fold(id cmq.ShardID) {
 	if n < least || m.b.Level() < cmq.FoldsLanes || m.space > set.SpaceOK || m.b.Role(id) != broker.Owner {
 		return
 	}
+	if _, twinned := m.b.Twin(id); twinned { // where messages lie is different there
+		return
+	}
 	f := m.folds[id]
 	if f == nil {
 		f = new(folding)

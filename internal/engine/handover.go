@@ -14,7 +14,7 @@ import (
 // misdirected says why a request is for another set or shard, as far as can be told before it is in the log. The core has the last word.
 func (m *Machine) misdirected(req cmq.Request) *cmq.Error {
 	switch req.Call.(type) {
-	case *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.DropShard, *cmq.ReadTrace:
+	case *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.Twin, *cmq.Trail, *cmq.DropShard, *cmq.ReadTrace:
 		return nil
 	case *cmq.Receive, *cmq.Watch: // they may have what is here
 	default:
@@ -65,13 +65,21 @@ func (m *Machine) forgetView(id cmq.ShardID) {
 	}
 }
 
+// whereabouts is what those are told who wait at a shard that has come or gone.
+func (m *Machine) whereabouts(id cmq.ShardID) *cmq.Error {
+	if m.b.Lacks(id) == cmq.ErrOtherSite {
+		return cmq.ErrOtherSite
+	}
+	return cmq.ErrMoved
+}
+
 // relocated ends what waits at shards that the entry has taken away or sealed, and begins anew with those that it has brought.
 func (m *Machine) relocated() {
 	for _, id := range m.out.Yielded {
-		m.dropView(id, cmq.ErrMoved)
+		m.dropView(id, m.whereabouts(id))
 	}
 	for _, id := range m.out.Arrived {
-		if m.dropView(id, cmq.ErrMoved); m.b.Serves(id) {
+		if m.dropView(id, m.whereabouts(id)); m.b.Serves(id) {
 			m.attend(id)
 		}
 	}
@@ -98,8 +106,42 @@ func (m *Machine) endOutdated(s *shard) {
 // following is a cmq.Follow that was read.
 type following struct {
 	command.Pieces
+	verified
+}
+
+// verified are batches from another set that were read, with all their messages. They fit into one entry.
+type verified struct {
+	reader   *command.Reader
 	batches  []command.Batch
-	messages []command.Stored // of all, verified
+	messages []command.Stored
+}
+
+// add reports whether a batch is whole, and there are slots for it.
+func (v *verified) add(data []byte) bool {
+	if v.reader == nil {
+		v.reader = new(command.Reader)
+	}
+	batch, err := v.reader.Parse(data)
+	if err != nil || len(v.messages)+batch.Slots > cmq.MaxSlots {
+		return false
+	}
+	v.batches, v.messages = append(v.batches, batch), slices.Grow(v.messages, batch.Slots)
+	for slot := range uint16(batch.Slots) {
+		msg, err := batch.Message(slot)
+		if err != nil {
+			return false
+		}
+		v.messages = append(v.messages, msg)
+	}
+	return true
+}
+
+// copyFirst takes off the first batch, and adds its operations to an entry.
+func (v *verified) copyFirst(to *command.Builder) {
+	for op, ops := (command.Op{}), v.batches[0].Ops(); ops.Next(&op); v.messages = v.messages[op.N:] {
+		to.AddStored(op, v.messages[:op.N])
+	}
+	v.batches = v.batches[1:]
 }
 
 // follow takes pieces for the copy of a family. Those that a family waits for are taken as long as anything is.
@@ -126,19 +168,9 @@ func readPieces(data []byte) (f *following, ok bool) {
 	if f.Fields(&r); r.End() != nil {
 		return nil, false
 	}
-	var reader command.Reader
 	for _, data := range f.Batches {
-		batch, err := reader.Parse(data)
-		if err != nil || len(f.messages)+batch.Slots > cmq.MaxSlots {
+		if !f.add(data) {
 			return nil, false
-		}
-		f.batches, f.messages = append(f.batches, batch), slices.Grow(f.messages, batch.Slots)
-		for slot := range uint16(batch.Slots) {
-			msg, err := batch.Message(slot)
-			if err != nil {
-				return nil, false
-			}
-			f.messages = append(f.messages, msg)
 		}
 	}
 	return f, true
@@ -147,8 +179,8 @@ func readPieces(data []byte) (f *following, ok bool) {
 // addPieces puts them into the entry, all or none.
 func (m *Machine) addPieces(c *Call) (fit bool) {
 	f := c.pieces
-	messages := f.messages
-	if m.builder.Slots()+len(messages) > cmq.MaxSlots {
+	rest := f.verified
+	if m.builder.Slots()+len(rest.messages) > cmq.MaxSlots {
 		return false
 	}
 	c.op = m.builder.Ops()
@@ -156,9 +188,7 @@ func (m *Machine) addPieces(c *Call) (fit bool) {
 		batch := &f.batches[i]
 		head := &command.Piece{Epoch: f.Epoch, Copy: f.Copy, Feed: f.Feed, Number: f.First + uint64(i), Time: batch.Time, Ops: batch.Count}
 		m.builder.Add(command.Op{Shard: c.req.Shard, Call: head})
-		for op, ops := (command.Op{}), batch.Ops(); ops.Next(&op); messages = messages[op.N:] {
-			m.builder.AddStored(op, messages[:op.N])
-		}
+		rest.copyFirst(m.builder)
 	}
 	return true
 }

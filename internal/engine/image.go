@@ -167,7 +167,7 @@ type imageLive struct {
 // Shards implements msgindex.Live.
 func (l imageLive) Shards(f func(shard uint64, spans iter.Seq[msgindex.Span]) error) error {
 	return broker.WalkImage(l.set, l.parts, func(shard cmq.ShardID, s *queue.Shard) (err error) {
-		s.Held(func(h broker.Half) bool {
+		s.StoredHalves(func(h broker.Half) bool {
 			err = l.held(shard, h)
 			return err == nil
 		})
@@ -175,7 +175,7 @@ func (l imageLive) Shards(f func(shard uint64, spans iter.Seq[msgindex.Span]) er
 			return err
 		}
 		return f(uint64(shard), func(yield func(msgindex.Span) bool) {
-			s.Live(func(lane int64, lo, hi uint64) bool { return yield(msgindex.Span{Lane: lane, Lo: lo, Hi: hi}) })
+			s.Stored(func(lane int64, lo, hi uint64) bool { return yield(msgindex.Span{Lane: lane, Lo: lo, Hi: hi}) })
 		})
 	})
 }

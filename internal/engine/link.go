@@ -17,6 +17,17 @@ type Link interface {
 	ModeOf(shard cmq.ShardID) cmq.SiteMode
 }
 
+// noLink is the Link of a machine that was given none.
+type noLink struct{ later func(work, then func()) }
+
+func (l noLink) Ship(_ cmq.Lane, _ []byte, done func([]byte, error)) {
+	l.later(func() {}, func() { done(nil, cmq.ErrSiteDown) })
+}
+func (noLink) Up() bool                        { return false }
+func (noLink) Alone() bool                     { return false }
+func (noLink) Fenced(cmq.ShardID) bool         { return false }
+func (noLink) ModeOf(cmq.ShardID) cmq.SiteMode { return cmq.SiteAsync }
+
 // Shipping sums up what the leader of a set has for the other site.
 type Shipping struct {
 	Behind   [cmq.Lanes]cmq.Lag
@@ -28,6 +39,3 @@ type Shipping struct {
 	Yielding int // that have yielded, and whose twins are not known to have taken over
 	Unlisted int // that have ceded, and wait for their differences to be listed
 }
-
-// Shipping is that of this replica; zero unless it leads.
-func (m *Machine) Shipping() (sum Shipping) { return sum }

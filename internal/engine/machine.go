@@ -126,6 +126,7 @@ type Machine struct {
 	folds   map[cmq.ShardID]*folding
 	feeds   map[cmq.ShardID]*feed // by family
 	fed     uint64                // feeds that were begun
+	ships   *shipper              // nil unless it leads
 	loads   []*loads              // being listed
 	alarms  alarms
 	logAt   int64 // alarm for when the log has been silent for long; 0: none
@@ -136,6 +137,9 @@ type Machine struct {
 func New(cfg Config) *Machine {
 	if cfg.FS != nil {
 		cfg.FS = store.Readable(cfg.FS, cfg.Logger)
+	}
+	if cfg.Link == nil {
+		cfg.Link = noLink{cfg.Go}
 	}
 	m := &Machine{cfg: cfg, builder: command.NewBuilder(), shards: make(map[cmq.ShardID]*shard)}
 	m.empty()
@@ -168,6 +172,7 @@ func (m *Machine) Lead(term uint64) {
 		}
 		return true
 	})
+	m.leadStreams()
 	m.announceRecords()
 	m.watchLog()
 }
@@ -203,6 +208,7 @@ func (m *Machine) Follow() {
 		l.c.finish(nil, err)
 	}
 	m.loads = nil
+	m.endStreams(err)
 	for _, family := range sortedShards(m.feeds) {
 		m.endFeed(family, err)
 	}
@@ -308,6 +314,15 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		added = m.addPieces(c)
 		return added, !added
 	}
+	if c.trailing != nil {
+		added = m.addParcels(c)
+		return added, !added
+	}
+	if call, ok := c.req.Call.(*cmq.Twin); ok { // its family may have no shard
+		c.op = m.builder.Ops()
+		m.builder.Add(command.Op{Shard: c.req.Shard, Call: call})
+		return true, false
+	}
 	s := m.shard(c.req.Shard)
 	if c.cancelled && c.req.Call.Kind() == cmq.KindReceive {
 		m.untake(c)
@@ -379,6 +394,9 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	if len(m.feeds) > 0 {
 		m.ship(&batch)
 	}
+	if m.ships != nil && len(m.out.Twins) > 0 {
+		m.stock(&batch)
+	}
 	m.settle(index, term, batch.Header)
 	if m.leading {
 		m.afterApply()
@@ -407,6 +425,7 @@ func (m *Machine) settle(index, term uint64, batch command.Header) {
 	next := 0
 	for i := range m.out.Results {
 		if next < len(calls) && calls[next].op == i {
+			m.guard(calls[next])
 			m.complete(calls[next], index, &m.out.Results[i])
 			next++
 		}
@@ -433,6 +452,9 @@ func (m *Machine) afterApply() {
 	}
 	for _, id := range m.out.Dropped {
 		m.dropView(id, cmq.ErrQueueNotExist)
+	}
+	if len(m.out.Twins) > 0 {
+		m.tendTwins()
 	}
 	m.announceRecords()
 	m.watchLog()

@@ -77,6 +77,10 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.completeHandover(c, call, r)
 	case *cmq.Follow:
 		m.completeFollow(c)
+	case *cmq.Trail:
+		m.completeTrail(c, c.trailing)
+	case *cmq.Twin:
+		m.answerTwin(c, call, r.Err)
 	case *cmq.Job:
 		m.answerJob(c, r.Err)
 	case *command.SetClock:

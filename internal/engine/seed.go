@@ -26,6 +26,7 @@ type seed struct {
 	offset  int // of what has not gone of that
 	done    bool
 	failed  *unreadable
+	unfit   bool // the twin lacks messages that it cannot be given
 }
 
 // stretch is positions [lo, hi) of a lane, or one prepared message.
@@ -48,6 +49,10 @@ type holdings struct {
 	ends     map[msgindex.Key]uint64 // all of a lane below this
 	prepared map[cmq.MsgID]bool
 	failed   *unreadable // with the seed before
+
+	holds, floors []uint64                   // as a twin's receipt gave them, until they are read
+	spans         map[msgindex.Key][]stretch // ascending
+	floor         map[uint64]uint64
 }
 
 // read takes in what the copy has told.
@@ -56,13 +61,44 @@ func (h *holdings) read() {
 	for ; len(h.told) >= 3; h.told = h.told[3:] {
 		h.ends[msgindex.Key{Shard: h.told[0], Lane: int64(h.told[1])}] = h.told[2]
 	}
+	h.spans, h.floor = make(map[msgindex.Key][]stretch), make(map[uint64]uint64)
+	for ; len(h.holds) >= 4; h.holds = h.holds[4:] {
+		if key := (msgindex.Key{Shard: h.holds[0], Lane: int64(h.holds[1])}); key.Lane == broker.PreparedLane {
+			h.prepared[cmq.MsgID(h.holds[2])] = true
+		} else {
+			h.spans[key] = append(h.spans[key], stretch{lo: h.holds[2], hi: h.holds[3]})
+		}
+	}
+	for ; len(h.floors) >= 2; h.floors = h.floors[2:] {
+		h.floor[h.floors[0]] = h.floors[1]
+	}
+}
+
+// lacking appends the parts of a stretch that are not held. Those of one lane are asked about in ascending order.
+func (h *holdings) lacking(list []stretch, s stretch) []stretch {
+	s.lo = max(s.lo, h.ends[s.key])
+	for held := h.spans[s.key]; len(held) > 0 && held[0].lo < s.hi; held = held[1:] {
+		if s.lo < held[0].lo {
+			list = append(list, stretch{key: s.key, lo: s.lo, hi: held[0].lo})
+		}
+		s.lo, h.spans[s.key] = max(s.lo, held[0].hi), held
+	}
+	if s.lo < s.hi {
+		list = append(list, s)
+	}
+	return list
+}
+
+// repeats reports whether it is the same message that failed before, which may be nil.
+func (u *unreadable) repeats(before *unreadable) bool {
+	return before != nil && before.at.key == u.at.key && before.at.lo == u.at.lo
 }
 
 // failedAgain notes a failure, and reports whether the message had failed before the present seed's state was taken, which still needs it.
 func (h *holdings) failedAgain(u *unreadable) bool {
 	before := h.failed
 	h.failed = u
-	return before != nil && before.at.key == u.at.key && before.at.lo == u.at.lo
+	return u.repeats(before)
 }
 
 // plan lists the messages that the state needs and the copy lacks.
@@ -72,10 +108,7 @@ func (s *seed) plan(has *holdings) {
 	}
 	for id, shard := range s.state.Shards {
 		shard.Live(func(lane int64, lo, hi uint64) bool {
-			key := msgindex.Key{Shard: uint64(id), Lane: lane}
-			if lo = max(lo, has.ends[key]); lo < hi {
-				s.lacking = append(s.lacking, stretch{key: key, lo: lo, hi: hi})
-			}
+			s.lacking = has.lacking(s.lacking, stretch{key: msgindex.Key{Shard: uint64(id), Lane: lane}, lo: lo, hi: hi})
 			return true
 		})
 		for h := range shard.Held {
@@ -84,12 +117,16 @@ func (s *seed) plan(has *holdings) {
 			}
 		}
 	}
+	s.unfit = slices.ContainsFunc(s.lacking, func(at stretch) bool { return at.half == nil && at.lo < has.floor[at.key.Shard] })
 }
 
 // sow puts the next part of a seed into the load. One that no operations will follow ends behind its messages.
 func (m *Machine) sow(s *seed, has *holdings, outdated bool, l *load) {
 	if !s.planned {
 		s.plan(has)
+	}
+	if s.unfit || s.failed != nil {
+		return
 	}
 	if len(s.lacking) > 0 {
 		m.stage(s, has, l)

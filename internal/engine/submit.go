@@ -43,6 +43,9 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		c.refuse(refusal)
 		return
 	}
+	if m.b.HasSeats() && m.bars(c) {
+		return
+	}
 	if m.refuses(req.Call.Kind()) {
 		m.refuseFull(c)
 		return
@@ -66,6 +69,10 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		m.export(c, call)
 	case *cmq.Follow:
 		m.follow(c, call)
+	case *cmq.Twin:
+		m.twin(c, call)
+	case *cmq.Trail:
+		m.trail(c, call)
 	case *cmq.Send:
 		m.send(c, call)
 	case *cmq.Delete:
@@ -86,6 +93,7 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		if ledger, _ := req.Shard.Outbox(); ledger != 0 {
 			m.listRecords(c, call.Max)
 		} else {
+			m.guard(c)
 			m.deadList(c, call.Max)
 		}
 	case *cmq.ReadTrace:

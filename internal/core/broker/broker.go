@@ -145,6 +145,9 @@ func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error 
 	out.Results = append(out.Results, Result{Kind: op.Number(), Shard: op.Shard})
 	r := &out.Results[len(out.Results)-1]
 	b.caller = op.By
+	if b.piece.left > 0 && b.piece.trailing {
+		return b.trail(batch, op, r, out)
+	}
 	if b.piece.left > 0 {
 		return b.follow(batch, op, r, out)
 	}
@@ -152,8 +155,10 @@ func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error 
 }
 
 func (b *Broker) carryOut(batch *command.Batch, op *command.Op, r *Result, out *Output) error {
+	made := false
 	switch c := op.Call.(type) {
 	case *cmq.OpenShard:
+		made = !b.Has(op.Shard)
 		if r.Err = b.open(op.Shard, c); r.Err != nil {
 			return nil
 		}
@@ -165,6 +170,12 @@ func (b *Broker) carryOut(batch *command.Batch, op *command.Op, r *Result, out *
 		return nil
 	case *command.Piece:
 		b.beginPiece(op.Shard, c)
+		return nil
+	case *cmq.Twin:
+		b.twinStep(op.Shard, c, r, out)
+		return nil
+	case *command.Trailing:
+		b.beginTrailing(op.Shard, c, r, out)
 		return nil
 	case *command.Stage, *command.Install, *command.TakeOver:
 		r.Err = cmq.ErrParameters
@@ -189,10 +200,13 @@ func (b *Broker) carryOut(batch *command.Batch, op *command.Op, r *Result, out *
 	if r.Err = b.refusal(op.Shard, s, op.Call); r.Err != nil {
 		return nil
 	}
-	s.seat.ships(r)
+	b.ships(s.seat, r, out)
 	known := true
 	b.touch(op.Shard, s, out, func() { known = b.change(s, batch, op, r, out) })
 	b.request(s, op.Call, r)
+	if kind := op.Call.Kind(); kind == cmq.KindOpenShard || kind == cmq.KindSetShard {
+		b.heedPolicy(op.Shard, s, made, out)
+	}
 	if !known {
 		return fmt.Errorf("BUG: batch %d has a %T", b.index, op.Call)
 	}
@@ -205,11 +219,11 @@ func (b *Broker) refusal(id cmq.ShardID, s *shard, call cmq.Call) *cmq.Error {
 	case s == nil:
 		return b.Lacks(id)
 	case !b.admits(s.seat):
-		return cmq.ErrMoved
+		return s.seat.elsewhere()
 	case s.seat == nil:
 		return nil
 	}
-	if kind := call.Kind(); s.seat.role == Shipping && (kind == cmq.KindMove || kind == new(command.Fold).Kind()) {
+	if kind := call.Kind(); (s.seat.role == Shipping || s.seat.twinned()) && (kind == cmq.KindMove || kind == new(command.Fold).Kind()) {
 		return cmq.ErrByCopy // they say where bodies lie here, so no copy could follow them
 	}
 	return s.seat.refuses(call)
@@ -349,6 +363,7 @@ func (b *Broker) send(s *shard, op *command.Op, c *cmq.Send, r *Result, out *Out
 		s.Answer(c.Session, sent)
 	}
 	r.FirstSlot, r.N = op.First, op.N
+	b.born(s.seat, op)
 	b.put(event.Sent, 0, Placed{Shard: op.Shard, Lane: lane, Seq: seq, Slot: op.First, N: op.N}, out)
 }
 
@@ -404,6 +419,7 @@ func (b *Broker) prepare(s *shard, batch *command.Batch, op *command.Op, c *cmq.
 		return
 	}
 	r.FirstSlot, r.N = op.First, op.N
+	b.born(s.seat, op)
 	if s.meter != nil {
 		s.meter.Prepare(uint64(batch.BodyBytes(op.First, op.N)))
 	}
@@ -429,18 +445,25 @@ func (b *Broker) decide(s *shard, id cmq.ShardID, decisions []cmq.Decision, r *R
 
 // open makes a shard, unless it is there or has been.
 func (b *Broker) open(id cmq.ShardID, c *cmq.OpenShard) *cmq.Error {
+	family := id
+	if c.Subscriber != nil {
+		family = c.Subscriber.Topic
+	}
+	t := b.seatOf(family)
 	switch {
 	case b.shards[id] != nil:
 		return nil
-	case c.Subscriber != nil && !b.admits(b.seatOf(c.Subscriber.Topic)):
-		return cmq.ErrMoved
-	case b.following != nil:
+	case b.foreign(family, &c.Attributes):
+		return b.makeBlank(family).elsewhere()
+	case !b.admits(t):
+		return t.elsewhere()
+	case b.following != nil && id != family:
 		b.welcome(id)
-	case b.dropped.has(id) || b.seatOf(id) != nil:
+	case b.dropped.has(id) || b.seatOf(id) != nil && !b.seatOf(id).twinned(): // one that was taken blank has a seat
 		return b.Lacks(id)
 	}
 	b.insert(id, &shard{
-		Shard: queue.New(id.Ordinal(), c.Attributes), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers,
+		Shard: queue.NewHeir(id.Ordinal(), c.Attributes, t.floorOfEra()), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers,
 	})
 	return nil
 }
@@ -485,13 +508,17 @@ func (b *Broker) drop(id cmq.ShardID, r *Result, out *Output) {
 	s := b.shards[id]
 	if s != nil && s.sub != nil {
 		if !b.admits(s.seat) {
-			r.Err = cmq.ErrMoved
+			r.Err = s.seat.elsewhere()
 			return
 		}
-		s.seat.ships(r)
+		b.ships(s.seat, r, out)
 	}
 	b.dropped.add(id)
-	if _, seated := b.seats.Delete(id); seated || s != nil {
+	t, seated := b.seats.Delete(id)
+	if t.twinned() {
+		out.Twins = append(out.Twins, id)
+	}
+	if seated || s != nil {
 		for _, m := range b.members(id) {
 			b.remove(m.id, m.shard, out)
 		}

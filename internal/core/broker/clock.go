@@ -19,7 +19,7 @@ type clock struct {
 
 // at is the family's time at a moment of the set's; also for no seat. A copy has that of its owner.
 func (t *seat) at(now int64) int64 {
-	if t.copying() {
+	if t.copying() || t.away() {
 		return t.time
 	}
 	return now + t.skew()
@@ -56,6 +56,9 @@ func (b *Broker) ShownOf(id cmq.ShardID) Shown {
 	if t == nil || t.clock == nil {
 		return b.shown
 	}
+	if t.away() {
+		return t.clock.shown
+	}
 	c, since := t.clock, len(b.shown)
 	for since > 0 && b.shown[since-1].from >= c.from {
 		since--
@@ -74,6 +77,9 @@ func (b *Broker) AbsencesOf(id cmq.ShardID, now int64) Absences {
 		return here
 	}
 	c := t.clock
+	if t.away() {
+		return c.away
+	}
 	away := c.away
 	for _, a := range here {
 		if a.From >= c.from {

@@ -84,7 +84,7 @@ func (b *Broker) spread(shares []cmq.Share, first uint16, r *Result, out *Output
 		s, next := b.shards[share.Shard], uint64(0)
 		err := b.refusal(share.Shard, s, &cmq.Transfer{From: share.From})
 		if err == nil {
-			if s.seat != nil && s.seat.role == Shipping {
+			if b.changes(s.seat, out) {
 				r.ShippedShares = append(r.ShippedShares, i)
 			}
 			b.touch(share.Shard, s, out, func() { next, err = b.takeShare(s, share, first, out) })

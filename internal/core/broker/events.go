@@ -32,6 +32,7 @@ func (b *Broker) put(how event.Kind, from cmq.ShardID, p Placed, out *Output) {
 	if p.N == 0 {
 		return
 	}
+	b.tally(&p)
 	if p.Now = b.TimeOf(p.Shard, b.time); b.following != nil {
 		b.placeCopies(p, out)
 		return

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
@@ -31,6 +32,7 @@ func (b *Broker) Freeze(family cmq.ShardID, now int64) *Family {
 	}
 	for i := range f.members {
 		f.members[i].shard = f.members[i].shard.freeze()
+		f.members[i].shard.LetGo()
 	}
 	return f
 }
@@ -63,7 +65,25 @@ func (f *Family) fields(form *codec.Form) {
 	f.clock.fields(form)
 }
 
-// readFamily reads what Encode wrote of the family with this id.
+// Mark is that of a family which has a twin.
+func (f *Family) Mark() cmq.Mark { return f.twin.mark }
+
+// Alone reports whether it confirmed without its twin.
+func (f *Family) Alone() bool { return f.twin.alone }
+
+// Together is the number of the change since which it has not.
+func (f *Family) Together() uint64 { return f.twin.together }
+
+// ReadFamily reads what Encode wrote.
+func ReadFamily(data []byte) (*Family, error) {
+	f, ok := readFamily(data, 0)
+	if !ok {
+		return nil, errors.New("the state of a queue or topic cannot be read")
+	}
+	return &f, nil
+}
+
+// readFamily reads what Encode wrote of the family with this id; 0: of any.
 func readFamily(data []byte, id cmq.ShardID) (f Family, ok bool) {
 	r := codec.FormOf(data)
 	if f.fields(&r); f.level < cmq.Relocates || f.level > cmq.NewestLevel {
@@ -72,7 +92,7 @@ func readFamily(data []byte, id cmq.ShardID) (f Family, ok bool) {
 	for n, last := r.Count(2), cmq.ShardID(0); n > 0; n-- {
 		member := cmq.ShardID(r.Uvarint())
 		s, err := readShard(&r.Reader, member, f.level, func(cmq.ShardID) int64 { return f.time })
-		if err != nil || member <= last || s.family(member) != id {
+		if err != nil || member <= last || id != 0 && s.family(member) != id {
 			return Family{}, false
 		}
 		f.members, last = append(f.members, subscription{member, s}), member

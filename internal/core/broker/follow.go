@@ -14,6 +14,9 @@ type followed struct {
 	seat *seat // nil: they are skipped
 	left int   // operations still to come
 	time int64 // of the owner
+
+	trailing bool // they are for a twin
+	head     command.Trailing
 }
 
 // beginPiece takes a piece if it is the one that the copy wants next, or begins a later feed.
@@ -78,9 +81,9 @@ func (b *Broker) turn() uint64 {
 	return b.index
 }
 
-// delivered notes which messages got which handles, of which counters know nothing, as long as there is a copy to compare that with.
+// delivered notes which messages got which handles, of which counters know nothing, as long as there is a copy or twin to compare that with.
 func (t *seat) delivered(list []Delivery) {
-	if t == nil || t.role == Owner {
+	if t == nil || t.role == Owner && !t.twinned() {
 		return
 	}
 	for _, d := range list {
@@ -91,13 +94,13 @@ func (t *seat) delivered(list []Delivery) {
 // concerns reports whether an operation is one that a family's owner ships, and touches nothing else.
 func (b *Broker) concerns(t *seat, op *command.Op) bool {
 	switch c := op.Call.(type) {
-	case *cmq.Handover, *command.Piece, *cmq.Raise, *command.SetClock, *cmq.Move, *command.Fold:
+	case *cmq.Handover, *command.Piece, *command.Trailing, *cmq.Raise, *command.SetClock, *cmq.Move, *command.Fold:
 		return false
 	case *cmq.Spread:
 		return true // each share is looked at
 	case *cmq.OpenShard:
 		if b.shards[op.Shard] == nil {
-			return c.Subscriber != nil && c.Subscriber.Topic == t.id
+			return c.Subscriber != nil && c.Subscriber.Topic == t.id || op.Shard == t.id && t.twinned()
 		}
 	case *cmq.DropShard:
 		return op.Shard != t.id && b.seatOf(op.Shard) == t
@@ -114,10 +117,18 @@ func (b *Broker) admits(t *seat) bool {
 }
 
 // ships notes that an operation has to be shipped if its family is.
-func (t *seat) ships(r *Result) {
-	if t != nil && t.role == Shipping {
+func (b *Broker) ships(t *seat, r *Result, out *Output) {
+	if b.changes(t, out) {
 		r.Shipped = t.id
 	}
+}
+
+// changes notes that a family is about to be changed, and reports whether a copy or twin has to be told; also for no seat.
+func (b *Broker) changes(t *seat, out *Output) bool {
+	if t.twinned() {
+		b.advance(t, out)
+	}
+	return t != nil && b.following == nil && (t.role == Shipping || t.twinned())
 }
 
 // guest finds or makes a shard of a copy; nil: the id is that of another family's.
@@ -151,6 +162,14 @@ func (b *Broker) stage(t *seat, op *command.Op, c *command.Stage, out *Output) b
 		return false
 	}
 	t.role = Seeding
+	held := s.HeldCount()
+	b.placeStaged(op, c, s.Stage, s.StageHalf, out)
+	b.held += s.HeldCount() - held
+	return true
+}
+
+// placeStaged gives positions to the messages of which note and noteHalf say that they are new.
+func (b *Broker) placeStaged(op *command.Op, c *command.Stage, note func(lane int64, seq, n uint64) (had uint64), noteHalf func(queue.Half) bool, out *Output) {
 	slot := op.First
 	for _, run := range c.Runs {
 		if mutant.On(mutant.ImportedNow) {
@@ -158,16 +177,14 @@ func (b *Broker) stage(t *seat, op *command.Op, c *command.Stage, out *Output) b
 		}
 		if run.Lane == PreparedLane {
 			h := queue.Half{ID: cmq.MsgID(run.Seq), Index: b.index, Slot: slot, Bytes: b.batch.BodyBytes(slot, 1), Sent: run.Sent}
-			if s.StageHalf(h) {
-				b.held++
+			if noteHalf(h) {
 				b.relocated(op.Shard, PreparedLane, run.Seq, h.ID, out)
 			}
-		} else if had := s.Stage(run.Lane, run.Seq, uint64(run.N)); had < uint64(run.N) {
+		} else if had := note(run.Lane, run.Seq, uint64(run.N)); had < uint64(run.N) {
 			b.placeCopies(Placed{Shard: op.Shard, Lane: run.Lane, Seq: run.Seq + had, Slot: slot + uint16(had), N: int(run.N) - int(had), Time: run.Sent}, out)
 		}
 		slot += run.N
 	}
-	return true
 }
 
 // placeCopies notes that messages have got positions in a copy.
@@ -190,24 +207,36 @@ func (b *Broker) relocated(shard cmq.ShardID, lane int64, seq uint64, id cmq.Msg
 
 // install collects the family's state, and with its last part puts it in the place of what was staged.
 func (b *Broker) install(t *seat, c *command.Install, out *Output) bool {
+	t.role = Seeding
+	f, whole, ok := b.collect(t, c)
+	if ok && whole {
+		b.replace(t, Following, f, out)
+	}
+	return ok
+}
+
+// collect adds a part of a family's state to the others. When it is whole, its prepared messages lie where the set has them.
+func (b *Broker) collect(t *seat, c *command.Install) (_ *Family, whole, ok bool) {
 	if c.Offset == 0 {
-		t.role, t.state = Seeding, nil
+		t.state = nil
 	}
 	if c.Offset != uint64(len(t.state)) {
-		return false
+		return nil, false, false
 	}
 	if t.state = append(t.state, c.Bytes...); !c.Last {
-		return true
+		return nil, false, true
 	}
 	f, ok := readFamily(t.state, t.id)
 	for _, m := range f.members {
 		staged := b.guest(t, m.id)
 		ok = ok && staged != nil && m.shard.Succeed(&staged.Shard, f.set)
 	}
-	if !ok {
-		return false
-	}
-	t.role, t.state, t.time, t.standing, t.clock = Following, nil, f.time, f.standing, &f.clock
+	return &f, true, ok
+}
+
+// replace gives a family another state.
+func (b *Broker) replace(t *seat, role Role, f *Family, out *Output) {
+	t.role, t.state, t.time, t.standing, t.clock = role, nil, f.time, f.standing, &f.clock
 	for _, old := range b.members(t.id) {
 		if _, stays := f.members.find(old.id); stays {
 			b.unlist(old.id, old.shard)
@@ -219,7 +248,6 @@ func (b *Broker) install(t *seat, c *command.Install, out *Output) bool {
 		m.shard.saved = b.writers
 		b.insert(m.id, m.shard)
 	}
-	return true
 }
 
 // takeOver lets a copy serve. Its time goes on from that of the piece, which is a moment old: so nothing ends early.
@@ -231,12 +259,19 @@ func (b *Broker) takeOver(t *seat, sum uint64, out *Output) bool {
 	skew := own - b.time
 	c := &clock{skew: skew, from: b.time, shown: t.clock.shown.with(own, b.shown.Ahead()-skew), away: t.clock.away}
 	*t = seat{id: t.id, role: Owner, epoch: t.epoch, since: b.index, standing: t.standing, clock: c}
+	if b.arrive(t, out); t.twinned() {
+		out.Twins = append(out.Twins, t.id)
+	}
+	return true
+}
+
+// arrive lists what there is to do for a family that has begun to be served here.
+func (b *Broker) arrive(t *seat, out *Output) {
 	for _, m := range b.members(t.id) {
 		b.save(m.id, m.shard)
 		b.resume(m.id, m.shard)
 		out.Arrived = append(out.Arrived, m.id)
 	}
-	return true
 }
 
 // resume counts a shard again that was not served, and lists what there is to do for it.

@@ -132,7 +132,8 @@ func (c *copies) here(ops ...command.Op) {
 }
 
 func (c *copies) follow(family cmq.ShardID, from *command.Batch) {
-	piece, err := c.a.Piece(family, from, &c.out)
+	piece := c.a.Pieces(from, &c.out, func(id cmq.ShardID) bool { return id == family })[family]
+	err := piece.Err
 	if err != nil {
 		c.Fatal(err)
 	}

@@ -10,7 +10,7 @@ func (b *Broker) handover(id cmq.ShardID, c *cmq.Handover, r *Result, out *Outpu
 	if r.Err = err; err != nil || c.Epoch < t.epoch || c.Epoch == t.epoch && t.over {
 		return // cmq.Over
 	}
-	var p cmq.Progress
+	p, twinned := cmq.Over, t.twinned()
 	switch c.Step {
 	case cmq.StepOpen:
 		p, r.Err = b.openHeir(t, c, out)
@@ -31,7 +31,9 @@ func (b *Broker) handover(id cmq.ShardID, c *cmq.Handover, r *Result, out *Outpu
 	case cmq.StepLeave:
 		p = b.leave(t, c.Epoch, out)
 	}
-	r.Number = uint64(p)
+	if r.Number = uint64(p); twinned {
+		out.Twins = append(out.Twins, id)
+	}
 	b.sum = mix(b.sum, uint64(t.role)|uint64(t.heard)<<8, t.epoch)
 }
 
@@ -48,17 +50,25 @@ func (b *Broker) seatFor(id cmq.ShardID, c *cmq.Handover) (*seat, *cmq.Error) {
 	if t, ok := b.seats.Get(id); ok {
 		return t, nil
 	}
-	t, members := &seat{id: id, role: Owner, epoch: 1}, b.members(id)
-	if comes := c.Step == cmq.StepOpen || c.Step == cmq.StepHost || c.Step == cmq.StepLeave; comes && len(members) == 0 {
-		t.role, t.time = Gone, b.time
-	} else if len(members) == 0 && !c.Topic {
+	absent, comes := b.Role(id) == Absent, c.Step == cmq.StepOpen || c.Step == cmq.StepHost || c.Step == cmq.StepLeave
+	if absent && !comes && !c.Topic {
 		return nil, cmq.ErrQueueNotExist
 	}
-	b.seats.Set(id, t)
-	for _, m := range members {
-		m.shard.seat = t
+	t := b.seatOwner(id)
+	if absent && comes {
+		t.role, t.time = Gone, b.time
 	}
 	return t, nil
+}
+
+// seatOwner gives a family the seat that it has had without saying.
+func (b *Broker) seatOwner(family cmq.ShardID) *seat {
+	t := &seat{id: family, role: Owner, epoch: 1}
+	b.seats.Set(family, t)
+	for _, m := range b.members(family) {
+		m.shard.seat = t
+	}
+	return t
 }
 
 // enter notes that a relocation has come here.
@@ -73,6 +83,10 @@ func (t *seat) ship(epoch uint64) (cmq.Progress, *cmq.Error) {
 	switch {
 	case t.passed(epoch):
 		return cmq.Passed, nil
+	case t.away():
+		return 0, cmq.ErrRelocation("it is active at the other site; switch it here first")
+	case t.post.cut != nil:
+		return 0, cmq.ErrRelocation("it was taken by force, and the other site has not come back yet")
 	case !t.serves():
 		return 0, cmq.ErrMoved
 	}
@@ -88,6 +102,13 @@ func (b *Broker) yield(t *seat, epoch uint64, out *Output) (cmq.Progress, *cmq.E
 	case t.role != Shipping || t.epoch != epoch:
 		return 0, cmq.ErrParameters
 	}
+	b.suspend(t, out)
+	t.role, t.time = Yielded, t.at(b.time)
+	return cmq.Passed, nil
+}
+
+// suspend takes the shards of a family off the lists of what there is to do. It is about to cease to be served here.
+func (b *Broker) suspend(t *seat, out *Output) {
 	for _, m := range b.members(t.id) {
 		b.save(m.id, m.shard)
 		b.endMeter(m.id, m.shard)
@@ -95,8 +116,6 @@ func (b *Broker) yield(t *seat, epoch uint64, out *Output) (cmq.Progress, *cmq.E
 		b.jobs.Delete(m.id)
 		out.Yielded = append(out.Yielded, m.id)
 	}
-	t.role, t.time = Yielded, t.at(b.time)
-	return cmq.Passed, nil
 }
 
 func (t *seat) stay(epoch uint64) cmq.Progress {
@@ -116,7 +135,7 @@ func (b *Broker) host(t *seat, epoch uint64, out *Output) (cmq.Progress, *cmq.Er
 		return cmq.UnderWay, nil
 	case t.epoch == epoch:
 		return cmq.Passed, nil
-	case t.serves():
+	case t.serves() || t.away():
 		return 0, cmq.ErrParameters // there would be two owners
 	}
 	b.vacate(t, out)
@@ -126,7 +145,7 @@ func (b *Broker) host(t *seat, epoch uint64, out *Output) (cmq.Progress, *cmq.Er
 
 // leave never drops what is served, but for an heir that has never been active.
 func (b *Broker) leave(t *seat, epoch uint64, out *Output) cmq.Progress {
-	if t.serves() && !(t.made && t.epoch == epoch) {
+	if t.away() || t.serves() && !(t.made && t.epoch == epoch) {
 		return cmq.Over
 	}
 	passed := t.passed(epoch)

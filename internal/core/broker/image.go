@@ -25,7 +25,7 @@ import (
 //	n, n × shard                                   shards
 //
 //	shard  id, version, subscriber (as in an operation), n, n × (from, next), what queue writes of it and of its jobs, and whether it has a meter, and that;
-//	        whether it adopts, and what queue writes of copied messages
+//	        whether it adopts, and what queue writes of copied and of kept messages
 //
 // Version 5 is that of level 1, and has neither the level and the lists behind it nor terms of dropped shards nor jobs nor meters nor seats; it is 6 at all others.
 //
@@ -120,6 +120,9 @@ func (s *shard) appendImage(buf []byte, level cmq.Level) []byte {
 	}
 	if level >= cmq.Relocates {
 		buf = s.AppendCopied(codec.Append(buf, (*codec.Form).Bool, &s.adopts))
+	}
+	if level >= cmq.HasSites {
+		buf = s.AppendKept(buf)
 	}
 	return buf
 }
@@ -281,6 +284,9 @@ func readShard(r *codec.Reader, id cmq.ShardID, level cmq.Level, timeOf func(fam
 	if err == nil && level >= cmq.Relocates {
 		s.adopts = codec.Read(r, (*codec.Form).Bool)
 		q.ReadCopied(r)
+	}
+	if err == nil && level >= cmq.HasSites {
+		q.ReadKept(r)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: shard %d: %w", errImage, id, err)

@@ -36,9 +36,9 @@ func (b *Broker) move(s *shard, id cmq.ShardID, c *cmq.Move, r *Result, out *Out
 	})
 }
 
-// holds reports whether a family may refer to messages where their ids say: it has been here since they were stored, and no copy follows it.
+// holds reports whether a family may refer to messages where their ids say: it has been here since they were stored, and no copy or twin follows it.
 func (t *seat) holds(ids []cmq.MsgID) bool {
-	return t == nil || t.role == Owner && !slices.ContainsFunc(ids, func(id cmq.MsgID) bool { return id.Index() <= t.since })
+	return t == nil || t.role == Owner && !t.twinned() && !slices.ContainsFunc(ids, func(id cmq.MsgID) bool { return id.Index() <= t.since })
 }
 
 // adopt places what still waits and finds room, up to what is too old by now, and gives the number of the first that it did not.

@@ -26,7 +26,7 @@ type Result struct {
 	Number     uint64       // Transfer: the next number wanted; Move: the first not moved; OpenSession: the epoch; Raise: the level in force
 	Numbers    []uint64     // Spread: of each share the next number wanted
 
-	Shipped       cmq.ShardID // the family whose copy has to follow the operation; 0: none
+	Shipped       cmq.ShardID // the family whose copy or twin has to follow the operation; 0: none
 	ShippedShares []int       // Spread: the shares that the copies of their shards have to follow
 }
 
@@ -64,7 +64,9 @@ type Output struct {
 	// Yielded lists the shards that ceased to be served here because of a relocation, Arrived those that began to, and Sealed those that have learnt of a new
 	// layout of their queue.
 	Yielded, Arrived, Sealed []cmq.ShardID
-	// Spoiled lists the families whose copies could not follow.
+	// Twins lists the families of which something about their twins may have changed, some more than once.
+	Twins []cmq.ShardID
+	// Spoiled lists the families whose copies or twins could not follow.
 	Spoiled []cmq.ShardID
 
 	events     event.List
@@ -78,6 +80,7 @@ func (o *Output) reset() {
 	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.Yielded, o.Arrived, o.Sealed, o.Spoiled = o.Yielded[:0], o.Arrived[:0], o.Sealed[:0], o.Spoiled[:0]
+	o.Twins = o.Twins[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }
 

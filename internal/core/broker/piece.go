@@ -1,50 +1,68 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
 )
 
-// Piece is what one entry did to a family, as a batch for its copy: at the family's time, and with the id of every message.
+// Piece is what one entry did to a family, as a batch for its copy or twin: at the family's time, and with the id of every message.
 type Piece struct {
 	Data  []byte // nil: it did nothing
 	Slots int
+	Err   error // about a message of it that is damaged
 }
 
-// Piece cuts that out of the batch that was just applied, with this output. The error is about a message of it that is damaged.
-func (b *Broker) Piece(family cmq.ShardID, batch *command.Batch, out *Output) (Piece, error) {
-	var w command.Builder
-	w.Reset(command.Header{Level: b.level})
+// cutting is a piece that is being made.
+type cutting struct {
+	command.Builder
+	family cmq.ShardID
+	err    error
+}
+
+// Pieces cuts those of the wanted families out of the batch that was just applied, with this output.
+func (b *Broker) Pieces(batch *command.Batch, out *Output, wanted func(cmq.ShardID) bool) map[cmq.ShardID]Piece {
+	var all []*cutting
 	var messages []command.Stored
+	of := make(map[cmq.ShardID]*cutting)
+	add := func(family cmq.ShardID, op command.Op, slots []uint16) {
+		c := of[family]
+		if c == nil {
+			c = &cutting{family: family}
+			c.Reset(command.Header{Level: b.level})
+			of[family], all = c, append(all, c)
+		}
+		if messages, c.err = b.named(messages[:0], batch, op.First, slots, c.err); c.err == nil {
+			c.AddStored(op, messages)
+		}
+	}
 	op, ops := command.Op{}, batch.Ops()
 	for i := 0; ops.Next(&op); i++ {
-		var slots []uint16
-		switch r := &out.Results[i]; {
-		case len(r.ShippedShares) > 0:
-			var own *cmq.Spread
-			if own, slots = b.sharesOf(family, op.Call.(*cmq.Spread), r); len(own.Shares) == 0 {
-				continue
-			}
-			op.Call = own
-		case r.Shipped == family:
-			slots = slotsOf(op.N)
-		default:
-			continue
+		r := &out.Results[i]
+		if r.Shipped != 0 && wanted(r.Shipped) {
+			add(r.Shipped, op, slotsOf(op.N))
 		}
-		messages = messages[:0]
-		for _, slot := range slots {
-			m, err := batch.Message(op.First + slot)
-			if err != nil {
-				return Piece{}, err
-			}
-			messages = append(messages, m.Named(cmq.NewMsgID(b.set, b.index, op.First+slot)))
+		for _, family := range slices.DeleteFunc(b.familiesOf(op.Call, r), func(id cmq.ShardID) bool { return !wanted(id) }) {
+			own, slots := b.sharesOf(family, op.Call.(*cmq.Spread), r)
+			add(family, command.Op{Call: own, By: op.By, First: op.First}, slots)
 		}
-		w.AddStored(op, messages)
 	}
-	if w.Ops() == 0 {
-		return Piece{}, nil
+	pieces := make(map[cmq.ShardID]Piece, len(all))
+	for _, c := range all {
+		pieces[c.family] = Piece{c.Finish(b.TimeOf(c.family, b.time)), c.Slots(), c.err}
 	}
-	return Piece{w.Finish(b.TimeOf(family, b.time)), w.Slots()}, nil
+	return pieces
+}
+
+// named appends the messages in slots from first on, each with its id, unless there has been an error.
+func (b *Broker) named(list []command.Stored, batch *command.Batch, first uint16, slots []uint16, err error) ([]command.Stored, error) {
+	for i := 0; i < len(slots) && err == nil; i++ {
+		var m command.Stored
+		m, err = batch.Message(first + slots[i])
+		list = append(list, m.Named(cmq.NewMsgID(b.set, b.index, first+slots[i])))
+	}
+	return list, err
 }
 
 func slotsOf(n int) []uint16 {
@@ -53,6 +71,17 @@ func slotsOf(n int) []uint16 {
 		slots[i] = uint16(i)
 	}
 	return slots
+}
+
+// familiesOf lists those that have shares of a spread to ship.
+func (b *Broker) familiesOf(call cmq.Call, r *Result) (list []cmq.ShardID) {
+	for _, i := range r.ShippedShares {
+		if t := b.seatOf(call.(*cmq.Spread).Shares[i].Shard); t != nil {
+			list = append(list, t.id)
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
 }
 
 // sharesOf is a spread with only what it had for a family, and the places of the messages that this takes.

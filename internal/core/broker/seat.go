@@ -25,10 +25,15 @@ const (
 	Seeding               // it is given the messages
 	Following             // it has the state, and applies what the owner has applied
 	Gone                  // it had the family, or was to have it
+
+	// The family is the other site's, see twin.go.
+	Standby // it has a whole state, and trails
+	Blank   // it has none yet
+	Ceded   // it has the state in which it learnt that the other site had taken over
 )
 
 func (r Role) String() string {
-	return [...]string{"absent", "owner", "shipping", "yielded", "seeding", "following", "gone"}[r]
+	return [...]string{"absent", "owner", "shipping", "yielded", "seeding", "following", "gone", "standby", "blank", "ceded"}[r]
 }
 
 // seat is what relocations have made of a family on this set. One that none has come to has no seat, and is owned where it is. A seat that is Gone
@@ -50,6 +55,8 @@ type seat struct {
 	feed  cmq.Feed
 	next  uint64 // number of the piece that is wanted
 	state []byte // as far as it was installed; it is only appended to
+
+	post outpost
 }
 
 // standing is what a shard is among those of its queue. It goes along to a copy.
@@ -59,11 +66,20 @@ type standing struct {
 	part   cmq.Part // of the keys; that it had, while it is sealed
 	heard  uint32   // legacies of that epoch that it has, a bit each
 	trail  uint64   // see delivered
+	twin   twinning
 }
 
 // serves reports whether the family takes requests here; also for no seat.
 func (t *seat) serves() bool {
 	return t == nil || t.role == Owner || t.role == Shipping || t.role == Yielded && mutant.On(mutant.AnswersAfterYield)
+}
+
+// elsewhere is the refusal of a family that is not served here.
+func (t *seat) elsewhere() *cmq.Error {
+	if t.away() {
+		return cmq.ErrOtherSite
+	}
+	return cmq.ErrMoved
 }
 
 // copying reports whether the family is a copy here.
@@ -151,7 +167,7 @@ func (b *Broker) Serves(id cmq.ShardID) bool {
 func (b *Broker) Lacks(id cmq.ShardID) *cmq.Error {
 	switch {
 	case !b.seatOf(id).serves():
-		return cmq.ErrMoved
+		return b.seatOf(id).elsewhere()
 	case b.shards[id] == nil:
 		return cmq.ErrQueueNotExist
 	}
@@ -162,7 +178,7 @@ func (b *Broker) Lacks(id cmq.ShardID) *cmq.Error {
 func (b *Broker) Refuses(id cmq.ShardID, call cmq.Call) *cmq.Error {
 	t := b.seatOf(id)
 	if !t.serves() {
-		return cmq.ErrMoved
+		return t.elsewhere()
 	}
 	return t.refuses(call)
 }
@@ -238,7 +254,7 @@ func fieldsOfSeats(f *codec.Form, all *seats) {
 
 func (t *seat) fields(f *codec.Form) {
 	codec.Uint(f, &t.id)
-	if codec.Uint(f, &t.role); t.role == Absent || t.role > Gone {
+	if codec.Uint(f, &t.role); t.role == Absent || t.role > Ceded {
 		f.Fail()
 	}
 	f.Bool(&t.over)
@@ -255,6 +271,9 @@ func (t *seat) fields(f *codec.Form) {
 	if f.Bytes(&t.state); !f.Writes {
 		t.state = append([]byte(nil), t.state...)
 	}
+	if t.twinned() {
+		t.post.fields(f)
+	}
 }
 
 func (s *standing) fields(f *codec.Form) {
@@ -263,4 +282,8 @@ func (s *standing) fields(f *codec.Form) {
 	command.Part(f, &s.part)
 	codec.Uint(f, &s.heard)
 	codec.Uint(f, &s.trail)
+	twinned := s.twin.mark.Number != 0
+	if f.Bool(&twinned); twinned {
+		s.twin.fields(f)
+	}
 }

@@ -100,7 +100,7 @@ type share struct {
 func (b *Broker) publish(op *command.Op, c *cmq.Publish, r *Result, out *Output) {
 	t, seat := b.topics[op.Shard], b.seatOf(op.Shard)
 	if !b.admits(seat) {
-		r.Err = cmq.ErrMoved
+		r.Err = seat.elsewhere()
 		return
 	}
 	if len(t) == 0 {
@@ -122,7 +122,8 @@ func (b *Broker) publish(op *command.Op, c *cmq.Publish, r *Result, out *Output)
 		}
 	}
 	r.FirstSlot, r.N = op.First, op.N
-	seat.ships(r)
+	b.ships(seat, r, out)
+	b.born(seat, op)
 	b.published(op)
 	for _, s := range b.shares {
 		b.place(s, out)

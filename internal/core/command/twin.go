@@ -11,6 +11,7 @@ func twin(f *codec.Form, c *cmq.Twin) {
 	}
 	codec.Uint(f, &c.Order)
 	f.Bool(&c.Topic)
+	codec.Uint(f, &c.Home)
 	period(f, &c.Away)
 	TwinMark(f, &c.Mark)
 	codec.Int(f, &c.Since)
@@ -40,7 +41,7 @@ const (
 // Trailing stands in front of Ops operations for the twin of a family. This is there from level HasSites on.
 type Trailing struct {
 	Purpose Purpose
-	Mark    cmq.Mark // ToTrail: behind these operations
+	Mark    cmq.Mark // ToTrail: behind these operations; else as in the parcel
 	Sum     uint64   // ToTrail: of the family then
 	Time    int64    // ToTrail: at which they were carried out
 	Seed    uint64   // ToSeed: as the receipt of its ToHost named it
@@ -84,7 +85,7 @@ func (c *Trailing) fields(f *codec.Form) {
 type Parcel struct {
 	Family  cmq.ShardID
 	Purpose Purpose
-	Mark    cmq.Mark // ToHost, ToReplace
+	Mark    cmq.Mark // ToHost, ToReplace; ToSeed: of its state
 	Seed    uint64   // ToSeed
 	First   uint64   // ToSeed: number of the first change
 	Sender
@@ -143,11 +144,12 @@ type Standing uint8
 
 // The standings.
 const (
-	Unknown  Standing = iota // its site does not know the family, or could not take the parcel now
+	Unknown  Standing = iota // its site could not take the parcel now
 	Trails                   // it has the state at Mark, and takes what follows
 	Lacks                    // it needs a seed
 	Unlisted                 // it has ceded, and takes nothing yet
 	Serves                   // it is active
+	Absent                   // its site, or its set, does not know the family
 )
 
 // Receipt answers a parcel. The zero one says that nothing is known.

@@ -61,11 +61,11 @@ func (s *Shard) Succeed(staged *Shard, from cmq.SetID) (whole bool) {
 		return true
 	})
 	for _, id := range ids {
-		h, ok := staged.half(id)
+		h, ok := staged.placeOf(id)
 		if !ok {
 			return false
 		}
-		s.Lodge(h.public())
+		s.Lodge(h)
 	}
 	return true
 }

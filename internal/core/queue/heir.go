@@ -24,6 +24,12 @@ func NewHeir(ordinal uint8, a cmq.ShardAttributes, floor uint64) Shard {
 // Counted is at or above all that the shard has counted: a floor for one that gets its ordinal.
 func (s *Shard) Counted() uint64 { return max(s.counter, s.sent, s.dead.number()) }
 
+// Placed is above all positions that the shard has given.
+func (s *Shard) Placed() uint64 { return s.sent }
+
+// Heap counts the messages that are not deleted.
+func (s *Shard) Heap() uint64 { return s.heap() }
+
 // Empty reports whether there is nothing that anybody could ask for, not even by a rewind. That includes how far a job has come.
 func (s *Shard) Empty(now int64) bool {
 	return s.heap() == 0 && s.Status(now).Rewindable == 0 && (s.job == nil || !s.Works() && now-s.job.Made >= jobShown)

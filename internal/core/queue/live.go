@@ -56,9 +56,13 @@ func (s *Shard) listed() []run {
 	return list
 }
 
-// Needed gives, for each lane that has any, the first position whose message may still be asked for, in the order
+// Needed gives, for each lane that has any, the first position whose message may still be asked for or is kept, in the order
 // of Lanes, until yield returns false.
 func (s *Shard) Needed(yield func(lane int64, from uint64) bool) {
+	if s.kept != nil {
+		s.neededWithKept(yield)
+		return
+	}
 	s.Lanes(func(l LaneInfo) bool { return l.Needed == l.Tail || yield(l.Lane, l.Needed) })
 }
 

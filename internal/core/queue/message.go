@@ -45,6 +45,9 @@ func (s *Shard) Forward(n int) (seq uint64) {
 
 // place appends n messages to a lane, which is made if it is not there.
 func (s *Shard) place(due int64, n uint64) (seq uint64) {
+	if s.leap != 0 {
+		s.bridge(due)
+	}
 	first := s.sent
 	s.sent += n
 	if l := s.lane(due); l != nil {

@@ -28,6 +28,8 @@ type Shard struct {
 	sessions *sessions // nil: nobody ever opened one
 	job      *Job      // the newest; nil: there was none
 
+	kept    *kept       // nil: nothing is
+	leap    uint64      // see Leap
 	events  *event.List // see ReportTo
 	ordinal uint8
 	among   uint8          // see ShareOut

@@ -14,7 +14,7 @@ import (
 type Start func(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending
 
 // Pass starts one cmq.Trail for each set that a shipment has parcels for, all before it returns, so that shipments which are passed in order reach
-// the sets in order. done gets command.Receipts, one for each parcel: the zero one if the table lacks the family, or its set has failed or was
+// the sets in order. done gets command.Receipts, one for each parcel: command.Absent if the table lacks the family, and the zero one if its set has failed or was
 // cancelled. An error says that the shipment does not parse.
 func Pass(table layout.Table, shipment []byte, start Start, done func(receipts []byte, err error)) cmq.Pending {
 	parcels, err := command.ReadParcels(shipment)
@@ -22,8 +22,8 @@ func Pass(table layout.Table, shipment []byte, start Start, done func(receipts [
 		done(nil, err)
 		return cmq.Answered{}
 	}
-	shares := split(table, parcels)
 	receipts := make(command.Receipts, len(parcels))
+	shares := split(table, parcels, receipts)
 	if len(shares) == 0 {
 		done(receipts.Encode(), nil)
 		return cmq.Answered{}
@@ -59,11 +59,12 @@ type share struct {
 	places []int // of its parcels
 }
 
-// split gives the shares in the order of their first parcels.
-func split(table layout.Table, parcels command.Parcels) (shares []share) {
+// split gives the shares in the order of their first parcels, and answers those that are for no set.
+func split(table layout.Table, parcels command.Parcels, receipts command.Receipts) (shares []share) {
 	for place := range parcels {
 		shard, _ := layout.Find(table, parcels[place].Family)
 		if shard.ID == 0 {
+			receipts[place].Standing = command.Absent
 			continue
 		}
 		i := 0

@@ -1,0 +1,181 @@
+package broker
+
+import "github.com/opencmq/cmq/internal/cmq"
+
+// twinStep carries out a step of a switch, or what the leader has decided about confirming.
+func (b *Broker) twinStep(family cmq.ShardID, c *cmq.Twin, r *Result, out *Output) {
+	t, err := b.twinFor(family, c)
+	if r.Err = err; t == nil {
+		return
+	}
+	switch w := &t.twin; c.Step {
+	case cmq.TwinYield:
+		if b.admits(t) && c.Order > w.order {
+			b.ships(t, r, out)
+			b.handOver(t, c.Order, out)
+		}
+	case cmq.TwinTake:
+		b.take(t, c, out)
+	case cmq.TwinCede:
+		b.cede(t, c.Order, out)
+	case cmq.TwinListed:
+		t.post.listed = t.post.listed || t.role == Ceded && t.post.cededTo == c.Order
+	case cmq.TwinAlone, cmq.TwinGoOn:
+		if b.admits(t) && (c.Step == cmq.TwinGoOn || w.mode != cmq.SiteWait) {
+			b.ships(t, r, out)
+			w.alone = true
+		}
+	case cmq.TwinTogether:
+		if b.admits(t) && w.mode != cmq.SiteAsync {
+			b.ships(t, r, out)
+			w.join()
+		}
+	case cmq.TwinNote:
+		t.post.noted, t.post.notedSince = c.Mark, c.Since
+	case cmq.TwinMet:
+		b.met(t, c.Mark)
+	}
+	out.Twins = append(out.Twins, t.id)
+	b.sum = mix(mix(b.sum, uint64(t.role), uint64(t.twin.mark.Era)), t.twin.mark.Number, uint64(t.twin.order))
+}
+
+// twinFor finds the seat that a step is for; nil: there is nothing to do.
+func (b *Broker) twinFor(family cmq.ShardID, c *cmq.Twin) (*seat, *cmq.Error) {
+	t := b.seatOf(family)
+	switches := c.Step == cmq.TwinYield || c.Step == cmq.TwinTake || c.Step == cmq.TwinCede
+	switch absent := b.Role(family) == Absent; {
+	case b.rules() < cmq.HasSites:
+		return nil, cmq.ErrNotYet
+	case !c.Step.Logged() || t != nil && t.id != family:
+		return nil, cmq.ErrParameters
+	case b.dropped.has(family):
+		return nil, cmq.ErrQueueNotExist
+	case absent && c.Step == cmq.TwinTake:
+		return b.makeBlank(family), nil
+	case absent && c.Step == cmq.TwinYield && c.Topic && c.Home == b.set.Site(): // nobody has subscribed yet
+		t = b.seatOwner(family)
+		t.twin = twinning{mark: cmq.Mark{Number: 1}, alone: true}
+	case switches && t != nil && t.role != Owner && !t.away():
+		return nil, cmq.ErrMoved
+	case !t.twinned():
+		return nil, nil
+	}
+	return t, nil
+}
+
+// handOver is a Yield: at the active family, and at its twin when that has trailed up to it.
+func (b *Broker) handOver(t *seat, order cmq.SwitchID, out *Output) {
+	if t.twin.order, t.twin.handed = order, true; b.following == nil {
+		b.dropCut(t)
+		b.stepAside(t, Standby, out)
+		t.post.yielded = true
+	}
+}
+
+// stepAside ends serving a family, whose clock stands still until its twin tells the time.
+func (b *Broker) stepAside(t *seat, role Role, out *Output) {
+	stopped := &clock{shown: b.ShownOf(t.id), away: b.AbsencesOf(t.id, b.time)}
+	b.suspend(t, out)
+	t.time, t.post.offset = t.at(b.time), t.skew()
+	t.role, t.clock = role, stopped
+}
+
+// cede notes that the twin is in an era. A state that may have more than the twin was taken with stays as it is.
+func (b *Broker) cede(t *seat, era cmq.SwitchID, out *Output) {
+	if era <= max(t.twin.mark.Era, t.post.promised.Era) {
+		return
+	}
+	t.post.promised, t.post.seed = cmq.Mark{Era: era}, 0
+	switch {
+	case t.role == Owner:
+		b.stepAside(t, Ceded, out)
+	case t.role == Standby && t.post.yielded:
+		t.role = Ceded
+	default:
+		return // one that has ceded before has no more to list than then
+	}
+	t.post.cededTo, t.post.listed, t.post.yielded = era, false, false
+	out.Twins = append(out.Twins, t.id)
+}
+
+// met notes what the twin is known to have.
+func (b *Broker) met(t *seat, has cmq.Mark) {
+	if has.Era != t.twin.mark.Era || t.away() {
+		return
+	}
+	if b.dropCut(t); has.Number >= t.twin.waited {
+		t.twin.waited = 0
+	}
+}
+
+// An era counts from a floor of its own: positions, handles and transfer numbers.
+const (
+	eraBits = 40
+	// leastLeap is for a shard that has outgrown its era.
+	leastLeap = 1 << (eraBits - 1)
+)
+
+// floorOfEra is where the counters of a new shard begin; also for no seat.
+func (t *seat) floorOfEra() uint64 {
+	if t == nil {
+		return 0
+	}
+	return uint64(t.twin.mark.Era) << eraBits
+}
+
+// take begins an era in which the family is active here.
+func (b *Broker) take(t *seat, c *cmq.Twin, out *Output) {
+	w := &t.twin
+	if c.Order <= w.mark.Era || c.Order < t.post.promised.Era {
+		return
+	}
+	forks := t.role != Owner
+	if forks {
+		b.fork(t, out)
+	}
+	w.mark.Era, w.order, w.alone, w.waited = c.Order, max(w.order, c.Order), true, 0
+	if w.mark.Number++; !forks {
+		return
+	}
+	for _, m := range b.members(t.id) {
+		m.shard.Leap(max(t.floorOfEra(), m.shard.Counted()+leastLeap))
+	}
+	b.stepIn(t, c.Away.Milliseconds(), out)
+}
+
+// fork drops what a seed has begun to bring, and keeps the state as the cut. An older cut stays: the twin has not come further since.
+func (b *Broker) fork(t *seat, out *Output) {
+	for _, m := range b.members(t.id) {
+		if b.save(m.id, m.shard); t.role == Blank || m.shard.stagedOnly() {
+			b.remove(m.id, m.shard, out)
+		}
+	}
+	if t.role == Blank {
+		t.time, t.post.offset, t.clock = b.time, 0, &clock{shown: b.shown}
+	}
+	if t.post.cut != nil {
+		return
+	}
+	t.post.cut, t.post.cutMark, t.post.cutLast = b.Freeze(t.id, b.time).Encode(), t.twin.mark, t.twin.last
+	for _, m := range b.members(t.id) {
+		m.shard.KeepLive()
+	}
+}
+
+// stagedOnly reports whether the shard was made for the messages of a seed, and has no state yet.
+func (s *shard) stagedOnly() bool { return s.version == 0 && s.Attributes().Site.Home == 0 }
+
+// stepIn lets a twin serve. Nobody could receive for the last so many milliseconds.
+func (b *Broker) stepIn(t *seat, unserved int64, out *Output) {
+	own := max(t.time, b.time+t.post.offset)
+	skew, away := own-b.time, t.clock.away
+	from := own - unserved
+	if len(away) > 0 {
+		from = max(from, away[len(away)-1].Until)
+	}
+	t.clock = &clock{skew: skew, from: b.time, shown: t.clock.shown.with(own, b.shown.Ahead()-skew), away: away.with(max(from, 1), own)}
+	t.role, t.since, t.state, t.next, t.twin.handed = Owner, b.index, nil, 0, false
+	t.post = outpost{cut: t.post.cut, cutMark: t.post.cutMark, cutLast: t.post.cutLast}
+	b.arrive(t, out)
+	out.Twins = append(out.Twins, t.id)
+}

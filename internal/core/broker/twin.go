@@ -1,0 +1,265 @@
+package broker
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+	"github.com/opencmq/cmq/internal/core/command"
+)
+
+// twinning is what both sites know of a family that has a twin. It goes along to any copy.
+type twinning struct {
+	mark     cmq.Mark // zero: it has no twin
+	mode     cmq.SiteMode
+	order    cmq.SwitchID // of its last switch
+	handed   bool         // its last change was a Yield, so whoever else has that is active
+	alone    bool
+	together uint64 // number of the change since which it is not alone
+	waited   uint64 // number of the change with which it ceased to wait, until its twin is known to have that
+	last     newest
+}
+
+// newest has the id of the newest message that was born in a family, for the last sets that had it; the most recent first.
+type newest [4]cmq.MsgID
+
+func (n *newest) note(id cmq.MsgID) {
+	i := slices.IndexFunc(n[:], func(old cmq.MsgID) bool { return old.Set() == id.Set() })
+	if i < 0 {
+		i = len(n) - 1
+	}
+	copy(n[1:i+1], n[:i])
+	n[0] = id
+}
+
+func (n *newest) list() []cmq.MsgID {
+	return slices.DeleteFunc(slices.Clone(n[:]), func(id cmq.MsgID) bool { return id == 0 })
+}
+
+// outpost is what only this set knows of such a family.
+type outpost struct {
+	offset   int64        // Standby, Ceded: the active one's time less the set's; late, never early
+	yielded  bool         // Standby: it was active up to its mark, and nothing has come from its twin since
+	promised cmq.Mark     // it takes no state from before this
+	seed     uint64       // that it takes; 0: none
+	staged   bool         // it has messages beyond its state, so only a state can follow
+	cededTo  cmq.SwitchID // Ceded
+	listed   bool         // Ceded
+
+	cut     []byte // the Family as it was taken; nil: none is kept
+	cutMark cmq.Mark
+	cutLast newest
+
+	noted      cmq.Mark // see cmq.TwinNote
+	notedSince int64
+
+	turn uint64 // in which its number was raised last; no image has it
+}
+
+// Twin is a family that has one, as its leader needs it.
+type Twin struct {
+	Family     cmq.ShardID
+	Role       Role
+	Mark       cmq.Mark
+	Mode       cmq.SiteMode
+	Alone      bool
+	Ships      bool   // the last change was made here
+	Waited     uint64 // it may not go on alone before its twin has this number
+	HasCut     bool
+	Noted      cmq.Mark
+	NotedSince int64
+}
+
+// twinned reports whether the family has a twin, or is one; also for no seat.
+func (t *seat) twinned() bool { return t != nil && (t.twin.mark.Number != 0 || t.role == Blank) }
+
+// away reports whether the family is the other site's.
+func (t *seat) away() bool { return t != nil && t.role >= Standby }
+
+// Twin finds the family of a shard, or the family itself, if that has a twin.
+func (b *Broker) Twin(id cmq.ShardID) (Twin, bool) {
+	t := b.seatOf(id)
+	if !t.twinned() {
+		return Twin{}, false
+	}
+	return Twin{
+		Family: t.id, Role: t.role, Mark: t.twin.mark, Mode: t.twin.mode, Alone: t.twin.alone, Waited: t.twin.waited,
+		Ships:  t.serves() || t.role == Yielded || t.role == Standby && t.post.yielded,
+		HasCut: t.post.cut != nil, Noted: t.post.noted, NotedSince: t.post.notedSince,
+	}, true
+}
+
+// Twins visits the families from an id on that have one, in order, until yield returns false.
+func (b *Broker) Twins(from cmq.ShardID, yield func(cmq.ShardID) bool) {
+	b.seats.Ascend(from, func(id cmq.ShardID, t *seat) bool { return !t.twinned() || yield(id) })
+}
+
+// HasSeats reports whether any family may have a twin.
+func (b *Broker) HasSeats() bool { return b.seats.Len() > 0 }
+
+// Unlisted counts the families that have ceded, and whose differences are not taken down yet.
+func (b *Broker) Unlisted() (n int) {
+	b.seats.Scan(func(_ cmq.ShardID, t *seat) bool {
+		if t.role == Ceded && !t.post.listed {
+			n++
+		}
+		return true
+	})
+	return n
+}
+
+// TwinStatus is what the state says of a family.
+func (b *Broker) TwinStatus(family cmq.ShardID) cmq.TwinStatus {
+	t, s := b.seatOf(family), cmq.TwinStatus{Family: family}
+	if !t.twinned() {
+		return s
+	}
+	switch t.role {
+	case Standby:
+		s.Role = cmq.TwinStandby
+	case Blank:
+		s.Role = cmq.TwinBlank
+	case Ceded:
+		s.Role, s.CededTo, s.Listed = cmq.TwinCeded, t.post.cededTo, t.post.listed
+	case Owner, Shipping:
+		s.Role = cmq.TwinActive
+	}
+	s.Topic, s.Moving = len(b.topics[family]) > 0, t.role != Owner && !t.away()
+	s.Mode, s.Mark, s.Order, s.Last = t.twin.mode, t.twin.mark, t.twin.order, t.twin.last.list()
+	if s.Alone, s.Together = t.twin.alone, t.twin.together; t.post.cut != nil {
+		s.Cut, s.CutLast = new(t.post.cutMark), t.post.cutLast.list()
+	}
+	return s
+}
+
+// Cut is the Family as it was when it was taken by force; nil: none is kept. It must not be changed.
+func (b *Broker) Cut(family cmq.ShardID) []byte {
+	if t := b.seatOf(family); t != nil {
+		return t.post.cut
+	}
+	return nil
+}
+
+// advance raises the number of a family that is changed, once for an entry or a piece.
+func (b *Broker) advance(t *seat, out *Output) {
+	if turn := b.turn(); t.post.turn != turn {
+		t.post.turn = turn
+		t.twin.mark.Number++
+		out.Twins = append(out.Twins, t.id)
+	}
+}
+
+// tally counts messages that have come to a family.
+func (b *Broker) tally(p *Placed) {
+	if t := b.seatOf(p.Shard); t.twinned() {
+		t.twin.mark.Messages += uint64(p.N)
+		if t.twin.mark.Bytes += uint64(p.Bytes); p.Index == 0 {
+			t.twin.mark.Bytes += uint64(b.batch.BodyBytes(p.Slot, p.N))
+		}
+	}
+}
+
+// born notes the messages that an operation has sent, prepared or published.
+func (b *Broker) born(t *seat, op *command.Op) {
+	if t.twinned() && op.N > 0 {
+		t.twin.last.note(b.firstID(op) + cmq.MsgID(op.N-1))
+	}
+}
+
+// foreign reports whether a family that the set does not know was born at the other site.
+func (b *Broker) foreign(family cmq.ShardID, a *cmq.ShardAttributes) bool {
+	return a.Site.Home != 0 && a.Site.Home != b.set.Site() && b.Role(family) == Absent && !b.dropped.has(family)
+}
+
+// makeBlank makes room for the twin of a family.
+func (b *Broker) makeBlank(family cmq.ShardID) *seat {
+	t := &seat{id: family, role: Blank, epoch: 1, since: b.index}
+	b.seats.Set(family, t)
+	return t
+}
+
+// heedPolicy gives a family a twin, another mode or none, as the attributes of its shards say now. made: the shard is new.
+func (b *Broker) heedPolicy(id cmq.ShardID, s *shard, made bool, out *Output) {
+	t := s.seat
+	if !t.twinned() && s.Attributes().Site.Home == 0 {
+		return
+	}
+	members, linked, mode, waiting := b.members(s.family(id)), false, cmq.SiteAsync, uint64(0)
+	for _, m := range members {
+		p := m.shard.Attributes().Site
+		linked, mode, waiting = linked || p.Home != 0, max(mode, p.Mode), waiting+m.shard.Heap()
+	}
+	if t == nil {
+		t = b.seatOwner(s.family(id))
+	}
+	switch w := &t.twin; {
+	case !linked && !t.away():
+		b.dropCut(t)
+		t.twin, t.post = twinning{}, outpost{}
+	case !t.twinned(): // what it has already is only here for now
+		*w = twinning{mark: cmq.Mark{Number: 1, Messages: waiting}, mode: mode, alone: mode == cmq.SiteAsync || !made || len(members) > 1}
+	case w.mode == cmq.SiteWait && mode != cmq.SiteWait:
+		w.mode, w.waited = mode, w.mark.Number
+	case w.mode == cmq.SiteAsync && mode != cmq.SiteAsync:
+		w.mode = mode
+		w.join()
+	default:
+		w.mode = mode
+	}
+	out.Twins = append(out.Twins, t.id)
+}
+
+// join ends being alone.
+func (w *twinning) join() {
+	if w.alone {
+		w.alone, w.together = false, w.mark.Number
+	}
+}
+
+// dropCut lets go of the state in which a family was taken.
+func (b *Broker) dropCut(t *seat) {
+	if t.post.cut == nil {
+		return
+	}
+	t.post.cut, t.post.cutMark, t.post.cutLast = nil, cmq.Mark{}, newest{}
+	for _, m := range b.members(t.id) {
+		b.save(m.id, m.shard)
+		m.shard.LetGo()
+	}
+}
+
+func (w *twinning) fields(f *codec.Form) {
+	command.TwinMark(f, &w.mark)
+	if codec.Uint(f, &w.mode); w.mode > cmq.SiteWait {
+		f.Fail()
+	}
+	codec.Uint(f, &w.order)
+	f.Bool(&w.handed)
+	f.Bool(&w.alone)
+	codec.Uint(f, &w.together)
+	codec.Uint(f, &w.waited)
+	w.last.fields(f)
+}
+
+func (n *newest) fields(f *codec.Form) {
+	for i := range n {
+		codec.Uint(f, &n[i])
+	}
+}
+
+func (p *outpost) fields(f *codec.Form) {
+	codec.Varint(f, &p.offset)
+	for _, flag := range []*bool{&p.yielded, &p.staged, &p.listed} {
+		f.Bool(flag)
+	}
+	for _, mark := range []*cmq.Mark{&p.promised, &p.cutMark, &p.noted} {
+		command.TwinMark(f, mark)
+	}
+	codec.Uint(f, &p.seed)
+	codec.Uint(f, &p.cededTo)
+	codec.Int(f, &p.notedSince)
+	p.cutLast.fields(f)
+	if f.Bytes(&p.cut); !f.Writes {
+		p.cut = append([]byte(nil), p.cut...)
+	}
+}

@@ -1,0 +1,173 @@
+package queue
+
+import (
+	"math"
+
+	"github.com/tidwall/btree"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+// kept are messages that stay on the disk though the state may not need them: those that a twin is given ahead of the state that they belong to,
+// and those that a shard had when it was taken by force. No operation looks at them.
+type kept struct {
+	lanes  btree.Map[int64, spans]
+	halves btree.Map[cmq.MsgID, Half]
+}
+
+func (k *kept) copy() *kept {
+	if k == nil {
+		return nil
+	}
+	return &kept{*k.lanes.Copy(), *k.halves.Copy()}
+}
+
+func (k *kept) half(id cmq.MsgID) (Half, bool) {
+	if k == nil {
+		return Half{}, false
+	}
+	return k.halves.Get(id)
+}
+
+func (s *Shard) keeping() *kept {
+	if s.kept == nil {
+		s.kept = new(kept)
+	}
+	return s.kept
+}
+
+// Keep notes that n messages from seq on are here, and gives how many of the first were before. A lane's positions come in ascending order.
+func (s *Shard) Keep(due int64, seq, n uint64) (had uint64) {
+	l, _ := s.Lane(due)
+	old, _ := s.keeping().lanes.Get(due)
+	from := max(seq, l.Tail)
+	if len(old.list) > 0 {
+		from = max(from, old.list[len(old.list)-1].hi)
+	}
+	if from >= seq+n || seq > maxPosition-n {
+		return n
+	}
+	s.kept.lanes.Set(due, old.with(spans{[]span{{from, seq + n}}, seq + n - from}))
+	return from - seq
+}
+
+// KeepHalf notes that a prepared message is here, and reports whether that is new.
+func (s *Shard) KeepHalf(h Half) bool {
+	if _, had := s.placeOf(h.ID); had {
+		return false
+	}
+	s.keeping().halves.Set(h.ID, h)
+	return true
+}
+
+// placeOf finds a prepared message, in the state or beside it.
+func (s *Shard) placeOf(id cmq.MsgID) (Half, bool) {
+	if h, ok := s.half(id); ok {
+		return h.public(), true
+	}
+	return s.kept.half(id)
+}
+
+// KeepLive keeps the messages that are live now, and no others.
+func (s *Shard) KeepLive() { s.kept = &kept{lanes: *s.liveLanes()} }
+
+func (s *Shard) liveLanes() *btree.Map[int64, spans] {
+	lanes := new(btree.Map[int64, spans])
+	s.Live(func(lane int64, lo, hi uint64) bool {
+		old, _ := lanes.Get(lane)
+		lanes.Set(lane, old.with(spans{[]span{{lo, hi}}, hi - lo}))
+		return true
+	})
+	return lanes
+}
+
+// LetGo keeps nothing any more.
+func (s *Shard) LetGo() { s.kept = nil }
+
+// Stored is Live with what is kept.
+func (s *Shard) Stored(yield func(lane int64, lo, hi uint64) bool) {
+	if s.kept == nil {
+		s.Live(yield)
+		return
+	}
+	all := s.kept.lanes.Copy()
+	s.liveLanes().Scan(func(lane int64, live spans) bool {
+		old, _ := all.Get(lane)
+		all.Set(lane, union(old, live))
+		return true
+	})
+	all.Scan(func(lane int64, of spans) bool {
+		for _, p := range of.list {
+			if !yield(lane, p.lo, p.hi) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// StoredHalves is Held with what is kept, in no order.
+func (s *Shard) StoredHalves(yield func(Half) bool) {
+	for h := range s.Held {
+		if !yield(h) {
+			return
+		}
+	}
+	if s.kept != nil {
+		s.kept.halves.Scan(func(_ cmq.MsgID, h Half) bool { return yield(h) })
+	}
+}
+
+// neededWithKept is Needed for a shard that keeps messages.
+func (s *Shard) neededWithKept(yield func(lane int64, from uint64) bool) {
+	var first btree.Map[int64, uint64]
+	s.kept.lanes.Scan(func(lane int64, of spans) bool {
+		first.Load(lane, of.list[0].lo)
+		return true
+	})
+	s.Lanes(func(l LaneInfo) bool {
+		if from, ok := first.Get(l.Lane); l.Needed < l.Tail && (!ok || l.Needed < from) {
+			first.Set(l.Lane, l.Needed)
+		}
+		return true
+	})
+	first.Scan(yield)
+}
+
+// AppendKept appends what the image has from level HasSites on:
+//
+//	leap, n, n × (lane, spans), n, n × (id, index, slot, bytes, sent)
+func (s *Shard) AppendKept(b []byte) []byte {
+	if b = appendNumbers(b, s.leap); s.kept == nil {
+		return append(b, 0, 0)
+	}
+	b = appendNumbers(b, uint64(s.kept.lanes.Len()))
+	s.kept.lanes.Scan(func(lane int64, of spans) bool {
+		b = appendSpans(appendNumbers(b, uint64(lane)), of)
+		return true
+	})
+	b = appendNumbers(b, uint64(s.kept.halves.Len()))
+	s.kept.halves.Scan(func(_ cmq.MsgID, h Half) bool {
+		b = appendNumbers(b, uint64(h.ID), h.Index, uint64(h.Slot), uint64(h.Bytes), uint64(h.Sent))
+		return true
+	})
+	return b
+}
+
+// ReadKept reads what AppendKept wrote.
+func (s *Shard) ReadKept(r *codec.Reader) {
+	s.leap = r.UpTo(s.sent)
+	for n := r.Count(4); n > 0; n-- {
+		lane, of := r.Int(), readSpans(r, 0, maxPosition)
+		if of.n == 0 {
+			r.Fail()
+			return
+		}
+		s.keeping().lanes.Set(lane, of)
+	}
+	for n := r.Count(5); n > 0; n-- {
+		h := Half{ID: cmq.MsgID(r.Uvarint()), Index: r.Uvarint(), Slot: readUint16(r), Bytes: uint32(r.UpTo(math.MaxUint32)), Sent: r.Int()}
+		s.keeping().halves.Set(h.ID, h)
+	}
+}

@@ -1,0 +1,205 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+)
+
+// holdAtMost is for how many milliseconds a reply waits for a twin: longer than aloneAfter, and not as long as doors wait.
+const holdAtMost = 6000
+
+// held is a reply that may not leave before twins have what it tells.
+type held struct {
+	req    cmq.Request
+	done   taker
+	result *Result
+	needs  []need // that are still open
+	until  int64
+}
+
+// need is a change that a twin has to have.
+type need struct {
+	family cmq.ShardID
+	number uint64
+	source cmq.SiteMode // of what has brought messages, and will forget them
+}
+
+// fenced reports whether this site must not answer for a family that it takes to be its own.
+func (m *Machine) fenced(t *broker.Twin) bool {
+	s := m.streamOf(t.Family)
+	return m.cfg.Link.Fenced(t.Family) || s != nil && s.superseded > t.Mark.Era
+}
+
+// stalled reports whether a family confirms nothing now, for lack of its twin.
+func (m *Machine) stalled(s *stream) bool {
+	return s != nil && !s.Alone && s.waits() && (!m.cfg.Link.Up() || s.age(m.now) >= aloneAfter) && !m.cfg.Link.Alone()
+}
+
+// bars refuses what a family with a twin cannot do now, and reports whether it has.
+func (m *Machine) bars(c *Call) bool {
+	id := c.req.Shard
+	switch call := c.req.Call.(type) {
+	case *cmq.Twin, *cmq.Trail, *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.ReadTrace:
+		return false
+	case *cmq.Spread:
+		return m.barsSpread(c, call)
+	case *cmq.OpenShard:
+		if call.Subscriber != nil {
+			id = call.Subscriber.Topic
+		}
+	}
+	t, twinned := m.b.Twin(id)
+	switch kind := c.req.Call.Kind(); {
+	case !twinned || kind == cmq.KindDropShard && id == t.Family:
+		return false
+	case m.fenced(&t):
+		c.refuse(cmq.ErrOtherSite)
+	case begins(kind) && m.stalled(m.streamOf(t.Family)):
+		c.refuse(cmq.ErrSiteDown)
+	default:
+		return false
+	}
+	return true
+}
+
+// begins reports whether a call begins new work. Those that end some are taken while the twin is away: they keep a message from coming again.
+func begins(kind cmq.Kind) bool {
+	switch kind {
+	case cmq.KindSend, cmq.KindPrepare, cmq.KindPublish, cmq.KindOpenSession, cmq.KindReceive, cmq.KindWatch, cmq.KindQueries,
+		cmq.KindTransfer, cmq.KindDeadList, cmq.KindClear, cmq.KindRewind:
+		return true
+	}
+	return false
+}
+
+// barsSpread refuses all shares if one is for a family that is fenced.
+func (m *Machine) barsSpread(c *Call, call *cmq.Spread) bool {
+	if !slices.ContainsFunc(call.Shares, func(share cmq.Share) bool {
+		t, twinned := m.b.Twin(share.Shard)
+		return twinned && m.b.Serves(share.Shard) && m.fenced(&t)
+	}) {
+		return false
+	}
+	n := len(call.Shares)
+	c.finish(&Result{Reply: cmq.Reply{Errors: slices.Repeat([]*cmq.Error{cmq.ErrOtherSite}, n), Numbers: make([]uint64, n)}}, nil)
+	return true
+}
+
+// guard lets the reply to a call pass confirm, if it is about a family that has a twin.
+func (m *Machine) guard(c *Call) {
+	if c.done == nil || c.guarded || !m.b.HasSeats() {
+		return
+	}
+	switch c.req.Call.(type) {
+	case *cmq.Twin, *cmq.Trail, *cmq.Handover, *cmq.Follow, *cmq.OpenShard, *cmq.SetShard, *cmq.DropShard, *cmq.Status:
+		return
+	case *cmq.Spread:
+	default:
+		if _, twinned := m.b.Twin(c.req.Shard); !twinned {
+			return
+		}
+	}
+	h := &held{req: c.req, done: c.done}
+	c.guarded, c.done = true, takerFunc(func(r *Result, err error) {
+		if err != nil || tellsNothing(h.req.Call, r) {
+			h.done.answered(r, err)
+			return
+		}
+		h.result, h.needs, h.until = r, m.needs(h.req, r), m.now+holdAtMost
+		m.confirm(h)
+	})
+}
+
+// tellsNothing reports whether a result says nothing that would have to be true after a forced switch.
+func tellsNothing(call cmq.Call, r *Result) bool {
+	switch call.(type) {
+	case *cmq.Receive, *cmq.DeadList:
+		return len(r.Reply.Messages) == 0
+	case *cmq.Queries:
+		return len(r.Reply.Queries) == 0
+	}
+	return r.Reply.Err != nil // it has changed nothing
+}
+
+// needs lists the changes on which a result rests.
+func (m *Machine) needs(req cmq.Request, r *Result) (list []need) {
+	add := func(shard, from cmq.ShardID) {
+		if t, twinned := m.b.Twin(shard); twinned && from == 0 {
+			list = append(list, need{family: t.Family, number: t.Mark.Number})
+		} else if twinned {
+			list = append(list, need{t.Family, t.Mark.Number, m.cfg.Link.ModeOf(from)})
+		}
+	}
+	switch call := req.Call.(type) {
+	case *cmq.Spread:
+		for i := range call.Shares {
+			if r.Reply.Errors[i] == nil {
+				add(call.Shares[i].Shard, call.Shares[i].From)
+			}
+		}
+	case *cmq.Transfer:
+		add(req.Shard, call.From)
+	default:
+		add(req.Shard, 0)
+	}
+	return list
+}
+
+// confirm lets a reply go, or wait at the first family whose twin lacks what it needs.
+func (m *Machine) confirm(h *held) {
+	for ; len(h.needs) > 0; h.needs = h.needs[1:] {
+		n := &h.needs[0]
+		t, _ := m.b.Twin(n.family)
+		s := m.streamOf(n.family)
+		switch {
+		case t.Role == broker.Ceded || m.fenced(&t):
+		case s != nil && s.acked >= n.number || t.Alone && !m.sourceWaits(n.source):
+			continue
+		case s != nil && m.now < h.until:
+			s.held = append(s.held, h)
+			m.ships.restless[s.Family] = s
+			m.tendLater()
+			return
+		}
+		m.disown(h)
+		return
+	}
+	h.done.answered(h.result, nil)
+}
+
+// sourceWaits reports whether messages from a source of this mode have to be at both sites before that may forget them.
+func (m *Machine) sourceWaits(mode cmq.SiteMode) bool {
+	return (mode == cmq.SiteWait || mode == cmq.SiteGoOn && m.cfg.Link.Up()) && !m.cfg.Link.Alone()
+}
+
+// release looks again at the replies that wait at a stream.
+func (m *Machine) release(s *stream) {
+	waiting := s.held
+	s.held = nil
+	for _, h := range waiting {
+		if h.needs[0].number > s.acked && !s.Alone && m.now < h.until {
+			s.held = append(s.held, h)
+		} else {
+			m.confirm(h)
+		}
+	}
+}
+
+// disown ends a reply that cannot be confirmed. What it would have delivered is free again.
+func (m *Machine) disown(h *held) {
+	if handles := h.result.Reply.Deliveries(); len(handles) > 0 && m.leading {
+		req := cmq.Request{Shard: h.req.Shard, Call: &cmq.Release{Handles: handles}}
+		m.enqueue(&Call{req: req, size: sizeOf(req)})
+	}
+	h.done.answered(nil, cmq.ErrUnknownOutcome)
+}
+
+func (m *Machine) disownAll(s *stream) {
+	waiting := s.held
+	s.held = nil
+	for _, h := range waiting {
+		m.disown(h)
+	}
+}

@@ -1,0 +1,90 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
+)
+
+// heed is the question to all twins whether they are in a later era.
+type heed struct {
+	call   *Call
+	next   cmq.ShardID // family that is asked next
+	ceding int
+}
+
+// heed answers when no family is active here any more that the other site had taken when the call came.
+func (m *Machine) heed(c *Call) {
+	m.cfg.Read(func(err error) {
+		if err == nil && m.ships == nil {
+			err = cmq.ErrDropped
+		}
+		if err != nil {
+			c.finish(nil, err)
+			return
+		}
+		h := &heed{call: c}
+		m.ships.heeds = append(m.ships.heeds, h)
+		m.goOnHeeding(h)
+	})
+}
+
+func (m *Machine) goOnHeeding(h *heed) {
+	var parcels command.Parcels
+	m.b.Twins(h.next, func(family cmq.ShardID) bool {
+		parcels, h.next = append(parcels, command.Parcel{Family: family}), family+1
+		return len(parcels) < mostParcels
+	})
+	if len(parcels) == 0 {
+		m.endHeed(h, nil)
+		return
+	}
+	ships := m.ships
+	m.cfg.Link.Ship(cmq.SyncLane, parcels.Encode(), func(answer []byte, err error) {
+		if m.ships != ships {
+			return
+		}
+		if list, err := readReceipts(answer, err, len(parcels)); err != nil {
+			m.endHeed(h, cmq.ErrSiteDown)
+		} else {
+			m.cedeTo(h, parcels, list)
+		}
+	})
+}
+
+// cedeTo logs the eras of the twins that are in later ones.
+func (m *Machine) cedeTo(h *heed, asked command.Parcels, list command.Receipts) {
+	ceded := takerFunc(func(r *Result, err error) {
+		switch h.ceding--; {
+		case err != nil || m.ships == nil:
+			m.endHeed(h, cmq.ErrSiteDown)
+		case r.Reply.Err != nil && r.Reply.Err != cmq.ErrQueueNotExist:
+			m.endHeed(h, r.Reply.Err)
+		case h.ceding == 0 && h.call.done != nil:
+			m.goOnHeeding(h)
+		}
+	})
+	for i := range list {
+		t, there := m.b.Twin(asked[i].Family)
+		if list[i].Standing == command.Unknown {
+			m.endHeed(h, cmq.ErrSiteDown)
+			return
+		}
+		if there && list[i].Mark.Era > t.Mark.Era {
+			h.ceding++
+			req := cmq.Request{Shard: t.Family, Call: &cmq.Twin{Step: cmq.TwinCede, Order: list[i].Mark.Era}}
+			m.enqueue(&Call{req: req, size: sizeOf(req), done: ceded})
+		}
+	}
+	if h.ceding == 0 {
+		m.goOnHeeding(h)
+	}
+}
+
+func (m *Machine) endHeed(h *heed, refusal *cmq.Error) {
+	if m.ships != nil {
+		m.ships.heeds = slices.DeleteFunc(m.ships.heeds, func(other *heed) bool { return other == h })
+	}
+	h.call.refuse(refusal)
+}

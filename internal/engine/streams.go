@@ -1,0 +1,375 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
+)
+
+// What the leader has for the other site:
+//
+//	entry ─► pieces ─► stream of each family ─► its lane ─► shipment ═► Link
+//	                      ▲    └─ held replies (confirm.go)                │
+//	                      └─────────────── receipts (receipts.go) ◄════════┘
+
+// Times of streams, in milliseconds.
+const (
+	// tendEvery is how often streams are looked at whose twins are not up to date.
+	tendEvery = 100
+	// askEvery is how often all twins are asked where they stand, also those for which there is nothing.
+	askEvery = 60_000
+	// nearBehind is how far a twin may be behind to be handed the family, or to be waited for again.
+	nearBehind = 500
+	// noteAfter is how far it has to be behind for the log to say so.
+	noteAfter = 2000
+	// aloneAfter is for how long a synchronous family that may go on alone waits for its twin.
+	aloneAfter = 5000
+)
+
+// mostKept is for how many shipments a lane keeps changes. A twin that lacks more is seeded, which needs no memory.
+const mostKept = 32
+
+// shipper is all streams of a leader.
+type shipper struct {
+	streams  map[cmq.ShardID]*stream
+	restless map[cmq.ShardID]*stream // whose twins are not up to date
+	lanes    [cmq.Lanes]lane
+	tending  bool // an alarm is set
+	asking   bool // likewise
+	heeds    []*heed
+}
+
+// stream is what the leader has for the twin of one family.
+type stream struct {
+	broker.Twin // as of the last entry
+	lane        cmq.Lane
+	queued      bool // in a lane
+
+	acked uint64   // the twin has this number of the present era; 0: that is not known
+	has   cmq.Mark // what it is taken to have, for people
+	since int64    // the set's time of the oldest change that it lacks; 0: none
+
+	behind []change // not acknowledged, without gaps, oldest first
+	bytes  int
+	broken bool // changes are not kept, for the twin needs a seed anyway
+
+	sent    uint64 // number of the last change that is on its way
+	round   int    // counts the new beginnings; of what was sent before one only good news count
+	ask     bool   // a parcel is due even if it is empty
+	needs   command.Purpose
+	hosting bool // a parcel of that purpose is on its way
+	seeding *seeding
+	failed  *unreadable // with the last seed
+	rest    backoff
+
+	superseded cmq.SwitchID // a later era of which the twin has told
+	logging    bool         // a step of the leader's own is on its way into the log
+	held       []*held
+}
+
+// change is a piece for a twin.
+type change struct {
+	command.Change
+	slots int
+	at    int64
+}
+
+// backoff is a rest that grows with each failure in a row.
+type backoff struct{ until, last int64 }
+
+func (b *backoff) begin(now, longest int64) {
+	b.last = min(max(2*b.last, 10), longest)
+	b.until = now + b.last
+}
+
+// leadStreams begins those of all families that are active here.
+func (m *Machine) leadStreams() {
+	m.ships = &shipper{streams: make(map[cmq.ShardID]*stream), restless: make(map[cmq.ShardID]*stream)}
+	m.b.Twins(0, func(family cmq.ShardID) bool {
+		if s := m.updateStream(family); s != nil {
+			m.tend(s)
+		}
+		return true
+	})
+	m.pumpAll()
+}
+
+// endStreams ends them all. err is for who waits to hear that the set has heeded.
+func (m *Machine) endStreams(err error) {
+	ships := m.ships
+	if m.ships = nil; ships == nil {
+		return
+	}
+	for _, family := range sortedShards(ships.restless) {
+		m.disownAll(ships.restless[family])
+	}
+	for _, h := range ships.heeds {
+		h.call.finish(nil, err)
+	}
+}
+
+// streamOf finds that of a family; nil: there is none, or this replica does not lead.
+func (m *Machine) streamOf(family cmq.ShardID) *stream {
+	if m.ships == nil {
+		return nil
+	}
+	return m.ships.streams[family]
+}
+
+// updateStream begins, changes or ends that of a family, as the state says.
+func (m *Machine) updateStream(family cmq.ShardID) *stream {
+	s := m.ships.streams[family]
+	t, _ := m.b.Twin(family)
+	if !t.Ships {
+		if s != nil {
+			m.endStream(s, &t)
+		}
+		return nil
+	}
+	if s == nil {
+		s = &stream{Twin: t, has: t.Mark, sent: t.Mark.Number, ask: true}
+		if t.NotedSince != 0 {
+			s.has, s.since = t.Noted, t.NotedSince
+		}
+		m.ships.streams[family] = s
+		m.askLater()
+	}
+	if t.Mark.Era != s.Mark.Era {
+		m.dropChanges(s)
+		s.acked, s.superseded = 0, 0
+		s.restart(t.Mark.Number)
+	}
+	lane := cmq.SyncLane
+	if t.Alone {
+		lane = cmq.AsyncLane
+	}
+	m.ships.lanes[s.lane].kept -= s.bytes
+	m.ships.lanes[lane].kept += s.bytes
+	s.Twin, s.lane = t, lane
+	return s
+}
+
+// endStream forgets a stream. A twin that ships in its turn has had all of it.
+func (m *Machine) endStream(s *stream, now *broker.Twin) {
+	if now.Role == broker.Standby && now.Mark.Era == s.Mark.Era {
+		s.acked = s.Mark.Number
+		m.release(s)
+	}
+	m.dropChanges(s)
+	delete(m.ships.streams, s.Family)
+	delete(m.ships.restless, s.Family)
+	m.disownAll(s)
+}
+
+// stock gives the streams what the entry that was just applied did to their families.
+func (m *Machine) stock(batch *command.Batch) {
+	slices.Sort(m.out.Twins)
+	m.out.Twins = slices.Compact(m.out.Twins)
+	for _, family := range m.out.Twins {
+		m.updateStream(family)
+	}
+	pieces := m.b.Pieces(batch, &m.out, func(family cmq.ShardID) bool {
+		s := m.ships.streams[family]
+		return s != nil && !s.broken
+	})
+	for _, family := range m.out.Twins {
+		s, p := m.ships.streams[family], pieces[family]
+		if s == nil {
+			continue
+		}
+		if s.since == 0 && (p.Data != nil || s.Mark.Number > s.has.Number) {
+			s.since = m.now
+		}
+		switch n := len(s.behind); {
+		case p.Data == nil:
+		case p.Err != nil || n > 0 && s.behind[n-1].Mark.Number+1 != s.Mark.Number:
+			m.dropChanges(s)
+		default:
+			m.keep(s, change{command.Change{Mark: s.Mark, Sum: m.b.SumOf(family), Batch: p.Data}, p.Slots, m.now})
+		}
+	}
+}
+
+// keep adds a change to a stream. If its lane then has too much, the streams with the most are given up.
+func (m *Machine) keep(s *stream, c change) {
+	if s.acked == 0 && len(s.behind) == 0 && s.seeding == nil { // most likely the twin has all before it
+		s.sent = min(s.sent, c.Mark.Number-1)
+	}
+	l, limit := &m.ships.lanes[s.lane], mostKept*m.cfg.exportBytes()
+	s.behind, s.bytes, l.kept = append(s.behind, c), s.bytes+c.size(), l.kept+c.size()
+	if m.ships.restless[s.Family] = s; l.kept <= limit {
+		return
+	}
+	var all []*stream
+	for _, other := range m.ships.restless {
+		if other.lane == s.lane {
+			all = append(all, other)
+		}
+	}
+	slices.SortFunc(all, func(a, b *stream) int { return cmp.Or(cmp.Compare(b.bytes, a.bytes), cmp.Compare(a.Family, b.Family)) })
+	for ; len(all) > 0 && l.kept > limit/2; all = all[1:] {
+		m.dropChanges(all[0])
+	}
+}
+
+// size is about how much memory a change takes.
+func (c *change) size() int { return len(c.Batch) + 96 }
+
+// dropChanges keeps none until the next seed.
+func (m *Machine) dropChanges(s *stream) {
+	m.ships.lanes[s.lane].kept -= s.bytes
+	s.behind, s.bytes, s.broken = nil, 0, true
+}
+
+// trim forgets the changes that the twin has.
+func (m *Machine) trim(s *stream) {
+	for len(s.behind) > 0 && s.behind[0].Mark.Number <= s.acked {
+		s.bytes -= s.behind[0].size()
+		m.ships.lanes[s.lane].kept -= s.behind[0].size()
+		s.behind[0], s.behind = change{}, s.behind[1:]
+	}
+	if len(s.behind) == 0 {
+		s.behind = nil
+	}
+}
+
+// restart forgets what is on its way. The twin is taken to have this number, and is asked.
+func (s *stream) restart(number uint64) {
+	s.round++
+	s.sent, s.ask, s.needs, s.hosting, s.seeding = number, true, command.ToAsk, false, nil
+}
+
+// tendTwins looks at the streams of the families that the last entry concerned.
+func (m *Machine) tendTwins() {
+	for _, family := range m.out.Twins {
+		if s := m.streamOf(family); s != nil {
+			m.tend(s)
+		}
+	}
+	m.pumpAll()
+}
+
+// tend does what there is to do for a stream, but for shipping.
+func (m *Machine) tend(s *stream) {
+	m.release(s)
+	step, wanted := m.nextStep(s)
+	if wanted && !s.logging {
+		m.logStep(s, step)
+	}
+	if s.due() && s.rest.until <= m.now {
+		m.lineUp(s)
+	}
+	if !wanted && s.calm() {
+		delete(m.ships.restless, s.Family)
+		return
+	}
+	m.ships.restless[s.Family] = s
+	m.tendLater()
+}
+
+// calm reports whether nothing can happen to a stream by the mere passing of time.
+func (s *stream) calm() bool {
+	joins := s.Alone && s.Mode != cmq.SiteAsync
+	return len(s.held) == 0 && s.since == 0 && len(s.behind) == 0 && s.seeding == nil && !joins && (s.queued || !s.due())
+}
+
+// tendLater sets the alarm for the streams that are restless. Very many are looked at less often.
+func (m *Machine) tendLater() {
+	ships := m.ships
+	if ships.tending {
+		return
+	}
+	ships.tending = true
+	m.alarms.set(m.now+tendEvery+int64(len(ships.restless))/50, func(int64) {
+		ships.tending = false
+		for _, family := range sortedShards(ships.restless) {
+			if s := m.streamOf(family); s != nil {
+				m.tend(s)
+			}
+		}
+		m.pumpAll()
+	})
+}
+
+// askLater sets the alarm for asking all twins: one may have gone back, or been taken, while nothing happened here.
+func (m *Machine) askLater() {
+	ships := m.ships
+	if ships.asking {
+		return
+	}
+	ships.asking = true
+	m.alarms.set(m.now+askEvery, func(int64) {
+		ships.asking = false
+		for _, family := range sortedShards(ships.streams) {
+			s := ships.streams[family]
+			s.ask = true
+			m.tend(s)
+			m.askLater()
+		}
+		m.pumpAll()
+	})
+}
+
+// age is that of the oldest change which the twin lacks.
+func (s *stream) age(now int64) int64 {
+	if s.since == 0 {
+		return 0
+	}
+	return max(now-s.since, 0)
+}
+
+// near reports whether the twin trails closely.
+func (m *Machine) near(s *stream) bool {
+	return s.acked != 0 && s.seeding == nil && s.needs == command.ToAsk && s.age(m.now) <= nearBehind && m.cfg.Link.Up()
+}
+
+// waits reports whether the family may not confirm without its twin, however long that takes.
+func (s *stream) waits() bool { return s.Mode == cmq.SiteWait || s.Waited != 0 }
+
+// nextStep is what the leader has to log about a family by itself, if anything.
+func (m *Machine) nextStep(s *stream) (step cmq.Twin, wanted bool) {
+	age := s.age(m.now)
+	switch {
+	case s.superseded > s.Mark.Era:
+		return cmq.Twin{Step: cmq.TwinCede, Order: s.superseded}, true
+	case s.Role != broker.Owner && s.Role != broker.Shipping:
+		return step, false
+	case s.acked != 0 && (s.HasCut || s.Waited != 0 && s.acked >= s.Waited):
+		return cmq.Twin{Step: cmq.TwinMet, Mark: cmq.Mark{Era: s.Mark.Era, Number: s.acked}}, true
+	case !s.Alone && len(s.held) > 0 && m.cfg.Link.Alone():
+		step.Step = cmq.TwinGoOn
+	case !s.Alone && !s.waits() && (s.Mode == cmq.SiteAsync || age >= aloneAfter):
+		step.Step = cmq.TwinAlone
+	case s.Alone && s.Mode != cmq.SiteAsync && m.near(s) && !m.cfg.Link.Alone():
+		step.Step = cmq.TwinTogether
+	case s.NotedSince == 0 && age >= noteAfter:
+		step = cmq.Twin{Step: cmq.TwinNote, Mark: s.has, Since: s.since}
+	case s.NotedSince != 0 && m.near(s):
+		step.Step = cmq.TwinNote
+	}
+	return step, step.Step != 0
+}
+
+// logStep puts it into the log. If that fails, the alarm finds that it is still wanted.
+func (m *Machine) logStep(s *stream, step cmq.Twin) {
+	s.logging = true
+	req := cmq.Request{Shard: s.Family, Call: &step}
+	m.enqueue(&Call{req: req, size: sizeOf(req), done: takerFunc(func(r *Result, err error) {
+		if s.logging = false; err == nil && r.Reply.Err == nil && step.Step == cmq.TwinAlone && s.Alone && s.Mode != cmq.SiteAsync {
+			m.cfg.Logger.Warn("the other site does not answer: a synchronous queue or topic confirms without it, as its policy allows",
+				"set", m.cfg.Set, "name", m.cfg.queueName(s.Family.Queue()))
+		}
+	})})
+}
+
+// lag is what the twin lacks, as far as is known.
+func (s *stream) lag(now int64) cmq.Lag {
+	less := func(a, b uint64) uint64 { return a - min(a, b) }
+	return cmq.Lag{
+		Changes: less(s.Mark.Number, s.has.Number), Messages: less(s.Mark.Messages, s.has.Messages), Bytes: less(s.Mark.Bytes, s.has.Bytes),
+		Millis: s.age(now),
+	}
+}

@@ -1,0 +1,99 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/set"
+)
+
+// trailing is a cmq.Trail that was read.
+type trailing struct {
+	parcels command.Parcels
+	verified
+	ops []int // place of the first operation of each parcel in the entry
+}
+
+// trail takes a shipment for the twins on this set. Questions alone need no entry.
+func (m *Machine) trail(c *Call, call *cmq.Trail) {
+	t, ok := readParcels(call.Parcels)
+	switch {
+	case !ok:
+		c.refuse(cmq.ErrParameters)
+	case m.b.Level() < cmq.HasSites:
+		c.refuse(cmq.ErrNotYet)
+	case m.space >= set.SpaceHard && len(t.messages) > 0: // not before: the deletes that make room come behind them
+		m.refuseFull(c)
+	case slices.ContainsFunc(t.parcels, func(p command.Parcel) bool { return p.Purpose != command.ToAsk }):
+		c.trailing = t
+		m.enqueue(c)
+	default:
+		m.cfg.Read(func(err error) {
+			if err != nil {
+				c.finish(nil, err)
+				return
+			}
+			m.completeTrail(c, t)
+		})
+	}
+}
+
+func readParcels(data []byte) (t *trailing, ok bool) {
+	parcels, err := command.ReadParcels(data)
+	t = &trailing{parcels: parcels}
+	for i := range parcels {
+		p := &parcels[i]
+		if carries := p.Purpose == command.ToSeed || p.Purpose == command.ToTrail; carries != (len(p.Changes) > 0) {
+			return nil, false
+		}
+		for k := range p.Changes {
+			if !t.add(p.Changes[k].Batch) {
+				return nil, false
+			}
+		}
+	}
+	return t, err == nil
+}
+
+// addParcels puts them into the entry, all or none.
+func (m *Machine) addParcels(c *Call) (fit bool) {
+	t := c.trailing
+	rest := t.verified
+	if m.builder.Slots()+len(rest.messages) > cmq.MaxSlots {
+		return false
+	}
+	c.op = m.builder.Ops()
+	for i := range t.parcels {
+		p := &t.parcels[i]
+		t.ops = append(t.ops, m.builder.Ops())
+		head := command.Trailing{Purpose: p.Purpose, Mark: p.Mark, Seed: p.Seed, Sender: p.Sender}
+		if p.Purpose == command.ToHost || p.Purpose == command.ToReplace {
+			m.builder.Add(command.Op{Shard: p.Family, Call: &head})
+		}
+		for k := range p.Changes {
+			if head.Number = p.First + uint64(k); p.Purpose == command.ToTrail {
+				head.Mark, head.Sum, head.Number = p.Changes[k].Mark, p.Changes[k].Sum, 0
+			}
+			head.Time, head.Ops = rest.batches[0].Time, rest.batches[0].Count
+			m.builder.Add(command.Op{Shard: p.Family, Call: &head})
+			rest.copyFirst(m.builder)
+		}
+	}
+	return true
+}
+
+// completeTrail says where the twins stand now.
+func (m *Machine) completeTrail(c *Call, t *trailing) {
+	list := make(command.Receipts, len(t.parcels))
+	for i := range list {
+		p, r := &t.parcels[i], &list[i]
+		if *r = m.b.Receipt(p.Family); p.Purpose != command.ToHost && p.Purpose != command.ToReplace {
+			continue
+		}
+		if r.Seed = m.out.Results[t.ops[i]].Number; r.Seed != 0 {
+			r.Holds, r.Floors = m.b.Holdings(p.Family)
+		}
+	}
+	c.finish(&Result{Reply: cmq.Reply{Payload: list.Encode()}}, nil)
+}

@@ -1,0 +1,344 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+)
+
+// wire is one direction of the link between two rigs. Shipments wait on it until the test lets them travel.
+type wire struct {
+	to            *rig
+	down          bool
+	alone, fenced bool
+	source        cmq.SiteMode
+	waiting       []func(lost bool)
+	bytes         int
+}
+
+func (w *wire) Up() bool                        { return !w.down }
+func (w *wire) Alone() bool                     { return w.alone }
+func (w *wire) Fenced(cmq.ShardID) bool         { return w.fenced }
+func (w *wire) ModeOf(cmq.ShardID) cmq.SiteMode { return w.source }
+
+func (w *wire) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
+	w.waiting = append(w.waiting, func(lost bool) {
+		if lost || w.down {
+			done(nil, cmq.ErrSiteDown)
+			return
+		}
+		w.bytes += len(parcels)
+		done(w.to.do(cmq.Request{Call: &cmq.Trail{Parcels: parcels}}).Payload, nil)
+	})
+}
+
+// next lets the oldest shipment arrive, or be lost.
+func (w *wire) next(lost bool) {
+	travel := w.waiting[0]
+	w.waiting = w.waiting[1:]
+	travel(lost)
+}
+
+// sites are two rigs with a twin each of the test's shard, which is active at a.
+type sites struct {
+	t    *testing.T
+	a, b *rig
+}
+
+func twoSites(t *testing.T, mode cmq.SiteMode, change func(*cmq.ShardAttributes)) *sites {
+	p := &sites{t, newRig(t), newRigOf(t, 1024, start+(100*time.Hour).Milliseconds())}
+	p.a.wire.to, p.b.wire.to = p.b, p.a
+	for _, r := range []*rig{p.a, p.b} {
+		r.do(cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}})
+	}
+	p.a.open(func(a *cmq.ShardAttributes) {
+		if a.Site = (cmq.SitePolicy{Mode: mode, Home: 1}); change != nil {
+			change(a)
+		}
+	})
+	p.flow()
+	return p
+}
+
+// flow lets all travel that can without time passing.
+func (p *sites) flow() {
+	for moved := true; moved; {
+		moved = false
+		for _, r := range []*rig{p.a, p.b} {
+			for r.settle(); len(r.wire.waiting) > 0; r.settle() {
+				r.wire.next(false)
+				moved = true
+			}
+		}
+	}
+}
+
+func (p *sites) pass(d time.Duration) {
+	for ; d > 0; d -= 100 * time.Millisecond {
+		p.a.pass(min(d, 100*time.Millisecond))
+		p.b.pass(min(d, 100*time.Millisecond))
+		p.flow()
+	}
+}
+
+func (p *sites) part(down bool) {
+	p.a.wire.down, p.b.wire.down = down, down
+	p.flow()
+}
+
+// through puts a request whose answer may need the link.
+func (p *sites) through(r *rig, call cmq.Call) *cmq.Reply {
+	a, _ := r.submit(cmq.Request{Call: call})
+	p.flow()
+	require.Equal(p.t, 1, a.n)
+	require.NoError(p.t, a.err)
+	return &a.got.Reply
+}
+
+func (r *rig) twin(call cmq.Twin) cmq.TwinStatus {
+	reply := r.do(cmq.Request{Call: &call})
+	require.Nil(r.t, reply.Err)
+	status, err := cmq.ReadPayload[cmq.TwinStatus](reply.Payload)
+	require.NoError(r.t, err)
+	return status
+}
+
+func (r *rig) shown() cmq.TwinStatus { return r.twin(cmq.Twin{Step: cmq.TwinShow}) }
+
+func (r *rig) consumeAll() (all []string) {
+	for got := r.receive(16); len(got) > 0; got = r.receive(16) {
+		all = append(all, bodies(got)...)
+		r.delete(cmq.HandlesOf(got)...)
+	}
+	return all
+}
+
+func message(body string) *cmq.Send { return &cmq.Send{Bodies: [][]byte{[]byte(body)}} }
+
+func TestPlannedSwitchKeepsLocksAndCopiesNothingBack(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	a, b := p.a, p.b
+	ids := a.send("held", "comes back", strings.Repeat("x", 5000))
+	got := a.receive(2)
+	p.pass(10 * time.Second)
+	require.Equal(t, cmq.ErrOtherSite, b.do(cmq.Request{Call: message("no")}).Err)
+
+	a.twin(cmq.Twin{Step: cmq.TwinYield, Order: 17})
+	require.Equal(t, cmq.ErrOtherSite, a.do(cmq.Request{Call: message("no")}).Err)
+	require.Equal(t, cmq.ErrOtherSite, b.do(cmq.Request{Call: message("no")}).Err, "nobody is active in between")
+	a.restart()
+	p.flow()
+	b.restart()
+	require.Equal(t, []*cmq.Error{nil}, b.delete(got[0].Handle))
+	b.send("later")
+	p.pass(20*time.Second - time.Millisecond)
+	require.EqualValues(t, 1, b.status().Inactive)
+	p.pass(time.Millisecond)
+	require.Zero(t, b.status().Inactive)
+
+	b.twin(cmq.Twin{Step: cmq.TwinYield, Order: 34})
+	p.flow()
+	require.Less(t, b.wire.bytes, 2000)
+	a.twin(cmq.Twin{Step: cmq.TwinYield, Order: 17})
+	back := a.receive(16)
+	require.Len(t, back, 3, "a Yield that comes late does nothing")
+	require.Subset(t, []cmq.MsgID{back[0].ID, back[1].ID, back[2].ID}, ids[1:])
+}
+
+func TestSynchronousFamilyWaitsForItsTwin(t *testing.T) {
+	p := twoSites(t, cmq.SiteWait, nil)
+	poll, _ := p.a.submit(cmq.Request{Call: &cmq.Receive{Max: 1, Wait: time.Minute}})
+	sent, _ := p.a.submit(cmq.Request{Call: message("one")})
+	p.a.settle()
+	require.Zero(t, sent.n+poll.n)
+	require.Len(t, p.a.wire.waiting, 1, "one round trip for both")
+	p.flow()
+	require.Equal(t, sent.got.Reply.IDs[0], poll.got.Reply.Messages[0].ID)
+
+	caught, _ := p.a.submit(cmq.Request{Call: message("two")})
+	p.a.settle()
+	p.part(true)
+	require.Equal(t, cmq.ErrSiteDown, p.a.do(cmq.Request{Call: message("three")}).Err)
+	p.pass(7 * time.Second)
+	require.ErrorIs(t, caught.err, cmq.ErrUnknownOutcome)
+
+	attributes := cmq.DefaultQueueAttributes().ShardAttributes
+	attributes.Site.Home = 1
+	p.a.do(cmq.Request{Call: &cmq.SetShard{Version: 2, Attributes: attributes}})
+	p.pass(7 * time.Second)
+	require.Equal(t, cmq.ErrSiteDown, p.a.do(cmq.Request{Call: message("four")}).Err, "its twin still believes that it has all")
+	p.part(false)
+	p.pass(time.Second)
+	p.part(true)
+	p.a.send("five")
+}
+
+func TestSynchronousFamilyGoesOnAloneAndJoinsAgain(t *testing.T) {
+	p := twoSites(t, cmq.SiteGoOn, nil)
+	p.part(true)
+	sent, _ := p.a.submit(cmq.Request{Call: message("one")})
+	p.pass(4900 * time.Millisecond)
+	require.Zero(t, sent.n)
+	p.pass(400 * time.Millisecond)
+	require.Len(t, sent.got.Reply.IDs, 1)
+	p.a.restart()
+	status := p.a.shown()
+	require.True(t, status.Alone)
+	require.EqualValues(t, 1, status.Behind.Messages, "a new leader knows it from the log")
+	require.GreaterOrEqual(t, status.Behind.Millis, int64(5000))
+
+	p.part(false)
+	p.pass(time.Second)
+	require.False(t, p.b.shown().Alone)
+	require.Zero(t, p.a.shown().Behind)
+}
+
+func TestOutageCostsNoMemoryAndOnlyLiveMessagesTravel(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.send("old")
+	p.flow()
+	p.part(true)
+	for range 100 {
+		p.a.send(numbered(16)...)
+		p.a.consumeAll()
+		require.LessOrEqual(t, p.a.m.Shipping().Kept, mostKept*256)
+	}
+	p.a.send(numbered(40)...)
+	require.EqualValues(t, 1640, p.a.m.Shipping().Behind[cmq.AsyncLane].Messages)
+	before := p.a.wire.bytes
+	p.part(false)
+	p.pass(time.Second)
+	require.Less(t, p.a.wire.bytes-before, 8000)
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+	require.Equal(t, numbered(40), p.b.consumeAll())
+}
+
+func TestTwinCanBeTakenWhileItIsSeeded(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.send("old")
+	p.flow()
+	p.part(true)
+	p.a.send(numbered(200)...)
+	p.a.wire.down = false
+	p.a.pass(time.Second)
+	for range 10 {
+		p.a.wire.next(false)
+		p.a.settle()
+	}
+	require.True(t, p.a.shown().Seeding)
+	p.b.restart()
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+	p.b.send("new")
+	p.b.restart()
+	require.Equal(t, []string{"old", "new"}, p.b.consumeAll())
+}
+
+func TestForcedSwitchAndReturn(t *testing.T) {
+	for _, deletedThere := range []bool{false, true} {
+		p := twoSites(t, cmq.SiteAsync, nil)
+		a, b := p.a, p.b
+		a.send(numbered(50)...)
+		p.flow()
+		p.part(true)
+		a.send("only there")
+		got := a.receive(1)
+		if deletedThere {
+			a.delete(got[0].Handle)
+		}
+		require.NotNil(t, b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18, Away: time.Minute}).Cut)
+		b.send("new")
+		here := b.receive(1)
+		require.Equal(t, []*cmq.Error{cmq.ErrHandleInvalid}, b.delete(got[0].Handle), "a handle of the other history")
+		b.do(cmq.Request{Call: &cmq.Release{Handles: cmq.HandlesOf(here)}})
+
+		a.wire.down = false
+		require.Nil(t, p.through(a, &cmq.Twin{Step: cmq.TwinHeed}).Err)
+		require.Equal(t, cmq.TwinCeded, a.shown().Role)
+		p.part(false)
+		p.pass(time.Second)
+		a.restart()
+		state, err := broker.ReadFamily(a.do(cmq.Request{Call: &cmq.Twin{Step: cmq.TwinState}}).Payload)
+		require.NoError(t, err)
+		require.EqualValues(t, 51, state.Mark().Messages, "it stays as it was until it is listed")
+
+		a.twin(cmq.Twin{Step: cmq.TwinListed, Order: 18})
+		before := b.wire.bytes
+		p.pass(time.Second)
+		require.Equal(t, deletedThere, b.wire.bytes-before > 3000)
+		require.Nil(t, b.twin(cmq.Twin{Step: cmq.TwinYield, Order: 34}).Cut)
+		p.flow()
+		a.restart()
+		require.ElementsMatch(t, append(numbered(50), "new"), a.consumeAll())
+	}
+}
+
+func TestFenceHoldsAlsoForWhatIsUnderWay(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	sent, _ := p.a.submit(cmq.Request{Call: message("one")})
+	p.a.wire.fenced = true
+	p.a.settle()
+	require.ErrorIs(t, sent.err, cmq.ErrUnknownOutcome)
+	require.Equal(t, cmq.ErrOtherSite, p.a.do(cmq.Request{Call: message("two")}).Err)
+}
+
+func TestTargetOfSynchronousSourceWaitsForItsTwin(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.wire.source = cmq.SiteWait
+	arrived, _ := p.a.submit(cmq.Request{Call: &cmq.Transfer{From: cmq.QueueID(8).Shard(0), Bodies: [][]byte{[]byte("dead")}}})
+	p.a.settle()
+	require.Zero(t, arrived.n)
+	p.flow()
+	require.EqualValues(t, 1, arrived.got.Reply.Number)
+}
+
+func TestTwinsAgreeWhateverTheLinkDoes(t *testing.T) {
+	for seed := range uint64(30) {
+		random := rand.New(rand.NewPCG(seed, 1))
+		p := twoSites(t, cmq.SiteAsync, func(a *cmq.ShardAttributes) { a.VisibilityTimeout = time.Second })
+		active, other, order := p.a, p.b, cmq.SwitchID(0)
+		var sent, deleted []string
+		for i := range 300 {
+			switch w := &active.wire; random.IntN(12) {
+			case 0, 1, 2:
+				send := message(fmt.Sprint(i, strings.Repeat(".", random.IntN(900))))
+				send.Delay, sent = time.Duration(random.IntN(2))*time.Second, append(sent, string(send.Bodies[0]))
+				active.do(cmq.Request{Call: send})
+			case 3, 4:
+				if got := active.receive(2); len(got) > 0 {
+					active.delete(got[0].Handle)
+					deleted = append(deleted, string(got[0].Body))
+				}
+			case 5, 6, 7:
+				if random.Shuffle(len(w.waiting), func(i, k int) { w.waiting[i], w.waiting[k] = w.waiting[k], w.waiting[i] }); len(w.waiting) > 0 {
+					w.next(random.IntN(4) == 0)
+					active.settle()
+				}
+			case 8, 9:
+				active.pass(150 * time.Millisecond)
+				other.pass(150 * time.Millisecond)
+			case 10:
+				[]*rig{active, other}[random.IntN(2)].restart()
+			case 11:
+				if random.IntN(4) == 0 {
+					p.pass(time.Second)
+					order = order.Next(1)
+					active.twin(cmq.Twin{Step: cmq.TwinYield, Order: order})
+					p.flow()
+					active, other = other, active
+				}
+			}
+		}
+		p.pass(2 * time.Second)
+		require.Equal(t, active.m.b.SumOf(testShard), other.m.b.SumOf(testShard), "seed %d", seed)
+		other.twin(cmq.Twin{Step: cmq.TwinTake, Order: order.Next(2)})
+		other.pass(3 * time.Second)
+		require.ElementsMatch(t, sent, append(deleted, other.consumeAll()...), "seed %d", seed)
+	}
+}
