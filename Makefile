@@ -31,6 +31,10 @@ fmt: ## format all Go files
 fmt-check: ## fail if a Go file is not formatted
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); if [ -n "$$bad" ]; then echo "not formatted (make fmt): $$bad"; exit 1; fi
 
+# The analysers keep the whole program in memory, and spend much of their time collecting garbage.
+vet vet-systems lint dead-code: export GOGC := 400
+vet vet-systems lint dead-code: export GOMEMLIMIT := 4GiB
+
 # What go vet looks for, from source: go vet itself compiles everything first, for each of the three systems.
 VET := package main; import ("golang.org/x/tools/go/analysis/multichecker"; "golang.org/x/tools/go/analysis/suite/vet"); func main() { multichecker.Main(vet.Suite...) }
 
@@ -59,18 +63,18 @@ dead-code: ## fail if there is a function that nobody calls, tests included
 
 # These tests and the root package's run in one goroutine, where the race detector finds nothing and takes six times as long. BESIDE are the
 # exceptions: a test that starts goroutines belongs there.
-SERIAL := internal/core/broker internal/set internal/sim internal/store internal/store/archive internal/store/msgindex internal/store/segment
+SERIAL := internal/core/broker internal/core/meta internal/core/queue internal/founding internal/set internal/sim internal/store internal/store/archive internal/store/msgindex internal/store/segment
 BESIDE := (TestImageIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChecksFilesInTheBackground|TestStoppingLeaderAsksAnother|TestCrashAtEveryWrite|TestDeadFileThatIsReadStaysWhole)
 
-# These wait for clusters most of the time, for minutes. They start first; with two places more than there are processors the others compute
-# meanwhile.
-WAITING := internal/node test/e2e test/upgrade test/compat
+# These drive the program as it is released, in other processes, which the race detector does not see. They wait most of the time, so they run
+# beside the others.
+OUTSIDE := test/e2e test/upgrade test/compat examples test/surface
 
 race: ## all tests with the race detector where there can be a race, the end-to-end tests among them
-	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -p $$(($$(getconf _NPROCESSORS_ONLN) + 2)) \
-		$(WAITING:%=./%) $$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$'))
-	CGO_ENABLED=1 $(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%)
-	$(GO) test -vet=off . $(SERIAL:%=./%)
+	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -vet=off -timeout 15m -p 2 $(OUTSIDE:%=./%) . $(SERIAL:%=./%) & plain=$$!; \
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
+		$$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$') $(OUTSIDE:%=-e '/%$$')) && \
+	CGO_ENABLED=1 $(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%); raced=$$?; wait $$plain && exit $$raced
 
 e2e: ## only the end-to-end tests, with real processes
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -count=1 -v -timeout 15m ./test/e2e
