@@ -1,0 +1,232 @@
+package link
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+const (
+	// maxStrangers is how many connections may be there that have not proved anything yet: those of 32 nodes that come at once.
+	maxStrangers = 512
+	// refusalPause is the least time between two lines in the log about refused connections.
+	refusalPause = 10 * time.Second
+)
+
+// Serve begins to take the connections of the other site.
+func (l *Link) Serve() {
+	if l.cfg.Listener != nil {
+		l.wg.Go(l.accept)
+	}
+}
+
+func (l *Link) accept() {
+	strangers := make(chan struct{}, maxStrangers)
+	for {
+		raw, err := l.cfg.Listener.Accept()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return
+		case err != nil: // too many open files, for example
+			l.cfg.Logger.Warn("a connection of the other site could not be taken", "error", err)
+			sleep(context.Background(), lastRetry)
+			continue
+		}
+		select {
+		case strangers <- struct{}{}:
+			l.wg.Go(func() { l.admit(raw, sync.OnceFunc(func() { <-strangers })) })
+		default:
+			raw.Close()
+		}
+	}
+}
+
+// admit serves a connection, and calls known when it is no stranger's any more.
+func (l *Link) admit(raw net.Conn, known func()) {
+	defer known()
+	defer raw.Close()
+	l.mu.Lock()
+	p := l.pairing
+	l.mu.Unlock()
+	if p == nil {
+		return
+	}
+	conn := tls.Server(counted{raw, l}, p.keys)
+	ctx, cancel := context.WithTimeout(p.ctx, broken)
+	defer cancel()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		l.noteRefused(raw, err)
+		return
+	}
+	if known(); p.Other == 0 {
+		l.receiveGuest(conn)
+		return
+	}
+	h, err := readHello(patient{conn})
+	if err != nil {
+		return
+	}
+	c := l.callerOf(p, h, raw.RemoteAddr().String())
+	if c == nil {
+		return
+	}
+	if h.first() {
+		if _, err := conn.Write([]byte{byte(l.fitness())}); err != nil {
+			c.end(err)
+		}
+	}
+	c.run(conn, h)
+}
+
+func (l *Link) noteRefused(raw net.Conn, err error) {
+	if last := l.refused.Load(); (last == 0 || l.since(&l.refused) > refusalPause) && l.refused.CompareAndSwap(last, l.now()) {
+		l.cfg.Logger.Info("a connection to site.addr came to nothing", "remote", raw.RemoteAddr().String(), "error", err)
+	}
+}
+
+func (l *Link) fitness() kind {
+	if l.leaving.Load() || !l.cfg.Fit() {
+		return kindUnfit
+	}
+	return kindFit
+}
+
+// caller is a node of the other site that calls this one.
+type caller struct {
+	*session
+	gone chan struct{} // closed when its calls were cancelled
+
+	mu   sync.Mutex
+	open map[uint64]cmq.Pending // nil: it is being started
+}
+
+// callerOf finds the session that a connection belongs to, or begins it; nil: it has ended.
+func (l *Link) callerOf(p *pairing, h hello, addr string) *caller {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := l.callers[h.session]
+	switch {
+	case l.deaf || l.pairing != p || h.first() && c != nil:
+		return nil
+	case !h.first():
+		return c
+	}
+	c = &caller{open: map[uint64]cmq.Pending{}, gone: make(chan struct{})}
+	c.session = l.newSession(p, h.session, addr, c.hear)
+	l.callers[h.session] = c
+	l.wg.Go(c.cleanUp)
+	return c
+}
+
+// cleanUp cancels what is open when the session has ended.
+func (c *caller) cleanUp() {
+	defer close(c.gone)
+	<-c.ctx.Done()
+	for _, b := range c.bundles { // no call is being started after this
+		b.settle()
+	}
+	var open []cmq.Pending
+	c.mu.Lock()
+	for _, p := range c.open {
+		open = append(open, p)
+	}
+	c.mu.Unlock()
+	for _, p := range open {
+		p.Cancel()
+	}
+	c.l.mu.Lock()
+	defer c.l.mu.Unlock()
+	delete(c.l.callers, c.number)
+}
+
+// hear takes what the caller says.
+func (c *caller) hear(w way, m message) {
+	switch m.kind {
+	case kindBeat:
+		c.bundles[w].send(message{kind: c.l.fitness(), id: m.id})
+	case kindCall:
+		c.serve(w, m)
+	case kindCancel:
+		c.mu.Lock()
+		p := c.open[m.id]
+		c.mu.Unlock()
+		if p != nil {
+			p.Cancel()
+		}
+	}
+}
+
+func (c *caller) serve(w way, m message) {
+	id := m.id
+	c.l.serving.Add(1)
+	c.mu.Lock()
+	c.open[id] = nil
+	c.mu.Unlock()
+	p := c.l.handler(m.service, m.service != Joins)(m.body, func(answer []byte, err error) bool {
+		defer c.l.serving.Done()
+		c.mu.Lock()
+		delete(c.open, id)
+		c.mu.Unlock()
+		return c.bundles[w].send(answerOf(id, answer, err))
+	})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if _, open := c.open[id]; open {
+		c.open[id] = p
+	}
+}
+
+// handler is who answers a service, if the caller may use it.
+func (l *Link) handler(s Service, may bool) Handler {
+	if may && s < services {
+		if h := l.handlers[s].Load(); h != nil {
+			return *h
+		}
+	}
+	return func(_ []byte, reply func([]byte, error) bool) cmq.Pending {
+		reply(nil, cmq.ErrSiteDown)
+		return cmq.Answered{}
+	}
+}
+
+// Leave has the nodes that call this one turn to others, and waits for that until ctx ends, but not for long. When it returns no handler runs any more.
+// This node's own calls go on.
+func (l *Link) Leave(ctx context.Context) {
+	l.leaving.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, silence)
+	defer cancel()
+	for _, c := range l.allCallers(false) {
+		select {
+		case <-c.gone:
+		case <-ctx.Done():
+		}
+	}
+	l.stopServing()
+}
+
+func (l *Link) stopServing() {
+	if l.cfg.Listener != nil {
+		l.cfg.Listener.Close()
+	}
+	for _, c := range l.allCallers(true) {
+		c.end(errLeft)
+		<-c.gone
+	}
+	l.serving.Wait()
+}
+
+// allCallers lists them, and lets no others come if these are to be the last.
+func (l *Link) allCallers(last bool) (all []*caller) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.deaf = l.deaf || last
+	for _, c := range l.callers {
+		all = append(all, c)
+	}
+	return all
+}

@@ -1,0 +1,255 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+const (
+	// maxUnsent is how many bytes may wait in a bundle before further calls are refused.
+	maxUnsent = 128 << 20
+	// maxEarly is how many bytes may wait for a frame that is late before the connections that are ahead are left unread.
+	maxEarly = 16 << 20
+	// maxWrite is how much is gathered for one write.
+	maxWrite = 64 << 10
+)
+
+// bundle carries messages in both directions over several connections, each once and in order.
+type bundle struct {
+	s       *session
+	doubles bool
+	strands []*strand
+	limiter *rate.Limiter // nil: there is none
+
+	out struct {
+		sync.Mutex
+		last     uint64    // number of a frame
+		messages []message // that wait to be packed; the first one is being
+		bytes    int       // of these
+		compressor
+	}
+	in struct {
+		sync.Mutex
+		room    sync.Cond
+		last    uint64 // all frames up to this one were taken
+		early   map[uint64]frame
+		bytes   int    // of these
+		begun   []byte // of a message of several frames
+		deliver func(message)
+		compressor
+	}
+}
+
+func newBundle(s *session, w way, deliver func(message)) *bundle {
+	b := &bundle{s: s, doubles: shapes[w].doubles}
+	for range shapes[w].strands {
+		b.strands = append(b.strands, &strand{wake: make(chan struct{}, 1)})
+	}
+	b.in.room.L, b.in.early, b.in.deliver = &b.in, map[uint64]frame{}, deliver
+	context.AfterFunc(s.ctx, b.settle)
+	return b
+}
+
+// settle is for a session that has ended: when it returns nothing is delivered any more, and no connection waits for room.
+func (b *bundle) settle() {
+	b.in.Lock()
+	defer b.in.Unlock()
+	b.in.room.Broadcast()
+}
+
+// full reports whether too much waits.
+func (b *bundle) full() bool {
+	b.out.Lock()
+	defer b.out.Unlock()
+	unsent := b.out.bytes
+	for _, st := range b.strands {
+		unsent += int(st.unsent.Load())
+	}
+	return unsent > maxUnsent
+}
+
+// send does not block. It reports false if the session has ended, so that the message surely goes nowhere.
+func (b *bundle) send(m message) bool {
+	if b.s.ctx.Err() != nil {
+		return false
+	}
+	b.s.l.traffic.sent.Add(uint64(len(m.body)))
+	b.out.Lock()
+	defer b.out.Unlock()
+	if len(b.out.messages) == 0 && len(m.body) < compressFrom && b.limiter == nil {
+		b.dealLocked(frame{message: m}, true)
+		return true
+	}
+	b.out.messages, b.out.bytes = append(b.out.messages, m), b.out.bytes+len(m.body)
+	if len(b.out.messages) == 1 {
+		b.s.l.wg.Go(func() { b.pack(m) })
+	}
+	return true
+}
+
+// pack turns messages into frames, from the first one that waits until none does.
+func (b *bundle) pack(m message) {
+	for b.cut(m) {
+		b.out.Lock()
+		b.out.messages[0] = message{}
+		b.out.messages, b.out.bytes = b.out.messages[1:], b.out.bytes-len(m.body)
+		if len(b.out.messages) == 0 {
+			b.out.Unlock()
+			return
+		}
+		m = b.out.messages[0]
+		b.out.Unlock()
+	}
+}
+
+// cut deals the frames of a message, and reports whether the session goes on.
+func (b *bundle) cut(m message) bool {
+	rest, flags := b.out.compress(m.body)
+	whole := len(rest) <= maxFrame
+	for more := true; more; {
+		f := frame{message: m, flags: flags}
+		n := min(len(rest), maxFrame)
+		f.body, rest = rest[:n], rest[n:]
+		if more = len(rest) > 0; more {
+			f.flags |= flagMore
+		}
+		if b.limiter != nil && b.limiter.WaitN(b.s.ctx, n) != nil {
+			return false
+		}
+		b.out.Lock()
+		b.dealLocked(f, whole)
+		b.out.Unlock()
+	}
+	return b.s.ctx.Err() == nil
+}
+
+// dealLocked numbers a frame, and gives it to all connections or to the one that has least to do.
+func (b *bundle) dealLocked(f frame, whole bool) {
+	b.out.last++
+	if f.number = b.out.last; whole && b.doubles {
+		for _, st := range b.strands {
+			st.put(f)
+		}
+		return
+	}
+	best := b.strands[f.number%uint64(len(b.strands))]
+	for _, st := range b.strands {
+		if st.unsent.Load() < best.unsent.Load() {
+			best = st
+		}
+	}
+	best.put(f)
+}
+
+// take is given each frame that arrives. Numbers grow on each connection, so the one that is wanted never lies behind one that waits here.
+func (b *bundle) take(f frame) error {
+	in := &b.in
+	in.Lock()
+	defer in.Unlock()
+	for f.number > in.last+1 && in.bytes > maxEarly && b.s.ctx.Err() == nil {
+		in.room.Wait()
+	}
+	switch _, has := in.early[f.number]; {
+	case b.s.ctx.Err() != nil:
+		return b.s.ctx.Err()
+	case f.number <= in.last || has:
+		return nil
+	case f.number > in.last+1:
+		in.early[f.number], in.bytes = f, in.bytes+f.size()
+		return nil
+	}
+	defer in.room.Broadcast()
+	for next := true; next; {
+		in.last++
+		if err := b.joinLocked(f); err != nil {
+			b.s.end(err) // before another connection brings the next frame
+			return err
+		}
+		if f, next = in.early[in.last+1]; next {
+			delete(in.early, f.number)
+			in.bytes -= f.size()
+		}
+	}
+	return nil
+}
+
+// joinLocked takes frames in order, and delivers each message that is whole.
+func (b *bundle) joinLocked(f frame) (err error) {
+	in := &b.in
+	if len(in.begun)+len(f.body) > maxMessage {
+		return errors.New("a message is larger than the link takes")
+	}
+	if f.flags&flagMore != 0 {
+		in.begun = append(in.begun, f.body...)
+		return nil
+	}
+	if in.begun != nil {
+		f.body, in.begun = append(in.begun, f.body...), nil
+	}
+	if f.flags&flagCompressed != 0 {
+		if f.body, err = in.expand(f.body); err != nil {
+			return err
+		}
+	}
+	b.s.l.traffic.received.Add(uint64(len(f.body)))
+	in.deliver(f.message)
+	return nil
+}
+
+// strand is what waits for one connection of a bundle.
+type strand struct {
+	taken  atomic.Bool  // it has its connection
+	unsent atomic.Int64 // bytes
+	wake   chan struct{}
+
+	mu     sync.Mutex
+	frames []frame
+}
+
+func (st *strand) put(f frame) {
+	st.unsent.Add(int64(f.size()))
+	st.mu.Lock()
+	st.frames = append(st.frames, f)
+	st.mu.Unlock()
+	select {
+	case st.wake <- struct{}{}:
+	default:
+	}
+}
+
+// write writes what is put, and now and then a sign of life, until that fails or ctx ends.
+func (st *strand) write(ctx context.Context, conn io.Writer) error {
+	tick := time.NewTicker(idle)
+	defer tick.Stop()
+	var frames []frame
+	var buffer []byte
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+			st.put(frame{})
+		case <-st.wake:
+		}
+		st.mu.Lock()
+		frames, st.frames = st.frames, frames[:0]
+		st.mu.Unlock()
+		for i := range frames {
+			if buffer = frames[i].appendTo(buffer); len(buffer) < maxWrite && i < len(frames)-1 {
+				continue
+			}
+			if _, err := conn.Write(buffer); err != nil {
+				return err
+			}
+			st.unsent.Add(-int64(len(buffer)))
+			buffer = buffer[:0]
+		}
+		clear(frames)
+	}
+}

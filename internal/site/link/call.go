@@ -1,0 +1,135 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// call is one of this node. Whoever takes it out of Link.calls or Link.waiting ends it.
+type call struct {
+	l *Link
+	message
+	way  way
+	done func([]byte, error)
+	late func([]byte)
+
+	// Under Link.mu:
+	at        *session // nil: it was not sent
+	cancelled bool     // done was called
+}
+
+// Start calls a service at any node of the other site; see cmq.Pending for done. cmq.ErrSiteDown and cmq.ErrBusy say that the call was not delivered,
+// cmq.ErrUnknownOutcome that it may have been. The payload belongs to the link. late, if there is one, gets the answer to a call that was cancelled.
+func (l *Link) Start(s Service, payload []byte, done func([]byte, error), late func([]byte)) cmq.Pending {
+	return l.start(&call{message: message{service: s, body: payload}, way: s.way(), done: done, late: late})
+}
+
+// Ship is Start for the Gate. The shipments of a lane arrive in order, unless one fails.
+func (l *Link) Ship(lane cmq.Lane, parcels []byte, done func([]byte, error)) {
+	c := &call{message: message{service: Gate, body: parcels}, way: wayAsync, done: done}
+	if lane == cmq.SyncLane {
+		c.way = waySync
+	}
+	l.start(c)
+}
+
+func (l *Link) start(c *call) cmq.Pending {
+	c.l, c.kind = l, kindCall
+	if err := l.enter(c); err != nil {
+		c.done(nil, err)
+		return cmq.Answered{}
+	}
+	return c
+}
+
+// enter sends a call, or lets it wait while this node turns to another one.
+func (l *Link) enter(c *call) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case len(c.body) > maxMessage:
+		return fmt.Errorf("a call of %d bytes is more than the link takes", len(c.body))
+	case !l.Up():
+		return cmq.ErrSiteDown
+	case l.current != nil && l.current.bundles[c.way].full():
+		return cmq.ErrBusy
+	}
+	l.lastID++
+	c.id = l.lastID
+	l.sendLocked(c)
+	return nil
+}
+
+func (l *Link) sendLocked(c *call) {
+	if l.current == nil || !l.current.bundles[c.way].send(c.message) {
+		l.waiting = append(l.waiting, c)
+		return
+	}
+	c.at, c.body, l.calls[c.id] = l.current, nil, c
+}
+
+// Cancel implements cmq.Pending.
+func (c *call) Cancel() {
+	l := c.l
+	l.mu.Lock()
+	open := !c.cancelled && l.calls[c.id] == c
+	if open {
+		c.cancelled = true
+		c.at.bundles[c.way].send(message{kind: kindCancel, id: c.id})
+	} else if i := slices.Index(l.waiting, c); i >= 0 {
+		l.waiting, open = slices.Delete(l.waiting, i, i+1), true
+	}
+	l.mu.Unlock()
+	if open {
+		c.done(nil, context.Canceled)
+	}
+}
+
+// answered takes the answer to a call.
+func (l *Link) answered(m message) {
+	l.mu.Lock()
+	c := l.calls[m.id]
+	delete(l.calls, m.id)
+	l.mu.Unlock()
+	switch {
+	case c == nil:
+	case !c.cancelled:
+		c.done(m.outcome())
+	case c.late != nil && m.kind == kindAnswer:
+		c.late(m.body)
+	}
+}
+
+// giveUp ends the calls that were sent and are chosen.
+func (l *Link) giveUp(choose func(*call) bool) {
+	var lost []*call
+	l.mu.Lock()
+	for id, c := range l.calls {
+		if choose(c) {
+			lost = append(lost, c)
+			delete(l.calls, id)
+		}
+	}
+	l.mu.Unlock()
+	for _, c := range lost {
+		if !c.cancelled {
+			c.done(nil, cmq.ErrUnknownOutcome)
+		}
+	}
+}
+
+// giveUpWaiting ends the calls that were not sent, if the link is down.
+func (l *Link) giveUpWaiting() {
+	var lost []*call
+	l.mu.Lock()
+	if !l.Up() {
+		lost, l.waiting = l.waiting, nil
+	}
+	l.mu.Unlock()
+	for _, c := range lost {
+		c.done(nil, cmq.ErrSiteDown)
+	}
+}

@@ -1,0 +1,256 @@
+package link
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+const (
+	// dialLimit bounds the beginning of a connection: enough for TCP to repeat a first packet that was lost.
+	dialLimit = 2500 * time.Millisecond
+	// stagger is for how long a node is waited for before the next one is tried as well.
+	stagger = 150 * time.Millisecond
+	// The shortest and the longest pause between two searches for a node.
+	firstRetry = 20 * time.Millisecond
+	lastRetry  = 400 * time.Millisecond
+	// linger is how long a node that was left has to answer what it was asked.
+	linger = 500 * time.Millisecond
+)
+
+// keep sees to it that this node has a session with a node of the other site that answers and is fit, as far as there is one.
+func (l *Link) keep(p *pairing) {
+	var s *session
+	var said string
+	for retry := firstRetry; p.ctx.Err() == nil; {
+		if s != nil && s.answers() && !s.unfit.Load() {
+			retry = firstRetry
+			sleep(s.ctx, beat/4)
+			continue
+		}
+		found, err := l.search(p)
+		switch {
+		case err == nil && (s == nil || !s.answers() || s.unfit.Load() && found.fit):
+			s, said = l.use(p, found, s), ""
+		case err == nil:
+			found.conn.NetConn().Close()
+		case said == "" && p.ctx.Err() == nil && !l.Up():
+			said = err.Error()
+			l.cfg.Logger.Warn("the other site cannot be reached", "error", err)
+		}
+		sleep(p.ctx, retry)
+		retry = min(2*retry, lastRetry)
+	}
+}
+
+func (s *session) answers() bool { return s.ctx.Err() == nil && s.l.since(&s.pulse) < doubt }
+
+func sleep(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	}
+}
+
+// greeting is the first connection of a session, or why there is none.
+type greeting struct {
+	conn   *tls.Conn
+	addr   string
+	number uint64
+	fit    bool
+	err    error
+}
+
+// search greets the nodes of the other site, from any one on, and gives the first that is fit, or else one that is not.
+func (l *Link) search(p *pairing) (best *greeting, err error) {
+	l.mu.Lock()
+	addrs := p.Addrs
+	l.mu.Unlock()
+	ctx, cancel := context.WithCancel(p.ctx)
+	defer cancel()
+	greetings := make(chan *greeting)
+	var wg sync.WaitGroup
+	for turn, i := range rand.Perm(len(addrs)) {
+		wg.Go(func() {
+			sleep(ctx, time.Duration(turn)*stagger)
+			greetings <- l.greet(ctx, p, addrs[i])
+		})
+	}
+	defer wg.Wait()
+	err = errors.New("none of its nodes has site.addr")
+	for range addrs {
+		g := <-greetings
+		if g.err != nil {
+			err = fmt.Errorf("%s: %w", g.addr, g.err)
+			continue
+		}
+		if best == nil || g.fit && !best.fit {
+			best, g = g, best
+		}
+		if g != nil {
+			g.conn.NetConn().Close()
+		}
+		if best.fit {
+			cancel()
+		}
+	}
+	if best == nil {
+		return nil, err
+	}
+	return best, nil
+}
+
+// greet begins a session.
+func (l *Link) greet(ctx context.Context, p *pairing, addr string) *greeting {
+	g := &greeting{addr: addr, number: rand.Uint64()}
+	g.conn, g.err = l.connect(ctx, p.keys, addr, dialLimit, func(conn *tls.Conn) error {
+		if _, err := conn.Write(hello{session: g.number}.encode()); err != nil {
+			return err
+		}
+		var answer [1]byte
+		_, err := io.ReadFull(conn, answer[:])
+		g.fit = kind(answer[0]) == kindFit
+		return err
+	})
+	return g
+}
+
+// connect makes a connection and has begin say the first words on it, all within the limit.
+func (l *Link) connect(ctx context.Context, keys *tls.Config, addr string, limit time.Duration, begin func(*tls.Conn) error) (*tls.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	raw, err := l.cfg.Dial(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
+	conn := tls.Client(counted{raw, l}, keys)
+	if err = begin(conn); !stop() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		raw.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+// use makes the session that was begun the one for new calls, instead of the old one.
+func (l *Link) use(p *pairing, g *greeting, old *session) (s *session) {
+	s = l.newSession(p, g.number, g.addr, func(_ way, m message) { s.hear(m) })
+	s.bundles[wayAsync].limiter = l.limiter
+	s.unfit.Store(!g.fit)
+	s.pulse.Store(l.now())
+	if old != nil {
+		l.leave(old)
+	}
+	l.wg.Go(func() { s.run(g.conn, hello{}) })
+	for w := range ways {
+		for i := range shapes[w].strands {
+			if h := (hello{s.number, w, uint8(i)}); !h.first() {
+				l.wg.Go(func() { s.join(p, h) })
+			}
+		}
+	}
+	l.takeOver(p, s)
+	l.wg.Go(func() {
+		<-s.ctx.Done()
+		l.giveUp(func(c *call) bool { return c.at == s })
+		l.cfg.Logger.Debug("a session with the other site has ended", "addr", s.addr, "error", context.Cause(s.ctx))
+	})
+	return s
+}
+
+// takeOver gives a session the calls that wait, and all from now on.
+func (l *Link) takeOver(p *pairing, s *session) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.pairing != p {
+		return
+	}
+	if !l.Up() {
+		l.cfg.Logger.Info("the other site answers", "addr", s.addr)
+	}
+	l.pulse.Store(l.now())
+	l.heard.Store(l.now())
+	waiting := l.waiting
+	l.current, l.waiting = s, nil
+	for _, c := range waiting {
+		l.sendLocked(c)
+	}
+	s.bundles[wayControl].send(message{kind: kindBeat, id: uint64(l.now())})
+}
+
+// leave ends a session when its node has had time to answer. Its shipments fail at once, because later ones may overtake them.
+func (l *Link) leave(s *session) {
+	l.mu.Lock()
+	if l.current == s {
+		l.current = nil
+	}
+	l.mu.Unlock()
+	l.giveUp(func(c *call) bool { return c.at == s && c.service == Gate })
+	l.wg.Go(func() {
+		sleep(s.ctx, linger)
+		s.end(errLeft)
+	})
+}
+
+// join adds a connection to the session.
+func (s *session) join(p *pairing, h hello) {
+	conn, err := s.l.connect(s.ctx, p.keys, s.addr, broken, func(conn *tls.Conn) error {
+		_, err := conn.Write(h.encode())
+		return err
+	})
+	if err != nil {
+		s.end(err)
+		return
+	}
+	s.run(conn, h)
+}
+
+// hear takes what the node that is called says.
+func (s *session) hear(m message) {
+	if m.kind != kindFit && m.kind != kindUnfit {
+		s.l.answered(m)
+		return
+	}
+	now := s.l.now()
+	s.unfit.Store(m.kind == kindUnfit)
+	s.pulse.Store(now)
+	s.l.mu.Lock()
+	defer s.l.mu.Unlock()
+	if s.l.current == s {
+		s.l.pulse.Store(now)
+		s.l.noteRoundTrip(now - int64(m.id))
+	}
+}
+
+// noteRoundTrip averages over the last few.
+func (l *Link) noteRoundTrip(took int64) {
+	if before := l.roundTrip.Load(); before != 0 {
+		took = before + (took-before)/4
+	}
+	l.roundTrip.Store(took)
+}
+
+// beat sends heartbeats.
+func (l *Link) beat(p *pairing) {
+	for ; p.ctx.Err() == nil; sleep(p.ctx, beat) {
+		l.mu.Lock()
+		if l.current != nil {
+			l.current.bundles[wayControl].send(message{kind: kindBeat, id: uint64(l.now())})
+		}
+		l.mu.Unlock()
+		l.giveUpWaiting()
+	}
+}
