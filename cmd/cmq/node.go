@@ -65,6 +65,7 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		TCP:         o.listeners.TCP,
 		Peer:        o.listeners.Peer,
 		Admin:       o.listeners.Admin,
+		Link:        o.link(),
 		Console:     c.Console.At(),
 		TCPDoor: node.TCPDoor{
 			MaxConns: c.Limits.TCPConnections, MaxStrangers: c.Limits.TCPUnauthenticated,
@@ -109,6 +110,14 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 
 func certificateFiles(c *config.Config) proof.Files {
 	return proof.Files{Cert: c.Peer.CertFile, Key: c.Peer.KeyFile, CA: c.Peer.CAFile}
+}
+
+func (o *nodeOptions) link() node.Link {
+	l := node.Link{Listener: o.listeners.Site, Rate: o.config.Site.Rate}
+	if l.Listener != nil {
+		l.Advertise = o.config.Site.Advertised(l.Listener.Addr().String())
+	}
+	return l
 }
 
 // nodes lists all nodes of the cluster with the addresses that are known here: all of them in cmq dev, in

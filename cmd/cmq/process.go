@@ -49,7 +49,7 @@ type nodeOptions struct {
 // listeners are opened before a node starts: with port 0, and with several nodes in one process, addresses are
 // not known before. An address of "off" leaves its listener nil.
 type listeners struct {
-	HTTP, TCP, Peer, Admin net.Listener
+	HTTP, TCP, Peer, Admin, Site net.Listener
 }
 
 // ports is one line of ports.json.
@@ -69,7 +69,7 @@ func listen(c *config.Config, asked func(listener string) bool) (l listeners, mo
 		name string
 		addr string
 		to   *net.Listener
-	}{{"http", c.HTTP.Addr, &l.HTTP}, {"tcp", c.TCP.Addr, &l.TCP}, {"peer", c.Peer.Addr, &l.Peer}, {"admin", c.Admin.Addr, &l.Admin}} {
+	}{{"http", c.HTTP.Addr, &l.HTTP}, {"tcp", c.TCP.Addr, &l.TCP}, {"peer", c.Peer.Addr, &l.Peer}, {"admin", c.Admin.Addr, &l.Admin}, {"site", c.Site.Addr, &l.Site}} {
 		if one.addr == config.Off {
 			continue
 		}
@@ -102,7 +102,7 @@ func listen(c *config.Config, asked func(listener string) bool) (l listeners, mo
 }
 
 func (l *listeners) close() {
-	for _, one := range []net.Listener{l.HTTP, l.TCP, l.Peer, l.Admin} {
+	for _, one := range []net.Listener{l.HTTP, l.TCP, l.Peer, l.Admin, l.Site} {
 		if one != nil {
 			one.Close()
 		}

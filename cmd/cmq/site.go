@@ -9,6 +9,7 @@ func (a *app) siteCommand() *cobra.Command {
 			"These are an operator's commands, and go to the admin address of any node of a site.",
 	}
 	// The link.
+	cmd.AddCommand(a.siteLinkCommand(), a.sitePauseCommand(), a.siteResumeCommand(), a.siteUnlinkCommand())
 
 	// Switching.
 

@@ -35,6 +35,14 @@ func (s SetID) Site() SiteID {
 	return 2 + SiteID((s-laterSets)/setsOfSite)
 }
 
+// Node is the number under which a node of the site appears in messages, where those of both sites meet: node 3 of site 2 is 2000003.
+func (s SiteID) Node(id NodeID) NodeID {
+	if s <= FirstSite {
+		return id
+	}
+	return NodeID(s)*1_000_000 + id
+}
+
 // SiteMode says when a queue or topic confirms. The numbers are stored.
 type SiteMode uint8
 
@@ -67,6 +75,11 @@ type Sites struct {
 	Other  Site   `json:"other,omitzero"`   // zero: there is no link
 	Secret string `json:"secret,omitempty"` // of the pair, sealed; there is one before the other site has come
 	Paused bool   `json:"paused,omitempty"` // no messages go over the link
+	Pauses uint64 `json:"pauses,omitempty"` // how often that has changed; of two records the one with more counts
+
+	Addrs   map[NodeID]string `json:"addrs,omitempty"`   // where the nodes of this site listen for the other one
+	Invited int64             `json:"invited,omitempty"` // Unix milliseconds until which another site may come
+	Former  []SiteID          `json:"former,omitempty"`  // sites that there were; no new one may have their numbers
 
 	// Leader is the site that takes changes of accounts, queues and topics, since the order Reign. Of two records the later reign counts.
 	Leader SiteID   `json:"leader,omitempty"`
@@ -88,6 +101,20 @@ type Sites struct {
 
 // Linked reports whether there is another site.
 func (s *Sites) Linked() bool { return s.Other.Number != 0 }
+
+// CountPauses sets Pauses, and with it Paused.
+func (s *Sites) CountPauses(n uint64) { s.Pauses, s.Paused = n, n%2 == 1 }
+
+// Unlinked is what is left when the link ends. Its Reign is the last order of any kind, so that those of a later link come after all that families remember.
+func (s *Sites) Unlinked() Sites {
+	left := Sites{Revision: s.Revision, Addrs: s.Addrs, Former: append(slices.Clone(s.Former), s.Other.Number), Reign: max(s.Reign, s.Heeded)}
+	for _, sw := range []*Switch{s.Switch, s.Forced, s.Against} {
+		if sw != nil {
+			left.Reign = max(left.Reign, sw.Order)
+		}
+	}
+	return left
+}
 
 // Site is a cluster as the other site knows it.
 type Site struct {

@@ -68,6 +68,10 @@ type Cluster struct {
 type Site struct {
 	Number int    `koanf:"number" doc:"Number of this cluster among those that are linked with each other, from 1 to 9. It counts when the cluster is founded, and never changes. Give all nodes the same, and the other site another one."`
 	Name   string `koanf:"name" doc:"What operators call this cluster when it is one of two sites. Give all nodes the same. Empty: site- and its number."`
+
+	Listener `about:"the nodes of the other site"`
+
+	Rate int `koanf:"rate" doc:"Bytes a second, after compression, that this node sends to the other site for asynchronous queues and topics. 0: as many as it can." size:"true"`
 }
 
 // Peer is one node of the seed list.
@@ -217,7 +221,7 @@ func Default() Config {
 		DataDir:  "cmq-data",
 		Node:     Node{ID: 1},
 		Cluster:  Cluster{Name: "cmq", Balance: "on", ReplaceAfter: 15 * time.Minute, Spread: "on", MergeAfter: 10 * time.Minute},
-		Site:     Site{Number: 1},
+		Site:     Site{Number: 1, Listener: Listener{Addr: Off}},
 		HTTP:     Listener{Addr: "127.0.0.1:7670"},
 		TCP:      Listener{Addr: "127.0.0.1:7671"},
 		Peer:     Peers{Listener: Listener{Addr: "127.0.0.1:7672"}},

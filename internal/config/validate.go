@@ -114,6 +114,9 @@ func (v *validator) node() {
 func (v *validator) site() {
 	s := &v.c.Site
 	v.printable("site.name", s.Name)
+	if s.Rate != 0 && s.Rate < 16<<10 {
+		v.report("site.rate", "is %d; give at least 16KiB, or 0 for no limit", s.Rate)
+	}
 	if s.Number < int(cmq.FirstSite) || s.Number > int(cmq.LastSite) {
 		v.report("site.number", "is %d; sites are numbered from %d to %d", s.Number, cmq.FirstSite, cmq.LastSite)
 	} else if first, last := cmq.SiteID(s.Number).Sets(); !v.c.Cluster.Join && len(v.c.Cluster.Nodes) > int(last-first)+1 {
@@ -126,7 +129,7 @@ func (v *validator) listeners() {
 	for _, l := range []struct {
 		name string
 		*Listener
-	}{{"http", &v.c.HTTP}, {"tcp", &v.c.TCP}, {"peer", &v.c.Peer.Listener}, {"admin", &v.c.Admin}} {
+	}{{"http", &v.c.HTTP}, {"tcp", &v.c.TCP}, {"peer", &v.c.Peer.Listener}, {"admin", &v.c.Admin}, {"site", &v.c.Site.Listener}} {
 		if l.Advertise != "" {
 			if err := checkAddress(l.Advertise, false); err != nil {
 				v.report(l.name+".advertise", "%v", err)

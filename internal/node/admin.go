@@ -56,6 +56,7 @@ func (n *Node) adminHandler() http.Handler {
 		mux.Handle("GET "+path, handler)
 		mux.Handle("POST "+path, handler)
 	}
+	mux.Handle("POST "+adminapi.LinkPath, served(n, nil, n.changeLink))
 	mux.Handle("POST "+adminapi.ExplainPath, served(n, nil, n.explainAccess))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /metrics/queues", n.serveQueueMetrics)

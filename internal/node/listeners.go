@@ -49,7 +49,7 @@ const maxPolls = 100_000
 // startDoors begins to serve clients and operators.
 func (n *Node) startDoors() {
 	n.polls = access.NewPolls(maxPolls)
-	n.producers = access.NewProducers(n.opt.ID, n.router, n.log)
+	n.producers = access.NewProducers(n.opt.Site.Node(n.opt.ID), n.router, n.log)
 	backend := access.NewBackend(unguarded{n.router, n})
 	pages := n.newConsole(backend)
 	n.door = httpapi.New(httpapi.Config{

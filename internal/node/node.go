@@ -63,6 +63,7 @@ type Node struct {
 	spans      *otlp.Exporter // nil: none are wanted
 	router     *route.Router
 	sets       *sets
+	link       siteLink
 	transport  atomic.Pointer[transport.Transport]
 	door       *httpapi.Door
 	tcpDoor    *tcpapi.Door
@@ -124,6 +125,7 @@ func Start(opt Options) (*Node, error) {
 	n.peerTLS.Store(&n.opt.PeerTLS)
 	n.log = n.opt.Logger.With("node", opt.ID)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.makeLink()
 	if err := n.start(); err != nil {
 		n.Stop(canceled())
 		return nil, err
@@ -151,6 +153,9 @@ func withDefaults(opt Options) Options {
 	opt.SiteName = cmp.Or(opt.SiteName, fmt.Sprintf("site-%d", opt.Site))
 	opt.MergeAfter = cmp.Or(opt.MergeAfter, 10*time.Minute)
 	opt.Monitor = Monitor{cmp.Or(opt.Monitor.Interval, history.Step), cmp.Or(opt.Monitor.MaxQueues, 10_000)}
+	if l := opt.Link.Listener; l != nil && opt.Link.Advertise == "" {
+		opt.Link.Advertise = l.Addr().String()
+	}
 	if opt.Key.Owner == "" {
 		opt.Key.Owner = firstOwner
 	}
@@ -193,8 +198,8 @@ func (n *Node) start() (err error) {
 	if err := n.readCertificates(); err != nil {
 		return err
 	}
-	n.mover = dispatch.NewMover(n.do, n.target, n.board.Changed, n.log)
-	n.jobs = dispatch.NewJobs(n.do, n.target, n.log)
+	n.mover = dispatch.NewMover(n.doMove, n.target, n.board.Changed, n.log)
+	n.jobs = dispatch.NewJobs(n.doAtSite, n.target, n.log)
 	n.attendance = dispatch.NewAttendance(n.clock)
 	n.meta = controller.NewMeta(controller.MetaConfig{Board: n.board, Do: n.do, Replica: n.keepsTable, Other: leadingSite{n}})
 	n.router = n.newRouter()
@@ -232,6 +237,7 @@ func (n *Node) start() (err error) {
 	n.wg.Go(n.countBacklogs)
 	n.runMonitoring()
 	n.wg.Go(n.followCertificates)
+	n.runLink()
 	return nil
 }
 
@@ -281,6 +287,19 @@ func (n *Node) do(ctx context.Context, id cmq.SetID, req cmq.Request) (*cmq.Repl
 	return n.router.Do(ctx, id, req)
 }
 
+// doAtSite is do for the work of this site's leaders, which is not passed on to the other site.
+func (n *Node) doAtSite(ctx context.Context, id cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	return n.router.DoHere(ctx, id, req)
+}
+
+// doMove is do for the mover, whose targets may be active at the other site. Its sources may not.
+func (n *Node) doMove(ctx context.Context, id cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	if kind := req.Call.Kind(); kind == cmq.KindTransfer || kind == cmq.KindSpread {
+		return n.do(ctx, id, req)
+	}
+	return n.doAtSite(ctx, id, req)
+}
+
 // Stop stops the node, top down: doors first, then deliveries, then leadership is handed over, then everything else. When
 // ctx ends, what is left stops at once.
 func (n *Node) Stop(ctx context.Context) error {
@@ -288,6 +307,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	err := n.stopDoors(ctx)
 	n.stopPush(ctx)
 	n.stopMonitoring(ctx)
+	n.leaveLink(ctx)
 	n.cancel()
 	n.wg.Wait()
 	if n.mover != nil {
@@ -295,6 +315,7 @@ func (n *Node) Stop(ctx context.Context) error {
 		n.mover.Close()
 	}
 	n.stopSets(ctx)
+	n.link.Close()
 	if t := n.transport.Load(); t != nil {
 		t.Close()
 	}

@@ -59,6 +59,8 @@ type Options struct {
 	Peer  net.Listener // nil: a cluster of one
 	Admin net.Listener
 
+	Link Link
+
 	TCPDoor TCPDoor
 	Console string // path of the web console, at HTTP: begins and ends with a slash; empty: there is none
 
@@ -84,6 +86,15 @@ type Options struct {
 	LinesDropped func() uint64
 	// Failed is told when the node cannot go on: a disk failed, or data is damaged. Nil: panic.
 	Failed func(error)
+}
+
+// Link is how this node talks to the other site.
+type Link struct {
+	Listener  net.Listener // nil: the other site cannot call this node
+	Advertise string       // where that reaches the listener; its own address if empty
+	Rate      int          // bytes a second that asynchronous queues ship from here; 0: any number
+	// Dial connects to nodes of the other site; nil: over the machine's network.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Monitor is about the history of metrics, and alarms.

@@ -58,7 +58,7 @@ func (n *Node) doPush(ctx context.Context, id cmq.SetID, req cmq.Request) (*cmq.
 	if cmq.HandlesIn(req.Call) != nil {
 		return n.router.Follow(ctx, req)
 	}
-	return n.do(ctx, id, req)
+	return n.doAtSite(ctx, id, req)
 }
 
 // protocols are those that subscriptions may have here: to a queue, and what there is a target for.

@@ -26,7 +26,7 @@ type carriers struct{ n *Node }
 func (c carriers) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	reply, err := c.n.do(ctx, set, req)
+	reply, err := c.n.doAtSite(ctx, set, req)
 	if err == nil {
 		c.n.copied.note(req)
 	}

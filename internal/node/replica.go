@@ -76,6 +76,7 @@ func (n *Node) machine(h *hosted) set.Machine {
 		OnJob:   func(shard cmq.ShardID) { n.jobs.Notify(h.id, shard) },
 		Wall:    func() int64 { return n.clock.Now().UnixMilli() },
 
+		Link:      shipper{n, h},
 		MaxRate:   n.opt.SetRate,
 		QueueName: n.queueName,
 		Traces:    h.traces,

@@ -70,7 +70,7 @@ func (n *Node) unseal(ctx context.Context, table *meta.Table) error {
 		if h.New, err = seal.Open(n.vault.sealingKeys(), h.Old, h.owner...); err != nil {
 			return err
 		}
-		if err := n.meta.Reseal(ctx, &h.Reseal); err != nil {
+		if err := n.reseal(ctx, &h); err != nil {
 			return err
 		}
 	}
@@ -97,7 +97,7 @@ func (n *Node) sealAnew(ctx context.Context, table *meta.Table, choose func(prin
 			}
 		}
 		h.New = seal.Seal(key, clear, h.owner...)
-		if err := n.meta.Reseal(ctx, &h.Reseal); err != nil {
+		if err := n.reseal(ctx, &h); err != nil {
 			return count, err
 		}
 		count++

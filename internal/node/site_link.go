@@ -3,36 +3,110 @@ package node
 import (
 	"context"
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/route/layout"
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
+// siteLink is this node's end of the link.
+type siteLink struct {
+	*link.Link
+	mu    sync.Mutex // held while the pair is set
+	known uint64     // the revision of cmq.Sites that it is from
+}
+
+// makeLink comes before all that calls the other site or serves it. The link opens when the node runs, see runLink.
+func (n *Node) makeLink() {
+	n.link.Link = link.New(link.Config{
+		Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Logger: n.log,
+		Fit: func() bool { return !n.contact.away.Load() },
+	})
+}
+
+func (n *Node) runLink() {
+	n.link.Handle(link.Gate, n.passGate)
+	n.link.Handle(link.Requests, n.router.ServeSite)
+	n.serveSite(link.Pairs, n.answerNews)
+	n.serveSite(link.Joins, n.answerGuest)
+	n.link.Serve()
+	n.wg.Go(n.followPair)
+	n.wg.Go(n.tendPair)
+}
+
+// leaveLink lets the other site turn to another node, if there is one, and ends what it has asked of this one.
+func (n *Node) leaveLink(ctx context.Context) {
+	if len(n.board.Table().Sites().Addrs) < 2 {
+		ctx = canceled()
+	}
+	n.link.Leave(ctx)
+}
+
+// followPair keeps the link at what the metadata says.
+func (n *Node) followPair() {
+	for n.ctx.Err() == nil {
+		changed, again := n.board.Changed(), time.Hour
+		if err := n.setPair(); err != nil {
+			n.log.Debug("the secret of the link cannot be opened", "error", err) // the node is not ready, and says why
+			again = time.Second
+		}
+		n.pause(changed, again)
+	}
+}
+
+func (n *Node) setPair() error {
+	n.link.mu.Lock()
+	defer n.link.mu.Unlock()
+	table := n.meta.Table()
+	sites := table.Sites()
+	if sites.Revision == n.link.known {
+		return nil
+	}
+	secret, err := n.pairSecret(sites)
+	if err == nil {
+		n.link.SetPair(link.Pair{Secret: secret, Self: table.Cluster(), Other: sites.Other.Cluster, Addrs: sites.Other.Addrs})
+		n.link.known = sites.Revision
+	}
+	return err
+}
+
 // callSite calls a service at any node of the other site. cmq.ErrSiteDown says that the call was not delivered, cmq.ErrUnknownOutcome that its
 // answer was lost. A *cmq.Error of the service arrives as such.
-func (n *Node) callSite(context.Context, link.Service, []byte) ([]byte, error) {
-	return nil, cmq.ErrSiteDown
+func (n *Node) callSite(ctx context.Context, s link.Service, payload []byte) ([]byte, error) {
+	return cmq.Await(ctx, func(done func([]byte, error)) cmq.Pending { return n.link.Start(s, payload, done, nil) })
 }
 
 // serveSite answers the other site's calls of a service, each in a goroutine. The context ends when the caller gives up.
-func (n *Node) serveSite(link.Service, func(ctx context.Context, payload []byte) ([]byte, error)) {}
+func (n *Node) serveSite(s link.Service, answer func(ctx context.Context, payload []byte) ([]byte, error)) {
+	n.link.Handle(s, func(payload []byte, reply func([]byte, error) bool) cmq.Pending {
+		return cmq.Background(
+			func(ctx context.Context) ([]byte, error) { return answer(ctx, payload) },
+			func(answer []byte, err error) { reply(answer, err) })
+	})
+}
+
+// otherSite is the link as the router needs it.
+type otherSite struct{ *link.Link }
+
+// Start implements route.OtherSite.
+func (o otherSite) Start(payload []byte, done func([]byte, error), late func([]byte)) cmq.Pending {
+	return o.Link.Start(link.Requests, payload, done, late)
+}
 
 // doHere carries out a request at this site's set of its shard, and never passes it on. A refusal is in the reply.
 func (n *Node) doHere(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
-	shard, _ := layout.Find(n.meta.Table(), req.Shard)
-	if shard.ID == 0 {
-		return &cmq.Reply{Err: cmq.ErrQueueNotExist}, nil
-	}
-	return n.do(ctx, shard.Set, req)
+	return n.router.Here(ctx, req)
 }
 
 // doThere is doHere at the other site.
-func (n *Node) doThere(context.Context, cmq.Request) (*cmq.Reply, error) { return nil, cmq.ErrSiteDown }
+func (n *Node) doThere(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
+	return n.router.There(ctx, req)
+}
 
 // linkStatus is the link as this node sees it.
-func (n *Node) linkStatus() link.State { return link.State{} }
+func (n *Node) linkStatus() link.State { return n.link.State() }
 
 // changeSites changes what the metadata says about the link. change gets a copy of the newest record, perhaps more than once; it must replace the
 // lists and switches in it, and not write to them. An action that is not empty gets into the audit.

@@ -145,6 +145,9 @@ func secrets(table *meta.Table) (list []hidden) {
 	for _, k := range table.Keys() {
 		list = append(list, hidden{meta.Reseal{Key: k.ID, Old: k.Secret}, ownerOfKey(k)})
 	}
+	if secret := table.Sites().Secret; secret != "" {
+		list = append(list, hidden{meta.Reseal{Old: unpackSecret(secret)}, ownerOfPair()})
+	}
 	for _, ch := range table.AlarmChannels() {
 		list = append(list, hidden{meta.Reseal{Channel: ch.Name, Old: ch.Secret}, ownerOfChannel(ch.Name)})
 	}

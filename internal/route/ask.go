@@ -23,6 +23,7 @@ type question struct {
 	search search.Search
 	done   func(*cmq.Reply, error)
 	first  attempt
+	stays  bool // at this site
 
 	mu        sync.Mutex
 	now       *attempt // that has no answer yet; nil while it rests
@@ -34,13 +35,25 @@ type question struct {
 // Do carries out req at the leader of set and returns its reply, in which Err is a refusal. Errors are that of ctx,
 // *search.NoLeaderError, cmq.ErrBusy, cmq.ErrUnknownOutcome, or what went wrong at the leader. req must not change meanwhile.
 //
-// A receive that waits keeps its deadline when the leader changes.
+// A receive that waits keeps its deadline when the leader changes. What is active at the other site is asked there, see search.Crosses.
 func (r *Router) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
 	return cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending {
 		q := &question{r: r, set: set, done: done}
 		q.ask(req)
 		return q
 	})
+}
+
+// DoHere is Do for a request that stays at this site.
+func (r *Router) DoHere(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	return cmq.Await(ctx, func(done func(*cmq.Reply, error)) cmq.Pending { return r.StartHere(set, req, done) })
+}
+
+// StartHere is DoHere without waiting; see cmq.Pending for done. While the leader is known, requests reach it in the order in which they were started.
+func (r *Router) StartHere(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
+	q := &question{r: r, set: set, done: done, stays: true}
+	q.ask(req)
+	return q
 }
 
 // ask begins the search.
@@ -97,6 +110,8 @@ func (r *Router) Answered(set cmq.SetID) cmq.NodeID {
 // follow does what the search says.
 func (q *question) follow(step search.Step, now time.Time) {
 	switch {
+	case errors.Is(step.Err, cmq.ErrNoContact) && !q.stays && search.CrossesUnasked(q.search.Request(now)) && q.r.cfg.OtherSite.Down() == 0:
+		q.goOver(step.Err)
 	case step.Err != nil:
 		q.done(nil, step.Err)
 	case step.Node == 0:
@@ -147,7 +162,7 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 		if outdated(reply) {
 			q.r.refresh()
 		}
-		q.done(q.search.Settle(reply))
+		q.replied(reply)
 		return
 	case cancelled:
 		q.done(nil, context.Canceled)
@@ -160,6 +175,22 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 	}
 	v, now := q.view(), time.Now()
 	q.follow(q.search.Failed(err, &v, now), now)
+}
+
+// replied takes the reply of the leader.
+func (q *question) replied(reply *cmq.Reply) {
+	if q.stays || reply.Err == nil && len(reply.Numbers) == 0 {
+		q.done(q.search.Settle(reply))
+		return
+	}
+	switch req, shares := q.search.Request(time.Now()), sharesElsewhere(reply); {
+	case search.Elsewhere(reply) && search.Crosses(req):
+		q.goOver(nil)
+	case len(shares) > 0:
+		q.goOnWith(func(ctx context.Context) (*cmq.Reply, error) { return q.r.spreadThere(ctx, req, shares, reply), nil })
+	default:
+		q.done(q.search.Settle(reply))
+	}
 }
 
 // rest waits until d is over or another node leads.

@@ -37,9 +37,9 @@ func (r *Router) Start(by cmq.Caller, owner, name string, what cmq.Call, done fu
 	c.r, c.question.done, c.wait = r, c.answered, c.req.Wait()
 	switch what := what.(type) {
 	case *cmq.Prepare:
-		what.Origin.Node = r.cfg.Node
+		what.Origin.Node = r.cfg.Site.Node(r.cfg.Node)
 	case *cmq.Queries:
-		what.Node = r.cfg.Node
+		what.Node = r.cfg.Site.Node(r.cfg.Node)
 	}
 	shard, refusal := c.aim()
 	switch {

@@ -20,6 +20,9 @@
 // A set refuses what a relocation has taken from it, and the request goes on a tour: package layout says where to ask next. Polls of a queue
 // with several shards wait at their own node (poll.go, vigil.go).
 //
+// Of two linked sites each asks its own set first. What that refuses because the other site is active goes over the link to the same shard there
+// (other_site.go), which never passes it back.
+//
 // A subscription has one shard, on the set of its topic. It is opened before Subscribe answers, because a publish goes to
 // the subscriptions its set knows.
 //

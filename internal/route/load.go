@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 )
 
 // loadWait bounds the question what queues do: those of a set that has no leader for longer are listed without it.
@@ -24,7 +25,7 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o cmq.LoadOrder) 
 	}
 	table := r.cfg.Meta.Table()
 	queues := table.Queues(owner)
-	loads := r.loads(ctx, setsWith(table, queues))
+	loads := r.loadsOfBothSites(ctx, table, queues)
 	byID := make(map[cmq.QueueID]*cmq.QueueLoad, len(queues))
 	all := make([]cmq.QueueLoad, len(queues))
 	for i, q := range queues {
@@ -62,13 +63,14 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o cmq.LoadOrder) 
 type setLoads struct {
 	known  map[cmq.SetID]bool
 	shards map[place]*cmq.Load
+	parted bool // the other site has not answered
 }
 
 // of adds up the shards of a queue. One that is not open yet has nothing.
 func (l *setLoads) of(table Table, q *cmq.Queue) cmq.QueueLoad {
 	sum := cmq.QueueLoad{Queue: q, Known: true}
 	for _, shard := range q.Shards {
-		if !l.known[shard.Set] {
+		if !l.known[shard.Set] || l.parted && q.Linked() && l.shards[place{shard.ID, shard.Set}] == nil {
 			return cmq.QueueLoad{Queue: q}
 		}
 	}
@@ -112,6 +114,41 @@ func partsOf[T any](table Table, q *cmq.Queue, said map[place]T) (parts []T) {
 		}
 	}
 	return parts
+}
+
+// loadsOfBothSites asks the sets of the queues, and the other site. What is served there counts as if the set that has its twin had said it.
+func (r *Router) loadsOfBothSites(ctx context.Context, table Table, queues []*cmq.Queue) *setLoads {
+	l := r.loads(ctx, setsWith(table, queues))
+	if !slices.ContainsFunc(queues, func(q *cmq.Queue) bool { return q.Linked() && len(partsOf(table, q, l.shards)) < len(q.Shards) }) {
+		return l
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*loadWait)
+	defer cancel()
+	reply, err := refused(r.There(ctx, cmq.Request{Call: &cmq.ListLoads{}}))
+	if l.parted = err != nil || reply.Number > 0; err == nil {
+		cmq.ReadLoads(reply.Numbers, func(id cmq.ShardID, load *cmq.Load) {
+			if shard, _ := layout.Find(table, id); shard.ID == id {
+				l.shards[place{id, shard.Set}] = load
+			}
+		})
+	}
+	return l
+}
+
+// loadsHere answers the other site's ListLoads for all sets. Number is how many of them have not answered.
+func (r *Router) loadsHere(ctx context.Context) *cmq.Reply {
+	var sets []cmq.SetID
+	for _, s := range r.cfg.Meta.Table().Sets() {
+		if s.ID != cmq.ControllerSet {
+			sets = append(sets, s.ID)
+		}
+	}
+	l, reply := r.loads(ctx, sets), new(cmq.Reply)
+	for at, load := range l.shards {
+		reply.Numbers = cmq.AppendLoad(reply.Numbers, at.shard, load)
+	}
+	reply.Number = uint64(len(sets) - len(l.known))
+	return reply
 }
 
 // loads asks the sets.

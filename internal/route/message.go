@@ -183,7 +183,7 @@ func answers(set cmq.SetID, req cmq.Request, reply *cmq.Reply) error {
 
 // later is the error of a step after others that were carried out: even if this one was not, it must not be said that nothing was.
 func later(err error) error {
-	if errors.Is(err, cmq.ErrNoContact) || errors.Is(err, cmq.ErrBusy) {
+	if errors.Is(err, cmq.ErrNoContact) || errors.Is(err, cmq.ErrBusy) || errors.Is(err, cmq.ErrSiteDown) {
 		return fmt.Errorf("the first part is done: %w: %v", cmq.ErrUnknownOutcome, err)
 	}
 	return err

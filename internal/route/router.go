@@ -23,6 +23,7 @@ type Table interface {
 	SubscriptionByShard(cmq.ShardID) *cmq.Subscription             // nil: there is none
 	AllSubscriptions() []*cmq.Subscription                         // by id
 
+	Deleted(cmq.ShardID) bool                  // there was such a queue, topic or subscription
 	Relocation(of cmq.QueueID) *cmq.Relocation // of a queue or topic; nil: none is under way
 
 	Share(with string, topic bool, as string) *cmq.Sharing // nil: there is none
@@ -83,6 +84,9 @@ type Config struct {
 	Local  Local
 	Remote Remote
 
+	Site      cmq.SiteID // of this cluster
+	OtherSite OtherSite  // nil: there is none
+
 	// Leader tells what this node's replica of the set knows about the leader: 0 if it knows none, or if
 	// there is no replica here. Nil: never known. It must be quick; it is asked for every request and
 	// spares those a call of a node that has just fallen silent.
@@ -132,6 +136,9 @@ func New(cfg Config) *Router {
 	}
 	if cfg.Quiet == nil {
 		cfg.Quiet = func(cmq.NodeID) time.Duration { return 0 }
+	}
+	if cfg.OtherSite == nil {
+		cfg.OtherSite = noSite{}
 	}
 	if cfg.LeaderWait == 0 {
 		cfg.LeaderWait = 8 * time.Second

@@ -216,5 +216,8 @@ func (r *Run) next() cmq.Position {
 // fail rests before it begins again, longer each time.
 func (r *Run) fail(err error) Step {
 	r.retry = min(max(2*r.retry, firstRetry), lastRetry)
+	if errors.Is(err, cmq.ErrOtherSite) || errors.Is(err, cmq.ErrSiteDown) { // nothing tells when that is over
+		r.retry = min(r.retry, lastRetry/10)
+	}
 	return Step{Rest: r.retry, Err: err}
 }

@@ -34,6 +34,9 @@ const (
 	// Handover is the shortest pause when the queue is being relocated, which takes two commits.
 	Handover = 2 * time.Millisecond
 
+	// Standby is the longest pause while the other site is active for the source, or is needed and out of reach.
+	Standby = 500 * time.Millisecond
+
 	// Patience is for how long a message that is too long for its queue holds up those behind it: as long as the tries of BACKOFF_RETRY, the
 	// strategy that keeps order, take at most. Another leader begins anew.
 	Patience = 3 * 29 * time.Second
@@ -121,7 +124,7 @@ func (s *Source) Answered(reply *cmq.Reply, err error) Step {
 	switch {
 	case (errors.Is(err, cmq.ErrQueueNotExist) || errors.Is(err, cmq.ErrMoved)) && (s.phase == listing || s.phase == forgetting):
 		return Step{Done: true} // the source is gone, its messages with it; another set that has them announces them
-	case errors.Is(err, cmq.ErrByCopy): // one of the shards was not here when they were stored
+	case errors.Is(err, cmq.ErrByCopy), errors.Is(err, cmq.ErrOtherSite) && s.phase == moving: // one of the shards was not here when they were stored
 		return s.spread()
 	case err != nil:
 		return s.fail(err)
@@ -256,6 +259,9 @@ func (s *Source) fail(err error) Step {
 		least = Handover
 	}
 	s.retry = min(max(2*s.retry, least), LastRetry)
+	if errors.Is(err, cmq.ErrOtherSite) || errors.Is(err, cmq.ErrSiteDown) {
+		s.retry = min(s.retry, Standby)
+	}
 	return Step{Rest: s.retry, Least: least, News: relocated || errors.Is(err, ErrNoTarget) || errors.Is(err, errTooLarge), Err: err}
 }
 

@@ -6,6 +6,8 @@
 //	            ▲    │                 └─ error ───► Failed ──► Step …
 //	            └────┼─ Rest: then, or when another node leads, Rested ──► Step …
 //	                 └─ Err: the answer
+//
+// What is active at the other site goes on from there as a Crossing.
 package search
 
 import (
@@ -230,6 +232,10 @@ func (s *Search) Settle(reply *cmq.Reply) (*cmq.Reply, error) {
 	case !s.unclear:
 	case reply.Err != nil && layout.Outdated(reply.Err) && kind.ForClients() && kind.Logged() && !kind.Waits():
 		return nil, fmt.Errorf("set %d: an earlier attempt has no answer: %w; the last one: %w", s.set, cmq.ErrUnknownOutcome, reply.Err)
+	case reply.Err != nil && reply.Err.Is(cmq.ErrSiteDown):
+		return nil, s.honest(reply.Err)
+	case Elsewhere(reply) && kind.ForClients() && kind.Logged() && !kind.Waits(): // whoever passes it on has to know
+		return nil, s.honest(reply.Err)
 	case refusesRepetition(s.req, reply):
 		return nil, fmt.Errorf("set %d: the request was repeated: %w", s.set, cmq.ErrUnknownOutcome)
 	}

@@ -60,25 +60,28 @@ func ReadCode(code string) (*Invitation, error) {
 	return v, nil
 }
 
-// ErrNotInvited says that a cluster was reached which does not know the invitation.
-var ErrNotInvited = errors.New("it does not know this code")
+// Why a guest was not heard.
+var (
+	ErrNotInvited = errors.New("it does not know this code")
+	ErrNotReached = errors.New("none of its nodes can be reached")
+)
 
 // Knock calls Joins at a node of the cluster that has invited this one. cmq.ErrUnknownOutcome says that the call may have been delivered, a *cmq.Error
 // that it was refused.
 func (l *Link) Knock(ctx context.Context, v *Invitation, payload []byte) (answer []byte, err error) {
 	keys := newKeys(v.Secret, 0, v.Site.Cluster)
-	var failed []error
+	why, failed := ErrNotReached, ""
 	for _, addr := range v.Site.Addrs {
 		conn, err := l.connect(ctx, keys, addr, dialLimit, (*tls.Conn).Handshake)
 		if err == nil {
 			return visit(ctx, conn, payload)
 		}
 		if errors.Is(err, errStranger) {
-			err = ErrNotInvited
+			why = ErrNotInvited
 		}
-		failed = append(failed, fmt.Errorf("%s: %w", addr, err))
+		failed += fmt.Sprintf("; %s: %v", addr, err)
 	}
-	return nil, errors.Join(failed...)
+	return nil, fmt.Errorf("%w%s", why, failed)
 }
 
 // visit is the guest's side of a connection, which carries one frame each way.

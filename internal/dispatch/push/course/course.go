@@ -30,6 +30,8 @@ const (
 
 	// heldUp is the pause when an earlier message holds up the rest, arranged by a leader before this one.
 	heldUp = 250 * time.Millisecond
+	// standby is the pause while the other site is active for the topic, or is needed and out of reach.
+	standby = 500 * time.Millisecond
 	// mostReceived bounds the messages of one receive, and with them the memory of their bodies.
 	mostReceived = 16
 
@@ -103,6 +105,8 @@ func (c *Course) Answered(now time.Time, reply *cmq.Reply, err error) []*Try {
 		if err != nil || reply.Status.Inactive > 0 { // in retry, or being tried elsewhere
 			c.gate.strange = now.Add(strangeTime)
 		}
+	case errors.Is(err, cmq.ErrOtherSite), errors.Is(err, cmq.ErrSiteDown):
+		c.rest, c.gate.strange = now.Add(standby), now.Add(strangeTime) // it may come with retries that were arranged there
 	case errors.Is(err, cmq.ErrTooMany):
 		c.rest = now.Add(heldUp)
 	case err != nil:

@@ -1,0 +1,118 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+)
+
+// linkCommand makes a command that changes the link. prepare completes the change; words say what has become of it.
+func (a *app) linkCommand(cmd *cobra.Command, do string, prepare func(*operator, *adminapi.LinkChange, []string) error, words func(*adminapi.Link) string) *cobra.Command {
+	o, c := a.operatorFlags(cmd), &adminapi.LinkChange{Do: do}
+	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "only see whether it can be done")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if prepare != nil {
+			if err := prepare(o, c, args); err != nil {
+				return err
+			}
+		}
+		done, err := post[adminapi.Link](o, cmd, adminapi.LinkPath, c)
+		switch {
+		case err != nil:
+			return err
+		case done.DryRun:
+			return a.tell(done, "nothing stands in the way, and nothing was changed; without --dry-run this is done")
+		}
+		return a.tell(done, words(&done))
+	}
+	return cmd
+}
+
+func (a *app) siteLinkCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "link [CODE]", Short: "make a code with which another cluster joins this one, or join with it",
+		Long: "Run it without CODE at the cluster that has the data. It prints a code, which is good once and for an hour. Run it with that code at an\n" +
+			"empty cluster that was founded with another site.number; - reads it from standard input. That cluster then gets all accounts, queues,\n" +
+			"topics and messages, so keep the code as secret as a key. The nodes of both need site.addr.",
+		Example: "  cmq site link --admin north1:7673\n  cmq site link --admin south1:7673 cmqsite1-AQVub3J0aA…",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			return exactly("CODE")(cmd, args)
+		},
+	}
+	return a.linkCommand(cmd, adminapi.Invite, a.takeCode, func(l *adminapi.Link) string {
+		switch {
+		case l.Code != "":
+			fmt.Fprintf(a.stderr, "cmq: this code is good once, until %s; at the empty cluster run: cmq site link CODE\n", moment(l.Until))
+			return l.Code
+		case !l.Reached:
+			return fmt.Sprintf("%s is linked with %s, which has not answered yet; see: cmq site status", l.Site.Name, l.Other.Name)
+		}
+		return fmt.Sprintf("%s is linked with %s, and gets a copy of all that is there; see: cmq site status", l.Site.Name, l.Other.Name)
+	})
+}
+
+// takeCode makes the change a join, if there is a code.
+func (a *app) takeCode(_ *operator, c *adminapi.LinkChange, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	if c.Do, c.Code = adminapi.Join, args[0]; c.Code != "-" {
+		return nil
+	}
+	code, err := io.ReadAll(io.LimitReader(a.stdin, 32<<10))
+	c.Code = strings.TrimSpace(string(code))
+	return err
+}
+
+func (a *app) siteUnlinkCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "unlink", Short: "go on without the other site for good", Args: exactly(),
+		Long: "Ends the link, at the site where all queues and topics are active and that leads the accounts. The other site is not told, and cannot be\n" +
+			"linked again: stop it. A cluster that is founded anew with another site.number can take its place.",
+	}
+	yes := cmd.Flags().Bool("yes", false, "do not ask")
+	return a.linkCommand(cmd, adminapi.Unlink, func(o *operator, c *adminapi.LinkChange, _ []string) error {
+		if c.DryRun || *yes {
+			return nil
+		}
+		l, err := post[adminapi.Link](o, cmd, adminapi.LinkPath, &adminapi.LinkChange{Do: adminapi.Unlink, DryRun: true})
+		if err != nil {
+			return err
+		}
+		return a.confirm(cmd.Context(), "site", l.Other.Name, "unlink")
+	}, func(l *adminapi.Link) string {
+		return fmt.Sprintf("%s is not linked any more, and its messages have no copy elsewhere; stop the nodes of %s", l.Site.Name, l.Other.Name)
+	})
+}
+
+func (a *app) sitePauseCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "pause", Short: "stop copying messages between the sites", Args: exactly(),
+		Long: "Stops the copying of messages in both directions, until cmq site resume at either site. Asynchronous queues fall behind, and synchronous\n" +
+			"ones do as if the link were down. Requests of clients, and changes of accounts, queues and topics, still go over it.",
+	}
+	return a.linkCommand(cmd, adminapi.Pause, nil, func(l *adminapi.Link) string {
+		return "no messages are copied until: cmq site resume" + notToldYet(l)
+	})
+}
+
+func (a *app) siteResumeCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "resume", Short: "copy messages between the sites again", Args: exactly()}
+	return a.linkCommand(cmd, adminapi.Resume, nil, func(l *adminapi.Link) string {
+		return "messages are copied again; how far behind the copies are: cmq site status" + notToldYet(l)
+	})
+}
+
+func notToldYet(l *adminapi.Link) string {
+	if l.Reached {
+		return ""
+	}
+	return "\n" + l.Other.Name + " is out of reach, and hears of it when it is back"
+}

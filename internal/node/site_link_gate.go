@@ -1,0 +1,76 @@
+package node
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/site/gate"
+)
+
+// gateLimit is how long the receipts of a shipment wait for a set: longer than an election takes.
+const gateLimit = 3 * time.Second
+
+// passGate takes a shipment of the other site.
+func (n *Node) passGate(shipment []byte, reply func([]byte, error) bool) cmq.Pending {
+	table := n.meta.Table()
+	if table.Sites().Paused {
+		reply(nil, cmq.ErrSiteDown)
+		return cmq.Answered{}
+	}
+	return gate.Pass(table, shipment, n.startTrail, func(receipts []byte, err error) { reply(receipts, err) })
+}
+
+// startTrail is a gate.Start that gives up after gateLimit.
+func (n *Node) startTrail(id cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
+	started := make(chan cmq.Pending, 1)
+	late := time.AfterFunc(gateLimit, func() { (<-started).Cancel() })
+	pending := n.router.StartHere(id, req, func(reply *cmq.Reply, err error) {
+		late.Stop()
+		done(reply, err)
+	})
+	started <- pending
+	return pending
+}
+
+// shipper is the engine.Link of a set.
+type shipper struct {
+	n *Node
+	h *hosted
+}
+
+// Ship implements engine.Link.
+func (s shipper) Ship(lane cmq.Lane, parcels []byte, done func(receipts []byte, err error)) {
+	onLoop := func(receipts []byte, err error) { s.h.host.Exec(func(set.Now) { done(receipts, err) }) }
+	if s.sites().Paused {
+		onLoop(nil, cmq.ErrSiteDown)
+		return
+	}
+	s.n.link.Ship(lane, parcels, onLoop)
+}
+
+func (s shipper) sites() *cmq.Sites { return s.n.board.Table().Sites() }
+
+// Up implements engine.Link.
+func (s shipper) Up() bool { return s.n.link.Up() && !s.sites().Paused }
+
+// Alone implements engine.Link.
+func (s shipper) Alone() bool { return s.sites().Alone }
+
+// Fenced implements engine.Link.
+func (s shipper) Fenced(family cmq.ShardID) bool { return s.n.fenced(family) }
+
+// ModeOf implements engine.Link.
+func (s shipper) ModeOf(shard cmq.ShardID) cmq.SiteMode {
+	table, id := s.n.board.Table(), cmq.TopicID(shard.Queue())
+	if q := table.QueueByID(shard.Queue()); q != nil {
+		return q.Attributes.Site.Mode
+	}
+	if sub := table.SubscriptionByShard(shard); sub != nil {
+		id = sub.Topic
+	}
+	if topic := table.TopicByID(id); topic != nil {
+		return topic.Site.Mode
+	}
+	return cmq.SiteAsync
+}

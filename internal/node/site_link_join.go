@@ -1,0 +1,219 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/link"
+)
+
+// Two clusters become a pair in this order, so that the one with the data is never linked with one that does not know of it:
+//
+//	host: notes an invitation ──code──► guest: asks whether it may ──► notes the host and a new secret ──► host: notes the guest and that secret
+//
+// So the code, which people have seen, is of no use afterwards. A guest that has not heard how the last step went repeats it when it is given a code again.
+
+const (
+	// invitationTime is for how long a code is good.
+	invitationTime = time.Hour
+	// firstAnswer is how long a guest waits for the link to come up.
+	firstAnswer = 3 * time.Second
+)
+
+// guest is the call of link.Joins.
+type guest struct {
+	Site       cmq.Site     `json:"site"`
+	Former     []cmq.SiteID `json:"former"`
+	Invitation string       `json:"invitation"`       // its secret
+	Secret     string       `json:"secret,omitempty"` // of the pair; empty: it only asks whether it may come
+}
+
+// welcome is the answer.
+type welcome struct {
+	Site   cmq.Site     `json:"site"`
+	Former []cmq.SiteID `json:"former"`
+	Reign  cmq.SwitchID `json:"reign"`
+}
+
+func siteRefusal(format string, args ...any) error { return cmq.ErrSite(fmt.Sprintf(format, args...)) }
+
+// mayLink says what keeps this cluster from being linked with any other.
+func (n *Node) mayLink(ctx context.Context) error {
+	if level := n.meta.Table().Level(); level < cmq.HasSites {
+		return siteRefusal("clusters are linked from level %d on, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize", cmq.HasSites, level)
+	}
+	if err := n.noteLinkAddr(ctx); err != nil {
+		return err
+	}
+	if len(n.ownSite(n.meta.Table()).Addrs) == 0 {
+		return siteRefusal("no node of this cluster listens for the other site: give each one site.addr, such as 0.0.0.0:7674, and restart it")
+	}
+	return nil
+}
+
+func linkedAlready(s *cmq.Sites) error {
+	if s.Linked() {
+		return siteRefusal("this cluster is linked with %s already, and a site has one link; see: cmq site status", s.Other.Name)
+	}
+	return nil
+}
+
+// invite makes a code, in place of any earlier one.
+func (n *Node) invite(ctx context.Context, c *adminapi.LinkChange, done *adminapi.Link) error {
+	if err := n.mayLink(ctx); err != nil {
+		return err
+	}
+	if err := linkedAlready(n.meta.Table().Sites()); err != nil || c.DryRun {
+		return err
+	}
+	v, until := link.Invitation{Secret: link.NewSecret()}, n.clock.Now().Add(invitationTime).Truncate(time.Second)
+	err := n.changeSites(ctx, "InviteSite", func(s *cmq.Sites) error {
+		s.Secret, s.Invited = n.hidePair(v.Secret), until.UnixMilli()
+		return linkedAlready(s)
+	})
+	v.Site = n.ownSite(n.meta.Table())
+	done.Code, done.Until = v.Code(), until
+	return err
+}
+
+// answerGuest serves link.Joins.
+func (n *Node) answerGuest(ctx context.Context, payload []byte) ([]byte, error) {
+	g, err := cmq.ReadPayload[guest](payload)
+	if err != nil {
+		return nil, err
+	}
+	if g.Secret == "" {
+		if err = n.meta.Sync(ctx); err == nil {
+			err = n.admitGuest(&g, n.meta.Table().Sites())
+		}
+	} else {
+		err = n.changeSites(ctx, "LinkSite", func(s *cmq.Sites) error {
+			err := n.admitGuest(&g, s)
+			s.Other, s.Secret, s.Invited, s.Leader, s.Former = g.Site, n.hidePair(g.Secret), 0, n.opt.Site, union(s.Former, g.Former)
+			return err
+		})
+	}
+	table := n.meta.Table()
+	return cmq.Payload(welcome{n.ownSite(table), table.Sites().Former, table.Sites().Reign}), err
+}
+
+// admitGuest says why a cluster may not join this one, for the operator there.
+func (n *Node) admitGuest(g *guest, s *cmq.Sites) error {
+	secret, err := n.pairSecret(s)
+	switch host := n.opt.SiteName; {
+	case err != nil:
+		return err
+	case s.Linked() || secret != g.Invitation:
+		return notInvited(host)
+	case n.clock.Now().UnixMilli() > s.Invited:
+		return siteRefusal("the code is more than an hour old; get a new one at %s: cmq site link", host)
+	case g.Site.Number == n.opt.Site:
+		return siteRefusal("both clusters have site.number %d, which never changes: found this one anew with another, in empty data directories", n.opt.Site)
+	case slices.Contains(s.Former, g.Site.Number):
+		return siteRefusal("%s has had a site with the number %d before, whose message ids must not come again: found this cluster anew with another site.number, in empty data directories",
+			host, g.Site.Number)
+	case slices.Contains(g.Former, n.opt.Site):
+		return siteRefusal("this cluster has been linked with a site of the number %d before: found it anew, in empty data directories", n.opt.Site)
+	case g.Site.Name == host:
+		return siteRefusal("both clusters are called %s: give this one another site.name, and restart its nodes", host)
+	}
+	return nil
+}
+
+func notInvited(host string) error {
+	return siteRefusal("%s does not know this code: it was used, or a newer one was made; get one there with: cmq site link", host)
+}
+
+func union(a, b []cmq.SiteID) []cmq.SiteID {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// joinSite makes this cluster the other site of the one that has made the code.
+func (n *Node) joinSite(ctx context.Context, c *adminapi.LinkChange, done *adminapi.Link) error {
+	v, err := link.ReadCode(c.Code)
+	if err != nil {
+		return cmq.ErrSite(err.Error())
+	}
+	if err := n.mayJoin(ctx, v); err != nil {
+		return err
+	}
+	table := n.meta.Table()
+	g := guest{Site: n.ownSite(table), Former: table.Sites().Former, Invitation: v.Secret}
+	w, err := n.knock(ctx, v, &g)
+	if done.Other = &w.Site; err != nil || c.DryRun {
+		return err
+	}
+	before := *table.Sites()
+	if g.Secret, err = n.noteHost(ctx, &w); err != nil {
+		return err
+	}
+	if _, err = n.knock(ctx, v, &g); errors.As(err, new(*cmq.Error)) && !before.Linked() {
+		return errors.Join(err, n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
+			s.Other, s.Secret, s.Leader, s.Former = cmq.Site{}, "", 0, before.Former
+			return nil
+		}))
+	}
+	if done.Reached = n.awaitLink(ctx); err != nil && !done.Reached {
+		return fmt.Errorf("%w; if cmq site status does not show the link up, run this command again", err)
+	}
+	return nil
+}
+
+// mayJoin says what keeps this cluster from taking up an invitation, as far as it can tell by itself.
+func (n *Node) mayJoin(ctx context.Context, v *link.Invitation) error {
+	table := n.meta.Table()
+	switch sites := table.Sites(); {
+	case v.Site.Cluster == table.Cluster():
+		return siteRefusal("this cluster has made the code itself; give it to the other one, with --admin and an admin address there")
+	case sites.Linked() && (sites.Other.Cluster != v.Site.Cluster || n.link.Up()):
+		return linkedAlready(sites)
+	case table.QueueCount()+table.TopicCount() > 0:
+		return siteRefusal("this cluster has queues or topics, and only an empty one can join another. If %s is empty, make the code here and give it there. "+
+			"If neither is, move the queues of one into the other first: cmq export, cmq apply", v.Site.Name)
+	}
+	return n.mayLink(ctx)
+}
+
+// knock calls the host. With a *cmq.Error that has surely not taken the guest in.
+func (n *Node) knock(ctx context.Context, v *link.Invitation, g *guest) (w welcome, err error) {
+	answer, err := n.link.Knock(ctx, v, cmq.Payload(g))
+	switch {
+	case errors.Is(err, link.ErrNotInvited):
+		return w, notInvited(v.Site.Name)
+	case errors.Is(err, link.ErrNotReached):
+		return w, siteRefusal("%s: %v; are these its addresses as this site reaches them (site.advertise)?", v.Site.Name, err)
+	case err != nil:
+		return w, err
+	}
+	return cmq.ReadPayload[welcome](answer)
+}
+
+// noteHost writes down the link, unless an earlier attempt has, and gives the secret of the pair.
+func (n *Node) noteHost(ctx context.Context, w *welcome) (secret string, err error) {
+	err = n.changeSites(ctx, "LinkSite", func(s *cmq.Sites) (err error) {
+		if s.Other.Cluster == w.Site.Cluster {
+			secret, err = n.pairSecret(s)
+			return err
+		}
+		err, secret = linkedAlready(s), link.NewSecret()
+		s.Other, s.Secret, s.Invited = w.Site, n.hidePair(secret), 0
+		s.Leader, s.Reign, s.Former = w.Site.Number, w.Reign, union(s.Former, w.Former)
+		return err
+	})
+	return secret, err
+}
+
+// awaitLink reports whether the link comes up soon.
+func (n *Node) awaitLink(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, firstAnswer)
+	defer cancel()
+	for !n.link.Up() && ctx.Err() == nil {
+		pause(ctx, 10*time.Millisecond, nil)
+	}
+	return n.link.Up()
+}

@@ -1,0 +1,149 @@
+package node
+
+import (
+	"context"
+	"encoding/base64"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/seal"
+	"github.com/opencmq/cmq/internal/site/link"
+)
+
+// newsPause is how often the sites tell each other of themselves.
+const newsPause = 2 * time.Second
+
+func ownerOfPair() []string { return []string{"pair"} }
+
+// cmq.Sites is JSON, which has no room for the bytes of a sealed secret.
+func packSecret(stored string) string { return base64.StdEncoding.EncodeToString([]byte(stored)) }
+
+func unpackSecret(packed string) string {
+	stored, _ := base64.StdEncoding.DecodeString(packed) // packSecret has made it
+	return string(stored)
+}
+
+// hidePair is a secret in the form for cmq.Sites.
+func (n *Node) hidePair(secret string) string { return packSecret(n.hide(secret, ownerOfPair())) }
+
+// pairSecret is the secret of the pair, or of an invitation, in clear; empty: there is none.
+func (n *Node) pairSecret(sites *cmq.Sites) (string, error) {
+	stored := unpackSecret(sites.Secret)
+	if !seal.Sealed(stored) {
+		return stored, nil
+	}
+	return seal.Open(n.vault.sealingKeys(), stored, ownerOfPair()...)
+}
+
+// reseal replaces a secret by the same in another form, unless it was changed meanwhile.
+func (n *Node) reseal(ctx context.Context, h *hidden) error {
+	if !slices.Equal(h.owner, ownerOfPair()) {
+		return n.meta.Reseal(ctx, &h.Reseal)
+	}
+	return n.changeSites(ctx, "", func(s *cmq.Sites) error {
+		if s.Secret == packSecret(h.Old) {
+			s.Secret = packSecret(h.New)
+		}
+		return nil
+	})
+}
+
+// ownSite is this site as the other one is to know it.
+func (n *Node) ownSite(table *meta.Table) cmq.Site {
+	site := cmq.Site{Number: table.Site(), Name: n.opt.SiteName, Cluster: table.Cluster()}
+	for _, o := range table.Nodes() {
+		if table.StateOf(o.ID).Removed {
+			continue
+		}
+		if addr := table.Sites().Addrs[o.ID]; addr != "" {
+			site.Addrs = append(site.Addrs, addr)
+		}
+		if o.HTTP != "" && !o.Hides(o.HTTP) {
+			site.HTTP = append(site.HTTP, o.HTTP)
+		}
+		if o.TCP != "" && !o.Hides(o.TCP) {
+			site.TCP = append(site.TCP, o.TCP)
+		}
+	}
+	return site
+}
+
+// tendPair keeps this node's address in the metadata, and at the leader of set 0 keeps the two sites informed of each other.
+func (n *Node) tendPair() {
+	for n.ctx.Err() == nil {
+		changed, table := n.board.Changed(), n.meta.Table()
+		ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+		err := n.noteLinkAddr(ctx)
+		if err == nil && n.board.Leading() && n.link.Up() {
+			err = n.exchangeNews(ctx)
+		}
+		cancel()
+		if err != nil {
+			n.log.Debug("the addresses of the link could not be brought up to date", "error", err)
+		}
+		if err != nil || table.Sites().Linked() {
+			n.pause(nil, newsPause)
+		} else {
+			n.pause(changed, time.Hour)
+		}
+	}
+}
+
+func (n *Node) noteLinkAddr(ctx context.Context) error {
+	table := n.meta.Table()
+	if table.Level() < cmq.HasSites || table.Sites().Addrs[n.opt.ID] == n.opt.Link.Advertise {
+		return nil
+	}
+	return n.changeSites(ctx, "", func(s *cmq.Sites) error {
+		addrs := map[cmq.NodeID]string{}
+		maps.Copy(addrs, s.Addrs)
+		if addrs[n.opt.ID] = n.opt.Link.Advertise; n.opt.Link.Advertise == "" {
+			delete(addrs, n.opt.ID)
+		}
+		s.Addrs = addrs
+		return nil
+	})
+}
+
+// siteNews is what a site says of itself, in a call of link.Pairs and in the answer. So the link heals as long as one of them can reach the other.
+type siteNews struct {
+	Site   cmq.Site `json:"site"`
+	Pauses uint64   `json:"pauses"`
+}
+
+func (n *Node) ownNews() []byte {
+	table := n.meta.Table()
+	return cmq.Payload(siteNews{n.ownSite(table), table.Sites().Pauses})
+}
+
+func (n *Node) exchangeNews(ctx context.Context) error {
+	news, err := n.callSite(ctx, link.Pairs, n.ownNews())
+	if err != nil {
+		return err
+	}
+	return n.takeNews(ctx, news)
+}
+
+func (n *Node) answerNews(ctx context.Context, news []byte) ([]byte, error) {
+	err := n.takeNews(ctx, news)
+	return n.ownNews(), err
+}
+
+func (n *Node) takeNews(ctx context.Context, payload []byte) error {
+	news, err := cmq.ReadPayload[siteNews](payload)
+	if known := n.meta.Table().Sites(); err != nil || news.Pauses <= known.Pauses && reflect.DeepEqual(news.Site, known.Other) {
+		return err
+	}
+	return n.changeSites(ctx, "", func(s *cmq.Sites) error {
+		if s.Other.Cluster != news.Site.Cluster || s.Other.Number != news.Site.Number {
+			return cmq.ErrSiteDown // the link has just been ended
+		}
+		s.Other = news.Site
+		s.CountPauses(max(s.Pauses, news.Pauses))
+		return nil
+	})
+}

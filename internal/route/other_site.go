@@ -1,0 +1,137 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
+	"github.com/opencmq/cmq/internal/route/search"
+)
+
+// OtherSite calls ServeSite at any node of the site with which this one is linked.
+type OtherSite interface {
+	// Start is that of Remote, but cmq.ErrSiteDown says that nobody was reached.
+	Start(payload []byte, done func([]byte, error), late func([]byte)) cmq.Pending
+	// Down is for how long the link has been down; 0: it is up.
+	Down() time.Duration
+}
+
+// noSite is the OtherSite of a cluster that has none.
+type noSite struct{}
+
+func (noSite) Start(_ []byte, done func([]byte, error), _ func([]byte)) cmq.Pending {
+	done(nil, cmq.ErrSiteDown)
+	return cmq.Answered{}
+}
+
+func (noSite) Down() time.Duration { return time.Hour }
+
+// Here carries out req at this site's set of its shard, which is a queue's, topic's or subscription's, and never passes it on. A refusal is in the reply.
+func (r *Router) Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
+	id := req.Shard
+	if open, ok := req.Call.(*cmq.OpenShard); ok && open.Subscriber != nil && !r.cfg.Meta.Table().Deleted(id) {
+		id = open.Subscriber.Topic // the site that leads knows of a subscription before this one
+	}
+	shard, q := layout.Find(r.cfg.Meta.Table(), id)
+	if q == nil {
+		r.syncBriefly(ctx)
+		shard, q = layout.Find(r.cfg.Meta.Table(), id)
+	}
+	if q == nil {
+		return &cmq.Reply{Err: cmq.ErrQueueNotExist}, nil
+	}
+	if req.Epoch != 0 { // each site counts its own relocations
+		req.Epoch = q.Placed.Epoch()
+	}
+	return r.DoHere(ctx, shard.Set, req)
+}
+
+// There is Here at the other site.
+func (r *Router) There(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
+	answer, err := cmq.Await(ctx, func(done func([]byte, error)) cmq.Pending {
+		return r.cfg.OtherSite.Start(encodeRequest(cmq.HasSites, 0, req), done, func(late []byte) {
+			if reply, err := decodeAnswer(late); err == nil {
+				r.giveBackHere(req.Shard, reply.Deliveries())
+			}
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	reply, err := decodeAnswer(answer)
+	if errors.Is(err, cmq.ErrDropped) || errors.Is(err, cmq.ErrStopping) {
+		return nil, fmt.Errorf("at the other site: %w", cmq.ErrNoContact)
+	}
+	return reply, err
+}
+
+// giveBackHere is giveBack, beginning with this site's set of the shard.
+func (r *Router) giveBackHere(id cmq.ShardID, deliveries []cmq.Handle) {
+	if len(deliveries) == 0 {
+		return
+	}
+	if shard, q := layout.Find(r.cfg.Meta.Table(), id); q != nil {
+		r.giveBack(shard.Set, id, deliveries)
+	}
+}
+
+// ServeSite is the other side of OtherSite, as Serve is of Remote. Nothing goes back over the link from here.
+func (r *Router) ServeSite(payload []byte, reply func([]byte, error) bool) cmq.Pending {
+	_, req, err := decodeRequest(payload)
+	if err != nil {
+		reply(nil, err)
+		return cmq.Answered{}
+	}
+	return cmq.Background(func(ctx context.Context) (*cmq.Reply, error) {
+		switch call := req.Call.(type) {
+		case *cmq.Spread:
+			return r.spreadHere(ctx, req.By, call), nil
+		case *cmq.ListLoads:
+			return r.loadsHere(ctx), nil
+		}
+		return r.Here(ctx, req)
+	}, func(answer *cmq.Reply, err error) {
+		if errors.Is(err, cmq.ErrNoContact) && !errors.Is(err, cmq.ErrUnknownOutcome) {
+			err = cmq.ErrDropped
+		}
+		if !reply(encodeAnswer(wireVersion, answer, err), nil) {
+			r.giveBackHere(req.Shard, answer.Deliveries())
+		}
+	})
+}
+
+// goOver goes on with a request that this site's set has refused, or that has found no leader.
+func (q *question) goOver(noLeader error) {
+	c := q.search.Cross(noLeader, time.Now())
+	q.goOnWith(func(ctx context.Context) (*cmq.Reply, error) { return q.r.cross(ctx, q.set, c) })
+}
+
+// goOnWith lets a goroutine find the answer.
+func (q *question) goOnWith(find func(context.Context) (*cmq.Reply, error)) {
+	at := cmq.Background(find, q.done)
+	q.mu.Lock()
+	q.at = at
+	cancelled := q.cancelled
+	q.mu.Unlock()
+	if cancelled {
+		at.Cancel()
+	}
+}
+
+// cross does what a search.Crossing says.
+func (r *Router) cross(ctx context.Context, set cmq.SetID, c *search.Crossing) (reply *cmq.Reply, err error) {
+	for turn := (search.Turn{There: true}); !turn.Over; turn = c.Answered(reply, err, r.cfg.OtherSite.Down(), time.Now()) {
+		if turn.There {
+			reply, err = r.There(ctx, c.Request(time.Now()))
+		} else if err = sleep(ctx, turn.Rest); err == nil {
+			reply, err = r.DoHere(ctx, set, c.Request(time.Now()))
+		}
+		if err != nil && ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+	}
+	return c.Outcome()
+}
