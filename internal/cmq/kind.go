@@ -47,6 +47,8 @@ const (
 	KindWatch
 	KindTwin
 	KindTrail
+	KindRecall
+	KindDiscard
 	KindEnd // one more than the last kind
 )
 
@@ -83,6 +85,7 @@ var kinds = [KindEnd]traits{
 	KindReadMeters:   {name: "ReadMeters", new: empty[ReadMeters], repeatable: true, since: CountsUse},
 	KindWatch:        {name: "Watch", new: empty[Watch], waits: true, repeatable: true, since: Relocates},
 	KindReadTrace:    {name: "ReadTrace", new: empty[ReadTrace], repeatable: true, since: Traces},
+	KindRecall:       {name: "Recall", new: empty[Recall], repeatable: true, since: HasSites},
 	// These look at versions, ids and numbers that never come back.
 	KindOpenShard: {name: "OpenShard", new: empty[OpenShard], logged: true, repeatable: true},
 	KindSetShard:  {name: "SetShard", new: empty[SetShard], logged: true, repeatable: true},
@@ -95,6 +98,7 @@ var kinds = [KindEnd]traits{
 	KindFollow:    {name: "Follow", new: empty[Follow], logged: true, repeatable: true, since: Relocates},
 	KindTwin:      {name: "Twin", new: empty[Twin], logged: true, repeatable: true, since: HasSites},
 	KindTrail:     {name: "Trail", new: empty[Trail], logged: true, repeatable: true, since: HasSites},
+	KindDiscard:   {name: "Discard", new: empty[Discard], logged: true, repeatable: true, since: HasSites},
 	KindRaise:     {name: "Raise", new: empty[Raise], logged: true, repeatable: true},
 	KindJob:       {name: "Job", new: empty[Job], clients: true, logged: true, repeatable: true, since: MovesMessages},
 	// A handle and a decision work once, so one that comes late finds nothing; a lock that is moved late is still held by who asked.

@@ -14,10 +14,16 @@ const ledgers QueueID = 1 << 56
 const (
 	UsageLedger = ledgers + 1 // what went through queues and topics, by the hour
 	AuditLedger = ledgers + 2 // who did what
+
+	UncertainLedger = ledgers + 3 // what two sites may not agree on; there from the first forced switch on
+	SettledLedger   = ledgers + 4 // what was done about that
 )
 
 // LedgerRetention is for how long a ledger keeps records if nobody says otherwise.
 const LedgerRetention = 90 * 24 * time.Hour
+
+// UntilSettled is the retention of UncertainLedger.
+const UntilSettled = 100 * 365 * 24 * time.Hour
 
 // Buried is a record of set 0 in UsageLedger: what a number stood for that is deleted.
 type Buried struct {

@@ -20,6 +20,7 @@ type Result struct {
 	dead    bool              // they are the head of the dead list, not deliveries
 	looks   *look             // somebody only looks, at what is still to be found; nil: nobody
 	trace   *trace.Query      // is to be answered; nil: none
+	recalls func(*Result)     // reads what a Recall asks for; nil: it is none
 	held    bool              // the records of Reply.Prepared are to be read
 	trouble []trouble         // what Fill could not read
 	tries   int               // of ReadRepair
@@ -42,7 +43,9 @@ type trouble struct {
 }
 
 // Unread reports whether messages have to be read before the reply is complete.
-func (r *Result) Unread() bool { return len(r.at) > 0 || r.held || r.looks != nil || r.trace != nil }
+func (r *Result) Unread() bool {
+	return len(r.at) > 0 || r.held || r.looks != nil || r.trace != nil || r.recalls != nil
+}
 
 // unread is how many messages are to be read; the records of prepared messages count for one, as little of them is kept.
 func (r *Result) unread() int {
@@ -60,7 +63,7 @@ func (r *Result) Whole() bool { return len(r.trouble) == 0 }
 
 // searches reports whether very many messages may have to be read to know what is in the reply.
 func (r *Result) searches() bool {
-	return r.trace != nil || r.looks != nil && r.looks.ask.Searches() && (r.looks.ask.ID == 0 || r.looks.adopts)
+	return r.trace != nil || r.recalls != nil || r.looks != nil && r.looks.ask.Searches() && (r.looks.ask.ID == 0 || r.looks.adopts)
 }
 
 // readers is how many may read such results at a time.
@@ -126,6 +129,8 @@ func sizeOf(req cmq.Request) int {
 		n += 8*len(call.Handles) + len(call.Why)
 	case *cmq.Decide:
 		n += 11 * len(call.Decisions)
+	case *cmq.Discard:
+		n += 24 * len(call.Spans)
 	case *cmq.Move:
 		n += 12 * len(call.Sizes)
 	case *cmq.Job:

@@ -41,7 +41,7 @@ func (m *Machine) stalled(s *stream) bool {
 func (m *Machine) bars(c *Call) bool {
 	id := c.req.Shard
 	switch call := c.req.Call.(type) {
-	case *cmq.Twin, *cmq.Trail, *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.ReadTrace:
+	case *cmq.Twin, *cmq.Trail, *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.Recall, *cmq.ReadTrace:
 		return false
 	case *cmq.Spread:
 		return m.barsSpread(c, call)
@@ -93,7 +93,7 @@ func (m *Machine) guard(c *Call) {
 		return
 	}
 	switch c.req.Call.(type) {
-	case *cmq.Twin, *cmq.Trail, *cmq.Handover, *cmq.Follow, *cmq.OpenShard, *cmq.SetShard, *cmq.DropShard, *cmq.Status:
+	case *cmq.Twin, *cmq.Trail, *cmq.Handover, *cmq.Follow, *cmq.OpenShard, *cmq.SetShard, *cmq.DropShard, *cmq.Status, *cmq.Recall:
 		return
 	case *cmq.Spread:
 	default:

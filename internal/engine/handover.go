@@ -14,7 +14,7 @@ import (
 // misdirected says why a request is for another set or shard, as far as can be told before it is in the log. The core has the last word.
 func (m *Machine) misdirected(req cmq.Request) *cmq.Error {
 	switch req.Call.(type) {
-	case *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.Twin, *cmq.Trail, *cmq.DropShard, *cmq.ReadTrace:
+	case *cmq.Handover, *cmq.Export, *cmq.Follow, *cmq.Twin, *cmq.Trail, *cmq.DropShard, *cmq.Recall, *cmq.ReadTrace:
 		return nil
 	case *cmq.Receive, *cmq.Watch: // they may have what is here
 	default:

@@ -18,6 +18,7 @@ type look struct {
 	now    int64
 	adopts bool // there may be messages that were born elsewhere
 	policy cmq.DeadLetterPolicy
+	brief  bool // see cmq.Recall
 
 	sights []cmq.Sight // of the messages of the reply
 	unread []int       // places of those that could not be read at first
@@ -85,6 +86,9 @@ func (l *look) answer(r *Result) {
 			msg := &r.Reply.Messages[i]
 			l.sights[i].Cause = l.policy.Cause(msg.DequeueCount, at(r.shown.At(l.now)).Sub(msg.Enqueued))
 		}
+	}
+	if l.brief {
+		abridge(&r.Reply)
 	}
 	l.then.Each = l.sights
 	r.Reply.Payload = cmq.Payload(l.then)

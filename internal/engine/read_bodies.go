@@ -26,6 +26,10 @@ func (m *Machine) ReadBodies(results ...*Result) {
 	}
 	f := newFound(n)
 	for _, r := range results {
+		if r.recalls != nil {
+			r.recalls(r)
+			continue
+		}
 		if r.looks != nil {
 			m.readLooks(r)
 			continue

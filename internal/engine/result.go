@@ -98,7 +98,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		if ledger, _ := c.req.Shard.Outbox(); ledger != 0 {
 			delete(m.shards, c.req.Shard) // it has no shard
 		}
-		c.finish(&Result{Reply: cmq.Reply{Err: r.Err, Number: r.Number}}, nil)
+		c.finish(&Result{Reply: cmq.Reply{Err: r.Err, Number: r.Number, Numbers: slices.Clone(r.Numbers)}}, nil)
 	}
 }
 

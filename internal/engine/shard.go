@@ -339,7 +339,7 @@ func (m *Machine) announceDead(s *shard) {
 	if m.cfg.OnDead == nil {
 		return
 	}
-	if m.b.Dead(s.id) == 0 {
+	if m.b.Dead(s.id) == 0 || s.id.Queue() == cmq.UncertainLedger { // whoever settles carries those
 		return
 	}
 	topic := cmq.ShardID(0)

@@ -98,6 +98,8 @@ func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 		}
 	case *cmq.ReadTrace:
 		m.readTrace(c, call.ID)
+	case *cmq.Recall:
+		m.recall(c, call)
 	case *cmq.ReadMeters:
 		m.readMeters(c)
 	case *cmq.Raise:
@@ -198,7 +200,7 @@ func (m *Machine) inward(req cmq.Request) cmq.Call {
 func (m *Machine) logged(c *Call, s *shard) (logged cmq.Call, refusal *cmq.Error, later bool) {
 	switch call := c.req.Call.(type) {
 	case *cmq.Send, *cmq.Receive, *cmq.Publish, *cmq.Prepare, *cmq.Decide, *cmq.OpenSession, *cmq.Clear, *cmq.OpenShard, *cmq.DropShard, *cmq.Forget,
-		*cmq.Raise, *cmq.Handover, *command.SetClock:
+		*cmq.Discard, *cmq.Raise, *cmq.Handover, *command.SetClock:
 		return call, nil, false
 	case *cmq.Delete, *cmq.Release:
 		return m.inward(c.req), nil, false

@@ -374,9 +374,9 @@ func (v *inventory) emptying(sets, others []cmq.SetID) adminapi.Emptying {
 		q, _ := v.table.Layout(meta.Subject{Owner: t.Owner, Name: t.Name, Topic: true}) // it is there
 		add(q, true)
 	}
-	for i, id := range []cmq.QueueID{cmq.UsageLedger, cmq.AuditLedger} {
+	for i, id := range []cmq.QueueID{cmq.UsageLedger, cmq.AuditLedger, cmq.UncertainLedger, cmq.SettledLedger} {
 		if q := v.table.QueueByID(id); q != nil && slices.ContainsFunc(q.Shards, emptied) {
-			e.Stays = append(e.Stays, []string{"usage", "audit"}[i])
+			e.Stays = append(e.Stays, []string{"usage", "audit", "uncertain", "settled"}[i])
 		}
 	}
 	return e

@@ -326,6 +326,8 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		b.fold(s, op.Shard, c, r, out)
 	case *command.StartJob, *command.SteerJob, *command.Pick, *command.TakeBack:
 		b.job(s, op, r)
+	case *cmq.Discard:
+		b.discard(s, op.Shard, c, r, out)
 	case *cmq.OpenSession:
 		r.Number = s.OpenSession(c.ID)
 	case *cmq.Prepare:

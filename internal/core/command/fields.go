@@ -176,6 +176,13 @@ func callFields(f *codec.Form, call cmq.Call, op *Op) {
 		twin(f, c)
 	case *cmq.Trail:
 		f.Bytes(&c.Parcels)
+	case *cmq.Discard:
+		codec.Uint(f, &c.To)
+		for i := range codec.List(f, &c.Spans, 3) {
+			codec.Int(f, &c.Spans[i].Lane)
+			codec.Uint(f, &c.Spans[i].Seq)
+			codec.Uint(f, &c.Spans[i].N)
+		}
 	case *cmq.Watch:
 		f.Duration(&c.Wait)
 	case *cmq.Clear, *cmq.Status, *cmq.DropShard:

@@ -53,6 +53,7 @@ var kinds = [...]kind{
 	36: {"take over", func() cmq.Call { return new(TakeOver) }},
 	37: {"twin", cmq.KindTwin.New},
 	38: {"trail", func() cmq.Call { return new(Trailing) }},
+	39: {"discard", cmq.KindDiscard.New},
 }
 
 // Calls that have more than the one with the lower number.

@@ -99,3 +99,13 @@ func (e *Event) extendedBy(next *Event) bool {
 		(!e.Kind.Places() || e.ID+cmq.MsgID(e.N) == next.ID && e.ID.Index() == next.ID.Index()) &&
 		e.Count == next.Count && e.Until == next.Until && e.Other == next.Other && e.By == next.By && e.Text == next.Text && e.Epoch == next.Epoch
 }
+
+// Timed is an event with the time that users are shown for it, in Unix milliseconds.
+type Timed struct {
+	Kind Kind      `json:"kind"`
+	Lane int64     `json:"lane,omitempty"`
+	Seq  uint64    `json:"seq"`
+	N    uint64    `json:"n"`
+	ID   cmq.MsgID `json:"id,omitempty"`
+	Time int64     `json:"time"`
+}

@@ -67,8 +67,11 @@ func (s *State) countQuotas() {
 // Quotas are those in force.
 func (t *Table) Quotas() Quotas {
 	q := Quotas{Queues: t.maxQueues, Topics: t.maxTopics, Subscriptions: t.maxSubscriptions}
-	for _, l := range t.ledgers {
-		*map[cmq.QueueID]*time.Duration{cmq.UsageLedger: &q.Usage, cmq.AuditLedger: &q.Audit}[l.ID] = l.Attributes.MsgRetention
+	if l := t.ledger(cmq.UsageLedger); l != nil {
+		q.Usage = l.Attributes.MsgRetention
+	}
+	if l := t.ledger(cmq.AuditLedger); l != nil {
+		q.Audit = l.Attributes.MsgRetention
 	}
 	return q
 }

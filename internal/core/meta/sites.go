@@ -50,6 +50,10 @@ func (s *State) putSites(c *PutSites) Result {
 	if was != s.sites.Linked() {
 		s.relink()
 	}
+	if s.sites.Forced != nil {
+		s.keepLedger(cmq.UncertainLedger, cmq.UntilSettled)
+		s.keepLedger(cmq.SettledLedger, cmq.LedgerRetention)
+	}
 	s.changed()
 	return Result{}
 }

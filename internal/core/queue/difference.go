@@ -1,0 +1,141 @@
+package queue
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Difference is what has become of a shard since an earlier state of it, the base. Positions are by lane, and ascending.
+type Difference struct {
+	Placed uint64     // messages that have got positions, since the last leap if that came later
+	New    []cmq.Span // those that the base does not know, and that are not deleted
+
+	// Of what was not deleted in the base:
+	Left      []cmq.Span // it is now, or has gone
+	Dying     []cmq.Span // it has come on the dead list
+	Delivered []cmq.Span // it was handed out, and is neither of the two
+
+	Prepared []Half // by id; the base does not have them
+	Decided  []Half // by id; only the base has them
+}
+
+// Since compares the shard with an earlier state. It costs as much as both have lanes and messages in flight, returned, dead and prepared.
+func (s *Shard) Since(base *Shard) Difference {
+	d := Difference{Placed: s.sent - min(max(base.sent, s.leap), s.sent), Prepared: s.heldBeside(base), Decided: base.heldBeside(s)}
+	was, is := base.undeleted(), s.undeleted()
+	for _, l := range is {
+		info, _ := base.Lane(l.due)
+		d.New = appendOfLane(d.New, l.due, l.all.from(info.Tail))
+	}
+	for _, old := range was {
+		var now laneState
+		if i, found := slices.BinarySearchFunc(is, old.due, func(l laneState, due int64) int { return cmp.Compare(l.due, due) }); found {
+			now = is[i]
+		}
+		dying := now.dead.minus(old.dead).within(old.all)
+		d.Left = appendOfLane(d.Left, old.due, old.all.minus(now.all))
+		d.Dying = appendOfLane(d.Dying, old.due, dying)
+		d.Delivered = appendOfLane(d.Delivered, old.due, now.deliveredSince(&old, base.counter).within(old.all).minus(dying))
+	}
+	return d
+}
+
+// Knows reports whether a position was given out in a lane that the shard still has.
+func (s *Shard) Knows(due int64, seq uint64) bool {
+	info, _ := s.Lane(due)
+	return seq < info.Tail
+}
+
+// laneState is the messages of a lane that are not deleted.
+type laneState struct {
+	due     int64
+	all     spans
+	dead    spans
+	handled []handled // by position
+}
+
+// handled is a run that is in flight, returned or dead.
+type handled struct {
+	run
+	counter uint64 // of its delivery, if it is in flight
+	dead    bool
+}
+
+// undeleted lists the lanes that have such messages, as they fall due.
+func (s *Shard) undeleted() (lanes []laneState) {
+	list := s.handled()
+	s.merged(0, func(l *lane) bool {
+		n := 0
+		for n < len(list) && list[n].lane <= l.due {
+			n++
+		}
+		state := laneState{due: l.due, handled: list[:n]}
+		var all, dead []span
+		for _, h := range state.handled {
+			if all = append(all, span{h.seq, h.seq + h.n}); h.dead {
+				dead = append(dead, span{h.seq, h.seq + h.n})
+			}
+		}
+		state.all, state.dead = union(newSpans(all), newSpans([]span{{l.cursor, l.tail}}).minus(l.skip())), newSpans(dead)
+		if list = list[n:]; state.all.n > 0 {
+			lanes = append(lanes, state)
+		}
+		return true
+	})
+	return lanes
+}
+
+func (s *Shard) handled() (list []handled) {
+	s.flights.each(func(f *flight) {
+		list = append(list, handled{run: run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}, counter: f.counter})
+	})
+	s.returned.each(func(r run) { list = append(list, handled{run: r}) })
+	for _, r := range s.dead.list() {
+		list = append(list, handled{run: r.run, dead: true})
+	}
+	slices.SortFunc(list, func(a, b handled) int { return a.compare(b.run) })
+	return list
+}
+
+// deliveredSince is the positions that were handed out after the base, whose last delivery had this counter. A rewind begins the count of a
+// message anew, but then its first delivery is another.
+func (l *laneState) deliveredSince(base *laneState, counter uint64) spans {
+	var delivered, alike []span
+	old := base.handled
+	for _, h := range l.handled {
+		if h.count > 0 {
+			delivered = append(delivered, span{h.seq, h.seq + h.n})
+		}
+		for len(old) > 0 && old[0].seq+old[0].n <= h.seq {
+			old = old[1:]
+		}
+		for i := 0; i < len(old) && old[i].seq < h.seq+h.n && h.counter <= counter; i++ {
+			if o := old[i]; h.count <= o.count && h.first == o.first {
+				alike = append(alike, span{max(o.seq, h.seq), min(o.seq+o.n, h.seq+h.n)})
+			}
+		}
+	}
+	return newSpans(delivered).minus(newSpans(alike))
+}
+
+// heldBeside lists the prepared messages that the other shard does not have.
+func (s *Shard) heldBeside(other *Shard) (list []Half) {
+	for h := range s.Held {
+		if _, has := other.half(h.ID); !has {
+			list = append(list, h)
+		}
+	}
+	return list
+}
+
+// within is the positions that both sets have.
+func (s spans) within(t spans) spans { return s.minus(s.minus(t)) }
+
+func appendOfLane(list []cmq.Span, due int64, s spans) []cmq.Span {
+	for _, p := range s.list {
+		list = append(list, cmq.Span{Lane: due, Seq: p.lo, N: p.hi - p.lo})
+	}
+	return list
+}

@@ -1,0 +1,77 @@
+package queue
+
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
+)
+
+// States tells how the messages at some positions stand at now; empty: deleted, or gone. It costs as much as there are messages in flight, and
+// for each position as there are runs of dead ones.
+func (s *Shard) States(now int64, at []command.LaneSeq) []cmq.State {
+	locked := make(map[command.LaneSeq]cmq.State, len(at))
+	for _, p := range at {
+		locked[p] = ""
+	}
+	s.flights.each(func(f *flight) {
+		p := command.LaneSeq{Lane: f.lane, Seq: f.seq}
+		if _, asked := locked[p]; asked && f.deadline > now {
+			locked[p] = cmq.StateLocked
+		} else if asked {
+			locked[p] = cmq.StateReady
+		}
+	})
+	states := make([]cmq.State, len(at))
+	for i, p := range at {
+		if states[i] = locked[p]; states[i] == "" {
+			states[i] = s.state(now, p)
+		}
+	}
+	return states
+}
+
+// state is that of a message which is not in flight.
+func (s *Shard) state(now int64, at command.LaneSeq) cmq.State {
+	has := func(r run) bool { return r.lane == at.Lane && at.Seq-r.seq < r.n }
+	if _, held := s.half(cmq.MsgID(at.Seq)); held && at.Lane == PreparedLane {
+		return cmq.StatePrepared
+	}
+	if s.returned.n > 0 && has(s.returned.behind(at.Lane, at.Seq)) {
+		return cmq.StateReady
+	}
+	for _, r := range s.dead.list() {
+		if has(r.run) {
+			return cmq.StateDead
+		}
+	}
+	switch {
+	case !s.pends(at):
+		return ""
+	case at.Lane > now:
+		return cmq.StateDelayed
+	}
+	return cmq.StateReady
+}
+
+// pends reports whether the cursor of its lane will come to a position.
+func (s *Shard) pends(at command.LaneSeq) bool {
+	if info, _ := s.Lane(at.Lane); at.Seq < info.Cursor || at.Seq >= info.Tail {
+		return false
+	}
+	l := s.lane(at.Lane)
+	if l == nil {
+		return true
+	}
+	skipped := l.skip().from(at.Seq).list
+	return len(skipped) == 0 || skipped[0].lo > at.Seq
+}
+
+// Half finds a prepared message.
+func (s *Shard) Half(id cmq.MsgID) (Half, bool) {
+	h, ok := s.half(id)
+	return h.public(), ok
+}
+
+// Discard is Pick without a job, for one span.
+func (s *Shard) Discard(p cmq.Span, to cmq.QueueID) uint64 {
+	return s.pick(command.Picked{To: to, LaneSeq: command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, N: p.N})
+}

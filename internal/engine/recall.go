@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"cmp"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/trace"
+)
+
+// The answer to a Recall has no more messages than this, and ends with the reading that brings it above so many bytes.
+const (
+	recallMessages = 1024
+	recallBytes    = 1 << 20
+)
+
+// recall answers a cmq.Recall. It does not ask whether the shard is served: a family that has ceded, or is kept as a cut, is what it is for.
+func (m *Machine) recall(c *Call, ask *cmq.Recall) {
+	m.cfg.Read(func(err error) {
+		switch id := cmp.Or(ask.Of, c.req.Shard); {
+		case err != nil:
+			c.finish(nil, err)
+		case m.b.Role(c.req.Shard) == broker.Gone:
+			c.refuse(cmq.ErrMoved)
+		case ask.States != nil:
+			c.finish(&Result{Reply: cmq.Reply{Payload: cmq.Payload(m.states(id, ask.States))}}, nil)
+		case ask.IDs != nil || ask.After != nil:
+			c.finish(m.recallTraces(id, ask), nil)
+		default:
+			c.finish(m.recallMessages(id, ask), nil)
+		}
+	})
+}
+
+func (m *Machine) states(id cmq.ShardID, positions []cmq.Position) []cmq.State {
+	at := make([]command.LaneSeq, len(positions))
+	for i, p := range positions {
+		at[i] = inside(p)
+	}
+	return m.b.States(id, m.now, at)
+}
+
+// recallTraces leaves the index of traces to be read away from the loop.
+func (m *Machine) recallTraces(id cmq.ShardID, ask *cmq.Recall) *Result {
+	if m.cfg.Traces == nil {
+		return &Result{}
+	}
+	m.cfg.Traces.Seal()
+	applied := m.lastTraced()
+	return &Result{recalls: func(r *Result) {
+		if ask.After == nil {
+			r.Reply.Payload = cmq.Payload(m.cfg.Traces.Positions(id, ask.IDs))
+			return
+		}
+		entries := trace.Span{From: *ask.After, To: applied}
+		for _, known := range ask.Known {
+			if known.Set() == m.cfg.Set {
+				entries.From = max(entries.From, known.Index())
+			}
+		}
+		events, next := m.cfg.Traces.Scan(id, entries)
+		r.Reply.Payload, r.Reply.Number = cmq.Payload(events), next
+	}}
+}
+
+// recallMessages leaves messages to be read as those of a peek are.
+func (m *Machine) recallMessages(id cmq.ShardID, ask *cmq.Recall) *Result {
+	l := &look{most: recallMessages, wants: func(*cmq.Message) bool { return true }, brief: ask.Brief}
+	w := way{runs: m.runsOf(id, ask.Spans)}
+	if ask.From != nil && m.b.Has(id) {
+		l.view = m.b.View(id, m.now, cmq.StateAll, new(inside(*ask.From)), false)
+	}
+	return &Result{shard: id, looks: l, shown: m.shownOf(id), recalls: func(r *Result) {
+		if l.view != nil {
+			w.runs, w.next = l.view.Messages(recallMessages)
+		}
+		for bytes := 0; len(w.runs) > 0 && len(r.at) < l.most && l.then.Searched < searchMessages && bytes < recallBytes; {
+			bytes += m.readSome(r, &w)
+		}
+		if at := w.at(); at != nil {
+			l.then.Next = &cmq.Position{Ordinal: id.Ordinal(), Lane: at.Lane, Seq: at.Seq}
+		}
+		l.end(r)
+	}}
+}
+
+// runsOf is the way through some positions. Prepared messages are named one by one.
+func (m *Machine) runsOf(id cmq.ShardID, spans []cmq.Span) (runs []broker.Seen) {
+	for _, p := range spans {
+		run := broker.Seen{LaneSeq: command.LaneSeq{Lane: p.Lane, Seq: p.Seq}, N: p.N}
+		if p.Lane == broker.PreparedLane {
+			half, there := m.b.Half(id, cmq.MsgID(p.Seq))
+			if run.Half, run.N = half, 1; !there {
+				continue
+			}
+		} else if p.Lane != 0 {
+			run.Until = p.Lane
+		}
+		if run.N > 0 {
+			runs = append(runs, run)
+		}
+	}
+	return runs
+}
+
+// abridge leaves the lengths of the bodies in a reply, and not these.
+func abridge(reply *cmq.Reply) {
+	for i := range reply.Messages {
+		msg := &reply.Messages[i]
+		reply.Numbers = append(reply.Numbers, uint64(len(msg.Body)))
+		msg.Body, msg.Headers = nil, nil
+	}
+}

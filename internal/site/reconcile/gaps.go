@@ -1,0 +1,41 @@
+package reconcile
+
+import (
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// gapsAtOnce bounds a page: each gap costs the reading of a state.
+const gapsAtOnce = 128
+
+// Gaps tells of some of the families that a set has taken by force and whose twins have not come back, from one on; next is 0 if that was all.
+// do puts a request to the set's leader.
+func Gaps(ctx context.Context, sites Sites, do func(context.Context, cmq.Request) (*cmq.Reply, error), from cmq.ShardID) (gaps []cmq.Gap, next cmq.ShardID, err error) {
+	families, reply, err := payload[[]cmq.TwinStatus](ctx, do, from, &cmq.Twin{Step: cmq.TwinList})
+	if err != nil {
+		return nil, 0, err
+	}
+	for i := range families {
+		s := &families[i]
+		if s.Cut == nil {
+			continue
+		}
+		if len(gaps) == gapsAtOnce {
+			return gaps, s.Family, nil
+		}
+		cut, err := readFamily(ctx, do, s, cmq.TwinCut)
+		if err != nil {
+			return nil, 0, err
+		}
+		p := sites.Describe(s.Family)
+		g := cmq.Gap{Account: p.Account, Queue: p.Queue, Topic: p.Topic, Mode: s.Mode, Empty: s.Cut.Messages == 0, Last: s.CutLast}
+		if s.Cut.Number > 0 {
+			g.Mode, g.Cut = cut.Mode(), time.UnixMilli(cut.Time()).UTC()
+			g.Whole = g.Mode == cmq.SiteWait && !cut.Alone() // one that may go on alone can have done so unheard
+		}
+		gaps = append(gaps, g)
+	}
+	return gaps, cmq.ShardID(reply.Number), nil
+}

@@ -1,0 +1,144 @@
+package reconcile
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// Unlisted gives the families of a set that have ceded and wait for List. do puts a request to the set's leader.
+func Unlisted(ctx context.Context, do func(context.Context, cmq.Request) (*cmq.Reply, error)) (list []cmq.TwinStatus, err error) {
+	for from := cmq.ShardID(0); ; {
+		page, reply, err := payload[[]cmq.TwinStatus](ctx, do, from, &cmq.Twin{Step: cmq.TwinList})
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range page {
+			if s.Role == cmq.TwinCeded && !s.Listed {
+				list = append(list, s)
+			}
+		}
+		if from = cmq.ShardID(reply.Number); from == 0 {
+			return list, nil
+		}
+	}
+}
+
+// An era numbers the lines of its list from a floor of its own, as it does positions. A site cedes each era of a family once, and later ones later.
+const eraShift = 40
+
+// List takes down, at the other site, in what a family that has ceded here differs from the cut, and then lets it trail again. After an error
+// call it again.
+func List(ctx context.Context, sites Sites, ceded cmq.TwinStatus) error {
+	if err := takeDown(ctx, sites, &ceded); err != nil {
+		return err
+	}
+	_, err := site(sites.Here).ask(ctx, ceded.Family, &cmq.Twin{Step: cmq.TwinListed, Order: ceded.CededTo, Topic: ceded.Topic})
+	return err
+}
+
+func takeDown(ctx context.Context, sites Sites, ceded *cmq.TwinStatus) error {
+	base, err := findBase(ctx, sites, ceded)
+	if err != nil || base.Cut == nil || !base.Cut.Before(ceded.Mark) {
+		return err
+	}
+	cut, err := readFamily(ctx, base.at, ceded, cmq.TwinCut)
+	if err != nil {
+		return err
+	}
+	last, err := readFamily(ctx, sites.Here, ceded, cmq.TwinState)
+	if err != nil {
+		return err
+	}
+	if cut.Mark() != *base.Cut || last.Mark() != ceded.Mark {
+		return fmt.Errorf("family %d has changed meanwhile", ceded.Family)
+	}
+	l := &listing{
+		Sites: sites, base: base, placed: ceded.Mark.Messages - min(base.Cut.Messages, ceded.Mark.Messages), number: uint64(ceded.Mark.Era) << eraShift,
+		confirmed: last.Alone() || last.Together() > base.Cut.Number,
+		ledger:    writer{at: sites.There, to: cmq.UncertainLedger.Shard(0), from: ceded.Family},
+	}
+	return l.family(ctx, cut, last)
+}
+
+// base is the site that has the state up to which both agree.
+type base struct {
+	cmq.TwinStatus
+	at, other site
+}
+
+// findBase chooses the cut. If each site has taken the family from the other, they agree up to the earlier one.
+func findBase(ctx context.Context, sites Sites, ceded *cmq.TwinStatus) (base, error) {
+	there, _, err := payload[cmq.TwinStatus](ctx, sites.There, ceded.Family, &cmq.Twin{Step: cmq.TwinShow, Topic: ceded.Topic})
+	if ceded.Cut != nil && (there.Cut == nil || ceded.Cut.Before(*there.Cut)) {
+		return base{*ceded, sites.Here, sites.There}, err
+	}
+	return base{there, sites.There, sites.Here}, err
+}
+
+// readFamily fetches a state, piece by piece.
+func readFamily(ctx context.Context, at site, of *cmq.TwinStatus, step cmq.TwinStep) (*broker.Family, error) {
+	var data []byte
+	for {
+		reply, err := at.ask(ctx, of.Family, &cmq.Twin{Step: step, Topic: of.Topic, Offset: uint64(len(data))})
+		if err != nil {
+			return nil, err
+		}
+		if len(reply.Payload) == 0 {
+			return nil, fmt.Errorf("the state of family %d is not kept any more", of.Family)
+		}
+		if data = append(data, reply.Payload...); uint64(len(data)) >= reply.Number {
+			return broker.ReadFamily(data)
+		}
+	}
+}
+
+// listing is one attempt at the list of a family. Its lines are numbered by their places in the difference, which all attempts find alike.
+type listing struct {
+	Sites
+	base      base
+	confirmed bool
+	ledger    writer
+	placed    uint64 // messages that the family has got since the cut, in shards that are not listed yet
+	number    uint64 // of the first line of what is listed next
+}
+
+// family lists shard after shard. Subscriptions may have come and gone since the cut.
+func (l *listing) family(ctx context.Context, cut, last *broker.Family) error {
+	if err := l.ledger.begin(ctx, l.number); err != nil {
+		return err
+	}
+	none := new(queue.New(0, cmq.ShardAttributes{}))
+	before := make(map[cmq.ShardID]*queue.Shard)
+	for id, s := range cut.Shards {
+		before[id] = s
+	}
+	for id, s := range last.Shards {
+		was := before[id]
+		if delete(before, id); was == nil {
+			was = none
+		}
+		if err := l.shard(ctx, id, was, s); err != nil {
+			return err
+		}
+	}
+	for id, was := range cut.Shards {
+		if before[id] == nil {
+			continue
+		}
+		if err := l.shard(ctx, id, was, none); err != nil {
+			return err
+		}
+	}
+	if l.placed > 0 { // they were published to subscriptions that have ended
+		rest := &Line{Uncertain: cmq.Uncertain{Kind: cmq.DoneThere, Confirmed: l.confirmed, Count: l.placed}, Shard: l.base.Family}
+		rest.name(l.Describe(rest.Shard))
+		if err := l.ledger.line(ctx, l.number, rest); err != nil {
+			return err
+		}
+	}
+	return l.ledger.flush(ctx)
+}

@@ -1,0 +1,186 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// Read gives some lines of a ledger of this site, from a position on, and where to go on; nil: that was all. They do not say how their messages
+// stand here.
+func Read(ctx context.Context, sites Sites, ledger cmq.QueueID, from cmq.Position, bodies bool) (lines []*Line, next *cmq.Position, err error) {
+	seen, reply, err := payload[cmq.Peeked](ctx, sites.Here, ledger.Shard(0), &cmq.Recall{From: &from, Brief: !bodies})
+	if errors.Is(err, cmq.ErrQueueNotExist) { // this site has never taken over
+		return nil, nil, nil
+	} else if err != nil {
+		return nil, nil, err
+	}
+	for i := range reply.Messages {
+		l, err := readLine(&reply.Messages[i])
+		if err != nil {
+			return nil, nil, err
+		}
+		if l.seq = seen.Each[i].At.Seq; l.Account == "" { // it was deleted at the old site
+			l.name(sites.Describe(l.Shard))
+		}
+		lines = append(lines, &l)
+	}
+	return lines, seen.Next, nil
+}
+
+// Open counts the lines of this site that are not settled, and those of them that wait for Carry.
+func Open(ctx context.Context, sites Sites) (lines, ordered int64, err error) {
+	reply, err := site(sites.Here).ask(ctx, cmq.UncertainLedger.Shard(0), new(cmq.Status))
+	if err != nil {
+		return 0, 0, err
+	}
+	return reply.Status.Active + reply.Status.Inactive, reply.Status.Inactive, nil
+}
+
+// Page gives a page of this site's list, and settles its lines if that is asked for.
+func Page(ctx context.Context, here Settler, ask *cmq.Reconcile) (page cmq.Reconciled, err error) {
+	ledger := cmq.UncertainLedger
+	if ask.Settled {
+		ledger = cmq.SettledLedger
+	}
+	lines, next, err := Read(ctx, here, ledger, ask.From, ask.Bodies)
+	if err != nil {
+		return page, err
+	}
+	lines = slices.DeleteFunc(lines, func(l *Line) bool { return !ask.Means(&l.Uncertain) })
+	if ask.Settle != cmq.Dismissed {
+		if err := locate(ctx, here, lines); err != nil {
+			return page, err
+		}
+	}
+	page.Next = next
+	if ask.Settle != "" && !ask.Settled {
+		err := here.settle(ctx, ask, lines, &page)
+		return page, err
+	}
+	page.Kinds = tally(lines)
+	for _, l := range lines {
+		if !ask.Summary {
+			page.Lines = append(page.Lines, l.message(ask.Bodies))
+		}
+	}
+	return page, nil
+}
+
+func (l *Line) message(whole bool) cmq.UncertainMessage {
+	if !whole {
+		return cmq.UncertainMessage{Uncertain: l.Uncertain}
+	}
+	return cmq.UncertainMessage{Uncertain: l.Uncertain, Body: l.body, Headers: l.headers, Publication: l.Publication}
+}
+
+func tally(lines []*Line) map[cmq.Doubt]cmq.Tally {
+	kinds := make(map[cmq.Doubt]cmq.Tally)
+	for _, l := range lines {
+		one := cmq.Tally{Open: l.Messages()}
+		if l.Settled != "" {
+			one = cmq.Tally{Settled: l.Messages()}
+		} else if l.Here == cmq.HereWaiting {
+			one.Waiting = 1
+		}
+		kinds[l.Kind] = kinds[l.Kind].Plus(one)
+	}
+	return kinds
+}
+
+// runs visits the stretches of neighbours that are of one shard, and either all new or all known at the cut.
+func runs(lines []*Line, visit func([]*Line) error) error {
+	for len(lines) > 0 {
+		n := 1
+		for n < len(lines) && lines[n].Shard == lines[0].Shard && lines[n].Kind.New() == lines[0].Kind.New() {
+			n++
+		}
+		if err := visit(lines[:n]); err != nil {
+			return err
+		}
+		lines = lines[n:]
+	}
+	return nil
+}
+
+// locate notes how the messages of lines stand at this site.
+//
+// One that came after the cut may be here all the same, under its id: a dead letter or a published message comes from another family, which may
+// have had it at its own cut, and then sends it again.
+func locate(ctx context.Context, sites Sites, lines []*Line) error {
+	return runs(lines, func(run []*Line) error {
+		for _, l := range run {
+			if l.Here = cmq.HereGone; l.Kind.New() {
+				l.Here = cmq.HereNever
+			}
+		}
+		if !run[0].Kind.New() {
+			at := make([]cmq.Position, len(run))
+			for i, l := range run {
+				at[i] = l.At
+			}
+			return look(ctx, sites, run[0].Shard, run, at)
+		}
+		for _, taker := range sites.Describe(run[0].Shard).Takers {
+			if err := search(ctx, sites, taker, run); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// search looks in a shard for messages by their ids.
+func search(ctx context.Context, sites Sites, shard cmq.ShardID, lines []*Line) error {
+	ids := make([]cmq.MsgID, len(lines))
+	for i, l := range lines {
+		ids[i] = l.ID
+	}
+	positions, _, err := payload[[]*cmq.Position](ctx, sites.Here, shard, &cmq.Recall{IDs: ids})
+	var found []*Line
+	var at []cmq.Position
+	for i, p := range positions {
+		if p != nil && lines[i].ID != 0 {
+			found, at = append(found, lines[i]), append(at, *p)
+		}
+	}
+	if len(found) == 0 {
+		return unlessDeleted(err)
+	}
+	return look(ctx, sites, shard, found, at)
+}
+
+// look asks a shard about the positions that the messages of lines have.
+func look(ctx context.Context, sites Sites, shard cmq.ShardID, lines []*Line, at []cmq.Position) error {
+	states, _, err := payload[[]cmq.State](ctx, sites.Here, shard, &cmq.Recall{States: at})
+	for i, state := range states {
+		lines[i].Here = whereabouts(state)
+	}
+	return unlessDeleted(err)
+}
+
+func whereabouts(s cmq.State) cmq.Whereabouts {
+	switch s {
+	case cmq.StateReady, cmq.StateDelayed:
+		return cmq.HereWaiting
+	case cmq.StateLocked:
+		return cmq.HereLocked
+	case cmq.StatePrepared:
+		return cmq.HerePrepared
+	case cmq.StateDead:
+		return cmq.HereLeaving
+	}
+	return cmq.HereGone
+}
+
+func unlessDeleted(err error) error {
+	if errors.Is(err, cmq.ErrQueueNotExist) {
+		return nil
+	}
+	return err
+}
+
+func (l *Line) prepared() bool { return l.At.Lane == queue.PreparedLane }

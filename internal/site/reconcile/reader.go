@@ -1,0 +1,103 @@
+package reconcile
+
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// readMessages is how many are asked for at once.
+const readMessages = 1024
+
+// reader reads the messages at positions of a shard.
+type reader struct {
+	family, shard cmq.ShardID
+	at, other     site // other is asked for what at lacks; nil: nobody is
+	brief         bool
+}
+
+// read visits a line for each position, in order. That of a message which no site can read has only the position. It changes
+// the spans.
+func (r reader) read(ctx context.Context, spans []cmq.Span, visit func(*Line) error) error {
+	for len(spans) > 0 {
+		n, err := r.readFirst(ctx, first(spans, readMessages), visit)
+		if err != nil {
+			return err
+		}
+		spans = behind(spans, n)
+	}
+	return nil
+}
+
+// readFirst visits some of the first positions, at least one, and tells how many. A reply leaves out what cannot be read just now, and is an error
+// only if that is all: so a message is taken for lost only when a reply has none.
+func (r reader) readFirst(ctx context.Context, spans []cmq.Span, visit func(*Line) error) (uint64, error) {
+	lines, err := r.recall(ctx, spans)
+	if err != nil {
+		return 0, err
+	}
+	if len(lines) == 0 {
+		return count(spans), r.lacks(ctx, spans, visit)
+	}
+	n := uint64(0)
+	for _, p := range spans {
+		for seq := p.Seq; seq < p.End() && len(lines) > 0; seq++ {
+			switch found := lines[0].At.Lane == p.Lane && lines[0].At.Seq == seq; {
+			case found:
+				if err := visit(&lines[0]); err != nil {
+					return 0, err
+				}
+				lines, n = lines[1:], n+1
+			case n > 0:
+				return n, nil
+			default:
+				return r.readFirst(ctx, first(spans, max(count(spans)/2, 1)), visit)
+			}
+		}
+	}
+	return n, nil
+}
+
+func (r reader) lacks(ctx context.Context, spans []cmq.Span, visit func(*Line) error) error {
+	if r.other != nil {
+		r.at, r.other = r.other, nil
+		return r.read(ctx, spans, visit)
+	}
+	for _, p := range spans {
+		for seq := p.Seq; seq < p.End(); seq++ {
+			if err := visit(&Line{At: cmq.Position{Lane: p.Lane, Seq: seq}}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r reader) recall(ctx context.Context, spans []cmq.Span) ([]Line, error) {
+	seen, reply, err := payload[cmq.Peeked](ctx, r.at, r.family, &cmq.Recall{Of: r.shard, Spans: spans, Brief: r.brief})
+	if err != nil {
+		return nil, err
+	}
+	lines := make([]Line, len(reply.Messages))
+	for i := range lines {
+		msg := &reply.Messages[i]
+		l := Line{At: seen.Each[i].At, Publication: msg.Publication, body: msg.Body, headers: msg.Headers}
+		if l.ID, l.Sent, l.Due = msg.ID, msg.Enqueued.UTC(), msg.NextVisible.UTC(); r.brief {
+			l.Bytes = int(reply.Numbers[i])
+		} else {
+			l.Bytes, l.Source = len(msg.Body), msg.Source
+		}
+		lines[i] = l
+	}
+	return lines, nil
+}
+
+// first is the first n positions of some spans.
+func first(spans []cmq.Span, n uint64) (part []cmq.Span) {
+	for i := 0; i < len(spans) && n > 0; i++ {
+		p := spans[i]
+		p.N = min(p.N, n)
+		part, n = append(part, p), n-p.N
+	}
+	return part
+}

@@ -1,0 +1,73 @@
+// Package reconcile makes the list of uncertain messages after a forced switch, and settles its lines.
+//
+//	old site                                  new site
+//	state at Cede ──┐                   ┌──── state at the cut
+//	                └──► difference ◄───┘
+//	traces, bodies ──────► lines ──Transfer──► UncertainLedger ──Discard──► its dead list ──Transfer──► the queue
+//	                                                                              └────────Transfer──► SettledLedger
+//
+// Which messages are uncertain follows from the two states alone. Traces add the ids of those that came and went, and why messages went; without
+// them the list has a count, and a kind that is true either way.
+//
+// The package has no state, goroutines or clocks, and every procedure may be repeated from the top, also beside an attempt that is still under
+// way. The leader of a set of the old site runs List; any node of the new site runs Page and Carry. So does the simulator.
+package reconcile
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Sites is what the procedures need of their node.
+type Sites interface {
+	// Here carries out a request at this site's set of its shard, which may be a ledger's, and never passes it on. A refusal is in the reply.
+	Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error)
+	// There does the same at the other site.
+	There(ctx context.Context, req cmq.Request) (*cmq.Reply, error)
+	// Describe tells what this site's metadata knows of a shard; the zero value: nothing.
+	Describe(shard cmq.ShardID) Place
+}
+
+// Place is a queue or a subscription.
+type Place struct {
+	Account, Queue, Topic, Subscription string
+	// Takers are where its messages wait for consumers: the shards of the queue, of the queue that the subscription feeds, or its own.
+	Takers []cmq.ShardID
+}
+
+// site is Here or There.
+type site func(context.Context, cmq.Request) (*cmq.Reply, error)
+
+// ask makes an error of a refusal.
+func (s site) ask(ctx context.Context, shard cmq.ShardID, call cmq.Call) (*cmq.Reply, error) {
+	reply, err := s(ctx, cmq.Request{Shard: shard, Call: call})
+	if err == nil && reply.Err != nil {
+		err = reply.Err
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%v of shard %d: %w", call.Kind(), shard, err)
+	}
+	return reply, nil
+}
+
+// payload asks for something that comes as JSON.
+func payload[T any](ctx context.Context, at site, shard cmq.ShardID, call cmq.Call) (v T, _ *cmq.Reply, err error) {
+	reply, err := at.ask(ctx, shard, call)
+	if err == nil {
+		v, err = cmq.ReadPayload[T](reply.Payload)
+	}
+	return v, reply, err
+}
+
+// active is the site that serves a shard.
+func active(sites Sites) site {
+	return func(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
+		reply, err := sites.Here(ctx, req)
+		if err == nil && reply.Err != nil && reply.Err.Is(cmq.ErrOtherSite) {
+			return sites.There(ctx, req)
+		}
+		return reply, err
+	}
+}

@@ -1,0 +1,282 @@
+package reconcile
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// told is each line in a few words.
+func told(lines []cmq.UncertainMessage) (all []string) {
+	for _, l := range lines {
+		all = append(all, strings.Join(strings.Fields(fmt.Sprint(l.Kind, " ", l.Place(), " ", strings.TrimPrefix(fmt.Sprint(l.Count), "0"), " ", l.There, " ", l.Here, " ", l.Settled)), " "))
+	}
+	return all
+}
+
+// disaster leaves a line of each kind but gone-there.
+func disaster(t *testing.T) (old, taker *rig) {
+	old, taker = twoSites(t)
+	old.open(pay, attributes())
+	old.send("deleted", "delivered")
+	half := old.do(pay, &cmq.Prepare{Bodies: bodies("committed")}).IDs[0]
+	old.part(true)
+	old.consume(pay, 1)
+	old.receive(pay, 1)
+	old.send("done")
+	old.consume(pay, 1)
+	old.do(pay, &cmq.Send{Bodies: bodies("only", "there"), Headers: bodies(`{"a":"b"}`, "")})
+	old.do(pay, &cmq.Decide{Decisions: []cmq.Decision{{ID: half, Commit: true}}})
+	old.do(pay, &cmq.Prepare{Bodies: bodies("prepared")})
+	taker.take(18, pay)
+	return old, taker
+}
+
+var ofDisaster = []string{
+	"only-there pay never", "only-there pay never", "prepared-there pay never", "deleted-there pay deleted waiting",
+	"delivered-there pay delivered waiting", "decided-there pay committed prepared", "done-there pay deleted never",
+}
+
+func TestListIsMadeOnceWhereverItFails(t *testing.T) {
+	for n, failed := 1, new(true); *failed; n++ {
+		old, taker := disaster(t)
+		old.cede()
+		failed = old.failAt(n)
+		require.Equal(t, old.tryList() != nil, *failed)
+		old.failAt(0)
+		require.NoError(t, old.tryList())
+		require.Equal(t, ofDisaster, told(taker.lines()), "step %d", n)
+		old.pass(2 * time.Second)
+		status, _, err := payload[cmq.TwinStatus](t.Context(), old.Here, pay, &cmq.Twin{Step: cmq.TwinShow})
+		require.NoError(t, err)
+		require.Equal(t, cmq.TwinStandby, status.Role)
+	}
+}
+
+func TestWithoutTracesTheListCountsAndDoesNotGuess(t *testing.T) {
+	old, taker := disaster(t)
+	old.untraced = true
+	old.comeBack()
+	require.Equal(t, []string{
+		"only-there pay never", "only-there pay never", "prepared-there pay never", "gone-there pay waiting",
+		"delivered-there pay delivered waiting", "decided-there pay committed prepared", "done-there pay 1 never",
+	}, told(taker.lines()))
+}
+
+func TestLongListGoesOnWhereItStoppedAlsoWithoutTraces(t *testing.T) {
+	old, taker := twoSites(t)
+	old.open(pay, attributes())
+	old.part(true)
+	for range 3 {
+		old.send(strings.Fields(strings.Repeat("m ", 1000))...)
+		old.consume(pay, 500)
+	}
+	taker.take(18, pay)
+	old.cede()
+	old.fault = func() bool {
+		lines, _, _ := Open(t.Context(), taker)
+		return lines > 2000
+	}
+	require.ErrorIs(t, old.tryList(), errCut)
+	old.failAt(0)
+	old.untraced = true
+	require.NoError(t, old.tryList())
+	ids, messages := map[cmq.MsgID]bool{}, uint64(0)
+	for _, l := range taker.lines() {
+		ids[l.ID], messages = true, messages+l.Messages()
+	}
+	require.EqualValues(t, 3000, messages)
+	require.Len(t, ids, 2048+1)
+}
+
+func TestSettlingHappensOnceWhereverItFails(t *testing.T) {
+	asks := []cmq.Reconcile{{Settle: cmq.Brought, Kinds: []cmq.Doubt{cmq.OnlyThere, cmq.DecidedThere}}, {Settle: cmq.Dropped, Kinds: []cmq.Doubt{cmq.DeletedThere}}}
+	for n, failed := 1, new(true); *failed; n++ {
+		old, taker := disaster(t)
+		old.comeBack()
+		only := taker.lines()[0]
+		failed = taker.failAt(n)
+		for range 2 {
+			for _, ask := range asks {
+				_, _ = taker.tryPages(ask) // it is repeated
+			}
+		}
+		taker.failAt(0)
+		require.NoError(t, taker.settler().Carry(t.Context()))
+		settled := told(taker.pages(cmq.Reconcile{Settled: true}).Lines)
+		require.Len(t, append(settled, told(taker.lines())...), len(ofDisaster), "step %d", n)
+		if !*failed {
+			require.Equal(t, []string{
+				"only-there pay waiting brought", "only-there pay waiting brought", "decided-there pay committed gone brought", "deleted-there pay deleted gone dropped",
+			}, settled)
+		}
+		got := map[string]cmq.Message{}
+		for _, m := range taker.receive(pay, 16) {
+			require.NotContains(t, got, string(m.Body), "step %d", n)
+			got[string(m.Body)] = m
+		}
+		require.Len(t, got, 4, "step %d", n)
+		require.NotContains(t, got, "deleted")
+		require.Equal(t, only.ID, got["only"].ID)
+		require.Equal(t, `{"a":"b"}`, string(got["only"].Headers))
+	}
+}
+
+func TestSinglyInAnyOrderAndAtTheActiveSite(t *testing.T) {
+	old, taker := disaster(t)
+	old.comeBack()
+	old.pass(2 * time.Second)
+	taker.do(pay, &cmq.Twin{Step: cmq.TwinYield, Order: 34})
+	lines := taker.lines()
+	for _, i := range []int{1, 0} {
+		ask := cmq.Reconcile{Settle: cmq.Brought, IDs: []cmq.MsgID{lines[i].ID}, DryRun: true}
+		require.EqualValues(t, 1, taker.pages(ask).Done)
+		ask.DryRun = false
+		require.EqualValues(t, 1, taker.pages(ask).Done)
+		require.Zero(t, taker.pages(ask).Done)
+	}
+	require.EqualValues(t, 1, taker.pages(cmq.Reconcile{Settle: cmq.Dropped, Kinds: []cmq.Doubt{cmq.DeletedThere}}).Done)
+	require.Equal(t, "dropped", string(taker.pages(cmq.Reconcile{Settled: true, Kinds: []cmq.Doubt{cmq.DeletedThere}}).Lines[0].Settled))
+	require.Equal(t, cmq.HereGone, taker.pages(cmq.Reconcile{Settled: true, Kinds: []cmq.Doubt{cmq.DeletedThere}}).Lines[0].Here, "the twin has followed")
+	require.Equal(t, []string{"delivered", "there", "only"}, old.consume(pay, 16))
+}
+
+func TestWhatCannotBeSettledStaysInTheList(t *testing.T) {
+	old, taker := twoSites(t)
+	old.open(pay, attributes())
+	old.send("deleted")
+	old.part(true)
+	old.consume(pay, 1)
+	old.do(pay, &cmq.Send{Bodies: bodies("tomorrow"), Delay: time.Hour})
+	taker.take(18, pay)
+	taker.receive(pay, 1)
+	old.comeBack()
+	require.Equal(t, map[string]uint64{whyNotDue: 1, whyNoBody: 1}, taker.pages(cmq.Reconcile{Settle: cmq.Brought}).Skipped)
+	require.Equal(t, map[string]uint64{whyNotWaiting: 2}, taker.pages(cmq.Reconcile{Settle: cmq.Dropped}).Skipped)
+
+	taker.do(cmq.UncertainLedger.Shard(0), &cmq.Discard{Spans: []cmq.Span{{N: 1}}, To: toBring})
+	taker.unknown = true // the queue is deleted before the order is carried out
+	require.NoError(t, taker.settler().Carry(t.Context()))
+	taker.unknown = false
+	lines, ordered, err := Open(t.Context(), taker)
+	require.NoError(t, err)
+	require.Equal(t, [2]int64{2, 0}, [2]int64{lines, ordered})
+	require.Equal(t, []string{"only-there pay never", "deleted-there pay deleted locked"}, told(taker.lines()))
+}
+
+func (r *rig) publish(texts ...string) { r.do(topic, &cmq.Publish{Bodies: bodies(texts...)}) }
+
+// forward does what the mover does for the subscription that feeds the queue.
+func (r *rig) forward() {
+	dead := r.do(feeds, &cmq.DeadList{Max: 16})
+	call := &cmq.Transfer{From: feeds, Base: dead.Base, Number: dead.Number}
+	for _, m := range dead.Messages {
+		call.IDs, call.Bodies = append(call.IDs, m.ID), append(call.Bodies, m.Body)
+	}
+	r.do(feeds, &cmq.Forget{Number: r.do(pay, call).Number})
+}
+
+func TestTopicsAreListedBySubscriptionAndNothingIsBroughtThatCameByItself(t *testing.T) {
+	old, taker := twoSites(t)
+	for _, shard := range []cmq.ShardID{pay, pushed, feeds} {
+		old.open(shard, attributes())
+	}
+	old.publish("before")
+	old.part(true)
+	old.forward()
+	old.open(later, attributes())
+	old.publish("after")
+	old.do(pushed, new(cmq.DropShard))
+	taker.take(18, pay, topic)
+	taker.forward()
+	old.comeBack()
+	require.Equal(t, []string{
+		"only-there pay waiting", "only-there news/feeds never", "gone-there news/feeds moved gone", "only-there news/later never",
+		"gone-there news/pushed waiting", "done-there news 1 never",
+	}, told(taker.lines()))
+
+	brought := taker.pages(cmq.Reconcile{Settle: cmq.Brought, Kinds: []cmq.Doubt{cmq.OnlyThere}, Places: []string{"pay", "news/feeds"}})
+	require.Equal(t, map[string]uint64{whyHere: 1}, brought.Skipped)
+	require.Equal(t, []string{"before", "after"}, taker.consume(pay, 16))
+}
+
+func TestSubscriptionGetsWhatIsBrought(t *testing.T) {
+	old, taker := twoSites(t)
+	old.open(pushed, attributes())
+	old.part(true)
+	old.publish("after")
+	taker.take(18, topic)
+	old.comeBack()
+	taker.pages(cmq.Reconcile{Settle: cmq.Brought, Places: []string{"news"}})
+	require.Equal(t, []string{"after"}, taker.consume(pushed, 16))
+}
+
+func TestFamilyThatWasTakenBlankHasAllInTheList(t *testing.T) {
+	old, taker := twoSites(t)
+	old.part(true)
+	old.open(pay, attributes())
+	old.send("done", "only")
+	old.consume(pay, 1)
+	taker.take(18, pay)
+	old.comeBack()
+	require.Equal(t, []string{"only-there pay never", "done-there pay deleted never"}, told(taker.lines()))
+}
+
+func TestIfBothHaveForcedTheEarlierCutCounts(t *testing.T) {
+	first, second := twoSites(t)
+	first.open(pay, attributes())
+	first.send("deleted")
+	first.part(true)
+	first.send("stays at the winner")
+	second.take(18, pay)
+	second.send("done", "only")
+	second.consume(pay, 2)
+	first.take(33, pay)
+	second.comeBack()
+	require.Equal(t, []string{"only-there pay never", "deleted-there pay deleted waiting", "done-there pay deleted never"}, told(first.lines()))
+	require.Empty(t, second.lines())
+}
+
+func TestWhatASynchronousQueueHeldBackIsNotConfirmed(t *testing.T) {
+	old, taker := twoSites(t)
+	a := attributes()
+	a.Site.Mode = cmq.SiteGoOn
+	old.open(pay, a)
+	old.part(true)
+	require.Nil(t, old.try(pay, &cmq.Send{Bodies: bodies("held")}))
+	taker.take(18, pay)
+	old.comeBack()
+	require.False(t, taker.lines()[0].Confirmed)
+
+	old, taker = disaster(t)
+	old.comeBack()
+	require.True(t, taker.lines()[0].Confirmed)
+}
+
+func TestGapTellsWhatNeverCame(t *testing.T) {
+	old, taker := twoSites(t)
+	old.open(pay, attributes())
+	old.pass(time.Second)
+	came, cut := old.send("came")[0], time.UnixMilli(old.now).UTC()
+	old.part(true)
+	old.pass(time.Minute)
+	lost := old.send("lost")[0]
+	taker.take(18, pay)
+	gaps, next, err := Gaps(t.Context(), taker, taker.Here, 0)
+	require.NoError(t, err)
+	require.Zero(t, next)
+	require.Equal(t, []cmq.Gap{{Account: "1", Queue: "pay", Cut: cut, Last: []cmq.MsgID{came}}}, gaps)
+	has, known := gaps[0].Came(lost)
+	require.True(t, known && !has)
+
+	old.comeBack()
+	old.pass(2 * time.Second)
+	gaps, _, err = Gaps(t.Context(), taker, taker.Here, 0)
+	require.NoError(t, err)
+	require.Empty(t, gaps)
+}

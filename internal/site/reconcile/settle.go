@@ -1,0 +1,249 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Settler is a node of the site that keeps a list.
+type Settler struct {
+	Sites
+	Site cmq.SiteID
+	Now  time.Time
+}
+
+// What is to be done with a line stands on the ledger's dead list in the place of a queue. One operation puts it there and gives it a transfer
+// number: so a message is brought once, whoever asks for that and whoever carries it.
+const (
+	toBring cmq.QueueID = iota + 1
+	toNoteBrought
+	toNoteDropped
+)
+
+// Why a line is not settled.
+const (
+	whyNoBody     = "of a kind that cannot be brought"
+	whyLost       = "damaged at the old site"
+	whyNoQueue    = "of a queue or subscription that does not exist here"
+	whyHere       = "here already"
+	whyNotDue     = "not due yet, and would be received at once"
+	whyNotWaiting = "not waiting here"
+	whyDecided    = "decided here already"
+	whyMeanwhile  = "settled by somebody else meanwhile"
+)
+
+// settle does with lines what is asked for, as far as that can be done.
+func (s Settler) settle(ctx context.Context, ask *cmq.Reconcile, lines []*Line, page *cmq.Reconciled) error {
+	page.Skipped = make(map[string]uint64)
+	lines = slices.DeleteFunc(lines, func(l *Line) bool {
+		why := s.obstacle(ask, l)
+		if why != "" {
+			page.Skipped[why] += l.Messages()
+		}
+		return why != ""
+	})
+	if ask.DryRun {
+		for _, l := range lines {
+			page.Done += l.Messages()
+		}
+		return nil
+	}
+	if err := runs(lines, func(run []*Line) error { return s.order(ctx, ask.Settle, run, page) }); err != nil || len(lines) == 0 {
+		return err
+	}
+	return s.Carry(ctx)
+}
+
+// obstacle says why a line cannot be settled so; empty: it can.
+func (s Settler) obstacle(ask *cmq.Reconcile, l *Line) string {
+	switch {
+	case ask.Settle == cmq.Dismissed:
+	case ask.Settle == cmq.Dropped:
+		if l.Kind.New() || l.Here != cmq.HereWaiting && l.Here != cmq.HerePrepared {
+			return whyNotWaiting
+		}
+	case l.Kind == cmq.DecidedThere:
+		if l.Here != cmq.HerePrepared {
+			return whyDecided
+		}
+	case l.Kind != cmq.OnlyThere && l.Kind != cmq.PreparedThere:
+		return whyNoBody
+	case l.Sent.IsZero():
+		return whyLost
+	case len(s.Describe(l.Shard).Takers) == 0:
+		return whyNoQueue
+	case l.Here != cmq.HereNever:
+		return whyHere
+	case l.Due.After(s.Now) && len(ask.IDs) == 0:
+		return whyNotDue
+	}
+	return ""
+}
+
+// order takes a run of lines off the list. What can be done to a message that is here is done first, since it works only once anyway.
+func (s Settler) order(ctx context.Context, how cmq.Settlement, run []*Line, page *cmq.Reconciled) (err error) {
+	to, n := cmq.QueueID(0), len(run)
+	switch {
+	case how == cmq.Dismissed:
+	case run[0].Kind.New():
+		to = toBring
+	case how == cmq.Dropped:
+		to = toNoteDropped
+	default:
+		to = toNoteBrought
+	}
+	if to == toNoteBrought || to == toNoteDropped {
+		if run, err = s.change(ctx, how, run); err != nil {
+			return err
+		}
+		if len(run) < n {
+			page.Skipped[whyNotWaiting] += uint64(n - len(run))
+		}
+	}
+	taken, err := discard(ctx, s.Here, cmq.UncertainLedger.Shard(0), to, run, func(l *Line) cmq.Span { return cmq.Span{Seq: l.seq, N: 1} })
+	for _, l := range taken {
+		page.Done += l.Messages()
+	}
+	if len(taken) < len(run) {
+		page.Skipped[whyMeanwhile] += uint64(len(run) - len(taken))
+	}
+	return err
+}
+
+// change deletes or decides messages of one shard where that is active, and gives the lines of those that it found.
+func (s Settler) change(ctx context.Context, how cmq.Settlement, run []*Line) ([]*Line, error) {
+	shard := run[0].Shard
+	var waiting, prepared []*Line
+	var call cmq.Decide
+	for _, l := range run {
+		if !l.prepared() {
+			waiting = append(waiting, l)
+			continue
+		}
+		prepared = append(prepared, l)
+		call.Decisions = append(call.Decisions, cmq.Decision{ID: l.ID, Commit: how == cmq.Brought && l.There == cmq.FateCommitted})
+	}
+	found, err := discard(ctx, active(s), shard, 0, waiting, func(l *Line) cmq.Span { return cmq.Span{Lane: l.At.Lane, Seq: l.At.Seq, N: 1} })
+	if err != nil || len(prepared) == 0 {
+		return found, err
+	}
+	reply, err := active(s).ask(ctx, shard, &call)
+	if err != nil {
+		return nil, err
+	}
+	for i, refusal := range reply.Errors {
+		if refusal == nil {
+			found = append(found, prepared[i])
+		}
+	}
+	return found, nil
+}
+
+// discard takes a message for each line out of a shard, and gives the lines of those that were there.
+func discard(ctx context.Context, at site, shard cmq.ShardID, to cmq.QueueID, lines []*Line, where func(*Line) cmq.Span) (taken []*Line, err error) {
+	if len(lines) == 0 {
+		return nil, nil
+	}
+	call := &cmq.Discard{To: to}
+	for _, l := range lines {
+		call.Spans = append(call.Spans, where(l))
+	}
+	reply, err := at.ask(ctx, shard, call)
+	if err != nil {
+		return nil, err
+	}
+	for i, n := range reply.Numbers {
+		if n > 0 {
+			taken = append(taken, lines[i])
+		}
+	}
+	return taken, nil
+}
+
+// Carry completes what was ordered: it brings messages to their queues, and lines to the ledger of settled ones.
+func (s Settler) Carry(ctx context.Context) error {
+	for {
+		head, err := site(s.Here).ask(ctx, cmq.UncertainLedger.Shard(0), &cmq.DeadList{Max: transferMessages})
+		if err != nil || len(head.Messages) == 0 {
+			return err
+		}
+		lines := make([]*Line, len(head.Messages))
+		for i := range lines {
+			l, err := readLine(&head.Messages[i])
+			if err != nil {
+				return err
+			}
+			lines[i] = &l
+		}
+		number := head.Number
+		err = runs(lines, func(run []*Line) error {
+			number += uint64(len(run))
+			return s.carry(ctx, head.Queue, number-uint64(len(run)), run)
+		})
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// carry completes a run of lines that is at the head of the dead list, from a number on.
+func (s Settler) carry(ctx context.Context, to cmq.QueueID, number uint64, run []*Line) error {
+	here, ledger, end := site(s.Here), cmq.UncertainLedger.Shard(0), number+uint64(len(run))
+	if to == toBring {
+		if err := s.bring(ctx, number, run); errors.Is(err, errNoTaker) {
+			_, err = here.ask(ctx, ledger, &cmq.Job{TakeBack: end})
+			return err
+		} else if err != nil {
+			return err
+		}
+	}
+	settled := writer{at: here, to: cmq.SettledLedger.Shard(0), from: ledger}
+	for i, l := range run {
+		if l.Settled, l.SettledAt, l.Here = cmq.Brought, s.Now.UTC().Truncate(time.Millisecond), ""; to == toNoteDropped {
+			l.Settled = cmq.Dropped
+		}
+		l.body, l.headers = nil, nil
+		if err := settled.line(ctx, number+uint64(i), l); err != nil {
+			return err
+		}
+	}
+	if err := settled.flush(ctx); err != nil {
+		return err
+	}
+	_, err := here.ask(ctx, ledger, &cmq.Forget{Number: end})
+	return err
+}
+
+var errNoTaker = errors.New("the queue or subscription has been deleted")
+
+// bring stores the messages of a run in the one shard of their queue that takes this site's transfers.
+func (s Settler) bring(ctx context.Context, number uint64, run []*Line) (err error) {
+	if err := locate(ctx, s, run); err != nil { // a line of its subscription may have brought it just now
+		return err
+	}
+	set, _ := s.Site.Sets()
+	err = errNoTaker
+	for _, taker := range s.Describe(run[0].Shard).Takers {
+		w := writer{at: active(s), to: taker, from: cmq.UncertainLedger.Outbox(set)}
+		if err = w.bring(ctx, number, run); !errors.Is(err, cmq.ErrSealed) {
+			break
+		}
+	}
+	return err
+}
+
+func (w *writer) bring(ctx context.Context, number uint64, run []*Line) error {
+	for i, l := range run {
+		if l.Here != cmq.HereNever {
+			continue
+		}
+		if err := w.add(ctx, number+uint64(i), &cmq.Message{ID: l.ID, Body: l.body, Headers: l.headers, Source: l.Source}); err != nil {
+			return err
+		}
+	}
+	return w.flush(ctx)
+}

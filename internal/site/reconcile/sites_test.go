@@ -1,0 +1,302 @@
+package reconcile
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/trace"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+var (
+	pay    = cmq.QueueID(1).Shard(0)
+	topic  = cmq.QueueID(2).Shard(0)
+	pushed = cmq.QueueID(3).Shard(0) // subscriptions of topic
+	feeds  = cmq.QueueID(4).Shard(0) // it delivers to pay
+	later  = cmq.QueueID(5).Shard(0)
+)
+
+var errCut = errors.New("the connection was cut")
+
+// rig is a site with one set of one replica, with the real engine. It has no goroutines.
+type rig struct {
+	t       *testing.T
+	id      cmq.SetID
+	other   *rig
+	service *engine.Service
+	traces  *trace.Index
+	log     [][]byte
+	now     int64
+
+	calls     []set.Timed
+	busy      bool
+	down      bool
+	shipments []func()
+
+	untraced bool // Recall finds no events
+	unknown  bool // Describe knows nothing
+	// fault is asked for each request of a procedure whether it is lost, and then whether its answer is.
+	fault func() bool
+}
+
+func twoSites(t *testing.T) (old, taker *rig) {
+	old, taker = newRig(t, 1), newRig(t, 1024)
+	old.other, taker.other = taker, old
+	return old, taker
+}
+
+func newRig(t *testing.T, id cmq.SetID) *rig {
+	r := &rig{t: t, id: id, now: 1_800_000_000_000, fault: func() bool { return false }}
+	r.other = r
+	r.traces = trace.Open(trace.Config{FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), Dir: "traces"})
+	r.service = &engine.Service{Loop: r, Go: func(f func()) { f() }, Machine: engine.New(engine.Config{
+		Set: id, Node: 1, Logger: slog.New(slog.DiscardHandler), Messages: r.messages, Link: r, Traces: r.traces,
+		Go:   func(work, then func()) { work(); r.Exec(set.TimedFunc(func(int64) { then() })) },
+		Exec: func(call func()) bool { call(); return true },
+		Read: func(done func(error)) { done(nil) },
+	})}
+	r.Exec(set.TimedFunc(func(int64) {
+		r.commit(nil)
+		r.service.Machine.Lead(1)
+	}))
+	r.do(0, &cmq.Raise{Level: cmq.NewestLevel})
+	for _, ledger := range []cmq.QueueID{cmq.UncertainLedger, cmq.SettledLedger} {
+		r.do(ledger.Shard(0), &cmq.OpenShard{Version: 1, Attributes: cmq.ShardAttributes{MsgRetention: cmq.UntilSettled}})
+	}
+	return r
+}
+
+func (r *rig) Exec(call set.Timed) bool {
+	if r.calls = append(r.calls, call); r.busy {
+		return true
+	}
+	m := r.service.Machine
+	for r.busy = true; len(r.calls) > 0; r.calls = r.calls[1:] {
+		r.calls[0].Run(r.now)
+		for m.Due(r.now); m.Waiting() > 0; m.Due(r.now) {
+			if entry := m.NextEntry(r.now, 2<<20); entry != nil {
+				r.commit(bytes.Clone(entry))
+			}
+		}
+	}
+	r.busy = false
+	return true
+}
+
+func (r *rig) ExecForNextEntry(call set.Timed) bool { return r.Exec(call) }
+
+func (r *rig) commit(entry []byte) {
+	r.log = append(r.log, entry)
+	r.service.Machine.Apply(uint64(len(r.log)), 1, entry)
+}
+
+func (r *rig) messages(refs []store.Ref, got func(int, store.Message, error)) {
+	for i, ref := range refs {
+		m, err := command.ReadMessage(r.log[ref.Index-1], ref.Slot)
+		got(i, store.Message{Ref: ref, Origin: m.Origin, Time: m.Time, Body: m.Body}, err)
+	}
+}
+
+func (r *rig) Up() bool                      { return !r.down }
+func (*rig) Alone() bool                     { return false }
+func (*rig) Fenced(cmq.ShardID) bool         { return false }
+func (*rig) ModeOf(cmq.ShardID) cmq.SiteMode { return cmq.SiteAsync }
+
+func (r *rig) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
+	r.shipments = append(r.shipments, func() {
+		receipts, err := []byte(nil), error(cmq.ErrSiteDown)
+		if !r.down {
+			r.other.service.Start(cmq.Request{Call: &cmq.Trail{Parcels: parcels}}, func(reply *cmq.Reply, _ error) { receipts, err = reply.Payload, nil })
+		}
+		r.Exec(set.TimedFunc(func(int64) { done(receipts, err) }))
+	})
+}
+
+// flow lets all travel that can.
+func (r *rig) flow() {
+	for len(r.shipments)+len(r.other.shipments) > 0 {
+		for _, from := range []*rig{r, r.other} {
+			waiting := from.shipments
+			from.shipments = nil
+			for _, travel := range waiting {
+				travel()
+			}
+		}
+	}
+}
+
+// pass lets time pass at both sites.
+func (r *rig) pass(d time.Duration) {
+	for ; d > 0; d -= 500 * time.Millisecond {
+		for _, s := range []*rig{r, r.other} {
+			s.now += min(d, 500*time.Millisecond).Milliseconds()
+			s.Exec(set.TimedFunc(func(int64) {}))
+		}
+		r.flow()
+	}
+}
+
+func (r *rig) part(down bool) { r.down, r.other.down = down, down }
+
+// try gives no reply if that is held back.
+func (r *rig) try(shard cmq.ShardID, call cmq.Call) (reply *cmq.Reply) {
+	r.service.Start(cmq.Request{Shard: shard, Call: call}, func(got *cmq.Reply, _ error) { reply = got })
+	r.flow()
+	return reply
+}
+
+func (r *rig) do(shard cmq.ShardID, call cmq.Call) *cmq.Reply {
+	r.t.Helper()
+	reply := r.try(shard, call)
+	require.NotNil(r.t, reply)
+	require.Nil(r.t, reply.Err)
+	return reply
+}
+
+func (r *rig) Here(_ context.Context, req cmq.Request) (*cmq.Reply, error) { return r.put(r, req) }
+func (r *rig) There(_ context.Context, req cmq.Request) (*cmq.Reply, error) {
+	return r.put(r.other, req)
+}
+
+func (r *rig) put(to *rig, req cmq.Request) (*cmq.Reply, error) {
+	if r.fault() {
+		return nil, errCut
+	}
+	if recall, ok := req.Call.(*cmq.Recall); ok && recall.After != nil && to.untraced {
+		return new(cmq.Reply), nil
+	}
+	reply := to.try(req.Shard, req.Call)
+	if reply == nil || r.fault() {
+		return nil, errCut
+	}
+	return reply, nil
+}
+
+// failAt lets the n-th step from now on fail, and tells whether it has come to that.
+func (r *rig) failAt(n int) (failed *bool) {
+	failed = new(false)
+	r.fault = func() bool {
+		n--
+		*failed = *failed || n == 0
+		return n == 0
+	}
+	return failed
+}
+
+func (r *rig) Describe(shard cmq.ShardID) Place {
+	if r.unknown {
+		return Place{}
+	}
+	return map[cmq.ShardID]Place{
+		pay:    {Account: "1", Queue: "pay", Takers: []cmq.ShardID{pay}},
+		topic:  {Account: "1", Topic: "news"},
+		pushed: {Account: "1", Topic: "news", Subscription: "pushed", Takers: []cmq.ShardID{pushed}},
+		feeds:  {Account: "1", Topic: "news", Subscription: "feeds", Takers: []cmq.ShardID{pay}},
+		later:  {Account: "1", Topic: "news", Subscription: "later", Takers: []cmq.ShardID{later}},
+	}[shard]
+}
+
+func attributes() cmq.ShardAttributes {
+	a := cmq.DefaultQueueAttributes().ShardAttributes
+	a.Site.Home, a.Transaction = 1, cmq.TransactionPolicy{On: true, FirstQueryInterval: time.Hour, MaxQueryCount: 1}
+	return a
+}
+
+func (r *rig) open(shard cmq.ShardID, a cmq.ShardAttributes) {
+	call := &cmq.OpenShard{Version: 1, Attributes: a}
+	if shard != pay {
+		call.Subscriber = &cmq.Subscriber{Topic: topic, Filter: cmq.FilterTags, Forward: shard == feeds}
+	}
+	r.do(shard, call)
+}
+
+func bodies(texts ...string) (list [][]byte) {
+	for _, text := range texts {
+		list = append(list, []byte(text))
+	}
+	return list
+}
+
+func (r *rig) send(texts ...string) []cmq.MsgID {
+	return r.do(pay, &cmq.Send{Bodies: bodies(texts...)}).IDs
+}
+
+func (r *rig) receive(shard cmq.ShardID, n int) []cmq.Message {
+	return r.do(shard, &cmq.Receive{Max: n}).Messages
+}
+
+// consume receives and deletes, and gives the bodies.
+func (r *rig) consume(shard cmq.ShardID, n int) (texts []string) {
+	got := r.receive(shard, n)
+	for _, m := range got {
+		texts = append(texts, string(m.Body))
+	}
+	r.do(shard, &cmq.Delete{Handles: cmq.HandlesOf(got)})
+	return texts
+}
+
+// take is a forced switch.
+func (r *rig) take(era cmq.SwitchID, families ...cmq.ShardID) {
+	for _, family := range families {
+		r.do(family, &cmq.Twin{Step: cmq.TwinTake, Order: era, Topic: family == topic})
+	}
+}
+
+// cede mends the link, so that the site hears of a forced switch.
+func (r *rig) cede() {
+	r.part(false)
+	r.do(0, &cmq.Twin{Step: cmq.TwinHeed})
+}
+
+func (r *rig) tryList() error {
+	families, err := Unlisted(r.t.Context(), r.Here)
+	for _, family := range families {
+		err = errors.Join(err, List(r.t.Context(), r, family))
+	}
+	return err
+}
+
+// comeBack is what the old site does then.
+func (r *rig) comeBack() {
+	r.cede()
+	require.NoError(r.t, r.tryList())
+}
+
+// tryPages adds up all pages.
+func (r *rig) tryPages(ask cmq.Reconcile) (all cmq.Reconciled, err error) {
+	for {
+		page, err := Page(r.t.Context(), r.settler(), &ask)
+		if err != nil {
+			return all, err
+		}
+		if all.Lines, all.Done = append(all.Lines, page.Lines...), all.Done+page.Done; len(page.Skipped) > 0 {
+			all.Skipped = page.Skipped
+		}
+		if page.Next == nil {
+			return all, nil
+		}
+		ask.From = *page.Next
+	}
+}
+
+func (r *rig) settler() Settler { return Settler{r, r.id.Site(), time.UnixMilli(r.now)} }
+
+func (r *rig) pages(ask cmq.Reconcile) cmq.Reconciled {
+	all, err := r.tryPages(ask)
+	require.NoError(r.t, err)
+	return all
+}
+
+func (r *rig) lines() []cmq.UncertainMessage { return r.pages(cmq.Reconcile{Bodies: true}).Lines }

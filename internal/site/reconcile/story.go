@@ -1,0 +1,106 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/event"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+var errTraces = errors.New("the traces have changed while they were read")
+
+// story is what the traces of the old site say about a shard. It takes as much memory as messages have left out of their order.
+type story struct {
+	deleted, expired, moved positions
+	cleared                 bool
+	decided                 map[cmq.MsgID]cmq.Fate // of what the cut has prepared
+	done                    uint64                 // messages that got a position after the cut, and have left it
+}
+
+// fate is why a message has left; empty: that is not known. One that was deleted may have been rewound since, and gone another way.
+func (s *story) fate(lane int64, seq uint64) cmq.Fate {
+	switch {
+	case s.moved.has(lane, seq):
+		return cmq.FateMoved
+	case s.expired.has(lane, seq):
+		return cmq.FateExpired
+	case s.deleted.has(lane, seq):
+		return cmq.FateDeleted
+	}
+	return ""
+}
+
+func (s *lister) readStory(ctx context.Context) error {
+	s.decided = make(map[cmq.MsgID]cmq.Fate)
+	if s.Placed == count(s.New) && len(s.Left)+len(s.Decided) == 0 {
+		return nil
+	}
+	return s.events(ctx, func(e *event.Timed) error {
+		s.note(e)
+		return s.eachDone(e, func(uint64, cmq.MsgID) error {
+			s.done++
+			return nil
+		})
+	})
+}
+
+func (s *lister) note(e *event.Timed) {
+	span := cmq.Span{Lane: e.Lane, Seq: e.Seq, N: e.N}
+	switch e.Kind {
+	case event.Deleted, event.Discarded:
+		s.deleted.add(span)
+	case event.Rewound:
+		s.deleted.remove(span)
+	case event.Expired:
+		s.expired.add(span)
+	case event.Cleared:
+		s.cleared = true
+	case event.RolledBack:
+		s.decide(span, cmq.FateRolledBack)
+	case event.Left:
+		if e.Lane == queue.PreparedLane {
+			s.decide(span, cmq.FateCommitted)
+		} else {
+			s.moved.add(span)
+		}
+	}
+}
+
+func (s *lister) decide(ids cmq.Span, fate cmq.Fate) {
+	for id := cmq.MsgID(ids.Seq); id < cmq.MsgID(ids.End()); id++ {
+		if _, known := s.cut.Half(id); known {
+			s.decided[id] = fate
+		}
+	}
+}
+
+// eachDone visits the messages to which an event gives positions that the cut does not know, and that they have left since.
+func (s *lister) eachDone(e *event.Timed, visit func(seq uint64, id cmq.MsgID) error) error {
+	if !e.Kind.Places() {
+		return nil
+	}
+	for i := range e.N {
+		if seq := e.Seq + i; !s.cut.Knows(e.Lane, seq) && !has(s.New, e.Lane, seq) {
+			if err := visit(seq, e.ID+cmq.MsgID(i)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// events visits what has come and gone since the cut, and maybe before it.
+func (s *lister) events(ctx context.Context, visit func(*event.Timed) error) error {
+	for after := uint64(0); ; {
+		events, reply, err := payload[[]event.Timed](ctx, s.Here, s.base.Family, &cmq.Recall{Of: s.id, After: new(after), Known: s.base.CutLast})
+		for i := 0; err == nil && i < len(events); i++ {
+			err = visit(&events[i])
+		}
+		if err != nil || reply.Number == 0 {
+			return err
+		}
+		after = reply.Number
+	}
+}
