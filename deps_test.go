@@ -66,6 +66,7 @@ var mayImport = map[string][]string{
 	"internal/relocate":       {"internal/cmq", "internal/core/meta", "internal/mutant"},
 
 	"internal/site/facts":     {"internal/cmq", "internal/core/meta"},
+	"internal/site/status":    {"internal/cmq", "internal/core/meta", "internal/access/adminapi"},
 	"internal/site/gate":      {"internal/cmq", "internal/core/command", "internal/route/layout"},
 	"internal/site/switching": {"internal/cmq", "internal/core/meta", "internal/mutant", "internal/site/witness"},
 	"internal/site/witness":   {"internal/cmq", "internal/mutant", "internal/site/link", "internal/vfs"},

@@ -8,6 +8,8 @@ func (a *app) siteCommand() *cobra.Command {
 		Long: "Two linked clusters are sites. Each queue and topic is active at one of them and has a copy at the other; both take requests for it.\n" +
 			"These are an operator's commands, and go to the admin address of any node of a site.",
 	}
+	cmd.AddCommand(a.siteStatusCommand())
+
 	// The link.
 	cmd.AddCommand(a.siteLinkCommand(), a.sitePauseCommand(), a.siteResumeCommand(), a.siteUnlinkCommand())
 

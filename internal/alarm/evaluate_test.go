@@ -80,7 +80,7 @@ func TestStories(t *testing.T) {
 }
 
 func TestQueuesDoNotCrowdOutNodes(t *testing.T) {
-	in := &Input{Rules: Rules(nil)}
+	in := &Input{Rules: Rules(nil, &cmq.Sites{Other: cmq.Site{Number: 2}})}
 	for i := range cmq.MaxAlarms + 3 {
 		in.Sample = append(in.Sample, measured(cmq.ScopeQueue, strconv.Itoa(i), cmq.MetricDeadHere, 1))
 	}

@@ -49,11 +49,17 @@ func builtIn() []*cmq.AlarmRule {
 }
 
 // IsBuiltIn reports whether a rule of this name comes with the program.
-func IsBuiltIn(name string) bool { return Find(builtIn(), name) != nil }
+func IsBuiltIn(name string) bool {
+	return Find(builtIn(), name) != nil || Find(siteRules(), name) != nil
+}
 
-// Rules lists by name the stored rules and the built-in ones that they do not replace.
-func Rules(stored []*cmq.AlarmRule) []*cmq.AlarmRule {
-	all := append(slices.DeleteFunc(builtIn(), func(r *cmq.AlarmRule) bool { return Find(stored, r.Name) != nil }), stored...)
+// Rules lists by name the stored rules and the built-in ones that they do not replace; those about two sites if the cluster is linked.
+func Rules(stored []*cmq.AlarmRule, sites *cmq.Sites) []*cmq.AlarmRule {
+	all := builtIn()
+	if sites.Linked() {
+		all = append(all, siteRules()...)
+	}
+	all = append(slices.DeleteFunc(all, func(r *cmq.AlarmRule) bool { return Find(stored, r.Name) != nil }), stored...)
 	slices.SortFunc(all, func(a, b *cmq.AlarmRule) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }

@@ -106,6 +106,17 @@ const (
 	MetricMemory
 	MetricConnections
 	MetricCertificateExpiresIn
+	MetricSiteSilent
+	MetricSiteBehind
+	MetricSiteBehindMessages
+	MetricSiteBehindBytes
+	MetricSiteAlone
+	MetricSiteStalled
+	MetricSiteSeeding
+	MetricSiteOwnerless
+	MetricSiteUncertain
+	MetricSiteFenced
+	MetricWitnessDown
 
 	MetricEnd // one more than the last metric
 )
@@ -132,6 +143,7 @@ type MetricInfo struct {
 
 var (
 	ofMessages = []Scope{ScopeQueue, ScopeSubscription, ScopeAccount, ScopeCluster}
+	ofCluster  = []Scope{ScopeCluster}
 	ofNodes    = []Scope{ScopeNode, ScopeCluster}
 )
 
@@ -152,17 +164,31 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricKeyExpiresIn:         {"key-expires-in", UnitSeconds, RollupSoonest, []Scope{ScopeAccount, ScopeCluster}, "time until an access key expires"},
 	MetricDown:                 {"down", UnitCount, RollupMax, ofNodes, "nodes that do not report"},
 	MetricReplicasMissing:      {"replicas-missing", UnitCount, RollupMax, ofNodes, "replicas that are down or incomplete"},
-	MetricLeaderless:           {"leaderless", UnitCount, RollupMax, []Scope{ScopeCluster}, "data sets without a leader"},
+	MetricLeaderless:           {"leaderless", UnitCount, RollupMax, ofCluster, "data sets without a leader"},
 	MetricDiskFree:             {"disk-free", UnitBytes, RollupMin, []Scope{ScopeNode}, "free disk space"},
 	MetricDiskFullIn:           {"disk-full-in", UnitSeconds, RollupSoonest, ofNodes, "time until the disk is full"},
 	MetricSync:                 {"sync", UnitSeconds, RollupMax, ofNodes, "median time of a synced write"},
 	MetricMemory:               {"memory", UnitBytes, RollupMax, ofNodes, "memory in use"},
 	MetricConnections:          {"connections", UnitCount, RollupMax, ofNodes, "HTTP connections of clients"},
 	MetricCertificateExpiresIn: {"certificate-expires-in", UnitSeconds, RollupSoonest, ofNodes, "time until a certificate expires"},
+	MetricSiteSilent:           {"site-silent", UnitSeconds, RollupMax, ofCluster, "time for which the link to the other site is down"},
+	MetricSiteBehind:           {"site-behind", UnitSeconds, RollupMax, ofCluster, "age of the oldest change that the other site lacks"},
+	MetricSiteBehindMessages:   {"site-behind-messages", UnitCount, RollupMax, ofCluster, "messages that the other site lacks"},
+	MetricSiteBehindBytes:      {"site-behind-bytes", UnitBytes, RollupMax, ofCluster, "bytes that the other site lacks"},
+	MetricSiteAlone:            {"site-alone", UnitCount, RollupMax, ofCluster, "synchronous queues that confirm without the other site"},
+	MetricSiteStalled:          {"site-stalled", UnitCount, RollupMax, ofCluster, "synchronous queues that wait for the other site"},
+	MetricSiteSeeding:          {"site-seeding", UnitCount, RollupMax, ofCluster, "queues that are being copied to the other site"},
+	MetricSiteOwnerless:        {"site-ownerless", UnitCount, RollupMax, ofCluster, "queues that neither site serves"},
+	MetricSiteUncertain:        {"site-uncertain", UnitCount, RollupMax, ofCluster, "uncertain messages that are not settled"},
+	MetricSiteFenced:           {"site-fenced", UnitCount, RollupMax, ofCluster, "nodes that do not answer for queues that the other site may have taken"},
+	MetricWitnessDown:          {"witness-down", UnitCount, RollupMax, ofCluster, "nodes that the witness does not answer"},
 }
 
 // Info describes the metric. It must not be changed.
 func (m Metric) Info() *MetricInfo { return &metrics[m] }
+
+// OfSites reports whether only a linked cluster has it.
+func (m Metric) OfSites() bool { return m >= MetricSiteSilent && m <= MetricWitnessDown }
 
 func (m Metric) String() string { return metrics[m].Name }
 

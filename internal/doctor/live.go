@@ -109,7 +109,7 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 		}
 		list = append(list, judgeSet(fmt.Sprintf("%s, set %d", node, s.Sets[i].Set), s, &s.Sets[i], judgeDistrust(node, &ready, s) != nil)...)
 	}
-	return slices.Concat(list, judgeRelocations(s), judgeClocks(node, s))
+	return slices.Concat(list, judgeRelocations(s), judgeSite(node, s.Site), judgeClocks(node, s))
 }
 
 // judgePeers says who can take part in the cluster without having to.

@@ -112,7 +112,7 @@ const changesAtOnce = 500
 func (m *Monitor) Evaluate(ctx context.Context, s *Sample, leading bool) error {
 	table := m.cfg.Meta.Table()
 	c := m.evaluator.Evaluate(&alarm.Input{
-		Now: m.cfg.Clock.Mono(), Rules: alarm.Rules(table.AlarmRules()), Silences: table.Silences(s.at), Active: table.Alarms(), Sample: s.list,
+		Now: m.cfg.Clock.Mono(), Rules: alarm.Rules(table.AlarmRules(), table.Sites()), Silences: table.Silences(s.at), Active: table.Alarms(), Sample: s.list,
 		Interval: m.cfg.Interval, Standby: !leading, Partial: s.partial,
 	})
 	m.leftOut.Store(int64(c.LeftOut))

@@ -96,7 +96,7 @@ func (n *Notifier) Tick(ctx context.Context) {
 
 // undeliverable reports whether some rule has channels and all of them fail.
 func undeliverable(table *meta.Table) bool {
-	return slices.ContainsFunc(alarm.Rules(table.AlarmRules()), func(r *cmq.AlarmRule) bool {
+	return slices.ContainsFunc(alarm.Rules(table.AlarmRules(), table.Sites()), func(r *cmq.AlarmRule) bool {
 		its := ChannelsOf(table, r)
 		return !r.Disabled && len(its) > 0 && !slices.ContainsFunc(its, func(ch *cmq.AlarmChannel) bool { return ch.Failure == "" })
 	})
@@ -198,7 +198,7 @@ func concerns(e *cmq.AlarmEvent, ch *cmq.AlarmChannel) bool {
 // notificationOf has those of the claimed events that concern the channel.
 func notificationOf(table *meta.Table, ch *cmq.AlarmChannel, cluster string) *notify.Notification {
 	note := &notify.Notification{Cluster: cluster, Channel: ch.Name, Advice: map[string]string{}, Lost: int(ch.Claimed - ch.Sent + ch.Missed)}
-	for _, r := range alarm.Rules(table.AlarmRules()) {
+	for _, r := range alarm.Rules(table.AlarmRules(), table.Sites()) {
 		note.Advice[r.Name] = r.Advice
 	}
 	stamp := int64(0) // keeps ids apart when numbers repeat after a backup was restored

@@ -35,10 +35,11 @@ func (m *Monitor) History(ctx context.Context, subjects []cmq.Subject, q cmq.His
 		return nil, cmq.ErrParameterRange("metrics")
 	}
 	wanted, series := m.findAll(ctx, subjects), 1
+	linked := m.cfg.Meta.Table().Sites().Linked()
 	for i := range wanted {
 		w := &wanted[i]
 		if w.Metrics = q.Metrics; len(q.Metrics) == 0 {
-			w.Metrics = w.Scope.Metrics()
+			w.Metrics = slices.DeleteFunc(w.Scope.Metrics(), func(m cmq.Metric) bool { return m.OfSites() && !linked })
 		}
 		if slices.ContainsFunc(w.Metrics, func(m cmq.Metric) bool { return w.Scope.Check(m) != nil }) {
 			return nil, cmq.ErrParameterRange("metrics")

@@ -17,14 +17,14 @@ import (
 // adminHandler serves health, metrics, the state of the node, and profiles.
 func (n *Node) adminHandler() http.Handler {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(newCollector(n), newQueueCollector(n))
+	registry.MustRegister(newCollector(n), newQueueCollector(n), newSiteCollector(n))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), liveLimit)
 		defer cancel()
 		serveHealth(w, r, n.liveChecks(ctx))
 	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { serveHealth(w, r, n.readyChecks()) })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { serveHealth(w, r, n.readyChecks(), n.siteNote()...) })
 	mux.HandleFunc("GET "+adminapi.StatePath, n.serveState)
 	mux.HandleFunc("GET "+adminapi.CopiedPath, n.serveCopied)
 	mux.HandleFunc("GET "+adminapi.LevelsPath, n.serveLevels)
@@ -37,6 +37,7 @@ func (n *Node) adminHandler() http.Handler {
 	mux.HandleFunc("GET "+adminapi.CanStopPath, n.serveCanStop)
 	mux.Handle("GET "+adminapi.BackupPath, n.operator(n.serveCluster))
 	mux.Handle("POST "+adminapi.BackupPath, n.operator(n.serveBackup))
+	mux.Handle("GET "+adminapi.SiteStatusPath, n.operator(n.serveSiteStatus))
 	mux.Handle("GET "+adminapi.AuditPath, n.operator(n.serveAudit))
 	mux.Handle("GET "+adminapi.UsagePath, n.operator(n.serveUsage))
 	mux.Handle("POST "+adminapi.HistoryPath, n.operator(n.serveHistory))

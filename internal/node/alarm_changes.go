@@ -50,7 +50,7 @@ func alarmWarnings(table *meta.Table, command meta.AlarmCommand) (list []string)
 			list = append(list, fmt.Sprintf("no channel gets the rule's %s alarms; see: cmq alarm channel list", c.Rule.Severity))
 		}
 	case *meta.PutSilence:
-		r := alarm.Find(alarm.Rules(table.AlarmRules()), c.Silence.Rule)
+		r := alarm.Find(alarm.Rules(table.AlarmRules(), table.Sites()), c.Silence.Rule)
 		if !monitor.AnySubject(table, func(s *cmq.Subject) bool {
 			return alarm.Selects(c.Silence.Account, c.Silence.Match, s) && (r == nil || alarm.Covers(r, s))
 		}) {
@@ -140,7 +140,7 @@ func tooMany(most int, what string) error {
 }
 
 func ruleExists(table *meta.Table, name string) error {
-	return amongNames("rule", name, alarm.Rules(table.AlarmRules()), func(r *cmq.AlarmRule) string { return r.Name })
+	return amongNames("rule", name, alarm.Rules(table.AlarmRules(), table.Sites()), func(r *cmq.AlarmRule) string { return r.Name })
 }
 
 func channelExists(table *meta.Table, name string) error {

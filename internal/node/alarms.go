@@ -82,7 +82,7 @@ func (n *Node) shownAlarms(offset, limit int, omit func(*cmq.Alarm) bool) *admin
 		Total: len(active), LeftOut: n.monitoring.LeftOut(), Active: copies(page[:min(limit, len(page))]),
 		Channels: copies(table.AlarmChannels()), Silences: copies(table.Silences(n.clock.Now())),
 	}
-	for _, r := range alarm.Rules(stored) {
+	for _, r := range alarm.Rules(stored, table.Sites()) {
 		builtIn := alarm.IsBuiltIn(r.Name)
 		out.Rules = append(out.Rules, adminapi.AlarmRule{AlarmRule: *r, BuiltIn: builtIn, Changed: builtIn && slices.Contains(stored, r), Firing: count[r.Name]})
 	}

@@ -237,8 +237,8 @@ func failing(checks []check) *check {
 	return nil
 }
 
-// serveHealth answers 200 or 503; ?verbose lists all checks, ?exclude=name leaves one out.
-func serveHealth(w http.ResponseWriter, r *http.Request, checks []check) {
+// serveHealth answers 200 or 503; ?verbose lists all checks, ?exclude=name leaves one out. Notes are listed too, and fail nothing.
+func serveHealth(w http.ResponseWriter, r *http.Request, checks []check, notes ...string) {
 	exclude := r.URL.Query()["exclude"]
 	_, verbose := r.URL.Query()["verbose"]
 	var body strings.Builder
@@ -253,6 +253,9 @@ func serveHealth(w http.ResponseWriter, r *http.Request, checks []check) {
 		default:
 			fmt.Fprintf(&body, "[+] %s ok\n", c.name)
 		}
+	}
+	for _, note := range notes {
+		fmt.Fprintf(&body, "[~] %s\n", note)
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)

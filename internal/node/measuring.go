@@ -54,6 +54,7 @@ func (n *Node) measure() *monitor.Report {
 	ctx, cancel := context.WithTimeout(n.ctx, max(interval/2, loadsLimit))
 	defer cancel()
 	report, whole := &monitor.Report{Interval: interval, Node: n.vitals()}, map[cmq.SetID]bool{}
+	n.measureSite(ctx, &report.Node)
 	values := &report.Node.Values
 	var mu sync.Mutex
 	var wg sync.WaitGroup

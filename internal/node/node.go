@@ -29,6 +29,7 @@ import (
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/set/transport"
 	"github.com/opencmq/cmq/internal/set/transport/proof"
+	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/trace/otlp"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -236,6 +237,7 @@ func (n *Node) start() (err error) {
 	n.wg.Go(n.keepQuotas)
 	n.wg.Go(n.countBacklogs)
 	n.runMonitoring()
+	n.serveSite(link.Status, n.answerSiteStatus)
 	n.wg.Go(n.followCertificates)
 	n.runLink()
 	return nil

@@ -58,7 +58,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		one.Moving = moving(table, h.id, n.opt.ID)
 		out.Sets = append(out.Sets, one)
 	}
-	out.Process, out.Peers = n.processState(), n.peerState()
+	out.Process, out.Peers, out.Site = n.processState(), n.peerState(), n.siteHealth(ctx)
 	if n.clientTLS != nil {
 		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.clientTLS.Begins()), new(n.clientTLS.Expires())
 	}

@@ -32,6 +32,12 @@ together, ` + "`queue=\"(others)\"`" + `, with the age of the oldest message of 
 When another node takes over a queue, its counters begin there at 0, as after a restart; its messages and their age are right at once.
 `
 
+// aboutSites stands above the metrics of two sites.
+const aboutSites = `
+Only a [linked](../operate/sites.md) cluster has them. Those of a set are 0 unless the node leads it. A lane is async or sync, and a spread
+queue counts once for each shard.
+`
+
 // metricGroups have a heading each. A metric belongs to the first that fits.
 var metricGroups = []struct{ heading, pattern string }{
 	{"Queues", `^cmq_(queue|dead)_`},
@@ -42,6 +48,7 @@ var metricGroups = []struct{ heading, pattern string }{
 	{"Queues that move and spread", `^cmq_(set_busy|relocations|spread|sealed)`},
 	{"Sets", `^cmq_set_`},
 	{"Other nodes", `^cmq_peer_`},
+	{"Two sites", `^cmq_site_`},
 	{"The node", `^cmq_`},
 }
 
@@ -49,17 +56,20 @@ var declared = regexp.MustCompile(`(single|perSet|perQueue)\("(cmq_\w+)",\s*"([^
 
 // TestMetrics: the page has each metric with its sentence.
 func TestMetrics(t *testing.T) {
-	code, err := os.ReadFile("../../internal/node/metrics.go")
-	require.NoError(t, err)
-	more, err := os.ReadFile("../../internal/node/queue_metrics.go")
-	require.NoError(t, err)
-	code = append(code, more...)
+	var code []byte
+	for _, name := range []string{"metrics", "queue_metrics", "site_metrics"} {
+		more, err := os.ReadFile("../../internal/node/" + name + ".go")
+		require.NoError(t, err)
+		code = append(code, more...)
+	}
 	all := declared.FindAllStringSubmatch(string(code), -1)
 	require.Len(t, all, strings.Count(string(code), `"cmq_`))
 	rows := map[string]string{}
 	for _, m := range all {
 		label := m[4]
 		switch {
+		case m[1] == "perSet" && label != "":
+			label = "set, " + label
 		case m[1] == "perSet":
 			label = "set"
 		case m[1] == "perQueue" && label != "":
@@ -80,6 +90,9 @@ func TestMetrics(t *testing.T) {
 		want += "\n## " + g.heading + "\n"
 		if g.heading == "Queues" {
 			want += aboutQueues
+		}
+		if g.heading == "Two sites" {
+			want += aboutSites
 		}
 		want += "\n| metric | label | meaning |\n|---|---|---|\n" + rows[g.heading]
 	}

@@ -44,6 +44,8 @@ type State struct {
 
 	SlowRelocations []Relocation `json:"slowRelocations,omitempty"` // that have been under way for more than a minute
 
+	Site *SiteHealth `json:"site,omitempty"` // with the sets that the node leads; nil: the cluster is not linked
+
 	Unheeded []Unheeded `json:"unheeded,omitempty"`
 	Sealing  *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
 }

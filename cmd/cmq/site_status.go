@@ -1,0 +1,132 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func (a *app) siteStatusCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "status", Short: "show both sites, the link, and how far the copies are behind", Args: exactly(),
+		Long: "Shows for each site how many queues and topics are active there, and what the other site lacks of them. The site that was asked has a *.\n" +
+			"Below stands what is wrong, and what to do. It answers within seconds also when the other site or a set does not.",
+	}
+	o := a.operatorFlags(cmd)
+	queues := cmd.Flags().Bool("queues", false, "add a row for each queue and topic")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		all, err := request[adminapi.SitesStatus](o, cmd, http.MethodGet, adminapi.SiteStatusPath+"?queues="+strconv.FormatBool(*queues), nil)
+		switch {
+		case err != nil:
+			return err
+		case len(all.Sites) == 0:
+			return o.noAdmin()
+		case a.output == "json":
+			return a.show(all, nil, nil)
+		case !all.Linked:
+			return a.tell(all, fmt.Sprintf("this is %s, number %d, and it is not linked with another site; see: cmq site link --help", all.Sites[0].Name, all.Sites[0].Number))
+		}
+		return a.printSites(&all)
+	}
+	return cmd
+}
+
+func (a *app) printSites(all *adminapi.SitesStatus) error {
+	rows := each(all.Sites, siteRow)
+	rows[0][0] += "*"
+	if err := a.table([]string{"SITE", "ACTIVE QUEUES", "LINK", "BEHIND (ASYNC)", "BEHIND (SYNC)"}, rows); err != nil {
+		return err
+	}
+	if len(all.Queues) > 0 {
+		fmt.Fprintln(a.stdout)
+		if err := a.table([]string{"ACCOUNT", "NAME", "ACTIVE AT", "POLICY", "BEHIND", "STATE"}, each(all.Queues, queueAtSitesRow)); err != nil {
+			return err
+		}
+	}
+	lines := append([]string{""}, siteFacts(all)...)
+	for _, t := range all.Troubles {
+		lines = append(lines, "", fmt.Sprintf("! %s: %s", t.Site, t.What), "  "+t.Means, "  "+t.Do)
+	}
+	return a.tell(all, lines...)
+}
+
+func siteRow(s adminapi.SiteStatus) []string {
+	if !s.Answers {
+		return []string{s.Name, "?", "no answer: " + s.Why, "?", "?"}
+	}
+	active := strconv.Itoa(s.Active)
+	if len(s.SilentSets) > 0 {
+		active += " or more"
+	}
+	return []string{s.Name, active, linkCell(&s.Link), lagCell(s.AsyncBehind), lagCell(s.SyncBehind)}
+}
+
+func linkCell(l *adminapi.LinkHealth) string {
+	text := fmt.Sprintf("up, %s, %d connections", cmq.UnitSeconds.Format(l.RoundTripSeconds), l.Connections)
+	if !l.Up {
+		text = "down for " + cmq.UnitSeconds.Format(l.SilentSeconds)
+	}
+	if l.Paused {
+		text += ", paused"
+	}
+	return text
+}
+
+func lagCell(l cmq.Lag) string {
+	if l == (cmq.Lag{}) {
+		return "0"
+	}
+	return fmt.Sprintf("%d msg, %s, %s", l.Messages, adminapi.Size(l.Bytes), cmq.UnitSeconds.Format(float64(l.Millis)/1000))
+}
+
+func queueAtSitesRow(q adminapi.QueueAtSites) []string {
+	behind := lagCell(q.Behind)
+	if q.Presumed {
+		behind = "?"
+	}
+	return []string{q.Account, nameCell(q.Subject), cmp.Or(strings.Join(q.ActiveAt, ", "), "-"), sitePolicy{q.Policy, q.Down}.String(), behind, cmp.Or(strings.Join(q.States(), ", "), "ok")}
+}
+
+// siteFacts are the lines about who leads, the witness and the last switch.
+func siteFacts(all *adminapi.SitesStatus) (lines []string) {
+	var reach []string
+	names := map[cmq.SiteID]string{}
+	for _, s := range all.Sites {
+		if names[s.Number] = s.Name; s.Leads {
+			lines = append(lines, "accounts and settings are led by "+s.Name)
+		}
+		if s.Link.Witness != "" && s.Link.WitnessDown == "" {
+			reach = append(reach, s.Name)
+		}
+	}
+	if witness := all.Sites[0].Link.Witness; witness == "" {
+		lines = append(lines, "there is no witness")
+	} else {
+		lines = append(lines, fmt.Sprintf("the witness at %s answers %s", witness, cmp.Or(strings.Join(reach, " and "), "nobody")))
+	}
+	if s := all.Switch; s != nil {
+		lines = append(lines, lastSwitch(s, names[s.To]))
+	}
+	return lines
+}
+
+func lastSwitch(s *cmq.Switch, to string) string {
+	kind, state := "planned", "is under way"
+	if s.Forced {
+		kind = "forced"
+	}
+	if s.Why != "" {
+		state = "was given up: " + s.Why
+	} else if s.Ended != 0 {
+		state = "took " + cmq.UnitSeconds.Format(float64(s.Ended-s.Began)/1000)
+	}
+	return fmt.Sprintf("the %s switch to %s of %s %s", kind, to, time.UnixMilli(s.Began).Format(time.DateTime), state)
+}

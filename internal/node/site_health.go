@@ -1,0 +1,97 @@
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/history"
+	"github.com/opencmq/cmq/internal/set"
+)
+
+// linkHealth is the link as this node sees it. It asks nobody.
+func (n *Node) linkHealth() adminapi.LinkHealth {
+	sites, state := n.meta.Table().Sites(), n.linkStatus()
+	l := adminapi.LinkHealth{
+		To: sites.Other.Name, Up: state.Up, Paused: sites.Paused, Heard: state.Heard, RoundTripSeconds: state.RoundTrip.Seconds(),
+		Connections: state.Connections, SentBytes: state.SentWire, ReceivedBytes: state.ReceivedWire, Witness: sites.Witness,
+	}
+	if !l.Up {
+		l.SilentSeconds = max(0, n.clock.Now().Sub(cmp.Or(state.Heard, n.started)).Seconds())
+	}
+	return l
+}
+
+// siteHealth is the link, and the families of the sets that this node leads; nil: there is no link.
+func (n *Node) siteHealth(ctx context.Context) *adminapi.SiteHealth {
+	if !n.meta.Table().Sites().Linked() {
+		return nil
+	}
+	health := &adminapi.SiteHealth{Link: n.linkHealth()}
+	for _, s := range n.shipping(ctx) {
+		health.Add(adminapi.TwinCounts{Active: s.Active, Alone: s.Alone, Stalled: s.Stalled, Seeding: s.Seeding, Switching: s.Yielding, Ceded: s.Unlisted,
+			AsyncBehind: s.Behind[cmq.AsyncLane], SyncBehind: s.Behind[cmq.SyncLane]})
+	}
+	return health
+}
+
+// setShipping is what one set has for the other site.
+type setShipping struct {
+	set cmq.SetID
+	engine.Shipping
+}
+
+// shipping asks the loops of all data sets here at once. One that hangs is left out.
+func (n *Node) shipping(ctx context.Context) (list []setShipping) {
+	ctx, cancel := context.WithTimeout(ctx, setStatusLimit)
+	defer cancel()
+	all := n.sets.all()
+	answers, asked := make(chan setShipping, len(all)), 0
+	for _, h := range all {
+		if h.service != nil && h.host.Exec(func(set.Now) { answers <- setShipping{h.id, h.service.Machine.Shipping()} }) {
+			asked++
+		}
+	}
+	for range asked {
+		select {
+		case s := <-answers:
+			list = append(list, s)
+		case <-ctx.Done():
+			return list
+		}
+	}
+	return list
+}
+
+// measureSite adds the link to this node's row of the history. The cluster's row sums up those of its nodes.
+func (n *Node) measureSite(ctx context.Context, row *history.Row) {
+	h := n.siteHealth(ctx)
+	if h == nil {
+		return
+	}
+	v, lag := &row.Values, h.Behind()
+	v[cmq.MetricSiteSilent], v[cmq.MetricSiteFenced], v[cmq.MetricWitnessDown] = h.Link.SilentSeconds, oneIf(h.Link.Fenced != ""), oneIf(h.Link.WitnessDown != "")
+	v[cmq.MetricSiteBehind], v[cmq.MetricSiteBehindMessages], v[cmq.MetricSiteBehindBytes] = float64(lag.Millis)/1000, float64(lag.Messages), float64(lag.Bytes)
+	v[cmq.MetricSiteAlone], v[cmq.MetricSiteStalled] = float64(h.Alone), float64(h.Stalled)
+	v[cmq.MetricSiteSeeding], v[cmq.MetricSiteOwnerless], v[cmq.MetricSiteUncertain] = float64(h.Seeding), float64(h.Switching), float64(h.Uncertain)
+}
+
+func oneIf(so bool) float64 {
+	if so {
+		return 1
+	}
+	return 0
+}
+
+// siteNote is what /readyz?verbose says about the link. It never makes a node unready: the clients of a site that is cut off have no other.
+func (n *Node) siteNote() (notes []string) {
+	if !n.meta.Table().Sites().Linked() {
+		return nil
+	}
+	for _, t := range (&adminapi.SiteHealth{Link: n.linkHealth()}).Troubles() {
+		notes = append(notes, "site: "+t.What)
+	}
+	return notes
+}

@@ -1,0 +1,118 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/status"
+)
+
+// A status is most wanted when something is away, so nobody is waited for long. The other site needs the time of its own sets, and the way.
+const (
+	setStatusLimit  = time.Second
+	siteStatusLimit = 2 * time.Second
+)
+
+// serveSiteStatus serves adminapi.SiteStatusPath.
+func (n *Node) serveSiteStatus(w http.ResponseWriter, r *http.Request, _ []byte) {
+	all := n.sitesStatus(r.Context())
+	if wanted, _ := strconv.ParseBool(r.URL.Query().Get("queues")); !wanted { // anything else is no
+		all.Queues = nil
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(all) // the reader may have gone
+}
+
+// sitesStatus asks the sets of both sites at once.
+func (n *Node) sitesStatus(ctx context.Context) *adminapi.SitesStatus {
+	soon, cancel := context.WithTimeout(ctx, setStatusLimit)
+	defer cancel()
+	_ = n.meta.Sync(soon) // otherwise the table at hand has to do
+	table := n.meta.Table()
+	if !table.Sites().Linked() {
+		here := adminapi.SiteStatus{Number: n.opt.Site, Name: n.opt.SiteName, Leads: true, Answers: true}
+		return &adminapi.SitesStatus{Sites: []adminapi.SiteStatus{here}, Troubles: []adminapi.SiteTrouble{}}
+	}
+	there := make(chan *status.Report, 1)
+	go func() { there <- n.reportOfOtherSite(ctx, table.Sites().Other) }()
+	here := n.siteReport(ctx)
+	return status.Combine(table, here, <-there)
+}
+
+// answerSiteStatus answers link.Status.
+func (n *Node) answerSiteStatus(ctx context.Context, _ []byte) ([]byte, error) {
+	return cmq.Payload(n.siteReport(ctx)), nil
+}
+
+func (n *Node) reportOfOtherSite(ctx context.Context, other cmq.Site) *status.Report {
+	ctx, cancel := context.WithTimeout(ctx, siteStatusLimit)
+	defer cancel()
+	var report status.Report
+	answer, err := n.callSite(ctx, link.Status, nil)
+	if err == nil {
+		report, err = cmq.ReadPayload[status.Report](answer)
+	}
+	switch {
+	case errors.Is(err, cmq.ErrSiteDown):
+		report = status.Report{Site: adminapi.SiteStatus{Why: "it cannot be reached"}}
+	case err != nil && (ctx.Err() != nil || errors.Is(err, cmq.ErrUnknownOutcome)):
+		report = status.Report{Site: adminapi.SiteStatus{Why: "its answer did not come in time"}}
+	case err != nil:
+		report = status.Report{Site: adminapi.SiteStatus{Why: err.Error()}}
+	}
+	report.Site.Number, report.Site.Name = other.Number, other.Name
+	return &report
+}
+
+// siteReport asks the leaders of this site's sets about their families.
+func (n *Node) siteReport(ctx context.Context) *status.Report {
+	ctx, cancel := context.WithTimeout(ctx, setStatusLimit)
+	defer cancel()
+	table := n.meta.Table()
+	report := &status.Report{Switch: table.Sites().Switch, Site: adminapi.SiteStatus{Number: n.opt.Site, Name: n.opt.SiteName, Answers: true}}
+	report.Site.Link = n.linkHealth()
+	var mu sync.Mutex
+	var asked sync.WaitGroup
+	for _, s := range table.Sets() {
+		if s.ID == cmq.ControllerSet {
+			continue
+		}
+		asked.Go(func() {
+			families, ok := n.twinsOn(ctx, s.ID)
+			mu.Lock()
+			defer mu.Unlock()
+			if report.Families = append(report.Families, families...); !ok {
+				report.Site.SilentSets = append(report.Site.SilentSets, s.ID)
+			}
+		})
+	}
+	asked.Wait()
+	slices.Sort(report.Site.SilentSets)
+	return report
+}
+
+// twinsOn lists the linked families of a set, if its leader answers.
+func (n *Node) twinsOn(ctx context.Context, id cmq.SetID) (all []cmq.TwinStatus, ok bool) {
+	for from := cmq.ShardID(0); ; {
+		reply, err := n.do(ctx, id, cmq.Request{Shard: from, Call: &cmq.Twin{Step: cmq.TwinList}})
+		if err != nil || reply.Err != nil {
+			return nil, false
+		}
+		page, err := cmq.ReadPayload[[]cmq.TwinStatus](reply.Payload)
+		if err != nil {
+			return nil, false
+		}
+		if all, from = append(all, page...), cmq.ShardID(reply.Number); from == 0 {
+			return all, true
+		}
+	}
+}

@@ -1,0 +1,147 @@
+// Package status puts together what the sets of two sites say about their families, for cmq site status. It is pure: package node asks them.
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// Report is what one site says of itself. It goes over the link as JSON.
+type Report struct {
+	Site     adminapi.SiteStatus `json:"site"` // without counts
+	Switch   *cmq.Switch         `json:"switch,omitempty"`
+	Families []cmq.TwinStatus    `json:"families"`
+}
+
+// Table is the metadata of the site that is asked.
+type Table interface {
+	Sites() *cmq.Sites
+	Families() []meta.Family
+}
+
+// side is a report, made ready for look-ups.
+type side struct {
+	*adminapi.SiteStatus
+	families map[cmq.ShardID][]*cmq.TwinStatus // two while it is relocated
+}
+
+func sideOf(r *Report, into *adminapi.SiteStatus) *side {
+	s := &side{into, make(map[cmq.ShardID][]*cmq.TwinStatus, len(r.Families))}
+	for i := range r.Families {
+		f := &r.Families[i]
+		s.families[f.Family] = append(s.families[f.Family], f)
+	}
+	return s
+}
+
+// whole reports whether all its sets have answered.
+func (s *side) whole() bool { return s.Answers && len(s.SilentSets) == 0 }
+
+// Combine makes the status of a linked cluster.
+func Combine(table Table, here, there *Report) *adminapi.SitesStatus {
+	all := &adminapi.SitesStatus{Linked: true, Sites: []adminapi.SiteStatus{here.Site, there.Site}, Switch: here.Switch, Troubles: []adminapi.SiteTrouble{}}
+	if s := there.Switch; s != nil && (all.Switch == nil || s.Order > all.Switch.Order) {
+		all.Switch = s
+	}
+	sides := [2]*side{sideOf(here, &all.Sites[0]), sideOf(there, &all.Sites[1])}
+	for _, shards := range byQueue(table.Families()) {
+		all.Queues = append(all.Queues, queueAt(sides, shards))
+	}
+	slices.SortStableFunc(all.Queues, func(a, b adminapi.QueueAtSites) int {
+		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(cmq.FoldName(a.Name), cmq.FoldName(b.Name)))
+	})
+	for _, s := range sides {
+		s.Leads = s.Number == table.Sites().Leader
+		all.Troubles = append(all.Troubles, s.troubles(here.Site.Link.Up)...)
+	}
+	return all
+}
+
+// byQueue groups the shards of each queue, which come one after the other.
+func byQueue(families []meta.Family) (groups [][]meta.Family) {
+	from := 0
+	for i := range families {
+		if i+1 == len(families) || families[i+1].Shard.Queue() != families[i].Shard.Queue() {
+			groups, from = append(groups, families[from:i+1]), i+1
+		}
+	}
+	return groups
+}
+
+// queueAt makes the row of a queue or topic, and counts it at both sites.
+func queueAt(sides [2]*side, shards []meta.Family) adminapi.QueueAtSites {
+	first := &shards[0]
+	q := adminapi.QueueAtSites{Subject: adminapi.Subject{Account: first.Owner, Name: first.Name, Topic: first.Topic}, ActiveAt: []string{}}
+	q.Policy, q.Down = first.Policy.Mode.Words()
+	var counts [2]adminapi.TwinCounts
+	for i, s := range sides {
+		counts[i] = s.count(shards)
+		c := &counts[i]
+		if s.Add(*c); c.Active > 0 {
+			q.ActiveAt = append(q.ActiveAt, s.Name)
+		}
+		q.Behind = q.Behind.Plus(c.Behind())
+		q.Alone, q.Stalled, q.Seeding, q.Ceded = q.Alone || c.Alone > 0, q.Stalled || c.Stalled > 0, q.Seeding || c.Seeding > 0, q.Ceded || c.Ceded > 0
+	}
+	if len(q.ActiveAt) > 0 {
+		return q
+	}
+	for i, s := range sides {
+		if other := sides[1-i]; !s.whole() && s.families[first.Shard] == nil {
+			if q.Presumed = true; other.families[first.Shard] != nil && counts[1-i].Switching == 0 {
+				q.ActiveAt = append(q.ActiveAt, s.Name)
+			}
+		}
+	}
+	return q
+}
+
+// count counts one queue: each number is 1 if any of its shards is so.
+func (s *side) count(shards []meta.Family) (c adminapi.TwinCounts) {
+	note := func(count *int, is bool) {
+		if is {
+			*count = 1
+		}
+	}
+	for _, shard := range shards {
+		for _, f := range s.families[shard.Shard] {
+			active, synchronous := f.Role == cmq.TwinActive, f.Mode != cmq.SiteAsync
+			note(&c.Active, active)
+			note(&c.Alone, active && synchronous && f.Alone)
+			note(&c.Stalled, active && synchronous && !f.Alone && (!s.Link.Up || s.Link.Paused))
+			note(&c.Seeding, f.Seeding)
+			note(&c.Switching, !active && f.Ships)
+			note(&c.Ceded, f.Role == cmq.TwinCeded && !f.Listed)
+			if synchronous {
+				c.SyncBehind = c.SyncBehind.Plus(f.Behind)
+			} else {
+				c.AsyncBehind = c.AsyncBehind.Plus(f.Behind)
+			}
+		}
+	}
+	return c
+}
+
+// troubles are those of one site. That it does not answer needs no word of its own while the link is down.
+func (s *side) troubles(linkUp bool) (list []adminapi.SiteTrouble) {
+	switch {
+	case s.Answers:
+		list = s.Troubles()
+	case linkUp:
+		list = append(list, adminapi.SiteTrouble{Kind: "silent", What: "it does not answer: " + s.Why,
+			Means: "Nothing is known of the queues that are active there.", Do: "Run cmq cluster status there."})
+	}
+	if len(s.SilentSets) > 0 {
+		list = append(list, adminapi.SiteTrouble{Kind: "silent-sets", Severe: true, What: fmt.Sprintf("sets %v do not answer", s.SilentSets),
+			Means: "Their queues are not counted here, and are neither served nor copied there.", Do: "Run cmq cluster status at that site."})
+	}
+	for i := range list {
+		list[i].Site = s.Name
+	}
+	return list
+}

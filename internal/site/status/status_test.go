@@ -1,0 +1,63 @@
+package status
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// spread is a table with one queue of two shards.
+type spread struct{}
+
+func (spread) Sites() *cmq.Sites { return &cmq.Sites{Leader: 1} }
+
+func (spread) Families() []meta.Family {
+	return []meta.Family{{Shard: cmq.QueueID(7).Shard(0), Name: "pay"}, {Shard: cmq.QueueID(7).Shard(1), Name: "pay"}}
+}
+
+// reportOf is that of a site at which both shards are like f.
+func reportOf(name string, up bool, f cmq.TwinStatus) *Report {
+	r := &Report{Site: adminapi.SiteStatus{Name: name, Answers: true}}
+	r.Site.Link.Up = up
+	for _, shard := range (spread{}).Families() {
+		f.Family = shard.Shard
+		r.Families = append(r.Families, f)
+	}
+	return r
+}
+
+func TestCombine(t *testing.T) {
+	standby, gone := cmq.TwinStatus{Role: cmq.TwinStandby}, &Report{Site: adminapi.SiteStatus{Name: "south"}}
+	active := cmq.TwinStatus{Role: cmq.TwinActive, Ships: true, Alone: true, Behind: cmq.Lag{Messages: 3, Millis: 200}}
+	leaderless := &Report{Site: adminapi.SiteStatus{Name: "north", Answers: true, SilentSets: []cmq.SetID{2}}}
+	leaderless.Site.Link.Up = true
+	for name, row := range map[string]struct {
+		here, there *Report
+		want        string // where it is active, its states, its lag, the active queues of both sites, the troubles
+	}{
+		"active here":           {reportOf("north", true, active), reportOf("south", true, standby), "[north] [] 6/200 1+0 []"},
+		"active there":          {reportOf("north", true, standby), reportOf("south", true, active), "[south] [] 6/200 0+1 []"},
+		"its site is away":      {reportOf("north", false, standby), gone, "[south] [unknown] 0/0 0+0 [north:link-down]"},
+		"its site is slow":      {reportOf("north", true, standby), gone, "[south] [unknown] 0/0 0+0 [south:silent]"},
+		"its set is away":       {leaderless, reportOf("south", true, standby), "[north] [unknown] 0/0 0+0 [north:silent-sets]"},
+		"nobody knows of it":    {leaderless, gone, "[] [unknown] 0/0 0+0 [north:silent-sets south:silent]"},
+		"it waits":              {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Mode: cmq.SiteWait}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
+		"it goes on":            {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Mode: cmq.SiteGoOn, Alone: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
+		"between the two":       {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), reportOf("south", true, standby), "[] [ownerless] 0/0 0+0 [north:switching]"},
+		"after a forced switch": {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinCeded}), reportOf("south", true, active), "[south] [ceded] 6/200 0+1 [north:ceded]"},
+	} {
+		all := Combine(spread{}, row.here, row.there)
+		require.Len(t, all.Queues, 1, name)
+		q, troubles := all.Queues[0], []string{}
+		for _, one := range all.Troubles {
+			troubles = append(troubles, one.Site+":"+one.Kind)
+		}
+		got := fmt.Sprintf("%v %v %d/%d %d+%d %v", q.ActiveAt, q.States(), q.Behind.Messages, q.Behind.Millis, all.Sites[0].Active, all.Sites[1].Active, troubles)
+		require.Equal(t, row.want, got, name)
+	}
+}
