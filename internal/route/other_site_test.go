@@ -1,0 +1,264 @@
+package route_test
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route"
+)
+
+// site is a cluster as one of two that have the same queue, which both believe to be active unless they are told to stand by.
+type site struct {
+	*cluster
+	router  router
+	q       *cmq.Queue
+	other   *site
+	standby atomic.Bool
+	intrude func(cmq.SetID, cmq.Request) *cmq.Reply // answers in place of the set, unless that is nil
+
+	downSince time.Time    // of the link; zero: it is up
+	loses     atomic.Int32 // so many answers of the other site
+	passed    atomic.Int32 // requests to it
+}
+
+// twoSites makes two, of which the first stands by.
+func twoSites(t *testing.T, shards int) (here, there *site) {
+	here, there = new(site), new(site)
+	here.other, there.other = there, here
+	for i, s := range []*site{here, there} {
+		s.cluster, s.q = withQueue(t, shards)
+		s.lead(2, 1)
+		n := s.nodes[1]
+		s.router = newRouter(route.Config{
+			Node: 1, Meta: n, Local: s, Remote: remote{n}, Site: cmq.SiteID(2 - i), OtherSite: siteLink{s}, Logger: slog.New(slog.DiscardHandler),
+		})
+	}
+	here.standby.Store(true)
+	return here, there
+}
+
+// Start is route.Local.
+func (s *site) Start(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
+	var reply *cmq.Reply
+	if s.intrude != nil {
+		reply = s.intrude(set, req)
+	}
+	if reply == nil && s.standby.Load() && req.Shard != 0 {
+		reply = &cmq.Reply{Err: cmq.ErrOtherSite}
+	}
+	if reply == nil {
+		return s.nodes[1].Start(set, req, done)
+	}
+	done(reply, nil)
+	return cmq.Answered{}
+}
+
+// siteLink is a site's route.OtherSite.
+type siteLink struct{ *site }
+
+func (s siteLink) Down() time.Duration {
+	if s.downSince.IsZero() {
+		return 0
+	}
+	return time.Since(s.downSince) + 1
+}
+
+func (s siteLink) Start(payload []byte, done func([]byte, error), late func([]byte)) cmq.Pending {
+	if s.Down() > 0 {
+		done(nil, cmq.ErrSiteDown)
+		return cmq.Answered{}
+	}
+	s.passed.Add(1)
+	p := &remoteCall{done: done, late: late}
+	p.at = s.other.router.ServeSite(payload, func(answer []byte, err error) bool {
+		if s.loses.Add(-1) >= 0 {
+			p.answer(nil, cmq.ErrUnknownOutcome)
+			return false
+		}
+		wait := time.NewTimer(10 * time.Millisecond)
+		<-wait.C
+		return p.answer(answer, err)
+	})
+	return p
+}
+
+func (s *site) send(t *testing.T) error {
+	_, err := s.router.Send(t.Context(), "me", "q", bodies("x"), 0)
+	return err
+}
+
+func (s *site) has() [2]int {
+	active, locked := s.holds(s.q.Shards[0].ID)
+	return [2]int{active, locked}
+}
+
+func TestRequestGoesToTheActiveSite(t *testing.T) {
+	for _, shards := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			here, there := twoSites(t, shards)
+			time.AfterFunc(9*time.Second, func() { require.NoError(t, here.send(t)) })
+			got, err := here.router.Receive(t.Context(), "me", "q", 1, new(20*time.Second), 0)
+			require.NoError(t, err)
+			require.Len(t, got, 1)
+			errs, err := there.router.Delete(t.Context(), "me", "q", handles(got))
+			require.NoError(t, err)
+			require.Nil(t, errs[0])
+			require.NoError(t, idle(t.Context(), time.Minute))
+		})
+	}
+}
+
+func TestRequestWaitsOutASwitch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 1)
+		there.standby.Store(true)
+		began := time.Now()
+		err := here.send(t)
+		require.ErrorIs(t, err, cmq.ErrNoContact)
+		require.NotErrorIs(t, err, cmq.ErrOtherSite)
+		require.InDelta(t, 8, time.Since(began).Seconds(), 0.1)
+		require.Zero(t, there.passed.Load(), "nothing is passed back")
+
+		began = time.Now()
+		time.AfterFunc(time.Second, func() { here.standby.Store(false) })
+		got, err := here.router.Receive(t.Context(), "me", "q", 1, new(5*time.Second), 0)
+		require.NoError(t, err)
+		require.Empty(t, got)
+		require.InDelta(t, 5, time.Since(began).Seconds(), 0.1, "a poll keeps its deadline")
+	})
+}
+
+func TestLinkIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, _ := twoSites(t, 1)
+		here.downSince = time.Now()
+		for range 2 { // only the first waits
+			require.ErrorIs(t, here.send(t), cmq.ErrSiteDown)
+			require.InDelta(t, 2, time.Since(here.downSince).Seconds(), 0.1)
+		}
+	})
+}
+
+func TestAnswerOfTheOtherSiteIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 1)
+		here.loses.Store(1)
+		require.ErrorIs(t, here.send(t), cmq.ErrUnknownOutcome)
+		require.Equal(t, [2]int{1, 0}, there.has(), "a send is not repeated")
+
+		here.loses.Store(1)
+		got, err := here.router.Receive(t.Context(), "me", "q", 1, new(time.Second), 0)
+		require.NoError(t, err)
+		require.Equal(t, 1, got[0].DequeueCount, "the first delivery was given back")
+
+		here.loses.Store(1)
+		_, err = here.router.Delete(t.Context(), "me", "q", handles(got))
+		require.ErrorIs(t, err, cmq.ErrUnknownOutcome, "the repetition finds the handle invalid")
+
+		here.loses.Store(1)
+		there.intrude = func(cmq.SetID, cmq.Request) *cmq.Reply {
+			here.downSince = time.Now()
+			return nil
+		}
+		_, err = here.router.Delete(t.Context(), "me", "q", handles(got))
+		require.ErrorIs(t, err, cmq.ErrUnknownOutcome)
+		require.NotErrorIs(t, err, cmq.ErrSiteDown, "that would say that nothing was done")
+	})
+}
+
+func TestDeliveryOnItsWayOverTheLinkIsGivenBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 1)
+		require.NoError(t, there.send(t))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
+		defer cancel()
+		_, err := here.router.Receive(ctx, "me", "q", 1, nil, 0)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.Equal(t, [2]int{0, 1}, there.has())
+		require.NoError(t, idle(t.Context(), time.Second))
+		require.Equal(t, [2]int{1, 0}, there.has())
+	})
+}
+
+func TestSetWithoutALeaderDoesNotHideTheOtherSite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 1)
+		here.standby.Store(false)
+		here.lead(here.q.Shards[0].Set, 0)
+		require.NoError(t, here.send(t))
+		require.Equal(t, [2]int{1, 0}, there.has())
+		there.standby.Store(true)
+		require.ErrorIs(t, here.send(t), cmq.ErrNoContact)
+		require.EqualValues(t, 2, here.passed.Load())
+	})
+}
+
+func TestWorkOfALeaderStaysAtItsSite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, _ := twoSites(t, 1)
+		shard := here.q.Shards[0]
+		for _, call := range []cmq.Call{&cmq.Twin{Step: cmq.TwinShow}, &cmq.DeadList{}, &cmq.Forget{}, &cmq.Move{}, &cmq.Handover{}} {
+			reply, err := here.router.Do(t.Context(), shard.Set, cmq.Request{Shard: shard.ID, Call: call})
+			require.NoError(t, err)
+			require.ErrorIs(t, reply.Err, cmq.ErrOtherSite)
+		}
+		reply, err := here.router.DoHere(t.Context(), shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Receive{Max: 1}})
+		require.NoError(t, err)
+		require.ErrorIs(t, reply.Err, cmq.ErrOtherSite)
+		require.Zero(t, here.passed.Load())
+	})
+}
+
+func TestSharesGoToTheSetsOfTheOtherSite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 2)
+		first, second := there.q.Shards[0], there.q.Shards[1]
+		here.intrude = func(cmq.SetID, cmq.Request) *cmq.Reply {
+			return &cmq.Reply{Numbers: []uint64{0, 5, 0, 0}, Errors: []*cmq.Error{cmq.ErrOtherSite, nil, cmq.ErrOtherSite, cmq.ErrOtherSite}}
+		}
+		var got sync.Map
+		there.intrude = func(set cmq.SetID, req cmq.Request) *cmq.Reply {
+			got.Store(set, req.Call)
+			return &cmq.Reply{Numbers: []uint64{100 + uint64(set)}, Errors: []*cmq.Error{nil}}
+		}
+		spread := &cmq.Spread{IDs: []cmq.MsgID{1, 2, 3}, Bodies: bodies("a", "b", "c"), Shares: []cmq.Share{
+			{Shard: first.ID, Places: []uint16{0, 2}}, {Shard: 7 << 7, Places: []uint16{1}}, {Shard: second.ID, Number: 9, Places: []uint16{2}}, {Shard: 8 << 7, Places: []uint16{0}},
+		}}
+		reply, err := here.router.Do(t.Context(), 1, cmq.Request{Call: spread})
+		require.NoError(t, err)
+		require.Equal(t, []uint64{100 + uint64(first.Set), 5, 100 + uint64(second.Set), 0}, reply.Numbers)
+		require.Equal(t, []*cmq.Error{nil, nil, nil, cmq.ErrQueueNotExist}, reply.Errors)
+		part, _ := got.Load(first.Set)
+		require.Equal(t, &cmq.Spread{IDs: []cmq.MsgID{1, 3}, Bodies: bodies("a", "c"), Shares: []cmq.Share{{Shard: first.ID, Places: []uint16{0, 1}}}}, part)
+		part, _ = got.Load(second.Set)
+		require.Equal(t, &cmq.Spread{IDs: []cmq.MsgID{3}, Bodies: bodies("c"), Shares: []cmq.Share{{Shard: second.ID, Number: 9, Places: []uint16{0}}}}, part)
+	})
+}
+
+func TestNodesOfBothSitesAreToldApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 1)
+		var origins []cmq.NodeID
+		there.intrude = func(_ cmq.SetID, req cmq.Request) *cmq.Reply {
+			origins = append(origins, req.Call.(*cmq.Prepare).Origin.Node)
+			return &cmq.Reply{}
+		}
+		for _, s := range []*site{here, there} {
+			s.queues(func(q cmq.Queue) *cmq.Queue {
+				q.Attributes.Transaction.On = true
+				return &q
+			})
+			_, err := s.router.Prepare(t.Context(), "me", "q", bodies("x"), 0, 1)
+			require.NoError(t, err)
+		}
+		require.Equal(t, []cmq.NodeID{2_000_001, 1}, origins)
+	})
+}

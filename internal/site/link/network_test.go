@@ -1,0 +1,195 @@
+package link_test
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/test/memnet"
+)
+
+const roundTrip = 20 * time.Millisecond
+
+// network is what lies between two sites.
+type network struct {
+	memnet.Network
+	t *testing.T
+
+	mu    sync.Mutex
+	wires []*wire
+	holes map[string]bool // addresses to and from which nothing arrives
+}
+
+// wire is a connection.
+type wire struct {
+	addr  string
+	held  atomic.Int64 // what is written now arrives so much later, as when a packet is lost
+	bytes atomic.Int64 // to the node that was dialled
+}
+
+func wait(d time.Duration) { <-time.After(d) }
+
+func (n *network) swallows(addr string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.holes[addr]
+}
+
+func (n *network) cut(addr string, cut bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.holes[addr] = cut
+}
+
+func (n *network) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	if n.swallows(addr) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	far, err := n.Dial(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	w := &wire{addr: addr}
+	n.mu.Lock()
+	n.wires = append(n.wires, w)
+	n.mu.Unlock()
+	own, near := net.Pipe()
+	n.carry(w, near, far, &w.bytes)
+	n.carry(w, far, near, new(atomic.Int64))
+	return own, nil
+}
+
+func (n *network) carry(w *wire, from, to net.Conn, count *atomic.Int64) {
+	type packet struct {
+		data []byte
+		due  time.Time
+	}
+	packets := make(chan packet, 1<<10)
+	go func() {
+		defer close(packets)
+		for buffer := make([]byte, 32<<10); ; {
+			size, err := from.Read(buffer)
+			if err != nil {
+				return
+			}
+			count.Add(int64(size))
+			packets <- packet{append([]byte(nil), buffer[:size]...), time.Now().Add(roundTrip/2 + time.Duration(w.held.Load()))}
+		}
+	}()
+	go func() {
+		lost := false
+		for p := range packets {
+			wait(time.Until(p.due))
+			if lost = lost || n.swallows(w.addr); !lost {
+				_, _ = to.Write(p.data) // the other direction ends if this fails
+			}
+		}
+		if !lost {
+			to.Close()
+		}
+	}()
+}
+
+// carriers are the wires over which at least so many bytes go while do runs.
+func (n *network) carriers(least int64, do func()) (list []*wire) {
+	n.mu.Lock()
+	wires := n.wires
+	n.mu.Unlock()
+	for _, w := range wires {
+		w.bytes.Store(0)
+	}
+	do()
+	for _, w := range wires {
+		if w.bytes.Load() >= least {
+			list = append(list, w)
+		}
+	}
+	return list
+}
+
+// node is one end, which answers each call with what it was given.
+type node struct {
+	*link.Link
+	addr  string
+	unfit atomic.Bool
+
+	mu  sync.Mutex
+	got [][]byte
+}
+
+func (n *network) node(addr string, rate int, pair link.Pair) *node {
+	listener, err := n.Listen(addr)
+	require.NoError(n.t, err)
+	o := &node{addr: addr}
+	o.Link = link.New(link.Config{Listener: listener, Dial: n.dial, Rate: rate, Fit: func() bool { return !o.unfit.Load() }, Logger: slog.New(slog.DiscardHandler)})
+	for _, s := range []link.Service{link.Gate, link.Requests, link.Joins} {
+		o.Handle(s, o.echo)
+	}
+	o.Serve()
+	o.SetPair(pair)
+	n.t.Cleanup(o.Close)
+	return o
+}
+
+func (o *node) echo(payload []byte, reply func([]byte, error) bool) cmq.Pending {
+	o.mu.Lock()
+	o.got = append(o.got, payload)
+	o.mu.Unlock()
+	reply(payload[:min(len(payload), 8)], nil)
+	return cmq.Answered{}
+}
+
+func (o *node) take() (got [][]byte) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	got, o.got = o.got, nil
+	return got
+}
+
+func (o *node) call(ctx context.Context, s link.Service, payload []byte) ([]byte, error) {
+	return cmq.Await(ctx, func(done func([]byte, error)) cmq.Pending { return o.Start(s, payload, done, nil) })
+}
+
+// ship gives the outcome when there is one.
+func (o *node) ship(lane cmq.Lane, parcels []byte) <-chan error {
+	outcome := make(chan error, 1)
+	o.Ship(lane, parcels, func(_ []byte, err error) { outcome <- err })
+	return outcome
+}
+
+func north(addrs ...string) link.Pair {
+	return link.Pair{Secret: "ours", Self: 1, Other: 2, Addrs: addrs}
+}
+func south() link.Pair { return link.Pair{Secret: "ours", Self: 2, Other: 1} }
+
+func inNetwork(t *testing.T, test func(*testing.T, *network)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { wait(time.Minute) }) // for what is on the wires
+		test(t, &network{t: t, holes: map[string]bool{}})
+	})
+}
+
+// pair starts a node that calls another, and waits for all their connections.
+func (n *network) pair(rate int) (a, b *node) {
+	b = n.node("b", 0, south())
+	a = n.node("a", rate, north("b"))
+	wait(time.Second)
+	require.True(n.t, a.Up())
+	return a, b
+}
+
+func took(do func()) time.Duration {
+	began := time.Now()
+	do()
+	return time.Since(began)
+}
