@@ -22,7 +22,7 @@ type values struct {
 }
 
 // newer are fields that version 6 does not have.
-var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe"}
+var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site"}
 
 func (next *values) fill(v reflect.Value) {
 	next.n++
@@ -30,6 +30,10 @@ func (next *values) fill(v reflect.Value) {
 	case reflect.Struct:
 		if v.Type() == reflect.TypeFor[time.Time]() {
 			v.Set(reflect.ValueOf(time.UnixMilli(1_700_000_000_000 + next.n)))
+			return
+		}
+		if v.Type() == reflect.TypeFor[cmq.SitePolicy]() {
+			v.Set(reflect.ValueOf(cmq.SitePolicy{Mode: cmq.SiteWait, Home: cmq.LastSite}))
 			return
 		}
 		for i := range v.NumField() {
@@ -82,6 +86,9 @@ func everyRequest(level cmq.Level) (list []cmq.Request) {
 			if h, ok := call.(*cmq.Handover); ok { // each step has its own fields
 				other = &cmq.Handover{Step: cmq.StepInherit, Part: cmq.Part{Nth: 1, Of: 2}, From: cmq.Part{Nth: 3, Of: 4}, Legacy: h.Legacy}
 				h.Step, h.Part, h.From, h.Legacy = cmq.StepOpen, cmq.Part{}, cmq.Part{}, nil
+			}
+			if _, ok := call.(*cmq.Twin); ok { // there is none without a step
+				other = &cmq.Twin{Step: cmq.TwinShow}
 			}
 			list = append(list, cmq.Request{Shard: 7, Call: call}, cmq.Request{Call: other})
 		}
