@@ -29,6 +29,9 @@ type Twin struct {
 	Topic bool
 	Home  SiteID // TwinYield of a topic, of which its set knows nothing as long as nobody has subscribed
 
+	// Wary is for a TwinTake while the other site may be running. It does nothing if that may confirm for the family alone, or take it so.
+	Wary bool
+
 	Away   time.Duration // TwinTake: since the other site was heard last, which does not count for retention
 	Mark   Mark          // TwinNote
 	Since  int64         // TwinNote: the set's time of the oldest change that the twin lacks; 0: none

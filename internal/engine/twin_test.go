@@ -342,3 +342,20 @@ func TestTwinsAgreeWhateverTheLinkDoes(t *testing.T) {
 		require.ElementsMatch(t, sent, append(deleted, other.consumeAll()...), "seed %d", seed)
 	}
 }
+
+func TestWaryTakeLeavesWhatTheOtherSiteMayConfirm(t *testing.T) {
+	wary := func(r *rig, order cmq.SwitchID) bool {
+		return r.twin(cmq.Twin{Step: cmq.TwinTake, Order: order, Wary: true}).Mark.Era == order
+	}
+	for mode, taken := range map[cmq.SiteMode]bool{cmq.SiteAsync: false, cmq.SiteGoOn: false, cmq.SiteWait: true} {
+		p := twoSites(t, mode, nil)
+		p.pass(time.Second)
+		p.part(true)
+		require.Equal(t, taken, wary(p.b, 18), mode)
+		require.Equal(t, !taken, wary(p.a, 33), mode)
+	}
+	p := twoSites(t, cmq.SiteWait, nil)
+	p.pass(time.Second)
+	p.a.twin(cmq.Twin{Step: cmq.TwinYield, Order: 17})
+	require.False(t, wary(p.a, 33), "the other site is standby too, and may take it")
+}

@@ -126,7 +126,7 @@ func (t *seat) floorOfEra() uint64 {
 // take begins an era in which the family is active here.
 func (b *Broker) take(t *seat, c *cmq.Twin, out *Output) {
 	w := &t.twin
-	if c.Order <= w.mark.Era || c.Order < t.post.promised.Era {
+	if c.Order <= w.mark.Era || c.Order < t.post.promised.Era || c.Wary && t.contested() {
 		return
 	}
 	forks := t.role != Owner
@@ -141,6 +141,15 @@ func (b *Broker) take(t *seat, c *cmq.Twin, out *Output) {
 		m.shard.Leap(max(t.floorOfEra(), m.shard.Counted()+leastLeap))
 	}
 	b.stepIn(t, c.Away.Milliseconds(), out)
+}
+
+// contested reports whether the other site may confirm for the family without this one, or may have taken it without anybody's word.
+func (t *seat) contested() bool {
+	waits := t.twin.mode == cmq.SiteWait && !t.twin.alone
+	if t.role == Owner {
+		return waits
+	}
+	return !waits || t.role != Standby || t.post.yielded
 }
 
 // fork drops what a seed has begun to bring, and keeps the state as the cut. An older cut stays: the twin has not come further since.

@@ -12,6 +12,7 @@ func twin(f *codec.Form, c *cmq.Twin) {
 	codec.Uint(f, &c.Order)
 	f.Bool(&c.Topic)
 	codec.Uint(f, &c.Home)
+	f.Bool(&c.Wary)
 	period(f, &c.Away)
 	TwinMark(f, &c.Mark)
 	codec.Int(f, &c.Since)

@@ -18,7 +18,7 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 	p.Switch.Heard, p.Behind = c.LastHeard(ctx)
 	all, err := survey(ctx, c, t, &p.Switch)
 	p.Families = len(all) - len(all.in(cmq.TwinActive))
-	p.Whole, p.Blank = len(all.that(twin.whole)), len(all.in(cmq.TwinNone, cmq.TwinBlank))
+	p.Whole, p.Blank = len(all.that(twin.whole)), len(all.in(cmq.TwinNone, cmq.TwinBlank))-len(all.that(twin.unborn))
 	p.Checks = []cmq.SwitchCheck{passing("leaders of the new site", text(err))}
 
 	there, err := c.Ask(ctx, Question{})
@@ -182,18 +182,17 @@ func take(ctx context.Context, c Cluster, t Table) (left string, err error) {
 	if s.Heard != 0 {
 		away = time.Duration(max(0, c.Now()-s.Heard)) * time.Millisecond
 	}
-	var steps []Step
-	var unsafe twins
-	for _, f := range all {
-		switch {
-		case max(f.status.Mark.Era, f.status.CededTo) >= s.Order:
-		case s.Stopped || t.Sites().Witnessed() || f.safe():
-			steps = append(steps, step(f.Family, cmq.Twin{Step: cmq.TwinTake, Order: s.Order, Away: away}))
-		default:
-			unsafe = append(unsafe, f)
-		}
+	untaken := func(f twin) bool { return max(f.status.Mark.Era, f.status.CededTo) < s.Order }
+	all, wary := all.that(untaken), !s.Stopped && !t.Sites().Witnessed()
+	steps := make([]Step, len(all))
+	for i, f := range all {
+		steps[i] = step(f.Family, cmq.Twin{Step: cmq.TwinTake, Order: s.Order, Away: away, Wary: wary})
 	}
-	return doubt(t.Sites(), s, unsafe), doAll(ctx, c, steps)
+	if err := doAll(ctx, c, steps); err != nil || !wary {
+		return "", err
+	}
+	all, err = survey(ctx, c, t, s)
+	return doubt(t.Sites(), s, all.that(untaken)), err
 }
 
 // GoOn declares the other site gone: no queue waits for it, and no node that starts. It takes nothing from that site.

@@ -78,10 +78,11 @@ func readiness(ctx context.Context, c Cluster, r Request) (*cmq.SwitchPlan, erro
 	}
 	all, err := survey(ctx, c, t, &cmq.Switch{Only: r.Only})
 	unlisted := all.that(func(f twin) bool { return f.status.Role == cmq.TwinCeded && !f.status.Listed })
+	absent := all.in(cmq.TwinNone, cmq.TwinBlank, cmq.TwinCeded).that(func(f twin) bool { return !f.unborn() })
 	return &cmq.SwitchPlan{Switch: cmq.Switch{Order: all.highest()}, Checks: append([]cmq.SwitchCheck{
 		passing("leaders of the new site", text(err)),
 		passing("differences", unlisted.say("those of %s are not listed yet; see: cmq site reconcile")),
-		passing("twins", all.in(cmq.TwinNone, cmq.TwinBlank, cmq.TwinCeded).say("those of %s do not trail yet")),
+		passing("twins", absent.say("those of %s do not trail yet")),
 		passing("moves at the new site", moving(all)),
 	}, c.Checks(ctx, true)...)}, nil
 }
@@ -123,7 +124,9 @@ func yieldOnce(ctx context.Context, c Cluster, t Table, s *cmq.Switch) (open str
 	if err != nil {
 		return err.Error()
 	}
-	active := all.in(cmq.TwinActive).that(func(f twin) bool { return f.status.Order < s.Order })
+	active := all.that(func(f twin) bool {
+		return f.status.Role == cmq.TwinActive && f.status.Order < s.Order || f.unborn() && f.Policy.Home == t.Site()
+	})
 	steps := make([]Step, len(active))
 	for i, f := range active {
 		steps[i] = step(f.Family, cmq.Twin{Step: cmq.TwinYield, Order: s.Order})
@@ -137,6 +140,9 @@ func yieldOnce(ctx context.Context, c Cluster, t Table, s *cmq.Switch) (open str
 	}
 	if len(stay) > 0 {
 		return stay.say("still at the old site: %s; ") + err.Error()
+	}
+	if open = all.unsettled(t.Site()).say("still being made or moved at the old site: %s"); open != "" {
+		return open
 	}
 	return append(active, all.in(cmq.TwinStandby).that(func(f twin) bool { return f.status.Ships })...).
 		say("the new site has not confirmed %s; it takes over as soon as the link carries")

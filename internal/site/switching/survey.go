@@ -29,6 +29,9 @@ func (t twin) safe() bool {
 	return t.whole() || t.status.Role == cmq.TwinActive && (t.status.Alone || t.status.Mode != cmq.SiteWait)
 }
 
+// unborn reports whether it is a topic to which nobody has subscribed yet, so that no set knows it.
+func (t twin) unborn() bool { return t.Topic && t.status.Role == cmq.TwinNone && !t.status.Moving }
+
 // twins are those of a switch.
 type twins []twin
 
@@ -81,6 +84,11 @@ func (all twins) that(test func(twin) bool) twins {
 // in keeps those which have one of the roles.
 func (all twins) in(roles ...cmq.TwinRole) twins {
 	return all.that(func(t twin) bool { return slices.Contains(roles, t.status.Role) })
+}
+
+// unsettled keeps those that may be about to be active on a set of this site.
+func (all twins) unsettled(site cmq.SiteID) twins {
+	return all.in(cmq.TwinNone).that(func(t twin) bool { return t.status.Moving || !t.Topic && t.Policy.Home == site })
 }
 
 // highest is the latest order that they know.

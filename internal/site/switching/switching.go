@@ -71,7 +71,7 @@ type Step struct {
 }
 
 func step(f meta.Family, call cmq.Twin) Step {
-	call.Topic = f.Topic
+	call.Topic, call.Home = f.Topic, f.Policy.Home
 	return Step{Set: f.Set, Request: cmq.Request{Shard: f.Shard, Call: &call}}
 }
 

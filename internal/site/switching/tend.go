@@ -49,7 +49,7 @@ func meet(ctx context.Context, c Cluster) error {
 	if forced.ID() <= was.Heeded || there.Forced.UnderWay() || taking(was) {
 		return nil
 	}
-	return heed(ctx, c, t, forced.Order)
+	return heed(ctx, c, t, forced)
 }
 
 // catchUp writes down what an answer says that the record does not.
@@ -80,8 +80,11 @@ func catchUp(ctx context.Context, c Cluster, was *cmq.Sites, there Answer) error
 
 // heed lets every set cede what a forced switch has taken, and then lifts the fence. A family that moves may be on neither set when that is asked,
 // so the pass counts only if none does.
-func heed(ctx context.Context, c Cluster, before Table, order cmq.SwitchID) error {
-	if err := doAll(ctx, c, toAllSets(before, cmq.Twin{Step: cmq.TwinHeed, Order: order})); err != nil {
+func heed(ctx context.Context, c Cluster, before Table, forced *cmq.Switch) error {
+	if err := forestall(ctx, c, before, forced); err != nil {
+		return err
+	}
+	if err := doAll(ctx, c, toAllSets(before, cmq.Twin{Step: cmq.TwinHeed, Order: forced.Order})); err != nil {
 		return err
 	}
 	after, err := linked(ctx, c)
@@ -92,9 +95,27 @@ func heed(ctx context.Context, c Cluster, before Table, order cmq.SwitchID) erro
 		return errors.New("a queue or topic is being moved")
 	}
 	return change(ctx, c, "", func(s *cmq.Sites) error {
-		s.Heeded = max(s.Heeded, order)
+		s.Heeded = max(s.Heeded, forced.Order)
 		return nil
 	})
+}
+
+// forestall sees to the families that no set knows yet, and that would be born active here when the fence is lifted.
+func forestall(ctx context.Context, c Cluster, t Table, forced *cmq.Switch) error {
+	all, err := survey(ctx, c, t, forced)
+	if err != nil {
+		return err
+	}
+	if open := all.unsettled(t.Site()).say("still being made or moved: %s"); open != "" {
+		return errors.New(open)
+	}
+	var steps []Step
+	for _, f := range all {
+		if f.unborn() && f.Policy.Home == t.Site() {
+			steps = append(steps, step(f.Family, cmq.Twin{Step: cmq.TwinYield, Order: forced.Order}))
+		}
+	}
+	return doAll(ctx, c, steps)
 }
 
 // lastMove tells the relocation that has ended last from all others.

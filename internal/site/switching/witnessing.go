@@ -36,7 +36,8 @@ func AddWitness(ctx context.Context, c Cluster, w WitnessChange, dryRun bool) er
 		return err
 	}
 	q, with := asking(t.Site(), s), *s
-	q.Enrol, with.Witness, with.Witnessing = true, w.Addr, w.Witnessing
+	q.Enrol = s.Witnessing.ID != w.ID // one that has lost its memory must not go on as the same
+	with.Witness, with.Witnessing = w.Addr, w.Witnessing
 	if _, err := askWitness(ctx, c, &with, q); err != nil {
 		return err
 	}

@@ -1,0 +1,67 @@
+package switching
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/witness"
+)
+
+func TestFence(t *testing.T) {
+	const now = time.Minute
+	record := func(revision uint64, change func(*cmq.Sites)) *cmq.Sites {
+		s := &cmq.Sites{Revision: revision, Other: cmq.Site{Number: 2, Cluster: 2}}
+		change(s)
+		return s
+	}
+	staged := func(stage cmq.WitnessStage) *cmq.Sites {
+		return record(2, func(s *cmq.Sites) { s.Witness, s.Witnessing = "third:1", cmq.Witnessing{ID: 7, Stage: stage} })
+	}
+	plain, alone := record(1, func(*cmq.Sites) {}), record(1, func(s *cmq.Sites) { s.Alone = true })
+	inForce, forced := staged(cmq.WitnessInForce), &cmq.Switch{Order: 18}
+	for name, row := range map[string]struct {
+		story func(*Fence)
+		why   Reason
+	}{
+		"it has no table":                  {func(*Fence) {}, Starting},
+		"an old table without link":        {func(f *Fence) { f.Know(&cmq.Sites{}) }, Starting},
+		"no link":                          {func(f *Fence) { f.Synced(&cmq.Sites{}) }, Open},
+		"the link is made while it runs":   {func(f *Fence) { f.Synced(&cmq.Sites{}); f.Know(plain) }, Open},
+		"it starts":                        {func(f *Fence) { f.Synced(plain) }, Unanswered},
+		"it was answered long ago":         {func(f *Fence) { f.Synced(plain); f.Answered(Answer{}, 0) }, Open},
+		"alone":                            {func(f *Fence) { f.Synced(alone) }, Open},
+		"alone in an old table":            {func(f *Fence) { f.Know(alone); f.Synced(record(2, func(*cmq.Sites) {})) }, Unanswered},
+		"a voucher":                        {func(f *Fence) { f.Vouched(Voucher{Sites: *plain}) }, Open},
+		"a voucher with news":              {func(f *Fence) { f.Vouched(Voucher{*plain, forced}) }, Overruled},
+		"a voucher from before the link":   {func(f *Fence) { f.Know(plain); f.Vouched(Voucher{}) }, Unanswered},
+		"a voucher is no lease":            {func(f *Fence) { f.Know(plain); f.Vouched(Voucher{Sites: *inForce}); f.Know(plain) }, NoLease},
+		"a lease":                          {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{}, now+1) }, Open},
+		"one that has just ended":          {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{}, now) }, NoLease},
+		"one of an earlier witness":        {func(f *Fence) { f.Synced(inForce); f.Witnessed(6, witness.Answer{}, now+1) }, NoLease},
+		"one of a witness that is leaving": {func(f *Fence) { f.Synced(staged(cmq.WitnessLeaving)); f.Witnessed(7, witness.Answer{}, now+1) }, NoLease},
+		"a refusal":                        {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{Refusal: "no"}, now+1) }, NoLease},
+		"a late answer takes nothing back": {func(f *Fence) { f.Synced(plain); f.Answered(Answer{Forced: forced}, 2); f.Answered(Answer{}, 1) }, Overruled},
+		"it is heeded": {func(f *Fence) {
+			f.Vouched(Voucher{*plain, forced})
+			f.Know(record(2, func(s *cmq.Sites) { s.Heeded = 18 }))
+		}, Open},
+		"it is of an earlier link": {func(f *Fence) {
+			f.Vouched(Voucher{*plain, forced})
+			f.Know(record(3, func(s *cmq.Sites) { s.Other.Cluster = 3 }))
+		}, Open},
+	} {
+		var f Fence
+		row.story(&f)
+		clock := func() time.Duration {
+			require.NotEmpty(t, f.Sites().Witness, "%s: the clock costs time", name)
+			return now
+		}
+		require.Equal(t, row.why, f.Why(clock), name)
+		require.Equal(t, row.why != Open, f.Fenced(logs.Shard(1), clock), name)
+		_, vouches := f.Voucher()
+		require.False(t, vouches && (row.why == Starting || row.why == Unanswered), name)
+	}
+}
