@@ -134,7 +134,7 @@ var mayImport = map[string][]string{
 	"client/internal/link":    {"client/internal/near", "client/internal/wire"},
 	"client/internal/tcptest": {},
 
-	"cmd/cmq": {"internal/nearest", "internal/policy", "client", "internal/access/adminapi", "internal/access/tlsconn", "internal/agent", "internal/backup", "internal/cmq", "internal/config", "internal/node", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/sms", "internal/datadir", "internal/inspect", "internal/doctor", "internal/recovery", "internal/secret", "internal/set/transport/proof", "internal/sim", "internal/check", "internal/vfs", "internal/stdio"},
+	"cmd/cmq": {"internal/nearest", "internal/policy", "client", "internal/access/adminapi", "internal/access/tlsconn", "internal/agent", "internal/backup", "internal/cmq", "internal/config", "internal/node", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/sms", "internal/datadir", "internal/inspect", "internal/doctor", "internal/recovery", "internal/secret", "internal/set/transport/proof", "internal/sim", "internal/site/witness", "internal/check", "internal/vfs", "internal/stdio"},
 
 	"examples/internal/demo": {"client"},
 	"examples/asynccall":     {"client", "examples/internal/demo"},

@@ -108,7 +108,7 @@ func (a *app) command() *cobra.Command {
 	root.SetHelpCommandGroupID("tools")
 	root.SetCompletionCommandGroupID("tools")
 	root.AddCommand(
-		inGroup("server", a.devCommand(), a.serverCommand(), a.agentCommand())...)
+		inGroup("server", a.devCommand(), a.serverCommand(), a.agentCommand(), a.witnessCommand())...)
 	root.AddCommand(
 		inGroup("client", a.queueCommand(), a.topCommand(), a.sendCommand(), a.receiveCommand(), a.extendCommand(), a.releaseCommand(), a.deadLetterCommand(), a.deleteCommand(), a.traceCommand(), a.jobCommand(), a.topicCommand(), a.subscriptionCommand(), a.exportCommand(), a.applyCommand(), a.diffCommand(), a.contextCommand())...)
 	root.AddCommand(

@@ -14,6 +14,7 @@ func (a *app) siteCommand() *cobra.Command {
 	cmd.AddCommand(a.siteLinkCommand(), a.sitePauseCommand(), a.siteResumeCommand(), a.siteUnlinkCommand())
 
 	// Switching.
+	cmd.AddCommand(a.siteSwitchCommand(), a.siteReturnCommand(), a.siteGoOnCommand(), a.siteWitnessCommand())
 
 	// After a forced switch.
 

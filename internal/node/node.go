@@ -30,6 +30,7 @@ import (
 	"github.com/opencmq/cmq/internal/set/transport"
 	"github.com/opencmq/cmq/internal/set/transport/proof"
 	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/switching"
 	"github.com/opencmq/cmq/internal/trace/otlp"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -84,6 +85,7 @@ type Node struct {
 	vault      vault
 	views      views
 	rights     rights
+	fence      siteFence
 	polls      *access.Polls
 	keeper     *quota.Keeper // of the quotas of accounts
 
@@ -123,6 +125,7 @@ func Start(opt Options) (*Node, error) {
 	n.settled = sync.OnceFunc(func() { close(n.heeded) })
 	n.started = n.clock.Now()
 	n.contact.init()
+	n.fence.init()
 	n.peerTLS.Store(&n.opt.PeerTLS)
 	n.log = n.opt.Logger.With("node", opt.ID)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -152,6 +155,7 @@ func withDefaults(opt Options) Options {
 	}
 	opt.Site = cmp.Or(opt.Site, cmq.FirstSite)
 	opt.SiteName = cmp.Or(opt.SiteName, fmt.Sprintf("site-%d", opt.Site))
+	opt.LeaseTerm = cmp.Or(opt.LeaseTerm, switching.Term)
 	opt.MergeAfter = cmp.Or(opt.MergeAfter, 10*time.Minute)
 	opt.Monitor = Monitor{cmp.Or(opt.Monitor.Interval, history.Step), cmp.Or(opt.Monitor.MaxQueues, 10_000)}
 	if l := opt.Link.Listener; l != nil && opt.Link.Advertise == "" {
@@ -231,6 +235,7 @@ func (n *Node) start() (err error) {
 	boundGarbage(n.ctx, mostGarbage)
 	n.wg.Go(n.watchOutlets)
 	n.startFacts()
+	n.startSwitching()
 	n.startDoors()
 	n.wg.Go(n.watchContact)
 	n.wg.Go(n.followKeys)
@@ -265,6 +270,8 @@ func (n *Node) belong() {
 	n.wg.Go(n.placeReplicas)
 	n.wg.Go(n.placeQueues)
 	n.wg.Go(n.carryRelocations)
+	n.wg.Go(n.keepFence)
+	n.wg.Go(n.tendSites)
 	n.wg.Go(n.reportUsage)
 	n.wg.Go(n.followLevel)
 	n.wg.Go(n.followSettings)

@@ -82,6 +82,9 @@ type Options struct {
 	// Dial connects to other nodes; nil: over the machine's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
+	// LeaseTerm is how long the leases of two sites last, and must be the same at all their nodes; switching.Term if zero.
+	LeaseTerm time.Duration
+
 	// LinesDropped is how many lines of the log were not written; nil: all are.
 	LinesDropped func() uint64
 	// Failed is told when the node cannot go on: a disk failed, or data is damaged. Nil: panic.
@@ -93,7 +96,7 @@ type Link struct {
 	Listener  net.Listener // nil: the other site cannot call this node
 	Advertise string       // where that reaches the listener; its own address if empty
 	Rate      int          // bytes a second that asynchronous queues ship from here; 0: any number
-	// Dial connects to nodes of the other site; nil: over the machine's network.
+	// Dial connects to nodes of the other site, and to the witness; nil: over the machine's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 

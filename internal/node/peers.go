@@ -73,6 +73,8 @@ func (p peerHandler) Call(from cmq.NodeID, payload []byte, reply func([]byte, er
 		return p.n.exportHistory(payload[1:], reply)
 	case len(payload) > 0 && payload[0] == adminQuestion:
 		return p.n.answerAdmin(payload[1:], reply)
+	case len(payload) > 0 && payload[0] == fenceQuestion:
+		return p.n.answerFence(payload[1:], reply)
 	case len(payload) > 0 && payload[0] == quotaNews:
 		return p.n.hearQuotas(from, payload[1:], reply)
 	}

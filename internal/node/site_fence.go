@@ -1,6 +1,216 @@
 package node
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"sync/atomic"
+	"time"
 
-// fenced reports whether the other site may have taken a family by force.
-func (n *Node) fenced(cmq.ShardID) bool { return false }
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// Parts of the term of a lease.
+const (
+	renewals = 5  // in each
+	hurried  = 50 // the same, of a node that has none
+)
+
+// siteFence is the fence of a node, and what the node has learnt while it renewed it.
+type siteFence struct {
+	now atomic.Pointer[switching.Fence] // never changed once it is here
+
+	mu      sync.Mutex
+	witness error                    // of the last question to it
+	lags    map[cmq.NodeID]lagReport // by the nodes of the other site
+}
+
+func (f *siteFence) init() {
+	f.now.Store(new(switching.Fence))
+	f.lags = map[cmq.NodeID]lagReport{}
+}
+
+// lagReport is what this site lacks of the sets that a node of the other one leads. It comes with each question for a lease.
+type lagReport struct {
+	Node   cmq.NodeID `json:"node"`
+	Behind cmq.Lag    `json:"behind"`
+	At     int64      `json:"at,omitempty"` // it has arrived, in Unix milliseconds
+}
+
+// fenced reports whether the other site may have taken a family that has a twin by force.
+func (n *Node) fenced(family cmq.ShardID) bool { return n.fence.now.Load().Fenced(family, leaseClock) }
+
+// fenceState is how the fence of a node stands.
+type fenceState struct {
+	Why        string        // it is fenced for some or all families; empty: it is not
+	Lease      time.Duration // that is left; only with a witness is one needed
+	WitnessUp  bool          // one is in force, and has answered the last question
+	WitnessErr string        // why not, if there is one
+}
+
+// fenceStatus is that of this node.
+func (n *Node) fenceStatus() (s fenceState) {
+	f := n.fence.now.Load()
+	s.Why, s.Lease = string(f.Why(leaseClock)), f.Left(leaseClock())
+	n.fence.mu.Lock()
+	defer n.fence.mu.Unlock()
+	switch sites := f.Sites(); {
+	case sites.Witness == "":
+	case !sites.Witnessed():
+		s.WitnessErr = "it is only " + string(sites.Witnessing.Stage) + "; set it again, or remove it"
+	case n.fence.witness != nil:
+		s.WitnessErr = n.fence.witness.Error()
+	default:
+		s.WitnessUp = true
+	}
+	return s
+}
+
+// moveFence publishes a changed copy of the fence.
+func (n *Node) moveFence(change func(*switching.Fence)) {
+	n.fence.mu.Lock()
+	defer n.fence.mu.Unlock()
+	f := *n.fence.now.Load()
+	change(&f)
+	n.fence.now.Store(&f)
+}
+
+// keepFence keeps the fence up to date. Neither the other site nor the witness may hold up the lease of the other, so each has its goroutine.
+func (n *Node) keepFence() {
+	n.wg.Go(n.wonder)
+	n.wg.Go(func() { n.renew(n.askSiteForLease) })
+	n.wg.Go(func() { n.renew(n.askWitnessForLease) })
+	for told := switching.Open; n.ctx.Err() == nil; {
+		changed, wait := n.board.Changed(), time.Hour
+		n.moveFence(func(f *switching.Fence) { f.Know(n.meta.Table().Sites()) })
+		if f := n.fence.now.Load(); f.Sites().Linked() {
+			wait, told = n.opt.LeaseTerm/renewals, n.logFence(told, f.Why(leaseClock))
+		}
+		n.pause(changed, wait)
+	}
+}
+
+func (n *Node) logFence(told, why switching.Reason) switching.Reason {
+	switch {
+	case why == told, n.clock.Now().Sub(n.started) < n.opt.LeaseTerm && why != switching.Overruled && told == switching.Open:
+		return told // every node is fenced for a moment when it starts
+	case why == switching.Open:
+		n.log.Info("this node is not fenced any more")
+	default:
+		n.log.Warn("this node is fenced: it does not answer for queues and topics that the other site may have taken", "why", string(why))
+	}
+	return why
+}
+
+// wonder finds out what the node has missed before its start, from set 0 and from the other nodes.
+func (n *Node) wonder() {
+	for wait := n.opt.LeaseTerm / hurried; n.ctx.Err() == nil; wait = min(wait+wait/8, n.opt.LeaseTerm/renewals) {
+		changed := n.board.Changed()
+		ctx, cancel := context.WithTimeout(n.ctx, n.opt.LeaseTerm/renewals)
+		_ = n.syncFence(ctx) // it is tried again
+		cancel()
+		if f := n.fence.now.Load(); f.Wonders() && f.Sites().Linked() {
+			for _, view := range n.siteViews(n.ctx, false) {
+				if view.Voucher != nil {
+					n.moveFence(func(f *switching.Fence) { f.Vouched(*view.Voucher) })
+				}
+			}
+		}
+		if !n.fence.now.Load().Wonders() {
+			return
+		}
+		n.pause(changed, wait)
+	}
+}
+
+// syncFence gives the fence the record as it is now.
+func (n *Node) syncFence(ctx context.Context) error {
+	err := n.meta.Sync(ctx)
+	if err == nil {
+		n.moveFence(func(f *switching.Fence) { f.Synced(n.meta.Table().Sites()) })
+	}
+	return err
+}
+
+// renew asks for leases as long as there is a link.
+func (n *Node) renew(ask func(context.Context)) {
+	for n.ctx.Err() == nil {
+		if changed := n.board.Changed(); !n.meta.Table().Sites().Linked() {
+			n.pause(changed, time.Hour)
+			continue
+		}
+		began, term := leaseClock(), n.opt.LeaseTerm
+		ctx, cancel := context.WithTimeout(n.ctx, 2*term/renewals)
+		ask(ctx)
+		_ = switching.Note(ctx, switcher{n}, n.fence.now.Load().Unnoted()) // it stays unnoted until the next time
+		cancel()
+		if n.fence.now.Load().Left(leaseClock()) > 0 {
+			n.pause(nil, began+term/renewals-leaseClock())
+		} else {
+			n.pause(nil, term/hurried)
+		}
+	}
+}
+
+func (n *Node) askSiteForLease(ctx context.Context) {
+	if !n.linkStatus().Up {
+		return
+	}
+	question := cmq.Payload(lagReport{Node: n.opt.ID, Behind: n.lagOfLedSets(ctx)})
+	until := leaseClock() + n.opt.LeaseTerm
+	var a switching.Answer
+	if data, err := n.callSite(ctx, link.Leases, question); err == nil && json.Unmarshal(data, &a) == nil {
+		n.moveFence(func(f *switching.Fence) { f.Answered(a, until) })
+	}
+}
+
+func (n *Node) askWitnessForLease(ctx context.Context) {
+	f := n.fence.now.Load()
+	q, inForce := f.Asking(n.opt.Site)
+	if !inForce {
+		return
+	}
+	until := leaseClock() + n.opt.LeaseTerm
+	a, err := switcher{n}.Witness(ctx, f.Sites(), q)
+	n.moveFence(func(now *switching.Fence) {
+		if n.fence.witness = err; err == nil {
+			now.Witnessed(f.Sites().Witnessing.ID, a, until)
+		}
+		if a.Refusal != "" {
+			n.fence.witness = cmq.ErrSite(a.Refusal)
+		}
+	})
+}
+
+// grantLease answers a node of the other site.
+func (n *Node) grantLease(ctx context.Context, question []byte) ([]byte, error) {
+	var report lagReport
+	if err := json.Unmarshal(question, &report); err != nil {
+		return nil, err
+	}
+	report.At = n.clock.Now().UnixMilli()
+	n.fence.mu.Lock()
+	n.fence.lags[report.Node] = report
+	n.fence.mu.Unlock()
+	a, err := switching.Serve(ctx, switcher{n}, switching.Question{})
+	return cmq.Payload(a), err
+}
+
+// lagOfLedSets is what the other site lacks of the sets that this node leads. A set that hangs is left out, and does not cost the lease.
+func (n *Node) lagOfLedSets(ctx context.Context) (sum cmq.Lag) {
+	ctx, cancel := context.WithTimeout(ctx, n.opt.LeaseTerm/hurried)
+	defer cancel()
+	for _, h := range n.sets.all() {
+		if h.service == nil || !h.host.Status().Leading {
+			continue
+		}
+		var lanes [cmq.Lanes]cmq.Lag
+		if h.onLoop(ctx, func(set.Now) { lanes = h.service.Machine.Shipping().Behind }) {
+			sum = sum.Plus(lanes[cmq.AsyncLane]).Plus(lanes[cmq.SyncLane])
+		}
+	}
+	return sum
+}

@@ -69,7 +69,7 @@ var (
 // Knock calls Joins at a node of the cluster that has invited this one. cmq.ErrUnknownOutcome says that the call may have been delivered, a *cmq.Error
 // that it was refused.
 func (l *Link) Knock(ctx context.Context, v *Invitation, payload []byte) (answer []byte, err error) {
-	keys := newKeys(v.Secret, 0, v.Site.Cluster)
+	keys := Keys(v.Secret, 0, v.Site.Cluster)
 	why, failed := ErrNotReached, ""
 	for _, addr := range v.Site.Addrs {
 		conn, err := l.connect(ctx, keys, addr, dialLimit, (*tls.Conn).Handshake)

@@ -17,9 +17,9 @@ const protocol = "cmq-site/1"
 
 var errStranger = errors.New("it does not have the secret of this pair of sites, or is another cluster than the one that was linked")
 
-// newKeys is how one cluster of a pair speaks TLS. Its certificate says nothing but its key, which the other one can compute as well; so nothing expires,
+// Keys is how one cluster of a pair speaks TLS. Its certificate says nothing but its key, which the other one can compute as well; so nothing expires,
 // and clocks do not matter. A node that is shown its own site's key refuses it.
-func newKeys(secret string, self, other uint64) *tls.Config {
+func Keys(secret string, self, other uint64) *tls.Config {
 	own, expected := keyOf(secret, self, other), keyOf(secret, other, self).Public().(ed25519.PublicKey)
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	certificate := must(x509.CreateCertificate(rand.Reader, template, template, own.Public(), own))

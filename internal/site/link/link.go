@@ -155,7 +155,7 @@ func (l *Link) SetPair(p Pair) {
 }
 
 func (l *Link) begin(pair Pair) *pairing {
-	p := &pairing{Pair: pair, keys: newKeys(pair.Secret, pair.Self, pair.Other)}
+	p := &pairing{Pair: pair, keys: Keys(pair.Secret, pair.Self, pair.Other)}
 	p.ctx, p.end = context.WithCancel(context.Background())
 	if p.Other != 0 {
 		l.wg.Go(func() { l.keep(p) })

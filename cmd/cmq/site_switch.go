@@ -1,0 +1,260 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+const (
+	// switchPatience is how long cmq site switch waits for a check that passes by itself. cmq site return waits without end.
+	switchPatience = 3 * time.Second
+	// switchPause is the time between two looks at a switch.
+	switchPause = 100 * time.Millisecond
+)
+
+// switcher is a command that switches sites.
+type switcher struct {
+	*operator
+	dry, yes bool
+	said     string // on standard error, last
+}
+
+func (a *app) switchFlags(cmd *cobra.Command) *switcher {
+	s := &switcher{operator: a.operatorFlags(cmd)}
+	cmd.Flags().BoolVar(&s.dry, "dry-run", false, "only check, and say what would happen")
+	cmd.Flags().BoolVar(&s.yes, "yes", false, "do not ask")
+	return s
+}
+
+func stoppedFlag(cmd *cobra.Command, to *bool) {
+	cmd.Flags().BoolVar(to, "old-site-is-stopped", false, "your word that no process of the other site runs")
+}
+
+// subjectFlags adds the flags that choose queues and topics.
+func subjectFlags(cmd *cobra.Command) func() []adminapi.Subject {
+	queues := cmd.Flags().StringArray("queue", nil, "only this `QUEUE`; may be repeated")
+	topics := cmd.Flags().StringArray("topic", nil, "only this `TOPIC`, with its subscriptions; may be repeated")
+	account := cmd.Flags().String("account", "", "`ACCOUNT` to which they belong, by name or number (default: the first)")
+	return func() (only []adminapi.Subject) {
+		for _, name := range *queues {
+			only = append(only, adminapi.Subject{Account: *account, Name: name})
+		}
+		for _, name := range *topics {
+			only = append(only, adminapi.Subject{Account: *account, Name: name, Topic: true})
+		}
+		return only
+	}
+}
+
+func (a *app) siteSwitchCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "switch --to SITE", Short: "make a site the active one, for all or for some queues and topics", Args: exactly(),
+		Long: "A planned switch needs both sites, may be asked of either, and loses and doubles nothing. It goes through a check list first.\n" +
+			"--force is for when the old site is gone, and is asked of the site that takes over. What had not arrived there is missing; cmq site\n" +
+			"reconcile lists it. Without a witness it needs --old-site-is-stopped, but for queues that are synchronous and wait.\n" +
+			"A switch goes on when this command is interrupted. See docs/operate/switching.md.",
+		Example: "  cmq site switch --to south --dry-run\n  cmq site switch --to south --queue pay\n  cmq site switch --to south --force",
+	}
+	s, only := a.switchFlags(cmd), subjectFlags(cmd)
+	var c adminapi.SwitchChange
+	cmd.Flags().StringVar(&c.To, "to", "", "the `SITE` that takes over, by name or number")
+	cmd.Flags().BoolVar(&c.Force, "force", false, "take over without the old site")
+	stoppedFlag(cmd, &c.Stopped)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		switch c.Only = only(); {
+		case c.To == "":
+			return usagef("say which site takes over with --to; cmq site status names both")
+		case c.Stopped && !c.Force:
+			return usagef("--old-site-is-stopped goes only with --force")
+		}
+		return s.run(cmd.Context(), c, cmp.Or(a.patience, switchPatience))
+	}
+	return cmd
+}
+
+func (a *app) siteReturnCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "return", Short: "switch back to the site that was left, when that has caught up", Args: exactly(),
+		Long: "Waits until the site that the last switch has left is back, its differences are listed and it has caught up. Then it is a planned\n" +
+			"switch to that site. Only what that lacks is copied.",
+	}
+	s, only := a.switchFlags(cmd), subjectFlags(cmd)
+	timeout := cmd.Flags().Duration("timeout", 0, "give up if the site is not ready after this time (default: never)")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return s.run(cmd.Context(), adminapi.SwitchChange{Only: only()}, cmp.Or(*timeout, 1<<63-1))
+	}
+	return cmd
+}
+
+func (a *app) siteGoOnCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "go-on", Short: "declare the other site gone, so that nothing here waits for it", Args: exactly(),
+		Long: "Synchronous queues that wait for the other site then confirm alone, and nodes that have started since it was heard answer. Nothing\n" +
+			"is taken from the other site; for that see: cmq site switch --force. It ends by itself when the other site is back.\n" +
+			"It needs a witness, or --old-site-is-stopped.",
+	}
+	s := a.switchFlags(cmd)
+	var c adminapi.GoOn
+	stoppedFlag(cmd, &c.Stopped)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		ctx, stop := interrupted(cmd.Context())
+		defer stop()
+		p := new(adminapi.SwitchPlan)
+		if err := s.post(ctx, adminapi.GoOnPath, adminapi.GoOn{Stopped: c.Stopped, DryRun: true}, p); err != nil {
+			return err
+		}
+		if proceed, err := s.preview(ctx, p, goOnPreview(p, c.Stopped), true); !proceed {
+			return err
+		}
+		if err := s.post(ctx, adminapi.GoOnPath, c, p); err != nil {
+			return err
+		}
+		if !p.Ordered {
+			return prevented(p)
+		}
+		return a.tell(p, p.To+" goes on without "+p.From)
+	}
+	return cmd
+}
+
+// run previews a switch, orders it and waits for its end.
+func (s *switcher) run(ctx context.Context, c adminapi.SwitchChange, patience time.Duration) error {
+	ctx, stop := interrupted(ctx)
+	defer stop()
+	if s.dry {
+		patience = 0
+	}
+	c.DryRun = true
+	p, err := s.whenReady(ctx, c, patience)
+	if err != nil {
+		return err
+	}
+	if proceed, err := s.preview(ctx, p, switchPreview(p), c.Force); !proceed {
+		return err
+	}
+	c.DryRun = false
+	if p, err = s.whenReady(ctx, c, patience); err != nil {
+		return fmt.Errorf("%w\nsee whether it has begun with: cmq site status", err)
+	}
+	if !p.Ordered {
+		return prevented(p)
+	}
+	if err := s.await(ctx, p); err != nil {
+		return err
+	}
+	return s.app.tell(p, switched(p)...)
+}
+
+// whenReady repeats a request as long as all that is in its way passes by itself.
+func (s *switcher) whenReady(ctx context.Context, c adminapi.SwitchChange, patience time.Duration) (*adminapi.SwitchPlan, error) {
+	for began := time.Now(); ; {
+		p := new(adminapi.SwitchPlan)
+		if err := s.post(ctx, adminapi.SwitchPath, c, p); err != nil {
+			return nil, err
+		}
+		if p.Obstacle() == nil || !passes(p) || time.Since(began) >= patience {
+			return p, nil
+		}
+		if time.Since(began) > time.Second {
+			s.say(fmt.Sprintf("waits: %s: %s%s", p.Obstacle().Name, p.Obstacle().Trouble, stillBehind(p.Behind)))
+		}
+		if err := sleep(ctx, min(time.Second, switchPause+time.Since(began)/10)); err != nil {
+			return nil, fmt.Errorf("nothing was done: %w", err)
+		}
+	}
+}
+
+// passes reports whether no obstacle needs an operator.
+func passes(p *adminapi.SwitchPlan) bool {
+	for _, c := range p.Checks {
+		if c.Trouble != "" && !c.Warning && !c.Passing {
+			return false
+		}
+	}
+	return true
+}
+
+// preview shows a plan, and says whether to go on with it. If it asks, the operator sees what about in any form of output.
+func (s *switcher) preview(ctx context.Context, p *adminapi.SwitchPlan, lines []string, asks bool) (proceed bool, err error) {
+	lines = append(checkList(p), lines...)
+	switch {
+	case p.Obstacle() != nil:
+		return false, errors.Join(s.app.tell(p, checkList(p)...), prevented(p))
+	case s.dry:
+		return false, s.app.tell(p, append(lines, "nothing was changed; without --dry-run this is done")...)
+	}
+	asks = asks && !s.yes
+	if asks || s.app.output != "json" {
+		for _, line := range lines {
+			fmt.Fprintln(s.app.stderr, line)
+		}
+	}
+	if asks {
+		err = s.app.confirmWord(ctx, "Type "+p.To+" to go on: ", p.To)
+	}
+	return err == nil, err
+}
+
+func prevented(p *adminapi.SwitchPlan) error {
+	return fmt.Errorf("nothing was done: %s: %s", p.Obstacle().Name, p.Obstacle().Trouble)
+}
+
+// await notes in a plan how its switch has ended. That it was given up is an error.
+func (s *switcher) await(ctx context.Context, p *adminapi.SwitchPlan) error {
+	const goesOn = "the switch does not depend on this command; see how it ends with: cmq site status"
+	path := fmt.Sprintf("%s?order=%d", adminapi.SwitchPath, p.Switch.Order)
+	for began, answered := time.Now(), time.Now(); p.Switch.UnderWay(); {
+		if sleep(ctx, switchPause) != nil {
+			s.say(goesOn)
+			return quietError(exitInterrupted)
+		}
+		var now cmq.Switch
+		switch status, err := askOnce(ctx, s.operator, path, nil, &now); {
+		case err == nil && now.Order != p.Switch.Order:
+			return errors.New("another switch has been ordered since; see: cmq site status")
+		case err == nil:
+			p.Switch, answered = now, time.Now()
+		case status == http.StatusForbidden || time.Since(answered) > cmp.Or(s.app.patience, outage):
+			return fmt.Errorf("%w\n%s", err, goesOn)
+		}
+		if p.Switch.UnderWay() && time.Since(began) > time.Second {
+			s.say(switchProgress(p))
+		}
+	}
+	if p.Switch.Why != "" {
+		return fmt.Errorf("the switch to %s was given up: %s", p.To, p.Switch.Why)
+	}
+	return nil
+}
+
+func (s *switcher) post(ctx context.Context, path string, change, answer any) error {
+	body, _ := json.Marshal(change) // numbers and words
+	_, err := askOnce(ctx, s.operator, path, body, answer)
+	return err
+}
+
+// say tells how it goes, unless that is what was told last.
+func (s *switcher) say(line string) {
+	if line != s.said {
+		s.said = line
+		fmt.Fprintln(s.app.stderr, "cmq: "+line)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func checkList(p *adminapi.SwitchPlan) (lines []string) {
+	for _, c := range p.Checks {
+		switch {
+		case c.Trouble == "":
+			lines = append(lines, "ok       "+c.Name)
+		case c.Warning:
+			lines = append(lines, "warning  "+c.Name+": "+c.Trouble)
+		default:
+			lines = append(lines, "FAILED   "+c.Name+": "+c.Trouble)
+		}
+	}
+	return lines
+}
+
+// whatSwitches names the queues and topics of a plan.
+func whatSwitches(p *adminapi.SwitchPlan) string {
+	return cmp.Or(strings.Join(p.Names, ", "), "all queues and topics")
+}
+
+func switchPreview(p *adminapi.SwitchPlan) []string {
+	if !p.Switch.Forced {
+		return []string{fmt.Sprintf("%s takes over %s from %s (shards and topics that change sites: %d). Nothing is lost or doubled.", p.To, whatSwitches(p), p.From, p.Families)}
+	}
+	lines := []string{fmt.Sprintf("%s takes %s by force (shards and topics that change sites: %d).", p.To, whatSwitches(p), p.Families)}
+	add := func(is bool, format string, args ...any) {
+		if is {
+			lines = append(lines, fmt.Sprintf(format, args...))
+		}
+	}
+	add(p.Reachable, "%s ANSWERS. A planned switch, without --force, loses nothing.", p.From)
+	add(p.Switch.Heard == 0, "%s; what is missing here is not known.", lastHeard(p))
+	add(p.Switch.Heard != 0, "%s. Then %s missing here; so is what it has confirmed alone since.", lastHeard(p), lagWords(p.Behind))
+	add(p.Whole > 0 && !p.WentOn, "Of these, synchronous ones that wait, and lose nothing unless go-on was declared there: %d.", p.Whole)
+	add(p.WentOn, "%s has declared this site gone, so synchronous queues lack messages too.", p.From)
+	add(p.Blank > 0, "Of these, never copied here, so that they begin empty: %d.", p.Blank)
+	add(p.Running && !p.Reachable, "%s STILL RUNS: it asks the witness for leases.", p.From)
+	switch {
+	case p.Witnessed:
+		add(true, "The witness makes sure that %s has stopped before %s begins; that takes up to 6 seconds.", p.From, p.To)
+	case p.Switch.Stopped:
+		add(true, "There is no witness, and you say that %s is stopped. If it is not, both sites confirm for these queues until they hear of each other,\n"+
+			"unless a queue is synchronous and waits. Consumers at both get the same messages, and what %[1]s confirms meanwhile is only in the list\n"+
+			"of cmq site reconcile.", p.From)
+	default:
+		add(true, "%s cannot confirm for any of these without %s.", p.From, p.To)
+	}
+	return lines
+}
+
+func goOnPreview(p *adminapi.SwitchPlan, stopped bool) []string {
+	lines := []string{lastHeard(p) + ".", fmt.Sprintf("Synchronous queues will confirm what only %s has, until %s is back.", p.To, p.From)}
+	if p.Running {
+		lines = append(lines, p.From+" STILL RUNS: it asks the witness for leases.")
+	}
+	if stopped && !p.Witnessed {
+		lines = append(lines, fmt.Sprintf("There is no witness, and you say that %s is stopped. If it is not, and it takes or has taken queues by force, both sites confirm for\n"+
+			"these until they hear of each other, synchronous ones included.", p.From))
+	}
+	return lines
+}
+
+func lastHeard(p *adminapi.SwitchPlan) string {
+	if p.Switch.Heard == 0 {
+		return p.From + " was not heard since the nodes here started"
+	}
+	return fmt.Sprintf("%s was last heard %s ago", p.From, max(0, time.Since(time.UnixMilli(p.Switch.Heard))).Round(time.Second))
+}
+
+func lagWords(l cmq.Lag) string {
+	return fmt.Sprintf("%d messages (%.1f MB, %.1f s) were", l.Messages, float64(l.Bytes)/1e6, float64(l.Millis)/1e3)
+}
+
+func stillBehind(l cmq.Lag) string {
+	if l.Messages == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (%d messages, %.1f MB to go)", l.Messages, float64(l.Bytes)/1e6)
+}
+
+func switchProgress(p *adminapi.SwitchPlan) string {
+	if p.Switch.Forced && !p.Switch.Cleared {
+		return "waits until " + p.From + " has surely stopped"
+	}
+	return p.To + " is taking over"
+}
+
+func switched(p *adminapi.SwitchPlan) []string {
+	took := time.Duration(p.Switch.Ended-p.Switch.Began) * time.Millisecond
+	lines := []string{fmt.Sprintf("%s is active for %s, after %s", p.To, whatSwitches(p), took)}
+	if p.Switch.Forced {
+		lines = append(lines, "see what may differ with: cmq site reconcile --summary")
+	}
+	return lines
+}

@@ -1,0 +1,16 @@
+package node
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// leaseClock counts while the machine is suspended, which Go's monotonic clock does not.
+func leaseClock() time.Duration {
+	var t unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
+		panic("BUG: every kernel that Go runs on has this clock: " + err.Error())
+	}
+	return time.Duration(t.Nano())
+}

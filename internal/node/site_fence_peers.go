@@ -1,0 +1,106 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// A node asks the others of its site what they know of the other site:
+//
+//	question: u8 = 240, where requests of package route have their version | u8, 1: first give the fence the record as it is now
+//	answer:   a siteView, as JSON
+const fenceQuestion = 0xf0
+
+// siteView is what one node knows.
+type siteView struct {
+	Voucher *switching.Voucher `json:"voucher,omitempty"`
+	Fenced  string             `json:"fenced,omitempty"` // why
+	Full    bool               `json:"full,omitempty"`   // its disk
+	Heard   int64              `json:"heard,omitempty"`  // the other site, in Unix milliseconds
+	Lags    []lagReport        `json:"lags,omitempty"`
+
+	node cmq.NodeID
+	err  error // it has not answered
+}
+
+func (n *Node) ownSiteView(ctx context.Context, fresh bool) (v siteView, err error) {
+	if fresh {
+		err = n.syncFence(ctx)
+	}
+	f := n.fence.now.Load()
+	if voucher, can := f.Voucher(); can {
+		v.Voucher = &voucher
+	}
+	v.Fenced, v.Full = string(f.Why(leaseClock)), set.Space(n.full.Load()) != set.SpaceOK
+	if heard := n.linkStatus().Heard; !heard.IsZero() {
+		v.Heard = heard.UnixMilli()
+	}
+	n.fence.mu.Lock()
+	defer n.fence.mu.Unlock()
+	v.Lags = slices.Collect(maps.Values(n.fence.lags))
+	return v, err
+}
+
+// answerFence is the other side of askFence.
+func (n *Node) answerFence(question []byte, reply func([]byte, error) bool) cmq.Pending {
+	fresh := slices.Equal(question, []byte{1})
+	return cmq.Background(func(ctx context.Context) ([]byte, error) {
+		v, err := n.ownSiteView(ctx, fresh)
+		return cmq.Payload(v), err
+	}, func(answer []byte, err error) { reply(answer, err) })
+}
+
+func (n *Node) askFence(ctx context.Context, to cmq.NodeID, fresh bool) (v siteView, err error) {
+	t := n.transport.Load()
+	switch {
+	case to == n.opt.ID:
+		return n.ownSiteView(ctx, fresh)
+	case t == nil:
+		return v, errors.New("this node has no peer address")
+	}
+	question, answered := []byte{fenceQuestion, 0}, make(chan siteView, 1)
+	if fresh {
+		question[1] = 1
+	}
+	pending := t.Start(to, question, func(answer []byte, err error) {
+		v := siteView{err: err}
+		if err == nil {
+			v.err = json.Unmarshal(answer, &v)
+		}
+		answered <- v
+	}, nil)
+	select {
+	case v = <-answered:
+		return v, v.err
+	case <-ctx.Done():
+		pending.Cancel()
+		return v, ctx.Err()
+	}
+}
+
+// siteViews asks all nodes of this site at once.
+func (n *Node) siteViews(ctx context.Context, fresh bool) []siteView {
+	ctx, cancel := context.WithTimeout(ctx, switching.Term/renewals)
+	defer cancel()
+	table := n.meta.Table()
+	nodes := slices.DeleteFunc(table.Nodes(), func(o *cmq.Node) bool { return table.StateOf(o.ID).Removed })
+	views := make([]siteView, len(nodes))
+	var wg sync.WaitGroup
+	for i, o := range nodes {
+		wg.Go(func() {
+			v, err := n.askFence(ctx, o.ID, fresh)
+			v.node, v.err = o.ID, err
+			views[i] = v
+		})
+	}
+	wg.Wait()
+	return views
+}

@@ -1,0 +1,248 @@
+package node
+
+import (
+	"context"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/switching"
+	"github.com/opencmq/cmq/internal/site/witness"
+)
+
+const (
+	// stepsAtOnce is how many steps of a switch are under way; those for one set share its entries.
+	stepsAtOnce = 256
+	// quickLimit is for a question that changes nothing, to the other site or the witness. Several must fit into the request of an operator.
+	quickLimit = 2 * time.Second
+)
+
+// switcher is the cluster as package switching needs it.
+type switcher struct{ n *Node }
+
+// startSwitching answers the other site.
+func (n *Node) startSwitching() {
+	n.serveSite(link.Leases, n.grantLease)
+	n.serveSite(link.Switches, func(ctx context.Context, payload []byte) ([]byte, error) {
+		var q switching.Question
+		if err := json.Unmarshal(payload, &q); err != nil {
+			return nil, err
+		}
+		a, err := switching.Serve(ctx, switcher{n}, q)
+		return cmq.Payload(a), err
+	})
+}
+
+// tendSites carries out switches, while this node leads set 0.
+func (n *Node) tendSites() {
+	var tended uint64 // revision
+	var due, complained time.Duration
+	for n.ctx.Err() == nil {
+		changed, sites, wait := n.board.Changed(), n.meta.Table().Sites(), n.opt.LeaseTerm/renewals
+		switch {
+		case !sites.Linked():
+			wait = time.Hour
+		case switching.Busy(sites):
+			wait /= renewals
+		}
+		if sites.Linked() && n.leader(cmq.ControllerSet) == n.opt.ID && (sites.Revision != tended || n.clock.Mono() >= due) {
+			err := switching.Tend(n.ctx, switcher{n})
+			if tended, due = sites.Revision, n.clock.Mono()+wait; err != nil && n.ctx.Err() == nil && due-complained >= carryComplaint {
+				complained = due
+				n.log.Warn("a switch of sites does not get on, and is tried again", "err", err)
+			}
+			n.logSwitched(sites, n.meta.Table().Sites())
+		}
+		n.pause(changed, wait)
+	}
+}
+
+func (n *Node) logSwitched(was, is *cmq.Sites) {
+	if s := is.Switch; was.Switch.UnderWay() && s.ID() == was.Switch.Order && !s.UnderWay() {
+		n.log.Info("a switch of sites is over", "order", s.Order, "to", s.To, "forced", s.Forced, "given_up", s.Why)
+	}
+	if is.Heeded > was.Heeded {
+		n.log.Warn("the other site has taken over by force; see what differs with: cmq site reconcile", "order", is.Heeded)
+	}
+}
+
+// Table implements switching.Cluster.
+func (s switcher) Table(ctx context.Context) (switching.Table, error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	err := s.n.meta.Sync(ctx)
+	return s.n.meta.Table(), err
+}
+
+// ChangeSites implements switching.Cluster.
+func (s switcher) ChangeSites(ctx context.Context, action string, change func(*cmq.Sites) error) error {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	return s.n.changeSites(ctx, action, change)
+}
+
+// DoAll implements switching.Cluster.
+func (s switcher) DoAll(ctx context.Context, steps []switching.Step) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit/2)
+	defer cancel()
+	var g errgroup.Group
+	g.SetLimit(stepsAtOnce)
+	for i := range steps {
+		g.Go(func() error {
+			steps[i].Reply, steps[i].Err = s.n.do(ctx, steps[i].Set, steps[i].Request)
+			return nil
+		})
+	}
+	_ = g.Wait() // each step has its own error
+}
+
+// Spread implements switching.Cluster.
+func (s switcher) Spread(ctx context.Context) error {
+	if _, err := s.Table(ctx); err != nil { // for the list of nodes
+		return err
+	}
+	for _, v := range s.n.siteViews(ctx, true) {
+		if v.err != nil {
+			return cmq.ErrSite(fmt.Sprintf("node %d of %s does not answer, and all must: %v", v.node, s.n.opt.SiteName, v.err))
+		}
+	}
+	return nil
+}
+
+// Checks implements switching.Cluster.
+func (s switcher) Checks(ctx context.Context, takesOver bool) []cmq.SwitchCheck {
+	if !takesOver {
+		facts := cmq.SwitchCheck{Name: "accounts and settings"}
+		if behind, err := s.n.factsBehind(ctx); err != nil {
+			facts.Trouble, facts.Passing = err.Error(), true
+		} else if behind {
+			facts.Trouble, facts.Passing = "the latest changes have not reached both sites", true
+		}
+		return []cmq.SwitchCheck{facts}
+	}
+	views := s.n.siteViews(ctx, false)
+	// What most nodes have prevents the switch, and what a few have is worth a warning.
+	check := func(name, trouble string, passing bool, has func(siteView) bool) cmq.SwitchCheck {
+		var nodes []string
+		for _, v := range views {
+			if has(v) {
+				nodes = append(nodes, fmt.Sprint(v.node))
+			}
+		}
+		if len(nodes) == 0 {
+			return cmq.SwitchCheck{Name: name}
+		}
+		return cmq.SwitchCheck{Name: name, Trouble: trouble + ": node " + strings.Join(nodes, ", "), Warning: 2*len(nodes) < len(views), Passing: passing}
+	}
+	return []cmq.SwitchCheck{
+		check("nodes of the new site", "silent or fenced", true, func(v siteView) bool { return v.err != nil || v.Fenced != "" }),
+		check("disks of the new site", "full", false, func(v siteView) bool { return v.Full }),
+	}
+}
+
+// LastHeard implements switching.Cluster.
+func (s switcher) LastHeard(ctx context.Context) (heard int64, sum cmq.Lag) {
+	newest := map[cmq.NodeID]lagReport{}
+	for _, v := range s.n.siteViews(ctx, false) {
+		heard = max(heard, v.Heard)
+		for _, r := range v.Lags {
+			if r.At > newest[r.Node].At {
+				newest[r.Node] = r
+			}
+		}
+	}
+	for _, r := range newest {
+		if heard-r.At < s.Term().Milliseconds() { // otherwise others have led its sets since
+			sum = sum.Plus(r.Behind)
+		}
+	}
+	return heard, sum
+}
+
+// Ask implements switching.Cluster.
+func (s switcher) Ask(ctx context.Context, q switching.Question) (a switching.Answer, err error) {
+	if !s.n.linkStatus().Up {
+		return a, cmq.ErrSiteDown
+	}
+	limit := callLimit
+	if q == (switching.Question{}) || q.Forced != nil {
+		limit = quickLimit
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	data, err := s.n.callSite(ctx, link.Switches, cmq.Payload(q))
+	if err == nil {
+		err = json.Unmarshal(data, &a)
+	}
+	return a, err
+}
+
+// Witness implements switching.Cluster.
+func (s switcher) Witness(ctx context.Context, sites *cmq.Sites, q witness.Question) (witness.Answer, error) {
+	code, pair, err := s.n.maskWitnessCode(sites, sites.Witnessing.Key)
+	if err != nil {
+		return witness.Answer{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, quickLimit)
+	defer cancel()
+	dial := s.n.opt.Link.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	conn, err := dial(ctx, "tcp", sites.Witness)
+	if err != nil {
+		return witness.Answer{}, err
+	}
+	q.Pair = pair
+	return witness.Ask(ctx, conn, string(code), q)
+}
+
+// maskWitnessCode hides the code of a witness with the secret of the pair, or shows it again. So it is the same in the records of both sites, and
+// needs no sealing of its own. pair is the name under which a witness knows them.
+func (n *Node) maskWitnessCode(sites *cmq.Sites, code []byte) (masked []byte, pair string, err error) {
+	secret, err := n.pairSecret(sites)
+	if err != nil {
+		return nil, "", err
+	}
+	const nameSize = 16
+	pad, err := hkdf.Key(sha256.New, []byte(secret), nil, "cmq witness "+sites.Witness, len(code))
+	if err != nil {
+		return nil, "", err
+	}
+	subtle.XORBytes(pad, pad, code)
+	name, err := hkdf.Key(sha256.New, []byte(secret), nil, "cmq pair", nameSize)
+	return pad, hex.EncodeToString(name), err
+}
+
+// YieldLead implements switching.Cluster.
+func (s switcher) YieldLead(ctx context.Context, order cmq.SwitchID) error {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	return s.n.yieldLead(ctx, order)
+}
+
+// TakeLead implements switching.Cluster.
+func (s switcher) TakeLead(ctx context.Context, order cmq.SwitchID) error {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	return s.n.takeLead(ctx, order)
+}
+
+// Term implements switching.Cluster.
+func (s switcher) Term() time.Duration { return s.n.opt.LeaseTerm }
+
+// Now implements switching.Cluster.
+func (s switcher) Now() int64 { return s.n.clock.Now().UnixMilli() }
+
+// Rest implements switching.Cluster.
+func (switcher) Rest(ctx context.Context, d time.Duration) { pause(ctx, d, nil) }

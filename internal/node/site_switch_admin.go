@@ -1,0 +1,107 @@
+package node
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// handleSwitching adds what operators ask about switches.
+func (n *Node) handleSwitching(mux *http.ServeMux) {
+	switches := served(n, n.showSwitch, n.switchSite)
+	mux.Handle("GET "+adminapi.SwitchPath, switches)
+	mux.Handle("POST "+adminapi.SwitchPath, switches)
+	mux.Handle("POST "+adminapi.GoOnPath, served(n, nil, n.goOn))
+	mux.Handle("POST "+adminapi.WitnessPath, served(n, nil, n.changeWitness))
+}
+
+func (n *Node) showSwitch(r *http.Request) (any, error) {
+	order, err := strconv.ParseUint(r.URL.Query().Get("order"), 10, 64)
+	if err != nil && r.URL.Query().Has("order") {
+		return nil, refusef(http.StatusBadRequest, "the order of a switch is a number")
+	}
+	return switching.Last(r.Context(), switcher{n}, cmq.SwitchID(order))
+}
+
+// switchSite previews a switch, and orders it unless that is all that is wanted or the check list has an obstacle.
+func (n *Node) switchSite(ctx context.Context, c *adminapi.SwitchChange) (*adminapi.SwitchPlan, error) {
+	table := n.meta.Table()
+	r, err := n.switchRequest(table, c)
+	if err != nil {
+		return nil, err
+	}
+	p, err := switching.Order(ctx, switcher{n}, r)
+	if err != nil {
+		return nil, err
+	}
+	shown := &adminapi.SwitchPlan{From: table.Sites().Other.Name, To: n.opt.SiteName, Ordered: p.Switch.Began != 0, SwitchPlan: *p}
+	if p.Switch.To != table.Site() {
+		shown.From, shown.To = shown.To, shown.From
+	}
+	for _, id := range p.Switch.Only {
+		if q := table.QueueByID(id); q != nil {
+			shown.Names = append(shown.Names, q.Name)
+		} else if t := table.TopicByID(cmq.TopicID(id)); t != nil {
+			shown.Names = append(shown.Names, t.Name)
+		}
+	}
+	return shown, nil
+}
+
+func (n *Node) switchRequest(table *meta.Table, c *adminapi.SwitchChange) (switching.Request, error) {
+	r, other := switching.Request{Force: c.Force, Stopped: c.Stopped, DryRun: c.DryRun}, table.Sites().Other
+	switch {
+	case c.Stopped && !c.Force, c.Force && c.To == "":
+		return r, refusef(http.StatusBadRequest, "a forced switch names the site that takes over, and only that needs the word that the old one is stopped")
+	case c.To == "" || other.Number == 0:
+	case c.To == n.opt.SiteName && c.To != other.Name, c.To == strconv.Itoa(int(table.Site())):
+		r.To = table.Site()
+	case c.To == other.Name && c.To != n.opt.SiteName, c.To == strconv.Itoa(int(other.Number)):
+		r.To = other.Number
+	default:
+		return r, refusef(http.StatusNotFound, "%q does not name one site: they are %s (%d) and %s (%d)", c.To, n.opt.SiteName, table.Site(), other.Name, other.Number)
+	}
+	for _, s := range c.Only {
+		_, q, err := layoutOf(table, s)
+		if err != nil {
+			return r, err
+		}
+		r.Only = append(r.Only, q.ID)
+	}
+	return r, nil
+}
+
+func (n *Node) goOn(ctx context.Context, c *adminapi.GoOn) (*adminapi.SwitchPlan, error) {
+	p, err := switching.GoOn(ctx, switcher{n}, c.Stopped, c.DryRun)
+	if err != nil {
+		return nil, err
+	}
+	return &adminapi.SwitchPlan{From: n.meta.Table().Sites().Other.Name, To: n.opt.SiteName, Ordered: !c.DryRun && p.Obstacle() == nil, SwitchPlan: *p}, nil
+}
+
+func (n *Node) changeWitness(ctx context.Context, c *adminapi.WitnessChange) (*adminapi.WitnessChange, error) {
+	sites, code := *n.meta.Table().Sites(), strings.TrimSpace(c.Code)
+	if c.Code = ""; c.Remove {
+		c.Addr = sites.Witness
+		return c, switching.RemoveWitness(ctx, switcher{n}, c.Stopped, c.DryRun)
+	}
+	if host, port, err := net.SplitHostPort(c.Addr); err != nil || host == "" || port == "" || code == "" {
+		return nil, refusef(http.StatusBadRequest, "a witness is given as HOST:PORT, with the code that is in its directory")
+	}
+	w := switching.WitnessChange{Addr: c.Addr, Witnessing: cmq.Witnessing{ID: rand.Uint64() | 1}}
+	if sites.Witness = c.Addr; sites.Linked() {
+		var err error
+		if w.Key, _, err = n.maskWitnessCode(&sites, []byte(code)); err != nil {
+			return nil, err
+		}
+	}
+	return c, switching.AddWitness(ctx, switcher{n}, w, c.DryRun)
+}

@@ -1,0 +1,183 @@
+package witness
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// The files of a witness.
+const (
+	CodeFile  = "code" // the secret that a site must show, made at the first start
+	stateFile = "witness.json"
+	lockFile  = "lock"
+)
+
+// Each question has a TLS connection of its own, with keys that come from the code. Question and answer are JSON.
+const (
+	asSite, asWitness = 1, 2 // for link.Keys
+
+	talkLimit   = 5 * time.Second // for one connection
+	mostTalks   = 1024            // at once
+	longestTalk = 1 << 20         // bytes
+)
+
+// Server is a witness with its directory.
+type Server struct {
+	fs      vfs.FS
+	dir     string
+	log     *slog.Logger
+	lock    io.Closer
+	keys    *tls.Config
+	started time.Time
+
+	mu    sync.Mutex
+	state State // as on the disk
+}
+
+// Open reads a directory, or begins a witness in it that serves nobody yet.
+func Open(fsys vfs.FS, dir string, log *slog.Logger) (_ *Server, err error) {
+	s := &Server{fs: fsys, dir: dir, log: log, started: time.Now()}
+	if err := vfs.MakeDirs(fsys, dir); err != nil {
+		return nil, err
+	}
+	if s.lock, err = fsys.Lock(filepath.Join(dir, lockFile)); err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	if err := errors.Join(s.readCode(), s.readState()); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+func (s *Server) readCode() error {
+	name := filepath.Join(s.dir, CodeFile)
+	code, err := vfs.ReadFile(s.fs, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		code = []byte(rand.Text() + "\n")
+		err = vfs.WriteFile(s.fs, name, code)
+	}
+	if err == nil && len(strings.TrimSpace(string(code))) < len(rand.Text()) {
+		err = fmt.Errorf("%s is damaged; empty the directory, then remove the witness and set it again", name)
+	}
+	s.keys = link.Keys(strings.TrimSpace(string(code)), asWitness, asSite)
+	return err
+}
+
+func (s *Server) readState() error {
+	name := filepath.Join(s.dir, stateFile)
+	data, err := vfs.ReadFile(s.fs, name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err == nil && json.Unmarshal(data, &s.state) != nil:
+		return fmt.Errorf("%s is damaged; empty the directory, then remove the witness and set it again", name)
+	}
+	return err
+}
+
+// Serves reports whether a pair of sites has made it its witness.
+func (s *Server) Serves() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.state.Pair != ""
+}
+
+// Close gives the directory up.
+func (s *Server) Close() error { return s.lock.Close() }
+
+// Serve answers until ctx ends, or the disk fails. It closes the listener.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	serving, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	context.AfterFunc(serving, func() { _ = l.Close() })
+	talks := make(chan struct{}, mostTalks)
+	for {
+		conn, err := l.Accept()
+		switch {
+		case err == nil:
+		case ctx.Err() != nil:
+			return nil
+		case serving.Err() != nil:
+			return context.Cause(serving)
+		default:
+			return err
+		}
+		talks <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-talks }()
+			if err := s.talk(serving, conn); err != nil {
+				stop(err)
+			}
+		})
+	}
+}
+
+// talk answers one question. Only the disk makes it fail.
+func (s *Server) talk(ctx context.Context, raw net.Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, talkLimit)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = raw.Close() })
+	conn := tls.Server(raw, s.keys)
+	var q Question
+	if err := json.NewDecoder(io.LimitReader(conn, longestTalk)).Decode(&q); err != nil {
+		s.log.Debug("a connection brought no question", "remote", raw.RemoteAddr().String(), "err", err)
+		return nil
+	}
+	a, err := s.answer(q)
+	if err == nil {
+		_ = json.NewEncoder(conn).Encode(a) // it will ask again
+	}
+	return err
+}
+
+func (s *Server) answer(q Question) (Answer, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := s.state
+	a, changed := next.Answer(q, time.Since(s.started))
+	if changed {
+		data, _ := json.Marshal(&next) // numbers and words
+		if err := vfs.WriteFile(s.fs, filepath.Join(s.dir, stateFile), data); err != nil {
+			return Answer{}, fmt.Errorf("the state of the witness cannot be written: %w", err)
+		}
+		s.log.Info("a site has told something new", "site", q.Site, "forced", a.Own, "alone", q.Alone)
+	}
+	s.state = next
+	return a, nil
+}
+
+// Ask puts a question to the witness at the other end of a connection, and closes that.
+func Ask(ctx context.Context, raw net.Conn, code string, q Question) (a Answer, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = raw.Close() })
+	conn := tls.Client(raw, link.Keys(code, asSite, asWitness))
+	if err := conn.Handshake(); err != nil {
+		if ctx.Err() != nil {
+			return a, ctx.Err()
+		}
+		return a, errors.New("what listens there is no witness, or has another code, as after the loss of its directory")
+	}
+	if err := json.NewEncoder(conn).Encode(q); err != nil {
+		return a, err
+	}
+	err = json.NewDecoder(io.LimitReader(conn, longestTalk)).Decode(&a)
+	return a, err
+}
