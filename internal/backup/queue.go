@@ -140,7 +140,7 @@ func (r *restoring) messages(ctx context.Context, shard cmq.ShardID, yielded boo
 	if err != nil {
 		return err
 	}
-	if seat := m.Broker().Seat(shard); yielded && seat.Role == broker.Yielded {
+	if seat := m.Broker().Seat(shard); yielded && seat.Role == broker.Yielded || seat.Role == broker.Standby || seat.Role == broker.Ceded {
 		seat.Role = broker.Owner
 		m.Reseat(seat)
 	}

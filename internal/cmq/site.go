@@ -72,6 +72,9 @@ func (o SwitchID) By() SiteID { return SiteID(o & 15) }
 type Sites struct {
 	Revision uint64 `json:"revision"` // grows with every change
 
+	// Self is the id that this cluster had when it was linked. It has another one after a restore or a recovery.
+	Self uint64 `json:"self,omitempty,string"`
+
 	Other  Site   `json:"other,omitzero"`   // zero: there is no link
 	Secret string `json:"secret,omitempty"` // of the pair, sealed; there is one before the other site has come
 	Paused bool   `json:"paused,omitempty"` // no messages go over the link

@@ -213,6 +213,7 @@ func TestWhatTheControllerDoesWithQueues(t *testing.T) {
 		m.byHand("q", cmq.Sealing, 1, 2)
 		m.end(cmq.Finished, 0)
 	}
+	link := func(m *model) { m.apply(&meta.PutSites{Sites: cmq.Sites{Other: cmq.Site{Number: 2}, Leader: 1}}) }
 	pin := func(m *model) { m.apply(&meta.Pin{Subject: nameOf("q"), Pinned: true}) }
 	for _, c := range []struct {
 		what  string
@@ -282,6 +283,15 @@ func TestWhatTheControllerDoesWithQueues(t *testing.T) {
 			m.create("c", 2, 30, plain)
 			m.create("d", 3, 30, plain)
 		}},
+		{what: "a linked queue alone", waits: "same shards at both sites", begin: func(m *model) { hotQueue(m); link(m) }},
+		{what: "a linked queue is copied", done: []string{"copy b [1] [2]"},
+			begin: func(m *model) {
+				m.create("a", 1, 25, plain)
+				m.create("b", 1, 35, plain)
+				m.create("c", 1, 20, plain)
+				link(m)
+			}},
+		{what: "linked and quiet", begin: func(m *model) { spread(m, 0); link(m) }},
 		{what: "spread and not quiet", begin: func(m *model) { spread(m, 30) }},
 		{what: "quiet and pinned", begin: func(m *model) { spread(m, 0); pin(m) }},
 		{what: "merged where least is to do", done: []string{"merge q [1 2] [2]", "retire q [1] []"},

@@ -33,7 +33,7 @@ type Queue struct {
 	Dead int64 `json:"dead"`
 }
 
-// Standing says what a relocation has made of the shard on this set; empty: it is served as any other, or was deleted.
+// Standing says what a relocation or a link has made of the shard on this set; empty: it is served as any other, or was deleted.
 func (q *Queue) Standing() string {
 	switch q.Role {
 	case broker.Shipping.String():
@@ -44,6 +44,12 @@ func (q *Queue) Standing() string {
 		return "is a copy that has not taken over yet"
 	case broker.Gone.String():
 		return "has left this set"
+	case broker.Standby.String():
+		return "is active at the other site, and trails it here"
+	case broker.Blank.String():
+		return "is active at the other site, and has not been copied here yet"
+	case broker.Ceded.String():
+		return "was taken over by the other site, and is kept as it was here then; see: cmq site reconcile"
 	}
 	if q.Sealed {
 		return "is sealed: it takes no new messages"

@@ -279,6 +279,7 @@ func (n *Node) belong() {
 	n.wg.Go(n.followSeals)
 	n.wg.Go(n.followRecovered)
 	n.wg.Go(n.followFacts)
+	n.wg.Go(n.sweepAfterForce)
 }
 
 // keepsTable reports whether a replica of set 0 here keeps the table up to date. Otherwise it is fetched.

@@ -141,6 +141,11 @@ func (n *Node) followFacts() {
 			n.pause(changed, time.Hour)
 			continue
 		}
+		if n.wentBack(table.Sites()) {
+			n.log.Error(errWentBack().Text)
+			n.awaitUnlink()
+			continue
+		}
 		err := n.fetchFacts(table)
 		if err == nil {
 			said = ""

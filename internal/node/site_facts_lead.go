@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -54,3 +55,39 @@ func (n *Node) factsBehind(ctx context.Context) (bool, error) {
 
 // factNotes says what this site had changed after the other one took the lead, and what became of it.
 func (n *Node) factNotes() []string { return n.meta.Table().Notes() }
+
+// sweepAfterForce calls dropLeftovers after each forced switch, while this node leads set 0.
+func (n *Node) sweepAfterForce() {
+	for swept := cmq.SwitchID(0); n.ctx.Err() == nil; {
+		changed, table := n.board.Changed(), n.meta.Table()
+		switch forced := table.Sites().Forced; {
+		case forced == nil || forced.Ended == 0 || forced.Order == swept || !n.board.Leading():
+			n.pause(changed, time.Hour)
+		case n.dropLeftovers(table):
+			swept = forced.Order
+		default:
+			n.pause(nil, time.Second)
+		}
+	}
+}
+
+// dropLeftovers drops the subscriptions that a forced switch has brought back: their end was adopted here, but had not come to the twin of their
+// topic. It reports whether all sets have answered.
+func (n *Node) dropLeftovers(table *meta.Table) (done bool) {
+	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	defer cancel()
+	done = true
+	for set, stock := range n.inventory(ctx, table, messageSets(table)).sets {
+		if stock == nil {
+			done = false
+			continue
+		}
+		for shard := range stock.shards {
+			if table.Deleted(shard) {
+				reply, err := n.do(ctx, set, cmq.Request{Shard: shard, Call: new(cmq.DropShard)})
+				done = done && err == nil && reply.Err == nil
+			}
+		}
+	}
+	return done
+}

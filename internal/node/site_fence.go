@@ -55,6 +55,9 @@ type fenceState struct {
 func (n *Node) fenceStatus() (s fenceState) {
 	f := n.fence.now.Load()
 	s.Why, s.Lease = string(f.Why(leaseClock)), f.Left(leaseClock())
+	if n.wentBack(f.Sites()) {
+		s.Why = errWentBack().Text
+	}
 	n.fence.mu.Lock()
 	defer n.fence.mu.Unlock()
 	switch sites := f.Sites(); {

@@ -119,6 +119,11 @@ func (n *Node) changeSites(ctx context.Context, action string, change func(*cmq.
 		if err := change(&sites); err != nil {
 			return err
 		}
+		if !sites.Linked() {
+			sites.Self = 0
+		} else if sites.Self == 0 {
+			sites.Self = uint64(n.identity.Load().ID)
+		}
 		if err := n.meta.ChangeRights(ctx, &meta.PutSites{Sites: sites, Action: action}); !errors.Is(err, cmq.ErrSitesChanged) {
 			return err
 		}

@@ -71,6 +71,9 @@ func (n *Node) pauseLink(ctx context.Context, c *adminapi.LinkChange, done *admi
 
 // unlink makes this site a cluster of its own. The other one is not told: it has nothing but copies, and may be gone.
 func (n *Node) unlink(ctx context.Context, c *adminapi.LinkChange) error {
+	if n.wentBack(n.meta.Table().Sites()) {
+		return n.goOnAlone(ctx, c.DryRun)
+	}
 	if c.DryRun {
 		return n.mayUnlink(ctx, n.meta.Table().Sites())
 	}

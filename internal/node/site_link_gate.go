@@ -58,7 +58,9 @@ func (s shipper) Up() bool { return s.n.link.Up() && !s.sites().Paused }
 func (s shipper) Alone() bool { return s.sites().Alone }
 
 // Fenced implements engine.Link.
-func (s shipper) Fenced(family cmq.ShardID) bool { return s.n.fenced(family) }
+func (s shipper) Fenced(family cmq.ShardID) bool {
+	return s.n.wentBack(s.sites()) || s.n.fenced(family)
+}
 
 // ModeOf implements engine.Link.
 func (s shipper) ModeOf(shard cmq.ShardID) cmq.SiteMode {

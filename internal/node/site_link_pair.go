@@ -32,6 +32,9 @@ func (n *Node) hidePair(secret string) string { return packSecret(n.hide(secret,
 
 // pairSecret is the secret of the pair, or of an invitation, in clear; empty: there is none.
 func (n *Node) pairSecret(sites *cmq.Sites) (string, error) {
+	if n.wentBack(sites) {
+		return "", errWentBack()
+	}
 	stored := unpackSecret(sites.Secret)
 	if !seal.Sealed(stored) {
 		return stored, nil

@@ -119,6 +119,8 @@ func TestWhatCannotBeLinked(t *testing.T) {
 	require.NoError(t, err)
 	refuses(b, adminapi.Join, code, "only an empty one")
 	require.NoError(t, b.router.DeleteTopic(ctx, "1", "news"))
+	refuses(b, adminapi.Join, code, "has had queues or topics")
+	b = startSite(t, 2).nodes[0]
 
 	require.NoError(t, a.changeSites(ctx, "", func(s *cmq.Sites) error {
 		s.Invited -= (invitationTime + time.Second).Milliseconds()

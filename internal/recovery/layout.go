@@ -16,7 +16,12 @@ type claim struct {
 
 // holds reports whether the set has a state of the family that could be served.
 func (c claim) holds() bool {
-	return c.serves() || c.Role == broker.Yielded || c.Role == broker.Following
+	return c.serves() || c.Role == broker.Yielded || c.Role == broker.Following || c.Role == broker.Standby || c.Role == broker.Ceded
+}
+
+// away reports whether the family is the other site's. Its twin lies where it should, and no recovery makes it active.
+func (c claim) away() bool {
+	return c.Role == broker.Standby || c.Role == broker.Blank || c.Role == broker.Ceded
 }
 
 func (c claim) serves() bool { return c.Role == broker.Owner || c.Role == broker.Shipping }

@@ -186,7 +186,7 @@ func (h *hearing) goOn() {
 		return
 	}
 	from, to := h.claims.at(r.From[0].Set, r.From[0].ID), h.claims.at(r.To[0].Set, r.To[0].ID)
-	taken := to.serves() && to.Epoch == r.Epoch
+	taken := (to.serves() || to.away()) && to.Epoch == r.Epoch
 	switch {
 	case taken && from.Epoch == r.Epoch && !from.serves():
 	case taken && h.inherited(from.set):
@@ -209,7 +209,7 @@ func (h *hearing) goOn() {
 // keep lets the set that the metadata name serve a shard.
 func (h *hearing) keep(shard cmq.Shard) {
 	switch c := h.claims.at(shard.Set, shard.ID); {
-	case h.busy(c) || h.unseen(c.set) || h.lost(c.set):
+	case h.busy(c) || h.unseen(c.set) || h.lost(c.set) || c.away():
 	case h.inherited(c.set):
 		h.own(shard, c, c.Over)
 	case !c.serves() || c.Sealed != shard.Sealed:
@@ -217,8 +217,11 @@ func (h *hearing) keep(shard cmq.Shard) {
 	}
 }
 
-// own makes an inherited set the owner of a shard.
+// own makes an inherited set the owner of a shard, unless the other site has that or may have.
 func (h *hearing) own(shard cmq.Shard, c claim, over bool) {
+	if c.away() || h.queue.Linked() && c.Role == broker.Absent && shard.Epoch == 1 {
+		return
+	}
 	want := broker.Seat{Family: shard.ID, Role: broker.Owner, Epoch: max(c.Epoch, shard.Epoch), Over: over, Sealed: shard.Sealed, Part: c.Part}
 	if active := h.queue.Active(); !shard.Sealed {
 		nth := slices.IndexFunc(active, func(s cmq.Shard) bool { return s.ID == shard.ID })

@@ -61,6 +61,9 @@ func TestWhoHasAQueueThatWasOnItsWay(t *testing.T) {
 		"kept metadata, lost target":    {cmq.Copying, cmq.Begun, [3]Fate{k, i, l}, at(broker.Yielded), none, "1 owner given up; !"},
 		"a kept set has yielded":        {cmq.Copying, cmq.Begun, [3]Fate{i, k, l}, at(broker.Yielded), none, "at 1; !"},
 		"the only state is not dropped": {cmq.Copying, cmq.Finished, [3]Fate{k, i, i}, before, none, "1 yielded; 2 owner; !"},
+		"a twin stays one":              {cmq.Copying, cmq.Finished, [3]Fate{i, i, i}, at(broker.Gone), at(broker.Standby), ""},
+		"what has ceded is kept":        {cmq.Copying, cmq.Finished, [3]Fate{k, i, i}, before, at(broker.Ceded), "1 gone"},
+		"a twin that waits for a seed":  {cmq.Copying, cmq.Finished, [3]Fate{k, i, i}, at(broker.Gone), at(broker.Blank), ""},
 		"the metadata here are behind":  {cmq.Copying, cmq.Finished, [3]Fate{k, i, i}, seat{Role: broker.Owner, Epoch: 3}, at(broker.Gone), "!"},
 	} {
 		table, id := movingTable(t, row.way, row.stage)

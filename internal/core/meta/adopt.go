@@ -218,7 +218,7 @@ func (s *State) adoptNewQueue(q *cmq.Queue) bool {
 	if len(q.Active()) == 0 || len(q.Shards) > cmq.MaxShards || slices.ContainsFunc(q.Shards, stranger) {
 		return false
 	}
-	places := s.place(q.ID, len(q.Shards))
+	places := s.placeAgain(q.ID, len(q.Shards))
 	if places == nil {
 		return false
 	}
@@ -230,6 +230,18 @@ func (s *State) adoptNewQueue(q *cmq.Queue) bool {
 	s.admitID(q.ID, q.Owner)
 	s.insert(q)
 	return true
+}
+
+// placeAgain is place, but puts what this site had deleted after the cut where it was. That set knows the id and waits for a seed. Any other
+// would take a shard whose home is here for a new one, and serve it.
+func (s *State) placeAgain(id cmq.QueueID, shards int) []cmq.Shard {
+	places := s.place(id, shards)
+	if i := slices.IndexFunc(s.deeds, func(d deed) bool { return d.id == id && len(d.sets) == len(places) }); i >= 0 {
+		for k := range places {
+			places[k].Set = s.deeds[i].sets[k]
+		}
+	}
+	return places
 }
 
 // unbury calls off the task to drop a shard that lives on. It gives the set that may still have the shard, or else the other one.
@@ -245,7 +257,7 @@ func (s *State) unbury(shard cmq.ShardID, other cmq.SetID) cmq.SetID {
 func (s *State) adoptTopic(topic cmq.Topic) bool {
 	id := cmq.QueueID(topic.ID)
 	old, had := s.topics.Get(topic.ID)
-	namesake, places := s.findTopic(topic.Owner, topic.Name), s.place(id, 1)
+	namesake, places := s.findTopic(topic.Owner, topic.Name), s.placeAgain(id, 1)
 	if !s.mayBe(id, had, topic.Owner, topic.Name) || namesake != nil && namesake != old || had && old.Owner != topic.Owner || places == nil {
 		return false
 	}

@@ -76,7 +76,7 @@ func (s *State) setLead(c *SetLead) Result {
 	}
 	if c.Forced {
 		s.leap()
-		s.retell(uint64(c.Reign)<<32, func(*cmq.SitePolicy) {}) // or what the old leader has still to tell a shard would seem newer
+		s.retell(versionOf(c.Reign), func(*cmq.SitePolicy) {}) // or what the old leader has still to tell a shard would seem newer
 	}
 	s.changed()
 	return Result{}
@@ -118,6 +118,7 @@ type deed struct {
 	action string
 	on     string
 	id     cmq.QueueID // of the queue, topic or subscription
+	sets   []cmq.SetID // that had the shards of a queue or topic which it has deleted
 }
 
 // maxDeeds is how many are remembered, for the case that the other site has taken the lead without them.
@@ -134,6 +135,14 @@ func (s *State) count(c Command, r *Result) {
 		d.id = cmq.QueueID(r.Topic.ID)
 	case r.Queue != nil:
 		d.id = r.Queue.ID
+	}
+	switch c.(type) {
+	case *DeleteTopic:
+		d.sets = []cmq.SetID{r.Topic.Set}
+	case *DeleteQueue:
+		for _, shard := range r.Queue.Shards {
+			d.sets = append(d.sets, shard.Set)
+		}
 	}
 	d.on = d.on[:min(len(d.on), maxString/2)]
 	s.deeds = append(s.deeds[max(0, len(s.deeds)+1-maxDeeds):], d) // snapshots do not see beyond their length
@@ -167,9 +176,9 @@ func (t *tables) outcome(d *deed, born bool) string {
 	case born, d.action == "CreateAccount" && t.Account(strings.TrimPrefix(d.on, "account ")) != nil:
 		return "kept"
 	case d.action == "DeleteQueue" || d.action == "DeleteTopic" || d.action == "Unsubscribe":
-		return "undone, it lives on as site " + t.sites.Other.Name + " has it"
+		return "undone, it lives on as " + t.sites.Other.Name + " has it"
 	}
-	return "undone, it is as site " + t.sites.Other.Name + " has it"
+	return "undone, it is as " + t.sites.Other.Name + " has it"
 }
 
 // nameOf is the name of a queue, topic or subscription; empty: there is none.
@@ -201,6 +210,7 @@ func (t *tables) leadFields(f *form) {
 		unsigned(f, &d.mark.Number)
 		names(f, &d.action, &d.on)
 		unsigned(f, &d.id)
+		codec.Uints(&f.Form, &d.sets)
 	}
 	tree(f, "gaps of ids", t.gaps, func(n *cmq.QueueID, list *[]Gap) {
 		unsigned(f, n)

@@ -45,6 +45,9 @@ func (s *State) putSites(c *PutSites) Result {
 			return Result{Err: cmq.ErrSite(why)}
 		}
 	}
+	if forced, before := c.Sites.Forced, s.sites.Forced; forced != nil && forced.Ended != 0 && (before == nil || before.Order != forced.Order || before.Ended == 0) {
+		s.reopen(forced)
+	}
 	s.sites = c.Sites
 	s.sites.Revision++
 	if was != s.sites.Linked() {
@@ -67,6 +70,8 @@ func (t *tables) whyNotLink(to *cmq.Sites) string {
 		return "a queue or topic is being moved, split or merged; link when that is over, see: cmq cluster moves"
 	case to.Leader == to.Other.Number && t.queues.Len()+t.topics.Len() > 0:
 		return "this cluster has queues or topics, and only an empty one can join another site"
+	case to.Leader == to.Other.Number && (t.nextQueue > 1 || t.idRanges.Len() > 0): // its sets would refuse those of the other site with the same ids
+		return "this cluster has had queues or topics, and only one that never had any can join another site; found it anew, in empty data directories"
 	case to.Leader == to.Other.Number && len(t.Accounts())+t.users.Len()+t.policies.Len() > 1:
 		return "this cluster has accounts, users or policies of its own, and only an empty one can join another site"
 	}
@@ -89,8 +94,17 @@ func (s *State) relink() {
 	} else if s.sites.Linked() {
 		s.lead.Mark = Mark{s.sites.Reign, 1}
 	}
-	s.retell(0, func(p *cmq.SitePolicy) { p.Home = s.home() })
+	if s.sites.Linked() {
+		s.retell(0, func(p *cmq.SitePolicy) { p.Home = s.Site() })
+		return
+	}
+	// After a restore the shards may be ahead of the metadata, or missing.
+	s.retell(versionOf(s.sites.Reign+1), func(p *cmq.SitePolicy) { p.Home = 0 })
+	s.reopen(new(cmq.Switch))
 }
+
+// versionOf is beyond all versions of queues, topics and subscriptions of earlier reigns.
+func versionOf(reign cmq.SwitchID) uint64 { return uint64(reign) << 32 }
 
 // retell gives every queue, topic and subscription a new version, at least this one, and leaves tasks to tell their shards.
 func (s *State) retell(least uint64, change func(*cmq.SitePolicy)) {
@@ -109,6 +123,25 @@ func (s *State) retell(least uint64, change func(*cmq.SitePolicy)) {
 		change(&topic.Site)
 		s.topics.Set(topic.ID, topic)
 		s.changeSubscriptions(topic, least)
+	}
+}
+
+// reopen leaves tasks for all that a forced switch has taken: what its shards were told at the other site may never have come here. One that has
+// been relocated here cannot be missing for that reason.
+func (s *State) reopen(forced *cmq.Switch) {
+	for _, q := range s.queues.Values() {
+		for _, shard := range q.Shards {
+			if forced.Names(q.ID) && shard.Epoch == 1 {
+				s.tasks.Set(shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: q.Version})
+			} else if forced.Names(q.ID) {
+				s.changeShard(shard, q.Version)
+			}
+		}
+	}
+	for _, sub := range s.subscriptions.Values() {
+		if topic, _ := s.topics.Get(sub.Topic); forced.Names(cmq.QueueID(topic.ID)) {
+			s.tasks.Set(sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
+		}
 	}
 }
 

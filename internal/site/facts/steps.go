@@ -2,6 +2,7 @@ package facts
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -20,7 +21,7 @@ const (
 // Deletions come first, for they free names. Counters come last, for they let an id that is missing count as deleted.
 func Steps(own, leader View) []meta.Fact {
 	var gone, renamed, put, last []meta.Fact
-	for _, e := range slices.Backward(own.pick(func(e *entry) bool { return leader[e.key] == nil && !leader.misses(e) })) {
+	for _, e := range slices.Backward(own.pick(func(e *entry) bool { return leader.ends(e) })) {
 		x := meta.Fact{Value: e.Value, Topic: e.Topic, Gone: true}
 		if _, counter := x.Value.(*meta.Counter); counter {
 			last = append(last, x)
@@ -30,11 +31,22 @@ func Steps(own, leader View) []meta.Fact {
 	}
 	for _, e := range leader.pick(func(e *entry) bool { return own[e.key] == nil || own[e.key].sum != e.sum }) {
 		if old := own[e.key]; old != nil && nameOf(old.Fact) != nameOf(e.Fact) {
-			renamed = append(renamed, withName(withoutDeadLetter(old.Fact), nameOf(e.Fact)))
+			aside := fmt.Sprintf("being-renamed-%d", e.ID()) // another one may have yet to give up its new name
+			renamed = append(renamed, withName(withoutDeadLetter(old.Fact), aside))
 		}
 		put = append(put, e.Fact)
 	}
 	return slices.Concat(gone, renamed, deadLetterQueuesFirst(put), last)
+}
+
+// ends reports whether an entry of another view is to be deleted: this one knows that it is gone, or has given the number of a user to another.
+func (v View) ends(e *entry) bool {
+	if v[e.key] == nil {
+		return !v.misses(e)
+	}
+	was, ok := e.Value.(*cmq.User)
+	is, _ := v[e.key].Value.(*cmq.User)
+	return ok && (was.Account != is.Account || was.Name != is.Name)
 }
 
 // misses reports whether an entry of another view is a queue, topic or subscription of which this one has never heard.

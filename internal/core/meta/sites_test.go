@@ -1,0 +1,117 @@
+package meta
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// siteState is a cluster with two data sets after some commands, none of which is refused.
+func siteState(t *testing.T, site cmq.SiteID, commands ...Command) *State {
+	s, one := New(), []cmq.NodeID{1}
+	plan := &Bootstrap{Cluster: 1, Nodes: []cmq.Node{{ID: 1}}, Sets: []cmq.Set{{Replicas: one}, {ID: 1, Replicas: one}, {ID: 2, Replicas: one}}}
+	for _, c := range append([]Command{plan.AtSite(site), &Raise{cmq.NewestLevel}}, commands...) {
+		require.Nil(t, s.Apply(c, 1).Err, "%T", c)
+		for _, task := range s.Table().Tasks() {
+			s.Apply(&Done{task.Shard, task.Version}, 1)
+		}
+	}
+	return s
+}
+
+func linkWith(other, leader cmq.SiteID) *PutSites {
+	return &PutSites{Sites: cmq.Sites{Other: cmq.Site{Number: other}, Leader: leader}}
+}
+
+var (
+	waitingQueue = &CreateQueue{Owner: "1", Name: "q", Shards: 1, Settings: cmq.QueueSettings{SiteMode: new(cmq.SiteWait)}}
+	goingOnTopic = &CreateTopic{Owner: "1", Name: "t", Settings: cmq.TopicSettings{SiteMode: new(cmq.SiteGoOn)}}
+	itsListener  = &Subscribe{Owner: "1", Topic: "t", Name: "s", Settings: cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("q")}}
+)
+
+func TestSitesNumberTheirOwnSets(t *testing.T) {
+	s := siteState(t, 3)
+	require.EqualValues(t, 3, s.Site())
+	require.EqualValues(t, 1154, s.NextSet())
+	s.Settle([]cmq.Set{{ID: 1279, Replicas: []cmq.NodeID{1}}})
+	require.Zero(t, s.NextSet(), "the next number is of site 4")
+}
+
+func TestLinkGivesAHomeAndUnlinkTakesIt(t *testing.T) {
+	s := siteState(t, 2, waitingQueue, goingOnTopic, itsListener)
+	told := func(c Command) (list []cmq.SitePolicy) {
+		require.Nil(t, s.Apply(c, 2).Err)
+		read, err := DecodeState(s.Encode())
+		require.NoError(t, err)
+		for _, task := range read.Table().Tasks() {
+			list = append(list, task.Attributes.Site)
+		}
+		return list
+	}
+	require.Equal(t, []cmq.SitePolicy{{Mode: cmq.SiteWait, Home: 2}, {Mode: cmq.SiteGoOn, Home: 2}}, told(linkWith(1, 2)))
+	require.Equal(t, []Family{
+		{128, 1024, false, "1", "q", cmq.SitePolicy{Mode: cmq.SiteWait, Home: 2}}, {256, 1025, true, "1", "t", cmq.SitePolicy{Mode: cmq.SiteGoOn, Home: 2}},
+	}, s.Table().Families())
+	q, err := DecodeQueue(EncodeQueue(s.Table().Queue("1", "q")))
+	require.NoError(t, err)
+	require.True(t, q.Linked())
+
+	move := &Relocate{Subject: Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: cmq.Sealing, Sets: []cmq.SetID{1025}}
+	_, refusal := s.Table().Preview(move)
+	require.ErrorContains(t, refusal, "same shards at both sites")
+	move.Way = cmq.Copying
+	_, refusal = s.Table().Preview(move)
+	require.Nil(t, refusal)
+
+	require.Equal(t, []cmq.SitePolicy{{Mode: cmq.SiteWait}, {Mode: cmq.SiteGoOn}}, told(&PutSites{Sites: cmq.Sites{Revision: 1}}))
+}
+
+func TestWhatKeepsClustersFromLinking(t *testing.T) {
+	move := &Relocate{Subject: Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: cmq.Copying, Sets: []cmq.SetID{2}}
+	for why, row := range map[string]struct {
+		link   *PutSites
+		before []Command
+	}{
+		"both clusters are site 1": {linkWith(1, 1), nil},
+		"is being moved":           {linkWith(2, 1), []Command{waitingQueue, move}},
+		"has queues or topics":     {linkWith(2, 2), []Command{goingOnTopic}},
+		"has had queues or topics": {linkWith(2, 2), []Command{waitingQueue, &DeleteQueue{"1", "q"}}},
+		"has accounts":             {linkWith(2, 2), []Command{&CreateAccount{cmq.Account{Number: "7", Name: "x"}}}},
+	} {
+		require.ErrorContains(t, siteState(t, 1, row.before...).Apply(row.link, 2).Err, why)
+	}
+}
+
+func TestTakingTheLeadOutdatesTheOldLeader(t *testing.T) {
+	s := siteState(t, 1, waitingQueue, goingOnTopic, itsListener, linkWith(2, 1), &SetLead{Leader: 2, Reign: 17})
+	require.Equal(t, cmq.ErrSitesChanged, s.Apply(&Adopt{Reign: 17, After: 1}, 2).Err, "it was planned for another state")
+	require.Nil(t, s.Apply(&SetLead{Leader: 1, Reign: 33, Forced: true}, 2).Err)
+	require.Equal(t, cmq.ErrSitesChanged, s.Apply(&Adopt{Reign: 17}, 2).Err, "it comes late")
+	require.Len(t, s.Table().Tasks(), 2)
+	for _, task := range s.Table().Tasks() {
+		require.Greater(t, task.Version, uint64(1<<32), "beyond all that the old leader can tell")
+	}
+	version := s.Version()
+	s.Apply(&SetLead{Leader: 1, Reign: 33, Forced: true}, 2)
+	s.Apply(&SetLead{Leader: 2, Reign: 18}, 2)
+	require.Equal(t, version, s.Version(), "repeated or late")
+}
+
+func TestForcedSwitchOpensWhatMayBeMissing(t *testing.T) {
+	s := siteState(t, 1, waitingQueue, goingOnTopic, itsListener, linkWith(2, 1))
+	note := func(ended int64) []Task {
+		sites := *s.Table().Sites()
+		sites.Forced = &cmq.Switch{Order: 17, Forced: true, Only: []cmq.QueueID{2}, Ended: ended}
+		require.Nil(t, s.Apply(&PutSites{Sites: sites}, 2).Err)
+		return slices.DeleteFunc(s.Table().Tasks(), func(t Task) bool { return t.Shard.Internal() })
+	}
+	require.Empty(t, note(0), "they would be passed on to the other site")
+	tasks := note(5)
+	require.Len(t, tasks, 1)
+	require.Equal(t, Task{OpenShard, 384, 2, 2, tasks[0].Attributes, tasks[0].Subscriber}, tasks[0])
+	s.Apply(&Done{384, 2}, 2)
+	require.Empty(t, note(5))
+}

@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// A linked cluster that was restored or recovered has gone back in time. It would give out again numbers that the other site has, and that one
+// may have taken over meanwhile. So it neither talks to it nor serves what has a twin, until an operator makes it a cluster of its own.
+
+// wentBack reports whether the cluster was restored or recovered since it was linked.
+func (n *Node) wentBack(sites *cmq.Sites) bool {
+	return sites.Self != 0 && sites.Self != uint64(n.identity.Load().ID)
+}
+
+func errWentBack() *cmq.Error {
+	return cmq.ErrSite("this cluster was restored or recovered since it was linked, so it serves no queue or topic and does not talk to the other site. " +
+		"If that one has the data, go on there; otherwise make this one a cluster of its own: cmq site unlink")
+}
+
+// awaitUnlink returns when there is no link any more, or it is time to say again that the operator has to decide.
+func (n *Node) awaitUnlink() {
+	n.awaitTable(n.ctx, time.Minute, func(t *meta.Table) bool { return !t.Sites().Linked() })
+}
+
+// goOnAlone makes all families active as they are here, and ends the link.
+func (n *Node) goOnAlone(ctx context.Context, dryRun bool) error {
+	table := n.meta.Table()
+	elsewhere, err := n.activeElsewhere(ctx, table)
+	if err != nil || dryRun {
+		return err
+	}
+	order := table.Sites().Reign.Next(n.opt.Site)
+	for _, f := range elsewhere {
+		if order, err = n.takeAsItIs(ctx, f, order); err != nil {
+			return fmt.Errorf("%s: %w", f.Name, err)
+		}
+	}
+	return n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
+		*s = s.Unlinked()
+		return nil
+	})
+}
+
+// takeAsItIs takes a family with the first order from this one on that is later than all it has heard of, which the metadata may not know.
+func (n *Node) takeAsItIs(ctx context.Context, f meta.Family, order cmq.SwitchID) (cmq.SwitchID, error) {
+	for ; ; order = order.Next(n.opt.Site) {
+		reply, err := n.doHere(ctx, cmq.Request{Shard: f.Shard, Call: &cmq.Twin{Step: cmq.TwinTake, Order: order, Topic: f.Topic}})
+		if err != nil {
+			return order, err
+		}
+		if reply.Err != nil {
+			return order, reply.Err
+		}
+		status, err := cmq.ReadPayload[cmq.TwinStatus](reply.Payload)
+		if err != nil || status.Role == cmq.TwinActive || status.Role == cmq.TwinNone {
+			return order, err
+		}
+	}
+}
