@@ -36,10 +36,12 @@ func boundGarbage(ctx context.Context, most uint64) {
 	}
 	var set atomic.Int64
 	set.Store(100)
+	var ended atomic.Bool // the runtime's own goroutine may not look at a context that was made in simulated time
+	context.AfterFunc(ctx, func() { ended.Store(true) })
 	afterCollections(func() bool {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		metrics.Read(live)
-		percent, going := 100, ctx.Err() == nil
+		percent, going := 100, !ended.Load()
 		if going {
 			percent = garbagePercent(live[0].Value.Uint64(), most)
 		}

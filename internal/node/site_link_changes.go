@@ -77,11 +77,22 @@ func (n *Node) unlink(ctx context.Context, c *adminapi.LinkChange) error {
 	if c.DryRun {
 		return n.mayUnlink(ctx, n.meta.Table().Sites())
 	}
-	return n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
+	err := n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
 		err := n.mayUnlink(ctx, s)
 		*s = s.Unlinked()
 		return err
 	})
+	if err == nil {
+		n.awaitShards(ctx)
+	}
+	return err
+}
+
+// awaitShards waits until the sets have been told what the metadata has decided, or ctx ends. Before that synchronous queues wait for a site that is gone.
+func (n *Node) awaitShards(ctx context.Context) {
+	for changed := n.board.Changed(); len(n.meta.Table().Tasks()) > 0 && ctx.Err() == nil; changed = n.board.Changed() {
+		pause(ctx, callLimit, changed)
+	}
 }
 
 func (n *Node) mayUnlink(ctx context.Context, s *cmq.Sites) error {

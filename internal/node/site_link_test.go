@@ -50,6 +50,7 @@ func (n *Node) twinOf(ctx context.Context, queue string) (s cmq.TwinStatus) {
 }
 
 func TestEitherSiteTakesRequests(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t)
 	north, south := startSite(t, 1), startSite(t, 2)
 	a, b := north.nodes[0], south.nodes[0]
@@ -86,6 +87,7 @@ func TestEitherSiteTakesRequests(t *testing.T) {
 	_, err = b.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink})
 	require.ErrorContains(t, err, "site-1 leads")
 	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
+	require.Equal(t, cmq.TwinNone, a.twinOf(ctx, "orders").Role)
 	require.NoError(t, send(a, "alone again"))
 	south.stop(0)
 
@@ -98,6 +100,7 @@ func TestEitherSiteTakesRequests(t *testing.T) {
 }
 
 func TestWhatCannotBeLinked(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t)
 	a, b := startSite(t, 1).nodes[0], startSite(t, 2).nodes[0]
 	refuses := func(n *Node, do, code, why string) {

@@ -11,6 +11,9 @@ import (
 	"github.com/opencmq/cmq/internal/route/search"
 )
 
+// adoptionWait is how long this site may take to learn of a queue or subscription that the other one has made.
+const adoptionWait = 2 * time.Second
+
 // OtherSite calls ServeSite at any node of the site with which this one is linked.
 type OtherSite interface {
 	// Start is that of Remote, but cmq.ErrSiteDown says that nobody was reached.
@@ -31,15 +34,10 @@ func (noSite) Down() time.Duration { return time.Hour }
 
 // Here carries out req at this site's set of its shard, which is a queue's, topic's or subscription's, and never passes it on. A refusal is in the reply.
 func (r *Router) Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
-	id := req.Shard
-	if open, ok := req.Call.(*cmq.OpenShard); ok && open.Subscriber != nil && !r.cfg.Meta.Table().Deleted(id) {
-		id = open.Subscriber.Topic // the site that leads knows of a subscription before this one
+	if set, owed := r.cfg.Meta.Table().TaskSet(req.Shard); owed && req.Call.Kind() == cmq.KindDropShard { // only its task still knows where it is
+		return r.DoHere(ctx, set, req)
 	}
-	shard, q := layout.Find(r.cfg.Meta.Table(), id)
-	if q == nil {
-		r.syncBriefly(ctx)
-		shard, q = layout.Find(r.cfg.Meta.Table(), id)
-	}
+	shard, q := r.locate(ctx, req)
 	if q == nil {
 		return &cmq.Reply{Err: cmq.ErrQueueNotExist}, nil
 	}
@@ -47,6 +45,19 @@ func (r *Router) Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error) 
 		req.Epoch = q.Placed.Epoch()
 	}
 	return r.DoHere(ctx, shard.Set, req)
+}
+
+// locate is layout.Find in a fresh table. A shard that is to be opened is waited for: the site that leads knows of it before this one.
+func (r *Router) locate(ctx context.Context, req cmq.Request) (cmq.Shard, *cmq.Queue) {
+	shard, q := layout.Find(r.cfg.Meta.Table(), req.Shard)
+	for until := time.Now().Add(adoptionWait); q == nil; {
+		r.syncBriefly(ctx)
+		shard, q = layout.Find(r.cfg.Meta.Table(), req.Shard)
+		if q != nil || req.Call.Kind() != cmq.KindOpenShard || time.Now().After(until) || sleep(ctx, adoptionWait/40) != nil {
+			break
+		}
+	}
+	return shard, q
 }
 
 // There is Here at the other site.

@@ -243,6 +243,29 @@ func TestSharesGoToTheSetsOfTheOtherSite(t *testing.T) {
 	})
 }
 
+func TestSubscriptionIsOpenedAndDroppedAtTheActiveSite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there := twoSites(t, 1)
+		ctx, settings := t.Context(), cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("q")}
+		for _, s := range []*site{here, there} {
+			_, err := s.router.CreateTopic(ctx, "me", "t", cmq.TopicSettings{})
+			require.NoError(t, err)
+		}
+		time.AfterFunc(time.Second, func() { // it adopts the fact late
+			_, _, err := there.nodes[1].Subscribe(ctx, "me", "t", "s", settings)
+			require.NoError(t, err)
+		})
+		id, err := here.router.Subscribe(ctx, "me", "t", "s", settings)
+		require.NoError(t, err)
+		require.NotNil(t, there.ask(id.Shard(), &cmq.Status{}))
+
+		_, _, err = there.nodes[1].Unsubscribe(ctx, "me", "t", "s") // and this one early
+		require.NoError(t, err)
+		require.NoError(t, here.router.Unsubscribe(ctx, "me", "t", "s"))
+		require.Nil(t, there.ask(id.Shard(), &cmq.Status{}))
+	})
+}
+
 func TestNodesOfBothSitesAreToldApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := twoSites(t, 1)

@@ -23,7 +23,7 @@ type Table interface {
 	SubscriptionByShard(cmq.ShardID) *cmq.Subscription             // nil: there is none
 	AllSubscriptions() []*cmq.Subscription                         // by id
 
-	Deleted(cmq.ShardID) bool                  // there was such a queue, topic or subscription
+	TaskSet(cmq.ShardID) (cmq.SetID, bool)     // that has still to be told of a decision about the shard
 	Relocation(of cmq.QueueID) *cmq.Relocation // of a queue or topic; nil: none is under way
 
 	Share(with string, topic bool, as string) *cmq.Sharing // nil: there is none

@@ -206,6 +206,7 @@ var cloudCodes = map[cmq.Error]string{
 	*cmq.ErrThrottled:     "RequestLimitExceeded",
 	*cmq.ErrFrequency:     "RequestLimitExceeded",
 	*cmq.ErrElsewhere:     "ResourceUnavailable", // programs repeat what is refused so
+	*cmq.ErrSiteDown:      "ResourceUnavailable",
 	*cmq.ErrQueueNameBusy: "ResourceUnavailable",
 	*cmq.ErrDiskFull:      "ResourceUnavailable",
 	*cmq.ErrNotYet:        "ResourceUnavailable",

@@ -174,6 +174,12 @@ func (t *Table) Keys() []*cmq.AccessKey { return t.keys.Values() }
 // Graves lists the deleted queues and subscriptions that have shards left to drop, by queue id.
 func (t *Table) Graves() []*Grave { return t.graves.Values() }
 
+// TaskSet is the set that has still to be told something about a shard; false: none has.
+func (t *Table) TaskSet(shard cmq.ShardID) (cmq.SetID, bool) {
+	pending, there := t.tasks.Get(shard)
+	return pending.Set, there
+}
+
 // Tasks lists what the sets have still to be told, by shard id.
 func (t *Table) Tasks() []Task {
 	list := make([]Task, 0, t.tasks.Len())

@@ -227,3 +227,16 @@ func TestRelocations(t *testing.T) {
 	s.Begin()
 	require.Equal(t, "done", say(s.Answered(nil, cmq.ErrMoved)))
 }
+
+// Nothing says when a fence is lifted or the link is back.
+func TestSourceThatStandsByLooksAgainSoon(t *testing.T) {
+	for _, refusal := range []error{cmq.ErrOtherSite, cmq.ErrSiteDown} {
+		s := Source{Set: 1, Shard: 5}
+		var step Step
+		for range 10 {
+			s.Begin()
+			step = s.Answered(nil, refusal)
+		}
+		require.Equal(t, Standby, step.Rest)
+	}
+}

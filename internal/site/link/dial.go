@@ -39,7 +39,7 @@ func (l *Link) keep(p *pairing) {
 			s, said = l.use(p, found, s), ""
 		case err == nil:
 			found.conn.NetConn().Close()
-		case said == "" && p.ctx.Err() == nil && !l.Up():
+		case said == "" && p.ctx.Err() == nil && l.Down() > silence: // not while the other site has yet to learn of the pair
 			said = err.Error()
 			l.cfg.Logger.Warn("the other site cannot be reached", "error", err)
 		}

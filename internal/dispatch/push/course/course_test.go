@@ -214,3 +214,13 @@ func TestPausesOfReceiving(t *testing.T) {
 	c.Answered(now, nil, cmq.ErrBusy)
 	require.Equal(t, Step{Until: now.Add(firstRetry)}, c.Next(now), "a reply begins the pauses anew")
 }
+
+func TestCourseThatStandsByLooksAgainSoon(t *testing.T) {
+	c, now := begun(t, subscription()), start
+	for range 10 {
+		require.Equal(t, cmq.KindReceive, c.Next(now).Ask.Call.Kind())
+		c.Answered(now, nil, cmq.ErrOtherSite)
+		require.Equal(t, Step{Until: now.Add(standby)}, c.Next(now))
+		now = now.Add(standby)
+	}
+}

@@ -1,0 +1,158 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/seal"
+	"github.com/opencmq/cmq/internal/secret"
+	"github.com/opencmq/cmq/test/memnet"
+)
+
+// distance is the round trip between two sites whose disks, processors and own networks take no time.
+const distance = 20 * time.Millisecond
+
+// delayed passes on what comes from one connection to another, half of the distance later.
+func delayed(from, to net.Conn) {
+	type packet struct {
+		data []byte
+		due  time.Time
+	}
+	packets := make(chan packet, 1<<10)
+	go func() {
+		defer to.Close()
+		for p := range packets {
+			<-time.After(time.Until(p.due))
+			_, _ = to.Write(p.data) // the other direction ends if this fails
+		}
+	}()
+	defer close(packets)
+	for buffer := make([]byte, 16<<10); ; {
+		size, err := from.Read(buffer)
+		if err != nil {
+			return
+		}
+		packets <- packet{append([]byte(nil), buffer[:size]...), time.Now().Add(distance / 2)}
+	}
+}
+
+// atADistance runs a test with two linked sites of one node each, in time that passes only while all wait.
+func atADistance(t *testing.T, change func(*Options), test func(t *testing.T, a, b *Node)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { <-time.After(time.Minute) }) // for what is on its way
+		var between memnet.Network
+		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+			far, err := between.Dial(ctx, network, addr)
+			if err != nil {
+				return nil, err
+			}
+			own, near := net.Pipe()
+			go delayed(near, far)
+			go delayed(far, near)
+			return own, nil
+		}
+		start := func(site cmq.SiteID) *Node {
+			listener, err := between.Listen(fmt.Sprintf("site%d:7674", site))
+			require.NoError(t, err)
+			m := newInMemory(t)
+			n := m.start(1, []cmq.NodeID{1}, func(o *Options) {
+				o.Site, o.Link, o.Logger = site, Link{Listener: listener, Dial: dial}, slog.New(slog.DiscardHandler)
+				change(o)
+			})
+			m.ready()
+			awaitSites(t, func() bool { return n.meta.Table().Level() >= cmq.HasSites })
+			return n
+		}
+		a, b := start(1), start(2)
+		linkSites(t, a, b)
+		test(t, a, b)
+	})
+}
+
+func TestSynchronousSendCostsOneRoundTrip(t *testing.T) {
+	atADistance(t, func(*Options) {}, func(t *testing.T, a, b *Node) {
+		ctx := timeout(t)
+		for name, mode := range map[string]cmq.SiteMode{"async": cmq.SiteAsync, "sync": cmq.SiteWait} {
+			_, err := a.router.CreateQueue(ctx, "1", name, cmq.QueueSettings{SiteMode: &mode})
+			require.NoError(t, err)
+			awaitSites(t, func() bool { return b.twinOf(ctx, name).Role == cmq.TwinStandby })
+		}
+		<-time.After(time.Second)
+		send := func(n *Node, queue string) (trips float64) {
+			began := time.Now()
+			_, err := n.calls().Send(ctx, "1", queue, [][]byte{make([]byte, 1024)}, 0)
+			require.NoError(t, err)
+			return float64(time.Since(began)) / float64(distance)
+		}
+		for range 10 {
+			require.InDeltaSlice(t, []float64{0, 1, 1, 2}, []float64{send(a, "async"), send(a, "sync"), send(b, "async"), send(b, "sync")}, 0.1)
+		}
+	})
+}
+
+// A topic is active at one site, the queue that it delivers to at the other, and its dead-letter queue at the first.
+func TestMessagesMoveBetweenSites(t *testing.T) {
+	atADistance(t, func(*Options) {}, func(t *testing.T, a, b *Node) {
+		ctx := timeout(t)
+		_, err := a.router.CreateQueue(ctx, "1", "dead", cmq.QueueSettings{})
+		require.NoError(t, err)
+		id, err := a.router.CreateQueue(ctx, "1", "work", cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: "dead", MaxReceiveCount: 5}})
+		require.NoError(t, err)
+		awaitSites(t, func() bool { return b.twinOf(ctx, "work").Role == cmq.TwinStandby })
+		awaitSites(t, func() bool {
+			_, err := a.doHere(ctx, cmq.Request{Shard: id.Shard(0), Call: &cmq.Twin{Step: cmq.TwinYield, Order: cmq.SwitchID(0).Next(1)}})
+			return err == nil && b.twinOf(ctx, "work").Role == cmq.TwinActive
+		})
+		_, err = b.router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		_, err = b.router.Subscribe(ctx, "1", "news", "all", cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("work")})
+		require.NoError(t, err)
+		_, err = b.calls().Publish(ctx, "1", "news", [][]byte{[]byte("hello")}, cmq.Publication{})
+		require.NoError(t, err)
+
+		receive := func(n *Node, queue string) []cmq.Handle {
+			got, err := n.calls().Receive(ctx, "1", queue, 16, new(10*time.Second), 0)
+			require.NoError(t, err)
+			require.Len(t, got, 1)
+			require.Equal(t, "hello", string(got[0].Body))
+			return cmq.HandlesOf(got)
+		}
+		errs, err := a.calls().GiveUp(ctx, "1", "work", receive(a, "work"), "")
+		require.NoError(t, err)
+		require.Nil(t, errs[0])
+		receive(b, "dead")
+	})
+}
+
+func TestSecretOfThePairIsSealedLikeOthers(t *testing.T) {
+	first, second := secret.New(), secret.New()
+	file := newRingFile(t, first)
+	atADistance(t, func(o *Options) { o.Secret = file.ring }, func(t *testing.T, a, _ *Node) {
+		key := func() string {
+			stored := unpackSecret(a.meta.Table().Sites().Secret)
+			if !seal.Sealed(stored) {
+				return ""
+			}
+			return seal.KeyOf(stored)
+		}
+		awaitSites(t, func() bool { return key() == a.vault.seals()[0] })
+		before, err := a.pairSecret(a.meta.Table().Sites())
+		require.NoError(t, err)
+
+		file.write(second, first)
+		require.NotEqual(t, a.vault.seals()[0], key())
+		awaitSites(t, func() bool { return a.sealAllAnew(timeout(t)) == nil })
+		require.Equal(t, a.vault.seals()[0], key())
+		after, err := a.pairSecret(a.meta.Table().Sites())
+		require.NoError(t, err)
+		require.Equal(t, before, after)
+	})
+}
