@@ -189,7 +189,7 @@ func (s *switcher) preview(ctx context.Context, p *adminapi.SwitchPlan, lines []
 	lines = append(checkList(p), lines...)
 	switch {
 	case p.Obstacle() != nil:
-		return false, errors.Join(s.app.tell(p, checkList(p)...), prevented(p))
+		return false, errors.Join(s.app.tell(p, lines...), prevented(p))
 	case s.dry:
 		return false, s.app.tell(p, append(lines, "nothing was changed; without --dry-run this is done")...)
 	}

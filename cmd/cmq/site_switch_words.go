@@ -30,7 +30,11 @@ func whatSwitches(p *adminapi.SwitchPlan) string {
 }
 
 func switchPreview(p *adminapi.SwitchPlan) []string {
-	if !p.Switch.Forced {
+	switch {
+	case p.Switch.Forced:
+	case p.Obstacle() != nil:
+		return nil
+	default:
 		return []string{fmt.Sprintf("%s takes over %s from %s (shards and topics that change sites: %d). Nothing is lost or doubled.", p.To, whatSwitches(p), p.From, p.Families)}
 	}
 	lines := []string{fmt.Sprintf("%s takes %s by force (shards and topics that change sites: %d).", p.To, whatSwitches(p), p.Families)}
@@ -41,12 +45,13 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 	}
 	add(p.Reachable, "%s ANSWERS. A planned switch, without --force, loses nothing.", p.From)
 	add(p.Switch.Heard == 0, "%s; what is missing here is not known.", lastHeard(p))
-	add(p.Switch.Heard != 0, "%s. Then %s missing here; so is what it has confirmed alone since.", lastHeard(p), lagWords(p.Behind))
-	add(p.Whole > 0 && !p.WentOn, "Of these, synchronous ones that wait, and lose nothing unless go-on was declared there: %d.", p.Whole)
+	add(p.Switch.Heard != 0, "%s. Missing here then: %s. What it has confirmed alone since is missing too.", lastHeard(p), lagWords(p.Behind))
+	add(p.Whole > 0 && !p.WentOn, "Synchronous ones that wait, and lose nothing unless go-on was declared there: %d.", p.Whole)
 	add(p.WentOn, "%s has declared this site gone, so synchronous queues lack messages too.", p.From)
-	add(p.Blank > 0, "Of these, never copied here, so that they begin empty: %d.", p.Blank)
+	add(p.Blank > 0, "Those that were never copied here, and begin empty: %d.", p.Blank)
 	add(p.Running && !p.Reachable, "%s STILL RUNS: it asks the witness for leases.", p.From)
 	switch {
+	case p.Obstacle() != nil:
 	case p.Witnessed:
 		add(true, "The witness makes sure that %s has stopped before %s begins; that takes up to 6 seconds.", p.From, p.To)
 	case p.Switch.Stopped:
@@ -60,6 +65,9 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 }
 
 func goOnPreview(p *adminapi.SwitchPlan, stopped bool) []string {
+	if p.Obstacle() != nil {
+		return nil
+	}
 	lines := []string{lastHeard(p) + ".", fmt.Sprintf("Synchronous queues will confirm what only %s has, until %s is back.", p.To, p.From)}
 	if p.Running {
 		lines = append(lines, p.From+" STILL RUNS: it asks the witness for leases.")
@@ -79,7 +87,7 @@ func lastHeard(p *adminapi.SwitchPlan) string {
 }
 
 func lagWords(l cmq.Lag) string {
-	return fmt.Sprintf("%d messages (%.1f MB, %.1f s) were", l.Messages, float64(l.Bytes)/1e6, float64(l.Millis)/1e3)
+	return fmt.Sprintf("%d messages (%.1f MB, %.1f s)", l.Messages, float64(l.Bytes)/1e6, float64(l.Millis)/1e3)
 }
 
 func stillBehind(l cmq.Lag) string {

@@ -27,8 +27,8 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 	if s.Witness != "" {
 		a, err := askWitness(ctx, c, s, asking(t.Site(), s))
 		known, against = max(known, a.Own, a.Forced.ID()), later(against, a.Forced)
-		p.Running, p.WentOn = err == nil && a.Silent < c.Term(), a.Alone
-		p.Checks = append(p.Checks, lasting("witness", when(err != nil, text(err)+"; if it is gone too: cmq site witness --remove --old-site-is-stopped")))
+		p.Running, p.WentOn = err == nil && runs(c, a), a.Alone
+		p.Checks = append(p.Checks, needsWitness(err))
 	}
 	p.Switch.Order = known.Next(t.Site())
 	p.Checks = append(p.Checks,
@@ -47,6 +47,14 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 		now.Forced = now.Switch
 		return nil
 	})
+}
+
+// runs reports whether the other site has not missed a renewal of its leases.
+func runs(c Cluster, a witness.Answer) bool { return a.Silent < c.Term()*3/10 }
+
+// needsWitness is a check that no word replaces: a witness that was not told would give the other site leases when that comes back.
+func needsWitness(err error) cmq.SwitchCheck {
+	return lasting("witness", when(err != nil, text(err)+"; if it is gone too: cmq site witness --remove --old-site-is-stopped"))
 }
 
 // withEarlier adds the names of a forced switch that the other site has not heeded, for that learns only of the newest.
@@ -216,8 +224,8 @@ func GoOn(ctx context.Context, c Cluster, stopped, dryRun bool) (*cmq.SwitchPlan
 			q.Alone, q.Revision = true, q.Revision+1
 		}
 		a, err := askWitness(ctx, c, s, q)
-		against, p.Running = later(against, a.Forced), err == nil && a.Silent < c.Term()
-		p.Checks = append(p.Checks, lasting("witness", when(err != nil, text(err)+"; if it is gone too: cmq site witness --remove --old-site-is-stopped")))
+		against, p.Running = later(against, a.Forced), err == nil && runs(c, a)
+		p.Checks = append(p.Checks, needsWitness(err))
 	}
 	p.Checks = append(p.Checks, warning("switches of the other site", when(against.ID() > s.Heeded,
 		s.Other.Name+" has forced a switch; what it has taken stays there, unless it is forced back")))
