@@ -17,6 +17,7 @@ func (a *app) siteCommand() *cobra.Command {
 	cmd.AddCommand(a.siteSwitchCommand(), a.siteReturnCommand(), a.siteGoOnCommand(), a.siteWitnessCommand())
 
 	// After a forced switch.
+	cmd.AddCommand(a.siteReconcile())
 
 	return parent(cmd)
 }

@@ -59,6 +59,7 @@ func (n *Node) adminHandler() http.Handler {
 	}
 	mux.Handle("POST "+adminapi.LinkPath, served(n, nil, n.changeLink))
 	n.handleSwitching(mux)
+	mux.Handle("POST "+adminapi.ReconcilePath, served(n, nil, n.serveReconcile))
 	mux.Handle("POST "+adminapi.ExplainPath, served(n, nil, n.explainAccess))
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /metrics/queues", n.serveQueueMetrics)

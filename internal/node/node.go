@@ -81,6 +81,7 @@ type Node struct {
 	loads      loads
 	outcomes   outcomes
 	copied     copyProgress
+	uncertain  atomic.Int64 // see uncertainCount
 	monitoring monitoring
 	vault      vault
 	views      views
@@ -236,6 +237,7 @@ func (n *Node) start() (err error) {
 	n.wg.Go(n.watchOutlets)
 	n.startFacts()
 	n.startSwitching()
+	n.serveLists()
 	n.startDoors()
 	n.wg.Go(n.watchContact)
 	n.wg.Go(n.followKeys)
@@ -272,6 +274,8 @@ func (n *Node) belong() {
 	n.wg.Go(n.carryRelocations)
 	n.wg.Go(n.keepFence)
 	n.wg.Go(n.tendSites)
+	n.wg.Go(n.listCeded)
+	n.wg.Go(n.watchUncertain)
 	n.wg.Go(n.reportUsage)
 	n.wg.Go(n.followLevel)
 	n.wg.Go(n.followSettings)

@@ -1,0 +1,219 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// reconciler is one run of cmq site reconcile.
+type reconciler struct {
+	*operator
+	cmd   *cobra.Command
+	ask   cmq.Reconcile
+	sites []listSite // that answer
+
+	kinds, ids           []string
+	bring, drop, dismiss bool
+	all                  bool
+	export, match        string
+	idColumn             string
+}
+
+// listSite is one of the two.
+type listSite struct {
+	adminapi.ReconcileSite
+	there bool
+}
+
+func (a *app) siteReconcile() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "reconcile", Short: "list and settle the messages that are uncertain after a forced switch", Args: exactly(),
+		Long: "When the old site is back after a forced switch, it lists what had happened there and had not reached the site that took over:\n\n" +
+			"    only-there       stored there, and still waiting there\n" +
+			"    done-there       stored there, and deleted, expired or moved there\n" +
+			"    deleted-there    deleted there; here it is done again, or has been\n" +
+			"    delivered-there  handed out there, and not deleted\n" +
+			"    decided-there    committed or rolled back there, and still prepared at the switch\n" +
+			"    gone-there       expired, cleared or moved there, or gone for a reason that is not known\n" +
+			"    prepared-there   prepared there, and not decided\n\n" +
+			"\"There\" is the old site and \"here\" the one that took over, whichever of the two is asked. Until the old site is back, the command tells\n" +
+			"for each queue from which id and time on nothing has come, and --match applies that to a file of ids.",
+		Example: "  cmq site reconcile --summary\n  cmq site reconcile -o csv > uncertain.csv\n  cmq site reconcile --bring --queue pay --dry-run\n" +
+			"  cmq site reconcile --drop --kind deleted-there\n  cmq site reconcile --match orders.csv --queue pay",
+		Annotations: map[string]string{writesCSV: "yes"},
+	}
+	r := &reconciler{operator: a.operatorFlags(cmd), cmd: cmd}
+	f := cmd.Flags()
+	f.BoolVar(&r.ask.Summary, "summary", false, "only count")
+	f.StringSliceVar(&r.kinds, "kind", nil, "only lines of this `KIND`")
+	f.StringSliceVar(&r.ask.Places, "queue", nil, "only lines of the queue, topic or TOPIC/SUBSCRIPTION with this `NAME`")
+	f.StringVar(&r.ask.Account, "account", "", "only lines of this account, by name or number")
+	f.StringSliceVar(&r.ids, "id", nil, "only lines of the message with this `ID`")
+	f.BoolVar(&r.bring, "bring", false, "store the messages here, or decide them as there; without --kind and --id those that are only-there")
+	f.BoolVar(&r.drop, "drop", false, "delete the messages here if they still wait; without --kind and --id those that are deleted-there")
+	f.BoolVar(&r.dismiss, "dismiss", false, "strike the lines from the list, with the bodies that it keeps")
+	f.BoolVar(&r.all, "all", false, "with --dismiss: every line")
+	f.StringVar(&r.export, "export", "", "write the lines that are not settled to a new `FILE` as JSON, with bodies and headers; -: standard output")
+	f.StringVar(&r.match, "match", "", "tell which of the messages in a `FILE` of ids, or a table, never came; -: standard input")
+	f.StringVar(&r.idColumn, "id-column", "", "with --match: the `NAME` of the column with the ids")
+	f.BoolVar(&r.ask.DryRun, "dry-run", false, "say what would be done, and change nothing")
+	cmd.MarkFlagsMutuallyExclusive("summary", "bring", "drop", "dismiss", "export", "match")
+	cmd.RunE = func(*cobra.Command, []string) error {
+		if err := r.readFlags(); err != nil {
+			return err
+		}
+		r.client = &http.Client{Transport: &http.Transport{}} // without a proxy
+		defer r.client.CloseIdleConnections()
+		return r.run()
+	}
+	return cmd
+}
+
+func (r *reconciler) readFlags() error {
+	for _, kind := range r.kinds {
+		if !cmq.Doubt(kind).Known() {
+			return usagef("there is no kind %q; --kind takes %s", kind, strings.Join(each(cmq.Doubts(), func(d cmq.Doubt) string { return string(d) }), ", "))
+		}
+		r.ask.Kinds = append(r.ask.Kinds, cmq.Doubt(kind))
+	}
+	for _, text := range r.ids {
+		id, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+		if err != nil || id == 0 {
+			return usagef("--id %q is no message id: that is a number, as in the column MSG ID", text)
+		}
+		r.ask.IDs = append(r.ask.IDs, cmq.MsgID(id))
+	}
+	for _, name := range []string{"kind", "queue", "account", "id"} {
+		if flag := r.cmd.Flags().Lookup(name); flag.Changed && strings.Trim(flag.Value.String(), "[]") == "" {
+			return usagef("--%s is empty; leave it out if all lines are meant", name)
+		}
+	}
+	return r.readSettlement()
+}
+
+func (r *reconciler) readSettlement() error {
+	usual, named := cmq.Doubt(""), len(r.ask.Kinds)+len(r.ask.IDs) > 0
+	switch {
+	case r.all && !r.dismiss:
+		return usagef("--all goes with --dismiss")
+	case r.idColumn != "" && r.match == "":
+		return usagef("--id-column goes with --match")
+	case r.match != "" && named:
+		return usagef("--match takes its ids from the file, and goes with neither --id nor --kind")
+	case r.bring:
+		r.ask.Settle, usual = cmq.Brought, cmq.OnlyThere
+	case r.drop:
+		r.ask.Settle, usual = cmq.Dropped, cmq.DeletedThere
+	case r.dismiss && !named && len(r.ask.Places) == 0 && r.ask.Account == "" && !r.all:
+		return usagef("--dismiss cannot be undone; say which lines with --kind, --queue or --id, or give --all")
+	case r.dismiss:
+		r.ask.Settle = cmq.Dismissed
+	}
+	if usual != "" && !named {
+		r.ask.Kinds = []cmq.Doubt{usual}
+	}
+	return nil
+}
+
+func (r *reconciler) run() error {
+	if r.match != "" {
+		return r.matchFile()
+	}
+	switch err := r.findSites(); {
+	case err != nil:
+		return err
+	case r.ask.Settle != "":
+		return r.settle()
+	case r.export != "":
+		return r.exportLines()
+	}
+	return r.list()
+}
+
+func (r *reconciler) post(ask *adminapi.Reconcile) (adminapi.Reconciled, error) {
+	answer, err := post[adminapi.Reconciled](r.operator, r.cmd, adminapi.ReconcilePath, ask)
+	if err != nil && strings.HasPrefix(err.Error(), "interrupted") {
+		err = errors.New("interrupted; the command can be repeated, and does nothing twice")
+	}
+	return answer, err
+}
+
+// findSites asks both sites who they are. The other one may be gone: then this one's part is all there is.
+func (r *reconciler) findSites() error {
+	here, err := r.post(&adminapi.Reconcile{Account: r.ask.Account, Names: each(r.ask.Places, familyName)})
+	if err != nil || here.Site == nil {
+		return cmp.Or(err, r.noAdmin())
+	}
+	for _, name := range here.Site.Lacks {
+		if r.match != "" {
+			return fmt.Errorf("there is no queue or topic %q", name)
+		}
+		fmt.Fprintf(r.app.stderr, "cmq: there is no queue or topic %q now\n", name)
+	}
+	if r.sites = []listSite{{*here.Site, false}}; here.Site.Other == "" {
+		return nil
+	}
+	there, err := r.post(&adminapi.Reconcile{There: true})
+	switch {
+	case err == nil && there.Site != nil:
+		r.sites = append(r.sites, listSite{*there.Site, true})
+	case !here.Site.Forced:
+		return fmt.Errorf("this site has never taken over by force, and keeps no list; %s may, and does not answer: %w", here.Site.Other, err)
+	default:
+		fmt.Fprintf(r.app.stderr, "cmq: %s does not answer; this is what this site knows\n", here.Site.Other)
+	}
+	return nil
+}
+
+// pages visits the lines that are not settled, and then those that are if settled says so.
+func (r *reconciler) pages(ask cmq.Reconcile, settled bool, visit func(*cmq.Reconciled) error) error {
+	for _, ask.Settled = range slices.Compact([]bool{false, settled}) {
+		for _, s := range r.sites {
+			for next := new(cmq.Position); next != nil && s.Forced; {
+				ask.From = *next
+				answer, err := r.post(&adminapi.Reconcile{There: s.there, Lines: &ask, Account: ask.Account})
+				if err != nil {
+					return err
+				}
+				if err := visit(&answer.Lines); err != nil {
+					return err
+				}
+				next = answer.Lines.Next
+			}
+		}
+	}
+	return nil
+}
+
+// settlement is what a command has done.
+type settlement struct {
+	Settled  cmq.Settlement    `json:"settled"`
+	Messages uint64            `json:"messages"`
+	Skipped  map[string]uint64 `json:"skipped"`
+	DryRun   bool              `json:"dry_run"`
+}
+
+func (r *reconciler) settle() error {
+	s := settlement{Settled: r.ask.Settle, Skipped: map[string]uint64{}, DryRun: r.ask.DryRun}
+	err := r.pages(r.ask, false, func(page *cmq.Reconciled) error {
+		s.Messages += page.Done
+		for why, n := range page.Skipped {
+			s.Skipped[why] += n
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("%w\nat least %d were %s; the command can be repeated, and does nothing twice", err, s.Messages, s.Settled)
+	}
+	return r.showSettlement(&s)
+}

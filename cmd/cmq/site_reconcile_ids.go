@@ -1,0 +1,204 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// idTable is how a file of message ids is laid out.
+type idTable struct {
+	comma     string
+	id, queue int // columns; queue is -1 if there is none
+}
+
+// titleLines is how many lines with text may stand above the head line, or above the first id.
+const titleLines = 10
+
+// readIDs reads message ids, one a line or from a table with a head line, as databases and spreadsheets write them.
+func readIDs(from io.Reader, column string) ([]matched, error) {
+	text, err := utf8Of(from, "")
+	if err != nil {
+		return nil, err
+	}
+	data, err := io.ReadAll(text)
+	if err != nil {
+		return nil, err
+	}
+	all := strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n", "\x00", "", "\x1a", "").Replace(string(data)) // zeros: UTF-16 without a mark
+	t, above, err := findTable(all, column)
+	if err != nil {
+		return nil, err
+	}
+	return t.read(all, above)
+}
+
+// findTable finds the layout, and how many lines are above the first id.
+func findTable(text, column string) (t idTable, above int, err error) {
+	first, titles := "", 0
+	for line := range strings.Lines(text) {
+		if above++; strings.Trim(line, " ,;|\t\n\"") == "" || isForPrograms(line) {
+			continue
+		}
+		if t, ok := readHeadOfIDs(line, column); ok {
+			return t, above, nil
+		}
+		if _, err := parseID(strings.Trim(line, " ,;\t\n\"")); column == "" && !errors.Is(err, errNoID) {
+			return idTable{comma: "\n", queue: -1}, above - 1, nil
+		}
+		if titles++; titles == 1 {
+			first = line
+		} else if titles > titleLines {
+			break
+		}
+	}
+	if first == "" {
+		return t, 0, errors.New("there are no ids")
+	}
+	if column == "" {
+		column = "msg_id"
+	}
+	return t, 0, fmt.Errorf("no line names a column %s; the first is: %s\nname the column with the ids: --id-column NAME", column, oneLine(strings.TrimSpace(first), 60))
+}
+
+func readHeadOfIDs(line, column string) (t idTable, ok bool) {
+	wanted := []string{"msgid", "messageid"}
+	if column != "" {
+		wanted = []string{plainName(column)}
+	}
+	for _, comma := range []string{",", ";", "\t", "|"} {
+		names := each(looseCells(line, comma), plainName)
+		if t.id = slices.IndexFunc(names, func(name string) bool { return slices.Contains(wanted, name) }); t.id >= 0 && (len(names) > 1 || !strings.ContainsAny(line, ",;\t|")) {
+			t.comma, t.queue = comma, slices.IndexFunc(names, func(name string) bool { return name == "queue" || name == "queuename" })
+			return t, true
+		}
+	}
+	return t, false
+}
+
+// plainName is the name of a column without what differs from one program to the next.
+func plainName(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsLetter(r) || unicode.IsDigit(r) {
+			return unicode.ToLower(r)
+		}
+		return -1
+	}, name)
+}
+
+// looseCells splits a row, which may have line ends within quotes, and takes quotes and blanks off its cells.
+func looseCells(row, comma string) (all []string) {
+	var cell strings.Builder
+	quoted := false
+	for _, r := range row {
+		switch {
+		case r == '"' && (quoted || opensQuote(cell.String())):
+			quoted = !quoted
+			cell.WriteRune(r)
+		case string(r) == comma && !quoted:
+			all = append(all, cell.String())
+			cell.Reset()
+		default:
+			cell.WriteRune(r)
+		}
+	}
+	if all = append(all, cell.String()); quoted {
+		return nil
+	}
+	return each(all, func(c string) string {
+		return strings.TrimFunc(c, func(r rune) bool { return r == '"' || unicode.IsSpace(r) })
+	})
+}
+
+// opensQuote reports whether a quote behind this beginning of a cell is one that opens, or the second of two.
+func opensQuote(before string) bool {
+	before = strings.TrimSpace(before)
+	return before == "" || before[0] == '"'
+}
+
+// decoration is what database clients print around rows.
+var decoration = regexp.MustCompile(`^([-+=|\s]+|\(\d+ rows?\))\s*$`)
+
+// read reads the rows behind so many lines.
+func (t idTable) read(text string, above int) (rows []matched, err error) {
+	number, row, begins := 0, "", 0
+	for line := range strings.Lines(text) {
+		if number++; number <= above || row == "" && (decoration.MatchString(line) || strings.Trim(line, " ,;\t\n\"") == "") {
+			continue
+		}
+		if row == "" {
+			begins = number
+		}
+		row += line
+		cells := looseCells(row, t.comma)
+		if cells == nil && len(row) < maxWritten {
+			continue
+		}
+		m, err := t.row(cells)
+		if err != nil {
+			return nil, fmt.Errorf("line %d: %w", begins, err)
+		}
+		m.Line = begins
+		rows, row = append(rows, m), ""
+	}
+	switch {
+	case row != "":
+		return nil, fmt.Errorf("line %d: a quote is not closed", begins)
+	case len(rows) == 0:
+		return nil, errors.New("there are no ids")
+	case cutShort(rows):
+		return nil, errors.New("all ids have only zeros behind their 15th digit, so a spreadsheet has rounded them; export the column again, as text")
+	}
+	return rows, nil
+}
+
+// cutShort reports whether ids end in more zeros than chance explains.
+func cutShort(rows []matched) bool {
+	zeros := 0
+	for i := range rows {
+		rest := rows[i].ID.String()[sheetDigits:]
+		if zeros += len(rest); strings.Trim(rest, "0") != "" {
+			return false
+		}
+	}
+	return zeros >= 8
+}
+
+// sheetDigits is how many digits of a number a spreadsheet keeps. Every id has more.
+const sheetDigits = 15
+
+func (t idTable) row(cells []string) (m matched, err error) {
+	if t.id >= len(cells) || cells[t.id] == "" {
+		return m, errors.New("it has no id; take such rows out, nothing can be told about them")
+	}
+	if t.queue >= 0 && t.queue < len(cells) {
+		m.Queue = cells[t.queue]
+	}
+	m.ID, err = parseID(strings.TrimRight(cells[t.id], ",;"))
+	return m, err
+}
+
+var (
+	errNoID = errors.New("is no message id")
+	rounded = regexp.MustCompile(`^\d[.,]\d+[eE]\+?\d+$`)
+)
+
+// parseID reads an id, also with the ' or = that make it text for a spreadsheet.
+func parseID(text string) (cmq.MsgID, error) {
+	digits := strings.Trim(text, "'=\" \u00a0")
+	id, err := strconv.ParseUint(digits, 10, 64)
+	switch {
+	case rounded.MatchString(digits):
+		return 0, fmt.Errorf("%s is an id that a spreadsheet has rounded; export the column again, as text", digits)
+	case err != nil || cmq.MsgID(id).Set() == cmq.ControllerSet:
+		return 0, fmt.Errorf("%q %w", oneLine(text, 40), errNoID)
+	}
+	return cmq.MsgID(id), nil
+}

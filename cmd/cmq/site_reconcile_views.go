@@ -1,0 +1,355 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// mostLinesShown is how many lines the table has. Files have all.
+const mostLinesShown = 200
+
+// list prints the lines: for people behind a summary, for programs as they come.
+func (r *reconciler) list() error {
+	if r.app.output == "table" || r.ask.Summary {
+		return r.summarize()
+	}
+	w := r.app.stream(r.app.stdout, lineColumns)
+	err := r.pages(r.ask, true, func(page *cmq.Reconciled) error {
+		for i := range page.Lines {
+			w.write(&page.Lines[i].Uncertain, cellsOfLine(&page.Lines[i].Uncertain))
+		}
+		return w.flush()
+	})
+	if err != nil {
+		return err
+	}
+	return cmp.Or(w.flush(), r.warnOfGaps())
+}
+
+// warnOfGaps says that a list is not all there is to know yet.
+func (r *reconciler) warnOfGaps() error {
+	gaps, err := r.gaps()
+	if len(gaps) > 0 {
+		fmt.Fprintf(r.app.stderr, "cmq: the list may not be complete: the old site has not come back for %d of the queues and topics; see --summary\n", len(gaps))
+	}
+	return err
+}
+
+// streamer writes lines of JSON or of CSV.
+type streamer struct {
+	out  *bufio.Writer
+	json *json.Encoder // nil: it is CSV
+	csv  *csv.Writer
+}
+
+func (a *app) stream(to io.Writer, head []string) *streamer {
+	s := &streamer{out: bufio.NewWriter(to)}
+	if a.output == "csv" && head != nil {
+		s.csv = csv.NewWriter(s.out)
+		s.write(nil, slices.Clone(head))
+		return s
+	}
+	s.json = json.NewEncoder(s.out)
+	s.json.SetEscapeHTML(false)
+	return s
+}
+
+// write adds a line. The next flush tells whether that has failed.
+func (s *streamer) write(v any, cells []string) {
+	if s.json != nil {
+		_ = s.json.Encode(v)
+		return
+	}
+	_ = s.csv.Write(each(cells, textInSheet))
+}
+
+func (s *streamer) flush() error {
+	if s.csv != nil {
+		s.csv.Flush()
+	}
+	return s.out.Flush()
+}
+
+var lineColumns = []string{"kind", "account", "queue", "topic", "subscription", "msg_id", "sent", "due", "confirmed", "bytes", "count", "there", "here", "settled", "settled_at"}
+
+func cellsOfLine(u *cmq.Uncertain) []string {
+	return []string{
+		string(u.Kind), u.Account, u.Queue, u.Topic, u.Subscription, unlessZero(uint64(u.ID)), exactTime(u.Sent), exactTime(u.Due), strconv.FormatBool(u.Confirmed),
+		unlessZero(uint64(u.Bytes)), unlessZero(u.Count), string(u.There), string(u.Here), string(u.Settled), exactTime(u.SettledAt),
+	}
+}
+
+func unlessZero(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	return strconv.FormatUint(n, 10)
+}
+
+func exactTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+func rowOfLine(u cmq.UncertainMessage) []string {
+	id := unlessZero(uint64(u.ID))
+	if u.Count > 0 {
+		id = fmt.Sprintf("(up to %d)", u.Count)
+	}
+	row := []string{
+		string(u.Kind), u.Account, u.Place(), id, exactTime(u.Sent), map[bool]string{true: "yes", false: "no"}[u.Confirmed], unlessZero(uint64(u.Bytes)),
+		string(u.There), string(u.Here), string(u.Settled),
+	}
+	return each(row, func(cell string) string { return cmp.Or(cell, "-") })
+}
+
+// listSummary is the summary as JSON.
+type listSummary struct {
+	Kinds map[cmq.Doubt]cmq.Tally `json:"kinds"`
+	Gaps  []gapView               `json:"gaps"`
+	Notes []string                `json:"notes"`
+
+	lines []cmq.UncertainMessage // the first
+	more  bool
+}
+
+func (r *reconciler) summarize() error {
+	o := listSummary{Kinds: map[cmq.Doubt]cmq.Tally{}, Gaps: []gapView{}, Notes: []string{}}
+	for _, kind := range cmq.Doubts() {
+		o.Kinds[kind] = cmq.Tally{}
+	}
+	gaps, err := r.gaps() // first: a family whose gap has gone has all its lines
+	if err != nil {
+		return err
+	}
+	err = r.pages(r.ask, true, func(page *cmq.Reconciled) error {
+		for kind, t := range page.Kinds {
+			o.Kinds[kind] = o.Kinds[kind].Plus(t)
+		}
+		room := min(mostLinesShown-len(o.lines), len(page.Lines))
+		o.lines, o.more = append(o.lines, page.Lines[:room]...), o.more || room < len(page.Lines)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	o.Gaps = append(o.Gaps, each(gaps, viewOfGap)...)
+	for _, s := range r.sites {
+		o.Notes = append(o.Notes, s.Notes...)
+	}
+	return r.showSummary(&o)
+}
+
+func (r *reconciler) showSummary(o *listSummary) error {
+	a, head, rows := r.app, []string{"KIND", "OPEN", "WAITING HERE", "SETTLED"}, [][]string(nil)
+	for _, kind := range cmq.Doubts() {
+		t := o.Kinds[kind]
+		rows = append(rows, []string{string(kind), fmt.Sprint(t.Open), fmt.Sprint(t.Waiting), fmt.Sprint(t.Settled)})
+	}
+	switch {
+	case a.output == "json":
+		return a.show(o, nil, nil)
+	case a.output == "csv":
+		return cmp.Or(a.csv(head, rows), r.warnOfGaps())
+	case len(o.Notes) == 0 && !slices.ContainsFunc(r.sites, func(s listSite) bool { return s.Forced }):
+		_, err := fmt.Fprintln(a.stdout, "No message is uncertain: there has been no forced switch.")
+		return err
+	}
+	err := a.table(head, rows)
+	if len(o.lines) > 0 {
+		fmt.Fprintln(a.stdout)
+		err = cmp.Or(err, a.table([]string{"KIND", "ACCOUNT", "QUEUE", "MSG ID", "SENT", "CONFIRMED", "BYTES", "THERE", "HERE", "SETTLED"}, each(o.lines, rowOfLine)))
+	}
+	if o.more {
+		fmt.Fprintf(a.stdout, "These are the first %d lines; -o csv and -o json give all.\n", mostLinesShown)
+	}
+	if len(o.Notes) > 0 {
+		fmt.Fprintln(a.stdout, "\nChanged at the old site, and not known here at the switch:")
+	}
+	for _, note := range o.Notes {
+		fmt.Fprintln(a.stdout, "  "+note)
+	}
+	return cmp.Or(err, r.showGaps(o.Gaps))
+}
+
+// gap is one with the site that tells of it.
+type gap struct {
+	cmq.Gap
+	site *listSite
+}
+
+func (g *gap) name() string { return g.Queue + g.Topic }
+
+// gaps are those of the queues and topics that are asked for.
+func (r *reconciler) gaps() (all []gap, err error) {
+	for i := range r.sites {
+		s := &r.sites[i]
+		for next := new(adminapi.GapsFrom); next != nil && s.Forced; {
+			answer, err := r.post(&adminapi.Reconcile{There: s.there, Gaps: next, Account: r.ask.Account})
+			if err != nil {
+				return nil, err
+			}
+			for _, g := range answer.Gaps {
+				if one := (gap{g, s}); len(r.ask.Places) == 0 || slices.ContainsFunc(r.ask.Places, func(p string) bool { return familyName(p) == one.name() }) {
+					all = append(all, one)
+				}
+			}
+			next = answer.NextGaps
+		}
+	}
+	return all, nil
+}
+
+// gapView is a gap as JSON.
+type gapView struct {
+	Account   string       `json:"account"`
+	Queue     string       `json:"queue,omitempty"`
+	Topic     string       `json:"topic,omitempty"`
+	Policy    string       `json:"policy"`
+	Whole     bool         `json:"nothing_confirmed_is_missing"`
+	Cut       time.Time    `json:"nothing_came_since,omitzero"`
+	Heard     time.Time    `json:"old_site_heard,omitzero"`
+	Empty     bool         `json:"no_message_came"`
+	NeverCame []idInterval `json:"never_came"`
+}
+
+// idInterval is the ids from one up to, but without, another.
+type idInterval struct {
+	Set   cmq.SetID `json:"set"`
+	From  cmq.MsgID `json:"from,string"`
+	Below cmq.MsgID `json:"below,string"`
+}
+
+func viewOfGap(g gap) gapView {
+	v := gapView{
+		Account: g.Account, Queue: g.Queue, Topic: g.Topic, Whole: g.Whole, Cut: g.Cut, Heard: g.site.Heard, Empty: g.Empty, NeverCame: []idInterval{},
+		Policy: [...]string{cmq.SiteAsync: "async", cmq.SiteGoOn: "sync, go-on", cmq.SiteWait: "sync, wait"}[min(g.Mode, cmq.SiteWait)],
+	}
+	for _, last := range g.Last {
+		if set := last.Set(); set.Site() != g.site.Number {
+			v.NeverCame = append(v.NeverCame, idInterval{set, last + 1, cmq.NewMsgID(set+1, 0, 0)})
+		}
+	}
+	return v
+}
+
+func (r *reconciler) showGaps(gaps []gapView) error {
+	if len(gaps) == 0 {
+		return nil
+	}
+	var rows [][]string
+	for _, g := range gaps {
+		ids := each(g.NeverCame, func(i idInterval) string { return fmt.Sprintf("msg_id >= %v AND msg_id < %v", i.From, i.Below) })
+		switch {
+		case g.Whole:
+			ids = []string{"nothing that was confirmed"}
+		case len(ids) == 0 && g.Empty:
+			ids = []string{"all that was sent at the old site"}
+		case len(ids) == 0:
+			ids = []string{"all that came to it since then"}
+		}
+		for _, text := range ids {
+			rows = append(rows, []string{g.Account, g.Queue + g.Topic, g.Policy, cmp.Or(exactTime(g.Cut), "ever"), text})
+		}
+	}
+	fmt.Fprintln(r.app.stdout, "\nThe old site has not come back for these, so their lines are missing; --match tells of a file of ids which never came.")
+	if heard := gaps[0].Heard; !heard.IsZero() {
+		fmt.Fprintf(r.app.stdout, "It was last heard at %s.\n", exactTime(heard))
+	}
+	return r.app.table([]string{"ACCOUNT", "QUEUE", "POLICY", "NOTHING CAME SINCE", "NEVER CAME"}, rows)
+}
+
+func (r *reconciler) showSettlement(s *settlement) error {
+	done := string(s.Settled)
+	if s.DryRun {
+		done = "would be " + done
+	}
+	rows := [][]string{{fmt.Sprint(s.Messages), done}}
+	for _, why := range slices.Sorted(maps.Keys(s.Skipped)) {
+		rows = append(rows, []string{fmt.Sprint(s.Skipped[why]), "left in the list: " + why})
+	}
+	if r.app.output == "csv" {
+		return r.app.csv([]string{"messages", "outcome"}, rows)
+	}
+	return r.app.show(s, nil, rows)
+}
+
+// exportedLine is a line with its message, under the names that cmq receive gives these.
+type exportedLine struct {
+	*cmq.Uncertain
+	Body       *string         `json:"msgBody,omitempty"`
+	Exact      []byte          `json:"msgBodyBase64,omitempty"` // if the body is not UTF-8
+	Headers    json.RawMessage `json:"msgHeaders,omitempty"`
+	Tags       []string        `json:"msgTag,omitempty"`
+	RoutingKey string          `json:"routingKey,omitempty"`
+}
+
+func exportOf(m *cmq.UncertainMessage) exportedLine {
+	e := exportedLine{Uncertain: &m.Uncertain}
+	if len(m.Body) > 0 {
+		e.Body = new(string(m.Body))
+	}
+	if !utf8.Valid(m.Body) {
+		e.Exact = m.Body
+	}
+	if len(m.Headers) > 0 {
+		e.Headers = m.Headers
+	}
+	if p := m.Publication; p != nil {
+		e.Tags, e.RoutingKey = p.Tags, p.RoutingKey
+	}
+	return e
+}
+
+// exportLines writes the file, which only its owner may read. One that is not whole is removed.
+func (r *reconciler) exportLines() error {
+	if r.ask.DryRun {
+		return r.exportTo(io.Discard)
+	}
+	if r.export == "-" {
+		return r.exportTo(r.app.stdout)
+	}
+	f, err := os.OpenFile(r.export, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return usagef("%s exists, and may have the only copies of messages; name a new file", r.export)
+	} else if err != nil {
+		return usageError{err.Error()}
+	}
+	if err = errors.Join(r.exportTo(f), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(r.export))
+	}
+	return nil
+}
+
+func (r *reconciler) exportTo(to io.Writer) error {
+	ask, w, lines := r.ask, r.app.stream(to, nil), 0
+	ask.Bodies = !ask.DryRun
+	err := r.pages(ask, false, func(page *cmq.Reconciled) error {
+		for i := range page.Lines {
+			w.write(exportOf(&page.Lines[i]), nil)
+		}
+		lines += len(page.Lines)
+		return w.flush()
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.app.stderr, "cmq: lines %s: %d\n", map[bool]string{true: "that would be exported", false: "exported"}[ask.DryRun], lines)
+	return r.warnOfGaps()
+}

@@ -1,0 +1,48 @@
+package adminapi
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// ReconcilePath is where the admin address serves what two sites may not agree on after a forced switch. A POST takes a Reconcile and answers with
+// a Reconciled, one page at a time. It needs rights over the cluster; bodies are given only to who calls on the machine of the node, or signs with
+// the secret of the cluster.
+const ReconcilePath = "/cluster/sites/reconcile"
+
+// Reconcile asks one of the two sites about the families that it has taken over. Without Lines and Gaps only the Reconciled's Site is wanted.
+type Reconcile struct {
+	There bool           `json:"there,omitempty"` // the other site is asked
+	Lines *cmq.Reconcile `json:"lines,omitempty"`
+	Gaps  *GapsFrom      `json:"gaps,omitempty"`
+
+	Account string `json:"account,omitempty"` // only its lines or gaps; by name or number
+	// Names are of queues and topics, of which the Site is to say whether it has them.
+	Names []string `json:"names,omitempty"`
+}
+
+// GapsFrom is where a page of gaps begins. The zero value is the first.
+type GapsFrom struct {
+	Set    cmq.SetID   `json:"set"`
+	Family cmq.ShardID `json:"family,string"`
+}
+
+// Reconciled is its answer.
+type Reconciled struct {
+	Site     *ReconcileSite `json:"site,omitempty"`
+	Lines    cmq.Reconciled `json:"lines,omitzero"`
+	Gaps     []cmq.Gap      `json:"gaps,omitempty"`
+	NextGaps *GapsFrom      `json:"nextGaps,omitempty"` // nil: there are no more
+}
+
+// ReconcileSite is a site as the list needs it.
+type ReconcileSite struct {
+	Number   cmq.SiteID `json:"number"`
+	Other    string     `json:"other,omitempty"` // the name of the other site; empty: there is no link
+	Forced   bool       `json:"forced"`          // it has taken over by force at some time, and keeps a list
+	Heard    time.Time  `json:"heard,omitzero"`  // from the other site, last before that
+	Families int        `json:"families"`        // shards of queues, and topics, of all accounts
+	Lacks    []string   `json:"lacks,omitempty"` // those of the Names that it does not have
+	Notes    []string   `json:"notes,omitempty"` // what it had changed of queues, keys and settings when the other site took over
+}

@@ -1,0 +1,148 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/reconcile"
+)
+
+var errNoBodies = &refused{http.StatusForbidden, "an operator's key has no rights over messages, and gets no bodies: " +
+	"run this on the machine of a node without a key, or sign with the secret of the cluster (--secret-file)"}
+
+// serveReconcile serves adminapi.ReconcilePath. Who has the machine or the secret could read bodies from the disks as well.
+func (n *Node) serveReconcile(ctx context.Context, ask *adminapi.Reconcile) (answer adminapi.Reconciled, err error) {
+	by := cmq.ActorOf(ctx)
+	if lines := ask.Lines; lines != nil {
+		if err := checkReconcile(lines); err != nil {
+			return answer, err
+		}
+		if lines.Bodies && by.Key != "" && by.Key != adminapi.SecretID {
+			return answer, errNoBodies
+		}
+	}
+	if ask.Account != "" {
+		account, err := accountOf(n.meta.Table(), ask.Account)
+		if err != nil {
+			return answer, err
+		}
+		ask.Account = account.Number
+	}
+	if !ask.There {
+		return n.reconcile(ctx, ask)
+	}
+	there, err := callAsJSON[adminapi.Reconciled](ctx, n, link.Lists, passedReconcile{by, *ask})
+	if err != nil {
+		return answer, err
+	}
+	return *there, nil
+}
+
+func checkReconcile(ask *cmq.Reconcile) error {
+	if i := slices.IndexFunc(ask.Kinds, func(d cmq.Doubt) bool { return !d.Known() }); i >= 0 {
+		return &refused{http.StatusBadRequest, fmt.Sprintf("there is no kind %q", ask.Kinds[i])}
+	}
+	if !slices.Contains([]cmq.Settlement{"", cmq.Brought, cmq.Dropped, cmq.Dismissed}, ask.Settle) {
+		return &refused{http.StatusBadRequest, fmt.Sprintf("settle is brought, dropped or dismissed, not %q", ask.Settle)}
+	}
+	return nil
+}
+
+// passedReconcile is what goes to the other site, which has not seen who asks.
+type passedReconcile struct {
+	By  cmq.Actor          `json:"by"`
+	Ask adminapi.Reconcile `json:"ask"`
+}
+
+// serveLists answers the other site.
+func (n *Node) serveLists() {
+	n.serveSite(link.Lists, servedAsJSON(func(ctx context.Context, passed *passedReconcile) (*adminapi.Reconciled, error) {
+		if err := n.meta.Sync(ctx); err != nil {
+			return nil, err
+		}
+		answer, err := n.reconcile(cmq.As(ctx, passed.By), &passed.Ask)
+		return &answer, err
+	}))
+}
+
+// reconcile answers for this site.
+func (n *Node) reconcile(ctx context.Context, ask *adminapi.Reconcile) (answer adminapi.Reconciled, err error) {
+	switch {
+	case ask.Lines != nil:
+		ask.Lines.Account = ask.Account
+		answer.Lines, err = reconcile.Page(ctx, n.settler(), ask.Lines)
+		if noted := n.noteReconciled(ctx, ask.Lines, &answer.Lines); err == nil && noted != nil {
+			return adminapi.Reconciled{}, fmt.Errorf("the audit cannot take it down: %w", noted)
+		}
+	case ask.Gaps != nil:
+		answer.Gaps, answer.NextGaps, err = n.gaps(ctx, *ask.Gaps)
+		answer.Gaps = slices.DeleteFunc(answer.Gaps, func(g cmq.Gap) bool { return ask.Account != "" && g.Account != ask.Account })
+	default:
+		table := n.meta.Table()
+		families := table.Families()
+		answer.Site = &adminapi.ReconcileSite{
+			Number: table.Site(), Other: table.Sites().Other.Name, Forced: table.QueueByID(cmq.UncertainLedger) != nil, Notes: n.factNotes(),
+			Families: len(families), Lacks: lacking(families, ask.Account, ask.Names),
+		}
+		if forced := table.Sites().Forced; forced != nil && forced.Heard != 0 {
+			answer.Site.Heard = time.UnixMilli(forced.Heard).UTC()
+		}
+	}
+	return answer, err
+}
+
+// lacking gives the names that no queue or topic of an account has, or of any.
+func lacking(families []meta.Family, account string, names []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool {
+		return slices.ContainsFunc(families, func(f meta.Family) bool { return f.Name == name && (account == "" || f.Owner == account) })
+	})
+}
+
+// noteReconciled has the audit take down a page that settled lines or gives out bodies.
+func (n *Node) noteReconciled(ctx context.Context, ask *cmq.Reconcile, page *cmq.Reconciled) error {
+	note := cmq.Noted{Actor: cmq.ActorOf(ctx), Action: "SettleUncertainMessages", On: strings.TrimSpace(string(ask.Settle) + " " + rule(ask)), Times: page.Done}
+	if ask.Settle == "" && ask.Bodies {
+		note.Action, note.Times = "ExportUncertainMessages", uint64(len(page.Lines))
+	} else if ask.DryRun {
+		return nil
+	}
+	if note.Times == 0 {
+		return nil
+	}
+	return n.meta.NoteRequests(ctx, []cmq.Noted{note})
+}
+
+// mostRule is how many bytes the audit has of a rule.
+const mostRule = 200
+
+// rule says which lines are meant.
+func rule(ask *cmq.Reconcile) string {
+	text := fmt.Sprintf("kinds %v account [%s] queues %v ids %v", ask.Kinds, ask.Account, ask.Places, ask.IDs)
+	if len(text) > mostRule {
+		return strings.ToValidUTF8(text[:mostRule], "") + "…"
+	}
+	return text
+}
+
+// gaps gives a page of them, which is of one set.
+func (n *Node) gaps(ctx context.Context, from adminapi.GapsFrom) ([]cmq.Gap, *adminapi.GapsFrom, error) {
+	sets := n.meta.Table().Sets()
+	i := slices.IndexFunc(sets, func(s *cmq.Set) bool { return s.ID != cmq.ControllerSet && s.ID >= from.Set })
+	if i < 0 {
+		return nil, nil, nil
+	}
+	set := sets[i].ID
+	gaps, next, err := reconcile.Gaps(ctx, listers{n}, listers{n}.at(set), from.Family)
+	if next == 0 {
+		set++
+	}
+	return gaps, &adminapi.GapsFrom{Set: set, Family: next}, err
+}
