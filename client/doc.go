@@ -26,6 +26,11 @@
 //
 // Endpoints https:// and tcps:// speak TLS, see WithTLS.
 //
+// # Two sites
+//
+// With endpoints of two linked clusters the Client measures the round trips and keeps to the near ones. It goes to the
+// far site while the near one is lost, or refuses a queue with ErrSiteDown, and comes back by itself.
+//
 // # Producers and consumers
 //
 // A Producer sends in batches, with futures, bounded memory and back-pressure. A Consumer runs a handler for each
