@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
 // confirmation is the page that says what an act will do, before it is done.
@@ -21,6 +22,7 @@ type confirmation struct {
 	Changes  []*field
 	Messages []seen // some of those that it is about
 	Moves    *adminapi.Nodes
+	Checks   []cmq.SwitchCheck
 
 	Fields url.Values // of the form, which is sent once more
 }

@@ -15,7 +15,7 @@ func (v *visit) sitePolicy(now cmq.SiteMode) group {
 	for _, mode := range []cmq.SiteMode{cmq.SiteAsync, cmq.SiteWait, cmq.SiteGoOn} {
 		one.Options = append(one.Options, option{siteModes[mode], v.t("siteMode." + siteModes[mode])})
 	}
-	return group{v.t("tab.sites"), []*field{one}}
+	return group{v.t("menu.sites"), []*field{one}}
 }
 
 // siteMode is the mode that the form chooses; nil: it stays.
