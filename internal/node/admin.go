@@ -61,6 +61,7 @@ func (n *Node) adminHandler() http.Handler {
 	n.handleSwitching(mux)
 	mux.Handle("POST "+adminapi.ReconcilePath, served(n, nil, n.serveReconcile))
 	mux.Handle("POST "+adminapi.ExplainPath, served(n, nil, n.explainAccess))
+	n.handleSiteActions(mux)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
 	mux.HandleFunc("GET /metrics/queues", n.serveQueueMetrics)
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -24,8 +23,12 @@ const (
 
 // serveSiteStatus serves adminapi.SiteStatusPath.
 func (n *Node) serveSiteStatus(w http.ResponseWriter, r *http.Request, _ []byte) {
-	all := n.sitesStatus(r.Context())
-	if wanted, _ := strconv.ParseBool(r.URL.Query().Get("queues")); !wanted { // anything else is no
+	n.writeSiteStatus(r.Context(), w, r.URL.Query().Get("queues") == "true")
+}
+
+func (n *Node) writeSiteStatus(ctx context.Context, w http.ResponseWriter, queues bool) {
+	all := n.sitesStatus(ctx)
+	if !queues {
 		all.Queues = nil
 	}
 	w.Header().Set("Content-Type", "application/json")
