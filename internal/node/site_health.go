@@ -18,6 +18,10 @@ func (n *Node) linkHealth() adminapi.LinkHealth {
 		To: sites.Other.Name, Up: state.Up, Paused: sites.Paused, Heard: state.Heard, RoundTripSeconds: state.RoundTrip.Seconds(),
 		Connections: state.Connections, SentBytes: state.SentWire, ReceivedBytes: state.ReceivedWire, Witness: sites.Witness,
 	}
+	fence := n.fenceStatus()
+	if l.Fenced = fence.Why; l.Witness != "" {
+		l.WitnessDown, l.LeaseSeconds = fence.WitnessErr, max(0, fence.Lease.Seconds())
+	}
 	if !l.Up {
 		l.SilentSeconds = max(0, n.clock.Now().Sub(cmp.Or(state.Heard, n.started)).Seconds())
 	}
@@ -29,12 +33,20 @@ func (n *Node) siteHealth(ctx context.Context) *adminapi.SiteHealth {
 	if !n.meta.Table().Sites().Linked() {
 		return nil
 	}
-	health := &adminapi.SiteHealth{Link: n.linkHealth()}
+	health := &adminapi.SiteHealth{Link: n.linkHealth(), Uncertain: n.uncertainOnce()}
 	for _, s := range n.shipping(ctx) {
 		health.Add(adminapi.TwinCounts{Active: s.Active, Alone: s.Alone, Stalled: s.Stalled, Seeding: s.Seeding, Switching: s.Yielding, Ceded: s.Unlisted,
 			AsyncBehind: s.Behind[cmq.AsyncLane], SyncBehind: s.Behind[cmq.SyncLane]})
 	}
 	return health
+}
+
+// uncertainOnce is the count of the whole site at one of its nodes, so that sums over the nodes are right.
+func (n *Node) uncertainOnce() int {
+	if !n.board.Leading() {
+		return 0
+	}
+	return int(n.uncertainCount())
 }
 
 // setShipping is what one set has for the other site.

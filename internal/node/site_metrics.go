@@ -69,7 +69,7 @@ func (c *siteCollector) Collect(ch chan<- prometheus.Metric) {
 		gauge(c.witness, oneIf(l.WitnessDown == ""))
 		gauge(c.lease, l.LeaseSeconds)
 	}
-	gauge(c.uncertain, 0)
+	gauge(c.uncertain, float64(c.n.uncertainOnce()))
 	ch <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(l.SentBytes), "sent")
 	ch <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(l.ReceivedBytes), "received")
 	for _, s := range c.n.shipping(c.n.ctx) {

@@ -82,7 +82,7 @@ func (n *Node) siteReport(ctx context.Context) *status.Report {
 	defer cancel()
 	table := n.meta.Table()
 	report := &status.Report{Switch: table.Sites().Switch, Site: adminapi.SiteStatus{Number: n.opt.Site, Name: n.opt.SiteName, Answers: true}}
-	report.Site.Link = n.linkHealth()
+	report.Site.Link, report.Site.Uncertain = n.linkHealth(), int(n.uncertainCount())
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for _, s := range table.Sets() {

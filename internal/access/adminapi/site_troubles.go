@@ -37,7 +37,7 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 	add(l.WitnessDown != "", "witness", false, "the witness at "+l.Witness+" gives no lease: "+l.WitnessDown,
 		"If the link fails too, this site stops.", "Start cmq witness there, or name another one with cmq site witness.")
 	add(h.Stalled > 0, "stalled", true, some(h.Stalled)+" waiting for "+l.To, "Their sends and receives are refused.",
-		"Restore the link. If the other site is gone: cmq site go-on. "+which)
+		which+" Restore or resume the link. If the other site is gone: cmq site go-on.")
 	add(h.Alone > 0, "alone", false, some(h.Alone)+" confirming alone, although synchronous", "What is sent now is lost if this site is.",
 		"It ends when the other site has caught up. "+which)
 	add(lag.Millis > farBehind, "behind", false, fmt.Sprintf("%s lacks %d messages, and is %s behind", l.To, lag.Messages, cmq.UnitSeconds.Format(float64(lag.Millis)/1000)),

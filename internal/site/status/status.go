@@ -57,7 +57,11 @@ func Combine(table Table, here, there *Report) *adminapi.SitesStatus {
 	})
 	for _, s := range sides {
 		s.Leads = s.Number == table.Sites().Leader
-		all.Troubles = append(all.Troubles, s.troubles(here.Site.Link.Up)...)
+		for _, t := range s.troubles(here.Site.Link.Up) {
+			if t.Kind != "paused" || s == sides[0] || !here.Site.Link.Paused { // once is enough
+				all.Troubles = append(all.Troubles, t)
+			}
+		}
 	}
 	return all
 }
@@ -92,10 +96,16 @@ func queueAt(sides [2]*side, shards []meta.Family) adminapi.QueueAtSites {
 		return q
 	}
 	for i, s := range sides {
-		if other := sides[1-i]; !s.whole() && s.families[first.Shard] == nil {
-			if q.Presumed = true; other.families[first.Shard] != nil && counts[1-i].Switching == 0 {
+		here, there := s.families[first.Shard] != nil, sides[1-i].families[first.Shard] != nil
+		switch {
+		case here:
+		case !s.whole():
+			if q.Presumed = true; there && counts[1-i].Switching == 0 {
 				q.ActiveAt = append(q.ActiveAt, s.Name)
 			}
+		case !there && s.Number == first.Policy.Home: // no set has it yet, as a topic without subscriptions
+			s.Active++
+			q.ActiveAt = append(q.ActiveAt, s.Name)
 		}
 	}
 	return q

@@ -17,7 +17,7 @@ type spread struct{}
 func (spread) Sites() *cmq.Sites { return &cmq.Sites{Leader: 1} }
 
 func (spread) Families() []meta.Family {
-	return []meta.Family{{Shard: cmq.QueueID(7).Shard(0), Name: "pay"}, {Shard: cmq.QueueID(7).Shard(1), Name: "pay"}}
+	return []meta.Family{{Shard: cmq.QueueID(7).Shard(0), Name: "pay", Policy: cmq.SitePolicy{Home: 2}}, {Shard: cmq.QueueID(7).Shard(1), Name: "pay"}}
 }
 
 // reportOf is that of a site at which both shards are like f.
@@ -36,6 +36,11 @@ func TestCombine(t *testing.T) {
 	active := cmq.TwinStatus{Role: cmq.TwinActive, Ships: true, Alone: true, Behind: cmq.Lag{Messages: 3, Millis: 200}}
 	leaderless := &Report{Site: adminapi.SiteStatus{Name: "north", Answers: true, SilentSets: []cmq.SetID{2}}}
 	leaderless.Site.Link.Up = true
+	empty := func(name string, number cmq.SiteID) *Report {
+		r := reportOf(name, true, standby)
+		r.Families, r.Site.Number = nil, number
+		return r
+	}
 	for name, row := range map[string]struct {
 		here, there *Report
 		want        string // where it is active, its states, its lag, the active queues of both sites, the troubles
@@ -46,6 +51,7 @@ func TestCombine(t *testing.T) {
 		"its site is slow":      {reportOf("north", true, standby), gone, "[south] [unknown] 0/0 0+0 [south:silent]"},
 		"its set is away":       {leaderless, reportOf("south", true, standby), "[north] [unknown] 0/0 0+0 [north:silent-sets]"},
 		"nobody knows of it":    {leaderless, gone, "[] [unknown] 0/0 0+0 [north:silent-sets south:silent]"},
+		"no set has it":         {empty("north", 1), empty("south", 2), "[south] [] 0/0 0+1 []"},
 		"it waits":              {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Mode: cmq.SiteWait}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
 		"it goes on":            {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Mode: cmq.SiteGoOn, Alone: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
 		"between the two":       {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), reportOf("south", true, standby), "[] [ownerless] 0/0 0+0 [north:switching]"},
