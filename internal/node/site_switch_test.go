@@ -134,6 +134,12 @@ func TestSwitchingWithAWitness(t *testing.T) {
 	require.Len(t, msgs, 3)
 	require.Equal(t, "third", string(msgs[2].Body))
 
+	a.mustSwitch(t, adminapi.SwitchChange{}, b)
+	require.Equal(t, cmq.TwinActive, role(a))
+	errs, err := a.calls().Delete(ctx, "1", "orders", cmq.HandlesOf(msgs))
+	require.NoError(t, err)
+	require.Equal(t, make([]*cmq.Error, 3), errs, "handles outlive the return")
+
 	_, err = a.changeWitness(ctx, &adminapi.WitnessChange{Remove: true})
 	require.NoError(t, err)
 	require.Empty(t, a.meta.Table().Sites().Witness+b.meta.Table().Sites().Witness)
