@@ -1,0 +1,54 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func TestCommandsOfTheLink(t *testing.T) {
+	type changes = []adminapi.LinkChange
+	for name, row := range map[string]struct {
+		args         []string
+		stdin        string
+		code         int
+		stdout, errs string
+		asked        changes
+	}{
+		"only the code is output": {[]string{"link"}, "", exitOK, "cmqsite1-x\n", "good once", changes{{Do: adminapi.Invite}}},
+		"join":                    {[]string{"link", "c"}, "", exitOK, "north is linked with south", "", changes{{Do: adminapi.Join, Code: "c"}}},
+		"code from stdin":         {[]string{"link", "-", "--dry-run"}, "c\n", exitOK, "nothing was changed", "", changes{{Do: adminapi.Join, Code: "c", DryRun: true}}},
+		"pause":                   {[]string{"pause"}, "", exitOK, "south is out of reach", "", changes{{Do: adminapi.Pause}}},
+		"resume":                  {[]string{"resume", "-o", "json"}, "", exitOK, `"paused": false`, "", changes{{Do: adminapi.Resume}}},
+		"unlink":                  {[]string{"unlink"}, "south\n", exitOK, "stop the nodes of south", "", changes{{Do: adminapi.Unlink, DryRun: true}, {Do: adminapi.Unlink}}},
+		"unlink, not confirmed":   {[]string{"unlink"}, "north\n", exitUsage, "", "not confirmed", changes{{Do: adminapi.Unlink, DryRun: true}}},
+	} {
+		asked := make(chan adminapi.LinkChange, 2)
+		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var c adminapi.LinkChange
+			json.NewDecoder(r.Body).Decode(&c)
+			asked <- c
+			l := adminapi.Link{Site: cmq.Site{Name: "north"}, Other: &cmq.Site{Name: "south"}, DryRun: c.DryRun}
+			if c.Do == adminapi.Invite {
+				l.Code = "cmqsite1-x"
+			}
+			json.NewEncoder(w).Encode(l)
+		}))
+		code, out, errs := call(t, "", row.stdin, slices.Concat([]string{"site"}, row.args, []string{"--admin", srv.URL})...)
+		srv.Close()
+		require.Equal(t, row.code, code, "%s: %s", name, errs)
+		require.Contains(t, out, row.stdout, name)
+		require.Contains(t, errs, row.errs, name)
+		require.Len(t, asked, len(row.asked), name)
+		for _, want := range row.asked {
+			require.Equal(t, want, <-asked, name)
+		}
+	}
+}
