@@ -124,7 +124,7 @@ func opensQuote(before string) bool {
 }
 
 // decoration is what database clients print around rows.
-var decoration = regexp.MustCompile(`^([-+=|\s]+|\(\d+ rows?\))\s*$`)
+var decoration = regexp.MustCompile(`^([-+=|\s]+|\(\d+ rows?\)|\x60{3})\s*$`)
 
 // read reads the rows behind so many lines.
 func (t idTable) read(text string, above int) (rows []matched, err error) {
@@ -187,7 +187,7 @@ func (t idTable) row(cells []string) (m matched, err error) {
 
 var (
 	errNoID = errors.New("is no message id")
-	rounded = regexp.MustCompile(`^\d[.,]\d+[eE]\+?\d+$`)
+	rounded = regexp.MustCompile(`^(\d[.,]\d+[eE]\+?\d+|\d{16,}[.,]0+)$`)
 )
 
 // parseID reads an id, also with the ' or = that make it text for a spreadsheet.
@@ -196,7 +196,7 @@ func parseID(text string) (cmq.MsgID, error) {
 	id, err := strconv.ParseUint(digits, 10, 64)
 	switch {
 	case rounded.MatchString(digits):
-		return 0, fmt.Errorf("%s is an id that a spreadsheet has rounded; export the column again, as text", digits)
+		return 0, fmt.Errorf("%s is an id that was taken for a fraction, which rounds it; export the column again, as text", digits)
 	case err != nil || cmq.MsgID(id).Set() == cmq.ControllerSet:
 		return 0, fmt.Errorf("%q %w", oneLine(text, 40), errNoID)
 	}

@@ -92,7 +92,7 @@ func familyName(place string) string {
 
 // judge finds the verdict. covered says that the message cannot have been sent to a queue that has neither gap nor lines here.
 func (m *matched) judge(gaps []gap, lines map[cmq.MsgID][]cmq.Uncertain, covered bool) {
-	means := func(name string) bool { return m.Queue == "" || familyName(m.Queue) == name }
+	means := func(name string) bool { return m.Queue == "" || strings.EqualFold(familyName(m.Queue), name) }
 	for _, l := range lines[m.ID] {
 		if !means(l.Queue + l.Topic) {
 			continue
@@ -146,7 +146,10 @@ func (r *reconciler) showMatches(rows []matched) error {
 	for i := range rows {
 		count[rows[i].Verdict]++
 	}
-	if count[notTold] > 0 && rows[0].Queue == "" && len(r.ask.Places) != 1 {
+	switch i := slices.IndexFunc(rows, func(m matched) bool { return m.Verdict == notTold }); {
+	case i >= 0 && rows[i].Queue != "":
+		fmt.Fprintf(a.stderr, "cmq: of %d ids nothing can be told, first in line %d; is %q the name of its queue?\n", count[notTold], rows[i].Line, rows[i].Queue)
+	case i >= 0 && len(r.ask.Places) != 1:
 		fmt.Fprintln(a.stderr, "cmq: whether a message came depends on its queue; name it with --queue, or give the file a column queue")
 	}
 	if a.output != "table" {

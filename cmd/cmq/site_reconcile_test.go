@@ -59,7 +59,7 @@ func TestReconcileShowsTheList(t *testing.T) {
 		"-o json":           {`{"kind":"done-there","account":"1","topic":"news","subscription":"mail","confirmed":true,"count":7,"here":"never"}` + "\n"},
 		"--export -":        {`"msg_id":"4503599627378688"`, `"msgBodyBase64":"aP8="`},
 		"--bring --dry-run": {"2  would be brought"},
-		"--match - -o csv":  {"orders,2,came,\n", "orders,3,never-came,\n", "'-pay,4,never-came,only-there\n", "ordres,5,unknown,\n"},
+		"--match - -o csv":  {"orders,2,came,\n", "orders,3,never-came,\n", "'-pay,4,never-came,only-there\n", "ordres,5,unknown,\n", `is "ordres" the name`},
 	} {
 		code, out, _ := listAt(t, ids, line)
 		require.Equal(t, exitOK, code, out)
@@ -97,7 +97,7 @@ func TestIDsAsPeopleSaveThem(t *testing.T) {
 		"Orders of May\n\nNo;Msg ID\n1;" + a: a,
 		"note,msgId\n\"two\nlines, \"\"quoted\"\"\",=\"" + a + "\"\n5\" disk," + b: a + " " + b,
 		" no | message_id\n----+-----\n  1 | " + a + "\n(1 row)\n":                 a,
-		"msg_id\n" + a + "\n4.61169E+18":                                           "line 3: 4.61169E+18 is an id that a spreadsheet has rounded",
+		"msg_id\n" + a + "\n4.61169E+18":                                           "line 3: 4.61169E+18 is an id that was taken for a fraction",
 		"4611686018427390000\n4611686018427400000":                                 "only zeros behind their 15th digit",
 		"no,msg_id\n1,\n":   "line 2: it has no id",
 		"msg_id\n17\n":      `line 2: "17" is no message id`,
