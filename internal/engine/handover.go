@@ -67,7 +67,7 @@ func (m *Machine) forgetView(id cmq.ShardID) {
 
 // whereabouts is what those are told who wait at a shard that has come or gone.
 func (m *Machine) whereabouts(id cmq.ShardID) *cmq.Error {
-	if m.b.Lacks(id) == cmq.ErrOtherSite {
+	if why := m.b.Lacks(id); why != nil && why.Is(cmq.ErrOtherSite) {
 		return cmq.ErrOtherSite
 	}
 	return cmq.ErrMoved

@@ -59,7 +59,7 @@ func (m *Machine) cedeTo(h *heed, asked command.Parcels, list command.Receipts) 
 		switch h.ceding--; {
 		case err != nil || m.ships == nil:
 			m.endHeed(h, cmq.ErrSiteDown)
-		case r.Reply.Err != nil && r.Reply.Err != cmq.ErrQueueNotExist:
+		case r.Reply.Err != nil && !r.Reply.Err.Is(cmq.ErrQueueNotExist):
 			m.endHeed(h, r.Reply.Err)
 		case h.ceding == 0 && h.call.done != nil:
 			m.goOnHeeding(h)
