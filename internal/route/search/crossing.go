@@ -73,6 +73,8 @@ func (c *Crossing) Answered(reply *cmq.Reply, err error, down time.Duration, now
 	}
 	s.spent, s.since = s.spent+took, now
 	switch {
+	case err == nil && c.there && s.req.Call.Kind() == cmq.KindDropShard:
+		// A site that never had the shard says that it is gone. That is true when it is gone here.
 	case err == nil && !Elsewhere(reply):
 		c.reply, c.err = s.Settle(reply)
 		return Turn{Over: true}
