@@ -62,7 +62,7 @@ var mayImport = map[string][]string{
 	"internal/engine":              {"internal/cmq", "internal/codec", "internal/core/...", "internal/set", "internal/store/...", "internal/vfs", "internal/clock", "internal/mutant", "internal/trace"},
 	"internal/controller":          {"internal/cmq", "internal/codec", "internal/clock", "internal/core/meta", "internal/mutant", "internal/set", "internal/store", "internal/store/msgindex"},
 
-	"internal/site/reconcile": {"internal/cmq", "internal/core/...", "internal/engine", "internal/set", "internal/store", "internal/trace", "internal/vfs"}, // from engine on: for tests
+	"internal/site/reconcile": {"internal/cmq", "internal/mutant", "internal/core/...", "internal/engine", "internal/set", "internal/store", "internal/trace", "internal/vfs"}, // from engine on: for tests
 	"internal/relocate":       {"internal/cmq", "internal/core/meta", "internal/mutant"},
 
 	"internal/site/facts":     {"internal/cmq", "internal/core/meta"},

@@ -107,6 +107,7 @@ type TwinStatus struct {
 	// Of one that is active, or has yielded and does not know that its twin has taken over:
 	Ships    bool   `json:"ships,omitempty"`
 	Alone    bool   `json:"alone,omitempty"`    // it confirms without the twin; so does any that is asynchronous
+	Waits    bool   `json:"waits,omitempty"`    // its mode is SiteWait, or was and its twin may not know better
 	Together uint64 `json:"together,omitempty"` // number of the change since which it has not
 	Known    bool   `json:"known,omitempty"`    // this leader has heard from the twin
 	Seeding  bool   `json:"seeding,omitempty"`  // the twin cannot trail, and gets the difference

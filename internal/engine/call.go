@@ -101,6 +101,9 @@ type Call struct {
 // Parked reports whether the call waits at its shard for something to be answered with.
 func (c *Call) Parked() bool { return c.parked && c.done != nil }
 
+// Held reports whether the call has its result, which may still wait for a twin.
+func (c *Call) Held() bool { return c.guarded && c.done == nil }
+
 // taker takes the outcome of a call, once.
 type taker interface{ answered(*Result, error) }
 

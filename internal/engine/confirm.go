@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // holdAtMost is for how many milliseconds a reply waits for a twin: longer than aloneAfter, and not as long as doors wait.
@@ -155,7 +156,7 @@ func (m *Machine) confirm(h *held) {
 		s := m.streamOf(n.family)
 		switch {
 		case t.Role == broker.Ceded || m.fenced(&t):
-		case s != nil && s.acked >= n.number || t.Alone && !m.sourceWaits(n.source):
+		case s != nil && s.acked >= n.number || t.Alone && !m.sourceWaits(n.source), mutant.On(mutant.ConfirmedWithoutTwin):
 			continue
 		case s != nil && m.now < h.until:
 			s.held = append(s.held, h)
@@ -171,7 +172,7 @@ func (m *Machine) confirm(h *held) {
 
 // sourceWaits reports whether messages from a source of this mode have to be at both sites before that may forget them.
 func (m *Machine) sourceWaits(mode cmq.SiteMode) bool {
-	return (mode == cmq.SiteWait || mode == cmq.SiteGoOn && m.cfg.Link.Up()) && !m.cfg.Link.Alone()
+	return (mode == cmq.SiteWait || mode == cmq.SiteGoOn && m.cfg.Link.Up()) && !m.cfg.Link.Alone() && !mutant.On(mutant.SourceForgetsEarly)
 }
 
 // release looks again at the replies that wait at a stream.

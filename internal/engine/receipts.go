@@ -102,7 +102,9 @@ func (m *Machine) acknowledge(s *stream, r *command.Receipt) {
 	s.acked, s.has = min(r.Mark.Number, s.Mark.Number), r.Mark
 	s.sent = max(s.sent, s.acked)
 	if z := s.seeding; z != nil && s.acked >= z.mark.Number && r.Standing != command.Lacks {
-		s.seeding, s.failed, s.since = nil, nil, z.at
+		if s.seeding, s.failed, s.since = nil, nil, z.at; z.overtaken {
+			s.sent = s.acked
+		}
 	}
 	switch m.trim(s); {
 	case s.acked == s.Mark.Number:
@@ -127,6 +129,7 @@ func (m *Machine) steer(p *slip, r *command.Receipt) bool {
 	case p.purpose == command.ToSeed:
 		return s.seeding == nil || r.Seed == s.seeding.token && r.Next > p.last
 	case s.seeding != nil: // it is a question from before, or the seed's own receipt tells
+		s.seeding.overtaken = s.seeding.overtaken || p.purpose == command.ToTrail
 	case !trails:
 		s.restart(s.sent)
 		s.acked, s.needs = 0, command.ToHost

@@ -10,14 +10,15 @@ const mostSown = 256
 
 // seeding is a seed on its way to a twin.
 type seeding struct {
-	token   uint64
-	mark    cmq.Mark // of its state
-	at      int64    // when that was taken
-	next    uint64   // number of its next change
-	seed    *seed    // this and has are the reader's until ready is set
-	has     holdings
-	ready   *load // nil: it is still to be read
-	shipped bool  // whole, so that the changes behind it may follow
+	token     uint64
+	mark      cmq.Mark // of its state
+	at        int64    // when that was taken
+	next      uint64   // number of its next change
+	seed      *seed    // this and has are the reader's until ready is set
+	has       holdings
+	ready     *load // nil: it is still to be read
+	shipped   bool  // whole, so that the changes behind it may follow
+	overtaken bool  // some of these have arrived before it, and were refused
 }
 
 // beginSeed takes the state of a family for a twin that has said what it holds.

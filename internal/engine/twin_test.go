@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -240,6 +241,41 @@ func TestTwinCanBeTakenWhileItIsSeeded(t *testing.T) {
 	require.Equal(t, []string{"old", "new"}, p.b.consumeAll())
 }
 
+func TestChangeThatOvertakesTheSeedIsShippedAgain(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.part(true)
+	p.a.send("seeded")
+	p.a.restart()
+	p.a.wire.down = false
+	p.a.pass(time.Second)
+	for s := p.a.m.streamOf(p.a.shown().Family); s.seeding == nil || !s.seeding.shipped; p.a.settle() {
+		p.a.wire.next(false)
+	}
+	p.a.send("behind it")
+	slices.Reverse(p.a.wire.waiting)
+	p.pass(time.Second)
+	require.Equal(t, p.a.shown().Mark, p.b.shown().Mark)
+}
+
+func TestAbsenceOfTheTwinDoesNotCountForRetention(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, func(a *cmq.ShardAttributes) { a.MsgRetention = time.Hour })
+	p.a.send("kept")
+	p.flow()
+	p.b.away(3 * time.Hour) // by its clock
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18, Away: time.Second})
+	p.b.pass(time.Minute)
+	require.Equal(t, []string{"kept"}, p.b.consumeAll())
+}
+
+func TestEpochOfASessionIsOfOneHistory(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.part(true)
+	open := cmq.Request{Call: &cmq.OpenSession{ID: 7}}
+	there := p.a.do(open).Number
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+	require.Greater(t, p.b.do(open).Number, there)
+}
+
 func TestForcedSwitchAndReturn(t *testing.T) {
 	for _, deletedThere := range []bool{false, true} {
 		p := twoSites(t, cmq.SiteAsync, nil)
@@ -358,4 +394,11 @@ func TestWaryTakeLeavesWhatTheOtherSiteMayConfirm(t *testing.T) {
 	p.pass(time.Second)
 	p.a.twin(cmq.Twin{Step: cmq.TwinYield, Order: 17})
 	require.False(t, wary(p.a, 33), "the other site is standby too, and may take it")
+
+	p = twoSites(t, cmq.SiteWait, nil)
+	p.pass(time.Second)
+	p.part(true)
+	p.a.do(cmq.Request{Call: &cmq.SetShard{Version: 9, Attributes: cmq.ShardAttributes{Site: cmq.SitePolicy{Home: 1}}}})
+	require.True(t, p.a.shown().Waits)
+	require.False(t, wary(p.a, 33), "the other site does not know that it has ceased to wait")
 }

@@ -63,6 +63,21 @@ const (
 	GapAccepted
 	PieceAppliedTwice
 	FollowsInOwnTime
+
+	// These are found only with two sites.
+	ConfirmedWithoutTwin
+	ServesAfterSwitch
+	AnswersBeforeAsking
+	TwinTakesGap
+	TwinTakesTwice
+	TrailsInOwnTime
+	TakenWithoutLeap
+	SeedDropsTwin
+	SourceForgetsEarly
+	TailNotListed
+	LeaseFromAnswer
+	LeasesNotAwaited
+	LeavesWaitAlone
 	end
 )
 
@@ -71,6 +86,9 @@ func (id ID) String() string { return describe(id).name }
 
 // Sentence says what the bug does.
 func (id ID) Sentence() string { return describe(id).sentence }
+
+// NeedsSites reports whether the bug is in what two sites do with each other.
+func (id ID) NeedsSites() bool { return id >= ConfirmedWithoutTwin }
 
 // Names lists the names of all bugs in the order of their ids.
 func Names() []string {
@@ -227,6 +245,32 @@ func describe(id ID) description {
 		return description{"PieceAppliedTwice", "A copy applies a piece again that is put again."}
 	case FollowsInOwnTime:
 		return description{"FollowsInOwnTime", "A copy applies operations at the time of its own set instead of the piece's."}
+	case ConfirmedWithoutTwin:
+		return description{"ConfirmedWithoutTwin", "A synchronous family replies before its twin has the change."}
+	case ServesAfterSwitch:
+		return description{"ServesAfterSwitch", "The old site goes on serving a family that it has handed over."}
+	case AnswersBeforeAsking:
+		return description{"AnswersBeforeAsking", "A site that comes back answers before it has asked whether it is old."}
+	case TwinTakesGap:
+		return description{"TwinTakesGap", "A twin takes a change although it lacks one before it."}
+	case TwinTakesTwice:
+		return description{"TwinTakesTwice", "A twin applies a change again that is shipped again."}
+	case TrailsInOwnTime:
+		return description{"TrailsInOwnTime", "A twin applies changes at the time of its own set instead of the active family's."}
+	case TakenWithoutLeap:
+		return description{"TakenWithoutLeap", "A family that is taken by force goes on with the positions and handles of its cut."}
+	case SeedDropsTwin:
+		return description{"SeedDropsTwin", "A twin drops its state when a seed begins."}
+	case SourceForgetsEarly:
+		return description{"SourceForgetsEarly", "The target of a synchronous source answers before its own twin has the messages."}
+	case TailNotListed:
+		return description{"TailNotListed", "The list lacks the messages that only the old site has."}
+	case LeaseFromAnswer:
+		return description{"LeaseFromAnswer", "A lease counts from the answer instead of the question."}
+	case LeasesNotAwaited:
+		return description{"LeasesNotAwaited", "A forced switch does not wait for the leases of the old site to end."}
+	case LeavesWaitAlone:
+		return description{"LeavesWaitAlone", "A family ceases to wait for its twin although that does not know."}
 	}
 	return description{"None", "No deliberate bug."}
 }

@@ -464,9 +464,11 @@ func (b *Broker) open(id cmq.ShardID, c *cmq.OpenShard) *cmq.Error {
 	case b.dropped.has(id) || b.seatOf(id) != nil && !b.seatOf(id).twinned(): // one that was taken blank has a seat
 		return b.Lacks(id)
 	}
-	b.insert(id, &shard{
-		Shard: queue.NewHeir(id.Ordinal(), c.Attributes, t.floorOfEra()), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers,
-	})
+	s := &shard{Shard: queue.NewHeir(id.Ordinal(), c.Attributes, t.floorOfEra()), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
+	if floor := t.floorOfEra(); floor != 0 {
+		s.Leap(floor)
+	}
+	b.insert(id, s)
 	return nil
 }
 

@@ -71,7 +71,8 @@ type standing struct {
 
 // serves reports whether the family takes requests here; also for no seat.
 func (t *seat) serves() bool {
-	return t == nil || t.role == Owner || t.role == Shipping || t.role == Yielded && mutant.On(mutant.AnswersAfterYield)
+	return t == nil || t.role == Owner || t.role == Shipping || t.role == Yielded && mutant.On(mutant.AnswersAfterYield) ||
+		mutant.On(mutant.ServesAfterSwitch) && t.post.yielded
 }
 
 // elsewhere is the refusal of a family that is not served here.

@@ -1,6 +1,9 @@
 package broker
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/mutant"
+)
 
 // twinStep carries out a step of a switch, or what the leader has decided about confirming.
 func (b *Broker) twinStep(family cmq.ShardID, c *cmq.Twin, r *Result, out *Output) {
@@ -138,16 +141,30 @@ func (b *Broker) take(t *seat, c *cmq.Twin, out *Output) {
 		return
 	}
 	for _, m := range b.members(t.id) {
-		m.shard.Leap(max(t.floorOfEra(), m.shard.Counted()+leastLeap))
+		if !mutant.On(mutant.TakenWithoutLeap) {
+			m.shard.Leap(max(t.floorOfEra(), m.shard.Counted()+leastLeap))
+		}
 	}
-	b.stepIn(t, c.Away.Milliseconds(), out)
+	b.stepIn(t, max(c.Away.Milliseconds(), b.missed(t)), out)
+}
+
+// missed is for how long a twin has been unable to serve because its own set was absent since its last change. A wrong clock at the set's start
+// makes that longer than the other site has been silent.
+func (b *Broker) missed(t *seat) int64 {
+	changed := t.time - t.post.offset
+	for _, a := range b.absences {
+		if a.Until > changed {
+			return b.time - max(a.From, changed)
+		}
+	}
+	return 0
 }
 
 // contested reports whether the other site may confirm for the family without this one, or may have taken it without anybody's word.
 func (t *seat) contested() bool {
 	waits := t.twin.mode == cmq.SiteWait && !t.twin.alone
 	if t.role == Owner {
-		return waits
+		return waits || t.twin.waited != 0 && !t.twin.alone
 	}
 	return !waits || t.role != Standby || t.post.yielded
 }

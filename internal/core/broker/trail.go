@@ -4,6 +4,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // beginTrailing takes a change for a twin if that is the one it wants next. For ToHost the result's Number names the seed; 0: it was refused.
@@ -20,13 +21,19 @@ func (b *Broker) beginTrailing(family cmq.ShardID, c *command.Trailing, r *Resul
 	switch p := &t.post; {
 	case c.Purpose == command.ToSeed && p.seed != 0 && c.Seed == p.seed && c.Number == t.next && !c.Mark.Before(p.promised):
 		t.next, p.staged, p.promised = t.next+1, true, c.Mark
-	case c.Purpose == command.ToTrail && t.trails() && c.Mark.Era == t.twin.mark.Era && c.Mark.Number == t.twin.mark.Number+1:
+	case c.Purpose == command.ToTrail && t.trails() && c.Mark.Era == t.twin.mark.Era && t.wants(c.Mark.Number):
 		p.seed, p.yielded, t.twin.handed = 0, false, false
 	default:
 		return
 	}
 	b.piece.seat = t
 	b.pieces++
+}
+
+// wants reports whether the change with this number is the next for a twin.
+func (t *seat) wants(number uint64) bool {
+	has := t.twin.mark.Number
+	return number == has+1 || number > has && mutant.On(mutant.TwinTakesGap) || number == has && mutant.On(mutant.TwinTakesTwice)
 }
 
 // trails reports whether a twin takes the changes that follow its state.
@@ -50,7 +57,7 @@ func (b *Broker) hostTwin(family cmq.ShardID, c *command.Trailing, out *Output) 
 	if !t.away() || t.role == Ceded && !t.post.listed || c.Mark.Before(t.post.promised) || c.Mark.Before(t.twin.mark) {
 		return 0
 	}
-	if c.Purpose == command.ToReplace && t.role == Ceded {
+	if c.Purpose == command.ToReplace && t.role == Ceded || mutant.On(mutant.SeedDropsTwin) {
 		b.wipe(t, out)
 	}
 	t.post.promised, t.post.seed, t.next, t.state = c.Mark, b.index<<20+uint64(len(out.Results)), 1, nil
@@ -81,7 +88,9 @@ func (b *Broker) trail(batch *command.Batch, op *command.Op, r *Result, out *Out
 		fits = seeds && b.installTwin(t, c, out)
 	default:
 		if fits = !seeds && b.concerns(t, op); fits {
-			t.time, b.following = b.piece.time, t
+			if t.time, b.following = b.piece.time, t; mutant.On(mutant.TrailsInOwnTime) {
+				t.time = b.time
+			}
 			err = b.carryOut(batch, op, r, out)
 			b.following = nil
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // twinning is what both sites know of a family that has a twin. It goes along to any copy.
@@ -126,6 +127,7 @@ func (b *Broker) TwinStatus(family cmq.ShardID) cmq.TwinStatus {
 	}
 	s.Topic, s.Moving = len(b.topics[family]) > 0, t.role != Owner && !t.away()
 	s.Mode, s.Mark, s.Order, s.Last = t.twin.mode, t.twin.mark, t.twin.order, t.twin.last.list()
+	s.Waits = t.twin.mode == cmq.SiteWait || t.twin.waited != 0
 	if s.Alone, s.Together = t.twin.alone, t.twin.together; t.post.cut != nil {
 		s.Cut, s.CutLast = new(t.post.cutMark), t.post.cutLast.list()
 	}
@@ -198,7 +200,7 @@ func (b *Broker) heedPolicy(id cmq.ShardID, s *shard, made bool, out *Output) {
 		t.twin, t.post = twinning{}, outpost{}
 	case !t.twinned(): // what it has already is only here for now
 		*w = twinning{mark: cmq.Mark{Number: 1, Messages: waiting}, mode: mode, alone: mode == cmq.SiteAsync || !made || len(members) > 1}
-	case w.mode == cmq.SiteWait && mode != cmq.SiteWait:
+	case w.mode == cmq.SiteWait && mode != cmq.SiteWait && !mutant.On(mutant.LeavesWaitAlone):
 		w.mode, w.waited = mode, w.mark.Number
 	case w.mode == cmq.SiteAsync && mode != cmq.SiteAsync:
 		w.mode = mode

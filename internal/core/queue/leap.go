@@ -1,7 +1,7 @@
 package queue
 
-// Leap lets the positions, handles and transfer numbers that are given from now on begin at floor, which is above Counted. Another copy of the shard
-// may have gone on from this state, and nothing of what that has numbered must be taken for something of this one's.
+// Leap lets the positions, handles, transfer numbers and epochs of sessions that are given from now on begin at floor, which is above Counted. Another
+// copy of the shard may have gone on from this state, and nothing of what that has numbered must be taken for something of this one's.
 func (s *Shard) Leap(floor uint64) {
 	s.leap, s.sent, s.counter = floor, floor, floor
 	if s.dead == nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // lister makes the lines of one shard.
@@ -77,7 +78,7 @@ func (s *lister) onlyThere(ctx context.Context) error {
 			return false
 		}
 		l.Kind = cmq.OnlyThere
-		return true
+		return !mutant.On(mutant.TailNotListed)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/mutant"
 	"github.com/opencmq/cmq/internal/site/witness"
 )
 
@@ -68,7 +69,7 @@ func (f *Fence) whole(now func() time.Duration) Reason {
 		return Open
 	case f.sites.Witness != "" && now() >= f.until:
 		return NoLease
-	case !f.answered:
+	case !f.answered && !mutant.On(mutant.AnswersBeforeAsking):
 		return Unanswered
 	}
 	return Open

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/mutant"
 	"github.com/opencmq/cmq/internal/site/witness"
 )
 
@@ -173,7 +174,7 @@ func stop(ctx context.Context, c Cluster, t Table) (why string, err error) {
 			return "", Note(ctx, c, a.Forced) // all its nodes know
 		}
 	}
-	if sites.Witness != "" || reachable {
+	if (sites.Witness != "" || reachable) && !mutant.On(mutant.LeasesNotAwaited) {
 		c.Rest(ctx, c.Term()+c.Term()/10) // no clock is so much slower than another
 	}
 	return "", ctx.Err()

@@ -26,7 +26,7 @@ func (t twin) whole() bool {
 // safe reports whether a family can be taken although the other site runs and has a lease. One that is active here may have been taken there, if it
 // waits; one that has yielded may be standby at both sites, and taken by both.
 func (t twin) safe() bool {
-	return t.whole() || t.status.Role == cmq.TwinActive && (t.status.Alone || t.status.Mode != cmq.SiteWait)
+	return t.whole() || t.status.Role == cmq.TwinActive && (t.status.Alone || t.status.Mode != cmq.SiteWait && !t.status.Waits)
 }
 
 // unborn reports whether it is a topic to which nobody has subscribed yet, so that no set knows it.
