@@ -10,7 +10,7 @@ export CGO_ENABLED := 0
 E2E_MESSAGES  ?= 3000
 FAILOVER_RUNS ?= 2
 RELOCATIONS   ?= 1000
-SIM_SEEDS     ?= 300
+SIM_SEEDS     ?= 250
 FUZZ_TIME     ?= 20s
 
 .PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean

@@ -21,6 +21,7 @@ type simOptions struct {
 	seeds    int
 	steps    int
 	nodes    int
+	sites    bool
 	mode     string
 	faults   []string
 	parallel int
@@ -45,8 +46,9 @@ func (a *app) simCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&o.seed, "seed", "1", "first seed, decimal or 0x…")
 	f.IntVar(&o.seeds, "seeds", 0, "number of seeds, counted up from the first (default 1, with --mutants 200)")
-	f.IntVar(&o.steps, "steps", sim.DefaultSteps, "events until the faults end")
+	f.IntVar(&o.steps, "steps", sim.DefaultSteps, "events until the faults end, for each site")
 	f.IntVar(&o.nodes, "nodes", 0, "nodes of the cluster (default 3, and in one of eight seeds 5, in three zones)")
+	f.BoolVar(&o.sites, "sites", false, "two linked clusters, each of --nodes (default: in one of eight seeds, unless --nodes is given)")
 	f.StringVar(&o.mode, "mode", "", "safety: everything heals and the history is judged; liveness: a majority heals and must serve; default: each seed in turn the one and the other")
 	f.StringSliceVar(&o.faults, "faults", nil, "faults that may strike, all or none (default all: "+strings.Join(sim.FaultNames(), ", ")+")")
 	f.IntVar(&o.parallel, "parallel", runtime.NumCPU(), "processes that share the seeds")
@@ -84,6 +86,9 @@ func (o *simOptions) check() (err error) {
 	if o.seeds < 1 || o.steps < 1 || o.nodes < 0 || o.nodes > 7 || o.parallel < 1 {
 		return usagef("--seeds, --steps and --parallel are at least 1, --nodes is from 1 to 7")
 	}
+	if o.sites && o.nodes > 3 {
+		return usagef("with --sites, --nodes is from 1 to 3")
+	}
 	if m := sim.Mode(o.mode); m != "" && m != sim.Safety && m != sim.Liveness {
 		return usagef("--mode is %s or %s", sim.Safety, sim.Liveness)
 	}
@@ -113,9 +118,9 @@ func (o *simOptions) checkFaults() error {
 
 // config is the simulation of one seed.
 func (o *simOptions) config(seed uint64) sim.Config {
-	c := sim.Config{Seed: seed, Steps: o.steps, Nodes: o.nodes, Mode: sim.Mode(o.mode), Faults: o.faults, Verbose: o.verbose}
-	if c.Nodes == 0 {
-		c.Nodes = sim.NodesOf(seed)
+	c := sim.Config{Seed: seed, Steps: o.steps, Nodes: o.nodes, Sites: o.sites, Mode: sim.Mode(o.mode), Faults: o.faults, Verbose: o.verbose}
+	if c.Nodes == 0 && !c.Sites {
+		c.Nodes, c.Sites = sim.NodesOf(seed), sim.HasSites(seed)
 	}
 	if c.Mode == "" {
 		c.Mode = []sim.Mode{sim.Safety, sim.Liveness}[seed%2]

@@ -32,6 +32,9 @@ func (o *simOptions) arguments(first uint64, seeds int) []string {
 		}
 		args = append(args, "--faults", list)
 	}
+	if o.sites {
+		args = append(args, "--sites")
+	}
 	if o.first {
 		args = append(args, "--fail-fast")
 	}
@@ -146,7 +149,7 @@ func (a *app) tryMutants(o simOptions) error {
 
 // catch looks for the first seed that fails with the bug and passes without it.
 func (a *app) catch(o simOptions, m sim.Mutant) caught {
-	o.first = true
+	o.first, o.sites = true, o.sites || m.Sites
 	end := o.start + uint64(o.seeds)
 	for first := o.start; first < end; {
 		seed, what := a.firstFailure(o, m.Name, first, int(end-first))

@@ -48,7 +48,9 @@ func Check(h *History) *Report {
 	c.ordered()
 	c.publishes()
 	for _, m := range c.order {
-		c.identity(m)
+		if c.identity(m); h.Unsure[m.id] {
+			continue
+		}
 		c.transaction(m)
 		c.locks(m)
 		c.counts(m)
@@ -101,6 +103,7 @@ type queue struct {
 	infoReceives []time.Duration
 	infoPrepares int
 	statuses     []*Op
+	unsure       bool          // the drain found a message that may be there twice
 	drained      int           // messages received in the drain
 	drainEnd     time.Duration // return of the last operation of the drain; 0: no drain
 	minID, maxID cmq.MsgID     // seen in the drain
@@ -300,6 +303,7 @@ func (c *checker) indexReceive(op *Op, q *queue) {
 			}
 			q.maxID = max(q.maxID, d.ID)
 			q.drained++
+			q.unsure = q.unsure || c.h.Unsure[d.ID]
 		}
 	}
 }

@@ -170,6 +170,9 @@ type Jump struct {
 type History struct {
 	Ops   []*Op
 	Jumps []Jump
+
+	// Unsure are messages that were on their way between two queues when one of these was switched by force. Such a one may be in both, or in neither.
+	Unsure map[cmq.MsgID]bool
 }
 
 // Invoke adds an operation that is about to begin and gives it its number.

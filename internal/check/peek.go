@@ -25,7 +25,9 @@ func (c *checker) peeks() {
 				seen = *known
 			}
 			seen.deliveries = []*delivery{d}
-			c.identity(&seen)
+			if c.identity(&seen); c.h.Unsure[d.ID] {
+				continue
+			}
 			state := cmp.Or(d.State, op.State)
 			if state != cmq.StatePrepared {
 				c.transaction(&seen)

@@ -125,7 +125,7 @@ func (c *checker) quiet() {
 			if n.Inactive != 0 || n.Delayed != 0 {
 				c.broken("I11", "%s: all locks and delays are over, but status %d shows %d locked and %d delayed", q.name, op.ID, n.Inactive, n.Delayed)
 			}
-			if q.drainEnd > 0 && c.steady(q) && n.Active != int64(q.drained) {
+			if q.drainEnd > 0 && c.steady(q) && !q.unsure && n.Active != int64(q.drained) {
 				c.broken("I14", "%s: status %d shows %d active messages, the drain found %d", q.name, op.ID, n.Active, q.drained)
 			}
 		}

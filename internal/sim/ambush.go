@@ -69,7 +69,7 @@ func (a *ambush) see(c *carrier, k *call) {
 			}
 			f.w.stats.hit("late steps")
 			late := &client{w: f.w, id: teller, rng: f.rng, leaders: map[cmq.SetID]cmq.NodeID{}}
-			late.call(k.set, k.req, stepTimeout, func(answer) {})
+			late.callHere(k.set, k.req, stepTimeout, func(answer) {})
 		})
 	}
 }
@@ -120,7 +120,7 @@ func (f *fault) fell(n *node) {
 		f.halt(n, f.brief())
 	case 2:
 		var pairs []pair
-		for _, o := range f.w.nodes {
+		for _, o := range n.site.nodes {
 			if o != n {
 				pairs = append(pairs, pair{n.id, o.id}, pair{o.id, n.id})
 			}

@@ -273,8 +273,8 @@ func (c *copying) restored() (*world, error) {
 			q.dead = r.queueByID(q.dead.id)
 		}
 	}
-	if w.relocator != nil {
-		r.newRelocator()
+	if w.home().relocator != nil {
+		r.home().newRelocator()
 	}
 	_, err = backup.Restore(context.Background(), c.place, backup.Target{FS: r.nodes[0].disk.Mount(), Dir: dataDir, Node: 1, Cluster: clusterName})
 	return r, err
@@ -295,7 +295,7 @@ func (w *world) judgeBackup() {
 	r.metadata.tell()
 	r.endOfFaults()
 	r.loop()
-	r.nodes[0].endCarriers()
+	r.nodes[0].endRoutines()
 	w.stats.hits["relocations restored"] += len(c.table.Relocations())
 	for _, v := range r.broken {
 		w.violation("restored cluster", "%s", v)

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
@@ -12,16 +11,11 @@ import (
 	"github.com/opencmq/cmq/internal/relocate"
 )
 
-// carrier runs relocate.Carry on a node that believes it leads the set of a relocation's first shard, as package node does. That is a
-// coroutine: it goes on when the network has brought an answer.
+// carrier runs relocate.Carry on a node that believes it leads the set of a relocation's first shard, as package node does.
 type carrier struct {
-	node   *node
+	*routine
 	client *client
 	of     *cmq.Relocation
-	cancel context.CancelFunc
-	resume func() (struct{}, bool) // lets it go on, until it waits for something
-	stop   func()
-	wait   func(struct{}) bool
 	doomed bool // the node has no reason for it any more, and will notice
 }
 
@@ -54,37 +48,21 @@ func (n *node) updateCarriers() {
 
 func (c *carrier) carries(r *cmq.Relocation) bool { return c.of.Of == r.Of && c.of.Epoch == r.Epoch }
 
+// carry begins a carrier. If that has ended and the relocation has not, another one begins.
 func (n *node) carry(r *cmq.Relocation) {
-	ctx, cancel := context.WithCancel(context.Background())
-	c := &carrier{node: n, of: r, cancel: cancel, client: n.newClient(fmt.Sprint("carrier ", n.id, r.Of, n.w.now))}
+	c := &carrier{of: r, client: n.newClient(fmt.Sprint("carrier ", n.id, r.Of, n.w.now))}
 	n.carriers = append(n.carriers, c)
-	c.resume, c.stop = iter.Pull(func(yield func(struct{}) bool) {
-		c.wait = yield
+	c.routine = n.spawn(func(ctx context.Context, _ *routine) {
 		if err := relocate.Carry(ctx, c, r); err != nil && ctx.Err() == nil {
 			n.w.trace.say(n.w.now, "node %d fails with %s: %v", n.id, n.w.describe(r), err)
 			n.w.stats.hit("relocations begun again")
 		}
 		c.Rest(ctx, c.client.rng.between(10*time.Millisecond, 200*time.Millisecond))
 	})
-	n.after(0, c.goOn)
-}
-
-// goOn lets it work until it waits again. If it has ended and the relocation has not, another one begins.
-func (c *carrier) goOn() {
-	if _, more := c.resume(); !more {
-		c.cancel()
-		c.node.carriers = slices.DeleteFunc(c.node.carriers, func(o *carrier) bool { return o == c })
-		c.node.updateCarriers()
+	c.ended = func() {
+		n.carriers = slices.DeleteFunc(n.carriers, func(o *carrier) bool { return o == c })
+		n.updateCarriers()
 	}
-}
-
-// endCarriers is the end of their process.
-func (n *node) endCarriers() {
-	for _, c := range n.carriers {
-		c.cancel()
-		c.stop()
-	}
-	n.carriers = nil
 }
 
 // Do implements relocate.Cluster.
@@ -93,7 +71,7 @@ func (c *carrier) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.
 		return nil, ctx.Err()
 	}
 	w, got := c.node.w, answer{}
-	k := c.client.call(set, req, stepTimeout, func(a answer) {
+	k := c.client.callHere(set, req, stepTimeout, func(a answer) {
 		got = a
 		c.node.exec(c.goOn)
 	})
@@ -129,24 +107,16 @@ func (c *carrier) Table() *meta.Table { return c.node.table }
 func (c *carrier) Relocated(ctx context.Context, report *meta.Relocated) error {
 	w, step := c.node.w, "report "+report.Stage.String()
 	w.ambush.reach(c, moment{step, before})
-	if c.Rest(ctx, w.net.latency()+w.knobs.disk); ctx.Err() != nil || !w.metadata.reaches(c.node) {
+	if c.Rest(ctx, w.net.latency()+w.knobs.disk); ctx.Err() != nil || !c.node.site.metadata.reaches(c.node) {
 		return cmq.ErrNoContact
 	}
-	if err := w.relocator.report(report); err != nil {
+	if err := c.node.site.relocator.report(report); err != nil {
 		return err
 	}
 	w.ambush.reach(c, moment{step, behind})
 	if c.Rest(ctx, w.net.latency()); ctx.Err() != nil || w.loseReply() {
 		return cmq.ErrUnknownOutcome
 	}
-	c.node.table = w.metadata.table()
+	c.node.table = c.node.site.metadata.table()
 	return nil
-}
-
-// Rest implements relocate.Cluster.
-func (c *carrier) Rest(ctx context.Context, d time.Duration) {
-	if ctx.Err() == nil {
-		c.node.after(d, c.goOn)
-		c.wait(struct{}{})
-	}
 }

@@ -32,6 +32,7 @@ func (n *node) newClient(name string) *client {
 type answer struct {
 	reply   *cmq.Reply
 	outcome check.Outcome
+	stamp   *stamp // of the reply, if there are two sites
 }
 
 // call is one request on its way.
@@ -48,6 +49,13 @@ type call struct {
 	failed    *answer  // the search has ended with it, which is known in a moment; nil: it goes on
 	unsettled error    // why a reply does not say what became of it; nil: there is no such reply
 	current   *attempt // nil while it rests
+
+	began    time.Duration
+	stays    bool             // it is never passed on to the other site
+	far      bool             // its set is at the site at which the client is not
+	crossing *search.Crossing // nil: it has not been passed on
+	leg      *call            // of that; nil while it rests
+	doubted  bool             // one of those has had no answer
 }
 
 // attempt is one try of a call at one node.
@@ -61,6 +69,8 @@ type attempt struct {
 	machine   *machine
 	cancelled bool // the client does not wait any more
 	over      bool // the node has answered
+	stamp     *stamp
+	held      []*stamp // of its families, when its reply began to wait
 }
 
 // leaderWait bounds the search for a leader, as that of a router.
@@ -68,15 +78,32 @@ const leaderWait = 8 * time.Second
 
 // call sends a request and reports how it ended, at the latest after the timeout.
 func (c *client) call(id cmq.SetID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
+	return c.newCall(id, req, timeout, done).begin()
+}
+
+// callHere is a call that is never passed on to the other site.
+func (c *client) callHere(id cmq.SetID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
+	k := c.newCall(id, req, timeout, done)
+	k.stays = true
+	return k.begin()
+}
+
+func (c *client) newCall(id cmq.SetID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
 	if req.By == "" {
 		req.By = caller(c.id).Caller()
 	}
-	k := &call{c: c, set: id, req: req, deadline: c.w.now + timeout, done: done}
-	c.w.agenda.push(k.deadline, k.timeUp)
-	v := c.view(id)
-	k.follow(k.search.Begin(id, req, leaderWait, &v, c.time()))
+	return &call{c: c, set: id, req: req, began: c.w.now, deadline: c.w.now + timeout, done: done}
+}
+
+func (k *call) begin() *call {
+	k.c.w.agenda.push(k.deadline, k.timeUp)
+	v := k.c.view(k.set)
+	k.follow(k.search.Begin(k.set, k.req, leaderWait, &v, k.c.time()))
 	return k
 }
+
+// unclear tells whether an attempt may have been carried out whose answer was lost.
+func (k *call) unclear() bool { return k.doubted || k.search.Unclear() }
 
 func (c *client) time() time.Time { return time.Unix(0, 0).Add(c.w.now) }
 
@@ -116,7 +143,7 @@ func (k *call) try(step search.Step) {
 	a := &attempt{call: k, req: k.search.Request(k.c.time()), node: w.node(step.Node)}
 	k.current = a
 	if step.Via == 0 {
-		w.net.carry(k.c.id, step.Node, false, a.arrive)
+		k.carry(k.c.id, step.Node, a.arrive)
 		return
 	}
 	w.stats.hit("requests passed on")
@@ -157,22 +184,34 @@ func (a *attempt) answered(reply *cmq.Reply) {
 		return
 	}
 	k.c.leaders[k.set] = a.node.id
-	settled, err := k.search.Settle(reply)
+	if spread, ok := k.req.Call.(*cmq.Spread); ok && !k.stays && reply.Err == nil {
+		k.c.spreadThere(a.node.site, spread, reply, 0, func() { k.settle(reply, nil, nil) })
+	} else if !k.cross(reply) {
+		settled, err := k.search.Settle(reply)
+		k.settle(settled, err, a.stamp)
+	}
+}
+
+// settle ends the call with what has come of a reply.
+func (k *call) settle(settled *cmq.Reply, err error, st *stamp) {
 	switch {
 	case err != nil:
 		k.unsettled = err
 		k.end(failure(err))
 	case settled.Err != nil: // what the API refuses was not done
-		k.end(answer{reply: settled, outcome: check.Fail})
+		k.end(answer{reply: settled, outcome: check.Fail, stamp: st})
 	default:
-		k.end(answer{reply: settled, outcome: check.OK})
+		k.end(answer{reply: settled, outcome: check.OK, stamp: st})
 	}
 }
 
 // failure is what a client knows after an error: that nothing was done, or nothing.
 func failure(err error) answer {
-	if errors.Is(err, cmq.ErrNoContact) || errors.Is(err, cmq.ErrBusy) {
+	switch {
+	case errors.Is(err, cmq.ErrNoContact) || errors.Is(err, cmq.ErrBusy):
 		return answer{outcome: check.Fail}
+	case errors.Is(err, cmq.ErrSiteDown) && !errors.Is(err, cmq.ErrUnknownOutcome):
+		return answer{reply: &cmq.Reply{Err: cmq.ErrSiteDown}, outcome: check.Fail}
 	}
 	return answer{outcome: check.Info}
 }
@@ -197,11 +236,15 @@ func (k *call) timeUp() {
 	switch a := k.current; {
 	case k.failed != nil:
 		k.end(*k.failed)
+	case k.leg != nil && !k.leg.ended:
+		k.deadline = k.c.w.now
+		k.leg.timeUp()
+		k.end(answer{outcome: check.Info})
 	case a != nil:
 		delete(k.c.leaders, k.set)
 		a.hangUp()
 		k.end(answer{outcome: check.Info})
-	case k.search.Unclear():
+	case k.unclear():
 		k.end(answer{outcome: check.Info})
 	default:
 		k.end(answer{outcome: check.Fail})
@@ -210,7 +253,7 @@ func (k *call) timeUp() {
 
 // hangUp closes the connection: a waiting poll is taken back.
 func (a *attempt) hangUp() {
-	a.call.c.w.net.carry(a.call.c.id, a.node.id, false, func() {
+	a.call.carry(a.call.c.id, a.node.id, func() {
 		a.node.exec(func() {
 			a.cancelled = true
 			if a.engine != nil && a.inc == a.node.incarnation && !a.over {
@@ -297,7 +340,7 @@ func (a *attempt) respond(f func()) {
 		return
 	}
 	if a.via == nil {
-		w.net.carry(a.node.id, a.call.c.id, false, f)
+		a.call.carry(a.node.id, a.call.c.id, f)
 		return
 	}
 	w.net.carry(a.node.id, a.via.id, false, func() { w.net.carry(a.via.id, a.call.c.id, false, f) })
@@ -308,6 +351,7 @@ func (a *attempt) result(p *replica, r *engine.Result, err error) {
 	a.over = true
 	if err == nil {
 		p.node.w.oracle.answers(a, &r.Reply)
+		p.node.w.pair.answers(a, &r.Reply)
 	}
 	switch {
 	case err == nil && a.call.passes != nil && a.call.passes(behind):
@@ -348,6 +392,7 @@ func (a *attempt) filled(p *replica, r *engine.Result, err error) {
 		return
 	}
 	reply := r.Reply
+	a.stamp.carries(&reply)
 	a.respond(func() { a.answered(&reply) })
 }
 

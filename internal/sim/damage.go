@@ -43,7 +43,7 @@ type wound struct {
 // anything. Nothing happens if the moment does not come.
 func (f *fault) damageWhen(n *node, stopped bool, do func() bool) {
 	w := f.w
-	if len(w.nodes) < 3 || n.detained || len(w.wounded()) > 0 {
+	if len(f.site.nodes) < 3 || n.detained || len(f.site.wounded()) > 0 {
 		return
 	}
 	n.wound = &wound{since: w.now, left: "not damaged yet"}
@@ -77,10 +77,10 @@ func (f *fault) await(n *node, stopped bool, tries int, do func() bool) {
 // hurtAll damages several running nodes at once. do tells whether it did anything.
 func (f *fault) hurtAll(do func() bool) {
 	w := f.w
-	if len(w.nodes) < 3 || w.cfg.Mode == Liveness || len(w.wounded()) > 0 {
+	if len(f.site.nodes) < 3 || w.cfg.Mode == Liveness || len(f.site.wounded()) > 0 {
 		return
 	}
-	for _, n := range w.nodes {
+	for _, n := range f.site.nodes {
 		if n.detained || !w.expendable(n) {
 			w.after(woundPoll, func() { f.tryAgain(do) })
 			return
@@ -102,20 +102,26 @@ func (f *fault) strikeAll(do func() bool) {
 		return
 	}
 	f.struck()
-	for _, n := range w.nodes {
+	for _, n := range f.site.nodes {
 		n.wound = &wound{since: w.now}
 		w.oracle.forgets(n)
 	}
-	for _, n := range w.nodes {
+	for _, n := range f.site.nodes {
 		w.watch(n)
 	}
 }
 
 // wounded lists the nodes that are not whole.
-func (w *world) wounded() []*node {
-	var list []*node
-	for _, n := range w.nodes {
-		if n.wound != nil {
+func (w *world) wounded() (list []*node) {
+	for _, s := range w.sites {
+		list = append(list, s.wounded()...)
+	}
+	return list
+}
+
+func (s *site) wounded() (list []*node) {
+	for _, n := range s.nodes {
+		if n.wound != nil && !s.lost {
 			list = append(list, n)
 		}
 	}
@@ -124,7 +130,7 @@ func (w *world) wounded() []*node {
 
 // expendable tells whether nothing would be lost with all that a node has: see above.
 func (w *world) expendable(n *node) bool {
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
+	for _, id := range n.site.firstSets() {
 		if !w.expendableIn(n, id) {
 			return false
 		}
@@ -137,7 +143,7 @@ func (w *world) expendableIn(n *node, id cmq.SetID) bool {
 	var leader cmq.NodeID
 	var term uint64 // of the entry at mine.last
 	first := true
-	for _, x := range w.nodes {
+	for _, x := range n.site.nodes {
 		if x == n {
 			continue
 		}
@@ -211,7 +217,7 @@ func (w *world) missing(n *node) string {
 	if n.lying {
 		return "writes may yet be lost"
 	}
-	if !n.up || len(n.replicas) < w.knobs.sets {
+	if !n.up || len(n.replicas) < len(n.site.firstSets()) {
 		return "it is down"
 	}
 	for _, p := range n.replicas {
@@ -219,7 +225,7 @@ func (w *world) missing(n *node) string {
 			return fmt.Sprintf("set %d: %s", p.set, s)
 		}
 	}
-	return w.lostWay()
+	return n.site.lostWay()
 }
 
 func (p *replica) missing() (what string) {

@@ -78,15 +78,6 @@ func encode(m proto.Message) []byte {
 	return p
 }
 
-// nodeIDs are all nodes.
-func (w *world) nodeIDs() []cmq.NodeID {
-	var ids []cmq.NodeID
-	for _, n := range w.nodes {
-		ids = append(ids, n.id)
-	}
-	return ids
-}
-
 // openStore opens the store of a replica, or makes it: anew if the node is founding the cluster, else to be filled by the others.
 func (n *node) openStore(id cmq.SetID) (*store.Store, error) {
 	st, err := store.Open(n.fs, directory(id), n.storeOptions(id))

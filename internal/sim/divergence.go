@@ -19,7 +19,7 @@ import (
 func strayed(id cmq.SetID) cmq.ShardID { return cmq.QueueID(900 + int(id)).Shard(0) }
 
 func (f *fault) astray() {
-	n, id := f.node(), cmq.SetID(1+f.rng.IntN(f.w.knobs.sets))
+	n, id := f.node(), f.set()
 	f.damageWhen(n, false, func() bool {
 		f.say("node %d set %d", n.id, id)
 		n.replica(id).stray = true
@@ -77,15 +77,15 @@ func (p *replica) watchFence() bool {
 }
 
 // lostWay says of which replicas the states are wrong; nothing if those of a set are all alike.
-func (w *world) lostWay() string {
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
+func (s *site) lostWay() string {
+	for _, id := range s.firstSets() {
 		var wrong []cmq.NodeID
-		for _, n := range w.nodes {
+		for _, n := range s.nodes {
 			if n.up && n.replica(id) != nil && n.replica(id).astray() {
 				wrong = append(wrong, n.id)
 			}
 		}
-		if len(wrong) > 0 && len(wrong) < len(w.nodes) {
+		if len(wrong) > 0 && len(wrong) < len(s.nodes) {
 			return fmt.Sprintf("set %d: the states of nodes %v are wrong", id, wrong)
 		}
 	}

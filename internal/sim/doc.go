@@ -1,4 +1,4 @@
-// Package sim runs a whole cluster in one goroutine: the real replicas (package set), state machines (engine and core)
+// Package sim runs a whole cluster, or two linked ones, in one goroutine: the real replicas (package set), state machines (engine and core)
 // and stores on simulated disks, a simulated network and simulated clocks, clients that send, receive and delete, and
 // faults of every kind. Whatever happens follows from the seed, so that a failure can be repeated as often as it takes
 // to understand it.

@@ -14,9 +14,9 @@ import (
 // emptied takes the disks.
 func (f *fault) emptied() {
 	w := f.w
-	count, order := pick(f.rng, []int{1, 1, 2, len(w.nodes) - 1}), f.rng.Perm(len(w.nodes))
+	count, order := pick(f.rng, []int{1, 1, 2, len(f.site.nodes) - 1}), f.rng.Perm(len(f.site.nodes))
 	mode, after := pick(f.rng, vfs.CrashModes()), f.rng.between(time.Second, 5*time.Second)
-	spared := (len(w.nodes) - 1) / 2 // so many may be lost for good
+	spared := (len(f.site.nodes) - 1) / 2 // so many may be lost for good
 	if i := slices.Index(order, int(w.knobs.founder)-1); f.rng.chance(50) && i >= 0 {
 		order[0], order[i] = order[i], order[0]
 	}
@@ -31,8 +31,8 @@ func (f *fault) emptied() {
 func (f *fault) whenWhole(then func()) {
 	w := f.w
 	switch {
-	case len(w.nodes) < 3 || w.phase != loading || f.patience == 0:
-	case len(w.wounded()) > 0 || !w.founded():
+	case len(f.site.nodes) < 3 || w.phase != loading || f.patience == 0:
+	case len(f.site.wounded()) > 0 || !f.site.founded():
 		f.patience--
 		w.after(woundPoll, func() { f.whenWhole(then) })
 	default:
@@ -45,7 +45,7 @@ func (f *fault) empty(order []int, spared int, mode vfs.CrashMode, after time.Du
 	w := f.w
 	f.struck()
 	for i, at := range order {
-		n := w.nodes[at]
+		n := f.site.nodes[at]
 		f.say("node %d, %d of %d, comes back with an empty disk", n.id, i+1, len(order))
 		n.kill(mode, "its disk is taken away")
 		n.wound = &wound{since: w.now}
@@ -60,7 +60,7 @@ func (f *fault) empty(order []int, spared int, mode vfs.CrashMode, after time.Du
 		w.stats.hit("majorities emptied")
 	}
 	if isolated {
-		f.isolate(w.nodes[order[0]], 1000)
+		f.isolate(f.site.nodes[order[0]], 1000)
 	}
 }
 
@@ -75,7 +75,7 @@ func (f *fault) isolate(n *node, tries int) {
 		return
 	}
 	var pairs []pair
-	for _, x := range w.nodes {
+	for _, x := range f.site.nodes {
 		if x != n {
 			pairs = append(pairs, pair{x.id, n.id}, pair{n.id, x.id})
 		}

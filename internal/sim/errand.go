@@ -15,6 +15,7 @@ import (
 // where it goes on when one of them refuses it because of a relocation.
 type errand struct {
 	*actor
+	site     *site // to which it is put
 	what     cmq.Call
 	began    time.Duration
 	deadline time.Duration
@@ -36,26 +37,26 @@ func (a *actor) ask(what cmq.Call, timeout time.Duration, done func(answer)) *er
 	if a.rng.chance(20) {
 		a.table = nil
 	}
-	e := &errand{actor: a, what: what, began: a.w.now, deadline: a.w.now + timeout, done: done, trail: layout.Trail{Limit: leaderWait}}
-	e.goBy(layout.Of(a.knows(), a.q.family))
+	e := &errand{actor: a, site: a.chooseSite(), what: what, began: a.w.now, deadline: a.w.now + timeout, done: done, trail: layout.Trail{Limit: leaderWait}}
+	e.goBy(layout.Of(e.knows(), a.q.family))
 	return e
 }
 
 // knows is the table of the node that the actor is in, or talks to. That of a client outside grows old until it looks again.
-func (a *actor) knows() *meta.Table {
-	if n := a.w.node(a.id); n != nil {
+func (e *errand) knows() *meta.Table {
+	if n := e.w.node(e.id); n != nil {
 		return n.knows()
 	}
-	if a.table == nil {
-		a.table = a.w.metadata.table()
+	if e.table == nil || e.table.Site() != e.site.id || layout.Of(e.table, e.q.family) == nil {
+		e.table = e.site.metadata.table()
 	}
-	return a.table
+	return e.table
 }
 
 // goBy begins from the top, by a layout.
 func (e *errand) goBy(q *cmq.Queue) {
 	if e.layout != nil && len(q.Shards) < len(e.layout.Shards) { // no shard refuses the wrong guess that it was retired
-		q = layout.Current(e.w.metadata.table(), q)
+		q = layout.Current(e.site.metadata.table(), q)
 	}
 	e.layout = q
 	e.turn++
@@ -95,7 +96,7 @@ func (e *errand) put(s cmq.Shard, req cmq.Request, then func(answer)) {
 			then(ans)
 			return
 		}
-		e.unclear = e.unclear || k.search.Unclear()
+		e.unclear = e.unclear || k.unclear()
 		e.refused()
 	})
 	k.again = func() {
@@ -112,7 +113,7 @@ func (e *errand) misled(k *call, ans answer) bool {
 	case ans.reply == nil || ans.reply.Err == nil:
 		return layout.Outdated(k.unsettled)
 	case ans.reply.Err.Is(cmq.ErrQueueNotExist) || ans.reply.Err.Is(cmq.ErrNoSubscription):
-		return !layout.Committed(e.w.metadata.table(), e.layout)
+		return !layout.Committed(e.site.metadata.table(), e.layout)
 	}
 	return layout.Outdated(ans.reply.Err)
 }
@@ -170,6 +171,7 @@ func (e *errand) end(ans answer) {
 	if ans.outcome == check.Fail && (e.begun || e.unclear && e.what.Kind() != cmq.KindReceive) {
 		ans = answer{outcome: check.Info}
 	}
+	e.failed = ans.outcome != check.OK
 	e.done(ans)
 }
 
@@ -259,7 +261,7 @@ func (e *errand) toAll(shards []cmq.Shard, sum *cmq.Reply) {
 			e.toAll(shards[1:], sum)
 			return
 		}
-		e.end(answer{reply: sum, outcome: check.OK})
+		e.end(answer{reply: sum, outcome: check.OK, stamp: ans.stamp})
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 // when the others strike.
 type fault struct {
 	w      *world
+	site   *site // at which it strikes
 	name   string
 	rng    stream
 	lo, hi time.Duration // pause between two strikes
@@ -57,7 +58,7 @@ func kinds() []fault {
 		{name: "lostreply", lo: 1 * s, hi: 5 * s, strike: (*fault).lostReply},
 		{name: "ambush", lo: 300 * ms, hi: 2 * s, strike: (*fault).lieInWait, group: relocationGroup},
 		{name: "members", lo: 3 * s, hi: 10 * s, strike: (*fault).members, group: membersGroup},
-	}, storageKinds()...)
+	}, slices.Concat(storageKinds(), siteKinds())...)
 }
 
 // FaultNames lists the kinds of faults, with the names of groups.
@@ -66,12 +67,15 @@ func FaultNames() []string {
 	for _, k := range kinds() {
 		names = append(names, k.name)
 	}
-	return append(names, storageGroup, membersGroup, relocationGroup)
+	return append(names, storageGroup, membersGroup, relocationGroup, sitesGroup)
 }
 
 // allowed tells whether faults of the kind may strike in this run.
 func (k *fault) allowed(cfg *Config) bool {
-	if k.group != "" && k.group != relocationGroup && cfg.Nodes != copies || k.name == "zone" && cfg.Nodes <= copies {
+	if k.group == sitesGroup && !cfg.Sites {
+		return false
+	}
+	if (k.group == storageGroup || k.group == membersGroup) && cfg.Nodes != copies || k.name == "zone" && cfg.Nodes <= copies {
 		return false // what one of fewer loses, nobody may have; with more nodes the controller moves replicas, which is enough at a time
 	}
 	if cfg.Faults == nil {
@@ -84,10 +88,13 @@ func (k *fault) allowed(cfg *Config) bool {
 func (w *world) makeFaults() {
 	for _, k := range kinds() {
 		f := k
-		f.w, f.rng = w, newStream(w.cfg.Seed, "fault "+k.name)
+		f.w, f.site, f.rng = w, w.home(), newStream(w.cfg.Seed, "fault "+k.name)
 		on := f.rng.chance(50)
 		if k.group == relocationGroup { // few seeds have relocations, so most of those have it
 			on = w.knobs.relocates && (on || f.rng.chance(50))
+		}
+		if w.pair != nil {
+			on = w.pair.chooses(&f, on)
 		}
 		if !on || !k.allowed(&w.cfg) {
 			continue
@@ -109,6 +116,9 @@ func (f *fault) plan() {
 		if f.w.phase != loading {
 			return
 		}
+		if f.site.lost {
+			f.site = f.site.other
+		}
 		if f.group == "" {
 			f.struck()
 		}
@@ -126,13 +136,15 @@ func (f *fault) say(format string, args ...any) {
 	f.w.trace.say(f.w.now, "FAULT "+f.name+": "+format, args...)
 }
 
-func (f *fault) node() *node { return pick(f.rng, f.w.nodes) }
+func (f *fault) node() *node { return pick(f.rng, f.site.nodes) }
+
+func (f *fault) set() cmq.SetID { return pick(f.rng, f.site.firstSets()) }
 
 // leader is a node that leads, in half of the cases and if there is one; else any.
 func (f *fault) leader() *node {
-	n, id := f.node(), cmq.SetID(1+f.rng.IntN(f.w.knobs.sets))
+	n, id := f.node(), f.set()
 	if f.rng.chance(50) {
-		for _, x := range f.w.nodes {
+		for _, x := range f.site.nodes {
 			if p := x.replica(id); x.serves() && p != nil && p.r.Leading() {
 				return x
 			}
@@ -179,7 +191,7 @@ func (f *fault) crash() {
 // powerCut takes the power from all nodes within a moment.
 func (f *fault) powerCut() {
 	f.say("all nodes")
-	for _, n := range f.w.nodes {
+	for _, n := range f.site.nodes {
 		mode := pick(f.rng, vfs.CrashModes()[1:])
 		f.w.after(f.rng.mostly(0, 20*time.Millisecond), func() { n.kill(mode, "power cut") })
 	}
@@ -213,11 +225,10 @@ func (f *fault) halt(n *node, d time.Duration) {
 
 // cut separates one side from the other: a node alone, a node from one other, or everybody from everybody.
 func (f *fault) cut() {
-	w := f.w
 	var pairs []pair
 	shape, a, b := f.rng.IntN(4), f.leader(), f.node()
-	for _, x := range w.nodes {
-		for _, y := range w.nodes {
+	for _, x := range f.site.nodes {
+		for _, y := range f.site.nodes {
 			if x == y {
 				continue
 			}
@@ -235,7 +246,7 @@ func (f *fault) cut() {
 func (f *fault) away() {
 	n, d := f.leader(), f.rng.between(4*time.Second, 9*time.Second)
 	var in, out []pair
-	for _, x := range f.w.nodes {
+	for _, x := range f.site.nodes {
 		if x != n {
 			in, out = append(in, pair{x.id, n.id}), append(out, pair{n.id, x.id})
 		}
@@ -249,8 +260,8 @@ func (f *fault) away() {
 // oneWay cuts some directed links only.
 func (f *fault) oneWay() {
 	var pairs []pair
-	for _, x := range f.w.nodes {
-		for _, y := range f.w.nodes {
+	for _, x := range f.site.nodes {
+		for _, y := range f.site.nodes {
 			if x != y && f.rng.chance(30) {
 				pairs = append(pairs, pair{x.id, y.id})
 			}
@@ -359,7 +370,7 @@ func (n *node) freeDisk() {
 // smallDisk leaves one node little room for good: in the end it must have everything that is left, with the room that it makes itself.
 func (f *fault) smallDisk() {
 	n, room := f.node(), 256<<10+f.rng.Int64N(512<<10)
-	if slices.ContainsFunc(f.w.nodes, func(n *node) bool { return n.size >= 0 }) || len(f.w.nodes) < 3 {
+	if slices.ContainsFunc(f.site.nodes, func(n *node) bool { return n.size >= 0 }) || len(f.site.nodes) < 3 {
 		return
 	}
 	f.say("node %d has %d bytes left", n.id, room)
@@ -369,9 +380,9 @@ func (f *fault) smallDisk() {
 
 // transfer asks a leader to hand over.
 func (f *fault) transfer() {
-	id := cmq.SetID(1 + f.rng.IntN(f.w.knobs.sets))
+	id := f.set()
 	f.say("set %d", id)
-	for _, n := range f.w.nodes {
+	for _, n := range f.site.nodes {
 		n.exec(func() {
 			if p := n.replica(id); n.serves() && p != nil && p.r.Leading() {
 				p.r.Transfer(n.now())
@@ -383,7 +394,7 @@ func (f *fault) transfer() {
 
 // forget has what lay in a log before leave the disk, as the controller's does when a secret was in it.
 func (f *fault) forget() {
-	n := pick(f.rng, f.w.nodes)
+	n := pick(f.rng, f.site.nodes)
 	f.say("node %d", n.id)
 	n.exec(func() {
 		if !n.serves() {

@@ -35,12 +35,13 @@ func (w *world) endOfFaults() {
 		w.enlarge(n)
 	}
 	w.trace.say(w.now, "the faults end")
-	for _, s := range w.shapes {
-		if s.wanted != nil && len(s.wanted) < len(w.nodes) {
-			s.wanted, s.told.Voters = w.nodeIDs(), nil
+	for id, s := range w.shapes {
+		if s.wanted != nil && len(s.wanted) < w.cfg.Nodes {
+			s.wanted, s.told.Voters = w.siteOf(id).nodeIDs(), nil
 		}
 	}
 	w.lostReply = 0
+	w.pair.heal()
 	for _, q := range w.queues {
 		if q.dead != nil {
 			w.stats.hits["queues with dead letters"]++
@@ -60,7 +61,7 @@ func (w *world) endOfFaults() {
 // rest leaves the cluster alone before stock is taken. A backup keeps the sets apart, so what moves between them begins behind its end;
 // and time stands still for what is being handed over.
 func (w *world) rest() {
-	if w.copying != nil && !w.copying.over || w.metadata.unfinished() != "" {
+	if w.copying != nil && !w.copying.over || w.unfinished() != "" {
 		w.after(wholePoll, w.rest)
 		return
 	}
@@ -180,19 +181,21 @@ func (w *world) maybeFinish() {
 			return
 		}
 	}
-	if !w.oracle.caughtUp() || !w.healed() || w.lostWay() != "" || w.placement != nil && !w.placement.settled() {
+	if !w.oracle.caughtUp() || w.pair.unsettled() != "" || !w.pair.readLists() || !w.healed() || slices.ContainsFunc(w.sites, func(s *site) bool { return s.lostWay() != "" }) || w.placement != nil && !w.placement.settled() {
 		w.after(50*time.Millisecond, w.maybeFinish)
 		return
 	}
 	w.oracle.settled()
 	w.oracle.tidy()
-	w.judgeTraces()
+	if w.pair == nil {
+		w.judgeTraces()
+	}
 	w.phase = finished
 }
 
 // whatWaits says what keeps the run from ending.
 func (w *world) whatWaits() string {
-	s := w.metadata.unfinished()
+	s := w.unfinished()
 	for _, n := range w.nodes {
 		if !n.up {
 			s += fmt.Sprintf("node %d is down; ", n.id)
@@ -265,9 +268,9 @@ func (w *world) proveLives() {
 	}
 }
 
-// proveRelocations waits for those that are under way: the majority must bring them to an end too.
+// proveRelocations waits for those that are under way, and for switches and twins: the majority must bring them to an end too.
 func (w *world) proveRelocations() {
-	if len(w.metadata.table().Relocations()) > 0 {
+	if slices.ContainsFunc(w.sites, (*site).relocates) || w.pair.unsettled() != "" {
 		w.after(wholePoll, w.proveRelocations)
 		return
 	}
@@ -284,9 +287,13 @@ func (w *world) majority() map[cmq.NodeID]bool {
 		}
 		return inside
 	}
-	for _, i := range newStream(w.cfg.Seed, "core").Perm(len(w.nodes)) {
-		if n := w.nodes[i]; n.wound == nil && len(inside) < len(w.nodes)/2+1 {
-			inside[n.id] = true
+	for _, s := range w.sites {
+		wanted := len(s.nodes)/2 + 1
+		for _, i := range newStream(w.cfg.Seed, "core").Perm(len(s.nodes)) {
+			if n := s.nodes[i]; n.wound == nil && wanted > 0 && !s.lost {
+				inside[n.id] = true
+				wanted--
+			}
 		}
 	}
 	return inside

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/founding"
 )
@@ -45,14 +44,14 @@ func (w *world) startAll() {
 func (n *node) serves() bool { return n.up && len(n.replicas) > 0 }
 
 // founded tells whether every node has come to the cluster.
-func (w *world) founded() bool {
-	return !slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.member })
+func (s *site) founded() bool {
+	return !slices.ContainsFunc(s.nodes, func(n *node) bool { return !n.member })
 }
 
 // record is what the node tells others who ask.
 func (n *node) record() founding.Node {
 	id := n.dir.Identity()
-	return founding.Node{ID: n.id, Name: clusterName, List: n.w.nodeIDs(), Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised}
+	return founding.Node{ID: n.id, Name: clusterName, List: n.site.nodeIDs(), Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised}
 }
 
 // comeIn asks the others who they are. If nothing follows from that, it asks again after a pause.
@@ -81,16 +80,16 @@ func (n *node) propose() (*founding.Plan, error) {
 		return &founding.Plan{Cluster: id.Promised, Sets: id.Sets}, nil
 	}
 	n.w.stats.hit("clusters planned")
-	plan := &founding.Plan{Cluster: datadir.Number(n.w.founders.Uint64() | 1), Sets: n.w.sets()}
+	plan := &founding.Plan{Cluster: datadir.Number(n.w.founders.Uint64() | 1), Sets: n.site.sets()}
 	return plan, n.note(plan.Promise(id))
 }
 
 // sets are those with which the cluster begins.
-func (w *world) sets() (list []datadir.Held) {
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
-		held := datadir.Held{Set: id, Replicas: w.nodeIDs()}
-		if w.placement != nil {
-			held.Replicas = w.placement.first[id]
+func (s *site) sets() (list []datadir.Held) {
+	for _, id := range s.firstSets() {
+		held := datadir.Held{Set: id, Replicas: s.nodeIDs()}
+		if s.w.placement != nil {
+			held.Replicas = s.w.placement.first[id]
 		}
 		list = append(list, held)
 	}
@@ -151,7 +150,7 @@ func (n *node) askAll(plan *founding.Plan, end func(heard []founding.Node, refus
 	question := founding.Encode(&founding.Question{From: n.record(), Plan: plan})
 	var heard []founding.Node
 	var refused []string
-	open := len(n.w.nodes)
+	open := len(n.site.nodes)
 	ended := false
 	finish := func() {
 		if !ended {
@@ -175,7 +174,7 @@ func (n *node) askAll(plan *founding.Plan, end func(heard []founding.Node, refus
 			finish()
 		}
 	}
-	for _, other := range n.w.nodes {
+	for _, other := range n.site.nodes {
 		if other != n {
 			n.ask(other, question, answered)
 		}

@@ -65,7 +65,7 @@ func (w *world) endMoving(then func()) {
 		if !q.moved {
 			continue
 		}
-		for _, shard := range w.metadata.table().QueueByID(q.id).Shards {
+		for _, shard := range w.living().metadata.table().QueueByID(q.id).Shards {
 			n++
 			w.newActor(q, 7500+i).endOrders(shard, done)
 		}
@@ -103,7 +103,7 @@ func (q *queue) takesMoved(m *cmq.Message) bool {
 		if !from.moved || from.dead != q {
 			continue
 		}
-		if sent, seen := from.sent[m.ID]; m.Source != nil || seen && sent != m.Enqueued.UnixMilli() {
+		if sent, seen := from.sent[m.ID]; m.Source != nil || seen && sent != m.Enqueued.UnixMilli() && !q.w.pair.taken(from) {
 			q.w.violation("moved message", "%s: message %d came with %+v, sent at %d, and was sent at %d", q.name, m.ID, m.Source, m.Enqueued.UnixMilli(), sent)
 		}
 		return true

@@ -12,6 +12,7 @@ import (
 // and a snapshot all the time, a queue that is always full.
 type knobs struct {
 	sets        int
+	farSets     int           // of the second site
 	disk        time.Duration // latency of a fast disk write
 	imageBytes  int
 	imageEvery  time.Duration // 0: the default
@@ -80,11 +81,28 @@ func newKnobs(cfg Config) knobs {
 			k.sets++
 		}
 	}
+	if cfg.Sites {
+		k.forSites(cfg.Seed)
+	}
 	if k.tidy {
 		k.imageBytes, k.segmentSize = min(k.imageBytes, 4<<10), min(k.segmentSize, 16<<10)
+	}
+	if k.tidy && !cfg.Sites {
 		k.think = min(k.think, 150*time.Millisecond)
 	}
 	return k
+}
+
+// forSites changes what is not simulated beside a link, and chooses what concerns that.
+func (k *knobs) forSites(seed uint64) {
+	s := newStream(seed, "site knobs")
+	k.founder, k.late, k.copied, k.raises = 0, 0, 0, true
+	k.sets, k.farSets = 1+s.IntN(2), 1+s.IntN(2)
+	k.relocates, k.skewed = k.sets+k.farSets > 2 && s.chance(50), s.chance(70)
+	k.restless = pick(s, []time.Duration{200 * time.Millisecond, time.Second})
+	k.lag = pick(s, []time.Duration{2 * time.Millisecond, 50 * time.Millisecond, 500 * time.Millisecond})
+	k.exported = pick(s, []int{0, 300 + 2*k.maxBody, 1000 + 10*k.maxBody})
+	k.think, k.producers, k.consumers = max(2*k.think, 300*time.Millisecond), 1, min(k.consumers, 2) // so that a run is long enough for leases to end
 }
 
 // Limits of what clients ask for; the end of a run waits that long.
@@ -115,6 +133,7 @@ type queue struct {
 	moved   bool    // jobs move its messages to dead, and none die
 	push    *outlet // it is that of a subscription which pushes
 	open    bool
+	relaxed bool // it has ceased to wait for its twin
 	idle    bool // a subscription that pushes has nothing left
 
 	handles []cmq.Handle        // given out lately, for clients that use old ones

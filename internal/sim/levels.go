@@ -15,7 +15,7 @@ func (w *world) planRaise() {
 	switch s := newStream(w.cfg.Seed, "levels"); {
 	case !w.knobs.raises:
 		w.upgrade(loadTime)
-	case s.chance(33):
+	case s.chance(33) || w.cfg.Sites:
 		w.raise(s)
 	default:
 		at := s.between(0, loadTime)

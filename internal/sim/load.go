@@ -19,6 +19,8 @@ type actor struct {
 	session *session
 	table   *meta.Table // by which it goes; nil: it takes the newest
 	turn    uint64      // at the shards of its queue
+	site    *site       // that it has asked last; nil: none yet
+	failed  bool        // with that
 }
 
 // firstActor is the first end of the network's links that actors have.
@@ -36,6 +38,7 @@ func (w *world) begin() {
 	w.startAll()
 	w.addLate()
 	w.makeQueues()
+	w.pair.prepare()
 	w.makeFaults()
 	w.planRaise()
 	for i, q := range w.queues {
@@ -61,6 +64,9 @@ func (a *actor) invoke(op *check.Op) *check.Op {
 
 func (a *actor) finish(op *check.Op, ans answer) {
 	op.Finish(a.w.now, ans.outcome)
+	if ans.stamp != nil {
+		ans.stamp.op = op
+	}
 	if a.w.trace.on() {
 		a.w.trace.say(a.w.now, "client %d %s %s: %s%s", a.number, op.Kind, a.q.name, ans.outcome, detail(op, ans))
 	}
@@ -157,6 +163,7 @@ func (w *world) opened() {
 		w.placement.decide()
 	}
 	w.planBackup()
+	w.pair.begin()
 }
 
 // work lets clients loose on a queue. The last one has number taken, and the answer is that of the last one now.
@@ -349,7 +356,7 @@ func (q *queue) compareSource(m *cmq.Message) {
 		if q.sent == nil {
 			q.sent = map[cmq.MsgID]int64{}
 		}
-		if sent, seen := q.sent[m.ID]; seen && sent != m.Enqueued.UnixMilli() {
+		if sent, seen := q.sent[m.ID]; seen && sent != m.Enqueued.UnixMilli() && !q.w.pair.taken(q) {
 			q.w.violation("send time", "%s: message %d was sent at %d, and now at %d", q.name, m.ID, sent, m.Enqueued.UnixMilli())
 		}
 		q.sent[m.ID] = m.Enqueued.UnixMilli()
@@ -371,7 +378,7 @@ func (q *queue) compareSource(m *cmq.Message) {
 		}
 	}
 	unread := m.Source.DequeueCount < 1 && from.attrs.DeadLetter.Policy == cmq.PolicyReceives
-	if unread || seen && sent != m.Source.Enqueued.UnixMilli() {
+	if unread || seen && sent != m.Source.Enqueued.UnixMilli() && !q.w.pair.taken(from) {
 		q.w.violation("source of a dead letter", "%s: message %d came from %+v, and was sent there at %d", q.name, m.ID, m.Source, sent)
 	}
 	q.w.stats.hit("sources of dead letters compared")

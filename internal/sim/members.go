@@ -32,7 +32,7 @@ func (w *world) firstMembers(id cmq.SetID) []cmq.NodeID {
 	if w.placement != nil {
 		return w.placement.first[id]
 	}
-	return slices.DeleteFunc(w.nodeIDs(), func(id cmq.NodeID) bool { return id == w.knobs.late })
+	return slices.DeleteFunc(w.siteOf(id).nodeIDs(), func(id cmq.NodeID) bool { return id == w.knobs.late })
 }
 
 // addLate gives the node that belongs to no set yet a replica of each, some time after the founding.
@@ -43,10 +43,10 @@ func (w *world) addLate() {
 	}
 	s := newStream(w.cfg.Seed, "late")
 	n.wound = &wound{since: w.now, left: "it belongs to no set yet"}
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
+	for _, id := range n.site.firstSets() {
 		shape := w.shapes[id]
 		shape.wanted = w.firstMembers(id)
-		w.after(s.mostly(0, 5*time.Second), func() { shape.wanted = w.nodeIDs() })
+		w.after(s.mostly(0, 5*time.Second), func() { shape.wanted = n.site.nodeIDs() })
 	}
 	w.stats.hit("newcomers")
 	w.watch(n)
@@ -57,19 +57,19 @@ const membersPoll = 4 * set.TickInterval
 
 // members has a node leave a set and come back.
 func (f *fault) members() {
-	w, n, id := f.w, f.leader(), cmq.SetID(1+f.rng.IntN(f.w.knobs.sets))
+	w, n, id := f.w, f.leader(), f.set()
 	stays, mode, soon := f.rng.mostly(0, 3*time.Second), pick(f.rng, vfs.CrashModes()), f.rng.chance(25)
-	if len(w.nodes) < 3 || !changesMembers(&w.cfg) || len(w.wounded()) > 0 || !w.founded() {
+	if len(f.site.nodes) < 3 || !changesMembers(&w.cfg) || len(f.site.wounded()) > 0 || !f.site.founded() {
 		return
 	}
 	f.struck()
 	f.say("node %d leaves set %d", n.id, id)
 	n.wound = &wound{since: w.now, left: "it is to leave a set"}
 	w.shapes[id].told.Voters = nil
-	w.shapes[id].wanted = slices.DeleteFunc(w.nodeIDs(), func(o cmq.NodeID) bool { return o == n.id })
+	w.shapes[id].wanted = slices.DeleteFunc(f.site.nodeIDs(), func(o cmq.NodeID) bool { return o == n.id })
 	back := func() {
 		f.say("node %d is to have a replica of set %d again", n.id, id)
-		w.shapes[id].wanted = w.nodeIDs()
+		w.shapes[id].wanted = f.site.nodeIDs()
 		w.shapes[id].told.Voters = nil // what was told before says nothing of now
 		w.watch(n)
 	}

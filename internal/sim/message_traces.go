@@ -85,7 +85,7 @@ func (w *world) judgeTraces() {
 	for range min(len(seen), tracesJudged) {
 		s := pick(rng, seen)
 		q, sets := w.queueNamed(s.op.Queue), w.setIDs()
-		if w.relocator == nil {
+		if w.home().relocator == nil {
 			sets = []cmq.SetID{q.set}
 		}
 		if q.push != nil || slices.ContainsFunc(sets, func(id cmq.SetID) bool { return len(indexes[id]) == 0 }) {

@@ -5,16 +5,18 @@ import (
 	"slices"
 	"time"
 
-	"github.com/opencmq/cmq/internal/check"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/route/layout"
+	"github.com/opencmq/cmq/internal/site/switching"
 )
 
 // metadata is set 0. Its state is the real one, but there is one copy of it, which no fault touches: that replicas keep a state alike, the data
 // sets prove. Faults decide who reaches it, and nodes hear of its changes late.
 type metadata struct {
 	w       *world
+	site    *site
 	rng     stream
 	state   *meta.State
 	number  uint64        // of the entry applied last
@@ -32,17 +34,22 @@ const (
 	teller = 97
 )
 
-func newMetadata(w *world) *metadata {
-	m := &metadata{w: w, rng: newStream(w.cfg.Seed, "metadata"), state: meta.New(), telling: map[cmq.ShardID]bool{}, told: map[cmq.ShardID]func(){}}
+func newMetadata(s *site) *metadata {
+	w := s.w
+	m := &metadata{w: w, site: s, rng: s.stream("metadata"), state: meta.New(), telling: map[cmq.ShardID]bool{}, told: map[cmq.ShardID]func(){}}
 	var nodes []cmq.Node
-	for _, n := range w.nodes {
+	for _, n := range s.nodes {
 		nodes = append(nodes, cmq.Node{ID: n.id})
 	}
 	plan := controller.Plan(cluster, nodes, cmq.AccessKey{}, &cmq.Limits{})
-	for len(plan.Sets) <= w.knobs.sets {
-		plan.Sets = append(plan.Sets, cmq.Set{ID: cmq.SetID(len(plan.Sets)), Replicas: w.nodeIDs()})
+	sets := s.firstSets()
+	for len(plan.Sets) <= len(sets) {
+		plan.Sets = append(plan.Sets, cmq.Set{Replicas: s.nodeIDs()})
 	}
-	plan.Sets = plan.Sets[:1+w.knobs.sets]
+	plan.Sets = plan.Sets[:1+len(sets)]
+	for i, id := range sets {
+		plan.Sets[1+i].ID = id
+	}
 	m.must(plan)
 	m.must(&meta.Raise{Level: cmq.NewestLevel})
 	return m
@@ -57,8 +64,11 @@ func (m *metadata) now() int64 { return epoch + m.w.now.Milliseconds() }
 func (m *metadata) do(command meta.Command) meta.Result {
 	m.number++
 	result := m.state.ApplyBatch(&meta.Batch{Level: cmq.NewestLevel, Proposer: 1, Number: m.number, Time: m.now(), Commands: []meta.Command{command}})[0]
-	if m.w.relocator != nil && !slices.Contains(m.recent, m.table()) {
+	if m.site.relocator != nil && !slices.Contains(m.recent, m.table()) {
 		m.publish()
+	}
+	if p := m.w.pair; p != nil && m == m.w.metadata {
+		p.offerFacts()
 	}
 	return result
 }
@@ -75,7 +85,7 @@ func (m *metadata) must(command meta.Command) meta.Result {
 // publish lets the nodes hear of a change, each after a while of its own.
 func (m *metadata) publish() {
 	m.recent = append(m.recent[max(0, len(m.recent)+1-recentTables):], m.table())
-	for _, n := range m.w.nodes {
+	for _, n := range m.site.nodes {
 		if !n.learning {
 			n.learning = true
 			m.w.after(m.rng.mostly(0, m.w.knobs.lag), n.learn)
@@ -85,7 +95,7 @@ func (m *metadata) publish() {
 
 // learn gives the node the newest table, as soon as it reaches set 0.
 func (n *node) learn() {
-	m := n.w.metadata
+	m := n.site.metadata
 	if n.learning = !m.reaches(n); n.learning {
 		n.w.after(heedEvery, n.learn)
 		return
@@ -96,7 +106,7 @@ func (n *node) learn() {
 
 // forgetTables throws a node that starts back to an older table.
 func (n *node) forgetTables() {
-	m := n.w.metadata
+	m := n.site.metadata
 	if len(m.recent) == 0 {
 		return
 	}
@@ -112,13 +122,17 @@ func (n *node) forgetTables() {
 // knows is the table by which the node goes. Where nothing is relocated, its age does not matter.
 func (n *node) knows() *meta.Table {
 	if n.table == nil {
-		return n.w.metadata.table()
+		return n.site.metadata.table()
 	}
 	return n.table
 }
 
 // followTable begins and ends the work that depends on where things are.
 func (n *node) followTable() {
+	if sites := n.knows().Sites(); sites.Revision > n.fence.Sites().Revision || switching.Busy(sites) {
+		n.fence.Know(sites)
+		n.tendSite()
+	}
 	for _, p := range n.replicas {
 		p.updateCouriers()
 	}
@@ -128,12 +142,12 @@ func (n *node) followTable() {
 // reaches tells whether the node and set 0 hear each other: that is where most nodes are.
 func (m *metadata) reaches(n *node) bool {
 	heard := 0
-	for _, o := range m.w.nodes {
+	for _, o := range m.site.nodes {
 		if o.up && !o.paused && m.w.net.quiet(n.id, o.id) == 0 {
 			heard++
 		}
 	}
-	return n.up && !n.paused && n.member && 2*heard > len(m.w.nodes)
+	return n.up && !n.paused && n.member && 2*heard > len(m.site.nodes)
 }
 
 // The records of a run's queues, topics and subscriptions have names of their own, for those of the run have blanks.
@@ -175,7 +189,9 @@ func (m *metadata) createTopic(name string, set cmq.SetID) *topic {
 // subscribe makes the record of a subscription. It says only that there is one, and its version.
 func (m *metadata) subscribe(t *topic) cmq.SubscriptionID {
 	settings := cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolHTTP), Endpoint: new("http://nowhere")}
-	return m.must(&meta.Subscribe{Owner: owner, Topic: t.place.subject.Name, Name: m.newName(), Settings: settings}).Subscription.ID
+	id := m.must(&meta.Subscribe{Owner: owner, Topic: t.place.subject.Name, Name: m.newName(), Settings: settings}).Subscription.ID
+	m.w.topicOf[id.Shard()] = t
+	return id
 }
 
 // resubscribe gives a subscription a new version.
@@ -191,7 +207,7 @@ func (m *metadata) unsubscribe(t *topic, id cmq.SubscriptionID) {
 // tell does what the controller does with its tasks: it puts each to its set, until that has carried it out.
 func (m *metadata) tell() {
 	for _, task := range m.table().Tasks() {
-		if !m.telling[task.Shard] {
+		if !m.telling[task.Shard] && !m.site.lost {
 			m.telling[task.Shard] = true
 			m.put(task)
 		}
@@ -202,11 +218,12 @@ func (m *metadata) put(task meta.Task) {
 	wanted := &cmq.OpenShard{Version: task.Version, Attributes: task.Attributes, Subscriber: task.Subscriber}
 	if t, s := m.w.subscription(task.Shard); s != nil {
 		wanted = s.shard(t, task.Version)
+		wanted.Attributes.Site = task.Attributes.Site
 	}
 	kind := map[meta.TaskKind]cmq.Kind{meta.OpenShard: cmq.KindOpenShard, meta.SetShard: cmq.KindSetShard, meta.DropShard: cmq.KindDropShard}[task.Kind]
 	c := &client{w: m.w, id: teller, rng: m.rng, leaders: map[cmq.SetID]cmq.NodeID{}}
-	c.call(task.Set, cmq.Request{Shard: task.Shard, Call: wanted.As(kind)}, time.Second, func(a answer) {
-		if a.outcome == check.OK {
+	m.ask(c, task, wanted, kind, func(ok bool) {
+		if ok {
 			m.do(&meta.Done{Shard: task.Shard, Version: task.Version})
 		}
 		if m.pending(task.Shard) {
@@ -221,12 +238,45 @@ func (m *metadata) put(task meta.Task) {
 	})
 }
 
+// ask puts a call of a task to its set. The opening of a twin is over when that says which site it is of. A family that was taken blank has to be
+// opened where it is active.
+func (m *metadata) ask(c *client, task meta.Task, wanted *cmq.OpenShard, kind cmq.Kind, done func(ok bool)) {
+	k := c.call(task.Set, cmq.Request{Shard: task.Shard, Call: wanted.As(kind)}, time.Second, func(a answer) {
+		_, err := a.result()
+		switch {
+		case m.w.pair == nil:
+		case kind == cmq.KindOpenShard && task.Kind == meta.OpenShard && (err == nil || err == cmq.ErrOtherSite):
+			if _, q := layout.Find(m.table(), task.Shard); q != nil {
+				m.site.opened[q.ID] = true
+			}
+			if task.Kind = meta.SetShard; !task.Shard.Internal() {
+				m.ask(c, task, wanted, cmq.KindSetShard, done)
+				return
+			}
+		case kind == cmq.KindSetShard && err == cmq.ErrQueueNotExist:
+			m.ask(c, task, wanted, cmq.KindOpenShard, func(bool) { done(false) })
+			return
+		}
+		done(err == nil)
+	})
+	k.stays = kind == cmq.KindOpenShard && task.Kind == meta.OpenShard
+}
+
 // pending tells whether the shard's set has yet to be told something.
 func (m *metadata) pending(shard cmq.ShardID) bool {
 	return slices.ContainsFunc(m.table().Tasks(), func(t meta.Task) bool { return t.Shard == shard })
 }
 
-// unfinished says what the sets have not carried out yet; nothing if they have all.
+// unfinished says what the sets and the sites have not carried out yet; nothing if they have all.
+func (w *world) unfinished() (what string) {
+	for _, s := range w.sites {
+		if !s.lost {
+			what += s.metadata.unfinished()
+		}
+	}
+	return what + w.pair.unsettled()
+}
+
 func (m *metadata) unfinished() (s string) {
 	for _, r := range m.table().Relocations() {
 		s += fmt.Sprintf("%s is %s; ", m.w.describe(r), r.Stage)

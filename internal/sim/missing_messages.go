@@ -15,14 +15,14 @@ import (
 // the state needs is worked out anew from the state as it is, not taken from what maintenance was told.
 func (p *replica) unreadable() (what string) {
 	err := broker.WalkImage(p.set, [][]byte{p.m.Broker().Encode()}, func(id cmq.ShardID, s *corequeue.Shard) (err error) {
-		s.Held(func(h corequeue.Half) bool {
+		s.StoredHalves(func(h corequeue.Half) bool {
 			err = p.readable(store.Ref{Index: h.Index, Slot: h.Slot})
 			return err == nil
 		})
 		if err != nil {
 			return err
 		}
-		s.Live(func(lane int64, lo, hi uint64) bool {
+		s.Stored(func(lane int64, lo, hi uint64) bool {
 			err = p.readableSpan(msgindex.Key{Shard: uint64(id), Lane: lane}, lo, hi)
 			return err == nil
 		})

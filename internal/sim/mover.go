@@ -50,6 +50,9 @@ type mover struct {
 
 // follow does what the source says.
 func (m *mover) follow(step transfer.Step) {
+	if step.Err != nil && m.v.w.cfg.Verbose {
+		m.v.w.trace.say(m.v.w.now, "node %d rests with the dead list of %d: %v", m.key.node, m.key.shard, step.Err)
+	}
 	if step.GivenUp != nil {
 		m.v.w.stats.hit("too long in an outbox")
 	}

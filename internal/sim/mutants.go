@@ -7,6 +7,7 @@ import "github.com/opencmq/cmq/internal/mutant"
 type Mutant struct {
 	Name     string
 	Sentence string
+	Sites    bool // it takes two sites to find it
 }
 
 // MutantVariable is the environment variable that names the bug of a process.
@@ -18,7 +19,7 @@ func Mutants() []Mutant {
 	for _, name := range mutant.Names() {
 		id := mutant.Parse(name)
 		if _, test := id.Test(); test == "" {
-			list = append(list, Mutant{Name: name, Sentence: id.Sentence()})
+			list = append(list, Mutant{Name: name, Sentence: id.Sentence(), Sites: id.NeedsSites()})
 		}
 	}
 	return list

@@ -26,6 +26,7 @@ const epoch = int64(1_800_000_000_000)
 // incarnation.
 type node struct {
 	w    *world
+	site *site
 	id   cmq.NodeID
 	disk *vfs.Disk
 	fs   vfs.FS           // the disk, as the process has it
@@ -64,6 +65,11 @@ type node struct {
 	table    *meta.Table // the newest that it has heard of; nil: nothing is relocated
 	learning bool        // it is about to hear of a newer one
 	carriers []*carrier
+	routines []*routine
+
+	connected *node   // of the other site; nil: none
+	client    *client // see router
+	guard
 
 	wound     *wound    // damage that is not healed yet
 	lying     bool      // the disk confirms writes that it does not do
@@ -100,8 +106,9 @@ type replica struct {
 	couriers []*courier
 }
 
-func newNode(w *world, id cmq.NodeID) *node {
-	n := &node{w: w, id: id, rng: newStream(w.cfg.Seed, fmt.Sprint("disk ", id)), slow: 1, size: -1, memories: map[cmq.SetID]memory{}}
+func newNode(s *site, id cmq.NodeID) *node {
+	w := s.w
+	n := &node{w: w, site: s, id: id, rng: newStream(w.cfg.Seed, fmt.Sprint("disk ", id)), slow: 1, size: -1, memories: map[cmq.SetID]memory{}}
 	n.disk = vfs.NewDisk(newStream(w.cfg.Seed, fmt.Sprint("crash ", id)).Rand)
 	return n
 }
@@ -184,7 +191,7 @@ func (n *node) resume() {
 
 // start starts the process on whatever the disk holds.
 func (n *node) start() {
-	if n.up || n.abandoned || n.detained {
+	if n.up || n.abandoned || n.detained || n.site.dark > 0 {
 		return
 	}
 	n.up, n.tripped, n.paused, n.held = true, false, false, nil
@@ -200,6 +207,9 @@ func (n *node) start() {
 		n.recoveryCrash = 0
 	}
 	n.forgetTables()
+	if n.guard = (guard{}); n.w.pair != nil {
+		n.after(0, n.guardSite)
+	}
 	n.run(n.boot)
 }
 
@@ -232,7 +242,7 @@ func (n *node) openSets() {
 		}
 	}
 	if id := n.dir.Identity(); id.Promised != 0 || len(id.Sets) == 0 {
-		id.Promised, id.Sets = 0, n.w.sets()
+		id.Promised, id.Sets = 0, n.site.sets()
 		if err := n.note(id); err != nil {
 			n.notOpened(0, err)
 			return
@@ -491,7 +501,7 @@ func (n *node) fall(why string) {
 	n.disk.FailSyncs(0)
 	n.incarnation++
 	n.replicas = nil
-	n.endCarriers()
+	n.endRoutines()
 	attempts := n.attempts
 	n.attempts = nil
 	for _, a := range attempts {
@@ -503,7 +513,7 @@ func (n *node) fall(why string) {
 // noticed tells the other nodes that this one's process was seen to die: their connections were reset, and it
 // refused to be dialled.
 func (n *node) noticed() {
-	for _, other := range n.w.nodes {
+	for _, other := range n.site.nodes {
 		if other == n || n.w.net.link(n.id, other.id).cuts > 0 || n.w.net.link(other.id, n.id).cuts > 0 {
 			continue
 		}
@@ -531,7 +541,9 @@ type machine struct {
 
 // Apply implements set.Machine.
 func (m *machine) Apply(index, term uint64, data []byte) {
+	m.p.node.w.pair.noteHeld(m.p)
 	m.Machine.Apply(index, term, m.p.bend(data))
+	m.p.node.w.pair.noteHeld(m.p)
 	m.p.node.w.oracle.applied(m.p, index, term, data)
 }
 
@@ -570,6 +582,7 @@ func (w *world) engineConfig(p *replica) engine.Config {
 				p.drive()
 			})
 		},
+		Link:        w.pair.linkOf(p),
 		ClusterTime: true,
 		Traces:      p.traces,
 		ExportBytes: w.knobs.exported,

@@ -68,7 +68,7 @@ const drift = 1000 // ppm
 
 func newOracle(w *world) *oracle {
 	o := &oracle{w: w, sets: map[cmq.SetID]*setTruth{}, numbers: map[cmq.ShardID]uint64{}}
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
+	for _, id := range w.setIDs() {
 		o.learns(id)
 	}
 	return o
@@ -144,6 +144,7 @@ func (o *oracle) applied(p *replica, index, term uint64, data []byte) {
 	if index > t.commit {
 		t.commit = index
 		o.owners(p)
+		o.w.pair.look(p)
 		if p.r.Leading() && data != nil {
 			o.time(t, p, term, true)
 		}

@@ -45,7 +45,7 @@ func (o *oracle) owners(p *replica) {
 			*t = now
 			o.exclusive(t)
 		}
-		if t.serves && b.Has(t.shard) {
+		if t.serves && b.Has(t.shard) && o.w.pair == nil {
 			o.numbered(t.shard, b)
 		}
 	}
@@ -63,7 +63,7 @@ func (o *oracle) numbered(shard cmq.ShardID, b *broker.Broker) {
 func (o *oracle) exclusive(t *tenure) {
 	for _, other := range o.tenures {
 		switch {
-		case other.place == t.place || other.shard.Queue() != t.shard.Queue():
+		case other.place == t.place || other.set.Site() != t.set.Site() || other.shard.Queue() != t.shard.Queue():
 		case other.shard == t.shard && other.serves && t.serves:
 			o.w.violation("one owner", "sets %d and %d both serve shard %d of %d", t.set, other.set, t.shard.Ordinal(), t.shard.Queue())
 		case other.active && t.active && (other.part.Of != t.part.Of || other.part.Nth == t.part.Nth):
@@ -120,14 +120,19 @@ func (h overheard) Handle(ctx context.Context, r slog.Record) error {
 // tidy checks at the very end that the sets have what the metadata says, as it says, and nothing else. A backup copies set 0 last, so after a
 // restore the sets may lack the last changes of attributes and subscriptions.
 func (o *oracle) tidy() {
-	if o.w.relocator == nil {
-		return
+	for _, s := range o.w.sites {
+		if s.relocator != nil && !s.lost {
+			o.tidyAt(s)
+		}
 	}
-	table, wanted := o.w.metadata.table(), map[place]uint64{}
+}
+
+func (o *oracle) tidyAt(at *site) {
+	table, wanted := at.metadata.table(), map[place]uint64{}
 	for _, q := range table.AllQueues() {
 		for _, s := range q.Shards {
 			wanted[place{s.ID, s.Set}] = q.Version
-			if _, active := o.w.broker(s.Set).Part(s.ID); active == s.Sealed {
+			if _, active := o.w.broker(s.Set).Part(s.ID); active == s.Sealed && at.other == nil {
 				o.w.violation("layout", "shard %d of %d is %+v by the metadata, and active on its set: %t", s.ID.Ordinal(), q.ID, s, active)
 			}
 		}
@@ -137,7 +142,7 @@ func (o *oracle) tidy() {
 			wanted[place{s.ID.Shard(), table.TopicByID(s.Topic).Set}] = s.Version
 		}
 	}
-	for _, id := range o.w.setIDs() {
+	for _, id := range at.setIDs() {
 		o.has(id, wanted)
 	}
 	if len(wanted) > 0 {
@@ -153,10 +158,11 @@ func (o *oracle) has(id cmq.SetID, wanted map[place]uint64) {
 		delete(wanted, place{shard, id})
 		switch _, version, _ := b.Attributes(shard); {
 		case shard == strayed(id) || shard.Internal():
+		case !known && o.w.pair != nil && b.Subscriber(shard) != nil && len(o.w.pair.familyOf(b.Subscriber(shard).Topic).forks) > 0: // it has ended in a tail
 		case o.w.restored && b.Role(shard) == broker.Owner && (known || b.Subscriber(shard) != nil):
-		case !known || b.Role(shard) != broker.Owner:
+		case !known || b.Role(shard) != broker.Owner && b.Role(shard) != broker.Standby:
 			o.w.violation("left behind", "set %d has shard %d of %d as %s; the metadata has it there: %t", id, shard.Ordinal(), shard.Queue(), b.Role(shard), known)
-		case version != want:
+		case version != want && o.w.pair == nil:
 			o.w.violation("layout", "shard %d of %d has version %d on set %d, not %d", shard.Ordinal(), shard.Queue(), version, id, want)
 		}
 		return nil

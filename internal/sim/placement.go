@@ -50,7 +50,7 @@ type placement struct {
 
 // newPlacement founds the cluster. Where a zone is lost for good in the end, the replicas are where they belong from the beginning.
 func newPlacement(w *world) *placement {
-	c := &placement{metadata: w.metadata, rng: newStream(w.cfg.Seed, "placement"), silent: controller.Absences{Window: sameFailure}, first: map[cmq.SetID][]cmq.NodeID{}}
+	c := &placement{metadata: w.home().metadata, rng: newStream(w.cfg.Seed, "placement"), silent: controller.Absences{Window: sameFailure}, first: map[cmq.SetID][]cmq.NodeID{}}
 	for i, at := range c.rng.Perm(len(w.nodes)) {
 		w.nodes[i].zone = string(rune('a' + at%copies))
 		c.do(&meta.SetZone{Node: w.nodes[i].id, Zone: w.nodes[i].zone})
@@ -115,7 +115,7 @@ func (c *placement) situation() *controller.Situation {
 // decide takes the next step, again and again.
 func (c *placement) decide() {
 	c.w.after(c.rng.between(50*time.Millisecond, 500*time.Millisecond), c.decide)
-	c.silent.Note(c.w.now, c.w.nodeIDs(), func(id cmq.NodeID) bool { return c.reaches(c.w.node(id)) })
+	c.silent.Note(c.w.now, c.site.nodeIDs(), func(id cmq.NodeID) bool { return c.reaches(c.w.node(id)) })
 	s, making := c.situation(), c.table().Making()
 	if making.Set != 0 {
 		if why := s.Hopeless(making); why != "" {
@@ -162,26 +162,10 @@ func (c *placement) settled() bool {
 	return !slices.ContainsFunc(table.Sets(), func(s *cmq.Set) bool { return s.Wanted != nil })
 }
 
-// setIDs are the sets that there are.
-func (w *world) setIDs() (ids []cmq.SetID) {
-	if w.placement == nil {
-		for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
-			ids = append(ids, id)
-		}
-		return ids
-	}
-	for _, s := range w.placement.table().Sets() {
-		if s.ID != cmq.ControllerSet {
-			ids = append(ids, s.ID)
-		}
-	}
-	return ids
-}
-
 // holders are the nodes that have a replica of a set, or are to have one.
 func (w *world) holders(id cmq.SetID) (nodes []cmq.NodeID) {
 	if w.placement == nil {
-		return w.nodeIDs()
+		return w.siteOf(id).nodeIDs()
 	}
 	table := w.placement.table()
 	if s := table.Set(id); s != nil {
@@ -196,7 +180,7 @@ func (w *world) holders(id cmq.SetID) (nodes []cmq.NodeID) {
 // copies is how many replicas of a set vote.
 func (w *world) copies(cmq.SetID) int {
 	if w.placement == nil {
-		return len(w.nodes)
+		return w.cfg.Nodes
 	}
 	return copies
 }
@@ -204,7 +188,7 @@ func (w *world) copies(cmq.SetID) int {
 // ownSets are the sets of which a node that starts has a replica, or is to make one because it founds the cluster.
 func (n *node) ownSets() (ids []cmq.SetID) {
 	if n.w.placement == nil {
-		return n.w.setIDs()
+		return n.site.setIDs()
 	}
 	id := n.dir.Identity()
 	for _, h := range id.Sets {

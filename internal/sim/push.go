@@ -153,7 +153,8 @@ func (p *replica) updateCouriers() {
 	var kept []*courier
 	for i, q := range w.pushes() {
 		c := p.courier(q)
-		wanted := p.pushing && p.node.knows().TopicByID(q.push.topic.ID).Set == p.set && !q.push.sub.Push.Paused && w.phase >= loading && w.phase < draining
+		topic := p.node.knows().TopicByID(q.push.topic.ID)
+		wanted := p.pushing && topic != nil && topic.Set == p.set && w.pair.serves(p.node.site, q) && !q.push.sub.Push.Paused && w.phase >= loading && w.phase < draining
 		switch {
 		case c != nil && !wanted:
 			c.close()

@@ -13,6 +13,7 @@ import (
 // and cancels some of that, in random order. Carriers (carrier.go) do the work.
 type relocator struct {
 	w         *world
+	site      *site
 	rng       stream
 	favourite *queue // gets a good part of all relocations, so that it comes back to ordinals and sets that it has left
 	patient   bool   // the favourite is left alone until its sealed shards are retired
@@ -27,10 +28,16 @@ type place struct {
 
 // beginRelocating lets it loose, in the seeds that have one.
 func (w *world) beginRelocating() {
-	if w.knobs.relocates {
-		r := w.newRelocator()
-		r.favourite, r.patient = pick(r.rng, r.subjects()), r.rng.chance(60)
-		for _, q := range r.subjects() {
+	if !w.knobs.relocates {
+		return
+	}
+	for _, s := range w.sites {
+		r := s.relocator
+		if r == nil {
+			r = s.newRelocator()
+		}
+		r.favourite, r.patient = pick(r.rng, r.w.subjects()), r.rng.chance(60)
+		for _, q := range r.w.subjects() {
 			if q.dead != nil && r.rng.chance(40) { // its shards number what they give to another queue
 				r.favourite = q
 			}
@@ -40,22 +47,22 @@ func (w *world) beginRelocating() {
 }
 
 // newRelocator makes one that begins nothing yet. From now on nodes have tables of their own, and carry out what is in them.
-func (w *world) newRelocator() *relocator {
-	w.relocator = &relocator{w: w, rng: newStream(w.cfg.Seed, "relocations"), been: map[place]bool{}}
-	for _, n := range w.nodes {
-		n.table = w.metadata.table()
+func (s *site) newRelocator() *relocator {
+	s.relocator = &relocator{w: s.w, site: s, rng: s.stream("relocations"), been: map[place]bool{}}
+	for _, n := range s.nodes {
+		n.table = s.metadata.table()
 	}
-	return w.relocator
+	return s.relocator
 }
 
 // subjects are the queues and topics of the run.
-func (r *relocator) subjects() (list []*queue) {
-	for _, q := range r.w.queues {
+func (w *world) subjects() (list []*queue) {
+	for _, q := range w.queues {
 		if q.push == nil && q.open {
 			list = append(list, q)
 		}
 	}
-	for _, t := range r.w.topics {
+	for _, t := range w.topics {
 		list = append(list, t.place)
 	}
 	return list
@@ -77,10 +84,13 @@ func (r *relocator) plan() {
 func (r *relocator) act() {
 	q := r.favourite
 	if r.rng.chance(50) {
-		q = pick(r.rng, r.subjects())
+		q = pick(r.rng, r.w.subjects())
 	}
-	m := r.w.metadata
+	m := r.site.metadata
 	layout, _ := m.table().Layout(q.subject)
+	if layout == nil || len(r.site.setIDs()) == 1 || !r.w.pair.mayMove(q, r.site) {
+		return
+	}
 	command := r.choose(q, layout)
 	if q == r.favourite && r.patient && len(layout.Active()) < len(layout.Shards) && command.Way != cmq.Retiring {
 		return
@@ -110,9 +120,9 @@ func (r *relocator) choose(q *queue, layout *cmq.Queue) *meta.Relocate {
 			return &meta.Relocate{Way: cmq.Retiring, Ordinal: s.ID.Ordinal()}
 		}
 	}
-	sets := r.w.setIDs()
+	sets := r.site.setIDs()
 	r.rng.Shuffle(len(sets), func(i, j int) { sets[i], sets[j] = sets[j], sets[i] })
-	if q.subject.Topic || q.ordered || r.rng.chance(30) {
+	if q.subject.Topic || q.ordered || r.w.pair != nil || r.rng.chance(30) {
 		s := pick(r.rng, layout.Shards)
 		sets = slices.DeleteFunc(sets, func(id cmq.SetID) bool { return id == s.Set })
 		return &meta.Relocate{Way: cmq.Copying, Ordinal: s.ID.Ordinal(), Sets: sets[:1]}
@@ -153,7 +163,7 @@ func (r *relocator) meddle(q *queue) {
 
 // report commits what a carrier reports.
 func (r *relocator) report(report *meta.Relocated) *cmq.Error {
-	m := r.w.metadata
+	m := r.site.metadata
 	before := m.table().Relocation(report.Of)
 	if err := m.do(report).Err; err != nil || before == nil {
 		return err
@@ -194,14 +204,14 @@ func (r *relocator) count(of *cmq.Relocation, end cmq.Stage) {
 }
 
 func (r *relocator) say(format string, args ...any) {
-	r.w.trace.mix(12, uint64(r.w.now), r.w.metadata.number)
+	r.w.trace.mix(12, uint64(r.w.now), r.site.metadata.number)
 	r.w.trace.say(r.w.now, "relocator: "+format, args...)
 }
 
 // describe names a relocation, for people.
 func (w *world) describe(r *cmq.Relocation) string {
 	name := ""
-	for _, q := range w.relocator.subjects() {
+	for _, q := range w.subjects() {
 		if q.family == r.Of {
 			name = q.name
 		}

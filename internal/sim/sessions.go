@@ -32,7 +32,7 @@ func (a *actor) openSession() {
 			a.pausing(a.openSession)
 			return
 		}
-		if ans.reply.Number <= a.session.epoch {
+		if ans.reply.Number == a.session.epoch || ans.reply.Number < a.session.epoch && !a.w.pair.taken(a.q) {
 			a.w.violation("session", "%s: session %d got epoch %d after epoch %d", a.q.name, a.session.id, ans.reply.Number, a.session.epoch)
 		}
 		a.session.epoch, a.session.number = ans.reply.Number, 0
@@ -105,7 +105,7 @@ func (a *actor) put(op *check.Op, send *cmq.Send, then func(again, lost bool)) {
 		case ans.reply != nil && ans.reply.Err != nil:
 			lost = errors.Is(ans.reply.Err, cmq.ErrSession) || errors.Is(ans.reply.Err, cmq.ErrRequestOld)
 		}
-		if s := a.session; lost && errors.Is(ans.reply.Err, cmq.ErrSession) && send.Session.Epoch > s.fenced && !s.haunted {
+		if s := a.session; lost && errors.Is(ans.reply.Err, cmq.ErrSession) && send.Session.Epoch > s.fenced && !s.haunted && !a.w.pair.taken(a.q) {
 			a.w.violation("session", "%s: session %d is not known any more in epoch %d", a.q.name, s.id, send.Session.Epoch)
 		}
 		if lost {

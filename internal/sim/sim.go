@@ -28,8 +28,9 @@ const (
 // Config says what to simulate. The zero value of a field means its default.
 type Config struct {
 	Seed    uint64
-	Steps   int      // events until the faults end; DefaultSteps
-	Nodes   int      // 3
+	Steps   int      // events for each site until the faults end; DefaultSteps
+	Nodes   int      // of each site; 3
+	Sites   bool     // there are two, which are linked
 	Mode    Mode     // Safety
 	Faults  []string // may strike, each in half of the seeds; nil: all
 	Trace   io.Writer
@@ -83,7 +84,8 @@ type world struct {
 	events     int
 	trace      *tracer
 	logger     *slog.Logger
-	nodes      []*node
+	sites      []*site
+	nodes      []*node // of all sites
 	net        *network
 	oracle     *oracle
 	history    check.History
@@ -95,9 +97,10 @@ type world struct {
 	stats      stats
 	lost       map[store.Ref]bool // messages that were taken from every replica
 	shapes     map[cmq.SetID]*shape
+	topicOf    map[cmq.ShardID]*topic // of each subscription that there is or was
 
-	metadata  *metadata
-	relocator *relocator // nil: everything stays where it is
+	metadata  *metadata // of the first site
+	pair      *sitePair // nil: there is one site
 	ambush    ambush
 	copying   *copying   // the backup; nil: nobody makes one
 	placement *placement // nil: every node has a replica of each set
@@ -146,21 +149,19 @@ func newWorld(cfg Config) *world {
 	w := &world{
 		cfg: cfg, trace: newTracer(cfg.Trace), headers: make(map[string]string), replies: newStream(cfg.Seed, "replies"), founders: newStream(cfg.Seed, "founders"),
 		stats: stats{faults: map[string]int{}, hits: map[string]int{}}, lost: map[store.Ref]bool{},
-		shapes: map[cmq.SetID]*shape{},
+		shapes: map[cmq.SetID]*shape{}, topicOf: map[cmq.ShardID]*topic{},
 	}
 	w.logger = w.newLogger()
 	w.jobRunners = jobRunners{w: w, active: map[moverKey]bool{}}
 	w.movers = movers{w: w, active: map[moverKey]bool{}, offers: map[courierKey][]*offer{}}
 	w.knobs = newKnobs(cfg)
 	w.net = newNetwork(w)
+	w.metadata = w.addSite().metadata
+	if cfg.Sites {
+		w.addSite()
+		w.pair = newSitePair(w)
+	}
 	w.oracle = newOracle(w)
-	for id := cmq.SetID(1); id <= cmq.SetID(w.knobs.sets); id++ {
-		w.shapes[id] = &shape{}
-	}
-	for id := 1; id <= cfg.Nodes; id++ {
-		w.nodes = append(w.nodes, newNode(w, cmq.NodeID(id)))
-	}
-	w.metadata = newMetadata(w)
 	if cfg.Nodes > copies {
 		w.placement = newPlacement(w)
 	}
@@ -214,7 +215,7 @@ func (w *world) run() {
 		w.copying.stop()
 	}
 	for _, n := range w.nodes {
-		n.endCarriers()
+		n.endRoutines()
 	}
 	if len(w.broken) == 0 {
 		w.judge()
@@ -232,11 +233,11 @@ func (w *world) loop() {
 		w.now = it.at
 		w.events++
 		it.run()
-		if w.phase == loading && w.events >= w.cfg.Steps {
+		if w.phase == loading && w.events >= w.cfg.Steps*len(w.sites) {
 			w.endOfFaults()
 		}
-		if w.events == (1+maxRest)*w.cfg.Steps {
-			w.violation("liveness", "%d events since the faults ended at %v: something goes in circles: %s", maxRest*w.cfg.Steps, w.ended, w.whatWaits())
+		if w.events == (1+maxRest)*w.cfg.Steps*len(w.sites) {
+			w.violation("liveness", "%d events since the faults ended at %v: something goes in circles: %s", maxRest*w.cfg.Steps*len(w.sites), w.ended, w.whatWaits())
 		}
 		if w.phase > loading && w.now > w.limit {
 			w.violation("liveness", "the end was not reached by %v, long after the faults: %s", w.limit, w.whatWaits())
@@ -246,6 +247,9 @@ func (w *world) loop() {
 
 // judge lets the checker look at the history.
 func (w *world) judge() {
+	if w.pair != nil {
+		w.pair.undo()
+	}
 	if w.cfg.Mode == Safety {
 		for _, v := range check.Check(&w.history).Violations {
 			w.violation(v.Rule, "%s", v.Text)
@@ -309,6 +313,9 @@ func (w *world) result() *Result {
 func (c Config) Replay() string {
 	c = c.withDefaults()
 	s := fmt.Sprintf("cmq sim --seed %#x --mode %s --steps %d --nodes %d", c.Seed, c.Mode, c.Steps, c.Nodes)
+	if c.Sites {
+		s += " --sites"
+	}
 	if c.Faults != nil {
 		list := strings.Join(c.Faults, ",")
 		if list == "" {

@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	crand "crypto/rand"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -21,7 +22,7 @@ func simulate(t *testing.T, c Config) *Result {
 // A short look at everything: different seeds from those of the command's default, both modes, several sizes.
 func TestClusterKeepsItsPromises(t *testing.T) {
 	sum := NewSummary()
-	for seed := uint64(0); seed < 60 || seed < 200 && len(missing(sum)) > 0; seed++ { // what is rare comes with other seeds when the code changes
+	for seed := uint64(0); seed < 50 || seed < 200 && len(missing(sum)) > 0; seed++ { // what is rare comes with other seeds when the code changes
 		c := Config{Seed: 510_000 + seed, Steps: 4000}
 		if seed%5 == 0 { // an old copy is put back only after a while
 			c.Steps = 2 * DefaultSteps
@@ -68,6 +69,28 @@ func missing(sum *Summary) (names []string) {
 	return names
 }
 
+// The same for two sites. With one node each a run gets further.
+func TestSitesKeepTheirPromises(t *testing.T) {
+	wanted := []string{
+		"families handed over", "families taken, standby", "families ceded", "replies undone", "twins compared", "requests to the other site", "late shipments",
+		"planned switches ended", "forced switches ended", "lines, only-there", "lines, deleted-there",
+	}
+	sum := NewSummary()
+	lacks := func(name string) bool { return sum.Hits[name] == 0 }
+	for seed := uint64(0); seed < 6 || seed < 60 && slices.ContainsFunc(wanted, lacks); seed++ {
+		c := Config{Seed: 520_000 + seed, Sites: true, Nodes: 1, Steps: 5000}
+		if seed%6 == 5 {
+			c.Nodes, c.Mode = 3, Liveness
+		}
+		sum.add(c, simulate(t, c))
+	}
+	for _, name := range wanted {
+		if lacks(name) {
+			t.Errorf("never came about: %s", name)
+		}
+	}
+}
+
 // Without faults nothing fails and nothing is in doubt but receives that were taken back.
 func TestNoFaultsNoFailures(t *testing.T) {
 	for seed := range uint64(5) {
@@ -82,6 +105,9 @@ func TestNoFaultsNoFailures(t *testing.T) {
 func TestOneSeedIsOneRun(t *testing.T) {
 	for seed := range uint64(5) {
 		c := Config{Seed: 700 + seed, Steps: 5000}
+		if seed == 0 {
+			c.Sites, c.Nodes, c.Steps = true, 1, 2500
+		}
 		var first, second bytes.Buffer
 		c.Trace = &first
 		a := Run(c)

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/store/archive"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -125,13 +124,13 @@ func (f *fault) place(n *node, name string) (int64, bool) {
 // rotMany damages several nodes, each at another place, so that everything is good somewhere: files of different kinds, or
 // segments with different entries. Or the references of all, each file by a byte: these can be put together.
 func (f *fault) rotMany() {
-	w, bySegment := f.w, f.rng.chance(50)
-	order := f.rng.Perm(len(w.nodes))
+	bySegment := f.rng.chance(50)
+	order := f.rng.Perm(len(f.site.nodes))
 	f.hurtAll(func() bool {
 		f.w.trace.say(f.w.now, "rot on several nodes")
 		done := false
 		if !bySegment && f.rng.chance(30) {
-			for _, n := range w.nodes {
+			for _, n := range f.site.nodes {
 				for _, name := range n.files(func(name string) bool { return path.Ext(name) == ".chunk" }) {
 					done = f.flip(n, name) || done
 				}
@@ -141,7 +140,7 @@ func (f *fault) rotMany() {
 		if !bySegment {
 			suffixes := [][]string{{".image"}, {".chunk"}, {".seg", ".arc"}}
 			for i, at := range order {
-				n := w.nodes[at]
+				n := f.site.nodes[at]
 				names := n.files(func(name string) bool { return slices.Contains(suffixes[i%len(suffixes)], path.Ext(name)) })
 				if i < len(suffixes) && len(names) > 0 {
 					done = f.spoil(n, pick(f.rng, names)) || done
@@ -149,10 +148,10 @@ func (f *fault) rotMany() {
 			}
 			return done
 		}
-		id := cmq.SetID(1 + f.rng.IntN(w.knobs.sets))
+		id := f.set()
 		var taken []span
 		for _, at := range order {
-			n := w.nodes[at]
+			n := f.site.nodes[at]
 			var names []string
 			var spans []span
 			for _, s := range n.replica(id).st.Log().Sealed() {
@@ -234,7 +233,7 @@ func (f *fault) mixUp() {
 
 // leaveOut takes away the root of a set and the archive files, of which nothing that is left knows then.
 func (f *fault) leaveOut(n *node) bool {
-	dir := directory(cmq.SetID(1 + f.rng.IntN(f.w.knobs.sets)))
+	dir := directory(f.set())
 	left := n.files(func(name string) bool {
 		return path.Dir(name) == dir && (path.Ext(name) == archive.Suffix || path.Base(name) == "MANIFEST")
 	})
@@ -259,7 +258,7 @@ type oldCopy struct {
 func (f *fault) stale() {
 	old := f.old
 	n := f.node()
-	name := directory(cmq.SetID(1 + f.rng.IntN(f.w.knobs.sets)))
+	name := directory(f.set())
 	if names := n.files(func(string) bool { return true }); f.rng.chance(50) && len(names) > 0 {
 		name = pick(f.rng, names)
 	}

@@ -12,12 +12,12 @@ import (
 // unmounted has one node start without its disk, or two, or all but one.
 func (f *fault) unmounted() {
 	w := f.w
-	count, order := pick(f.rng, []int{1, 2, len(w.nodes) - 1}), f.rng.Perm(len(w.nodes))
+	count, order := pick(f.rng, []int{1, 2, len(f.site.nodes) - 1}), f.rng.Perm(len(f.site.nodes))
 	mode, after := pick(f.rng, vfs.CrashModes()), f.rng.between(time.Second, 6*time.Second)
 	silent, silence := f.rng.IntN(3), f.rng.between(0, after+time.Second)
-	left := len(w.nodes)/2 + 1
+	left := len(f.site.nodes)/2 + 1
 	if w.cfg.Mode == Liveness {
-		count = min(count, len(w.nodes)-left)
+		count = min(count, len(f.site.nodes)-left)
 	}
 	f.whenWhole(func() {
 		f.unmount(order[:count], len(order)-count >= left, mode, after)
@@ -35,7 +35,7 @@ func (f *fault) unmount(order []int, others bool, mode vfs.CrashMode, after time
 	w := f.w
 	f.struck()
 	for _, at := range order {
-		n := w.nodes[at]
+		n := f.site.nodes[at]
 		f.say("node %d starts without its disk for %v", n.id, after)
 		n.kill(mode, "its disk is not mounted any more")
 		n.wound = &wound{since: w.now}
@@ -76,7 +76,7 @@ func (f *fault) remount(n *node, old *vfs.Kept, begun int) {
 // stop ends processes, and lets nobody start them for a while.
 func (f *fault) stop(nodes []int, mode vfs.CrashMode, d time.Duration) {
 	for _, at := range nodes {
-		n := f.w.nodes[at]
+		n := f.site.nodes[at]
 		f.say("node %d is off for %v", n.id, d)
 		n.kill(mode, "switched off")
 		n.detained = true
@@ -92,7 +92,7 @@ func (f *fault) separate(some, others []int, d time.Duration) {
 	var pairs []pair
 	for _, a := range some {
 		for _, b := range others {
-			x, y := f.w.nodes[a].id, f.w.nodes[b].id
+			x, y := f.site.nodes[a].id, f.site.nodes[b].id
 			pairs = append(pairs, pair{x, y}, pair{y, x})
 		}
 	}

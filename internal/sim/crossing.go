@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
+	"github.com/opencmq/cmq/internal/route/search"
+)
+
+// A call goes to the set of the client's own site. If that says that the other one is active, it goes on as a search.Crossing says, as with a router.
+// Each turn is a call of its own.
+
+// callThere is a call to this shard's set at the site at which the client is not.
+func (c *client) callThere(here *site, shard cmq.ShardID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
+	if !c.w.pair.wan.up(here) {
+		c.w.after(time.Millisecond, func() { done(answer{outcome: check.Fail}) })
+		return nil
+	}
+	c.w.stats.hit("requests to the other site")
+	return c.callAt(here.other, here, shard, req, timeout, done)
+}
+
+// callAt is a call to a site's set of a shard, by a client at one that may be the other. It is nil if the site knows no such shard.
+func (c *client) callAt(to, from *site, shard cmq.ShardID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
+	at, q := layout.Find(to.metadata.table(), shard)
+	if q == nil && req.Call.Kind() == cmq.KindDropShard {
+		at, q = layout.Find(to.metadata.table(), c.w.pair.familyOf(shard).q.shard)
+	}
+	if q == nil || !to.opened[q.ID] {
+		c.w.after(time.Millisecond, func() { done(answer{outcome: check.Fail}) })
+		return nil
+	}
+	if req.Epoch != 0 {
+		req.Epoch = q.Placed.Epoch()
+	}
+	k := c.newCall(at.Set, req, timeout, done)
+	k.stays, k.far = true, to != from
+	return k.begin()
+}
+
+// carry brings something from the client to a node, or back.
+func (k *call) carry(from, to cmq.NodeID, deliver func()) {
+	w := k.c.w
+	switch {
+	case !k.far:
+		w.net.carry(from, to, false, deliver)
+	case from == k.c.id:
+		w.pair.wan.carry(w.siteOf(k.set).other, deliver)
+	default:
+		w.pair.wan.carry(w.siteOf(k.set), deliver)
+	}
+}
+
+// cross takes the call to the other site if the reply asks for that, and reports whether it does.
+func (k *call) cross(reply *cmq.Reply) bool {
+	if k.stays || !search.Elsewhere(reply) || !search.Crosses(k.req) {
+		return false
+	}
+	k.crossing, k.current = k.search.Cross(nil, k.c.time()), nil
+	k.takeTurn(search.Turn{There: true})
+	return true
+}
+
+// takeTurn asks one site, or ends the call.
+func (k *call) takeTurn(turn search.Turn) {
+	w, here := k.c.w, k.c.w.siteOf(k.set)
+	switch {
+	case k.ended || k.c.alive != nil && !k.c.alive():
+	case turn.There:
+		k.leg = k.c.callThere(here, k.req.Shard, k.crossing.Request(k.c.time()), k.deadline-w.now, k.turned)
+	case turn.Rest > 0: // a wait of seconds in steps of milliseconds would be most of a run's events
+		w.after(max(turn.Rest, (w.now-k.began)/2), func() { k.takeTurn(search.Turn{}) })
+	default:
+		k.leg = k.c.callAt(here, here, k.req.Shard, k.crossing.Request(k.c.time()), k.deadline-w.now, k.turned)
+	}
+	if k.leg != nil {
+		k.leg.again = k.again
+	}
+}
+
+// turned takes the answer of one site.
+func (k *call) turned(a answer) {
+	if k.leg = nil; k.ended {
+		return
+	}
+	reply, err := a.reply, error(nil)
+	switch {
+	case a.outcome == check.Info:
+		reply, err, k.doubted = nil, cmq.ErrUnknownOutcome, true
+	case reply == nil || reply.Err != nil && layout.Outdated(reply.Err):
+		reply, err = nil, cmq.ErrNoContact
+	}
+	turn := k.crossing.Answered(reply, err, k.c.w.pair.wan.down(k.c.w.siteOf(k.set)), k.c.time())
+	switch {
+	case turn.Over:
+		reply, err = k.crossing.Outcome()
+		k.settle(reply, err, a.stamp)
+	case k.c.w.now >= k.deadline:
+		k.timeUp()
+	default:
+		if a.outcome == check.Info && k.again != nil {
+			k.again()
+		}
+		k.takeTurn(turn)
+	}
+}
+
+// spreadThere puts the shares of a Spread to the other site that this one has refused, one after the other, and notes in the reply what became of them.
+func (c *client) spreadThere(here *site, spread *cmq.Spread, reply *cmq.Reply, from int, done func()) {
+	i := from + slices.Index(reply.Errors[from:], cmq.ErrOtherSite)
+	if i < from {
+		done()
+		return
+	}
+	one := *spread
+	one.Shares = spread.Shares[i : i+1]
+	c.callThere(here, one.Shares[0].Shard, cmq.Request{Call: &one}, moveTimeout, func(a answer) {
+		if reply.Errors[i] = cmq.ErrSiteDown; a.outcome == check.OK {
+			reply.Errors[i], reply.Numbers[i] = a.reply.Errors[0], a.reply.Numbers[0]
+		}
+		c.spreadThere(here, spread, reply, i+1, done)
+	})
+}
+
+// chooseSite is that to which the actor puts its next call. It changes now and then, and mostly after a failure, as with an SDK that knows both.
+func (a *actor) chooseSite() *site {
+	if n := a.w.node(a.id); n != nil {
+		return n.site
+	}
+	if a.site == nil {
+		a.site = a.w.home()
+	}
+	if o := a.site.other; o != nil && o.opened[a.q.family] && !o.lost && (a.site.lost || a.rng.chance(5) || a.failed && a.rng.chance(70)) {
+		a.site = o
+	}
+	return a.site
+}

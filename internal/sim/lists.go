@@ -1,0 +1,223 @@
+package sim
+
+import (
+	"context"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
+	"github.com/opencmq/cmq/internal/site/reconcile"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// Package reconcile lists the tails, and a steward is its reconcile.Sites. In the end the lists are held against what clients were told.
+
+// unlisted tells whether a site has a family that has ceded, and waits for its differences to be listed.
+func (p *sitePair) unlisted(s *site) bool {
+	return slices.ContainsFunc(p.families, func(q *queue) bool {
+		side := p.lineageOf(q).sides[s]
+		return side.Role == cmq.TwinCeded && !side.Listed
+	})
+}
+
+// list takes down the differences of all such families.
+func (c *steward) list(ctx context.Context) {
+	for _, set := range c.site.setIDs() {
+		ceded, _ := reconcile.Unlisted(ctx, func(ctx context.Context, req cmq.Request) (*cmq.Reply, error) { return c.do(ctx, set, req) })
+		for _, status := range ceded {
+			if err := reconcile.List(ctx, c, status); err != nil && ctx.Err() == nil {
+				c.w.trace.say(c.w.now, "node %d fails to list %d: %v", c.node.id, status.Family, err)
+				c.w.stats.hit("lists begun again")
+				return
+			}
+		}
+	}
+}
+
+func (c *steward) do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+	steps := []switching.Step{{Set: set, Request: req}}
+	c.DoAll(ctx, steps)
+	return steps[0].Reply, steps[0].Err
+}
+
+// Here implements reconcile.Sites.
+func (c *steward) Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
+	shard, q := layout.Find(c.node.knows(), req.Shard)
+	if q == nil {
+		return &cmq.Reply{Err: cmq.ErrQueueNotExist}, nil
+	}
+	return c.do(ctx, shard.Set, req)
+}
+
+// There implements reconcile.Sites.
+func (c *steward) There(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
+	return overLink(ctx, c, func(ctx context.Context, there *steward) (*cmq.Reply, error) { return there.Here(ctx, req) })
+}
+
+// Describe implements reconcile.Sites.
+func (c *steward) Describe(shard cmq.ShardID) reconcile.Place {
+	return reconcile.Place{Account: owner, Takers: []cmq.ShardID{shard}}
+}
+
+// readLists fetches the lines of both sites, once nothing fails any more. It reports whether that is done.
+func (p *sitePair) readLists() bool {
+	if p == nil {
+		return true
+	}
+	done := true
+	for _, s := range p.w.sites {
+		if _, read := p.lines[s]; !read && !s.lost && p.forces {
+			done = false
+			p.operate(s, func(ctx context.Context, c *steward) error { return c.readList(ctx) })
+		}
+	}
+	return done
+}
+
+func (c *steward) readList(ctx context.Context) error {
+	var all []*reconcile.Line
+	for from := new(cmq.Position); from != nil; {
+		lines, next, err := reconcile.Read(ctx, c, cmq.UncertainLedger, *from, false)
+		if err != nil {
+			return err
+		}
+		all, from = append(all, lines...), next
+	}
+	c.w.pair.lines[c.site] = all
+	return nil
+}
+
+// mention is a message in a shard.
+type mention struct {
+	shard cmq.ShardID
+	id    cmq.MsgID
+}
+
+// truth is what clients were told in the tails and beside them.
+type truth struct {
+	early     map[*check.Op]bool    // before the link, when nothing was counted yet
+	kept      map[mention]bool      // sent in the history that lives on
+	sent      map[mention]*check.Op // in a tail, like the next three
+	received  map[mention]*check.Op
+	deleted   map[mention]*check.Op
+	decided   map[mention]*check.Op
+	vague     map[cmq.ShardID]bool // it may have been rewound or cleared, so that what was done is not what has come of it
+	released  map[cmq.ShardID]bool
+	mayDelete map[mention]bool // somebody has tried, in a tail or without an answer
+}
+
+func (p *sitePair) truth() *truth {
+	t := &truth{
+		kept: map[mention]bool{}, sent: map[mention]*check.Op{}, received: map[mention]*check.Op{}, deleted: map[mention]*check.Op{}, decided: map[mention]*check.Op{},
+		early: map[*check.Op]bool{}, vague: map[cmq.ShardID]bool{}, released: map[cmq.ShardID]bool{}, mayDelete: map[mention]bool{},
+	}
+	undone, ids := map[*check.Op]bool{}, map[handleOf]cmq.MsgID{}
+	for _, st := range p.stamps {
+		undone[st.op], t.early[st.op] = st.undone(), st.mark.Number == 0
+	}
+	for _, op := range p.w.history.Ops {
+		for _, m := range op.Messages {
+			ids[handleOf{op.Queue, m.Handle}] = m.ID
+		}
+	}
+	for _, op := range p.w.history.Ops {
+		if q := p.w.queueNamed(op.Queue); q != nil && op.Outcome != check.Fail && op.Kind != check.Deliver {
+			t.add(op, q.shard, undone[op], ids)
+		}
+	}
+	return t
+}
+
+func (t *truth) add(op *check.Op, shard cmq.ShardID, undone bool, ids map[handleOf]cmq.MsgID) {
+	doubtful := undone || op.Outcome == check.Info
+	for _, id := range op.IDs {
+		if !undone {
+			t.kept[mention{shard, id}] = true
+		} else if op.Kind != check.Resend {
+			t.sent[mention{shard, id}] = op
+		}
+	}
+	for i, h := range op.Handles {
+		if m := (mention{shard, ids[handleOf{op.Queue, h}]}); op.Kind == check.Delete && doubtful {
+			if t.mayDelete[m] = true; undone && op.Done[i] {
+				t.deleted[m] = op
+			}
+		}
+	}
+	for i, d := range op.Decisions {
+		if undone && op.Done[i] {
+			t.decided[mention{shard, d.ID}] = op
+		}
+	}
+	for _, m := range op.Messages {
+		if undone && op.Kind == check.Receive {
+			t.received[mention{shard, m.ID}] = op
+		}
+	}
+	t.vague[shard] = t.vague[shard] || doubtful && op.Kind == check.Rewind
+	t.released[shard] = t.released[shard] || doubtful && op.Kind == check.Release
+}
+
+// judgeLists wants a line of the right kind for all that clients were told in a tail, and none that is untrue.
+func (p *sitePair) judgeLists() {
+	t, kinds, counted := p.truth(), map[mention][]cmq.Doubt{}, map[cmq.ShardID]bool{}
+	for _, s := range p.w.sites {
+		for _, l := range p.lines[s] {
+			m := mention{l.Shard, l.ID}
+			kinds[m], counted[l.Shard] = append(kinds[m], l.Kind), counted[l.Shard] || l.ID == 0
+			p.w.stats.hit("lines, " + string(l.Kind))
+			p.judgeLine(t, l)
+		}
+	}
+	if slices.ContainsFunc(p.w.sites, func(s *site) bool { return s.lost }) {
+		return
+	}
+	want := func(ops map[mention]*check.Op, excused func(mention) bool, right ...cmq.Doubt) {
+		var first *check.Op
+		var of mention
+		for m, op := range ops {
+			listed := slices.ContainsFunc(kinds[m], func(k cmq.Doubt) bool { return slices.Contains(right, k) })
+			if !listed && !counted[m.shard] && !excused(m) && !t.early[op] && (first == nil || op.ID < first.ID || op == first && m.id < of.id) {
+				first, of = op, m
+			}
+		}
+		if first != nil {
+			p.w.violation("list", "%s: message %d of %s %d, which was undone, is listed as %v and not as one of %v", first.Queue, of.id, first.Kind, first.ID, kinds[of], right)
+		}
+	}
+	never := func(mention) bool { return false }
+	want(t.sent, func(m mention) bool {
+		return t.decided[m] != nil || p.w.queueByID(m.shard.Queue()).attrs.Transaction.On && len(kinds[m]) == 0
+	},
+		cmq.OnlyThere, cmq.DoneThere, cmq.PreparedThere)
+	want(t.deleted, func(m mention) bool { return t.vague[m.shard] }, cmq.DeletedThere, cmq.DoneThere, cmq.GoneThere, cmq.DecidedThere)
+	want(t.received, func(m mention) bool { return t.vague[m.shard] || t.released[m.shard] }, cmq.Doubts()...)
+	decided := map[mention]*check.Op{}
+	for m, op := range t.decided {
+		if t.kept[m] {
+			decided[m] = op
+		}
+	}
+	want(decided, never, cmq.DecidedThere, cmq.GoneThere)
+}
+
+// judgeLine looks for what speaks against one.
+func (p *sitePair) judgeLine(t *truth, l *reconcile.Line) {
+	m, why := mention{l.Shard, l.ID}, ""
+	once := len(p.familyOf(l.Shard).forks) == 1 // else a message may be in several tails
+	switch {
+	case l.ID == 0 || t.vague[l.Shard]:
+	case l.Kind.New() && t.kept[m] && !p.w.queueByID(l.Shard.Queue()).attrs.Transaction.On:
+		why = "it was stored before the cut"
+	case (l.Kind == cmq.OnlyThere || l.Kind == cmq.DeliveredThere) && t.deleted[m] != nil && once && !p.w.history.Unsure[l.ID]:
+		why = "it was deleted there"
+	case l.Kind == cmq.DeletedThere && !t.mayDelete[m] && p.w.outbox(l.Shard) == nil:
+		why = "nobody has deleted it"
+	case !l.Confirmed && (t.sent[m] != nil || t.deleted[m] != nil) && once:
+		why = "that was confirmed"
+	}
+	if why != "" {
+		p.w.violation("list", "shard %d: message %d is listed as %s, confirmed %t, and %s", l.Shard, l.ID, l.Kind, l.Confirmed, why)
+	}
+}

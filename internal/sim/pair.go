@@ -1,0 +1,339 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/site/reconcile"
+	"github.com/opencmq/cmq/internal/site/switching"
+	"github.com/opencmq/cmq/internal/site/witness"
+)
+
+// sitePair is two sites with the link, the witness and the operator between them. The first one has the queues, and is under load when they are linked.
+type sitePair struct {
+	w        *world
+	rng      stream
+	wan      *wan
+	witness  witness.State
+	term     time.Duration // of leases
+	forces   bool          // the seed has forced switches
+	rash     bool          // its operator says that a site is stopped when it is not
+	linked   bool
+	leader   *site    // of the metadata, see leadTable
+	ambush   *fault   // waits for a family to get another role; nil: none does
+	adopted  bool     // false: the second site is about to hear of a change of the metadata
+	families []*queue // queues, and the places of topics
+
+	lineages  map[cmq.QueueID]*lineage
+	stamps    []*stamp
+	lines     map[*site][]*reconcile.Line // of their lists, at the end
+	stopped   map[cmq.SwitchID]bool       // forced switches by which the old site has stopped, be it for a witness or as the operator said
+	wrongWord bool                        // an operator has said so, and it was not true
+}
+
+// HasSites tells whether a seed has two sites, if nobody says: one of eight does, and most of these judge the history.
+func HasSites(seed uint64) bool { return seed%16 == 2 || seed%32 == 12 || seed%32 == 29 }
+
+func newSitePair(w *world) *sitePair {
+	p := &sitePair{
+		w: w, rng: newStream(w.cfg.Seed, "sites"), wan: newWAN(w), leader: w.home(), adopted: true,
+		lineages: map[cmq.QueueID]*lineage{}, stopped: map[cmq.SwitchID]bool{}, lines: map[*site][]*reconcile.Line{},
+	}
+	p.rash = p.rng.chance(35)
+	p.term = pick(p.rng, []time.Duration{time.Second, 2 * time.Second, switching.Term})
+	w.sites[0].other, w.sites[1].other = w.sites[1], w.sites[0]
+	return p
+}
+
+// linkOf is the link for the machine of a replica; nil if there is one site.
+func (p *sitePair) linkOf(r *replica) engine.Link {
+	if p == nil {
+		return nil
+	}
+	return outpost{r}
+}
+
+// chooses tells whether the seed has a fault, and lets it strike at either site. Those of one cluster are rarer, for there are more kinds.
+func (p *sitePair) chooses(f *fault, drawn bool) bool {
+	f.site = pick(f.rng, p.w.sites)
+	switch f.name {
+	case "switch":
+		return drawn || f.rng.chance(50)
+	case "force":
+		p.forces = (drawn || f.rng.chance(20)) && f.allowed(&p.w.cfg)
+		return p.forces
+	case "policy", "midswitch", "linkduplicate", "ambush":
+		return drawn
+	case "disaster", "off":
+		return drawn && f.rng.chance(30)
+	}
+	return drawn && f.rng.chance(50)
+}
+
+// prepare gives the queues and topics their modes, which count from the link on.
+func (p *sitePair) prepare() {
+	if p == nil {
+		return
+	}
+	modes := pick(p.rng, [][]cmq.SiteMode{{cmq.SiteAsync, cmq.SiteGoOn, cmq.SiteWait}, {cmq.SiteAsync, cmq.SiteWait}, {cmq.SiteAsync, cmq.SiteAsync, cmq.SiteGoOn}, {cmq.SiteWait}})
+	for _, s := range p.w.sites {
+		s.newRelocator()
+	}
+	for _, q := range p.w.queues {
+		if q.push == nil {
+			p.families = append(p.families, q)
+		}
+	}
+	for _, t := range p.w.topics {
+		p.families = append(p.families, t.place)
+	}
+	for _, q := range p.families {
+		q.attrs.Site.Mode = pick(p.rng, modes)
+		p.w.home().opened[q.family] = true
+	}
+}
+
+// begin plans the link.
+func (p *sitePair) begin() {
+	if p != nil {
+		p.wan.beat()
+		p.w.after(p.rng.mostly(0, time.Second), p.link)
+	}
+}
+
+func (p *sitePair) link() {
+	w := p.w
+	if !w.raised {
+		w.after(heedEvery, p.link)
+		return
+	}
+	w.trace.say(w.now, "the sites are linked")
+	for _, s := range w.sites {
+		other := cmq.Site{Number: s.other.id, Name: sprint("site ", s.other.id), Cluster: uint64(s.other.id)}
+		s.metadata.must(&meta.PutSites{Sites: cmq.Sites{Other: other, Leader: w.home().id}})
+	}
+	p.linked = true
+	for _, q := range p.families {
+		q.attrs.Site.Home = w.home().id
+		p.setMode(q, q.attrs.Site.Mode)
+	}
+	if p.rng.chance(50) {
+		p.addWitness()
+	}
+	w.after(p.rng.between(0, loadTime), p.addQueue)
+}
+
+// setMode gives a queue or topic a policy.
+func (p *sitePair) setMode(q *queue, mode cmq.SiteMode) {
+	m := p.w.metadata
+	q.relaxed = q.relaxed || q.attrs.Site.Mode == cmq.SiteWait && mode != cmq.SiteWait
+	if q.attrs.Site.Mode = mode; !p.linked {
+		return
+	}
+	if q.subject.Topic {
+		m.must(&meta.SetTopic{Owner: owner, Name: q.subject.Name, Settings: cmq.TopicSettings{SiteMode: &mode}})
+	} else {
+		m.change(q)
+	}
+	m.tell()
+}
+
+// addQueue makes one that has a twin from its beginning.
+func (p *sitePair) addQueue() {
+	w := p.w
+	if w.phase != loading || w.home().lost {
+		return
+	}
+	q := w.addQueue("born linked", pick(p.rng, w.home().setIDs()))
+	q.attrs.Site = cmq.SitePolicy{Home: w.home().id, Mode: cmq.SiteMode(p.rng.IntN(int(cmq.SiteWait) + 1))}
+	w.metadata.describe(q)
+	p.families = append(p.families, q)
+	const first = 8000
+	w.newActor(q, first).openQueue(func() {
+		w.home().opened[q.family] = true
+		w.work(q, first)
+	})
+}
+
+// operate has an operator work at any node of a site, and says how that has ended if it has.
+func (p *sitePair) operate(at *site, work func(context.Context, *steward) error) {
+	if n := pick(p.rng, at.nodes); n.serves() {
+		n.attend(func(ctx context.Context, c *steward) {
+			if err := work(ctx, c); err != nil && ctx.Err() == nil {
+				p.w.trace.say(p.w.now, "the operator at site %d: %v", at.id, err)
+			}
+		})
+	}
+}
+
+// addWitness tries until there is one at both sites.
+func (p *sitePair) addWitness() {
+	if p.w.phase != loading || !slices.ContainsFunc(p.w.sites, func(s *site) bool { return !s.metadata.table().Sites().Witnessed() }) {
+		return
+	}
+	p.operate(pick(p.rng, p.w.sites), func(ctx context.Context, c *steward) error {
+		return switching.AddWitness(ctx, c, switching.WitnessChange{Addr: "witness", Witnessing: cmq.Witnessing{ID: 1}}, false)
+	})
+	p.w.after(time.Second, p.addWitness)
+}
+
+// order asks for a switch.
+func (p *sitePair) order(at *site, r switching.Request) {
+	p.operate(at, func(ctx context.Context, c *steward) error {
+		plan, err := switching.Order(ctx, c, r)
+		if err == nil && plan.Obstacle() != nil {
+			p.w.stats.hit("switches refused: " + plan.Obstacle().Name)
+			return fmt.Errorf("%s: %s", plan.Obstacle().Name, plan.Obstacle().Trouble)
+		}
+		return err
+	})
+}
+
+// plan asks at either site for a planned switch, or for the return from the last one.
+func (p *sitePair) plan(to *site, only []cmq.QueueID) {
+	r := switching.Request{To: to.id, Only: only}
+	if p.rng.chance(30) {
+		r.To = 0
+	}
+	p.order(pick(p.rng, p.w.sites), r)
+}
+
+// force orders a forced switch. The operator's word is right if the other site has no power, and a rash one gives it in any case.
+func (p *sitePair) force(at *site, only []cmq.QueueID) {
+	stopped := at.other.dark > 0 || p.rash && (p.rng.chance(20) || p.needsWord(at, only))
+	if !at.lost {
+		p.order(at, switching.Request{To: at.id, Only: only, Force: true, Stopped: stopped})
+	}
+}
+
+// needsWord tells whether a site has no witness, and one of these has never waited for its twin.
+func (p *sitePair) needsWord(at *site, only []cmq.QueueID) bool {
+	return !at.metadata.table().Sites().Witnessed() && slices.ContainsFunc(p.families, func(q *queue) bool {
+		return (len(only) == 0 || slices.Contains(only, q.family)) && q.attrs.Site.Mode != cmq.SiteWait && !q.relaxed
+	})
+}
+
+// survive forces until the site that is left has everything.
+func (p *sitePair) survive(s *site) {
+	sites := s.metadata.table().Sites()
+	if sites.Witness != "" && !sites.Witnessed() { // it gives no leases
+		p.operate(s, func(ctx context.Context, c *steward) error { return switching.RemoveWitness(ctx, c, true, false) })
+	}
+	if !sites.Switch.UnderWay() && (!sites.Alone || sites.Forced.ID() < sites.Against.ID() || p.apart() != "") {
+		p.force(s, nil)
+	}
+	p.w.after(time.Second, func() { p.survive(s) })
+}
+
+// record looks at a change of what a site's metadata says about the link.
+func (p *sitePair) record(s *site, was, now *cmq.Sites) {
+	p.w.trace.mix(14, uint64(p.w.now), uint64(s.id), now.Revision)
+	if p.w.trace.on() {
+		p.w.trace.say(p.w.now, "site %d records %s", s.id, cmq.Payload(now))
+	}
+	if now.Heeded != was.Heeded || now.Alone != was.Alone {
+		p.w.after(0, p.retell)
+	}
+	order := now.Switch
+	switch there := s.other.metadata.table().Sites(); {
+	case order == was.Switch:
+	case order.Ended != 0:
+		if order.Cleared {
+			p.w.after(0, p.retell)
+		}
+		p.w.stats.hit(map[bool]string{false: "planned", true: "forced"}[order.Forced] + " switches " + map[bool]string{true: "ended", false: "given up"}[order.Why == ""])
+	case order.Cleared:
+		p.stopped[order.Order] = now.Witnessed() || order.Stopped
+	case order.Stopped && !now.Witnessed() && (s.other.dark == 0 || there.Alone || there.Forced.ID() > there.Obeyed):
+		p.w.stats.hit("wrong words")
+		p.wrongWord = true
+	}
+}
+
+// mayOverlap tells whether the old site may give a reply although it has been taken from in an era. Where nothing stops it but that it waits for its
+// twin, it may answer as long as it does wait.
+func (p *sitePair) mayOverlap(now *cmq.TwinStatus, era cmq.SwitchID) bool {
+	return p.wrongWord || !p.stopped[era] && !now.Alone
+}
+
+// alone tells whether a site has declared the other one gone, as far as any of its nodes believes.
+func (p *sitePair) alone(s *site) bool {
+	return s.metadata.table().Sites().Alone || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.knows().Sites().Alone })
+}
+
+// repeat lets a step of a switch arrive once more now and then, up to seconds later.
+func (p *sitePair) repeat(set cmq.SetID, req cmq.Request) {
+	step, ok := req.Call.(*cmq.Twin)
+	if !ok || !step.Step.Logged() || !p.rng.chance(p.wan.duplicate) {
+		return
+	}
+	p.w.after(p.rng.mostly(0, 3*time.Second), func() {
+		p.w.stats.hit("late steps of switches")
+		late := &client{w: p.w, id: teller, rng: p.rng, leaders: map[cmq.SetID]cmq.NodeID{}}
+		late.callHere(set, req, stepTimeout, func(answer) {})
+	})
+}
+
+// serves tells whether a site works for a family: it has no twin, or is active there.
+func (p *sitePair) serves(s *site, q *queue) bool {
+	if p == nil {
+		return true
+	}
+	role := p.familyOf(q.shard).sides[s].Role
+	return role == cmq.TwinActive || role == cmq.TwinNone && s == p.w.home()
+}
+
+// mayMove tells whether a relocation is worth a try: mostly at the site that is active.
+func (p *sitePair) mayMove(q *queue, s *site) bool {
+	return p == nil || p.linked && !s.lost && (p.serves(s, q) || p.rng.chance(10))
+}
+
+// heal ends the faults of the link and of whole sites.
+func (p *sitePair) heal() {
+	if p == nil {
+		return
+	}
+	p.wan.heal()
+	for _, s := range p.w.sites {
+		if s.unwitnessed = 0; !s.lost {
+			s.dark = 0
+		}
+	}
+}
+
+// unsettled says what the sites have yet to do about each other; nothing if they have done all.
+func (p *sitePair) unsettled() string {
+	if p == nil {
+		return ""
+	}
+	if !p.linked || !p.adopted {
+		return "the second site lacks metadata; "
+	}
+	for _, s := range p.w.sites {
+		if sites := s.metadata.table().Sites(); !s.lost && (sites.Switch.UnderWay() || switching.Busy(sites) && !s.other.lost || s.other.lost && !sites.Alone) {
+			return fmt.Sprintf("site %d has %s; ", s.id, cmq.Payload(sites))
+		}
+	}
+	return p.apart()
+}
+
+// sayParcels shows a shipment in a verbose trace.
+func (p *sitePair) sayParcels(from *replica, data []byte) {
+	if !p.w.cfg.Verbose {
+		return
+	}
+	parcels, _ := command.ReadParcels(data)
+	for _, one := range parcels {
+		mark := one.Mark
+		if n := len(one.Changes); n > 0 && one.Purpose == command.ToTrail {
+			mark = one.Changes[n-1].Mark
+		}
+		p.w.trace.say(p.w.now, "node %d set %d ships for %d: purpose %d, seed %d from %d, %d changes, %+v", from.node.id, from.set, one.Family, one.Purpose, one.Seed, one.First, len(one.Changes), mark)
+	}
+}

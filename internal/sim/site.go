@@ -1,0 +1,103 @@
+package sim
+
+import "github.com/opencmq/cmq/internal/cmq"
+
+// site is one cluster. Most seeds have only one.
+type site struct {
+	w         *world
+	id        cmq.SiteID
+	nodes     []*node
+	metadata  *metadata
+	relocator *relocator // nil: everything stays where it is
+
+	other       *site                // nil: it is the only one
+	lost        bool                 // for good, with its disks
+	dark        int                  // how many faults keep it without power
+	unwitnessed int                  // and from the witness
+	opened      map[cmq.QueueID]bool // queues and topics of which its sets have been told
+}
+
+// addSite makes a cluster whose nodes have the next numbers.
+func (w *world) addSite() *site {
+	s := &site{w: w, id: cmq.FirstSite + cmq.SiteID(len(w.sites)), opened: map[cmq.QueueID]bool{}}
+	for range w.cfg.Nodes {
+		n := newNode(s, cmq.NodeID(1+len(w.nodes)))
+		s.nodes, w.nodes = append(s.nodes, n), append(w.nodes, n)
+	}
+	w.sites = append(w.sites, s)
+	s.metadata = newMetadata(s)
+	for _, id := range s.firstSets() {
+		w.shapes[id] = &shape{}
+	}
+	return s
+}
+
+func (s *site) relocates() bool { return !s.lost && len(s.metadata.table().Relocations()) > 0 }
+
+// living is a site that is not lost.
+func (w *world) living() *site {
+	if w.home().lost {
+		return w.home().other
+	}
+	return w.home()
+}
+
+// home is the site at which the queues begin.
+func (w *world) home() *site { return w.sites[0] }
+
+// siteOf is the one that has a set.
+func (w *world) siteOf(id cmq.SetID) *site { return w.sites[id.Site()-cmq.FirstSite] }
+
+// stream is one of the site's own.
+func (s *site) stream(name string) stream {
+	if s.id != cmq.FirstSite {
+		name = sprint(name, " at site ", s.id)
+	}
+	return newStream(s.w.cfg.Seed, name)
+}
+
+// nodeIDs are all its nodes.
+func (s *site) nodeIDs() []cmq.NodeID {
+	ids := make([]cmq.NodeID, len(s.nodes))
+	for i, n := range s.nodes {
+		ids[i] = n.id
+	}
+	return ids
+}
+
+// firstSets are those with which it begins.
+func (s *site) firstSets() []cmq.SetID {
+	first, _ := s.id.Sets()
+	count := s.w.knobs.sets
+	if s.id != cmq.FirstSite {
+		count = s.w.knobs.farSets
+	}
+	ids := make([]cmq.SetID, count)
+	for i := range ids {
+		ids[i] = first + cmq.SetID(i)
+	}
+	return ids
+}
+
+// setIDs are the sets that it has now.
+func (s *site) setIDs() (ids []cmq.SetID) {
+	if s.w.placement == nil {
+		return s.firstSets()
+	}
+	for _, set := range s.metadata.table().Sets() {
+		if set.ID != cmq.ControllerSet {
+			ids = append(ids, set.ID)
+		}
+	}
+	return ids
+}
+
+// setIDs are the sets that there are.
+func (w *world) setIDs() (ids []cmq.SetID) {
+	for _, s := range w.sites {
+		if !s.lost {
+			ids = append(ids, s.setIDs()...)
+		}
+	}
+	return ids
+}

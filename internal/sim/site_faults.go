@@ -1,0 +1,233 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// sitesGroup is that of the faults that need two sites, and of what operators do with these.
+const sitesGroup = "sites"
+
+func siteKinds() []fault {
+	const s, ms = time.Second, time.Millisecond
+	list := []fault{
+		{name: "linkcut", lo: 3 * s, hi: 14 * s, strike: (*fault).cutLink},
+		{name: "linkloss", lo: 2 * s, hi: 8 * s, strike: (*fault).loseOnLink},
+		{name: "linkreorder", lo: 1 * s, hi: 5 * s, strike: (*fault).reorderLink},
+		{name: "linkduplicate", lo: 1 * s, hi: 4 * s, strike: (*fault).duplicateOnLink},
+		{name: "linkstall", lo: 3 * s, hi: 12 * s, strike: (*fault).stallLink},
+		{name: "linkpause", lo: 5 * s, hi: 20 * s, strike: (*fault).pauseLink},
+		{name: "blackout", lo: 10 * s, hi: 30 * s, strike: (*fault).blackout},
+		{name: "freeze", lo: 10 * s, hi: 30 * s, strike: (*fault).freeze},
+		{name: "disaster", lo: 4 * s, hi: 10 * s, strike: (*fault).disaster},
+		{name: "witness", lo: 3 * s, hi: 15 * s, strike: (*fault).witnessAway},
+		{name: "policy", lo: 300 * ms, hi: 3 * s, strike: (*fault).policy},
+		{name: "switch", lo: 100 * ms, hi: 1500 * ms, strike: (*fault).plannedSwitch},
+		{name: "force", lo: 3 * s, hi: 12 * s, strike: (*fault).forcedSwitch},
+		{name: "midswitch", lo: 500 * ms, hi: 4 * s, strike: (*fault).awaitSwitch},
+	}
+	for i := range list {
+		list[i].group = sitesGroup
+	}
+	return list
+}
+
+// anySite is one of the two; nil: they are not linked yet, or one is lost.
+func (f *fault) anySite() *site {
+	s := pick(f.rng, f.w.sites)
+	if !f.w.pair.linked || s.lost || s.other.lost {
+		return nil
+	}
+	return s
+}
+
+// outage is mostly shorter than a lease, and sometimes longer than anything waits.
+func (f *fault) outage() time.Duration {
+	if f.rng.chance(30) {
+		return f.rng.between(5*time.Second, 9*time.Second)
+	}
+	return f.brief()
+}
+
+// cutLink cuts it both ways, or one.
+func (f *fault) cutLink() {
+	f.struck()
+	f.part(pick(f.rng, [][]*site{f.w.sites, f.w.sites, f.w.sites[:1], f.w.sites[1:]}), f.outage())
+}
+
+// part lets nothing of these sites reach the other one for a while.
+func (f *fault) part(from []*site, d time.Duration) {
+	for _, s := range from {
+		f.say("the link from site %d for %v", s.id, d)
+		way := f.w.pair.wan.ways[s]
+		way.cuts++
+		f.later(d, func() { way.cuts-- })
+	}
+}
+
+// spell sets something of the link for a while.
+func spell[T any](f *fault, what *T, to T) {
+	d := f.rng.between(200*time.Millisecond, 3*time.Second)
+	f.struck()
+	f.say("%v for %v", to, d)
+	*what = to
+	f.later(d, func() { *what = *new(T) })
+}
+
+func (f *fault) loseOnLink()      { spell(f, &f.w.pair.wan.loss, 1+f.rng.IntN(15)) }
+func (f *fault) duplicateOnLink() { spell(f, &f.w.pair.wan.duplicate, 5+f.rng.IntN(40)) }
+func (f *fault) pauseLink()       { spell(f, &f.w.pair.wan.paused, true) }
+
+func (f *fault) reorderLink() {
+	spell(f, &f.w.pair.wan.reorder, true)
+	spell(f, &f.w.pair.wan.extra, f.rng.mostly(5*time.Millisecond, 400*time.Millisecond))
+}
+
+// stallLink holds everything up, and loses nothing.
+func (f *fault) stallLink() {
+	d := f.outage()
+	f.struck()
+	f.say("for %v", d)
+	f.w.pair.wan.stalled = f.w.now + d
+}
+
+// blackout takes the power from a site for a while.
+func (f *fault) blackout() {
+	s, d := f.anySite(), f.outage()
+	if s == nil {
+		return
+	}
+	f.struck()
+	f.say("site %d for %v", s.id, d)
+	f.darken(s)
+	f.later(d, s.light)
+	f.react(s, d)
+}
+
+func (f *fault) darken(s *site) {
+	s.dark++
+	for _, n := range s.nodes {
+		n.kill(pick(f.rng, vfs.CrashModes()[1:]), "its site has no power")
+	}
+}
+
+func (s *site) light() {
+	s.dark--
+	for _, n := range s.nodes {
+		s.w.after(n.rng.mostly(0, 500*time.Millisecond), n.start)
+	}
+}
+
+// freeze stops all processes of a site, as a host does with its virtual machines.
+func (f *fault) freeze() {
+	s, d := f.anySite(), f.outage()
+	if s == nil {
+		return
+	}
+	f.struck()
+	for _, n := range s.nodes {
+		f.halt(n, d)
+	}
+	f.react(s, d)
+}
+
+// disaster ends a site for good, with its disks. That is late in a run and not in each, for nothing of two sites comes behind it.
+func (f *fault) disaster() {
+	s, p := f.anySite(), f.w.pair
+	if s == nil || f.w.events < f.w.cfg.Steps || len(s.other.wounded()) > 0 || !p.forces {
+		return
+	}
+	f.struck()
+	f.say("site %d", s.id)
+	s.lost = true
+	f.darken(s)
+	f.w.after(f.rng.between(0, 3*time.Second), func() { p.survive(s.other) })
+}
+
+// witnessAway keeps the witness from one site, or from both.
+func (f *fault) witnessAway() {
+	d := f.outage()
+	f.struck()
+	for _, s := range pick(f.rng, [][]*site{f.w.sites, f.w.sites[:1], f.w.sites[1:]}) {
+		f.say("site %d does not reach it for %v", s.id, d)
+		s.unwitnessed++
+		f.later(d, func() { s.unwitnessed-- })
+	}
+}
+
+// policy gives a queue or topic another one.
+func (f *fault) policy() {
+	q, mode := pick(f.rng, f.w.pair.families), cmq.SiteMode(f.rng.IntN(int(cmq.SiteWait)+1))
+	f.struck()
+	f.say("%s gets mode %d", q.name, mode)
+	f.w.pair.setMode(q, mode)
+}
+
+// some are a few queues and topics, or none, which stands for all.
+func (f *fault) some() (only []cmq.QueueID) {
+	for range pick(f.rng, []int{0, 0, 1, 3}) {
+		only = append(only, pick(f.rng, f.w.pair.families).family)
+	}
+	return only
+}
+
+func (f *fault) plannedSwitch() {
+	if to, only := f.anySite(), f.some(); to != nil {
+		f.struck()
+		f.say("%v to site %d", only, to.id)
+		f.w.pair.plan(to, only)
+	}
+}
+
+// forcedSwitch is ordered although the other site works: mostly behind a cut, and now and then at both sites. A careful operator who needs to
+// takes the power from the other one.
+func (f *fault) forcedSwitch() {
+	at, only, both := f.anySite(), f.some(), f.rng.chance(15)
+	if at == nil {
+		return
+	}
+	f.struck()
+	p, wait := f.w.pair, time.Duration(0)
+	if q := pick(f.rng, p.families); q.attrs.Site.Mode == cmq.SiteWait && f.rng.chance(40) { // it may be taken without a word
+		if only = []cmq.QueueID{q.family}; f.rng.chance(50) {
+			f.later(p.wan.base, func() { p.setMode(q, cmq.SiteAsync) })
+		}
+	}
+	if f.rng.chance(75) {
+		d := f.rng.between(time.Second, 2*time.Second+p.term)
+		f.part(pick(f.rng, [][]*site{f.w.sites, f.w.sites, f.w.sites[:1], f.w.sites[1:]}), d)
+		wait = f.rng.between(0, d/2)
+	}
+	if !p.rash && p.needsWord(at, only) {
+		f.later(wait, func() { f.darken(at.other); f.later(f.brief(), at.other.light) })
+	}
+	f.later(wait, func() { f.w.pair.force(at, only) })
+	if both {
+		f.later(wait+f.rng.mostly(0, time.Second), func() { f.w.pair.force(at.other, only) })
+	}
+}
+
+// react has the other site take over from one that is away for so long, in the seeds with forced switches.
+func (f *fault) react(gone *site, d time.Duration) {
+	if only := f.some(); f.w.pair.forces && f.rng.chance(70) {
+		f.later(f.rng.mostly(0, d), func() { f.w.pair.force(gone.other, only) })
+	}
+}
+
+// awaitSwitch has the fault strike when a family gets another role next. A handover takes a round trip, so faults seldom meet one by chance.
+func (f *fault) awaitSwitch() { f.w.pair.ambush = f }
+
+// strikeSwitch cuts the link, or fells a leader of the family at either site.
+func (f *fault) strikeSwitch(l *lineage) {
+	f.struck()
+	f.later(f.rng.mostly(0, 2*f.w.pair.wan.base), func() {
+		s := pick(f.rng, f.w.sites)
+		if f.say("%s", l.q.name); f.rng.chance(30) {
+			f.part([]*site{s}, f.brief())
+			return
+		}
+		f.fell(f.w.leaderOf(l.sides[s].set, s.nodes[0]))
+	})
+}

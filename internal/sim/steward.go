@@ -1,0 +1,185 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/switching"
+	"github.com/opencmq/cmq/internal/site/witness"
+)
+
+// steward runs a procedure of package switching on a node: it is a switching.Cluster.
+type steward struct {
+	*routine
+	w    *world
+	site *site
+}
+
+// attend begins a procedure.
+func (n *node) attend(work func(context.Context, *steward)) *routine {
+	return n.spawn(func(ctx context.Context, r *routine) { work(ctx, &steward{r, n.w, n.site}) })
+}
+
+// leadTable is a table that says which site leads the metadata. That is only said: the first site's takes all changes.
+type leadTable struct {
+	*meta.Table
+	sites cmq.Sites
+}
+
+func (t *leadTable) Sites() *cmq.Sites { return &t.sites }
+
+// reachSetZero is the way there, which a node has only while it hears most of its site.
+func (c *steward) reachSetZero(ctx context.Context) error {
+	if c.Rest(ctx, c.w.net.latency()); ctx.Err() == nil && c.site.metadata.reaches(c.node) {
+		return nil
+	}
+	c.Rest(ctx, 2*heedEvery)
+	return cmq.ErrNoContact
+}
+
+// Table implements switching.Cluster.
+func (c *steward) Table(ctx context.Context) (switching.Table, error) {
+	if err := c.reachSetZero(ctx); err != nil {
+		return nil, err
+	}
+	table := c.site.metadata.table()
+	t := &leadTable{table, *table.Sites()}
+	t.sites.Leader = c.w.pair.leader.id
+	c.node.hear(table)
+	c.Rest(ctx, c.w.net.latency())
+	return t, ctx.Err()
+}
+
+// ChangeSites implements switching.Cluster.
+func (c *steward) ChangeSites(ctx context.Context, _ string, change func(*cmq.Sites) error) error {
+	if c.Rest(ctx, c.w.knobs.disk); c.reachSetZero(ctx) != nil {
+		return cmq.ErrNoContact
+	}
+	m := c.site.metadata
+	was := m.table().Sites()
+	sites := *was
+	if err := change(&sites); err != nil {
+		return err
+	}
+	c.w.pair.record(c.site, was, &sites)
+	m.must(&meta.PutSites{Sites: sites})
+	m.tell()
+	if c.Rest(ctx, c.w.net.latency()); ctx.Err() != nil || c.w.loseReply() {
+		return cmq.ErrUnknownOutcome
+	}
+	return nil
+}
+
+// DoAll implements switching.Cluster.
+func (c *steward) DoAll(ctx context.Context, steps []switching.Step) {
+	for i := range steps {
+		steps[i].Reply, steps[i].Err = nil, cmq.ErrUnknownOutcome
+	}
+	open := len(steps)
+	if open == 0 || ctx.Err() != nil {
+		return
+	}
+	for i := range steps {
+		s := &steps[i]
+		c.w.pair.repeat(s.Set, s.Request)
+		c.node.router().callHere(s.Set, s.Request, 2*stepTimeout, func(a answer) {
+			if a.reply != nil {
+				s.Reply, s.Err = a.reply, nil
+			}
+			if open--; open == 0 {
+				c.node.exec(c.goOn)
+			}
+		})
+	}
+	c.wait(struct{}{})
+}
+
+// Spread implements switching.Cluster.
+func (c *steward) Spread(ctx context.Context) error {
+	if err := c.reachSetZero(ctx); err != nil {
+		return err
+	}
+	var missed error
+	for _, n := range c.site.nodes {
+		if n.runs() && c.site.metadata.reaches(n) {
+			n.hear(c.site.metadata.table())
+		} else {
+			missed = cmq.ErrNoContact
+		}
+	}
+	c.Rest(ctx, c.w.net.latency())
+	return cmp.Or(missed, ctx.Err())
+}
+
+// Checks implements switching.Cluster.
+func (c *steward) Checks(context.Context, bool) []cmq.SwitchCheck { return nil }
+
+// LastHeard implements switching.Cluster.
+func (c *steward) LastHeard(context.Context) (int64, cmq.Lag) {
+	return c.Now() - (c.w.now - c.w.pair.wan.ways[c.site].heard).Milliseconds(), cmq.Lag{}
+}
+
+// overLink is callSite for a routine, which another one at the other site answers.
+func overLink[T any](ctx context.Context, c *steward, serve func(context.Context, *steward) (T, error)) (answer T, err error) {
+	if err = ctx.Err(); err != nil {
+		return answer, err
+	}
+	err = cmq.ErrUnknownOutcome
+	callSite(c.node, func(at *node, reply func(T, error)) {
+		at.attend(func(ctx context.Context, there *steward) {
+			if a, err := serve(ctx, there); ctx.Err() == nil {
+				reply(a, err)
+			}
+		})
+	}, func(a T, failure error) {
+		answer, err = a, failure
+		c.goOn()
+	})
+	c.wait(struct{}{})
+	return answer, err
+}
+
+// Ask implements switching.Cluster.
+func (c *steward) Ask(ctx context.Context, q switching.Question) (switching.Answer, error) {
+	return overLink(ctx, c, func(ctx context.Context, there *steward) (switching.Answer, error) {
+		return switching.Serve(ctx, there, q)
+	})
+}
+
+// Witness implements switching.Cluster. Now and then its answer takes long.
+func (c *steward) Witness(ctx context.Context, _ *cmq.Sites, q witness.Question) (witness.Answer, error) {
+	p := c.w.pair
+	if c.Rest(ctx, p.wan.base); ctx.Err() != nil || c.site.unwitnessed > 0 {
+		c.Rest(ctx, c.Term()/4)
+		return witness.Answer{}, cmq.ErrNoContact
+	}
+	q.Pair = clusterName
+	a, _ := p.witness.Answer(q, c.w.now)
+	way := p.wan.base
+	if c.w.phase == loading && p.rng.chance(20) {
+		way = p.rng.between(way, c.Term())
+	}
+	c.Rest(ctx, way)
+	return a, ctx.Err()
+}
+
+// YieldLead implements switching.Cluster.
+func (c *steward) YieldLead(ctx context.Context, _ cmq.SwitchID) error {
+	_, err := overLink(ctx, c, func(ctx context.Context, there *steward) (struct{}, error) { return struct{}{}, there.TakeLead(ctx, 0) })
+	return err
+}
+
+// TakeLead implements switching.Cluster.
+func (c *steward) TakeLead(context.Context, cmq.SwitchID) error {
+	c.w.pair.leader = c.site
+	return nil
+}
+
+// Term implements switching.Cluster.
+func (c *steward) Term() time.Duration { return c.w.pair.term }
+
+// Now implements switching.Cluster.
+func (c *steward) Now() int64 { return epoch + (c.w.now + c.w.off).Milliseconds() }

@@ -1,0 +1,221 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// A forced switch undoes what the old site did behind the cut, its tail. Every reply is stamped with the moment of its family's history, so in the end
+// it is known exactly which are of a tail. These are taken out of the history, and the checker judges the rest as if there had been one site.
+
+// stamp is a reply in the history of its family.
+type stamp struct {
+	of   *lineage
+	site *site
+	mark cmq.Mark      // behind its operation
+	at   time.Duration // when that was carried out
+	firm bool          // it was promised to be at both sites
+	kind cmq.Kind
+
+	carried []cmq.MsgID // on their way from one queue to another
+	op      *check.Op   // nil: no client has heard of it
+}
+
+// answers stamps what a leader answers, and checks that it may.
+func (p *sitePair) answers(a *attempt, r *cmq.Reply) {
+	if p == nil || r.Err != nil && r.Err != cmq.ErrNoMatch {
+		return
+	}
+	switch c := a.req.Call.(type) {
+	case *cmq.Spread:
+		for i, share := range c.Shares {
+			if r.Errors[i] == nil {
+				p.arrives(a, share.Shard, share.From, c.IDs)
+			}
+		}
+	case *cmq.Transfer:
+		p.arrives(a, a.req.Shard, c.From, c.IDs)
+	default:
+		if kind := c.Kind(); kind.ForClients() || kind == cmq.KindDeadList {
+			a.stamp = p.stamp(a, a.req.Shard)
+		}
+	}
+}
+
+// carries notes the messages of a dead list, once they are read.
+func (st *stamp) carries(r *cmq.Reply) {
+	if st != nil && st.kind == cmq.KindDeadList {
+		for i := range r.Messages {
+			st.carried = append(st.carried, r.Messages[i].ID)
+		}
+	}
+}
+
+// arrives stamps the arrival of messages from another family, which will forget them. If that waits for its twin, they must be at both sites.
+func (p *sitePair) arrives(a *attempt, shard, from cmq.ShardID, ids []cmq.MsgID) {
+	st := p.stamp(a, shard)
+	if st == nil {
+		return
+	}
+	st.carried = ids
+	if source := p.familyOf(from); source.active() != nil && !p.alone(st.site) {
+		side := source.sides[source.active()]
+		st.firm = st.firm || side.Mode == cmq.SiteWait && !side.Alone && !source.q.relaxed && a.node.modeOf(from) == cmq.SiteWait
+	}
+}
+
+func (p *sitePair) familyOf(shard cmq.ShardID) *lineage {
+	if t := p.w.topicOf[shard]; t != nil {
+		return p.lineageOf(t.place)
+	}
+	for _, q := range p.families {
+		if q.shard == shard {
+			return p.lineageOf(q)
+		}
+	}
+	return nil
+}
+
+// stamp notes a reply of a shard; nil: it is of no family that is to have a twin.
+func (p *sitePair) stamp(a *attempt, shard cmq.ShardID) *stamp {
+	l := p.familyOf(shard)
+	if l == nil {
+		return nil
+	}
+	w, s := p.w, a.node.site
+	now := a.machine.Broker().TwinStatus(l.q.shard)
+	st := &stamp{of: l, site: s, mark: now.Mark, at: w.now, kind: a.req.Call.Kind()}
+	if i := slices.IndexFunc(a.held, func(held *stamp) bool { return held.of == l }); i >= 0 {
+		st.mark, st.at = a.held[i].mark, a.held[i].at
+	}
+	st.firm = now.Role != cmq.TwinNone && now.Mode != cmq.SiteAsync && !now.Alone && st.kind.Logged()
+	p.stamps = append(p.stamps, st)
+	if order := l.takenFrom(s, st.mark.Era); order != 0 && now.Role != cmq.TwinNone && !p.mayOverlap(&now, order) {
+		w.violation("never two", "node %d answers a %s for %s at %+v, which site %d has taken in era %#x", a.node.id, st.kind, l.q.name, st.mark, s.other.id, order)
+	}
+	return st
+}
+
+// noteHeld stamps the replies of a replica that have begun to wait for a twin, before its families go on.
+func (p *sitePair) noteHeld(r *replica) {
+	if p == nil {
+		return
+	}
+	for _, a := range r.node.attempts {
+		if a.over || a.machine != r.m || a.held != nil || a.engine == nil || !a.engine.Held() {
+			continue
+		}
+		shards := []cmq.ShardID{a.req.Shard}
+		if spread, ok := a.req.Call.(*cmq.Spread); ok {
+			for _, share := range spread.Shares {
+				shards = append(shards, share.Shard)
+			}
+		}
+		for _, shard := range shards {
+			if l := p.familyOf(shard); l != nil {
+				a.held = append(a.held, &stamp{of: l, mark: r.m.Broker().TwinStatus(l.q.shard).Mark, at: p.w.now})
+			}
+		}
+	}
+}
+
+// undone tells whether it is of a tail.
+func (st *stamp) undone() bool {
+	s := st.of.active()
+	return s != nil && st.of.undone(st, st.of.sides[s].Mark.Era)
+}
+
+// undo takes the tails out of the history.
+func (p *sitePair) undo() {
+	h := &p.w.history
+	p.handlesOnce()
+	h.Unsure = map[cmq.MsgID]bool{}
+	tails := slices.DeleteFunc(slices.Clone(p.stamps), func(st *stamp) bool { return !st.undone() })
+	for _, st := range tails {
+		for _, id := range st.carried {
+			h.Unsure[id] = true
+		}
+	}
+	if p.w.cfg.Mode == Safety {
+		p.judgeLists()
+	}
+	gone := map[handleOf]bool{}
+	for _, st := range tails {
+		l := st.of
+		p.w.stats.hit("replies undone")
+		if st.firm && p.changed(st) && !l.lostWhole() {
+			p.w.violation("synchronous", "site %d confirmed a %s for %s at %+v, %v, and the other site has taken over without it", st.site.id, st.kind, l.q.name, st.mark, st.at)
+		}
+		if st.op != nil {
+			undo(st.op, gone)
+		}
+	}
+	h.Ops = slices.DeleteFunc(h.Ops, func(op *check.Op) bool { return op.Kind == check.Deliver && gone[handleOf{op.Queue, op.Handles[0]}] })
+	for _, t := range p.w.topics {
+		p.doubtSubscriptions(t)
+	}
+}
+
+// changed tells whether a reply that is missing from the history says that something was done.
+func (p *sitePair) changed(st *stamp) bool {
+	op := st.op
+	return len(st.carried) > 0 || op != nil && (len(op.IDs)+len(op.Messages) > 0 || slices.Contains(op.Done, true) || op.Kind == check.Clear || op.Kind == check.Rewind)
+}
+
+// lostWhole tells whether a site has taken the family that had nothing of it, and has lost the whole of it before that.
+func (l *lineage) lostWhole() bool {
+	for _, f := range l.forks {
+		if f.blank && l.copiedWhole {
+			return true
+		}
+	}
+	return false
+}
+
+type handleOf struct {
+	queue  string
+	handle cmq.Handle
+}
+
+// undo lets an operation not have happened. What was sent may have gone on to another queue, or be sent again in its session.
+func undo(op *check.Op, gone map[handleOf]bool) {
+	for _, m := range op.Messages {
+		gone[handleOf{op.Queue, m.Handle}] = true
+	}
+	op.Outcome, op.Refused, op.IDs, op.Messages, op.Done = check.Fail, "", nil, nil, nil
+	if op.Kind == check.Send || op.Kind == check.Prepare || op.Kind == check.Publish {
+		op.Outcome, op.Return = check.Info, check.Never
+	}
+}
+
+// doubtSubscriptions allows for a topic that was taken: the end of a subscription may have been in its tail, and one that was taken blank gets
+// its subscriptions one by one.
+func (p *sitePair) doubtSubscriptions(t *topic) {
+	for _, f := range p.lineageOf(t.place).forks {
+		for _, op := range p.w.history.Ops {
+			if op.Queue == t.place.name && (op.Kind == check.Unsubscribe || op.Kind == check.Publish && f.blank) {
+				op.Outcome, op.Return = check.Info, check.Never
+			}
+		}
+	}
+}
+
+// handlesOnce checks that no handle was given out in two histories.
+func (p *sitePair) handlesOnce() {
+	given := map[handleOf]*check.Op{}
+	for _, op := range p.w.history.Ops {
+		for _, m := range op.Messages {
+			key := handleOf{op.Queue, m.Handle}
+			if other := given[key]; other != nil && op.Kind == check.Receive {
+				p.w.violation("handle twice", "%s: receives %d and %d both got handle %d", op.Queue, other.ID, op.ID, m.Handle)
+				return
+			}
+			if op.Kind == check.Receive {
+				given[key] = op
+			}
+		}
+	}
+}

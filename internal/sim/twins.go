@@ -1,0 +1,178 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/broker"
+)
+
+// The oracle knows what each site is to each family, as of the newest entry that any replica has applied, and so the family's whole history: a tree
+// of eras, of which one branch lives on.
+
+// lineage is the history of a family.
+type lineage struct {
+	q     *queue
+	sides map[*site]*side
+	forks map[cmq.SwitchID]fork // by the era that each begins
+	sums  map[cmq.Mark]uint64
+
+	copiedWhole bool // a site that had ceded has dropped all of it
+}
+
+// side is a family at one site.
+type side struct {
+	cmq.TwinStatus
+	set cmq.SetID
+}
+
+// fork is a forced switch of a family.
+type fork struct {
+	from  cmq.Mark
+	blank bool // the site had nothing of it
+	site  *site
+	at    time.Duration
+}
+
+func (p *sitePair) lineageOf(q *queue) *lineage {
+	l := p.lineages[q.family]
+	if l == nil {
+		l = &lineage{q: q, sides: map[*site]*side{}, forks: map[cmq.SwitchID]fork{}, sums: map[cmq.Mark]uint64{}}
+		for _, s := range p.w.sites {
+			l.sides[s] = &side{}
+		}
+		p.lineages[q.family] = l
+	}
+	return l
+}
+
+// look follows the families of a set. r has just applied an entry, before anybody else.
+func (p *sitePair) look(r *replica) {
+	if p == nil {
+		return
+	}
+	b, s := r.m.Broker(), r.node.site
+	for _, q := range p.families {
+		now := side{b.TwinStatus(q.shard), r.set}
+		l := p.lineageOf(q)
+		was := *l.sides[s]
+		if now.Role == cmq.TwinNone || now.Role == was.Role && now.Mark == was.Mark && now.Listed == was.Listed && now.set == was.set {
+			continue
+		}
+		*l.sides[s] = now
+		if now.Role != was.Role || now.Mark.Era != was.Mark.Era {
+			p.w.trace.say(p.w.now, "%s (%d) is %s at site %d, set %d, at %+v", q.name, q.shard, now.Role, s.id, r.set, now.Mark)
+			p.changes(l, s, was)
+		}
+		p.compare(l, s, b)
+	}
+}
+
+// changes looks at a family that has another role or era at a site.
+func (p *sitePair) changes(l *lineage, s *site, was side) {
+	now, other := l.sides[s], l.sides[s.other]
+	_, known := l.forks[now.Mark.Era]
+	switch {
+	case now.Role == cmq.TwinActive && now.Mark.Era != 0 && !known:
+		f := fork{from: was.Mark, site: s, at: p.w.now}
+		if now.Cut != nil && was.Cut == nil {
+			f.from = *now.Cut
+		}
+		f.blank = f.from.Number == 0
+		l.forks[now.Mark.Era] = f
+		p.w.stats.hit("families taken, " + string(cmp.Or(was.Role, "unknown")))
+	case now.Role == cmq.TwinActive && other.Role == cmq.TwinActive && other.Mark.Era == now.Mark.Era:
+		p.w.violation("one site", "%s is active at both sites in era %#x", l.q.name, now.Mark.Era)
+	case now.Role == cmq.TwinActive && was.Role != cmq.TwinNone:
+		p.w.stats.hit("families handed over")
+	case now.Role == cmq.TwinBlank && was.Role == cmq.TwinStandby:
+		p.w.violation("twin dropped", "site %d had %s at %+v, and has nothing of it now", s.id, l.q.name, was.Mark)
+	case now.Role == cmq.TwinCeded:
+		p.w.stats.hit("families ceded")
+	case now.Role == cmq.TwinBlank && was.Role == cmq.TwinCeded:
+		l.copiedWhole = true
+		p.w.stats.hit("families copied whole")
+	}
+	for _, n := range s.nodes {
+		n.after(n.rng.between(0, 50*time.Millisecond), n.followTable)
+	}
+	if f := p.ambush; f != nil && p.w.phase == loading && was.Role != cmq.TwinNone {
+		p.ambush = nil
+		f.strikeSwitch(l)
+	}
+}
+
+// compare holds the sum of a family against that which the other site had at the same mark.
+func (p *sitePair) compare(l *lineage, s *site, b *broker.Broker) {
+	now := l.sides[s]
+	if now.Role == cmq.TwinBlank || now.Role == cmq.TwinCeded {
+		return
+	}
+	sum := b.SumOf(l.q.shard)
+	if old, ok := l.sums[now.Mark]; !ok {
+		l.sums[now.Mark] = sum
+	} else if p.w.stats.hit("twins compared"); old != sum {
+		p.w.violation("twins differ", "%s has another sum at site %d than it had at %+v", l.q.name, s.id, now.Mark)
+	}
+}
+
+// active is the site that has the family in the newest era; nil: none that is left has it.
+func (l *lineage) active() (s *site) {
+	for _, one := range l.q.w.sites {
+		if side := l.sides[one]; !one.lost && side.Role == cmq.TwinActive && (s == nil || l.sides[s].Mark.Before(side.Mark)) {
+			s = one
+		}
+	}
+	return s
+}
+
+// undone tells whether a moment is missing from the history that has led to an era.
+func (l *lineage) undone(st *stamp, era cmq.SwitchID) bool {
+	for era != st.mark.Era {
+		f, ok := l.forks[era]
+		if !ok || f.blank {
+			return true
+		}
+		if era = f.from.Era; era == st.mark.Era {
+			return st.mark.Number > f.from.Number || st.at > f.at
+		}
+	}
+	return false
+}
+
+// taken tells whether there was a forced switch of a queue.
+func (p *sitePair) taken(q *queue) bool { return p != nil && len(p.familyOf(q.shard).forks) > 0 }
+
+// takenFrom is a forced switch by which the other site has taken the family since an era.
+func (l *lineage) takenFrom(s *site, era cmq.SwitchID) (order cmq.SwitchID) {
+	for later, f := range l.forks {
+		if later > era && f.site != s {
+			order = max(order, later)
+		}
+	}
+	return order
+}
+
+// apart says of which family the twins are not alike, or nobody serves it; nothing if all is well.
+func (p *sitePair) apart() string {
+	i := slices.IndexFunc(p.families, func(q *queue) bool {
+		l := p.lineageOf(q)
+		s := l.active()
+		if s == nil { // a set knows nothing of a topic without subscriptions
+			return !q.subject.Topic || len(p.w.metadata.table().Subscriptions(cmq.TopicID(q.family))) > 0
+		}
+		if s.other.lost {
+			return false
+		}
+		twin := l.sides[s.other]
+		return twin.Role != cmq.TwinStandby || twin.Mark != l.sides[s].Mark || twin.Alone && twin.Mode != cmq.SiteAsync
+	})
+	if i < 0 {
+		return ""
+	}
+	l := p.lineageOf(p.families[i])
+	return fmt.Sprintf("%s is %s and %s; ", l.q.name, cmq.Payload(l.sides[p.w.sites[0]]), cmq.Payload(l.sides[p.w.sites[1]]))
+}

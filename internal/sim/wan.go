@@ -1,0 +1,217 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/gate"
+)
+
+// wan is the link between the two sites. A node has a connection to one node of the other site, which delivers in order unless a fault is at work.
+type wan struct {
+	w      *world
+	rng    stream
+	base   time.Duration // shortest latency of this seed
+	spread time.Duration
+	ways   map[*site]*way // by where they begin
+
+	// What faults add for the time being.
+	loss, duplicate int // percent
+	reorder         bool
+	extra           time.Duration // up to this much latency more
+	stalled         time.Duration // until then nothing arrives, and nothing is lost
+	paused          bool          // by an operator: nothing is shipped
+}
+
+// way is one direction of the link.
+type way struct {
+	cuts  int           // how many faults hold it cut
+	last  time.Duration // arrival of the newest message
+	heard time.Duration // when an answer came last to the site at which it begins
+}
+
+const (
+	// wanTimeout is how long a node waits for the other site's answer.
+	wanTimeout = 3 * time.Second
+	// wanBeat is how often the sites ask each other whether they are there, and wanSilence for how long they may not be.
+	wanBeat, wanSilence = 250 * time.Millisecond, 1500 * time.Millisecond
+)
+
+func newWAN(w *world) *wan {
+	l := &wan{w: w, rng: newStream(w.cfg.Seed, "link"), ways: map[*site]*way{}}
+	l.base = pick(l.rng, []time.Duration{500 * time.Microsecond, 10 * time.Millisecond, 40 * time.Millisecond})
+	l.spread = l.base * time.Duration(1+l.rng.IntN(4)) / 4
+	for _, s := range w.sites {
+		l.ways[s] = &way{}
+	}
+	return l
+}
+
+// beat notes again and again whether the sites hear each other.
+func (l *wan) beat() {
+	for _, s := range l.w.sites {
+		if l.ways[s].cuts+l.ways[s.other].cuts == 0 && l.stalled <= l.w.now && slices.ContainsFunc(s.other.nodes, (*node).runs) {
+			l.ways[s].heard = l.w.now
+		}
+	}
+	l.w.after(wanBeat, l.beat)
+}
+
+func (n *node) runs() bool { return n.serves() && !n.paused }
+
+// up tells whether a site has heard the other one lately.
+func (l *wan) up(at *site) bool { return l.w.now-l.ways[at].heard < wanSilence }
+
+// down is for how long it has not; 0: it has.
+func (l *wan) down(at *site) time.Duration { return max(0, l.w.now-l.ways[at].heard-wanSilence) }
+
+// heal ends everything that faults have done to the link.
+func (l *wan) heal() {
+	for _, way := range l.ways {
+		way.cuts = 0
+	}
+	l.loss, l.duplicate, l.reorder, l.extra, l.paused = 0, 0, false, 0, false
+}
+
+// carry plans the delivery of something at the other site, or loses it.
+func (l *wan) carry(from *site, deliver func()) {
+	way := l.ways[from]
+	at := max(l.w.now, l.stalled) + l.base + l.rng.mostly(0, l.spread+l.extra)
+	if lost := l.rng.chance(l.loss); lost || way.cuts > 0 {
+		l.w.stats.hit("lost on the link")
+		return
+	}
+	if !l.reorder {
+		at = max(at, way.last+1)
+	}
+	way.last = max(way.last, at)
+	l.w.agenda.push(at, func() {
+		if way.cuts == 0 {
+			deliver()
+		}
+	})
+}
+
+// peer is the node of the other site to which this one is connected.
+func (n *node) peer() *node {
+	if n.connected == nil || !n.connected.up {
+		n.connected = pick(n.w.pair.wan.rng, n.site.other.nodes)
+	}
+	return n.connected
+}
+
+// callSite has a node of the other site answer. done is called once on this node, unless its process ends, and never before callSite returns.
+func callSite[T any](n *node, serve func(at *node, reply func(T, error)), done func(T, error)) {
+	l, inc, ended := n.w.pair.wan, n.incarnation, false
+	var none T
+	end := func(answer T, err error) {
+		if !ended {
+			ended = true
+			done(answer, err)
+		}
+	}
+	if !l.up(n.site) {
+		n.after(time.Millisecond, func() { end(none, cmq.ErrSiteDown) })
+		return
+	}
+	at := n.peer()
+	reply := func(answer T, err error) {
+		l.carry(at.site, func() {
+			if n.incarnation == inc {
+				n.exec(func() { end(answer, err) })
+			}
+		})
+	}
+	l.carry(n.site, func() {
+		if !at.serves() {
+			reply(none, cmq.ErrSiteDown)
+			return
+		}
+		at.exec(func() { serve(at, reply) })
+	})
+	n.after(wanTimeout, func() {
+		if !ended && n.connected == at {
+			n.connected = nil
+		}
+		end(none, cmq.ErrUnknownOutcome)
+	})
+}
+
+// outpost is the link as the leader of a set has it: an engine.Link.
+type outpost struct{ p *replica }
+
+// Ship implements engine.Link.
+func (o outpost) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
+	n, l := o.p.node, o.p.node.w.pair.wan
+	end := func(receipts []byte, err error) {
+		if !o.p.over {
+			done(receipts, err)
+			o.p.drive()
+		}
+	}
+	if l.paused {
+		n.after(time.Millisecond, func() { end(nil, cmq.ErrSiteDown) })
+		return
+	}
+	n.w.stats.hit("shipments")
+	n.w.trace.mix(13, uint64(n.w.now), uint64(n.id), hashBytes(parcels))
+	n.w.pair.sayParcels(o.p, parcels)
+	callSite(n, func(at *node, reply func([]byte, error)) { at.pass(parcels, reply) }, end)
+	if l.rng.chance(l.duplicate) {
+		l.again(n.site.other, parcels)
+	}
+}
+
+// again lets a shipment arrive once more, a moment or seconds later.
+func (l *wan) again(to *site, parcels []byte) {
+	at, off := pick(l.rng, to.nodes), l.w.off
+	l.w.after(l.base+l.rng.mostly(0, pick(l.rng, []time.Duration{l.base, 5 * time.Second})), func() {
+		if l.w.off == off && at.serves() { // nothing is on its way for days
+			l.w.stats.hit("late shipments")
+			at.exec(func() { at.pass(parcels, func([]byte, error) {}) })
+		}
+	})
+}
+
+// pass is a shipment at the gate.
+func (n *node) pass(parcels []byte, done func([]byte, error)) {
+	gate.Pass(n.knows(), parcels, func(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
+		n.router().call(set, req, wanTimeout, func(a answer) { n.exec(func() { done(a.result()) }) })
+		return cmq.Answered{}
+	}, done)
+}
+
+// router is the client by which the node's process puts requests to sets.
+func (n *node) router() *client {
+	if n.client == nil || !n.client.alive() {
+		n.client = n.newClient(sprint("router ", n.id, " ", n.incarnation))
+	}
+	return n.client
+}
+
+// Up implements engine.Link.
+func (o outpost) Up() bool {
+	l := o.p.node.w.pair.wan
+	return l.up(o.p.node.site) && !l.paused
+}
+
+// Alone implements engine.Link.
+func (o outpost) Alone() bool { return o.p.node.knows().Sites().Alone }
+
+// Fenced implements engine.Link.
+func (o outpost) Fenced(family cmq.ShardID) bool { return o.p.node.fenced(family) }
+
+// ModeOf implements engine.Link.
+func (o outpost) ModeOf(shard cmq.ShardID) cmq.SiteMode { return o.p.node.modeOf(shard) }
+
+func (n *node) modeOf(shard cmq.ShardID) cmq.SiteMode {
+	table := n.knows()
+	if s := table.SubscriptionByShard(shard); s != nil {
+		return table.TopicByID(s.Topic).Site.Mode
+	}
+	if q := table.QueueByID(shard.Queue()); q != nil {
+		return q.Attributes.Site.Mode
+	}
+	return cmq.SiteAsync
+}
