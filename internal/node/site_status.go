@@ -68,7 +68,7 @@ func (n *Node) reportOfOtherSite(ctx context.Context, other cmq.Site) *status.Re
 	case errors.Is(err, cmq.ErrSiteDown):
 		report = status.Report{Site: adminapi.SiteStatus{Why: "it cannot be reached"}}
 	case err != nil && (ctx.Err() != nil || errors.Is(err, cmq.ErrUnknownOutcome)):
-		report = status.Report{Site: adminapi.SiteStatus{Why: "its answer did not come in time"}}
+		report = status.Report{Site: adminapi.SiteStatus{Why: "timed out"}}
 	case err != nil:
 		report = status.Report{Site: adminapi.SiteStatus{Why: err.Error()}}
 	}
