@@ -41,6 +41,7 @@ const commands = `
 0 queue set q --retention 1h
 0 queue attributes q
 0 queue create old --dead-letter dead --max-ttl 1h
+0 queue set old --site-policy sync
 0 queue attributes old
 0 queue attributes tx
 0 queue undecided tx --all
@@ -56,7 +57,7 @@ const commands = `
 0 queue rewind q --to 1m
 0 topic create t
 0 topic list
-0 topic set t --retention 1h
+0 topic set t --retention 1h --site-policy sync
 0 topic show t
 0 subscription create t s --http {url} --rate 5
 0 subscription list t
@@ -73,6 +74,7 @@ const commands = `
 0 queue pin q --admin {admin}
 0 cluster moves --admin {admin}
 0 cluster plan --admin {admin}
+0 site status --admin {admin}
 0 queue delete q --yes
 0 cluster reseal --admin {admin}
 0 key list --admin {admin}
