@@ -34,8 +34,8 @@ func (noSite) Down() time.Duration { return time.Hour }
 
 // Here carries out req at this site's set of its shard, which is a queue's, topic's or subscription's, and never passes it on. A refusal is in the reply.
 func (r *Router) Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
-	if set, owed := r.cfg.Meta.Table().TaskSet(req.Shard); owed && req.Call.Kind() == cmq.KindDropShard { // only its task still knows where it is
-		return r.DoHere(ctx, set, req)
+	if req.Call.Kind() == cmq.KindDropShard {
+		return r.dropHere(ctx, req)
 	}
 	shard, q := r.locate(ctx, req)
 	if q == nil {
@@ -45,6 +45,19 @@ func (r *Router) Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error) 
 		req.Epoch = q.Placed.Epoch()
 	}
 	return r.DoHere(ctx, shard.Set, req)
+}
+
+// dropHere drops a shard only if the metadata of this site has deleted it too. The other site may have been overruled by a forced switch, and not know.
+func (r *Router) dropHere(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
+	r.syncBriefly(ctx)
+	table := r.cfg.Meta.Table()
+	if _, q := layout.Find(table, req.Shard); q != nil {
+		return &cmq.Reply{Err: cmq.ErrOtherSite}, nil
+	}
+	if set, owed := table.TaskSet(req.Shard); owed { // only its task still knows where it is
+		return r.DoHere(ctx, set, req)
+	}
+	return &cmq.Reply{Err: cmq.ErrQueueNotExist}, nil
 }
 
 // locate is layout.Find in a fresh table. A shard that is to be opened is waited for: the site that leads knows of it before this one.

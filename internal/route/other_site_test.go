@@ -285,3 +285,42 @@ func TestNodesOfBothSitesAreToldApart(t *testing.T) {
 		require.Equal(t, []cmq.NodeID{2_000_001, 1}, origins)
 	})
 }
+
+// withSubscription gives both sites the same one.
+func withSubscription(t *testing.T) (here, there *site, shard cmq.ShardID) {
+	here, there = twoSites(t, 1)
+	here.standby.Store(false)
+	for _, s := range []*site{here, there} {
+		_, err := s.router.CreateTopic(t.Context(), "me", "t", cmq.TopicSettings{})
+		require.NoError(t, err)
+		id, err := s.router.Subscribe(t.Context(), "me", "t", "s", cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("q")})
+		require.NoError(t, err)
+		shard = id.Shard()
+	}
+	here.standby.Store(true)
+	return here, there, shard
+}
+
+// A site that was overruled by a forced switch still has the tasks of changes that do not count.
+func TestOtherSiteCannotDropWhatLivesHere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there, shard := withSubscription(t)
+		require.Error(t, here.router.Unsubscribe(t.Context(), "me", "t", "s"))
+		require.NotNil(t, there.ask(shard, &cmq.Status{}))
+	})
+}
+
+// While the link is paused, the end of a subscription does not come back to its twin.
+func TestUnsubscribeDoesNotWaitForATwinThatIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there, shard := withSubscription(t)
+		_, _, err := there.nodes[1].Unsubscribe(t.Context(), "me", "t", "s")
+		require.NoError(t, err)
+		began := time.Now()
+		require.NoError(t, here.router.Unsubscribe(t.Context(), "me", "t", "s"))
+		require.Less(t, time.Since(began), 2*time.Second)
+		require.Nil(t, there.ask(shard, &cmq.Status{}))
+		_, owed := here.nodes[1].Table().TaskSet(shard)
+		require.True(t, owed, "the controller goes on with it")
+	})
+}

@@ -104,7 +104,7 @@ func (r *Router) Unsubscribe(ctx context.Context, owner, topic, name string) err
 		return err
 	}
 	err = r.tellSubscription(ctx, cmq.KindDropShard, t, s)
-	if errors.Is(err, cmq.ErrSubscriptionNotExist) {
+	if errors.Is(err, cmq.ErrSubscriptionNotExist) || errors.Is(err, cmq.ErrSiteBehind) { // only a copy is left, for the controller
 		return nil
 	}
 	return err

@@ -15,6 +15,8 @@ const (
 	lastTurnRest = 50 * time.Millisecond
 	// longestTurn is how much of an attempt that may wait for messages counts as looking for the active site.
 	longestTurn = 200 * time.Millisecond
+	// dropPatience is how long a shard that is gone at the other site is waited for to go here. In a pause of the link it does not.
+	dropPatience = time.Second
 )
 
 // Crosses reports whether a request goes on to the other site when this one has refused it with cmq.ErrOtherSite. What a leader asks for its own work does
@@ -41,6 +43,7 @@ type Crossing struct {
 	noLeader error  // why that was; nil: a refusal
 	there    bool   // it was put to the other site last
 	rest     time.Duration
+	gone     bool // the shard that is to be dropped, at the other site
 	reply    *cmq.Reply
 	err      error
 }
@@ -75,6 +78,7 @@ func (c *Crossing) Answered(reply *cmq.Reply, err error, down time.Duration, now
 	switch {
 	case err == nil && c.there && s.req.Call.Kind() == cmq.KindDropShard:
 		// A site that never had the shard says that it is gone. That is true when it is gone here.
+		c.gone = !Elsewhere(reply)
 	case err == nil && !Elsewhere(reply):
 		c.reply, c.err = s.Settle(reply)
 		return Turn{Over: true}
@@ -92,6 +96,8 @@ func (c *Crossing) next(down time.Duration) Turn {
 	switch s := &c.s; {
 	case c.noLeader != nil:
 		return c.fail(c.noLeader)
+	case !c.there && c.gone && s.spent >= dropPatience:
+		return c.fail(cmq.ErrSiteBehind)
 	case !c.there:
 		c.there = true
 		return Turn{There: true}
