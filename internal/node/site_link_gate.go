@@ -1,15 +1,22 @@
 package node
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/site/gate"
 )
 
-// gateLimit is how long the receipts of a shipment wait for a set: longer than an election takes.
-const gateLimit = 3 * time.Second
+const (
+	// gateLimit is how long the receipts of a shipment wait for a set: longer than an election takes.
+	gateLimit = 3 * time.Second
+	// absenceLimit is how long they wait for a fresh table: not long, for others may be among them.
+	absenceLimit = 500 * time.Millisecond
+)
 
 // passGate takes a shipment of the other site.
 func (n *Node) passGate(shipment []byte, reply func([]byte, error) bool) cmq.Pending {
@@ -18,7 +25,29 @@ func (n *Node) passGate(shipment []byte, reply func([]byte, error) bool) cmq.Pen
 		reply(nil, cmq.ErrSiteDown)
 		return cmq.Answered{}
 	}
-	return gate.Pass(table, shipment, n.startTrail, func(receipts []byte, err error) { reply(receipts, err) })
+	missed := gate.Missed(table, shipment)
+	return gate.Pass(table, shipment, n.startTrail, func(receipts []byte, err error) {
+		if err != nil || len(missed) == 0 {
+			reply(receipts, err)
+			return
+		}
+		go func() { // the link waits for its reply
+			if !n.lacksAll(missed) {
+				receipts, err = gate.Doubted(receipts)
+			}
+			reply(receipts, err)
+		}()
+	})
+}
+
+// lacksAll reports whether this site surely knows none of the families.
+func (n *Node) lacksAll(families []cmq.ShardID) bool {
+	ctx, cancel := context.WithTimeout(n.ctx, absenceLimit)
+	defer cancel()
+	return n.meta.Sync(ctx) == nil && !slices.ContainsFunc(families, func(id cmq.ShardID) bool {
+		shard, _ := layout.Find(n.meta.Table(), id)
+		return shard.ID != 0
+	})
 }
 
 // startTrail is a gate.Start that gives up after gateLimit.

@@ -53,6 +53,32 @@ func Pass(table layout.Table, shipment []byte, start Start, done func(receipts [
 	return started
 }
 
+// Missed lists the families that a shipment only asks about, and that the table lacks. A site that heeds a forced switch keeps those of which it hears
+// command.Absent, so that must not come from a table that is behind.
+func Missed(table layout.Table, shipment []byte) (families []cmq.ShardID) {
+	parcels, _ := command.ReadParcels(shipment) // Pass says why not
+	for i := range parcels {
+		if parcels[i].Purpose != command.ToAsk {
+			return nil
+		}
+		if shard, _ := layout.Find(table, parcels[i].Family); shard.ID == 0 {
+			families = append(families, parcels[i].Family)
+		}
+	}
+	return families
+}
+
+// Doubted is receipts that do not call any family absent.
+func Doubted(receipts []byte) ([]byte, error) {
+	list, err := command.ReadReceipts(receipts)
+	for i := range list {
+		if list[i].Standing == command.Absent {
+			list[i] = command.Receipt{}
+		}
+	}
+	return list.Encode(), err
+}
+
 // share is the part of a shipment that is for one set.
 type share struct {
 	set    cmq.SetID

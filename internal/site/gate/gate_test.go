@@ -118,3 +118,11 @@ func TestDamagedShipmentReachesNoSet(t *testing.T) {
 	gate.Pass(table{}, shipment(11)[:5], nil, func(_ []byte, err error) { failed = err })
 	require.Error(t, failed)
 }
+
+func TestWhatAnOldTableLacksIsNotCalledAbsent(t *testing.T) {
+	require.Empty(t, gate.Missed(table{}, shipment(11, 100)))
+	require.Equal(t, []cmq.ShardID{cmq.QueueID(777).Shard(0)}, gate.Missed(table{}, shipment(11, 777)))
+	doubted, err := gate.Doubted(command.Receipts{{Standing: command.Serves}, {Standing: command.Absent}}.Encode())
+	require.NoError(t, err)
+	require.Equal(t, command.Receipts{{Standing: command.Serves}, {}}.Encode(), doubted)
+}
