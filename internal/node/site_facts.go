@@ -87,7 +87,14 @@ func (n *Node) viewOf(table *meta.Table) (facts.View, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.last == nil || v.of != table.Version() {
-		view, err := v.viewer.View(table, func(x meta.Fact) (meta.Fact, error) { return withSecret(x, n.openSecret) })
+		view, err := v.viewer.View(table, func(x meta.Fact) (meta.Fact, error) {
+			x, err := withSecret(x, n.openSecret)
+			if _, ok := x.Value.(*cmq.Subscription); ok && table.Follows() {
+				// An adoption that was cut off may have renamed the topic, whose name is in the seal. Without its secret the fact differs, and comes again.
+				return x, nil
+			}
+			return x, err
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/backup"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/seal"
 	"github.com/opencmq/cmq/internal/secret"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -64,6 +65,15 @@ func TestBothSitesTakeChanges(t *testing.T) {
 		require.NotNil(t, n.meta.Table().Key("AKIDnorth"))
 		require.Equal(t, n == b, n.meta.Table().Key("AKIDsouth") != nil)
 	}
+	aside, table := *b.meta.Table().Topic("1", "news"), b.meta.Table()
+	aside.Name = "being-renamed" // as after an adoption that was cut off
+	_, err = b.meta.Commit(ctx, &meta.Adopt{Reign: table.Sites().Reign, After: table.Adoptions(), Facts: []meta.Fact{{Value: &aside}}})
+	require.NoError(t, err)
+	for _, name := range []string{"one", "two"} {
+		require.NoError(t, create(b, name))
+	}
+	sub, _ := b.vault.subscription("news", b.meta.Table().SubscriptionByShard(id.Shard()))
+	require.Equal(t, "signs deliveries", sub.Push.Secret)
 	require.NoError(t, b.router.Unsubscribe(ctx, "1", "news", "hook"))
 
 	order := cmq.SwitchID(0).Next(1)
