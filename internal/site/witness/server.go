@@ -34,6 +34,8 @@ const (
 	talkLimit   = 5 * time.Second // for one connection
 	mostTalks   = 1024            // at once
 	longestTalk = 1 << 20         // bytes
+
+	acceptPause = 200 * time.Millisecond // after a connection that could not be taken
 )
 
 // Server is a witness with its directory.
@@ -116,8 +118,12 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			return nil
 		case serving.Err() != nil:
 			return context.Cause(serving)
-		default:
+		case errors.Is(err, net.ErrClosed):
 			return err
+		default: // too many open files, for example, which anybody can bring about
+			s.log.Warn("a connection could not be taken", "err", err)
+			time.Sleep(acceptPause)
+			continue
 		}
 		talks <- struct{}{}
 		wg.Go(func() {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,7 +32,7 @@ func run(t *testing.T, dir string) running {
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- s.Serve(ctx, l) }()
+	go func() { ended <- s.Serve(ctx, &crowded{Listener: l}) }()
 	return running{t, l.Addr().String(), strings.TrimSpace(string(code)), func() error {
 		cancel()
 		err := <-ended
@@ -43,7 +44,9 @@ func run(t *testing.T, dir string) running {
 func (r running) try(q Question) (Answer, error) {
 	conn, err := net.Dial("tcp", r.addr)
 	require.NoError(r.t, err)
-	return Ask(r.t.Context(), conn, r.code, q)
+	ctx, cancel := context.WithTimeout(r.t.Context(), 2*talkLimit)
+	defer cancel()
+	return Ask(ctx, conn, r.code, q)
 }
 
 func (r running) ask(q Question) Answer {
@@ -91,4 +94,18 @@ func TestWitnessDoesNotAnswerWhatItCannotWrite(t *testing.T) {
 	require.Error(t, err)
 	_ = w.stop()
 	require.NoFileExists(t, filepath.Join(dir, stateFile))
+}
+
+// crowded is a listener that has no file for its first connection.
+type crowded struct {
+	net.Listener
+	failed bool
+}
+
+func (l *crowded) Accept() (net.Conn, error) {
+	if !l.failed {
+		l.failed = true
+		return nil, syscall.EMFILE
+	}
+	return l.Listener.Accept()
 }
