@@ -10,7 +10,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/seal"
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
@@ -35,11 +34,7 @@ func (n *Node) pairSecret(sites *cmq.Sites) (string, error) {
 	if n.wentBack(sites) {
 		return "", errWentBack()
 	}
-	stored := unpackSecret(sites.Secret)
-	if !seal.Sealed(stored) {
-		return stored, nil
-	}
-	return seal.Open(n.vault.sealingKeys(), stored, ownerOfPair()...)
+	return n.openSecret(unpackSecret(sites.Secret), ownerOfPair())
 }
 
 // reseal replaces a secret by the same in another form, unless it was changed meanwhile.

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
 	"net"
 	"strings"
@@ -33,14 +32,10 @@ type switcher struct{ n *Node }
 // startSwitching answers the other site.
 func (n *Node) startSwitching() {
 	n.serveSite(link.Leases, n.grantLease)
-	n.serveSite(link.Switches, func(ctx context.Context, payload []byte) ([]byte, error) {
-		var q switching.Question
-		if err := json.Unmarshal(payload, &q); err != nil {
-			return nil, err
-		}
-		a, err := switching.Serve(ctx, switcher{n}, q)
-		return cmq.Payload(a), err
-	})
+	n.serveSite(link.Switches, servedAsJSON(func(ctx context.Context, q *switching.Question) (*switching.Answer, error) {
+		a, err := switching.Serve(ctx, switcher{n}, *q)
+		return &a, err
+	}))
 }
 
 // tendSites carries out switches, while this node leads set 0.
@@ -180,11 +175,11 @@ func (s switcher) Ask(ctx context.Context, q switching.Question) (a switching.An
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	data, err := s.n.callSite(ctx, link.Switches, cmq.Payload(q))
-	if err == nil {
-		err = json.Unmarshal(data, &a)
+	there, err := callAsJSON[switching.Answer](ctx, s.n, link.Switches, q)
+	if err != nil {
+		return a, err
 	}
-	return a, err
+	return *there, nil
 }
 
 // Witness implements switching.Cluster.
