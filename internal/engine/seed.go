@@ -26,7 +26,7 @@ type seed struct {
 	offset  int // of what has not gone of that
 	done    bool
 	failed  *unreadable
-	unfit   bool // the twin lacks messages that it cannot be given
+	unfit   bool // the twin lacks messages, or will, that it cannot be given
 }
 
 // stretch is positions [lo, hi) of a lane, or one prepared message.
@@ -107,6 +107,8 @@ func (s *seed) plan(has *holdings) {
 		has.read()
 	}
 	for id, shard := range s.state.Shards {
+		// The twin has leapt and the state has not: the messages to come would lie below those that the twin had.
+		s.unfit = s.unfit || shard.Placed() < has.floor[uint64(id)]
 		shard.Live(func(lane int64, lo, hi uint64) bool {
 			s.lacking = has.lacking(s.lacking, stretch{key: msgindex.Key{Shard: uint64(id), Lane: lane}, lo: lo, hi: hi})
 			return true
@@ -117,7 +119,7 @@ func (s *seed) plan(has *holdings) {
 			}
 		}
 	}
-	s.unfit = slices.ContainsFunc(s.lacking, func(at stretch) bool { return at.half == nil && at.lo < has.floor[at.key.Shard] })
+	s.unfit = s.unfit || slices.ContainsFunc(s.lacking, func(at stretch) bool { return at.half == nil && at.lo < has.floor[at.key.Shard] })
 }
 
 // sow puts the next part of a seed into the load. One that no operations will follow ends behind its messages.

@@ -138,6 +138,11 @@ func (b *Broker) take(t *seat, c *cmq.Twin, out *Output) {
 	}
 	w.mark.Era, w.order, w.alone, w.waited = c.Order, max(w.order, c.Order), true, 0
 	if w.mark.Number++; !forks {
+		// The twin may have been taken before this, and have told a target the numbers of its era.
+		for _, m := range b.members(t.id) {
+			b.save(m.id, m.shard)
+			m.shard.LeapTransfers(t.floorOfEra())
+		}
 		return
 	}
 	for _, m := range b.members(t.id) {

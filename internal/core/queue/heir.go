@@ -11,7 +11,7 @@ import (
 // NewHeir makes an empty shard whose deliveries, transfer numbers and positions all begin at floor.
 func NewHeir(ordinal uint8, a cmq.ShardAttributes, floor uint64) Shard {
 	s := New(ordinal, a)
-	if s.counter, s.sent = floor, floor; mutant.On(mutant.HandlesAnew) {
+	if s.counter, s.sent = min(floor, highestFloor), floor; mutant.On(mutant.HandlesAnew) {
 		s.counter = 0
 	}
 	s.main = lane{low: floor, floor: floor, age: floor, cursor: floor, tail: floor}

@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// comeBack ends a parting, and lets the site that has ceded to an era trail again.
+func (p *sites) comeBack(old *rig, era cmq.SwitchID) {
+	p.part(false)
+	p.pass(2 * time.Second)
+	require.Equal(p.t, cmq.TwinCeded, old.shown().Role)
+	old.twin(cmq.Twin{Step: cmq.TwinListed, Order: era})
+	p.pass(2 * time.Second)
+	require.Equal(p.t, cmq.TwinStandby, old.shown().Role)
+}
+
+func TestTwinThatHasLeaptTrailsOneThatHasNot(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.send("both")
+	p.flow()
+	p.part(true)
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+	p.b.send("only there")
+	p.a.twin(cmq.Twin{Step: cmq.TwinTake, Order: 33})
+	p.comeBack(p.b, 33)
+	p.a.send("later")
+	p.flow()
+	p.a.twin(cmq.Twin{Step: cmq.TwinYield, Order: 49})
+	p.flow()
+	p.b.restart()
+	require.Equal(t, []string{"both", "later"}, p.b.consumeAll())
+}
+
+func TestTransferNumbersOfALaterEraAreHigher(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, func(a *cmq.ShardAttributes) {
+		a.VisibilityTimeout, a.DeadLetter = time.Second, cmq.DeadLetterPolicy{Queue: 8, MaxReceiveCount: 1}
+	})
+	p.part(true)
+	dies := func(r *rig, era cmq.SwitchID) uint64 {
+		r.twin(cmq.Twin{Step: cmq.TwinTake, Order: era})
+		r.send("dies")
+		r.receive(1)
+		r.pass(2 * time.Second)
+		list := r.do(cmq.Request{Call: &cmq.DeadList{Max: 16}})
+		require.Len(t, list.Messages, 1)
+		return list.Number
+	}
+	require.Less(t, dies(p.b, 18), dies(p.a, 33), "a target that has heard of the first would take the second for a repetition")
+}
+
+func TestHandlesHoldAfterThousandsOfSwitches(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.send("one", "two")
+	p.flow()
+	p.part(true)
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: cmq.SwitchID(5000 << 4).Next(2)})
+	got := p.b.receive(1)
+	p.b.restart()
+	require.Equal(t, []*cmq.Error{nil}, p.b.delete(got[0].Handle))
+}
+
+func TestRetentionBehindStagedMessages(t *testing.T) {
+	for _, rewind := range []time.Duration{0, 30 * time.Minute} {
+		p := twoSites(t, cmq.SiteAsync, func(a *cmq.ShardAttributes) { a.MsgRetention, a.Rewind = time.Hour, rewind })
+		p.a.send("old")
+		p.flow()
+		p.part(true)
+		p.a.send(numbered(200)...)
+		p.a.wire.down = false
+		p.a.pass(time.Second)
+		for range 10 {
+			p.a.wire.next(false)
+			p.a.settle()
+		}
+		p.a.wire.down = true
+		p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+		p.b.pass(61 * time.Minute)
+		require.Zero(t, p.b.status().Active)
+		p.b.send("new")
+		p.b.pass(50 * time.Minute)
+		p.b.send("newer")
+		require.EqualValues(t, 2, p.b.status().Active)
+		p.b.restart()
+		p.b.pass(20 * time.Minute)
+		require.Equal(t, []string{"newer"}, p.b.consumeAll())
+	}
+}
+
+func TestRetentionAfterReturn(t *testing.T) {
+	for _, rewind := range []time.Duration{0, 30 * time.Minute} {
+		p := twoSites(t, cmq.SiteAsync, func(a *cmq.ShardAttributes) { a.MsgRetention, a.Rewind = time.Hour, rewind })
+		p.a.send("old")
+		p.flow()
+		p.part(true)
+		p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+		p.pass(time.Second)
+		p.a.send("only there")
+		p.comeBack(p.a, 18)
+		p.b.twin(cmq.Twin{Step: cmq.TwinYield, Order: 34})
+		p.flow()
+		p.a.wire.down = true
+		p.a.pass(61 * time.Minute)
+		require.Zero(t, p.a.status().Active)
+		p.a.send("new")
+		p.a.pass(50 * time.Minute)
+		p.a.restart()
+		require.Equal(t, []string{"new"}, p.a.consumeAll())
+	}
+}
