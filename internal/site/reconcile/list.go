@@ -70,10 +70,11 @@ type base struct {
 	at, other site
 }
 
-// findBase chooses the cut. If each site has taken the family from the other, they agree up to the earlier one.
+// findBase chooses the cut. If each site has taken the family from the other, they agree up to the earlier one. But a cut that is of the
+// era which has ceded shows that they had met since, though the receipt for that may not have come.
 func findBase(ctx context.Context, sites Sites, ceded *cmq.TwinStatus) (base, error) {
 	there, _, err := payload[cmq.TwinStatus](ctx, sites.There, ceded.Family, &cmq.Twin{Step: cmq.TwinShow, Topic: ceded.Topic})
-	if ceded.Cut != nil && (there.Cut == nil || ceded.Cut.Before(*there.Cut)) {
+	if ceded.Cut != nil && (there.Cut == nil || ceded.Cut.Before(*there.Cut) && there.Cut.Era != ceded.Mark.Era) {
 		return base{*ceded, sites.Here, sites.There}, err
 	}
 	return base{there, sites.There, sites.Here}, err

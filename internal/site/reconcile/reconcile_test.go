@@ -242,6 +242,23 @@ func TestIfBothHaveForcedTheEarlierCutCounts(t *testing.T) {
 	require.Empty(t, second.lines())
 }
 
+func TestCutThatTheTwinHasPassedDoesNotCount(t *testing.T) {
+	first, second := twoSites(t)
+	first.open(pay, attributes())
+	first.part(true)
+	second.take(18, pay)
+	second.send("at both")
+	second.deaf = func() bool { return first.service.Machine.Broker().TwinStatus(pay).Role == cmq.TwinStandby }
+	first.comeBack()
+	first.pass(2 * time.Second)
+	require.True(t, second.deaf(), "it is seeded, and the other site does not know")
+	first.part(true)
+	second.send("only")
+	first.take(33, pay)
+	second.comeBack()
+	require.Equal(t, []string{"only-there pay never"}, told(first.lines()))
+}
+
 func TestWhatASynchronousQueueHeldBackIsNotConfirmed(t *testing.T) {
 	old, taker := twoSites(t)
 	a := attributes()

@@ -44,6 +44,7 @@ type rig struct {
 	busy      bool
 	down      bool
 	shipments []func()
+	deaf      func() bool // is asked whether the receipts of a shipment that has arrived are lost; nil: none are
 
 	untraced bool // Recall finds no events
 	unknown  bool // Describe knows nothing
@@ -119,6 +120,9 @@ func (r *rig) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 		receipts, err := []byte(nil), error(cmq.ErrSiteDown)
 		if !r.down {
 			r.other.service.Start(cmq.Request{Call: &cmq.Trail{Parcels: parcels}}, func(reply *cmq.Reply, _ error) { receipts, err = reply.Payload, nil })
+		}
+		if r.deaf != nil && r.deaf() {
+			receipts, err = nil, cmq.ErrSiteDown
 		}
 		r.Exec(set.TimedFunc(func(int64) { done(receipts, err) }))
 	})
