@@ -27,9 +27,11 @@ func readReceipts(answer []byte, err error, n int) (command.Receipts, error) {
 // delivered takes what has become of a shipment.
 func (m *Machine) delivered(l *lane, slips []slip, answer []byte, err error) {
 	list, err := readReceipts(answer, err, len(slips))
-	if err == nil {
+	switch {
+	case l.rest.until > m.now: // it was behind one that has failed, and does not show that this would pass now
+	case err == nil:
 		l.rest = backoff{}
-	} else if l.rest.until <= m.now {
+	default:
 		m.cfg.Logger.Debug("a shipment to the other site has failed", "set", m.cfg.Set, "err", err)
 		l.rest.begin(m.now, longestLaneRest)
 	}
@@ -78,7 +80,9 @@ func (m *Machine) receipt(p *slip, r *command.Receipt) {
 	switch {
 	case p.round != s.round:
 	case useful && m.steer(p, r):
-		s.rest = backoff{}
+		if p.purpose == command.ToSeed || s.needs == command.ToAsk && s.seeding == nil { // else the twin has taken nothing yet
+			s.rest = backoff{}
+		}
 	default:
 		s.repeat()
 		s.rest.begin(m.now, longestStreamRest)

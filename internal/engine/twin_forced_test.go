@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/set"
 )
 
 // comeBack ends a parting, and lets the site that has ceded to an era trail again.
@@ -111,4 +112,61 @@ func TestRetentionAfterReturn(t *testing.T) {
 		p.a.restart()
 		require.Equal(t, []string{"new"}, p.a.consumeAll())
 	}
+}
+
+func TestFamilyThatHasLeaptMovesAndRewinds(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, func(a *cmq.ShardAttributes) { a.Rewind = time.Hour })
+	delayed := func(r *rig, body string) {
+		r.do(cmq.Request{Call: &cmq.Send{Bodies: [][]byte{[]byte(body)}, Delay: time.Minute}})
+	}
+	p.a.send("old")
+	delayed(p.a, "old, delayed")
+	p.flow()
+	p.part(true)
+	p.a.send("only there")
+	delayed(p.a, "only there, delayed")
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+	p.b.send("new")
+	delayed(p.b, "new, delayed")
+	p.comeBack(p.a, 18)
+
+	heir := newRigOf(t, 1025, p.b.now)
+	heir.do(cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}})
+	c := beginCopy(p.b, heir, 2)
+	c.carry()
+	heir.restart()
+	c.finish()
+	p.b, p.a.wire.to, heir.wire.to = heir, heir, p.a
+	p.pass(time.Minute)
+	all := []string{"old", "old, delayed", "new", "new, delayed"}
+	require.ElementsMatch(t, all, heir.consumeAll())
+	p.flow()
+	heir.twin(cmq.Twin{Step: cmq.TwinYield, Order: 34})
+	p.flow()
+	p.a.restart()
+	require.Nil(t, p.a.do(cmq.Request{Call: &cmq.Rewind{Time: at(p.a.now).Add(-10 * time.Minute)}}).Err)
+	require.ElementsMatch(t, all, p.a.consumeAll())
+}
+
+func TestStreamRestsWhileItsTwinRefuses(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.send(numbered(20)...)
+	p.flow()
+	p.b.m.SetSpace(set.SpaceHard)
+	p.a.send("refused")
+	p.a.consumeAll()
+	for n := 0; len(p.a.wire.waiting) > 0; n++ {
+		require.Less(t, n, 100, "shipments without any time between them")
+		p.a.wire.next(false)
+		p.a.settle()
+	}
+	p.b.m.SetSpace(0)
+	p.pass(time.Second)
+	require.Equal(t, p.a.shown().Mark, p.b.shown().Mark)
+
+	p.b.do(cmq.Request{Call: &cmq.DropShard{}})
+	p.a.send("nobody takes it")
+	before := p.b.index
+	p.pass(time.Minute)
+	require.Less(t, p.b.index-before, uint64(400))
 }
