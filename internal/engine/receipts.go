@@ -10,6 +10,10 @@ import (
 // longestStreamRest is how long a stream rests at most whose twin takes nothing, in milliseconds.
 const longestStreamRest = 400
 
+// refusedAtMost is for how many milliseconds changes are offered to a twin that takes none. Its disks may be full: then the deletes that would make
+// room wait behind a send, and a seed brings them without it.
+const refusedAtMost = 30_000
+
 var errReceipts = errors.New("the other site has not answered each parcel")
 
 // readReceipts reads the answer to a shipment of n parcels.
@@ -84,6 +88,9 @@ func (m *Machine) receipt(p *slip, r *command.Receipt) {
 			s.rest = backoff{}
 		}
 	default:
+		if s.age(m.now) >= refusedAtMost {
+			m.dropChanges(s)
+		}
 		s.repeat()
 		s.rest.begin(m.now, longestStreamRest)
 	}

@@ -170,3 +170,15 @@ func TestStreamRestsWhileItsTwinRefuses(t *testing.T) {
 	p.pass(time.Minute)
 	require.Less(t, p.b.index-before, uint64(400))
 }
+
+func TestFullTwinHearsOfDeletesBehindASendThatItRefuses(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.send(numbered(20)...)
+	p.flow()
+	p.b.m.SetSpace(set.SpaceHard)
+	p.a.send("refused")
+	p.a.consumeAll()
+	p.pass(35 * time.Second)
+	require.Equal(t, p.a.shown().Mark, p.b.shown().Mark)
+	require.Zero(t, p.b.m.Held(testShard))
+}

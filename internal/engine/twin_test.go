@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // wire is one direction of the link between two rigs. Shipments wait on it until the test lets them travel.
@@ -36,7 +37,11 @@ func (w *wire) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 			return
 		}
 		w.bytes += len(parcels)
-		done(w.to.do(cmq.Request{Call: &cmq.Trail{Parcels: parcels}}).Payload, nil)
+		reply := w.to.do(cmq.Request{Call: &cmq.Trail{Parcels: parcels}})
+		if list, _ := command.ReadParcels(parcels); reply.Err != nil { // as the gate answers
+			reply.Payload = make(command.Receipts, len(list)).Encode()
+		}
+		done(reply.Payload, nil)
 	})
 }
 

@@ -3,7 +3,6 @@ package meta
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -171,7 +170,7 @@ func (t *tables) outcome(d *deed, born bool) string {
 	switch {
 	case d.id != 0 && name == "":
 		return "it is deleted at both sites"
-	case born && cmq.FoldName(name) != cmq.FoldName(path.Base(d.on)):
+	case born && cmq.FoldName(name) != cmq.FoldName(d.on[strings.LastIndexByte(d.on, '/')+1:]):
 		return "kept, under the name " + name
 	case born, d.action == "CreateAccount" && t.Account(strings.TrimPrefix(d.on, "account ")) != nil:
 		return "kept"
