@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -90,9 +91,9 @@ func (n *Node) stopPush(ctx context.Context) {
 	}
 }
 
-// ownAddresses is where the nodes of this cluster listen, as far as that is known as numbers.
+// ownAddresses is where the nodes of this cluster and of the other site listen, as far as that is known as numbers.
 func (n *Node) ownAddresses() (all []netip.AddrPort) {
-	for _, l := range []net.Listener{n.opt.HTTP, n.opt.TCP, n.opt.Peer, n.opt.Admin} {
+	for _, l := range []net.Listener{n.opt.HTTP, n.opt.TCP, n.opt.Peer, n.opt.Admin, n.opt.Link.Listener} {
 		if l == nil {
 			continue
 		}
@@ -100,11 +101,15 @@ func (n *Node) ownAddresses() (all []netip.AddrPort) {
 			all = append(all, a.AddrPort())
 		}
 	}
-	for _, o := range n.meta.Table().Nodes() {
-		for _, s := range []string{o.HTTP, o.TCP, o.Peer, o.Admin} {
-			if a, err := netip.ParseAddrPort(s); err == nil {
-				all = append(all, a)
-			}
+	table := n.meta.Table()
+	sites := table.Sites()
+	named := slices.Concat(sites.Other.HTTP, sites.Other.TCP, sites.Other.Addrs)
+	for _, o := range table.Nodes() {
+		named = append(named, o.HTTP, o.TCP, o.Peer, o.Admin, sites.Addrs[o.ID])
+	}
+	for _, s := range named {
+		if a, err := netip.ParseAddrPort(s); err == nil {
+			all = append(all, a)
 		}
 	}
 	return all

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"testing"
 	"time"
 
@@ -64,6 +65,9 @@ func TestEitherSiteTakesRequests(t *testing.T) {
 	require.NoError(t, send(a, "before the link"))
 	linkSites(t, a, b)
 	awaitSites(t, func() bool { return copied(1) })
+	for _, n := range []*Node{a, b} {
+		require.Contains(t, a.ownAddresses(), n.opt.Link.Listener.Addr().(*net.TCPAddr).AddrPort(), "nothing is pushed to either site")
+	}
 
 	require.NoError(t, send(b, "at the other site"))
 	msgs, err := b.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
