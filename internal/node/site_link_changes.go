@@ -117,8 +117,13 @@ func (n *Node) activeElsewhere(ctx context.Context, table *meta.Table) (list []m
 	roles := make(map[cmq.SetID]map[cmq.ShardID]cmq.TwinRole)
 	for _, f := range table.Families() {
 		if roles[f.Set] == nil {
-			if roles[f.Set], err = n.rolesOn(ctx, f.Set); err != nil {
+			twins, err := n.twinsOn(ctx, f.Set)
+			if err != nil {
 				return nil, err
+			}
+			roles[f.Set] = make(map[cmq.ShardID]cmq.TwinRole, len(twins))
+			for _, s := range twins {
+				roles[f.Set][s.Family] = s.Role
 			}
 		}
 		if role := roles[f.Set][f.Shard]; role != cmq.TwinActive && (role != cmq.TwinNone || f.Policy.Home != table.Site()) {
@@ -126,26 +131,4 @@ func (n *Node) activeElsewhere(ctx context.Context, table *meta.Table) (list []m
 		}
 	}
 	return list, nil
-}
-
-func (n *Node) rolesOn(ctx context.Context, id cmq.SetID) (map[cmq.ShardID]cmq.TwinRole, error) {
-	roles := make(map[cmq.ShardID]cmq.TwinRole)
-	for from, more := cmq.ShardID(0), true; more; more = from != 0 {
-		reply, err := n.do(ctx, id, cmq.Request{Shard: from, Call: &cmq.Twin{Step: cmq.TwinList}})
-		if err != nil {
-			return nil, err
-		}
-		if reply.Err != nil {
-			return nil, reply.Err
-		}
-		page, err := cmq.ReadPayload[[]cmq.TwinStatus](reply.Payload)
-		if err != nil {
-			return nil, err
-		}
-		for _, s := range page {
-			roles[s.Family] = s.Role
-		}
-		from = cmq.ShardID(reply.Number)
-	}
-	return roles, nil
 }

@@ -90,10 +90,10 @@ func (n *Node) siteReport(ctx context.Context) *status.Report {
 			continue
 		}
 		asked.Go(func() {
-			families, ok := n.twinsOn(ctx, s.ID)
+			families, err := n.twinsOn(ctx, s.ID)
 			mu.Lock()
 			defer mu.Unlock()
-			if report.Families = append(report.Families, families...); !ok {
+			if report.Families = append(report.Families, families...); err != nil {
 				report.Site.SilentSets = append(report.Site.SilentSets, s.ID)
 			}
 		})
@@ -103,19 +103,22 @@ func (n *Node) siteReport(ctx context.Context) *status.Report {
 	return report
 }
 
-// twinsOn lists the linked families of a set, if its leader answers.
-func (n *Node) twinsOn(ctx context.Context, id cmq.SetID) (all []cmq.TwinStatus, ok bool) {
+// twinsOn lists the linked families of a set.
+func (n *Node) twinsOn(ctx context.Context, id cmq.SetID) (all []cmq.TwinStatus, err error) {
 	for from := cmq.ShardID(0); ; {
 		reply, err := n.do(ctx, id, cmq.Request{Shard: from, Call: &cmq.Twin{Step: cmq.TwinList}})
-		if err != nil || reply.Err != nil {
-			return nil, false
+		if err != nil {
+			return nil, err
+		}
+		if reply.Err != nil {
+			return nil, reply.Err
 		}
 		page, err := cmq.ReadPayload[[]cmq.TwinStatus](reply.Payload)
 		if err != nil {
-			return nil, false
+			return nil, err
 		}
 		if all, from = append(all, page...), cmq.ShardID(reply.Number); from == 0 {
-			return all, true
+			return all, nil
 		}
 	}
 }
