@@ -281,6 +281,18 @@ func TestEpochOfASessionIsOfOneHistory(t *testing.T) {
 	require.Greater(t, p.b.do(open).Number, there)
 }
 
+func TestFamilyThatOverrulesNumbersItsDeadLettersHigher(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.part(true)
+	next := func(r *rig, order cmq.SwitchID) uint64 {
+		number, _ := r.m.b.DeadHead(r.twin(cmq.Twin{Step: cmq.TwinTake, Order: order}).Family, 0)
+		return number
+	}
+	there := next(p.b, 18)
+	require.Greater(t, next(p.a, 33), there)
+	p.a.restart()
+}
+
 func TestForcedSwitchAndReturn(t *testing.T) {
 	for _, deletedThere := range []bool{false, true} {
 		p := twoSites(t, cmq.SiteAsync, nil)

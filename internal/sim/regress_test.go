@@ -49,6 +49,7 @@ var regressions = []struct {
 	{"an older copy of a segment brought back entries that the set had replaced", Config{Seed: 0xb80016f5, Mode: Liveness, Steps: 15000, Nodes: 3}},
 	{"a segment that began with a replacement could not be read after it was written anew", Config{Seed: 0xb8000c94, Mode: Safety, Steps: 15000, Nodes: 3}},
 	{"a cluster that was off for days lost everything at its start", Config{Seed: 0xaae87, Steps: 6000, Faults: []string{"off", "clock", "crash"}}},
+	{"a topic without subscriptions that had moved could have no twin, so a forced switch was never heeded", Config{Seed: 29, Sites: true, Nodes: 1}},
 }
 
 func TestRegressions(t *testing.T) {

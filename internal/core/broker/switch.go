@@ -46,7 +46,7 @@ func (b *Broker) twinStep(family cmq.ShardID, c *cmq.Twin, r *Result, out *Outpu
 func (b *Broker) twinFor(family cmq.ShardID, c *cmq.Twin) (*seat, *cmq.Error) {
 	t := b.seatOf(family)
 	switches := c.Step == cmq.TwinYield || c.Step == cmq.TwinTake || c.Step == cmq.TwinCede
-	switch absent := b.Role(family) == Absent; {
+	switch absent := b.vacant(family); {
 	case b.rules() < cmq.HasSites:
 		return nil, cmq.ErrNotYet
 	case !c.Step.Logged() || t != nil && t.id != family:
@@ -56,7 +56,9 @@ func (b *Broker) twinFor(family cmq.ShardID, c *cmq.Twin) (*seat, *cmq.Error) {
 	case absent && c.Step == cmq.TwinTake:
 		return b.makeBlank(family), nil
 	case absent && c.Step == cmq.TwinYield && c.Topic && c.Home == b.set.Site(): // nobody has subscribed yet
-		t = b.seatOwner(family)
+		if t == nil {
+			t = b.seatOwner(family)
+		}
 		t.twin = twinning{mark: cmq.Mark{Number: 1}, alone: true}
 	case switches && t != nil && t.role != Owner && !t.away():
 		return nil, cmq.ErrMoved

@@ -47,7 +47,7 @@ func (b *Broker) hostTwin(family cmq.ShardID, c *command.Trailing, out *Output) 
 		b.dropped.remove(family)
 	}
 	t := b.seatOf(family)
-	if b.Role(family) == Absent && !b.dropped.has(family) {
+	if b.vacant(family) && !b.dropped.has(family) {
 		t = b.makeBlank(family)
 	}
 	if !t.twinned() || t.id != family || t.role != Owner && !t.away() {
@@ -165,7 +165,7 @@ func (b *Broker) Sender(family cmq.ShardID, now int64) command.Sender {
 func (b *Broker) Receipt(family cmq.ShardID) command.Receipt {
 	t := b.seatOf(family)
 	switch {
-	case b.Role(family) == Absent:
+	case b.vacant(family):
 		return command.Receipt{Standing: command.Absent}
 	case !t.twinned() || t.id != family || t.role == Yielded || t.copying():
 		return command.Receipt{}

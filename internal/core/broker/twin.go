@@ -170,12 +170,21 @@ func (b *Broker) born(t *seat, op *command.Op) {
 
 // foreign reports whether a family that the set does not know was born at the other site.
 func (b *Broker) foreign(family cmq.ShardID, a *cmq.ShardAttributes) bool {
-	return a.Site.Home != 0 && a.Site.Home != b.set.Site() && b.Role(family) == Absent && !b.dropped.has(family)
+	return a.Site.Home != 0 && a.Site.Home != b.set.Site() && b.vacant(family) && !b.dropped.has(family)
+}
+
+// vacant reports whether the set has nothing of a family. A topic without subscriptions has a seat if it was moved here, and no more.
+func (b *Broker) vacant(family cmq.ShardID) bool {
+	t := b.seatOf(family)
+	return b.Role(family) == Absent || t != nil && t.id == family && t.role == Owner && !t.twinned() && len(b.members(family)) == 0
 }
 
 // makeBlank makes room for the twin of a family.
 func (b *Broker) makeBlank(family cmq.ShardID) *seat {
 	t := &seat{id: family, role: Blank, epoch: 1, since: b.index}
+	if old := b.seatOf(family); old != nil {
+		t.epoch, t.over = old.epoch, old.over
+	}
 	b.seats.Set(family, t)
 	return t
 }
