@@ -149,7 +149,9 @@ func (a *app) tryMutants(o simOptions) error {
 
 // catch looks for the first seed that fails with the bug and passes without it.
 func (a *app) catch(o simOptions, m sim.Mutant) caught {
-	o.first, o.sites = true, o.sites || m.Sites
+	if o.first = true; m.Sites { // with one node each, a run has many more switches
+		o.sites, o.nodes = true, 1
+	}
 	end := o.start + uint64(o.seeds)
 	for first := o.start; first < end; {
 		seed, what := a.firstFailure(o, m.Name, first, int(end-first))

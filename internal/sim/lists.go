@@ -207,7 +207,7 @@ func (p *sitePair) judgeLine(t *truth, l *reconcile.Line) {
 	m, why := mention{l.Shard, l.ID}, ""
 	once := len(p.familyOf(l.Shard).forks) == 1 // else a message may be in several tails
 	switch {
-	case l.ID == 0 || t.vague[l.Shard]:
+	case l.ID == 0 || t.vague[l.Shard] || p.familyOf(l.Shard).revived:
 	case l.Kind.New() && t.kept[m] && !p.w.queueByID(l.Shard.Queue()).attrs.Transaction.On:
 		why = "it was stored before the cut"
 	case (l.Kind == cmq.OnlyThere || l.Kind == cmq.DeliveredThere) && t.deleted[m] != nil && once && !p.w.history.Unsure[l.ID]:

@@ -34,6 +34,7 @@ type sitePair struct {
 	stamps    []*stamp
 	lines     map[*site][]*reconcile.Line // of their lists, at the end
 	stopped   map[cmq.SwitchID]bool       // forced switches by which the old site has stopped, be it for a witness or as the operator said
+	wentOn    bool                        // a site has declared the other one gone
 	wrongWord bool                        // an operator has said so, and it was not true
 }
 
@@ -237,7 +238,7 @@ func (p *sitePair) record(s *site, was, now *cmq.Sites) {
 	if p.w.trace.on() {
 		p.w.trace.say(p.w.now, "site %d records %s", s.id, cmq.Payload(now))
 	}
-	if now.Heeded != was.Heeded || now.Alone != was.Alone {
+	if p.wentOn = p.wentOn || now.Alone; now.Heeded != was.Heeded || now.Alone != was.Alone {
 		p.w.after(0, p.retell)
 	}
 	order := now.Switch

@@ -153,7 +153,7 @@ func (f *fault) witnessAway() {
 	for _, s := range pick(f.rng, [][]*site{f.w.sites, f.w.sites[:1], f.w.sites[1:]}) {
 		f.say("site %d does not reach it for %v", s.id, d)
 		s.unwitnessed++
-		f.later(d, func() { s.unwitnessed-- })
+		f.later(d, func() { s.unwitnessed = max(0, s.unwitnessed-1) })
 	}
 }
 

@@ -158,6 +158,10 @@ func (c *steward) Witness(ctx context.Context, _ *cmq.Sites, q witness.Question)
 	}
 	q.Pair = clusterName
 	a, _ := p.witness.Answer(q, c.w.now)
+	if old := c.site.other; q.Force != nil && c.w.phase == loading && p.rng.chance(50) { // it never hears of that, and has only its leases
+		old.unwitnessed++
+		c.w.after(3*c.Term(), func() { old.unwitnessed = max(0, old.unwitnessed-1) })
+	}
 	way := p.wan.base
 	if c.w.phase == loading && p.rng.chance(20) {
 		way = p.rng.between(way, c.Term())

@@ -18,6 +18,7 @@ type stamp struct {
 	mark cmq.Mark      // behind its operation
 	at   time.Duration // when that was carried out
 	firm bool          // it was promised to be at both sites
+	late bool          // the family has been taken here since
 	kind cmq.Kind
 
 	carried []cmq.MsgID // on their way from one queue to another
@@ -38,11 +39,18 @@ func (p *sitePair) answers(a *attempt, r *cmq.Reply) {
 		}
 	case *cmq.Transfer:
 		p.arrives(a, a.req.Shard, c.From, c.IDs)
+	case *cmq.Move:
+		p.arrives(a, a.req.Shard, c.From, c.IDs)
 	default:
 		if kind := c.Kind(); kind.ForClients() || kind == cmq.KindDeadList {
-			a.stamp = p.stamp(a, a.req.Shard)
+			a.stamp = p.stamp(a, a.req.Shard, confirms(kind, r))
 		}
 	}
+}
+
+// confirms tells whether a reply says that something was done. The end of a poll that has got nothing does not.
+func confirms(kind cmq.Kind, r *cmq.Reply) bool {
+	return kind.Logged() && kind != cmq.KindJob && r.Err == nil && (!kind.Waits() || len(r.Messages)+len(r.Queries) > 0)
 }
 
 // carries notes the messages of a dead list, once they are read.
@@ -56,7 +64,7 @@ func (st *stamp) carries(r *cmq.Reply) {
 
 // arrives stamps the arrival of messages from another family, which will forget them. If that waits for its twin, they must be at both sites.
 func (p *sitePair) arrives(a *attempt, shard, from cmq.ShardID, ids []cmq.MsgID) {
-	st := p.stamp(a, shard)
+	st := p.stamp(a, shard, true)
 	if st == nil {
 		return
 	}
@@ -64,6 +72,18 @@ func (p *sitePair) arrives(a *attempt, shard, from cmq.ShardID, ids []cmq.MsgID)
 	if source := p.familyOf(from); source.active() != nil && !p.alone(st.site) {
 		side := source.sides[source.active()]
 		st.firm = st.firm || side.Mode == cmq.SiteWait && !side.Alone && !source.q.relaxed && a.node.modeOf(from) == cmq.SiteWait
+	}
+	if st.mark.Number > 0 { // else it has no twin yet
+		p.atBoth(st)
+	}
+}
+
+// atBoth checks that the twin has what is confirmed, if that was promised or if the twin believes it.
+func (p *sitePair) atBoth(st *stamp) {
+	twin := st.of.sides[st.site.other]
+	believes := twin.Role == cmq.TwinStandby && twin.Mode == cmq.SiteWait && !twin.Alone && twin.Mark.Era == st.mark.Era && !p.wentOn && !st.late
+	if (st.firm || believes) && twin.Mark.Before(st.mark) {
+		p.w.violation("synchronous", "site %d confirms a %s for %s at %+v, and the twin is %s", st.site.id, st.kind, st.of.q.name, st.mark, cmq.Payload(twin))
 	}
 }
 
@@ -80,7 +100,7 @@ func (p *sitePair) familyOf(shard cmq.ShardID) *lineage {
 }
 
 // stamp notes a reply of a shard; nil: it is of no family that is to have a twin.
-func (p *sitePair) stamp(a *attempt, shard cmq.ShardID) *stamp {
+func (p *sitePair) stamp(a *attempt, shard cmq.ShardID, confirms bool) *stamp {
 	l := p.familyOf(shard)
 	if l == nil {
 		return nil
@@ -91,9 +111,12 @@ func (p *sitePair) stamp(a *attempt, shard cmq.ShardID) *stamp {
 	if i := slices.IndexFunc(a.held, func(held *stamp) bool { return held.of == l }); i >= 0 {
 		st.mark, st.at = a.held[i].mark, a.held[i].at
 	}
+	st.late = now.Mark.Era != st.mark.Era
 	st.firm = now.Role != cmq.TwinNone && now.Mode != cmq.SiteAsync && !now.Alone && st.kind.Logged()
-	p.stamps = append(p.stamps, st)
-	if order := l.takenFrom(s, st.mark.Era); order != 0 && now.Role != cmq.TwinNone && !p.mayOverlap(&now, order) {
+	if p.stamps = append(p.stamps, st); confirms {
+		p.atBoth(st)
+	}
+	if order := l.takenFrom(s, st.mark.Era); confirms && order != 0 && now.Role != cmq.TwinNone && !p.mayOverlap(&now, order) {
 		w.violation("never two", "node %d answers a %s for %s at %+v, which site %d has taken in era %#x", a.node.id, st.kind, l.q.name, st.mark, s.other.id, order)
 	}
 	return st
@@ -134,9 +157,9 @@ func (p *sitePair) undo() {
 	p.handlesOnce()
 	h.Unsure = map[cmq.MsgID]bool{}
 	tails := slices.DeleteFunc(slices.Clone(p.stamps), func(st *stamp) bool { return !st.undone() })
-	for _, st := range tails {
+	for _, st := range p.stamps {
 		for _, id := range st.carried {
-			h.Unsure[id] = true
+			h.Unsure[id] = h.Unsure[id] || st.undone() || st.of.revived
 		}
 	}
 	if p.w.cfg.Mode == Safety {

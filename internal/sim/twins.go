@@ -20,6 +20,7 @@ type lineage struct {
 	forks map[cmq.SwitchID]fork // by the era that each begins
 	sums  map[cmq.Mark]uint64
 
+	revived     bool // a site has taken it back with a history that the other one had ended
 	copiedWhole bool // a site that had ceded has dropped all of it
 }
 
@@ -82,6 +83,7 @@ func (p *sitePair) changes(l *lineage, s *site, was side) {
 			f.from = *now.Cut
 		}
 		f.blank = f.from.Number == 0
+		l.revived = l.revived || was.Role == cmq.TwinCeded || l.takenFrom(s, f.from.Era) != 0
 		l.forks[now.Mark.Era] = f
 		p.w.stats.hit("families taken, " + string(cmp.Or(was.Role, "unknown")))
 	case now.Role == cmq.TwinActive && other.Role == cmq.TwinActive && other.Mark.Era == now.Mark.Era:

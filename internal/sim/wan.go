@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/site/gate"
 )
 
@@ -145,6 +146,10 @@ type outpost struct{ p *replica }
 func (o outpost) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 	n, l := o.p.node, o.p.node.w.pair.wan
 	end := func(receipts []byte, err error) {
+		if n.w.cfg.Verbose && err == nil {
+			list, _ := command.ReadReceipts(receipts)
+			n.w.trace.say(n.w.now, "node %d set %d gets %+v", n.id, o.p.set, list)
+		}
 		if !o.p.over {
 			done(receipts, err)
 			o.p.drive()
