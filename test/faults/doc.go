@@ -5,5 +5,5 @@
 //
 // Tests call Privileged first, which skips them where they may not do that: they mount file systems and trace
 // processes, so they run as root, and only when CMQ_FAULTS is set, as make test-faults does. Everything they do is
-// undone when the test ends. Confine, called by TestMain, makes that sure even if the test process is killed.
+// undone when the test ends. Confine, which TestMain calls through Run, makes that sure even if the test process is killed.
 package faults

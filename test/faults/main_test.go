@@ -16,8 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
-
-	"github.com/opencmq/cmq/test/cluster"
 )
 
 // cmq is where TestMain has built cmq.
@@ -31,27 +29,11 @@ func TestMain(m *testing.M) {
 		runVictim(file)
 		return
 	}
-	if cmq = os.Getenv(networked); cmq != "" {
+	if os.Getenv(held) != "" { // the one test that runs does not need cmq
+		Confine()
 		os.Exit(m.Run())
 	}
-	Confine()
-	os.Exit(buildAndRun(m))
-}
-
-func buildAndRun(m *testing.M) int {
-	if missing() != nil || os.Getenv(held) != "" {
-		return m.Run() // all tests are skipped, or the one that runs does not need it
-	}
-	dir, err := os.MkdirTemp("", "cmq-faults-")
-	if err == nil {
-		defer os.RemoveAll(dir)
-		cmq, err = cluster.Build(dir)
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
+	os.Exit(Run(m, &cmq))
 }
 
 // runVictim does for each line of its input what the line says and answers with one line: the number of the error, 0 for

@@ -3,12 +3,8 @@
 package faults
 
 import (
-	"bytes"
 	"fmt"
 	"os"
-	"os/exec"
-	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -41,7 +37,7 @@ func InNetwork(t *testing.T, binary string) bool {
 //	                                    ├── node 2, 10.0.0.2 …
 type Network struct {
 	t     testing.TB
-	homes map[int]*exec.Cmd // what keeps the namespace of a node; nil: this process
+	homes map[int]Namespace
 }
 
 // Outside is this process as an end of a Network.
@@ -49,21 +45,13 @@ const Outside = 100
 
 // NewNetwork makes one. It needs InNetwork.
 func NewNetwork(t testing.TB, nodes int) *Network {
-	n := &Network{t: t, homes: map[int]*exec.Cmd{Outside: nil}}
+	n := &Network{t: t, homes: map[int]Namespace{Outside: Here}}
 	n.ip(Outside, "link set lo up", "link add cmq type bridge", "link set cmq address "+mac(Outside), "addr add "+address(Outside)+"/24 dev cmq", "link set cmq up")
 	for id := 1; id <= nodes; id++ {
-		home := exec.Command("cat")
-		home.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-		in, err := home.StdinPipe() // which nobody writes to
-		require.NoError(t, err)
-		require.NoError(t, home.Start())
-		t.Cleanup(func() {
-			in.Close()
-			home.Wait()
-		})
+		home := NewNamespace(t)
 		n.homes[id] = home
 		port := fmt.Sprint("port", id)
-		n.ip(Outside, fmt.Sprintf("link add %s type veth peer name cmq address %s netns %d", port, mac(id), home.Process.Pid),
+		n.ip(Outside, fmt.Sprintf("link add %s type veth peer name cmq address %s netns %d", port, mac(id), home),
 			"link set "+port+" master cmq", "link set "+port+" up")
 		n.ip(id, "link set lo up", "addr add "+address(id)+"/24 dev cmq", "link set cmq up")
 	}
@@ -73,14 +61,7 @@ func NewNetwork(t testing.TB, nodes int) *Network {
 
 // Home is where a node lives, for cluster.Options.
 func (n *Network) Home(id int) cluster.Home {
-	return cluster.Home{Addr: address(id), Enter: n.enter(id)}
-}
-
-func (n *Network) enter(id int) []string {
-	if n.homes[id] == nil {
-		return nil
-	}
-	return []string{"nsenter", "--net", "--target", strconv.Itoa(n.homes[id].Process.Pid)}
+	return cluster.Home{Addr: address(id), Enter: n.homes[id].Enter()}
 }
 
 func address(id int) string { return fmt.Sprint("10.0.0.", id) }
@@ -122,10 +103,5 @@ func (n *Network) lead(from, via int, to []int) {
 // ip runs commands of ip(8) at one end.
 func (n *Network) ip(id int, commands ...string) {
 	n.t.Helper()
-	command := append(n.enter(id), "ip", "-batch", "-")
-	cmd := exec.Command(command[0], command[1:]...)
-	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
-	require.NoError(n.t, cmd.Run(), "%s\n%s", commands, &said)
+	n.homes[id].IP(n.t, commands...)
 }

@@ -1,0 +1,51 @@
+//go:build linux
+
+package faults
+
+import (
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Namespace is a network namespace, known by the id of the process that keeps it.
+type Namespace int
+
+// Here is that of this process.
+const Here Namespace = 0
+
+// NewNamespace makes one, which ends with the test.
+func NewNamespace(t testing.TB) Namespace {
+	home := exec.Command("cat")
+	home.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	in, err := home.StdinPipe() // which nobody writes to
+	require.NoError(t, err)
+	require.NoError(t, home.Start())
+	t.Cleanup(func() {
+		in.Close()
+		home.Wait()
+	})
+	return Namespace(home.Process.Pid)
+}
+
+// Enter is the command, and its arguments, that runs another one there.
+func (n Namespace) Enter(command ...string) []string {
+	if n == Here {
+		return command
+	}
+	return append([]string{"nsenter", "--net", "--target", strconv.Itoa(int(n))}, command...)
+}
+
+// IP runs commands of ip(8) there.
+func (n Namespace) IP(t testing.TB, commands ...string) {
+	t.Helper()
+	command := n.Enter("ip", "-batch", "-")
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
+	said, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s\n%s", commands, said)
+}
