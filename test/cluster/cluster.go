@@ -44,6 +44,7 @@ type Options struct {
 	Config string              // further lines of every node's configuration, YAML
 	Home   func(id int) Home   // where a node lives; nil: on ports of this process's own address
 	Zone   func(id int) string // what fails together with a node; nil: no other one
+	Site   int                 // its number as one of two sites, with a port for the link and a secret; 0: it has none of these
 
 	Output func(id int) *os.File // where a node's processes write; nil: a file, which Log reads
 }
@@ -58,7 +59,9 @@ type Home struct {
 type Cluster struct {
 	Nodes []*Node
 
-	t testing.TB
+	t      testing.TB
+	secret string // path of its file; empty: there is none
+	site   string // tells its logs from those of the other site
 }
 
 // Node is one server, started again under the same configuration after its process has ended.
@@ -94,12 +97,17 @@ func Start(t testing.TB, o Options) *Cluster {
 	}
 	c, dir := &Cluster{t: t}, t.TempDir()
 	addrs, enter := addresses(t, &o)
+	if o.Site != 0 {
+		c.secret, c.site = filepath.Join(dir, "secret"), fmt.Sprint("-site", o.Site)
+		said, err := exec.Command(o.Binary, "cluster", "secret", c.secret).CombinedOutput()
+		require.NoError(t, err, "%s", said)
+	}
 	var seeds []string
 	for i := range o.Nodes {
-		seeds = append(seeds, fmt.Sprintf("    - {id: %d, peer: %q}", i+1, addrs[i*4+2]))
+		seeds = append(seeds, fmt.Sprintf("    - {id: %d, peer: %q}", i+1, addrs[i*ports+2]))
 	}
 	for i := range o.Nodes {
-		a := addrs[i*4:]
+		a := addrs[i*ports:]
 		name := filepath.Join(dir, fmt.Sprintf("n%d", i+1))
 		n := &Node{ID: i + 1, HTTP: a[0], TCP: a[1], Admin: a[3], Dir: name, Binary: o.Binary, config: name + ".yaml", log: name + ".log", enter: enter[i]}
 		if o.Dir != nil {
@@ -114,6 +122,9 @@ func Start(t testing.TB, o Options) *Cluster {
 		}
 		text := fmt.Sprintf("data_dir: %q\nnode: {id: %d%s}\ncluster:\n  name: e2e\n  nodes:\n%s\nhttp: {addr: %q}\ntcp: {addr: %q}\npeer: {addr: %q}\nadmin: {addr: %q}\nauth: {secret_id: %s, secret_key: %s}\n%s\n",
 			n.Dir, n.ID, zone, strings.Join(seeds, "\n"), a[0], a[1], a[2], a[3], SecretID, SecretKey, o.Config)
+		if o.Site != 0 {
+			text += fmt.Sprintf("site: {number: %d, addr: %q}\ncluster.secret_file: %q\n", o.Site, a[4], c.secret)
+		}
 		require.NoError(t, os.WriteFile(n.config, []byte(text), 0o600))
 		c.Nodes = append(c.Nodes, n)
 	}
@@ -127,15 +138,18 @@ func Start(t testing.TB, o Options) *Cluster {
 	return c
 }
 
-// addresses gives four to each node, and what starts a process where they are.
+// ports is how many a node has: for HTTP, TCP, peers, operators and the other site.
+const ports = 5
+
+// addresses gives its own to each node, and what starts a process where they are.
 func addresses(t testing.TB, o *Options) (addrs []string, enter [][]string) {
 	if o.Home == nil {
-		return freeAddresses(t, 4*o.Nodes), make([][]string, o.Nodes)
+		return freeAddresses(t, ports*o.Nodes), make([][]string, o.Nodes)
 	}
 	for i := range o.Nodes {
 		home := o.Home(i + 1)
 		enter = append(enter, home.Enter)
-		for port := 7670; port < 7674; port++ {
+		for port := 7670; port < 7670+ports; port++ {
 			addrs = append(addrs, fmt.Sprintf("%s:%d", home.Addr, port))
 		}
 	}
@@ -232,7 +246,7 @@ func (c *Cluster) end() {
 		}
 		if data := n.Log(); c.t.Failed() {
 			if dir := os.Getenv("CMQ_LOGS"); dir != "" {
-				name := filepath.Join(dir, fmt.Sprintf("%s-n%d.log", strings.ReplaceAll(c.t.Name(), "/", "-"), n.ID))
+				name := filepath.Join(dir, fmt.Sprintf("%s%s-n%d.log", strings.ReplaceAll(c.t.Name(), "/", "-"), c.site, n.ID))
 				c.t.Log(name, os.WriteFile(name, []byte(data), 0o600))
 			}
 			c.t.Logf("log of node %d ends with:\n%s", n.ID, data[max(0, len(data)-4000):])

@@ -1,0 +1,79 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// TestTwoSites: queues go to the other site in a planned switch. That site is killed with a message that only it has, and the first one takes over
+// by force. When it is back the message is in the list and is brought over, and the queues return. All comes once. Package sites has the same
+// under load and over slow wires.
+func TestTwoSites(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	a := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Site: 1})
+	b := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Site: 2})
+	for name, mode := range map[string]client.SiteMode{"logs": client.SiteAsync, "pay": client.SiteSync} {
+		_, err := a.SDK(false).CreateQueue(ctx, name, client.Settings{Site: mode})
+		require.NoError(t, err)
+	}
+	sent := map[string][]string{}
+	send := func(at *cluster.Cluster, queue string, active cmq.SiteID) (id string) {
+		t.Helper()
+		require.NoError(t, cluster.Eventually(time.Minute, func() (err error) {
+			if id, err = at.Client(0, false).Queue(queue).Send(ctx, "for "+queue); client.OutcomeOf(err) == client.Unknown {
+				return cluster.Final(err)
+			}
+			return err
+		}))
+		require.Equal(t, active, cmq.SetID(cluster.SetOf(t, id)).Site())
+		sent[queue] = append(sent[queue], id)
+		return id
+	}
+
+	send(a, "logs", 1)
+	a.Link(b)
+	send(b, "pay", 1)
+	a.Run("site", "switch", "--to", "site-2")
+	send(a, "logs", 2)
+	send(b, "pay", 2)
+
+	b.Run("site", "pause")
+	stranded := send(b, "logs", 2)
+	b.KillAll()
+	a.Run("site", "switch", "--to", "site-1", "--force", "--old-site-is-stopped", "--yes")
+	send(a, "logs", 1)
+	send(a, "pay", 1)
+
+	b.Start(b.Nodes[0])
+	b.WaitReady(b.Nodes[0])
+	a.Run("site", "resume")
+	a.Run("site", "return")
+	lines := cluster.Ask[cmq.Uncertain](a, "site", "reconcile", "--kind", "only-there", "--id", stranded)
+	require.Len(t, lines, 1)
+	require.True(t, lines[0].Confirmed)
+	a.Run("site", "reconcile", "--bring")
+	send(a, "pay", 2)
+
+	for queue, ids := range sent {
+		var came []string
+		require.NoError(t, cluster.Eventually(time.Minute, func() error {
+			messages, err := b.Client(0, false).Queue(queue).BatchReceive(ctx, client.MaxBatch, time.Second)
+			for _, m := range messages {
+				came = append(came, m.ID)
+			}
+			if len(came) < len(ids) {
+				return fmt.Errorf("only %v of %v came from %s: %v", came, ids, queue, err)
+			}
+			return nil
+		}))
+		require.ElementsMatch(t, ids, came, queue)
+	}
+}
