@@ -13,7 +13,7 @@ RELOCATIONS   ?= 1000
 SIM_SEEDS     ?= 250
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones wires sites-latency sites-disasters sites-switches sites-parted sites-outage upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
@@ -108,6 +108,33 @@ gaps: ## the leader is stopped, killed, frozen and cut off, 10 times each, and a
 
 zones: ## each of three zones is cut off for half a minute under load, and a node is away until others have its replicas: none lost; needs root and ip
 	CMQ_FAULTS=1 CMQ_ZONE_SECONDS=30 $(GO) test -count=1 -v -timeout 30m -run TestZoneIsCutOff ./test/faults
+
+# The sizes of these can be set in the environment too; docs/develop/commands.md lists them.
+SITES = CMQ_FAULTS=1 $(GO) test -count=1 -v -timeout 90m ./test/sites -run
+
+wires:
+	$(call need,ip nsenter wirefilter vde_plug,iproute2 util-linux vde-wirefilter vdeplug)
+
+sites-latency: export CMQ_E2E_SECONDS ?= 30
+sites-latency: wires ## two sites of three nodes, 20 ms apart, 1,000 sends a second to 50 queues: what sync costs; needs root; 2 minutes on a quiet machine
+	$(SITES) 'TestWires|TestCostOfSync'
+
+sites-disasters: export CMQ_E2E_DISASTERS ?= 50
+sites-disasters: wires ## the active site is destroyed 50 times under load: sync loses nothing, async what the gauge and the list say; needs root; 10 minutes
+	$(SITES) TestDisasters
+
+sites-switches: export CMQ_E2E_SWITCHES ?= 10
+sites-switches: export CMQ_E2E_BACKLOG_MB ?= 400
+sites-switches: wires ## planned switches and returns under load: none lost or doubled, the gaps, the bytes copied back; needs root; 4 minutes
+	$(SITES) 'TestPlannedSwitches|TestWayBack'
+
+sites-parted: export CMQ_E2E_PARTINGS ?= 20
+sites-parted: wires ## two living sites are parted 20 times, with a witness, and switches are forced: never two owners of a queue; needs root; 6 minutes
+	$(SITES) TestNeverTwoOwners
+
+sites-outage: export CMQ_E2E_OUTAGE_MB ?= 5000
+sites-outage: wires ## the link is down for the time of 5 GB: rates, disk and memory beside those without a link, time to catch up; needs root and 15 GB of disk
+	$(SITES) TestLongOutage
 
 upgrade: ## a cluster of release 0.1.0 is upgraded node by node under load, goes back and forward again 5 times, and finishes; 5 minutes
 	CMQ_UPGRADE_ROUNDS=5 $(GO) test -count=1 -v -timeout 60m ./test/upgrade

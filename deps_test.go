@@ -125,6 +125,7 @@ var mayImport = map[string][]string{
 	"test/faults":   {"test/cluster"},
 	"test/golden":   {},
 	"test/manual":   {},
+	"test/sites":    {},
 	"test/surface":  {},
 	"test/upgrade":  {},
 

@@ -1,0 +1,188 @@
+//go:build linux
+
+package sites
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// disaster is one destruction of the active site, as the clients and the gauge saw it.
+type disaster struct {
+	began   time.Time // the load
+	sampled time.Time // the gauge was asked
+	forced  time.Time // the switch was ordered; the old site was dead before, so what comes later comes from the new one
+	gauge   int
+	old     int // the number of the site
+}
+
+// toll is what disasters have cost.
+type toll struct {
+	confirmed           int
+	syncLost, asyncLost int
+	bound               int // what the gauges said, and what was confirmed after them
+	aboveGauge          int // disasters
+	unlisted, untrue    int
+	lines               map[cmq.Doubt]int
+	forcing             []time.Duration
+}
+
+// survivors are a pair of sites that is destroyed again and again.
+type survivors struct {
+	t               *testing.T
+	n               *network
+	active, standby *site
+	numbers         int // that are used
+	j               *journal
+	*toll
+}
+
+// The first queue of each policy is consumed at once. In the second messages wait, and are locked for a while.
+var (
+	promptQueues   = []string{asyncQueues + "prompt", syncQueues + "prompt"}
+	sluggishQueues = []string{asyncQueues + "sluggish", syncQueues + "sluggish"}
+	doomedQueues   = slices.Concat(promptQueues, sluggishQueues)
+)
+
+// TestDisasters: the active site is killed at a random moment under load, mostly a moment after its link has failed. The other one takes over by
+// force. Every fourth time the disks are gone too, and a new site is linked. Otherwise the old one comes back, and what it alone had is brought
+// over. Every second time the queues return; else the sites have changed roles.
+func TestDisasters(t *testing.T) {
+	if !isolated(t) {
+		return
+	}
+	n, all, sum := newNetwork(t, placeA, placeB), cluster.Size(t, "CMQ_E2E_DISASTERS", 4), &toll{lines: map[cmq.Doubt]int{}}
+	for done := 0; done < all && !t.Failed(); {
+		t.Run(fmt.Sprint("from-", done+1), func(t *testing.T) {
+			s := &survivors{t: t, n: n, numbers: 2, j: newJournal(), toll: sum}
+			s.active, s.standby = startPair(t, n, nodesOfSite(t, 3))
+			s.active.create(2*time.Second, doomedQueues...)
+			for ; done < all && s.numbers < int(cmq.LastSite) && !t.Failed(); done++ {
+				s.round(done + 1)
+			}
+			s.j.genuine(t)
+		})
+	}
+	t.Logf("%d messages confirmed; the forced switch takes: %s\nlines of the lists: %v", sum.confirmed, spread(sum.forcing), sum.lines)
+	atMost(t, "lost by synchronous queues", sum.syncLost, 0)
+	atMost(t, "never came to the other site from asynchronous queues", sum.asyncLost, sum.bound)
+	atMost(t, "disasters that took more than the gauge said", sum.aboveGauge, 0)
+	atMost(t, "losses and repetitions that are not in the list", sum.unlisted, 0)
+	atMost(t, "lines that are not true", sum.untrue, 0)
+}
+
+func (s *survivors) round(number int) {
+	old, heir, withDisks := s.active, s.standby, number%4 == 0
+	heir.inStep(len(doomedQueues), patience)
+	d := &disaster{began: time.Now(), old: old.number}
+	producers := s.j.produce(s.t, cluster.Size(s.t, "CMQ_E2E_RATE", 400), 1024, doomedQueues, old, heir)
+	doomed, spared := s.consumers(old), s.consumers(heir)
+	s.destroy(d)
+	lasting(100 * time.Millisecond) // its last answers arrive
+	for _, l := range doomed {
+		l.abort()
+	}
+	d.forced = time.Now()
+	s.forcing = append(s.forcing, timed(func() { heir.Run("site", "switch", "--to", heir.name(), "--force", "--old-site-is-stopped", "--yes") }))
+	s.n.heal(placeA, placeB)
+	if !withDisks {
+		old.restart()
+	}
+	lasting(500 * time.Millisecond)
+	producers.abort()
+	spared = append(spared, s.j.consume(s.t, 0, sluggishQueues, heir))
+	heir.emptied(doomedQueues, patience)
+
+	var v verdict
+	if withDisks {
+		v = s.rebuild(d)
+	} else {
+		v = s.reconcile(d)
+	}
+	for _, l := range spared {
+		l.stop()
+	}
+	s.count(d, &v, fmt.Sprintf("%d: %s at %v, disks gone: %v, %v", number, old.name(), old.place, withDisks, brief(time.Since(d.began))))
+	if number%2 == 1 {
+		heir.Run("site", "return")
+	} else {
+		s.active, s.standby = heir, s.active
+	}
+}
+
+func (s *survivors) consumers(at *site) []*load {
+	return []*load{s.j.consume(s.t, 0, promptQueues, at), s.j.consume(s.t, 400*time.Millisecond, sluggishQueues, at)}
+}
+
+// destroy kills the active site, right after a look at its gauge.
+func (s *survivors) destroy(d *disaster) {
+	lasting(time.Second + rand.N(time.Second))
+	if rand.N(4) > 0 {
+		s.n.cut(placeA, placeB)
+		lasting(rand.N(time.Second))
+	}
+	d.sampled = time.Now()
+	d.gauge = s.active.behind()
+	lasting(rand.N(20 * time.Millisecond))
+	s.active.KillAll()
+}
+
+// reconcile waits for the list of the site that is back, judges it, and settles it. Then nothing may be missing.
+func (s *survivors) reconcile(d *disaster) verdict {
+	heir := s.standby
+	heir.inStep(len(doomedQueues), patience)
+	v := d.judgeList(s.j.since(d.began), exported(heir))
+	heir.Run("site", "reconcile", "--bring")
+	heir.emptied(doomedQueues, patience)
+	heir.Run("site", "reconcile", "--dismiss", "--all")
+	none(s.t, "missing after --bring", s.j.since(d.began).that((*message).confirmed, d.owed))
+	return v
+}
+
+// rebuild judges what is known without the old site, and links a new one in its place.
+func (s *survivors) rebuild(d *disaster) verdict {
+	heir := s.standby
+	for _, n := range s.active.Nodes {
+		require.NoError(s.t, os.RemoveAll(n.Dir))
+	}
+	v := d.judgeIntervals(s.j.since(d.began), heir)
+	heir.Run("site", "unlink", "--yes")
+	s.numbers++
+	s.active = startSite(s.t, s.n, s.active.place, s.numbers, len(heir.Nodes))
+	heir.Link(s.active.Cluster)
+	return v
+}
+
+// count adds a disaster to the toll.
+func (s *survivors) count(d *disaster, v *verdict, title string) {
+	confirmed := s.j.since(d.began).that((*message).confirmed)
+	since := len(confirmed.that((*message).async, d.byOldSite, func(m *message) bool { return m.answered.After(d.sampled) }))
+	syncLost, asyncLost := v.missing.that((*message).sync), len(v.missing.that((*message).async))
+	s.t.Logf("%s: %d confirmed; never came: %d sync, %d async (gauge %d, and %d confirmed after it); list: %v", title, len(confirmed), len(syncLost), asyncLost, d.gauge, since, v.lines)
+	none(s.t, "lost by a synchronous queue", syncLost)
+	none(s.t, "lost or repeated, and not in the list", v.unlisted)
+	for _, line := range v.untrue[:min(len(v.untrue), 5)] {
+		s.t.Errorf("not true, one of %d: %s", len(v.untrue), line)
+	}
+	s.confirmed += len(confirmed)
+	s.syncLost += len(syncLost)
+	s.asyncLost += asyncLost
+	s.bound += d.gauge + since
+	if asyncLost > d.gauge+since {
+		s.aboveGauge++
+	}
+	s.unlisted += len(v.unlisted)
+	s.untrue += len(v.untrue)
+	for kind, n := range v.lines {
+		s.lines[kind] += n
+	}
+}

@@ -1,0 +1,68 @@
+//go:build linux
+
+package sites
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/opencmq/cmq/test/faults"
+)
+
+// binary is where TestMain has built cmq.
+var binary string
+
+func TestMain(m *testing.M) { os.Exit(faults.Run(m, &binary)) }
+
+// isolated reports whether this is the process with a network of its own in which the test runs. If not, it has been run.
+func isolated(t *testing.T) bool {
+	faults.Privileged(t)
+	return faults.InNetwork(t, binary)
+}
+
+// atMost prints a figure beside its goal, and fails the test if that is missed.
+func atMost[T int | float64 | time.Duration](t *testing.T, what string, got, goal T) {
+	t.Helper()
+	shown := fmt.Sprint(got)
+	switch v := any(got).(type) {
+	case float64:
+		shown = fmt.Sprintf("%.3f", v)
+	case time.Duration:
+		shown = brief(v).String()
+	}
+	if got > goal {
+		t.Errorf("%s: %s; MISSED, the goal is at most %v", what, shown, goal)
+	} else {
+		t.Logf("%s: %s (goal: at most %v)", what, shown, goal)
+	}
+}
+
+// brief rounds to about three digits.
+func brief(d time.Duration) time.Duration {
+	unit := time.Microsecond
+	for d.Abs() >= 1000*unit {
+		unit *= 10
+	}
+	return d.Round(unit)
+}
+
+// quantile is the value that a share of all do not exceed; 0 if there are none.
+func quantile(all []time.Duration, share float64) time.Duration {
+	if len(all) == 0 {
+		return 0
+	}
+	return slices.Sorted(slices.Values(all))[int(share*float64(len(all)-1))]
+}
+
+// spread describes times.
+func spread(all []time.Duration) string {
+	return fmt.Sprintf("p50 %v, p99 %v, most %v, of %d", brief(quantile(all, .5)), brief(quantile(all, .99)), brief(quantile(all, 1)), len(all))
+}
+
+// lasting lets a load or a fault go on for the time that is its size.
+func lasting(d time.Duration) { <-time.After(d) }
+
+func megabytes(bytes float64) string { return fmt.Sprintf("%.1f MB", bytes/1e6) }

@@ -1,0 +1,291 @@
+//go:build linux
+
+package sites
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/faults"
+)
+
+// place is where a site or the witness lives: a network namespace with the addresses 10.0.PLACE.1 and up.
+type place int
+
+const (
+	placeA place = iota + 1
+	placeB
+	placeW
+)
+
+// hosts is how many addresses a place has.
+const hosts = 3
+
+func (p place) String() string       { return [...]string{placeA: "A", placeB: "B", placeW: "W"}[p] }
+func (p place) addr(host int) string { return fmt.Sprintf("10.0.%d.%d", p, host) }
+func (p place) mac() string          { return fmt.Sprintf("02:00:00:00:00:%02x", int(p)) }
+
+// network joins places with each other by wires that delay and lose packets, and this process with each of them directly.
+//
+//	A ── tap ── vde_plug ── wirefilter ── vde_plug ── tap ── B      likewise A and W, B and W
+//	└── veth ──────────── this process ───────────── veth ───┘      which forwards nothing
+type network struct {
+	t      *testing.T
+	spaces map[place]faults.Namespace
+}
+
+// The devices that lead from one place to another have these names, followed by that of the other place.
+const (
+	slowWire  = "wire"
+	plainWire = "plain" // a veth, for more bytes than wirefilter carries
+)
+
+// newNetwork needs isolated.
+func newNetwork(t *testing.T, places ...place) *network {
+	n := &network{t, map[place]faults.Namespace{}}
+	faults.Here.IP(t, "link set lo up")
+	for i, p := range places {
+		n.add(p)
+		for _, other := range places[:i] {
+			n.join(other, p)
+		}
+	}
+	return n
+}
+
+func (n *network) add(p place) {
+	n.spaces[p] = faults.NewNamespace(n.t)
+	port := "port" + p.String()
+	faults.Here.IP(n.t, fmt.Sprintf("link add %s type veth peer name lan netns %d", port, n.spaces[p]), "addr add "+p.addr(100)+"/24 dev "+port, "link set "+port+" up")
+	commands := []string{"link set lo up", "link set lan up"}
+	for host := 1; host <= hosts; host++ {
+		commands = append(commands, "addr add "+p.addr(host)+"/24 dev lan")
+	}
+	n.spaces[p].IP(n.t, commands...)
+}
+
+func (n *network) join(a, b place) {
+	n.spaces[a].IP(n.t, fmt.Sprintf("link add %s%v type veth peer name %s%v netns %d", plainWire, b, plainWire, a, n.spaces[b]))
+	both(a, b, func(from, to place) {
+		commands := []string{fmt.Sprintf("tuntap add %s%v mode tap", slowWire, to)}
+		for _, kind := range []string{slowWire, plainWire} {
+			commands = append(commands, fmt.Sprintf("link set %s%v address %s txqueuelen 10000 up", kind, to, from.mac()))
+		}
+		n.spaces[from].IP(n.t, commands...)
+	})
+	n.wire(a, b)
+	n.use(slowWire, a, b)
+	n.heal(a, b)
+}
+
+func both(a, b place, f func(from, to place)) {
+	f(a, b)
+	f(b, a)
+}
+
+// pipeSize is the most that Linux usually allows. The programs of a wire wait when they write: with the small pipes of dpipe, and one filter for
+// both directions, they soon wait for each other for ever.
+const pipeSize = 1 << 20
+
+// wire joins the taps of two places, with a filter for each direction.
+func (n *network) wire(a, b place) {
+	delay := fmt.Sprint(roundTrip(n.t).Seconds() * 1000 / 2)
+	loss := fmt.Sprint(float64(cluster.Size(n.t, "CMQ_E2E_LOST_OF_10000", 10)) / 100)
+	ring := [][]string{
+		n.spaces[a].Enter("vde_plug", "tap://"+slowWire+b.String()), {"wirefilter", "-d", delay, "-l", loss},
+		n.spaces[b].Enter("vde_plug", "tap://"+slowWire+a.String()), {"wirefilter", "-d", delay, "-l", loss},
+	}
+	var cmds []*exec.Cmd
+	for _, command := range ring {
+		cmds = append(cmds, exec.Command(command[0], command[1:]...))
+	}
+	for i, cmd := range cmds {
+		r, w, err := os.Pipe()
+		require.NoError(n.t, err)
+		defer r.Close()
+		defer w.Close()
+		_, err = unix.FcntlInt(w.Fd(), unix.F_SETPIPE_SZ, pipeSize)
+		require.NoError(n.t, err)
+		cmd.Stdout, cmds[(i+1)%len(cmds)].Stdin = w, r
+	}
+	for _, cmd := range cmds {
+		background(n.t, cmd)
+	}
+}
+
+// roundTrip is what the wires are set to.
+func roundTrip(t *testing.T) time.Duration {
+	return time.Duration(cluster.Size(t, "CMQ_E2E_ROUND_TRIP_MS", 20)) * time.Millisecond
+}
+
+// background runs a command until the test ends.
+func background(t *testing.T, cmd *exec.Cmd) {
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() {
+		cmd.Process.Kill() // an error: it has ended
+		cmd.Wait()
+	})
+}
+
+// use has packets between two places take one kind of wire.
+func (n *network) use(kind string, a, b place) {
+	both(a, b, func(from, to place) {
+		n.spaces[from].IP(n.t, fmt.Sprintf("route replace %s/24 via %s dev %s%v onlink src %s", to.addr(0), to.addr(1), kind, to, from.addr(1)))
+	})
+}
+
+// cut loses all packets between two places. Nobody is told: they go to a card that is not there.
+func (n *network) cut(a, b place) { both(a, b, func(from, to place) { n.lead(from, to, 0) }) }
+
+func (n *network) heal(a, b place) { both(a, b, func(from, to place) { n.lead(from, to, to) }) }
+
+func (n *network) lead(from, to, card place) {
+	neighbour := fmt.Sprintf("neigh replace %s lladdr %s nud permanent dev %%s%v", to.addr(1), card.mac(), to)
+	n.spaces[from].IP(n.t, fmt.Sprintf(neighbour, slowWire), fmt.Sprintf(neighbour, plainWire))
+}
+
+// home is where the nodes of a place live, for cluster.Options.
+func (n *network) home(p place) func(id int) cluster.Home {
+	return func(id int) cluster.Home { return cluster.Home{Addr: p.addr(id), Enter: n.spaces[p].Enter()} }
+}
+
+// carried counts the bytes that one place has sent to another: whole frames, those that were repeated too.
+func (n *network) carried(from, to place) (bytes float64) {
+	devices, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", n.spaces[from]))
+	require.NoError(n.t, err)
+	for line := range strings.Lines(string(devices)) {
+		name, counts, _ := strings.Cut(strings.TrimSpace(line), ":")
+		if name == slowWire+to.String() || name == plainWire+to.String() {
+			sent, err := strconv.ParseFloat(strings.Fields(counts)[8], 64)
+			require.NoError(n.t, err)
+			bytes += sent
+		}
+	}
+	return bytes
+}
+
+// within runs f on a thread in the namespace of a place. Sockets that it makes stay there.
+func (n *network) within(p place, f func() error) {
+	space, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", n.spaces[p]))
+	require.NoError(n.t, err)
+	defer space.Close()
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good: the thread ends with the goroutine
+		err := unix.Setns(int(space.Fd()), unix.CLONE_NEWNET)
+		if err == nil {
+			err = f()
+		}
+		done <- err
+	}()
+	require.NoError(n.t, <-done)
+}
+
+// connect gives both ends of a TCP connection from one place to another.
+func (n *network) connect(from, to place) (near, far net.Conn) {
+	var l net.Listener
+	n.within(to, func() (err error) {
+		l, err = net.Listen("tcp", to.addr(1)+":0")
+		return err
+	})
+	defer l.Close()
+	n.within(from, func() (err error) {
+		near, err = net.DialTimeout("tcp", l.Addr().String(), 20*time.Second)
+		return err
+	})
+	far, err := l.Accept()
+	require.NoError(n.t, err)
+	n.t.Cleanup(func() {
+		near.Close()
+		far.Close()
+	})
+	return near, far
+}
+
+// roundTrips measures them between two places, one after the other, for some time.
+func (n *network) roundTrips(from, to place, d time.Duration) (all []time.Duration) {
+	near, far := n.connect(from, to)
+	defer near.Close()
+	go io.Copy(far, far)
+	one := make([]byte, 1)
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		began := time.Now()
+		_, err := near.Write(one)
+		require.NoError(n.t, err)
+		_, err = near.Read(one)
+		require.NoError(n.t, err)
+		all = append(all, time.Since(began))
+	}
+	return all
+}
+
+// capacity is how many bytes a second some TCP connections together bring from one place to another.
+func (n *network) capacity(from, to place, connections int, d time.Duration) float64 {
+	var ends [][2]net.Conn
+	for range connections {
+		near, far := n.connect(from, to)
+		ends = append(ends, [2]net.Conn{near, far})
+	}
+	arrived, end := make(chan int64), time.Now().Add(d)
+	for _, e := range ends {
+		go func() {
+			for chunk, err := make([]byte, 64<<10), error(nil); err == nil; {
+				_, err = e[0].Write(chunk)
+			}
+		}()
+		go func() {
+			e[1].SetReadDeadline(end)
+			bytes, _ := io.Copy(io.Discard, e[1]) // the error is the deadline
+			e[0].(*net.TCPConn).SetLinger(0)      // what is not sent yet is dropped
+			e[0].Close()
+			arrived <- bytes
+		}()
+	}
+	var sum int64
+	for range ends {
+		sum += <-arrived
+	}
+	return float64(sum) / d.Seconds()
+}
+
+// TestWires: the wires delay, and one that is cut carries nothing until it is healed. It prints what they can carry.
+func TestWires(t *testing.T) {
+	if !isolated(t) {
+		return
+	}
+	n := newNetwork(t, placeA, placeB)
+	trips := n.roundTrips(placeA, placeB, time.Second)
+	t.Logf("round trip: %s", spread(trips))
+	require.GreaterOrEqual(t, quantile(trips, .5), roundTrip(t))
+
+	near, far := n.connect(placeA, placeB)
+	n.cut(placeA, placeB)
+	_, err := near.Write([]byte{1})
+	require.NoError(t, err)
+	arrives := func(within time.Duration) error {
+		far.SetReadDeadline(time.Now().Add(within))
+		_, err := far.Read(make([]byte, 1))
+		return err
+	}
+	require.ErrorIs(t, arrives(500*time.Millisecond), os.ErrDeadlineExceeded)
+	n.heal(placeA, placeB)
+	require.NoError(t, arrives(10*time.Second))
+
+	for _, connections := range []int{1, 8, 32} {
+		t.Logf("%d connections carry %s a second", connections, megabytes(n.capacity(placeA, placeB, connections, 3*time.Second)))
+	}
+	n.use(plainWire, placeA, placeB)
+	require.Less(t, quantile(n.roundTrips(placeA, placeB, 100*time.Millisecond), .5), quantile(trips, 0))
+}

@@ -1,0 +1,216 @@
+//go:build linux
+
+package sites
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// parting is a way in which two living sites lose each other, and what operators then do.
+type parting struct {
+	name    string
+	hear    bool    // the link stays
+	blind   place   // it does not reach the witness either
+	frozen  place   // its processes stand still until the switch is over
+	forcers []place // at once
+	lie     bool    // they say that the other site is stopped
+}
+
+// control gives queues two owners, as long as there is no witness. It shows that the test would see that.
+var control = parting{name: "no witness, B forces with a false word", forcers: []place{placeB}, lie: true}
+
+var partings = []parting{
+	{name: "B forces", forcers: []place{placeB}},
+	{name: "both force", forcers: []place{placeA, placeB}},
+	{name: "A is frozen, B forces", frozen: placeA, forcers: []place{placeB}},
+	{name: "A forces", forcers: []place{placeA}},
+	{name: "A is without the witness, B forces", blind: placeA, forcers: []place{placeB}},
+	{name: "B is without the witness and forces", blind: placeB, forcers: []place{placeB}},
+	{name: "B is without the witness, both force", blind: placeB, forcers: []place{placeA, placeB}},
+	{name: "B is frozen and without the witness, A forces", frozen: placeB, blind: placeB, forcers: []place{placeA}},
+	{name: "A is frozen behind a sound link, B forces", hear: true, frozen: placeA, forcers: []place{placeB}},
+	{name: "both force over a sound link", hear: true, forcers: []place{placeA, placeB}},
+}
+
+// parted is two sites with a witness, each of which is active for half of the queues.
+type parted struct {
+	n      *network
+	sites  map[place]*site
+	queues map[place][]string
+	all    []string
+	j      *journal
+}
+
+// TestNeverTwoOwners: there are writers at both sites for all queues, and the id of a message tells which site has confirmed it. In the order of their
+// confirmations, those of a queue change their site only to one that has forced a switch, and once to each.
+func TestNeverTwoOwners(t *testing.T) {
+	if !isolated(t) {
+		return
+	}
+	n := newNetwork(t, placeA, placeB, placeW)
+	a, b := startPair(t, n, nodesOfSite(t, 3))
+	all := names(2, asyncQueues, syncQueues, goOnQueues)
+	p := &parted{n, map[place]*site{placeA: a, placeB: b}, map[place][]string{placeA: all[:3], placeB: all[3:]}, all, newJournal()}
+	a.create(time.Minute, all...)
+	a.inStep(len(all), patience)
+	require.NotEmpty(t, p.part(t, control), "two owners are not noticed")
+	startWitness(t, n, a)
+	first, twice := cluster.Size(t, "CMQ_E2E_FIRST_PARTING", 0), 0
+	for i := range cluster.Size(t, "CMQ_E2E_PARTINGS", 3) {
+		found := p.part(t, partings[(first+i)%len(partings)])
+		assert.Empty(t, found, "the numbers of the sites that have confirmed, one after the other")
+		twice += len(found)
+	}
+	atMost(t, "queues with two owners at a time", twice, 0)
+	p.j.drain(a, all)
+	p.j.exactlyOnce(t)
+}
+
+func startWitness(t *testing.T, n *network, of *site) {
+	dir, addr := t.TempDir(), placeW.addr(1)+":7675"
+	command := n.spaces[placeW].Enter(binary, "witness", "--addr", addr, "--data", dir)
+	background(t, exec.Command(command[0], command[1:]...))
+	await(t, patience, func() error {
+		_, err := of.Try(t.Context(), "site", "witness", addr, "--code-file", filepath.Join(dir, "code"))
+		return err
+	})
+}
+
+// part goes through one parting, and gives the owners of the queues that have had two at a time.
+func (p *parted) part(t *testing.T, how parting) map[string][]int {
+	a, b, twice := p.sites[placeA], p.sites[placeB], map[string][]int{}
+	p.share()
+	began, producers := time.Now(), p.j.produce(t, 50*len(p.all), 256, p.all, a, b)
+	lasting(time.Second)
+	p.wires(how, p.n.cut)
+	p.signal(how.frozen, syscall.SIGSTOP)
+	var took []place
+	waited := timed(func() { took = p.force(t, how) })
+	forced := time.Now()
+	lasting(time.Second)
+	p.signal(how.frozen, syscall.SIGCONT)
+	lasting(3 * time.Second)
+	apart := p.j.since(forced).that((*message).confirmed)
+	p.wires(how, p.n.heal)
+	healed := timed(func() { a.inStep(len(p.all), patience) })
+	lasting(time.Second)
+	producers.stop()
+
+	confirmed, pauses := p.j.since(began).that((*message).confirmed), []time.Duration(nil)
+	for home, queues := range p.queues {
+		for _, queue := range queues {
+			of := func(m *message) bool { return m.queue == queue }
+			owners, between := ownersOf(confirmed.that(of))
+			if pauses = append(pauses, between...); !p.mayOwn(owners, home, took) {
+				twice[queue] = owners
+			}
+			if len(took) == 1 && queue != p.queues[took[0]][1] { // that one waits for the other site
+				assert.NotEmpty(t, apart.that(of), "%s: %s is not served after the switch", how.name, queue)
+			}
+		}
+	}
+	brought := cluster.Ask[struct{ Messages int }](a.Cluster, "site", "reconcile", "--bring")[0].Messages
+	t.Logf("%s: %v took over, after %v; %d changes of owner, with at least %v between two; in step %v after the healing; %d confirmed, %d brought",
+		how.name, took, brief(waited), len(pauses), brief(quantile(pauses, 0)), brief(healed), len(confirmed), brought)
+	return twice
+}
+
+// share makes each site the active one for its queues.
+func (p *parted) share() {
+	for _, at := range []place{placeA, placeB} {
+		command := []string{"site", "switch", "--to", p.sites[at].name()}
+		for _, queue := range p.queues[at] {
+			command = append(command, "--queue", queue)
+		}
+		p.sites[at].inStep(len(p.all), patience)
+		p.sites[at].Run(command...)
+	}
+	p.sites[placeA].inStep(len(p.all), patience)
+}
+
+func (p *parted) wires(how parting, do func(a, b place)) {
+	if !how.hear {
+		do(placeA, placeB)
+	}
+	if how.blind != 0 {
+		do(how.blind, placeW)
+	}
+}
+
+func (p *parted) signal(at place, s os.Signal) {
+	if at != 0 {
+		p.sites[at].signal(s)
+	}
+}
+
+// refusal finds the last words of a command that has failed.
+var refusal = regexp.MustCompile(`"message": ?".*"`)
+
+// force has the operators force their switches, and gives the places at which that was done. Without the witness it must be refused; of two at once
+// one may be.
+func (p *parted) force(t *testing.T, how parting) (took []place) {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	errs := make([]error, len(how.forcers))
+	var operators sync.WaitGroup
+	for i, at := range how.forcers {
+		operators.Go(func() {
+			_, errs[i] = p.sites[at].Try(ctx, "site", "switch", "--to", p.sites[at].name(), "--force", "--yes", fmt.Sprint("--old-site-is-stopped=", how.lie))
+		})
+	}
+	operators.Wait()
+	require.NoError(t, ctx.Err(), "%s: %v", how.name, errs)
+	for i, at := range how.forcers {
+		if errs[i] == nil {
+			took = append(took, at)
+		} else {
+			t.Logf("%s: refused at %v: %s", how.name, at, refusal.FindString(errs[i].Error()))
+		}
+	}
+	assert.NotContains(t, took, how.blind, "%s: it has taken over without the witness", how.name)
+	if !slices.Equal(how.forcers, []place{how.blind}) {
+		assert.NotEmpty(t, took, "%s: %v", how.name, errs)
+	}
+	return took
+}
+
+// ownersOf lists the sites that have confirmed messages, in the order of their answers and once for each run. between are the times from one run to
+// the next.
+func ownersOf(confirmed messages) (owners []int, between []time.Duration) {
+	slices.SortFunc(confirmed, func(a, b *message) int { return a.answered.Compare(b.answered) })
+	for i, m := range confirmed {
+		if i == 0 {
+			owners = []int{m.site()}
+		} else if before := confirmed[i-1]; m.site() != before.site() {
+			owners, between = append(owners, m.site()), append(between, m.answered.Sub(before.answered))
+		}
+	}
+	return owners, between
+}
+
+// mayOwn reports whether a queue may have had these owners: that of its home, and then each one that took over at most once.
+func (p *parted) mayOwn(owners []int, home place, took []place) bool {
+	var may []int
+	for _, at := range took {
+		may = append(may, p.sites[at].number)
+	}
+	if len(owners) == 0 || owners[0] != p.sites[home].number {
+		return false
+	}
+	return len(owners)-1 <= len(may) && !slices.ContainsFunc(owners[1:], func(site int) bool { return !slices.Contains(may, site) })
+}

@@ -1,0 +1,105 @@
+//go:build linux
+
+package sites
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// TestPlannedSwitches: all queues go to the other site and back, under producers and consumers at both sites that repeat no send. Nothing is lost or
+// comes twice, and no queue stands still for long.
+func TestPlannedSwitches(t *testing.T) {
+	if !isolated(t) {
+		return
+	}
+	n, queues, j := newNetwork(t, placeA, placeB), names(5, asyncQueues, syncQueues), newJournal()
+	a, b := startPair(t, n, nodesOfSite(t, 3))
+	a.create(30*time.Second, queues...)
+	a.inStep(len(queues), patience)
+	producers, consumers := j.produce(t, cluster.Size(t, "CMQ_E2E_RATE", 500), 1024, queues, a, b), j.consume(t, 0, queues, a, b)
+	lasting(2 * time.Second)
+
+	var gaps, took []time.Duration
+	switchTo := func(to *site, command ...string) {
+		began := time.Now()
+		took = append(took, timed(func() { a.Run(command...) }))
+		over := time.Now()
+		lasting(2500 * time.Millisecond) // longer than the goal, so that a gap which does not end misses it
+		gaps = append(gaps, j.since(began.Add(-time.Second)).longestGap(began, time.Now()))
+		none(t, "confirmed by the site that was left", j.since(over).that((*message).confirmed, func(m *message) bool { return m.site() != to.number }))
+	}
+	for range cluster.Size(t, "CMQ_E2E_SWITCHES", 2) {
+		switchTo(b, "site", "switch", "--to", b.name())
+		switchTo(a, "site", "return")
+	}
+	producers.stop()
+	a.emptied(queues, patience)
+	consumers.stop()
+	t.Logf("the command takes: %s", spread(took))
+	t.Logf("longest time of a switch in which some queue confirms or delivers nothing: %s", spread(gaps))
+	atMost(t, "longest gap", quantile(gaps, 1), 2*time.Second)
+	j.exactlyOnce(t)
+}
+
+// TestWayBack: both sites hold a backlog. B takes over, and while A gets nothing it consumes some of that and stores more. Then A returns under load.
+//
+// The difference is the bodies of the messages that B has stored: 1 KiB each, which nothing compresses. What is copied back is all frames from B to
+// A until the return is over, with their headers, TLS, heartbeats and repetitions.
+func TestWayBack(t *testing.T) {
+	if !isolated(t) {
+		return
+	}
+	const size, perMB = 1024, 1000
+	backlog := cluster.Size(t, "CMQ_E2E_BACKLOG_MB", 20)
+	n, queues, j := newNetwork(t, placeA, placeB), names(4, asyncQueues), newJournal()
+	a, b := startPair(t, n, nodesOfSite(t, 3))
+	a.create(5*time.Minute, queues...)
+	j.fill(t, backlog*perMB, size, queues, a)
+
+	planned := func() {
+		a.Run("site", "switch", "--to", b.name())
+		n.cut(placeA, placeB)
+	}
+	heal := func() { n.heal(placeA, placeB) }
+	forced := func() {
+		a.KillAll()
+		b.Run("site", "switch", "--to", b.name(), "--force", "--old-site-is-stopped", "--yes")
+	}
+	for _, c := range []struct {
+		name        string
+		mb          int
+		leave, back func()
+	}{
+		{"planned switch, short outage", max(backlog/20, 2), planned, heal},
+		{"planned switch, long outage", backlog / 2, planned, heal},
+		{"forced switch", backlog / 5, forced, a.restart},
+	} {
+		a.inStep(len(queues), 10*patience)
+		await(t, patience, a.shippedAll)
+		c.leave()
+		began := time.Now()
+		consumers := j.consume(t, 50*time.Millisecond, queues, b)
+		lasting(time.Second)
+		consumers.stop()
+		j.fill(t, c.mb*perMB, size, queues, b)
+
+		producers, before := j.produce(t, 100, size, queues, b), n.carried(placeB, placeA)
+		took := timed(func() {
+			c.back()
+			_, err := b.Try(t.Context(), "site", "return", "--timeout", (patience + time.Duration(c.mb)*time.Second).String())
+			require.NoError(t, err)
+		})
+		copied := n.carried(placeB, placeA) - before
+		producers.stop()
+		difference := float64(size * len(j.since(began).that((*message).confirmed, func(m *message) bool { return m.site() == b.number })))
+		t.Logf("%s: both hold %d MB or more, the difference is %s; back after %v, with %s", c.name, backlog, megabytes(difference), brief(took), megabytes(copied))
+		atMost(t, "bytes copied back, by the difference", copied/difference, 1.2)
+	}
+	j.drain(a, queues)
+	j.exactlyOnce(t)
+}

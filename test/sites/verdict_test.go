@@ -1,0 +1,170 @@
+//go:build linux
+
+package sites
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// verdict is what cmq site reconcile says of a disaster, compared with what the clients know. It is made when the new site has delivered all that it
+// had, before anything is brought.
+type verdict struct {
+	missing  messages // confirmed, and never came to the new site
+	unlisted messages
+	untrue   []string
+	lines    map[cmq.Doubt]int
+}
+
+// line is one of the list, with the body if that is kept.
+type line struct {
+	cmq.Uncertain
+	Body  string `json:"msgBody"`
+	Exact []byte `json:"msgBodyBase64"`
+}
+
+// exported gives the lines that are not settled.
+func exported(s *site) []line {
+	return cluster.Ask[line](s.Cluster, "site", "reconcile", "--export", "-")
+}
+
+func (d *disaster) byOldSite(m *message) bool { return m.site() == d.old }
+
+// cameAfter: the new site has delivered it.
+func (d *disaster) cameAfter(m *message) bool {
+	return m.any(func(v delivery) bool { return v.got.After(d.forced) })
+}
+
+// deleteTried: the old site may have deleted it.
+func (d *disaster) deleteTried(m *message) bool {
+	return m.any(func(v delivery) bool { return !v.deleting.IsZero() && v.deleting.Before(d.forced) })
+}
+
+// deletedAt reports whether a site has confirmed its deletion.
+func (d *disaster) deletedAt(m *message, old bool) bool {
+	return m.any(func(v delivery) bool { return !v.deleted.IsZero() && v.deleted.Before(d.forced) == old })
+}
+
+// had: the new site has shown that it had it.
+func (d *disaster) had(m *message) bool { return d.cameAfter(m) || d.deletedAt(m, false) }
+
+// owed: nobody can have finished it.
+func (d *disaster) owed(m *message) bool { return !d.deleteTried(m) && !d.had(m) }
+
+// repeated: it has come again, although its deletion was confirmed.
+func (d *disaster) repeated(m *message) bool { return d.deletedAt(m, true) && d.cameAfter(m) }
+
+func (d *disaster) judgeList(all messages, lines []line) verdict {
+	v, byID, byKey, kinds := verdict{lines: map[cmq.Doubt]int{}}, map[string]*message{}, map[string]*message{}, map[*message]cmq.Doubt{}
+	for _, m := range all {
+		byID[m.id], byKey[m.key] = m, m
+		for _, got := range m.deliveries {
+			byID[got.id] = m
+		}
+	}
+	for _, l := range lines {
+		key, _, _ := strings.Cut(cmp.Or(string(l.Exact), l.Body), ":")
+		m := cmp.Or(byID[l.ID.String()], byKey[key])
+		if why := d.objection(&l, m); why != "" || kinds[m] != "" {
+			v.untrue = append(v.untrue, fmt.Sprintf("%s: %+v; the clients know: %v", cmp.Or(why, "it is listed twice"), l.Uncertain, m))
+		}
+		kinds[m] = l.Kind
+		v.lines[l.Kind]++
+	}
+	v.missing = all.that((*message).confirmed, func(m *message) bool { return d.owed(m) || kinds[m].New() })
+	v.unlisted = all.that(func(m *message) bool {
+		return m.confirmed() && d.owed(m) && kinds[m] != cmq.OnlyThere || d.repeated(m) && (kinds[m] != cmq.DeletedThere || m.sync())
+	})
+	return v
+}
+
+// objection says why a line cannot be true of its message; nothing if it can.
+func (d *disaster) objection(l *line, m *message) string {
+	if m == nil {
+		return "nobody has sent it"
+	}
+	fresh := l.Kind.New()
+	for _, o := range []struct {
+		is  bool
+		why string
+	}{
+		{l.Queue != m.queue || l.Bytes != 0 && l.Bytes != m.size || m.confirmed() && l.ID.String() != m.id, "it was sent otherwise"},
+		{l.Kind == cmq.OnlyThere && cmp.Or(string(l.Exact), l.Body) != body(m.key, m.size), "that is not its body"},
+		{!l.Sent.IsZero() && (l.Sent.Before(m.asked.Add(-time.Second)) || l.Sent.After(d.forced)), "it was sent at another time"},
+		{m.failed() && client.OutcomeOf(m.err) == client.NotStored, "it was refused"},
+		{fresh && d.had(m), "the new site had it"},
+		{fresh != (l.Here == cmq.HereNever), "its kind and its presence disagree"},
+		{!fresh && !d.had(m) && !d.deleteTried(m), "the new site did not have it"},
+		{!l.Confirmed && (fresh && m.confirmed() || d.deletedAt(m, true)), "it was confirmed"},
+		{(l.Kind == cmq.OnlyThere || l.Kind == cmq.DeliveredThere) && d.deletedAt(m, true), "the old site has deleted it"},
+		{(l.Kind == cmq.DoneThere || l.Kind == cmq.DeletedThere) && !d.deleteTried(m), "nobody has deleted it at the old site"},
+		{l.Kind == cmq.DeletedThere && !d.had(m), "the new site had deleted it too"},
+		{!slices.Contains([]cmq.Doubt{cmq.OnlyThere, cmq.DoneThere, cmq.DeletedThere, cmq.DeliveredThere}, l.Kind), "nothing of that kind was done"},
+	} {
+		if o.is {
+			return o.why
+		}
+	}
+	return ""
+}
+
+// judgeIntervals takes the intervals of ids that never came for the list, and wants --match to agree with them.
+func (d *disaster) judgeIntervals(all messages, heir *site) verdict {
+	confirmed := all.that((*message).confirmed, d.byOldSite)
+	inside, matched := neverCame(heir), matchNeverCame(heir, confirmed)
+	v := verdict{lines: map[cmq.Doubt]int{"in intervals": len(confirmed.that(inside))}}
+	v.missing = confirmed.that(func(m *message) bool { return d.owed(m) || inside(m) })
+	v.unlisted = confirmed.that(func(m *message) bool { return d.owed(m) && !inside(m) || d.repeated(m) && m.sync() })
+	for _, m := range confirmed.that(func(m *message) bool { return inside(m) && d.had(m) || inside(m) != matched[m.id] }) {
+		v.untrue = append(v.untrue, fmt.Sprintf("in an interval: %v, never came by --match: %v; the clients know: %v", inside(m), matched[m.id], m))
+	}
+	return v
+}
+
+// neverCame tells by the intervals of the summary whether a message did not come.
+func neverCame(s *site) func(*message) bool {
+	type interval struct {
+		From, Below uint64 `json:",string"`
+	}
+	type gap struct {
+		Queue     string
+		NeverCame []interval `json:"never_came"`
+	}
+	gaps := cluster.Ask[struct{ Gaps []gap }](s.Cluster, "site", "reconcile", "--summary")[0].Gaps
+	return func(m *message) bool {
+		id, _ := strconv.ParseUint(m.id, 10, 64) // 0 is in none
+		return slices.ContainsFunc(gaps, func(g gap) bool {
+			return g.Queue == m.queue && slices.ContainsFunc(g.NeverCame, func(i interval) bool { return i.From <= id && id < i.Below })
+		})
+	}
+}
+
+// matchNeverCame gives the ids of which --match says that they did not come.
+func matchNeverCame(s *site, all messages) map[string]bool {
+	table, file := []byte("msg_id,queue\n"), filepath.Join(s.t.TempDir(), "sent.csv")
+	for _, m := range all {
+		table = fmt.Appendf(table, "%s,%s\n", m.id, m.queue)
+	}
+	require.NoError(s.t, os.WriteFile(file, table, 0o600))
+	type row struct {
+		ID      string `json:"msg_id"`
+		Verdict string
+	}
+	ids := map[string]bool{}
+	for _, r := range cluster.Ask[row](s.Cluster, "site", "reconcile", "--match", file) {
+		ids[r.ID] = r.Verdict == "never-came"
+	}
+	return ids
+}
