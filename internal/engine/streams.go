@@ -130,7 +130,8 @@ func (m *Machine) updateStream(family cmq.ShardID) *stream {
 		return nil
 	}
 	if s == nil {
-		s = &stream{Twin: t, has: t.Mark, sent: t.Mark.Number, ask: true}
+		// The twin of a family that was taken is of the old era: it would refuse the changes, and get their messages again with its seed.
+		s = &stream{Twin: t, has: t.Mark, sent: t.Mark.Number, ask: true, broken: t.HasCut}
 		if t.NotedSince != 0 {
 			s.has, s.since = t.Noted, t.NotedSince
 		}

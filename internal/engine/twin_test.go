@@ -419,3 +419,17 @@ func TestWaryTakeLeavesWhatTheOtherSiteMayConfirm(t *testing.T) {
 	require.True(t, p.a.shown().Waits)
 	require.False(t, wary(p.a, 33), "the other site does not know that it has ceased to wait")
 }
+
+func TestWhatIsStoredAfterATakeTravelsOnce(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.part(true)
+	p.b.twin(cmq.Twin{Step: cmq.TwinTake, Order: 18})
+	p.b.send(strings.Repeat("x", 5000))
+	p.part(false)
+	p.pass(2 * time.Second)
+	p.a.twin(cmq.Twin{Step: cmq.TwinCede, Order: 18})
+	p.a.twin(cmq.Twin{Step: cmq.TwinListed, Order: 18})
+	p.pass(2 * time.Second)
+	require.Zero(t, p.b.shown().Behind)
+	require.InDelta(t, 7000, p.b.wire.bytes, 2000)
+}
