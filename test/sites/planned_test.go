@@ -75,7 +75,7 @@ func TestWayBack(t *testing.T) {
 		mb          int
 		leave, back func()
 	}{
-		{"planned switch, short outage", max(backlog/20, 2), planned, heal},
+		{"planned switch, short outage", max(backlog/20, 8), planned, heal}, // below that, heartbeats and the check list count too much
 		{"planned switch, long outage", backlog / 2, planned, heal},
 		{"forced switch", backlog / 5, forced, a.restart},
 	} {
