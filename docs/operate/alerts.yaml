@@ -60,6 +60,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} subscriptions wait for an agent that is not connected"}
+      - alert: CmqSiteLinkDown
+        expr: max(cmq_site_link_up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "the other site does not answer; see cmq site status"}
+      - alert: CmqSiteBehind
+        expr: max(cmq_site_behind_seconds) > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "the other site is {{ $value }} s behind; see cmq site status --queues"}
       - alert: CmqCertificateExpires
         expr: cmq_peer_certificate_days_left < 14
         labels: {severity: warning}

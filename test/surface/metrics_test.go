@@ -26,6 +26,7 @@ var (
 // monitored looks whether a node has everything that the expressions of the alerts and the dashboard are about, with the labels that they use.
 func monitored(t *testing.T, text string) {
 	labels := map[string]string{"cmq_peer_certificate_days_left": "", "cmq_client_certificate_days_left": ""} // this node has no certificates
+	labels["cmq_site_link_up"], labels["cmq_site_behind_seconds"] = "", ""                                    // nor another site
 	for _, s := range series.FindAllStringSubmatch(text, -1) {
 		labels[s[1]] = s[2]
 	}
