@@ -94,9 +94,9 @@ func (l *wan) carry(from *site, deliver func()) {
 	})
 }
 
-// peer is the node of the other site to which this one is connected.
+// peer is the node of the other site to which this one is connected. As with the real link, it looks for another if that has no contact there.
 func (n *node) peer() *node {
-	if n.connected == nil || !n.connected.up {
+	if n.connected == nil || !n.site.other.metadata.reaches(n.connected) {
 		n.connected = pick(n.w.pair.wan.rng, n.site.other.nodes)
 	}
 	return n.connected
