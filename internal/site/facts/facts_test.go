@@ -301,6 +301,24 @@ func TestOldLeaderIsToldWhatBecameOfItsChanges(t *testing.T) {
 	require.True(t, a.Table().Deleted(only.ID.Shard(0)))
 }
 
+func TestKeptSubscriptionFollowsItsRenamedQueue(t *testing.T) {
+	for cutOffAfter := range 4 {
+		a, b := newPair(t)
+		b.follow(a, -1)
+		a.must(&meta.CreateTopic{Owner: "1", Name: "t"}, subscribe("1", "t", "s"), create("a"))
+		b.must(&meta.SetLead{Leader: 2, Reign: 18, Forced: true}, create("a"))
+		a.follow(b, cutOffAfter)
+		a.follow(b, -1)
+		var endpoints []string
+		for _, x := range b.Table().Facts() {
+			if sub, ok := x.Value.(*cmq.Subscription); ok {
+				endpoints = append(endpoints, sub.Endpoint)
+			}
+		}
+		require.Equal(t, []string{"a-site1"}, endpoints)
+	}
+}
+
 func TestSitesThatBothTakeTheLeadMakeOtherIDs(t *testing.T) {
 	a, b := newPair(t, &meta.CreateAccount{Account: cmq.Account{Number: "70", Name: "new"}})
 	b.follow(a, -1)

@@ -9,14 +9,17 @@ import (
 )
 
 // Offers lists the queues, topics and subscriptions that own has and leader has never heard of, behind the accounts that they need: this site
-// has made them after the other one took the lead. Each is made to fit in there. One whose name is taken gets the number of the site behind it, and
-// one whose dead-letter queue is gone has none.
+// has made them after the other one took the lead. Each is made to fit in there. One whose name is taken gets the number of the site behind it, a
+// subscription follows its queue to that name, and one whose dead-letter queue is gone has none.
 func Offers(own, leader View, site cmq.SiteID) []meta.Fact {
 	missed := own.pick(leader.misses)
 	if len(missed) == 0 {
 		return nil
 	}
-	o := offering{own: own, leader: leader, site: site, here: own.names(), there: leader.names(), offered: map[string]meta.Fact{}}
+	o := offering{own: own, leader: leader, site: site, here: own.names(), there: leader.names(), offered: map[string]meta.Fact{}, renamed: map[string]string{}}
+	for _, e := range leader { // an offer that was cut off may have brought the queue without the subscription
+		o.noteName(e.Fact)
+	}
 	for _, e := range missed {
 		o.addAccount(e.Fact)
 		o.add(o.fit(e.Fact))
@@ -30,6 +33,7 @@ type offering struct {
 	site        cmq.SiteID
 	here, there map[string]bool // names that are taken
 	offered     map[string]meta.Fact
+	renamed     map[string]string // names of queues at the leader, by their owners and names here
 	list        []meta.Fact
 }
 
@@ -43,6 +47,7 @@ func (o *offering) add(x meta.Fact) {
 		}
 		x, o.here[scope+cmq.FoldName(free)] = withName(x, free), true
 	}
+	o.noteName(x)
 	o.offered[x.Key()], o.list = x, append(o.list, x)
 }
 
@@ -74,8 +79,22 @@ func (o *offering) fit(x meta.Fact) meta.Fact {
 		} else if o.leader[key] != nil {
 			x.Topic = nameOf(o.leader[key].Fact)
 		}
+		if name := o.renamed[sub.Owner+"/"+cmq.FoldName(sub.Endpoint)]; name != "" && sub.Protocol == cmq.ProtocolQueue {
+			x = Changed(x, func(s *cmq.Subscription) { s.Endpoint, s.Version = name, s.Version+1 })
+		}
 	}
 	return x
+}
+
+// noteName remembers it if a queue of this site has, or gets, another name at the leader.
+func (o *offering) noteName(there meta.Fact) {
+	q, ok := there.Value.(*cmq.Queue)
+	if !ok {
+		return
+	}
+	if own := o.own[there.Key()]; own != nil && nameOf(own.Fact) != q.Name {
+		o.renamed[q.Owner+"/"+cmq.FoldName(nameOf(own.Fact))] = q.Name
+	}
 }
 
 // takesDead reports whether a queue that is a dead-letter queue here can be one at the leader.
