@@ -70,7 +70,8 @@ const (
 	FateDeleted    Fate = "deleted" // by a consumer or a job, or it was pushed
 	FateExpired    Fate = "expired"
 	FateCleared    Fate = "cleared"
-	FateMoved      Fate = "moved" // to another queue, or on its way there: as a dead letter, by a job or by a subscription
+	FateMoved      Fate = "moved"   // to another queue: as a dead letter, by a job or by a subscription
+	FateLeaving    Fate = "leaving" // it was to be moved, and may have arrived nowhere
 	FateDelivered  Fate = "delivered"
 	FateCommitted  Fate = "committed"
 	FateRolledBack Fate = "rolled-back"

@@ -30,7 +30,7 @@ func Gaps(ctx context.Context, sites Sites, do func(context.Context, cmq.Request
 			return nil, 0, err
 		}
 		p := sites.Describe(s.Family)
-		g := cmq.Gap{Account: p.Account, Queue: p.Queue, Topic: p.Topic, Mode: s.Mode, Empty: s.Cut.Messages == 0, Last: s.CutLast}
+		g := cmq.Gap{Account: p.Account, Queue: p.Queue, Topic: p.Topic, Mode: p.Mode, Empty: s.Cut.Messages == 0, Last: s.CutLast}
 		if s.Cut.Number > 0 {
 			g.Mode, g.Cut = cut.Mode(), time.UnixMilli(cut.Time()).UTC()
 			g.Whole = g.Mode == cmq.SiteWait && !cut.Alone() // one that may go on alone can have done so unheard

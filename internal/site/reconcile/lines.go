@@ -105,7 +105,7 @@ func (s *lister) knownHere(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.each(ctx, r, s.Dying, false, as(cmq.GoneThere, cmq.FateMoved)); err != nil {
+	if err := s.each(ctx, r, s.Dying, false, as(cmq.GoneThere, cmq.FateLeaving)); err != nil {
 		return err
 	}
 	return s.each(ctx, r, s.Delivered, false, as(cmq.DeliveredThere, cmq.FateDelivered))

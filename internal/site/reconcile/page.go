@@ -92,10 +92,14 @@ func tally(lines []*Line) map[cmq.Doubt]cmq.Tally {
 }
 
 // runs visits the stretches of neighbours that are of one shard, and either all new or all known at the cut.
-func runs(lines []*Line, visit func([]*Line) error) error {
+func runs(lines []*Line, visit func([]*Line) error) error { return stretches(lines, alike, visit) }
+
+func alike(a, b *Line) bool { return a.Shard == b.Shard && a.Kind.New() == b.Kind.New() }
+
+func stretches(lines []*Line, together func(a, b *Line) bool, visit func([]*Line) error) error {
 	for len(lines) > 0 {
 		n := 1
-		for n < len(lines) && lines[n].Shard == lines[0].Shard && lines[n].Kind.New() == lines[0].Kind.New() {
+		for n < len(lines) && together(lines[0], lines[n]) {
 			n++
 		}
 		if err := visit(lines[:n]); err != nil {

@@ -33,6 +33,7 @@ type Sites interface {
 // Place is a queue or a subscription.
 type Place struct {
 	Account, Queue, Topic, Subscription string
+	Mode                                cmq.SiteMode // of a queue or topic
 	// Takers are where its messages wait for consumers: the shards of the queue, of the queue that the subscription feeds, or its own.
 	Takers []cmq.ShardID
 }

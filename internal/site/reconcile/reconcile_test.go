@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -296,4 +297,55 @@ func TestGapTellsWhatNeverCame(t *testing.T) {
 	gaps, _, err = Gaps(t.Context(), taker, taker.Here, 0)
 	require.NoError(t, err)
 	require.Empty(t, gaps)
+}
+
+func TestGapOfATopicWithoutSubscriptionsHasItsPolicy(t *testing.T) {
+	_, taker := twoSites(t)
+	taker.part(true)
+	taker.take(18, topic)
+	gaps, _, err := Gaps(t.Context(), taker, taker.Here, 0)
+	require.NoError(t, err)
+	require.Equal(t, []cmq.Gap{{Account: "1", Topic: "news", Mode: cmq.SiteWait, Empty: true}}, gaps)
+}
+
+func TestDropKeepsWhatWasToBeInAnotherQueue(t *testing.T) {
+	old, taker := twoSites(t)
+	a := attributes()
+	a.VisibilityTimeout, a.DeadLetter = time.Second, cmq.DeadLetterPolicy{Queue: 9, MaxReceiveCount: 1}
+	old.open(pay, a)
+	ids := old.send("moved", "leaving")
+	old.part(true)
+	old.receive(pay, 2)
+	old.pass(2 * time.Second)
+	old.do(pay, &cmq.Delete{}) // what time has brought is carried out
+	old.do(pay, &cmq.Forget{Number: old.do(pay, &cmq.DeadList{Max: 1}).Number + 1})
+	taker.take(18, pay)
+	old.comeBack()
+	require.Equal(t, []string{"gone-there pay moved waiting", "gone-there pay leaving waiting"}, told(taker.lines()))
+	require.Equal(t, map[string]uint64{whyMoved: 1, whyLeaving: 1}, taker.pages(cmq.Reconcile{Settle: cmq.Dropped}).Skipped)
+	require.Equal(t, map[string]uint64{whyLeaving: 1}, taker.pages(cmq.Reconcile{Settle: cmq.Dropped, IDs: ids}).Skipped)
+	require.Equal(t, []string{"leaving"}, taker.consume(pay, 16))
+}
+
+func TestLinesOfManyPlacesAreBroughtOnceAroundOneThatIsDeleted(t *testing.T) {
+	for n, failed := 1, new(true); *failed; n++ {
+		old, taker := twoSites(t)
+		for _, shard := range []cmq.ShardID{pay, pushed, deleted, later} {
+			old.open(shard, attributes())
+		}
+		old.send("before")
+		old.part(true)
+		old.send("sent")
+		old.publish("published")
+		taker.take(18, pay, topic)
+		old.comeBack()
+		taker.do(cmq.UncertainLedger.Shard(0), &cmq.Discard{Spans: []cmq.Span{{N: 4}}, To: toBring})
+		failed = taker.failAt(n)
+		require.Equal(t, taker.settler().Carry(t.Context()) != nil, *failed)
+		taker.failAt(0)
+		require.NoError(t, taker.settler().Carry(t.Context()))
+		require.Equal(t, []string{"only-there never"}, told(taker.lines()), "step %d", n)
+		require.Len(t, taker.pages(cmq.Reconcile{Settled: true}).Lines, 3)
+		require.Equal(t, []string{"before", "sent", "published", "published"}, slices.Concat(taker.consume(pay, 16), taker.consume(pushed, 16), taker.consume(later, 16)))
+	}
 }

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -32,6 +33,8 @@ const (
 	whyHere       = "here already"
 	whyNotDue     = "not due yet, and would be received at once"
 	whyNotWaiting = "not waiting here"
+	whyLeaving    = "not yet moved at the old site, so this may be the only copy"
+	whyMoved      = "moved at the old site, and may be missing in the other queue here; look there, then drop it by its id"
 	whyDecided    = "decided here already"
 	whyMeanwhile  = "settled by somebody else meanwhile"
 )
@@ -52,7 +55,8 @@ func (s Settler) settle(ctx context.Context, ask *cmq.Reconcile, lines []*Line, 
 		}
 		return nil
 	}
-	if err := runs(lines, func(run []*Line) error { return s.order(ctx, ask.Settle, run, page) }); err != nil || len(lines) == 0 {
+	together := func(a, b *Line) bool { return a.Kind.New() && b.Kind.New() || alike(a, b) } // ordering new ones touches only the ledger
+	if err := stretches(lines, together, func(run []*Line) error { return s.order(ctx, ask.Settle, run, page) }); err != nil || len(lines) == 0 {
 		return err
 	}
 	return s.Carry(ctx)
@@ -63,9 +67,7 @@ func (s Settler) obstacle(ask *cmq.Reconcile, l *Line) string {
 	switch {
 	case ask.Settle == cmq.Dismissed:
 	case ask.Settle == cmq.Dropped:
-		if l.Kind.New() || l.Here != cmq.HereWaiting && l.Here != cmq.HerePrepared {
-			return whyNotWaiting
-		}
+		return whyNotDrop(l, len(ask.IDs) > 0)
 	case l.Kind == cmq.DecidedThere:
 		if l.Here != cmq.HerePrepared {
 			return whyDecided
@@ -80,6 +82,19 @@ func (s Settler) obstacle(ask *cmq.Reconcile, l *Line) string {
 		return whyHere
 	case l.Due.After(s.Now) && len(ask.IDs) == 0:
 		return whyNotDue
+	}
+	return ""
+}
+
+// whyNotDrop keeps a message that nobody has consumed: what the old site had moved is in no other queue here unless that was brought.
+func whyNotDrop(l *Line, named bool) string {
+	switch {
+	case l.Kind.New() || l.Here != cmq.HereWaiting && l.Here != cmq.HerePrepared:
+		return whyNotWaiting
+	case l.There == cmq.FateLeaving:
+		return whyLeaving
+	case l.There == cmq.FateMoved && !named:
+		return whyMoved
 	}
 	return ""
 }
@@ -179,28 +194,38 @@ func (s Settler) Carry(ctx context.Context) error {
 			}
 			lines[i] = &l
 		}
-		number := head.Number
-		err = runs(lines, func(run []*Line) error {
-			number += uint64(len(run))
-			return s.carry(ctx, head.Queue, number-uint64(len(run)), run)
-		})
-		if err != nil {
+		if err := s.carry(ctx, head.Queue, head.Number, lines); err != nil {
 			return err
 		}
 	}
 }
 
-// carry completes a run of lines that is at the head of the dead list, from a number on.
-func (s Settler) carry(ctx context.Context, to cmq.QueueID, number uint64, run []*Line) error {
-	here, ledger, end := site(s.Here), cmq.UncertainLedger.Shard(0), number+uint64(len(run))
-	if to == toBring {
-		if err := s.bring(ctx, number, run); errors.Is(err, errNoTaker) {
-			_, err = here.ask(ctx, ledger, &cmq.Job{TakeBack: end})
-			return err
-		} else if err != nil {
-			return err
-		}
+// carry completes lines that are at the head of the dead list, from a number on. It stops behind a run that has to go back to the list.
+func (s Settler) carry(ctx context.Context, to cmq.QueueID, number uint64, lines []*Line) error {
+	if to != toBring {
+		return s.note(ctx, to, number, lines)
 	}
+	brought, tried := 0, 0
+	err := runs(lines, func(run []*Line) error {
+		brought, tried = tried, tried+len(run)
+		return s.bring(ctx, number+uint64(brought), run)
+	})
+	if err == nil {
+		return s.note(ctx, to, number, lines)
+	}
+	if noted := s.note(ctx, to, number, lines[:brought]); noted != nil || !errors.Is(err, errNoTaker) {
+		return cmp.Or(noted, err)
+	}
+	_, err = site(s.Here).ask(ctx, cmq.UncertainLedger.Shard(0), &cmq.Job{TakeBack: number + uint64(tried)})
+	return err
+}
+
+// note moves such lines to the ledger of settled ones.
+func (s Settler) note(ctx context.Context, to cmq.QueueID, number uint64, run []*Line) error {
+	if len(run) == 0 {
+		return nil
+	}
+	here, ledger, end := site(s.Here), cmq.UncertainLedger.Shard(0), number+uint64(len(run))
 	settled := writer{at: here, to: cmq.SettledLedger.Shard(0), from: ledger}
 	for i, l := range run {
 		if l.Settled, l.SettledAt, l.Here = cmq.Brought, s.Now.UTC().Truncate(time.Millisecond), ""; to == toNoteDropped {

@@ -21,11 +21,12 @@ import (
 )
 
 var (
-	pay    = cmq.QueueID(1).Shard(0)
-	topic  = cmq.QueueID(2).Shard(0)
-	pushed = cmq.QueueID(3).Shard(0) // subscriptions of topic
-	feeds  = cmq.QueueID(4).Shard(0) // it delivers to pay
-	later  = cmq.QueueID(5).Shard(0)
+	pay     = cmq.QueueID(1).Shard(0)
+	topic   = cmq.QueueID(2).Shard(0)
+	pushed  = cmq.QueueID(3).Shard(0) // subscriptions of topic
+	feeds   = cmq.QueueID(4).Shard(0) // it delivers to pay
+	deleted = cmq.QueueID(5).Shard(0) // the metadata does not know it
+	later   = cmq.QueueID(6).Shard(0)
 )
 
 var errCut = errors.New("the connection was cut")
@@ -205,7 +206,7 @@ func (r *rig) Describe(shard cmq.ShardID) Place {
 	}
 	return map[cmq.ShardID]Place{
 		pay:    {Account: "1", Queue: "pay", Takers: []cmq.ShardID{pay}},
-		topic:  {Account: "1", Topic: "news"},
+		topic:  {Account: "1", Topic: "news", Mode: cmq.SiteWait},
 		pushed: {Account: "1", Topic: "news", Subscription: "pushed", Takers: []cmq.ShardID{pushed}},
 		feeds:  {Account: "1", Topic: "news", Subscription: "feeds", Takers: []cmq.ShardID{pay}},
 		later:  {Account: "1", Topic: "news", Subscription: "later", Takers: []cmq.ShardID{later}},
