@@ -25,7 +25,7 @@ func (a *app) linkCommand(cmd *cobra.Command, do string, prepare func(*operator,
 		case err != nil:
 			return err
 		case done.DryRun:
-			return a.tell(done, "nothing stands in the way, and nothing was changed; without --dry-run this is done")
+			return a.tell(done, givenUp(&done)+"nothing stands in the way, and nothing was changed; without --dry-run this is done")
 		}
 		return a.tell(done, words(&done))
 	}
@@ -86,10 +86,16 @@ func (a *app) siteUnlinkCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.confirm(cmd.Context(), "site", l.Other.Name, "unlink")
+		fmt.Fprintf(a.stderr, "%s%s goes on alone, and its messages have no copy elsewhere; %s cannot be linked again.\n", givenUp(&l), l.Site.Name, l.Other.Name)
+		return a.confirmWord(cmd.Context(), fmt.Sprintf("Type %q to end the link for good: ", l.Other.Name), l.Other.Name)
 	}, func(l *adminapi.Link) string {
-		return fmt.Sprintf("%s is not linked any more, and its messages have no copy elsewhere; stop the nodes of %s", l.Site.Name, l.Other.Name)
+		return givenUp(l) + fmt.Sprintf("%s is not linked any more, and its messages have no copy elsewhere; stop the nodes of %s", l.Site.Name, l.Other.Name)
 	})
+}
+
+// givenUp has a line for each thing that is lost with the other site.
+func givenUp(l *adminapi.Link) string {
+	return strings.Join(each(l.GivenUp, func(what string) string { return "warning: " + what + "\n" }), "")
 }
 
 func (a *app) sitePauseCommand() *cobra.Command {

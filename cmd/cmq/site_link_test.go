@@ -28,6 +28,8 @@ func TestCommandsOfTheLink(t *testing.T) {
 		"pause":                   {[]string{"pause"}, "", exitOK, "south is out of reach", "", changes{{Do: adminapi.Pause}}},
 		"resume":                  {[]string{"resume", "-o", "json"}, "", exitOK, `"paused": false`, "", changes{{Do: adminapi.Resume}}},
 		"unlink":                  {[]string{"unlink"}, "south\n", exitOK, "stop the nodes of south", "", changes{{Do: adminapi.Unlink, DryRun: true}, {Do: adminapi.Unlink}}},
+		"unlink, preview":         {[]string{"unlink", "--dry-run"}, "", exitOK, "warning: its list", "", changes{{Do: adminapi.Unlink, DryRun: true}}},
+		"unlink, prompt":          {[]string{"unlink"}, "", exitUsage, "", "its list\nnorth goes on alone, and its messages have no copy elsewhere; south cannot be linked again.\nType \"south\"", changes{{Do: adminapi.Unlink, DryRun: true}}},
 		"unlink, not confirmed":   {[]string{"unlink"}, "north\n", exitUsage, "", "not confirmed", changes{{Do: adminapi.Unlink, DryRun: true}}},
 	} {
 		asked := make(chan adminapi.LinkChange, 2)
@@ -38,6 +40,9 @@ func TestCommandsOfTheLink(t *testing.T) {
 			l := adminapi.Link{Site: cmq.Site{Name: "north"}, Other: &cmq.Site{Name: "south"}, DryRun: c.DryRun}
 			if c.Do == adminapi.Invite {
 				l.Code = "cmqsite1-x"
+			}
+			if c.Do == adminapi.Unlink {
+				l.GivenUp = []string{"its list"}
 			}
 			json.NewEncoder(w).Encode(l)
 		}))

@@ -44,7 +44,7 @@ func (a *app) siteReconcile() *cobra.Command {
 			"    deleted-there    deleted there; here it is done again, or has been\n" +
 			"    delivered-there  handed out there, and not deleted\n" +
 			"    decided-there    committed or rolled back there, and still prepared at the switch\n" +
-			"    gone-there       expired, cleared or moved there, or gone for a reason that is not known\n" +
+			"    gone-there       expired, cleared, moved or leaving there, or gone for a reason that is not known\n" +
 			"    prepared-there   prepared there, and not decided\n\n" +
 			"\"There\" is the old site and \"here\" the one that took over, whichever of the two is asked. Until the old site is back, the command tells\n" +
 			"for each queue from which id and time on nothing has come, and --match applies that to a file of ids.",
@@ -67,7 +67,6 @@ func (a *app) siteReconcile() *cobra.Command {
 	f.StringVar(&r.match, "match", "", "tell which of the messages in a `FILE` of ids, or a table, never came; -: standard input")
 	f.StringVar(&r.idColumn, "id-column", "", "with --match: the `NAME` of the column with the ids")
 	f.BoolVar(&r.ask.DryRun, "dry-run", false, "say what would be done, and change nothing")
-	cmd.MarkFlagsMutuallyExclusive("summary", "bring", "drop", "dismiss", "export", "match")
 	cmd.RunE = func(*cobra.Command, []string) error {
 		if err := r.readFlags(); err != nil {
 			return err
@@ -80,6 +79,10 @@ func (a *app) siteReconcile() *cobra.Command {
 }
 
 func (r *reconciler) readFlags() error {
+	actions := slices.DeleteFunc([]string{"summary", "bring", "drop", "dismiss", "export", "match"}, func(name string) bool { return !r.cmd.Flags().Changed(name) })
+	if len(actions) > 1 {
+		return usagef("--%s and --%s do not go together; run the command once for each", actions[0], actions[1])
+	}
 	for _, kind := range r.kinds {
 		if !cmq.Doubt(kind).Known() {
 			return usagef("there is no kind %q; --kind takes %s", kind, strings.Join(each(cmq.Doubts(), func(d cmq.Doubt) string { return string(d) }), ", "))
@@ -214,6 +217,9 @@ func (r *reconciler) settle() error {
 	})
 	if err != nil {
 		return fmt.Errorf("%w\nat least %d were %s; the command can be repeated, and does nothing twice", err, s.Messages, s.Settled)
+	}
+	if s.Messages == 0 && len(s.Skipped) == 0 && len(r.ask.IDs) > 0 {
+		fmt.Fprintf(r.app.stderr, "cmq: no open line %s\n", r.hasID())
 	}
 	return r.showSettlement(&s)
 }

@@ -33,8 +33,8 @@ func listAt(t *testing.T, stdin, line string) (code int, out string, asked []cmq
 		case ask.Gaps != nil:
 			answer.Gaps = []cmq.Gap{{Account: "1", Queue: "orders", Cut: sent, Last: []cmq.MsgID{9007199254749184}}}
 		case ask.Lines == nil:
-			answer.Site = &adminapi.ReconcileSite{Number: 2, Other: "south", Forced: ask.There, Families: 3}
-		case !ask.Lines.Settled:
+			answer.Site = &adminapi.ReconcileSite{Number: 2, Other: "south", Paused: true, Forced: ask.There, Families: 3}
+		case !ask.Lines.Settled && len(ask.Lines.IDs) == 0:
 			asked = append(asked, *ask.Lines)
 			l := lines[ask.Lines.From.Seq]
 			answer.Lines = cmq.Reconciled{Lines: []cmq.UncertainMessage{l}, Kinds: map[cmq.Doubt]cmq.Tally{l.Kind: {Open: l.Messages()}}, Done: 1}
@@ -57,6 +57,9 @@ func TestReconcileShowsTheList(t *testing.T) {
 		"":                  {"done-there       7     0             0", "news/mail  (up to 7)", "msg_id >= 9007199254749185 AND msg_id < 13510798882111488"},
 		"-o csv":            {"only-there,1,'-pay,,,4503599627378688,2027-01-15T08:00:00.118Z,,true,2,,,never,,\n", "may not be complete"},
 		"-o json":           {`{"kind":"done-there","account":"1","topic":"news","subscription":"mail","confirmed":true,"count":7,"here":"never"}` + "\n"},
+		"--summary -o csv":  {"kind,open,waiting,settled\n", "the link is paused"},
+		"--id 7":            {"No line has the id 7"},
+		"--drop --id 7":     {"no open line has the id 7"},
 		"--export -":        {`"msg_id":"4503599627378688"`, `"msgBodyBase64":"aP8="`},
 		"--bring --dry-run": {"2  would be brought"},
 		"--match - -o csv":  {"orders,2,came,\n", "orders,3,never-came,\n", "'-pay,4,never-came,only-there\n", "ordres,5,unknown,\n", `is "ordres" the name`},
@@ -82,7 +85,7 @@ func TestReconcileDoesNoMoreThanItIsTold(t *testing.T) {
 	}
 	kept := filepath.Join(t.TempDir(), "kept")
 	require.NoError(t, os.WriteFile(kept, nil, 0o600))
-	for _, line := range []string{"--dismiss", "--drop --queue=", "--drop --id=", "--drop --id 12x", "--kind only", "--bring --all", "--export " + kept} {
+	for _, line := range []string{"--dismiss", "--drop --queue=", "--drop --id=", "--drop --id 12x", "--kind only", "--bring --all", "--bring --drop", "--export " + kept} {
 		code, out, asked := listAt(t, "", line)
 		require.Equal(t, exitUsage, code, "%s: %s", line, out)
 		require.Empty(t, asked, line)

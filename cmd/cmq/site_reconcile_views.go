@@ -12,6 +12,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -44,9 +45,29 @@ func (r *reconciler) list() error {
 func (r *reconciler) warnOfGaps() error {
 	gaps, err := r.gaps()
 	if len(gaps) > 0 {
-		fmt.Fprintf(r.app.stderr, "cmq: the list may not be complete: the old site has not come back for %d of the queues and topics; see --summary\n", len(gaps))
+		fmt.Fprintf(r.app.stderr, "cmq: the list may not be complete: it lacks %d of the queues and topics, for %s; see --summary\n", len(gaps), r.whyGaps())
 	}
 	return err
+}
+
+// whyGaps says what keeps the old site from listing its part.
+func (r *reconciler) whyGaps() string {
+	switch {
+	case len(r.sites) < 2:
+		return "the old site has not come back"
+	case r.sites[0].Paused:
+		return "the link is paused (cmq site resume)"
+	}
+	return "the old site, which is back, has not listed them yet"
+}
+
+// hasID ends a sentence about the lines that --id asks for.
+func (r *reconciler) hasID() string {
+	text := "has the id " + strings.Join(r.ids, " or ")
+	if len(r.ask.Kinds)+len(r.ask.Places) > 0 || r.ask.Account != "" {
+		return "that is chosen " + text
+	}
+	return text
 }
 
 // streamer writes lines of JSON or of CSV.
@@ -166,10 +187,13 @@ func (r *reconciler) showSummary(o *listSummary) error {
 	case a.output == "json":
 		return a.show(o, nil, nil)
 	case a.output == "csv":
-		return cmp.Or(a.csv(head, rows), r.warnOfGaps())
+		return cmp.Or(a.csv([]string{"kind", "open", "waiting", "settled"}, rows), r.warnOfGaps())
 	case len(o.Notes) == 0 && !slices.ContainsFunc(r.sites, func(s listSite) bool { return s.Forced }):
 		_, err := fmt.Fprintln(a.stdout, "No message is uncertain: there has been no forced switch.")
 		return err
+	case len(r.ask.IDs) > 0 && !slices.ContainsFunc(cmq.Doubts(), func(d cmq.Doubt) bool { return o.Kinds[d] != cmq.Tally{} }):
+		_, err := fmt.Fprintf(a.stdout, "No line %s; --match tells whether a message came.\n", r.hasID())
+		return cmp.Or(err, r.showGaps(o.Gaps))
 	}
 	err := a.table(head, rows)
 	if len(o.lines) > 0 {
@@ -265,11 +289,11 @@ func (r *reconciler) showGaps(gaps []gapView) error {
 			ids = []string{"all that came to it since then"}
 		}
 		for _, text := range ids {
-			rows = append(rows, []string{g.Account, g.Queue + g.Topic, g.Policy, cmp.Or(exactTime(g.Cut), "ever"), text})
+			rows = append(rows, []string{g.Account, g.Queue + g.Topic, g.Policy, cmp.Or(exactTime(g.Cut), "it was made"), text})
 		}
 	}
-	fmt.Fprintln(r.app.stdout, "\nThe old site has not come back for these, so their lines are missing; --match tells of a file of ids which never came.")
-	if heard := gaps[0].Heard; !heard.IsZero() {
+	fmt.Fprintf(r.app.stdout, "\nThe lines of these are missing, for %s; --match tells of a file of ids which never came.\n", r.whyGaps())
+	if heard := gaps[0].Heard; !heard.IsZero() && len(r.sites) < 2 {
 		fmt.Fprintf(r.app.stdout, "It was last heard at %s.\n", exactTime(heard))
 	}
 	return r.app.table([]string{"ACCOUNT", "QUEUE", "POLICY", "NOTHING CAME SINCE", "NEVER CAME"}, rows)

@@ -95,10 +95,15 @@ func TestTwoSites(t *testing.T) {
 	for _, row := range [][2]string{
 		{"SwitchSite", `{"to":"south","dry_run":true}`}, {"SwitchSite", `{}`}, {"ReturnSite", `{"force":true}`}, {"DescribeSites", `[]`},
 		{"ListUncertainMessages", `{"ids":["x"]}`}, {"SettleUncertainMessages", `{"settle":"dismissed"}`},
+		{"SwitchSite", `{"to":"south","only":[]}`}, {"ReturnSite", `{"only":[]}`}, {"SwitchSite", `{"to":true}`}, {"SwitchSite", `{"to":2,"only":["pay"]}`},
+		{"ListUncertainMessages", `{"ids":[7]}`}, {"ListUncertainMessages", `{"from":7}`}, {"ListUncertainMessages", `{"from":"x"}`},
 	} {
 		status, answer := north.act(row[0], row[1])
 		require.Equal(t, http.StatusBadRequest, status, "%s: %s", row, answer)
+		require.NotRegexp(t, `Go |adminapi|cmq\.|json:|UncertainLines|SwitchChange`, answer)
 	}
+	north.actsUntil("SwitchSite", `{"to":2,"dryRun":true}`, `"to":"south"`)
+	north.actsUntil("ListUncertainMessages", `{"queues":["pay","pya"]}`, `no queue or topic "pya"`)
 	north.asOperator(adminapi.ActionsPath+"ListUncertainMessages", `{}`)
 	north.asOperator(adminapi.ActionsPath+"SettleUncertainMessages", `{"settle":"brought","kinds":["only-there"],"dryRun":true}`)
 	south.actsUntil("ReturnSite", `{"only":[{"name":"pay"}]}`, `"ordered":true`)

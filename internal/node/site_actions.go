@@ -2,10 +2,17 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
+	"reflect"
+	"slices"
 	"strconv"
+	"strings"
+	"unicode"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
@@ -39,9 +46,27 @@ func readStrictly(body []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	if err := d.Decode(into); err != nil {
-		return refusef(http.StatusBadRequest, "the request cannot be read: %v", err)
+		return refusef(http.StatusBadRequest, "the request cannot be read: %s", inWordsOfJSON(err))
 	}
 	return nil
+}
+
+// inWordsOfJSON says what is wrong with a request without the names that its types have in Go.
+func inWordsOfJSON(err error) string {
+	wrong, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return strings.TrimPrefix(err.Error(), "json: ")
+	}
+	embedded := func(name string) bool { return name == "" || unicode.IsUpper(rune(name[0])) }
+	path := slices.DeleteFunc(strings.Split(wrong.Field, "."), embedded)
+	if len(path) == 0 {
+		return "it must be an object"
+	}
+	wanted := map[reflect.Kind]string{reflect.String: "a text", reflect.Bool: "true or false", reflect.Slice: "a list", reflect.Struct: "an object"}[wrong.Type.Kind()]
+	if path[0] == "from" {
+		wanted = `the "next" of the page before`
+	}
+	return fmt.Sprintf("%q has a JSON %s where %s belongs", strings.Join(path, "."), wrong.Value, cmp.Or(wanted, "a whole number"))
 }
 
 // describeSites is not served as the others are, because it must answer without set 0.
@@ -54,15 +79,27 @@ func (n *Node) describeSites(w http.ResponseWriter, r *http.Request, body []byte
 	n.writeSiteStatus(r.Context(), w, c.Queues)
 }
 
-func (n *Node) switchSiteTo(ctx context.Context, c *adminapi.SwitchChange) (*adminapi.SwitchPlan, error) {
-	if c.To == "" {
-		return nil, refusef(http.StatusBadRequest, `"to" is missing: it names the site that takes over`)
+func (n *Node) switchSiteTo(ctx context.Context, c *adminapi.SwitchSite) (*adminapi.SwitchPlan, error) {
+	switch c.To.(type) {
+	case string, float64:
+		c.SwitchChange.To = fmt.Sprint(c.To)
+	}
+	if c.SwitchChange.To == "" {
+		return nil, refusef(http.StatusBadRequest, `"to" must be the name or the number of the site that takes over`)
+	}
+	return n.switchNamed(ctx, &c.SwitchChange)
+}
+
+// switchNamed keeps a program whose choice of queues has come out empty from switching all.
+func (n *Node) switchNamed(ctx context.Context, c *adminapi.SwitchChange) (*adminapi.SwitchPlan, error) {
+	if c.Only != nil && len(c.Only) == 0 {
+		return nil, refusef(http.StatusBadRequest, `"only" is empty; leave it out if everything is to be switched`)
 	}
 	return n.switchSite(ctx, c)
 }
 
 func (n *Node) returnSite(ctx context.Context, c *adminapi.ReturnSite) (*adminapi.SwitchPlan, error) {
-	return n.switchSite(ctx, &adminapi.SwitchChange{Only: c.Only, DryRun: c.DryRun})
+	return n.switchNamed(ctx, &adminapi.SwitchChange{Only: c.Only, DryRun: c.DryRun})
 }
 
 func (n *Node) listUncertain(ctx context.Context, c *adminapi.ListUncertain) (cmq.Reconciled, error) {
@@ -85,6 +122,54 @@ func (n *Node) uncertainPage(ctx context.Context, which *adminapi.UncertainLines
 		}
 		ask.IDs = append(ask.IDs, cmq.MsgID(id))
 	}
-	answer, err := n.serveReconcile(ctx, &adminapi.Reconcile{Lines: &ask, Account: which.Account})
-	return answer.Lines, err
+	if err := n.checkPlaces(ctx, which); err != nil {
+		return cmq.Reconciled{}, err
+	}
+	return n.pageOfEitherSite(ctx, which.Account, ask)
+}
+
+// checkPlaces refuses a misspelt queue, which would seem to have no uncertain messages.
+func (n *Node) checkPlaces(ctx context.Context, which *adminapi.UncertainLines) error {
+	if len(which.Queues) == 0 {
+		return nil
+	}
+	ask := adminapi.Reconcile{Account: which.Account}
+	for _, place := range which.Queues {
+		name, _, _ := strings.Cut(place, "/")
+		ask.Names = append(ask.Names, name)
+	}
+	here, err := n.serveReconcile(ctx, &ask)
+	if err == nil && len(here.Site.Lacks) > 0 {
+		return refusef(http.StatusNotFound, "there is no queue or topic %.80q", here.Site.Lacks[0])
+	}
+	return err
+}
+
+// laneThere marks a position as one of the other site's list. A ledger has only lane 0.
+const laneThere = 1
+
+// pageOfEitherSite gives the pages of this site's list, and behind them those of the other one's.
+func (n *Node) pageOfEitherSite(ctx context.Context, account string, ask cmq.Reconcile) (cmq.Reconciled, error) {
+	sites := n.meta.Table().Sites()
+	if ask.From.Lane != laneThere {
+		here, err := n.serveReconcile(ctx, &adminapi.Reconcile{Lines: &ask, Account: account})
+		page := here.Lines
+		if err != nil || page.Next != nil || !sites.Linked() || sites.Forced != nil && !otherHasForced(sites) {
+			return page, err
+		}
+		if len(page.Kinds)+len(page.Skipped) > 0 || page.Done > 0 {
+			page.Next = &cmq.Position{Lane: laneThere}
+			return page, nil
+		}
+		ask.From = cmq.Position{}
+	}
+	ask.From.Lane = 0
+	there, err := n.serveReconcile(ctx, &adminapi.Reconcile{There: true, Lines: &ask, Account: account})
+	if err != nil {
+		return cmq.Reconciled{}, refusef(http.StatusServiceUnavailable, "%s may keep a list, and cannot be asked: %v", sites.Other.Name, err)
+	}
+	if next := there.Lines.Next; next != nil {
+		next.Lane = laneThere
+	}
+	return there.Lines, nil
 }

@@ -28,7 +28,7 @@ func (n *Node) changeLink(ctx context.Context, c *adminapi.LinkChange) (*adminap
 	case done.Other == nil:
 		err = errNoLink()
 	case c.Do == adminapi.Unlink:
-		err = n.unlink(ctx, c)
+		err = n.unlink(ctx, c, done)
 	default:
 		err = n.pauseLink(ctx, c, done)
 	}
@@ -70,14 +70,18 @@ func (n *Node) pauseLink(ctx context.Context, c *adminapi.LinkChange, done *admi
 }
 
 // unlink makes this site a cluster of its own. The other one is not told: it has nothing but copies, and may be gone.
-func (n *Node) unlink(ctx context.Context, c *adminapi.LinkChange) error {
+func (n *Node) unlink(ctx context.Context, c *adminapi.LinkChange, done *adminapi.Link) (err error) {
 	if n.wentBack(n.meta.Table().Sites()) {
 		return n.goOnAlone(ctx, c.DryRun)
 	}
-	if c.DryRun {
-		return n.mayUnlink(ctx, n.meta.Table().Sites())
+	sites := n.meta.Table().Sites()
+	if err := n.mayUnlink(ctx, sites); err != nil {
+		return err
 	}
-	err := n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
+	if done.GivenUp, err = n.mayLeaveList(ctx, sites); err != nil || c.DryRun {
+		return err
+	}
+	err = n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
 		err := n.mayUnlink(ctx, s)
 		*s = s.Unlinked()
 		return err

@@ -46,10 +46,10 @@ func (l listers) at(set cmq.SetID) func(context.Context, cmq.Request) (*cmq.Repl
 func (l listers) Describe(shard cmq.ShardID) reconcile.Place {
 	table := l.n.meta.Table()
 	if q := table.QueueByID(shard.Queue()); q != nil {
-		return reconcile.Place{Account: q.Owner, Queue: q.Name, Takers: shardsOf(q)}
+		return reconcile.Place{Account: q.Owner, Queue: q.Name, Mode: q.Attributes.Site.Mode, Takers: shardsOf(q)}
 	}
 	if t := table.TopicByID(cmq.TopicID(shard.Queue())); t != nil {
-		return reconcile.Place{Account: t.Owner, Topic: t.Name}
+		return reconcile.Place{Account: t.Owner, Topic: t.Name, Mode: t.Site.Mode}
 	}
 	sub := table.SubscriptionByShard(shard)
 	if sub == nil {

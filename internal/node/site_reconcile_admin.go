@@ -85,12 +85,14 @@ func (n *Node) reconcile(ctx context.Context, ask *adminapi.Reconcile) (answer a
 	case ask.Gaps != nil:
 		answer.Gaps, answer.NextGaps, err = n.gaps(ctx, *ask.Gaps)
 		answer.Gaps = slices.DeleteFunc(answer.Gaps, func(g cmq.Gap) bool { return ask.Account != "" && g.Account != ask.Account })
+	case ask.Left:
+		answer.Left, err = n.listLeft(ctx)
 	default:
 		table := n.meta.Table()
 		families := table.Families()
 		answer.Site = &adminapi.ReconcileSite{
 			Number: table.Site(), Other: table.Sites().Other.Name, Forced: table.QueueByID(cmq.UncertainLedger) != nil, Notes: n.factNotes(),
-			Families: len(families), Lacks: lacking(families, ask.Account, ask.Names),
+			Paused: table.Sites().Paused, Families: len(families), Lacks: lacking(families, ask.Account, ask.Names),
 		}
 		if forced := table.Sites().Forced; forced != nil && forced.Heard != 0 {
 			answer.Site.Heard = time.UnixMilli(forced.Heard).UTC()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 func TestOldSiteListsWhatWasNotShippedAndEitherSiteBringsIt(t *testing.T) {
@@ -81,4 +83,110 @@ func TestOldSiteListsWhatWasNotShippedAndEitherSiteBringsIt(t *testing.T) {
 		}
 	}
 	require.Equal(t, []string{"ExportUncertainMessages", "SettleUncertainMessages", "SettleUncertainMessages"}, actions)
+}
+
+// cabledSites are two that are linked by a cable, with the queue orders at the first.
+func cabledSites(t *testing.T) (a, b *Node, between *cable) {
+	between = new(cable)
+	options := func(o *Options) { o.Link.Dial, o.LeaseTerm = between.dial, time.Second }
+	a, b = startSite(t, 1, options).nodes[0], startSite(t, 2, options).nodes[0]
+	linkSites(t, a, b)
+	_, err := a.router.CreateQueue(timeout(t), "1", "orders", cmq.QueueSettings{})
+	require.NoError(t, err)
+	awaitSites(t, func() bool { return b.twinOf(t.Context(), "orders").Role == cmq.TwinStandby })
+	return a, b, between
+}
+
+func TestListAtTheOtherSiteIsShownAndNotStranded(t *testing.T) {
+	t.Parallel()
+	ctx := timeout(t)
+	a, b, between := cabledSites(t)
+	unlink := func(n *Node) (*adminapi.Link, error) {
+		return n.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink, DryRun: true})
+	}
+	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+	_, err := a.calls().Send(ctx, "1", "orders", [][]byte{[]byte("only there")}, 0)
+	require.NoError(t, err)
+	b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: true}, b)
+	_, err = unlink(b)
+	require.ErrorContains(t, err, "site-1 has not yet listed")
+
+	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
+	a.mustSwitch(t, adminapi.SwitchChange{}, b)
+	_, err = a.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink})
+	require.ErrorContains(t, err, "site-2 has open lines in its list of uncertain messages (1)")
+	page, err := a.listUncertain(ctx, new(adminapi.ListUncertain))
+	require.NoError(t, err)
+	require.Len(t, page.Lines, 1)
+
+	page, err = a.settleUncertain(ctx, &adminapi.SettleUncertain{Settle: cmq.Brought, UncertainLines: adminapi.UncertainLines{Kinds: []cmq.Doubt{cmq.OnlyThere}}})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, page.Done)
+	preview, err := unlink(a)
+	require.NoError(t, err)
+	require.Empty(t, preview.GivenUp)
+
+	between.set(true)
+	awaitSites(t, func() bool { return !a.link.Up() })
+	preview, err = unlink(a)
+	require.NoError(t, err)
+	require.Len(t, preview.GivenUp, 1)
+	require.Contains(t, preview.GivenUp[0], "its list of uncertain messages is given up")
+}
+
+func TestForcedSwitchOfSomeTellsThemWhatWasLost(t *testing.T) {
+	t.Parallel()
+	for name, cut := range map[string]bool{"the facts had come": false, "the facts come later": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx := timeout(t)
+			a, b, between := cabledSites(t)
+			change := func(commands ...meta.Command) {
+				for _, c := range commands {
+					_, err := a.meta.Commit(ctx, c)
+					require.NoError(t, err)
+				}
+				a.awaitShards(ctx)
+			}
+			settled := func() bool {
+				table := b.meta.Table()
+				open := slices.ContainsFunc(table.Tasks(), func(task meta.Task) bool { return task.Kind != meta.DropShard }) // a drop waits for the twin
+				return table.Lead().Mark == a.meta.Table().Lead().Mark && !open
+			}
+			subscribe := func(name string) meta.Command {
+				return &meta.Subscribe{Owner: "1", Topic: "news", Name: name, Settings: cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("nowhere")}}
+			}
+			change(&meta.CreateTopic{Owner: "1", Name: "news"}, subscribe("ended"))
+			topic := a.meta.Table().Topic("1", "news").ID.Shard()
+			ended, begun := (topic.Queue() + 1).Shard(0), (topic.Queue() + 2).Shard(0)
+			awaitSites(t, func() bool {
+				reply, err := b.doHere(ctx, cmq.Request{Shard: topic, Call: &cmq.Twin{Step: cmq.TwinShow, Topic: true}})
+				require.NoError(t, err)
+				s, _ := cmq.ReadPayload[cmq.TwinStatus](reply.Payload)
+				return s.Role == cmq.TwinStandby && settled()
+			})
+
+			a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+			if cut {
+				between.set(true)
+			}
+			change(&meta.SetQueue{Owner: "1", Name: "orders", Settings: cmq.QueueSettings{SiteMode: new(cmq.SiteGoOn)}},
+				subscribe("begun"), &meta.Unsubscribe{Owner: "1", Topic: "news", Name: "ended"})
+			awaitSites(t, func() bool { return cut && !b.link.Up() || !cut && settled() })
+			require.Equal(t, cmq.SiteAsync, b.twinOf(ctx, "orders").Mode)
+			only := []adminapi.Subject{{Name: "orders"}, {Name: "news", Topic: true}}
+			b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: true, Only: only}, b)
+			if cut {
+				between.set(false)
+			}
+
+			has := func(shard cmq.ShardID) bool {
+				reply, err := b.doHere(ctx, cmq.Request{Shard: shard, Call: new(cmq.Status)})
+				return err == nil && reply.Err == nil
+			}
+			awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mode == cmq.SiteGoOn })
+			awaitSites(t, func() bool { return has(begun) })
+			awaitSites(t, func() bool { return !has(ended) })
+		})
+	}
 }

@@ -5,7 +5,7 @@ import "github.com/opencmq/cmq/internal/cmq"
 // ActionsPath is followed by the name of an action for operators' programs, which takes a POST of JSON:
 //
 //	DescribeSites            DescribeSites    -> SitesStatus
-//	SwitchSite               SwitchChange     -> SwitchPlan
+//	SwitchSite               SwitchSite       -> SwitchPlan
 //	ReturnSite               ReturnSite       -> SwitchPlan
 //	ListUncertainMessages    ListUncertain    -> cmq.Reconciled
 //	SettleUncertainMessages  SettleUncertain  -> cmq.Reconciled
@@ -18,13 +18,19 @@ type DescribeSites struct {
 	Queues bool `json:"queues"`
 }
 
+// SwitchSite is a SwitchChange whose site may be given as a number.
+type SwitchSite struct {
+	SwitchChange
+	To any `json:"to"`
+}
+
 // ReturnSite asks for a planned switch to the site that was left.
 type ReturnSite struct {
 	Only   []Subject `json:"only"`
 	DryRun bool      `json:"dryRun"`
 }
 
-// UncertainLines chooses a page of the list that this site keeps, and lines of it.
+// UncertainLines chooses a page of the lists of both sites, and lines of it.
 type UncertainLines struct {
 	From    cmq.Position `json:"from"`
 	Kinds   []cmq.Doubt  `json:"kinds"`

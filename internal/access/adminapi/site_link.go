@@ -34,6 +34,8 @@ type Link struct {
 	Reached bool      `json:"reached"` // Join, Pause, Resume: the other site has answered over the link
 	DryRun  bool      `json:"dryRun"`
 
+	GivenUp []string `json:"givenUp,omitempty"` // Unlink: what only the other site may have, which cannot be asked
+
 	Code  string    `json:"code,omitempty"` // Invite
 	Until time.Time `json:"until,omitzero"`
 }

@@ -11,11 +11,12 @@ import (
 // the secret of the cluster.
 const ReconcilePath = "/cluster/sites/reconcile"
 
-// Reconcile asks one of the two sites about the families that it has taken over. Without Lines and Gaps only the Reconciled's Site is wanted.
+// Reconcile asks one of the two sites about the families that it has taken over. Without Lines, Gaps and Left only the Reconciled's Site is wanted.
 type Reconcile struct {
 	There bool           `json:"there,omitempty"` // the other site is asked
 	Lines *cmq.Reconcile `json:"lines,omitempty"`
 	Gaps  *GapsFrom      `json:"gaps,omitempty"`
+	Left  bool           `json:"left,omitempty"`
 
 	Account string `json:"account,omitempty"` // only its lines or gaps; by name or number
 	// Names are of queues and topics, of which the Site is to say whether it has them.
@@ -34,15 +35,23 @@ type Reconciled struct {
 	Lines    cmq.Reconciled `json:"lines,omitzero"`
 	Gaps     []cmq.Gap      `json:"gaps,omitempty"`
 	NextGaps *GapsFrom      `json:"nextGaps,omitempty"` // nil: there are no more
+	Left     ListLeft       `json:"left,omitzero"`
+}
+
+// ListLeft is what would be stranded at a site if the link ended now.
+type ListLeft struct {
+	Lines    int64 `json:"lines"`    // that are open in its list
+	Unlisted int   `json:"unlisted"` // families that are active there, or have ceded and not listed their part
 }
 
 // ReconcileSite is a site as the list needs it.
 type ReconcileSite struct {
 	Number   cmq.SiteID `json:"number"`
-	Other    string     `json:"other,omitempty"` // the name of the other site; empty: there is no link
-	Forced   bool       `json:"forced"`          // it has taken over by force at some time, and keeps a list
-	Heard    time.Time  `json:"heard,omitzero"`  // from the other site, last before that
-	Families int        `json:"families"`        // shards of queues, and topics, of all accounts
-	Lacks    []string   `json:"lacks,omitempty"` // those of the Names that it does not have
-	Notes    []string   `json:"notes,omitempty"` // what it had changed of queues, keys and settings when the other site took over
+	Other    string     `json:"other,omitempty"`  // the name of the other site; empty: there is no link
+	Paused   bool       `json:"paused,omitempty"` // the link is, and so no lines are listed
+	Forced   bool       `json:"forced"`           // it has taken over by force at some time, and keeps a list
+	Heard    time.Time  `json:"heard,omitzero"`   // from the other site, last before that
+	Families int        `json:"families"`         // shards of queues, and topics, of all accounts
+	Lacks    []string   `json:"lacks,omitempty"`  // those of the Names that it does not have
+	Notes    []string   `json:"notes,omitempty"`  // what it had changed of queues, keys and settings when the other site took over
 }

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/reconcile"
+)
+
+// otherHasForced reports whether the other site is known to keep a list.
+func otherHasForced(s *cmq.Sites) bool { return s.Heeded != 0 || s.Against != nil }
+
+// mayLeaveList refuses to end the link while the other site has uncertain messages that this one lacks. One that cannot be asked may be gone
+// for good, and prevents nothing: givenUp says what may be lost with it.
+func (n *Node) mayLeaveList(ctx context.Context, s *cmq.Sites) (givenUp []string, err error) {
+	if !otherHasForced(s) && s.Forced == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callLimit/2) // the rest is for unlinking
+	defer cancel()
+	other := s.Other.Name
+	there, err := callAsJSON[adminapi.Reconciled](ctx, n, link.Lists, passedReconcile{Ask: adminapi.Reconcile{Left: true}})
+	switch {
+	case err != nil:
+	case there.Left.Lines > 0:
+		return nil, siteRefusal("%s has open lines in its list of uncertain messages (%d), and may have the only copies of these; "+
+			"settle them first with cmq site reconcile --bring, or save them with --export and strike them with --dismiss", other, there.Left.Lines)
+	case there.Left.Unlisted > 0:
+		return nil, siteRefusal("%s has not yet listed what it did after the forced switch (queues and topics: %d); resume the link if it is paused, "+
+			"and when cmq site reconcile has the lines, settle them with --bring, or save them with --export and strike them with --dismiss", other, there.Left.Unlisted)
+	default:
+		return nil, nil
+	}
+	if otherHasForced(s) {
+		givenUp = append(givenUp, other+" cannot be asked and has forced a switch: its list of uncertain messages is given up, with the messages that only it has")
+	}
+	if s.Forced != nil && s.Forced.Cleared && s.Obeyed < s.Forced.Order {
+		givenUp = append(givenUp, other+" has not come back since the forced switch: what it had confirmed and not copied is given up, and will not be listed")
+	}
+	return givenUp, nil
+}
+
+// listLeft answers that question of the other site.
+func (n *Node) listLeft(ctx context.Context) (left adminapi.ListLeft, err error) {
+	if left.Lines, _, err = reconcile.Open(ctx, listers{n}); err != nil && !errors.Is(err, cmq.ErrQueueNotExist) {
+		return left, err
+	}
+	for _, set := range messageSets(n.meta.Table()) {
+		twins, err := n.twinsOn(ctx, set)
+		if err != nil {
+			return left, err
+		}
+		for _, s := range twins {
+			if s.Role == cmq.TwinActive || s.Role == cmq.TwinCeded && !s.Listed {
+				left.Unlisted++
+			}
+		}
+	}
+	return left, nil
+}
