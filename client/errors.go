@@ -58,7 +58,7 @@ var (
 	ErrNoDeadLetters = &Error{Code: 4490, Module: 10920, Message: "the queue has no dead-letter queue: set its deadLetterPolicy"}
 	ErrTooMany       = &Error{Code: 6070, Module: 10690, Message: "too many unacked(inactive) messages or delayed messages"}
 	ErrDiskFull      = &Error{Code: 6080, Module: 10800, Message: "the disks of the server are full, please try later"}
-	ErrSiteDown      = &Error{Code: 6000, Module: 11360, Message: "this needs the other site, which is out of reach; nothing was done, try again"}
+	ErrSiteDown      = &Error{Code: 6000, Module: 11360, Message: "this needs the other site, which is out of reach, or the link is paused; nothing was done, try again"}
 	ErrSignature     = &Error{Code: 4100, Module: 10030, Message: "authentication failed"}
 	ErrKeyUnknown    = &Error{Code: 4100, Module: 10270, Message: "secret id is not existed"}
 	ErrKeyDisabled   = &Error{Code: 4100, Module: 10080, Message: "secret id status error"}

@@ -10,8 +10,8 @@ import (
 	"github.com/opencmq/cmq/internal/access/adminapi"
 )
 
-// linkCommand makes a command that changes the link. prepare completes the change; words say what has become of it.
-func (a *app) linkCommand(cmd *cobra.Command, do string, prepare func(*operator, *adminapi.LinkChange, []string) error, words func(*adminapi.Link) string) *cobra.Command {
+// linkCommand makes a command that changes the link. prepare completes the change; then says what has become of it.
+func (a *app) linkCommand(cmd *cobra.Command, do string, prepare func(*operator, *adminapi.LinkChange, []string) error, then func(*operator, *adminapi.Link) error) *cobra.Command {
 	o, c := a.operatorFlags(cmd), &adminapi.LinkChange{Do: do}
 	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "only see whether it can be done")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -27,7 +27,7 @@ func (a *app) linkCommand(cmd *cobra.Command, do string, prepare func(*operator,
 		case done.DryRun:
 			return a.tell(done, givenUp(&done)+"nothing stands in the way, and nothing was changed; without --dry-run this is done")
 		}
-		return a.tell(done, words(&done))
+		return then(o, &done)
 	}
 	return cmd
 }
@@ -37,7 +37,8 @@ func (a *app) siteLinkCommand() *cobra.Command {
 		Use: "link [CODE]", Short: "make a code with which another cluster joins this one, or join with it",
 		Long: "Run it without CODE at the cluster that has the data. It prints a code, which is good once and for an hour. Run it with that code at an\n" +
 			"empty cluster that was founded with another site.number; - reads it from standard input. That cluster then gets all accounts, queues,\n" +
-			"topics and messages, so keep the code as secret as a key. The nodes of both need site.addr.",
+			"topics and messages, so keep the code as secret as a key. The nodes of both need site.addr.\n" +
+			"With CODE it waits until all is copied: only from then on is a synchronous queue safe. The copying goes on when it is interrupted.",
 		Example: "  cmq site link --admin north1:7673\n  cmq site link --admin south1:7673 cmqsite1-AQVub3J0aA…",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -46,15 +47,23 @@ func (a *app) siteLinkCommand() *cobra.Command {
 			return exactly("CODE")(cmd, args)
 		},
 	}
-	return a.linkCommand(cmd, adminapi.Invite, a.takeCode, func(l *adminapi.Link) string {
-		switch {
-		case l.Code != "":
+	noWait := cmd.Flags().Bool("no-wait", false, "do not wait until all is copied")
+	return a.linkCommand(cmd, adminapi.Invite, a.takeCode, func(o *operator, l *adminapi.Link) error {
+		if l.Code != "" {
 			fmt.Fprintf(a.stderr, "cmq: this code is good once, until %s; at the empty cluster run: cmq site link CODE\n", moment(l.Until))
-			return l.Code
-		case !l.Reached:
-			return fmt.Sprintf("%s is linked with %s, which has not answered yet; see: cmq site status", l.Site.Name, l.Other.Name)
+			return a.tell(l, l.Code)
 		}
-		return fmt.Sprintf("%s is linked with %s, and gets a copy of all that is there; see: cmq site status", l.Site.Name, l.Other.Name)
+		linked := l.Site.Name + " is linked with " + l.Other.Name
+		switch {
+		case !l.Reached:
+			return a.tell(l, linked+", which has not answered yet; see: cmq site status")
+		case *noWait:
+			return a.tell(l, linked+", and gets a copy of all that is there; see: cmq site status")
+		}
+		if err := (&switcher{operator: o}).awaitCopies(cmd.Context()); err != nil {
+			return err
+		}
+		return a.tell(l, linked+", and all queues and topics are copied")
 	})
 }
 
@@ -88,8 +97,8 @@ func (a *app) siteUnlinkCommand() *cobra.Command {
 		}
 		fmt.Fprintf(a.stderr, "%s%s goes on alone, and its messages have no copy elsewhere; %s cannot be linked again.\n", givenUp(&l), l.Site.Name, l.Other.Name)
 		return a.confirmWord(cmd.Context(), fmt.Sprintf("Type %q to end the link for good: ", l.Other.Name), l.Other.Name)
-	}, func(l *adminapi.Link) string {
-		return givenUp(l) + fmt.Sprintf("%s is not linked any more, and its messages have no copy elsewhere; stop the nodes of %s", l.Site.Name, l.Other.Name)
+	}, func(_ *operator, l *adminapi.Link) error {
+		return a.tell(l, givenUp(l)+fmt.Sprintf("%s is not linked any more, and its messages have no copy elsewhere; stop the nodes of %s", l.Site.Name, l.Other.Name))
 	})
 }
 
@@ -102,17 +111,18 @@ func (a *app) sitePauseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "pause", Short: "stop copying messages between the sites", Args: exactly(),
 		Long: "Stops the copying of messages in both directions, until cmq site resume at either site. Asynchronous queues fall behind, and synchronous\n" +
-			"ones do as if the link were down. Requests of clients, and changes of accounts, queues and topics, still go over it.",
+			"ones do as if the link were down: those that wait REFUSE sends and receives meanwhile.\n" +
+			"Requests of clients, and changes of accounts, queues and topics, still go over it.",
 	}
-	return a.linkCommand(cmd, adminapi.Pause, nil, func(l *adminapi.Link) string {
-		return "no messages are copied until: cmq site resume" + notToldYet(l)
+	return a.linkCommand(cmd, adminapi.Pause, nil, func(_ *operator, l *adminapi.Link) error {
+		return a.tell(l, "no messages are copied, and queues and topics that are sync, wait refuse sends and receives, until: cmq site resume"+notToldYet(l))
 	})
 }
 
 func (a *app) siteResumeCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "resume", Short: "copy messages between the sites again", Args: exactly()}
-	return a.linkCommand(cmd, adminapi.Resume, nil, func(l *adminapi.Link) string {
-		return "messages are copied again; how far behind the copies are: cmq site status" + notToldYet(l)
+	return a.linkCommand(cmd, adminapi.Resume, nil, func(_ *operator, l *adminapi.Link) error {
+		return a.tell(l, "messages are copied again; how far behind the copies are: cmq site status"+notToldYet(l))
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -11,6 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/datadir"
 )
 
 func TestCommandsOfTheLink(t *testing.T) {
@@ -56,4 +59,20 @@ func TestCommandsOfTheLink(t *testing.T) {
 			require.Equal(t, want, <-asked, name)
 		}
 	}
+}
+
+func TestWitnessRefusesTheDirectoryOfANode(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, datadir.IdentityName), nil, 0o600))
+	code, _, errs := call(t, "", "", "witness", "--addr", "127.0.0.1:0", "--data-dir", dir)
+	require.Equal(t, exitUsage, code)
+	require.Contains(t, errs, "data directory of a node")
+}
+
+func TestStatusSaysWhatItDoesNotKnow(t *testing.T) {
+	all := &adminapi.SitesStatus{Sites: []adminapi.SiteStatus{{Name: "north", Undone: 2}, {}}, Switch: &cmq.Switch{Ended: 1}}
+	lines := siteFacts(all)
+	require.Contains(t, lines[1], "the last one that was ordered here")
+	require.Contains(t, lines[2], "made at north (2)")
+	require.Contains(t, linkCell(&adminapi.LinkHealth{NeverUp: true}), "not up yet")
 }

@@ -71,7 +71,9 @@ func siteRow(s adminapi.SiteStatus) []string {
 
 func linkCell(l *adminapi.LinkHealth) string {
 	text := fmt.Sprintf("up, %s, %d connections", cmq.UnitSeconds.Format(l.RoundTripSeconds), l.Connections)
-	if !l.Up {
+	if l.NeverUp {
+		text = "not up yet, tried for " + cmq.UnitSeconds.Format(l.SilentSeconds)
+	} else if !l.Up {
 		text = "down for " + cmq.UnitSeconds.Format(l.SilentSeconds)
 	}
 	if l.Paused {
@@ -113,7 +115,16 @@ func siteFacts(all *adminapi.SitesStatus) (lines []string) {
 		lines = append(lines, fmt.Sprintf("the witness at %s answers %s", witness, cmp.Or(strings.Join(reach, " and "), "nobody")))
 	}
 	if s := all.Switch; s != nil {
-		lines = append(lines, lastSwitch(s, names[s.To]))
+		line := lastSwitch(s, names[s.To])
+		if !all.Sites[1].Answers {
+			line += "; it is the last one that was ordered here"
+		}
+		lines = append(lines, line)
+	}
+	for _, s := range all.Sites {
+		if s.Undone > 0 {
+			lines = append(lines, fmt.Sprintf("a forced switch has undone changes of keys, accounts or settings that were made at %s (%d); see there: cmq site reconcile --summary", s.Name, s.Undone))
+		}
 	}
 	return lines
 }

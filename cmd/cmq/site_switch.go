@@ -91,6 +91,9 @@ func (a *app) siteReturnCommand() *cobra.Command {
 	s, only := a.switchFlags(cmd), subjectFlags(cmd)
 	timeout := cmd.Flags().Duration("timeout", 0, "give up if the site is not ready after this time (default: never)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *timeout < 0 {
+			return usagef("--timeout is %s; give a time that is not negative", *timeout)
+		}
 		return s.run(cmd.Context(), adminapi.SwitchChange{Only: only()}, cmp.Or(*timeout, 1<<63-1))
 	}
 	return cmd
@@ -138,6 +141,9 @@ func (s *switcher) run(ctx context.Context, c adminapi.SwitchChange, patience ti
 	p, err := s.whenReady(ctx, c, patience)
 	if err != nil {
 		return err
+	}
+	if p.Already && p.Obstacle() == nil {
+		return s.app.tell(p, fmt.Sprintf("%s is active for %s already; nothing was changed", p.To, whatSwitches(p)))
 	}
 	if proceed, err := s.preview(ctx, p, switchPreview(p), c.Force); !proceed {
 		return err

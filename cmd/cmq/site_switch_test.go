@@ -22,6 +22,10 @@ func TestSwitchCommandsAskBeforeTheyForce(t *testing.T) {
 		begun   = plan(`"ordered":true,"switch":{"order":17,"began":1}`)
 		over    = plan(`"ordered":true,"switch":{"order":17,"began":1,"ended":41}`)
 	)
+	const linked = `{"reached":true,"other":{"name":"north"}}`
+	status := func(queues string) string {
+		return `{"linked":true,"sites":[{"answers":true},{"answers":true}],"queues":[` + queues + `]}`
+	}
 	const force = "switch --to south --force --old-site-is-stopped"
 	for name, row := range map[string]struct {
 		line, typed string
@@ -37,6 +41,11 @@ func TestSwitchCommandsAskBeforeTheyForce(t *testing.T) {
 		"a return waits":   {"return", "", []string{seeding, ready, over}, 0, "south is active"},
 		"not confirmed":    {force, "north\n", []string{word}, exitUsage, "If it is not, both sites confirm"},
 		"confirmed":        {force, "south\n", []string{word, over}, 0, "Missing here then: 212 messages"},
+		"never copied":     {force + " --dry-run", "", []string{plan(`"switch":{"forced":true,"heard":1},"blank":1,"blankNames":"pay"`)}, 0, "is not known.\nNEVER COPIED here, so they begin empty, without any of their messages: pay."},
+		"active already":   {"switch --to south", "", []string{plan(`"already":true`)}, 0, "south is active for all queues and topics already"},
+		"no time":          {"return --timeout -1s", "", nil, exitUsage, "not negative"},
+		"its end, unasked": {"witness --remove --old-site-is-stopped --yes", "", []string{`{}`}, 0, "must stay stopped"},
+		"a link waits":     {"link c", "", []string{linked, status(`{"seeding":true},{}`), status(`{"alone":true},{}`), status(`{},{}`)}, 0, "1 of 2 queues and topics are copied"},
 		"a word alone":     {"switch --to south --old-site-is-stopped", "", nil, exitUsage, "only with --force"},
 		"going on":         {"go-on --old-site-is-stopped --yes", "", []string{ready, over}, 0, "south goes on without north"},
 		"not going on":     {"go-on", "", []string{ready}, exitUsage, "not confirmed"},

@@ -35,9 +35,9 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 	case p.Obstacle() != nil:
 		return nil
 	default:
-		return []string{fmt.Sprintf("%s takes over %s from %s (shards and topics that change sites: %d). Nothing is lost or doubled.", p.To, whatSwitches(p), p.From, p.Families)}
+		return []string{fmt.Sprintf("%s takes over %s from %s. Nothing is lost or doubled.", p.To, whatSwitches(p), p.From)}
 	}
-	lines := []string{fmt.Sprintf("%s takes %s by force (shards and topics that change sites: %d).", p.To, whatSwitches(p), p.Families)}
+	lines := []string{fmt.Sprintf("%s takes %s by force.", p.To, whatSwitches(p))}
 	add := func(is bool, format string, args ...any) {
 		if is {
 			lines = append(lines, fmt.Sprintf(format, args...))
@@ -45,10 +45,11 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 	}
 	add(p.Reachable, "%s ANSWERS. A planned switch, without --force, loses nothing.", p.From)
 	add(p.Switch.Heard == 0, "%s; what is missing here is not known.", lastHeard(p))
-	add(p.Switch.Heard != 0, "%s. Missing here then: %s. What it has confirmed alone since is missing too.", lastHeard(p), lagWords(p.Behind))
+	add(p.Switch.Heard != 0 && p.Blank == 0, "%s. Missing here then: %s. What it has confirmed alone since is missing too.", lastHeard(p), lagWords(p.Behind))
+	add(p.Switch.Heard != 0 && p.Blank > 0, "%s. How much is missing here is not known.", lastHeard(p))
+	add(p.Blank > 0, "NEVER COPIED here, so they begin empty, without any of their messages: %s.", p.BlankNames)
 	add(p.Whole > 0 && !p.WentOn, "Synchronous ones that wait, and lose nothing unless go-on was declared there: %d.", p.Whole)
 	add(p.WentOn, "%s has declared this site gone, so synchronous queues lack messages too.", p.From)
-	add(p.Blank > 0, "Those that were never copied here, and begin empty: %d.", p.Blank)
 	add(p.Running && !p.Reachable, "%s STILL RUNS: it asks the witness for leases.", p.From)
 	switch {
 	case p.Obstacle() != nil:

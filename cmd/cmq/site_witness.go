@@ -60,6 +60,8 @@ func (s *switcher) changeWitness(ctx context.Context, c adminapi.WitnessChange) 
 		return err
 	case s.dry:
 		return s.app.tell(done, "nothing was changed; the sites are ready for it")
+	case c.Stopped:
+		return s.app.tell(done, "there is no witness any more; the other site must stay stopped until it can reach this one, or both may confirm for the same queues")
 	case c.Remove:
 		return s.app.tell(done, "there is no witness any more")
 	}

@@ -221,7 +221,7 @@ func ErrRelocation(why string) *Error { return &Error{4000, 11330, "it cannot be
 // Errors of two sites.
 var (
 	ErrOtherSite    = &Error{6000, 11350, "the queue or topic is not served by this site now"}
-	ErrSiteDown     = &Error{6000, 11360, "this needs the other site, which is out of reach; nothing was done, try again"}
+	ErrSiteDown     = &Error{6000, 11360, "this needs the other site, which is out of reach, or the link is paused; nothing was done, try again"}
 	ErrSiteBehind   = &Error{4490, 11370, "the other site has not caught up yet"}
 	ErrSitesChanged = &Error{4490, 11380, "the link has just been changed; look again"}
 )

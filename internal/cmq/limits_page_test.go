@@ -93,6 +93,20 @@ limits of their own, over [HTTP](api/README.md#a-request) and over the [TCP prot
 So do [queues that move and spread](../operate/placement.md#limits).
 `
 
+const limitsOfSites = `
+## Two sites
+
+| what | limit |
+|---|---|
+| sites of a link | 2, and a cluster has one link |
+| number of a site | %d to %d; that of a former site is never used again |
+| name of a site | %d characters |
+| data sets of a site | %d at site 1, %d at each other |
+| a code for linking | good once, and for an hour |
+
+[Two sites](../operate/sites.md#limits) says what linked queues cannot do.
+`
+
 func TestLimitsPageIsCurrent(t *testing.T) {
 	var page bytes.Buffer
 	fmt.Fprintf(&page, limitsHead, MaxNameLength)
@@ -116,6 +130,7 @@ func TestLimitsPageIsCurrent(t *testing.T) {
 			written++
 		}
 	}
+	fmt.Fprintf(&page, limitsOfSites, FirstSite, LastSite, MaxNameLength, laterSets-1, setsOfSite)
 	require.Equal(t, values.NumField(), written, "a limit has no line, or two")
 	current(t, "limits.md", bytes.ReplaceAll(page.Bytes(), []byte("  |"), []byte(" |")))
 }

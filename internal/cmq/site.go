@@ -1,6 +1,10 @@
 package cmq
 
-import "slices"
+import (
+	"errors"
+	"slices"
+	"strings"
+)
 
 // SiteID is the number of a cluster among those that are, or ever were, linked with each other. It is chosen when the cluster is founded, and
 // gives it a range of set numbers of its own, so that no two sites make the same message id.
@@ -148,3 +152,11 @@ type Switch struct {
 
 // Names reports whether the switch is about a queue or topic.
 func (s *Switch) Names(id QueueID) bool { return len(s.Only) == 0 || slices.Contains(s.Only, id) }
+
+// Sentence is the text of an error for an operator, without the number that the API puts before it.
+func Sentence(err error) string {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return strings.Replace(err.Error(), e.Error(), e.Text, 1)
+	}
+	return err.Error()
+}

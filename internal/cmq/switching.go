@@ -38,6 +38,7 @@ type SwitchPlan struct {
 	Families int           `json:"families"` // that change sites
 	Behind   Lag           `json:"behind"`   // what the new site lacks; if forced, what it lacked when the old one was heard last
 	Checks   []SwitchCheck `json:"checks"`
+	Already  bool          `json:"already,omitempty"` // planned: all that it names is active at the new site
 
 	// Of a forced one:
 	Reachable bool `json:"reachable,omitempty"` // the old site answers
@@ -46,6 +47,8 @@ type SwitchPlan struct {
 	WentOn    bool `json:"wentOn,omitempty"`    // the witness knows that the old site has declared this one gone
 	Whole     int  `json:"whole,omitempty"`     // of Families, those of which this site has all that was confirmed
 	Blank     int  `json:"blank,omitempty"`     // of Families, those of which it has nothing
+
+	BlankNames string `json:"blankNames,omitempty"` // the first few of these
 }
 
 // SwitchCheck is a line of the check list.

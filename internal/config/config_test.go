@@ -350,3 +350,11 @@ func TestOldNamesOfSettings(t *testing.T) {
 		require.Equal(t, want, c.Limits.TCPUnauthenticated, file)
 	}
 }
+
+func TestWhatASiteCannotBeCalled(t *testing.T) {
+	for _, arg := range []string{"name=2", "name=north*", "name=" + strings.Repeat("n", 65), "advertise=0.0.0.0:7674", "advertise=[::]:7674"} {
+		_, err := load(t, "-", keyEnv, "--site-"+arg)
+		key, _, _ := strings.Cut(arg, "=")
+		require.ErrorContains(t, err, "site."+key+" is ", arg)
+	}
+}

@@ -114,6 +114,13 @@ func (v *validator) node() {
 func (v *validator) site() {
 	s := &v.c.Site
 	v.printable("site.name", s.Name)
+	// A switch names a site by its name or its number, and the status marks one with a *.
+	if _, err := strconv.ParseUint(s.Name, 10, 64); err == nil || strings.Contains(s.Name, "*") || len(s.Name) > cmq.MaxNameLength {
+		v.report("site.name", "is %q; give a name of at most %d characters that is no number and has no *", s.Name, cmq.MaxNameLength)
+	}
+	if host, _, _ := net.SplitHostPort(s.Advertise); net.ParseIP(host).IsUnspecified() {
+		v.report("site.advertise", "is %s, which nobody can call; give the address at which the other site reaches this node", s.Advertise)
+	}
 	if s.Rate != 0 && s.Rate < 16<<10 {
 		v.report("site.rate", "is %d; give at least 16KiB, or 0 for no limit", s.Rate)
 	}

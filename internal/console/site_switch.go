@@ -61,10 +61,10 @@ func (v *visit) forcing(p *adminapi.SwitchPlan) (says []string) {
 	}
 	add(p.Reachable, "switch.answers", p.From)
 	add(p.Switch.Heard == 0, "switch.neverHeard", p.From)
-	add(p.Switch.Heard != 0, "switch.missing", p.From, v.words.ago(time.UnixMilli(p.Switch.Heard)), number(p.Behind.Messages), size(p.Behind.Bytes))
+	add(p.Switch.Heard != 0 && (p.Blank == 0 || p.Behind.Messages > 0), "switch.missing", p.From, v.words.ago(time.UnixMilli(p.Switch.Heard)), number(p.Behind.Messages), size(p.Behind.Bytes))
 	add(p.Whole > 0 && !p.WentOn, "switch.whole", p.Whole)
 	add(p.WentOn, "switch.wentOn", p.From)
-	add(p.Blank > 0, "switch.blank", p.Blank)
+	add(p.Blank > 0, "switch.blank", p.BlankNames)
 	add(p.Running && !p.Reachable, "switch.running", p.From)
 	add(p.Witnessed, "switch.witnessed", p.From, p.To)
 	add(!p.Witnessed && p.Switch.Stopped, "switch.yourWord", p.From)

@@ -94,12 +94,20 @@ func served[C, A any](n *Node, list func(*http.Request) (any, error), change fun
 			}
 		}
 		if err != nil {
-			http.Error(w, err.Error(), statusOf(err))
+			http.Error(w, refusalText(err), statusOf(err))
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(answer) // the reader may have gone
 	})
+}
+
+// refusalText leaves out the numbers of errors about sites, which say nothing that their words do not.
+func refusalText(err error) string {
+	if errors.Is(err, cmq.ErrSite("")) || errors.Is(err, cmq.ErrSiteDown) {
+		return cmq.Sentence(err)
+	}
+	return err.Error()
 }
 
 // refused is an answer that is no success.

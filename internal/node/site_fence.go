@@ -65,7 +65,7 @@ func (n *Node) fenceStatus() (s fenceState) {
 	case !sites.Witnessed():
 		s.WitnessErr = "it is only " + string(sites.Witnessing.Stage) + "; set it again, or remove it"
 	case n.fence.witness != nil:
-		s.WitnessErr = n.fence.witness.Error()
+		s.WitnessErr = cmq.Sentence(n.fence.witness)
 	default:
 		s.WitnessUp = true
 	}

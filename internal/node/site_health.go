@@ -1,29 +1,37 @@
 package node
 
 import (
-	"cmp"
 	"context"
+	"errors"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/history"
 	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/site/link"
 )
 
 // linkHealth is the link as this node sees it. It asks nobody.
 func (n *Node) linkHealth() adminapi.LinkHealth {
 	sites, state := n.meta.Table().Sites(), n.linkStatus()
 	l := adminapi.LinkHealth{
-		To: sites.Other.Name, Up: state.Up, Paused: sites.Paused, Heard: state.Heard, RoundTripSeconds: state.RoundTrip.Seconds(),
+		From: n.opt.SiteName, To: sites.Other.Name, Up: state.Up, Paused: sites.Paused, Heard: state.Heard, RoundTripSeconds: state.RoundTrip.Seconds(),
 		Connections: state.Connections, SentBytes: state.SentWire, ReceivedBytes: state.ReceivedWire, Witness: sites.Witness,
 	}
 	fence := n.fenceStatus()
 	if l.Fenced = fence.Why; l.Witness != "" {
 		l.WitnessDown, l.LeaseSeconds = fence.WitnessErr, max(0, fence.Lease.Seconds())
 	}
-	if !l.Up {
-		l.SilentSeconds = max(0, n.clock.Now().Sub(cmp.Or(state.Heard, n.started)).Seconds())
+	if l.Up {
+		return l
+	}
+	l.SilentSeconds, l.NeverUp = state.Silent.Seconds(), !state.Answered
+	if err := state.Failure; err != nil {
+		l.Error, l.Stranger = err.Error(), errors.Is(err, link.ErrStranger)
+	}
+	if s := sites.Forced; s != nil {
+		l.TookOver = s.Cleared && s.Ended != 0 && s.Why == "" && len(s.Only) == 0 && s.Order > sites.Obeyed
 	}
 	return l
 }

@@ -139,6 +139,10 @@ func (n *Node) joinSite(ctx context.Context, c *adminapi.LinkChange, done *admin
 	if err != nil {
 		return cmq.ErrSite(err.Error())
 	}
+	if done.Other != nil && done.Other.Cluster == v.Site.Cluster && n.link.Up() { // it has worked before
+		done.Reached = true
+		return nil
+	}
 	if err := n.mayJoin(ctx, v); err != nil {
 		return err
 	}
@@ -170,7 +174,7 @@ func (n *Node) mayJoin(ctx context.Context, v *link.Invitation) error {
 	switch sites := table.Sites(); {
 	case v.Site.Cluster == table.Cluster():
 		return siteRefusal("this cluster has made the code itself; give it to the other one, with --admin and an admin address there")
-	case sites.Linked() && (sites.Other.Cluster != v.Site.Cluster || n.link.Up()):
+	case sites.Linked() && (sites.Other.Cluster != v.Site.Cluster || table.QueueCount()+table.TopicCount() > 0):
 		return linkedAlready(sites)
 	case table.QueueCount()+table.TopicCount() > 0:
 		return siteRefusal("this cluster has queues or topics, and only an empty one can join another. If %s is empty, make the code here and give it there. "+

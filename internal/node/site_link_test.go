@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"testing"
 	"time"
@@ -140,6 +141,9 @@ func TestWhatCannotBeLinked(t *testing.T) {
 	require.False(t, a.meta.Table().Sites().Linked() || b.meta.Table().Sites().Linked())
 	b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code})
 	require.NoError(t, a.setPair())
+	awaitSites(t, b.link.Up)
+	require.True(t, b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code}).Reached, "it may be repeated")
 	refuses(startSite(t, 3).nodes[0], adminapi.Join, code, "does not know this code")
 	refuses(a, adminapi.Invite, "", "linked with site-2 already")
+	require.Equal(t, "at b: no", refusalText(fmt.Errorf("at b: %w", cmq.ErrSite("no"))))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -70,7 +71,7 @@ func (n *Node) reportOfOtherSite(ctx context.Context, other cmq.Site) *status.Re
 	case err != nil && (ctx.Err() != nil || errors.Is(err, cmq.ErrUnknownOutcome)):
 		report = status.Report{Site: adminapi.SiteStatus{Why: "timed out"}}
 	case err != nil:
-		report = status.Report{Site: adminapi.SiteStatus{Why: err.Error()}}
+		report = status.Report{Site: adminapi.SiteStatus{Why: cmq.Sentence(err)}}
 	}
 	report.Site.Number, report.Site.Name = other.Number, other.Name
 	return &report
@@ -83,6 +84,14 @@ func (n *Node) siteReport(ctx context.Context) *status.Report {
 	table := n.meta.Table()
 	report := &status.Report{Switch: table.Sites().Switch, Site: adminapi.SiteStatus{Number: n.opt.Site, Name: n.opt.SiteName, Answers: true}}
 	report.Site.Link, report.Site.Uncertain = n.linkHealth(), int(n.uncertainCount())
+	if table.Sites().Leader == n.opt.Site {
+		report.Listed = table.Families()
+	}
+	for _, note := range n.factNotes() {
+		if strings.Contains(note, ": undone, ") {
+			report.Site.Undone++
+		}
+	}
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for _, s := range table.Sets() {

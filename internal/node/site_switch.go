@@ -108,7 +108,7 @@ func (s switcher) Spread(ctx context.Context) error {
 	}
 	for _, v := range s.n.siteViews(ctx, true) {
 		if v.err != nil {
-			return cmq.ErrSite(fmt.Sprintf("node %d of %s does not answer, and all must: %v", v.node, s.n.opt.SiteName, v.err))
+			return cmq.ErrSite(fmt.Sprintf("node %d of %s does not answer, and all must: %s", v.node, s.n.opt.SiteName, cmq.Sentence(v.err)))
 		}
 	}
 	return nil
@@ -119,7 +119,7 @@ func (s switcher) Checks(ctx context.Context, takesOver bool) []cmq.SwitchCheck 
 	if !takesOver {
 		facts := cmq.SwitchCheck{Name: "accounts and settings"}
 		if behind, err := s.n.factsBehind(ctx); err != nil {
-			facts.Trouble, facts.Passing = err.Error(), true
+			facts.Trouble, facts.Passing = cmq.Sentence(err), true
 		} else if behind {
 			facts.Trouble, facts.Passing = "the latest changes have not reached both sites", true
 		}

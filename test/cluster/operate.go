@@ -47,10 +47,10 @@ func Ask[T any](c *Cluster, args ...string) (all []T) {
 	return all
 }
 
-// Link makes an empty cluster the other site of this one.
+// Link makes an empty cluster the other site of this one, and does not wait for the copies.
 func (c *Cluster) Link(empty *Cluster) {
 	c.t.Helper()
-	empty.Run("site", "link", Ask[struct{ Code string }](c, "site", "link")[0].Code)
+	empty.Run("site", "link", "--no-wait", Ask[struct{ Code string }](c, "site", "link")[0].Code)
 }
 
 // KillAll ends all processes at once.

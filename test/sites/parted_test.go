@@ -83,7 +83,7 @@ func TestNeverTwoOwners(t *testing.T) {
 
 func startWitness(t *testing.T, n *network, of *site) {
 	dir, addr := t.TempDir(), placeW.addr(1)+":7675"
-	command := n.spaces[placeW].Enter(binary, "witness", "--addr", addr, "--data", dir)
+	command := n.spaces[placeW].Enter(binary, "witness", "--addr", addr, "--data-dir", dir)
 	background(t, exec.Command(command[0], command[1:]...))
 	await(t, patience, func() error {
 		_, err := of.Try(t.Context(), "site", "witness", addr, "--code-file", filepath.Join(dir, "code"))

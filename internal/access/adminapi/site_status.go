@@ -26,6 +26,7 @@ type SiteStatus struct {
 	Answers    bool        `json:"answers"`
 	Why        string      `json:"why,omitempty"`        // it does not
 	SilentSets []cmq.SetID `json:"silentSets,omitempty"` // their queues are not counted
+	Undone     int         `json:"undone,omitempty"`     // changes of keys, accounts and settings that it had made, and a forced switch has undone
 	SiteHealth
 }
 
@@ -38,7 +39,8 @@ type SiteHealth struct {
 
 // LinkHealth is the link as one node sees it.
 type LinkHealth struct {
-	To               string    `json:"to"` // name of the other site
+	From             string    `json:"from"` // name of this site
+	To               string    `json:"to"`   // name of the other site
 	Up               bool      `json:"up"`
 	Paused           bool      `json:"paused"`
 	Heard            time.Time `json:"heard,omitzero"`
@@ -47,6 +49,12 @@ type LinkHealth struct {
 	Connections      int       `json:"connections"`
 	SentBytes        uint64    `json:"sentBytes"` // on the wire, since the node started
 	ReceivedBytes    uint64    `json:"receivedBytes"`
+
+	// While it is down:
+	NeverUp  bool   `json:"neverUp,omitempty"`  // since the node started, or was linked
+	Error    string `json:"error,omitempty"`    // of the last attempt, with its address
+	Stranger bool   `json:"stranger,omitempty"` // a cluster answers there that is not linked with this one
+	TookOver bool   `json:"tookOver,omitempty"` // this site has taken everything by force, and the other one has yet to learn of it
 
 	Fenced       string  `json:"fenced,omitempty"` // why the node does not answer for some or all queues
 	Witness      string  `json:"witness,omitempty"`
@@ -59,7 +67,7 @@ type TwinCounts struct {
 	Active    int `json:"active"`
 	Alone     int `json:"alone"`     // synchronous ones that confirm without the other site
 	Stalled   int `json:"stalled"`   // synchronous ones that wait for it
-	Seeding   int `json:"seeding"`   // the other site gets what it lacks
+	Seeding   int `json:"seeding"`   // their copies at the other site are not known to be whole
 	Switching int `json:"switching"` // given up here, and not known to be active there
 	Ceded     int `json:"ceded"`     // taken by force, and their differences are not listed yet
 

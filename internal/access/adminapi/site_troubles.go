@@ -28,28 +28,96 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 	}
 	const which = "cmq site status --queues names them."
 	l, lag := &h.Link, h.Behind()
-	add(!l.Up, "link-down", false, "the link to "+l.To+" is down",
-		"Queues that are active there cannot be used from here, and it gets no copies.",
-		"Check that it runs, and that its site.addr can be reached. If it is lost: cmq site switch --force.")
-	add(l.Paused, "paused", false, "the link is paused", "No messages are copied.", "cmq site resume")
-	add(l.Fenced != "", "fenced", true, "it is fenced: "+l.Fenced, "It does not answer for queues that the other site may have taken.",
-		"Restore the link or the witness. If the other site is gone: cmq site go-on.")
+	add(!l.Up, "link-down", false, l.whyDown(), l.downMeans(), l.downAdvice())
+	add(l.Paused, "paused", false, "the link is paused", "No messages are copied, and queues and topics that are sync, wait refuse sends and receives.", "cmq site resume")
+	add(l.Fenced != "", "fenced", true, "it is fenced: "+l.Fenced, "It does not answer for queues that the other site may have taken.", l.stoppedAdvice())
 	add(l.WitnessDown != "", "witness", false, "the witness at "+l.Witness+" gives no lease: "+l.WitnessDown,
-		"If the link fails too, this site stops.", "Start cmq witness there, or name another one with cmq site witness.")
-	add(h.Stalled > 0, "stalled", true, some(h.Stalled)+" waiting for "+l.To, "Their sends and receives are refused.",
-		which+" Restore or resume the link. If the other site is gone: cmq site go-on.")
+		"This site stops while the link is down too.", "Start cmq witness there, or remove it: cmq site witness --remove")
+	add(h.Stalled > 0, "stalled", true, some(h.Stalled)+" waiting for "+l.To, "Their sends and receives are refused.", which+" "+l.stoppedAdvice())
 	add(h.Alone > 0, "alone", false, some(h.Alone)+" confirming alone, although synchronous", "What is sent now is lost if this site is.",
 		"It ends when the other site has caught up. "+which)
-	add(lag.Millis > farBehind, "behind", false, fmt.Sprintf("%s lacks %d messages, and is %s behind", l.To, lag.Messages, cmq.UnitSeconds.Format(float64(lag.Millis)/1000)),
-		"A forced switch would lose them.", "Check the link's capacity, site.rate, and the disks of the other site.")
-	add(h.Seeding > 0, "seeding", false, some(h.Seeding)+" being copied to "+l.To, "Until that ends it has an older state of them, or none.", "Wait. "+which)
+	behind, slow := cmq.UnitSeconds.Format(float64(lag.Millis)/1000), l.copyAdvice("Check the link's capacity, site.rate, and the disks of the other site.")
+	add(lag.Millis > farBehind && lag.Messages > 0, "behind", false, fmt.Sprintf("%s lacks %d messages, and is %s behind", l.To, lag.Messages, behind),
+		"They are lost if this site is.", slow)
+	add(lag.Millis > farBehind && lag.Messages == 0, "behind", false, fmt.Sprintf("%s is %s behind with receives, deletes and other changes", l.To, behind),
+		"If this site is lost, messages that were done here may come again there.", slow)
+	copied := " being copied to " + l.To
+	if !l.Up || l.Paused {
+		copied = " not known to have a whole copy at " + l.To
+	}
+	add(h.Seeding > 0, "seeding", false, some(h.Seeding)+copied, "It may have an older state of them, or none: they are not safe from the loss of this site yet.",
+		l.copyAdvice("Wait.")+" "+which)
 	add(h.Switching > 0, "switching", true, some(h.Switching)+" being handed over to "+l.To, "Nobody serves them until it has taken over.",
-		"That takes a moment while the link is up. If the other site is lost: cmq site switch --force.")
+		l.copyAdvice("That takes a moment."))
 	add(h.Ceded > 0, "ceded", false, some(h.Ceded)+" taken over by force, and not compared yet", "They are not copied back until then.",
 		"That is done by itself while the link is up; see cmq site reconcile --summary.")
 	add(h.Uncertain > 0, "uncertain", false, fmt.Sprintf("%d messages are uncertain after a forced switch", h.Uncertain),
 		"They may be missing or done twice.", "Settle them with cmq site reconcile.")
 	return list
+}
+
+func (l *LinkHealth) whyDown() string {
+	what := "the link to " + l.To + " is down"
+	if l.Error != "" {
+		what += ": " + l.Error
+	}
+	return what
+}
+
+func (l *LinkHealth) downMeans() string {
+	if l.TookOver {
+		return "This site has taken over by force. What it confirms has no copy until " + l.To + " is back."
+	}
+	return "Queues that are active there cannot be used from here, and it gets no copies."
+}
+
+func (l *LinkHealth) downAdvice() string {
+	const check = "Check that it runs, and that this site reaches it at its site.advertise."
+	switch {
+	case l.TookOver && l.Stranger:
+		return "It is another cluster now. End the link with cmq site unlink; then an empty cluster with an unused site.number can be linked."
+	case l.TookOver:
+		return "When it runs again: cmq site return. If it is lost for good: cmq site unlink."
+	case l.Stranger:
+		return "It has unlinked, was restored or founded anew, or the address is that of another cluster; run cmq site status there. " +
+			"If it goes on with the queues, stop this site. If it has lost them, see docs/operate/switching.md."
+	}
+	force := "cmq site switch --to " + l.From + " --force"
+	switch {
+	case l.WitnessDown != "":
+		return check + " If it and the witness are lost: " + removeWitness + ", then " + force + " --old-site-is-stopped."
+	case l.Witness == "":
+		return check + " If it is lost, and surely stopped: " + force + " --old-site-is-stopped."
+	}
+	return check + " If it is lost: " + force + "."
+}
+
+const removeWitness = "cmq site witness --remove --old-site-is-stopped"
+
+// stoppedAdvice is for queues that are not served until the other site answers.
+func (l *LinkHealth) stoppedAdvice() string {
+	switch {
+	case l.Up:
+		return l.copyAdvice("That ends by itself while the link is up.")
+	case l.Stranger:
+		return "See first what has become of " + l.To + "."
+	case l.WitnessDown != "":
+		return "Restore the link or the witness. If both are gone, and " + l.To + " stays stopped: " + removeWitness + "."
+	case l.Witness == "":
+		return "Restore the link. If " + l.To + " is gone, and surely stopped: cmq site go-on --old-site-is-stopped."
+	}
+	return "Restore the link. If " + l.To + " is gone: cmq site go-on."
+}
+
+// copyAdvice is for what ends when enough has been copied.
+func (l *LinkHealth) copyAdvice(whileItCarries string) string {
+	switch {
+	case !l.Up:
+		return "Nothing is copied until the link is up."
+	case l.Paused:
+		return "That lasts until: cmq site resume."
+	}
+	return whileItCarries
 }
 
 func some(queues int) string {

@@ -181,6 +181,7 @@ type Family struct {
 	Shard       cmq.ShardID
 	Set         cmq.SetID // of this site
 	Topic       bool
+	Bare        bool // a topic without subscriptions, which its set need not know
 	Owner, Name string
 	Policy      cmq.SitePolicy
 }
@@ -190,11 +191,11 @@ func (t *Table) Families() []Family {
 	list := make([]Family, 0, t.queues.Len()+t.topics.Len())
 	for _, q := range t.queues.Values() {
 		for _, shard := range q.Shards {
-			list = append(list, Family{shard.ID, shard.Set, false, q.Owner, q.Name, q.Attributes.Site})
+			list = append(list, Family{shard.ID, shard.Set, false, false, q.Owner, q.Name, q.Attributes.Site})
 		}
 	}
 	for _, topic := range t.topics.Values() {
-		list = append(list, Family{topic.ID.Shard(), topic.Set, true, topic.Owner, topic.Name, topic.Site})
+		list = append(list, Family{topic.ID.Shard(), topic.Set, true, len(t.Subscriptions(topic.ID)) == 0, topic.Owner, topic.Name, topic.Site})
 	}
 	slices.SortFunc(list, func(a, b Family) int { return cmp.Compare(a.Shard, b.Shard) })
 	return list

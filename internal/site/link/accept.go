@@ -54,6 +54,7 @@ func (l *Link) admit(raw net.Conn, known func()) {
 	p := l.pairing
 	l.mu.Unlock()
 	if p == nil {
+		turnAway(raw)
 		return
 	}
 	conn := tls.Server(counted{raw, l}, p.keys)
@@ -81,6 +82,13 @@ func (l *Link) admit(raw net.Conn, known func()) {
 		}
 	}
 	c.run(conn, h)
+}
+
+// turnAway shows a key that nobody expects. So a site that was unlinked can tell that from a broken way.
+func turnAway(raw net.Conn) {
+	ctx, cancel := context.WithTimeout(context.Background(), doubt)
+	defer cancel()
+	_ = tls.Server(raw, Keys(NewSecret(), 0, 0)).HandshakeContext(ctx) // it cannot succeed
 }
 
 func (l *Link) noteRefused(raw net.Conn, err error) {

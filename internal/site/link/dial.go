@@ -34,6 +34,7 @@ func (l *Link) keep(p *pairing) {
 			continue
 		}
 		found, err := l.search(p)
+		l.noteSearch(p, err)
 		switch {
 		case err == nil && (s == nil || !s.answers() || s.unfit.Load() && found.fit):
 			s, said = l.use(p, found, s), ""
@@ -45,6 +46,14 @@ func (l *Link) keep(p *pairing) {
 		}
 		sleep(p.ctx, retry)
 		retry = min(2*retry, lastRetry)
+	}
+}
+
+func (l *Link) noteSearch(p *pairing, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.pairing == p {
+		l.failure = err
 	}
 }
 

@@ -76,7 +76,7 @@ func (l *Link) Knock(ctx context.Context, v *Invitation, payload []byte) (answer
 		if err == nil {
 			return visit(ctx, conn, payload)
 		}
-		if errors.Is(err, errStranger) {
+		if errors.Is(err, ErrStranger) {
 			why = ErrNotInvited
 		}
 		failed += fmt.Sprintf("; %s: %v", addr, err)

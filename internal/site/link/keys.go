@@ -15,7 +15,8 @@ import (
 // protocol names all that this package says on a connection.
 const protocol = "cmq-site/1"
 
-var errStranger = errors.New("it does not have the secret of this pair of sites, or is another cluster than the one that was linked")
+// ErrStranger says that somebody answers who does not have the keys of the pair.
+var ErrStranger = errors.New("it does not have the secret of this pair of sites, or is another cluster than the one that was linked")
 
 // Keys is how one cluster of a pair speaks TLS. Its certificate says nothing but its key, which the other one can compute as well; so nothing expires,
 // and clocks do not matter. A node that is shown its own site's key refuses it.
@@ -29,7 +30,7 @@ func Keys(secret string, self, other uint64) *tls.Config {
 		ClientAuth:   tls.RequireAnyClientCert, InsecureSkipVerify: true, // there is no authority: the key itself is checked
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 || !expected.Equal(s.PeerCertificates[0].PublicKey) {
-				return errStranger
+				return ErrStranger
 			}
 			return nil
 		},

@@ -47,6 +47,11 @@ type State struct {
 	Heard     time.Time // when anything came from there last; zero: not since this node started
 	RoundTrip time.Duration
 
+	// Of calls from here, which may fail although those from there arrive:
+	Answered bool          // one was, since this node started or was linked
+	Silent   time.Duration // since the last answer, or else since then
+	Failure  error         // of the last search for a node, with the address; nil: it found one
+
 	Sent, Received         uint64 // bytes, before compression and duplication
 	SentWire, ReceivedWire uint64 // bytes on the connections
 	Connections            int
@@ -98,6 +103,7 @@ type Link struct {
 	closed  bool
 	deaf    bool             // no further callers are taken
 	pairing *pairing         // nil: there is none
+	failure error            // see State
 	current *session         // that takes new calls; nil: there is none
 	calls   map[uint64]*call // that were sent, and have no answer
 	waiting []*call          // for a session, oldest first
@@ -141,7 +147,7 @@ func (l *Link) SetPair(p Pair) {
 		l.mu.Unlock()
 		return
 	}
-	if l.pairing, l.current = nil, nil; old != nil {
+	if l.pairing, l.current, l.failure = nil, nil, nil; old != nil {
 		old.end()
 	}
 	l.pulse.Store(0)
@@ -184,6 +190,14 @@ func (l *Link) State() State {
 	}
 	if heard := l.heard.Load(); heard != 0 {
 		s.Heard = l.born.Add(time.Duration(heard))
+	}
+	if s.Answered, s.Silent = l.pulse.Load() != 0, l.since(&l.pulse); !s.Answered {
+		s.Silent = l.since(&l.paired)
+	}
+	if !s.Up {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		s.Failure = l.failure
 	}
 	return s
 }

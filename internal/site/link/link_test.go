@@ -253,3 +253,16 @@ func TestInvitation(t *testing.T) {
 		require.ErrorIs(t, err, link.ErrNotReached)
 	})
 }
+
+func TestStateSaysWhyTheLinkIsDown(t *testing.T) {
+	inNetwork(t, func(t *testing.T, n *network) {
+		n.node("b", 0, link.Pair{})
+		a := n.node("a", 0, link.Pair{Secret: "ours", Self: 1, Other: 2, Addrs: []string{"b"}})
+		wait(time.Second)
+		s := a.State()
+		require.ErrorIs(t, s.Failure, link.ErrStranger, "it has unlinked")
+		require.ErrorContains(t, s.Failure, "b: ")
+		require.False(t, s.Answered)
+		require.GreaterOrEqual(t, s.Silent, time.Second)
+	})
+}

@@ -16,6 +16,7 @@ type Report struct {
 	Site     adminapi.SiteStatus `json:"site"` // without counts
 	Switch   *cmq.Switch         `json:"switch,omitempty"`
 	Families []cmq.TwinStatus    `json:"families"`
+	Listed   []meta.Family       `json:"listed,omitempty"` // by the table of a site that leads; the other one may not have heard of them yet
 }
 
 // Table is the metadata of the site that is asked.
@@ -48,8 +49,11 @@ func Combine(table Table, here, there *Report) *adminapi.SitesStatus {
 	if s := there.Switch; s != nil && (all.Switch == nil || s.Order > all.Switch.Order) {
 		all.Switch = s
 	}
+	if s := table.Sites(); !there.Site.Answers && !all.Switch.UnderWay() && all.Switch.ID() < max(s.Reign, s.Heeded, s.Against.ID()) {
+		all.Switch = nil // the other site has ordered a later one
+	}
 	sides := [2]*side{sideOf(here, &all.Sites[0]), sideOf(there, &all.Sites[1])}
-	for _, shards := range byQueue(table.Families()) {
+	for _, shards := range byQueue(union(table.Families(), there.Listed)) {
 		all.Queues = append(all.Queues, queueAt(sides, shards))
 	}
 	slices.SortStableFunc(all.Queues, func(a, b adminapi.QueueAtSites) int {
@@ -64,6 +68,13 @@ func Combine(table Table, here, there *Report) *adminapi.SitesStatus {
 		}
 	}
 	return all
+}
+
+// union is the families of two tables, by their shards.
+func union(here, there []meta.Family) []meta.Family {
+	all := slices.Concat(here, there)
+	slices.SortStableFunc(all, func(a, b meta.Family) int { return cmp.Compare(a.Shard, b.Shard) })
+	return slices.CompactFunc(all, func(a, b meta.Family) bool { return a.Shard == b.Shard })
 }
 
 // byQueue groups the shards of each queue, which come one after the other.
@@ -84,7 +95,7 @@ func queueAt(sides [2]*side, shards []meta.Family) adminapi.QueueAtSites {
 	q.Policy, q.Down = first.Policy.Mode.Words()
 	var counts [2]adminapi.TwinCounts
 	for i, s := range sides {
-		counts[i] = s.count(shards)
+		counts[i] = s.count(shards, sides[1-i])
 		c := &counts[i]
 		if s.Add(*c); c.Active > 0 {
 			q.ActiveAt = append(q.ActiveAt, s.Name)
@@ -100,10 +111,10 @@ func queueAt(sides [2]*side, shards []meta.Family) adminapi.QueueAtSites {
 		switch {
 		case here:
 		case !s.whole():
-			if q.Presumed = true; there && counts[1-i].Switching == 0 {
+			if q.Presumed = counts[1-i].Switching == 0; there && q.Presumed {
 				q.ActiveAt = append(q.ActiveAt, s.Name)
 			}
-		case !there && s.Number == first.Policy.Home: // no set has it yet, as a topic without subscriptions
+		case !there && s.Number == first.Policy.Home: // as far as is known no set has it yet
 			s.Active++
 			q.ActiveAt = append(q.ActiveAt, s.Name)
 		}
@@ -111,20 +122,35 @@ func queueAt(sides [2]*side, shards []meta.Family) adminapi.QueueAtSites {
 	return q
 }
 
+// has reports whether a set of the site has the family in one of the roles.
+func (s *side) has(family cmq.ShardID, roles ...cmq.TwinRole) bool {
+	return slices.ContainsFunc(s.families[family], func(f *cmq.TwinStatus) bool { return slices.Contains(roles, f.Role) })
+}
+
+// untold reports whether a family is at home here and has no twin yet: its set has still to hear of the link, or of the family.
+func (s *side) untold(f *meta.Family, other *side) bool {
+	return s.Number == f.Policy.Home && s.whole() && other.whole() && s.families[f.Shard] == nil &&
+		!other.has(f.Shard, cmq.TwinActive, cmq.TwinStandby, cmq.TwinCeded)
+}
+
 // count counts one queue: each number is 1 if any of its shards is so.
-func (s *side) count(shards []meta.Family) (c adminapi.TwinCounts) {
+func (s *side) count(shards []meta.Family, other *side) (c adminapi.TwinCounts) {
 	note := func(count *int, is bool) {
 		if is {
 			*count = 1
 		}
 	}
 	for _, shard := range shards {
+		if s.untold(&shard, other) {
+			c.Active = 1
+			note(&c.Seeding, !shard.Bare)
+		}
 		for _, f := range s.families[shard.Shard] {
 			active, synchronous := f.Role == cmq.TwinActive, f.Mode != cmq.SiteAsync
 			note(&c.Active, active)
 			note(&c.Alone, active && synchronous && f.Alone)
 			note(&c.Stalled, active && synchronous && !f.Alone && (!s.Link.Up || s.Link.Paused))
-			note(&c.Seeding, f.Seeding)
+			note(&c.Seeding, f.Seeding || active && (!f.Known || other.has(f.Family, cmq.TwinBlank)))
 			note(&c.Switching, !active && f.Ships)
 			note(&c.Ceded, f.Role == cmq.TwinCeded && !f.Listed)
 			if synchronous {

@@ -14,7 +14,7 @@ import (
 // spread is a table with one queue of two shards.
 type spread struct{}
 
-func (spread) Sites() *cmq.Sites { return &cmq.Sites{Leader: 1} }
+func (spread) Sites() *cmq.Sites { return &cmq.Sites{Leader: 1, Reign: 34} }
 
 func (spread) Families() []meta.Family {
 	return []meta.Family{{Shard: cmq.QueueID(7).Shard(0), Name: "pay", Policy: cmq.SitePolicy{Home: 2}}, {Shard: cmq.QueueID(7).Shard(1), Name: "pay"}}
@@ -33,7 +33,7 @@ func reportOf(name string, up bool, f cmq.TwinStatus) *Report {
 
 func TestCombine(t *testing.T) {
 	standby, gone := cmq.TwinStatus{Role: cmq.TwinStandby}, &Report{Site: adminapi.SiteStatus{Name: "south"}}
-	active := cmq.TwinStatus{Role: cmq.TwinActive, Ships: true, Alone: true, Behind: cmq.Lag{Messages: 3, Millis: 200}}
+	active := cmq.TwinStatus{Role: cmq.TwinActive, Ships: true, Known: true, Alone: true, Behind: cmq.Lag{Messages: 3, Millis: 200}}
 	leaderless := &Report{Site: adminapi.SiteStatus{Name: "north", Answers: true, SilentSets: []cmq.SetID{2}}}
 	leaderless.Site.Link.Up = true
 	empty := func(name string, number cmq.SiteID) *Report {
@@ -51,9 +51,12 @@ func TestCombine(t *testing.T) {
 		"its site is slow":      {reportOf("north", true, standby), gone, "[south] [unknown] 0/0 0+0 [south:silent]"},
 		"its set is away":       {leaderless, reportOf("south", true, standby), "[north] [unknown] 0/0 0+0 [north:silent-sets]"},
 		"nobody knows of it":    {leaderless, gone, "[] [unknown] 0/0 0+0 [north:silent-sets south:silent]"},
-		"no set has it":         {empty("north", 1), empty("south", 2), "[south] [] 0/0 0+1 []"},
-		"it waits":              {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Mode: cmq.SiteWait}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
-		"it goes on":            {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Mode: cmq.SiteGoOn, Alone: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
+		"no set has it":         {empty("north", 1), empty("south", 2), "[south] [seeding] 0/0 0+1 [south:seeding]"},
+		"its set is not told":   {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinBlank}), empty("south", 2), "[south] [seeding] 0/0 0+1 [south:seeding]"},
+		"its twin is silent":    {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinActive}), empty("south", 2), "[north] [seeding] 0/0 1+0 [north:seeding]"},
+		"yielded to nobody":     {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), gone, "[] [ownerless] 0/0 0+0 [north:link-down north:switching]"},
+		"it waits":              {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteWait}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
+		"it goes on":            {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteGoOn, Alone: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
 		"between the two":       {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), reportOf("south", true, standby), "[] [ownerless] 0/0 0+0 [north:switching]"},
 		"after a forced switch": {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinCeded}), reportOf("south", true, active), "[south] [ceded] 6/200 0+1 [north:ceded]"},
 	} {
@@ -66,4 +69,21 @@ func TestCombine(t *testing.T) {
 		got := fmt.Sprintf("%v %v %d/%d %d+%d %v", q.ActiveAt, q.States(), q.Behind.Messages, q.Behind.Millis, all.Sites[0].Active, all.Sites[1].Active, troubles)
 		require.Equal(t, row.want, got, name)
 	}
+}
+
+func TestQueuesThatOnlyTheLeadingSiteKnowsAreShown(t *testing.T) {
+	here, there := reportOf("north", true, cmq.TwinStatus{}), reportOf("south", true, cmq.TwinStatus{})
+	there.Site.Number, there.Listed = 2, []meta.Family{
+		{Shard: cmq.QueueID(8).Shard(0), Name: "new", Policy: cmq.SitePolicy{Home: 2}},
+		{Shard: cmq.QueueID(9).Shard(0), Name: "news", Topic: true, Bare: true, Policy: cmq.SitePolicy{Home: 2}},
+	}
+	queues := Combine(spread{}, here, there).Queues
+	require.Equal(t, []string{"seeding"}, queues[0].States())
+	require.Empty(t, queues[1].States(), "there is nothing to copy")
+}
+
+func TestAnOlderSwitchIsNotTheLast(t *testing.T) {
+	here := reportOf("north", false, cmq.TwinStatus{})
+	here.Switch = &cmq.Switch{Order: 17, Ended: 1}
+	require.Nil(t, Combine(spread{}, here, new(Report)).Switch)
 }

@@ -33,7 +33,7 @@ const (
 	Starting   Reason = "it has not read the metadata since it started"
 	Unanswered Reason = "it has not heard from the other site since it started"
 	NoLease    Reason = "it has a lease neither from the other site nor from the witness"
-	Overruled  Reason = "the other site has forced a switch, which this one has not heeded yet"
+	Overruled  Reason = "the other site has forced a switch, and this one has not stepped down yet"
 )
 
 // Fenced reports whether the node must not answer for a family that has a twin. It reads the clock only if there is a witness.

@@ -19,7 +19,8 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 	p.Switch.Heard, p.Behind = c.LastHeard(ctx)
 	all, err := survey(ctx, c, t, &p.Switch)
 	p.Families = len(all) - len(all.in(cmq.TwinActive))
-	p.Whole, p.Blank = len(all.that(twin.whole)), len(all.in(cmq.TwinNone, cmq.TwinBlank))-len(all.that(twin.unborn))
+	blank := all.in(cmq.TwinNone, cmq.TwinBlank).that(func(f twin) bool { return !f.unborn() || !f.Bare })
+	p.Whole, p.Blank, p.BlankNames = len(all.that(twin.whole)), len(blank), blank.say("%s")
 	p.Checks = []cmq.SwitchCheck{passing("leaders of the new site", text(err))}
 
 	there, err := c.Ask(ctx, Question{})
@@ -29,13 +30,13 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 		a, err := askWitness(ctx, c, s, asking(t.Site(), s))
 		known, against = max(known, a.Own, a.Forced.ID()), later(against, a.Forced)
 		p.Running, p.WentOn = err == nil && runs(c, a), a.Alone
-		p.Checks = append(p.Checks, needsWitness(err))
+		p.Checks = append(p.Checks, needsWitness(s, err))
 	}
 	p.Switch.Order = known.Next(t.Site())
 	p.Checks = append(p.Checks,
 		passing("earlier switches", when(taking(s), "a forced one is under way")),
 		lasting("switches of the old site", when(!witness.MayForce(&p.Switch, s.Heeded, against), overrules(s))),
-		lasting("one owner", doubt(s, &p.Switch, all)))
+		lasting("only one site confirms", doubt(s, &p.Switch, all)))
 	if r.DryRun || p.Obstacle() != nil {
 		return p, nil
 	}
@@ -54,8 +55,13 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 func runs(c Cluster, a witness.Answer) bool { return a.Silent < c.Term()*3/10 }
 
 // needsWitness is a check that no word replaces: a witness that was not told would give the other site leases when that comes back.
-func needsWitness(err error) cmq.SwitchCheck {
-	return lasting("witness", when(err != nil, text(err)+"; if it is gone too: cmq site witness --remove --old-site-is-stopped"))
+func needsWitness(s *cmq.Sites, err error) cmq.SwitchCheck {
+	const remove = "cmq site witness --remove --old-site-is-stopped"
+	if err != nil {
+		return lasting("witness", text(err)+"; if it is gone too: "+remove)
+	}
+	return warning("witness", when(!s.Witnessed(),
+		fmt.Sprintf("it is only %s, so without %s this site answers for no queue, also afterwards, until: %s", s.Witnessing.Stage, s.Other.Name, remove)))
 }
 
 // withEarlier adds the names of a forced switch that the other site has not heeded, for that learns only of the newest.
@@ -73,7 +79,7 @@ func withEarlier(s *cmq.Sites, only []cmq.QueueID) []cmq.QueueID {
 func taking(s *cmq.Sites) bool { return s.Switch.UnderWay() && s.Switch.Cleared }
 
 func overrules(s *cmq.Sites) string {
-	return fmt.Sprintf("%[1]s has forced a switch itself, which this site has not heeded; if %[1]s has stopped since, add --old-site-is-stopped", s.Other.Name)
+	return fmt.Sprintf("%[1]s has forced a switch itself, which this site has not carried out yet; if %[1]s has stopped since, add --old-site-is-stopped", s.Other.Name)
 }
 
 // doubt says why the other site might go on confirming; empty: it will not.
@@ -215,8 +221,8 @@ func GoOn(ctx context.Context, c Cluster, stopped, dryRun bool) (*cmq.SwitchPlan
 	p := &cmq.SwitchPlan{Reachable: err == nil, Witnessed: s.Witnessed()}
 	p.Switch.Heard, _ = c.LastHeard(ctx)
 	p.Checks = []cmq.SwitchCheck{
-		lasting("link", when(p.Reachable, s.Other.Name+" answers, so it is not gone")),
-		lasting("one owner", when(!stopped && !p.Witnessed, "without a witness "+s.Other.Name+" may have taken queues by force; stop it, and add --old-site-is-stopped")),
+		lasting("the other site is out of reach", when(p.Reachable, s.Other.Name+" answers, so it is not gone")),
+		lasting("only one site confirms", when(!stopped && !p.Witnessed, "without a witness "+s.Other.Name+" may have taken queues by force; stop it, and add --old-site-is-stopped")),
 	}
 	against := s.Against
 	if s.Witness != "" {
@@ -226,7 +232,7 @@ func GoOn(ctx context.Context, c Cluster, stopped, dryRun bool) (*cmq.SwitchPlan
 		}
 		a, err := askWitness(ctx, c, s, q)
 		against, p.Running = later(against, a.Forced), err == nil && runs(c, a)
-		p.Checks = append(p.Checks, needsWitness(err))
+		p.Checks = append(p.Checks, needsWitness(s, err))
 	}
 	p.Checks = append(p.Checks, warning("switches of the other site", when(against.ID() > s.Heeded,
 		s.Other.Name+" has forced a switch; what it has taken stays there, unless it is forced back")))

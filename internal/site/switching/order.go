@@ -2,6 +2,7 @@ package switching
 
 import (
 	"context"
+	"errors"
 
 	"github.com/opencmq/cmq/internal/cmq"
 )
@@ -60,7 +61,7 @@ func left(t Table, last *cmq.Switch) cmq.SiteID {
 }
 
 func unreached(r Request, other cmq.Site, err error) *cmq.SwitchPlan {
-	return &cmq.SwitchPlan{Switch: cmq.Switch{To: r.To, Only: r.Only}, Checks: []cmq.SwitchCheck{passing("link", other.Name+" does not answer: "+err.Error())}}
+	return &cmq.SwitchPlan{Switch: cmq.Switch{To: r.To, Only: r.Only}, Checks: []cmq.SwitchCheck{passing("link", silence(other, err))}}
 }
 
 // Last is the newest switch of either site, as far as the other one answers; nil: there was none. With an order it is that of the site which gave it.
@@ -105,8 +106,10 @@ func text(err error) string {
 	if err == nil {
 		return ""
 	}
-	if e, ok := err.(*cmq.Error); ok {
-		return e.Text
-	}
-	return err.Error()
+	return cmq.Sentence(err)
+}
+
+// silence says that the other site has not answered a question.
+func silence(other cmq.Site, err error) string {
+	return other.Name + " does not answer" + when(!errors.Is(err, cmq.ErrSiteDown), ": "+text(err))
 }

@@ -39,18 +39,19 @@ func giveAway(ctx context.Context, c Cluster, r Request) (*cmq.SwitchPlan, error
 		p.Behind = p.Behind.Plus(f.status.Behind)
 	}
 	p.Families = len(active)
+	p.Already = err == nil && (len(r.Only) > 0 || s.Leader != t.Site()) && len(all.that(func(f twin) bool { return !f.givenAway(t.Site()) })) == 0
 	p.Checks = []cmq.SwitchCheck{
 		{Name: "link", Trouble: when(s.Paused, "it is paused; see: cmq site resume")},
 		passing("earlier switches", cmp.Or(
 			when(s.Switch.UnderWay() || there.Switch.UnderWay(), "one is under way"),
-			when(unheeded(s) || there.Forced.ID() > s.Heeded || unobeyed(s), "a forced one is not heeded yet"))),
+			when(unheeded(s) || there.Forced.ID() > s.Heeded || unobeyed(s), "the old site of a forced one has not stepped down yet"))),
 		passing("leaders of the old site", text(err)),
 	}
 	p.Checks = append(p.Checks, there.Plan.Checks...)
 	p.Checks = append(p.Checks,
-		passing("seeding", active.that(func(f twin) bool { return f.status.Seeding || !f.status.Known }).say("the twins of %s have no whole state yet")),
+		passing("copying", active.that(func(f twin) bool { return f.status.Seeding || !f.status.Known }).say("the copies of %s are not complete yet")),
 		passing("lag", when(p.Behind.Millis > mostLag.Milliseconds(), fmt.Sprintf("%d messages and %.1f s behind", p.Behind.Messages, float64(p.Behind.Millis)/1000))),
-		passing("moves at the old site", moving(all)))
+		passing("no queue changes sets at the old site", moving(all)))
 	p.Checks = append(p.Checks, c.Checks(ctx, false)...)
 	known := max(there.Highest, there.Plan.Switch.Order, all.highest())
 	if s.Witness != "" {
@@ -81,14 +82,14 @@ func readiness(ctx context.Context, c Cluster, r Request) (*cmq.SwitchPlan, erro
 	absent := all.in(cmq.TwinNone, cmq.TwinBlank, cmq.TwinCeded).that(func(f twin) bool { return !f.unborn() })
 	return &cmq.SwitchPlan{Switch: cmq.Switch{Order: all.highest()}, Checks: append([]cmq.SwitchCheck{
 		passing("leaders of the new site", text(err)),
-		passing("differences", unlisted.say("those of %s are not listed yet; see: cmq site reconcile")),
-		passing("twins", absent.say("those of %s do not trail yet")),
-		passing("moves at the new site", moving(all)),
+		passing("differences", unlisted.say("what differs after the forced switch is not listed yet for %s; see: cmq site reconcile")),
+		passing("copies at the new site", absent.say("it does not follow %s yet")),
+		passing("no queue changes sets at the new site", moving(all)),
 	}, c.Checks(ctx, true)...)}, nil
 }
 
 func moving(all twins) string {
-	return all.that(func(f twin) bool { return f.status.Moving }).say("under way for %s")
+	return all.that(func(f twin) bool { return f.status.Moving }).say("wait until the move of %s has ended")
 }
 
 // yield carries out a planned switch, from the top. Each family changes sites by itself, so its clients wait for one trip over the link.
@@ -122,7 +123,7 @@ func yield(ctx context.Context, c Cluster, s *cmq.Switch) error {
 func yieldOnce(ctx context.Context, c Cluster, t Table, s *cmq.Switch) (open string) {
 	all, err := survey(ctx, c, t, s)
 	if err != nil {
-		return err.Error()
+		return text(err)
 	}
 	active := all.that(func(f twin) bool {
 		return f.status.Role == cmq.TwinActive && f.status.Order < s.Order || f.unborn() && f.Policy.Home == t.Site()
@@ -139,7 +140,7 @@ func yieldOnce(ctx context.Context, c Cluster, t Table, s *cmq.Switch) (open str
 		}
 	}
 	if len(stay) > 0 {
-		return stay.say("still at the old site: %s; ") + err.Error()
+		return stay.say("still at the old site: %s; ") + text(err)
 	}
 	if open = all.unsettled(t.Site()).say("still being made or moved at the old site: %s"); open != "" {
 		return open

@@ -82,7 +82,7 @@ func askWitness(ctx context.Context, c Cluster, s *cmq.Sites, q witness.Question
 	a, err := c.Witness(ctx, s, q)
 	switch {
 	case err != nil:
-		return witness.Answer{}, refuse("the witness %s does not answer: %v", s.Witness, err)
+		return witness.Answer{}, refuse("the witness %s does not answer: %s", s.Witness, text(err))
 	case a.Refusal != "":
 		return witness.Answer{}, refuse("the witness %s refuses: %s", s.Witness, a.Refusal)
 	}

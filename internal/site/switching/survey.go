@@ -32,6 +32,14 @@ func (t twin) safe() bool {
 // unborn reports whether it is a topic to which nobody has subscribed yet, so that no set knows it.
 func (t twin) unborn() bool { return t.Topic && t.status.Role == cmq.TwinNone && !t.status.Moving }
 
+// givenAway reports whether a planned switch has nothing left to do for it at the site.
+func (t twin) givenAway(site cmq.SiteID) bool {
+	if t.status.Role == cmq.TwinNone {
+		return t.Policy.Home != site && !t.status.Moving
+	}
+	return t.status.Role != cmq.TwinActive && !t.status.Ships
+}
+
 // twins are those of a switch.
 type twins []twin
 

@@ -41,14 +41,14 @@ func TestPlannedSwitchAndReturn(t *testing.T) {
 func TestCheckList(t *testing.T) {
 	id := mail.Shard(0)
 	for name, spoil := range map[string]func(*world){
-		"link":                  func(w *world) { w.cut = true },
-		"seeding":               func(w *world) { w.north.twins[id].Seeding = true },
-		"lag":                   func(w *world) { w.north.twins[id].Behind.Millis = 6000 },
-		"differences":           func(w *world) { w.south.twins[id].Role = cmq.TwinCeded },
-		"twins":                 func(w *world) { w.south.twins[id].Role = cmq.TwinBlank },
-		"moves at the old site": func(w *world) { w.north.twins[id].Moving = true },
-		"moves at the new site": func(w *world) { w.south.twins[id].Moving = true },
-		"earlier switches":      func(w *world) { w.south.record.Forced = &cmq.Switch{Order: 18, Ended: 1} },
+		"link":                                  func(w *world) { w.cut = true },
+		"copying":                               func(w *world) { w.north.twins[id].Seeding = true },
+		"lag":                                   func(w *world) { w.north.twins[id].Behind.Millis = 6000 },
+		"differences":                           func(w *world) { w.south.twins[id].Role = cmq.TwinCeded },
+		"copies at the new site":                func(w *world) { w.south.twins[id].Role = cmq.TwinBlank },
+		"no queue changes sets at the old site": func(w *world) { w.north.twins[id].Moving = true },
+		"no queue changes sets at the new site": func(w *world) { w.south.twins[id].Moving = true },
+		"earlier switches":                      func(w *world) { w.south.record.Forced = &cmq.Switch{Order: 18, Ended: 1} },
 	} {
 		w := newWorld(t)
 		spoil(w)
@@ -190,7 +190,7 @@ func TestForcedSwitchWithoutAWitness(t *testing.T) {
 	w.south.mustOrder(w.south.force(false, pay))
 	w.settle()
 	require.True(t, w.south.confirms(pay))
-	require.Equal(t, "one owner", w.north.order(w.north.force(false, pay)).Obstacle().Name)
+	require.Equal(t, "only one site confirms", w.north.order(w.north.force(false, pay)).Obstacle().Name)
 	w.south.restart()
 	w.settle()
 	require.True(t, w.south.confirms(pay))
@@ -295,12 +295,12 @@ func TestGoOn(t *testing.T) {
 		return p.Obstacle()
 	}
 	w := newWorld(t)
-	require.Equal(t, "link", goOn(w.north, true).Name)
+	require.Equal(t, "the other site is out of reach", goOn(w.north, true).Name)
 	w.south.stopped = true
 	w.north.restart()
 	w.settle()
 	require.Equal(t, "---", w.owners())
-	require.Equal(t, "one owner", goOn(w.north, false).Name)
+	require.Equal(t, "only one site confirms", goOn(w.north, false).Name)
 	require.Nil(t, goOn(w.north, true))
 	require.True(t, w.north.confirms(pay))
 	w.heal()
@@ -372,4 +372,17 @@ func TestOtherSiteAndWitnessAreGone(t *testing.T) {
 	w.heal()
 	w.requireCalm()
 	require.Empty(t, w.north.record.Witness)
+}
+
+func TestPreviews(t *testing.T) {
+	w := newWorld(t)
+	require.True(t, w.north.order(Request{To: 1, DryRun: true}).Already)
+	require.False(t, w.north.order(Request{To: 2, DryRun: true}).Already)
+
+	w.cut, w.south.twins[mail.Shard(0)].Role = true, cmq.TwinBlank
+	require.Equal(t, "mail", w.south.order(w.south.force(false)).BlankNames)
+
+	joining := needsWitness(&cmq.Sites{Witness: "w", Witnessing: cmq.Witnessing{Stage: cmq.WitnessJoining}}, nil)
+	require.True(t, joining.Warning)
+	require.Contains(t, joining.Trouble, "cmq site witness --remove")
 }

@@ -30,7 +30,7 @@ func AddWitness(ctx context.Context, c Cluster, w WitnessChange, dryRun bool) er
 		}
 	}
 	if _, err := c.Ask(ctx, Question{}); err != nil {
-		return refuse("%s does not answer, and a witness is set at both sites: %v", s.Other.Name, err)
+		return refuse("a witness is set at both sites, and %s", silence(s.Other, err))
 	}
 	if err := c.Spread(ctx); err != nil || dryRun {
 		return err
@@ -132,7 +132,7 @@ func (w WitnessChange) to(s *cmq.Sites) error {
 		return refuse("%s is the witness; first: cmq site witness --remove", s.Witness)
 	case unobeyed(s):
 		// A new witness would not know of it, and without leases a node that has not heard of it would answer again.
-		return refuse("%s has not heeded the last forced switch yet", s.Other.Name)
+		return refuse("%s has not stepped down after the last forced switch yet", s.Other.Name)
 	case same:
 		s.Witnessing.Stage = w.Stage
 	default:

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+)
+
+// awaitCopies returns when all queues and topics have whole copies, and the synchronous ones confirm with them.
+func (s *switcher) awaitCopies(ctx context.Context) error {
+	const goesOn = "the sites are linked, and the copying does not depend on this command; see how far it is with: cmq site status"
+	ctx, stop := interrupted(ctx)
+	defer stop()
+	for began, answered := time.Now(), time.Now(); ; {
+		var all adminapi.SitesStatus
+		switch status, err := askOnce(ctx, s.operator, adminapi.SiteStatusPath+"?queues=true", nil, &all); {
+		case err == nil:
+			open := copyProgress(&all)
+			if open == "" {
+				return nil
+			}
+			s.say(open)
+			answered = time.Now()
+		case ctx.Err() == nil && (status == http.StatusForbidden || time.Since(answered) > cmp.Or(s.app.patience, outage)):
+			return fmt.Errorf("%w\n%s", err, goesOn)
+		}
+		if sleep(ctx, min(2*time.Second, switchPause+time.Since(began)/4)) != nil {
+			s.say(goesOn)
+			return quietError(exitInterrupted)
+		}
+	}
+}
+
+// copyProgress says how far the first copies are; empty: they are whole.
+func copyProgress(all *adminapi.SitesStatus) string {
+	for _, t := range all.Troubles {
+		switch t.Kind {
+		case "link-down", "paused", "silent", "silent-sets":
+			return fmt.Sprintf("waits: %s: %s", t.Site, t.What)
+		}
+	}
+	copied := 0
+	for _, q := range all.Queues {
+		if !q.Seeding && !q.Alone && !q.Presumed {
+			copied++
+		}
+	}
+	if copied == len(all.Queues) {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d queues and topics are copied", copied, len(all.Queues))
+}
