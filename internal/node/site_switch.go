@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -190,16 +191,30 @@ func (s switcher) Witness(ctx context.Context, sites *cmq.Sites, q witness.Quest
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickLimit)
 	defer cancel()
-	dial := s.n.opt.Link.Dial
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	conn, err := dial(ctx, "tcp", sites.Witness)
+	conn, err := s.n.dialWitness(ctx, sites.Witness)
 	if err != nil {
 		return witness.Answer{}, err
 	}
 	q.Pair = pair
 	return witness.Ask(ctx, conn, string(code), q)
+}
+
+// dialAgain is when another attempt to reach the witness begins. The system would repeat a lost packet only after one second, and then after three.
+const dialAgain = 600 * time.Millisecond
+
+func (n *Node) dialWitness(ctx context.Context, addr string) (net.Conn, error) {
+	dial := n.opt.Link.Dial
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	for {
+		attempt, cancel := context.WithTimeout(ctx, dialAgain)
+		conn, err := dial(attempt, "tcp", addr)
+		cancel()
+		if timeout := net.Error(nil); !errors.As(err, &timeout) || !timeout.Timeout() || ctx.Err() != nil {
+			return conn, err
+		}
+	}
 }
 
 // maskWitnessCode hides the code of a witness with the secret of the pair, or shows it again. So it is the same in the records of both sites, and
