@@ -53,7 +53,7 @@ func TestLinkGivesAHomeAndUnlinkTakesIt(t *testing.T) {
 	}
 	require.Equal(t, []cmq.SitePolicy{{Mode: cmq.SiteWait, Home: 2}, {Mode: cmq.SiteGoOn, Home: 2}}, told(linkWith(1, 2)))
 	require.Equal(t, []Family{
-		{128, 1024, false, "1", "q", cmq.SitePolicy{Mode: cmq.SiteWait, Home: 2}}, {256, 1025, true, "1", "t", cmq.SitePolicy{Mode: cmq.SiteGoOn, Home: 2}},
+		{128, 1024, false, false, "1", "q", cmq.SitePolicy{Mode: cmq.SiteWait, Home: 2}}, {256, 1025, true, false, "1", "t", cmq.SitePolicy{Mode: cmq.SiteGoOn, Home: 2}},
 	}, s.Table().Families())
 	q, err := DecodeQueue(EncodeQueue(s.Table().Queue("1", "q")))
 	require.NoError(t, err)
