@@ -38,7 +38,9 @@ func (h *hosts) RoundTrip(_ context.Context, a client.Address, form, dst []byte)
 	if strings.Contains(string(form), "ListEndpoint") {
 		return fmt.Appendf(dst, `{"code":0,"message":"","http":["%s"]}`, strings.Join(strings.Fields(names), `","`)), nil
 	}
-	h.asked = append(h.asked, a.Host)
+	if len(form) > 0 { // else the round trip is measured
+		h.asked = append(h.asked, a.Host)
+	}
 	return append(dst, `{"code":0,"message":"","msgId":"5"}`...), nil
 }
 

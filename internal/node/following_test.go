@@ -268,16 +268,17 @@ func (j journeys) noMessageWaits() {
 		for _, shard := range j.settled(q).Shards {
 			best := time.Hour
 			for tries := 0; tries < 5 && best >= 100*time.Millisecond; tries++ {
-				sent := make(chan time.Time, 1)
+				sent, failed := make(chan time.Time, 1), make(chan error, 1)
 				time.AfterFunc(10*time.Millisecond, func() { // the poll is likely to sleep by then
 					sent <- time.Now()
 					_, err := j.nodes[0].do(j.ctx, shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Send{Bodies: numbered(i)}})
-					assert.NoError(j, err)
+					failed <- err
 				})
 				messages, err := j.at(i).Receive(j.ctx, "1", q.Name, 1, &wait, time.Minute)
 				require.NoError(j, err)
 				require.Len(j, messages, 1)
 				best = min(best, time.Since(<-sent))
+				require.NoError(j, <-failed)
 			}
 			waits = append(waits, best)
 		}
