@@ -66,7 +66,10 @@ func (s *twoSites) serve(host, queue string) (id uint64, on bool) {
 	trip, on := s.trips[host]
 	refused := queue != "" && s.refuses[host[0]] == queue
 	s.mu.Unlock()
-	if <-time.After(trip); refused {
+	if trip > 0 { // timers that are due at once, in several goroutines of a bubble, crash the race detector (golang/go#78156)
+		<-time.After(trip)
+	}
+	if refused {
 		return 0, on
 	}
 	return uint64(host[0]-'a'+1)*10 + uint64(host[1]-'0'), on
