@@ -70,11 +70,15 @@ BESIDE := (TestImageIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChe
 # beside the others.
 OUTSIDE := test/e2e test/upgrade test/compat examples test/surface
 
+# The race detector crashes when goroutines of a synctest bubble meet timers that are due at once (golang/go#78156). These run without it.
+UNRACED := (TestNearSiteIsUsedWhileItIsThere|TestNoiseMovesNoClient|TestQueueGoesToTheSiteThatServesIt|TestOtherSiteIsLearned)
+
 race: ## all tests with the race detector where there can be a race, the end-to-end tests among them
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -vet=off -timeout 15m -p 2 $(OUTSIDE:%=./%) . $(SERIAL:%=./%) & plain=$$!; \
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -skip '^$(UNRACED)$$' -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
 		$$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$') $(OUTSIDE:%=-e '/%$$')) && \
 	CGO_ENABLED=1 $(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%); raced=$$?; wait $$plain && exit $$raced
+	$(GO) test -vet=off -run '^$(UNRACED)$$' ./client
 
 e2e: ## only the end-to-end tests, with real processes
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -count=1 -v -timeout 15m ./test/e2e
