@@ -37,7 +37,16 @@ func (f *countedFile) WriteAt(p []byte, off int64) (int, error) {
 
 // WritevAt implements File. Of a write that failed nobody knows how much was written; it counts as nothing.
 func (f *countedFile) WritevAt(bufs [][]byte, off int64) error {
-	if err := f.File.WritevAt(bufs, off); err != nil {
+	return f.count(bufs, f.File.WritevAt(bufs, off))
+}
+
+// WriteEnd implements File.
+func (f *countedFile) WriteEnd(bufs [][]byte, off int64) error {
+	return f.count(bufs, f.File.WriteEnd(bufs, off))
+}
+
+func (f *countedFile) count(bufs [][]byte, err error) error {
+	if err != nil {
 		return err
 	}
 	for _, b := range bufs {

@@ -75,6 +75,8 @@ func (h *handle) WritevAt(bufs [][]byte, off int64) error {
 	return h.change(Op{Kind: OpWrite, Off: off, Len: len(data)}, change{data: data, off: off})
 }
 
+func (h *handle) WriteEnd(bufs [][]byte, off int64) error { return h.WritevAt(bufs, off) }
+
 func (h *handle) Truncate(size int64) error {
 	return h.change(Op{Kind: OpResize, Off: size}, change{size: size})
 }

@@ -19,7 +19,7 @@ func (osFS) OpenFile(name string, flag int, perm os.FileMode) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &osFile{f}, nil
+	return &osFile{File: f}, nil
 }
 
 func (osFS) Remove(name string) error                    { return os.Remove(name) }
@@ -59,7 +59,25 @@ func (osFS) SyncDir(dir string) error {
 
 // osFile adds the calls that os.File lacks. Its descriptor is only used inside control, so that a Close at the same
 // time cannot hand it to another file.
-type osFile struct{ *os.File }
+type osFile struct {
+	*os.File
+	direct *direct // nil: WriteEnd was not used
+}
+
+func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
+	f.direct.forget()
+	return f.File.WriteAt(p, off)
+}
+
+func (f *osFile) Truncate(size int64) error {
+	f.direct.close()
+	return f.File.Truncate(size)
+}
+
+func (f *osFile) Close() error {
+	f.direct.close()
+	return f.File.Close()
+}
 
 func (f *osFile) Size() (int64, error) {
 	info, err := f.Stat()

@@ -12,6 +12,7 @@ const maxVectors = 1024
 
 // WritevAt is one pwritev in the ordinary case; the kernel may write less than asked, then it goes on from there.
 func (f *osFile) WritevAt(bufs [][]byte, off int64) error {
+	f.direct.forget()
 	rest := append([][]byte(nil), bufs...)
 	return f.control("pwritev", func(fd int) error {
 		for len(rest) > 0 {
@@ -60,6 +61,7 @@ func (f *osFile) Preallocate(size int64) error {
 
 // ZeroRange is fallocate with FALLOC_FL_ZERO_RANGE: the extents are marked as unwritten, no byte is written.
 func (f *osFile) ZeroRange(off, n int64) error {
+	f.direct.forget()
 	return f.control("fallocate", func(fd int) error {
 		return unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n)
 	})

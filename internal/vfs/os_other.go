@@ -15,6 +15,15 @@ func (f *osFile) WritevAt(bufs [][]byte, off int64) error {
 	return nil
 }
 
+// WriteEnd goes through the cache.
+func (f *osFile) WriteEnd(bufs [][]byte, off int64) error { return f.WritevAt(bufs, off) }
+
+// direct is of use on Linux only.
+type direct struct{}
+
+func (*direct) forget() {}
+func (*direct) close()  {}
+
 // Preallocate makes a sparse file: a full disk may be met in the middle of a write.
 func (f *osFile) Preallocate(size int64) error {
 	old, err := f.Size()

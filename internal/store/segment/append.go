@@ -52,6 +52,9 @@ func (l *Log) Append(entries []Entry, hs HardState, sync bool) error {
 	return nil
 }
 
+// Uncached says whether what is appended from now on may go past the cache of the system. It belongs to the appending goroutine.
+func (l *Log) Uncached(on bool) { l.uncached = on }
+
 // setSynced notes up to where the active segment is durable.
 func (l *Log) setSynced(end int64) {
 	l.synced = end
@@ -121,7 +124,11 @@ func (l *Log) flush(sync bool) error {
 func (l *Log) write(entries []Entry, hs HardState, voted, sync bool) error {
 	s := l.active()
 	bufs, off := l.encode(s, entries, hs)
-	if err := s.file.WritevAt(bufs, off); err != nil {
+	write := s.file.WritevAt
+	if l.uncached {
+		write = s.file.WriteEnd
+	}
+	if err := write(bufs, off); err != nil {
 		return fmt.Errorf("write %s: %w", s.path, err)
 	}
 	l.mu.Lock()

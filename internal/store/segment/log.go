@@ -134,6 +134,7 @@ type Log struct {
 	synced   int64   // the active segment is durable up to here
 	spare    *segment
 	spareErr error // why there is no spare, as last logged
+	uncached bool
 	making   chan made
 
 	mu      sync.RWMutex // readers against publishing
