@@ -54,7 +54,7 @@ var errNoSeq = errors.New("a frame without seqno or cmd")
 func Head(body []byte) (seq int64, cmd Cmd, err error) {
 	var hasSeq, hasCmd bool
 	f := fields{b: body}
-	for f.next() {
+	for !(hasSeq && hasCmd) && f.next() {
 		switch {
 		case f.is(1, kindVarint):
 			seq, hasSeq = int64(f.value), true

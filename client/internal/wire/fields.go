@@ -25,55 +25,51 @@ var errCut = errors.New("a protobuf field is cut off")
 // next reads one field and reports whether there was one. Fixed-width fields, which no message here has, are passed
 // over as unknown ones are; groups are refused.
 func (f *fields) next() bool {
-	if f.err != nil || len(f.b) == 0 {
+	b := f.b // in registers, and written back once: this is most of what an answer costs
+	if f.err != nil || len(b) == 0 {
 		return false
 	}
-	tag, ok := f.varint()
-	if !ok {
-		return false
+	tag, n := varint(b)
+	if n <= 0 {
+		return f.fail(errCut)
 	}
-	f.number, f.kind, f.value, f.data = tag>>3, tag&7, 0, nil
-	if f.number == 0 || f.number > 1<<29-1 {
-		f.err = fmt.Errorf("protobuf field number %d", f.number)
-		return false
+	number, kind, value, size := tag>>3, tag&7, uint64(0), uint64(0)
+	if b, n = b[n:], 0; number == 0 || number > 1<<29-1 {
+		return f.fail(fmt.Errorf("protobuf field number %d", number))
 	}
-	switch f.kind {
-	case kindVarint:
-		f.value, ok = f.varint()
-	case kindBytes:
-		var n uint64
-		if n, ok = f.varint(); ok {
-			f.data, ok = f.take(n)
+	switch kind {
+	case kindVarint, kindBytes:
+		if value, n = varint(b); n <= 0 {
+			return f.fail(errCut)
+		}
+		if kind == kindBytes {
+			value, size = 0, value
 		}
 	case kindFixed64:
-		_, ok = f.take(8)
+		size = 8
 	case kindFixed32:
-		_, ok = f.take(4)
+		size = 4
 	default:
-		f.err = fmt.Errorf("protobuf field %d has kind %d, which this protocol does not use", f.number, f.kind)
-		return false
+		return f.fail(fmt.Errorf("protobuf field %d has kind %d, which this protocol does not use", number, kind))
 	}
-	return ok
+	if b = b[n:]; size > uint64(len(b)) {
+		return f.fail(errCut)
+	}
+	f.number, f.kind, f.value, f.data, f.b = number, kind, value, b[:size:size], b[size:]
+	return true
 }
 
-func (f *fields) varint() (uint64, bool) {
-	v, n := binary.Uvarint(f.b)
-	if n <= 0 {
-		f.err = errCut
-		return 0, false
-	}
-	f.b = f.b[n:]
-	return v, true
+func (f *fields) fail(err error) bool {
+	f.err = err
+	return false
 }
 
-func (f *fields) take(n uint64) ([]byte, bool) {
-	if n > uint64(len(f.b)) {
-		f.err = errCut
-		return nil, false
+// varint is binary.Uvarint, with a short way for the numbers below 128 that most are.
+func varint(b []byte) (v uint64, n int) {
+	if len(b) > 0 && b[0] < 0x80 {
+		return uint64(b[0]), 1
 	}
-	data := f.b[:n:n]
-	f.b = f.b[n:]
-	return data, true
+	return binary.Uvarint(b)
 }
 
 // is reports whether the field has this number and kind. A known number with the wrong kind is an unknown field, as
@@ -85,13 +81,13 @@ func (f *fields) numbers(to []uint64) []uint64 {
 	if f.kind == kindVarint {
 		return append(to, f.value)
 	}
-	for p := (fields{b: f.data}); len(p.b) > 0; {
-		v, ok := p.varint()
-		if !ok {
-			f.err = p.err
-			return to
+	for b := f.data; len(b) > 0; {
+		v, n := varint(b)
+		if n <= 0 {
+			f.fail(errCut)
+			break
 		}
-		to = append(to, v)
+		to, b = append(to, v), b[n:]
 	}
 	return to
 }

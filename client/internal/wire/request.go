@@ -220,18 +220,16 @@ type encoder struct {
 	counting bool
 }
 
-func (e *encoder) varint(v uint64) {
+// tagged writes a tag and the number behind it.
+func (e *encoder) tagged(tag, v uint64) {
 	if e.counting {
-		e.n += varintLen(v)
+		e.n += varintLen(tag) + varintLen(v)
 	} else {
-		e.b = binary.AppendUvarint(e.b, v)
+		e.b = binary.AppendUvarint(binary.AppendUvarint(e.b, tag), v)
 	}
 }
 
-func (e *encoder) number(field int, v uint64) {
-	e.varint(uint64(field)<<3 | kindVarint)
-	e.varint(v)
-}
+func (e *encoder) number(field int, v uint64) { e.tagged(uint64(field)<<3|kindVarint, v) }
 
 func (e *encoder) numbers(field int, all []uint64) {
 	for _, v := range all {
@@ -240,10 +238,7 @@ func (e *encoder) numbers(field int, all []uint64) {
 }
 
 // head writes tag and length of a field of n bytes.
-func (e *encoder) head(field, n int) {
-	e.varint(uint64(field)<<3 | kindBytes)
-	e.varint(uint64(n))
-}
+func (e *encoder) head(field, n int) { e.tagged(uint64(field)<<3|kindBytes, uint64(n)) }
 
 func (e *encoder) text(field int, s string) {
 	e.head(field, len(s))
