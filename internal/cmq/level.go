@@ -51,6 +51,7 @@ const (
 	Monitors         = Level2 // nodes tell each other their metrics, and the metadata has alarms
 	SealsSecrets     = Level2 // secrets in the metadata may be sealed, see package seal
 	CountsUse        = Level2 // what goes through queues and topics, and what is kept there, is counted by the hour, see package meter
+	JoinsRequests    = Level2 // an operation may stand for several requests, see Joined
 	Traces           = Level2 // operations say who has asked for them, and what they do to messages is kept, see package trace
 	Relocates        = Level2 // queues and topics move to other sets, and queues are spread over several
 	HasSites         = Level2 // a cluster may be linked with another, which has a twin of each queue and topic

@@ -27,21 +27,26 @@ type Send struct {
 	Headers [][]byte // none, or those of each message, see ReadHeaders
 	Delay   time.Duration
 	Session Session
+	Joined  bool // see Joined
 }
 
 // Receive gives out messages, and locks them. Reply: Messages; none: nothing came in time.
 type Receive struct {
-	Max   int
-	Lock  time.Duration // 0: the queue's VisibilityTimeout
-	Wait  time.Duration // for a message
-	Probe bool          // other shards are asked too, so it does not count as an empty receive if there is none here
+	Max    int
+	Lock   time.Duration // 0: the queue's VisibilityTimeout
+	Wait   time.Duration // for a message
+	Probe  bool          // other shards are asked too, so it does not count as an empty receive if there is none here
+	Joined bool          // see Joined
 }
 
 // QueuesWait is the Wait of a Receive that waits for as long as its queue says.
 const QueuesWait time.Duration = -1
 
 // Delete deletes messages by their deliveries. Reply: Errors, one for each handle; nil: it is deleted.
-type Delete struct{ Handles []Handle }
+type Delete struct {
+	Handles []Handle
+	Joined  bool // see Joined
+}
 
 // Release undoes receives that nobody got or looked at, with lock and receive count. Reply: Errors as of Delete; none from release 0.1.0.
 type Release struct{ Handles []Handle }
@@ -220,7 +225,7 @@ func HandlesIn(call Call) *[]Handle {
 func (r Request) OnHandles(handles []Handle) Request {
 	switch c := r.Call.(type) {
 	case *Delete:
-		r.Call = &Delete{handles}
+		r.Call = &Delete{handles, c.Joined}
 	case *Release:
 		r.Call = &Release{handles}
 	case *ChangeVisibility:

@@ -19,9 +19,9 @@ func (c *call) receiveInOrder(ctx context.Context, t *tour, until time.Time) (*c
 			return nil, err
 		}
 		ask, left := *c.req.Call.(*cmq.Receive), max(time.Until(until), 0)
-		ask.Wait, ask.Probe = min(left, lookAgain), left > lookAgain
+		ask.Wait, ask.Probe = min(left, lookAgain), left > lookAgain || ask.Probe
 		reply, err := t.ask(ctx, shard, cmq.Request{Call: &ask, By: c.req.By})
-		if err != nil || len(reply.Messages) > 0 || !ask.Probe {
+		if err != nil || len(reply.Messages) > 0 || left <= lookAgain {
 			return reply, err
 		}
 	}

@@ -142,7 +142,7 @@ func (p *poll) sweep(ctx context.Context) {
 // start puts a probe to a shard of q. If done is not nil, it is told whether that got messages.
 func (p *poll) start(ctx context.Context, q *cmq.Queue, shard cmq.Shard, counts bool, done chan<- bool) *probe {
 	b := &probe{tour: p.r.tour(q), shard: shard}
-	req := cmq.Request{Call: &cmq.Receive{Max: p.ask.Max, Lock: p.ask.Lock, Probe: !counts}, By: p.by}
+	req := cmq.Request{Call: &cmq.Receive{Max: p.ask.Max, Lock: p.ask.Lock, Probe: !counts || p.ask.Probe, Joined: p.ask.Joined}, By: p.by}
 	p.out++
 	go func() {
 		b.err = b.tour.repeat(ctx, func() error { return b.receive(ctx, req) })

@@ -19,6 +19,8 @@ import (
 //	            6 failed       text
 //	            others         nothing
 //
+// The highest bit of the kind says that the call is cmq.Joined.
+//
 // Nodes that may have to do with one of release 0.1.0 speak version 6, see wire_0_1.go. All read both. It has no headers of messages: where there
 // are some, all nodes know version 7, also those that have not heard of the new level yet.
 const (
@@ -58,7 +60,11 @@ func encodeRequest(level cmq.Level, set cmq.SetID, req cmq.Request) []byte {
 	}
 	f := codec.Writer(append(make([]byte, 0, size), wireVersion))
 	codec.Uint(&f, &set)
-	f.Out = append(f.Out, byte(req.Call.Kind()))
+	kind := byte(req.Call.Kind())
+	if cmq.IsJoined(req.Call) {
+		kind |= isJoined
+	}
+	f.Out = append(f.Out, kind)
 	codec.Uint(&f, &req.Shard)
 	codec.Uint(&f, &req.Epoch)
 	f.Text((*string)(&req.By))
@@ -74,7 +80,7 @@ func decodeRequest(b []byte) (set cmq.SetID, req cmq.Request, err error) {
 		set, req = decodeRequest01(&f)
 	case version == wireVersion:
 		codec.Uint(&f, &set)
-		req.Call = cmq.Kind(f.Byte()).New()
+		req.Call = newCall(f.Byte())
 		codec.Uint(&f, &req.Shard)
 		codec.Uint(&f, &req.Epoch)
 		f.Text((*string)(&req.By))
@@ -88,6 +94,23 @@ func decodeRequest(b []byte) (set cmq.SetID, req cmq.Request, err error) {
 		return 0, cmq.Request{}, errCodec
 	}
 	return set, req, nil
+}
+
+// isJoined is set in the kind of a call that is cmq.Joined.
+const isJoined = 0x80
+
+// newCall makes an empty call; nil: there is none of this kind.
+func newCall(kind byte) cmq.Call {
+	call := cmq.Kind(kind &^ isJoined).New()
+	if kind&isJoined == 0 {
+		return call
+	}
+	joined := cmq.Joined(call)
+	if joined == nil {
+		return nil
+	}
+	*joined = true
+	return call
 }
 
 func unknown(version byte) error {

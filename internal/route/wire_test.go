@@ -22,7 +22,7 @@ type values struct {
 }
 
 // newer are fields that version 6 does not have.
-var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site"}
+var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site", "Joined"}
 
 func (next *values) fill(v reflect.Value) {
 	next.n++

@@ -352,6 +352,10 @@ func (b *Broker) send(s *shard, op *command.Op, c *cmq.Send, r *Result, out *Out
 	if c.Session.ID != 0 && b.repeated(s, c.Session, r) {
 		return
 	}
+	if room := s.Room(op.N); c.Joined && 0 < room && room < op.N {
+		op = new(*op)
+		op.N = room
+	}
 	lane, seq, err := s.Send(b.now(s, 0), c.Delay.Milliseconds(), op.N)
 	if err != nil {
 		r.Err = err

@@ -192,14 +192,18 @@ func (h *history) bodies(least, most int) [][]byte {
 }
 
 func (h *history) send(*command.Op) cmq.Call {
-	return &cmq.Send{Bodies: h.bodies(0, 4), Session: h.session(), Delay: h.period("delay", 0, 0, -5, 1, 2000, 3000, 61_000, 3_700_000)}
+	return &cmq.Send{Bodies: h.bodies(0, 4), Session: h.session(), Delay: h.period("delay", 0, 0, -5, 1, 2000, 3000, 61_000, 3_700_000), Joined: h.joined()}
 }
 
 func (h *history) receive(*command.Op) cmq.Call {
-	return &cmq.Receive{Max: rapid.IntRange(0, 6).Draw(h.T, "max"), Lock: h.period("lock", 0, 0, 1, 700, 9000)}
+	return &cmq.Receive{Max: rapid.IntRange(0, 6).Draw(h.T, "max"), Lock: h.period("lock", 0, 0, 1, 700, 9000), Joined: h.joined()}
 }
 
-func (h *history) delete(*command.Op) cmq.Call  { return &cmq.Delete{Handles: h.someHandles()} }
+func (h *history) joined() bool { return h.below("joined", 3) == 0 }
+
+func (h *history) delete(*command.Op) cmq.Call {
+	return &cmq.Delete{Handles: h.someHandles(), Joined: h.joined()}
+}
 func (h *history) release(*command.Op) cmq.Call { return &cmq.Release{Handles: h.someHandles()} }
 
 func (h *history) change(*command.Op) cmq.Call {

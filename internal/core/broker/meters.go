@@ -166,28 +166,28 @@ func (b *Broker) request(s *shard, call cmq.Call, r *Result) {
 	if m == nil || r.Err != nil || r.Index != 0 {
 		return
 	}
+	done := uint64(0) // messages
 	switch call.(type) {
 	case *cmq.Send, *cmq.Prepare:
-		m.Requests++
+		done = max(uint64(r.N), 1)
 	case *cmq.Receive:
-		if len(r.Deliveries) > 0 {
-			m.Requests++
+		if done = uint64(len(r.Deliveries)); done > 0 {
 			r.Weight = m.Given
 		}
 	case *cmq.Delete, *cmq.ChangeVisibility, *cmq.GiveUp, *cmq.Decide:
-		done := uint64(0)
 		for _, err := range r.Errors {
 			if err == nil {
 				done++
 			}
 		}
-		if done > 0 {
-			m.Requests++
-		}
 		if _, deletes := call.(*cmq.Delete); deletes {
 			m.Deleted += done
 		}
 	}
+	if !cmq.IsJoined(call) {
+		done = min(done, 1)
+	}
+	m.Requests += done
 }
 
 // published counts what was published to a topic.

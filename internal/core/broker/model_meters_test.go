@@ -32,17 +32,21 @@ func (m *model) meter(call cmq.Call, r *Result, placed []Placed) {
 	if r.Err != nil || r.Index != 0 {
 		return
 	}
+	most := uint64(1) // requests
+	if cmq.IsJoined(call) {
+		most = cmq.MaxSlots
+	}
 	switch call.(type) {
 	case *cmq.Send, *cmq.Prepare:
-		add(r.Shard, cmq.Counts{Requests: 1})
+		add(r.Shard, cmq.Counts{Requests: min(most, max(1, uint64(r.N)))})
 	case *cmq.Publish:
 		add(r.Shard, cmq.Counts{Requests: 1, In: uint64(r.N)})
 	case *cmq.Receive:
-		add(r.Shard, cmq.Counts{Requests: min(1, uint64(len(r.Deliveries))), Out: uint64(len(r.Deliveries))})
+		add(r.Shard, cmq.Counts{Requests: min(most, uint64(len(r.Deliveries))), Out: uint64(len(r.Deliveries))})
 	case *cmq.ChangeVisibility, *cmq.GiveUp, *cmq.Decide:
 		add(r.Shard, cmq.Counts{Requests: min(1, done)})
 	case *cmq.Delete:
-		add(r.Shard, cmq.Counts{Requests: min(1, done), Deleted: done})
+		add(r.Shard, cmq.Counts{Requests: min(most, done), Deleted: done})
 	}
 }
 

@@ -148,6 +148,9 @@ func (s *modelShard) apply(now int64, call cmq.Call, first uint16, r Result) (Re
 		if c.Session.ID != 0 && s.repeated(c.Session, &r) {
 			return r, nil
 		}
+		if room := int(s.a.MaxMsgHeapNum) - s.heap(); c.Joined && 0 < room && room < len(c.Bodies) {
+			c = &cmq.Send{Bodies: c.Bodies[:room], Delay: c.Delay, Session: c.Session}
+		}
 		if max := s.a.MaxMsgHeapNum; max > 0 && int64(s.heap()+len(c.Bodies)) > max {
 			r.Err = cmq.ErrHeapFull
 			return r, nil

@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -17,6 +18,23 @@ func TestBytes(t *testing.T) {
 			b.Reset(Header{Level: level, Proposer: 31, Number: 32})
 			b.Add(op)
 			golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+level, b.Finish(33))
+		}
+	}
+}
+
+func TestBytesOfJoinedCalls(t *testing.T) {
+	for _, call := range []cmq.Call{
+		&cmq.Send{Bodies: [][]byte{[]byte("one"), []byte("two")}, Joined: true},
+		&cmq.Receive{Max: 43, Lock: 44 * time.Second, Joined: true},
+		&cmq.Delete{Handles: []cmq.Handle{45, 46}, Joined: true},
+	} {
+		op, b := Op{Shard: 47, Call: call}, NewBuilder()
+		b.Reset(Header{Level: cmq.JoinsRequests, Proposer: 31, Number: 32})
+		b.Add(op)
+		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+cmq.JoinsRequests, b.Finish(33))
+		batch, err := Parse(b.Finish(33))
+		if it := batch.Ops(); err != nil || !it.Next(&op) || !cmq.IsJoined(op.Call) || op.Call.Kind() != call.Kind() {
+			t.Errorf("%+v is read as %+v, %v", call, op.Call, err)
 		}
 	}
 }

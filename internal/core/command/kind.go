@@ -45,27 +45,32 @@ var kinds = [...]kind{
 	returned: {"return", cmq.KindTransfer.New},
 	headed:   {"publish", cmq.KindPublish.New},
 
-	31: {"weigh", func() cmq.Call { return new(Weigh) }},
-	32: {"hand over", cmq.KindHandover.New},
-	33: {"piece", func() cmq.Call { return new(Piece) }},
-	34: {"stage", func() cmq.Call { return new(Stage) }},
-	35: {"install", func() cmq.Call { return new(Install) }},
-	36: {"take over", func() cmq.Call { return new(TakeOver) }},
-	37: {"twin", cmq.KindTwin.New},
-	38: {"trail", func() cmq.Call { return new(Trailing) }},
-	39: {"discard", cmq.KindDiscard.New},
+	31:            {"weigh", func() cmq.Call { return new(Weigh) }},
+	32:            {"hand over", cmq.KindHandover.New},
+	33:            {"piece", func() cmq.Call { return new(Piece) }},
+	34:            {"stage", func() cmq.Call { return new(Stage) }},
+	35:            {"install", func() cmq.Call { return new(Install) }},
+	36:            {"take over", func() cmq.Call { return new(TakeOver) }},
+	37:            {"twin", cmq.KindTwin.New},
+	38:            {"trail", func() cmq.Call { return new(Trailing) }},
+	39:            {"discard", cmq.KindDiscard.New},
+	joinedSend:    {"send", func() cmq.Call { return &cmq.Send{Joined: true} }},
+	joinedReceive: {"receive", func() cmq.Call { return &cmq.Receive{Joined: true} }},
+	joinedDelete:  {"delete", func() cmq.Call { return &cmq.Delete{Joined: true} }},
 }
 
 // Calls that have more than the one with the lower number.
 const (
 	returned = 29 // a Transfer with Returned, from level MovesMessages on
 	headed   = 30 // a Publish with Headers, which filters read, from level HasHeaders on
+
+	joinedSend, joinedReceive, joinedDelete = 40, 41, 42 // calls that are Joined, from level JoinsRequests on
 )
 
 // numbers has the number of each kind of call.
 var numbers = func() (of [256]byte) {
 	for n := range kinds {
-		if n > 0 && n != returned && n != headed {
+		if n > 0 && n != returned && n != headed && !cmq.IsJoined(kinds[n].new()) {
 			of[kinds[n].new().Kind()] = byte(n)
 		}
 	}
@@ -75,6 +80,18 @@ var numbers = func() (of [256]byte) {
 // Number is that of the operation's kind in the log.
 func (op *Op) Number() byte {
 	switch c := op.Call.(type) {
+	case *cmq.Send:
+		if c.Joined {
+			return joinedSend
+		}
+	case *cmq.Receive:
+		if c.Joined {
+			return joinedReceive
+		}
+	case *cmq.Delete:
+		if c.Joined {
+			return joinedDelete
+		}
 	case *cmq.Transfer:
 		if c.Returned > 0 {
 			return returned
