@@ -31,6 +31,7 @@ var mayImport = map[string][]string{
 	"internal/seal":    {},
 	"internal/stdio":   {},
 	"internal/nearest": {},
+	"internal/slow":    {"internal/cmq"},
 	"internal/policy":  {"internal/cmq", "internal/nearest"},
 	"internal/quota":   {"internal/cmq", "internal/clock", "internal/codec"},
 
@@ -56,7 +57,7 @@ var mayImport = map[string][]string{
 	"internal/set/fetch":           {"internal/cmq", "internal/clock", "internal/store", "internal/store/msgindex", "internal/store/segment"},
 	"internal/set/serve":           {"internal/cmq", "internal/clock", "internal/set/fetch", "internal/store", "internal/store/msgindex", "internal/store/segment"},
 	"internal/set/heal":            {"internal/cmq", "internal/clock", "internal/mutant", "internal/set/fetch", "internal/store", "internal/store/msgindex", "internal/store/segment"},
-	"internal/set":                 {"internal/cmq", "internal/store/...", "internal/clock", "internal/mutant", "internal/set/fetch", "internal/set/heal", "internal/set/serve"},
+	"internal/set":                 {"internal/cmq", "internal/store/...", "internal/clock", "internal/mutant", "internal/set/fetch", "internal/set/heal", "internal/set/serve", "internal/slow"},
 	"internal/set/transport/proof": {},
 	"internal/set/transport":       {"internal/set/transport/proof", "internal/cmq", "internal/codec", "internal/set", "internal/set/fetch", "internal/clock", "internal/store", "internal/store/msgindex"},
 	"internal/engine":              {"internal/cmq", "internal/codec", "internal/core/...", "internal/set", "internal/store/...", "internal/vfs", "internal/clock", "internal/mutant", "internal/trace"},
@@ -73,7 +74,7 @@ var mayImport = map[string][]string{
 	"internal/site/link":      {"internal/cmq", "internal/codec"},
 
 	"internal/auth":                 {"internal/cmq", "internal/clock", "internal/policy"},
-	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/layout", "internal/route/search", "internal/trace"},
+	"internal/route":                {"internal/cmq", "internal/clock", "internal/codec", "internal/core/command", "internal/mutant", "internal/route/layout", "internal/route/search", "internal/slow", "internal/trace"},
 	"internal/route/layout":         {"internal/cmq"},
 	"internal/route/search":         {"internal/cmq", "internal/mutant", "internal/route/layout"},
 	"internal/dispatch":             {"internal/cmq", "internal/clock", "internal/dispatch/transfer", "internal/dispatch/picking"},

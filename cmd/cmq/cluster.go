@@ -17,7 +17,7 @@ import (
 
 func (a *app) clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "the nodes of a cluster together"}
-	cmd.AddCommand(a.clusterEmptyCommand(), a.clusterMovesCommand(), a.clusterPlanCommand(), a.clusterResealCommand(), a.clusterSecretCommand(), a.clusterStatusCommand(), a.clusterVersionCommand())
+	cmd.AddCommand(a.clusterEmptyCommand(), a.clusterMovesCommand(), a.clusterSlowCommand(), a.clusterPlanCommand(), a.clusterResealCommand(), a.clusterSecretCommand(), a.clusterStatusCommand(), a.clusterVersionCommand())
 	return parent(cmd)
 }
 

@@ -145,6 +145,8 @@ type Storage struct {
 	FetchRate     int           `koanf:"fetch_rate" doc:"Bytes a second at which a replica that is far behind or damaged fetches messages from the others." size:"true"`
 	ScrubRate     int           `koanf:"scrub_rate" doc:"Bytes a second at which each replica reads its files again to find damage. 0: never." size:"true"`
 	ScrubPause    time.Duration `koanf:"scrub_pause" doc:"How long a replica waits after it has read all its files before it begins again."`
+
+	DirectWrites string `koanf:"direct_writes" doc:"on: replicas that do not lead write their logs past the file cache, on ext4 and XFS under Linux. That takes less processor time and leaves the cache to leaders; a new leader reads its backlog from the disk. Confirmed messages are as safe either way." oneof:"on off"`
 }
 
 // Trace says what is done with the traces of messages.
@@ -203,6 +205,8 @@ type Usage struct {
 type Monitor struct {
 	Interval  time.Duration `koanf:"interval" doc:"How often metrics are measured and alarms evaluated: 1s, 2s, 5s or 10s. The heartbeat, the pauses between notifications and the forecast of a full disk shrink with it."`
 	MaxQueues int           `koanf:"max_queues" doc:"How many queues and subscriptions that are not idle have their history recorded at one time. Beyond it the smallest are left out; alarms and totals still cover them."`
+
+	SlowRequest time.Duration `koanf:"slow_request" doc:"Requests that take this long are recorded with what they waited for; cmq cluster slow shows them. The time in which a receive waits for a message does not count. 0s: none are recorded."`
 }
 
 // Audit is what the cluster notes of who has done what.
@@ -229,12 +233,12 @@ func Default() Config {
 		Console:  Console{Path: "/console/"},
 		Auth:     Auth{ClockSkew: 2 * time.Hour},
 		Log:      Log{Level: "info", Format: "auto"},
-		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute},
+		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute, DirectWrites: "on"},
 		Push:     Push{HostConnections: 256, SMTPTLS: "starttls", SMSContentType: "application/json"},
 		Limits:   Limits{QueuesPerOwner: 1000, TopicsPerOwner: 1000, SubscriptionsPerTopic: 500, RequestBytes: 4 << 20, TCPConnections: 20_000, TCPUnauthenticated: 1000, TCPAuthTimeout: 10 * time.Second, TCPIdleTimeout: time.Minute},
 		Usage:    Usage{Retention: 90 * 24 * time.Hour},
 		Audit:    Audit{Retention: 90 * 24 * time.Hour},
-		Monitor:  Monitor{Interval: 10 * time.Second, MaxQueues: 10_000},
+		Monitor:  Monitor{Interval: 10 * time.Second, MaxQueues: 10_000, SlowRequest: 100 * time.Millisecond},
 		Shutdown: Shutdown{Deadline: 45 * time.Second},
 	}
 }

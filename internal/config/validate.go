@@ -244,6 +244,9 @@ func (v *validator) numbers() {
 	}
 	v.tcp()
 	v.shutdown(v.c.Shutdown)
+	if d := v.c.Monitor.SlowRequest; d != 0 && (d < time.Millisecond || d > time.Minute) {
+		v.report("monitor.slow_request", "is %s; from 1ms to 1m, or 0s", shortDuration(d))
+	}
 }
 
 func (v *validator) shutdown(s Shutdown) {

@@ -47,7 +47,7 @@ func (v *visit) bundle() error {
 	}
 	paths := map[string]string{"nodes.json": adminapi.NodesPath, "levels.json": adminapi.LevelsPath}
 	for _, n := range own.Nodes {
-		for name, at := range map[string]string{"state.json": adminapi.StatePath, "metrics.txt": "/metrics", "ready.txt": "/readyz?verbose"} {
+		for name, at := range map[string]string{"state.json": adminapi.StatePath, "metrics.txt": "/metrics", "slow.json": adminapi.SlowPath, "ready.txt": "/readyz?verbose"} {
 			paths[fmt.Sprintf("node-%d/%s", n.ID, name)] = adminapi.RelayPath(n.ID) + at
 		}
 	}

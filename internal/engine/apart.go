@@ -35,7 +35,7 @@ func (m *Machine) KeepApart(who uint64, d time.Duration, after func(d time.Durat
 		}
 	})
 	under := func(c *Call) bool { return crosses(c.req.Call.Kind()) }
-	return !slices.ContainsFunc(m.queue.calls, under) && !slices.ContainsFunc(m.pending, func(e cut) bool { return slices.ContainsFunc(e.calls, under) })
+	return !slices.ContainsFunc(m.queue.line.calls, under) && !slices.ContainsFunc(m.pending, func(e cut) bool { return slices.ContainsFunc(e.calls, under) })
 }
 
 // crosses reports whether a request is a step of messages, or of a whole family, on their way from one set to another. Who puts it tries again

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"time"
+
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -77,17 +79,19 @@ func (r *Result) readers() int {
 // Call is one request on its way through the engine.
 type Call struct {
 	req       cmq.Request
-	done      taker       // nil: nobody waits, or it has the outcome
-	most      int         // messages or queries that are wanted
-	node      cmq.NodeID  // that can pass queries on
-	until     int64       // cluster time until which a receive may wait; 0: not at all
-	op        int         // place among the operations of its entry
-	size      int         // bytes it will take in an entry, about
-	queued    int64       // cluster time when it was put into the queue
-	ids       []cmq.MsgID // messages that are asked about
-	taken     int         // messages this receive was counted for in its shard's takes
-	cancelled bool        // nobody waits for it any more
-	guarded   bool        // its answer passes confirm
+	done      taker         // nil: nobody waits, or it has the outcome
+	most      int           // messages or queries that are wanted
+	node      cmq.NodeID    // that can pass queries on
+	until     int64         // cluster time until which a receive may wait; 0: not at all
+	op        int           // place among the operations of its entry
+	size      int           // bytes it will take in an entry, about
+	queued    int64         // cluster time when it was put into the queue
+	ids       []cmq.MsgID   // messages that are asked about
+	passed    int           // entries that a send has left to consumers
+	arrival   time.Duration // see set.Link; 0: not known, or it has waited for a message or for Config.MaxRate
+	taken     int           // messages this receive was counted for in its shard's takes
+	cancelled bool          // nobody waits for it any more
+	guarded   bool          // its answer passes confirm
 	parked    bool
 	tries     int  // how often it waited for references to be read
 	skipIndex bool // it does not wait for references any more

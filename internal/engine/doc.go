@@ -25,5 +25,5 @@
 // A family that has a twin at another site ships to it (streams.go), and its replies may wait for that (confirm.go). A twin trails (trail.go).
 //
 // Nothing is proposed for a poll that would come back empty. A parked poll is queued right behind the send that feeds
-// it, so both travel in one entry.
+// it, so both travel in one entry. Consumers of what is stored go ahead of sends (turn.go).
 package engine

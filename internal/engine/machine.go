@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -69,6 +70,8 @@ type Config struct {
 
 	// FoldLeast is for how many delayed lanes it is worth to put into one what is deleted of them: foldLeast if 0.
 	FoldLeast int
+	// Crowd is from how many messages of consumers in one entry on sends take turns with them: crowd if 0.
+	Crowd int64
 	// MaxRate is how many messages a second the leader stores at most; 0: as many as it can.
 	MaxRate int
 	// ExportBytes is about how much of a family goes to its copy at a time: exportBytes if 0.
@@ -90,6 +93,8 @@ func (c *Config) queueName(id cmq.QueueID) string {
 
 func (c *Config) foldLeast() int { return cmp.Or(c.FoldLeast, foldLeast) }
 
+func (c *Config) crowd() int64 { return cmp.Or(c.Crowd, crowd) }
+
 func (c *Config) exportBytes() int { return cmp.Or(c.ExportBytes, exportBytes) }
 
 func (c *Config) options() broker.Options { return broker.Options{Replica: uint64(c.Node)} }
@@ -110,27 +115,30 @@ type Machine struct {
 	work     map[cmq.ShardID]cmq.Work // see TakeWork
 	throttle throttle
 
-	leading bool
-	apart   *apart // see KeepApart; nil: it is not
-	term    uint64
-	now     int64 // cluster time of the newest input on the leader
-	reader  command.Reader
-	builder *command.Builder
-	handles []cmq.Handle // reused
-	deletes cmq.Delete   // reused
-	entry   []byte       // what Cut gave last
-	number  uint64       // of the newest entry cut
-	queue   callQueue
-	pending []cut
-	shards  map[cmq.ShardID]*shard
-	folds   map[cmq.ShardID]*folding
-	feeds   map[cmq.ShardID]*feed // by family
-	fed     uint64                // feeds that were begun
-	ships   *shipper              // nil unless it leads
-	loads   []*loads              // being listed
-	alarms  alarms
-	logAt   int64 // alarm for when the log has been silent for long; 0: none
-	turning bool  // an entry for the end of an hour is on its way, see turnHour
+	leading         bool
+	apart           *apart // see KeepApart; nil: it is not
+	term            uint64
+	now             int64 // cluster time of the newest input on the leader
+	reader          command.Reader
+	builder         *command.Builder
+	handles         []cmq.Handle // reused
+	deletes         cmq.Delete   // reused
+	entry           []byte       // what Cut gave last
+	number          uint64       // of the newest entry cut
+	queue           callQueue
+	given, answered uint64          // requests, see Requests
+	arrivals        []time.Duration // see TakeArrivals
+	turns           turns
+	pending         []cut
+	shards          map[cmq.ShardID]*shard
+	folds           map[cmq.ShardID]*folding
+	feeds           map[cmq.ShardID]*feed // by family
+	fed             uint64                // feeds that were begun
+	ships           *shipper              // nil unless it leads
+	loads           []*loads              // being listed
+	alarms          alarms
+	logAt           int64 // alarm for when the log has been silent for long; 0: none
+	turning         bool  // an entry for the end of an hour is on its way, see turnHour
 }
 
 // New makes the machine of an empty set.
@@ -192,8 +200,8 @@ func (m *Machine) attend(id cmq.ShardID) {
 // Follow implements set.Machine.
 func (m *Machine) Follow() {
 	m.leading, m.apart, m.turning = false, nil, false
-	waiting := append(m.queue.calls, m.throttle.clear()...)
-	m.queue = callQueue{}
+	waiting := slices.Concat(m.queue.ahead.calls, m.queue.line.calls, m.throttle.clear())
+	m.queue, m.turns = callQueue{}, turns{}
 	shards := m.shards
 	m.shards = make(map[cmq.ShardID]*shard)
 	m.folds = nil
@@ -246,7 +254,29 @@ func (m *Machine) Time() int64 { return m.b.Time() }
 func (m *Machine) Digest() uint64 { return m.b.Sum() }
 
 // Waiting implements set.Machine.
-func (m *Machine) Waiting() int { return m.queue.bytes }
+func (m *Machine) Waiting() int {
+	all := m.queue.bytes()
+	return max(all-m.turns.heldBytes, min(all, 1)) // sends that wait for their turn do not fill an entry
+}
+
+// TakeArrivals implements set.Watched.
+func (m *Machine) TakeArrivals() []time.Duration {
+	list := m.arrivals
+	m.arrivals = list[:0]
+	return list
+}
+
+// noteAnswer counts a call that an entry answers.
+func (m *Machine) noteAnswer(c *Call) {
+	n := cmq.RequestsIn(c.req.Call)
+	m.answered += uint64(n)
+	for ; n > 0 && c.arrival != 0; n-- {
+		m.arrivals = append(m.arrivals, c.arrival)
+	}
+}
+
+// Requests implements set.Counted.
+func (m *Machine) Requests() (given, answered uint64) { return m.given, m.answered }
 
 // Wake implements set.Machine.
 func (m *Machine) Wake() int64 {
@@ -272,22 +302,7 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 	m.now = max(m.now, now)
 	m.number++
 	m.builder.Reset(command.Header{Level: m.writes(), Proposer: uint64(m.cfg.Node), Number: m.number})
-	calls := make([]*Call, 0, m.queue.fitting(limit))
-	n := 0
-	for ; n < len(m.queue.calls); n++ { // the queue may grow meanwhile
-		c := m.queue.calls[n]
-		if n > 0 && m.builder.Size()+c.size > limit {
-			break
-		}
-		added, full := m.add(c)
-		if full {
-			break
-		}
-		if added {
-			calls = append(calls, c)
-		}
-	}
-	m.queue.remove(n)
+	calls := m.fill(limit)
 	if m.builder.Ops() == 0 {
 		return nil
 	}
@@ -340,6 +355,9 @@ func (m *Machine) add(c *Call) (added, full bool) {
 	}
 	if refusal != nil || later {
 		return false, false
+	}
+	if m.b.Level() < cmq.JoinsRequests && cmq.IsJoined(call) {
+		call = cmq.Unjoined(call)
 	}
 	if !m.builder.Fits(call) {
 		return false, true
@@ -425,6 +443,7 @@ func (m *Machine) settle(index, term uint64, batch command.Header) {
 	next := 0
 	for i := range m.out.Results {
 		if next < len(calls) && calls[next].op == i {
+			m.noteAnswer(calls[next])
 			m.guard(calls[next])
 			m.complete(calls[next], index, &m.out.Results[i])
 			next++

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/command"
 )
 
 // TestHourGoesToTheLedger: also if nobody writes when it ends, and through a change of leader.
@@ -51,4 +52,28 @@ func TestHourGoesToTheLedger(t *testing.T) {
 	after := r.do(cmq.Request{Call: &cmq.ReadMeters{}})
 	require.Equal(t, number+1, after.Number)
 	require.Zero(t, sums(after.Numbers))
+}
+
+// TestJoinedRequestsCountEachFromTheirLevelOn: below it a replica of release 0.1.0 may have to read the entry.
+func TestJoinedRequestsCountEachFromTheirLevelOn(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	exchange := func() {
+		r.do(cmq.Request{Call: &cmq.Send{Bodies: [][]byte{{1}, {2}, {3}}, Joined: true}})
+		got := r.do(cmq.Request{Call: &cmq.Receive{Max: 5, Joined: true}})
+		r.do(cmq.Request{Call: &cmq.Delete{Handles: append(got.Deliveries(), 1), Joined: true}})
+	}
+	exchange()
+	for _, data := range r.log {
+		batch, err := command.Parse(data)
+		require.NoError(t, err)
+		for op, it := new(command.Op), batch.Ops(); it.Next(op); {
+			require.False(t, cmq.IsJoined(op.Call))
+		}
+	}
+	r.raise(cmq.JoinsRequests)
+	exchange()
+	requests := uint64(0)
+	cmq.ReadMetered(r.do(cmq.Request{Call: &cmq.ReadMeters{}}).Numbers, func(one *cmq.Metered) { requests += one.Counts.Requests })
+	require.EqualValues(t, 9, requests)
 }

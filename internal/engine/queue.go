@@ -15,48 +15,68 @@ const (
 	maxQueuedFor = 4000
 )
 
-// callQueue is the calls that wait for an entry, in order.
+// callQueue is the calls that wait for an entry. Those of consumers that need nothing from the line go ahead of it, see turn.go.
 type callQueue struct {
-	calls []*Call
-	bytes int
+	ahead, line callList
 }
+
+func (q *callQueue) bytes() int { return q.ahead.bytes + q.line.bytes }
 
 // refuses reports whether there is no room for a call.
 func (q *callQueue) refuses(c *Call, now int64) bool {
 	if len(cmq.BodiesIn(c.req.Call)) == 0 {
-		return q.bytes > maxQueued+spareQueued
+		return q.bytes() > maxQueued+spareQueued
 	}
-	return q.bytes > maxQueued || len(q.calls) > 0 && now-q.calls[0].queued > maxQueuedFor
+	return q.bytes() > maxQueued || q.line.waited(now) > maxQueuedFor || q.ahead.waited(now) > maxQueuedFor
 }
 
-func (q *callQueue) add(c *Call, now int64) {
+// callList is calls that wait, in order.
+type callList struct {
+	calls []*Call
+	bytes int
+}
+
+func (l *callList) add(c *Call, now int64) {
 	c.queued = now
-	q.calls = append(q.calls, c)
-	q.bytes += c.size
+	l.calls = append(l.calls, c)
+	l.bytes += c.size
+}
+
+// waited is for how many milliseconds the first one has.
+func (l *callList) waited(now int64) int64 {
+	if len(l.calls) == 0 {
+		return 0
+	}
+	return now - l.calls[0].queued
 }
 
 // fitting is how many of the first calls have about so many bytes.
-func (q *callQueue) fitting(bytes int) int {
-	for i, c := range q.calls {
+func (l *callList) fitting(bytes int) int {
+	for i, c := range l.calls {
 		if bytes -= c.size; bytes < 0 {
 			return i + 1
 		}
 	}
-	return len(q.calls)
+	return len(l.calls)
 }
 
-// remove takes off the first n calls and keeps nothing of them. The others move to the front only if they are not more than
-// those that have gone: of tens of thousands of calls that wait, each would be moved for each entry.
-func (q *callQueue) remove(n int) {
-	for _, c := range q.calls[:n] {
-		q.bytes -= c.size
+// remove takes off the first n calls, but for some of them that stay at the head, and keeps nothing of them. The others move to the front only if
+// they are not more than those that have gone: of tens of thousands of calls that wait, each would be moved for each entry.
+func (l *callList) remove(n int, stay []*Call) {
+	for _, c := range l.calls[:n] {
+		l.bytes -= c.size
 	}
-	if left := len(q.calls) - n; left > n {
-		clear(q.calls[:n])
-		q.calls = q.calls[n:]
+	for _, c := range stay {
+		l.bytes += c.size
+	}
+	n -= len(stay)
+	copy(l.calls[n:], stay)
+	if left := len(l.calls) - n; left > n {
+		clear(l.calls[:n])
+		l.calls = l.calls[n:]
 	} else {
-		copy(q.calls, q.calls[n:])
-		clear(q.calls[left:])
-		q.calls = q.calls[:left]
+		copy(l.calls, l.calls[n:])
+		clear(l.calls[left:])
+		l.calls = l.calls[:left]
 	}
 }

@@ -73,8 +73,8 @@ func TestNothingIsTakenThatWouldComeTooLate(t *testing.T) {
 	require.Equal(t, outcomes{done: 3, busy: 1}, sends)
 }
 
-func TestCallQueue(t *testing.T) {
-	var q callQueue
+func TestCallList(t *testing.T) {
+	var q callList
 	next, first := 0, 0
 	for _, step := range []struct{ add, remove int }{{1000, 1}, {0, 100}, {50, 900}, {3, 0}, {0, 52}, {10, 10}, {100, 60}, {0, 40}} {
 		for range step.add {
@@ -82,7 +82,7 @@ func TestCallQueue(t *testing.T) {
 			next++
 		}
 		all := q.calls
-		q.remove(step.remove)
+		q.remove(step.remove, nil)
 		first += step.remove
 		require.Len(t, q.calls, next-first)
 		require.Equal(t, 10*(next-first), q.bytes)

@@ -31,6 +31,7 @@ type Service struct {
 // that they are not hidden from others.
 func (s *Service) Start(req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
 	t := &task{s: s, req: req, done: done}
+	t.Joined = cmq.RequestsIn(req.Call) - 1
 	exec := s.Loop.Exec
 	switch call := req.Call.(type) {
 	case *cmq.Send, *cmq.Prepare, *cmq.Publish, *cmq.Delete, *cmq.ChangeVisibility, *cmq.GiveUp:

@@ -172,11 +172,15 @@ func (m *Machine) gathers(s *shard, ready int64) bool {
 	return next != 0 && next <= b.gather && next < c.until
 }
 
-// take queues a receive and counts what it will take.
+// take queues a receive and counts what it will take of the messages that are ready.
 func (m *Machine) take(s *shard, c *Call, ready int64) {
 	c.taken = int(min(int64(c.most), ready))
 	s.takes += int64(c.taken)
-	m.enqueue(c)
+	if ready-s.sends >= int64(c.taken) {
+		m.queue.ahead.add(c, m.now)
+	} else {
+		m.enqueue(c) // behind the sends that it counts on
+	}
 }
 
 func (m *Machine) untake(c *Call) {
@@ -215,7 +219,7 @@ func (m *Machine) park(s *shard, c *Call) {
 		c.refuse(cmq.ErrSealed)
 		return
 	}
-	c.parked = true
+	c.parked, c.arrival = true, 0
 	b := s.busy()
 	b.parked = append(b.parked, c)
 	m.alarms.set(c.until, func(int64) {

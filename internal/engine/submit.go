@@ -25,6 +25,7 @@ func (m *Machine) Submit(now int64, req cmq.Request, done func(*Result, error)) 
 // submit is Submit with a call, still empty, of the caller's.
 func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 	c.req, c.done, c.size = req, done, sizeOf(req)
+	m.given += uint64(cmq.RequestsIn(req.Call))
 	if !m.leading {
 		c.finish(nil, &cmq.NotLeaderError{Set: m.cfg.Set})
 		return
@@ -145,7 +146,15 @@ func (m *Machine) raise(c *Call, level cmq.Level) {
 	}
 }
 
-func (m *Machine) enqueue(c *Call) { m.queue.add(c, m.now) }
+// enqueue lets a call wait for an entry.
+func (m *Machine) enqueue(c *Call) {
+	switch c.req.Call.(type) {
+	case *cmq.Delete, *cmq.Release, *cmq.ChangeVisibility, *cmq.GiveUp:
+		m.queue.ahead.add(c, m.now)
+	default:
+		m.queue.line.add(c, m.now)
+	}
+}
 
 func (m *Machine) send(c *Call, call *cmq.Send) {
 	if a, _, _ := m.b.Attributes(c.req.Shard); m.b.Has(c.req.Shard) && m.b.Level().EndsUnread(call.Delay, a.MsgRetention) {
@@ -190,7 +199,7 @@ func (m *Machine) inward(req cmq.Request) cmq.Call {
 		m.handles = append(m.handles, h.Inward(req.Shard.Queue()))
 	}
 	if _, ok := req.Call.(*cmq.Delete); ok {
-		m.deletes.Handles = m.handles
+		m.deletes = cmq.Delete{Handles: m.handles, Joined: cmq.IsJoined(req.Call)}
 		return &m.deletes
 	}
 	return req.OnHandles(m.handles).Call

@@ -44,6 +44,7 @@ func (t *task) Run(now int64) {
 	if t.tries > 1 {
 		t.call = new(Call)
 	}
+	t.call.arrival = t.Arrival()
 	t.s.Machine.submit(now, t.call, t.remaining(now), t)
 }
 

@@ -37,7 +37,7 @@ func (m *Machine) throttles(c *Call) bool {
 		m.stats.Busy.Add(1)
 		c.finish(nil, cmq.ErrBusy)
 	default:
-		t.messages += n
+		t.messages, c.arrival = t.messages+n, 0
 		if t.waiting = append(t.waiting, c); len(t.waiting) == 1 {
 			m.awaitTurn()
 		}

@@ -26,6 +26,7 @@ func (n *Node) adminHandler() http.Handler {
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { serveHealth(w, r, n.readyChecks(), n.siteNote()...) })
 	mux.HandleFunc("GET "+adminapi.StatePath, n.serveState)
+	mux.HandleFunc("GET "+adminapi.SlowPath, n.serveSlow)
 	mux.HandleFunc("GET "+adminapi.CopiedPath, n.serveCopied)
 	mux.HandleFunc("GET "+adminapi.LevelsPath, n.serveLevels)
 	mux.Handle("POST "+adminapi.LevelsPath, n.operator(func(w http.ResponseWriter, r *http.Request, _ []byte) { n.serveLevels(w, r) }))

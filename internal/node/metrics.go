@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/slow"
 )
 
 // collector turns the node's counters into samples when /metrics is read; nothing is looked up per message.
@@ -44,6 +45,7 @@ type collector struct {
 	pushOpen, pushTries                 *prometheus.Desc
 	pushWaiting                         *prometheus.Desc
 	agents, agentsMissed                *prometheus.Desc
+	slow                                *prometheus.Desc
 	linesDropped                        *prometheus.Desc
 	setBusy, spread, sealed             *prometheus.Desc
 	relocations, finished, givenUp      *prometheus.Desc
@@ -127,6 +129,7 @@ func newCollector(n *Node) *collector {
 		relocations:        single("cmq_relocations", "Moves, splits, merges and retirements under way, in this node's table of metadata."),
 		finished:           single("cmq_relocations_finished_total", "Moves, splits and merges that were carried out while this node led set 0.", "verb"),
 		givenUp:            single("cmq_relocations_given_up_total", "Moves, splits and merges that were given up or cancelled while this node led set 0.", "verb"),
+		slow:               single("cmq_slow_requests_total", "Requests that took monitor.slow_request or longer, by what they waited for longest.", "cause"),
 		linesDropped:       single("cmq_log_lines_dropped_total", "Lines of the log that were not written since the process started, because nobody read them."),
 	}
 }
@@ -151,6 +154,10 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.failingChannels, float64(len(failingChannels(table))))
 	counter(c.spansDropped, c.n.spans.Dropped())
 	counter(c.linesDropped, c.n.opt.LinesDropped())
+	late := c.n.slow.Counts()
+	for _, cause := range slow.Causes() {
+		counter(c.slow, late[cause], string(cause))
+	}
 	gauge(c.connections, float64(c.n.door.Conns()))
 	tcp := c.n.tcpDoor.Stats()
 	gauge(c.tcpConns, float64(tcp.Conns))

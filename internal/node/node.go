@@ -31,6 +31,7 @@ import (
 	"github.com/opencmq/cmq/internal/set/transport/proof"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/switching"
+	"github.com/opencmq/cmq/internal/slow"
 	"github.com/opencmq/cmq/internal/trace/otlp"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -41,6 +42,7 @@ type Node struct {
 	log     *slog.Logger
 	fs      vfs.FS
 	clock   clock.Clock
+	slow    *slow.Recorder
 	started time.Time
 	dir     *datadir.Claimed
 	life    uint64 // tells this process from earlier ones
@@ -129,6 +131,7 @@ func Start(opt Options) (*Node, error) {
 	n.fence.init()
 	n.peerTLS.Store(&n.opt.PeerTLS)
 	n.log = n.opt.Logger.With("node", opt.ID)
+	n.slow = slow.NewRecorder(opt.SlowRequest, n.clock.Now, n.log)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.makeLink()
 	if err := n.start(); err != nil {

@@ -94,7 +94,7 @@ func (n *Node) host(list []*opening, err error) error {
 	}
 	for _, h := range open {
 		h.ctx, h.cancel = context.WithCancel(n.ctx)
-		h.host = set.NewHost(h.replica, set.HostConfig{Clock: n.clock, Send: n.sender(h.id), Failed: n.setFailed(h.id)})
+		h.host = set.NewHost(h.replica, set.HostConfig{Clock: n.clock, Send: n.sender(h.id), Failed: n.setFailed(h.id), Slow: n.slow})
 	}
 	n.sets.add(open)
 	for _, h := range open {
@@ -241,7 +241,7 @@ func (n *Node) open(o *opening) error {
 	h.store = st
 	h.replica, err = set.NewReplica(set.Config{
 		Set: h.id, Node: n.opt.ID, Life: rand.Uint32(), Machine: machine, Store: st, Logger: n.log, Replicas: h.replicas, Newcomer: o.newcomer, Voted: n.voted(h.id),
-		FetchRate: int(n.opt.Storage.FetchRate), ScrubRate: n.scrubRate(), ScrubPause: n.opt.Storage.ScrubPause,
+		FetchRate: int(n.opt.Storage.FetchRate), ScrubRate: n.scrubRate(), ScrubPause: n.opt.Storage.ScrubPause, DirectWrites: n.opt.Storage.DirectWrites,
 	})
 	if err != nil {
 		return errors.Join(fmt.Errorf("set %d: %w", h.id, err), st.Close())

@@ -70,6 +70,7 @@ type Options struct {
 	Monitor     Monitor
 	KeepUsage   time.Duration // for how long it is kept what queues and topics were used; 0: it is not
 	KeepAudit   time.Duration // for how long it is kept who changed what; 0: it is not
+	SlowRequest time.Duration // from which on a request is recorded; 0: none is
 	Storage     Storage
 	Trace       Trace
 	PushPerHost int         // deliveries at once to one host; 0: any number
@@ -130,6 +131,8 @@ type Storage struct {
 	FetchRate   int64         // bytes a second fetched from other replicas; 64 MiB if zero
 	ScrubRate   int64         // bytes a second read by the search for damage, for each set; 0: it is off
 	ScrubPause  time.Duration // between two of them; 10 minutes if zero
+
+	DirectWrites bool // followers write their logs past the cache of the system
 }
 
 func (o *Storage) marks() datadir.Marks { return datadir.Marks{Soft: o.SoftFree, Hard: o.HardFree} }

@@ -42,7 +42,7 @@ func (n *Node) newRouter() *route.Router {
 	}
 	return route.New(route.Config{
 		Node: n.opt.ID, Meta: metadata{n.meta, n}, Local: n, Remote: peerCalls{n}, Site: n.opt.Site, OtherSite: otherSite{n.link.Link},
-		Leader: n.leader, Quiet: n.quiet, Controllers: controllers, Logger: n.log,
+		Leader: n.leader, Quiet: n.quiet, Controllers: controllers, Logger: n.log, Slow: n.slow,
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/mutant"
 	"github.com/opencmq/cmq/internal/route/search"
+	"github.com/opencmq/cmq/internal/slow"
 )
 
 // question is a request on its way to the leader of a set: it does what a search.Search says. There is no goroutine for it; it
@@ -113,11 +114,20 @@ func (q *question) follow(step search.Step, now time.Time) {
 	case errors.Is(step.Err, cmq.ErrNoContact) && !q.stays && search.CrossesUnasked(q.search.Request(now)) && q.r.cfg.OtherSite.Down() == 0:
 		q.goOver(step.Err)
 	case step.Err != nil:
+		q.noteSearch(now)
 		q.done(nil, step.Err)
 	case step.Node == 0:
 		q.rest(step.Rest)
 	default:
 		q.put(step, now)
+	}
+}
+
+// noteSearch records a request that the first node has not answered, if it was slow. Of one that may wait nobody knows that.
+func (q *question) noteSearch(now time.Time) {
+	req, took := q.search.Request(q.search.Began()), now.Sub(q.search.Began())
+	if q.r.cfg.Slow.Slow(took) && req.Call.Kind().ForClients() && req.Wait() == 0 {
+		q.r.cfg.Slow.Note(q.set, cmq.RequestsIn(req.Call), slow.Wait{For: slow.Leader, Took: took})
 	}
 }
 
@@ -161,6 +171,9 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 		q.r.answers[q.set&cmq.MaxSetID].Add(1)
 		if outdated(reply) {
 			q.r.refresh()
+		}
+		if a != &q.first {
+			q.noteSearch(time.Now())
 		}
 		q.replied(reply)
 		return

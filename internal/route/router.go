@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/slow"
 )
 
 // Table is an immutable snapshot of the metadata.
@@ -97,7 +98,8 @@ type Config struct {
 	Controllers []cmq.NodeID
 	// LeaderWait bounds the search for a set's leader: 8 s if zero.
 	LeaderWait time.Duration
-	Logger     *slog.Logger // slog.Default if nil
+	Logger     *slog.Logger   // slog.Default if nil
+	Slow       *slow.Recorder // is told of clients' requests that look for a leader for long; nil: nobody is
 }
 
 // Router finds who can carry out a request. Its methods may be called concurrently.

@@ -124,9 +124,13 @@ func (r *Replica) startAppend(now Now) bool {
 
 func (r *Replica) appendGroup(now Now, g *group) {
 	log, generation := r.storage.log(), r.generation
+	uncached := r.cfg.DirectWrites && !r.leading // consumers read from the leader
 	r.startDisk(now, &Job{
 		Class: Disk, Bytes: g.bytes,
-		run: func() error { return log.Append(g.entries, g.hard, true) },
+		run: func() error {
+			log.Uncached(uncached)
+			return log.Append(g.entries, g.hard, true)
+		},
 		done: func(now Now, err error) {
 			if err == nil {
 				r.disks.synced(r, now)
@@ -216,24 +220,24 @@ func (r *Replica) respond(now Now, responses []*raftpb.Message) {
 // apply gives committed entries to the machine.
 func (r *Replica) apply(now Now, m *raftpb.Message) {
 	for _, e := range m.GetEntries() {
-		r.applyEntry(e)
+		r.applyEntry(now, e)
 	}
 	r.respond(now, m.GetResponses())
 }
 
-func (r *Replica) applyEntry(e *raftpb.Entry) {
+func (r *Replica) applyEntry(now Now, e *raftpb.Entry) {
 	r.applied, r.appTerm = e.GetIndex(), e.GetTerm()
 	r.imager.bytes += len(e.GetData()) + 64
 	switch e.GetType() {
 	case raftpb.EntryNormal:
-		if r.leading && len(e.GetData()) > 0 && r.cuts > 0 {
-			r.cuts--
-		}
 		data := e.GetData()
 		if len(data) == 0 {
 			data = nil // an empty entry that was read from the log is empty, not nil
 		}
 		r.machine.Apply(e.GetIndex(), e.GetTerm(), data)
+		if r.leading && data != nil && r.cuts > 0 {
+			r.landed(now)
+		}
 	case raftpb.EntryConfChange, raftpb.EntryConfChangeV2:
 		r.applyConfChange(e)
 	}

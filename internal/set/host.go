@@ -1,6 +1,7 @@
 package set
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/slow"
 )
 
 // TickInterval is the time between two ticks of raft's clock: with 12 ticks a silent leader is replaced after
@@ -24,6 +26,8 @@ type HostConfig struct {
 	Send func(Envelope)
 	// Failed is called once when the replica had to stop: its disk failed or its data is damaged.
 	Failed func(error)
+	// Slow is told of requests that entries answer late; nil: nobody is.
+	Slow *slow.Recorder
 }
 
 // Host runs one Replica: one goroutine drives it, one appends to its store, one makes images and maintains the files;
@@ -32,20 +36,22 @@ type Host struct {
 	cfg HostConfig
 	r   *Replica
 
-	inbox  inbox
-	peers  atomic.Int32 // messages of peers in inbox
-	flying atomic.Bool  // an entry of ours is on its way: the loop will turn without being told
-	wake   chan struct{}
+	inbox    inbox
+	peers    atomic.Int32 // messages of peers in inbox
+	patience atomic.Int64 // calls for the next entry that need not wake the loop
+	wake     chan struct{}
 
-	disk    chan *Job
-	chores  chan *Job
-	status  atomic.Pointer[Status]
-	changed atomic.Pointer[chan struct{}] // see Changed
-	stop    context.CancelFunc
-	stopped <-chan struct{}
-	done    sync.WaitGroup
-	dropped atomic.Uint64
-	strain  strainMeter // belongs to the loop
+	disk     chan *Job
+	chores   chan *Job
+	status   atomic.Pointer[Status]
+	changed  atomic.Pointer[chan struct{}] // see Changed
+	stop     context.CancelFunc
+	stopped  <-chan struct{}
+	done     sync.WaitGroup
+	dropped  atomic.Uint64
+	timeline timeline     // belongs to the loop
+	arrival  atomic.Int64 // when the first call came that is in inbox; 0: not known
+	strain   strainMeter  // belongs to the loop
 }
 
 // delivery is a message of another replica.
@@ -120,15 +126,19 @@ func (h *Host) Exec(call func(now Now)) bool { return h.enqueue(new(Link), call,
 // ExecTimed is Exec.
 func (h *Host) ExecTimed(call Timed) bool { return h.enqueue(call.link(), call, true) }
 
-// ExecForNextEntry is ExecTimed for a call that can have no effect before the next entry is cut: while one is on its way the
+// ExecForNextEntry is ExecTimed for a call that can have no effect before the next entry is cut: while one is on its way, or is gathered, the
 // loop is not woken for it, so that all requests of that time cost one turn.
 func (h *Host) ExecForNextEntry(call Timed) bool { return h.enqueue(call.link(), call, false) }
 
 func (h *Host) enqueue(l *Link, input any, wake bool) bool {
+	requests := 1 + int64(l.Joined)
+	if h.arrival.Load() == 0 {
+		h.arrival.CompareAndSwap(0, int64(h.cfg.Clock.Mono()))
+	}
 	if !h.inbox.put(l, input) {
 		return false
 	}
-	if wake || !h.flying.Load() { // settle looks in the other order, so that one of both sees it
+	if wake || h.patience.Add(-requests) < 0 { // settle looks in the other order, so that one of both sees it
 		h.signal()
 	}
 	return true
@@ -220,7 +230,9 @@ func (h *Host) loop(ctx context.Context) {
 		h.carryOut(ctx, out)
 		h.publish(now, ticked)
 		h.settle()
-		h.strain.turn(now.Mono, h.cfg.Clock.Mono(), h.r.pipeline(), h.r.disk != nil)
+		ended := h.cfg.Clock.Mono()
+		h.watch(now.Mono, ended)
+		h.strain.turn(now.Mono, ended, h.r.pipeline(), h.r.disk != nil)
 		if out.Failed != nil {
 			h.close()
 			h.cfg.Failed(out.Failed)
@@ -235,22 +247,24 @@ func (h *Host) loop(ctx context.Context) {
 }
 
 func (h *Host) drain(now Now) {
+	arrival := cmp.Or(time.Duration(h.arrival.Swap(0)), now.Mono)
 	h.inbox.take(func(input any) {
 		if d, ok := input.(*delivery); ok {
 			h.peers.Add(-1)
 			h.r.Step(now, d.from, d.msg)
 			return
 		}
-		h.call(input, now)
+		h.call(input, now, arrival)
 	})
 }
 
 // call makes a call that was put into the inbox.
-func (h *Host) call(input any, now Now) {
+func (h *Host) call(input any, now Now, arrival time.Duration) {
 	switch call := input.(type) {
 	case func(Now):
 		call(now)
 	case Timed:
+		call.link().arrival = arrival
 		call.Run(h.r.Time(now))
 	}
 }
@@ -258,7 +272,7 @@ func (h *Host) call(input any, now Now) {
 // close refuses further inputs and ends those the machine still holds.
 func (h *Host) close() {
 	now := h.now()
-	h.inbox.close(func(input any) { h.call(input, now) }) // messages of peers are of no use any more
+	h.inbox.close(func(input any) { h.call(input, now, now.Mono) }) // messages of peers are of no use any more
 	h.r.Close()
 }
 
@@ -342,11 +356,10 @@ func (h *Host) finish(j *Job) {
 	h.Exec(func(now Now) { h.r.Done(now, j) })
 }
 
-// settle notes whether an entry is on its way. If that one has just come, calls may have been left in the inbox.
+// settle notes how many calls the loop need not be woken for. If an entry has just come, calls may have been left in the inbox.
 func (h *Host) settle() {
-	flying := h.r.Flying()
-	h.flying.Store(flying)
-	if !flying && !h.inbox.empty() {
+	h.patience.Store(int64(h.r.patience()))
+	if !h.r.Flying() && !h.inbox.empty() {
 		h.signal()
 	}
 }

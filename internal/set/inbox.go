@@ -1,6 +1,9 @@
 package set
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // inbox is what the loop has to work on, in the order in which it came. Nobody waits for a lock: a request would take it for itself,
 // with a thousand others at the same time.
@@ -10,9 +13,15 @@ type inbox struct {
 
 // Link is the place of a call in an inbox. A call has it embedded, so that none has to be made for each request.
 type Link struct {
-	before *Link // the one that came before it
-	input  any   // Timed, func(Now) or *delivery
+	Joined int // further requests that the call stands for
+
+	before  *Link // the one that came before it
+	arrival time.Duration
+	input   any // Timed, func(Now) or *delivery
 }
+
+// Arrival is when the call came, by Now.Mono, or the first of those that the loop has taken together with it. It may be asked while the call runs.
+func (l *Link) Arrival() time.Duration { return l.arrival }
 
 func (l *Link) link() *Link { return l }
 

@@ -1,6 +1,7 @@
 package set
 
 import (
+	"math"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -12,6 +13,14 @@ import (
 
 // Flying reports whether this replica leads and an entry it cut is not applied yet.
 func (r *Replica) Flying() bool { return r.leading && r.cuts > 0 }
+
+// patience is how many requests for the next entry may come before the replica has to hear of them.
+func (r *Replica) patience() int {
+	if r.Flying() {
+		return math.MaxInt32
+	}
+	return max(r.gather.awaited(r.given())-1, 0)
+}
 
 // writing is how long the disk write that is out has taken so far, 0 if none is out.
 func (r *Replica) writing(now Now) time.Duration {
@@ -188,6 +197,7 @@ func (r *Replica) Campaign() {
 
 func (r *Replica) stopLeading() {
 	r.leading, r.cuts, r.refused, r.members = false, 0, nil, membership{}
+	r.gather = gathering{answered: r.gather.answered}
 	r.machine.Follow()
 	r.reads.fail(&cmq.NotLeaderError{Set: r.set, Leader: r.leader})
 }
@@ -230,13 +240,14 @@ func (r *Replica) steer(now Now) {
 // To cut as soon as the own disk is free, with the one before still on its way to the followers, was tried: it
 // makes entries half as large and syncs twice as many, and on a busy disk or processor that costs more than it saves.
 func (r *Replica) cut(now Now) {
+	gathers := r.gather.goesOn(now.Mono, r.given())
 	if !r.maybeLead(now) || r.rn.BasicStatus().LeadTransferee != raft.None {
 		return
 	}
 	for r.cuts < maxCutsAhead {
 		if r.refused == nil {
 			waiting := r.machine.Waiting()
-			busy := r.cuts > 0 || r.disk != nil || r.full != nil || len(r.appendQueue) > 0
+			busy := gathers || r.cuts > 0 || r.disk != nil || r.full != nil || len(r.appendQueue) > 0
 			if waiting == 0 || busy && waiting < maxEntryBytes {
 				return
 			}
@@ -250,6 +261,7 @@ func (r *Replica) cut(now Now) {
 		}
 		r.cutSize, r.refused = len(r.refused), nil
 		r.cuts++
+		r.gather.cut(now.Mono, r.given())
 		for r.rn.HasReady() && r.failed == nil {
 			r.handle(now, r.rn.Ready())
 			if !r.leading {

@@ -64,6 +64,8 @@ type Config struct {
 	FetchRate, MaintainRate, ScrubRate int
 	// ScrubPause is how long to wait after all files have been checked; 0 means 10 minutes.
 	ScrubPause time.Duration
+	// DirectWrites lets a follower write its log past the cache of the system.
+	DirectWrites bool
 	// DiskStall is how long one disk write may last before a leader hands over; 0 means 1 s.
 	DiskStall time.Duration
 }
@@ -88,8 +90,10 @@ type Replica struct {
 	applied uint64
 	appTerm uint64 // term of the entry applied last
 
-	cuts    int    // entries of ours proposed and not applied
-	cutSize int    // bytes of the newest of them
+	cuts    int // entries of ours proposed and not applied
+	cutSize int // bytes of the newest of them
+	gather  gathering
+	served  bool   // an entry of requests was applied in this turn
 	refused []byte // an entry raft would not take; offered again
 
 	appendQueue  []*raftpb.Message
@@ -359,6 +363,9 @@ func (r *Replica) Ready(now Now) Output {
 		r.turn(now)
 		repairing = repairing && r.rn != nil && r.failed == nil
 	}
+	if r.served {
+		r.served, r.envelopes = false, slices.DeleteFunc(r.envelopes, onlyCommits)
+	}
 	out := Output{Envelopes: r.envelopes, Jobs: r.jobs, Wake: r.wake(now), Failed: r.failed}
 	r.envelopes, r.jobs = nil, nil
 	return out
@@ -428,6 +435,12 @@ func (r *Replica) send(now Now, m *raftpb.Message) {
 func saysAll(m, earlier *raftpb.Message) bool {
 	return earlier.GetType() == raftpb.MsgApp && earlier.GetTo() == m.GetTo() && earlier.GetTerm() == m.GetTerm() && len(earlier.GetEntries()) == 0 &&
 		earlier.GetIndex() == m.GetIndex() && earlier.GetLogTerm() == m.GetLogTerm() && earlier.GetCommit() <= m.GetCommit()
+}
+
+// onlyCommits reports whether a message has nothing but the news of a commit. For an entry of requests that can wait for the next entry, or the next
+// heartbeat: no request depends on what a follower has applied.
+func onlyCommits(e Envelope) bool {
+	return e.Raft.GetType() == raftpb.MsgApp && len(e.Raft.GetEntries()) == 0
 }
 
 func (r *Replica) envelope(now Now, to cmq.NodeID, m Message) Envelope {
@@ -500,7 +513,7 @@ func (r *Replica) machineWake(now Now) time.Duration {
 
 func (r *Replica) wake(now Now) time.Duration {
 	wake := r.machineWake(now)
-	for _, at := range []time.Duration{r.campaignAt, r.fetcher.Wake(), r.imager.wake(now)} {
+	for _, at := range []time.Duration{r.campaignAt, r.fetcher.Wake(), r.imager.wake(now), r.gather.wake()} {
 		if at != 0 && (wake == 0 || at < wake) {
 			wake = at
 		}

@@ -28,6 +28,7 @@ type knobs struct {
 	headers     bool       // messages have some
 	givesUp     bool       // consumers give messages up now and then
 	foldLeast   int        // for how few moments what is deleted is put into one lane: the default is more than a run has
+	crowd       int64      // from how many messages of consumers in an entry on sends take turns with them: the default is more than most entries have
 	founder     cmq.NodeID // on which the sets began alone; 0: on all
 	late        cmq.NodeID // belongs to no set in the beginning, and to all later; 0: none
 	copied      int        // percent of the seeds in which there is a backup
@@ -59,6 +60,7 @@ func newKnobs(cfg Config) knobs {
 	}
 	k.tailBytes = pick(s, []int64{0, 1})
 	k.foldLeast = pick(newStream(cfg.Seed, "folds"), []int{2, 5})
+	k.crowd = pick(newStream(cfg.Seed, "turns"), []int64{1, 1, 0})
 	k.headers = newStream(cfg.Seed, "headers").chance(50)
 	k.givesUp = newStream(cfg.Seed, "given up").chance(50)
 	if s := newStream(cfg.Seed, "founder"); cfg.Nodes == copies && s.chance(33) {

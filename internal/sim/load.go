@@ -258,7 +258,7 @@ func (a *actor) send() {
 		n = 2 + a.rng.IntN(6)
 	}
 	op := &check.Op{Kind: check.Send}
-	send := &cmq.Send{}
+	send := &cmq.Send{Joined: n%2 == 0}
 	for range n {
 		b := a.body()
 		op.Bodies, send.Bodies = append(op.Bodies, b), append(send.Bodies, []byte(b))
@@ -275,7 +275,9 @@ func (a *actor) send() {
 	a.invoke(op)
 	a.ask(send, timeout, func(ans answer) {
 		if ans.outcome == check.OK {
-			op.IDs = ans.reply.IDs
+			if op.IDs = ans.reply.IDs; send.Joined {
+				op.Bodies = op.Bodies[:len(op.IDs)] // there was no room for the others
+			}
 		}
 		a.finish(op, ans)
 		if a.q.attrs.Transaction.On {
@@ -295,6 +297,7 @@ func (a *actor) receive() {
 	if a.rng.chance(60) {
 		receive.Wait = a.rng.between(50*time.Millisecond, time.Second)
 	}
+	receive.Joined = receive.Wait == 0 && receive.Max > 1
 	timeout := receive.Wait + time.Second
 	if a.rng.chance(10) {
 		timeout = a.rng.between(time.Millisecond, 300*time.Millisecond)
@@ -487,7 +490,7 @@ func (a *actor) handle(kind check.Kind, handles []cmq.Handle) {
 
 func (a *actor) remove(kind check.Kind, handles []cmq.Handle, then func(op *check.Op)) {
 	op := a.invoke(&check.Op{Kind: kind, Handles: handles})
-	var call cmq.Call = &cmq.Delete{Handles: handles}
+	var call cmq.Call = &cmq.Delete{Handles: handles, Joined: len(handles)%2 == 0}
 	if kind == check.Release {
 		call = &cmq.Release{Handles: handles}
 	}

@@ -586,6 +586,7 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		ClusterTime: true,
 		Traces:      p.traces,
 		ExportBytes: w.knobs.exported,
+		Crowd:       w.knobs.crowd,
 		FoldLeast:   w.knobs.foldLeast,
 		Exec:        func(call func()) bool { call(); return true },
 		Wall:        func() int64 { return n.now().Wall },

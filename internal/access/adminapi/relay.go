@@ -13,7 +13,7 @@ func RelayPath(id cmq.NodeID) string { return fmt.Sprintf("/cluster/node/%d", id
 
 // Relayed reports whether a path can be asked of another node: what is only read, and has no secrets.
 func Relayed(path string) bool {
-	return slices.Contains([]string{"/livez", "/readyz", "/metrics", StatePath, CopiedPath}, path)
+	return slices.Contains([]string{"/livez", "/readyz", "/metrics", StatePath, CopiedPath, SlowPath}, path)
 }
 
 // RelayPattern is what a server has for it.

@@ -149,6 +149,9 @@ func (s *Search) mayAsk(v *View, node cmq.NodeID) bool {
 	return !slices.Contains(s.asked, node) && v.answers(node)
 }
 
+// Began is when the search did.
+func (s *Search) Began() time.Time { return s.began }
+
 // Failed takes the error of the node that was asked last.
 func (s *Search) Failed(err error, v *View, now time.Time) Step {
 	if s.req.Wait() <= 0 {

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set"
@@ -25,6 +26,8 @@ const itemCost = 128
 // is full depends on who pushes.
 type queue struct {
 	wake chan struct{} // has one token while items wait
+
+	calls atomic.Bool // requests or replies were pushed: these come from many goroutines, messages from the few of the sets
 
 	mu       sync.Mutex
 	room     sync.Cond // items were taken, or the queue was shut
@@ -93,6 +96,9 @@ func (q *queue) fullLocked(size int) bool {
 }
 
 func (q *queue) addLocked(it item, size int) {
+	if it.typ == typeRequest || it.typ == typeReply {
+		q.calls.Store(true)
+	}
 	q.items = append(q.items, it)
 	q.bytes += size + itemCost
 	if len(q.items) == 1 {

@@ -53,8 +53,9 @@ func (w *wire) write(q *queue, ping time.Duration, stop <-chan struct{}) error {
 	for {
 		select {
 		case <-q.wake:
-			// Let those who can run queue theirs too: with 64 callers that is a third of the writes.
-			runtime.Gosched()
+			if q.calls.Load() {
+				runtime.Gosched() // lets those who can run queue theirs too: with 64 callers that is a third of the writes
+			}
 		case <-tick:
 			e.plain(typePing, 0, nil)
 		case <-stop:

@@ -1,0 +1,142 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// flatOut has producers and consumers ask again as soon as they are answered, for so many entries. A consumer works for some entries on a message.
+func (r *rig) flatOut(producers, consumers, works, entries int) (sent, deleted int) {
+	due := map[int][]func(){}
+	entry := 0
+	ask := func(after int, call cmq.Call, then func(*cmq.Reply)) {
+		due[entry+after] = append(due[entry+after], func() {
+			r.m.Submit(r.now, cmq.Request{Shard: testShard, Call: call}, func(res *Result, err error) {
+				require.NoError(r.t, err)
+				require.Nil(r.t, res.Reply.Err)
+				then(&res.Reply)
+			})
+		})
+	}
+	var produce, consume func(*cmq.Reply)
+	produce = func(*cmq.Reply) {
+		ask(1, &cmq.Send{Bodies: [][]byte{{1}}}, func(*cmq.Reply) { sent++; produce(nil) })
+	}
+	consume = func(*cmq.Reply) {
+		ask(1, &cmq.Receive{Max: 1, Wait: time.Hour}, func(got *cmq.Reply) {
+			ask(1+works, &cmq.Delete{Handles: got.Deliveries()}, func(*cmq.Reply) { deleted++; consume(nil) })
+		})
+	}
+	for range producers {
+		produce(nil)
+	}
+	for range consumers {
+		consume(nil)
+	}
+	for entry = 1; entry <= entries; entry++ {
+		for _, submit := range due[entry] {
+			submit()
+		}
+		r.cut()
+		r.applyHeld()
+	}
+	return sent, deleted
+}
+
+func TestConsumersKeepUpAndSlowOnesSetNoPace(t *testing.T) {
+	const entries = 200
+	for name, row := range map[string]struct {
+		producers, consumers, works int
+		leastSent, mostLeft         int
+	}{
+		"as many of each":     {64, 64, 0, 30 * entries, 3 * 64},
+		"twice the consumers": {64, 128, 0, 62 * entries, 3 * 64},
+		"few consumers":       {256, 16, 0, 256 * entries, 256 * entries},
+		"consumers that work": {64, 640, 50, 58 * entries, 64 * entries},
+	} {
+		r := newRig(t)
+		r.open(nil)
+		sent, deleted := r.flatOut(row.producers, row.consumers, row.works, entries)
+		require.GreaterOrEqual(t, sent, row.leastSent, name)
+		require.LessOrEqual(t, sent-deleted, row.mostLeft, "%s: %d are sent", name, sent)
+	}
+}
+
+func TestConsumersDoNotWaitBehindBodies(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	r.send("a", "b")
+	locked := r.receive(1)[0].Handle
+	for range 20 {
+		r.submit(cmq.Request{Call: &cmq.Send{Bodies: [][]byte{make([]byte, 400<<10)}}})
+	}
+	deleted, _ := r.submit(cmq.Request{Call: &cmq.Delete{Handles: []cmq.Handle{locked}}})
+	stored, _ := r.submit(cmq.Request{Call: &cmq.Receive{Max: 1}})
+	coming, _ := r.submit(cmq.Request{Call: &cmq.Receive{Max: 1}})
+	r.cut()
+	r.applyHeld()
+	require.Equal(t, []int{1, 1, 0}, []int{deleted.n, stored.n, coming.n})
+	r.settle()
+	require.Len(t, coming.got.Reply.Messages, 1, "it has stayed behind the sends that it counted on")
+}
+
+// TestNobodyStarves is the bound of turn.go, under any mix of calls to two shards and with entries that have room for few. Sends keep their order.
+func TestNobodyStarves(t *testing.T) {
+	passed := 0
+	for seed := range uint64(20) {
+		r, rng := newRig(t), rand.New(rand.NewPCG(seed, 1))
+		r.m.cfg.Crowd = 1
+		shards := []cmq.ShardID{testShard, (testShard.Queue() + 1).Shard(0)}
+		for _, id := range shards {
+			r.do(cmq.Request{Shard: id, Call: &cmq.OpenShard{Attributes: cmq.DefaultQueueAttributes().ShardAttributes, Version: 1}})
+		}
+		deadline, ids, locked := map[*Call]int{}, map[cmq.ShardID][]*answer{}, map[cmq.ShardID][]cmq.Handle{}
+		for entry := range 200 {
+			for range rng.IntN(24) {
+				id := shards[rng.IntN(8)/7]
+				var c *Call
+				switch n := rng.IntN(20); {
+				case n < 8:
+					var a *answer
+					a, c = r.submit(cmq.Request{Shard: id, Call: &cmq.Send{Bodies: slices.Repeat([][]byte{make([]byte, 1+rng.IntN(300))}, 1+rng.IntN(3))}})
+					ids[id] = append(ids[id], a)
+				case n < 14:
+					c = r.m.Submit(r.now, cmq.Request{Shard: id, Call: &cmq.Receive{Max: 2}}, func(res *Result, _ error) {
+						locked[id] = append(locked[id], res.Reply.Deliveries()...)
+					})
+				case n < 19:
+					_, c = r.submit(cmq.Request{Shard: id, Call: &cmq.Delete{Handles: append(locked[id], 1)}})
+					locked[id] = nil
+				default:
+					_, c = r.submit(cmq.Request{Shard: id, Call: &cmq.OpenSession{ID: 1}})
+				}
+				before := max(slices.Index(r.m.queue.ahead.calls, c), slices.Index(r.m.queue.line.calls, c))
+				deadline[c] = entry + before + mostPassed
+			}
+			if data := r.m.NextEntry(r.now, 500<<(seed%5)); data != nil {
+				r.held = append(r.held, slices.Clone(data))
+			}
+			r.applyHeld()
+			for c, last := range deadline {
+				if c.done == nil {
+					passed += c.passed
+					delete(deadline, c)
+				} else if entry >= last {
+					require.Fail(t, fmt.Sprintf("seed %d: a %s is not in entry %d", seed, c.req.Call.Kind(), entry))
+				}
+			}
+		}
+		r.settle()
+		for _, sends := range ids {
+			require.True(t, slices.IsSortedFunc(sends, func(a, b *answer) int { return int(int64(a.got.Reply.IDs[0]) - int64(b.got.Reply.IDs[0])) }), "seed %d", seed)
+		}
+	}
+	require.Greater(t, passed, 100, "sends have taken turns")
+}

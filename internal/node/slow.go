@@ -1,0 +1,36 @@
+package node
+
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/slow"
+	"github.com/opencmq/cmq/internal/store"
+)
+
+// readMessages reads messages for the machine of a replica, and records it if that is slow.
+func (n *Node) readMessages(h *hosted, refs []store.Ref, got func(int, store.Message, error)) {
+	began := n.clock.Mono()
+	h.store.Messages(refs, got)
+	if took := n.clock.Mono() - began; n.slow.Slow(took) {
+		n.slow.Note(h.id, 1, slow.Wait{For: slow.Reading, Took: took})
+	}
+}
+
+// serveSlow serves adminapi.SlowPath.
+func (n *Node) serveSlow(w http.ResponseWriter, _ *http.Request) {
+	answer := adminapi.Slow{Node: n.opt.ID, Threshold: inMillis(n.slow.Threshold()), Stalls: []adminapi.Stall{}}
+	for _, s := range n.slow.Stalls() {
+		stall := adminapi.Stall{Node: n.opt.ID, Set: s.Set, Began: s.Began, Ended: s.Ended, Requests: s.Requests, Slowest: inMillis(s.Slowest())}
+		for _, wait := range s.Waits {
+			stall.Waits = append(stall.Waits, adminapi.Wait{For: string(wait.For), Took: inMillis(wait.Took)})
+		}
+		answer.Stalls = append(answer.Stalls, stall)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(answer) // the reader may have gone
+}
+
+func inMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

@@ -1,0 +1,78 @@
+package node
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// stalls is what all nodes have recorded, as one of them relays it.
+func (m *inMemory) stalls(at *Node) (all []adminapi.Stall) {
+	for id := range m.nodes {
+		answer := &recorded{header: http.Header{}}
+		at.adminHandler().ServeHTTP(answer, adminRequest(m.timeout(), adminapi.RelayPath(id)+adminapi.SlowPath))
+		var one adminapi.Slow
+		require.NoError(m.t, json.Unmarshal(answer.body.Bytes(), &one), answer.body.String())
+		all = append(all, one.Stalls...)
+	}
+	return all
+}
+
+func TestSlowRequestsAreRecordedWithTheirCause(t *testing.T) {
+	const threshold = 100 * time.Millisecond
+	m, all := newInMemory(t), []cmq.NodeID{1, 2, 3}
+	for _, id := range all {
+		m.start(id, all, func(o *Options) { o.SlowRequest, o.Admin = threshold, listen(t, "127.0.0.1:0") })
+	}
+	m.ready()
+	n := m.nodes[1]
+	m.send(n, "q")
+	set := n.meta.Table().Queue("1", "q").Shards[0].Set
+
+	// Each round is tried until it shows: on a busy machine something else may have been slower.
+	for cause, slowAt := range map[string]func(id, leader cmq.NodeID) bool{
+		"disk":      func(_, _ cmq.NodeID) bool { return true },
+		"followers": func(id, leader cmq.NodeID) bool { return id != leader },
+	} {
+		require.Eventually(t, func() bool {
+			leader, began := n.leader(set), time.Now()
+			for _, id := range all {
+				defer m.disks[id].OnOp(nil)
+				m.disks[id].OnOp(func(op vfs.Op) error {
+					if op.Kind == vfs.OpSync && strings.HasSuffix(op.Name, ".seg") && slowAt(id, leader) {
+						<-time.After(3 * threshold)
+					}
+					return nil
+				})
+			}
+			_, err := n.calls().Send(m.timeout(), "1", "q", [][]byte{{1}}, 0)
+			return err == nil && slices.ContainsFunc(m.stalls(n), func(s adminapi.Stall) bool {
+				return s.Ended.After(began) && s.Node == leader && s.Set == set && s.Waits[0].For == cause && s.Slowest >= 300
+			})
+		}, soon, time.Millisecond, cause)
+	}
+}
+
+func TestWaitingForAMessageIsNotSlow(t *testing.T) {
+	m := newInMemory(t)
+	n := m.start(1, []cmq.NodeID{1}, func(o *Options) { o.SlowRequest = time.Second })
+	m.ready()
+	_, err := n.router.CreateQueue(m.timeout(), "1", "q", cmq.QueueSettings{})
+	require.NoError(t, err)
+	_, err = n.calls().Send(m.timeout(), "1", "q", [][]byte{[]byte("later")}, 2*time.Second)
+	require.NoError(t, err)
+	began := time.Now()
+	require.Equal(t, []string{"later"}, m.receive(n, "q", 1))
+	for _, s := range n.slow.Stalls() { // a busy machine may have made one
+		require.Less(t, s.Slowest(), time.Since(began)-500*time.Millisecond)
+	}
+}

@@ -1,0 +1,85 @@
+package set
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// crowdOf is clients before a leader whose rounds take a millisecond.
+type crowdOf struct {
+	starts []time.Duration // when requests come whatever became of others
+	again  time.Duration   // after what time one that was answered asks again; 0: never
+}
+
+// meanWait is how long requests take, from the hundredth entry on.
+func (c crowdOf) meanWait(gathers bool) time.Duration {
+	const step, round = 10 * time.Microsecond, time.Millisecond
+	var g gathering
+	var waiting, flying []time.Duration
+	var given, answered uint64
+	var lands, sum, n time.Duration
+	coming, entries := slices.Clone(c.starts), 0
+	for now := step; now < 3*time.Second; now += step {
+		for ; len(coming) > 0 && coming[0] <= now; coming = coming[1:] {
+			waiting, given = append(waiting, now), given+1
+		}
+		if len(flying) > 0 && now >= lands {
+			for _, came := range flying {
+				if entries >= 100 {
+					sum, n = sum+now-came, n+1
+				}
+				if c.again > 0 {
+					coming = append(coming, now+c.again)
+				}
+			}
+			slices.Sort(coming)
+			if answered, flying = answered+uint64(len(flying)), nil; gathers {
+				g.landed(now, given, answered)
+			}
+		}
+		if !g.goesOn(now, given) && len(flying) == 0 && len(waiting) > 0 {
+			g.cut(now, given)
+			flying, waiting, lands, entries = waiting, nil, now+round, entries+1
+		}
+	}
+	return sum / n
+}
+
+func every(d time.Duration, n int) (list []time.Duration) {
+	for i := range n {
+		list = append(list, time.Duration(i)*d)
+	}
+	return list
+}
+
+func TestGatheringShortensWaitsOrCostsLittle(t *testing.T) {
+	const µs = time.Microsecond
+	for name, row := range map[string]struct {
+		crowdOf
+		most float64 // of the wait without
+	}{
+		"one client":                {crowdOf{every(0, 1), 100 * µs}, 1},
+		"64 that are back at once":  {crowdOf{every(30*µs, 64), 200 * µs}, 0.6},
+		"64 in three groups":        {crowdOf{every(50*µs, 64), 1300 * µs}, 0.65},
+		"64 that work for long":     {crowdOf{every(300*µs, 64), 20_000 * µs}, 1.03},
+		"arrivals that do not wait": {crowdOf{every(50*µs, 60_000), 0}, 1.03},
+		"few such arrivals":         {crowdOf{every(700*µs, 4000), 0}, 1},
+	} {
+		with, without := row.meanWait(true), row.meanWait(false)
+		require.LessOrEqual(t, float64(with), row.most*float64(without), "%s: %v instead of %v", name, with, without)
+	}
+}
+
+func TestGatheringEndsInTime(t *testing.T) {
+	var g gathering
+	g.cut(0, 64)
+	g.landed(time.Second, 64, 64) // a disk that has hung
+	require.Equal(t, 56, g.awaited(64))
+	require.Equal(t, time.Second+gatherLongest, g.wake())
+	require.True(t, g.goesOn(g.wake()-1, 65))
+	require.False(t, g.goesOn(g.wake(), 65))
+	require.Zero(t, g.wake())
+}
