@@ -11,7 +11,7 @@ import (
 // Start puts a call to the queue with this name, or to the topic for a Publish, and gives done the answer, see cmq.Pending. by is for
 // traces. The call and what it points to belong to the backend until then, bodies for ever. A refusal that the client caused is a *cmq.Error (found
 // with errors.As). All refuse with ErrQueueNotExist, or ErrTopicNotExist, when there is none; what has new messages also with ErrMsgSize,
-// ErrHeapFull, ErrTooMany and ErrDiskFull.
+// ErrHeapFull, ErrTooMany and ErrDiskFull. For calls that stand for several requests, see cmq.Joined.
 //
 //	Send              all bodies or none. One of a session that is put again, with the same number, is stored once and answered with the
 //	                  same ids; after ErrSession and ErrRequestOld nobody knows whether it was stored

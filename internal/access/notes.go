@@ -99,8 +99,25 @@ func (n *Notes) started(t *Target, call cmq.Call, done func(*cmq.Reply, error)) 
 	if manages {
 		return n.withOutcome(one, done)
 	}
+	if cmq.IsJoined(call) {
+		return n.whenJoined(one, call, done)
+	}
 	n.pass(one)
 	return done
+}
+
+// whenJoined notes the requests that a call was made of when it is answered, but for those that their door asks again by themselves.
+func (n *Notes) whenJoined(one cmq.Noted, call cmq.Call, done func(*cmq.Reply, error)) func(*cmq.Reply, error) {
+	return func(reply *cmq.Reply, err error) {
+		requests := cmq.RequestsIn(call)
+		if call.Kind() == cmq.KindReceive || errors.Is(err, cmq.ErrMsgSize) {
+			requests = len(reply.Deliveries())
+		}
+		for range requests {
+			n.pass(one)
+		}
+		done(reply, err)
+	}
 }
 
 // withOutcome notes a call when it is answered. One whose outcome is unknown may have happened, so it does not count as refused.

@@ -40,3 +40,39 @@ func TestNotesAreBounded(t *testing.T) {
 	require.Empty(t, n.Take())
 	(*Notes)(nil).Refused(cmq.Noted{})
 }
+
+// answering is a back end that answers at once.
+type answering struct {
+	unshared
+	reply *cmq.Reply
+	err   error
+}
+
+func (a *answering) Start(_ cmq.Caller, _, _ string, _ cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
+	done(a.reply, a.err)
+	return cmq.Answered{}
+}
+
+func TestJoinedRequestsAreNotedEach(t *testing.T) {
+	for name, row := range map[string]struct {
+		call cmq.Call
+		answering
+		want uint64
+	}{
+		"deletes":                      {&cmq.Delete{Handles: make([]cmq.Handle, 3), Joined: true}, answering{}, 3},
+		"receives that got a message":  {&cmq.Receive{Max: 5, Joined: true}, answering{reply: &cmq.Reply{Messages: []cmq.Message{{Handle: 1}, {Handle: 2}}}}, 2},
+		"sends that will be put again": {&cmq.Send{Bodies: make([][]byte, 4), Joined: true}, answering{err: cmq.ErrMsgSize}, 0},
+	} {
+		var n Notes
+		n.Watch([]string{me.Account()})
+		b := NewBackend(&row.answering)
+		target, denied := b.Authorize(&Caller{Who: me, Notes: &n}, SendMessage, "a", "")
+		require.Nil(t, denied)
+		b.Start(target, row.call, func(*cmq.Reply, error) {})
+		times := uint64(0)
+		for _, one := range n.Take() {
+			times += uint64(one.Times)
+		}
+		require.Equal(t, row.want, times, name)
+	}
+}

@@ -31,6 +31,7 @@ type conn struct {
 	account   string         // for which the connection counts; empty: none
 	envelope  envelope
 	views     views
+	runs      []run     // see join
 	queueName string    // the valid name that was used last
 	producer  uint64    // number for its prepared messages; 0: it has not logged in
 	paced     time.Time // when the read deadline was set last
@@ -142,6 +143,9 @@ func (c *conn) read() (err error) {
 		if err == nil {
 			err = c.handle(frame, own)
 		}
+		if err != nil || !c.reader.buffered() {
+			c.startJoined()
+		}
 		if err != nil {
 			if c.draining.Load() {
 				return c.drained()
@@ -156,7 +160,13 @@ func (c *conn) waitForRoom() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.closed && !c.draining.Load() && (c.calls.n >= maxCalls || c.bytes >= maxBytes || c.out.waiting() >= maxWaiting) {
-		c.room.Wait()
+		if len(c.runs) == 0 {
+			c.room.Wait()
+			continue
+		}
+		c.mu.Unlock()
+		c.startJoined()
+		c.mu.Lock()
 	}
 	if c.closed {
 		return net.ErrClosed
@@ -259,6 +269,9 @@ func (c *conn) handle(frame []byte, own bool) error {
 	if err := e.parse(frame); err != nil {
 		return err
 	}
+	if e.cmd != cmdSend && e.cmd != cmdReceive && e.cmd != cmdDelete {
+		c.startJoined()
+	}
 	switch {
 	case e.cmd == cmdAuth:
 		return c.auth()
@@ -279,10 +292,7 @@ func (c *conn) handle(frame []byte, own bool) error {
 	} // who wants no answer would not know that it was not done
 	switch e.cmd {
 	case cmdSend, cmdBatchSend:
-		if !own {
-			e.own() // the Backend keeps bodies
-		}
-		c.send()
+		c.send(own)
 		c.views.send = sendView{} // the connection does not keep bodies
 	case cmdReceive, cmdBatchReceive:
 		c.receive()

@@ -26,7 +26,7 @@ func (c *conn) delete() {
 	}
 	r.handle[0] = cmq.Handle(v.handles[0])
 	if c.begin(r) {
-		r.start(&cmq.Delete{Handles: r.handle[:]}, r.deleted)
+		c.join(r)
 	}
 }
 

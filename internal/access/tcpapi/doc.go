@@ -19,5 +19,5 @@
 //
 // The files: frame.go (bytes to frames), field.go, envelope.go and body.go (frames to values, without copies), answer.go
 // (values to frames), outbox.go (frames to the socket), conn.go and request.go (one connection and what is under way on
-// it), door.go and connections.go (all connections), and one file per family of commands.
+// it), join.go (requests of one read that become one call), door.go and connections.go (all connections), and one file per family of commands.
 package tcpapi

@@ -132,6 +132,16 @@ func (r *frameReader) next() (body []byte, own bool, err error) {
 	}
 }
 
+// buffered reports whether a whole frame is there, so that next neither reads nor lets go of the frames before.
+func (r *frameReader) buffered() bool {
+	rest := r.rest()
+	if len(rest) < headerSize {
+		return false
+	}
+	length, err := frameLength(rest, r.limit)
+	return err == nil && len(rest) >= length
+}
+
 func (r *frameReader) rest() []byte {
 	if r.chunk == nil {
 		return nil

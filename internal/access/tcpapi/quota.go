@@ -30,6 +30,7 @@ func (c *conn) discount() {
 // wait lets the reader wait, unless the connection ends. So a request that exceeds a quota is refused late: a client that repeats it at
 // once would get no more by that, but keep the server busy.
 func (c *conn) wait(d time.Duration) {
+	c.startJoined()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	over := false

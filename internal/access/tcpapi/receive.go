@@ -29,7 +29,7 @@ func (c *conn) receive() {
 	}
 	r := c.newRequest(action)
 	r.oneWay = false // whoever receives wants to know what
-	r.poll = &poll{batch: v.batch, num: 1}
+	r.receive, r.poll = poll{batch: v.batch, num: 1}, &r.receive
 	if refused := c.checkReceive(r, v); refused != nil {
 		r.plain(refused)
 		return
@@ -46,7 +46,11 @@ func (c *conn) receive() {
 		}
 		return
 	}
-	r.start(&cmq.Receive{Max: r.poll.num, Wait: r.poll.wait, Lock: r.poll.lock}, r.received)
+	if v.batch {
+		r.startAlone()
+	} else {
+		c.join(r)
+	}
 }
 
 // mayPoll takes a place for a poll that waits.

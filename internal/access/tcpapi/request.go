@@ -21,8 +21,13 @@ type request struct {
 	size     int // bytes of its bodies
 	poll     *poll
 
-	body   [1][]byte     // room for a send of one
-	handle [1]cmq.Handle // and for a handle
+	body    [1][]byte     // room for a send of one
+	handle  [1]cmq.Handle // and for a handle
+	receive poll          // and for what poll points to
+
+	// Of the reader, until it is started:
+	joined  *request // the next of its run
+	borrows bool     // its body is a part of the reader's buffer
 
 	// Under c.mu:
 	pending    cmq.Pending

@@ -1,14 +1,15 @@
 package tcpapi
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// send carries out commands 1021 and 1022.
-func (c *conn) send() {
+// send carries out commands 1021 and 1022. own says that the frame's memory may be kept.
+func (c *conn) send(own bool) {
 	var r *request
 	v := &c.views.send
 	*v = sendView{batch: c.envelope.cmd == cmdBatchSend} // its bodies are the Backend's to keep
@@ -29,12 +30,30 @@ func (c *conn) send() {
 	if !c.beginSend(r) {
 		return
 	}
+	if !v.batch && v.transaction == 0 && v.delay == 0 && !v.session.given && len(v.headers) == 0 {
+		r.body[0], r.borrows = v.bodies[0], !own
+		c.join(r)
+		return
+	}
+	c.startJoined()
+	if !own { // the Backend keeps them
+		ownAll(v.bodies)
+		ownAll(v.headers)
+	}
 	if v.transaction != 0 {
 		c.prepare(r, v)
 		return
 	}
 	delay := time.Duration(v.delay) * time.Second
 	r.start(&cmq.Send{Bodies: v.bodies, Headers: v.headers, Delay: delay, Session: v.session.session()}, r.sent)
+}
+
+// ownAll makes the parts of a frame independent of its memory.
+func ownAll(parts [][]byte) {
+	own := bytes.Join(parts, nil)
+	for i, p := range parts {
+		parts[i], own = own[:len(p):len(p)], own[len(p):]
+	}
 }
 
 // beginSend is begin for a request with bodies, which it refuses if there is no room for them.
