@@ -12,19 +12,20 @@ type Step struct {
 	Share          float64 // of the peak
 	Offered, Rate  float64 // messages a second: arrived, confirmed
 	P50, P99, P999 float64
+	Stood          float64 // part of the time in which the generator did not run
 	Failed         int64
 }
 
 // latencyMain is "bench latency": the peak in closed loop with 1000 outstanding, then an open loop at a tenth of it to nine.
 func (l *Load) latencyMain(svg, out string) {
 	peak := l.peak(1000)
-	fmt.Printf("%s: peak %.0f/s, with 1000 outstanding\n\n| load | offered/s | confirmed/s | p50 ms | p99 ms | p99.9 ms | failed |\n|---|---|---|---|---|---|---|\n", l.Name, peak)
+	fmt.Printf("%s: peak %.0f/s, with 1000 outstanding\n\n| load | offered/s | confirmed/s | p50 ms | p99 ms | p99.9 ms | failed | generator stood still |\n|---|---|---|---|---|---|---|---|\n", l.Name, peak)
 	var steps []Step
 	for share := 1; share <= 9; share++ {
 		check(l.Peer.Setup()) // an empty queue for each
 		s := l.step(float64(share)/10, peak)
 		steps = append(steps, s)
-		fmt.Printf("| %.0f %% | %.0f | %.0f | %.2f | %.2f | %.2f | %d |\n", 100*s.Share, s.Offered, s.Rate, s.P50/1e3, s.P99/1e3, s.P999/1e3, s.Failed)
+		fmt.Printf("| %.0f %% | %.0f | %.0f | %.2f | %.2f | %.2f | %d | %.1f %% |\n", 100*s.Share, s.Offered, s.Rate, s.P50/1e3, s.P99/1e3, s.P999/1e3, s.Failed, 100*s.Stood)
 	}
 	b, err := json.Marshal(struct {
 		Peer  string
@@ -57,11 +58,12 @@ func (l *Load) step(share, peak float64) Step {
 	time.Sleep(l.Warm)
 	o.latency.Store(new(Hist))
 	a0, c0, f0, t0 := o.arrived.Load(), o.confirmed.Load(), o.failed.Load(), time.Now()
+	stood := o.clock.stood.Load()
 	time.Sleep(l.Dur)
 	h, secs := o.latency.Load(), time.Since(t0).Seconds()
 	s := Step{
 		Share: share, Offered: float64(o.arrived.Load()-a0) / secs, Rate: float64(o.confirmed.Load()-c0) / secs,
-		Failed: o.failed.Load() - f0,
+		Failed: o.failed.Load() - f0, Stood: time.Duration(o.clock.stood.Load()-stood).Seconds() / secs,
 	}
 	o.end()
 	s.P50, s.P99, s.P999 = h.Quantile(.5), h.Quantile(.99), h.Quantile(.999)

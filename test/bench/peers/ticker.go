@@ -11,6 +11,9 @@ import (
 // on the same machine.
 const tick = 200 * time.Microsecond
 
+// standstill is how late a tick must be to say that the generator did not run: all processors were taken, or the host has stopped the machine.
+const standstill = 4 * time.Millisecond
+
 // ticker is the clock of all connections. One goroutine sleeps and wakes the others: a timer for each of sixteen connections
 // and each tick would take as much of the processor as the messages.
 type ticker struct {
@@ -18,6 +21,7 @@ type ticker struct {
 	changed sync.Cond
 	start   time.Time
 	passed  atomic.Int64 // since start, in whole ticks; math.MaxInt64: stopped. Changed under mu
+	stood   atomic.Int64 // the sum of its standstills
 }
 
 func (t *ticker) init() { t.changed.L, t.start = &t.mu, time.Now() }
@@ -33,7 +37,11 @@ func (t *ticker) run(stop <-chan struct{}) {
 		}
 		next := time.Since(t.start)/tick*tick + tick
 		time.Sleep(time.Until(t.start.Add(next)))
-		t.advance(time.Since(t.start) / tick * tick)
+		now := time.Since(t.start)
+		if late := now - next; late >= standstill {
+			t.stood.Add(int64(late))
+		}
+		t.advance(now / tick * tick)
 	}
 }
 
