@@ -364,7 +364,7 @@ func (r *Replica) Ready(now Now) Output {
 		repairing = repairing && r.rn != nil && r.failed == nil
 	}
 	if r.served {
-		r.served, r.envelopes = false, slices.DeleteFunc(r.envelopes, onlyCommits)
+		r.served, r.envelopes = false, slices.DeleteFunc(r.envelopes, r.onlyCommits)
 	}
 	out := Output{Envelopes: r.envelopes, Jobs: r.jobs, Wake: r.wake(now), Failed: r.failed}
 	r.envelopes, r.jobs = nil, nil
@@ -438,9 +438,9 @@ func saysAll(m, earlier *raftpb.Message) bool {
 }
 
 // onlyCommits reports whether a message has nothing but the news of a commit. For an entry of requests that can wait for the next entry, or the next
-// heartbeat: no request depends on what a follower has applied.
-func onlyCommits(e Envelope) bool {
-	return e.Raft.GetType() == raftpb.MsgApp && len(e.Raft.GetEntries()) == 0
+// heartbeat: no request depends on what a follower has applied. To one that lags, such a message is raft's question where its log ends.
+func (r *Replica) onlyCommits(e Envelope) bool {
+	return e.Raft.GetType() == raftpb.MsgApp && len(e.Raft.GetEntries()) == 0 && e.Raft.GetIndex() >= r.applied
 }
 
 func (r *Replica) envelope(now Now, to cmq.NodeID, m Message) Envelope {
