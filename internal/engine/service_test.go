@@ -340,3 +340,19 @@ type slowLoop struct{ call func() }
 
 func (l *slowLoop) Exec(set.Timed) bool             { l.call(); return true }
 func (l *slowLoop) ExecForNextEntry(set.Timed) bool { l.call(); return true }
+
+// TestJoinedReceiveIsAnsweredWhenItsSurplusIsBack: those of its requests that get nothing ask again at once, and must find what was left out.
+func TestJoinedReceiveIsAnsweredWhenItsSurplusIsBack(t *testing.T) {
+	b := newBench(t)
+	for range 20 {
+		b.send(string(make([]byte, 1<<20)))
+	}
+	got, ready := 0, int64(0)
+	b.s.Start(cmq.Request{Shard: testShard, Call: &cmq.Receive{Max: 20, Joined: true}}, func(reply *cmq.Reply, err error) {
+		require.NoError(t, err)
+		got, ready = len(reply.Messages), b.m.b.Ready(testShard, b.now)
+	})
+	b.turn()
+	require.Equal(t, 16, got)
+	require.EqualValues(t, 4, ready)
+}

@@ -25,7 +25,9 @@ func (m *Machine) Submit(now int64, req cmq.Request, done func(*Result, error)) 
 // submit is Submit with a call, still empty, of the caller's.
 func (m *Machine) submit(now int64, c *Call, req cmq.Request, done taker) {
 	c.req, c.done, c.size = req, done, sizeOf(req)
-	m.given += uint64(cmq.RequestsIn(req.Call))
+	if c != m.throttle.passing {
+		m.given += uint64(cmq.RequestsIn(req.Call))
+	}
 	if !m.leading {
 		c.finish(nil, &cmq.NotLeaderError{Set: m.cfg.Set})
 		return

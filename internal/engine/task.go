@@ -79,6 +79,11 @@ func (t *task) answered(r *Result, err error) {
 
 // filled takes the result when its messages were read.
 func (t *task) filled(r *Result) {
+	if surplus := r.Surplus; len(surplus) > 0 && cmq.IsJoined(t.req.Call) { // the requests that get nothing will ask for it at once
+		r.Surplus = nil
+		t.s.Start(cmq.Request{Shard: t.req.Shard, Call: &cmq.Release{Handles: surplus}}, func(*cmq.Reply, error) { t.filled(r) })
+		return
+	}
 	t.giveBack(r.Surplus)
 	switch {
 	case r.Whole():

@@ -67,6 +67,7 @@ func (n *Node) startDoors() {
 		Producers: n.producers, Polls: n.polls, Quotas: n.keeper, Notes: &n.notes, Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
 		MaxConns: n.opt.TCPDoor.MaxConns, MaxStrangers: n.opt.TCPDoor.MaxStrangers,
 		AuthTimeout: n.opt.TCPDoor.AuthTimeout, IdleTimeout: n.opt.TCPDoor.IdleTimeout,
+		MaxJoined: (n.opt.SetRate + 9) / 10, // a call passes the limit as a whole, and others wait for as long as it is worth
 	})
 	if n.opt.TCP != nil {
 		n.wg.Go(func() { n.serveTCP(n.maybePrivate(n.opt.TCP, tcpapi.RefusePlain)) })

@@ -244,7 +244,7 @@ func (c *conn) abandon() {
 	c.mu.Unlock()
 }
 
-// close ends what is under way: nobody will read an answer.
+// close ends what is under way: nobody will read an answer. What wants none is carried out.
 func (c *conn) close() {
 	c.mu.Lock()
 	c.closed = true
@@ -257,7 +257,7 @@ func (c *conn) close() {
 	}
 	c.mu.Unlock()
 	for _, r := range requests {
-		if r.pending != nil {
+		if r.pending != nil && !r.oneWay {
 			r.pending.Cancel()
 		}
 	}

@@ -38,6 +38,7 @@ type Config struct {
 	MaxConnsPerIP int           // of one address: as MaxConns
 	MaxStrangers  int           // of those, connections that have not said who they are: 1,000
 	MaxMemory     int64         // bytes of all bodies under way to the Backend; more are refused with 10250: 256 MiB
+	MaxJoined     int           // requests that become one call: 256, and no more
 
 	Notes *access.Notes // what somebody may want to know of later; nil: nothing
 }
@@ -80,6 +81,7 @@ func New(config Config) *Door {
 	orDefault(&config.MaxConnsPerIP, config.MaxConns)
 	orDefault(&config.MaxStrangers, 1000)
 	orDefault(&config.MaxMemory, 256<<20)
+	orDefault(&config.MaxJoined, mostJoined)
 	return &Door{
 		config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys}), census: newCensus(),
 		maxFrame: 16*int(config.Limits.MaxMsgSize.Max) + 64<<10,

@@ -33,7 +33,7 @@ func (c *conn) join(r *request) {
 	for i := range c.runs {
 		if u := &c.runs[i]; u.first.asksAs(r) {
 			u.last.joined, u.last = r, r
-			if u.n++; u.n == mostJoined {
+			if u.n++; u.n >= min(mostJoined, c.door.config.MaxJoined) {
 				c.startJoined()
 			}
 			return
@@ -45,8 +45,17 @@ func (c *conn) join(r *request) {
 	c.runs = append(c.runs, run{r, r, 1})
 }
 
+// asksAs reports whether two requests can be one call.
 func (r *request) asksAs(o *request) bool {
-	return r.cmd == o.cmd && r.target == o.target && (r.poll == nil || r.poll.lock == o.poll.lock)
+	switch {
+	case r.cmd != o.cmd || r.target != o.target:
+		return false
+	case r.cmd == cmdDelete: // of one shard, for the set of another may be away
+		return r.handle[0].Ordinal() == o.handle[0].Ordinal() && (r.handle[0]|o.handle[0])>>63 == 0
+	case r.cmd == cmdReceive:
+		return r.poll.lock == o.poll.lock
+	}
+	return true
 }
 
 // startJoined starts all that waits: deletes make room for sends, and sends bring what receives take.

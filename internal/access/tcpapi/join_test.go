@@ -148,3 +148,31 @@ func TestJoinedCallIsCancelledOnceAndItsMessagesAreReleased(t *testing.T) {
 		require.Len(t, s.receives, 1, "nobody asks for who has gone")
 	})
 }
+
+// TestWhatIsNotJoined: a set that is away must not hold up the deletes for another, and a burst must not use up what a set may store.
+func TestWhatIsNotJoined(t *testing.T) {
+	r, o := newOverheardRig(t)
+	r.door.config.MaxJoined = 3
+	c := r.login()
+	c.burst(deleteFrom(1, "jq", r.handle(1)), deleteFrom(2, "jq", uint64(cmq.NewHandle(1, 1))), deleteFrom(3, "jq", 1<<63), deleteFrom(4, "jq", r.handle(2)))
+	c.answers(4)
+	require.Equal(t, "delete jq 2, delete jq 1, delete jq 1", o.take())
+	c.burst(sendTo(1, "jq", "a"), sendTo(2, "jq", "b"), sendTo(3, "jq", "c"), sendTo(4, "jq", "d"))
+	c.answers(4)
+	require.Equal(t, "send jq 3, send jq 1", o.take())
+}
+
+func TestOneWayRequestsOutliveTheirConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := new(silent)
+		c := newRig(t, func(c *Config) { c.Backend = access.NewBackend(s) }).login()
+		requests := []*pb.CMQProto{sendTo(1, "jq", "a"), sendTo(2, "jq", "b"), batchSendTo(3, "jq", 0, "c"), deleteFrom(4, "jq", 1)}
+		for _, m := range requests {
+			m.IsOneway = new(int32(1))
+		}
+		c.burst(append(requests, sendTo(5, "jq", "wants an answer"), sendTo(6, "other", "so does this"))...)
+		c.conn.Close()
+		synctest.Wait()
+		require.Equal(t, 2, s.cancelled)
+	})
+}
