@@ -1,6 +1,10 @@
 package engine
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
 
 // readers read messages for results, away from the loop. One goroutine does for what is in memory, as most is; more
 // start while results pile up behind one that waits for the disk.
@@ -104,19 +108,31 @@ func (q *readers) shareLocked() int {
 // fill reads the messages of the results, which are of one Service. It may take as long as the disk does.
 func fill(share []unread) {
 	results := make([]*Result, 0, len(share))
-	wanted := share[:0]
+	wanted, receives := share[:0], 0
 	for _, u := range share {
 		if u.t.settled.Load() {
 			u.t.giveBack(u.r.Reply.Deliveries())
 			continue
 		}
 		wanted, results = append(wanted, u), append(results, u.r)
+		if call := u.t.req.Call; cmq.IsJoined(call) {
+			receives += len(u.r.at)
+		} else if call.Kind() == cmq.KindReceive {
+			receives++
+		}
 	}
 	if len(results) == 0 {
 		return
 	}
-	wanted[0].t.s.Machine.ReadBodies(results...)
+	wanted[0].t.s.read(results, receives)
 	for _, u := range wanted {
 		u.t.filled(u.r)
 	}
+}
+
+func (s *Service) read(results []*Result, receives int) {
+	if receives > 0 && s.Reading != nil {
+		defer s.Reading(receives)()
+	}
+	s.Machine.ReadBodies(results...)
 }

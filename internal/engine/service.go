@@ -19,6 +19,8 @@ type Service struct {
 	Loop    Loop
 	// Go runs a function on a goroutine that is waited for when the replica stops.
 	Go func(func())
+	// Reading is told before the messages for so many receives are read, and gives what is called afterwards; nil: nobody is.
+	Reading func(receives int) (done func())
 
 	readers   readers
 	searchers readers // so that nobody else waits for a search

@@ -61,7 +61,7 @@ func (n *Node) machine(h *hosted) set.Machine {
 		Set: h.id, Node: n.opt.ID, Logger: n.log, Read: read,
 		FS: h.fs, Dir: n.setDir(h.id),
 		Refs:     msgindex.Options{Cluster: n.stamp(), Set: uint16(h.id), Go: h.work.Go},
-		Messages: func(refs []store.Ref, got func(int, store.Message, error)) { n.readMessages(h, refs, got) },
+		Messages: func(refs []store.Ref, got func(int, store.Message, error)) { h.store.Messages(refs, got) },
 		Fetch: func(refs []store.Ref, done func([]store.Message, error)) {
 			h.host.Exec(func(set.Now) { h.replica.FetchMessages(refs, done) })
 		},
@@ -82,7 +82,7 @@ func (n *Node) machine(h *hosted) set.Machine {
 		Traces:    h.traces,
 		Holders:   func() func(uint64) []cmq.NodeID { return h.replica.Holders() },
 	})
-	h.service = &engine.Service{Machine: m, Loop: h, Go: h.work.Go}
+	h.service = &engine.Service{Machine: m, Loop: h, Go: h.work.Go, Reading: n.timeReading(h.id)}
 	return m
 }
 

@@ -6,16 +6,19 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/slow"
-	"github.com/opencmq/cmq/internal/store"
 )
 
-// readMessages reads messages for the machine of a replica, and records it if that is slow.
-func (n *Node) readMessages(h *hosted, refs []store.Ref, got func(int, store.Message, error)) {
-	began := n.clock.Mono()
-	h.store.Messages(refs, got)
-	if took := n.clock.Mono() - began; n.slow.Slow(took) {
-		n.slow.Note(h.id, 1, slow.Wait{For: slow.Reading, Took: took})
+// timeReading makes engine.Service.Reading for a set.
+func (n *Node) timeReading(set cmq.SetID) func(receives int) func() {
+	return func(receives int) func() {
+		began := n.clock.Mono()
+		return func() {
+			if took := n.clock.Mono() - began; n.slow.Slow(took) {
+				n.slow.Note(set, receives, slow.Wait{For: slow.Reading, Took: took})
+			}
+		}
 	}
 }
 

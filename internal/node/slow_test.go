@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/slow"
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
@@ -60,6 +61,24 @@ func TestSlowRequestsAreRecordedWithTheirCause(t *testing.T) {
 			})
 		}, soon, time.Millisecond, cause)
 	}
+
+	for id, node := range m.nodes { // whoever leads by then
+		node.sets.get(set).store.ForgetCached()
+		defer m.disks[id].OnOp(nil)
+		m.disks[id].OnOp(func(op vfs.Op) error {
+			if op.Kind == vfs.OpRead && strings.HasSuffix(op.Name, ".seg") {
+				<-time.After(threshold)
+			}
+			return nil
+		})
+	}
+	_, err := n.calls().Receive(m.timeout(), "1", "q", 1, zero(), 0)
+	require.NoError(t, err)
+	read := uint64(0)
+	for _, node := range m.nodes {
+		read += node.slow.Counts()[slow.Reading]
+	}
+	require.EqualValues(t, 1, read)
 }
 
 func TestWaitingForAMessageIsNotSlow(t *testing.T) {

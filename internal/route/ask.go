@@ -114,7 +114,7 @@ func (q *question) follow(step search.Step, now time.Time) {
 	case errors.Is(step.Err, cmq.ErrNoContact) && !q.stays && search.CrossesUnasked(q.search.Request(now)) && q.r.cfg.OtherSite.Down() == 0:
 		q.goOver(step.Err)
 	case step.Err != nil:
-		q.noteSearch(now)
+		q.noteSearch(now, errors.Is(step.Err, cmq.ErrBusy))
 		q.done(nil, step.Err)
 	case step.Node == 0:
 		q.rest(step.Rest)
@@ -123,11 +123,12 @@ func (q *question) follow(step search.Step, now time.Time) {
 	}
 }
 
-// noteSearch records a request that the first node has not answered, if it was slow. Of one that may wait nobody knows that.
-func (q *question) noteSearch(now time.Time) {
-	req, took := q.search.Request(q.search.Began()), now.Sub(q.search.Began())
-	if q.r.cfg.Slow.Slow(took) && req.Call.Kind().ForClients() && req.Wait() == 0 {
-		q.r.cfg.Slow.Note(q.set, cmq.RequestsIn(req.Call), slow.Wait{For: slow.Leader, Took: took})
+// noteSearch records a client's request that has looked for a leader for long.
+func (q *question) noteSearch(now time.Time, answered bool) {
+	if took := q.search.Sought(now, answered); q.r.cfg.Slow.Slow(took) {
+		if call := q.search.Request(now).Call; call.Kind().ForClients() {
+			q.r.cfg.Slow.Note(q.set, cmq.RequestsIn(call), slow.Wait{For: slow.Leader, Took: took})
+		}
 	}
 }
 
@@ -173,7 +174,7 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 			q.r.refresh()
 		}
 		if a != &q.first {
-			q.noteSearch(time.Now())
+			q.noteSearch(time.Now(), true)
 		}
 		q.replied(reply)
 		return

@@ -149,8 +149,17 @@ func (s *Search) mayAsk(v *View, node cmq.NodeID) bool {
 	return !slices.Contains(s.asked, node) && v.answers(node)
 }
 
-// Began is when the search did.
-func (s *Search) Began() time.Time { return s.began }
+// Sought is how long it took until the last node was asked or, if none has answered, until now. It is 0 for a request that may wait: nobody knows for how
+// much of the time it has.
+func (s *Search) Sought(now time.Time, answered bool) time.Duration {
+	switch {
+	case s.req.Wait() != 0:
+		return 0
+	case answered:
+		return s.since.Sub(s.began)
+	}
+	return now.Sub(s.began)
+}
 
 // Failed takes the error of the node that was asked last.
 func (s *Search) Failed(err error, v *View, now time.Time) Step {

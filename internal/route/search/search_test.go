@@ -206,3 +206,12 @@ func TestShardLeavesAfterALostAnswer(t *testing.T) {
 	require.ErrorIs(t, err, cmq.ErrUnknownOutcome)
 	require.NotErrorIs(t, err, cmq.ErrNoContact)
 }
+
+func TestSought(t *testing.T) {
+	began := time.Unix(1000, 0)
+	s := Search{req: cmq.Request{Call: &cmq.Send{}}, began: began, since: began.Add(time.Second)}
+	require.Equal(t, time.Second, s.Sought(began.Add(time.Minute), true), "the rest is the leader's")
+	require.Equal(t, time.Minute, s.Sought(began.Add(time.Minute), false))
+	s.req.Call = &cmq.Receive{Wait: time.Hour}
+	require.Zero(t, s.Sought(began.Add(time.Minute), true))
+}
