@@ -244,7 +244,11 @@ func (c *conn) abandon() {
 	c.mu.Unlock()
 }
 
-// close ends what is under way: nobody will read an answer. What wants none is carried out.
+// closeGrace is how long requests go on when their connection has ended. It is short, for their bodies do not count in MaxMemory any more.
+const closeGrace = time.Second
+
+// close ends what is under way: nobody will read an answer. Receives are cancelled at once. Other requests have a moment to be carried out, as a client
+// expects that closes behind its last frame; those that want no answer have all their time.
 func (c *conn) close() {
 	c.mu.Lock()
 	c.closed = true
@@ -256,10 +260,22 @@ func (c *conn) close() {
 		c.timer.Stop()
 	}
 	c.mu.Unlock()
+	var later []cmq.Pending
 	for _, r := range requests {
-		if r.pending != nil && !r.oneWay {
+		switch {
+		case r.pending == nil || r.oneWay:
+		case r.poll != nil:
 			r.pending.Cancel()
+		default:
+			later = append(later, r.pending)
 		}
+	}
+	if len(later) > 0 {
+		time.AfterFunc(closeGrace, func() {
+			for _, p := range later {
+				p.Cancel()
+			}
+		})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -162,7 +163,7 @@ func TestWhatIsNotJoined(t *testing.T) {
 	require.Equal(t, "send jq 3, send jq 1", o.take())
 }
 
-func TestOneWayRequestsOutliveTheirConnection(t *testing.T) {
+func TestRequestsOutliveTheirConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := new(silent)
 		c := newRig(t, func(c *Config) { c.Backend = access.NewBackend(s) }).login()
@@ -172,6 +173,9 @@ func TestOneWayRequestsOutliveTheirConnection(t *testing.T) {
 		}
 		c.burst(append(requests, sendTo(5, "jq", "wants an answer"), sendTo(6, "other", "so does this"))...)
 		c.conn.Close()
+		synctest.Wait()
+		require.Zero(t, s.cancelled)
+		<-time.After(time.Minute)
 		synctest.Wait()
 		require.Equal(t, 2, s.cancelled)
 	})
