@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
 func (a *app) clusterSlowCommand() *cobra.Command {
@@ -22,39 +24,45 @@ func (a *app) clusterSlowCommand() *cobra.Command {
 			"  processor  the leader's work, or its turn at a processor\n" +
 			"  paused     the leader's process did not run\n" +
 			"  load       many other requests before them\n" +
-			"  leader     an election or a hand-over\n" +
+			"  election   the set had no leader, or it was handing over\n" +
 			"  reading    messages that come from the disk",
 	}
 	o := a.operatorFlags(cmd)
 	last := cmd.Flags().Uint("last", 20, "show the last `N`; 0: all")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		stalls, none, err := o.stalls(cmd)
+		report, none, err := o.askSlow(cmd)
 		if err != nil {
 			return err
 		}
-		if len(stalls) == 0 {
-			return a.tell(stalls, none)
+		if len(report.Stalls) == 0 {
+			return a.tell(report, none)
 		}
-		if left := len(stalls) - int(min(*last, uint(len(stalls)))); *last > 0 && left > 0 {
-			fmt.Fprintf(a.stderr, "cmq: left out: %d earlier; --last 0 shows all\n", left)
-			stalls = stalls[left:]
+		if all := uint(len(report.Stalls)); 0 < *last && *last < all {
+			fmt.Fprintf(a.stderr, "cmq: left out: %d earlier; --last 0 shows all\n", all-*last)
+			report.Stalls = report.Stalls[all-*last:]
 		}
-		return a.show(stalls, []string{"BEGAN", "LASTED", "NODE", "SET", "REQUESTS", "SLOWEST", "WAITED FOR"}, each(stalls, stallRow))
+		return a.show(report, []string{"BEGAN", "LASTED", "NODE", "SET", "REQUESTS", "SLOWEST", "WAITED FOR"}, each(report.Stalls, stallRow))
 	}
 	return cmd
 }
 
-// stalls asks all nodes, which needs no leader. none is what to say if there are none.
-func (o *operator) stalls(cmd *cobra.Command) (stalls []adminapi.Stall, none string, err error) {
+// slowReport is what the nodes have recorded.
+type slowReport struct {
+	Stalls  []adminapi.Stall `json:"stalls"`
+	Missing []cmq.NodeID     `json:"nodes_missing"`
+}
+
+// askSlow asks all nodes, which needs no leader. none is what to say if there are no stalls.
+func (o *operator) askSlow(cmd *cobra.Command) (r slowReport, none string, err error) {
 	own, err := request[adminapi.Slow](o, cmd, http.MethodGet, adminapi.SlowPath, nil)
 	if err != nil {
-		return nil, "", err
+		return r, "", err
 	}
 	state, err := request[adminapi.State](o, cmd, http.MethodGet, adminapi.StatePath, nil)
 	if err != nil {
-		return nil, "", err
+		return r, "", err
 	}
-	stalls, none = own.Stalls, fmt.Sprintf("no request has taken %s or longer since the nodes started", inWords(own.Threshold))
+	r, none = slowReport{own.Stalls, []cmq.NodeID{}}, fmt.Sprintf("no request has taken %s or longer since the nodes started", inWords(own.Threshold))
 	if own.Threshold == 0 {
 		none = fmt.Sprintf("nothing is recorded; monitor.slow_request is 0s at node %d", own.Node)
 	}
@@ -62,16 +70,21 @@ func (o *operator) stalls(cmd *cobra.Command) (stalls []adminapi.Stall, none str
 		if n.ID == own.Node {
 			continue
 		}
-		other, err := request[adminapi.Slow](o, cmd, http.MethodGet, adminapi.RelayPath(n.ID)+adminapi.SlowPath, nil)
-		if err != nil {
-			fmt.Fprintf(o.app.stderr, "cmq: what node %d has recorded is missing: %v\n", n.ID, err)
-			none = "the nodes that answer have recorded no slow request"
+		var other adminapi.Slow
+		status, answer, err := o.call(cmd.Context(), http.MethodGet, adminapi.RelayPath(n.ID)+adminapi.SlowPath, nil)
+		if err == nil && status == http.StatusOK && json.Unmarshal(answer, &other) == nil {
+			r.Stalls = append(r.Stalls, other.Stalls...)
 			continue
 		}
-		stalls = append(stalls, other.Stalls...)
+		why := "does not answer"
+		if status == http.StatusNotImplemented {
+			why = "runs an older release"
+		}
+		fmt.Fprintf(o.app.stderr, "cmq: node %d is left out; it %s\n", n.ID, why)
+		r.Missing, none = append(r.Missing, n.ID), "the other nodes have recorded no slow request"
 	}
-	slices.SortStableFunc(stalls, func(a, b adminapi.Stall) int { return a.Began.Compare(b.Began) })
-	return stalls, none, nil
+	slices.SortStableFunc(r.Stalls, func(a, b adminapi.Stall) int { return a.Began.Compare(b.Began) })
+	return r, none, nil
 }
 
 func stallRow(s adminapi.Stall) []string {

@@ -202,6 +202,10 @@ func (m *Machine) Follow() {
 	m.leading, m.apart, m.turning = false, nil, false
 	waiting := slices.Concat(m.queue.ahead.calls, m.queue.line.calls, m.throttle.clear())
 	m.queue, m.turns = callQueue{}, turns{}
+	m.noteArrivals(waiting...)
+	for i := range m.pending {
+		m.noteArrivals(m.pending[i].calls...)
+	}
 	shards := m.shards
 	m.shards = make(map[cmq.ShardID]*shard)
 	m.folds = nil
@@ -268,10 +272,17 @@ func (m *Machine) TakeArrivals() []time.Duration {
 
 // noteAnswer counts a call that an entry answers.
 func (m *Machine) noteAnswer(c *Call) {
-	n := cmq.RequestsIn(c.req.Call)
-	m.answered += uint64(n)
-	for ; n > 0 && c.arrival != 0; n-- {
-		m.arrivals = append(m.arrivals, c.arrival)
+	m.answered += uint64(cmq.RequestsIn(c.req.Call))
+	m.noteArrivals(c)
+}
+
+// noteArrivals notes calls for TakeArrivals, each once.
+func (m *Machine) noteArrivals(calls ...*Call) {
+	for _, c := range calls {
+		for n := cmq.RequestsIn(c.req.Call); n > 0 && c.arrival != 0; n-- {
+			m.arrivals = append(m.arrivals, c.arrival)
+		}
+		c.arrival = 0
 	}
 }
 

@@ -356,3 +356,21 @@ func TestJoinedReceiveIsAnsweredWhenItsSurplusIsBack(t *testing.T) {
 	require.Equal(t, 16, got)
 	require.EqualValues(t, 4, ready)
 }
+
+// TestArrivalsOfALeaderThatIsReplaced: what made it slow may be what has cost it its place, so its requests count too, and once.
+func TestArrivalsOfALeaderThatIsReplaced(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	arrive := func(at time.Duration, call cmq.Call) {
+		c := &Call{arrival: at}
+		r.m.submit(r.now, c, cmq.Request{Shard: testShard, Call: call}, nil)
+	}
+	arrive(1, &cmq.Receive{Max: 1, Wait: time.Hour})
+	arrive(2, &cmq.Send{Bodies: [][]byte{{1}, {2}}, Joined: true})
+	r.cut()
+	arrive(3, &cmq.Delete{Handles: []cmq.Handle{1}})
+	require.Empty(t, r.m.TakeArrivals())
+	r.m.Follow()
+	r.applyHeld()
+	require.Equal(t, []time.Duration{3, 2, 2}, r.m.TakeArrivals())
+}

@@ -127,7 +127,7 @@ func (q *question) follow(step search.Step, now time.Time) {
 func (q *question) noteSearch(now time.Time, answered bool) {
 	if took := q.search.Sought(now, answered); q.r.cfg.Slow.Slow(took) {
 		if call := q.search.Request(now).Call; call.Kind().ForClients() {
-			q.r.cfg.Slow.Note(q.set, cmq.RequestsIn(call), slow.Wait{For: slow.Leader, Took: took})
+			q.r.cfg.Slow.Note(q.set, cmq.RequestsIn(call), slow.Wait{For: slow.Election, Took: took})
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // Watched is a Machine that tells of the requests that entries answer, so that slow ones can be recorded.
 type Watched interface {
-	// TakeArrivals gives Link.Arrival of those that were answered since the last call. The list is good until the next entry is applied.
+	// TakeArrivals gives Link.Arrival of those that were answered since the last call, or were under way when it ceased to lead. The list is good until the next entry is applied.
 	TakeArrivals() []time.Duration
 }
 
@@ -86,7 +86,7 @@ func (t *timeline) since(arrival time.Duration) []slow.Wait {
 		{For: slow.Disk, Took: now.disk - from.disk},
 		{For: slow.Followers, Took: now.followers - from.followers},
 		{For: slow.Paused, Took: now.paused - from.paused},
-		{For: slow.Leader, Took: now.leader - from.leader},
+		{For: slow.Election, Took: now.leader - from.leader},
 	}
 	known := time.Duration(0)
 	for _, w := range waits {

@@ -27,7 +27,7 @@ func TestTimelineTellsWhatARequestWaitedFor(t *testing.T) {
 		"a long turn": {[]stretch{{turn: 150 * ms, rest: 10 * ms, flies: true, times: 1}},
 			map[slow.Cause]time.Duration{slow.Processor: 150 * ms, slow.Followers: 10 * ms}},
 		"no turn":          {[]stretch{{rest: time.Second, writes: true, times: 1}}, map[slow.Cause]time.Duration{slow.Paused: time.Second}},
-		"a hand-over":      {[]stretch{{rest: 50 * ms, waits: true, times: 3}}, map[slow.Cause]time.Duration{slow.Leader: 150 * ms}},
+		"a hand-over":      {[]stretch{{rest: 50 * ms, waits: true, times: 3}}, map[slow.Cause]time.Duration{slow.Election: 150 * ms}},
 		"many entries":     {[]stretch{{rest: 10 * ms, writes: true, applies: true, times: 30}}, map[slow.Cause]time.Duration{slow.Load: 300 * ms}},
 		"nothing is known": {[]stretch{{rest: 50 * ms, times: 3}}, map[slow.Cause]time.Duration{slow.Processor: 150 * ms}},
 		"many entries behind a slow one": {[]stretch{{rest: 50 * ms, writes: true, times: 10}, {rest: 10 * ms, flies: true, applies: true, times: 10}},

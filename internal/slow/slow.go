@@ -25,12 +25,12 @@ const (
 	Processor Cause = "processor" // the loop of the set was at work
 	Paused    Cause = "paused"    // the process did not run
 	Load      Cause = "load"      // other requests were before them
-	Leader    Cause = "leader"    // the set had none, or it was handing over
+	Election  Cause = "election"  // the set had no leader, or it was handing over
 	Reading   Cause = "reading"   // messages came from the disk
 )
 
 // Causes lists them.
-func Causes() []Cause { return []Cause{Disk, Followers, Processor, Paused, Load, Leader, Reading} }
+func Causes() []Cause { return []Cause{Disk, Followers, Processor, Paused, Load, Election, Reading} }
 
 // Wait is a part of the time that a request took.
 type Wait struct {
@@ -38,7 +38,7 @@ type Wait struct {
 	Took time.Duration
 }
 
-// Stall is a stretch of time in which requests to one set were slow.
+// Stall is a stretch of time in which requests to one set were slow for one cause.
 type Stall struct {
 	Began, Ended time.Time
 	Set          cmq.SetID
@@ -94,15 +94,15 @@ func (r *Recorder) Threshold() time.Duration {
 // Slow reports whether a request that took so long is to be noted.
 func (r *Recorder) Slow(took time.Duration) bool { return r.Threshold() > 0 && took >= r.threshold }
 
-// Note takes slow requests that have just ended, with what the slowest waited for. Those that overlap in time with others of their set belong to the
-// same stall.
+// Note takes slow requests that have just ended, with what the slowest waited for. Those that overlap in time with others of their set and cause
+// belong to the same stall.
 func (r *Recorder) Note(set cmq.SetID, requests int, waits ...Wait) {
 	waits = slices.DeleteFunc(slices.Clone(waits), func(w Wait) bool { return w.Took <= 0 })
 	slices.SortStableFunc(waits, func(a, b Wait) int { return cmp.Compare(b.Took, a.Took) })
 	s := Stall{Ended: r.now(), Set: set, Requests: requests, Waits: waits}
 	s.Began = s.Ended.Add(-s.Slowest())
 	if r.keep(s) {
-		r.log.Info("requests were slow; see: cmq cluster slow", "set", set, "took", s.Slowest().Round(100*time.Microsecond), "waited_for", s.Cause())
+		r.log.Info("requests were slow; see: cmq cluster slow", "set", set, "took_ms", s.Slowest().Milliseconds(), "waited_for", s.Cause())
 	}
 }
 
@@ -111,7 +111,7 @@ func (r *Recorder) keep(s Stall) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.counts[s.Cause()] += uint64(s.Requests)
-	if old := r.newestLocked(s.Set); old != nil && !s.Began.After(old.Ended) && s.Began.Sub(old.Began) < longest {
+	if old := r.newestLocked(s.Set, s.Cause()); old != nil && !s.Began.After(old.Ended) && s.Began.Sub(old.Began) < longest {
 		old.take(&s)
 		return false
 	}
@@ -126,9 +126,9 @@ func (r *Recorder) keep(s Stall) bool {
 	return true
 }
 
-func (r *Recorder) newestLocked(set cmq.SetID) *Stall {
+func (r *Recorder) newestLocked(set cmq.SetID, cause Cause) *Stall {
 	for i := len(r.stalls) - 1; i >= 0; i-- {
-		if r.stalls[i].Set == set {
+		if r.stalls[i].Set == set && r.stalls[i].Cause() == cause {
 			return &r.stalls[i]
 		}
 	}

@@ -18,17 +18,19 @@ func TestRequestsThatOverlapAreOneStall(t *testing.T) {
 	r.Note(1, 10, Wait{Followers, 20 * ms}, Wait{Paused, 0}, Wait{Disk, 100 * ms})
 	now = now.Add(50 * ms)
 	r.Note(2, 1, Wait{Reading, 100 * ms})
-	r.Note(1, 5, Wait{Followers, 200 * ms})
+	r.Note(1, 3, Wait{Election, 300 * ms})
+	r.Note(1, 5, Wait{Disk, 200 * ms})
 	now = now.Add(time.Second)
 	r.Note(1, 2, Wait{Followers, 20 * ms}, Wait{Disk, 100 * ms})
 	require.Equal(t, []Stall{
-		{start.Add(-150 * ms), start.Add(50 * ms), 1, 15, []Wait{{Followers, 200 * ms}}},
+		{start.Add(-150 * ms), start.Add(50 * ms), 1, 15, []Wait{{Disk, 200 * ms}}},
 		{start.Add(-50 * ms), start.Add(50 * ms), 2, 1, []Wait{{Reading, 100 * ms}}},
+		{start.Add(-250 * ms), start.Add(50 * ms), 1, 3, []Wait{{Election, 300 * ms}}},
 		{now.Add(-120 * ms), now, 1, 2, []Wait{{Disk, 100 * ms}, {Followers, 20 * ms}}},
 	}, r.Stalls())
-	require.Equal(t, map[Cause]uint64{Disk: 12, Reading: 1, Followers: 5}, r.Counts())
+	require.Equal(t, map[Cause]uint64{Disk: 17, Reading: 1, Election: 3}, r.Counts())
 	require.Equal(t, 1, strings.Count(log.String(), "\n"))
-	require.Contains(t, log.String(), "set=1 took=120ms waited_for=disk")
+	require.Contains(t, log.String(), "set=1 took_ms=120 waited_for=disk")
 }
 
 func TestRecorderIsBounded(t *testing.T) {
