@@ -51,10 +51,10 @@ lint: tidy-check dead-code ## staticcheck, pinned in tools/go.mod as all tools a
 	$(GO) tool -modfile=tools/go.mod staticcheck ./...
 
 # It may need modules that no build needs. Without a network they are not there, and this must not stop who works without one.
-tidy-check: ## fail if go.mod or go.sum lists too much or too little
-	@diff=$$($(GO) mod tidy -diff) || { \
-	  if [ -n "$$diff" ]; then echo "$$diff"; echo "make: run go mod tidy"; exit 1; fi; \
-	  echo "make: go.mod was not checked, modules for that are missing"; }
+tidy-check: ## fail if go.mod or go.sum lists too much or too little, here and of the benchmarks, which nothing else builds
+	@for dir in . test/bench/peers; do diff=$$($(GO) -C $$dir mod tidy -diff) || { \
+	  if [ -n "$$diff" ]; then echo "$$diff"; echo "make: run go -C $$dir mod tidy"; exit 1; fi; \
+	  echo "make: $$dir/go.mod was not checked, modules for that are missing"; }; done
 
 # What only tests call counts as called. Examples that are only to be read are called by nobody.
 dead-code: ## fail if there is a function that nobody calls, tests included
