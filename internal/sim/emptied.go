@@ -31,7 +31,7 @@ func (f *fault) emptied() {
 func (f *fault) whenWhole(then func()) {
 	w := f.w
 	switch {
-	case len(f.site.nodes) < 3 || w.phase != loading || f.patience == 0:
+	case len(f.site.nodes) < 3 || w.phase != loading || f.patience == 0 || f.site.lost:
 	case len(f.site.wounded()) > 0 || !f.site.founded():
 		f.patience--
 		w.after(woundPoll, func() { f.whenWhole(then) })

@@ -195,7 +195,10 @@ func (f *fault) forcedSwitch() {
 			f.later(p.wan.base, func() { p.setMode(q, cmq.SiteAsync) })
 		}
 	}
-	if f.rng.chance(75) {
+	switch n := f.rng.IntN(100); {
+	case n < 25:
+		wait = f.fade(at.other)
+	case n < 75:
 		d := f.rng.between(time.Second, 2*time.Second+p.term)
 		f.part(pick(f.rng, [][]*site{f.w.sites, f.w.sites, f.w.sites[:1], f.w.sites[1:]}), d)
 		wait = f.rng.between(0, d/2)
@@ -207,6 +210,16 @@ func (f *fault) forcedSwitch() {
 	if both {
 		f.later(wait+f.rng.mostly(0, time.Second), func() { f.w.pair.force(at.other, only) })
 	}
+}
+
+// fade cuts a site off from the other one and from the witness, whose last answers to it are late. It gives after what time the witness takes it for gone.
+func (f *fault) fade(s *site) time.Duration {
+	term := f.w.pair.term
+	f.part(f.w.sites, 3*term)
+	s.fading = true
+	f.w.after(term/beatsInTerm, func() { s.fading, s.unwitnessed = false, s.unwitnessed+1 })
+	f.w.after(3*term, func() { s.unwitnessed = max(0, s.unwitnessed-1) })
+	return term * 6 / 10
 }
 
 // react has the other site take over from one that is away for so long, in the seeds with forced switches.

@@ -166,6 +166,9 @@ func (c *steward) Witness(ctx context.Context, _ *cmq.Sites, q witness.Question)
 	if c.w.phase == loading && p.rng.chance(20) {
 		way = p.rng.between(way, c.Term())
 	}
+	if c.site.fading {
+		way = c.Term() * 19 / 20
+	}
 	c.Rest(ctx, way)
 	return a, ctx.Err()
 }
