@@ -4,7 +4,7 @@
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 . "$HERE/scripts/peers.sh"
-"$BIN/bench" memory
+"$BIN/bench" memory -most "${MEMORY:-8}"
 rm -f "$RUN/costs.jsonl"
 for rep in $(seq "${REPS:-1}"); do
   for p in "${@:-naive cmq cmq-wide cmq-batch}"; do

@@ -5,7 +5,7 @@
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 . "$HERE/scripts/peers.sh"
-"$BIN/bench" memory
+"$BIN/bench" memory -most "${MEMORY:-8}"
 out=$RUN/http-goals.jsonl
 rm -f "$out"
 trap '"$SH" wipe' EXIT

@@ -6,7 +6,7 @@
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 . "$HERE/scripts/peers.sh"
-"$BIN/bench" memory
+"$BIN/bench" memory -most "${MEMORY:-8}"
 rm -f "$RUN/http-singles.jsonl"
 for rep in $(seq "${REPS:-3}"); do
   for conns in "${@:-64}"; do

@@ -4,7 +4,7 @@
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 . "$HERE/scripts/peers.sh"
-"$BIN/bench" memory
+"$BIN/bench" memory -most "${MEMORY:-8}"
 peer "${2:-cmq}"
 "$SH" wipe
 "$SH" $START

@@ -5,7 +5,7 @@
 set -euo pipefail
 . "$(dirname "$0")/env.sh"
 . "$HERE/scripts/peers.sh"
-"$BIN/bench" memory
+"$BIN/bench" memory -most "${MEMORY:-8}"
 work=$1 outs=$2 secs=${SECS:-8}
 peer "${3:-cmq}"
 out=$RUN/pprof
