@@ -84,7 +84,7 @@ func (s *Store) Scrub(throttle func(bytes int) error, report func(Damage)) error
 		}
 	}
 	for _, p := range s.archiveFiles.pieces() {
-		if err := s.scrubPiece(p, throttle, report); err != nil {
+		if err := s.scrubPiece(p, s.whileArchived(p, throttle), report); err != nil && !errors.Is(err, errDiscarded) {
 			return err
 		}
 	}
@@ -126,6 +126,24 @@ func (s *Store) manifestDamage() string {
 func (s *Store) named(number uint64) bool {
 	m := s.manifest()
 	return slices.ContainsFunc(m.images, func(i image) bool { return i.Number == number })
+}
+
+// errDiscarded ends the reading of a file that does not count any more: while it is open it could only be removed at once, see trash.go.
+var errDiscarded = errors.New("the file has left the archive")
+
+// whileArchived is a throttle that also ends the reading of a piece that has gone.
+func (s *Store) whileArchived(p *piece, throttle func(int) error) func(int) error {
+	return func(bytes int) error {
+		there := false
+		s.archiveFiles.covering(p.lo, func(q *piece) bool {
+			there = q == p
+			return !there
+		})
+		if !there && p.lo < p.hi {
+			return errDiscarded
+		}
+		return throttle(bytes)
+	}
 }
 
 func (s *Store) scrubPiece(p *piece, throttle func(int) error, report func(Damage)) error {

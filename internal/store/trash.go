@@ -153,6 +153,9 @@ func (s *Store) removeTrash(throttle func(bytes int) error) error {
 // shorten makes a file shorter, step by step, until it may be removed: at once if it must be left whole or the disk is full, or if
 // it cannot be done. The error is throttle's.
 func (s *Store) shorten(f *trashFile, throttle func(bytes int) error) error {
+	if err := s.awaitReaders(f.name, throttle); err != nil {
+		return err
+	}
 	if s.trashed.tight.Load() || !s.ours(f.name) || s.syncNames() != nil {
 		return nil
 	}
@@ -171,6 +174,20 @@ func (s *Store) shorten(f *trashFile, throttle func(bytes int) error) error {
 		}
 		s.trashed.less(f.size - next)
 		f.size = next
+	}
+	return nil
+}
+
+// awaitReaders gives those who still read a file as long to let go of it as it would take to make it shorter. The scrubber mostly reads the oldest
+// segment, which is the next to die.
+func (s *Store) awaitReaders(name string, throttle func(bytes int) error) error {
+	for range truncateSteps {
+		if s.trashed.tight.Load() || !s.files.InUse(s.path(name)) {
+			break
+		}
+		if err := throttle(int(s.truncateStep() / truncateWeight)); err != nil {
+			return err
+		}
 	}
 	return nil
 }

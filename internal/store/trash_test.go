@@ -393,3 +393,47 @@ func TestPaceOfRemoving(t *testing.T) {
 	require.Equal(t, most, files, "it has settled")
 	require.Less(t, most, 32)
 }
+
+// TestDeadFileThatIsScrubbedGoesBitByBit: removed whole, it would be given back at once when the scrubber closes it.
+func TestDeadFileThatIsScrubbedGoesBitByBit(t *testing.T) {
+	steps := func(scrubbed bool) int {
+		s, err := Create(vfs.OS(), filepath.Join(t.TempDir(), "set"), trashOptions(), testImage(10))
+		require.NoError(t, err)
+		defer s.Close()
+		mustAppend(t, s, 11, 600)
+		require.NoError(t, s.SaveImage(testImage(598)))
+		require.NoError(t, s.SaveImage(testImage(599)))
+		first, truncations := s.log.FirstNumber(), 0
+		reading, goOn, ended := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+		rests := 0
+		go func() {
+			_, err := s.log.Verify(first, func(int) error {
+				if rests++; rests == 1 && scrubbed {
+					close(reading)
+					<-goOn
+				}
+				return nil
+			})
+			ended <- err
+		}()
+		if scrubbed {
+			<-reading
+		} else {
+			require.NoError(t, <-ended)
+		}
+		_, err = s.Maintain(last(), 1<<60, func(int) error {
+			if name := (&segment.Info{Number: first}).Name() + trashSuffix; s.files.InUse(s.path(name)) && scrubbed {
+				scrubbed = false
+				close(goOn)
+				require.NoError(t, <-ended)
+				return nil
+			}
+			truncations++
+			return nil
+		})
+		require.NoError(t, err)
+		require.False(t, scrubbed, "it was waited for")
+		return truncations
+	}
+	require.Equal(t, steps(false), steps(true))
+}

@@ -37,7 +37,15 @@ func (l *Log) Verify(number uint64, throttle func(bytes int) error) ([]Hole, err
 	if s == nil {
 		return nil, nil
 	}
-	holes, err := l.verify(probe, throttle)
+	holes, err := l.verify(probe, func(bytes int) error {
+		if number < l.FirstNumber() {
+			return errLeft
+		}
+		return throttle(bytes)
+	})
+	if errors.Is(err, errLeft) {
+		return nil, nil
+	}
 	if len(holes) == 0 || err != nil {
 		return nil, err
 	}
@@ -52,6 +60,10 @@ func (l *Log) Verify(number uint64, throttle func(bytes int) error) ([]Hole, err
 	}
 	return holes, nil
 }
+
+// errLeft ends the reading of a segment that has left the log. It may be dead, and while it is open it could only be removed at once, for which the
+// log's syncs would wait.
+var errLeft = errors.New("the segment has left the log")
 
 // probe is a copy of what is known of a segment, for reading it beside the log.
 func (l *Log) probe(number uint64) (p, of *segment) {
