@@ -437,3 +437,12 @@ func TestDeadFileThatIsScrubbedGoesBitByBit(t *testing.T) {
 	}
 	require.Equal(t, steps(false), steps(true))
 }
+
+func TestScrubberLetsGoOfADeadArchiveFile(t *testing.T) {
+	s := withDeadFiles(t, vfs.OS(), filepath.Join(t.TempDir(), "set"))
+	throttle := s.whileArchived(s.archiveFiles.pieces()[0], noThrottle)
+	require.NoError(t, throttle(1))
+	_, err := s.Maintain(last(), 1<<60, noThrottle)
+	require.NoError(t, err)
+	require.ErrorIs(t, throttle(1), errDiscarded)
+}
