@@ -149,8 +149,8 @@ func (u run) joint() *joint {
 	j := &joint{c: u.first.c, target: u.first.target, members: make([]*request, 0, u.n)}
 	j.c.mu.Lock()
 	defer j.c.mu.Unlock()
-	for r, next := u.first, u.first; r != nil; r = next {
-		if next, r.joined = r.joined, nil; !r.ended {
+	for r := u.first; r != nil; r, r.joined = r.joined, nil { // a poll that waits on must not keep the others
+		if !r.ended {
 			r.pending, j.members = j, append(j.members, r)
 		}
 	}
