@@ -174,7 +174,10 @@ func TestRequestsOutliveTheirConnection(t *testing.T) {
 		c.burst(append(requests, sendTo(5, "jq", "wants an answer"), sendTo(6, "other", "so does this"))...)
 		c.conn.Close()
 		synctest.Wait()
-		require.Zero(t, s.cancelled)
+		s.mu.Lock()
+		early := s.cancelled
+		s.mu.Unlock()
+		require.Zero(t, early)
 		<-time.After(time.Minute)
 		synctest.Wait()
 		require.Equal(t, 2, s.cancelled)
