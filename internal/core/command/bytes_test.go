@@ -3,7 +3,6 @@ package command
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -23,19 +22,11 @@ func TestBytes(t *testing.T) {
 }
 
 func TestBytesOfJoinedCalls(t *testing.T) {
-	for _, call := range []cmq.Call{
-		&cmq.Send{Bodies: [][]byte{[]byte("one"), []byte("two")}, Joined: true},
-		&cmq.Receive{Max: 43, Lock: 44 * time.Second, Joined: true},
-		&cmq.Delete{Handles: []cmq.Handle{45, 46}, Joined: true},
-	} {
-		op, b := Op{Shard: 47, Call: call}, NewBuilder()
+	for _, op := range joinedOps() {
+		b := NewBuilder()
 		b.Reset(Header{Level: cmq.JoinsRequests, Proposer: 31, Number: 32})
 		b.Add(op)
 		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+cmq.JoinsRequests, b.Finish(33))
-		batch, err := Parse(b.Finish(33))
-		if it := batch.Ops(); err != nil || !it.Next(&op) || !cmq.IsJoined(op.Call) || op.Call.Kind() != call.Kind() {
-			t.Errorf("%+v is read as %+v, %v", call, op.Call, err)
-		}
 	}
 }
 

@@ -71,6 +71,15 @@ func everyOp() []Op {
 	}
 }
 
+// joinedOps are the kinds behind those of everyOp.
+func joinedOps() []Op {
+	return []Op{
+		{Shard: 47, Call: &cmq.Send{Bodies: [][]byte{[]byte("one"), []byte("two")}, Joined: true}},
+		{Shard: 47, Call: &cmq.Receive{Max: 43, Lock: 44 * time.Second, Joined: true}},
+		{Shard: 47, Call: &cmq.Delete{Handles: []cmq.Handle{45, 46}, Joined: true}},
+	}
+}
+
 // What the properties of everyOp's Transfer take: what there is, id, source; and those of its Publish: what there is, two
 // tags, the routing key.
 const (
@@ -99,7 +108,7 @@ func TestSubscriberThatReadsHeaders(t *testing.T) {
 }
 
 func TestBatchGivesBackEveryOperation(t *testing.T) {
-	ops := everyOp()
+	ops := append(everyOp(), joinedOps()...)
 	if len(ops) != len(kinds)-1 {
 		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}
@@ -107,7 +116,7 @@ func TestBatchGivesBackEveryOperation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.Header != (Header{cmq.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 11 {
+	if b.Header != (Header{cmq.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 13 {
 		t.Fatalf("%+v", b)
 	}
 	it, slot := b.Ops(), 0
