@@ -165,6 +165,9 @@ func (s switcher) LastHeard(ctx context.Context) (heard int64, sum cmq.Lag) {
 	return heard, sum
 }
 
+// Wonders implements switching.Cluster.
+func (s switcher) Wonders() bool { return s.n.fence.now.Load().Wonders() }
+
 // Ask implements switching.Cluster.
 func (s switcher) Ask(ctx context.Context, q switching.Question) (a switching.Answer, err error) {
 	if !s.n.linkStatus().Up {

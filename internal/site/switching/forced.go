@@ -36,7 +36,7 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 	p.Checks = append(p.Checks,
 		passing("earlier switches", when(taking(s), "a forced one is under way")),
 		lasting("switches of the old site", when(!witness.MayForce(&p.Switch, s.Heeded, against), overrules(s))),
-		lasting("only one site confirms", doubt(s, &p.Switch, all)))
+		lasting("only one site confirms", cmp.Or(slept(c, s, p), doubt(s, &p.Switch, all))))
 	if r.DryRun || p.Obstacle() != nil {
 		return p, nil
 	}
@@ -80,6 +80,13 @@ func taking(s *cmq.Sites) bool { return s.Switch.UnderWay() && s.Switch.Cleared 
 
 func overrules(s *cmq.Sites) string {
 	return fmt.Sprintf("%[1]s has forced a switch itself, which this site has not carried out yet; if %[1]s has stopped since, add --old-site-is-stopped", s.Other.Name)
+}
+
+// slept says why a site that has started without the other one cannot tell from its twins what that confirms: it may have taken all of them meanwhile,
+// on a word that was true. Empty: the site can tell, or need not.
+func slept(c Cluster, sites *cmq.Sites, p *cmq.SwitchPlan) string {
+	return when(c.Wonders() && !p.Reachable && !p.Switch.Stopped && !p.Witnessed, fmt.Sprintf(
+		"this site has not heard from %[1]s since it started, and %[1]s may have taken queues by force meanwhile; stop it, and add --old-site-is-stopped", sites.Other.Name))
 }
 
 // doubt says why the other site might go on confirming; empty: it will not.

@@ -224,6 +224,23 @@ func TestWithoutAWordOnlyWhatWaitsIsTaken(t *testing.T) {
 	}
 }
 
+func TestSiteThatWasStoppedForcesOnlyWithAWord(t *testing.T) {
+	w := newWorld(t)
+	w.north.mustOrder(Request{To: 2, Only: []cmq.QueueID{pay}})
+	w.settle()
+	w.cut, w.north.stopped = true, true
+	w.south.mustOrder(w.south.force(true))
+	w.settle()
+	w.north.restart()
+	w.settle()
+	for _, q := range []cmq.QueueID{logs, pay} { // north takes the one for its own, and believes that south cannot confirm the other alone
+		obstacle := w.north.order(w.north.force(false, q)).Obstacle()
+		w.settle()
+		require.Contains(t, obstacle.Trouble, "has not heard from south since it started")
+	}
+	require.Equal(t, "sss", w.owners())
+}
+
 func TestWhatCeasesToWaitAtTheLastMomentIsNotTaken(t *testing.T) {
 	ceases := map[string]func(*world) (error, error){"it ceases": func(w *world) (error, error) {
 		if twin := w.south.twins[pay.Shard(0)]; twin.Role == cmq.TwinStandby {

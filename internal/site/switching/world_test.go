@@ -291,6 +291,7 @@ func (s *site) Spread(context.Context) error {
 }
 
 func (s *site) Checks(context.Context, bool) []cmq.SwitchCheck { return nil }
+func (s *site) Wonders() bool                                  { return s.fence.Wonders() }
 func (s *site) LastHeard(context.Context) (int64, cmq.Lag)     { return 1, cmq.Lag{Messages: 3} }
 
 func (s *site) Ask(ctx context.Context, q Question) (a Answer, err error) {
