@@ -24,7 +24,7 @@ type held struct {
 type need struct {
 	family cmq.ShardID
 	number uint64
-	source cmq.SiteMode // of what has brought messages, and will forget them
+	source cmq.ShardID // has brought messages, and will forget them; 0: none
 }
 
 // fenced reports whether this site must not answer for a family that it takes to be its own.
@@ -127,10 +127,8 @@ func tellsNothing(call cmq.Call, r *Result) bool {
 // needs lists the changes on which a result rests.
 func (m *Machine) needs(req cmq.Request, r *Result) (list []need) {
 	add := func(shard, from cmq.ShardID) {
-		if t, twinned := m.b.Twin(shard); twinned && from == 0 {
-			list = append(list, need{family: t.Family, number: t.Mark.Number})
-		} else if twinned {
-			list = append(list, need{t.Family, t.Mark.Number, m.cfg.Link.ModeOf(from)})
+		if t, twinned := m.b.Twin(shard); twinned {
+			list = append(list, need{t.Family, t.Mark.Number, from})
 		}
 	}
 	switch call := req.Call.(type) {
@@ -170,8 +168,12 @@ func (m *Machine) confirm(h *held) {
 	h.done.answered(h.result, nil)
 }
 
-// sourceWaits reports whether messages from a source of this mode have to be at both sites before that may forget them.
-func (m *Machine) sourceWaits(mode cmq.SiteMode) bool {
+// sourceWaits reports whether messages from a source have to be at both sites before that may forget them. Its mode may change while a reply is held.
+func (m *Machine) sourceWaits(source cmq.ShardID) bool {
+	if source == 0 {
+		return false
+	}
+	mode := m.cfg.Link.ModeOf(source)
 	return (mode == cmq.SiteWait || mode == cmq.SiteGoOn && m.cfg.Link.Up()) && !m.cfg.Link.Alone() && !mutant.On(mutant.SourceForgetsEarly)
 }
 

@@ -351,6 +351,20 @@ func TestTargetOfSynchronousSourceWaitsForItsTwin(t *testing.T) {
 	require.EqualValues(t, 1, arrived.got.Reply.Number)
 }
 
+func TestTargetGoesOnWaitingForASourceThatHasBegunToWait(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, nil)
+	p.a.wire.source = cmq.SiteGoOn
+	arrived, _ := p.a.submit(cmq.Request{Call: &cmq.Transfer{From: cmq.QueueID(8).Shard(0), Bodies: [][]byte{[]byte("dead")}}})
+	p.a.settle()
+	p.a.wire.source = cmq.SiteWait
+	p.part(true)
+	p.pass(time.Second)
+	require.Zero(t, arrived.n)
+	p.part(false)
+	p.pass(time.Second)
+	require.EqualValues(t, 1, arrived.got.Reply.Number)
+}
+
 func TestTwinsAgreeWhateverTheLinkDoes(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 1))
