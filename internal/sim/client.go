@@ -208,9 +208,10 @@ func (k *call) settle(settled *cmq.Reply, err error, st *stamp) {
 // failure is what a client knows after an error: that nothing was done, or nothing.
 func failure(err error) answer {
 	switch {
+	case errors.Is(err, cmq.ErrUnknownOutcome): // also as the last word of a search that has found no leader
 	case errors.Is(err, cmq.ErrNoContact) || errors.Is(err, cmq.ErrBusy):
 		return answer{outcome: check.Fail}
-	case errors.Is(err, cmq.ErrSiteDown) && !errors.Is(err, cmq.ErrUnknownOutcome):
+	case errors.Is(err, cmq.ErrSiteDown):
 		return answer{reply: &cmq.Reply{Err: cmq.ErrSiteDown}, outcome: check.Fail}
 	}
 	return answer{outcome: check.Info}

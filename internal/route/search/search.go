@@ -275,7 +275,7 @@ func refusesRepetition(req cmq.Request, reply *cmq.Reply) bool {
 	return req.Once() && slices.ContainsFunc(reply.Errors, func(e *cmq.Error) bool { return e != nil })
 }
 
-// NoLeaderError says that no leader of a set was found in time. The request was surely not carried out.
+// NoLeaderError says that no leader of a set was found in time. The request was surely not carried out, unless it was one to receive: see honest.
 type NoLeaderError struct {
 	Set  cmq.SetID
 	Last error // what the last node said
