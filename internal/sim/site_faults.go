@@ -212,14 +212,14 @@ func (f *fault) forcedSwitch() {
 	}
 }
 
-// fade cuts a site off from the other one and from the witness, whose last answers to it are late. It gives after what time the witness takes it for gone.
+// fade cuts a site off from the other one. The witness answers it late, and not at all from a forced switch on. It gives after what time nobody waits for
+// the link any more, so that only the leases stand between that switch and two owners.
 func (f *fault) fade(s *site) time.Duration {
-	term := f.w.pair.term
-	f.part(f.w.sites, 3*term)
+	d := wanSilence + 2*f.w.pair.term
+	f.part(f.w.sites, d)
 	s.fading = true
-	f.w.after(term/beatsInTerm, func() { s.fading, s.unwitnessed = false, s.unwitnessed+1 })
-	f.w.after(3*term, func() { s.unwitnessed = max(0, s.unwitnessed-1) })
-	return term * 6 / 10
+	f.w.after(d, func() { s.fading = false })
+	return wanSilence
 }
 
 // react has the other site take over from one that is away for so long, in the seeds with forced switches.

@@ -161,7 +161,7 @@ func (c *steward) Witness(ctx context.Context, _ *cmq.Sites, q witness.Question)
 	}
 	q.Pair = clusterName
 	a, _ := p.witness.Answer(q, c.w.now)
-	if old := c.site.other; q.Force != nil && c.w.phase == loading && p.rng.chance(50) { // it never hears of that, and has only its leases
+	if old := c.site.other; q.Force != nil && c.w.phase == loading && (old.fading || p.rng.chance(50)) { // it never hears of that, and has only its leases
 		old.unwitnessed++
 		c.w.after(3*c.Term(), func() { old.unwitnessed = max(0, old.unwitnessed-1) })
 	}
@@ -170,7 +170,7 @@ func (c *steward) Witness(ctx context.Context, _ *cmq.Sites, q witness.Question)
 		way = p.rng.between(way, c.Term())
 	}
 	if c.site.fading {
-		way = c.Term() * 19 / 20
+		way = c.Term() * 3 / 4
 	}
 	c.Rest(ctx, way)
 	return a, ctx.Err()
