@@ -104,6 +104,8 @@ type Sites struct {
 
 	// Alone says that an operator has declared the other site gone: nothing here waits for it. It ends when that is heard again.
 	Alone bool `json:"alone,omitempty"`
+	// Untold says that the other site is back, after that or a forced switch of this one, and that its twins may not have learnt of it yet.
+	Untold bool `json:"untold,omitempty"`
 }
 
 // Linked reports whether there is another site.

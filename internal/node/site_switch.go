@@ -165,8 +165,8 @@ func (s switcher) LastHeard(ctx context.Context) (heard int64, sum cmq.Lag) {
 	return heard, sum
 }
 
-// Wonders implements switching.Cluster.
-func (s switcher) Wonders() bool { return s.n.fence.now.Load().Wonders() }
+// Told implements switching.Cluster.
+func (s switcher) Told() bool { return s.n.fence.now.Load().Told() }
 
 // Ask implements switching.Cluster.
 func (s switcher) Ask(ctx context.Context, q switching.Question) (a switching.Answer, err error) {

@@ -122,8 +122,8 @@ func (c *steward) LastHeard(context.Context) (int64, cmq.Lag) {
 	return c.Now() - (c.w.now - c.w.pair.wan.ways[c.site].heard).Milliseconds(), cmq.Lag{}
 }
 
-// Wonders implements switching.Cluster.
-func (c *steward) Wonders() bool { return c.node.fence.Wonders() }
+// Told implements switching.Cluster.
+func (c *steward) Told() bool { return c.node.fence.Told() }
 
 // overLink is callSite for a routine, which another one at the other site answers.
 func overLink[T any](ctx context.Context, c *steward, serve func(context.Context, *steward) (T, error)) (answer T, err error) {

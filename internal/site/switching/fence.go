@@ -20,6 +20,7 @@ type Fence struct {
 	sites    cmq.Sites
 	fresh    bool          // sites is no older than the start of the node
 	answered bool          // since then the node has learnt whether its site is old
+	told     bool          // and that its twins know what the other site does without them
 	against  *cmq.Switch   // the newest forced switch of the other site
 	until    time.Duration // the lease ends
 }
@@ -93,7 +94,7 @@ func (f *Fence) Sites() *cmq.Sites { return &f.sites }
 func (f *Fence) Know(s *cmq.Sites) {
 	if s.Revision > f.sites.Revision {
 		if s.Other.Number != f.sites.Other.Number || s.Other.Cluster != f.sites.Other.Cluster {
-			f.against, f.until = nil, 0
+			f.against, f.until, f.told = nil, 0, false
 		}
 		f.sites, f.against = *s, later(f.against, s.Against)
 	}
@@ -110,20 +111,24 @@ func (f *Fence) Synced(s *cmq.Sites) {
 // Wonders reports whether the node has yet to learn what it has missed before its start.
 func (f *Fence) Wonders() bool { return !f.fresh || !f.answered }
 
+// Told reports whether the other site has said, since this one started, that every twin here knows whether its family confirms alone.
+func (f *Fence) Told() bool { return f.told }
+
 // Voucher is what a node knows, for one of its own site that has started. It is no lease.
 type Voucher struct {
 	Sites   cmq.Sites   `json:"sites"`
 	Against *cmq.Switch `json:"against,omitempty"`
+	Told    bool        `json:"told,omitempty"`
 }
 
 // Voucher is that of this node, if it can give one.
-func (f *Fence) Voucher() (Voucher, bool) { return Voucher{f.sites, f.against}, !f.Wonders() }
+func (f *Fence) Voucher() (Voucher, bool) { return Voucher{f.sites, f.against, f.told}, !f.Wonders() }
 
 // Vouched takes that of another node.
 func (f *Fence) Vouched(v Voucher) {
 	f.Synced(&v.Sites)
 	if v.Sites.Other.Cluster == f.sites.Other.Cluster {
-		f.answered, f.against = true, later(f.against, v.Against)
+		f.answered, f.against, f.told = true, later(f.against, v.Against), f.told || v.Told
 	}
 }
 
@@ -135,7 +140,10 @@ func (f *Fence) Hear(forced *cmq.Switch) {
 }
 
 // Answered takes an answer of the other site. until is a term after the question was put.
-func (f *Fence) Answered(a Answer, until time.Duration) { f.lease(a.Forced, until) }
+func (f *Fence) Answered(a Answer, until time.Duration) {
+	f.told = a.Told && f.sites.Linked()
+	f.lease(a.Forced, until)
+}
 
 // Asking is the question for the witness, if one is in force. Its answer goes to Witnessed, with the number of the witness as it is now.
 func (f *Fence) Asking(site cmq.SiteID) (witness.Question, bool) {

@@ -35,7 +35,7 @@ func TestFence(t *testing.T) {
 		"alone":                            {func(f *Fence) { f.Synced(alone) }, Open},
 		"alone in an old table":            {func(f *Fence) { f.Know(alone); f.Synced(record(2, func(*cmq.Sites) {})) }, Unanswered},
 		"a voucher":                        {func(f *Fence) { f.Vouched(Voucher{Sites: *plain}) }, Open},
-		"a voucher with news":              {func(f *Fence) { f.Vouched(Voucher{*plain, forced}) }, Overruled},
+		"a voucher with news":              {func(f *Fence) { f.Vouched(Voucher{Sites: *plain, Against: forced}) }, Overruled},
 		"a voucher from before the link":   {func(f *Fence) { f.Know(plain); f.Vouched(Voucher{}) }, Unanswered},
 		"a voucher is no lease":            {func(f *Fence) { f.Know(plain); f.Vouched(Voucher{Sites: *inForce}); f.Know(plain) }, NoLease},
 		"a lease":                          {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{}, now+1) }, Open},
@@ -45,11 +45,11 @@ func TestFence(t *testing.T) {
 		"a refusal":                        {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{Refusal: "no"}, now+1) }, NoLease},
 		"a late answer takes nothing back": {func(f *Fence) { f.Synced(plain); f.Answered(Answer{Forced: forced}, 2); f.Answered(Answer{}, 1) }, Overruled},
 		"it is heeded": {func(f *Fence) {
-			f.Vouched(Voucher{*plain, forced})
+			f.Vouched(Voucher{Sites: *plain, Against: forced})
 			f.Know(record(2, func(s *cmq.Sites) { s.Heeded = 18 }))
 		}, Open},
 		"it is of an earlier link": {func(f *Fence) {
-			f.Vouched(Voucher{*plain, forced})
+			f.Vouched(Voucher{Sites: *plain, Against: forced})
 			f.Know(record(3, func(s *cmq.Sites) { s.Other.Cluster = 3 }))
 		}, Open},
 	} {

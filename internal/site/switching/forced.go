@@ -36,7 +36,7 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 	p.Checks = append(p.Checks,
 		passing("earlier switches", when(taking(s), "a forced one is under way")),
 		lasting("switches of the old site", when(!witness.MayForce(&p.Switch, s.Heeded, against), overrules(s))),
-		lasting("only one site confirms", cmp.Or(slept(c, s, p), doubt(s, &p.Switch, all))))
+		lasting("only one site confirms", cmp.Or(uninformed(c, s, &p.Switch), doubt(s, &p.Switch, all))))
 	if r.DryRun || p.Obstacle() != nil {
 		return p, nil
 	}
@@ -82,11 +82,12 @@ func overrules(s *cmq.Sites) string {
 	return fmt.Sprintf("%[1]s has forced a switch itself, which this site has not carried out yet; if %[1]s has stopped since, add --old-site-is-stopped", s.Other.Name)
 }
 
-// slept says why a site that has started without the other one cannot tell from its twins what that confirms: it may have taken all of them meanwhile,
-// on a word that was true. Empty: the site can tell, or need not.
-func slept(c Cluster, sites *cmq.Sites, p *cmq.SwitchPlan) string {
-	return when(c.Wonders() && !p.Reachable && !p.Switch.Stopped && !p.Witnessed, fmt.Sprintf(
-		"this site has not heard from %[1]s since it started, and %[1]s may have taken queues by force meanwhile; stop it, and add --old-site-is-stopped", sites.Other.Name))
+// uninformed says why twins do not show what the other site confirms, for a switch that has nothing else to rely on; empty: they do. That site may have
+// taken them or gone on alone, on a word that was true, while this one was stopped.
+func uninformed(c Cluster, sites *cmq.Sites, s *cmq.Switch) string {
+	return when(!s.Stopped && !sites.Witnessed() && !c.Told(), fmt.Sprintf(
+		"%[1]s may confirm alone for any queue: this site has not caught up since it started, or since %[1]s went on without it; stop %[1]s, and add --old-site-is-stopped",
+		sites.Other.Name))
 }
 
 // doubt says why the other site might go on confirming; empty: it will not.
@@ -135,7 +136,7 @@ func clearWay(ctx context.Context, c Cluster, t Table) (cleared bool, err error)
 		if err != nil {
 			return false, err
 		}
-		why = doubt(sites, s, all)
+		why = cmp.Or(uninformed(c, sites, s), doubt(sites, s, all))
 	}
 	err = amend(ctx, c, s.Order, func(now *cmq.Sites, s *cmq.Switch) error {
 		if s.Cleared {

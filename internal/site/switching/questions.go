@@ -21,6 +21,7 @@ type Answer struct {
 	Forced  *cmq.Switch  `json:"forced,omitempty"`
 	Heeded  cmq.SwitchID `json:"heeded,omitempty"`
 	Highest cmq.SwitchID `json:"highest,omitempty"`
+	Told    bool         `json:"told,omitempty"` // no twin at the site that asks is wrong in believing that its family waits for it
 
 	Witness   uint64 `json:"witness,string,omitempty"` // its number
 	Witnessed bool   `json:"witnessed,omitempty"`
@@ -39,7 +40,7 @@ func Serve(ctx context.Context, c Cluster, q Question) (Answer, error) {
 		return Answer{}, err
 	}
 	s := t.Sites()
-	return Answer{s.Switch, s.Forced, s.Heeded, highest(s), s.Witnessing.ID, s.Witnessed(), plan}, nil
+	return Answer{s.Switch, s.Forced, s.Heeded, highest(s), !apart(s) && !s.Untold, s.Witnessing.ID, s.Witnessed(), plan}, nil
 }
 
 func act(ctx context.Context, c Cluster, q Question) (*cmq.SwitchPlan, error) {

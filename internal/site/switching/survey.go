@@ -29,6 +29,12 @@ func (t twin) safe() bool {
 	return t.whole() || t.status.Role == cmq.TwinActive && (t.status.Alone || t.status.Mode != cmq.SiteWait && !t.status.Waits)
 }
 
+// untold reports whether the twin of a family may believe that it is waited for, and is not.
+func (t twin) untold() bool {
+	s := t.status
+	return s.Moving || s.Role == cmq.TwinActive && (!s.Known || s.Alone && s.Waits)
+}
+
 // unborn reports whether it is a topic to which nobody has subscribed yet, so that no set knows it.
 func (t twin) unborn() bool { return t.Topic && t.status.Role == cmq.TwinNone && !t.status.Moving }
 

@@ -33,8 +33,8 @@ type Cluster interface {
 	Checks(ctx context.Context, takesOver bool) []cmq.SwitchCheck
 	// LastHeard is when the other site was, in Unix milliseconds, and what this one lacked then; 0: never.
 	LastHeard(ctx context.Context) (int64, cmq.Lag)
-	// Wonders is that of the node's Fence.
-	Wonders() bool
+	// Told is that of the node's Fence.
+	Told() bool
 
 	// Ask has a node of the other site Serve a question.
 	Ask(ctx context.Context, q Question) (Answer, error)

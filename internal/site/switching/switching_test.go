@@ -236,9 +236,37 @@ func TestSiteThatWasStoppedForcesOnlyWithAWord(t *testing.T) {
 	for _, q := range []cmq.QueueID{logs, pay} { // north takes the one for its own, and believes that south cannot confirm the other alone
 		obstacle := w.north.order(w.north.force(false, q)).Obstacle()
 		w.settle()
-		require.Contains(t, obstacle.Trouble, "has not heard from south since it started")
+		require.Contains(t, obstacle.Trouble, "south may confirm alone for any queue")
 	}
 	require.Equal(t, "sss", w.owners())
+}
+
+func TestTwinThatHasNotCaughtUpIsTakenOnlyWithAWord(t *testing.T) {
+	for name, goOn := range map[string]func(*site){
+		"forced": func(s *site) { s.mustOrder(s.force(true)) },
+		"gone on": func(s *site) {
+			_, err := GoOn(t.Context(), s, true, false)
+			require.NoError(t, err)
+			s.twins[pay.Shard(0)].Alone = true
+		},
+	} {
+		w := newWorld(t)
+		w.south.stopped = true
+		goOn(w.north)
+		w.settle()
+		w.south.restart()
+		w.settle()
+		require.False(t, Busy(&w.north.record), name)
+		w.cut = true
+		require.NotNil(t, w.south.order(w.south.force(false, pay)).Obstacle(), name)
+
+		w.cut, w.north.twins[pay.Shard(0)].Alone = false, false // the twin has caught up
+		w.settle()
+		w.cut = true
+		w.south.mustOrder(w.south.force(false, pay))
+		w.settle()
+		require.True(t, w.south.confirms(pay), name)
+	}
 }
 
 func TestWhatCeasesToWaitAtTheLastMomentIsNotTaken(t *testing.T) {

@@ -47,9 +47,32 @@ func meet(ctx context.Context, c Cluster) error {
 	}
 	forced := later(there.Forced, was.Against)
 	if forced.ID() <= was.Heeded || there.Forced.UnderWay() || taking(was) {
-		return nil
+		return noteTold(ctx, c, t)
 	}
 	return heed(ctx, c, t, forced)
+}
+
+// apart reports whether families may begin to confirm alone without a word to their twins.
+func apart(s *cmq.Sites) bool { return s.Alone || unobeyed(s) }
+
+// noteTold writes down that the twins know of that, once all do.
+func noteTold(ctx context.Context, c Cluster, t Table) error {
+	was := t.Sites()
+	if !was.Untold || apart(was) {
+		return nil
+	}
+	_ = c.Spread(ctx) // so that no leader goes on alone behind the survey; a node that is out of reach leads nothing for long
+	all, err := survey(ctx, c, t, &cmq.Switch{})
+	if err != nil || len(all.that(twin.untold)) > 0 {
+		return err
+	}
+	return change(ctx, c, "", func(s *cmq.Sites) error {
+		if s.Revision != was.Revision {
+			return errSame
+		}
+		s.Untold = false
+		return nil
+	})
 }
 
 // catchUp writes down what an answer says that the record does not.
@@ -63,6 +86,7 @@ func catchUp(ctx context.Context, c Cluster, was *cmq.Sites, there Answer) error
 		if was.Alone && !unobeyed(s) {
 			s.Alone = false
 		}
+		s.Untold = s.Untold || apart(&before) && !apart(s)
 		// The other site has had it, or it could not have come so far here. So it was removed there.
 		if w := was.Witnessing; w.Stage != cmq.WitnessJoining && w.ID != there.Witness && w.ID == s.Witnessing.ID && !s.Switch.UnderWay() {
 			s.Witness, s.Witnessing = "", cmq.Witnessing{}

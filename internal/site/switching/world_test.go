@@ -62,7 +62,7 @@ func newWorld(t *testing.T) *world {
 		s.record = cmq.Sites{Revision: 1, Leader: 1, Other: cmq.Site{Number: s.other.number, Name: name, Cluster: uint64(s.other.number)}}
 		s.twins = map[cmq.ShardID]*cmq.TwinStatus{}
 		for _, f := range s.Families() {
-			s.twins[f.Shard] = &cmq.TwinStatus{Family: f.Shard, Role: role, Mode: f.Policy.Mode, Alone: f.Policy.Mode == cmq.SiteAsync, Known: true}
+			s.twins[f.Shard] = &cmq.TwinStatus{Family: f.Shard, Role: role, Mode: f.Policy.Mode, Alone: f.Policy.Mode == cmq.SiteAsync, Waits: f.Policy.Mode == cmq.SiteWait, Known: true}
 		}
 	}
 	w.pass(time.Second)
@@ -291,7 +291,7 @@ func (s *site) Spread(context.Context) error {
 }
 
 func (s *site) Checks(context.Context, bool) []cmq.SwitchCheck { return nil }
-func (s *site) Wonders() bool                                  { return s.fence.Wonders() }
+func (s *site) Told() bool                                     { return s.fence.Told() }
 func (s *site) LastHeard(context.Context) (int64, cmq.Lag)     { return 1, cmq.Lag{Messages: 3} }
 
 func (s *site) Ask(ctx context.Context, q Question) (a Answer, err error) {
