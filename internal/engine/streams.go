@@ -368,6 +368,9 @@ func (m *Machine) logStep(s *stream, step cmq.Twin) {
 
 // lag is what the twin lacks, as far as is known.
 func (s *stream) lag(now int64) cmq.Lag {
+	if s.has.Era == s.Mark.Era && s.has.Number == s.Mark.Number { // a copy that was made here counts a few more bytes for a message
+		return cmq.Lag{Millis: s.age(now)}
+	}
 	less := func(a, b uint64) uint64 { return a - min(a, b) }
 	return cmq.Lag{
 		Changes: less(s.Mark.Number, s.has.Number), Messages: less(s.Mark.Messages, s.has.Messages), Bytes: less(s.Mark.Bytes, s.has.Bytes),

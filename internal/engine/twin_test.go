@@ -365,6 +365,19 @@ func TestTargetGoesOnWaitingForASourceThatHasBegunToWait(t *testing.T) {
 	require.EqualValues(t, 1, arrived.got.Reply.Number)
 }
 
+func TestTopicKeepsItsTwinWhileASubscriptionHasYetToHearOfTheLink(t *testing.T) {
+	r := twoSites(t, cmq.SiteAsync, nil).a
+	topic, told, untold := cmq.QueueID(20).Shard(0), cmq.QueueID(21).Shard(0), cmq.QueueID(22).Shard(0)
+	open := &cmq.OpenShard{Version: 1, Subscriber: &cmq.Subscriber{Topic: topic}}
+	linked := &cmq.SetShard{Version: 2, Subscriber: open.Subscriber, Attributes: cmq.ShardAttributes{Site: cmq.SitePolicy{Home: 1}}}
+	for _, req := range []cmq.Request{
+		{Shard: told, Call: open}, {Shard: untold, Call: open}, {Shard: told, Call: linked}, {Shard: told, Call: &cmq.DropShard{}}, {Shard: untold, Call: open},
+	} {
+		require.Nil(t, r.do(req).Err)
+	}
+	require.Equal(t, cmq.TwinActive, r.m.Broker().TwinStatus(topic).Role)
+}
+
 func TestTwinsAgreeWhateverTheLinkDoes(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 1))

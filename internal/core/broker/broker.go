@@ -204,7 +204,8 @@ func (b *Broker) carryOut(batch *command.Batch, op *command.Op, r *Result, out *
 	known := true
 	b.touch(op.Shard, s, out, func() { known = b.change(s, batch, op, r, out) })
 	b.request(s, op.Call, r)
-	if kind := op.Call.Kind(); kind == cmq.KindOpenShard || kind == cmq.KindSetShard {
+	// To open a subscription again that has yet to hear of the link does not end that of its topic.
+	if kind := op.Call.Kind(); kind == cmq.KindSetShard || kind == cmq.KindOpenShard && (made || s.Attributes().Site.Home != 0) {
 		b.heedPolicy(op.Shard, s, made, out)
 	}
 	if !known {
