@@ -123,14 +123,14 @@ func (p *sitePair) truth() *truth {
 	}
 	for _, op := range p.w.history.Ops {
 		if q := p.w.queueNamed(op.Queue); q != nil && op.Outcome != check.Fail && op.Kind != check.Deliver {
-			t.add(op, q.shard, undone[op], ids)
+			t.add(op, q.shard, undone[op], p.repeated[op], ids)
 		}
 	}
 	return t
 }
 
-func (t *truth) add(op *check.Op, shard cmq.ShardID, undone bool, ids map[handleOf]cmq.MsgID) {
-	doubtful := undone || op.Outcome == check.Info
+func (t *truth) add(op *check.Op, shard cmq.ShardID, undone, repeated bool, ids map[handleOf]cmq.MsgID) {
+	doubtful := undone || repeated || op.Outcome == check.Info
 	for _, id := range op.IDs {
 		if !undone {
 			t.kept[mention{shard, id}] = true

@@ -494,13 +494,16 @@ func (a *actor) remove(kind check.Kind, handles []cmq.Handle, then func(op *chec
 	if kind == check.Release {
 		call = &cmq.Release{Handles: handles}
 	}
-	a.ask(call, time.Second, func(ans answer) {
+	k := a.ask(call, time.Second, func(ans answer) {
 		if kind == check.Delete {
 			a.done(op, ans)
 		}
 		a.finish(op, ans)
 		then(op)
 	})
+	if p := a.w.pair; p != nil {
+		k.again = func() { p.repeated[op] = true }
+	}
 }
 
 // manage does what is done to a queue now and then.

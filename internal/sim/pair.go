@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/check"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -32,6 +33,7 @@ type sitePair struct {
 
 	lineages  map[cmq.QueueID]*lineage
 	stamps    []*stamp
+	repeated  map[*check.Op]bool          // deletes and releases of which an earlier attempt may be in a tail
 	lines     map[*site][]*reconcile.Line // of their lists, at the end
 	stopped   map[cmq.SwitchID]bool       // forced switches by which the old site has stopped, be it for a witness or as the operator said
 	wentOn    bool                        // a site has declared the other one gone
@@ -45,6 +47,7 @@ func newSitePair(w *world) *sitePair {
 	p := &sitePair{
 		w: w, rng: newStream(w.cfg.Seed, "sites"), wan: newWAN(w), leader: w.home(), adopted: true,
 		lineages: map[cmq.QueueID]*lineage{}, stopped: map[cmq.SwitchID]bool{}, lines: map[*site][]*reconcile.Line{},
+		repeated: map[*check.Op]bool{},
 	}
 	p.rash = p.rng.chance(35)
 	p.term = pick(p.rng, []time.Duration{time.Second, 2 * time.Second, switching.Term})
@@ -317,7 +320,7 @@ func (p *sitePair) unsettled() string {
 		return "the second site lacks metadata; "
 	}
 	for _, s := range p.w.sites {
-		if sites := s.metadata.table().Sites(); !s.lost && (sites.Switch.UnderWay() || switching.Busy(sites) && !s.other.lost || s.other.lost && !sites.Alone) {
+		if sites := s.metadata.table().Sites(); !s.lost && (sites.Switch.UnderWay() || (switching.Busy(sites) || sites.Untold) && !s.other.lost || s.other.lost && !sites.Alone) {
 			return fmt.Sprintf("site %d has %s; ", s.id, cmq.Payload(sites))
 		}
 	}

@@ -77,7 +77,7 @@ func (p *sitePair) changes(l *lineage, s *site, was side) {
 	now, other := l.sides[s], l.sides[s.other]
 	_, known := l.forks[now.Mark.Era]
 	switch {
-	case now.Role == cmq.TwinActive && now.Mark.Era != 0 && !known:
+	case (now.Role == cmq.TwinActive || now.Role == cmq.TwinCeded) && now.Mark.Era != 0 && !known: // one entry may take it and cede
 		f := fork{from: was.Mark, site: s, at: p.w.now}
 		if now.Cut != nil && was.Cut == nil {
 			f.from = *now.Cut
@@ -170,7 +170,7 @@ func (p *sitePair) apart() string {
 			return false
 		}
 		twin := l.sides[s.other]
-		return twin.Role != cmq.TwinStandby || twin.Mark != l.sides[s].Mark || twin.Alone && twin.Mode != cmq.SiteAsync
+		return twin.Role != cmq.TwinStandby || twin.Mark.Before(l.sides[s].Mark) || twin.Alone && twin.Mode != cmq.SiteAsync
 	})
 	if i < 0 {
 		return ""
