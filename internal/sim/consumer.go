@@ -1,0 +1,227 @@
+package sim
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// receive asks for messages, waits or not, gives up early or not.
+func (a *actor) receive() {
+	receive := &cmq.Receive{
+		Max:  1 + a.rng.IntN(5),
+		Lock: a.rng.between(minLock, maxLock).Truncate(time.Millisecond),
+	}
+	if a.rng.chance(60) {
+		receive.Wait = a.rng.between(50*time.Millisecond, time.Second)
+	}
+	receive.Joined = receive.Wait == 0 && receive.Max > 1
+	timeout := receive.Wait + time.Second
+	if a.rng.chance(10) {
+		timeout = a.rng.between(time.Millisecond, 300*time.Millisecond)
+	}
+	a.take(receive, timeout, func(op *check.Op) {
+		a.treat(op)
+		a.pausing(a.receive)
+	})
+}
+
+// take receives and hands over the operation when it has ended.
+func (a *actor) take(receive *cmq.Receive, timeout time.Duration, then func(op *check.Op)) {
+	op := a.invoke(&check.Op{Kind: check.Receive, Max: receive.Max, Lock: receive.Lock})
+	k := a.ask(receive, timeout, func(ans answer) {
+		a.took(op, ans)
+		a.finish(op, ans)
+		then(op)
+	})
+	k.again = a.again(op)
+}
+
+// again is for requests whose first attempt may still be felt when the second has its answer.
+func (a *actor) again(op *check.Op) func() {
+	return func() { a.w.history.Again(op, a.w.now) }
+}
+
+// took notes what was received.
+func (a *actor) took(op *check.Op, ans answer) {
+	if ans.outcome != check.OK {
+		return
+	}
+	for i := range ans.reply.Messages {
+		m := &ans.reply.Messages[i]
+		op.Messages = append(op.Messages, check.Delivery{
+			ID: m.ID, Handle: m.Handle, Body: string(m.Body), Count: m.DequeueCount,
+			Enqueued: m.Enqueued.UnixMilli(), Until: m.NextVisible.UnixMilli(), From: a.w.diedIn(m),
+		})
+		a.q.remember(m.Handle)
+		a.q.clock = m.NextVisible.Sub(time.UnixMilli(epoch)) - op.Lock - a.w.now - a.w.off
+		a.q.compareSource(m)
+		a.w.compareHeaders(a.q, m)
+	}
+}
+
+// diedIn names the queue that gave up the message, if that is one of the run.
+func (w *world) diedIn(m *cmq.Message) string {
+	if m.Source == nil || w.queueByID(m.Source.Queue) == nil {
+		return ""
+	}
+	return w.queueByID(m.Source.Queue).name
+}
+
+// compareSource holds what a dead letter says about where it died against what is known of that queue.
+func (q *queue) compareSource(m *cmq.Message) {
+	if q.takesMoved(m) {
+		return
+	}
+	if q.load || q.fed {
+		if q.sent == nil {
+			q.sent = map[cmq.MsgID]int64{}
+		}
+		if sent, seen := q.sent[m.ID]; seen && sent != m.Enqueued.UnixMilli() && !q.w.pair.taken(q) {
+			q.w.violation("send time", "%s: message %d was sent at %d, and now at %d", q.name, m.ID, sent, m.Enqueued.UnixMilli())
+		}
+		q.sent[m.ID] = m.Enqueued.UnixMilli()
+		if m.Source != nil && !q.w.diesInto(m.Source.Queue, q) {
+			q.w.violation("source of a dead letter", "%s: message %d says that it died in %d", q.name, m.ID, m.Source.Queue)
+		}
+		return
+	}
+	if m.Source == nil || q.w.queueByID(m.Source.Queue) == nil || q.w.queueByID(m.Source.Queue).dead != q {
+		q.w.violation("source of a dead letter", "%s: message %d came from %+v", q.name, m.ID, m.Source)
+		return
+	}
+	from := q.w.queueByID(m.Source.Queue)
+	sent, seen := from.sent[m.ID]
+	if why := m.Source.Why; why != "" {
+		q.w.stats.hit("reasons of dead letters compared")
+		if why != reason(m.ID) || m.Source.Cause != cmq.CauseConsumer {
+			q.w.violation("reason of a dead letter", "%s: message %d came from %+v", q.name, m.ID, m.Source)
+		}
+	}
+	unread := m.Source.DequeueCount < 1 && from.attrs.DeadLetter.Policy == cmq.PolicyReceives
+	if unread || seen && sent != m.Source.Enqueued.UnixMilli() && !q.w.pair.taken(from) {
+		q.w.violation("source of a dead letter", "%s: message %d came from %+v, and was sent there at %d", q.name, m.ID, m.Source, sent)
+	}
+	q.w.stats.hit("sources of dead letters compared")
+}
+
+// diesInto reports whether it is a subscription whose dead letters go to the queue.
+func (w *world) diesInto(subscription cmq.QueueID, q *queue) bool {
+	s := w.outbox(subscription.Shard(0))
+	return s != nil && s.patience > 0 && s.to.id == q.id
+}
+
+// remember keeps a few handles for clients that use old ones.
+func (q *queue) remember(h cmq.Handle) {
+	const most = 40
+	if len(q.handles) == most {
+		q.handles = q.handles[1:]
+	}
+	q.handles = append(q.handles, h)
+}
+
+// treat does with each message what consumers do: delete it soon, late, twice, never, or give it back.
+func (a *actor) treat(op *check.Op) {
+	var soon []cmq.Handle
+	for i := range op.Messages {
+		h, id := op.Messages[i].Handle, op.Messages[i].ID
+		p := a.rng.IntN(100)
+		if a.w.knobs.tidy && p >= 75 {
+			p = 0
+		}
+		switch {
+		case p < 55:
+			soon = append(soon, h)
+		case p < 75: // about when the lock ends, or later
+			a.w.after(op.Lock/2+a.rng.between(0, 2*op.Lock), func() { a.handle(check.Delete, []cmq.Handle{h}) })
+		case p < 80:
+			a.handle(check.Delete, []cmq.Handle{h})
+			a.w.after(a.rng.between(0, 300*time.Millisecond), func() { a.handle(check.Delete, []cmq.Handle{h}) })
+		case p < 85:
+			a.w.after(a.rng.between(0, op.Lock), func() { a.handle(check.Release, []cmq.Handle{h}) })
+		case p < 94:
+			a.w.after(a.rng.between(0, op.Lock), func() { a.setVisibility(h, id) })
+		}
+	}
+	if len(soon) > 0 {
+		a.w.after(a.rng.mostly(0, 100*time.Millisecond), func() { a.handle(check.Delete, soon) })
+	}
+}
+
+// givesUp lets some consumers of a queue with dead letters, in some seeds, give messages up instead of back.
+func (q *queue) givesUp() bool {
+	return q.attrs.DeadLetter.Queue != 0 && q.w.knobs.givesUp && q.w.raised
+}
+
+// reason is what is said of a message that is given up.
+func reason(id cmq.MsgID) string { return fmt.Sprint("no good: ", id) }
+
+// setVisibility gives a message back, or up, or shortens or extends its lock and deletes it about when the new one ends.
+func (a *actor) setVisibility(h cmq.Handle, id cmq.MsgID) {
+	if a.w.phase != loading {
+		return
+	}
+	lock := a.rng.between(minLock, maxLock).Truncate(time.Millisecond)
+	if a.rng.chance(30) {
+		lock = 0
+	}
+	giveUp := a.q.givesUp() && (lock == 0 || h%3 == 0)
+	if giveUp {
+		lock = 0
+	}
+	op := a.invoke(&check.Op{Kind: check.ChangeVisibility, Handles: []cmq.Handle{h}, Lock: lock})
+	var call cmq.Call = &cmq.ChangeVisibility{Handles: op.Handles, Lock: lock}
+	if giveUp {
+		call = &cmq.GiveUp{Handles: op.Handles, Why: reason(id)}
+		a.w.stats.hit("messages given up")
+	}
+	k := a.ask(call, time.Second, func(ans answer) {
+		a.done(op, ans)
+		a.finish(op, ans)
+		if ans.outcome == check.OK && op.Done[0] {
+			a.w.stats.hit("locks changed")
+		}
+		if a.rng.chance(50) {
+			a.w.after(a.rng.between(lock/2, 3*lock/2), func() { a.handle(check.Delete, op.Handles) })
+		}
+	})
+	k.again = a.again(op)
+}
+
+// done notes which handles were not refused.
+func (a *actor) done(op *check.Op, ans answer) {
+	if ans.outcome != check.OK {
+		return
+	}
+	op.Done = make([]bool, len(op.Handles))
+	for i := range op.Handles {
+		op.Done[i] = i >= len(ans.reply.Errors) || ans.reply.Errors[i] == nil
+	}
+}
+
+// handle deletes or releases.
+func (a *actor) handle(kind check.Kind, handles []cmq.Handle) {
+	if a.w.phase == loading {
+		a.remove(kind, handles, func(*check.Op) {})
+	}
+}
+
+func (a *actor) remove(kind check.Kind, handles []cmq.Handle, then func(op *check.Op)) {
+	op := a.invoke(&check.Op{Kind: kind, Handles: handles})
+	var call cmq.Call = &cmq.Delete{Handles: handles, Joined: len(handles)%2 == 0}
+	if kind == check.Release {
+		call = &cmq.Release{Handles: handles}
+	}
+	k := a.ask(call, time.Second, func(ans answer) {
+		if kind == check.Delete {
+			a.done(op, ans)
+		}
+		a.finish(op, ans)
+		then(op)
+	})
+	if p := a.w.pair; p != nil {
+		k.again = func() { p.repeated[op] = true }
+	}
+}

@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// manage does what is done to a queue now and then.
+func (a *actor) manage() {
+	next := func() { a.pausing(a.manage) }
+	switch p := a.rng.IntN(100); {
+	case p < 25:
+		a.status(func(*check.Op) { next() })
+	case p < 55 && len(a.q.handles) > 0:
+		a.remove(check.Delete, []cmq.Handle{pick(a.rng, a.q.handles)}, func(*check.Op) { next() })
+	case p >= 60 && p < 85 && a.q.attrs.Rewind > 0:
+		a.rewind(next)
+	case p == 85 && a.w.knobs.clears:
+		a.clear(next)
+	case p > 90:
+		a.set(next)
+	default:
+		states := []cmq.State{cmq.StateReady, cmq.StateLocked, cmq.StateDelayed, cmq.StateDead, cmq.StateDeleted, cmq.StatePrepared, cmq.StateAll}
+		a.peek(cmq.Peek{State: pick(a.rng, states), Back: a.rng.IntN(2) == 0}, next)
+	}
+}
+
+// peek looks at messages in some state, page by page.
+func (a *actor) peek(ask cmq.Peek, next func()) {
+	ask.Max = 1 + a.rng.IntN(5)
+	op := a.invoke(&check.Op{Kind: check.Peek, State: ask.State, Max: ask.Max})
+	a.ask(&ask, time.Second, func(ans answer) {
+		var then cmq.Peeked
+		if ans.outcome == check.OK {
+			then, _ = cmq.ReadPayload[cmq.Peeked](ans.reply.Payload)
+			for i := range ans.reply.Messages {
+				m := &ans.reply.Messages[i]
+				state := then.Each[i].State
+				op.Messages = append(op.Messages, check.Delivery{
+					ID: m.ID, Handle: m.Handle, Body: string(m.Body), Count: m.DequeueCount, Enqueued: m.Enqueued.UnixMilli(), From: a.w.diedIn(m), State: state,
+				})
+				a.w.stats.hit("messages looked at, " + string(state))
+			}
+		}
+		a.finish(op, ans)
+		if ask.From = then.Next; ask.From == nil || a.w.phase != loading {
+			next()
+			return
+		}
+		a.peek(ask, next)
+	})
+}
+
+func (a *actor) status(then func(op *check.Op)) {
+	op := a.invoke(&check.Op{Kind: check.Status})
+	a.ask(&cmq.Status{}, time.Second, func(ans answer) {
+		if ans.outcome == check.OK {
+			s := ans.reply.Status
+			op.Counts = &check.Counts{Active: s.Active, Inactive: s.Inactive, Delayed: s.Delayed, Rewindable: s.Rewindable, Prepared: s.Prepared}
+		}
+		a.finish(op, ans)
+		then(op)
+	})
+}
+
+func (a *actor) rewind(next func()) {
+	back := a.rng.mostly(0, min(a.q.attrs.Rewind, 10*time.Second))
+	if a.w.knobs.skewed {
+		back -= a.q.clock
+	}
+	to := time.UnixMilli(epoch + (a.w.now + a.w.off - back).Milliseconds())
+	op := a.invoke(&check.Op{Kind: check.Rewind, To: to.UnixMilli()})
+	a.ask(&cmq.Rewind{Time: to}, time.Second, func(ans answer) {
+		a.finish(op, ans)
+		if ans.outcome == check.OK {
+			a.w.stats.hit("rewinds")
+		}
+		next()
+	})
+}
+
+func (a *actor) clear(next func()) {
+	op := a.invoke(&check.Op{Kind: check.Clear})
+	a.ask(&cmq.Clear{}, time.Second, func(ans answer) {
+		a.finish(op, ans)
+		if ans.outcome == check.OK {
+			a.w.stats.hit("clears")
+		}
+		next()
+	})
+}
+
+// set changes an attribute. The shards hear of it sooner or later: the rules allow the old one and the new.
+func (a *actor) set(next func()) {
+	q := a.q
+	switch {
+	case q.attrs.DeadLetter.MaxReceiveCount > 0:
+		q.attrs.DeadLetter.MaxReceiveCount = 1 + a.rng.IntN(3)
+	case q.attrs.MaxInFlight < 10 && !q.ordered:
+		q.attrs.MaxInFlight = 1 + a.rng.IntN(5)
+	case q.attrs.Rewind > 0 && a.rng.chance(20) && !a.w.knobs.tidy:
+		q.attrs.Rewind = a.rng.between(time.Second, time.Hour).Truncate(time.Second)
+	default:
+		q.attrs.VisibilityTimeout = a.rng.between(time.Second, 3*time.Second).Truncate(time.Second)
+	}
+	a.finish(a.invoke(&check.Op{Kind: check.Set, Settings: q.settings()}), answer{outcome: check.OK})
+	a.w.metadata.change(q)
+	a.w.metadata.tell()
+	next()
+}

@@ -1,0 +1,205 @@
+package sim
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/set"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/store/msgindex"
+	"github.com/opencmq/cmq/internal/trace"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// replica is one replica of a set on a node that is up.
+type replica struct {
+	node    *node
+	set     cmq.SetID
+	r       *set.Replica
+	m       *machine
+	fs      vfs.FS
+	st      *store.Store
+	traces  *trace.Index
+	disk    line
+	care    line          // of jobs of class Maintenance
+	wakeAt  time.Duration // the wake-up that is planned, by the monotonic clock
+	wasWarm bool
+	stray   bool          // it goes astray with one of the next entries
+	fenced  bool          // its disk was seen to know that the state is wrong
+	asked   time.Duration // when it was asked for its members, by the monotonic clock
+	over    bool          // the node has given it up
+
+	pushing  bool // it led when that was last looked at
+	couriers []*courier
+}
+
+// drive lets the replica work off its input and carries out what it wants. It reports whether the node is still up.
+func (p *replica) drive() bool {
+	n := p.node
+	if p.over {
+		return n.up
+	}
+	out := p.r.Ready(n.now())
+	for i := range out.Envelopes {
+		n.w.net.envelope(p, out.Envelopes[i])
+	}
+	if out.Failed != nil {
+		n.failed(p, out.Failed)
+		return false
+	}
+	for _, j := range out.Jobs {
+		p.plan(j)
+	}
+	p.planWake(out.Wake)
+	p.wasWarm = p.r.Time(n.now()) != 0
+	p.noticeLeading()
+	return p.watchFence()
+}
+
+func (p *replica) planWake(at time.Duration) {
+	mono := p.node.now().Mono
+	if at == 0 || p.wakeAt > mono && p.wakeAt <= at {
+		return
+	}
+	p.wakeAt = at
+	// A little later, because the monotonic clock may run slow.
+	wait := max(at-mono, 0)
+	p.node.after(wait+wait/1000+time.Microsecond, func() { p.drive() })
+}
+
+// line is jobs that run one after the other.
+type line struct {
+	jobs []*set.Job
+	busy bool
+}
+
+// plan gives a job to the disk: those of one class that change it one after the other, others beside them.
+func (p *replica) plan(j *set.Job) {
+	n, l := p.node, &p.disk
+	switch j.Class {
+	case set.Reader, set.Scrub:
+		n.after(n.diskLatency(j.Bytes), func() { p.run(j, func() { p.finish(j) }) })
+		return
+	case set.Maintenance:
+		l = &p.care
+	}
+	l.jobs = append(l.jobs, j)
+	p.nextJob(l)
+}
+
+// nextJob runs the next job. Its effect on the disk comes at some moment between its begin and its end, so that a crash
+// finds it done and not confirmed, or not done.
+func (p *replica) nextJob(l *line) {
+	if l.busy || len(l.jobs) == 0 {
+		return
+	}
+	l.busy = true
+	j := l.jobs[0]
+	l.jobs = l.jobs[1:]
+	n := p.node
+	total := n.diskLatency(j.Bytes)
+	part := n.rng.between(0, total)
+	n.after(part, func() {
+		p.run(j, func() {
+			n.after(total-part, func() {
+				l.busy = false
+				p.finish(j)
+				p.nextJob(l)
+			})
+		})
+	})
+}
+
+// run does a job's work, which may be where the node crashes.
+func (p *replica) run(j *set.Job, then func()) {
+	n := p.node
+	if p.over {
+		return
+	}
+	n.w.trace.mix(3, uint64(n.w.now), uint64(n.id), uint64(p.set), uint64(j.Bytes))
+	j.Run()
+	if n.tripped {
+		n.fall("power cut in the middle of a disk job")
+		return
+	}
+	then()
+}
+
+func (p *replica) finish(j *set.Job) {
+	if p.over {
+		return
+	}
+	p.r.Done(p.node.now(), j)
+	p.drive()
+}
+
+// machine is the state machine of a replica with the oracle looking on.
+type machine struct {
+	*engine.Machine
+	p *replica
+}
+
+// Apply implements set.Machine.
+func (m *machine) Apply(index, term uint64, data []byte) {
+	m.p.node.w.pair.noteHeld(m.p)
+	m.Machine.Apply(index, term, m.p.bend(data))
+	m.p.node.w.pair.noteHeld(m.p)
+	m.p.node.w.oracle.applied(m.p, index, term, data)
+}
+
+// Restore implements set.Machine.
+func (m *machine) Restore(index uint64, image []byte, files []msgindex.File) error {
+	if err := m.Machine.Restore(index, image, files); err != nil {
+		return err
+	}
+	m.p.node.w.oracle.restored(m.p, index)
+	return nil
+}
+
+// Lead implements set.Machine.
+func (m *machine) Lead(term uint64) {
+	m.p.node.w.oracle.leads(m.p, term)
+	m.Machine.Lead(term)
+}
+
+func (w *world) engineConfig(p *replica) engine.Config {
+	n := p.node
+	return engine.Config{
+		Set: p.set, Node: n.id, Logger: slog.New(overheard{n.logger().Handler(), w}),
+		FS: p.fs, Dir: directory(p.set), Refs: msgindex.Options{Cluster: cluster, Set: uint16(p.set), TailBytes: w.knobs.tailBytes},
+		Messages: func(refs []store.Ref, got func(int, store.Message, error)) { p.st.Messages(refs, got) },
+		Fetch: func(refs []store.Ref, done func([]store.Message, error)) {
+			p.r.FetchMessages(refs, done)
+		},
+		RepairRefs: func(key msgindex.Key, lo, hi uint64, done func(error)) { p.r.FetchRefs(key, lo, hi, done) },
+		Go: func(work, then func()) {
+			n.after(n.diskLatency(64<<10), func() {
+				if p.over {
+					return
+				}
+				work()
+				then()
+				p.drive()
+			})
+		},
+		Link:        w.pair.linkOf(p),
+		ClusterTime: true,
+		Traces:      p.traces,
+		ExportBytes: w.knobs.exported,
+		Crowd:       w.knobs.crowd,
+		FoldLeast:   w.knobs.foldLeast,
+		Exec:        func(call func()) bool { call(); return true },
+		Wall:        func() int64 { return n.now().Wall },
+		Read: func(done func(error)) {
+			p.r.Read(func(_ set.Now, err error) { done(err) })
+		},
+		OnDead: func(shard, _ cmq.ShardID) {
+			if !shard.Internal() { // there is no ledger here
+				w.movers.notify(p, shard)
+			}
+		},
+		OnJob: func(shard cmq.ShardID) { w.jobRunners.notify(p, shard) },
+	}
+}
