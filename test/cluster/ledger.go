@@ -35,14 +35,16 @@ type message struct {
 	seen    bool      // was received
 	came    string    // the id it was received with first
 	tried   bool      // a delete was sent, so that it may be gone
+	refused bool      // every send of it surely was
+	sends   int       // that are under way, or were not refused
 	deleted time.Time // when the delete was confirmed; zero: it was not
 }
 
 // Totals are counts of messages.
 type Totals struct {
 	Confirmed  int
-	Unknown    int // sends without an answer
-	Refused    int // sends refused with an answer
+	Unknown    int // sends without an answer, or with one that leaves it open
+	Refused    int // sends that surely were not stored
 	Deleted    int // deletes confirmed
 	Deliveries int
 	Duplicates int // deliveries of a message that had been delivered before and whose delete was not confirmed
@@ -118,15 +120,18 @@ func (l *Ledger) Send(ctx context.Context, q *client.Queue, keys []string, size 
 	for i, k := range keys {
 		bodies[i] = Body(k, size)
 	}
+	l.mu.Lock()
+	l.count(keys, 1)
+	l.mu.Unlock()
 	ids, err := q.BatchSend(ctx, bodies, 0)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var refused *client.Error
-	switch {
-	case errors.As(err, &refused):
+	switch client.OutcomeOf(err) {
+	case client.NotStored:
 		l.totals.Refused += len(keys)
+		l.count(keys, -1)
 		return err
-	case err != nil:
+	case client.Unknown:
 		l.totals.Unknown += len(keys)
 		return err
 	}
@@ -145,6 +150,17 @@ func (l *Ledger) Send(ctx context.Context, q *client.Queue, keys []string, size 
 	}
 	l.wakeUp()
 	return nil
+}
+
+// count notes sends that begin, or have been refused.
+func (l *Ledger) count(keys []string, sends int) {
+	for _, k := range keys {
+		m := l.of(k)
+		m.sends += sends
+		if m.refused = m.sends == 0; m.refused && m.seen {
+			l.note("message %s was delivered, and then its send was refused", k)
+		}
+	}
 }
 
 // Receive receives and deletes one batch and notes what it saw. Messages that leave says yes to are not deleted
@@ -232,6 +248,9 @@ func (l *Ledger) saw(d *client.Message, asked time.Time) (first bool) {
 		return false
 	}
 	m := l.of(key)
+	if m.refused {
+		l.note("message %s was delivered although its send was refused", key)
+	}
 	if m.id != "" && m.id != d.ID {
 		l.totals.Damaged++
 		l.note("message %s was confirmed with id %s and came with id %s", key, m.id, d.ID)
