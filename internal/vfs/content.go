@@ -75,11 +75,7 @@ func (c *content) own(i int) *page {
 
 // apply does one change and calls touched for every page it concerns.
 func (c *content) apply(ch change, touched func(i int)) {
-	switch {
-	case ch.zero > 0:
-		c.clear(ch.off, ch.zero, touched)
-		return
-	case ch.data == nil:
+	if ch.data == nil {
 		c.resize(ch.size, touched)
 		return
 	}
@@ -109,24 +105,6 @@ func (c *content) resize(size int64, touched func(i int)) {
 	c.size = size
 }
 
-// clear makes n bytes from off zeros; the size stays.
-func (c *content) clear(off, n int64, touched func(i int)) {
-	end := min(off+n, int64(len(c.pages))*pageSize)
-	for off < end {
-		i, next := int(off/pageSize), min(end, off/pageSize*pageSize+pageSize)
-		switch {
-		case c.pages[i] == nil:
-		case next-off == pageSize:
-			touched(i)
-			c.pages[i] = nil
-		default:
-			touched(i)
-			clear(c.own(i).data[off%pageSize : (next-1)%pageSize+1])
-		}
-		off = next
-	}
-}
-
 func (c *content) cutPages(keep int) {
 	if keep < len(c.pages) {
 		clear(c.pages[keep:])
@@ -134,19 +112,17 @@ func (c *content) cutPages(keep int) {
 	}
 }
 
-// change is one operation on a file that is not durable yet: a write of data at off, zero bytes of zeros at off, or a
-// new size.
+// change is one operation on a file that is not durable yet: a write of data at off, or a new size.
 type change struct {
 	seq  uint64
 	data []byte
 	off  int64
-	zero int64
-	size int64 // the new size when data is nil and zero is 0
+	size int64 // the new size when data is nil
 	fate fate
 }
 
 // resizes tells that the change is a new size and nothing else.
-func (c *change) resizes() bool { return c.data == nil && c.zero == 0 }
+func (c *change) resizes() bool { return c.data == nil }
 
 // sized is the new size that a change brings, without its bytes.
 func (c *change) sized() change { return change{data: []byte{}, off: c.off + int64(len(c.data))} }

@@ -141,8 +141,6 @@ func (s *survival) keep(kept []change, c change) []change {
 		c.seq = seq
 	}
 	switch {
-	case s.mode == KeepSectors && c.zero > 0:
-		return s.keepParts(kept, c)
 	case s.mode == KeepSectors && c.resizes():
 		if s.lucky() {
 			return append(kept, c)
@@ -167,19 +165,6 @@ func (s *survival) keepSectors(kept []change, c change) []change {
 			kept = append(kept, change{data: c.data[:n], off: c.off})
 		}
 		c.data, c.off = c.data[n:], c.off+int64(n)
-	}
-	return kept
-}
-
-// keepParts keeps some of a few parts of a zeroed range: it is a change of extents, not of every sector.
-func (s *survival) keepParts(kept []change, c change) []change {
-	const parts = 4
-	for c.zero > 0 {
-		n := min(c.zero, (1+s.rng.Int64N(c.zero/sectorSize/parts*2+1))*sectorSize)
-		if s.lucky() {
-			kept = append(kept, change{off: c.off, zero: n})
-		}
-		c.off, c.zero = c.off+n, c.zero-n
 	}
 	return kept
 }

@@ -63,7 +63,6 @@ const (
 	OpMkdir
 	OpSyncDir
 	OpLock
-	OpZero
 )
 
 // Changes reports whether the operation changes the disk or makes a change durable.
@@ -185,13 +184,10 @@ func (d *Disk) change(n *inode, c change) error {
 	if err := d.writable(); err != nil {
 		return err
 	}
-	size, end := c.size, c.off+int64(len(c.data))+c.zero
-	switch {
-	case c.zero > 0:
-		size = n.live.size
-	case c.data != nil:
+	size, end := c.size, c.off+int64(len(c.data))
+	if c.data != nil {
 		size = max(n.live.size, end)
-	default:
+	} else {
 		n.cure(size, maxOffset)
 	}
 	if !c.resizes() {

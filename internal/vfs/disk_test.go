@@ -270,7 +270,7 @@ func TestDiskAgainstModel(t *testing.T) {
 			return append(append([]byte(nil), p[:min(n, len(p))]...), make([]byte, max(0, n-len(p)))...)
 		}
 		for range 60 {
-			switch off := rng.IntN(20_000); rng.IntN(7) {
+			switch off := rng.IntN(20_000); rng.IntN(6) {
 			case 0, 1, 2:
 				p := bytes.Repeat([]byte{byte(rng.Uint32())}, 1+rng.IntN(6000))
 				live = resized(live, max(len(live), off+len(p)))
@@ -283,12 +283,6 @@ func TestDiskAgainstModel(t *testing.T) {
 				durable = bytes.Clone(live)
 				must(t, f.Sync())
 			case 5:
-				n := rng.IntN(9000)
-				if end := min(off+n, len(live)); off < end {
-					clear(live[off:end])
-				}
-				must(t, f.ZeroRange(int64(off), int64(n)))
-			case 6:
 				if clone := d.Clone(nil); content1(t, clone, "a") != string(durable) {
 					t.Fatalf("seed %d: a clone differs", seed)
 				}

@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"slices"
@@ -107,7 +106,7 @@ func TestUnreadableSector(t *testing.T) {
 	_, err = f.ReadAt(p, sectorSize-1)
 	wantErr(t, err, syscall.EIO)
 	must(t, f.WritevAt([][]byte{p}, sectorSize))
-	must(t, f.ZeroRange(2*sectorSize, sectorSize))
+	must(t, f.WritevAt([][]byte{make([]byte, sectorSize)}, 2*sectorSize))
 	_, err = f.ReadAt(make([]byte, 4*sectorSize), 0)
 	must(t, err)
 	wantBites(t, d, Bites{Unreadable: 4})
@@ -143,7 +142,6 @@ func TestReadOnly(t *testing.T) {
 	_, err := f.WriteAt([]byte("x"), 0)
 	wantErr(t, err, syscall.EROFS)
 	wantErr(t, f.Truncate(0), syscall.EROFS)
-	wantErr(t, f.ZeroRange(0, 1), syscall.EROFS)
 	wantErr(t, f.Sync(), syscall.EROFS)
 	wantErr(t, fsys.Remove("a"), syscall.EROFS)
 	wantErr(t, fsys.Rename("a", "b"), syscall.EROFS)
@@ -159,7 +157,7 @@ func TestReadOnly(t *testing.T) {
 	if got := content1(t, d, "a"); got != "new" {
 		t.Fatalf("%q", got)
 	}
-	wantBites(t, d, Bites{ReadOnly: 10})
+	wantBites(t, d, Bites{ReadOnly: 9})
 	d.Crash(KillProcess)
 	d.SetReadOnly(false)
 	if got := content1(t, d, "a"); got != "old" {
@@ -287,30 +285,5 @@ func TestKeptIsACopy(t *testing.T) {
 	}
 	if got := content1(t, d, "a"); got != strings.Repeat("a", 3*pageSize) {
 		t.Fatal("the copy has changed")
-	}
-}
-
-// TestZeroRangeMaySurviveInParts: after a power cut each page has the old bytes or zeros, and both come about.
-func TestZeroRangeMaySurviveInParts(t *testing.T) {
-	old, zeros := bytes.Repeat([]byte("o"), sectorSize), make([]byte, sectorSize)
-	mixed := 0
-	for seed := range uint64(100) {
-		d := newDisk(seed)
-		f := durable(t, d, "a", strings.Repeat("o", 16*sectorSize))
-		must(t, f.ZeroRange(0, 16*sectorSize))
-		d.Crash(KeepSectors)
-		got := []byte(content1(t, d, "a"))
-		n := bytes.Count(got, old)
-		for s := range slices.Chunk(got, sectorSize) {
-			if !bytes.Equal(s, old) && !bytes.Equal(s, zeros) {
-				t.Fatalf("seed %d: a sector of both", seed)
-			}
-		}
-		if n > 0 && n < 16 {
-			mixed++
-		}
-	}
-	if mixed < 10 {
-		t.Fatalf("%d of 100 power cuts kept a part", mixed)
 	}
 }

@@ -88,15 +88,6 @@ func (h *handle) Preallocate(size int64) error {
 	return h.change(Op{Kind: OpResize, Off: size}, change{size: size})
 }
 
-func (h *handle) ZeroRange(off, n int64) error {
-	size, err := h.Size()
-	if err != nil {
-		return err
-	}
-	n = min(n, size-off)
-	return h.change(Op{Kind: OpZero, Off: off, Len: int(max(n, 0))}, change{off: off, zero: n})
-}
-
 func (h *handle) change(op Op, c change) error {
 	if op.Kind != OpResize && op.Len == 0 {
 		return nil

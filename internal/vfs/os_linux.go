@@ -59,13 +59,5 @@ func (f *osFile) Preallocate(size int64) error {
 	return err
 }
 
-// ZeroRange is fallocate with FALLOC_FL_ZERO_RANGE: the extents are marked as unwritten, no byte is written.
-func (f *osFile) ZeroRange(off, n int64) error {
-	f.direct.forget()
-	return f.control("fallocate", func(fd int) error {
-		return unix.Fallocate(fd, unix.FALLOC_FL_ZERO_RANGE|unix.FALLOC_FL_KEEP_SIZE, off, n)
-	})
-}
-
 // blockSize is what statfs counts in. Bsize may be larger: it is how much to read and write at once, on NFS up to 1 MiB.
 func blockSize(st *unix.Statfs_t) uint64 { return uint64(st.Frsize) }

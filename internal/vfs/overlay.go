@@ -403,9 +403,6 @@ func (f *shadowFile) WritevAt(bufs [][]byte, off int64) error {
 	return nil
 }
 
-// ZeroRange implements File; it is not to be had, so that nobody depends on it here.
-func (f *shadowFile) ZeroRange(_, _ int64) error { return errors.ErrUnsupported }
-
 // WriteEnd implements File.
 func (f *shadowFile) WriteEnd(bufs [][]byte, off int64) error { return f.WritevAt(bufs, off) }
 

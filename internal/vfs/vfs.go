@@ -69,9 +69,6 @@ type File interface {
 	// WriteEnd is WritevAt for the end of a log that nobody is about to read. The bytes need not stay in the cache of the system, and up to
 	// 4 KiB behind them may become zeros. It must not run beside another change of the file, nor beside Close.
 	WriteEnd(bufs [][]byte, off int64) error
-	// ZeroRange makes n bytes from off read as zeros without giving their blocks back; the size stays as it is. Fast, if
-	// the file system can do it; otherwise errors.ErrUnsupported, and nothing has happened.
-	ZeroRange(off, n int64) error
 	// Sync makes the bytes and the size durable (fdatasync), not the name. After an error nobody knows what is on the
 	// disk: the file must not be trusted or written again.
 	Sync() error
