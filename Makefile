@@ -13,7 +13,7 @@ RELOCATIONS   ?= 1000
 SIM_SEEDS     ?= 250
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones wires sites-latency sites-disasters sites-switches sites-parted sites-outage upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race race-all e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones wires sites-latency sites-disasters sites-switches sites-parted sites-outage upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
@@ -32,7 +32,7 @@ fmt-check: ## fail if a Go file is not formatted
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); if [ -n "$$bad" ]; then echo "not formatted (make fmt): $$bad"; exit 1; fi
 
 # The analysers keep the whole program in memory, and spend much of their time collecting garbage.
-vet vet-systems lint dead-code: export GOGC := 400
+vet vet-systems lint dead-code sim: export GOGC := 400
 vet vet-systems lint dead-code: export GOMEMLIMIT := 4GiB
 
 # What go vet looks for, from source: go vet itself compiles everything first, for each of the three systems.
@@ -70,15 +70,21 @@ BESIDE := (TestImageIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChe
 # beside the others.
 OUTSIDE := test/e2e test/upgrade test/compat examples test/surface
 
+# These spend their time in nodes, which the tests of internal/node race already. `make race-all` races them too.
+FRONTS ?= cmd/cmq internal/console test/golden test/manual
+
 # The race detector crashes when goroutines of a synctest bubble meet timers that are due at once (golang/go#78156). These run without it.
 UNRACED := (TestNearSiteIsUsedWhileItIsThere|TestNoiseMovesNoClient|TestQueueGoesToTheSiteThatServesIt|TestOtherSiteIsLearned)
 
-race: ## all tests with the race detector where there can be a race, the end-to-end tests among them
-	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -vet=off -timeout 15m -p 2 $(OUTSIDE:%=./%) . $(SERIAL:%=./%) & plain=$$!; \
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 15m -skip '^$(UNRACED)$$' -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
-		$$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$') $(OUTSIDE:%=-e '/%$$')) && \
-	CGO_ENABLED=1 $(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%); raced=$$?; wait $$plain && exit $$raced
+race: ## all tests, the end-to-end tests among them; nodes and SDK with the race detector
+	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -vet=off -timeout 15m -p 2 $(OUTSIDE:%=./%) . $(FRONTS:%=./%) $(SERIAL:%=./%) & plain=$$!; \
+	export CGO_ENABLED=1 GOGC=300; $(GO) test -race -vet=off -timeout 15m -skip '^$(UNRACED)$$' -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
+		$$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$') $(OUTSIDE:%=-e '/%$$') $(FRONTS:%=-e '/%$$')) && \
+	$(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%); raced=$$?; wait $$plain && exit $$raced
 	$(GO) test -vet=off -run '^$(UNRACED)$$' ./client
+
+race-all: ## the same, and commands, console and manual with the race detector too
+	$(MAKE) race FRONTS=
 
 e2e: ## only the end-to-end tests, with real processes
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -count=1 -v -timeout 15m ./test/e2e
