@@ -272,6 +272,19 @@ func TestAbsenceOfTheTwinDoesNotCountForRetention(t *testing.T) {
 	require.Equal(t, []string{"kept"}, p.b.consumeAll())
 }
 
+func TestAbsencesBetweenTwoChangesDoNotCountAtTheTwin(t *testing.T) {
+	p := twoSites(t, cmq.SiteAsync, func(a *cmq.ShardAttributes) { a.MsgRetention = time.Hour })
+	p.a.send("kept")
+	p.flow()
+	for range 3 {
+		p.a.now += (3 * time.Hour).Milliseconds()
+		p.a.do(cmq.Request{Shard: cmq.QueueID(20).Shard(0), Call: &cmq.OpenShard{}}) // an entry, and no change of the family
+	}
+	p.a.twin(cmq.Twin{Step: cmq.TwinYield, Order: 17})
+	p.pass(time.Minute)
+	require.Equal(t, []string{"kept"}, p.b.consumeAll())
+}
+
 func TestEpochOfASessionIsOfOneHistory(t *testing.T) {
 	p := twoSites(t, cmq.SiteAsync, nil)
 	p.part(true)

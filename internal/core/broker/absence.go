@@ -48,6 +48,14 @@ func (a Absences) with(from, until int64) Absences {
 	return a
 }
 
+// end is that of the last one; 0: there is none.
+func (a Absences) end() int64 {
+	if len(a) == 0 {
+		return 0
+	}
+	return a[len(a)-1].Until
+}
+
 // Since is the moment from which on the set was there for so long, all in all, when it is now; and the time at which the oldest absence
 // in between ceases to count, math.MaxInt64 if there is none.
 func (a Absences) Since(now, long int64) (since, changes int64) {

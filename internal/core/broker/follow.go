@@ -17,6 +17,7 @@ type followed struct {
 
 	trailing bool // they are for a twin
 	head     command.Trailing
+	before   int64 // the time of its last change
 }
 
 // beginPiece takes a piece if it is the one that the copy wants next, or begins a later feed.

@@ -202,10 +202,7 @@ func (s *shard) stagedOnly() bool { return s.version == 0 && s.Attributes().Site
 func (b *Broker) stepIn(t *seat, unserved int64, out *Output) {
 	own := max(t.time, b.time+t.post.offset)
 	skew, away := own-b.time, t.clock.away
-	from := own - unserved
-	if len(away) > 0 {
-		from = max(from, away[len(away)-1].Until)
-	}
+	from := max(own-unserved, away.end())
 	t.clock = &clock{skew: skew, from: b.time, shown: t.clock.shown.with(own, b.shown.Ahead()-skew), away: away.with(max(from, 1), own)}
 	t.role, t.since, t.state, t.next, t.twin.handed = Owner, b.index, nil, 0, false
 	t.post = outpost{cut: t.post.cut, cutMark: t.post.cutMark, cutLast: t.post.cutLast}

@@ -26,7 +26,7 @@ func (b *Broker) beginTrailing(family cmq.ShardID, c *command.Trailing, r *Resul
 	default:
 		return
 	}
-	b.piece.seat = t
+	b.piece.seat, b.piece.before = t, t.time
 	b.pieces++
 }
 
@@ -112,8 +112,9 @@ func (b *Broker) trail(batch *command.Batch, op *command.Op, r *Result, out *Out
 func (b *Broker) caughtUp(t *seat, out *Output) {
 	from := b.piece.head.Sender
 	t.post.offset, b.piece.seat = from.Now-b.time, nil
-	if away := t.clock.away; len(away) == 0 || away[len(away)-1].Until <= from.AwayFrom {
-		if longer := away.with(from.AwayFrom, from.AwayUntil); len(longer) > 0 {
+	if away := t.clock.away; away.end() <= from.AwayFrom {
+		// Of earlier absences since its last change it learns only the end, so none of the time until then counts.
+		if longer := away.with(max(b.piece.before, away.end()), from.AwayBefore).with(from.AwayFrom, from.AwayUntil); len(longer) > 0 {
 			t.clock = &clock{shown: t.clock.shown, away: longer}
 		}
 	}
@@ -156,7 +157,7 @@ func (b *Broker) Sender(family cmq.ShardID, now int64) command.Sender {
 		s.Now = b.at(now) + t.post.offset
 	}
 	if away := b.AbsencesOf(family, b.time); len(away) > 0 {
-		s.AwayFrom, s.AwayUntil = away[len(away)-1].From, away[len(away)-1].Until
+		s.AwayFrom, s.AwayUntil, s.AwayBefore = away[len(away)-1].From, away.end(), away[:len(away)-1].end()
 	}
 	return s
 }

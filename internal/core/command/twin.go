@@ -55,12 +55,14 @@ type Trailing struct {
 type Sender struct {
 	Now                 int64
 	AwayFrom, AwayUntil int64 // its last absence
+	AwayBefore          int64 // the end of the one before that; 0: there is none
 }
 
 func (s *Sender) fields(f *codec.Form) {
 	codec.Int(f, &s.Now)
 	codec.Int(f, &s.AwayFrom)
 	codec.Int(f, &s.AwayUntil)
+	codec.Int(f, &s.AwayBefore)
 }
 
 func purpose(f *codec.Form, p *Purpose) {
