@@ -96,7 +96,7 @@ type mention struct {
 
 // truth is what clients were told in the tails and beside them.
 type truth struct {
-	early     map[*check.Op]bool    // before the link, when nothing was counted yet
+	early     map[*check.Op]bool    // stored before the link, when nothing was counted yet, or before its reply's era
 	kept      map[mention]bool      // sent in the history that lives on
 	sent      map[mention]*check.Op // in a tail, like the next three
 	received  map[mention]*check.Op
@@ -115,6 +115,9 @@ func (p *sitePair) truth() *truth {
 	undone, ids := map[*check.Op]bool{}, map[handleOf]cmq.MsgID{}
 	for _, st := range p.stamps {
 		undone[st.op], t.early[st.op] = st.undone(), st.mark.Number == 0
+		if st.op != nil && len(st.op.IDs) > 0 && st.op.IDs[0].Set().Site() != st.site.id { // its session had stored it in another history
+			t.early[st.op] = true
+		}
 	}
 	for _, op := range p.w.history.Ops {
 		for _, m := range op.Messages {

@@ -112,11 +112,11 @@ func (p *sitePair) stamp(a *attempt, shard cmq.ShardID, confirms bool) *stamp {
 		st.mark, st.at = a.held[i].mark, a.held[i].at
 	}
 	st.late = now.Mark.Era != st.mark.Era
-	st.firm = now.Role != cmq.TwinNone && now.Mode != cmq.SiteAsync && !now.Alone && st.kind.Logged()
+	st.firm = now.Role != cmq.TwinNone && now.Mode != cmq.SiteAsync && !now.Alone && now.Together <= st.mark.Number && st.kind.Logged()
 	if p.stamps = append(p.stamps, st); confirms {
 		p.atBoth(st)
 	}
-	if order := l.takenFrom(s, st.mark.Era); confirms && order != 0 && now.Role != cmq.TwinNone && !p.mayOverlap(&now, order) {
+	if order := l.takenFrom(s, st.mark.Era); confirms && order != 0 && now.Role != cmq.TwinNone && !p.mayOverlap(&now, order) && !(s.other.lost && p.alone(s)) {
 		w.violation("never two", "node %d answers a %s for %s at %+v, which site %d has taken in era %#x", a.node.id, st.kind, l.q.name, st.mark, s.other.id, order)
 	}
 	return st
