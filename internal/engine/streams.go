@@ -336,6 +336,8 @@ func (m *Machine) nextStep(s *stream) (step cmq.Twin, wanted bool) {
 	switch {
 	case s.superseded > s.Mark.Era:
 		return cmq.Twin{Step: cmq.TwinCede, Order: s.superseded}, true
+	case s.Role == broker.Standby && s.acked == s.Mark.Number: // the twin has taken over
+		return cmq.Twin{Step: cmq.TwinMet, Mark: s.Mark}, true
 	case s.Role != broker.Owner && s.Role != broker.Shipping:
 		return step, false
 	case s.acked != 0 && (s.HasCut || s.Waited != 0 && s.acked >= s.Waited):

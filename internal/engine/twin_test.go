@@ -460,6 +460,15 @@ func TestWaryTakeLeavesWhatTheOtherSiteMayConfirm(t *testing.T) {
 	require.False(t, wary(p.a, 33), "the other site does not know that it has ceased to wait")
 }
 
+func TestWaryTakeOfWhatWasHandedOverAndIsIdleSince(t *testing.T) {
+	p := twoSites(t, cmq.SiteWait, nil)
+	p.a.twin(cmq.Twin{Step: cmq.TwinYield, Order: 17})
+	p.flow()
+	p.part(true)
+	p.a.restart()
+	require.Equal(t, cmq.TwinActive, p.a.twin(cmq.Twin{Step: cmq.TwinTake, Order: 33, Wary: true}).Role)
+}
+
 func TestWhatIsStoredAfterATakeTravelsOnce(t *testing.T) {
 	p := twoSites(t, cmq.SiteAsync, nil)
 	p.part(true)

@@ -105,7 +105,11 @@ func (b *Broker) cede(t *seat, era cmq.SwitchID, out *Output) {
 
 // met notes what the twin is known to have.
 func (b *Broker) met(t *seat, has cmq.Mark) {
-	if has.Era != t.twin.mark.Era || t.away() {
+	if has.Era != t.twin.mark.Era {
+		return
+	}
+	if t.away() {
+		t.post.yielded = t.post.yielded && has.Number < t.twin.mark.Number
 		return
 	}
 	if b.dropCut(t); has.Number >= t.twin.waited {

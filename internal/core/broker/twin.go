@@ -40,7 +40,7 @@ func (n *newest) list() []cmq.MsgID {
 // outpost is what only this set knows of such a family.
 type outpost struct {
 	offset   int64        // Standby, Ceded: the active one's time less the set's; late, never early
-	yielded  bool         // Standby: it was active up to its mark, and nothing has come from its twin since
+	yielded  bool         // Standby: it was active up to its mark, and its twin is not known to have taken over
 	promised cmq.Mark     // it takes no state from before this
 	seed     uint64       // that it takes; 0: none
 	staged   bool         // it has messages beyond its state, so only a state can follow
