@@ -292,7 +292,7 @@ func (r *reconciler) showGaps(gaps []gapView) error {
 			rows = append(rows, []string{g.Account, g.Queue + g.Topic, g.Policy, cmp.Or(exactTime(g.Cut), "it was made"), text})
 		}
 	}
-	fmt.Fprintf(r.app.stdout, "\nThe lines of these are missing, for %s; --match tells of a file of ids which never came.\n", r.whyGaps())
+	fmt.Fprintf(r.app.stdout, "\nThese have no list yet, for %s. Check your ids with --match FILE.\n", r.whyGaps())
 	if heard := gaps[0].Heard; !heard.IsZero() && len(r.sites) < 2 {
 		fmt.Fprintf(r.app.stdout, "It was last heard at %s.\n", exactTime(heard))
 	}

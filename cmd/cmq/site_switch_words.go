@@ -38,6 +38,9 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 		return []string{fmt.Sprintf("%s takes over %s from %s. Nothing is lost or doubled.", p.To, whatSwitches(p), p.From)}
 	}
 	lines := []string{fmt.Sprintf("%s takes %s by force.", p.To, whatSwitches(p))}
+	if p.Obstacle() != nil {
+		lines[0] = fmt.Sprintf("%s would take %s by force.", p.To, whatSwitches(p))
+	}
 	add := func(is bool, format string, args ...any) {
 		if is {
 			lines = append(lines, fmt.Sprintf(format, args...))
@@ -50,6 +53,7 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 	add(p.Blank > 0, "NEVER COPIED here, so they begin empty, without any of their messages: %s.", p.BlankNames)
 	add(p.Whole > 0 && !p.WentOn, "Synchronous ones that wait, and lose nothing unless go-on was declared there: %d.", p.Whole)
 	add(p.WentOn, "%s has declared this site gone, so synchronous queues lack messages too.", p.From)
+	add(p.Switch.Unsure && !p.WentOn, "%s has not caught up with %s, so synchronous queues may lack messages too.", p.To, p.From)
 	add(p.Running && !p.Reachable, "%s STILL RUNS: it asks the witness for leases.", p.From)
 	switch {
 	case p.Obstacle() != nil:

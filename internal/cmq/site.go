@@ -144,6 +144,7 @@ type Switch struct {
 
 	Back    bool `json:"back,omitempty"`    // it is a return
 	Stopped bool `json:"stopped,omitempty"` // forced: an operator has said that the other site is stopped
+	Unsure  bool `json:"unsure,omitempty"`  // forced: the other site may have confirmed alone for queues that wait
 	Cleared bool `json:"cleared,omitempty"` // forced: the other site confirms no more; from here on it is not given up
 
 	Began int64  `json:"began"`           // Unix milliseconds

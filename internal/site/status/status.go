@@ -149,7 +149,7 @@ func (s *side) count(shards []meta.Family, other *side) (c adminapi.TwinCounts) 
 			active, synchronous := f.Role == cmq.TwinActive, f.Mode != cmq.SiteAsync
 			note(&c.Active, active)
 			note(&c.Alone, active && synchronous && f.Alone)
-			note(&c.Stalled, active && synchronous && !f.Alone && (!s.Link.Up || s.Link.Paused))
+			note(&c.Stalled, active && (synchronous || f.Waits) && !f.Alone && (!s.Link.Up || s.Link.Paused))
 			note(&c.Seeding, f.Seeding || active && (!f.Known || other.has(f.Family, cmq.TwinBlank)))
 			note(&c.Switching, !active && f.Ships)
 			note(&c.Ceded, f.Role == cmq.TwinCeded && !f.Listed)

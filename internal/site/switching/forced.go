@@ -32,6 +32,9 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 		p.Running, p.WentOn = err == nil && runs(c, a), a.Alone
 		p.Checks = append(p.Checks, needsWitness(s, err))
 	}
+	if p.Switch.Unsure = p.WentOn || !c.Told(); p.Switch.Unsure {
+		p.Whole = 0
+	}
 	p.Switch.Order = known.Next(t.Site())
 	p.Checks = append(p.Checks,
 		passing("earlier switches", when(taking(s), "a forced one is under way")),
@@ -86,7 +89,7 @@ func overrules(s *cmq.Sites) string {
 // taken them or gone on alone, on a word that was true, while this one was stopped.
 func uninformed(c Cluster, sites *cmq.Sites, s *cmq.Switch) string {
 	return when(!s.Stopped && !sites.Witnessed() && !c.Told(), fmt.Sprintf(
-		"%[1]s may confirm alone for any queue: this site has not caught up since it started, or since %[1]s went on without it; stop %[1]s, and add --old-site-is-stopped",
+		"this site may lack messages that %[1]s has confirmed alone; let it catch up with %[1]s or, if that is stopped, add --old-site-is-stopped",
 		sites.Other.Name))
 }
 
@@ -215,7 +218,10 @@ func take(ctx context.Context, c Cluster, t Table) (left string, err error) {
 		return "", err
 	}
 	all, err = survey(ctx, c, t, s)
-	return doubt(t.Sites(), s, all.that(untaken)), err
+	if left = doubt(t.Sites(), s, all.that(untaken)); left != "" && len(all.that(untaken)) < len(all) {
+		left += "; the others were taken, and are active here"
+	}
+	return left, err
 }
 
 // GoOn declares the other site gone: no queue waits for it, and no node that starts. It takes nothing from that site.

@@ -236,7 +236,7 @@ func TestSiteThatWasStoppedForcesOnlyWithAWord(t *testing.T) {
 	for _, q := range []cmq.QueueID{logs, pay} { // north takes the one for its own, and believes that south cannot confirm the other alone
 		obstacle := w.north.order(w.north.force(false, q)).Obstacle()
 		w.settle()
-		require.Contains(t, obstacle.Trouble, "south may confirm alone for any queue")
+		require.Contains(t, obstacle.Trouble, "may lack messages that south has confirmed alone")
 	}
 	require.Equal(t, "sss", w.owners())
 }
@@ -258,7 +258,9 @@ func TestTwinThatHasNotCaughtUpIsTakenOnlyWithAWord(t *testing.T) {
 		w.settle()
 		require.False(t, Busy(&w.north.record), name)
 		w.cut = true
-		require.NotNil(t, w.south.order(w.south.force(false, pay)).Obstacle(), name)
+		plan := w.south.order(w.south.force(false, pay))
+		require.NotNil(t, plan.Obstacle(), name)
+		require.True(t, plan.Switch.Unsure && plan.Whole == 0, name)
 
 		w.cut, w.north.twins[pay.Shard(0)].Alone = false, false // the twin has caught up
 		w.settle()
