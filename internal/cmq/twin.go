@@ -108,6 +108,7 @@ type TwinStatus struct {
 	Ships    bool   `json:"ships,omitempty"`
 	Alone    bool   `json:"alone,omitempty"`    // it confirms without the twin; so does any that is asynchronous
 	Waits    bool   `json:"waits,omitempty"`    // its mode is SiteWait, or was and its twin may not know better
+	GoesOn   bool   `json:"goesOn,omitempty"`   // its leader may be about to let it confirm alone
 	Together uint64 `json:"together,omitempty"` // number of the change since which it has not
 	Known    bool   `json:"known,omitempty"`    // this leader has heard from the twin
 	Seeding  bool   `json:"seeding,omitempty"`  // the twin cannot trail, and gets the difference

@@ -78,6 +78,7 @@ func (m *Machine) twinStatus(family cmq.ShardID) cmq.TwinStatus {
 	status := m.b.TwinStatus(family)
 	if s := m.streamOf(family); s != nil {
 		status.Ships, status.Known, status.Seeding, status.Behind = true, s.acked != 0, s.seeds(), s.lag(m.now)
+		status.GoesOn = s.logging || m.cfg.Link.Alone()
 	}
 	return status
 }

@@ -96,6 +96,7 @@ func (f *Fence) Know(s *cmq.Sites) {
 		if s.Other.Number != f.sites.Other.Number || s.Other.Cluster != f.sites.Other.Cluster {
 			f.against, f.until, f.told = nil, 0, false
 		}
+		f.told = f.told && s.Witness == f.sites.Witness // with one, the other site may go on alone while this one runs
 		f.sites, f.against = *s, later(f.against, s.Against)
 	}
 	// Alone in an old record may have ended long ago.
@@ -128,7 +129,7 @@ func (f *Fence) Voucher() (Voucher, bool) { return Voucher{f.sites, f.against, f
 func (f *Fence) Vouched(v Voucher) {
 	f.Synced(&v.Sites)
 	if v.Sites.Other.Cluster == f.sites.Other.Cluster {
-		f.answered, f.against, f.told = true, later(f.against, v.Against), f.told || v.Told
+		f.answered, f.against, f.told = true, later(f.against, v.Against), f.told || v.Told && v.Sites.Witness == f.sites.Witness
 	}
 }
 

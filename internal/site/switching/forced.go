@@ -123,6 +123,15 @@ func force(ctx context.Context, c Cluster, t Table) error {
 	if err != nil {
 		return err
 	}
+	if left == "" && len(s.Only) == 0 && !t.Sites().Alone {
+		err := amend(ctx, c, s.Order, func(now *cmq.Sites, _ *cmq.Switch) error {
+			now.Alone = true
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
 	return end(ctx, c, s.Order, left)
 }
 
@@ -152,7 +161,7 @@ func clearWay(ctx context.Context, c Cluster, t Table) (cleared bool, err error)
 			s.Ended = c.Now()
 			return nil
 		}
-		s.Cleared, now.Alone = true, now.Alone || len(s.Only) == 0
+		s.Cleared, now.Alone = true, now.Alone || len(s.Only) == 0 && (s.Stopped || now.Witnessed()) // else when all is taken
 		return nil
 	})
 	if err != nil {
@@ -200,6 +209,9 @@ func stop(ctx context.Context, c Cluster, t Table) (why string, err error) {
 // take makes the families active, and says which it has left because they have ceased to be safe.
 func take(ctx context.Context, c Cluster, t Table) (left string, err error) {
 	s := t.Sites().Switch
+	if why := uninformed(c, t.Sites(), s); why != "" { // it may have been stopped since the switch was cleared
+		return why, nil
+	}
 	all, err := survey(ctx, c, t, s)
 	if err != nil {
 		return "", err

@@ -32,7 +32,10 @@ func (t twin) safe() bool {
 // untold reports whether the twin of a family may believe that it is waited for, and is not.
 func (t twin) untold() bool {
 	s := t.status
-	return s.Moving || s.Role == cmq.TwinActive && (!s.Known || s.Alone && s.Waits)
+	if s.Role != cmq.TwinActive && !s.Ships {
+		return s.Moving
+	}
+	return s.Moving || !s.Known || s.Waits && (s.Alone || s.GoesOn || s.Mark.Number < s.Together+s.Behind.Changes)
 }
 
 // unborn reports whether it is a topic to which nobody has subscribed yet, so that no set knows it.

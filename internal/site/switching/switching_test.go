@@ -271,6 +271,38 @@ func TestTwinThatHasNotCaughtUpIsTakenOnlyWithAWord(t *testing.T) {
 	}
 }
 
+func TestSwitchThatIsClearedDoesNotOutlastAStop(t *testing.T) {
+	stops := map[string]func(*world) (error, error){"south stops": func(w *world) (error, error) {
+		w.south.stopped = true
+		return errLost, nil
+	}}
+	atEveryCall(t, newWorld, stops, func(w *world) {
+		w.cut = true
+		_, _ = Order(t.Context(), w.south, w.south.force(false, pay))
+		w.south.tend()
+	}, func(w *world) {
+		if w.south.twins[pay.Shard(0)].Role == cmq.TwinActive {
+			return // then it must stay stopped
+		}
+		_, err := GoOn(t.Context(), w.north, true, false)
+		require.NoError(t, err)
+		w.south.restart()
+		w.settle()
+		require.Equal(t, "nnn", w.owners())
+	})
+}
+
+func TestSiteThatHadAWitnessIsNotTold(t *testing.T) {
+	w := newWitnessedWorld(t)
+	w.cut = true
+	_, err := GoOn(t.Context(), w.north, false, false)
+	require.NoError(t, err)
+	w.north.stopped = true
+	require.NoError(t, RemoveWitness(t.Context(), w.south, true, false))
+	w.settle()
+	require.Contains(t, w.south.order(w.south.force(false, pay)).Obstacle().Trouble, "may lack messages")
+}
+
 func TestWhatCeasesToWaitAtTheLastMomentIsNotTaken(t *testing.T) {
 	ceases := map[string]func(*world) (error, error){"it ceases": func(w *world) (error, error) {
 		if twin := w.south.twins[pay.Shard(0)]; twin.Role == cmq.TwinStandby {

@@ -61,7 +61,7 @@ func noteTold(ctx context.Context, c Cluster, t Table) error {
 	if !was.Untold || apart(was) {
 		return nil
 	}
-	_ = c.Spread(ctx) // so that no leader goes on alone behind the survey; a node that is out of reach leads nothing for long
+	_ = c.Spread(ctx) // a leader that it misses says in the survey that it goes on
 	all, err := survey(ctx, c, t, &cmq.Switch{})
 	if err != nil || len(all.that(twin.untold)) > 0 {
 		return err
