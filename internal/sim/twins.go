@@ -81,6 +81,8 @@ func (p *sitePair) changes(l *lineage, s *site, was side) {
 		f := fork{from: was.Mark, site: s, at: p.w.now}
 		if now.Cut != nil && was.Cut == nil {
 			f.from = *now.Cut
+		} else if now.Cut == nil && was.Role == cmq.TwinStandby { // the same entry has handed it over
+			f.from.Number = now.Mark.Number - 1
 		}
 		f.blank = f.from.Number == 0
 		l.revived = l.revived || was.Role == cmq.TwinCeded || l.takenFrom(s, f.from.Era) != 0
