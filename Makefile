@@ -65,6 +65,7 @@ dead-code: ## fail if there is a function that nobody calls, tests included
 # exceptions: a test that starts goroutines belongs there.
 SERIAL := internal/core/broker internal/core/meta internal/core/queue internal/founding internal/set internal/sim internal/store internal/store/archive internal/store/msgindex internal/store/segment
 BESIDE := (TestImageIsWrittenBesideApply|TestReaders.*|TestHostMakesImagesAndChecksFilesInTheBackground|TestStoppingLeaderAsksAnother|TestCrashAtEveryWrite|TestDeadFileThatIsReadStaysWhole)
+WITH_BESIDE = $(sort $(dir $(shell grep -lE '^func $(BESIDE)\b' $(SERIAL:%=./%/*_test.go))))
 
 # These drive the program as it is released, in other processes, which the race detector does not see. They wait most of the time, so they run
 # beside the others.
@@ -80,7 +81,7 @@ race: ## all tests, the end-to-end tests among them; nodes and SDK with the race
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -vet=off -timeout 15m -p 2 $(OUTSIDE:%=./%) . $(FRONTS:%=./%) $(SERIAL:%=./%) & plain=$$!; \
 	export CGO_ENABLED=1 GOGC=300; $(GO) test -race -vet=off -timeout 15m -skip '^$(UNRACED)$$' -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
 		$$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$') $(OUTSIDE:%=-e '/%$$') $(FRONTS:%=-e '/%$$')) && \
-	$(GO) test -race -vet=off -run '^$(BESIDE)$$' $(SERIAL:%=./%); raced=$$?; wait $$plain && exit $$raced
+	$(GO) test -race -vet=off -run '^$(BESIDE)$$' $(WITH_BESIDE); raced=$$?; wait $$plain && exit $$raced
 	$(GO) test -vet=off -run '^$(UNRACED)$$' ./client
 
 race-all: ## the same, and commands, console and manual with the race detector too
