@@ -50,7 +50,7 @@ func (m *Machine) delivered(l *lane, slips []slip, answer []byte, err error) {
 			s.repeat()
 		}
 		m.tend(s)
-		if s.Role == broker.Standby && s.acked == s.Mark.Number && len(s.held) == 0 { // the twin has taken over
+		if s.relieved() && len(s.held) == 0 {
 			delete(m.ships.streams, s.Family)
 			delete(m.ships.restless, s.Family)
 		}

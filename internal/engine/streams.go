@@ -330,13 +330,16 @@ func (m *Machine) near(s *stream) bool {
 // waits reports whether the family may not confirm without its twin, however long that takes.
 func (s *stream) waits() bool { return s.Mode == cmq.SiteWait || s.Waited != 0 }
 
+// relieved reports whether the family has yielded, and its twin has taken over.
+func (s *stream) relieved() bool { return s.Role == broker.Standby && s.acked == s.Mark.Number }
+
 // nextStep is what the leader has to log about a family by itself, if anything.
 func (m *Machine) nextStep(s *stream) (step cmq.Twin, wanted bool) {
 	age := s.age(m.now)
 	switch {
 	case s.superseded > s.Mark.Era:
 		return cmq.Twin{Step: cmq.TwinCede, Order: s.superseded}, true
-	case s.Role == broker.Standby && s.acked == s.Mark.Number: // the twin has taken over
+	case s.relieved():
 		return cmq.Twin{Step: cmq.TwinMet, Mark: s.Mark}, true
 	case s.Role != broker.Owner && s.Role != broker.Shipping:
 		return step, false
