@@ -14,7 +14,7 @@ type site struct {
 	lost        bool                 // for good, with its disks
 	dark        int                  // how many faults keep it without power
 	unwitnessed int                  // and from the witness
-	fading      bool                 // the witness's answers come just before the leases in them end
+	fading      bool                 // the witness's answers come late, and none from a forced switch on
 	opened      map[cmq.QueueID]bool // queues and topics of which its sets have been told
 }
 

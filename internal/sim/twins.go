@@ -171,8 +171,9 @@ func (p *sitePair) apart() string {
 		if s.other.lost {
 			return false
 		}
-		twin := l.sides[s.other]
-		return twin.Role != cmq.TwinStandby || twin.Mark.Before(l.sides[s].Mark) || twin.Alone && twin.Mode != cmq.SiteAsync
+		twin, want := l.sides[s.other], l.sides[s].Mark
+		want.Bytes = twin.Mark.Bytes // a moved copy counts a few more
+		return twin.Role != cmq.TwinStandby || twin.Mark != want || twin.Alone && twin.Mode != cmq.SiteAsync
 	})
 	if i < 0 {
 		return ""
