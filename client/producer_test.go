@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/client/internal/tcptest"
+	"github.com/opencmq/cmq/client/internal/wire"
 )
 
 // sends is a server that keeps the bodies of each send request and answers when it may.
@@ -41,6 +42,10 @@ func (b *sends) release() {
 }
 
 func (b *sends) handle(s *tcptest.Session, r *tcptest.Request) {
+	if r.Cmd == int32(wire.Heartbeat) {
+		s.Answer(r, tcptest.Answer{})
+		return
+	}
 	bodies := r.Texts(2)
 	b.mu.Lock()
 	b.batches = append(b.batches, bodies)
@@ -206,24 +211,21 @@ func TestProducerRepeats(t *testing.T) {
 		server   *sends
 		o        client.ProducerOptions
 		outcome  client.Outcome
-		attempts int
+		attempts []int // one of these: pauses are partly by chance
 	}{
-		"too much to do":      {fails(3, busy), client.ProducerOptions{}, client.Stored, 4},
-		"full":                {fails(5, full), client.ProducerOptions{}, client.Stored, 6},
-		"too often":           {fails(1000, busy), client.ProducerOptions{RetryFor: time.Second}, client.NotStored, 6},
-		"tried once":          {fails(1000, busy), client.ProducerOptions{RetryFor: -1}, client.NotStored, 1},
-		"unknown":             {fails(1, broken), client.ProducerOptions{}, client.Unknown, 1},
-		"unknown is repeated": {fails(2, broken), client.ProducerOptions{RepeatUnknown: true}, client.Stored, 3},
-		"unknown to the end":  {fails(1000, broken), client.ProducerOptions{RepeatUnknown: true, RetryFor: time.Second}, client.Unknown, 6},
+		"too much to do":      {fails(3, busy), client.ProducerOptions{}, client.Stored, []int{4}},
+		"full":                {fails(5, full), client.ProducerOptions{}, client.Stored, []int{6}},
+		"too often":           {fails(1000, busy), client.ProducerOptions{RetryFor: time.Second}, client.NotStored, []int{6, 7}},
+		"tried once":          {fails(1000, busy), client.ProducerOptions{RetryFor: -1}, client.NotStored, []int{1}},
+		"unknown":             {fails(1, broken), client.ProducerOptions{}, client.Unknown, []int{1}},
+		"unknown is repeated": {fails(2, broken), client.ProducerOptions{RepeatUnknown: true}, client.Stored, []int{3}},
+		"unknown to the end":  {fails(1000, broken), client.ProducerOptions{RepeatUnknown: true, RetryFor: time.Second}, client.Unknown, []int{6, 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			producing(t, c.o, c.server, func(t *testing.T, p *client.Producer) {
 				_, err := p.Send(t.Context(), "x")
 				require.Equal(t, c.outcome, client.OutcomeOf(err), "%v", err)
-				require.InDelta(t, c.attempts, len(c.server.sizes()), 1)
-				if c.attempts == 1 {
-					require.Len(t, c.server.sizes(), 1)
-				}
+				require.Contains(t, c.attempts, len(c.server.sizes()))
 			})
 		})
 	}
