@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -45,7 +44,7 @@ func late(t *testing.T, ctx context.Context, c *cluster.Cluster, hangs *cluster.
 		}
 		return nil
 	}))
-	c.Signal(hangs, syscall.SIGSTOP)
+	c.Freeze(hangs)
 	ids, q := map[string]bool{}, c.Client(0, true).Queue("late")
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {
 		id, err := q.Send(ctx, "late")

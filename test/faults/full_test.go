@@ -134,7 +134,7 @@ func (s *scene) fillDisks(nodes []int) time.Duration {
 		locked = locked[n:]
 	}
 	old := s.Leader(s.set)
-	s.Signal(old, unix.SIGSTOP)
+	s.Freeze(old)
 	require.NoError(s.t, cluster.Eventually(30*time.Second, func() error { return s.ledByOther(old) }), "nobody else was elected")
 	s.Signal(old, unix.SIGCONT)
 	s.refused()
