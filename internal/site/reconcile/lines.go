@@ -17,6 +17,7 @@ type lister struct {
 	id    cmq.ShardID
 	place Place
 	cut   *queue.Shard
+	older bool // messages came and went before the link, and the cut is blank: traces cannot tell them from those that are listed
 	queue.Difference
 	story
 }
@@ -25,7 +26,7 @@ type lister struct {
 func (l *listing) shard(ctx context.Context, id cmq.ShardID, cut, last *queue.Shard) error {
 	s := &lister{listing: l, id: id, place: l.Describe(id), cut: cut, Difference: last.Since(cut)}
 	if s.Placed %= 1 << eraShift; id == l.base.Family { // the positions of a new subscription begin with its era
-		s.Placed = l.placed
+		s.Placed, s.older = l.placed, s.Placed > l.placed
 	}
 	s.Placed = max(s.Placed, count(s.New))
 	l.placed -= min(s.Placed, l.placed)
@@ -140,7 +141,7 @@ func (s *lister) decidedThere(ctx context.Context) error {
 func (s *lister) doneThere(ctx context.Context) (err error) {
 	n := s.Placed - count(s.New)
 	defer func() { s.number += n + 1 }()
-	if s.done == n {
+	if s.done == n && !s.older {
 		return s.nameDone(ctx, n)
 	}
 	stored := min(max(s.ledger.next, s.number)-s.number, n)

@@ -69,6 +69,22 @@ func TestWithoutTracesTheListCountsAndDoesNotGuess(t *testing.T) {
 	}, told(taker.lines()))
 }
 
+func TestWhatWentBeforeTheLinkDoesNotStandInForWhatTracesLack(t *testing.T) {
+	old, taker := twoSites(t)
+	old.part(true)
+	unlinked := attributes()
+	unlinked.Site.Home = 0
+	old.open(pay, unlinked)
+	old.send("before the link")
+	old.consume(pay, 1)
+	old.do(pay, &cmq.SetShard{Version: 2, Attributes: attributes()})
+	old.missing = old.send("after it")[0]
+	old.consume(pay, 1)
+	taker.take(18, pay)
+	old.comeBack()
+	require.Equal(t, []string{"done-there pay 1 never"}, told(taker.lines()))
+}
+
 func TestLongListGoesOnWhereItStoppedAlsoWithoutTraces(t *testing.T) {
 	old, taker := twoSites(t)
 	old.open(pay, attributes())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
@@ -47,8 +49,9 @@ type rig struct {
 	shipments []func()
 	deaf      func() bool // is asked whether the receipts of a shipment that has arrived are lost; nil: none are
 
-	untraced bool // Recall finds no events
-	unknown  bool // Describe knows nothing
+	untraced bool      // Recall finds no events
+	missing  cmq.MsgID // Recall finds none that begins with this message, as if its queue had been on another set then
+	unknown  bool      // Describe knows nothing
 	// fault is asked for each request of a procedure whether it is lost, and then whether its answer is.
 	fault func() bool
 }
@@ -179,12 +182,14 @@ func (r *rig) put(to *rig, req cmq.Request) (*cmq.Reply, error) {
 	if r.fault() {
 		return nil, errCut
 	}
-	if recall, ok := req.Call.(*cmq.Recall); ok && recall.After != nil && to.untraced {
-		return new(cmq.Reply), nil
-	}
 	reply := to.try(req.Shard, req.Call)
 	if reply == nil || r.fault() {
 		return nil, errCut
+	}
+	if recall, ok := req.Call.(*cmq.Recall); ok && recall.After != nil {
+		events, err := cmq.ReadPayload[[]event.Timed](reply.Payload)
+		require.NoError(r.t, err)
+		reply.Payload = cmq.Payload(slices.DeleteFunc(events, func(e event.Timed) bool { return to.untraced || e.ID != 0 && e.ID == to.missing }))
 	}
 	return reply, nil
 }
