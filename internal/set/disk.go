@@ -76,6 +76,9 @@ func onlyAnswers(m *raftpb.Message) bool {
 	return len(m.GetEntries()) == 0 && m.GetSnapshot() == nil && m.Vote == nil
 }
 
+// entryOverhead is about what an entry takes in the log besides its data.
+const entryOverhead = 64
+
 // group is what one disk write makes durable.
 type group struct {
 	entries   []segment.Entry
@@ -85,7 +88,7 @@ type group struct {
 	bytes     int
 }
 
-// startAppend gives out one disk job for everything that waits. A snapshot is a job of its own. It reports whether it
+// startAppend gives out one disk job for what waits. A snapshot is a job of its own. It reports whether it
 // did something.
 //
 // What has neither entries nor another term or vote does not wait for the disk: everything before it is durable by now,
@@ -148,15 +151,21 @@ func (r *Replica) startDisk(now Now, j *Job) {
 	r.jobs = append(r.jobs, j)
 }
 
+// takeGroup takes what waits, up to a snapshot or the store's limit for one write.
 func (r *Replica) takeGroup() *group {
 	g := &group{}
-	taken := 0
+	taken, limit := 0, r.storage.store.WriteLimit()
 	for _, m := range r.appendQueue {
 		if m.GetSnapshot() != nil {
 			if taken > 0 {
 				break
 			}
 			g.snapshot = m.GetSnapshot()
+		} else if n := g.fitting(m.GetEntries(), limit); n < len(m.GetEntries()) {
+			if n > 0 {
+				g.add(splitOff(m, n))
+			}
+			break
 		}
 		g.add(m)
 		taken++
@@ -166,6 +175,27 @@ func (r *Replica) takeGroup() *group {
 	}
 	r.appendQueue = append(r.appendQueue[:0], r.appendQueue[taken:]...)
 	return g
+}
+
+// fitting is how many of the first entries the group has room for. An empty one takes one of any size.
+func (g *group) fitting(entries []*raftpb.Entry, limit int) int {
+	size := g.bytes + len(g.entries)*entryOverhead
+	for i, e := range entries {
+		if size += len(e.GetData()) + entryOverhead; size > limit && i+len(g.entries) > 0 {
+			return i
+		}
+	}
+	return len(entries)
+}
+
+// splitOff takes the first n entries out of a request, as one of their own. The answers stay with the rest.
+func splitOff(m *raftpb.Message, n int) *raftpb.Message {
+	front := &raftpb.Message{Entries: m.Entries[:n], Term: m.Term, Vote: m.Vote}
+	if m.Commit != nil {
+		front.Commit = new(min(m.GetCommit(), m.Entries[n-1].GetIndex()))
+	}
+	m.Entries = m.Entries[n:]
+	return front
 }
 
 func (g *group) add(m *raftpb.Message) {
@@ -227,7 +257,7 @@ func (r *Replica) apply(now Now, m *raftpb.Message) {
 
 func (r *Replica) applyEntry(now Now, e *raftpb.Entry) {
 	r.applied, r.appTerm = e.GetIndex(), e.GetTerm()
-	r.imager.bytes += len(e.GetData()) + 64
+	r.imager.bytes += len(e.GetData()) + entryOverhead
 	switch e.GetType() {
 	case raftpb.EntryNormal:
 		data := e.GetData()

@@ -2,6 +2,7 @@ package set
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -271,4 +272,27 @@ func TestStateIsOvertakenByTheLog(t *testing.T) {
 	small.r.SetSpace(SpaceOK)
 	c.tick(40)
 	c.whole()
+}
+
+// A start copies the last write of the log, however much a replica had to catch up with.
+func TestStartOnAFullDiskAfterCatchingUp(t *testing.T) {
+	c := newTrio(t)
+	c.segment = map[cmq.NodeID]int64{3: 256 << 10}
+	c.crash(3)
+	c.boot(3)
+	l, late := c.elect(1), c.members[3]
+	entry := strings.Repeat("e", 4000) + sumOf(strings.Repeat("e", 4000))
+	c.propose(l, slices.Repeat([]string{entry}, 5)...) // the large segment begins
+	for late.st.MakeRoom(false) {
+	}
+	late.disk.SetBudget(late.disk.Used())
+	c.hold[3] = true
+	c.propose(l, slices.Repeat([]string{entry}, 50)...)
+	c.hold[3] = false
+	c.tick(3)
+	require.Equal(t, 55, len(late.m.entries))
+	c.crash(3)
+	c.boot(3)
+	c.tick(20)
+	require.Equal(t, 55, len(late.m.entries))
 }

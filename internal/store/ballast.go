@@ -39,6 +39,10 @@ func (s *Store) ballastSize() int64 {
 	return size
 }
 
+// WriteLimit is how many bytes one write to the log should have at most. A start after a crash copies the last one, and on a full disk has only the
+// lastFiles for that.
+func (s *Store) WriteLimit() int { return int(s.fileLimit() / ballastFiles) }
+
 func ballastName(i int) string { return fmt.Sprintf("%s%d", ballastPrefix, i) }
 
 func isBallast(name string) bool { return strings.HasPrefix(name, ballastPrefix) }
