@@ -13,7 +13,7 @@ RELOCATIONS   ?= 1000
 SIM_SEEDS     ?= 250
 FUZZ_TIME     ?= 20s
 
-.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race race-all e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones wires sites-latency sites-disasters sites-switches sites-parted sites-outage upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
+.PHONY: help test check quick fmt fmt-check vet vet-systems lint tidy-check dead-code race race-all e2e e2e-big redrive traces ordered-moves relocations new-disks emptied-disks failover gaps zones wires sites-latency sites-disasters sites-switches sites-parted sites-outage upgrade consumers push-failover push-bench publish-bench mixed-bench private-bench tenants-bench peek-bench members-bench spread-proof backup-proof loads-bench history-bench console-bench alarms-proof alerts test-faults powercuts flips full-disks hung-disks failed-syncs sim sim-long sim-sites mutants bench bench-quick bench-peers browser fuzz node build release image chart try-package clean
 
 help: ## show this list
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## /\1\t/' | expand -t 12
@@ -32,7 +32,7 @@ fmt-check: ## fail if a Go file is not formatted
 	@bad=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); if [ -n "$$bad" ]; then echo "not formatted (make fmt): $$bad"; exit 1; fi
 
 # The analysers keep the whole program in memory, and spend much of their time collecting garbage.
-vet vet-systems lint dead-code sim: export GOGC := 400
+vet vet-systems lint dead-code sim sim-long sim-sites: export GOGC := 400
 vet vet-systems lint dead-code: export GOMEMLIMIT := 4GiB
 
 # What go vet looks for, from source: go vet itself compiles everything first, for each of the three systems.
@@ -201,6 +201,9 @@ sim: ## a short simulation of clusters with faults, seeds 1 to SIM_SEEDS
 
 sim-long: ## the same with seeds 1 to 10,000
 	$(GO) run ./cmd/cmq sim --seeds 10000
+
+sim-sites: ## two linked clusters of one node each, which see the most switches in the least time; seeds 1 to 5,000
+	$(GO) run ./cmd/cmq sim --seeds 5000 --sites --nodes 1 --mode safety
 
 test-faults: ## faults of real disks and system calls, and a few power cuts under load; needs root, strace, loop devices
 	CMQ_FAULTS=1 $(GO) test -count=1 -timeout 10m ./test/faults

@@ -51,7 +51,7 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 	add(p.Switch.Heard != 0 && p.Blank == 0, "%s. Missing here then: %s. What it has confirmed alone since is missing too.", lastHeard(p), lagWords(p.Behind))
 	add(p.Switch.Heard != 0 && p.Blank > 0, "%s. How much is missing here is not known.", lastHeard(p))
 	add(p.Blank > 0, "NEVER COPIED here, so they begin empty, without any of their messages: %s.", p.BlankNames)
-	add(p.Whole > 0 && !p.WentOn, "Synchronous ones that wait, and lose nothing unless go-on was declared there: %d.", p.Whole)
+	add(p.Whole > 0, "Synchronous ones that wait, and lose nothing unless go-on was declared there: %d.", p.Whole)
 	add(p.WentOn, "%s has declared this site gone, so synchronous queues lack messages too.", p.From)
 	add(p.Switch.Unsure && !p.WentOn, "%s has not caught up with %s, so synchronous queues may lack messages too.", p.To, p.From)
 	add(p.Running && !p.Reachable, "%s STILL RUNS: it asks the witness for leases.", p.From)

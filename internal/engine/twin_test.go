@@ -206,6 +206,13 @@ func TestSynchronousFamilyGoesOnAloneAndJoinsAgain(t *testing.T) {
 	require.Zero(t, p.a.shown().Behind)
 }
 
+func TestStatusSaysThatALeaderIsAboutToGoOnAlone(t *testing.T) {
+	p := twoSites(t, cmq.SiteWait, nil)
+	require.False(t, p.a.shown().GoesOn)
+	p.a.wire.alone = true
+	require.True(t, p.a.shown().GoesOn)
+}
+
 func TestOutageCostsNoMemoryAndOnlyLiveMessagesTravel(t *testing.T) {
 	p := twoSites(t, cmq.SiteAsync, nil)
 	p.a.send("old")

@@ -142,12 +142,7 @@ func (n *Node) gaps(ctx context.Context, from adminapi.GapsFrom) ([]cmq.Gap, *ad
 		return nil, nil, nil
 	}
 	set := sets[i].ID
-	gaps, next, err := reconcile.Gaps(ctx, listers{n}, listers{n}.at(set), from.Family)
-	if forced := n.meta.Table().Sites().Forced; forced != nil && forced.Unsure {
-		for i := range gaps {
-			gaps[i].Whole = false
-		}
-	}
+	gaps, next, err := reconcile.Gaps(ctx, listers{n}, listers{n}.at(set), n.meta.Table().Sites().Forced, from.Family)
 	if next == 0 {
 		set++
 	}

@@ -11,8 +11,8 @@ import (
 const gapsAtOnce = 128
 
 // Gaps tells of some of the families that a set has taken by force and whose twins have not come back, from one on; next is 0 if that was all.
-// do puts a request to the set's leader.
-func Gaps(ctx context.Context, sites Sites, do func(context.Context, cmq.Request) (*cmq.Reply, error), from cmq.ShardID) (gaps []cmq.Gap, next cmq.ShardID, err error) {
+// do puts a request to the set's leader, and forced is the last forced switch, if there is one.
+func Gaps(ctx context.Context, sites Sites, do func(context.Context, cmq.Request) (*cmq.Reply, error), forced *cmq.Switch, from cmq.ShardID) (gaps []cmq.Gap, next cmq.ShardID, err error) {
 	families, reply, err := payload[[]cmq.TwinStatus](ctx, do, from, &cmq.Twin{Step: cmq.TwinList})
 	if err != nil {
 		return nil, 0, err
@@ -33,7 +33,7 @@ func Gaps(ctx context.Context, sites Sites, do func(context.Context, cmq.Request
 		g := cmq.Gap{Account: p.Account, Queue: p.Queue, Topic: p.Topic, Mode: p.Mode, Empty: s.Cut.Messages == 0, Last: s.CutLast}
 		if s.Cut.Number > 0 {
 			g.Mode, g.Cut = cut.Mode(), time.UnixMilli(cut.Time()).UTC()
-			g.Whole = g.Mode == cmq.SiteWait && !cut.Alone() // one that may go on alone can have done so unheard
+			g.Whole = g.Mode == cmq.SiteWait && !cut.Alone() && (forced == nil || !forced.Unsure) // else it can have gone on alone unheard
 		}
 		gaps = append(gaps, g)
 	}

@@ -301,7 +301,7 @@ func TestGapTellsWhatNeverCame(t *testing.T) {
 	old.pass(time.Minute)
 	lost := old.send("lost")[0]
 	taker.take(18, pay)
-	gaps, next, err := Gaps(t.Context(), taker, taker.Here, 0)
+	gaps, next, err := Gaps(t.Context(), taker, taker.Here, nil, 0)
 	require.NoError(t, err)
 	require.Zero(t, next)
 	require.Equal(t, []cmq.Gap{{Account: "1", Queue: "pay", Cut: cut, Last: []cmq.MsgID{came}}}, gaps)
@@ -310,16 +310,32 @@ func TestGapTellsWhatNeverCame(t *testing.T) {
 
 	old.comeBack()
 	old.pass(2 * time.Second)
-	gaps, _, err = Gaps(t.Context(), taker, taker.Here, 0)
+	gaps, _, err = Gaps(t.Context(), taker, taker.Here, nil, 0)
 	require.NoError(t, err)
 	require.Empty(t, gaps)
+}
+
+func TestGapOfAQueueThatWaitsIsWholeUnlessTheSwitchWasUnsure(t *testing.T) {
+	old, taker := twoSites(t)
+	waits := attributes()
+	waits.Site.Mode = cmq.SiteWait
+	old.open(pay, waits)
+	old.pass(2 * time.Second)
+	old.send("came")
+	old.part(true)
+	taker.take(18, pay)
+	for _, unsure := range []bool{false, true} {
+		gaps, _, err := Gaps(t.Context(), taker, taker.Here, &cmq.Switch{Unsure: unsure}, 0)
+		require.NoError(t, err)
+		require.Equal(t, !unsure, gaps[0].Whole)
+	}
 }
 
 func TestGapOfATopicWithoutSubscriptionsHasItsPolicy(t *testing.T) {
 	_, taker := twoSites(t)
 	taker.part(true)
 	taker.take(18, topic)
-	gaps, _, err := Gaps(t.Context(), taker, taker.Here, 0)
+	gaps, _, err := Gaps(t.Context(), taker, taker.Here, nil, 0)
 	require.NoError(t, err)
 	require.Equal(t, []cmq.Gap{{Account: "1", Topic: "news", Mode: cmq.SiteWait, Empty: true}}, gaps)
 }

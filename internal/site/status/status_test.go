@@ -45,20 +45,21 @@ func TestCombine(t *testing.T) {
 		here, there *Report
 		want        string // where it is active, its states, its lag, the active queues of both sites, the troubles
 	}{
-		"active here":           {reportOf("north", true, active), reportOf("south", true, standby), "[north] [] 6/200 1+0 []"},
-		"active there":          {reportOf("north", true, standby), reportOf("south", true, active), "[south] [] 6/200 0+1 []"},
-		"its site is away":      {reportOf("north", false, standby), gone, "[south] [unknown] 0/0 0+0 [north:link-down]"},
-		"its site is slow":      {reportOf("north", true, standby), gone, "[south] [unknown] 0/0 0+0 [south:silent]"},
-		"its set is away":       {leaderless, reportOf("south", true, standby), "[north] [unknown] 0/0 0+0 [north:silent-sets]"},
-		"nobody knows of it":    {leaderless, gone, "[] [unknown] 0/0 0+0 [north:silent-sets south:silent]"},
-		"no set has it":         {empty("north", 1), empty("south", 2), "[south] [seeding] 0/0 0+1 [south:seeding]"},
-		"its set is not told":   {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinBlank}), empty("south", 2), "[south] [seeding] 0/0 0+1 [south:seeding]"},
-		"its twin is silent":    {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinActive}), empty("south", 2), "[north] [seeding] 0/0 1+0 [north:seeding]"},
-		"yielded to nobody":     {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), gone, "[] [ownerless] 0/0 0+0 [north:link-down north:switching]"},
-		"it waits":              {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteWait}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
-		"it goes on":            {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteGoOn, Alone: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
-		"between the two":       {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), reportOf("south", true, standby), "[] [ownerless] 0/0 0+0 [north:switching]"},
-		"after a forced switch": {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinCeded}), reportOf("south", true, active), "[south] [ceded] 6/200 0+1 [north:ceded]"},
+		"active here":                 {reportOf("north", true, active), reportOf("south", true, standby), "[north] [] 6/200 1+0 []"},
+		"active there":                {reportOf("north", true, standby), reportOf("south", true, active), "[south] [] 6/200 0+1 []"},
+		"its site is away":            {reportOf("north", false, standby), gone, "[south] [unknown] 0/0 0+0 [north:link-down]"},
+		"its site is slow":            {reportOf("north", true, standby), gone, "[south] [unknown] 0/0 0+0 [south:silent]"},
+		"its set is away":             {leaderless, reportOf("south", true, standby), "[north] [unknown] 0/0 0+0 [north:silent-sets]"},
+		"nobody knows of it":          {leaderless, gone, "[] [unknown] 0/0 0+0 [north:silent-sets south:silent]"},
+		"no set has it":               {empty("north", 1), empty("south", 2), "[south] [seeding] 0/0 0+1 [south:seeding]"},
+		"its set is not told":         {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinBlank}), empty("south", 2), "[south] [seeding] 0/0 0+1 [south:seeding]"},
+		"its twin is silent":          {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinActive}), empty("south", 2), "[north] [seeding] 0/0 1+0 [north:seeding]"},
+		"yielded to nobody":           {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), gone, "[] [ownerless] 0/0 0+0 [north:link-down north:switching]"},
+		"it waits":                    {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteWait}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
+		"it has yet to cease waiting": {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Waits: true}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
+		"it goes on":                  {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteGoOn, Alone: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
+		"between the two":             {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), reportOf("south", true, standby), "[] [ownerless] 0/0 0+0 [north:switching]"},
+		"after a forced switch":       {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinCeded}), reportOf("south", true, active), "[south] [ceded] 6/200 0+1 [north:ceded]"},
 	} {
 		all := Combine(spread{}, row.here, row.there)
 		require.Len(t, all.Queues, 1, name)

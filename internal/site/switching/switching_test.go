@@ -292,6 +292,51 @@ func TestSwitchThatIsClearedDoesNotOutlastAStop(t *testing.T) {
 	})
 }
 
+func TestTwinsAreToldOnlyWhenNoneMayBelieveThatItIsWaitedFor(t *testing.T) {
+	for name, spoil := range map[string]func(*cmq.TwinStatus){
+		"it is alone":                        func(s *cmq.TwinStatus) { s.Alone = true },
+		"its leader is about to go on alone": func(s *cmq.TwinStatus) { s.GoesOn = true },
+		"its twin lacks that it has joined":  func(s *cmq.TwinStatus) { s.Mark.Number, s.Together, s.Behind.Changes = 7, 7, 1 },
+		"its twin was not heard":             func(s *cmq.TwinStatus) { s.Known = false },
+	} {
+		w := newWorld(t)
+		family := w.north.twins[pay.Shard(0)]
+		sound := *family
+		spoil(family)
+		w.north.record.Untold = true
+		w.settle()
+		require.True(t, w.north.record.Untold, name)
+		*family = sound
+		w.settle()
+		require.False(t, w.north.record.Untold, name)
+	}
+}
+
+func TestWithoutAWordASiteGoesOnAloneOnlyWhenItHasTakenEverything(t *testing.T) {
+	allWait := func(t *testing.T) *world {
+		w := newWorld(t)
+		for _, s := range []*site{w.north, w.south} {
+			for _, family := range s.twins {
+				family.Mode, family.Waits, family.Alone = cmq.SiteWait, true, false
+			}
+		}
+		w.cut = true
+		return w
+	}
+	ceases := map[string]func(*world) (error, error){"one ceases to wait": func(w *world) (error, error) {
+		if twin := w.south.twins[pay.Shard(0)]; twin.Role == cmq.TwinStandby {
+			twin.Mode = cmq.SiteGoOn
+		}
+		return nil, nil
+	}}
+	atEveryCall(t, allWait, ceases, func(w *world) {
+		_, _ = Order(t.Context(), w.south, w.south.force(false))
+		w.south.tend()
+	}, func(w *world) {
+		require.Equal(t, w.south.twins[pay.Shard(0)].Role == cmq.TwinActive, w.south.record.Alone, "after call %d", -w.at)
+	})
+}
+
 func TestSiteThatHadAWitnessIsNotTold(t *testing.T) {
 	w := newWitnessedWorld(t)
 	w.cut = true
