@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -269,10 +268,7 @@ func TestRetriesOnlyWhereSafe(t *testing.T) {
 }
 
 func TestUnreachableEndpointIsPassedOver(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	dead := "http://" + l.Addr().String()
-	require.NoError(t, l.Close())
+	const dead = "http://127.0.0.1:1"
 	transports(t, func(t *testing.T, opts ...client.Option) {
 		srv := service(t, func(url.Values) string { return `{"code":0,"message":"","requestId":"1","msgId":"5"}` })
 		c := newClient(t, dead, append(opts, client.WithEndpoints(srv.URL))...)

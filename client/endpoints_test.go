@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -104,10 +103,7 @@ func TestEndpointThatSendsAwayIsLeft(t *testing.T) {
 
 // TestFailureThatTellsMostIsReturned: when no server can do it, the one that has said why counts, not one that is off and was tried last.
 func TestFailureThatTellsMostIsReturned(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	off := "http://" + l.Addr().String()
-	require.NoError(t, l.Close())
+	const off = "http://127.0.0.1:1"
 	transports(t, func(t *testing.T, opts ...client.Option) {
 		away := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusServiceUnavailable)

@@ -156,8 +156,10 @@ func TestSessionOverHTTP(t *testing.T) {
 		}
 		return `{"code":0,"message":"","requestId":"1","msgId":"5"}`
 	})
-	p := newClient(t, srv.URL).Queue("q").NewProducer(client.ProducerOptions{Once: true, InFlight: 1, Linger: time.Millisecond})
-	got, err := p.Send(t.Context(), "a")
+	p := newClient(t, srv.URL).Queue("q").NewProducer(client.ProducerOptions{Once: true, InFlight: 1, Linger: time.Hour})
+	alone := accept(t, p, "a")[0]
+	require.NoError(t, p.Flush(t.Context()))
+	got, err := alone.Wait(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, "5", got)
 	first, err := p.SendAsync(t.Context(), "b")

@@ -44,27 +44,31 @@ func TestScenariosThroughALeaderKill(t *testing.T) {
 		"images":    {"cmq_messages_deleted_total", 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := cluster.Start(t, cluster.Options{Binary: binary, Config: loopback})
-			var out bytes.Buffer
-			p := program(t, filepath.Join(dir, name), c)
-			p.Stdout, p.Stderr = &out, &out
-			require.NoError(t, p.Start())
-			ended := make(chan error, 1)
-			go func() { ended <- p.Wait() }()
-
-			victim := leaderAfter(t, c, middle.metric, middle.count)
-			c.Kill(victim)
-			select {
-			case err := <-ended:
-				t.Fatalf("the scenario had ended before its leader was killed: %v\n%s", err, &out)
-			default:
+			for try := 1; !killDuring(t, binary, filepath.Join(dir, name), middle.metric, middle.count); try++ {
+				require.Less(t, try, 3, "the scenario has ended before its leader was killed")
 			}
-			c.Start(victim)
-			c.WaitReady(victim)
-			require.NoError(t, <-ended, "%s", &out)
-			t.Logf("node %d was killed\n%s", victim.ID, &out)
 		})
 	}
+}
+
+// killDuring runs a scenario, kills a leader when so much has happened, and reports whether that was before the scenario's end.
+func killDuring(t *testing.T, binary, scenario, metric string, count float64) (during bool) {
+	c := cluster.Start(t, cluster.Options{Binary: binary, Config: loopback})
+	var out bytes.Buffer
+	p := program(t, scenario, c)
+	p.Stdout, p.Stderr = &out, &out
+	require.NoError(t, p.Start())
+	ended := make(chan error, 1)
+	go func() { ended <- p.Wait() }()
+
+	victim := leaderAfter(t, c, metric, count)
+	c.Kill(victim)
+	during = len(ended) == 0
+	c.Start(victim)
+	c.WaitReady(victim)
+	require.NoError(t, <-ended, "%s", &out)
+	t.Logf("node %d was killed\n%s", victim.ID, &out)
+	return during
 }
 
 // leaderAfter waits until so much has happened on one set, and gives its leader.

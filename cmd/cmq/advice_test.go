@@ -69,12 +69,10 @@ func TestAdviceOnEndpointsThatDoNotAnswer(t *testing.T) {
 	require.NoError(t, err)
 	defer closing.Close()
 	go closeAll(closing)
-	off, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, off.Close())
+	const off = "127.0.0.1:1"
 	for endpoint, want := range map[string]string{
-		"http://" + off.Addr().String():            "start one with: cmq dev\n     if that runs already, it may have other ports",
-		"tcp://" + off.Addr().String():             "start one with: cmq dev",
+		"http://" + off: "start one with: cmq dev\n     if that runs already, it may have other ports",
+		"tcp://" + off:  "start one with: cmq dev",
 		strings.Replace(plain, "http", "https", 1): "does not speak TLS at this address: begin it with http://",
 		"tcp://" + closing.Addr().String():         "something answers there",
 	} {

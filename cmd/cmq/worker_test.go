@@ -38,7 +38,7 @@ func TestExec(t *testing.T) {
 		{`echo "$CMQ_MSG_QUEUE $CMQ_MSG_ID $CMQ_MSG_RECEIVES"`, "", "q 1 1\n", "", "done"},
 		{`printf 'one\nno such "customer"\n\n' >&2; exit 65`, "", "", "one\nno such \"customer\"\n\ncmq: message 1, receive 1: given up: no such \"customer\"\n", `dead: no such "customer"`},
 		{"exit 65", "", "", "cmq: message 1, receive 1: given up: exit status 65\n", "dead: exit status 65"},
-		{"trap 'exit 0' TERM; sleep 60 & wait", "--exec-timeout=1s", "", "", "done"},
+		{"trap 'exit 0' TERM; sleep 60 & wait", "--exec-timeout=4s", "", "", "done"},
 		{"exit 4", "", "", "cmq: message 1, receive 1: exit status 4; the message comes again\n", "back after 1"},
 		{"kill -9 $$", "", "", "cmq: message 1, receive 1: signal: killed; the message comes again\n", "back after 1"},
 		{"sleep 60", "--exec-timeout=1s", "", "cmq: message 1, receive 1: the command takes longer than --exec-timeout; it was ended, and the message comes again\n", "back after 1"},

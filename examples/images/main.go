@@ -15,8 +15,8 @@ import (
 	"image"
 	"image/color"
 	"image/png"
-	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/client"
@@ -98,6 +98,7 @@ func scenario(ctx context.Context, d *demo.Demo) error {
 
 // workshop is the workers and what they work with.
 type workshop struct {
+	tries             atomic.Int64
 	store             *storage
 	requests, results *client.Queue
 
@@ -170,7 +171,7 @@ func (w *workshop) work(ctx context.Context, m *client.Message) error {
 			return context.Cause(ctx)
 		}
 	}
-	if rand.IntN(8) == 0 {
+	if w.tries.Add(1)%8 == 0 {
 		return errDead
 	}
 	picture, err := w.store.get(j.Picture)

@@ -160,14 +160,10 @@ func settle(ctx context.Context, d *demo.Demo, topic *client.Topic, t *town) err
 	if err != nil {
 		return err
 	}
-	nobody, err := demo.Nobody()
-	if err != nil {
-		return err
-	}
 	for m := range merchants {
 		endpoint := fmt.Sprint(address, "/", m)
 		if dead(m) {
-			endpoint = fmt.Sprint(nobody, "/", m)
+			endpoint = fmt.Sprint(demo.Nobody, "/", m)
 		}
 		if _, err := topic.Subscribe(ctx, name(m), client.Subscription{
 			Protocol: client.ToHTTP, Endpoint: endpoint, NotifyContentFormat: client.FormatSimplified,

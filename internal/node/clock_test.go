@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/set"
 )
 
 // sleeper is the clock of a machine that sleeps: time passes for its wall clock, and not for the other.
@@ -41,14 +42,14 @@ func TestTimesAfterASleep(t *testing.T) {
 		_, st, err := n.router.QueueAttributes(ctx, "1", "q")
 		require.NoError(t, err)
 		return c.Now().Sub(st.Now).Abs() < 5*time.Second
-	}, soon, time.Millisecond)
+	}, patience, set.TickInterval)
 	require.Eventually(t, func() bool {
 		c.later.Add(int64(time.Second))
 		rewind++
 		q, err := n.router.SetQueueAttributes(ctx, "1", "q", cmq.QueueSettings{RewindSeconds: &rewind})
 		require.NoError(t, err)
 		return c.Now().Sub(q.Modified).Abs() < 5*time.Second
-	}, soon, time.Millisecond)
+	}, patience, set.TickInterval)
 	require.Less(t, time.Duration(c.later.Load()), 2*time.Minute)
 
 	sent := c.Now()

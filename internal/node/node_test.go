@@ -467,8 +467,10 @@ func TestDisksAreReplacedOneAfterTheOther(t *testing.T) {
 	send := func(i int) {
 		for range 20 {
 			ids, err := c.nodes[i].calls().Send(ctx, "1", "q", [][]byte{make([]byte, 10_000)}, 0)
-			require.NoError(t, err)
-			sent[ids[0]] = true
+			if !errors.Is(err, cmq.ErrUnknownOutcome) { // else it went to the node that was just stopped
+				require.NoError(t, err)
+				sent[ids[0]] = true
+			}
 		}
 	}
 	send(0)

@@ -203,13 +203,15 @@ func TestRelocatedQueueIsCountedOnce(t *testing.T) {
 	require.Len(t, b.usage().Rows, 1)
 	require.EqualValues(t, 4, b.usage().Rows[0].Counts.In)
 
-	var sum cmq.Load
-	for _, n := range m.nodes {
-		if l := n.askLoads()[id]; l != nil {
-			sum.Add(l)
+	require.Eventually(t, func() bool { // a set between two leaders tells nothing
+		var sum cmq.Load
+		for _, n := range m.nodes {
+			if l := n.askLoads()[id]; l != nil {
+				sum.Add(l)
+			}
 		}
-	}
-	require.EqualValues(t, 4, sum.Active)
+		return sum.Active == 4
+	}, patience, 10*time.Millisecond)
 }
 
 // TestBackupWhileQueuesAreRelocated: relocations begin before the sets are kept apart, and get as far as they can at each moment.

@@ -11,11 +11,12 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/loopback"
 )
 
 // startSite starts a cluster of one node that can be linked.
 func startSite(t *testing.T, number cmq.SiteID, change ...func(*Options)) *cluster {
-	c := startCluster(t, 1, append([]func(*Options){func(o *Options) { o.Site, o.Link.Listener = number, listen(t, "127.0.0.1:0") }}, change...)...)
+	c := startCluster(t, 1, append([]func(*Options){func(o *Options) { o.Site, o.Link.Listener = number, listen(t, loopback.Host()+":0") }}, change...)...)
 	c.ready(timeout(t))
 	awaitSites(t, func() bool { return c.nodes[0].meta.Table().Level() >= cmq.HasSites })
 	return c

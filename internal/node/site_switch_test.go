@@ -94,7 +94,11 @@ func TestSwitchingWithAWitness(t *testing.T) {
 	require.NoError(t, err)
 	send := func(n *Node, queue, body string) {
 		t.Helper()
-		_, err := n.calls().Send(ctx, "1", queue, [][]byte{[]byte(body)}, 0)
+		var err error
+		awaitSites(t, func() bool { // on a busy machine a lease may come late
+			_, err = n.calls().Send(ctx, "1", queue, [][]byte{[]byte(body)}, 0)
+			return !errors.Is(err, cmq.ErrSiteDown)
+		})
 		require.NoError(t, err)
 	}
 	role := func(n *Node) cmq.TwinRole { return n.twinOf(ctx, "orders").Role }

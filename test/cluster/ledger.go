@@ -214,6 +214,7 @@ func (l *Ledger) Delete(ctx context.Context, q *client.Queue, messages []client.
 		handles = append(handles, messages[i].Handle)
 		l.try(keyOf(messages[i].Body))
 	}
+	l.wakeUp()
 	l.mu.Unlock()
 	err := q.BatchDelete(ctx, handles)
 	done := time.Now()

@@ -25,6 +25,7 @@ func TestDisconnectedClients(t *testing.T) {
 				c.refused(7000, "(10200)no message", "ReceiveMessage", "queueName=q", "pollingWaitSeconds=1") // by then the other waits
 				conn.Close()
 			}
+			c.refused(7000, "(10200)no message", "ReceiveMessage", "queueName=q", "pollingWaitSeconds=1") // by then the last one is known to be gone
 			body := fmt.Sprintf("round %d", round)
 			c.ok("SendMessage", "queueName=q", "msgBody="+body)
 			a := c.ok("ReceiveMessage", "queueName=q", "pollingWaitSeconds=10")

@@ -204,6 +204,7 @@ func wireDisconnected(t *testing.T, c *client, doors []string, q string) {
 		}
 		body := fmt.Sprintf("round %d", round)
 		next := dialWire(t, doors[round%len(doors)])
+		next.receive(q, 1).is(t, 10200, "no message") // by then the last one is known to be gone
 		next.send(q, body).is(t, 0, "")
 		m := next.receive(q, 10).messages
 		if len(m) != 1 || m[0].body != body || m[0].count != 1 {

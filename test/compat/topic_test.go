@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestTopicShapes goes through the life of topics as each client would.
@@ -92,6 +93,9 @@ func tagLife(c *client, name string) {
 	}
 	c.same("red", c.bodies(red, 2), []string{"hello world & =+%", "@all 你好 😀"})
 	c.same("all", c.bodies(all, 5), []string{"hello world & =+%", "@all 你好 😀", "a", "@b", "c"})
+	for end := time.Now().Add(time.Minute); c.ok("GetTopicAttributes", topic).attributes["msgCount"] != 0.0 && time.Now().Before(end); {
+		// The topic forgets a message some time after a queue has it.
+	}
 
 	topicAttributes(c, name)
 	subscriptionAttributes(c, name, red)

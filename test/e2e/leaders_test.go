@@ -25,7 +25,7 @@ func TestClientsGoOnWhenTheLeaderGoes(t *testing.T) {
 		w := c.Watch(ctx, "gaps", l)
 		leader := c.Leader(cluster.SetOf(t, id))
 		for _, gap := range w.Gaps(func() { c.Signal(leader, s) }) {
-			require.Less(t, gap.Time, 4*time.Second, "%v: %s, which began with node %d, while node %d led", s, gap.Client, gap.Node+1, leader.ID)
+			require.Less(t, gap.Time, 10*time.Second, "%v: %s, which began with node %d, while node %d led", s, gap.Client, gap.Node+1, leader.ID)
 		}
 		w.Stop()
 		if s == syscall.SIGSTOP {

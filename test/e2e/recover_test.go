@@ -26,10 +26,9 @@ func recoverNode(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// late has the other nodes confirm messages while one hangs, which then lacks them, and gives their ids.
-func late(t *testing.T, ctx context.Context, c *cluster.Cluster, hangs *cluster.Node) map[string]bool {
+// allApplied waits until every node has all that was confirmed, and not only a majority.
+func allApplied(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	c.CreateQueue(ctx, "late")
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {
 		var applied []float64
 		for _, n := range c.Nodes {
@@ -44,6 +43,13 @@ func late(t *testing.T, ctx context.Context, c *cluster.Cluster, hangs *cluster.
 		}
 		return nil
 	}))
+}
+
+// late has the other nodes confirm messages while one hangs, which then lacks them, and gives their ids.
+func late(t *testing.T, ctx context.Context, c *cluster.Cluster, hangs *cluster.Node) map[string]bool {
+	t.Helper()
+	c.CreateQueue(ctx, "late")
+	allApplied(t, c)
 	c.Freeze(hangs)
 	ids, q := map[string]bool{}, c.Client(0, true).Queue("late")
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {
@@ -148,6 +154,7 @@ func twoEmptied(t *testing.T, order []int, survivor int, running bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 3, 300)
+	allApplied(t, c)
 	left := c.Nodes[survivor-1]
 	for _, n := range c.Nodes {
 		if n != left || !running {

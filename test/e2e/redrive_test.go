@@ -35,10 +35,15 @@ func TestDeadLettersGoHome(t *testing.T) {
 	require.NoError(t, dead.Clear(ctx))
 	sent := kill(ctx, t, orders, dead, total)
 	total = len(sent)
-	active := func(q *client.Queue) int64 {
-		at, err := q.Attributes(ctx)
-		require.NoError(t, err)
-		return at.ActiveMsgNum
+	active := func(q *client.Queue) (n int64) {
+		require.NoError(t, cluster.Eventually(time.Minute, func() error {
+			at, err := q.Attributes(ctx)
+			if err == nil {
+				n = at.ActiveMsgNum
+			}
+			return err
+		}))
+		return n
 	}
 
 	job, err := dead.Redrive(ctx, client.JobOptions{Rate: max(total/10, 1)})
@@ -65,6 +70,10 @@ func TestDeadLettersGoHome(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, client.JobCancelled, job.State)
 	require.Eventually(t, func() bool { return active(dead)+active(orders) == int64(total) }, time.Minute, 100*time.Millisecond)
+	require.Eventually(t, func() bool { // until then no other job begins
+		jobs, err := sdk.Jobs(ctx)
+		return err == nil && jobs[0].Leaving == 0
+	}, time.Minute, 100*time.Millisecond)
 	require.NotZero(t, active(dead), "it was over before it was cancelled")
 
 	_, err = dead.Redrive(ctx, client.JobOptions{})

@@ -123,14 +123,8 @@ func (d *Demo) Serve(h http.Handler) (string, error) {
 	return "http://" + l.Addr().String(), nil
 }
 
-// Nobody is the address of a port on which nobody listens.
-func Nobody() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return "http://" + l.Addr().String(), l.Close()
-}
+// Nobody is an address at which nobody listens: the system gives this port to no one who asks for a free one.
+const Nobody = "http://127.0.0.1:1"
 
 // Say tells the reader of the program's output what happens.
 func Say(format string, args ...any) { fmt.Printf(format+"\n", args...) }

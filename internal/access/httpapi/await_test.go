@@ -31,8 +31,9 @@ func (s silent) Start(_ cmq.Caller, _, _ string, _ cmq.Call, done func(*cmq.Repl
 // TestSendTakesTooLong: a send that is not answered in time has failed, unless the answer comes just when it is given up.
 // The call is as new afterwards.
 func TestSendTakesTooLong(t *testing.T) {
-	r := newRig(t, func(c *Config) { c.CallTimeout = time.Millisecond })
+	r := newRig(t)
 	r.ok("CreateQueue", "queueName=q")
+	r.door.config.CallTimeout = time.Millisecond
 	for _, row := range []struct {
 		name   string
 		cancel func(done func(*cmq.Reply, error))

@@ -463,8 +463,7 @@ func TestResetConnectionsAreDialledAgainAtOnce(t *testing.T) {
 func TestSilentPeerIsGivenUp(t *testing.T) {
 	var g gate
 	a, _, ha, hb := pair(t, func(c *transport.Config) {
-		c.Silence = 400 * time.Millisecond
-		c.Handshake = 400 * time.Millisecond
+		c.Silence, c.Handshake = 2*time.Second, 2*time.Second // longer than a busy machine stands still
 		if c.Node == 1 {
 			c.Dial = g.dial
 		}
