@@ -74,15 +74,15 @@ OUTSIDE := test/e2e test/upgrade test/compat examples test/surface
 # These spend their time in nodes, which the tests of internal/node race already. `make race-all` races them too.
 FRONTS ?= cmd/cmq internal/console test/golden test/manual
 
-# The race detector crashes when goroutines of a synctest bubble meet timers that are due at once (golang/go#78156). These run without it.
-UNRACED := (TestNearSiteIsUsedWhileItIsThere|TestNoiseMovesNoClient|TestQueueGoesToTheSiteThatServesIt|TestOtherSiteIsLearned)
+# With more than one processor, the race detector crashes now and then when goroutines of a synctest bubble meet timers that are due
+# (golang/go#78156). It finds races with one too: it judges by what is synchronized, not by what runs at the same time.
+RACED := $(GO) test -race -vet=off -cpu 1 -parallel 4
 
 race: ## all tests, the end-to-end tests among them; nodes and SDK with the race detector
 	CMQ_E2E_MESSAGES=$(E2E_MESSAGES) CMQ_E2E_FAILOVERS=$(FAILOVER_RUNS) $(GO) test -vet=off -timeout 15m -p 2 $(OUTSIDE:%=./%) . $(FRONTS:%=./%) $(SERIAL:%=./%) & plain=$$!; \
-	export CGO_ENABLED=1 GOGC=300; $(GO) test -race -vet=off -timeout 15m -skip '^$(UNRACED)$$' -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
+	export CGO_ENABLED=1 GOGC=300; $(RACED) -timeout 15m -p $$(getconf _NPROCESSORS_ONLN) ./internal/node \
 		$$($(GO) list ./... | grep -v -e '/opencmq/cmq$$' $(SERIAL:%=-e '/%$$') $(OUTSIDE:%=-e '/%$$') $(FRONTS:%=-e '/%$$')) && \
-	$(GO) test -race -vet=off -run '^$(BESIDE)$$' $(WITH_BESIDE); raced=$$?; wait $$plain && exit $$raced
-	$(GO) test -vet=off -run '^$(UNRACED)$$' ./client
+	$(RACED) -run '^$(BESIDE)$$' $(WITH_BESIDE); raced=$$?; wait $$plain && exit $$raced
 
 race-all: ## the same, and commands, console and manual with the race detector too
 	$(MAKE) race FRONTS=

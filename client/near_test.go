@@ -66,7 +66,7 @@ func (s *twoSites) serve(host, queue string) (id uint64, on bool) {
 	trip, on := s.trips[host]
 	refused := queue != "" && s.refuses[host[0]] == queue
 	s.mu.Unlock()
-	if trip > 0 { // timers that are due at once, in several goroutines of a bubble, crash the race detector (golang/go#78156)
+	if trip > 0 {
 		<-time.After(trip)
 	}
 	if refused {
