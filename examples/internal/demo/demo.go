@@ -124,7 +124,7 @@ func (d *Demo) Serve(h http.Handler) (string, error) {
 }
 
 // Nobody is an address at which nobody listens: the system gives this port to no one who asks for a free one.
-const Nobody = "http://127.0.0.1:1"
+const Nobody = "http://127.0.0.1:4"
 
 // Say tells the reader of the program's output what happens.
 func Say(format string, args ...any) { fmt.Printf(format+"\n", args...) }
