@@ -60,7 +60,7 @@ type shard struct {
 	queue.Shard
 	version  uint64       // of the attributes
 	sub      *subscriber  // nil: it is a queue's
-	arrivals *[]arrival   // by from; nil: none
+	arrivals *[]arrival   // in order; nil: none
 	seat     *seat        // of its family; nil: it has none
 	adopts   bool         // messages have come with the ids that they had elsewhere
 	settled  uint64       // see Broker.turn

@@ -3,19 +3,28 @@ package broker
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 )
 
-// arrival says how far the dead messages of another shard have arrived here.
+// arrival says how far the dead messages of another shard have arrived here. There is one for each leap of that shard's numbers, because
+// they need not come in the order of their eras: when both sites have forced, the one that wins may have some of an era before the other's.
 type arrival struct {
 	from cmq.ShardID
 	next uint64 // transfer number wanted next
 }
 
-// from lists the shards of which something has arrived.
+// reach is how far from an arrival the numbers lie that it speaks of: more than a dead list holds, and less than a leap.
+const reach = leastLeap / 2
+
+func (a arrival) compare(b arrival) int {
+	return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.next, b.next))
+}
+
+// from lists the arrivals in order.
 func (s *shard) from() []arrival {
 	if s.arrivals == nil {
 		return nil
@@ -28,7 +37,7 @@ func (s *shard) from() []arrival {
 // above it means that messages would be lost and refuses them all. Those of [lo, hi) are to be stored now: all that are new, or
 // as many as room says there is room for.
 func (s *shard) accept(from cmq.ShardID, base, number uint64, n int, room func(n int) int) (lo, hi int, next uint64, err *cmq.Error) {
-	if next = max(base, s.wanted(from)); number > next {
+	if next = max(base, s.wanted(from, number)); number > next {
 		return 0, 0, next, cmq.ErrParameters
 	}
 	lo = int(min(next-number, uint64(n)))
@@ -43,21 +52,30 @@ func (s *shard) accept(from cmq.ShardID, base, number uint64, n int, room func(n
 	return lo, hi, next, nil
 }
 
-func (s *shard) arrival(from cmq.ShardID) (i int, found bool) {
-	return slices.BinarySearchFunc(s.from(), from, func(a arrival, from cmq.ShardID) int { return cmp.Compare(a.from, from) })
+// arrival finds the last one that has a number within reach, or where it belongs.
+func (s *shard) arrival(from cmq.ShardID, number uint64) (i int, found bool) {
+	list := s.from()
+	i = sort.Search(len(list), func(i int) bool {
+		a := list[i]
+		return a.from > from || a.from == from && a.next > number && a.next-number > reach
+	})
+	if i > 0 && list[i-1].from == from && number-min(number, list[i-1].next) <= reach {
+		return i - 1, true
+	}
+	return i, false
 }
 
-// wanted is the transfer number that is wanted next of a shard.
-func (s *shard) wanted(from cmq.ShardID) uint64 {
-	if i, found := s.arrival(from); found {
+// wanted is the transfer number that is wanted next of a shard, among those around this one.
+func (s *shard) wanted(from cmq.ShardID, around uint64) uint64 {
+	if i, found := s.arrival(from, around); found {
 		return s.from()[i].next
 	}
 	return 0
 }
 
-// arrived notes that what a shard has numbered below next is here.
+// arrived notes that what a shard has numbered below next, since its last leap, is here.
 func (s *shard) arrived(from cmq.ShardID, next uint64) {
-	i, found := s.arrival(from)
+	i, found := s.arrival(from, next)
 	if !found {
 		s.arrivals = new(slices.Insert(s.from(), i, arrival{from: from}))
 	}

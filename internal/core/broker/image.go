@@ -260,7 +260,7 @@ func (h *head) timeOf(family cmq.ShardID) int64 {
 func readArrivals(r *codec.Reader) (list []arrival) {
 	for n := r.Count(2); n > 0; n-- {
 		a := arrival{from: cmq.ShardID(r.Uvarint()), next: r.Uvarint()}
-		if k := len(list); k > 0 && list[k-1].from >= a.from {
+		if k := len(list); k > 0 && list[k-1].compare(a) >= 0 {
 			r.Fail()
 		}
 		list = append(list, a)

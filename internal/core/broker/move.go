@@ -46,7 +46,7 @@ func (b *Broker) adopt(s, from *shard, to cmq.ShardID, c *cmq.Move, r *Result, o
 	for i, id := range c.IDs {
 		number := c.Number + uint64(i)
 		waits, overdue := from.Waits(number)
-		if !waits || b.rules() >= cmq.Relocates && number < s.wanted(c.From) {
+		if !waits || b.rules() >= cmq.Relocates && number < s.wanted(c.From, number) {
 			continue
 		}
 		if overdue {

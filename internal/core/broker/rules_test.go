@@ -808,6 +808,15 @@ func TestTransferArrivesOnce(t *testing.T) {
 		{6, 6, 1, 7, 1, false},    // a gap of numbers that will not come
 		{0, 4, 2, 7, 0, false},    // late
 		{20, 18, 4, 22, 2, false}, // partly below the base
+
+		// Both sites have forced the source, and the one that wins has dead messages of an earlier era.
+		{34 << eraBits, 34 << eraBits, 1, 34<<eraBits + 1, 1, false},
+		{33 << eraBits, 33 << eraBits, 2, 33<<eraBits + 2, 2, false},
+		{33 << eraBits, 33 << eraBits, 2, 33<<eraBits + 2, 0, false},
+		{21, 21, 2, 23, 1, false},
+		{34 << eraBits, 34 << eraBits, 1, 34<<eraBits + 1, 0, false},
+		{35<<eraBits - 1, 35<<eraBits - 1, 2, 35<<eraBits + 1, 2, false}, // numbers outgrow their era
+		{35<<eraBits - 1, 35<<eraBits - 1, 2, 35<<eraBits + 1, 0, false},
 	} {
 		r := transfer(c.base, c.number, c.n)
 		if r.Number != c.want || r.N != c.stored || (r.Err != nil) != c.refused {
@@ -817,5 +826,5 @@ func TestTransferArrivesOnce(t *testing.T) {
 			t.Fatalf("%+v: %+v", c, s.out.Placed)
 		}
 	}
-	s.counts(8, 0, 0, 0)
+	s.counts(14, 0, 0, 0)
 }
