@@ -70,14 +70,26 @@ type base struct {
 	at, other site
 }
 
-// findBase chooses the cut. If each site has taken the family from the other, they agree up to the earlier one. But a cut that is of the
-// era which has ceded shows that they had met since, though the receipt for that may not have come.
+// findBase chooses the cut.
 func findBase(ctx context.Context, sites Sites, ceded *cmq.TwinStatus) (base, error) {
 	there, _, err := payload[cmq.TwinStatus](ctx, sites.There, ceded.Family, &cmq.Twin{Step: cmq.TwinShow, Topic: ceded.Topic})
-	if ceded.Cut != nil && (there.Cut == nil || ceded.Cut.Before(*there.Cut) && there.Cut.Era != ceded.Mark.Era) {
+	if ownCutCounts(ceded, there.Cut) {
 		return base{*ceded, sites.Here, sites.There}, err
 	}
 	return base{there, sites.There, sites.Here}, err
+}
+
+// ownCutCounts chooses between the cuts of two sites that have each taken the family from the other. They agree up to the earlier one. But a
+// cut that is of an era of the other site shows that they had met since that one's cut, though the receipt for that may not have come.
+func ownCutCounts(ceded *cmq.TwinStatus, other *cmq.Mark) bool {
+	switch own := ceded.Cut; {
+	case own == nil || other == nil:
+		return own != nil
+	case own.Before(*other):
+		return other.Era != ceded.Mark.Era
+	default:
+		return own.Era > other.Era && own.Era.By() == ceded.CededTo.By()
+	}
 }
 
 // readFamily fetches a state, piece by piece.

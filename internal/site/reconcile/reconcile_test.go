@@ -276,6 +276,23 @@ func TestCutThatTheTwinHasPassedDoesNotCount(t *testing.T) {
 	require.Equal(t, []string{"only-there pay never"}, told(first.lines()))
 }
 
+func TestCutThatTheTwinHasPassedDoesNotCountAtTheWinnerEither(t *testing.T) {
+	first, second := twoSites(t)
+	first.open(pay, attributes())
+	first.part(true)
+	second.take(18, pay)
+	second.send("at both")
+	second.deaf = func() bool { return first.service.Machine.Broker().TwinStatus(pay).Role == cmq.TwinStandby }
+	first.comeBack()
+	first.pass(2 * time.Second)
+	first.part(true)
+	first.take(33, pay)
+	first.consume(pay, 1)
+	second.take(50, pay)
+	first.comeBack()
+	require.Equal(t, []string{"deleted-there pay deleted waiting"}, told(second.lines()))
+}
+
 func TestWhatASynchronousQueueHeldBackIsNotConfirmed(t *testing.T) {
 	old, taker := twoSites(t)
 	a := attributes()
