@@ -181,7 +181,8 @@ func (p *sitePair) judgeLists() {
 		var of mention
 		for m, op := range ops {
 			listed := slices.ContainsFunc(kinds[m], func(k cmq.Doubt) bool { return slices.Contains(right, k) })
-			if !listed && !counted[m.shard] && !excused(m) && !t.early[op] && (first == nil || op.ID < first.ID || op == first && m.id < of.id) {
+			listed = listed || counted[m.shard] || counted[p.familyOf(m.shard).q.shard]
+			if !listed && !excused(m) && !t.early[op] && (first == nil || op.ID < first.ID || op == first && m.id < of.id) {
 				first, of = op, m
 			}
 		}

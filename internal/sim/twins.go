@@ -79,12 +79,13 @@ func (p *sitePair) changes(l *lineage, s *site, was side) {
 	switch {
 	case (now.Role == cmq.TwinActive || now.Role == cmq.TwinCeded) && now.Mark.Era != 0 && !known: // one entry may take it and cede
 		f := fork{from: was.Mark, site: s, at: p.w.now}
-		if now.Cut != nil && was.Cut == nil {
+		if now.Cut != nil && (was.Cut == nil || *was.Cut != *now.Cut) {
 			f.from = *now.Cut
 		} else if now.Cut == nil && was.Role == cmq.TwinStandby { // the same entry has handed it over
 			f.from.Number = now.Mark.Number - 1
 		}
 		f.blank = f.from.Number == 0
+		l.copiedWhole = l.copiedWhole || f.blank && was.Role == cmq.TwinCeded // by the same entry
 		l.revived = l.revived || was.Role == cmq.TwinCeded || l.takenFrom(s, f.from.Era) != 0
 		l.forks[now.Mark.Era] = f
 		p.w.stats.hit("families taken, " + string(cmp.Or(was.Role, "unknown")))
