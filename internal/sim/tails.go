@@ -159,7 +159,7 @@ func (p *sitePair) undo() {
 	tails := slices.DeleteFunc(slices.Clone(p.stamps), func(st *stamp) bool { return !st.undone() })
 	for _, st := range p.stamps {
 		for _, id := range st.carried {
-			h.Unsure[id] = h.Unsure[id] || st.undone() || st.of.revived
+			h.Unsure[id] = h.Unsure[id] || st.undone()
 		}
 	}
 	if p.w.cfg.Mode == Safety {
