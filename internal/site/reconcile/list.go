@@ -80,7 +80,8 @@ func findBase(ctx context.Context, sites Sites, ceded *cmq.TwinStatus) (base, er
 }
 
 // ownCutCounts chooses between the cuts of two sites that have each taken the family from the other. They agree up to the earlier one. But a
-// cut that is of an era of the other site shows that they had met since that one's cut, though the receipt for that may not have come.
+// cut that is of an era of the other site shows that they had met since that one's cut, though the receipt for that may not have come. A blank
+// cut there may be newer than any: that site may have dropped its copy, to be seeded.
 func ownCutCounts(ceded *cmq.TwinStatus, other *cmq.Mark) bool {
 	switch own := ceded.Cut; {
 	case own == nil || other == nil:
@@ -88,7 +89,7 @@ func ownCutCounts(ceded *cmq.TwinStatus, other *cmq.Mark) bool {
 	case own.Before(*other):
 		return other.Era != ceded.Mark.Era
 	default:
-		return own.Era > other.Era && own.Era.By() == ceded.CededTo.By()
+		return other.Number > 0 && own.Era > other.Era && own.Era.By() == ceded.CededTo.By()
 	}
 }
 

@@ -293,6 +293,11 @@ func TestCutThatTheTwinHasPassedDoesNotCountAtTheWinnerEither(t *testing.T) {
 	require.Equal(t, []string{"deleted-there pay deleted waiting"}, told(second.lines()))
 }
 
+func TestBlankCutOfTheWinnerCountsThoughTheSitesHadMet(t *testing.T) {
+	ceded := &cmq.TwinStatus{Mark: cmq.Mark{Era: 33, Number: 9}, Cut: &cmq.Mark{Era: 18, Number: 5}, CededTo: 50}
+	require.False(t, ownCutCounts(ceded, &cmq.Mark{}), "what the own cut has would be missing there, without a line")
+}
+
 func TestWhatASynchronousQueueHeldBackIsNotConfirmed(t *testing.T) {
 	old, taker := twoSites(t)
 	a := attributes()
