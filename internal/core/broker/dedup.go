@@ -37,7 +37,7 @@ func (s *shard) from() []arrival {
 // above it means that messages would be lost and refuses them all. Those of [lo, hi) are to be stored now: all that are new, or
 // as many as room says there is room for.
 func (s *shard) accept(from cmq.ShardID, base, number uint64, n int, room func(n int) int) (lo, hi int, next uint64, err *cmq.Error) {
-	if next = max(base, s.wanted(from, number)); number > next {
+	if next = max(base, s.wanted(from, base)); number > next {
 		return 0, 0, next, cmq.ErrParameters
 	}
 	lo = int(min(next-number, uint64(n)))
