@@ -259,8 +259,9 @@ func TestIfBothHaveForcedTheEarlierCutCounts(t *testing.T) {
 	require.Empty(t, second.lines())
 }
 
-func TestCutThatTheTwinHasPassedDoesNotCount(t *testing.T) {
-	first, second := twoSites(t)
+// metUnheard gives two parted sites. The second has forced, and keeps its cut although the first has come back since.
+func metUnheard(t *testing.T) (first, second *rig) {
+	first, second = twoSites(t)
 	first.open(pay, attributes())
 	first.part(true)
 	second.take(18, pay)
@@ -270,6 +271,11 @@ func TestCutThatTheTwinHasPassedDoesNotCount(t *testing.T) {
 	first.pass(2 * time.Second)
 	require.True(t, second.deaf(), "it is seeded, and the other site does not know")
 	first.part(true)
+	return first, second
+}
+
+func TestCutThatTheTwinHasPassedDoesNotCount(t *testing.T) {
+	first, second := metUnheard(t)
 	second.send("only")
 	first.take(33, pay)
 	second.comeBack()
@@ -277,15 +283,7 @@ func TestCutThatTheTwinHasPassedDoesNotCount(t *testing.T) {
 }
 
 func TestCutThatTheTwinHasPassedDoesNotCountAtTheWinnerEither(t *testing.T) {
-	first, second := twoSites(t)
-	first.open(pay, attributes())
-	first.part(true)
-	second.take(18, pay)
-	second.send("at both")
-	second.deaf = func() bool { return first.service.Machine.Broker().TwinStatus(pay).Role == cmq.TwinStandby }
-	first.comeBack()
-	first.pass(2 * time.Second)
-	first.part(true)
+	first, second := metUnheard(t)
 	first.take(33, pay)
 	first.consume(pay, 1)
 	second.take(50, pay)
