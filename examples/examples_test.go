@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package examples has the scenario programs: what cmq is made for, each as a program that uses nothing but the public SDK
 // and checks that it came out as it should. The test runs them as anybody would, against a server.
 package examples
