@@ -10,13 +10,26 @@ import "time"
 // upgraded one by one, and each can go back, until the operator puts the newest level in force.
 type Level uint16
 
-// The levels.
+// The levels. The formats and rules of a released level never change.
 const (
 	FirstLevel Level = 1 // release 0.1.0
 	Level2     Level = 2 // release 0.2.0
+	Level3     Level = 3 // release 0.3.0; so far it has the formats and rules of level 2
 
-	NewestLevel = Level2
+	// NewestLevel is the highest level that this program reads and writes. It never decides whether a feature is available: a cluster
+	// that is not finalized runs at a lower level. A feature compares the level in force with its own constant below.
+	NewestLevel = Level3
 )
+
+// ForCopies is the level at which a set that runs at level l writes the state and the operations of a queue or topic for a copy of it,
+// in another set or at the other site.
+//
+// It is at most level 2, because linked sites are upgraded and finalized independently and do not tell each other their levels. Release
+// 0.2.0 refuses a batch or a state of a higher level, so replication to it would stop.
+//
+// This is correct only while higher levels store a queue as level 2 does and apply its operations by the same rules. A level that changes
+// either must first make the sites exchange their levels, and must not come into force before the other site knows it.
+func (l Level) ForCopies() Level { return min(l, Level2) }
 
 // Release is the first one whose programs know the level; empty: this program does not.
 func (l Level) Release() string {
@@ -25,6 +38,8 @@ func (l Level) Release() string {
 		return "0.1.0"
 	case Level2:
 		return "0.2.0"
+	case Level3:
+		return "0.3.0"
 	}
 	return ""
 }

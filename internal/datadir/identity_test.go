@@ -110,7 +110,7 @@ func TestLevelsNeedPrograms(t *testing.T) {
 
 	put(t, fsys, `{"cluster":"cmq (…)","name":"cmq","node":3,"level":9,"release":"0.9.0"}`)
 	_, err = Claim(fsys, "/data", Identity{Cluster: "cmq", Node: 3})
-	require.ErrorContains(t, err, "the data is of level 9, and this program knows levels up to 2: start cmq 0.9.0 or newer")
+	require.ErrorContains(t, err, "the data is of level 9, and this program knows levels up to 3: start cmq 0.9.0 or newer")
 }
 
 // TestNewDirectoryOutlivesAPowerCut with what was promised in it: its name must be as durable as its files.

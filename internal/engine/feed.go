@@ -138,7 +138,7 @@ func fieldsOfPieces(f *codec.Form, p *command.Pieces) { p.Fields(f) }
 
 func newPiece(level cmq.Level) *command.Builder {
 	b := command.NewBuilder()
-	b.Reset(command.Header{Level: level})
+	b.Reset(command.Header{Level: level.ForCopies()})
 	return b
 }
 

@@ -38,7 +38,15 @@ func (w *wire) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 		}
 		w.bytes += len(parcels)
 		reply := w.to.do(cmq.Request{Call: &cmq.Trail{Parcels: parcels}})
-		if list, _ := command.ReadParcels(parcels); reply.Err != nil { // as the gate answers
+		list, _ := command.ReadParcels(parcels)
+		for _, parcel := range list {
+			for _, change := range parcel.Changes {
+				batch, err := command.Parse(change.Batch)
+				require.NoError(w.to.t, err)
+				require.Equal(w.to.t, cmq.Level2, batch.Level, "the other site may run release 0.2.0")
+			}
+		}
+		if reply.Err != nil { // as the gate answers
 			reply.Payload = make(command.Receipts, len(list)).Encode()
 		}
 		done(reply.Payload, nil)

@@ -24,7 +24,7 @@ type Family struct {
 // Freeze takes the state of a family that has a seat, at the set's time now. That costs little, see queue's Freeze.
 func (b *Broker) Freeze(family cmq.ShardID, now int64) *Family {
 	t := b.seatOf(family)
-	f := &Family{level: b.level, set: b.set, time: t.at(b.time), standing: t.standing, members: b.members(family)}
+	f := &Family{level: b.level.ForCopies(), set: b.set, time: t.at(b.time), standing: t.standing, members: b.members(family)}
 	f.clock.shown, f.clock.away = b.ShownOf(family), b.AbsencesOf(family, b.time)
 	if t.role == Yielded { // nobody has been able to receive since
 		f.time = t.at(b.at(now))

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"bytes"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -36,6 +38,33 @@ func TestLevelsNobodyKnowsYetAreRefusedByName(t *testing.T) {
 	r.b.level = cmq.NewestLevel + 1
 	if _, err := Decode(7, r.b.Encode(), Options{}); err == nil || !strings.Contains(err.Error(), "this program knows levels up to") {
 		t.Error(err)
+	}
+}
+
+// Linked sites do not know each other's level. So what a set gives to the copy of a queue must be readable by release 0.2.0, and a copy at level 2
+// that applies the same operations must reach the same state. If this test fails for a new format or rule, see cmq.Level.ForCopies.
+func TestCopiesAreTheSameAtEveryLevelWithSites(t *testing.T) {
+	var want [][]byte
+	for level := cmq.HasSites; level <= cmq.NewestLevel; level++ {
+		l := life{rig: newRig(t), Rand: rand.New(rand.NewPCG(5, 6)), epochs: []uint64{0}, now: 1_000_000}
+		l.one(l.now, command.Op{Call: &cmq.Raise{Level: level}})
+		l.open()
+		for range 1000 {
+			l.step()
+		}
+		var got [][]byte
+		for _, id := range shardIDs {
+			got = append(got, l.b.shards[id].appendImage(nil, level))
+		}
+		family := shardIDs[0]
+		l.one(l.now, command.Op{Shard: family, Call: &cmq.Handover{Step: cmq.StepShip, Epoch: 2}})
+		got = append(got, l.b.Freeze(family, l.now).Encode())
+		if level == cmq.HasSites {
+			want = got
+		}
+		if !slices.EqualFunc(got, want, bytes.Equal) {
+			t.Errorf("the state of a queue at level %d differs from its state at level %d", level, cmq.HasSites)
+		}
 	}
 }
 

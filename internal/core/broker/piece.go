@@ -30,7 +30,7 @@ func (b *Broker) Pieces(batch *command.Batch, out *Output, wanted func(cmq.Shard
 		c := of[family]
 		if c == nil {
 			c = &cutting{family: family}
-			c.Reset(command.Header{Level: b.level})
+			c.Reset(command.Header{Level: b.level.ForCopies()})
 			of[family], all = c, append(all, c)
 		}
 		if messages, c.err = b.named(messages[:0], batch, op.First, slots, c.err); c.err == nil {

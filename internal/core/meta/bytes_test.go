@@ -23,7 +23,7 @@ func TestBytes(t *testing.T) {
 	s := lived(t)
 	image := s.Encode()
 	golden.Bytes(t, "image of the controller", image[4], image)
-	s.Apply(&Raise{cmq.NewestLevel}, start+7)
+	s.Apply(&Raise{cmq.Level2}, start+7)
 	s.Apply(&SetQuotas{2, Quotas{6, 7, 8, time.Hour, 2 * time.Hour}}, start+8)
 	s.Apply(&PutKey{cmq.AccessKey{ID: "new", Secret: "s", Owner: owner, Enabled: true}}, start+9)
 	s.Apply(&UseKeys{[]string{"new"}}, start+10)
