@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/client"
+	testcluster "github.com/opencmq/cmq/test/cluster"
 )
 
 // peek: how long it takes to look at messages anywhere in a long queue, to find one by its id, and to search for a text; and what those who
@@ -117,7 +118,7 @@ func (o *options) sendBeside(cl *client.Client, queue, what string, do func(cont
 			}
 		}()
 		s := startSteady(cl, queue, 8, 10*time.Millisecond)
-		<-time.After(time.Duration(o.seconds) * time.Second / 5)
+		testcluster.Elapse(time.Duration(o.seconds) * time.Second / 5) // the window of measurement
 		s.stop()
 		stop()
 		<-done

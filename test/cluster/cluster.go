@@ -78,17 +78,6 @@ type Node struct {
 	exited      chan struct{} // closed when cmd has ended
 }
 
-// Build compiles cmq into dir, as for a release, and returns the path of the binary.
-func Build(dir string) (string, error) {
-	binary := filepath.Join(dir, "cmq")
-	build := exec.Command("go", "build", "-o", binary, "github.com/opencmq/cmq/cmd/cmq")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return binary, nil
-}
-
 // Start starts a cluster and waits until all nodes are ready.
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
@@ -156,15 +145,13 @@ func addresses(t testing.TB, o *Options) (addrs []string, enter [][]string) {
 	return addrs, enter
 }
 
-// freeAddresses finds ports that are free. They stay so until the servers take them, and while a server is down: the host is
-// this process's own.
+// freeAddresses reserves addresses for servers.
 func freeAddresses(t testing.TB, n int) []string {
 	var addrs []string
 	for range n {
-		l, err := loopback.Listen()
+		addr, err := loopback.Reserve()
 		require.NoError(t, err)
-		defer l.Close()
-		addrs = append(addrs, l.Addr().String())
+		addrs = append(addrs, addr)
 	}
 	return addrs
 }
@@ -373,14 +360,14 @@ func SetOf(t testing.TB, msgID string) uint64 {
 }
 
 // Client makes a client that begins with the i-th node, counted from 0, and, if all, goes to the others when it is
-// away. It repeats nothing by itself.
-func (c *Cluster) Client(i int, all bool) *client.Client {
+// away. It repeats nothing by itself, and waits five seconds for an answer unless more options say otherwise.
+func (c *Cluster) Client(i int, all bool, more ...client.Option) *client.Client {
 	//lint:ignore SA1019 servers and many of these clients share a processor
 	opts := []client.Option{client.WithTransport(client.NewLeanTransport()), client.WithTimeout(5 * time.Second), client.WithRetries(0)}
 	for k := 1; all && k < len(c.Nodes); k++ {
 		opts = append(opts, client.WithEndpoints("http://"+c.Nodes[(i+k)%len(c.Nodes)].HTTP))
 	}
-	cl, err := client.New("http://"+c.Nodes[i%len(c.Nodes)].HTTP, SecretID, SecretKey, opts...)
+	cl, err := client.New("http://"+c.Nodes[i%len(c.Nodes)].HTTP, SecretID, SecretKey, append(opts, more...)...)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { cl.Close() })
 	return cl
@@ -402,17 +389,7 @@ func (c *Cluster) SDK(tcp bool, opts ...client.Option) *client.Client {
 	return cl
 }
 
-// CreateQueue makes a queue whose locks are short, so that messages a killed client or node held come back soon.
-func (c *Cluster) CreateQueue(ctx context.Context, name string) {
-	c.t.Helper()
-	lock := 5 * time.Second
-	require.NoError(c.t, Eventually(30*time.Second, func() error {
-		_, err := c.Client(0, true).CreateQueue(ctx, name, client.Settings{VisibilityTimeout: &lock})
-		return err
-	}))
-}
-
-// Size reads a number from the environment, so that make can ask for more than make test does.
+// Size reads a number from the environment, so that a soak can ask for more than the usual run does.
 func Size(t testing.TB, name string, usual int) int {
 	s := os.Getenv(name)
 	if s == "" {
@@ -429,10 +406,10 @@ type final struct{ error }
 // Final marks an error that ends Eventually at once.
 func Final(err error) error { return final{err} }
 
-// Eventually asks again until there is no error, and returns the last one when limit is over.
+// Eventually asks again until there is no error, and returns the last one when limit is over. The pause between two attempts is a twentieth of
+// the time that has passed, from 20 to 250 ms, so that a long wait leaves the processors to the servers.
 func Eventually(limit time.Duration, f func() error) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
+	began := time.Now()
 	deadline := time.After(limit)
 	for {
 		err := f()
@@ -440,7 +417,7 @@ func Eventually(limit time.Duration, f func() error) error {
 			return err
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(min(max(time.Since(began)/20, 20*time.Millisecond), 250*time.Millisecond)):
 		case <-deadline:
 			return errors.Join(fmt.Errorf("not within %s", limit), err)
 		}

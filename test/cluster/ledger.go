@@ -33,6 +33,7 @@ type Ledger struct {
 type message struct {
 	id      string    // "": the send was not confirmed
 	seen    bool      // was received
+	count   int       // the highest dequeue count that it came with
 	came    string    // the id it was received with first
 	tried   bool      // a delete was sent, so that it may be gone
 	refused bool      // every send of it surely was
@@ -47,6 +48,8 @@ type Totals struct {
 	Refused    int // sends that surely were not stored
 	Deleted    int // deletes confirmed
 	Deliveries int
+	Seen       int // messages that were delivered at least once
+	Dequeues   int // sum of their dequeue counts, which include deliveries whose answer was lost
 	Duplicates int // deliveries of a message that had been delivered before and whose delete was not confirmed
 	Returned   int // deliveries of a message whose delete was confirmed before they were asked for
 	Damaged    int // deliveries with a body or id that is not what was sent
@@ -265,6 +268,11 @@ func (l *Ledger) saw(d *client.Message, asked time.Time) (first bool) {
 	}
 	if first = !m.seen; first {
 		m.came = d.ID
+		l.totals.Seen++
+	}
+	if d.DequeueCount > m.count {
+		l.totals.Dequeues += d.DequeueCount - m.count
+		m.count = d.DequeueCount
 	}
 	m.seen = true
 	return first

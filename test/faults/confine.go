@@ -25,7 +25,8 @@ const (
 )
 
 // Confine runs the rest of the test process in namespaces of its own for mounts and processes, so that its processes and
-// its mounts end with it, however it ended; then its files are removed. Where Privileged skips it does nothing.
+// its mounts end with it, however it ended; then its files are removed. Without root or a program that
+// the tests need, it ends the process with a message that says what is missing.
 //
 //	outer    what go test started; passes signals on
 //	keeper   has the mount namespace, undoes what is left (keeper.go)
@@ -34,9 +35,7 @@ const (
 //
 // If one of the first three is killed, the others end, too. Only in inner does Confine return: the others exit as inner did.
 func Confine() {
-	if missing() != nil {
-		return
-	}
+	must("the fault tests need root, loop devices, FUSE and the packages e2fsprogs, strace, iproute2 and util-linux", missing())
 	if os.Getenv(confined) != "" {
 		must("mount /proc", unix.Mount("proc", "/proc", "proc", 0, ""))
 		must("start the canary", startCanary(os.NewFile(inherited, "canary")))

@@ -16,7 +16,6 @@ import (
 // returns what gives it its old limit back.
 func Descriptors(t testing.TB, pid, spare int) (restore func()) {
 	t.Helper()
-	Privileged(t)
 	entries, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 	require.NoError(t, err)
 	open := make(map[string]bool)

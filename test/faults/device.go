@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/opencmq/cmq/test/cluster"
 )
 
 // sectorSize is what a disk writes whole or not at all.
@@ -193,7 +195,7 @@ func (d *Device) linger(delay func(*illness) time.Duration) {
 	by := delay(&d.ill)
 	d.mu.Unlock()
 	if by > 0 {
-		<-time.After(by)
+		cluster.Elapse(by)
 	}
 }
 

@@ -56,7 +56,6 @@ type Disk struct {
 // NewDisk makes a file system and mounts it. Its file takes only as much room as was written to it.
 func NewDisk(t testing.TB, o DiskOptions) *Disk {
 	t.Helper()
-	Privileged(t)
 	if o.Size == 0 {
 		o.Size = 256 << 20
 	}

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/cluster"
 )
 
 func write(t *testing.T, name, text string, synced bool) {
@@ -93,7 +95,7 @@ func cutStreams(t *testing.T, d *Disk) {
 		streams[i], promised[i] = startVictim(t, file(i)), make(chan uint64, 1)
 		go func() { promised[i] <- streams[i].stream() }()
 	}
-	<-time.After(3*time.Millisecond + rand.N(8*time.Millisecond))
+	cluster.Elapse(3*time.Millisecond + rand.N(8*time.Millisecond)) // the moment of the power cut
 	if d.Device == nil {
 		for _, p := range streams {
 			Stop(t, p.cmd.Process.Pid)
@@ -101,7 +103,7 @@ func cutStreams(t *testing.T, d *Disk) {
 	}
 	d.Cut()
 	if d.Device != nil {
-		<-time.After(rand.N(5 * time.Millisecond))
+		cluster.Elapse(rand.N(5 * time.Millisecond)) // the processes outlive the disk
 	}
 	for _, p := range streams {
 		require.NoError(t, p.cmd.Process.Kill())

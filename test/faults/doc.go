@@ -3,7 +3,7 @@
 // or are slow; a Flip of one byte of a file; Descriptors that run out. Each has a test of its own that shows that it
 // bites.
 //
-// Tests call Privileged first, which skips them where they may not do that: they mount file systems and trace
-// processes, so they run as root, and only when CMQ_FAULTS is set, as make test-faults does. Everything they do is
-// undone when the test ends. Confine, which TestMain calls through Run, makes that sure even if the test process is killed.
+// The tests mount file systems and trace processes, so they need root and have the build tag faults: go test -tags faults ./test/faults.
+// Everything they do is undone when the test ends. Confine, which TestMain calls through Run, makes that sure even if the test process is
+// killed. It also fails the run at once if root or a program is missing.
 package faults

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -40,7 +40,7 @@ func TestFailedSyncs(t *testing.T) {
 			whole(t, s.Cluster, node)
 			moreConfirms(t, s.l, 50)
 		} else {
-			<-time.After(rand.N(300 * time.Millisecond)) // somewhere in its recovery
+			cluster.Elapse(rand.N(300 * time.Millisecond)) // somewhere in its recovery
 		}
 		cutPower(t, s.Cluster, s.disks, []int{i})
 		s.Kill(node)
@@ -125,7 +125,7 @@ func TestNoDescriptorsForNodes(t *testing.T) {
 		return errors.New("no node has needed a file yet")
 	}))
 	s.stillRun()
-	<-time.After(3 * time.Second)
+	cluster.Elapse(3 * time.Second) // the duration of the fault
 	s.stillRun()
 	for _, r := range restore {
 		r()

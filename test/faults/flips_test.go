@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -142,7 +142,6 @@ func healed(t *testing.T, c *cluster.Cluster, n *cluster.Node, flips []Flip) tim
 // Bytes of one of three nodes change, half of them while it runs and half while it is stopped, under load and while others
 // look at a backlog: all are found and put right, and nobody gets one.
 func TestFlippedBytes(t *testing.T) {
-	Privileged(t)
 	total := cluster.Size(t, "CMQ_FLIPS", 10)
 	const queues, round = 3, 10
 	c := cluster.Start(t, cluster.Options{Binary: cmq, Config: eager})

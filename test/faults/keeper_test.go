@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -216,7 +216,6 @@ func loopInfo(name string) (unix.LoopInfo64, error) {
 // ever serve again, goes with all it had: processes, mounts, connections, loop devices, files. So it does whichever of its
 // three processes is killed, but for the keeper itself.
 func TestKilledInTheMiddle(t *testing.T) {
-	Privileged(t)
 	if how := os.Getenv(held); how != "" {
 		holdUp(t, how)
 	}
@@ -236,7 +235,6 @@ func TestKilledInTheMiddle(t *testing.T) {
 
 // One that fails, or ends without undoing anything, leaves nothing, either, and its exit code is what go test gets.
 func TestEndedInTheMiddle(t *testing.T) {
-	Privileged(t)
 	f := startHeld(t, "silent")
 	require.NoError(t, syscall.Kill(f.outer.Process.Pid, syscall.SIGTERM)) // which is passed on, and makes a Go program exit
 	var exit *exec.ExitError

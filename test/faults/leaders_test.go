@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -77,7 +77,6 @@ func ways() []way {
 
 // The leader of a queue goes, in every way there is. How long does a client get nothing done?
 func TestLeaderGoes(t *testing.T) {
-	Privileged(t)
 	if !InNetwork(t, cmq) {
 		return
 	}
@@ -154,7 +153,6 @@ func (t tally) row(who string) string {
 // Two nodes do not hear each other, and both reach the third: every set has a majority that does. Somebody else may take over once; then
 // everything stays as it is, and the clients of all nodes get on.
 func TestOneLinkIsBroken(t *testing.T) {
-	Privileged(t)
 	if !InNetwork(t, cmq) {
 		return
 	}
@@ -183,7 +181,7 @@ func TestOneLinkIsBroken(t *testing.T) {
 		calm := false
 		for range 3 { // a set may go back to the node that is to lead it, once
 			before := terms()
-			gaps.add(w.Gaps(func() { <-time.After(10 * time.Second) }), 0)
+			gaps.add(w.Gaps(func() { cluster.Elapse(10 * time.Second) }), 0)
 			if calm = terms() == before; calm {
 				break
 			}

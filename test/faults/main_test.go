@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -144,7 +144,6 @@ func (p *program) do(what string) (syscall.Errno, time.Duration) {
 
 // The mounts of these tests are seen by nobody else, and go with the process, as do its children.
 func TestConfined(t *testing.T) {
-	Privileged(t)
 	own, err := os.Readlink("/proc/self/ns/mnt")
 	require.NoError(t, err)
 	require.NotEmpty(t, os.Getenv(confined))

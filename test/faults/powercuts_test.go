@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -21,7 +21,6 @@ const smallFiles = "storage:\n  segment_bytes: 1048576\n  cache_bytes: 1048576\n
 // onDisks starts three nodes, each with its data on a disk of its own.
 func onDisks(t *testing.T, o DiskOptions, config string) (*cluster.Cluster, []*Disk) {
 	t.Helper()
-	Privileged(t)
 	var disks []*Disk
 	for range 3 {
 		disks = append(disks, NewDisk(t, o))
@@ -85,7 +84,7 @@ func powerCuts(t *testing.T, o DiskOptions, cuts int, what string, pick func() [
 		cut(victims)
 		if n%4 == 3 && n+1 < cuts {
 			n++
-			<-time.After(rand.N(150 * time.Millisecond))
+			cluster.Elapse(rand.N(150 * time.Millisecond)) // the second cut comes at a random moment of the recovery
 			cut(victims)
 		}
 		for _, i := range victims {
@@ -126,7 +125,7 @@ func cutPower(t *testing.T, c *cluster.Cluster, disks []*Disk, victims []int) {
 		disks[i].Cut()
 	}
 	if disks[victims[0]].Device != nil {
-		<-time.After(rand.N(20 * time.Millisecond))
+		cluster.Elapse(rand.N(20 * time.Millisecond))
 	}
 	for _, i := range victims {
 		c.Doom(c.Nodes[i])

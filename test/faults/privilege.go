@@ -8,16 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"testing"
 )
 
 // missing says what these tests need and do not have; nil if nothing is missing.
 func missing() error {
-	if os.Getenv("CMQ_FAULTS") == "" {
-		return errors.New("CMQ_FAULTS is not set (make test-faults sets it)")
-	}
 	if os.Geteuid() != 0 {
-		return errors.New("not root")
+		return errors.New("the process does not run as root")
 	}
 	for _, dev := range []string{"/dev/loop-control", "/dev/fuse"} {
 		if _, err := os.Stat(dev); err != nil {
@@ -30,14 +26,6 @@ func missing() error {
 		}
 	}
 	return nil
-}
-
-// Privileged skips the test where it may not break things: it says what is missing.
-func Privileged(t testing.TB) {
-	t.Helper()
-	if err := missing(); err != nil {
-		t.Skipf("fault tests mount file systems and trace processes, which is not possible here: %v", err)
-	}
 }
 
 // place is where the files of disks are made: CMQ_FAULTS_DIR, or in memory, where syncs are quick and a power cut is the

@@ -16,9 +16,6 @@ func Run(m *testing.M, binary *string) int {
 		return m.Run()
 	}
 	Confine()
-	if missing() != nil {
-		return m.Run() // all tests are skipped
-	}
 	dir, err := os.MkdirTemp("", "cmq-faults-")
 	if err == nil {
 		defer os.RemoveAll(dir)

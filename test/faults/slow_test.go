@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -31,9 +31,9 @@ func TestHungDisks(t *testing.T) {
 				g.take()
 				d := s.disks[old.ID-1]
 				d.Freeze()
-				thaw := time.After(lasts)
+				thaw := time.Now().Add(lasts)
 				led := cluster.Eventually(20*time.Second, func() error { return s.ledByOther(old) })
-				<-thaw
+				cluster.Elapse(time.Until(thaw))
 				d.Thaw()
 				require.NoError(t, led)
 				moreConfirms(t, s.l, 200)
@@ -66,7 +66,7 @@ func TestSlowDisks(t *testing.T) {
 	moreConfirms(t, s.l, 100)
 	before := s.l.Totals().Confirmed
 	flushes := slow.Stats().Flushes
-	<-time.After(5 * time.Second)
+	cluster.Elapse(5 * time.Second) // the window of measurement
 	confirmed, flushed := s.l.Totals().Confirmed-before, slow.Stats().Flushes-flushes
 	require.NoError(t, s.ledByOther(old))
 	require.Greater(t, confirmed, 500, "confirmed while the slow disk flushed %d times", flushed)

@@ -43,7 +43,6 @@ func Slow(t testing.TB, pid int, calls string, by time.Duration) *Syscalls {
 
 func inject(t testing.TB, pid int, calls, action string) *Syscalls {
 	t.Helper()
-	Privileged(t)
 	s := &Syscalls{t: t, done: make(chan struct{})}
 	s.cmd = exec.Command("strace", "-f", "-p", fmt.Sprint(pid), "-o", os.DevNull, "-e", "trace="+calls, "-e", "inject="+calls+":"+action)
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package faults
 
@@ -51,7 +51,6 @@ func settled(t *testing.T, of *cluster.Node, is func(replicas map[int]int) error
 // TestZoneIsCutOff: one of three zones with two nodes each is cut off for CMQ_ZONE_SECONDS, in turn each of them. Clients go on, its replicas stay, and nothing
 // is lost. Then one node alone is away for longer than cluster.replace_after, and replaced by itself.
 func TestZoneIsCutOff(t *testing.T) {
-	Privileged(t)
 	if !InNetwork(t, cmq) {
 		return
 	}

@@ -35,3 +35,19 @@ func TestClosedPortIsFreeLater(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, again.Close())
 }
+
+func TestReserveSkipsPortsThatAreReservedOrInUse(t *testing.T) {
+	first, err := Reserve()
+	require.NoError(t, err)
+	second, err := Reserve()
+	require.NoError(t, err)
+	require.NotEqual(t, first, second)
+
+	l, err := net.Listen("tcp", second)
+	require.NoError(t, err)
+	defer l.Close()
+	reserved().Add(ports - 1) // the next candidate is second again
+	third, err := Reserve()
+	require.NoError(t, err)
+	require.NotContains(t, []string{first, second}, third)
+}

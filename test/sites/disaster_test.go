@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package sites
 
@@ -87,7 +87,7 @@ func (s *survivors) round(number int) {
 	producers := s.j.produce(s.t, cluster.Size(s.t, "CMQ_E2E_RATE", 400), 1024, doomedQueues, old, heir)
 	doomed, spared := s.consumers(old), s.consumers(heir)
 	s.destroy(d)
-	lasting(100 * time.Millisecond) // its last answers arrive
+	cluster.Elapse(100 * time.Millisecond) // its last answers arrive
 	for _, l := range doomed {
 		l.abort()
 	}
@@ -97,7 +97,7 @@ func (s *survivors) round(number int) {
 	if !withDisks {
 		old.restart()
 	}
-	lasting(500 * time.Millisecond)
+	cluster.Elapse(500 * time.Millisecond)
 	producers.abort()
 	spared = append(spared, s.j.consume(s.t, 0, sluggishQueues, heir))
 	heir.emptied(doomedQueues, patience)
@@ -125,14 +125,14 @@ func (s *survivors) consumers(at *site) []*load {
 
 // destroy kills the active site, right after a look at its gauge.
 func (s *survivors) destroy(d *disaster) {
-	lasting(time.Second + rand.N(time.Second))
+	cluster.Elapse(time.Second + rand.N(time.Second))
 	if rand.N(4) > 0 {
 		s.n.cut(placeA, placeB)
-		lasting(rand.N(time.Second))
+		cluster.Elapse(rand.N(time.Second))
 	}
 	d.sampled = time.Now()
 	d.gauge = s.active.behind()
-	lasting(rand.N(20 * time.Millisecond))
+	cluster.Elapse(rand.N(20 * time.Millisecond))
 	s.active.KillAll()
 }
 

@@ -2,6 +2,6 @@
 // them as their users do: through the command line, the metrics and the SDK. Each test prints its figures beside their goals, and fails if one is
 // missed.
 //
-// The tests run where those of package faults do, and need wirefilter and vde_plug as well. Each has a target in the Makefile, which gives it
-// its full size.
+// The tests have the build tag faults. They need what the tests of package faults need, and wirefilter and vde_plug as well. make soak runs
+// them at their full size.
 package sites

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package sites
 
@@ -25,7 +25,7 @@ func TestCostOfSync(t *testing.T) {
 
 	measure := func(what string) (roundTrips float64) {
 		producers := j.produce(t, rate, 1024, queues, a)
-		lasting(2 * time.Second) // connections are made
+		cluster.Elapse(2 * time.Second) // connections are made
 		began := time.Now()
 		loaded := n.roundTrips(placeA, placeB, lasts)
 		producers.stop()

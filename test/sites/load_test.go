@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package sites
 
@@ -84,7 +84,7 @@ func (j *journal) produce(t *testing.T, rate, size int, queues []string, at ...*
 	l.work.Go(func() {
 		for n := 0; l.ending.Err() == nil; n++ {
 			due := began.Add(time.Duration(n) * time.Second / time.Duration(rate))
-			lasting(time.Until(due))
+			cluster.Elapse(time.Until(due))
 			m := j.begin(queues[n%len(queues)], size, due)
 			l.work.Add(1)
 			l.clients[n/len(queues)%len(at)].Queue(m.queue).StartSend(t.Context(), body(m.key, size), func(id string, err error) {
@@ -138,7 +138,7 @@ func (j *journal) receive(ctx context.Context, l *load, q *client.Queue, pause t
 	for i := range got {
 		notes[got[i].Handle] = j.deliver(&got[i], asked)
 	}
-	lasting(pause)
+	cluster.Elapse(pause)
 	l.work.Go(func() { remove(ctx, l, q, notes) })
 }
 
@@ -151,7 +151,7 @@ func remove(ctx context.Context, l *load, q *client.Queue, notes map[string]func
 	}
 	err := q.BatchDelete(ctx, handles)
 	for client.Temporary(err) && l.ending.Err() == nil {
-		lasting(100 * time.Millisecond)
+		cluster.Elapse(100 * time.Millisecond)
 		err = q.BatchDelete(ctx, handles)
 	}
 	if some := (*client.BatchError)(nil); errors.As(err, &some) {

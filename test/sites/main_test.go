@@ -1,10 +1,11 @@
-//go:build linux
+//go:build linux && faults
 
 package sites
 
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"testing"
 	"time"
@@ -19,7 +20,11 @@ func TestMain(m *testing.M) { os.Exit(faults.Run(m, &binary)) }
 
 // isolated reports whether this is the process with a network of its own in which the test runs. If not, it has been run.
 func isolated(t *testing.T) bool {
-	faults.Privileged(t)
+	for _, program := range []string{"wirefilter", "vde_plug"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Fatalf("the tests of two sites need the packages vde-wirefilter and vdeplug: %v", err)
+		}
+	}
 	return faults.InNetwork(t, binary)
 }
 
@@ -61,8 +66,5 @@ func quantile(all []time.Duration, share float64) time.Duration {
 func spread(all []time.Duration) string {
 	return fmt.Sprintf("p50 %v, p99 %v, most %v, of %d", brief(quantile(all, .5)), brief(quantile(all, .99)), brief(quantile(all, 1)), len(all))
 }
-
-// lasting lets a load or a fault go on for the time that is its size.
-func lasting(d time.Duration) { <-time.After(d) }
 
 func megabytes(bytes float64) string { return fmt.Sprintf("%.1f MB", bytes/1e6) }

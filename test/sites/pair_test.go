@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package sites
 
@@ -83,7 +83,7 @@ func await(t *testing.T, limit time.Duration, f func() error) {
 	t.Helper()
 	require.NoError(t, cluster.Eventually(limit, func() (err error) {
 		if err = f(); err != nil {
-			lasting(200 * time.Millisecond)
+			cluster.Elapse(200 * time.Millisecond)
 		}
 		return err
 	}))

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package sites
 
@@ -96,19 +96,19 @@ func (p *parted) part(t *testing.T, how parting) map[string][]int {
 	a, b, twice := p.sites[placeA], p.sites[placeB], map[string][]int{}
 	p.share()
 	began, producers := time.Now(), p.j.produce(t, 50*len(p.all), 256, p.all, a, b)
-	lasting(time.Second)
+	cluster.Elapse(time.Second)
 	p.wires(how, p.n.cut)
 	p.signal(how.frozen, syscall.SIGSTOP)
 	var took []place
 	waited := timed(func() { took = p.force(t, how) })
 	forced := time.Now()
-	lasting(time.Second)
+	cluster.Elapse(time.Second)
 	p.signal(how.frozen, syscall.SIGCONT)
-	lasting(3 * time.Second)
+	cluster.Elapse(3 * time.Second)
 	apart := p.j.since(forced).that((*message).confirmed)
 	p.wires(how, p.n.heal)
 	healed := timed(func() { a.inStep(len(p.all), patience) })
-	lasting(time.Second)
+	cluster.Elapse(time.Second)
 	producers.stop()
 
 	confirmed, pauses := p.j.since(began).that((*message).confirmed), []time.Duration(nil)

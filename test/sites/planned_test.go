@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && faults
 
 package sites
 
@@ -22,14 +22,14 @@ func TestPlannedSwitches(t *testing.T) {
 	a.create(30*time.Second, queues...)
 	a.inStep(len(queues), patience)
 	producers, consumers := j.produce(t, cluster.Size(t, "CMQ_E2E_RATE", 500), 1024, queues, a, b), j.consume(t, 0, queues, a, b)
-	lasting(2 * time.Second)
+	cluster.Elapse(2 * time.Second)
 
 	var gaps, took []time.Duration
 	switchTo := func(to *site, command ...string) {
 		began := time.Now()
 		took = append(took, timed(func() { a.Run(command...) }))
 		over := time.Now()
-		lasting(2500 * time.Millisecond) // longer than the goal, so that a gap which does not end misses it
+		cluster.Elapse(2500 * time.Millisecond) // longer than the goal, so that a gap which does not end misses it
 		gaps = append(gaps, j.since(began.Add(-time.Second)).longestGap(began, time.Now()))
 		none(t, "confirmed by the site that was left", j.since(over).that((*message).confirmed, func(m *message) bool { return m.site() != to.number }))
 	}
@@ -84,7 +84,7 @@ func TestWayBack(t *testing.T) {
 		c.leave()
 		began := time.Now()
 		consumers := j.consume(t, 50*time.Millisecond, queues, b)
-		lasting(time.Second)
+		cluster.Elapse(time.Second)
 		consumers.stop()
 		j.fill(t, c.mb*perMB, size, queues, b)
 
