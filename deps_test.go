@@ -127,6 +127,7 @@ var mayImport = map[string][]string{
 	"test/golden":   {},
 	"test/manual":   {},
 	"test/sites":    {},
+	"test/soak":     {"internal/nearest"},
 	"test/surface":  {},
 	"test/upgrade":  {},
 
@@ -149,7 +150,7 @@ var mayImport = map[string][]string{
 	"packaging/pack": {},
 
 	"test/compat": {},
-	"test/bench":  {"internal/auth", "client"},
+	"test/bench":  {"internal/auth", "client", "test/cluster"},
 }
 
 // neverImports are exceptions to the "..." above: the product does not know its tests.

@@ -1,0 +1,87 @@
+// Soak runs the long proofs: the tests and measurements that take too long, or need too much, for continuous integration.
+//
+//	make soak                 lists the proofs, with their requirements and durations
+//	make soak NAME=failover   runs one proof; the same as: go run ./test/soak failover
+//
+// It installs nothing, and it exits with 0 only if the proof ran and passed. The proofs are defined in table.go.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/opencmq/cmq/internal/nearest"
+)
+
+func main() {
+	// The commands of a proof run in sessions of their own, so signals from the terminal reach them only through this process.
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
+	err := run(ctx, os.Args[1:], os.Stdout)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "soak:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, args []string, out io.Writer) error {
+	if len(args) == 0 || args[0] == "" {
+		printTable(out)
+		return nil
+	}
+	if len(args) > 1 {
+		return fmt.Errorf("got %d arguments, but takes only the name of one proof; set variables in the environment", len(args))
+	}
+	p, err := find(args[0])
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat("test/soak"); err != nil {
+		return errors.New("run this command from the root of the repository")
+	}
+	r, err := newRunner(p, os.Environ(), out)
+	if err != nil {
+		return err
+	}
+	if err := p.needs.check(r); err != nil {
+		return fmt.Errorf("%s cannot run here:\n%w", p.name, err)
+	}
+	fmt.Fprintf(out, "soak: %s: %s\nsoak: takes %s\n", p.name, p.proves, p.duration())
+	if p.needs.quiet {
+		fmt.Fprintln(out, "soak: its timings are valid only if the machine does nothing else")
+	}
+	start := time.Now()
+	for _, s := range p.steps {
+		if err := s.run(ctx, r); err != nil {
+			return fmt.Errorf("%s FAILED after %v: %w", p.name, time.Since(start).Round(time.Second), err)
+		}
+	}
+	fmt.Fprintf(out, "soak: %s passed in %v\n", p.name, time.Since(start).Round(time.Second))
+	return nil
+}
+
+// find returns the proof with the given name.
+func find(name string) (proof, error) {
+	var names []string
+	for _, p := range proofs() {
+		if p.name == name {
+			return p, nil
+		}
+		names = append(names, p.name)
+	}
+	hint := nearest.Hint(name, names)
+	if hint == "" {
+		hint = "; `make soak` lists the proofs"
+	}
+	return proof{}, fmt.Errorf("there is no proof named %q%s", name, hint)
+}

@@ -1,0 +1,80 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+)
+
+// group is a section of the table.
+type group struct {
+	title  string
+	proofs []proof
+}
+
+// proof is a row of the table.
+type proof struct {
+	name   string
+	proves string
+	needs  needs
+	// takes is the duration that was seen on two cores with the default sizes. It is empty if nobody has recorded one.
+	takes string
+	// limit is the time limit of each command, or 0 for none. The variable TIME_LIMIT overrides it.
+	limit time.Duration
+	// defaults are environment variables, as NAME=value. The caller's environment overrides them. A value may refer to an earlier one as $NAME.
+	defaults []string
+	steps    []step
+}
+
+// step is a part of a proof. It returns nil only if it ran and passed.
+type step interface {
+	run(ctx context.Context, r *runner) error
+}
+
+// proofs returns the rows of all groups.
+func proofs() (all []proof) {
+	for _, g := range table {
+		all = append(all, g.proofs...)
+	}
+	return all
+}
+
+// duration says how long the proof takes.
+func (p proof) duration() string {
+	if p.takes != "" {
+		return p.takes
+	}
+	return fmt.Sprintf("at most %.0f min", p.limit.Minutes())
+}
+
+// variables returns the defaults that a caller is meant to override: all but those that only pass on another variable.
+func (p proof) variables() (list []string) {
+	for _, d := range p.defaults {
+		if !strings.Contains(d, "$") {
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+// printTable prints the table for a terminal.
+func printTable(out io.Writer) {
+	for _, g := range table {
+		fmt.Fprintf(out, "%s\n\n", g.title)
+		for _, p := range g.proofs {
+			fmt.Fprintf(out, "  %-16s %s\n", p.name, p.proves)
+			details := "takes " + p.duration()
+			if list := p.needs.list(); len(list) > 0 {
+				details += "; needs " + strings.Join(list, ", ")
+			}
+			fmt.Fprintf(out, "  %-16s %s\n", "", details)
+			if list := p.variables(); len(list) > 0 {
+				fmt.Fprintf(out, "  %-16s %s\n", "", strings.Join(list, " "))
+			}
+		}
+		fmt.Fprintln(out)
+	}
+	fmt.Fprintln(out, "Run a proof with: make soak NAME=<name> [VARIABLE=value ...]")
+}

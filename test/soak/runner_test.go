@@ -1,0 +1,119 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func runnerOf(t *testing.T, name string, environ ...string) *runner {
+	p, err := find(name)
+	require.NoError(t, err)
+	r, err := newRunner(p, environ, io.Discard)
+	require.NoError(t, err)
+	return r
+}
+
+func TestNames(t *testing.T) {
+	var out strings.Builder
+	require.NoError(t, run(t.Context(), nil, &out))
+	for _, p := range proofs() {
+		assert.Contains(t, out.String(), "\n  "+p.name+" ")
+	}
+	assert.EqualError(t, run(t.Context(), []string{"powercut"}, &out), `there is no proof named "powercut"; did you mean "powercuts"?`)
+	assert.ErrorContains(t, run(t.Context(), []string{"zzz"}, &out), "lists the proofs")
+	assert.ErrorContains(t, run(t.Context(), []string{"flaky", "RUNS=3"}, &out), "set variables in the environment")
+}
+
+func TestEnvironmentOverridesDefaults(t *testing.T) {
+	assert.Equal(t, "1000", runnerOf(t, "relocations").env["CMQ_E2E_RELOCATIONS"])
+	assert.Equal(t, "1000", runnerOf(t, "relocations", "RELOCATIONS=").env["CMQ_E2E_RELOCATIONS"])
+	assert.Equal(t, "200", runnerOf(t, "relocations", "RELOCATIONS=200").env["CMQ_E2E_RELOCATIONS"])
+	assert.Equal(t, "7", runnerOf(t, "relocations", "CMQ_E2E_RELOCATIONS=7").env["CMQ_E2E_RELOCATIONS"])
+	assert.Equal(t, 90*time.Minute, runnerOf(t, "relocations", "TIME_LIMIT=90m").limit)
+	_, err := newRunner(proof{}, []string{"TIME_LIMIT=90"}, io.Discard)
+	assert.ErrorContains(t, err, `TIME_LIMIT is "90"`)
+
+	var out strings.Builder
+	r := runnerOf(t, "bench-quick", "OLD=HEAD~5")
+	r.out = &out
+	require.NoError(t, command{"sh", "-c", `echo "argument $OLD"; env`}.run(t.Context(), r))
+	assert.Contains(t, out.String(), "\nargument HEAD~5\n")
+	assert.Contains(t, out.String(), "\nOLD=HEAD~5\n")
+	assert.EqualError(t, command{"sh", "-c", "exit 3"}.run(t.Context(), r), "exit status 3")
+}
+
+func TestFlakyRefusesBadVariables(t *testing.T) {
+	for variable, want := range map[string]string{
+		"RUNS=0":     `RUNS is "0"; it must be an integer of at least 1`,
+		"BUSY=all":   `BUSY is "all"; it must be an integer of at least 0`,
+		"SUITE=long": `SUITE is "long"; it must be one of full, integration, race, short`,
+	} {
+		assert.EqualError(t, flaky{}.run(t.Context(), runnerOf(t, "flaky", variable)), want)
+	}
+}
+
+func TestAllUnmetNeedsAreReported(t *testing.T) {
+	dir := t.TempDir()
+	r := runnerOf(t, "new-disks", "GOTMPDIR="+filepath.Join(dir, "not", "yet"), "CMQ_E2E_STORED_MB=10000")
+	r.uid = 1000
+	err := needs{
+		root:     true,
+		programs: []program{{name: "sh"}, {name: dir + "/a", debian: "p"}, {name: dir + "/b", debian: "p"}, {name: dir + "/c", source: "its makers"}},
+		files:    []file{{pattern: dir}, {pattern: dir + "/*.deb", remedy: "Build it"}},
+		disk:     testDisk(1e9, "CMQ_E2E_STORED_MB"),
+	}.check(r)
+	require.Error(t, err)
+	require.Regexp(t, `^  - it needs root. Run: sudo env "PATH=\$PATH" make soak NAME=new-disks
+  - DIR/c is not installed. Get it from its makers
+  - not installed: DIR/a, DIR/b. On Debian, run: sudo apt-get install p
+  - DIR/\*.deb does not exist. Build it
+  - DIR/not/yet has [0-9.]+ GB free, and the proof needs 2000000000.0 GB. Free some space, or set GOTMPDIR to a directory on a larger disk$`,
+		strings.ReplaceAll(err.Error(), dir, "DIR"))
+
+	r.uid = 0
+	require.NoError(t, needs{root: true, programs: []program{{name: "sh"}}, files: []file{{pattern: dir}}, disk: testDisk(1e-9, "")}.check(r))
+}
+
+// The background process of the script ignores SIGINT. On Linux it also has a process group of its own, like the nodes of test/cluster.
+func TestInterruptEndsAllProcesses(t *testing.T) {
+	script := `(trap "" INT; echo started; exec tail -f /dev/null) & wait`
+	if runtime.GOOS == "linux" {
+		script = "set -m; " + script
+	}
+	read, write, err := os.Pipe()
+	require.NoError(t, err)
+	defer read.Close()
+	r := runnerOf(t, "flaky", os.Environ()...)
+	r.cleanup = 100 * time.Millisecond // bash may not react to the signal if it arrives just before the wait
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	ended := make(chan error, 1)
+	go func() {
+		defer write.Close()
+		ended <- r.execute(ctx, 0, []string{"bash", "-c", script}, nil, write)
+	}()
+	output := bufio.NewReader(read)
+	line, err := output.ReadString('\n')
+	require.NoError(t, err)
+	require.Equal(t, "started\n", line)
+	interrupt()
+	require.EqualError(t, <-ended, "interrupted")
+	_, err = io.ReadAll(output) // returns when no process has the pipe open
+	require.NoError(t, err)
+}
+
+func TestTimeLimitStopsACommand(t *testing.T) {
+	r := runnerOf(t, "chart", "TIME_LIMIT=1ms")
+	r.cleanup = 100 * time.Millisecond
+	require.EqualError(t, command{"tail", "-f", "/dev/null"}.run(t.Context(), r), "stopped after 1ms; set TIME_LIMIT to allow more time")
+}
