@@ -216,7 +216,7 @@ func (w *world) wholeAndRead() bool {
 	return true
 }
 
-// exhaustive tells whether the full run is wanted (make exhaustive).
+// exhaustive tells whether the full run is wanted (make soak NAME=exhaustive).
 func exhaustive() bool {
 	on, _ := strconv.ParseBool(os.Getenv("CMQ_EXHAUSTIVE"))
 	return on

@@ -389,7 +389,7 @@ func (c *crash) open(disk *vfs.Disk, rng *rand.Rand) (*Store, error) {
 	return s, err
 }
 
-// exhaustive gives the numbers of the full run where CMQ_EXHAUSTIVE is set (make exhaustive), else those of the small one.
+// exhaustive gives the numbers of the full run where CMQ_EXHAUSTIVE is set (make soak NAME=exhaustive), else those of the small one.
 func exhaustive(small, full int) int {
 	if on, _ := strconv.ParseBool(os.Getenv("CMQ_EXHAUSTIVE")); on {
 		return full

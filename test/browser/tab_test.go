@@ -31,7 +31,7 @@ func openTab(c *cluster) *tab {
 	t := c.t
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Fatal("no chromium is on the PATH; make browser installs it")
+		t.Fatal("chromium is not on the PATH; on Debian, install the packages chromium and fonts-noto-cjk")
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
 		chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
