@@ -56,13 +56,13 @@ func (a *agentProcess) end(s syscall.Signal) {
 // TestAgentThroughKills: an endpoint that the cluster may not deliver to gets every message from agents, one of which is killed
 // with a delivery under way, and so is the leader. The other agent ends in order.
 func TestAgentThroughKills(t *testing.T) {
+	t.Parallel()
 	messages := cluster.Size(t, "CMQ_E2E_PUSHES", 2000)
-	c := cluster.Start(t, cluster.Options{Binary: binary})
+	c := start(t, cluster.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	sdk := c.SDK(false)
-	_, err := sdk.CreateTopic(ctx, "news", client.TopicSettings{})
-	require.NoError(t, err)
+	c.CreateTopic(ctx, "news")
 	to := &arrivals{times: map[string]int{}}
 	held := make(chan struct{})
 	var hold sync.Once
@@ -88,14 +88,13 @@ func TestAgentThroughKills(t *testing.T) {
 	}))
 	t.Cleanup(to.Close)
 	hook := client.Subscription{Protocol: client.ToHTTP, Endpoint: to.URL, NotifyContentFormat: client.FormatSimplified, NotifyStrategy: client.ExponentialRetry}
-	_, err = sdk.Topic("news").Subscribe(ctx, "refused", hook)
-	require.ErrorIs(t, err, client.ErrEndpoint, "the cluster does not deliver there")
+	require.ErrorIs(t, cluster.Subscribe(ctx, sdk.Topic("news"), "refused", hook), client.ErrEndpoint, "the cluster does not deliver there")
 	hook.Push.Agent = new("plant")
-	_, err = sdk.Topic("news").Subscribe(ctx, "s", hook)
-	require.NoError(t, err)
-	probe, err := sdk.Topic("news").Publish(ctx, "hold", client.PublishOptions{})
+	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "s", hook))
+	probe, err := cluster.RetryValue(func() (string, error) { return sdk.Topic("news").Publish(ctx, "hold", client.PublishOptions{}) })
 	require.NoError(t, err)
 	set := cluster.SetOf(t, probe)
+	term := c.Terms()[set]
 
 	dir := t.TempDir()
 	first := startAgent(t, c, dir+"/first.log")
@@ -140,6 +139,7 @@ func TestAgentThroughKills(t *testing.T) {
 	said, err := os.ReadFile(second.log)
 	require.NoError(t, err)
 	require.Contains(t, string(said), `"msg":"stopped","agent":"plant"`)
+	interruptions := 1 + c.Terms()[set] - term // the agent that was killed, and each change of the leader
 	to.mu.Lock()
 	defer to.mu.Unlock()
 	twice := 0
@@ -147,5 +147,5 @@ func TestAgentThroughKills(t *testing.T) {
 		twice += n - 1
 	}
 	t.Logf("%d messages confirmed and delivered by agents, %d deliveries were repeated", len(p.confirmed), twice)
-	require.LessOrEqual(t, twice, 2*pushWindow, "more messages were repeated than were under way")
+	require.LessOrEqual(t, twice, interruptions*pushWindow, "more messages were repeated than were under way")
 }

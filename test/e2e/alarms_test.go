@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -82,14 +83,19 @@ func (s *alarmScene) try(format string, args ...any) (string, error) {
 
 func (s *alarmScene) cmq(format string, args ...any) string {
 	s.t.Helper()
-	out, err := s.try(format, args...)
-	require.NoError(s.t, err, out)
+	out, err := retryCommand("there is such a queue already", func() (string, error) { return s.try(format, args...) })
+	require.NoError(s.t, err)
 	return out
 }
 
 func (s *alarmScene) until(what any, holds func() bool) {
 	s.t.Helper()
-	require.Eventually(s.t, holds, 5*time.Minute, 200*time.Millisecond, "%v", what)
+	require.NoError(s.t, cluster.Eventually(5*time.Minute, func() error {
+		if !holds() {
+			return fmt.Errorf("still waiting for: %v", what)
+		}
+		return nil
+	}))
 }
 
 func (s *alarmScene) await(status string, alarms ...string) {
@@ -108,7 +114,20 @@ func (s *alarmScene) awaitHistory(before time.Time) {
 	s.t.Helper()
 	s.until("history", func() bool {
 		out, _ := s.try("history queue slow --metric active --from 30m --to %d -o csv", before.Unix())
-		return strings.Contains(out, ",1\n")
+		return regexp.MustCompile(`,[1-9]\n`).MatchString(out) // a send that was repeated may be stored twice
+	})
+}
+
+// removeAll runs the command remove for each id that the pattern finds in the output of the command list, until it finds none. A request
+// that was repeated may have made more than one.
+func (s *alarmScene) removeAll(list, pattern, remove string) {
+	s.t.Helper()
+	s.until(remove, func() bool {
+		found := regexp.MustCompile(pattern).FindAllStringSubmatch(s.cmq("%s", list), -1)
+		for _, match := range found {
+			_, _ = s.try(remove, match[1]) // the next list shows whether it worked
+		}
+		return len(found) == 0
 	})
 }
 
@@ -130,16 +149,17 @@ func (s *alarmScene) fillDisk() (free func()) {
 // Each built-in alarm fires once and clears once, while the leader is killed in between and comes back with an empty disk. It then has the
 // history from before.
 //
-// make alarms-proof keeps the rules as they are, but for the hour of old-messages; it needs a temporary directory that nobody else fills.
+// The soak keeps the rules as they are, but for the hour of old-messages; it needs a temporary directory that nobody else fills.
 // Otherwise the rules wait seconds, and the two that take a minute to provoke are left out.
 func TestBuiltInAlarms(t *testing.T) {
+	t.Parallel()
 	full := cluster.Size(t, "CMQ_E2E_ALARMS", 6) == 8
 	s := &alarmScene{t: t, dir: t.TempDir(), bodies: map[string]string{}, told: map[string][]string{}}
 	receiver := httptest.NewServer(s)
 	t.Cleanup(receiver.Close)
 	s.cmq("cert ca")
 	s.cmq("cert server localhost")
-	s.Cluster = cluster.Start(t, cluster.Options{Binary: binary, Config: fmt.Sprintf(
+	s.Cluster = start(t, cluster.Options{Config: fmt.Sprintf(
 		"monitor: {interval: 1s}\nstorage: {segment_bytes: 1MiB}\ntls: {cert_file: %s/server.pem, key_file: %[1]s/server-key.pem}", s.dir)})
 	s.via = s.Nodes[0]
 	renew := func(days int) {
@@ -171,11 +191,15 @@ func TestBuiltInAlarms(t *testing.T) {
 	} {
 		s.cmq("%s", line)
 	}
-	_, err := s.SDK(false).Queue("work").Receive(t.Context(), 20*time.Second)
+	sdk, tx := s.SDK(false), s.SDK(true).Queue("tx")
+	s.until("a dead letter", func() bool {
+		_, _ = sdk.Queue("work").Receive(t.Context(), 0) // the message also dies if the answer is lost
+		dead, err := sdk.Queue("dead").Attributes(t.Context())
+		return err == nil && dead.ActiveMsgNum > 0
+	})
+	_, err := cluster.RetryValue(func() (string, error) { return tx.SendPrepared(t.Context(), "x", 0) })
 	require.NoError(t, err)
-	prepared, err := s.SDK(true).Queue("tx").SendPrepared(t.Context(), "x", 0)
-	require.NoError(t, err)
-	key := strings.Fields(s.cmq("key create --expires 3d"))[2]
+	s.cmq("key create --expires 3d")
 	renew(5)
 	s.await("firing", alarms...)
 	for _, s.via = range s.Nodes {
@@ -185,22 +209,21 @@ func TestBuiltInAlarms(t *testing.T) {
 	leader, killed := s.Leader(0), time.Now()
 	s.Kill(leader)
 	s.via, alarms = s.Nodes[leader.ID%3], append(alarms, fmt.Sprint("replica-missing ", leader.ID))
-	repeat := func(format string, args ...any) { // elections are under way
-		s.until(format, func() bool { _, err := s.try(format, args...); return err == nil })
-	}
 	if !full { // without its minute, the rule would fire for any node that a busy machine holds up
-		repeat("alarm rule set replica-missing --disabled=false --match %d", leader.ID)
+		s.cmq("alarm rule set replica-missing --disabled=false --match %d", leader.ID)
 	}
 	s.await("firing", alarms...)
-	status, _ := s.try("cluster status")
-	require.Contains(t, status, "alarm certificate-expiring (warning): 3 firing")
+	s.until("the alarms in cmq cluster status", func() bool {
+		status, _ := s.try("cluster status")
+		return strings.Contains(status, "alarm certificate-expiring (warning): 3 firing")
+	})
 	list, _ := s.try("alarm list")
 	t.Logf("node %d led set 0 and was killed:\n%s", leader.ID, list)
 
-	repeat("queue clear slow --yes")
-	repeat("queue clear dead --yes")
-	s.cmq("queue decide tx rollback %s", prepared)
-	s.cmq("key delete %s --yes", key)
+	s.cmq("queue clear slow --yes")
+	s.cmq("queue clear dead --yes")
+	s.removeAll("queue undecided tx -o json", `"id": ?"(\d+)"`, "queue decide tx rollback %s")
+	s.removeAll("key list", `(AKID\w{8,})`, "key delete %s --yes") // the cluster's own key has a shorter id
 	if freeDisk(); full {
 		s.cmq("queue clear short --yes")
 	}

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -96,7 +95,7 @@ func (w *work) produce(ctx context.Context, q *client.Queue) {
 			w.confirmed[body] = true
 		})
 		select {
-		case <-time.After(5 * time.Millisecond):
+		case <-time.After(usualOrSoak(40*time.Millisecond, 5*time.Millisecond)):
 		case <-ctx.Done():
 		}
 	}
@@ -122,8 +121,9 @@ func (w *work) missing() (n int) {
 // confirmed message is handled, and no handler works on a message while another has its lock. The producers have sessions:
 // every send is confirmed in the end, and none is stored twice.
 func TestConsumersThroughFailover(t *testing.T) {
+	t.Parallel()
 	kills, pause := cluster.Size(t, "CMQ_E2E_CONSUMER_KILLS", 2), time.Duration(cluster.Size(t, "CMQ_E2E_CONSUMER_PAUSE", 4))*time.Second
-	c := cluster.Start(t, cluster.Options{Binary: binary})
+	c := start(t, cluster.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	producing, stopProducing := context.WithCancel(ctx)
@@ -137,12 +137,9 @@ func TestConsumersThroughFailover(t *testing.T) {
 		sdk := func() *client.Client {
 			return c.SDK(protocol == "tcp", client.WithLogger(slog.New(slog.NewTextHandler(t.Output(), nil))))
 		}
-		_, err := sdk().CreateQueue(ctx, protocol, client.Settings{VisibilityTimeout: &lock})
-		require.NoError(t, err)
-		probe, err := sdk().Queue(protocol).Send(ctx, "probe")
-		require.NoError(t, err)
-		set = cluster.SetOf(t, probe)
-		w := &work{t: t, confirmed: map[string]bool{"probe": true}, working: make(map[string]time.Time), handled: make(map[string]int), stored: make(map[string]string)}
+		c.CreateQueueWith(ctx, protocol, client.Settings{VisibilityTimeout: &lock})
+		set = setOfQueue(t, c, protocol)
+		w := &work{t: t, confirmed: map[string]bool{}, working: make(map[string]time.Time), handled: make(map[string]int), stored: make(map[string]string)}
 		works[protocol] = w
 		producers.Go(func() { w.produce(producing, sdk().Queue(protocol)) })
 		for range 3 {
@@ -155,30 +152,41 @@ func TestConsumersThroughFailover(t *testing.T) {
 		}
 	}
 	for range kills {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		cluster.Elapse(pause)
 		victim := c.Leader(set)
 		c.Kill(victim)
 		c.Start(victim)
 		c.WaitReady(victim)
 	}
+	for protocol, w := range works {
+		require.NoError(t, cluster.Eventually(2*time.Minute, func() error {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			if len(w.confirmed) <= 100 {
+				return fmt.Errorf("only %d sends were confirmed", len(w.confirmed))
+			}
+			return nil
+		}), protocol)
+	}
 	stopProducing()
 	producers.Wait()
+	sdk := c.SDK(false)
 	for protocol, w := range works {
 		require.NoError(t, cluster.Eventually(2*time.Minute, func() error {
 			if n := w.missing(); n > 0 {
 				return fmt.Errorf("%d confirmed messages were not handled", n)
 			}
-			return nil
+			a, err := sdk.Queue(protocol).Attributes(ctx)
+			if err == nil && a.ActiveMsgNum+a.InactiveMsgNum != 0 {
+				err = fmt.Errorf("the queue still has %d active and %d locked messages", a.ActiveMsgNum, a.InactiveMsgNum)
+			}
+			return err
 		}), protocol)
 	}
 	stopConsuming()
 	consumers.Wait()
 	for protocol, w := range works {
 		require.Empty(t, w.wrong, protocol)
-		require.Greater(t, len(w.confirmed), 100)
 		again := 0
 		for _, times := range w.handled {
 			again += times - 1
@@ -186,10 +194,5 @@ func TestConsumersThroughFailover(t *testing.T) {
 		t.Logf("%s: %d confirmed, all handled, %d of them more than once; %d sends not confirmed; %d handlers lost their lock", protocol, len(w.confirmed), again, w.failed, w.lost)
 		require.Zero(t, w.twice, "messages were stored twice")
 		require.Zero(t, w.failed, "sends were not confirmed")
-		a, err := c.SDK(false).Queue(protocol).Attributes(ctx)
-		require.NoError(t, err)
-		if left := a.ActiveMsgNum + a.InactiveMsgNum; left != 0 {
-			t.Error(errors.New("the queue is not empty"), left)
-		}
 	}
 }

@@ -18,30 +18,36 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
 // loaded is a cluster with messages in a queue, which nobody has received yet.
 func loaded(t *testing.T, ctx context.Context, nodes, messages int) (*cluster.Cluster, *cluster.Ledger) {
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes})
+	c := start(t, cluster.Options{Nodes: nodes})
 	c.CreateQueue(ctx, "damage")
 	l := cluster.NewLedger()
-	q := c.Client(0, true).Queue("damage")
+	q := c.Client(0, true, patient).Queue("damage")
 	for i := 0; i < messages; i += 10 {
 		var keys []string
 		for j := range 10 {
 			keys = append(keys, fmt.Sprintf("m%d", i+j))
 		}
-		// On a machine that is busy with other things a new cluster may keep a send waiting for too long. It may be stored all the same, so others are sent.
-		require.NoError(t, cluster.Eventually(time.Minute, func() error {
-			err := l.Send(ctx, q, keys, 1024)
-			for j := range keys {
-				keys[j] += "+"
-			}
-			return err
-		}))
+		sendConfirmed(t, ctx, l, q, 1024, keys...)
 	}
 	return c, l
+}
+
+// sendConfirmed sends messages until a send is confirmed. A send that has failed may be stored all the same, so each attempt has new keys.
+func sendConfirmed(t *testing.T, ctx context.Context, l *cluster.Ledger, q *client.Queue, size int, keys ...string) {
+	t.Helper()
+	require.NoError(t, cluster.Retry(func() error {
+		err := l.Send(ctx, q, keys, size)
+		for i := range keys {
+			keys[i] += "+"
+		}
+		return err
+	}))
 }
 
 // stop ends a node in order.
@@ -85,6 +91,7 @@ func refused(t *testing.T, c *cluster.Cluster, n *cluster.Node) string {
 
 // TestOneOfThreeWithoutItsRoots is made whole while the others go on, and keeps every message when they are gone.
 func TestOneOfThreeWithoutItsRoots(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 3, 200)
@@ -110,6 +117,7 @@ func TestOneOfThreeWithoutItsRoots(t *testing.T) {
 
 // TestOnlyNodeSaysWhatItCannotDoWithout, and goes on when its operator gives that up or puts it back.
 func TestOnlyNodeSaysWhatItCannotDoWithout(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 1, 100)
@@ -145,12 +153,13 @@ func TestOnlyNodeSaysWhatItCannotDoWithout(t *testing.T) {
 	require.NoFileExists(t, segments[0]+".lost")
 	l = cluster.NewLedger()
 	c.CreateQueue(ctx, "after")
-	require.NoError(t, l.Send(ctx, c.Client(0, true).Queue("after"), []string{"still", "works"}, 100))
+	sendConfirmed(t, ctx, l, c.Client(0, true).Queue("after"), 100, "still", "works")
 	require.NoError(t, c.Drain(ctx, "after", l, time.Minute))
 }
 
 // TestOnlyNodeLosesExactlyTheDamagedMessage: it is reported and counted, and the queue goes on.
 func TestOnlyNodeLosesExactlyTheDamagedMessage(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 1, 100)
@@ -179,7 +188,7 @@ func TestOnlyNodeLosesExactlyTheDamagedMessage(t *testing.T) {
 			}
 		}
 	}()
-	cluster.Consume(stopped, l, c.Client(0, true).Queue("damage"), nil)
+	cluster.Consume(stopped, l, c.Client(0, true, patient).Queue("damage"), nil)
 	require.Len(t, l.Lost(), 1)
 	require.Empty(t, l.Wrong())
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {
@@ -195,15 +204,15 @@ func TestOnlyNodeLosesExactlyTheDamagedMessage(t *testing.T) {
 // TestBackupTakenLiveIsUsedOrRefused: a copy of the directory of a node at work has files of different moments. Either it is refused,
 // unchanged, or everything in it is right.
 func TestBackupTakenLiveIsUsedOrRefused(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 1, 20)
 	n := c.Nodes[0]
-	load := c.Load(ctx, "damage", l, cluster.LoadOptions{Senders: 2})
+	load := c.Load(ctx, "damage", l, cluster.LoadOptions{Senders: 2, Every: 2 * time.Millisecond})
 	copies := t.TempDir()
 	for i := range 4 {
-		out, err := exec.Command("cp", "-r", n.Dir, filepath.Join(copies, fmt.Sprint(i))).CombinedOutput()
-		require.NoError(t, err, "%s", out)
+		require.NoError(t, copyLive(n.Dir, filepath.Join(copies, fmt.Sprint(i))))
 	}
 	load.Stop()
 	stop(t, c, n)
@@ -226,6 +235,26 @@ func TestBackupTakenLiveIsUsedOrRefused(t *testing.T) {
 	}
 }
 
+// copyLive copies the directory of a running node file by file, as cp -r does. It leaves out files that the node removes or renames meanwhile.
+func copyLive(from, to string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if d.IsDir() {
+			return os.Mkdir(filepath.Join(to, name), 0o700)
+		}
+		data, err := os.ReadFile(filepath.Join(from, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(filepath.Join(to, name), data, 0o600)
+	})
+}
+
 // starts waits until a node is ready; the error says that it has ended instead.
 func starts(n *cluster.Node) error {
 	return cluster.Eventually(time.Minute, func() error {
@@ -241,7 +270,7 @@ func starts(n *cluster.Node) error {
 
 // drainAll receives and deletes until nothing more comes.
 func drainAll(ctx context.Context, c *cluster.Cluster, l *cluster.Ledger) error {
-	q := c.Client(0, true).Queue("damage")
+	q := c.Client(0, true, patient).Queue("damage")
 	for {
 		before := l.Totals()
 		if err := l.Receive(ctx, q, 0, nil); err != nil {

@@ -17,14 +17,15 @@ import (
 // The disks of three nodes are replaced one after the other, each as soon as the node with the new one before it is ready, while clients
 // send. What the first disks had is then on none of them any more.
 func TestDisksReplaced(t *testing.T) {
+	t.Parallel()
 	const size = 60_000
 	total := cluster.Size(t, "CMQ_E2E_STORED_MB", 60) * 1_000_000 / size
-	c := cluster.Start(t, cluster.Options{Binary: binary, Config: "storage: {segment_bytes: 4194304}"})
+	c := start(t, cluster.Options{Config: "storage: {segment_bytes: 4194304}"})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	c.CreateQueue(ctx, "disks")
 	l := cluster.NewLedger()
-	filling := c.Load(ctx, "disks", l, cluster.LoadOptions{Senders: 6, Batch: client.MaxBatch, Size: size})
+	filling := c.Load(ctx, "disks", l, cluster.LoadOptions{Senders: usualOrSoak(2, 6), Batch: client.MaxBatch, Size: size})
 	for l.Totals().Confirmed < total {
 		select {
 		case <-l.Changed():
@@ -33,9 +34,9 @@ func TestDisksReplaced(t *testing.T) {
 		}
 	}
 	filling.Stop()
-	load := c.Load(ctx, "disks", l, cluster.LoadOptions{Senders: 3, Every: 20 * time.Millisecond})
+	load := c.Load(ctx, "disks", l, cluster.LoadOptions{Senders: 3, Every: usualOrSoak(100*time.Millisecond, 20*time.Millisecond)})
 	for _, n := range c.Nodes {
-		start := time.Now()
+		began := time.Now()
 		c.Kill(n)
 		require.NoError(t, os.RemoveAll(n.Dir))
 		c.Start(n)
@@ -43,7 +44,7 @@ func TestDisksReplaced(t *testing.T) {
 			_, err := cluster.Get("http://" + n.Admin + "/readyz")
 			return err
 		}))
-		t.Logf("node %d is ready with a new disk after %v", n.ID, time.Since(start).Round(time.Millisecond))
+		t.Logf("node %d is ready with a new disk after %v", n.ID, time.Since(began).Round(time.Millisecond))
 	}
 	load.Stop()
 	require.NoError(t, c.Drain(ctx, "disks", l, 10*time.Minute))

@@ -38,7 +38,8 @@ func doctorSays(t *testing.T, n *cluster.Node) (code int, found []string) {
 
 // The doctor finds three nodes healthy, one of them gone, and then two.
 func TestDoctorOfARunningCluster(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Binary: binary})
+	t.Parallel()
+	c := start(t, cluster.Options{})
 	until := func(node int, code int, part string) {
 		t.Helper()
 		require.NoError(t, cluster.Eventually(60*time.Second, func() error {

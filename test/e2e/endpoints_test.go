@@ -28,7 +28,13 @@ const perTopic = 500
 type latencies struct {
 	mu     sync.Mutex
 	all    []time.Duration
-	bodies map[string]int // by endpoint and message
+	bodies map[delivery]int // how often each came
+}
+
+// delivery is one message at one endpoint.
+type delivery struct {
+	endpoint int
+	number   int64
 }
 
 // good is an endpoint that takes everything. The body of a message is its number and when it was published.
@@ -43,21 +49,28 @@ func (l *latencies) good(name int) http.HandlerFunc {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.all = append(l.all, arrived.Sub(time.Unix(0, at)))
-		l.bodies[fmt.Sprint(name, " ", number)]++
+		l.bodies[delivery{name, number}]++
 	}
 }
 
-func (l *latencies) count() int {
+// count returns how many deliveries of the confirmed messages have come, without repetitions.
+func (l *latencies) count(confirmed map[int64]bool) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.bodies)
+	for d := range l.bodies {
+		if confirmed[d.number] {
+			n++
+		}
+	}
+	return n
 }
 
-func (l *latencies) eachOnce(t *testing.T) {
+// eachOnce checks that no delivery was repeated, except by a new leader: it repeats the deliveries that the old leader had in flight.
+func (l *latencies) eachOnce(t *testing.T, elections int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for which, times := range l.bodies {
-		require.Equal(t, 1, times, "deliveries of what is for endpoint and message %s", which)
+	for d, times := range l.bodies {
+		require.LessOrEqual(t, times, 1+elections, "deliveries of message %d to endpoint %d, with %d elections", d.number, d.endpoint, elections)
 	}
 }
 
@@ -93,17 +106,15 @@ var nuisances = []http.HandlerFunc{
 	func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) },
 }
 
-// endpoints opens n endpoints and gives their URLs. If mixed, one in ten is closed and one in ten a nuisance. Those are
-// closed when all others are open: before, another could get the port, and with it what is not for it.
+// endpoints opens n endpoints and gives their URLs. If mixed, one in ten is closed and one in ten a nuisance.
 func endpoints(t *testing.T, n int, mixed bool, l *latencies) (urls []string, healthy int) {
 	for i := range n {
 		h := http.Handler(l.good(i))
 		switch {
 		case mixed && i%10 == 3:
-			closed, err := loopback.Listen() // nobody else gets its port, and with it what is not for it
+			closed, err := loopback.Reserve()
 			require.NoError(t, err)
-			urls = append(urls, "http://"+closed.Addr().String())
-			defer closed.Close()
+			urls = append(urls, "http://"+closed)
 			continue
 		case mixed && i%10 == 7:
 			h = nuisances[i/10%len(nuisances)]
@@ -119,55 +130,69 @@ func endpoints(t *testing.T, n int, mixed bool, l *latencies) (urls []string, he
 
 // pushTo publishes to all endpoints, some of which may be bad, and wants each good one to get each message once.
 func pushTo(t *testing.T, c *cluster.Cluster, ctx context.Context, name string, n, messages int, every time.Duration, mixed bool) *latencies {
-	l := &latencies{bodies: map[string]int{}}
+	l := &latencies{bodies: map[delivery]int{}}
 	urls, healthy := endpoints(t, n, mixed, l)
 	sdk := c.SDK(false)
 	var topics []*client.Topic
 	for i, url := range urls {
 		if i%perTopic == 0 {
 			topic := fmt.Sprint(name, i/perTopic)
-			_, err := sdk.CreateTopic(ctx, topic, client.TopicSettings{})
-			require.NoError(t, err)
+			c.CreateTopic(ctx, topic)
 			topics = append(topics, sdk.Topic(topic))
 		}
-		_, err := topics[len(topics)-1].Subscribe(ctx, "s"+strconv.Itoa(i), client.Subscription{Protocol: client.ToHTTP, Endpoint: url, NotifyContentFormat: client.FormatSimplified})
-		require.NoError(t, err)
+		hook := client.Subscription{Protocol: client.ToHTTP, Endpoint: url, NotifyContentFormat: client.FormatSimplified}
+		require.NoError(t, cluster.Subscribe(ctx, topics[len(topics)-1], "s"+strconv.Itoa(i), hook))
 	}
+	terms := c.Terms()
+	confirmed, number := map[int64]bool{}, int64(0)
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	for i := range messages {
+	for range messages {
 		<-tick.C
 		for _, topic := range topics {
-			_, err := topic.Publish(ctx, fmt.Sprintf("%d %d", i, time.Now().UnixNano()), client.PublishOptions{})
-			require.NoError(t, err)
+			require.NoError(t, cluster.Retry(func() error {
+				number++ // an attempt that has failed may be delivered too
+				_, err := topic.Publish(ctx, fmt.Sprintf("%d %d", number, time.Now().UnixNano()), client.PublishOptions{})
+				return err
+			}))
+			confirmed[number] = true
 		}
 	}
 	require.NoError(t, cluster.Eventually(2*time.Minute, func() error {
-		if got := l.count(); got < healthy*messages {
+		if got := l.count(confirmed); got < healthy*messages {
 			return fmt.Errorf("%d of %d deliveries to good endpoints", got, healthy*messages)
 		}
 		return nil
 	}))
-	l.eachOnce(t)
+	l.eachOnce(t, c.ElectionsSince(terms))
 	for _, topic := range topics { // so that the next run has the machine for itself
-		page, err := topic.Subscriptions(ctx, client.ListOptions{Limit: 100})
-		for ; err == nil && len(page.Subscriptions) > 0; page, err = topic.Subscriptions(ctx, client.ListOptions{Limit: 100}) {
-			for _, s := range page.Subscriptions {
-				require.NoError(t, topic.Unsubscribe(ctx, s.Name))
-			}
-		}
-		require.NoError(t, err)
+		require.NoError(t, cluster.Retry(func() error { return unsubscribeAll(ctx, topic) }))
 	}
 	return l
 }
 
+func unsubscribeAll(ctx context.Context, topic *client.Topic) error {
+	for {
+		page, err := topic.Subscriptions(ctx, client.ListOptions{Limit: 100})
+		if err != nil || len(page.Subscriptions) == 0 {
+			return err
+		}
+		for _, s := range page.Subscriptions {
+			if err := cluster.Retry(func() error { return topic.Unsubscribe(ctx, s.Name) }, client.ErrNotSubscribed); err != nil {
+				return err
+			}
+		}
+	}
+}
+
 // TestBadEndpointsBesideGoodOnes: one endpoint in ten is dead, and one in ten as bad as can be. The others get each
-// message once all the same. How much later, make push-bench tells, with many endpoints on a quiet machine.
+// message once all the same. How much later, the soak tells, with many endpoints on a quiet machine.
 func TestBadEndpointsBesideGoodOnes(t *testing.T) {
+	t.Parallel()
 	n := cluster.Size(t, "CMQ_E2E_ENDPOINTS", 50)
 	messages := cluster.Size(t, "CMQ_E2E_PUSHES_EACH", 10)
 	every := time.Duration(cluster.Size(t, "CMQ_E2E_PUSH_EVERY_MS", 50)) * time.Millisecond
-	c := cluster.Start(t, cluster.Options{Binary: binary, Config: "push: {allow: [127.0.0.0/8]}"})
+	c := start(t, cluster.Options{Config: "push: {allow: [127.0.0.0/8]}"})
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	clean := pushTo(t, c, ctx, "clean", n, messages, every, false)

@@ -13,21 +13,23 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// The leader of a queue is stopped, killed and frozen. No client is without service for long. make gaps does this often, and cuts
-// networks too.
+// The leader of a queue is stopped, killed and frozen. Every client is served again; in the soak of failovers, within ten seconds.
+// Package faults does this often, and cuts networks too.
 func TestClientsGoOnWhenTheLeaderGoes(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Binary: binary})
+	t.Parallel()
+	c := start(t, cluster.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	c.CreateQueue(ctx, "gaps")
 	l := cluster.NewLedger()
-	id, err := c.Client(0, true).Queue("gaps").Send(ctx, cluster.Body("probe", 100))
-	require.NoError(t, err)
+	set, checkSpeed := setOfQueue(t, c, "gaps"), cluster.Size(t, "CMQ_E2E_FAILOVERS", 2) >= soakFailovers
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGSTOP} {
 		w := c.Watch(ctx, "gaps", l)
-		leader := c.Leader(cluster.SetOf(t, id))
+		leader := c.Leader(set)
 		for _, gap := range w.Gaps(func() { c.Signal(leader, s) }) {
-			require.Less(t, gap.Time, 10*time.Second, "%v: %s, which began with node %d, while node %d led", s, gap.Client, gap.Node+1, leader.ID)
+			if checkSpeed {
+				require.Less(t, gap.Time, 10*time.Second, "%v: %s, which began with node %d, while node %d led", s, gap.Client, gap.Node+1, leader.ID)
+			}
 		}
 		w.Stop()
 		if s == syscall.SIGSTOP {

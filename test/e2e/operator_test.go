@@ -9,7 +9,10 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/test/cluster"
@@ -57,6 +60,24 @@ func (o operator) insist(path string, change *adminapi.PlacementChange, answer a
 func (o operator) layout(s adminapi.Subject) (l adminapi.Layout, err error) {
 	err = o.insist(adminapi.PlacementPath+"?"+s.Kind()+"="+s.Name, nil, &l)
 	return l, err
+}
+
+// setOf returns the set that stores a queue with one shard, or a topic.
+func setOf(t *testing.T, c *cluster.Cluster, s adminapi.Subject) uint64 {
+	t.Helper()
+	l, err := operator{c}.layout(s)
+	require.NoError(t, err)
+	return uint64(l.Shards[0].Set)
+}
+
+func setOfQueue(t *testing.T, c *cluster.Cluster, name string) uint64 {
+	t.Helper()
+	return setOf(t, c, adminapi.Subject{Name: name})
+}
+
+func setOfTopic(t *testing.T, c *cluster.Cluster, name string) uint64 {
+	t.Helper()
+	return setOf(t, c, adminapi.Subject{Name: name, Topic: true})
 }
 
 // await gives the relocation as it has ended.

@@ -19,21 +19,25 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/search"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// An ordered queue is moved from set to set, while a producer with a session and a consumer work as fast as they are answered. They repeat nothing,
-// and end at the first error. Every message comes once and in its turn, with the id that its producer was told. make ordered-moves does 50 moves.
+// An ordered queue is moved from set to set, while a producer with a session and a consumer work on it. Every message comes once and in its
+// turn, with the id that its producer was told. A move causes no error and no second delivery; only an election or a node that stalls may.
+// The soak does 50 moves on a quiet machine, and accepts no error at all.
 func TestOrderedQueueMoves(t *testing.T) {
+	t.Parallel()
 	moves := cluster.Size(t, "CMQ_E2E_ORDERED_MOVES", 3)
-	c := cluster.Start(t, cluster.Options{Binary: binary})
+	c := start(t, cluster.Options{Config: "cluster.spread: \"off\""})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	s := &stream{t: t}
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer cancel()
-	_, err := c.SDK(false).CreateQueue(ctx, "ordered", client.Settings{MaxInFlight: new(1)})
-	require.NoError(t, err)
+	c.CreateQueueWith(ctx, "ordered", client.Settings{MaxInFlight: new(1)})
+	terms := c.Terms()
+	s.began = time.Now()
 	producer, consumer := c.SDKFrom("tcp", 0, client.WithRetries(0)), c.SDKFrom("http", 1, client.WithRetries(0))
 	clients.Go(func() { assert.NoError(t, s.produce(ctx, producer.Queue("ordered")), "producer") })
 	clients.Go(func() { assert.NoError(t, s.consume(ctx, consumer.Queue("ordered")), "consumer") })
@@ -41,35 +45,67 @@ func TestOrderedQueueMoves(t *testing.T) {
 	var moving, resting []period
 	s.flows()
 	for range moves {
-		moving = append(moving, timed(func() { moveOn(t, operator{c}, "ordered"); s.flows() }))
+		moving = append(moving, timed(func() { s.move(operator{c}, "ordered"); s.flows() }))
 		last := moving[len(moving)-1]
-		resting = append(resting, timed(func() { <-time.After(last.to.Sub(last.from)) }))
+		resting = append(resting, timed(func() { cluster.Elapse(last.to.Sub(last.from)) }))
 	}
 	s.stop.Store(true)
 	clients.Wait()
 
 	require.Equal(t, s.sends.ids, s.receives.ids)
-	left, err := consumer.Queue("ordered").Attributes(ctx)
+	stalled := max(s.sends.longestGap(s.began), s.receives.longestGap(s.began)) >= search.Doubtful
+	if soak || !stalled && c.ElectionsSince(terms) == 0 {
+		require.Empty(t, s.failures)
+	}
+	left, err := cluster.RetryValue(func() (*client.Attributes, error) { return consumer.Queue("ordered").Attributes(ctx) })
 	require.NoError(t, err)
 	require.Zero(t, left.ActiveMsgNum+left.InactiveMsgNum)
 	sets := slices.CompactFunc(slices.Clone(s.sends.ids), func(a, b string) bool { return cluster.SetOf(t, a) == cluster.SetOf(t, b) })
 	require.Len(t, sets, moves+1, "ids say where messages were first stored")
-	t.Logf("%d moves; %d messages, each once and in order; no client had an error", moves, len(s.sends.ids))
+	t.Logf("%d moves; %d messages, each once and in order; errors: %v", moves, len(s.sends.ids), s.failures)
 	t.Logf("gap of sends at a move:    %s; for as long without one: %s", s.sends.gaps(moving), s.sends.gaps(resting))
 	t.Logf("gap of receives at a move: %s; for as long without one: %s", s.receives.gaps(moving), s.receives.gaps(resting))
 }
 
-// moveOn moves a queue of one shard to some other set.
-func moveOn(t *testing.T, o operator, queue string) {
-	l, err := o.layout(adminapi.Subject{Name: queue})
-	require.NoError(t, err)
-	to := slices.DeleteFunc(l.Sets, func(set cmq.SetID) bool { return set == l.Shards[0].Set })
-	change := &adminapi.PlacementChange{Subject: l.Subject, Do: "move", To: []cmq.SetID{to[rand.IntN(len(to))]}, Pin: true}
-	require.NoError(t, o.ask(adminapi.PlacementPath, change, &l))
-	require.NotNil(t, l.Relocation)
+// move moves a queue of one shard to some other set.
+func (s *stream) move(o operator, queue string) {
+	subject := adminapi.Subject{Name: queue}
+	l, err := o.layout(subject)
+	require.NoError(s.t, err)
+	others := slices.DeleteFunc(l.Sets, func(set cmq.SetID) bool { return set == l.Shards[0].Set })
+	to := others[rand.IntN(len(others))]
+	require.NoError(s.t, cluster.Eventually(2*time.Minute, func() error {
+		err := moveTo(o, subject, to)
+		if err != nil {
+			s.note(err)
+		}
+		return err
+	}))
+}
+
+// moveTo begins a move and waits for its end. If an earlier call has begun the move already, it only waits.
+func moveTo(o operator, subject adminapi.Subject, to cmq.SetID) error {
+	l, err := o.layout(subject)
+	if err != nil {
+		return err
+	}
+	if l.Relocation == nil {
+		if l.Shards[0].Set == to {
+			return nil
+		}
+		change := &adminapi.PlacementChange{Subject: l.Subject, Do: "move", To: []cmq.SetID{to}, Pin: true}
+		if err := o.ask(adminapi.PlacementPath, change, &l); err != nil {
+			return err
+		}
+	}
+	if l.Relocation == nil {
+		return errors.New("no move has begun")
+	}
 	ended, err := o.await(l.Relocation)
-	require.NoError(t, err)
-	require.Equal(t, cmq.Finished.String(), ended.Stage, ended.Why)
+	if err == nil && ended.Stage != cmq.Finished.String() {
+		err = fmt.Errorf("the move has ended as %s: %s", ended.Stage, ended.Why)
+	}
+	return err
 }
 
 // stream is numbered messages on their way through a queue.
@@ -78,35 +114,70 @@ type stream struct {
 	sends, receives pulse
 	stop            atomic.Bool // the producer is to end
 	total           atomic.Int64
+	began           time.Time
+
+	mu       sync.Mutex
+	failures []error // that an election or a stalled node could explain
+}
+
+func (s *stream) note(failure error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures = append(s.failures, failure)
+}
+
+// retry is cluster.Retry that notes each temporary error. The errors by which sets tell each other of a move must never reach a client.
+func (s *stream) retry(request func() error, alreadyDone ...error) error {
+	return cluster.Retry(func() error {
+		err := request()
+		if refusal, ok := errors.AsType[*client.Error](err); ok && (refusal.Module == cmq.ErrMoved.Module || refusal.Module == cmq.ErrSealed.Module) {
+			s.t.Errorf("a client was told of the move: %v", err)
+		}
+		if client.Temporary(err) {
+			s.note(err)
+		}
+		return err
+	}, alreadyDone...)
 }
 
 func numbered(n int) string { return cluster.Body(fmt.Sprint(n), 1024) }
 
 func (s *stream) produce(ctx context.Context, q *client.Queue) error {
 	defer func() { s.total.Store(int64(s.sends.count())) }()
-	session, err := q.OpenSession(ctx)
+	session, err := cluster.RetryValue(func() (client.Session, error) { return q.OpenSession(ctx) })
 	for n := 1; err == nil && !s.stop.Load(); n++ {
 		var ids []string
-		if ids, err = q.SendNumbered(ctx, session, uint64(n), []string{numbered(n)}, 0); err == nil {
+		err = s.retry(func() (err error) {
+			ids, err = q.SendNumbered(ctx, session, uint64(n), []string{numbered(n)}, 0)
+			return err
+		})
+		if err == nil {
 			s.sends.beat(ids[0])
 		}
+		throttle(10 * time.Millisecond)
 	}
 	return err
 }
 
 func (s *stream) consume(ctx context.Context, q *client.Queue) error {
 	for n := 1; s.total.Load() == 0 || int64(n) <= s.total.Load(); {
-		m, err := q.Receive(ctx, time.Second)
+		var m *client.Message
+		err := s.retry(func() (err error) {
+			m, err = q.Receive(ctx, time.Second)
+			return err
+		})
 		switch {
 		case errors.Is(err, client.ErrNoMessage):
 			continue
 		case err != nil:
 			return err
-		case m.Body != numbered(n) || m.DequeueCount != 1:
+		case m.Body != numbered(n):
 			return fmt.Errorf("message %d is next, and %.12q came, with dequeue count %d", n, m.Body, m.DequeueCount)
+		case m.DequeueCount != 1:
+			s.note(fmt.Errorf("message %d came with dequeue count %d", n, m.DequeueCount))
 		}
 		s.receives.beat(m.ID)
-		if err := q.Delete(ctx, m.Handle); err != nil {
+		if err := s.retry(func() error { return q.Delete(ctx, m.Handle) }, client.ErrHandleInvalid); err != nil {
 			return err
 		}
 		n++
@@ -118,7 +189,7 @@ func (s *stream) consume(ctx context.Context, q *client.Queue) error {
 func (s *stream) flows() {
 	const some = 20
 	sent, received := s.sends.count(), s.receives.count()
-	require.NoError(s.t, cluster.Eventually(time.Minute, func() error {
+	require.NoError(s.t, cluster.Eventually(2*time.Minute, func() error {
 		if s.t.Failed() {
 			return cluster.Final(errors.New("a client has ended"))
 		}
@@ -146,6 +217,15 @@ func (p *pulse) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.ids)
+}
+
+// longestGap is the longest time without a message since the client began.
+func (p *pulse) longestGap(began time.Time) (longest time.Duration) {
+	last := began
+	for _, at := range p.times {
+		longest, last = max(longest, at.Sub(last)), at
+	}
+	return longest
 }
 
 // gaps takes the longest time without a message that ends in each period, and gives the median and the longest of these.

@@ -92,23 +92,23 @@ func endedBy(t *testing.T, c *cluster.Cluster, n *cluster.Node, s os.Signal) int
 func sendsAfterTheLeader(t *testing.T, c *cluster.Cluster, before func()) (left []*cluster.Node) {
 	t.Helper()
 	c.CreateQueue(t.Context(), "q")
-	id, err := c.Client(0, true).Queue("q").Send(t.Context(), "before")
+	q := c.Client(0, true).Queue("q")
+	id, err := cluster.RetryValue(func() (string, error) { return q.Send(t.Context(), "before") })
 	require.NoError(t, err)
 	before()
 	killed := c.Leader(cluster.SetOf(t, id))
 	c.Kill(killed)
-	require.NoError(t, cluster.Eventually(30*time.Second, func() error {
-		_, err := c.Client(killed.ID, true).Queue("q").Send(t.Context(), "after")
-		return err
-	}))
+	_, err = cluster.RetryValue(func() (string, error) { return q.Send(t.Context(), "after") })
+	require.NoError(t, err)
 	return []*cluster.Node{c.Nodes[killed.ID%3], c.Nodes[(killed.ID+1)%3]}
 }
 
 // Nobody reads the logs of three nodes, whose pipes are full, and the leader goes: the others take over. When somebody reads
 // again, nothing is missing. A full pipe holds no end up: neither in order, nor a crash.
 func TestLogThatNobodyReads(t *testing.T) {
+	t.Parallel()
 	pipes := make(map[int]*logPipe)
-	c := cluster.Start(t, cluster.Options{Binary: binary, Output: func(id int) *os.File {
+	c := start(t, cluster.Options{Output: func(id int) *os.File {
 		pipes[id] = newLogPipe(t)
 		return pipes[id].w
 	}})
@@ -125,8 +125,9 @@ func TestLogThatNobodyReads(t *testing.T) {
 
 // What a node says last is in its log, whatever way it ends.
 func TestLastWords(t *testing.T) {
+	t.Parallel()
 	pipes := make(map[int]*logPipe)
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Output: func(id int) *os.File {
+	c := start(t, cluster.Options{Nodes: 1, Output: func(id int) *os.File {
 		pipes[id] = newLogPipe(t)
 		return pipes[id].w
 	}})
@@ -142,12 +143,11 @@ func TestLastWords(t *testing.T) {
 // Who reads the logs of three nodes ends (a journal, which gives its services sockets), and then the leader goes: the others take
 // over.
 func TestLogWhoseReaderEnds(t *testing.T) {
+	t.Parallel()
 	var readers []int
-	c := cluster.Start(t, cluster.Options{Binary: binary, Output: func(int) *os.File {
-		fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
+	c := start(t, cluster.Options{Output: func(int) *os.File {
+		fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		require.NoError(t, err)
-		unix.CloseOnExec(fds[0])
-		unix.CloseOnExec(fds[1])
 		readers = append(readers, fds[0])
 		w := os.NewFile(uintptr(fds[1]), "w")
 		t.Cleanup(func() { w.Close() })
@@ -155,18 +155,25 @@ func TestLogWhoseReaderEnds(t *testing.T) {
 	}})
 	left := sendsAfterTheLeader(t, c, func() {
 		for _, fd := range readers {
+			// A child process that another test starts at this moment has a copy of fd, so closing it would not be enough.
+			require.NoError(t, unix.Shutdown(fd, unix.SHUT_RDWR))
 			require.NoError(t, unix.Close(fd))
 		}
 	})
 	for _, n := range left {
-		m, err := n.Metrics()
-		require.NoError(t, err)
-		require.Positive(t, m["cmq_log_lines_dropped_total"])
+		require.NoError(t, cluster.Eventually(time.Minute, func() error {
+			m, err := n.Metrics()
+			if err == nil && m["cmq_log_lines_dropped_total"] == 0 {
+				err = fmt.Errorf("node %d has dropped no line of its log", n.ID)
+			}
+			return err
+		}))
 		require.Zero(t, endedBy(t, c, n, syscall.SIGTERM))
 	}
 }
 
-// A command, unlike a server, ends quietly when nobody reads on, as in cmq queue list | head.
+// A command, unlike a server, ends quietly when nobody reads on, as in cmq queue list | head. This test is not parallel: the child
+// process of another test could hold the pipe open for a moment.
 func TestCommandWhoseReaderEnds(t *testing.T) {
 	p := newLogPipe(t)
 	require.NoError(t, p.r.Close())

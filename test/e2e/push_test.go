@@ -84,26 +84,24 @@ func (p *publisher) run(ctx context.Context, topic *client.Topic) {
 }
 
 // TestPushThroughFailover: the node that delivers is killed again and again while messages are published and delivered. No
-// message that was confirmed is lost. One comes twice only if it was under way when its node was killed: then nobody knows
+// message that was confirmed is lost. One comes twice only if it was under way when its node ceased to lead: then nobody knows
 // whether the endpoint has it.
 func TestPushThroughFailover(t *testing.T) {
+	t.Parallel()
 	messages := cluster.Size(t, "CMQ_E2E_PUSHES", 2000)
 	every := time.Duration(cluster.Size(t, "CMQ_E2E_PUSH_PAUSE", 0)) * time.Second
 	most := cluster.Size(t, "CMQ_E2E_PUSH_KILLS", 2)
-	c := cluster.Start(t, cluster.Options{Binary: binary, Config: "push: {allow: [127.0.0.0/8]}"})
+	c := start(t, cluster.Options{Config: "push: {allow: [127.0.0.0/8]}"})
 	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Minute)
 	defer cancel()
 	sdk := c.SDK(false)
-	_, err := sdk.CreateTopic(ctx, "news", client.TopicSettings{})
-	require.NoError(t, err)
+	c.CreateTopic(ctx, "news")
 	to := newArrivals(t)
-	_, err = sdk.Topic("news").Subscribe(ctx, "s", client.Subscription{Protocol: client.ToHTTP, Endpoint: to.URL, NotifyContentFormat: client.FormatSimplified})
-	require.NoError(t, err)
-	probe, err := sdk.Topic("news").Publish(ctx, "probe", client.PublishOptions{})
-	require.NoError(t, err)
-	set := cluster.SetOf(t, probe)
+	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "s", client.Subscription{Protocol: client.ToHTTP, Endpoint: to.URL, NotifyContentFormat: client.FormatSimplified}))
+	set := setOfTopic(t, c, "news")
+	term := c.Terms()[set]
 
-	p := &publisher{confirmed: map[string]bool{"probe": true}, n: messages}
+	p := &publisher{confirmed: map[string]bool{}, n: messages}
 	var publishing sync.WaitGroup
 	for i := range 4 {
 		topic := c.Client(i, true).Topic("news")
@@ -111,7 +109,7 @@ func TestPushThroughFailover(t *testing.T) {
 	}
 	kills := 0
 	for kills < most && (p.done() < messages || to.count() < messages) {
-		next := time.After(every)
+		next := time.Now().Add(every)
 		arrived := to.count()
 		require.NoError(t, cluster.Eventually(time.Minute, func() error { // while it delivers, not before
 			if n := to.count(); n < arrived+100 && n < messages {
@@ -119,7 +117,7 @@ func TestPushThroughFailover(t *testing.T) {
 			}
 			return nil
 		}))
-		<-next
+		cluster.Elapse(time.Until(next))
 		victim := c.Leader(set)
 		c.Kill(victim)
 		kills++
@@ -143,6 +141,7 @@ func TestPushThroughFailover(t *testing.T) {
 		}
 		return nil
 	}))
+	elections := c.Terms()[set] - term
 	to.mu.Lock()
 	defer to.mu.Unlock()
 	twice := 0
@@ -150,5 +149,5 @@ func TestPushThroughFailover(t *testing.T) {
 		twice += n - 1
 	}
 	t.Logf("%d messages confirmed and delivered, %d times the leader was killed, %d deliveries were repeated", len(p.confirmed), kills, twice)
-	require.LessOrEqual(t, twice, kills*pushWindow, "more messages were repeated than were under way")
+	require.LessOrEqual(t, twice, elections*pushWindow, "more messages were repeated than were under way")
 }

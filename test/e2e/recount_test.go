@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"math"
 	"testing"
 
@@ -19,15 +18,13 @@ type counts struct {
 
 // usage asks the cluster for that, all hours together.
 func usage(t *testing.T, c *cluster.Cluster, queue string) (sum counts) {
-	text, err := cluster.Get("http://" + c.Nodes[0].Admin + "/cluster/usage?by=queue&per=day")
-	require.NoError(t, err)
 	var all struct {
 		Rows []struct {
 			Queue string
 			counts
 		}
 	}
-	require.NoError(t, json.Unmarshal([]byte(text), &all), text)
+	require.NoError(t, operator{c}.insist("/cluster/usage?by=queue&per=day", nil, &all))
 	for _, r := range all.Rows {
 		if r.Queue == queue {
 			sum.Requests, sum.MessagesIn, sum.BytesIn = sum.Requests+r.Requests, sum.MessagesIn+r.MessagesIn, sum.BytesIn+r.BytesIn
@@ -39,6 +36,7 @@ func usage(t *testing.T, c *cluster.Cluster, queue string) (sum counts) {
 
 // recount compares what the cluster has counted with what its clients have, to 0.1 %. Messages have up to longest bytes. Whether those without an answer
 // were stored, nobody knows, and bytes are only known of what came since counting began, a moment after the cluster did.
+// The answer to a receive or a delete can be lost too. The queue must be empty, so that dequeue counts show all lost receives.
 func recount(t *testing.T, c *cluster.Cluster, queue string, l cluster.Totals, longest int) {
 	u := usage(t, c, queue)
 	t.Logf("usage %+v, recount %+v", u, l)
@@ -48,7 +46,8 @@ func recount(t *testing.T, c *cluster.Cluster, queue string, l cluster.Totals, l
 	}
 	within("messages in", l.Confirmed, u.MessagesIn, l.Confirmed+l.Unknown)
 	within("bytes in", l.BytesConfirmed, u.BytesIn, l.BytesConfirmed+l.Unknown*longest)
-	within("messages out", l.Deliveries, u.MessagesOut, l.Deliveries)
-	within("bytes out", l.BytesDelivered-longest*max(0, l.Deliveries-u.MessagesIn), u.BytesOut, l.BytesDelivered)
-	within("deleted", l.Deleted, u.MessagesDeleted, l.Deleted)
+	lost := max(0, l.Dequeues-l.Deliveries)
+	within("messages out", l.Deliveries, u.MessagesOut, l.Deliveries+lost)
+	within("bytes out", l.BytesDelivered-longest*max(0, l.Deliveries-u.MessagesIn), u.BytesOut, l.BytesDelivered+lost*longest)
+	within("deleted", l.Deleted, u.MessagesDeleted, l.Seen)
 }

@@ -31,9 +31,14 @@ func recoverNode(t *testing.T, args ...string) string {
 // allApplied waits until every node has all that was confirmed, and not only a majority.
 func allApplied(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
-	require.NoError(t, cluster.Eventually(time.Minute, func() error {
+	require.NoError(t, sameApplied(c.Nodes))
+}
+
+// sameApplied waits until the nodes have applied the same entries.
+func sameApplied(nodes []*cluster.Node) error {
+	return cluster.Eventually(time.Minute, func() error {
 		var applied []float64
-		for _, n := range c.Nodes {
+		for _, n := range nodes {
 			m, err := n.Metrics()
 			if err != nil {
 				return err
@@ -44,7 +49,7 @@ func allApplied(t *testing.T, c *cluster.Cluster) {
 			return fmt.Errorf("the nodes have applied %v", applied)
 		}
 		return nil
-	}))
+	})
 }
 
 // late has the other nodes confirm messages while one hangs, which then lacks them, and gives their ids.
@@ -85,6 +90,7 @@ func missing(t *testing.T, report string) func(id string) bool {
 // TestLastOfThreeNodesServes when the disks of the others are gone for good, after one command and with its old configuration. What it
 // lacks is what the command says. A lost disk that turns up does no harm, and the lost nodes come back with new ones.
 func TestLastOfThreeNodesServes(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 3, 300)
@@ -114,7 +120,7 @@ func TestLastOfThreeNodesServes(t *testing.T) {
 		require.True(t, named(id), "message %s was confirmed without node 3, and is not among those that may be missing:\n%s", id, report)
 	}
 	t.Logf("%d messages were confirmed without the node that is left, all of them named:\n%s", len(confirmed), report)
-	require.NoError(t, l.Send(ctx, c.Client(2, false).Queue("damage"), []string{"still", "works"}, 100))
+	sendConfirmed(t, ctx, l, c.Client(2, false).Queue("damage"), 100, "still", "works")
 	require.NoError(t, c.Drain(ctx, "damage", l, time.Minute))
 
 	back := c.Nodes[0]
@@ -133,7 +139,7 @@ func TestLastOfThreeNodesServes(t *testing.T) {
 	}
 	for i, n := range c.Nodes {
 		c.WaitReady(n)
-		require.NoError(t, l.Send(ctx, c.Client(i, false).Queue("damage"), []string{fmt.Sprint("through-", n.ID)}, 100))
+		sendConfirmed(t, ctx, l, c.Client(i, false).Queue("damage"), 100, fmt.Sprint("through-", n.ID))
 	}
 	require.NoError(t, c.Drain(ctx, "damage", l, time.Minute))
 	require.Empty(t, l.Lost())
@@ -142,6 +148,7 @@ func TestLastOfThreeNodesServes(t *testing.T) {
 
 // TestTwoEmptiedDisksOfThree with real processes; package node has all orders in memory. CMQ_E2E_EMPTIED says how often all of them are tried here.
 func TestTwoEmptiedDisksOfThree(t *testing.T) {
+	t.Parallel()
 	for run := range cluster.Size(t, "CMQ_E2E_EMPTIED", 0) {
 		for _, order := range [][]int{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}} {
 			t.Run(fmt.Sprint(run+1, " all were killed, node 3 has its disk ", order), func(t *testing.T) { twoEmptied(t, order, 3, false) })
@@ -153,6 +160,7 @@ func TestTwoEmptiedDisksOfThree(t *testing.T) {
 }
 
 func twoEmptied(t *testing.T, order []int, survivor int, running bool) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	c, l := loaded(t, ctx, 3, 300)

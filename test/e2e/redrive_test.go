@@ -17,84 +17,120 @@ import (
 )
 
 // TestDeadLettersGoHome: dead letters are put back into the queue in which they died, while the leader is killed again and again and somebody
-// cancels in between. In the end each is there, once, with the id and the send time that it had. make redrive does this with 100,000.
+// cancels in between. In the end each is there, once, with the id and the send time that it had. The soak does this with 100,000.
 func TestDeadLettersGoHome(t *testing.T) {
+	t.Parallel()
 	total, kills := cluster.Size(t, "CMQ_E2E_DEAD_LETTERS", 400), cluster.Size(t, "CMQ_E2E_DEAD_LETTER_KILLS", 1)
-	c := cluster.Start(t, cluster.Options{Binary: binary})
+	c := start(t, cluster.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	sdk := c.Client(0, true)
+	sdk := c.Client(0, true, patient)
 	retention, lock := time.Hour, time.Second
-	_, err := sdk.CreateQueue(ctx, "dead", client.Settings{MsgRetention: &retention})
-	require.NoError(t, err)
-	_, err = sdk.CreateQueue(ctx, "orders", client.Settings{
+	c.CreateQueueWith(ctx, "dead", client.Settings{MsgRetention: &retention})
+	c.CreateQueueWith(ctx, "orders", client.Settings{
 		VisibilityTimeout: &lock, MsgRetention: &retention, DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 1},
 	})
-	require.NoError(t, err)
 	orders, dead := sdk.Queue("orders"), sdk.Queue("dead")
-	probe, err := dead.Send(ctx, "probe") // its id says which set has the job
-	require.NoError(t, err)
-	require.NoError(t, dead.Clear(ctx))
+	set := setOfQueue(t, c, "dead") // it runs the job
 	sent := kill(ctx, t, orders, dead, total)
 	total = len(sent)
-	active := func(q *client.Queue) (n int64) {
-		require.NoError(t, cluster.Eventually(time.Minute, func() error {
-			at, err := q.Attributes(ctx)
-			if err == nil {
-				n = at.ActiveMsgNum
-			}
-			return err
-		}))
-		return n
-	}
-
-	job, err := dead.Redrive(ctx, client.JobOptions{Rate: max(total/10, 1)})
-	require.NoError(t, err)
-	until := func(moved int64) {
+	active := func(q *client.Queue) int64 { return attributes(ctx, t, q).ActiveMsgNum }
+	until := func(what string, holds func(client.Job) bool) (job client.Job) {
 		t.Helper()
 		require.NoError(t, cluster.Eventually(10*time.Minute, func() error {
 			jobs, err := sdk.Jobs(ctx)
-			if err == nil && jobs[0].Moved < moved && !jobs[0].Over() {
-				err = fmt.Errorf("%+v", jobs[0])
+			if err != nil {
+				return err
 			}
-			return err
+			if job = jobs[0]; !holds(job) {
+				return fmt.Errorf("waiting until %s: %+v", what, job)
+			}
+			return nil
 		}))
+		return job
 	}
+	moved := func(n int) client.Job {
+		t.Helper()
+		return until(fmt.Sprint(n, " are moved"), func(j client.Job) bool { return j.Moved >= int64(n) || j.Over() })
+	}
+
+	// The job is cancelled after five seconds of work. In the usual run it would need 100 seconds, so that a slow restart does not outlast it.
+	rate := max(total/usualOrSoak(100, 10), 1)
+	redrive(ctx, t, sdk, "", client.JobOptions{Rate: rate})
 	for i := range kills {
-		until(int64(total * (i + 1) / (2 * (kills + 1))))
-		leader := c.Leader(cluster.SetOf(t, probe))
+		moved(5 * rate * (i + 1) / (kills + 1))
+		leader := c.Leader(set)
 		c.Kill(leader)
 		c.Start(leader)
 		c.WaitReady(leader)
 	}
-	until(int64(total / 2))
-	job, err = dead.CancelJob(ctx, job.ID)
+	first := moved(5 * rate).ID
+	job, err := cluster.RetryValue(func() (*client.Job, error) { return dead.CancelJob(ctx, first) })
 	require.NoError(t, err)
 	require.Equal(t, client.JobCancelled, job.State)
-	require.Eventually(t, func() bool { return active(dead)+active(orders) == int64(total) }, time.Minute, 100*time.Millisecond)
-	require.Eventually(t, func() bool { // until then no other job begins
-		jobs, err := sdk.Jobs(ctx)
-		return err == nil && jobs[0].Leaving == 0
-	}, time.Minute, 100*time.Millisecond)
+	until("no message is on its way", func(j client.Job) bool { return j.Leaving == 0 }) // until then no other job begins
+	until("the queues have all messages", func(client.Job) bool { return active(dead)+active(orders) == int64(total) })
 	require.NotZero(t, active(dead), "it was over before it was cancelled")
 
-	_, err = dead.Redrive(ctx, client.JobOptions{})
-	require.NoError(t, err)
-	require.Eventually(t, func() bool { return active(orders) == int64(total) }, 10*time.Minute, 100*time.Millisecond)
+	redrive(ctx, t, sdk, first, client.JobOptions{})
+	until("all are back", func(client.Job) bool { return active(orders) == int64(total) })
 	require.Zero(t, active(dead))
-	lock = 10 * time.Minute
-	require.NoError(t, orders.SetAttributes(ctx, client.Settings{VisibilityTimeout: &lock}))
-	for got := 0; got < total; {
-		messages, err := orders.BatchReceive(ctx, client.MaxBatch, 0)
-		require.NoError(t, err)
+	back := map[string]int64{}
+	for _, m := range peekAll(ctx, t, orders) {
+		back[m.ID] = m.Enqueued.Unix()
+	}
+	require.Equal(t, sent, back)
+
+	// Messages of a receive whose answer is lost stay locked, so the attributes show that all could be received.
+	lock = time.Hour
+	require.NoError(t, cluster.Retry(func() error { return orders.SetAttributes(ctx, client.Settings{VisibilityTimeout: &lock}) }))
+	for {
+		messages, err := cluster.RetryValue(func() ([]client.Message, error) { return orders.BatchReceive(ctx, client.MaxBatch, 0) })
+		if errors.Is(err, client.ErrNoMessage) && attributes(ctx, t, orders).InactiveMsgNum == int64(total) {
+			break
+		}
+		if !errors.Is(err, client.ErrNoMessage) {
+			require.NoError(t, err)
+		}
 		for _, m := range messages {
 			require.Equal(t, sent[m.ID], m.Enqueued.Unix(), "%s came twice, or was sent at another time", m.ID)
 			require.Equal(t, 1, m.DequeueCount)
 			delete(sent, m.ID)
 		}
-		got += len(messages)
 	}
-	require.Empty(t, sent)
+}
+
+// redrive starts a job on the queue dead, whose newest job so far has the id previous. After an error it checks whether the job has started.
+func redrive(ctx context.Context, t *testing.T, sdk *client.Client, previous string, o client.JobOptions) {
+	t.Helper()
+	require.NoError(t, cluster.Retry(func() error {
+		jobs, err := sdk.Jobs(ctx)
+		if err != nil || len(jobs) > 0 && jobs[0].ID != previous {
+			return err
+		}
+		_, err = sdk.Queue("dead").Redrive(ctx, o)
+		return err
+	}))
+}
+
+func attributes(ctx context.Context, t *testing.T, q *client.Queue) *client.Attributes {
+	t.Helper()
+	a, err := cluster.RetryValue(func() (*client.Attributes, error) { return q.Attributes(ctx) })
+	require.NoError(t, err)
+	return a
+}
+
+func peekAll(ctx context.Context, t *testing.T, q *client.Queue) (all []client.PeekedMessage) {
+	t.Helper()
+	for o := (client.PeekOptions{MaxBody: 1}); ; {
+		page, err := cluster.RetryValue(func() (*client.PeekPage, error) { return q.Peek(ctx, o) })
+		require.NoError(t, err)
+		all = append(all, page.Messages...)
+		if page.Next == "" {
+			return all
+		}
+		o.Position = page.Next
+	}
 }
 
 // kill sends at least so many messages to a queue and receives each as often as it allows, which is once, until all are in its dead-letter queue.
@@ -112,11 +148,13 @@ func kill(ctx context.Context, t *testing.T, q, dead *client.Queue, least int) m
 					if _, err := q.BatchSend(ctx, bodies, 0); err == nil {
 						break
 					}
+					cluster.Pause(ctx)
 				}
 			}
 		})
 	}
 	workers.Wait()
+	stored := attributes(ctx, t, q).ActiveMsgNum
 	left := func() int64 {
 		at, err := q.Attributes(ctx)
 		if err != nil {
@@ -136,16 +174,16 @@ func kill(ctx context.Context, t *testing.T, q, dead *client.Queue, least int) m
 		})
 	}
 	workers.Wait()
+	require.NoError(t, cluster.Eventually(10*time.Minute, func() error {
+		if n := attributes(ctx, t, dead).ActiveMsgNum; n < stored {
+			return fmt.Errorf("%d of %d dead letters have arrived", n, stored)
+		}
+		return nil
+	}))
 	sent := make(map[string]int64)
-	for o := (client.PeekOptions{MaxBody: 1}); ; {
-		page, err := dead.Peek(ctx, o)
-		require.NoError(t, err)
-		for _, m := range page.Messages {
-			sent[m.ID] = m.Origin.Enqueued.Unix()
-		}
-		if o.Position = page.Next; page.Next == "" {
-			require.GreaterOrEqual(t, len(sent), least)
-			return sent
-		}
+	for _, m := range peekAll(ctx, t, dead) {
+		sent[m.ID] = m.Origin.Enqueued.Unix()
 	}
+	require.GreaterOrEqual(t, len(sent), least)
+	return sent
 }

@@ -31,9 +31,10 @@ import (
 
 // Six queues and a topic are moved, split and merged at random, all at the same time and under load, while a node is killed every five seconds.
 // Package check judges what the clients saw: nothing is lost or doubled, no lock or delay is short, no handle is refused in its time. Each handle is
-// then used again, and must be refused. make relocations does 1,000.
+// then used again, and must be refused. The soak does 1,000.
 func TestRelocationsThroughKills(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: cluster.Size(t, "CMQ_E2E_RELOCATION_NODES", 3)})
+	t.Parallel()
+	c := start(t, cluster.Options{Nodes: cluster.Size(t, "CMQ_E2E_RELOCATION_NODES", 3)})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	s := &storm{
 		witness:  &witness{t: t, ctx: ctx, began: time.Now(), counts: map[string]int{}},
@@ -107,15 +108,23 @@ func (s *storm) create() {
 	} {
 		q.settings.VisibilityTimeout = new(witnessLock)
 		op := s.invoke(&check.Op{Kind: check.Set, Queue: q.name, Settings: &q.checked})
-		id, err := admin.CreateQueue(s.ctx, q.name, q.settings)
-		require.True(s.t, s.finish(op, err), err)
-		s.subjects, s.names[id] = append(s.subjects, q.observed), q.name
+		s.c.CreateQueueWith(s.ctx, q.name, q.settings)
+		s.finish(op, nil)
+		s.subjects = append(s.subjects, q.observed)
 	}
-	_, err := admin.CreateTopic(s.ctx, "news", client.TopicSettings{})
+	queues, err := cluster.RetryValue(func() (client.QueueList, error) { return admin.ListQueues(s.ctx, client.ListOptions{}) })
 	require.NoError(s.t, err)
+	for _, q := range queues.Queues {
+		s.names[q.ID] = q.Name
+	}
+	s.c.CreateTopic(s.ctx, "news")
 	op := s.invoke(&check.Op{Kind: check.Subscribe, Queue: "news", Subscription: &check.Subscription{Name: "to-fed", Queue: "fed"}})
-	id, err := admin.Topic("news").Subscribe(s.ctx, "to-fed", client.Subscription{Protocol: client.ToQueue, Endpoint: "fed"})
-	require.True(s.t, s.finish(op, err), err)
+	news := admin.Topic("news")
+	require.NoError(s.t, cluster.Subscribe(s.ctx, news, "to-fed", client.Subscription{Protocol: client.ToQueue, Endpoint: "fed"}))
+	s.finish(op, nil)
+	list, err := cluster.RetryValue(func() (client.SubscriptionList, error) { return news.Subscriptions(s.ctx, client.ListOptions{}) })
+	require.NoError(s.t, err)
+	id := list.Subscriptions[0].ID
 	s.subjects, s.names[id] = append(s.subjects, &observed{name: "news", topic: true}), "news/to-fed"
 }
 
@@ -137,7 +146,7 @@ func (s *storm) startProducers(ctx context.Context, producers *sync.WaitGroup) {
 		})
 	}
 	inSession := func(q *client.Queue) {
-		session, err := q.OpenSession(s.ctx)
+		session, err := cluster.RetryValue(func() (client.Session, error) { return q.OpenSession(s.ctx) })
 		require.NoError(s.t, err)
 		start(s.inSession(q, session))
 	}
@@ -341,7 +350,7 @@ func (u *usedHandles) again(heirs []adminapi.Shard) {
 func (s *storm) rollBackOrphans() {
 	q := s.c.SDK(false).Queue("bank")
 	for s.goesOn() {
-		orphans, err := q.PreparedMessages(s.ctx, client.PreparedOptions{})
+		orphans, err := cluster.RetryValue(func() ([]client.PreparedMessage, error) { return q.PreparedMessages(s.ctx, client.PreparedOptions{}) })
 		if !assert.NoError(s.t, err) || len(orphans) == 0 {
 			return
 		}

@@ -63,9 +63,10 @@ func (d *deadly) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // A file is sent by a command that is killed again and again: before a request, between it and its answer, and while it notes that down. In
 // the end each line is in the queue once, in the order of the file.
 func TestFileSentByACommandThatIsKilled(t *testing.T) {
+	t.Parallel()
 	lines := cluster.Size(t, "CMQ_E2E_LINES", 6000)
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1})
-	c.CreateQueue(t.Context(), "orders")
+	c := start(t, cluster.Options{Nodes: 1})
+	c.CreateQueueWith(t.Context(), "orders", client.Settings{VisibilityTimeout: new(time.Hour)})
 	node, err := url.Parse("http://" + c.Nodes[0].HTTP)
 	require.NoError(t, err)
 
@@ -109,7 +110,7 @@ func TestFileSentByACommandThatIsKilled(t *testing.T) {
 	require.Greater(t, kills, lines/16/40/2, "it was killed often")
 
 	var got []string
-	q := c.Client(0, false).Queue("orders")
+	q := c.Client(0, false, patient).Queue("orders")
 	for {
 		messages, err := q.BatchReceive(t.Context(), client.MaxBatch, 0)
 		if errors.Is(err, client.ErrNoMessage) {

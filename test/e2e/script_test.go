@@ -19,32 +19,13 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// binary is where TestMain has built cmq.
-var binary string
-
-func TestMain(m *testing.M) {
-	os.Exit(buildAndRun(m))
-}
-
-func buildAndRun(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "cmq-e2e")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	if binary, err = cluster.Build(dir); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
-}
-
 // TestScripts runs testdata/script. Besides testscript's own commands there are
 //
 //	ports DIR           wait until DIR/ports.json is there; sets HTTP1, TCP1, ADMIN1, HTTP2, … to the addresses
+//	applied URL...      wait until the nodes with these admin URLs have applied the same entries
 //	paste FILE PATTERN  send the form of the first curl line in FILE that matches, print the answer
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",
 		Setup: func(e *testscript.Env) error {
@@ -53,7 +34,7 @@ func TestScripts(t *testing.T) {
 			e.Setenv("FREE", "--http-addr=127.0.0.1:0 --tcp-addr=127.0.0.1:0 --peer-addr=127.0.0.1:0 --admin-addr=127.0.0.1:0")
 			return nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"ports": waitPorts, "paste": paste},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"ports": waitPorts, "applied": waitApplied, "paste": paste},
 	})
 }
 
@@ -75,6 +56,17 @@ func waitPorts(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Setenv(fmt.Sprintf("TCP%d", i+1), p.TCP)
 		ts.Setenv(fmt.Sprintf("ADMIN%d", i+1), "http://"+p.Admin)
 	}
+}
+
+func waitApplied(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: applied URL...")
+	}
+	var nodes []*cluster.Node
+	for _, url := range args {
+		nodes = append(nodes, &cluster.Node{Admin: strings.TrimPrefix(url, "http://")})
+	}
+	ts.Check(sameApplied(nodes))
 }
 
 var curlLine = regexp.MustCompile(`curl (\S+) -d '([^']*)'`)

@@ -20,17 +20,17 @@ import (
 func TestTwoSites(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	a := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Site: 1})
-	b := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Site: 2})
+	a := start(t, cluster.Options{Nodes: 1, Site: 1})
+	b := start(t, cluster.Options{Nodes: 1, Site: 2})
 	for name, mode := range map[string]client.SiteMode{"logs": client.SiteAsync, "pay": client.SiteSync} {
-		_, err := a.SDK(false).CreateQueue(ctx, name, client.Settings{Site: mode})
+		_, err := a.SDK(false, patient).CreateQueue(ctx, name, client.Settings{Site: mode})
 		require.NoError(t, err)
 	}
 	sent := map[string][]string{}
 	send := func(at *cluster.Cluster, queue string, active cmq.SiteID) (id string) {
 		t.Helper()
 		require.NoError(t, cluster.Eventually(time.Minute, func() (err error) {
-			if id, err = at.Client(0, false).Queue(queue).Send(ctx, "for "+queue); client.OutcomeOf(err) == client.Unknown {
+			if id, err = at.Client(0, false, patient).Queue(queue).Send(ctx, "for "+queue); client.OutcomeOf(err) == client.Unknown {
 				return cluster.Final(err)
 			}
 			return err
@@ -67,7 +67,7 @@ func TestTwoSites(t *testing.T) {
 	for queue, ids := range sent {
 		var came []string
 		require.NoError(t, cluster.Eventually(time.Minute, func() error {
-			messages, err := b.Client(0, false).Queue(queue).BatchReceive(ctx, client.MaxBatch, time.Second)
+			messages, err := b.Client(0, false, patient).Queue(queue).BatchReceive(ctx, client.MaxBatch, time.Second)
 			for _, m := range messages {
 				came = append(came, m.ID)
 			}

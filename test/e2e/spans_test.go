@@ -19,6 +19,7 @@ import (
 
 // TestTraceContextGoesThrough: consumers and endpoints get a message's traceparent, and a collector gets its spans if it is sampled.
 func TestTraceContextGoesThrough(t *testing.T) {
+	t.Parallel()
 	const traceID, spanID = "5b8aa5a2d2c872e8321cf37308d69df2", "051581bf3cb55c13"
 	const parent = "00-" + traceID + "-" + spanID + "-01"
 	heard := make(chan string, 100)
@@ -43,16 +44,14 @@ func TestTraceContextGoesThrough(t *testing.T) {
 	})
 	outside := httptest.NewServer(mux)
 	defer outside.Close()
-	c := cluster.Start(t, cluster.Options{
-		Binary: binary, Nodes: 1, Config: fmt.Sprintf("push: {allow: [127.0.0.0/8]}\ntrace: {otlp_endpoint: %q, otlp_authorization: Bearer x}", outside.URL),
+	c := start(t, cluster.Options{
+		Nodes: 1, Config: fmt.Sprintf("push: {allow: [127.0.0.0/8]}\ntrace: {otlp_endpoint: %q, otlp_authorization: Bearer x}", outside.URL),
 	})
-	ctx, sdk := t.Context(), c.SDK(true)
+	ctx, sdk := t.Context(), c.SDK(true, patient)
 	_, err := sdk.CreateQueue(ctx, "orders", client.Settings{})
 	require.NoError(t, err)
-	_, err = sdk.CreateTopic(ctx, "news", client.TopicSettings{})
-	require.NoError(t, err)
-	_, err = sdk.Topic("news").Subscribe(ctx, "hook", client.Subscription{Protocol: client.ToHTTP, Endpoint: outside.URL + "/hook"})
-	require.NoError(t, err)
+	c.CreateTopic(ctx, "news")
+	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "hook", client.Subscription{Protocol: client.ToHTTP, Endpoint: outside.URL + "/hook"}))
 
 	q := sdk.Queue("orders")
 	for _, context := range []string{"nonsense", "00-" + traceID + "-" + spanID + "-00", "00-" + traceID + "-0000000000000000-01", parent} {

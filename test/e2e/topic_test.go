@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
@@ -19,81 +21,79 @@ import (
 // What is published reaches a queue of every subscription that wants it, on whatever set the queue is, exactly once, although
 // the node that leads the topic's set is killed meanwhile: what was not delivered by then is found again in the log.
 func TestPublishThroughALeaderKill(t *testing.T) {
+	t.Parallel()
 	const queues, batches, batch = 9, 60, 4
-	c := cluster.Start(t, cluster.Options{Binary: binary})
+	c := start(t, cluster.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	admin := c.SDK(false)
 	for i := range queues { // before the topic, whose set would get none beside all the subscriptions
 		c.CreateQueue(ctx, fmt.Sprint("q", i))
 	}
-	_, err := admin.CreateTopic(ctx, "news", client.TopicSettings{})
-	require.NoError(t, err)
+	c.CreateTopic(ctx, "news")
 	for i := range queues {
 		name := fmt.Sprint("q", i)
 		s := client.Subscription{Protocol: client.ToQueue, Endpoint: name}
 		if rare(i) {
 			s.FilterTags = []string{"rare"}
 		}
-		_, err := admin.Topic("news").Subscribe(ctx, "to-"+name, s)
-		require.NoError(t, err)
+		require.NoError(t, cluster.Subscribe(ctx, admin.Topic("news"), "to-"+name, s))
 	}
 
-	confirmed, unclear := map[string]bool{}, 0 // whether it is rare
+	confirmed, attempts := map[string]bool{}, 0 // whether it is rare
 	topic := c.Client(0, true).Topic("news")
 	var killed *cluster.Node
 	for n := range batches {
-		var bodies []string
 		o, kind := client.PublishOptions{}, "often"
 		if n%3 == 0 {
 			o.Tags, kind = []string{"rare"}, "rare"
 		}
-		for i := range batch {
-			bodies = append(bodies, fmt.Sprintf("%s %d.%d", kind, n, i))
-		}
-		ids, err := topic.BatchPublish(ctx, bodies, o)
-		if err != nil { // perhaps stored, perhaps not
-			unclear++
-			cluster.Pause(ctx)
-			continue
-		}
+		bodies := make([]string, batch)
+		ids, err := cluster.RetryValue(func() ([]string, error) {
+			attempts++ // an attempt that has failed may be stored, so each has its own bodies
+			for i := range bodies {
+				bodies[i] = fmt.Sprintf("%s %d.%d", kind, attempts, i)
+			}
+			return topic.BatchPublish(ctx, bodies, o)
+		})
+		require.NoError(t, err)
 		for _, body := range bodies {
 			confirmed[body] = kind == "rare"
 		}
-		if n >= batches/3 && killed == nil {
+		if n == batches/3 {
 			killed = c.Leader(cluster.SetOf(t, ids[0]))
 			c.Kill(killed)
 		}
 	}
-	require.NotNil(t, killed)
-	require.Greater(t, len(confirmed), batches*batch/2, "%d publishes without an answer", unclear)
 	c.Start(killed)
 	c.WaitReady(killed)
 
 	sets := map[uint64]bool{}
+	var draining sync.WaitGroup
+	defer draining.Wait()
 	for i := range queues {
 		name := fmt.Sprint("q", i)
-		id, err := c.Client(0, true).Queue(name).Send(ctx, "own")
-		require.NoError(t, err)
-		sets[cluster.SetOf(t, id)] = true
-		missing := map[string]bool{"own": true}
+		sets[setOfQueue(t, c, name)] = true
+		missing := map[string]bool{}
 		for body, isRare := range confirmed {
 			if isRare || !rare(i) {
 				missing[body] = true
 			}
 		}
-		require.NoError(t, drain(ctx, c.Client(1, true).Queue(name), missing, rare(i)), name)
+		q := c.Client(1, true).Queue(name)
+		draining.Go(func() { assert.NoError(t, drain(ctx, q, missing, rare(i)), name) })
 	}
 	require.Len(t, sets, 3, "queues are on all sets")
-	t.Logf("%d confirmed, %d publishes without an answer", len(confirmed), unclear)
+	t.Logf("%d confirmed, %d publishes without an answer", len(confirmed), attempts-batches)
 }
 
 // rare says which queues want rare messages only.
 func rare(queue int) bool { return queue%3 == 2 }
 
-// drain receives until nothing is missing and nothing comes any more. The error says what came twice, or unasked.
+// drain receives until nothing is missing and nothing comes any more. The error says what came twice, or unasked. A message whose
+// delete has failed comes again with a higher dequeue count; a second copy of a message does not.
 func drain(ctx context.Context, q *client.Queue, missing map[string]bool, onlyRare bool) error {
-	seen := map[string]bool{}
+	seen := map[string]int{} // dequeue counts
 	return cluster.Eventually(time.Minute, func() error {
 		messages, err := q.BatchReceive(ctx, 16, time.Second)
 		switch {
@@ -104,18 +104,18 @@ func drain(ctx context.Context, q *client.Queue, missing map[string]bool, onlyRa
 		}
 		var handles []string
 		for _, m := range messages {
-			if seen[m.Body] {
+			if m.DequeueCount <= seen[m.Body] {
 				return cluster.Final(fmt.Errorf("%q came twice", m.Body))
 			}
 			if onlyRare && strings.HasPrefix(m.Body, "often") {
 				return cluster.Final(fmt.Errorf("%q was not asked for", m.Body))
 			}
-			seen[m.Body] = true
+			seen[m.Body] = m.DequeueCount
 			delete(missing, m.Body)
 			handles = append(handles, m.Handle)
 		}
 		if err := q.BatchDelete(ctx, handles); err != nil {
-			return cluster.Final(err)
+			return err
 		}
 		return fmt.Errorf("%d are missing", len(missing))
 	})

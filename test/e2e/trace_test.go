@@ -26,17 +26,18 @@ import (
 )
 
 // TestTracesThroughFailover: messages are sent and published, pushed, received, given up, left to die and put back, while leaders are killed and
-// a disk is replaced. Their traces must be what clients and endpoint have recorded. make traces does this with 1,000 of 10,000.
+// a disk is replaced. Their traces must be what clients and endpoint have recorded. The soak does this with 1,000 of 10,000.
 func TestTracesThroughFailover(t *testing.T) {
+	t.Parallel()
 	total, kills := cluster.Size(t, "CMQ_E2E_TRACED", 150), cluster.Size(t, "CMQ_E2E_TRACE_KILLS", 1)
-	c := cluster.Start(t, cluster.Options{Binary: binary, Config: "push: {allow: [127.0.0.0/8]}"})
+	c := start(t, cluster.Options{Config: "push: {allow: [127.0.0.0/8]}"})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	var working sync.WaitGroup
 	defer working.Wait()
 	defer cancel()
 	r := &traced{sent: map[string]string{}, saw: map[string][]string{}, tries: map[string]int{}}
 	sdk := c.SDK(false)
-	r.define(ctx, t, sdk)
+	r.define(ctx, t, c)
 	for i := range 8 {
 		q := c.SDK(i%2 == 0).Queue("orders")
 		working.Go(func() { r.consume(ctx, q) })
@@ -101,7 +102,7 @@ func (r *traced) ids() []string {
 	return slices.Collect(maps.Keys(r.sent))
 }
 
-func (r *traced) define(ctx context.Context, t *testing.T, sdk *client.Client) {
+func (r *traced) define(ctx context.Context, t *testing.T, c *cluster.Cluster) {
 	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -112,16 +113,12 @@ func (r *traced) define(ctx context.Context, t *testing.T, sdk *client.Client) {
 		}
 	}))
 	t.Cleanup(endpoint.Close)
-	_, err := sdk.CreateQueue(ctx, "dead", client.Settings{})
-	require.NoError(t, err)
-	_, err = sdk.CreateQueue(ctx, "orders", client.Settings{VisibilityTimeout: new(2 * time.Second), DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 2}})
-	require.NoError(t, err)
-	_, err = sdk.CreateTopic(ctx, "news", client.TopicSettings{})
-	require.NoError(t, err)
-	_, err = sdk.Topic("news").Subscribe(ctx, "hook", client.Subscription{Protocol: client.ToHTTP, Endpoint: endpoint.URL})
-	require.NoError(t, err)
-	_, err = sdk.Topic("news").Subscribe(ctx, "copy", client.Subscription{Protocol: client.ToQueue, Endpoint: "orders"})
-	require.NoError(t, err)
+	sdk := c.SDK(false)
+	c.CreateQueueWith(ctx, "dead", client.Settings{})
+	c.CreateQueueWith(ctx, "orders", client.Settings{VisibilityTimeout: new(2 * time.Second), DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 2}})
+	c.CreateTopic(ctx, "news")
+	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "hook", client.Subscription{Protocol: client.ToHTTP, Endpoint: endpoint.URL}))
+	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "copy", client.Subscription{Protocol: client.ToQueue, Endpoint: "orders"}))
 }
 
 // refusedPush is recorded by the endpoint. A leader may be killed before it has logged the answer.

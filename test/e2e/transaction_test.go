@@ -5,7 +5,10 @@ package e2e
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"os/exec"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,11 +22,11 @@ import (
 // Prepared messages of the SDK: committed ones are received, rolled back ones are not, and about those without a decision
 // the checker is asked, also that of another program when the one that sent them has ended.
 func TestPreparedMessages(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Binary: binary})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Parallel()
+	c := start(t, cluster.Options{})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	_, err := c.SDK(false).CreateQueue(ctx, "tx", client.Settings{Transactional: new(true), FirstQuery: new(time.Second)})
-	require.NoError(t, err)
+	c.CreateQueueWith(ctx, "tx", client.Settings{Transactional: new(true), FirstQuery: new(time.Second)})
 	var asked atomic.Int32
 	check := client.WithChecker("tx", func(_ context.Context, queue, id string) client.State {
 		if asked.Add(1) == 1 {
@@ -35,56 +38,83 @@ func TestPreparedMessages(t *testing.T) {
 	require.NoError(t, err)
 	second := c.SDK(true, check)
 	q := second.Queue("tx")
-	ids, err := q.BatchSendPrepared(ctx, []string{"committed", "rolled back"}, time.Minute)
-	require.NoError(t, err)
-	_, err = q.Receive(ctx, 0)
+	ids := prepare(ctx, t, c, q, time.Hour, "committed", "rolled back")
+	_, err = cluster.RetryValue(func() (*client.Message, error) { return q.Receive(ctx, 0) })
 	require.ErrorIs(t, err, client.ErrNoMessage)
-	require.NoError(t, q.Confirm(ctx, client.Decision{ID: ids[0], State: client.Commit}, client.Decision{ID: ids[1], State: client.Rollback}))
-	m, err := q.Receive(ctx, 5*time.Second)
-	require.NoError(t, err)
-	require.Equal(t, "committed", m.Body)
-	require.NoError(t, q.Delete(ctx, m.Handle))
-	require.ErrorIs(t, q.Confirm(ctx, client.Decision{ID: ids[0], State: client.Commit}), client.ErrNotPrepared, "it is decided")
+	commit, rollback := client.Decision{ID: ids[0], State: client.Commit}, client.Decision{ID: ids[1], State: client.Rollback}
+	require.NoError(t, cluster.Retry(func() error { return q.Confirm(ctx, commit, rollback) }, client.ErrNotPrepared))
+	require.Equal(t, "committed", receiveAndDelete(ctx, t, q))
+	require.ErrorIs(t, cluster.Retry(func() error { return q.Confirm(ctx, commit) }), client.ErrNotPrepared, "it is decided")
 
-	_, err = first.Queue("tx").SendPrepared(ctx, "of a program that ended", 0)
-	require.NoError(t, err)
+	prepare(ctx, t, c, first.Queue("tx"), 0, "of a program that ended")
 	require.NoError(t, first.Close())
-	require.NoError(t, cluster.Eventually(time.Minute, func() error {
-		m, err = q.Receive(ctx, time.Second)
-		return err
-	}))
-	require.Equal(t, "of a program that ended", m.Body)
-	require.NoError(t, q.Delete(ctx, m.Handle))
+	require.Equal(t, "of a program that ended", receiveAndDelete(ctx, t, q))
 	require.GreaterOrEqual(t, asked.Load(), int32(2))
-	a, err := q.Attributes(ctx)
-	require.NoError(t, err)
+	a := attributes(ctx, t, q)
 	require.True(t, a.Transactional)
 	require.Equal(t, time.Second, a.FirstQuery)
 	require.Zero(t, a.PreparedMsgNum+a.ActiveMsgNum+a.InactiveMsgNum)
-	plain := c.SDK(true)
-	_, err = plain.CreateQueue(ctx, "plain", client.Settings{})
-	require.NoError(t, err)
-	_, err = plain.Queue("plain").SendPrepared(ctx, "x", 0)
+	c.CreateQueueWith(ctx, "plain", client.Settings{})
+	plain := c.SDK(true).Queue("plain")
+	_, err = cluster.RetryValue(func() (string, error) { return plain.SendPrepared(ctx, "x", 0) })
 	require.ErrorIs(t, err, client.ErrTransaction)
+}
+
+// prepare sends prepared messages to a queue that has no others. Before it repeats a send, it rolls back what the failed send has stored.
+func prepare(ctx context.Context, t *testing.T, c *cluster.Cluster, q *client.Queue, firstQuery time.Duration, bodies ...string) []string {
+	t.Helper()
+	overHTTP := c.SDK(false).Queue(q.Name())
+	ids, err := cluster.RetryValue(func() ([]string, error) {
+		left, err := overHTTP.PreparedMessages(ctx, client.PreparedOptions{})
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range left {
+			if err := overHTTP.Confirm(ctx, client.Decision{ID: m.ID, State: client.Rollback}); err != nil {
+				return nil, err
+			}
+		}
+		return q.BatchSendPrepared(ctx, bodies, firstQuery)
+	})
+	require.NoError(t, err)
+	return ids
+}
+
+// receiveAndDelete waits for a message and returns its body. If the answer to a receive is lost, the message comes again when its lock ends.
+func receiveAndDelete(ctx context.Context, t *testing.T, q *client.Queue) string {
+	t.Helper()
+	var m *client.Message
+	require.NoError(t, cluster.Eventually(2*time.Minute, func() (err error) {
+		m, err = q.Receive(ctx, time.Second)
+		return err
+	}))
+	require.NoError(t, cluster.Retry(func() error { return q.Delete(ctx, m.Handle) }, client.ErrHandleInvalid))
+	return m.Body
 }
 
 // What nobody decides about is listed for the operator, who decides.
 func TestUndecidedMessages(t *testing.T) {
-	c := cluster.Start(t, cluster.Options{Binary: binary})
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	t.Parallel()
+	c := start(t, cluster.Options{})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	run := func(args ...string) []byte {
+	run := func(alreadyDone string, args ...string) []byte {
 		t.Helper()
 		args = append(args, "-o", "json", "--endpoint", "http://"+c.Nodes[1].HTTP, "--secret-id", cluster.SecretID, "--secret-key", cluster.SecretKey)
-		out, err := exec.CommandContext(ctx, binary, args...).Output()
-		require.NoError(t, err, "%v: %s", args, out)
-		return out
+		out, err := retryCommand(alreadyDone, func() (string, error) {
+			out, err := exec.CommandContext(ctx, binary, args...).Output()
+			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+				out = append(out, exit.Stderr...)
+			}
+			return string(out), err
+		})
+		require.NoError(t, err, args)
+		return []byte(out)
 	}
-	run("queue", "create", "tx", "--transactional", "--first-query", "1s", "--max-queries", "1")
+	run(client.ErrQueueExists.Message, "queue", "create", "tx", "--transactional", "--first-query", "1s", "--max-queries", "1")
 	q := c.SDK(true).Queue("tx") // it has no checker
-	ids, err := q.BatchSendPrepared(ctx, []string{"committed", "rolled back", "waiting"}, 0)
-	require.NoError(t, err)
-	require.NoError(t, q.Confirm(ctx, client.Decision{ID: ids[2], State: client.Commit}))
+	ids := prepare(ctx, t, c, q, 0, "committed", "rolled back", "waiting")
+	require.NoError(t, cluster.Retry(func() error { return q.Confirm(ctx, client.Decision{ID: ids[2], State: client.Commit}) }, client.ErrNotPrepared))
 	var list []struct {
 		ID        string
 		Size      int
@@ -94,7 +124,7 @@ func TestUndecidedMessages(t *testing.T) {
 		Node      int
 	}
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {
-		if err := json.Unmarshal(run("queue", "undecided", "tx"), &list); err != nil || len(list) == 2 {
+		if err := json.Unmarshal(run("", "queue", "undecided", "tx"), &list); err != nil || len(list) == 2 {
 			return err
 		}
 		return client.ErrNoMessage
@@ -108,22 +138,24 @@ func TestUndecidedMessages(t *testing.T) {
 		require.Positive(t, m.Node)
 	}
 	var attributes struct{ Prepared, Undecided int }
-	require.NoError(t, json.Unmarshal(run("queue", "attributes", "tx"), &attributes))
+	require.NoError(t, json.Unmarshal(run("", "queue", "attributes", "tx"), &attributes))
 	require.Equal(t, 2, attributes.Prepared)
 	require.Equal(t, 2, attributes.Undecided)
-	report, err := exec.CommandContext(ctx, binary, "doctor", "--all", "--admin", "http://"+c.Nodes[0].Admin).CombinedOutput()
-	require.Error(t, err, "there is a finding")
-	require.Contains(t, string(report), "2 messages are undecided")
+	require.NoError(t, cluster.Eventually(time.Minute, func() error {
+		report, err := exec.CommandContext(ctx, binary, "doctor", "--all", "--admin", "http://"+c.Nodes[0].Admin).CombinedOutput()
+		if !strings.Contains(string(report), "2 messages are undecided") {
+			return fmt.Errorf("cmq doctor does not report the messages: %s", report)
+		}
+		require.Error(t, err, "there is a finding")
+		return nil
+	}))
 
-	run("queue", "decide", "tx", "commit", ids[0])
-	run("queue", "decide", "tx", "rollback", ids[1])
+	run(client.ErrNotPrepared.Message, "queue", "decide", "tx", "commit", ids[0])
+	run(client.ErrNotPrepared.Message, "queue", "decide", "tx", "rollback", ids[1])
 	bodies := map[string]bool{}
 	for range 2 {
-		m, err := q.Receive(ctx, 10*time.Second)
-		require.NoError(t, err)
-		require.NoError(t, q.Delete(ctx, m.Handle))
-		bodies[m.Body] = true
+		bodies[receiveAndDelete(ctx, t, q)] = true
 	}
 	require.Equal(t, map[string]bool{"committed": true, "waiting": true}, bodies)
-	require.Equal(t, "[]\n", string(run("queue", "undecided", "tx")))
+	require.Equal(t, "[]\n", string(run("", "queue", "undecided", "tx")))
 }
