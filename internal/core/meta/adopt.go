@@ -3,8 +3,6 @@ package meta
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 )
@@ -112,7 +110,7 @@ func (s *State) putFact(x Fact) bool {
 	case *cmq.Policy:
 		s.policies.Set(nameKey(v.Account, v.Name), v)
 	case *cmq.AccessKey:
-		if _, known := s.keys.Set(v.ID, v); !known {
+		if known := s.keys.Set(v.ID, v); !known {
 			s.histories.Set(v.ID, &KeyHistory{Created: s.nowTime()})
 		}
 		s.disown(v.ID)
@@ -319,7 +317,7 @@ func (t *tables) hasIDs(from, to cmq.QueueID) bool {
 	return hasBetween(t.queues, from, to) || hasBetween(t.topics, from, to) || hasBetween(t.subscriptions, from, to)
 }
 
-func hasBetween[K ~uint64, V any](m *btree.Map[K, V], from, to cmq.QueueID) (found bool) {
+func hasBetween[K ~uint64, V any](m *numberMap[K, V], from, to cmq.QueueID) (found bool) {
 	m.Ascend(K(from), func(id K, _ V) bool {
 		found = id < K(to)
 		return false

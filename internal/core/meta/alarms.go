@@ -6,26 +6,24 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
 // alarms is what the cluster keeps about them, from cmq.Monitors on. Whether a rule fires is decided elsewhere, see package alarm.
 type alarms struct {
-	rules    *btree.Map[string, *cmq.AlarmRule] // without built-in ones that nobody has changed
-	channels *btree.Map[string, *cmq.AlarmChannel]
-	silences *btree.Map[uint64, *cmq.Silence]
-	active   *btree.Map[uint64, *cmq.Alarm]
-	events   *btree.Map[uint64, *cmq.AlarmEvent] // the newest cmq.MaxAlarmEvents
+	rules    *stringMap[*cmq.AlarmRule] // without built-in ones that nobody has changed
+	channels *stringMap[*cmq.AlarmChannel]
+	silences *numberMap[uint64, *cmq.Silence]
+	active   *numberMap[uint64, *cmq.Alarm]
+	events   *numberMap[uint64, *cmq.AlarmEvent] // the newest cmq.MaxAlarmEvents
 
 	lastSilence uint64
 }
 
 func newAlarms() alarms {
 	return alarms{
-		rules: new(btree.Map[string, *cmq.AlarmRule]), channels: new(btree.Map[string, *cmq.AlarmChannel]),
-		silences: new(btree.Map[uint64, *cmq.Silence]), active: new(btree.Map[uint64, *cmq.Alarm]), events: new(btree.Map[uint64, *cmq.AlarmEvent]),
+		rules: new(stringMap[*cmq.AlarmRule]), channels: new(stringMap[*cmq.AlarmChannel]),
+		silences: new(numberMap[uint64, *cmq.Silence]), active: new(numberMap[uint64, *cmq.Alarm]), events: new(numberMap[uint64, *cmq.AlarmEvent]),
 	}
 }
 
@@ -173,7 +171,7 @@ func (c *UpdateAlarms) apply(s *State) bool {
 func (s *State) recordAlarm(change cmq.AlarmChange, a cmq.Alarm) *cmq.AlarmEvent {
 	e := &cmq.AlarmEvent{Number: s.LastAlarmEvent() + 1, Time: s.wallTime(), Change: change, Alarm: a}
 	if s.alarms.events.Set(e.Number, e); s.alarms.events.Len() > cmq.MaxAlarmEvents {
-		s.alarms.events.PopMin()
+		s.alarms.events.DeleteMin()
 	}
 	if change == cmq.AlarmCleared {
 		s.alarms.active.Delete(a.ID)
@@ -275,7 +273,7 @@ func (t *tables) Alarm(id uint64) *cmq.Alarm {
 
 // LastAlarmEvent is the number of the newest event; 0: there was none.
 func (t *tables) LastAlarmEvent() uint64 {
-	number, _, _ := t.alarms.events.Max()
+	number := t.alarms.events.MaxKey()
 	return number
 }
 

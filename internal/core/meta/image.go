@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 )
@@ -192,7 +190,7 @@ func made[T any](f *form, v **T) *T {
 }
 
 // tree is a count and that many values, whose keys ascend.
-func tree[K cmp.Ordered, V any](f *form, what string, m *btree.Map[K, V], one func(*K, *V)) {
+func tree[K cmp.Ordered, V any](f *form, what string, m sortedMap[K, V], one func(*K, *V)) {
 	n := uint64(m.Len())
 	if f.Writes {
 		unsigned(f, &n)

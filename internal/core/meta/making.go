@@ -123,7 +123,7 @@ func (s *State) dropSet(c *DropSet) Result {
 
 // NextSet is the number of the next new set; 0: this site has none left.
 func (t *tables) NextSet() cmq.SetID {
-	last, _, _ := t.sets.Max()
+	last := t.sets.MaxKey()
 	if len(t.givenUp) > 0 && !mutant.On(mutant.SetNumberUsedAgain) {
 		last = max(last, t.givenUp[len(t.givenUp)-1])
 	}

@@ -257,8 +257,8 @@ func (s *State) removeNode(c *RemoveNode) Result {
 
 // NextNode is a number that no node of the cluster ever had, or is to have.
 func (t *tables) NextNode() cmq.NodeID {
-	known, _, _ := t.nodes.Max()
-	decided, _, _ := t.states.Max()
+	known := t.nodes.MaxKey()
+	decided := t.states.MaxKey()
 	return max(known, decided) + 1
 }
 

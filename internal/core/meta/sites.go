@@ -209,6 +209,6 @@ func (t *Table) Sites() *cmq.Sites { return &t.sites }
 
 // Site is the number of this cluster, which its sets tell.
 func (t *tables) Site() cmq.SiteID {
-	last, _, _ := t.sets.Max()
+	last := t.sets.MaxKey()
 	return last.Site()
 }

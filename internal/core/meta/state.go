@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"math/bits"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/outbox"
 )
@@ -35,17 +33,17 @@ type tables struct {
 	ahead     int64       // of the clocks that people see
 	sum       uint64      // of all batches and what came of them, see State.Sum
 
-	nodes  *btree.Map[cmq.NodeID, *cmq.Node]
-	sets   *btree.Map[cmq.SetID, *cmq.Set]
-	queues *btree.Map[cmq.QueueID, *cmq.Queue]
-	keys   *btree.Map[string, *cmq.AccessKey]
-	tasks  *btree.Map[cmq.ShardID, task]
-	graves *btree.Map[cmq.QueueID, *Grave]
-	quotas *btree.Map[cmq.NodeID, *Quotas] // what the configurations of the nodes have; from cmq.LimitsCount on
+	nodes  *numberMap[cmq.NodeID, *cmq.Node]
+	sets   *numberMap[cmq.SetID, *cmq.Set]
+	queues *numberMap[cmq.QueueID, *cmq.Queue]
+	keys   *stringMap[*cmq.AccessKey]
+	tasks  *numberMap[cmq.ShardID, task]
+	graves *numberMap[cmq.QueueID, *Grave]
+	quotas *numberMap[cmq.NodeID, *Quotas] // what the configurations of the nodes have; from cmq.LimitsCount on
 
-	histories *btree.Map[string, *KeyHistory]    // of access keys; from cmq.KeysChange on
-	seals     *btree.Map[cmq.NodeID, []string]   // see HoldSeals; from cmq.SealsSecrets on
-	states    *btree.Map[cmq.NodeID, *NodeState] // from cmq.ChangesMembers on
+	histories *stringMap[*KeyHistory]            // of access keys; from cmq.KeysChange on
+	seals     *numberMap[cmq.NodeID, []string]   // see HoldSeals; from cmq.SealsSecrets on
+	states    *numberMap[cmq.NodeID, *NodeState] // from cmq.ChangesMembers on
 	making    Making                             // from cmq.ChangesMembers on
 	givenUp   []cmq.SetID                        // see DropSet, ascending
 	ledgers   []*cmq.Queue                       // from cmq.CountsUse on
@@ -54,18 +52,18 @@ type tables struct {
 	lastAudit string                             // SHA-256 of the newest of them
 
 	rights   uint64                           // grows with every change of the following and of keys; all from cmq.HasUsers on
-	idRanges *btree.Map[cmq.QueueID, idRange] // of the other accounts, by number
-	accounts *btree.Map[string, *cmq.Account] // by number; without the first one as long as nothing is said of it
-	users    *btree.Map[string, *cmq.User]    // by number; without root users
-	policies *btree.Map[string, *cmq.Policy]  // see nameKey
-	shares   *btree.Map[string, *cmq.Sharing] // see shareKey
+	idRanges *numberMap[cmq.QueueID, idRange] // of the other accounts, by number
+	accounts *stringMap[*cmq.Account]         // by number; without the first one as long as nothing is said of it
+	users    *stringMap[*cmq.User]            // by number; without root users
+	policies *stringMap[*cmq.Policy]          // see nameKey
+	shares   *stringMap[*cmq.Sharing]         // see shareKey
 
-	topics        *btree.Map[cmq.TopicID, *cmq.Topic]
-	subscriptions *btree.Map[cmq.SubscriptionID, *cmq.Subscription]
+	topics        *numberMap[cmq.TopicID, *cmq.Topic]
+	subscriptions *numberMap[cmq.SubscriptionID, *cmq.Subscription]
 
 	alarms alarms
 
-	relocations *btree.Map[cmq.QueueID, *cmq.Relocation] // that are under way; this and the following from cmq.Relocates on
+	relocations *numberMap[cmq.QueueID, *cmq.Relocation] // that are under way; this and the following from cmq.Relocates on
 	relocated   []*cmq.Relocation                        // the last ones that are over, oldest first
 
 	sites     cmq.Sites // this and the following from cmq.HasSites on
@@ -74,57 +72,57 @@ type tables struct {
 	ownKeys   []string                       // see OwnKey
 	deeds     []deed                         // oldest first
 	notes     []string                       // see Notes
-	gaps      *btree.Map[cmq.QueueID, []Gap] // by range of ids
+	gaps      *numberMap[cmq.QueueID, []Gap] // by range of ids
 
 	// Derived from the above, not encoded.
-	names   *btree.Map[string, cmq.QueueID]             // see nameKey
-	owned   *btree.Map[string, *btree.Set[cmq.QueueID]] // by owner; the order of ids is that of creation
-	sources *btree.Map[cmq.QueueID, []cmq.QueueID]      // queues bound to this dead-letter queue, by id
-	load    *btree.Map[cmq.SetID, int]                  // shards in this set, those to be dropped included, and topics
+	names   *stringMap[cmq.QueueID]                // see nameKey
+	owned   *stringMap[*idSet[cmq.QueueID]]        // by owner; the order of ids is that of creation
+	sources *numberMap[cmq.QueueID, []cmq.QueueID] // queues bound to this dead-letter queue, by id
+	load    *numberMap[cmq.SetID, int]             // shards in this set, those to be dropped included, and topics
 
-	topicNames        *btree.Map[string, cmq.TopicID]                         // see nameKey
-	topicsOf          *btree.Map[string, *btree.Set[cmq.TopicID]]             // by owner
-	subscriptionNames *btree.Map[string, cmq.SubscriptionID]                  // see subscriptionKey
-	subscribed        *btree.Map[cmq.TopicID, *btree.Set[cmq.SubscriptionID]] // by topic
-	deadLetterUsers   *btree.Map[cmq.QueueID, *btree.Set[cmq.SubscriptionID]] // that give up to this dead-letter queue
-	userNames         *btree.Map[string, string]                              // their numbers, see nameKey
+	topicNames        *stringMap[cmq.TopicID]                             // see nameKey
+	topicsOf          *stringMap[*idSet[cmq.TopicID]]                     // by owner
+	subscriptionNames *stringMap[cmq.SubscriptionID]                      // see subscriptionKey
+	subscribed        *numberMap[cmq.TopicID, *idSet[cmq.SubscriptionID]] // by topic
+	deadLetterUsers   *numberMap[cmq.QueueID, *idSet[cmq.SubscriptionID]] // that give up to this dead-letter queue
+	userNames         *stringMap[string]                                  // their numbers, see nameKey
 }
 
 func newTables() tables {
 	return tables{
 		level:       cmq.FirstLevel,
 		nextQueue:   1,
-		relocations: &btree.Map[cmq.QueueID, *cmq.Relocation]{},
+		relocations: &numberMap[cmq.QueueID, *cmq.Relocation]{},
 		alarms:      newAlarms(),
-		gaps:        &btree.Map[cmq.QueueID, []Gap]{},
-		nodes:       &btree.Map[cmq.NodeID, *cmq.Node]{},
-		sets:        &btree.Map[cmq.SetID, *cmq.Set]{},
-		queues:      &btree.Map[cmq.QueueID, *cmq.Queue]{},
-		keys:        &btree.Map[string, *cmq.AccessKey]{},
-		tasks:       &btree.Map[cmq.ShardID, task]{},
-		graves:      &btree.Map[cmq.QueueID, *Grave]{},
-		quotas:      &btree.Map[cmq.NodeID, *Quotas]{},
-		histories:   &btree.Map[string, *KeyHistory]{},
-		seals:       &btree.Map[cmq.NodeID, []string]{},
-		states:      &btree.Map[cmq.NodeID, *NodeState]{},
-		idRanges:    &btree.Map[cmq.QueueID, idRange]{},
-		accounts:    &btree.Map[string, *cmq.Account]{},
-		users:       &btree.Map[string, *cmq.User]{},
-		policies:    &btree.Map[string, *cmq.Policy]{},
-		shares:      &btree.Map[string, *cmq.Sharing]{},
-		userNames:   &btree.Map[string, string]{},
-		names:       &btree.Map[string, cmq.QueueID]{},
-		owned:       &btree.Map[string, *btree.Set[cmq.QueueID]]{},
-		sources:     &btree.Map[cmq.QueueID, []cmq.QueueID]{},
-		load:        &btree.Map[cmq.SetID, int]{},
+		gaps:        &numberMap[cmq.QueueID, []Gap]{},
+		nodes:       &numberMap[cmq.NodeID, *cmq.Node]{},
+		sets:        &numberMap[cmq.SetID, *cmq.Set]{},
+		queues:      &numberMap[cmq.QueueID, *cmq.Queue]{},
+		keys:        &stringMap[*cmq.AccessKey]{},
+		tasks:       &numberMap[cmq.ShardID, task]{},
+		graves:      &numberMap[cmq.QueueID, *Grave]{},
+		quotas:      &numberMap[cmq.NodeID, *Quotas]{},
+		histories:   &stringMap[*KeyHistory]{},
+		seals:       &numberMap[cmq.NodeID, []string]{},
+		states:      &numberMap[cmq.NodeID, *NodeState]{},
+		idRanges:    &numberMap[cmq.QueueID, idRange]{},
+		accounts:    &stringMap[*cmq.Account]{},
+		users:       &stringMap[*cmq.User]{},
+		policies:    &stringMap[*cmq.Policy]{},
+		shares:      &stringMap[*cmq.Sharing]{},
+		userNames:   &stringMap[string]{},
+		names:       &stringMap[cmq.QueueID]{},
+		owned:       &stringMap[*idSet[cmq.QueueID]]{},
+		sources:     &numberMap[cmq.QueueID, []cmq.QueueID]{},
+		load:        &numberMap[cmq.SetID, int]{},
 
-		topics:            &btree.Map[cmq.TopicID, *cmq.Topic]{},
-		subscriptions:     &btree.Map[cmq.SubscriptionID, *cmq.Subscription]{},
-		topicNames:        &btree.Map[string, cmq.TopicID]{},
-		topicsOf:          &btree.Map[string, *btree.Set[cmq.TopicID]]{},
-		subscriptionNames: &btree.Map[string, cmq.SubscriptionID]{},
-		subscribed:        &btree.Map[cmq.TopicID, *btree.Set[cmq.SubscriptionID]]{},
-		deadLetterUsers:   &btree.Map[cmq.QueueID, *btree.Set[cmq.SubscriptionID]]{},
+		topics:            &numberMap[cmq.TopicID, *cmq.Topic]{},
+		subscriptions:     &numberMap[cmq.SubscriptionID, *cmq.Subscription]{},
+		topicNames:        &stringMap[cmq.TopicID]{},
+		topicsOf:          &stringMap[*idSet[cmq.TopicID]]{},
+		subscriptionNames: &stringMap[cmq.SubscriptionID]{},
+		subscribed:        &numberMap[cmq.TopicID, *idSet[cmq.SubscriptionID]]{},
+		deadLetterUsers:   &numberMap[cmq.QueueID, *idSet[cmq.SubscriptionID]]{},
 	}
 }
 
@@ -429,21 +427,21 @@ func orDefault(v, otherwise int) int {
 
 // valid reports whether ids are set and unique, and every replica is on one of the nodes.
 func (c *Bootstrap) valid() bool {
-	var nodes btree.Set[cmq.NodeID]
+	nodes := map[cmq.NodeID]bool{}
 	for i := range c.Nodes {
-		if c.Nodes[i].ID == 0 || nodes.Contains(c.Nodes[i].ID) {
+		if c.Nodes[i].ID == 0 || nodes[c.Nodes[i].ID] {
 			return false
 		}
-		nodes.Insert(c.Nodes[i].ID)
+		nodes[c.Nodes[i].ID] = true
 	}
-	var sets btree.Set[cmq.SetID]
+	sets := map[cmq.SetID]bool{}
 	for i := range c.Sets {
-		if sets.Contains(c.Sets[i].ID) || len(c.Sets[i].Replicas) == 0 {
+		if sets[c.Sets[i].ID] || len(c.Sets[i].Replicas) == 0 {
 			return false
 		}
-		sets.Insert(c.Sets[i].ID)
+		sets[c.Sets[i].ID] = true
 		for _, id := range c.Sets[i].Replicas {
-			if !nodes.Contains(id) {
+			if !nodes[id] {
 				return false
 			}
 		}
@@ -471,7 +469,7 @@ func (s *State) Settle(holders []cmq.Set) {
 // Resettle makes a node the only one of the cluster, with a replica of each set: for what a backup has, which the nodes of that time know nothing of. It
 // is no command for the same reason as Settle.
 func (s *State) Resettle(node cmq.NodeID) {
-	s.nodes, s.seals, s.states = &btree.Map[cmq.NodeID, *cmq.Node]{}, &btree.Map[cmq.NodeID, []string]{}, &btree.Map[cmq.NodeID, *NodeState]{}
+	s.nodes, s.seals, s.states = &numberMap[cmq.NodeID, *cmq.Node]{}, &numberMap[cmq.NodeID, []string]{}, &numberMap[cmq.NodeID, *NodeState]{}
 	s.nodes.Set(node, &cmq.Node{ID: node})
 	for _, old := range s.sets.Values() {
 		set := cmq.Set{ID: old.ID, Replicas: []cmq.NodeID{node}}

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -130,13 +128,13 @@ func (t *Table) AllSubscriptions() []*cmq.Subscription { return t.subscriptions.
 func (t *Table) SubscriptionCount() int { return t.subscriptions.Len() }
 
 // listed gives the values of the ids under the key.
-func listed[K, V id, T any](index *btree.Map[K, *btree.Set[V]], key K, values *btree.Map[V, T]) []T {
+func listed[K any, V number, T any](index sortedMap[K, *idSet[V]], key K, values *numberMap[V, T]) []T {
 	ids, ok := index.Get(key)
 	if !ok {
 		return nil
 	}
 	list := make([]T, 0, ids.Len())
-	ids.Scan(func(id V) bool {
+	ids.Scan(func(id V, _ struct{}) bool {
 		value, _ := values.Get(id)
 		list = append(list, value)
 		return true

@@ -107,7 +107,7 @@ func (s *State) changeSubscriptions(topic *cmq.Topic, least uint64) {
 	if !ok {
 		return
 	}
-	ids.Scan(func(id cmq.SubscriptionID) bool {
+	ids.Scan(func(id cmq.SubscriptionID, _ struct{}) bool {
 		old, _ := s.subscriptions.Get(id)
 		sub := *old
 		sub.Version = max(sub.Version+1, least)
