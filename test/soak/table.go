@@ -12,7 +12,7 @@ var table = []group{
 		{
 			name: "flaky", proves: "repeats a test suite under processor load, and reports the failure rate of each test",
 			takes: "RUNS times as long as the suite", limit: time.Hour,
-			defaults: []string{"RUNS=20", "SUITE=short", "BUSY=1", "PACKAGES=./..."}, steps: []step{flaky{}},
+			defaults: []string{"RUNS=20", "SUITE=short", "BUSY=1", "PACKAGES=./...", "GOGC=400"}, steps: []step{flaky{}},
 		},
 		{
 			name: "race-all", proves: "the race detector finds nothing in the full form of any package's tests",
@@ -57,9 +57,10 @@ var table = []group{
 			defaults: []string{"CMQ_E2E_MESSAGES=200000"}, steps: e2e("TestNodeKilledUnderLoad"),
 		},
 		{
-			name: "failover", proves: "no message is lost when the leader is killed 20 times under load; prints how long clients wait",
-			limit:    30 * time.Minute,
-			defaults: []string{"CMQ_E2E_FAILOVERS=20"}, steps: e2e("TestFailOver"),
+			name: "failover", proves: "no message is lost when the leader is killed 20 times under load; clients resume quickly after a kill, stop or freeze",
+			needs: quiet, limit: 30 * time.Minute,
+			// Both tests check times at this size, so they run one after the other.
+			defaults: []string{"CMQ_E2E_FAILOVERS=20"}, steps: slices.Concat(e2e("TestFailOver"), e2e("TestClientsGoOnWhenTheLeaderGoes")),
 		},
 		{
 			name: "consumers", proves: "SDK consumers lose no message, and no two handle the same message at once, while the leader is killed every 20 s",
