@@ -20,7 +20,7 @@ var (
 	// makeWord matches the word "make" and the word after it.
 	makeWord = regexp.MustCompile(`\bmake ([a-z][a-z0-9-]*)`)
 	// asCommand matches the text before "make" where it is certainly the program: in backticks, after a variable, or in a script or block of code.
-	asCommand = regexp.MustCompile("(`|\\b[A-Z_]+=\\S+ |^(    |\t)\\s*|^\\s*(\\$|exec) |&& |\\brun:? |\\bRun:? )$")
+	asCommand = regexp.MustCompile("(`|\\b[A-Z_]+=\\S+ |^ {4,}|^\\s*(\\$|exec) |&& |\\brun:? |\\bRun:? )$")
 	proofName = regexp.MustCompile("(?:soak |`)NAME=([a-z][a-z0-9-]*)")
 )
 
@@ -88,6 +88,7 @@ func TestStaleMentionsAreFound(t *testing.T) {
 	for text, want := range map[string][]string{
 		"`make test`, then `make soak NAME=flips`":    nil,
 		"// Deletes make room. We make sure of that.": nil,
+		"\t\tmake func() request":                     nil,
 		"CMQ_AGENT_NAME=plant cmq agent":              nil,
 		"`make soak NAME=<name>`":                     nil,
 		"`make quick` or `make vet`":                  {"make quick", "make vet"},
