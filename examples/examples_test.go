@@ -19,15 +19,44 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// loopback lets the service deliver to endpoints of the scenarios, which are on this machine.
-const loopback = "push: {allow: [127.0.0.0/8]}"
+// config lets the service deliver to endpoints of the scenarios, which are on this machine, and keeps its preallocated files small.
+const config = "push: {allow: [127.0.0.0/8]}\nstorage: {segment_bytes: 1MiB}"
+
+// TestMain sets these: the directory with the scenario programs, and the path of cmq.
+var programs, binary string
+
+func TestMain(m *testing.M) {
+	if err := buildAndRun(m); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// buildAndRun compiles the server and all programs, and runs the tests.
+func buildAndRun(m *testing.M) (err error) {
+	if programs, err = os.MkdirTemp("", "cmq-examples"); err != nil {
+		return err
+	}
+	defer os.RemoveAll(programs)
+	if binary, err = cluster.Build(programs); err != nil {
+		return err
+	}
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", programs+string(filepath.Separator), "./...")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		return fmt.Errorf("building the scenarios: %w\n%s", err, out)
+	}
+	m.Run() // its result is the exit code when TestMain returns
+	return nil
+}
 
 func TestScenarios(t *testing.T) {
-	dir, binary := build(t)
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Config: loopback})
+	t.Parallel()
+	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Config: config})
 	for _, name := range scenarios(t) {
 		t.Run(name, func(t *testing.T) {
-			out, err := program(t, filepath.Join(dir, name), c).CombinedOutput()
+			t.Parallel()
+			out, err := program(t, filepath.Join(programs, name), c).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			t.Logf("%s", out)
 		})
@@ -37,7 +66,7 @@ func TestScenarios(t *testing.T) {
 // TestScenariosThroughALeaderKill: the node that leads what a scenario works with is killed in the middle of it, and the
 // scenario comes out as it should all the same.
 func TestScenariosThroughALeaderKill(t *testing.T) {
-	dir, binary := build(t)
+	t.Parallel()
 	for name, middle := range map[string]struct {
 		metric string
 		count  float64
@@ -46,7 +75,8 @@ func TestScenariosThroughALeaderKill(t *testing.T) {
 		"images":    {"cmq_messages_deleted_total", 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for try := 1; !killDuring(t, binary, filepath.Join(dir, name), middle.metric, middle.count); try++ {
+			t.Parallel()
+			for try := 1; !killDuring(t, filepath.Join(programs, name), middle.metric, middle.count); try++ {
 				require.Less(t, try, 3, "the scenario has ended before its leader was killed")
 			}
 		})
@@ -54,8 +84,8 @@ func TestScenariosThroughALeaderKill(t *testing.T) {
 }
 
 // killDuring runs a scenario, kills a leader when so much has happened, and reports whether that was before the scenario's end.
-func killDuring(t *testing.T, binary, scenario, metric string, count float64) (during bool) {
-	c := cluster.Start(t, cluster.Options{Binary: binary, Config: loopback})
+func killDuring(t *testing.T, scenario, metric string, count float64) (during bool) {
+	c := cluster.Start(t, cluster.Options{Binary: binary, Config: config})
 	var out bytes.Buffer
 	p := program(t, scenario, c)
 	p.Stdout, p.Stderr = &out, &out
@@ -91,18 +121,6 @@ func leaderAfter(t *testing.T, c *cluster.Cluster, metric string, count float64)
 		return fmt.Errorf("%s is less than %v everywhere", metric, count)
 	}))
 	return leader
-}
-
-// build compiles the server and all programs into a directory.
-func build(t *testing.T) (dir, binary string) {
-	dir = t.TempDir()
-	binary, err := cluster.Build(dir)
-	require.NoError(t, err)
-	build := exec.Command("go", "build", "-o", dir+string(filepath.Separator), "./...")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	out, err := build.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return dir, binary
 }
 
 // program is a scenario that knows all nodes.

@@ -7,11 +7,13 @@ import (
 	"io"
 	"net"
 	"testing"
+	"time"
 )
 
 // TestDisconnectedClients: clients that go away while they wait for a message get none. The lock of the queue is so long
 // that a message handed to one of them would not come back during the test.
 func TestDisconnectedClients(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, addresses []string) {
 		c := newClient(t, shapes()[0], addresses)
 		c.ok("CreateQueue", "queueName=q", "visibilityTimeout=43200", "pollingWaitSeconds=30")
@@ -25,9 +27,9 @@ func TestDisconnectedClients(t *testing.T) {
 				fmt.Fprintf(conn, "POST /v2/index.php HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n", address, len(form))
 				io.WriteString(conn, form)
 				c.refused(7000, "(10200)no message", "ReceiveMessage", "queueName=q", "pollingWaitSeconds=1") // by then the other waits
-				conn.Close()
+				disconnect(t, conn.(*net.TCPConn))
 			}
-			c.refused(7000, "(10200)no message", "ReceiveMessage", "queueName=q", "pollingWaitSeconds=1") // by then the last one is known to be gone
+			c.refused(7000, "(10200)no message", "ReceiveMessage", "queueName=q", "pollingWaitSeconds=1") // by then the leader has ended their polls
 			body := fmt.Sprintf("round %d", round)
 			c.ok("SendMessage", "queueName=q", "msgBody="+body)
 			a := c.ok("ReceiveMessage", "queueName=q", "pollingWaitSeconds=10")
@@ -37,4 +39,14 @@ func TestDisconnectedClients(t *testing.T) {
 			c.ok("DeleteMessage", "queueName=q", "receiptHandle="+a.Handle)
 		}
 	})
+}
+
+// disconnect ends a connection, and waits until the server has noticed that and has closed its side.
+func disconnect(t *testing.T, conn *net.TCPConn) {
+	t.Helper()
+	defer conn.Close()
+	must(t, conn.CloseWrite())
+	must(t, conn.SetReadDeadline(time.Now().Add(patience)))
+	_, err := io.Copy(io.Discard, conn)
+	must(t, err)
 }

@@ -11,5 +11,6 @@
 //     polls open on one connection, repeats what was not answered;
 //   - and every documented error of the API that can be provoked from outside.
 //
-// It holds only tests. They build the binary themselves, and need node, npm, curl and openssl.
+// It holds only tests, which have the build tag integration. They build the binary themselves, and need node, npm, curl and openssl.
+// They mostly wait, so run them with -parallel 8.
 package compat

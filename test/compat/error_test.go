@@ -17,6 +17,7 @@ const (
 
 // TestErrors provokes the documented errors of the queue API that can be provoked from outside.
 func TestErrors(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, addresses []string) {
 		c := newClient(t, shapes()[0], addresses)
 		c.ok("CreateQueue", "queueName=q")

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -104,7 +105,7 @@ func startCluster(t *testing.T, nodes int) []string {
 			t.Logf("output of cmq dev:\n%s", text)
 		}
 	})
-	return awaitPorts(t, filepath.Join(dir, "ports.json"), log.Name(), nodes, exited)
+	return awaitPorts(t, filepath.Join(dir, "ports.json"), nodes, exited)
 }
 
 // stop ends the cluster as an operator would, and by force if it does not end.
@@ -118,25 +119,24 @@ func stop(cmd *exec.Cmd, exited <-chan struct{}) {
 	}
 }
 
-func awaitPorts(t *testing.T, file, log string, nodes int, exited <-chan struct{}) []string {
+func awaitPorts(t *testing.T, file string, nodes int, exited <-chan struct{}) []string {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(startTimeout)
-	for {
-		if addresses := readPorts(file); len(addresses) == nodes {
-			return addresses
-		}
+	var addresses []string
+	err := cluster.Eventually(startTimeout, func() error {
 		select {
-		case <-tick.C:
 		case <-exited:
-			text, _ := os.ReadFile(log)
-			t.Fatalf("cmq dev ended:\n%s", text)
-		case <-deadline:
-			text, _ := os.ReadFile(log)
-			t.Fatalf("cmq dev is not ready after %v:\n%s", startTimeout, text)
+			return cluster.Final(errors.New("cmq dev has ended"))
+		default:
 		}
+		if addresses = readPorts(file); len(addresses) != nodes {
+			return errors.New("cmq dev is not ready")
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
+	return addresses
 }
 
 // readPorts gives nothing while the file is not there or not complete.
@@ -159,6 +159,7 @@ func readPorts(file string) (addresses []string) {
 func onBoth(t *testing.T, test func(t *testing.T, addresses []string)) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", nodes), func(t *testing.T) {
+			t.Parallel()
 			test(t, startCluster(t, nodes))
 		})
 	}

@@ -13,6 +13,7 @@ import (
 
 // TestClientsOfTheManual runs the program that the page about the HTTP API shows, and what the page about security says of curl and openssl.
 func TestClientsOfTheManual(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/api/README.md")
 	if err != nil {
 		t.Fatal(err)

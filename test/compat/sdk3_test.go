@@ -36,6 +36,7 @@ func (b *inTurn) RoundTrip(r *http.Request) (*http.Response, error) {
 // action of cmq, and every one of tdmq that is about CMQ. Each run begins with another node, so every node answers every call, and knows what
 // was done at the others.
 func TestTencentGoSDK3(t *testing.T) {
+	t.Parallel()
 	nodes := startCluster(t, 3)
 	for i, c := range []struct{ sign, method string }{{"TC3-HMAC-SHA256", "POST"}, {"TC3-HMAC-SHA256", "GET"}, {common.SHA1, "POST"}, {common.SHA256, "GET"}} {
 		t.Run(c.sign+" "+c.method, func(t *testing.T) {

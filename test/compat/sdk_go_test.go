@@ -41,6 +41,7 @@ type sdkResponse struct {
 // TestTencentGoSDK lets Tencent's Go SDK sign and send actions of API 2.0, with both hash functions and both
 // methods. It is made for API 3.0, so the actions are given by name.
 func TestTencentGoSDK(t *testing.T) {
+	t.Parallel()
 	addresses := startCluster(t, 1)
 	for i, c := range []struct{ sign, method, scheme string }{
 		{common.SHA1, "POST", "HTTP"}, {common.SHA256, "POST", "HTTPS"}, {common.SHA1, "GET", "HTTPS"}, {common.SHA256, "GET", "HTTP"},

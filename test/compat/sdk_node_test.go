@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,11 +14,8 @@ import (
 // TestNodeSDK runs the published packages cmq-sdk and tencentcloud-sdk-nodejs with all their calls. They are installed as the lock file
 // says, into npm/node_modules, which git does not see. Some of the calls go over HTTPS.
 func TestNodeSDK(t *testing.T) {
-	install := exec.Command("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
-	install.Dir = "npm"
-	if output, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("this test needs node and npm: npm ci: %v\n%s", err, output)
-	}
+	t.Parallel()
+	installPackages(t)
 	onBoth(t, func(t *testing.T, addresses []string) {
 		for _, program := range []string{"queue.js", "topic.js", "cloud.js"} {
 			node := exec.Command("node", program)
@@ -29,4 +27,20 @@ func TestNodeSDK(t *testing.T) {
 			}
 		}
 	})
+}
+
+// installPackages runs npm ci, unless the packages were installed from the present lock file.
+func installPackages(t *testing.T) {
+	const installedFrom = "npm/node_modules/.installed-from" // a copy of the lock file; npm ci removes it first
+	lock, err := os.ReadFile("npm/package-lock.json")
+	must(t, err)
+	if installed, err := os.ReadFile(installedFrom); err == nil && bytes.Equal(installed, lock) {
+		return
+	}
+	install := exec.Command("npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
+	install.Dir = "npm"
+	if output, err := install.CombinedOutput(); err != nil {
+		t.Fatalf("this test needs node and npm: npm ci: %v\n%s", err, output)
+	}
+	must(t, os.WriteFile(installedFrom, lock, 0o644))
 }

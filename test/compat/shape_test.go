@@ -258,6 +258,7 @@ func (c *client) refused(code int, text, action string, items ...string) *answer
 
 // TestShapes goes through the life of a queue as each client would.
 func TestShapes(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, addresses []string) {
 		for i, s := range shapes() {
 			t.Run(s.name, func(t *testing.T) {
@@ -373,16 +374,17 @@ func attributes(c *client, q string) {
 
 // waiting: a delayed message comes when it is due, a wait in vain ends in time, a lock ends.
 func waiting(c *client, q string) {
-	c.ok("SetQueueAttributes", q, "pollingWaitSeconds=20", "visibilityTimeout=1")
+	const queueWait = 30 * time.Second // a receive that takes this long has waited until the end of the queue's own wait
+	c.ok("SetQueueAttributes", q, "pollingWaitSeconds=30", "visibilityTimeout=1")
 	start := time.Now()
 	c.refused(7000, "(10200)no message", "ReceiveMessage", q, "pollingWaitSeconds=1")
-	if took := time.Since(start); took < 900*time.Millisecond || took > 15*time.Second {
+	if took := time.Since(start); took < 900*time.Millisecond || took >= queueWait {
 		c.t.Errorf("a wait of 1 s took %v", took)
 	}
 	start = time.Now()
 	c.ok("SendMessage", q, "msgBody=later", "delaySeconds=1")
 	first := c.ok("ReceiveMessage", q) // waits as the queue says
-	if took := time.Since(start); took < 900*time.Millisecond || took > 15*time.Second {
+	if took := time.Since(start); took < 900*time.Millisecond || took >= queueWait {
 		c.t.Errorf("a delay of 1 s took %v", took)
 	}
 	c.ok("SetQueueAttributes", q, "visibilityTimeout=600") // the next lock is not over before its message is deleted

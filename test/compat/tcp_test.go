@@ -29,11 +29,13 @@ func route(t *testing.T, c *client, queue string) []string {
 
 // TestWire runs everything on a queue of its own, through the doors of all nodes.
 func TestWire(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, addresses []string) {
 		for name, test := range map[string]func(t *testing.T, c *client, doors []string, q string){
 			"life": wireLife, "repeats": wireRepeats, "subscription": wireSubscription, "times": wireTimes, "gone": wireDisconnected, "wrong": wireWrong, "transactions": wireTransactions, "source": wireDeadLetter, "publishes": wirePublishes,
 		} {
 			t.Run(name, func(t *testing.T) {
+				t.Parallel()
 				c := newClient(t, shapes()[0], addresses)
 				c.ok("CreateQueue", "queueName="+name)
 				doors := route(t, c, name)
@@ -202,11 +204,11 @@ func wireDisconnected(t *testing.T, c *client, doors []string, q string) {
 			}
 			w.call(wireHeartbeat, 0, nil).is(t, 0, "")
 			w.receive(q, 1).is(t, 10200, "no message") // by then the others wait
-			w.conn.Close()
+			w.disconnect()
 		}
 		body := fmt.Sprintf("round %d", round)
 		next := dialWire(t, doors[round%len(doors)])
-		next.receive(q, 1).is(t, 10200, "no message") // by then the last one is known to be gone
+		next.receive(q, 1).is(t, 10200, "no message") // by then the leader has ended their polls
 		next.send(q, body).is(t, 0, "")
 		m := next.receive(q, 10).messages
 		if len(m) != 1 || m[0].body != body || m[0].count != 1 {
@@ -317,7 +319,7 @@ func wireTransactions(t *testing.T, c *client, doors []string, q string) {
 		heir := dialWire(t, doors[(i+1)%len(doors)])
 		decide(heir, prepare(heir, "never", 900), 2).is(t, 0, "")
 		left := prepare(producer, "left", 2000)
-		producer.conn.Close()
+		producer.disconnect()
 		await(heir, left)
 		decide(heir, left, 1).is(t, 0, "")
 		m = consumer.receive(q, 10).messages[0]
@@ -325,6 +327,6 @@ func wireTransactions(t *testing.T, c *client, doors []string, q string) {
 			t.Errorf("%+v", m)
 		}
 		consumer.delete(q, m.handle).is(t, 0, "")
-		heir.conn.Close() // or it would be asked in the next round
+		heir.disconnect() // or it would be asked in the next round
 	}
 }

@@ -8,10 +8,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/opencmq/cmq/test/cluster"
 )
 
 // TestTopicShapes goes through the life of topics as each client would.
 func TestTopicShapes(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, addresses []string) {
 		for i, s := range shapes() {
 			t.Run(s.name, func(t *testing.T) {
@@ -95,8 +98,13 @@ func tagLife(c *client, name string) {
 	}
 	c.same("red", c.bodies(red, 2), []string{"hello world & =+%", "@all 你好 😀"})
 	c.same("all", c.bodies(all, 5), []string{"hello world & =+%", "@all 你好 😀", "a", "@b", "c"})
-	for end := time.Now().Add(time.Minute); c.ok("GetTopicAttributes", topic).attributes["msgCount"] != 0.0 && time.Now().Before(end); {
-		// The topic forgets a message some time after a queue has it.
+	if err := cluster.Eventually(time.Minute, func() error { // the topic forgets a message some time after a queue has it
+		if a := c.ok("GetTopicAttributes", topic); a.attributes["msgCount"] != 0.0 {
+			return fmt.Errorf("the topic still has messages: %s", a.raw)
+		}
+		return nil
+	}); err != nil {
+		c.t.Error(err)
 	}
 
 	topicAttributes(c, name)
@@ -181,6 +189,7 @@ func keyLife(c *client, name string) {
 
 // TestTopicErrors provokes the documented errors of topics and subscriptions that can be provoked from outside.
 func TestTopicErrors(t *testing.T) {
+	t.Parallel()
 	onBoth(t, func(t *testing.T, addresses []string) {
 		c := newClient(t, shapes()[0], addresses)
 		c.ok("CreateQueue", "queueName=q")

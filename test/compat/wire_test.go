@@ -21,8 +21,9 @@ import (
 // wire is one connection of a client of the TCP protocol. It is written from the description of the protocol and shares
 // no code with the server. Answers are given to whoever waits for their seqno.
 type wire struct {
-	t    testing.TB
-	conn net.Conn
+	t     testing.TB
+	conn  net.Conn
+	ended chan struct{} // closed when read has returned
 
 	mu        sync.Mutex
 	seqno     int64
@@ -68,7 +69,7 @@ func dialWire(t testing.TB, address string) *wire {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &wire{t: t, conn: conn, waiting: make(map[int64]chan *reply), questions: make(chan question, 64)}
+	w := &wire{t: t, conn: conn, ended: make(chan struct{}), waiting: make(map[int64]chan *reply), questions: make(chan question, 64)}
 	t.Cleanup(func() { conn.Close() })
 	go w.read()
 	return w
@@ -186,8 +187,23 @@ func (w *wire) delete(queue string, handle uint64) *reply {
 	return w.call(wireDelete, 206, protobuf(1, queue, 2, handle))
 }
 
+// disconnect ends the connection, and waits until the server has noticed that and has closed its side.
+func (w *wire) disconnect() {
+	w.t.Helper()
+	if err := w.conn.(*net.TCPConn).CloseWrite(); err != nil {
+		w.t.Fatal(err)
+	}
+	select {
+	case <-w.ended:
+	case <-time.After(patience):
+		w.t.Fatal("the server does not close the connection")
+	}
+	w.conn.Close()
+}
+
 // read hands out answers until the connection ends.
 func (w *wire) read() {
+	defer close(w.ended)
 	for {
 		head := make([]byte, 6)
 		if _, err := io.ReadFull(w.conn, head); err != nil {

@@ -2,7 +2,9 @@
 // call goes to the next of CMQ_ADDRESSES, the third of which is spoken to over HTTPS; all are gone through until each node has had every call.
 "use strict";
 const assert = require("node:assert/strict");
-const { cmq, tdmq } = require("tencentcloud-sdk-nodejs");
+// The main module of the package would load the clients of all services, which takes seconds.
+const { cmq } = require("tencentcloud-sdk-nodejs/tencentcloud/services/cmq");
+const { tdmq } = require("tencentcloud-sdk-nodejs/tencentcloud/services/tdmq");
 
 const addresses = process.env.CMQ_ADDRESSES.split(",");
 const credential = { secretId: process.env.CMQ_SECRET_ID, secretKey: process.env.CMQ_SECRET_KEY };
