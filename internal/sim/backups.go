@@ -150,7 +150,7 @@ type worker struct {
 
 // Cluster implements backup.Source.
 func (c *worker) Cluster(context.Context) (*backup.Cluster, error) {
-	out := &backup.Cluster{Name: clusterName, ID: 1, Stamp: cluster, Level: cmq.NewestLevel, Sets: []cmq.SetID{cmq.ControllerSet}}
+	out := &backup.Cluster{Name: clusterName, ID: 1, Stamp: cluster, Level: c.w.home().level(), Sets: []cmq.SetID{cmq.ControllerSet}}
 	out.Sets = append(out.Sets, c.w.setIDs()...)
 	return out, nil
 }

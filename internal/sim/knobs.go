@@ -34,7 +34,8 @@ type knobs struct {
 	copied      int        // percent of the seeds in which there is a backup
 	more        int        // so many sets come later, if there are nodes for them
 
-	raises    bool          // the newest level is put in force
+	raises    bool          // the sets leave level 1
+	level     cmq.Level     // for this one, at which the metadata begins
 	relocates bool          // queues and topics are moved, split and merged
 	skewed    bool          // the sets begin with times that are hours apart
 	exported  int           // bytes of a family that go to its copy at a time; 0: the default, which is more than a run has
@@ -74,6 +75,7 @@ func newKnobs(cfg Config) knobs {
 		k.more = newStream(cfg.Seed, "more sets").IntN(3)
 	}
 	k.raises = newStream(cfg.Seed, "raises").chance(75)
+	k.level = pick(newStream(cfg.Seed, "first level"), []cmq.Level{cmq.Level2, cmq.NewestLevel})
 	if s := newStream(cfg.Seed, "relocation knobs"); k.sets > 1 && k.raises {
 		k.relocates, k.skewed = true, s.chance(50)
 		k.restless = pick(s, []time.Duration{40 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond})

@@ -6,18 +6,22 @@ import (
 	"github.com/opencmq/cmq/internal/check"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// A cluster begins at the first level, as one of older programs. In some seeds the newest one is put in force at once, in most of the
-// others in the middle of the load, while leaders change and replicas are down; in the rest never. Until then nodes are upgraded one
-// by one.
+// planRaise chooses the levels of a run. Every set begins at level 1. A quarter of the seeds stay there. The others raise it to knobs.level,
+// which is 2 or 3: a third of them at once, so that the load starts at that level, and the rest in the middle of the load, while leaders change
+// and replicas are down. Until then nodes are upgraded one by one. Most clusters that have reached level 2 go on to level 3, see planFinalize.
 func (w *world) planRaise() {
 	switch s := newStream(w.cfg.Seed, "levels"); {
 	case !w.knobs.raises:
+		w.stats.hit("load starts at level 1")
 		w.upgrade(loadTime)
 	case s.chance(33) || w.cfg.Sites:
+		w.stats.hit(sprint("load starts at level ", w.knobs.level))
 		w.raise(s)
 	default:
+		w.stats.hit("load starts at level 1")
 		at := s.between(0, loadTime)
 		if w.knobs.relocates { // which wait for it
 			at /= 4
@@ -47,36 +51,87 @@ func (w *world) upgrade(end time.Duration) {
 // raiser is the end of the network's links that the controller has here; actors count up from 100.
 const raiser = 99
 
-// raise does what the leader of set 0 does: it tells each set until it has the level.
+// raise takes all sets from level 1 to knobs.level.
 func (w *world) raise(s stream) {
-	op := w.history.Invoke(&check.Op{Kind: check.Raise, Call: w.now, Level: int(cmq.NewestLevel)})
 	w.raiser = &client{w: w, id: raiser, rng: s, leaders: map[cmq.SetID]cmq.NodeID{}}
-	ids := w.setIDs()
+	w.raiseSets(w.setIDs(), w.knobs.level, func() {
+		w.stats.hit(sprint("raised from level 1 to ", w.knobs.level))
+		w.raised = true
+		for _, site := range w.sites {
+			site.planFinalize()
+		}
+	})
+}
+
+// planFinalize takes a site that is not at the newest level there during the load, in two seeds of three. Each site decides by itself,
+// so linked sites run at different levels for a while, or until the end.
+func (s *site) planFinalize() {
+	w, rng := s.w, s.stream("finalize")
+	if w.knobs.level == cmq.NewestLevel || rng.chance(33) {
+		return
+	}
+	w.after(rng.between(0, loadTime/2), func() {
+		if w.phase > loading || s.lost {
+			return
+		}
+		s.metadata.must(&meta.Raise{Level: cmq.NewestLevel})
+		w.raiseSets(s.setIDs(), cmq.NewestLevel, func() {
+			w.stats.hit(sprint("raised from level ", w.knobs.level, " to ", cmq.NewestLevel))
+		})
+	})
+}
+
+// raiseSets does what the leader of set 0 does when the metadata has a new level: it tells each set until the set has that level.
+func (w *world) raiseSets(ids []cmq.SetID, level cmq.Level, then func()) {
+	op := w.history.Invoke(&check.Op{Kind: check.Raise, Call: w.now, Level: int(level)})
 	waiting := len(ids)
 	for _, id := range ids {
 		w.tellLevel(id, func() {
-			if waiting--; waiting == 0 {
-				w.stats.hit("levels raised")
-				w.raised = true
+			waiting--
+			if waiting == 0 {
 				op.Finish(w.now, check.OK)
+				then()
 			}
 		})
 	}
 }
 
-// tellLevel tells one set until it has the level, if that is in force, and then goes on.
+// tellLevel tells one set the level of its site until the set has it, and then goes on. Before the first raise there is nothing to tell.
 func (w *world) tellLevel(id cmq.SetID, then func()) {
 	if w.raiser == nil {
 		then()
 		return
 	}
-	w.raiser.call(id, cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}}, time.Second, func(a answer) {
-		if a.outcome != check.OK {
+	site := w.siteOf(id)
+	w.raiser.call(id, cmq.Request{Call: &cmq.Raise{Level: site.level()}}, time.Second, func(a answer) {
+		switch {
+		case a.outcome == check.OK:
+			then()
+		case !site.lost:
 			w.after(50*time.Millisecond, func() { w.tellLevel(id, then) })
-			return
 		}
-		then()
 	})
+}
+
+// level is the level of the site's metadata.
+func (s *site) level() cmq.Level { return s.metadata.table().Level() }
+
+// checkShipment checks that a shipment has no batch of a level that the receiving site has not put in force: its program may not know that level.
+func (o *oracle) checkShipment(from *replica, data []byte) {
+	to := from.node.site.other
+	if from.m.Broker().Level() <= to.level() {
+		return
+	}
+	o.w.stats.hit("shipments to a site of a lower level")
+	parcels, _ := command.ReadParcels(data)
+	for _, parcel := range parcels {
+		for _, change := range parcel.Changes {
+			batch, err := command.Parse(change.Batch)
+			if err == nil && batch.Level > to.level() {
+				o.w.violation("written ahead", "set %d ships a batch of level %d, and level %d is in force at site %d", from.set, batch.Level, to.level(), to.id)
+			}
+		}
+	}
 }
 
 // level checks that an entry is written at no higher level than the one in force where it stands, and counts what only leaders do. p has just applied it, before

@@ -66,7 +66,7 @@ func (w *world) judgeTraces() {
 		switch {
 		case op.Outcome != check.OK:
 		case op.Kind == check.Raise:
-			since = op.Return
+			since = min(since, op.Return)
 		case op.Kind == check.Receive:
 			for _, m := range op.Messages {
 				if traced[m.ID] {

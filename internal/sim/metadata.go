@@ -51,7 +51,7 @@ func newMetadata(s *site) *metadata {
 		plan.Sets[1+i].ID = id
 	}
 	m.must(plan)
-	m.must(&meta.Raise{Level: cmq.NewestLevel})
+	m.must(&meta.Raise{Level: s.w.knobs.level})
 	return m
 }
 
@@ -63,7 +63,7 @@ func (m *metadata) now() int64 { return epoch + m.w.now.Milliseconds() }
 // do has the state take a command.
 func (m *metadata) do(command meta.Command) meta.Result {
 	m.number++
-	result := m.state.ApplyBatch(&meta.Batch{Level: cmq.NewestLevel, Proposer: 1, Number: m.number, Time: m.now(), Commands: []meta.Command{command}})[0]
+	result := m.state.ApplyBatch(&meta.Batch{Level: m.state.Level(), Proposer: 1, Number: m.number, Time: m.now(), Commands: []meta.Command{command}})[0]
 	if m.site.relocator != nil && !slices.Contains(m.recent, m.table()) {
 		m.publish()
 	}

@@ -109,8 +109,8 @@ type world struct {
 	replies   stream            // which answers get lost
 	lostReply int               // percent
 	headers   map[string]string // of messages, by their bodies
-	raiser    *client           // puts the newest level in force; nil: nobody does yet
-	raised    bool              // it is in force everywhere
+	raiser    *client           // tells the sets their level; nil: they stay at level 1 for now
+	raised    bool              // every set has level 2 or a higher one
 	restored  bool              // from a backup
 	broken    []string
 	limit     time.Duration // the end must be reached by then

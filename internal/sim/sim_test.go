@@ -56,7 +56,8 @@ func missing(sum *Summary) (names []string) {
 		"leaders", "starts from an image", "starts with a shortened log", "dead-letter transfers", "reasons of dead letters compared", "headers compared", "rewinds", "locks changed", "queries", "undecided to the end", "sends repeated", "publishes",
 		"publishes that nobody wants", "publishes without a subscription", "subscriptions ended", "forwarded by copy", "forwarded by reference", "messages spread as one", "overdue in an outbox", "too long in an outbox", "lost messages",
 		"pushed", "push retries", "circuits opened", "locks kept", "subscriptions changed",
-		"levels raised", "moments put into one", "duplicated messages", "reordered messages", "lost replies", "receives undone",
+		"load starts at level 1", "load starts at level 2", "load starts at level 3", "raised from level 1 to 2", "raised from level 1 to 3", "raised from level 2 to 3",
+		"moments put into one", "duplicated messages", "reordered messages", "lost replies", "receives undone",
 		"new sets", "replicas moved", "replicas given up", "backups", "messages restored",
 		"relocations: move by copying", "relocations: move by sealing", "relocations: split by sealing", "relocations: merge by sealing", "relocations: topic moved",
 		"relocations: retire by retiring", "ordinals used again", "shards back in a set", "changes beside a relocation", "polls overtaken by a relocation",
@@ -73,7 +74,7 @@ func missing(sum *Summary) (names []string) {
 func TestSitesKeepTheirPromises(t *testing.T) {
 	wanted := []string{
 		"families handed over", "families taken, standby", "families ceded", "replies undone", "twins compared", "requests to the other site", "late shipments",
-		"planned switches ended", "forced switches ended", "lines, only-there", "lines, deleted-there",
+		"planned switches ended", "forced switches ended", "lines, only-there", "lines, deleted-there", "shipments to a site of a lower level",
 	}
 	sum := NewSummary()
 	lacks := func(name string) bool { return sum.Hits[name] == 0 }

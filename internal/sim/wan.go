@@ -162,6 +162,7 @@ func (o outpost) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 	n.w.stats.hit("shipments")
 	n.w.trace.mix(13, uint64(n.w.now), uint64(n.id), hashBytes(parcels))
 	n.w.pair.sayParcels(o.p, parcels)
+	n.w.oracle.checkShipment(o.p, parcels)
 	callSite(n, func(at *node, reply func([]byte, error)) { at.pass(parcels, reply) }, end)
 	if l.rng.chance(l.duplicate) {
 		l.again(n.site.other, parcels)
