@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -368,10 +367,14 @@ func (d *dev) announce(all []ports, problem string) error {
 	if err := writeFileAtomically(d.path("ports.json"), append(data, '\n'), 0o644); err != nil {
 		return err
 	}
-	text := d.places(all)
+	text, program := d.places(all), d.linkProgram()
 	if problem != "" {
-		text += fmt.Sprintf("\nThere is no access key to show: %s.\nMake one with:  %s key create --admin http://%s\n\nCtrl-C stops it; the data stays.\n", problem, program(), all[0].Admin)
-	} else if text, err = d.welcome(all, program()); err != nil {
+		text += fmt.Sprintf("\nThere is no access key to show: %s.\nTo make one, paste into another terminal:\n\n", problem)
+		if program.pathSetting != "" {
+			text += "  export" + program.pathSetting + "\n"
+		}
+		text += fmt.Sprintf("  %s key create --admin http://%s\n\nCtrl-C stops it; the data stays.\n", program.command, all[0].Admin)
+	} else if text, err = d.welcome(all, program); err != nil {
 		return err
 	}
 	_, err = fmt.Fprint(d.app.stdout, text)
@@ -401,8 +404,8 @@ func (d *dev) places(all []ports) string {
 	return b.String()
 }
 
-// welcome is what can be copied and pasted. program is how cmq is called here.
-func (d *dev) welcome(all []ports, program string) (string, error) {
+// welcome is what can be copied and pasted.
+func (d *dev) welcome(all []ports, program invocation) (string, error) {
 	auth := &d.conf.Auth
 	endpoint, more := "http://"+all[0].HTTP, ""
 	if d.tls {
@@ -411,6 +414,7 @@ func (d *dev) welcome(all []ports, program string) (string, error) {
 	if admin := "http://" + all[0].Admin; admin != defaultAdmin { // there another cluster may answer
 		more += " CMQ_ADMIN=" + admin
 	}
+	more += program.pathSetting
 	var b strings.Builder
 	b.WriteString(d.places(all))
 	fmt.Fprintf(&b, "  secret id   %s\n  secret key  %s\n\n", auth.SecretID, auth.SecretKey)
@@ -421,7 +425,7 @@ func (d *dev) welcome(all []ports, program string) (string, error) {
 	}
 	fmt.Fprintf(&b, "Paste into another terminal:\n\n  export CMQ_ENDPOINT=%s CMQ_SECRET_ID=%s CMQ_SECRET_KEY=%s%s\n", endpoint, quote(auth.SecretID), quote(auth.SecretKey), more)
 	for _, line := range []string{"queue create hello", "send hello 'Hello, world'", "receive hello --delete"} {
-		fmt.Fprintf(&b, "  %s %s\n", program, line)
+		fmt.Fprintf(&b, "  %s %s\n", program.command, line)
 	}
 	b.WriteString("\nCtrl-C stops it; the data stays.\n")
 	return b.String(), nil
@@ -449,27 +453,6 @@ func (d *dev) requests(b *strings.Builder, endpoint string) error {
 
 // quote makes s one word of a shell.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-
-// program is how this program can be called from a shell in the same directory.
-func program() string {
-	exe, err := os.Executable()
-	if err != nil {
-		return "cmq"
-	}
-	if found, err := exec.LookPath("cmq"); err == nil && sameFile(found, exe) {
-		return "cmq"
-	}
-	if strings.Contains(exe, "go-build") { // go run removes its binary at the end
-		return "go run ./cmd/cmq"
-	}
-	return quote(exe)
-}
-
-func sameFile(a, b string) bool {
-	sa, errA := os.Stat(a)
-	sb, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(sa, sb)
-}
 
 func randomHex(n int) string {
 	b := make([]byte, n)

@@ -276,3 +276,23 @@ func TestDevKeepsTheKeyOfItsData(t *testing.T) {
 	_, err := os.Stat(filepath.Join(dir, "dev.json"))
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
+
+// TestDevLinksTheProgram: a link of an earlier start is renewed. A file in its place is kept, and the commands then have the full path.
+func TestDevLinksTheProgram(t *testing.T) {
+	program, err := os.Executable()
+	require.NoError(t, err)
+	d := &dev{dir: t.TempDir()}
+	link := filepath.Join(d.dir, devBin, "cmq")
+	require.NoError(t, replaceLink(link, "removed-by-go-run"))
+	require.Equal(t, invocation{pathSetting: " PATH='" + filepath.Dir(link) + `':"$PATH"`, command: "cmq"}, d.linkProgram())
+	target, err := os.Readlink(link)
+	require.NoError(t, err)
+	require.Equal(t, program, target)
+
+	require.NoError(t, os.Remove(link))
+	require.NoError(t, os.WriteFile(link, []byte("the user's file"), 0o600))
+	require.Equal(t, invocation{command: quote(program)}, d.linkProgram())
+	kept, err := os.ReadFile(link)
+	require.NoError(t, err)
+	require.Equal(t, "the user's file", string(kept))
+}
