@@ -1,3 +1,5 @@
+//go:build integration
+
 package surface
 
 import (
@@ -12,7 +14,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -61,6 +62,7 @@ const commands = `
 0 topic show t
 0 subscription create t s --http {url} --rate 5
 0 subscription list t
+0 export
 0 subscription set t s --concurrency 5
 0 subscription show t s
 0 subscription test t s
@@ -92,6 +94,7 @@ const commands = `
 0 user show anna --account shop --admin {admin}
 0 policy list --account shop --admin {admin}
 0 access explain anna ReceiveMessage a --account shop --admin {admin}
+0 user delete anna --account shop --admin {admin} --yes
 0 bench --duration 1s --warmup 0s --rate 1000
 1 doctor {old}
 0 inspect {old}
@@ -116,6 +119,7 @@ type program struct {
 	binary string
 	env    []string
 	known  map[string]string // fields of JSON, by name
+	names  []string          // the lines of cli.txt, among them the names of all commands
 	lines  []string
 }
 
@@ -151,17 +155,18 @@ func (p *program) start() {
 		p.lines = append(p.lines, "ports.json of cmq dev has []."+field)
 	}
 	p.known = map[string]string{"http": fmt.Sprint("http://", nodes[0]["http"]), "tcp": fmt.Sprint("tcp://", nodes[0]["tcp"]), "admin": fmt.Sprint("http://", nodes[0]["admin"])}
+	require.NoError(p.t, cluster.AwaitNewestLevel(p.known["admin"], time.Minute))
 }
 
-// TestCommands: commands, flags, fields of what they print with -o json, and exit codes. Metrics come from the same cluster.
-func TestCommands(t *testing.T) {
+// TestSurfaceOfRuns runs commands against a real node, and lists their exit codes and the fields that they print with -o json.
+func TestSurfaceOfRuns(t *testing.T) {
+	t.Parallel()
 	binary, err := cluster.Build(t.TempDir())
 	require.NoError(t, err)
 	p := &program{t: t, binary: binary, env: []string{"HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH")}}
+	p.names, err = Lines("cli.txt")
+	require.NoError(t, err)
 	p.start()
-	t.Run("metrics", func(t *testing.T) { keep(t, "metrics.txt", metrics(t, p.known["admin"])) })
-
-	p.help()
 	p.prepare()
 	for line := range strings.Lines(strings.TrimSpace(commands)) {
 		code, line, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -170,7 +175,12 @@ func TestCommands(t *testing.T) {
 		}
 		p.run(code, line)
 	}
-	keep(t, "cli.txt", p.lines)
+	// A new field needs no line here if cli-json.txt has it: whether a run prints an optional field may depend on timing.
+	inCode, err := Lines("cli-json.txt")
+	require.NoError(t, err)
+	listed, err := Lines("cli-runs.txt")
+	require.NoError(t, err)
+	keep(t, "cli-runs.txt", without(p.lines, without(inCode, listed)))
 }
 
 // noted waits until the cluster has noted that a key was used: a part of what a list of keys gives.
@@ -207,44 +217,6 @@ func (p *program) prepare() {
 	p.known["url"], p.known["nobody"] = endpoint.URL, "http://"+l.Addr().String()
 }
 
-var (
-	subcommand = regexp.MustCompile(`(?m)^  ([a-z][a-z-]+) +\S`)
-	option     = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([a-z-]+)(?: (\w+))? {2,}.*?(?:\(default (.*)\))?$`)
-)
-
-// tuned are the commands whose flags may get better defaults. Those of servers and agents are in config.txt.
-var tuned = []string{"cmq server", "cmq agent", "cmq bench", "cmq sim"}
-
-// help walks through the commands and lists their flags.
-func (p *program) help(path ...string) {
-	out, err := p.command(append(path, "--help")...).Output()
-	require.NoError(p.t, err)
-	name := strings.Join(append([]string{"cmq"}, path...), " ")
-	p.lines = append(p.lines, name)
-	_, usage, found := strings.Cut(string(out), "\nUsage:\n")
-	require.True(p.t, found, "%s", out)
-	commands, flags, _ := strings.Cut(usage, "\nFlags:\n")
-	flags, _, _ = strings.Cut(flags, "\nGlobal Flags:\n") // which are those of cmq
-	for _, f := range option.FindAllStringSubmatch(flags, -1) {
-		if f[2] == "help" {
-			continue
-		}
-		line := name + " --" + f[2]
-		p.lines = append(p.lines, strings.TrimSpace(line+" "+f[3]))
-		if f[1] != "" {
-			p.lines = append(p.lines, line+" is -"+f[1])
-		}
-		if f[4] != "" && !slices.Contains(tuned, name) && !strings.HasSuffix(name, " set") {
-			p.lines = append(p.lines, line+" is "+f[4]+" if it is not given")
-		}
-	}
-	for _, sub := range subcommand.FindAllStringSubmatch(commands, -1) {
-		if !slices.Contains([]string{"cmq", "help", "completion"}, sub[1]) {
-			p.help(append(slices.Clone(path), sub[1])...)
-		}
-	}
-}
-
 // run runs one command.
 func (p *program) run(code, line string) {
 	args := strings.Fields(line)
@@ -258,7 +230,7 @@ func (p *program) run(code, line string) {
 	require.Equal(p.t, code, fmt.Sprint(cmd.ProcessState.ExitCode()), "%v: %v\n%s", args, err, out)
 	name := "cmq"
 	for _, arg := range args {
-		if !slices.Contains(p.lines, name+" "+arg) {
+		if !slices.Contains(p.names, name+" "+arg) {
 			break
 		}
 		name += " " + arg

@@ -1,8 +1,14 @@
 package surface
 
 import (
+	"io/fs"
+	"os"
+	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/config"
 )
@@ -10,8 +16,9 @@ import (
 // quantity is a value that may get better.
 var quantity = regexp.MustCompile(`^([0-9]+[a-z]*)+$`)
 
-// TestConfig: names of settings in the file, in the environment and as flags, and addresses and other names that hold without them.
-func TestConfig(t *testing.T) {
+// TestSurfaceOfConfig: names of settings in the file, in the environment and as flags, and addresses and other names that hold without them.
+func TestSurfaceOfConfig(t *testing.T) {
+	t.Parallel()
 	var lines []string
 	for _, of := range []struct {
 		command string
@@ -24,5 +31,26 @@ func TestConfig(t *testing.T) {
 			}
 		}
 	}
+	for _, name := range stringLiterals(t, `CMQ_[A-Z_]+=?`, "../../cmd/cmq") { // the variables that commands read, or set for the programs they run
+		lines = append(lines, "commands: "+strings.TrimSuffix(name, "="))
+	}
 	keep(t, "config.txt", lines)
+}
+
+// stringLiterals returns the string literals that match the pattern in the code below the directories, without tests.
+func stringLiterals(t *testing.T, pattern string, dirs ...string) (found []string) {
+	quoted := regexp.MustCompile(`"(` + pattern + `)"`)
+	for _, dir := range dirs {
+		require.NoError(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			code, err := os.ReadFile(path)
+			for _, match := range quoted.FindAllSubmatch(code, -1) {
+				found = append(found, string(match[1]))
+			}
+			return err
+		}))
+	}
+	return found
 }

@@ -1,8 +1,10 @@
-// Package surface keeps what programs and people see of cmq as it was released: a file beside the tests has one line for each thing that
-// they may rely on, be it a method of the SDK, a flag or a field of an answer. Lines are added, never changed; docs/compatibility.md is the
-// promise. What is new is written down by
+// Package surface checks that programs written for a release keep working. Each text file in this directory, and client/api.txt, has one line
+// for each thing that programs may rely on, such as a method of the SDK, a flag or a field of a response, under the release that added it.
+// docs/compatibility.md states the promise. A test fails when a released line is no longer true, and when something new has no line.
 //
-//	go test ./test/surface -update
+//	go test -tags integration ./test/surface ./cmd/cmq -p 1 -run 'Surface' -update
 //
-// at the latest when a release is made: until then it may change.
+// rewrites the lines under "Unreleased" and never changes those of a release. To make a release, rename that heading in each file.
+//
+// The commands exist only in package main, so the test of cli.txt and cli-json.txt is in cmd/cmq.
 package surface

@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestErrors: code, number and text of each refusal, which are the same over both protocols. Programs compare texts, too.
-func TestErrors(t *testing.T) {
+// TestSurfaceOfErrors: code, number and text of each refusal, which are the same over both protocols. Programs compare texts, too.
+func TestSurfaceOfErrors(t *testing.T) {
+	t.Parallel()
 	catalogue, err := parser.ParseFile(token.NewFileSet(), "../../internal/cmq/errors.go", nil, parser.SkipObjectResolution)
 	require.NoError(t, err)
 	var lines []string

@@ -197,9 +197,10 @@ func (s *service) do(request []string) string {
 	return requestID.ReplaceAllString(answer.Body.String(), `"requestId":"1"`)
 }
 
-// TestHTTP: which parameters each action takes, and what its answer has. An action takes what changes its answer when it is left out or
+// TestSurfaceOfHTTP: which parameters each action takes, and what its answer has. An action takes what changes its answer when it is left out or
 // when it is nonsense.
-func TestHTTP(t *testing.T) {
+func TestSurfaceOfHTTP(t *testing.T) {
+	t.Parallel()
 	var lines []string
 	words := literals(t, "../../internal/access/httpapi")
 	for _, n := range cmq.NumbersOf(new(cmq.QueueAttributes)) {
@@ -253,7 +254,7 @@ func TestHTTP(t *testing.T) {
 	}
 	for a := access.CreateQueue; a < access.ActionEnd; a++ {
 		if !played[a.String()] {
-			t.Logf("%s has no line in requests, so nobody is told when it changes", a)
+			t.Errorf("%s has no line in requests, so http.txt cannot list it", a)
 		}
 	}
 	const made = "SendMessage takes madeUp"

@@ -1,109 +1,53 @@
 package surface
 
 import (
-	"bytes"
 	"flag"
 	"os"
-	"regexp"
-	"slices"
-	"strings"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write down what is new")
+var update = flag.Bool("update", false, "rewrite the unreleased lines of the lists, and the table of permissions")
 
-// unreleased is the heading, here and in the change log, of what no release has.
-const unreleased = "Unreleased"
-
-// kept is a file of lines that stay true. They stand under the release that came with them:
-//
-//	## 0.1.0
-//
-//	cmq send --delay duration
-type kept struct {
-	releases []string
-	lines    map[string][]string // by release, sorted
-}
-
-// keep compares what there is now with what the file says. Lines of a release that are not true any more are a finding. New ones are not,
-// unless a release is being made.
-func keep(t *testing.T, name string, now []string) {
+func keep(t *testing.T, file string, now []string) {
 	t.Helper()
-	slices.Sort(now)
-	now = slices.Compact(now)
 	require.NotEmpty(t, now)
-	k := read(t, name)
-	var released []string
-	for _, r := range k.releases {
-		if r != unreleased {
-			released = append(released, k.lines[r]...)
-		}
-	}
-	if removed := without(released, now); len(removed) > 0 {
-		t.Errorf("programs that were written for a release rely on what %s says, and this is not true any more:\n\n\t%s\n\n"+
-			"Keep the old beside the new one, and mark it as deprecated. If the line told of a mistake that is mended now, delete it, and say so in CHANGELOG.md.",
-			name, strings.Join(removed, "\n\t"))
-	}
-	added, next := without(now, released), newest(t)
-	if *update {
-		delete(k.lines, unreleased)
-		k.lines[next] = append(k.lines[next], added...)
-		k.write(t, name)
-		return
-	}
-	if fresh := without(added, k.lines[unreleased]); len(fresh) > 0 {
-		t.Logf("new, and not yet in %s:\n\n\t%s\n\nWrite it there with: go test ./test/surface -update", name, strings.Join(fresh, "\n\t"))
-	}
-	if next != unreleased {
-		require.Empty(t, added, "release %s keeps this from now on; write it to %s with: go test ./test/surface -update", next, name)
+	if err := Check(file, now, *update); err != nil {
+		t.Error(err)
 	}
 }
 
-// without gives the lines that others do not have.
-func without(lines, others []string) []string {
-	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return slices.Contains(others, line) })
-}
-
-// newest is what the change log begins with.
-func newest(t *testing.T) string {
-	log, err := os.ReadFile("../../CHANGELOG.md")
-	require.NoError(t, err)
-	heading := regexp.MustCompile(`(?m)^## (\S+)`).FindSubmatch(log)
-	require.NotNil(t, heading)
-	return string(heading[1])
-}
-
-func read(t *testing.T, name string) *kept {
-	data, err := os.ReadFile(name)
-	if !os.IsNotExist(err) || !*update {
-		require.NoError(t, err)
+// TestCheck: an update changes only the unreleased lines, and without an update every difference is an error.
+func TestCheck(t *testing.T) {
+	const released = preamble + "\n## 0.1.0\n\na\n\n## 0.2.0\n\nb\n"
+	const before = released + "\n## Unreleased\n\nc\n"
+	for _, c := range []struct {
+		name           string
+		now            []string
+		update         bool
+		problem, after string
+	}{
+		{"unchanged", []string{"c", "b", "a", "a"}, false, "", before},
+		{"released line removed", []string{"a", "c"}, false, "no longer true:\n\n\tb\n", before},
+		{"released line removed, with update", []string{"a", "d"}, true, "no longer true:\n\n\tb\n", before},
+		{"new line", []string{"a", "b", "c", "d"}, false, "lacks these lines:\n\n\td\n", before},
+		{"unreleased line removed", []string{"a", "b"}, false, "no longer true:\n\n\tc\n", before},
+		{"unreleased line replaced, with update", []string{"a", "b", "d"}, true, "", released + "\n## Unreleased\n\nd\n"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "list.txt")
+			require.NoError(t, os.WriteFile(file, []byte(before), 0o600))
+			err := Check(file, c.now, c.update)
+			if c.problem == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorContains(t, err, c.problem)
+			}
+			after, err := os.ReadFile(file)
+			require.NoError(t, err)
+			require.Equal(t, c.after, string(after))
+		})
 	}
-	k := &kept{lines: map[string][]string{}}
-	for line := range strings.Lines(string(data)) {
-		line = strings.TrimSuffix(line, "\n")
-		if release, is := strings.CutPrefix(line, "## "); is {
-			k.releases = append(k.releases, release)
-		} else if line != "" && k.releases != nil {
-			last := k.releases[len(k.releases)-1]
-			k.lines[last] = append(k.lines[last], line)
-		}
-	}
-	return k
-}
-
-func (k *kept) write(t *testing.T, name string) {
-	var out bytes.Buffer
-	out.WriteString("What programs may rely on, by release: see docs/compatibility.md. Written by go test ./test/surface -update.\n")
-	if next := newest(t); !slices.Contains(k.releases, next) {
-		k.releases = append(k.releases, next)
-	}
-	for _, release := range k.releases {
-		if lines := k.lines[release]; len(lines) > 0 {
-			slices.Sort(lines)
-			out.WriteString("\n## " + release + "\n\n" + strings.Join(lines, "\n") + "\n")
-		}
-	}
-	require.NoError(t, os.WriteFile(name, out.Bytes(), 0o644))
 }

@@ -1,11 +1,16 @@
 package surface
 
 import (
+	"fmt"
+	"go/ast"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/test/cluster"
@@ -54,16 +59,37 @@ func monitored(t *testing.T, text string) {
 	}
 }
 
-// metrics lists those of a node, with their types and labels.
-func metrics(t *testing.T, admin string) (lines []string) {
+// conditional matches the lines about metrics that only a node with a second site or with certificates has.
+var conditional = regexp.MustCompile(`^cmq_(site_|(peer|client)_certificate_)`)
+
+// metrics lists the metrics in the code with their types and labels, and checks that a running node has the same.
+func metrics(t *testing.T, code *source, admin string) []string {
+	lines := declaredMetrics(t, code)
+	var text string
+	require.NoError(t, cluster.Eventually(time.Minute, func() (err error) { // a node omits the metrics of a set that answers late
+		text, err = cluster.Get(admin + "/metrics")
+		if err != nil {
+			return err
+		}
+		exported := exportedMetrics(text)
+		missing, unknown := slices.DeleteFunc(without(lines, exported), conditional.MatchString), without(exported, lines)
+		if len(missing)+len(unknown) > 0 {
+			return fmt.Errorf("only in the code: %q; only in /metrics: %q", missing, unknown)
+		}
+		return nil
+	}))
+	monitored(t, text)
 	for _, path := range []string{"/livez", "/readyz", "/metrics/queues"} {
-		_, err := cluster.Get(admin + path)
-		require.NoError(t, err)
+		require.NoError(t, cluster.Eventually(time.Minute, func() error {
+			_, err := cluster.Get(admin + path)
+			return err
+		}))
 		lines = append(lines, "GET "+path)
 	}
-	text, err := cluster.Get(admin + "/metrics")
-	require.NoError(t, err)
-	monitored(t, text)
+	return lines
+}
+
+func exportedMetrics(text string) (lines []string) {
 	for _, m := range kind.FindAllStringSubmatch(text, -1) {
 		lines = append(lines, strings.Join(m[1:], " "))
 	}
@@ -71,6 +97,45 @@ func metrics(t *testing.T, admin string) (lines []string) {
 		for _, l := range label.FindAllStringSubmatch(s[2], -1) {
 			lines = append(lines, s[1]+" of each "+l[1])
 		}
+	}
+	return lines
+}
+
+// declaredMetrics follows each sample that a collector makes back to its description.
+func declaredMetrics(t *testing.T, code *source) (lines []string) {
+	const prometheus = "github.com/prometheus/client_golang/prometheus."
+	found := map[string]bool{}
+	w := code.walker(func(n ast.Node, in *scope) {
+		call, is := n.(*ast.CallExpr)
+		if !is {
+			return
+		}
+		kind, suffixes := "summary", []string{"_count", "_sum"}
+		switch code.callee(call) {
+		case prometheus + "MustNewConstSummary":
+		case prometheus + "MustNewConstMetric":
+			kind, suffixes = strings.ToLower(strings.TrimSuffix(code.name(call.Args[1]).Name, "Value")), []string{""}
+		default:
+			return
+		}
+		for _, description := range code.resolve(call.Args[0], in) {
+			args := description.expr.(*ast.CallExpr).Args // of prometheus.NewDesc
+			for _, name := range code.texts(args[0], description.scope) {
+				found[name] = true
+				lines = append(lines, name+" "+kind)
+				for _, label := range code.texts(args[2], description.scope) {
+					for _, suffix := range suffixes {
+						lines = append(lines, name+suffix+" of each "+label)
+					}
+				}
+			}
+		}
+	})
+	for _, f := range code.declarations("Collect") {
+		w.walk(f.Body, nil)
+	}
+	for _, name := range stringLiterals(t, `cmq_\w+`, "../../internal", "../../cmd") {
+		assert.True(t, found[name], "no collector of package node makes a sample of %s, so metrics.txt cannot list it", name)
 	}
 	return lines
 }

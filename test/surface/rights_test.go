@@ -130,6 +130,7 @@ func (c *frames) result(action string) int {
 
 // TestRights: who may do what, for every action, preset and protocol, is what the manual says.
 func TestRights(t *testing.T) {
+	t.Parallel()
 	lines := strings.Split(strings.TrimSpace(requests), "\n")
 	slices.Reverse(lines) // what is deleted is needed before
 	first := map[string][]string{}
@@ -191,6 +192,7 @@ func TestRights(t *testing.T) {
 
 // TestOtherAccounts: who asks for what another account has gets the answer that he would get if it did not exist.
 func TestOtherAccounts(t *testing.T) {
+	t.Parallel()
 	there, missing := newServiceFor(t, newTeam(t)).as("2"), newServiceFor(t, newTeam(t)).as("2")
 	names := strings.NewReplacer("=queue", "=queue", "=dead", "=no-dead", "=q", "=no-q", "=tx", "=no-tx", "=many", "=no-many", "=tags", "=no-tags", "=keys", "=no-keys", "=empty", "=no-empty")
 	made := regexp.MustCompile(`\d+|no-`)
@@ -209,6 +211,7 @@ func TestOtherAccounts(t *testing.T) {
 
 // TestRightsByAddress: conditions see where a client comes from, over both protocols.
 func TestRightsByAddress(t *testing.T) {
+	t.Parallel()
 	team := newTeam(t)
 	const text = `{"version":"2.0","statement":[{"effect":"allow","action":"*","resource":"*"},
 		{"effect":"deny","action":"*","resource":"*","condition":{"ip_equal":{"qcs:ip":"127.0.0.0/8"}}}]}`
@@ -230,6 +233,7 @@ func TestRightsByAddress(t *testing.T) {
 
 // TestRightsOfWhatIsNamedToo: messages cannot be led into a queue to which one may not send, and a list does not show what one may not see.
 func TestRightsOfWhatIsNamedToo(t *testing.T) {
+	t.Parallel()
 	team := newTeam(t)
 	text, err := policy.PresetNamed("manager").Text(policy.Scope{Queue: "q*", Topic: "t*"})
 	require.NoError(t, err)
@@ -268,6 +272,7 @@ func TestRightsOfWhatIsNamedToo(t *testing.T) {
 
 // TestRightTakenAwayEndsPolls: over both protocols, and no message stays with somebody who may not have it.
 func TestRightTakenAwayEndsPolls(t *testing.T) {
+	t.Parallel()
 	team := newTeam(t)
 	consumer, err := policy.PresetNamed("consumer").Text(policy.Scope{})
 	require.NoError(t, err)

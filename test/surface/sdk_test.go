@@ -16,8 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSDK: what a program can name of package client and the packages below it.
-func TestSDK(t *testing.T) {
+// TestSurfaceOfSDK: what a program can name of package client and the packages below it.
+func TestSurfaceOfSDK(t *testing.T) {
+	t.Parallel()
 	var lines []string
 	require.NoError(t, filepath.WalkDir("../../client", func(dir string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
@@ -123,15 +124,15 @@ func valueLines(kind token.Token, spec *ast.ValueSpec, of ast.Expr) (lines []str
 			line += " " + text(of)
 		}
 		if i < len(spec.Values) {
-			line += value(spec.Values[i], of)
+			line += visibleValue(spec.Values[i], of)
 		}
 		lines = append(lines, line)
 	}
 	return lines
 }
 
-// value tells what a program sees of a value: that of a constant, and the type of a variable that has no other.
-func value(v, of ast.Expr) string {
+// visibleValue tells what a program sees of a value: that of a constant, and the type of a variable that has no other.
+func visibleValue(v, of ast.Expr) string {
 	switch v := v.(type) {
 	case *ast.BasicLit:
 		return " = " + v.Value

@@ -21,8 +21,9 @@ import (
 	"github.com/opencmq/cmq/test/loopback"
 )
 
-// TestTCP: the commands that the door knows, and the fields of its frames, with which the tests of the door speak to it.
-func TestTCP(t *testing.T) {
+// TestSurfaceOfTCP: the commands that the door knows, and the fields of its frames, with which the tests of the door speak to it.
+func TestSurfaceOfTCP(t *testing.T) {
+	t.Parallel()
 	lines := messages("", tcppb.File_cmq_proto.Messages())
 	c := dialTCP(t, keys, "i")
 	for _, from := range []int32{1000, 10000} {
