@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual
 
 import (
@@ -11,6 +13,7 @@ import (
 
 // TestClientOfThePage: the program of the page for other languages works, and works again when its queue is there.
 func TestClientOfThePage(t *testing.T) {
+	t.Parallel()
 	s, ran := startService(t), 0
 	for _, b := range blocks(read(t, "README.md")) {
 		if b.language != "js" {

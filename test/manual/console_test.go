@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual
 
 import (
@@ -74,7 +76,7 @@ func (s *shell) block(page, text string) string {
 		if *update && alike(got) != alike(want) {
 			want = translate(got, s.names)
 		}
-		require.Equal(s.t, alike(want), alike(got), "%s: $ %s\nIf this is right, write it down with: go test ./test/manual -update", page, command)
+		require.Equal(s.t, alike(want), alike(got), "%s: $ %s\nIf this is right, write it down with: go test -tags integration ./test/manual -update", page, command)
 		s.learn(want, got)
 		now.WriteString("$ " + command + "\n" + want)
 	}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -20,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
-	"github.com/opencmq/cmq/test/cluster"
 )
 
 var update = flag.Bool("update", false, "write the answers into the pages")
@@ -36,6 +34,7 @@ type run struct {
 
 // TestExamples makes every request of the pages, and gets the answer that stands there.
 func TestExamples(t *testing.T) {
+	t.Parallel()
 	r := &run{startService(t), map[string]string{}}
 	for _, page := range family {
 		text := read(t, page)
@@ -77,13 +76,6 @@ func (r *run) example(page string, request *block, want string) string {
 		}
 	}
 	said := r.call(params)
-	require.NoError(r.t, cluster.Eventually(patience, func() error {
-		if !strings.Contains(said, "(10430)the servers") { // a node that is new is about to put its level in force
-			return nil
-		}
-		said = r.call(params)
-		return errors.New(said)
-	}))
 	got := strings.ReplaceAll(said, r.endpoint, endpoint)
 	got = strings.Replace(got, `,"agents":1`, "", 1) // which a node knows when it is 15 seconds old
 	got = r.learn(want, requestID.ReplaceAllString(got, `"requestId":"5203864"`))

@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual
 
 import (
@@ -7,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -15,6 +18,7 @@ const guidePages = "../../docs/guides"
 
 // TestGuides types the commands of each page and of the README, on a node of its own, and compares what they print.
 func TestGuides(t *testing.T) {
+	t.Parallel()
 	pages, err := filepath.Glob(filepath.Join(guidePages, "*.md"))
 	require.NoError(t, err)
 	require.NotEmpty(t, pages)
@@ -26,6 +30,7 @@ func TestGuides(t *testing.T) {
 			continue
 		}
 		t.Run(filepath.Base(name), func(t *testing.T) {
+			t.Parallel()
 			node := startService(t)
 			s := newShell(t, binary, "10.20.0.7", strings.TrimPrefix(node.endpoint, "http://"), "10.20.0.0/16", "127.0.0.0/8")
 			s.env = append(s.env, "CMQ_ENDPOINT=http://"+node.http, "CMQ_SECRET_ID="+secretID, "CMQ_SECRET_KEY="+secretKey)
@@ -56,46 +61,13 @@ func (s *shell) agent(command string) {
 	})
 }
 
-// TestGoCode: Go code of the pages stands in the examples of the SDK, which are compiled and run, line by line in the same order. Lines in
-// between may be left out.
-func TestGoCode(t *testing.T) {
-	code, err := os.ReadFile("../../client/example_test.go")
-	require.NoError(t, err)
-	examples := strings.Split(string(code), "\nfunc Example")
-	tried := 0
-	for _, pattern := range []string{"../../docs/guides/*.md", "../../docs/*.md", "../../README.md"} {
-		pages, err := filepath.Glob(pattern)
-		require.NoError(t, err)
-		for _, name := range pages {
-			text, err := os.ReadFile(name)
-			require.NoError(t, err)
-			for _, b := range blocks(string(text)) {
-				if b.language != "go" {
-					continue
-				}
-				require.True(t, isIn(examples, b.text), "%s: no example of package client has these lines:\n%s", name, b.text)
-				tried++
-			}
-		}
+// pushed waits for the next message at the endpoint.
+func (s *service) pushed() string {
+	select {
+	case body := <-s.taken:
+		return body
+	case <-time.After(patience):
+		require.Fail(s.t, "nothing came to the endpoint")
+		return ""
 	}
-	require.Greater(t, tried, 5)
-}
-
-func isIn(examples []string, code string) bool {
-	for _, example := range examples {
-		have, missing := strings.Split(example, "\n"), false
-		for line := range strings.Lines(code) {
-			for len(have) > 0 && strings.TrimSpace(have[0]) != strings.TrimSpace(line) {
-				have = have[1:]
-			}
-			if missing = len(have) == 0; missing {
-				break
-			}
-			have = have[1:]
-		}
-		if !missing {
-			return true
-		}
-	}
-	return false
 }

@@ -56,6 +56,7 @@ var declared = regexp.MustCompile(`(single|perSet|perQueue)\("(cmq_\w+)",\s*"([^
 
 // TestMetrics: the page has each metric with its sentence.
 func TestMetrics(t *testing.T) {
+	t.Parallel()
 	var code []byte
 	for _, name := range []string{"metrics", "queue_metrics", "site_metrics"} {
 		more, err := os.ReadFile("../../internal/node/" + name + ".go")

@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/node"
 	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/cluster"
 )
 
 // The key of the worked example.
@@ -44,7 +45,7 @@ func startService(t *testing.T) *service {
 		require.NoError(t, err)
 		return l
 	}
-	web, tcp := listen(), listen()
+	web, tcp, admin := listen(), listen(), listen()
 	taken := make(chan string, 100)
 	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -54,7 +55,7 @@ func startService(t *testing.T) *service {
 	}))
 	t.Cleanup(endpoint.Close)
 	n, err := node.Start(node.Options{
-		ID: 1, DataDir: "data", Cluster: "manual", HTTP: web, TCP: tcp, FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(),
+		ID: 1, DataDir: "data", Cluster: "manual", HTTP: web, TCP: tcp, Admin: admin, FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(),
 		Nodes:     []cmq.Node{{ID: 1, HTTP: web.Addr().String(), TCP: tcp.Addr().String(), Peer: "node1:7672"}},
 		Key:       cmq.AccessKey{ID: secretID, Secret: secretKey, Owner: "1", Enabled: true},
 		Storage:   node.Storage{SegmentSize: 1 << 20},
@@ -70,6 +71,7 @@ func startService(t *testing.T) *service {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	require.NoError(t, n.Ready(ctx))
+	require.NoError(t, cluster.AwaitNewestLevel("http://"+admin.Addr().String(), patience))
 	return &service{t: t, http: web.Addr().String(), tcp: tcp.Addr().String(), endpoint: endpoint.URL, taken: taken}
 }
 
@@ -88,15 +90,4 @@ func (s *service) call(params []param) string {
 	body, err := io.ReadAll(answer.Body)
 	require.NoError(s.t, err)
 	return string(body)
-}
-
-// pushed waits for the next message at the endpoint.
-func (s *service) pushed() string {
-	select {
-	case body := <-s.taken:
-		return body
-	case <-time.After(patience):
-		require.Fail(s.t, "nothing came to the endpoint")
-		return ""
-	}
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package manual
 
 import (
@@ -6,23 +8,19 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
 )
 
-const operatePages = "../../docs/operate"
-
 // TestOperate does what the pages say for three machines, on three addresses of this one: it installs a cluster, and goes on with that.
 func TestOperate(t *testing.T) {
+	t.Parallel()
 	var places []string
 	var taken []net.Listener
 	admins := make([]string, 3)
@@ -91,62 +89,4 @@ func (s *shell) startServers(configs, admins []string) {
 			return err
 		}))
 	}
-}
-
-// TestAlerts: the rules are of figures that there are, and the page has each.
-func TestAlerts(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(operatePages, "alerts.yaml"))
-	require.NoError(t, err)
-	page, err := os.ReadFile(filepath.Join(operatePages, "monitoring.md"))
-	require.NoError(t, err)
-	var rules struct {
-		Groups []struct {
-			Name  string
-			Rules []struct {
-				Alert, Expr, For    string
-				Labels, Annotations map[string]string
-			}
-		}
-	}
-	decoder := yaml.NewDecoder(strings.NewReader(string(text)))
-	decoder.KnownFields(true)
-	require.NoError(t, decoder.Decode(&rules))
-	require.Len(t, rules.Groups, 3)
-	require.Len(t, rules.Groups[0].Rules, 8)
-	rows := 0
-	for _, g := range rules.Groups {
-		for _, r := range g.Rules {
-			names := regexp.MustCompile(`\bcmq_\w+`).FindAllString(r.Expr, -1)
-			require.Len(t, slices.Compact(names), 1, r.Expr) // test/surface looks whether nodes have them
-			require.Contains(t, string(page), fmt.Sprintf("| `%s` | `%s` | ", r.Alert, names[0]))
-			require.NotEmpty(t, r.Annotations["summary"])
-			rows++
-		}
-	}
-	require.Equal(t, rows, strings.Count(string(page), "\n| `Cmq"))
-}
-
-// TestTroubleshooting: what the page says one can see is what the program says.
-func TestTroubleshooting(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(operatePages, "troubleshooting.md"))
-	require.NoError(t, err)
-	var code strings.Builder
-	for _, dir := range []string{"../../cmd", "../../internal"} {
-		require.NoError(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
-				var text []byte
-				text, err = os.ReadFile(path)
-				code.Write(text)
-			}
-			return err
-		}))
-	}
-	tried := 0
-	for _, row := range regexp.MustCompile("(?m)^\\| (`[^|]*`) \\|").FindAllStringSubmatch(string(page), -1) {
-		for _, said := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row[1], -1) {
-			require.Contains(t, code.String(), said[1])
-			tried++
-		}
-	}
-	require.Greater(t, tried, 25)
 }

@@ -14,6 +14,7 @@ var onlyOfTests = regexp.MustCompile(`(?s)// Envelope is.*?\n}\n\n`)
 
 // TestMessages: the page about the TCP protocol has the messages as the code does.
 func TestMessages(t *testing.T) {
+	t.Parallel()
 	const name = "../../docs/reference/tcp-protocol.md"
 	proto, err := os.ReadFile("../../internal/access/tcpapi/tcppb/cmq.proto")
 	require.NoError(t, err)

@@ -24,6 +24,7 @@ var shared = map[string]string{"## Attributes of a queue": "## SetQueueAttribute
 // TestRanges: the server takes the first and the last number of each range that the pages name, and not those beside them. What the
 // requests are about does not exist, so that those that are taken do nothing.
 func TestRanges(t *testing.T) {
+	t.Parallel()
 	s := startService(t)
 	tried := 0
 	for _, page := range family {

@@ -16,6 +16,7 @@ var named = regexp.MustCompile(`/etc/cmq/[\w.-]+`)
 
 // TestSettings: the configurations of all pages are valid, with the files that they name.
 func TestSettings(t *testing.T) {
+	t.Parallel()
 	tried := 0
 	require.NoError(t, filepath.WalkDir("../../docs", func(path string, d os.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".md") {

@@ -1,0 +1,55 @@
+package manual
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestGoCode: Go code of the pages stands in the examples of the SDK, which are compiled and run, line by line in the same order. Lines in
+// between may be left out.
+func TestGoCode(t *testing.T) {
+	t.Parallel()
+	code, err := os.ReadFile("../../client/example_test.go")
+	require.NoError(t, err)
+	examples := strings.Split(string(code), "\nfunc Example")
+	tried := 0
+	for _, pattern := range []string{"../../docs/guides/*.md", "../../docs/*.md", "../../README.md"} {
+		pages, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		for _, name := range pages {
+			text, err := os.ReadFile(name)
+			require.NoError(t, err)
+			for _, b := range blocks(string(text)) {
+				if b.language != "go" {
+					continue
+				}
+				require.True(t, isIn(examples, b.text), "%s: no example of package client has these lines:\n%s", name, b.text)
+				tried++
+			}
+		}
+	}
+	require.Greater(t, tried, 5)
+}
+
+func isIn(examples []string, code string) bool {
+	for _, example := range examples {
+		have, missing := strings.Split(example, "\n"), false
+		for line := range strings.Lines(code) {
+			for len(have) > 0 && strings.TrimSpace(have[0]) != strings.TrimSpace(line) {
+				have = have[1:]
+			}
+			if missing = len(have) == 0; missing {
+				break
+			}
+			have = have[1:]
+		}
+		if !missing {
+			return true
+		}
+	}
+	return false
+}
