@@ -14,29 +14,47 @@ import (
 // longest is how many bytes are written out. Of more there is a checksum.
 const longest = 256
 
-// Bytes wants a format to be written as it always was in this version of it. bytes.txt has an example of each format and version, which
-// the tests of the packages make that write them.
+// unreleased is the heading of the section of bytes.txt whose formats no release has written yet. The other headings name releases.
+const unreleased = "Unreleased"
+
+// Bytes compares an example of a format with the one that bytes.txt has for this version of the format. The tests of the package that writes
+// the format call it.
 func Bytes(t testing.TB, format string, version any, got []byte) {
 	t.Helper()
-	name := fmt.Sprintf("%s, version %v:", format, version)
-	line := fmt.Sprintf("%s %x", name, got)
+	now := fmt.Sprintf("%x", got)
 	if len(got) > longest {
-		line = fmt.Sprintf("%s %d bytes, SHA-256 %x", name, len(got), sha256.Sum256(got))
+		now = fmt.Sprintf("%d bytes, SHA-256 %x", len(got), sha256.Sum256(got))
 	}
-	file := filepath.Join(root(t), "test/golden/bytes.txt")
-	known, err := os.ReadFile(file)
+	compare(t, format, version, now, func(was string) bool { return was == now })
+}
+
+// compare finds the example of a format in bytes.txt, and fails the test if there is none or if compatible rejects it.
+func compare(t testing.TB, format string, version any, now string, compatible func(was string) bool) {
+	t.Helper()
+	name := fmt.Sprintf("%s, version %v: ", format, version)
+	known, err := os.ReadFile(filepath.Join(root(t), "test/golden/bytes.txt"))
 	require.NoError(t, err)
-	for was := range strings.Lines(string(known)) {
-		switch was = strings.TrimSpace(was); {
-		case was == line:
-			return
-		case strings.HasPrefix(was, name):
-			t.Errorf("A released program would misread what is written now:\n was %s\n now %s\n"+
-				"Give the format a new version, and go on reading the old one. Only if no release has written this version yet, change its line in test/golden/bytes.txt.", was, line)
+	section := ""
+	for line := range strings.Lines(string(known)) {
+		line = strings.TrimSuffix(line, "\n")
+		if heading, ok := strings.CutPrefix(line, "## "); ok {
+			section = heading
+		}
+		was, found := strings.CutPrefix(line, name)
+		if !found {
+			continue
+		}
+		if compatible(was) {
 			return
 		}
+		advice := "Release " + section + " has this format, so it must not change. Give it a new version, and keep reading and writing the old one."
+		if section == unreleased {
+			advice = "No release has this format yet. If the change is intended, replace its line in test/golden/bytes.txt."
+		}
+		t.Errorf("A format has changed:\n was %s%s\n now %s%s\n%s", name, was, name, now, advice)
+		return
 	}
-	t.Errorf("This is a new format, or a new version of one. So that it stays as it is, add this line to test/golden/bytes.txt:\n%s", line)
+	t.Errorf("This is a new format, or a new version of one. Add this line to test/golden/bytes.txt, under \"## %s\":\n%s%s", unreleased, name, now)
 }
 
 // root is the directory with go.mod.

@@ -1,11 +1,23 @@
-// Package golden has data directories that released versions wrote, and the test that this program opens them, whole; and an example of
-// each format in each version, which the packages compare that write them (bytes.go).
+// Package golden keeps the stored and transmitted formats of all releases readable. It has two parts:
 //
-// Each is an archive with a record beside it: what the clients of that release knew when it ended. The test reads everything back and
-// compares. Archives are made by the program of the release, which is built from its commit, and never change afterwards:
+//   - testdata/RELEASE has data directories that the program of that release wrote. TestStoredDataOpens opens each with the present program.
+//   - bytes.txt has an example of each format in each version. The packages that write the formats compare with it, through Bytes and JSON.
 //
-//	go test ./test/golden -run TestStoredDataOpens -count 1 -timeout 30m -release 0.1.0 -commit e615b73
+// Each directory is an archive with a record beside it: what the clients of the release knew when it ended. The test starts nodes in its own
+// process, with a clock that is set to the time of the record, reads everything back and compares.
 //
-// makes those of one release anew, in testdata/RELEASE, and then opens all. It takes about ten minutes, most of it waiting for images.
-// A release gets its own when it is made, and none is ever removed: whoever upgrades may come from any of them.
+//	dev-stopped      cmq dev, stopped with Ctrl-C: messages in every state, topics, transactions and producer sessions
+//	server-killed    the same on one server, killed while it creates, changes and deletes queues and moves dead letters
+//	cluster-killed   the same on three nodes, of which one was killed earlier
+//	features-killed  three nodes with accounts, sealed secrets, headers, jobs, relocated queues, traces, history, alarms, usage, audit and a backup
+//	sites-killed     two linked sites and their witness, after planned and forced switches
+//
+// The last two exist from release 0.2.0 on. The keys and secrets in the archives were made for them and protect nothing.
+//
+// Each release gets its directories when it is made. They never change afterwards and are never removed, because users may upgrade from any
+// release. This command builds the release from its commit, writes testdata/RELEASE in about two minutes, and then opens all directories:
+//
+//	go test ./test/golden -run TestStoredDataOpens -count 1 -release 0.2.0 -commit ebde168
+//
+// With -binary FILE it uses a cmq that is already built from that commit. With -run TestStoredDataOpens/make/NAME it writes only one directory.
 package golden

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ import (
 var (
 	release = flag.String("release", "", "make the directories of this release anew")
 	commit  = flag.String("commit", "", "its commit")
+	built   = flag.String("binary", "", "a cmq that was built from that commit; without this flag the test builds one")
 )
 
 // scenes are how a release's program is run, and how it ends.
@@ -34,6 +36,10 @@ var scenes = map[string]func(*maker){
 	"dev-stopped":    (*maker).dev,
 	"server-killed":  (*maker).server,
 	"cluster-killed": (*maker).cluster,
+
+	// These need level 2.
+	"features-killed": (*maker).features,
+	"sites-killed":    (*maker).sites,
 }
 
 // maker makes one directory.
@@ -51,18 +57,27 @@ const settings = "storage: {segment_bytes: 1048576, cache_bytes: 1048576}\npush:
 
 // makeRelease makes the directories and records of the release that the flags name.
 func makeRelease(t *testing.T) {
-	binary := build(t, *commit)
+	require.NotEmpty(t, *commit, "-release needs -commit")
+	binary := *built
+	if binary == "" {
+		binary = build(t, *commit)
+	}
 	into := filepath.Join("testdata", *release)
 	require.NoError(t, os.MkdirAll(into, 0o755))
 	t.Run("make", func(t *testing.T) {
+		var all sync.WaitGroup // The scenes mostly wait for images. t.Parallel would run only as many as there are processors.
+		defer all.Wait()
 		for name, play := range scenes {
-			t.Run(name, func(t *testing.T) {
-				t.Parallel() // they wait for images most of the time
+			if *release == cmq.FirstLevel.Release() && (name == "features-killed" || name == "sites-killed") {
+				continue
+			}
+			run := func(t *testing.T) {
 				m := &maker{t: t, ctx: t.Context(), binary: binary, dir: t.TempDir(), r: &record{Release: *release, Commit: *commit}}
 				play(m)
 				pack(t, m.dir, filepath.Join(into, name+".tar.gz"))
 				m.r.save(t, filepath.Join(into, name+".json"))
-			})
+			}
+			all.Go(func() { t.Run(name, run) })
 		}
 	})
 }

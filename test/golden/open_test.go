@@ -3,10 +3,11 @@ package golden
 import (
 	"cmp"
 	"errors"
+	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -26,14 +28,29 @@ func TestStoredDataOpens(t *testing.T) {
 	names, err := filepath.Glob("testdata/*/*.json")
 	require.NoError(t, err)
 	require.NotEmpty(t, names)
+	var all sync.WaitGroup // The subtests mostly wait. t.Parallel would run only as many as there are processors.
+	defer all.Wait()
 	for _, name := range names {
 		name = strings.TrimSuffix(name, ".json")
-		t.Run(strings.TrimPrefix(name, "testdata/"), func(t *testing.T) {
-			t.Parallel() // they wait most of the time
-			v := newVisitor(t, load(t, name+".json"), Unpack(t, name+".tar.gz"))
-			v.sameStates()
-			v.visit()
-		})
+		if scene := filepath.Base(name); testing.Short() && (scene == "server-killed" || scene == "cluster-killed") {
+			continue // larger variants of dev-stopped
+		}
+		run := func(suffix string, visit func(*visitor)) {
+			all.Go(func() {
+				t.Run(strings.TrimPrefix(name, "testdata/")+suffix, func(t *testing.T) {
+					visit(newVisitor(t, load(t, name+".json"), Unpack(t, name+".tar.gz")))
+				})
+			})
+		}
+		switch r := load(t, name+".json"); {
+		case r.Pair != nil:
+			run("", (*visitor).visitSites)
+		case r.Backup:
+			run("", (*visitor).visitFeatures)
+			run("-restored", (*visitor).visitBackup)
+		default:
+			run("", (*visitor).visit)
+		}
 	}
 }
 
@@ -41,7 +58,16 @@ func TestStoredDataOpens(t *testing.T) {
 // an entry is what the release did.
 func (v *visitor) sameStates() {
 	for id := range v.r.Nodes {
-		for set := range cmq.SetID(v.r.Nodes + 1) {
+		files, err := os.ReadDir(v.dirOf(id + 1))
+		require.NoError(v.t, err)
+		var sets []cmq.SetID
+		for _, file := range files {
+			if set, ok := datadir.SetOf(file.Name()); ok {
+				sets = append(sets, set)
+			}
+		}
+		require.Len(v.t, sets, v.r.Nodes+1)
+		for _, set := range sets {
 			older, newer := read(v.t, v.dirOf(id+1), set, true), read(v.t, v.dirOf(id+1), set, false)
 			require.Less(v.t, older.from, newer.from, "nothing happened between the images of set %d", set)
 			require.Equal(v.t, newer.digest(), older.digest(), "node %d, set %d: entries %d to %d give another state", id+1, set, older.from+1, newer.from)
@@ -50,6 +76,7 @@ func (v *visitor) sameStates() {
 }
 
 func (v *visitor) visit() {
+	v.sameStates()
 	v.start(v.r.Time + 1000)
 	v.sameAnswers()
 	v.tasksGoOn()
@@ -93,25 +120,6 @@ func (v *visitor) sameAnswers() {
 		}
 		require.True(v.t, contains(now, was.Answer), "%s %v\nnow %v\nwas %v", was.Action, was.Params, now, was.Answer)
 	}
-}
-
-// contains reports whether all that was in an answer is in the new one.
-func contains(now, was any) bool {
-	switch was := was.(type) {
-	case map[string]any:
-		now, ok := now.(map[string]any)
-		for k := range was {
-			ok = ok && contains(now[k], was[k])
-		}
-		return ok
-	case []any:
-		now, ok := now.([]any)
-		for _, one := range was {
-			ok = ok && slices.ContainsFunc(now, func(other any) bool { return contains(other, one) })
-		}
-		return ok
-	}
-	return reflect.DeepEqual(now, was)
 }
 
 // tasksGoOn uses queues that were being made, changed and deleted.
@@ -233,6 +241,7 @@ func (v *visitor) check(m *message, got *delivery) {
 	require.Equal(v.t, m.Receives+1, got.receives, "%+v", m)
 	require.Equal(v.t, m.Tags, got.tags)
 	require.Equal(v.t, m.Key, got.key)
+	require.Equal(v.t, m.Headers, got.headers, "%+v", m)
 	if m.Enqueued != 0 {
 		require.Equal(v.t, m.Enqueued, got.enqueued, "%+v", m)
 	}

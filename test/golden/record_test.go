@@ -24,6 +24,24 @@ type record struct {
 	Sessions []session  `json:"sessions"`
 	Tasks    tasks      `json:"tasks"`
 	Answers  []answer   `json:"answers"`
+
+	// From level 2 on:
+	Queries []query `json:"queries,omitempty"`
+	Backup  bool    `json:"backup,omitempty"` // the archive has a backup of the same state, in backupDir
+	Pair    *pair   `json:"pair,omitempty"`   // the archive has two linked sites, in site1 and site2, and their witness
+}
+
+// Names in an archive, beside the data directories node1, node2 and so on.
+const (
+	secretFile = "cluster.secret" // only if the cluster has a secret
+	backupDir  = "backup"
+	witnessDir = "witness"
+)
+
+// pair is the addresses that two linked sites have stored, as host:port.
+type pair struct {
+	Links   [2]string `json:"links"` // where each site is called by the other
+	Witness string    `json:"witness"`
 }
 
 // message is one that is stored.
@@ -42,6 +60,8 @@ type message struct {
 	Tags     []string `json:"tags,omitempty"`
 	Key      string   `json:"key,omitempty"`
 	Hidden   hidden   `json:"hidden,omitempty"`
+
+	Headers map[string]string `json:"headers,omitempty"`
 }
 
 // hidden is why a message cannot be received before something is done; empty: it can.

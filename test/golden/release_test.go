@@ -1,32 +1,50 @@
 package golden
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// TestEveryReleaseIsHere: a release is made with directories of its own, and its formats stay from then on.
+// releasedExamples has the SHA-256 of each release's section of bytes.txt. A release adds its line here. No line ever changes.
+var releasedExamples = map[string]string{
+	"0.1.0": "0b9db440b37bde604662344007a17007e815de10668ca70ee28e9aec886be871",
+	"0.2.0": "3afe24e3127639daa5df9ccc5d6c673367e830de9cd4daa21a6ce654481d2cb3",
+}
+
+// TestEveryReleaseIsHere requires each release in the changelog to have data directories, and examples of formats that nobody has edited since.
 func TestEveryReleaseIsHere(t *testing.T) {
 	log, err := os.ReadFile("../../CHANGELOG.md")
 	require.NoError(t, err)
-	examples, err := os.ReadFile("bytes.txt")
+	text, err := os.ReadFile("bytes.txt")
 	require.NoError(t, err)
+	examples := map[string]string{}
+	for _, section := range strings.Split(string(text), "\n## ")[1:] {
+		heading, lines, _ := strings.Cut(section, "\n")
+		examples[heading] = strings.TrimSpace(lines)
+	}
 	all := regexp.MustCompile(`(?m)^## (\S+)`).FindAllSubmatch(log, -1)
 	require.NotEmpty(t, all)
 	for i, found := range all {
 		release := string(found[1])
-		if release == "Unreleased" {
+		if release == unreleased {
 			continue
 		}
 		have, err := filepath.Glob(filepath.Join("testdata", release, "*.tar.gz"))
 		require.NoError(t, err)
 		require.NotEmpty(t, have, "release %s has no directories; doc.go says how it gets them", release)
 		if i == 0 {
-			require.NotContains(t, string(examples), "\n## Unreleased\n", "release %s has these formats: name it in bytes.txt", release)
+			require.NotContains(t, examples, unreleased, "release %s has these formats: name it in bytes.txt", release)
 		}
+		sum := fmt.Sprintf("%x", sha256.Sum256([]byte(examples[release])))
+		require.Contains(t, releasedExamples, release, "add the new release to releasedExamples, with the checksum %s", sum)
+		require.Equal(t, releasedExamples[release], sum,
+			"section %s of bytes.txt was edited, but the formats of a release never change. Restore it, and give the changed format a new version", release)
 	}
 }

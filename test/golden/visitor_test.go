@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,6 +21,7 @@ import (
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/secret"
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
 	"github.com/opencmq/cmq/test/memnet"
@@ -35,11 +38,18 @@ type visitor struct {
 	nodes []*node.Node   // of this program, in this process
 	c     *client.Client
 	names map[string]string // of queues, by their ids
+	at    addresses         // of the first node
+
+	site cmq.SiteID // 0 unless the cluster is one of two linked sites
+	link node.Link
 }
 
 const (
 	owner    = "1"             // of everything
 	patience = 2 * time.Minute // with a busy machine
+
+	retention = 90 * 24 * time.Hour // of usage and audit records: the default of cmq server
+	leaseTerm = 30 * time.Second    // of linked sites: long enough that a busy machine does not let a lease expire
 )
 
 func newVisitor(t *testing.T, r *record, dir string) *visitor {
@@ -77,7 +87,15 @@ func (c *shifted) goTo(ms int64) { c.ahead.Add(int64(max(0, time.UnixMilli(ms).S
 
 // start starts all nodes at a moment, at other addresses than before, and waits until they are ready.
 func (v *visitor) start(at int64) {
+	v.startNodes(at)
+	v.connect()
+}
+
+// startNodes starts all nodes and does not wait for them.
+func (v *visitor) startNodes(at int64) {
 	v.clock.goTo(at)
+	admin, err := loopback.Listen()
+	require.NoError(v.t, err)
 	var all []cmq.Node
 	doors := make([]net.Listener, v.r.Nodes)
 	for i := range doors {
@@ -86,6 +104,8 @@ func (v *visitor) start(at int64) {
 		doors[i] = l
 		all = append(all, cmq.Node{ID: cmq.NodeID(i + 1), HTTP: l.Addr().String(), Peer: fmt.Sprintf("node%d:7672", i+1)})
 	}
+	all[0].Admin = admin.Addr().String()
+	v.at = addresses{http: all[0].HTTP, admin: all[0].Admin, now: v.clock.Now}
 	for i, l := range doors {
 		peer, err := v.net.Listen(all[i].Peer)
 		require.NoError(v.t, err)
@@ -93,17 +113,34 @@ func (v *visitor) start(at int64) {
 			ID: cmq.NodeID(i + 1), DataDir: v.dirOf(i + 1), Cluster: v.r.Cluster, Nodes: all, HTTP: l, Peer: peer, Dial: v.net.Dial,
 			Key:     cmq.AccessKey{ID: cluster.SecretID, Secret: cluster.SecretKey, Owner: owner, Enabled: true},
 			Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(v.t.Output(), nil)), Clock: v.clock,
+			Admin: admin, Secret: v.secret(), Site: v.site, Link: v.link, LeaseTerm: leaseTerm, KeepUsage: retention, KeepAudit: retention,
 		})
+		admin = nil // only the first node has an admin address
 		require.NoError(v.t, err)
 		v.nodes = append(v.nodes, n)
 	}
+}
+
+// secret returns the secret of the cluster, or nil if the archive has none.
+func (v *visitor) secret() *secret.Ring {
+	file := filepath.Join(v.dir, secretFile)
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	ring, err := secret.Read(file)
+	require.NoError(v.t, err)
+	return ring
+}
+
+// connect waits until all nodes are ready, and creates the client.
+func (v *visitor) connect() {
 	ctx, cancel := context.WithTimeout(v.ctx, patience)
 	defer cancel()
 	for _, n := range v.nodes {
 		require.NoError(v.t, n.Ready(ctx))
 	}
 	var err error
-	v.c, err = client.New("http://"+all[0].HTTP, cluster.SecretID, cluster.SecretKey)
+	v.c, err = client.New("http://"+v.at.http, cluster.SecretID, cluster.SecretKey, client.WithClock(v.clock.Now))
 	require.NoError(v.t, err)
 	list, err := v.c.ListQueues(v.ctx, client.ListOptions{Limit: 50})
 	require.NoError(v.t, err)
@@ -139,6 +176,7 @@ type delivery struct {
 	died             string
 	tags             []string
 	key              string
+	headers          map[string]string
 }
 
 // is reports whether it is a delivery of the message. Ids of a crowd are not known.
@@ -154,6 +192,7 @@ func (v *visitor) place(name string) place {
 			got, err := q.BatchReceive(v.ctx, client.MaxBatch, 0)
 			for _, m := range got {
 				d := delivery{id: m.ID, handle: m.Handle, body: m.Body, receives: m.DequeueCount, enqueued: m.Enqueued.Unix(), first: m.FirstDequeue.Unix()}
+				d.headers = m.Headers.All()
 				if m.Origin != nil {
 					d.died = v.names[m.Origin.QueueID]
 				}
@@ -180,6 +219,7 @@ func (v *visitor) subscription(topic, name string) place {
 			for _, m := range got {
 				all = append(all, delivery{
 					id: m.ID, handle: m.Handle, body: string(m.Body), receives: m.DequeueCount, tags: append([]string(nil), m.Tags...), key: m.RoutingKey,
+					headers: m.Headers.All(),
 				})
 			}
 			return all, err

@@ -1,0 +1,48 @@
+package meta
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/golden"
+)
+
+// TestBytesOfSites covers the commands of linked sites, and an image with a link, an audit record and the record of a deleted queue.
+func TestBytesOfSites(t *testing.T) {
+	s, one := New(), []cmq.NodeID{1}
+	plan := &Bootstrap{Cluster: 1, Nodes: []cmq.Node{{ID: 1}}, Sets: []cmq.Set{{Replicas: one}, {ID: 1, Replicas: one}}}
+	link := &PutSites{Sites: cmq.Sites{Other: cmq.Site{Number: 1, Name: "n", Cluster: 3, Addrs: []string{"a:4"}}, Leader: 2}, Action: "Link"}
+	actor := cmq.Actor{Account: "1", User: "7", Key: "id", Address: "10.0.0.1:5", Request: "9"}
+	for _, c := range []Command{
+		plan.AtSite(2), &Raise{cmq.Level2}, &SetQuotas{1, Quotas{9, 9, 9, time.Hour, time.Hour}},
+		&CreateQueue{Owner: "1", Name: "q", Shards: 1, Settings: cmq.QueueSettings{SiteMode: new(cmq.SiteWait)}},
+		&CreateTopic{Owner: "1", Name: "t", Settings: cmq.TopicSettings{SiteMode: new(cmq.SiteGoOn)}},
+		&CreateQueue{Owner: "1", Name: "deleted", Shards: 1}, &By{actor, &DeleteQueue{"1", "deleted"}}, link,
+	} {
+		require.Nil(t, s.Apply(c, 1_000_000).Err, "%T", c)
+		for _, task := range s.Table().Tasks() {
+			s.Apply(&Done{task.Shard, task.Version}, 1_000_000)
+		}
+	}
+	for _, ledger := range []cmq.QueueID{cmq.AuditLedger, cmq.UsageLedger} {
+		_, records := s.Records(ledger, 1)
+		require.NotEmpty(t, records)
+	}
+	image, queue, topic := s.Encode(), EncodeQueue(s.Table().Queue("1", "q")), EncodeTopic(s.Table().Topic("1", "t"), nil)
+	golden.Bytes(t, "image of the controller of a linked site", image[4], image)
+	golden.Bytes(t, "settings of a linked queue", queue[0], queue)
+	golden.Bytes(t, "settings of a linked topic", topic[0], topic)
+
+	facts := s.Table().Facts()
+	for name, c := range map[string]Command{
+		"PutSites": link,
+		"SetLead":  &SetLead{Leader: 1, Reign: 2, Forced: true},
+		"Adopt":    &Adopt{Reign: 1, After: 2, Facts: facts, Lead: &Lead{Mark: Mark{3, 4}, Cut: Mark{5, 6}, Floor: 7}},
+		"Keep":     &Keep{Facts: facts},
+	} {
+		golden.Bytes(t, "command "+name+" of the controller, example 1", commandVersion, Encode(c))
+	}
+}

@@ -1,0 +1,89 @@
+package golden
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// JSON is Bytes for a format that is the JSON of a Go type. It fills every field of the value that pointer points to, and requires the result to
+// contain the example in bytes.txt. So a member may be added, because readers ignore unknown members, but none may be removed, renamed or retyped.
+func JSON(t testing.TB, format string, version any, pointer any) {
+	t.Helper()
+	fill(reflect.ValueOf(pointer).Elem(), nil)
+	text, err := json.Marshal(pointer)
+	require.NoError(t, err)
+	var now any
+	require.NoError(t, json.Unmarshal(text, &now))
+	compare(t, format, version, string(text), func(example string) bool {
+		var was any
+		require.NoError(t, json.Unmarshal([]byte(example), &was))
+		return contains(now, was)
+	})
+}
+
+// fill sets v to a value that is not zero and depends only on its type. outer lists the types that enclose v, which ends a recursion.
+func fill(v reflect.Value, outer []reflect.Type) {
+	if slices.Contains(outer, v.Type()) {
+		return
+	}
+	outer = append(outer, v.Type())
+	switch kind := v.Kind(); {
+	case v.Type() == reflect.TypeFor[time.Time]():
+		v.Set(reflect.ValueOf(time.Unix(1, 0).UTC()))
+	case kind == reflect.Struct:
+		for i := range v.NumField() {
+			fill(v.Field(i), outer)
+		}
+	case !v.CanSet(): // an unexported field
+	case kind == reflect.Bool:
+		v.SetBool(true)
+	case kind == reflect.String:
+		v.SetString("a")
+	case v.CanInt():
+		v.SetInt(1)
+	case v.CanUint():
+		v.SetUint(1)
+	case v.CanFloat():
+		v.SetFloat(1.5)
+	case kind == reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fill(v.Elem(), outer)
+	case kind == reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+		fill(v.Index(0), outer)
+	case kind == reflect.Array:
+		for i := range v.Len() {
+			fill(v.Index(i), outer)
+		}
+	case kind == reflect.Map:
+		key, element := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		fill(key, outer)
+		fill(element, outer)
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(key, element)
+	}
+}
+
+// contains reports whether the decoded JSON value now has every member and every list element of was, at any depth.
+func contains(now, was any) bool {
+	switch was := was.(type) {
+	case map[string]any:
+		now, ok := now.(map[string]any)
+		for k := range was {
+			ok = ok && contains(now[k], was[k])
+		}
+		return ok
+	case []any:
+		now, ok := now.([]any)
+		for _, one := range was {
+			ok = ok && slices.ContainsFunc(now, func(other any) bool { return contains(other, one) })
+		}
+		return ok
+	}
+	return reflect.DeepEqual(now, was)
+}

@@ -1,0 +1,138 @@
+package golden
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/site/witness"
+	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/memnet"
+)
+
+// visitSites checks the data of maker.sites. It resumes replication, sends new messages, and switches each queue and topic to the site that had its
+// copy. So every message is finally received from a copy that the release began and the present program completed.
+func (v *visitor) visitSites() {
+	var between memnet.Network // The sites and the witness have the addresses that they stored, on a network in memory.
+	v.startWitness(&between)
+	other := newVisitor(v.t, v.r, filepath.Join(v.dir, "site2"))
+	v.dir, other.clock = filepath.Join(v.dir, "site1"), v.clock
+	for i, site := range []*visitor{v, other} {
+		l, err := between.Listen(v.r.Pair.Links[i])
+		require.NoError(v.t, err)
+		site.site, site.link = cmq.SiteID(i+1), node.Link{Listener: l, Advertise: v.r.Pair.Links[i], Dial: between.Dial}
+		site.sameStates()
+		site.startNodes(v.r.Time + 1000)
+	}
+	other.connect()
+	v.connect()
+
+	status := v.awaitStatus(func(s *adminapi.SitesStatus) bool {
+		return len(s.Sites) == 2 && s.Sites[0].Link.Up && s.Sites[1].Answers && s.Sites[0].Link.LeaseSeconds > 0 && s.Sites[0].Link.WitnessDown == ""
+	})
+	require.True(v.t, status.Sites[0].Link.Paused)
+	require.Equal(v.t, v.r.Pair.Witness, status.Sites[0].Link.Witness)
+	require.True(v.t, status.Sites[1].Leads)
+	v.awaitActiveSites(map[string]string{"logs": "site-1", "pay": "site-2", "news": "site-2"})
+	for _, q := range v.r.Queries {
+		q.check(v.ctx, v.t, v.at)
+	}
+
+	v.change(adminapi.LinkPath, adminapi.LinkChange{Do: adminapi.Resume})
+	require.NoError(v.t, awaitReplicated(v.ctx, v.at))
+	v.change(adminapi.ReconcilePath, adminapi.Reconcile{Lines: &cmq.Reconcile{Settle: cmq.Brought}})
+	for _, queue := range []string{"logs", "pay"} {
+		id, err := other.c.Queue(queue).Send(v.ctx, "after the upgrade")
+		require.NoError(v.t, err)
+		v.r.Messages = append(v.r.Messages, &message{Place: queue, ID: id, Text: "after the upgrade"})
+	}
+	v.switchTo("site-1", adminapi.Subject{Name: "pay"}, adminapi.Subject{Name: "news", Topic: true})
+	v.awaitActiveSites(map[string]string{"pay": "site-1", "news": "site-1"})
+	v.switchTo("site-2", adminapi.Subject{Name: "logs"})
+	v.awaitActiveSites(map[string]string{"logs": "site-2"})
+	v.unlockAll()
+	v.receive(0)
+	require.Empty(v.t, v.r.Messages)
+}
+
+// startWitness serves the directory of the witness until the test ends.
+func (v *visitor) startWitness(network *memnet.Network) {
+	server, err := witness.Open(vfs.OS(), filepath.Join(v.dir, witnessDir), slog.New(slog.DiscardHandler))
+	require.NoError(v.t, err)
+	require.True(v.t, server.Serves())
+	l, err := network.Listen(v.r.Pair.Witness)
+	require.NoError(v.t, err)
+	ended := make(chan error)
+	go func() { ended <- server.Serve(v.ctx, l) }()
+	v.t.Cleanup(func() { require.NoError(v.t, errors.Join(<-ended, server.Close())) })
+}
+
+// change sends a change that may be repeated to the admin API, until the node accepts it.
+func (v *visitor) change(path string, body any) {
+	require.NoError(v.t, cluster.Eventually(patience, func() error {
+		_, err := callAdmin[any](v.ctx, v.at, path, body)
+		return err
+	}))
+}
+
+// switchTo orders a planned switch. A site refuses the order until the previous switch is finished and the copies have caught up.
+func (v *visitor) switchTo(site string, only ...adminapi.Subject) {
+	require.NoError(v.t, cluster.Eventually(patience, func() error {
+		plan, err := callAdmin[adminapi.SwitchPlan](v.ctx, v.at, adminapi.SwitchPath, adminapi.SwitchChange{To: site, Only: only})
+		if err == nil && !plan.Ordered {
+			err = fmt.Errorf("the switch was not ordered: %+v", plan)
+		}
+		return err
+	}))
+}
+
+// awaitActiveSites waits until the queues and topics, given by name, are active at these sites.
+func (v *visitor) awaitActiveSites(want map[string]string) {
+	v.awaitStatus(func(s *adminapi.SitesStatus) bool {
+		found := 0
+		for _, q := range s.Queues {
+			if !q.Presumed && len(q.ActiveAt) == 1 && q.ActiveAt[0] == want[q.Name] {
+				found++
+			}
+		}
+		return found == len(want)
+	})
+}
+
+func (v *visitor) awaitStatus(condition func(*adminapi.SitesStatus) bool) adminapi.SitesStatus {
+	status, err := awaitStatus(v.ctx, v.at, condition)
+	require.NoError(v.t, err)
+	return status
+}
+
+func awaitStatus(ctx context.Context, at addresses, condition func(*adminapi.SitesStatus) bool) (status adminapi.SitesStatus, err error) {
+	err = cluster.Eventually(patience, func() (err error) {
+		status, err = callAdmin[adminapi.SitesStatus](ctx, at, adminapi.SiteStatusPath+"?queues=true", nil)
+		if err == nil && !condition(&status) {
+			err = fmt.Errorf("the sites are not in the expected state: %s", toJSON(status))
+		}
+		return err
+	})
+	return status, err
+}
+
+// awaitReplicated waits until each queue and topic is active at one site and has a complete copy at the other.
+func awaitReplicated(ctx context.Context, at addresses) error {
+	_, err := awaitStatus(ctx, at, func(s *adminapi.SitesStatus) bool {
+		for _, q := range s.Queues {
+			if len(q.States()) > 0 || q.Behind.Messages > 0 {
+				return false
+			}
+		}
+		return len(s.Queues) > 0 && len(s.Sites) == 2 && s.Sites[1].Answers
+	})
+	return err
+}

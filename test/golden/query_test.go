@@ -1,0 +1,201 @@
+package golden
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// query is a request that changes nothing, with the response that the release gave. The present program must give the same response.
+type query struct {
+	// A request to the client API has an action. It is signed with Key, or with the key of the cluster if Key is nil.
+	Action string         `json:"action,omitempty"`
+	Params []client.Param `json:"params,omitempty"`
+	Key    *accessKey     `json:"key,omitempty"`
+
+	// A request to the admin API has a path. It is a POST if it has a body. It is signed with Key unless that is nil.
+	Path string          `json:"path,omitempty"`
+	Body json.RawMessage `json:"body,omitempty"`
+
+	Ignore      []string `json:"ignore,omitempty"`      // names of members, at any depth, that depend on the time or on the running process
+	Grows       bool     `json:"grows,omitempty"`       // lists in the response may gain elements
+	NotInBackup bool     `json:"notInBackup,omitempty"` // a backup does not contain the data
+
+	Response any `json:"response"`
+
+	wanted []string // texts that the response of the release must contain
+}
+
+// accessKey is a key as the command that created it printed it.
+type accessKey struct {
+	ID     string `json:"id"`
+	Secret string `json:"secret"`
+}
+
+// addresses are those of one node, as host:port, and the clock that its callers sign with.
+type addresses struct {
+	http, admin string
+	now         func() time.Time
+}
+
+func params(namesAndValues ...string) (all []client.Param) {
+	for pair := range slices.Chunk(namesAndValues, 2) {
+		all = append(all, client.Param{Name: pair[0], Value: pair[1]})
+	}
+	return all
+}
+
+func (q *query) String() string { return fmt.Sprintf("%s%s %v %s", q.Action, q.Path, q.Params, q.Body) }
+
+// run sends the request and returns the response without the ignored members. A refusal by the client API is a response too: its codes.
+func (q *query) run(ctx context.Context, at addresses) (response any, err error) {
+	if q.Path != "" {
+		response, err = q.callAdmin(ctx, at)
+	} else {
+		response, err = q.callClient(ctx, at)
+	}
+	removeMembers(response, q.Ignore)
+	return response, err
+}
+
+func (q *query) callClient(ctx context.Context, at addresses) (any, error) {
+	key := accessKey{cluster.SecretID, cluster.SecretKey}
+	if q.Key != nil {
+		key = *q.Key
+	}
+	c, err := client.New("http://"+at.http, key.ID, key.Secret, client.WithClock(at.now))
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	var response map[string]any
+	err = c.Call(ctx, q.Action, q.Params, &response)
+	if refusal, ok := errors.AsType[*client.Error](err); ok && !client.Temporary(err) {
+		return map[string]any{"code": float64(refusal.Code), "module": float64(refusal.Module)}, nil
+	}
+	delete(response, "requestId")
+	delete(response, "message")
+	return response, err
+}
+
+// callAdmin returns the response as one JSON value. The audit log, which has a value on each line, is returned as a list.
+func (q *query) callAdmin(ctx context.Context, at addresses) (any, error) {
+	method := http.MethodGet
+	if q.Body != nil {
+		method = http.MethodPost
+	}
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+at.admin+q.Path, bytes.NewReader(q.Body))
+	if err != nil {
+		return nil, err
+	}
+	if q.Key != nil {
+		adminapi.Sign(request, q.Body, q.Key.ID, []byte(q.Key.Secret), at.now())
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	data, err := io.ReadAll(response.Body)
+	if err != nil {
+		return nil, err
+	}
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s: %s", q.Path, response.Status, data)
+	}
+	if q.Path == adminapi.AuditPath {
+		data = []byte("[" + strings.ReplaceAll(strings.TrimSpace(string(data)), "\n", ",") + "]")
+	}
+	var value any
+	err = json.Unmarshal(data, &value)
+	return value, err
+}
+
+// callAdmin sends a request to the admin API and decodes the response. It is a POST unless body is nil.
+func callAdmin[T any](ctx context.Context, at addresses, path string, body any) (result T, err error) {
+	q := query{Path: path}
+	if body != nil {
+		q.Body = toJSON(body)
+	}
+	response, err := q.callAdmin(ctx, at)
+	if err == nil {
+		err = json.Unmarshal(toJSON(response), &result)
+	}
+	return result, err
+}
+
+func toJSON(v any) []byte {
+	data, err := json.Marshal(v)
+	if err != nil {
+		panic(err)
+	}
+	return data
+}
+
+func removeMembers(value any, names []string) {
+	switch value := value.(type) {
+	case map[string]any:
+		for _, name := range names {
+			delete(value, name)
+		}
+		for _, member := range value {
+			removeMembers(member, names)
+		}
+	case []any:
+		for _, element := range value {
+			removeMembers(element, names)
+		}
+	}
+}
+
+// onlyKnown returns now without the members that was lacks, because a later release may add members to a response. Lists keep all their elements.
+func onlyKnown(now, was any) any {
+	switch now := now.(type) {
+	case map[string]any:
+		was, _ := was.(map[string]any)
+		known := map[string]any{}
+		for name, member := range now {
+			if old, ok := was[name]; ok {
+				known[name] = onlyKnown(member, old)
+			}
+		}
+		return known
+	case []any:
+		was, _ := was.([]any)
+		known := slices.Clone(now)
+		for i := range min(len(now), len(was)) {
+			known[i] = onlyKnown(now[i], was[i])
+		}
+		return known
+	}
+	return now
+}
+
+// check sends the request and compares the response with the recorded one. It repeats only a request that fails, as it may during an election.
+func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
+	var now any
+	require.NoError(t, cluster.Eventually(patience, func() (err error) {
+		now, err = q.run(ctx, at)
+		return err
+	}), "%v", q)
+	if !q.Grows {
+		assert.Equal(t, q.Response, onlyKnown(now, q.Response), "%v", q)
+	} else if !contains(now, q.Response) {
+		t.Errorf("%v: the response lacks something that the release had\nnow %s\nwas %s", q, toJSON(now), toJSON(q.Response))
+	}
+}
