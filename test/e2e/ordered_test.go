@@ -142,6 +142,9 @@ func (s *stream) retry(request func() error, alreadyDone ...error) error {
 
 func numbered(n int) string { return cluster.Body(fmt.Sprint(n), 1024) }
 
+// maxBacklog is how far the producer may be ahead of the consumer, except in a soak.
+const maxBacklog = 50
+
 func (s *stream) produce(ctx context.Context, q *client.Queue) error {
 	defer func() { s.total.Store(int64(s.sends.count())) }()
 	session, err := cluster.RetryValue(func() (client.Session, error) { return q.OpenSession(ctx) })
@@ -155,6 +158,9 @@ func (s *stream) produce(ctx context.Context, q *client.Queue) error {
 			s.sends.beat(ids[0])
 		}
 		throttle(10 * time.Millisecond)
+		for !soak && n > s.receives.count()+maxBacklog && ctx.Err() == nil && !s.stop.Load() {
+			cluster.Pause(ctx)
+		}
 	}
 	return err
 }

@@ -97,7 +97,8 @@ func TestPushThroughFailover(t *testing.T) {
 	sdk := c.SDK(false)
 	c.CreateTopic(ctx, "news")
 	to := newArrivals(t)
-	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "s", client.Subscription{Protocol: client.ToHTTP, Endpoint: to.URL, NotifyContentFormat: client.FormatSimplified}))
+	hook := client.Subscription{Protocol: client.ToHTTP, Endpoint: to.URL, NotifyContentFormat: client.FormatSimplified}
+	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "s", hook))
 	set := setOfTopic(t, c, "news")
 	term := c.Terms()[set]
 

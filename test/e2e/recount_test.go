@@ -34,9 +34,19 @@ func usage(t *testing.T, c *cluster.Cluster, queue string) (sum counts) {
 	return sum
 }
 
+// released counts the messages that a node has given back because their answer came too late. They do not show in dequeue counts.
+func released(t *testing.T, c *cluster.Cluster) (sum int) {
+	for _, n := range c.Nodes {
+		m, err := n.Metrics()
+		require.NoError(t, err)
+		sum += int(m.Sum("cmq_messages_released_total"))
+	}
+	return sum
+}
+
 // recount compares what the cluster has counted with what its clients have, to 0.1 %. Messages have up to longest bytes. Whether those without an answer
 // were stored, nobody knows, and bytes are only known of what came since counting began, a moment after the cluster did.
-// The answer to a receive or a delete can be lost too. The queue must be empty, so that dequeue counts show all lost receives.
+// The answer to a receive or a delete can be lost too. The queue must be empty, so that dequeue counts show the lost receives.
 func recount(t *testing.T, c *cluster.Cluster, queue string, l cluster.Totals, longest int) {
 	u := usage(t, c, queue)
 	t.Logf("usage %+v, recount %+v", u, l)
@@ -46,7 +56,7 @@ func recount(t *testing.T, c *cluster.Cluster, queue string, l cluster.Totals, l
 	}
 	within("messages in", l.Confirmed, u.MessagesIn, l.Confirmed+l.Unknown)
 	within("bytes in", l.BytesConfirmed, u.BytesIn, l.BytesConfirmed+l.Unknown*longest)
-	lost := max(0, l.Dequeues-l.Deliveries)
+	lost := max(0, l.Dequeues-l.Deliveries) + released(t, c)
 	within("messages out", l.Deliveries, u.MessagesOut, l.Deliveries+lost)
 	within("bytes out", l.BytesDelivered-longest*max(0, l.Deliveries-u.MessagesIn), u.BytesOut, l.BytesDelivered+lost*longest)
 	within("deleted", l.Deleted, u.MessagesDeleted, l.Seen)

@@ -115,7 +115,9 @@ func (r *traced) define(ctx context.Context, t *testing.T, c *cluster.Cluster) {
 	t.Cleanup(endpoint.Close)
 	sdk := c.SDK(false)
 	c.CreateQueueWith(ctx, "dead", client.Settings{})
-	c.CreateQueueWith(ctx, "orders", client.Settings{VisibilityTimeout: new(2 * time.Second), DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 2}})
+	c.CreateQueueWith(ctx, "orders", client.Settings{
+		VisibilityTimeout: new(2 * time.Second), DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 2},
+	})
 	c.CreateTopic(ctx, "news")
 	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "hook", client.Subscription{Protocol: client.ToHTTP, Endpoint: endpoint.URL}))
 	require.NoError(t, cluster.Subscribe(ctx, sdk.Topic("news"), "copy", client.Subscription{Protocol: client.ToQueue, Endpoint: "orders"}))
