@@ -4,6 +4,9 @@
 // Two readings must not be mixed. Now is the wall clock: it may jump, and is only for people and for the
 // comparison of clocks between nodes. Mono never goes back and is what every wait and every lock is
 // measured with.
+//
+// A node passes its Clock to all its parts, so that a test can advance the time of one node without affecting the process. Real time is used
+// only where the other side does not follow that clock, such as sockets and clients; clock_test.go in the root of the module lists those places.
 package clock
 
 import "time"
@@ -40,6 +43,20 @@ type Timer interface {
 
 // Real is the clock of the machine.
 func Real() Clock { return &realClock{start: time.Now()} }
+
+// OrReal returns c, or the real clock if c is nil.
+func OrReal(c Clock) Clock {
+	if c == nil {
+		return Real()
+	}
+	return c
+}
+
+// isReal lets the helpers use packages time and context directly, so that they cost a production node nothing.
+func isReal(c Clock) bool {
+	_, is := c.(*realClock)
+	return is
+}
 
 type realClock struct{ start time.Time }
 
