@@ -80,7 +80,7 @@ var mayImport = map[string][]string{
 	"internal/dispatch":             {"internal/cmq", "internal/clock", "internal/dispatch/transfer", "internal/dispatch/picking"},
 	"internal/dispatch/transfer":    {"internal/cmq", "internal/mutant"},
 	"internal/dispatch/picking":     {"internal/cmq"},
-	"internal/dispatch/push":        {"internal/cmq", "internal/dispatch/push/course"},
+	"internal/dispatch/push":        {"internal/cmq", "internal/clock", "internal/dispatch/push/course"},
 	"internal/dispatch/push/course": {"internal/cmq", "internal/mutant", "internal/dispatch/push/retry"},
 	"internal/dispatch/push/guard":  {},
 	"internal/dispatch/push/web":    {"internal/cmq", "internal/dispatch/push", "internal/dispatch/push/guard", "client"}, // client: for tests
@@ -96,7 +96,7 @@ var mayImport = map[string][]string{
 	"internal/access/tcpapi":        {"internal/cmq", "internal/access", "internal/access/tlsconn", "internal/auth", "internal/clock", "internal/quota"},
 	"internal/access/tlsconn":       {},
 	"internal/access/tcpapi/tcppb":  {}, // for tests
-	"internal/console":              {"internal/cmq", "internal/access", "internal/access/adminapi", "internal/access/http1", "internal/auth", "internal/quota", "internal/core/topic", "internal/doctor"},
+	"internal/console":              {"internal/cmq", "internal/clock", "internal/access", "internal/access/adminapi", "internal/access/http1", "internal/auth", "internal/quota", "internal/core/topic", "internal/doctor"},
 
 	"internal/datadir":             {"internal/cmq", "internal/vfs"},
 	"internal/founding":            {"internal/cmq", "internal/datadir", "internal/mutant"},

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -13,7 +14,12 @@ import (
 type Backend struct{ Guard }
 
 // NewBackend puts a guard before what carries out the actions.
-func NewBackend(u Unguarded) *Backend { return &Backend{Guard{u}} }
+func NewBackend(u Unguarded) *Backend { return NewBackendWithClock(u, nil) }
+
+// NewBackendWithClock is NewBackend with the clock that time conditions of policies are evaluated by; nil means the real clock.
+func NewBackendWithClock(u Unguarded, c clock.Clock) *Backend {
+	return &Backend{Guard{unguarded: u, clock: clock.OrReal(c)}}
+}
 
 // at gives what carries out an action on the target.
 func (b *Backend) at(t *Target) Unguarded {

@@ -44,8 +44,8 @@ func (c *Caller) address() netip.Addr {
 }
 
 // circumstances are those of the request. They are not kept with the caller: thousands of polls may wait, each with its own.
-func (c *Caller) circumstances() *policy.Circumstances {
-	return &policy.Circumstances{Time: time.Now(), Address: c.address()}
+func (c *Caller) circumstances(now time.Time) *policy.Circumstances {
+	return &policy.Circumstances{Time: now, Address: c.address()}
 }
 
 // as is the context for changes that the caller makes: they are noted with who he is.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/policy"
 )
@@ -16,7 +17,10 @@ import (
 //
 // An action is judged on each thing that it touches or shows. Lists are never refused: they leave out what the caller may not see. Whether a
 // thing exists is looked at after that, among those of the caller's account and those that others share with it.
-type Guard struct{ unguarded Unguarded }
+type Guard struct {
+	unguarded Unguarded
+	clock     clock.Clock
+}
 
 // Target is a queue, topic or subscription, or all that an account has, to which somebody may do what he asks for.
 type Target struct {
@@ -111,7 +115,7 @@ func (g *Guard) may(by *Caller, do Action, name, subscription string) bool {
 	}
 	var in *policy.Circumstances
 	if has.Conditional() {
-		in = by.circumstances()
+		in = by.circumstances(g.clock.Now())
 	}
 	on := policy.Resource{Kind: right.Kind(), Name: name, Subscription: subscription}
 	if has.ByCreator() {

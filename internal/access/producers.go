@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -41,6 +42,7 @@ type Queries interface {
 type Producers struct {
 	node    cmq.NodeID
 	backend Queries
+	clock   clock.Clock
 	log     *slog.Logger
 	ctx     context.Context
 	stop    context.CancelFunc
@@ -88,9 +90,14 @@ const (
 // NewProducers makes the Producers of a node; Close ends it. Numbers of connections begin somewhere at random, because
 // messages remember them longer than a process lives.
 func NewProducers(node cmq.NodeID, backend Queries, log *slog.Logger) *Producers {
+	return NewProducersWithClock(node, backend, nil, log)
+}
+
+// NewProducersWithClock is NewProducers with the node's clock; nil means the real clock.
+func NewProducersWithClock(node cmq.NodeID, backend Queries, c clock.Clock, log *slog.Logger) *Producers {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Producers{
-		node: node, backend: backend, log: log, ctx: ctx, stop: stop,
+		node: node, backend: backend, clock: clock.OrReal(c), log: log, ctx: ctx, stop: stop,
 		next: rand.Uint64() >> 1, queues: make(map[producerKey]*producerQueue), returned: make(map[string]*returned),
 	}
 }
@@ -196,13 +203,8 @@ func (p *Producers) carry(ctx context.Context, q *producerQueue) {
 		case ctx.Err() == nil:
 			p.log.Debug("queries about prepared messages wait", "queue", q.key.queue, "error", err)
 		}
-		timer := time.NewTimer(retry)
-		select {
-		case <-timer.C:
-			retry = min(2*retry, lastQueriesRetry)
-		case <-ctx.Done():
-			timer.Stop()
-		}
+		clock.Wait(ctx, p.clock, retry, nil)
+		retry = min(2*retry, lastQueriesRetry)
 	}
 }
 

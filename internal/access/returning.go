@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -89,14 +90,10 @@ func (p *Producers) recognize(owner string, r *returned) {
 			p.askReturned(owner, conns, overdue, turn)
 			wait, pause, retry = pause, min(2*pause, lastReturnedPause), firstQueriesRetry
 		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-timer.C:
-		case <-r.came:
+		another := clock.Wait(p.ctx, p.clock, wait, r.came)
+		if another {
 			pause = firstReturnedPause
-		case <-p.ctx.Done():
 		}
-		timer.Stop()
 	}
 }
 
@@ -120,7 +117,7 @@ func (p *Producers) overdue(owner string, conns []producerConn) (map[uint64]map[
 			if err != nil {
 				return nil, err
 			}
-			due := time.Now().Add(-onItsWay)
+			due := p.clock.Now().Add(-onItsWay)
 			for _, m := range reply.Prepared {
 				after = m.ID
 				queues := clients[clientOf(m.Origin.Conn)]

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/policy"
 )
@@ -199,6 +200,19 @@ func TestKeyExpires(t *testing.T) {
 	}
 	if _, refusal = connect(); refusal != cmq.ErrKeyExpired {
 		t.Error(refusal)
+	}
+}
+
+// TestKeyExpiresByTheNodesClock: the clock for time stamps does not decide if the node has its own.
+func TestKeyExpiresByTheNodesClock(t *testing.T) {
+	node := clock.NewManual(time.UnixMilli(1999))
+	v := NewVerifier(Config{Keys: held{"a": {ID: "a", Secret: "s", Owner: "1", Enabled: true, Expires: 2000}}, NodeClock: node})
+	for _, want := range []*cmq.Error{nil, cmq.ErrKeyExpired} {
+		_, refusal := v.Connect([]byte("a"), nil, []byte(SignConnect("", "a", "s", false)), nil)
+		if refusal != want {
+			t.Errorf("at %d ms: got %v, want %v", node.Now().UnixMilli(), refusal, want)
+		}
+		node.Advance(time.Millisecond)
 	}
 }
 

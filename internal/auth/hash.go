@@ -43,7 +43,13 @@ func (v *Verifier) principal(k *keyedHash) (*Principal, *cmq.Error) {
 }
 
 func (v *Verifier) expired(key *cmq.AccessKey) bool {
-	return key.Expires != 0 && key.Expired(v.config.Clock()) // most never do, and need no clock
+	if key.Expires == 0 { // most keys never expire, and need no clock
+		return false
+	}
+	if v.config.NodeClock != nil {
+		return key.Expired(v.config.NodeClock.Now())
+	}
+	return key.Expired(v.config.Clock())
 }
 
 func newHashers(secret string) *hashers {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/policy"
 )
@@ -45,6 +46,9 @@ type Config struct {
 	Keys   Keys
 	Window time.Duration    // how far a time stamp may be from Clock, both ways; 0: not checked
 	Clock  func() time.Time // time.Now if nil
+
+	// NodeClock decides when access keys expire; Clock does if it is nil. They differ when a test advances a node, while clients sign with real time.
+	NodeClock clock.Clock
 
 	// Aliases are further hosts ("name" or "name:port") clients may have been configured with, for servers
 	// behind a proxy that changes the Host header.

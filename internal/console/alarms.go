@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -114,7 +113,8 @@ func (v *visit) changeSilence() error {
 	if !ok {
 		return v.wrong("bad.span")
 	}
-	silence := cmq.Silence{Rule: v.value("rule"), Account: v.value("account"), Match: v.value("match"), Comment: v.value("comment"), Until: time.Now().Add(lasts)}
+	until := v.config.Clock.Now().Add(lasts)
+	silence := cmq.Silence{Rule: v.value("rule"), Account: v.value("account"), Match: v.value("match"), Comment: v.value("comment"), Until: until}
 	return v.changeAlarms(&adminapi.AlarmChange{Do: adminapi.Silence, Silence: silence}, "access", "alarms/silences")
 }
 

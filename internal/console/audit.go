@@ -71,7 +71,7 @@ func (v *visit) activity(q *queueHead) error {
 func (v *visit) showAudit(title, since, pipe string, keep func(line []byte) bool) error {
 	data := &auditPage{Since: cmp.Or(v.value("since"), since)}
 	v.Commands = []string{"cmq audit list --from " + quote(data.Since) + pipe, "cmq audit export --from " + quote(data.Since) + pipe}
-	from, ok := parseMoment(data.Since)
+	from, ok := v.parseMoment(data.Since)
 	if !ok {
 		v.Bad = v.t("bad.moment")
 		return v.page("audit", title, data)

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
+	"html/template"
 	"io/fs"
 	"log/slog"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/auth"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/quota"
 )
@@ -39,17 +41,19 @@ type Config struct {
 	// Sealing gives the keys by which sessions are known, the same on every node; the first one makes new ones. None: the cluster has no secret,
 	// and the secrets of access keys have to do.
 	Sealing func() [][]byte
-	Hosts   []string // further names under which browsers reach the nodes, see auth.Config.Aliases
+	Hosts   []string    // further names under which browsers reach the nodes, see auth.Config.Aliases
+	Clock   clock.Clock // the real clock if nil
 	Logger  *slog.Logger
 }
 
 // Console answers browsers.
 type Console struct {
-	config   Config
-	verifier *auth.Verifier
-	handler  http.Handler
-	files    map[string]*file // by name
-	edition  string           // of the files: a part of their address, so that browsers may keep them
+	config    Config
+	verifier  *auth.Verifier
+	handler   http.Handler
+	templates map[string]func() *template.Template // see pageTemplates
+	files     map[string]*file                     // by name
+	edition   string                               // of the files: a part of their address, so that browsers may keep them
 }
 
 //go:embed static
@@ -60,7 +64,9 @@ type file struct{ plain, packed []byte }
 
 // New makes a Console.
 func New(config Config) *Console {
-	c := &Console{config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys}), files: map[string]*file{}}
+	config.Clock = clock.OrReal(config.Clock)
+	c := &Console{config: config, templates: pageTemplates(config.Clock), files: map[string]*file{}}
+	c.verifier = auth.NewVerifier(auth.Config{Keys: config.Keys, NodeClock: config.Clock})
 	c.readFiles()
 	guarded := http.NewCrossOriginProtection()
 	for _, host := range config.Hosts {

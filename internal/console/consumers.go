@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -38,10 +39,10 @@ func (v *visit) consumers(q *queueHead) error {
 		return err
 	}
 	data := &consumersPage{Load: v.load(q), Next: f.Next}
-	begun := time.Now()
+	begun := clock.Instant(v.config.Clock)
 	for _, m := range f.Messages {
 		one := held{seen: m}
-		if time.Since(begun) < callTime {
+		if clock.Since(v.config.Clock, begun) < callTime {
 			one.By, one.Since = v.holder(&m)
 		}
 		data.Held = append(data.Held, one)

@@ -97,7 +97,7 @@ func period(text string, now time.Time) (from, to time.Time, ok bool) {
 
 // charts draws the panels for the range of the page, and adds the command that lists their numbers.
 func (v *visit) charts(panels []panel, subject string, ask historian) *charts {
-	c, now := &charts{Range: cmp.Or(v.value("range"), "1h")}, time.Now()
+	c, now := &charts{Range: cmp.Or(v.value("range"), "1h")}, v.config.Clock.Now()
 	from, to, ok := period(c.Range, now)
 	if !ok {
 		c.err = v.wrong("bad.range")

@@ -51,9 +51,9 @@ func listed(text string) (list [][]byte) {
 }
 
 // parseMoment reads a time in RFC 3339, or how long ago it was.
-func parseMoment(text string) (time.Time, bool) {
+func (v *visit) parseMoment(text string) (time.Time, bool) {
 	if back, ok := parseSpan(text); ok {
-		return time.Now().Add(-back), true
+		return v.config.Clock.Now().Add(-back), true
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	return at, err == nil

@@ -205,7 +205,7 @@ func (v *visit) dryRun(q *queueHead, order *cmq.Order, c *confirmation) {
 }
 
 func (v *visit) rewind(q *queueHead) error {
-	to, ok := parseMoment(v.value("back"))
+	to, ok := v.parseMoment(v.value("back"))
 	if to = to.Truncate(time.Second); !ok {
 		return v.wrong("bad.moment")
 	}

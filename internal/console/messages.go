@@ -9,6 +9,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -60,7 +61,7 @@ const leastSearched = pageSize
 
 // scan looks for up to most messages, without changing any. keep, unless nil, narrows what look asks for.
 func (v *visit) scan(queue string, look cmq.Peek, most int, keep func(*seen) bool) (f found, err error) {
-	for begun := time.Now(); ; {
+	for begun := clock.Instant(v.config.Clock); ; {
 		look.Max = min(v.config.Limits.BatchEntries, most-f.Count)
 		reply, err := v.ask(access.PeekMessage, queue, new(look))
 		if err != nil {
@@ -79,7 +80,7 @@ func (v *visit) scan(queue string, look cmq.Peek, most int, keep func(*seen) boo
 		}
 		f.Searched += max(then.Searched, len(reply.Messages))
 		look.From, f.Next = then.Next, positionText(then.Next)
-		if then.Next == nil || f.Count >= most || time.Since(begun) > searchTime && f.Searched >= leastSearched {
+		if then.Next == nil || f.Count >= most || clock.Since(v.config.Clock, begun) > searchTime && f.Searched >= leastSearched {
 			return f, nil
 		}
 	}
@@ -112,7 +113,7 @@ func (v *visit) filter() (look cmq.Peek, err error) {
 	}
 	for name, to := range map[string]*int64{"since": &look.Since, "until": &look.Until} {
 		if text := v.value(name); text != "" {
-			at, ok := parseMoment(text)
+			at, ok := v.parseMoment(text)
 			if *to = max(1, at.UnixMilli()); !ok {
 				return look, v.wrong("bad.moment")
 			}

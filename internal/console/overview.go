@@ -53,7 +53,7 @@ func (v *visit) overview() (err error) {
 		data.Nodes, _ = v.members("")
 	}
 	if v.operator != nil && v.r.Header.Get("Cmq-Live") == "" { // the audit costs too much for every refresh
-		text, _ := v.auditSince(time.Now().Add(-time.Hour))
+		text, _ := v.auditSince(v.config.Clock.Now().Add(-time.Hour))
 		data.Changes = audited(firstOf(newestLines(text, isChange), mostShown))
 	}
 	return v.page("overview", v.t("menu.overview"), data)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -62,7 +63,7 @@ func (v *visit) send(q *queueHead) error {
 
 // store sends copies of a message in batches, each of which counts against the account's quotas.
 func (v *visit) store(q *queueHead, body, headers []byte, delay time.Duration, copies int) error {
-	l, begun := &v.config.Limits, time.Now()
+	l, begun := &v.config.Limits, clock.Instant(v.config.Clock)
 	var last cmq.MsgID
 	for stored := 0; stored < copies; {
 		n := min(copies-stored, l.BatchEntries, max(1, l.BatchBytes/(len(body)+len(headers))))
@@ -83,7 +84,8 @@ func (v *visit) store(q *queueHead, body, headers []byte, delay time.Duration, c
 		}
 		stored, last = stored+n, reply.IDs[n-1]
 	}
-	v.leave(string(link("queue/"+q.Name+"/send", "id", last, "stored", copies, "took", max(1, time.Since(begun).Milliseconds()), "first", v.value("first"),
+	took := max(1, clock.Since(v.config.Clock, begun).Milliseconds())
+	v.leave(string(link("queue/"+q.Name+"/send", "id", last, "stored", copies, "took", took, "first", v.value("first"),
 		"delayed", int64(delay/time.Second), "headers", len(headers) > 0)))
 	return nil
 }

@@ -61,7 +61,8 @@ func (v *visit) forcing(p *adminapi.SwitchPlan) (says []string) {
 	}
 	add(p.Reachable, "switch.answers", p.From)
 	add(p.Switch.Heard == 0, "switch.neverHeard", p.From)
-	add(p.Switch.Heard != 0 && (p.Blank == 0 || p.Behind.Messages > 0), "switch.missing", p.From, v.words.ago(time.UnixMilli(p.Switch.Heard)), number(p.Behind.Messages), size(p.Behind.Bytes))
+	add(p.Switch.Heard != 0 && (p.Blank == 0 || p.Behind.Messages > 0), "switch.missing", p.From,
+		v.words.ago(time.UnixMilli(p.Switch.Heard), v.config.Clock.Now()), number(p.Behind.Messages), size(p.Behind.Bytes))
 	add(p.Whole > 0, "switch.whole", p.Whole)
 	add(p.WentOn, "switch.wentOn", p.From)
 	add(p.Switch.Unsure && !p.WentOn, "switch.unsure", p.To, p.From)

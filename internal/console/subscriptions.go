@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
@@ -225,7 +224,7 @@ func (v *visit) changeSubscription(t *topicHead) error {
 	switch name, do := t.Name+"/"+s.Name, v.value("do"); do {
 	case "test":
 		return v.call(access.TestSubscription, name, func(ctx context.Context, to access.Target) error {
-			trial, err := v.config.Backend.TestSubscription(ctx, to, []byte("a test from the console, "+exact(time.Now())))
+			trial, err := v.config.Backend.TestSubscription(ctx, to, []byte("a test from the console, "+exact(v.config.Clock.Now())))
 			if err != nil {
 				return err
 			}

@@ -31,7 +31,7 @@ func (v *visit) usage() error {
 	if !ok {
 		v.Bad, back = v.t("bad.span"), 7*24*time.Hour
 	}
-	now := time.Now().UTC()
+	now := v.config.Clock.Now().UTC()
 	ask := url.Values{"from": {now.Add(-back).Format(time.RFC3339)}, "to": {now.Format(time.RFC3339)}, "per": {"day"}, "by": {data.By}}
 	usage, err := admin[adminapi.Usage](v, http.MethodGet, adminapi.UsagePath+"?"+ask.Encode(), nil)
 	if err != nil {

@@ -118,7 +118,7 @@ func (v *visit) createKey(a *accessHead, user string, before ...string) error {
 		if !ok {
 			return v.wrong("bad.span")
 		}
-		change.Expires, command = time.Now().Add(lasts), command+flags("expires", text)
+		change.Expires, command = v.config.Clock.Now().Add(lasts), command+flags("expires", text)
 	}
 	key, err := admin[adminapi.Key](v, http.MethodPost, adminapi.KeysPath, change)
 	if err != nil {

@@ -16,37 +16,41 @@ import (
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
 //go:embed pages/*.html
 var pageFiles embed.FS
 
-// pages are the templates, by language and name: "en queue". Each is parsed when it is first shown, since most nodes are never looked at.
+// pageTemplates returns the templates, by language and name: "en queue". Each is parsed when it is first shown, since most nodes are never looked at.
 // Files whose names begin with an underscore are parts of all others.
-var pages = sync.OnceValue(func() map[string]func() *template.Template {
+func pageTemplates(c clock.Clock) map[string]func() *template.Template {
 	all := map[string]func() *template.Template{}
 	names, _ := fs.Glob(pageFiles, "pages/[a-z]*.html")
 	for _, w := range languages() {
-		common := template.Must(template.New("_frame.html").Funcs(functions(w)).ParseFS(pageFiles, "pages/_*.html"))
+		common := sync.OnceValue(func() *template.Template {
+			return template.Must(template.New("_frame.html").Funcs(functions(w, c)).ParseFS(pageFiles, "pages/_*.html"))
+		})
 		for _, name := range names {
 			all[w.Code+" "+strings.TrimSuffix(path.Base(name), ".html")] = sync.OnceValue(func() *template.Template {
-				return template.Must(template.Must(common.Clone()).ParseFS(pageFiles, name))
+				return template.Must(template.Must(common().Clone()).ParseFS(pageFiles, name))
 			})
 		}
 	}
 	return all
-})
+}
 
 // functions are what templates can do with values.
-func functions(w *words) template.FuncMap {
+func functions(w *words, c clock.Clock) template.FuncMap {
 	return template.FuncMap{
 		"t": w.text, "has": w.has, "n": number, "rate": rate, "visible": visible, "one": oneLine,
 		"per":  func(lately int64) string { return rate(cmq.PerSecond(lately)) },
 		"age":  w.age,
-		"span": w.span, "ago": w.ago, "exact": exact, "bytes": size,
+		"span": w.span, "exact": exact, "bytes": size,
+		"ago":     func(t time.Time) string { return w.ago(t, c.Now()) },
 		"seconds": func(s int64) string { return w.span(time.Duration(s) * time.Second) }, "used": func(r adminapi.UsageRow) string { return nameOf(&r) },
-		"past":  func(t time.Time) bool { return !t.IsZero() && t.Before(time.Now()) },
+		"past":  func(t time.Time) bool { return !t.IsZero() && t.Before(c.Now()) },
 		"milli": time.UnixMilli, "quote": quote, "tidy": tidy, "measure": w.measure, "metric": w.metric, "subject": w.subject,
 		"link": link, "dict": dict, "list": func(values ...any) []any { return values },
 	}
@@ -126,13 +130,13 @@ func (w *words) age(ms int64) string {
 }
 
 // ago says how long something is over, or how long it will be until it comes.
-func (w *words) ago(at time.Time) string {
-	if d := time.Since(at); d.Abs() < time.Second {
+func (w *words) ago(at, now time.Time) string {
+	if d := now.Sub(at); d.Abs() < time.Second {
 		return w.text("time.now")
 	} else if d > 0 {
 		return w.text("time.ago", w.span(d))
 	}
-	return w.text("time.in", w.span(time.Until(at)))
+	return w.text("time.in", w.span(at.Sub(now)))
 }
 
 func exact(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.999Z") }

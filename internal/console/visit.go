@@ -264,7 +264,7 @@ func (v *visit) show(status int, page, title string, data any) {
 		v.Done = v.t("done." + done)
 	}
 	var body bytes.Buffer
-	if err := pages()[v.Lang+" "+page]().Execute(&body, v); err != nil {
+	if err := v.templates[v.Lang+" "+page]().Execute(&body, v); err != nil {
 		v.config.Logger.Error("BUG: a page of the console cannot be made", "page", page, "error", err)
 		http.Error(v.w, v.t("error.failed"), http.StatusInternalServerError)
 		return

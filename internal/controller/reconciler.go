@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/clock"
@@ -17,7 +18,7 @@ import (
 const (
 	// grace is how long a task is left to the one who caused it: route tells the shards itself.
 	grace = time.Second
-	// lookPeriod is the least time between two looks at all tasks, however fast the table changes.
+	// lookPeriod is the least time between two looks at all tasks, however fast the table changes, unless the level does.
 	lookPeriod = 100 * time.Millisecond
 	// attemptTimeout bounds one task: longer than a set is without a leader after a failure.
 	attemptTimeout = 5 * time.Second
@@ -47,8 +48,10 @@ type Reconciler struct {
 	cfg      ReconcilerConfig
 	seen     map[cmq.ShardID]sighting
 	sets     map[cmq.SetID]*lane
+	level    cmq.Level // of set 0 at the last look
 	finished chan outcome
 	workers  sync.WaitGroup
+	raised   atomic.Pointer[chan struct{}] // see Raised
 }
 
 // sighting is since when a task has been there, in the clock's Mono.
@@ -81,16 +84,20 @@ func NewReconciler(cfg ReconcilerConfig) *Reconciler {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.Clock == nil {
-		cfg.Clock = clock.Real()
-	}
-	return &Reconciler{
+	cfg.Clock = clock.OrReal(cfg.Clock)
+	r := &Reconciler{
 		cfg:      cfg,
 		seen:     map[cmq.ShardID]sighting{},
 		sets:     map[cmq.SetID]*lane{},
+		level:    cmq.FirstLevel,
 		finished: make(chan outcome),
 	}
+	r.raised.Store(new(make(chan struct{})))
+	return r
 }
+
+// Raised returns a channel that is closed when this Reconciler next learns that a set has reached a higher level. Any goroutine may call it.
+func (r *Reconciler) Raised() <-chan struct{} { return *r.raised.Load() }
 
 // Run works until the context ends, and returns when its goroutines have ended.
 func (r *Reconciler) Run(ctx context.Context) {
@@ -111,6 +118,9 @@ func (r *Reconciler) Run(ctx context.Context) {
 		case <-timer.C():
 		case <-news:
 			due = min(due, last+lookPeriod)
+			if r.cfg.Board.Leading() && r.cfg.Board.Table().Level() > r.level {
+				due = now // levels change rarely, and features are refused until the sets have the level
+			}
 		case o := <-r.finished:
 			r.settle(o)
 			due = min(due, last+lookPeriod)
@@ -125,6 +135,7 @@ func (r *Reconciler) look(ctx context.Context, now time.Duration) time.Duration 
 		return never
 	}
 	table := r.cfg.Board.Table()
+	r.level = table.Level()
 	ready, next := r.lagging(table, now)
 	seen := make(map[cmq.ShardID]sighting, len(r.seen))
 	for _, t := range table.Tasks() {
@@ -185,6 +196,9 @@ func (r *Reconciler) lane(set cmq.SetID) *lane {
 // settle notes how a worker ended.
 func (r *Reconciler) settle(o outcome) {
 	l := r.lane(o.set)
+	if o.level > l.level {
+		close(*r.raised.Swap(new(make(chan struct{}))))
+	}
 	l.busy, l.level = false, max(l.level, o.level)
 	if o.err == nil {
 		l.failures, l.after = 0, 0

@@ -166,7 +166,7 @@ func (c *courier) run() {
 // gather waits until those have offered something who are expected to, and takes all offers. If there are none, the courier has
 // ended.
 func (c *courier) gather() []*offer {
-	late := time.NewTimer(linger)
+	late := c.m.clock.NewTimer(linger)
 	defer late.Stop()
 	for {
 		if offers, done := c.ready(); done {
@@ -174,7 +174,7 @@ func (c *courier) gather() []*offer {
 		}
 		select {
 		case <-c.wake:
-		case <-late.C:
+		case <-late.C():
 			c.waitNoLonger()
 		case <-c.m.ctx.Done():
 			return nil

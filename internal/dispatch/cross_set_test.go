@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/transfer"
 )
@@ -53,7 +54,7 @@ func newNews(outboxes int, wants func(outbox int, i uint64) bool) *news {
 	}
 	n.mover = NewMover(n.do, func(_ context.Context, _ cmq.QueueID, of cmq.ShardID) (transfer.Destination, bool) {
 		return transfer.Destination{Set: queuesSet, Shard: of + 1, MaxMsgSize: 1 << 20}, true
-	}, nil, slog.New(slog.DiscardHandler))
+	}, nil, clock.Real(), slog.New(slog.DiscardHandler))
 	return n
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/transfer"
 )
@@ -158,7 +159,7 @@ func TestWhatIsOverdueGoesToTheDeadLetterQueue(t *testing.T) {
 			m := NewMover(s.do, func(_ context.Context, queue cmq.QueueID, _ cmq.ShardID) (transfer.Destination, bool) {
 				asked = append(asked, queue)
 				return transfer.Destination{Set: set, Shard: target, MaxMsgSize: 10}, true
-			}, nil, slog.New(slog.DiscardHandler))
+			}, nil, clock.Real(), slog.New(slog.DiscardHandler))
 			m.Notify(7, source, s.topic())
 			m.wait(t)
 			m.Close()

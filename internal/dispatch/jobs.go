@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/picking"
 )
@@ -15,6 +15,7 @@ import (
 type Jobs struct {
 	do     Do
 	target Target
+	clock  clock.Clock
 	log    *slog.Logger
 	ctx    context.Context
 	stop   context.CancelFunc
@@ -26,9 +27,9 @@ type Jobs struct {
 }
 
 // NewJobs makes one that does nothing yet; Close ends it.
-func NewJobs(do Do, target Target, log *slog.Logger) *Jobs {
+func NewJobs(do Do, target Target, c clock.Clock, log *slog.Logger) *Jobs {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Jobs{do: do, target: target, log: log, ctx: ctx, stop: stop, active: make(map[place]bool)}
+	return &Jobs{do: do, target: target, clock: c, log: log, ctx: ctx, stop: stop, active: make(map[place]bool)}
 }
 
 // Notify says that a shard of a set this node leads has a job that runs. It never blocks.
@@ -80,13 +81,10 @@ func (j *Jobs) follow(r *picking.Run, step picking.Step) picking.Step {
 		if step.Err != nil {
 			j.log.Debug("a job waits", "set", r.Set, "shard", r.Shard, "error", step.Err)
 		}
-		select {
-		case <-time.After(step.Rest):
-		case <-j.ctx.Done():
-		}
+		clock.Wait(j.ctx, j.clock, step.Rest, nil)
 		return r.Begin()
 	}
-	ctx, cancel := context.WithTimeout(j.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(j.ctx, j.clock, callLimit)
 	defer cancel()
 	if step.Find != 0 {
 		to, there := j.target(ctx, step.Find, r.Shard)

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/transfer"
 )
@@ -40,6 +41,7 @@ type Mover struct {
 	do     Do
 	target Target
 	news   func() <-chan struct{}
+	clock  clock.Clock
 	log    *slog.Logger
 	ctx    context.Context
 	stop   context.CancelFunc
@@ -54,13 +56,13 @@ type Mover struct {
 
 // NewMover makes a mover; Close ends it. news gives a channel that is closed when target may answer differently; nil: nobody
 // can tell.
-func NewMover(do Do, target Target, news func() <-chan struct{}, log *slog.Logger) *Mover {
+func NewMover(do Do, target Target, news func() <-chan struct{}, c clock.Clock, log *slog.Logger) *Mover {
 	if news == nil {
 		news = func() <-chan struct{} { return nil }
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	return &Mover{
-		do: do, target: target, news: news, log: log, ctx: ctx, stop: stop,
+		do: do, target: target, news: news, clock: c, log: log, ctx: ctx, stop: stop,
 		slots: make(chan struct{}, maxRequests), active: make(map[place]bool), topics: make(map[topicKey]*topic),
 	}
 }
@@ -134,10 +136,10 @@ func (m *Mover) follow(j *job, step transfer.Step) transfer.Step {
 	}
 	switch {
 	case step.Find != nil:
-		ctx, cancel := context.WithTimeout(m.ctx, callLimit)
+		ctx, cancel := clock.WithTimeout(m.ctx, m.clock, callLimit)
 		defer cancel()
 		to, ok := m.target(ctx, step.Find.Queue, j.source.Shard)
-		return j.source.Found(to, ok, time.Now())
+		return j.source.Found(to, ok, clock.Instant(m.clock))
 	case step.Offer != nil:
 		v := m.offer(j.key(), step.Set, &offer{Offer: step.Offer, answered: make(chan verdict, 1)})
 		return j.source.Offered(v.next, v.err)
@@ -169,22 +171,13 @@ func (m *Mover) rest(j *job, step transfer.Step) (news bool) {
 	if !step.News {
 		changed = nil
 	}
-	select {
-	case <-time.After(step.Least):
-	case <-m.ctx.Done():
-	}
-	select {
-	case <-changed:
-		return true
-	case <-time.After(step.Rest - step.Least):
-	case <-m.ctx.Done():
-	}
-	return false
+	clock.Wait(m.ctx, m.clock, step.Least, nil)
+	return clock.Wait(m.ctx, m.clock, step.Rest-step.Least, changed)
 }
 
 // call puts a request to a set. A refusal is an error.
 func (m *Mover) call(set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
-	ctx, cancel := context.WithTimeout(m.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(m.ctx, m.clock, callLimit)
 	defer cancel()
 	reply, err := m.do(ctx, set, req)
 	if err == nil && reply.Err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/transfer"
 )
@@ -137,7 +138,7 @@ func (s *sets) mover(known func() bool) *Mover {
 		defer s.mu.Unlock()
 		return transfer.Destination{Set: max(s.set, 2), Shard: target, MaxMsgSize: cmp.Or(s.size, 10)}, known()
 	}
-	return NewMover(s.do, target, func() <-chan struct{} { return s.news }, slog.New(slog.DiscardHandler))
+	return NewMover(s.do, target, func() <-chan struct{} { return s.news }, clock.Real(), slog.New(slog.DiscardHandler))
 }
 
 func always() bool { return true }

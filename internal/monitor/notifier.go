@@ -13,6 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/alarm"
 	"github.com/opencmq/cmq/internal/alarm/notify"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -40,6 +41,7 @@ type Notifier struct {
 	Cluster  string
 	Interval time.Duration // between ticks
 	Send     func(context.Context, *cmq.AlarmChannel, *notify.Notification) error
+	Clock    clock.Clock // the real clock if nil
 	Logger   *slog.Logger
 
 	lines map[string]*line // by channel
@@ -128,14 +130,14 @@ func (n *Notifier) attempt(ctx context.Context, ch *cmq.AlarmChannel, l *line) e
 	default:
 		n.Logger.Warn("an alarm channel cannot be reached; it is tried again", "channel", ch.Name, "error", settle.Failure)
 	}
-	ctx, cancel := context.WithTimeout(ctx, metaLimit)
+	ctx, cancel := clock.WithTimeout(ctx, clock.OrReal(n.Clock), metaLimit)
 	defer cancel()
 	return n.Meta.ChangeAlarms(ctx, settle)
 }
 
 // claim fixes the next notification, unless one is open. Either way it takes a majority, so a deposed leader sends nothing stale.
 func (n *Notifier) claim(ctx context.Context, ch *cmq.AlarmChannel) error {
-	ctx, cancel := context.WithTimeout(ctx, metaLimit)
+	ctx, cancel := clock.WithTimeout(ctx, clock.OrReal(n.Clock), metaLimit)
 	defer cancel()
 	if ch.Kind == cmq.ChannelHeartbeat || ch.Claimed > ch.Sent {
 		return n.Meta.Sync(ctx)

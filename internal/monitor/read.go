@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/alarm"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/history"
@@ -51,7 +52,7 @@ func (m *Monitor) History(ctx context.Context, subjects []cmq.Subject, q cmq.His
 
 func (m *Monitor) findAll(ctx context.Context, subjects []cmq.Subject) (wanted []history.Wanted) {
 	if slices.ContainsFunc(subjects, func(s cmq.Subject) bool { return find(m.cfg.Meta.Table(), s).Key == 0 }) {
-		ctx, cancel := context.WithTimeout(ctx, lookupLimit)
+		ctx, cancel := clock.WithTimeout(ctx, m.cfg.Clock, lookupLimit)
 		defer cancel()
 		_ = m.cfg.Meta.Sync(ctx) // otherwise the table at hand has to do
 	}

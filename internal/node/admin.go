@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/pprof"
@@ -20,7 +19,7 @@ func (n *Node) adminHandler() http.Handler {
 	registry.MustRegister(newCollector(n), newQueueCollector(n), newSiteCollector(n))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), liveLimit)
+		ctx, cancel := requestContext(r, liveLimit)
 		defer cancel()
 		serveHealth(w, r, n.liveChecks(ctx))
 	})

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -14,7 +15,7 @@ import (
 // serveAudit serves adminapi.AuditPath. What has not arrived in the ledger comes from the state of set 0, which is asked first and says from which
 // record on.
 func (n *Node) serveAudit(w http.ResponseWriter, r *http.Request, _ []byte) {
-	ctx, cancel := context.WithTimeout(r.Context(), usageLimit)
+	ctx, cancel := requestContext(r, usageLimit)
 	defer cancel()
 	from := time.Unix(0, 0)
 	var err error
@@ -78,7 +79,7 @@ func (n *Node) reportNotes() {
 
 // report tells the cluster of requests, and gives those that are left because of a failure.
 func (n *Node) report(list []cmq.Noted) (left []cmq.Noted) {
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	for len(list) > 0 {
 		part := list[:min(len(list), mostNotes)]

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,7 +20,7 @@ import (
 
 // serveCluster tells who makes a backup what there is.
 func (n *Node) serveCluster(w http.ResponseWriter, r *http.Request, _ []byte) {
-	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+	ctx, cancel := requestContext(r, callLimit)
 	defer cancel()
 	if err := n.meta.Sync(ctx); err != nil {
 		http.Error(w, err.Error(), statusOf(err))
@@ -50,7 +49,7 @@ func (n *Node) serveBackup(w http.ResponseWriter, r *http.Request, body []byte) 
 			cmq.KindAskReplica.Since(), level), http.StatusConflict)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+	ctx, cancel := requestContext(r, callLimit)
 	defer cancel()
 	reply, err := n.do(ctx, cmq.SetID(id), cmq.Request{Call: &cmq.AskReplica{Who: who, Question: body, Apart: apart}})
 	switch {
@@ -96,5 +95,5 @@ func (h *hosted) askReplica(call *cmq.AskReplica, done func(*cmq.Reply, error)) 
 
 // after calls f on the loop when a time is over.
 func (h *hosted) after(d time.Duration, f func()) {
-	time.AfterFunc(d, func() { h.host.Exec(func(set.Now) { f() }) })
+	h.clock.AfterFunc(d, func() { h.host.Exec(func(set.Now) { f() }) })
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -56,7 +57,7 @@ func (n *Node) addCopied(ctx context.Context, r *adminapi.Relocation) {
 	}
 	text := n.copied.json()
 	if carrier := r.From[0].Leader; carrier != n.opt.ID {
-		ctx, cancel := context.WithTimeout(ctx, nowLimit)
+		ctx, cancel := clock.WithTimeout(ctx, n.clock, nowLimit)
 		defer cancel()
 		_, text, _ = n.askAdmin(ctx, carrier, adminapi.CopiedPath)
 	}

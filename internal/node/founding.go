@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/datadir"
@@ -211,7 +211,7 @@ func (n *Node) askAll(plan *founding.Plan) (heard []founding.Node, refused []str
 }
 
 func (n *Node) ask(other *cmq.Node, question []byte) (*founding.Answer, error) {
-	ctx, cancel := context.WithTimeout(n.ctx, askLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, askLimit)
 	defer cancel()
 	old := datadir.Number(datadir.ClusterID(n.opt.Cluster))
 	answer, err := n.transport.Load().Ask(ctx, other.ID, other.Peer, uint64(old), question)

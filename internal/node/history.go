@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/monitor"
 )
@@ -34,8 +35,8 @@ func (n *Node) recordHistory(samples <-chan *monitor.Sample) {
 		if !n.hasRoom() {
 			continue
 		}
-		if err := n.monitoring.Record(sample); err != nil && time.Since(warned) > time.Hour {
-			warned = time.Now()
+		if err := n.monitoring.Record(sample); err != nil && clock.Since(n.clock, warned) > time.Hour {
+			warned = clock.Instant(n.clock)
 			n.log.Warn("the history of metrics cannot be written; this node's charts will have a gap", "error", err)
 		}
 	}
@@ -61,7 +62,7 @@ func (n *Node) fillHistory() {
 
 // fetchHistory reports whether the peer had anything of use.
 func (n *Node) fetchHistory(peer cmq.NodeID) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	question := append([]byte{historyQuestion}, n.monitoring.store.Inventory(n.clock.Now())...)
 	frames, err := cmq.Await(ctx, func(done func([]byte, error)) cmq.Pending { return peerCalls{n}.Start(peer, question, done, nil) })

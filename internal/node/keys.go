@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -27,7 +28,7 @@ const (
 
 // followKeys ends what goes on with keys that were taken away, and reports which ones are used.
 func (n *Node) followKeys() {
-	tick := time.NewTicker(usesPause)
+	tick := clock.NewTicker(n.clock, usesPause)
 	defer tick.Stop()
 	unreported := map[string]bool{}
 	rights := uint64(0)
@@ -66,7 +67,7 @@ func (n *Node) reportUses(used map[string]bool) {
 	if len(ids) == 0 || table.Level() < cmq.KeysChange {
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, usesPause)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, usesPause)
 	defer cancel()
 	if err := n.meta.UseKeys(ctx, ids); err == nil {
 		clear(used)
@@ -76,7 +77,7 @@ func (n *Node) reportUses(used map[string]bool) {
 // served answers an operator as JSON: a GET with what list gives, a POST with what change does. Both see all changes that were answered before.
 func served[C, A any](n *Node, list func(*http.Request) (any, error), change func(context.Context, *C) (A, error)) http.Handler {
 	return n.operator(func(w http.ResponseWriter, r *http.Request, body []byte) {
-		ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+		ctx, cancel := requestContext(r, callLimit)
 		defer cancel()
 		var answer any
 		var c C

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/nearest"
@@ -97,7 +98,7 @@ type stock struct {
 
 // inventory asks sets, all at the same time.
 func (n *Node) inventory(ctx context.Context, table *meta.Table, sets []cmq.SetID) *inventory {
-	ctx, cancel := context.WithTimeout(ctx, setLimit)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, setLimit)
 	defer cancel()
 	v := &inventory{table: table, sets: map[cmq.SetID]*stock{}}
 	if table.Level() < cmq.CountsByQueue {
@@ -133,7 +134,7 @@ func (n *Node) countShards(ctx context.Context, v *inventory, s meta.Subject, q 
 	if s.Topic {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, setLimit)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, setLimit)
 	defer cancel()
 	counters := make([]cmq.ShardStatus, len(q.Shards))
 	var wg sync.WaitGroup
@@ -297,7 +298,7 @@ func (n *Node) listRelocations(r *http.Request) (any, error) {
 const endWait = time.Second
 
 func (n *Node) awaitRelocation(ctx context.Context, id cmq.QueueID, epoch uint64) (adminapi.Relocation, error) {
-	waiting, cancel := context.WithTimeout(ctx, endWait)
+	waiting, cancel := clock.WithTimeout(ctx, n.clock, endWait)
 	defer cancel()
 	for {
 		changed, table := n.board.Changed(), n.meta.Table()
@@ -312,7 +313,7 @@ func (n *Node) awaitRelocation(ctx context.Context, id cmq.QueueID, epoch uint64
 			n.addCopied(ctx, &shown)
 			return shown, nil
 		}
-		pause(waiting, endWait, changed)
+		clock.Wait(waiting, n.clock, endWait, changed)
 	}
 }
 

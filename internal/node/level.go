@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -24,7 +25,7 @@ const (
 	setLimit = 2 * time.Second
 	// retryRaise is how often a cluster that goes on by itself looks whether all its nodes know a newer level.
 	retryRaise = time.Second
-	// lookForSets is how often it is looked whether all sets have a level.
+	// lookForSets is how often finalize asks the sets for their level if another node raises them. The leader of set 0 is woken by its reconciler.
 	lookForSets = 50 * time.Millisecond
 )
 
@@ -76,7 +77,7 @@ func (n *Node) outdated(err error) {
 }
 
 func (n *Node) raise(level cmq.Level) error {
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	return n.meta.Raise(ctx, level)
 }
@@ -152,7 +153,7 @@ func (n *Node) behind(ctx context.Context, table *meta.Table) []cmq.SetID {
 	if table.Level() == cmq.FirstLevel { // all have it, and release 0.1.0 does not know the question
 		return list
 	}
-	ctx, cancel := context.WithTimeout(ctx, setLimit)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, setLimit)
 	defer cancel()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -190,14 +191,12 @@ func (n *Node) finalize(ctx context.Context) (l adminapi.Levels, ok bool, err er
 		return l, false, nil
 	}
 	for {
+		raised := n.reconciler.Raised()
 		l = n.levels(n.meta.Table())
 		if l.Behind = n.behind(ctx, n.meta.Table()); len(l.Behind) == 0 || ctx.Err() != nil {
 			return l, true, nil
 		}
-		select {
-		case <-time.After(lookForSets):
-		case <-ctx.Done():
-		}
+		clock.Wait(ctx, n.clock, lookForSets, raised)
 	}
 }
 
@@ -206,7 +205,7 @@ const finalizeLimit = 8 * time.Second
 
 // serveLevels serves adminapi.LevelsPath.
 func (n *Node) serveLevels(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), finalizeLimit)
+	ctx, cancel := requestContext(r, finalizeLimit)
 	defer cancel()
 	l, ok, err := adminapi.Levels{}, true, error(nil)
 	if why := n.health.waiting(); why != "" {

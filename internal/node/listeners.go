@@ -49,12 +49,12 @@ const maxPolls = 100_000
 // startDoors begins to serve clients and operators.
 func (n *Node) startDoors() {
 	n.polls = access.NewPolls(maxPolls)
-	n.producers = access.NewProducers(n.opt.Site.Node(n.opt.ID), n.router, n.log)
-	backend := access.NewBackend(unguarded{n.router, n})
+	n.producers = access.NewProducersWithClock(n.opt.Site.Node(n.opt.ID), n.router, n.clock, n.log)
+	backend := access.NewBackendWithClock(unguarded{n.router, n}, n.clock)
 	pages := n.newConsole(backend)
 	n.door = httpapi.New(httpapi.Config{
 		Pages: pages, PagesPath: n.opt.Console,
-		Polls: n.polls, Quotas: n.keeper, Notes: &n.notes,
+		Polls: n.polls, Quotas: n.keeper, Notes: &n.notes, NodeClock: n.clock,
 		Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.endpointProblem, Protocols: n.protocols(),
 		Producers: n.producers, Away: n.contact.away.Load, Ready: func() bool { return failing(n.readyChecks()) == nil },
@@ -66,7 +66,7 @@ func (n *Node) startDoors() {
 	n.tcpDoor = tcpapi.New(tcpapi.Config{
 		Producers: n.producers, Polls: n.polls, Quotas: n.keeper, Notes: &n.notes, Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
 		MaxConns: n.opt.TCPDoor.MaxConns, MaxStrangers: n.opt.TCPDoor.MaxStrangers,
-		AuthTimeout: n.opt.TCPDoor.AuthTimeout, IdleTimeout: n.opt.TCPDoor.IdleTimeout,
+		AuthTimeout: n.opt.TCPDoor.AuthTimeout, IdleTimeout: n.opt.TCPDoor.IdleTimeout, Clock: n.clock,
 		MaxJoined: (n.opt.SetRate + 9) / 10, // a call passes the limit as a whole, and others wait for as long as it is worth
 	})
 	if n.opt.TCP != nil {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/set"
@@ -55,7 +56,7 @@ func (n *Node) measureLoads() {
 
 // measureLoad is the load of a set since the last call; nil: this node has not led it all that time, or its loop hangs.
 func (n *Node) measureLoad(h *hosted) *cmq.SetLoad {
-	ctx, cancel := context.WithTimeout(n.ctx, loadsLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, loadsLimit)
 	defer cancel()
 	machine, before := h.service.Machine, h.load.term
 	m := controller.Measured{Set: h.id, MaxRate: n.opt.SetRate}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/history"
 	"github.com/opencmq/cmq/internal/monitor"
@@ -51,7 +52,7 @@ func (n *Node) hearMetrics(from cmq.NodeID, news []byte, reply func([]byte, erro
 // measure asks all replicas at once, so that one which hangs hides no other.
 func (n *Node) measure() *monitor.Report {
 	interval := n.opt.Monitor.Interval
-	ctx, cancel := context.WithTimeout(n.ctx, max(interval/2, loadsLimit))
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, max(interval/2, loadsLimit))
 	defer cancel()
 	report, whole := &monitor.Report{Interval: interval, Node: n.vitals()}, map[cmq.SetID]bool{}
 	n.measureSite(ctx, &report.Node)

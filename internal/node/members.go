@@ -1,11 +1,11 @@
 package node
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/datadir"
@@ -34,12 +34,12 @@ func (n *Node) followMembers(h *hosted) {
 				return
 			}
 		}
-		timer := time.NewTimer(wait)
+		timer := n.clock.NewTimer(wait)
 		select {
 		case <-h.ctx.Done():
 		case <-news:
 		case <-led:
-		case <-timer.C:
+		case <-timer.C():
 		}
 		timer.Stop()
 	}
@@ -48,7 +48,7 @@ func (n *Node) followMembers(h *hosted) {
 // changeMembers tells the replica, which leads, whom the set is to have, and the controller when it has them. The table may be old, and an old
 // wish would undo what was done since: so it is looked at anew each time.
 func (n *Node) changeMembers(h *hosted) error {
-	ctx, cancel := context.WithTimeout(h.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(h.ctx, n.clock, callLimit)
 	defer cancel()
 	if err := n.meta.Sync(ctx); err != nil {
 		return err
@@ -99,7 +99,7 @@ func moving(t *meta.Table, id cmq.SetID, node cmq.NodeID) bool {
 
 // giveUp removes the replica, if that is still so by the newest table. It reports whether it has.
 func (n *Node) giveUp(h *hosted) bool {
-	ctx, cancel := context.WithTimeout(h.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(h.ctx, n.clock, callLimit)
 	defer cancel()
 	if n.meta.Sync(ctx) != nil || !n.meta.Table().GoesWithout(h.id, n.opt.ID) {
 		return false

@@ -21,7 +21,7 @@ const usageLimit = time.Minute
 
 // serveUsage serves adminapi.UsagePath.
 func (n *Node) serveUsage(w http.ResponseWriter, r *http.Request, _ []byte) {
-	ctx, cancel := context.WithTimeout(r.Context(), usageLimit)
+	ctx, cancel := requestContext(r, usageLimit)
 	defer cancel()
 	bill, err := newBill(r)
 	if err == nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/alarm/notify"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/dispatch/push/guard"
@@ -65,7 +66,8 @@ func (n *Node) eachInterval(ctx context.Context, delay time.Duration, do func(at
 	for interval := n.opt.Monitor.Interval; ; {
 		now := n.clock.Now().Add(-delay)
 		at := now.Add(interval / 10).Truncate(interval).Add(interval) // not the same one again if the clock lags behind the timer
-		if pause(ctx, at.Sub(now), nil); ctx.Err() != nil {
+		clock.Wait(ctx, n.clock, at.Sub(now), nil)
+		if ctx.Err() != nil {
 			return
 		}
 		do(at)
@@ -78,7 +80,7 @@ func (n *Node) monitors() bool {
 
 // watchMetrics takes a sample once the reports of an interval have had time to arrive, and acts on it.
 func (n *Node) watchMetrics(ctx context.Context, samples chan<- *monitor.Sample) {
-	notifier := monitor.Notifier{Meta: n.meta, Cluster: n.opt.Cluster, Interval: n.opt.Monitor.Interval, Send: n.notify, Logger: n.log}
+	notifier := monitor.Notifier{Meta: n.meta, Cluster: n.opt.Cluster, Interval: n.opt.Monitor.Interval, Send: n.notify, Clock: n.clock, Logger: n.log}
 	n.eachInterval(ctx, n.opt.Monitor.Interval/4, func(at time.Time) {
 		if !n.monitors() || n.contact.away.Load() { // a node that is cut off would record that all the others are down
 			return
@@ -88,7 +90,7 @@ func (n *Node) watchMetrics(ctx context.Context, samples chan<- *monitor.Sample)
 		case samples <- sample:
 		default: // a disk that hangs must not hold up alarms
 		}
-		ctx, cancel := context.WithTimeout(ctx, callLimit)
+		ctx, cancel := clock.WithTimeout(ctx, n.clock, callLimit)
 		defer cancel()
 		if err := n.monitoring.Evaluate(ctx, sample, leading); err != nil {
 			n.log.Debug("changes of alarms are left to the next evaluation", "err", err)

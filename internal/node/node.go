@@ -171,9 +171,7 @@ func withDefaults(opt Options) Options {
 	if opt.FS == nil {
 		opt.FS = vfs.OS()
 	}
-	if opt.Clock == nil {
-		opt.Clock = clock.Real()
-	}
+	opt.Clock = clock.OrReal(opt.Clock)
 	if opt.LinesDropped == nil {
 		opt.LinesDropped = func() uint64 { return 0 }
 	}
@@ -207,8 +205,8 @@ func (n *Node) start() (err error) {
 	if err := n.readCertificates(); err != nil {
 		return err
 	}
-	n.mover = dispatch.NewMover(n.doMove, n.target, n.board.Changed, n.log)
-	n.jobs = dispatch.NewJobs(n.doAtSite, n.target, n.log)
+	n.mover = dispatch.NewMover(n.doMove, n.target, n.board.Changed, n.clock, n.log)
+	n.jobs = dispatch.NewJobs(n.doAtSite, n.target, n.clock, n.log)
 	n.attendance = dispatch.NewAttendance(n.clock)
 	n.meta = controller.NewMeta(controller.MetaConfig{Board: n.board, Do: n.do, Replica: n.keepsTable, Other: leadingSite{n}})
 	n.router = n.newRouter()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -22,7 +23,7 @@ import (
 
 // serveNodes serves adminapi.NodesPath.
 func (n *Node) serveNodes(w http.ResponseWriter, r *http.Request, body []byte) {
-	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+	ctx, cancel := requestContext(r, callLimit)
 	defer cancel()
 	planned := n.situation
 	err := n.current(ctx)
@@ -295,7 +296,7 @@ func (n *Node) serveCanStop(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "which node? "+adminapi.CanStopPath+"?node=1", http.StatusBadRequest)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), setLimit)
+	ctx, cancel := requestContext(r, setLimit)
 	defer cancel()
 	switch why, err := n.canStop(ctx, cmq.NodeID(id)); {
 	case err != nil:
@@ -344,7 +345,7 @@ const nowLimit = time.Second
 
 // answersNow asks another node. What is known of one that was killed a moment ago is still good.
 func (n *Node) answersNow(ctx context.Context, id cmq.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, nowLimit)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, nowLimit)
 	defer cancel()
 	_, _, err := n.askAdmin(ctx, id, "/livez")
 	return err == nil || errors.As(err, new(*transport.HandlerError))

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -105,7 +106,7 @@ func (n *Node) host(list []*opening, err error) error {
 			n.wg.Go(func() { n.fillTraces(h) })
 		}
 		if h.traces != nil && n.opt.Storage.ScrubRate > 0 {
-			n.wg.Go(h.scrubTraces)
+			n.wg.Go(func() { n.scrubTraces(h) })
 		}
 		if len(h.replicas) == 1 {
 			h.campaign()
@@ -184,7 +185,7 @@ func (n *Node) plan() *meta.Bootstrap {
 func (n *Node) prepareSets(held []datadir.Held) (list []*opening, err error) {
 	id := n.identity.Load()
 	for _, s := range held {
-		o := &opening{h: &hosted{id: s.Set, replicas: s.Replicas}, begins: id.Promised == id.ID || mutant.On(mutant.HeldByList)}
+		o := &opening{h: &hosted{id: s.Set, clock: n.clock, replicas: s.Replicas}, begins: id.Promised == id.ID || mutant.On(mutant.HeldByList)}
 		o.h.fs = vfs.Counted(n.fs, &o.h.written)
 		o.opt = n.storeOptions(o.h)
 		o.disk, err = store.Prepare(o.h.fs, n.setDir(s.Set), o.opt)
@@ -332,7 +333,7 @@ func (n *Node) makeNew() error {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	return n.meta.MadeSet(ctx, m.Set, seat)
 }

@@ -1,9 +1,9 @@
 package node
 
 import (
-	"context"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set"
 )
@@ -16,20 +16,20 @@ func (n *Node) watchFromOutside(h *hosted) {
 	for h.ctx.Err() == nil {
 		changed := h.host.Changed()
 		if !h.host.Status().Outside {
-			pause(h.ctx, time.Hour, changed)
+			clock.Wait(h.ctx, n.clock, time.Hour, changed)
 			continue
 		}
 		leader := n.askForLeader(h.id)
 		if old := cmq.NodeID(h.elsewhere.Swap(uint64(leader))); old != leader {
 			n.contact.tell()
 		}
-		pause(h.ctx, refresh, nil)
+		clock.Wait(h.ctx, n.clock, refresh, nil)
 	}
 }
 
 // askForLeader gives who answers for the set; 0: nobody.
 func (n *Node) askForLeader(id cmq.SetID) cmq.NodeID {
-	ctx, cancel := context.WithTimeout(n.ctx, leaderLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, leaderLimit)
 	defer cancel()
 	var err error
 	if id == cmq.ControllerSet {

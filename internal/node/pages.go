@@ -17,7 +17,7 @@ func (n *Node) newConsole(backend *access.Backend) http.Handler {
 		Path: n.opt.Console, Cluster: n.opt.Cluster, Version: n.opt.Version,
 		Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Quotas: n.keeper, Notes: &n.notes,
 		Admin: http.HandlerFunc(n.askSelf), Sealing: n.sessionKeys, Hosts: n.opt.HostAliases, Logger: n.log,
-		Protocols: n.protocols(), Endpoint: n.endpointProblem,
+		Protocols: n.protocols(), Endpoint: n.endpointProblem, Clock: n.clock,
 	})
 	return n.console
 }

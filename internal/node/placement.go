@@ -1,10 +1,10 @@
 package node
 
 import (
-	"context"
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -51,7 +51,7 @@ func (n *Node) placeReplicas() {
 
 // place has the controller's set note what was found.
 func (n *Node) place(table *meta.Table, s *controller.Situation, m *controller.Move) error {
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	if making := table.Making(); making.Set != 0 {
 		if why := s.Hopeless(making); why != "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/access/tlsconn"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set/transport"
 	"github.com/opencmq/cmq/internal/set/transport/proof"
@@ -86,7 +87,7 @@ func (n *Node) followCertificates() {
 			n.log.Error(wrong, "for", who, "valid_from", c.Begins(), "expires", c.Expires(), "clock", n.clock.Now())
 		}
 	}
-	tick := time.NewTicker(certificateEvery)
+	tick := clock.NewTicker(n.clock, certificateEvery)
 	defer tick.Stop()
 	for {
 		select {

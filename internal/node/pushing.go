@@ -46,7 +46,7 @@ func (n *Node) startPush() error {
 			return err
 		}
 	}
-	n.pusher = push.New(push.Config{Do: n.doPush, Logger: n.log, Targets: targets})
+	n.pusher = push.New(push.Config{Do: n.doPush, Clock: n.clock, Logger: n.log, Targets: targets})
 	return nil
 }
 

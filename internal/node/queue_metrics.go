@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -87,7 +88,7 @@ func (n *Node) queueLoads(table *meta.Table) (loads map[cmq.QueueID]*cmq.Load, d
 
 // askLoads asks the sets that this node leads.
 func (n *Node) askLoads() map[cmq.QueueID]*cmq.Load {
-	ctx, cancel := context.WithTimeout(context.Background(), loadsLimit)
+	ctx, cancel := clock.WithTimeout(context.Background(), n.clock, loadsLimit)
 	defer cancel()
 	n.flows.mu.Lock() // an answer that was overtaken would look like that of a new leader
 	defer n.flows.mu.Unlock()

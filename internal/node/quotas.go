@@ -1,9 +1,9 @@
 package node
 
 import (
-	"context"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/quota"
 )
@@ -55,7 +55,7 @@ func (n *Node) countBacklogs() {
 			if a.Quotas.Backlog <= 0 {
 				continue
 			}
-			ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+			ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 			loads, err := n.router.QueueLoads(ctx, a.Number, cmq.LoadOrder{Limit: 1})
 			cancel()
 			if err == nil && loads.Unknown == 0 { // else what was counted last counts

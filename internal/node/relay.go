@@ -36,7 +36,7 @@ func (n *Node) serveRelay(w http.ResponseWriter, r *http.Request) {
 		(*n.admin.Load()).ServeHTTP(w, adminRequest(r.Context(), path+"?"+r.URL.RawQuery))
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), callLimit)
+	ctx, cancel := requestContext(r, callLimit)
 	defer cancel()
 	status, body, err := n.askAdmin(ctx, cmq.NodeID(id), path+"?"+r.URL.RawQuery)
 	switch {

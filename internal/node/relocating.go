@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/relocate"
@@ -24,7 +25,7 @@ type carriers struct{ n *Node }
 
 // Do implements relocate.Cluster.
 func (c carriers) Do(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, c.n.clock, callLimit)
 	defer cancel()
 	reply, err := c.n.doAtSite(ctx, set, req)
 	if err == nil {
@@ -38,13 +39,13 @@ func (c carriers) Table() *meta.Table { return c.n.meta.Table() }
 
 // Relocated implements relocate.Cluster.
 func (c carriers) Relocated(ctx context.Context, report *meta.Relocated) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, c.n.clock, callLimit)
 	defer cancel()
 	return c.n.meta.Relocated(ctx, report)
 }
 
 // Rest implements relocate.Cluster.
-func (carriers) Rest(ctx context.Context, d time.Duration) { pause(ctx, d, nil) }
+func (c carriers) Rest(ctx context.Context, d time.Duration) { clock.Wait(ctx, c.n.clock, d, nil) }
 
 // carryRelocations carries out those whose first old set this node leads.
 func (n *Node) carryRelocations() {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/datadir"
@@ -26,6 +27,7 @@ type hosted struct {
 	// replicas are the nodes that had a replica when this one was made. Who votes is in the set's own state, who should have one in the
 	// controller's.
 	replicas []cmq.NodeID
+	clock    clock.Clock
 	fs       vfs.FS        // counts in written
 	written  atomic.Uint64 // bytes, since the start
 	meter    monitor.Meter // belongs to reportMetrics
@@ -71,7 +73,7 @@ func (n *Node) machine(h *hosted) set.Machine {
 		Go:   h.runThen,
 		Exec: h.execAndWait,
 		// A piece takes half as long: a search never has more than a third of a processor.
-		Breathe: func() { time.Sleep(time.Millisecond) },
+		Breathe: func() { clock.Wait(n.ctx, n.clock, time.Millisecond, nil) },
 		OnDead:  func(shard, topic cmq.ShardID) { n.mover.Notify(h.id, shard, topic) },
 		OnJob:   func(shard cmq.ShardID) { n.jobs.Notify(h.id, shard) },
 		Wall:    func() int64 { return n.clock.Now().UnixMilli() },

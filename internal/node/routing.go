@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/dispatch/transfer"
@@ -42,7 +43,7 @@ func (n *Node) newRouter() *route.Router {
 	}
 	return route.New(route.Config{
 		Node: n.opt.ID, Meta: metadata{n.meta, n}, Local: n, Remote: peerCalls{n}, Site: n.opt.Site, OtherSite: otherSite{n.link.Link},
-		Leader: n.leader, Quiet: n.quiet, Controllers: controllers, Logger: n.log, Slow: n.slow,
+		Leader: n.leader, Quiet: n.quiet, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
 	})
 }
 
@@ -99,7 +100,7 @@ func (n *Node) register() {
 			continue
 		}
 		if table.Version() > 0 {
-			ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+			ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 			err := error(nil)
 			if !placed && table.Level() >= cmq.ChangesMembers { // first: a new node is given replicas at once
 				err = n.meta.SetZone(ctx, n.opt.ID, n.opt.Zone)
@@ -132,17 +133,7 @@ const (
 )
 
 // pause waits for news, for d, or for the end of the node.
-func (n *Node) pause(news <-chan struct{}, d time.Duration) { pause(n.ctx, d, news) }
-
-func pause(ctx context.Context, d time.Duration, news <-chan struct{}) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-news:
-	case <-timer.C:
-	}
-}
+func (n *Node) pause(news <-chan struct{}, d time.Duration) { clock.Wait(n.ctx, n.clock, d, news) }
 
 // followPeers connects to every node that the metadata or the configuration knows.
 func (n *Node) followPeers() {
@@ -166,7 +157,7 @@ func (n *Node) followTable() {
 			n.pause(nil, refresh)
 			continue
 		}
-		ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 		err := n.meta.Sync(ctx)
 		cancel()
 		if err != nil {

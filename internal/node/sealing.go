@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/seal"
@@ -43,7 +44,7 @@ func (n *Node) sealWhatIsClear(table *meta.Table, seals []string) error {
 	if table.Level() < cmq.SealsSecrets {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	if !slices.Equal(table.SealsOf(n.opt.ID), seals) {
 		if err := n.meta.HoldSeals(ctx, n.opt.ID, seals); err != nil {
@@ -146,7 +147,7 @@ func (n *Node) sealing(table *meta.Table) adminapi.Sealing {
 
 // serveSealing serves adminapi.SealingPath.
 func (n *Node) serveSealing(w http.ResponseWriter, r *http.Request, _ []byte) {
-	ctx, cancel := context.WithTimeout(r.Context(), finalizeLimit)
+	ctx, cancel := requestContext(r, finalizeLimit)
 	defer cancel()
 	err := n.meta.Sync(ctx)
 	if err == nil && r.Method == http.MethodPost {

@@ -2,13 +2,13 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
@@ -54,7 +54,7 @@ func (n *Node) setQuotas(table *meta.Table) error {
 	if n.opt.Join || table.Level() < cmq.LimitsCount || table.QuotasOf(n.opt.ID) == n.quotas() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	return n.meta.SetQuotas(ctx, n.opt.ID, n.quotas())
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/facts"
@@ -105,7 +106,7 @@ func (n *Node) viewOf(table *meta.Table) (facts.View, error) {
 
 // awaitTable gives the first table that is as wanted, or the newest one when the time is up.
 func (n *Node) awaitTable(ctx context.Context, most time.Duration, wanted func(*meta.Table) bool) (*meta.Table, bool) {
-	ctx, cancel := context.WithTimeout(ctx, most)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, most)
 	defer cancel()
 	for {
 		changed, table := n.board.Changed(), n.meta.Table()
@@ -115,7 +116,7 @@ func (n *Node) awaitTable(ctx context.Context, most time.Duration, wanted func(*
 		if !n.keepsTable() {
 			_ = n.meta.Sync(ctx) // if it fails, the table at hand has to do
 		}
-		pause(ctx, factsPause, changed)
+		clock.Wait(ctx, n.clock, factsPause, changed)
 	}
 }
 
@@ -169,7 +170,7 @@ func (n *Node) followFacts() {
 
 // fetchFacts asks once for news, and takes them in.
 func (n *Node) fetchFacts(table *meta.Table) error {
-	ctx, cancel := context.WithTimeout(n.ctx, factsLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, factsLimit)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	defer cancel()
@@ -209,7 +210,7 @@ func (n *Node) askFacts(ctx context.Context, table *meta.Table) (a *factsAnswer,
 		if own != nil {
 			q.Sums = other.Sums()
 		}
-		call, cancel := context.WithTimeout(ctx, factsHold+callLimit)
+		call, cancel := clock.WithTimeout(ctx, n.clock, factsHold+callLimit)
 		a, err = callAsJSON[factsAnswer](call, n, link.Facts, &q)
 		if cancel(); err != nil || a.Difference == nil || own == nil {
 			return a, nil, nil, err

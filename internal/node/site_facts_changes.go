@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/seal"
@@ -60,7 +61,7 @@ func (o leadingSite) Await(ctx context.Context, mark meta.Mark) {
 	if !o.n.linkStatus().Up {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, shareLimit)
+	ctx, cancel := clock.WithTimeout(ctx, o.n.clock, shareLimit)
 	defer cancel()
 	_, _ = callAsJSON[factsAnswer](ctx, o.n, link.Facts, &factsQuestion{Mark: mark, Await: true}) // it gets there later
 }

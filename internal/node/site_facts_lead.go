@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/link"
@@ -74,7 +75,7 @@ func (n *Node) sweepAfterForce() {
 // dropLeftovers drops the subscriptions that a forced switch has brought back: their end was adopted here, but had not come to the twin of their
 // topic. It reports whether all sets have answered.
 func (n *Node) dropLeftovers(table *meta.Table) (done bool) {
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	done = true
 	for set, stock := range n.inventory(ctx, table, messageSets(table)).sets {

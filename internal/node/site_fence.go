@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/site/link"
@@ -112,7 +113,7 @@ func (n *Node) logFence(told, why switching.Reason) switching.Reason {
 func (n *Node) wonder() {
 	for wait := n.opt.LeaseTerm / hurried; n.ctx.Err() == nil; wait = min(wait+wait/8, n.opt.LeaseTerm/renewals) {
 		changed := n.board.Changed()
-		ctx, cancel := context.WithTimeout(n.ctx, n.opt.LeaseTerm/renewals)
+		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, n.opt.LeaseTerm/renewals)
 		_ = n.syncFence(ctx) // it is tried again
 		cancel()
 		if f := n.fence.now.Load(); f.Wonders() && f.Sites().Linked() {
@@ -146,7 +147,7 @@ func (n *Node) renew(ask func(context.Context)) {
 			continue
 		}
 		began, term := leaseClock(), n.opt.LeaseTerm
-		ctx, cancel := context.WithTimeout(n.ctx, 2*term/renewals)
+		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, 2*term/renewals)
 		ask(ctx)
 		_ = switching.Note(ctx, switcher{n}, n.fence.now.Load().Unnoted()) // it stays unnoted until the next time
 		cancel()
@@ -204,7 +205,7 @@ func (n *Node) grantLease(ctx context.Context, question []byte) ([]byte, error) 
 
 // lagOfLedSets is what the other site lacks of the sets that this node leads. A set that hangs is left out, and does not cost the lease.
 func (n *Node) lagOfLedSets(ctx context.Context) (sum cmq.Lag) {
-	ctx, cancel := context.WithTimeout(ctx, n.opt.LeaseTerm/hurried)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, n.opt.LeaseTerm/hurried)
 	defer cancel()
 	for _, h := range n.sets.all() {
 		if h.service == nil || !h.host.Status().Leading {

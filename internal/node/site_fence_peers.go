@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/site/switching"
@@ -88,7 +89,7 @@ func (n *Node) askFence(ctx context.Context, to cmq.NodeID, fresh bool) (v siteV
 
 // siteViews asks all nodes of this site at once.
 func (n *Node) siteViews(ctx context.Context, fresh bool) []siteView {
-	ctx, cancel := context.WithTimeout(ctx, switching.Term/renewals)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, switching.Term/renewals)
 	defer cancel()
 	table := n.meta.Table()
 	nodes := slices.DeleteFunc(table.Nodes(), func(o *cmq.Node) bool { return table.StateOf(o.ID).Removed })

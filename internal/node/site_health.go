@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/history"
@@ -65,7 +66,7 @@ type setShipping struct {
 
 // shipping asks the loops of all data sets here at once. One that hangs is left out.
 func (n *Node) shipping(ctx context.Context) (list []setShipping) {
-	ctx, cancel := context.WithTimeout(ctx, setStatusLimit)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, setStatusLimit)
 	defer cancel()
 	all := n.sets.all()
 	answers, asked := make(chan setShipping, len(all)), 0

@@ -1,10 +1,10 @@
 package node
 
 import (
-	"context"
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 	"github.com/opencmq/cmq/internal/set"
@@ -42,7 +42,7 @@ func (n *Node) passGate(shipment []byte, reply func([]byte, error) bool) cmq.Pen
 
 // lacksAll reports whether this site surely knows none of the families.
 func (n *Node) lacksAll(families []cmq.ShardID) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, absenceLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, absenceLimit)
 	defer cancel()
 	return n.meta.Sync(ctx) == nil && !slices.ContainsFunc(families, func(id cmq.ShardID) bool {
 		shard, _ := layout.Find(n.meta.Table(), id)
@@ -53,7 +53,7 @@ func (n *Node) lacksAll(families []cmq.ShardID) bool {
 // startTrail is a gate.Start that gives up after gateLimit.
 func (n *Node) startTrail(id cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
 	started := make(chan cmq.Pending, 1)
-	late := time.AfterFunc(gateLimit, func() { (<-started).Cancel() })
+	late := n.clock.AfterFunc(gateLimit, func() { (<-started).Cancel() })
 	pending := n.router.StartHere(id, req, func(reply *cmq.Reply, err error) {
 		late.Stop()
 		done(reply, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/site/link"
 )
@@ -214,10 +215,10 @@ func (n *Node) noteHost(ctx context.Context, w *welcome) (secret string, err err
 
 // awaitLink reports whether the link comes up soon.
 func (n *Node) awaitLink(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, firstAnswer)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, firstAnswer)
 	defer cancel()
 	for !n.link.Up() && ctx.Err() == nil {
-		pause(ctx, 10*time.Millisecond, nil)
+		clock.Wait(ctx, n.clock, 10*time.Millisecond, nil)
 	}
 	return n.link.Up()
 }

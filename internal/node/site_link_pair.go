@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/link"
@@ -74,7 +75,7 @@ func (n *Node) ownSite(table *meta.Table) cmq.Site {
 func (n *Node) tendPair() {
 	for n.ctx.Err() == nil {
 		changed, table := n.board.Changed(), n.meta.Table()
-		ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 		err := n.noteLinkAddr(ctx)
 		if err == nil && n.board.Leading() && n.link.Up() {
 			err = n.exchangeNews(ctx)

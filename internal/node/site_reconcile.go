@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/site/reconcile"
 )
@@ -21,14 +22,14 @@ type listers struct{ n *Node }
 
 // Here implements reconcile.Sites.
 func (l listers) Here(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, l.n.clock, callLimit)
 	defer cancel()
 	return l.n.doHere(ctx, req)
 }
 
 // There implements reconcile.Sites.
 func (l listers) There(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, l.n.clock, callLimit)
 	defer cancel()
 	return l.n.doThere(ctx, req)
 }
@@ -36,7 +37,7 @@ func (l listers) There(ctx context.Context, req cmq.Request) (*cmq.Reply, error)
 // at puts requests to the leader of a set of this site.
 func (l listers) at(set cmq.SetID) func(context.Context, cmq.Request) (*cmq.Reply, error) {
 	return func(ctx context.Context, req cmq.Request) (*cmq.Reply, error) {
-		ctx, cancel := context.WithTimeout(ctx, callLimit)
+		ctx, cancel := clock.WithTimeout(ctx, l.n.clock, callLimit)
 		defer cancel()
 		return l.n.do(ctx, set, req)
 	}

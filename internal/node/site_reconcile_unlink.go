@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/reconcile"
@@ -19,7 +20,7 @@ func (n *Node) mayLeaveList(ctx context.Context, s *cmq.Sites) (givenUp []string
 	if !otherHasForced(s) && s.Forced == nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, callLimit/2) // the rest is for unlinking
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, callLimit/2) // the rest is for unlinking
 	defer cancel()
 	other := s.Other.Name
 	there, err := callAsJSON[adminapi.Reconciled](ctx, n, link.Lists, passedReconcile{Ask: adminapi.Reconcile{Left: true}})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/status"
@@ -38,7 +39,7 @@ func (n *Node) writeSiteStatus(ctx context.Context, w http.ResponseWriter, queue
 
 // sitesStatus asks the sets of both sites at once.
 func (n *Node) sitesStatus(ctx context.Context) *adminapi.SitesStatus {
-	soon, cancel := context.WithTimeout(ctx, setStatusLimit)
+	soon, cancel := clock.WithTimeout(ctx, n.clock, setStatusLimit)
 	defer cancel()
 	_ = n.meta.Sync(soon) // otherwise the table at hand has to do
 	table := n.meta.Table()
@@ -58,7 +59,7 @@ func (n *Node) answerSiteStatus(ctx context.Context, _ []byte) ([]byte, error) {
 }
 
 func (n *Node) reportOfOtherSite(ctx context.Context, other cmq.Site) *status.Report {
-	ctx, cancel := context.WithTimeout(ctx, siteStatusLimit)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, siteStatusLimit)
 	defer cancel()
 	var report status.Report
 	answer, err := n.callSite(ctx, link.Status, nil)
@@ -79,7 +80,7 @@ func (n *Node) reportOfOtherSite(ctx context.Context, other cmq.Site) *status.Re
 
 // siteReport asks the leaders of this site's sets about their families.
 func (n *Node) siteReport(ctx context.Context) *status.Report {
-	ctx, cancel := context.WithTimeout(ctx, setStatusLimit)
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, setStatusLimit)
 	defer cancel()
 	table := n.meta.Table()
 	report := &status.Report{Switch: table.Sites().Switch, Site: adminapi.SiteStatus{Number: n.opt.Site, Name: n.opt.SiteName, Answers: true}}

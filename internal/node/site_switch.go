@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/switching"
@@ -74,7 +75,7 @@ func (n *Node) logSwitched(was, is *cmq.Sites) {
 
 // Table implements switching.Cluster.
 func (s switcher) Table(ctx context.Context) (switching.Table, error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, s.n.clock, callLimit)
 	defer cancel()
 	err := s.n.meta.Sync(ctx)
 	return s.n.meta.Table(), err
@@ -82,14 +83,14 @@ func (s switcher) Table(ctx context.Context) (switching.Table, error) {
 
 // ChangeSites implements switching.Cluster.
 func (s switcher) ChangeSites(ctx context.Context, action string, change func(*cmq.Sites) error) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, s.n.clock, callLimit)
 	defer cancel()
 	return s.n.changeSites(ctx, action, change)
 }
 
 // DoAll implements switching.Cluster.
 func (s switcher) DoAll(ctx context.Context, steps []switching.Step) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit/2)
+	ctx, cancel := clock.WithTimeout(ctx, s.n.clock, callLimit/2)
 	defer cancel()
 	var g errgroup.Group
 	g.SetLimit(stepsAtOnce)
@@ -177,7 +178,7 @@ func (s switcher) Ask(ctx context.Context, q switching.Question) (a switching.An
 	if q == (switching.Question{}) || q.Forced != nil {
 		limit = quickLimit
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := clock.WithTimeout(ctx, s.n.clock, limit)
 	defer cancel()
 	there, err := callAsJSON[switching.Answer](ctx, s.n, link.Switches, q)
 	if err != nil {
@@ -192,7 +193,7 @@ func (s switcher) Witness(ctx context.Context, sites *cmq.Sites, q witness.Quest
 	if err != nil {
 		return witness.Answer{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, quickLimit)
+	ctx, cancel := clock.WithTimeout(ctx, s.n.clock, quickLimit)
 	defer cancel()
 	conn, err := s.n.dialWitness(ctx, sites.Witness)
 	if err != nil {
@@ -211,7 +212,7 @@ func (n *Node) dialWitness(ctx context.Context, addr string) (net.Conn, error) {
 		dial = new(net.Dialer).DialContext
 	}
 	for {
-		attempt, cancel := context.WithTimeout(ctx, dialAgain)
+		attempt, cancel := clock.WithTimeout(ctx, n.clock, dialAgain)
 		conn, err := dial(attempt, "tcp", addr)
 		cancel()
 		if timeout := net.Error(nil); !errors.As(err, &timeout) || !timeout.Timeout() || ctx.Err() != nil {
@@ -239,14 +240,14 @@ func (n *Node) maskWitnessCode(sites *cmq.Sites, code []byte) (masked []byte, pa
 
 // YieldLead implements switching.Cluster.
 func (s switcher) YieldLead(ctx context.Context, order cmq.SwitchID) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, s.n.clock, callLimit)
 	defer cancel()
 	return s.n.yieldLead(ctx, order)
 }
 
 // TakeLead implements switching.Cluster.
 func (s switcher) TakeLead(ctx context.Context, order cmq.SwitchID) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, s.n.clock, callLimit)
 	defer cancel()
 	return s.n.takeLead(ctx, order)
 }
@@ -258,4 +259,4 @@ func (s switcher) Term() time.Duration { return s.n.opt.LeaseTerm }
 func (s switcher) Now() int64 { return s.n.clock.Now().UnixMilli() }
 
 // Rest implements switching.Cluster.
-func (switcher) Rest(ctx context.Context, d time.Duration) { pause(ctx, d, nil) }
+func (s switcher) Rest(ctx context.Context, d time.Duration) { clock.Wait(ctx, s.n.clock, d, nil) }

@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -24,7 +25,7 @@ func spaceLevel(o *Storage, s vfs.Space) set.Space {
 
 // watchSpace tells every replica how full the disk is.
 func (n *Node) watchSpace() {
-	ticker := time.NewTicker(spaceInterval)
+	ticker := clock.NewTicker(n.clock, spaceInterval)
 	defer ticker.Stop()
 	last := set.SpaceOK
 	for {

@@ -1,11 +1,11 @@
 package node
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -85,7 +85,7 @@ func (n *Node) placeQueues() {
 
 // takeStep begins or cancels a relocation, and reports whether it could.
 func (n *Node) takeStep(step *controller.Step) bool {
-	ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
 	var err error
 	if step.Relocate != nil {

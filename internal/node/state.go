@@ -19,7 +19,7 @@ import (
 
 // serveState serves GET /debug/state.
 func (n *Node) serveState(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), liveLimit)
+	ctx, cancel := requestContext(r, liveLimit)
 	defer cancel()
 	w.Header().Set("Content-Type", "application/json")
 	enc := json.NewEncoder(w)

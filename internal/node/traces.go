@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/datadir"
@@ -65,7 +66,7 @@ func (n *Node) traceRoom() (limit int64, full bool) {
 
 // fillTraces closes the gaps in the index of a replica, for as long as this node has it.
 func (n *Node) fillTraces(h *hosted) {
-	for wait := gapsPause; h.ctx.Err() == nil; pause(h.ctx, wait, nil) {
+	for wait := gapsPause; h.ctx.Err() == nil; clock.Wait(h.ctx, n.clock, wait, nil) {
 		gaps, filled := h.traces.Gaps(), false
 		for _, gap := range gaps {
 			filled = n.fillGap(h, gap) || filled
@@ -82,8 +83,8 @@ func (n *Node) fillTraces(h *hosted) {
 }
 
 // scrubTraces checks one file after the other of the index of a replica.
-func (h *hosted) scrubTraces() {
-	for next := uint64(0); h.ctx.Err() == nil; pause(h.ctx, traceScrubPause, nil) {
+func (n *Node) scrubTraces(h *hosted) {
+	for next := uint64(0); h.ctx.Err() == nil; clock.Wait(h.ctx, n.clock, traceScrubPause, nil) {
 		next = h.traces.Scrub(next)
 	}
 }
@@ -102,7 +103,7 @@ func (n *Node) fillGap(h *hosted, gap trace.Span) bool {
 		for _, number := range []uint64{uint64(h.id), gap.From, gap.To} {
 			question = binary.AppendUvarint(question, number)
 		}
-		ctx, cancel := context.WithTimeout(h.ctx, callLimit)
+		ctx, cancel := clock.WithTimeout(h.ctx, n.clock, callLimit)
 		answer, err := cmq.Await(ctx, func(done func([]byte, error)) cmq.Pending { return peerCalls{n}.Start(peer, question, done, nil) })
 		cancel()
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/datadir"
 )
@@ -76,7 +77,7 @@ func (n *Node) reportUsage() {
 		if slices.ContainsFunc(table.Sets(), func(s *cmq.Set) bool { return slices.Contains(s.Wanted, n.opt.ID) }) {
 			pause = fillingPause
 		}
-		ctx, cancel := context.WithTimeout(n.ctx, callLimit)
+		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 		if err := n.exchangeUsage(ctx); err != nil {
 			n.log.Debug("nobody could be told what this node holds", "err", err)
 			pause, wait = wait, min(2*wait, usagePause)

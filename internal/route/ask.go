@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/mutant"
 	"github.com/opencmq/cmq/internal/route/search"
@@ -59,7 +60,7 @@ func (r *Router) StartHere(set cmq.SetID, req cmq.Request, done func(*cmq.Reply,
 
 // ask begins the search.
 func (q *question) ask(req cmq.Request) {
-	v, now := q.view(), time.Now()
+	v, now := q.view(), clock.Instant(q.r.cfg.Clock)
 	q.follow(q.search.Begin(q.set, req, q.r.cfg.LeaderWait, &v, now), now)
 }
 
@@ -174,7 +175,7 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 			q.r.refresh()
 		}
 		if a != &q.first {
-			q.noteSearch(time.Now(), true)
+			q.noteSearch(clock.Instant(q.r.cfg.Clock), true)
 		}
 		q.replied(reply)
 		return
@@ -187,7 +188,7 @@ func (q *question) answered(a *attempt, reply *cmq.Reply, err error) {
 	if !errors.Is(err, cmq.ErrBusy) {
 		known.CompareAndSwap(uint64(a.node), 0)
 	}
-	v, now := q.view(), time.Now()
+	v, now := q.view(), clock.Instant(q.r.cfg.Clock)
 	q.follow(q.search.Failed(err, &v, now), now)
 }
 
@@ -197,7 +198,7 @@ func (q *question) replied(reply *cmq.Reply) {
 		q.done(q.search.Settle(reply))
 		return
 	}
-	switch req, shares := q.search.Request(time.Now()), sharesElsewhere(reply); {
+	switch req, shares := q.search.Request(clock.Instant(q.r.cfg.Clock)), sharesElsewhere(reply); {
 	case search.Elsewhere(reply) && search.Crosses(req):
 		q.goOver(nil)
 	case len(shares) > 0:
@@ -223,7 +224,7 @@ func (q *question) rest(d time.Duration) {
 
 // goOn ends a rest.
 func (q *question) goOn(another bool) {
-	v, now := q.view(), time.Now()
+	v, now := q.view(), clock.Instant(q.r.cfg.Clock)
 	q.follow(q.search.Rested(another, &v, now), now)
 }
 
@@ -245,7 +246,7 @@ func (q *question) Cancel() {
 type rests struct {
 	changes atomic.Uint64 // of leaders; grows under mu
 	mu      sync.Mutex
-	open    map[*question]*time.Timer
+	open    map[*question]clock.Timer
 }
 
 // enter lets a question rest, unless another node leads since it looked.
@@ -256,9 +257,9 @@ func (r *rests) enter(q *question, d time.Duration) bool {
 		return false
 	}
 	if r.open == nil {
-		r.open = make(map[*question]*time.Timer)
+		r.open = make(map[*question]clock.Timer)
 	}
-	r.open[q] = time.AfterFunc(d, func() {
+	r.open[q] = q.r.cfg.Clock.AfterFunc(d, func() {
 		if r.leave(q) {
 			q.goOn(false)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
@@ -33,7 +34,7 @@ type call struct {
 // Start carries out a call about messages at the queue with this name, or the topic if it is a Publish, and gives done the
 // answer, see cmq.Pending. Kinds are those of access.Messages. A refusal is an error. The call is the router's until then.
 func (r *Router) Start(by cmq.Caller, owner, name string, what cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
-	c := &call{owner: owner, name: name, req: cmq.Request{Call: what, By: by}, done: done, began: time.Now()}
+	c := &call{owner: owner, name: name, req: cmq.Request{Call: what, By: by}, done: done, began: clock.Instant(r.cfg.Clock)}
 	c.r, c.question.done, c.wait = r, c.answered, c.req.Wait()
 	switch what := what.(type) {
 	case *cmq.Prepare:

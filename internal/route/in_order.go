@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -18,7 +19,7 @@ func (c *call) receiveInOrder(ctx context.Context, t *tour, until time.Time) (*c
 		if err != nil {
 			return nil, err
 		}
-		ask, left := *c.req.Call.(*cmq.Receive), max(time.Until(until), 0)
+		ask, left := *c.req.Call.(*cmq.Receive), max(clock.Until(c.r.cfg.Clock, until), 0)
 		ask.Wait, ask.Probe = min(left, lookAgain), left > lookAgain || ask.Probe
 		reply, err := t.ask(ctx, shard, cmq.Request{Call: &ask, By: c.req.By})
 		if err != nil || len(reply.Messages) > 0 || left <= lookAgain {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
@@ -71,7 +72,7 @@ func (c *call) receive(ctx context.Context, t *tour) (*cmq.Reply, error) {
 	case 0:
 		return nil, noShards(t.q)
 	case 1:
-		return t.ask(ctx, t.q.Shards[0], c.req.Waiting(time.Until(until)))
+		return t.ask(ctx, t.q.Shards[0], c.req.Waiting(clock.Until(c.r.cfg.Clock, until)))
 	}
 	if t.q.Ordered() {
 		return c.receiveInOrder(ctx, t, until)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 	"github.com/opencmq/cmq/internal/route/search"
@@ -63,10 +64,10 @@ func (r *Router) dropHere(ctx context.Context, req cmq.Request) (*cmq.Reply, err
 // locate is layout.Find in a fresh table. A shard that is to be opened is waited for: the site that leads knows of it before this one.
 func (r *Router) locate(ctx context.Context, req cmq.Request) (cmq.Shard, *cmq.Queue) {
 	shard, q := layout.Find(r.cfg.Meta.Table(), req.Shard)
-	for until := time.Now().Add(adoptionWait); q == nil; {
+	for until := clock.Instant(r.cfg.Clock).Add(adoptionWait); q == nil; {
 		r.syncBriefly(ctx)
 		shard, q = layout.Find(r.cfg.Meta.Table(), req.Shard)
-		if q != nil || req.Call.Kind() != cmq.KindOpenShard || time.Now().After(until) || sleep(ctx, adoptionWait/40) != nil {
+		if q != nil || req.Call.Kind() != cmq.KindOpenShard || clock.Instant(r.cfg.Clock).After(until) || clock.Sleep(ctx, r.cfg.Clock, adoptionWait/40) != nil {
 			break
 		}
 	}
@@ -129,7 +130,7 @@ func (r *Router) ServeSite(payload []byte, reply func([]byte, error) bool) cmq.P
 
 // goOver goes on with a request that this site's set has refused, or that has found no leader.
 func (q *question) goOver(noLeader error) {
-	c := q.search.Cross(noLeader, time.Now())
+	c := q.search.Cross(noLeader, clock.Instant(q.r.cfg.Clock))
 	q.goOnWith(func(ctx context.Context) (*cmq.Reply, error) { return q.r.cross(ctx, q.set, c) })
 }
 
@@ -147,11 +148,11 @@ func (q *question) goOnWith(find func(context.Context) (*cmq.Reply, error)) {
 
 // cross does what a search.Crossing says.
 func (r *Router) cross(ctx context.Context, set cmq.SetID, c *search.Crossing) (reply *cmq.Reply, err error) {
-	for turn := (search.Turn{There: true}); !turn.Over; turn = c.Answered(reply, err, r.cfg.OtherSite.Down(), time.Now()) {
+	for turn := (search.Turn{There: true}); !turn.Over; turn = c.Answered(reply, err, r.cfg.OtherSite.Down(), clock.Instant(r.cfg.Clock)) {
 		if turn.There {
-			reply, err = r.There(ctx, c.Request(time.Now()))
-		} else if err = sleep(ctx, turn.Rest); err == nil {
-			reply, err = r.DoHere(ctx, set, c.Request(time.Now()))
+			reply, err = r.There(ctx, c.Request(clock.Instant(r.cfg.Clock)))
+		} else if err = clock.Sleep(ctx, r.cfg.Clock, turn.Rest); err == nil {
+			reply, err = r.DoHere(ctx, set, c.Request(clock.Instant(r.cfg.Clock)))
 		}
 		if err != nil && ctx.Err() != nil {
 			return nil, ctx.Err()

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
@@ -102,7 +103,7 @@ func (p *poll) wait(ctx context.Context, until time.Time) {
 	}
 	v := p.r.vigils.join(p.r, p.q)
 	defer p.r.vigils.leave(v)
-	deadline := time.NewTimer(time.Until(until))
+	deadline := p.r.cfg.Clock.NewTimer(clock.Until(p.r.cfg.Clock, until))
 	defer deadline.Stop()
 	s := &sleeper{most: p.ask.Max, bell: make(chan ring, 1)}
 	defer v.rise(s)
@@ -117,7 +118,7 @@ func (p *poll) wait(ctx context.Context, until time.Time) {
 		case <-v.ctx.Done():
 			p.ended = context.Cause(v.ctx)
 		case <-ctx.Done():
-		case <-deadline.C:
+		case <-deadline.C():
 			return
 		}
 	}
@@ -171,7 +172,7 @@ func (b *probe) receive(ctx context.Context, req cmq.Request) error {
 
 // await waits for the answer to a probe, and reports whether that came. One that stalls goes on by itself.
 func (p *poll) await(ctx context.Context, b *probe) bool {
-	ticker := time.NewTicker(stall / stallTicks)
+	ticker := clock.NewTicker(p.r.cfg.Clock, stall/stallTicks)
 	defer ticker.Stop()
 	answers := &p.r.answers[b.shard.Set&cmq.MaxSetID]
 	for heard, silent := answers.Load(), 0; !p.over(ctx); {
@@ -219,7 +220,8 @@ func (p *poll) take(b *probe) {
 
 // emptiness remembers when shards had nothing for a receive. Few share their place, and then only the order of probes suffers.
 type emptiness struct {
-	began time.Time
+	clock clock.Clock
+	began time.Duration         // by clock.Mono
 	until [1 << 10]atomic.Int64 // since began
 }
 
@@ -229,9 +231,9 @@ func (e *emptiness) of(shard cmq.ShardID) *atomic.Int64 {
 
 // note lets the shard be taken for empty for so long.
 func (e *emptiness) note(shard cmq.ShardID, d time.Duration) {
-	e.of(shard).Store(int64(time.Since(e.began) + d))
+	e.of(shard).Store(int64(e.clock.Mono() - e.began + d))
 }
 
 func (e *emptiness) has(shard cmq.ShardID) bool {
-	return time.Since(e.began) < time.Duration(e.of(shard).Load())
+	return e.clock.Mono()-e.began < time.Duration(e.of(shard).Load())
 }

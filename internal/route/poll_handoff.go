@@ -41,7 +41,7 @@ func (r *Router) LeaderChanged(set cmq.SetID, leader cmq.NodeID) {
 	if len(left) == 0 {
 		return
 	}
-	time.AfterFunc(handOverGrace, func() {
+	r.cfg.Clock.AfterFunc(handOverGrace, func() {
 		for _, p := range left {
 			p.recall()
 		}

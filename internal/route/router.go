@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/slow"
 )
@@ -98,6 +99,7 @@ type Config struct {
 	Controllers []cmq.NodeID
 	// LeaderWait bounds the search for a set's leader: 8 s if zero.
 	LeaderWait time.Duration
+	Clock      clock.Clock    // the real clock if nil
 	Logger     *slog.Logger   // slog.Default if nil
 	Slow       *slow.Recorder // is told of clients' requests that look for a leader for long; nil: nobody is
 }
@@ -148,5 +150,9 @@ func New(cfg Config) *Router {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	return &Router{cfg: cfg, log: cfg.Logger, empty: emptiness{began: time.Now()}, vigils: vigils{of: make(map[cmq.QueueID]*vigil)}}
+	cfg.Clock = clock.OrReal(cfg.Clock)
+	return &Router{
+		cfg: cfg, log: cfg.Logger,
+		empty: emptiness{clock: cfg.Clock, began: cfg.Clock.Mono()}, vigils: vigils{of: make(map[cmq.QueueID]*vigil)},
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 	"github.com/opencmq/cmq/internal/route/search"
@@ -85,12 +86,12 @@ func (t *tour) eachBy(ctx context.Context, order func(a, b cmq.Shard) int, visit
 // goOn takes a refusal, and returns when it is time to ask again.
 func (t *tour) goOn(ctx context.Context, refusal error) error {
 	t.unclear = t.unclear || errors.Is(refusal, cmq.ErrUnknownOutcome)
-	step := t.trail.Refused(t.r.cfg.Meta.Table(), t.q, time.Now())
+	step := t.trail.Refused(t.r.cfg.Meta.Table(), t.q, clock.Instant(t.r.cfg.Clock))
 	switch {
 	case step.Err != nil:
 		return step.Err
 	case step.Queue == nil:
-		if err := sleep(ctx, step.Rest); err != nil {
+		if err := clock.Sleep(ctx, t.r.cfg.Clock, step.Rest); err != nil {
 			return err
 		}
 		step.Queue = t.trail.Next(t.r.cfg.Meta.Table(), t.q)
@@ -102,17 +103,6 @@ func (t *tour) goOn(ctx context.Context, refusal error) error {
 	}
 	t.q = step.Queue
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // settle makes the answer to the request of what came of the tour.
@@ -130,7 +120,7 @@ func (t *tour) settle(req cmq.Request, reply *cmq.Reply, err error) (*cmq.Reply,
 // it was not opened yet: then that is done, and the request is put once more. req.Shard and req.Epoch are filled in.
 func (t *tour) ask(ctx context.Context, shard cmq.Shard, req cmq.Request) (*cmq.Reply, error) {
 	req.Shard, req.Epoch = shard.ID, layout.EpochFor(t.q, req.Call)
-	began := time.Now()
+	began := clock.Instant(t.r.cfg.Clock)
 	reply, err := refused(t.r.Do(ctx, shard.Set, req))
 	if !errors.Is(err, cmq.ErrQueueNotExist) {
 		return reply, err
@@ -142,7 +132,7 @@ func (t *tour) ask(ctx context.Context, shard cmq.Shard, req cmq.Request) (*cmq.
 	if err != nil {
 		return nil, err
 	}
-	return refused(t.r.Do(ctx, shard.Set, req.Waiting(req.Wait()-time.Since(began))))
+	return refused(t.r.Do(ctx, shard.Set, req.Waiting(req.Wait()-clock.Since(t.r.cfg.Clock, began))))
 }
 
 // confirm gives the queue as of now, if that has the tour's layout: only then does it mean anything that a set misses a shard.
@@ -163,7 +153,7 @@ func (t *tour) confirm(ctx context.Context) (*cmq.Queue, error) {
 
 // atTopic carries out a request for the shard of a topic, or of one of its subscriptions, and returns its refusals as errors.
 func (t *tour) atTopic(ctx context.Context, req cmq.Request) (reply *cmq.Reply, err error) {
-	wait, began := req.Wait(), time.Now()
+	wait, began := req.Wait(), clock.Instant(t.r.cfg.Clock)
 	err = t.repeat(ctx, func() error {
 		set := t.q.Shards[0].Set
 		reply, err = refused(t.r.Do(ctx, set, req))
@@ -171,7 +161,7 @@ func (t *tour) atTopic(ctx context.Context, req cmq.Request) (reply *cmq.Reply, 
 			return answers(set, req, reply)
 		}
 		if wait > 0 {
-			req = req.Waiting(wait - time.Since(began))
+			req = req.Waiting(wait - clock.Since(t.r.cfg.Clock, began))
 		}
 		if missing(err) {
 			if _, doubt := t.confirm(ctx); doubt != nil {
@@ -225,7 +215,7 @@ func (r *Router) refresh() {
 
 // syncBriefly brings the table up to date if that can be done soon.
 func (r *Router) syncBriefly(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, refreshWait)
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, refreshWait)
 	defer cancel()
 	if err := r.cfg.Meta.Sync(ctx); err != nil {
 		r.log.Debug("no news of the metadata; requests follow relocations by the old table", "err", err)

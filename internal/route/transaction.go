@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
@@ -108,7 +108,7 @@ func (c *call) queries(ctx context.Context, t *tour) (*cmq.Reply, error) {
 	}
 	all, until := &cmq.Reply{}, c.began.Add(c.wait)
 	err := atOnce(ctx, t.q.Shards, func(ctx context.Context, shard cmq.Shard) (*cmq.Reply, error) {
-		return t.ask(ctx, shard, c.req.Waiting(time.Until(until)))
+		return t.ask(ctx, shard, c.req.Waiting(clock.Until(c.r.cfg.Clock, until)))
 	}, func(_ cmq.Shard, reply *cmq.Reply) (enough bool) {
 		all.Queries = append(all.Queries, reply.Queries...)
 		return len(all.Queries) > 0

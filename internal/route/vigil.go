@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
@@ -154,7 +155,7 @@ func (v *vigil) watch(t *tour, at place) {
 }
 
 func (v *vigil) rest(d time.Duration) {
-	_ = sleep(v.ctx, d) // the watcher sees next that the vigil is over
+	_ = clock.Sleep(v.ctx, v.r.cfg.Clock, d) // the watcher sees next that the vigil is over
 }
 
 // awaitSleeper waits until there is a poll to be woken; false: the vigil is over.

@@ -175,7 +175,7 @@ func (h *Host) Stop(ctx context.Context) {
 // handOver asks until another node leads: the one that was asked may have gone itself, and one that stands needs this node's
 // vote. It ends when nobody could be asked for an election timeout.
 func (h *Host) handOver(ctx context.Context) {
-	tick := time.NewTicker(TickInterval)
+	tick := clock.NewTicker(h.cfg.Clock, TickInterval)
 	defer tick.Stop()
 	for vain := 0; vain <= h.r.cfg.ElectionTicks; vain++ {
 		changed := h.Changed()
@@ -206,9 +206,9 @@ func (h *Host) handOver(ctx context.Context) {
 
 func (h *Host) loop(ctx context.Context) {
 	defer h.done.Done()
-	ticker := time.NewTicker(TickInterval)
+	ticker := clock.NewTicker(h.cfg.Clock, TickInterval)
 	defer ticker.Stop()
-	timer := time.NewTimer(time.Hour)
+	timer := h.cfg.Clock.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		var ticked bool
@@ -217,7 +217,7 @@ func (h *Host) loop(ctx context.Context) {
 			h.close()
 			return
 		case <-h.wake:
-		case <-timer.C:
+		case <-timer.C():
 		case <-ticker.C:
 			ticked = true
 		}
@@ -322,10 +322,10 @@ func (h *Host) pauser(ctx context.Context) func(time.Duration) error {
 		if d <= 0 {
 			return ctx.Err()
 		}
-		timer := time.NewTimer(d)
+		timer := h.cfg.Clock.NewTimer(d)
 		defer timer.Stop()
 		select {
-		case <-timer.C:
+		case <-timer.C():
 			return nil
 		case <-ctx.Done():
 			return errStop

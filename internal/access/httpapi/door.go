@@ -30,6 +30,8 @@ type Config struct {
 	Clock   func() time.Time // time.Now; only for the window of time stamps
 	Logger  *slog.Logger     // slog.Default
 
+	NodeClock clock.Clock // for quotas and the expiry of access keys: the real clock
+
 	Protocols []cmq.Protocol // that subscriptions may have: queue, http and function
 
 	// Endpoint refuses a URL that this server never delivers to, as far as the URL itself shows it; nil: any. What an agent
@@ -66,6 +68,7 @@ type Config struct {
 
 // Door is the HTTP door. It may be used by many goroutines.
 type Door struct {
+	clock       clock.Clock
 	config      Config
 	verifier    *auth.Verifier
 	calls       sync.Pool // *call
@@ -95,8 +98,9 @@ func New(config Config) *Door {
 	if config.Logger == nil {
 		config.Logger = slog.Default()
 	}
+	nodeClock := clock.OrReal(config.NodeClock)
 	if config.Quotas == nil {
-		config.Quotas = quota.NewKeeper(clock.Real())
+		config.Quotas = quota.NewKeeper(nodeClock)
 	}
 	if config.Polls == nil {
 		config.Polls = access.NewPolls(100_000)
@@ -114,8 +118,10 @@ func New(config Config) *Door {
 	orDefault(&config.MaxBodyMemory, 256<<20)
 	orDefault(&config.MaxConns, 20_000)
 	orDefault(&config.MaxConnsPerIP, config.MaxConns)
-	d := &Door{config: config}
-	d.verifier = auth.NewVerifier(auth.Config{Keys: config.Keys, Window: config.Window, Clock: config.Clock, Aliases: config.Hosts, AppIDOwner: config.AppIDOwner})
+	d := &Door{config: config, clock: nodeClock}
+	d.verifier = auth.NewVerifier(auth.Config{
+		Keys: config.Keys, Window: config.Window, Clock: config.Clock, NodeClock: config.NodeClock, Aliases: config.Hosts, AppIDOwner: config.AppIDOwner,
+	})
 	d.conns = conns{quotas: config.Quotas, all: make(map[net.Conn]*member), perIP: make(map[netip.Addr]int)}
 	return d
 }

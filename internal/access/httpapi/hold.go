@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/quota"
 )
 
@@ -21,14 +22,14 @@ func (c *call) hold(e *quota.Excess) error {
 		c.wakes = p.Conn
 	}
 	h := &held{done: func() { c.take(nil, refusal) }}
-	h.timer = time.AfterFunc(e.Hold, h.done)
+	h.timer = c.door.clock.AfterFunc(e.Hold, h.done)
 	c.pending = h
 	return errStarted
 }
 
 // held is an answer that is put off.
 type held struct {
-	timer *time.Timer
+	timer clock.Timer
 	done  func()
 }
 

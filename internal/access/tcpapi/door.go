@@ -27,6 +27,7 @@ type Config struct {
 	Producers *access.Producers
 
 	Limits cmq.Limits    // cmq.DefaultLimits
+	Clock  clock.Clock   // for quotas and the expiry of access keys: the real clock
 	Logger *slog.Logger  // slog.Default
 	Polls  *access.Polls // shared with other doors; 100,000 open polls
 	Quotas *quota.Keeper // shared with other doors; nobody has any
@@ -68,8 +69,9 @@ func New(config Config) *Door {
 	if config.Logger == nil {
 		config.Logger = slog.Default()
 	}
+	config.Clock = clock.OrReal(config.Clock)
 	if config.Quotas == nil {
-		config.Quotas = quota.NewKeeper(clock.Real())
+		config.Quotas = quota.NewKeeper(config.Clock)
 	}
 	if config.Polls == nil {
 		config.Polls = access.NewPolls(100_000)
@@ -83,7 +85,7 @@ func New(config Config) *Door {
 	orDefault(&config.MaxMemory, 256<<20)
 	orDefault(&config.MaxJoined, mostJoined)
 	return &Door{
-		config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys}), census: newCensus(),
+		config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys, NodeClock: config.Clock}), census: newCensus(),
 		maxFrame: 16*int(config.Limits.MaxMsgSize.Max) + 64<<10,
 	}
 }

@@ -34,7 +34,7 @@ func (c *conn) wait(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	over := false
-	timer := time.AfterFunc(d, func() {
+	timer := c.door.config.Clock.AfterFunc(d, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		over = true

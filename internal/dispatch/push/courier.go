@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/push/course"
 )
@@ -27,7 +28,7 @@ func (c *courier) change(o Outlet) {
 	c.mu.Lock()
 	c.outlet = o
 	c.course.Change(o.Subscription)
-	c.course.Share(o.Shared, time.Now())
+	c.course.Share(o.Shared, clock.Instant(c.d.cfg.Clock))
 	c.mu.Unlock()
 	c.changed()
 }
@@ -51,7 +52,7 @@ func (c *courier) run() {
 	defer c.d.lanes.Done()
 	for c.ctx.Err() == nil {
 		c.mu.Lock()
-		step := c.course.Next(time.Now())
+		step := c.course.Next(clock.Instant(c.d.cfg.Clock))
 		c.mu.Unlock()
 		if step.Ask.Call == nil {
 			c.pause(step.Until)
@@ -66,7 +67,7 @@ func (c *courier) run() {
 func (c *courier) begin(reply *cmq.Reply, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, t := range c.course.Answered(time.Now(), reply, err) {
+	for _, t := range c.course.Answered(clock.Instant(c.d.cfg.Clock), reply, err) {
 		c.d.tries.Add(1)
 		go c.try(c.outlet.Topic, t)
 	}
@@ -76,9 +77,9 @@ func (c *courier) begin(reply *cmq.Reply, err error) {
 func (c *courier) pause(until time.Time) {
 	var at <-chan time.Time
 	if !until.IsZero() {
-		t := time.NewTimer(time.Until(until))
+		t := c.d.cfg.Clock.NewTimer(clock.Until(c.d.cfg.Clock, until))
 		defer t.Stop()
-		at = t.C
+		at = t.C()
 	}
 	select {
 	case <-c.ctx.Done():

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/push/course"
 )
@@ -30,7 +31,8 @@ type Outlet struct {
 type Config struct {
 	Do      Do
 	Targets map[cmq.Protocol]Target
-	Agent   string // whose subscriptions these are; empty: those that the cluster delivers itself
+	Agent   string      // whose subscriptions these are; empty: those that the cluster delivers itself
+	Clock   clock.Clock // the real clock if nil
 	Logger  *slog.Logger
 }
 
@@ -60,6 +62,7 @@ type Dispatcher struct {
 
 // New makes a Dispatcher without subscriptions. Close ends it.
 func New(cfg Config) *Dispatcher {
+	cfg.Clock = clock.OrReal(cfg.Clock)
 	d := &Dispatcher{cfg: cfg, byShard: make(map[cmq.ShardID]*courier)}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
@@ -110,7 +113,7 @@ func (d *Dispatcher) Update(outlets []Outlet) {
 
 func (d *Dispatcher) open(shard cmq.ShardID, o Outlet) {
 	c := &courier{d: d, set: o.Set, wake: make(chan struct{}, 1), course: course.New(o.Subscription), outlet: o}
-	c.course.Share(o.Shared, time.Now())
+	c.course.Share(o.Shared, clock.Instant(d.cfg.Clock))
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c
 	d.lanes.Add(1)
@@ -136,7 +139,7 @@ func (d *Dispatcher) Close(ctx context.Context) {
 
 // call carries out a request; a refusal is an error too.
 func (d *Dispatcher) call(ctx context.Context, set cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, req.Wait()+callLimit)
+	ctx, cancel := clock.WithTimeout(ctx, d.cfg.Clock, req.Wait()+callLimit)
 	defer cancel()
 	reply, err := d.cfg.Do(ctx, set, req)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/push/course"
 )
@@ -507,5 +508,25 @@ func TestTopicMovesWithinTheNode(t *testing.T) {
 		r.Update(r.outlets)
 		synctest.Wait()
 		require.Len(t, e.seen, 1)
+	})
+}
+
+// TestPausesFollowTheConfiguredClock: the dispatcher repeats a failed receive when its own clock has advanced, however much real time passes.
+func TestPausesFollowTheConfiguredClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, receives := clock.NewManual(time.Now()), make(chan struct{}, 100)
+		d := New(Config{Clock: c, Logger: slog.New(slog.DiscardHandler), Do: func(_ context.Context, _ cmq.SetID, req cmq.Request) (*cmq.Reply, error) {
+			if req.Call.Kind() == cmq.KindReceive {
+				receives <- struct{}{}
+			}
+			return nil, cmq.ErrDropped
+		}})
+		defer d.Close(t.Context())
+		d.Update([]Outlet{{Set: 1, Topic: &cmq.Topic{Name: "t"}, Subscription: &cmq.Subscription{ID: 1, Strategy: cmq.ExponentialRetry}}})
+		after(time.Minute)
+		require.Len(t, receives, 1)
+		c.Advance(time.Minute)
+		synctest.Wait()
+		require.Len(t, receives, 2)
 	})
 }

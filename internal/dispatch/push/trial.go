@@ -3,8 +3,8 @@ package push
 import (
 	"context"
 	"math/rand/v2"
-	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -19,9 +19,9 @@ type Record struct {
 // is stored, counted or tried again; a circuit that is open, a rate and a pause of the subscription are not looked at.
 func (d *Dispatcher) Trial(ctx context.Context, o Outlet, body []byte) *cmq.Trial {
 	var r Record
-	begin := time.Now()
+	begin := clock.Instant(d.cfg.Clock)
 	f := d.test(ctx, o, body, &r)
-	t := &cmq.Trial{Taken: f == nil, Sent: r.Sent, Status: r.Status, Took: time.Since(begin)}
+	t := &cmq.Trial{Taken: f == nil, Sent: r.Sent, Status: r.Status, Took: clock.Since(d.cfg.Clock, begin)}
 	if f != nil {
 		t.Reason, t.Advice = string(f.Reason), f.advice()
 		if p := o.Subscription.Protocol; f.Reason != Invalid && (p == cmq.ProtocolMail || p == cmq.ProtocolSMS) {
@@ -37,7 +37,7 @@ func (d *Dispatcher) test(ctx context.Context, o Outlet, body []byte, r *Record)
 	if err != nil {
 		return failureOf(err)
 	}
-	m := &cmq.Message{ID: cmq.MsgID(1 + rand.Uint64N(1<<53-1)), Body: body, Enqueued: time.Now(), DequeueCount: 1, Publication: &cmq.Publication{}}
+	m := &cmq.Message{ID: cmq.MsgID(1 + rand.Uint64N(1<<53-1)), Body: body, Enqueued: d.cfg.Clock.Now(), DequeueCount: 1, Publication: &cmq.Publication{}}
 	err = target.Deliver(ctx, &Delivery{Request: rand.Uint64N(1 << 53), Topic: o.Topic, Subscription: o.Subscription, Message: m, Record: r})
 	if err != nil {
 		return failureOf(err)

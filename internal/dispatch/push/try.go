@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"time"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/dispatch/push/course"
 )
@@ -33,7 +33,7 @@ func (c *courier) try(topic *cmq.Topic, t *course.Try) {
 		o.Final, o.After, o.Answer, o.Random = f.Final, f.After, f.Public(), rand.Float64()
 	}
 	c.mu.Lock()
-	v := t.Ended(time.Now(), o)
+	v := t.Ended(clock.Instant(c.d.cfg.Clock), o)
 	c.mu.Unlock()
 	c.report(topic, t, v, err)
 	c.write(topic, t, v.Write, err)
@@ -89,13 +89,14 @@ func (c *courier) keep(t *course.Try) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		ticker := time.NewTicker(course.KeepEvery)
+		ticker := clock.NewTicker(c.d.cfg.Clock, course.KeepEvery)
 		defer ticker.Stop()
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case at := <-ticker.C:
+			case <-ticker.C:
+				at := clock.Instant(c.d.cfg.Clock)
 				reply, err := c.d.call(ctx, c.set, t.Keep())
 				c.mu.Lock()
 				t.Kept(at, reply, err)
@@ -118,16 +119,13 @@ func (c *courier) write(topic *cmq.Topic, t *course.Try, req cmq.Request, tried 
 			return
 		}
 		c.mu.Lock()
-		pause, end := t.Written(time.Now(), reply, err)
+		pause, end := t.Written(clock.Instant(c.d.cfg.Clock), reply, err)
 		c.mu.Unlock()
 		if pause == 0 {
 			c.ended(end, topic, t, tried, err)
 			return
 		}
-		select {
-		case <-time.After(pause):
-		case <-c.d.ctx.Done():
-		}
+		clock.Wait(c.d.ctx, c.d.cfg.Clock, pause, nil)
 	}
 }
 

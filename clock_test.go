@@ -1,0 +1,107 @@
+package cmq_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// realTimeCalls read the time of the machine or wait for it. A node uses its clock.Clock instead, so that a test can advance it.
+var realTimeCalls = []string{
+	"time.Now", "time.Since", "time.Until", "time.Sleep", "time.After", "time.AfterFunc", "time.NewTimer", "time.NewTicker", "time.Tick",
+	"context.WithTimeout", "context.WithTimeoutCause", "context.WithDeadline", "context.WithDeadlineCause", "clock.Real", "unix.ClockGettime",
+}
+
+// mayUseRealTime lists, by reason, the files and packages below internal/ that may make those calls.
+// Before adding a place, consider a test that advances the node's clock by 90 days while requests are in flight. Real time is right only if the
+// other side does not follow that clock.
+var mayUseRealTime = map[string][]string{
+	"implements the real clock": {"clock"},
+	"does not run in a node":    {"agent", "backup/worker.go", "backup/s3.go", "doctor", "recovery", "site/witness", "stdio", "access/accesstest"},
+	"socket deadlines and timeouts of network I/O": {
+		"access/http1", "access/tlsconn", "access/httpapi/peer.go", "access/tcpapi/conn.go", "access/tcpapi/door.go", "access/tcpapi/frame.go",
+		"access/tcpapi/outbox.go", "console/console.go", "set/transport", "site/link", "dispatch/push/mail", "dispatch/push/web/client.go",
+		"node/pushing.go", "node/test_delivery.go",
+	},
+	"timeout of a request of a client or operator, which must not fail because the node's clock is advanced meanwhile": {
+		"access/guard.go", "access/httpapi/await.go", "access/httpapi/call.go", "access/httpapi/cloud.go", "access/httpapi/door.go", "access/httpapi/hold.go",
+		"access/httpapi/receive_message.go", "access/tcpapi/request.go", "console/visit.go", "node/real_time.go",
+		"route/agent.go", "route/load.go", "route/shared.go", "route/trace.go",
+	},
+	"time in signatures, which the other side compares with real time": {
+		"auth/verify.go", "alarm/notify/sender.go", "console/operate.go", "dispatch/push/web/function.go", "dispatch/push/web/message.go",
+	},
+	"validity of TLS certificates":                                        {"set/transport/proof"},
+	"lifetime of a cookie, which the browser measures in real time":       {"console/session.go"},
+	"spans, which a collector merges with those of clients":               {"trace/otlp"},
+	"silence of other nodes, which the transport measures at its sockets": {"node/contact.go"},
+	"leases, which the other site and the witness measure in real time":   {"node/site_fence_linux.go", "node/site_fence_other.go"},
+	"garbage collection, which belongs to the process":                          {"node/memory.go"},
+}
+
+// checkRealTime lists the uses of real time that allowed does not cover, and the entries of allowed that cover none.
+func checkRealTime(all []source, allowed map[string][]string) (findings []string) {
+	var places []string
+	for _, list := range allowed {
+		places = append(places, list...)
+	}
+	used := map[string]bool{}
+	for _, s := range all {
+		if s.test || !strings.HasPrefix(s.name, "internal/") {
+			continue
+		}
+		i := slices.IndexFunc(places, func(p string) bool { return s.name == "internal/"+p || covers("internal/"+p, s.dir()) })
+		for n := range ast.Preorder(s.file) {
+			selector, ok := n.(*ast.SelectorExpr)
+			if !ok {
+				continue
+			}
+			pkg, ok := selector.X.(*ast.Ident)
+			if !ok || !slices.Contains(realTimeCalls, pkg.Name+"."+selector.Sel.Name) {
+				continue
+			}
+			if i < 0 {
+				findings = append(findings, s.name+": uses "+pkg.Name+"."+selector.Sel.Name+"; use the node's clock (internal/clock)")
+			} else {
+				used[places[i]] = true
+			}
+		}
+	}
+	for _, p := range places {
+		if !used[p] {
+			findings = append(findings, p+": does not use real time; remove it from the list")
+		}
+	}
+	return findings
+}
+
+func TestNodeUsesRealTimeOnlyWhereListed(t *testing.T) {
+	require.Empty(t, checkRealTime(sources(t, "."), mayUseRealTime))
+}
+
+func TestRealTimeCheckFindsViolations(t *testing.T) {
+	var all []source
+	for name, code := range map[string]string{
+		"internal/a/listed.go":    "var _ = time.Now()",
+		"internal/a/value.go":     "var now = time.Now",
+		"internal/a/a_test.go":    "var _ = time.Now()",
+		"internal/b/listed.go":    "var _ = clock.Real()",
+		"internal/b/c/timeout.go": "var _, _ = context.WithTimeout(nil, time.Second)",
+		"internal/d/clock.go":     "var _ = n.clock.Now()",
+		"cmd/tool/main.go":        "var _ = time.Now()",
+	} {
+		file, err := parser.ParseFile(token.NewFileSet(), name, "package p\n"+code, 0)
+		require.NoError(t, err)
+		all = append(all, source{name: name, test: strings.HasSuffix(name, "_test.go"), file: file})
+	}
+	require.ElementsMatch(t, []string{
+		"internal/a/value.go: uses time.Now; use the node's clock (internal/clock)",
+		"internal/b/c/timeout.go: uses context.WithTimeout; use the node's clock (internal/clock)",
+		"d: does not use real time; remove it from the list",
+	}, checkRealTime(all, map[string][]string{"reason": {"a/listed.go", "b", "d"}}))
+}
