@@ -50,7 +50,7 @@ type Node struct {
 	identity  atomic.Pointer[datadir.Identity] // what the directory says of itself
 	promising sync.Mutex                       // held while a node without a cluster agrees to found one
 
-	expecting sync.Mutex
+	expecting chan struct{}         // lock of expected; a channel, because it is held while set 0 is asked and a request must be able to give up
 	expected  map[string]cmq.NodeID // numbers that this node has given to those who are to join, by their peer addresses
 
 	board      *controller.Board
@@ -120,7 +120,7 @@ func Start(opt Options) (*Node, error) {
 	n := &Node{
 		opt: opt, fs: opt.FS, clock: opt.Clock, life: rand.Uint64(),
 		board: controller.NewBoard(), sets: newSets(), leads: make(chan struct{}, 1), left: make(chan struct{}, 1), trials: make(chan struct{}, mostTrials),
-		heeded: make(chan struct{}), spoke: make(chan struct{}, 1), reread: make(chan struct{}, 1),
+		heeded: make(chan struct{}), spoke: make(chan struct{}, 1), reread: make(chan struct{}, 1), expecting: make(chan struct{}, 1),
 	}
 	n.vault.ring = opt.Secret
 	n.fill.every = fillSample * opt.Monitor.Interval

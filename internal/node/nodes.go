@@ -256,8 +256,12 @@ func (n *Node) changeNode(ctx context.Context, c *adminapi.NodeChange) error {
 
 // expect finds a number for a node that is to join, and reserves it. Whoever asks again for the same address gets the same.
 func (n *Node) expect(ctx context.Context, c *adminapi.NodeChange) error {
-	n.expecting.Lock()
-	defer n.expecting.Unlock()
+	select {
+	case n.expecting <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-n.expecting }()
 	if id := n.expected[c.Peer]; id != 0 && n.meta.Table().Node(id) == nil && !n.meta.Table().StateOf(id).Removed {
 		c.Node = id
 		return nil
