@@ -1,9 +1,16 @@
+//go:build integration
+
 package upgrade
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"flag"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,26 +18,103 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// buildRelease compiles the program of a release from the sources in testdata.
-func buildRelease(t *testing.T, release string) string {
-	dir := t.TempDir()
-	archive, err := os.Open(filepath.Join("testdata", "cmq-"+release+".tar.gz"))
-	require.NoError(t, err)
-	defer archive.Close()
-	unpack := exec.Command("tar", "xz", "-C", dir)
-	unpack.Stdin = archive
-	out, err := unpack.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	binary := filepath.Join(dir, "cmq-"+release)
-	compile := exec.Command("go", "build", "-buildvcs=false", "-o", binary, "./cmd/cmq")
-	compile.Dir, compile.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
-	out, err = compile.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return binary
+// release is a released version of cmq, from which the tests upgrade.
+type release struct {
+	version string
+	build   func() (binary string, err error)
 }
 
-func buildThis(t *testing.T) string {
-	binary, err := cluster.Build(t.TempDir())
+var (
+	release01 = newRelease("0.1.0")
+	release02 = newRelease("0.2.0")
+)
+
+// scratch is a directory that lasts for the run.
+var scratch string
+
+var buildThis = sync.OnceValues(func() (string, error) { return cluster.Build(scratch) })
+
+func TestMain(m *testing.M) {
+	// The tests mostly wait, so all run at once, however few processors there are. The flag -parallel on the command line overrides this.
+	err := flag.Set("test.parallel", "16")
+	if err == nil {
+		scratch, err = os.MkdirTemp("", "cmq-upgrade-")
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	defer os.RemoveAll(scratch)
+	m.Run()
+}
+
+func newRelease(version string) *release {
+	return &release{version, sync.OnceValues(func() (string, error) { return buildRelease(version) })}
+}
+
+// binaries gives the paths of the release's program and of this one. Each is built once in a run.
+func (r *release) binaries(t *testing.T) (released, this string) {
+	t.Helper()
+	released, err := r.build()
 	require.NoError(t, err)
-	return binary
+	this, err = buildThis()
+	require.NoError(t, err)
+	return released, this
+}
+
+// buildRelease compiles the program of a release from the sources in testdata. Optimization is turned off to shorten the compilation, but only for
+// the packages of cmq, so that the dependencies come from the build cache.
+func buildRelease(version string) (binary string, err error) {
+	dir, err := unpack(version)
+	if err != nil {
+		return "", err
+	}
+	binary = filepath.Join(dir, "cmq-"+version)
+	const unoptimized = "-gcflags=github.com/opencmq/cmq/...=-N -l -dwarf=false"
+	compile := exec.Command("go", "build", "-buildvcs=false", unoptimized, "-ldflags=-s -w", "-o", binary, "./cmd/cmq")
+	compile.Dir = dir
+	compile.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
+	out, err := compile.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("building release %s: %w\n%s", version, err, out)
+	}
+	return binary, nil
+}
+
+// unpack gives a directory with the sources of a release. The path is the same in every run, because Go's build cache depends on it. The
+// directory appears by a rename, so a run never sees half of it.
+func unpack(version string) (dir string, err error) {
+	archive, err := os.ReadFile(filepath.Join("testdata", "cmq-"+version+".tar.gz"))
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256(archive)
+	dir, err = filepath.Abs(fmt.Sprintf("../../.build/releases/%s-%x", version, sum[:4]))
+	if err != nil || exists(dir) {
+		return dir, err
+	}
+	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
+		return "", err
+	}
+	partial, err := os.MkdirTemp(filepath.Dir(dir), "partial-")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(partial)
+	tar := exec.Command("tar", "xz", "-C", partial)
+	tar.Stdin = bytes.NewReader(archive)
+	out, err := tar.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("unpacking release %s: %w\n%s", version, err, out)
+	}
+	err = os.Rename(partial, dir)
+	if exists(dir) { // from this run, or from another one that was faster
+		return dir, nil
+	}
+	return "", err
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }

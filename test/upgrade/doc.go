@@ -1,7 +1,13 @@
-// Package upgrade upgrades a cluster of real processes as its operator does: one node after the other, under load, from release 0.1.0 to
-// this program, back, and forward again, until the new level is in force.
+// Package upgrade upgrades clusters of real processes as an operator does: one node after the other, under load, from releases 0.1.0 and
+// 0.2.0 to this program, back, and forward again, until the new level is in force. It does the same with two linked sites, one at a time.
 //
-// The sources of the release are in testdata, because a clone or an archive may come without history. They are made by
+// The tests have the build tag integration. CMQ_UPGRADE_ROUNDS=N asks for the long proof: the load is not throttled, and all nodes go back
+// and forward N times.
+//
+// The sources of the releases are in testdata, because a clone or an archive may come without history. They are made by
 //
 //	git archive -9 -o test/upgrade/testdata/cmq-0.1.0.tar.gz e615b73 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
+//	git archive -9 -o test/upgrade/testdata/cmq-0.2.0.tar.gz ebde168 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
+//
+// The tests unpack and build them below .build/releases, where later runs find them.
 package upgrade

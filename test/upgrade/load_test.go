@@ -1,3 +1,5 @@
+//go:build integration
+
 package upgrade
 
 import (
@@ -19,8 +21,9 @@ import (
 // load is clients that keep a queue full of all kinds of messages: new, delayed, locked, come back, and dead ones in another queue. It knows
 // which must still come.
 type load struct {
-	t *testing.T
-	c *cluster.Cluster
+	t     *testing.T
+	c     *cluster.Cluster
+	clock *client.Queue // see sameStates
 
 	stopSending, stop context.CancelFunc
 	senders, others   sync.WaitGroup
@@ -44,24 +47,22 @@ const (
 
 var kinds = []string{plain, late, plain, returns, plain, dies}
 
+// padding follows that word, so that even a throttled load fills segments.
+var padding = strings.Repeat(" ", 2048)
+
 const (
 	lock     = 2 * time.Second
-	maxDelay = 12 // seconds
+	maxDelay = 7 // seconds
 )
 
 func startLoad(t *testing.T, c *cluster.Cluster) *load {
 	l := &load{t: t, c: c, open: map[string]bool{}, seen: map[string]bool{}, tried: map[string]bool{}, deletedAt: map[string]time.Time{}}
-	visibility := lock
-	for _, q := range []struct {
-		name string
-		client.Settings
-	}{
-		{"clock", client.Settings{}}, {"dead", client.Settings{VisibilityTimeout: &visibility}},
-		{"work", client.Settings{VisibilityTimeout: &visibility, DeadLetter: &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 3}}},
-	} {
-		_, err := c.SDK(false).CreateQueue(t.Context(), q.name, q.Settings)
-		require.NoError(t, err)
-	}
+	work := shortLock()
+	work.DeadLetter = &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 3}
+	sdk := c.SDK(false)
+	l.clock = createQueue(t, sdk, "clock", shortLock())
+	createQueue(t, sdk, "dead", shortLock())
+	createQueue(t, sdk, "work", work)
 	ctx, stop := context.WithCancel(t.Context())
 	sending, stopSending := context.WithCancel(ctx)
 	l.stop, l.stopSending = stop, stopSending
@@ -73,15 +74,40 @@ func startLoad(t *testing.T, c *cluster.Cluster) *load {
 	return l
 }
 
+// sendEvery is how often a sender sends, except in the long proof.
+const sendEvery = 200 * time.Millisecond
+
+// pace throttles one sender. It is nil in the long proof.
+type pace struct{ *time.Ticker }
+
+func newPace(t *testing.T) *pace {
+	if rounds(t) > 0 {
+		return nil
+	}
+	return &pace{time.NewTicker(sendEvery)}
+}
+
+// wait returns true when the next send is due, and false when ctx has ended.
+func (p *pace) wait(ctx context.Context) bool {
+	if p != nil {
+		select {
+		case <-p.C:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err() == nil
+}
+
 func (l *load) send(ctx context.Context, q *client.Queue, sender int) {
-	for n := 0; ctx.Err() == nil; n++ {
+	pace := newPace(l.t)
+	for n := 0; pace.wait(ctx); n++ {
 		kind, delay := kinds[n%len(kinds)], time.Duration(0)
 		if kind == late {
 			delay = time.Duration(1+n%maxDelay) * time.Second
 		}
 		var bodies []string
 		for i := range 4 {
-			bodies = append(bodies, fmt.Sprintf("%d %d %d %s", sender, n, i, kind))
+			bodies = append(bodies, fmt.Sprintf("%d %d %d %s", sender, n, i, kind)+padding)
 		}
 		if _, err := q.BatchSend(ctx, bodies, delay); err != nil {
 			cluster.Pause(ctx)
@@ -89,6 +115,7 @@ func (l *load) send(ctx context.Context, q *client.Queue, sender int) {
 		}
 		l.mu.Lock()
 		for _, b := range bodies {
+			b = strings.TrimSuffix(b, padding)
 			if !l.tried[b] {
 				l.open[b] = true
 			}
@@ -129,6 +156,7 @@ func (l *load) done(messages []client.Message, asked time.Time, dead bool) (list
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range messages {
+		m.Body = strings.Clone(strings.TrimSuffix(m.Body, padding))
 		kind := m.Body[strings.LastIndexByte(m.Body, ' ')+1:]
 		if deleted := l.deletedAt[m.Body]; !deleted.IsZero() && deleted.Before(asked) {
 			l.wrong = append(l.wrong, fmt.Sprintf("%q came after its delete was confirmed", m.Body))
@@ -150,16 +178,7 @@ func (l *load) done(messages []client.Message, asked time.Time, dead bool) (list
 // is that of the cluster.
 func (l *load) sameStates() {
 	l.t.Helper()
-	q := l.c.SDK(false).Queue("clock")
-	_, err := q.SendDelayed(l.t.Context(), "tick", 3*time.Second)
-	require.NoError(l.t, err)
-	require.NoError(l.t, cluster.Eventually(time.Minute, func() error {
-		m, err := q.Receive(l.t.Context(), 10*time.Second)
-		if err == nil {
-			err = q.Delete(l.t.Context(), m.Handle)
-		}
-		return err
-	}))
+	receive(l.t, l.clock, send(l.t, l.clock, "tick", client.SendOptions{Delay: 3 * time.Second}))
 	for _, n := range l.c.Nodes {
 		figures, err := n.Metrics()
 		require.NoError(l.t, err)
@@ -167,10 +186,14 @@ func (l *load) sameStates() {
 	}
 }
 
-// nothingIsLost ends the load, and waits until everything that was confirmed has come.
-func (l *load) nothingIsLost() {
+func (l *load) stopSenders() {
 	l.stopSending()
 	l.senders.Wait()
+}
+
+// nothingIsLost ends the load, and waits until everything that was confirmed has come.
+func (l *load) nothingIsLost() {
+	l.stopSenders()
 	for i := range l.c.Nodes {
 		dead := l.c.Client(i, true).Queue("dead")
 		l.others.Go(func() { l.receive(l.t.Context(), dead, "dead") })

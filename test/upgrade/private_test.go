@@ -1,3 +1,5 @@
+//go:build integration
+
 package upgrade
 
 import (
@@ -5,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -23,20 +23,19 @@ import (
 // TestClusterGetsASecret takes a cluster of release 0.1.0 to this program and to TLS between its nodes, until that is required, and all the
 // way back, as the manual says it. Programs that use the SDK notice nothing.
 func TestClusterGetsASecret(t *testing.T) {
-	released, this := buildRelease(t, "0.1.0"), buildThis(t)
-	secret := filepath.Join(t.TempDir(), "secret")
-	out, err := exec.Command(this, "cluster", "secret", secret).CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	if rounds(t) == 0 { // the long proof counts elections, so it must have the machine to itself
+		t.Parallel()
+	}
+	released, this := release01.binaries(t)
+	secret := newSecret(t, this)
 
 	c := cluster.Start(t, cluster.Options{Binary: released, Config: settings})
 	l, s := startLoad(t, c), startSteady(t, c)
 	restart := func(binary string, edit func(string) string) {
 		for _, n := range c.Nodes {
 			stop(t, c, n)
-			n.Binary = binary
 			c.Edit(n, edit)
-			c.Start(n)
-			c.WaitReady(n)
+			start(c, n, binary)
 			l.sameStates()
 		}
 	}
@@ -56,20 +55,26 @@ func TestClusterGetsASecret(t *testing.T) {
 			l.sameStates()
 		})
 	}
-	for range max(1, cluster.Size(t, "CMQ_UPGRADE_ROUNDS", 1)) {
+	for range max(1, rounds(t)) {
 		restart(this, func(yaml string) string {
 			return strings.Replace(yaml, "cluster:\n", "cluster:\n  secret_file: "+secret+"\n", 1)
 		})
 		plainLinks(t, c, 0)
 		mode("require")
-		out, _ := exec.Command(this, "cluster", "status", "--admin", c.Nodes[1].Admin).CombinedOutput() // 1 while there are findings
-		require.Len(t, regexp.MustCompile(`(?m) require +0$`).FindAll(out, -1), len(c.Nodes), "%s", out)
+		eventually(t, func() error {
+			out, _ := command(this, "cluster", "status", "--admin", c.Nodes[1].Admin) // it exits with 1 while there are findings
+			if len(requiresTLS.FindAllString(out, -1)) != len(c.Nodes) {
+				return fmt.Errorf("not all nodes require TLS:\n%s", out)
+			}
+			return nil
+		})
 		mode("auto")
 		mode("off")
 		restart(released, func(yaml string) string {
 			return tlsKey.ReplaceAllString(strings.Replace(yaml, "  secret_file: "+secret+"\n", "", 1), "peer: {")
 		})
 	}
+	l.stopSenders()
 	s.nothingFailed()
 	l.nothingIsLost()
 	for _, n := range c.Nodes {
@@ -81,7 +86,10 @@ func TestClusterGetsASecret(t *testing.T) {
 
 const reloaded = "the configuration was read again"
 
-var tlsKey = regexp.MustCompile(`peer: \{(tls: \w+, )?`)
+var (
+	tlsKey      = regexp.MustCompile(`peer: \{(tls: \w+, )?`)
+	requiresTLS = regexp.MustCompile(`(?m) require +0$`)
+)
 
 // plainLinks waits until each node has so many connections that are not encrypted.
 func plainLinks(t *testing.T, c *cluster.Cluster, want float64) {
@@ -99,8 +107,7 @@ func plainLinks(t *testing.T, c *cluster.Cluster, want float64) {
 	}))
 }
 
-// quietly wants that no connection between nodes ends by what is done, and on a machine that is to be trusted with it (make upgrade), that no
-// leader is elected.
+// quietly checks that do ends no connection between nodes and, in the long proof, that it causes no election.
 func quietly(t *testing.T, c *cluster.Cluster, do func()) {
 	figures := func() (lost, terms float64) {
 		for _, n := range c.Nodes {
@@ -120,7 +127,7 @@ func quietly(t *testing.T, c *cluster.Cluster, do func()) {
 	nowLost, nowTerms := figures()
 	require.Equal(t, lost, nowLost, "connections between nodes were lost")
 	t.Logf("%v elections", (nowTerms-terms)/float64(len(c.Nodes)))
-	if os.Getenv("CMQ_UPGRADE_ROUNDS") != "" {
+	if rounds(t) > 0 {
 		require.Equal(t, terms, nowTerms, "leaders were elected")
 	}
 }
@@ -154,8 +161,7 @@ type steady struct {
 }
 
 func startSteady(t *testing.T, c *cluster.Cluster) *steady {
-	_, err := c.SDK(false).CreateQueue(t.Context(), "steady", client.Settings{})
-	require.NoError(t, err)
+	createQueue(t, c.SDK(false), "steady", client.Settings{})
 	s := &steady{t: t, open: map[string]bool{}}
 	ctx, stop := context.WithCancel(t.Context())
 	sending, stopSend := context.WithCancel(ctx)
@@ -176,7 +182,8 @@ func startSteady(t *testing.T, c *cluster.Cluster) *steady {
 }
 
 func (s *steady) send(ctx context.Context, who string, p *client.Producer) {
-	for n := 0; ctx.Err() == nil; n++ {
+	pace := newPace(s.t)
+	for n := 0; pace.wait(ctx); n++ {
 		body := fmt.Sprintf("%s, %d", who, n)
 		s.mu.Lock()
 		s.open[body] = true

@@ -1,144 +1,200 @@
+//go:build integration
+
 package upgrade
 
 import (
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-func TestUpgrade(t *testing.T) {
-	released, this := buildRelease(t, "0.1.0"), buildThis(t)
-	t.Run("node by node", func(t *testing.T) {
-		t.Parallel()
-		roll(t, released, this)
-	})
-	t.Run("a node alone", func(t *testing.T) {
-		t.Parallel()
-		singleNode(t, released, this)
-	})
+// TestSingleNodeFinalizesByItself: it has no other node to wait for.
+func TestSingleNodeFinalizesByItself(t *testing.T) {
+	t.Parallel()
+	for _, from := range []*release{release01, release02} {
+		t.Run(from.version, func(t *testing.T) {
+			t.Parallel()
+			released, this := from.binaries(t)
+			c := cluster.Start(t, cluster.Options{Binary: released, Nodes: 1, Config: settings})
+			q, n := createQueue(t, c.SDK(false), "work", shortLock()), c.Nodes[0]
+			id := send(t, q, "from the older release", client.SendOptions{})
+			stop(t, c, n)
+			start(c, n, this)
+			awaitNewestLevel(t, n)
+			require.Equal(t, "from the older release", receive(t, q, id).Body)
+		})
+	}
 }
 
-// settings make small files, so that some leave the log.
-const settings = "storage: {segment_bytes: 1048576, cache_bytes: 1048576}"
+// TestUpgradeFrom01 goes from level 1 to the newest level in one step. The rules of level 2 count from then on, and not before.
+func TestUpgradeFrom01(t *testing.T) {
+	t.Parallel()
+	u := startUpgrade(t, release01, settings)
+	one, two, three := u.c.Nodes[0], u.c.Nodes[1], u.c.Nodes[2]
 
-// singleNode is a node that has nobody to wait for.
-func singleNode(t *testing.T, released, this string) {
-	c := cluster.Start(t, cluster.Options{Binary: released, Nodes: 1, Config: settings})
-	c.CreateQueue(t.Context(), "work")
-	q, n := c.SDK(false).Queue("work"), c.Nodes[0]
-	_, err := q.Send(t.Context(), "from the release before")
-	require.NoError(t, err)
-	stop(t, c, n)
-	n.Binary = this
-	c.Start(n)
-	c.WaitReady(n)
-	require.NoError(t, cluster.Eventually(time.Minute, func() error {
-		out, err := exec.Command(this, "cluster", "version", "--admin", n.Admin).CombinedOutput()
-		if err == nil && !strings.Contains(string(out), "level 2 is in force") {
-			err = errors.New(string(out))
+	u.restart(u.this, three)
+	u.finalizeIsRefused(three, "node 1 runs cmq 0.1.0, which knows levels up to 1: install 0.3.0 or newer")
+	_, err := command(u.this, "cluster", "version", "--admin", one.Admin)
+	require.ErrorContains(t, err, "upgrade that node first")
+	u.restart(u.this, one, two)
+	u.goBack(two)
+	u.goForward(two)
+
+	q, week := u.c.SDK(false).Queue("clock"), 7*24*time.Hour
+	eventually(t, func() error {
+		_, err := q.SendDelayed(t.Context(), "too late for its retention", week)
+		switch {
+		case err == nil:
+			return cluster.Final(errors.New("level 1 has accepted a message that expires before it is due"))
+		case strings.Contains(err.Error(), "finish the upgrade of the cluster"):
+			return nil
 		}
 		return err
-	}))
-	m, err := q.Receive(t.Context(), 0)
-	require.NoError(t, err)
-	require.Equal(t, "from the release before", m.Body)
+	})
+	finalize(t, u.c)
+	send(t, q, "in time, by the new rules", client.SendOptions{Delay: week})
+	u.finish(refusals{data: "this data needs cmq 0.3.0 or newer", join: "this program is too old"})
 }
 
-// roll goes from release 0.1.0 to this program and, as long as the new level is not in force, back. CMQ_UPGRADE_ROUNDS is how often all
-// nodes go back; without it one does.
-func roll(t *testing.T, released, this string) {
-	c := cluster.Start(t, cluster.Options{Binary: released, Config: settings})
-	l := startLoad(t, c)
-	run := func(binary string, nodes ...*cluster.Node) {
-		for _, n := range nodes {
-			stop(t, c, n)
-			n.Binary = binary
-			c.Start(n)
-			c.WaitReady(n)
-			l.sameStates()
-		}
-	}
-	level := func(n *cluster.Node, args ...string) (string, error) {
-		out, err := exec.Command(this, append([]string{"cluster", "version", "--admin", n.Admin}, args...)...).CombinedOutput()
-		return string(out), err
-	}
-	one, two, three := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+// TestUpgradeFrom02 uses the features of level 2 in every phase. Release 0.2.0 must read all that this program has written before the finalization.
+func TestUpgradeFrom02(t *testing.T) {
+	t.Parallel()
+	released, _ := release02.binaries(t)
+	config := settings + "\ncluster.secret_file: " + newSecret(t, released)
+	u := startUpgrade(t, release02, config)
+	one, two, three := u.c.Nodes[0], u.c.Nodes[1], u.c.Nodes[2]
+	f := &features{t: t, c: u.c, config: config}
+	f.use(one, "released")
+	f.restore(f.backup(one), u.this)
 
-	run(this, three)
-	out, err := level(three, "--finalize")
-	require.Error(t, err)
-	require.Contains(t, out, "node 1 runs cmq 0.1.0, which knows levels up to 1: install 0.2.0 or newer")
-	out, err = level(one)
-	require.Error(t, err)
-	require.Contains(t, out, "upgrade that node first")
-	run(this, one, two)
+	u.restart(u.this, three)
+	u.finalizeIsRefused(three, "node 1 runs cmq 0.2.0-dev, which knows levels up to 2: install 0.3.0 or newer")
+	u.finalizeIsRefused(one, "node 1 runs cmq 0.2.0-dev, which knows levels up to 2: install ")
+	u.restart(u.this, one, two)
+	f.use(one, "upgraded")
+	f.restore(f.backup(one), u.released)
+	u.goBack(two)
+	f.check(two)
+	u.goForward(two)
+	require.Equal(t, cmq.Level2, levelAt(t, one))
 
-	for range cluster.Size(t, "CMQ_UPGRADE_ROUNDS", 0) {
-		run(released, c.Nodes...)
-		run(this, c.Nodes...)
-	}
-	run(released, two)
-	stop(t, c, two)
-	require.NoError(t, cluster.Eventually(time.Minute, func() error {
-		if out, err := level(one, "--finalize"); err == nil {
-			return cluster.Final(errors.New(out))
-		} else if !strings.Contains(out, "node 2 cannot be reached: start it") {
-			return errors.New(out) // it was not missed yet
-		}
-		return nil
-	}))
-	two.Binary = this
-	c.Start(two)
-	c.WaitReady(two)
-
-	q := c.SDK(false).Queue("clock")
-	week := 7 * 24 * time.Hour
-	_, err = q.SendDelayed(t.Context(), "too late for its retention", week)
-	require.ErrorContains(t, err, "finish the upgrade of the cluster")
-	out, err = level(one, "--finalize")
-	require.NoError(t, err, out)
-	require.Contains(t, out, "level 2 is in force")
-	_, err = q.SendDelayed(t.Context(), "in time, by the new rules", week)
-	require.NoError(t, err)
-	l.sameStates()
-
-	turnedAway(t, c, two, released)
-	run(this, one)
-	l.nothingIsLost()
+	finalize(t, u.c)
+	f.use(one, "finalized")
+	_, err := command(u.released, "backup", "restore", f.backup(one), filepath.Join(t.TempDir(), "data"))
+	require.ErrorContains(t, err, "the backup is of level 3, and this program knows levels up to 2")
+	u.finish(refusals{data: "start cmq 0.3.0 or newer; nothing was changed", join: "knows levels up to 2: install cmq 0.3.0 or newer"})
+	f.check(two)
+	f.receiveFrom(u.c)
 }
 
-func stop(t *testing.T, c *cluster.Cluster, n *cluster.Node) {
-	c.Signal(n, syscall.SIGTERM)
-	require.Zero(t, n.Ended(), n.Log())
+// upgrade is a cluster of three nodes under load, which began with a release.
+type upgrade struct {
+	t              *testing.T
+	c              *cluster.Cluster
+	load           *load
+	released, this string // paths of the programs
+}
+
+func startUpgrade(t *testing.T, from *release, config string) *upgrade {
+	u := &upgrade{t: t}
+	u.released, u.this = from.binaries(t)
+	u.c = cluster.Start(t, cluster.Options{Binary: u.released, Config: config})
+	u.load = startLoad(t, u.c)
+	return u
+}
+
+// restart gives the nodes a program, one after the other. After each, the states of the replicas must be the same.
+func (u *upgrade) restart(binary string, nodes ...*cluster.Node) {
+	u.t.Helper()
+	for _, n := range nodes {
+		stop(u.t, u.c, n)
+		start(u.c, n, binary)
+		u.load.sameStates()
+	}
+}
+
+// finalizeIsRefused asks a node to finalize until the node refuses for this reason. It may give others first, while it finds out which nodes run.
+func (u *upgrade) finalizeIsRefused(n *cluster.Node, reason string) {
+	u.t.Helper()
+	eventually(u.t, func() error {
+		out, err := command(u.this, "cluster", "version", "--finalize", "--admin", n.Admin)
+		switch {
+		case err == nil:
+			return cluster.Final(fmt.Errorf("it was not refused: %s", out))
+		case strings.Contains(err.Error(), reason):
+			return nil
+		}
+		return err
+	})
+}
+
+// goBack takes one node of an upgraded cluster back to the release. In the long proof, all nodes go back and forward several times before.
+func (u *upgrade) goBack(n *cluster.Node) {
+	for range rounds(u.t) {
+		u.restart(u.released, u.c.Nodes...)
+		u.restart(u.this, u.c.Nodes...)
+	}
+	u.restart(u.released, n)
+}
+
+// goForward upgrades that node again. While it is stopped, the first node must not finalize.
+func (u *upgrade) goForward(n *cluster.Node) {
+	stop(u.t, u.c, n)
+	u.finalizeIsRefused(u.c.Nodes[0], fmt.Sprintf("node %d cannot be reached: start it", n.ID))
+	start(u.c, n, u.this)
+}
+
+// refusals are what a release logs when it meets a level that it does not know.
+type refusals struct {
+	data string // in its data directory
+	join string // in the cluster that it wants to join with an empty directory
+}
+
+// finish checks a finalized cluster: the release cannot run in it, a node can restart, and no message is lost.
+func (u *upgrade) finish(want refusals) {
+	u.load.sameStates()
+	turnedAway(u.t, u.c, u.c.Nodes[1], u.released, want)
+	u.load.stopSenders() // delays and locks run out during the last restart
+	u.restart(u.this, u.c.Nodes[0])
+	u.load.nothingIsLost()
+}
+
+// newSecret makes the secret of a cluster and gives the path of its file.
+func newSecret(t *testing.T, binary string) string {
+	path := filepath.Join(t.TempDir(), "secret")
+	_, err := command(binary, "cluster", "secret", path)
+	require.NoError(t, err)
+	return path
 }
 
 // turnedAway wants a program that does not know the level in force to refuse the data and change nothing, and the others to refuse it when
 // it comes with an empty disk.
-func turnedAway(t *testing.T, c *cluster.Cluster, n *cluster.Node, binary string) {
+func turnedAway(t *testing.T, c *cluster.Cluster, n *cluster.Node, binary string, want refusals) {
 	this, kept := n.Binary, n.Dir+".kept"
 	stop(t, c, n)
 	before := files(t, n.Dir)
 	n.Binary = binary
 	c.Start(n)
 	require.NotZero(t, n.Ended())
-	require.Contains(t, n.Log(), "this data needs cmq 0.2.0 or newer")
+	require.Contains(t, n.Log(), want.data)
 	require.Equal(t, before, files(t, n.Dir))
 
 	require.NoError(t, os.Rename(n.Dir, kept))
 	c.Start(n)
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {
-		if !strings.Contains(n.Log(), "this program is too old") {
+		if !strings.Contains(n.Log(), want.join) {
 			return errors.New(n.Log())
 		}
 		return nil
@@ -146,9 +202,7 @@ func turnedAway(t *testing.T, c *cluster.Cluster, n *cluster.Node, binary string
 	c.Kill(n)
 	require.NoError(t, os.RemoveAll(n.Dir))
 	require.NoError(t, os.Rename(kept, n.Dir))
-	n.Binary = this
-	c.Start(n)
-	c.WaitReady(n)
+	start(c, n, this)
 }
 
 // files are the sums of what is in a directory.
