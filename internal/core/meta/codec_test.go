@@ -323,7 +323,8 @@ func TestImageMustBeConsistent(t *testing.T) {
 
 // spoil changes the queue created last.
 func spoil(s *State, change func(*cmq.Queue)) {
-	id, q, _ := s.queues.Max()
+	id := s.queues.MaxKey()
+	q, _ := s.queues.Get(id)
 	c := *q
 	change(&c)
 	s.queues.Set(id, &c)
@@ -331,7 +332,8 @@ func spoil(s *State, change func(*cmq.Queue)) {
 
 // spoilTopic changes the topic created last.
 func spoilTopic(s *State, change func(*cmq.Topic)) {
-	id, topic, _ := s.topics.Max()
+	id := s.topics.MaxKey()
+	topic, _ := s.topics.Get(id)
 	c := *topic
 	change(&c)
 	s.topics.Set(id, &c)
@@ -339,7 +341,8 @@ func spoilTopic(s *State, change func(*cmq.Topic)) {
 
 // spoilSubscription changes the subscription made last.
 func spoilSubscription(s *State, change func(*cmq.Subscription)) {
-	id, sub, _ := s.subscriptions.Max()
+	id := s.subscriptions.MaxKey()
+	sub, _ := s.subscriptions.Get(id)
 	c := *sub
 	change(&c)
 	s.subscriptions.Set(id, &c)
