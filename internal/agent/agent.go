@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"net"
 	"net/netip"
 	"time"
 
@@ -32,6 +33,8 @@ type Config struct {
 	Allow   guard.Allowed    // addresses that may be delivered to; no others are, not even public ones
 	Own     []netip.AddrPort // doors of the cluster: never delivered to, so that nothing goes in circles
 	Logger  *slog.Logger
+	// Dial connects to endpoints, at addresses that Allow has; nil: over the machine's network.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Times of the questions for subscriptions.
@@ -62,7 +65,7 @@ type Agent struct {
 // New makes an Agent that does nothing yet.
 func New(cfg Config) *Agent {
 	own := func() []netip.AddrPort { return cfg.Own }
-	endpoints := web.NewClient(guard.New(guard.Config{Allow: cfg.Allow, Only: true, Own: own}), 0)
+	endpoints := web.NewClient(guard.New(guard.Config{Allow: cfg.Allow, Only: true, Own: own, Dial: cfg.Dial}), 0)
 	return newAgent(cfg, endpoints, map[cmq.Protocol]push.Target{
 		cmq.ProtocolHTTP:     web.NewEndpoints(endpoints),
 		cmq.ProtocolFunction: web.NewFunctions(endpoints),

@@ -11,37 +11,39 @@ import (
 
 // TestUserWorksWithWhatHeMade: the preset for creators allows him that, and nothing with what others made. Who asks why is told what to ask next.
 func TestUserWorksWithWhatHeMade(t *testing.T) {
-	c := startCluster(t, 1)
-	ctx := timeout(t)
-	c.ready(ctx)
-	n := c.nodes[0]
-	_, err := n.changeUser(ctx, &adminapi.UserChange{Do: "create", User: "anna"})
-	require.NoError(t, err)
-	_, err = n.changeUser(ctx, &adminapi.UserChange{Do: "grant", User: "anna", Grant: adminapi.Grant{Policy: "QCloudCmqQueueCreaterFullAccess"}})
-	require.NoError(t, err)
-	key, err := n.changeKey(ctx, &adminapi.KeyChange{Do: "create", User: "anna"})
-	require.NoError(t, err)
-	anna, root := c.client(0, key), c.client(0, c.createKey(false))
-	for name, by := range map[string]*client.Client{"hers": anna, "other": root} {
-		_, err := by.CreateQueue(ctx, name, client.Settings{})
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		n := c.nodes[0]
+		_, err := n.changeUser(ctx, &adminapi.UserChange{Do: "create", User: "anna"})
 		require.NoError(t, err)
-	}
-	for name, allowed := range map[string]bool{"hers": true, "other": false} {
-		_, err := anna.Queue(name).Send(ctx, "a")
-		require.Equal(t, allowed, err == nil, "%s: %v", name, err)
-		answer, err := n.explainAccess(ctx, &adminapi.Question{User: "anna", Action: "SendMessage", Resource: name})
+		_, err = n.changeUser(ctx, &adminapi.UserChange{Do: "grant", User: "anna", Grant: adminapi.Grant{Policy: "QCloudCmqQueueCreaterFullAccess"}})
 		require.NoError(t, err)
-		require.Equal(t, allowed, answer.Allowed, answer.Reason)
-	}
-	_, err = anna.Queue("missing").Send(ctx, "a")
-	require.ErrorIs(t, err, client.ErrQueueNotExist)
+		key, err := n.changeKey(ctx, &adminapi.KeyChange{Do: "create", User: "anna"})
+		require.NoError(t, err)
+		anna, root := c.client(0, key), c.client(0, c.createKey(false))
+		for name, by := range map[string]*client.Client{"hers": anna, "other": root} {
+			_, err := by.CreateQueue(ctx, name, client.Settings{})
+			require.NoError(t, err)
+		}
+		for name, allowed := range map[string]bool{"hers": true, "other": false} {
+			_, err := anna.Queue(name).Send(ctx, "a")
+			require.Equal(t, allowed, err == nil, "%s: %v", name, err)
+			answer, err := n.explainAccess(ctx, &adminapi.Question{User: "anna", Action: "SendMessage", Resource: name})
+			require.NoError(t, err)
+			require.Equal(t, allowed, answer.Allowed, answer.Reason)
+		}
+		_, err = anna.Queue("missing").Send(ctx, "a")
+		require.ErrorIs(t, err, client.ErrQueueNotExist)
 
-	answer, err := n.explainAccess(ctx, &adminapi.Question{User: "anna", Action: "Subscribe", Resource: "news"})
-	require.NoError(t, err)
-	require.Equal(t, "topic news", answer.Resource)
-	require.Contains(t, answer.Reason, "for one of them, ask for news/NAME")
-	_, err = n.changeAccount(ctx, &adminapi.AccountChange{Do: "create", Account: "shop"})
-	require.NoError(t, err)
-	_, err = n.changeAccount(ctx, &adminapi.AccountChange{Do: "create", Account: "shop"})
-	require.ErrorContains(t, err, "make one with: cmq key create --account shop", "the first answer may not have arrived")
+		answer, err := n.explainAccess(ctx, &adminapi.Question{User: "anna", Action: "Subscribe", Resource: "news"})
+		require.NoError(t, err)
+		require.Equal(t, "topic news", answer.Resource)
+		require.Contains(t, answer.Reason, "for one of them, ask for news/NAME")
+		_, err = n.changeAccount(ctx, &adminapi.AccountChange{Do: "create", Account: "shop"})
+		require.NoError(t, err)
+		_, err = n.changeAccount(ctx, &adminapi.AccountChange{Do: "create", Account: "shop"})
+		require.ErrorContains(t, err, "make one with: cmq key create --account shop", "the first answer may not have arrived")
+	})
 }

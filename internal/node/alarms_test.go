@@ -16,56 +16,58 @@ import (
 
 // A notification that its leader could not deliver is sent by the next one, under the same id.
 func TestNotificationOutlivesItsLeader(t *testing.T) {
-	var accepts atomic.Bool
-	var ids sync.Map
-	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if ids.Store(r.Header.Get("X-Cmq-Notification-Id"), true); !accepts.Load() {
-			w.WriteHeader(http.StatusServiceUnavailable)
+	inVirtualTime(t, func(t *testing.T) {
+		var accepts atomic.Bool
+		var ids sync.Map
+		hook := newHTTPServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if ids.Store(r.Header.Get("X-Cmq-Notification-Id"), true); !accepts.Load() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}))
+		t.Cleanup(hook.Close)
+		m, all := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range all {
+			m.start(id, all, func(o *Options) { o.Monitor.Interval = 200 * time.Millisecond })
 		}
-	}))
-	t.Cleanup(hook.Close)
-	m, all := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range all {
-		m.start(id, all, func(o *Options) { o.Monitor.Interval = 200 * time.Millisecond })
-	}
-	m.ready()
-	n := m.nodes[1]
-	until := func(holds func() bool) { t.Helper(); require.Eventually(t, holds, 4*soon, 20*time.Millisecond) }
-	change := func(c adminapi.AlarmChange) {
-		until(func() bool { _, err := n.changeAlarms(m.timeout(), &c); return err == nil })
-	}
-	change(adminapi.AlarmChange{Do: adminapi.Silence, Silence: cmq.Silence{Match: "1,2,3", Until: time.Now().Add(time.Hour)}})
-	change(adminapi.AlarmChange{Do: adminapi.PutChannel, Channel: adminapi.NewChannel{Name: "ops", Kind: cmq.ChannelWebhook, Address: hook.URL}})
-	change(adminapi.AlarmChange{Do: adminapi.PutRule, Rule: cmq.AlarmRule{
-		Name: "empty", Scopes: []cmq.Scope{cmq.ScopeAccount}, Metric: cmq.MetricActive, Below: true, Threshold: 1,
-	}})
-	var leader cmq.NodeID
-	until(func() bool {
-		leader = n.leader(cmq.ControllerSet)
-		return leader != 0 && n.meta.Table().AlarmChannel("ops").Failure != ""
-	})
-	require.Equal(t, []string{"ops"}, failingChannels(n.meta.Table()))
-	m.stop(leader)
-	n = m.nodes[leader%3+1]
-	accepts.Store(true)
-	until(func() bool { ch := n.meta.Table().AlarmChannel("ops"); return ch != nil && !ch.LastSent.IsZero() })
-	count := 0
-	for range ids.Range {
-		count++
-	}
-	require.Equal(t, 1, count)
+		m.ready()
+		n := m.nodes[1]
+		until := func(holds func() bool) { t.Helper(); require.Eventually(t, holds, 4*soon, 20*time.Millisecond) }
+		change := func(c adminapi.AlarmChange) {
+			until(func() bool { _, err := n.changeAlarms(m.timeout(), &c); return err == nil })
+		}
+		change(adminapi.AlarmChange{Do: adminapi.Silence, Silence: cmq.Silence{Match: "1,2,3", Until: time.Now().Add(time.Hour)}})
+		change(adminapi.AlarmChange{Do: adminapi.PutChannel, Channel: adminapi.NewChannel{Name: "ops", Kind: cmq.ChannelWebhook, Address: hook.URL}})
+		change(adminapi.AlarmChange{Do: adminapi.PutRule, Rule: cmq.AlarmRule{
+			Name: "empty", Scopes: []cmq.Scope{cmq.ScopeAccount}, Metric: cmq.MetricActive, Below: true, Threshold: 1,
+		}})
+		var leader cmq.NodeID
+		until(func() bool {
+			leader = n.leader(cmq.ControllerSet)
+			return leader != 0 && n.meta.Table().AlarmChannel("ops").Failure != ""
+		})
+		require.Equal(t, []string{"ops"}, failingChannels(n.meta.Table()))
+		m.stop(leader)
+		n = m.nodes[leader%3+1]
+		accepts.Store(true)
+		until(func() bool { ch := n.meta.Table().AlarmChannel("ops"); return ch != nil && !ch.LastSent.IsZero() })
+		count := 0
+		for range ids.Range {
+			count++
+		}
+		require.Equal(t, 1, count)
 
-	own, err := n.monitoring.Alarms(t.Context(), cmq.FirstAccount)
-	require.NoError(t, err)
-	require.Len(t, own, 1)
-	for query, want := range map[string]int{"rule=empty&account=first": 1, "rule=empty&severity=critical": 0, "match=x": 0, "rule=dead-letters": 0} {
-		list, err := n.listAlarms(httptest.NewRequest(http.MethodGet, "/?"+query, nil))
+		own, err := n.monitoring.Alarms(t.Context(), cmq.FirstAccount)
 		require.NoError(t, err)
-		require.Len(t, list.(*adminapi.Alarms).Active, want, query)
-	}
-	change(adminapi.AlarmChange{Do: adminapi.Acknowledge, ID: own[0].ID, Comment: "mine"})
-	page, err := n.listAlarmEvents(httptest.NewRequest(http.MethodGet, "/?rule=empty&limit=1", nil))
-	require.NoError(t, err)
-	require.True(t, page.(adminapi.AlarmEvents).More)
-	require.Equal(t, "mine", page.(adminapi.AlarmEvents).Events[0].Alarm.Comment)
+		require.Len(t, own, 1)
+		for query, want := range map[string]int{"rule=empty&account=first": 1, "rule=empty&severity=critical": 0, "match=x": 0, "rule=dead-letters": 0} {
+			list, err := n.listAlarms(httptest.NewRequest(http.MethodGet, "/?"+query, nil))
+			require.NoError(t, err)
+			require.Len(t, list.(*adminapi.Alarms).Active, want, query)
+		}
+		change(adminapi.AlarmChange{Do: adminapi.Acknowledge, ID: own[0].ID, Comment: "mine"})
+		page, err := n.listAlarmEvents(httptest.NewRequest(http.MethodGet, "/?rule=empty&limit=1", nil))
+		require.NoError(t, err)
+		require.True(t, page.(adminapi.AlarmEvents).More)
+		require.Equal(t, "mine", page.(adminapi.AlarmEvents).Events[0].Alarm.Comment)
+	})
 }

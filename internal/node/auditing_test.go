@@ -13,38 +13,40 @@ import (
 
 // TestRequestsAboutMessagesAreAudited: if that is switched on for the account, and those that clear a queue always.
 func TestRequestsAboutMessagesAreAudited(t *testing.T) {
-	c := startCluster(t, 1, func(o *Options) { o.KeepAudit = time.Hour })
-	ctx := timeout(t)
-	c.ready(ctx)
-	n, key := c.nodes[0], c.createKey(false)
-	q := c.client(0, key).Queue("orders")
-	_, err := c.client(0, key).CreateQueue(ctx, "orders", client.Settings{})
-	require.NoError(t, err)
-	records := func() [][]byte {
-		lines, err := n.auditLines(ctx, time.Unix(0, 0))
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1, func(o *Options) { o.KeepAudit = time.Hour })
+		ctx := timeout(t)
+		c.ready(ctx)
+		n, key := c.nodes[0], c.createKey(false)
+		q := c.client(0, key).Queue("orders")
+		_, err := c.client(0, key).CreateQueue(ctx, "orders", client.Settings{})
 		require.NoError(t, err)
-		return lines
-	}
-	require.Eventually(t, func() bool { return len(records()) > 0 }, soon, time.Millisecond, "there is no ledger")
-	send := func() { _, err := q.Send(ctx, "a"); require.NoError(t, err) }
-
-	send()
-	require.NoError(t, q.Clear(ctx))
-	require.Empty(t, n.report(n.notes.Take()))
-	_, err = n.changeAccount(ctx, &adminapi.AccountChange{Do: "audit", Account: "1", Audits: true})
-	require.NoError(t, err)
-	var noted []cmq.Noted
-	require.Eventually(t, func() bool { send(); noted = n.notes.Take(); return len(noted) > 0 }, soon, time.Millisecond)
-	require.Empty(t, n.report(noted))
-
-	by := cmq.Actor{Account: "1", User: "1", Key: key.ID, Address: "127.0.0.1"}
-	counted := []cmq.Audited{}
-	for _, line := range records() {
-		if r, err := cmq.ReadPayload[cmq.Audited](line); err == nil && r.Times > 0 {
-			counted = append(counted, cmq.Audited{Actor: r.Actor, Action: r.Action, On: r.On, Times: r.Times})
+		records := func() [][]byte {
+			lines, err := n.auditLines(ctx, time.Unix(0, 0))
+			require.NoError(t, err)
+			return lines
 		}
-	}
-	require.Equal(t, []cmq.Audited{
-		{Actor: by, Action: "ClearQueue", On: "queue 1/orders", Times: 1}, {Actor: by, Action: "SendMessage", On: "queue 1/orders", Times: 1},
-	}, counted)
+		require.Eventually(t, func() bool { return len(records()) > 0 }, soon, time.Millisecond, "there is no ledger")
+		send := func() { _, err := q.Send(ctx, "a"); require.NoError(t, err) }
+
+		send()
+		require.NoError(t, q.Clear(ctx))
+		require.Empty(t, n.report(n.notes.Take()))
+		_, err = n.changeAccount(ctx, &adminapi.AccountChange{Do: "audit", Account: "1", Audits: true})
+		require.NoError(t, err)
+		var noted []cmq.Noted
+		require.Eventually(t, func() bool { send(); noted = n.notes.Take(); return len(noted) > 0 }, soon, time.Millisecond)
+		require.Empty(t, n.report(noted))
+
+		by := cmq.Actor{Account: "1", User: "1", Key: key.ID, Address: "127.0.0.1"}
+		counted := []cmq.Audited{}
+		for _, line := range records() {
+			if r, err := cmq.ReadPayload[cmq.Audited](line); err == nil && r.Times > 0 {
+				counted = append(counted, cmq.Audited{Actor: r.Actor, Action: r.Action, On: r.On, Times: r.Times})
+			}
+		}
+		require.Equal(t, []cmq.Audited{
+			{Actor: by, Action: "ClearQueue", On: "queue 1/orders", Times: 1}, {Actor: by, Action: "SendMessage", On: "queue 1/orders", Times: 1},
+		}, counted)
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,9 +20,11 @@ import (
 // copied is a running cluster as a backup sees it, without the way through the admin address.
 type copied struct {
 	*Node
-	mu     *sync.Mutex
+	turn   chan struct{} // holds a value while moment runs; waiting for a mutex would stop virtual time
 	moment func() // is called before a set is asked where its log ends, one after the other
 }
+
+func backupSource(n *Node, moment func()) copied { return copied{n, make(chan struct{}, 1), moment} }
 
 func (c copied) Cluster(ctx context.Context) (*backup.Cluster, error) {
 	id, table := c.identity.Load(), c.meta.Table()
@@ -36,8 +37,8 @@ func (c copied) Cluster(ctx context.Context) (*backup.Cluster, error) {
 
 func (c copied) Ask(ctx context.Context, id cmq.SetID, q *cmq.AskReplica) ([]byte, error) {
 	if m, err := transport.Decode(q.Question); err == nil && m.Request.Kind == fetch.LogEnd {
-		c.mu.Lock()
-		defer c.mu.Unlock()
+		c.turn <- struct{}{}
+		defer func() { <-c.turn }()
 		c.moment()
 	}
 	reply, err := c.do(ctx, id, cmq.Request{Call: q})
@@ -54,105 +55,109 @@ func (c copied) Ask(ctx context.Context, id cmq.SetID, q *cmq.AskReplica) ([]byt
 
 // TestBackupWhileMessagesChangeSets: at each moment of a backup dead letters go from each set to another one, and are there once when it is restored.
 func TestBackupWhileMessagesChangeSets(t *testing.T) {
-	t.Parallel()
-	const sets, moments = 3, 3*3 + 1 // three questions to each set, and one to that of the controller
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	n := m.nodes[2]
-	require.Eventually(t, func() bool {
-		l, ok, err := n.finalize(m.timeout())
-		return err == nil && ok && len(l.Behind) == 0
-	}, soon, time.Millisecond)
-	ctx := m.timeout()
-	for i := range sets {
-		_, err := n.router.CreateQueue(ctx, "1", fmt.Sprint("dead", i), cmq.QueueSettings{})
-		require.NoError(t, err)
-	}
-	var work []*cmq.Queue
-	var sent []string
-	for i := range sets {
-		name, target := fmt.Sprint("work", i), fmt.Sprint("dead", (i+1)%sets)
-		_, err := n.router.CreateQueue(ctx, "1", name, cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: target, Policy: cmq.PolicyReceives, MaxReceiveCount: 9}})
-		require.NoError(t, err)
-		q := n.meta.Table().Queue("1", name)
-		require.NotEqual(t, q.Shards[0].Set, n.meta.Table().Queue("1", target).Shards[0].Set)
-		work = append(work, q)
-		for range moments + 1 {
-			sent = append(sent, fmt.Sprint("m", len(sent)))
-			_, err := n.calls().Send(ctx, "1", name, [][]byte{[]byte(sent[len(sent)-1])}, 0)
+	inVirtualTime(t, func(t *testing.T) {
+		const sets, moments = 3, 3*3 + 1 // three questions to each set, and one to that of the controller
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		n := m.nodes[2]
+		require.Eventually(t, func() bool {
+			l, ok, err := n.finalize(m.timeout())
+			return err == nil && ok && len(l.Behind) == 0
+		}, soon, time.Millisecond)
+		ctx := m.timeout()
+		for i := range sets {
+			_, err := n.router.CreateQueue(ctx, "1", fmt.Sprint("dead", i), cmq.QueueSettings{})
 			require.NoError(t, err)
 		}
-	}
-	moved := func(n *Node, limit time.Duration) bool { // whether every dead letter arrives, and its source knows
-		wait, stop := context.WithTimeout(ctx, limit)
-		defer stop()
-		for _, q := range work {
-			for dead := 1; dead > 0; {
-				reply, err := n.do(wait, q.Shards[0].Set, cmq.Request{Shard: q.Shards[0].ID, Call: &cmq.DeadList{Max: 1}})
-				if wait.Err() != nil {
-					return false
-				}
-				if err == nil && reply.Err == nil {
-					dead = len(reply.Messages)
-				}
+		var work []*cmq.Queue
+		var sent []string
+		for i := range sets {
+			name, target := fmt.Sprint("work", i), fmt.Sprint("dead", (i+1)%sets)
+			_, err := n.router.CreateQueue(ctx, "1", name, cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: target, Policy: cmq.PolicyReceives, MaxReceiveCount: 9}})
+			require.NoError(t, err)
+			q := n.meta.Table().Queue("1", name)
+			require.NotEqual(t, q.Shards[0].Set, n.meta.Table().Queue("1", target).Shards[0].Set)
+			work = append(work, q)
+			for range moments + 1 {
+				sent = append(sent, fmt.Sprint("m", len(sent)))
+				_, err := n.calls().Send(ctx, "1", name, [][]byte{[]byte(sent[len(sent)-1])}, 0)
+				require.NoError(t, err)
 			}
 		}
-		return true
-	}
-	_, err := n.router.CreateQueue(ctx, "1", "deleted", cmq.QueueSettings{})
-	require.NoError(t, err)
-	deleted := n.meta.Table().Queue("1", "deleted").Shards[0]
-	kills, held := 0, 0
-	kill := func() {
-		if kills++; kills == 2*sets+1 { // its set is copied, and the controller's is not
-			require.NoError(t, n.router.DeleteQueue(ctx, "1", "deleted"))
+		moved := func(n *Node, limit time.Duration) bool { // whether every dead letter arrives, and its source knows
+			wait, stop := context.WithTimeout(ctx, limit)
+			defer stop()
+			for _, q := range work {
+				for dead := 1; dead > 0; {
+					reply, err := n.do(wait, q.Shards[0].Set, cmq.Request{Shard: q.Shards[0].ID, Call: &cmq.DeadList{Max: 1}})
+					if wait.Err() != nil {
+						return false
+					}
+					if err == nil && reply.Err == nil {
+						dead = len(reply.Messages)
+					}
+					if dead > 0 {
+						n.pause(nil, time.Millisecond)
+					}
+				}
+			}
+			return true
 		}
-		for _, q := range work {
-			got, err := n.calls().Receive(ctx, "1", q.Name, 1, zero(), 0)
-			require.NoError(t, err)
-			require.Len(t, got, 1)
-			_, err = n.calls().GiveUp(ctx, "1", q.Name, []cmq.Handle{got[0].Handle}, "")
-			require.NoError(t, err)
+		_, err := n.router.CreateQueue(ctx, "1", "deleted", cmq.QueueSettings{})
+		require.NoError(t, err)
+		deleted := n.meta.Table().Queue("1", "deleted").Shards[0]
+		kills, held := 0, 0
+		kill := func() {
+			if kills++; kills == 2*sets+1 { // its set is copied, and the controller's is not
+				require.NoError(t, n.router.DeleteQueue(ctx, "1", "deleted"))
+			}
+			for _, q := range work {
+				got, err := n.calls().Receive(ctx, "1", q.Name, 1, zero(), 0)
+				require.NoError(t, err)
+				require.Len(t, got, 1)
+				_, err = n.calls().GiveUp(ctx, "1", q.Name, []cmq.Handle{got[0].Handle}, "")
+				require.NoError(t, err)
+			}
+			if !moved(n, 30*time.Millisecond) {
+				held++
+			}
 		}
-		if !moved(n, 30*time.Millisecond) {
-			held++
-		}
-	}
-	place := backup.Dir(t.TempDir())
-	_, err = backup.Create(ctx, copied{n, new(sync.Mutex), kill}, place, backup.Options{Temp: t.TempDir()})
-	require.NoError(t, err)
-	require.Equal(t, moments, kills)
-	require.GreaterOrEqual(t, held, sets, "messages changed sets while these were asked where they end")
-	m.stop(three...)
+		place := backup.Dir(t.TempDir())
+		_, err = backup.Create(ctx, backupSource(n, kill), place, backup.Options{Temp: t.TempDir()})
+		require.NoError(t, err)
+		require.Equal(t, moments, kills)
+		require.GreaterOrEqual(t, held, sets, "messages changed sets while these were asked where they end")
+		m.stop(three...)
 
-	m.empty(1)
-	require.NoError(t, vfs.MakeDirs(m.disks[1].Mount(), "full/of-others"))
-	_, err = backup.Restore(ctx, place, backup.Target{FS: m.disks[1].Mount(), Dir: "full", Node: 1})
-	require.ErrorContains(t, err, "full is not empty: it has of-others")
-	r, err := backup.Restore(ctx, place, backup.Target{FS: m.disks[1].Mount(), Dir: "data", Node: 1})
-	require.NoError(t, err)
-	require.Zero(t, r.Missing)
-	n = m.start(1, []cmq.NodeID{1}, nil)
-	m.ready()
-	require.True(t, moved(n, soon))
-	reply, err := n.do(ctx, deleted.Set, cmq.Request{Shard: deleted.ID, Call: &cmq.Status{}})
-	require.NoError(t, err)
-	require.NotNil(t, reply.Err, "a queue that was deleted meanwhile leaves nothing behind")
-	var there []string
-	for _, q := range n.meta.Table().Queues("1") {
-		for {
-			got, err := n.calls().Receive(ctx, "1", q.Name, 16, zero(), 0)
-			require.NoError(t, err)
-			if len(got) == 0 {
-				break
-			}
-			for _, msg := range got {
-				there = append(there, string(msg.Body))
+		m.empty(1)
+		require.NoError(t, vfs.MakeDirs(m.disks[1].Mount(), "full/of-others"))
+		_, err = backup.Restore(ctx, place, backup.Target{FS: m.disks[1].Mount(), Dir: "full", Node: 1})
+		require.ErrorContains(t, err, "full is not empty: it has of-others")
+		r, err := backup.Restore(ctx, place, backup.Target{FS: m.disks[1].Mount(), Dir: "data", Node: 1})
+		require.NoError(t, err)
+		require.Zero(t, r.Missing)
+		n = m.start(1, []cmq.NodeID{1}, nil)
+		m.ready()
+		require.True(t, moved(n, soon))
+		reply, err := n.do(ctx, deleted.Set, cmq.Request{Shard: deleted.ID, Call: &cmq.Status{}})
+		require.NoError(t, err)
+		require.NotNil(t, reply.Err, "a queue that was deleted meanwhile leaves nothing behind")
+		var there []string
+		for _, q := range n.meta.Table().Queues("1") {
+			for {
+				got, err := n.calls().Receive(ctx, "1", q.Name, 16, zero(), 0)
+				require.NoError(t, err)
+				if len(got) == 0 {
+					break
+				}
+				for _, msg := range got {
+					there = append(there, string(msg.Body))
+				}
 			}
 		}
-	}
-	require.ElementsMatch(t, sent, there)
+		require.ElementsMatch(t, sent, there)
+	})
 }

@@ -30,7 +30,7 @@ func badClients() map[string]string {
 
 // TestBadClients: nobody notices what others do wrong.
 func TestBadClients(t *testing.T) {
-	c := startCluster(t, 1)
+	c := startCluster(t, 1, onSockets(t))
 	ctx := timeout(t)
 	c.ready(ctx)
 	_, err := c.nodes[0].calls().CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -93,30 +92,33 @@ func damageBody(t *testing.T, dir string, text []byte) {
 
 // TestOnlyReplicaQuarantinesADamagedMessage: that one is reported, counted and skipped, and the queue goes on.
 func TestOnlyReplicaQuarantinesADamagedMessage(t *testing.T) {
-	c := used(t, 20)
-	damageBody(t, c.opts[0].DataDir, body(7))
-	c.again()
-	ctx := timeout(t)
-	c.ready(ctx)
-	want := make([]string, 0, 20)
-	for i := range 20 {
-		if i != 7 {
-			want = append(want, string(body(i)))
+	inVirtualTime(t, func(t *testing.T) {
+		c := used(t, 20)
+		damageBody(t, c.opts[0].DataDir, body(7))
+		c.again()
+		ctx := timeout(t)
+		c.ready(ctx)
+		want := make([]string, 0, 20)
+		for i := range 20 {
+			if i != 7 {
+				want = append(want, string(body(i)))
+			}
 		}
-	}
-	require.Equal(t, want, c.drained(ctx))
-	require.Eventually(t, func() bool {
-		resp, err := http.Get("http://" + c.opts[0].Admin.Addr().String() + "/metrics")
-		require.NoError(t, err)
-		defer resp.Body.Close()
-		text, err := io.ReadAll(resp.Body)
-		require.NoError(t, err)
-		return bytes.Contains(text, []byte(`cmq_messages_quarantined_total{set="1"} 1`))
-	}, patience, 10*time.Millisecond)
+		require.Equal(t, want, c.drained(ctx))
+		require.Eventually(t, func() bool {
+			resp, err := httpClient().Get("http://" + c.opts[0].Admin.Addr().String() + "/metrics")
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			text, err := io.ReadAll(resp.Body)
+			require.NoError(t, err)
+			return bytes.Contains(text, []byte(`cmq_messages_quarantined_total{set="1"} 1`))
+		}, patience, 10*time.Millisecond)
+	})
 }
 
 // TestBadDirectoriesAreRefused with the file and the remedy named, and nothing changed on the disk.
 func TestBadDirectoriesAreRefused(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		harm func(t *testing.T, opt *Options)
 		want []string // in the error: the file, what is wrong, what to do
@@ -208,34 +210,38 @@ func TestBadDirectoriesAreRefused(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := used(t, 5)
-			opt := c.opts[0]
-			opt.Admin, opt.HTTP, opt.Peer = nil, nil, nil
-			row.harm(t, &opt)
-			before := tree(t, opt.DataDir)
-			n, err := Start(opt)
-			if err == nil {
-				require.NoError(t, n.Stop(canceled()))
-			}
-			require.Error(t, err)
-			for _, want := range row.want {
-				require.ErrorContains(t, err, want)
-			}
-			require.Equal(t, before, tree(t, opt.DataDir))
+			inVirtualTime(t, func(t *testing.T) {
+				c := used(t, 5)
+				opt := c.opts[0]
+				opt.Admin, opt.HTTP, opt.Peer = nil, nil, nil
+				row.harm(t, &opt)
+				before := tree(t, opt.DataDir)
+				n, err := Start(opt)
+				if err == nil {
+					require.NoError(t, n.Stop(canceled()))
+				}
+				require.Error(t, err)
+				for _, want := range row.want {
+					require.ErrorContains(t, err, want)
+				}
+				require.Equal(t, before, tree(t, opt.DataDir))
+			})
 		})
 	}
 }
 
 // TestHalfRecoveredDirectoryIsRefused until cmq recover has finished: some sets would wait for the lost nodes.
 func TestHalfRecoveredDirectoryIsRefused(t *testing.T) {
-	c := used(t, 1)
-	opt := c.opts[0]
-	dir, err := datadir.Claim(vfs.OS(), opt.DataDir, datadir.Identity{Cluster: opt.Cluster, Node: opt.ID})
-	require.NoError(t, err)
-	id := dir.Identity()
-	id.Recovering = true
-	require.NoError(t, dir.Write(id))
-	require.NoError(t, dir.Close())
-	_, err = Start(opt)
-	require.ErrorContains(t, err, "cmq recover or cmq backup restore was interrupted")
+	inVirtualTime(t, func(t *testing.T) {
+		c := used(t, 1)
+		opt := c.opts[0]
+		dir, err := datadir.Claim(vfs.OS(), opt.DataDir, datadir.Identity{Cluster: opt.Cluster, Node: opt.ID})
+		require.NoError(t, err)
+		id := dir.Identity()
+		id.Recovering = true
+		require.NoError(t, dir.Write(id))
+		require.NoError(t, dir.Close())
+		_, err = Start(opt)
+		require.ErrorContains(t, err, "cmq recover or cmq backup restore was interrupted")
+	})
 }

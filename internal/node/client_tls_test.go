@@ -35,7 +35,7 @@ func TestClientsSpeakTLS(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, trusted.AppendCertsFromPEM(ca))
 	certify(t, a, files)
-	c := startCluster(t, 1, withTCP(t), func(o *Options) { o.ClientTLS, o.Nodes[0].TCP = files, o.TCP.Addr().String() })
+	c := startCluster(t, 1, onSockets(t), func(o *Options) { o.ClientTLS, o.Nodes[0].TCP = files, o.TCP.Addr().String() })
 	ctx := timeout(t)
 	c.ready(ctx)
 	http, tcp := c.opts[0].HTTP.Addr().String(), c.opts[0].TCP.Addr().String()

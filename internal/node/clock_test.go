@@ -27,41 +27,43 @@ func (c *sleeper) Mono() time.Duration { return c.Clock.Mono() + time.Duration(c
 // TestTimesAfterASleep: less than two minutes later a queue shows when it was changed and a message when it was sent, and a rewind to
 // that time brings it back.
 func TestTimesAfterASleep(t *testing.T) {
-	m, c := newInMemory(t), &sleeper{Clock: clock.Real()}
-	n := m.start(1, []cmq.NodeID{1}, func(o *Options) { o.Clock = c })
-	m.ready()
-	ctx := m.timeout()
-	_, _, err := n.finalize(ctx)
-	require.NoError(t, err)
-	rewind := int64(3600)
-	_, err = n.router.CreateQueue(ctx, "1", "q", cmq.QueueSettings{RewindSeconds: &rewind})
-	require.NoError(t, err)
-	c.slept.Add(int64(8 * time.Hour))
-	require.Eventually(t, func() bool {
-		c.later.Add(int64(time.Second))
-		_, st, err := n.router.QueueAttributes(ctx, "1", "q")
+	inVirtualTime(t, func(t *testing.T) {
+		m, c := newInMemory(t), &sleeper{Clock: clock.Real()}
+		n := m.start(1, []cmq.NodeID{1}, func(o *Options) { o.Clock = c })
+		m.ready()
+		ctx := m.timeout()
+		_, _, err := n.finalize(ctx)
 		require.NoError(t, err)
-		return c.Now().Sub(st.Now).Abs() < 5*time.Second
-	}, patience, set.TickInterval)
-	require.Eventually(t, func() bool {
-		c.later.Add(int64(time.Second))
-		rewind++
-		q, err := n.router.SetQueueAttributes(ctx, "1", "q", cmq.QueueSettings{RewindSeconds: &rewind})
+		rewind := int64(3600)
+		_, err = n.router.CreateQueue(ctx, "1", "q", cmq.QueueSettings{RewindSeconds: &rewind})
 		require.NoError(t, err)
-		return c.Now().Sub(q.Modified).Abs() < 5*time.Second
-	}, patience, set.TickInterval)
-	require.Less(t, time.Duration(c.later.Load()), 2*time.Minute)
+		c.slept.Add(int64(8 * time.Hour))
+		require.Eventually(t, func() bool {
+			c.later.Add(int64(time.Second))
+			_, st, err := n.router.QueueAttributes(ctx, "1", "q")
+			require.NoError(t, err)
+			return c.Now().Sub(st.Now).Abs() < 5*time.Second
+		}, patience, set.TickInterval)
+		require.Eventually(t, func() bool {
+			c.later.Add(int64(time.Second))
+			rewind++
+			q, err := n.router.SetQueueAttributes(ctx, "1", "q", cmq.QueueSettings{RewindSeconds: &rewind})
+			require.NoError(t, err)
+			return c.Now().Sub(q.Modified).Abs() < 5*time.Second
+		}, patience, set.TickInterval)
+		require.Less(t, time.Duration(c.later.Load()), 2*time.Minute)
 
-	sent := c.Now()
-	_, err = n.calls().Send(ctx, "1", "q", [][]byte{[]byte("good morning")}, 0)
-	require.NoError(t, err)
-	for range 2 {
-		msgs, err := n.calls().Receive(ctx, "1", "q", 1, nil, 0)
+		sent := c.Now()
+		_, err = n.calls().Send(ctx, "1", "q", [][]byte{[]byte("good morning")}, 0)
 		require.NoError(t, err)
-		require.Len(t, msgs, 1)
-		require.WithinDuration(t, sent, msgs[0].Enqueued, 5*time.Second)
-		_, err = n.calls().Delete(ctx, "1", "q", []cmq.Handle{msgs[0].Handle})
-		require.NoError(t, err)
-		require.NoError(t, n.calls().RewindQueue(ctx, "1", "q", msgs[0].Enqueued))
-	}
+		for range 2 {
+			msgs, err := n.calls().Receive(ctx, "1", "q", 1, nil, 0)
+			require.NoError(t, err)
+			require.Len(t, msgs, 1)
+			require.WithinDuration(t, sent, msgs[0].Enqueued, 5*time.Second)
+			_, err = n.calls().Delete(ctx, "1", "q", []cmq.Handle{msgs[0].Handle})
+			require.NoError(t, err)
+			require.NoError(t, n.calls().RewindQueue(ctx, "1", "q", msgs[0].Enqueued))
+		}
+	})
 }

@@ -10,25 +10,27 @@ import (
 )
 
 func TestEveryNodeKnowsHowFarACopyIs(t *testing.T) {
-	m, ids := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	var nodes []*Node
-	for _, id := range ids {
-		nodes = append(nodes, m.start(id, ids, func(*Options) {}))
-	}
-	m.ready()
-	const queue = cmq.QueueID(7)
-	copiedAt := func(n *Node) uint64 {
-		r := &adminapi.Relocation{ID: queue, Way: cmq.Copying.String(), From: []adminapi.Shard{{Leader: 2}}}
-		n.addCopied(m.timeout(), r)
-		return r.Copied
-	}
-	carrier := nodes[1]
-	for _, call := range []cmq.Call{&cmq.Follow{Pieces: make([]byte, 100)}, &cmq.Export{}, &cmq.Follow{Pieces: make([]byte, 20)}} {
-		carrier.copied.note(cmq.Request{Shard: queue.Shard(1), Call: call})
-	}
-	for _, n := range nodes {
-		require.Eventually(t, func() bool { return copiedAt(n) == 120 }, soon, firstTry)
-	}
-	carrier.copied.forget(queue)
-	require.Zero(t, copiedAt(carrier))
+	inVirtualTime(t, func(t *testing.T) {
+		m, ids := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		var nodes []*Node
+		for _, id := range ids {
+			nodes = append(nodes, m.start(id, ids, func(*Options) {}))
+		}
+		m.ready()
+		const queue = cmq.QueueID(7)
+		copiedAt := func(n *Node) uint64 {
+			r := &adminapi.Relocation{ID: queue, Way: cmq.Copying.String(), From: []adminapi.Shard{{Leader: 2}}}
+			n.addCopied(m.timeout(), r)
+			return r.Copied
+		}
+		carrier := nodes[1]
+		for _, call := range []cmq.Call{&cmq.Follow{Pieces: make([]byte, 100)}, &cmq.Export{}, &cmq.Follow{Pieces: make([]byte, 20)}} {
+			carrier.copied.note(cmq.Request{Shard: queue.Shard(1), Call: call})
+		}
+		for _, n := range nodes {
+			require.Eventually(t, func() bool { return copiedAt(n) == 120 }, soon, firstTry)
+		}
+		carrier.copied.forget(queue)
+		require.Zero(t, copiedAt(carrier))
+	})
 }

@@ -73,6 +73,7 @@ func (j journeys) relocate(of meta.Subject, way cmq.Way, behind ...cmq.SetID) {
 			j.settled(of)
 			return
 		}
+		j.nodes[0].pause(nil, time.Millisecond)
 	}
 }
 
@@ -127,23 +128,24 @@ func (j journeys) drain(queue string, n int) {
 }
 
 func TestClientsNoticeNoRelocation(t *testing.T) {
-	m, ids := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	var nodes []*Node
-	for _, id := range ids {
-		nodes = append(nodes, m.start(id, ids, allowLoopback))
-	}
-	m.ready()
-	require.Eventually(t, func() bool { return nodes[0].meta.Table().Level() >= cmq.Relocates }, soon, time.Millisecond)
-	var wg sync.WaitGroup
-	for name, test := range map[string]func(journeys){
-		"parked polls and handles": journeys.pollsAndHandles, "sessions": journeys.sessions, "transactions": journeys.transactions,
-		"dead letters": journeys.deadLetters, "topic to queues": journeys.topicToQueues, "push": journeys.push,
-	} {
-		ctx := m.timeout()
-		wg.Go(func() { t.Run(name, func(t *testing.T) { test(journeys{t, ctx, nodes}) }) })
-	}
-	wg.Wait()
-	t.Run("no message waits", func(t *testing.T) { journeys{t, m.timeout(), nodes}.noMessageWaits() })
+	inVirtualTime(t, func(t *testing.T) {
+		m, ids := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		var nodes []*Node
+		for _, id := range ids {
+			nodes = append(nodes, m.start(id, ids, allowLoopback))
+		}
+		m.ready()
+		require.Eventually(t, func() bool { return nodes[0].meta.Table().Level() >= cmq.Relocates }, soon, time.Millisecond)
+		var wg sync.WaitGroup
+		for _, test := range []func(journeys){
+			journeys.pollsAndHandles, journeys.sessions, journeys.transactions, journeys.deadLetters, journeys.topicToQueues, journeys.push,
+		} {
+			j := journeys{t, m.timeout(), nodes}
+			wg.Go(func() { test(j) })
+		}
+		wg.Wait()
+		journeys{t, m.timeout(), nodes}.noMessageWaits()
+	})
 }
 
 // pollsAndHandles: all polls begin before the first relocation, and all handles are used after the last.
@@ -257,8 +259,7 @@ func (j journeys) push() {
 	}
 }
 
-// noMessageWaits: a poll at any node gets a message on any shard within 100 ms. Each has some tries, for a busy machine may take longer
-// for anything; the router's own tests show the bound with a clock that stands still.
+// noMessageWaits: a poll at any node gets a message on any shard within 100 ms.
 func (j journeys) noMessageWaits() {
 	q, wait := j.queue("spread", cmq.QueueSettings{}), 20*time.Second
 	require.NoError(j, j.nodes[0].meta.Pin(j.ctx, q, true))
@@ -266,21 +267,17 @@ func (j journeys) noMessageWaits() {
 	var waits []time.Duration
 	for i := range j.nodes {
 		for _, shard := range j.settled(q).Shards {
-			best := time.Hour
-			for tries := 0; tries < 5 && best >= 100*time.Millisecond; tries++ {
-				sent, failed := make(chan time.Time, 1), make(chan error, 1)
-				time.AfterFunc(10*time.Millisecond, func() { // the poll is likely to sleep by then
-					sent <- time.Now()
-					_, err := j.nodes[0].do(j.ctx, shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Send{Bodies: numbered(i)}})
-					failed <- err
-				})
-				messages, err := j.at(i).Receive(j.ctx, "1", q.Name, 1, &wait, time.Minute)
-				require.NoError(j, err)
-				require.Len(j, messages, 1)
-				best = min(best, time.Since(<-sent))
-				require.NoError(j, <-failed)
-			}
-			waits = append(waits, best)
+			sent, failed := make(chan time.Time, 1), make(chan error, 1)
+			time.AfterFunc(10*time.Millisecond, func() { // the poll is waiting by then
+				sent <- time.Now()
+				_, err := j.nodes[0].do(j.ctx, shard.Set, cmq.Request{Shard: shard.ID, Call: &cmq.Send{Bodies: numbered(i)}})
+				failed <- err
+			})
+			messages, err := j.at(i).Receive(j.ctx, "1", q.Name, 1, &wait, time.Minute)
+			require.NoError(j, err)
+			require.Len(j, messages, 1)
+			waits = append(waits, time.Since(<-sent))
+			require.NoError(j, <-failed)
 		}
 	}
 	j.Log("from the send to the poll's answer:", waits)

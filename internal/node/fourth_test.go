@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -53,21 +54,27 @@ func (m *inMemory) allocated(n *Node) float64 {
 // TestManyQueuesMakeAChangeNoDearer: nobody goes through the table of all queues because one is made, not even a node that has no replica
 // of it. Whoever does so once a change allocates several times as much with five thousand queues.
 func TestManyQueuesMakeAChangeNoDearer(t *testing.T) {
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	relaxed := func(o *Options) { o.Limits = cmq.RelaxedLimits() }
-	for _, id := range three {
-		m.start(id, three, relaxed)
+	queues := 5_000
+	if testing.Short() {
+		queues = 1_500
 	}
-	m.ready()
-	fourth := m.start(4, []cmq.NodeID{4, 2}, func(o *Options) {
-		relaxed(o)
-		o.Join, o.Key = true, cmq.AccessKey{}
+	synctest.Test(t, func(t *testing.T) { // not in parallel: it counts the allocations of the whole process
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		relaxed := func(o *Options) { o.Limits = cmq.RelaxedLimits() }
+		for _, id := range three {
+			m.start(id, three, relaxed)
+		}
+		m.ready()
+		fourth := m.start(4, []cmq.NodeID{4, 2}, func(o *Options) {
+			relaxed(o)
+			o.Join, o.Key = true, cmq.AccessKey{}
+		})
+		m.ready()
+		m.createMany(m.nodes[1], 0, 100)
+		few := m.allocated(fourth)
+		m.createMany(m.nodes[1], 100, queues)
+		many := m.allocated(fourth)
+		t.Logf("%.0f bytes with 100 queues, %.0f with %d", few, many, queues)
+		require.Less(t, many, 1.5*few)
 	})
-	m.ready()
-	m.createMany(m.nodes[1], 0, 100)
-	few := m.allocated(fourth)
-	m.createMany(m.nodes[1], 100, 5_000)
-	many := m.allocated(fourth)
-	t.Logf("%.0f bytes with 100 queues, %.0f with 5000", few, many)
-	require.Less(t, many, 1.5*few)
 }

@@ -59,7 +59,7 @@ func (m *inMemory) start(id cmq.NodeID, list []cmq.NodeID, change func(*Options)
 		m.empty(id)
 	}
 	opt := Options{
-		ID: id, DataDir: "data", Cluster: "test", Key: testKey, FS: m.disks[id].Mount(), Dial: m.net.Dial,
+		ID: id, DataDir: "data", Cluster: "test", Key: testKey, FS: m.disks[id].Mount(), Dial: m.net.Dial, DialEndpoint: network.Dial,
 		Storage: Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(m.t.Output(), nil)),
 	}
 	for _, other := range list {
@@ -131,6 +131,7 @@ func (m *inMemory) receive(n *Node, queue string, want int) (bodies []string) {
 	for len(bodies) < want {
 		msgs, err := n.calls().Receive(ctx, "1", queue, 16, &wait, 0)
 		for err != nil && ctx.Err() == nil { // leaders change when a replica has been filled, and clients ask again
+			n.pause(nil, time.Millisecond)
 			msgs, err = n.calls().Receive(ctx, "1", queue, 16, &wait, 0)
 		}
 		require.NoError(m.t, err)
@@ -158,76 +159,82 @@ func TestNodeInMemoryIsReadyAtOnce(t *testing.T) {
 }
 
 func TestClusterInMemory(t *testing.T) {
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	bodies := m.send(m.nodes[2], "orders")
-	m.stop(three...)
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		bodies := m.send(m.nodes[2], "orders")
+		m.stop(three...)
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
+	})
 }
 
 // TestLongerListMovesNoQueue: who holds what is not computed from the list of nodes.
 func TestLongerListMovesNoQueue(t *testing.T) {
-	m, three, five := newInMemory(t), []cmq.NodeID{1, 2, 3}, []cmq.NodeID{1, 2, 3, 4, 5}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	queues := map[string][]string{}
-	for i := range 6 { // in all sets
-		name := fmt.Sprint("q", i)
-		queues[name] = m.send(m.nodes[1], name)
-	}
-	m.stop(three...)
-	for _, id := range five {
-		m.start(id, five, nil)
-	}
-	m.ready()
-	for name, bodies := range queues {
-		require.Equal(t, bodies, m.receive(m.nodes[4], name, len(bodies)), name)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		m, three, five := newInMemory(t), []cmq.NodeID{1, 2, 3}, []cmq.NodeID{1, 2, 3, 4, 5}
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		queues := map[string][]string{}
+		for i := range 6 { // in all sets
+			name := fmt.Sprint("q", i)
+			queues[name] = m.send(m.nodes[1], name)
+		}
+		m.stop(three...)
+		for _, id := range five {
+			m.start(id, five, nil)
+		}
+		m.ready()
+		for name, bodies := range queues {
+			require.Equal(t, bodies, m.receive(m.nodes[4], name, len(bodies)), name)
+		}
+	})
 }
 
 // TestStrangerOfTheSameName: another cluster with the same name and the same numbers of nodes is turned away, also while the node whose
 // place it would take is gone. The others elect leaders in its place, and work.
 func TestStrangerOfTheSameName(t *testing.T) {
-	m, other, three := newInMemory(t), newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-		other.start(id, three, nil)
-	}
-	m.ready()
-	other.ready()
-	bodies := m.send(m.nodes[1], "orders")
-	m.stop(3)
-	other.stop(3)
-	ours := m.disks[3]
-	m.disks[3] = other.disks[3] // somebody starts the other one's node where ours was
-	refused := m.nodes[1].transport.Load().Counters().Refused.Load()
-	stranger := m.start(3, three, nil)
-	require.Eventually(t, func() bool {
-		told, _ := m.nodes[1].transport.Load().Told(3)
-		if told.Directory == uint64(stranger.identity.Load().Directory) {
-			t.Fatal("the stranger was taken for node 3")
+	inVirtualTime(t, func(t *testing.T) {
+		m, other, three := newInMemory(t), newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
+			other.start(id, three, nil)
 		}
-		return m.nodes[1].transport.Load().Counters().Refused.Load() > refused
-	}, soon, time.Millisecond)
-	for i := range 3 { // in all sets
-		name := fmt.Sprint("more", i)
-		sent := m.send(m.nodes[1], name)
-		require.Equal(t, sent, m.receive(m.nodes[2], name, len(sent)))
-	}
-	m.stop(3)
-	m.disks[3] = ours
-	m.start(3, three, nil)
-	m.ready()
-	require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
+		m.ready()
+		other.ready()
+		bodies := m.send(m.nodes[1], "orders")
+		m.stop(3)
+		other.stop(3)
+		ours := m.disks[3]
+		m.disks[3] = other.disks[3] // somebody starts the other one's node where ours was
+		refused := m.nodes[1].transport.Load().Counters().Refused.Load()
+		stranger := m.start(3, three, nil)
+		require.Eventually(t, func() bool {
+			told, _ := m.nodes[1].transport.Load().Told(3)
+			if told.Directory == uint64(stranger.identity.Load().Directory) {
+				t.Fatal("the stranger was taken for node 3")
+			}
+			return m.nodes[1].transport.Load().Counters().Refused.Load() > refused
+		}, soon, time.Millisecond)
+		for i := range 3 { // in all sets
+			name := fmt.Sprint("more", i)
+			sent := m.send(m.nodes[1], name)
+			require.Equal(t, sent, m.receive(m.nodes[2], name, len(sent)))
+		}
+		m.stop(3)
+		m.disks[3] = ours
+		m.start(3, three, nil)
+		m.ready()
+		require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
+	})
 }
 
 // calls is a node's router, with methods for requests about messages.

@@ -20,11 +20,6 @@ import (
 	"github.com/opencmq/cmq/internal/access/adminapi"
 )
 
-// withTCP gives a node a TCP door.
-func withTCP(t *testing.T) func(*Options) {
-	return func(o *Options) { o.TCP = listen(t, "127.0.0.1:0") }
-}
-
 // keyCall asks the admin address of a node; the answer is read into answer if the status is 200.
 func (c *cluster) keyCall(i int, change *adminapi.KeyChange, answer any, sign func(*http.Request, []byte)) (status int, text string) {
 	method, body := http.MethodGet, []byte(nil)
@@ -37,7 +32,7 @@ func (c *cluster) keyCall(i int, change *adminapi.KeyChange, answer any, sign fu
 	if sign != nil {
 		sign(req, body)
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := c.httpClient().Do(req)
 	require.NoError(c.t, err)
 	defer resp.Body.Close()
 	data, err := io.ReadAll(resp.Body)
@@ -55,6 +50,9 @@ func (c *cluster) createKey(operator bool) (k adminapi.Key) {
 }
 
 func (c *cluster) client(i int, k adminapi.Key, opts ...client.Option) *client.Client {
+	if !isSocket(c.opts[i].HTTP) {
+		opts = append(opts, overNetwork())
+	}
 	cl, err := client.New("http://"+c.opts[i].HTTP.Addr().String(), k.ID, k.Secret, opts...)
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { cl.Close() })
@@ -63,7 +61,7 @@ func (c *cluster) client(i int, k adminapi.Key, opts ...client.Option) *client.C
 
 // TestKeyTakenAwayEndsPolls: on every node and over both protocols, and no message stays with somebody who may not have it.
 func TestKeyTakenAwayEndsPolls(t *testing.T) {
-	c := startCluster(t, 3, withTCP(t))
+	c := startCluster(t, 3, onSockets(t))
 	ctx := timeout(t)
 	c.ready(ctx)
 	lost, kept := c.createKey(false), c.createKey(false)
@@ -166,72 +164,76 @@ func (c *cluster) terms() (sum uint64) {
 }
 
 func TestKeysAtRunTime(t *testing.T) {
-	c := startCluster(t, 1)
-	ctx := timeout(t)
-	c.ready(ctx)
-	first := adminapi.Key{ID: testKey.ID, Secret: testKey.Secret}
-	change := func(do, id string, force bool) (int, string) {
-		return c.keyCall(0, &adminapi.KeyChange{Do: do, ID: id, Force: force}, nil, nil)
-	}
-	status, text := change("disable", first.ID, false)
-	require.Equal(t, http.StatusConflict, status)
-	require.Contains(t, text, "the last enabled key")
-	second := c.createKey(false)
-	for _, k := range []adminapi.Key{first, second} {
-		_, err := c.client(0, k).CreateQueue(ctx, "of"+k.ID, client.Settings{})
-		require.NoError(t, err)
-	}
-	var list adminapi.Keys
-	require.Eventually(t, func() bool {
-		c.keyCall(0, nil, &list, nil)
-		return len(list.Keys) == 2 && !list.Keys[0].LastUsed.IsZero() && !list.Keys[1].LastUsed.IsZero()
-	}, patience, 10*time.Millisecond, "the use of a key is noted")
-	for _, k := range list.Keys {
-		require.Empty(t, k.Secret)
-		require.Equal(t, "1", k.Account)
-	}
-	status, text = change("delete", first.ID, false)
-	require.Equal(t, http.StatusPreconditionRequired, status)
-	require.Contains(t, text, "was used at")
-	status, _ = change("delete", first.ID, true)
-	require.Equal(t, http.StatusOK, status)
-	_, err := c.client(0, first).CreateQueue(ctx, "x", client.Settings{})
-	require.ErrorIs(t, err, client.ErrKeyUnknown)
-	require.Contains(t, c.nodes[0].KeyProblem(), "the cluster has no access key "+first.ID)
-	status, _ = change("enable", first.ID, false)
-	require.Equal(t, http.StatusNotFound, status)
-	status, _ = change("sharpen", second.ID, false)
-	require.Equal(t, http.StatusBadRequest, status)
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		first := adminapi.Key{ID: testKey.ID, Secret: testKey.Secret}
+		change := func(do, id string, force bool) (int, string) {
+			return c.keyCall(0, &adminapi.KeyChange{Do: do, ID: id, Force: force}, nil, nil)
+		}
+		status, text := change("disable", first.ID, false)
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, text, "the last enabled key")
+		second := c.createKey(false)
+		for _, k := range []adminapi.Key{first, second} {
+			_, err := c.client(0, k).CreateQueue(ctx, "of"+k.ID, client.Settings{})
+			require.NoError(t, err)
+		}
+		var list adminapi.Keys
+		require.Eventually(t, func() bool {
+			c.keyCall(0, nil, &list, nil)
+			return len(list.Keys) == 2 && !list.Keys[0].LastUsed.IsZero() && !list.Keys[1].LastUsed.IsZero()
+		}, patience, 10*time.Millisecond, "the use of a key is noted")
+		for _, k := range list.Keys {
+			require.Empty(t, k.Secret)
+			require.Equal(t, "1", k.Account)
+		}
+		status, text = change("delete", first.ID, false)
+		require.Equal(t, http.StatusPreconditionRequired, status)
+		require.Contains(t, text, "was used at")
+		status, _ = change("delete", first.ID, true)
+		require.Equal(t, http.StatusOK, status)
+		_, err := c.client(0, first).CreateQueue(ctx, "x", client.Settings{})
+		require.ErrorIs(t, err, client.ErrKeyUnknown)
+		require.Contains(t, c.nodes[0].KeyProblem(), "the cluster has no access key "+first.ID)
+		status, _ = change("enable", first.ID, false)
+		require.Equal(t, http.StatusNotFound, status)
+		status, _ = change("sharpen", second.ID, false)
+		require.Equal(t, http.StatusBadRequest, status)
+	})
 }
 
 // TestRightsOverTheCluster: those of operators and of applications are apart.
 func TestRightsOverTheCluster(t *testing.T) {
-	c := startCluster(t, 1)
-	ctx := timeout(t)
-	c.ready(ctx)
-	operator, application := c.createKey(true), c.createKey(false)
-	_, err := c.client(0, operator).CreateQueue(ctx, "q", client.Settings{})
-	require.ErrorIs(t, err, client.ErrNoRights)
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		operator, application := c.createKey(true), c.createKey(false)
+		_, err := c.client(0, operator).CreateQueue(ctx, "q", client.Settings{})
+		require.ErrorIs(t, err, client.ErrNoRights)
 
-	signed := func(k adminapi.Key, at time.Time) func(*http.Request, []byte) {
-		return func(r *http.Request, body []byte) { adminapi.Sign(r, body, k.ID, []byte(k.Secret), at) }
-	}
-	status, text := c.keyCall(0, &adminapi.KeyChange{Do: "create"}, nil, signed(application, time.Now()))
-	require.Equal(t, http.StatusForbidden, status)
-	require.Contains(t, text, "has no rights over the cluster")
-	now := time.Now()
-	status, _ = c.keyCall(0, nil, nil, signed(operator, now))
-	require.Equal(t, http.StatusOK, status)
-	status, _ = c.keyCall(0, nil, nil, signed(operator, now))
-	require.Equal(t, http.StatusForbidden, status, "the same request, sent by somebody who has listened")
-	status, _ = c.keyCall(0, nil, nil, signed(operator, now.Add(-time.Hour)))
-	require.Equal(t, http.StatusForbidden, status)
-	status, _ = c.keyCall(0, nil, nil, signed(adminapi.Key{ID: operator.ID, Secret: "guessed"}, time.Now()))
-	require.Equal(t, http.StatusForbidden, status)
-	status, _ = c.keyCall(0, &adminapi.KeyChange{Do: "delete", ID: operator.ID, Force: true}, nil, nil)
-	require.Equal(t, http.StatusOK, status, "no operator is needed for the next one")
-	status, _ = c.keyCall(0, nil, nil, signed(operator, time.Now()))
-	require.Equal(t, http.StatusForbidden, status)
+		signed := func(k adminapi.Key, at time.Time) func(*http.Request, []byte) {
+			return func(r *http.Request, body []byte) { adminapi.Sign(r, body, k.ID, []byte(k.Secret), at) }
+		}
+		status, text := c.keyCall(0, &adminapi.KeyChange{Do: "create"}, nil, signed(application, time.Now()))
+		require.Equal(t, http.StatusForbidden, status)
+		require.Contains(t, text, "has no rights over the cluster")
+		now := time.Now()
+		status, _ = c.keyCall(0, nil, nil, signed(operator, now))
+		require.Equal(t, http.StatusOK, status)
+		status, _ = c.keyCall(0, nil, nil, signed(operator, now))
+		require.Equal(t, http.StatusForbidden, status, "the same request, sent by somebody who has listened")
+		status, _ = c.keyCall(0, nil, nil, signed(operator, now.Add(-time.Hour)))
+		require.Equal(t, http.StatusForbidden, status)
+		status, _ = c.keyCall(0, nil, nil, signed(adminapi.Key{ID: operator.ID, Secret: "guessed"}, time.Now()))
+		require.Equal(t, http.StatusForbidden, status)
+		status, _ = c.keyCall(0, &adminapi.KeyChange{Do: "delete", ID: operator.ID, Force: true}, nil, nil)
+		require.Equal(t, http.StatusOK, status, "no operator is needed for the next one")
+		status, _ = c.keyCall(0, nil, nil, signed(operator, time.Now()))
+		require.Equal(t, http.StatusForbidden, status)
+	})
 }
 
 func TestWhoSitsAtTheMachine(t *testing.T) {
@@ -265,31 +267,29 @@ func (a address) String() string  { return string(a) }
 
 // TestKeyExpires: a poll that waits ends within a second after that, and is told why. Somebody else gets what comes then.
 func TestKeyExpires(t *testing.T) {
-	c := startCluster(t, 1)
-	ctx := timeout(t)
-	c.ready(ctx)
-	root := c.client(0, c.createKey(false))
-	_, err := root.CreateQueue(ctx, "q", client.Settings{})
-	require.NoError(t, err)
-	status, text := c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: time.Now().Add(-time.Second)}, nil, nil)
-	require.Equal(t, http.StatusBadRequest, status, text)
-	var k adminapi.Key
-	var end time.Time
-	var reported *time.Time
-	for life := 300 * time.Millisecond; !time.Now().Before(end); life *= 2 { // on a busy machine it may expire before it is seen
-		end = time.Now().Add(life)
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		root := c.client(0, c.createKey(false))
+		_, err := root.CreateQueue(ctx, "q", client.Settings{})
+		require.NoError(t, err)
+		status, text := c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: time.Now().Add(-time.Second)}, nil, nil)
+		require.Equal(t, http.StatusBadRequest, status, text)
+		var k adminapi.Key
+		end := time.Now().Add(300 * time.Millisecond)
 		status, text = c.keyCall(0, &adminapi.KeyChange{Do: "create", Expires: end}, &k, nil)
-		reported = c.nodes[0].state(ctx).KeyExpires
-	}
-	require.Equal(t, http.StatusOK, status, text)
-	require.WithinDuration(t, end, k.Expires, time.Millisecond)
-	require.Equal(t, &k.Expires, reported)
-	_, err = c.client(0, k).Queue("q").ReceiveWith(ctx, client.ReceiveOptions{Wait: 20 * time.Second})
-	require.ErrorIs(t, err, client.ErrKeyDisabled)
-	require.ErrorContains(t, err, "the key has expired")
-	require.Less(t, time.Since(end), 10*time.Second, "it did not wait for a message any more")
-	_, err = root.Queue("q").Send(ctx, "a")
-	require.NoError(t, err)
-	_, err = root.Queue("q").Receive(ctx, 0)
-	require.NoError(t, err)
+		reported := c.nodes[0].state(ctx).KeyExpires
+		require.Equal(t, http.StatusOK, status, text)
+		require.WithinDuration(t, end, k.Expires, time.Millisecond)
+		require.Equal(t, &k.Expires, reported)
+		_, err = c.client(0, k).Queue("q").ReceiveWith(ctx, client.ReceiveOptions{Wait: 20 * time.Second})
+		require.ErrorIs(t, err, client.ErrKeyDisabled)
+		require.ErrorContains(t, err, "the key has expired")
+		require.Less(t, time.Since(end), 10*time.Second, "it did not wait for a message any more")
+		_, err = root.Queue("q").Send(ctx, "a")
+		require.NoError(t, err)
+		_, err = root.Queue("q").Receive(ctx, 0)
+		require.NoError(t, err)
+	})
 }

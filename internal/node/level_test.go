@@ -47,51 +47,55 @@ func TestLevelThatCanBePutInForce(t *testing.T) {
 
 // TestNewClusterHasTheNewestLevel: in all sets, and written down on every node, so that no older program opens the data.
 func TestNewClusterHasTheNewestLevel(t *testing.T) {
-	c := startCluster(t, 3)
-	c.ready(timeout(t))
-	url := "http://" + c.opts[1].Admin.Addr().String() + adminapi.LevelsPath
-	for range 2 { // it may be repeated
-		resp, err := http.Post(url, "", nil)
-		require.NoError(t, err)
-		require.Equal(t, http.StatusOK, resp.StatusCode)
-		var l adminapi.Levels
-		require.NoError(t, json.NewDecoder(resp.Body).Decode(&l))
-		require.NoError(t, resp.Body.Close())
-		require.Equal(t, cmq.NewestLevel, l.Level)
-		require.Empty(t, l.Behind)
-		require.Len(t, l.Nodes, 3)
-	}
-	for i := range c.nodes {
-		require.Eventually(t, func() bool { return c.nodes[i].identity.Load().Level == cmq.NewestLevel }, patience, time.Millisecond)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		c.ready(timeout(t))
+		url := "http://" + c.opts[1].Admin.Addr().String() + adminapi.LevelsPath
+		for range 2 { // it may be repeated
+			resp, err := httpClient().Post(url, "", nil)
+			require.NoError(t, err)
+			require.Equal(t, http.StatusOK, resp.StatusCode)
+			var l adminapi.Levels
+			require.NoError(t, json.NewDecoder(resp.Body).Decode(&l))
+			require.NoError(t, resp.Body.Close())
+			require.Equal(t, cmq.NewestLevel, l.Level)
+			require.Empty(t, l.Behind)
+			require.Len(t, l.Nodes, 3)
+		}
+		for i := range c.nodes {
+			require.Eventually(t, func() bool { return c.nodes[i].identity.Load().Level == cmq.NewestLevel }, patience, time.Millisecond)
+		}
 
-	req, err := http.NewRequest(http.MethodPost, url, nil)
-	require.NoError(t, err)
-	req.Header.Set("Sec-Fetch-Site", "cross-site")
-	resp, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	require.NoError(t, resp.Body.Close())
-	require.Equal(t, http.StatusForbidden, resp.StatusCode, "a web page asks")
+		req, err := http.NewRequest(http.MethodPost, url, nil)
+		require.NoError(t, err)
+		req.Header.Set("Sec-Fetch-Site", "cross-site")
+		resp, err := httpClient().Do(req)
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		require.Equal(t, http.StatusForbidden, resp.StatusCode, "a web page asks")
+	})
 }
 
 func TestUnknownLevelIsRefusedAtTheStart(t *testing.T) {
-	c := startCluster(t, 1)
-	c.ready(timeout(t))
-	c.stop(0)
-	opt := c.opts[0]
-	name := filepath.Join(opt.DataDir, "identity.json")
-	var id map[string]any
-	data, err := os.ReadFile(name)
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(data, &id))
-	id["level"], id["release"] = 9, "0.9.0"
-	data, err = json.Marshal(id)
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(name, data, 0o600))
-	opt.HTTP, opt.Peer, opt.Admin = nil, nil, nil
-	_, err = Start(opt)
-	require.ErrorContains(t, err, "start cmq 0.9.0 or newer; nothing was changed")
-	after, err := os.ReadFile(name)
-	require.NoError(t, err)
-	require.Equal(t, data, after)
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		c.ready(timeout(t))
+		c.stop(0)
+		opt := c.opts[0]
+		name := filepath.Join(opt.DataDir, "identity.json")
+		var id map[string]any
+		data, err := os.ReadFile(name)
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal(data, &id))
+		id["level"], id["release"] = 9, "0.9.0"
+		data, err = json.Marshal(id)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(name, data, 0o600))
+		opt.HTTP, opt.Peer, opt.Admin = nil, nil, nil
+		_, err = Start(opt)
+		require.ErrorContains(t, err, "start cmq 0.9.0 or newer; nothing was changed")
+		after, err := os.ReadFile(name)
+		require.NoError(t, err)
+		require.Equal(t, data, after)
+	})
 }

@@ -56,94 +56,96 @@ func change(n *Node, c *adminapi.NodeChange) (status int, answer string) {
 // TestReplicasFollowTheNodes: a node joins and is given replicas, its whole zone is lost for a while, another one loses its own and leaves, and
 // nothing is lost on the way.
 func TestReplicasFollowTheNodes(t *testing.T) {
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	balance := func(o *Options) {
-		o.Balance, o.Finalize = true, true
-		o.Zone = map[cmq.NodeID]string{1: "a", 2: "b", 3: "c", 4: "a"}[o.ID]
-	}
-	for _, id := range three {
-		m.start(id, three, balance)
-	}
-	m.ready()
-	queues := map[string][]string{}
-	for i := range 3 {
-		name := fmt.Sprint("q", i)
-		queues[name] = m.send(m.nodes[1], name)
-	}
-	m.join(4, 2, balance)
-	m.settled(m.nodes[1], map[cmq.NodeID]int{1: 3, 2: 5, 3: 5, 4: 2})
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		balance := func(o *Options) {
+			o.Balance, o.Finalize = true, true
+			o.Zone = map[cmq.NodeID]string{1: "a", 2: "b", 3: "c", 4: "a"}[o.ID]
+		}
+		for _, id := range three {
+			m.start(id, three, balance)
+		}
+		m.ready()
+		queues := map[string][]string{}
+		for i := range 3 {
+			name := fmt.Sprint("q", i)
+			queues[name] = m.send(m.nodes[1], name)
+		}
+		m.join(4, 2, balance)
+		m.settled(m.nodes[1], map[cmq.NodeID]int{1: 3, 2: 5, 3: 5, 4: 2})
 
-	for _, id := range []cmq.NodeID{1, 4} {
-		require.NoError(t, m.nodes[id].Stop(canceled())) // without handing anything over
-		delete(m.nodes, id)
-	}
-	for i := range 3 { // in all sets
-		name := fmt.Sprint("without-a", i)
-		queues[name] = m.send(m.nodes[3], name)
-	}
-	m.start(1, three, balance)
-	m.ready()
-	sets := m.nodes[1].meta.Table().Sets()
-	set := sets[slices.IndexFunc(sets, func(s *cmq.Set) bool { return slices.Contains(s.Replicas, 1) && !slices.Contains(s.Replicas, 4) })]
-	require.NoError(t, m.nodes[1].meta.Reshape(m.timeout(), &meta.Reshape{Set: set.ID, Was: set.Replicas, Wanted: []cmq.NodeID{2, 3, 4}}))
-	status, answer := change(m.nodes[2], &adminapi.NodeChange{Do: "keep", Node: 1})
-	require.Equal(t, http.StatusOK, status, answer)
-	require.Eventually(t, func() bool { return m.nodes[2].meta.Table().Set(set.ID).Wanted == nil }, absentAfter/2, soon/1000, "nobody waits for a dead node")
-	require.NoError(t, vfs.MakeDirs(m.disks[4].Mount(), "data/set-005")) // it was killed when it began to make a replica
-	fourth := m.join(4, 2, balance)
-	m.ready()
+		for _, id := range []cmq.NodeID{1, 4} {
+			require.NoError(t, m.nodes[id].Stop(canceled())) // without handing anything over
+			delete(m.nodes, id)
+		}
+		for i := range 3 { // in all sets
+			name := fmt.Sprint("without-a", i)
+			queues[name] = m.send(m.nodes[3], name)
+		}
+		m.start(1, three, balance)
+		m.ready()
+		sets := m.nodes[1].meta.Table().Sets()
+		set := sets[slices.IndexFunc(sets, func(s *cmq.Set) bool { return slices.Contains(s.Replicas, 1) && !slices.Contains(s.Replicas, 4) })]
+		require.NoError(t, m.nodes[1].meta.Reshape(m.timeout(), &meta.Reshape{Set: set.ID, Was: set.Replicas, Wanted: []cmq.NodeID{2, 3, 4}}))
+		status, answer := change(m.nodes[2], &adminapi.NodeChange{Do: "keep", Node: 1})
+		require.Equal(t, http.StatusOK, status, answer)
+		require.Eventually(t, func() bool { return m.nodes[2].meta.Table().Set(set.ID).Wanted == nil }, absentAfter/2, soon/1000, "nobody waits for a dead node")
+		require.NoError(t, vfs.MakeDirs(m.disks[4].Mount(), "data/set-005")) // it was killed when it began to make a replica
+		fourth := m.join(4, 2, balance)
+		m.ready()
 
-	m.disks[4].SetBudget(m.disks[4].Used())
-	require.NoError(t, fourth.exchangeUsage(m.timeout()))
-	drain := &adminapi.NodeChange{Do: "drain", Node: 1}
-	status, answer = change(m.nodes[2], drain)
-	require.Equal(t, http.StatusConflict, status)
-	require.Contains(t, answer, "fit on no other disk: node 4 has room for 0 B")
-	_, answer = change(m.nodes[2], &adminapi.NodeChange{Do: "drain", Node: 1, Heir: 3})
-	require.Contains(t, answer, "can have no second ones")
-	status, answer = change(m.nodes[2], &adminapi.NodeChange{Do: "add", Peer: "node3:7672"})
-	require.Equal(t, http.StatusConflict, status)
-	require.Contains(t, answer, "node 3 of the cluster has the address")
-	_, answer = change(m.nodes[2], &adminapi.NodeChange{Do: "drain", Node: 1, Heir: 9})
-	require.Contains(t, answer, "it has not joined the cluster")
-	_, one := change(m.nodes[2], &adminapi.NodeChange{Do: "add", Peer: "new:7672"})
-	require.Contains(t, one, `"next":5,`)
-	_, one = change(m.nodes[2], &adminapi.NodeChange{Do: "add", Peer: "new:7672"})
-	_, other := change(m.nodes[3], &adminapi.NodeChange{Do: "add"})
-	require.Contains(t, one, `"next":5,`)
-	require.Contains(t, other, `"next":6,`, "another operator gets another number")
-	m.disks[4].SetBudget(-1)
-	require.NoError(t, fourth.exchangeUsage(m.timeout()))
-	status, answer = change(m.nodes[2], drain)
-	require.Equal(t, http.StatusOK, status, answer)
-	m.settled(fourth, map[cmq.NodeID]int{2: 5, 3: 5, 4: 5})
-	names, err := m.disks[1].Mount().ReadDir("data")
-	require.NoError(t, err)
-	require.False(t, slices.ContainsFunc(names, func(s string) bool { return s == "set-000" || s == "set-001" }), "%v", names)
+		m.disks[4].SetBudget(m.disks[4].Used())
+		require.NoError(t, fourth.exchangeUsage(m.timeout()))
+		drain := &adminapi.NodeChange{Do: "drain", Node: 1}
+		status, answer = change(m.nodes[2], drain)
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, answer, "fit on no other disk: node 4 has room for 0 B")
+		_, answer = change(m.nodes[2], &adminapi.NodeChange{Do: "drain", Node: 1, Heir: 3})
+		require.Contains(t, answer, "can have no second ones")
+		status, answer = change(m.nodes[2], &adminapi.NodeChange{Do: "add", Peer: "node3:7672"})
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, answer, "node 3 of the cluster has the address")
+		_, answer = change(m.nodes[2], &adminapi.NodeChange{Do: "drain", Node: 1, Heir: 9})
+		require.Contains(t, answer, "it has not joined the cluster")
+		_, one := change(m.nodes[2], &adminapi.NodeChange{Do: "add", Peer: "new:7672"})
+		require.Contains(t, one, `"next":5,`)
+		_, one = change(m.nodes[2], &adminapi.NodeChange{Do: "add", Peer: "new:7672"})
+		_, other := change(m.nodes[3], &adminapi.NodeChange{Do: "add"})
+		require.Contains(t, one, `"next":5,`)
+		require.Contains(t, other, `"next":6,`, "another operator gets another number")
+		m.disks[4].SetBudget(-1)
+		require.NoError(t, fourth.exchangeUsage(m.timeout()))
+		status, answer = change(m.nodes[2], drain)
+		require.Equal(t, http.StatusOK, status, answer)
+		m.settled(fourth, map[cmq.NodeID]int{2: 5, 3: 5, 4: 5})
+		names, err := m.disks[1].Mount().ReadDir("data")
+		require.NoError(t, err)
+		require.False(t, slices.ContainsFunc(names, func(s string) bool { return s == "set-000" || s == "set-001" }), "%v", names)
 
-	set = fourth.meta.Table().Set(2)
-	first := set.Replicas[1]
-	require.NoError(t, fourth.meta.Reshape(m.timeout(), &meta.Reshape{Set: 2, Was: set.Replicas, Wanted: []cmq.NodeID{first, set.Replicas[0], set.Replicas[2]}}))
-	require.Eventually(t, func() bool { return fourth.leader(2) == first }, soon, soon/1000, "leadership follows")
+		set = fourth.meta.Table().Set(2)
+		first := set.Replicas[1]
+		require.NoError(t, fourth.meta.Reshape(m.timeout(), &meta.Reshape{Set: 2, Was: set.Replicas, Wanted: []cmq.NodeID{first, set.Replicas[0], set.Replicas[2]}}))
+		require.Eventually(t, func() bool { return fourth.leader(2) == first }, soon, soon/1000, "leadership follows")
 
-	seats := []meta.Seat{{Node: 2, Directory: uint64(m.nodes[2].identity.Load().Directory)}, {Node: 4, Directory: 1}}
-	require.NoError(t, fourth.meta.MakeSet(m.timeout(), seats))
-	require.Eventually(t, func() bool { return fourth.meta.Table().Dropped(5) }, soon, soon/1000, "node 4 has another directory")
-	m.settled(fourth, map[cmq.NodeID]int{2: 5, 3: 5, 4: 5})
+		seats := []meta.Seat{{Node: 2, Directory: uint64(m.nodes[2].identity.Load().Directory)}, {Node: 4, Directory: 1}}
+		require.NoError(t, fourth.meta.MakeSet(m.timeout(), seats))
+		require.Eventually(t, func() bool { return fourth.meta.Table().Dropped(5) }, soon, soon/1000, "node 4 has another directory")
+		m.settled(fourth, map[cmq.NodeID]int{2: 5, 3: 5, 4: 5})
 
-	w := httptest.NewRecorder()
-	fourth.serveNodes(w, httptest.NewRequest(http.MethodGet, adminapi.NodesPath+"?"+adminapi.Copies, nil), nil)
-	require.Contains(t, w.Body.String(), `"copies":{"0":3,"1":3,`)
+		w := httptest.NewRecorder()
+		fourth.serveNodes(w, httptest.NewRequest(http.MethodGet, adminapi.NodesPath+"?"+adminapi.Copies, nil), nil)
+		require.Contains(t, w.Body.String(), `"copies":{"0":3,"1":3,`)
 
-	require.False(t, fourth.state(m.timeout()).Shrunk)
-	require.NoError(t, fourth.meta.RemoveNode(m.timeout(), 1))
-	require.True(t, fourth.state(m.timeout()).Shrunk)
-	m.stop(1)
-	m.ready()
-	back := m.start(1, three, balance) // with its old disk
-	require.Eventually(t, func() bool { return back.health.leftBehind() == removed }, soon, soon/1000)
-	m.stop(1)
-	for name, bodies := range queues {
-		require.Equal(t, bodies, m.receive(fourth, name, len(bodies)), name)
-	}
+		require.False(t, fourth.state(m.timeout()).Shrunk)
+		require.NoError(t, fourth.meta.RemoveNode(m.timeout(), 1))
+		require.True(t, fourth.state(m.timeout()).Shrunk)
+		m.stop(1)
+		m.ready()
+		back := m.start(1, three, balance) // with its old disk
+		require.Eventually(t, func() bool { return back.health.leftBehind() == removed }, soon, soon/1000)
+		m.stop(1)
+		for name, bodies := range queues {
+			require.Equal(t, bodies, m.receive(fourth, name, len(bodies)), name)
+		}
+	})
 }

@@ -35,7 +35,7 @@ func (n *Node) startMonitoring() (err error) {
 			return err
 		}
 	}
-	m.sender.Web = web.NewClient(guard.New(guard.Config{Allow: anywhere, Own: n.ownAddresses}), 0)
+	m.sender.Web = web.NewClient(guard.New(guard.Config{Allow: anywhere, Own: n.ownAddresses, Dial: n.opt.DialEndpoint}), 0)
 	if m.store, err = history.Open(n.fs, datadir.HistoryDir(n.opt.DataDir), n.opt.Monitor.MaxQueues); err != nil {
 		n.log.Warn("a part of the history of metrics cannot be read", "error", err)
 	}

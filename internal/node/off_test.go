@@ -22,32 +22,34 @@ func (c *shiftedWall) Now() time.Time { return c.Clock.Now().Add(time.Duration(c
 // TestClusterThatWasOffForLongerThanTheRetention: everything is there that was, and what had to be received by then is in the
 // dead-letter queue.
 func TestClusterThatWasOffForLongerThanTheRetention(t *testing.T) {
-	for _, nodes := range [][]cmq.NodeID{{1}, {1, 2, 3}} {
-		m, wall := newInMemory(t), &shiftedWall{Clock: clock.Real()}
-		start := func() *Node {
-			for _, id := range nodes {
-				m.start(id, nodes, func(o *Options) { o.Clock = wall })
+	inVirtualTime(t, func(t *testing.T) {
+		for _, nodes := range [][]cmq.NodeID{{1}, {1, 2, 3}} {
+			m, wall := newInMemory(t), &shiftedWall{Clock: clock.Real()}
+			start := func() *Node {
+				for _, id := range nodes {
+					m.start(id, nodes, func(o *Options) { o.Clock = wall })
+				}
+				m.ready()
+				return m.nodes[1]
 			}
-			m.ready()
-			return m.nodes[1]
-		}
-		n, ctx := start(), m.timeout()
-		levels, _, err := n.finalize(ctx) // waits until all sets have it
-		require.NoError(t, err)
-		require.Equal(t, cmq.NewestLevel, levels.Level)
-		orders := m.send(n, "orders")
-		_, err = n.router.CreateQueue(ctx, "1", "late", cmq.QueueSettings{})
-		require.NoError(t, err)
-		urgent := m.send(n, "urgent")
-		_, err = n.router.SetQueueAttributes(ctx, "1", "urgent", cmq.QueueSettings{
-			DeadLetter: &cmq.DeadLetterSettings{Queue: "late", Policy: cmq.PolicyAge, MaxTimeToLive: 3600},
-		})
-		require.NoError(t, err)
+			n, ctx := start(), m.timeout()
+			levels, _, err := n.finalize(ctx) // waits until all sets have it
+			require.NoError(t, err)
+			require.Equal(t, cmq.NewestLevel, levels.Level)
+			orders := m.send(n, "orders")
+			_, err = n.router.CreateQueue(ctx, "1", "late", cmq.QueueSettings{})
+			require.NoError(t, err)
+			urgent := m.send(n, "urgent")
+			_, err = n.router.SetQueueAttributes(ctx, "1", "urgent", cmq.QueueSettings{
+				DeadLetter: &cmq.DeadLetterSettings{Queue: "late", Policy: cmq.PolicyAge, MaxTimeToLive: 3600},
+			})
+			require.NoError(t, err)
 
-		m.stop(nodes...)
-		wall.ahead.Add(int64(30 * 24 * time.Hour))
-		n = start()
-		require.Equal(t, urgent, m.receive(n, "late", len(urgent)))
-		require.Equal(t, orders, m.receive(n, "orders", len(orders)))
-	}
+			m.stop(nodes...)
+			wall.ahead.Add(int64(30 * 24 * time.Hour))
+			n = start()
+			require.Equal(t, urgent, m.receive(n, "late", len(urgent)))
+			require.Equal(t, orders, m.receive(n, "orders", len(orders)))
+		}
+	})
 }

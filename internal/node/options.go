@@ -82,6 +82,9 @@ type Options struct {
 	Clock       clock.Clock // nil: the machine's
 	// Dial connects to other nodes; nil: over the machine's network.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// DialEndpoint connects to HTTP endpoints of subscriptions, text message gateways and alarm channels, at addresses that the guard has
+	// allowed; nil: over the machine's network.
+	DialEndpoint func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	// LeaseTerm is how long the leases of two sites last, and must be the same at all their nodes; switching.Term if zero.
 	LeaseTerm time.Duration

@@ -11,28 +11,30 @@ import (
 
 // TestPeekAtAnyNode: every node shows the same, and nothing changes by it.
 func TestPeekAtAnyNode(t *testing.T) {
-	c := startCluster(t, 3)
-	ctx := timeout(t)
-	c.ready(ctx)
-	_, err := c.nodes[0].router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})
-	require.NoError(t, err)
-	ids, err := c.nodes[0].calls().Send(ctx, "1", "orders", [][]byte{[]byte("a"), []byte("b"), []byte("c")}, 0)
-	require.NoError(t, err)
-	for _, n := range c.nodes {
-		var from *cmq.Position
-		for _, id := range ids {
-			reply, err := access.Ask(ctx, n.router, "1", "orders", &cmq.Peek{Max: 1, From: from})
-			require.NoError(t, err)
-			require.Len(t, reply.Messages, 1)
-			require.Equal(t, id, reply.Messages[0].ID)
-			then, err := cmq.ReadPayload[cmq.Peeked](reply.Payload)
-			require.NoError(t, err)
-			from = then.Next
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		ctx := timeout(t)
+		c.ready(ctx)
+		_, err := c.nodes[0].router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})
+		require.NoError(t, err)
+		ids, err := c.nodes[0].calls().Send(ctx, "1", "orders", [][]byte{[]byte("a"), []byte("b"), []byte("c")}, 0)
+		require.NoError(t, err)
+		for _, n := range c.nodes {
+			var from *cmq.Position
+			for _, id := range ids {
+				reply, err := access.Ask(ctx, n.router, "1", "orders", &cmq.Peek{Max: 1, From: from})
+				require.NoError(t, err)
+				require.Len(t, reply.Messages, 1)
+				require.Equal(t, id, reply.Messages[0].ID)
+				then, err := cmq.ReadPayload[cmq.Peeked](reply.Payload)
+				require.NoError(t, err)
+				from = then.Next
+			}
+			require.Nil(t, from)
 		}
-		require.Nil(t, from)
-	}
-	got, err := c.nodes[0].calls().Receive(ctx, "1", "orders", 16, nil, 0)
-	require.NoError(t, err)
-	require.Len(t, got, 3)
-	require.Equal(t, 1, got[0].DequeueCount)
+		got, err := c.nodes[0].calls().Receive(ctx, "1", "orders", 16, nil, 0)
+		require.NoError(t, err)
+		require.Len(t, got, 3)
+		require.Equal(t, 1, got[0].DequeueCount)
+	})
 }

@@ -36,89 +36,95 @@ func (m *inMemory) private() {
 }
 
 func TestClusterWithASecret(t *testing.T) {
-	m, three, four := newInMemory(t), []cmq.NodeID{1, 2, 3}, []cmq.NodeID{1, 2, 3, 4}
-	ours := newSecret(t)
-	for _, id := range three {
-		m.start(id, three, ours)
-	}
-	m.ready()
-	m.private()
-	bodies := m.send(m.nodes[1], "orders")
+	inVirtualTime(t, func(t *testing.T) {
+		m, three, four := newInMemory(t), []cmq.NodeID{1, 2, 3}, []cmq.NodeID{1, 2, 3, 4}
+		ours := newSecret(t)
+		for _, id := range three {
+			m.start(id, three, ours)
+		}
+		m.ready()
+		m.private()
+		bodies := m.send(m.nodes[1], "orders")
 
-	m.stop(3) // an emptied disk is filled again
-	m.empty(3)
-	m.start(3, three, ours)
-	m.start(4, four, func(o *Options) { ours(o); o.Join = true })
-	m.ready()
-	m.private()
-	require.Equal(t, bodies, m.receive(m.nodes[4], "orders", len(bodies)))
+		m.stop(3) // an emptied disk is filled again
+		m.empty(3)
+		m.start(3, three, ours)
+		m.start(4, four, func(o *Options) { ours(o); o.Join = true })
+		m.ready()
+		m.private()
+		require.Equal(t, bodies, m.receive(m.nodes[4], "orders", len(bodies)))
 
-	m.stop(1, 2, 3, 4) // it stays so
-	for _, id := range three {
-		m.start(id, three, ours)
-		require.Equal(t, "require", m.nodes[id].peerState().TLS)
-	}
-	m.ready()
+		m.stop(1, 2, 3, 4) // it stays so
+		for _, id := range three {
+			m.start(id, three, ours)
+			require.Equal(t, "require", m.nodes[id].peerState().TLS)
+		}
+		m.ready()
 
-	m.nodes[1].SetPeerTLS("off") // until somebody takes the way back
-	require.Eventually(t, func() bool { return !m.nodes[1].identity.Load().Private }, soon, time.Millisecond)
-	m.nodes[1].SetPeerTLS("")
-	require.Equal(t, "auto", m.nodes[1].peerState().TLS)
+		m.nodes[1].SetPeerTLS("off") // until somebody takes the way back
+		require.Eventually(t, func() bool { return !m.nodes[1].identity.Load().Private }, soon, time.Millisecond)
+		m.nodes[1].SetPeerTLS("")
+		require.Equal(t, "auto", m.nodes[1].peerState().TLS)
+	})
 }
 
 // TestStrangersFoundNothing: who knows names, numbers and addresses but not the secret is no founder, no member, and takes nobody's place.
 func TestStrangersFoundNothing(t *testing.T) {
+	t.Parallel()
 	for name, theirs := range map[string]func(*Options){"no secret": func(*Options) {}, "another secret": newSecret(t)} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-			ours := newSecret(t)
-			m.start(1, three, ours)
-			m.start(2, three, ours)
-			stranger := m.start(3, three, theirs)
-			refused := func(id cmq.NodeID) bool { return m.nodes[id].transport.Load().Counters().Refused.Load() > 3 }
-			require.Eventually(t, func() bool { return refused(1) && refused(2) }, soon, time.Millisecond)
-			require.Zero(t, m.nodes[1].identity.Load().ID, "founded with a stranger")
-			require.Zero(t, stranger.identity.Load().ID)
+			inVirtualTime(t, func(t *testing.T) {
+				m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+				ours := newSecret(t)
+				m.start(1, three, ours)
+				m.start(2, three, ours)
+				stranger := m.start(3, three, theirs)
+				refused := func(id cmq.NodeID) bool { return m.nodes[id].transport.Load().Counters().Refused.Load() > 3 }
+				require.Eventually(t, func() bool { return refused(1) && refused(2) }, soon, time.Millisecond)
+				require.Zero(t, m.nodes[1].identity.Load().ID, "founded with a stranger")
+				require.Zero(t, stranger.identity.Load().ID)
 
-			m.stop(3)
-			m.empty(3)
-			m.start(3, three, ours)
-			m.ready()
-			m.send(m.nodes[1], "orders")
-			for _, join := range []bool{false, true} {
 				m.stop(3)
 				m.empty(3)
-				stranger = m.start(3, three, func(o *Options) { theirs(o); o.Join = join })
-				before := m.nodes[1].transport.Load().Counters().Refused.Load()
-				require.Eventually(t, func() bool { return m.nodes[1].transport.Load().Counters().Refused.Load() > before+5 }, soon, time.Millisecond)
-				require.Zero(t, stranger.identity.Load().ID)
-				require.Empty(t, stranger.meta.Table().Nodes(), "the stranger was told the metadata")
-			}
+				m.start(3, three, ours)
+				m.ready()
+				m.send(m.nodes[1], "orders")
+				for _, join := range []bool{false, true} {
+					m.stop(3)
+					m.empty(3)
+					stranger = m.start(3, three, func(o *Options) { theirs(o); o.Join = join })
+					before := m.nodes[1].transport.Load().Counters().Refused.Load()
+					require.Eventually(t, func() bool { return m.nodes[1].transport.Load().Counters().Refused.Load() > before+5 }, soon, time.Millisecond)
+					require.Zero(t, stranger.identity.Load().ID)
+					require.Empty(t, stranger.meta.Table().Nodes(), "the stranger was told the metadata")
+				}
+			})
 		})
 	}
 }
 
 // TestRecoverAsksWithTheSecret: a node that is not lost must not be taken for one because it does not talk to strangers.
 func TestRecoverAsksWithTheSecret(t *testing.T) {
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	ours := newSecret(t)
-	for _, id := range three {
-		m.start(id, three, ours)
-	}
-	m.ready()
-	m.stop(1)
-	ask := func(with func(*Options)) error {
-		var o Options
-		with(&o)
-		_, err := recovery.Survey(m.disks[1].Mount(), recovery.Request{Dirs: []string{"data"}, Dial: m.net.Dial, Proof: prover(o.Secret)})
-		return err
-	}
-	require.ErrorContains(t, ask(ours), "node 2 is not lost")
-	require.ErrorContains(t, ask(newSecret(t)), "has another secret")
-	err := ask(func(*Options) {})
-	require.ErrorContains(t, err, "Give the cluster's secret (--cluster-secret-file)")
-	require.Equal(t, 2, strings.Count(err.Error(), "it cannot be said whether"))
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		ours := newSecret(t)
+		for _, id := range three {
+			m.start(id, three, ours)
+		}
+		m.ready()
+		m.stop(1)
+		ask := func(with func(*Options)) error {
+			var o Options
+			with(&o)
+			_, err := recovery.Survey(m.disks[1].Mount(), recovery.Request{Dirs: []string{"data"}, Dial: m.net.Dial, Proof: prover(o.Secret)})
+			return err
+		}
+		require.ErrorContains(t, ask(ours), "node 2 is not lost")
+		require.ErrorContains(t, ask(newSecret(t)), "has another secret")
+		err := ask(func(*Options) {})
+		require.ErrorContains(t, err, "Give the cluster's secret (--cluster-secret-file)")
+		require.Equal(t, 2, strings.Count(err.Error(), "it cannot be said whether"))
+	})
 }
 
 func prover(ring *secret.Ring) *proof.Prover {
@@ -130,152 +136,160 @@ func prover(ring *secret.Ring) *proof.Prover {
 
 // TestOldClusterGetsASecret: one node after the other is started with it; when all have it, it can be required.
 func TestOldClusterGetsASecret(t *testing.T) {
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	bodies := m.send(m.nodes[1], "orders")
-	ours := newSecret(t)
-	for _, id := range three {
-		m.stop(id)
-		m.start(id, three, ours)
-		m.ready()
-		require.Equal(t, "auto", m.nodes[id].peerState().TLS)
-	}
-	for _, id := range three {
-		require.Eventually(t, func() bool {
-			return len(m.nodes[id].transport.Load().PlainLinks()) == 0 && len(m.nodes[id].identity.Load().SpokeTLS) == 2
-		}, soon, time.Millisecond)
-		require.True(t, m.nodes[id].peerState().Open)
-	}
-	for _, id := range three {
-		m.nodes[id].SetPeerTLS("require")
-	}
-	m.private()
-	require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
-
-	for _, id := range three { // and back, by a restart or without
-		if id != 1 {
-			m.nodes[id].SetPeerTLS("auto")
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
 		}
-	}
-	m.stop(1)
-	m.start(1, three, func(o *Options) { ours(o); o.PeerTLS = "off" })
-	m.nodes[2].SetPeerTLS("off")
-	m.nodes[3].SetPeerTLS("off")
-	m.ready()
-	for _, id := range three {
-		require.Eventually(t, func() bool { return len(m.nodes[id].identity.Load().SpokeTLS) == 0 }, soon, time.Millisecond)
-		m.stop(id)
-		m.start(id, three, nil)
 		m.ready()
-	}
-	require.False(t, m.nodes[1].transport.Load().PlainLinks()[2] == 0)
+		bodies := m.send(m.nodes[1], "orders")
+		ours := newSecret(t)
+		for _, id := range three {
+			m.stop(id)
+			m.start(id, three, ours)
+			m.ready()
+			require.Equal(t, "auto", m.nodes[id].peerState().TLS)
+		}
+		for _, id := range three {
+			require.Eventually(t, func() bool {
+				return len(m.nodes[id].transport.Load().PlainLinks()) == 0 && len(m.nodes[id].identity.Load().SpokeTLS) == 2
+			}, soon, time.Millisecond)
+			require.True(t, m.nodes[id].peerState().Open)
+		}
+		for _, id := range three {
+			m.nodes[id].SetPeerTLS("require")
+		}
+		m.private()
+		require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
+
+		for _, id := range three { // and back, by a restart or without
+			if id != 1 {
+				m.nodes[id].SetPeerTLS("auto")
+			}
+		}
+		m.stop(1)
+		m.start(1, three, func(o *Options) { ours(o); o.PeerTLS = "off" })
+		m.nodes[2].SetPeerTLS("off")
+		m.nodes[3].SetPeerTLS("off")
+		m.ready()
+		for _, id := range three {
+			require.Eventually(t, func() bool { return len(m.nodes[id].identity.Load().SpokeTLS) == 0 }, soon, time.Millisecond)
+			m.stop(id)
+			m.start(id, three, nil)
+			m.ready()
+		}
+		require.False(t, m.nodes[1].transport.Load().PlainLinks()[2] == 0)
+	})
 }
 
 // TestStartWithoutTheSecret: once, by mistake, opens nothing afterwards.
 func TestStartWithoutTheSecret(t *testing.T) {
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	ours := newSecret(t)
-	for _, id := range three {
-		m.start(id, three, ours)
-	}
-	m.ready()
-	m.stop(3)
-	m.start(3, three, nil)
-	require.Eventually(t, func() bool { return m.nodes[3].distrust() != "" }, soon, time.Millisecond)
-	m.stop(3)
-	m.start(3, three, ours)
-	m.ready()
-	m.private()
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		ours := newSecret(t)
+		for _, id := range three {
+			m.start(id, three, ours)
+		}
+		m.ready()
+		m.stop(3)
+		m.start(3, three, nil)
+		require.Eventually(t, func() bool { return m.nodes[3].distrust() != "" }, soon, time.Millisecond)
+		m.stop(3)
+		m.start(3, three, ours)
+		m.ready()
+		m.private()
+	})
 }
 
 // TestClusterWithCertificates also renews one while the node runs. When all nodes have gone without for a time, it changes over anew.
 func TestClusterWithCertificates(t *testing.T) {
-	m, three, dir := newInMemory(t), []cmq.NodeID{1, 2, 3}, t.TempDir()
-	authority, ca, _, err := proof.NewAuthority(48 * time.Hour)
-	require.NoError(t, err)
-	files := func(id cmq.NodeID) proof.Files {
-		name := filepath.Join(dir, fmt.Sprint(id))
-		return proof.Files{Cert: name, Key: name + "-key", CA: name + "-ca"}
-	}
-	issue := func(id cmq.NodeID, lasts time.Duration) {
-		cert, key, err := authority.Issue(proof.Name{Cluster: "test", Node: uint64(id)}, lasts)
+	inVirtualTime(t, func(t *testing.T) {
+		m, three, dir := newInMemory(t), []cmq.NodeID{1, 2, 3}, t.TempDir()
+		authority, ca, _, err := proof.NewAuthority(48 * time.Hour)
 		require.NoError(t, err)
-		f := files(id)
-		for path, data := range map[string][]byte{f.Cert: cert, f.Key: key, f.CA: ca} {
-			require.NoError(t, os.WriteFile(path, data, 0o600))
+		files := func(id cmq.NodeID) proof.Files {
+			name := filepath.Join(dir, fmt.Sprint(id))
+			return proof.Files{Cert: name, Key: name + "-key", CA: name + "-ca"}
 		}
-	}
-	start := func(id cmq.NodeID) { m.start(id, three, func(o *Options) { o.Certificate = files(id) }) }
-	for _, id := range three {
-		issue(id, time.Hour)
-		start(id)
-	}
-	m.ready()
-	m.private()
-	m.send(m.nodes[1], "orders")
-
-	old := m.nodes[2].certificate.Expires()
-	issue(2, 24*time.Hour)
-	m.nodes[2].SetPeerTLS("")
-	require.Eventually(t, func() bool { return m.nodes[2].certificate.Expires().After(old) }, soon, time.Millisecond)
-	require.Equal(t, m.nodes[2].certificate.Expires(), *m.nodes[2].peerState().Expires)
-	m.send(m.nodes[2], "more")
-
-	m.stop(three...)
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	for _, id := range three {
-		require.Eventually(t, func() bool { return !m.nodes[id].identity.Load().Private }, soon, time.Millisecond)
-	}
-	for _, id := range three {
-		m.stop(id)
-		start(id)
+		issue := func(id cmq.NodeID, lasts time.Duration) {
+			cert, key, err := authority.Issue(proof.Name{Cluster: "test", Node: uint64(id)}, lasts)
+			require.NoError(t, err)
+			f := files(id)
+			for path, data := range map[string][]byte{f.Cert: cert, f.Key: key, f.CA: ca} {
+				require.NoError(t, os.WriteFile(path, data, 0o600))
+			}
+		}
+		start := func(id cmq.NodeID) { m.start(id, three, func(o *Options) { o.Certificate = files(id) }) }
+		for _, id := range three {
+			issue(id, time.Hour)
+			start(id)
+		}
 		m.ready()
-		require.Equal(t, "auto", m.nodes[id].peerState().TLS)
-	}
+		m.private()
+		m.send(m.nodes[1], "orders")
+
+		old := m.nodes[2].certificate.Expires()
+		issue(2, 24*time.Hour)
+		m.nodes[2].SetPeerTLS("")
+		require.Eventually(t, func() bool { return m.nodes[2].certificate.Expires().After(old) }, soon, time.Millisecond)
+		require.Equal(t, m.nodes[2].certificate.Expires(), *m.nodes[2].peerState().Expires)
+		m.send(m.nodes[2], "more")
+
+		m.stop(three...)
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		for _, id := range three {
+			require.Eventually(t, func() bool { return !m.nodes[id].identity.Load().Private }, soon, time.Millisecond)
+		}
+		for _, id := range three {
+			m.stop(id)
+			start(id)
+			m.ready()
+			require.Equal(t, "auto", m.nodes[id].peerState().TLS)
+		}
+	})
 }
 
 // TestWrongSecretIsNamed: as the cause, wherever an operator looks, and not a lost disk or a broken network.
 func TestWrongSecretIsNamed(t *testing.T) {
+	t.Parallel()
 	for name, theirs := range map[string]func(*Options){"no secret": func(*Options) {}, "another secret": newSecret(t)} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-			ours := newSecret(t)
-			m.start(1, three, ours)
-			m.start(2, three, ours)
-			m.start(3, three, theirs) // before there is a cluster
-			for _, id := range three {
-				require.Eventually(t, func() bool { return strings.Contains(m.nodes[id].health.waiting(), "cluster.secret_file") }, soon, time.Millisecond)
-			}
-			m.stop(3)
-			m.start(3, three, ours)
-			m.ready()
-
-			m.stop(3) // and later
-			m.start(3, three, theirs)
-			says := func() string {
-				for _, c := range m.nodes[3].readyChecks() {
-					if c.name == "contact" && c.err != nil {
-						return c.err.Error()
-					}
+			inVirtualTime(t, func(t *testing.T) {
+				m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+				ours := newSecret(t)
+				m.start(1, three, ours)
+				m.start(2, three, ours)
+				m.start(3, three, theirs) // before there is a cluster
+				for _, id := range three {
+					require.Eventually(t, func() bool { return strings.Contains(m.nodes[id].health.waiting(), "cluster.secret_file") }, soon, time.Millisecond)
 				}
-				return ""
-			}
-			require.Eventually(t, func() bool { return strings.Contains(says(), "cluster.secret_file") }, soon, time.Millisecond)
-			require.Eventually(t, func() bool {
-				d := m.nodes[1].peerState().Distrust
-				return len(d) == 1 && d[0].Node == 3 && strings.Contains(d[0].Why, "cluster.secret_file")
-			}, soon, time.Millisecond)
-			m.stop(3)
-			m.start(3, three, ours)
-			m.ready()
-			require.Eventually(t, func() bool { return len(m.nodes[1].peerState().Distrust) == 0 }, soon, time.Millisecond)
+				m.stop(3)
+				m.start(3, three, ours)
+				m.ready()
+
+				m.stop(3) // and later
+				m.start(3, three, theirs)
+				says := func() string {
+					for _, c := range m.nodes[3].readyChecks() {
+						if c.name == "contact" && c.err != nil {
+							return c.err.Error()
+						}
+					}
+					return ""
+				}
+				require.Eventually(t, func() bool { return strings.Contains(says(), "cluster.secret_file") }, soon, time.Millisecond)
+				require.Eventually(t, func() bool {
+					d := m.nodes[1].peerState().Distrust
+					return len(d) == 1 && d[0].Node == 3 && strings.Contains(d[0].Why, "cluster.secret_file")
+				}, soon, time.Millisecond)
+				m.stop(3)
+				m.start(3, three, ours)
+				m.ready()
+				require.Eventually(t, func() bool { return len(m.nodes[1].peerState().Distrust) == 0 }, soon, time.Millisecond)
+			})
 		})
 	}
 }

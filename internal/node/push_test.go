@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -31,7 +32,7 @@ type receiver struct {
 
 func newReceiver(t *testing.T) *receiver {
 	r := &receiver{bodies: map[string]int{}, seen: map[string]int{}, news: make(chan struct{}, 1)}
-	r.Server = httptest.NewServer(http.HandlerFunc(r.take))
+	r.Server = newHTTPServer(t, http.HandlerFunc(r.take))
 	t.Cleanup(r.Close)
 	return r
 }
@@ -93,76 +94,82 @@ func allowLoopback(o *Options) { o.PushAllow = []string{"127.0.0.0/8"} }
 
 // TestPushThroughThreeNodes: whichever node leads, an endpoint gets each message, in both forms, and a try that failed again.
 func TestPushThroughThreeNodes(t *testing.T) {
-	c := startCluster(t, 3, allowLoopback)
-	ctx := timeout(t)
-	c.ready(ctx)
-	plain, object := newReceiver(t), newReceiver(t)
-	object.refuse = func(_ string, count int) bool { return count == 1 }
-	r := c.nodes[0].calls()
-	_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	_, err = r.Subscribe(ctx, "1", "news", "plain", toHTTP(plain.URL))
-	require.NoError(t, err)
-	format := cmq.FormatJSON
-	_, err = r.Subscribe(ctx, "1", "news", "object", toHTTP(object.URL, func(s *cmq.SubscriptionSettings) { s.Format = &format }))
-	require.NoError(t, err)
-	for i := range c.nodes {
-		_, err := c.nodes[i].calls().Publish(ctx, "1", "news", [][]byte{fmt.Append(nil, "m", i)}, cmq.Publication{Tags: []string{"a"}})
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3, allowLoopback)
+		ctx := timeout(t)
+		c.ready(ctx)
+		plain, object := newReceiver(t), newReceiver(t)
+		object.refuse = func(_ string, count int) bool { return count == 1 }
+		r := c.nodes[0].calls()
+		_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
 		require.NoError(t, err)
-	}
-	want := map[string]int{"m0": 1, "m1": 1, "m2": 1}
-	require.Equal(t, want, plain.wait(ctx, t, 3))
-	require.Equal(t, want, object.wait(ctx, t, 3))
-	c.delivered(ctx, 0, "news")
+		_, err = r.Subscribe(ctx, "1", "news", "plain", toHTTP(plain.URL))
+		require.NoError(t, err)
+		format := cmq.FormatJSON
+		_, err = r.Subscribe(ctx, "1", "news", "object", toHTTP(object.URL, func(s *cmq.SubscriptionSettings) { s.Format = &format }))
+		require.NoError(t, err)
+		for i := range c.nodes {
+			_, err := c.nodes[i].calls().Publish(ctx, "1", "news", [][]byte{fmt.Append(nil, "m", i)}, cmq.Publication{Tags: []string{"a"}})
+			require.NoError(t, err)
+		}
+		want := map[string]int{"m0": 1, "m1": 1, "m2": 1}
+		require.Equal(t, want, plain.wait(ctx, t, 3))
+		require.Equal(t, want, object.wait(ctx, t, 3))
+		c.delivered(ctx, 0, "news")
+	})
 }
 
 // TestPushIsRefusedWhereItIsNotAllowed: nothing reaches an endpoint on loopback, nor the cluster's own doors though they
 // are in an allowed range.
 func TestPushIsRefusedWhereItIsNotAllowed(t *testing.T) {
-	c := startCluster(t, 1)
-	ctx := timeout(t)
-	c.ready(ctx)
-	require.Error(t, c.nodes[0].endpointProblem("http://127.0.0.1:9999/"))
-	require.NoError(t, c.nodes[0].endpointProblem("http://example.com/"))
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		require.Error(t, c.nodes[0].endpointProblem("http://127.0.0.1:9999/"))
+		require.NoError(t, c.nodes[0].endpointProblem("http://example.com/"))
 
-	allowed := startCluster(t, 1, allowLoopback)
-	allowed.ready(ctx)
-	require.NoError(t, allowed.nodes[0].endpointProblem("http://127.0.0.1:9999/"))
-	for _, l := range []interface{ String() string }{allowed.opts[0].HTTP.Addr(), allowed.opts[0].Admin.Addr()} {
-		require.Error(t, allowed.nodes[0].endpointProblem("http://"+l.String()+"/"), "a door of the cluster itself")
-	}
+		allowed := startCluster(t, 1, allowLoopback)
+		allowed.ready(ctx)
+		require.NoError(t, allowed.nodes[0].endpointProblem("http://127.0.0.1:9999/"))
+		for _, l := range []interface{ String() string }{allowed.opts[0].HTTP.Addr(), allowed.opts[0].Admin.Addr()} {
+			require.Error(t, allowed.nodes[0].endpointProblem("http://"+l.String()+"/"), "a door of the cluster itself")
+		}
+	})
 }
 
 // TestPushSurvivesItsLeader: leaders are stopped while they deliver. Every message arrives; one that arrives twice had been
 // taken from a node that could not write it down any more.
 func TestPushSurvivesItsLeader(t *testing.T) {
-	c := startCluster(t, 3, allowLoopback)
-	ctx := timeout(t)
-	c.ready(ctx)
-	to := newReceiver(t)
-	r := c.nodes[0].calls()
-	_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	_, err = r.Subscribe(ctx, "1", "news", "s", toHTTP(to.URL))
-	require.NoError(t, err)
-	const batches = 40
-	again := 0
-	for i := range batches {
-		var bodies [][]byte
-		for j := range 16 {
-			bodies = append(bodies, fmt.Appendf(nil, "%d/%d", i, j))
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3, allowLoopback)
+		ctx := timeout(t)
+		c.ready(ctx)
+		to := newReceiver(t)
+		r := c.nodes[0].calls()
+		_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		_, err = r.Subscribe(ctx, "1", "news", "s", toHTTP(to.URL))
+		require.NoError(t, err)
+		const batches = 40
+		again := 0
+		for i := range batches {
+			var bodies [][]byte
+			for j := range 16 {
+				bodies = append(bodies, fmt.Appendf(nil, "%d/%d", i, j))
+			}
+			again += c.publish(ctx, r, "news", bodies)
+			if i == batches/2 {
+				leader := c.leaderOfTopic(ctx, "news")
+				c.stop(leader)
+				r = c.nodes[(leader+1)%3].calls()
+			}
 		}
-		again += c.publish(ctx, r, "news", bodies)
-		if i == batches/2 {
-			leader := c.leaderOfTopic(ctx, "news")
-			c.stop(leader)
-			r = c.nodes[(leader+1)%3].calls()
+		got := to.wait(ctx, t, 16*batches)
+		for body, times := range got {
+			require.LessOrEqual(t, times, 2+again, body)
 		}
-	}
-	got := to.wait(ctx, t, 16*batches)
-	for body, times := range got {
-		require.LessOrEqual(t, times, 2+again, body)
-	}
+	})
 }
 
 // publish publishes the messages, again when the answer was lost with a node that was just stopped, and tells how often again.
@@ -174,28 +181,31 @@ func (c *cluster) publish(ctx context.Context, r calls, topic string, bodies [][
 			return again
 		}
 		again++
+		<-time.After(time.Millisecond)
 	}
 }
 
 // TestTextMessagesWhereThereIsAGateway: the door takes only what there is a target for, and the gateway gets the call.
 func TestTextMessagesWhereThereIsAGateway(t *testing.T) {
-	gateway := newReceiver(t)
-	c := startCluster(t, 1, func(o *Options) {
-		o.SMS = sms.Gateway{URL: gateway.URL, Body: "{to} {text}", ContentType: "text/plain"}
+	inVirtualTime(t, func(t *testing.T) {
+		gateway := newReceiver(t)
+		c := startCluster(t, 1, func(o *Options) {
+			o.SMS = sms.Gateway{URL: gateway.URL, Body: "{to} {text}", ContentType: "text/plain"}
+		})
+		ctx := timeout(t)
+		c.ready(ctx)
+		require.Contains(t, c.nodes[0].protocols(), cmq.ProtocolSMS)
+		require.NotContains(t, c.nodes[0].protocols(), cmq.ProtocolMail)
+		r := c.nodes[0].calls()
+		_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		_, err = r.Subscribe(ctx, "1", "news", "s", toHTTP("+4917012345", func(s *cmq.SubscriptionSettings) {
+			protocol := cmq.ProtocolSMS
+			s.Protocol = &protocol
+		}))
+		require.NoError(t, err)
+		_, err = r.Publish(ctx, "1", "news", [][]byte{[]byte("hello")}, cmq.Publication{})
+		require.NoError(t, err)
+		require.Equal(t, map[string]int{"+4917012345 hello": 1}, gateway.wait(ctx, t, 1))
 	})
-	ctx := timeout(t)
-	c.ready(ctx)
-	require.Contains(t, c.nodes[0].protocols(), cmq.ProtocolSMS)
-	require.NotContains(t, c.nodes[0].protocols(), cmq.ProtocolMail)
-	r := c.nodes[0].calls()
-	_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	_, err = r.Subscribe(ctx, "1", "news", "s", toHTTP("+4917012345", func(s *cmq.SubscriptionSettings) {
-		protocol := cmq.ProtocolSMS
-		s.Protocol = &protocol
-	}))
-	require.NoError(t, err)
-	_, err = r.Publish(ctx, "1", "news", [][]byte{[]byte("hello")}, cmq.Publication{})
-	require.NoError(t, err)
-	require.Equal(t, map[string]int{"+4917012345 hello": 1}, gateway.wait(ctx, t, 1))
 }

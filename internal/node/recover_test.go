@@ -58,14 +58,17 @@ func (m *inMemory) recover(id cmq.NodeID) *recovery.Plan {
 // TestTwoEmptiedDisksOfThree: whatever starts first, the last copy is neither overwritten nor forgotten beside a new cluster. All wait for an
 // operator and say so. After one command everything is there again, and the emptied nodes come along as they are.
 func TestTwoEmptiedDisksOfThree(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][]cmq.NodeID{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}} {
 		t.Run(fmt.Sprint("all were stopped, node 3 has its disk ", order), func(t *testing.T) {
-			t.Parallel()
-			twoEmptied(t, order, 3, false)
+			inVirtualTime(t, func(t *testing.T) {
+				twoEmptied(t, order, 3, false)
+			})
 		})
 		t.Run(fmt.Sprint("the last one runs on ", order), func(t *testing.T) {
-			t.Parallel()
-			twoEmptied(t, order, order[2], true)
+			inVirtualTime(t, func(t *testing.T) {
+				twoEmptied(t, order, order[2], true)
+			})
 		})
 	}
 }
@@ -120,144 +123,150 @@ func twoEmptied(t *testing.T, order []cmq.NodeID, survivor cmq.NodeID, running b
 
 // TestLostNodeWithItsOldDiskSaysWhatToDo, and brings no data of the past back.
 func TestLostNodeWithItsOldDiskSaysWhatToDo(t *testing.T) {
-	t.Parallel()
-	m, two := newInMemory(t), []cmq.NodeID{1, 2}
-	for _, id := range two {
-		m.start(id, two, nil)
-	}
-	m.ready()
-	m.stop(1, 2)
-	m.recover(2)
-	for _, id := range two {
-		m.start(id, two, nil)
-	}
-	m.says(1, hasOwnData)
-	require.NoError(t, m.nodes[2].Ready(m.timeout()))
-	m.stop(1)
-	_, err := m.survey(1)
-	require.ErrorContains(t, err, "the cluster was recovered before, without data, and node 2 of it runs at node2:7672")
+	inVirtualTime(t, func(t *testing.T) {
+		m, two := newInMemory(t), []cmq.NodeID{1, 2}
+		for _, id := range two {
+			m.start(id, two, nil)
+		}
+		m.ready()
+		m.stop(1, 2)
+		m.recover(2)
+		for _, id := range two {
+			m.start(id, two, nil)
+		}
+		m.says(1, hasOwnData)
+		require.NoError(t, m.nodes[2].Ready(m.timeout()))
+		m.stop(1)
+		_, err := m.survey(1)
+		require.ErrorContains(t, err, "the cluster was recovered before, without data, and node 2 of it runs at node2:7672")
+	})
 }
 
 // TestOnlySurvivorServes for good, though the metadata still name the others.
 func TestOnlySurvivorServes(t *testing.T) {
-	t.Parallel()
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	bodies := m.send(m.nodes[1], "orders")
-	m.everywhere()
-	m.stop(three...)
-	m.recover(2)
-	m.start(2, three, nil)
-	for n, start := m.nodes[2], time.Now(); time.Since(start) < 2*search.Silent; n.pause(nil, time.Millisecond) {
-		require.False(t, n.contact.away.Load())
-	}
-	m.ready()
-	require.Equal(t, bodies, m.receive(m.nodes[2], "orders", len(bodies)))
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		bodies := m.send(m.nodes[1], "orders")
+		m.everywhere()
+		m.stop(three...)
+		m.recover(2)
+		m.start(2, three, nil)
+		for n, start := m.nodes[2], time.Now(); time.Since(start) < 2*search.Silent; n.pause(nil, time.Millisecond) {
+			require.False(t, n.contact.away.Load())
+		}
+		m.ready()
+		require.Equal(t, bodies, m.receive(m.nodes[2], "orders", len(bodies)))
+	})
 }
 
 // TestTwoOfFiveAreLeftOnTwoMachines: some sets keep their majority, some are inherited by one or the other, and one is lost. Both give the cluster the
 // same id, and serve what is left.
 func TestTwoOfFiveAreLeftOnTwoMachines(t *testing.T) {
-	t.Parallel()
-	m, five := newInMemory(t), []cmq.NodeID{1, 2, 3, 4, 5}
-	for _, id := range five {
-		m.start(id, five, nil)
-	}
-	m.ready()
-	queues, lost := map[string][]string{}, 0
-	for i := range 10 { // in all sets
-		name := fmt.Sprint("q", i)
-		queues[name] = m.send(m.nodes[1], name)
-	}
-	m.everywhere()
-	m.stop(five...)
-	var plans []*recovery.Plan
-	for _, id := range []cmq.NodeID{1, 2} {
-		p, err := recovery.Survey(m.disks[id].Mount(), recovery.Request{Dirs: []string{"data"}, Elsewhere: []cmq.NodeID{3 - id}, Dial: m.net.Dial})
-		require.NoError(t, err)
-		require.NoError(t, p.Apply())
-		plans = append(plans, p)
-	}
-	require.Equal(t, plans[0].NewID, plans[1].NewID)
-	for _, s := range plans[0].Sets {
-		if s.Fate == recovery.Lost {
-			lost += len(s.Queues)
-			for _, name := range s.Queues {
-				delete(queues, name)
+	inVirtualTime(t, func(t *testing.T) {
+		m, five := newInMemory(t), []cmq.NodeID{1, 2, 3, 4, 5}
+		for _, id := range five {
+			m.start(id, five, nil)
+		}
+		m.ready()
+		queues, lost := map[string][]string{}, 0
+		for i := range 10 { // in all sets
+			name := fmt.Sprint("q", i)
+			queues[name] = m.send(m.nodes[1], name)
+		}
+		m.everywhere()
+		m.stop(five...)
+		var plans []*recovery.Plan
+		for _, id := range []cmq.NodeID{1, 2} {
+			p, err := recovery.Survey(m.disks[id].Mount(), recovery.Request{Dirs: []string{"data"}, Elsewhere: []cmq.NodeID{3 - id}, Dial: m.net.Dial})
+			require.NoError(t, err)
+			require.NoError(t, p.Apply())
+			plans = append(plans, p)
+		}
+		require.Equal(t, plans[0].NewID, plans[1].NewID)
+		for _, s := range plans[0].Sets {
+			if s.Fate == recovery.Lost {
+				lost += len(s.Queues)
+				for _, name := range s.Queues {
+					delete(queues, name)
+				}
 			}
 		}
-	}
-	require.Positive(t, lost)
-	require.Len(t, queues, 10-lost)
-	m.start(1, five, nil)
-	m.start(2, five, nil)
-	m.ready()
-	for name, bodies := range queues {
-		require.Equal(t, bodies, m.receive(m.nodes[1], name, len(bodies)), name)
-	}
+		require.Positive(t, lost)
+		require.Len(t, queues, 10-lost)
+		m.start(1, five, nil)
+		m.start(2, five, nil)
+		m.ready()
+		for name, bodies := range queues {
+			require.Equal(t, bodies, m.receive(m.nodes[1], name, len(bodies)), name)
+		}
+	})
 }
 
 // TestHealthyClusterIsNotRecovered because one of its nodes is stopped: that would be a second cluster with the same queues.
 func TestHealthyClusterIsNotRecovered(t *testing.T) {
-	t.Parallel()
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	m.stop(1)
-	_, err := m.survey(1)
-	require.ErrorContains(t, err, "node 2 is not lost: it runs at node2:7672")
-	require.ErrorContains(t, err, "node 3 is not lost")
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		m.stop(1)
+		_, err := m.survey(1)
+		require.ErrorContains(t, err, "node 2 is not lost: it runs at node2:7672")
+		require.ErrorContains(t, err, "node 3 is not lost")
+	})
 }
 
 // TestEmptiedDiskIsNotTakenForTheLastCopy while there is one, and afterwards with a warning.
 func TestEmptiedDiskIsNotTakenForTheLastCopy(t *testing.T) {
-	t.Parallel()
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	m.stop(1, 2)
-	m.empty(1, 2)
-	m.start(1, three, nil)
-	m.start(2, three, nil)
-	m.copies(1, 3)
-	m.stop(1)
-	_, err := m.survey(1)
-	require.ErrorContains(t, err, "node 3 is not lost")
-	require.NotContains(t, err.Error(), "node 2", "it has copies only")
-	m.stop(3)
-	p, err := m.survey(1)
-	require.NoError(t, err)
-	require.Contains(t, p.Text(), "The copy of node 1 was taken from another node")
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		m.stop(1, 2)
+		m.empty(1, 2)
+		m.start(1, three, nil)
+		m.start(2, three, nil)
+		m.copies(1, 3)
+		m.stop(1)
+		_, err := m.survey(1)
+		require.ErrorContains(t, err, "node 3 is not lost")
+		require.NotContains(t, err.Error(), "node 2", "it has copies only")
+		m.stop(3)
+		p, err := m.survey(1)
+		require.NoError(t, err)
+		require.Contains(t, p.Text(), "The copy of node 1 was taken from another node")
+	})
 }
 
 // TestNodeWithoutDataFollowsTheRecoveredCluster, because there is nothing in it that could be missing.
 func TestNodeWithoutDataFollowsTheRecoveredCluster(t *testing.T) {
-	t.Parallel()
-	m, two := newInMemory(t), []cmq.NodeID{1, 2}
-	for _, id := range two {
-		m.start(id, two, nil)
-	}
-	m.ready()
-	bodies := m.send(m.nodes[1], "orders")
-	m.start(3, []cmq.NodeID{1, 2, 3}, func(o *Options) { o.Join = true })
-	m.ready()
-	m.stop(1, 2)
-	m.recover(2)
-	m.start(2, two, nil)
-	require.Eventually(t, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := m.nodes[3].calls().Send(ctx, "1", "orders", [][]byte{[]byte("through node 3")}, 0)
-		return err == nil
-	}, soon, time.Millisecond)
-	require.Subset(t, m.receive(m.nodes[3], "orders", len(bodies)+1), bodies)
+	inVirtualTime(t, func(t *testing.T) {
+		m, two := newInMemory(t), []cmq.NodeID{1, 2}
+		for _, id := range two {
+			m.start(id, two, nil)
+		}
+		m.ready()
+		bodies := m.send(m.nodes[1], "orders")
+		m.start(3, []cmq.NodeID{1, 2, 3}, func(o *Options) { o.Join = true })
+		m.ready()
+		m.stop(1, 2)
+		m.recover(2)
+		m.start(2, two, nil)
+		require.Eventually(t, func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := m.nodes[3].calls().Send(ctx, "1", "orders", [][]byte{[]byte("through node 3")}, 0)
+			return err == nil
+		}, soon, time.Millisecond)
+		require.Subset(t, m.receive(m.nodes[3], "orders", len(bodies)+1), bodies)
+	})
 }
 
 // oneLeft is a cluster of three whose nodes 1 and 2 lost their disks, and which was recovered by node 3: it has the only vote, the others old copies.
@@ -284,24 +293,25 @@ func oneLeft(t *testing.T) (m *inMemory, bodies []string) {
 
 // TestNodeIsNotReadyWithoutALeaderElsewhere: what it has of the sets is a copy without a vote, which hears of no leader.
 func TestNodeIsNotReadyWithoutALeaderElsewhere(t *testing.T) {
-	t.Parallel()
-	m, _ := oneLeft(t)
-	for _, id := range []cmq.NodeID{1, 2} {
-		for _, s := range m.nodes[id].state(m.timeout()).Sets {
-			require.EqualValues(t, 3, s.Leader)
+	inVirtualTime(t, func(t *testing.T) {
+		m, _ := oneLeft(t)
+		for _, id := range []cmq.NodeID{1, 2} {
+			for _, s := range m.nodes[id].state(m.timeout()).Sets {
+				require.EqualValues(t, 3, s.Leader)
+			}
 		}
-	}
-	m.stop(3)
-	m.empty(3)
-	m.start(3, []cmq.NodeID{1, 2, 3}, nil)
-	for _, id := range []cmq.NodeID{1, 2} {
-		for _, s := range m.nodes[id].sets.all() {
-			name := fmt.Sprintf("set-%d-leader", s.id)
-			require.Eventually(t, func() bool {
-				return slices.ContainsFunc(m.nodes[id].readyChecks(), func(c check) bool { return c.name == name && c.err != nil })
-			}, soon, time.Millisecond, "node %d takes set %d for served", id, s.id)
+		m.stop(3)
+		m.empty(3)
+		m.start(3, []cmq.NodeID{1, 2, 3}, nil)
+		for _, id := range []cmq.NodeID{1, 2} {
+			for _, s := range m.nodes[id].sets.all() {
+				name := fmt.Sprintf("set-%d-leader", s.id)
+				require.Eventually(t, func() bool {
+					return slices.ContainsFunc(m.nodes[id].readyChecks(), func(c check) bool { return c.name == name && c.err != nil })
+				}, soon, time.Millisecond, "node %d takes set %d for served", id, s.id)
+			}
 		}
-	}
+	})
 }
 
 // recoverOld makes the old copies on the disks of some stopped nodes serve.
@@ -315,67 +325,69 @@ func (m *inMemory) recoverOld(id cmq.NodeID) (*recovery.Plan, error) {
 
 // TestOldCopiesAreNotTheLastOnes: the set went on without them. Two machines that took theirs for the last one both led every set.
 func TestOldCopiesAreNotTheLastOnes(t *testing.T) {
-	t.Parallel()
-	m, bodies := oneLeft(t)
-	three := []cmq.NodeID{1, 2, 3}
-	require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
-	m.stop(three...)
-	m.empty(3)
-	for _, id := range []cmq.NodeID{1, 2} {
-		p, err := recovery.Survey(m.disks[id].Mount(), recovery.Request{Dirs: []string{"data"}, Elsewhere: []cmq.NodeID{3 - id}, Dial: m.net.Dial})
+	inVirtualTime(t, func(t *testing.T) {
+		m, bodies := oneLeft(t)
+		three := []cmq.NodeID{1, 2, 3}
+		require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
+		m.stop(three...)
+		m.empty(3)
+		for _, id := range []cmq.NodeID{1, 2} {
+			p, err := recovery.Survey(m.disks[id].Mount(), recovery.Request{Dirs: []string{"data"}, Elsewhere: []cmq.NodeID{3 - id}, Dial: m.net.Dial})
+			require.NoError(t, err)
+			require.ErrorContains(t, p.Apply(), "node 3 had the only copy")
+			require.Contains(t, p.Text(), "what was deleted or changed since comes back")
+			_, err = recovery.Survey(m.disks[id].Mount(), recovery.Request{Dirs: []string{"data"}, Elsewhere: []cmq.NodeID{3 - id}, OldCopies: true, Dial: m.net.Dial})
+			require.ErrorContains(t, err, "on one machine only")
+		}
+		second := m.disks[2].Fork(rand.New(rand.NewPCG(2, 2)))
+		one, err := m.recoverOld(1)
 		require.NoError(t, err)
-		require.ErrorContains(t, p.Apply(), "node 3 had the only copy")
-		require.Contains(t, p.Text(), "what was deleted or changed since comes back")
-		_, err = recovery.Survey(m.disks[id].Mount(), recovery.Request{Dirs: []string{"data"}, Elsewhere: []cmq.NodeID{3 - id}, OldCopies: true, Dial: m.net.Dial})
-		require.ErrorContains(t, err, "on one machine only")
-	}
-	second := m.disks[2].Fork(rand.New(rand.NewPCG(2, 2)))
-	one, err := m.recoverOld(1)
-	require.NoError(t, err)
-	two, err := m.recoverOld(2)
-	require.NoError(t, err)
-	require.NotEqual(t, one.NewID, two.NewID, "they never take each other for the same cluster")
+		two, err := m.recoverOld(2)
+		require.NoError(t, err)
+		require.NotEqual(t, one.NewID, two.NewID, "they never take each other for the same cluster")
 
-	m.disks[2] = second
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.says(2, hasOwnData)
-	m.stop(2)
-	m.empty(2)
-	m.start(2, three, nil)
-	m.ready()
-	require.Equal(t, bodies, m.receive(m.nodes[2], "orders", len(bodies)))
+		m.disks[2] = second
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.says(2, hasOwnData)
+		m.stop(2)
+		m.empty(2)
+		m.start(2, three, nil)
+		m.ready()
+		require.Equal(t, bodies, m.receive(m.nodes[2], "orders", len(bodies)))
+	})
 }
 
 // TestBackupsOfTwoNodesGiveThreeCopies, as the page on backups promises: both were stopped one after the other for it, and then every disk is lost.
 func TestBackupsOfTwoNodesGiveThreeCopies(t *testing.T) {
-	t.Parallel()
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	bodies := m.send(m.nodes[1], "orders")
-	backups := map[cmq.NodeID]*vfs.Disk{}
-	for _, id := range three[:2] {
-		m.stop(id)
-		backups[id] = m.disks[id].Fork(rand.New(rand.NewPCG(uint64(id), 2)))
-		m.start(id, three, nil)
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
 		m.ready()
-		m.send(m.nodes[3], fmt.Sprint("after", id))
-	}
-	m.stop(three...)
-	m.empty(3)
-	m.disks[1], m.disks[2] = backups[1], backups[2]
-	for _, id := range three {
-		m.start(id, three, nil)
-	}
-	m.ready()
-	m.everywhere()
-	m.stop(1) // the one that was filled counts
-	require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
-	m.send(m.nodes[3], "more")
+		bodies := m.send(m.nodes[1], "orders")
+		backups := map[cmq.NodeID]*vfs.Disk{}
+		for _, id := range three[:2] {
+			m.stop(id)
+			backups[id] = m.disks[id].Fork(rand.New(rand.NewPCG(uint64(id), 2)))
+			m.start(id, three, nil)
+			m.ready()
+			m.send(m.nodes[3], fmt.Sprint("after", id))
+		}
+		m.stop(three...)
+		m.empty(3)
+		m.disks[1], m.disks[2] = backups[1], backups[2]
+		for _, id := range three {
+			m.start(id, three, nil)
+		}
+		m.ready()
+		m.everywhere()
+		m.stop(1) // the one that was filled counts
+		require.Equal(t, bodies, m.receive(m.nodes[3], "orders", len(bodies)))
+		m.send(m.nodes[3], "more")
+	})
 }
 
 // copyDisk copies a directory to another disk.
@@ -400,42 +412,44 @@ func copyDisk(t *testing.T, from vfs.FS, dir string, to vfs.FS, as string) {
 
 // TestOldCopiesOfSeveralNodes lie on one machine, and each set begins again from the newest. Whoever is not the one to have set 0 finds it all the same.
 func TestOldCopiesOfSeveralNodes(t *testing.T) {
-	t.Parallel()
-	m, bodies := oneLeft(t)
-	three := []cmq.NodeID{1, 2, 3}
-	m.stop(three...)
-	m.empty(3)
-	both := vfs.NewDisk(rand.New(rand.NewPCG(1, 2)))
-	for _, id := range []cmq.NodeID{1, 2} {
-		copyDisk(t, m.disks[id].Mount(), "data", both.Mount(), fmt.Sprint("node", id))
-	}
-	p, err := recovery.Survey(both.Mount(), recovery.Request{Dirs: []string{"node1", "node2"}, OldCopies: true, Dial: m.net.Dial})
-	require.NoError(t, err)
-	require.NoError(t, p.Apply())
-	m.disks[1], m.disks[2] = both, both
-	for _, id := range three {
-		m.start(id, three, func(o *Options) {
-			if id != 3 {
-				o.DataDir = fmt.Sprint("node", id)
-			}
-		})
-	}
-	m.ready()
-	require.Equal(t, bodies, m.receive(m.nodes[2], "orders", len(bodies)))
+	inVirtualTime(t, func(t *testing.T) {
+		m, bodies := oneLeft(t)
+		three := []cmq.NodeID{1, 2, 3}
+		m.stop(three...)
+		m.empty(3)
+		both := vfs.NewDisk(rand.New(rand.NewPCG(1, 2)))
+		for _, id := range []cmq.NodeID{1, 2} {
+			copyDisk(t, m.disks[id].Mount(), "data", both.Mount(), fmt.Sprint("node", id))
+		}
+		p, err := recovery.Survey(both.Mount(), recovery.Request{Dirs: []string{"node1", "node2"}, OldCopies: true, Dial: m.net.Dial})
+		require.NoError(t, err)
+		require.NoError(t, p.Apply())
+		m.disks[1], m.disks[2] = both, both
+		for _, id := range three {
+			m.start(id, three, func(o *Options) {
+				if id != 3 {
+					o.DataDir = fmt.Sprint("node", id)
+				}
+			})
+		}
+		m.ready()
+		require.Equal(t, bodies, m.receive(m.nodes[2], "orders", len(bodies)))
+	})
 }
 
 // TestThreeCopiesAgain: after a recovery the nodes with old copies become members again, and the one with the last copy may go.
 func TestThreeCopiesAgain(t *testing.T) {
-	t.Parallel()
-	m, bodies := oneLeft(t)
-	last := m.nodes[3]
-	for _, s := range last.meta.Table().Sets() {
-		require.Equal(t, []cmq.NodeID{3}, s.Replicas)
-		require.NoError(t, last.meta.Reshape(m.timeout(), &meta.Reshape{Set: s.ID, Was: s.Replicas, Wanted: []cmq.NodeID{3, 1, 2}}))
-	}
-	m.settled(last, map[cmq.NodeID]int{1: 4, 2: 4, 3: 4})
-	m.everywhere()
-	m.stop(3)
-	m.ready()
-	require.Equal(t, bodies, m.receive(m.nodes[1], "orders", len(bodies)))
+	inVirtualTime(t, func(t *testing.T) {
+		m, bodies := oneLeft(t)
+		last := m.nodes[3]
+		for _, s := range last.meta.Table().Sets() {
+			require.Equal(t, []cmq.NodeID{3}, s.Replicas)
+			require.NoError(t, last.meta.Reshape(m.timeout(), &meta.Reshape{Set: s.ID, Was: s.Replicas, Wanted: []cmq.NodeID{3, 1, 2}}))
+		}
+		m.settled(last, map[cmq.NodeID]int{1: 4, 2: 4, 3: 4})
+		m.everywhere()
+		m.stop(3)
+		m.ready()
+		require.Equal(t, bodies, m.receive(m.nodes[1], "orders", len(bodies)))
+	})
 }

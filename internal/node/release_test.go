@@ -15,8 +15,8 @@ import (
 // subscriptions, whose receives are tries.
 func TestReceivesThatNobodySawDoNotCount(t *testing.T) {
 	t.Parallel()
-	tcp := listen(t, "127.0.0.1:0")
-	c := startCluster(t, 1, func(o *Options) { o.TCP, o.Nodes[0].TCP = tcp, tcp.Addr().String() })
+	c := startCluster(t, 1, onSockets(t), func(o *Options) { o.Nodes[0].TCP = o.TCP.Addr().String() })
+	tcp := c.opts[0].TCP
 	ctx := timeout(t)
 	c.ready(ctx)
 	sdk := func(endpoint string, more ...client.Option) *client.Client {

@@ -30,7 +30,6 @@ import (
 type movable struct{ *inMemory }
 
 func newMovable(t *testing.T) movable {
-	t.Parallel()
 	m := movable{newInMemory(t)}
 	m.startAll()
 	require.Eventually(t, func() bool {
@@ -149,144 +148,154 @@ func (m movable) traces(id cmq.MsgID, want ...string) {
 }
 
 func TestTraceFollowsAMessageFromSetToSet(t *testing.T) {
-	m := newMovable(t)
-	ctx, calls := m.timeout(), m.nodes[1].calls()
-	dead := m.create("dead", cmq.QueueSettings{})
-	work := m.create("work", cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: "dead", Policy: cmq.PolicyReceives, MaxReceiveCount: 9}})
-	m.relocate(dead, cmq.Sealing, 1, 2)
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMovable(t)
+		ctx, calls := m.timeout(), m.nodes[1].calls()
+		dead := m.create("dead", cmq.QueueSettings{})
+		work := m.create("work", cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: "dead", Policy: cmq.PolicyReceives, MaxReceiveCount: 9}})
+		m.relocate(dead, cmq.Sealing, 1, 2)
 
-	id := m.put("work", "m")
-	m.relocate(work, cmq.Copying, 1)
-	m.traces(id, "work sent", "work is ready")
-	handles := m.take("work")
-	m.relocate(work, cmq.Copying, 2) // back
-	m.traces(id, "work sent", "work received", "work is locked")
-	_, err := calls.GiveUp(ctx, "1", "work", handles, "")
-	require.NoError(t, err)
-	_, err = calls.Delete(ctx, "1", "dead", m.take("dead"))
-	require.NoError(t, err)
+		id := m.put("work", "m")
+		m.relocate(work, cmq.Copying, 1)
+		m.traces(id, "work sent", "work is ready")
+		handles := m.take("work")
+		m.relocate(work, cmq.Copying, 2) // back
+		m.traces(id, "work sent", "work received", "work is locked")
+		_, err := calls.GiveUp(ctx, "1", "work", handles, "")
+		require.NoError(t, err)
+		_, err = calls.Delete(ctx, "1", "dead", m.take("dead"))
+		require.NoError(t, err)
 
-	m.relocate(work, cmq.Sealing, 1)
-	q := m.layout(work)
-	_ = m.nodes[1].meta.Relocate(ctx, &meta.Relocate{Subject: work, Epoch: q.Placed.Epoch(), Way: cmq.Retiring}) // the controller may be quicker
-	require.Eventually(t, func() bool { return len(m.layout(work).Shards) == 1 }, soon, time.Millisecond)
-	m.traces(id, "work sent", "work received", "work died", "dead arrived", "dead received", "dead deleted", "dead is deleted")
+		m.relocate(work, cmq.Sealing, 1)
+		q := m.layout(work)
+		_ = m.nodes[1].meta.Relocate(ctx, &meta.Relocate{Subject: work, Epoch: q.Placed.Epoch(), Way: cmq.Retiring}) // the controller may be quicker
+		require.Eventually(t, func() bool { return len(m.layout(work).Shards) == 1 }, soon, time.Millisecond)
+		m.traces(id, "work sent", "work received", "work died", "dead arrived", "dead received", "dead deleted", "dead is deleted")
+	})
 }
 
 func TestTraceOfAMessageWhoseTopicHasMoved(t *testing.T) {
-	m := newMovable(t)
-	ctx, calls, news := m.timeout(), m.nodes[1].calls(), meta.Subject{Owner: "1", Name: "news", Topic: true}
-	_, err := calls.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	_, err = calls.Subscribe(ctx, "1", "news", "reader", toQueue("later"))
-	require.NoError(t, err)
-	ids, err := calls.Publish(ctx, "1", "news", [][]byte{[]byte("m")}, cmq.Publication{})
-	require.NoError(t, err)
-	m.relocate(news, cmq.Copying, 1)
-	m.traces(ids[0], "news/reader published", "news/reader is moving")
-	m.create("later", cmq.QueueSettings{})
-	m.traces(ids[0], "news/reader published", "later arrived", "later is ready")
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMovable(t)
+		ctx, calls, news := m.timeout(), m.nodes[1].calls(), meta.Subject{Owner: "1", Name: "news", Topic: true}
+		_, err := calls.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		_, err = calls.Subscribe(ctx, "1", "news", "reader", toQueue("later"))
+		require.NoError(t, err)
+		ids, err := calls.Publish(ctx, "1", "news", [][]byte{[]byte("m")}, cmq.Publication{})
+		require.NoError(t, err)
+		m.relocate(news, cmq.Copying, 1)
+		m.traces(ids[0], "news/reader published", "news/reader is moving")
+		m.create("later", cmq.QueueSettings{})
+		m.traces(ids[0], "news/reader published", "later arrived", "later is ready")
+	})
 }
 
 func TestRelocatedQueueIsCountedOnce(t *testing.T) {
-	m := newMovable(t)
-	q := m.create("q", cmq.QueueSettings{})
-	m.put("q", "a")
-	m.relocate(q, cmq.Copying, 1)
-	m.put("q", "b")
-	id := m.relocate(q, cmq.Sealing, 0, 1, 2).ID
-	m.put("q", "c")
-	m.put("q", "d")
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMovable(t)
+		q := m.create("q", cmq.QueueSettings{})
+		m.put("q", "a")
+		m.relocate(q, cmq.Copying, 1)
+		m.put("q", "b")
+		id := m.relocate(q, cmq.Sealing, 0, 1, 2).ID
+		m.put("q", "c")
+		m.put("q", "d")
 
-	b := &bill{to: time.Unix(1<<40, 0), per: 1 << 62, sums: map[item]*cmq.Counts{}, names: map[cmq.QueueID]cmq.Buried{}}
-	require.NoError(t, m.nodes[1].readUsage(m.timeout(), b))
-	require.Len(t, b.usage().Rows, 1)
-	require.EqualValues(t, 4, b.usage().Rows[0].Counts.In)
+		b := &bill{to: time.Unix(1<<40, 0), per: 1 << 62, sums: map[item]*cmq.Counts{}, names: map[cmq.QueueID]cmq.Buried{}}
+		require.NoError(t, m.nodes[1].readUsage(m.timeout(), b))
+		require.Len(t, b.usage().Rows, 1)
+		require.EqualValues(t, 4, b.usage().Rows[0].Counts.In)
 
-	require.Eventually(t, func() bool { // a set between two leaders tells nothing
-		var sum cmq.Load
-		for _, n := range m.nodes {
-			if l := n.askLoads()[id]; l != nil {
-				sum.Add(l)
+		require.Eventually(t, func() bool { // a set between two leaders tells nothing
+			var sum cmq.Load
+			for _, n := range m.nodes {
+				if l := n.askLoads()[id]; l != nil {
+					sum.Add(l)
+				}
 			}
-		}
-		return sum.Active == 4
-	}, patience, 10*time.Millisecond)
+			return sum.Active == 4
+		}, patience, 10*time.Millisecond)
+	})
 }
 
 // TestBackupWhileQueuesAreRelocated: relocations begin before the sets are kept apart, and get as far as they can at each moment.
 func TestBackupWhileQueuesAreRelocated(t *testing.T) {
-	m := newMovable(t)
-	n, sent := m.nodes[1], map[string]map[cmq.MsgID]string{}
-	put := func(queue string) {
-		body := fmt.Sprint(queue, "-", len(sent[queue]))
-		sent[queue][m.put(queue, body)] = body
-	}
-	const moments = 3*3 + 1
-	for i := range 2 * moments {
-		name := fmt.Sprint("q", i)
-		m.create(name, cmq.QueueSettings{})
-		sent[name] = map[cmq.MsgID]string{}
-		put(name)
-	}
-	for _, name := range []string{"q0", "q1"} { // a sealed shard and an active one on the same set
-		m.relocate(queueNamed(name), cmq.Sealing, 1)
-		put(name)
-		m.relocate(queueNamed(name), cmq.Copying, 2)
-		put(name)
-	}
-	next := 0
-	moment := func() {
-		if next < 14 { // no more are under way than may be
-			m.begin(queueNamed(fmt.Sprint("q", next)), cmq.Copying, 1)
-			m.begin(queueNamed(fmt.Sprint("q", next+1)), cmq.Sealing, 1, 2)
-			next += 2
-			wait, stop := context.WithTimeout(m.timeout(), 30*time.Millisecond) // in vain while the sets are apart
-			defer stop()
-			r := n.meta.Table().Queue("1", fmt.Sprint("q", next-1))
-			for changed := n.board.Changed(); wait.Err() == nil && n.meta.Table().Relocation(r.ID) != nil; changed = n.board.Changed() {
-				pause(wait, soon, changed)
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMovable(t)
+		n, sent := m.nodes[1], map[string]map[cmq.MsgID]string{}
+		put := func(queue string) {
+			body := fmt.Sprint(queue, "-", len(sent[queue]))
+			sent[queue][m.put(queue, body)] = body
+		}
+		const moments = 3*3 + 1
+		for i := range 2 * moments {
+			name := fmt.Sprint("q", i)
+			m.create(name, cmq.QueueSettings{})
+			sent[name] = map[cmq.MsgID]string{}
+			put(name)
+		}
+		for _, name := range []string{"q0", "q1"} { // a sealed shard and an active one on the same set
+			m.relocate(queueNamed(name), cmq.Sealing, 1)
+			put(name)
+			m.relocate(queueNamed(name), cmq.Copying, 2)
+			put(name)
+		}
+		next := 0
+		moment := func() {
+			if next < 14 { // no more are under way than may be
+				m.begin(queueNamed(fmt.Sprint("q", next)), cmq.Copying, 1)
+				m.begin(queueNamed(fmt.Sprint("q", next+1)), cmq.Sealing, 1, 2)
+				next += 2
+				wait, stop := context.WithTimeout(m.timeout(), 30*time.Millisecond) // in vain while the sets are apart
+				defer stop()
+				r := n.meta.Table().Queue("1", fmt.Sprint("q", next-1))
+				for changed := n.board.Changed(); wait.Err() == nil && n.meta.Table().Relocation(r.ID) != nil; changed = n.board.Changed() {
+					pause(wait, soon, changed)
+				}
 			}
 		}
-	}
-	ctx, place := m.timeout(), backup.Dir(t.TempDir())
-	_, err := backup.Create(ctx, copied{n, new(sync.Mutex), moment}, place, backup.Options{Temp: t.TempDir()})
-	require.NoError(t, err)
-	m.stopAll()
+		ctx, place := m.timeout(), backup.Dir(t.TempDir())
+		_, err := backup.Create(ctx, backupSource(n, moment), place, backup.Options{Temp: t.TempDir()})
+		require.NoError(t, err)
+		m.stopAll()
 
-	for _, name := range []string{"q0", "q1", "q12", "q13"} {
-		require.Equal(t, sent[name], backedUp(t, place, name))
-	}
-	m.restore(place)
-	for name, bodies := range sent {
-		m.layout(queueNamed(name))
-		m.put(name, "new")
-		require.ElementsMatch(t, append(slices.Collect(maps.Values(bodies)), "new"), m.drain(name))
-	}
+		for _, name := range []string{"q0", "q1", "q12", "q13"} {
+			require.Equal(t, sent[name], backedUp(t, place, name))
+		}
+		m.restore(place)
+		for name, bodies := range sent {
+			m.layout(queueNamed(name))
+			m.put(name, "new")
+			require.ElementsMatch(t, append(slices.Collect(maps.Values(bodies)), "new"), m.drain(name))
+		}
+	})
 }
 
 // TestBackupOfAQueueThatNobodyServes: its set has yielded, and the copy has not taken over.
 func TestBackupOfAQueueThatNobodyServes(t *testing.T) {
-	m := newMovable(t)
-	q, n := m.create("q", cmq.QueueSettings{}), m.nodes[1]
-	id := m.put("q", "m")
-	from := m.layout(q).Shards[0]
-	ctx, place := m.timeout(), backup.Dir(t.TempDir())
-	m.yield(from)
-	asked := 0
-	_, err := backup.Create(ctx, copied{n, new(sync.Mutex), func() {
-		if asked++; asked == 4 { // the sets are apart
-			m.begin(q, cmq.Copying, 1)
-			assert.Empty(t, n.slowRelocations(ctx, n.meta.Table(), time.Now()))
-			assert.Len(t, n.slowRelocations(ctx, n.meta.Table(), time.Now().Add(time.Hour)), 1, "for the doctor")
-		}
-	}}, place, backup.Options{Temp: t.TempDir()})
-	require.NoError(t, err)
-	m.stopAll()
-	require.Equal(t, map[cmq.MsgID]string{id: "m"}, backedUp(t, place, "q"))
-	m.restore(place)
-	require.NotEqual(t, from.Set, m.layout(q).Shards[0].Set, "the move goes on")
-	require.Equal(t, []string{"m"}, m.drain("q"))
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMovable(t)
+		q, n := m.create("q", cmq.QueueSettings{}), m.nodes[1]
+		id := m.put("q", "m")
+		from := m.layout(q).Shards[0]
+		ctx, place := m.timeout(), backup.Dir(t.TempDir())
+		m.yield(from)
+		asked := 0
+		_, err := backup.Create(ctx, backupSource(n, func() {
+			if asked++; asked == 4 { // the sets are apart
+				m.begin(q, cmq.Copying, 1)
+				assert.Empty(t, n.slowRelocations(ctx, n.meta.Table(), time.Now()))
+				assert.Len(t, n.slowRelocations(ctx, n.meta.Table(), time.Now().Add(time.Hour)), 1, "for the doctor")
+			}
+		}), place, backup.Options{Temp: t.TempDir()})
+		require.NoError(t, err)
+		m.stopAll()
+		require.Equal(t, map[cmq.MsgID]string{id: "m"}, backedUp(t, place, "q"))
+		m.restore(place)
+		require.NotEqual(t, from.Set, m.layout(q).Shards[0].Set, "the move goes on")
+		require.Equal(t, []string{"m"}, m.drain("q"))
+	})
 }
 
 // yield lets a shard end its ownership, of which the metadata know nothing.
@@ -347,6 +356,7 @@ func (m movable) rewinder() (rewind func(cmq.SetID)) {
 // TestRecoveryOfSetsThatHaveGoneBack: a queue is copied, one is moved by sealing, and a topic is copied, all from one set to the next. Then some
 // sets are as they were before.
 func TestRecoveryOfSetsThatHaveGoneBack(t *testing.T) {
+	t.Parallel()
 	const metadata, source, target = 0, 1, 2
 	for name, row := range map[string]struct {
 		back           []cmq.SetID
@@ -361,51 +371,53 @@ func TestRecoveryOfSetsThatHaveGoneBack(t *testing.T) {
 		"metadata and target": {[]cmq.SetID{metadata, target}, nil, []string{"old"}, "Shard 0 on set 1 takes messages again."},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newMovable(t)
-			copied, sealed, news := m.create("copied", cmq.QueueSettings{}), m.create("sealed", cmq.QueueSettings{}), meta.Subject{Owner: "1", Name: "news", Topic: true}
-			m.create("reader", cmq.QueueSettings{})
-			_, err := m.nodes[1].router.CreateTopic(m.timeout(), "1", "news", cmq.TopicSettings{})
-			require.NoError(t, err)
-			_, err = m.nodes[1].router.Subscribe(m.timeout(), "1", "news", "s", toQueue("reader"))
-			require.NoError(t, err)
-			for _, s := range []meta.Subject{copied, sealed, news} {
-				if at := m.layout(s).Shards[0].Set; at != source {
-					m.relocate(s, cmq.Copying, 3+source-at)
+			inVirtualTime(t, func(t *testing.T) {
+				m := newMovable(t)
+				copied, sealed, news := m.create("copied", cmq.QueueSettings{}), m.create("sealed", cmq.QueueSettings{}), meta.Subject{Owner: "1", Name: "news", Topic: true}
+				m.create("reader", cmq.QueueSettings{})
+				_, err := m.nodes[1].router.CreateTopic(m.timeout(), "1", "news", cmq.TopicSettings{})
+				require.NoError(t, err)
+				_, err = m.nodes[1].router.Subscribe(m.timeout(), "1", "news", "s", toQueue("reader"))
+				require.NoError(t, err)
+				for _, s := range []meta.Subject{copied, sealed, news} {
+					if at := m.layout(s).Shards[0].Set; at != source {
+						m.relocate(s, cmq.Copying, 3+source-at)
+					}
 				}
-			}
-			m.put("copied", "old")
-			m.put("sealed", "old")
-			m.everywhere()
-			m.stopAll()
-			rewind := m.rewinder()
+				m.put("copied", "old")
+				m.put("sealed", "old")
+				m.everywhere()
+				m.stopAll()
+				rewind := m.rewinder()
 
-			m.startAll()
-			m.relocate(copied, cmq.Copying, 1)
-			m.relocate(sealed, cmq.Sealing, 1)
-			m.relocate(news, cmq.Copying, 1)
-			m.put("copied", "new")
-			m.put("sealed", "new")
-			m.everywhere()
-			m.stopAll()
-			for _, set := range row.back {
-				rewind(set)
-			}
+				m.startAll()
+				m.relocate(copied, cmq.Copying, 1)
+				m.relocate(sealed, cmq.Sealing, 1)
+				m.relocate(news, cmq.Copying, 1)
+				m.put("copied", "new")
+				m.put("sealed", "new")
+				m.everywhere()
+				m.stopAll()
+				for _, set := range row.back {
+					rewind(set)
+				}
 
-			plan := m.recover(1)
-			require.Contains(t, plan.Text(), row.says)
-			require.Equal(t, row.says == "", len(plan.Relocated) == 0)
-			require.NotContains(t, plan.Text(), "not put right")
-			m.start(1, []cmq.NodeID{1, 2, 3}, nil)
-			m.ready()
-			for queue, want := range map[string][]string{"copied": row.copied, "sealed": row.sealed} {
-				m.put(queue, "recovered")
-				m.relocate(queueNamed(queue), cmq.Copying, 2) // which a second owner there would refuse
-				require.ElementsMatch(t, append(want, "recovered"), m.drain(queue), queue)
-			}
-			m.relocate(news, cmq.Copying, 2)
-			_, err = m.nodes[1].calls().Publish(m.timeout(), "1", "news", [][]byte{[]byte("m")}, cmq.Publication{})
-			require.NoError(t, err)
-			m.take("reader")
+				plan := m.recover(1)
+				require.Contains(t, plan.Text(), row.says)
+				require.Equal(t, row.says == "", len(plan.Relocated) == 0)
+				require.NotContains(t, plan.Text(), "not put right")
+				m.start(1, []cmq.NodeID{1, 2, 3}, nil)
+				m.ready()
+				for queue, want := range map[string][]string{"copied": row.copied, "sealed": row.sealed} {
+					m.put(queue, "recovered")
+					m.relocate(queueNamed(queue), cmq.Copying, 2) // which a second owner there would refuse
+					require.ElementsMatch(t, append(want, "recovered"), m.drain(queue), queue)
+				}
+				m.relocate(news, cmq.Copying, 2)
+				_, err = m.nodes[1].calls().Publish(m.timeout(), "1", "news", [][]byte{[]byte("m")}, cmq.Publication{})
+				require.NoError(t, err)
+				m.take("reader")
+			})
 		})
 	}
 }
@@ -434,18 +446,20 @@ func (m movable) inspected() (text string) {
 }
 
 func TestRecoveryGivesAQueueBackThatHasYieldedToNobody(t *testing.T) {
-	m := newMovable(t)
-	q := m.create("q", cmq.QueueSettings{})
-	m.put("q", "m")
-	m.yield(m.relocate(q, cmq.Copying, 1).Shards[0])
-	m.everywhere()
-	m.stopAll()
-	text := m.inspected()
-	for _, want := range []string{"relocate q by copying", "the copy of q follows", "stage 1 × 1 B to q", "hand over q: yield, epoch 3", "q was handed over", "q has left this set"} {
-		require.Contains(t, text, want)
-	}
-	require.Contains(t, m.recover(1).Text(), "serves shard 0 again")
-	m.start(1, []cmq.NodeID{1, 2, 3}, nil)
-	m.ready()
-	require.Equal(t, []string{"m"}, m.drain("q"))
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMovable(t)
+		q := m.create("q", cmq.QueueSettings{})
+		m.put("q", "m")
+		m.yield(m.relocate(q, cmq.Copying, 1).Shards[0])
+		m.everywhere()
+		m.stopAll()
+		text := m.inspected()
+		for _, want := range []string{"relocate q by copying", "the copy of q follows", "stage 1 × 1 B to q", "hand over q: yield, epoch 3", "q was handed over", "q has left this set"} {
+			require.Contains(t, text, want)
+		}
+		require.Contains(t, m.recover(1).Text(), "serves shard 0 again")
+		m.start(1, []cmq.NodeID{1, 2, 3}, nil)
+		m.ready()
+		require.Equal(t, []string{"m"}, m.drain("q"))
+	})
 }

@@ -87,7 +87,7 @@ func (c *cluster) leaks(log *lines, secrets ...string) (found []string) {
 			continue
 		}
 		for _, page := range []string{"/metrics", "/debug/state", "/readyz?verbose", "/debug/pprof/cmdline", adminapi.KeysPath, adminapi.SealingPath} {
-			resp, err := http.Get("http://" + c.opts[i].Admin.Addr().String() + page)
+			resp, err := httpClient().Get("http://" + c.opts[i].Admin.Addr().String() + page)
 			require.NoError(c.t, err)
 			data, err := io.ReadAll(resp.Body)
 			require.NoError(c.t, err)
@@ -108,7 +108,7 @@ func (c *cluster) restart(i int, change func(*Options)) {
 func (c *cluster) sealing(method string) (s adminapi.Sealing, status int, text string) {
 	req, err := http.NewRequest(method, "http://"+c.opts[0].Admin.Addr().String()+adminapi.SealingPath, nil)
 	require.NoError(c.t, err)
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := httpClient().Do(req)
 	require.NoError(c.t, err)
 	defer resp.Body.Close()
 	data, err := io.ReadAll(resp.Body)
@@ -121,83 +121,85 @@ func (c *cluster) sealing(method string) (s adminapi.Sealing, status int, text s
 
 // TestNoSecretIsLeftInClear: a cluster that had none gets a secret, and another one later. Nothing that its nodes write or say has a key.
 func TestNoSecretIsLeftInClear(t *testing.T) {
-	var log lines
-	first := cmq.AccessKey{ID: "AKIDfirst", Secret: "the-first-secret-of-all-0123456789", Owner: "1", Enabled: true}
-	c := startCluster(t, 3, func(o *Options) {
-		o.Key, o.PushAllow, o.Logger = first, []string{"127.0.0.0/8"}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	})
-	ctx := timeout(t)
-	c.ready(ctx)
-	old := c.createKey(false)
-	owner := c.client(0, old)
-	_, err := owner.CreateTopic(ctx, "news", client.TopicSettings{})
-	require.NoError(t, err)
-	subscribe := func(name, secret string) {
-		_, err := owner.Topic("news").Subscribe(ctx, name, client.Subscription{
-			Protocol: "http", Endpoint: "http://127.0.0.1:40999/" + name, Push: client.PushSettings{Secret: &secret}})
+	inVirtualTime(t, func(t *testing.T) {
+		var log lines
+		first := cmq.AccessKey{ID: "AKIDfirst", Secret: "the-first-secret-of-all-0123456789", Owner: "1", Enabled: true}
+		c := startCluster(t, 3, func(o *Options) {
+			o.Key, o.PushAllow, o.Logger = first, []string{"127.0.0.0/8"}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		})
+		ctx := timeout(t)
+		c.ready(ctx)
+		old := c.createKey(false)
+		owner := c.client(0, old)
+		_, err := owner.CreateTopic(ctx, "news", client.TopicSettings{})
 		require.NoError(t, err)
-	}
-	push := "a-push-secret-that-signs-deliveries"
-	subscribe("old", push)
-	secrets := []string{first.Secret, old.Secret, push}
-	require.NotEmpty(t, c.leaks(&log, first.Secret), "the search finds what is there")
-	require.NotEmpty(t, c.leaks(&log, push), "the search finds what is there")
-
-	one, two := secret.New(), secret.New()
-	var files []*ringFile
-	for i := range c.nodes {
-		files = append(files, newRingFile(t, one))
-		c.restart(i, func(o *Options) { o.Secret = files[i].ring })
-	}
-	clean := func() {
-		t.Helper()
-		var found []string
-		require.Eventually(t, func() bool { found = c.leaks(&log, secrets...); return len(found) == 0 }, patience, 1e8, "%v", found)
-	}
-	clean()
-	owner = c.client(0, old) // it listens elsewhere
-	later := c.createKey(false)
-	subscribe("later", "another-push-secret-for-deliveries")
-	secrets = append(secrets, later.Secret, "another-push-secret-for-deliveries", one, two)
-	clean()
-	s, _, _ := c.sealing(http.MethodGet)
-	require.Equal(t, adminapi.Sealing{Key: s.Key, Sealed: []adminapi.SealedWith{{Key: s.Key, Secrets: 5}}, Without: []cmq.NodeID{}}, s)
-
-	files[0].write(two, one) // on one node too early
-	var text string
-	require.Eventually(t, func() bool {
-		_, status, why := c.sealing(http.MethodPost)
-		text = why
-		return status == http.StatusConflict && strings.Contains(text, "node 2, 3 could not open")
-	}, patience, 1e7, "%s", &text)
-	files[1].write(one, two)
-	files[2].write(two, one)
-	require.Eventually(t, func() bool { s, _, _ := c.sealing(http.MethodGet); return len(s.Without) == 0 }, patience, 1e7)
-	var again adminapi.Sealing
-	require.Eventually(t, func() bool {
-		var status int
-		again, status, text = c.sealing(http.MethodPost)
-		return status == http.StatusOK && again.Left() == 0
-	}, patience, 1e7, "%s", &text)
-	require.NotEqual(t, s.Key, again.Key)
-	require.Equal(t, []adminapi.SealedWith{{Key: again.Key, Secrets: 5}}, again.Sealed)
-	for i := range files {
-		files[i].write(two)
-		require.NoError(t, c.nodes[i].Ready(ctx))
-	}
-	clean()
-	for _, k := range []adminapi.Key{{ID: first.ID, Secret: first.Secret}, old, later} {
-		for i := range c.nodes {
-			_, err := c.client(i, k).ListTopics(ctx, client.ListOptions{})
+		subscribe := func(name, secret string) {
+			_, err := owner.Topic("news").Subscribe(ctx, name, client.Subscription{
+				Protocol: "http", Endpoint: "http://127.0.0.1:40999/" + name, Push: client.PushSettings{Secret: &secret}})
 			require.NoError(t, err)
 		}
-	}
+		push := "a-push-secret-that-signs-deliveries"
+		subscribe("old", push)
+		secrets := []string{first.Secret, old.Secret, push}
+		require.NotEmpty(t, c.leaks(&log, first.Secret), "the search finds what is there")
+		require.NotEmpty(t, c.leaks(&log, push), "the search finds what is there")
 
-	files[2].write(one) // a node that was forgotten
-	require.ErrorContains(t, firstError(c.nodes[2].readyChecks()), again.Key)
-	_, err = c.client(2, c.createKey(false), client.WithRetries(0)).ListTopics(ctx, client.ListOptions{})
-	require.Error(t, err)
-	require.NotErrorIs(t, err, client.ErrKeyUnknown, "the client asks elsewhere")
+		one, two := secret.New(), secret.New()
+		var files []*ringFile
+		for i := range c.nodes {
+			files = append(files, newRingFile(t, one))
+			c.restart(i, func(o *Options) { o.Secret = files[i].ring })
+		}
+		clean := func() {
+			t.Helper()
+			var found []string
+			require.Eventually(t, func() bool { found = c.leaks(&log, secrets...); return len(found) == 0 }, patience, 1e8, "%v", found)
+		}
+		clean()
+		owner = c.client(0, old) // it listens elsewhere
+		later := c.createKey(false)
+		subscribe("later", "another-push-secret-for-deliveries")
+		secrets = append(secrets, later.Secret, "another-push-secret-for-deliveries", one, two)
+		clean()
+		s, _, _ := c.sealing(http.MethodGet)
+		require.Equal(t, adminapi.Sealing{Key: s.Key, Sealed: []adminapi.SealedWith{{Key: s.Key, Secrets: 5}}, Without: []cmq.NodeID{}}, s)
+
+		files[0].write(two, one) // on one node too early
+		var text string
+		require.Eventually(t, func() bool {
+			_, status, why := c.sealing(http.MethodPost)
+			text = why
+			return status == http.StatusConflict && strings.Contains(text, "node 2, 3 could not open")
+		}, patience, 1e7, "%s", &text)
+		files[1].write(one, two)
+		files[2].write(two, one)
+		require.Eventually(t, func() bool { s, _, _ := c.sealing(http.MethodGet); return len(s.Without) == 0 }, patience, 1e7)
+		var again adminapi.Sealing
+		require.Eventually(t, func() bool {
+			var status int
+			again, status, text = c.sealing(http.MethodPost)
+			return status == http.StatusOK && again.Left() == 0
+		}, patience, 1e7, "%s", &text)
+		require.NotEqual(t, s.Key, again.Key)
+		require.Equal(t, []adminapi.SealedWith{{Key: again.Key, Secrets: 5}}, again.Sealed)
+		for i := range files {
+			files[i].write(two)
+			require.NoError(t, c.nodes[i].Ready(ctx))
+		}
+		clean()
+		for _, k := range []adminapi.Key{{ID: first.ID, Secret: first.Secret}, old, later} {
+			for i := range c.nodes {
+				_, err := c.client(i, k).ListTopics(ctx, client.ListOptions{})
+				require.NoError(t, err)
+			}
+		}
+
+		files[2].write(one) // a node that was forgotten
+		require.ErrorContains(t, firstError(c.nodes[2].readyChecks()), again.Key)
+		_, err = c.client(2, c.createKey(false), client.WithRetries(0)).ListTopics(ctx, client.ListOptions{})
+		require.Error(t, err)
+		require.NotErrorIs(t, err, client.ErrKeyUnknown, "the client asks elsewhere")
+	})
 }
 
 func firstError(checks []check) error {
@@ -210,30 +212,34 @@ func firstError(checks []check) error {
 
 // TestNewClusterSealsFromTheBeginning: the first key is never in a log.
 func TestNewClusterSealsFromTheBeginning(t *testing.T) {
-	file := newRingFile(t, secret.New())
-	var log lines
-	key := cmq.AccessKey{ID: "AKIDfirst", Secret: "the-first-secret-of-all-0123456789", Owner: "1", Enabled: true}
-	c := startCluster(t, 1, func(o *Options) { o.Key, o.Secret, o.Logger = key, file.ring, slog.New(slog.NewTextHandler(&log, nil)) })
-	c.ready(timeout(t))
-	require.Empty(t, c.leaks(&log, key.Secret))
-	require.True(t, seal.Sealed(c.nodes[0].meta.Table().Key(key.ID).Secret))
-	require.Empty(t, c.nodes[0].KeyProblem())
-	made := c.createKey(true)
-	require.Empty(t, c.leaks(&log, key.Secret, made.Secret))
-	status, _ := c.keyCall(0, nil, nil, func(r *http.Request, body []byte) {
-		adminapi.Sign(r, body, adminapi.SecretID, file.ring.Key(adminapi.SecretUse), c.nodes[0].clock.Now())
+	inVirtualTime(t, func(t *testing.T) {
+		file := newRingFile(t, secret.New())
+		var log lines
+		key := cmq.AccessKey{ID: "AKIDfirst", Secret: "the-first-secret-of-all-0123456789", Owner: "1", Enabled: true}
+		c := startCluster(t, 1, func(o *Options) { o.Key, o.Secret, o.Logger = key, file.ring, slog.New(slog.NewTextHandler(&log, nil)) })
+		c.ready(timeout(t))
+		require.Empty(t, c.leaks(&log, key.Secret))
+		require.True(t, seal.Sealed(c.nodes[0].meta.Table().Key(key.ID).Secret))
+		require.Empty(t, c.nodes[0].KeyProblem())
+		made := c.createKey(true)
+		require.Empty(t, c.leaks(&log, key.Secret, made.Secret))
+		status, _ := c.keyCall(0, nil, nil, func(r *http.Request, body []byte) {
+			adminapi.Sign(r, body, adminapi.SecretID, file.ring.Key(adminapi.SecretUse), c.nodes[0].clock.Now())
+		})
+		require.Equal(t, http.StatusOK, status)
 	})
-	require.Equal(t, http.StatusOK, status)
 }
 
 // TestStoppedWhileSecretsLeave: what was written before the secrets were sealed leaves the disk, and the node is stopped somewhere in between.
 func TestStoppedWhileSecretsLeave(t *testing.T) {
-	m, one := newInMemory(t), []cmq.NodeID{1}
-	ours := newSecret(t)
-	for i := range 20 {
-		n := m.start(1, one, ours)
-		require.NoError(t, n.Ready(m.timeout()), "start %d", i)
-		n.pause(nil, time.Duration(i)*5*time.Millisecond)
-		m.stop(1)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		m, one := newInMemory(t), []cmq.NodeID{1}
+		ours := newSecret(t)
+		for i := range 20 {
+			n := m.start(1, one, ours)
+			require.NoError(t, n.Ready(m.timeout()), "start %d", i)
+			n.pause(nil, time.Duration(i)*5*time.Millisecond)
+			m.stop(1)
+		}
+	})
 }

@@ -49,60 +49,67 @@ func (m *inMemory) create(n *Node, queue string) error {
 }
 
 func TestLimitsCountAtEveryStart(t *testing.T) {
-	m, one := newInMemory(t), []cmq.NodeID{1}
-	m.start(1, one, limited(2))
-	m.ready()
-	require.NoError(t, m.create(m.nodes[1], "a"))
-	require.NoError(t, m.create(m.nodes[1], "b"))
-	require.ErrorIs(t, m.create(m.nodes[1], "c"), cmq.ErrQueueLimit)
-	m.stop(1)
-	m.start(1, one, limited(3))
-	m.ready()
-	require.NoError(t, m.create(m.nodes[1], "c"))
-	m.stop(1)
-	m.start(1, one, limited(1))
-	m.ready()
-	require.ErrorIs(t, m.create(m.nodes[1], "d"), cmq.ErrQueueLimit)
-	require.Empty(t, m.nodes[1].unheeded(m.nodes[1].meta.Table()))
+	inVirtualTime(t, func(t *testing.T) {
+		m, one := newInMemory(t), []cmq.NodeID{1}
+		m.start(1, one, limited(2))
+		m.ready()
+		require.NoError(t, m.create(m.nodes[1], "a"))
+		require.NoError(t, m.create(m.nodes[1], "b"))
+		require.ErrorIs(t, m.create(m.nodes[1], "c"), cmq.ErrQueueLimit)
+		m.stop(1)
+		m.start(1, one, limited(3))
+		m.ready()
+		require.NoError(t, m.create(m.nodes[1], "c"))
+		m.stop(1)
+		m.start(1, one, limited(1))
+		m.ready()
+		require.ErrorIs(t, m.create(m.nodes[1], "d"), cmq.ErrQueueLimit)
+		require.Empty(t, m.nodes[1].unheeded(m.nodes[1].meta.Table()))
+	})
 }
 
 // TestNodesWithDifferentLimits: the largest counts, and the others say so.
 func TestNodesWithDifferentLimits(t *testing.T) {
-	m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	var log lines
-	for _, id := range three {
-		m.start(id, three, func(o *Options) {
-			limited(int(id))(o)
-			if id == 1 {
-				o.Logger = log.logger(t)
-			}
-		})
-	}
-	m.ready()
-	for i := range 3 {
-		require.NoError(t, m.create(m.nodes[1], fmt.Sprint("q", i)))
-	}
-	require.ErrorIs(t, m.create(m.nodes[1], "q3"), cmq.ErrQueueLimit)
-	const told = "limits.queues_per_owner is 1 in this node's configuration, and 3 is in force"
-	require.Eventually(t, func() bool { return bytes.Contains([]byte(log.String()), []byte(told)) }, soon, 1e6)
-	list := m.nodes[1].unheeded(m.nodes[1].meta.Table())
-	require.Len(t, list, 1)
-	require.Equal(t, told, list[0].What)
-	require.Contains(t, list[0].Do, "that of node 3")
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		var log lines
+		for _, id := range three {
+			m.start(id, three, func(o *Options) {
+				limited(int(id))(o)
+				if id == 1 {
+					o.Logger = log.logger(t)
+				}
+			})
+		}
+		m.ready()
+		for i := range 3 {
+			require.NoError(t, m.create(m.nodes[1], fmt.Sprint("q", i)))
+		}
+		require.ErrorIs(t, m.create(m.nodes[1], "q3"), cmq.ErrQueueLimit)
+		const told = "limits.queues_per_owner is 1 in this node's configuration, and 3 is in force"
+		require.Eventually(t, func() bool { return bytes.Contains([]byte(log.String()), []byte(told)) }, soon, 1e6)
+		list := m.nodes[1].unheeded(m.nodes[1].meta.Table())
+		require.Len(t, list, 1)
+		require.Equal(t, told, list[0].What)
+		require.Contains(t, list[0].Do, "that of node 3")
+	})
 }
 
 // TestFoundingNamesTheKey: a new cluster keeps the key that it is founded with, so the log says which that is and where it was given.
 func TestFoundingNamesTheKey(t *testing.T) {
-	m, one := newInMemory(t), []cmq.NodeID{1}
-	var log lines
-	m.start(1, one, func(o *Options) { o.KeyIDAt, o.Logger = "CMQ_SECRET_ID", log.logger(t) })
-	m.ready()
-	require.Regexp(t, `belongs to a cluster now.*founded.*access_key\W+AKIDtest\W+access_key_from\W+CMQ_SECRET_ID`, log.String())
-	require.NotContains(t, log.String(), testKey.Secret+" ")
+	inVirtualTime(t, func(t *testing.T) {
+		m, one := newInMemory(t), []cmq.NodeID{1}
+		var log lines
+		m.start(1, one, func(o *Options) { o.KeyIDAt, o.Logger = "CMQ_SECRET_ID", log.logger(t) })
+		m.ready()
+		require.Regexp(t, `belongs to a cluster now.*founded.*access_key\W+AKIDtest\W+access_key_from\W+CMQ_SECRET_ID`, log.String())
+		require.NotContains(t, log.String(), testKey.Secret+" ")
+	})
 }
 
 // TestConfiguredKeyThatDoesNotCountIsTold: in the log, by the time at which the node is ready, and to whoever asks.
 func TestConfiguredKeyThatDoesNotCountIsTold(t *testing.T) {
+	t.Parallel()
 	for name, row := range map[string]struct {
 		key  cmq.AccessKey
 		want string
@@ -113,24 +120,26 @@ func TestConfiguredKeyThatDoesNotCountIsTold(t *testing.T) {
 		"another secret": {cmq.AccessKey{ID: testKey.ID, Secret: "new", Enabled: true}, "access key AKIDtest has another secret in the cluster than in cmq.yaml:3"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, one := newInMemory(t), []cmq.NodeID{1}
-			m.start(1, one, nil)
-			m.ready()
-			m.stop(1)
-			var log lines
-			m.start(1, one, func(o *Options) {
-				o.Key, o.KeyIDAt, o.KeySecretAt, o.Logger = row.key, "CMQ_SECRET_ID", "cmq.yaml:3", log.logger(t)
+			inVirtualTime(t, func(t *testing.T) {
+				m, one := newInMemory(t), []cmq.NodeID{1}
+				m.start(1, one, nil)
+				m.ready()
+				m.stop(1)
+				var log lines
+				m.start(1, one, func(o *Options) {
+					o.Key, o.KeyIDAt, o.KeySecretAt, o.Logger = row.key, "CMQ_SECRET_ID", "cmq.yaml:3", log.logger(t)
+				})
+				m.ready()
+				if row.want == "" {
+					require.NotContains(t, log.String(), "does not count")
+					require.Empty(t, m.nodes[1].KeyProblem())
+					return
+				}
+				require.Contains(t, log.String(), "a setting does not count: "+row.want)
+				require.NotContains(t, log.String(), row.key.Secret+" ")
+				require.Contains(t, m.nodes[1].KeyProblem(), row.want)
+				require.Contains(t, m.nodes[1].state(m.timeout()).Unheeded[0].What, row.want)
 			})
-			m.ready()
-			if row.want == "" {
-				require.NotContains(t, log.String(), "does not count")
-				require.Empty(t, m.nodes[1].KeyProblem())
-				return
-			}
-			require.Contains(t, log.String(), "a setting does not count: "+row.want)
-			require.NotContains(t, log.String(), row.key.Secret+" ")
-			require.Contains(t, m.nodes[1].KeyProblem(), row.want)
-			require.Contains(t, m.nodes[1].state(m.timeout()).Unheeded[0].What, row.want)
 		})
 	}
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"path/filepath"
-	"sync"
 	"testing"
 	"time"
 
@@ -34,114 +33,116 @@ func (c *cluster) startAgain() *Node {
 }
 
 func TestBothSitesTakeChanges(t *testing.T) {
-	t.Parallel()
-	ctx := timeout(t)
-	north, south := sealingSite(t, 1, "AKIDnorth"), sealingSite(t, 2, "AKIDsouth")
-	a, b := north.nodes[0], south.nodes[0]
-	linkSites(t, a, b)
-	create := func(n *Node, name string) error {
-		_, err := n.router.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
-		return err
-	}
-	require.NoError(t, create(b, "asked-at-the-follower"))
-	require.EqualValues(t, 1024, b.meta.Table().Queue("1", "asked-at-the-follower").Shards[0].Set)
-	require.EqualValues(t, 1, a.meta.Table().Queue("1", "asked-at-the-follower").Shards[0].Set)
-	require.ErrorIs(t, create(b, "asked-at-the-follower"), cmq.ErrQueueExists)
+	inVirtualTime(t, func(t *testing.T) {
+		ctx := timeout(t)
+		north, south := sealingSite(t, 1, "AKIDnorth"), sealingSite(t, 2, "AKIDsouth")
+		a, b := north.nodes[0], south.nodes[0]
+		linkSites(t, a, b)
+		create := func(n *Node, name string) error {
+			_, err := n.router.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+			return err
+		}
+		require.NoError(t, create(b, "asked-at-the-follower"))
+		require.EqualValues(t, 1024, b.meta.Table().Queue("1", "asked-at-the-follower").Shards[0].Set)
+		require.EqualValues(t, 1, a.meta.Table().Queue("1", "asked-at-the-follower").Shards[0].Set)
+		require.ErrorIs(t, create(b, "asked-at-the-follower"), cmq.ErrQueueExists)
 
-	made, err := b.putKey(ctx, "1", "", time.Time{})
-	require.NoError(t, err)
-	_, err = b.router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	id, err := b.router.Subscribe(ctx, "1", "news", "hook", cmq.SubscriptionSettings{
-		Protocol: new(cmq.ProtocolHTTP), Endpoint: new("http://127.0.0.1:1/"), Secret: new("signs deliveries"), Paused: new(true),
-	})
-	require.NoError(t, err)
-	for _, n := range []*Node{a, b} {
-		key, sub := n.meta.Table().Key(made.ID), n.meta.Table().SubscriptionByShard(id.Shard())
-		require.True(t, seal.Sealed(key.Secret) && seal.Sealed(sub.Push.Secret))
-		key, _ = n.vault.key(key)
-		sub, _ = n.vault.subscription("news", sub)
-		require.Equal(t, []string{made.Secret, "signs deliveries"}, []string{key.Secret, sub.Push.Secret})
-		require.NotNil(t, n.meta.Table().Key("AKIDnorth"))
-		require.Equal(t, n == b, n.meta.Table().Key("AKIDsouth") != nil)
-	}
-	aside, table := *b.meta.Table().Topic("1", "news"), b.meta.Table()
-	aside.Name = "being-renamed" // as after an adoption that was cut off
-	_, err = b.meta.Commit(ctx, &meta.Adopt{Reign: table.Sites().Reign, After: table.Adoptions(), Facts: []meta.Fact{{Value: &aside}}})
-	require.NoError(t, err)
-	for _, name := range []string{"one", "two"} {
-		require.NoError(t, create(b, name))
-	}
-	sub, _ := b.vault.subscription("news", b.meta.Table().SubscriptionByShard(id.Shard()))
-	require.Equal(t, "signs deliveries", sub.Push.Secret)
-	require.NoError(t, b.router.Unsubscribe(ctx, "1", "news", "hook"))
-
-	order := cmq.SwitchID(0).Next(1)
-	require.NoError(t, a.yieldLead(ctx, order))
-	require.False(t, b.meta.Table().Follows())
-	require.NoError(t, create(a, "born-in-the-south"))
-	require.EqualValues(t, 2, a.meta.Table().Queue("1", "born-in-the-south").Attributes.Site.Home)
-	for _, n := range []*Node{a, b} {
-		behind, err := n.factsBehind(ctx)
+		made, err := b.putKey(ctx, "1", "", time.Time{})
 		require.NoError(t, err)
-		require.False(t, behind)
-	}
+		_, err = b.router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		id, err := b.router.Subscribe(ctx, "1", "news", "hook", cmq.SubscriptionSettings{
+			Protocol: new(cmq.ProtocolHTTP), Endpoint: new("http://127.0.0.1:1/"), Secret: new("signs deliveries"), Paused: new(true),
+		})
+		require.NoError(t, err)
+		for _, n := range []*Node{a, b} {
+			key, sub := n.meta.Table().Key(made.ID), n.meta.Table().SubscriptionByShard(id.Shard())
+			require.True(t, seal.Sealed(key.Secret) && seal.Sealed(sub.Push.Secret))
+			key, _ = n.vault.key(key)
+			sub, _ = n.vault.subscription("news", sub)
+			require.Equal(t, []string{made.Secret, "signs deliveries"}, []string{key.Secret, sub.Push.Secret})
+			require.NotNil(t, n.meta.Table().Key("AKIDnorth"))
+			require.Equal(t, n == b, n.meta.Table().Key("AKIDsouth") != nil)
+		}
+		aside, table := *b.meta.Table().Topic("1", "news"), b.meta.Table()
+		aside.Name = "being-renamed" // as after an adoption that was cut off
+		_, err = b.meta.Commit(ctx, &meta.Adopt{Reign: table.Sites().Reign, After: table.Adoptions(), Facts: []meta.Fact{{Value: &aside}}})
+		require.NoError(t, err)
+		for _, name := range []string{"one", "two"} {
+			require.NoError(t, create(b, name))
+		}
+		sub, _ := b.vault.subscription("news", b.meta.Table().SubscriptionByShard(id.Shard()))
+		require.Equal(t, "signs deliveries", sub.Push.Secret)
+		require.NoError(t, b.router.Unsubscribe(ctx, "1", "news", "hook"))
 
-	north.stop(0)
-	require.NoError(t, create(b, "twice"))
-	south.stop(0)
-	a = north.startAgain()
-	require.ErrorIs(t, create(a, "twice"), cmq.ErrSiteDown)
-	require.NoError(t, a.takeLead(ctx, order.Next(1)))
-	require.NoError(t, create(a, "twice"))
-	b = south.startAgain()
-	awaitSites(t, func() bool { return len(b.factNotes()) > 0 })
-	require.Equal(t, []string{"CreateQueue of queue 1/twice: kept, under the name twice-site2"}, b.factNotes())
-	require.NotNil(t, a.meta.Table().Queue("1", "twice-site2"))
+		order := cmq.SwitchID(0).Next(1)
+		require.NoError(t, a.yieldLead(ctx, order))
+		require.False(t, b.meta.Table().Follows())
+		require.NoError(t, create(a, "born-in-the-south"))
+		require.EqualValues(t, 2, a.meta.Table().Queue("1", "born-in-the-south").Attributes.Site.Home)
+		for _, n := range []*Node{a, b} {
+			behind, err := n.factsBehind(ctx)
+			require.NoError(t, err)
+			require.False(t, behind)
+		}
+
+		north.stop(0)
+		require.NoError(t, create(b, "twice"))
+		south.stop(0)
+		a = north.startAgain()
+		require.ErrorIs(t, create(a, "twice"), cmq.ErrSiteDown)
+		require.NoError(t, a.takeLead(ctx, order.Next(1)))
+		require.NoError(t, create(a, "twice"))
+		b = south.startAgain()
+		awaitSites(t, func() bool { return len(b.factNotes()) > 0 })
+		require.Equal(t, []string{"CreateQueue of queue 1/twice: kept, under the name twice-site2"}, b.factNotes())
+		require.NotNil(t, a.meta.Table().Queue("1", "twice-site2"))
+	})
 }
 
 func TestRestoredSiteWaitsForAnOperator(t *testing.T) {
-	t.Parallel()
-	ctx := timeout(t)
-	north, south := startSite(t, 1), startSite(t, 2)
-	a, b := north.nodes[0], south.nodes[0]
-	linkSites(t, a, b)
-	_, err := a.router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{SiteMode: new(cmq.SiteWait)})
-	require.NoError(t, err)
-	send := func(n *Node) error {
-		ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-		defer cancel()
-		_, err := n.calls().Send(ctx, "1", "orders", [][]byte{[]byte("paid")}, 0)
-		return err
-	}
-	awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Role == cmq.TwinStandby && send(a) == nil })
+	inVirtualTime(t, func(t *testing.T) {
+		ctx := timeout(t)
+		north, south := startSite(t, 1), startSite(t, 2)
+		a, b := north.nodes[0], south.nodes[0]
+		linkSites(t, a, b)
+		_, err := a.router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{SiteMode: new(cmq.SiteWait)})
+		require.NoError(t, err)
+		send := func(n *Node) error {
+			ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+			defer cancel()
+			_, err := n.calls().Send(ctx, "1", "orders", [][]byte{[]byte("paid")}, 0)
+			return err
+		}
+		awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Role == cmq.TwinStandby && send(a) == nil })
 
-	place := backup.Dir(t.TempDir())
-	_, err = backup.Create(ctx, copied{b, new(sync.Mutex), func() {}}, place, backup.Options{Temp: t.TempDir()})
-	require.NoError(t, err)
-	var bodies []string
-	require.NoError(t, backup.Messages(ctx, place, backup.Queue{Name: "orders", Temp: t.TempDir()}, func(m *cmq.Message, _ cmq.State) error {
-		bodies = append(bodies, string(m.Body))
-		return nil
-	}))
-	require.Contains(t, bodies, "paid")
-	south.stop(0)
-	south.opts[0].DataDir = filepath.Join(t.TempDir(), "restored")
-	_, err = backup.Restore(ctx, place, backup.Target{FS: vfs.OS(), Dir: south.opts[0].DataDir, Node: 1})
-	require.NoError(t, err)
-	wrong := south.opts[0]
-	wrong.Site, wrong.Link, wrong.HTTP, wrong.Admin = 1, Link{}, nil, nil
-	_, err = Start(wrong)
-	require.ErrorContains(t, err, "was founded as site 2")
+		place := backup.Dir(t.TempDir())
+		_, err = backup.Create(ctx, backupSource(b, func() {}), place, backup.Options{Temp: t.TempDir()})
+		require.NoError(t, err)
+		var bodies []string
+		require.NoError(t, backup.Messages(ctx, place, backup.Queue{Name: "orders", Temp: t.TempDir()}, func(m *cmq.Message, _ cmq.State) error {
+			bodies = append(bodies, string(m.Body))
+			return nil
+		}))
+		require.Contains(t, bodies, "paid")
+		south.stop(0)
+		south.opts[0].DataDir = filepath.Join(t.TempDir(), "restored")
+		_, err = backup.Restore(ctx, place, backup.Target{FS: vfs.OS(), Dir: south.opts[0].DataDir, Node: 1})
+		require.NoError(t, err)
+		wrong := south.opts[0]
+		wrong.Site, wrong.Link, wrong.HTTP, wrong.Admin = 1, Link{}, nil, nil
+		_, err = Start(wrong)
+		require.ErrorContains(t, err, "was founded as site 2")
 
-	b = south.startAgain()
-	require.ErrorContains(t, b.setPair(), "restored or recovered")
-	require.Error(t, send(b))
-	b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
-	awaitSites(t, func() bool { return len(b.meta.Table().Tasks()) == 0 })
-	require.Equal(t, cmq.TwinNone, b.twinOf(ctx, "orders").Role)
-	msgs, err := b.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
-	require.NoError(t, err)
-	require.Len(t, msgs, len(bodies))
-	awaitSites(t, func() bool { return send(b) == nil })
+		b = south.startAgain()
+		require.ErrorContains(t, b.setPair(), "restored or recovered")
+		require.Error(t, send(b))
+		b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
+		awaitSites(t, func() bool { return len(b.meta.Table().Tasks()) == 0 })
+		require.Equal(t, cmq.TwinNone, b.twinOf(ctx, "orders").Role)
+		msgs, err := b.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
+		require.NoError(t, err)
+		require.Len(t, msgs, len(bodies))
+		awaitSites(t, func() bool { return send(b) == nil })
+	})
 }

@@ -11,12 +11,11 @@ import (
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/test/loopback"
 )
 
 // startSite starts a cluster of one node that can be linked.
 func startSite(t *testing.T, number cmq.SiteID, change ...func(*Options)) *cluster {
-	c := startCluster(t, 1, append([]func(*Options){func(o *Options) { o.Site, o.Link.Listener = number, listen(t, loopback.Host()+":0") }}, change...)...)
+	c := startCluster(t, 1, append([]func(*Options){func(o *Options) { o.Site, o.Link.Listener = number, listen(t, anyPort) }}, change...)...)
 	c.ready(timeout(t))
 	awaitSites(t, func() bool { return c.nodes[0].meta.Table().Level() >= cmq.HasSites })
 	return c
@@ -53,98 +52,100 @@ func (n *Node) twinOf(ctx context.Context, queue string) (s cmq.TwinStatus) {
 }
 
 func TestEitherSiteTakesRequests(t *testing.T) {
-	t.Parallel()
-	ctx := timeout(t)
-	north, south := startSite(t, 1), startSite(t, 2)
-	a, b := north.nodes[0], south.nodes[0]
-	_, err := a.router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})
-	require.NoError(t, err)
-	send := func(n *Node, body string) error {
-		_, err := n.calls().Send(ctx, "1", "orders", [][]byte{[]byte(body)}, 0)
-		return err
-	}
-	copied := func(messages uint64) bool { return b.twinOf(ctx, "orders").Mark.Messages == messages }
-	require.NoError(t, send(a, "before the link"))
-	linkSites(t, a, b)
-	awaitSites(t, func() bool { return copied(1) })
-	for _, n := range []*Node{a, b} {
-		require.Contains(t, a.ownAddresses(), n.opt.Link.Listener.Addr().(*net.TCPAddr).AddrPort(), "nothing is pushed to either site")
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		ctx := timeout(t)
+		north, south := startSite(t, 1), startSite(t, 2)
+		a, b := north.nodes[0], south.nodes[0]
+		_, err := a.router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})
+		require.NoError(t, err)
+		send := func(n *Node, body string) error {
+			_, err := n.calls().Send(ctx, "1", "orders", [][]byte{[]byte(body)}, 0)
+			return err
+		}
+		copied := func(messages uint64) bool { return b.twinOf(ctx, "orders").Mark.Messages == messages }
+		require.NoError(t, send(a, "before the link"))
+		linkSites(t, a, b)
+		awaitSites(t, func() bool { return copied(1) })
+		for _, n := range []*Node{a, b} {
+			require.Contains(t, a.ownAddresses(), n.opt.Link.Listener.Addr().(*net.TCPAddr).AddrPort(), "nothing is pushed to either site")
+		}
 
-	require.NoError(t, send(b, "at the other site"))
-	msgs, err := b.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
-	require.NoError(t, err)
-	require.Len(t, msgs, 2)
-	loads, err := b.router.QueueLoads(ctx, "1", cmq.LoadOrder{Limit: 1})
-	require.NoError(t, err)
-	require.EqualValues(t, 2, loads.Queues[0].Inactive, "the counts are those of the active site")
-	errs, err := b.calls().Delete(ctx, "1", "orders", cmq.HandlesOf(msgs))
-	require.NoError(t, err)
-	require.Equal(t, make([]*cmq.Error, 2), errs)
-	awaitSites(t, func() bool { return copied(2) })
+		require.NoError(t, send(b, "at the other site"))
+		msgs, err := b.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
+		require.NoError(t, err)
+		require.Len(t, msgs, 2)
+		loads, err := b.router.QueueLoads(ctx, "1", cmq.LoadOrder{Limit: 1})
+		require.NoError(t, err)
+		require.EqualValues(t, 2, loads.Queues[0].Inactive, "the counts are those of the active site")
+		errs, err := b.calls().Delete(ctx, "1", "orders", cmq.HandlesOf(msgs))
+		require.NoError(t, err)
+		require.Equal(t, make([]*cmq.Error, 2), errs)
+		awaitSites(t, func() bool { return copied(2) })
 
-	require.True(t, b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause}).Reached)
-	require.NoError(t, send(b, "requests go on in a pause"))
-	awaitSites(t, func() bool { return a.twinOf(ctx, "orders").Behind.Messages == 1 })
-	require.True(t, copied(2))
-	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
-	awaitSites(t, func() bool { return copied(3) })
+		require.True(t, b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause}).Reached)
+		require.NoError(t, send(b, "requests go on in a pause"))
+		awaitSites(t, func() bool { return a.twinOf(ctx, "orders").Behind.Messages == 1 })
+		require.True(t, copied(2))
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
+		awaitSites(t, func() bool { return copied(3) })
 
-	_, err = b.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink})
-	require.ErrorContains(t, err, "site-1 leads")
-	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
-	require.Equal(t, cmq.TwinNone, a.twinOf(ctx, "orders").Role)
-	require.NoError(t, send(a, "alone again"))
-	south.stop(0)
+		_, err = b.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink})
+		require.ErrorContains(t, err, "site-1 leads")
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
+		require.Equal(t, cmq.TwinNone, a.twinOf(ctx, "orders").Role)
+		require.NoError(t, send(a, "alone again"))
+		south.stop(0)
 
-	code := a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Invite}).Code
-	_, err = startSite(t, 2).nodes[0].changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Join, Code: code})
-	require.ErrorContains(t, err, "has had a site with the number 2 before")
-	b = startSite(t, 3).nodes[0]
-	linkSites(t, a, b)
-	awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Role == cmq.TwinStandby })
+		code := a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Invite}).Code
+		_, err = startSite(t, 2).nodes[0].changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Join, Code: code})
+		require.ErrorContains(t, err, "has had a site with the number 2 before")
+		b = startSite(t, 3).nodes[0]
+		linkSites(t, a, b)
+		awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Role == cmq.TwinStandby })
+	})
 }
 
 func TestWhatCannotBeLinked(t *testing.T) {
-	t.Parallel()
-	ctx := timeout(t)
-	a, b := startSite(t, 1).nodes[0], startSite(t, 2).nodes[0]
-	refuses := func(n *Node, do, code, why string) {
-		t.Helper()
-		_, err := n.changeLink(ctx, &adminapi.LinkChange{Do: do, Code: code})
-		require.ErrorContains(t, err, why)
-		require.Equal(t, 409, statusOf(err))
-	}
-	invite := func() string { return a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Invite}).Code }
-	refuses(a, adminapi.Pause, "", "not linked")
-	older, code := invite(), invite()
-	refuses(b, adminapi.Join, older, "does not know this code")
-	refuses(b, adminapi.Join, code[:len(code)-3], "copy it again")
-	refuses(a, adminapi.Join, code, "has made the code itself")
-	refuses(startSite(t, 1).nodes[0], adminapi.Join, code, "both clusters have site.number 1")
-	refuses(startSite(t, 2, func(o *Options) { o.Link.Listener.Close(); o.Link = Link{} }).nodes[0], adminapi.Join, code, "give each one site.addr")
+	inVirtualTime(t, func(t *testing.T) {
+		ctx := timeout(t)
+		a, b := startSite(t, 1).nodes[0], startSite(t, 2).nodes[0]
+		refuses := func(n *Node, do, code, why string) {
+			t.Helper()
+			_, err := n.changeLink(ctx, &adminapi.LinkChange{Do: do, Code: code})
+			require.ErrorContains(t, err, why)
+			require.Equal(t, 409, statusOf(err))
+		}
+		invite := func() string { return a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Invite}).Code }
+		refuses(a, adminapi.Pause, "", "not linked")
+		older, code := invite(), invite()
+		refuses(b, adminapi.Join, older, "does not know this code")
+		refuses(b, adminapi.Join, code[:len(code)-3], "copy it again")
+		refuses(a, adminapi.Join, code, "has made the code itself")
+		refuses(startSite(t, 1).nodes[0], adminapi.Join, code, "both clusters have site.number 1")
+		refuses(startSite(t, 2, func(o *Options) { o.Link.Listener.Close(); o.Link = Link{} }).nodes[0], adminapi.Join, code, "give each one site.addr")
 
-	_, err := b.router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	refuses(b, adminapi.Join, code, "only an empty one")
-	require.NoError(t, b.router.DeleteTopic(ctx, "1", "news"))
-	refuses(b, adminapi.Join, code, "has had queues or topics")
-	b = startSite(t, 2).nodes[0]
+		_, err := b.router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		refuses(b, adminapi.Join, code, "only an empty one")
+		require.NoError(t, b.router.DeleteTopic(ctx, "1", "news"))
+		refuses(b, adminapi.Join, code, "has had queues or topics")
+		b = startSite(t, 2).nodes[0]
 
-	require.NoError(t, a.changeSites(ctx, "", func(s *cmq.Sites) error {
-		s.Invited -= (invitationTime + time.Second).Milliseconds()
-		return nil
-	}))
-	refuses(b, adminapi.Join, code, "more than an hour old")
+		require.NoError(t, a.changeSites(ctx, "", func(s *cmq.Sites) error {
+			s.Invited -= (invitationTime + time.Second).Milliseconds()
+			return nil
+		}))
+		refuses(b, adminapi.Join, code, "more than an hour old")
 
-	code = invite()
-	b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code, DryRun: true})
-	require.False(t, a.meta.Table().Sites().Linked() || b.meta.Table().Sites().Linked())
-	b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code})
-	require.NoError(t, a.setPair())
-	awaitSites(t, b.link.Up)
-	require.True(t, b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code}).Reached, "it may be repeated")
-	refuses(startSite(t, 3).nodes[0], adminapi.Join, code, "does not know this code")
-	refuses(a, adminapi.Invite, "", "linked with site-2 already")
-	require.Equal(t, "at b: no", refusalText(fmt.Errorf("at b: %w", cmq.ErrSite("no"))))
+		code = invite()
+		b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code, DryRun: true})
+		require.False(t, a.meta.Table().Sites().Linked() || b.meta.Table().Sites().Linked())
+		b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code})
+		require.NoError(t, a.setPair())
+		awaitSites(t, b.link.Up)
+		require.True(t, b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Join, Code: code}).Reached, "it may be repeated")
+		refuses(startSite(t, 3).nodes[0], adminapi.Join, code, "does not know this code")
+		refuses(a, adminapi.Invite, "", "linked with site-2 already")
+		require.Equal(t, "at b: no", refusalText(fmt.Errorf("at b: %w", cmq.ErrSite("no"))))
+	})
 }

@@ -13,76 +13,78 @@ import (
 )
 
 func TestOldSiteListsWhatWasNotShippedAndEitherSiteBringsIt(t *testing.T) {
-	ctx := timeout(t)
-	a, b := startSite(t, 1).nodes[0], startSite(t, 2, func(o *Options) { o.KeepAudit = time.Hour }).nodes[0]
-	q, err := a.router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})
-	require.NoError(t, err)
-	linkSites(t, a, b)
-	awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Role == cmq.TwinStandby })
-	send := func(body string) cmq.MsgID {
-		ids, err := a.calls().Send(ctx, "1", "orders", [][]byte{[]byte(body)}, 0)
+	inVirtualTime(t, func(t *testing.T) {
+		ctx := timeout(t)
+		a, b := startSite(t, 1).nodes[0], startSite(t, 2, func(o *Options) { o.KeepAudit = time.Hour }).nodes[0]
+		q, err := a.router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})
 		require.NoError(t, err)
-		return ids[0]
-	}
-	deleted := send("deleted there")
-	awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mark.Messages == 1 })
-	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
-	got, err := a.calls().Receive(ctx, "1", "orders", 1, zero(), 0)
-	require.NoError(t, err)
-	_, err = a.calls().Delete(ctx, "1", "orders", cmq.HandlesOf(got))
-	require.NoError(t, err)
-	only := send("only there")
-
-	order := cmq.SwitchID(0).Next(2)
-	require.NoError(t, b.changeSites(ctx, "", func(s *cmq.Sites) error {
-		s.Forced = &cmq.Switch{Order: order, To: 2, Forced: true, Only: []cmq.QueueID{q}, Began: 1, Heard: 1, Ended: 1}
-		return nil
-	}))
-	_, err = b.doHere(ctx, cmq.Request{Shard: q.Shard(0), Call: &cmq.Twin{Step: cmq.TwinTake, Order: order}})
-	require.NoError(t, err)
-	var gaps []cmq.Gap
-	for next := new(adminapi.GapsFrom); next != nil; {
-		page, err := b.serveReconcile(ctx, &adminapi.Reconcile{Gaps: next})
-		require.NoError(t, err)
-		gaps, next = append(gaps, page.Gaps...), page.NextGaps
-	}
-	require.Len(t, gaps, 1)
-	require.Equal(t, []cmq.MsgID{deleted}, gaps[0].Last)
-
-	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
-	awaitSites(t, func() bool { return a.twinOf(ctx, "orders").Role == cmq.TwinStandby })
-	ask := func(by cmq.Actor, lines cmq.Reconcile) (cmq.Reconciled, error) {
-		answer, err := a.serveReconcile(cmq.As(ctx, by), &adminapi.Reconcile{There: true, Lines: &lines})
-		return answer.Lines, err
-	}
-	_, err = ask(cmq.Actor{Account: cmq.Operators, Key: "AKIDoperator"}, cmq.Reconcile{Bodies: true})
-	require.Equal(t, errNoBodies, err)
-	local := cmq.Actor{Account: cmq.Operators, Address: "127.0.0.1:1"}
-	page, err := ask(local, cmq.Reconcile{Bodies: true})
-	require.NoError(t, err)
-	require.Len(t, page.Lines, 2)
-	require.Equal(t, []any{cmq.OnlyThere, only, "orders", "only there"}, []any{page.Lines[0].Kind, page.Lines[0].ID, page.Lines[0].Queue, string(page.Lines[0].Body)})
-	require.Equal(t, []any{cmq.DeletedThere, deleted, cmq.HereWaiting}, []any{page.Lines[1].Kind, page.Lines[1].ID, page.Lines[1].Here})
-	awaitSites(t, func() bool { return b.uncertainCount() == 2 })
-
-	for _, how := range []cmq.Settlement{cmq.Brought, cmq.Dropped} {
-		page, err = ask(local, cmq.Reconcile{Settle: how})
-		require.NoError(t, err)
-		require.EqualValues(t, 1, page.Done)
-	}
-	got, err = b.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
-	require.NoError(t, err)
-	require.Len(t, got, 1)
-	require.Equal(t, only, got[0].ID)
-	audit, err := b.auditLines(ctx, time.Unix(0, 0))
-	require.NoError(t, err)
-	var actions []string
-	for _, line := range audit {
-		if record, _ := cmq.ReadPayload[cmq.Audited](line); record.Address == local.Address {
-			actions = append(actions, record.Action)
+		linkSites(t, a, b)
+		awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Role == cmq.TwinStandby })
+		send := func(body string) cmq.MsgID {
+			ids, err := a.calls().Send(ctx, "1", "orders", [][]byte{[]byte(body)}, 0)
+			require.NoError(t, err)
+			return ids[0]
 		}
-	}
-	require.Equal(t, []string{"ExportUncertainMessages", "SettleUncertainMessages", "SettleUncertainMessages"}, actions)
+		deleted := send("deleted there")
+		awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mark.Messages == 1 })
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+		got, err := a.calls().Receive(ctx, "1", "orders", 1, zero(), 0)
+		require.NoError(t, err)
+		_, err = a.calls().Delete(ctx, "1", "orders", cmq.HandlesOf(got))
+		require.NoError(t, err)
+		only := send("only there")
+
+		order := cmq.SwitchID(0).Next(2)
+		require.NoError(t, b.changeSites(ctx, "", func(s *cmq.Sites) error {
+			s.Forced = &cmq.Switch{Order: order, To: 2, Forced: true, Only: []cmq.QueueID{q}, Began: 1, Heard: 1, Ended: 1}
+			return nil
+		}))
+		_, err = b.doHere(ctx, cmq.Request{Shard: q.Shard(0), Call: &cmq.Twin{Step: cmq.TwinTake, Order: order}})
+		require.NoError(t, err)
+		var gaps []cmq.Gap
+		for next := new(adminapi.GapsFrom); next != nil; {
+			page, err := b.serveReconcile(ctx, &adminapi.Reconcile{Gaps: next})
+			require.NoError(t, err)
+			gaps, next = append(gaps, page.Gaps...), page.NextGaps
+		}
+		require.Len(t, gaps, 1)
+		require.Equal(t, []cmq.MsgID{deleted}, gaps[0].Last)
+
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
+		awaitSites(t, func() bool { return a.twinOf(ctx, "orders").Role == cmq.TwinStandby })
+		ask := func(by cmq.Actor, lines cmq.Reconcile) (cmq.Reconciled, error) {
+			answer, err := a.serveReconcile(cmq.As(ctx, by), &adminapi.Reconcile{There: true, Lines: &lines})
+			return answer.Lines, err
+		}
+		_, err = ask(cmq.Actor{Account: cmq.Operators, Key: "AKIDoperator"}, cmq.Reconcile{Bodies: true})
+		require.Equal(t, errNoBodies, err)
+		local := cmq.Actor{Account: cmq.Operators, Address: "127.0.0.1:1"}
+		page, err := ask(local, cmq.Reconcile{Bodies: true})
+		require.NoError(t, err)
+		require.Len(t, page.Lines, 2)
+		require.Equal(t, []any{cmq.OnlyThere, only, "orders", "only there"}, []any{page.Lines[0].Kind, page.Lines[0].ID, page.Lines[0].Queue, string(page.Lines[0].Body)})
+		require.Equal(t, []any{cmq.DeletedThere, deleted, cmq.HereWaiting}, []any{page.Lines[1].Kind, page.Lines[1].ID, page.Lines[1].Here})
+		awaitSites(t, func() bool { return b.uncertainCount() == 2 })
+
+		for _, how := range []cmq.Settlement{cmq.Brought, cmq.Dropped} {
+			page, err = ask(local, cmq.Reconcile{Settle: how})
+			require.NoError(t, err)
+			require.EqualValues(t, 1, page.Done)
+		}
+		got, err = b.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
+		require.NoError(t, err)
+		require.Len(t, got, 1)
+		require.Equal(t, only, got[0].ID)
+		audit, err := b.auditLines(ctx, time.Unix(0, 0))
+		require.NoError(t, err)
+		var actions []string
+		for _, line := range audit {
+			if record, _ := cmq.ReadPayload[cmq.Audited](line); record.Address == local.Address {
+				actions = append(actions, record.Action)
+			}
+		}
+		require.Equal(t, []string{"ExportUncertainMessages", "SettleUncertainMessages", "SettleUncertainMessages"}, actions)
+	})
 }
 
 // cabledSites are two that are linked by a cable, with the queue orders at the first.
@@ -98,95 +100,97 @@ func cabledSites(t *testing.T) (a, b *Node, between *cable) {
 }
 
 func TestListAtTheOtherSiteIsShownAndNotStranded(t *testing.T) {
-	t.Parallel()
-	ctx := timeout(t)
-	a, b, between := cabledSites(t)
-	unlink := func(n *Node) (*adminapi.Link, error) {
-		return n.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink, DryRun: true})
-	}
-	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
-	_, err := a.calls().Send(ctx, "1", "orders", [][]byte{[]byte("only there")}, 0)
-	require.NoError(t, err)
-	b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: true}, b)
-	_, err = unlink(b)
-	require.ErrorContains(t, err, "site-1 has not yet listed")
+	inVirtualTime(t, func(t *testing.T) {
+		ctx := timeout(t)
+		a, b, between := cabledSites(t)
+		unlink := func(n *Node) (*adminapi.Link, error) {
+			return n.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink, DryRun: true})
+		}
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+		_, err := a.calls().Send(ctx, "1", "orders", [][]byte{[]byte("only there")}, 0)
+		require.NoError(t, err)
+		b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: true}, b)
+		_, err = unlink(b)
+		require.ErrorContains(t, err, "site-1 has not yet listed")
 
-	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
-	a.mustSwitch(t, adminapi.SwitchChange{}, b)
-	_, err = a.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink})
-	require.ErrorContains(t, err, "site-2 has open lines in its list of uncertain messages (1)")
-	page, err := a.listUncertain(ctx, new(adminapi.ListUncertain))
-	require.NoError(t, err)
-	require.Len(t, page.Lines, 1)
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
+		a.mustSwitch(t, adminapi.SwitchChange{}, b)
+		_, err = a.changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Unlink})
+		require.ErrorContains(t, err, "site-2 has open lines in its list of uncertain messages (1)")
+		page, err := a.listUncertain(ctx, new(adminapi.ListUncertain))
+		require.NoError(t, err)
+		require.Len(t, page.Lines, 1)
 
-	page, err = a.settleUncertain(ctx, &adminapi.SettleUncertain{Settle: cmq.Brought, UncertainLines: adminapi.UncertainLines{Kinds: []cmq.Doubt{cmq.OnlyThere}}})
-	require.NoError(t, err)
-	require.EqualValues(t, 1, page.Done)
-	preview, err := unlink(a)
-	require.NoError(t, err)
-	require.Empty(t, preview.GivenUp)
+		page, err = a.settleUncertain(ctx, &adminapi.SettleUncertain{Settle: cmq.Brought, UncertainLines: adminapi.UncertainLines{Kinds: []cmq.Doubt{cmq.OnlyThere}}})
+		require.NoError(t, err)
+		require.EqualValues(t, 1, page.Done)
+		preview, err := unlink(a)
+		require.NoError(t, err)
+		require.Empty(t, preview.GivenUp)
 
-	between.set(true)
-	awaitSites(t, func() bool { return !a.link.Up() })
-	preview, err = unlink(a)
-	require.NoError(t, err)
-	require.Len(t, preview.GivenUp, 1)
-	require.Contains(t, preview.GivenUp[0], "its list of uncertain messages is given up")
+		between.set(true)
+		awaitSites(t, func() bool { return !a.link.Up() })
+		preview, err = unlink(a)
+		require.NoError(t, err)
+		require.Len(t, preview.GivenUp, 1)
+		require.Contains(t, preview.GivenUp[0], "its list of uncertain messages is given up")
+	})
 }
 
 func TestForcedSwitchOfSomeTellsThemWhatWasLost(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]bool{"the facts had come": false, "the facts come later": true} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			ctx := timeout(t)
-			a, b, between := cabledSites(t)
-			change := func(commands ...meta.Command) {
-				for _, c := range commands {
-					_, err := a.meta.Commit(ctx, c)
-					require.NoError(t, err)
+			inVirtualTime(t, func(t *testing.T) {
+				ctx := timeout(t)
+				a, b, between := cabledSites(t)
+				change := func(commands ...meta.Command) {
+					for _, c := range commands {
+						_, err := a.meta.Commit(ctx, c)
+						require.NoError(t, err)
+					}
+					a.awaitShards(ctx)
 				}
-				a.awaitShards(ctx)
-			}
-			settled := func() bool {
-				table := b.meta.Table()
-				open := slices.ContainsFunc(table.Tasks(), func(task meta.Task) bool { return task.Kind != meta.DropShard }) // a drop waits for the twin
-				return table.Lead().Mark == a.meta.Table().Lead().Mark && !open
-			}
-			subscribe := func(name string) meta.Command {
-				return &meta.Subscribe{Owner: "1", Topic: "news", Name: name, Settings: cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("nowhere")}}
-			}
-			change(&meta.CreateTopic{Owner: "1", Name: "news"}, subscribe("ended"))
-			topic := a.meta.Table().Topic("1", "news").ID.Shard()
-			ended, begun := (topic.Queue() + 1).Shard(0), (topic.Queue() + 2).Shard(0)
-			awaitSites(t, func() bool {
-				reply, err := b.doHere(ctx, cmq.Request{Shard: topic, Call: &cmq.Twin{Step: cmq.TwinShow, Topic: true}})
-				require.NoError(t, err)
-				s, _ := cmq.ReadPayload[cmq.TwinStatus](reply.Payload)
-				return s.Role == cmq.TwinStandby && settled()
+				settled := func() bool {
+					table := b.meta.Table()
+					open := slices.ContainsFunc(table.Tasks(), func(task meta.Task) bool { return task.Kind != meta.DropShard }) // a drop waits for the twin
+					return table.Lead().Mark == a.meta.Table().Lead().Mark && !open
+				}
+				subscribe := func(name string) meta.Command {
+					return &meta.Subscribe{Owner: "1", Topic: "news", Name: name, Settings: cmq.SubscriptionSettings{Protocol: new(cmq.ProtocolQueue), Endpoint: new("nowhere")}}
+				}
+				change(&meta.CreateTopic{Owner: "1", Name: "news"}, subscribe("ended"))
+				topic := a.meta.Table().Topic("1", "news").ID.Shard()
+				ended, begun := (topic.Queue() + 1).Shard(0), (topic.Queue() + 2).Shard(0)
+				awaitSites(t, func() bool {
+					reply, err := b.doHere(ctx, cmq.Request{Shard: topic, Call: &cmq.Twin{Step: cmq.TwinShow, Topic: true}})
+					require.NoError(t, err)
+					s, _ := cmq.ReadPayload[cmq.TwinStatus](reply.Payload)
+					return s.Role == cmq.TwinStandby && settled()
+				})
+
+				a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+				if cut {
+					between.set(true)
+				}
+				change(&meta.SetQueue{Owner: "1", Name: "orders", Settings: cmq.QueueSettings{SiteMode: new(cmq.SiteGoOn)}},
+					subscribe("begun"), &meta.Unsubscribe{Owner: "1", Topic: "news", Name: "ended"})
+				awaitSites(t, func() bool { return cut && !b.link.Up() || !cut && settled() })
+				require.Equal(t, cmq.SiteAsync, b.twinOf(ctx, "orders").Mode)
+				only := []adminapi.Subject{{Name: "orders"}, {Name: "news", Topic: true}}
+				b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: true, Only: only}, b)
+				if cut {
+					between.set(false)
+				}
+
+				has := func(shard cmq.ShardID) bool {
+					reply, err := b.doHere(ctx, cmq.Request{Shard: shard, Call: new(cmq.Status)})
+					return err == nil && reply.Err == nil
+				}
+				awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mode == cmq.SiteGoOn })
+				awaitSites(t, func() bool { return has(begun) })
+				awaitSites(t, func() bool { return !has(ended) })
 			})
-
-			a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
-			if cut {
-				between.set(true)
-			}
-			change(&meta.SetQueue{Owner: "1", Name: "orders", Settings: cmq.QueueSettings{SiteMode: new(cmq.SiteGoOn)}},
-				subscribe("begun"), &meta.Unsubscribe{Owner: "1", Topic: "news", Name: "ended"})
-			awaitSites(t, func() bool { return cut && !b.link.Up() || !cut && settled() })
-			require.Equal(t, cmq.SiteAsync, b.twinOf(ctx, "orders").Mode)
-			only := []adminapi.Subject{{Name: "orders"}, {Name: "news", Topic: true}}
-			b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: true, Only: only}, b)
-			if cut {
-				between.set(false)
-			}
-
-			has := func(shard cmq.ShardID) bool {
-				reply, err := b.doHere(ctx, cmq.Request{Shard: shard, Call: new(cmq.Status)})
-				return err == nil && reply.Err == nil
-			}
-			awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mode == cmq.SiteGoOn })
-			awaitSites(t, func() bool { return has(begun) })
-			awaitSites(t, func() bool { return !has(ended) })
 		})
 	}
 }

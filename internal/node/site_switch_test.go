@@ -22,7 +22,7 @@ import (
 
 // startWitness runs one until the test ends.
 func startWitness(t *testing.T) *adminapi.WitnessChange {
-	dir, l := t.TempDir(), listen(t, "127.0.0.1:0")
+	dir, l := t.TempDir(), listen(t, anyPort)
 	s, err := witness.Open(vfs.OS(), dir, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	code, err := os.ReadFile(filepath.Join(dir, witness.CodeFile))
@@ -42,13 +42,13 @@ type cable struct {
 	conns []net.Conn
 }
 
-func (c *cable) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (c *cable) dial(ctx context.Context, protocol, addr string) (net.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.cut && addr != c.spared {
 		return nil, errors.New("the cable is cut")
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	conn, err := network.Dial(ctx, protocol, addr)
 	if err == nil && addr != c.spared {
 		c.conns = append(c.conns, conn)
 	}
@@ -80,71 +80,68 @@ func (n *Node) mustSwitch(t *testing.T, c adminapi.SwitchChange, at *Node) *admi
 }
 
 func TestSwitchingWithAWitness(t *testing.T) {
-	t.Parallel()
-	ctx, third := timeout(t), startWitness(t)
-	between := &cable{spared: third.Addr}
-	options := func(o *Options) { o.Link.Dial, o.LeaseTerm = between.dial, time.Second }
-	a, b := startSite(t, 1, options).nodes[0], startSite(t, 2, options).nodes[0]
-	linkSites(t, a, b)
-	for _, name := range []string{"orders", "logs"} {
-		_, err := a.router.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+	inVirtualTime(t, func(t *testing.T) {
+		ctx, third := timeout(t), startWitness(t)
+		between := &cable{spared: third.Addr}
+		options := func(o *Options) { o.Link.Dial, o.LeaseTerm = between.dial, time.Second }
+		a, b := startSite(t, 1, options).nodes[0], startSite(t, 2, options).nodes[0]
+		linkSites(t, a, b)
+		for _, name := range []string{"orders", "logs"} {
+			_, err := a.router.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+			require.NoError(t, err)
+		}
+		_, err := a.router.CreateTopic(ctx, "1", "nobody-reads", cmq.TopicSettings{})
 		require.NoError(t, err)
-	}
-	_, err := a.router.CreateTopic(ctx, "1", "nobody-reads", cmq.TopicSettings{})
-	require.NoError(t, err)
-	send := func(n *Node, queue, body string) {
-		t.Helper()
-		var err error
-		awaitSites(t, func() bool { // on a busy machine a lease may come late
-			_, err = n.calls().Send(ctx, "1", queue, [][]byte{[]byte(body)}, 0)
-			return !errors.Is(err, cmq.ErrSiteDown)
-		})
+		send := func(n *Node, queue, body string) {
+			t.Helper()
+			_, err := n.calls().Send(ctx, "1", queue, [][]byte{[]byte(body)}, 0)
+			require.NoError(t, err)
+		}
+		role := func(n *Node) cmq.TwinRole { return n.twinOf(ctx, "orders").Role }
+		send(a, "orders", "first")
+
+		_, err = b.changeWitness(ctx, &adminapi.WitnessChange{Addr: third.Addr, Code: "a wrong one"})
+		require.ErrorContains(t, err, "another code")
+		_, err = b.changeWitness(ctx, third)
 		require.NoError(t, err)
-	}
-	role := func(n *Node) cmq.TwinRole { return n.twinOf(ctx, "orders").Role }
-	send(a, "orders", "first")
+		awaitSites(t, func() bool { return a.fenceStatus().WitnessUp && b.fenceStatus().WitnessUp })
 
-	_, err = b.changeWitness(ctx, &adminapi.WitnessChange{Addr: third.Addr, Code: "a wrong one"})
-	require.ErrorContains(t, err, "another code")
-	_, err = b.changeWitness(ctx, third)
-	require.NoError(t, err)
-	awaitSites(t, func() bool { return a.fenceStatus().WitnessUp && b.fenceStatus().WitnessUp })
+		p := b.mustSwitch(t, adminapi.SwitchChange{To: "site-2"}, a)
+		require.Equal(t, []string{"site-1", "site-2"}, []string{p.From, p.To})
+		require.Equal(t, []cmq.TwinRole{cmq.TwinStandby, cmq.TwinActive}, []cmq.TwinRole{role(a), role(b)})
+		require.True(t, a.meta.Table().Follows())
+		send(a, "orders", "second")
+		b.mustSwitch(t, adminapi.SwitchChange{}, b)
+		require.Equal(t, cmq.TwinActive, role(a))
+		awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mark.Messages == 2 })
 
-	p := b.mustSwitch(t, adminapi.SwitchChange{To: "site-2"}, a)
-	require.Equal(t, []string{"site-1", "site-2"}, []string{p.From, p.To})
-	require.Equal(t, []cmq.TwinRole{cmq.TwinStandby, cmq.TwinActive}, []cmq.TwinRole{role(a), role(b)})
-	require.True(t, a.meta.Table().Follows())
-	send(a, "orders", "second")
-	b.mustSwitch(t, adminapi.SwitchChange{}, b)
-	require.Equal(t, cmq.TwinActive, role(a))
-	awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mark.Messages == 2 })
+		between.set(true)
+		send(a, "orders", "only there")
+		awaitSites(t, func() bool { return !b.link.Up() })
+		p = b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Only: []adminapi.Subject{{Name: "orders"}}}, b)
+		require.True(t, p.Witnessed && !p.Reachable && p.Switch.Heard != 0)
+		reply, err := a.doHere(ctx, cmq.Request{Shard: a.meta.Table().Queue("1", "orders").Shards[0].ID, Call: &cmq.Send{Bodies: [][]byte{[]byte("no")}}})
+		require.NoError(t, err)
+		require.Equal(t, cmq.ErrOtherSite, reply.Err)
+		send(a, "logs", "what is not named stays")
+		send(b, "orders", "third")
 
-	between.set(true)
-	send(a, "orders", "only there")
-	awaitSites(t, func() bool { return !b.link.Up() })
-	p = b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Only: []adminapi.Subject{{Name: "orders"}}}, b)
-	require.True(t, p.Witnessed && !p.Reachable && p.Switch.Heard != 0)
-	reply, err := a.doHere(ctx, cmq.Request{Shard: a.meta.Table().Queue("1", "orders").Shards[0].ID, Call: &cmq.Send{Bodies: [][]byte{[]byte("no")}}})
-	require.NoError(t, err)
-	require.Equal(t, cmq.ErrOtherSite, reply.Err)
-	send(a, "logs", "what is not named stays")
-	send(b, "orders", "third")
+		between.set(false)
+		awaitSites(t, func() bool { return b.meta.Table().Sites().Obeyed == p.Switch.Order && a.fenceStatus().Why == "" })
+		require.NotEqual(t, cmq.TwinActive, role(a))
+		msgs, err := a.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
+		require.NoError(t, err)
+		require.Len(t, msgs, 3)
+		require.Equal(t, "third", string(msgs[2].Body))
 
-	between.set(false)
-	awaitSites(t, func() bool { return b.meta.Table().Sites().Obeyed == p.Switch.Order && a.fenceStatus().Why == "" })
-	require.NotEqual(t, cmq.TwinActive, role(a))
-	msgs, err := a.calls().Receive(ctx, "1", "orders", 16, zero(), 0)
-	require.NoError(t, err)
-	require.Len(t, msgs, 3)
-	require.Equal(t, "third", string(msgs[2].Body))
+		a.mustSwitch(t, adminapi.SwitchChange{}, b)
+		require.Equal(t, cmq.TwinActive, role(a))
+		errs, err := a.calls().Delete(ctx, "1", "orders", cmq.HandlesOf(msgs))
+		require.NoError(t, err)
+		require.Equal(t, make([]*cmq.Error, 3), errs, "handles outlive the return")
 
-	a.mustSwitch(t, adminapi.SwitchChange{}, b)
-	require.Equal(t, cmq.TwinActive, role(a))
-	errs, err := a.calls().Delete(ctx, "1", "orders", cmq.HandlesOf(msgs))
-	require.NoError(t, err)
-	require.Equal(t, make([]*cmq.Error, 3), errs, "handles outlive the return")
-
-	_, err = a.changeWitness(ctx, &adminapi.WitnessChange{Remove: true})
-	require.NoError(t, err)
-	require.Empty(t, a.meta.Table().Sites().Witness+b.meta.Table().Sites().Witness)
+		_, err = a.changeWitness(ctx, &adminapi.WitnessChange{Remove: true})
+		require.NoError(t, err)
+		require.Empty(t, a.meta.Table().Sites().Witness+b.meta.Table().Sites().Witness)
+	})
 }

@@ -29,69 +29,71 @@ func (m *inMemory) stalls(at *Node) (all []adminapi.Stall) {
 }
 
 func TestSlowRequestsAreRecordedWithTheirCause(t *testing.T) {
-	const threshold = 100 * time.Millisecond
-	m, all := newInMemory(t), []cmq.NodeID{1, 2, 3}
-	for _, id := range all {
-		m.start(id, all, func(o *Options) { o.SlowRequest, o.Admin = threshold, listen(t, "127.0.0.1:0") })
-	}
-	m.ready()
-	n := m.nodes[1]
-	m.send(n, "q")
-	set := n.meta.Table().Queue("1", "q").Shards[0].Set
+	inVirtualTime(t, func(t *testing.T) {
+		const threshold = 100 * time.Millisecond
+		m, all := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range all {
+			m.start(id, all, func(o *Options) { o.SlowRequest, o.Admin = threshold, listen(t, anyPort) })
+		}
+		m.ready()
+		n := m.nodes[1]
+		m.send(n, "q")
+		set := n.meta.Table().Queue("1", "q").Shards[0].Set
 
-	// Each round is tried until it shows: on a busy machine something else may have been slower.
-	for cause, slowAt := range map[string]func(id, leader cmq.NodeID) bool{
-		"disk":      func(_, _ cmq.NodeID) bool { return true },
-		"followers": func(id, leader cmq.NodeID) bool { return id != leader },
-	} {
-		require.Eventually(t, func() bool {
-			leader, began := n.leader(set), time.Now()
-			for _, id := range all {
-				defer m.disks[id].OnOp(nil)
-				m.disks[id].OnOp(func(op vfs.Op) error {
-					if op.Kind == vfs.OpSync && strings.HasSuffix(op.Name, ".seg") && slowAt(id, leader) {
-						<-time.After(3 * threshold)
-					}
-					return nil
+		for cause, slowAt := range map[string]func(id, leader cmq.NodeID) bool{
+			"disk":      func(_, _ cmq.NodeID) bool { return true },
+			"followers": func(id, leader cmq.NodeID) bool { return id != leader },
+		} {
+			recorded := func() bool {
+				leader, began := n.leader(set), time.Now()
+				for _, id := range all {
+					defer m.disks[id].OnOp(nil)
+					m.disks[id].OnOp(func(op vfs.Op) error {
+						if op.Kind == vfs.OpSync && strings.HasSuffix(op.Name, ".seg") && slowAt(id, leader) {
+							<-time.After(3 * threshold)
+						}
+						return nil
+					})
+				}
+				_, err := n.calls().Send(m.timeout(), "1", "q", [][]byte{{1}}, 0)
+				return err == nil && slices.ContainsFunc(m.stalls(n), func(s adminapi.Stall) bool {
+					return s.Ended.After(began) && s.Node == leader && s.Set == set && s.Waits[0].For == cause && s.Slowest >= 300
 				})
 			}
-			_, err := n.calls().Send(m.timeout(), "1", "q", [][]byte{{1}}, 0)
-			return err == nil && slices.ContainsFunc(m.stalls(n), func(s adminapi.Stall) bool {
-				return s.Ended.After(began) && s.Node == leader && s.Set == set && s.Waits[0].For == cause && s.Slowest >= 300
-			})
-		}, soon, time.Millisecond, cause)
-	}
+			require.True(t, recorded(), cause)
+			<-time.After(10 * time.Second) // the slow disks catch up, and the recorder ends the stall
+		}
 
-	for id, node := range m.nodes { // whoever leads by then
-		node.sets.get(set).store.ForgetCached()
-		defer m.disks[id].OnOp(nil)
-		m.disks[id].OnOp(func(op vfs.Op) error {
-			if op.Kind == vfs.OpRead && strings.HasSuffix(op.Name, ".seg") {
-				<-time.After(threshold)
-			}
-			return nil
-		})
-	}
-	_, err := n.calls().Receive(m.timeout(), "1", "q", 1, zero(), 0)
-	require.NoError(t, err)
-	read := uint64(0)
-	for _, node := range m.nodes {
-		read += node.slow.Counts()[slow.Reading]
-	}
-	require.EqualValues(t, 1, read)
+		for id, node := range m.nodes { // whoever leads by then
+			node.sets.get(set).store.ForgetCached()
+			defer m.disks[id].OnOp(nil)
+			m.disks[id].OnOp(func(op vfs.Op) error {
+				if op.Kind == vfs.OpRead && strings.HasSuffix(op.Name, ".seg") {
+					<-time.After(threshold)
+				}
+				return nil
+			})
+		}
+		_, err := n.calls().Receive(m.timeout(), "1", "q", 1, zero(), 0)
+		require.NoError(t, err)
+		read := uint64(0)
+		for _, node := range m.nodes {
+			read += node.slow.Counts()[slow.Reading]
+		}
+		require.EqualValues(t, 1, read)
+	})
 }
 
 func TestWaitingForAMessageIsNotSlow(t *testing.T) {
-	m := newInMemory(t)
-	n := m.start(1, []cmq.NodeID{1}, func(o *Options) { o.SlowRequest = time.Second })
-	m.ready()
-	_, err := n.router.CreateQueue(m.timeout(), "1", "q", cmq.QueueSettings{})
-	require.NoError(t, err)
-	_, err = n.calls().Send(m.timeout(), "1", "q", [][]byte{[]byte("later")}, 2*time.Second)
-	require.NoError(t, err)
-	began := time.Now()
-	require.Equal(t, []string{"later"}, m.receive(n, "q", 1))
-	for _, s := range n.slow.Stalls() { // a busy machine may have made one
-		require.Less(t, s.Slowest(), time.Since(began)-500*time.Millisecond)
-	}
+	inVirtualTime(t, func(t *testing.T) {
+		m := newInMemory(t)
+		n := m.start(1, []cmq.NodeID{1}, func(o *Options) { o.SlowRequest = time.Second })
+		m.ready()
+		_, err := n.router.CreateQueue(m.timeout(), "1", "q", cmq.QueueSettings{})
+		require.NoError(t, err)
+		_, err = n.calls().Send(m.timeout(), "1", "q", [][]byte{[]byte("later")}, 2*time.Second)
+		require.NoError(t, err)
+		require.Equal(t, []string{"later"}, m.receive(n, "q", 1))
+		require.Empty(t, n.slow.Stalls())
+	})
 }

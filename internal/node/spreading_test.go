@@ -11,31 +11,33 @@ import (
 
 // TestQueueThatBecomesOrderedIsMerged, although nothing is to be relocated because of its load.
 func TestQueueThatBecomesOrderedIsMerged(t *testing.T) {
-	c := startCluster(t, 3)
-	ctx := timeout(t)
-	c.ready(ctx)
-	n := c.nodes[0]
-	await := func(what string, is func(*meta.Table) bool) {
-		for changed := n.board.Changed(); !is(n.meta.Table()); changed = n.board.Changed() {
-			n.pause(changed, placePause)
-			require.NoError(t, ctx.Err(), what)
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		ctx := timeout(t)
+		c.ready(ctx)
+		n := c.nodes[0]
+		await := func(what string, is func(*meta.Table) bool) {
+			for changed := n.board.Changed(); !is(n.meta.Table()); changed = n.board.Changed() {
+				n.pause(changed, placePause)
+				require.NoError(t, ctx.Err(), what)
+			}
 		}
-	}
-	active := func(shards int) func(*meta.Table) bool {
-		return func(table *meta.Table) bool {
-			return len(table.Queue("1", "q").Active()) == shards && len(table.Relocations()) == 0
+		active := func(shards int) func(*meta.Table) bool {
+			return func(table *meta.Table) bool {
+				return len(table.Queue("1", "q").Active()) == shards && len(table.Relocations()) == 0
+			}
 		}
-	}
-	_, err := n.calls().CreateQueue(ctx, "1", "q", cmq.QueueSettings{})
-	require.NoError(t, err)
-	await("opened", func(table *meta.Table) bool { return len(table.Tasks()) == 0 })
-	require.NoError(t, n.meta.Relocate(ctx, &meta.Relocate{Subject: meta.Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: cmq.Sealing, Sets: []cmq.SetID{1, 2, 3}}))
-	await("split", active(3))
+		_, err := n.calls().CreateQueue(ctx, "1", "q", cmq.QueueSettings{})
+		require.NoError(t, err)
+		await("opened", func(table *meta.Table) bool { return len(table.Tasks()) == 0 })
+		require.NoError(t, n.meta.Relocate(ctx, &meta.Relocate{Subject: meta.Subject{Owner: "1", Name: "q"}, Epoch: 1, Way: cmq.Sealing, Sets: []cmq.SetID{1, 2, 3}}))
+		await("split", active(3))
 
-	_, err = n.meta.SetQueue(ctx, "1", "q", cmq.QueueSettings{MaxInFlight: new(int64(1))})
-	require.NoError(t, err)
-	await("merged", active(1))
-	require.Contains(t, n.meta.Table().Relocated()[1].Why, "maxInFlight is 1")
+		_, err = n.meta.SetQueue(ctx, "1", "q", cmq.QueueSettings{MaxInFlight: new(int64(1))})
+		require.NoError(t, err)
+		await("merged", active(1))
+		require.Contains(t, n.meta.Table().Relocated()[1].Why, "maxInFlight is 1")
+	})
 }
 
 func TestOutcomesAreCountedOnce(t *testing.T) {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -18,7 +17,7 @@ import (
 
 func readState(t *testing.T, c *cluster, i int) (s adminapi.State) {
 	t.Helper()
-	resp, err := http.Get("http://" + c.opts[i].Admin.Addr().String() + adminapi.StatePath)
+	resp, err := httpClient().Get("http://" + c.opts[i].Admin.Addr().String() + adminapi.StatePath)
 	require.NoError(t, err)
 	defer resp.Body.Close()
 	require.Equal(t, http.StatusOK, resp.StatusCode)
@@ -30,80 +29,90 @@ func readState(t *testing.T, c *cluster, i int) (s adminapi.State) {
 
 // The admin door tells what the node does, with every field that an operator's tools judge it by.
 func TestState(t *testing.T) {
-	c := startCluster(t, 3, func(o *Options) { o.Version = "v9 test" })
-	ctx := timeout(t)
-	c.ready(ctx)
-	var states []adminapi.State
-	for ; !settled(states); c.nodes[0].pause(nil, 10*time.Millisecond) {
-		require.NoError(t, ctx.Err())
-		states = nil
-		for i := range c.nodes {
-			states = append(states, readState(t, c, i))
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3, func(o *Options) { o.Version = "v9 test" })
+		ctx := timeout(t)
+		c.ready(ctx)
+		var states []adminapi.State
+		for ; !settled(states); c.nodes[0].pause(nil, 10*time.Millisecond) {
+			require.NoError(t, ctx.Err())
+			states = nil
+			for i := range c.nodes {
+				states = append(states, readState(t, c, i))
+			}
 		}
-	}
-	for i, s := range states {
-		require.Equal(t, "v9 test", s.Version)
-		require.Equal(t, cmq.NodeID(i+1), s.Node)
-		require.Equal(t, "test", s.Cluster)
-		require.False(t, s.Stopping)
-		require.False(t, s.Started.After(s.Now))
-		require.Len(t, s.Nodes, 3)
-		require.Positive(t, s.Process.Memory)
-		require.Positive(t, s.Process.Goroutines)
-		require.Positive(t, s.Process.Limit)
-		require.Positive(t, s.Process.Need)
-		require.Empty(t, s.Disk.Error)
-		require.Greater(t, s.Disk.Total, s.Disk.Free)
-		require.Greater(t, s.Disk.Soft, s.Disk.Hard)
-		require.Positive(t, s.Disk.Hard)
-		require.Equal(t, len(c.nodes[i].sets.all()), len(s.Sets))
-		for _, set := range s.Sets {
-			require.Equal(t, []cmq.NodeID{1, 2, 3}, set.Voters)
-			require.NotZero(t, set.Leader)
-			require.Equal(t, set.Leader == s.Node, set.Leading)
-			require.Nil(t, set.Repair)
-			require.Empty(t, set.Damage)
-			require.False(t, set.Hangs)
-			require.Len(t, set.Replicas, 2)
-			for _, r := range set.Replicas {
-				require.NotEqual(t, s.Node, r.Node)
+		for i, s := range states {
+			require.Equal(t, "v9 test", s.Version)
+			require.Equal(t, cmq.NodeID(i+1), s.Node)
+			require.Equal(t, "test", s.Cluster)
+			require.False(t, s.Stopping)
+			require.False(t, s.Started.After(s.Now))
+			require.Len(t, s.Nodes, 3)
+			require.Positive(t, s.Process.Memory)
+			require.Positive(t, s.Process.Goroutines)
+			require.Positive(t, s.Process.Limit)
+			require.Positive(t, s.Process.Need)
+			require.Empty(t, s.Disk.Error)
+			require.Greater(t, s.Disk.Total, s.Disk.Free)
+			require.Greater(t, s.Disk.Soft, s.Disk.Hard)
+			require.Positive(t, s.Disk.Hard)
+			require.Equal(t, len(c.nodes[i].sets.all()), len(s.Sets))
+			for _, set := range s.Sets {
+				require.Equal(t, []cmq.NodeID{1, 2, 3}, set.Voters)
+				require.NotZero(t, set.Leader)
+				require.Equal(t, set.Leader == s.Node, set.Leading)
+				require.Nil(t, set.Repair)
+				require.Empty(t, set.Damage)
+				require.False(t, set.Hangs)
+				require.Len(t, set.Replicas, 2)
+				for _, r := range set.Replicas {
+					require.NotEqual(t, s.Node, r.Node)
+					if set.Leading {
+						require.NotNil(t, r.Heard)
+						require.NotEmpty(t, r.State)
+					}
+				}
 				if set.Leading {
-					require.NotNil(t, r.Heard)
-					require.NotEmpty(t, r.State)
+					require.NotNil(t, set.ClockOffset)
 				}
 			}
-			if set.Leading {
-				require.NotNil(t, set.ClockOffset)
-			}
 		}
-	}
-	c.showsEverything(ctx)
+	})
 }
 
-// showsEverything: any node shows all, also those that have no admin address, and passes on no other questions.
-func (c *cluster) showsEverything(ctx context.Context) {
+// Any node shows the state of all nodes, and relays no other requests. The doctor connects over real sockets.
+func TestAnyNodeShowsAllNodes(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, onSockets(t))
+	ctx := timeout(t)
+	c.ready(ctx)
 	admin := "http://" + c.opts[0].Admin.Addr().String()
-	look, err := doctor.Cluster(ctx, admin)
-	require.NoError(c.t, err)
-	require.Equal(c.t, "test", look.Cluster)
-	require.Len(c.t, look.Nodes, len(c.nodes))
+	var look *doctor.Look
+	var err error
+	require.Eventually(t, func() bool { // a node is not ready while one of its sets changes leaders
+		look, err = doctor.Cluster(ctx, admin)
+		return err != nil || !slices.ContainsFunc(look.Nodes, func(n doctor.Answer) bool { return n.Ready == nil || len(n.Ready.Failing) > 0 })
+	}, patience, 10*time.Millisecond)
+	require.NoError(t, err)
+	require.Equal(t, "test", look.Cluster)
+	require.Len(t, look.Nodes, len(c.nodes))
 	for i, n := range look.Nodes {
-		require.Empty(c.t, n.Error)
-		require.Equal(c.t, cmq.NodeID(i+1), n.State.Node)
-		require.Empty(c.t, n.Ready.Failing)
+		require.Empty(t, n.Error)
+		require.Equal(t, cmq.NodeID(i+1), n.State.Node)
+		require.Empty(t, n.Ready.Failing)
 	}
 	for path, want := range map[string]int{
 		"2/metrics": http.StatusOK, "1/livez": http.StatusOK, "2/debug/pprof/heap": http.StatusForbidden, "2/cluster/keys": http.StatusForbidden,
 		"9/livez": http.StatusNotFound, "x/livez": http.StatusNotFound,
 	} {
 		status, text := c.get(0, "/cluster/node/"+path)
-		require.Equal(c.t, want, status, text)
+		require.Equal(t, want, status, text)
 	}
 	c.stop(1)
 	look, err = doctor.Cluster(ctx, admin)
-	require.NoError(c.t, err)
-	require.Nil(c.t, look.Nodes[1].State)
-	require.Contains(c.t, look.Nodes[1].Error, "cannot be reached")
+	require.NoError(t, err)
+	require.Nil(t, look.Nodes[1].State)
+	require.Contains(t, look.Nodes[1].Error, "cannot be reached")
 }
 
 // settled reports that all nodes name the same leader of each set, and it has heard from its followers and knows the time of most.

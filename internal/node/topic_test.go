@@ -35,9 +35,13 @@ func (c *cluster) settled(ctx context.Context, i int) {
 	}
 }
 
-func TestTopicsOfOneNode(t *testing.T) { testTopics(t, 1) }
+func TestTopicsOfOneNode(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) { testTopics(t, 1) })
+}
 
-func TestTopicsOfThreeNodes(t *testing.T) { testTopics(t, 3) }
+func TestTopicsOfThreeNodes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) { testTopics(t, 3) })
+}
 
 // testTopics lets each node do everything there is to do with topics, each time with a namesake of the one before.
 func testTopics(t *testing.T, nodes int) {
@@ -98,27 +102,29 @@ func testTopics(t *testing.T, nodes int) {
 }
 
 func TestLimitsOfTopics(t *testing.T) {
-	limits := cmq.DefaultLimits()
-	limits.TopicsPerOwner, limits.SubscriptionsPerTopic = 2, 3
-	c := startCluster(t, 1, func(o *Options) { o.Limits = limits })
-	ctx := timeout(t)
-	c.ready(ctx)
-	r := c.nodes[0].calls()
-	for i := range 2 {
-		_, err := r.CreateTopic(ctx, "1", fmt.Sprint("t", i), cmq.TopicSettings{})
+	inVirtualTime(t, func(t *testing.T) {
+		limits := cmq.DefaultLimits()
+		limits.TopicsPerOwner, limits.SubscriptionsPerTopic = 2, 3
+		c := startCluster(t, 1, func(o *Options) { o.Limits = limits })
+		ctx := timeout(t)
+		c.ready(ctx)
+		r := c.nodes[0].calls()
+		for i := range 2 {
+			_, err := r.CreateTopic(ctx, "1", fmt.Sprint("t", i), cmq.TopicSettings{})
+			require.NoError(t, err)
+		}
+		_, err := r.CreateTopic(ctx, "1", "t2", cmq.TopicSettings{})
+		require.ErrorIs(t, err, cmq.ErrTopicLimit)
+		for i := range 3 {
+			_, err := r.Subscribe(ctx, "1", "t0", fmt.Sprint("s", i), toQueue("q"))
+			require.NoError(t, err)
+		}
+		_, err = r.Subscribe(ctx, "1", "t0", "s3", toQueue("q"))
+		require.ErrorIs(t, err, cmq.ErrSubscriptionLimit)
+		require.NoError(t, r.Unsubscribe(ctx, "1", "t0", "s1"))
+		_, err = r.Subscribe(ctx, "1", "t0", "s3", toQueue("q"))
 		require.NoError(t, err)
-	}
-	_, err := r.CreateTopic(ctx, "1", "t2", cmq.TopicSettings{})
-	require.ErrorIs(t, err, cmq.ErrTopicLimit)
-	for i := range 3 {
-		_, err := r.Subscribe(ctx, "1", "t0", fmt.Sprint("s", i), toQueue("q"))
-		require.NoError(t, err)
-	}
-	_, err = r.Subscribe(ctx, "1", "t0", "s3", toQueue("q"))
-	require.ErrorIs(t, err, cmq.ErrSubscriptionLimit)
-	require.NoError(t, r.Unsubscribe(ctx, "1", "t0", "s1"))
-	_, err = r.Subscribe(ctx, "1", "t0", "s3", toQueue("q"))
-	require.NoError(t, err)
+	})
 }
 
 // take receives and deletes until n messages have come, and gives their bodies and ids in the order of their coming.
@@ -151,12 +157,17 @@ func (c *cluster) delivered(ctx context.Context, i int, topic string) {
 		if backlog == 0 {
 			return
 		}
+		c.nodes[i].pause(nil, 10*time.Millisecond)
 	}
 }
 
-func TestPublishOnOneNode(t *testing.T) { testPublish(t, 1) }
+func TestPublishOnOneNode(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) { testPublish(t, 1) })
+}
 
-func TestPublishOnThreeNodes(t *testing.T) { testPublish(t, 3) }
+func TestPublishOnThreeNodes(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) { testPublish(t, 3) })
+}
 
 // testPublish publishes through each node to queues, which are on all sets.
 func testPublish(t *testing.T, nodes int) {
@@ -213,109 +224,115 @@ func testPublish(t *testing.T, nodes int) {
 
 // What is published for a queue that is not there, or for a paused subscription, waits.
 func TestPublishedMessagesWaitForTheirQueue(t *testing.T) {
-	c := startCluster(t, 1)
-	ctx := timeout(t)
-	c.ready(ctx)
-	r := c.nodes[0].calls()
-	_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	_, err = r.Subscribe(ctx, "1", "news", "early", toQueue("late"))
-	require.NoError(t, err)
-	_, err = r.CreateQueue(ctx, "1", "there", cmq.QueueSettings{})
-	require.NoError(t, err)
-	paused := toQueue("there")
-	paused.Paused = new(true)
-	_, err = r.Subscribe(ctx, "1", "news", "paused", paused)
-	require.NoError(t, err)
-	_, err = r.Publish(ctx, "1", "news", [][]byte{[]byte("x"), []byte("y")}, cmq.Publication{})
-	require.NoError(t, err)
-	_, backlog, err := r.TopicAttributes(ctx, "1", "news")
-	require.NoError(t, err)
-	require.EqualValues(t, 4, backlog)
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		r := c.nodes[0].calls()
+		_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		_, err = r.Subscribe(ctx, "1", "news", "early", toQueue("late"))
+		require.NoError(t, err)
+		_, err = r.CreateQueue(ctx, "1", "there", cmq.QueueSettings{})
+		require.NoError(t, err)
+		paused := toQueue("there")
+		paused.Paused = new(true)
+		_, err = r.Subscribe(ctx, "1", "news", "paused", paused)
+		require.NoError(t, err)
+		_, err = r.Publish(ctx, "1", "news", [][]byte{[]byte("x"), []byte("y")}, cmq.Publication{})
+		require.NoError(t, err)
+		_, backlog, err := r.TopicAttributes(ctx, "1", "news")
+		require.NoError(t, err)
+		require.EqualValues(t, 4, backlog)
 
-	_, err = r.CreateQueue(ctx, "1", "late", cmq.QueueSettings{})
-	require.NoError(t, err)
-	bodies, _ := c.take(ctx, 0, "late", 2)
-	require.Equal(t, []string{"x", "y"}, bodies)
-	_, backlog, err = r.SubscriptionAttributes(ctx, "1", "news", "paused")
-	require.NoError(t, err)
-	require.EqualValues(t, 2, backlog)
-	require.NoError(t, r.SetSubscriptionAttributes(ctx, "1", "news", "paused", cmq.SubscriptionSettings{Paused: new(false)}))
-	c.take(ctx, 0, "there", 2)
-	c.delivered(ctx, 0, "news")
+		_, err = r.CreateQueue(ctx, "1", "late", cmq.QueueSettings{})
+		require.NoError(t, err)
+		bodies, _ := c.take(ctx, 0, "late", 2)
+		require.Equal(t, []string{"x", "y"}, bodies)
+		_, backlog, err = r.SubscriptionAttributes(ctx, "1", "news", "paused")
+		require.NoError(t, err)
+		require.EqualValues(t, 2, backlog)
+		require.NoError(t, r.SetSubscriptionAttributes(ctx, "1", "news", "paused", cmq.SubscriptionSettings{Paused: new(false)}))
+		c.take(ctx, 0, "there", 2)
+		c.delivered(ctx, 0, "news")
+	})
 }
 
 // What was published before the node ended is delivered after it has started again.
 func TestPublishedMessagesOutliveTheNode(t *testing.T) {
-	c := startCluster(t, 1)
-	ctx := timeout(t)
-	c.ready(ctx)
-	_, err := c.nodes[0].router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	_, err = c.nodes[0].router.Subscribe(ctx, "1", "news", "reader", toQueue("late", "a"))
-	require.NoError(t, err)
-	_, err = c.nodes[0].calls().Publish(ctx, "1", "news", [][]byte{[]byte("x")}, cmq.Publication{Tags: []string{"a"}})
-	require.NoError(t, err)
-	c.stop(0)
-	c.start(0, listen(t, c.addrs[0]))
-	c.ready(ctx)
-	_, err = c.nodes[0].router.CreateQueue(ctx, "1", "late", cmq.QueueSettings{})
-	require.NoError(t, err)
-	bodies, _ := c.take(ctx, 0, "late", 1)
-	require.Equal(t, []string{"x"}, bodies)
-	_, err = c.nodes[0].calls().Publish(ctx, "1", "news", [][]byte{[]byte("y")}, cmq.Publication{Tags: []string{"b"}})
-	require.ErrorIs(t, err, cmq.ErrNoMatch, "what a subscription filters by is kept")
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		_, err := c.nodes[0].router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
+		require.NoError(t, err)
+		_, err = c.nodes[0].router.Subscribe(ctx, "1", "news", "reader", toQueue("late", "a"))
+		require.NoError(t, err)
+		_, err = c.nodes[0].calls().Publish(ctx, "1", "news", [][]byte{[]byte("x")}, cmq.Publication{Tags: []string{"a"}})
+		require.NoError(t, err)
+		c.stop(0)
+		c.start(0, listen(t, c.addrs[0]))
+		c.ready(ctx)
+		_, err = c.nodes[0].router.CreateQueue(ctx, "1", "late", cmq.QueueSettings{})
+		require.NoError(t, err)
+		bodies, _ := c.take(ctx, 0, "late", 1)
+		require.Equal(t, []string{"x"}, bodies)
+		_, err = c.nodes[0].calls().Publish(ctx, "1", "news", [][]byte{[]byte("y")}, cmq.Publication{Tags: []string{"b"}})
+		require.ErrorIs(t, err, cmq.ErrNoMatch, "what a subscription filters by is kept")
+	})
 }
 
 // Each queue gets each message once, also when the node that moves them ends in the middle of it.
 func TestQueuesGetEachMessageOnceThroughAChangeOfLeader(t *testing.T) {
-	const queues, messages = 4, 120
-	c := startCluster(t, 3)
-	ctx := timeout(t)
-	c.ready(ctx)
-	_, err := c.nodes[0].router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	for i := range queues {
-		name := fmt.Sprint("q", i)
-		_, err := c.nodes[0].router.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+	inVirtualTime(t, func(t *testing.T) {
+		const queues, messages = 4, 120
+		c := startCluster(t, 3)
+		ctx := timeout(t)
+		c.ready(ctx)
+		_, err := c.nodes[0].router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
 		require.NoError(t, err)
-		_, err = c.nodes[0].router.Subscribe(ctx, "1", "news", name, toQueue(name))
-		require.NoError(t, err)
-	}
-	leader := c.leaderOfTopic(ctx, "news")
-	r := c.nodes[(leader+1)%3].calls()
-	confirmed := map[string]cmq.MsgID{}
-	for i := range messages {
-		if i == messages/2 {
-			c.stop(leader)
-		}
-		body := fmt.Sprint("m", i)
-		ids, err := r.Publish(ctx, "1", "news", [][]byte{[]byte(body)}, cmq.Publication{})
-		if errors.Is(err, cmq.ErrUnknownOutcome) {
-			continue
-		}
-		require.NoError(t, err)
-		confirmed[body] = ids[0]
-	}
-	require.Greater(t, len(confirmed), messages/2)
-	c.delivered(ctx, (leader+1)%3, "news")
-	for i := range queues {
-		came := map[string]cmq.MsgID{}
-		for {
-			got, err := r.Receive(ctx, "1", fmt.Sprint("q", i), 16, zero(), time.Hour)
+		for i := range queues {
+			name := fmt.Sprint("q", i)
+			_, err := c.nodes[0].router.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
 			require.NoError(t, err)
-			if len(got) == 0 {
-				break
+			_, err = c.nodes[0].router.Subscribe(ctx, "1", "news", name, toQueue(name))
+			require.NoError(t, err)
+		}
+		leader := c.leaderOfTopic(ctx, "news")
+		r := c.nodes[(leader+1)%3].calls()
+		confirmed := map[string]cmq.MsgID{}
+		for i := range messages {
+			if i == messages/2 {
+				c.stop(leader)
 			}
-			for _, m := range got {
-				require.NotContains(t, came, string(m.Body), "it came twice to queue %d", i)
-				came[string(m.Body)] = m.ID
+			body := fmt.Sprint("m", i)
+			ids, err := r.Publish(ctx, "1", "news", [][]byte{[]byte(body)}, cmq.Publication{})
+			if errors.Is(err, cmq.ErrUnknownOutcome) {
+				continue
+			}
+			require.NoError(t, err)
+			confirmed[body] = ids[0]
+		}
+		require.Greater(t, len(confirmed), messages/2)
+		c.delivered(ctx, (leader+1)%3, "news")
+		for i := range queues {
+			came := map[string]cmq.MsgID{}
+			for {
+				got, err := r.Receive(ctx, "1", fmt.Sprint("q", i), 16, zero(), time.Hour)
+				require.NoError(t, err)
+				if len(got) == 0 {
+					break
+				}
+				for _, m := range got {
+					require.NotContains(t, came, string(m.Body), "it came twice to queue %d", i)
+					came[string(m.Body)] = m.ID
+				}
+			}
+			for body, id := range confirmed { // others may have been stored, of which nobody was told
+				require.Equal(t, id, came[body], "message %s in queue %d", body, i)
 			}
 		}
-		for body, id := range confirmed { // others may have been stored, of which nobody was told
-			require.Equal(t, id, came[body], "message %s in queue %d", body, i)
-		}
-	}
+	})
 }
 
 // leaderOfTopic is the place of the node that leads the topic's set.
@@ -331,77 +348,81 @@ func (c *cluster) leaderOfTopic(ctx context.Context, topic string) int {
 
 // A hundred subscriptions of both kinds get each message once, and it is stored once.
 func TestOnePublishForAHundredSubscriptions(t *testing.T) {
-	const each, messages, size = 50, 40, 60_000
-	c := startCluster(t, 1, allowLoopback)
-	ctx := timeout(t)
-	c.ready(ctx)
-	r, endpoint := c.nodes[0].calls(), newReceiver(t)
-	_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	for i := range each {
-		name := fmt.Sprint("q", i)
-		_, err := r.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+	inVirtualTime(t, func(t *testing.T) {
+		const each, messages, size = 50, 40, 60_000
+		c := startCluster(t, 1, allowLoopback)
+		ctx := timeout(t)
+		c.ready(ctx)
+		r, endpoint := c.nodes[0].calls(), newReceiver(t)
+		_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
 		require.NoError(t, err)
-		_, err = r.Subscribe(ctx, "1", "news", name, toQueue(name))
-		require.NoError(t, err)
-		_, err = r.Subscribe(ctx, "1", "news", fmt.Sprint("h", i), toHTTP(endpoint.URL))
-		require.NoError(t, err)
-	}
-	bodies, before := map[string]bool{}, c.nodes[0].sets.get(1).written.Load()
-	for i := range messages {
-		body := fmt.Sprintf("%0*d", size, i)
-		bodies[body] = true
-		_, err := r.Publish(ctx, "1", "news", [][]byte{[]byte(body)}, cmq.Publication{})
-		require.NoError(t, err)
-	}
-	c.delivered(ctx, 0, "news")
-	for i := range each {
-		got, _ := c.take(ctx, 0, fmt.Sprint("q", i), messages)
-		require.Len(t, got, messages)
-		for _, body := range got {
-			require.True(t, bodies[body])
+		for i := range each {
+			name := fmt.Sprint("q", i)
+			_, err := r.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+			require.NoError(t, err)
+			_, err = r.Subscribe(ctx, "1", "news", name, toQueue(name))
+			require.NoError(t, err)
+			_, err = r.Subscribe(ctx, "1", "news", fmt.Sprint("h", i), toHTTP(endpoint.URL))
+			require.NoError(t, err)
 		}
-	}
-	for body, count := range endpoint.wait(ctx, t, messages) {
-		require.True(t, bodies[body])
-		require.GreaterOrEqual(t, count, each, "each endpoint; again if it answered too late")
-	}
-	written := c.nodes[0].sets.get(1).written.Load() - before
-	require.Greater(t, written, uint64(messages*size))
-	require.Less(t, written, uint64(2*messages*size), "one body and a hundred references to it, not a hundred bodies")
+		bodies, before := map[string]bool{}, c.nodes[0].sets.get(1).written.Load()
+		for i := range messages {
+			body := fmt.Sprintf("%0*d", size, i)
+			bodies[body] = true
+			_, err := r.Publish(ctx, "1", "news", [][]byte{[]byte(body)}, cmq.Publication{})
+			require.NoError(t, err)
+		}
+		c.delivered(ctx, 0, "news")
+		for i := range each {
+			got, _ := c.take(ctx, 0, fmt.Sprint("q", i), messages)
+			require.Len(t, got, messages)
+			for _, body := range got {
+				require.True(t, bodies[body])
+			}
+		}
+		for body, count := range endpoint.wait(ctx, t, messages) {
+			require.True(t, bodies[body])
+			require.GreaterOrEqual(t, count, each, "each endpoint; again if it answered too late")
+		}
+		written := c.nodes[0].sets.get(1).written.Load() - before
+		require.Greater(t, written, uint64(messages*size))
+		require.Less(t, written, uint64(2*messages*size), "one body and a hundred references to it, not a hundred bodies")
+	})
 }
 
 // Queues on all sets get each message once, and each set stores it once: not once for each queue.
 func TestOneBodyOnEachSet(t *testing.T) {
-	const queues, messages, size = 30, 20, 60_000
-	c := startCluster(t, 3)
-	ctx := timeout(t)
-	c.ready(ctx)
-	r := c.nodes[0].calls()
-	_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
-	require.NoError(t, err)
-	for i := range queues {
-		name := fmt.Sprint("q", i)
-		_, err := r.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+	inVirtualTime(t, func(t *testing.T) {
+		const queues, messages, size = 30, 20, 60_000
+		c := startCluster(t, 3)
+		ctx := timeout(t)
+		c.ready(ctx)
+		r := c.nodes[0].calls()
+		_, err := r.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
 		require.NoError(t, err)
-		_, err = r.Subscribe(ctx, "1", "news", name, toQueue(name))
-		require.NoError(t, err)
-	}
-	on := map[cmq.SetID]int{}
-	for i := range queues {
-		on[c.nodes[0].meta.Table().Queue("1", fmt.Sprint("q", i)).Shards[0].Set]++
-	}
-	require.Greater(t, len(on), 1, "queues are on several sets")
-	for i := range messages {
-		_, err := r.Publish(ctx, "1", "news", [][]byte{[]byte(fmt.Sprintf("%0*d", size, i))}, cmq.Publication{})
-		require.NoError(t, err)
-	}
-	for i := range queues {
-		got, _ := c.take(ctx, 0, fmt.Sprint("q", i), messages)
-		require.Len(t, got, messages)
-	}
-	for _, h := range c.nodes[0].sets.all() {
-		log, archive := h.store.Size()
-		require.Less(t, log+archive, int64(4*messages*size), "set %d with %d queues", h.id, on[h.id])
-	}
+		for i := range queues {
+			name := fmt.Sprint("q", i)
+			_, err := r.CreateQueue(ctx, "1", name, cmq.QueueSettings{})
+			require.NoError(t, err)
+			_, err = r.Subscribe(ctx, "1", "news", name, toQueue(name))
+			require.NoError(t, err)
+		}
+		on := map[cmq.SetID]int{}
+		for i := range queues {
+			on[c.nodes[0].meta.Table().Queue("1", fmt.Sprint("q", i)).Shards[0].Set]++
+		}
+		require.Greater(t, len(on), 1, "queues are on several sets")
+		for i := range messages {
+			_, err := r.Publish(ctx, "1", "news", [][]byte{[]byte(fmt.Sprintf("%0*d", size, i))}, cmq.Publication{})
+			require.NoError(t, err)
+		}
+		for i := range queues {
+			got, _ := c.take(ctx, 0, fmt.Sprint("q", i), messages)
+			require.Len(t, got, messages)
+		}
+		for _, h := range c.nodes[0].sets.all() {
+			log, archive := h.store.Size()
+			require.Less(t, log+archive, int64(4*messages*size), "set %d with %d queues", h.id, on[h.id])
+		}
+	})
 }

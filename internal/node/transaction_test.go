@@ -70,82 +70,86 @@ func (c *cluster) awaitLeader(ctx context.Context, set func(*Node) (cmq.SetID, b
 // TestTransactionsAcrossNodesAndLeaders: who sent a prepared message is asked about it, wherever it is connected and
 // whoever leads, and its answer counts.
 func TestTransactionsAcrossNodesAndLeaders(t *testing.T) {
-	c := startCluster(t, 3)
-	ctx := timeout(t)
-	c.ready(ctx)
-	on, one := true, int64(1)
-	_, err := c.nodes[0].router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{Transaction: &on, FirstQueryInterval: &one})
-	require.NoError(t, err)
-	leader := c.leaderOf(ctx, "orders")
-	require.Equal(t, "orders", c.nodes[leader].queueName(c.nodes[leader].meta.Table().Queue("1", "orders").ID), "for the log")
-	home := (leader + 1) % 3 // of the producer
-	n := c.nodes[home]
-	producers := access.NewProducers(n.opt.ID, n.router, n.log)
-	defer producers.Close()
-	conn := &producer{ctx, make(chan cmq.MsgID)}
-	number := producers.Number([]byte("till"))
-	ids, err := n.calls().Prepare(ctx, "1", "orders", [][]byte{[]byte("a"), []byte("b"), []byte("c")}, 0, number)
-	require.NoError(t, err)
-	producers.Enter(accesstest.Queue("1", "orders"), number, conn)
-	asked := map[cmq.MsgID]bool{}
-	for len(asked) < len(ids) { // it may be asked again before it was asked about all
-		asked[conn.next(t)] = true
-	}
-	require.Equal(t, map[cmq.MsgID]bool{ids[0]: true, ids[1]: true, ids[2]: true}, asked)
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		ctx := timeout(t)
+		c.ready(ctx)
+		on, one := true, int64(1)
+		_, err := c.nodes[0].router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{Transaction: &on, FirstQueryInterval: &one})
+		require.NoError(t, err)
+		leader := c.leaderOf(ctx, "orders")
+		require.Equal(t, "orders", c.nodes[leader].queueName(c.nodes[leader].meta.Table().Queue("1", "orders").ID), "for the log")
+		home := (leader + 1) % 3 // of the producer
+		n := c.nodes[home]
+		producers := access.NewProducers(n.opt.ID, n.router, n.log)
+		defer producers.Close()
+		conn := &producer{ctx, make(chan cmq.MsgID)}
+		number := producers.Number([]byte("till"))
+		ids, err := n.calls().Prepare(ctx, "1", "orders", [][]byte{[]byte("a"), []byte("b"), []byte("c")}, 0, number)
+		require.NoError(t, err)
+		producers.Enter(accesstest.Queue("1", "orders"), number, conn)
+		asked := map[cmq.MsgID]bool{}
+		for len(asked) < len(ids) { // it may be asked again before it was asked about all
+			asked[conn.next(t)] = true
+		}
+		require.Equal(t, map[cmq.MsgID]bool{ids[0]: true, ids[1]: true, ids[2]: true}, asked)
 
-	c.stop(leader)
-	again := conn.next(t)
-	require.Contains(t, ids, again)
-	last := c.nodes[(leader+2)%3].calls()
-	errs, err := last.Confirm(ctx, "1", "orders", []cmq.Decision{{ID: ids[0], Commit: true}, {ID: ids[1]}})
-	require.NoError(t, err)
-	require.Equal(t, []*cmq.Error{nil, nil}, errs)
-	wait := 10 * time.Second
-	got, err := last.Receive(ctx, "1", "orders", 16, &wait, 0)
-	require.NoError(t, err)
-	require.Len(t, got, 1)
-	require.Equal(t, "a", string(got[0].Body))
-	for conn.next(t) != ids[2] { // queries for the others may have been on their way
-	}
-	_, st, err := last.QueueAttributes(ctx, "1", "orders")
-	require.NoError(t, err)
-	require.EqualValues(t, 1, st.Prepared)
-	list, err := last.Prepared(ctx, "1", "orders", false, 0, 10)
-	require.NoError(t, err)
-	require.Len(t, list, 1)
-	require.Equal(t, []any{ids[2], 1, cmq.Origin{Node: n.opt.ID, Conn: number}}, []any{list[0].ID, list[0].Bytes, list[0].Origin})
-	require.WithinDuration(t, time.Now(), list[0].Sent, time.Minute)
-	require.Positive(t, list[0].Queries)
+		c.stop(leader)
+		again := conn.next(t)
+		require.Contains(t, ids, again)
+		last := c.nodes[(leader+2)%3].calls()
+		errs, err := last.Confirm(ctx, "1", "orders", []cmq.Decision{{ID: ids[0], Commit: true}, {ID: ids[1]}})
+		require.NoError(t, err)
+		require.Equal(t, []*cmq.Error{nil, nil}, errs)
+		wait := 10 * time.Second
+		got, err := last.Receive(ctx, "1", "orders", 16, &wait, 0)
+		require.NoError(t, err)
+		require.Len(t, got, 1)
+		require.Equal(t, "a", string(got[0].Body))
+		for conn.next(t) != ids[2] { // queries for the others may have been on their way
+		}
+		_, st, err := last.QueueAttributes(ctx, "1", "orders")
+		require.NoError(t, err)
+		require.EqualValues(t, 1, st.Prepared)
+		list, err := last.Prepared(ctx, "1", "orders", false, 0, 10)
+		require.NoError(t, err)
+		require.Len(t, list, 1)
+		require.Equal(t, []any{ids[2], 1, cmq.Origin{Node: n.opt.ID, Conn: number}}, []any{list[0].ID, list[0].Bytes, list[0].Origin})
+		require.WithinDuration(t, time.Now(), list[0].Sent, time.Minute)
+		require.Positive(t, list[0].Queries)
+	})
 }
 
 // TestProducersThatComeBackElsewhereAreAsked: a client prepares a message, loses its connection, and logs in at another node. A consumer
 // with the same client id is there already, where the message came from, and never answers.
 func TestProducersThatComeBackElsewhereAreAsked(t *testing.T) {
-	c := startCluster(t, 3)
-	ctx := timeout(t)
-	c.ready(ctx)
-	on, one := true, int64(1)
-	_, err := c.nodes[0].router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{Transaction: &on, FirstQueryInterval: &one, MaxQueryCount: &one})
-	require.NoError(t, err)
-	ids, err := c.nodes[0].calls().Prepare(ctx, "1", "orders", [][]byte{[]byte("a")}, 0, c.nodes[0].producers.Number([]byte("till")))
-	require.NoError(t, err)
-	login := func(node int, client string) (number uint64, at *producer) {
-		number, at = c.nodes[node].producers.Number([]byte(client)), &producer{ctx, make(chan cmq.MsgID)}
-		c.nodes[node].producers.Return(accesstest.Principal("1"), number, at)
-		return number, at
-	}
-	_, consumer := login(0, "till")
-	consumer.next(t)
-	_, other := login(1, "other")
-	number, till := login(1, "till")
-	select {
-	case id := <-till.asked:
-		require.Equal(t, ids[0], id)
-	case <-other.asked:
-		t.Fatal("another client was asked")
-	case <-ctx.Done():
-		t.Fatal("nobody asked")
-	}
-	c.nodes[1].producers.Enter(accesstest.Queue("1", "orders"), number, till) // it answers: not yet decided
-	require.Equal(t, ids[0], till.next(t), "the question that counts was used up")
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		ctx := timeout(t)
+		c.ready(ctx)
+		on, one := true, int64(1)
+		_, err := c.nodes[0].router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{Transaction: &on, FirstQueryInterval: &one, MaxQueryCount: &one})
+		require.NoError(t, err)
+		ids, err := c.nodes[0].calls().Prepare(ctx, "1", "orders", [][]byte{[]byte("a")}, 0, c.nodes[0].producers.Number([]byte("till")))
+		require.NoError(t, err)
+		login := func(node int, client string) (number uint64, at *producer) {
+			number, at = c.nodes[node].producers.Number([]byte(client)), &producer{ctx, make(chan cmq.MsgID)}
+			c.nodes[node].producers.Return(accesstest.Principal("1"), number, at)
+			return number, at
+		}
+		_, consumer := login(0, "till")
+		consumer.next(t)
+		_, other := login(1, "other")
+		number, till := login(1, "till")
+		select {
+		case id := <-till.asked:
+			require.Equal(t, ids[0], id)
+		case <-other.asked:
+			t.Fatal("another client was asked")
+		case <-ctx.Done():
+			t.Fatal("nobody asked")
+		}
+		c.nodes[1].producers.Enter(accesstest.Queue("1", "orders"), number, till) // it answers: not yet decided
+		require.Equal(t, ids[0], till.next(t), "the question that counts was used up")
+	})
 }

@@ -49,7 +49,7 @@ func (u *usages) note(now time.Duration, list ...cmq.Usage) {
 		u.told = map[cmq.NodeID]toldUsage{}
 	}
 	for _, one := range list {
-		if at := now - one.Age; one.Node != 0 && (u.told[one.Node].Node == 0 || at > u.told[one.Node].at) {
+		if at := now - one.Age; one.Node != 0 && (u.told[one.Node].Node == 0 || at >= u.told[one.Node].at) {
 			u.told[one.Node] = toldUsage{one, at}
 		}
 	}

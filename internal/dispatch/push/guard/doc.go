@@ -11,5 +11,5 @@
 // the form of the URL is looked at only to refuse early what cannot be meant well, and everything else is decided on
 // the address, by a hook between socket and connect.
 //
-// It is not a firewall for clients, and knows nothing of messages. Whoever delivers uses a Guard's Dialer and nothing else.
+// It is not a firewall for clients, and knows nothing of messages. Every delivery connects through Guard.Dial.
 package guard

@@ -25,6 +25,8 @@ type Config struct {
 	Own func() []netip.AddrPort
 	// Resolver is for tests; nil is the one of the machine.
 	Resolver *net.Resolver
+	// Dial replaces the machine's network, for example with one in memory. Host names are not resolved then: they are refused.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // Guard decides which addresses may be connected to. It is safe for concurrent use.
@@ -36,9 +38,16 @@ func New(cfg Config) *Guard { return &Guard{cfg} }
 // connectTimeout bounds one connection, of all addresses of a name together.
 const connectTimeout = 10 * time.Second
 
-// Dialer connects only where the guard allows it.
-func (g *Guard) Dialer() *net.Dialer {
-	return &net.Dialer{Timeout: connectTimeout, KeepAlive: 30 * time.Second, Resolver: g.cfg.Resolver, ControlContext: g.Control}
+// Dial connects only to addresses that the guard allows. Its signature is that of [net.Dialer.DialContext].
+func (g *Guard) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if g.cfg.Dial == nil {
+		dialer := net.Dialer{Timeout: connectTimeout, KeepAlive: 30 * time.Second, Resolver: g.cfg.Resolver, ControlContext: g.Control}
+		return dialer.DialContext(ctx, network, addr)
+	}
+	if err := g.Control(ctx, network, addr, nil); err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	}
+	return g.cfg.Dial(ctx, network, addr)
 }
 
 // Control is the hook of a net.Dialer, called with the address that is about to be connected to.

@@ -171,7 +171,7 @@ func answer(query []byte, ip string) (reply []byte, isA bool) {
 
 // get makes a request for the path with a new connection to a host that must be resolved.
 func get(g *Guard, host, port string) (string, error) {
-	tr := &http.Transport{DialContext: g.Dialer().DialContext, DisableKeepAlives: true}
+	tr := &http.Transport{DialContext: g.Dial, DisableKeepAlives: true}
 	resp, err := (&http.Client{Transport: tr}).Get("http://" + host + ":" + port + "/")
 	if err != nil {
 		return "", err
@@ -234,4 +234,20 @@ func FuzzEndpoint(f *testing.F) {
 		require.Equal(t, u.String(), again.String())
 		require.NotEmpty(t, u.Hostname())
 	})
+}
+
+// A replaced network is reached only at allowed addresses, like the machine's.
+func TestReplacedNetworkIsGuarded(t *testing.T) {
+	var dialed []string
+	allow, err := ParseAllowed([]string{"127.0.0.2"})
+	require.NoError(t, err)
+	g := New(Config{Allow: allow, Dial: func(_ context.Context, _, addr string) (net.Conn, error) {
+		dialed = append(dialed, addr)
+		return nil, io.EOF
+	}})
+	for addr, want := range map[string]error{"127.0.0.2:80": io.EOF, "127.0.0.1:80": ErrRefused, "localhost:80": ErrRefused} {
+		_, err := g.Dial(t.Context(), "tcp", addr)
+		require.ErrorIs(t, err, want, addr)
+	}
+	require.Equal(t, []string{"127.0.0.2:80"}, dialed)
 }

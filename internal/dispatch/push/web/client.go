@@ -107,7 +107,7 @@ func (c *Client) pool(ca string) (*pool, error) {
 		}
 		c.forgetOldest()
 		p = &pool{Transport: http.Transport{
-			DialContext: c.guard.Dialer().DialContext, TLSClientConfig: conf, DisableCompression: true,
+			DialContext: c.guard.Dial, TLSClientConfig: conf, DisableCompression: true,
 			MaxResponseHeaderBytes: maxAnswer, IdleConnTimeout: idleTime, MaxIdleConns: maxIdle, MaxIdleConnsPerHost: c.hosts.keepPerHost(),
 		}}
 		c.kept[ca] = p
