@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path"
@@ -158,9 +159,8 @@ var neverImports = map[string][]string{
 	"internal/node": {"internal/sim", "internal/check", "internal/config", "internal/inspect/...", "internal/doctor", "internal/recovery", "internal/backup", "internal/access/accesstest"},
 }
 
-// maySkip names the one file that may skip tests, and why: fault tests need root to mount file systems and to trace
-// processes. It says what is missing; make test-faults runs them.
-var maySkip = []string{"test/faults/privilege.go"}
+// mayLetTimePass is the only file below test/ that waits for a duration instead of an event. Its comment says when that is right.
+const mayLetTimePass = "test/cluster/elapse.go"
 
 // pure says which packages are functions of their input: what they would need for anything else is not imported.
 func pure(dir string) bool {
@@ -259,10 +259,21 @@ func badImports(all []source) (findings []string) {
 
 // badCalls lists uses of the clock and goroutines in the core, and of sleeping and skipping in tests.
 func badCalls(all []source) (findings []string) {
+	virtual := map[string]bool{} // packages whose tests run on virtual time, where a wait costs nothing and cannot be too short by chance
+	for _, s := range all {
+		if !strings.HasPrefix(s.name, "test/") && slices.ContainsFunc(s.file.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"testing/synctest"` }) {
+			virtual[s.dir()] = true
+		}
+	}
 	for _, s := range all {
 		core := pure(s.dir()) && !s.test
+		test := s.test || strings.HasPrefix(s.name, "test/")
 		ast.Inspect(s.file, func(n ast.Node) bool {
 			switch n := n.(type) {
+			case *ast.BlockStmt:
+				if test && !virtual[s.dir()] && s.name != mayLetTimePass && slices.ContainsFunc(n.List, isBareWait) {
+					findings = append(findings, s.name+": waits for time.After in real time; wait for an event, or use testing/synctest")
+				}
 			case *ast.GoStmt:
 				if core {
 					findings = append(findings, s.name+": starts a goroutine, but the core is a function")
@@ -276,7 +287,7 @@ func badCalls(all []source) (findings []string) {
 				if core && slices.Contains([]string{"time.Now", "time.Since", "time.Until", "time.After", "time.NewTimer", "time.AfterFunc", "time.Sleep"}, call) {
 					findings = append(findings, s.name+": calls "+call+", but the core is a function")
 				}
-				if (s.test || strings.HasPrefix(s.name, "test/")) && !slices.Contains(maySkip, s.name) && slices.Contains([]string{"time.Sleep", "t.Skip", "t.Skipf", "t.SkipNow", "b.Skip"}, call) {
+				if test && slices.Contains([]string{"time.Sleep", "t.Skip", "t.Skipf", "t.SkipNow", "b.Skip"}, call) {
 					findings = append(findings, s.name+": calls "+call+"; tests wait for events and are never skipped")
 				}
 			}
@@ -284,6 +295,12 @@ func badCalls(all []source) (findings []string) {
 		})
 	}
 	return findings
+}
+
+// isBareWait reports whether the statement is <-time.After(...), which is time.Sleep by another name.
+func isBareWait(s ast.Stmt) bool {
+	e, ok := s.(*ast.ExprStmt)
+	return ok && strings.HasPrefix(types.ExprString(e.X), "<-time.After(")
 }
 
 // mayBeSame are the places where a refusal is compared by address: the simulator's nodes hand each other the catalogue's own, and the door
@@ -361,8 +378,9 @@ func TestChecksFindViolations(t *testing.T) {
 	write("internal/core/queue/a.go", "// Package queue is impure in every way that the check knows about.\npackage queue\nimport (\n\"os\"\n\"time\"\n)\nfunc f() { go f(); _ = time.Now(); _ = os.Args }\n")
 	write("internal/core/queue/a_test.go", "package queue\nimport \"time\"\nfunc g() { time.Sleep(1) }\n")
 	write("internal/node/a.go", "// Package node knows everything except the simulator and this is about that.\npackage node\nimport _ \""+module+"internal/sim\"\nimport _ \""+module+"internal/engine\"\n")
-	write("test/faults/a.go", "// Package faults may skip tests in one file only, and this is not that file.\npackage faults\nfunc f() { t.Skipf(`no`) }\n")
-	write("test/faults/privilege.go", "package faults\nfunc g() { t.Skipf(`not root`) }\n")
+	write("test/faults/a.go", "// Package faults skips a test, which no package of the project may do.\npackage faults\nfunc f() { t.Skipf(`no`) }\n")
+	write("test/faults/a_test.go", "package faults\nfunc g() { <-time.After(1) }\n")
+	write("internal/node/a_test.go", "package node\nimport \"testing/synctest\"\nfunc g() { <-time.After(1) }\n")
 	write("internal/dispatch/a.go", "// Package dispatch compares what may come from another node with the catalogue's own.\npackage dispatch\nvar _ = r.Errors[0] == cmq.ErrHeapFull\n")
 	write("internal/strange/a.go", "// Package strange is not in the table and so has no place in the order.\npackage strange\n")
 	write("tools/go.mod", "module tools\n")
@@ -379,6 +397,7 @@ func TestChecksFindViolations(t *testing.T) {
 		"internal/core/queue/a.go: starts a goroutine, but the core is a function",
 		"internal/core/queue/a.go: calls time.Now, but the core is a function",
 		"internal/core/queue/a_test.go: calls time.Sleep; tests wait for events and are never skipped",
+		"test/faults/a_test.go: waits for time.After in real time; wait for an event, or use testing/synctest",
 		"test/faults/a.go: calls t.Skipf; tests wait for events and are never skipped",
 	}, badCalls(all))
 	require.Equal(t, []string{"internal/dispatch/a.go: compares with cmq.ErrHeapFull by address; use Is"}, badComparisons(all))

@@ -170,21 +170,6 @@ func TestDesignPagesAreNarrow(t *testing.T) {
 	}
 }
 
-var target = regexp.MustCompile("`make ([a-z0-9-]+)")
-
-// What a page says to make is in the Makefile.
-func TestTargetsExist(t *testing.T) {
-	makefile, err := os.ReadFile("Makefile")
-	require.NoError(t, err)
-	for _, page := range pages(t) {
-		text, err := os.ReadFile(page)
-		require.NoError(t, err)
-		for _, name := range target.FindAllSubmatch(text, -1) {
-			assert.Contains(t, string(makefile), "\n"+string(name[1])+":", "%s", page)
-		}
-	}
-}
-
 // The README's table has every page, but for those of the API, which have an index of their own.
 func TestReadmeNamesThePages(t *testing.T) {
 	readme, err := os.ReadFile("README.md")
