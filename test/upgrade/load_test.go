@@ -21,9 +21,10 @@ import (
 // load is clients that keep a queue full of all kinds of messages: new, delayed, locked, come back, and dead ones in another queue. It knows
 // which must still come.
 type load struct {
-	t     *testing.T
-	c     *cluster.Cluster
-	clock *client.Queue // see sameStates
+	t       *testing.T
+	c       *cluster.Cluster
+	clock   *client.Queue // see sameStates
+	padding string        // ends each body, so that a throttled load fills segments too
 
 	stopSending, stop context.CancelFunc
 	senders, others   sync.WaitGroup
@@ -47,9 +48,6 @@ const (
 
 var kinds = []string{plain, late, plain, returns, plain, dies}
 
-// padding follows that word, so that even a throttled load fills segments.
-var padding = strings.Repeat(" ", 2048)
-
 const (
 	lock     = 2 * time.Second
 	maxDelay = 7 // seconds
@@ -57,6 +55,9 @@ const (
 
 func startLoad(t *testing.T, c *cluster.Cluster) *load {
 	l := &load{t: t, c: c, open: map[string]bool{}, seen: map[string]bool{}, tried: map[string]bool{}, deletedAt: map[string]time.Time{}}
+	if rounds(t) == 0 {
+		l.padding = strings.Repeat(" ", 2048)
+	}
 	work := shortLock()
 	work.DeadLetter = &client.DeadLetterPolicy{Queue: "dead", MaxReceiveCount: 3}
 	sdk := c.SDK(false)
@@ -107,7 +108,7 @@ func (l *load) send(ctx context.Context, q *client.Queue, sender int) {
 		}
 		var bodies []string
 		for i := range 4 {
-			bodies = append(bodies, fmt.Sprintf("%d %d %d %s", sender, n, i, kind)+padding)
+			bodies = append(bodies, fmt.Sprintf("%d %d %d %s", sender, n, i, kind)+l.padding)
 		}
 		if _, err := q.BatchSend(ctx, bodies, delay); err != nil {
 			cluster.Pause(ctx)
@@ -115,7 +116,7 @@ func (l *load) send(ctx context.Context, q *client.Queue, sender int) {
 		}
 		l.mu.Lock()
 		for _, b := range bodies {
-			b = strings.TrimSuffix(b, padding)
+			b = strings.TrimSuffix(b, l.padding)
 			if !l.tried[b] {
 				l.open[b] = true
 			}
@@ -156,7 +157,7 @@ func (l *load) done(messages []client.Message, asked time.Time, dead bool) (list
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range messages {
-		m.Body = strings.Clone(strings.TrimSuffix(m.Body, padding))
+		m.Body = strings.Clone(strings.TrimSuffix(m.Body, l.padding))
 		kind := m.Body[strings.LastIndexByte(m.Body, ' ')+1:]
 		if deleted := l.deletedAt[m.Body]; !deleted.IsZero() && deleted.Before(asked) {
 			l.wrong = append(l.wrong, fmt.Sprintf("%q came after its delete was confirmed", m.Body))
