@@ -58,6 +58,8 @@ type Home struct {
 // Cluster is server processes on this machine. They end with the test.
 type Cluster struct {
 	Nodes []*Node
+	// PlainTimeout is how long the plain clients of Watch wait for an answer; 0: one second, which needs a quiet machine.
+	PlainTimeout time.Duration
 
 	t      testing.TB
 	secret string // path of its file; empty: there is none
@@ -422,6 +424,22 @@ func Eventually(limit time.Duration, f func() error) error {
 			return errors.Join(fmt.Errorf("not within %s", limit), err)
 		}
 	}
+}
+
+// Reach waits until count returns at least goal. It fails only if the count does not grow for a minute, so a slow machine does not fail it.
+func Reach(goal int, count func() int) error {
+	for last := count(); last < goal; last = count() {
+		err := Eventually(patience, func() error {
+			if count() <= last {
+				return fmt.Errorf("the count stays at %d of %d", last, goal)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Pause waits a moment after a failure, or not at all once ctx has ended.

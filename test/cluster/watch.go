@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,8 +87,9 @@ func sticky(q *client.Queue) caller {
 // answer of the service.
 func (c *Cluster) plain(i int, queue string) caller {
 	var nodes []*client.Queue
+	timeout := client.WithTimeout(cmp.Or(c.PlainTimeout, plainPatience))
 	for k := range c.Nodes {
-		cl, err := client.New("http://"+c.Nodes[(i+k)%len(c.Nodes)].HTTP, SecretID, SecretKey, client.WithRetries(0), client.WithTimeout(plainPatience))
+		cl, err := client.New("http://"+c.Nodes[(i+k)%len(c.Nodes)].HTTP, SecretID, SecretKey, client.WithRetries(0), timeout)
 		require.NoError(c.t, err)
 		c.t.Cleanup(func() { cl.Close() })
 		nodes = append(nodes, cl.Queue(queue))
@@ -154,6 +156,12 @@ func (c *watched) did() {
 	c.done++
 }
 
+func (c *watched) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.done
+}
+
 // Stop ends the clients and waits for them.
 func (w *Watch) Stop() {
 	w.stop()
@@ -173,14 +181,9 @@ func (w *Watch) Gaps(happens func()) (gaps []Gap) {
 	w.each(func(c *watched) { c.longest = 0 })
 	happens()
 	w.each(func(c *watched) { c.done = 0 })
-	require.NoError(w.c.t, Eventually(patience, func() (err error) {
-		w.each(func(c *watched) {
-			if c.done < watchFor {
-				err = fmt.Errorf("client %q of node %d gets nothing done", c.name, c.node+1)
-			}
-		})
-		return err
-	}))
+	for _, c := range w.clients {
+		require.NoError(w.c.t, Reach(watchFor, c.count), "client %q of node %d gets nothing done", c.name, c.node+1)
+	}
 	w.each(func(c *watched) { gaps = append(gaps, Gap{c.name, c.node, c.longest}) })
 	return gaps
 }

@@ -105,18 +105,10 @@ func TestAgentThroughKills(t *testing.T) {
 		topic := c.Client(i, true).Topic("news")
 		publishing.Go(func() { p.run(ctx, topic) })
 	}
-	came := func(n int) func() error {
-		return func() error {
-			if got := to.count(); got < n {
-				return fmt.Errorf("only %d messages came", got)
-			}
-			return nil
-		}
-	}
-	require.NoError(t, cluster.Eventually(time.Minute, came(messages/8)))
+	require.NoError(t, cluster.Reach(messages/8, to.count))
 	second := startAgent(t, c, dir+"/second.log")
 	first.end(syscall.SIGKILL)
-	require.NoError(t, cluster.Eventually(time.Minute, came(messages/4)))
+	require.NoError(t, cluster.Reach(messages/4, to.count))
 	victim := c.Leader(set)
 	c.Kill(victim)
 	publishing.Wait()

@@ -145,13 +145,8 @@ func TestFailOver(t *testing.T) {
 	var gaps []time.Duration
 	for range runs {
 		victim := c.Leader(set)
-		confirmed := l.Totals().Confirmed
-		require.NoError(t, cluster.Eventually(time.Minute, func() error { // under load, not before it
-			if n := l.Totals().Confirmed; n < confirmed+100 {
-				return fmt.Errorf("only %d confirms", n-confirmed)
-			}
-			return nil
-		}))
+		confirmed := func() int { return l.Totals().Confirmed }
+		require.NoError(t, cluster.Reach(confirmed()+100, confirmed)) // under load, not before it
 		killed := time.Now()
 		c.Kill(victim)
 		gap := time.Duration(0)

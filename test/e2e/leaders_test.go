@@ -23,6 +23,9 @@ func TestClientsGoOnWhenTheLeaderGoes(t *testing.T) {
 	c.CreateQueue(ctx, "gaps")
 	l := cluster.NewLedger()
 	set, checkSpeed := setOfQueue(t, c, "gaps"), cluster.Size(t, "CMQ_E2E_FAILOVERS", 2) >= soakFailovers
+	if !checkSpeed {
+		c.PlainTimeout = 5 * time.Second
+	}
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGSTOP} {
 		w := c.Watch(ctx, "gaps", l)
 		leader := c.Leader(set)

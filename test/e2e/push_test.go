@@ -111,13 +111,7 @@ func TestPushThroughFailover(t *testing.T) {
 	kills := 0
 	for kills < most && (p.done() < messages || to.count() < messages) {
 		next := time.Now().Add(every)
-		arrived := to.count()
-		require.NoError(t, cluster.Eventually(time.Minute, func() error { // while it delivers, not before
-			if n := to.count(); n < arrived+100 && n < messages {
-				return fmt.Errorf("only %d messages came", n-arrived)
-			}
-			return nil
-		}))
+		require.NoError(t, cluster.Reach(min(to.count()+100, messages), to.count)) // while it delivers, not before
 		cluster.Elapse(time.Until(next))
 		victim := c.Leader(set)
 		c.Kill(victim)

@@ -23,16 +23,19 @@ func TestTwoSites(t *testing.T) {
 	a := start(t, cluster.Options{Nodes: 1, Site: 1})
 	b := start(t, cluster.Options{Nodes: 1, Site: 2})
 	for name, mode := range map[string]client.SiteMode{"logs": client.SiteAsync, "pay": client.SiteSync} {
-		_, err := a.SDK(false, patient).CreateQueue(ctx, name, client.Settings{Site: mode})
+		_, err := a.SDK(false, patient).CreateQueue(ctx, name, client.Settings{Site: mode, VisibilityTimeout: new(time.Hour)})
 		require.NoError(t, err)
 	}
 	sent := map[string][]string{}
+	attempts, unknown := 0, map[string]bool{} // bodies of sends that a broken link has interrupted: each may come once
 	send := func(at *cluster.Cluster, queue string, active cmq.SiteID) (id string) {
 		t.Helper()
+		q := at.Client(0, false, patient).Queue(queue)
 		require.NoError(t, cluster.Eventually(time.Minute, func() (err error) {
-			if id, err = at.Client(0, false, patient).Queue(queue).Send(ctx, "for "+queue); client.OutcomeOf(err) == client.Unknown {
-				return cluster.Final(err)
-			}
+			attempts++
+			body := fmt.Sprint("attempt ", attempts)
+			id, err = q.Send(ctx, body)
+			unknown[body] = client.OutcomeOf(err) == client.Unknown
 			return err
 		}))
 		require.Equal(t, active, cmq.SetID(cluster.SetOf(t, id)).Site())
@@ -69,6 +72,10 @@ func TestTwoSites(t *testing.T) {
 		require.NoError(t, cluster.Eventually(time.Minute, func() error {
 			messages, err := b.Client(0, false, patient).Queue(queue).BatchReceive(ctx, client.MaxBatch, time.Second)
 			for _, m := range messages {
+				if unknown[m.Body] {
+					delete(unknown, m.Body)
+					continue
+				}
 				came = append(came, m.ID)
 			}
 			if len(came) < len(ids) {

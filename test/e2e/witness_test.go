@@ -226,6 +226,8 @@ func carriedOut(items []string, err error) ([]bool, error) {
 		for _, f := range confirm.Failed {
 			refused[f.ID] = f.Err
 		}
+	} else if len(items) == 1 { // the SDK may send a batch of one as a single request
+		refused[items[0]] = err
 	} else if err != nil {
 		return nil, err
 	}
