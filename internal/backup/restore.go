@@ -96,7 +96,11 @@ func noStrangers(to Target) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+	hasIdentity := slices.Contains(names, datadir.IdentityName)
 	for _, name := range names {
+		if hasIdentity && (name == datadir.HistoryName || name == datadir.TracesName) {
+			continue
+		}
 		if _, set := datadir.SetOf(strings.TrimSuffix(name, store.LeftSuffix)); !set && name != datadir.LockName && name != "lost+found" && !strings.HasPrefix(name, datadir.IdentityName) {
 			return fmt.Errorf("%s is not empty: it has %s, which is not of a node; give an empty directory", to.Dir, name)
 		}
