@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -20,7 +21,7 @@ import (
 
 // suggestTime is how long a shell waits for names after the Tab key. A service that is slower, or away, gives none, and nothing is said: the
 // line is still being typed.
-const suggestTime = time.Second
+func (a *app) suggestTime() time.Duration { return cmp.Or(a.patience, time.Second) }
 
 // suggestion gives the words that may stand in a place of the command line, behind args.
 type suggestion func(args []string, begun string) []string
@@ -159,12 +160,12 @@ func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys
 
 // ask asks the service for names.
 func (a *app) ask(names func(ctx context.Context, c *client.Client) []string) []string {
-	c, err := a.client(client.WithTimeout(suggestTime), client.WithRetries(0))
+	c, err := a.client(client.WithTimeout(a.suggestTime()), client.WithRetries(0))
 	if err != nil {
 		return nil
 	}
 	defer c.Close()
-	ctx, stop := context.WithTimeout(context.Background(), suggestTime)
+	ctx, stop := context.WithTimeout(context.Background(), a.suggestTime())
 	defer stop()
 	return names(ctx, c)
 }
@@ -204,7 +205,7 @@ func (a *app) subscriptionNames(args []string, begun string) []string {
 func (a *app) askAdmin(cmd *cobra.Command, path string, answer any) {
 	flag := func(name string) string { return cmd.Flag(name).Value.String() }
 	o := &operator{app: a, admin: flag("admin"), id: flag("operator-id"), key: flag("operator-key"), secretFile: flag("secret-file"), named: true}
-	ctx, stop := context.WithTimeout(context.Background(), suggestTime)
+	ctx, stop := context.WithTimeout(context.Background(), a.suggestTime())
 	defer stop()
 	_, _ = askOnce(ctx, o, path, nil, answer)
 }

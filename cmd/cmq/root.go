@@ -28,7 +28,7 @@ type app struct {
 	admin   string // instead of defaultAdmin
 	asks    bool   // somebody sits at a terminal and can answer
 
-	patience time.Duration // how long a request of cmq send --resume is repeated; 0: 30 s
+	patience time.Duration // how long a command waits for the service, for example in cmq send --resume; 0: the command's own limit
 
 	output string // -o
 	target target // where client commands go, as far as flags say it
