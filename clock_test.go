@@ -41,7 +41,7 @@ var mayUseRealTime = map[string][]string{
 	"spans, which a collector merges with those of clients":               {"trace/otlp"},
 	"silence of other nodes, which the transport measures at its sockets": {"node/contact.go"},
 	"leases, which the other site and the witness measure in real time":   {"node/site_fence_linux.go", "node/site_fence_other.go"},
-	"garbage collection, which belongs to the process":                          {"node/memory.go"},
+	"garbage collection, which belongs to the process":                    {"node/memory.go"},
 }
 
 // checkRealTime lists the uses of real time that allowed does not cover, and the entries of allowed that cover none.

@@ -130,6 +130,7 @@ var mayImport = map[string][]string{
 	"test/sites":    {},
 	"test/soak":     {"internal/nearest"},
 	"test/surface":  {},
+	"test/tier":     {},
 	"test/upgrade":  {},
 
 	"client":                  {"client/internal/link", "client/internal/near", "client/internal/wire"},

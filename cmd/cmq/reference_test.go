@@ -203,7 +203,7 @@ var (
 
 // TestPagesNameCommands: each command that a page names is there, with its flags.
 func TestPagesNameCommands(t *testing.T) {
-	tried := 0
+	tried := map[string]bool{}
 	require.NoError(t, filepath.WalkDir("../../docs", func(path string, d os.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".md") || filepath.Base(path) == filepath.Base(referencePage) {
 			return err
@@ -221,6 +221,10 @@ func TestPagesNameCommands(t *testing.T) {
 		}
 		for _, line := range lines {
 			args := strings.Fields(afterwards.ReplaceAllString(quoted.ReplaceAllString(line, "x"), ""))
+			if tried[strings.Join(args, " ")] {
+				continue
+			}
+			tried[strings.Join(args, " ")] = true
 			a := &app{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard, environ: []string{"HOME=/"}}
 			cmd, rest, err := a.command().Find(args)
 			require.NoError(t, err, "%s: cmq %s", path, line)
@@ -228,9 +232,8 @@ func TestPagesNameCommands(t *testing.T) {
 			if err := cmd.ParseFlags(rest); err != nil && !strings.HasPrefix(err.Error(), "flag needs an argument") { // a page may name a flag alone
 				require.NoError(t, err, "%s: cmq %s", path, line)
 			}
-			tried++
 		}
 		return nil
 	}))
-	require.Greater(t, tried, 100)
+	require.Greater(t, len(tried), 100)
 }

@@ -34,10 +34,10 @@ func allCommands() []*cobra.Command {
 // flagUsage matches the help for a flag: its letter, name, type and default.
 var flagUsage = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([a-z0-9-]+)(?: (\w+))?(?:\[=\S*\])? {2,}.*?(?:\(default (.*)\))?$`)
 
-// tunedCommands may get better defaults. Those of servers and agents are in config.txt.
+// tunedCommands may get better defaults. Those of servers and agents are in test/surface/config.txt.
 var tunedCommands = []string{"cmq server", "cmq agent", "cmq bench", "cmq sim"}
 
-// TestSurfaceOfFlags: every command, alias and flag is in cli.txt, and those of releases still exist.
+// TestSurfaceOfFlags: every command, alias and flag is in test/surface/cli.txt, and those of releases still exist.
 func TestSurfaceOfFlags(t *testing.T) {
 	var lines []string
 	for _, cmd := range allCommands() {
@@ -63,13 +63,13 @@ func TestSurfaceOfFlags(t *testing.T) {
 }
 
 // withoutJSON are the commands that print no JSON of their own with -o json. cmq audit export copies the lines of GET /cluster/audit, which
-// are in admin.txt.
+// are in test/surface/admin.txt.
 var withoutJSON = []string{
 	"cmq agent", "cmq dev", "cmq server", "cmq witness", "cmq audit export", "cmq cluster secret",
 	"cmq cert ca", "cmq cert client", "cmq cert node", "cmq cert server",
 }
 
-// TestSurfaceOfJSON: every field that a command may print with -o json is in cli-json.txt, and those of releases still exist.
+// TestSurfaceOfJSON: every field that a command may print with -o json is in test/surface/cli-json.txt, and those of releases still exist.
 func TestSurfaceOfJSON(t *testing.T) {
 	code, err := surface.LoadCommands(".", "command")
 	require.NoError(t, err)

@@ -21,7 +21,7 @@ import (
 type copied struct {
 	*Node
 	turn   chan struct{} // holds a value while moment runs; waiting for a mutex would stop virtual time
-	moment func() // is called before a set is asked where its log ends, one after the other
+	moment func()        // is called before a set is asked where its log ends, one after the other
 }
 
 func backupSource(n *Node, moment func()) copied { return copied{n, make(chan struct{}, 1), moment} }

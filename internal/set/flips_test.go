@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // flipAnywhere flips one random bit of one random file of the replica, but for those with the names given.
@@ -43,7 +44,7 @@ func (c *trio) flipAnywhere(rng *rand.Rand, m *member, running bool, not ...stri
 // stopped replica, which refuses to start and says what to do, and the votes of a running one, which it does not read again.
 // CMQ_FLIPS is how often, CMQ_FLIP one seed.
 func TestFlippedBitsHeal(t *testing.T) {
-	seeds, first := uint64(60), uint64(0)
+	seeds, first := tier.Size[uint64](6, 60), uint64(0)
 	if n, err := strconv.ParseUint(os.Getenv("CMQ_FLIPS"), 10, 64); err == nil {
 		seeds = n
 	}

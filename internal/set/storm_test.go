@@ -13,6 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // storm is a set to which many things happen at once: crashes, cuts, lost messages, full disks, and flipped bits on one of its
@@ -122,7 +123,7 @@ func (s *storm) bootAll() {
 }
 
 func TestNothingConfirmedIsLostInAStorm(t *testing.T) {
-	first, seeds := uint64(0), uint64(40)
+	first, seeds := uint64(0), tier.Size[uint64](4, 40)
 	if n, err := strconv.ParseUint(os.Getenv("CMQ_STORMS"), 10, 64); err == nil {
 		seeds = n
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // scene is a cluster of three that has stopped: its disks, with files of every kind, and the messages that its queue holds.
@@ -242,7 +243,7 @@ func TestEveryFlippedByteIsHealed(t *testing.T) {
 		require.NoError(t, err)
 		end, step := used(p), 1
 		if !exhaustive() {
-			step = max(end/6, 1)
+			step = max(end/tier.Size(1, 6), 1)
 		}
 		for off := rng.IntN(step); off < end; off += 1 + rng.IntN(2*step-1) {
 			if path.Base(name) == "hardstate" && off%4096 >= 64 {

@@ -1,6 +1,10 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/opencmq/cmq/test/tier"
+)
 
 // Seeds that once broke a promise, by what went wrong. What a seed does changes when the code changes, so a row proves
 // little for long; the named tests of the packages hold the bugs themselves.
@@ -53,7 +57,7 @@ var regressions = []struct {
 }
 
 func TestRegressions(t *testing.T) {
-	for _, r := range regressions {
+	for _, r := range regressions[len(regressions)-tier.Size(3, len(regressions)):] { // the short form has the newest
 		t.Run(r.wrong, func(t *testing.T) { simulate(t, r.Config) })
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // simulate runs one seed and fails the test if it broke a promise.
@@ -22,7 +24,9 @@ func simulate(t *testing.T, c Config) *Result {
 // A short look at everything: different seeds from those of the command's default, both modes, several sizes.
 func TestClusterKeepsItsPromises(t *testing.T) {
 	sum := NewSummary()
-	for seed := uint64(0); seed < 50 || seed < 200 && len(missing(sum)) > 0; seed++ { // what is rare comes with other seeds when the code changes
+	// A change of the code moves rare events to other seeds, so the full form goes on until it has seen all. The short form ends before that.
+	least, most := tier.Size[uint64](10, 50), tier.Size[uint64](10, 200)
+	for seed := uint64(0); seed < least || seed < most && len(missing(sum)) > 0; seed++ {
 		c := Config{Seed: 510_000 + seed, Steps: 4000}
 		if seed%5 == 0 { // an old copy is put back only after a while
 			c.Steps = 2 * DefaultSteps
@@ -37,8 +41,8 @@ func TestClusterKeepsItsPromises(t *testing.T) {
 		}
 		sum.add(c, simulate(t, c))
 	}
-	for _, name := range missing(sum) {
-		t.Errorf("never came about: %s", name)
+	if never := missing(sum); len(never) > 0 && !testing.Short() {
+		t.Errorf("never came about: %s", strings.Join(never, "; "))
 	}
 	if sum.OK*100 < 60*(sum.OK+sum.Fail+sum.Info) {
 		t.Errorf("only %d operations of %d were confirmed", sum.OK, sum.OK+sum.Fail+sum.Info)

@@ -13,7 +13,7 @@ import (
 // Commands reads from the code of cmd/cmq which JSON each command prints.
 type Commands struct {
 	source   *source
-	closures map[string][]closure // the function literals by "file.go:line", once for each call of the function that contains them
+	closures map[string][]closure // the function literals by file name and line, once for each call of the function that contains them
 }
 
 // closure is a function literal with the help line of the command that was being built when the literal was reached.

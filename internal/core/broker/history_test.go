@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// historiesPerKind is how many random histories each kind of queue gets in every test run.
+// historiesPerKind is how many random histories each kind of queue gets. In the short form, rapid runs a fifth of them.
 const historiesPerKind = 250
 
 // TestHistoriesAgreeWithModel plays random histories to the model and to two replicas, one of which is

@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/store/segment"
 	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 var testID = ID{Cluster: 0x1122334455667788, Set: 0x99aa, Replica: 77}
@@ -193,7 +194,7 @@ func TestEveryFlippedByteIsReported(t *testing.T) {
 	disk := newTestDisk(1)
 	ms := testMessages(150)
 	info := write(t, disk.Mount(), testID, 12, ms)
-	for off := range info.Size {
+	for off := int64(0); off < info.Size; off += tier.Size[int64](17, 1) {
 		clone := disk.Clone(nil)
 		before := Open(clone.Mount(), "/", testID, info)
 		require.NoError(t, before.Check())

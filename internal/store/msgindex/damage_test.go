@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // filled is a world with files of both kinds, and a twin that nothing happens to.
@@ -72,7 +73,7 @@ func repair(t *testing.T, w, twin *world, k Key, lo, hi uint64) {
 func TestEveryByteFlipped(t *testing.T) {
 	w, twin := filled(t)
 	for _, f := range w.files {
-		for off := range f.Size {
+		for off := int64(0); off < f.Size; off += tier.Size[int64](17, 1) {
 			require.NoError(t, w.disk.Flip(dir+"/"+f.Name, off, uint(off%8)))
 			l, err := Open(w.fs, dir, testOptions(), w.image, w.files)
 			require.NoError(t, err)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // alike are three worlds with the same in them, and files of both kinds.
@@ -92,7 +94,7 @@ func TestOneWrongByteIsPutRight(t *testing.T) {
 	tried := map[bool]int{}
 	for k, blocks := range w.blocks() {
 		for _, b := range blocks {
-			for at := -blockHead; at < int(b.size); at += 1 + rng.IntN(40) {
+			for at := -blockHead; at < int(b.size); at += 1 + rng.IntN(tier.Size(600, 40)) {
 				change := byte(1 + rng.IntN(255))
 				flip := func() {
 					require.NoError(t, w.disk.Corrupt(w.l.path(b.file), int64(b.off)+blockHead+int64(at), 1, func(p []byte) { p[0] ^= change }))

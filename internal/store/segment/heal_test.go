@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // healRig is a log of several segments and its twin on another replica.
@@ -135,7 +136,7 @@ func TestEveryFlippedByteHeals(t *testing.T) {
 			for end > 0 && data[end-1] == 0 {
 				end--
 			}
-			step := 1 + end/400
+			step := 1 + end/tier.Size(25, 400)
 			for off := 0; off < end; off += step {
 				disk := rig.disk.Clone(rand.New(rand.NewPCG(uint64(off), 3)))
 				must(t, disk.Flip("/log/"+name, int64(off), uint(off%8)))
