@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestBashWithoutPackage: the script completes in a bash that has nothing but itself.
+// TestBashWithoutPackage: the completion script works in a bash without the package bash-completion.
 func TestBashWithoutPackage(t *testing.T) {
 	var script strings.Builder
 	a := &app{stdin: strings.NewReader(""), stdout: &script, stderr: &strings.Builder{}}

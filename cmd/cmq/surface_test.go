@@ -34,7 +34,7 @@ func allCommands() []*cobra.Command {
 // flagUsage matches the help for a flag: its letter, name, type and default.
 var flagUsage = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([a-z0-9-]+)(?: (\w+))?(?:\[=\S*\])? {2,}.*?(?:\(default (.*)\))?$`)
 
-// tunedCommands may get better defaults. Those of servers and agents are in test/surface/config.txt.
+// tunedCommands are the commands whose flag defaults may change. The defaults of servers and agents are in test/surface/config.txt.
 var tunedCommands = []string{"cmq server", "cmq agent", "cmq bench", "cmq sim"}
 
 // TestSurfaceOfFlags: every command, alias and flag is in test/surface/cli.txt, and those of releases still exist.

@@ -2,7 +2,7 @@ package clock
 
 import "time"
 
-// origin is the Instant of a clock whose Mono is 0. Any time will do that is far from the zero time, which callers use for "never".
+// origin is the Instant of a clock whose Mono is 0. It only has to be far from the zero time, which callers use for "never".
 var origin = time.Unix(1<<30, 0)
 
 // Instant returns the monotonic time of c as a time.Time, for code that computes with deadlines. It does not jump with the wall clock.

@@ -31,7 +31,7 @@ func Wait(ctx context.Context, c Clock, d time.Duration, event <-chan struct{}) 
 	return false
 }
 
-// Ticker is a time.Ticker on a Clock. It drops the ticks that its receiver is too slow for.
+// Ticker is a time.Ticker on a Clock. It drops ticks if its receiver is too slow.
 type Ticker struct {
 	C <-chan time.Time
 

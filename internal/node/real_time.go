@@ -14,7 +14,8 @@ func requestContext(r *http.Request, limit time.Duration) (context.Context, cont
 	return context.WithTimeout(r.Context(), limit)
 }
 
-// pause waits for news, for the end of ctx, or for d in real time. It is for waiting on network I/O; Node.pause waits on the node's clock.
+// pause waits until it receives from news, ctx ends, or d has passed in real time. Use it to wait for network I/O;
+// Node.pause waits on the node's clock.
 func pause(ctx context.Context, d time.Duration, news <-chan struct{}) {
 	clock.Wait(ctx, clock.Real(), d, news)
 }

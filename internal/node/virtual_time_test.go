@@ -24,7 +24,7 @@ func inVirtualTime(t *testing.T, test func(*testing.T)) {
 	synctest.Test(t, test)
 }
 
-// network takes the place of the machine's loopback interface. Like that, it is shared by all tests, and each test uses its own ports.
+// network takes the place of the machine's loopback interface. Like that interface, it is shared by all tests, and each test uses its own ports.
 var network = &memnet.Network{Buffer: 256 << 10}
 
 // anyPort is an address of the network with a port that is free.

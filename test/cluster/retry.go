@@ -45,7 +45,7 @@ func RetryValue[T any](request func() (T, error)) (value T, err error) {
 	return value, err
 }
 
-// CreateQueue makes a queue whose locks are short, so that messages a killed client or node held come back soon.
+// CreateQueue creates a queue with a short visibility timeout, so that messages held by a killed client or node are soon delivered again.
 func (c *Cluster) CreateQueue(ctx context.Context, name string) {
 	c.t.Helper()
 	c.CreateQueueWith(ctx, name, client.Settings{VisibilityTimeout: new(5 * time.Second)})
@@ -101,7 +101,7 @@ func (c *Cluster) Terms() map[uint64]int {
 	return terms
 }
 
-// ElectionsSince returns an upper limit of the changes of leaders, in all sets together, since Terms returned before.
+// ElectionsSince returns an upper bound on the number of leader changes in all sets. before is an earlier result of Terms.
 func (c *Cluster) ElectionsSince(before map[uint64]int) (elections int) {
 	c.t.Helper()
 	for set, term := range c.Terms() {

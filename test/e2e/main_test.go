@@ -67,7 +67,7 @@ func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 }
 
 // retryCommand runs a command until it succeeds, and returns its output: like any request, a command can fail while a leader changes.
-// alreadyDone is a part of the error message that says that an earlier attempt was carried out; empty: the command has no such message.
+// alreadyDone is a part of the error message that shows that an earlier attempt succeeded. It is empty if the command has no such message.
 func retryCommand(alreadyDone string, run func() (output string, err error)) (output string, err error) {
 	attempts := 0
 	err = cluster.Eventually(2*time.Minute, func() (err error) {

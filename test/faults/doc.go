@@ -4,6 +4,6 @@
 // bites.
 //
 // The tests mount file systems and trace processes, so they need root and have the build tag faults: go test -tags faults ./test/faults.
-// Everything they do is undone when the test ends. Confine, which TestMain calls through Run, makes that sure even if the test process is
+// Everything they do is undone when the test ends. Confine, which TestMain calls through Run, guarantees that even if the test process is
 // killed. It also fails the run at once if root or a program is missing.
 package faults

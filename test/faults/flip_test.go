@@ -22,7 +22,7 @@ func TestFlip(t *testing.T) {
 	require.False(t, f.There())
 }
 
-// A segment whose entries were several batches is one batch when it is written anew, so all of them move.
+// Rewriting a segment merges its batches into one batch, so the offsets of all its entries change.
 func TestFlipInAFileThatWasWrittenAnew(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, []byte("head|one|two|three"), 0o600))

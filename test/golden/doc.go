@@ -3,8 +3,8 @@
 //   - testdata/RELEASE has data directories that the program of that release wrote. TestStoredDataOpens opens each with the present program.
 //   - bytes.txt has an example of each format in each version. The packages that write the formats compare with it, through Bytes and JSON.
 //
-// Each directory is an archive with a record beside it: what the clients of the release knew when it ended. The test starts nodes in its own
-// process, with a clock that is set to the time of the record, reads everything back and compares.
+// Each directory is an archive with a JSON record beside it, which has the state that clients had seen when the nodes stopped. The test starts
+// nodes in its own process, with a clock that is set to the time of the record, reads everything back and compares it with the record.
 //
 //	dev-stopped      cmq dev, stopped with Ctrl-C: messages in every state, topics, transactions and producer sessions
 //	server-killed    the same on one server, killed while it creates, changes and deletes queues and moves dead letters

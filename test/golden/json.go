@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// JSON is Bytes for a format that is the JSON of a Go type. It fills every field of the value that pointer points to, and requires the result to
-// contain the example in bytes.txt. So a member may be added, because readers ignore unknown members, but none may be removed, renamed or retyped.
+// JSON is like Bytes, for a format that is the JSON encoding of a Go type. It fills every field of the value that pointer points to, and requires
+// the encoding to contain the example in bytes.txt. So a field may be added, because readers ignore unknown fields, but no field may be removed,
+// renamed or given another type.
 func JSON(t testing.TB, format string, version any, pointer any) {
 	t.Helper()
 	fill(reflect.ValueOf(pointer).Elem(), nil)
@@ -69,7 +70,7 @@ func fill(v reflect.Value, outer []reflect.Type) {
 	}
 }
 
-// contains reports whether the decoded JSON value now has every member and every list element of was, at any depth.
+// contains reports whether the decoded JSON value "now" has every field and every list element of the value "was", at any depth.
 func contains(now, was any) bool {
 	switch was := was.(type) {
 	case map[string]any:

@@ -28,8 +28,8 @@ type features struct {
 	hook    string // URL of a server that accepts notifications of alarms
 }
 
-// features runs three nodes with a cluster secret, makes a backup, and kills the nodes. Each feature is used in three parts with an image after the
-// first two. So its data is in both images that a replica keeps, in the log between them, and in the log after them.
+// features runs three nodes with a cluster secret, makes a backup, and kills the nodes. It uses each feature in three phases (parts), and a snapshot
+// follows each of the first two. So the feature's data is in both snapshots that a replica keeps, in the log between them, and in the log after them.
 func (m *maker) features() {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes, m.r.Backup = "server", "killed", "e2e", 3, true
 	began := time.Now()

@@ -62,7 +62,7 @@ func params(namesAndValues ...string) (all []client.Param) {
 
 func (q *query) String() string { return fmt.Sprintf("%s%s %v %s", q.Action, q.Path, q.Params, q.Body) }
 
-// run sends the request and returns the response without the ignored members. A refusal by the client API is a response too: its codes.
+// run sends the request and returns the response without the ignored members. If the client API refuses the request, its error codes are the response.
 func (q *query) run(ctx context.Context, at addresses) (response any, err error) {
 	if q.Path != "" {
 		response, err = q.callAdmin(ctx, at)
@@ -163,7 +163,7 @@ func removeMembers(value any, names []string) {
 	}
 }
 
-// onlyKnown returns now without the members that was lacks, because a later release may add members to a response. Lists keep all their elements.
+// onlyKnown returns "now" without the fields that "was" lacks, because a later release may add fields to a response. Lists keep all their elements.
 func onlyKnown(now, was any) any {
 	switch now := now.(type) {
 	case map[string]any:

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestGoCode: Go code of the pages stands in the examples of the SDK, which are compiled and run, line by line in the same order. Lines in
-// between may be left out.
+// TestGoCode: each line of Go code in the documentation appears, in the same order, in the SDK's examples, which are compiled and run.
+// The documentation may omit lines.
 func TestGoCode(t *testing.T) {
 	t.Parallel()
 	code, err := os.ReadFile("../../client/example_test.go")

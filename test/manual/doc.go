@@ -1,6 +1,6 @@
 // Package manual keeps the pages under docs true: it runs the examples of the API's pages and the commands of the guides against a real
 // node and compares the answers, installs a cluster as its page says, and checks that the pages say all there is to say.
-// The tests that run the cmq binary, a shell or node have the build tag integration.
+// The tests that run the cmq binary, a shell or Node.js have the build tag integration.
 //
 //	go test -tags integration ./test/manual -update
 //

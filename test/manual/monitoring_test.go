@@ -15,7 +15,7 @@ import (
 
 const operatePages = "../../docs/operate"
 
-// TestAlerts: the rules are of figures that there are, and the page has each.
+// TestAlerts: each alerting rule uses one metric and has a summary, and docs/operate/monitoring.md lists each rule with its metric.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join(operatePages, "alerts.yaml"))
@@ -40,7 +40,7 @@ func TestAlerts(t *testing.T) {
 	for _, g := range rules.Groups {
 		for _, r := range g.Rules {
 			names := regexp.MustCompile(`\bcmq_\w+`).FindAllString(r.Expr, -1)
-			require.Len(t, slices.Compact(names), 1, r.Expr) // test/surface looks whether nodes have them
+			require.Len(t, slices.Compact(names), 1, r.Expr) // test/surface checks that nodes export these metrics
 			require.Contains(t, string(page), fmt.Sprintf("| `%s` | `%s` | ", r.Alert, names[0]))
 			require.NotEmpty(t, r.Annotations["summary"])
 			rows++
@@ -49,7 +49,7 @@ func TestAlerts(t *testing.T) {
 	require.Equal(t, rows, strings.Count(string(page), "\n| `Cmq"))
 }
 
-// TestTroubleshooting: what the page says one can see is what the program says.
+// TestTroubleshooting: the messages that the troubleshooting page quotes match those of the program.
 func TestTroubleshooting(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile(filepath.Join(operatePages, "troubleshooting.md"))

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// compileTime is added to the time limit of a go test command. The -timeout flag then usually ends a test that hangs first, and prints its stacks.
+// compileTime is added to the time limit of a go test command. A test that hangs is then usually ended by -timeout, which prints its stacks.
 const compileTime = 10 * time.Minute
 
 // goTest is a step that runs go test. It passes only if each pattern matched a test that ran, and no test failed or was skipped.

@@ -1,4 +1,4 @@
-// Soak runs the long proofs: the tests and measurements that take too long, or need too much, for continuous integration.
+// Soak runs the long proofs: the tests and measurements that take too long, or need too many resources, for continuous integration.
 //
 //	make soak                 lists the proofs, with their requirements and durations
 //	make soak NAME=failover   runs one proof; the same as: go run ./test/soak failover

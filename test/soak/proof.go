@@ -49,7 +49,7 @@ func (p proof) duration() string {
 	return fmt.Sprintf("at most %.0f min", p.limit.Minutes())
 }
 
-// variables returns the defaults that a caller is meant to override: all but those that only pass on another variable.
+// variables returns the defaults that a caller is meant to override: all except those whose value refers to another variable.
 func (p proof) variables() (list []string) {
 	for _, d := range p.defaults {
 		if !strings.Contains(d, "$") {

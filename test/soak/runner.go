@@ -86,7 +86,7 @@ func (r *runner) announce(args []string) {
 }
 
 // execute runs a command and writes its standard output and standard error to out. extraEnv overrides the caller's environment.
-// If ctx ends or the limit (0 for none) is reached, it interrupts the command. However the command ends, execute kills the processes that it left.
+// If ctx ends or the limit (0 for none) is reached, it interrupts the command. However the command ends, execute kills its remaining processes.
 func (r *runner) execute(ctx context.Context, limit time.Duration, args, extraEnv []string, out io.Writer) error {
 	if limit > 0 {
 		var cancel context.CancelFunc

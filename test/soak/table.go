@@ -30,7 +30,7 @@ var table = []group{
 			defaults: []string{"GOGC=400"}, steps: goRun("./cmd/cmq sim --seeds 10000"),
 		},
 		{
-			name: "sim-sites", proves: "two simulated sites of one node each, which switch most often, keep all guarantees, with seeds 1 to 5,000",
+			name: "sim-sites", proves: "two simulated single-node sites keep all guarantees, with seeds 1 to 5,000; sites of this size switch most often",
 			limit:    3 * time.Hour,
 			defaults: []string{"GOGC=400"}, steps: goRun("./cmd/cmq sim --seeds 5000 --sites --nodes 1 --mode safety"),
 		},
@@ -95,7 +95,7 @@ var table = []group{
 		},
 		{
 			name:   "spread-proof",
-			proves: "a queue that is offered twice its replica set's rate limit is spread within 30 s, reaches 1.7 times the rate, and merges again",
+			proves: "a queue loaded at twice its replica set's rate limit is split across sets within 30 s, reaches 1.7 times that limit, and merges again",
 			takes:  "1 min", steps: goRun("./test/bench spread -rate 1000"),
 		},
 		{
@@ -197,8 +197,9 @@ var table = []group{
 			defaults: []string{"CMQ_E2E_SWITCHES=10", "CMQ_E2E_RATE=500", "CMQ_E2E_BACKLOG_MB=400"}, steps: sites("TestPlannedSwitches", "TestWayBack"),
 		},
 		{
-			name: "sites-parted", proves: "with a witness, two sites never both acknowledge for a queue, through 20 partitions or freezes with forced failovers",
-			needs: siteNeeds(needs{}), takes: "6 min", limit: 90 * time.Minute,
+			name:   "sites-parted",
+			proves: "with a witness, two sites never both acknowledge writes to a queue, in 20 forced failovers after a partition or freeze",
+			needs:  siteNeeds(needs{}), takes: "6 min", limit: 90 * time.Minute,
 			defaults: []string{"CMQ_E2E_PARTINGS=20", "CMQ_E2E_FIRST_PARTING=0"}, steps: sites("TestNeverTwoOwners"),
 		},
 		{
@@ -210,7 +211,7 @@ var table = []group{
 
 	{"Measurements", []proof{
 		{
-			name: "bench-quick", proves: "whether a change cost speed: compares this checkout with main, or with the revision or program OLD",
+			name: "bench-quick", proves: "whether a change made cmq slower: compares this checkout with main, or with the revision or program OLD",
 			needs: needs{programs: []program{{name: "git", debian: "git"}}, disk: benchDisk(13), quiet: true}, takes: "3 min",
 			defaults: []string{"OLD="}, steps: goRun("./test/bench pairs -messages 1500000 -old $OLD"),
 		},
@@ -231,7 +232,7 @@ var table = []group{
 			needs: needs{disk: benchDisk(12), quiet: true}, takes: "2 min", steps: goRun("./test/bench mixed -seconds 15"),
 		},
 		{
-			name: "push-bench", proves: "how much dead and bad endpoints, one in ten each of 1,000, delay the pushes to the other endpoints",
+			name: "push-bench", proves: "how much 100 dead and 100 misbehaving endpoints delay the pushes to the other 800 endpoints",
 			needs: quiet, limit: 20 * time.Minute,
 			defaults: []string{"CMQ_E2E_ENDPOINTS=1000", "CMQ_E2E_PUSHES_EACH=60", "CMQ_E2E_PUSH_EVERY_MS=1000"}, steps: e2e("TestBadEndpointsBesideGoodOnes"),
 		},
@@ -252,8 +253,9 @@ var table = []group{
 			needs: quiet, takes: "1 min", steps: goRun("./test/bench loads -queues 10000 -nodes 3"),
 		},
 		{
-			name: "members-bench", proves: "nodes join, are drained, removed and replaced under 100 producers and consumers, with 2 GB of messages and no loss",
-			needs: needs{disk: benchDisk(25)}, limit: 2 * time.Hour, steps: goRun("./test/bench members -messages 32000 -size 65536"),
+			name:   "members-bench",
+			proves: "no message is lost while nodes join, are drained, removed and replaced, with 2 GB stored and 100 producers and consumers",
+			needs:  needs{disk: benchDisk(25)}, limit: 2 * time.Hour, steps: goRun("./test/bench members -messages 32000 -size 65536"),
 		},
 		{
 			name: "history-bench", proves: "memory, disk and response times of a full metrics history with 10,000 busy queues",
@@ -326,7 +328,7 @@ func testDisk(gigabytes float64, sizeFrom string) disk {
 	return disk{gigabytes: gigabytes, dirFrom: "GOTMPDIR", sizeFrom: sizeFrom}
 }
 
-// benchDisk is space for test/bench. The figure includes the 10 GiB that test/bench insists on leaving free.
+// benchDisk is space for test/bench. The figure includes the 10 GiB that test/bench requires to stay free.
 func benchDisk(gigabytes float64) disk { return disk{gigabytes: gigabytes, dirFrom: "CMQ_BENCH_DIR"} }
 
 func goRun(args string) []step { return []step{command(strings.Fields("go run " + args))} }

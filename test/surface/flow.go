@@ -253,7 +253,7 @@ func (w *walker) enter(f value, args []ast.Expr, in *scope) {
 	delete(w.active, body)
 }
 
-// iterate walks a loop over a map literal once for each entry, so that keys stay paired with their values. It reports whether the loop is one.
+// iterate walks a loop over a map literal once for each entry, so that keys stay paired with their values. It returns false for any other loop.
 func (w *walker) iterate(loop *ast.RangeStmt, in *scope) bool {
 	literal, is := loop.X.(*ast.CompositeLit)
 	if !is || loop.Tok != token.DEFINE || loop.Value == nil {

@@ -27,7 +27,7 @@ type list struct {
 }
 
 // Check compares the lines that are true now with the file. It reports released lines that are no longer true, and differences from the
-// lines under "Unreleased". With update it rewrites the latter instead. It never changes the lines of a release.
+// lines under "Unreleased". With update, it rewrites the unreleased lines instead. It never changes the lines of a release.
 func Check(file string, now []string, update bool) error {
 	l, err := readList(file)
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"strings"
 )
 
-// source is the type-checked code of one package. The lists are read from code wherever running it would show only a part: a response omits
-// empty fields, and many commands and metrics need a second site or a failure.
+// source is the type-checked code of one package. Some lists are derived from the code, because running it would show only a part: a response
+// omits empty fields, and many commands and metrics need a second site or a failure.
 type source struct {
 	fset      *token.FileSet
 	pkg       *types.Package

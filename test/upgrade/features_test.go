@@ -15,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// features uses what level 2 has brought, once in each phase of an upgrade, and checks that the results of all earlier phases are still there.
+// features uses each feature of level 2 once in each phase of an upgrade, and checks that the results of all earlier phases are still there.
 type features struct {
 	t      *testing.T
 	c      *cluster.Cluster
@@ -23,7 +23,7 @@ type features struct {
 	phases []phase
 }
 
-// phase is what was made in one phase. Its account, alarm rule and queue have its name.
+// phase records the objects created in one phase. Its account, alarm rule and queue are named after the phase.
 type phase struct {
 	name string
 	key  accessKey // of the account
@@ -132,14 +132,14 @@ func (f *features) receiveFrom(c *cluster.Cluster) {
 	}
 }
 
-// backup copies the running cluster with the program of a node, and gives the directory of the copy.
+// backup copies the running cluster with the program of a node, and returns the directory of the copy.
 func (f *features) backup(n *cluster.Node) string {
 	place := filepath.Join(f.t.TempDir(), "backup")
 	operate(f.t, n, "backup", "create", place)
 	return place
 }
 
-// restore has a program verify and restore a backup, and run the new cluster. That must have the keys and messages of all phases so far.
+// restore uses a program to verify and restore a backup and to run the restored cluster, which must have the keys and messages of all phases so far.
 func (f *features) restore(place, binary string) {
 	t, dir := f.t, filepath.Join(f.t.TempDir(), "data")
 	_, err := command(binary, "backup", "verify", place)

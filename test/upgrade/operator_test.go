@@ -22,7 +22,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// settings make small files, so that some leave the log.
+// settings make the log segments small, so that some are removed from the log during the test.
 const settings = "storage: {segment_bytes: 1048576, cache_bytes: 1048576}"
 
 // rounds is how often all nodes go back and forward again; 0 unless the long proof is asked for.
@@ -43,7 +43,7 @@ func eventually(t *testing.T, f func() error) {
 	}))
 }
 
-// command runs a program and gives its standard output. The error has all that it has written.
+// command runs a program and returns its standard output. The error includes all output of the program.
 func command(binary string, args ...string) (string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.Command(binary, args...)
@@ -124,7 +124,7 @@ func createQueue(t *testing.T, sdk *client.Client, name string, s client.Setting
 	return sdk.Queue(name)
 }
 
-// send stores a message at least once, and gives the id of the confirmed one.
+// send stores a message at least once, and returns the id from the acknowledged send.
 func send(t *testing.T, q *client.Queue, body string, o client.SendOptions) (id string) {
 	t.Helper()
 	eventually(t, func() (err error) {
@@ -140,7 +140,7 @@ func receive(t *testing.T, q *client.Queue, id string) (found client.Message) {
 	eventually(t, func() error {
 		messages, err := q.BatchReceive(t.Context(), client.MaxBatch, 5*time.Second)
 		for _, m := range messages {
-			_ = q.Delete(t.Context(), m.Handle) // if it comes again, it is passed over
+			_ = q.Delete(t.Context(), m.Handle) // if the message is delivered again, it is ignored
 			if m.ID == id {
 				found = m
 			}
@@ -153,7 +153,7 @@ func receive(t *testing.T, q *client.Queue, id string) (found client.Message) {
 	return found
 }
 
-// shortLock are the settings of a queue whose messages come back soon if the answer to a receive is lost.
+// shortLock are the settings of a queue with a short visibility timeout, so a message is soon delivered again if a receive response is lost.
 func shortLock() client.Settings {
 	visibility := lock
 	return client.Settings{VisibilityTimeout: &visibility}

@@ -83,7 +83,7 @@ func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
 }
 
 // TestFailoverBetweenReleases links a site of 0.2.0 with a site at the newest level, in either role. The second site is killed with a message that
-// only it has, and the first takes over by force. When the second is back, the sites compare their states, and the message is brought over.
+// only it has, and a forced failover activates the first. When the second is back, the sites reconcile, and the message is copied to the first.
 func TestFailoverBetweenReleases(t *testing.T) {
 	t.Parallel()
 	released, this := release02.binaries(t)

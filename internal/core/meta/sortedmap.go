@@ -4,13 +4,13 @@ import "github.com/tidwall/btree"
 
 // The tables are sorted maps that can be copied in O(1): a copy shares the nodes of the tree until either side changes them.
 //
-// They wrap btree.Map with untyped values for the sake of build time. The compiler generates all methods of each btree.Map[K, V] that Table
-// refers to again in every package that uses Table. With one such type for each table, that took about ten seconds for each of these packages.
+// They wrap btree.Map with untyped values to keep builds fast. In every package that uses Table, the compiler generates all methods of each
+// btree.Map[K, V] type that Table refers to. With a separate type for each table, that took about ten seconds per package.
 
 // number is an id or a sequence number.
 type number interface{ ~uint16 | ~uint64 }
 
-// sortedMap is the part of numberMap and stringMap that functions need which work on both.
+// sortedMap has the methods that numberMap and stringMap share, for functions that work on both.
 type sortedMap[K, V any] interface {
 	Get(key K) (V, bool)
 	Set(key K, value V) (replaced bool)
@@ -19,7 +19,7 @@ type sortedMap[K, V any] interface {
 	Scan(yield func(K, V) bool)
 }
 
-// typed gives a value of a tree its type back. A missing value becomes the zero value.
+// typed converts an untyped value from a tree to its real type. A missing value becomes the zero value.
 func typed[V any](value any, found bool) (V, bool) {
 	v, _ := value.(V)
 	return v, found
