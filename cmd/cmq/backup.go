@@ -79,7 +79,7 @@ func (a *app) backupVerify() *cobra.Command {
 		}
 		err = a.show(v, nil, [][]string{
 			{"cluster", v.Cluster}, {"confirmed before", v.Began.Local().Format(time.DateTime)}, {"sets", fmt.Sprint(len(v.Sets))},
-			{"size", sizeText(v.Size())}, {"damaged", fmt.Sprint(len(v.Damage))},
+			{"level", fmt.Sprint(v.Level)}, {"size", sizeText(v.Size())}, {"damaged", fmt.Sprint(len(v.Damage))},
 		})
 		return errors.Join(err, v.Err())
 	}

@@ -53,6 +53,8 @@ func (o *operator) askLevels(ctx context.Context, finalize bool) (l adminapi.Lev
 	}
 	status, answer, err := o.call(ctx, method, adminapi.LevelsPath, nil)
 	switch {
+	case err != nil && finalize:
+		return l, fmt.Errorf("%w\nif the node received the request, the level may be in force; check with: cmq cluster version", err)
 	case err != nil:
 		return l, err
 	case status == http.StatusNotFound:

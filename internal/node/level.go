@@ -52,8 +52,9 @@ func (n *Node) followLevel() {
 }
 
 // goesOn reports whether the cluster takes new levels by itself: it was made to try things out, or has only this node.
+// A restored cluster has only this node at first, but its configuration names the others, which may still run the older release.
 func (n *Node) goesOn(table *meta.Table) bool {
-	return table.Version() > 0 && (n.opt.Finalize || len(table.Nodes()) == 1)
+	return table.Version() > 0 && (n.opt.Finalize || len(table.Nodes()) == 1 && len(n.opt.Nodes) <= 1)
 }
 
 func (n *Node) obey(level cmq.Level) error {
@@ -67,7 +68,11 @@ func (n *Node) obey(level cmq.Level) error {
 	defer n.promising.Unlock()
 	id := *n.identity.Load()
 	id.Level = level
-	return n.identify(id)
+	if err := n.identify(id); err != nil {
+		return err
+	}
+	n.log.Info("a format level is in force; older releases cannot open this data directory", "format_level", level, "needs_release", level.Release())
+	return nil
 }
 
 // outdated ends the node: others have said that its program does not know the level in force.

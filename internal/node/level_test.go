@@ -99,3 +99,20 @@ func TestUnknownLevelIsRefusedAtTheStart(t *testing.T) {
 		require.Equal(t, data, after)
 	})
 }
+
+// A restored cluster begins with one node. If the configuration names more, the operator decides when the upgrade is finalized.
+func TestOnlyANodeThatIsMeantToBeAloneFinalizesByItself(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var log lines
+		m := newInMemory(t)
+		alone := m.start(1, []cmq.NodeID{1}, func(o *Options) { o.Logger = log.logger(t) })
+		m.ready()
+		require.Eventually(t, func() bool { return alone.identity.Load().Level == cmq.NewestLevel }, soon, time.Millisecond)
+		require.Contains(t, log.String(), "older releases cannot open this data directory")
+
+		table := alone.meta.Table()
+		require.True(t, alone.goesOn(table))
+		restored := &Node{opt: Options{Nodes: []cmq.Node{{ID: 1}, {ID: 2}, {ID: 3}}}}
+		require.False(t, restored.goesOn(table))
+	})
+}
