@@ -24,6 +24,9 @@ type invocation struct {
 // If no link can be made or put on the PATH, the printed commands name the program by its full path.
 func (d *dev) linkProgram() invocation {
 	program, err := os.Executable()
+	if err == nil {
+		program, err = filepath.EvalSymlinks(program) // on macOS it may be the link that is about to be replaced
+	}
 	if err != nil {
 		return invocation{command: "cmq"}
 	}
