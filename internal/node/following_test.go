@@ -138,7 +138,7 @@ func TestClientsNoticeNoRelocation(t *testing.T) {
 		require.Eventually(t, func() bool { return nodes[0].meta.Table().Level() >= cmq.Relocates }, soon, time.Millisecond)
 		var wg sync.WaitGroup
 		for _, test := range []func(journeys){
-			journeys.pollsAndHandles, journeys.sessions, journeys.transactions, journeys.deadLetters, journeys.topicToQueues, journeys.push,
+			journeys.pollsAndHandles, journeys.sessions, journeys.transactions, journeys.deadLetters, journeys.topicToQueues, journeys.push, journeys.ordered,
 		} {
 			j := journeys{t, m.timeout(), nodes}
 			wg.Go(func() { test(j) })
@@ -186,6 +186,27 @@ func (j journeys) sessions() {
 		assert.Equal(j, first, second)
 		return errors.Join(err, err2)
 	}))
+}
+
+// ordered: a queue with one message in flight is moved from set to set. No request fails, and no message is delivered twice.
+func (j journeys) ordered() {
+	q, wait := j.queue("ordered", cmq.QueueSettings{MaxInFlight: new(int64(1))}), 10*time.Second
+	moves := func() {
+		for range 3 {
+			j.relocate(q, cmq.Copying, 1)
+		}
+	}
+	exchanged := j.during(moves, func(i int) error {
+		_, sendErr := j.at(i).Send(j.ctx, "1", q.Name, numbered(i), 0)
+		messages, receiveErr := j.at(i+1).Receive(j.ctx, "1", q.Name, 1, &wait, 0)
+		if assert.Len(j, messages, 1) {
+			assert.Equal(j, []any{numbered(i)[0], 1}, []any{messages[0].Body, messages[0].DequeueCount})
+		}
+		errs, deleteErr := j.at(i+2).Delete(j.ctx, "1", q.Name, cmq.HandlesOf(messages))
+		assert.Equal(j, []*cmq.Error{nil}, errs)
+		return errors.Join(sendErr, receiveErr, deleteErr)
+	})
+	require.Positive(j, exchanged)
 }
 
 func (j journeys) transactions() {

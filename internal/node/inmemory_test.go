@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/access/accesstest"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/set"
@@ -60,7 +61,8 @@ func (m *inMemory) start(id cmq.NodeID, list []cmq.NodeID, change func(*Options)
 	}
 	opt := Options{
 		ID: id, DataDir: "data", Cluster: "test", Key: testKey, FS: m.disks[id].Mount(), Dial: m.net.Dial, DialEndpoint: network.Dial,
-		Storage: Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(m.t.Output(), nil)),
+		LeaseClock: clock.Real().Mono,
+		Storage:    Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(m.t.Output(), nil)),
 	}
 	for _, other := range list {
 		opt.Nodes = append(opt.Nodes, cmq.Node{ID: other, Peer: fmt.Sprintf("node%d:7672", other)})

@@ -172,6 +172,9 @@ func withDefaults(opt Options) Options {
 		opt.FS = vfs.OS()
 	}
 	opt.Clock = clock.OrReal(opt.Clock)
+	if opt.LeaseClock == nil {
+		opt.LeaseClock = leaseClock
+	}
 	if opt.LinesDropped == nil {
 		opt.LinesDropped = func() uint64 { return 0 }
 	}

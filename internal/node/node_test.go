@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/set"
 )
@@ -45,7 +46,7 @@ func startCluster(t *testing.T, n int, change ...func(*Options)) *cluster {
 		c.opts[i] = Options{
 			ID: cmq.NodeID(i + 1), DataDir: filepath.Join(dir, fmt.Sprint(i+1)), Cluster: "test", Nodes: nodes, Key: testKey,
 			Storage: Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
-			Dial: network.Dial, DialEndpoint: network.Dial, Link: Link{Dial: network.Dial},
+			Dial: network.Dial, DialEndpoint: network.Dial, Link: Link{Dial: network.Dial}, LeaseClock: clock.Real().Mono,
 		}
 		for _, f := range change {
 			f(&c.opts[i])

@@ -88,6 +88,8 @@ type Options struct {
 
 	// LeaseTerm is how long the leases of two sites last, and must be the same at all their nodes; switching.Term if zero.
 	LeaseTerm time.Duration
+	// LeaseClock measures how long this node's leases last; nil: a monotonic clock of the machine that also counts while it is suspended.
+	LeaseClock func() time.Duration
 
 	// LinesDropped is how many lines of the log were not written; nil: all are.
 	LinesDropped func() uint64

@@ -232,14 +232,13 @@ func TestNewClusterSealsFromTheBeginning(t *testing.T) {
 
 // TestStoppedWhileSecretsLeave: what was written before the secrets were sealed leaves the disk, and the node is stopped somewhere in between.
 func TestStoppedWhileSecretsLeave(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		m, one := newInMemory(t), []cmq.NodeID{1}
-		ours := newSecret(t)
-		for i := range 20 {
-			n := m.start(1, one, ours)
-			require.NoError(t, n.Ready(m.timeout()), "start %d", i)
-			n.pause(nil, time.Duration(i)*5*time.Millisecond)
-			m.stop(1)
-		}
-	})
+	t.Parallel() // in real time: on virtual time, the node would be idle at every stop
+	m, one := newInMemory(t), []cmq.NodeID{1}
+	ours := newSecret(t)
+	for i := range 20 {
+		n := m.start(1, one, ours)
+		require.NoError(t, n.Ready(m.timeout()), "start %d", i)
+		n.pause(nil, time.Duration(i)*5*time.Millisecond)
+		m.stop(1)
+	}
 }

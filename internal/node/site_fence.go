@@ -42,7 +42,9 @@ type lagReport struct {
 }
 
 // fenced reports whether the other site may have taken a family that has a twin by force.
-func (n *Node) fenced(family cmq.ShardID) bool { return n.fence.now.Load().Fenced(family, leaseClock) }
+func (n *Node) fenced(family cmq.ShardID) bool {
+	return n.fence.now.Load().Fenced(family, n.opt.LeaseClock)
+}
 
 // fenceState is how the fence of a node stands.
 type fenceState struct {
@@ -55,7 +57,7 @@ type fenceState struct {
 // fenceStatus is that of this node.
 func (n *Node) fenceStatus() (s fenceState) {
 	f := n.fence.now.Load()
-	s.Why, s.Lease = string(f.Why(leaseClock)), f.Left(leaseClock())
+	s.Why, s.Lease = string(f.Why(n.opt.LeaseClock)), f.Left(n.opt.LeaseClock())
 	if n.wentBack(f.Sites()) {
 		s.Why = errWentBack().Text
 	}
@@ -91,7 +93,7 @@ func (n *Node) keepFence() {
 		changed, wait := n.board.Changed(), time.Hour
 		n.moveFence(func(f *switching.Fence) { f.Know(n.meta.Table().Sites()) })
 		if f := n.fence.now.Load(); f.Sites().Linked() {
-			wait, told = n.opt.LeaseTerm/renewals, n.logFence(told, f.Why(leaseClock))
+			wait, told = n.opt.LeaseTerm/renewals, n.logFence(told, f.Why(n.opt.LeaseClock))
 		}
 		n.pause(changed, wait)
 	}
@@ -146,13 +148,13 @@ func (n *Node) renew(ask func(context.Context)) {
 			n.pause(changed, time.Hour)
 			continue
 		}
-		began, term := leaseClock(), n.opt.LeaseTerm
+		began, term := n.opt.LeaseClock(), n.opt.LeaseTerm
 		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, 2*term/renewals)
 		ask(ctx)
 		_ = switching.Note(ctx, switcher{n}, n.fence.now.Load().Unnoted()) // it stays unnoted until the next time
 		cancel()
-		if n.fence.now.Load().Left(leaseClock()) > 0 {
-			n.pause(nil, began+term/renewals-leaseClock())
+		if n.fence.now.Load().Left(n.opt.LeaseClock()) > 0 {
+			n.pause(nil, began+term/renewals-n.opt.LeaseClock())
 		} else {
 			n.pause(nil, term/hurried)
 		}
@@ -164,7 +166,7 @@ func (n *Node) askSiteForLease(ctx context.Context) {
 		return
 	}
 	question := cmq.Payload(lagReport{Node: n.opt.ID, Behind: n.lagOfLedSets(ctx)})
-	until := leaseClock() + n.opt.LeaseTerm
+	until := n.opt.LeaseClock() + n.opt.LeaseTerm
 	var a switching.Answer
 	if data, err := n.callSite(ctx, link.Leases, question); err == nil && json.Unmarshal(data, &a) == nil {
 		n.moveFence(func(f *switching.Fence) { f.Answered(a, until) })
@@ -177,7 +179,7 @@ func (n *Node) askWitnessForLease(ctx context.Context) {
 	if !inForce {
 		return
 	}
-	until := leaseClock() + n.opt.LeaseTerm
+	until := n.opt.LeaseClock() + n.opt.LeaseTerm
 	a, err := switcher{n}.Witness(ctx, f.Sites(), q)
 	n.moveFence(func(now *switching.Fence) {
 		if n.fence.witness = err; err == nil {

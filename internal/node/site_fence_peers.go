@@ -40,7 +40,7 @@ func (n *Node) ownSiteView(ctx context.Context, fresh bool) (v siteView, err err
 	if voucher, can := f.Voucher(); can {
 		v.Voucher = &voucher
 	}
-	v.Fenced, v.Full = string(f.Why(leaseClock)), set.Space(n.full.Load()) != set.SpaceOK
+	v.Fenced, v.Full = string(f.Why(n.opt.LeaseClock)), set.Space(n.full.Load()) != set.SpaceOK
 	if heard := n.linkStatus().Heard; !heard.IsZero() {
 		v.Heard = heard.UnixMilli()
 	}
