@@ -69,8 +69,11 @@ func (l *latencies) count(confirmed map[int64]bool) (n int) {
 func (l *latencies) eachOnce(t *testing.T, elections int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	repeated := map[int]int{} // by endpoint
 	for d, times := range l.bodies {
 		require.LessOrEqual(t, times, 1+elections, "deliveries of message %d to endpoint %d, with %d elections", d.number, d.endpoint, elections)
+		repeated[d.endpoint] += times - 1
+		require.LessOrEqual(t, repeated[d.endpoint], elections*pushWindow, "endpoint %d got more repetitions than were in flight", d.endpoint)
 	}
 }
 

@@ -106,9 +106,6 @@ func TestNodeKilledUnderLoad(t *testing.T) {
 	t.Logf("%d confirmed and all seen, %d sends without an answer, in %v", totals.Confirmed, totals.Unknown, time.Since(began).Round(time.Millisecond))
 }
 
-// soakFailovers is the value of CMQ_E2E_FAILOVERS from which tests also check how long a failover takes. That needs a quiet machine.
-const soakFailovers = 20
-
 // The leader of the queue's set is killed under load. How long until the next confirm, for a client that goes to the
 // other nodes? Nothing that was confirmed is lost, and what the cluster has counted is what its clients did.
 func TestFailOver(t *testing.T) {
@@ -174,7 +171,5 @@ func TestFailOver(t *testing.T) {
 	slices.Sort(gaps)
 	t.Logf("%d times the leader was killed: next confirm after p50 %v, max %v; %d confirmed, none lost, %d sends without an answer",
 		runs, gaps[len(gaps)/2].Round(time.Millisecond), gaps[len(gaps)-1].Round(time.Millisecond), totals.Confirmed, totals.Unknown)
-	if runs >= soakFailovers {
-		require.Less(t, gaps[len(gaps)-1], 5*time.Second, "time to recover (requirement R47)")
-	}
+	require.Less(t, gaps[len(gaps)-1], 5*time.Second, "time to recover (requirement R47)")
 }

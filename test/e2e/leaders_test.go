@@ -13,7 +13,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// The leader of a queue is stopped, killed and frozen. Every client is served again; in the soak of failovers, within ten seconds.
+// The leader of a queue is stopped, killed and frozen. Every client is served again within ten seconds.
 // Package faults does this often, and cuts networks too.
 func TestClientsGoOnWhenTheLeaderGoes(t *testing.T) {
 	t.Parallel()
@@ -22,17 +22,12 @@ func TestClientsGoOnWhenTheLeaderGoes(t *testing.T) {
 	defer cancel()
 	c.CreateQueue(ctx, "gaps")
 	l := cluster.NewLedger()
-	set, checkSpeed := setOfQueue(t, c, "gaps"), cluster.Size(t, "CMQ_E2E_FAILOVERS", 2) >= soakFailovers
-	if !checkSpeed {
-		c.PlainTimeout = 5 * time.Second
-	}
+	set := setOfQueue(t, c, "gaps")
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGSTOP} {
 		w := c.Watch(ctx, "gaps", l)
 		leader := c.Leader(set)
 		for _, gap := range w.Gaps(func() { c.Signal(leader, s) }) {
-			if checkSpeed {
-				require.Less(t, gap.Time, 10*time.Second, "%v: %s, which began with node %d, while node %d led", s, gap.Client, gap.Node+1, leader.ID)
-			}
+			require.Less(t, gap.Time, 10*time.Second, "%v: %s, which began with node %d, while node %d led", s, gap.Client, gap.Node+1, leader.ID)
 		}
 		w.Stop()
 		if s == syscall.SIGSTOP {

@@ -25,7 +25,8 @@ import (
 
 // An ordered queue is moved from set to set, while a producer with a session and a consumer work on it. Every message comes once and in its
 // turn, with the id that its producer was told. A move causes no error and no second delivery; only an election or a node that stalls may.
-// The soak does 50 moves on a quiet machine, and accepts no error at all.
+// The soak does 50 moves on a quiet machine, and accepts no error at all. Neither does TestClientsNoticeNoRelocation of internal/node,
+// which runs on virtual time, where no node stalls.
 func TestOrderedQueueMoves(t *testing.T) {
 	t.Parallel()
 	moves := cluster.Size(t, "CMQ_E2E_ORDERED_MOVES", 3)

@@ -92,6 +92,7 @@ func startDev(t *testing.T, dir, command, data string) (lines []string, stop fun
 			pasting = true
 		}
 	}
+	require.NoError(t, printed.Err())
 	require.FailNow(t, "cmq dev ended before it was ready")
 	return nil, nil
 }

@@ -17,7 +17,10 @@ var table = []group{
 		{
 			name: "race-all", proves: "the race detector finds nothing in the full form of any package's tests",
 			needs: needs{programs: compiler}, limit: 2 * time.Hour,
-			steps: []step{goTest{packages: []string{"./..."}, race: true, brief: true}},
+			steps: []step{
+				goTest{packages: []string{"./..."}, race: true, brief: true},
+				goTest{packages: []string{"./test/manual"}, tag: "integration", race: true, brief: true},
+			},
 		},
 		{
 			name: "fuzz", proves: "no fuzz target finds a failing input",
@@ -59,8 +62,7 @@ var table = []group{
 		{
 			name: "failover", proves: "no message is lost when the leader is killed 20 times under load; clients resume quickly after a kill, stop or freeze",
 			needs: quiet, limit: 30 * time.Minute,
-			// Both tests check times at this size, so they run one after the other.
-			defaults: []string{"CMQ_E2E_FAILOVERS=20"}, steps: slices.Concat(e2e("TestFailOver"), e2e("TestClientsGoOnWhenTheLeaderGoes")),
+			defaults: []string{"CMQ_E2E_FAILOVERS=20"}, steps: e2e("TestFailOver", "TestClientsGoOnWhenTheLeaderGoes"),
 		},
 		{
 			name: "consumers", proves: "SDK consumers lose no message, and no two handle the same message at once, while the leader is killed every 20 s",
@@ -333,8 +335,9 @@ func benchDisk(gigabytes float64) disk { return disk{gigabytes: gigabytes, dirFr
 
 func goRun(args string) []step { return []step{command(strings.Fields("go run " + args))} }
 
+// e2e runs one test at a time, because at the size of a proof each cluster takes the whole machine.
 func e2e(tests ...string) []step {
-	return []step{goTest{packages: []string{"./test/e2e"}, tag: "integration", tests: tests}}
+	return []step{goTest{packages: []string{"./test/e2e"}, tag: "integration", tests: tests, flags: []string{"-parallel", "1"}}}
 }
 
 func faults(tests ...string) []step {
