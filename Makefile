@@ -25,22 +25,23 @@ help: ## show this list
 test: ## the tests of every package in short form, with in-process clusters and a short simulation; needs only Go
 	$(GOTEST) -short -p 4 ./...
 
-# The integration tests wait most of the time, so the other parts run beside them.
-ci: test ## everything that continuous integration runs; needs a C compiler, node, npm, curl and openssl
+# The integration tests wait most of the time, so lint, race and sim run in parallel with them.
+ci: test ## everything that continuous integration runs; needs a C compiler, Node.js, npm, curl and openssl
 	$(MAKE) --no-print-directory --jobs 2 --output-sync=target integration lint race sim
 
-lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, tidy go.mod files, no function without a caller
+lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for untidy go.mod files and unused functions
 	@tools/lint.sh
 
-# With more than one processor, the race detector sometimes crashes when goroutines of a synctest bubble meet timers that are due
+# With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
 race: ## the short tests with the race detector
-	CGO_ENABLED=1 $(GOTEST) -race -short -cpu 1 -parallel 4 $$(tools/packages.sh race)
+	packages=$$(tools/packages.sh race) && CGO_ENABLED=1 $(GOTEST) -race -short -cpu 1 -parallel 4 $$packages
 
+# go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
 integration: ## the full form of the tests that make test shortens, and the tests with real processes: end to end, upgrade, published SDKs
-	$(GOTEST) -tags integration -timeout 15m -p 4 -parallel 12 $$(tools/packages.sh full)
+	packages=$$(tools/packages.sh full) && $(GOTEST) -tags integration -count 1 -timeout 15m -p 4 -parallel 12 $$packages
 
-sim: ## simulated clusters with faults, seeds 1 to SIM_SEEDS
+sim: ## simulated clusters with faults, seeds 1 to SIM_SEEDS, then a fifth as many single-node clusters
 	$(GO) run ./cmd/cmq sim --seeds $(SIM_SEEDS)
 	$(GO) run ./cmd/cmq sim --seeds $$(( $(SIM_SEEDS) / 5 )) --nodes 1
 
@@ -48,7 +49,7 @@ mutants: ## deliberate bugs, one at a time; the simulation must catch each withi
 	$(GOTEST) -tags mutants ./internal/mutant
 	$(GO) run -tags mutants ./cmd/cmq sim --mutants
 
-soak: ## one long proof, for example make soak NAME=failover; without NAME, the table of all of them
+soak: ## one long proof, for example make soak NAME=failover; without NAME, lists all proofs
 	@$(GO) run ./test/soak $(NAME)
 
 bench: build ## rates and latencies of a fresh cluster of three

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Prints the packages that a tier of tests has to run. The test files decide that, so there is no list to maintain.
 #
-#   packages.sh full   packages with tests that make test leaves out or shortens. The library rapid shortens its tests by itself.
+#   packages.sh full   packages with tests that make test leaves out or shortens. The library rapid runs fewer cases under -short, so its users count.
 #   packages.sh race   packages without a file norace_test.go. Such a file says why the race detector would find nothing new in the package.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
