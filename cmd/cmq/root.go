@@ -42,6 +42,9 @@ type app struct {
 // run carries out one command line and gives the exit code.
 func (a *app) run(args []string) int {
 	root := a.command()
+	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
+		a.addCompletions(root) // only for a shell's request: it takes longer than building all commands
+	}
 	root.SetArgs(args)
 	err := root.ExecuteContext(context.Background())
 	end := time.Now().Add(lastWords)
@@ -125,7 +128,6 @@ func (a *app) command() *cobra.Command {
 	if bash, _, err := root.Find([]string{"completion", "bash"}); err == nil {
 		bash.RunE = func(cmd *cobra.Command, _ []string) error { return a.bashCompletion(cmd) }
 	}
-	a.addCompletions(root)
 	countInDecimal(root)
 	return root
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/vfs"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 const imageFile = dir + "/image"
@@ -58,7 +59,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 	total.work(t, 1)
 	n := ops(total.disk)
 	for _, mode := range vfs.CrashModes() {
-		for stop := range n {
+		for stop := 0; stop < n; stop += tier.Size(5, 1) {
 			crash(t, mode, stop)
 		}
 	}
@@ -118,7 +119,7 @@ func b2i(b bool) int {
 
 // A full disk, or one that fails to sync, costs the Merge and nothing else, and leaves no files behind.
 func TestMergeThatFailsAtEveryOperation(t *testing.T) {
-	for stop := 0; ; stop++ {
+	for stop := 0; ; stop += tier.Size(5, 1) {
 		w, _ := filled(t)
 		before, err := w.fs.ReadDir(dir)
 		require.NoError(t, err)
