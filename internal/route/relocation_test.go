@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/relocate"
 	"github.com/opencmq/cmq/internal/route"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // carrier carries out a relocation in the cluster.
@@ -547,7 +548,14 @@ func TestUnclaimedMessagesFollowTheQueue(t *testing.T) {
 }
 
 // TestWatchesFollowTheQueue: a poll sleeps while shards are added, copied and retired, with a table that knows none of it.
+// The watchers learn of the changes in a random order. The order in which the new shard lost its watcher came about once in a hundred runs.
 func TestWatchesFollowTheQueue(t *testing.T) {
+	for range tier.Size(20, 500) {
+		watchesFollowTheQueue(t)
+	}
+}
+
+func watchesFollowTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := withQueue(t, 1)
 		c.begin(t, theQueue, cmq.Sealing, 2).finish()

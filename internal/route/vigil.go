@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,6 +51,8 @@ type vigil struct {
 	sleepers list.List      // of *sleeper, the first to be woken first
 	came     chan struct{}  // is closed for the next sleeper; nil: no watcher waits for one
 	watched  map[place]bool // false: its watcher rests after a failure
+	// wanted has the newest layout in which cover has found the place, since the place's watcher last looked here.
+	wanted map[place]*cmq.Queue
 }
 
 // sleeper is a poll that can be woken.
@@ -71,7 +74,7 @@ func (vs *vigils) join(r *Router, q *cmq.Queue) *vigil {
 	vs.mu.Lock()
 	v := vs.of[q.ID]
 	if v == nil || v.ctx.Err() != nil {
-		v = &vigil{r: r, queue: q.ID, watched: make(map[place]bool)}
+		v = &vigil{r: r, queue: q.ID, watched: make(map[place]bool), wanted: make(map[place]*cmq.Queue)}
 		v.ctx, v.end = context.WithCancelCause(context.Background())
 		vs.of[q.ID] = v
 	}
@@ -107,12 +110,24 @@ func (vs *vigils) idle(queue cmq.QueueID) bool {
 	return v.sleepers.Len() > 0
 }
 
-// cover gives each shard of a layout a watcher. It finds the shard of the one that asks; if there is none, that one has ended.
-func (v *vigil) cover(q *cmq.Queue, asker place) (own cmq.Shard, there bool) {
+// cover starts a watcher for each shard of a layout that has none, and finds the shard of the calling watcher. If that shard is gone, the
+// caller must end. Otherwise it goes on with the returned layout.
+//
+// The id of a retired shard can be used again on the same set. A watcher that has only heard of the retirement must not end if another
+// watcher already counts on it for the new shard, so it takes over that watcher's newer layout.
+func (v *vigil) cover(q *cmq.Queue, asker place) (current *cmq.Queue, own cmq.Shard, there bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	gone := !slices.ContainsFunc(q.Shards, func(s cmq.Shard) bool { return place{s.ID, s.Set} == asker })
+	if other := v.wanted[asker]; gone && other != nil && other.Placed.Epoch() > q.Placed.Epoch() {
+		q = other
+	}
+	defer delete(v.wanted, asker)
 	for _, shard := range q.Shards {
 		at := place{shard.ID, shard.Set}
+		if other := v.wanted[at]; other == nil || other.Placed.Epoch() < q.Placed.Epoch() {
+			v.wanted[at] = q
+		}
 		if _, watched := v.watched[at]; !watched {
 			v.watched[at] = true
 			go v.watch(v.r.tour(q), at)
@@ -124,17 +139,17 @@ func (v *vigil) cover(q *cmq.Queue, asker place) (own cmq.Shard, there bool) {
 	if !there {
 		delete(v.watched, asker)
 	}
-	return own, there
+	return q, own, there
 }
 
 // watch is the watcher of a shard, as long as that is on its set.
 func (v *vigil) watch(t *tour, at place) {
 	for vain := time.Duration(0); v.awaitSleeper(); {
-		t.q = layout.Current(v.r.cfg.Meta.Table(), t.q)
-		shard, there := v.cover(t.q, at)
+		q, shard, there := v.cover(layout.Current(v.r.cfg.Meta.Table(), t.q), at)
 		if !there {
 			return
 		}
+		t.q = q
 		reply, err := t.ask(v.ctx, shard, cmq.Request{Call: &cmq.Watch{Wait: watchWait}})
 		if layout.Outdated(err) {
 			if err = t.goOn(v.ctx, err); err == nil {
