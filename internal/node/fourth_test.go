@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/test/tier"
 )
 
 // createMany makes queues with the numbers [lo, hi).
@@ -55,7 +54,7 @@ func (m *inMemory) allocated(n *Node) float64 {
 // TestManyQueuesMakeAChangeNoDearer: nobody goes through the table of all queues because one is made, not even a node that has no replica
 // of it. Whoever does so once a change allocates several times as much with five thousand queues.
 func TestManyQueuesMakeAChangeNoDearer(t *testing.T) {
-	queues := tier.Size(1_000, 5_000)
+	const queues = 2_000
 	synctest.Test(t, func(t *testing.T) { // not in parallel: it counts the allocations of the whole process
 		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
 		relaxed := func(o *Options) { o.Limits = cmq.RelaxedLimits() }

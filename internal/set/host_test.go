@@ -19,7 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/vfs"
 )
 
-func TestHostMakesImagesAndChecksFilesInTheBackground(t *testing.T) {
+func TestRaceHostMakesImagesAndChecksFilesInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h *Host
 		opt := store.Options{
@@ -52,9 +52,9 @@ func TestHostMakesImagesAndChecksFilesInTheBackground(t *testing.T) {
 	})
 }
 
-// TestStoppingLeaderAsksAnother: the follower that it asks first to take over has just gone without a word. It takes an
+// TestRaceStoppingLeaderAsksAnother: the follower that it asks first to take over has just gone without a word. It takes an
 // election timeout until that is given up; then the other one is asked.
-func TestStoppingLeaderAsksAnother(t *testing.T) {
+func TestRaceStoppingLeaderAsksAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hosts, crashed := map[cmq.NodeID]*Host{}, cmq.NodeID(0)
 		var mu sync.Mutex // of crashed

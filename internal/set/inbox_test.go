@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestInbox: what was taken into an inbox is worked on once and in its order, also what comes while it closes. A call may be put again
+// TestRaceInbox: what was taken into an inbox is worked on once and in its order, also what comes while it closes. A call may be put again
 // while it runs.
-func TestInbox(t *testing.T) {
+func TestRaceInbox(t *testing.T) {
 	const producers = 4
 	var b inbox
 	var put [producers]int

@@ -397,10 +397,10 @@ func exhaustive(small, full int) int {
 	return small
 }
 
-// TestCrashAtEveryWrite runs a script of all that is done with a store. Before every operation that changes the disk the power is cut, in
+// TestRaceCrashAtEveryWrite runs a script of all that is done with a store. Before every operation that changes the disk the power is cut, in
 // many ways: random subsets of what was not synced survive, sector by sector. Nothing that was acknowledged may be missing then, or be
 // taken for damaged, and nothing may be half done.
-func TestCrashAtEveryWrite(t *testing.T) {
+func TestRaceCrashAtEveryWrite(t *testing.T) {
 	operations, ways := exhaustive(120, 2000), exhaustive(3, 64)
 	crashes := make(chan crash)
 	failed := make(chan error, 1)

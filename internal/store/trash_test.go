@@ -240,8 +240,8 @@ func (f *begunFile) ReadAt(p []byte, off int64) (int, error) {
 	return kernel.ReadAt(p, off)
 }
 
-// TestDeadFileThatIsReadStaysWhole: who has begun to read it gets what was in it, though it was closed and has gone meanwhile.
-func TestDeadFileThatIsReadStaysWhole(t *testing.T) {
+// TestRaceDeadFileThatIsReadStaysWhole: who has begun to read it gets what was in it, though it was closed and has gone meanwhile.
+func TestRaceDeadFileThatIsReadStaysWhole(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "set")
 	b := &begunReads{FS: vfs.OS(), begun: make(chan struct{}), goOn: make(chan struct{})}
 	s := withDeadFiles(t, b, dir)

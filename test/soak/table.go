@@ -43,7 +43,7 @@ var table = []group{
 			defaults: []string{"CMQ_EXHAUSTIVE=1", "CMQ_CRASH_SEEDS=64"},
 			steps: []step{goTest{
 				packages: []string{"./internal/store", "./internal/store/segment", "./internal/store/msgindex", "./internal/sim"},
-				tests:    []string{"TestCrashAtEvery", "TestEveryFlippedByte"},
+				tests:    []string{"TestCrashAtEvery", "TestRaceCrashAtEvery", "TestEveryFlippedByte"},
 			}},
 		},
 	}},

@@ -50,7 +50,7 @@ func churn(r *rig, rounds int64) {
 	r.one(r.b.Time(), command.Op{Shard: heavyShards[1], Call: &cmq.Clear{}})
 }
 
-func TestImageIsWrittenBesideApply(t *testing.T) {
+func TestRaceImageIsWrittenBesideApply(t *testing.T) {
 	r := busy(t)
 	for _, before := range []bool{false, true} { // Parts while shards change that were frozen in their turn, or before it
 		want := r.b.Encode()

@@ -256,7 +256,7 @@ func TestFewFiles(t *testing.T) {
 }
 
 // Readers look things up while the loop adds and images come and go.
-func TestReadersBesideTheLoop(t *testing.T) {
+func TestRaceReadersBesideTheLoop(t *testing.T) {
 	w, _ := filled(t)
 	type at struct {
 		k    Key

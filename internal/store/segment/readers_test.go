@@ -88,7 +88,7 @@ func (r *readers) read(rng *rand.Rand, index uint64) error {
 	return nil
 }
 
-func TestReadersWhileSegmentsAreWrittenAnew(t *testing.T) {
+func TestRaceReadersWhileSegmentsAreWrittenAnew(t *testing.T) {
 	rig := newHealRig(t, true)
 	l, err := rig.open(t, rig.disk)
 	must(t, err)
@@ -108,7 +108,7 @@ func TestReadersWhileSegmentsAreWrittenAnew(t *testing.T) {
 	must(t, l.Close())
 }
 
-func TestReadersWhileHolesAreFilled(t *testing.T) {
+func TestRaceReadersWhileHolesAreFilled(t *testing.T) {
 	rig := newHealRig(t, true)
 	for round := range 10 {
 		disk := rig.disk.Clone(rand.New(rand.NewPCG(uint64(round), 1)))
