@@ -6,12 +6,13 @@
 #   packages.sh some-race   packages with that file that also have tests named TestRace..., which the race detector runs all the same.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+tags=
 case ${1:-} in
-  full) wanted() { grep -qE '^//go:build .*integration|testing\.Short\(|tier\.Size|rapid\.Check\(' "$1"/*_test.go; } ;;
+  full) tags=integration; wanted() { grep -qE '^//go:build .*integration|testing\.Short\(|tier\.Size|rapid\.Check\(' "$1"/*_test.go; } ;;
   race) wanted() { [ ! -e "$1/norace_test.go" ]; } ;;
   some-race) wanted() { [ -e "$1/norace_test.go" ] && grep -q '^func TestRace' "$1"/*_test.go; } ;;
   *) echo "usage: $0 full|race|some-race" >&2; exit 2 ;;
 esac
-${GO:-go} list -tags integration -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' ./... | while read -r package dir; do
+${GO:-go} list -tags "$tags" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' ./... | while read -r package dir; do
   if [ -n "$package" ] && wanted "$dir"; then echo "$package"; fi
 done
