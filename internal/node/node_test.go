@@ -285,7 +285,8 @@ func TestNodeJoinsARunningCluster(t *testing.T) {
 		key, ok := keys{c.nodes[3]}.Key(testKey.ID)
 		require.True(t, ok, "a joined node knows the cluster's access keys")
 		require.Equal(t, testKey.Secret, key.Secret)
-		require.NoError(t, c.nodes[1].meta.Sync(ctx))
+		registered := func() bool { return c.nodes[1].meta.Table().Node(4) != nil }
+		require.Eventually(t, registered, soon, time.Millisecond, "a node registers in the background, and may serve before that")
 		require.Equal(t, opt.Nodes[0], *c.nodes[1].meta.Table().Node(4))
 		// Also while the controller's leader is another node than those it was told of.
 		c.stop(0)
