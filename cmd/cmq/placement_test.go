@@ -267,6 +267,7 @@ func TestHowAWaitEnds(t *testing.T) {
 	}
 	planned, begun, gone := layout(at("planned")), layout(at("begun")), step(func(http.ResponseWriter) { panic(http.ErrAbortHandler) })
 	stuck := answer(at("begun", func(r *adminapi.Relocation) { r.Waits = []string{"set 2 has no leader"} }))
+	interrupted := func(w http.ResponseWriter) { interrupt(t); stuck(w) } // the answer may reach the command before the signal does
 	const move, cancel = "queue move q --to 2", "cluster moves cancel q"
 	for name, row := range map[string]struct {
 		line  string
@@ -285,7 +286,7 @@ func TestHowAWaitEnds(t *testing.T) {
 		"refused after all":          {move, []step{planned, refuse(409)}, exitFailure, "not now"},
 		"nobody answers the change":  {move, []step{planned, gone}, exitUnreachable, "it may have begun all the same"},
 		"nobody answers later":       {move, []step{planned, begun, gone}, exitUnreachable, "does not depend on this command"},
-		"Ctrl-C":                     {move, []step{planned, begun, func(http.ResponseWriter) { interrupt(t) }, stuck}, exitInterrupted, "cmq cluster moves cancel q --account 7 --admin"},
+		"Ctrl-C":                     {move, []step{planned, begun, interrupted, stuck}, exitInterrupted, "cmq cluster moves cancel q --account 7 --admin"},
 		"cancelled":                  {cancel, []step{begun, answer(at("given up"))}, exitOK, "cancelled: queue q is on set 1"},
 		"cancelled too late":         {cancel, []step{begun, answer(at("finished"))}, exitFailure, "too late: the move is finished, and queue q is on set 2"},
 	} {
