@@ -34,8 +34,22 @@ func TestScripts(t *testing.T) {
 			e.Setenv("FREE", "--http-addr=127.0.0.1:0 --tcp-addr=127.0.0.1:0 --peer-addr=127.0.0.1:0 --admin-addr=127.0.0.1:0")
 			return nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"ports": waitPorts, "applied": waitApplied, "paste": paste},
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"ports": waitPorts, "applied": waitApplied, "removed": waitRemoved, "paste": paste},
 	})
+}
+
+// waitRemoved waits until a file does not exist any more.
+func waitRemoved(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: removed FILE")
+	}
+	ts.Check(cluster.Eventually(60*time.Second, func() error {
+		_, err := os.Stat(ts.MkAbs(args[0]))
+		if os.IsNotExist(err) {
+			return nil
+		}
+		return fmt.Errorf("%s has not been removed (error of stat: %v)", args[0], err)
+	}))
 }
 
 func waitPorts(ts *testscript.TestScript, neg bool, args []string) {
