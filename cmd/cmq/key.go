@@ -19,8 +19,8 @@ func (a *app) keyCommand() *cobra.Command {
 		Use: "key", Short: "access keys of the cluster",
 		Long: "Access keys sign the requests of applications. A cluster may have many, so that each application has its own and a key can\n" +
 			"be replaced: make a new one, give it to the clients, look with list whether the old one is still used, and delete it.\n\n" +
-			"Keys are changed by operators only: on the machine of a node, by its loopback admin address; from elsewhere with an\n" +
-			"operator's key, or the secret of the cluster. An operator's key has no rights over messages, and others have none here.",
+			"Only operators change keys. On a node's machine, root and the node's user and group need no key at the loopback admin\n" +
+			"address. Other callers sign with an operator key or the cluster secret. An operator key has no permissions for messages.",
 	}
 	cmd.AddCommand(a.keyCreate(), a.keyList(),
 		a.keyChange("disable", "switch a key off; whoever uses it is refused within a second"),

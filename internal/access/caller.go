@@ -3,11 +3,11 @@ package access
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"strconv"
 	"time"
 
+	"github.com/opencmq/cmq/internal/access/proxy"
 	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/policy"
@@ -16,7 +16,7 @@ import (
 // Caller is who asks for something, and from where. Only one goroutine at a time asks for him.
 type Caller struct {
 	Who  *auth.Principal
-	Conn net.Conn // nil: that is not known
+	From netip.AddrPort // the client, also behind a trusted proxy; the zero value if unknown
 
 	Request uint64 // id of the request; 0: it has none
 	Notes   *Notes // of what the caller does, and has no right to; nil: nobody keeps any
@@ -26,34 +26,21 @@ type Caller struct {
 
 // traced is the caller as the traces of messages name them.
 func (c *Caller) traced() cmq.Caller {
-	by := c.Who.At(c.address())
+	by := c.Who.At(c.From.Addr())
 	if c.Pushed != nil {
 		return by.Reporting(*c.Pushed)
 	}
 	return by
 }
 
-// address is where the caller's connection comes from, if that is known.
-func (c *Caller) address() netip.Addr {
-	if c.Conn != nil {
-		if a, ok := c.Conn.RemoteAddr().(*net.TCPAddr); ok {
-			return a.AddrPort().Addr().Unmap()
-		}
-	}
-	return netip.Addr{}
-}
-
 // circumstances are those of the request. They are not kept with the caller: thousands of polls may wait, each with its own.
 func (c *Caller) circumstances(now time.Time) *policy.Circumstances {
-	return &policy.Circumstances{Time: now, Address: c.address()}
+	return &policy.Circumstances{Time: now, Address: c.From.Addr()}
 }
 
 // as is the context for changes that the caller makes: they are noted with who he is.
 func (c *Caller) as(ctx context.Context) context.Context {
-	by := cmq.Actor{Account: c.Who.Account(), User: c.Who.User(), Key: c.Who.KeyID()}
-	if c.Conn != nil {
-		by.Address = c.Conn.RemoteAddr().String()
-	}
+	by := cmq.Actor{Account: c.Who.Account(), User: c.Who.User(), Key: c.Who.KeyID(), Address: proxy.Format(c.From)}
 	if c.Request != 0 {
 		by.Request = strconv.FormatUint(c.Request, 10)
 	}
@@ -62,7 +49,7 @@ func (c *Caller) as(ctx context.Context) context.Context {
 
 // actor is the caller as it is noted of many requests that are alike.
 func (c *Caller) actor() cmq.Actor {
-	return cmq.Actor{Account: c.Who.Account(), User: c.Who.User(), Key: c.Who.KeyID(), Address: host(c.Conn)}
+	return cmq.Actor{Account: c.Who.Account(), User: c.Who.User(), Key: c.Who.KeyID(), Address: host(c.From)}
 }
 
 // Denied is the refusal of who has no right. It says which one, and how to find out why.

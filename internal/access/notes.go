@@ -3,7 +3,7 @@ package access
 import (
 	"errors"
 	"maps"
-	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -161,18 +161,14 @@ func (n *Notes) Take() []cmq.Noted {
 }
 
 // host is the address of a client without its port, which is another one each time.
-func host(conn net.Conn) string {
-	if conn == nil {
+func host(client netip.AddrPort) string {
+	if !client.IsValid() {
 		return ""
 	}
-	address := conn.RemoteAddr().String()
-	if host, _, err := net.SplitHostPort(address); err == nil {
-		return host
-	}
-	return address
+	return client.Addr().String()
 }
 
 // Unsigned notes that a request was refused because of its signature, or because it had none.
-func (n *Notes) Unsigned(conn net.Conn, key string, why *cmq.Error) {
-	n.Refused(cmq.Noted{Actor: cmq.Actor{Key: key[:min(len(key), 64)], Address: host(conn)}, Action: "Sign", Why: why.Text})
+func (n *Notes) Unsigned(from netip.AddrPort, key string, why *cmq.Error) {
+	n.Refused(cmq.Noted{Actor: cmq.Actor{Key: key[:min(len(key), 64)], Address: host(from)}, Action: "Sign", Why: why.Text})
 }

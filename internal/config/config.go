@@ -26,6 +26,7 @@ type Config struct {
 	Admin    Listener `koanf:"admin" about:"health, metrics and administration"`
 	Console  Console  `koanf:"console"`
 	Auth     Auth     `koanf:"auth"`
+	Proxy    Proxy    `koanf:"proxy"`
 	Log      Log      `koanf:"log"`
 	Storage  Storage  `koanf:"storage"`
 	Trace    Trace    `koanf:"trace"`
@@ -90,7 +91,7 @@ type Listener struct {
 type TLS struct {
 	CertFile     string `koanf:"cert_file" doc:"Certificate that clients see, in PEM, with those between it and its authority. With it https:// and tcps:// work on the same ports as http:// and tcp://. A changed file counts within a minute, or at a SIGHUP."`
 	KeyFile      string `koanf:"key_file" doc:"Private key of tls.cert_file."`
-	Required     bool   `koanf:"required" doc:"Clients that do not speak TLS are refused."`
+	Required     bool   `koanf:"required" doc:"Clients that do not speak TLS are refused. A load balancer may still ask for /readyz without TLS."`
 	ClientCAFile string `koanf:"client_ca_file" doc:"Certificates of authorities. Clients that speak TLS need a certificate that one of them has signed, beside their access key. Empty: they need none."`
 }
 
@@ -128,6 +129,14 @@ type Auth struct {
 	SecretKeyFile string        `koanf:"secret_key_file" doc:"File that holds the secret of that key, instead of auth.secret_key."`
 	ClockSkew     time.Duration `koanf:"clock_skew" doc:"How far the time stamp of a signed request may be from this node's clock. 0s: not checked."`
 	HostAliases   []string      `koanf:"host_aliases" doc:"Further host names (host or host:port, comma separated) that clients may have signed, for servers behind a proxy."`
+
+	UnsignedAdmin string `koanf:"unsigned_admin" doc:"Which local processes have operator permissions at a loopback admin address without a signature. owner: processes of root, of the node's user and of the node's group (on macOS and Windows the same as loopback). loopback: all local processes, including a proxy. off: none. Health checks and metrics never need a signature." oneof:"owner loopback off"`
+}
+
+// Proxy says which proxies may name the client of a connection or a request.
+type Proxy struct {
+	Trusted  []string `koanf:"trusted" doc:"Addresses and ranges (10.0.0.9, 10.0.1.0/24, comma separated) of the proxies whose X-Forwarded-For and PROXY protocol headers name the client for policies, audit and trace. These addresses can claim to be any client, so list only proxies."`
+	Protocol []string `koanf:"protocol" doc:"Listeners (http, tcp, admin, comma separated) on which trusted proxies may begin a connection with a PROXY protocol header of version 1 or 2. Connections without the header are served too."`
 }
 
 // Log says how much is logged and in which form. Logs go to stderr.
@@ -231,7 +240,7 @@ func Default() Config {
 		Peer:     Peers{Listener: Listener{Addr: "127.0.0.1:7672"}},
 		Admin:    Listener{Addr: "127.0.0.1:7673"},
 		Console:  Console{Path: "/console/"},
-		Auth:     Auth{ClockSkew: 2 * time.Hour},
+		Auth:     Auth{ClockSkew: 2 * time.Hour, UnsignedAdmin: "owner"},
 		Log:      Log{Level: "info", Format: "auto"},
 		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute, DirectWrites: "on"},
 		Push:     Push{HostConnections: 256, SMTPTLS: "starttls", SMSContentType: "application/json"},

@@ -25,6 +25,7 @@ func (c *Config) Validate() Problems {
 	v.listeners()
 	v.console()
 	v.key()
+	v.proxy()
 	v.numbers()
 	v.trace()
 	v.choices(Keys(), reflect.ValueOf(v.c).Elem())
@@ -196,6 +197,28 @@ func (v *validator) key() {
 	}
 	if a.ClockSkew < 0 {
 		v.report("auth.clock_skew", "is negative")
+	}
+}
+
+func (v *validator) proxy() {
+	p := &v.c.Proxy
+	ranges, err := guard.ParseAllowed(p.Trusted)
+	if err != nil {
+		v.report("proxy.trusted", "has %v", err)
+	}
+	for _, r := range ranges {
+		if r.Bits() == 0 {
+			v.report("proxy.trusted", "has %s, which would let every client choose its own address; list only the addresses of the proxies", r)
+		}
+	}
+	listeners := []string{"http", "tcp", "admin"}
+	for _, name := range p.Protocol {
+		if !slices.Contains(listeners, name) {
+			v.report("proxy.protocol", "has %q; list some of the listeners %s%s", name, strings.Join(listeners, ", "), nearest.Hint(name, listeners))
+		}
+	}
+	if len(p.Protocol) > 0 && len(p.Trusted) == 0 {
+		v.report("proxy.protocol", "is set, but proxy.trusted is empty; list the addresses of the proxies there")
 	}
 }
 

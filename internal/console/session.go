@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -101,6 +102,12 @@ func (v *visit) private() bool {
 	return ok && conn.Private()
 }
 
+// client returns the address of the browser, or the zero value if it is unknown.
+func (v *visit) client() netip.AddrPort {
+	client, _ := netip.ParseAddrPort(v.r.RemoteAddr)
+	return client
+}
+
 func (v *visit) setCookie(kind, value string, lasts time.Duration) {
 	cookie := &http.Cookie{Name: v.cookie(kind), Value: value, Path: "/", Secure: v.private(), HttpOnly: true, SameSite: http.SameSiteLaxMode, MaxAge: int(lasts / time.Second)}
 	if value == "" {
@@ -130,7 +137,7 @@ func (v *visit) recognize() {
 	now := time.Now()
 	if key := v.signedIn(v.readCookie(forMessages), now); key != nil && key.Owner != cmq.Operators {
 		if who, _, refusal := v.prove(key.ID, key.Secret); refusal == nil {
-			v.by = &access.Caller{Who: who, Conn: http1.ConnOf(v.r), Request: v.request, Notes: v.config.Notes}
+			v.by = &access.Caller{Who: who, From: v.client(), Request: v.request, Notes: v.config.Notes}
 			v.Account, v.Key, v.Root = who.Account(), who.KeyID(), who.Root()
 		}
 	}
@@ -181,7 +188,7 @@ func (v *visit) signIn() {
 		default: // whether there is such a key is nobody's business
 			form.Bad = v.t("signin.wrong")
 		}
-		v.config.Notes.Unsigned(http1.ConnOf(v.r), form.ID, refusal)
+		v.config.Notes.Unsigned(v.client(), form.ID, refusal)
 		v.show(http.StatusForbidden, "signin", v.t("signin.title"), form)
 		return
 	}

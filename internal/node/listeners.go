@@ -54,14 +54,14 @@ func (n *Node) startDoors() {
 	pages := n.newConsole(backend)
 	n.door = httpapi.New(httpapi.Config{
 		Pages: pages, PagesPath: n.opt.Console,
-		Polls: n.polls, Quotas: n.keeper, Notes: &n.notes, NodeClock: n.clock,
+		Polls: n.polls, Quotas: n.keeper, Notes: &n.notes, NodeClock: n.clock, Proxies: n.trustedProxies,
 		Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.endpointProblem, Protocols: n.protocols(),
 		Producers: n.producers, Away: n.contact.away.Load, Ready: func() bool { return failing(n.readyChecks()) == nil },
 		OtherSite: func() cmq.Site { return n.meta.Table().Sites().Other },
 	})
 	if n.opt.HTTP != nil {
-		n.serve(n.door.NewServer(), n.maybePrivate(n.opt.HTTP, httpapi.RefusePlain))
+		n.serve(n.door.NewServer(), n.maybePrivate(n.maybeProxied("http", n.opt.HTTP), n.door.AnswerPlain))
 	}
 	n.tcpDoor = tcpapi.New(tcpapi.Config{
 		Producers: n.producers, Polls: n.polls, Quotas: n.keeper, Notes: &n.notes, Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
@@ -70,14 +70,15 @@ func (n *Node) startDoors() {
 		MaxJoined: (n.opt.SetRate + 9) / 10, // a call passes the limit as a whole, and others wait for as long as it is worth
 	})
 	if n.opt.TCP != nil {
-		n.wg.Go(func() { n.serveTCP(n.maybePrivate(n.opt.TCP, tcpapi.RefusePlain)) })
+		n.wg.Go(func() { n.serveTCP(n.maybePrivate(n.maybeProxied("tcp", n.opt.TCP), tcpapi.RefusePlain)) })
 	}
 	admin := n.adminHandler()
 	n.admin.Store(&admin)
 	if n.opt.Admin != nil {
 		n.serve(&http.Server{
-			Handler: admin, ReadHeaderTimeout: 5 * time.Second, ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
-		}, n.opt.Admin)
+			Handler: n.withClientAddress(admin), ConnContext: n.withAdminConn,
+			ReadHeaderTimeout: 5 * time.Second, ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
+		}, n.maybeProxied("admin", n.opt.Admin))
 	}
 }
 

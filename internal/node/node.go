@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/httpapi"
+	"github.com/opencmq/cmq/internal/access/proxy"
 	"github.com/opencmq/cmq/internal/access/tcpapi"
 	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/clock"
@@ -92,6 +93,8 @@ type Node struct {
 	polls      *access.Polls
 	keeper     *quota.Keeper // of the quotas of accounts
 
+	trustedProxies proxy.Trusted // opt.Proxies.Trusted, parsed
+
 	// How it proves to other nodes that it belongs here; see private.go.
 	proof       *proof.Prover          // nil: the cluster has no secret, and this node no certificate
 	certificate *proof.Certificate     // nil: there is none
@@ -159,6 +162,7 @@ func withDefaults(opt Options) Options {
 	}
 	opt.Site = cmp.Or(opt.Site, cmq.FirstSite)
 	opt.SiteName = cmp.Or(opt.SiteName, fmt.Sprintf("site-%d", opt.Site))
+	opt.UnsignedAdmin = cmp.Or(opt.UnsignedAdmin, UnsignedOwner)
 	opt.LeaseTerm = cmp.Or(opt.LeaseTerm, switching.Term)
 	opt.MergeAfter = cmp.Or(opt.MergeAfter, 10*time.Minute)
 	opt.Monitor = Monitor{cmp.Or(opt.Monitor.Interval, history.Step), cmp.Or(opt.Monitor.MaxQueues, 10_000)}
@@ -197,6 +201,10 @@ func canceled() context.Context {
 // start builds the parts, bottom up. The sets come first if the node belongs to a cluster already, or can found one alone. Otherwise
 // they come when the others have said what there is; until then the doors ask clients to come again.
 func (n *Node) start() (err error) {
+	n.trustedProxies, err = n.opt.Proxies.parseTrusted()
+	if err != nil {
+		return err
+	}
 	if n.dir, err = datadir.Claim(n.fs, n.opt.DataDir, datadir.Identity{Cluster: n.opt.Cluster, Node: n.opt.ID}); err != nil {
 		return err
 	}

@@ -4,28 +4,27 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/access/proxy"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// operators admits who has rights over the cluster: whoever sits at the machine of a node, holds the secret of the cluster, or has an
-// operator's key. So the first operator can be made, and nobody is locked out for good.
+// operators admits the requests that have operator permissions: those signed with the cluster secret or an operator key, and unsigned requests
+// from the node's machine (see admitUnsigned), by which the first operator key is made.
 type operators struct {
 	mu   sync.Mutex
 	seen map[string]time.Time // signatures, until they are too old: each is good once at each node
+
+	ownerUnknown sync.Once // logs that this operating system does not tell the owner of a socket
 }
 
 // Refusals of operators.
 var (
-	errNoOperator = errors.New("this needs rights over the cluster: call the admin address on the machine of the node, under its loopback address; " +
-		"or sign with an operator's key (cmq key create --operator) or with the secret of the cluster")
 	errNotOperators = errors.New("this key has no rights over the cluster; make one that has with: cmq key create --operator")
 	errBadSignature = errors.New("the signature is wrong: the key is unknown, switched off or expired, its secret is another one, or the clocks of the two machines are minutes apart")
 )
@@ -44,8 +43,9 @@ func (n *Node) operator(next func(w http.ResponseWriter, r *http.Request, body [
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
+		client, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value if the address is unknown
 		if err := n.admit(r, body); err != nil {
-			n.log.Warn("a request for rights over the cluster was refused", "remote", r.RemoteAddr, "path", r.URL.Path, "err", err)
+			n.log.Warn("a request for rights over the cluster was refused", "remote", proxy.Format(client), "path", r.URL.Path, "err", err)
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
@@ -53,7 +53,7 @@ func (n *Node) operator(next func(w http.ResponseWriter, r *http.Request, body [
 			http.Error(w, notYet+why, http.StatusServiceUnavailable)
 			return
 		}
-		by := cmq.Actor{Account: cmq.Operators, Address: r.RemoteAddr}
+		by := cmq.Actor{Account: cmq.Operators, Address: proxy.Format(client)}
 		if s, signed := adminapi.SignatureOf(r); signed {
 			by.Key = s.ID
 		}
@@ -65,10 +65,7 @@ func (n *Node) operator(next func(w http.ResponseWriter, r *http.Request, body [
 func (n *Node) admit(r *http.Request, body []byte) error {
 	s, signed := adminapi.SignatureOf(r)
 	if !signed {
-		if local(r) {
-			return nil
-		}
-		return errNoOperator
+		return n.admitUnsigned(r)
 	}
 	now := n.clock.Now()
 	if d := now.Sub(s.Time); d > adminapi.Window || d < -adminapi.Window {
@@ -78,33 +75,6 @@ func (n *Node) admit(r *http.Request, body []byte) error {
 		return err
 	}
 	return n.operators.once(s, now)
-}
-
-// local reports whether the request was made on this machine: both ends are loopback addresses, the name that was called is no other
-// machine's (a web page may have its own name lead here), and no proxy passes it on for somebody else.
-func local(r *http.Request) bool {
-	here, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	if here == nil || !onLoopback(here.String()) || !onLoopback(r.RemoteAddr) {
-		return false
-	}
-	host, _, err := net.SplitHostPort(r.Host)
-	if err != nil {
-		host = r.Host
-	}
-	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); host != "localhost" && (err != nil || !ip.IsLoopback()) {
-		return false
-	}
-	for _, header := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
-		if r.Header.Get(header) != "" {
-			return false
-		}
-	}
-	return true
-}
-
-func onLoopback(addr string) bool {
-	a, err := netip.ParseAddrPort(addr)
-	return err == nil && a.Addr().Unmap().IsLoopback()
 }
 
 // once refuses a signature that was used before.

@@ -59,6 +59,9 @@ type Options struct {
 	Peer  net.Listener // nil: a cluster of one
 	Admin net.Listener
 
+	UnsignedAdmin UnsignedAdmin // UnsignedOwner if empty
+	Proxies       Proxies
+
 	Link Link
 
 	TCPDoor TCPDoor

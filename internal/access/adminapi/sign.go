@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Who changes nodes, keys or versions of a cluster needs rights over it. On the machine of a node they come with its admin address, if
-// that is a loopback one. From elsewhere a request is signed, with an operator's key or with the secret of the cluster:
+// Changing the nodes, keys or versions of a cluster needs operator permissions. By default, root and the node's user and group have them at a
+// loopback admin address (setting auth.unsigned_admin). Other callers sign the request with an operator key or with the cluster secret:
 //
 //	Authorization: CMQ id=ID, time=MILLISECONDS, signature=HEX
 //

@@ -60,6 +60,17 @@ func (c *Conn) clear() {
 // Net gives the connection below.
 func (c *Conn) Net() net.Conn { return c.net }
 
+// unwrap returns the connection below all layers, such as TLS and the PROXY protocol.
+func unwrap(conn net.Conn) net.Conn {
+	for {
+		layer, ok := conn.(interface{ NetConn() net.Conn })
+		if !ok {
+			return conn
+		}
+		conn = layer.NetConn()
+	}
+}
+
 // Left reports whether the client sends nothing more, which it may have said a moment ago.
 func (c *Conn) Left() bool { return c.left || ended(c.net) }
 

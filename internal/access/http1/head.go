@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -26,6 +27,8 @@ type head struct {
 	expects     bool  // it waits for permission to send the body
 	encoded     bool  // the body has a Content-Encoding
 	browser     bool  // it is a GET of / without a query, by who wants text/html
+
+	forwardedFor []byte // see Request.ForwardedFor; a copy if there are several headers
 }
 
 // chunked is the size of a body that comes in chunks.
@@ -53,6 +56,7 @@ var (
 	errTrailer   = bad("a trailer behind the last chunk is malformed")
 	errTrailers  = bad("the trailers behind the last chunk are too long")
 
+	errProxyHeader = bad("this node does not accept a PROXY protocol header here; see the settings proxy.protocol and proxy.trusted")
 	errRequestLine = bad("the first line is not METHOD /path HTTP/1.1")
 	errEscape      = bad("a % in the path is not followed by two hexadecimal digits")
 	errHeader      = bad("a header does not begin with its name and a colon, without blanks")
@@ -79,6 +83,8 @@ func errLateHead(most time.Duration) error {
 // opening refuses what cannot begin a request, however it goes on: its sender may wait for an answer to just that.
 func opening(b []byte) error {
 	switch {
+	case bytes.HasPrefix(b, []byte("PROXY TCP")), bytes.HasPrefix(b, []byte("\x00\r\nQUIT\n")): // version 2, after its two empty lines
+		return errProxyHeader
 	case len(b) == 0 || classes[b[0]]&token != 0 || b[0] == '\r' && (len(b) == 1 || b[1] == '\n'):
 		return nil
 	case b[0] == '\n':
@@ -173,6 +179,10 @@ func (h *head) parse(b []byte) error {
 				lengths++
 				h.size = n
 			}
+		case len("X-Forwarded-For"):
+			if fold(name, "x-forwarded-for") {
+				h.addForwardedFor(value)
+			}
 		case len("Content-Encoding"):
 			h.encoded = h.encoded || fold(name, "content-encoding") && Compressed(string(value))
 		case len("Transfer-Encoding"):
@@ -206,6 +216,14 @@ func (h *head) parse(b []byte) error {
 	}
 	h.expects = h.expects && !h.old && h.size != 0
 	return nil
+}
+
+func (h *head) addForwardedFor(value []byte) {
+	if len(h.forwardedFor) == 0 {
+		h.forwardedFor = slices.Clip(value) // so that appending to it cannot overwrite the request
+		return
+	}
+	h.forwardedFor = append(append(h.forwardedFor, ','), value...)
 }
 
 // forPages reports whether the request is one for what is below a path, or of a browser that was led to no path at all.

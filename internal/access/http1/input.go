@@ -76,6 +76,7 @@ func (c *Conn) take(wait bool) (*Request, error) {
 	}
 	r.Method, r.Host, r.Path = h.method, kept(&c.host, h.host), kept(&c.path, h.path)
 	r.Query, r.Body, r.Encoded = h.query, text[n:n+size:n+size], h.encoded
+	r.ForwardedFor = h.forwardedFor
 	c.pos += next
 	c.scanned, c.had, c.old = 0, true, h.old
 	c.last = c.last || h.closes || c.server.closing.Load()

@@ -93,10 +93,7 @@ func (c *Conn) allow() {
 
 // abort has the kernel forget what the client does not take: it would offer that for minutes after the connection is closed.
 func abort(conn net.Conn) {
-	if above, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		conn = above.NetConn()
-	}
-	if tcp, ok := conn.(interface{ SetLinger(int) error }); ok {
+	if tcp, ok := unwrap(conn).(interface{ SetLinger(int) error }); ok {
 		tcp.SetLinger(0)
 	}
 }

@@ -117,10 +117,7 @@ func (s *sentry) close() {
 
 // socket gives the socket at the bottom of a connection, which may have layers above it; nil: it has none.
 func socket(conn net.Conn) syscall.RawConn {
-	if above, ok := conn.(interface{ NetConn() net.Conn }); ok {
-		conn = above.NetConn()
-	}
-	c, ok := conn.(syscall.Conn)
+	c, ok := unwrap(conn).(syscall.Conn)
 	if !ok {
 		return nil
 	}

@@ -23,6 +23,8 @@ type Request struct {
 	Body    []byte
 	Encoded bool  // the body has a Content-Encoding
 	Err     error // why there is no body: ErrTooLarge, ErrNoMemory, ErrBody or Late. It is answered, and the connection closed
+
+	ForwardedFor []byte // all X-Forwarded-For headers, joined by commas
 }
 
 // What may be wrong with a body.

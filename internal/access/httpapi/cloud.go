@@ -53,7 +53,7 @@ func (c *call) findCloud() {
 func (c *call) serveSigned() error {
 	var refusal *cmq.Error
 	if c.by.Who, refusal = c.door.verifier.VerifyHeaders(&auth.HeaderRequest{Method: c.method, Host: c.host, Query: string(c.query), Header: c.cloud.header.Get, Body: c.body}); refusal != nil {
-		c.door.config.Notes.Unsigned(c.peer.conn(), "", refusal)
+		c.door.config.Notes.Unsigned(c.by.From, "", refusal)
 		return refusal
 	}
 	err := c.admit()

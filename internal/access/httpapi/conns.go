@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"sync"
 
+	"github.com/opencmq/cmq/internal/access/proxy"
 	"github.com/opencmq/cmq/internal/quota"
 )
 
@@ -24,6 +25,7 @@ type conns struct {
 
 // member is one connection.
 type member struct {
+	address  netip.Addr    // under which it is counted; a PROXY header changes the remote address later
 	stranger *list.Element // nil: it has signed a request
 	account  string        // that it counts for; empty: none
 }
@@ -36,18 +38,18 @@ func (d *Door) enter(conn net.Conn) (surplus net.Conn) {
 // enter counts a connection and gives the one that has to go for it, which is itself if no stranger can. Where it is the
 // clients of its address that are too many, only one of them gives way.
 func (s *conns) enter(conn net.Conn, most, mostPerIP int) (surplus net.Conn) {
-	address := addressOf(conn)
+	address := proxy.RemoteAddr(conn).Addr()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if crowd := s.perIP[address] >= mostPerIP; crowd || len(s.all) >= most {
 		first := s.strangers.Front()
-		if first == nil || crowd && addressOf(first.Value.(net.Conn)) != address {
+		if first == nil || crowd && s.all[first.Value.(net.Conn)].address != address {
 			return conn
 		}
 		surplus = first.Value.(net.Conn)
 		s.remove(surplus)
 	}
-	s.all[conn] = &member{stranger: s.strangers.PushBack(conn)}
+	s.all[conn] = &member{address: address, stranger: s.strangers.PushBack(conn)}
 	s.perIP[address]++
 	return surplus
 }
@@ -94,17 +96,10 @@ func (s *conns) remove(conn net.Conn) {
 		s.quotas.Disconnect(m.account)
 	}
 	delete(s.all, conn)
-	address := addressOf(conn)
-	if s.perIP[address]--; s.perIP[address] == 0 {
-		delete(s.perIP, address)
+	s.perIP[m.address]--
+	if s.perIP[m.address] == 0 {
+		delete(s.perIP, m.address)
 	}
-}
-
-func addressOf(conn net.Conn) netip.Addr {
-	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
-		return tcp.AddrPort().Addr()
-	}
-	return netip.Addr{}
 }
 
 // Conns says how many connections of servers made by NewServer are open and may stay so.

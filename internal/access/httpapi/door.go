@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/access/http1"
+	"github.com/opencmq/cmq/internal/access/proxy"
 	"github.com/opencmq/cmq/internal/auth"
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
@@ -42,6 +43,8 @@ type Config struct {
 	Window     time.Duration // of time stamps, see auth.Config.Window; 0 is no default but means not checked
 	AppIDOwner string        // see auth.Config.AppIDOwner
 
+	Proxies proxy.Trusted // whose X-Forwarded-For headers are believed
+
 	// Away reports whether this server can do nothing for anybody while others can. All requests are refused then.
 	Away func() bool
 	// Ready reports whether a balancer should send clients here; nil: it should unless Away says no.
@@ -62,6 +65,7 @@ type Config struct {
 	Notes *access.Notes // what somebody may want to know of later; nil: nothing
 
 	// Pages are for people, below PagesPath, which begins and ends with a slash. A browser that asks for no path is led there. Empty: there are none.
+	// RemoteAddr of their requests is the client, also behind a trusted proxy.
 	Pages     http.Handler
 	PagesPath string
 }
@@ -137,6 +141,7 @@ func orDefault[T comparable](value *T, missing T) {
 func (d *Door) Begin(conn *http1.Conn, r *http1.Request, first bool) http1.Call {
 	c := d.newCall(plain{conn})
 	c.method, c.host, c.path, c.query, c.body, c.encoded = r.Method, r.Host, r.Path, r.Query, r.Body, r.Encoded
+	c.by.From = d.config.Proxies.Client(proxy.RemoteAddr(conn.Net()), r.ForwardedFor)
 	c.begin(bodyRefusal(r.Err), first)
 	return c
 }
@@ -163,6 +168,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if action := r.Header.Get("X-TC-Action"); action != "" {
 		c.cloud = &cloudCall{action: action, version: r.Header.Get("X-TC-Version"), header: r.Header}
 	}
+	c.by.From = d.config.Proxies.ClientOfRequest(p.conn(), r)
 	var err error
 	c.body, c.reserved, err = p.body(d)
 	c.begin(err, true)
@@ -178,15 +184,12 @@ func signedPath(r *http.Request) string {
 	return path
 }
 
-// readyPath is where balancers ask without a signature whether to send clients here: 200, or 503.
-const readyPath = "/readyz"
-
 // serve does the checks in their order (see the package comment) and runs the action.
 func (c *call) serve(first bool) error {
 	if c.encoded && len(c.body) > 0 {
 		return cmq.ErrUnparsable("body") // no client compresses, and the signature is over the parameters
 	}
-	if c.path == readyPath && len(c.query)+len(c.body) == 0 {
+	if c.cloud == nil && isReadinessCheck(c.path, c.query, c.body) {
 		if !c.door.config.Ready() {
 			return cmq.ErrElsewhere
 		}
@@ -216,7 +219,7 @@ func (c *call) serve(first bool) error {
 	}
 	var refusal *cmq.Error
 	if c.by.Who, refusal = c.door.verifier.Verify(&auth.Request{Method: c.method, Host: c.host, Path: c.path, Params: signed}); refusal != nil {
-		c.door.config.Notes.Unsigned(c.peer.conn(), "", refusal)
+		c.door.config.Notes.Unsigned(c.by.From, "", refusal)
 		return refusal
 	}
 	if err := c.admit(); err != nil {

@@ -40,9 +40,9 @@ func (h *held) Cancel() {
 	}
 }
 
-// admit notes where the request comes from, now that it is known who has signed it, and asks whether his account may do more.
+// admit completes the caller of a request whose signature is valid, and checks the quotas of its account.
 func (c *call) admit() error {
-	c.by.Conn, c.by.Request, c.by.Notes = c.peer.conn(), c.id, c.door.config.Notes
+	c.by.Request, c.by.Notes = c.id, c.door.config.Notes
 	account := c.by.Who.Account()
 	if e := c.peer.signed(&c.door.conns, account); e != nil {
 		return e

@@ -1,13 +1,11 @@
 package httpapi
 
 import (
-	"fmt"
 	"net/http"
 	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/http1"
-	"github.com/opencmq/cmq/internal/cmq"
 )
 
 // Bounds of a connection. Bodies and answers have deadlines of their own.
@@ -45,6 +43,7 @@ func (d *Door) serveOdd(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case path == "":
 	case strings.HasPrefix(r.URL.Path, path):
+		r.RemoteAddr = d.config.Proxies.ClientOfRequest(http1.ConnOf(r), r).String()
 		d.config.Pages.ServeHTTP(w, r)
 		return
 	case r.URL.Path+"/" == path, r.Method == http.MethodGet && r.RequestURI == "/" && strings.Contains(r.Header.Get("Accept"), "text/html"):
@@ -63,11 +62,4 @@ func (d *Door) reserve(bytes int64) bool {
 		return false
 	}
 	return true
-}
-
-// RefusePlain is what a client gets that speaks no TLS where it must, whatever it asks for.
-func RefusePlain([]byte) []byte {
-	e := cmq.ErrNotPrivate
-	answer := fmt.Sprintf("{\"code\":%d,\"message\":\"(%d)%s\",\"requestId\":\"\"}\n", e.Code, e.Module, e.Text)
-	return fmt.Appendf(nil, "HTTP/1.1 400 Bad Request\r\nContent-Type: application/json; charset=utf-8\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", len(answer), answer)
 }

@@ -2,6 +2,7 @@ package tcpapi
 
 import (
 	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/proxy"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -36,7 +37,7 @@ func (c *conn) auth() error {
 	}
 	who, refused := c.door.verifier.Connect(v.secretID, v.clientID, v.signature, v.method)
 	if refused != nil {
-		c.door.config.Notes.Unsigned(c.net, string(v.secretID), refused)
+		c.door.config.Notes.Unsigned(proxy.RemoteAddr(c.net), string(v.secretID), refused)
 		c.plain(refusal(e.seqno, e.cmd, refused))
 		return c.failed()
 	}
@@ -45,7 +46,7 @@ func (c *conn) auth() error {
 		c.plain(refusal(e.seqno, e.cmd, access.OverQuota(excess)))
 		return c.failed()
 	}
-	c.by, c.attempts = &access.Caller{Who: who, Conn: c.net, Notes: c.door.config.Notes}, 0
+	c.by, c.attempts = &access.Caller{Who: who, From: proxy.RemoteAddr(c.net), Notes: c.door.config.Notes}, 0
 	c.reader.limit = c.door.maxFrame
 	c.door.census.known(c)
 	c.plain(head{seqno: e.seqno, cmd: e.cmd})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"runtime/debug"
 	"strconv"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/proxy"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -24,6 +26,8 @@ type conn struct {
 	reader *frameReader
 	out    outbox
 	asked  int64 // number of the last question; under out.mu
+
+	countedAs netip.Addr // in the census; a PROXY header changes the remote address later
 
 	// Only the reader uses these.
 	by        *access.Caller // nil: nobody has said who it is. Requests keep it, so it does not change
@@ -346,7 +350,7 @@ func (c *conn) renew() bool {
 		return false
 	case c.by.Who:
 	default:
-		c.by = &access.Caller{Who: who, Conn: c.net, Notes: c.door.config.Notes}
+		c.by = &access.Caller{Who: who, From: proxy.RemoteAddr(c.net), Notes: c.door.config.Notes}
 	}
 	return true
 }

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+
+	"github.com/opencmq/cmq/internal/access/proxy"
 )
 
 // census is all connections.
@@ -29,7 +31,7 @@ func newCensus() *census {
 
 // enter counts a connection, if there is room for it. It gives the stranger that has to go.
 func (s *census) enter(d *Door, nc net.Conn) (c, evicted *conn) {
-	ip := addressOf(nc)
+	ip := proxy.RemoteAddr(nc).Addr()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed || s.away || len(s.conns) >= d.config.MaxConns || s.perIP[ip] >= d.config.MaxConnsPerIP {
@@ -37,6 +39,7 @@ func (s *census) enter(d *Door, nc net.Conn) (c, evicted *conn) {
 	}
 	s.lastID++
 	c = newConn(d, s.lastID, nc)
+	c.countedAs = ip
 	if s.strangers.Len() >= d.config.MaxStrangers {
 		evicted = s.strangers.Front().Value.(*conn)
 	}
@@ -64,7 +67,7 @@ func (s *census) knownLocked(c *conn) {
 
 // leave forgets a connection that has ended.
 func (s *census) leave(c *conn) {
-	ip := addressOf(c.net)
+	ip := c.countedAs
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.knownLocked(c)
@@ -104,11 +107,4 @@ func (s *census) count() (all, strangers int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns), s.strangers.Len()
-}
-
-func addressOf(conn net.Conn) netip.Addr {
-	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
-		return tcp.AddrPort().Addr()
-	}
-	return netip.Addr{}
 }

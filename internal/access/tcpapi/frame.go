@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"github.com/opencmq/cmq/internal/access/tlsconn"
 )
 
 // A frame, both ways:
@@ -91,6 +89,17 @@ func newFrameReader(conn net.Conn, chunks *chunks, limit int, pace func() error)
 	r.try = r.tryFill
 	r.useSocket(conn)
 	return r
+}
+
+// directSocket returns the connection below the layers for TLS and the PROXY protocol, or nil while a layer must not be bypassed.
+func directSocket(conn net.Conn) net.Conn {
+	for {
+		layer, ok := conn.(interface{ Socket() net.Conn })
+		if !ok {
+			return conn
+		}
+		conn = layer.Socket()
+	}
 }
 
 // useSocket has what comes read from the socket itself, if conn is one.
@@ -195,9 +204,7 @@ func (r *frameReader) fill() error {
 	if r.raw == nil {
 		r.chunk = r.chunks.get()
 		r.n, err = r.conn.Read(r.chunk[:])
-		if above, ok := r.conn.(*tlsconn.Conn); ok && above.Socket() != nil { // it does not speak TLS, as is known now
-			r.useSocket(above.Socket())
-		}
+		r.useSocket(directSocket(r.conn)) // the first bytes have shown whether there is a PROXY header or TLS
 	} else if err = r.raw.Read(r.try); err == nil {
 		err = r.err
 	}

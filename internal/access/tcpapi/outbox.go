@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/access"
-	"github.com/opencmq/cmq/internal/access/tlsconn"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -233,11 +232,9 @@ func (w *pacedWriter) writePart(pieces net.Buffers) (int, error) {
 	if len(pieces) == 1 {
 		return w.conn.Write(pieces[0])
 	}
-	conn := w.conn
-	if above, ok := conn.(*tlsconn.Conn); ok {
-		if conn = above.Socket(); conn == nil {
-			return above.Write(bytes.Join(pieces, nil))
-		}
+	conn := directSocket(w.conn)
+	if conn == nil {
+		return w.conn.Write(bytes.Join(pieces, nil))
 	}
 	n, err := pieces.WriteTo(conn) // writev on a socket
 	return int(n), err

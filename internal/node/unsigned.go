@@ -1,0 +1,133 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/opencmq/cmq/internal/access/proxy"
+	"github.com/opencmq/cmq/internal/access/sockowner"
+)
+
+// UnsignedAdmin says which local callers get operator permissions at the admin address without a signature.
+type UnsignedAdmin string
+
+// The values of the setting auth.unsigned_admin.
+const (
+	UnsignedOwner    UnsignedAdmin = "owner"    // processes of root, of the node's user and of the node's group
+	UnsignedLoopback UnsignedAdmin = "loopback" // processes of all users
+	UnsignedOff      UnsignedAdmin = "off"      // none
+)
+
+const adviceSign = "sign the request with an operator key (--operator-id and --operator-key; cmq key create --operator makes one) " +
+	"or with the cluster secret (--secret-file)"
+
+var (
+	errUnsignedOff = errors.New("this request needs operator permissions, and the node accepts no unsigned requests (auth.unsigned_admin is off): " +
+		adviceSign)
+	errNotLocal = errors.New("this request needs operator permissions: send it on the node's machine to the loopback admin address, " +
+		"not through a proxy; or " + adviceSign)
+)
+
+// adminConn is a connection to the admin address. The context of each of its requests holds it.
+type adminConn struct {
+	net.Conn
+	checkOwner func() error // remembers its result, because a lookup reads all sockets of the machine
+}
+
+type adminConnKey struct{}
+
+// withAdminConn is the ConnContext of the admin server.
+func (n *Node) withAdminConn(ctx context.Context, conn net.Conn) context.Context {
+	checkOwner := sync.OnceValue(func() error {
+		err := checkSocketOwner(conn, os.Geteuid(), os.Getegid())
+		if !errors.Is(err, sockowner.ErrUnsupported) {
+			return err
+		}
+		n.operators.ownerUnknown.Do(func() {
+			n.log.Warn("every local user can send unsigned admin requests; auth.unsigned_admin: off refuses them", "reason", err)
+		})
+		return nil
+	})
+	return context.WithValue(ctx, adminConnKey{}, &adminConn{conn, checkOwner})
+}
+
+// adminConnOf returns nil for a request of the console or of another node.
+func adminConnOf(r *http.Request) *adminConn {
+	conn, _ := r.Context().Value(adminConnKey{}).(*adminConn)
+	return conn
+}
+
+// admitUnsigned returns the reason why a request without a signature gets no operator permissions, or nil if it gets them.
+func (n *Node) admitUnsigned(r *http.Request) error {
+	if n.opt.UnsignedAdmin == UnsignedOff {
+		return errUnsignedOff
+	}
+	conn := adminConnOf(r)
+	if conn == nil || !local(r) {
+		return errNotLocal
+	}
+	if wrapped, ok := conn.Conn.(*proxy.Conn); ok && wrapped.Proxied() {
+		return errNotLocal
+	}
+	if n.opt.UnsignedAdmin == UnsignedLoopback {
+		return nil
+	}
+	return conn.checkOwner()
+}
+
+// local reports whether a request appears to have been made on this machine: both ends are loopback addresses, no header shows that a proxy
+// forwarded it, and Host names this machine. The last check stops a web page whose own name resolves to a loopback address (DNS rebinding).
+func local(r *http.Request) bool {
+	here, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	if here == nil || !onLoopback(here.String()) || !onLoopback(r.RemoteAddr) {
+		return false
+	}
+	host, _, err := net.SplitHostPort(r.Host)
+	if err != nil {
+		host = r.Host
+	}
+	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); host != "localhost" && (err != nil || !ip.IsLoopback()) {
+		return false
+	}
+	for name := range r.Header {
+		if name == "Forwarded" || name == "Via" || name == "X-Real-Ip" || strings.HasPrefix(name, "X-Forwarded-") {
+			return false
+		}
+	}
+	return true
+}
+
+func onLoopback(addr string) bool {
+	a, err := netip.ParseAddrPort(addr)
+	return err == nil && a.Addr().Unmap().IsLoopback()
+}
+
+// checkSocketOwner returns an error unless the client's socket belongs to root, to the user uid, or to a member of the group gid.
+func checkSocketOwner(conn net.Conn, uid, gid int) error {
+	if wrapped, ok := conn.(*proxy.Conn); ok {
+		conn = wrapped.NetConn()
+	}
+	socket, ok := conn.(*net.TCPConn)
+	if !ok {
+		return nil // a connection in memory, which only this process can make
+	}
+	owner, err := sockowner.Lookup(proxy.RemoteAddr(socket), socket.LocalAddr().(*net.TCPAddr).AddrPort())
+	if err != nil {
+		return fmt.Errorf("this request needs operator permissions, and the node cannot tell which user sent it (%w): %s. "+
+			"The setting auth.unsigned_admin: loopback accepts all local users", err, adviceSign)
+	}
+	if owner.UID == 0 || owner.UID == uid || owner.InGroup(gid) {
+		return nil
+	}
+	return fmt.Errorf("this request needs operator permissions, but it is unsigned and comes from a process of %s: "+
+		"run the command as root (sudo), as the node's user %s or as a member of the node's group %s; or %s. "+
+		"The setting auth.unsigned_admin: loopback accepts all local users, including proxies",
+		sockowner.UserName(owner.UID), sockowner.UserName(uid), sockowner.GroupName(gid), adviceSign)
+}
