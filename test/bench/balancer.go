@@ -21,6 +21,8 @@ type balancer struct {
 
 const haproxyConfig = `defaults
     mode http
+    option abortonclose
+    option forwardfor
     timeout connect 1s
     timeout client 60s
     timeout server 60s

@@ -1,0 +1,181 @@
+//go:build integration && linux
+
+package proxy
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+func TestRecipesForClients(t *testing.T) {
+	const proxyProtocol = trustProxy + "proxy.protocol: [http, tcp]\n"
+	const passThrough = "HAProxy for TLS and the TCP protocol"
+	for _, row := range []struct {
+		name, page, heading string
+		start               func(*testing.T, *server, string) frontend
+		config              string
+		requireTLS          bool
+	}{
+		{"HAProxy in mode http", "operate/cluster.md", "A balancer", startHAProxy, trustProxy, false},
+		{"HAProxy in mode tcp", "operate/proxy.md", passThrough, startHAProxy, proxyProtocol, false},
+		{"HAProxy with tls.required", "operate/proxy.md", passThrough, startHAProxy, proxyProtocol, true},
+		{"nginx", "operate/proxy.md", "nginx", startNginx, trustProxy, false},
+		{"nginx with tls.required", "operate/proxy.md", "nginx with TLS", startNginx, trustProxy, true},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			t.Parallel()
+			s := startServer(t, row.config, row.requireTLS)
+			front := row.start(t, s, recipe(t, row.page, row.heading))
+			separator := "://"
+			if row.requireTLS {
+				separator = "s://"
+			}
+			web := "http" + separator + front["7670"]
+			endpoints := map[string]string{"http": web}
+			if addr := front["7671"]; addr != "" {
+				endpoints["tcp"] = "tcp" + separator + addr
+			}
+			manager := s.sdk(t, new(host), web)
+			for protocol, endpoint := range endpoints {
+				_, err := manager.CreateQueue(t.Context(), protocol, client.Settings{})
+				require.NoError(t, err)
+				t.Run("poll of a stopped consumer over "+protocol, func(t *testing.T) { checkStoppedConsumer(t, s, endpoint, protocol) })
+				t.Run("client address over "+protocol, func(t *testing.T) { checkClientAddress(t, s, manager, endpoint, protocol) })
+			}
+			t.Run("large batch", func(t *testing.T) { checkLargeBatch(t, manager) })
+			t.Run("console", func(t *testing.T) { checkConsole(t, s, web, "/console/") })
+		})
+	}
+}
+
+func TestRecipeForTheConsole(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, trustProxy, false)
+	front := startNginx(t, s, "server {\nlisten 80;\n"+recipe(t, "guides/console.md", "Settings")+"}")
+	checkConsole(t, s, "http://"+front["80"], "/queues/console/")
+}
+
+// checkStoppedConsumer checks that a message does not go to the long poll of a consumer that has disconnected.
+func checkStoppedConsumer(t *testing.T, s *server, endpoint, queue string) {
+	const wait = 30 * time.Second
+	waitForPolls := func(want float64, limit time.Duration) {
+		require.NoError(t, cluster.Eventually(limit, func() error {
+			metrics, err := s.Metrics()
+			if err == nil && metrics["cmq_polls"] != want {
+				err = fmt.Errorf("the node has %v open polls, not %v", metrics["cmq_polls"], want)
+			}
+			return err
+		}))
+	}
+	consumer := new(host)
+	polling := s.sdk(t, consumer, endpoint).Queue(queue)
+	go polling.Receive(t.Context(), wait)
+	waitForPolls(1, patience)
+	consumer.stop()
+	waitForPolls(0, wait*2/3) // before the poll ends by itself
+
+	q := s.sdk(t, new(host), endpoint).Queue(queue)
+	_, err := q.Send(t.Context(), "for the running consumer")
+	require.NoError(t, err)
+	m, err := q.Receive(t.Context(), wait)
+	require.NoError(t, err)
+	require.EqualValues(t, 1, m.DequeueCount)
+}
+
+func checkClientAddress(t *testing.T, s *server, manager *client.Client, endpoint, queue string) {
+	id, err := s.sdk(t, new(host), endpoint).Queue(queue).Send(t.Context(), "traced")
+	require.NoError(t, err)
+	trace, err := manager.Trace(t.Context(), id)
+	require.NoError(t, err)
+	require.NotEmpty(t, trace.Events)
+	require.Equal(t, clientIP, trace.Events[0].By.Address)
+}
+
+// checkLargeBatch sends a request of more than 1 MiB, the default limit of nginx. Each % takes three bytes in the request.
+func checkLargeBatch(t *testing.T, manager *client.Client) {
+	bodies := make([]string, 8)
+	for i := range bodies {
+		bodies[i] = strings.Repeat("%", 60_000)
+	}
+	_, err := manager.Queue("http").BatchSend(t.Context(), bodies, 0)
+	require.NoError(t, err)
+}
+
+// checkConsole signs in as a browser does without TLS: with the header Origin, but without Sec-Fetch-Site.
+func checkConsole(t *testing.T, s *server, origin, path string) {
+	browser := s.httpClient(t, new(host))
+	jar, err := cookiejar.New(nil)
+	require.NoError(t, err)
+	browser.Jar = jar
+	signIn := func(from string) (int, string) {
+		form := url.Values{"id": {cluster.SecretID}, "secret": {cluster.SecretKey}}
+		return send(t, browser, http.MethodPost, origin+path+"sign-in", form.Encode(), "Origin", from, "Content-Type", "application/x-www-form-urlencoded")
+	}
+	status, _ := signIn("http://other.example.com")
+	require.Equal(t, http.StatusForbidden, status, "a form of another site")
+	status, page := signIn(origin)
+	require.Equal(t, http.StatusOK, status, "the page after signing in")
+	require.Contains(t, page, "sign-out")
+}
+
+const createOperatorKey = `{"do":"create","operator":true}`
+
+func TestRecipeForTheAdminAddress(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, trustProxy, false)
+	proxied := "http://" + startNginx(t, s, recipe(t, "operate/proxy.md", "The admin address"))["8673"]
+	remote := s.httpClient(t, new(host))
+
+	status, text := send(t, remote, http.MethodPost, proxied+"/cluster/keys", createOperatorKey)
+	require.Equal(t, http.StatusForbidden, status, text)
+	status, _ = send(t, remote, http.MethodGet, proxied+"/metrics", "")
+	require.Equal(t, http.StatusOK, status)
+
+	key := strings.Fields(runCommand(t, "key", "create", "--operator", "--admin", s.Admin)) // secret id ID secret key KEY
+	require.Len(t, key, 6)
+	require.Contains(t, runCommand(t, "key", "list", "--admin", proxied, "--operator-id", key[2], "--operator-key", key[5]), key[2])
+}
+
+// A bare proxy_pass adds no header, and sends a loopback address as Host. Only the user of the workers tells it from a local operator.
+func TestBareNginxBeforeTheAdminAddress(t *testing.T) {
+	byOwner := http.StatusForbidden
+	if os.Geteuid() != 0 {
+		byOwner = http.StatusOK // without root, the workers run as the node's user
+	}
+	for name, row := range map[string]struct {
+		config         string
+		proxied, local int
+	}{
+		"default":  {"", byOwner, http.StatusOK},
+		"loopback": {"auth.unsigned_admin: loopback\n", http.StatusOK, http.StatusOK},
+		"off":      {"auth.unsigned_admin: off\n", http.StatusForbidden, http.StatusForbidden},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startServer(t, row.config, false)
+			proxied := "http://" + startNginx(t, s, "server { listen 80; location / { proxy_pass http://127.0.0.1:7673; } }")["80"]
+			status, text := send(t, http.DefaultClient, http.MethodPost, proxied+"/cluster/keys", createOperatorKey)
+			require.Equal(t, row.proxied, status, "through the proxy")
+			if status == http.StatusForbidden {
+				require.Contains(t, text, "--operator-id")
+			}
+			status, text = send(t, http.DefaultClient, http.MethodPost, "http://"+s.Admin+"/cluster/keys", createOperatorKey)
+			require.Equal(t, row.local, status, text)
+			for _, path := range []string{"/metrics", "/readyz", "/debug/state"} {
+				status, text = send(t, http.DefaultClient, http.MethodGet, proxied+path, "")
+				require.Equal(t, http.StatusOK, status, text)
+			}
+		})
+	}
+}
