@@ -101,6 +101,8 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		Zone:         c.Node.Zone,
 		Site:         cmq.SiteID(c.Site.Number),
 		SiteName:     c.Site.Name,
+
+		AvoidSecondCluster: o.cluster == nil, // cmq dev knows all its nodes
 	})
 	if err != nil {
 		o.listeners.close()

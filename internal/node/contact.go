@@ -58,7 +58,7 @@ func (n *Node) watchContact() {
 			n.contact.woke.Store(int64(time.Since(n.contact.born)))
 		}
 		n.leaveSilent()
-		if away := n.reportLostQuorum(); away != n.contact.away.Load() {
+		if away := n.reportLostQuorum() || n.callers.secondCluster.Load(); away != n.contact.away.Load() {
 			n.contact.away.Store(away)
 			n.tcpDoor.SendAway(away)
 			n.contact.tell()

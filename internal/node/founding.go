@@ -98,6 +98,9 @@ func (n *Node) settle() (promised datadir.Number, d founding.Decision) {
 	if d.Step != founding.Found {
 		return self.Promise, d
 	}
+	if why := n.existingCluster(); why != "" {
+		return self.Promise, founding.Decision{Why: why}
+	}
 	plan, err := n.propose()
 	if err != nil {
 		return self.Promise, founding.Decision{Why: err.Error()}

@@ -108,6 +108,8 @@ func (n *Node) giveUp(h *hosted) bool {
 		n.log.Error("the cluster has given up a set before it was there, and this node has queues of it; its replica is kept", "set", h.id, "dir", n.setDir(h.id))
 		return false
 	}
+	n.hosting <- struct{}{}
+	defer func() { <-n.hosting }()
 	n.log.Info("the set goes on without this node; its replica here is removed", "set", h.id)
 	n.sets.remove(h)
 	h.cancel()

@@ -25,6 +25,7 @@ import (
 	"github.com/opencmq/cmq/internal/dispatch"
 	"github.com/opencmq/cmq/internal/dispatch/push"
 	"github.com/opencmq/cmq/internal/dispatch/push/web"
+	"github.com/opencmq/cmq/internal/founding"
 	"github.com/opencmq/cmq/internal/history"
 	"github.com/opencmq/cmq/internal/quota"
 	"github.com/opencmq/cmq/internal/route"
@@ -50,6 +51,13 @@ type Node struct {
 
 	identity  atomic.Pointer[datadir.Identity] // what the directory says of itself
 	promising sync.Mutex                       // held while a node without a cluster agrees to found one
+
+	callers        callers
+	listeningSince time.Duration // when the transport began to accept other nodes, by the monotonic clock
+
+	// hosting is held while a replica is opened or removed, so that a new replica never meets the directory of the old one. It is a channel,
+	// because it is held while the old replica stops.
+	hosting chan struct{}
 
 	expecting chan struct{}         // lock of expected; a channel, because it is held while set 0 is asked and a request must be able to give up
 	expected  map[string]cmq.NodeID // numbers that this node has given to those who are to join, by their peer addresses
@@ -124,7 +132,9 @@ func Start(opt Options) (*Node, error) {
 		opt: opt, fs: opt.FS, clock: opt.Clock, life: rand.Uint64(),
 		board: controller.NewBoard(), sets: newSets(), leads: make(chan struct{}, 1), left: make(chan struct{}, 1), trials: make(chan struct{}, mostTrials),
 		heeded: make(chan struct{}), spoke: make(chan struct{}, 1), reread: make(chan struct{}, 1), expecting: make(chan struct{}, 1),
+		hosting: make(chan struct{}, 1),
 	}
+	n.callers.byID, n.callers.news = map[cmq.NodeID]caller{}, make(chan struct{}, 1)
 	n.vault.ring = opt.Secret
 	n.fill.every = fillSample * opt.Monitor.Interval
 	n.keeper = quota.NewKeeper(n.clock)
@@ -228,16 +238,19 @@ func (n *Node) start() (err error) {
 	if err := n.startMonitoring(); err != nil {
 		return err
 	}
-	switch {
-	case id.Member():
-		err = n.openSets()
-	case len(n.opt.Nodes) == 1:
-		err = n.comeIn()
-	}
-	if err != nil {
-		return err
+	if id.Member() {
+		if err := n.openSets(); err != nil {
+			return err
+		}
 	}
 	n.startTransport()
+	if !id.Member() && len(n.opt.Nodes) == 1 {
+		if promised, d := n.settle(); d.Step != founding.Wait {
+			if _, err := n.enter(promised, d); err != nil {
+				return err
+			}
+		}
+	}
 	n.reconciler = controller.NewReconciler(controller.ReconcilerConfig{Board: n.board, Meta: n.meta, Do: n.do, Clock: n.clock, Logger: n.log})
 	n.wg.Go(func() { n.reconciler.Run(n.ctx) })
 	n.wg.Go(n.belong)
@@ -294,6 +307,7 @@ func (n *Node) belong() {
 	n.wg.Go(n.reportNotes)
 	n.wg.Go(n.followSeals)
 	n.wg.Go(n.followRecovered)
+	n.wg.Go(n.watchForFirstCluster)
 	n.wg.Go(n.followFacts)
 	n.wg.Go(n.sweepAfterForce)
 }

@@ -280,31 +280,42 @@ func (n *Node) openStore(o *opening) (*store.Store, error) {
 // here. They are filled by the others.
 func (n *Node) takeSets() {
 	for n.ctx.Err() == nil {
-		changed := n.board.Changed()
-		var missing []datadir.Held
-		for _, s := range n.meta.Table().Sets() {
-			if holders := s.Holders(); slices.Contains(holders, n.opt.ID) && n.sets.get(s.ID) == nil && len(holders) > 1 {
-				missing = append(missing, datadir.Held{Set: s.ID, Replicas: holders})
-			}
-		}
-		if len(missing) > 0 {
-			list, err := n.prepareSets(missing)
-			for _, o := range list {
-				o.newcomer = n.meta.Table().Set(o.h.id).New(n.opt.ID)
-				n.log.Info("this node has no data of a set that it should have a replica of; it is filled by the others", "set", o.h.id, "new", o.newcomer)
-			}
-			if err := n.host(list, err); err != nil {
-				n.setFailed(missing[0].Set)(err)
-				return
-			}
+		news := []<-chan struct{}{n.board.Changed(), n.sets.changed()}
+		if id, err := n.openMissing(); err != nil {
+			n.setFailed(id)(err)
+			return
 		}
 		again := lastTry
 		if err := n.makeNew(); err != nil {
 			n.log.Debug("a new set could not be made here yet", "err", err)
 			again = firstTry
 		}
-		n.pause(changed, again)
+		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, again)
+		_ = anyOf(ctx, news) // it looks again in any case
+		cancel()
 	}
+}
+
+// openMissing opens the replicas that takeSets is responsible for. With an error it returns the first of their sets.
+func (n *Node) openMissing() (cmq.SetID, error) {
+	n.hosting <- struct{}{}
+	defer func() { <-n.hosting }()
+	table := n.meta.Table()
+	var missing []datadir.Held
+	for _, s := range table.Sets() {
+		if holders := s.Holders(); slices.Contains(holders, n.opt.ID) && n.sets.get(s.ID) == nil && len(holders) > 1 {
+			missing = append(missing, datadir.Held{Set: s.ID, Replicas: holders})
+		}
+	}
+	if len(missing) == 0 {
+		return 0, nil
+	}
+	list, err := n.prepareSets(missing)
+	for _, o := range list {
+		o.newcomer = table.Set(o.h.id).New(n.opt.ID)
+		n.log.Info("this node has no data of a set that it should have a replica of; it is filled by the others", "set", o.h.id, "new", o.newcomer)
+	}
+	return missing[0].Set, n.host(list, err)
 }
 
 // makeNew makes this node's replica of a set that is being made, and says so. Only what the controller names gives the right to begin one: this

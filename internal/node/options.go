@@ -26,6 +26,8 @@ type Options struct {
 	Cluster string     // name of the cluster
 	Nodes   []cmq.Node // where to look for the cluster: all nodes of a new one, or some of an old one; and this one, with the addresses they advertise
 	Join    bool       // never found a cluster: wait for one that is there
+	// AvoidSecondCluster makes the node listen for members of an existing cluster before it creates a new one; see second_cluster.go.
+	AvoidSecondCluster bool
 	// Finalize puts new levels in force by itself, when all nodes know them. A node that is alone does so in any case.
 	Finalize bool
 	// Balance spreads replicas over all nodes, and replaces those of a node that has been away for ReplaceAfter; 0: never. The options of the node

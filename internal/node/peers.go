@@ -21,10 +21,12 @@ func (n *Node) startTransport() {
 		Proof: n.proof, Mode: n.peerMode(), Known: n.identity.Load().SpokeTLS, Spoke: n.spokeTLS,
 		Node: n.opt.ID, Listener: n.opt.Peer, Handler: peerHandler{n}, Asked: n.asked, TooOld: n.outdated, LeftBehind: n.leftBehind, Removed: n.leave,
 		IsRemoved: func(id cmq.NodeID) bool { return n.meta.Table().StateOf(id).Removed }, Dial: n.opt.Dial, Logger: n.log,
+		OtherCluster: n.callers.note,
 	}
 	if n.identity.Load().Member() {
 		cfg.Cluster, cfg.Self, cfg.Former, cfg.Force = n.stamp(), n.self(), n.former(), n.identity.Load().Level
 	}
+	n.listeningSince = n.clock.Mono()
 	n.transport.Store(transport.New(cfg))
 	n.wg.Go(n.keepSpoken)
 	n.spokeTLS() // nobody is known any more if this node is not to speak TLS

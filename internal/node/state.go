@@ -38,7 +38,8 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 			Version: table.Version(), Queues: table.QueueCount(), Topics: table.TopicCount(), Subscriptions: table.SubscriptionCount(),
 			Tasks: len(table.Tasks()),
 		},
-		Nodes: []adminapi.Node{}, Sets: []adminapi.Set{}, Unheeded: n.unheeded(table), Firing: firing(table), FailingChannels: failingChannels(table),
+		Nodes: []adminapi.Node{}, Sets: []adminapi.Set{}, Firing: firing(table), FailingChannels: failingChannels(table),
+		Unheeded: append(n.unheeded(table), n.incompleteNodeList(table)...),
 	}
 	if sealing := n.sealing(table); sealing.Key != "" {
 		out.Sealing = &sealing

@@ -83,6 +83,9 @@ func (t *Transport) attend(conn net.Conn, greeted func()) {
 	}
 	defer t.leave(incomingKey{h.from, h.kind}, w)
 	if err != nil {
+		if own := t.own.Load(); t.cfg.OtherCluster != nil && h.to == t.cfg.Node && h.self.Addr != "" && (own == nil || h.cluster != own.stamp) {
+			t.cfg.OtherCluster(h.from, h.self.Addr, h.cluster)
+		}
 		if t.ctx.Err() == nil {
 			t.refuse(conn.RemoteAddr(), err)
 		}

@@ -50,6 +50,9 @@ type Config struct {
 	Removed   func()
 	// LeftBehind is told, each time, when another node says that the cluster was recovered without this one. May be nil.
 	LeftBehind func()
+	// OtherCluster is told, each time, when a member of a cluster that this node does not belong to tries to connect to it as its peer. It gets
+	// that member's number and address, and the stamp of its cluster. It must return soon. May be nil.
+	OtherCluster func(from cmq.NodeID, addr string, stamp uint64)
 	// Asked answers the question of a node that belongs to no cluster yet, see Ask. Nil: such questions are refused.
 	Asked   func(question []byte) []byte
 	Peers   map[cmq.NodeID][]string // where each may be, as "host:port"; an entry for Node itself is ignored

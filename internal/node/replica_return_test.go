@@ -1,0 +1,69 @@
+package node
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/store"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// slowRemoval is a disk that calls before when the directory of a replica is about to be removed.
+type slowRemoval struct {
+	vfs.FS
+	before func()
+}
+
+func (d slowRemoval) Rename(from, to string) error {
+	if strings.HasSuffix(to, store.LeftSuffix) {
+		d.before()
+	}
+	return d.FS.Rename(from, to)
+}
+
+// A node is given a replica back while it is still removing its old replica of that set.
+func TestReplicaReturnsWhileItIsRemoved(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		removing, goOn := make(chan struct{}), make(chan struct{})
+		options := func(o *Options) {
+			o.Finalize, o.Failed = true, func(err error) { t.Errorf("node %d has failed: %v", o.ID, err) }
+			if o.ID == 3 {
+				o.FS = slowRemoval{o.FS, sync.OnceFunc(func() { close(removing); <-goOn })}
+			}
+		}
+		for _, id := range three {
+			m.start(id, three, options)
+		}
+		m.ready()
+		m.join(4, 1, options)
+		n := m.nodes[1]
+		require.Eventually(t, func() bool { return n.meta.Table().Node(4) != nil && n.meta.Table().Level() == cmq.NewestLevel }, soon, soon/1000)
+		bodies := m.send(n, "orders")
+		set := n.meta.Table().Queue("1", "orders").Shards[0].Set
+		move := func(to ...cmq.NodeID) {
+			require.NoError(t, n.meta.Sync(m.timeout()))
+			require.NoError(t, n.meta.Reshape(m.timeout(), &meta.Reshape{Set: set, Was: n.meta.Table().Set(set).Replicas, Wanted: to}))
+		}
+		move(1, 2, 4)
+		<-removing
+		move(1, 2, 3)
+		pause(t.Context(), 5*time.Second, nil) // the duration of the slow removal
+		close(goOn)
+
+		require.Eventually(t, func() bool { return slices.Equal(n.meta.Table().Set(set).Replicas, three) }, soon, soon/1000)
+		m.everywhere()
+		_, err := m.disks[3].Mount().Stat(n.setDir(set))
+		require.NoError(t, err, "the replica on node 3 has no directory")
+		m.stop(2, 3, 4)
+		m.start(3, three, options)
+		require.Equal(t, bodies, m.receive(n, "orders", len(bodies)))
+	})
+}

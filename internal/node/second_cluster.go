@@ -1,0 +1,158 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/founding"
+)
+
+// A cluster may have nodes that cluster.nodes does not list: the first node of a cluster that has grown lists only itself. With a new disk, that
+// node looks like a new installation. The only sign of its cluster is that the other members keep trying to connect to it. So:
+//
+//   - While the disk is still there, status and doctor tell the operator to complete the list.
+//   - A node listens for such connections before it creates a cluster, and creates none if there are any.
+//   - If they come later, a node that is still alone refuses its clients.
+
+const (
+	// listenBeforeFounding is twice the longest pause between two connection attempts of a member.
+	listenBeforeFounding = 2 * time.Second
+	// maxCallers bounds the memory for callers.
+	maxCallers = 64
+)
+
+// callers are members of a cluster that have tried to connect to this node as their peer, while this node was no member of that cluster.
+type callers struct {
+	mu   sync.Mutex
+	byID map[cmq.NodeID]caller
+
+	news          chan struct{} // has room for one: there is a new caller
+	secondCluster atomic.Bool   // this node has created a cluster, though it belongs to that of the callers
+}
+
+type caller struct {
+	addr    string // its peer address
+	stamp   uint64 // of its cluster
+	cluster string // the name of its cluster; empty: it has not answered the question yet
+}
+
+// note is transport.Config.OtherCluster.
+func (c *callers) note(id cmq.NodeID, addr string, stamp uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old, known := c.byID[id]
+	if known && old.addr == addr && old.stamp == stamp && old.cluster != "" || !known && len(c.byID) >= maxCallers {
+		return
+	}
+	c.byID[id] = caller{addr: addr, stamp: stamp}
+	select {
+	case c.news <- struct{}{}:
+	default:
+	}
+}
+
+// formerPeers lists the callers, except those whose cluster has another name: this node may just have got an address that was once theirs.
+// A caller stays in the list until this node restarts, because its cluster does not cease to exist when it stops.
+func (n *Node) formerPeers() (peers []*cmq.Node) {
+	c := &n.callers
+	c.mu.Lock()
+	all := maps.Clone(c.byID)
+	c.mu.Unlock()
+	for id, one := range all {
+		if one.stamp == n.stamp() { // it has joined this node's cluster
+			continue
+		}
+		peer := &cmq.Node{ID: id, Peer: one.addr}
+		if one.cluster == "" {
+			if answer, err := n.ask(peer, founding.Encode(&founding.Question{From: n.record()})); err == nil {
+				one.cluster = answer.Name
+				c.mu.Lock()
+				c.byID[id] = one
+				c.mu.Unlock()
+			}
+		}
+		if one.cluster == "" || one.cluster == n.opt.Cluster {
+			peers = append(peers, peer)
+		}
+	}
+	return peers
+}
+
+// existingCluster says why this node must not create a cluster; empty: it may.
+func (n *Node) existingCluster() (why string) {
+	if !n.opt.AvoidSecondCluster || n.opt.Peer == nil {
+		return ""
+	}
+	if left := listenBeforeFounding - (n.clock.Mono() - n.listeningSince); left > 0 {
+		n.pause(nil, left)
+	}
+	peers := n.formerPeers()
+	if len(peers) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the data directory is empty, but an existing cluster has this node as node %d. To rejoin that cluster, set %s and restart this node. "+
+		"To create a new cluster instead, first stop the nodes of the existing cluster, then restart this node", n.opt.ID, n.nodesSetting(peers))
+}
+
+// watchForFirstCluster makes a single-node cluster refuse its clients when it turns out to have been created by accident.
+func (n *Node) watchForFirstCluster() {
+	for n.opt.AvoidSecondCluster && len(n.opt.Nodes) == 1 {
+		select {
+		case <-n.callers.news:
+		case <-n.ctx.Done():
+			return
+		}
+		why := ""
+		if len(n.meta.Table().Nodes()) <= 1 {
+			if peers := n.formerPeers(); len(peers) > 0 {
+				why = fmt.Sprintf("this node has created a second cluster: an older cluster of the same name has it as node %d, so it refuses its clients. "+
+					"To read the messages that it has accepted, restart it with peer.addr: off. Then rejoin the older cluster: restart it with an empty "+
+					"data directory and %s. If the older cluster is obsolete, stop its nodes and restart this node", n.opt.ID, n.nodesSetting(peers))
+			}
+		}
+		was := n.callers.secondCluster.Swap(why != "")
+		if was || why != "" {
+			n.health.leave(why)
+		}
+		if !was && why != "" {
+			n.log.Error(why)
+		}
+		n.pause(nil, lastAsk)
+	}
+}
+
+// incompleteNodeList warns if this node would not find its cluster after its disk is replaced.
+func (n *Node) incompleteNodeList(table *meta.Table) []adminapi.Unheeded {
+	if len(n.opt.Nodes) > 1 || len(table.Nodes()) <= 1 {
+		return nil
+	}
+	return []adminapi.Unheeded{{
+		Setting: "cluster.nodes",
+		What:    "cluster.nodes lists no other node; with a new disk, this node cannot find its cluster, and may create a second cluster",
+		Do:      "Set " + n.nodesSetting(table.Nodes()) + " in the configuration of this node, and restart it.",
+	}}
+}
+
+// nodesSetting is the line of configuration that lists the configured nodes and more.
+func (n *Node) nodesSetting(more []*cmq.Node) string {
+	addrs := map[cmq.NodeID]string{}
+	for _, o := range n.opt.Nodes {
+		addrs[o.ID] = o.Peer
+	}
+	for _, o := range more {
+		addrs[o.ID] = o.Peer
+	}
+	var list []string
+	for _, id := range slices.Sorted(maps.Keys(addrs)) {
+		list = append(list, fmt.Sprintf("%d=%s", id, addrs[id]))
+	}
+	return fmt.Sprintf("cluster.nodes: %q", strings.Join(list, ","))
+}

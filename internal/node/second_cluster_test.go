@@ -1,0 +1,125 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// startAlone starts node 1 as cmq server does when cluster.nodes names no other node.
+func (m *inMemory) startAlone(change func(*Options)) *Node {
+	return m.start(1, []cmq.NodeID{1}, func(o *Options) {
+		peer, err := m.net.Listen("node1:7672")
+		require.NoError(m.t, err)
+		o.Peer, o.Balance, o.AvoidSecondCluster = peer, true, true
+		if change != nil {
+			change(o)
+		}
+	})
+}
+
+// grownCluster starts a single node, sends messages, adds two nodes, and returns the bodies of the messages.
+func grownCluster(t *testing.T) (m *inMemory, bodies []string) {
+	m = newInMemory(t)
+	m.startAlone(nil)
+	m.ready()
+	bodies = m.send(m.nodes[1], "orders")
+	require.Empty(t, m.nodes[1].state(m.timeout()).Unheeded)
+	m.join(2, 1, func(o *Options) { o.Balance = true })
+	m.join(3, 1, func(o *Options) { o.Balance = true })
+	m.settled(m.nodes[1], map[cmq.NodeID]int{1: 4, 2: 4, 3: 4})
+	m.ready()
+	return m, bodies
+}
+
+func (m *inMemory) awaitNotReady(n *Node, reason string) {
+	m.t.Helper()
+	require.Eventually(m.t, func() bool {
+		return slices.ContainsFunc(n.readyChecks(), func(c check) bool { return c.err != nil && strings.Contains(c.err.Error(), reason) })
+	}, soon, soon/100)
+}
+
+func TestGrownClusterWarnsThatFirstNodeListsNoOthers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, _ := grownCluster(t)
+		require.Contains(t, fmt.Sprint(m.nodes[1].state(m.timeout()).Unheeded), `cluster.nodes: "1=node1:7672,2=node2:7672,3=node3:7672"`)
+		require.Empty(t, m.nodes[2].state(m.timeout()).Unheeded)
+	})
+}
+
+func TestFirstNodeWithNewDiskCreatesNoSecondCluster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, bodies := grownCluster(t)
+		m.stop(1)
+		m.empty(1)
+		pause(t.Context(), time.Minute, nil) // the others now dial at their slowest rate
+		n := m.startAlone(nil)
+		require.False(t, n.identity.Load().Member(), "it has created a cluster")
+		m.stop(2, 3)
+		pause(t.Context(), time.Minute, nil)
+		require.False(t, n.identity.Load().Member(), "it has created a cluster after the others went away")
+		require.Contains(t, n.Waits(), `cluster.nodes: "1=node1:7672,2=node2:7672,3=node3:7672"`)
+
+		m.stop(1)
+		m.join(2, 1, func(*Options) {})
+		m.join(3, 1, func(*Options) {})
+		m.start(1, []cmq.NodeID{1, 2, 3}, func(o *Options) { o.AvoidSecondCluster = true })
+		m.ready()
+		require.Equal(t, bodies, m.receive(m.nodes[1], "orders", len(bodies)))
+	})
+}
+
+// While all other nodes are stopped, node 1 cannot know of them. It must stop serving its new cluster when they return.
+func TestSecondClusterStopsServingWhenTheFirstReturns(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, _ := grownCluster(t)
+		m.stop(1, 2, 3)
+		m.empty(1)
+		n := m.startAlone(nil)
+		m.ready()
+		m.join(2, 1, func(*Options) {})
+		m.awaitNotReady(n, "this node has created a second cluster")
+		require.Eventually(t, n.contact.away.Load, soon, soon/100, "clients are refused")
+	})
+}
+
+// The address of a node may be reused for a cluster that has nothing to do with the old one.
+func TestClusterOfAnotherNameDoesNotKeepANodeFromStarting(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, _ := grownCluster(t)
+		m.stop(1)
+		m.empty(1)
+		n := m.startAlone(func(o *Options) { o.Cluster = "other" })
+		pause(t.Context(), time.Minute, nil)
+		require.NoError(t, n.Ready(m.timeout()))
+		require.Len(t, m.send(n, "orders"), 20)
+	})
+}
+
+// Three founders with new disks look like a new cluster to each other, but a fourth node still has data.
+func TestAllFoundersWithNewDisksCreateNoSecondCluster(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		server := func(o *Options) { o.AvoidSecondCluster = true }
+		for _, id := range three {
+			m.start(id, three, server)
+		}
+		m.ready()
+		fourth := m.join(4, 1, server)
+		require.Eventually(t, func() bool { return len(fourth.meta.Table().Nodes()) == 4 }, soon, soon/100)
+		m.stop(three...)
+		m.empty(three...)
+		for _, id := range three {
+			m.start(id, three, server)
+		}
+		pause(t.Context(), time.Minute, nil)
+		require.False(t, m.nodes[1].identity.Load().Member(), "they have created a cluster")
+		require.Contains(t, m.nodes[1].Waits(), "4=node4:7672")
+	})
+}
