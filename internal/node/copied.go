@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/clock"
@@ -50,6 +51,9 @@ func (n *Node) serveCopied(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(n.copied.json()) // the reader may have gone
 }
 
+// copiedLimit is how long a node may take to say how far its copy is.
+const copiedLimit = time.Second
+
 // addCopied asks the node that makes a copy how far that is. If it does not say, nothing is added.
 func (n *Node) addCopied(ctx context.Context, r *adminapi.Relocation) {
 	if r == nil || !r.Copies() || r.From[0].Leader == 0 {
@@ -57,7 +61,7 @@ func (n *Node) addCopied(ctx context.Context, r *adminapi.Relocation) {
 	}
 	text := n.copied.json()
 	if carrier := r.From[0].Leader; carrier != n.opt.ID {
-		ctx, cancel := clock.WithTimeout(ctx, n.clock, nowLimit)
+		ctx, cancel := clock.WithTimeout(ctx, n.clock, copiedLimit)
 		defer cancel()
 		_, text, _ = n.askAdmin(ctx, carrier, adminapi.CopiedPath)
 	}

@@ -8,17 +8,13 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
-	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/set"
-	"github.com/opencmq/cmq/internal/set/transport"
 )
 
 // serveNodes serves adminapi.NodesPath.
@@ -45,6 +41,10 @@ func (n *Node) serveNodes(w http.ResponseWriter, r *http.Request, body []byte) {
 			planned = func(t *meta.Table) *controller.Situation { return drained(n.situation(t), &change) }
 		} else if err == nil {
 			err = n.changeNode(ctx, &change)
+			if errors.Is(err, cmq.ErrMembers) || errors.Is(err, cmq.ErrParameters) { // the check above has seen an older table
+				err = cmp.Or(n.current(ctx), n.mayChangeNode(&change),
+					refusef(http.StatusConflict, "node %d was not changed, because replicas or nodes were being changed at the same time; try again", change.Node))
+			}
 		}
 	}
 	if err != nil {
@@ -57,9 +57,9 @@ func (n *Node) serveNodes(w http.ResponseWriter, r *http.Request, body []byte) {
 	}
 	if r.URL.Query().Has(adminapi.Copies) {
 		list.Copies = map[cmq.SetID]int{}
+		states := n.askStates(ctx, n.meta.Table())
 		for _, s := range n.meta.Table().Sets() {
-			_, whole, _ := n.whoIsWhole(ctx, s.ID) // without a leader nobody is
-			list.Copies[s.ID] = len(whole)
+			list.Copies[s.ID] = states.copies(s.ID)
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -139,6 +139,8 @@ func (n *Node) mayChangeNode(c *adminapi.NodeChange) error {
 		return refuse(http.StatusConflict, "nodes can come and go from level %d on, and level %d is in force; when all nodes are upgraded: cmq cluster version --finalize", cmq.ChangesMembers, table.Level())
 	case !slices.Contains([]string{"drain", "keep", "remove"}, c.Do):
 		return refuse(http.StatusBadRequest, "nobody knows how to %q a node; add, drain, keep or remove", c.Do)
+	case table.StateOf(c.Node).Removed:
+		return refuse(http.StatusNotFound, "the cluster has no node %d: it was removed already", c.Node)
 	case table.Node(c.Node) == nil:
 		return refuse(http.StatusNotFound, "the cluster has no node %d", c.Node)
 	case c.Do == "remove":
@@ -162,7 +164,8 @@ func (n *Node) mayChangeNode(c *adminapi.NodeChange) error {
 	case c.Heir != 0 && !n.answers(c.Heir):
 		return refuse(http.StatusConflict, "node %d, which is to take the replicas of node %d, does not answer; start it first", c.Heir, c.Node)
 	}
-	if state := table.StateOf(c.Node); state.Draining && state.Heir != c.Heir && !c.Try {
+	// A drain whose target node does not answer can be given another target.
+	if state := table.StateOf(c.Node); state.Draining && state.Heir != c.Heir && !c.Try && (state.Heir == 0 || n.answers(state.Heir)) {
 		return refuse(http.StatusConflict, "node %d is drained already, to %s; end that first: cmq node keep %d", c.Node, heirName(state.Heir), c.Node)
 	}
 	if err := n.mayDrain(table, c); err != nil {
@@ -290,71 +293,6 @@ func (n *Node) expect(ctx context.Context, c *adminapi.NodeChange) error {
 	}
 }
 
-// mostBehind is how many entries a replica may lack and still count as one that has everything within a moment.
-const mostBehind = 1000
-
-// serveCanStop serves adminapi.CanStopPath.
-func (n *Node) serveCanStop(w http.ResponseWriter, r *http.Request) {
-	id, err := strconv.ParseUint(r.URL.Query().Get("node"), 10, 16)
-	if err != nil {
-		http.Error(w, "which node? "+adminapi.CanStopPath+"?node=1", http.StatusBadRequest)
-		return
-	}
-	ctx, cancel := requestContext(r, setLimit)
-	defer cancel()
-	switch why, err := n.canStop(ctx, cmq.NodeID(id)); {
-	case err != nil:
-		http.Error(w, err.Error(), statusOf(err))
-	case why != "":
-		http.Error(w, why, http.StatusConflict)
-	default:
-		fmt.Fprintf(w, "node %d can stop\n", id)
-	}
-}
-
-// canStop says why a node should not stop now; empty: it can.
-func (n *Node) canStop(ctx context.Context, id cmq.NodeID) (why string, err error) {
-	if err := n.current(ctx); err != nil {
-		return "", err
-	}
-	table := n.meta.Table()
-	if table.Level() < cmq.ChangesMembers {
-		return "", &refused{http.StatusConflict, "this can be asked when all nodes are upgraded: cmq cluster version --finalize"}
-	}
-	if table.Node(id) == nil {
-		return "", &refused{http.StatusNotFound, fmt.Sprintf("the cluster has no node %d", id)}
-	}
-	silent := map[cmq.NodeID]bool{id: true} // it does not count
-	for _, o := range table.Nodes() {
-		silent[o.ID] = o.ID == id || o.ID != n.opt.ID && !n.answersNow(ctx, o.ID)
-	}
-	for _, s := range table.Sets() {
-		if !s.MayVote(id) {
-			continue
-		}
-		voters, whole, err := n.whoIsWhole(ctx, s.ID)
-		if err != nil {
-			return fmt.Sprintf("set %d has no leader that says who has its data", s.ID), nil
-		}
-		others := len(slices.DeleteFunc(whole, func(o cmq.NodeID) bool { return silent[o] }))
-		if 2*others <= voters {
-			return fmt.Sprintf("set %d would have no majority: without node %d, %d of its %d replicas are there and have everything", s.ID, id, others, voters), nil
-		}
-	}
-	return "", nil
-}
-
-// nowLimit is how long a node may take to say that it is there.
-const nowLimit = time.Second
-
-// answersNow asks another node. What is known of one that was killed a moment ago is still good.
-func (n *Node) answersNow(ctx context.Context, id cmq.NodeID) bool {
-	ctx, cancel := clock.WithTimeout(ctx, n.clock, nowLimit)
-	defer cancel()
-	_, _, err := n.askAdmin(ctx, id, "/livez")
-	return err == nil || errors.As(err, new(*transport.HandlerError))
-}
-
 // current gets the newest table, or says what it means that there is none.
 func (n *Node) current(ctx context.Context) error {
 	if err := n.meta.Sync(ctx); err != nil {
@@ -364,24 +302,7 @@ func (n *Node) current(ctx context.Context) error {
 	return nil
 }
 
-// whoIsWhole asks the leader of a set how many replicas vote, and which of them are there and have everything.
-func (n *Node) whoIsWhole(ctx context.Context, id cmq.SetID) (voters int, whole []cmq.NodeID, err error) {
-	reply, err := n.do(ctx, id, cmq.Request{Call: &cmq.ListReplicas{}})
-	if err != nil {
-		return 0, nil, err
-	}
-	for _, r := range cmq.ReadReplicas(reply.Numbers) {
-		if r.Votes {
-			voters++
-			if r.Present && r.Behind <= mostBehind {
-				whole = append(whole, r.Node)
-			}
-		}
-	}
-	return voters, whole, nil
-}
-
-// listReplicas answers how the replicas of a set stand.
+// listReplicas lists the replicas of a set as its leader sees them. Nodes of release 0.2.0 ask for this.
 func (n *Node) listReplicas(h *hosted, done func(*cmq.Reply, error)) {
 	if !h.host.Exec(func(now set.Now) {
 		if !h.replica.Leading() {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -119,10 +120,32 @@ func startUpgrade(t *testing.T, from *release, config string) *upgrade {
 func (u *upgrade) restart(binary string, nodes ...*cluster.Node) {
 	u.t.Helper()
 	for _, n := range nodes {
+		u.canStop(n, "")
 		stop(u.t, u.c, n)
 		start(u.c, n, binary)
 		u.load.sameStates()
 	}
+}
+
+// canStop asks an upgraded node, if one runs, whether n can stop. It waits for yes, or for a refusal with this reason.
+func (u *upgrade) canStop(n *cluster.Node, reason string) {
+	u.t.Helper()
+	i := slices.IndexFunc(u.c.Nodes, func(o *cluster.Node) bool { return o.Binary == u.this && o.Pid() != 0 })
+	if i < 0 {
+		return
+	}
+	eventually(u.t, func() error {
+		_, err := command(u.this, "node", "can-stop", fmt.Sprint(n.ID), "--admin", u.c.Nodes[i].Admin)
+		switch {
+		case reason == "":
+			return err
+		case err == nil:
+			return cluster.Final(fmt.Errorf("node %d can stop, though %s", n.ID, reason))
+		case strings.Contains(err.Error(), reason):
+			return nil
+		}
+		return err
+	})
 }
 
 // finalizeIsRefused asks a node to finalize until the node refuses for this reason. It may give others first, while it finds out which nodes run.
@@ -153,6 +176,7 @@ func (u *upgrade) goBack(n *cluster.Node) {
 func (u *upgrade) goForward(n *cluster.Node) {
 	stop(u.t, u.c, n)
 	u.finalizeIsRefused(u.c.Nodes[0], fmt.Sprintf("node %d cannot be reached: start it", n.ID))
+	u.canStop(u.c.Nodes[0], fmt.Sprintf("node %d does not answer", n.ID))
 	start(u.c, n, u.this)
 }
 

@@ -13,7 +13,7 @@ const Balanced = "balanced"
 // Copies is a parameter of NodesPath: the answer has Copies too, for which the leader of each set is asked.
 const Copies = "copies"
 
-// CanStopPath answers 200 if the node with the number in the parameter node can stop without a set losing its majority, else 409 with a line
+// CanStopPath answers 200 if the node with the number in the parameter node can stop while sends and receives go on, else 409 with a line
 // that says why not: for a hook that runs before a process is stopped.
 const CanStopPath = "/cluster/can-stop"
 

@@ -1,0 +1,127 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// serveCanStop serves adminapi.CanStopPath.
+func (n *Node) serveCanStop(w http.ResponseWriter, r *http.Request) {
+	id, err := strconv.ParseUint(r.URL.Query().Get("node"), 10, 16)
+	if err != nil {
+		http.Error(w, "the parameter node must be the number of a node, as in "+adminapi.CanStopPath+"?node=1", http.StatusBadRequest)
+		return
+	}
+	switch why, err := n.canStop(r, cmq.NodeID(id)); {
+	case err != nil:
+		http.Error(w, err.Error(), statusOf(err))
+	case why != "":
+		http.Error(w, fmt.Sprintf("node %d cannot stop now: %s", id, why), http.StatusConflict)
+	default:
+		fmt.Fprintf(w, "node %d can stop\n", id)
+	}
+}
+
+// canStop says why sends or receives would be refused if a node stopped now; empty: they would go on.
+func (n *Node) canStop(r *http.Request, id cmq.NodeID) (why string, err error) {
+	ctx, cancel := requestContext(r, setLimit)
+	defer cancel()
+	if err := n.current(ctx); err != nil {
+		return "", err
+	}
+	table := n.meta.Table()
+	if table.Node(id) == nil {
+		return "", refusef(http.StatusNotFound, "the cluster has no node %d", id)
+	}
+	states := n.statesWithLeaders(ctx, r, table)
+	for _, s := range table.Sets() {
+		if !s.MayVote(id) {
+			continue
+		}
+		leader := states.leader(s.ID)
+		if leader == nil {
+			return strings.Join(append([]string{fmt.Sprintf("set %d has no leader that answers", s.ID)}, states.silent(s.Replicas)...), "; "), nil
+		}
+		// While the members of a set change, it needs a majority of the new voters and a majority of the old ones.
+		for _, voters := range [][]cmq.NodeID{leader.Voters, s.Replicas} {
+			if why := states.lacksMajority(leader, voters, id); why != "" {
+				return why, nil
+			}
+		}
+	}
+	return "", nil
+}
+
+// statesWithLeaders gets the states of all nodes. During an election it asks again, until patience ends.
+func (n *Node) statesWithLeaders(patience context.Context, r *http.Request, table *meta.Table) *nodeStates {
+	for {
+		ctx, cancel := requestContext(r, liveLimit)
+		states := n.askStates(ctx, table)
+		cancel()
+		if patience.Err() != nil || !slices.ContainsFunc(table.Sets(), func(s *cmq.Set) bool { return states.leader(s.ID) == nil }) {
+			return states
+		}
+		pause(patience, 200*time.Millisecond, nil)
+	}
+}
+
+// lacksMajority says why the voters of a set could not store new messages without one node; empty: they could.
+func (s *nodeStates) lacksMajority(leader *adminapi.Set, voters []cmq.NodeID, without cmq.NodeID) string {
+	var able []cmq.NodeID
+	var problems []string
+	for _, id := range voters {
+		if id == without {
+			continue
+		}
+		if problem := s.cannotStore(id, leader); problem != "" {
+			problems = append(problems, problem)
+		} else {
+			able = append(able, id)
+		}
+	}
+	majority := len(voters)/2 + 1
+	if len(able) < majority {
+		why := fmt.Sprintf("set %d needs %d of its %d replicas, and %d would be left", leader.Set, majority, len(voters), len(able))
+		return strings.Join(append([]string{why}, problems...), "; ")
+	}
+	for _, candidate := range able {
+		reached := slices.DeleteFunc(slices.Clone(able), func(id cmq.NodeID) bool { return !s.reaches(candidate, id) })
+		if len(reached) >= majority {
+			return ""
+		}
+	}
+	return fmt.Sprintf("the other nodes of set %d cannot reach each other; cmq cluster status shows which connections are missing", leader.Set)
+}
+
+// cannotStore says why the replica on a node would not acknowledge a new message; empty: it would.
+func (s *nodeStates) cannotStore(id cmq.NodeID, leader *adminapi.Set) string {
+	if why := s.incomplete(id, leader); why != "" {
+		return why
+	}
+	state := s.byNode[id]
+	disk := &state.Disk
+	switch {
+	case state.Stopping:
+		return fmt.Sprintf("node %d is stopping", id)
+	case disk.Free < disk.Soft, disk.Inodes > 0 && disk.FreeInodes < disk.SoftInodes,
+		slices.ContainsFunc(leader.Replicas, func(r adminapi.Replica) bool { return r.Node == id && r.Full > 0 }):
+		return fmt.Sprintf("the disk of node %d is full", id)
+	}
+	return ""
+}
+
+// reaches reports whether a node gets answers from another node. Release 0.1.0 does not tell, so it counts as connected.
+func (s *nodeStates) reaches(from, to cmq.NodeID) bool {
+	return !slices.ContainsFunc(s.byNode[from].Nodes, func(o adminapi.Node) bool {
+		return o.ID == to && o.Quiet != nil && *o.Quiet >= upWithin.Milliseconds()
+	})
+}

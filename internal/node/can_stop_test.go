@@ -1,0 +1,131 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// awaitCanStop asks node 1 whether a node can stop, until the answer has this status and contains this text.
+func (m *inMemory) awaitCanStop(id cmq.NodeID, status int, text string) {
+	m.t.Helper()
+	w := httptest.NewRecorder()
+	for end := time.Now().Add(soon); time.Now().Before(end); pause(m.t.Context(), 100*time.Millisecond, nil) {
+		w = httptest.NewRecorder()
+		m.nodes[1].serveCanStop(w, httptest.NewRequest(http.MethodGet, fmt.Sprintf("%s?node=%d", adminapi.CanStopPath, id), nil))
+		if w.Code == status && strings.Contains(w.Body.String(), text) {
+			return
+		}
+	}
+	m.t.Fatalf("can node %d stop? The answer is %d %s; want %d %s", id, w.Code, w.Body, status, text)
+}
+
+// notTo makes a node unable to connect to another node.
+func (m *inMemory) notTo(other cmq.NodeID) func(*Options) {
+	return func(o *Options) {
+		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if addr == fmt.Sprintf("node%d:7672", other) {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return m.net.Dial(ctx, network, addr)
+		}
+	}
+}
+
+// noReplicaDirs is a disk on which the creation of a replica's directory waits until release is closed.
+type noReplicaDirs struct {
+	vfs.FS
+	release <-chan struct{}
+}
+
+func (d noReplicaDirs) Stat(name string) (vfs.Info, error) {
+	if strings.Contains(name, "set-") {
+		<-d.release
+	}
+	return d.FS.Stat(name)
+}
+
+func TestCanStop(t *testing.T) {
+	three := []cmq.NodeID{1, 2, 3}
+	for name, test := range map[string]func(*inMemory){
+		"another node is stopped": func(m *inMemory) {
+			m.stop(3)
+			m.awaitCanStop(2, http.StatusConflict, "node 3 does not answer")
+			m.awaitCanStop(3, http.StatusOK, "node 3 can stop")
+		},
+		"another node is stopping": func(m *inMemory) {
+			m.nodes[3].health.drain()
+			m.awaitCanStop(2, http.StatusConflict, "node 3 is stopping")
+		},
+		"the disk of another node is full": func(m *inMemory) {
+			m.stop(3)
+			m.start(3, three, func(o *Options) { o.Storage.SoftFree, o.Storage.HardFree = 1<<62, 1 })
+			m.ready()
+			m.awaitCanStop(2, http.StatusConflict, "the disk of node 3 is full")
+			m.awaitCanStop(3, http.StatusOK, "node 3 can stop")
+		},
+		"another node has a new disk": func(m *inMemory) {
+			m.stop(3)
+			m.empty(3)
+			release := make(chan struct{})
+			func() {
+				defer close(release)
+				m.start(3, three, func(o *Options) { o.FS = noReplicaDirs{o.FS, release} })
+				m.awaitCanStop(2, http.StatusConflict, "the replica on node 3 is not complete")
+			}()
+			m.awaitCanStop(2, http.StatusOK, "node 2 can stop")
+		},
+		"the other nodes cannot reach each other": func(m *inMemory) {
+			m.stop(2, 3)
+			m.start(2, three, m.notTo(3))
+			m.start(3, three, m.notTo(2))
+			m.awaitCanStop(1, http.StatusConflict, "cannot reach each other")
+			m.awaitCanStop(2, http.StatusOK, "node 2 can stop")
+		},
+		"the node does not exist": func(m *inMemory) { m.awaitCanStop(9, http.StatusNotFound, "the cluster has no node 9") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				m := newInMemory(t)
+				for _, id := range three {
+					m.start(id, three, func(o *Options) { o.Finalize = true })
+				}
+				m.ready()
+				m.awaitCanStop(2, http.StatusOK, "node 2 can stop")
+				test(m)
+			})
+		})
+	}
+}
+
+// Nodes of release 0.2.0 ask the leader of each set for its replicas to answer can-stop.
+func TestLeaderListsReplicasForRelease02(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, func(o *Options) { o.Finalize = true })
+		}
+		m.ready()
+		m.stop(3)
+		require.Eventually(t, func() bool {
+			reply, err := m.nodes[2].do(m.timeout(), 1, cmq.Request{Call: &cmq.ListReplicas{}})
+			if err != nil {
+				return false
+			}
+			list := cmq.ReadReplicas(reply.Numbers)
+			return len(list) == 3 && list[0].Present && list[1].Present && !list[2].Present && list[2].Votes
+		}, soon, soon/100)
+	})
+}

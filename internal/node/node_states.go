@@ -1,0 +1,151 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+const (
+	// mostBehind is how many entries a replica may lack and still count as complete.
+	mostBehind = 1000
+	// maxStateBytes bounds the state of a node that is read over HTTP.
+	maxStateBytes = 64 << 20
+)
+
+// nodeStates are the states that the nodes of the cluster reported at about the same time. Every release reports its state, so they are
+// available during an upgrade too.
+type nodeStates struct {
+	byNode  map[cmq.NodeID]*adminapi.State
+	missing map[cmq.NodeID]error // why a node has reported none
+}
+
+// askStates asks all nodes at once.
+func (n *Node) askStates(ctx context.Context, table *meta.Table) *nodeStates {
+	states := &nodeStates{byNode: map[cmq.NodeID]*adminapi.State{}, missing: map[cmq.NodeID]error{}}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, o := range table.Nodes() {
+		wg.Go(func() {
+			state, err := n.askState(ctx, o)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				states.missing[o.ID] = err
+			} else {
+				states.byNode[o.ID] = state
+			}
+		})
+	}
+	wg.Wait()
+	return states
+}
+
+func (n *Node) askState(ctx context.Context, o *cmq.Node) (*adminapi.State, error) {
+	switch {
+	case o.ID == n.opt.ID:
+		return new(n.state(ctx)), nil
+	case !n.answers(o.ID):
+	case n.knows(o.ID).Level == cmq.FirstLevel:
+		return n.askStateOverHTTP(ctx, o)
+	default:
+		state := new(adminapi.State)
+		if status, body, err := n.askAdmin(ctx, o.ID, adminapi.StatePath); err == nil && status == http.StatusOK && json.Unmarshal(body, state) == nil {
+			return state, nil
+		}
+	}
+	return nil, fmt.Errorf("node %d does not answer", o.ID)
+}
+
+// askStateOverHTTP asks a node of release 0.1.0, which reports its state only at its admin address.
+func (n *Node) askStateOverHTTP(ctx context.Context, o *cmq.Node) (*adminapi.State, error) {
+	unknown := fmt.Errorf("node %d runs cmq 0.1.0, and its admin address (%q) cannot be reached from node %d; check /readyz on that node instead", o.ID, o.Admin, n.opt.ID)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+o.Admin+adminapi.StatePath, nil)
+	if err != nil {
+		return nil, unknown
+	}
+	response, err := (&http.Transport{DialContext: n.opt.Dial, DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return nil, unknown
+	}
+	defer response.Body.Close()
+	state := new(adminapi.State)
+	err = json.NewDecoder(io.LimitReader(response.Body, maxStateBytes)).Decode(state)
+	if err != nil || state.Node != o.ID || state.Cluster != n.opt.Cluster { // a loopback address leads to another node
+		return nil, unknown
+	}
+	return state, nil
+}
+
+// silent says which of the nodes have reported no state, and why.
+func (s *nodeStates) silent(nodes []cmq.NodeID) (reasons []string) {
+	for _, id := range nodes {
+		if err := s.missing[id]; err != nil {
+			reasons = append(reasons, err.Error())
+		}
+	}
+	return reasons
+}
+
+// replica is the replica of a set on a node; nil: the node has none, or has not answered.
+func (s *nodeStates) replica(node cmq.NodeID, set cmq.SetID) *adminapi.Set {
+	if state := s.byNode[node]; state != nil {
+		if i := slices.IndexFunc(state.Sets, func(r adminapi.Set) bool { return r.Set == set }); i >= 0 {
+			return &state.Sets[i]
+		}
+	}
+	return nil
+}
+
+// leader is the replica that leads a set; nil: there is none.
+func (s *nodeStates) leader(set cmq.SetID) (leader *adminapi.Set) {
+	for node := range s.byNode {
+		if r := s.replica(node, set); r != nil && r.Leading && !r.Hangs && (leader == nil || r.Term > leader.Term) {
+			leader = r
+		}
+	}
+	return leader
+}
+
+// incomplete says why a node does not count as having all data of the leader's set; empty: it has them.
+func (s *nodeStates) incomplete(node cmq.NodeID, leader *adminapi.Set) string {
+	r := s.replica(node, leader.Set)
+	switch {
+	case s.missing[node] != nil:
+		return s.missing[node].Error()
+	case r == leader:
+		return ""
+	case r != nil && r.Hangs:
+		return fmt.Sprintf("the replica on node %d does not respond", node)
+	case r == nil, r.Repair != nil, r.Fetching,
+		!slices.ContainsFunc(leader.Replicas, func(o adminapi.Replica) bool {
+			return o.Node == node && o.Match > 0 && o.Match+mostBehind >= leader.Last
+		}):
+		return fmt.Sprintf("the replica on node %d is not complete", node)
+	case r.Leader == 0:
+		return fmt.Sprintf("node %d has no contact with the leader", node)
+	}
+	return ""
+}
+
+// copies counts the complete replicas of a set. Without a leader, no replica is known to be complete.
+func (s *nodeStates) copies(set cmq.SetID) (count int) {
+	leader := s.leader(set)
+	if leader == nil {
+		return 0
+	}
+	for _, node := range leader.Voters {
+		if s.incomplete(node, leader) == "" {
+			count++
+		}
+	}
+	return count
+}
