@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -197,7 +198,7 @@ func (a *app) nodeDrain() *cobra.Command {
 	o := a.operatorFlags(cmd)
 	change := adminapi.NodeChange{Do: "drain"}
 	to := cmd.Flags().Uint16("to", 0, "node that gets the replicas; else those with the fewest")
-	cmd.Flags().BoolVar(&change.Force, "force", false, "also if too few nodes are left for as many replicas as now")
+	cmd.Flags().BoolVar(&change.Force, "force", false, "drain even if sets are left with fewer replicas, because there are too few other nodes")
 	cmd.Flags().BoolVar(&change.Try, "dry-run", false, "only show what would move where, how much that is, and what must not fail meanwhile")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		change.Heir = cmq.NodeID(*to)
@@ -237,43 +238,6 @@ func (a *app) nodeChange(do, short, done string) *cobra.Command {
 	return cmd
 }
 
-func (a *app) nodeReplace() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "replace OLD NEW", Short: "give the replicas of a node to another one, and remove it", Args: exactly("OLD", "NEW"),
-		Long: "Drains the old node to the new one, waits until that has everything, and takes the old one out of the cluster. The new node has\n" +
-			"joined before: cmq node add says how. If this command is ended, the cluster goes on; then remove the old node by hand.\n\n" +
-			"A machine that is lost is replaced in the same way. One that only gets an empty disk keeps its number and fills itself.",
-	}
-	o := a.operatorFlags(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		old, err := nodeNumber(args[0])
-		if err != nil {
-			return err
-		}
-		heir, err := nodeNumber(args[1])
-		if err != nil {
-			return err
-		}
-		nodes, err := o.askNodes(cmd.Context(), &adminapi.NodeChange{Do: "drain", Node: old, Heir: heir, Force: true})
-		if err == nil {
-			fmt.Fprintf(a.stderr, "cmq: node %d gives its replicas to node %d. That goes on if this command is ended; cmq node status shows how far it is, cmq node keep %d ends it\n", old, heir, old)
-		}
-		for err == nil && slices.ContainsFunc(nodes.Nodes, func(n adminapi.Member) bool { return n.Node == old && len(n.Sets) > 0 }) {
-			if err = movesRest(cmd.Context()); err == nil {
-				nodes, err = o.askNodes(cmd.Context(), nil)
-			}
-		}
-		if err != nil {
-			return err
-		}
-		if _, err := o.askNodes(cmd.Context(), &adminapi.NodeChange{Do: "remove", Node: old}); err != nil {
-			return err
-		}
-		return a.show(map[string]cmq.NodeID{"removed": old, "replacedBy": heir}, nil, [][]string{{"removed", fmt.Sprint(old)}, {"replaced by", fmt.Sprint(heir)}})
-	}
-	return cmd
-}
-
 func (a *app) nodeAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "add HOST:PORT", Short: "print the configuration of a node that is to join", Args: exactly("HOST:PORT"),
@@ -309,6 +273,9 @@ func (a *app) nodeAdd() *cobra.Command {
 			fmt.Fprintf(&text, "%s:\n  addr: %q\n", door, net.JoinHostPort(host, []string{"7670", "7671"}[i]))
 		}
 		fmt.Fprintf(&text, "admin:\n  addr: %q   # only operators and monitoring should reach it\n", net.JoinHostPort(host, "7673"))
+		if len(nodes.Nodes) == 1 {
+			fmt.Fprintf(a.stderr, "cmq: also list the new nodes in cluster.nodes of node %d; otherwise that node cannot find its cluster after its disk is replaced\n", nodes.Nodes[0].Node)
+		}
 		if a.output == "json" {
 			return a.show(joining, nil, nil)
 		}
@@ -320,9 +287,11 @@ func (a *app) nodeAdd() *cobra.Command {
 
 func (a *app) nodeCanStop() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "can-stop NODE", Short: "say whether a node can stop without anybody being refused", Args: exactly("NODE"),
-		Long: "Asks whether each set that the node has a replica of keeps its majority without it. The exit code is 0 if so, and 1 if not. The admin\n" +
-			"address answers the same at " + adminapi.CanStopPath + "?node=NODE with the status 200 or 409, for a hook before a process is stopped.",
+		Use: "can-stop NODE", Short: "check that sends and receives go on if a node stops", Args: exactly("NODE"),
+		Long: "Checks that each set of the node keeps a majority of replicas without it. A replica counts if its node answers, is not stopping, has\n" +
+			"all data and free disk space, and reaches the others. The exit code is 0 if the node can stop. Otherwise it is 1, with the reason.\n\n" +
+			"It also works during an upgrade. It reserves nothing: stop one node at a time. For a hook that runs before a process is stopped,\n" +
+			"the admin address answers at " + adminapi.CanStopPath + "?node=NODE with the status 200 or 409.",
 	}
 	o := a.operatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -350,6 +319,9 @@ func nodeNumber(text string) (cmq.NodeID, error) {
 	return cmq.NodeID(n), nil
 }
 
+// errNeedsForce ends the refusal of a drain that would leave fewer replicas.
+var errNeedsForce = errors.New("or say --force")
+
 // askNodes asks for the nodes, or changes one first.
 func (o *operator) askNodes(ctx context.Context, change *adminapi.NodeChange) (*adminapi.Nodes, error) {
 	return o.askNodesAt(ctx, adminapi.NodesPath, change)
@@ -368,7 +340,7 @@ func (o *operator) askNodesAt(ctx context.Context, path string, change *adminapi
 	case err != nil:
 		return nil, err
 	case status == http.StatusPreconditionRequired:
-		return nil, fmt.Errorf("%w; or say --force", o.refusal(status, answer))
+		return nil, fmt.Errorf("%w; %w", o.refusal(status, answer), errNeedsForce)
 	case status != http.StatusOK:
 		return nil, o.refusal(status, answer)
 	}

@@ -77,9 +77,11 @@ func (s *Situation) NextMove() *Move {
 
 // Plan lists the moves that follow each other if nothing else happens, and how it is then.
 func (s *Situation) Plan() (moves []Move, next *Situation) {
-	next = &Situation{Sets: slices.Clone(s.Sets), Nodes: slices.Clone(s.Nodes), Balance: s.Balance, Now: s.Now, Next: s.Next, Making: s.Making}
-	for _, set := range s.Sets { // what is under way comes to its end
-		if set.Wanted != nil {
+	next = s.clone()
+	for i, set := range s.Sets { // what is under way comes to its end
+		if s.reversedByDrain(&set) {
+			next.Sets[i].Wanted = nil
+		} else if set.Wanted != nil {
 			next.follow(&Move{Set: set.ID, Was: set.Replicas, Wanted: set.Wanted})
 		}
 	}
@@ -97,6 +99,13 @@ func (s *Situation) Plan() (moves []Move, next *Situation) {
 	return moves, next
 }
 
+// clone is a copy on which follow can be called.
+func (s *Situation) clone() *Situation {
+	c := *s
+	c.Sets, c.Nodes = slices.Clone(s.Sets), slices.Clone(s.Nodes)
+	return &c
+}
+
 func (s *Situation) place(id cmq.NodeID) Place {
 	if i := slices.IndexFunc(s.Nodes, func(p Place) bool { return p.Node == id }); i >= 0 {
 		return s.Nodes[i]
@@ -104,14 +113,38 @@ func (s *Situation) place(id cmq.NodeID) Place {
 	return Place{Node: id, Draining: true} // it was removed
 }
 
-// cancelled takes back a change whose newcomer is gone.
+// cancelled takes back a change whose newcomer is gone, or that a drain would reverse.
 func (s *Situation) cancelled(set *cmq.Set) *Move {
 	for _, id := range set.Wanted {
 		if p := s.place(id); !slices.Contains(set.Replicas, id) && (p.Absent || p.Draining) {
 			return &Move{set.ID, set.Replicas, set.Replicas, fmt.Sprintf("node %d, which was to get a replica, does not answer or is to lose its own", id)}
 		}
 	}
+	if s.reversedByDrain(set) {
+		return &Move{set.ID, set.Replicas, set.Replicas, "a drain would move the replica straight back"}
+	}
 	return nil
+}
+
+// reversedByDrain reports whether the change under way takes a replica from a node that would get it back from a draining node afterwards.
+// That happens when a new node is first given replicas for balance, and then replaces another node.
+func (s *Situation) reversedByDrain(set *cmq.Set) bool {
+	if !slices.ContainsFunc(set.Wanted, func(id cmq.NodeID) bool { return s.place(id).Draining }) {
+		return false
+	}
+	then := s.clone()
+	then.follow(&Move{Set: set.ID, Was: set.Replicas, Wanted: set.Wanted})
+	next := then.repaired(&cmq.Set{ID: set.ID, Replicas: set.Wanted})
+	return next != nil && slices.ContainsFunc(next.Wanted, func(id cmq.NodeID) bool {
+		return slices.Contains(set.Replicas, id) && !slices.Contains(set.Wanted, id)
+	})
+}
+
+// awaitsHeir reports whether the node that is to get the replicas of a draining node is still in the cluster, but does not answer. Then the
+// replicas stay, even with Force: the operator has asked to move them, not to drop them.
+func (s *Situation) awaitsHeir(p *Place) bool {
+	heir := s.place(p.Heir)
+	return p.Heir != 0 && !heir.Up && !heir.Draining
 }
 
 // repaired replaces replicas on nodes that are to lose theirs, and adds some where there are fewer than there should be.
@@ -135,7 +168,7 @@ func (s *Situation) repaired(set *cmq.Set) *Move {
 			if wanted[i] = next; p.Heir != 0 && p.Heir != next {
 				why += fmt.Sprintf("; node %d cannot take this one, or has it", p.Heir)
 			}
-		} else if p.Draining && p.Force && len(rest) > 0 && s.up(rest) == len(rest) && !s.crowded(set, rest) {
+		} else if p.Draining && p.Force && !s.awaitsHeir(&p) && len(rest) > 0 && s.up(rest) == len(rest) && !s.crowded(set, rest) {
 			wanted = rest
 			i--
 		}

@@ -1,0 +1,40 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Release 0.2.0 sends Force with every cmq node replace.
+func TestForcedDrainWaitsForItsTargetNode(t *testing.T) {
+	s := situation(3, 4)
+	s.Nodes[2].Draining, s.Nodes[2].Force, s.Nodes[2].Heir = true, true, 4
+	s.Nodes[3].Up, s.Nodes[3].Absent = false, true
+	moves, _ := s.Plan()
+	require.Empty(t, moves)
+	require.Contains(t, s.Waits()[0], "node 4, which is to get them, does not answer")
+
+	s.Nodes[2].Heir = 0
+	require.Len(t, s.NextMove().Wanted, 2, "without a target node, Force leaves two replicas")
+}
+
+func TestMoveThatADrainWouldReverseIsCancelled(t *testing.T) {
+	s := situation(3, 4)
+	s.Sets[1].Wanted = nodeIDs(1, 4, 3) // for balance
+	require.Nil(t, s.NextMove())
+
+	s.Nodes[2].Draining, s.Nodes[2].Heir = true, 4
+	m := s.NextMove()
+	require.NotNil(t, m)
+	require.Equal(t, nodeIDs(1, 2, 3), m.Wanted)
+	moves, _ := s.Plan()
+	require.Len(t, moves, len(s.Sets))
+	for _, m := range moves {
+		require.Contains(t, m.Was, s.Nodes[1].Node, "node 2 gets a replica back")
+	}
+
+	s.Nodes = append(s.Nodes, Place{Node: 5, Up: true, Room: 1000})
+	s.Nodes[2].Heir = 5
+	require.Nil(t, s.NextMove(), "the drain goes to node 5, so the move goes on")
+}
