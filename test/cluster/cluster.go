@@ -61,9 +61,12 @@ type Cluster struct {
 	// PlainTimeout is how long the plain clients of Watch wait for an answer; 0: one second, which needs a quiet machine.
 	PlainTimeout time.Duration
 
-	t      testing.TB
-	secret string // path of its file; empty: there is none
-	site   string // tells its logs from those of the other site
+	t       testing.TB
+	options Options
+	dir     string   // of configurations and logs
+	seeds   []string // the lines of cluster.nodes for the founders
+	secret  string   // path of its file; empty: there is none
+	site    string   // tells its logs from those of the other site
 }
 
 // Node is one server, started again under the same configuration after its process has ended.
@@ -86,38 +89,18 @@ func Start(t testing.TB, o Options) *Cluster {
 	if o.Nodes == 0 {
 		o.Nodes = 3
 	}
-	c, dir := &Cluster{t: t}, t.TempDir()
+	c := &Cluster{t: t, options: o, dir: t.TempDir()}
 	addrs, enter := addresses(t, &o)
 	if o.Site != 0 {
-		c.secret, c.site = filepath.Join(dir, "secret"), fmt.Sprint("-site", o.Site)
+		c.secret, c.site = filepath.Join(c.dir, "secret"), fmt.Sprint("-site", o.Site)
 		said, err := exec.Command(o.Binary, "cluster", "secret", c.secret).CombinedOutput()
 		require.NoError(t, err, "%s", said)
 	}
-	var seeds []string
 	for i := range o.Nodes {
-		seeds = append(seeds, fmt.Sprintf("    - {id: %d, peer: %q}", i+1, addrs[i*ports+2]))
+		c.seeds = append(c.seeds, seed(i+1, addrs[i*ports+2]))
 	}
 	for i := range o.Nodes {
-		a := addrs[i*ports:]
-		name := filepath.Join(dir, fmt.Sprintf("n%d", i+1))
-		n := &Node{ID: i + 1, HTTP: a[0], TCP: a[1], Admin: a[3], Dir: name, Binary: o.Binary, config: name + ".yaml", log: name + ".log", enter: enter[i]}
-		if o.Dir != nil {
-			n.Dir = o.Dir(n.ID)
-		}
-		if o.Output != nil {
-			n.output = o.Output(n.ID)
-		}
-		zone := ""
-		if o.Zone != nil {
-			zone = ", zone: " + o.Zone(n.ID)
-		}
-		text := fmt.Sprintf("data_dir: %q\nnode: {id: %d%s}\ncluster:\n  name: e2e\n  nodes:\n%s\nhttp: {addr: %q}\ntcp: {addr: %q}\npeer: {addr: %q}\nadmin: {addr: %q}\nauth: {secret_id: %s, secret_key: %s}\n%s\n",
-			n.Dir, n.ID, zone, strings.Join(seeds, "\n"), a[0], a[1], a[2], a[3], SecretID, SecretKey, o.Config)
-		if o.Site != 0 {
-			text += fmt.Sprintf("site: {number: %d, addr: %q}\ncluster.secret_file: %q\n", o.Site, a[4], c.secret)
-		}
-		require.NoError(t, os.WriteFile(n.config, []byte(text), 0o600))
-		c.Nodes = append(c.Nodes, n)
+		c.add(addrs[i*ports:], enter[i], c.seeds)
 	}
 	t.Cleanup(c.end)
 	for _, n := range c.Nodes {
@@ -127,6 +110,44 @@ func Start(t testing.TB, o Options) *Cluster {
 		c.WaitReady(n)
 	}
 	return c
+}
+
+// Join starts another node on loopback, which joins the cluster, and waits until it is ready.
+func (c *Cluster) Join() *Node {
+	c.t.Helper()
+	addrs := freeAddresses(c.t, ports)
+	n := c.add(addrs, nil, append(slices.Clone(c.seeds), seed(len(c.Nodes)+1, addrs[2]), "  join: true"))
+	c.Start(n)
+	c.WaitReady(n)
+	return n
+}
+
+func seed(id int, peer string) string { return fmt.Sprintf("    - {id: %d, peer: %q}", id, peer) }
+
+// add writes the configuration of the next node. a are its addresses, and seeds the lines below cluster.nodes.
+func (c *Cluster) add(a, enter, seeds []string) *Node {
+	o, id := &c.options, len(c.Nodes)+1
+	name := filepath.Join(c.dir, fmt.Sprintf("n%d", id))
+	n := &Node{ID: id, HTTP: a[0], TCP: a[1], Admin: a[3], Dir: name, Binary: o.Binary, config: name + ".yaml", log: name + ".log", enter: enter}
+	if o.Dir != nil {
+		n.Dir = o.Dir(n.ID)
+	}
+	if o.Output != nil {
+		n.output = o.Output(n.ID)
+	}
+	zone := ""
+	if o.Zone != nil {
+		zone = ", zone: " + o.Zone(n.ID)
+	}
+	text := fmt.Sprintf("data_dir: %q\nnode: {id: %d%s}\ncluster:\n  name: e2e\n  nodes:\n%s\n", n.Dir, n.ID, zone, strings.Join(seeds, "\n")) +
+		fmt.Sprintf("http: {addr: %q}\ntcp: {addr: %q}\npeer: {addr: %q}\nadmin: {addr: %q}\n", a[0], a[1], a[2], a[3]) +
+		fmt.Sprintf("auth: {secret_id: %s, secret_key: %s}\n%s\n", SecretID, SecretKey, o.Config)
+	if o.Site != 0 {
+		text += fmt.Sprintf("site: {number: %d, addr: %q}\ncluster.secret_file: %q\n", o.Site, a[4], c.secret)
+	}
+	require.NoError(c.t, os.WriteFile(n.config, []byte(text), 0o600))
+	c.Nodes = append(c.Nodes, n)
+	return n
 }
 
 // ports is how many a node has: for HTTP, TCP, peers, operators and the other site.
