@@ -26,7 +26,7 @@ test: ## the tests of every package in short form, with in-process clusters and 
 	$(GOTEST) -short -p 4 ./...
 
 # The integration tests wait most of the time, so lint, race and sim run in parallel with them.
-ci: test ## everything that continuous integration runs; needs a C compiler, Node.js, npm, curl and openssl
+ci: test ## everything that continuous integration runs; needs a C compiler, Node.js, npm, curl, openssl, HAProxy and nginx
 	$(MAKE) --no-print-directory --jobs 2 --output-sync=target integration lint race sim
 
 lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for untidy go.mod files and unused functions

@@ -71,6 +71,9 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 			MaxConns: c.Limits.TCPConnections, MaxStrangers: c.Limits.TCPUnauthenticated,
 			AuthTimeout: c.Limits.TCPAuthTimeout, IdleTimeout: c.Limits.TCPIdleTimeout,
 		},
+		UnsignedAdmin: node.UnsignedAdmin(c.Auth.UnsignedAdmin),
+		Proxies:       node.Proxies{Trusted: c.Proxy.Trusted, Protocol: c.Proxy.Protocol},
+
 		Limits:      limits,
 		KeepUsage:   c.Usage.Retention,
 		SlowRequest: c.Monitor.SlowRequest,
