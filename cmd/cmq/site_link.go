@@ -55,7 +55,7 @@ func (a *app) siteLinkCommand() *cobra.Command {
 		}
 		linked := l.Site.Name + " is linked with " + l.Other.Name
 		switch {
-		case !l.Reached:
+		case *noWait && !l.Reached:
 			return a.tell(l, linked+", which has not answered yet; see: cmq site status")
 		case *noWait:
 			return a.tell(l, linked+", and gets a copy of all that is there; see: cmq site status")

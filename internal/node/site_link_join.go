@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
@@ -126,8 +127,11 @@ func (n *Node) admitGuest(g *guest, s *cmq.Sites) error {
 	return nil
 }
 
+// unknownCode is in the refusal of a code, which has no other mark when it comes from the host.
+const unknownCode = "does not know this code"
+
 func notInvited(host string) error {
-	return siteRefusal("%s does not know this code: it was used, or a newer one was made; get one there with: cmq site link", host)
+	return siteRefusal("%s %s: it was used, or a newer one was made; get one there with: cmq site link", host, unknownCode)
 }
 
 func union(a, b []cmq.SiteID) []cmq.SiteID {
@@ -157,7 +161,11 @@ func (n *Node) joinSite(ctx context.Context, c *adminapi.LinkChange, done *admin
 	if g.Secret, err = n.noteHost(ctx, &w); err != nil {
 		return err
 	}
-	if _, err = n.knock(ctx, v, &g); errors.As(err, new(*cmq.Error)) && !before.Linked() {
+	// If the code was used since the first question, a second run of this command may have used it. Then the host is linked with this cluster,
+	// which must keep the link.
+	_, err = n.knock(ctx, v, &g)
+	codeUsed := err != nil && strings.Contains(err.Error(), unknownCode)
+	if errors.As(err, new(*cmq.Error)) && !codeUsed && !before.Linked() {
 		return errors.Join(err, n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
 			s.Other, s.Secret, s.Leader, s.Former = cmq.Site{}, "", 0, before.Former
 			return nil
