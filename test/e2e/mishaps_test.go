@@ -15,7 +15,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,6 +24,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -54,12 +54,11 @@ type change struct {
 	done func() error // nil if the cluster is as the command was to leave it
 }
 
-// mishapScene is a cluster whose commands go to its first node. Their results are checked at its second node, which is never killed.
+// mishapScene is a cluster whose commands go to its first node. Their results are checked at its second node, if it has one.
 type mishapScene struct {
 	t      *testing.T
 	c      *cluster.Cluster
 	mishap mishap
-	flags  []string // added to every command
 }
 
 // commandLimit only keeps a command that hangs from blocking the test until it times out.
@@ -68,12 +67,12 @@ const commandLimit = 3 * time.Minute
 func (s *mishapScene) command(admin, line string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(s.t.Context(), commandLimit)
 	s.t.Cleanup(cancel)
-	return exec.CommandContext(ctx, binary, slices.Concat(strings.Fields(line), []string{"--admin", admin, "-o", "json"}, s.flags)...)
+	return exec.CommandContext(ctx, binary, append(strings.Fields(line), "--admin", admin, "-o", "json")...)
 }
 
 // try runs a command at the second node, and returns its JSON without white space.
 func (s *mishapScene) try(line string) (string, error) {
-	out, err := s.command(s.c.Nodes[1].Admin, line).Output()
+	out, err := s.command(s.c.Nodes[min(1, len(s.c.Nodes)-1)].Admin, line).Output()
 	if err != nil {
 		return string(out), fmt.Errorf("cmq %s: %w: %s", line, err, out)
 	}
@@ -183,6 +182,12 @@ func (s *mishapScene) runOnce(c change, admin string, interrupt <-chan struct{})
 	}
 }
 
+// isChange reports whether a request to the admin address is to change something.
+func isChange(r *http.Request, body []byte) bool {
+	has := func(text string) bool { return bytes.Contains(body, []byte(text)) }
+	return r.Method == http.MethodPost && !has(`"try":true`) && !has(`"dryRun":true`) && (r.URL.Path != adminapi.ReconcilePath || has(`"settle"`))
+}
+
 // withholdingProxy passes requests on to an admin address. When the first request that changes something has been answered, it calls hold,
 // and then breaks the connection instead of passing the answer on.
 func (s *mishapScene) withholdingProxy(admin string, hold func()) (addr string) {
@@ -194,7 +199,7 @@ func (s *mishapScene) withholdingProxy(admin string, hold func()) (addr string) 
 			Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: admin}) },
 			Transport: &http.Transport{DisableKeepAlives: true},
 			ModifyResponse: func(answer *http.Response) error {
-				if r.Method != http.MethodPost || answer.StatusCode != http.StatusOK || bytes.Contains(body, []byte(`"try":true`)) || withheld.Swap(true) {
+				if !isChange(r, body) || answer.StatusCode != http.StatusOK || withheld.Swap(true) {
 					return nil
 				}
 				hold()

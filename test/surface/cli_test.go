@@ -133,8 +133,8 @@ func (p *program) command(args ...string) *exec.Cmd {
 func (p *program) start() {
 	dir := filepath.Join(p.t.TempDir(), "data")
 	dev := p.command("dev", "--data-dir", dir, "--secret-id", "i", "--secret-key", "0123456789abcdef")
-	for _, door := range []string{"http", "tcp", "peer", "admin"} {
-		dev.Args = append(dev.Args, "--"+door+"-addr", loopback.Host()+":0")
+	for _, listener := range []string{"http", "tcp", "peer", "admin"} {
+		dev.Args = append(dev.Args, "--"+listener+"-addr", loopback.Host()+":0")
 	}
 	var said bytes.Buffer
 	dev.Stdout, dev.Stderr = &said, &said

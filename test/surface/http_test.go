@@ -123,7 +123,7 @@ PublishMessage topicName=tags msgBody=x msgTag.1=t
 PublishMessage topicName=tags msgBody=x msgTag.1=t
 `
 
-// service is an HTTP door with a backend in memory.
+// service is an HTTP server with a backend in memory.
 type service struct {
 	t    *testing.T
 	door *httpapi.Door
