@@ -116,8 +116,8 @@ func (n *Node) readyChecks() []check {
 	if !n.heard() {
 		checks = append(checks, check{"settings", errors.New("limits of the configuration are not in force yet")})
 	}
-	if prints := n.vault.lacking(n.meta.Table()); len(prints) > 0 {
-		checks = append(checks, check{"secrets", fmt.Errorf("this node cannot open what is sealed with the key %s: cluster.secret_file lacks a line that other nodes have", strings.Join(prints, ", "))})
+	if err := n.missingSecret(n.meta.Table()); err != nil {
+		checks = append(checks, check{"secrets", err})
 	}
 	if why := n.health.leftBehind(); why != "" {
 		checks = append(checks, check{"cluster", errors.New(why)})

@@ -102,6 +102,14 @@ func (n *Node) levels(table *meta.Table) adminapi.Levels {
 	return judgeLevels(table.Level(), nodes)
 }
 
+// pendingUpgrade describes the upgrade that the operator has yet to finalize; nil: there is none.
+func (n *Node) pendingUpgrade(table *meta.Table) *adminapi.Upgrade {
+	if table.Version() == 0 || table.Level() >= cmq.NewestLevel || n.goesOn(table) {
+		return nil
+	}
+	return &adminapi.Upgrade{Level: table.Level(), Newest: cmq.NewestLevel, Waits: n.levels(table).Waits}
+}
+
 // judgeLevels says whether the nodes can have another level than the one in force. A node that cannot be reached may come back with an
 // older program, so it is waited for; but one without replicas can be turned away then, and loses nothing.
 func judgeLevels(force cmq.Level, nodes []adminapi.NodeLevel) adminapi.Levels {

@@ -22,7 +22,9 @@ import (
 // the leader of set 0 seals, and each replica of it lets go of what was written before.
 func (n *Node) followSeals() {
 	var looked *meta.Table
-	var with, rid string
+	var with, rid, logged string
+	reloaded := make(chan struct{}, 1)
+	defer n.guardSecret(reloaded)()
 	for n.ctx.Err() == nil {
 		table, seals := n.meta.Table(), n.vault.seals()
 		if seals != nil && n.peerMode() == transport.Off {
@@ -36,7 +38,8 @@ func (n *Node) followSeals() {
 			}
 			rid = n.getRid(table, rid)
 		}
-		n.pause(nil, usesPause) // not at each change: all subscriptions are looked at
+		logged = n.logMissingSecret(logged)
+		n.pause(reloaded, usesPause) // not at each change: all subscriptions are looked at
 	}
 }
 
@@ -138,6 +141,9 @@ func (n *Node) sealing(table *meta.Table) adminapi.Sealing {
 			s.Sealed = append(s.Sealed, adminapi.SealedWith{Key: print, Secrets: count[print]})
 		}
 	}
+	if why := n.vault.refusedReload.Load(); why != nil {
+		s.RefusedReload = *why
+	}
 	if seals := n.vault.seals(); len(seals) > 0 {
 		s.Key = seals[0]
 		s.Without = append(s.Without, n.without(table, s.Key)...)
@@ -173,7 +179,11 @@ func (n *Node) sealAllAnew(ctx context.Context) error {
 	case leaves(table):
 		return &refused{http.StatusConflict, "peer.tls is off on a node: the cluster is on its way back to having no secret, so nothing is sealed"}
 	case len(s.Without) > 0:
-		return &refused{http.StatusConflict, fmt.Sprintf("node %s could not open what is sealed with the key %s: put the first line of this node's cluster.secret_file into the file there too, and send a SIGHUP", list(s.Without), s.Key)}
+		return refusef(http.StatusConflict, "node %s could not open secrets encrypted with the key %s: add the first line of this node's cluster.secret_file "+
+			"to the file there, and send that node a SIGHUP, or start it if it is down", list(s.Without), s.Key)
+	}
+	if err := n.missingSecret(table); err != nil {
+		return &refused{http.StatusConflict, err.Error()}
 	}
 	count, err := n.sealAnew(ctx, table, func(print string) bool { return print != s.Key })
 	if count > 0 && ctx.Err() != nil {

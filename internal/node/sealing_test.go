@@ -182,6 +182,8 @@ func TestNoSecretIsLeftInClear(t *testing.T) {
 		}, patience, 1e7, "%s", &text)
 		require.NotEqual(t, s.Key, again.Key)
 		require.Equal(t, []adminapi.SealedWith{{Key: again.Key, Secrets: 5}}, again.Sealed)
+		files[1].write(two, one)
+		c.nodes[0].pause(nil, usesPause) // until the other nodes know it
 		for i := range files {
 			files[i].write(two)
 			require.NoError(t, c.nodes[i].Ready(ctx))
@@ -194,7 +196,8 @@ func TestNoSecretIsLeftInClear(t *testing.T) {
 			}
 		}
 
-		files[2].write(one) // a node that was forgotten
+		files[2].ring.SetGuard(nil) // a node that has lost the line, while its connections stay open
+		files[2].write(one)
 		require.ErrorContains(t, firstError(c.nodes[2].readyChecks()), again.Key)
 		_, err = c.client(2, c.createKey(false), client.WithRetries(0)).ListTopics(ctx, client.ListOptions{})
 		require.Error(t, err)

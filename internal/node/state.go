@@ -45,7 +45,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.Sealing = &sealing
 	}
 	for _, o := range table.Nodes() {
-		other := adminapi.Node{ID: o.ID, HTTP: o.HTTP, Peer: o.Peer, Admin: o.Admin}
+		other := adminapi.Node{ID: o.ID, HTTP: o.HTTP, Peer: o.Peer, Admin: o.Admin, Zone: table.StateOf(o.ID).Zone}
 		if o.ID != n.opt.ID && n.transport.Load() != nil {
 			other.Quiet = new(n.quiet(o.ID).Milliseconds())
 		}
@@ -64,6 +64,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.clientTLS.Begins()), new(n.clientTLS.Expires())
 	}
 	out.KeyExpires, out.SlowRelocations = nextExpiry(table, out.Now), n.slowRelocations(ctx, table, out.Now)
+	out.Upgrade = n.pendingUpgrade(table)
 	return out
 }
 

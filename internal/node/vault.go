@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -23,6 +24,8 @@ type vault struct {
 	last  *meta.Table // that lacking looked at
 	with  string      // the keys that it had then
 	lacks []string
+
+	refusedReload atomic.Pointer[string] // why the last reload of the ring was refused; nil: it was not
 }
 
 // opened is a value with its secret in clear. It is good as long as the sealed one is the same.
@@ -46,8 +49,10 @@ func (v *vault) sealingKeys() [][]byte {
 }
 
 // seals are the fingerprints of the sealing keys.
-func (v *vault) seals() (list []string) {
-	for _, key := range v.sealingKeys() {
+func (v *vault) seals() []string { return fingerprints(v.sealingKeys()) }
+
+func fingerprints(keys [][]byte) (list []string) {
+	for _, key := range keys {
 		list = append(list, seal.Fingerprint(key))
 	}
 	return list

@@ -3,7 +3,8 @@
 // are for is said by those who use them.
 //
 // The file has one secret a line. The first line seals and proves, all lines are accepted: so a secret is replaced by adding the new one
-// at the end on every node, then moving it to the front, then removing the old one. Blank lines, and lines that begin with #, count for nothing.
+// at the end on every node, then moving it to the front, then encrypting the stored secrets with it (cmq cluster reseal), then removing the
+// old one. Blank lines, and lines that begin with #, are ignored.
 package secret
 
 import (
@@ -36,7 +37,17 @@ type Ring struct {
 	path     string
 	dataDirs []string
 	lines    atomic.Pointer[[]string] // one or more, the first one seals and proves
+	guard    atomic.Pointer[Guard]    // nil: Reload accepts every valid file
 }
+
+// Guard lets the user of a ring refuse a reload, because only the user knows which lines are still needed.
+type Guard struct {
+	Check    func(next *Ring) error // an error refuses the new content
+	Reloaded func()                 // is called when the new content is in use
+}
+
+// SetGuard makes Reload ask g from now on; nil removes the guard.
+func (r *Ring) SetGuard(g *Guard) { r.guard.Store(g) }
 
 // New makes a secret, a line for the file.
 func New() string {
@@ -67,7 +78,18 @@ func (r *Ring) Reload() error {
 	if err != nil {
 		return fmt.Errorf("%s %w", r.path, err)
 	}
+	guard := r.guard.Load()
+	if guard == nil {
+		r.lines.Store(&lines)
+		return nil
+	}
+	next := &Ring{path: r.path}
+	next.lines.Store(&lines)
+	if err := guard.Check(next); err != nil {
+		return fmt.Errorf("%s is refused: %w", r.path, err)
+	}
 	r.lines.Store(&lines)
+	guard.Reloaded()
 	return nil
 }
 

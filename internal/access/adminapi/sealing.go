@@ -12,6 +12,9 @@ type Sealing struct {
 	Sealed  []SealedWith `json:"sealed"`  // by key
 	Clear   int          `json:"clear"`   // secrets that are not sealed
 	Without []cmq.NodeID `json:"without"` // nodes that do not have Key: as long as there are any, nothing is sealed with it
+
+	// RefusedReload says why the node refused its secret file at the last SIGHUP, and what to do; empty: it did not.
+	RefusedReload string `json:"refusedReload,omitempty"`
 }
 
 // SealedWith is how many secrets are sealed with a key.

@@ -48,6 +48,14 @@ type State struct {
 
 	Unheeded []Unheeded `json:"unheeded,omitempty"`
 	Sealing  *Sealing   `json:"sealing,omitempty"` // nil: the node has no secret of the cluster
+	Upgrade  *Upgrade   `json:"upgrade,omitempty"` // nil: the newest level that the node knows is in force, or the node finalizes by itself
+}
+
+// Upgrade is an upgrade that waits for the operator to finalize it.
+type Upgrade struct {
+	Level  cmq.Level `json:"level"`           // in force
+	Newest cmq.Level `json:"newest"`          // that the node's program knows
+	Waits  []string  `json:"waits,omitempty"` // why it cannot be finalized yet
 }
 
 // Unheeded is a setting of the node's configuration that is not in force, because it is the cluster's and that has another.
@@ -98,6 +106,7 @@ type Node struct {
 	HTTP  string     `json:"http"`
 	Peer  string     `json:"peer"`
 	Admin string     `json:"admin"`
+	Zone  string     `json:"zone,omitempty"`
 	Quiet *int64     `json:"quietMilliseconds,omitempty"` // for how long it has not answered this node; nil: not known
 }
 
