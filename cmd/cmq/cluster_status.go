@@ -25,7 +25,8 @@ type clusterView struct {
 	Findings []doctor.Finding  `json:"findings"` // what is wrong, and what to do
 	Alarms   []adminapi.Firing `json:"alarms,omitempty"`
 
-	FailingChannels []string `json:"failingChannels,omitempty"` // of alarms
+	FailingChannels []string         `json:"failingChannels,omitempty"` // of alarms
+	Unprotected     []doctor.Finding `json:"unprotected,omitempty"`     // protections that the cluster lacks
 }
 
 // nodeStatus is a node of the cluster.
@@ -58,8 +59,9 @@ func (a *app) clusterStatusCommand() *cobra.Command {
 		Use: "status", Short: "show the whole cluster: nodes, data, disks, what is wrong and what to do", Args: exactly(),
 		Long: "Shows for each node how it is, how many sets it leads and has replicas of, the room on its disk, and whether it speaks TLS with the\n" +
 			"others (peer.tls); then which replicas move, active alarms, what is wrong, and what to do. A set is a part of the cluster's queues.\n\n" +
+			noticesHelp + "\n\n" +
 			"Any node can be asked, and asks the others; their admin addresses need not be reached from here. One of release 0.1.0 is asked at its\n" +
-			"own. Exit codes: 0 all is well, 1 something is wrong, 2 not all could be asked. Alarms do not change them.",
+			"own. Exit codes: 0 all is well, 1 something is wrong, 2 not all could be asked. Alarms and notices do not change them.",
 	}
 	o := &operator{app: a}
 	a.adminFlag(cmd, &o.admin)
@@ -107,6 +109,7 @@ func (a *app) clusterStatusCommand() *cobra.Command {
 
 func overview(l *doctor.Look) *clusterView {
 	v := &clusterView{Cluster: l.Cluster, Nodes: []nodeStatus{}, Sets: []setStatus{}, Changing: []adminapi.Move{}, Planned: []adminapi.Move{}, Findings: l.Findings}
+	v.Unprotected = l.Unprotected
 	sets, newest := map[cmq.SetID]setStatus{}, uint64(0)
 	for i := range l.Nodes {
 		n := &l.Nodes[i]
@@ -240,7 +243,7 @@ func (v *clusterView) print(a *app, sets bool) error {
 	for _, name := range v.FailingChannels {
 		fmt.Fprintf(&b, "\nalarm channel %s fails; see: cmq alarm channel list\n", name)
 	}
-	for _, f := range v.Findings {
+	for _, f := range slices.Concat(v.Findings, v.Unprotected) {
 		fmt.Fprintf(&b, "\n%s: %s\n  %s\n  means:  %s\n  do:     %s\n", f.Level, f.Subject, f.What, f.Means, f.Do)
 	}
 	_, err := fmt.Fprint(a.stdout, b.String())

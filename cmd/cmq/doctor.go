@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,10 @@ type doctoring struct {
 	all    bool
 }
 
+// noticesHelp is part of the help of cmq doctor and cmq cluster status.
+const noticesHelp = "Notices say what is not protected in a cluster that works: an upgrade that is not finalized, a majority of a set's replicas in\n" +
+	"one zone, nodes that are accepted without the cluster's secret. With -o json they are in the field unprotected."
+
 func (a *app) doctorCommand() *cobra.Command {
 	d := &doctoring{app: a}
 	cmd := &cobra.Command{
@@ -31,7 +36,8 @@ func (a *app) doctorCommand() *cobra.Command {
 			"that of --config, or CMQ_DATA_DIR. All data is read once.\n\n" +
 			"A running node, by its admin address: health checks, sets without leader, replicas in repair or behind, damage and lost\n" +
 			"messages, space, slow disks, clocks, descriptors, versions. With --all, every node of the cluster, through the first.\n\n" +
-			"Exit codes: 0 healthy, 1 findings, 2 something could not be checked and nothing was found in the rest.",
+			noticesHelp + "\n\n" +
+			"Exit codes: 0 healthy, 1 findings, 2 something could not be checked and nothing was found in the rest. Notices do not change them.",
 	}
 	f := cmd.Flags()
 	f.StringVar(&d.admin, "admin", "", "admin address of a running node, for example http://127.0.0.1:7673")
@@ -124,10 +130,11 @@ func (d *doctoring) print(reports []doctor.Report) error {
 			state = "could not be checked"
 		}
 		fmt.Fprintf(&b, "%s: %s\n", r.Subject, state)
-		for _, f := range r.Findings {
+		all := slices.Concat(r.Findings, r.Unprotected)
+		for _, f := range all {
 			fmt.Fprintf(&b, "\n  %s: %s\n    %s\n    means:  %s\n    do:     %s\n", f.Level, f.Subject, f.What, f.Means, f.Do)
 		}
-		if len(r.Findings) > 0 {
+		if len(all) > 0 {
 			b.WriteString("\n")
 		}
 		for _, c := range r.Checked {

@@ -55,6 +55,7 @@ func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
 		}
 	}
 	reports[0].add(compare(nodes)...)
+	reports[0].Unprotected = unprotected(nodes)
 	for i := range reports {
 		reports[i].finish()
 	}
@@ -67,6 +68,8 @@ type Look struct {
 	Cluster  string
 	Nodes    []Answer  // all of them, ascending
 	Findings []Finding // about the cluster and all its nodes, the worst first
+
+	Unprotected []Finding // see unprotected
 }
 
 // Answer is what a node of a cluster tells of itself, or why it does not.
@@ -104,7 +107,7 @@ func Cluster(ctx context.Context, admin string) (*Look, error) {
 	}
 	sum.add(compare(nodes)...)
 	sum.finish()
-	l.Findings = merged(sum.Findings)
+	l.Findings, l.Unprotected = merged(sum.Findings), unprotected(nodes)
 	slices.SortFunc(l.Nodes, func(a, b Answer) int { return cmp.Compare(a.Node, b.Node) })
 	return l, nil
 }
@@ -207,7 +210,7 @@ func compare(nodes []*asked) (list []Finding) {
 		}
 		slices.Sort(parts)
 		list = append(list, Finding{Warning, "cluster", "nodes run different versions: " + strings.Join(parts, "; "),
-			"That is all right while nodes are upgraded one by one.", "Finish the upgrade."})
+			"That is all right while nodes are upgraded one by one.", "Upgrade the other nodes, then run: cmq cluster version --finalize."})
 	}
 	for id, ids := range leaders {
 		if len(ids) > 1 {

@@ -21,6 +21,7 @@ type Level string
 const (
 	Error   Level = "error"   // something does not work, or data is at risk
 	Warning Level = "warning" // it works, and will not for long, or not as well as it should
+	Notice  Level = "notice"  // it works, but without a protection; only in the lists named Unprotected
 )
 
 // Report is what a look at a directory or a node has found.
@@ -28,6 +29,8 @@ type Report struct {
 	Subject  string    `json:"subject"`
 	Checked  []string  `json:"checked"`  // what was looked at
 	Findings []Finding `json:"findings"` // the worst first
+	// Unprotected are the protections that the cluster lacks; see unprotected. Only the report of the node that was asked has them.
+	Unprotected []Finding `json:"unprotected,omitempty"`
 	// Unchecked says what could not be looked at, and why: the absence of findings means nothing then.
 	Unchecked []string `json:"unchecked,omitempty"`
 }

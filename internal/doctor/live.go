@@ -67,9 +67,15 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	list = append(list, judgeReady(node, ready, s)...)
 	list = append(list, judgeProcess(node, &s.Process)...)
 	list = append(list, judgeDisk(node, &s.Disk)...)
-	if c := s.Sealing; c != nil && c.Clear > 0 && len(c.Without) > 0 {
+	encrypts := s.Upgrade == nil || s.Upgrade.Level >= cmq.SealsSecrets // otherwise judgeUpgrade names the cause
+	if c := s.Sealing; encrypts && c != nil && c.Clear > 0 && len(c.Without) > 0 {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("%s in clear in the metadata, because node %s could not open them", count(c.Clear, "secret lies", "secrets lie"), idList(c.Without)),
 			"Access keys can be read in data directories and backups.", "Give that node the secret of the cluster (cluster.secret_file), the same as the others have, and restart it."})
+	}
+	if c := s.Sealing; c != nil && c.RefusedReload != "" {
+		list = append(list, Finding{Warning, node, "it refused its changed cluster.secret_file at the last SIGHUP: " + c.RefusedReload,
+			"The node still uses the lines that it read before. After a restart with this file it might not serve clients.",
+			"Do not restart the node until it has accepted the file at a SIGHUP. See: cmq cluster secret --help."})
 	}
 	for _, u := range s.Unheeded {
 		list = append(list, Finding{Warning, node + ", " + u.Setting, u.What, "The cluster goes on with what is in force, not with the configuration.", u.Do})
@@ -112,29 +118,20 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 	return slices.Concat(list, judgeRelocations(s), judgeSite(node, s.Site), judgeClocks(node, s))
 }
 
-// judgePeers says who can take part in the cluster without having to.
-func judgePeers(node string, now time.Time, p *adminapi.Peers) []Finding {
-	if p != nil && p.Expires != nil && now.Add(expiresSoon).After(*p.Expires) {
-		return []Finding{{Warning, node, fmt.Sprintf("its certificate for other nodes expires at %s", p.Expires.UTC().Format(time.DateTime)),
-			"Other nodes will not talk to it any more, unless all have the secret of the cluster.", "Put a new one in the place of peer.cert_file and peer.key_file; it counts within a minute."}}
-	}
-	const means = "Whoever reaches its peer address can read access keys and messages, and change them."
-	switch {
-	case p == nil || !p.Open:
+// judgePeers reports a certificate for other nodes that expires soon, and a peer address at which other machines need no proof of membership.
+func judgePeers(node string, now time.Time, p *adminapi.Peers) (list []Finding) {
+	if p == nil {
 		return nil
-	case p.TLS == "":
-		return []Finding{{Warning, node, "the cluster has no secret", means,
-			"Make one with cmq cluster secret, and give it to every node as cluster.secret_file: docs/operate/security.md. Until then let only nodes reach that address."}}
-	case len(p.Plain) > 0:
-		var nodes []cmq.NodeID
-		for _, l := range p.Plain {
-			nodes = append(nodes, l.Node)
-		}
-		return []Finding{{Warning, node, fmt.Sprintf("connections with node %s are not encrypted", idList(nodes)), means,
-			"Give each node the secret of the cluster (cluster.secret_file) and this version, one after the other. When this finding has changed on all nodes, set peer.tls to require."}}
 	}
-	return []Finding{{Warning, node, "peer.tls is " + p.TLS + ", though all connections with other nodes are encrypted", means,
-		"Set peer.tls to require on each node, and send it a SIGHUP, once cmq cluster status shows no plain connections."}}
+	if p.Expires != nil && now.Add(expiresSoon).After(*p.Expires) {
+		list = append(list, Finding{Warning, node, fmt.Sprintf("its certificate for other nodes expires at %s", p.Expires.UTC().Format(time.DateTime)),
+			"Other nodes will not talk to it any more, unless all have the secret of the cluster.", "Put a new one in the place of peer.cert_file and peer.key_file; it counts within a minute."})
+	}
+	if p.Open {
+		what, do := openPeers(p)
+		list = append(list, Finding{Warning, node, what, "Any program that reaches its peer address can read access keys and messages, and change them.", do})
+	}
+	return list
 }
 
 // leftCheck is the check of /readyz that fails when the cluster was recovered without the node.
@@ -163,8 +160,8 @@ func judgeReady(node string, ready Health, s *adminapi.State) (list []Finding) {
 			list = append(list, Finding{Error, node, "/readyz: " + f, "It can do nothing, and sends its clients to other nodes.",
 				"Check that most of the nodes run and reach each other on their peer addresses."})
 		case name == "secrets":
-			list = append(list, Finding{Error, node, "/readyz: " + f, "It refuses who signs with a key that it cannot read.",
-				"Give it the same file as the other nodes have (cluster.secret_file), and restart it."})
+			list = append(list, Finding{Error, node, "/readyz: " + f, "The node keeps its replicas, but serves no clients. Nothing is lost as long as the missing line exists.",
+				"Put the missing line into cluster.secret_file on every node. The steps for replacing a secret are in: cmq cluster secret --help."})
 		case strings.HasSuffix(name, "-replica"):
 			if !slices.ContainsFunc(s.Sets, func(t adminapi.Set) bool { return t.Repair != nil || t.Fetching }) {
 				list = append(list, Finding{Warning, node, "/readyz: " + f, "The set has one replica less until that is done.", "Wait. Do not stop another node of the set meanwhile."})
