@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -107,19 +108,33 @@ func (c *certifying) authority() error {
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{"ca.pem", "ca-key.pem"} {
-		if _, err := os.Stat(c.path(name)); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s is there already, and stays: nodes may have certificates of that authority", c.path(name))
-		}
-	}
-	_, cert, key, err := proof.NewAuthority(lasts)
-	if err != nil {
-		return err
-	}
 	if err := os.MkdirAll(c.dir, 0o755); err != nil {
 		return err
 	}
-	return c.write("ca", cert, key)
+	return withFileLock(c.path("ca.pem"), func() error {
+		if c.authorityIsHalfInstalled() {
+			if err := commitFiles(c.path("ca.pem")); err != nil {
+				return err
+			}
+			return c.printPaths("ca")
+		}
+		for _, name := range []string{"ca.pem", "ca-key.pem"} {
+			if _, err := os.Stat(c.path(name)); !errors.Is(err, fs.ErrNotExist) {
+				return fmt.Errorf("%s is there already, and stays: nodes may have certificates of that authority", c.path(name))
+			}
+		}
+		_, cert, key, err := proof.NewAuthority(lasts)
+		if err != nil {
+			return err
+		}
+		return c.install("ca", cert, key)
+	})
+}
+
+// authorityIsHalfInstalled reports whether an earlier run was killed after it had installed the key and before it installed the certificate.
+func (c *certifying) authorityIsHalfInstalled() bool {
+	_, err := tls.LoadX509KeyPair(stagedPath(c.path("ca.pem")), c.path("ca-key.pem"))
+	return err == nil && !exists(c.path("ca.pem"))
 }
 
 func (c *certifying) node(id string) error {
@@ -238,14 +253,20 @@ func (c *certifying) signer() (*proof.Authority, error) {
 	return a, nil
 }
 
-// write puts the key first, so that a certificate never lies beside the key of an older one for long.
+// write replaces a certificate and its key. The lock keeps two runs from leaving the key of one beside the certificate of the other.
 func (c *certifying) write(name string, cert, key []byte) error {
-	if err := writeFileAtomically(c.path(name+"-key.pem"), key, 0o600); err != nil {
+	return withFileLock(c.path(name+".pem"), func() error { return c.install(name, cert, key) })
+}
+
+// install needs the lock of the certificate. The key comes first, so that a certificate never exists without its key.
+func (c *certifying) install(name string, cert, key []byte) error {
+	if err := installFiles(newFile{c.path(name + "-key.pem"), key, 0o600}, newFile{c.path(name + ".pem"), cert, 0o644}); err != nil {
 		return err
 	}
-	if err := writeFileAtomically(c.path(name+".pem"), cert, 0o644); err != nil {
-		return err
-	}
+	return c.printPaths(name)
+}
+
+func (c *certifying) printPaths(name string) error {
 	_, err := fmt.Fprintf(c.app.stdout, "%s\n%s\n", c.path(name+".pem"), c.path(name+"-key.pem"))
 	return err
 }

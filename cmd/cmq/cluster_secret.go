@@ -1,9 +1,7 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -13,13 +11,21 @@ import (
 	"github.com/opencmq/cmq/internal/secret"
 )
 
+// replaceSecretHelp is part of the help of cmq cluster secret and cmq cluster reseal.
+const replaceSecretHelp = "To replace the secret while the cluster serves, finish each step on all nodes before the next:\n\n" +
+	"  1. Print a new line with cmq cluster secret. Add it at the end of the file, and send the node a SIGHUP.\n" +
+	"  2. Move the new line to the top of the file, and send a SIGHUP.\n" +
+	"  3. Run cmq cluster reseal once. It encrypts the stored access keys and other secrets with the new line.\n" +
+	"  4. Remove the old line, and send a SIGHUP. Keep a copy of it as long as you keep backups from before step 3.\n\n" +
+	"A node refuses a SIGHUP that removes a line which is still needed, and logs the missing step. A node that is restarted without\n" +
+	"such a line serves no clients until the line is back."
+
 func (a *app) clusterSecretCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "secret [FILE]", Short: "make the secret of a cluster", Args: atMost("FILE"),
 		Long: "Makes FILE with a new secret, which only its owner can read. Copy it to every node, and name it there as\n" +
 			"cluster.secret_file: by it nodes prove that they belong together. Without FILE a secret is printed, as a line for such a file.\n\n" +
-			"To replace a secret: add the new one at the end of the file on every node, and send each node a SIGHUP; then move it to the\n" +
-			"front in the same manner; then remove the old one.",
+			replaceSecretHelp,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				_, err := fmt.Fprintln(a.stdout, secret.New())
@@ -39,18 +45,21 @@ func makeSecret(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("the folder of %s cannot be made: %w", path, err)
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s is there already, and stays as it is; cmq cluster secret without a file prints a line to add to it", path)
+	refuseExisting := func() error {
+		if _, err := os.Lstat(path); err == nil {
+			return fmt.Errorf("%s is there already, and stays as it is; cmq cluster secret without a file prints a line to add to it", path)
+		}
+		return nil
 	}
-	if err != nil {
+	if err := refuseExisting(); err != nil { // before the lock too, which needs a writable folder
 		return err
 	}
-	_, err = f.WriteString(secret.New() + "\n")
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		os.Remove(path)
-	}
-	return err
+	return withFileLock(path, func() error {
+		if err := refuseExisting(); err != nil {
+			return err
+		}
+		return installFiles(newFile{path, []byte(secret.New() + "\n"), 0o600})
+	})
 }
 
 // clusterSecret reads the file that the configuration names; nil: it names none.

@@ -275,7 +275,7 @@ func (d *dev) certificate() (config.TLS, error) {
 			hosts = append(hosts, host)
 		}
 	}
-	if !exists(c.path("ca-key.pem")) {
+	if !exists(c.path("ca-key.pem")) || c.authorityIsHalfInstalled() {
 		if err := c.authority(); err != nil {
 			return files, err
 		}

@@ -1,0 +1,138 @@
+//go:build integration
+
+package e2e
+
+import (
+	"crypto/tls"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/secret"
+)
+
+// keyCommand is a command that writes a secret, or a certificate with its key. None of them needs a node.
+type keyCommand struct {
+	line     string
+	name     string // of the certificate; empty: it writes a secret
+	replaces bool   // files that exist
+}
+
+var keyCommands = []keyCommand{
+	{"cluster secret secret", "", false},
+	{"cert ca", "ca", false},
+	{"cert server localhost", "server", true},
+	{"cert client orders", "client-orders", true},
+	{"cert node 1", "node-1", true},
+}
+
+func (k keyCommand) in(dir string) *exec.Cmd {
+	cmd := exec.Command(binary, strings.Fields(k.line)...)
+	cmd.Dir = dir
+	return cmd
+}
+
+// newDir makes a directory with the authority that the command needs.
+func (k keyCommand) newDir(t *testing.T) string {
+	dir := t.TempDir()
+	if k.replaces {
+		require.NoError(t, keyCommand{line: "cert ca"}.in(dir).Run())
+	}
+	return dir
+}
+
+// check says why the files of the command cannot be used.
+func (k keyCommand) check(dir string) (err error) {
+	if k.name == "" {
+		_, err = secret.Read(filepath.Join(dir, "secret"))
+	} else {
+		_, err = tls.LoadX509KeyPair(filepath.Join(dir, k.name+".pem"), filepath.Join(dir, k.name+"-key.pem"))
+	}
+	return err
+}
+
+// TestKeyCommandsAtOnce: the files belong together afterwards, and only one run reports a new secret or authority.
+func TestKeyCommandsAtOnce(t *testing.T) {
+	t.Parallel()
+	const runs = 6
+	for _, k := range keyCommands {
+		t.Run(k.line, func(t *testing.T) {
+			dir := k.newDir(t)
+			var wg sync.WaitGroup
+			errs := make([]error, runs)
+			for i := range errs {
+				wg.Go(func() { errs[i] = k.in(dir).Run() })
+			}
+			wg.Wait()
+			succeeded, want := 0, 1
+			for _, err := range errs {
+				if err == nil {
+					succeeded++
+				}
+			}
+			if k.replaces {
+				want = runs
+			}
+			require.Equal(t, want, succeeded, "runs that exit with 0")
+			require.NoError(t, k.check(dir))
+			hidden, err := filepath.Glob(filepath.Join(dir, ".*"))
+			require.NoError(t, err)
+			require.Empty(t, hidden)
+		})
+	}
+}
+
+// TestKeyCommandsInterrupted signals each command as soon as it has created one, two or three files. After Ctrl-C the files can be used or are
+// absent. After a kill the command may have to be repeated, but no file has to be removed first.
+func TestKeyCommandsInterrupted(t *testing.T) {
+	t.Parallel()
+	for _, k := range keyCommands {
+		t.Run(k.line, func(t *testing.T) {
+			for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGKILL} {
+				for files := 1; files <= 3; files++ {
+					dir := k.newDir(t)
+					signalled := signalAfterFiles(t, k.in(dir), files, signal)
+					when := fmt.Sprintf("%v after %d files", signal, files)
+					if signalled == nil {
+						require.NoError(t, k.check(dir), "exit code 0, %s", when)
+					}
+					if signal == syscall.SIGINT && k.check(dir) != nil {
+						written, err := filepath.Glob(filepath.Join(dir, k.name+"*"))
+						require.NoError(t, err)
+						require.Empty(t, written, when)
+					}
+					out, _ := k.in(dir).CombinedOutput() // it refuses to replace a complete secret or authority
+					require.NoError(t, k.check(dir), "%s; the next run says: %s", when, out)
+				}
+			}
+		})
+	}
+}
+
+// signalAfterFiles runs a command, and signals it when so many new names have appeared in its directory. It gives the result of the command.
+func signalAfterFiles(t *testing.T, cmd *exec.Cmd, files int, signal os.Signal) error {
+	seen := map[string]bool{}
+	look := func() int {
+		entries, err := os.ReadDir(cmd.Dir)
+		require.NoError(t, err)
+		for _, e := range entries {
+			seen[e.Name()] = true
+		}
+		return len(seen)
+	}
+	goal := look() + files
+	require.NoError(t, cmd.Start())
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	for len(ended) == 0 && look() < goal { // without a pause: the command takes milliseconds
+	}
+	_ = cmd.Process.Signal(signal) // it may have ended
+	return <-ended
+}
