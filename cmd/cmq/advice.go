@@ -13,12 +13,16 @@ type refusal struct {
 	says  string // what is wrong, where the service's own words would not say it; empty: those
 	do    string // what to do next
 	flags string // that may be the reason: those that were typed are shown with their values and limits
+
+	anyText bool // it stands for every refusal with its numbers whose text no other entry has
 }
 
 const (
 	nameRule  = "a name has up to 64 letters, digits, '-' and '_', and begins with a letter"
 	sameName  = "; names that differ only in case are the same"
 	mayBeDone = "nobody knows whether it was done: look before you repeat it"
+
+	finalizeAdvice = "when all nodes run the new release, an operator runs: cmq cluster version --finalize"
 )
 
 // refusals are all that a command can meet. {queue} and its like are places for what was typed.
@@ -103,7 +107,9 @@ var refusals = []refusal{
 	{err: cmq.ErrEndpointBlank, says: "there is a blank in the URL", do: "write %20 for it", flags: "http function"},
 	{err: cmq.ErrProtocol, do: "this server does not deliver in this way", flags: "http function queue"},
 
-	{err: cmq.ErrAction(""), says: "the server does not know this request", do: "it is of an older release, or not cmq"},
+	{err: cmq.ErrNotYet, says: "this feature is not available until the upgrade of the cluster is finalized", do: finalizeAdvice},
+	{err: cmq.ErrAction(""), anyText: true, says: "the server does not know this request",
+		do: "it runs an older release, or is another service; if its cluster is being upgraded, " + finalizeAdvice},
 }
 
 // flagOf has the flags whose values are sent as parameters of other names.

@@ -26,7 +26,8 @@ func (a *app) clusterVersionCommand() *cobra.Command {
 		Use: "version", Short: "show which level is in force, and finish an upgrade", Args: exactly(),
 		Long: "Shows the level in force, which names the formats and rules that all nodes go by; what each node's program knows; and\n" +
 			"whether a newer level can be put in force. That is the last step of an upgrade: until then every node can go back to\n" +
-			"the release before. With --finalize it is done, if every node knows the level. It can be repeated.\n\n" +
+			"the release before. With --finalize it is done, if every node knows the level. It can be repeated, and exits with 0\n" +
+			"only when every set has the level.\n\n" +
 			"cmq dev, and a node that is alone, do it by themselves.",
 	}
 	o := a.operatorFlags(cmd)
@@ -39,9 +40,15 @@ func (a *app) clusterVersionCommand() *cobra.Command {
 			return err
 		}
 		if a.output == "json" {
-			return a.show(l, nil, nil)
+			err = a.show(l, nil, nil)
+		} else {
+			err = a.printLevels(l, o.admin)
 		}
-		return a.printLevels(l, o.admin)
+		if err != nil || !*finalize || len(l.Behind) == 0 {
+			return err
+		}
+		fmt.Fprintf(a.stderr, "cmq: level %d has not been confirmed by %s; start the nodes that are down, and repeat the command\n", l.Level, namesOfSets(l.Behind))
+		return quietError(exitFailure)
 	}
 	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"net/http"
 
 	"github.com/spf13/cobra"
@@ -14,23 +15,21 @@ import (
 func (a *app) clusterResealCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reseal", Short: "seal the secrets in the metadata with the first line of the cluster's secret", Args: exactly(),
-		Long: "Access keys, and what deliveries are signed with, lie in logs, images and backups sealed with a key that comes from the secret of\n" +
-			"the cluster. To replace that, add a line at its end on every node, and send each a SIGHUP; move the line to the front in the\n" +
-			"same manner; run this; and remove the old line when nothing is sealed with its key any more. Keys are named by fingerprints.",
+		Long: "Encrypts the stored secrets (access keys, push secrets, alarm channels, the secret of a site link) again, with the first line of\n" +
+			"cluster.secret_file on the node that is asked, and lists the keys in use by their fingerprints. It exits with 0 only when all are\n" +
+			"encrypted with that line. It can be interrupted and repeated.\n\n" + replaceSecretHelp,
 	}
 	o := a.operatorFlags(cmd)
 	show := cmd.Flags().Bool("show", false, "only show with which keys the secrets are sealed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interrupted(cmd.Context())
 		defer stop()
-		method := http.MethodPost
+		var s adminapi.Sealing
+		var err error
 		if *show {
-			method = http.MethodGet
-		}
-		s, err := o.askSealing(ctx, method)
-		for before := 0; err == nil && !*show && s.Left() > 0 && s.Left() != before; {
-			before = s.Left()
-			s, err = o.askSealing(ctx, method)
+			s, err = o.askSealing(ctx, http.MethodGet)
+		} else {
+			s, err = o.reseal(ctx)
 		}
 		if err != nil {
 			return err
@@ -49,6 +48,26 @@ func (a *app) clusterResealCommand() *cobra.Command {
 		return a.show(s, []string{"KEY", "", "SECRETS"}, rows)
 	}
 	return cmd
+}
+
+// reseal repeats the request, which works for some seconds only, until all secrets are encrypted with the first line or there is no progress.
+func (o *operator) reseal(ctx context.Context) (adminapi.Sealing, error) {
+	const advice = "keep the old line in cluster.secret_file until cmq cluster reseal has succeeded"
+	for before := math.MaxInt; ; {
+		s, err := o.askSealing(ctx, http.MethodPost)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return s, fmt.Errorf("%w; %s", ctx.Err(), advice)
+		case err != nil:
+			return s, fmt.Errorf("%w\n%s", err, advice)
+		case s.Left() == 0:
+			return s, nil
+		case s.Left() >= before:
+			return s, fmt.Errorf("stored secrets that are still not encrypted with the key %s: %d; check that every node has the same first line, and repeat the command\n%s",
+				s.Key, s.Left(), advice)
+		}
+		before = s.Left()
+	}
 }
 
 func (o *operator) askSealing(ctx context.Context, method string) (s adminapi.Sealing, err error) {

@@ -191,6 +191,11 @@ func refusalOf(e *client.Error) *refusal {
 			return r
 		}
 	}
+	for _, r := range same {
+		if r.anyText {
+			return r
+		}
+	}
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
 // loadOrder are what lists of queues can be sorted by, as --sort takes it.
@@ -38,7 +39,7 @@ func (a *app) queueList() *cobra.Command {
 			return usagef("--sort is %s", orList(loadOrder))
 		}
 		return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-			queues, err := allLoads(ctx, c, o)
+			queues, err := a.allLoads(ctx, c, o)
 			if err != nil {
 				return err
 			}
@@ -98,7 +99,7 @@ func orList(words []string) string {
 const loadsAtOnce = 10_000
 
 // allLoads lists queues on however many pages. Servers that do not know what queues do give their names.
-func allLoads(ctx context.Context, c *client.Client, o client.LoadOptions) ([]client.QueueLoad, error) {
+func (a *app) allLoads(ctx context.Context, c *client.Client, o client.LoadOptions) ([]client.QueueLoad, error) {
 	most, list := o.Limit, []client.QueueLoad{}
 	for {
 		o.Offset, o.Limit = len(list), loadsAtOnce
@@ -107,6 +108,9 @@ func allLoads(ctx context.Context, c *client.Client, o client.LoadOptions) ([]cl
 		}
 		page, err := c.QueueLoads(ctx, o)
 		if client.Unsupported(err) && o.SortBy == "" {
+			if reason, _ := refused(err); reason.Message == cmq.ErrNotYet.Text {
+				a.noteUnfinalized("the figures of queues are not known")
+			}
 			return namesOnly(ctx, c, o.Search, most)
 		}
 		if err != nil {

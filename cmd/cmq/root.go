@@ -106,6 +106,7 @@ func (a *app) command() *cobra.Command {
 		a.wholeSeconds(cmd)
 		return nil
 	}
+	root.PersistentPostRun = a.noteIncompleteOutput
 	root.SetFlagErrorFunc(flagError)
 	root.AddGroup(&cobra.Group{ID: "server", Title: "Servers:"}, &cobra.Group{ID: "client", Title: "Clients:"}, &cobra.Group{ID: "tools", Title: "Tools:"})
 	root.SetHelpCommandGroupID("tools")

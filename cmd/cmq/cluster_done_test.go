@@ -1,0 +1,82 @@
+package main
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// alwaysAnswering gives the address of an admin API that has one answer.
+func alwaysAnswering(t *testing.T, answer any) string {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { json.NewEncoder(w).Encode(answer) }))
+	t.Cleanup(srv.Close)
+	return srv.URL
+}
+
+func TestResealFailsWhileSecretsAreLeft(t *testing.T) {
+	admin := alwaysAnswering(t, adminapi.Sealing{Key: "new", Sealed: []adminapi.SealedWith{{Key: "old", Secrets: 2}}})
+	code, _, errs := call(t, "", "", "cluster", "reseal", "--admin", admin)
+	require.Equal(t, exitFailure, code)
+	require.Contains(t, errs, "still not encrypted with the key new: 2")
+	require.Contains(t, errs, "keep the old line")
+	must(t, "", "cluster", "reseal", "--show", "--admin", admin)
+}
+
+func TestFinalizeFailsWhileASetLacksTheLevel(t *testing.T) {
+	admin := alwaysAnswering(t, adminapi.Levels{Level: 3, Next: 3, Behind: []cmq.SetID{2}})
+	code, out, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", admin, "-o", "json")
+	require.Equal(t, exitFailure, code)
+	require.Contains(t, errs, "level 3 has not been confirmed by set 2")
+	require.True(t, json.Valid([]byte(out)), out)
+	must(t, "", "cluster", "version", "--admin", admin)
+}
+
+func TestHelpOfTheSecretNamesAllSteps(t *testing.T) {
+	for _, command := range []string{"secret", "reseal"} {
+		_, out, _ := call(t, "", "", "cluster", command, "--help")
+		require.Regexp(t, `(?s)1\. .*at the end.*2\. .*to the top.*3\. Run cmq cluster reseal.*4\. Remove the old line`, out)
+	}
+}
+
+func TestUnfinalizedUpgradeIsToldFromAnUnknownAction(t *testing.T) {
+	for refusal, says := range map[*cmq.Error]string{
+		cmq.ErrNotYet:                "not available until the upgrade of the cluster is finalized",
+		cmq.ErrAction("SendMessage"): "does not know this request",
+	} {
+		f, endpoint := newFakeService(t)
+		f.veto = func(url.Values) object { return refuse(refusal.Code, refusal.Module, refusal.Text) }
+		code, _, errs := call(t, endpoint, "", "send", "q", "x", "--header", "a=b")
+		require.Equal(t, exitFailure, code)
+		require.Contains(t, errs, says)
+		require.Contains(t, errs, "cmq cluster version --finalize")
+	}
+}
+
+func TestCertCAFinishesAKilledRunAndKeepsEveryOtherKey(t *testing.T) {
+	dir := t.TempDir()
+	must(t, "", "cert", "ca", "--dir", dir)
+	cert := filepath.Join(dir, "ca.pem")
+	made, err := os.ReadFile(cert)
+	require.NoError(t, err)
+
+	require.NoError(t, os.Remove(cert))
+	code, _, errs := call(t, "", "", "cert", "ca", "--dir", dir)
+	require.Equal(t, exitFailure, code)
+	require.Contains(t, errs, "ca-key.pem is there already")
+
+	require.NoError(t, os.WriteFile(stagedPath(cert), made, 0o644)) // as between the two renames
+	must(t, "", "cert", "ca", "--dir", dir)
+	finished, err := os.ReadFile(cert)
+	require.NoError(t, err)
+	require.Equal(t, made, finished)
+	must(t, "", "cert", "node", "1", "--dir", dir)
+}

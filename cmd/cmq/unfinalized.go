@@ -1,0 +1,56 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// incompleteOutput lists the operator's commands that succeed below a level, but then show or do less than usual. Other commands that need a
+// level are refused by the node, which names the missing step itself.
+var incompleteOutput = map[string]struct {
+	level cmq.Level
+	lacks string
+}{
+	"cmq audit list":     {cmq.TellsActors, "no changes are audited"},
+	"cmq audit export":   {cmq.TellsActors, "no changes are audited"},
+	"cmq cluster plan":   {cmq.Relocates, "no replica, queue or topic is moved"},
+	"cmq cluster reseal": {cmq.SealsSecrets, "stored secrets are not encrypted"},
+	"cmq node add":       {cmq.ChangesMembers, "a new node gets no replicas"},
+	"cmq node list":      {cmq.ChangesMembers, "the zones and the free space of nodes are not known"},
+	"cmq node status":    {cmq.ChangesMembers, "no replica is moved"},
+	"cmq queue shards":   {cmq.CountsByQueue, "the leaders and figures of shards are not known"},
+	"cmq topic shards":   {cmq.CountsByQueue, "the leaders and figures of shards are not known"},
+}
+
+// noteIncompleteOutput runs after a command has succeeded. If the node does not tell its level, there is no note.
+func (a *app) noteIncompleteOutput(cmd *cobra.Command, _ []string) {
+	feature, listed := incompleteOutput[cmd.CommandPath()]
+	if !listed {
+		return
+	}
+	admin, _ := cmd.Flags().GetString("admin") // all of these commands have the flag
+	if u := a.pendingUpgrade(cmd.Context(), admin); u != nil && u.Level < feature.level {
+		a.noteUnfinalized(feature.lacks)
+	}
+}
+
+func (a *app) pendingUpgrade(ctx context.Context, admin string) *adminapi.Upgrade {
+	o := &operator{app: a, admin: admin, named: true}
+	status, answer, err := o.call(ctx, http.MethodGet, adminapi.StatePath, nil)
+	var state adminapi.State
+	if err != nil || status != http.StatusOK || json.Unmarshal(answer, &state) != nil {
+		return nil
+	}
+	return state.Upgrade
+}
+
+func (a *app) noteUnfinalized(lacks string) {
+	fmt.Fprintf(a.stderr, "cmq: %s until the upgrade of the cluster is finalized\n     %s\n", lacks, finalizeAdvice)
+}
