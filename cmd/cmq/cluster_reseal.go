@@ -63,8 +63,8 @@ func (o *operator) reseal(ctx context.Context) (adminapi.Sealing, error) {
 		case s.Left() == 0:
 			return s, nil
 		case s.Left() >= before:
-			return s, fmt.Errorf("stored secrets that are still not encrypted with the key %s: %d; check that every node has the same first line, and repeat the command\n%s",
-				s.Key, s.Left(), advice)
+			return s, fmt.Errorf("stored secrets that are still not encrypted with the key %s: %d; "+
+				"check that every node has the same first line, and repeat the command\n%s", s.Key, s.Left(), advice)
 		}
 		before = s.Left()
 	}

@@ -125,7 +125,8 @@ func judgePeers(node string, now time.Time, p *adminapi.Peers) (list []Finding) 
 	}
 	if p.Expires != nil && now.Add(expiresSoon).After(*p.Expires) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("its certificate for other nodes expires at %s", p.Expires.UTC().Format(time.DateTime)),
-			"Other nodes will not talk to it any more, unless all have the secret of the cluster.", "Put a new one in the place of peer.cert_file and peer.key_file; it counts within a minute."})
+			"Other nodes will not talk to it any more, unless all have the secret of the cluster.",
+			"Put a new one in the place of peer.cert_file and peer.key_file; it counts within a minute."})
 	}
 	if p.Open {
 		what, do := openPeers(p)
@@ -160,7 +161,8 @@ func judgeReady(node string, ready Health, s *adminapi.State) (list []Finding) {
 			list = append(list, Finding{Error, node, "/readyz: " + f, "It can do nothing, and sends its clients to other nodes.",
 				"Check that most of the nodes run and reach each other on their peer addresses."})
 		case name == "secrets":
-			list = append(list, Finding{Error, node, "/readyz: " + f, "The node keeps its replicas, but serves no clients. Nothing is lost as long as the missing line exists.",
+			list = append(list, Finding{Error, node, "/readyz: " + f,
+				"The node keeps its replicas, but serves no clients. Nothing is lost as long as the missing line exists.",
 				"Put the missing line into cluster.secret_file on every node. The steps for replacing a secret are in: cmq cluster secret --help."})
 		case strings.HasSuffix(name, "-replica"):
 			if !slices.ContainsFunc(s.Sets, func(t adminapi.Set) bool { return t.Repair != nil || t.Fetching }) {

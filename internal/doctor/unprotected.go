@@ -61,7 +61,8 @@ func judgeUpgrade(states []*adminapi.State) []Finding {
 	if len(u.Waits) > 0 {
 		do = sentence(strings.Join(u.Waits, "; ")) + " Then run: cmq cluster version --finalize."
 	}
-	return []Finding{{Notice, "cluster", fmt.Sprintf("the upgrade is not finalized: level %d is in force, and level %d is installed", u.Level, u.Newest), means, do}}
+	what := fmt.Sprintf("the upgrade is not finalized: level %d is in force, and level %d is installed", u.Level, u.Newest)
+	return []Finding{{Notice, "cluster", what, means, do}}
 }
 
 // judgeZones reports the sets that have most of their replicas in one zone. A node without a zone shares it with no other node.
@@ -147,7 +148,8 @@ func openPeers(p *adminapi.Peers) (what, do string) {
 			nodes = append(nodes, l.Node)
 		}
 		return accepts + fmt.Sprintf("connections with node %s are not encrypted", idList(nodes)),
-			"Give each node the secret of the cluster (cluster.secret_file) and this version, one after the other. When this finding has changed on all nodes, set peer.tls to require."
+			"Give each node the secret of the cluster (cluster.secret_file) and this version, one after the other. " +
+				"When this finding has changed on all nodes, set peer.tls to require."
 	}
 	return accepts + "peer.tls is " + p.TLS + ", though all connections with other nodes are encrypted",
 		"Set peer.tls to require on each node, and send it a SIGHUP, once cmq cluster status shows no plain connections."
