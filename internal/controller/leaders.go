@@ -22,13 +22,29 @@ const (
 	leastWork = 1000
 )
 
-// work is how many messages a second the leader of a set stores, gives out and deletes.
-func (s *Situation) work(set *cmq.Set) uint64 {
-	most := uint64(leastWork)
+// rate is how many messages a second the leader of a set stores, gives out and deletes.
+func (s *Situation) rate(set *cmq.Set) (rate uint64) {
 	for i := range s.Nodes {
-		most = max(most, s.Nodes[i].Leads[set.ID])
+		rate = max(rate, s.Nodes[i].Leads[set.ID])
 	}
-	return most
+	return rate
+}
+
+// work is the weight of a set when leaders are balanced. It is not a measurement, so operators are not shown it.
+func (s *Situation) work(set *cmq.Set) uint64 { return max(leastWork, s.rate(set)) }
+
+// whyNewLeader compares the sets that two nodes lead, and their measured rates.
+func (s *Situation) whyNewLeader(from, to cmq.NodeID) string {
+	sets, rates, all := map[cmq.NodeID]int{}, map[cmq.NodeID]uint64{}, 0
+	for i := range s.Sets {
+		if set := &s.Sets[i]; set.ID != cmq.ControllerSet {
+			sets[s.leader(set)]++
+			rates[s.leader(set)] += s.rate(set)
+			all++
+		}
+	}
+	return fmt.Sprintf("node %d leads %d of %d sets with %d messages a second, node %d leads %d with %d; node %d takes over this set",
+		from, sets[from], all, rates[from], to, sets[to], rates[to], to)
 }
 
 // leader is who leads the set as soon as leadership has been given to the first that can.
@@ -79,8 +95,7 @@ func (s *Situation) Relief() (best *Move) {
 			}
 			if then := max(work[from]-s.work(set), has+s.work(set)); then <= least {
 				rest := slices.DeleteFunc(slices.Clone(set.Replicas), func(id cmq.NodeID) bool { return id == to })
-				best, least = &Move{set.ID, set.Replicas, append([]cmq.NodeID{to}, rest...),
-					fmt.Sprintf("node %d leads sets with %d messages a second, the mean is %d; node %d leads this one then", from, work[from], total/uint64(len(work)), to)}, then-1
+				best, least = &Move{set.ID, set.Replicas, append([]cmq.NodeID{to}, rest...), s.whyNewLeader(from, to)}, then-1
 			}
 		}
 	}
