@@ -63,6 +63,9 @@ type Identity struct {
 	Former []Former `json:"former,omitempty"`
 	// Private: the cluster had a secret when this node came in, and all its nodes speak TLS.
 	Private bool `json:"private,omitempty"`
+	// NeedsCredentials: the directory was restored from a backup of a cluster with a secret or certificates. While Private is set, the node does
+	// not start without either: as the only node of the new cluster, it would admit any other.
+	NeedsCredentials bool `json:"needsCredentials,omitempty"`
 	// SpokeTLS are the other nodes that have spoken TLS, ascending: they are not talked to plainly any more.
 	SpokeTLS []cmq.NodeID `json:"spokeTLS,omitempty"`
 	// Left are the sets whose replica here was given up, with the terms and votes in which they ended: should it come back, it may not vote anew.
@@ -99,6 +102,10 @@ type Held struct {
 
 // Member reports whether the node belongs to a cluster.
 func (i *Identity) Member() bool { return i.ID != 0 }
+
+// Restoring reports whether cmq backup restore has begun to fill the directory, and has not finished. An interrupted cmq recover has noted a
+// former id.
+func (i *Identity) Restoring() bool { return i.Recovering && len(i.Sets)+len(i.Former) == 0 }
 
 // Was tells whether the cluster had this id before it was recovered.
 func (i *Identity) Was(id Number) bool {

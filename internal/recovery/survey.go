@@ -150,6 +150,8 @@ func usable(n *inspect.Node, given string, others []*inspect.Node) error {
 		return fmt.Errorf("process %d is using %s: stop it first; while a node runs nothing can be said about its data", n.PID, n.Dir)
 	case filepath.Clean(given) != filepath.Clean(n.Dir) && filepath.Clean(given) != filepath.Dir(filepath.Clean(n.Dir)):
 		return fmt.Errorf("%s is the directory of one set; give that of the node: %s", given, n.Dir)
+	case n.Identity.Restoring():
+		return fmt.Errorf("cmq backup restore was interrupted in %s, which has only a part of the backup: run that command again", n.Dir)
 	case !n.Identity.Member():
 		return fmt.Errorf("%s has never belonged to a cluster: there is nothing in it", n.Dir)
 	}
