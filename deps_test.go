@@ -124,6 +124,7 @@ var mayImport = map[string][]string{
 
 	"test/loopback": {},
 	"test/memnet":   {},
+	"test/fakes3":   {},
 	"test/cluster":  {"client", "test/loopback"},
 	"test/e2e":      {"client", "test/cluster"},
 	"test/faults":   {"test/cluster"},

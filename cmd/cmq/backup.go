@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/backup"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/vfs"
@@ -24,47 +22,73 @@ func (a *app) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "backup", Short: "copy a running cluster, and make a new one of the copy",
 		Long: "A backup has everything that was confirmed before it was begun: messages, queues, topics, subscriptions and keys. It is made while\n" +
-			"everybody works, and needs no room on the nodes. PLACE is a directory, or s3://BUCKET/PREFIX.\n\n" +
+			"clients work, and needs no room on the nodes. PLACE is a directory, or s3://BUCKET/PREFIX. It holds several generations.\n\n" +
 			"For a bucket the access key comes from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, if it has one, AWS_SESSION_TOKEN, and from nowhere\n" +
 			"else. The region is AWS_REGION. AWS_ENDPOINT_URL, or --s3-endpoint, names another service than Amazon's.",
 	}
-	cmd.AddCommand(a.backupCreate(), a.backupVerify(), a.backupRestore(), a.backupMessages())
+	cmd.AddCommand(a.backupCreate(), a.backupList(), a.backupVerify(), a.backupRestore(), a.backupMessages())
 	return parent(cmd)
 }
 
 func (a *app) backupCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create PLACE", Short: "copy a running cluster, or what is new since the last time", Args: exactly("PLACE"),
-		Long: "Copies all sets through the admin address of one node, which takes an operator: see cmq key. Messages that are in PLACE already\n" +
-			"are not copied again. If the command is interrupted, the last whole backup stays what it was, and the next run goes on.",
+		Long: "Adds a generation to PLACE, and then deletes the oldest ones beyond --keep. Messages that PLACE has already are read back, and\n" +
+			"copied again only if they are damaged. If the command is interrupted, all generations stay intact and the next run continues.\n" +
+			"While one run writes to PLACE, another one is refused.\n\n" +
+			"The data is read through the admin address of one node, which needs an operator's permissions: see cmq key. If that node fails,\n" +
+			"the command continues through the others.",
 	}
 	o := a.operatorFlags(cmd)
 	var rate int
 	sizeVar(cmd.Flags(), &rate, "rate", 0, "bytes a second that are read from the cluster at most, as in 20M; 0: as many as it gives")
+	keep := cmd.Flags().Int("keep", 0,
+		fmt.Sprintf("number of generations to keep, including the new one; default: as in the last run in PLACE, at first %d", backup.DefaultKeep))
 	placeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interrupted(cmd.Context())
 		defer stop()
+		if cmd.Flags().Changed("keep") && *keep < 1 {
+			return usagef("--keep is %d; it must be at least 1, because it includes the new generation", *keep)
+		}
 		to, err := a.place(cmd, args[0])
 		if err != nil {
 			return err
 		}
 		o.client = &http.Client{Transport: &http.Transport{}} // without a proxy
 		defer o.client.CloseIdleConnections()
-		done, err := backup.Create(ctx, copied{o}, to, backup.Options{Say: a.progress, Rate: int64(rate)})
+		from, err := openBackupSource(ctx, o, a.progress)
+		if err != nil {
+			return err
+		}
+		done, err := backup.Create(ctx, from, to, backup.Options{Say: a.progress, Rate: int64(rate), Keep: *keep})
 		if err != nil {
 			return err
 		}
 		return a.show(done, nil, [][]string{
-			{"cluster", done.Cluster}, {"confirmed before", done.Began.Local().Format(time.DateTime)}, {"sets", fmt.Sprint(len(done.Sets))},
-			{"size", sizeText(done.Size())}, {"copied", sizeText(done.Copied)},
+			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, {"confirmed before", done.Began.Local().Format(time.DateTime)},
+			{"sets", fmt.Sprint(len(done.Sets))}, {"keep", fmt.Sprint(done.Keep)}, {"size", sizeText(done.Size())}, {"copied", sizeText(done.Copied)},
 		})
 	}
 	return cmd
 }
 
-func (a *app) backupVerify() *cobra.Command {
-	cmd := &cobra.Command{Use: "verify PLACE", Short: "read every byte of a backup, and say whether it can be restored", Args: exactly("PLACE")}
+// generationView is the JSON form of a row of cmq backup list.
+type generationView struct {
+	Generation int       `json:"generation"`
+	Cluster    string    `json:"cluster"`
+	Began      time.Time `json:"began"`
+	Ended      time.Time `json:"ended"`
+	Level      cmq.Level `json:"level"`
+	Size       int64     `json:"size"` // bytes, including those shared with other generations
+}
+
+func (a *app) backupList() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "list PLACE", Short: "list the generations of a backup, oldest first", Args: exactly("PLACE"),
+		Long: "Lists the complete generations in PLACE. It reads only their manifests; cmq backup verify checks the data. Generations share\n" +
+			"messages, so together they need less room than the sum of their sizes.",
+	}
 	placeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interrupted(cmd.Context())
@@ -73,13 +97,51 @@ func (a *app) backupVerify() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		v, err := backup.Verify(ctx, from)
+		generations, damage, err := backup.List(ctx, from)
+		if err != nil {
+			return err
+		}
+		views := each(generations, func(m *backup.Manifest) generationView {
+			return generationView{Generation: m.Generation, Cluster: m.Cluster, Began: m.Began, Ended: m.Ended, Level: m.Level, Size: m.Size()}
+		})
+		err = a.show(views, []string{"GENERATION", "CONFIRMED BEFORE", "CLUSTER", "LEVEL", "SIZE"}, each(views, func(v generationView) []string {
+			return []string{fmt.Sprint(v.Generation), v.Began.Local().Format(time.DateTime), v.Cluster, fmt.Sprint(v.Level), sizeText(v.Size)}
+		}))
+		return errors.Join(append(damage, err)...)
+	}
+	return cmd
+}
+
+// generationFlag adds the flag that selects a generation of a backup.
+func generationFlag(cmd *cobra.Command, to *int) {
+	cmd.Flags().IntVar(to, "generation", backup.Newest, "number of the generation, from cmq backup list; default: the newest")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("generation") && *to < 1 {
+			return usagef("--generation is %d, but generations are numbered from 1; cmq backup list shows them", *to)
+		}
+		return nil
+	}
+}
+
+func (a *app) backupVerify() *cobra.Command {
+	cmd := &cobra.Command{Use: "verify PLACE", Short: "read every byte of a backup, and say whether it can be restored", Args: exactly("PLACE")}
+	var generation int
+	generationFlag(cmd, &generation)
+	placeFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, stop := interrupted(cmd.Context())
+		defer stop()
+		from, err := a.place(cmd, args[0])
+		if err != nil {
+			return err
+		}
+		v, err := backup.Verify(ctx, from, generation)
 		if err != nil {
 			return err
 		}
 		err = a.show(v, nil, [][]string{
-			{"cluster", v.Cluster}, {"confirmed before", v.Began.Local().Format(time.DateTime)}, {"sets", fmt.Sprint(len(v.Sets))},
-			{"level", fmt.Sprint(v.Level)}, {"size", sizeText(v.Size())}, {"damaged", fmt.Sprint(len(v.Damage))},
+			{"cluster", v.Cluster}, {"generation", fmt.Sprint(v.Generation)}, {"confirmed before", v.Began.Local().Format(time.DateTime)},
+			{"sets", fmt.Sprint(len(v.Sets))}, {"level", fmt.Sprint(v.Level)}, {"size", sizeText(v.Size())}, {"damaged", fmt.Sprint(len(v.Damage))},
 		})
 		return errors.Join(err, v.Err())
 	}
@@ -91,12 +153,15 @@ func (a *app) backupRestore() *cobra.Command {
 		Use: "restore PLACE DIR", Short: "make the data directory of a node that has everything of a backup", Args: exactly("PLACE", "DIR"),
 		Long: "DIR becomes the data_dir of the first node of a new cluster, and must be empty. Start that node with a configuration that has its\n" +
 			"number and the cluster's name. All others come with empty directories: they are given copies, however many there are.\n\n" +
+			"Configuration files are not in a backup. The command lists the security settings of the old cluster: give them to all new nodes.\n" +
+			"If the old nodes had a secret or certificates, the restored node does not start without, and admits no node without.\n\n" +
 			"Messages of topics that were not delivered yet are delivered by the new cluster, too. Where that must not be, give it no network.",
 	}
 	to := backup.Target{FS: vfs.OS(), Say: a.progress}
 	f := cmd.Flags()
 	node := f.Uint64("node", 1, "number of the node (node.id)")
 	f.StringVar(&to.Cluster, "cluster", "", "name of the new cluster (cluster.name); else that of the old one")
+	generationFlag(cmd, &to.Generation)
 	placeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interrupted(cmd.Context())
@@ -115,7 +180,12 @@ func (a *app) backupRestore() *cobra.Command {
 		if done.Missing > 0 {
 			fmt.Fprintf(a.stderr, "cmq: %d messages were lost before the backup was made: no node could read them\n", done.Missing)
 		}
-		return a.show(done, nil, [][]string{{"cluster", done.Cluster}, {"id", done.ID.String()}, {"node", fmt.Sprint(done.Node)}, {"data_dir", to.Dir}})
+		if len(done.Protections) > 0 {
+			a.progress("the old cluster had these security settings; give them to every new node: " + strings.Join(done.Protections, ", "))
+		}
+		return a.show(done, nil, [][]string{
+			{"cluster", done.Cluster}, {"generation", fmt.Sprint(done.Generation)}, {"id", done.ID.String()}, {"node", fmt.Sprint(done.Node)}, {"data_dir", to.Dir},
+		})
 	}
 	return cmd
 }
@@ -132,6 +202,7 @@ func (a *app) backupMessages() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&q.Owner, "account", "", "account whose queue it is, if several have one of that name")
 	f.StringVar(&q.Temp, "temp-dir", "", "directory with room for a part of the backup, which is unpacked there; else the system's")
+	generationFlag(cmd, &q.Generation)
 	placeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, stop := interrupted(cmd.Context())
@@ -200,41 +271,4 @@ func (a *app) place(cmd *cobra.Command, text string) (backup.Place, error) {
 		return nil, usagef("for %s set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; an access key is looked for nowhere else", text)
 	}
 	return s, nil
-}
-
-// copied is a running cluster as a backup sees it.
-type copied struct{ *operator }
-
-// Cluster implements backup.Source.
-func (c copied) Cluster(ctx context.Context) (*backup.Cluster, error) {
-	status, answer, err := c.call(ctx, http.MethodGet, adminapi.BackupPath, nil)
-	if err != nil {
-		return nil, err
-	}
-	if status != http.StatusOK {
-		return nil, c.refusal(status, answer)
-	}
-	cluster := new(backup.Cluster)
-	if err := json.Unmarshal(answer, cluster); err != nil || len(cluster.Sets) == 0 {
-		return nil, c.noAdmin()
-	}
-	return cluster, nil
-}
-
-// Ask implements backup.Source.
-func (c copied) Ask(ctx context.Context, id cmq.SetID, q *cmq.AskReplica) ([]byte, error) {
-	status, answer, err := c.call(ctx, http.MethodPost, fmt.Sprintf("%s?set=%d&who=%d&apart=%v", adminapi.BackupPath, id, q.Who, q.Apart), q.Question)
-	switch {
-	case errors.As(err, new(unreachableError)), errors.Is(err, context.DeadlineExceeded):
-		return nil, fmt.Errorf("%w: %w", backup.ErrBusy, err)
-	case err != nil:
-		return nil, err
-	case status == http.StatusServiceUnavailable:
-		return nil, fmt.Errorf("%w: %w", backup.ErrBusy, c.refusal(status, answer))
-	case status == http.StatusGone:
-		return nil, fmt.Errorf("set %d: %w", id, backup.ErrNotKept)
-	case status != http.StatusOK:
-		return nil, c.refusal(status, answer)
-	}
-	return answer, nil
 }

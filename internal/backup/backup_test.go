@@ -41,14 +41,14 @@ func TestManifestIsReadAsItWasWritten(t *testing.T) {
 	data, err := place.Get(t.Context(), manifestName)
 	require.NoError(t, err)
 	golden.Bytes(t, "backup.json", format, data)
-	got, err := Read(t.Context(), place)
+	got, err := read(t.Context(), place, manifestName)
 	require.NoError(t, err)
 	require.Equal(t, m, got)
 
 	for _, elsewhere := range []string{"../x", "/x", ""} {
 		m.Sets[0].Log = Blob{{Name: elsewhere}}
 		require.NoError(t, m.write(t.Context(), place, manifestName))
-		_, err = Read(t.Context(), place)
+		_, err = Read(t.Context(), place, Newest)
 		require.ErrorContains(t, err, "is damaged")
 	}
 }

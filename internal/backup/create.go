@@ -14,11 +14,13 @@ import (
 	"github.com/opencmq/cmq/internal/codec"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/set/fetch"
+	"github.com/opencmq/cmq/internal/vfs"
 )
 
 // Options say how a backup is made.
 type Options struct {
 	Rate int64             // bytes a second that are read from the cluster; 0: as many as it gives
+	Keep int               // how many generations to keep; 0: as many as the last run in the place kept, or DefaultKeep
 	Say  func(text string) // is told what is going on
 	Temp string            // directory for files that are needed meanwhile; empty: the system's
 	Work Worker            // nil: the system's clock, goroutines and files, with those in Temp
@@ -28,6 +30,8 @@ type Options struct {
 type Result struct {
 	*Manifest
 	Copied int64 `json:"copied"` // bytes; the rest of the backup was there already
+	// Damage lists the objects of earlier generations that could not be reused, and why. Their data was copied from the cluster again.
+	Damage []string `json:"damage"`
 }
 
 const (
@@ -37,8 +41,8 @@ const (
 	mostBeginnings = 5
 )
 
-// Create makes a backup, or goes on with one that broke off. What an earlier one has of the messages is not copied again. As long as it is not whole the
-// earlier one is what Read gives.
+// Create adds a generation to a place, or continues one that was interrupted, and then deletes the generations that are no longer kept. Messages
+// that the place has intact are not copied again. However it ends, the earlier generations stay as they are until the new one is complete.
 func Create(ctx context.Context, from Source, to Place, opt Options) (*Result, error) {
 	if opt.Say == nil {
 		opt.Say = func(string) {}
@@ -46,101 +50,220 @@ func Create(ctx context.Context, from Source, to Place, opt Options) (*Result, e
 	if opt.Work == nil {
 		opt.Work = system(opt.Temp)
 	}
-	c := &creation{asker: newAsker(from, opt.Rate, opt.Work), to: to, opt: opt}
-	for tries := 0; ; {
-		had := c.copied
-		m, err := c.run(ctx)
-		if err == nil {
-			return &Result{Manifest: m, Copied: c.copied}, nil
-		}
-		if tries++; c.copied > had {
-			tries = 0
-		}
-		if !errors.Is(err, set.ErrNotKept) || tries == mostBeginnings {
-			return nil, err
-		}
-		opt.Say(fmt.Sprintf("%v; beginning again with what is copied already", err))
+	c := &creation{asker: newAsker(from, opt.Rate, opt.Work), to: to, opt: opt, verified: map[Object]bool{}, damage: []string{}}
+	// The lock leaves a file behind, so a wrong address or a wrong place is refused first.
+	if _, err := c.cluster(ctx); err != nil {
+		return nil, err
 	}
+	if err := refuseForeignFiles(ctx, to); err != nil {
+		return nil, err
+	}
+	held, err := lock(ctx, to, opt.Say)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err := held.Release(); err != nil {
+			opt.Say(fmt.Sprintf("the lock of %s could not be released, so the next run waits for it to expire: %v", to, err))
+		}
+	}()
+	if err := c.copyAll(held.Context()); err != nil {
+		return nil, cmp.Or(context.Cause(held.Context()), err)
+	}
+	if err := c.commit(held); err != nil {
+		return nil, err
+	}
+	return &Result{Manifest: c.m, Copied: c.copied, Damage: c.damage}, nil
+}
+
+// refuseForeignFiles refuses a place that has files but no backup: it is hardly the place that was meant, and pruning might delete some of them.
+func refuseForeignFiles(ctx context.Context, p Place) error {
+	names, err := p.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if name == manifestName || name == unfinishedName || generationPattern.MatchString(name) {
+			return nil
+		}
+	}
+	for _, name := range names {
+		written := strings.TrimSuffix(name, vfs.TempSuffix) // a first run may have been killed during its first writes
+		if written != lockName && written != unfinishedName && !leasePattern.MatchString(written) {
+			return fmt.Errorf("%s has something else in it, such as %s: choose an empty place", p, name)
+		}
+	}
+	return nil
 }
 
 // creation is a backup that is being made.
 type creation struct {
 	*asker
-	to     Place
-	opt    Options
-	copied int64 // bytes, in all tries
+	to  Place
+	opt Options
 
-	m     *Manifest // this one
-	last  *Manifest // the last whole one; nil: there is none
-	found *Manifest // what there is of messages from earlier ones, whole or not
-	noted time.Time // when found was written last
+	// These fields count over all attempts.
+	copied   int64           // bytes
+	verified map[Object]bool // objects that this run has written, or read without damage
+	damage   []string        // see Result
+
+	m       *Manifest // the new generation
+	catalog *catalog  // the earlier ones
+	found   *Manifest // what there is of messages from earlier runs, complete or not
+	noted   time.Time // when found was written last
 }
 
-func (c *creation) run(ctx context.Context) (*Manifest, error) {
-	cluster, err := c.source.Cluster(ctx)
-	if err != nil {
-		return nil, err
+// copyAll stores all objects of the new generation. It begins again when a set's leader changes, with the messages that it has copied.
+func (c *creation) copyAll(ctx context.Context) error {
+	for tries := 0; ; {
+		had := c.copied
+		err := c.attempt(ctx)
+		if tries++; c.copied > had {
+			tries = 0
+		}
+		if !errors.Is(err, set.ErrNotKept) || tries == mostBeginnings {
+			return err
+		}
+		c.opt.Say(fmt.Sprintf("%v; beginning again with what is copied already", err))
 	}
-	c.m = &Manifest{Format: format, Cluster: cluster.Name, ID: cluster.ID, Stamp: cluster.Stamp, Level: cluster.Level, Began: c.Now().UTC()}
+}
+
+func (c *creation) attempt(ctx context.Context) error {
+	cluster, err := c.cluster(ctx)
+	if err != nil {
+		return err
+	}
+	c.m = &Manifest{
+		Format: format, Cluster: cluster.Name, ID: cluster.ID, Stamp: cluster.Stamp, Level: cluster.Level, Began: c.Now().UTC(), Protections: cluster.Protections,
+	}
 	if err := c.lookBack(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	defer c.Beside(ctx, c.remind)()
 	images, err := c.cut(ctx, cluster.Sets)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for i := range c.m.Sets { // first, for nothing else is lost when a log is cut short
 		if err := c.copyLog(ctx, &c.m.Sets[i]); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	for i := range c.m.Sets {
 		if err := c.copySet(ctx, &c.m.Sets[i], images[i]); err != nil {
-			return nil, err
+			return err
 		}
 		c.opt.Say(fmt.Sprintf("set %d is copied, %d of %d", c.m.Sets[i].ID, i+1, len(c.m.Sets)))
 	}
 	c.m.Ended = c.Now().UTC()
-	if err := c.m.write(ctx, c.to, manifestName); err != nil {
-		return nil, err
-	}
-	return c.m, c.tidy(ctx)
+	return nil
 }
 
-// lookBack finds out what is there already.
-func (c *creation) lookBack(ctx context.Context) error {
-	c.found = &Manifest{Format: format, Cluster: c.m.Cluster, ID: c.m.ID}
+// commit writes the manifest of the new generation, and deletes the generations that are no longer kept.
+func (c *creation) commit(held Lock) error {
+	ctx := held.Context()
+	c.m.Keep = c.opt.Keep
+	if last := c.catalog.last(); c.m.Keep <= 0 && last != nil {
+		c.m.Keep = last.Keep
+	}
+	if c.m.Keep <= 0 {
+		c.m.Keep = DefaultKeep
+	}
+	if err := c.allStored(ctx); err != nil {
+		return err
+	}
+	if err := held.Confirm(); err != nil {
+		return err
+	}
+	if err := c.catalog.add(ctx, c.m); err != nil {
+		return fmt.Errorf("write the manifest to %s: %w", c.to, err)
+	}
+	for number, damage := range c.catalog.damaged {
+		c.opt.Say(fmt.Sprintf("deleting generation %d, which cannot be restored: %v", number, damage))
+	}
+	err := held.Confirm()
+	if err == nil {
+		err = c.catalog.prune(ctx, c.m.Keep)
+	}
+	if err != nil {
+		return fmt.Errorf("generation %d is complete, but old data in %s was not deleted: %w", c.m.Generation, c.to, err)
+	}
+	return nil
+}
+
+// allStored checks that no object of the new generation has been deleted since it was written or verified. Release 0.2.0 takes no lock.
+func (c *creation) allStored(ctx context.Context) error {
 	names, err := c.to.List(ctx, "")
 	if err != nil {
 		return err
 	}
-	if len(names) > 0 && !slices.Contains(names, manifestName) && !slices.Contains(names, unfinishedName) { // tidy would remove some of it
-		return fmt.Errorf("%s has something else in it, such as %s: choose an empty place", c.to, names[0])
+	slices.Sort(names)
+	c.m.objects(func(o Object) {
+		if _, found := slices.BinarySearch(names, o.Name); !found {
+			err = fmt.Errorf("another program has deleted %s from %s during this run, so no generation was added: run the command again", o.Name, c.to)
+		}
+	})
+	return err
+}
+
+// lookBack finds out what is there already.
+func (c *creation) lookBack(ctx context.Context) (err error) {
+	c.catalog, err = readCatalog(ctx, c.to)
+	if err != nil {
+		return err
 	}
-	there := map[string]bool{}
-	for _, name := range names {
-		there[name] = true
+	var earlier []*Manifest
+	if last := c.catalog.last(); last != nil {
+		earlier = append(earlier, last)
+	} else if c.catalog.highest() > 0 || c.catalog.damagedHead != nil { // it may be the backup of another cluster
+		_, err := c.catalog.find(ctx, Newest)
+		return fmt.Errorf("no manifest in %s can be read, so choose an empty place: %w", c.to, err)
 	}
-	lacks := func(p Piece) bool { return slices.ContainsFunc(p.Blob, func(o Object) bool { return !there[o.Name] }) }
-	for _, name := range []string{manifestName, unfinishedName} {
-		m, err := read(ctx, c.to, name)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			continue
-		case err != nil:
-			return err
-		case m.ID != c.m.ID:
+	unfinished, err := read(ctx, c.to, unfinishedName)
+	switch {
+	case err == nil:
+		earlier = append(earlier, unfinished)
+	case !errors.Is(err, fs.ErrNotExist) && !errors.As(err, new(*DamageError)): // without this file, more is copied
+		return err
+	}
+	c.found = &Manifest{Format: format, Cluster: c.m.Cluster, ID: c.m.ID}
+	for _, m := range earlier {
+		if m.ID != c.m.ID {
 			return fmt.Errorf("%s has a backup of another cluster (%q, id %v), and this one is %q, id %v: choose an empty place. A cluster that was recovered or restored is another one",
 				c.to, m.Cluster, m.ID, c.m.Cluster, c.m.ID)
-		case name == manifestName:
-			c.last = m
 		}
 		for _, s := range m.Sets {
-			c.know(s.ID, slices.DeleteFunc(slices.Clone(s.Messages), lacks)...)
+			c.know(s.ID, s.Messages...)
 		}
 	}
 	return c.found.write(ctx, c.to, unfinishedName)
+}
+
+// verify reads the objects of an earlier run that the new generation is to share.
+func (c *creation) verify(ctx context.Context, b Blob) error {
+	for _, o := range b {
+		if c.verified[o] {
+			continue
+		}
+		if _, err := get(ctx, c.to, o); err != nil {
+			return err
+		}
+		c.verified[o] = true
+	}
+	return nil
+}
+
+// noteDamage reports why an object of an earlier run cannot be reused. Any error counts, such as that of a bad sector: the cluster still has the
+// data. It fails only if ctx has ended, which is then the real cause.
+func (c *creation) noteDamage(ctx context.Context, why error) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if !slices.Contains(c.damage, why.Error()) {
+		c.damage = append(c.damage, why.Error())
+		c.opt.Say(fmt.Sprintf("%v; copying its data from the cluster again. Earlier generations that use this object may not be restorable", why))
+	}
+	return nil
 }
 
 // know notes pieces of messages that are there for good. Of two that overlap the later one has what is needed.
@@ -181,7 +304,7 @@ func (c *creation) cut(ctx context.Context, sets []cmq.SetID) (images []*fetch.R
 			return nil, fmt.Errorf("no moment was found at which all sets have a leader for %v", apart)
 		}
 	}
-	now, err := c.source.Cluster(ctx)
+	now, err := c.cluster(ctx)
 	if err == nil && !slices.Equal(now.Sets, sets) {
 		err = fmt.Errorf("the cluster has got another set: %w", set.ErrNotKept)
 	}
@@ -237,6 +360,7 @@ func (c *creation) put(ctx context.Context, id cmq.SetID, what string, data []by
 		return o, fmt.Errorf("write %s to %s: %w", o.Name, c.to, err)
 	}
 	c.copied += o.Size
+	c.verified[o] = true
 	return o, nil
 }
 
@@ -307,19 +431,20 @@ const refsSuffix = ".chunk"
 
 // known gives the bytes of a file of references that the last backup has; nil: it has not.
 func (c *creation) known(ctx context.Context, id cmq.SetID, f *Refs) ([]byte, error) {
-	if c.last == nil || c.last.set(id) == nil {
+	last := c.catalog.last()
+	if last == nil || last.set(id) == nil {
 		return nil, nil
 	}
-	for _, old := range c.last.set(id).Refs {
+	for _, old := range last.set(id).Refs {
 		if old.File != f.File {
 			continue
 		}
 		data, err := getAll(ctx, c.to, old.Blob)
-		if errors.As(err, new(*DamageError)) {
-			return nil, nil
+		if err != nil {
+			return nil, c.noteDamage(ctx, err)
 		}
 		f.Blob = old.Blob
-		return data, err
+		return data, nil
 	}
 	return nil, nil
 }
@@ -346,25 +471,4 @@ func (c *creation) copyPart(ctx context.Context, s *Set, what string, q fetch.Re
 		*blob = append(*blob, o)
 	}
 	return all, nil
-}
-
-// tidy removes what does not belong to the backup.
-func (c *creation) tidy(ctx context.Context) error {
-	needed := map[string]bool{}
-	c.m.objects(func(o Object) { needed[o.Name] = true })
-	names, err := c.to.List(ctx, "set-")
-	if err != nil {
-		return err
-	}
-	if err := c.to.Remove(ctx, unfinishedName); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	for _, name := range names {
-		if !needed[name] {
-			if err := c.to.Remove(ctx, name); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -7,7 +7,9 @@
 // questions, of the leader of each set. So it does not matter who led last time, nothing on the disks has to lie still, and what an earlier backup
 // has of the messages it has for good: they never change.
 //
-//	backup.json                   what belongs to the last whole backup; written last
+//	generations/000007.json       the manifest of a complete backup, a generation: the objects that belong to it
+//	backup.json                   a copy of the newest manifest; the only one that release 0.2.0 reads and writes
+//	backup.lock, locks/…          the writer's lock, in a directory (lock.go) and in a bucket (lease.go)
 //	unfinished.json               what a backup that is not whole has of the messages: the next one goes on from there
 //	set-001/image-…               the state of the set's machine at Index
 //	set-001/refs-…                files of references that belong to it
@@ -15,7 +17,13 @@
 //	set-001/messages-…            the messages that the state refers to
 //
 // The objects of log and messages are the answers of the leader as they came (package transport), each behind its length (u32, little endian).
-// The checksum of every object is in backup.json, and a part of its name: nothing is ever written over.
+// The checksum of every object is in the manifest, and a part of its name: no object is ever replaced by different bytes. Generations share objects.
+//
+// # Why the next run cannot harm a generation
+//
+//  1. Only the holder of the lock writes or deletes. Readers take no lock.
+//  2. A manifest is written after all its objects were written, or read back without damage.
+//  3. Old generations are deleted after the new manifest is durable: first their manifests, then the objects that no other manifest lists.
 //
 // # Why it is of one moment
 //

@@ -22,7 +22,7 @@ const (
 	format = 1
 )
 
-// Manifest is a whole backup.
+// Manifest describes one complete backup: a generation.
 type Manifest struct {
 	Format  int            `json:"format"`
 	Cluster string         `json:"cluster"`
@@ -32,6 +32,12 @@ type Manifest struct {
 	Began   time.Time      `json:"began"` // everything is there that was confirmed before
 	Ended   time.Time      `json:"ended"`
 	Sets    []Set          `json:"sets"` // ascending
+
+	// Release 0.2.0 does not write the following fields, and ignores them.
+
+	Generation  int      `json:"generation,omitzero"`   // counts the backups of a place, from 1
+	Keep        int      `json:"keep,omitzero"`         // how many generations the run kept; the default for the next run
+	Protections []string `json:"protections,omitempty"` // see Cluster
 }
 
 // Set is the copy of one set.
@@ -112,18 +118,18 @@ func (m *Manifest) set(id cmq.SetID) *Set {
 	return nil
 }
 
-// Read reads what the last whole backup is.
-func Read(ctx context.Context, from Place) (*Manifest, error) {
-	m, err := read(ctx, from, manifestName)
-	if !errors.Is(err, fs.ErrNotExist) {
-		return m, err
+// restorable says why this program cannot restore a generation, as far as the manifest tells.
+func (m *Manifest) restorable() error {
+	if m.Level > cmq.NewestLevel {
+		return fmt.Errorf("the backup is of level %d, and this program knows levels up to %d: use a newer cmq", m.Level, cmq.NewestLevel)
 	}
-	if _, err := read(ctx, from, unfinishedName); err == nil {
-		return nil, fmt.Errorf("the backup in %s is not whole: run cmq backup create again, and it goes on", from)
+	if len(m.Sets) == 0 || m.Sets[0].ID != cmq.ControllerSet {
+		return fmt.Errorf("the manifest of generation %d is damaged: it lacks set %d, which holds the metadata", m.Generation, cmq.ControllerSet)
 	}
-	return nil, fmt.Errorf("there is no backup in %s: %w", from, err)
+	return nil
 }
 
+// read reads one manifest. It fails with fs.ErrNotExist if there is none, and with a *DamageError if it cannot be parsed.
 func read(ctx context.Context, from Place, name string) (*Manifest, error) {
 	data, err := from.Get(ctx, name)
 	if err != nil {
@@ -131,19 +137,25 @@ func read(ctx context.Context, from Place, name string) (*Manifest, error) {
 	}
 	m := new(Manifest)
 	if err := json.Unmarshal(data, m); err != nil {
-		return nil, fmt.Errorf("%s of %s cannot be read: %w", name, from, err)
+		return nil, &DamageError{name, err.Error()}
+	}
+	if m.Format < format {
+		return nil, &DamageError{name, "it has no format version"}
 	}
 	if m.Format != format {
 		return nil, fmt.Errorf("%s of %s is of format %d, and this program knows %d: use a newer cmq", name, from, m.Format, format)
 	}
-	return m, m.check(name)
+	if err := m.check(name); err != nil {
+		return nil, err
+	}
+	return m, nil
 }
 
 // check refuses names that lead elsewhere.
 func (m *Manifest) check(file string) (err error) {
 	see := func(name string, ok bool) {
 		if !ok {
-			err = fmt.Errorf("%s is damaged: %q is no name of its own", file, name)
+			err = &DamageError{file, fmt.Sprintf("%q is not a valid object name", name)}
 		}
 	}
 	m.objects(func(o Object) { see(o.Name, fs.ValidPath(o.Name)) })

@@ -81,7 +81,10 @@ func (m *messages) copy(ctx context.Context) error {
 	if err := live.Weigh(func(lo, hi, bytes uint64) { spans = append(spans, span{lo, hi, int64(bytes)}) }); err != nil {
 		return err
 	}
-	have := m.usable(spans)
+	have, err := m.intact(ctx, m.usable(spans))
+	if err != nil {
+		return err
+	}
 	for _, w := range windows(spans, have) {
 		piece, err := m.window(ctx, live, w)
 		if err != nil {
@@ -120,6 +123,23 @@ func (m *messages) usable(spans []span) []Piece {
 		}
 		return needed == 0 || p.Blob.size() < smallPiece || 100*needed < sparse*p.Blob.size()
 	})
+}
+
+// intact reads pieces of earlier backups, and returns those without damage. The messages of the others are then copied from the cluster again.
+func (m *messages) intact(ctx context.Context, pieces []Piece) (good []Piece, err error) {
+	for _, p := range pieces {
+		err := m.verify(ctx, p.Blob)
+		if err == nil {
+			good = append(good, p)
+			continue
+		}
+		if err := m.noteDamage(ctx, err); err != nil {
+			return nil, err
+		}
+		s := m.found.set(m.set.ID)
+		s.Messages = slices.DeleteFunc(s.Messages, func(o Piece) bool { return o.Lo == p.Lo })
+	}
+	return good, nil
 }
 
 // within is the part of the span in [lo, hi).

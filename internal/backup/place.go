@@ -32,40 +32,60 @@ func (d Dir) String() string { return string(d) }
 
 func (d Dir) path(name string) string { return filepath.Join(string(d), filepath.FromSlash(name)) }
 
+// makeDir makes a directory durably, unless it exists.
+func (Dir) makeDir(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return vfs.MakeDirs(vfs.OS(), filepath.Clean(dir))
+}
+
 // Put implements Place.
-func (d Dir) Put(_ context.Context, name string, data []byte) error {
+func (d Dir) Put(ctx context.Context, name string, data []byte) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
 	file := d.path(name)
-	if _, err := os.Stat(filepath.Dir(file)); errors.Is(err, fs.ErrNotExist) {
-		if err := vfs.MakeDirs(vfs.OS(), filepath.Dir(file)); err != nil {
-			return err
-		}
+	if err := d.makeDir(filepath.Dir(file)); err != nil {
+		return err
 	}
 	return vfs.WriteFile(vfs.OS(), file, data)
 }
 
 // Get implements Place.
-func (d Dir) Get(_ context.Context, name string) ([]byte, error) { return os.ReadFile(d.path(name)) }
+func (d Dir) Get(ctx context.Context, name string) ([]byte, error) {
+	if err := context.Cause(ctx); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(d.path(name))
+}
 
-// List implements Place.
+// List implements Place. The directory itself may be a symbolic link.
 func (d Dir) List(_ context.Context, prefix string) (names []string, err error) {
-	err = filepath.WalkDir(string(d), func(file string, e fs.DirEntry, err error) error {
-		if errors.Is(err, fs.ErrPermission) && e != nil && e.Name() == "lost+found" { // of the file system
+	top := path.Dir(prefix + "x") // the folder that has all names with the prefix
+	err = fs.WalkDir(os.DirFS(filepath.Clean(string(d))), top, func(name string, e fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case errors.Is(err, fs.ErrPermission) && path.Base(name) == "lost+found": // of the file system
 			return fs.SkipDir
-		}
-		if err != nil || e.IsDir() {
-			return err
-		}
-		rel, err := filepath.Rel(string(d), file)
-		if name := path.Clean(filepath.ToSlash(rel)); strings.HasPrefix(name, prefix) {
+		case err != nil:
+			return fmt.Errorf("list %s: %w", d, err)
+		case !e.IsDir() && strings.HasPrefix(name, prefix):
 			names = append(names, name)
 		}
-		return err
+		return nil
 	})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
 	return names, err
 }
 
-// Remove implements Place.
-func (d Dir) Remove(_ context.Context, name string) error { return os.Remove(d.path(name)) }
+// Remove implements Place. The deletion of a manifest is durable at once, because its objects are deleted next.
+func (d Dir) Remove(ctx context.Context, name string) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if err := os.Remove(d.path(name)); err != nil || path.Ext(name) != ".json" {
+		return err
+	}
+	return vfs.OS().SyncDir(filepath.Dir(d.path(name)))
+}

@@ -5,18 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/datadir"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/store"
-	"github.com/opencmq/cmq/internal/vfs"
 )
 
 // Queue says of which queue messages are wanted.
@@ -24,6 +21,8 @@ type Queue struct {
 	Name  string
 	Owner string // account, by name or number; empty: whichever has the only queue of that name
 	Temp  string // directory with room for the queue's part of the backup; empty: the system's
+
+	Generation int // of the backup; Newest if zero
 }
 
 // pageMessages is how many messages are read at a time.
@@ -32,21 +31,27 @@ const pageMessages = 200
 // Messages calls f for each message that a queue had, also those that were locked, delayed or on their way to a dead-letter queue; not for those
 // that were deleted, or not committed.
 func Messages(ctx context.Context, from Place, q Queue, f func(*cmq.Message, cmq.State) error) error {
-	m, err := Read(ctx, from)
+	m, err := Read(ctx, from, q.Generation)
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp(q.Temp, "cmq-backup-")
+	if err := m.restorable(); err != nil {
+		return err
+	}
+	return explainDamage(ctx, from, m, q.read(ctx, from, m, f))
+}
+
+func (q *Queue) read(ctx context.Context, from Place, m *Manifest, f func(*cmq.Message, cmq.State) error) error {
+	var table *meta.Table
+	err := q.withSet(ctx, from, m, m.set(cmq.ControllerSet), func(r *restoring) error {
+		_, _, err := set.CarryOut(r.store, r.machine)
+		table = r.board.Table()
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	to := Target{FS: vfs.OS(), Dir: dir, Node: 1}
-	table, err := readTable(ctx, from, to, m)
-	if err != nil {
-		return err
-	}
-	queue, err := find(table, &q)
+	queue, err := find(table, q)
 	if err != nil {
 		return err
 	}
@@ -55,13 +60,31 @@ func Messages(ctx context.Context, from Place, q Queue, f func(*cmq.Message, cmq
 		if s == nil {
 			return fmt.Errorf("the backup lacks set %d, on which the queue was", shard.Set)
 		}
-		r, err := unpack(ctx, from, to, m, s)
-		if err != nil {
-			return err
-		}
-		err = r.messages(ctx, shard.ID, yielded, f)
-		return cmp.Or(errors.Join(r.store.Close(), os.RemoveAll(datadir.SetDir(dir, s.ID))), err) // the set may have another shard
+		return q.withSet(ctx, from, m, s, func(r *restoring) error { return r.messages(ctx, shard.ID, yielded, f) })
 	})
+}
+
+// maxSetInMemory is the size of the largest set that is unpacked in memory when there is no directory for temporary files.
+const maxSetInMemory = 128 << 20
+
+// withSet unpacks a set into temporary files, which exist while f runs.
+func (q *Queue) withSet(ctx context.Context, from Place, m *Manifest, s *Set, f func(*restoring) error) error {
+	scratch := system(q.Temp).Scratch
+	size := (&Manifest{Sets: []Set{*s}}).Size()
+	if size > maxSetInMemory {
+		scratch = system(q.Temp).scratchOnDisk
+	}
+	fsys, dir, remove, err := scratch()
+	if err != nil {
+		return fmt.Errorf("set %d needs about %d MiB for temporary files: %w; name a writable directory with --temp-dir", s.ID, size>>20+1, err)
+	}
+	defer remove()
+	r, err := unpack(ctx, from, Target{FS: fsys, Dir: dir, Node: 1}, m, s)
+	if err != nil {
+		return err
+	}
+	err = f(r)
+	return cmp.Or(r.store.Close(), err)
 }
 
 // eachShard reads each shard of a queue where it was. The metadata may not know how far its relocation had come, so the sets are tried: one that
@@ -84,16 +107,6 @@ func eachShard(q *cmq.Queue, r *cmq.Relocation, read func(shard cmq.Shard, yield
 		}
 	}
 	return nil
-}
-
-// readTable reads the metadata of the backup.
-func readTable(ctx context.Context, from Place, to Target, m *Manifest) (*meta.Table, error) {
-	r, err := unpack(ctx, from, to, m, m.set(cmq.ControllerSet))
-	if err != nil {
-		return nil, err
-	}
-	_, _, err = set.CarryOut(r.store, r.machine)
-	return r.board.Table(), errors.Join(err, r.store.Close())
 }
 
 // find looks the queue up.

@@ -33,6 +33,8 @@ type Target struct {
 	Node    cmq.NodeID
 	Cluster string // its name; empty: as in the backup
 	Say     func(text string)
+
+	Generation int // of the backup; Newest if zero
 }
 
 // Restored is what Restore did.
@@ -41,18 +43,21 @@ type Restored struct {
 	ID      datadir.Number `json:"id"`
 	Node    cmq.NodeID     `json:"node"`
 	// Missing is how many messages the backup does not have, though they are in queues.
-	Missing int `json:"missing"`
+	Missing    int `json:"missing"`
+	Generation int `json:"generation"`
+	// Protections are the security settings of the old cluster that the configuration of the new nodes should have, see Cluster.
+	Protections []string `json:"protections"`
 }
 
 // Restore makes the directory of a node that has everything that the backup has: the only one of a cluster with another id, to which others
 // can come. A directory that has data is refused. After an error, or a crash at any moment, call it again.
 func Restore(ctx context.Context, from Place, to Target) (*Restored, error) {
-	m, err := Read(ctx, from)
+	m, err := Read(ctx, from, to.Generation)
 	if err != nil {
 		return nil, err
 	}
-	if m.Level > cmq.NewestLevel {
-		return nil, fmt.Errorf("the backup is of level %d, and this program knows levels up to %d: use a newer cmq", m.Level, cmq.NewestLevel)
+	if err := m.restorable(); err != nil {
+		return nil, err
 	}
 	if to.Cluster == "" {
 		to.Cluster = m.Cluster
@@ -73,12 +78,12 @@ func Restore(ctx context.Context, from Place, to Target) (*Restored, error) {
 	if err := dir.Write(id); err != nil {
 		return nil, err
 	}
-	r := &Restored{Cluster: to.Cluster, ID: id.ID, Node: to.Node}
-	var table *meta.Table // from the controller's set, which is the first
+	r := &Restored{Cluster: to.Cluster, ID: id.ID, Node: to.Node, Generation: m.Generation}
+	var table *meta.Table // of the old cluster, from the controller's set, which is the first
 	for i := range m.Sets {
 		missing, err := restoreSet(ctx, from, to, m, &m.Sets[i], &table)
 		if err != nil {
-			return nil, fmt.Errorf("set %d: %w", m.Sets[i].ID, err)
+			return nil, explainDamage(ctx, from, m, fmt.Errorf("set %d: %w", m.Sets[i].ID, err))
 		}
 		r.Missing += missing
 		id.Sets = append(id.Sets, datadir.Held{Set: m.Sets[i].ID, Replicas: []cmq.NodeID{to.Node}})
@@ -86,6 +91,10 @@ func Restore(ctx context.Context, from Place, to Target) (*Restored, error) {
 			to.Say(fmt.Sprintf("set %d is restored, %d of %d", m.Sets[i].ID, i+1, len(m.Sets)))
 		}
 	}
+	// Like any new cluster, the restored one admits only nodes with its secret or a certificate, if its first node has either. That holds
+	// for every backup, because those of release 0.2.0 do not say whether the old cluster had certificates.
+	r.Protections = protections(m, table)
+	id.Private, id.NeedsCredentials = true, authenticatesPeers(r.Protections)
 	id.Recovering = false
 	return r, dir.Write(id)
 }
@@ -114,9 +123,8 @@ func empty(to Target, id *datadir.Identity) error {
 	if err != nil {
 		return err
 	}
-	interrupted := id.Recovering && len(id.Sets)+len(id.Former) == 0
 	sets := slices.DeleteFunc(names, func(name string) bool { _, ok := datadir.SetOf(name); return !ok })
-	if !interrupted && (id.ID != 0 || id.Promised != 0 || len(sets) > 0) {
+	if !id.Restoring() && (id.ID != 0 || id.Promised != 0 || len(sets) > 0) {
 		return fmt.Errorf("%s has data of node %d of cluster %q, which a restore would take the place of: give an empty directory, or put this one aside first", to.Dir, id.Node, id.Cluster)
 	}
 	for _, name := range sets {
@@ -145,6 +153,8 @@ type restoring struct {
 	board   *controller.Board // of the controller's set: shows its table
 	settle  func()
 	conf    []byte
+
+	oldTable *meta.Table // of the controller's set: the metadata before settle has replaced the nodes
 }
 
 // segmentBytes is the size of the files in which the restored log lies. The node puts them together later; those that it makes are as its
@@ -166,7 +176,7 @@ func restoreSet(ctx context.Context, from Place, to Target, m *Manifest, s *Set,
 		return 0, err
 	}
 	if r.board != nil {
-		*table = r.board.Table()
+		*table = r.oldTable
 	}
 	return r.missing()
 }
@@ -179,7 +189,11 @@ func unpack(ctx context.Context, from Place, to Target, m *Manifest, s *Set) (_ 
 	if s.ID == cmq.ControllerSet {
 		r.board = controller.NewBoard()
 		c := controller.NewMachine(controller.MachineConfig{Node: to.Node, Board: r.board})
-		r.machine, r.settle = c, func() { c.Resettle(to.Node) }
+		r.machine = c
+		r.settle = func() {
+			r.oldTable = r.board.Table()
+			c.Resettle(to.Node)
+		}
 	} else {
 		opt.Message, opt.Usable = engine.StoredMessage, engine.UsableEntry
 		r.cfg = machineOf(to.FS, dir, m.Stamp, s.ID)

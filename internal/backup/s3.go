@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"context"
 	"crypto/hmac"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/xml"
 	"errors"
@@ -28,6 +30,8 @@ type S3 struct {
 	Bucket, Prefix string
 	ID, Key        string // access key
 	Token          string // of a key that is good for a time; empty: it needs none
+
+	transport http.RoundTripper // nil: the network
 }
 
 const (
@@ -100,6 +104,9 @@ func (s *S3) name(name string) string {
 // url is where an object is; empty: the bucket.
 func (s *S3) url(object string, query url.Values) (*url.URL, error) {
 	endpoint := cmp.Or(s.Endpoint, "https://{bucket}.s3."+s.region()+".amazonaws.com")
+	if strings.Contains(s.Bucket, ".") { // a service's wildcard certificate covers one label only, so the bucket goes into the path
+		endpoint = strings.Replace(endpoint, "https://{bucket}.", "https://", 1)
+	}
 	in := strings.Contains(endpoint, "{bucket}")
 	u, err := url.Parse(strings.ReplaceAll(endpoint, "{bucket}", s.Bucket))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -130,8 +137,8 @@ func (s *S3) do(ctx context.Context, method, object string, query url.Values, da
 		if err == nil || !again || try == s3Tries {
 			return answer, err
 		}
-		if system("").Pause(ctx, wait) != nil {
-			return nil, err
+		if ended := system("").Pause(ctx, wait); ended != nil {
+			return nil, fmt.Errorf("%s: %w", s, ended)
 		}
 	}
 }
@@ -145,7 +152,11 @@ func (s *S3) once(ctx context.Context, method string, u *url.URL, data []byte) (
 		return nil, false, err
 	}
 	s.sign(req, data, time.Now())
-	resp, err := s3Client.Do(req)
+	client := *s3Client
+	if s.transport != nil {
+		client.Transport = s.transport
+	}
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, true, fmt.Errorf("%s: %w", s, err)
 	}
@@ -187,6 +198,10 @@ func (s *S3) sign(req *http.Request, data []byte, now time.Time) {
 	hash := sha256.Sum256(data)
 	date := now.UTC().Format("20060102T150405Z")
 	headers := map[string]string{"host": req.URL.Host, "x-amz-content-sha256": hex.EncodeToString(hash[:]), "x-amz-date": date}
+	if req.Method == http.MethodPut { // a bucket with Object Lock refuses an object without this checksum
+		sum := md5.Sum(data)
+		headers["content-md5"] = base64.StdEncoding.EncodeToString(sum[:])
+	}
 	if s.Token != "" {
 		headers["x-amz-security-token"] = s.Token
 	}

@@ -1,19 +1,18 @@
 package backup
 
 import (
-	"encoding/xml"
+	"bytes"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
-	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/fakes3"
 )
 
 // TestSignaturesAreThoseOfAmazon's examples for Signature Version 4 in S3.
@@ -31,82 +30,36 @@ func TestSignaturesAreThoseOfAmazon(t *testing.T) {
 	}
 }
 
-// bucket is a service with one bucket, which lists two objects at a time.
-type bucket struct {
-	name, id, key string
-	mu            sync.Mutex
-	objects       map[string][]byte
-	busy          int // so many requests are not answered
-}
-
-func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	data, _ := io.ReadAll(r.Body)
-	refuse := func(status int, code string) {
-		w.WriteHeader(status)
-		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>no</Message></Error>", code)
-	}
-	at, err := time.Parse("20060102T150405Z", r.Header.Get("x-amz-date"))
-	again := r.Clone(r.Context())
-	again.URL.Host = r.Host
-	(&S3{ID: b.id, Key: b.key}).sign(again, data, at)
-	name, found := strings.CutPrefix(r.URL.Path, "/"+b.name)
-	name = strings.TrimPrefix(name, "/")
-	switch {
-	case b.busy > 0:
-		b.busy--
-		refuse(http.StatusServiceUnavailable, "SlowDown")
-	case err != nil || again.Header.Get("Authorization") != r.Header.Get("Authorization"):
-		refuse(http.StatusForbidden, "SignatureDoesNotMatch")
-	case !found:
-		refuse(http.StatusNotFound, "NoSuchBucket")
-	case r.Method == http.MethodPut:
-		b.objects[name] = data
-	case r.Method == http.MethodDelete:
-		delete(b.objects, name)
-	case name == "":
-		b.list(w, r.URL.Query().Get("prefix"), r.URL.Query().Get("continuation-token"))
-	case b.objects[name] == nil:
-		refuse(http.StatusNotFound, "NoSuchKey")
-	default:
-		_, _ = w.Write(b.objects[name])
-	}
-}
-
-func (b *bucket) list(w io.Writer, prefix, after string) {
-	var names []string
-	for name := range b.objects {
-		if strings.HasPrefix(name, prefix) && name > after {
-			names = append(names, name)
+// signedBy refuses requests that do not have the signature of an access key.
+func signedBy(id, key string, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		data, _ := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(data))
+		at, err := time.Parse("20060102T150405Z", r.Header.Get("x-amz-date"))
+		again := r.Clone(r.Context())
+		again.URL.Host = r.Host
+		(&S3{ID: id, Key: key}).sign(again, data, at)
+		if err != nil || again.Header.Get("Authorization") != r.Header.Get("Authorization") {
+			fakes3.Refuse(w, http.StatusForbidden, "SignatureDoesNotMatch")
+			return
 		}
-	}
-	slices.Sort(names)
-	type key struct{ Key string }
-	page := struct {
-		XMLName               xml.Name `xml:"ListBucketResult"`
-		Contents              []key
-		IsTruncated           bool
-		NextContinuationToken string
-	}{IsTruncated: len(names) > 2}
-	for _, name := range names[:min(2, len(names))] {
-		page.Contents = append(page.Contents, key{name})
-		page.NextContinuationToken = name
-	}
-	_ = xml.NewEncoder(w).Encode(page)
+		next.ServeHTTP(w, r)
+	})
 }
 
+// TestBucketIsAPlace uses a bucket with Object Lock, like all tests with package fakes3.
 func TestBucketIsAPlace(t *testing.T) {
-	b := &bucket{name: "backups", id: "AKID", key: "secret", objects: map[string][]byte{"other/set-x": nil}}
-	server := httptest.NewServer(b)
+	b := fakes3.New("backups")
+	b.Store("other/set-x", nil)
+	server := httptest.NewServer(signedBy("AKID", "secret", b))
 	defer server.Close()
 	ctx := t.Context()
 	s := S3{Endpoint: server.URL, Bucket: "backups", Prefix: "cmq/a b", ID: "AKID", Key: "secret"}
 	for i := range 5 {
 		require.NoError(t, s.Put(ctx, fmt.Sprint("set-001/", i), []byte{byte(i)}))
 	}
-	require.Contains(t, b.objects, "cmq/a b/set-001/3")
-	b.busy = 2
+	require.Contains(t, b.Names(), "cmq/a b/set-001/3")
+	b.Throttle(2)
 	data, err := s.Get(ctx, "set-001/3")
 	require.NoError(t, err)
 	require.Equal(t, []byte{3}, data)
@@ -129,7 +82,23 @@ func TestBucketIsAPlace(t *testing.T) {
 	} {
 		bad := s
 		change(&bad)
-		_, err := Read(ctx, &bad)
+		_, err := Read(ctx, &bad, Newest)
 		require.ErrorContains(t, err, what)
+	}
+}
+
+// TestBucketWithDotsIsInThePath: the certificate for *.s3.REGION.amazonaws.com is not valid for a host name with further dots.
+func TestBucketWithDotsIsInThePath(t *testing.T) {
+	for _, row := range []struct{ endpoint, bucket, want string }{
+		{"", "backups", "https://backups.s3.eu-central-1.amazonaws.com/x"},
+		{"", "backups.example.com", "https://s3.eu-central-1.amazonaws.com/backups.example.com/x"},
+		{"https://{bucket}.s3.example.com", "backups", "https://backups.s3.example.com/x"},
+		{"https://{bucket}.s3.example.com", "a.b", "https://s3.example.com/a.b/x"},
+		{"http://{bucket}.s3.example.com", "a.b", "http://a.b.s3.example.com/x"},
+		{"https://s3.example.com", "a.b", "https://s3.example.com/a.b/x"},
+	} {
+		u, err := (&S3{Endpoint: row.endpoint, Region: "eu-central-1", Bucket: row.bucket}).url("x", nil)
+		require.NoError(t, err)
+		require.Equal(t, row.want, u.String())
 	}
 }

@@ -24,10 +24,13 @@ type Cluster struct {
 	Stamp datadir.Number `json:"stamp"`
 	Level cmq.Level      `json:"level"`
 	Sets  []cmq.SetID    `json:"sets"` // ascending
+	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup.
+	Protections []string `json:"protections"`
 }
 
 // Source is a running cluster.
 type Source interface {
+	// Cluster describes the cluster. ErrBusy: it may answer soon.
 	Cluster(ctx context.Context) (*Cluster, error)
 	// Ask puts a question to the leader of a set, and gives its answer, a message between replicas. ErrNotKept: what is copied is not kept any
 	// more; ErrBusy: it may answer soon.
@@ -66,6 +69,22 @@ func newAsker(source Source, rate int64, work Worker) *asker {
 	return &asker{Worker: work, source: source, rate: rate, who: 1<<63 | rand.Uint64(), kept: map[cmq.SetID]uint64{}}
 }
 
+// cluster asks until the cluster can describe itself.
+func (a *asker) cluster(ctx context.Context) (*Cluster, error) {
+	for began := a.Now(); ; {
+		c, err := a.source.Cluster(ctx)
+		if !errors.Is(err, ErrBusy) {
+			return c, err
+		}
+		if a.Now().Sub(began) > patience {
+			return nil, fmt.Errorf("the cluster has given no answer for %v: %w", patience, err)
+		}
+		if err := a.Pause(ctx, again); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // ask gives the answer to a question, also as it came. It asks until the set can tell.
 func (a *asker) ask(ctx context.Context, id cmq.SetID, q fetch.Request, apart ...time.Duration) (*fetch.Response, []byte, error) {
 	busy := errors.New("it has not what is asked for")
@@ -74,14 +93,15 @@ func (a *asker) ask(ctx context.Context, id cmq.SetID, q fetch.Request, apart ..
 		switch {
 		case ctx.Err() != nil:
 			return nil, nil, context.Cause(ctx)
-		case a.Now().Sub(began) > patience:
-			return nil, nil, fmt.Errorf("set %d has given no answer for %v: %w", id, patience, busy)
 		case errors.Is(err, ErrBusy):
 			busy = err
 		case err != nil || answer.Verdict == fetch.Found:
 			return answer, raw, err
 		case answer.Verdict == fetch.Absent && q.Kind == fetch.Messages: // they are dead
 			return answer, nil, nil
+		}
+		if a.Now().Sub(began) > patience {
+			return nil, nil, fmt.Errorf("set %d has given no answer for %v: %w", id, patience, busy)
 		}
 		if err := a.Pause(ctx, again); err != nil {
 			return nil, nil, err

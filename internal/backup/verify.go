@@ -16,13 +16,23 @@ type Verified struct {
 	Damage   []string `json:"damage"`   // objects, and why they cannot be used
 }
 
-// Verify reads every byte of a backup.
-func Verify(ctx context.Context, from Place) (*Verified, error) {
-	m, err := Read(ctx, from)
+// Verify reads every byte of a generation, or of the Newest.
+func Verify(ctx context.Context, from Place, generation int) (*Verified, error) {
+	c, err := readCatalog(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	m, err := c.find(ctx, generation)
 	if err != nil {
 		return nil, err
 	}
 	v := &Verified{Manifest: m, Damage: []string{}}
+	if damage := c.damaged[m.Generation]; damage != nil {
+		v.Damage = append(v.Damage, damage.Error())
+	}
+	if c.damagedHead != nil && m == c.last() {
+		v.Damage = append(v.Damage, c.damagedHead.Error())
+	}
 	m.objects(func(o Object) {
 		if err != nil {
 			return
@@ -38,13 +48,17 @@ func Verify(ctx context.Context, from Place) (*Verified, error) {
 			v.Damage, err = append(v.Damage, damage.Error()), nil
 		}
 	})
+	if err == nil && len(v.Damage) > 0 {
+		err = deletedMeanwhile(ctx, from, m)
+	}
 	return v, err
 }
 
-// Err is what is wrong with the backup; nil: nothing.
+// Err is what is wrong with the generation; nil: nothing.
 func (v *Verified) Err() error {
 	if len(v.Damage) == 0 {
-		return nil
+		return v.restorable()
 	}
-	return fmt.Errorf("%d objects are damaged, and a restore would refuse them. While the cluster runs, remove them, and cmq backup create copies them again:\n%s", len(v.Damage), strings.Join(v.Damage, "\n"))
+	return fmt.Errorf("%d objects are damaged in generation %d. If the cluster still runs, cmq backup create makes an intact generation; "+
+		"otherwise verify an older one (cmq backup list, --generation):\n%s", len(v.Damage), v.Generation, strings.Join(v.Damage, "\n"))
 }

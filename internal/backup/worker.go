@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"time"
@@ -61,7 +62,17 @@ func (system) Beside(ctx context.Context, f func(context.Context)) (end func()) 
 	}
 }
 
+// Scratch uses memory if no directory was named and the system has no usable one, as in a container with a read-only root.
 func (s system) Scratch() (fsys vfs.FS, dir string, remove func(), err error) {
+	fsys, dir, remove, err = s.scratchOnDisk()
+	if err == nil || s != "" {
+		return fsys, dir, remove, err
+	}
+	fsys, dir = vfs.NewDisk(rand.New(rand.NewPCG(0, 0))).Mount(), "/scratch"
+	return fsys, dir, func() {}, fsys.MkdirAll(dir, 0o700)
+}
+
+func (s system) scratchOnDisk() (fsys vfs.FS, dir string, remove func(), err error) {
 	dir, err = os.MkdirTemp(string(s), "cmq-backup-")
 	return vfs.OS(), dir, func() { _ = os.RemoveAll(dir) }, err
 }

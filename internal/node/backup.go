@@ -27,12 +27,39 @@ func (n *Node) serveCluster(w http.ResponseWriter, r *http.Request, _ []byte) {
 		return
 	}
 	id, table := n.identity.Load(), n.meta.Table()
-	out := adminapi.Copied{Name: n.opt.Cluster, ID: id.ID.String(), Stamp: id.Stamp.String(), Level: table.Level()}
+	out := adminapi.Copied{Name: n.opt.Cluster, ID: id.ID.String(), Stamp: id.Stamp.String(), Level: table.Level(), Protections: n.protections()}
 	for _, s := range table.Sets() {
 		out.Sets = append(out.Sets, s.ID)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(out) // the reader may have gone
+}
+
+// protections returns adminapi.Copied.Protections. A node with peer.tls: off is giving up its secret or certificate.
+func (n *Node) protections() (settings []string) {
+	peerTLS := n.peerMode() != transport.Off
+	add := func(setting string, given bool) {
+		if given {
+			settings = append(settings, setting)
+		}
+	}
+	add("cluster.secret_file", peerTLS && n.opt.Secret != nil)
+	add("peer.cert_file", peerTLS && n.certificate != nil)
+	add("tls.cert_file", n.clientTLS != nil)
+	add("tls.required", n.opt.TLSRequired)
+	add("tls.client_ca_file", n.opt.ClientTLS.ClientCA != "")
+	return settings
+}
+
+// checkRestoredCredentials refuses to start the first node of a restored cluster without the secret or the certificate that protected the
+// original. In the original the other nodes would have refused it; here it would admit any node, and copy all messages there.
+func (n *Node) checkRestoredCredentials() error {
+	id := n.identity.Load()
+	if !id.NeedsCredentials || n.opt.Secret != nil || n.certificate != nil || n.peerMode() != transport.Require {
+		return nil
+	}
+	return fmt.Errorf("%s was restored from a cluster whose nodes had a secret or certificates, and this node has neither, so it would admit any node: "+
+		"set cluster.secret_file to the old cluster's secret, or set peer.cert_file. To run without this protection, set peer.tls: off", n.opt.DataDir)
 }
 
 // serveBackup serves adminapi.BackupPath.

@@ -41,7 +41,7 @@ func (v *visitor) visitBackup() {
 	}
 	v.r.Nodes = 1
 	place := backup.Dir(filepath.Join(v.dir, backupDir))
-	verified, err := backup.Verify(v.ctx, place)
+	verified, err := backup.Verify(v.ctx, place, backup.Newest)
 	require.NoError(v.t, err)
 	require.Empty(v.t, verified.Damage)
 	restored, err := backup.Restore(v.ctx, place, backup.Target{FS: vfs.OS(), Dir: v.dirOf(1), Node: 1})

@@ -1,0 +1,251 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// DefaultKeep is how many generations a place keeps until a run says otherwise. With two, a restore that is reading the newest generation is not
+// disturbed when the next one completes.
+const DefaultKeep = 2
+
+// Newest selects the newest generation where a generation number is expected.
+const Newest = 0
+
+var (
+	generationPattern = regexp.MustCompile(`^generations/([0-9]{6,9})\.json$`)
+	// objectPattern matches all that a run may delete if no generation needs it, including files whose write was interrupted.
+	objectPattern = regexp.MustCompile(`^(set-[0-9]{3,}/[^/]+|generations/[0-9]+\.json\.tmp)$`)
+)
+
+func generationName(number int) string { return fmt.Sprintf("generations/%06d.json", number) }
+
+// catalog is the manifests of a place. See the package comment for the files.
+type catalog struct {
+	place       Place
+	generations []*Manifest          // those that can be read, oldest first
+	stored      map[int]bool         // the generations that have a readable file of their own, and not only backup.json
+	damaged     map[int]*DamageError // generation files that cannot be parsed
+	damagedHead *DamageError         // backup.json cannot be parsed; nil: it can, or does not exist
+}
+
+// readCatalog reads all manifests. It needs no lock: a generation that is deleted meanwhile is left out.
+func readCatalog(ctx context.Context, from Place) (*catalog, error) {
+	c := &catalog{place: from, stored: map[int]bool{}, damaged: map[int]*DamageError{}}
+	// backup.json is read first and written last, so the file of its generation is in the list below.
+	head, err := read(ctx, from, manifestName)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.As(err, &c.damagedHead) {
+		return nil, err
+	}
+	names, err := from.List(ctx, "generations/")
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if err := c.readGeneration(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	if head != nil {
+		c.addHead(head)
+	}
+	slices.SortFunc(c.generations, func(a, b *Manifest) int { return a.Generation - b.Generation })
+	return c, nil
+}
+
+func (c *catalog) readGeneration(ctx context.Context, name string) error {
+	match := generationPattern.FindStringSubmatch(name)
+	if match == nil {
+		return nil
+	}
+	number, err := strconv.Atoi(match[1])
+	if err != nil {
+		return err
+	}
+	m, err := read(ctx, c.place, name)
+	var damage *DamageError
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case errors.As(err, &damage):
+		c.damaged[number] = damage
+	case err != nil:
+		return err
+	default:
+		m.Generation = number
+		c.generations = append(c.generations, m)
+		c.stored[number] = true
+	}
+	return nil
+}
+
+// addHead adds the manifest in backup.json, which replaces the copy in its generation's file. Release 0.2.0 writes no generation number: its
+// backup is the newest generation, unless an earlier run has given it a number already.
+func (c *catalog) addHead(head *Manifest) {
+	if head.Generation == 0 {
+		head.Generation = c.highest() + 1
+		for _, m := range c.generations {
+			if m.Began.Equal(head.Began) && m.Ended.Equal(head.Ended) {
+				head.Generation = m.Generation
+			}
+		}
+	}
+	c.generations = slices.DeleteFunc(c.generations, func(m *Manifest) bool { return m.Generation == head.Generation })
+	c.generations = append(c.generations, head)
+}
+
+// highest is the highest generation number in use, readable or not; 0: there is none.
+func (c *catalog) highest() (number int) {
+	for _, m := range c.generations {
+		number = max(number, m.Generation)
+	}
+	for n := range c.damaged {
+		number = max(number, n)
+	}
+	return number
+}
+
+// last is the newest generation that can be read; nil: there is none.
+func (c *catalog) last() *Manifest {
+	if len(c.generations) == 0 {
+		return nil
+	}
+	return c.generations[len(c.generations)-1]
+}
+
+// find returns a generation. It never falls back to an older one if the newest is damaged: that is the operator's decision.
+func (c *catalog) find(ctx context.Context, number int) (*Manifest, error) {
+	if c.highest() == 0 {
+		return nil, c.whyEmpty(ctx)
+	}
+	if number == Newest {
+		number = c.highest()
+	}
+	var numbers []string
+	for _, m := range c.generations {
+		if m.Generation == number {
+			return m, nil
+		}
+		numbers = append(numbers, strconv.Itoa(m.Generation))
+	}
+	if damage := c.damaged[number]; damage != nil {
+		return nil, fmt.Errorf("generation %d cannot be used: %w; cmq backup list shows the others, and --generation selects one", number, damage)
+	}
+	return nil, fmt.Errorf("%s has no generation %d; it has: %s", c.place, number, strings.Join(numbers, ", "))
+}
+
+// whyEmpty is the error for a place without any generation.
+func (c *catalog) whyEmpty(ctx context.Context) error {
+	if c.damagedHead != nil {
+		return fmt.Errorf("%s: %w", c.place, c.damagedHead)
+	}
+	if _, err := read(ctx, c.place, unfinishedName); err == nil {
+		return fmt.Errorf("the first backup in %s is not complete: run cmq backup create again, and it continues", c.place)
+	}
+	return fmt.Errorf("there is no backup in %s: %w", c.place, fs.ErrNotExist)
+}
+
+// Read reads the manifest of a generation, or of the Newest.
+func Read(ctx context.Context, from Place, generation int) (*Manifest, error) {
+	c, err := readCatalog(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	return c.find(ctx, generation)
+}
+
+// List returns the generations of a place, oldest first, and the manifests that are damaged.
+func List(ctx context.Context, from Place) (generations []*Manifest, damage []error, err error) {
+	c, err := readCatalog(ctx, from)
+	if err != nil {
+		return nil, nil, err
+	}
+	if c.highest() == 0 {
+		return nil, nil, c.whyEmpty(ctx)
+	}
+	for _, d := range c.damaged {
+		damage = append(damage, d)
+	}
+	if c.damagedHead != nil {
+		damage = append(damage, c.damagedHead)
+	}
+	slices.SortFunc(damage, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
+	return c.generations, damage, nil
+}
+
+// deletedMeanwhile is for a reader that has found damage. It returns an error if the cause is that a run has deleted the whole generation.
+func deletedMeanwhile(ctx context.Context, from Place, m *Manifest) error {
+	c, err := readCatalog(ctx, from)
+	if err != nil || slices.ContainsFunc(c.generations, func(o *Manifest) bool { return o.Generation == m.Generation }) {
+		return nil // the damage that the caller has found is the better explanation
+	}
+	return fmt.Errorf("cmq backup create has deleted generation %d while it was read, because of --keep: run this command again", m.Generation)
+}
+
+// explainDamage replaces a reader's DamageError if the generation was deleted meanwhile.
+func explainDamage(ctx context.Context, from Place, m *Manifest, err error) error {
+	if !errors.As(err, new(*DamageError)) {
+		return err
+	}
+	if deleted := deletedMeanwhile(ctx, from, m); deleted != nil {
+		return deleted
+	}
+	return err
+}
+
+// add makes m, all of whose objects are stored, the newest generation. The caller holds the lock.
+func (c *catalog) add(ctx context.Context, m *Manifest) error {
+	for _, old := range c.generations {
+		if c.stored[old.Generation] {
+			continue
+		}
+		if err := old.write(ctx, c.place, generationName(old.Generation)); err != nil { // its only manifest is about to be replaced
+			return err
+		}
+		delete(c.damaged, old.Generation)
+	}
+	m.Generation = c.highest() + 1
+	if err := m.write(ctx, c.place, generationName(m.Generation)); err != nil {
+		return err
+	}
+	c.generations = append(c.generations, m)
+	return m.write(ctx, c.place, manifestName)
+}
+
+// prune deletes all but the newest keep generations, and then the objects that no remaining generation needs. In this order an interruption never
+// leaves a manifest without its objects. The caller holds the lock.
+func (c *catalog) prune(ctx context.Context, keep int) error {
+	first := max(0, len(c.generations)-keep)
+	kept := c.generations[first:]
+	obsolete := []string{unfinishedName}
+	for _, m := range c.generations[:first] {
+		obsolete = append(obsolete, generationName(m.Generation))
+	}
+	for number := range c.damaged { // their objects are not known, and are deleted below
+		obsolete = append(obsolete, generationName(number))
+	}
+	needed := map[string]bool{}
+	for _, m := range kept {
+		m.objects(func(o Object) { needed[o.Name] = true })
+	}
+	names, err := c.place.List(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if objectPattern.MatchString(name) && !needed[name] {
+			obsolete = append(obsolete, name)
+		}
+	}
+	for _, name := range obsolete {
+		if err := removeIfExists(ctx, c.place, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}

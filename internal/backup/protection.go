@@ -1,0 +1,33 @@
+package backup
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// The settings in Manifest.Protections by which nodes prove to each other that they belong to the cluster.
+const (
+	secretSetting      = "cluster.secret_file"
+	certificateSetting = "peer.cert_file"
+)
+
+// protections lists the security settings that the cluster of a backup had. Release 0.2.0 did not record them, but the metadata of the old
+// cluster shows whether a node was using the cluster's secret.
+func protections(m *Manifest, table *meta.Table) []string {
+	if len(m.Protections) > 0 {
+		return m.Protections
+	}
+	for _, n := range table.Nodes() {
+		fingerprints := table.SealsOf(n.ID)
+		if len(fingerprints) > 0 && !slices.Contains(fingerprints, "off") { // "off": the node has peer.tls: off, and is giving up the secret
+			return []string{secretSetting}
+		}
+	}
+	return []string{}
+}
+
+// authenticatesPeers reports whether a cluster with these settings had a secret or certificates for its nodes.
+func authenticatesPeers(settings []string) bool {
+	return slices.Contains(settings, secretSetting) || slices.Contains(settings, certificateSetting)
+}
