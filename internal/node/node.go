@@ -226,6 +226,9 @@ func (n *Node) start() (err error) {
 	if err := n.readCertificates(); err != nil {
 		return err
 	}
+	if err := n.checkRestoredCredentials(); err != nil {
+		return err
+	}
 	n.mover = dispatch.NewMover(n.doMove, n.target, n.board.Changed, n.clock, n.log)
 	n.jobs = dispatch.NewJobs(n.doAtSite, n.target, n.clock, n.log)
 	n.attendance = dispatch.NewAttendance(n.clock)
