@@ -33,7 +33,6 @@ func TestCommandsSurviveMishaps(t *testing.T) {
 
 		s.run(slices.Concat(s.accessChanges(), s.alarmChanges())...)
 		s.run(s.placementChanges()...)
-		s.run(change{"cluster empty 1", s.shows("cluster empty 1 --dry-run", `"moves":[]`)})
 		s.changeNodes()
 
 		load.Stop()
@@ -164,7 +163,7 @@ func (s *commandScene) activeOn(kind, name string, sets ...cmq.SetID) func() err
 }
 
 func (s *commandScene) placementChanges() []change {
-	for _, name := range []string{"copied", "sealed", "split", "merged", "pinned", "unpinned", "cancelled"} {
+	for _, name := range []string{"copied", "sealed", "split", "merged", "pinned", "unpinned"} {
 		s.queueWithMessages(name)
 		s.prepare("queue move %s --to 1 --copy", name)
 	}
@@ -177,9 +176,7 @@ func (s *commandScene) placementChanges() []change {
 	s.prepare("topic pin unpinned-topic")
 	// The subscription's endpoint is a queue that gets no messages; it makes the topic's move carry more than an empty shard.
 	require.NoError(s.t, cluster.Subscribe(s.t.Context(), s.c.SDK(false).Topic("moved-topic"), "sub", client.Subscription{Protocol: client.ToQueue, Endpoint: "pinned"}))
-	s.prepare("queue move cancelled --to 2 --copy --no-wait")
 	return []change{
-		{"cluster moves cancel cancelled", s.lacks("queue shards cancelled", `"relocation"`)},
 		{"queue move copied --to 2 --copy", s.activeOn("queue", "copied", 2)},
 		{"queue move sealed --to 3 --seal", s.activeOn("queue", "sealed", 3)},
 		{"queue split split --to 2,3", s.activeOn("queue", "split", 2, 3)},

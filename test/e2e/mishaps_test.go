@@ -15,6 +15,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -59,20 +60,33 @@ type mishapScene struct {
 	t      *testing.T
 	c      *cluster.Cluster
 	mishap mishap
+	// asClient sends the commands to the address for clients, and not to the admin address.
+	asClient bool
 }
 
 // commandLimit only keeps a command that hangs from blocking the test until it times out.
 const commandLimit = 3 * time.Minute
 
-func (s *mishapScene) command(admin, line string) *exec.Cmd {
+func (s *mishapScene) addr(n *cluster.Node) string {
+	if s.asClient {
+		return n.HTTP
+	}
+	return n.Admin
+}
+
+func (s *mishapScene) command(addr, line string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(s.t.Context(), commandLimit)
 	s.t.Cleanup(cancel)
-	return exec.CommandContext(ctx, binary, append(strings.Fields(line), "--admin", admin, "-o", "json")...)
+	flags := "--admin " + addr
+	if s.asClient {
+		flags = fmt.Sprintf("--endpoint http://%s --secret-id %s --secret-key %s", addr, cluster.SecretID, cluster.SecretKey)
+	}
+	return exec.CommandContext(ctx, binary, strings.Fields(line+" -o json "+flags)...)
 }
 
 // try runs a command at the second node, and returns its JSON without white space.
 func (s *mishapScene) try(line string) (string, error) {
-	out, err := s.command(s.c.Nodes[min(1, len(s.c.Nodes)-1)].Admin, line).Output()
+	out, err := s.command(s.addr(s.c.Nodes[min(1, len(s.c.Nodes)-1)]), line).Output()
 	if err != nil {
 		return string(out), fmt.Errorf("cmq %s: %w: %s", line, err, out)
 	}
@@ -116,14 +130,14 @@ func (s *mishapScene) run(changes ...change) {
 	for _, c := range changes {
 		if s.mishap == runTwice {
 			for range 2 {
-				commands.Go(func() { s.runOnce(c, first.Admin, nil) })
+				commands.Go(func() { s.runOnce(c, s.addr(first), nil) })
 			}
 			continue
 		}
 		held.Add(1)
 		reached := sync.OnceFunc(held.Done)
 		changed := make(chan struct{})
-		proxy := s.withholdingProxy(first.Admin, func() { close(changed); reached(); <-release })
+		proxy := s.withholdingProxy(s.addr(first), func() { close(changed); reached(); <-release })
 		commands.Go(func() {
 			defer reached()
 			if s.mishap == interrupted {
@@ -148,7 +162,7 @@ func (s *mishapScene) run(changes ...change) {
 		require.NoError(s.t, cluster.Eventually(commandLimit, func() error {
 			err := c.done()
 			if err != nil {
-				out, _ := s.command(first.Admin, c.line).CombinedOutput()
+				out, _ := s.command(s.addr(first), c.line).CombinedOutput()
 				err = fmt.Errorf("cmq %s was run again, and said: %s\n%w", c.line, out, err)
 			}
 			return err
@@ -157,9 +171,9 @@ func (s *mishapScene) run(changes ...change) {
 }
 
 // runOnce runs a command, and interrupts it when interrupt is closed.
-func (s *mishapScene) runOnce(c change, admin string, interrupt <-chan struct{}) {
+func (s *mishapScene) runOnce(c change, addr string, interrupt <-chan struct{}) {
 	var out bytes.Buffer
-	cmd := s.command(admin, c.line)
+	cmd := s.command(addr, c.line)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if !assert.NoError(s.t, cmd.Start()) {
 		return
@@ -182,21 +196,29 @@ func (s *mishapScene) runOnce(c change, admin string, interrupt <-chan struct{})
 	}
 }
 
-// isChange reports whether a request to the admin address is to change something.
+var readingAction = regexp.MustCompile(`^(Get|List|Describe|Peek|Query)`)
+
+// isChange reports whether a request is to change something.
 func isChange(r *http.Request, body []byte) bool {
+	if form, _ := url.ParseQuery(string(body)); form.Has("Action") {
+		return !readingAction.MatchString(form.Get("Action"))
+	}
 	has := func(text string) bool { return bytes.Contains(body, []byte(text)) }
 	return r.Method == http.MethodPost && !has(`"try":true`) && !has(`"dryRun":true`) && (r.URL.Path != adminapi.ReconcilePath || has(`"settle"`))
 }
 
-// withholdingProxy passes requests on to an admin address. When the first request that changes something has been answered, it calls hold,
+// withholdingProxy passes requests on to a node. When the first request that changes something has been answered, it calls hold,
 // and then breaks the connection instead of passing the answer on.
-func (s *mishapScene) withholdingProxy(admin string, hold func()) (addr string) {
+func (s *mishapScene) withholdingProxy(node string, hold func()) (addr string) {
 	var withheld atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body) // a command that has ended sends nothing
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		proxy := httputil.ReverseProxy{
-			Rewrite:   func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: admin}) },
+			Rewrite: func(r *httputil.ProxyRequest) {
+				r.SetURL(&url.URL{Scheme: "http", Host: node})
+				r.Out.Host = r.In.Host // clients sign it
+			},
 			Transport: &http.Transport{DisableKeepAlives: true},
 			ModifyResponse: func(answer *http.Response) error {
 				if !isChange(r, body) || answer.StatusCode != http.StatusOK || withheld.Swap(true) {
