@@ -194,7 +194,11 @@ func othersWait(table *meta.Table, ch *cmq.AlarmChannel) bool {
 }
 
 func concerns(e *cmq.AlarmEvent, ch *cmq.AlarmChannel) bool {
-	return e.Change != cmq.AlarmAcknowledged && !e.Alarm.Silenced && ch.Gets(e.Alarm.Severity, e.Alarm.Channels)
+	return e.Change != cmq.AlarmAcknowledged && isSentTo(&e.Alarm, ch)
+}
+
+func isSentTo(a *cmq.Alarm, ch *cmq.AlarmChannel) bool {
+	return !a.Silenced && ch.Gets(a.Severity, a.Channels)
 }
 
 // notificationOf has those of the claimed events that concern the channel.
@@ -212,6 +216,8 @@ func notificationOf(table *meta.Table, ch *cmq.AlarmChannel, cluster string) *no
 		}
 	}
 	slices.Reverse(note.Events)
+	// An alarm that cleared after the claim is no longer active, but the channel learns that only from the next notification.
+	note.Firing = othersWait(table, ch) || slices.ContainsFunc(table.Alarms(), func(a *cmq.Alarm) bool { return isSentTo(a, ch) })
 	note.ID = fmt.Sprintf("%s-%d-%x", ch.Name, ch.Claimed, table.Cluster()^uint64(stamp))
 	return note
 }

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -52,17 +54,39 @@ func mac(key, text string) string {
 	return base64.StdEncoding.EncodeToString(h.Sum(nil))
 }
 
-// chatRefusal reads the answer of WeCom, DingTalk or Lark, which refuse with the status 200.
-func chatRefusal(answer []byte) error {
+// rateLimitCodes are the codes by which chat services say that the sender has to wait. They do not object to the text.
+var rateLimitCodes = []json.Number{
+	"-1",             // WeCom and DingTalk: the service is busy
+	"45009", "45033", // WeCom
+	"90030", "130101", "410100", "660026", // DingTalk
+	"11232", "11233", "230020", "99991400", // Lark
+}
+
+// rateLimitText recognizes a rate limit whose code is not in the list. The services add codes over time, and Lark uses 9499 both for
+// "too many request" and for "Bad Request".
+var rateLimitText = regexp.MustCompile(`(?i)too (fast|many)|\bfreq|rate.?limit|over limit|throttl|flow control|\bbusy|限流|频繁|频率|太快|繁忙`)
+
+// chatResult interprets the answer of WeCom, DingTalk or Lark. They report most errors with status 200 and a code in the body, and Lark
+// reports some rate limits with status 400. httpErr is the result of the request.
+func chatResult(answer []byte, httpErr error) error {
 	var a struct {
-		ErrCode, Code int
-		ErrMsg, Msg   string
+		ErrCode, Code, StatusCode  json.Number
+		ErrMsg, Msg, StatusMessage string
 	}
-	if json.Unmarshal(answer, &a) != nil {
+	_ = json.Unmarshal(answer, &a) // any other answer leaves the code empty
+	code, text := cmp.Or(a.ErrCode, a.Code, a.StatusCode), cmp.Or(a.ErrMsg, a.Msg, a.StatusMessage)
+	rateLimited := code != "" && code != "0" && (slices.Contains(rateLimitCodes, code) || rateLimitText.MatchString(text))
+	switch {
+	case httpErr != nil && !refused(httpErr):
+		return httpErr
+	case rateLimited:
+		return fmt.Errorf("the chat service limits the rate of messages, with code %s: %q", code, text)
+	case httpErr != nil:
+		return httpErr
+	case code == "":
 		return errors.New("the answer is not that of the chat service; check the channel's kind and URL")
-	}
-	if code := cmp.Or(a.ErrCode, a.Code); code != 0 {
-		return fmt.Errorf("%w with code %d: %q", errChatRefuses, code, cmp.Or(a.ErrMsg, a.Msg))
+	case code != "0":
+		return fmt.Errorf("%w with code %s: %q", errChatRefuses, code, text)
 	}
 	return nil
 }

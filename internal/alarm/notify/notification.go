@@ -19,6 +19,7 @@ type Notification struct {
 	Events  []*cmq.AlarmEvent // oldest first
 	Advice  map[string]string // by rule
 	Lost    int               // events that the channel refused, or that were forgotten before it could be reached
+	Firing  bool              // the channel has an active alarm, in this notification or not, or a later notification is due
 	Test    bool
 
 	Progress Progress // kept by Send

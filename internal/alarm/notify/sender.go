@@ -85,10 +85,10 @@ func (s *Sender) send(ctx context.Context, to *Destination, n *Notification) err
 	address, body := chatRequest(to, n.text(chatPerRule, chatBytes), time.Now())
 	var answer bytes.Buffer
 	err := s.Web.Do(ctx, &web.Request{Endpoint: address, Header: jsonHeader(), Body: cmq.Payload(body), Response: &answer})
-	if err != nil || to.Kind == cmq.ChannelSlack {
+	if to.Kind == cmq.ChannelSlack {
 		return err
 	}
-	return chatRefusal(answer.Bytes())
+	return chatResult(answer.Bytes(), err)
 }
 
 // postAll sends parts of a webhook in order. One that is refused does not keep the others back.

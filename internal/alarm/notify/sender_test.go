@@ -23,7 +23,7 @@ import (
 var noon = time.Unix(1_800_000_000, 0).UTC()
 
 func notification(alarms int) *Notification {
-	n := &Notification{ID: "id", Cluster: "prod", Channel: "ops", Advice: map[string]string{"dead": "Tell <!channel>."}}
+	n := &Notification{ID: "id", Cluster: "prod", Channel: "ops", Firing: true, Advice: map[string]string{"dead": "Tell <!channel>."}}
 	for i := range alarms {
 		n.Events = append(n.Events, &cmq.AlarmEvent{Time: noon.Add(time.Minute), Change: cmq.AlarmFired, Alarm: cmq.Alarm{
 			ID: uint64(i + 1), Rule: "dead", Subject: cmq.Subject{Scope: cmq.ScopeQueue, Account: "1", Name: fmt.Sprint("q", i)},
@@ -102,10 +102,19 @@ func TestWebhookGetsEveryAlarmSigned(t *testing.T) {
 		require.Equal(t, []string{id, id}, []string{parts[i].ID, r.header.Get("X-Cmq-Notification-Id")})
 	}
 	require.Len(t, parts[0].Alerts, maxAlerts)
-	require.Equal(t, []string{"firing", "resolved"}, []string{parts[0].Status, parts[1].Status})
+	require.Equal(t, []string{"firing", "firing", "resolved"}, []string{parts[0].Status, parts[1].Status, parts[1].Alerts[0].Status})
 	require.Equal(t, labels{"alertname": "dead", "severity": "warning", "cluster": "prod", "scope": "queue", "account": "1"}, parts[0].CommonLabels)
 	require.Equal(t, "q50", parts[1].Alerts[0].Labels["queue"])
 	require.Equal(t, noon.Add(time.Minute), parts[1].Alerts[0].EndsAt)
+}
+
+func TestWebhookTestHasItsOwnGroup(t *testing.T) {
+	n := notification(1)
+	alarm := n.webhook(n.parts()[0])
+	n.Firing, n.Test = false, true
+	test := n.webhook(n.parts()[0])
+	require.Equal(t, "firing", test.Status)
+	require.NotEqual(t, alarm.GroupKey, test.GroupKey)
 }
 
 func TestThousandsAreOneShortText(t *testing.T) {

@@ -38,10 +38,18 @@ type alert struct {
 	Fingerprint  string    `json:"fingerprint"`
 }
 
+// webhook returns the body of one request. All alarms of a cluster form one group, and receivers close the group's incident at the status
+// "resolved". So the status describes all alarms of the channel, not only the events of this request.
 func (n *Notification) webhook(p part) *webhook {
 	w := &webhook{
 		ID: p.id, Version: "4", GroupKey: fmt.Sprintf("{}:{cluster=%q}", n.Cluster), Status: "resolved", Receiver: n.Channel,
 		GroupLabels: labels{"cluster": n.Cluster}, CommonLabels: labels{}, CommonAnnotations: labels{}, Alerts: []alert{}, TruncatedAlerts: p.lost,
+	}
+	if n.Firing || n.Test {
+		w.Status = "firing"
+	}
+	if n.Test { // a test is never resolved, so real alarms must not join its incident
+		w.GroupKey, w.GroupLabels["alertname"] = fmt.Sprintf(`{}:{alertname="test", cluster=%q}`, n.Cluster), "test"
 	}
 	for _, e := range p.events {
 		w.add(n.alert(e))
@@ -55,9 +63,7 @@ func (w *webhook) add(a alert) {
 	}
 	maps.DeleteFunc(w.CommonLabels, func(k, v string) bool { return a.Labels[k] != v })
 	maps.DeleteFunc(w.CommonAnnotations, func(k, v string) bool { return a.Annotations[k] != v })
-	if w.Alerts = append(w.Alerts, a); a.Status == "firing" {
-		w.Status = a.Status
-	}
+	w.Alerts = append(w.Alerts, a)
 }
 
 func (n *Notification) alert(e *cmq.AlarmEvent) alert {
