@@ -1,11 +1,8 @@
 package otlp
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
@@ -43,11 +40,12 @@ type Exporter struct {
 	queue  chan span
 	locked deliveries
 
-	failing bool // the last batch was not taken
+	failing bool // the collector did not accept all of the last batch
+	warned  bool // a warning of the collector was logged
 	dropped atomic.Uint64
 }
 
-// Dropped counts the spans that found no room, or that the collector did not take. Without an Exporter there are none.
+// Dropped counts the spans that found no room, or that the collector rejected or did not accept in time. Without an Exporter there are none.
 func (e *Exporter) Dropped() uint64 {
 	if e == nil {
 		return 0
@@ -106,41 +104,6 @@ func (e *Exporter) gather(ctx context.Context) (batch []span) {
 		}
 	}
 	return batch
-}
-
-func (e *Exporter) send(ctx context.Context, batch []span) {
-	err := e.post(ctx, e.encode(batch))
-	switch {
-	case err != nil && !e.failing:
-		e.cfg.Logger.Warn("the collector at trace.otlp_endpoint takes no spans; they are dropped until it does", "error", err)
-	case err == nil && e.failing:
-		e.cfg.Logger.Info("the collector takes spans again")
-	}
-	if e.failing = err != nil; e.failing {
-		e.dropped.Add(uint64(len(batch)))
-	}
-}
-
-func (e *Exporter) post(ctx context.Context, body []byte) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.cfg.Endpoint, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Content-Type", "application/json")
-	req.Header["Idempotency-Key"] = nil // is not sent, and lets net/http try again when a kept connection was closed
-	if e.cfg.Authorization != "" {
-		req.Header.Set("Authorization", e.cfg.Authorization)
-	}
-	resp, err := e.client.Do(req)
-	if err != nil {
-		return errors.Unwrap(err) // without the URL, which may have a token
-	}
-	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, 64<<10) // so that the connection is kept
-	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("status %d", resp.StatusCode)
-	}
-	return nil
 }
 
 // Numbers of OTLP's enumerations.
