@@ -107,6 +107,7 @@ func (c *checkup) space() {
 	}
 	m := c.marks.For(s.Total)
 	c.r.add(judgeSpace(c.node.Dir, room{s.Total, s.Free, m.Soft, m.Hard, s.Inodes, s.FreeInodes})...)
+	c.r.add(judgeFileSystem(c.node.Dir, s.FileSystem)...)
 	c.r.Checked = append(c.r.Checked, fmt.Sprintf("free space (%s of %s)", adminapi.Size(s.Free), adminapi.Size(s.Total)))
 }
 

@@ -43,3 +43,20 @@ func judgeSpace(dir string, r room) (list []Finding) {
 	}
 	return list
 }
+
+// judgeFileSystem warns of a file system on which a node cannot keep its guarantees. name is as in vfs.Space.
+func judgeFileSystem(dir, name string) []Finding {
+	const move = "Move the data directory to ext4 or XFS on a local disk: docs/operate/disks.md."
+	what := fmt.Sprintf("the data directory is on %s, which cmq does not support", name)
+	switch name {
+	case "btrfs", "zfs", "bcachefs":
+		return []Finding{{Warning, dir, what,
+			"On a copy-on-write file system the node cannot reserve space, and deleted files free none while a snapshot has them. " +
+				"If the disk fills up, the node may exit at its next write and fail to start until space is freed.",
+			move + " Until then, take no snapshots of the directory, and keep the disk from filling up."}}
+	case "nfs", "cifs", "ceph":
+		return []Finding{{Warning, dir, what,
+			"On a network file system, synced writes and the lock of the directory depend on the file server and on the mount options.", move}}
+	}
+	return nil
+}

@@ -6,3 +6,6 @@ import "golang.org/x/sys/unix"
 
 // blockSize is what statfs counts in.
 func blockSize(st *unix.Statfs_t) uint64 { return uint64(st.Bsize) }
+
+// fileSystem is known only on Linux.
+func fileSystem(*unix.Statfs_t) string { return "" }

@@ -13,3 +13,11 @@ func TestSpaceIsCountedInFragments(t *testing.T) {
 		t.Fatalf("got %+v, want %+v", s, want)
 	}
 }
+
+func TestSpaceNamesTheFileSystem(t *testing.T) {
+	for magic, want := range map[int64]string{0x9123683e: "btrfs", 0xef53: "ext4", 0x6969: "nfs", 1: ""} {
+		if got := spaceOf(&unix.Statfs_t{Type: magic}).FileSystem; got != want {
+			t.Errorf("type %#x: got %q, want %q", magic, got, want)
+		}
+	}
+}

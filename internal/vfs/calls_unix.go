@@ -47,6 +47,6 @@ func spaceOf(st *unix.Statfs_t) Space {
 	used, free := uint64(st.Blocks)-uint64(st.Bfree), uint64(st.Bavail)
 	return Space{
 		Total: (used + free) * block, Free: free * block,
-		Inodes: uint64(st.Files), FreeInodes: uint64(st.Ffree),
+		Inodes: uint64(st.Files), FreeInodes: uint64(st.Ffree), FileSystem: fileSystem(st),
 	}
 }

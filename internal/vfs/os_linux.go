@@ -61,3 +61,15 @@ func (f *osFile) Preallocate(size int64) error {
 
 // blockSize is what statfs counts in. Bsize may be larger: it is how much to read and write at once, on NFS up to 1 MiB.
 func blockSize(st *unix.Statfs_t) uint64 { return uint64(st.Frsize) }
+
+// zfsSuperMagic is missing in the kernel's headers, because ZFS is not a part of Linux.
+const zfsSuperMagic = 0x2fc12fc1
+
+// fileSystems has the names of file systems by their number in statfs(2). ext2 and ext3 have the number of ext4.
+var fileSystems = map[uint32]string{
+	unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER_MAGIC: "xfs", unix.TMPFS_MAGIC: "tmpfs", unix.OVERLAYFS_SUPER_MAGIC: "overlay",
+	unix.BTRFS_SUPER_MAGIC: "btrfs", unix.BCACHEFS_SUPER_MAGIC: "bcachefs", zfsSuperMagic: "zfs",
+	unix.NFS_SUPER_MAGIC: "nfs", unix.CIFS_SUPER_MAGIC: "cifs", unix.SMB2_SUPER_MAGIC: "cifs", unix.CEPH_SUPER_MAGIC: "ceph",
+}
+
+func fileSystem(st *unix.Statfs_t) string { return fileSystems[uint32(st.Type)] }

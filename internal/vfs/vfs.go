@@ -50,6 +50,8 @@ type Space struct {
 	Total, Free uint64 // bytes
 	// Inodes is how many files and directories there may be at most; 0: there is no such limit.
 	Inodes, FreeInodes uint64
+	// FileSystem is the type of the file system as mount shows it, for example "ext4". It is empty if the type is not known.
+	FileSystem string
 }
 
 // Info describes a name.
