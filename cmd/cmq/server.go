@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -78,6 +79,7 @@ func (r *running) serve(ctx context.Context, c config.Config, notes []string, lo
 	for _, text := range notes {
 		log.Warn(text)
 	}
+	limitMemory(log.Logger, r.app.env("GOMEMLIMIT"), memlimit.FromCgroup)
 	ring, err := clusterSecret(&c)
 	if err != nil {
 		return err
