@@ -22,7 +22,7 @@ var realTimeCalls = []string{
 // other side does not follow that clock.
 var mayUseRealTime = map[string][]string{
 	"implements the real clock": {"clock"},
-	"does not run in a node":    {"agent", "backup/worker.go", "backup/s3.go", "doctor", "recovery", "site/witness", "stdio", "access/accesstest"},
+	"does not run in a node":    {"agent", "backup/worker.go", "backup/s3.go", "doctor", "kube", "recovery", "site/witness", "stdio", "access/accesstest"},
 	"locks a backup's bucket":   {"backup/lease.go"},
 	"socket deadlines and timeouts of network I/O": {
 		"access/http1", "access/tlsconn", "access/httpapi/peer.go", "access/tcpapi/conn.go", "access/tcpapi/door.go", "access/tcpapi/frame.go",

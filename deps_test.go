@@ -111,6 +111,8 @@ var mayImport = map[string][]string{
 	"internal/alarm/notify": {"internal/cmq", "internal/dispatch/push", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/web"},
 	"internal/monitor":      {"internal/cmq", "internal/clock", "internal/codec", "internal/core/meta", "internal/history", "internal/alarm/..."},
 
+	"internal/kube": {"internal/cmq", "internal/access/adminapi"},
+
 	"internal/doctor": {"internal/cmq", "internal/datadir", "internal/inspect", "internal/access/adminapi", "internal/store/segment", "internal/vfs"},
 
 	"internal/recovery": {"internal/cmq", "internal/datadir", "internal/founding", "internal/inspect", "internal/controller", "internal/core/broker", "internal/core/meta", "internal/engine", "internal/set/...", "internal/store/...", "internal/vfs", "internal/trace"},
@@ -143,7 +145,7 @@ var mayImport = map[string][]string{
 	"client/internal/link":    {"client/internal/near", "client/internal/wire"},
 	"client/internal/tcptest": {},
 
-	"cmd/cmq": {"internal/nearest", "internal/policy", "client", "internal/access/adminapi", "internal/access/tlsconn", "internal/agent", "internal/backup", "internal/cmq", "internal/config", "internal/node", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/sms", "internal/datadir", "internal/inspect", "internal/doctor", "internal/recovery", "internal/secret", "internal/set/transport/proof", "internal/sim", "internal/site/witness", "internal/check", "internal/vfs", "internal/stdio"},
+	"cmd/cmq": {"internal/nearest", "internal/policy", "client", "internal/access/adminapi", "internal/access/tlsconn", "internal/agent", "internal/backup", "internal/cmq", "internal/config", "internal/node", "internal/dispatch/push/guard", "internal/dispatch/push/mail", "internal/dispatch/push/sms", "internal/datadir", "internal/inspect", "internal/doctor", "internal/kube", "internal/recovery", "internal/secret", "internal/set/transport/proof", "internal/sim", "internal/site/witness", "internal/check", "internal/vfs", "internal/stdio"},
 
 	"examples/internal/demo": {"client"},
 	"examples/asynccall":     {"client", "examples/internal/demo"},
@@ -154,6 +156,8 @@ var mayImport = map[string][]string{
 
 	"packaging":      {"internal/config", "internal/secret"},
 	"packaging/pack": {},
+
+	"test/kubernetes": {},
 
 	"test/compat": {},
 	"test/bench":  {"internal/auth", "client", "test/cluster"},

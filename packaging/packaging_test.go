@@ -36,6 +36,13 @@ func TestServiceFitsTheDefaults(t *testing.T) {
 	require.Greater(t, number(t, unit, "LimitNOFILE="), 2*c.Limits.TCPConnections)
 }
 
+func TestServiceAllowsWhatTheNodeNeeds(t *testing.T) {
+	unit := read(t, "linux/cmq.service")
+	require.Regexp(t, `(?m)^RestrictAddressFamilies=.*\bAF_NETLINK\b`, unit, "net.InterfaceAddrs, which the push guard calls, needs netlink")
+	require.NotRegexp(t, `(?m)^(ProtectProc|ProcSubset)=`, unit, "the node reads the groups of other users' processes in /proc")
+	require.Contains(t, unit, "\nStartLimitIntervalSec=0\n", "systemd must not give up after several crashes")
+}
+
 // Only the access key is missing in the configuration that a package brings, also when its lines for a cluster count.
 func TestExampleConfigurationLacksOnlyTheKey(t *testing.T) {
 	file := t.TempDir() + "/cluster.secret"
@@ -66,8 +73,8 @@ func TestChartFitsTheProgram(t *testing.T) {
 	for _, k := range config.Keys() {
 		known = append(known, k.Env)
 	}
-	for _, file := range []string{"helm/cmq/templates/nodes.yaml", "Containerfile"} {
-		used := regexp.MustCompile(`\bCMQ_[A-Z_]+[A-Z]\b`).FindAllString(read(t, file), -1)
+	for _, file := range []string{"helm/cmq/templates/nodes.yaml", "helm/cmq/templates/_helpers.tpl", "Containerfile"} {
+		used := regexp.MustCompile(`\bCMQ_[A-Z_]+[A-Z]\b`).FindAllString(strings.ReplaceAll(read(t, file), "CMQ_DEFAULT_", "CMQ_"), -1)
 		require.NotEmpty(t, used, file)
 		require.Subset(t, known, used, file)
 	}

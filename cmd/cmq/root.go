@@ -100,6 +100,7 @@ func (a *app) command() *cobra.Command {
 	root.PersistentFlags().StringVarP(&a.output, "output", "o", "table", "output form: table or json")
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		a.ran = cmd
+		a.applyDefaults(cmd)
 		if csv := cmd.Annotations[writesCSV] != ""; a.output != "table" && a.output != "json" && !(csv && a.output == "csv") {
 			return usagef("unknown output form %q; -o is table or json%s", a.output, map[bool]string{true: ", or csv"}[csv])
 		}
@@ -112,7 +113,7 @@ func (a *app) command() *cobra.Command {
 	root.SetHelpCommandGroupID("tools")
 	root.SetCompletionCommandGroupID("tools")
 	root.AddCommand(
-		inGroup("server", a.devCommand(), a.serverCommand(), a.agentCommand(), a.witnessCommand())...)
+		inGroup("server", a.devCommand(), a.serverCommand(), a.agentCommand(), a.witnessCommand(), a.readyCommand(), a.kubernetesCommand())...)
 	root.AddCommand(
 		inGroup("client", a.queueCommand(), a.topCommand(), a.sendCommand(), a.receiveCommand(), a.extendCommand(), a.releaseCommand(), a.deadLetterCommand(), a.deleteCommand(), a.traceCommand(), a.jobCommand(), a.topicCommand(), a.subscriptionCommand(), a.exportCommand(), a.applyCommand(), a.diffCommand(), a.contextCommand())...)
 	root.AddCommand(

@@ -38,6 +38,9 @@ func (a *app) serverCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if err := a.checkDataNotLeftBehind(cmd, c.DataDir); err != nil {
+			return err
+		}
 		if *show || *check {
 			for _, text := range notes {
 				fmt.Fprintln(a.stderr, "cmq: "+text)

@@ -29,7 +29,7 @@ start() {
 }
 ready() {
   for _ in $(seq 600); do
-    cmq doctor --admin http://127.0.0.1:7673 >/dev/null 2>&1 && return
+    cmq ready >/dev/null 2>&1 && return
     kill -0 "$node" || break
     sleep 0.1
   done

@@ -284,9 +284,20 @@ var table = []group{
 			limit: 10 * time.Minute, steps: []step{command{"packaging/linux/try.sh"}},
 		},
 		{
-			name: "chart", proves: "the Helm chart passes lint, renders, and matches the schemas of Kubernetes",
-			needs: needs{programs: []program{{name: "helm", source: "https://helm.sh/docs/intro/install/"}}},
-			limit: 30 * time.Minute, steps: []step{command{"packaging/helm/check.sh"}},
+			name: "chart", proves: "the Helm chart passes lint, matches the schemas of Kubernetes, and passes its tests when Helm itself renders it",
+			needs: needs{programs: []program{helm}}, limit: 30 * time.Minute, defaults: []string{"CMQ_HELM=helm"},
+			steps: []step{
+				command{"packaging/helm/check.sh"},
+				goTest{packages: []string{"./packaging"}, tag: "integration", tests: []string{"^TestChart"}},
+			},
+		},
+		{
+			name: "kubernetes", proves: "upgrades, scaling, zones and placement of the Helm chart, with the real control plane and real nodes on loopback",
+			needs: needs{programs: []program{
+				helm, {name: "etcd", debian: "etcd-server"},
+				kubernetesServer("kube-apiserver"), kubernetesServer("kube-controller-manager"), kubernetesServer("kube-scheduler"),
+			}},
+			limit: 20 * time.Minute, steps: []step{goTest{packages: []string{"./test/kubernetes"}, tag: "kubernetes"}},
 		},
 		{
 			name: "alerts", proves: "the alerting rules for Prometheus are valid, and fire when they should",
@@ -346,4 +357,10 @@ func faults(tests ...string) []step {
 
 func sites(tests ...string) []step {
 	return []step{goTest{packages: []string{"./test/sites"}, tag: "faults", tests: tests}}
+}
+
+var helm = program{name: "helm", source: "https://helm.sh/docs/intro/install/"}
+
+func kubernetesServer(name string) program {
+	return program{name: name, source: "https://kubernetes.io/releases/download/ or conda-forge's package kubernetes-server"}
 }

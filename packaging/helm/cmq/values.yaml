@@ -1,11 +1,24 @@
-# Nodes of the cluster: 1, 3 or 5. Each has a volume of its own. A cluster is founded with all its nodes; to add some later, or to lose
-# some, see docs/operate in the repository before this number is changed.
+# Nodes of the cluster: 1, or 3 and more. Each node needs its own volume and its own machine. Before you lower this number, drain the nodes
+# of the last pods: see "Scaling" in docs/operate/packages.md.
 nodes: 3
+
+# A node's id is the number of its pod. The id of a removed node cannot be used again, so its pod needs another one, for example {4: 6}.
+nodeIds: {}
+
+# true lets several pods run on one machine, for a trial. The loss of that machine then stops queues.
+allowSharedMachines: false
+
+# How a node learns its zone, the label topology.kubernetes.io/zone of its machine:
+#   podLabel  from the copy of the label that Kubernetes 1.35 and later puts on the pod. On older versions the node has no zone.
+#   machine   an init container reads it from the Kubernetes API. The chart creates a ClusterRole to get Node objects.
+#   auto      podLabel from Kubernetes 1.35 on, otherwise machine.
+zoneSource: auto
 
 # Build it with make image, and push it to a registry that Kubernetes reaches.
 image:
   repository: cmq
   tag: ""  # empty: appVersion of the chart
+  helperTag: ""  # for the chart's jobs and init container, which need 0.3.0 or later; empty: tag
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 

@@ -17,8 +17,102 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Values.existingSecret | default (include "cmq.name" .) }}
 {{- end }}
 
-{{/* Where the nodes find each other. Their numbers are those of the pods, which begin at 1. */}}
+{{/* The node id of each pod, separated by commas. Pods are numbered from 1, and a pod's id is its number unless nodeIds has another. */}}
+{{- define "cmq.nodeIds" -}}
+{{- if or (lt (int .Values.nodes) 1) (ne (toString (int .Values.nodes)) (toString .Values.nodes)) }}
+{{- fail (printf "nodes is %v; give a whole number of at least 1" .Values.nodes) }}
+{{- end }}
+{{- $given := .Values.nodeIds | default dict }}
+{{- $ids := list }}
+{{- range $pod := untilStep 1 (int (add1 .Values.nodes)) 1 }}
+{{- $id := $pod }}
+{{- if hasKey $given (toString $pod) }}{{ $id = int (get $given (toString $pod)) }}{{ end }}
+{{- if or (lt $id 1) (gt $id 65535) (has $id $ids) }}
+{{- fail (printf "pod %d would have the node id %d; set nodeIds.%d to a number from 1 to 65535 that no other pod has" $pod $id $pod) }}
+{{- end }}
+{{- $ids = append $ids $id }}
+{{- end }}
+{{- join "," $ids }}
+{{- end }}
+
+{{/* The value of cluster.nodes: the id and the peer address of each node. */}}
 {{- define "cmq.nodes" -}}
 {{- $name := include "cmq.name" . }}
-{{- range $i := untilStep 1 (int (add1 .Values.nodes)) 1 }}{{ if gt $i 1 }},{{ end }}{{ $i }}={{ $name }}-{{ $i }}.{{ $name }}-nodes.{{ $.Release.Namespace }}.svc:7672{{ end }}
+{{- range $i, $id := splitList "," (include "cmq.nodeIds" .) }}
+{{- if $i }},{{ end }}{{ $id }}={{ $name }}-{{ add1 $i }}.{{ $name }}-nodes.{{ $.Release.Namespace }}.svc:7672
+{{- end }}
+{{- end }}
+
+{{/* Where a node's zone comes from: podLabel, machine or env. Kubernetes copies the zone label of a machine to its pods from 1.35 on. */}}
+{{- define "cmq.zoneSource" -}}
+{{- $source := .Values.zoneSource | default "auto" }}
+{{- if not (has $source (list "auto" "podLabel" "machine")) }}
+{{- fail (printf "zoneSource is %v; give auto, podLabel or machine" $source) }}
+{{- else if hasKey (.Values.env | default dict) "CMQ_NODE_ZONE" }}env
+{{- else if ne $source "auto" }}{{ $source }}
+{{- else if semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version }}podLabel
+{{- else }}machine
+{{- end }}
+{{- end }}
+
+{{/*
+The text of an entry of env; the argument is a list of its name and its value. Helm has already turned an unquoted on or off into a Boolean,
+and a number into a float. The server's settings take on and off, except for those in $booleans.
+*/}}
+{{- define "cmq.envValue" -}}
+{{- $name := index . 0 }}
+{{- $value := index . 1 }}
+{{- $booleans := list "CMQ_CLUSTER_JOIN" "CMQ_TLS_REQUIRED" }}
+{{- $takesOff := or (and (hasPrefix "CMQ_" $name) (not (has $name $booleans))) (has $name (list "GOGC" "GOMEMLIMIT")) }}
+{{- if and (kindIs "bool" $value) $takesOff }}{{ ternary "on" "off" $value }}
+{{- else if kindIs "float64" $value }}{{ toJson $value }}
+{{- else if kindIs "slice" $value }}{{ join "," $value }}
+{{- else if kindIs "map" $value }}{{ fail (printf "env.%s is a map; give a single value or a list" $name) }}
+{{- else }}{{ $value }}
+{{- end }}
+{{- end }}
+
+{{/* The image and the restrictions of a container that runs "cmq kubernetes". */}}
+{{- define "cmq.helperContainer" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.helperTag | default .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+resources:
+  requests: {cpu: 10m, memory: 32Mi}
+  limits: {memory: 128Mi}
+{{- end }}
+
+{{/* The labels of a job's pod. They differ from cmq.selector, or the pod would count as a node for services and the disruption budget. */}}
+{{- define "cmq.jobSelector" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}-job
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{/* The pod template of a job; the argument is a list of the chart's context, the name of the job and its service account, and the arguments. */}}
+{{- define "cmq.jobPod" -}}
+{{- $chart := index . 0 -}}
+metadata:
+  labels: {{- include "cmq.jobSelector" $chart | nindent 4 }}
+spec:
+  restartPolicy: Never
+  serviceAccountName: {{ index . 1 }}
+  enableServiceLinks: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    seccompProfile: {type: RuntimeDefault}
+  {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" }}
+  {{- with get $chart.Values $field }}
+  {{ $field }}: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- end }}
+  containers:
+    - name: cmq
+      args: {{ toJson (index . 2) }}
+      {{- include "cmq.helperContainer" $chart | nindent 6 }}
 {{- end }}

@@ -18,6 +18,11 @@ spec:
       ports:
         - {port: peer}
         - {port: admin}
+    - from:
+        - podSelector:
+            matchLabels: {{- include "cmq.jobSelector" . | nindent 14 }}
+      ports:
+        - {port: admin}
     {{- with .Values.networkPolicy.metricsFrom }}
     - from: {{- toYaml . | nindent 8 }}
       ports:

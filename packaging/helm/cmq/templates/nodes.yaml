@@ -1,4 +1,7 @@
 {{- $name := include "cmq.name" . }}
+{{- $zoneSource := include "cmq.zoneSource" . }}
+{{- $readsMachine := eq $zoneSource "machine" }}
+{{- $hasConfigFile := or $readsMachine .Values.nodeIds }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -9,6 +12,10 @@ spec:
   replicas: {{ .Values.nodes }}
   ordinals: {start: 1}
   podManagementPolicy: Parallel  # a new cluster is founded when all nodes are there
+  # With Parallel, a RollingUpdate stops a pod even while another is down. The job in rollout.yaml restarts the pods instead.
+  updateStrategy:
+    type: OnDelete
+    rollingUpdate: null
   selector:
     matchLabels: {{- include "cmq.selector" . | nindent 6 }}
   template:
@@ -20,6 +27,11 @@ spec:
     spec:
       terminationGracePeriodSeconds: {{ add .Values.preStopSeconds .Values.shutdownSeconds 15 }}
       automountServiceAccountToken: false
+      {{- if $readsMachine }}
+      serviceAccountName: {{ $name }}-zone
+      # Kubernetes would fill in this deprecated alias itself, and keep it after a later upgrade has deleted the account.
+      serviceAccount: {{ $name }}-zone
+      {{- end }}
       enableServiceLinks: false  # they would be variables that begin with CMQ_
       securityContext:
         runAsNonRoot: true
@@ -43,41 +55,78 @@ spec:
           whenUnsatisfiable: ScheduleAnyway  # not every cluster has zones
           labelSelector:
             matchLabels: {{- include "cmq.selector" . | nindent 14 }}
+      {{- if .Values.allowSharedMachines }}
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          whenUnsatisfiable: DoNotSchedule
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "cmq.selector" . | nindent 14 }}
+      {{- else }}
+      # A replica set has three replicas, so any two pods may be a majority of one.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "cmq.selector" . | nindent 18 }}
+      {{- end }}
+      {{- if $hasConfigFile }}
+      initContainers:
+        - name: node-config
+          args:
+            - kubernetes
+            - node-config
+            - /run/cmq/node.yaml
+            - --pod=$(POD_NUMBER)
+            - --node-ids={{ include "cmq.nodeIds" . }}
+            {{- if $readsMachine }}
+            - --machine=$(MACHINE)
+            {{- end }}
+          env:
+            - name: POD_NUMBER
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            - name: MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          {{- include "cmq.helperContainer" . | nindent 10 }}
+          volumeMounts:
+            - {name: node-config, mountPath: /run/cmq}
+            {{- if $readsMachine }}
+            - {name: service-account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            {{- end }}
+      {{- end }}
       containers:
         - name: cmq
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [server]
+          args: [server{{ if $hasConfigFile }}, --config=/run/cmq/node.yaml{{ end }}]
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- if not $hasConfigFile }}
             - name: CMQ_NODE_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            - {name: CMQ_DATA_DIR, value: /var/lib/cmq}
-            - {name: CMQ_CLUSTER_NAME, value: {{ $name | quote }}}
-            {{- if gt (int .Values.nodes) 1 }}
-            - {name: CMQ_CLUSTER_NODES, value: {{ include "cmq.nodes" . | quote }}}
             {{- end }}
-            - {name: CMQ_CLUSTER_SECRET_FILE, value: /etc/cmq/cluster-secret}
-            - {name: CMQ_HTTP_ADDR, value: ":7670"}
-            - {name: CMQ_TCP_ADDR, value: ":7671"}
-            - {name: CMQ_PEER_ADDR, value: ":7672"}
-            - {name: CMQ_ADMIN_ADDR, value: ":7673"}
-            - {name: CMQ_HTTP_ADVERTISE, value: "$(POD).{{ $name }}-nodes.{{ .Release.Namespace }}.svc:7670"}
-            - {name: CMQ_TCP_ADVERTISE, value: "$(POD).{{ $name }}-nodes.{{ .Release.Namespace }}.svc:7671"}
-            - {name: CMQ_PEER_ADVERTISE, value: "$(POD).{{ $name }}-nodes.{{ .Release.Namespace }}.svc:7672"}
-            - {name: CMQ_ADMIN_ADVERTISE, value: "$(POD).{{ $name }}-nodes.{{ .Release.Namespace }}.svc:7673"}
-            - {name: CMQ_SHUTDOWN_DEADLINE, value: "{{ .Values.shutdownSeconds }}s"}
+            {{- if eq $zoneSource "podLabel" }}
+            - name: CMQ_NODE_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- end }}
             - name: CMQ_AUTH_SECRET_ID
               valueFrom: {secretKeyRef: {name: {{ include "cmq.secret" . }}, key: secret-id}}
-            - {name: CMQ_AUTH_SECRET_KEY_FILE, value: /etc/cmq/secret-key}
+            {{- $env := dict "CMQ_DATA_DIR" "/var/lib/cmq" "CMQ_CLUSTER_NAME" $name "CMQ_SHUTDOWN_DEADLINE" (printf "%vs" .Values.shutdownSeconds) }}
+            {{- $_ := set $env "CMQ_CLUSTER_SECRET_FILE" "/etc/cmq/cluster-secret" }}
+            {{- $_ = set $env "CMQ_AUTH_SECRET_KEY_FILE" "/etc/cmq/secret-key" }}
+            {{- if gt (int .Values.nodes) 1 }}
+            {{- $_ = set $env "CMQ_CLUSTER_NODES" (include "cmq.nodes" .) }}
+            {{- end }}
+            {{- range $listener, $port := dict "HTTP" 7670 "TCP" 7671 "PEER" 7672 "ADMIN" 7673 }}
+            {{- $_ = set $env (printf "CMQ_%s_ADDR" $listener) (printf ":%d" $port) }}
+            {{- $_ = set $env (printf "CMQ_%s_ADVERTISE" $listener) (printf "$(POD).%s-nodes.%s.svc:%d" $name $.Release.Namespace $port) }}
+            {{- end }}
             {{- range $key, $value := .Values.env }}
-            - {name: {{ $key }}, value: {{ $value | quote }}}
+            {{- if not (kindIs "invalid" $value) }}{{ $_ = set $env $key (include "cmq.envValue" (list $key $value)) }}{{ end }}
+            {{- end }}
+            {{- range $key, $text := $env }}
+            - {name: {{ $key }}, value: {{ $text | quote }}}
             {{- end }}
           ports:
             - {name: http, containerPort: 7670}
@@ -113,11 +162,26 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/cmq}
             - {name: secret, mountPath: /etc/cmq, readOnly: true}
+            {{- if $hasConfigFile }}
+            - {name: node-config, mountPath: /run/cmq, readOnly: true}
+            {{- end }}
       volumes:
         - name: secret
           secret:
             secretName: {{ include "cmq.secret" . }}
             defaultMode: 0400
+        {{- if $hasConfigFile }}
+        - {name: node-config, emptyDir: {}}
+        {{- end }}
+        {{- if $readsMachine }}
+        # Only the init container gets the credentials of the service account.
+        - name: service-account
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

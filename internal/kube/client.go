@@ -1,0 +1,135 @@
+// Package kube has the steps that the Helm chart runs inside Kubernetes: the rolling restart of the pods, the preparation of an
+// upgrade, and the lookup of a machine's zone. The commands below "cmq kubernetes" call it.
+//
+// It needs only a few requests of the Kubernetes API, so it sends them itself instead of adding client-go and its modules to the server.
+package kube
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+// ServiceAccountDir is where Kubernetes mounts the credentials of a pod.
+const ServiceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+
+const (
+	requestTimeout = 15 * time.Second
+	maxResponse    = 16 << 20
+)
+
+// Client sends requests to the Kubernetes API, and to the admin addresses of the pods.
+type Client struct {
+	server    string // URL of the API server
+	namespace string
+	tokenFile string // is read for each request, because the kubelet replaces the token
+	http      *http.Client
+}
+
+// InCluster returns the client for a process in a pod. env gives environment variables, and dir has the credentials of the service account.
+func InCluster(env func(string) string, dir string) (*Client, error) {
+	host, port := env("KUBERNETES_SERVICE_HOST"), env("KUBERNETES_SERVICE_PORT")
+	if host == "" || port == "" {
+		return nil, errors.New("KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT are not set; this command runs only in a pod of the Helm chart")
+	}
+	namespace, namespaceErr := os.ReadFile(filepath.Join(dir, "namespace"))
+	ca, caErr := os.ReadFile(filepath.Join(dir, "ca.crt"))
+	if err := errors.Join(namespaceErr, caErr); err != nil {
+		return nil, fmt.Errorf("the pod has no service account credentials: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(ca) {
+		return nil, fmt.Errorf("%s has no certificate", filepath.Join(dir, "ca.crt"))
+	}
+	return &Client{
+		server: "https://" + net.JoinHostPort(host, port), namespace: strings.TrimSpace(string(namespace)), tokenFile: filepath.Join(dir, "token"),
+		http: &http.Client{Timeout: requestTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}},
+	}, nil
+}
+
+// Zone returns the zone of a machine, or "" if the machine has none.
+func (c *Client) Zone(ctx context.Context, machine string) (string, error) {
+	var node struct{ Metadata metadata }
+	if err := c.api(ctx, http.MethodGet, "/api/v1/nodes/"+machine, nil, &node); err != nil {
+		return "", fmt.Errorf("reading the zone of machine %s: %w", machine, err)
+	}
+	return node.Metadata.Labels["topology.kubernetes.io/zone"], nil
+}
+
+// statusError is a response with a status other than 2xx.
+type statusError struct {
+	status int
+	text   string
+}
+
+func (e *statusError) Error() string { return fmt.Sprintf("%s (status %d)", e.text, e.status) }
+
+func hasStatus(err error, statuses ...int) bool {
+	e, ok := errors.AsType[*statusError](err)
+	return ok && slices.Contains(statuses, e.status)
+}
+
+// api sends a request to the API server. request and response are encoded as JSON, and may be nil.
+func (c *Client) api(ctx context.Context, method, path string, request, response any) error {
+	token, err := os.ReadFile(c.tokenFile)
+	if err != nil {
+		return err
+	}
+	var body []byte
+	if request != nil {
+		if body, err = json.Marshal(request); err != nil {
+			return err
+		}
+	}
+	req, err := http.NewRequestWithContext(ctx, method, c.server+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
+	req.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		req.Header.Set("Content-Type", "application/json-patch+json")
+	}
+	return c.do(req, response)
+}
+
+// admin sends a GET request to the admin address of a pod.
+func (c *Client) admin(ctx context.Context, p *pod, path string, response any) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.adminAddress()+path, nil)
+	if err != nil {
+		return err
+	}
+	return c.do(req, response)
+}
+
+func (c *Client) do(req *http.Request, response any) error {
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+	switch {
+	case err != nil:
+		return err
+	case resp.StatusCode/100 != 2:
+		status := struct{ Message string }{strings.TrimSpace(string(body))}
+		_ = json.Unmarshal(body, &status) // the API server answers with JSON, a node with plain text
+		return &statusError{resp.StatusCode, status.Message}
+	case response == nil:
+		return nil
+	}
+	return json.Unmarshal(body, response)
+}

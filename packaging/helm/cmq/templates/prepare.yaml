@@ -1,0 +1,38 @@
+{{- define "cmq.prepareMetadata" -}}
+name: {{ include "cmq.name" . }}-prepare
+labels: {{- include "cmq.labels" . | nindent 2 }}
+annotations:
+  helm.sh/hook: pre-upgrade,pre-rollback
+  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end }}
+{{- $name := include "cmq.name" . }}
+{{- $args := list "kubernetes" "prepare" $name (printf "--node-ids=%s" (include "cmq.nodeIds" .)) }}
+# Before an upgrade or a rollback, this job checks a changed number of nodes. If it fails, helm changes nothing, and the job's log says why.
+# It also switches a StatefulSet of the 0.2.0 chart to the update strategy OnDelete, which a server-side apply cannot do.
+# Its permissions are hooks too, because they must exist before helm applies the release.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+    helm.sh/hook-weight: "1"
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 86400
+  template: {{- include "cmq.jobPod" (list . (printf "%s-prepare" $name) $args) | nindent 4 }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get, patch], resourceNames: [{{ $name }}]}
+  - {apiGroups: [""], resources: [pods], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{- include "cmq.prepareMetadata" . | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-prepare}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-prepare, namespace: {{ .Release.Namespace | quote }}}
