@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -56,6 +57,7 @@ func TestSlowRequestsAreRecordedWithTheirCause(t *testing.T) {
 					})
 				}
 				_, err := n.calls().Send(m.timeout(), "1", "q", [][]byte{{1}}, 0)
+				synctest.Wait() // the leader answers first, and records the stall afterwards
 				return err == nil && slices.ContainsFunc(m.stalls(n), func(s adminapi.Stall) bool {
 					return s.Ended.After(began) && s.Node == leader && s.Set == set && s.Waits[0].For == cause && s.Slowest >= 300
 				})
@@ -76,6 +78,7 @@ func TestSlowRequestsAreRecordedWithTheirCause(t *testing.T) {
 		}
 		_, err := n.calls().Receive(m.timeout(), "1", "q", 1, zero(), 0)
 		require.NoError(t, err)
+		synctest.Wait()
 		read := uint64(0)
 		for _, node := range m.nodes {
 			read += node.slow.Counts()[slow.Reading]
