@@ -1,8 +1,8 @@
-# Nodes of the cluster: 1, or 3 and more. Each node needs its own volume and its own machine. Before you lower this number, drain the nodes
-# of the last pods: see "Scaling" in docs/operate/packages.md.
+# Nodes of the cluster: 1, or at least 3. Each node needs its own volume and its own machine. Before you lower this number, drain the nodes
+# of the pods with the highest numbers: see "Scaling" in docs/operate/packages.md.
 nodes: 3
 
-# A node's id is the number of its pod. The id of a removed node cannot be used again, so its pod needs another one, for example {4: 6}.
+# By default a node's id is the number of its pod. The id of a removed node cannot be used again, so map its pod to a new id: {4: 6} gives pod 4 the id 6.
 nodeIds: {}
 
 # true lets several pods run on one machine, for a trial. The loss of that machine then stops queues.
@@ -18,7 +18,7 @@ zoneSource: auto
 image:
   repository: cmq
   tag: ""  # empty: appVersion of the chart
-  helperTag: ""  # for the chart's jobs and init container, which need 0.3.0 or later; empty: tag
+  helperTag: ""  # for the chart's jobs and init container, which need 0.3.0 or later; empty: the same as tag
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
