@@ -154,7 +154,7 @@ func (a *app) backupRestore() *cobra.Command {
 		Long: "DIR becomes the data_dir of the first node of a new cluster, and must be empty. Start that node with a configuration that has its\n" +
 			"number and the cluster's name. All others come with empty directories: they are given copies, however many there are.\n\n" +
 			"Configuration files are not in a backup. The command lists the security settings of the old cluster: give them to all new nodes.\n" +
-			"If the old nodes had a secret or certificates, the restored node does not start without, and admits no node without.\n\n" +
+			"If the old nodes had a secret or certificates, every new node needs one of them too, unless peer.tls is off or auto.\n\n" +
 			"Messages of topics that were not delivered yet are delivered by the new cluster, too. Where that must not be, give it no network.",
 	}
 	to := backup.Target{FS: vfs.OS(), Say: a.progress}

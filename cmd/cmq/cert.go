@@ -120,7 +120,7 @@ func (c *certifying) authority() error {
 		}
 		for _, name := range []string{"ca.pem", "ca-key.pem"} {
 			if _, err := os.Stat(c.path(name)); !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%s is there already, and stays: nodes may have certificates of that authority", c.path(name))
+				return fmt.Errorf("%s already exists and was not overwritten, because nodes may have certificates from that authority", c.path(name))
 			}
 		}
 		_, cert, key, err := proof.NewAuthority(lasts)

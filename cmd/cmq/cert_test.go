@@ -24,7 +24,7 @@ func TestCert(t *testing.T) {
 	require.Contains(t, out, filepath.Join(dir, "ca-key.pem"))
 	code, _, errs = call(t, "", "", "cert", "ca", "--dir", dir)
 	require.Equal(t, exitFailure, code)
-	require.Contains(t, errs, "is there already, and stays")
+	require.Contains(t, errs, "already exists and was not overwritten")
 
 	code, _, _ = call(t, "", "", "cert", "node", "2", "--dir", dir, "--cluster", "a shop: ours", "--days", "30")
 	require.Equal(t, exitOK, code)

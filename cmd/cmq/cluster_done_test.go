@@ -71,7 +71,7 @@ func TestCertCAFinishesAKilledRunAndKeepsEveryOtherKey(t *testing.T) {
 	require.NoError(t, os.Remove(cert))
 	code, _, errs := call(t, "", "", "cert", "ca", "--dir", dir)
 	require.Equal(t, exitFailure, code)
-	require.Contains(t, errs, "ca-key.pem is there already")
+	require.Contains(t, errs, "ca-key.pem already exists")
 
 	require.NoError(t, os.WriteFile(stagedPath(cert), made, 0o644)) // as between the two renames
 	must(t, "", "cert", "ca", "--dir", dir)

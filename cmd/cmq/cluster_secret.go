@@ -47,7 +47,7 @@ func makeSecret(path string) error {
 	}
 	refuseExisting := func() error {
 		if _, err := os.Lstat(path); err == nil {
-			return fmt.Errorf("%s is there already, and stays as it is; cmq cluster secret without a file prints a line to add to it", path)
+			return fmt.Errorf("%s already exists and was not changed; to print a new line for it, run cmq cluster secret without a file name", path)
 		}
 		return nil
 	}

@@ -66,7 +66,7 @@ func (r *replacement) run(ctx context.Context) error {
 		return err
 	}
 	r.known = true
-	r.say(fmt.Sprintf("node %d gives its replicas to node %d. That goes on if this command is interrupted; cmq node status shows the progress, "+
+	r.say(fmt.Sprintf("node %d gives its replicas to node %d. The move continues if this command is interrupted; cmq node status shows the progress, "+
 		"and cmq node keep %[1]d ends it", r.old, r.new))
 	for {
 		nodes := new(adminapi.Nodes)

@@ -90,7 +90,7 @@ func refuseForeignFiles(ctx context.Context, p Place) error {
 	for _, name := range names {
 		written := strings.TrimSuffix(name, vfs.TempSuffix) // a first run may have been killed during its first writes
 		if written != lockName && written != unfinishedName && !leasePattern.MatchString(written) {
-			return fmt.Errorf("%s has something else in it, such as %s: choose an empty place", p, name)
+			return fmt.Errorf("%s contains files that are not part of a backup, such as %s; choose an empty directory or prefix", p, name)
 		}
 	}
 	return nil

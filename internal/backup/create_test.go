@@ -377,7 +377,7 @@ func TestDirectories(t *testing.T) {
 		foreign := Dir(t.TempDir())
 		require.NoError(t, foreign.Put(t.Context(), "letter.txt", nil))
 		_, err := Create(t.Context(), fakeCluster{index: 11}, foreign, Options{})
-		require.ErrorContains(t, err, "has something else in it, such as letter.txt")
+		require.ErrorContains(t, err, "not part of a backup, such as letter.txt")
 		require.Equal(t, []string{"letter.txt"}, objectNames(t, foreign, ""))
 
 		killed := Dir(t.TempDir()) // during the first write of the first run

@@ -13,7 +13,7 @@ func TestForcedDrainWaitsForItsTargetNode(t *testing.T) {
 	s.Nodes[3].Up, s.Nodes[3].Absent = false, true
 	moves, _ := s.Plan()
 	require.Empty(t, moves)
-	require.Contains(t, s.Waits()[0], "node 4, which is to get them, does not answer")
+	require.Contains(t, s.Waits()[0], "node 4, the target of the drain, does not answer")
 
 	s.Nodes[2].Heir = 0
 	require.Len(t, s.NextMove().Wanted, 2, "without a target node, Force leaves two replicas")

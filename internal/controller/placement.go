@@ -113,7 +113,7 @@ func (s *Situation) place(id cmq.NodeID) Place {
 	return Place{Node: id, Draining: true} // it was removed
 }
 
-// cancelled takes back a change whose newcomer is gone, or that a drain would reverse.
+// cancelled returns the move that undoes a membership change whose target node is gone, or that a drain would reverse.
 func (s *Situation) cancelled(set *cmq.Set) *Move {
 	for _, id := range set.Wanted {
 		if p := s.place(id); !slices.Contains(set.Replicas, id) && (p.Absent || p.Draining) {

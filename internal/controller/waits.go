@@ -55,7 +55,7 @@ func (s *Situation) keeps(p *Place) string {
 	case silent != 0:
 		why = fmt.Sprintf("node %d, which has some of them too, does not answer; start that", silent)
 	case s.awaitsHeir(p):
-		why = fmt.Sprintf("node %d, which is to get them, does not answer; start that", p.Heir)
+		why = fmt.Sprintf("node %d, the target of the drain, does not answer; start that node", p.Heir)
 	case full != nil:
 		why = fmt.Sprintf("those of set %d fit on no other disk; make room there", full.ID)
 	case copies > 1 && !p.Force:

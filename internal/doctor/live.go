@@ -126,7 +126,7 @@ func judgePeers(node string, now time.Time, p *adminapi.Peers) (list []Finding) 
 	if p.Expires != nil && now.Add(expiresSoon).After(*p.Expires) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("its certificate for other nodes expires at %s", p.Expires.UTC().Format(time.DateTime)),
 			"Other nodes will not talk to it any more, unless all have the secret of the cluster.",
-			"Put a new one in the place of peer.cert_file and peer.key_file; it counts within a minute."})
+			"Replace the files peer.cert_file and peer.key_file; the node loads them within a minute."})
 	}
 	if p.Open {
 		what, do := openPeers(p)

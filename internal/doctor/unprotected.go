@@ -149,7 +149,7 @@ func openPeers(p *adminapi.Peers) (what, do string) {
 		}
 		return accepts + fmt.Sprintf("connections with node %s are not encrypted", idList(nodes)),
 			"Give each node the secret of the cluster (cluster.secret_file) and this version, one after the other. " +
-				"When this finding has changed on all nodes, set peer.tls to require."
+				"When all nodes report that their connections are encrypted, set peer.tls to require."
 	}
 	return accepts + "peer.tls is " + p.TLS + ", though all connections with other nodes are encrypted",
 		"Set peer.tls to require on each node, and send it a SIGHUP, once cmq cluster status shows no plain connections."

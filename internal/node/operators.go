@@ -45,7 +45,7 @@ func (n *Node) operator(next func(w http.ResponseWriter, r *http.Request, body [
 		}
 		client, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value if the address is unknown
 		if err := n.admit(r, body); err != nil {
-			n.log.Warn("a request for rights over the cluster was refused", "remote", proxy.Format(client), "path", r.URL.Path, "err", err)
+			n.log.Warn("a request that needs operator permissions was refused", "remote", proxy.Format(client), "path", r.URL.Path, "err", err)
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}

@@ -179,7 +179,7 @@ func (n *Node) sealAllAnew(ctx context.Context) error {
 	case leaves(table):
 		return &refused{http.StatusConflict, "peer.tls is off on a node: the cluster is on its way back to having no secret, so nothing is sealed"}
 	case len(s.Without) > 0:
-		return refusef(http.StatusConflict, "node %s could not open secrets encrypted with the key %s: add the first line of this node's cluster.secret_file "+
+		return refusef(http.StatusConflict, "node %s would be unable to decrypt secrets encrypted with the key %s: add the first line of this node's cluster.secret_file "+
 			"to the file there, and send that node a SIGHUP, or start it if it is down", list(s.Without), s.Key)
 	}
 	if err := n.missingSecret(table); err != nil {

@@ -113,7 +113,7 @@ func (n *Node) watchForFirstCluster() {
 		why := ""
 		if len(n.meta.Table().Nodes()) <= 1 {
 			if peers := n.formerPeers(); len(peers) > 0 {
-				why = fmt.Sprintf("this node has created a second cluster: an older cluster of the same name has it as node %d, so it refuses its clients. "+
+				why = fmt.Sprintf("this node has created a second cluster, and refuses clients: it is already node %d of an older cluster with the same name. "+
 					"To read the messages that it has accepted, restart it with peer.addr: off. Then rejoin the older cluster: restart it with an empty "+
 					"data directory and %s. If the older cluster is obsolete, stop its nodes and restart this node", n.opt.ID, n.nodesSetting(peers))
 			}

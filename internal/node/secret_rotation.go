@@ -104,7 +104,7 @@ func (n *Node) missingSecret(table *meta.Table) error {
 	keys := strings.Join(prints, ", ")
 	if n.vault.ring == nil {
 		return fmt.Errorf("stored secrets are encrypted with the key %s, and this node has no cluster.secret_file. Set it again and restart the node. "+
-			"To run without a secret, first set peer.tls to auto and then to off on every node, until cmq cluster reseal --show lists no key", keys)
+			"To run without a secret, set peer.tls to auto and then to off on every node, and remove the secret only when cmq cluster reseal --show lists no key", keys)
 	}
 	return fmt.Errorf("stored secrets are encrypted with the key %s, whose line is missing from this node's cluster.secret_file. "+
 		"Put the line back and send a SIGHUP. An old line can be removed only after cmq cluster reseal", keys)

@@ -127,7 +127,7 @@ func (n *Node) admitGuest(g *guest, s *cmq.Sites) error {
 	return nil
 }
 
-// unknownCode is in the refusal of a code, which has no other mark when it comes from the host.
+// unknownCode is the text by which the joining site recognizes that the host has rejected its code. The response has no error number for this.
 const unknownCode = "does not know this code"
 
 func notInvited(host string) error {
