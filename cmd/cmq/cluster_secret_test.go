@@ -22,7 +22,7 @@ func TestClusterSecret(t *testing.T) {
 
 	code, _, errs := call(t, "", "", "cluster", "secret", path)
 	require.Equal(t, exitFailure, code)
-	require.Contains(t, errs, "stays as it is")
+	require.Contains(t, errs, "was not changed")
 	code, line, _ := call(t, "", "", "cluster", "secret")
 	require.Equal(t, exitOK, code)
 	require.NoError(t, os.WriteFile(path, append(made, line...), 0o600))

@@ -25,15 +25,16 @@ func TestCommandsOfTheLink(t *testing.T) {
 		stdout, errs string
 		asked        changes
 	}{
-		"only the code is output": {[]string{"link"}, "", exitOK, "cmqsite1-x\n", "good once", changes{{Do: adminapi.Invite}}},
-		"join":                    {[]string{"link", "c"}, "", exitOK, "north is linked with south", "", changes{{Do: adminapi.Join, Code: "c"}}},
-		"code from stdin":         {[]string{"link", "-", "--dry-run"}, "c\n", exitOK, "nothing was changed", "", changes{{Do: adminapi.Join, Code: "c", DryRun: true}}},
-		"pause":                   {[]string{"pause"}, "", exitOK, "south is out of reach", "", changes{{Do: adminapi.Pause}}},
-		"resume":                  {[]string{"resume", "-o", "json"}, "", exitOK, `"paused": false`, "", changes{{Do: adminapi.Resume}}},
-		"unlink":                  {[]string{"unlink"}, "south\n", exitOK, "stop the nodes of south", "", changes{{Do: adminapi.Unlink, DryRun: true}, {Do: adminapi.Unlink}}},
-		"unlink, preview":         {[]string{"unlink", "--dry-run"}, "", exitOK, "warning: its list", "", changes{{Do: adminapi.Unlink, DryRun: true}}},
-		"unlink, prompt":          {[]string{"unlink"}, "", exitUsage, "", "its list\nnorth goes on alone, and its messages have no copy elsewhere; south cannot be linked again.\nType \"south\"", changes{{Do: adminapi.Unlink, DryRun: true}}},
-		"unlink, not confirmed":   {[]string{"unlink"}, "north\n", exitUsage, "", "not confirmed", changes{{Do: adminapi.Unlink, DryRun: true}}},
+		"only the code is output":  {[]string{"link"}, "", exitOK, "cmqsite1-x\n", "good once", changes{{Do: adminapi.Invite}}},
+		"join":                     {[]string{"link", "c", "--no-wait"}, "", exitOK, "north is linked with south, which has not answered", "", changes{{Do: adminapi.Join, Code: "c"}}},
+		"join, and ask the status": {[]string{"link", "c"}, "", exitOK, "all queues and topics are copied", "", changes{{Do: adminapi.Join, Code: "c"}, {}}},
+		"code from stdin":          {[]string{"link", "-", "--dry-run"}, "c\n", exitOK, "nothing was changed", "", changes{{Do: adminapi.Join, Code: "c", DryRun: true}}},
+		"pause":                    {[]string{"pause"}, "", exitOK, "south is out of reach", "", changes{{Do: adminapi.Pause}}},
+		"resume":                   {[]string{"resume", "-o", "json"}, "", exitOK, `"paused": false`, "", changes{{Do: adminapi.Resume}}},
+		"unlink":                   {[]string{"unlink"}, "south\n", exitOK, "stop the nodes of south", "", changes{{Do: adminapi.Unlink, DryRun: true}, {Do: adminapi.Unlink}}},
+		"unlink, preview":          {[]string{"unlink", "--dry-run"}, "", exitOK, "warning: its list", "", changes{{Do: adminapi.Unlink, DryRun: true}}},
+		"unlink, prompt":           {[]string{"unlink"}, "", exitUsage, "", "its list\nnorth goes on alone, and its messages have no copy elsewhere; south cannot be linked again.\nType \"south\"", changes{{Do: adminapi.Unlink, DryRun: true}}},
+		"unlink, not confirmed":    {[]string{"unlink"}, "north\n", exitUsage, "", "not confirmed", changes{{Do: adminapi.Unlink, DryRun: true}}},
 	} {
 		asked := make(chan adminapi.LinkChange, 2)
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -68,7 +68,7 @@ auth:
 ## What counts
 
 Every key can also be an environment variable or a flag. The flag wins over the variable, the variable over the file, the
-file over the default.
+file over the default. For cmq server, a variable such as CMQ_DEFAULT_DATA_DIR changes only the default; the container image uses that.
 
 | | |
 |---|---|

@@ -210,7 +210,7 @@ func judgeDisk(node string, d *adminapi.Disk) []Finding {
 		list = append(list, Finding{Warning, subject, fmt.Sprintf("%s of %s are free, and at the pace of the last hour the node counts as full in %v", adminapi.Size(d.Free), adminapi.Size(d.Total), (time.Duration(*d.FullIn) * time.Second).Round(time.Minute)),
 			"When most nodes of a set are full, sends are refused.", "See which queues grow (cmq queue list --sort active) and receive from them, or enlarge the disk."})
 	}
-	return list
+	return append(list, judgeFileSystem(subject, d.FileSystem)...)
 }
 
 // judgeSet says what is wrong with one replica, and with its set as far as this replica knows. Among strangers that is not whether it has a

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/inspect"
 	"github.com/opencmq/cmq/internal/vfs"
 )
@@ -25,6 +26,7 @@ func TestUnsupportedFileSystemIsAWarning(t *testing.T) {
 	for name, means := range map[string]string{"btrfs": "snapshot", "zfs": "snapshot", "nfs": "file server", "ext4": "", "xfs": "", "": ""} {
 		c := &checkup{fs: typedFS{vfs.OS(), name}, node: &inspect.Node{Dir: t.TempDir()}, marks: little}
 		c.space()
+		require.Len(t, judgeDisk("node 1", &adminapi.Disk{FileSystem: name}), len(c.r.Findings), "a running node on %q", name)
 		if means == "" {
 			require.Empty(t, c.r.Findings, name)
 			continue

@@ -101,6 +101,7 @@ func (n *Node) diskState() adminapi.Disk {
 		d.Error = err.Error()
 		return d
 	}
+	d.FileSystem = space.FileSystem
 	marks := n.opt.Storage.marks().For(space.Total)
 	d.Total, d.Free, d.Soft, d.Hard = space.Total, space.Free, marks.Soft, marks.Hard
 	d.Inodes, d.FreeInodes, d.FullIn = space.Inodes, space.FreeInodes, n.fill.fullIn(marks.Soft)

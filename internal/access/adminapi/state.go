@@ -89,6 +89,8 @@ type Disk struct {
 	SoftInodes uint64 `json:"softInodes"`
 	HardInodes uint64 `json:"hardInodes"`
 	Error      string `json:"error,omitempty"` // why the above is not known
+
+	FileSystem string `json:"fileSystem,omitempty"` // its type, such as ext4; empty: not known
 }
 
 // Metadata is the table that says where queues and topics are.
