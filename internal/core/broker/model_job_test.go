@@ -117,9 +117,11 @@ func (h *history) pick(op *command.Op) cmq.Call {
 		c.Place.Seq++
 	}
 	for range h.below("picked", 4) {
-		c.Picked = append(c.Picked, command.Picked{
-			To: rapid.SampledFrom([]cmq.QueueID{0, 8, 9}).Draw(h.T, "to"), LaneSeq: position(), N: uint64(h.below("of them", 6)),
-		})
+		p := command.Picked{To: rapid.SampledFrom([]cmq.QueueID{0, 8, 9}).Draw(h.T, "to"), LaneSeq: position(), N: uint64(h.below("of them", 6))}
+		if p.Lane > j.Made { // a leader picks only from lanes that were due when the job began, and no message is sent to those any more
+			p.Lane = 0
+		}
+		c.Picked = append(c.Picked, p)
 	}
 	return c
 }
