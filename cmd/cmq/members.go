@@ -289,7 +289,8 @@ func (a *app) nodeCanStop() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "can-stop NODE", Short: "check that sends and receives go on if a node stops", Args: exactly("NODE"),
 		Long: "Checks that each set of the node keeps a majority of replicas without it. A replica counts if its node answers, is not stopping, has\n" +
-			"all data and free disk space, and reaches the others. The exit code is 0 if the node can stop. Otherwise it is 1, with the reason.\n\n" +
+			"all data and free disk space, and reaches the others. Another node must be ready for clients, and the node must not have refused its\n" +
+			"secret file at the last SIGHUP. The exit code is 0 if the node can stop. Otherwise it is 1, with the reason.\n\n" +
 			"It also works during an upgrade. It reserves nothing: stop one node at a time. For a hook that runs before a process is stopped,\n" +
 			"the admin address answers at " + adminapi.CanStopPath + "?node=NODE with the status 200 or 409.",
 	}

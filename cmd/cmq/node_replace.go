@@ -59,13 +59,19 @@ type replacement struct {
 }
 
 func (r *replacement) run(ctx context.Context) error {
-	if _, err := r.askNodes(ctx, &adminapi.NodeChange{Do: "drain", Node: r.old, Heir: r.new}); err != nil {
-		if errors.Is(err, errNeedsForce) { // this command has no such flag
-			return fmt.Errorf("node %d cannot be replaced now, because too few other nodes answer; see: cmq node list", r.old)
-		}
+	plan, err := r.askNodes(ctx, &adminapi.NodeChange{Do: "drain", Node: r.old, Heir: r.new})
+	if errors.Is(err, errNeedsForce) { // this command has no such flag
+		return fmt.Errorf("node %d cannot be replaced now: too few other nodes answer and are not being drained; see: cmq node list", r.old)
+	}
+	if err != nil {
 		return err
 	}
 	r.known = true
+	for _, m := range slices.Concat(plan.Changing, plan.Planned) {
+		if m.Risk != "" {
+			r.say(fmt.Sprintf("warning for set %d: %s", m.Set, m.Risk))
+		}
+	}
 	r.say(fmt.Sprintf("node %d gives its replicas to node %d. The move continues if this command is interrupted; cmq node status shows the progress, "+
 		"and cmq node keep %[1]d ends it", r.old, r.new))
 	for {
@@ -104,7 +110,12 @@ func (r *replacement) readyToRemove(nodes *adminapi.Nodes) (bool, error) {
 	case target == nil || target.Draining:
 		return false, fmt.Errorf("node %d was drained or removed meanwhile; %s", r.new, undo)
 	case !target.Answers && target.Quiet >= replacementAway.Milliseconds():
-		return false, fmt.Errorf("node %d has not answered for a minute; start it and run this command again. Meanwhile %s", r.new, undo)
+		text := fmt.Sprintf("node %d has not answered for a minute; start it and run this command again. Meanwhile %s", r.new, undo)
+		if len(target.Sets) > 0 {
+			text += fmt.Sprintf("\nnode %d has replicas already (sets: %s). If it is gone for good, restore them with: cmq node keep %d; cmq node drain %[1]d",
+				r.new, numbers(target.Sets), r.old)
+		}
+		return false, errors.New(text)
 	case !target.Answers:
 		r.say(fmt.Sprintf("waits: node %d does not answer", r.new))
 		return false, nil

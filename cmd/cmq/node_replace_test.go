@@ -21,7 +21,7 @@ func TestNodeReplace(t *testing.T) {
 	draining, drained := adminapi.Member{Node: 3, Answers: true, Draining: true, Sets: sets}, adminapi.Member{Node: 3, Answers: true, Draining: true}
 	empty, filled := adminapi.Member{Node: 4, Answers: true}, adminapi.Member{Node: 4, Answers: true, Sets: sets}
 	moving := state(3, one, two, draining, empty)
-	moving.Changing = []adminapi.Move{{Set: 1}}
+	moving.Changing = []adminapi.Move{{Set: 1, Risk: "one zone"}}
 	stuck := state(3, one, two, draining, empty)
 	stuck.Waits = []string{"no disk has room"}
 	done := state(3, one, two, drained, filled)
@@ -31,12 +31,12 @@ func TestNodeReplace(t *testing.T) {
 		removed bool
 		message string
 	}{
-		"the new node gets everything": {[]*adminapi.Nodes{moving, done}, exitOK, true, ""},
+		"the new node gets everything": {[]*adminapi.Nodes{moving, done}, exitOK, true, "warning for set 1: one zone"},
 		"an election interrupts":       {[]*adminapi.Nodes{nil, done}, exitOK, true, ""},
 		"the new node restarts":        {[]*adminapi.Nodes{state(2, one, two, drained, adminapi.Member{Node: 4, Quiet: 900, Sets: sets}), done}, exitOK, true, ""},
 		"the new node dies at first":   {[]*adminapi.Nodes{state(3, one, two, draining, adminapi.Member{Node: 4, Quiet: 61_000})}, exitFailure, false, "node 4 has not answered"},
 		"the new node dies at last": {
-			[]*adminapi.Nodes{state(2, one, two, drained, adminapi.Member{Node: 4, Quiet: 61_000, Sets: sets})}, exitFailure, false, "cmq node keep 3",
+			[]*adminapi.Nodes{state(2, one, two, drained, adminapi.Member{Node: 4, Quiet: 61_000, Sets: sets})}, exitFailure, false, "cmq node keep 3; cmq node drain 4",
 		},
 		"the drain is ended":       {[]*adminapi.Nodes{state(3, one, two, adminapi.Member{Node: 3, Answers: true, Sets: sets}, empty)}, exitFailure, false, "the drain of node 3 was ended"},
 		"the new node is drained":  {[]*adminapi.Nodes{state(3, one, two, draining, adminapi.Member{Node: 4, Answers: true, Draining: true})}, exitFailure, false, "node 4 was drained"},

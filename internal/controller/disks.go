@@ -72,6 +72,8 @@ func (s *Situation) Risk(m *Move) string {
 			return "afterwards there is one copy, which must not fail"
 		}
 		return fmt.Sprintf("afterwards there are %d copies, and none may fail", len(m.Wanted))
+	case s.majorityZone(m.Wanted) != "" && s.majorityZone(m.Was) == "":
+		return fmt.Sprintf("afterwards most replicas are in zone %s, which must not fail", s.majorityZone(m.Wanted))
 	case (len(m.Was)-1)/2 <= down:
 		return "until then none of its other nodes may fail"
 	}

@@ -38,3 +38,10 @@ func TestMoveThatADrainWouldReverseIsCancelled(t *testing.T) {
 	s.Nodes[2].Heir = 5
 	require.Nil(t, s.NextMove(), "the drain goes to node 5, so the move goes on")
 }
+
+func TestRiskOfAMoveIntoOneZone(t *testing.T) {
+	s := situation(3, 4)
+	zones("a", "b", "c", "a")(s)
+	require.Equal(t, "afterwards most replicas are in zone a, which must not fail", s.Risk(&Move{Was: nodeIDs(1, 2, 3), Wanted: nodeIDs(1, 2, 4)}))
+	require.Empty(t, s.Risk(&Move{Was: nodeIDs(1, 2, 3), Wanted: nodeIDs(4, 2, 3)}))
+}

@@ -48,6 +48,16 @@ func (s *Situation) sameZone(id cmq.NodeID, others []cmq.NodeID) (n int) {
 	return n
 }
 
+// majorityZone is the zone that has several of the nodes, and more than half of them; empty: there is none.
+func (s *Situation) majorityZone(nodes []cmq.NodeID) string {
+	for _, id := range nodes {
+		if n := s.sameZone(id, nodes); n > 1 && 2*n > len(nodes) {
+			return s.place(id).Zone
+		}
+	}
+	return ""
+}
+
 // spread moves a replica out of a zone with another one of its set, if there is a better place. Who leads the set stays if possible.
 func (s *Situation) spread(set *cmq.Set) *Move {
 	for at := len(set.Replicas) - 1; at >= 0; at-- {

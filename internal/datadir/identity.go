@@ -66,6 +66,8 @@ type Identity struct {
 	// NeedsCredentials: the directory was restored from a backup of a cluster with a secret or certificates. While Private is set, the node does
 	// not start without either: as the only node of the new cluster, it would admit any other.
 	NeedsCredentials bool `json:"needsCredentials,omitempty"`
+	// SecondCluster: the node has created its cluster alone, and has since found that an older cluster has it as a member.
+	SecondCluster bool `json:"secondCluster,omitempty"`
 	// SpokeTLS are the other nodes that have spoken TLS, ascending: they are not talked to plainly any more.
 	SpokeTLS []cmq.NodeID `json:"spokeTLS,omitempty"`
 	// Left are the sets whose replica here was given up, with the terms and votes in which they ended: should it come back, it may not vote anew.

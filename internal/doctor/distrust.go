@@ -43,8 +43,11 @@ func distrust(s *adminapi.State, id cmq.NodeID) string {
 // judgeWaiting says what a node does that belongs to no cluster yet.
 func judgeWaiting(node string, s *adminapi.State) Finding {
 	do := "Start all nodes that cluster.nodes names, and see that they reach each other on their peer addresses. A new cluster begins by itself then."
-	if strings.Contains(s.Waits, "cluster.secret_file") {
+	switch {
+	case strings.Contains(s.Waits, "cluster.secret_file"):
 		do = sameSecret
+	case strings.Contains(s.Waits, "an existing cluster has this node"):
+		do = "Complete cluster.nodes as the message says, and restart the node."
 	}
 	return Finding{Error, node, "it waits for a cluster: " + s.Waits, "It answers no request until then.", do}
 }

@@ -171,6 +171,9 @@ func judgeReady(node string, ready Health, s *adminapi.State) (list []Finding) {
 		case strings.HasSuffix(name, "-only-copy"):
 			list = append(list, Finding{Error, node, "/readyz: " + f, "The set has no leader, and no other node can give back what was on the old disk.",
 				"Stop the node, and start it with the disk or data directory that it had. " + oldCopies})
+		case name == "second-cluster":
+			list = append(list, Finding{Error, node, "/readyz: " + f, "The older cluster does not have the messages that this node has accepted.",
+				"Follow these steps in order. Do not empty the data directory before you have read its messages."})
 		case name == leftCheck:
 			list = append(list, Finding{Error, node, "/readyz: " + f, "The node belongs to the cluster as it was before cmq recover, and nobody talks to it.",
 				"Do what it says. Do not run cmq recover on its directory: that would bring a second cluster of the past to life."})

@@ -58,7 +58,27 @@ func (n *Node) canStop(r *http.Request, id cmq.NodeID) (why string, err error) {
 			}
 		}
 	}
+	if state := states.byNode[id]; state != nil && state.Sealing != nil && state.Sealing.RefusedReload != "" {
+		return "it has refused its cluster.secret_file, and would not serve clients after a restart: " + state.Sealing.RefusedReload, nil
+	}
+	if !slices.ContainsFunc(table.Nodes(), func(o *cmq.Node) bool { return o.ID != id && states.byNode[o.ID] != nil && n.isReady(r, o.ID) }) {
+		return "no other node is ready for clients; cmq cluster status says why", nil
+	}
 	return "", nil
+}
+
+// isReady asks a node for /readyz. Release 0.1.0 cannot be asked, so it counts as ready.
+func (n *Node) isReady(r *http.Request, id cmq.NodeID) bool {
+	if id == n.opt.ID {
+		return failing(n.readyChecks()) == nil
+	}
+	if n.knows(id).Level == cmq.FirstLevel {
+		return true
+	}
+	ctx, cancel := requestContext(r, setLimit)
+	defer cancel()
+	status, _, err := n.askAdmin(ctx, id, "/readyz")
+	return err == nil && status == http.StatusOK
 }
 
 // statesWithLeaders gets the states of all nodes. During an election it asks again, until patience ends.
@@ -117,11 +137,4 @@ func (s *nodeStates) cannotStore(id cmq.NodeID, leader *adminapi.Set) string {
 		return fmt.Sprintf("the disk of node %d is full", id)
 	}
 	return ""
-}
-
-// reaches reports whether a node gets answers from another node. Release 0.1.0 does not tell, so it counts as connected.
-func (s *nodeStates) reaches(from, to cmq.NodeID) bool {
-	return !slices.ContainsFunc(s.byNode[from].Nodes, func(o adminapi.Node) bool {
-		return o.ID == to && o.Quiet != nil && *o.Quiet >= upWithin.Milliseconds()
-	})
 }

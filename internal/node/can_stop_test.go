@@ -94,6 +94,11 @@ func TestCanStop(t *testing.T) {
 			m.awaitCanStop(1, http.StatusConflict, "cannot reach each other")
 			m.awaitCanStop(2, http.StatusOK, "node 2 can stop")
 		},
+		"no other node is ready": func(m *inMemory) {
+			m.nodes[1].health.leave("it serves no clients")
+			m.nodes[3].health.leave("it serves no clients")
+			m.awaitCanStop(2, http.StatusConflict, "no other node is ready")
+		},
 		"the node does not exist": func(m *inMemory) { m.awaitCanStop(9, http.StatusNotFound, "the cluster has no node 9") },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -108,6 +113,28 @@ func TestCanStop(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDrainRefusesATargetThatIsCutOffFromAnotherReplica(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m, three := newInMemory(t), []cmq.NodeID{1, 2, 3}
+		for _, id := range three {
+			m.start(id, three, func(o *Options) { o.Finalize = true })
+		}
+		m.ready()
+		m.join(4, 1, m.notTo(2))
+		pause(t.Context(), 2*upWithin, nil)
+		status, answer := change(m.nodes[1], &adminapi.NodeChange{Do: "drain", Node: 3, Heir: 4})
+		require.Equal(t, http.StatusConflict, status)
+		require.Contains(t, answer, "it and node 2, which has a replica of set 0 too, cannot reach each other")
+
+		m.stop(4)
+		pause(t.Context(), 2*usageLasts, nil) // its report of free space is out of date when it returns
+		m.join(4, 1, func(*Options) {})
+		require.Eventually(t, func() bool { return m.nodes[1].answers(4) && m.nodes[2].answers(4) }, soon, time.Millisecond)
+		status, answer = change(m.nodes[1], &adminapi.NodeChange{Do: "drain", Node: 3, Heir: 4})
+		require.Equal(t, http.StatusOK, status, answer)
+	})
 }
 
 // Nodes of release 0.2.0 ask the leader of each set for its replicas to answer can-stop.

@@ -48,6 +48,9 @@ func (n *Node) quiet(id cmq.NodeID) time.Duration {
 func (n *Node) watchContact() {
 	tick := time.NewTicker(contactTick)
 	defer tick.Stop()
+	if n.contact.away.Load() { // from the start, see rememberSecondCluster
+		n.tcpDoor.SendAway(true)
+	}
 	for last := time.Now(); ; last = time.Now() {
 		select {
 		case <-tick.C:
@@ -58,7 +61,7 @@ func (n *Node) watchContact() {
 			n.contact.woke.Store(int64(time.Since(n.contact.born)))
 		}
 		n.leaveSilent()
-		if away := n.reportLostQuorum() || n.callers.secondCluster.Load(); away != n.contact.away.Load() {
+		if away := n.reportLostQuorum() || n.callers.secondCluster.Load() != nil; away != n.contact.away.Load() {
 			n.contact.away.Store(away)
 			n.tcpDoor.SendAway(away)
 			n.contact.tell()

@@ -102,7 +102,9 @@ func (n *Node) readyChecks() []check {
 	if draining {
 		checks[1].err = fmt.Errorf("the node is stopping")
 	}
-	if n.contact.away.Load() {
+	if why := n.callers.secondCluster.Load(); why != nil {
+		checks = append(checks, check{"second-cluster", errors.New(*why)})
+	} else if n.contact.away.Load() {
 		checks[3].err = errors.New("too few other nodes answer this one")
 		if why := n.distrust(); why != "" {
 			checks[3].err = fmt.Errorf("too few other nodes talk to this one: %s", why)

@@ -223,6 +223,7 @@ func (n *Node) start() (err error) {
 		return fmt.Errorf("cmq recover or cmq backup restore was interrupted in %s: run the same command again", n.opt.DataDir)
 	}
 	n.identity.Store(&id)
+	n.rememberSecondCluster()
 	if err := n.readCertificates(); err != nil {
 		return err
 	}

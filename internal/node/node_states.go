@@ -149,3 +149,15 @@ func (s *nodeStates) copies(set cmq.SetID) (count int) {
 	}
 	return count
 }
+
+// reaches reports whether a node gets answers from another node. Release 0.1.0 does not tell, so it counts as connected.
+func (s *nodeStates) reaches(from, to cmq.NodeID) bool {
+	return !slices.ContainsFunc(s.byNode[from].Nodes, func(o adminapi.Node) bool {
+		return o.ID == to && o.Quiet != nil && *o.Quiet >= upWithin.Milliseconds()
+	})
+}
+
+// cutOff reports whether two nodes both answer this node, but not each other.
+func (s *nodeStates) cutOff(a, b cmq.NodeID) bool {
+	return s.byNode[a] != nil && s.byNode[b] != nil && !(s.reaches(a, b) && s.reaches(b, a))
+}

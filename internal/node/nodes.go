@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/controller"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -37,7 +39,7 @@ func (n *Node) serveNodes(w http.ResponseWriter, r *http.Request, body []byte) {
 	if err == nil && r.Method == http.MethodPost {
 		if err = json.Unmarshal(body, &change); err != nil {
 			err = &refused{http.StatusBadRequest, "the request cannot be read: " + err.Error()}
-		} else if err = n.mayChangeNode(&change); err == nil && change.Try {
+		} else if err = n.checkNodeChange(ctx, &change); err == nil && change.Try {
 			planned = func(t *meta.Table) *controller.Situation { return drained(n.situation(t), &change) }
 		} else if err == nil {
 			err = n.changeNode(ctx, &change)
@@ -121,6 +123,41 @@ func drained(s *controller.Situation, c *adminapi.NodeChange) *controller.Situat
 	return s
 }
 
+// checkNodeChange is mayChangeNode, and for a drain also checks what only the other nodes can tell.
+func (n *Node) checkNodeChange(ctx context.Context, c *adminapi.NodeChange) error {
+	if c.Do != "drain" || n.meta.Table().Level() < cmq.ChangesMembers {
+		return n.mayChangeNode(c)
+	}
+	n.awaitUsage(ctx)
+	if err := n.mayChangeNode(c); err != nil || c.Heir == 0 {
+		return err
+	}
+	table := n.meta.Table()
+	states := n.askStates(ctx, table)
+	for _, set := range table.Sets() {
+		for _, id := range set.Replicas {
+			if slices.Contains(set.Replicas, c.Node) && id != c.Node && states.cutOff(id, c.Heir) {
+				return refusef(http.StatusConflict, "node %d cannot take the replicas of node %d: it and node %d, which has a replica of set %d too, "+
+					"cannot reach each other; check the network between their peer addresses", c.Heir, c.Node, id, set.ID)
+			}
+		}
+	}
+	return nil
+}
+
+// awaitUsage waits briefly for nodes that have just joined or returned to report their free space. Until then their disks count as full.
+func (n *Node) awaitUsage(ctx context.Context) {
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, usagePause+time.Second)
+	defer cancel()
+	unknown := func(o *cmq.Node) bool {
+		usage := n.usages.of(n.clock.Mono(), o.ID)
+		return n.answers(o.ID) && (usage.Node == 0 || usage.Age > usageLasts)
+	}
+	for slices.ContainsFunc(n.meta.Table().Nodes(), unknown) && n.exchangeUsage(ctx) == nil {
+		clock.Wait(ctx, n.clock, 250*time.Millisecond, nil)
+	}
+}
+
 // mayChangeNode says why something is not done to a node.
 func (n *Node) mayChangeNode(c *adminapi.NodeChange) error {
 	table := n.meta.Table()
@@ -168,17 +205,19 @@ func (n *Node) mayChangeNode(c *adminapi.NodeChange) error {
 	if state := table.StateOf(c.Node); state.Draining && state.Heir != c.Heir && !c.Try && (state.Heir == 0 || n.answers(state.Heir)) {
 		return refuse(http.StatusConflict, "node %d is drained already, to %s; end that first: cmq node keep %d", c.Node, heirName(state.Heir), c.Node)
 	}
+	s := n.situation(table)
+	if c.Heir != 0 && s.HasAll(c.Node, c.Heir) && !table.StateOf(c.Node).Draining {
+		return refuse(http.StatusConflict, "node %d has replicas of all sets that node %d has, and can have no second ones; name another node, or none (cmq node drain %[2]d)",
+			c.Heir, c.Node)
+	}
 	if err := n.mayDrain(table, c); err != nil {
 		return err
 	}
-	return hasRoom(n.situation(table), c)
+	return hasRoom(s, c)
 }
 
 // hasRoom refuses to drain a node whose replicas do not fit on the disks of the others.
 func hasRoom(s *controller.Situation, c *adminapi.NodeChange) error {
-	if c.Heir != 0 && s.HasAll(c.Node, c.Heir) {
-		return &refused{http.StatusConflict, fmt.Sprintf("node %d has replicas of all sets that node %d has, and can have no second ones; name another node, or none (cmq node drain %d)", c.Heir, c.Node, c.Node)}
-	}
 	if lacks, room := s.Lacks(c.Node, c.Heir); c.Heir != 0 && lacks > room {
 		return &refused{http.StatusConflict, fmt.Sprintf("node %d has room for %s, and the replicas that it is to get from node %d have %s; make room there, or name another node",
 			c.Heir, adminapi.Size(room), c.Node, adminapi.Size(lacks))}

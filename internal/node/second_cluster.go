@@ -20,7 +20,7 @@ import (
 //
 //   - While the disk is still there, status and doctor tell the operator to complete the list.
 //   - A node listens for such connections before it creates a cluster, and creates none if there are any.
-//   - If they come later, a node that is still alone refuses its clients.
+//   - If they come later, a node that is still alone refuses its clients. After a restart it listens again before it serves them.
 
 const (
 	// listenBeforeFounding is twice the longest pause between two connection attempts of a member.
@@ -34,8 +34,8 @@ type callers struct {
 	mu   sync.Mutex
 	byID map[cmq.NodeID]caller
 
-	news          chan struct{} // has room for one: there is a new caller
-	secondCluster atomic.Bool   // this node has created a cluster, though it belongs to that of the callers
+	news          chan struct{}          // has room for one: there is a new caller
+	secondCluster atomic.Pointer[string] // not nil: this node has created a cluster, though it belongs to that of the callers; says what to do
 }
 
 type caller struct {
@@ -86,46 +86,73 @@ func (n *Node) formerPeers() (peers []*cmq.Node) {
 	return peers
 }
 
+// listenForCallers waits until every member of an existing cluster has had time to call.
+func (n *Node) listenForCallers() {
+	if left := listenBeforeFounding - (n.clock.Mono() - n.listeningSince); left > 0 {
+		n.pause(nil, left)
+	}
+}
+
 // existingCluster says why this node must not create a cluster; empty: it may.
 func (n *Node) existingCluster() (why string) {
 	if !n.opt.AvoidSecondCluster || n.opt.Peer == nil {
 		return ""
 	}
-	if left := listenBeforeFounding - (n.clock.Mono() - n.listeningSince); left > 0 {
-		n.pause(nil, left)
-	}
+	n.listenForCallers()
 	peers := n.formerPeers()
 	if len(peers) == 0 {
-		return ""
+		return n.distrust() // callers that this node cannot understand, because it lacks their secret
 	}
 	return fmt.Sprintf("the data directory is empty, but an existing cluster has this node as node %d. To rejoin that cluster, set %s and restart this node. "+
 		"To create a new cluster instead, first stop the nodes of the existing cluster, then restart this node", n.opt.ID, n.nodesSetting(peers))
 }
 
+// rememberSecondCluster makes a node that was a second cluster before its restart refuse its clients, until watchForFirstCluster has checked again.
+func (n *Node) rememberSecondCluster() {
+	if n.identity.Load().SecondCluster && n.opt.AvoidSecondCluster && n.opt.Peer != nil {
+		n.callers.secondCluster.Store(new("this node has created a second cluster, and checks whether the older cluster still runs"))
+		n.contact.away.Store(true)
+	}
+}
+
 // watchForFirstCluster makes a single-node cluster refuse its clients when it turns out to have been created by accident.
 func (n *Node) watchForFirstCluster() {
-	for n.opt.AvoidSecondCluster && len(n.opt.Nodes) == 1 {
-		select {
-		case <-n.callers.news:
-		case <-n.ctx.Done():
-			return
+	if !n.opt.AvoidSecondCluster || n.opt.Peer == nil {
+		return
+	}
+	for n.listenForCallers(); n.ctx.Err() == nil; n.pause(n.callers.news, time.Hour) {
+		for changed := n.board.Changed(); n.meta.Table().Version() == 0 && n.ctx.Err() == nil; changed = n.board.Changed() {
+			n.pause(changed, time.Hour)
 		}
-		why := ""
-		if len(n.meta.Table().Nodes()) <= 1 {
-			if peers := n.formerPeers(); len(peers) > 0 {
-				why = fmt.Sprintf("this node has created a second cluster, and refuses clients: it is already node %d of an older cluster with the same name. "+
-					"To read the messages that it has accepted, restart it with peer.addr: off. Then rejoin the older cluster: restart it with an empty "+
-					"data directory and %s. If the older cluster is obsolete, stop its nodes and restart this node", n.opt.ID, n.nodesSetting(peers))
-			}
+		var peers []*cmq.Node
+		if len(n.meta.Table().Nodes()) == 1 {
+			peers = n.formerPeers()
 		}
-		was := n.callers.secondCluster.Swap(why != "")
-		if was || why != "" {
-			n.health.leave(why)
-		}
-		if !was && why != "" {
-			n.log.Error(why)
+		if n.ctx.Err() == nil {
+			n.markSecondCluster(peers)
 		}
 		n.pause(nil, lastAsk)
+	}
+}
+
+// markSecondCluster notes, in memory and in the data directory, whether an older cluster with these nodes has this node as a member.
+func (n *Node) markSecondCluster(peers []*cmq.Node) {
+	var why *string
+	if len(peers) > 0 {
+		why = new(fmt.Sprintf("this node has created a second cluster, and refuses clients: it is already node %d of an older cluster with the same name. "+
+			"To read the messages that it has accepted, restart it with peer.addr: off. Then rejoin the older cluster: restart it with an empty "+
+			"data directory and %s. If the older cluster is obsolete, stop its nodes and restart this node", n.opt.ID, n.nodesSetting(peers)))
+	}
+	if old := n.callers.secondCluster.Swap(why); why != nil && (old == nil || *old != *why) {
+		n.log.Error(*why)
+	}
+	n.promising.Lock()
+	defer n.promising.Unlock()
+	if id := *n.identity.Load(); id.SecondCluster != (why != nil) {
+		id.SecondCluster = why != nil
+		if err := n.identify(id); err != nil {
+			n.log.Error("the data directory could not note whether this node is a second cluster", "error", err)
+		}
 	}
 }
 

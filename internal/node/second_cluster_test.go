@@ -86,6 +86,19 @@ func TestSecondClusterStopsServingWhenTheFirstReturns(t *testing.T) {
 		m.join(2, 1, func(*Options) {})
 		m.awaitNotReady(n, "this node has created a second cluster")
 		require.Eventually(t, n.contact.away.Load, soon, soon/100, "clients are refused")
+
+		m.stop(1)
+		n = m.start(1, []cmq.NodeID{1, 2, 3}, func(o *Options) { o.AvoidSecondCluster = true }) // with a corrected list, but the same disk
+		for range 100 {
+			require.True(t, n.contact.away.Load(), "clients are served after a restart")
+			pause(t.Context(), 50*time.Millisecond, nil)
+		}
+		m.awaitNotReady(n, "it is already node 1 of an older cluster")
+
+		m.stop(1, 2) // the operator has decided that the older cluster is obsolete
+		n = m.startAlone(nil)
+		m.ready()
+		require.False(t, n.identity.Load().SecondCluster)
 	})
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"encoding/hex"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
 	"strings"
@@ -94,6 +95,9 @@ func TestReloadThatDropsANeededLineNamesTheMissingStep(t *testing.T) {
 		require.NoError(t, r.reload(1, r.next, r.old))
 		require.ErrorContains(t, r.reload(0, r.next), "still encrypts 1 stored secret. Run cmq cluster reseal, then send the SIGHUP again")
 		require.Contains(t, r.nodes[0].state(timeout(t)).Sealing.RefusedReload, "cmq cluster reseal")
+		why, err := r.nodes[1].canStop(httptest.NewRequest(http.MethodGet, "/", nil), 1)
+		require.NoError(t, err)
+		require.Contains(t, why, "it has refused its cluster.secret_file")
 		r.requireKeyWorks(firstKey)
 
 		r.reseal()
