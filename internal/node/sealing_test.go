@@ -169,7 +169,7 @@ func TestNoSecretIsLeftInClear(t *testing.T) {
 		require.Eventually(t, func() bool {
 			_, status, why := c.sealing(http.MethodPost)
 			text = why
-			return status == http.StatusConflict && strings.Contains(text, "node 2, 3 could not open")
+			return status == http.StatusConflict && strings.Contains(text, "node 2, 3 would be unable to decrypt")
 		}, patience, 1e7, "%s", &text)
 		files[1].write(one, two)
 		files[2].write(two, one)

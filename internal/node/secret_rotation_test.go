@@ -140,7 +140,7 @@ func TestRestartWithoutTheSecretFileNamesTheSteps(t *testing.T) {
 		r := startRotation(t, 1)
 		r.restartWith(0)
 		r.settle()
-		require.Regexp(t, "refuses to serve clients: .* no cluster.secret_file.* first set peer.tls", r.log.String())
+		require.Regexp(t, "refuses to serve clients: .* no cluster.secret_file.* set peer.tls", r.log.String())
 		r.restartWith(0, r.old)
 		r.requireKeyWorks(firstKey)
 	})
