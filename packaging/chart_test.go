@@ -122,7 +122,7 @@ func TestChartRestartsPodsOnlyThroughTheRolloutJob(t *testing.T) {
 	all := render(t, "1.30.0", "")
 	require.Equal(t, "OnDelete", all[statefulSet].Spec.UpdateStrategy.Type)
 	for name, want := range map[string]struct{ hook, args string }{
-		"shop-cmq-rollout":     {"post-upgrade,post-rollback", "kubernetes rollout shop-cmq"},
+		"shop-cmq-rollout": {"post-upgrade,post-rollback", "kubernetes rollout shop-cmq"},
 		"shop-cmq-prepare": {"pre-upgrade,pre-rollback", "kubernetes prepare shop-cmq --node-ids=1,2,3"},
 	} {
 		job := all["Job/"+name]

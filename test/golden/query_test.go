@@ -186,11 +186,26 @@ func onlyKnown(now, was any) any {
 	return now
 }
 
-// check sends the request and compares the response with the recorded one. It repeats only a request that fails, as it may during an election.
+// onlyNodesDiffer reports whether two responses differ, but only in members named "nodes".
+func onlyNodesDiffer(a, b any) bool {
+	withoutNodes := func(value any) (copied any) {
+		if err := json.Unmarshal(toJSON(value), &copied); err != nil {
+			panic(err)
+		}
+		removeMembers(copied, []string{"nodes"})
+		return copied
+	}
+	return !assert.ObjectsAreEqual(a, b) && assert.ObjectsAreEqual(withoutNodes(a), withoutNodes(b))
+}
+
+// check sends the request and compares the response with the recorded one. It repeats a request that fails, as it may during an election.
+// It also waits until a trace names all nodes that have an event: a new leader knows that only when each of them has answered it.
 func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 	var now any
 	require.NoError(t, cluster.Eventually(patience, func() (err error) {
-		now, err = q.run(ctx, at)
+		if now, err = q.run(ctx, at); err == nil && !q.Grows && onlyNodesDiffer(onlyKnown(now, q.Response), q.Response) {
+			err = fmt.Errorf("the response names other nodes than the release did: %s", toJSON(now))
+		}
 		return err
 	}), "%v", q)
 	if !q.Grows {
