@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bufio"
 	"context"
 	"io"
 	"net"
@@ -170,7 +171,11 @@ func TestForwardedForCountsOnlyFromTrustedProxies(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "127.0.0.1", trace.Events[0].By.Address)
 
-		resp, err := (&http.Client{Transport: fakeProxy{source: "192.0.2.1"}}).Get("http://" + c.opts[0].HTTP.Addr().String() + "/readyz")
+		// The node refuses the PROXY header before any request follows, which an http.Client would take for an unsolicited response.
+		conn, err := fakeProxy{source: "192.0.2.1"}.dial(ctx, c.opts[0].HTTP.Addr().String())
+		require.NoError(t, err)
+		defer conn.Close()
+		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 		require.NoError(t, err)
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
