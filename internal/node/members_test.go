@@ -94,6 +94,7 @@ func TestReplicasFollowTheNodes(t *testing.T) {
 		fourth := m.join(4, 2, balance)
 		m.ready()
 
+		m.nodes[2].awaitUsage(m.timeout()) // so that the drain does not wait, while node 4 makes room by deleting its reserve
 		m.disks[4].SetBudget(m.disks[4].Used())
 		require.NoError(t, fourth.exchangeUsage(m.timeout()))
 		drain := &adminapi.NodeChange{Do: "drain", Node: 1}
