@@ -238,7 +238,10 @@ func (v *visitor) take(name string, from place, got []delivery) {
 // check compares a delivery with what was known of the message.
 func (v *visitor) check(m *message, got *delivery) {
 	require.Equal(v.t, m.body(), got.body)
-	require.Equal(v.t, m.Receives+1, got.receives, "%+v", m)
+	// A change of leader can lose the answer to a receive. The message then comes again when its lock ends, and that receive has counted.
+	if lostReceive := got.receives == m.Receives+2 && v.sumOfTerms() > v.terms; !lostReceive {
+		require.Equal(v.t, m.Receives+1, got.receives, "%+v", m)
+	}
 	require.Equal(v.t, m.Tags, got.tags)
 	require.Equal(v.t, m.Key, got.key)
 	require.Equal(v.t, m.Headers, got.headers, "%+v", m)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/node"
@@ -29,6 +30,8 @@ import (
 
 // visitor comes after an upgrade and wants to find what the record says. What it has found is taken off the record.
 type visitor struct {
+	terms uint64 // sumOfTerms when the nodes had become ready
+
 	t     *testing.T
 	ctx   context.Context
 	r     *record
@@ -147,6 +150,17 @@ func (v *visitor) connect() {
 	for _, q := range list.Queues {
 		v.names[q.ID] = q.Name
 	}
+	v.terms = v.sumOfTerms()
+}
+
+// sumOfTerms adds up the Raft terms of all sets, as the first node knows them. It grows with each election.
+func (v *visitor) sumOfTerms() (sum uint64) {
+	state, err := callAdmin[adminapi.State](v.ctx, v.at, adminapi.StatePath, nil)
+	require.NoError(v.t, err)
+	for _, set := range state.Sets {
+		sum += set.Term
+	}
+	return sum
 }
 
 func (v *visitor) stop() {
