@@ -150,9 +150,10 @@ func TestFeaturesSayThatTheyWaitForFinalize(t *testing.T) {
 	})
 
 	finalize(t, u.Cluster)
-	for _, line := range []string{"audit list", "cluster plan", "cluster status"} {
+	// The audit log may quote the refusals above, which name --finalize, so in its case only the command's own note is looked for.
+	for line, note := range map[string]string{"audit list": "until the upgrade", "cluster plan": "finalize", "cluster status": "finalize"} {
 		out, _ := commandOutput(n.Binary, append(strings.Fields(line), "--admin", n.Admin)...) // a busy machine causes findings
-		require.NotContains(t, out, "finalize", line)
+		require.NotContains(t, out, note, line)
 	}
 }
 
