@@ -41,7 +41,7 @@ race: ## the short tests with the race detector
 
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
 integration: ## the full form of the tests that make test shortens, and the tests with real processes: end to end, upgrade, published SDKs
-	packages=$$(tools/packages.sh full) && $(GOTEST) -tags integration -count 1 -timeout 15m -p 4 -parallel 12 $$packages
+	packages=$$(tools/packages.sh full) && $(GOTEST) -tags integration -count 1 -timeout 15m -p 4 -parallel 6 $$packages
 
 sim: ## simulated clusters with faults, seeds 1 to SIM_SEEDS, then a fifth as many single-node clusters
 	$(GO) run ./cmd/cmq sim --seeds $(SIM_SEEDS)

@@ -30,6 +30,7 @@ func TestStoredDataOpens(t *testing.T) {
 	require.NotEmpty(t, names)
 	var all sync.WaitGroup // The subtests mostly wait. t.Parallel would run only as many as there are processors.
 	defer all.Wait()
+	running := make(chan struct{}, 4) // All clusters share this process. With more of them, requests time out while other packages run.
 	for _, name := range names {
 		name = strings.TrimSuffix(name, ".json")
 		if scene := filepath.Base(name); testing.Short() && (scene == "server-killed" || scene == "cluster-killed") {
@@ -37,6 +38,8 @@ func TestStoredDataOpens(t *testing.T) {
 		}
 		run := func(suffix string, visit func(*visitor)) {
 			all.Go(func() {
+				running <- struct{}{}
+				defer func() { <-running }()
 				t.Run(strings.TrimPrefix(name, "testdata/")+suffix, func(t *testing.T) {
 					visit(newVisitor(t, load(t, name+".json"), Unpack(t, name+".tar.gz")))
 				})
