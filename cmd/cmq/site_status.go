@@ -18,7 +18,9 @@ func (a *app) siteStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "status", Short: "show both sites, the link, and how far the copies are behind", Args: exactly(),
 		Long: "Shows for each site how many queues and topics are active there, and what the other site lacks of them. The site that was asked has a *.\n" +
-			"Below stands what is wrong, and what to do. It answers within seconds also when the other site or a set does not.",
+			"The last lines say what is wrong and what to do. It answers within seconds even when the other site or a set does not.\n" +
+			"Exit codes: 0 all is well, or the cluster is not linked; 1 a site refuses requests, or messages are not protected as their policies say;\n" +
+			"4 the node cannot be reached. Uncertain messages that are not settled yet do not change the exit code.",
 	}
 	o := a.operatorFlags(cmd)
 	queues := cmd.Flags().Bool("queues", false, "add a row for each queue and topic")
@@ -30,11 +32,16 @@ func (a *app) siteStatusCommand() *cobra.Command {
 		case len(all.Sites) == 0:
 			return o.noAdmin()
 		case a.output == "json":
-			return a.show(all, nil, nil)
+			err = a.show(all, nil, nil)
 		case !all.Linked:
 			return a.tell(all, fmt.Sprintf("this is %s, number %d, and it is not linked with another site; see: cmq site link --help", all.Sites[0].Name, all.Sites[0].Number))
+		default:
+			err = a.printSites(&all)
 		}
-		return a.printSites(&all)
+		if err == nil && all.Degraded() {
+			return quietError(exitFailure)
+		}
+		return err
 	}
 	return cmd
 }

@@ -14,7 +14,7 @@ type Level uint16
 const (
 	FirstLevel Level = 1 // release 0.1.0
 	Level2     Level = 2 // release 0.2.0
-	Level3     Level = 3 // release 0.3.0; so far it has the formats and rules of level 2
+	Level3     Level = 3 // release 0.3.0
 
 	// NewestLevel is the highest level that this program reads and writes. It never decides whether a feature is available: a cluster
 	// that is not finalized runs at a lower level. A feature compares the level in force with its own constant below.
@@ -71,6 +71,8 @@ const (
 	Relocates        = Level2 // queues and topics move to other sets, and queues are spread over several
 	HasSites         = Level2 // a cluster may be linked with another, which has a twin of each queue and topic
 	TellsActors      = Level2 // changes of the metadata say who has asked for them, and are noted in a ledger
+
+	CountsSiteHistory = Level3 // the record of the link has a SiteHistory
 )
 
 // EndsUnread reports whether a message that is delayed for so long expires before anybody can receive it.

@@ -2,6 +2,7 @@ package cmq
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"strings"
 )
@@ -76,8 +77,10 @@ func (o SwitchID) By() SiteID { return SiteID(o & 15) }
 type Sites struct {
 	Revision uint64 `json:"revision"` // grows with every change
 
-	// Self is the id that this cluster had when it was linked. It has another one after a restore or a recovery.
+	// Self is the id that this cluster had when it was linked. It has another one after a restore or a recovery. See also WentBack.
 	Self uint64 `json:"self,omitempty,string"`
+
+	History SiteHistory `json:"history,omitzero"`
 
 	Other  Site   `json:"other,omitzero"`   // zero: there is no link
 	Secret string `json:"secret,omitempty"` // of the pair, sealed; there is one before the other site has come
@@ -110,6 +113,21 @@ type Sites struct {
 
 // Linked reports whether there is another site.
 func (s *Sites) Linked() bool { return s.Other.Number != 0 }
+
+// SiteHistory lets two sites notice that one of them has started from an older copy of its data. Package switching describes the protocol.
+type SiteHistory struct {
+	Count uint64 `json:"count,omitempty"` // of this site
+	Seen  uint64 `json:"seen,omitempty"`  // the highest Count that the other site has reported
+}
+
+// noCluster is the Self of a site that went back in time. Release 0.2.0 reads it as the mark of a restored cluster, and stops serving too.
+const noCluster = math.MaxUint64
+
+// WentBack reports whether this site is known to have lost changes that the other site has seen. It stays so until the link is ended.
+func (s *Sites) WentBack() bool { return s.Self == noCluster }
+
+// SetWentBack makes WentBack true.
+func (s *Sites) SetWentBack() { s.Self = noCluster }
 
 // CountPauses sets Pauses, and with it Paused.
 func (s *Sites) CountPauses(n uint64) { s.Pauses, s.Paused = n, n%2 == 1 }

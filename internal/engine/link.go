@@ -15,6 +15,8 @@ type Link interface {
 	Fenced(family cmq.ShardID) bool
 	// ModeOf is that of the queue or subscription to which a shard of any set belongs.
 	ModeOf(shard cmq.ShardID) cmq.SiteMode
+	// WentBack reports that the twin of a family has changes that this set has lost. The call is repeated as long as the twin answers so.
+	WentBack(family cmq.ShardID)
 }
 
 // noLink is the Link of a machine that was given none.
@@ -27,6 +29,7 @@ func (noLink) Up() bool                        { return false }
 func (noLink) Alone() bool                     { return false }
 func (noLink) Fenced(cmq.ShardID) bool         { return false }
 func (noLink) ModeOf(cmq.ShardID) cmq.SiteMode { return cmq.SiteAsync }
+func (noLink) WentBack(cmq.ShardID)            {}
 
 // Shipping sums up what the leader of a set has for the other site.
 type Shipping struct {

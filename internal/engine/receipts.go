@@ -3,8 +3,9 @@ package engine
 import (
 	"errors"
 
-	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // longestStreamRest is how long a stream rests at most whose twin takes nothing, in milliseconds.
@@ -74,11 +75,14 @@ func (m *Machine) receipt(p *slip, r *command.Receipt) {
 		m.disownAll(s)
 		return
 	}
-	// A twin that is further than who still serves is not of its history, or this replica does not lead any more.
-	serves := s.Role == broker.Owner || s.Role == broker.Shipping
-	ahead := serves && r.Mark.Era == s.Mark.Era && (r.Mark.Number > s.Mark.Number || r.Standing == command.Serves)
+	if s.lacks(r.Mark) {
+		s.unchecked = true
+		m.reportWentBack(s, r.Mark)
+	}
+	ahead := s.lacks(r.Mark) || s.serves() && r.Mark.Era == s.Mark.Era && r.Standing == command.Serves
 	useful := !ahead && r.Standing != command.Unknown && r.Standing != command.Unlisted
 	if useful {
+		s.unchecked = false
 		m.acknowledge(s, r)
 	}
 	switch {
@@ -94,6 +98,20 @@ func (m *Machine) receipt(p *slip, r *command.Receipt) {
 		s.repeat()
 		s.rest.begin(m.now, longestStreamRest)
 	}
+}
+
+// lacks reports whether a twin at this mark has changes that this leader never had.
+func (s *stream) lacks(twin cmq.Mark) bool {
+	return s.serves() && twin.Era == s.Mark.Era && twin.Number > s.offered && !mutant.On(mutant.OlderCopyAccepted)
+}
+
+// reportWentBack tells the link that this set has lost changes, unless the changes came from a newer leader of the set.
+func (m *Machine) reportWentBack(s *stream, twin cmq.Mark) {
+	m.cfg.Read(func(err error) {
+		if err == nil && m.streamOf(s.Family) == s && s.lacks(twin) {
+			m.cfg.Link.WentBack(s.Family)
+		}
+	})
 }
 
 // acknowledge notes what a twin has.

@@ -59,6 +59,8 @@ func (s *stream) due() bool {
 	switch {
 	case s.hosting || s.superseded > s.Mark.Era:
 		return false
+	case s.unchecked:
+		return s.ask
 	case s.seeding != nil && !s.seeding.shipped:
 		return s.seeding.ready != nil
 	}
@@ -114,6 +116,7 @@ func (m *Machine) pack(s *stream, h *shipment) bool {
 		s.needs = command.ToHost
 	}
 	switch z := s.seeding; {
+	case s.unchecked:
 	case s.needs != command.ToAsk:
 		s.round++
 		p.Purpose, p.Mark, s.hosting, s.seeding = s.needs, s.Mark, true, nil
@@ -121,7 +124,7 @@ func (m *Machine) pack(s *stream, h *shipment) bool {
 		if !h.takes(z.ready.bytes, z.ready.slots) {
 			return false
 		}
-		last = m.packSeed(s, &p)
+		last, s.offered = m.packSeed(s, &p), max(s.offered, z.mark.Number)
 	case s.continues():
 		for _, c := range s.behind[s.sent+1-s.behind[0].Mark.Number:] {
 			if !h.takes(len(c.Batch), c.slots) {
@@ -133,7 +136,7 @@ func (m *Machine) pack(s *stream, h *shipment) bool {
 			return false
 		}
 		s.sent += uint64(len(p.Changes))
-		p.Purpose, last = command.ToTrail, s.sent
+		p.Purpose, last, s.offered = command.ToTrail, s.sent, max(s.offered, s.sent)
 	}
 	s.ask = false
 	h.parcels, h.slips = append(h.parcels, p), append(h.slips, slip{s, s.round, p.Purpose, last})

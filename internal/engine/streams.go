@@ -52,6 +52,11 @@ type stream struct {
 	has   cmq.Mark // what it is taken to have, for people
 	since int64    // the set's time of the oldest change that it lacks; 0: none
 
+	// The twin cannot have a number above offered, unless this set has lost changes: a leader starts with every committed change, and then counts
+	// the changes that it ships. So a new leader first asks, and ships nothing while unchecked is set.
+	offered   uint64
+	unchecked bool
+
 	behind []change // not acknowledged, without gaps, oldest first
 	bytes  int
 	broken bool // changes are not kept, for the twin needs a seed anyway
@@ -90,6 +95,7 @@ func (m *Machine) leadStreams() {
 	m.ships = &shipper{streams: make(map[cmq.ShardID]*stream), restless: make(map[cmq.ShardID]*stream)}
 	m.b.Twins(0, func(family cmq.ShardID) bool {
 		if s := m.updateStream(family); s != nil {
+			s.unchecked = true
 			m.tend(s)
 		}
 		return true
@@ -131,12 +137,15 @@ func (m *Machine) updateStream(family cmq.ShardID) *stream {
 	}
 	if s == nil {
 		// The twin of a family that was taken is of the old era: it would refuse the changes, and get their messages again with its seed.
-		s = &stream{Twin: t, has: t.Mark, sent: t.Mark.Number, ask: true, broken: t.HasCut}
+		s = &stream{Twin: t, has: t.Mark, sent: t.Mark.Number, offered: t.Mark.Number, ask: true, broken: t.HasCut}
 		if t.NotedSince != 0 {
 			s.has, s.since = t.Noted, t.NotedSince
 		}
 		m.ships.streams[family] = s
 		m.askLater()
+	}
+	if !s.serves() { // another set or the other site may have made the changes up to here
+		s.offered = max(s.offered, t.Mark.Number)
 	}
 	if t.Mark.Era != s.Mark.Era {
 		m.dropChanges(s)
@@ -330,6 +339,14 @@ func (m *Machine) near(s *stream) bool {
 // waits reports whether the family may not confirm without its twin, however long that takes.
 func (s *stream) waits() bool { return s.Mode == cmq.SiteWait || s.Waited != 0 }
 
+// serves reports whether the family is active on this set.
+func (s *stream) serves() bool { return s.Role == broker.Owner || s.Role == broker.Shipping }
+
+// incomplete reports whether the twin may lack changes that were confirmed while the family was alone or asynchronous, although it waits for the twin now.
+func (s *stream) incomplete() bool {
+	return s.Mode != cmq.SiteAsync && !s.Alone && s.acked < s.Together
+}
+
 // relieved reports whether the family has yielded, and its twin has taken over.
 func (s *stream) relieved() bool { return s.Role == broker.Standby && s.acked == s.Mark.Number }
 
@@ -341,7 +358,7 @@ func (m *Machine) nextStep(s *stream) (step cmq.Twin, wanted bool) {
 		return cmq.Twin{Step: cmq.TwinCede, Order: s.superseded}, true
 	case s.relieved():
 		return cmq.Twin{Step: cmq.TwinMet, Mark: s.Mark}, true
-	case s.Role != broker.Owner && s.Role != broker.Shipping:
+	case !s.serves():
 		return step, false
 	case s.acked != 0 && (s.HasCut || s.Waited != 0 && s.acked >= s.Waited):
 		return cmq.Twin{Step: cmq.TwinMet, Mark: cmq.Mark{Era: s.Mark.Era, Number: s.acked}}, true

@@ -83,8 +83,10 @@ func (m *Machine) twinStatus(family cmq.ShardID) cmq.TwinStatus {
 	return status
 }
 
-// seeds reports whether the twin is being seeded, or will have to be.
-func (s *stream) seeds() bool { return s.seeding != nil || s.needs != 0 || s.broken && s.since != 0 }
+// seeds reports whether the twin is being seeded or will have to be, or has yet to catch up with a family that has become synchronous.
+func (s *stream) seeds() bool {
+	return s.seeding != nil || s.needs != 0 || s.broken && s.since != 0 || s.incomplete()
+}
 
 // Shipping is that of this replica; zero unless it leads.
 func (m *Machine) Shipping() (sum Shipping) {
@@ -102,7 +104,7 @@ func (m *Machine) Shipping() (sum Shipping) {
 			lane = cmq.SyncLane
 		}
 		sum.Behind[lane], sum.Kept = sum.Behind[lane].Plus(s.lag(m.now)), sum.Kept+s.bytes
-		count(&sum.Active, s.Role == broker.Owner || s.Role == broker.Shipping)
+		count(&sum.Active, s.serves())
 		count(&sum.Yielding, s.Role == broker.Standby)
 		count(&sum.Alone, s.Alone && lane == cmq.SyncLane)
 		count(&sum.Stalled, m.stalled(s))

@@ -23,12 +23,14 @@ type wire struct {
 	source        cmq.SiteMode
 	waiting       []func(lost bool)
 	bytes         int
+	wentBack      bool
 }
 
 func (w *wire) Up() bool                        { return !w.down }
 func (w *wire) Alone() bool                     { return w.alone }
 func (w *wire) Fenced(cmq.ShardID) bool         { return w.fenced }
 func (w *wire) ModeOf(cmq.ShardID) cmq.SiteMode { return w.source }
+func (w *wire) WentBack(cmq.ShardID)            { w.wentBack = true }
 
 func (w *wire) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 	w.waiting = append(w.waiting, func(lost bool) {

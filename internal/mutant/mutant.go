@@ -78,6 +78,7 @@ const (
 	LeaseFromAnswer
 	LeasesNotAwaited
 	LeavesWaitAlone
+	OlderCopyAccepted
 	end
 )
 
@@ -271,6 +272,8 @@ func describe(id ID) description {
 		return description{"LeasesNotAwaited", "A forced switch does not wait for the leases of the old site to end."}
 	case LeavesWaitAlone:
 		return description{"LeavesWaitAlone", "A family ceases to wait for its twin although that does not know."}
+	case OlderCopyAccepted:
+		return description{"OlderCopyAccepted", "A site that has started from an older copy of its data passes the comparison of histories."}
 	}
 	return description{"None", "No deliberate bug."}
 }

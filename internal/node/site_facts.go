@@ -137,6 +137,7 @@ func (n *Node) answerFacts(ctx context.Context, q *factsQuestion) (*factsAnswer,
 		return nil, err
 	}
 	a.Difference = view.Differences(q.Sums)
+	n.link.noteChange()
 	return a, nil
 }
 
@@ -150,8 +151,7 @@ func (n *Node) followFacts() {
 			continue
 		}
 		if n.wentBack(table.Sites()) {
-			n.log.Error(errWentBack().Text)
-			n.awaitUnlink()
+			n.awaitUnlink(table.Sites())
 			continue
 		}
 		err := n.fetchFacts(table)
@@ -223,6 +223,7 @@ func (n *Node) askFacts(ctx context.Context, table *meta.Table) (a *factsAnswer,
 
 // adoptFacts commits steps that were planned for the table.
 func (n *Node) adoptFacts(ctx context.Context, table *meta.Table, steps []meta.Fact, lead *meta.Lead) error {
+	defer n.link.noteChange()
 	chunks := facts.Chunks(steps)
 	for i, chunk := range chunks {
 		c := &meta.Adopt{Reign: table.Sites().Reign, After: table.Adoptions() + uint64(i), Facts: chunk}

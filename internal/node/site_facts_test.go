@@ -135,7 +135,8 @@ func TestRestoredSiteWaitsForAnOperator(t *testing.T) {
 		require.ErrorContains(t, err, "was founded as site 2")
 
 		b = south.startAgain()
-		require.ErrorContains(t, b.setPair(), "restored or recovered")
+		require.True(t, b.linkHealth().WentBack)
+		awaitSites(t, func() bool { return a.linkHealth().OtherWentBack })
 		require.Error(t, send(b))
 		b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
 		awaitSites(t, func() bool { return len(b.meta.Table().Tasks()) == 0 })

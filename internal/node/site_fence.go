@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,7 +60,7 @@ func (n *Node) fenceStatus() (s fenceState) {
 	f := n.fence.now.Load()
 	s.Why, s.Lease = string(f.Why(n.opt.LeaseClock)), f.Left(n.opt.LeaseClock())
 	if n.wentBack(f.Sites()) {
-		s.Why = errWentBack().Text
+		s.Why = string(switching.WentBack)
 	}
 	n.fence.mu.Lock()
 	defer n.fence.mu.Unlock()
@@ -162,7 +163,14 @@ func (n *Node) renew(ask func(context.Context)) {
 }
 
 func (n *Node) askSiteForLease(ctx context.Context) {
-	if !n.linkStatus().Up {
+	unreached := func(f *switching.Fence) {
+		f.Know(n.meta.Table().Sites()) // the attempt may have shown that this site went back in time
+		f.Unreached()
+	}
+	if state := n.linkStatus(); !state.Up {
+		if state.Failure != nil && !errors.Is(state.Failure, errOwnMetadata) {
+			n.moveFence(unreached)
+		}
 		return
 	}
 	question := cmq.Payload(lagReport{Node: n.opt.ID, Behind: n.lagOfLedSets(ctx)})
@@ -170,6 +178,8 @@ func (n *Node) askSiteForLease(ctx context.Context) {
 	var a switching.Answer
 	if data, err := n.callSite(ctx, link.Leases, question); err == nil && json.Unmarshal(data, &a) == nil {
 		n.moveFence(func(f *switching.Fence) { f.Answered(a, until) })
+	} else {
+		n.moveFence(unreached)
 	}
 }
 
@@ -181,8 +191,12 @@ func (n *Node) askWitnessForLease(ctx context.Context) {
 	}
 	until := n.opt.LeaseClock() + n.opt.LeaseTerm
 	a, err := switcher{n}.Witness(ctx, f.Sites(), q)
+	if err == nil {
+		err = switching.CheckWitnessed(ctx, switcher{n}, f.Sites(), a)
+	}
 	n.moveFence(func(now *switching.Fence) {
 		if n.fence.witness = err; err == nil {
+			now.Know(n.meta.Table().Sites())
 			now.Witnessed(f.Sites().Witnessing.ID, a, until)
 		}
 		if a.Refusal != "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/history"
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/switching"
 )
 
 // linkHealth is the link as this node sees it. It asks nobody.
@@ -24,12 +25,14 @@ func (n *Node) linkHealth() adminapi.LinkHealth {
 	if l.Fenced = fence.Why; l.Witness != "" {
 		l.WitnessDown, l.LeaseSeconds = fence.WitnessErr, max(0, fence.Lease.Seconds())
 	}
+	l.WentBack, l.ForcedOut = n.wentBack(sites), sites.Against.ID() > sites.Heeded
 	if l.Up {
 		return l
 	}
 	l.SilentSeconds, l.NeverUp = state.Silent.Seconds(), !state.Answered
 	if err := state.Failure; err != nil {
 		l.Error, l.Stranger = err.Error(), errors.Is(err, link.ErrStranger)
+		l.OtherWentBack = errors.Is(err, switching.ErrOtherWentBack)
 	}
 	if s := sites.Forced; s != nil {
 		l.TookOver = s.Cleared && s.Ended != 0 && s.Why == "" && len(s.Only) == 0 && s.Order > sites.Obeyed

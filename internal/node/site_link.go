@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -16,13 +17,17 @@ type siteLink struct {
 	*link.Link
 	mu    sync.Mutex // held while the pair is set
 	known uint64     // the revision of cmq.Sites that it is from
+
+	changed  chan struct{} // see noteChange
+	stopping atomic.Bool   // this node is recording that the site went back in time
 }
 
 // makeLink comes before all that calls the other site or serves it. The link opens when the node runs, see runLink.
 func (n *Node) makeLink() {
+	n.link.changed = make(chan struct{}, 1)
 	n.link.Link = link.New(link.Config{
 		Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Logger: n.log,
-		Fit: func() bool { return !n.contact.away.Load() },
+		Fit: func() bool { return !n.contact.away.Load() }, Open: n.openSession,
 	})
 }
 
@@ -34,6 +39,7 @@ func (n *Node) runLink() {
 	n.link.Serve()
 	n.wg.Go(n.followPair)
 	n.wg.Go(n.tendPair)
+	n.wg.Go(n.advanceHistory)
 }
 
 // leaveLink lets the other site turn to another node, if there is one, and ends what it has asked of this one.
@@ -66,7 +72,7 @@ func (n *Node) setPair() error {
 	}
 	secret, err := n.pairSecret(sites)
 	if err == nil {
-		n.link.SetPair(link.Pair{Secret: secret, Self: table.Cluster(), Other: sites.Other.Cluster, Addrs: sites.Other.Addrs})
+		n.link.SetPair(link.Pair{Secret: secret, Self: table.Cluster(), Other: sites.Other.Cluster, Addrs: sites.Other.Addrs, Isolated: n.wentBack(sites)})
 		n.link.known = sites.Revision
 	}
 	return err
@@ -111,6 +117,9 @@ func (n *Node) linkStatus() link.State { return n.link.State() }
 // changeSites changes what the metadata says about the link. change gets a copy of the newest record, perhaps more than once; it must replace the
 // lists and switches in it, and not write to them. An action that is not empty gets into the audit.
 func (n *Node) changeSites(ctx context.Context, action string, change func(*cmq.Sites) error) error {
+	if action != "" {
+		defer n.link.noteChange()
+	}
 	for {
 		if err := n.meta.Sync(ctx); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/switching"
 )
 
 // changeLink serves adminapi.LinkPath.
@@ -30,6 +31,8 @@ func (n *Node) changeLink(ctx context.Context, c *adminapi.LinkChange) (*adminap
 		err = errNoLink()
 	case c.Do == adminapi.Unlink:
 		err = n.unlink(ctx, c, done)
+	case n.wentBack(table.Sites()):
+		err = switching.ErrWentBack
 	default:
 		err = n.pauseLink(ctx, c, done)
 	}
@@ -50,14 +53,15 @@ func errNoLink() error {
 
 // pauseLink stops the shipments of both sites, or lets them go on. One that is out of reach hears of it when it is back.
 func (n *Node) pauseLink(ctx context.Context, c *adminapi.LinkChange, done *adminapi.Link) error {
-	if done.Reached = n.exchangeNews(ctx) == nil; c.DryRun {
+	_, err := n.exchangeNews(ctx)
+	if done.Reached = err == nil; c.DryRun {
 		return nil
 	}
 	paused, action := true, "PauseSite"
 	if c.Do == adminapi.Resume {
 		paused, action = false, "ResumeSite"
 	}
-	err := n.changeSites(ctx, action, func(s *cmq.Sites) error {
+	err = n.changeSites(ctx, action, func(s *cmq.Sites) error {
 		if !s.Linked() {
 			return errNoLink()
 		}
@@ -66,8 +70,12 @@ func (n *Node) pauseLink(ctx context.Context, c *adminapi.LinkChange, done *admi
 		}
 		return nil
 	})
-	done.Reached = err == nil && n.exchangeNews(ctx) == nil
-	return err
+	if err != nil {
+		return err
+	}
+	_, err = n.exchangeNews(ctx)
+	done.Reached = err == nil
+	return nil
 }
 
 // unlink makes this site a cluster of its own. The other one is not told: it has nothing but copies, and may be gone.

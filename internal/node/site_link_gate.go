@@ -25,6 +25,7 @@ func (n *Node) passGate(shipment []byte, reply func([]byte, error) bool) cmq.Pen
 		reply(nil, cmq.ErrSiteDown)
 		return cmq.Answered{}
 	}
+	n.link.noteChange()
 	missed := gate.Missed(table, shipment)
 	return gate.Pass(table, shipment, n.startTrail, func(receipts []byte, err error) {
 		if err != nil || len(missed) == 0 {
@@ -75,6 +76,7 @@ func (s shipper) Ship(lane cmq.Lane, parcels []byte, done func(receipts []byte, 
 		onLoop(nil, cmq.ErrSiteDown)
 		return
 	}
+	s.n.link.noteChange()
 	s.n.link.Ship(lane, parcels, onLoop)
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/switching"
 )
 
 // newsPause is how often the sites tell each other of themselves.
@@ -32,9 +34,6 @@ func (n *Node) hidePair(secret string) string { return packSecret(n.hide(secret,
 
 // pairSecret is the secret of the pair, or of an invitation, in clear; empty: there is none.
 func (n *Node) pairSecret(sites *cmq.Sites) (string, error) {
-	if n.wentBack(sites) {
-		return "", errWentBack()
-	}
 	return n.openSecret(unpackSecret(sites.Secret), ownerOfPair())
 }
 
@@ -78,7 +77,7 @@ func (n *Node) tendPair() {
 		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 		err := n.noteLinkAddr(ctx)
 		if err == nil && n.board.Leading() && n.link.Up() {
-			err = n.exchangeNews(ctx)
+			_, err = n.exchangeNews(ctx)
 		}
 		cancel()
 		if err != nil {
@@ -110,31 +109,57 @@ func (n *Node) noteLinkAddr(ctx context.Context) error {
 
 // siteNews is what a site says of itself, in a call of link.Pairs and in the answer. So the link heals as long as one of them can reach the other.
 type siteNews struct {
-	Site   cmq.Site `json:"site"`
-	Pauses uint64   `json:"pauses"`
+	Site    cmq.Site          `json:"site"`
+	Pauses  uint64            `json:"pauses"`
+	History switching.History `json:"history,omitzero"`
+	Opening bool              `json:"opening,omitempty"` // it is the first call of a session: the receiver only compares the histories
 }
 
-func (n *Node) ownNews() []byte {
+func (n *Node) ownNews() siteNews {
 	table := n.meta.Table()
-	return cmq.Payload(siteNews{n.ownSite(table), table.Sites().Pauses})
+	news := siteNews{Site: n.ownSite(table), Pauses: table.Sites().Pauses, History: switching.HistoryOf(table)}
+	news.History.WentBack = n.wentBack(table.Sites())
+	return news
 }
 
-func (n *Node) exchangeNews(ctx context.Context) error {
-	news, err := n.callSite(ctx, link.Pairs, n.ownNews())
+// exchangeNews is a switching.Exchange.
+func (n *Node) exchangeNews(ctx context.Context) (switching.History, error) {
+	answer, err := n.callSite(ctx, link.Pairs, cmq.Payload(n.ownNews()))
 	if err != nil {
+		return switching.History{}, err
+	}
+	news, err := cmq.ReadPayload[siteNews](answer)
+	if err == nil {
+		err = n.takeNews(ctx, &news)
+	}
+	return news.History, err
+}
+
+func (n *Node) answerNews(ctx context.Context, payload []byte) ([]byte, error) {
+	news, err := cmq.ReadPayload[siteNews](payload)
+	if err == nil {
+		err = n.readMetadataOnce(ctx)
+	}
+	if err == nil {
+		err = n.takeNews(ctx, &news)
+	}
+	if errors.Is(err, switching.ErrWentBack) && news.Opening {
+		err = nil // the answer says so, in a form that the other site can act on
+	}
+	return cmq.Payload(n.ownNews()), err
+}
+
+func (n *Node) takeNews(ctx context.Context, news *siteNews) error {
+	table := n.meta.Table()
+	known := table.Sites()
+	if known.Other.Cluster != news.Site.Cluster {
+		return cmq.ErrSiteDown // the link has just been ended
+	}
+	if err := n.checkHistory(ctx, news.History); err != nil || news.Opening {
 		return err
 	}
-	return n.takeNews(ctx, news)
-}
-
-func (n *Node) answerNews(ctx context.Context, news []byte) ([]byte, error) {
-	err := n.takeNews(ctx, news)
-	return n.ownNews(), err
-}
-
-func (n *Node) takeNews(ctx context.Context, payload []byte) error {
-	news, err := cmq.ReadPayload[siteNews](payload)
-	if known := n.meta.Table().Sites(); err != nil || news.Pauses <= known.Pauses && reflect.DeepEqual(news.Site, known.Other) {
+	err := switching.RecordHistory(ctx, switcher{n}, table, news.History)
+	if err != nil || news.Pauses <= known.Pauses && reflect.DeepEqual(news.Site, known.Other) {
 		return err
 	}
 	return n.changeSites(ctx, "", func(s *cmq.Sites) error {

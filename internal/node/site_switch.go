@@ -189,6 +189,9 @@ func (s switcher) Ask(ctx context.Context, q switching.Question) (a switching.An
 
 // Witness implements switching.Cluster.
 func (s switcher) Witness(ctx context.Context, sites *cmq.Sites, q witness.Question) (witness.Answer, error) {
+	if s.n.wentBack(sites) {
+		return witness.Answer{}, switching.ErrWentBack
+	}
 	code, pair, err := s.n.maskWitnessCode(sites, sites.Witnessing.Key)
 	if err != nil {
 		return witness.Answer{}, err

@@ -70,6 +70,8 @@ func (c *steward) leaseFromSite(ctx context.Context) {
 	if a, err := c.Ask(ctx, switching.Question{}); err == nil {
 		c.node.fence.Answered(a, until())
 		c.note(ctx)
+	} else if ctx.Err() == nil {
+		c.node.fence.Unreached()
 	}
 }
 

@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/site/gate"
+	"github.com/opencmq/cmq/internal/site/switching"
 )
 
 // wan is the link between the two sites. A node has a connection to one node of the other site, which delivers in order unless a fault is at work.
@@ -210,6 +212,14 @@ func (o outpost) Fenced(family cmq.ShardID) bool { return o.p.node.fenced(family
 
 // ModeOf implements engine.Link.
 func (o outpost) ModeOf(shard cmq.ShardID) cmq.SiteMode { return o.p.node.modeOf(shard) }
+
+// WentBack implements engine.Link.
+func (o outpost) WentBack(family cmq.ShardID) {
+	n := o.p.node
+	other := n.knows().Sites().Other
+	n.w.trace.say(n.w.now, "node %d finds the twin of %v ahead", n.id, family)
+	n.attend(func(ctx context.Context, c *steward) { _ = switching.StopSite(ctx, c, other) }) // the next receipt leads here again
+}
 
 func (n *node) modeOf(shard cmq.ShardID) cmq.SiteMode {
 	table := n.knows()

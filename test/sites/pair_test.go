@@ -3,6 +3,7 @@
 package sites
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
@@ -93,7 +94,10 @@ func await(t *testing.T, limit time.Duration, f func() error) {
 func (s *site) inStep(queues int, limit time.Duration) {
 	s.t.Helper()
 	await(s.t, limit, func() error {
-		status := cluster.Ask[adminapi.SitesStatus](s.Cluster, "site", "status")[0]
+		var status adminapi.SitesStatus
+		if out, err := s.Try(s.t.Context(), "site", "status"); json.Unmarshal(out, &status) != nil { // it exits with 1 while the copies are not whole
+			return fmt.Errorf("no status: %w", err)
+		}
 		active, well := 0, status.Linked
 		for _, at := range status.Sites {
 			active += at.Active

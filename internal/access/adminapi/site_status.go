@@ -56,6 +56,10 @@ type LinkHealth struct {
 	Stranger bool   `json:"stranger,omitempty"` // a cluster answers there that is not linked with this one
 	TookOver bool   `json:"tookOver,omitempty"` // this site has taken everything by force, and the other one has yet to learn of it
 
+	WentBack      bool `json:"wentBack,omitempty"`      // this site has started from a backup or an older copy of its data, and serves nothing
+	OtherWentBack bool `json:"otherWentBack,omitempty"` // the other site has
+	ForcedOut     bool `json:"forcedOut,omitempty"`     // the other site has forced a switch, and this site has not stepped down yet
+
 	Fenced       string  `json:"fenced,omitempty"` // why the node does not answer for some or all queues
 	Witness      string  `json:"witness,omitempty"`
 	WitnessDown  string  `json:"witnessDown,omitempty"`  // why it gives no lease

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
 )
@@ -26,13 +27,20 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 			list = append(list, SiteTrouble{Kind: kind, Severe: severe, What: what, Means: means, Do: do})
 		}
 	}
+	if l := &h.Link; l.WentBack { // every other trouble follows from this one, and its advice would not work
+		add(true, "went-back", true, "this site went back in time: it was restored, recovered or started from an older copy of its data",
+			"It serves no queue or topic, and copies nothing to "+l.To+", which may have newer data.",
+			"To keep the data of "+l.To+": stop this site, and follow the advice of cmq site status at "+l.To+". "+
+				"If "+l.To+" is lost, or you give up its data: stop it, and run here: cmq site unlink --old-site-is-stopped.")
+		return list
+	}
 	const which = "cmq site status --queues names them."
 	l, lag := &h.Link, h.Behind()
 	add(!l.Up, "link-down", false, l.whyDown(), l.downMeans(), l.downAdvice())
 	add(l.Paused, "paused", false, "the link is paused", "No messages are copied, and queues and topics that are sync, wait refuse sends and receives.", "cmq site resume")
 	add(l.Fenced != "", "fenced", true, "it is fenced: "+l.Fenced, "It does not answer for queues that the other site may have taken.", l.stoppedAdvice())
 	add(l.WitnessDown != "", "witness", false, "the witness at "+l.Witness+" gives no lease: "+l.WitnessDown,
-		"This site stops while the link is down too.", "Start cmq witness there, or remove it: cmq site witness --remove")
+		"This site stops while the link is down too.", l.witnessAdvice())
 	add(h.Stalled > 0, "stalled", true, some(h.Stalled)+" waiting for "+l.To, "Their sends and receives are refused.", which+" "+l.stoppedAdvice())
 	add(h.Alone > 0, "alone", false, some(h.Alone)+" confirming alone, although synchronous", "What is sent now is lost if this site is.",
 		"It ends when the other site has caught up. "+which)
@@ -56,6 +64,19 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 	return list
 }
 
+// Degraded reports whether a site refuses requests, or messages have less protection than their policies promise. Open lines of the list of uncertain
+// messages do not count: they are the result of a failover that is over.
+func (s *SitesStatus) Degraded() bool {
+	return slices.ContainsFunc(s.Troubles, func(t SiteTrouble) bool { return t.Kind != "uncertain" })
+}
+
+func (l *LinkHealth) witnessAdvice() string {
+	if l.Up {
+		return "Start cmq witness there, or remove it: cmq site witness --remove"
+	}
+	return "Start cmq witness there."
+}
+
 func (l *LinkHealth) whyDown() string {
 	what := "the link to " + l.To + " is down"
 	if l.Error != "" {
@@ -73,23 +94,39 @@ func (l *LinkHealth) downMeans() string {
 
 func (l *LinkHealth) downAdvice() string {
 	const check = "Check that it runs, and that this site reaches it at its site.advertise."
+	const rebuild = "End the link with cmq site unlink; then link an empty cluster in its place, see docs/operate/sites.md."
 	switch {
+	case l.TookOver && l.OtherWentBack:
+		return "It cannot follow this site again. " + rebuild
 	case l.TookOver && l.Stranger:
-		return "It is another cluster now. End the link with cmq site unlink; then an empty cluster with an unused site.number can be linked."
+		return "It is another cluster now. " + rebuild
+	case l.OtherWentBack:
+		return "This site has the newer data. Stop " + l.To + ", and take over: " + l.takeOver() + ". " + rebuild
 	case l.TookOver:
 		return "When it runs again: cmq site return. If it is lost for good: cmq site unlink."
 	case l.Stranger:
 		return "It has unlinked, was restored or founded anew, or the address is that of another cluster; run cmq site status there. " +
 			"If it goes on with the queues, stop this site. If it has lost them, see docs/operate/switching.md."
 	}
+	switch {
+	case l.WitnessDown != "":
+		return check + " If it and the witness are lost: " + l.takeOver() + "."
+	case l.Witness == "" || l.ForcedOut:
+		return check + " If it is lost, and surely stopped: " + l.takeOver() + "."
+	}
+	return check + " If it is lost: " + l.takeOver() + "."
+}
+
+// takeOver is the command line, or the two, by which this site takes everything by force in its present state.
+func (l *LinkHealth) takeOver() string {
 	force := "cmq site switch --to " + l.From + " --force"
 	switch {
 	case l.WitnessDown != "":
-		return check + " If it and the witness are lost: " + removeWitness + ", then " + force + " --old-site-is-stopped."
-	case l.Witness == "":
-		return check + " If it is lost, and surely stopped: " + force + " --old-site-is-stopped."
+		return removeWitness + ", then " + force + " --old-site-is-stopped"
+	case l.Witness == "" || l.ForcedOut:
+		return force + " --old-site-is-stopped"
 	}
-	return check + " If it is lost: " + force + "."
+	return force
 }
 
 const removeWitness = "cmq site witness --remove --old-site-is-stopped"
@@ -101,6 +138,10 @@ func (l *LinkHealth) stoppedAdvice() string {
 		return l.copyAdvice("That ends by itself while the link is up.")
 	case l.Stranger:
 		return "See first what has become of " + l.To + "."
+	case l.OtherWentBack:
+		return "That ends when this site has taken over."
+	case l.ForcedOut: // go-on takes nothing back
+		return l.To + " has taken over: use that site, and restore the link. If " + l.To + " is lost, and surely stopped: " + l.takeOver() + "."
 	case l.WitnessDown != "":
 		return "Restore the link or the witness. If both are gone, and " + l.To + " stays stopped: " + removeWitness + "."
 	case l.Witness == "":
@@ -112,6 +153,8 @@ func (l *LinkHealth) stoppedAdvice() string {
 // copyAdvice is for what ends when enough has been copied.
 func (l *LinkHealth) copyAdvice(whileItCarries string) string {
 	switch {
+	case l.OtherWentBack:
+		return "Nothing is copied until " + l.To + " is rebuilt."
 	case !l.Up:
 		return "Nothing is copied until the link is up."
 	case l.Paused:

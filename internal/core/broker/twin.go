@@ -66,6 +66,7 @@ type Twin struct {
 	Alone      bool
 	Ships      bool   // the last change was made here
 	Waited     uint64 // it may not go on alone before its twin has this number
+	Together   uint64 // number of the change since which it is not alone
 	HasCut     bool
 	Noted      cmq.Mark
 	NotedSince int64
@@ -84,7 +85,7 @@ func (b *Broker) Twin(id cmq.ShardID) (Twin, bool) {
 		return Twin{}, false
 	}
 	return Twin{
-		Family: t.id, Role: t.role, Mark: t.twin.mark, Mode: t.twin.mode, Alone: t.twin.alone, Waited: t.twin.waited,
+		Family: t.id, Role: t.role, Mark: t.twin.mark, Mode: t.twin.mode, Alone: t.twin.alone, Waited: t.twin.waited, Together: t.twin.together,
 		Ships:  t.serves() || t.role == Yielded || t.role == Standby && t.post.yielded,
 		HasCut: t.post.cut != nil, Noted: t.post.noted, NotedSince: t.post.notedSince,
 	}, true

@@ -107,7 +107,8 @@ func (l *Link) fitness() kind {
 // caller is a node of the other site that calls this one.
 type caller struct {
 	*session
-	gone chan struct{} // closed when its calls were cancelled
+	gone     chan struct{} // closed when its calls were cancelled
+	isolated bool          // see Pair
 
 	mu   sync.Mutex
 	open map[uint64]cmq.Pending // nil: it is being started
@@ -124,7 +125,7 @@ func (l *Link) callerOf(p *pairing, h hello, addr string) *caller {
 	case !h.first():
 		return c
 	}
-	c = &caller{open: map[uint64]cmq.Pending{}, gone: make(chan struct{})}
+	c = &caller{open: map[uint64]cmq.Pending{}, gone: make(chan struct{}), isolated: p.Isolated}
 	c.session = l.newSession(p, h.session, addr, c.hear)
 	l.callers[h.session] = c
 	l.wg.Go(c.cleanUp)
@@ -156,7 +157,9 @@ func (c *caller) cleanUp() {
 func (c *caller) hear(w way, m message) {
 	switch m.kind {
 	case kindBeat:
-		c.bundles[w].send(message{kind: c.l.fitness(), id: m.id})
+		if !c.isolated {
+			c.bundles[w].send(message{kind: c.l.fitness(), id: m.id})
+		}
 	case kindCall:
 		c.serve(w, m)
 	case kindCancel:
@@ -175,7 +178,7 @@ func (c *caller) serve(w way, m message) {
 	c.mu.Lock()
 	c.open[id] = nil
 	c.mu.Unlock()
-	p := c.l.handler(m.service, m.service != Joins)(m.body, func(answer []byte, err error) bool {
+	p := c.l.handler(m.service, m.service == Pairs || m.service != Joins && !c.isolated)(m.body, func(answer []byte, err error) bool {
 		defer c.l.serving.Done()
 		c.mu.Lock()
 		delete(c.open, id)

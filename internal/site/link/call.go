@@ -45,6 +45,25 @@ func (l *Link) start(c *call) cmq.Pending {
 	return c
 }
 
+// callFirst calls Pairs through a session that is not in use yet.
+func (l *Link) callFirst(ctx context.Context, s *session, payload []byte) ([]byte, error) {
+	answers := make(chan func() ([]byte, error), 1)
+	c := &call{l: l, message: message{kind: kindCall, service: Pairs, body: payload}, way: Pairs.way(), at: s}
+	c.done = func(answer []byte, err error) { answers <- func() ([]byte, error) { return answer, err } }
+	l.mu.Lock()
+	l.lastID++
+	c.id, l.calls[l.lastID] = l.lastID, c
+	s.bundles[c.way].send(c.message) // it fails only if the session has ended, and ctx with it
+	l.mu.Unlock()
+	select {
+	case outcome := <-answers:
+		return outcome()
+	case <-ctx.Done():
+		l.giveUp(func(other *call) bool { return other == c })
+		return nil, context.Cause(ctx)
+	}
+}
+
 // enter sends a call, or lets it wait while this node turns to another one.
 func (l *Link) enter(c *call) error {
 	l.mu.Lock()

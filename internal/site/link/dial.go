@@ -34,13 +34,19 @@ func (l *Link) keep(p *pairing) {
 			continue
 		}
 		found, err := l.search(p)
-		l.noteSearch(p, err)
 		switch {
-		case err == nil && (s == nil || !s.answers() || s.unfit.Load() && found.fit):
-			s, said = l.use(p, found, s), ""
-		case err == nil:
+		case err != nil:
+		case s == nil || !s.answers() || s.unfit.Load() && found.fit:
+			var next *session
+			if next, err = l.open(p, found); err == nil {
+				l.use(p, next, s)
+				s, said = next, ""
+			}
+		default:
 			found.conn.NetConn().Close()
-		case said == "" && p.ctx.Err() == nil && l.Down() > silence: // not while the other site has yet to learn of the pair
+		}
+		l.noteSearch(p, err)
+		if err != nil && said == "" && p.ctx.Err() == nil && l.Down() > silence { // not while the other site has yet to learn of the pair
 			said = err.Error()
 			l.cfg.Logger.Warn("the other site cannot be reached", "error", err)
 		}
@@ -154,16 +160,30 @@ func (l *Link) connect(ctx context.Context, keys *tls.Config, addr string, limit
 	return conn, nil
 }
 
-// use makes the session that was begun the one for new calls, instead of the old one.
-func (l *Link) use(p *pairing, g *greeting, old *session) (s *session) {
+// open starts a session on its first connection, and runs Config.Open.
+func (l *Link) open(p *pairing, g *greeting) (s *session, err error) {
 	s = l.newSession(p, g.number, g.addr, func(_ way, m message) { s.hear(m) })
 	s.bundles[wayAsync].limiter = l.limiter
 	s.unfit.Store(!g.fit)
+	l.wg.Go(func() { s.run(g.conn, hello{}) })
+	if l.cfg.Open == nil {
+		return s, nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, dialLimit)
+	defer cancel()
+	if err := l.cfg.Open(ctx, func(payload []byte) ([]byte, error) { return l.callFirst(ctx, s, payload) }); err != nil {
+		s.end(err)
+		return nil, fmt.Errorf("%s: %w", g.addr, err)
+	}
+	return s, nil
+}
+
+// use makes an open session the one for new calls, instead of the old one.
+func (l *Link) use(p *pairing, s, old *session) {
 	s.pulse.Store(l.now())
 	if old != nil {
 		l.leave(old)
 	}
-	l.wg.Go(func() { s.run(g.conn, hello{}) })
 	for w := range ways {
 		for i := range shapes[w].strands {
 			if h := (hello{s.number, w, uint8(i)}); !h.first() {
@@ -177,7 +197,6 @@ func (l *Link) use(p *pairing, g *greeting, old *session) (s *session) {
 		l.giveUp(func(c *call) bool { return c.at == s })
 		l.cfg.Logger.Debug("a session with the other site has ended", "addr", s.addr, "error", context.Cause(s.ctx))
 	})
-	return s
 }
 
 // takeOver gives a session the calls that wait, and all from now on.

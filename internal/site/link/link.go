@@ -36,7 +36,7 @@ const (
 	Switches                    // the steps of a switch
 	Lists                       // what differs after a forced switch
 	Status                      // how the other site sees things
-	Pairs                       // addresses and pauses
+	Pairs                       // addresses, pauses and histories
 	Joins                       // the only one for a cluster that is invited, see Knock
 	services                    // one more than the last
 )
@@ -70,7 +70,10 @@ type Config struct {
 	Dial     Dial         // nil: over the machine's network
 	Rate     int          // bytes a second of the asynchronous lane, compressed; 0: any number
 	// Fit reports whether this node can do anything for who calls it.
-	Fit    func() bool
+	Fit func() bool
+	// Open runs before a new session carries any other call. It may call the service Pairs through the session. If it fails, the session is not used,
+	// and the error becomes State.Failure. nil: every session is used.
+	Open   func(ctx context.Context, call func(payload []byte) ([]byte, error)) error
 	Logger *slog.Logger
 }
 
@@ -79,6 +82,7 @@ type Pair struct {
 	Secret      string
 	Self, Other uint64   // ids of the clusters; Other is 0 while one is invited
 	Addrs       []string // of the other site
+	Isolated    bool     // this site calls nobody and answers only Pairs, so the link is down at both ends, and the other site can learn why
 }
 
 // Link is one node's end. Its methods may be called concurrently.
@@ -142,7 +146,7 @@ func (l *Link) Handle(s Service, h Handler) { l.handlers[s].Store(&h) }
 func (l *Link) SetPair(p Pair) {
 	l.mu.Lock()
 	old := l.pairing
-	if old != nil && old.Secret == p.Secret && old.Self == p.Self && old.Other == p.Other {
+	if old != nil && old.Secret == p.Secret && old.Self == p.Self && old.Other == p.Other && old.Isolated == p.Isolated {
 		old.Addrs = p.Addrs
 		l.mu.Unlock()
 		return
@@ -163,7 +167,7 @@ func (l *Link) SetPair(p Pair) {
 func (l *Link) begin(pair Pair) *pairing {
 	p := &pairing{Pair: pair, keys: Keys(pair.Secret, pair.Self, pair.Other)}
 	p.ctx, p.end = context.WithCancel(context.Background())
-	if p.Other != 0 {
+	if p.Other != 0 && !p.Isolated {
 		l.wg.Go(func() { l.keep(p) })
 		l.wg.Go(func() { l.beat(p) })
 	}

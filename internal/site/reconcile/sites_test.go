@@ -118,6 +118,7 @@ func (r *rig) Up() bool                      { return !r.down }
 func (*rig) Alone() bool                     { return false }
 func (*rig) Fenced(cmq.ShardID) bool         { return false }
 func (*rig) ModeOf(cmq.ShardID) cmq.SiteMode { return cmq.SiteAsync }
+func (*rig) WentBack(cmq.ShardID)            { panic("no site goes back in time in these tests") }
 
 func (r *rig) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 	r.shipments = append(r.shipments, func() {

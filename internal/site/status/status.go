@@ -148,9 +148,12 @@ func (s *side) count(shards []meta.Family, other *side) (c adminapi.TwinCounts) 
 		for _, f := range s.families[shard.Shard] {
 			active, synchronous := f.Role == cmq.TwinActive, f.Mode != cmq.SiteAsync
 			note(&c.Active, active)
-			note(&c.Alone, active && synchronous && f.Alone)
-			note(&c.Stalled, active && (synchronous || f.Waits) && !f.Alone && (!s.Link.Up || s.Link.Paused))
-			note(&c.Seeding, f.Seeding || active && (!f.Known || other.has(f.Family, cmq.TwinBlank)))
+			cutOff := !s.Link.Up || s.Link.Paused
+			stalled := active && (f.Mode == cmq.SiteWait || f.Waits) && !f.Alone && !f.GoesOn && cutOff
+			note(&c.Stalled, stalled)
+			note(&c.Alone, active && synchronous && (f.Alone || cutOff && !stalled))
+			policyPending := f.Mode < shard.Policy.Mode // the row shows the stricter policy, and the set does not apply it yet
+			note(&c.Seeding, f.Seeding || active && (!f.Known || policyPending || other.has(f.Family, cmq.TwinBlank)))
 			note(&c.Switching, !active && f.Ships)
 			note(&c.Ceded, f.Role == cmq.TwinCeded && !f.Listed)
 			if synchronous {

@@ -58,6 +58,8 @@ func TestCombine(t *testing.T) {
 		"it waits":                    {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteWait}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
 		"it has yet to cease waiting": {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Waits: true}), gone, "[north] [stalled] 0/0 1+0 [north:link-down north:stalled]"},
 		"it goes on":                  {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteGoOn, Alone: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
+		"it will go on":               {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteGoOn}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
+		"after go-on":                 {reportOf("north", false, cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Mode: cmq.SiteWait, GoesOn: true}), gone, "[north] [alone] 0/0 1+0 [north:link-down north:alone]"},
 		"between the two":             {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinStandby, Ships: true}), reportOf("south", true, standby), "[] [ownerless] 0/0 0+0 [north:switching]"},
 		"after a forced switch":       {reportOf("north", true, cmq.TwinStatus{Role: cmq.TwinCeded}), reportOf("south", true, active), "[south] [ceded] 6/200 0+1 [north:ceded]"},
 	} {
@@ -81,6 +83,22 @@ func TestQueuesThatOnlyTheLeadingSiteKnowsAreShown(t *testing.T) {
 	queues := Combine(spread{}, here, there).Queues
 	require.Equal(t, []string{"seeding"}, queues[0].States())
 	require.Empty(t, queues[1].States(), "there is nothing to copy")
+}
+
+// synchronous is spread with a policy that waits.
+type synchronous struct{ spread }
+
+func (synchronous) Families() []meta.Family {
+	families := spread{}.Families()
+	families[0].Policy.Mode = cmq.SiteWait
+	return families
+}
+
+func TestPolicyThatTheSetDoesNotApplyYetIsNotShownAsOK(t *testing.T) {
+	active := cmq.TwinStatus{Role: cmq.TwinActive, Known: true, Alone: true}
+	all := Combine(synchronous{}, reportOf("north", true, active), reportOf("south", true, cmq.TwinStatus{Role: cmq.TwinStandby}))
+	require.Equal(t, []string{"seeding"}, all.Queues[0].States())
+	require.True(t, all.Degraded())
 }
 
 func TestAnOlderSwitchIsNotTheLast(t *testing.T) {

@@ -13,16 +13,17 @@ import (
 //
 // A node gives it every table with Know. A few times in each Term it
 //   - reads a fresh table for Synced, and asks the nodes of its site for a Voucher, as long as it Wonders;
-//   - puts an empty Question to the other site, for Answered;
-//   - puts Asking to the witness, for Witnessed;
+//   - puts an empty Question to the other site, for Answered, or calls Unreached;
+//   - puts Asking to the witness, for CheckWitnessed and then Witnessed;
 //   - has what is Unnoted written down with Note.
 type Fence struct {
-	sites    cmq.Sites
-	fresh    bool          // sites is no older than the start of the node
-	answered bool          // since then the node has learnt whether its site is old
-	told     bool          // and that its twins know what the other site does without them
-	against  *cmq.Switch   // the newest forced switch of the other site
-	until    time.Duration // the lease ends
+	sites     cmq.Sites
+	fresh     bool          // sites is no older than the start of the node
+	answered  bool          // since then the node has learnt whether its site is old
+	unreached bool          // since then it has tried to reach the other site, and failed
+	told      bool          // it has learnt that its twins know what the other site does without them
+	against   *cmq.Switch   // the newest forced switch of the other site
+	until     time.Duration // the lease ends
 }
 
 // Reason is why a node is fenced.
@@ -32,6 +33,7 @@ type Reason string
 const (
 	Open       Reason = ""
 	Starting   Reason = "it has not read the metadata since it started"
+	WentBack   Reason = "this site was restored, recovered or started from an older copy of its data"
 	Unanswered Reason = "it has not heard from the other site since it started"
 	NoLease    Reason = "it has a lease neither from the other site nor from the witness"
 	Overruled  Reason = "the other site has forced a switch, and this one has not stepped down yet"
@@ -68,6 +70,8 @@ func (f *Fence) whole(now func() time.Duration) Reason {
 		return Starting
 	case !f.sites.Linked():
 		return Open
+	case f.sites.WentBack():
+		return WentBack
 	case f.sites.Witness != "" && now() >= f.until:
 		return NoLease
 	case !f.answered && !mutant.On(mutant.AnswersBeforeAsking):
@@ -100,8 +104,18 @@ func (f *Fence) Know(s *cmq.Sites) {
 		f.sites, f.against = *s, later(f.against, s.Against)
 	}
 	// Alone in an old record may have ended long ago.
-	f.answered = f.answered || f.fresh && (f.sites.Alone || !f.sites.Linked())
+	f.answered = f.answered || f.fresh && (f.sites.Alone && f.unreached || !f.sites.Linked())
 }
+
+// Unreached notes that the other site cannot be reached. Only the other site knows exactly whether this site went back in time, so a node that has just
+// started relies on the witness or on an earlier go-on only after this call.
+func (f *Fence) Unreached() {
+	f.unreached = f.unreached || f.fresh
+	f.Know(&f.sites)
+}
+
+// Fresh reports whether the node has read the metadata since it started.
+func (f *Fence) Fresh() bool { return f.fresh }
 
 // Synced takes the record of a table that was read from set 0 since the node started.
 func (f *Fence) Synced(s *cmq.Sites) {
@@ -153,7 +167,7 @@ func (f *Fence) Asking(site cmq.SiteID) (witness.Question, bool) {
 
 // Witnessed takes an answer of the witness with the number. until is a term after the question was put.
 func (f *Fence) Witnessed(id uint64, a witness.Answer, until time.Duration) {
-	if a.Refusal == "" && f.sites.Witnessed() && f.sites.Witnessing.ID == id {
+	if a.Refusal == "" && f.sites.Witnessed() && f.sites.Witnessing.ID == id && (f.answered || f.unreached) && !staleFor(&f.sites, a) {
 		f.lease(a.Forced, until)
 	}
 }

@@ -32,17 +32,25 @@ func TestFence(t *testing.T) {
 		"the link is made while it runs":   {func(f *Fence) { f.Synced(&cmq.Sites{}); f.Know(plain) }, Open},
 		"it starts":                        {func(f *Fence) { f.Synced(plain) }, Unanswered},
 		"it was answered long ago":         {func(f *Fence) { f.Synced(plain); f.Answered(Answer{}, 0) }, Open},
-		"alone":                            {func(f *Fence) { f.Synced(alone) }, Open},
-		"alone in an old table":            {func(f *Fence) { f.Know(alone); f.Synced(record(2, func(*cmq.Sites) {})) }, Unanswered},
+		"alone":                            {func(f *Fence) { f.Synced(alone); f.Unreached() }, Open},
+		"alone, before a try at the link":  {func(f *Fence) { f.Unreached(); f.Synced(alone) }, Unanswered},
+		"a lease before a try at the link": {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{}, now+1) }, NoLease},
+		"a lease for a newer record":       {func(f *Fence) { f.Synced(inForce); f.Unreached(); f.Witnessed(7, witness.Answer{Count: 1}, now+1) }, NoLease},
+		"it went back in time":             {func(f *Fence) { f.Synced(record(1, (*cmq.Sites).SetWentBack)); f.Answered(Answer{}, now+1) }, WentBack},
+		"alone in an old table":            {func(f *Fence) { f.Know(alone); f.Synced(record(2, func(*cmq.Sites) {})); f.Unreached() }, Unanswered},
 		"a voucher":                        {func(f *Fence) { f.Vouched(Voucher{Sites: *plain}) }, Open},
 		"a voucher with news":              {func(f *Fence) { f.Vouched(Voucher{Sites: *plain, Against: forced}) }, Overruled},
 		"a voucher from before the link":   {func(f *Fence) { f.Know(plain); f.Vouched(Voucher{}) }, Unanswered},
 		"a voucher is no lease":            {func(f *Fence) { f.Know(plain); f.Vouched(Voucher{Sites: *inForce}); f.Know(plain) }, NoLease},
-		"a lease":                          {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{}, now+1) }, Open},
-		"one that has just ended":          {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{}, now) }, NoLease},
-		"one of an earlier witness":        {func(f *Fence) { f.Synced(inForce); f.Witnessed(6, witness.Answer{}, now+1) }, NoLease},
-		"one of a witness that is leaving": {func(f *Fence) { f.Synced(staged(cmq.WitnessLeaving)); f.Witnessed(7, witness.Answer{}, now+1) }, NoLease},
-		"a refusal":                        {func(f *Fence) { f.Synced(inForce); f.Witnessed(7, witness.Answer{Refusal: "no"}, now+1) }, NoLease},
+		"a lease":                          {func(f *Fence) { f.Synced(inForce); f.Unreached(); f.Witnessed(7, witness.Answer{}, now+1) }, Open},
+		"one that has just ended":          {func(f *Fence) { f.Synced(inForce); f.Unreached(); f.Witnessed(7, witness.Answer{}, now) }, NoLease},
+		"one of an earlier witness":        {func(f *Fence) { f.Synced(inForce); f.Unreached(); f.Witnessed(6, witness.Answer{}, now+1) }, NoLease},
+		"one of a witness that is leaving": {func(f *Fence) {
+			f.Synced(staged(cmq.WitnessLeaving))
+			f.Unreached()
+			f.Witnessed(7, witness.Answer{}, now+1)
+		}, NoLease},
+		"a refusal":                        {func(f *Fence) { f.Synced(inForce); f.Unreached(); f.Witnessed(7, witness.Answer{Refusal: "no"}, now+1) }, NoLease},
 		"a late answer takes nothing back": {func(f *Fence) { f.Synced(plain); f.Answered(Answer{Forced: forced}, 2); f.Answered(Answer{}, 1) }, Overruled},
 		"it is heeded": {func(f *Fence) {
 			f.Vouched(Voucher{Sites: *plain, Against: forced})

@@ -75,7 +75,7 @@ func Note(ctx context.Context, c Cluster, forced *cmq.Switch) error {
 }
 
 func asking(site cmq.SiteID, s *cmq.Sites) witness.Question {
-	return witness.Question{Site: site, Revision: s.Revision, Alone: s.Alone, Heeded: s.Heeded}
+	return witness.Question{Site: site, Revision: s.Revision, Alone: s.Alone, Heeded: s.Heeded, Count: s.History.Count}
 }
 
 // askWitness makes an error of a refusal.
@@ -87,5 +87,28 @@ func askWitness(ctx context.Context, c Cluster, s *cmq.Sites, q witness.Question
 	case a.Refusal != "":
 		return witness.Answer{}, refuse("the witness %s refuses: %s", s.Witness, a.Refusal)
 	}
-	return a, nil
+	return a, CheckWitnessed(ctx, c, s, a)
+}
+
+// seenBy is what the witness has seen of the site that asked.
+func seenBy(a witness.Answer) Position { return Position{Count: a.Count, Forced: a.Own} }
+
+// staleFor reports whether the witness has seen more of the site than the record has. Then the record is out of date, or the site went back in time.
+func staleFor(s *cmq.Sites, a witness.Answer) bool {
+	return !Position{Count: s.History.Count, Forced: s.Forced.ID()}.includes(seenBy(a))
+}
+
+// CheckWitnessed is CheckPosition for an answer of the witness. asked is the record from which the question was made.
+func CheckWitnessed(ctx context.Context, c Cluster, asked *cmq.Sites, a witness.Answer) error {
+	if !staleFor(asked, a) {
+		return nil
+	}
+	t, err := linked(ctx, c)
+	switch {
+	case err != nil:
+		return err
+	case t.Sites().Other.Cluster != asked.Other.Cluster:
+		return errRelinked
+	}
+	return CheckPosition(ctx, c, t, seenBy(a))
 }

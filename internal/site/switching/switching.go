@@ -57,6 +57,8 @@ type Cluster interface {
 type Table interface {
 	Site() cmq.SiteID
 	Sites() *cmq.Sites
+	Level() cmq.Level
+	Lead() meta.Lead
 	Sets() []*cmq.Set
 	Families() []meta.Family
 	Relocations() []*cmq.Relocation
@@ -111,13 +113,18 @@ func toAllSets(t Table, call cmq.Twin) (steps []Step) {
 
 func refuse(format string, args ...any) error { return cmq.ErrSite(fmt.Sprintf(format, args...)) }
 
-// linked is a fresh table of a cluster that has a link.
+// linked is a fresh table of a cluster that has a link, and has not gone back in time.
 func linked(ctx context.Context, c Cluster) (Table, error) {
 	t, err := c.Table(ctx)
-	if err == nil && !t.Sites().Linked() {
+	switch {
+	case err != nil:
+		return nil, err
+	case !t.Sites().Linked():
 		return nil, refuse("this cluster is not linked with another site; see: cmq site link")
+	case t.Sites().WentBack():
+		return nil, ErrWentBack
 	}
-	return t, err
+	return t, nil
 }
 
 // errSame leaves the record as it is.

@@ -15,7 +15,7 @@ func Busy(s *cmq.Sites) bool { return s.Switch.UnderWay() || unheeded(s) || unob
 // still be at it.
 func Tend(ctx context.Context, c Cluster) error {
 	t, err := c.Table(ctx)
-	if err != nil || !t.Sites().Linked() {
+	if err != nil || !t.Sites().Linked() || t.Sites().WentBack() {
 		return err
 	}
 	switch s := t.Sites().Switch; {

@@ -44,6 +44,7 @@ type site struct {
 	number  cmq.SiteID
 	other   *site
 	record  cmq.Sites
+	facts   meta.Mark
 	twins   map[cmq.ShardID]*cmq.TwinStatus
 	fence   Fence
 	stopped bool
@@ -141,10 +142,12 @@ func (s *site) renew() {
 	until := s.now + Term
 	if a, err := s.Ask(ctx, Question{}); err == nil {
 		s.fence.Answered(a, until)
+	} else {
+		s.fence.Unreached()
 	}
 	if q, inForce := s.fence.Asking(s.number); inForce {
 		id := s.fence.Sites().Witnessing.ID
-		if a, err := s.Witness(ctx, s.fence.Sites(), q); err == nil {
+		if a, err := s.Witness(ctx, s.fence.Sites(), q); err == nil && CheckWitnessed(ctx, s, s.fence.Sites(), a) == nil {
 			s.fence.Witnessed(id, a, until)
 		}
 	}
@@ -206,6 +209,8 @@ type snapshot struct {
 }
 
 func (s *site) Site() cmq.SiteID                   { return s.number }
+func (s *site) Level() cmq.Level                   { return cmq.NewestLevel }
+func (s *site) Lead() meta.Lead                    { return meta.Lead{Mark: s.facts} }
 func (s *site) Sets() []*cmq.Set                   { return []*cmq.Set{{ID: 0}, {ID: 1}, {ID: 2}} }
 func (t *snapshot) Sites() *cmq.Sites              { return &t.sites }
 func (t *snapshot) Relocations() []*cmq.Relocation { return t.moving }

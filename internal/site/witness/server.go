@@ -163,7 +163,9 @@ func (s *Server) answer(q Question) (Answer, error) {
 		if err := vfs.WriteFile(s.fs, filepath.Join(s.dir, stateFile), data); err != nil {
 			return Answer{}, fmt.Errorf("the state of the witness cannot be written: %w", err)
 		}
-		s.log.Info("a site has told something new", "site", q.Site, "forced", a.Own, "alone", q.Alone)
+	}
+	if was, is := s.state.Sites, next.Sites; changed && (was[q.Site].Forced != is[q.Site].Forced || was[q.Site].Alone != is[q.Site].Alone) {
+		s.log.Info("a site has forced a switch, or has begun or ceased to go on alone", "site", q.Site, "forced", a.Own, "alone", q.Alone)
 	}
 	s.state = next
 	return a, nil

@@ -18,6 +18,7 @@ type Question struct {
 	Revision uint64       `json:"revision"`
 	Alone    bool         `json:"alone,omitempty"`
 	Heeded   cmq.SwitchID `json:"heeded,omitempty"`
+	Count    uint64       `json:"count,omitempty"` // see cmq.SiteHistory
 
 	Force *cmq.Switch `json:"force,omitempty"` // to be told to the other site from now on
 }
@@ -26,7 +27,8 @@ type Question struct {
 type Answer struct {
 	Refusal string `json:"refusal,omitempty"` // it does not serve the pair
 
-	Own cmq.SwitchID `json:"own,omitempty"` // the newest forced switch of the site that asks: a Force was accepted if it is this one
+	Own   cmq.SwitchID `json:"own,omitempty"`   // the newest forced switch of the site that asks: a Force was accepted if it is this one
+	Count uint64       `json:"count,omitempty"` // the highest counter that the site has reported; a site with a lower one went back in time
 
 	// Of the other site:
 	Forced *cmq.Switch   `json:"forced,omitempty"`
@@ -44,6 +46,7 @@ type State struct {
 type Site struct {
 	Forced *cmq.Switch `json:"forced,omitempty"`
 	Alone  bool        `json:"alone,omitempty"`
+	Count  uint64      `json:"count,omitempty"`
 
 	revision uint64 // from which Alone is
 	asked    time.Duration
@@ -67,10 +70,13 @@ func (s *State) Answer(q Question, now time.Duration) (a Answer, changed bool) {
 		changed = changed || own.Alone != q.Alone
 		own.revision, own.Alone = q.Revision, q.Alone
 	}
+	if q.Count > own.Count {
+		own.Count, changed = q.Count, true
+	}
 	if q.Force.ID() > own.Forced.ID() && MayForce(q.Force, q.Heeded, other.Forced) {
 		own.Forced, changed = q.Force, true
 	}
-	return Answer{Own: own.Forced.ID(), Forced: other.Forced, Alone: other.Alone, Silent: now - other.asked}, changed
+	return Answer{Own: own.Forced.ID(), Count: own.Count, Forced: other.Forced, Alone: other.Alone, Silent: now - other.asked}, changed
 }
 
 // MayForce reports whether a site may force a switch although the other one has: if it has heeded that, or overrules it on an operator's word.

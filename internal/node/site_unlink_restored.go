@@ -3,29 +3,10 @@ package node
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
-
-// A linked cluster that was restored or recovered has gone back in time. It would give out again numbers that the other site has, and that one
-// may have taken over meanwhile. So it neither talks to it nor serves what has a twin, until an operator makes it a cluster of its own.
-
-// wentBack reports whether the cluster was restored or recovered since it was linked.
-func (n *Node) wentBack(sites *cmq.Sites) bool {
-	return sites.Self != 0 && sites.Self != uint64(n.identity.Load().ID)
-}
-
-func errWentBack() *cmq.Error {
-	return cmq.ErrSite("this cluster was restored or recovered since it was linked, so it serves no queue or topic and does not talk to the other site. " +
-		"If that one has the data, go on there; otherwise make this one a cluster of its own: cmq site unlink")
-}
-
-// awaitUnlink returns when there is no link any more, or it is time to say again that the operator has to decide.
-func (n *Node) awaitUnlink() {
-	n.awaitTable(n.ctx, time.Minute, func(t *meta.Table) bool { return !t.Sites().Linked() })
-}
 
 // goOnAlone makes all families active as they are here, and ends the link.
 func (n *Node) goOnAlone(ctx context.Context, dryRun bool) error {

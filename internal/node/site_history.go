@@ -1,0 +1,142 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/opencmq/cmq/internal/clock"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// A linked cluster that was restored, recovered or started from an older copy of its data has gone back in time. It would assign ids again that the
+// other site already has, and the other site may have taken over meanwhile. So it serves nothing and copies nothing until an operator ends the link.
+//
+// A restore or a recovery changes the id of the cluster. An older copy is found by comparing histories (package switching), or by a set whose twins
+// are ahead of it (package engine).
+
+// historyPause is the shortest time between two steps of the site's history counter.
+const historyPause = time.Second
+
+// wentBack reports whether the cluster has gone back in time since it was linked.
+func (n *Node) wentBack(sites *cmq.Sites) bool {
+	return sites.Self != 0 && sites.Self != uint64(n.identity.Load().ID)
+}
+
+// awaitUnlink records that the site went back in time, and returns when the link has ended or it is time to remind the operator.
+func (n *Node) awaitUnlink(sites *cmq.Sites) {
+	if switching.StopSite(n.ctx, switcher{n}, sites.Other) != nil {
+		n.pause(nil, factsPause)
+		return
+	}
+	n.log.Error(switching.ErrWentBack.Text)
+	n.awaitTable(n.ctx, time.Minute, func(t *meta.Table) bool { return !t.Sites().Linked() })
+}
+
+// WentBack implements engine.Link.
+func (s shipper) WentBack(family cmq.ShardID) {
+	n, other := s.n, s.sites().Other
+	if n.wentBack(s.sites()) || n.link.stopping.Swap(true) {
+		return
+	}
+	n.log.Error("the other site has changes of a queue or topic that this site has lost", "set", s.h.id, "shard", family)
+	n.wg.Go(func() {
+		defer n.link.stopping.Store(false)
+		_ = switching.StopSite(n.ctx, switcher{n}, other) // after a failure the set calls again
+	})
+}
+
+// errOwnMetadata says that the histories could not be compared for a reason at this site, so the other site may well be reachable.
+var errOwnMetadata = errors.New("this site cannot read or change its own metadata")
+
+// checkHistory returns nil if the sites may talk to each other.
+func (n *Node) checkHistory(ctx context.Context, other switching.History) error {
+	if n.wentBack(n.meta.Table().Sites()) {
+		return switching.ErrWentBack
+	}
+	err := switching.CheckHistory(ctx, switcher{n}, n.meta.Table(), other)
+	if err == nil || errors.Is(err, switching.ErrOtherWentBack) || errors.Is(err, switching.ErrWentBack) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errOwnMetadata, err)
+}
+
+// readMetadataOnce returns when the node has read the metadata since it started. Before that, it would report too little of the other site's history.
+func (n *Node) readMetadataOnce(ctx context.Context) error {
+	if n.fence.now.Load().Fresh() {
+		return nil
+	}
+	if err := n.syncFence(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errOwnMetadata, err)
+	}
+	return nil
+}
+
+// openSession compares the histories before a session of the link carries anything else. It changes no metadata when all is well, so it does not
+// wait for an election in set 0.
+func (n *Node) openSession(ctx context.Context, call func([]byte) ([]byte, error)) error {
+	if err := n.readMetadataOnce(ctx); err != nil {
+		return err
+	}
+	own := n.ownNews()
+	own.Opening = true
+	answer, err := call(cmq.Payload(own))
+	if err != nil {
+		return err
+	}
+	news, err := cmq.ReadPayload[siteNews](answer)
+	if err != nil {
+		return err
+	}
+	return n.checkHistory(ctx, news.History)
+}
+
+// noteChange says that this node has done something of which the other site knows, so that a copy of the data from before is out of date.
+func (l *siteLink) noteChange() {
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}
+
+// advanceHistory raises the site's history counter after the start of the node and after each noteChange.
+func (n *Node) advanceHistory() {
+	count := func() uint64 { return n.meta.Table().Sites().History.Count }
+	for n.link.noteChange(); ; {
+		select {
+		case <-n.ctx.Done():
+			return
+		case <-n.link.changed:
+		}
+		if !n.awaitLinked() {
+			return
+		}
+		ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
+		err := switching.AdvanceHistory(ctx, switcher{n}, n.meta.Table(), n.exchangeNews)
+		if cancel(); err != nil {
+			n.link.noteChange()
+			n.pause(nil, historyPause/10)
+			continue
+		}
+		for waiting := true; waiting && n.ctx.Err() == nil; { // as long as other nodes raise the counter, this node need not
+			before := count()
+			n.pause(nil, historyPause)
+			waiting = count() != before
+		}
+	}
+}
+
+// awaitLinked returns true when the cluster has a link over which it may talk, and false when the node stops.
+func (n *Node) awaitLinked() bool {
+	for n.ctx.Err() == nil {
+		changed, sites := n.board.Changed(), n.meta.Table().Sites()
+		if sites.Linked() && !n.wentBack(sites) {
+			return true
+		}
+		n.pause(changed, time.Hour)
+	}
+	return false
+}

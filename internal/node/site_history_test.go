@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// awaitRecorded waits until the other site has stored a history counter of this site above the given one.
+func awaitRecorded(t *testing.T, other *Node, above uint64) {
+	t.Helper()
+	awaitSites(t, func() bool { return other.meta.Table().Sites().History.Seen > above })
+}
+
+func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
+	for name, row := range map[string]struct {
+		witness bool // and the link is cut when the older copy starts
+		since   func(t *testing.T, north, south *Node)
+		queue   string // that south must have afterwards
+		bodies  int    // in it
+	}{
+		"messages": {queue: "pay", bodies: 1, since: func(t *testing.T, north, _ *Node) {
+			_, err := north.calls().Send(timeout(t), "1", "pay", [][]byte{[]byte("paid")}, 0)
+			require.NoError(t, err)
+		}},
+		"a new queue": {queue: "later", since: func(t *testing.T, north, _ *Node) {
+			_, err := north.router.CreateQueue(timeout(t), "1", "later", cmq.QueueSettings{})
+			require.NoError(t, err)
+		}},
+		"a planned switch, with a witness": {witness: true, queue: "pay", since: func(t *testing.T, north, south *Node) {
+			south.mustSwitch(t, adminapi.SwitchChange{To: "site-2"}, north)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				ctx, third := timeout(t), startWitness(t)
+				between := &cable{spared: third.Addr}
+				options := func(o *Options) { o.Link.Dial, o.LeaseTerm = between.dial, time.Second }
+				north := startSite(t, 1, options)
+				a, b := north.nodes[0], startSite(t, 2, options).nodes[0]
+				linkSites(t, a, b)
+				_, err := a.router.CreateQueue(ctx, "1", "pay", cmq.QueueSettings{SiteMode: new(cmq.SiteWait)})
+				require.NoError(t, err)
+				if row.witness {
+					_, err = a.changeWitness(ctx, third)
+					require.NoError(t, err)
+				}
+				healthy := func() bool { return !a.sitesStatus(ctx).Degraded() }
+				awaitSites(t, healthy)
+
+				north.stop(0)
+				older, count := filepath.Join(t.TempDir(), "older"), a.meta.Table().Sites().History.Count
+				require.NoError(t, os.CopyFS(older, os.DirFS(north.opts[0].DataDir)))
+				a = north.startAgain()
+				awaitSites(t, healthy)
+				row.since(t, a, b)
+				awaitRecorded(t, b, count)
+				north.stop(0)
+				between.set(row.witness)
+				north.opts[0].DataDir = older
+				a = north.startAgain()
+
+				soon, cancel := context.WithTimeout(ctx, 3*time.Second)
+				defer cancel()
+				_, err = a.calls().Send(soon, "1", "pay", [][]byte{[]byte("from the past")}, 0)
+				require.Error(t, err)
+				awaitSites(t, func() bool { return a.linkHealth().WentBack })
+				_, err = a.switchSite(ctx, &adminapi.SwitchChange{To: "site-1", Force: true, Stopped: true})
+				require.ErrorContains(t, err, switching.ErrWentBack.Text)
+				between.set(false)
+				awaitSites(t, func() bool { return b.linkHealth().OtherWentBack })
+				require.False(t, a.link.Up() || b.link.Up())
+
+				north.stop(0)
+				b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: !row.witness}, b)
+				b.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
+				_, err = b.calls().Send(ctx, "1", row.queue, [][]byte{[]byte("afterwards")}, 0)
+				require.NoError(t, err)
+				msgs, err := b.calls().Receive(ctx, "1", row.queue, 16, zero(), 0)
+				require.NoError(t, err)
+				require.Len(t, msgs, row.bodies+1)
+			})
+		})
+	}
+}

@@ -1,0 +1,100 @@
+package switching
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+func (s *site) table() Table { return &snapshot{site: s, sites: s.record} }
+
+func (s *site) takeHistory(ctx context.Context, other History) error {
+	if err := CheckHistory(ctx, s, s.table(), travel(other)); err != nil {
+		return err
+	}
+	return RecordHistory(ctx, s, s.table(), other)
+}
+
+func (s *site) exchange(ctx context.Context) (History, error) {
+	if !s.joined() {
+		return History{}, cmq.ErrSiteDown
+	}
+	if err := s.other.takeHistory(ctx, HistoryOf(s.table())); err != nil && !s.other.record.WentBack() {
+		return History{}, err
+	}
+	answer := HistoryOf(s.other.table())
+	return answer, s.takeHistory(ctx, answer)
+}
+
+func (s *site) advance() error { return AdvanceHistory(s.t.Context(), s, s.table(), s.exchange) }
+
+func (s *site) restore(older cmq.Sites) {
+	s.record = older
+	s.restart()
+}
+
+func TestOlderCopyNeverCatchesUp(t *testing.T) {
+	w := newWorld(t)
+	older := w.north.record
+	require.NoError(t, w.north.advance())
+	w.north.restore(older)
+	w.cut = true
+	for range 3 {
+		require.ErrorIs(t, w.north.advance(), cmq.ErrSiteDown)
+	}
+	w.cut = false
+	require.ErrorIs(t, w.south.advance(), ErrOtherWentBack)
+	require.ErrorIs(t, w.north.advance(), ErrWentBack)
+	w.settle()
+	require.Equal(t, "---", w.owners())
+	_, err := Order(t.Context(), w.north, w.north.force(true))
+	require.ErrorIs(t, err, ErrWentBack)
+
+	w.south.mustOrder(w.south.force(true))
+	w.settle()
+	require.Equal(t, "sss", w.owners())
+}
+
+func TestOutdatedTableOfANodeStopsNoSite(t *testing.T) {
+	w := newWorld(t)
+	outdated := w.north.table()
+	require.NoError(t, w.north.advance())
+	require.NoError(t, CheckHistory(t.Context(), w.north, outdated, HistoryOf(w.south.table())))
+	require.False(t, w.north.record.WentBack())
+}
+
+func TestLostChangeOfMetadataIsNoticed(t *testing.T) {
+	w := newWorld(t)
+	w.north.facts, w.south.facts = meta.Mark{Number: 5}, meta.Mark{Number: 4}
+	require.NoError(t, w.south.advance(), "a site that follows may be behind")
+	w.north.facts.Number = 3
+	require.ErrorIs(t, w.south.advance(), ErrOtherWentBack)
+}
+
+func TestWitnessStopsAnOlderCopyWhileTheLinkIsDown(t *testing.T) {
+	for name, since := range map[string]func(*world){
+		"the counter was raised": func(w *world) { require.NoError(w.t, w.north.advance()) },
+		"a switch was forced": func(w *world) {
+			w.cut = true
+			w.north.mustOrder(w.north.force(false))
+			w.settle()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWitnessedWorld(t)
+			older := w.north.record
+			since(w)
+			w.pass(time.Second)
+			w.cut = true
+			w.north.restore(older)
+			w.pass(3 * time.Second)
+			require.True(t, w.north.record.WentBack())
+			require.Equal(t, "---", w.owners())
+		})
+	}
+}
