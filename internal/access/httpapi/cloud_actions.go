@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"encoding/json"
 	"strconv"
 	"strings"
 
@@ -13,11 +12,11 @@ import (
 // cloudActions are the actions of API 3.0 by version: that of CMQ, and the part of TDMQ that took its place.
 var cloudActions = map[string]map[string]cloudAction{
 	"2019-03-04": {
-		"CreateQueue":                    {action: access.CreateQueue, translate: queueParams},
-		"ModifyQueueAttribute":           {action: access.SetQueueAttributes, translate: queueParams},
+		"CreateQueue":                    {action: access.CreateQueue, list: (*call).createCloudQueue},
+		"ModifyQueueAttribute":           {action: access.SetQueueAttributes, list: (*call).modifyCloudQueue},
 		"DeleteQueue":                    {action: access.DeleteQueue, translate: lowered("QueueName")},
 		"ClearQueue":                     {action: access.ClearQueue, translate: lowered("QueueName")},
-		"RewindQueue":                    {action: access.RewindQueue, translate: lowered("QueueName", "StartConsumeTime")},
+		"RewindQueue":                    {action: access.RewindQueue, list: (*call).rewindCloudQueue},
 		"UnbindDeadLetter":               {action: access.UnbindDeadLetterQueue, translate: lowered("QueueName")},
 		"DescribeQueueDetail":            {action: access.GetQueueAttributes, list: (*call).describeQueueDetail},
 		"DescribeDeadLetterSourceQueues": {action: access.ListDeadLetterSourceQueues, list: (*call).describeSources},
@@ -26,17 +25,17 @@ var cloudActions = map[string]map[string]cloudAction{
 		"DeleteTopic":                    {action: access.DeleteTopic, translate: lowered("TopicName")},
 		"DescribeTopicDetail":            {action: access.GetTopicAttributes, list: (*call).describeTopicDetail},
 		"CreateSubscribe":                {action: access.Subscribe, translate: subscriptionParams},
-		"ModifySubscriptionAttribute":    {action: access.SetSubscriptionAttributes, translate: subscriptionParams},
+		"ModifySubscriptionAttribute":    {action: access.SetSubscriptionAttributes, list: (*call).modifyCloudSubscription},
 		"DeleteSubscribe":                {action: access.Unsubscribe, translate: lowered("TopicName", "SubscriptionName")},
 		"ClearSubscriptionFilterTags":    {action: access.ClearSubscriptionFilterTags, translate: lowered("TopicName", "SubscriptionName")},
 		"DescribeSubscriptionDetail":     {action: access.ListSubscriptionByTopic, list: (*call).describeSubscriptions},
 	},
 	"2020-02-17": {
-		"CreateCmqQueue":                    {action: access.CreateQueue, translate: queueParams},
-		"ModifyCmqQueueAttribute":           {action: access.SetQueueAttributes, translate: queueParams},
+		"CreateCmqQueue":                    {action: access.CreateQueue, list: (*call).createCloudQueue},
+		"ModifyCmqQueueAttribute":           {action: access.SetQueueAttributes, list: (*call).modifyCloudQueue},
 		"DeleteCmqQueue":                    {action: access.DeleteQueue, translate: lowered("QueueName")},
 		"ClearCmqQueue":                     {action: access.ClearQueue, translate: lowered("QueueName")},
-		"RewindCmqQueue":                    {action: access.RewindQueue, translate: lowered("QueueName", "StartConsumeTime")},
+		"RewindCmqQueue":                    {action: access.RewindQueue, list: (*call).rewindCloudQueue},
 		"UnbindCmqDeadLetter":               {action: access.UnbindDeadLetterQueue, translate: renamed("SourceQueueName", "queueName")},
 		"DescribeCmqQueues":                 {action: access.ListQueue, list: (*call).describeCmqQueues},
 		"DescribeCmqQueueDetail":            {action: access.GetQueueAttributes, list: (*call).describeCmqQueue},
@@ -47,18 +46,34 @@ var cloudActions = map[string]map[string]cloudAction{
 		"DescribeCmqTopics":                 {action: access.ListTopic, list: (*call).describeCmqTopics},
 		"DescribeCmqTopicDetail":            {action: access.GetTopicAttributes, list: (*call).describeCmqTopic},
 		"CreateCmqSubscribe":                {action: access.Subscribe, translate: subscriptionParams},
-		"ModifyCmqSubscriptionAttribute":    {action: access.SetSubscriptionAttributes, translate: subscriptionParams},
+		"ModifyCmqSubscriptionAttribute":    {action: access.SetSubscriptionAttributes, list: (*call).modifyCloudSubscription},
 		"DeleteCmqSubscribe":                {action: access.Unsubscribe, translate: lowered("TopicName", "SubscriptionName")},
 		"ClearCmqSubscriptionFilterTags":    {action: access.ClearSubscriptionFilterTags, translate: lowered("TopicName", "SubscriptionName")},
 		"DescribeCmqSubscriptionDetail":     {action: access.ListSubscriptionByTopic, list: (*call).describeSubscriptions},
 		"SendCmqMsg":                        {action: access.SendMessage, translate: messageParams},
-		"PublishCmqMsg":                     {action: access.PublishMessage, translate: messageParams},
+		"PublishCmqMsg":                     {action: access.PublishMessage, list: (*call).publishCloudMessage},
 	},
 }
 
 // give adds a parameter of 2.0.
 func (c *call) give(name, value string) {
 	c.params = append(c.params, auth.Param{Name: []byte(name), Value: []byte(value)})
+}
+
+// giveList adds a list parameter of 2.0.
+func (c *call) giveList(name string, values []string) {
+	for i, value := range values {
+		c.give(name+"."+strconv.Itoa(i), value)
+	}
+}
+
+// translateAll replaces the parameters of the call by those of 2.0, and refuses any that translate does not take.
+func (c *call) translateAll(given cloudParams, translate func(*call, cloudParams) error) error {
+	c.params = c.params[:0]
+	if err := translate(c, given); err != nil {
+		return err
+	}
+	return given.rest()
 }
 
 // lowered translates parameters whose names differ only in the case of their first letter.
@@ -82,56 +97,35 @@ func renamed(from, to string) func(*call, cloudParams) error {
 	}
 }
 
-// queueParams translates the attributes of a queue. Programs send 0 and empty texts for what they do not want.
-func queueParams(c *call, given cloudParams) error {
-	_ = lowered("QueueName", "MaxMsgHeapNum", "PollingWaitSeconds", "VisibilityTimeout", "MaxMsgSize", "MsgRetentionSeconds", "RewindSeconds", "Trace", "SitePolicy", "SiteDown")(c, given)
-	transaction, chosen := given.take("Transaction")
-	if chosen {
-		c.give("transaction", transaction)
-	}
-	for _, name := range []string{"FirstQueryInterval", "MaxQueryCount"} {
-		if value, is := given.take(name); is && value != "0" && transaction != "0" {
-			c.give(strings.ToLower(name[:1])+name[1:], value)
-		}
-	}
-	queue, _ := given.take("DeadLetterQueueName")
-	policy := map[string]any{"deadLetterQueue": queue}
-	for _, name := range []string{"Policy", "MaxReceiveCount", "MaxTimeToLive"} {
-		if value, is := given.take(name); is {
-			if _, err := strconv.ParseUint(value, 10, 63); err != nil {
-				return cmq.ErrParameterType(name)
-			}
-			policy[strings.ToLower(name[:1])+name[1:]] = json.Number(value)
-		}
-	}
-	if queue == "" {
-		return nil
-	}
-	text, err := json.Marshal(policy)
-	c.give("deadLetterPolicy", string(text))
-	return err
-}
-
 func topicParams(c *call, given cloudParams) error {
+	given.normalizeBooleans("Trace")
 	return lowered("TopicName", "MaxMsgSize", "MsgRetentionSeconds", "FilterType", "Trace", "SitePolicy", "SiteDown")(c, given)
 }
 
-func subscriptionParams(c *call, given cloudParams) error {
-	for _, name := range []string{"FilterTag", "FilterTags"} { // to create, and to change
-		for i, tag := range given.all(name) {
-			c.give("filterTag."+strconv.Itoa(i), tag)
+// normalizeBooleans replaces true and false, in any case, by 1 and 0. The Python SDK writes True and False in forms and queries.
+func (p cloudParams) normalizeBooleans(names ...string) {
+	for _, name := range names {
+		switch strings.ToLower(p[name]) {
+		case "true":
+			p[name] = "1"
+		case "false":
+			p[name] = "0"
 		}
 	}
-	for i, key := range given.all("BindingKey") {
-		c.give("bindingKey."+strconv.Itoa(i), key)
-	}
-	return lowered("TopicName", "SubscriptionName", "Protocol", "Endpoint", "NotifyStrategy", "NotifyContentFormat")(c, given)
 }
 
-func messageParams(c *call, given cloudParams) error {
-	_ = renamed("MsgContent", "msgBody")(c, given)
-	for i, tag := range given.all("MsgTag") {
-		c.give("msgTag."+strconv.Itoa(i), tag)
+// number takes an integer that is not negative. It returns nil if the parameter is missing.
+func (p cloudParams) number(name string) (*int64, error) {
+	text, given := p.take(name)
+	if !given {
+		return nil, nil
 	}
-	return lowered("QueueName", "TopicName", "DelaySeconds")(c, given)
+	value, ok := parseDecimal([]byte(text))
+	switch {
+	case !ok:
+		return nil, cmq.ErrParameterType(name)
+	case value < 0:
+		return nil, cmq.ErrParameterRange(name)
+	}
+	return &value, nil
 }

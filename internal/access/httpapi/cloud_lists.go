@@ -3,11 +3,10 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"errors"
-	"slices"
 	"strconv"
 	"time"
 
+	"github.com/opencmq/cmq/internal/access"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -35,18 +34,26 @@ type cloudQueue struct {
 	CreateUin           int64
 	DeadLetterSource    []namedQueue
 	DeadLetterPolicy    *cloudPolicy
-	TransactionPolicy   *struct{ FirstQueryInterval, MaxQueryCount int64 }
+	TransactionPolicy   *cloudTransactionPolicy
 	Tags                []struct{}
 	Status              int `json:",omitempty"` // 1: it works
+	MaxUnackedMsgNum    int `json:",omitempty"` // TDMQ only
 	siteWords
 }
 
+// cloudPolicy is a dead-letter policy. The limit that the policy does not use is not stored, and is omitted: the Terraform provider would
+// report a 0 as a difference from the value that it sent.
 type cloudPolicy struct {
 	DeadLetterQueueName string
 	DeadLetterQueue     string
 	Policy              int
-	MaxTimeToLive       int64
-	MaxReceiveCount     int64
+	MaxTimeToLive       int64 `json:",omitempty"`
+	MaxReceiveCount     int64 `json:",omitempty"`
+}
+
+type cloudTransactionPolicy struct {
+	FirstQueryInterval int64 `json:",omitempty"`
+	MaxQueryCount      int   `json:",omitempty"`
 }
 
 type namedQueue struct {
@@ -68,64 +75,20 @@ type cloudTopic struct {
 	CreateUin           int64
 	Tags                []struct{}
 	Trace               bool
-	Status              int `json:",omitempty"`
+	Status              int  `json:",omitempty"`
+	SubscriptionCount   *int `json:",omitempty"` // TDMQ only
 	siteWords
 }
 
-// cloudSubscription is a subscription in answers of API 3.0.
-type cloudSubscription struct {
-	SubscriptionName    string
-	SubscriptionID      string `json:"SubscriptionId"`
-	TopicOwner          int64
-	MsgCount            int64
-	CreateTime          int64
-	LastModifyTime      int64
-	BindingKey          []string
-	Endpoint            string
-	FilterTags          []string
-	Protocol            string
-	NotifyStrategy      string
-	NotifyContentFormat string
-}
-
-// cloudPage reads which part of a list is wanted, and a filter of that name.
-func (c *call) cloudPage(given cloudParams, filter string) (offset, limit int, search string, err error) {
-	number := func(name string, missing int64, in cmq.Range) int {
-		text, is := given.take(name)
-		if !is || err != nil {
-			return int(missing)
-		}
-		n, wrong := strconv.ParseInt(text, 10, 32)
-		if wrong != nil || !in.Holds(n) {
-			err = cmq.ErrParameterRange(name)
-		}
-		return int(n)
-	}
-	offset = number("Offset", 0, cmq.Range{Min: 0, Max: 1 << 30})
-	limit = number("Limit", c.door.config.Limits.DefaultListLimit, c.door.config.Limits.ListLimit)
-	if name, is := given.take("Filters.0.Name"); is {
-		if name != filter {
-			return 0, 0, "", &cloudError{"InvalidParameterValue", "the only filter is " + filter}
-		}
-		search, _ = given.take("Filters.0.Values.0")
-	}
-	return offset, limit, search, err
-}
+// isTDMQ reports whether the request has the version of TDMQ, and not that of CMQ.
+func (c *call) isTDMQ() bool { return c.cloud.version != "2019-03-04" }
 
 // when gives a time in seconds for CMQ, and in milliseconds for TDMQ.
 func (c *call) when(t time.Time) int64 {
-	if c.cloud.version == "2019-03-04" {
-		return max(0, t.Unix())
+	if c.isTDMQ() {
+		return max(0, t.UnixMilli())
 	}
-	return max(0, t.UnixMilli())
-}
-
-// status is a field that only TDMQ has.
-func (c *call) status() int {
-	if c.cloud.version == "2019-03-04" {
-		return 0
-	}
-	return 1
+	return max(0, t.Unix())
 }
 
 func number(owner string) int64 {
@@ -148,19 +111,38 @@ func (c *call) cloudQueue(ctx context.Context, name string) (*cloudQueue, error)
 	}
 	a := &q.Attributes
 	out := &cloudQueue{
-		QueueID: q.ID.String(), QueueName: q.Name, MaxMsgHeapNum: a.MaxMsgHeapNum, PollingWaitSeconds: whole(a.PollingWait), MsgRetentionSeconds: whole(a.MsgRetention),
-		VisibilityTimeout: whole(a.VisibilityTimeout), MaxMsgSize: a.MaxMsgSize, RewindSeconds: whole(a.Rewind), CreateTime: c.when(q.Created), LastModifyTime: c.when(q.Modified),
+		QueueID: q.ID.String(), QueueName: q.Name, MaxMsgHeapNum: a.MaxMsgHeapNum, PollingWaitSeconds: whole(a.PollingWait),
+		MsgRetentionSeconds: whole(a.MsgRetention), VisibilityTimeout: whole(a.VisibilityTimeout), MaxMsgSize: a.MaxMsgSize, RewindSeconds: whole(a.Rewind),
+		CreateTime: c.when(q.Created), LastModifyTime: c.when(q.Modified),
 		ActiveMsgNum: s.Active, InactiveMsgNum: s.Inactive, DelayMsgNum: s.Delayed, RewindMsgNum: s.Rewindable, MinMsgTime: max(0, s.MinMsgTime.Unix()),
-		MaxDelaySeconds: c.door.config.Limits.DelaySeconds.Max, Transaction: a.Transaction.On, Trace: a.Trace, CreateUin: number(cmp.Or(q.Creator, q.Owner)), DeadLetterSource: named(sources), Tags: []struct{}{}, Status: c.status(),
-		siteWords: siteWordsOf(a.Site),
+		MaxDelaySeconds: c.door.config.Limits.DelaySeconds.Max, Transaction: a.Transaction.On, Trace: a.Trace,
+		CreateUin: number(cmp.Or(q.Creator, q.Owner)), DeadLetterSource: named(sources), Tags: []struct{}{},
+		TransactionPolicy: c.cloudTransactionPolicy(a.Transaction), siteWords: siteWordsOf(a.Site),
 	}
 	if d := &a.DeadLetter; d.Queue != 0 {
 		out.DeadLetterPolicy = &cloudPolicy{q.DeadLetterName, q.DeadLetterName, d.Policy, whole(d.MaxTimeToLive), int64(d.MaxReceiveCount)}
 	}
-	if t := &a.Transaction; t.On {
-		out.TransactionPolicy = &struct{ FirstQueryInterval, MaxQueryCount int64 }{whole(t.FirstQueryInterval), int64(t.MaxQueryCount)}
+	if c.isTDMQ() {
+		out.Status, out.MaxUnackedMsgNum = 1, cmp.Or(a.MaxInFlight, cmq.DefaultMaxInFlight)*len(q.Shards)
 	}
 	return out, nil
+}
+
+// cloudTransactionPolicy is nil for a queue that is not transactional and has the default settings. TDMQ omits each setting that has its
+// default, because the Terraform provider requests a default with 0 and would report any other value as a difference.
+func (c *call) cloudTransactionPolicy(t cmq.TransactionPolicy) *cloudTransactionPolicy {
+	defaults := cmq.DefaultQueueAttributes().Transaction
+	if t == defaults {
+		return nil
+	}
+	out := &cloudTransactionPolicy{whole(t.FirstQueryInterval), t.MaxQueryCount}
+	if c.isTDMQ() && t.FirstQueryInterval == defaults.FirstQueryInterval {
+		out.FirstQueryInterval = 0
+	}
+	if c.isTDMQ() && t.MaxQueryCount == defaults.MaxQueryCount {
+		out.MaxQueryCount = 0
+	}
+	return out
 }
 
 func whole(d time.Duration) int64 { return int64(d / time.Second) }
@@ -173,64 +155,33 @@ func named(queues []*cmq.Queue) []namedQueue {
 	return list
 }
 
-// cloudQueues gives a part of the list of queues, or those with exactly these names.
-func (c *call) cloudQueues(ctx context.Context, search string, exact []string, offset, limit int) (total int, list []*cloudQueue, err error) {
-	total, list = len(exact), []*cloudQueue{}
-	if exact == nil {
-		all, err := c.all()
-		if err != nil {
-			return 0, nil, err
-		}
-		var queues []*cmq.Queue
-		if total, queues, err = c.backend().ListQueues(ctx, all, search, offset, limit); err != nil {
-			return 0, nil, err
-		}
+// cloudQueues answers with the selected queues in the field of the given name.
+func (c *call) cloudQueues(ctx context.Context, s *selection, field string) (any, error) {
+	list := func(account access.Target) (names []string, err error) {
+		_, queues, err := c.backend().ListQueues(ctx, account, "", 0, wholeList)
 		for _, q := range queues {
-			exact = append(exact, q.Name)
+			names = append(names, q.Name)
 		}
+		return names, err
 	}
-	for _, name := range exact {
-		switch q, err := c.cloudQueue(ctx, name); {
-		case errors.Is(err, cmq.ErrQueueNotExist):
-			total--
-		case err != nil:
-			return 0, nil, err
-		default:
-			list = append(list, q)
-		}
-	}
-	return total, list, nil
+	total, page, err := describeSelected(c, s, list, func(name string) (*cloudQueue, error) { return c.cloudQueue(ctx, name) })
+	return map[string]any{"TotalCount": total, field: page}, err
 }
 
 func (c *call) describeQueueDetail(ctx context.Context, given cloudParams) (any, error) {
-	offset, limit, search, err := c.cloudPage(given, "QueueName")
+	s, err := c.takeDetailSelection(given, "QueueName")
 	if err != nil {
 		return nil, err
 	}
-	var exact []string
-	if name, _ := given.take("QueueName"); name != "" {
-		exact = []string{name}
-	}
-	total, list, err := c.cloudQueues(ctx, search, exact, offset, limit)
-	return struct {
-		TotalCount int
-		QueueSet   []*cloudQueue
-	}{total, list}, err
+	return c.cloudQueues(ctx, s, "QueueSet")
 }
 
 func (c *call) describeCmqQueues(ctx context.Context, given cloudParams) (any, error) {
-	offset, limit, search, err := c.cloudPage(given, "QueueName")
+	s, err := c.takeNameListSelection(given, "QueueName")
 	if err != nil {
 		return nil, err
 	}
-	if name, _ := given.take("QueueName"); name != "" {
-		search = name
-	}
-	total, list, err := c.cloudQueues(ctx, search, given.all("QueueNameList"), offset, limit)
-	return struct {
-		TotalCount int
-		QueueList  []*cloudQueue
-	}{total, list}, err
+	return c.cloudQueues(ctx, s, "QueueList")
 }
 
 func (c *call) describeCmqQueue(ctx context.Context, given cloudParams) (any, error) {
@@ -239,7 +190,15 @@ func (c *call) describeCmqQueue(ctx context.Context, given cloudParams) (any, er
 		return nil, cmq.ErrParameterMissing("QueueName")
 	}
 	q, err := c.cloudQueue(ctx, name)
-	return struct{ QueueDescribe *cloudQueue }{q}, err
+	if err != nil {
+		return nil, err
+	}
+	// The Terraform provider reads a queue with this action and takes its first source for its dead-letter queue. Every plan would then try to
+	// change each dead-letter queue. The lists of queues do name the sources.
+	if len(q.DeadLetterSource) > 0 {
+		q.DeadLetterSource = nil
+	}
+	return struct{ QueueDescribe *cloudQueue }{q}, nil
 }
 
 func (c *call) describeSources(ctx context.Context, given cloudParams) (any, error) {
@@ -247,22 +206,17 @@ func (c *call) describeSources(ctx context.Context, given cloudParams) (any, err
 	if !is {
 		return nil, cmq.ErrParameterMissing("DeadLetterQueueName")
 	}
-	offset, limit, search, err := c.cloudPage(given, "SourceQueueName")
+	s, err := c.takeSelection(given, "SourceQueueName")
 	if err != nil {
 		return nil, err
-	}
-	if source, _ := given.take("SourceQueueName"); source != "" {
-		search = source
 	}
 	queue, err := c.on(name, "")
 	if err != nil {
 		return nil, err
 	}
-	total, queues, err := c.backend().DeadLetterSources(ctx, queue, search, offset, limit)
-	return struct {
-		TotalCount int
-		QueueSet   []namedQueue
-	}{total, named(queues)}, err
+	_, sources, err := c.backend().DeadLetterSources(ctx, queue, "", 0, wholeList)
+	sources = matching(s, sources, func(q *cmq.Queue) string { return q.Name })
+	return map[string]any{"TotalCount": len(sources), "QueueSet": named(pageOf(s, sources))}, err
 }
 
 func (c *call) cloudTopic(ctx context.Context, name string) (*cloudTopic, error) {
@@ -274,71 +228,48 @@ func (c *call) cloudTopic(ctx context.Context, name string) (*cloudTopic, error)
 	if err != nil {
 		return nil, err
 	}
-	return &cloudTopic{
-		TopicID: t.ID.String(), TopicName: t.Name, MsgRetentionSeconds: whole(t.MsgRetention), MaxMsgSize: t.MaxMsgSize, FilterType: int(t.Filter), CreateTime: c.when(t.Created),
-		LastModifyTime: c.when(t.Modified), MsgCount: messages, CreateUin: number(cmp.Or(t.Creator, t.Owner)), Tags: []struct{}{}, Trace: t.Trace, Status: c.status(),
-		siteWords: siteWordsOf(t.Site),
-	}, nil
+	out := &cloudTopic{
+		TopicID: t.ID.String(), TopicName: t.Name, MsgRetentionSeconds: whole(t.MsgRetention), MaxMsgSize: t.MaxMsgSize, FilterType: int(t.Filter),
+		CreateTime: c.when(t.Created), LastModifyTime: c.when(t.Modified), MsgCount: messages, CreateUin: number(cmp.Or(t.Creator, t.Owner)),
+		Tags: []struct{}{}, Trace: t.Trace, siteWords: siteWordsOf(t.Site),
+	}
+	if !c.isTDMQ() {
+		return out, nil
+	}
+	subscriptions, _, err := c.backend().ListSubscriptions(ctx, topic, "", 0, 0)
+	out.Status, out.SubscriptionCount = 1, &subscriptions
+	return out, err
+}
+
+func (c *call) topicNames(ctx context.Context, account access.Target) (names []string, err error) {
+	_, topics, err := c.backend().ListTopics(ctx, account, "", 0, wholeList)
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	return names, err
 }
 
 // cloudTopics is cloudQueues for topics.
-func (c *call) cloudTopics(ctx context.Context, search string, exact []string, offset, limit int) (total int, list []*cloudTopic, err error) {
-	total, list = len(exact), []*cloudTopic{}
-	if exact == nil {
-		all, err := c.all()
-		if err != nil {
-			return 0, nil, err
-		}
-		var topics []*cmq.Topic
-		if total, topics, err = c.backend().ListTopics(ctx, all, search, offset, limit); err != nil {
-			return 0, nil, err
-		}
-		for _, t := range topics {
-			exact = append(exact, t.Name)
-		}
-	}
-	for _, name := range exact {
-		switch t, err := c.cloudTopic(ctx, name); {
-		case errors.Is(err, cmq.ErrTopicNotExist):
-			total--
-		case err != nil:
-			return 0, nil, err
-		default:
-			list = append(list, t)
-		}
-	}
-	return total, list, nil
+func (c *call) cloudTopics(ctx context.Context, s *selection, field string) (any, error) {
+	list := func(account access.Target) ([]string, error) { return c.topicNames(ctx, account) }
+	total, page, err := describeSelected(c, s, list, func(name string) (*cloudTopic, error) { return c.cloudTopic(ctx, name) })
+	return map[string]any{"TotalCount": total, field: page}, err
 }
 
 func (c *call) describeTopicDetail(ctx context.Context, given cloudParams) (any, error) {
-	offset, limit, search, err := c.cloudPage(given, "TopicName")
+	s, err := c.takeDetailSelection(given, "TopicName")
 	if err != nil {
 		return nil, err
 	}
-	var exact []string
-	if name, _ := given.take("TopicName"); name != "" {
-		exact = []string{name}
-	}
-	total, list, err := c.cloudTopics(ctx, search, exact, offset, limit)
-	return struct {
-		TotalCount int
-		TopicSet   []*cloudTopic
-	}{total, list}, err
+	return c.cloudTopics(ctx, s, "TopicSet")
 }
 
 func (c *call) describeCmqTopics(ctx context.Context, given cloudParams) (any, error) {
-	offset, limit, search, err := c.cloudPage(given, "TopicName")
+	s, err := c.takeNameListSelection(given, "TopicName")
 	if err != nil {
 		return nil, err
 	}
-	if name, _ := given.take("TopicName"); name != "" {
-		search = name
-	}
-	total, list, err := c.cloudTopics(ctx, search, given.all("TopicNameList"), offset, limit)
-	return struct {
-		TotalCount int
-		TopicList  []*cloudTopic
-	}{total, list}, err
+	return c.cloudTopics(ctx, s, "TopicList")
 }
 
 func (c *call) describeCmqTopic(ctx context.Context, given cloudParams) (any, error) {
@@ -348,56 +279,4 @@ func (c *call) describeCmqTopic(ctx context.Context, given cloudParams) (any, er
 	}
 	t, err := c.cloudTopic(ctx, name)
 	return struct{ TopicDescribe *cloudTopic }{t}, err
-}
-
-// describeSubscriptions puts the subscription with exactly the given name first: programs take the first.
-func (c *call) describeSubscriptions(ctx context.Context, given cloudParams) (any, error) {
-	topic, is := given.take("TopicName")
-	if !is {
-		return nil, cmq.ErrParameterMissing("TopicName")
-	}
-	offset, limit, search, err := c.cloudPage(given, "SubscriptionName")
-	if err != nil {
-		return nil, err
-	}
-	if name, _ := given.take("SubscriptionName"); name != "" {
-		search = name
-	}
-	all, err := c.on(topic, "")
-	if err != nil {
-		return nil, err
-	}
-	total, subscriptions, err := c.backend().ListSubscriptions(ctx, all, search, offset, limit)
-	if err != nil {
-		return nil, err
-	}
-	list := []*cloudSubscription{}
-	for _, s := range subscriptions {
-		one, err := c.on(topic, s.Name)
-		if err != nil {
-			return nil, err
-		}
-		s, messages, err := c.backend().SubscriptionAttributes(ctx, one)
-		if errors.Is(err, cmq.ErrSubscriptionNotExist) {
-			total--
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		shown := &cloudSubscription{
-			SubscriptionName: s.Name, SubscriptionID: s.ID.String(), TopicOwner: number(s.Owner), MsgCount: messages, CreateTime: c.when(s.Created), LastModifyTime: c.when(s.Modified),
-			BindingKey: append([]string{}, s.Keys...), Endpoint: s.Endpoint, FilterTags: append([]string{}, s.Tags...), Protocol: string(s.Protocol),
-			NotifyStrategy: string(s.Strategy), NotifyContentFormat: string(s.Format),
-		}
-		if cmq.FoldName(s.Name) == cmq.FoldName(search) {
-			list = slices.Insert(list, 0, shown)
-		} else {
-			list = append(list, shown)
-		}
-	}
-	return struct {
-		TotalCount      int
-		SubscriptionSet []*cloudSubscription
-	}{total, list}, nil
 }

@@ -33,6 +33,9 @@ async function main(first) {
   assert.equal(QueueDescribe.DeadLetterPolicy.DeadLetterQueue, DeadLetterQueueName);
   assert.equal((await current.DescribeCmqQueues({ QueueName: "CLOUD-" })).TotalCount, 2);
   assert.equal((await old.DescribeQueueDetail({ QueueName })).QueueSet.length, 1);
+  await current.ModifyCmqQueueAttribute({ QueueName, MaxReceiveCount: 9 });
+  const page = await current.DescribeCmqQueues({ QueueNameList: [DeadLetterQueueName, QueueName], Offset: 1, Limit: 1, Filters: [] });
+  assert.deepEqual([page.TotalCount, ...page.QueueList.map((queue) => queue.DeadLetterPolicy.MaxReceiveCount)], [2, 9]);
   await refused(current.RewindCmqQueue({ QueueName, StartConsumeTime: 1 }), "InvalidParameterValue");
   await current.UnbindCmqDeadLetter({ SourceQueueName: QueueName });
 
@@ -42,6 +45,9 @@ async function main(first) {
   assert.equal((await current.PublishCmqMsg({ TopicName, MsgContent: "x", MsgTag: ["a"] })).Result, true);
   await current.ModifyCmqSubscriptionAttribute({ TopicName, SubscriptionName, FilterTags: ["b"] });
   assert.deepEqual((await current.DescribeCmqSubscriptionDetail({ TopicName })).SubscriptionSet[0].FilterTags, ["b"]);
+  await current.ModifyCmqSubscriptionAttribute({ TopicName, SubscriptionName, FilterTags: [] });
+  const [toQueue] = (await current.DescribeCmqSubscriptionDetail({ QueryType: "queue", QueueName: DeadLetterQueueName })).SubscriptionSet;
+  assert.deepEqual([toQueue.TopicName, toQueue.FilterTags], [TopicName, []]);
   await current.ClearCmqSubscriptionFilterTags({ TopicName, SubscriptionName });
   assert.equal((await current.DescribeCmqTopicDetail({ TopicName })).TopicDescribe.MaxMsgSize, 2048);
   assert.equal((await current.DescribeCmqTopics({ TopicName })).TopicList.length, 1);
