@@ -49,7 +49,7 @@ func TestOlderCopyNeverCatchesUp(t *testing.T) {
 	}
 	w.cut = false
 	require.ErrorIs(t, w.south.advance(), ErrOtherWentBack)
-	require.ErrorIs(t, w.north.advance(), ErrWentBack)
+	require.True(t, w.north.record.WentBack())
 	w.settle()
 	require.Equal(t, "---", w.owners())
 	_, err := Order(t.Context(), w.north, w.north.force(true))
