@@ -231,6 +231,8 @@ func TestBenchAgainstAService(t *testing.T) {
 			require.LessOrEqual(t, r.Sent, int64(2000))
 		case "receive":
 			require.EqualValues(t, 100, r.Received)
+			require.Positive(t, r.ReceiveLatency.Count)
+			require.Positive(t, r.DeleteLatency.Count)
 		}
 	}
 }
