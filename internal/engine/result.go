@@ -51,6 +51,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.completeQueries(c, r.Queries)
 	case *cmq.Receive:
 		m.untake(c)
+		m.recheckRewindWindow(s)
 		m.completeReceive(s, c, r)
 	case *cmq.Delete:
 		deleted := 0
@@ -81,7 +82,10 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.completeTrail(c, c.trailing)
 	case *cmq.Twin:
 		m.answerTwin(c, call, r.Err)
+	case *cmq.SetShard:
+		m.completeSetShard(c, r)
 	case *cmq.Job:
+		m.recheckRewindWindow(s)
 		m.answerJob(c, r.Err)
 	case *command.SetClock:
 		m.turning = false
