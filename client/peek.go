@@ -38,7 +38,7 @@ type PeekOptions struct {
 	Since       time.Time // sent then or later, to the second; zero: whenever
 	Until       time.Time // sent before, to the second; zero: whenever
 	ID          string    // the one with this id, whatever its state
-	Word        string    // it has this somewhere in its body, ASCII letters in any case
+	Word        string    // it has this somewhere in its body, in any case and with any JSON escapes
 	JSONPath    string    // its body is JSON that has a value there, such as order.items[0].sku
 	JSONValue   *string   // the value is this text, or this number, true, false or null as it is written there; nil: whatever
 	Header      string    // it has a header of this name, in any case

@@ -3,7 +3,6 @@ package cmq
 import (
 	"errors"
 	"fmt"
-	"slices"
 )
 
 // Peek looks at messages as they stand. Nothing changes (a linearizable read). Reply: Messages, Payload: a Peeked.
@@ -17,12 +16,16 @@ type Peek struct {
 	Since int64    `json:"since,omitempty"` // sent then or later
 	Until int64    `json:"until,omitempty"` // sent before; 0: whenever
 	ID    MsgID    `json:"id,omitempty"`    // it is this one; what State says does not count then
-	Word  []byte   `json:"word,omitempty"`  // it has this somewhere in its body, ASCII letters in any case
+	Word  []byte   `json:"word,omitempty"`  // it has this somewhere in its body, in any case and with any JSON escapes
 	JSON  JSONPath `json:"json,omitempty"`  // its body is JSON that has a value there,
 	Value *string  `json:"value,omitempty"` // which is this text, number, true, false or null; nil: whatever
 
 	Header      string  `json:"header,omitempty"`      // it has this header,
 	HeaderValue *string `json:"headerValue,omitempty"` // which is this text; nil: whatever
+
+	// Remaining asks, with StateAll, only for messages whose state Remains. They come without bodies and headers, and there may be more than
+	// Max. A leader of release 0.2.0 ignores it.
+	Remaining bool `json:"remaining,omitempty"`
 }
 
 // Searches reports whether bodies have to be read to know which messages are shown.
@@ -32,6 +35,7 @@ func (p *Peek) Searches() bool { return len(p.Word)+len(p.JSON)+len(p.Header) > 
 func (p *Peek) InTime(sent int64) bool { return sent >= p.Since && (p.Until == 0 || sent < p.Until) }
 
 // Finder makes what reports whether a message is asked for; its state does not count. The error says that the question makes no sense.
+// The function is not for use by several goroutines at a time.
 func (p *Peek) Finder() (func(*Message) bool, error) {
 	has := func([]byte) bool { return true }
 	if p.JSON != "" {
@@ -42,9 +46,9 @@ func (p *Peek) Finder() (func(*Message) bool, error) {
 	} else if p.Value != nil {
 		return nil, errJSONPath
 	}
-	word := lower(p.Word)
+	word := newWordSearch(p.Word)
 	return func(m *Message) bool {
-		return (p.ID == 0 || p.ID == m.ID) && p.InTime(m.Enqueued.UnixMilli()) && p.hasHeader(m) && contains(m.Body, word) && has(m.Body)
+		return (p.ID == 0 || p.ID == m.ID) && p.InTime(m.Enqueued.UnixMilli()) && p.hasHeader(m) && word.in(m.Body) && has(m.Body)
 	}, nil
 }
 
@@ -55,43 +59,6 @@ func (p *Peek) hasHeader(m *Message) bool {
 	}
 	value, there := HeaderOf(HeaderMap(m.Headers), p.Header)
 	return there && (p.HeaderValue == nil || *p.HeaderValue == value)
-}
-
-// lower is the text with small ASCII letters.
-func lower(text []byte) []byte {
-	small := slices.Clone(text)
-	for i, c := range small {
-		if 'A' <= c && c <= 'Z' {
-			small[i] |= 0x20
-		}
-	}
-	return small
-}
-
-// contains reports whether a word, which is in lower, is somewhere in the text.
-func contains(text, word []byte) bool {
-	if len(word) == 0 {
-		return true
-	}
-	small, large := word[0], word[0]
-	if 'a' <= small && small <= 'z' {
-		large &^= 0x20
-	}
-	for i := 0; i+len(word) <= len(text); i++ {
-		if c := text[i]; (c == small || c == large) && same(text[i:i+len(word)], word) {
-			return true
-		}
-	}
-	return false
-}
-
-func same(text, word []byte) bool {
-	for i, c := range text {
-		if c != word[i] && (c|0x20 != word[i] || c < 'A' || c > 'Z') {
-			return false
-		}
-	}
-	return true
 }
 
 // State is what can be done with a message now.
@@ -117,6 +84,9 @@ func (s State) Known() bool {
 	}
 	return false
 }
+
+// Remains reports whether a message in this state is still to be consumed from its queue.
+func (s State) Remains() bool { return s == StateReady || s == StateLocked || s == StateDelayed }
 
 // Peeked says how to go on, and how the messages stand.
 type Peeked struct {

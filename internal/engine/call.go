@@ -65,7 +65,10 @@ func (r *Result) Whole() bool { return len(r.trouble) == 0 }
 
 // searches reports whether very many messages may have to be read to know what is in the reply.
 func (r *Result) searches() bool {
-	return r.trace != nil || r.recalls != nil || r.looks != nil && r.looks.ask.Searches() && (r.looks.ask.ID == 0 || r.looks.adopts)
+	if l := r.looks; l != nil {
+		return l.ask.Searches() && (l.ask.ID == 0 || l.adopts) || l.ask.Remaining || l.timesInBodies()
+	}
+	return r.trace != nil || r.recalls != nil
 }
 
 // readers is how many may read such results at a time.

@@ -25,12 +25,33 @@ type look struct {
 	then   cmq.Peeked
 }
 
+// maxRemaining is how many messages one answer lists for cmq.Peek.Remaining.
+const maxRemaining = 1024
+
+// timesInBodies reports whether a time filter has to read messages. The index has the time at which a message arrived in this shard. A
+// message that a job has moved here shows an earlier time, which is stored with its body.
+func (l *look) timesInBodies() bool { return l.adopts && (l.ask.Since != 0 || l.ask.Until != 0) }
+
+// maxClockSkew is how far, in milliseconds, the time that a moved message shows may be after its arrival. Another set has stamped it.
+const maxClockSkew = 60_000
+
+// arrivals is a filter that the arrival time of every message passes which is asked for.
+func (l *look) arrivals() cmq.Peek {
+	if l.adopts {
+		return cmq.Peek{Since: max(l.ask.Since-maxClockSkew, 0)}
+	}
+	return cmq.Peek{Since: l.ask.Since, Until: l.ask.Until}
+}
+
 // peek answers somebody who only looks at messages. No more are listed than one reply surely has room for.
 func (m *Machine) peek(c *Call, ask cmq.Peek) {
 	if ask.State = cmp.Or(ask.State, cmq.StateReady); ask.ID != 0 {
 		ask.State = cmq.StateAll
 	}
 	l := &look{ask: ask, most: min(max(ask.Max, 0), surelyFits)}
+	if ask.Remaining {
+		l.most = maxRemaining
+	}
 	var err error
 	l.wants, err = l.ask.Finder()
 	if err != nil || !ask.State.Known() {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/broker"
@@ -29,6 +30,9 @@ func (m *Machine) readLooks(r *Result) {
 	}
 	w := way{back: l.ask.Back}
 	w.runs, w.next = l.view.Messages(searchRuns)
+	if l.ask.Remaining {
+		w.runs = slices.DeleteFunc(w.runs, func(run broker.Seen) bool { return !run.State.Remains() })
+	}
 	for bytes := 0; len(w.runs) > 0 && len(r.at) < l.most && l.then.Searched < searchMessages && bytes < searchBytes; {
 		if l.then.Searched > 0 && m.cfg.Breathe != nil {
 			m.cfg.Breathe()
@@ -124,9 +128,9 @@ func (w *way) pass(n int) {
 	}
 }
 
-// skipByTime passes over what of the first run was sent too early or too late, if that may be much. What it leaves is looked at one by one.
+// skipByTime passes over what of the first run arrived too early or too late, if that may be much. What it leaves is looked at one by one.
 func (m *Machine) skipByTime(r *Result, w *way) {
-	ask, run := &r.looks.ask, &w.runs[0]
+	ask, run := r.looks.arrivals(), &w.runs[0]
 	if run.N <= atOnce || run.Lane == broker.PreparedLane {
 		return
 	}
@@ -151,10 +155,10 @@ func (m *Machine) skipByTime(r *Result, w *way) {
 
 // readSome reads some of the next messages, and adds those that are asked for to the reply. It tells how many bytes it read.
 func (m *Machine) readSome(r *Result, w *way) (bytes int) {
-	l, run := r.looks, w.runs[0]
+	l, run, arrivals := r.looks, w.runs[0], r.looks.arrivals()
 	n := int(min(run.N, atOnce))
 	if !l.ask.Searches() {
-		n = min(n, l.most-len(r.at))
+		n = min(n, max(l.most-len(r.at), l.then.Searched-len(r.at))) // more at a time as the time filter rejects more
 	}
 	some := &Result{shard: r.shard, shown: r.shown, at: make([]command.LaneSeq, n), Reply: cmq.Reply{Messages: make([]cmq.Message, n)}}
 	f := newFound(n)
@@ -168,7 +172,7 @@ func (m *Machine) readSome(r *Result, w *way) (bytes int) {
 		if m.resolve(some, i, &f); len(f.refs) == found {
 			continue
 		}
-		if p := f.places[found]; !l.ask.InTime(r.shown.At(p.sent)) {
+		if p := f.places[found]; !arrivals.InTime(r.shown.At(p.sent)) {
 			f.refs, f.places = f.refs[:found], f.places[:found]
 			some.at[i].Seq = leftOut
 		} else if bytes += int(p.bytes); bytes >= atOnceBytes {
@@ -209,6 +213,9 @@ func (l *look) take(r, some *Result, run *broker.Seen, n int) int {
 		}
 		if run.Until != 0 {
 			msg.NextVisible = at(r.shown.At(run.Until))
+		}
+		if l.ask.Remaining {
+			msg.Body, msg.Headers = nil, nil
 		}
 		place := some.at[i]
 		r.at, r.Reply.Messages = append(r.at, place), append(r.Reply.Messages, *msg)

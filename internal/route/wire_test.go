@@ -24,6 +24,9 @@ type values struct {
 // newer are fields that version 6 does not have.
 var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site", "Joined"}
 
+// addedJSON are members that JSON requests got after release 0.2.0. They use up no numbers, so that the examples of other requests stay the same.
+var addedJSON = []string{"Peek.Remaining", "Job.WithStandby", "Order.Shards", "Order.Subscriptions"}
+
 func (next *values) fill(v reflect.Value) {
 	next.n++
 	switch v.Kind() {
@@ -37,7 +40,10 @@ func (next *values) fill(v reflect.Value) {
 			return
 		}
 		for i := range v.NumField() {
-			if !next.old || !slices.Contains(newer, v.Type().Field(i).Name) {
+			switch name := v.Type().Field(i).Name; {
+			case slices.Contains(addedJSON, v.Type().Name()+"."+name):
+				new(*next).fill(v.Field(i))
+			case !next.old || !slices.Contains(newer, name):
 				next.fill(v.Field(i))
 			}
 		}

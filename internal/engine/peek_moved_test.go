@@ -1,0 +1,30 @@
+package engine
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// TestTimeFiltersUseTheSendTimeOfMovedMessages: with few messages, and with so many that the index of arrival times is used.
+func TestTimeFiltersUseTheSendTimeOfMovedMessages(t *testing.T) {
+	for _, others := range []int{1, 2 * atOnce} {
+		r := newRig(t)
+		r.open(nil)
+		require.Nil(t, r.do(cmq.Request{Call: &cmq.Raise{Level: cmq.NewestLevel}}).Err)
+		r.pass(time.Hour)
+		r.send(slices.Repeat([]string{"sent"}, others)...)
+		ahead := r.now + 500 // the clock of another set
+		require.Nil(t, r.do(cmq.Request{Call: &cmq.Transfer{
+			From: cmq.QueueID(9).Shard(0), IDs: []cmq.MsgID{1, 2, 3}, Bodies: [][]byte{[]byte("moved"), []byte("dead and moved"), []byte("ahead")},
+			Sources: []cmq.Source{{Enqueued: at(start)}, {Queue: 9, Enqueued: at(start), Since: at(start + 1000)}, {Enqueued: at(ahead)}},
+		}}).Err)
+		require.Equal(t, []string{"ready moved", "ready dead and moved"}, r.seen(cmq.Peek{Until: start + 2000}))
+		require.Equal(t, []string{"ready dead and moved"}, r.seen(cmq.Peek{Since: start + 1000, Until: start + 2000, Back: true}))
+		require.Equal(t, []string{"ready ahead"}, r.seen(cmq.Peek{Since: ahead}))
+	}
+}
