@@ -45,7 +45,16 @@ type Job struct {
 	Moved    int64 // messages that are in their new queue, or deleted
 	Leaving  int64 // messages that are on their way
 	Returned int64 // dead letters that came to Queue since the job was begun
+
+	// Messages that match the job's filters and were in Queue when it started, but that it has left there. They are counted when State is JobDone.
+	NotDead    int64 // a redrive has no destination for them, because they are not dead letters
+	SourceGone int64 // dead letters of a deleted queue or of a subscription
+	Locked     int64 // a consumer had received them when the job reached them
+	Delayed    int64 // they were not due when the job started
 }
+
+// Skipped is the number of messages that a job which is done has left in its queue, for any reason.
+func (j *Job) Skipped() int64 { return j.NotDead + j.SourceGone + j.Locked + j.Delayed }
 
 // Over reports whether the job is at an end.
 func (j *Job) Over() bool { return j.State != JobRunning && j.State != JobPaused }
@@ -143,6 +152,11 @@ type wireJob struct {
 	Moved    int64  `json:"doneMsgNum"`
 	Leaving  int64  `json:"leavingMsgNum"`
 	Returned int64  `json:"returnedMsgNum"`
+
+	NotDead    int64 `json:"notDeadMsgNum"`
+	SourceGone int64 `json:"sourceGoneMsgNum"`
+	Locked     int64 `json:"lockedMsgNum"`
+	Delayed    int64 `json:"delayedMsgNum"`
 }
 
 func (w *wireJob) job() Job { return Job(*w) }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -25,8 +26,9 @@ type moving struct {
 	begin            func(context.Context, *client.Queue, []string, client.JobOptions) (*client.Job, error)
 }
 
-const aboutJobs = "\n\nIt is about what can be received now: what somebody has received stays, and so does what comes later. The servers do it, and go on with it\n" +
-	"whoever of them fails; each message leaves once. The command shows how far it is; Ctrl-C ends only that, see: cmq job.\n" +
+const aboutJobs = "\n\nThe job takes the messages that can be received now. Locked and delayed messages are skipped, and so are new ones. The servers\n" +
+	"run the job and continue it after any failure; each message leaves once. The command shows the progress; Ctrl-C ends only the command,\n" +
+	"see: cmq job. If the job leaves messages behind, the command says how many and why, and its exit code is 1.\n" +
 	"--dry-run counts the messages, shows some, and changes nothing. TIME is as for: cmq queue rewind."
 
 func (a *app) queueRedrive() *cobra.Command {
@@ -68,7 +70,7 @@ func (a *app) moves(m *moving, cmd *cobra.Command) *cobra.Command {
 	m.filters(f)
 	f.StringVar(&m.ID, "id", "", "only the message with this id")
 	f.StringVar(&m.Source, "from", "", "only dead letters that died in this `QUEUE`")
-	f.IntVar(&m.Rate, "rate", 0, "messages a second at most; 0: as fast as it goes")
+	f.IntVar(&m.Rate, "rate", 0, "messages a second at most, for the whole queue; 0: as fast as it goes")
 	f.BoolVar(&m.dry, "dry-run", false, "only count the messages and show some")
 	f.BoolVar(&m.detach, "detach", false, "do not wait until it is done")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -89,6 +91,9 @@ func (a *app) moves(m *moving, cmd *cobra.Command) *cobra.Command {
 
 func (m *moving) run(ctx context.Context, a *app, c *client.Client, args []string) error {
 	q := c.Queue(args[0])
+	if err := m.checkDeadLetterQueue(ctx, q); err != nil {
+		return err
+	}
 	asks := m.verb == "deleted" && !m.yes
 	if m.dry || asks {
 		if err := m.count(ctx, a, c, q); err != nil || m.dry {
@@ -111,6 +116,24 @@ func (m *moving) run(ctx context.Context, a *app, c *client.Client, args []strin
 		return err
 	}
 	return m.follow(ctx, a, c, job)
+}
+
+// checkDeadLetterQueue refuses a redrive of a queue in which messages die, and names that queue's dead-letter queue. A queue that begins with
+// dead letters is accepted: a job has moved them there. If the caller may not read the queue, the job reports what it skipped.
+func (m *moving) checkDeadLetterQueue(ctx context.Context, q *client.Queue) error {
+	if !m.home || m.Source != "" && cmq.FoldName(m.Source) != cmq.FoldName(q.Name()) {
+		return nil
+	}
+	at, err := q.Attributes(ctx)
+	if err != nil || at.DeadLetter == nil || at.DeadLetter.Queue == "" {
+		return nil
+	}
+	head, err := q.Peek(ctx, client.PeekOptions{MaxBody: 1})
+	if err == nil && slices.ContainsFunc(head.Messages, func(msg client.PeekedMessage) bool { return msg.Origin != nil }) {
+		return nil
+	}
+	return advised{fmt.Errorf("%s is not a dead-letter queue; its dead letters go to %s", q.Name(), at.DeadLetter.Queue), "",
+		fmt.Sprintf("nothing was done; put them back with: cmq queue redrive %s --from %s", at.DeadLetter.Queue, q.Name())}
 }
 
 // find refuses another queue that is not there by its name: the service does not say which one it misses.
@@ -178,7 +201,7 @@ func (m *moving) count(ctx context.Context, a *app, c *client.Client, q *client.
 	}
 	fmt.Fprintf(a.stderr, "messages that would be %s: %d\n", m.verb, n)
 	if stay > 0 {
-		fmt.Fprintf(a.stderr, "messages that would stay, because they did not die in a queue that is there: %d\n", stay)
+		fmt.Fprintf(a.stderr, "messages that would be skipped, because they are not dead letters of an existing queue: %d\n", stay)
 	}
 	return nil
 }
@@ -233,15 +256,57 @@ func (m *moving) follow(ctx context.Context, a *app, c *client.Client, job *clie
 	if err := a.showJob(job); err != nil {
 		return err
 	}
-	if job.State == client.JobFailed {
-		return advised{fmt.Errorf("the job has ended, because the queue %s was deleted", job.Target), "",
-			"what had not arrived there is still in " + job.Queue + "; begin again with another queue"}
+	return jobOutcome(ctx, c, job)
+}
+
+// jobOutcome is the error for a job that has ended and left messages behind, or nil.
+func jobOutcome(ctx context.Context, c *client.Client, job *client.Job) error {
+	var why, do string
+	switch job.State {
+	case client.JobDone:
+		return skippedError(job)
+	case client.JobFailed:
+		why = fmt.Sprintf("the job has ended, because the queue %s was deleted", job.Target)
+		do = "what had not arrived there is still in " + job.Queue + "; begin again with another queue"
+	case client.JobStopped:
+		why = fmt.Sprintf("the job has stopped, because %d messages that were moved came back dead", job.Returned)
+		do = "see why they died with: cmq queue peek " + job.Queue + "; when their consumers can work on them, begin again, with --rate to go slowly"
+	default:
+		why, do = "the job was "+job.State, "run the command again for the remaining messages"
 	}
-	if job.State == client.JobStopped {
-		return advised{fmt.Errorf("the job has stopped, because %d messages that were moved came back dead", job.Returned), "",
-			"see why they died with: cmq queue peek " + job.Queue + "; when their consumers can work on them, begin again, with --rate to go slowly"}
+	if at, err := c.Queue(job.Queue).Attributes(ctx); err == nil { // the reason stands without the number
+		why += fmt.Sprintf("; messages still in %s: %d", job.Queue, at.ActiveMsgNum+at.InactiveMsgNum+at.DelayMsgNum)
 	}
-	return nil
+	return advised{errors.New(why), "", do}
+}
+
+// skippedError says how many messages a job has skipped, why, and what to do. It is nil if the job has skipped none.
+func skippedError(job *client.Job) error {
+	if job.Skipped() == 0 {
+		return nil
+	}
+	move := "see them with: cmq queue peek " + job.Queue + "; choose their destination with: cmq queue move-messages " + job.Queue + " TARGET"
+	if job.Type != client.JobRedrive {
+		move = "--from cannot select the dead letters of a deleted queue; see them with: cmq queue peek " + job.Queue
+	}
+	const again = "run the command again when the locks and delays have ended"
+	var reasons, advice []string
+	for _, r := range []struct {
+		n       int64
+		why, do string
+	}{
+		{job.SourceGone, "from a deleted queue or a subscription", move}, {job.NotDead, "not dead-lettered", move},
+		{job.Locked, "locked by a consumer", again}, {job.Delayed, "delayed", again},
+	} {
+		if r.n > 0 {
+			reasons, advice = append(reasons, fmt.Sprint(r.n, " ", r.why)), append(advice, r.do)
+		}
+	}
+	left := fmt.Sprintf("%d messages", job.Skipped())
+	if job.Skipped() == 1 {
+		left = "1 message"
+	}
+	return advised{fmt.Errorf("the job left %s in %s: %s", left, job.Queue, strings.Join(reasons, ", ")), "", strings.Join(slices.Compact(advice), "; ")}
 }
 
 // jobOf is the newest job of a queue.
@@ -251,7 +316,7 @@ func jobOf(ctx context.Context, c *client.Client, queue string) (*client.Job, er
 		return nil, err
 	}
 	for i := range list {
-		if list[i].Queue == queue {
+		if cmq.FoldName(list[i].Queue) == cmq.FoldName(queue) {
 			return &list[i], nil
 		}
 	}
@@ -267,13 +332,21 @@ func (a *app) jobCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.showJobs(jobs)
+			if err := a.showJobs(jobs); err != nil {
+				return err
+			}
+			for i := range jobs {
+				if skipped := skippedError(&jobs[i]); skipped != nil && a.output != "json" {
+					fmt.Fprintln(a.stderr, skipped)
+				}
+			}
+			return nil
 		})
 	}
 	cmd.AddCommand(list,
 		a.steer("cancel", "end the job of a queue; what it has moved or deleted stays so", (*client.Queue).CancelJob),
-		a.steer("pause", "let the job of a queue rest", (*client.Queue).PauseJob),
-		a.steer("resume", "let a job go on that rests", (*client.Queue).ResumeJob))
+		a.steer("pause", "pause the job of a queue", (*client.Queue).PauseJob),
+		a.steer("resume", "resume the paused job of a queue", (*client.Queue).ResumeJob))
 	a.targetFlags(cmd.Commands()...)
 	return parent(cmd)
 }
@@ -308,6 +381,11 @@ type jobView struct {
 	Moved    int64  `json:"done"`
 	Leaving  int64  `json:"leaving"`
 	Returned int64  `json:"returned"`
+
+	NotDead    int64 `json:"notDead,omitempty"`
+	SourceGone int64 `json:"sourceGone,omitempty"`
+	Locked     int64 `json:"locked,omitempty"`
+	Delayed    int64 `json:"delayed,omitempty"`
 }
 
 func (a *app) showJobs(jobs []client.Job) error {
@@ -321,7 +399,7 @@ func (a *app) showJob(job *client.Job) error {
 
 func viewOfJob(j client.Job) jobView { return jobView(j) }
 
-var jobHeader = []string{"queue", "job", "state", "searched", "done", "leaving", "came back"}
+var jobHeader = []string{"queue", "job", "state", "searched", "done", "leaving", "came back", "skipped"}
 
 func jobRow(j client.Job) []string {
 	what := j.Type
@@ -329,5 +407,5 @@ func jobRow(j client.Job) []string {
 		what += " to " + j.Target
 	}
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
-	return []string{j.Queue, what, j.State, number(j.Searched), number(j.Moved), number(j.Leaving), number(j.Returned)}
+	return []string{j.Queue, what, j.State, number(j.Searched), number(j.Moved), number(j.Leaving), number(j.Returned), number(j.Skipped())}
 }

@@ -117,7 +117,7 @@ func TestDryRunCountsWhatLeaves(t *testing.T) {
 		require.Contains(t, errs, fmt.Sprintf(": %d\n", len(want)), args)
 	}
 	_, _, errs := call(t, url, "", "queue", "redrive", "dead", "--dry-run")
-	require.Contains(t, errs, "would stay, because they did not die in a queue that is there: 2")
+	require.Contains(t, errs, "would be skipped, because they are not dead letters of an existing queue: 2")
 }
 
 // TestJobsEndThemselves: who waits reads why, and what to do.
@@ -128,5 +128,57 @@ func TestJobsEndThemselves(t *testing.T) {
 		code, _, errs := call(t, url, "", "queue", "move-messages", "dead", "shelf")
 		require.Equal(t, exitFailure, code)
 		require.Contains(t, errs, want)
+	}
+}
+
+// TestJobThatLeavesMessagesFails: the command says how many messages stay and why.
+func TestJobThatLeavesMessagesFails(t *testing.T) {
+	for _, row := range []struct {
+		job  object
+		want []string
+	}{
+		{object{"state": "done", "sourceGoneMsgNum": 3},
+			[]string{"the job left 3 messages in dead", "3 from a deleted queue or a subscription", "cmq queue move-messages dead"}},
+		{object{"state": "done", "notDeadMsgNum": 1, "lockedMsgNum": 2, "delayedMsgNum": 4},
+			[]string{"left 7 messages", "1 not dead-lettered", "2 locked", "4 delayed"}},
+		{object{"state": "cancelled"}, []string{"the job was cancelled", "messages still in dead: 5"}},
+		{object{"state": "stopped", "returnedMsgNum": 20}, []string{"20 messages that were moved came back dead", "messages still in dead: 5"}},
+	} {
+		f, url := newFakeService(t)
+		row.job["jobId"], row.job["queueName"], row.job["jobType"] = "7", "dead", "redrive"
+		f.lists = map[string]object{
+			"StartJob": {"jobInfo": object{"jobId": "7", "queueName": "Dead", "state": "running"}}, "ListJob": {"jobList": []any{row.job}},
+			"GetQueueAttributes": {"activeMsgNum": 4, "inactiveMsgNum": 1},
+		}
+		code, _, errs := call(t, url, "", "queue", "redrive", "Dead")
+		require.Equal(t, exitFailure, code)
+		for _, text := range row.want {
+			require.Contains(t, errs, text)
+		}
+	}
+}
+
+func TestRedriveOfASourceQueueNamesItsDeadLetterQueue(t *testing.T) {
+	f, url := newFakeService(t)
+	f.lists = map[string]object{
+		"GetQueueAttributes": {"deadLetterPolicy": `{"deadLetterQueue": "failed", "policy": 0, "maxReceiveCount": 1}`},
+		"PeekMessage":        {"msgInfoList": []any{object{"msgId": "11", "state": "ready"}}},
+		"StartJob":           {"jobInfo": object{"jobId": "7", "queueName": "orders", "jobType": "redrive", "state": "done"}},
+	}
+	for _, args := range []string{"orders", "orders --dry-run", "orders --detach", "orders --from Orders"} {
+		code, _, errs := call(t, url, "", strings.Fields("queue redrive "+args)...)
+		require.Equal(t, exitFailure, code, args)
+		require.Contains(t, errs, "cmq queue redrive failed --from orders")
+	}
+	f.lists["PeekMessage"] = object{"msgInfoList": []any{object{"msgId": "11", "state": "ready", "originalQueueId": "queue-3"}}}
+	code, _, errs := call(t, url, "", "queue", "redrive", "orders")
+	require.Equal(t, exitOK, code, "a job has moved dead letters there: %s", errs)
+}
+
+func TestJobCommandsAreSuggested(t *testing.T) {
+	_, url := newFakeService(t)
+	for _, word := range []string{"redrive", "move-messages", "delete-messages", "rewind"} {
+		_, _, errs := call(t, url, "", word, "failed")
+		require.Contains(t, errs, "did you mean: cmq queue "+word+" failed")
 	}
 }

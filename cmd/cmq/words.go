@@ -29,6 +29,7 @@ var meant = map[string]map[string]string{
 		"delete": "ack", "release": "nack", "dead-letter": "reject bury fail", "topic publish": "publish pub", "subscription create": "subscribe sub",
 		"dev": "start run up", "server": "serve", "cluster status": "status health nodes", "context add": "login config configure",
 		"export": "dump", "apply": "import restore load",
+		"queue redrive": "redrive requeue", "queue move-messages": "move-messages", "queue delete-messages": "delete-messages", "queue rewind": "rewind",
 	},
 	"cmq queue": {
 		"queue clear": "purge empty flush", "queue delete": "rm remove drop del", "send": "send put publish", "receive": "receive get read", "queue peek": "browse",

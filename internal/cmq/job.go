@@ -12,6 +12,8 @@ type Job struct {
 	State    JobState `json:"state,omitempty"`    // let it pause, go on or end
 	Pick     *Pick    `json:"pick,omitempty"`     // let messages leave
 	TakeBack uint64   `json:"takeBack,omitempty"` // what a job moves to a queue that is gone, and is numbered below it, stays here
+
+	WithStandby bool `json:"withStandby,omitempty"` // the list of all shards includes those that the set does not serve
 }
 
 // Order is what a job is to do with which messages.
@@ -22,7 +24,28 @@ type Order struct {
 	Target string  `json:"target,omitempty"` // the name of To
 	Source string  `json:"source,omitempty"` // the name of From
 	Which  Peek    `json:"which,omitzero"`   // only messages that this shows; where it begins and how many it shows does not count
-	Rate   int     `json:"rate,omitempty"`   // messages a second; 0: as fast as it goes
+	Rate   int     `json:"rate,omitempty"`   // messages a second, for the whole queue; 0: as fast as it goes
+
+	// The router fills these in, as it does To and From. A node of release 0.2.0 leaves them out.
+	Shards        []ShardID `json:"shards,omitempty"`        // of the queue, when the job was started in this shard
+	Subscriptions []QueueID `json:"subscriptions,omitempty"` // with From: the subscriptions whose dead letters come to the queue
+}
+
+// Redrives reports whether the job moves each message to the queue in which it died.
+func (o *Order) Redrives() bool { return !o.Delete && o.To == 0 }
+
+// TakesSource reports whether a message passes the filter From.
+func (o *Order) TakesSource(m *Message) bool {
+	return o.From == 0 || m.Source != nil && m.Source.Queue == o.From
+}
+
+// ShardIDs lists the ids of shards.
+func ShardIDs(shards []Shard) []ShardID {
+	ids := make([]ShardID, len(shards))
+	for i := range shards {
+		ids[i] = shards[i].ID
+	}
+	return ids
 }
 
 // Pick is a piece of a job: of the messages between two places, those that leave.
@@ -53,6 +76,10 @@ type JobStatus struct {
 	Taken   uint64   `json:"taken,omitempty"`   // of these, the ones that were moved or deleted
 	Back    uint64   `json:"back,omitempty"`    // messages that a job had moved and that came to the shard meanwhile, dead again
 	Leaving uint64   `json:"leaving,omitempty"` // messages on their way
+
+	Began   int64   `json:"began,omitempty"`   // Made as messages show their send times; 0 from a leader of release 0.2.0
+	Standby bool    `json:"standby,omitempty"` // the set does not serve the shard, so this status may be out of date
+	Skipped Skipped `json:"skipped,omitzero"`  // only in a sum that Add has made; complete when State is JobDone
 }
 
 // JobState is what becomes of a job. The numbers are part of the format of the log.
@@ -112,6 +139,7 @@ func (s *JobStatus) Add(part *JobStatus) {
 	sum := *part
 	sum.State = s.State.with(part.State)
 	sum.Looked, sum.Taken, sum.Back, sum.Leaving = s.Looked+part.Looked, s.Taken+part.Taken, s.Back+part.Back, s.Leaving+part.Leaving
+	sum.Skipped = s.Skipped.plus(part.skippedInShard())
 	*s = sum
 }
 

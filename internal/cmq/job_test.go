@@ -28,3 +28,15 @@ func TestJobOfSeveralShards(t *testing.T) {
 		require.Equal(t, JobStatus{ID: 5, State: row.want, Looked: 3 * n, Taken: 2 * n, Back: n, Leaving: n}, all)
 	}
 }
+
+// TestSkippedCountsInThePosition: the counts of all shards are added up, and too large a count does not spill into another.
+func TestSkippedCountsInThePosition(t *testing.T) {
+	var all JobStatus
+	for _, skipped := range []Skipped{{1, 2, 3, 4}, {}, {1 << 40, 0, 0, 1 << 40}} {
+		part := JobStatus{ID: 5, Made: 1_700_000_000_000}
+		part.Next = part.CountedPosition(skipped)
+		require.True(t, part.Scanned() && part.Counted())
+		all.Add(&part)
+	}
+	require.Equal(t, Skipped{1 + maxCount, 2, 3, 4 + maxCount}, all.Skipped)
+}

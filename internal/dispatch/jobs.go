@@ -45,7 +45,16 @@ func (j *Jobs) Notify(set cmq.SetID, shard cmq.ShardID) {
 		return
 	}
 	j.active[at] = false
-	j.wg.Go(func() { j.work(&picking.Run{Set: set, Shard: shard}) })
+	run := &picking.Run{Set: set, Shard: shard, Shards: func() []cmq.Shard { return j.shardsOfQueue(shard) }}
+	j.wg.Go(func() { j.work(run) })
+}
+
+// shardsOfQueue lists all shards of the queue that a shard belongs to; none if the queue is not known.
+func (j *Jobs) shardsOfQueue(shard cmq.ShardID) []cmq.Shard {
+	ctx, cancel := clock.WithTimeout(j.ctx, j.clock, callLimit)
+	defer cancel()
+	queue, _ := j.target(ctx, shard.Queue(), shard)
+	return queue.Shards
 }
 
 // Close stops all work and waits for it. The jobs stay where they are.

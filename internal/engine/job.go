@@ -56,7 +56,7 @@ func inside(p cmq.Position) command.LaneSeq { return command.LaneSeq{Lane: p.Lan
 // answerJob tells how far the shard's job has come; or those of all shards, if none is named.
 func (m *Machine) answerJob(c *Call, refusal *cmq.Error) {
 	if c.req.Shard == 0 && refusal == nil {
-		c.finish(&Result{Reply: cmq.Reply{Payload: cmq.Payload(m.jobs())}}, nil)
+		c.finish(&Result{Reply: cmq.Reply{Payload: cmq.Payload(m.jobs(c.req.Call.(*cmq.Job).WithStandby))}}, nil)
 		return
 	}
 	if refusal == nil {
@@ -69,9 +69,19 @@ func (m *Machine) answerJob(c *Call, refusal *cmq.Error) {
 	c.finish(&Result{Reply: cmq.Reply{Payload: cmq.Payload(m.jobStatus(c.req.Shard))}}, nil)
 }
 
-func (m *Machine) jobs() (list []cmq.JobStatus) {
-	m.b.Jobs(func(id cmq.ShardID) bool {
-		list = append(list, m.jobStatus(id))
+// jobs lists the jobs of the shards that are served here and, if asked, of mirrors and of shards that are being relocated.
+func (m *Machine) jobs(withStandby bool) (list []cmq.JobStatus) {
+	visit := m.b.Jobs
+	if withStandby && m.b.HasSeats() {
+		visit = m.b.Shards
+	}
+	visit(func(id cmq.ShardID) bool {
+		if j, _ := m.b.Job(id); j.ID != 0 {
+			status := m.jobStatus(id)
+			mirror, mirrored := m.b.Twin(id)
+			status.Standby = !m.b.Serves(id) || mirrored && m.fenced(&mirror)
+			list = append(list, status)
+		}
 		return true
 	})
 	return list
@@ -83,6 +93,9 @@ func (m *Machine) jobStatus(id cmq.ShardID) cmq.JobStatus {
 		Shard: id,
 		ID:    j.ID, State: j.State, Made: j.Made, Tail: j.Tail, Looked: j.Looked, Taken: j.Taken, Back: j.Back, Leaving: leaving,
 		Next: cmq.Position{Ordinal: id.Ordinal(), Lane: j.Next.Lane, Seq: j.Next.Seq},
+	}
+	if j.ID != 0 {
+		s.Began = m.shownOf(id).At(j.Made)
 	}
 	if json.Unmarshal([]byte(j.Order), &s.Order) != nil {
 		s.Order = cmq.Order{} // nobody writes such an order

@@ -1,10 +1,8 @@
 package route
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/route/layout"
@@ -52,7 +50,12 @@ func vacant(ctx context.Context, t *tour, id uint64) error {
 // jobParts puts a call to every shard, up to the first that fails, and gives their answers.
 func jobParts(ctx context.Context, t *tour, call *cmq.Job) (parts []cmq.JobStatus, err error) {
 	err = t.each(ctx, func(shard cmq.Shard) error {
-		reply, err := t.ask(ctx, shard, cmq.Request{Call: call})
+		one := *call
+		if call.Order != nil {
+			one.Order = new(*call.Order)
+			one.Order.Shards = cmq.ShardIDs(t.q.Shards) // the tour may have learned of more shards
+		}
+		reply, err := t.ask(ctx, shard, cmq.Request{Call: &one})
 		if errors.Is(err, cmq.ErrNoJob) { // it may be over in one shard only
 			return nil
 		}
@@ -119,36 +122,12 @@ func (c *call) aimed(ctx context.Context, q *cmq.Queue, order cmq.Order) (cmq.Or
 	if order.To == q.ID {
 		return order, cmq.ErrJobTarget
 	}
+	if order.From != 0 {
+		for _, s := range c.r.cfg.Meta.Table().AllSubscriptions() {
+			if s.Push.DeadLetter == q.ID {
+				order.Subscriptions = append(order.Subscriptions, cmq.QueueID(s.ID))
+			}
+		}
+	}
 	return order, nil
-}
-
-// Jobs gives the newest job of each of the owner's queues that had one.
-func (r *Router) Jobs(ctx context.Context, owner string) ([]cmq.QueueJob, error) {
-	table := r.cfg.Meta.Table()
-	if table.Level() < cmq.MovesMessages {
-		return nil, cmq.ErrNotYet
-	}
-	queues := table.Queues(owner)
-	found := make(map[place]cmq.JobStatus)
-	for _, set := range setsWith(table, queues) {
-		reply, err := refused(r.Do(ctx, set, cmq.Request{Call: &cmq.Job{}}))
-		if err != nil {
-			return nil, err
-		}
-		parts, err := cmq.ReadPayload[[]cmq.JobStatus](reply.Payload)
-		if err != nil {
-			return nil, err
-		}
-		for _, part := range parts {
-			found[place{part.Shard, set}] = part
-		}
-	}
-	list := []cmq.QueueJob{}
-	for _, q := range queues {
-		if parts := partsOf(table, q, found); len(parts) > 0 {
-			list = append(list, cmq.QueueJob{Queue: q.Name, JobStatus: newestJob(parts)})
-		}
-	}
-	slices.SortFunc(list, func(a, b cmq.QueueJob) int { return cmp.Compare(a.Queue, b.Queue) })
-	return list, nil
 }

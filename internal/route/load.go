@@ -135,14 +135,19 @@ func (r *Router) loadsOfBothSites(ctx context.Context, table Table, queues []*cm
 	return l
 }
 
-// loadsHere answers the other site's ListLoads for all sets. Number is how many of them have not answered.
-func (r *Router) loadsHere(ctx context.Context) *cmq.Reply {
-	var sets []cmq.SetID
-	for _, s := range r.cfg.Meta.Table().Sets() {
+// dataSets lists all sets that hold messages.
+func dataSets(table Table) (sets []cmq.SetID) {
+	for _, s := range table.Sets() {
 		if s.ID != cmq.ControllerSet {
 			sets = append(sets, s.ID)
 		}
 	}
+	return sets
+}
+
+// loadsHere answers the other site's ListLoads for all sets. Number is how many of them have not answered.
+func (r *Router) loadsHere(ctx context.Context) *cmq.Reply {
+	sets := dataSets(r.cfg.Meta.Table())
 	l, reply := r.loads(ctx, sets), new(cmq.Reply)
 	for at, load := range l.shards {
 		reply.Numbers = cmq.AppendLoad(reply.Numbers, at.shard, load)

@@ -116,6 +116,10 @@ func (r *Router) ServeSite(payload []byte, reply func([]byte, error) bool) cmq.P
 			return r.spreadHere(ctx, req.By, call), nil
 		case *cmq.ListLoads:
 			return r.loadsHere(ctx), nil
+		case *cmq.Job:
+			if req.Shard == 0 {
+				return r.jobsHere(ctx)
+			}
 		}
 		return r.Here(ctx, req)
 	}, func(answer *cmq.Reply, err error) {

@@ -126,7 +126,13 @@ func (v *jobRunners) notify(p *replica, shard cmq.ShardID) {
 	}
 	v.active[key] = false
 	n := p.node
-	c := &clerk{v: v, key: key, run: picking.Run{Set: p.set, Shard: shard}, client: n.newClient(fmt.Sprint("clerk ", key))}
+	shards := func() []cmq.Shard {
+		if q := n.knows().QueueByID(shard.Queue()); q != nil {
+			return q.Shards
+		}
+		return nil
+	}
+	c := &clerk{v: v, key: key, run: picking.Run{Set: p.set, Shard: shard, Shards: shards}, client: n.newClient(fmt.Sprint("clerk ", key))}
 	n.after(0, func() { c.follow(c.run.Begin()) })
 }
 

@@ -35,7 +35,8 @@ func TestJobs(t *testing.T) {
 	r.want(r.do("StartJob", "queueName=dead", "jobType=redrive", "jobId=7", "sourceQueueName=orders", "messagesPerSecond=1000"),
 		`{"code":0,"message":"","requestId":"1","jobInfo":{"jobId":"7","queueName":"dead","jobType":"redrive","state":"running","sourceQueueName":"orders","messagesPerSecond":1000,"searchedMsgNum":0,"doneMsgNum":0,"leavingMsgNum":0,"returnedMsgNum":0}}`)
 	r.soon(`"activeMsgNum":2`, "GetQueueAttributes", "queueName=orders")
-	done := `{"jobId":"7","queueName":"dead","jobType":"redrive","state":"done","sourceQueueName":"orders","messagesPerSecond":1000,"searchedMsgNum":2,"doneMsgNum":2,"leavingMsgNum":0,"returnedMsgNum":0}`
+	done := `{"jobId":"7","queueName":"dead","jobType":"redrive","state":"done","sourceQueueName":"orders","messagesPerSecond":1000,` +
+		`"searchedMsgNum":2,"doneMsgNum":2,"leavingMsgNum":0,"returnedMsgNum":0,"notDeadMsgNum":0,"sourceGoneMsgNum":0,"lockedMsgNum":1,"delayedMsgNum":0}`
 	r.soon(done, "ListJob")
 	r.want(r.do("SetJobState", "queueName=dead", "jobId=7", "state=cancelled"), refusal("4440", "(10900)job is not existed, or over"))
 	r.want(r.do("BatchReceiveMessage", "queueName=orders", "numOfMsg=16"), `{"code":0,"message":"","requestId":"1","msgInfoList":[`+

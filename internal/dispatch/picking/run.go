@@ -5,12 +5,15 @@
 //	                              ▲                                                                               │
 //	                              └───────────────────────────────────────────────────────────────────────────────┘
 //
+// At the end the job counts the messages that it skipped (skipped.go). In a queue with several shards, each has a part of the job (parts.go).
+//
 // What leaves is moved by package transfer. The state of the job is the shard's, so a Run may end at any moment, and two may be at work: the
 // shard refuses what one of them asks that does not know what the other did.
 package picking
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -30,8 +33,9 @@ const (
 
 // Run carries out the job of one shard. It is not for use by several goroutines at a time.
 type Run struct {
-	Set   cmq.SetID
-	Shard cmq.ShardID
+	Set    cmq.SetID
+	Shard  cmq.ShardID
+	Shards func() []cmq.Shard // lists all shards of the queue as the node knows them; none: it does not know the queue
 
 	phase   phase
 	status  cmq.JobStatus
@@ -41,6 +45,9 @@ type Run struct {
 	pause   time.Duration        // that the rate asks for
 	retry   time.Duration
 	pending cmq.QueueID // that is asked about
+	others  otherParts
+	hasTurn bool // the earlier parts have scanned their shards, and the pause after their last messages is over
+	count   count
 }
 
 // phase is what the last step asked for.
@@ -50,6 +57,8 @@ const (
 	asking phase = iota
 	peeking
 	steering // picking, too: the answer says how far the job is
+	reading  // the part of another shard
+	counting
 )
 
 // Step is what to do next. Exactly one of these is set, Set with the first.
@@ -76,16 +85,24 @@ func (r *Run) ask(call cmq.Call) Step {
 // Answered takes the answer to the request of the last step; a refusal is an error.
 func (r *Run) Answered(reply *cmq.Reply, err error) Step {
 	switch {
+	case r.phase == reading && err != nil:
+		return r.fail(err)
+	case r.phase == reading:
+		return r.partRead(reply)
 	case errors.Is(err, cmq.ErrQueueNotExist), errors.Is(err, cmq.ErrNoJob), errors.Is(err, cmq.ErrMoved): // its new set announces the job
 		return Step{Done: true}
 	case err != nil:
 		return r.fail(err)
 	}
-	if r.phase == peeking {
+	if r.phase == peeking || r.phase == counting {
 		return r.peeked(reply)
 	}
+	previous := r.status.ID
 	if r.status, err = cmq.ReadPayload[cmq.JobStatus](reply.Payload); err != nil {
 		return r.fail(err)
+	}
+	if r.status.ID != previous { // the Run continues with a newer job
+		r.others, r.hasTurn = otherParts{}, false
 	}
 	if pause := r.pause; pause > 0 {
 		r.pause = 0
@@ -94,25 +111,60 @@ func (r *Run) Answered(reply *cmq.Reply, err error) Step {
 	return r.goOn()
 }
 
-// goOn looks at the next messages, if it is time for that.
+// goOn continues a job that runs, after reading its other parts if that is due.
 func (r *Run) goOn() Step {
+	switch {
+	case r.status.State != cmq.JobRuns:
+		return Step{Done: true}
+	case r.others.pages <= 0:
+		return r.readParts()
+	}
+	return r.decide()
+}
+
+// decide chooses the next step from the state of all parts.
+func (r *Run) decide() Step {
 	s := &r.status
 	switch {
-	case s.State != cmq.JobRuns:
-		return Step{Done: true}
-	case !s.Order.Delete && s.Back >= fewestBack && s.Back*10 >= s.Taken:
+	case r.others.aborted() != 0:
+		return r.steer(r.others.aborted())
+	case r.tooManyReturned() && (!s.Scanned() || r.othersScan()):
 		return r.steer(cmq.JobStopped)
 	case s.Leaving >= ahead:
 		return Step{Rest: firstRetry}
-	case s.Next.Lane > s.Made:
-		return r.steer(cmq.JobDone)
+	case !s.Counted() && s.Order.Which.Until == beforeAnyMessage:
+		return r.advance(&cmq.Pick{Next: s.CountedPosition(cmq.Skipped{})})
+	case !s.Scanned():
+		return r.scan()
+	case r.othersScan():
+		return r.waitForOthers()
+	case s.Leaving > 0: // these messages come back if their queue is deleted, and count as skipped then
+		return Step{Rest: firstRetry}
+	case !s.Counted():
+		r.count = count{}
+		return r.countFrom(cmq.Position{Ordinal: r.Shard.Ordinal()})
 	}
+	return r.steer(cmq.JobDone)
+}
+
+// scan looks at the next messages, if the rate allows that.
+func (r *Run) scan() Step {
+	s := &r.status
 	ask := s.Order.Which
 	ask.Max, ask.State, ask.Back, ask.From = page, cmq.StateReady, false, &s.Next
 	if rate := s.Order.Rate; rate > 0 {
 		ask.Max = min(max(rate/10, 1), page)
+		earlier := r.earlier()
+		if slices.ContainsFunc(earlier, scans) {
+			return r.waitForOthers()
+		}
+		if !r.hasTurn && slices.ContainsFunc(earlier, func(part cmq.JobStatus) bool { return part.Taken > 0 }) {
+			r.hasTurn = true
+			return Step{Rest: time.Duration(ask.Max) * time.Second / time.Duration(rate)}
+		}
 	}
 	r.phase = peeking
+	r.others.pages--
 	return r.ask(&ask)
 }
 
@@ -133,15 +185,20 @@ func (r *Run) peeked(reply *cmq.Reply) (step Step) {
 
 var errAnswer = errors.New("the answer does not say where the messages are")
 
-// look finds out which of the messages' homes are there, one after the other, and then lets messages leave.
+// look finds out which of the messages' homes are there, one after the other, and then lets messages leave or counts them.
 func (r *Run) look() Step {
 	for i := range r.page.Messages {
-		if home, chosen := r.home(i); chosen && home != 0 {
-			if _, known := r.homes[home]; !known {
-				r.pending = home
-				return Step{Find: home}
-			}
+		home, _ := r.home(i)
+		if r.phase == counting {
+			home = r.sourceToCheck(i)
 		}
+		if _, known := r.homes[home]; home != 0 && !known {
+			r.pending = home
+			return Step{Find: home}
+		}
+	}
+	if r.phase == counting {
+		return r.countPage()
 	}
 	return r.pick()
 }
@@ -151,7 +208,7 @@ func (r *Run) Found(there, deleted bool) Step {
 	if !there && !deleted {
 		return r.fail(errUnknown)
 	}
-	if !there && r.pending == r.status.Order.To {
+	if !there && r.pending == r.status.Order.To && r.phase == peeking {
 		return r.steer(cmq.JobFailed)
 	}
 	r.homes[r.pending] = there
@@ -164,7 +221,7 @@ var errUnknown = errors.New("it is not known whether a queue is there")
 func (r *Run) home(i int) (to cmq.QueueID, chosen bool) {
 	msg, at, o := &r.page.Messages[i], r.seen.Each[i].At, &r.status.Order
 	switch {
-	case r.seen.Each[i].State != cmq.StateReady, !r.status.Means(at), o.From != 0 && (msg.Source == nil || msg.Source.Queue != o.From):
+	case r.seen.Each[i].State != cmq.StateReady, !r.status.Means(at), !o.TakesSource(msg):
 		return 0, false
 	case o.Delete:
 		return 0, true
@@ -178,7 +235,7 @@ func (r *Run) home(i int) (to cmq.QueueID, chosen bool) {
 
 // pick lets messages leave, and the job go on behind them.
 func (r *Run) pick() Step {
-	p := &cmq.Pick{Place: r.status.Next, Next: r.next(), Looked: max(r.seen.Searched, len(r.page.Messages))}
+	p := &cmq.Pick{Next: r.next(), Looked: max(r.seen.Searched, len(r.page.Messages))}
 	n := 0
 	for i := range r.page.Messages {
 		to, chosen := r.home(i)
@@ -196,21 +253,30 @@ func (r *Run) pick() Step {
 	if rate := r.status.Order.Rate; rate > 0 {
 		r.pause = time.Duration(n) * time.Second / time.Duration(rate)
 	}
-	r.phase = steering
+	return r.advance(p)
+}
+
+// advance moves the job on from its current position.
+func (r *Run) advance(p *cmq.Pick) Step {
+	r.phase, p.Place = steering, r.status.Next
 	return r.ask(&cmq.Job{ID: r.status.ID, Pick: p})
 }
 
 // next is where the job goes on: behind everything it is about if there is nothing left.
 func (r *Run) next() cmq.Position {
-	over := cmq.Position{Ordinal: r.Shard.Ordinal(), Lane: r.status.Made + 1}
 	next := r.seen.Next
-	switch {
-	case next == nil || next.Ordinal != r.Shard.Ordinal() || next.Lane > r.status.Made:
-		return over
-	case next.Lane == 0 && next.Seq >= r.status.Tail:
-		return cmq.Position{Ordinal: next.Ordinal, Lane: 1}
+	if next == nil || next.Ordinal != r.Shard.Ordinal() || next.Lane > r.status.Made {
+		return r.status.ScannedPosition()
 	}
-	return *next
+	return r.skipNewer(*next)
+}
+
+// skipNewer moves a position past the messages of the main lane that came after the job started.
+func (r *Run) skipNewer(at cmq.Position) cmq.Position {
+	if at.Lane == 0 && at.Seq >= r.status.Tail {
+		return cmq.Position{Ordinal: at.Ordinal, Lane: 1}
+	}
+	return at
 }
 
 // fail rests before it begins again, longer each time.

@@ -25,6 +25,9 @@ func say(step Step) string {
 	case *cmq.Peek:
 		return fmt.Sprintf("peek %d from %d/%d", call.Max, call.From.Lane, call.From.Seq)
 	case *cmq.Job:
+		if call.Order != nil {
+			return fmt.Sprintf("start %d at set %d, until %d", call.ID, step.Set, call.Order.Which.Until)
+		}
 		if call.Pick == nil {
 			return fmt.Sprintf("state %d of %d", call.State, call.ID)
 		}
@@ -36,6 +39,15 @@ func say(step Step) string {
 		return b.String()
 	}
 	return "?"
+}
+
+// newRun makes the Run of the first shard of a queue with so many shards.
+func newRun(shards int) *Run {
+	var list []cmq.Shard
+	for i := range shards {
+		list = append(list, cmq.Shard{ID: cmq.QueueID(9).Shard(uint8(i)), Set: cmq.SetID(1 + i)})
+	}
+	return &Run{Set: 1, Shard: list[0].ID, Shards: func() []cmq.Shard { return list }}
 }
 
 func answer(v any) *cmq.Reply { return &cmq.Reply{Payload: cmq.Payload(v)} }
@@ -57,7 +69,7 @@ func messages(from uint64, next *cmq.Position, died ...cmq.QueueID) *cmq.Reply {
 }
 
 func TestDeadLettersGoHome(t *testing.T) {
-	r := Run{Set: 1, Shard: 9 << 7}
+	r := newRun(1)
 	status := cmq.JobStatus{ID: 5, State: cmq.JobRuns, Made: 100, Tail: 7}
 	require.Equal(t, "state 0 of 0", say(r.Begin()))
 	require.Equal(t, "peek 16 from 0/0", say(r.Answered(answer(status), nil)))
@@ -69,6 +81,12 @@ func TestDeadLettersGoHome(t *testing.T) {
 	require.Equal(t, "peek 16 from 1/0", say(r.Answered(answer(status), nil)))
 	require.Equal(t, "pick of 5 from 1/0 to 101/0:", say(r.Answered(messages(0, nil), nil)))
 	status.Next = cmq.Position{Lane: 101}
+	require.Equal(t, "peek 16 from 0/0", say(r.Answered(answer(status), nil)), "it counts what is left")
+	require.Equal(t, "find 21", say(r.Answered(messages(2, nil, 21, 0), nil)))
+	status.Next = r.Found(false, true).Request.Call.(*cmq.Job).Pick.Next
+	var all cmq.JobStatus
+	all.Add(&status)
+	require.Equal(t, cmq.Skipped{NotDead: 1, SourceGone: 1}, all.Skipped)
 	require.Equal(t, "state 3 of 5", say(r.Answered(answer(status), nil)))
 	status.State = cmq.JobDone
 	require.Equal(t, "done", say(r.Answered(answer(status), nil)))
@@ -76,7 +94,7 @@ func TestDeadLettersGoHome(t *testing.T) {
 
 // TestTargetIsDeleted: the job does not go on to look at messages that have nowhere to go.
 func TestTargetIsDeleted(t *testing.T) {
-	r := Run{Set: 1, Shard: 9 << 7}
+	r := newRun(1)
 	r.Begin()
 	r.Answered(answer(cmq.JobStatus{ID: 5, State: cmq.JobRuns, Made: 100, Tail: 7, Order: cmq.Order{To: 30}}), nil)
 	require.Equal(t, "find 30", say(r.Answered(messages(0, nil, 0, 0), nil)))
@@ -98,7 +116,7 @@ func TestWhatToDoNext(t *testing.T) {
 		{"slowly", cmq.JobStatus{ID: 5, State: cmq.JobRuns, Order: cmq.Order{Rate: 20}}, "peek 2 from 0/0"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			r := Run{Set: 1, Shard: 9 << 7}
+			r := newRun(1)
 			r.Begin()
 			require.Equal(t, row.want, say(r.Answered(answer(row.status), nil)))
 		})
@@ -106,7 +124,7 @@ func TestWhatToDoNext(t *testing.T) {
 }
 
 func TestRate(t *testing.T) {
-	r := Run{Set: 1, Shard: 9 << 7}
+	r := newRun(1)
 	status := cmq.JobStatus{ID: 5, State: cmq.JobRuns, Made: 100, Tail: 100, Order: cmq.Order{Delete: true, Rate: 4}}
 	r.Begin()
 	r.Answered(answer(status), nil)
@@ -116,7 +134,7 @@ func TestRate(t *testing.T) {
 
 // TestTwoAtWork: who is told that the job is elsewhere leaves it to the other.
 func TestTwoAtWork(t *testing.T) {
-	r := Run{Set: 1, Shard: 9 << 7}
+	r := newRun(1)
 	r.Begin()
 	require.Equal(t, "rest 50ms", say(r.Answered(nil, errors.New("no leader"))))
 	r.Begin()

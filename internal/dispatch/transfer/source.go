@@ -53,13 +53,14 @@ type Destination struct {
 	Deleted    bool // there is no such queue any more; the rest does not count
 	Set        cmq.SetID
 	Shard      cmq.ShardID
-	MaxMsgSize int // of the queue, in bytes
+	MaxMsgSize int         // of the queue, in bytes
+	Shards     []cmq.Shard // all shards of the queue
 }
 
 // Into is the shard of the queue that takes what comes from source: the one that remembers how far that has arrived.
 func Into(q *cmq.Queue, source cmq.ShardID) Destination {
 	home := q.Home(source.Key())
-	return Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize}
+	return Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize, Shards: q.Shards}
 }
 
 // Source is a shard whose dead list is moved. It is not for use by several goroutines at a time.
@@ -290,7 +291,7 @@ func transfer(from, to cmq.ShardID, dead *cmq.Reply, listed *cmq.DeadListed) cmq
 			source = stays(msg, to.Queue())
 		} else {
 			source.Cause, source.Why = listed.Death(i, msg)
-			if msg.Source != nil && msg.Source.Queue == 0 { // see stays
+			if s := msg.Source; s != nil && (s.Queue == 0 || !s.Since.IsZero()) { // a job has moved it here, see stays
 				call.Returned++
 			}
 		}

@@ -1,0 +1,317 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access"
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/backup"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// askJob starts, controls or reads the job of a queue.
+func (n *Node) askJob(t *testing.T, queue string, call *cmq.Job) cmq.JobStatus {
+	t.Helper()
+	reply, err := access.Ask(timeout(t), n.router, "1", queue, call)
+	require.NoError(t, err)
+	job, err := cmq.ReadPayload[cmq.JobStatus](reply.Payload)
+	require.NoError(t, err)
+	return job
+}
+
+// awaitJob waits until the job of a queue has ended and its messages have arrived. It calls meanwhile, unless that is nil, before each check.
+func (m movable) awaitJob(queue string, meanwhile func()) cmq.JobStatus {
+	m.t.Helper()
+	for ctx := m.timeout(); ctx.Err() == nil; pause(ctx, 100*time.Millisecond, nil) {
+		if meanwhile != nil {
+			meanwhile()
+		}
+		if job := m.nodes[1].askJob(m.t, queue, &cmq.Job{}); job.State.Over() && job.Leaving == 0 {
+			return job
+		}
+	}
+	require.FailNow(m.t, "the job does not end", queue)
+	return cmq.JobStatus{}
+}
+
+// peekAll returns all messages of a queue that match a filter, in any state.
+func (m movable) peekAll(queue string, filter cmq.Peek) (all []cmq.Message) {
+	m.t.Helper()
+	for filter.Max, filter.State = 16, cmq.StateAll; ; {
+		reply, err := access.Ask(m.timeout(), m.nodes[1].router, "1", queue, &filter)
+		require.NoError(m.t, err)
+		page, err := cmq.ReadPayload[cmq.Peeked](reply.Payload)
+		require.NoError(m.t, err)
+		all, filter.From = append(all, reply.Messages...), page.Next
+		if page.Next == nil {
+			return all
+		}
+	}
+}
+
+func (m movable) counts(queue string) cmq.ShardStatus {
+	m.t.Helper()
+	_, status, err := m.nodes[1].router.QueueAttributes(m.timeout(), "1", queue)
+	require.NoError(m.t, err)
+	return status
+}
+
+// arrive stores a message as a transfer from another queue does. The id decides which shard takes it.
+func (m movable) arrive(queue string, id cmq.MsgID, body, headers string, source cmq.Source) {
+	m.t.Helper()
+	from := cmq.QueueID(1000 + id).Shard(0)
+	home := m.nodes[1].meta.Table().Queue("1", queue).Home(from.Key())
+	call := &cmq.Transfer{From: from, IDs: []cmq.MsgID{id}, Sources: []cmq.Source{source}, Bodies: [][]byte{[]byte(body)}}
+	if headers != "" {
+		call.Headers = [][]byte{[]byte(headers)}
+	}
+	reply, err := m.nodes[1].do(m.timeout(), home.Set, cmq.Request{Shard: home.ID, Call: call})
+	require.NoError(m.t, err)
+	require.Nil(m.t, reply.Err)
+}
+
+// TestJobsAndFiltersOnEveryLayout runs each job with each filter on a queue of its own. All these queues have the same messages.
+func TestJobsAndFiltersOnEveryLayout(t *testing.T) {
+	bodies := map[string]string{
+		"locked": `{"n":1,"to":"Zoë"}`, "delayed": `{"n":2}`, "sent": `{"n":3,"to":"ZO\u00cb"}`, // sent to the queue itself
+		"dead": `{"n":4,"to":"zo\u00eb"}`, "old": `{"n":5}`, // died in orders; an earlier job has moved the old one
+		"bill": `{"n":6}`, "orphan": `{"n":7,"to":"x"}`, // died in bills, and in a queue that was deleted
+	}
+	named := func(messages []cmq.Message) (names []string) {
+		for name, body := range bodies {
+			for _, msg := range messages {
+				if string(msg.Body) == body {
+					names = append(names, name)
+				}
+			}
+		}
+		return names
+	}
+	all := slices.Collect(maps.Keys(bodies))
+	without := func(gone ...string) []string {
+		return slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(gone, name) })
+	}
+	const deadID, oldID, billID, orphanID = 1, 2, 3, 4
+
+	for _, layout := range []struct {
+		name    string
+		way     cmq.Way
+		sets    []cmq.SetID
+		restore bool
+	}{
+		{name: "plain"},
+		{name: "split", way: cmq.Sealing, sets: []cmq.SetID{0, 1, 2}},
+		{name: "moved by sealing", way: cmq.Sealing, sets: []cmq.SetID{1}},
+		{name: "moved by copying", way: cmq.Copying, sets: []cmq.SetID{1}},
+		{name: "restored", restore: true},
+	} {
+		t.Run(layout.name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				m, now := newMovable(t), time.Now()
+				moment := now.Add(-30 * time.Minute).UnixMilli()
+				filters := []struct {
+					name    string
+					order   cmq.Order
+					matches []string
+				}{
+					{"all", cmq.Order{}, all},
+					{"word", cmq.Order{Which: cmq.Peek{Word: []byte("zoë")}}, []string{"locked", "sent", "dead"}},
+					{"path", cmq.Order{Which: cmq.Peek{JSON: "to"}}, []string{"locked", "sent", "dead", "orphan"}},
+					{"header", cmq.Order{Which: cmq.Peek{Header: "kind", HeaderValue: new("a")}}, []string{"dead", "bill"}},
+					{"id", cmq.Order{Which: cmq.Peek{ID: billID}}, []string{"bill"}},
+					{"since", cmq.Order{Which: cmq.Peek{Since: moment}}, without("old")},
+					{"until", cmq.Order{Which: cmq.Peek{Until: moment}}, []string{"old"}},
+					{"source", cmq.Order{Source: "orders"}, []string{"dead", "old", "orphan"}}, // the deleted queue had that name, too
+				}
+				jobs := []string{"redrive", "move", "delete"}
+				id := func(queue string) cmq.QueueID { return m.layout(m.create(queue, cmq.QueueSettings{})).ID }
+				deleted := id("orders")
+				require.NoError(t, m.nodes[1].router.DeleteQueue(m.timeout(), "1", "orders"))
+				orders, bills := id("orders"), id("bills")
+				id("shelf")
+
+				for _, filter := range filters {
+					for _, job := range jobs {
+						queue, calls := job+"-"+filter.name, m.nodes[1].calls()
+						m.create(queue, cmq.QueueSettings{})
+						m.put(queue, bodies["locked"])
+						_, err := calls.Receive(m.timeout(), "1", queue, 1, zero(), time.Hour)
+						require.NoError(t, err)
+						_, err = calls.Send(m.timeout(), "1", queue, [][]byte{[]byte(bodies["delayed"])}, time.Hour)
+						require.NoError(t, err)
+						m.arrive(queue, deadID, bodies["dead"], `{"kind":"a"}`, cmq.Source{Queue: orders, Enqueued: now})
+						m.arrive(queue, oldID, bodies["old"], "", cmq.Source{Queue: orders, Enqueued: now.Add(-2 * time.Hour), Since: now.Add(-time.Hour)})
+						if layout.sets != nil {
+							m.relocate(queueNamed(queue), layout.way, layout.sets...)
+						}
+						m.put(queue, bodies["sent"])
+						m.arrive(queue, billID, bodies["bill"], `{"kind":"a"}`, cmq.Source{Queue: bills, Enqueued: now})
+						m.arrive(queue, orphanID, bodies["orphan"], "", cmq.Source{Queue: deleted, Enqueued: now})
+					}
+				}
+				if layout.restore {
+					place := backup.Dir(t.TempDir())
+					_, err := backup.Create(m.timeout(), backupSource(m.nodes[1], func() {}), place, backup.Options{Temp: t.TempDir()})
+					require.NoError(t, err)
+					m.stopAll()
+					m.restore(place)
+				}
+
+				for _, filter := range filters {
+					for _, job := range jobs {
+						queue, order := job+"-"+filter.name, filter.order
+						if order.Source == "" {
+							require.ElementsMatch(t, filter.matches, named(m.peekAll(queue, order.Which)), "peek at %s", queue)
+						}
+						if order.Delete = job == "delete"; job == "move" {
+							order.Target = "shelf"
+						}
+						m.nodes[1].askJob(t, queue, &cmq.Job{ID: 1, Order: &order})
+					}
+				}
+				arrived := map[string]int64{}
+				for _, filter := range filters {
+					for _, job := range jobs {
+						var taken []string
+						var skipped cmq.Skipped
+						for _, name := range filter.matches {
+							switch {
+							case job == "redrive" && slices.Contains([]string{"locked", "delayed", "sent"}, name):
+								skipped.NotDead++
+							case name == "locked":
+								skipped.Locked++
+							case name == "delayed":
+								skipped.Delayed++
+							case name == "orphan" && (job == "redrive" || filter.name == "source"):
+								skipped.SourceGone++
+							default:
+								taken = append(taken, name)
+								arrived[job]++
+							}
+						}
+						queue := job + "-" + filter.name
+						status, counts := m.awaitJob(queue, nil), m.counts(queue)
+						require.Equal(t, []any{cmq.JobDone, uint64(len(taken)), skipped}, []any{status.State, status.Taken, status.Skipped}, queue)
+						require.ElementsMatch(t, without(taken...), named(m.peekAll(queue, cmq.Peek{})), queue)
+						require.Equal(t, []int64{int64(5 - len(taken)), 1, 1}, []int64{counts.Active, counts.Inactive, counts.Delayed}, queue)
+					}
+				}
+				require.Equal(t, arrived["move"], m.counts("shelf").Active)
+				require.Equal(t, arrived["redrive"], m.counts("orders").Active+m.counts("bills").Active)
+			})
+		})
+	}
+}
+
+func TestJobRateCountsForAllShards(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const total, rate = 30, 10
+		m := newMovable(t)
+		m.create("work", cmq.QueueSettings{})
+		m.relocate(m.create("backlog", cmq.QueueSettings{}), cmq.Sealing, 0, 1, 2)
+		for id := range cmq.MsgID(total) {
+			m.arrive("backlog", 1+id, "m", "", cmq.Source{Enqueued: time.Now()})
+		}
+		began := time.Now()
+		m.nodes[1].askJob(t, "backlog", &cmq.Job{ID: 1, Order: &cmq.Order{Target: "work", Rate: rate}})
+		job := m.awaitJob("backlog", func() {
+			require.LessOrEqual(t, float64(m.counts("work").Active), 1+rate*time.Since(began).Seconds())
+		})
+		require.EqualValues(t, total, job.Taken)
+		require.Less(t, time.Since(began), 2*total/rate*time.Second)
+	})
+}
+
+// TestJobStopsWhenMessagesDieAgain: they return to another shard than the job took them from.
+func TestJobStopsWhenMessagesDieAgain(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		m := newMovable(t)
+		for i, row := range []struct {
+			name           string
+			before, during []cmq.SetID // where the dead-letter queue goes
+			elsewhere      bool        // the messages first died in another queue, and the job moves them
+		}{
+			{name: "moved before", before: []cmq.SetID{1}},
+			{name: "split before", before: []cmq.SetID{1, 2}},
+			{name: "moved meanwhile", during: []cmq.SetID{1}},
+			{name: "died in another queue before", elsewhere: true},
+		} {
+			const total = 64
+			dead, work, calls := fmt.Sprint("dead", i), fmt.Sprint("work", i), m.nodes[1].calls()
+			m.create(dead, cmq.QueueSettings{})
+			policy := cmq.QueueSettings{DeadLetter: &cmq.DeadLetterSettings{Queue: dead, Policy: cmq.PolicyReceives, MaxReceiveCount: 1}}
+			m.create(work, policy)
+			giveUp := func() {
+				got, err := calls.Receive(m.timeout(), "1", work, total, zero(), 0)
+				require.NoError(t, err)
+				if len(got) > 0 {
+					_, err = calls.GiveUp(m.timeout(), "1", work, cmq.HandlesOf(got), "")
+					require.NoError(t, err)
+				}
+			}
+			_, err := calls.Send(m.timeout(), "1", work, slices.Repeat([][]byte{[]byte("m")}, total), 0)
+			require.NoError(t, err)
+			giveUp()
+			require.Eventually(t, func() bool { return m.counts(dead).Active == total }, soon, 10*time.Millisecond)
+
+			order := &cmq.Order{Rate: 40}
+			if row.elsewhere {
+				work, order.Target = "other", "other"
+				m.create(work, policy)
+			}
+			if row.before != nil {
+				m.relocate(queueNamed(dead), cmq.Sealing, row.before...)
+			}
+			m.nodes[1].askJob(t, dead, &cmq.Job{ID: 1, Order: order})
+			if row.during != nil {
+				m.relocate(queueNamed(dead), cmq.Sealing, row.during...)
+			}
+			job := m.awaitJob(dead, giveUp)
+			require.Equal(t, cmq.JobStopped, job.State, row.name)
+			require.Less(t, job.Taken, uint64(total), row.name)
+		}
+	})
+}
+
+func TestJobsAreListedAndControlledAtEitherSite(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		ctx := timeout(t)
+		north, south := startSite(t, 1), startSite(t, 2)
+		a, b := north.nodes[0], south.nodes[0]
+		linkSites(t, a, b)
+		_, err := a.router.CreateQueue(ctx, "1", "orders", cmq.QueueSettings{})
+		require.NoError(t, err)
+		_, err = a.calls().Send(ctx, "1", "orders", slices.Repeat([][]byte{[]byte("m")}, 500), 0)
+		require.NoError(t, err)
+		awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Mark.Messages == 500 })
+		listed := func(want cmq.JobState, at ...*Node) {
+			t.Helper()
+			for _, n := range at {
+				jobs, err := n.router.Jobs(ctx, "1")
+				require.NoError(t, err)
+				require.Len(t, jobs, 1)
+				require.Equal(t, []any{"orders", want}, []any{jobs[0].Queue, jobs[0].State})
+			}
+		}
+
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause}) // the standby site's mirror does not get the job
+		b.askJob(t, "orders", &cmq.Job{ID: 1, Order: &cmq.Order{Delete: true, Rate: 1}})
+		listed(cmq.JobRuns, a, b)
+		a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
+
+		b.mustSwitch(t, adminapi.SwitchChange{To: "site-2"}, a)
+		listed(cmq.JobRuns, a, b)
+		a.askJob(t, "orders", &cmq.Job{ID: 1, State: cmq.JobPaused})
+		listed(cmq.JobPaused, a, b)
+
+		awaitSites(t, func() bool { return a.twinOf(ctx, "orders").Mark == b.twinOf(ctx, "orders").Mark })
+		south.stop(0)
+		listed(cmq.JobPaused, a) // as the mirror has it
+	})
+}
