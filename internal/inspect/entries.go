@@ -324,6 +324,8 @@ func describe(c meta.Command) string {
 		return "cancel the relocation of " + c.Name
 	case *meta.Pin:
 		return map[bool]string{true: "pin ", false: "unpin "}[c.Pinned] + c.Name
+	case *meta.EndSession:
+		return "end a console session of access key " + c.Key
 	case *meta.UseKeys:
 		return "used access keys " + strings.Join(c.IDs, ", ")
 	}

@@ -227,7 +227,7 @@ func audited(c Command) (action, on string) {
 	case *AcknowledgeAlarm:
 		return "AcknowledgeAlarm", fmt.Sprintf("alarm %d", c.ID)
 	case *By, *NoteRequests, *Bootstrap, *Done, *UseKeys, *HoldSeals, *Reseal, *SetClock, *Reshaped, *MadeSet, *Forget, *Relocated, *Adopt,
-		*UpdateAlarms, *ClaimNotification, *SettleNotification:
+		*UpdateAlarms, *ClaimNotification, *SettleNotification, *EndSession:
 		return "", ""
 	}
 	return undecided, ""

@@ -47,6 +47,7 @@ func commands() []Command {
 		&SetQuotas{5, Quotas{6, 7, 8, 9, 10}},
 		&EnableKey{"i", true},
 		&UseKeys{[]string{"i", "j"}},
+		&EndSession{"i", cmq.ConsoleSession{ID: 1 << 63, Expires: 7}},
 		&HoldSeals{5, []string{"a", "b"}},
 		&Reseal{"i", 7, "c", "old", "new"},
 		&SetClock{-5},

@@ -12,7 +12,7 @@ import (
 // Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode, RemoveNode, SetZone,
 // MakeSet, MadeSet, DropSet, ExpectNode, CreateAccount, EnableAccount, DeleteAccount, CreateUser, EnableUser, DeleteUser, GiveKey, SetGrant,
 // PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests, AuditAccount,
-// Relocate, Relocated, CancelRelocation, Pin, PutSites, SetLead, Adopt, Keep or an AlarmCommand.
+// Relocate, Relocated, CancelRelocation, Pin, PutSites, SetLead, Adopt, Keep, EndSession or an AlarmCommand.
 type Command interface {
 	kind() kind
 	fields(f *form)
@@ -179,6 +179,8 @@ const (
 	kindSetLead  kind = 67
 	kindAdopt    kind = 68
 	kindKeep     kind = 69
+
+	kindEndSession kind = 70
 )
 
 // commandVersion is the version of the encoding written. A replica that meets a newer one must stop.
@@ -235,6 +237,7 @@ func (k kind) command() Command {
 		new(PutAlarmRule), new(DeleteAlarmRule), new(PutAlarmChannel), new(DeleteAlarmChannel), new(PutSilence), new(DeleteSilence),
 		new(AcknowledgeAlarm), new(UpdateAlarms), new(ClaimNotification), new(SettleNotification),
 		new(Relocate), new(Relocated), new(CancelRelocation), new(Pin), new(PutSites), new(SetLead), new(Adopt), new(Keep),
+		new(EndSession),
 	} {
 		if c.kind() == k {
 			return c

@@ -24,6 +24,8 @@ import (
 //	              revision of rights | accounts | users | policies | shares | alarm rules | channels | silences | alarms | their events
 //	                relocations under way | those that are over | sites | the lead
 //	   n-4     4  CRC32C of everything before it, little endian
+//
+// From level 3 on, the history of a key ends with its ended console sessions.
 const (
 	imageMagic   = 0x49514d43 // "CMQI"
 	firstVersion = 5
@@ -153,6 +155,9 @@ func (t *tables) fields(f *form) {
 			text(f, id)
 			maybeMoment(f, &made(f, h).Created)
 			maybeMoment(f, &(*h).Used)
+			if t.level >= cmq.EndsSessions {
+				endedSessions(f, &(*h).Sessions)
+			}
 		})
 		tree(f, "seals", t.seals, func(id *cmq.NodeID, seals *[]string) {
 			unsigned(f, id)

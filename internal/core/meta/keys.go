@@ -28,6 +28,8 @@ type UseKeys struct{ IDs []string }
 type KeyHistory struct {
 	Created time.Time
 	Used    time.Time // last, as far as it was reported
+
+	Sessions cmq.EndedSessions // from cmq.EndsSessions on
 }
 
 func (c *EnableKey) kind() kind { return kindEnableKey }

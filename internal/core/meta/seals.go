@@ -14,7 +14,7 @@ type HoldSeals struct {
 }
 
 // Reseal replaces the secret of an access key, a subscription or an alarm channel by the same in another form. If it is not Old any more, somebody
-// has changed it meanwhile, and nothing happens.
+// has changed it meanwhile, and nothing happens. From cmq.EncryptsEndpoints on, Old may also be the endpoint of the subscription.
 type Reseal struct {
 	Key          string // id; only one of these three is given
 	Subscription cmq.SubscriptionID
@@ -67,6 +67,11 @@ func (s *State) reseal(c *Reseal) Result {
 	if old, ok := s.subscriptions.Get(c.Subscription); ok && old.Push.Secret == c.Old {
 		sub := *old
 		sub.Push.Secret = c.New
+		s.subscriptions.Set(sub.ID, &sub)
+		s.changed()
+	} else if ok && old.Endpoint == c.Old && s.level >= cmq.EncryptsEndpoints {
+		sub := *old
+		sub.Endpoint = c.New
 		s.subscriptions.Set(sub.ID, &sub)
 		s.changed()
 	}

@@ -227,10 +227,12 @@ func (s *State) Apply(c Command, now int64) Result {
 	if ofFacts && s.Follows() {
 		return Result{Err: cmq.ErrOtherSite}
 	}
+	disabled := s.disabledKeysBefore(c)
 	r := s.carryOut(c)
 	if s.version == before {
 		return r
 	}
+	s.endSessionsOfEnabled(disabled)
 	if s.audit(c); ofFacts {
 		s.count(c, &r)
 	}
@@ -277,6 +279,8 @@ func (s *State) carryOut(c Command) Result {
 		return s.enableKey(c)
 	case *UseKeys:
 		return s.useKeys(c)
+	case *EndSession:
+		return s.endSession(c)
 	case *HoldSeals:
 		return s.holdSeals(c)
 	case *Reseal:

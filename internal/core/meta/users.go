@@ -261,7 +261,7 @@ func (t *tables) userNamed(account, name string) *cmq.User {
 }
 
 // Usable tells whether somebody can sign in with the key: it, its user and the accounts of both are enabled.
-func (t *Table) Usable(k *cmq.AccessKey) bool {
+func (t *tables) Usable(k *cmq.AccessKey) bool {
 	on := func(account string) bool {
 		a, ok := t.accounts.Get(account)
 		return !ok || a.Enabled

@@ -1,0 +1,112 @@
+package meta
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/golden"
+)
+
+// withUserKey is a cluster at level 2 with the key "k" of user 8 in account 7.
+func withUserKey(t *testing.T) *State {
+	s := cluster(t)
+	for _, c := range []Command{
+		&Raise{cmq.Level2}, &CreateAccount{cmq.Account{Number: "7", Name: "shop", Enabled: true}},
+		&CreateUser{cmq.User{Number: "8", Account: "7", Name: "anna", Enabled: true}},
+		&GiveKey{cmq.AccessKey{ID: "k", Secret: "s", Owner: "7", User: "8", Enabled: true}},
+	} {
+		require.Nil(t, s.Apply(c, start).Err)
+	}
+	return s
+}
+
+// TestSessionsAgainstModel: the epoch counts how often the key became usable again at level 3, and the state survives a snapshot.
+func TestSessionsAgainstModel(t *testing.T) {
+	image := withUserKey(t).Encode()
+	rapid.Check(t, func(t *rapid.T) {
+		s, err := DecodeState(image)
+		require.NoError(t, err)
+		var want cmq.EndedSessions
+		enabled, finalized := [3]bool{true, true, true}, false
+		t.Repeat(map[string]func(*rapid.T){
+			"enable or disable": func(t *rapid.T) {
+				i, on, before := rapid.IntRange(0, 2).Draw(t, "what"), rapid.Bool().Draw(t, "on"), enabled
+				require.Nil(t, s.Apply([]Command{&EnableKey{"k", on}, &EnableUser{"8", on}, &EnableAccount{"7", on}}[i], start).Err)
+				enabled[i] = on
+				if finalized && enabled != before && enabled == [3]bool{true, true, true} {
+					want = cmq.EndedSessions{Epoch: want.Epoch + 1}
+				}
+			},
+			"sign out": func(t *rapid.T) {
+				session := cmq.ConsoleSession{ID: uint64(len(want.SignedOut)), Expires: start/1000 + 60}
+				require.Equal(t, finalized, s.Apply(&EndSession{"k", session}, start).Err == nil)
+				if finalized {
+					want.SignedOut = append(want.SignedOut, session)
+				}
+			},
+			"finalize": func(*rapid.T) {
+				s.Apply(&Raise{cmq.EndsSessions}, start)
+				finalized = true
+			},
+			"restart": func(t *rapid.T) {
+				s, err = DecodeState(s.Encode())
+				require.NoError(t, err)
+			},
+			"": func(t *rapid.T) {
+				got := s.KeyHistory("k").Sessions
+				require.Equal(t, want.Epoch, got.Epoch)
+				require.ElementsMatch(t, want.SignedOut, got.SignedOut)
+			},
+		})
+	})
+}
+
+func TestSignedOutSessionsAreBounded(t *testing.T) {
+	s := withUserKey(t)
+	s.Apply(&Raise{cmq.EndsSessions}, start)
+	signOut := func(id int, now int64) {
+		require.Nil(t, s.Apply(&EndSession{"k", cmq.ConsoleSession{ID: uint64(id), Expires: now/1000 + 60}}, now).Err)
+	}
+	signOut(0, start)
+	for id := range maxSignedOut {
+		signOut(1+id, start+60_000)
+	}
+	require.Len(t, s.KeyHistory("k").Sessions.SignedOut, maxSignedOut, "the first one has expired")
+	signOut(0, start+60_000)
+	require.Equal(t, cmq.EndedSessions{Epoch: 1}, s.KeyHistory("k").Sessions)
+
+	signOut(3, start+60_000)
+	golden.Bytes(t, "image of the controller with ended sessions", cmq.EndsSessions, s.Encode())
+}
+
+func TestSessionsEndAtTheFollowingSite(t *testing.T) {
+	s := withUserKey(t)
+	s.Apply(&Raise{cmq.EndsSessions}, start)
+	s.sites = cmq.Sites{Other: cmq.Site{Number: 1}, Leader: 1}
+	for _, enabled := range []bool{false, true} {
+		key := *s.Table().Key("k")
+		key.Enabled = enabled
+		require.Nil(t, s.Apply(&Adopt{After: s.adoptions, Facts: []Fact{{Value: &key}}}, start).Err)
+	}
+	require.EqualValues(t, 1, s.KeyHistory("k").Sessions.Epoch)
+}
+
+func TestEndpointIsEncryptedFromItsLevelOn(t *testing.T) {
+	s := cluster(t)
+	createTopic(t, s, "news", fullTopicSettings())
+	settings := fullSubscriptionSettings()
+	settings.DeadLetter, settings.Secret = nil, settings.Endpoint
+	sub := subscribe(t, s, "news", "reader", settings)
+	reseal := func(level cmq.Level, to string) []string {
+		s.Apply(&Raise{level}, start)
+		require.Nil(t, s.Apply(&Reseal{Subscription: sub.ID, Old: sub.Endpoint, New: to}, start).Err)
+		now := s.Table().Subscription(sub.Topic, "reader")
+		return []string{now.Push.Secret, now.Endpoint}
+	}
+	require.Equal(t, []string{"first", sub.Endpoint}, reseal(cmq.Level2, "first"))
+	require.Equal(t, []string{"first", sub.Endpoint}, reseal(cmq.Level2, "second"))
+	require.Equal(t, []string{"first", "second"}, reseal(cmq.EncryptsEndpoints, "second"))
+}
