@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,9 +24,14 @@ func TestSessionEndsOvernight(t *testing.T) {
 	key, evening := &cmq.AccessKey{ID: "id", Secret: "secret", Enabled: true}, time.Now()
 	c := &Console{config: Config{Keys: (*oneKey)(key), Sealing: func() [][]byte { return nil }}}
 	cookie := c.session(key, evening)
-	require.NotNil(t, c.signedIn(cookie, evening.Add(11*time.Hour)))
-	require.Nil(t, c.signedIn(cookie, evening.Add(12*time.Hour)))
-	require.Nil(t, c.signedIn("9"+cookie, evening), "nobody makes a session longer")
+	valid := func(cookie string, now time.Time) bool {
+		key, _ := c.verify(cookie, now)
+		return key != nil
+	}
+	require.True(t, valid(cookie, evening.Add(11*time.Hour)))
+	require.False(t, valid(cookie, evening.Add(12*time.Hour)))
+	require.False(t, valid("9"+cookie, evening), "nobody makes a session longer")
+	require.Len(t, strings.Split(cookie, "."), 3, "below level 3, nodes of release 0.2.0 must accept the cookie")
 }
 
 // TestClusterWithoutAMajority: its page still says who answers, and how far a replica has moved once there is one again.

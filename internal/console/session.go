@@ -2,13 +2,17 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,10 +25,11 @@ import (
 
 // A session is a cookie that says which access key has signed in, and until when that counts:
 //
-//	END "." HMAC-SHA256 in hex "." ID in base64
+//	END "." HMAC-SHA256 in hex "." ID in base64 ["." NONCE]
 //
-// It is signed with a key of the cluster and with the secret of the access key: so every node knows it, nobody can make one, and it ends when
-// the key is switched off, deleted or gets another secret. A browser may have two, one of a key for messages and one of an operator's key.
+// It is signed with a key of the cluster and with the secret of the access key, so every node can verify it and nobody else can make one. It is
+// refused while the key is disabled. From cmq.EndsSessions on, the cluster also records sessions that have ended, and a nonce distinguishes
+// sessions that began in the same second. A browser may have two sessions: one of a key for messages and one of an operator's key.
 
 // SessionUse is the use for which the cluster's secret signs sessions.
 const SessionUse = "console session"
@@ -32,11 +37,29 @@ const SessionUse = "console session"
 // sessionTime is how long one counts: a working day.
 const sessionTime = 12 * time.Hour
 
+// Sessions is implemented by a Config.Keys that records ended sessions for all nodes.
+type Sessions interface {
+	// EndedSessions returns those of an access key. recorded is false while the cluster's level is too low to record any.
+	EndedSessions(key string) (ended cmq.EndedSessions, recorded bool)
+	// EndSession records a sign-out.
+	EndSession(ctx context.Context, key string, session cmq.ConsoleSession) error
+}
+
+func (c *Console) endedSessions(key string) (ended cmq.EndedSessions, recorded bool) {
+	if sessions, ok := c.config.Keys.(Sessions); ok {
+		return sessions.EndedSessions(key)
+	}
+	return ended, false
+}
+
 // seal is the signature of a session. cluster is empty where there is no secret.
-func seal(cluster []byte, key *cmq.AccessKey, end string) string {
+func seal(cluster []byte, key *cmq.AccessKey, end string, epoch uint64, nonce string) []byte {
 	mac := hmac.New(sha256.New, append(cluster[:len(cluster):len(cluster)], key.Secret...))
 	fmt.Fprintf(mac, "cmq console\n%s\n%s", end, key.ID)
-	return hex.EncodeToString(mac.Sum(nil))
+	if epoch != 0 || nonce != "" { // otherwise it is the signature of release 0.2.0, whose nodes may be in the cluster
+		fmt.Fprintf(mac, "\n%d\n%s", epoch, nonce)
+	}
+	return mac.Sum(nil)
 }
 
 // sealing is Config.Sealing with at least one key.
@@ -49,31 +72,53 @@ func (c *Console) sealing() [][]byte {
 
 // session makes the value of a cookie.
 func (c *Console) session(key *cmq.AccessKey, now time.Time) string {
-	end := strconv.FormatInt(now.Add(sessionTime).Unix(), 10)
-	return end + "." + seal(c.sealing()[0], key, end) + "." + base64.RawURLEncoding.EncodeToString([]byte(key.ID))
+	end, nonce := strconv.FormatInt(now.Add(sessionTime).Unix(), 10), ""
+	ended, recorded := c.endedSessions(key.ID)
+	if recorded {
+		nonce = rand.Text()
+	}
+	signature := hex.EncodeToString(seal(c.sealing()[0], key, end, ended.Epoch, nonce))
+	return strings.TrimSuffix(end+"."+signature+"."+base64.RawURLEncoding.EncodeToString([]byte(key.ID))+"."+nonce, ".")
 }
 
-// signedIn gives the key that a cookie stands for; nil: none any more.
-func (c *Console) signedIn(cookie string, now time.Time) *cmq.AccessKey {
+// verify returns the session of a cookie and its key, which may be disabled. The key is nil if the cookie is invalid or the session has ended.
+func (c *Console) verify(cookie string, now time.Time) (key *cmq.AccessKey, session cmq.ConsoleSession) {
 	parts := strings.Split(cookie, ".")
-	if len(parts) != 3 {
-		return nil
+	if len(parts) == 3 {
+		parts = append(parts, "")
+	}
+	if len(parts) != 4 {
+		return nil, session
 	}
 	end, err := strconv.ParseInt(parts[0], 10, 64)
 	id, wrong := base64.RawURLEncoding.DecodeString(parts[2])
 	if err != nil || wrong != nil || now.Unix() >= end {
-		return nil
+		return nil, session
 	}
 	key, known := c.config.Keys.Key(string(id))
-	if !known || !key.Enabled {
-		return nil
+	if !known {
+		return nil, session
 	}
+	ended, _ := c.endedSessions(key.ID)
 	for _, cluster := range c.sealing() {
-		if hmac.Equal([]byte(seal(cluster, key, parts[0])), []byte(parts[1])) {
-			return key
+		signature := seal(cluster, key, parts[0], ended.Epoch, parts[3])
+		session = cmq.ConsoleSession{ID: binary.BigEndian.Uint64(signature), Expires: end}
+		if hmac.Equal([]byte(hex.EncodeToString(signature)), []byte(parts[1])) && !slices.Contains(ended.SignedOut, session) {
+			return key, session
 		}
 	}
-	return nil
+	return nil, cmq.ConsoleSession{}
+}
+
+// signedIn returns the key of the browser's session of this kind, or nil. It deletes the cookie of a disabled key, which is all that keeps
+// such a session from resuming below cmq.EndsSessions.
+func (v *visit) signedIn(kind string) *cmq.AccessKey {
+	key, _ := v.verify(v.readCookie(kind), time.Now())
+	if key != nil && (!key.Enabled || key.Expired(v.config.Clock.Now())) {
+		v.setCookie(kind, "", 0)
+		return nil
+	}
+	return key
 }
 
 // prove signs in with an access key as clients of the TCP protocol do. operator: it is one's key, which has no rights over messages.
@@ -134,14 +179,13 @@ const (
 
 // recognize finds out who signed in.
 func (v *visit) recognize() {
-	now := time.Now()
-	if key := v.signedIn(v.readCookie(forMessages), now); key != nil && key.Owner != cmq.Operators {
+	if key := v.signedIn(forMessages); key != nil && key.Owner != cmq.Operators {
 		if who, _, refusal := v.prove(key.ID, key.Secret); refusal == nil {
 			v.by = &access.Caller{Who: who, From: v.client(), Request: v.request, Notes: v.config.Notes}
 			v.Account, v.Key, v.Root = who.Account(), who.KeyID(), who.Root()
 		}
 	}
-	if key := v.signedIn(v.readCookie(forCluster), now); key != nil && key.Owner == cmq.Operators {
+	if key := v.signedIn(forCluster); key != nil && key.Owner == cmq.Operators {
 		v.operator, v.Operator = key, key.ID
 	}
 }
@@ -205,8 +249,26 @@ func (v *visit) signIn() {
 	v.leave(next)
 }
 
+// signOut deletes the browser's cookies, and ends their sessions so that copies of the cookies are refused too.
 func (v *visit) signOut() {
 	v.setCookie(forMessages, "", 0)
 	v.setCookie(forCluster, "", 0)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), callTime)
+	defer cancel()
+	if err := cmp.Or(v.endSession(ctx, forMessages), v.endSession(ctx, forCluster)); err != nil {
+		v.fail(http.StatusServiceUnavailable, "error.signOut", err)
+		return
+	}
 	v.leave("sign-in")
+}
+
+func (v *visit) endSession(ctx context.Context, kind string) error {
+	key, session := v.verify(v.readCookie(kind), time.Now())
+	if key == nil {
+		return nil
+	}
+	if _, recorded := v.endedSessions(key.ID); !recorded {
+		return nil
+	}
+	return v.config.Keys.(Sessions).EndSession(ctx, key.ID, session)
 }
