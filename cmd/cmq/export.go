@@ -15,8 +15,8 @@ func (a *app) exportCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export", Short: "write all queues, topics and subscriptions as a file for cmq apply", Args: exactly(),
 		Long: "Prints the definitions of all queues, topics and subscriptions of the account, with all their settings, as YAML. Messages are\n" +
-			"not in it. Made again elsewhere they are with: cmq apply -f FILE\n\n" +
-			"Push secrets are not in it either, because the service tells them to nobody: such subscriptions have signed: true.",
+			"not included. Apply the file with: cmq apply -f FILE\n\n" +
+			"Credentials are not included either. A subscription with a push secret has signed: true, and credentials in a URL appear as ***.",
 	}
 	a.targetFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -40,7 +40,7 @@ func (a *app) writeDefinitions(all *definitions) error {
 		}
 		return a.show(v, nil, nil)
 	}
-	doc.HeadComment = "Definitions of cmq. What differs shows: cmq diff -f FILE. Put in force they are by: cmq apply -f FILE"
+	doc.HeadComment = "Definitions of cmq. Compare with: cmq diff -f FILE. Apply with: cmq apply -f FILE"
 	e := yaml.NewEncoder(a.stdout)
 	e.SetIndent(2)
 	if err := e.Encode(doc); err != nil {

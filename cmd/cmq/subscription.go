@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
 func (a *app) subscriptionCommand() *cobra.Command {
@@ -52,7 +53,7 @@ func (a *app) subscriptionCreate() *cobra.Command {
 				return err
 			}
 			a.doubtSubscription(ctx, c, args[0], args[1])
-			return a.show(viewOfSubscription(client.SubscriptionInfo{ID: id, Name: args[1], Protocol: s.Protocol, Endpoint: s.Endpoint}), nil,
+			return a.show(viewOfSubscription(client.SubscriptionInfo{ID: id, Name: args[1], Protocol: s.Protocol, Endpoint: cmq.MaskURL(s.Endpoint)}), nil,
 				[][]string{{"created", args[1], id}})
 		})
 	}

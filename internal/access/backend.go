@@ -32,11 +32,12 @@ func (b *Backend) at(t *Target) Unguarded {
 // Start puts a call to a queue or topic, or to what an agent delivers.
 func (b *Backend) Start(t Target, call cmq.Call, done func(*cmq.Reply, error)) cmq.Pending {
 	to := b.at(&t)
-	if job, ok := call.(*cmq.Job); ok && job.Order != nil {
-		if err := b.feeds(&t, job.Order.Target); err != nil {
+	if job, ok := call.(*cmq.Job); ok {
+		if err := b.mayRunJob(&t, job); err != nil {
 			done(nil, err)
 			return cmq.Answered{}
 		}
+		done = b.redactingJob(t, done)
 	}
 	done = t.by.Notes.started(&t, call, done)
 	if t.id != 0 {
@@ -67,18 +68,15 @@ func (b *Backend) QueueLoads(ctx context.Context, t Target, order cmq.LoadOrder)
 
 func (b *Backend) QueueAttributes(ctx context.Context, t Target) (*cmq.Queue, cmq.ShardStatus, error) {
 	q, status, err := b.at(&t).QueueAttributes(ctx, t.owner, t.name)
-	if err == nil && t.borrowed() {
-		q = new(*q)
-		q.DeadLetterName = ""
-	}
-	return q, status, err
+	return b.redactQueue(&t, q), status, err
 }
 
 func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings cmq.QueueSettings) (*cmq.Queue, error) {
 	if err := b.mayUse(&t, &settings); err != nil {
 		return nil, err
 	}
-	return b.at(&t).SetQueueAttributes(t.by.as(ctx), t.owner, t.name, settings)
+	q, err := b.at(&t).SetQueueAttributes(t.by.as(ctx), t.owner, t.name, settings)
+	return b.redactQueue(&t, q), err
 }
 
 func (b *Backend) DeleteQueue(ctx context.Context, t Target) error {
@@ -100,7 +98,11 @@ func (b *Backend) UnbindDeadLetter(ctx context.Context, t Target) error {
 
 func (b *Backend) Jobs(ctx context.Context, t Target) ([]cmq.QueueJob, error) {
 	jobs, err := b.at(&t).Jobs(ctx, t.owner)
-	return slices.DeleteFunc(jobs, func(j cmq.QueueJob) bool { return !b.sees(&t, j.Queue, "") }), err
+	jobs = slices.DeleteFunc(jobs, func(j cmq.QueueJob) bool { return !b.sees(&t, j.Queue, "") })
+	for i := range jobs {
+		b.redactOrder(&t, &jobs[i].Order)
+	}
+	return jobs, err
 }
 
 // Trace leaves out the queues on which the caller lacks the right, and the subscriptions whose settings they may not see. What a consumer said
@@ -172,33 +174,32 @@ func (b *Backend) ListSubscriptions(ctx context.Context, t Target, search string
 		return b.at(&t).ListSubscriptions(ctx, t.owner, t.name, search, offset, limit)
 	}, func(s *cmq.Subscription) bool { return b.sees(&t, t.name, s.Name) })
 	for _, s := range list {
-		subscriptions = append(subscriptions, t.shown(s))
+		subscriptions = append(subscriptions, b.redactSubscription(&t, s))
 	}
 	return total, subscriptions, err
 }
 
 func (b *Backend) SubscriptionAttributes(ctx context.Context, t Target) (subscription *cmq.Subscription, messages int64, err error) {
 	subscription, messages, err = b.at(&t).SubscriptionAttributes(ctx, t.owner, t.name, t.subscription)
-	return t.shown(subscription), messages, err
-}
-
-// shown is a subscription of the target as the caller may see it: where another account delivers to is its own business.
-func (t *Target) shown(s *cmq.Subscription) *cmq.Subscription {
-	if s != nil && t.borrowed() {
-		s = new(*s)
-		s.Endpoint, s.Push.DeadLetterName, s.Push.Agent = "", "", ""
-	}
-	return s
+	return b.redactSubscription(&t, subscription), messages, err
 }
 
 func (b *Backend) SetSubscriptionAttributes(ctx context.Context, t Target, settings cmq.SubscriptionSettings) error {
 	if err := b.mayDeliver(&t, &settings); err != nil {
 		return err
 	}
+	if settings.Tags != nil || settings.Keys != nil || settings.Headers != nil {
+		if err := b.mayChangeFilter(ctx, &t); err != nil {
+			return err
+		}
+	}
 	return b.at(&t).SetSubscriptionAttributes(t.by.as(ctx), t.owner, t.name, t.subscription, settings)
 }
 
 func (b *Backend) ClearFilterTags(ctx context.Context, t Target) error {
+	if err := b.mayChangeFilter(ctx, &t); err != nil {
+		return err
+	}
 	return b.at(&t).ClearFilterTags(t.by.as(ctx), t.owner, t.name, t.subscription)
 }
 
@@ -212,7 +213,11 @@ func (b *Backend) Unsubscribe(ctx context.Context, t Target) error {
 
 func (b *Backend) AgentSupplies(ctx context.Context, t Target, p cmq.Presence) (list []cmq.Supply, connected int, err error) {
 	list, connected, err = b.at(&t).AgentSupplies(ctx, t.owner, t.name, p)
-	return slices.DeleteFunc(list, func(s cmq.Supply) bool { return !b.sees(&t, s.Topic.Name, s.Subscription.Name) }), connected, err
+	if err != nil {
+		return nil, 0, err
+	}
+	list, err = b.redactSupplies(&t, list)
+	return list, connected, err
 }
 
 func (b *Backend) seesQueue(t *Target) func(*cmq.Queue) bool {
@@ -228,25 +233,4 @@ func part[T any](t *Target, offset, limit int, list func(offset, limit int) (int
 	all = slices.DeleteFunc(all, func(v T) bool { return !sees(v) })
 	from := min(offset, len(all))
 	return len(all), all[from:min(from+limit, len(all))], err
-}
-
-// mayUse asks whether the queue that the settings name may get the dead letters.
-func (b *Backend) mayUse(t *Target, s *cmq.QueueSettings) error {
-	if s.DeadLetter == nil {
-		return nil
-	}
-	return b.feeds(t, s.DeadLetter.Queue)
-}
-
-// mayDeliver asks whether the queues that the settings name may get the messages, and those that nobody takes.
-func (b *Backend) mayDeliver(t *Target, s *cmq.SubscriptionSettings) error {
-	if s.Protocol != nil && *s.Protocol == cmq.ProtocolQueue && s.Endpoint != nil {
-		if err := b.feeds(t, *s.Endpoint); err != nil {
-			return err
-		}
-	}
-	if s.DeadLetter == nil {
-		return nil
-	}
-	return b.feeds(t, *s.DeadLetter)
 }

@@ -46,6 +46,10 @@ func CheckEndpoint(l *cmq.Limits, protocol cmq.Protocol, endpoint string) *cmq.E
 	return cmq.ErrEndpointFormat
 }
 
+// errMaskedEndpoint refuses a URL that was copied from a response or an export.
+var errMaskedEndpoint = &cmq.Error{Code: cmq.ErrEndpointFormat.Code, Module: cmq.ErrEndpointFormat.Module,
+	Text: cmq.ErrEndpointFormat.Text + ": the URL has " + cmq.Mask + " in the place of a credential; write the real credential there"}
+
 // checkURL wants http:// or https://, a host, and a port that exists if there is one. A fragment is refused: it is never
 // sent.
 func checkURL(endpoint string) *cmq.Error {
@@ -55,6 +59,9 @@ func checkURL(endpoint string) *cmq.Error {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Fragment != "" {
 		return cmq.ErrEndpointFormat
+	}
+	if cmq.IsMasked(endpoint) {
+		return errMaskedEndpoint
 	}
 	if text := u.Port(); text != "" {
 		if port, err := strconv.ParseUint(text, 10, 16); err != nil || port == 0 {

@@ -93,35 +93,32 @@ func (g *Guard) sees(t *Target, name, subscription string) bool {
 	return g.may(t.by, t.action, name, subscription)
 }
 
-// feeds asks whether messages may get from the target into a queue: one could as well send them there.
-func (g *Guard) feeds(t *Target, queue string) error {
-	if queue == "" {
-		return nil
-	}
-	if denied := g.denied(t.by, SendMessage, queue, ""); denied != nil {
-		return denied
-	}
-	if g.unguarded.Shared(t.owner, false, queue) != nil {
-		return cmq.ErrDenied("queue " + queue + " is shared by another account; subscriptions, dead letters and jobs lead only to the account's own queues")
-	}
-	return nil
-}
-
 // may tells whether the caller has the right to an action on one thing.
 func (g *Guard) may(by *Caller, do Action, name, subscription string) bool {
-	right, has := rights[do], by.Who.Rights()
-	if by.Who.Root() || right == 0 {
+	if by.Who.Root() || rights[do] == 0 {
 		return true
 	}
-	var in *policy.Circumstances
+	on, in := g.question(by, do, name, subscription)
+	return by.Who.Rights().Allows(rights[do], on, in)
+}
+
+// explicitlyDenied reports whether a statement of the caller's policies denies the action.
+func (g *Guard) explicitlyDenied(by *Caller, do Action, name, subscription string) bool {
+	on, in := g.question(by, do, name, subscription)
+	return by.Who.Rights().Denies(rights[do], on, in)
+}
+
+// question collects the facts about a request that the caller's policies depend on.
+func (g *Guard) question(by *Caller, do Action, name, subscription string) (on policy.Resource, in *policy.Circumstances) {
+	has := by.Who.Rights()
 	if has.Conditional() {
 		in = by.circumstances(g.clock.Now())
 	}
-	on := policy.Resource{Kind: right.Kind(), Name: name, Subscription: subscription}
+	on = policy.Resource{Kind: rights[do].Kind(), Name: name, Subscription: subscription}
 	if has.ByCreator() {
 		on.Creator = g.creator(by, do, name)
 	}
-	return has.Allows(right, on, in)
+	return on, in
 }
 
 // creator is who made the thing. What is not there counts as the caller's, who may make it: so he is told that it is not there.

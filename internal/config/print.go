@@ -5,9 +5,11 @@ import (
 	"io"
 	"reflect"
 	"strings"
+
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// Print writes every setting with its value as a configuration file. Secrets are left out.
+// Print writes every setting with its value as a configuration file. Secrets are left out, and credentials in URLs are masked.
 func (c *Config) Print(w io.Writer) error { return print(w, Keys(), reflect.ValueOf(c).Elem()) }
 
 func print(w io.Writer, keys []Key, values reflect.Value) error {
@@ -23,7 +25,7 @@ func print(w io.Writer, keys []Key, values reflect.Value) error {
 			}
 			name, indent = last, "  "
 		}
-		value := fmt.Sprintf("%q", format(values.FieldByIndex(k.field)))
+		value := fmt.Sprintf("%q", cmq.MaskURL(format(values.FieldByIndex(k.field))))
 		if k.Secret && value != `""` {
 			value = `"" # set, not shown`
 		}

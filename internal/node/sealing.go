@@ -123,7 +123,8 @@ func (n *Node) getRid(table *meta.Table, done string) string {
 	if count[""] > 0 || len(count) == 0 {
 		return ""
 	}
-	now := strings.Join(slices.Sorted(maps.Keys(count)), " ")
+	// The level counts too: a new one may encrypt more with the same keys, and this node may never see the table in between.
+	now := fmt.Sprint(table.Level(), slices.Sorted(maps.Keys(count)))
 	if now != done {
 		h.host.Exec(func(set.Now) { h.replica.Forget() })
 	}

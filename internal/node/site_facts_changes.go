@@ -10,7 +10,6 @@ import (
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
-	"github.com/opencmq/cmq/internal/seal"
 	"github.com/opencmq/cmq/internal/site/facts"
 	"github.com/opencmq/cmq/internal/site/link"
 )
@@ -94,10 +93,7 @@ func (n *Node) answerChange(ctx context.Context, q *changeQuestion) (*changeAnsw
 type recast func(secret string, owner []string) (string, error)
 
 func (n *Node) openSecret(secret string, owner []string) (string, error) {
-	if !seal.Sealed(secret) {
-		return secret, nil
-	}
-	return seal.Open(n.vault.sealingKeys(), secret, owner...)
+	return n.vault.open(secret, owner)
 }
 
 func (n *Node) sealSecret(secret string, owner []string) (string, error) {
@@ -111,7 +107,10 @@ func (n *Node) sealSecret(secret string, owner []string) (string, error) {
 func withSecret(x meta.Fact, form recast) (_ meta.Fact, err error) {
 	x = facts.Changed(x, func(k *cmq.AccessKey) { k.Secret, err = form(k.Secret, ownerOfKey(k)) })
 	x = facts.Changed(x, func(s *cmq.Subscription) {
-		s.Push.Secret, err = form(s.Push.Secret, ownerOfPush(s.Owner, x.Topic, s.Name))
+		var ofSecret, ofEndpoint error
+		s.Push.Secret, ofSecret = form(s.Push.Secret, ownerOfPush(s.Owner, x.Topic, s.Name))
+		s.Endpoint, ofEndpoint = form(s.Endpoint, ownerOfEndpoint(s.Owner, x.Topic, s.Name))
+		err = errors.Join(ofSecret, ofEndpoint)
 	})
 	return x, err
 }
@@ -128,6 +127,9 @@ func withSecrets(c meta.Command, form recast) (err error) {
 	ofPush := func(c *meta.Subscribe) {
 		if secret := c.Settings.Secret; secret != nil {
 			*secret, err = form(*secret, ownerOfPush(c.Owner, c.Topic, c.Name))
+		}
+		if endpoint := c.Settings.Endpoint; endpoint != nil && err == nil {
+			*endpoint, err = form(*endpoint, ownerOfEndpoint(c.Owner, c.Topic, c.Name))
 		}
 	}
 	switch c := c.(type) {

@@ -52,15 +52,15 @@ func TestBothSitesTakeChanges(t *testing.T) {
 		_, err = b.router.CreateTopic(ctx, "1", "news", cmq.TopicSettings{})
 		require.NoError(t, err)
 		id, err := b.router.Subscribe(ctx, "1", "news", "hook", cmq.SubscriptionSettings{
-			Protocol: new(cmq.ProtocolHTTP), Endpoint: new("http://127.0.0.1:1/"), Secret: new("signs deliveries"), Paused: new(true),
+			Protocol: new(cmq.ProtocolHTTP), Endpoint: new("http://shop:password@127.0.0.1:1/"), Secret: new("signs deliveries"), Paused: new(true),
 		})
 		require.NoError(t, err)
 		for _, n := range []*Node{a, b} {
 			key, sub := n.meta.Table().Key(made.ID), n.meta.Table().SubscriptionByShard(id.Shard())
-			require.True(t, seal.Sealed(key.Secret) && seal.Sealed(sub.Push.Secret))
+			require.True(t, seal.Sealed(key.Secret) && seal.Sealed(sub.Push.Secret) && seal.Sealed(sub.Endpoint))
 			key, _ = n.vault.key(key)
 			sub, _ = n.vault.subscription("news", sub)
-			require.Equal(t, []string{made.Secret, "signs deliveries"}, []string{key.Secret, sub.Push.Secret})
+			require.Equal(t, []string{made.Secret, "signs deliveries", "http://shop:password@127.0.0.1:1/"}, []string{key.Secret, sub.Push.Secret, sub.Endpoint})
 			require.NotNil(t, n.meta.Table().Key("AKIDnorth"))
 			require.Equal(t, n == b, n.meta.Table().Key("AKIDsouth") != nil)
 		}

@@ -40,6 +40,25 @@ func ownerOfPush(owner, topic, subscription string) []string {
 	return []string{"push", owner, cmq.FoldName(topic), cmq.FoldName(subscription)}
 }
 
+const endpointOwner = "endpoint"
+
+func ownerOfEndpoint(owner, topic, subscription string) []string {
+	return []string{endpointOwner, owner, cmq.FoldName(topic), cmq.FoldName(subscription)}
+}
+
+// encryptsEndpoint reports whether the endpoint of a subscription is to be stored encrypted. A URL with credentials is encrypted as a whole.
+func encryptsEndpoint(table *meta.Table, endpoint string) bool {
+	return table.Level() >= cmq.EncryptsEndpoints && cmq.HasCredentials(endpoint)
+}
+
+// open decrypts a stored value, if it is encrypted.
+func (v *vault) open(stored string, owner []string) (string, error) {
+	if !seal.Sealed(stored) {
+		return stored, nil
+	}
+	return seal.Open(v.sealingKeys(), stored, owner...)
+}
+
 // sealingKeys are those that open; the first one seals.
 func (v *vault) sealingKeys() [][]byte {
 	if v.ring == nil {
@@ -87,9 +106,9 @@ func (v *vault) key(k *cmq.AccessKey) (*cmq.AccessKey, bool) {
 	return &clear, true
 }
 
-// subscription gives a subscription with its secret in clear; false: it cannot be opened.
+// subscription gives a subscription with its secret and its endpoint in clear; false: it cannot be opened.
 func (v *vault) subscription(topic string, s *cmq.Subscription) (*cmq.Subscription, bool) {
-	if !seal.Sealed(s.Push.Secret) {
+	if !seal.Sealed(s.Push.Secret) && !seal.Sealed(s.Endpoint) {
 		return s, true
 	}
 	v.mu.Lock()
@@ -99,7 +118,10 @@ func (v *vault) subscription(topic string, s *cmq.Subscription) (*cmq.Subscripti
 	}
 	clear := *s
 	var err error
-	if clear.Push.Secret, err = seal.Open(v.sealingKeys(), s.Push.Secret, ownerOfPush(s.Owner, topic, s.Name)...); err != nil {
+	if clear.Push.Secret, err = v.open(s.Push.Secret, ownerOfPush(s.Owner, topic, s.Name)); err != nil {
+		return nil, false
+	}
+	if clear.Endpoint, err = v.open(s.Endpoint, ownerOfEndpoint(s.Owner, topic, s.Name)); err != nil {
 		return nil, false
 	}
 	if v.subs == nil {
@@ -157,8 +179,15 @@ func secrets(table *meta.Table) (list []hidden) {
 		list = append(list, hidden{meta.Reseal{Channel: ch.Name, Old: ch.Secret}, ownerOfChannel(ch.Name)})
 	}
 	for _, s := range table.AllSubscriptions() {
-		if topic := table.TopicByID(s.Topic); topic != nil && s.Push.Secret != "" {
+		topic := table.TopicByID(s.Topic)
+		if topic == nil {
+			continue
+		}
+		if s.Push.Secret != "" { // before the endpoint: if both are the same text, meta.Reseal replaces the secret first
 			list = append(list, hidden{meta.Reseal{Subscription: s.ID, Old: s.Push.Secret}, ownerOfPush(s.Owner, topic.Name, s.Name)})
+		}
+		if seal.Sealed(s.Endpoint) || encryptsEndpoint(table, s.Endpoint) {
+			list = append(list, hidden{meta.Reseal{Subscription: s.ID, Old: s.Endpoint}, ownerOfEndpoint(s.Owner, topic.Name, s.Name)})
 		}
 	}
 	return list
@@ -202,14 +231,21 @@ func (n *Node) without(table *meta.Table, print string) (list []cmq.NodeID) {
 
 // hide seals a secret, if secrets are sealed.
 func (n *Node) hide(text string, owner []string) string {
-	if key := n.sealer(n.meta.Table()); key != nil && text != "" {
+	table := n.meta.Table()
+	if owner[0] == endpointOwner && !encryptsEndpoint(table, text) {
+		return text
+	}
+	if key := n.sealer(table); key != nil && text != "" {
 		return seal.Seal(key, text, owner...)
 	}
 	return text
 }
 
-// hidePush seals the secret in settings of a subscription.
+// hidePush seals the credentials in settings of a subscription.
 func (n *Node) hidePush(owner, topic, name string, settings *cmq.SubscriptionSettings) error {
+	if settings.Endpoint != nil {
+		settings.Endpoint = new(n.hide(*settings.Endpoint, ownerOfEndpoint(owner, topic, name)))
+	}
 	if settings.Secret == nil {
 		return nil
 	}
@@ -236,10 +272,39 @@ func (m metadata) SetSubscription(ctx context.Context, owner, topic, name string
 	return m.Meta.SetSubscription(ctx, owner, topic, name, settings)
 }
 
-// unguarded is the router for doors: agents get secrets in clear, because they sign with them.
+// unguarded is the router for the front ends. It decrypts the credentials of subscriptions; access.Backend decides who gets them.
 type unguarded struct {
 	*route.Router
 	n *Node
+}
+
+// ListSubscriptions implements access.Topics.
+func (u unguarded) ListSubscriptions(ctx context.Context, owner, topic, search string, offset, limit int) (int, []*cmq.Subscription, error) {
+	total, list, err := u.Router.ListSubscriptions(ctx, owner, topic, search, offset, limit)
+	for i, s := range list {
+		list[i] = u.withEndpoint(topic, s)
+	}
+	return total, list, err
+}
+
+// SubscriptionAttributes implements access.Topics.
+func (u unguarded) SubscriptionAttributes(ctx context.Context, owner, topic, name string) (*cmq.Subscription, int64, error) {
+	s, messages, err := u.Router.SubscriptionAttributes(ctx, owner, topic, name)
+	if err != nil {
+		return nil, 0, err
+	}
+	return u.withEndpoint(topic, s), messages, nil
+}
+
+// withEndpoint returns a copy with the endpoint decrypted. If the key is lost, the subscription is still listed, so that it can be replaced.
+func (u unguarded) withEndpoint(topic string, s *cmq.Subscription) *cmq.Subscription {
+	endpoint, err := u.n.vault.open(s.Endpoint, ownerOfEndpoint(s.Owner, topic, s.Name))
+	if err != nil {
+		endpoint = cmq.Mask
+	}
+	s = new(*s)
+	s.Endpoint = endpoint
+	return s
 }
 
 // AgentSupplies implements access.Agents.

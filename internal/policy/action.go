@@ -27,6 +27,9 @@ const (
 	Send                 // messages into a queue or topic
 	Receive              // messages out of it
 	Manage               // everything that changes the thing itself
+
+	// Credentials is reading the credentials of subscriptions, which agents need. No wildcard allows it: a statement must name the action.
+	Credentials
 )
 
 // row is one action of the API with its names in policies.
@@ -82,7 +85,7 @@ var rows = [...]row{
 	40: {"ClearSubscriptionFilterTags", "ClearCmqSubscriptionFilterTags", Subscription, Manage},
 	41: {"Unsubscribe", "DeleteCmqSubscribe", Subscription, Manage},
 	42: {"TestSubscription", "", Subscription, Manage},
-	43: {"ListSubscriptionByAgent", "", Subscription, Receive}, // with the secrets of its subscriptions
+	43: {"ListSubscriptionByAgent", "", Subscription, Credentials},
 	44: {"ReceiveSubscriptionMessage", "", Subscription, Receive},
 	45: {"DeleteSubscriptionMessage", "", Subscription, Receive},
 	46: {"ChangeSubscriptionMessageVisibility", "", Subscription, Receive},
@@ -142,6 +145,39 @@ type actions uint64
 func only(a Action) actions { return 1 << a }
 
 func (s actions) has(a Action) bool { return s&only(a) != 0 }
+
+// deniedWith lists for an action the other forms of the same operation. A statement that denies the action denies these too.
+var deniedWith = map[string][]string{
+	"SendMessage":             {"BatchSendMessage", "ConfirmTransaction"},
+	"ReceiveMessage":          {"BatchReceiveMessage"},
+	"DeleteMessage":           {"BatchDeleteMessage"},
+	"ChangeMessageVisibility": {"BatchChangeMessageVisibility"},
+	"DeadLetterMessage":       {"BatchDeadLetterMessage"},
+	"PublishMessage":          {"BatchPublishMessage"},
+}
+
+// withOtherForms adds the actions of deniedWith.
+func (s actions) withOtherForms() actions {
+	for a := Action(1); int(a) < len(rows); a++ {
+		if !s.has(a) {
+			continue
+		}
+		for _, form := range deniedWith[rows[a].name] {
+			s |= only(ActionNamed(form))
+		}
+	}
+	return s
+}
+
+// withoutCredentials removes the actions of the class Credentials.
+func (s actions) withoutCredentials() actions {
+	for a := Action(1); int(a) < len(rows); a++ {
+		if rows[a].class == Credentials {
+			s &^= only(a)
+		}
+	}
+	return s
+}
 
 // services are those of the published service whose actions are ours, with what these work on.
 var services = []struct {

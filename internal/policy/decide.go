@@ -98,6 +98,12 @@ func (r *Rights) Decide(a Action, on Resource, in *Circumstances) (d Decision) {
 	return d
 }
 
+// Denies reports whether a statement denies the action. That is more specific than that no statement allows it.
+func (r *Rights) Denies(a Action, on Resource, in *Circumstances) bool {
+	d := r.Decide(a, on, in)
+	return !d.Allowed && d.Text != "" && d.Unmet == ""
+}
+
 // about tells whether one of the statement's resources covers the thing, for this action.
 func (s *statement) about(a Action, on *Resource, user string) bool {
 	for i := range s.resources {

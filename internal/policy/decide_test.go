@@ -180,7 +180,16 @@ func naive(compiled map[string]*regexp.Regexp, documents []string, user string, 
 			panic(err)
 		}
 		for _, s := range d.Statement {
+			names := slices.Clone(names)
+			if s.Effect == "deny" {
+				for _, name := range names[:2] {
+					names = append(names, strings.NewReplacer(":Batch", ":", "ConfirmTransaction", "SendMessage").Replace(name))
+				}
+			}
 			about := slices.ContainsFunc(s.Action, func(p string) bool {
+				if s.Effect == "allow" && a.String() == "ListSubscriptionByAgent" && strings.Contains(p, "*") {
+					return false
+				}
 				return p == "*" || slices.ContainsFunc(names, func(n string) bool { return fits(p, n) })
 			}) && slices.ContainsFunc(s.Resource, func(p string) bool {
 				part := strings.Split(p, ":")

@@ -172,7 +172,14 @@ func (p *parser) statement(n *node) (s statement, ok bool) {
 		given = p.texts(action, badAction, "an action")
 		for i := range given {
 			named = append(named, p.action(&given[i]))
-			s.actions |= named[i]
+			switch {
+			case s.deny:
+				s.actions |= named[i].withOtherForms()
+			case strings.Contains(given[i].text, "*"):
+				s.actions |= named[i].withoutCredentials()
+			default:
+				s.actions |= named[i]
+			}
 		}
 	}
 	var touched actions

@@ -13,11 +13,13 @@ type Preset struct {
 	Help string // what it allows
 
 	classes []Class  // for actions of ours
+	onTopic []Class  // further classes when it is granted for named topics
 	fixed   []string // services and resources of one with a published name; such cannot be narrowed
 }
 
 var presets = []Preset{
-	{Name: "consumer", Help: "receive and delete messages, see settings", classes: []Class{Look, Receive}},
+	{Name: "consumer", Help: "receive and delete messages, see settings; with --topic also read credentials, as an agent must",
+		classes: []Class{Look, Receive}, onTopic: []Class{Credentials}},
 	{Name: "producer", Help: "send and publish messages, see settings", classes: []Class{Look, Send}},
 	{Name: "manager", Help: "everything", classes: []Class{Look, Send, Receive, Manage}},
 	{Name: "viewer", Help: "see settings and counts, but no messages", classes: []Class{Look}},
@@ -62,7 +64,7 @@ func (p *Preset) Text(in Scope) (string, error) {
 	}
 	var parts []part
 	add := func(kind Kind, resource string) {
-		parts = append(parts, part{"allow", p.actions(kind), []string{resource}})
+		parts = append(parts, part{"allow", p.actions(kind, in), []string{resource}})
 	}
 	switch {
 	case in != (Scope{}) && !p.Narrows():
@@ -97,12 +99,16 @@ func (p *Preset) Text(in Scope) (string, error) {
 }
 
 // actions are the names of those that the preset allows on such things.
-func (p *Preset) actions(kind Kind) (names []string) {
+func (p *Preset) actions(kind Kind, in Scope) (names []string) {
 	if p.classes == nil {
 		return p.fixed[:1]
 	}
+	classes := p.classes
+	if in.Topic != "" {
+		classes = slices.Concat(classes, p.onTopic)
+	}
 	for a := Action(1); int(a) < len(rows); a++ {
-		if rows[a].kind&kind != 0 && slices.Contains(p.classes, rows[a].class) {
+		if rows[a].kind&kind != 0 && slices.Contains(classes, rows[a].class) {
 			names = append(names, a.Qualified())
 		}
 	}

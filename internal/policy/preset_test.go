@@ -21,6 +21,7 @@ func TestPresets(t *testing.T) {
 		{"manager", Scope{}, all, all, true},
 		{"viewer", Scope{}, may{look: true}, may{look: true}, true},
 		{"consumer", Scope{Queue: "orders-*"}, may{look: true, receive: true}, may{}, true},
+		{"consumer", Scope{Topic: "orders-*"}, may{}, may{look: true, receive: true}, true},
 		{"manager", Scope{Topic: "orders-eu"}, may{}, all, true},
 		{"producer", Scope{Queue: "orders-*", Topic: "*"}, may{look: true, send: true}, may{look: true, send: true}, true},
 		{"QCloudCmqQueueFullAccess", Scope{}, all, may{}, true},
@@ -42,7 +43,8 @@ func TestPresets(t *testing.T) {
 				if kind == Queue {
 					m = row.queue
 				}
-				want := []bool{Look: m.look, Send: m.send, Receive: m.receive, Manage: m.manage}[a.Class()]
+				agent := row.preset == "consumer" && row.scope.Topic != ""
+				want := []bool{Look: m.look, Send: m.send, Receive: m.receive, Manage: m.manage, Credentials: agent}[a.Class()]
 				on := Resource{Kind: kind, Name: "Orders-eu", Subscription: "s", Creator: "2"}
 				require.Equal(t, want, r.Allows(a, on, nil), "%s %+v: %s on %+v", row.preset, row.scope, a, on)
 				on.Creator = "1"

@@ -39,5 +39,5 @@ func (r *Router) queueTrial(s *cmq.Subscription) *cmq.Trial {
 	if r.cfg.Meta.Table().Queue(s.Owner, s.Endpoint) != nil {
 		return &cmq.Trial{Taken: true}
 	}
-	return &cmq.Trial{Reason: "no queue", Advice: "There is no queue " + s.Endpoint + ". Make it: what is published waits for it in the subscription."}
+	return &cmq.Trial{Reason: "no queue", Advice: "The subscription's queue does not exist. Create it: published messages wait for it in the subscription."}
 }

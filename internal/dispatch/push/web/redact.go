@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
 // mostShown bounds what is shown of a body.
@@ -21,7 +23,7 @@ const mostShown = 4 << 10
 //	the body
 func shown(r *http.Request, body []byte) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s HTTP/1.1\nHost: %s\n", r.Method, r.URL.RequestURI(), r.URL.Host)
+	fmt.Fprintf(&b, "%s %s HTTP/1.1\nHost: %s\n", r.Method, cmq.MaskURL(r.URL.RequestURI()), r.URL.Host)
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
 		value := strings.Join(r.Header[name], ", ")
 		if http.CanonicalHeaderKey(name) == "Authorization" {

@@ -1,0 +1,136 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Dead-letter policies, subscriptions and jobs put messages into a queue that is not the target of the request. The caller who sets them up
+// needs the SendMessage permission on that queue.
+
+// feeds checks that messages may get from the target into a queue that the request names.
+func (g *Guard) feeds(t *Target, queue string) error {
+	if queue == "" {
+		return nil
+	}
+	if denied := g.denied(t.by, SendMessage, queue, ""); denied != nil {
+		return denied
+	}
+	if g.unguarded.Shared(t.owner, false, queue) != nil {
+		return cmq.ErrDenied("queue " + queue + " is shared by another account; subscriptions, dead letters and jobs lead only to the account's own queues")
+	}
+	return nil
+}
+
+// feedsUnnamed is feeds for a queue that the request does not name. The refusal names the queue only if the caller may see it, and otherwise
+// describes it by its role.
+func (g *Guard) feedsUnnamed(t *Target, queue, role string) error {
+	if g.denied(t.by, SendMessage, queue, "") == nil {
+		return nil
+	}
+	if g.seesQueueName(t, queue) {
+		role = "queue " + queue + ", " + role
+	}
+	return cmq.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on %s", t.by.Who.User(), t.by.Who.KeyID(), rights[SendMessage].Qualified(), role))
+}
+
+// mayUse checks the dead-letter queue in the settings of a queue.
+func (b *Backend) mayUse(t *Target, s *cmq.QueueSettings) error {
+	if s.DeadLetter == nil {
+		return nil
+	}
+	return b.feeds(t, s.DeadLetter.Queue)
+}
+
+// mayDeliver checks the destination queue and the dead-letter queue in the settings of a subscription.
+func (b *Backend) mayDeliver(t *Target, s *cmq.SubscriptionSettings) error {
+	if s.Protocol != nil && *s.Protocol == cmq.ProtocolQueue && s.Endpoint != nil {
+		if err := b.feeds(t, *s.Endpoint); err != nil {
+			return err
+		}
+	}
+	if s.DeadLetter == nil {
+		return nil
+	}
+	return b.feeds(t, *s.DeadLetter)
+}
+
+// mayChangeFilter checks the destination queue of an existing subscription, because the filter decides which messages enter that queue.
+func (b *Backend) mayChangeFilter(ctx context.Context, t *Target) error {
+	if t.by.Who.Root() {
+		return nil
+	}
+	_, similar, err := b.at(t).ListSubscriptions(ctx, t.owner, t.name, t.subscription, 0, math.MaxInt)
+	for _, s := range similar {
+		if s.Protocol == cmq.ProtocolQueue && cmq.FoldName(s.Name) == cmq.FoldName(t.subscription) {
+			return b.feedsUnnamed(t, s.Endpoint, "the destination of subscription "+t.name+"/"+s.Name+"; a change of its filter needs that permission")
+		}
+	}
+	return err
+}
+
+// mayRunJob checks the destinations of a job that the call starts or resumes.
+func (b *Backend) mayRunJob(t *Target, job *cmq.Job) error {
+	ctx, cancel := context.WithTimeout(context.Background(), namesWait)
+	defer cancel()
+	switch {
+	case job.Order != nil:
+		return b.mayStartJob(ctx, t, job.Order)
+	case job.State == cmq.JobRuns && !t.by.Who.Root():
+		return b.mayResumeJob(ctx, t)
+	}
+	return nil
+}
+
+func (b *Backend) mayStartJob(ctx context.Context, t *Target, order *cmq.Order) error {
+	if order.Source != "" && !b.seesQueueName(t, order.Source) { // refused, or the response would reveal whether that queue exists
+		return b.feeds(t, order.Source)
+	}
+	switch {
+	case order.Delete:
+		return nil
+	case order.Target != "":
+		return b.feeds(t, order.Target)
+	case order.Source != "":
+		return b.feeds(t, order.Source)
+	}
+	return b.mayRedriveAll(ctx, t)
+}
+
+func (b *Backend) mayResumeJob(ctx context.Context, t *Target) error {
+	reply, err := Ask(ctx, b.at(t), t.owner, t.name, &cmq.Job{})
+	if err != nil {
+		return err
+	}
+	job, err := cmq.ReadPayload[cmq.JobStatus](reply.Payload)
+	switch order := &job.Order; {
+	case err != nil || order.Delete:
+		return err
+	case order.Target != "":
+		return b.feedsUnnamed(t, order.Target, "the destination of the job")
+	case order.Source != "":
+		return b.feedsUnnamed(t, order.Source, "the destination of the job")
+	}
+	return b.mayRedriveAll(ctx, t)
+}
+
+// mayRedriveAll checks every queue that has the target as its dead-letter queue.
+func (b *Backend) mayRedriveAll(ctx context.Context, t *Target) error {
+	if t.by.Who.Root() {
+		return nil
+	}
+	_, sources, err := b.at(t).DeadLetterSources(ctx, t.owner, t.name, "", 0, math.MaxInt)
+	if err != nil {
+		return err
+	}
+	role := "a source of the dead letters in " + t.name + "; redrive one source at a time with: cmq queue redrive " + t.name + " --from QUEUE"
+	for _, source := range sources {
+		if err := b.feedsUnnamed(t, source.Name, role); err != nil {
+			return err
+		}
+	}
+	return nil
+}
