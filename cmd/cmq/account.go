@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
 )
@@ -115,6 +117,22 @@ func (a *app) accountDelete() *cobra.Command {
 // accountFlag says in which account a command looks for users and policies.
 func accountFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().String("account", "", "`ACCOUNT` to which it belongs, by name or number (default: the first)")
+}
+
+// refuseEmpty rejects flags that were given an empty value. Commands that grant access use it where the default would be the first account or
+// all queues, so that an unset shell variable grants nothing.
+func refuseEmpty(cmd *cobra.Command, flags ...string) error {
+	for _, name := range flags {
+		flag := cmd.Flags().Lookup(name)
+		values := []string{flag.Value.String()}
+		if list, ok := flag.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		if flag.Changed && slices.Contains(values, "") {
+			return usagef("--%s is empty; give it a name, or leave the flag out", name)
+		}
+	}
+	return nil
 }
 
 // post has a node change something, and gives its answer.

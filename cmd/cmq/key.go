@@ -47,6 +47,12 @@ func (a *app) keyCreate() *cobra.Command {
 	durationVar(cmd.Flags(), &lives, "expires", 0, "refuse the key after this time, such as 90d (0s: never)")
 	isOperator := cmd.Flags().Bool("operator", false, "a key with rights over the cluster (nodes, keys, versions) and none over messages")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := refuseEmpty(cmd, "account"); err != nil {
+			return err
+		}
+		if len(args) == 1 && args[0] == "" {
+			return usagef("USER is empty; name the user, or leave the argument out for a key with all permissions in the account")
+		}
 		c := adminapi.KeyChange{Do: "create", Operator: *isOperator, Account: *account, User: strings.Join(args, "")}
 		if lives > 0 {
 			c.Expires = time.Now().Add(lives)

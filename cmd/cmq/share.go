@@ -13,8 +13,9 @@ func (a *app) shareCommand() *cobra.Command {
 			"What is kept counts for the account whose it is, requests for the one that makes them.",
 	}
 	cmd.AddCommand(a.shareList(),
-		a.shareChange("add NAME --with ACCOUNT PRESET", "share", "let another account at a queue or topic", "Its users need the right to the name there as well, see cmq user."),
-		a.shareChange("remove NAME --with ACCOUNT", "unshare", "take that back; who waits for a message of it is told within a second", ""))
+		a.shareChange("add NAME --with ACCOUNT PRESET", "share", "share a queue or topic with another account",
+			"Shares a queue or topic with another account. The users of that account also need a policy for it: see cmq user grant."),
+		a.shareChange("remove NAME --with ACCOUNT", "unshare", "stop sharing a queue or topic; open long polls end within a second", ""))
 	return parent(cmd)
 }
 
@@ -28,11 +29,19 @@ func (a *app) shareChange(use, do, short, long string) *cobra.Command {
 	f := cmd.Flags()
 	topic := f.Bool("topic", false, "it is a topic, not a queue")
 	f.StringVar(&c.Owner, "account", "", "`ACCOUNT` whose it is, by name or number (default: the first)")
-	f.StringVar(&c.With, "with", "", "`ACCOUNT` that may use it, by name or number (default: the first)")
-	if do == "share" {
+	if do != "share" {
+		f.StringVar(&c.With, "with", "", "`ACCOUNT` that loses access, by name or number (default: the first)")
+	} else {
+		f.StringVar(&c.With, "with", "", "`ACCOUNT` that gets access, by name or number (required)")
 		f.StringVar(&c.As, "as", "", "what it is called there (default: the same)")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if do == "share" && c.With == "" {
+			return usagef("name the account that gets access, with --with ACCOUNT; see: cmq account list")
+		}
+		if err := refuseEmpty(cmd, "account", "with"); err != nil {
+			return err
+		}
 		if c.Queue = args[0]; *topic {
 			c.Queue, c.Topic = "", args[0]
 		}

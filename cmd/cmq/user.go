@@ -44,6 +44,9 @@ func (a *app) userCreate() *cobra.Command {
 	account := accountFlag(cmd)
 	guest := cmd.Flags().String("guest-of", "", "the user comes from this other `ACCOUNT`, and is disabled with it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := refuseEmpty(cmd, "account", "guest-of"); err != nil {
+			return err
+		}
 		u, err := post[adminapi.User](o, cmd, adminapi.UsersPath, &adminapi.UserChange{Do: "create", Account: *account, User: args[0], Guest: *guest})
 		if err != nil {
 			return err
@@ -127,6 +130,9 @@ func (a *app) userGrant(do, short string) *cobra.Command {
 	queues := cmd.Flags().StringArray("queue", nil, "only queues with this `NAME`; * stands for any text; may be given several times")
 	topics := cmd.Flags().StringArray("topic", nil, "only topics with this `NAME`, and their subscriptions; * stands for any text; may be given several times")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := refuseEmpty(cmd, "account", "queue", "topic"); err != nil {
+			return err
+		}
 		scopes := []adminapi.Grant{{Policy: args[1]}}
 		if len(*queues)+len(*topics) > 0 {
 			scopes = nil
@@ -156,6 +162,9 @@ func at(list []string, i int) string {
 
 // attach changes the policies of a user, and shows those that he has then.
 func (a *app) attach(o *operator, cmd *cobra.Command, c *adminapi.UserChange) error {
+	if err := refuseEmpty(cmd, "account"); err != nil {
+		return err
+	}
 	u, err := post[adminapi.User](o, cmd, adminapi.UsersPath, c)
 	if err != nil {
 		return err

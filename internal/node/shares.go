@@ -43,6 +43,9 @@ func (n *Node) changeShare(ctx context.Context, c *adminapi.ShareChange) (shown 
 	if err != nil {
 		return shown, err
 	}
+	if c.Do == "share" && c.With == "" {
+		return shown, &refused{http.StatusBadRequest, "name the account that gets access, with --with ACCOUNT; see: cmq account list"}
+	}
 	with, err := accountOf(table, c.With)
 	if err != nil {
 		return shown, err
