@@ -1,0 +1,140 @@
+package node
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+)
+
+const permissionDenied = "(10461)"
+
+// TestEveryWayIntoAQueueNeedsSendMessage: a manager of everything, who is denied only SendMessage on one queue, gets no message into it.
+func TestEveryWayIntoAQueueNeedsSendMessage(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newTenancy(t)
+		s.must(s.root, "CreateQueue queueName=failed", "CreateQueue queueName=salaries"+deadLettersTo("failed"),
+			"CreateQueue queueName=orders"+deadLettersTo("failed"), "CreateQueue queueName=slow", "CreateTopic topicName=news",
+			"Subscribe topicName=news subscriptionName=pay protocol=queue endpoint=salaries filterTag.1=pay",
+			"Subscribe topicName=news subscriptionName=order protocol=queue endpoint=orders filterTag.1=order",
+			"BatchSendMessage queueName=slow msgBody.1=a msgBody.2=b msgBody.3=c",
+			"StartJob queueName=slow jobType=move jobId=5 targetQueueName=salaries messagesPerSecond=1 searchWord=nothing")
+		s.deadLetter("salaries", "failed")
+		s.deadLetter("orders", "failed")
+		manager := s.user(adminapi.Grant{Policy: "manager"}, s.policy("no-salaries", "deny", "cmqqueue:SendMessage", "qcs::tdmq:::queue/salaries"))
+		for _, request := range []string{
+			"SendMessage queueName=salaries msgBody=x",
+			"BatchSendMessage queueName=salaries msgBody.1=x",
+			"OpenSession queueName=salaries sessionId=7",
+			"ConfirmTransaction queueName=salaries msgId.1=1 state=1",
+			"StartJob queueName=failed jobType=redrive",
+			"StartJob queueName=failed jobType=redrive sourceQueueName=salaries",
+			"StartJob queueName=failed jobType=move targetQueueName=salaries",
+			"SetJobState queueName=slow jobId=5 state=running",
+			"CreateQueue queueName=new" + deadLettersTo("salaries"),
+			"SetQueueAttributes queueName=orders" + deadLettersTo("salaries"),
+			"Subscribe topicName=news subscriptionName=new protocol=queue endpoint=salaries",
+			"SetSubscriptionAttributes topicName=news subscriptionName=order deadLetterQueueName=salaries",
+			"SetSubscriptionAttributes topicName=news subscriptionName=PAY filterTag.1=order",
+			"ClearSubscriptionFilterTags topicName=news subscriptionName=pay",
+			"SendCmqMsg Version=2020-02-17 QueueName=salaries MsgContent=x",
+			"CreateCmqSubscribe Version=2020-02-17 TopicName=news SubscriptionName=new Protocol=queue Endpoint=salaries",
+			"ModifyCmqQueueAttribute Version=2020-02-17 QueueName=orders DeadLetterQueueName=salaries Policy=0 MaxReceiveCount=3",
+		} {
+			assert.Regexp(t, `\(10461\)|UnauthorizedOperation`, s.call(manager, request), request)
+		}
+		browser := s.signIn(manager)
+		for _, form := range []url.Values{{"do": {"redrive"}}, {"do": {"redrive"}, "source": {"salaries"}}, {"do": {"move"}, "target": {"salaries"}}} {
+			form.Set("confirm", "")
+			assert.True(t, strings.Contains(s.body(browser.PostForm(s.console()+"queue/failed/jobs", form)), "cmqqueue:SendMessage"), "console: %v", form)
+		}
+		s.must(manager, "ClearSubscriptionFilterTags topicName=news subscriptionName=order", "StartJob queueName=failed jobType=redrive sourceQueueName=orders")
+		s.awaitJob("failed")
+		require.Equal(t, []int64{0, 1}, []int64{s.active("salaries"), s.active("orders")})
+	})
+}
+
+// TestAgentWithoutPermissionForCredentials: it delivers subscriptions that have none, and is told what it lacks for the others.
+func TestAgentWithoutPermissionForCredentials(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newTenancy(t)
+		const list = "ListSubscriptionByAgent agent=plant instance=7"
+		s.must(s.root, "CreateTopic topicName=news", "Subscribe topicName=news subscriptionName=shop protocol=http endpoint=http://127.0.0.1:1/ agent=plant")
+		consumer := adminapi.Grant{Policy: "consumer"}
+		agent, denied := s.user(consumer), s.user(consumer, s.policy("no-list", "deny", "cmqtopic:ListSubscriptionByAgent", "*"))
+		require.Contains(t, s.call(agent, list), `"subscriptionName":"shop"`)
+		require.Contains(t, s.call(denied, list), `"subscriptionList":[]`)
+		s.must(s.root, "SetSubscriptionAttributes topicName=news subscriptionName=shop pushSecret=0123456789abcdef")
+		refusal := s.call(agent, list)
+		require.Contains(t, refusal, permissionDenied)
+		require.Contains(t, refusal, "cmq user grant "+agent.UserNumber+" consumer --topic news")
+		require.Contains(t, s.call(s.user(s.policy("list", "allow", "cmqtopic:ListSubscriptionByAgent", "*")), list), "0123456789abcdef")
+	})
+}
+
+// TestEndedSessionStaysEnded uses copies of the cookies, because a browser's own cookies are deleted.
+func TestEndedSessionStaysEnded(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newTenancy(t)
+		key := s.user(adminapi.Grant{Policy: "viewer"})
+		cookies := func(browser *http.Client) []*http.Cookie {
+			address, err := url.Parse(s.console())
+			require.NoError(t, err)
+			return browser.Jar.Cookies(address)
+		}
+		accepted := func(cookies []*http.Cookie) bool {
+			request, err := http.NewRequest(http.MethodGet, s.console()+"queues", nil)
+			require.NoError(t, err)
+			for _, cookie := range cookies {
+				request.AddCookie(cookie)
+			}
+			response, err := httpClient().Do(request)
+			s.body(response, err)
+			return response.StatusCode == http.StatusOK
+		}
+		n, bystander := s.nodes[0], cookies(s.signIn(s.root))
+		var ended [][]*http.Cookie
+		for what, change := range map[string]func(do string) error{
+			"key": func(do string) error {
+				_, err := n.changeKey(s.ctx, &adminapi.KeyChange{Do: do, ID: key.ID})
+				return err
+			},
+			"user": func(do string) error {
+				_, err := n.changeUser(s.ctx, &adminapi.UserChange{Do: do, User: key.User})
+				return err
+			},
+		} {
+			session := cookies(s.signIn(key))
+			require.True(t, accepted(session), what)
+			require.NoError(t, change("disable"))
+			require.NoError(t, change("enable"))
+			assert.False(t, accepted(session), "the %s was disabled and enabled", what)
+			ended = append(ended, session)
+		}
+		leaving, staying := s.signIn(key), cookies(s.signIn(key))
+		ended = append(ended, cookies(leaving))
+		s.body(leaving.PostForm(s.console()+"sign-out", nil))
+		s.restart(0, func(*Options) {})
+		for i, session := range ended {
+			assert.False(t, accepted(session), "session %d after a restart", i)
+		}
+		require.True(t, accepted(staying), "a sign-out ends only its own session")
+		require.True(t, accepted(bystander), "other keys keep their sessions")
+	})
+}
+
+func TestShareNeedsANamedAccount(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newTenancy(t)
+		shop, err := s.nodes[0].changeAccount(s.ctx, &adminapi.AccountChange{Do: "create", Account: "shop"})
+		require.NoError(t, err)
+		s.must(*shop.Key, "CreateQueue queueName=orders")
+		_, err = s.nodes[0].changeShare(s.ctx, &adminapi.ShareChange{Do: "share", Share: adminapi.Share{Queue: "orders", Owner: "shop", Preset: "consumer"}})
+		require.ErrorContains(t, err, "name the account that gets access")
+	})
+}
