@@ -33,6 +33,15 @@ func (m *Machine) fenced(t *broker.Twin) bool {
 	return m.cfg.Link.Fenced(t.Family) || s != nil && s.superseded > t.Mark.Era
 }
 
+// shardFenced reports whether a shard belongs to a family that is fenced.
+func (m *Machine) shardFenced(id cmq.ShardID) bool {
+	if !m.b.HasSeats() {
+		return false
+	}
+	t, twinned := m.b.Twin(id)
+	return twinned && m.fenced(&t)
+}
+
 // stalled reports whether a family confirms nothing now, for lack of its twin.
 func (m *Machine) stalled(s *stream) bool {
 	return s != nil && !s.Alone && s.waits() && (!m.cfg.Link.Up() || s.age(m.now) >= aloneAfter) && !m.cfg.Link.Alone()
@@ -78,8 +87,7 @@ func begins(kind cmq.Kind) bool {
 // barsSpread refuses all shares if one is for a family that is fenced.
 func (m *Machine) barsSpread(c *Call, call *cmq.Spread) bool {
 	if !slices.ContainsFunc(call.Shares, func(share cmq.Share) bool {
-		t, twinned := m.b.Twin(share.Shard)
-		return twinned && m.b.Serves(share.Shard) && m.fenced(&t)
+		return m.b.Serves(share.Shard) && m.shardFenced(share.Shard)
 	}) {
 		return false
 	}

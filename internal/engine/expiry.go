@@ -48,6 +48,9 @@ func (m *Machine) addMarks(s *shard) (complete bool) {
 
 // marks reads off the send times how far retention, rewind window and age have come, and when they go on. Marks are
 // never too high; if they are not complete, they may be too low for now.
+//
+// A fenced shard gets no marks. The other site may have taken it over, and then the messages that only this site has must be kept for the
+// reconciliation report. The marks stay due, so that they precede the first operation after the fence ends.
 func (m *Machine) marks(s *shard) (marks []command.Mark, next int64, complete bool) {
 	a, _, ok := m.b.Attributes(s.id)
 	if !ok || !m.b.Serves(s.id) {
@@ -87,6 +90,9 @@ func (m *Machine) marks(s *shard) (marks []command.Mark, next int64, complete bo
 	if len(p.wants) > 0 {
 		m.loadMarks(s, p.lookup)
 		p.next = now + recheckDelay
+	}
+	if len(marks) > 0 && m.shardFenced(s.id) {
+		return nil, m.now, true
 	}
 	return marks, max(m.b.SetTime(s.id, p.next), m.now+lanes/16), p.exact
 }

@@ -43,10 +43,20 @@ func (m *Machine) silent(now int64) {
 }
 
 // signLife writes an entry. What is in it does not matter.
+//
+// It writes none if all queues and topics that the set serves are fenced. No consumer can receive then, and the silence of the log makes that time
+// an absence, which does not count for retention.
 func (m *Machine) signLife() {
+	fenced := false
 	m.b.Shards(func(id cmq.ShardID) bool {
-		if !m.b.Serves(id) {
+		switch {
+		case !m.b.Serves(id):
 			return true
+		case m.shardFenced(id):
+			fenced = true
+			return true
+		case fenced && id.Internal(): // ledgers have the highest ids
+			return false
 		}
 		if s := m.shard(id); !s.sweep {
 			m.look(s)

@@ -355,6 +355,11 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		c.finish(&Result{}, nil)
 		return false, false
 	}
+	if c.req.Call.Kind() == cmq.KindReceive && m.shardFenced(s.id) { // it has waited since before the fence
+		m.untake(c)
+		c.refuse(cmq.ErrOtherSite)
+		return false, false
+	}
 	if c.cancelled && c.req.Call.Kind() == cmq.KindQueries {
 		m.completeQueries(c, nil)
 		m.ask(s)

@@ -21,7 +21,7 @@ type shard struct {
 
 	marksAt int64 // when retention, rewind window or age have something to do; math.MaxInt64: never
 	sweepAt int64 // alarm for that
-	swept   int64 // when the newest sweep was queued
+	swept   int64 // when the newest sweep was queued, or found the shard fenced
 	sweep   bool  // a sweep is queued or on its way
 
 	traffic *traffic // nil: nothing was counted, and nobody has asked
@@ -303,6 +303,9 @@ func (m *Machine) sweep(s *shard) {
 		marks, next, _ := m.marks(s)
 		if len(marks) == 0 {
 			s.marksAt = next
+			if m.shardFenced(s.id) { // its marks may stay due: look again after sweepInterval, and not at once
+				s.swept = m.now
+			}
 			m.housekeep(s)
 			return
 		}

@@ -29,6 +29,7 @@ var (
 	feeds   = cmq.QueueID(4).Shard(0) // it delivers to pay
 	deleted = cmq.QueueID(5).Shard(0) // the metadata does not know it
 	later   = cmq.QueueID(6).Shard(0)
+	letters = cmq.QueueID(7).Shard(0) // the dead-letter queue of pay and pushed
 )
 
 var errCut = errors.New("the connection was cut")
@@ -46,6 +47,7 @@ type rig struct {
 	calls     []set.Timed
 	busy      bool
 	down      bool
+	fenced    bool
 	shipments []func()
 	deaf      func() bool // is asked whether the receipts of a shipment that has arrived are lost; nil: none are
 
@@ -116,7 +118,7 @@ func (r *rig) messages(refs []store.Ref, got func(int, store.Message, error)) {
 
 func (r *rig) Up() bool                      { return !r.down }
 func (*rig) Alone() bool                     { return false }
-func (*rig) Fenced(cmq.ShardID) bool         { return false }
+func (r *rig) Fenced(cmq.ShardID) bool       { return r.fenced }
 func (*rig) ModeOf(cmq.ShardID) cmq.SiteMode { return cmq.SiteAsync }
 func (*rig) WentBack(cmq.ShardID)            { panic("no site goes back in time in these tests") }
 
@@ -211,11 +213,12 @@ func (r *rig) Describe(shard cmq.ShardID) Place {
 		return Place{}
 	}
 	return map[cmq.ShardID]Place{
-		pay:    {Account: "1", Queue: "pay", Takers: []cmq.ShardID{pay}},
-		topic:  {Account: "1", Topic: "news", Mode: cmq.SiteWait},
-		pushed: {Account: "1", Topic: "news", Subscription: "pushed", Takers: []cmq.ShardID{pushed}},
-		feeds:  {Account: "1", Topic: "news", Subscription: "feeds", Takers: []cmq.ShardID{pay}},
-		later:  {Account: "1", Topic: "news", Subscription: "later", Takers: []cmq.ShardID{later}},
+		pay:     {Account: "1", Queue: "pay", Takers: []cmq.ShardID{pay}},
+		letters: {Account: "1", Queue: "letters", Takers: []cmq.ShardID{letters}},
+		topic:   {Account: "1", Topic: "news", Mode: cmq.SiteWait},
+		pushed:  {Account: "1", Topic: "news", Subscription: "pushed", Takers: []cmq.ShardID{pushed}},
+		feeds:   {Account: "1", Topic: "news", Subscription: "feeds", Takers: []cmq.ShardID{pay}},
+		later:   {Account: "1", Topic: "news", Subscription: "later", Takers: []cmq.ShardID{later}},
 	}[shard]
 }
 
@@ -227,7 +230,7 @@ func attributes() cmq.ShardAttributes {
 
 func (r *rig) open(shard cmq.ShardID, a cmq.ShardAttributes) {
 	call := &cmq.OpenShard{Version: 1, Attributes: a}
-	if shard != pay {
+	if shard != pay && shard != letters {
 		call.Subscriber = &cmq.Subscriber{Topic: topic, Filter: cmq.FilterTags, Forward: shard == feeds}
 	}
 	r.do(shard, call)

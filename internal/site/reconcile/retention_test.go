@@ -1,0 +1,50 @@
+package reconcile
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// TestRetentionRemovesNothingBeforeItIsBrought lets more than the retention period pass at each stage between a forced failover and --bring.
+func TestRetentionRemovesNothingBeforeItIsBrought(t *testing.T) {
+	const long = 3 * time.Minute
+	for _, stage := range []string{"fenced", "stopped, then fenced", "ceded", "listed"} {
+		t.Run(stage, func(t *testing.T) {
+			old, taker := twoSites(t)
+			a := attributes()
+			a.MsgRetention = time.Minute
+			for _, shard := range []cmq.ShardID{pay, pushed, feeds} {
+				old.open(shard, a)
+			}
+			old.part(true)
+			old.send("sent")
+			old.do(pay, &cmq.Send{Bodies: bodies("delayed"), Delay: time.Second})
+			old.publish("published")
+			old.pass(55 * time.Second)
+			old.fenced = true
+			taker.take(18, pay, topic)
+			switch stage {
+			case "fenced":
+				old.pass(long)
+			case "stopped, then fenced":
+				old.now += long.Milliseconds()
+				old.pass(10 * time.Second)
+			case "ceded":
+				old.cede()
+				old.pass(long)
+			}
+			old.comeBack()
+			if stage == "listed" {
+				old.pass(long)
+			}
+			require.EqualValues(t, 4, taker.pages(cmq.Reconcile{Settle: cmq.Brought}).Done, "still open: %v", told(taker.lines()))
+			taker.pass(55 * time.Second)
+			require.ElementsMatch(t, []string{"sent", "delayed", "published"}, taker.consume(pay, 16))
+			require.Equal(t, []string{"published"}, taker.consume(pushed, 16))
+		})
+	}
+}
