@@ -17,6 +17,11 @@ type Difference struct {
 	Dying     []cmq.Span // it has come on the dead list
 	Delivered []cmq.Span // it was handed out, and is neither of the two
 
+	// Overtaken were dead letters in transit in the base. The removal of the dead-letter policy has returned them to the shard, which still has
+	// them, and messages with higher transfer numbers may have been sent since. A dead-letter queue remembers only the highest number that it has
+	// received. So if a copy continues from the base and sends these messages, that queue may acknowledge them without storing them.
+	Overtaken []cmq.Span
+
 	Prepared []Half // by id; the base does not have them
 	Decided  []Half // by id; only the base has them
 }
@@ -29,6 +34,7 @@ func (s *Shard) Since(base *Shard) Difference {
 		info, _ := base.Lane(l.due)
 		d.New = appendOfLane(d.New, l.due, l.all.from(info.Tail))
 	}
+	next, overtaken := base.dead.number(), s.mayHaveOvertaken(base)
 	for _, old := range was {
 		var now laneState
 		if i, found := slices.BinarySearchFunc(is, old.due, func(l laneState, due int64) int { return cmp.Compare(l.due, due) }); found {
@@ -38,8 +44,18 @@ func (s *Shard) Since(base *Shard) Difference {
 		d.Left = appendOfLane(d.Left, old.due, old.all.minus(now.all))
 		d.Dying = appendOfLane(d.Dying, old.due, dying)
 		d.Delivered = appendOfLane(d.Delivered, old.due, now.deliveredSince(&old, base.counter).within(old.all).minus(dying))
+		if overtaken {
+			d.Overtaken = appendOfLane(d.Overtaken, old.due, old.deadLetters(next).within(now.all).minus(now.deadLetters(next)))
+		}
 	}
 	return d
+}
+
+// mayHaveOvertaken reports whether the shard can have transferred anything after it returned the dead letters of the base: a message that got
+// its number later, or a message that a job was moving, since those are not returned.
+func (s *Shard) mayHaveOvertaken(base *Shard) bool {
+	movedByJob := func(r deadRun) bool { return r.to != 0 }
+	return s.dead.number() > base.dead.number() || slices.ContainsFunc(base.dead.list(), movedByJob)
 }
 
 // Knows reports whether a position was given out in a lane that the shard still has.
@@ -61,6 +77,8 @@ type handled struct {
 	run
 	counter uint64 // of its delivery, if it is in flight
 	dead    bool
+	letter  bool   // it is dead, and not moved by a job
+	number  uint64 // transfer number of its first message, if it is dead
 }
 
 // undeleted lists the lanes that have such messages, as they fall due.
@@ -93,10 +111,21 @@ func (s *Shard) handled() (list []handled) {
 	})
 	s.returned.each(func(r run) { list = append(list, handled{run: r}) })
 	for _, r := range s.dead.list() {
-		list = append(list, handled{run: r.run, dead: true})
+		list = append(list, handled{run: r.run, dead: true, letter: r.to == 0, number: r.number})
 	}
 	slices.SortFunc(list, func(a, b handled) int { return a.compare(b.run) })
 	return list
+}
+
+// deadLetters is the positions of the dead letters in transit whose transfer numbers are below limit.
+func (l *laneState) deadLetters(limit uint64) spans {
+	var list []span
+	for _, h := range l.handled {
+		if h.letter && h.number < limit {
+			list = append(list, span{h.seq, h.seq + min(h.n, limit-h.number)})
+		}
+	}
+	return newSpans(list)
 }
 
 // deliveredSince is the positions that were handed out after the base, whose last delivery had this counter. A rewind begins the count of a

@@ -15,6 +15,8 @@ type Line struct {
 	At          cmq.Position     `json:"at"`
 	Source      *cmq.Source      `json:"source,omitempty"`
 	Publication *cmq.Publication `json:"publication,omitempty"`
+	// Targets is set for a dead letter that was in transit at the cut: the dead-letter queues to which the new site may have moved it.
+	Targets []cmq.QueueID `json:"targets,omitempty"`
 
 	body, headers []byte
 	seq           uint64 // its position in the ledger

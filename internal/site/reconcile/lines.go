@@ -17,6 +17,7 @@ type lister struct {
 	id    cmq.ShardID
 	place Place
 	cut   *queue.Shard
+	last  *queue.Shard
 	older bool // messages came and went before the link, and the cut is blank: traces cannot tell them from those that are listed
 	queue.Difference
 	story
@@ -24,7 +25,10 @@ type lister struct {
 
 // shard lists the difference between two states of a shard.
 func (l *listing) shard(ctx context.Context, id cmq.ShardID, cut, last *queue.Shard) error {
-	s := &lister{listing: l, id: id, place: l.Describe(id), cut: cut, Difference: last.Since(cut)}
+	s := &lister{listing: l, id: id, place: l.Describe(id), cut: cut, last: last, Difference: last.Since(cut)}
+	if len(s.Overtaken) > 0 {
+		l.overtaken = append(l.overtaken, s)
+	}
 	if s.Placed %= 1 << eraShift; id == l.base.Family { // the positions of a new subscription begin with its era
 		s.Placed, s.older = l.placed, s.Placed > l.placed
 	}
@@ -80,6 +84,18 @@ func (s *lister) onlyThere(ctx context.Context) error {
 		}
 		l.Kind = cmq.OnlyThere
 		return !mutant.On(mutant.TailNotListed)
+	})
+}
+
+// overtakenLetters lists, with their bodies, the dead letters that the new site may have lost on the way to their queue: see queue.Difference.
+func (s *lister) overtakenLetters(ctx context.Context) error {
+	targets := []cmq.QueueID{s.cut.Attributes().DeadLetter.Queue}
+	if now := s.last.Attributes().DeadLetter.Queue; now != 0 && now != targets[0] {
+		targets = append(targets, now)
+	}
+	return s.each(ctx, reader{at: s.Here}, s.Overtaken, false, func(l *Line) bool {
+		l.Kind, l.Targets = cmq.OnlyThere, targets
+		return true
 	})
 }
 

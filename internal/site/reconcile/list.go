@@ -116,8 +116,9 @@ type listing struct {
 	base      base
 	confirmed bool
 	ledger    writer
-	placed    uint64 // messages that the family has got since the cut, in shards that are not listed yet
-	number    uint64 // of the first line of what is listed next
+	placed    uint64    // messages that the family has got since the cut, in shards that are not listed yet
+	number    uint64    // of the first line of what is listed next
+	overtaken []*lister // of the shards whose difference has overtaken dead letters
 }
 
 // family lists shard after shard. Subscriptions may have come and gone since the cut.
@@ -151,6 +152,13 @@ func (l *listing) family(ctx context.Context, cut, last *broker.Family) error {
 		rest := &Line{Uncertain: cmq.Uncertain{Kind: cmq.DoneThere, Confirmed: l.confirmed, Count: l.placed}, Shard: l.base.Family}
 		rest.name(l.Describe(rest.Shard))
 		if err := l.ledger.line(ctx, l.number, rest); err != nil {
+			return err
+		}
+	}
+	// Release 0.2.0 does not list these. They come last, so that all other lines keep their numbers if it has begun the list.
+	l.number++
+	for _, s := range l.overtaken {
+		if err := s.overtakenLetters(ctx); err != nil {
 			return err
 		}
 	}

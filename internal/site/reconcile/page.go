@@ -122,23 +122,49 @@ func locate(ctx context.Context, sites Sites, lines []*Line) error {
 			}
 		}
 		if !run[0].Kind.New() {
-			at := make([]cmq.Position, len(run))
-			for i, l := range run {
-				at[i] = l.At
-			}
-			return look(ctx, sites, run[0].Shard, run, at)
+			return lookInPlace(ctx, sites, run)
 		}
-		for _, taker := range sites.Describe(run[0].Shard).Takers {
-			if err := search(ctx, sites, taker, run); err != nil {
-				return err
-			}
+		if err := search(ctx, sites, run[0].Shard, run); err != nil {
+			return err
 		}
-		return nil
+		return locateLetters(ctx, sites, run)
 	})
 }
 
-// search looks in a shard for messages by their ids.
-func search(ctx context.Context, sites Sites, shard cmq.ShardID, lines []*Line) error {
+// locateLetters looks for the dead letters that were in transit at the cut: at their old positions, and then in the dead-letter queues.
+func locateLetters(ctx context.Context, sites Sites, run []*Line) error {
+	missing := func() []*Line {
+		return slices.DeleteFunc(slices.Clone(run), func(l *Line) bool { return len(l.Targets) == 0 || l.Here != cmq.HereNever })
+	}
+	letters := missing()
+	if len(letters) == 0 {
+		return nil
+	}
+	if err := lookInPlace(ctx, sites, letters); err != nil {
+		return err
+	}
+	for _, target := range letters[0].Targets {
+		if err := search(ctx, sites, target.Shard(0), missing()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// search looks for messages by their ids, in all shards in which the messages of a queue or subscription wait for consumers.
+func search(ctx context.Context, sites Sites, place cmq.ShardID, lines []*Line) error {
+	if len(lines) == 0 {
+		return nil
+	}
+	for _, taker := range sites.Describe(place).Takers {
+		if err := searchShard(ctx, sites, taker, lines); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func searchShard(ctx context.Context, sites Sites, shard cmq.ShardID, lines []*Line) error {
 	ids := make([]cmq.MsgID, len(lines))
 	for i, l := range lines {
 		ids[i] = l.ID
@@ -157,13 +183,35 @@ func search(ctx context.Context, sites Sites, shard cmq.ShardID, lines []*Line) 
 	return look(ctx, sites, shard, found, at)
 }
 
+// lookInPlace asks the shard of some lines about the positions that their messages had at the cut.
+func lookInPlace(ctx context.Context, sites Sites, lines []*Line) error {
+	at := make([]cmq.Position, len(lines))
+	for i, l := range lines {
+		at[i] = l.At
+	}
+	return look(ctx, sites, lines[0].Shard, lines, at)
+}
+
 // look asks a shard about the positions that the messages of lines have.
 func look(ctx context.Context, sites Sites, shard cmq.ShardID, lines []*Line, at []cmq.Position) error {
 	states, _, err := payload[[]cmq.State](ctx, sites.Here, shard, &cmq.Recall{States: at})
 	for i, state := range states {
-		lines[i].Here = whereabouts(state)
+		if here := whereabouts(state); here != cmq.HereGone || !lines[i].heldBefore(shard, at[i]) {
+			lines[i].Here = here
+		}
 	}
 	return unlessDeleted(err)
+}
+
+// heldBefore reports whether the message of a line got a position before the sites diverged. A message keeps its id when it dies and when a job
+// moves it back. So its absence from such a position does not show that this site has delivered it, and must not keep it from being brought.
+//
+// After a forced failover the two sites give out positions of different eras. A position of the line's own era is therefore from before it.
+func (l *Line) heldBefore(shard cmq.ShardID, at cmq.Position) bool {
+	if l.prepared() || shard.Queue() != l.Shard.Queue() && len(l.Targets) == 0 {
+		return false
+	}
+	return at.Seq>>eraShift == l.At.Seq>>eraShift
 }
 
 func whereabouts(s cmq.State) cmq.Whereabouts {

@@ -1,0 +1,134 @@
+package reconcile
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+func withDeadLetters() cmq.ShardAttributes {
+	a := attributes()
+	a.DeadLetter = cmq.DeadLetterPolicy{Queue: letters.Queue(), MaxReceiveCount: 5}
+	return a
+}
+
+// giveUp makes a dead letter of the message with this body. Other messages that it receives stay locked.
+func (r *rig) giveUp(shard cmq.ShardID, body string) {
+	for _, m := range r.receive(shard, 16) {
+		if string(m.Body) == body {
+			r.do(shard, &cmq.GiveUp{Handles: []cmq.Handle{m.Handle}})
+		}
+	}
+}
+
+// transfer does what the mover does for the head of a dead list.
+func (r *rig) transfer(from, to cmq.ShardID) {
+	dead := r.do(from, &cmq.DeadList{Max: 16})
+	call := &cmq.Transfer{From: from, Base: dead.Base, Number: dead.Number}
+	for _, m := range dead.Messages {
+		call.IDs, call.Bodies = append(call.IDs, m.ID), append(call.Bodies, m.Body)
+	}
+	reply, err := active(r).ask(r.t.Context(), to, call)
+	require.NoError(r.t, err)
+	r.do(from, &cmq.Forget{Number: reply.Number})
+}
+
+// policySetAgain forces a failover of a queue or subscription that has the dead letter "first" in transit. After the cut, the old site has
+// removed the policy, which returned "first" to the source, has set the policy again, and has the dead letter "second" in transit.
+// The dead-letter queue is active at the new site throughout.
+func policySetAgain(t *testing.T, source cmq.ShardID) (old, taker *rig) {
+	old, taker = twoSites(t)
+	old.open(source, withDeadLetters())
+	old.open(letters, attributes())
+	old.do(letters, &cmq.Twin{Step: cmq.TwinYield, Order: 2})
+	family, add := pay, func(body string) { old.send(body) }
+	if source != pay {
+		family, add = topic, func(body string) { old.publish(body) }
+	}
+	add("first")
+	old.giveUp(source, "first")
+	old.part(true)
+	old.do(source, &cmq.SetShard{Version: 2, Attributes: attributes()})
+	old.do(source, &cmq.SetShard{Version: 3, Attributes: withDeadLetters()})
+	add("second")
+	old.giveUp(source, "second")
+	taker.take(18, family)
+	return old, taker
+}
+
+var onlyThere = []cmq.Doubt{cmq.OnlyThere}
+
+func TestDeadLetterThatItsQueueSkipsIsListedWithItsBody(t *testing.T) {
+	for _, source := range []cmq.ShardID{pay, pushed} {
+		for n, failed := 1, new(true); *failed; n++ {
+			old, taker := policySetAgain(t, source)
+			old.transfer(source, letters)
+			taker.transfer(source, letters)
+			require.Equal(t, []string{"second"}, taker.consume(letters, 16), "the queue takes the lower transfer number for a repetition")
+			old.cede()
+			failed = old.failAt(n)
+			require.Equal(t, old.tryList() != nil, *failed)
+			old.failAt(0)
+			require.NoError(t, old.tryList())
+
+			lines := taker.pages(cmq.Reconcile{Kinds: onlyThere, Bodies: true}).Lines
+			require.Len(t, lines, 1, "step %d: %v", n, told(taker.lines()))
+			require.Equal(t, "first", string(lines[0].Body))
+			require.Equal(t, cmq.HereNever, lines[0].Here)
+			taker.pages(cmq.Reconcile{Settle: cmq.Brought, Kinds: onlyThere})
+			require.Equal(t, []string{"first"}, taker.consume(source, 16))
+		}
+	}
+}
+
+func TestDeadLetterThatIsStillHereIsNotBrought(t *testing.T) {
+	old, taker := policySetAgain(t, pay)
+	old.comeBack()
+	first := cmq.Reconcile{Kinds: onlyThere, IDs: []cmq.MsgID{taker.do(pay, &cmq.DeadList{Max: 1}).Messages[0].ID}}
+	require.Equal(t, []string{"only-there pay leaving"}, told(taker.pages(first).Lines))
+	taker.transfer(pay, letters)
+	require.Equal(t, []string{"only-there pay waiting"}, told(taker.pages(first).Lines))
+	first.Settle = cmq.Brought
+	require.Equal(t, map[string]uint64{whyHere: 1}, taker.pages(first).Skipped)
+}
+
+func TestDeadLetterThatCannotHaveBeenSkippedIsNotListed(t *testing.T) {
+	for name, afterCut := range map[string]func(*rig){
+		"the policy is removed": func(r *rig) { r.do(pay, &cmq.SetShard{Version: 2, Attributes: attributes()}) },
+		"another message dies":  func(r *rig) { r.giveUp(pay, "second") },
+	} {
+		old, taker := twoSites(t)
+		old.open(pay, withDeadLetters())
+		old.send("first")
+		old.giveUp(pay, "first")
+		old.send("second")
+		old.part(true)
+		afterCut(old)
+		taker.take(18, pay)
+		old.comeBack()
+		require.Empty(t, told(taker.pages(cmq.Reconcile{Kinds: onlyThere}).Lines), name)
+	}
+}
+
+// The dead-letter queue was copied up to the end of the redrive, and its source was not: the new site has the message in neither queue.
+func TestRedrivenMessageIsBroughtAlthoughItWasInItsQueueBefore(t *testing.T) {
+	old, taker := twoSites(t)
+	old.open(pay, withDeadLetters())
+	old.open(letters, attributes())
+	id := old.send("redriven")[0]
+	old.giveUp(pay, "redriven")
+	old.transfer(pay, letters)
+	old.consume(letters, 1)
+	old.part(true)
+	old.do(pay, &cmq.Transfer{From: letters, IDs: []cmq.MsgID{id}, Bodies: bodies("redriven")})
+	taker.take(18, pay, letters)
+	old.comeBack()
+	require.Equal(t, []string{"only-there pay never"}, told(taker.lines()))
+	taker.pages(cmq.Reconcile{Settle: cmq.Brought})
+	require.Equal(t, []string{"redriven"}, taker.consume(pay, 16))
+	old.pass(time.Second)
+	require.Equal(t, []string{"only-there pay gone brought"}, told(taker.pages(cmq.Reconcile{Settled: true}).Lines))
+}
