@@ -326,6 +326,8 @@ func describe(c meta.Command) string {
 		return map[bool]string{true: "pin ", false: "unpin "}[c.Pinned] + c.Name
 	case *meta.EndSession:
 		return "end a console session of access key " + c.Key
+	case *meta.MergeRevocations:
+		return fmt.Sprintf("merge %d revocations of the other site", len(c.Records))
 	case *meta.UseKeys:
 		return "used access keys " + strings.Join(c.IDs, ", ")
 	}

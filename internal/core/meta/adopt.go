@@ -19,10 +19,20 @@ type Adopt struct {
 
 // Keep takes in the queues, topics and subscriptions that the other site had made without knowing that this one leads, and their accounts. It
 // passes over what is known here or does not fit.
-type Keep struct{ Facts []Fact }
+type Keep struct {
+	Facts []Fact
+	// Restore also takes in what was deleted here, because the other site has gone on serving it. It needs cmq.RecordsRevocations.
+	Restore bool
+}
 
 func (c *Adopt) kind() kind { return kindAdopt }
-func (c *Keep) kind() kind  { return kindKeep }
+
+func (c *Keep) kind() kind {
+	if c.Restore {
+		return kindRestore
+	}
+	return kindKeep
+}
 
 func (c *Adopt) fields(f *form) {
 	unsigned(f, &c.Reign)
@@ -59,13 +69,16 @@ func (s *State) keep(c *Keep) Result {
 	if !s.sites.Linked() {
 		return Result{Err: cmq.ErrSitesChanged}
 	}
+	if c.Restore && s.level < cmq.RecordsRevocations {
+		return Result{Err: cmq.ErrNotYet}
+	}
 	for _, x := range c.Facts {
 		a, account := x.Value.(*cmq.Account)
 		sub, _ := x.Value.(*cmq.Subscription)
 		switch id := x.ID(); {
 		case account && s.User(a.Number) == nil:
 			s.putFact(x)
-		case id == 0 || s.knows(id) || s.nameOf(id) != "":
+		case id == 0 || s.knows(id) && !c.Restore || s.nameOf(id) != "":
 		case sub != nil && s.knows(cmq.QueueID(sub.Topic)) && s.nameOf(cmq.QueueID(sub.Topic)) == "": // it ends with its topic
 			s.admitID(id, sub.Owner)
 		default:

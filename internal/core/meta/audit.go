@@ -209,6 +209,8 @@ func audited(c Command) (action, on string) {
 		return c.Action, "site " + c.Sites.Other.Name
 	case *SetLead:
 		return "SetLeadingSite", fmt.Sprintf("site %d", c.Leader)
+	case *MergeRevocations: // each revocation that changes something gets its own record
+		return "", ""
 	case *Keep:
 		return "KeepQueuesAndTopics", "the other site"
 	case *PutAlarmRule:

@@ -12,7 +12,7 @@ import (
 // Reseal, Raise, SetQuotas, SetClock, Reshape, Reshaped, DrainNode, RemoveNode, SetZone,
 // MakeSet, MadeSet, DropSet, ExpectNode, CreateAccount, EnableAccount, DeleteAccount, CreateUser, EnableUser, DeleteUser, GiveKey, SetGrant,
 // PutPolicy, DeletePolicy, LimitAccount, PutShare, DropShare, Forget, By, NoteRequests, AuditAccount,
-// Relocate, Relocated, CancelRelocation, Pin, PutSites, SetLead, Adopt, Keep, EndSession or an AlarmCommand.
+// Relocate, Relocated, CancelRelocation, Pin, PutSites, SetLead, Adopt, Keep, EndSession, MergeRevocations or an AlarmCommand.
 type Command interface {
 	kind() kind
 	fields(f *form)
@@ -180,7 +180,9 @@ const (
 	kindAdopt    kind = 68
 	kindKeep     kind = 69
 
-	kindEndSession kind = 70
+	kindEndSession       kind = 70
+	kindMergeRevocations kind = 71
+	kindRestore          kind = 72 // a Keep with Restore
 )
 
 // commandVersion is the version of the encoding written. A replica that meets a newer one must stop.
@@ -237,7 +239,7 @@ func (k kind) command() Command {
 		new(PutAlarmRule), new(DeleteAlarmRule), new(PutAlarmChannel), new(DeleteAlarmChannel), new(PutSilence), new(DeleteSilence),
 		new(AcknowledgeAlarm), new(UpdateAlarms), new(ClaimNotification), new(SettleNotification),
 		new(Relocate), new(Relocated), new(CancelRelocation), new(Pin), new(PutSites), new(SetLead), new(Adopt), new(Keep),
-		new(EndSession),
+		new(EndSession), new(MergeRevocations), &Keep{Restore: true},
 	} {
 		if c.kind() == k {
 			return c

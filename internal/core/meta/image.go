@@ -25,7 +25,7 @@ import (
 //	                relocations under way | those that are over | sites | the lead
 //	   n-4     4  CRC32C of everything before it, little endian
 //
-// From level 3 on, the history of a key ends with its ended console sessions.
+// From level 3 on, the history of a key ends with its ended console sessions, and the lead with the records of revocations.
 const (
 	imageMagic   = 0x49514d43 // "CMQI"
 	firstVersion = 5

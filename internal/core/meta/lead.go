@@ -84,9 +84,9 @@ func (s *State) setLead(c *SetLead) Result {
 // Lead tells how far the facts are.
 func (t *Table) Lead() Lead { return t.lead }
 
-// ChangesFacts reports whether a command is for the leading site. Without a link none is.
+// ChangesFacts reports whether a command is for the leading site. Without a link none is. The site that follows makes its own revocations.
 func (t *tables) ChangesFacts(c Command) bool {
-	if !t.sites.Linked() {
+	if !t.sites.Linked() || t.Follows() && t.SharesRevocations() && Revokes(c) {
 		return false
 	}
 	switch c := c.(type) {
@@ -100,6 +100,27 @@ func (t *tables) ChangesFacts(c Command) bool {
 		return true
 	}
 	return false
+}
+
+// DeletedBy is the id of the queue, topic or subscription that a command would delete; 0: there is none.
+func (t *Table) DeletedBy(c Command) cmq.QueueID {
+	switch c := c.(type) {
+	case *DeleteQueue:
+		if q := t.find(c.Owner, c.Name); q != nil {
+			return q.ID
+		}
+	case *DeleteTopic:
+		if topic := t.findTopic(c.Owner, c.Name); topic != nil {
+			return cmq.QueueID(topic.ID)
+		}
+	case *Unsubscribe:
+		if topic := t.findTopic(c.Owner, c.Topic); topic != nil {
+			if sub := t.findSubscription(topic.ID, c.Name); sub != nil {
+				return cmq.QueueID(sub.ID)
+			}
+		}
+	}
+	return 0
 }
 
 // OwnKey reports whether the cluster had an access key before it joined the other site. Such a key is no fact: it works here alone.
@@ -164,6 +185,9 @@ func (s *State) review(cut Mark) {
 	}
 }
 
+// revokingActions are the audit's names of the commands for which Revokes is true.
+var revokingActions = []string{"DisableKey", "DeleteKey", "DisableUser", "DeleteUser", "DisableAccount", "DeleteAccount"}
+
 // outcome says in words what has become of a deed. born tells that it is about something which was made after the cut.
 func (t *tables) outcome(d *deed, born bool) string {
 	name := t.nameOf(d.id)
@@ -173,6 +197,8 @@ func (t *tables) outcome(d *deed, born bool) string {
 	case born && cmq.FoldName(name) != cmq.FoldName(d.on[strings.LastIndexByte(d.on, '/')+1:]):
 		return "kept, under the name " + name
 	case born, d.action == "CreateAccount" && t.Account(strings.TrimPrefix(d.on, "account ")) != nil:
+		return "kept"
+	case t.SharesRevocations() && slices.Contains(revokingActions, d.action):
 		return "kept"
 	case d.action == "DeleteQueue" || d.action == "DeleteTopic" || d.action == "Unsubscribe":
 		return "undone, it lives on as " + t.sites.Other.Name + " has it"
@@ -215,4 +241,7 @@ func (t *tables) leadFields(f *form) {
 		unsigned(f, n)
 		gaps(f, list)
 	})
+	if t.level >= cmq.RecordsRevocations {
+		t.revocations.fields(f)
+	}
 }

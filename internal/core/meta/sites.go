@@ -89,8 +89,10 @@ func (t *tables) home() cmq.SiteID {
 // relink begins the facts anew, and tells all queues and topics that the link has come or gone.
 func (s *State) relink() {
 	s.lead, s.deeds, s.notes, s.ownKeys = Lead{Floor: s.lead.Floor}, nil, nil, nil
+	s.revocations.shared = false
 	if s.Follows() {
 		s.ownKeys = s.keys.Keys()
+		s.revocations.set(nil) // what an empty cluster did to its own keys must not revoke those of the site with the data
 	} else if s.sites.Linked() {
 		s.lead.Mark = Mark{s.sites.Reign, 1}
 	}

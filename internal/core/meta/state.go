@@ -74,6 +74,8 @@ type tables struct {
 	notes     []string                       // see Notes
 	gaps      *numberMap[cmq.QueueID, []Gap] // by range of ids
 
+	revocations revocationState // from cmq.RecordsRevocations on
+
 	// Derived from the above, not encoded.
 	names   *stringMap[cmq.QueueID]                // see nameKey
 	owned   *stringMap[*idSet[cmq.QueueID]]        // by owner; the order of ids is that of creation
@@ -228,7 +230,7 @@ func (s *State) Apply(c Command, now int64) Result {
 		return Result{Err: cmq.ErrOtherSite}
 	}
 	disabled := s.disabledKeysBefore(c)
-	r := s.carryOut(c)
+	r := s.carryOutAndRecord(c)
 	if s.version == before {
 		return r
 	}
@@ -355,6 +357,8 @@ func (s *State) carryOut(c Command) Result {
 		return s.adopt(c)
 	case *Keep:
 		return s.keep(c)
+	case *MergeRevocations:
+		return s.mergeRevocations(c)
 	case AlarmCommand:
 		return s.changeAlarms(c)
 	}

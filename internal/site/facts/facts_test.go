@@ -32,7 +32,7 @@ func newSite(t require.TestingT, number, other cmq.SiteID, before ...meta.Comman
 	}
 	s.must(plan.AtSite(number), &meta.Raise{Level: cmq.NewestLevel})
 	s.must(before...)
-	s.must(&meta.PutSites{Sites: cmq.Sites{Other: cmq.Site{Number: other, Name: fmt.Sprint("site-", other)}, Leader: 1}})
+	s.must(&meta.PutSites{Sites: cmq.Sites{Other: cmq.Site{Number: other, Cluster: uint64(other), Name: fmt.Sprint("site-", other)}, Leader: 1}})
 	return s
 }
 

@@ -12,11 +12,17 @@ import (
 // has made them after the other one took the lead. Each is made to fit in there. One whose name is taken gets the number of the site behind it, a
 // subscription follows its queue to that name, and one whose dead-letter queue is gone has none.
 func Offers(own, leader View, site cmq.SiteID) []meta.Fact {
-	missed := own.pick(leader.misses)
+	return offer(own, leader, site, leader.misses)
+}
+
+// offer fits in the entries of own that are wanted.
+func offer(own, leader View, site cmq.SiteID, wanted func(*entry) bool) []meta.Fact {
+	missed := own.pick(wanted)
 	if len(missed) == 0 {
 		return nil
 	}
-	o := offering{own: own, leader: leader, site: site, here: own.names(), there: leader.names(), offered: map[string]meta.Fact{}, renamed: map[string]string{}}
+	o := offering{own: own, leader: leader, site: site, wanted: wanted, here: own.names(), there: leader.names()}
+	o.offered, o.renamed = map[string]meta.Fact{}, map[string]string{}
 	for _, e := range leader { // an offer that was cut off may have brought the queue without the subscription
 		o.noteName(e.Fact)
 	}
@@ -31,6 +37,7 @@ func Offers(own, leader View, site cmq.SiteID) []meta.Fact {
 type offering struct {
 	own, leader View
 	site        cmq.SiteID
+	wanted      func(*entry) bool
 	here, there map[string]bool // names that are taken
 	offered     map[string]meta.Fact
 	renamed     map[string]string // names of queues at the leader, by their owners and names here
@@ -101,7 +108,7 @@ func (o *offering) noteName(there meta.Fact) {
 func (o *offering) takesDead(id cmq.QueueID) bool {
 	x := meta.Fact{Value: &cmq.Queue{ID: id}}
 	if !o.leader.has(x) {
-		return o.leader.misses(o.own[x.Key()])
+		return o.wanted(o.own[x.Key()])
 	}
 	q := o.leader[x.Key()].Value.(*cmq.Queue)
 	return q.Attributes.DeadLetter.Queue == 0 && !q.Attributes.Transaction.On

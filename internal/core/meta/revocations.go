@@ -1,0 +1,352 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/codec"
+)
+
+// A revocation disables or deletes an access key, a user or an account. Unlike other changes, either of two linked sites may make one at any time,
+// and no switch undoes it. Each site records its revocations, and the sites merge their records in both directions, whichever site leads.
+//
+// Enabling a key, user or account, or creating it again, cancels the records that the site has at that moment. A revocation that the site has not
+// heard of yet stays in force, so a revocation wins over a concurrent enable.
+//
+// The record of a deletion stays, also after the link has ended. It removes a key that a rebuilt site brings along in its configuration.
+
+// maxRevocations limits the records. Beyond it the oldest ones are forgotten.
+const maxRevocations = 10_000
+
+// Credential identifies an access key, a user or an account.
+type Credential struct {
+	Kind byte   // factKey, factUser or factAccount
+	ID   string // the id of the key, or the number of the user or account
+}
+
+// Revocation records what one cluster has done to one credential.
+type Revocation struct {
+	Credential
+	Cluster uint64
+	// Count is odd while the revocation is in force. Only Cluster raises it to an odd number; either site raises it to the next even number to cancel
+	// the revocation. So of two records the one with the higher count is the newer one.
+	Count   uint64
+	Deleted bool  // otherwise it was disabled
+	Time    int64 // of the last change, in Unix milliseconds; it only decides which records are forgotten first
+}
+
+// InForce reports whether the revocation has not been cancelled.
+func (r *Revocation) InForce() bool { return r.Count%2 == 1 }
+
+// supersedes orders two records of the same credential and cluster. Counts are equal if both sites have cancelled the revocation.
+func (r *Revocation) supersedes(old *Revocation) bool {
+	if r.Count == old.Count && r.Deleted != old.Deleted {
+		return r.Deleted
+	}
+	return cmp.Or(cmp.Compare(r.Count, old.Count), cmp.Compare(r.Time, old.Time)) > 0
+}
+
+func compareRevocations(a, b Revocation) int {
+	return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Cluster, b.Cluster))
+}
+
+// Revocations is a list of records, sorted by credential and cluster. A list in a table is never changed.
+type Revocations []Revocation
+
+// Missing returns the records of other that this list lacks or has in an older version.
+func (list Revocations) Missing(other Revocations) (missing Revocations) {
+	for _, r := range other {
+		if at, found := slices.BinarySearchFunc(list, r, compareRevocations); !found || r.supersedes(&list[at]) {
+			missing = append(missing, r)
+		}
+	}
+	return missing
+}
+
+// of returns the records of one credential.
+func (list Revocations) of(c Credential) Revocations {
+	from, _ := slices.BinarySearchFunc(list, Revocation{Credential: c}, compareRevocations)
+	to := from
+	for to < len(list) && list[to].Credential == c {
+		to++
+	}
+	return list[from:to]
+}
+
+func (list *Revocations) fields(f *form) {
+	for i := range codec.List(&f.Form, (*[]Revocation)(list), 6) {
+		r := &(*list)[i]
+		unsigned(f, &r.Kind)
+		text(f, &r.ID)
+		unsigned(f, &r.Cluster)
+		unsigned(f, &r.Count)
+		f.Bool(&r.Deleted)
+		signed(f, &r.Time)
+	}
+}
+
+// revocationState is the part of the tables that this file is about.
+type revocationState struct {
+	records Revocations
+	shared  bool   // see SharesRevocations
+	sum     uint64 // of records; not encoded
+}
+
+func (v *revocationState) fields(f *form) {
+	f.Bool(&v.shared)
+	v.records.fields(f)
+	if !f.Writes {
+		v.set(v.records)
+	}
+}
+
+func (v *revocationState) set(records Revocations) {
+	v.records, v.sum = nil, 0
+	if len(records) > 0 {
+		f := writing(nil)
+		records.fields(f)
+		v.records, v.sum = records, xxhash.Sum64(f.Out)
+	}
+}
+
+// put adds records, or replaces their older versions. Both sites forget the same records, so their lists still become equal.
+func (v *revocationState) put(newer Revocations) {
+	if len(newer) == 0 {
+		return
+	}
+	list := slices.Clone(v.records)
+	for _, r := range newer {
+		if at, found := slices.BinarySearchFunc(list, r, compareRevocations); !found {
+			list = slices.Insert(list, at, r)
+		} else if r.supersedes(&list[at]) {
+			list[at] = r
+		}
+	}
+	if len(list) > maxRevocations {
+		slices.SortStableFunc(list, func(a, b Revocation) int { return cmp.Compare(a.Time, b.Time) })
+		list = list[len(list)-maxRevocations:]
+		slices.SortFunc(list, compareRevocations)
+	}
+	v.set(list)
+}
+
+// Revocations returns all records.
+func (t *tables) Revocations() Revocations { return t.revocations.records }
+
+// RevocationSum is equal at two sites that have the same records.
+func (t *tables) RevocationSum() uint64 { return t.revocations.sum }
+
+// SharesRevocations reports whether the other site is known to merge revocations, which needs cmq.RecordsRevocations at both sites. Otherwise a
+// revocation is a change like any other: only the leading site makes it, and a forced switch can undo it.
+func (t *tables) SharesRevocations() bool { return t.revocations.shared }
+
+// Revokes reports whether a command disables or deletes an access key, a user or an account.
+func Revokes(c Command) bool {
+	_, e := effectOf(c)
+	return e == disables || e == deletes
+}
+
+// effect is what a command does to a credential.
+type effect uint8
+
+const (
+	enables effect = iota + 1 // or creates
+	disables
+	deletes
+)
+
+// effectOf returns the effect 0 for a command that is not about a credential.
+func effectOf(c Command) (Credential, effect) {
+	switch c := c.(type) {
+	case *PutKey:
+		return Credential{factKey, c.Key.ID}, enables
+	case *GiveKey:
+		return Credential{factKey, c.Key.ID}, enables
+	case *CreateUser:
+		return Credential{factUser, c.User.Number}, enables
+	case *CreateAccount:
+		return Credential{factAccount, c.Account.Number}, enables
+	case *EnableKey:
+		return Credential{factKey, c.ID}, switches(c.Enabled)
+	case *EnableUser:
+		return Credential{factUser, c.Number}, switches(c.Enabled)
+	case *EnableAccount:
+		return Credential{factAccount, c.Number}, switches(c.Enabled)
+	case *DeleteKey:
+		return Credential{factKey, c.ID}, deletes
+	case *DeleteUser:
+		return Credential{factUser, c.Number}, deletes
+	case *DeleteAccount:
+		return Credential{factAccount, c.Number}, deletes
+	}
+	return Credential{}, 0
+}
+
+func switches(on bool) effect {
+	if on {
+		return enables
+	}
+	return disables
+}
+
+// carryOutAndRecord is carryOut, and keeps the records of revocations in step with the result.
+func (s *State) carryOutAndRecord(c Command) Result {
+	if s.level < cmq.RecordsRevocations {
+		return s.carryOut(c)
+	}
+	credential, e := effectOf(c)
+	var keys []string
+	if e == deletes && credential.Kind != factKey {
+		keys = s.keys.Keys()
+	}
+	before := s.version
+	r := s.carryOut(c)
+	if adopt, ok := c.(*Adopt); ok && s.version != before && !s.revocations.shared {
+		s.recordAdopted(adopt.Facts)
+	}
+	switch {
+	case r.Err != nil || e == 0:
+	case s.version == before && (e == enables || !s.revocations.shared):
+	case e == enables:
+		s.revocations.put(s.cancellations(credential))
+	default: // also if it was disabled already: the other site may have enabled it meanwhile
+		records := Revocations{s.revocation(credential, e == deletes)}
+		for _, id := range keys {
+			if _, left := s.keys.Get(id); !left {
+				records = append(records, s.revocation(Credential{factKey, id}, true))
+			}
+		}
+		s.revocations.put(records)
+		s.outdateAdoptions()
+		s.changed()
+	}
+	return r
+}
+
+// revocation returns this cluster's next record for a credential.
+func (s *State) revocation(c Credential, deleted bool) Revocation {
+	r := Revocation{Credential: c, Cluster: s.cluster, Count: 1, Deleted: deleted, Time: s.now}
+	if at, found := slices.BinarySearchFunc(s.revocations.records, r, compareRevocations); found {
+		r.Count = (s.revocations.records[at].Count + 1) | 1
+	}
+	return r
+}
+
+// cancellations returns the records that cancel all revocations of a credential.
+func (s *State) cancellations(c Credential) (list Revocations) {
+	for _, r := range s.revocations.records.of(c) {
+		if r.InForce() {
+			r.Count, r.Time = r.Count+1, s.now
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// recordAdopted keeps the records in step with a leading site that has none. Otherwise a key that it has enabled would be disabled again after its upgrade.
+func (s *State) recordAdopted(facts []Fact) {
+	var records Revocations
+	for _, x := range facts {
+		switch v := x.Value.(type) {
+		case *cmq.AccessKey:
+			if _, left := s.keys.Get(v.ID); x.Gone && !left {
+				records = append(records, s.revocation(Credential{factKey, v.ID}, true))
+			} else if !x.Gone && v.Enabled {
+				records = append(records, s.cancellations(Credential{factKey, v.ID})...)
+			}
+		case *cmq.User:
+			if !x.Gone && v.Enabled {
+				records = append(records, s.cancellations(Credential{factUser, v.Number})...)
+			}
+		case *cmq.Account:
+			if !x.Gone && v.Enabled {
+				records = append(records, s.cancellations(Credential{factAccount, v.Number})...)
+			}
+		}
+	}
+	s.revocations.put(records)
+}
+
+// outdateAdoptions makes the site refuse an Adopt that was planned before now, which could undo a revocation.
+func (s *State) outdateAdoptions() {
+	if s.Follows() {
+		s.adoptions++
+	}
+}
+
+// MergeRevocations stores records of the other site, and carries out the revocations among them. It also notes that the other site has such records.
+type MergeRevocations struct {
+	From    uint64 // the cluster of the other site
+	Records Revocations
+}
+
+func (c *MergeRevocations) kind() kind { return kindMergeRevocations }
+
+func (c *MergeRevocations) fields(f *form) {
+	unsigned(f, &c.From)
+	c.Records.fields(f)
+}
+
+func (s *State) mergeRevocations(c *MergeRevocations) Result {
+	switch {
+	case s.level < cmq.RecordsRevocations:
+		return Result{Err: cmq.ErrNotYet}
+	case !s.sites.Linked() || s.sites.Other.Cluster != c.From:
+		return Result{Err: cmq.ErrSitesChanged}
+	}
+	newer, sum := s.revocations.records.Missing(c.Records), s.revocations.sum
+	s.revocations.put(newer)
+	if s.revocations.shared && s.revocations.sum == sum {
+		return Result{}
+	}
+	s.revocations.shared = true
+	for _, r := range newer {
+		if r.InForce() && slices.Contains(s.revocations.records.of(r.Credential), r) {
+			s.enforce(&r)
+		}
+	}
+	s.outdateAdoptions()
+	if !s.Follows() {
+		s.lead.Mark = Mark{s.sites.Reign, s.lead.Mark.Number + 1}
+	}
+	s.changed()
+	return Result{}
+}
+
+// enforce carries out a revocation of the other site. Unlike a command it is never refused: it also takes the last key of an account, and an account
+// that cannot be deleted because it has queues or topics here is disabled.
+func (s *State) enforce(r *Revocation) {
+	var done Command
+	before := s.version
+	switch key, found := s.keys.Get(r.ID); {
+	case r.Kind == factKey && found && r.Deleted:
+		done = &DeleteKey{ID: r.ID}
+		s.dropKey(r.ID)
+		s.changedRights()
+	case r.Kind == factKey && found && key.Enabled:
+		done = &EnableKey{ID: r.ID}
+		key = new(*key)
+		key.Enabled = false
+		s.keys.Set(r.ID, key)
+		s.changedRights()
+	case r.Kind == factUser && r.Deleted:
+		done = &DeleteUser{Number: r.ID}
+		s.carryOut(done)
+	case r.Kind == factUser:
+		done = &EnableUser{Number: r.ID}
+		s.carryOut(done)
+	case r.Kind == factAccount:
+		done = &DeleteAccount{Number: r.ID}
+		if !r.Deleted || s.carryOut(done).Err != nil {
+			done = &EnableAccount{Number: r.ID}
+			s.carryOut(done)
+		}
+	}
+	if s.version != before {
+		action, on := audited(done)
+		s.takeDown(cmq.Audited{Action: action, On: on + ", at site " + s.sites.Other.Name})
+	}
+}

@@ -1,0 +1,50 @@
+package meta
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/test/golden"
+)
+
+func TestBytesOfRevocations(t *testing.T) {
+	records := Revocations{{Credential{factKey, "k"}, 5, 3, true, 7}}
+	for name, c := range map[string]Command{
+		"MergeRevocations":  &MergeRevocations{From: 9, Records: records},
+		"Keep with Restore": &Keep{Facts: []Fact{{Value: &cmq.Account{Number: "70", Name: "a", Enabled: true}}}, Restore: true},
+	} {
+		golden.Bytes(t, "command "+name+" of the controller, example 1", commandVersion, Encode(roundTrip(t, c)))
+	}
+	f := writing(nil)
+	(&revocationState{records: records, shared: true}).fields(f)
+	golden.Bytes(t, "revocations in the image of the controller", cmq.RecordsRevocations, f.Out)
+}
+
+func TestBothSitesForgetTheSameRevocations(t *testing.T) {
+	var a, b revocationState
+	var many Revocations
+	for i := range maxRevocations {
+		many = append(many, Revocation{Credential{factKey, fmt.Sprintf("a%05d", i)}, 1, 1, true, int64(10 + i/2)})
+	}
+	a.put(many)
+	b.put(Revocations{{Credential{factKey, "old"}, 2, 1, true, 1}, {Credential{factKey, "new"}, 2, 1, true, 1 << 40}})
+	forA, forB := a.records.Missing(b.records), b.records.Missing(a.records)
+	a.put(forA)
+	b.put(forB)
+	require.Equal(t, a.sum, b.sum)
+	require.Len(t, a.records, maxRevocations)
+	require.Empty(t, a.records.of(Credential{factKey, "old"}))
+	require.Len(t, a.records.of(Credential{factKey, "new"}), 1)
+}
+
+func TestLevel2RecordsNoRevocations(t *testing.T) {
+	s := cluster(t)
+	for _, c := range []Command{&Raise{cmq.Level2}, &PutKey{cmq.AccessKey{ID: "k", Secret: "s", Owner: cmq.Operators}}, &DeleteKey{"k"}} {
+		require.Nil(t, s.Apply(c, start).Err)
+	}
+	require.Empty(t, s.Revocations())
+	require.Equal(t, cmq.ErrNotYet, s.Apply(new(MergeRevocations), start).Err)
+}
