@@ -97,6 +97,9 @@ func (o *operator) call(ctx context.Context, method, path string, body []byte) (
 		o.named = true
 		o.app.answers(resp.Header.Get(adminapi.WhoHeader), base)
 	}
+	for _, warning := range resp.Header.Values(adminapi.WarningHeader) {
+		fmt.Fprintf(o.app.stderr, "cmq: warning: %s\n", warning)
+	}
 	return resp.StatusCode, answer, err
 }
 

@@ -75,6 +75,7 @@ func (v *visit) raw(method, path string, body any) ([]byte, error) {
 	if a.status != http.StatusOK {
 		return a.body.Bytes(), &refusedByAdmin{a.status, strings.TrimSpace(a.body.String())}
 	}
+	v.oneSiteOnly = v.oneSiteOnly || a.header.Get(adminapi.WarningHeader) != ""
 	return a.body.Bytes(), nil
 }
 

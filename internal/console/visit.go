@@ -27,6 +27,8 @@ type visit struct {
 	by       *access.Caller // nil: nobody signed in with a key for messages
 	operator *cmq.AccessKey // nil: nobody signed in with an operator's key
 
+	oneSiteOnly bool // the admin handler has warned that the other site does not have a change yet
+
 	userNames map[string]map[string]string // names by account and number, as far as UserName has asked
 
 	frame
@@ -171,6 +173,9 @@ func (v *visit) wrong(key string, values ...any) error { return errors.New(v.t(k
 
 // done sends the browser to a page that says what was done.
 func (v *visit) done(what, next string, pairs ...any) error {
+	if v.oneSiteOnly {
+		what = "oneSiteOnly"
+	}
 	v.leave(string(link(next, append(pairs, "done", what)...)))
 	return nil
 }

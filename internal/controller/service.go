@@ -176,6 +176,9 @@ func (m *Meta) command(ctx context.Context, c meta.Command) (*cmq.Reply, error) 
 	if setsSiteMode(c) && m.Table().Level() < cmq.HasSites { // a replica of an older release could not read it
 		return nil, cmq.ErrNotYet
 	}
+	if m.cfg.Other != nil && m.Table().SharesRevocations() && meta.Revokes(c) {
+		return m.revoke(ctx, c)
+	}
 	if m.cfg.Other != nil && m.Table().ChangesFacts(c) {
 		return m.atLeadingSite(ctx, c)
 	}

@@ -57,7 +57,7 @@ func (n *Node) adminHandler() http.Handler {
 		mux.Handle("GET "+path, handler)
 		mux.Handle("POST "+path, handler)
 	}
-	mux.Handle("POST "+adminapi.LinkPath, served(n, nil, n.changeLink))
+	mux.Handle("POST "+adminapi.LinkPath, served(n, nil, n.changeLinkAndNameKeys))
 	n.handleSwitching(mux)
 	mux.Handle("POST "+adminapi.ReconcilePath, served(n, nil, n.serveReconcile))
 	mux.Handle("POST "+adminapi.ExplainPath, served(n, nil, n.explainAccess))

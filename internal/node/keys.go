@@ -91,7 +91,7 @@ func served[C, A any](n *Node, list func(*http.Request) (any, error), change fun
 			if err = json.Unmarshal(body, &c); err != nil {
 				err = &refused{http.StatusBadRequest, "the request cannot be read: " + err.Error()}
 			} else {
-				answer, err = change(ctx, &c)
+				answer, err = change(withWarnings(ctx, w.Header()), &c)
 			}
 		}
 		if err != nil {

@@ -32,6 +32,10 @@ type factsQuestion struct {
 	Mark  meta.Mark    // that it has, or with Await that the other one is to have
 	Sums  []uint64     `json:",omitempty"` // of its facts, if it follows
 	Await bool         `json:",omitempty"` // the answer is to come when the other site has Mark, in the reign Reign
+
+	AtOnce        bool                 `json:",omitempty"` // the answer is not to wait for news
+	RevocationSum *uint64              `json:",omitempty"` // see facts.RevocationSum
+	Merge         *revocationsQuestion `json:",omitempty"` // if set, the other fields do not count
 }
 
 // factsAnswer is how the other site stands.
@@ -40,6 +44,9 @@ type factsAnswer struct {
 	Reign      cmq.SwitchID
 	Lead       meta.Lead
 	Difference *facts.Difference `json:",omitempty"` // nil: it has nothing for the asker
+
+	RevocationSum *uint64          `json:",omitempty"`
+	Revocations   meta.Revocations `json:",omitempty"` // only in the answer to Merge
 }
 
 // views has the facts of this site as they were looked at last.
@@ -121,15 +128,21 @@ func (n *Node) awaitTable(ctx context.Context, most time.Duration, wanted func(*
 }
 
 func (n *Node) answerFacts(ctx context.Context, q *factsQuestion) (*factsAnswer, error) {
-	table, news := n.awaitTable(ctx, factsHold, func(t *meta.Table) bool {
+	if q.Merge != nil {
+		return n.answerRevocations(ctx, q.Merge)
+	}
+	hasNews := func(t *meta.Table) bool {
 		reign, mark := t.Sites().Reign, t.Lead().Mark
 		if q.Await {
 			return reign >= q.Reign && !mark.Before(q.Mark)
 		}
 		return t.Sites().Linked() && (reign > q.Reign || reign == q.Reign && !t.Follows() && q.Mark.Before(mark))
+	}
+	table, _ := n.awaitTable(ctx, factsHold, func(t *meta.Table) bool {
+		return hasNews(t) || q.AtOnce || q.RevocationSum != nil && facts.MustMerge(t, q.RevocationSum)
 	})
-	a := &factsAnswer{Leader: table.Sites().Leader, Reign: table.Sites().Reign, Lead: table.Lead()}
-	if !news || len(q.Sums) == 0 {
+	a := &factsAnswer{Leader: table.Sites().Leader, Reign: table.Sites().Reign, Lead: table.Lead(), RevocationSum: facts.RevocationSum(table)}
+	if !hasNews(table) || len(q.Sums) == 0 {
 		return a, nil
 	}
 	view, err := n.viewOf(table)
@@ -143,10 +156,11 @@ func (n *Node) answerFacts(ctx context.Context, q *factsQuestion) (*factsAnswer,
 
 // followFacts keeps a question open at the other site, while there is one and this node leads set 0.
 func (n *Node) followFacts() {
-	said := ""
+	said, inContact := "", false
 	for n.ctx.Err() == nil {
 		changed, table := n.board.Changed(), n.meta.Table()
 		if !table.Sites().Linked() || !n.board.Leading() {
+			inContact = false
 			n.pause(changed, time.Hour)
 			continue
 		}
@@ -154,7 +168,8 @@ func (n *Node) followFacts() {
 			n.awaitUnlink(table.Sites())
 			continue
 		}
-		err := n.fetchFacts(table)
+		var err error
+		inContact, err = n.fetchFacts(table, inContact)
 		if err == nil {
 			said = ""
 			continue
@@ -168,8 +183,9 @@ func (n *Node) followFacts() {
 	}
 }
 
-// fetchFacts asks once for news, and takes them in.
-func (n *Node) fetchFacts(table *meta.Table) error {
+// fetchFacts asks once for news, and takes them in. inContact says that this site has been up to date and nothing has failed since, so that a deletion
+// which it learns of now has only just happened. It returns the same for the next call.
+func (n *Node) fetchFacts(table *meta.Table, inContact bool) (bool, error) {
 	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, factsLimit)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -179,28 +195,40 @@ func (n *Node) fetchFacts(table *meta.Table) error {
 		defer outdated()
 		n.awaitTable(asking, factsLimit, func(t *meta.Table) bool { return t.Sites().Reign != table.Sites().Reign || !t.Sites().Linked() })
 	})
-	a, own, other, err := n.askFacts(asking, table)
+	a, own, other, err := n.askFacts(asking, table, !inContact)
 	if err != nil {
-		return err
+		return false, err
+	}
+	if facts.MustMerge(table, a.RevocationSum) {
+		err := n.exchangeRevocations(ctx)
+		if err == nil && n.meta.Table().Version() == table.Version() {
+			n.pause(nil, factsPause/5) // the answer may have come from a node with an old table
+		}
+		return inContact && err == nil, err
 	}
 	later := a.Reign > table.Sites().Reign
 	if other != nil && (!later || a.Leader == table.Site()) { // a site that yields has the last word
 		if offers := facts.Offers(own, other, table.Site()); len(offers) > 0 && !later {
-			return n.offerFacts(ctx, offers)
+			return false, n.offerFacts(ctx, offers, false)
+		}
+		if !inContact && !later {
+			if restored, err := n.restoreServed(ctx, table, own, other); restored || err != nil {
+				return false, err
+			}
 		}
 		if err := n.adoptFacts(ctx, table, facts.Steps(own, other), &a.Lead); err != nil {
-			return err
+			return false, err
 		}
 	}
 	if later {
 		_, err = n.meta.Commit(ctx, &meta.SetLead{Leader: a.Leader, Reign: a.Reign})
 	}
-	return err
+	return err == nil && !later, err
 }
 
 // askFacts gives the answer of the other site and, if this one follows and there is news, the facts of both.
-func (n *Node) askFacts(ctx context.Context, table *meta.Table) (a *factsAnswer, own, other facts.View, err error) {
-	q := factsQuestion{Reign: table.Sites().Reign, Mark: table.Lead().Mark}
+func (n *Node) askFacts(ctx context.Context, table *meta.Table, atOnce bool) (a *factsAnswer, own, other facts.View, err error) {
+	q := factsQuestion{Reign: table.Sites().Reign, Mark: table.Lead().Mark, AtOnce: atOnce, RevocationSum: facts.RevocationSum(table)}
 	if table.Follows() {
 		if own, err = n.viewOf(table); err != nil {
 			return nil, nil, nil, err
@@ -240,10 +268,11 @@ func (n *Node) adoptFacts(ctx context.Context, table *meta.Table, steps []meta.F
 	return nil
 }
 
-// offerFacts has the leading site keep what only this one has.
-func (n *Node) offerFacts(ctx context.Context, offers []meta.Fact) error {
+// offerFacts has the leading site keep what only this one has; with restore, although the leading site has deleted it.
+func (n *Node) offerFacts(ctx context.Context, offers []meta.Fact, restore bool) error {
 	for _, chunk := range facts.Chunks(offers) {
-		if _, err := callAsJSON[changeAnswer](ctx, n, link.Changes, &changeQuestion{Command: meta.Encode(&meta.Keep{Facts: chunk})}); err != nil {
+		keep := meta.Encode(&meta.Keep{Facts: chunk, Restore: restore})
+		if _, err := callAsJSON[changeAnswer](ctx, n, link.Changes, &changeQuestion{Command: keep}); err != nil {
 			return err
 		}
 	}

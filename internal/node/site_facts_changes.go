@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/facts"
@@ -56,15 +55,6 @@ func (o leadingSite) Change(ctx context.Context, c meta.Command) ([]byte, error)
 	return a.Payload, nil
 }
 
-func (o leadingSite) Await(ctx context.Context, mark meta.Mark) {
-	if !o.n.linkStatus().Up {
-		return
-	}
-	ctx, cancel := clock.WithTimeout(ctx, o.n.clock, shareLimit)
-	defer cancel()
-	_, _ = callAsJSON[factsAnswer](ctx, o.n, link.Facts, &factsQuestion{Mark: mark, Await: true}) // it gets there later
-}
-
 func (n *Node) answerChange(ctx context.Context, q *changeQuestion) (*changeAnswer, error) {
 	c, err := meta.Decode(q.Command)
 	if err != nil {
@@ -72,6 +62,9 @@ func (n *Node) answerChange(ctx context.Context, q *changeQuestion) (*changeAnsw
 	}
 	if !n.meta.Table().ChangesFacts(c) {
 		return nil, cmq.ErrSite("the other site does not take this change from here; ask one of its nodes")
+	}
+	if _, err := (leadingSite{n}).Admit(ctx, c); err != nil { // the asking site itself waits until it has the change
+		return nil, err
 	}
 	if err := withSecrets(c, n.sealSecret); err != nil {
 		return nil, err

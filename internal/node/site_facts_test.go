@@ -91,7 +91,7 @@ func TestBothSitesTakeChanges(t *testing.T) {
 		south.stop(0)
 		a = north.startAgain()
 		require.ErrorIs(t, create(a, "twice"), cmq.ErrSiteDown)
-		require.NoError(t, a.takeLead(ctx, order.Next(1)))
+		a.mustSwitch(t, adminapi.SwitchChange{To: "site-1", Force: true, Stopped: true}, a)
 		require.NoError(t, create(a, "twice"))
 		b = south.startAgain()
 		awaitSites(t, func() bool { return len(b.factNotes()) > 0 })

@@ -63,6 +63,8 @@ func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
 				awaitSites(t, healthy)
 				row.since(t, a, b)
 				awaitRecorded(t, b, count)
+				require.NoError(t, a.syncFence(ctx))
+				a.askWitnessForLease(ctx) // a witness learns the counter with the next renewal
 				north.stop(0)
 				between.set(row.witness)
 				north.opts[0].DataDir = older

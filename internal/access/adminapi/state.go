@@ -15,6 +15,10 @@ const StatePath = "/debug/state"
 // WhoHeader is in every answer of an admin address: the node and its cluster, for people.
 const WhoHeader = "Cmq-Node"
 
+// WarningHeader is in the answer to a change that was made, once for each thing that the operator should know about it: for example, that the other
+// site does not have the change yet.
+const WarningHeader = "Cmq-Warning"
+
 // State is what one node knows of itself and of the others.
 type State struct {
 	Now      time.Time  `json:"now"` // the node's wall clock

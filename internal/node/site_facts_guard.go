@@ -1,0 +1,184 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/clock"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/facts"
+	"github.com/opencmq/cmq/internal/site/link"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// The checks before and after a change of accounts, keys, queues and topics at a linked site.
+
+const (
+	// fenceWait is how long a change waits for a fence that is about to end: while the link is up, or within startPeriod of the node's start.
+	fenceWait   = 3 * time.Second
+	startPeriod = 10 * time.Second
+	// deleteLimit is how long a deletion that needs the other site waits for each of its answers.
+	deleteLimit = 4 * time.Second
+)
+
+// notNow is cmq.ErrSiteDown with a reason: nothing was done, and the request may be repeated at either site.
+func notNow(format string, args ...any) error {
+	refusal := *cmq.ErrSiteDown
+	refusal.Text = fmt.Sprintf(format, args...)
+	return &refusal
+}
+
+// Admit implements controller.OtherSite.
+func (o leadingSite) Admit(ctx context.Context, c meta.Command) (needsOther bool, err error) {
+	if _, offered := c.(*meta.Keep); offered || meta.Revokes(c) {
+		return false, nil
+	}
+	if err := o.n.awaitUnfenced(ctx); err != nil || o.n.meta.Table().Follows() {
+		return false, err
+	}
+	return o.n.mayDelete(ctx, c)
+}
+
+// awaitUnfenced refuses a change at a site that is fenced as a whole. The other site may lead by now, and would undo the change.
+func (n *Node) awaitUnfenced(ctx context.Context) error {
+	for until := n.clock.Now().Add(fenceWait); ; clock.Wait(ctx, n.clock, factsPause/5, nil) {
+		table, fence, now := n.meta.Table(), n.fence.now.Load(), n.clock.Now()
+		why := fence.Why(n.opt.LeaseClock)
+		switch {
+		case n.wentBack(table.Sites()):
+			why = switching.WentBack
+		case !table.Sites().Linked(), !fence.Fenced(0, n.opt.LeaseClock): // no switch of single queues names the family 0
+			return nil
+		case table.Follows() && n.link.Up(): // the leading site decides
+			return nil
+		case (n.link.Up() || now.Sub(n.started) < startPeriod) && now.Before(until) && ctx.Err() == nil:
+			continue
+		}
+		return notNow("site %s takes no changes of accounts, keys, queues and topics now: %s. Nothing was done; ask %s, or see: cmq site status",
+			n.opt.SiteName, why, table.Sites().Other.Name)
+	}
+}
+
+// mayDelete checks a command that deletes a queue, topic or subscription, and lets all others pass. See facts.MayDelete.
+func (n *Node) mayDelete(ctx context.Context, c meta.Command) (needsOther bool, err error) {
+	switch c.(type) {
+	case *meta.DeleteQueue, *meta.DeleteTopic, *meta.Unsubscribe:
+	default:
+		return false, nil
+	}
+	if err := n.meta.Sync(ctx); err != nil {
+		return false, err
+	}
+	ctx, cancel := clock.WithTimeout(ctx, n.clock, deleteLimit)
+	defer cancel()
+	table := n.meta.Table()
+	other := table.Sites().Other.Name
+	for _, f := range facts.FamiliesDeletedBy(table, c) {
+		here, err := showTwin(ctx, n.doHere, f)
+		if err != nil {
+			return false, notNow("nothing was deleted: set %d, which has %s, does not answer: %s", f.Set, f.Name, cmq.Sentence(err))
+		}
+		verdict := facts.MayDelete(table, f, &here)
+		if verdict == facts.DeleteTogether {
+			needsOther = true
+			there, err := showTwin(ctx, n.doThere, f)
+			if err != nil {
+				return false, notNow("nothing was deleted: %[1]s does not answer, and may still accept or hold messages for %[2]s. "+
+					"Delete it when %[1]s is back, or after: cmq site unlink", other, f.Name)
+			}
+			if there.Role == cmq.TwinCeded && !there.Listed {
+				verdict = facts.DeleteLater
+			}
+		}
+		if verdict == facts.DeleteLater {
+			return false, notNow("nothing was deleted: a switch of %s was forced, and the old site has not reported its uncertain messages yet. "+
+				"Delete it when %s is back and has caught up, or after: cmq site unlink", f.Name, other)
+		}
+	}
+	return needsOther, nil
+}
+
+// showTwin asks one site for the state of a family. The role is cmq.TwinNone if that site does not have it.
+func showTwin(ctx context.Context, do func(context.Context, cmq.Request) (*cmq.Reply, error), f meta.Family) (s cmq.TwinStatus, err error) {
+	reply, err := do(ctx, cmq.Request{Shard: f.Shard, Call: &cmq.Twin{Step: cmq.TwinShow, Topic: f.Topic}})
+	switch {
+	case err != nil:
+		return s, err
+	case reply.Err == nil:
+		return cmq.ReadPayload[cmq.TwinStatus](reply.Payload)
+	case reply.Err.Is(cmq.ErrQueueNotExist):
+		return s, nil
+	}
+	return s, reply.Err
+}
+
+// Await implements controller.OtherSite.
+func (o leadingSite) Await(ctx context.Context, mark meta.Mark, needsOther bool) error {
+	n, limit := o.n, shareLimit
+	if needsOther {
+		limit = deleteLimit
+	}
+	call, cancel := clock.WithTimeout(ctx, n.clock, limit)
+	defer cancel()
+	for n.link.Up() {
+		a, err := callAsJSON[factsAnswer](call, n, link.Facts, &factsQuestion{Mark: mark, Await: true})
+		if err != nil || a.Leader != n.opt.Site && a.Reign > mark.Reign && a.Lead.Cut.Before(mark) { // it has taken the lead without the change
+			break
+		}
+		if !a.Lead.Mark.Before(mark) {
+			return nil
+		}
+	}
+	other := n.meta.Table().Sites().Other.Name
+	if needsOther {
+		return fmt.Errorf("it is deleted at %s, but %s has not confirmed that and may keep it; look again when the link is back: %w",
+			n.opt.SiteName, other, cmq.ErrUnknownOutcome)
+	}
+	n.warn(ctx, fmt.Sprintf("this is in force at %[1]s, but %[2]s does not have it yet. A forced switch to %[2]s undoes it; then run the command again there",
+		n.opt.SiteName, other))
+	return nil
+}
+
+// restoreServed asks the leading site to take back what it has deleted from the queues and topics that are active here. This site was out of contact,
+// and may have acknowledged messages for them since. It reports whether there was anything to take back.
+func (n *Node) restoreServed(ctx context.Context, table *meta.Table, own, leader facts.View) (bool, error) {
+	deleted, served := facts.Deleted(own, leader), map[cmq.QueueID]bool{}
+	if len(deleted) == 0 || !table.SharesRevocations() {
+		return false, nil
+	}
+	var active []meta.Family
+	for _, f := range table.Families() {
+		if !deleted[f.Shard.Queue()] {
+			continue
+		}
+		here, err := showTwin(ctx, n.doHere, f)
+		if err != nil {
+			return false, err
+		}
+		if here.Role == cmq.TwinActive {
+			active, served[f.Shard.Queue()] = append(active, f), true
+		}
+	}
+	list := facts.Restores(own, leader, table.Site(), served)
+	for _, f := range active {
+		n.log.Warn("the leading site deleted a queue, topic or subscription while this site served it and was out of contact; it is kept",
+			"account", f.Owner, "name", f.Name)
+		if !slices.ContainsFunc(list, func(x meta.Fact) bool { return x.ID() == f.Shard.Queue() }) {
+			continue // only a subscription was deleted
+		}
+		reply, err := n.doHere(ctx, cmq.Request{Shard: f.Shard, Call: &cmq.Twin{Step: cmq.TwinTake, Order: facts.RestoredEra, Topic: f.Topic}})
+		if err != nil {
+			return false, err
+		}
+		if reply.Err != nil {
+			return false, reply.Err
+		}
+	}
+	if len(list) == 0 {
+		return false, nil
+	}
+	return true, n.offerFacts(ctx, list, true)
+}

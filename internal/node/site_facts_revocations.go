@@ -1,0 +1,117 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/clock"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/facts"
+	"github.com/opencmq/cmq/internal/site/link"
+)
+
+// revocationsQuestion is the part of a factsQuestion by which the sites merge their revocations. Only a site that has reported a sum is asked.
+type revocationsQuestion struct {
+	Sum     uint64           // of the asker's records; if the other site has the same, it answers with none
+	Records meta.Revocations `json:",omitempty"` // that the other site lacks
+}
+
+// exchangeRevocations returns nil when each site has all revocations that the other one had before the call.
+func (n *Node) exchangeRevocations(ctx context.Context) error {
+	own := n.meta.Table()
+	a, err := callAsJSON[factsAnswer](ctx, n, link.Facts, &factsQuestion{Merge: &revocationsQuestion{Sum: own.RevocationSum()}})
+	switch {
+	case err != nil:
+		return err
+	case a.RevocationSum == nil:
+		return cmq.ErrNotYet
+	}
+	if err := n.mergeRevocations(ctx, a.Revocations); err != nil || *a.RevocationSum == own.RevocationSum() {
+		return err
+	}
+	if missing := a.Revocations.Missing(own.Revocations()); len(missing) > 0 {
+		_, err = callAsJSON[factsAnswer](ctx, n, link.Facts, &factsQuestion{Merge: &revocationsQuestion{n.meta.Table().RevocationSum(), missing}})
+	}
+	return err
+}
+
+func (n *Node) answerRevocations(ctx context.Context, q *revocationsQuestion) (*factsAnswer, error) {
+	if err := n.meta.Sync(ctx); err != nil {
+		return nil, err
+	}
+	if err := n.mergeRevocations(ctx, q.Records); err != nil {
+		return nil, err
+	}
+	table := n.meta.Table()
+	a := &factsAnswer{RevocationSum: facts.RevocationSum(table)}
+	if table.RevocationSum() != q.Sum {
+		a.Revocations = table.Revocations()
+	}
+	return a, nil
+}
+
+func (n *Node) mergeRevocations(ctx context.Context, records meta.Revocations) error {
+	table := n.meta.Table()
+	if table.Level() < cmq.RecordsRevocations {
+		return cmq.ErrNotYet // a replica of an older release could not read the command
+	}
+	for _, c := range facts.Merges(table, records) {
+		if _, err := n.meta.Commit(ctx, c); err != nil {
+			return err
+		}
+		n.link.noteChange()
+	}
+	return nil
+}
+
+// ShareRevocation implements controller.OtherSite.
+func (o leadingSite) ShareRevocation(ctx context.Context) {
+	n := o.n
+	n.link.noteChange()
+	call, cancel := clock.WithTimeout(ctx, n.clock, 2*shareLimit)
+	defer cancel()
+	if n.exchangeRevocations(call) != nil {
+		n.warn(ctx, fmt.Sprintf("this is in force at %[1]s, but %[2]s does not have it yet. It gets it when the link is back, and no switch undoes it. "+
+			"If %[2]s is running, or if %[1]s may never reach it again, run the same command there", n.opt.SiteName, n.meta.Table().Sites().Other.Name))
+	}
+}
+
+// changeLinkAndNameKeys is changeLink. After a join it tells the operator what has become of the access keys that the cluster had before.
+func (n *Node) changeLinkAndNameKeys(ctx context.Context, c *adminapi.LinkChange) (*adminapi.Link, error) {
+	before := n.meta.Table()
+	done, err := n.changeLink(ctx, c)
+	if err != nil || c.Do != adminapi.Join || c.DryRun {
+		return done, err
+	}
+	table, _ := n.awaitTable(ctx, factsHold, func(t *meta.Table) bool { return t.Lead().Mark != meta.Mark{} })
+	var own, revoked []string
+	for _, old := range before.Keys() {
+		if key := table.Key(old.ID); key == nil || old.Enabled && !key.Enabled {
+			revoked = append(revoked, old.ID)
+		} else if key.Enabled && table.OwnKey(key.ID) {
+			own = append(own, key.ID)
+		}
+	}
+	here, other := n.opt.SiteName, table.Sites().Other.Name
+	if len(revoked) > 0 {
+		n.warn(ctx, fmt.Sprintf("%s has deleted or disabled these access keys, so they no longer work at %s either: %s", other, here, someOf(revoked)))
+	}
+	if len(own) > 0 {
+		n.warn(ctx, fmt.Sprintf("these access keys work only at %[1]s, where they now give access to the queues and topics of both sites: %[2]s. "+
+			"If a key is not meant to, delete it at %[1]s: cmq key delete ID", here, someOf(own)))
+	}
+	return done, nil
+}
+
+// someOf lists the first key ids, and counts the rest.
+func someOf(ids []string) string {
+	const most = 20
+	if len(ids) > most {
+		ids = append(slices.Clone(ids[:most]), fmt.Sprintf("and %d more", len(ids)-most))
+	}
+	return strings.Join(ids, ", ")
+}
