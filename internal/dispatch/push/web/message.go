@@ -26,7 +26,7 @@ const userAgent = "Qcloud Notification Service Agent"
 //	Content-Type: text/plain
 //	x-cmq-message-id: 6942316962
 //	x-cmq-message-tag: a, b             left out if there are none
-//	x-cmq-message-headers: {"a":"b"}    left out if there are none
+//	x-cmq-message-headers: {"a":"b"}    left out if there are none; see messageHeaders for long ones
 //	traceparent, tracestate             if they are among these
 //	x-cmq-push-…                        if the subscription has a secret, see sign
 //	x-cmq-request-id: 2394928734
@@ -70,7 +70,8 @@ func headers(d *push.Delivery) http.Header {
 		h["x-cmq-message-tag"] = []string{clean(strings.Join(tags, ", "))}
 	}
 	if len(d.Message.Headers) > 0 {
-		h["x-cmq-message-headers"] = []string{string(d.Message.Headers)} // which is ASCII
+		name, value := messageHeaders(d.Message.Headers)
+		h[name] = []string{value}
 	}
 	if parent, state := cmq.TraceContext(d.Message.Headers); parent != "" {
 		if h["traceparent"] = []string{parent}; state != "" {
