@@ -43,10 +43,10 @@ groups:
   - name: cmq-queues
     rules:
       - alert: CmqMessagesWait
-        expr: max by (queue) (cmq_queue_oldest_seconds) > 3600
+        expr: max by (account, queue) (cmq_queue_oldest_seconds) > 3600
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "in the queue {{ $labels.queue }} a message waits since {{ $value | humanizeDuration }}; see cmq queue list --sort oldest"}
+        annotations: {summary: "in the queue {{ $labels.queue }}{{ with $labels.account }} of account {{ . }}{{ end }} a message waits since {{ $value | humanizeDuration }}; see cmq queue list --sort oldest"}
       - alert: CmqDeadLetters
         expr: sum(cmq_dead_letters) > sum(cmq_dead_letters offset 1h)
         for: 5m

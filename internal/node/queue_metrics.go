@@ -35,11 +35,17 @@ type queueSamples struct {
 	arrived, received, deleted, empty *prometheus.Desc
 }
 
-func newQueueSamples() queueSamples {
-	perQueue := func(name, help string, more ...string) *prometheus.Desc {
-		return prometheus.NewDesc(name, help, append([]string{"queue"}, more...), nil)
+// newQueueSamples describes the metrics of the queues of an account. The first account, whose name is given as empty, has no label account, so
+// its series are the same as in a cluster without further accounts.
+func newQueueSamples(account string) *queueSamples {
+	var labels prometheus.Labels
+	if account != "" {
+		labels = prometheus.Labels{"account": account}
 	}
-	return queueSamples{
+	perQueue := func(name, help string, more ...string) *prometheus.Desc {
+		return prometheus.NewDesc(name, help, append([]string{"queue"}, more...), labels)
+	}
+	return &queueSamples{
 		messages: perQueue("cmq_queue_messages", "Messages that can be received (active), that somebody has received (locked), or that are not due yet (delayed).", "state"),
 		oldest:   perQueue("cmq_queue_oldest_seconds", "Age of the oldest message that can be received or is locked, since it was sent, or due if it was delayed; 0: there is none, or it is a dead-letter queue, where messages wait for somebody to look."),
 		arrived:  perQueue("cmq_queue_arrived_total", "Messages that came: sent, forwarded by a topic, moved here, or dead ones of other queues."),
@@ -66,6 +72,21 @@ func (s *queueSamples) collect(ch chan<- prometheus.Metric, queue string, l *cmq
 		ch <- prometheus.MustNewConstMetric(m.desc, prometheus.CounterValue, float64(m.n), queue)
 	}
 	ch <- prometheus.MustNewConstSummary(s.wait, uint64(l.All.First), float64(l.All.Waited)/1000, nil, queue)
+}
+
+// samplesByOwner gives a function that finds the metrics for the queues of an account, by its number.
+func (n *Node) samplesByOwner(table *meta.Table) func(owner string) *queueSamples {
+	known := map[string]*queueSamples{n.opt.Key.Owner: newQueueSamples("")}
+	return func(owner string) *queueSamples {
+		if known[owner] == nil {
+			name := owner
+			if a := table.Account(owner); a != nil {
+				name = cmp.Or(a.Name, owner)
+			}
+			known[owner] = newQueueSamples(name)
+		}
+		return known[owner]
+	}
 }
 
 // queueLoads is what the queues hold and do that this node leads, and how many messages are in those for dead letters. How old these are is left
@@ -157,8 +178,7 @@ func (f *flows) settle(loads map[cmq.QueueID]*cmq.Load) {
 
 // queueCollector gives those queues metrics of their own that matter most, and one set of them to all others.
 type queueCollector struct {
-	n *Node
-	queueSamples
+	n    *Node
 	dead *prometheus.Desc
 
 	mu      sync.Mutex
@@ -168,7 +188,7 @@ type queueCollector struct {
 func newQueueCollector(n *Node) *queueCollector {
 	single := func(name, help string) *prometheus.Desc { return prometheus.NewDesc(name, help, nil, nil) }
 	return &queueCollector{
-		n: n, queueSamples: newQueueSamples(),
+		n:    n,
 		dead: single("cmq_dead_letters", "Messages in the dead-letter queues that this node leads."),
 	}
 }
@@ -183,14 +203,13 @@ func (c *queueCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(c.dead, prometheus.GaugeValue, float64(dead))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	others := c.ranking.rank(loads, func(id cmq.QueueID) bool {
-		q := table.QueueByID(id)
-		return q != nil && q.Owner == c.n.opt.Key.Owner // names of other accounts may be the same
-	})
+	others := c.ranking.rank(loads, func(id cmq.QueueID) bool { return table.QueueByID(id) != nil })
+	samples := c.n.samplesByOwner(table)
 	for id := range c.ranking.named {
-		c.collect(ch, table.QueueByID(id).Name, loads[id])
+		q := table.QueueByID(id)
+		samples(q.Owner).collect(ch, q.Name, loads[id])
 	}
-	c.collect(ch, otherQueues, others)
+	samples(c.n.opt.Key.Owner).collect(ch, otherQueues, others)
 }
 
 // ranking chooses the queues that have metrics of their own.
@@ -245,7 +264,6 @@ func (r *ranking) choose(named map[cmq.QueueID]bool, loads map[cmq.QueueID]*cmq.
 type chosen struct {
 	n      *Node
 	search string
-	queueSamples
 }
 
 // Describe implements prometheus.Collector.
@@ -256,20 +274,21 @@ func (c *chosen) Collect(ch chan<- prometheus.Metric) {
 	table := c.n.meta.Table()
 	loads, _ := c.n.queueLoads(table)
 	var list []*cmq.QueueLoad
-	for _, q := range table.Queues(c.n.opt.Key.Owner) {
+	for _, q := range table.AllQueues() {
 		if l := loads[q.ID]; l != nil && strings.Contains(cmq.FoldName(q.Name), cmq.FoldName(c.search)) {
 			list = append(list, &cmq.QueueLoad{Queue: q, Load: *l})
 		}
 	}
 	cmq.SortLoads(list, "active")
+	samples := c.n.samplesByOwner(table)
 	for _, q := range list[:min(len(list), chosenQueues)] {
-		c.collect(ch, q.Queue.Name, &q.Load)
+		samples(q.Queue.Owner).collect(ch, q.Queue.Name, &q.Load)
 	}
 }
 
 // serveQueueMetrics answers whoever wants to watch some queues, however little they do.
 func (n *Node) serveQueueMetrics(w http.ResponseWriter, r *http.Request) {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(&chosen{n, r.URL.Query().Get("search"), newQueueSamples()})
+	registry.MustRegister(&chosen{n, r.URL.Query().Get("search")})
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 }
