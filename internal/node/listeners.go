@@ -58,7 +58,7 @@ func (n *Node) startDoors() {
 		Backend: backend, Keys: keys{n}, Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.endpointProblem, Protocols: n.protocols(),
 		Producers: n.producers, Away: n.contact.away.Load, Ready: func() bool { return failing(n.readyChecks()) == nil },
-		OtherSite: func() cmq.Site { return n.meta.Table().Sites().Other },
+		OtherSite: func() cmq.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits,
 	})
 	if n.opt.HTTP != nil {
 		n.serve(n.door.NewServer(), n.maybePrivate(n.maybeProxied("http", n.opt.HTTP), n.door.AnswerPlain))

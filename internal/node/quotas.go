@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"github.com/opencmq/cmq/internal/access/httpapi"
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/quota"
@@ -42,6 +43,21 @@ func (n *Node) keepQuotas() {
 			t.Start(to, payload, func([]byte, error) {}, nil) // who does not hear it hears the next one
 		}
 	}
+}
+
+// countLimits gives the cluster's limits, or the account's own where it has any.
+func (n *Node) countLimits(account string) httpapi.CountLimits {
+	table := n.meta.Table()
+	all := table.Quotas()
+	limits := httpapi.CountLimits{Queues: all.Queues, Topics: all.Topics, Subscriptions: all.Subscriptions}
+	a := table.Account(account)
+	if a != nil && a.Quotas.Queues > 0 {
+		limits.Queues = a.Quotas.Queues
+	}
+	if a != nil && a.Quotas.Topics > 0 {
+		limits.Topics = a.Quotas.Topics
+	}
+	return limits
 }
 
 // backlogInterval is how often the messages of accounts are counted that have a quota of them.

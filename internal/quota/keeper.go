@@ -3,6 +3,7 @@ package quota
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,8 @@ const (
 	maxQueues = 10_000
 	// refusalsWithoutRate is how many refusals a second an account gets that has no quota of requests.
 	refusalsWithoutRate = 1000
+	// settlementsPerRequest is how many settlements a node accepts for each request of the quota: the most messages that one receive can lock.
+	settlementsPerRequest = 256
 )
 
 // Keeper keeps all accounts of this node to their quotas.
@@ -46,6 +49,7 @@ type account struct {
 	requests  gate
 	bytes     gate
 	refusals  gate
+	settled   gate         // of this node only
 	open      atomic.Int64 // connections
 	elsewhere atomic.Int64 // connections to other nodes
 	backlog   atomic.Int64 // messages in all queues, when last counted
@@ -123,6 +127,25 @@ func (k *Keeper) Take(number string, bytes int) *Excess {
 	return nil
 }
 
+// TakeSettlement replaces Take and TakeOf for a request that finishes work already begun, such as a delete or a lock extension. If such a request
+// were refused, the lock would end and the work would be done twice. Settlements therefore have an allowance of their own, which other requests do
+// not use, and which only stops a flood.
+func (k *Keeper) TakeSettlement(number string) *Excess {
+	if !k.limits.Load() {
+		return nil
+	}
+	a := k.account(number)
+	rate := min(a.quotas.Load().Requests, math.MaxInt64/settlementsPerRequest) * settlementsPerRequest
+	if rate <= 0 {
+		return nil
+	}
+	wait := a.settled.pass(k.clock.Mono(), 1, rate)
+	if wait == 0 {
+		return nil
+	}
+	return &Excess{Quota: fmt.Sprintf("the account's quota is %d deletes and lock changes a second", rate), Rate: rate, Again: wait, Hold: min(wait, longestHold)}
+}
+
 // TakeOf counts a request that Take has let through for its queue.
 func (k *Keeper) TakeOf(number, queue string) *Excess {
 	if !k.limits.Load() {
@@ -165,8 +188,9 @@ func (k *Keeper) Full(number string) *cmq.Error {
 	return &e
 }
 
-// queue is the gate of a queue. Of too many, those that come last share one.
+// queue is the gate of a queue, in whatever case its name is written. Beyond maxQueues, further queues share one gate.
 func (a *account) queue(name string) *gate {
+	name = cmq.FoldName(name)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	g := a.queues[name]

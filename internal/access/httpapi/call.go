@@ -27,6 +27,7 @@ type call struct {
 	cloud  *cloudCall // nil: the request is not of API 3.0
 	by     access.Caller
 	action access.Action
+	dryRun bool   // the action is only checked, see serveDryRun
 	named  string // what name gave last; most requests are about the same queue
 
 	err    error // what came of it so far

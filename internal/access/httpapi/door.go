@@ -53,6 +53,9 @@ type Config struct {
 	// OtherSite gives the cluster with which this one is linked, zero if there is none; nil: there never is.
 	OtherSite func() cmq.Site
 
+	// CountLimits gives how many queues, topics and subscriptions an account may have; nil: the numbers of Limits.
+	CountLimits func(account string) CountLimits
+
 	Quotas    *quota.Keeper     // shared with other doors; nobody has any
 	Polls     *access.Polls     // shared with other doors; 100,000 open polls
 	Producers *access.Producers // knows where producers of prepared messages come from; nil: nobody does
@@ -222,18 +225,20 @@ func (c *call) serve(first bool) error {
 		c.door.config.Notes.Unsigned(c.by.From, "", refusal)
 		return refusal
 	}
+	known := false
+	if c.cloud == nil {
+		c.action, known = access.ParseAction(name)
+	}
 	if err := c.admit(); err != nil {
 		return err
 	}
 	if c.cloud != nil {
 		return c.serveCloud(c.params)
 	}
-	action, known := access.ParseAction(name)
 	if !known {
-		return cmq.ErrAction(string(name))
+		return c.serveDryRun(name, first)
 	}
-	c.action = action
-	if !first && !startable(action) {
+	if !first && !startable(c.action) {
 		return errLater
 	}
 	return c.run()
@@ -270,10 +275,19 @@ func (c *call) run() error {
 	// A client that sends nothing more may well wait for the answer.
 	ctx, cancel := context.WithTimeout(context.Background(), c.door.config.CallTimeout)
 	defer cancel()
-	return managementActions[c.action](c, ctx)
+	err := managementActions[c.action](c, ctx)
+	if err == nil && c.dryRun {
+		c.envelope(nil) // replaces the action's answer, whose ids and attributes are not real
+	}
+	return err
 }
 
-func (c *call) backend() *access.Backend { return c.door.config.Backend }
+func (c *call) backend() *access.Backend {
+	if c.dryRun {
+		return c.door.config.Backend.DryRun()
+	}
+	return c.door.config.Backend
+}
 
 // onQueue makes the actions that take the name of a queue and answer nothing.
 func onQueue(do func(*access.Backend, context.Context, access.Target) error) func(*call, context.Context) error {

@@ -44,11 +44,15 @@ func (h *held) Cancel() {
 func (c *call) admit() error {
 	c.by.Request, c.by.Notes = c.id, c.door.config.Notes
 	account := c.by.Who.Account()
-	if e := c.peer.signed(&c.door.conns, account); e != nil {
-		return e
+	excess := c.peer.signed(&c.door.conns, account)
+	switch {
+	case c.action.Settles(): // also on a connection beyond the quota, which stays among the unauthenticated connections
+		excess = c.door.config.Quotas.TakeSettlement(account)
+	case excess == nil:
+		excess = c.door.config.Quotas.Take(account, len(c.query)+len(c.body))
 	}
-	if e := c.door.config.Quotas.Take(account, len(c.query)+len(c.body)); e != nil {
-		return e
+	if excess != nil {
+		return excess
 	}
 	return nil
 }

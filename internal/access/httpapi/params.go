@@ -51,7 +51,7 @@ func (c *call) on(name, subscription string) (access.Target, error) {
 	if denied != nil {
 		return target, denied
 	}
-	if name != "" {
+	if name != "" && !c.action.Settles() {
 		if e := c.door.config.Quotas.TakeOf(c.by.Who.Account(), name); e != nil {
 			return target, e
 		}

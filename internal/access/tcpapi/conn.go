@@ -303,13 +303,13 @@ func (c *conn) handle(frame []byte, own bool) error {
 		c.plain(head{seqno: e.seqno, cmd: e.cmd})
 		return nil
 	}
-	if excess := c.door.config.Quotas.Take(c.by.Who.Account(), len(frame)); excess != nil {
-		c.wait(excess.Hold)
+	if excess := c.takeQuota(len(frame)); excess != nil {
 		if e.oneWay == 0 {
-			c.plain(refusal(e.seqno, e.cmd, access.OverQuota(excess)))
+			c.answerLater(refusal(e.seqno, e.cmd, access.OverQuota(excess)), excess.Hold)
 			return nil
 		}
-	} // who wants no answer would not know that it was not done
+		c.wait(excess.Hold) // a client that wants no answer would not learn of a refusal
+	}
 	switch e.cmd {
 	case cmdSend, cmdBatchSend:
 		c.send(own)
@@ -396,10 +396,15 @@ func (r *request) on(name string) *cmq.Error {
 		return denied.Refusal()
 	}
 	r.target = target
+	if r.action.Settles() {
+		return nil
+	}
 	if excess := r.c.door.config.Quotas.TakeOf(r.by.Who.Account(), name); excess != nil {
-		if r.c.wait(excess.Hold); !r.oneWay {
+		if !r.oneWay {
+			r.hold = excess.Hold
 			return access.OverQuota(excess)
 		}
+		r.c.wait(excess.Hold)
 	}
 	if r.action.Sends() {
 		return r.c.door.config.Quotas.Full(target.Account())

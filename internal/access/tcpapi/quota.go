@@ -27,8 +27,32 @@ func (c *conn) discount() {
 	}
 }
 
-// wait lets the reader wait, unless the connection ends. So a request that exceeds a quota is refused late: a client that repeats it at
-// once would get no more by that, but keep the server busy.
+// takeQuota counts the frame that is being handled against the quotas of the account.
+func (c *conn) takeQuota(bytes int) *quota.Excess {
+	quotas, account := c.door.config.Quotas, c.by.Who.Account()
+	switch c.envelope.cmd {
+	case cmdDelete, cmdBatchDelete, cmdChangeVisibility, cmdDeadLetter, cmdConfirm, cmdStopWaiting:
+		return quotas.TakeSettlement(account)
+	}
+	return quotas.Take(account, bytes)
+}
+
+// answerLater delays the refusal of a request that exceeds a quota, so that a client which repeats it at once does not keep the server busy.
+// The reader goes on meanwhile, because deletes on the same connection must not wait behind refused sends. maxCalls bounds the delayed refusals.
+func (c *conn) answerLater(h head, delay time.Duration) {
+	r := c.newRequest(0)
+	if !c.begin(r) {
+		return
+	}
+	c.door.config.Clock.AfterFunc(delay, func() {
+		if r.end() {
+			c.plain(h)
+			r.answered()
+		}
+	})
+}
+
+// wait pauses the reader, unless the connection ends. It slows down a client whose one-way requests exceed a quota.
 func (c *conn) wait(d time.Duration) {
 	c.startJoined()
 	c.mu.Lock()

@@ -18,7 +18,8 @@ type request struct {
 	action   access.Action
 	target   access.Target // the queue or topic
 	deadline time.Time
-	size     int // bytes of its bodies
+	hold     time.Duration // how long its refusal is delayed, because it exceeds a quota
+	size     int           // bytes of its bodies
 	poll     *poll
 
 	body    [1][]byte     // room for a send of one
@@ -204,7 +205,10 @@ func (r *request) refuse(err error) {
 
 // plain answers with no body; a nil refusal is success.
 func (r *request) plain(e *cmq.Error) {
-	if !r.oneWay {
+	switch {
+	case r.hold > 0:
+		r.c.answerLater(r.head(e), r.hold)
+	case !r.oneWay:
 		r.c.plain(r.head(e))
 	}
 }

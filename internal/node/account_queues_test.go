@@ -1,0 +1,44 @@
+package node
+
+import (
+	"io"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/access/adminapi"
+)
+
+// A second account has metrics for its queues, apart from those of the first account's queue with the same name, and learns its own limits.
+func TestQueuesOfASecondAccount(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 1)
+		ctx := timeout(t)
+		c.ready(ctx)
+		n := c.nodes[0]
+		_, err := n.changeAccount(ctx, &adminapi.AccountChange{Do: "create", Account: "shop", Quotas: adminapi.Quotas{Queues: 7}})
+		require.NoError(t, err)
+		key, err := n.changeKey(ctx, &adminapi.KeyChange{Do: "create", Account: "shop"})
+		require.NoError(t, err)
+		first, shop := c.client(0, c.createKey(false)), c.client(0, key)
+		for account, bodies := range map[*client.Client][]string{first: {"a"}, shop: {"a", "b"}} {
+			_, err := account.CreateQueue(ctx, "orders", client.Settings{})
+			require.NoError(t, err)
+			_, err = account.Queue("orders").BatchSend(ctx, bodies, 0)
+			require.NoError(t, err)
+		}
+		for _, path := range []string{"/metrics", "/metrics/queues?search=ord"} {
+			resp, err := httpClient().Get("http://" + c.opts[0].Admin.Addr().String() + path)
+			require.NoError(t, err)
+			body, err := io.ReadAll(resp.Body)
+			require.NoError(t, err)
+			resp.Body.Close()
+			require.Contains(t, string(body), `cmq_queue_messages{queue="orders",state="active"} 1`, path)
+			require.Contains(t, string(body), `cmq_queue_messages{account="shop",queue="orders",state="active"} 2`, path)
+		}
+		var limits struct{ MaxQueues, MaxTopics int }
+		require.NoError(t, shop.Call(ctx, "CheckLimits", nil, &limits))
+		require.Equal(t, []int{7, 1000}, []int{limits.MaxQueues, limits.MaxTopics})
+	})
+}
