@@ -93,7 +93,7 @@ func (c *Consumer) try(what string, some []*delivery, request func(ctx context.C
 	handles := make([]string, len(some))
 	var until time.Time
 	for i, d := range some {
-		handles[i] = d.m.Handle
+		handles[i] = d.handle
 		if end := c.locks.end(d); end.After(until) {
 			until = end
 		}
@@ -106,7 +106,7 @@ func (c *Consumer) try(what string, some []*delivery, request func(ctx context.C
 			return
 		}
 		again := Temporary(err)
-		if !again || !pause(ctx, attempt) {
+		if !again || !pause(ctx, attempt, err) {
 			c.unsettled(what, handles, err, unknown)
 			return
 		}

@@ -58,6 +58,10 @@ type Client struct {
 	clock      func() time.Time
 	buffers    sync.Pool // *[2][]byte: form, answer
 	background background
+
+	throttleWait time.Duration
+	onThrottle   func(refusal error)
+	dryRun       bool
 }
 
 // Option changes how New makes a Client.
@@ -141,6 +145,13 @@ func WithRetries(n int) Option {
 	return func(c *Client) error { c.retries = n; return nil }
 }
 
+// WithDryRun makes a Client that changes nothing. For calls that create, change or delete queues, topics and subscriptions, cmq checks the
+// parameters and the permissions, but not which queues and topics exist; ids in the results are empty. All other calls are refused, and so is every
+// call by release 0.2.0 and by other services: see Unsupported.
+func WithDryRun() Option {
+	return func(c *Client) error { c.dryRun = true; return nil }
+}
+
 // WithClock replaces the clock that dates the signatures.
 func WithClock(now func() time.Time) Option {
 	return func(c *Client) error { c.clock = now; return nil }
@@ -161,6 +172,7 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 		clock:     time.Now,
 		log:       slog.New(slog.DiscardHandler),
 	}
+	c.throttleWait = DefaultThrottleWait
 	c.buffers.New = func() any { return new([2][]byte) }
 	c.background.init()
 	for _, o := range append([]Option{WithEndpoints(endpoint)}, opts...) {
@@ -183,7 +195,7 @@ func New(endpoint, secretID, secretKey string, opts ...Option) (*Client, error) 
 	}
 	c.endpoints.init(c)
 	c.carrier = httpCarrier{c}
-	if len(c.doors) > 0 || c.settings.wanted {
+	if !c.dryRun && (len(c.doors) > 0 || c.settings.wanted) {
 		c.tcp = newTCPCarrier(c)
 		c.carrier = c.tcp
 	}
@@ -298,6 +310,9 @@ func (c *Client) exchange(ctx context.Context, action string, params []Param, wa
 	if len(c.addresses) == 0 {
 		return &NeedsEndpointError{Action: action, Scheme: "http"}
 	}
+	if c.dryRun {
+		action = "Check" + action
+	}
 	return c.repeat(ctx, safe, func() error { return c.attempt(ctx, action, params, wait, decode) })
 }
 
@@ -308,8 +323,21 @@ func (c *Client) repeat(ctx context.Context, safe safety, one func() error) erro
 
 // repeatAfter is repeat after an attempt that gave err.
 func (c *Client) repeatAfter(ctx context.Context, attempt int, err error, safe safety, one func() error) error {
-	told, unclear := err, false
-	for ; c.mayRepeat(ctx, attempt, err, safe) && pause(ctx, attempt); attempt++ {
+	if err == nil {
+		return nil
+	}
+	told, unclear, since := err, false, time.Now()
+	for {
+		if exceedsRate(err) {
+			if !c.awaitQuota(ctx, since, err) {
+				break
+			}
+		} else {
+			if !c.mayRepeat(ctx, attempt, err, safe) || !pause(ctx, attempt, err) {
+				break
+			}
+			attempt++
+		}
 		unclear = unclear || safe == idempotent && OutcomeOf(err) == Unknown
 		err = one()
 		if says(err) >= says(told) {
@@ -407,19 +435,6 @@ func repeatable(err error, safe safety) bool {
 		return !t.Sent || safe != onlyUnsent
 	}
 	return errors.Is(err, ErrThrottled) || errors.Is(err, ErrFrequency) || errors.Is(err, ErrDiskFull) || otherSiteMay(err)
-}
-
-// pause waits before the next attempt: 50 ms doubled each time, half of it by chance.
-func pause(ctx context.Context, attempt int) bool {
-	d := 25 * time.Millisecond << min(attempt, 6)
-	t := time.NewTimer(d + rand.N(d))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func isDialError(err error) bool {

@@ -3,27 +3,17 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
-	"runtime/debug"
 	"sync"
 	"time"
 )
 
-// Handler works on one message. When it returns nil the message is deleted; after an error, or a panic, it is given
-// back and comes again.
+// Handler works on one message. When it returns nil the message is deleted; after an error, a panic or runtime.Goexit it is given
+// back and comes again. A nil pointer of an error type is an error, as everywhere in Go.
 //
 // ctx ends when the lock of the message is over (cause ErrLockLost), when HandlerTimeout is (ErrHandlerTimeout), or when
 // the Consumer stops and StopTimeout is (ErrStopping). A handler must stop to work on the message then: another
 // consumer may have it. It returns soon after; what it returns does not matter any more.
 type Handler func(ctx context.Context, m *Message) error
-
-// GiveUp is the error of a Handler for a message that no further delivery would help: the message goes to the dead-letter queue now, with the
-// text of err, see Queue.DeadLetter. Without such a queue, and at services that do not know that, it comes again like others that failed.
-func GiveUp(err error) error { return givenUp{err} }
-
-type givenUp struct{ error }
-
-func (g givenUp) Unwrap() error { return g.error }
 
 // Causes with which a Handler's context ends; see context.Cause.
 var (
@@ -146,7 +136,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 		settlers.Go(c.settle)
 	}
 	for range c.o.Concurrency {
-		handlers.Go(func() { c.handle(receiving) })
+		c.startHandler(receiving, &handlers)
 	}
 	for range c.o.Polls {
 		pollers.Go(func() {
@@ -200,7 +190,7 @@ func (c *Consumer) learn(ctx context.Context) error {
 			return err
 		default:
 			c.waits(err)
-			pause(ctx, attempt)
+			pause(ctx, attempt, err)
 		}
 	}
 	c.visibility = time.Duration(wholeSeconds(c.visibility)) * time.Second
@@ -218,6 +208,7 @@ func (c *Consumer) prepare(ctx context.Context) {
 
 // poll receives until ctx ends or the service refuses for good.
 func (c *Consumer) poll(ctx context.Context) error {
+	ctx = withCallerWaiting(ctx) // locks are counted from the beginning of a receive, so a receive must not contain a wait for a quota
 	for failures, empty := 0, 0; ; {
 		n := c.take(ctx)
 		if n == 0 {
@@ -235,20 +226,23 @@ func (c *Consumer) poll(ctx context.Context) error {
 		case errors.Is(err, ErrNoMessage):
 			failures = 0
 			if empty++; c.wait() == 0 { // the locks are too short for waiting
-				pause(ctx, min(empty, 5))
+				pause(ctx, min(empty, 5), nil)
 			}
 		case !Temporary(err):
 			return err
 		default:
 			c.waits(err)
-			pause(ctx, failures)
+			pause(ctx, failures, err)
 			failures++
 		}
 	}
 }
 
-// waits logs why nothing is received.
+// waits logs why nothing is received. Short waits for a rate quota are normal for a busy account, and are not logged.
 func (c *Consumer) waits(err error) {
+	if exceedsRate(err) && RetryAfter(err) < time.Second {
+		return
+	}
 	c.q.c.log.Warn("messages cannot be received; trying again", "queue", c.q.name, "tried", "receive", "error", err)
 }
 
@@ -289,50 +283,8 @@ func (c *Consumer) give(n int) {
 // arrive takes messages whose receive was begun at this time.
 func (c *Consumer) arrive(messages []Message, begun time.Time) {
 	for i := range messages {
-		d := &delivery{m: &messages[i], ends: begun.Add(c.visibility)}
+		d := &delivery{m: &messages[i], handle: messages[i].Handle, ends: begun.Add(c.visibility)}
 		c.locks.add(d)
 		c.arrived <- d
 	}
-}
-
-// handle is one of the goroutines on which handlers run.
-func (c *Consumer) handle(receiving context.Context) {
-	for d := range c.arrived {
-		if receiving.Err() != nil && c.locks.canChange() {
-			d.err = ErrStopping
-		} else {
-			c.work(d)
-		}
-		c.done <- d
-	}
-}
-
-// work runs the handler on one message.
-func (c *Consumer) work(d *delivery) {
-	ctx, cancel := context.WithCancelCause(c.base)
-	defer cancel(nil)
-	if !c.locks.begin(d, cancel) {
-		d.err = ErrLockLost
-		return
-	}
-	ctx, op := c.q.c.start(ctx, Operation{Kind: OpProcess, Destination: c.q.name, Count: 1, MessageID: d.m.ID, Message: d.m})
-	d.err = c.call(ctx, d.m)
-	if lost := c.locks.ended(d); lost != nil && d.err != nil {
-		d.err = lost
-	}
-	op.end(ctx, d.err)
-	if d.err != nil {
-		c.q.c.log.Warn("a handler failed", "queue", c.q.name, "msg_id", d.m.ID, "receives", d.m.DequeueCount, "error", d.err)
-	}
-}
-
-// call turns a panic into an error.
-func (c *Consumer) call(ctx context.Context, m *Message) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("the handler panicked: %v", r)
-			c.q.c.log.Error("a handler panicked", "queue", c.q.name, "msg_id", m.ID, "panic", r, "stack", string(debug.Stack()))
-		}
-	}()
-	return c.handler(ctx, m)
 }

@@ -9,8 +9,9 @@ import (
 
 // delivery is one message that a Consumer holds.
 type delivery struct {
-	m   *Message
-	err error // of the handler
+	m      *Message // the handler may change it
+	handle string   // of m, as it was received
+	err    error    // of the handler
 
 	// The rest belongs to locks.
 	ends      time.Time // when the lock is over, by this machine's clock, at the latest
@@ -224,7 +225,7 @@ func (l *locks) loseLocked(d *delivery, why error) {
 func (l *locks) prolong(some []*delivery) {
 	handles := make([]string, len(some))
 	for i, d := range some {
-		handles[i] = d.m.Handle
+		handles[i] = d.handle
 	}
 	begun := time.Now()
 	ctx, cancel := context.WithDeadline(l.c.base, begun.Add(l.c.visibility/2))
@@ -255,14 +256,14 @@ func (l *locks) prolonged(some []*delivery, begun time.Time, err error) {
 			continue
 		}
 		switch {
-		case refused[d.m.Handle], len(some) == 1 && errors.Is(err, ErrHandleInvalid):
+		case refused[d.handle], len(some) == 1 && errors.Is(err, ErrHandleInvalid):
 			l.loseLocked(d, ErrLockLost)
 			continue
 		case whole:
 			d.ends = begun.Add(l.c.visibility)
 			d.prolong = begun.Add(l.c.visibility / 2)
 		default:
-			d.prolong = time.Now().Add(l.c.visibility / 10)
+			d.prolong = time.Now().Add(max(l.c.visibility/10, RetryAfter(err)))
 		}
 		l.lookLocked(d)
 	}

@@ -149,7 +149,7 @@ func (t *Topic) NewProducer(o ProducerOptions, p PublishOptions) *Producer {
 
 func newProducer(c *Client, name string, o ProducerOptions, to sender) *Producer {
 	p := &Producer{c: c, name: name, o: o.withDefaults(), to: to}
-	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.ctx, p.cancel = context.WithCancel(withCallerWaiting(context.Background())) // RetryFor bounds the waits
 	return p
 }
 
@@ -393,7 +393,7 @@ func (p *Producer) attempts(bodies []string, o *sendOptions) ([]string, error) {
 			outcome = Unknown
 		}
 		may := Temporary(err) && (outcome == NotStored || p.o.RepeatUnknown || o.session != nil)
-		if !may || time.Since(begun) >= p.o.RetryFor || !pause(p.ctx, attempt) {
+		if !may || time.Since(begun)+RetryAfter(err) >= p.o.RetryFor || !pause(p.ctx, attempt, err) {
 			if attempt > 0 {
 				err = &DeliveryError{Attempts: attempt + 1, Outcome: outcome, Err: err}
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -52,7 +53,7 @@ func WithChecker(queue string, check Checker) Option {
 		if c.settings.checkers == nil {
 			c.settings.checkers = make(map[string]Checker)
 		}
-		c.settings.checkers[queue] = check
+		c.settings.checkers[strings.ToLower(queue)] = check // names that differ only in case are the same
 		return nil
 	}
 }
@@ -182,7 +183,7 @@ func (k *checks) close() {
 
 // asked runs on the reader of a connection: it starts the checker and does not wait for it.
 func (k *checks) asked(conn *link.Conn, queue string, id uint64) {
-	check := k.t.c.settings.checkers[queue]
+	check := k.t.c.settings.checkers[strings.ToLower(queue)]
 	if check == nil {
 		k.t.c.log.Warn("the service asks about a prepared message, but there is no checker for its queue", "queue", queue, "msg_id", id)
 		return

@@ -104,7 +104,7 @@ func (a *Agent) Run(ctx context.Context, connected func(subscriptions int)) erro
 		if err == nil {
 			failures, pause = 0, askEvery
 		}
-		wait(ctx, pause/2+rand.N(pause/2+1)) // so that agents that were started at once do not ask at once
+		wait(ctx, max(pause/2, client.RetryAfter(err))+rand.N(pause/2+1)) // so that agents that were started at once do not ask at once
 	}
 	return nil
 }

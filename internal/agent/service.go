@@ -37,6 +37,7 @@ func (a *Agent) receive(ctx context.Context, id string, call *cmq.Receive) (*cmq
 		return new(cmq.Reply), nil
 	}
 	if err != nil {
+		wait(ctx, client.RetryAfter(err)) // the dispatcher knows nothing of quotas, and would ask again too early
 		return nil, translate(err)
 	}
 	reply := &cmq.Reply{Messages: make([]cmq.Message, len(list))}

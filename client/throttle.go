@@ -1,0 +1,83 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// DefaultThrottleWait is how long one call waits in all for a rate quota of the account.
+const DefaultThrottleWait = 30 * time.Second
+
+// WithThrottleWait sets how long one call waits in all while the service refuses it because of a rate quota and says when to try again. These
+// attempts do not count against WithRetries, but WithRetries(0) switches them off too. A call returns ErrThrottled at once if the wait would end
+// after the limit or after the deadline of its context. notify, unless nil, is called before each wait, possibly by several goroutines at once.
+func WithThrottleWait(limit time.Duration, notify func(refusal error)) Option {
+	return func(c *Client) error { c.throttleWait, c.onThrottle = limit, notify; return nil }
+}
+
+// RetryAfter gives how long the service asked the client to wait when it refused a request with ErrThrottled. It is 0 for other errors, and if
+// the service named no time.
+func RetryAfter(err error) time.Duration {
+	var refused *Error
+	if !errors.As(err, &refused) || !refused.Is(ErrThrottled) {
+		return 0
+	}
+	_, rest, _ := strings.Cut(refused.Message, "; try again in ")
+	digits, _, _ := strings.Cut(rest, " ms")
+	ms, notNumber := strconv.ParseUint(digits, 10, 32)
+	if notNumber != nil {
+		return 0
+	}
+	return time.Duration(ms) * time.Millisecond
+}
+
+// exceedsRate reports whether a request was refused by a quota that time alone restores, unlike the quota of connections.
+func exceedsRate(err error) bool {
+	var refused *Error
+	return RetryAfter(err) > 0 && errors.As(err, &refused) && strings.Contains(refused.Message, " a second; ")
+}
+
+// callerWaits is the key of a context value that makes a call return at once when it exceeds a rate quota, because its caller has a retry loop.
+type callerWaits struct{}
+
+func withCallerWaiting(ctx context.Context) context.Context {
+	return context.WithValue(ctx, callerWaits{}, true)
+}
+
+// awaitQuota waits as a refusal for a rate quota asks, and reports whether to try again. since is when the call was first refused.
+func (c *Client) awaitQuota(ctx context.Context, since time.Time, refusal error) bool {
+	retry := time.Now().Add(RetryAfter(refusal))
+	deadline, limited := ctx.Deadline()
+	if c.retries <= 0 || ctx.Value(callerWaits{}) != nil || retry.Sub(since) > c.throttleWait || limited && retry.After(deadline) {
+		return false
+	}
+	if c.onThrottle != nil {
+		c.onThrottle(refusal)
+	}
+	return pause(ctx, 0, refusal)
+}
+
+// maxThrottleJitter bounds the random time that is added to a wait, so that clients that were refused together do not return together.
+const maxThrottleJitter = 250 * time.Millisecond
+
+// pause waits before the next attempt, and reports whether ctx goes on. It waits as long as err asks for, if that names a time. Otherwise it waits
+// 50 ms, doubled with each attempt, of which half is random.
+func pause(ctx context.Context, attempt int, err error) bool {
+	d := 25 * time.Millisecond << min(attempt, 6)
+	jitter := d
+	if asked := RetryAfter(err); asked > 0 {
+		d, jitter = asked, min(asked/2, maxThrottleJitter)
+	}
+	t := time.NewTimer(d + rand.N(jitter))
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
