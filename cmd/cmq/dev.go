@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/hex"
@@ -49,6 +50,8 @@ type dev struct {
 
 	idAt, secretAt string // where id and secret of the key come from
 
+	variables map[string]string // by key: the variable that has changed the setting
+
 	asked func(listener string) bool // whether its address was given
 	moved []string                   // addresses that other programs have, so that free ports are used
 }
@@ -74,6 +77,8 @@ func (a *app) devCommand() *cobra.Command {
 			"ones (7670, 7680, 7690). Port 0 takes free ones, and so does a port that was not given and is taken.\n\n" +
 			"When all nodes are ready, their addresses are in ports.json in the data directory. The access key is made once and\n" +
 			"kept there too, in dev.json; CMQ_SECRET_ID and CMQ_SECRET_KEY count only then.\n\n" +
+			"Other settings of a server can be given as variables, such as CMQ_LIMITS_QUEUES_PER_OWNER; a flag wins over its variable. cmq dev chooses\n" +
+			"the addresses, node ids, certificates and secrets itself, and prints a note for each variable that it ignores for that reason.\n\n" +
 			"When its terminal closes it stops in order, as with Ctrl-C, so that ports and directory are free for the next one;\n" +
 			"nohup cmq dev goes on.",
 	}
@@ -93,11 +98,8 @@ func (a *app) devCommand() *cobra.Command {
 	f.StringVar(&d.conf.Log.Level, "log-level", "warn", "least level that is logged: debug, info, warn or error")
 	d.asked = func(listener string) bool { return f.Changed(listener + "-addr") }
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if v := a.env("CMQ_DATA_DIR"); v != "" && !cmd.Flags().Changed("data-dir") {
-			d.dir = v
-		}
-		if v := a.env("CMQ_PUSH_ALLOW"); v != "" && !cmd.Flags().Changed("push-allow") {
-			d.conf.Push.Allow = strings.Split(v, ",")
+		if err := d.applyVariables(f); err != nil {
+			return err
 		}
 		return d.run(cmd)
 	}
@@ -303,7 +305,8 @@ func (d *dev) configs() ([]config.Config, error) {
 		}
 		if problems := c.Validate(); len(problems) > 0 {
 			for i := range problems {
-				problems[i].Source = map[string]string{"auth.secret_id": d.idAt, "auth.secret_key": d.secretAt}[problems[i].Key]
+				key := problems[i].Key
+				problems[i].Source = cmp.Or(d.variables[key], map[string]string{"auth.secret_id": d.idAt, "auth.secret_key": d.secretAt}[key])
 			}
 			return nil, problems
 		}

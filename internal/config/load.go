@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -112,10 +113,24 @@ func Load(src Sources) (Config, error) {
 	cfg := Default()
 	l.load(src, reflect.ValueOf(&cfg).Elem())
 	cfg.idAt, cfg.secretAt = KeyFrom(l.accessKey[:])
+	l.applyOldNames(&cfg)
+	return cfg, l.judge(cfg.Validate())
+}
+
+// Override changes the settings of cfg for which environ has a variable, and gives the name of that variable for each key. It does not validate the
+// result. The error is of type Problems.
+func Override(cfg *Config, environ []string) (variables map[string]string, err error) {
+	l := loader{keys: Keys()}
+	l.load(Sources{Environ: environ}, reflect.ValueOf(cfg).Elem())
+	l.applyOldNames(cfg)
+	return l.source, l.judge(nil)
+}
+
+// applyOldNames lets the name that a setting had in an earlier release count, unless its present name is given too.
+func (l *loader) applyOldNames(cfg *Config) {
 	if old := cfg.Limits.TCPStrangers; old != 0 && l.source["limits.tcp_unauthenticated"] == "" {
 		cfg.Limits.TCPUnauthenticated = old
 	}
-	return cfg, l.judge(cfg.Validate())
 }
 
 // load puts what src says into the struct that has the keys.
@@ -234,6 +249,9 @@ func asWritten(n *yaml.Node) {
 	}
 }
 
+// unquotedStar matches a line with a value such as *.paid, which can be no alias.
+var unquotedStar = regexp.MustCompile(`^[^#]*(:\s|-\s|\[|,)\s*\*([.,\]\s]|$)`)
+
 // slip finds in a file that is no YAML what that has no good words for: what editors and chats do to files.
 func slip(data []byte) (line int, err error) {
 	for text := range strings.Lines(string(data)) {
@@ -250,6 +268,10 @@ func slip(data []byte) (line int, err error) {
 			return line, errors.New("has a no-break space, which looks like an ordinary one; type that in its place")
 		case strings.HasPrefix(text, "```"):
 			return line, errors.New("is the fence of a code block (```); take it out")
+		case strings.HasPrefix(text[len(indent):], "//"), strings.HasPrefix(text[len(indent):], "/*"):
+			return line, errors.New("is a comment that neither JSON nor YAML allows; remove it, or start it with #")
+		case unquotedStar.MatchString(text):
+			return line, errors.New(`has a value that starts with *, which YAML reads as an alias; put the value in quotes, as in "*.paid"`)
 		}
 	}
 	return 0, nil
