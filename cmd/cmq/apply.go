@@ -35,8 +35,8 @@ func (a *app) applyCommand() *cobra.Command {
 			"flags of cmq queue set, cmq topic create and cmq subscription create. What is left out stays as it is; what is new gets the defaults.\n\n" +
 			"  queues:\n    failed:\n    orders:\n      retention: 7d\n      dead-letter: failed\n      max-receives: 5\n" +
 			"  topics:\n    news:\n      subscriptions:\n        desk:\n          queue: orders\n          tag: [sport, weather]\n\n" +
-			"Only what differs is changed, a line for each, and nothing is deleted without --prune. If it is interrupted, or some of it is refused, type it again:\n" +
-			"it goes on where it was.",
+			"The whole file is checked against the cluster first: if a part of it cannot be applied, nothing is changed. Only settings that differ are\n" +
+			"changed, and nothing is deleted without --prune. If the command is interrupted, run it again to apply the rest.",
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&f.dry, "dry-run", false, "only say what would be done")
@@ -44,7 +44,10 @@ func (a *app) applyCommand() *cobra.Command {
 	a.targetFlags(cmd)
 	a.comparing(cmd, &f, func(ctx context.Context, c *client.Client, p *plan) error {
 		if f.dry {
-			return a.showPlan(p)
+			if err := a.showPlan(p); err != nil || p.possible() == nil {
+				return err
+			}
+			return quietError(exitUsage)
 		}
 		if err := p.possible(); err != nil {
 			return err
@@ -62,7 +65,7 @@ func (a *app) diffCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "diff -f FILE", Short: "show what cmq apply would do",
 		Long: "Prints a line for each thing that cmq apply would do with the same flags, and changes nothing. It exits with 0 and prints nothing if there is\n" +
-			"no difference, and with 5 if there are some. What a file looks like says: cmq apply --help",
+			"no difference, and with 5 if there are some. It reports the same problems and warnings as cmq apply. For the form of a file, see: cmq apply --help",
 	}
 	f.add(cmd)
 	a.targetFlags(cmd)
@@ -93,6 +96,15 @@ func (a *app) comparing(cmd *cobra.Command, f *definitionFlags, do func(context.
 			}
 			p := &plan{prune: f.prune, renew: f.secrets}
 			p.compare(want, is)
+			if p.dependsOnOthers() {
+				if err := is.learnRest(ctx, c); err != nil {
+					return err
+				}
+			}
+			p.schedule(want, is)
+			if err := a.checkAtServer(ctx, p, is); err != nil {
+				return err
+			}
 			for _, doubt := range p.doubts {
 				fmt.Fprintln(a.stderr, "cmq: "+doubt)
 			}
@@ -128,7 +140,7 @@ func (a *app) showPlan(p *plan) error {
 		if a.output == "json" {
 			err = a.jsonLine(s.view(false, s.cannot))
 		} else if s.cannot != "" {
-			_, err = fmt.Fprintf(a.stdout, "%s\n  cannot be done: %s\n", s, s.cannot)
+			_, err = fmt.Fprintf(a.stdout, "%s\n  cannot be done: %s\n", s, indented(s.cannot))
 		} else {
 			_, err = fmt.Fprintln(a.stdout, s)
 		}
@@ -139,12 +151,15 @@ func (a *app) showPlan(p *plan) error {
 	return nil
 }
 
+// indented indents the further lines of a reason below its step.
+func indented(reason string) string { return strings.ReplaceAll(reason, "\n", "\n  ") }
+
 // possible names what the service does not do, before anything is done.
 func (p *plan) possible() error {
 	var why []string
 	for _, s := range p.steps() {
 		if s.cannot != "" {
-			why = append(why, fmt.Sprintf("%s%s: %s", placeOf(s.of), s.what(), s.cannot))
+			why = append(why, fmt.Sprintf("%s%s: %s", placeOf(s.of), s.what(), indented(s.cannot)))
 		}
 	}
 	if len(why) > 0 {
@@ -190,7 +205,7 @@ func (a *app) carryOut(ctx context.Context, c *client.Client, p *plan) error {
 		}
 	}
 	if refused > 0 {
-		return fmt.Errorf("refused: %d of %d; mend that and type it again, the rest is done", refused, done+refused)
+		return fmt.Errorf("refused: %d of %d; correct that and run the command again", refused, done+refused)
 	}
 	return nil
 }
@@ -268,15 +283,20 @@ func (a *app) did(s *step) error {
 	return err
 }
 
-// refusedStep says why the service did not do something, as if it had been typed: in names of settings.
-func (a *app) refusedStep(s *step, reason error) error {
+// refusalText explains a refusal of the service as for the single command, but with the names of settings in place of flags.
+func (a *app) refusalText(s *step, reason error) string {
 	if s.of.cmd != nil {
 		ran := a.ran
 		a.ran = s.of.cmd
 		defer func() { a.ran = ran }()
 	}
 	says, do := a.explain(reason)
-	text := strings.ReplaceAll("\n"+twoLines(says, do), "\n--", "\n")[1:]
+	return strings.ReplaceAll("\n"+twoLines(says, do), "\n--", "\n")[1:]
+}
+
+// refusedStep reports why the service did not carry out a step.
+func (a *app) refusedStep(s *step, reason error) error {
+	text := a.refusalText(s, reason)
 	fmt.Fprintf(a.stderr, "cmq: %s%s: %s\n", placeOf(s.of), s.what(), strings.ReplaceAll(text, "\n", "\n     "))
 	if a.output == "json" {
 		return a.jsonLine(s.view(false, text))

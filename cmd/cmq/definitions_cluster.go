@@ -56,6 +56,31 @@ func definitionsOf(ctx context.Context, c *client.Client, wanted *definitions) (
 	return all, nil
 }
 
+// learnRest asks for the settings that definitionsOf has left out, as far as the access key may read them.
+func (all *definitions) learnRest(ctx context.Context, c *client.Client) error {
+	work, ctx := errgroup.WithContext(ctx)
+	work.SetLimit(atOnce)
+	start := func(learn func(context.Context, *client.Client) error) {
+		work.Go(func() error {
+			if err := learn(ctx, c); !errors.Is(err, client.ErrNoRights) {
+				return err
+			}
+			return nil
+		})
+	}
+	for _, q := range all.queues {
+		if q.settings.DeadLetter == nil {
+			start(q.learn)
+		}
+	}
+	for _, t := range all.topics {
+		if t.subscriptions == nil {
+			start(t.learn)
+		}
+	}
+	return work.Wait()
+}
+
 // learn asks for the settings. One that was deleted since it was listed loses its name.
 func (q *queueDefinition) learn(ctx context.Context, c *client.Client) error {
 	at, err := c.Queue(q.name).Attributes(ctx)

@@ -21,6 +21,10 @@ type step struct {
 	changes []difference
 	cannot  string // why the service does not do it; empty: it does
 	do      func(ctx context.Context, c *client.Client) error
+
+	// The settings on which the order of steps depends; nil: the step does not change them.
+	deadLetter    *string
+	transactional *bool
 }
 
 // what names the thing as commands do.
@@ -55,7 +59,7 @@ type plan struct {
 	doubts []string
 }
 
-// planOf compares a file with a cluster.
+// compare finds the steps that create and change. It leaves their order to schedule.
 func (p *plan) compare(want, is *definitions) {
 	var free, bound, topics, subscriptions []*step
 	for _, q := range inOrder(want.queues) {
@@ -79,9 +83,7 @@ func (p *plan) compare(want, is *definitions) {
 		}
 	}
 	p.stages = [][]*step{free, bound, topics, subscriptions}
-	if p.prune {
-		p.stages = append(p.stages, surplus(want, is)...)
-	}
+	p.warnOfPrunedDestinations(want, is)
 }
 
 func (p *plan) queue(q *queueDefinition, want, is *definitions) *step {
@@ -92,12 +94,15 @@ func (p *plan) queue(q *queueDefinition, want, is *definitions) *step {
 		change.settings.DeadLetter = &named
 	}
 	s := &step{verb: "create", kind: "queue", of: &q.definition}
-	if d := change.settings.DeadLetter; d != nil && d.Queue != "" && !p.willBe(d.Queue, want, is) {
-		s.cannot = noDeadLetterQueue(d.Queue)
-	}
 	old := is.queues[cmq.FoldName(q.name)]
-	if text := unfit(&change, old); text != "" {
-		s.cannot = text
+	s.cannot = unfit(&change, old)
+	if old != nil {
+		change.settings.Site = siteChange(change.settings.Site, old.settings.Site)
+		takeOut(reflect.ValueOf(&change.settings).Elem(), reflect.ValueOf(old.settings))
+	}
+	s.transactional = change.settings.Transactional
+	if d := change.settings.DeadLetter; d != nil {
+		p.setDeadLetter(s, &d.Queue, want, is)
 	}
 	if old == nil {
 		s.changes = differences(change.list(), nil)
@@ -111,8 +116,6 @@ func (p *plan) queue(q *queueDefinition, want, is *definitions) *step {
 		}
 		return s
 	}
-	change.settings.Site = siteChange(change.settings.Site, old.settings.Site)
-	takeOut(reflect.ValueOf(&change.settings).Elem(), reflect.ValueOf(old.settings))
 	if change.settings == (client.Settings{}) {
 		return nil
 	}
@@ -123,8 +126,16 @@ func (p *plan) queue(q *queueDefinition, want, is *definitions) *step {
 	return s
 }
 
-func noDeadLetterQueue(name string) string {
-	return "there is no queue " + name + " for its dead letters, neither in the cluster nor in the file"
+// setDeadLetter notes the dead-letter queue that a step sets, if any, and checks that it exists in the end.
+func (p *plan) setDeadLetter(s *step, queue *string, want, is *definitions) {
+	s.deadLetter = queue
+	switch name := valueOf(queue); {
+	case name == "" || p.willBe(name, want, is):
+	case is.queues[cmq.FoldName(name)] != nil:
+		s.cannot = "--prune would delete its dead-letter queue " + name + "; add that queue to the file"
+	default:
+		s.cannot = "there is no queue " + name + " for its dead letters, neither in the cluster nor in the file"
+	}
 }
 
 // unfit says which times of a queue would not fit together; old is what it is now, nil: it is new.
@@ -201,16 +212,11 @@ func (p *plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		change.settings.Push.DeadLetter = &name
 	}
 	s := &step{verb: "create", kind: "subscription", of: &d.definition, topic: t.name}
-	if dead := valueOf(change.settings.Push.DeadLetter); dead != "" && !p.willBe(dead, want, is) {
-		s.cannot = noDeadLetterQueue(dead)
-	}
-	if to := change.settings.Endpoint; d.settings.Protocol == client.ToQueue && !p.willBe(to, want, is) {
-		p.doubts = append(p.doubts, fmt.Sprintf("there is no queue %s; what %s brings it waits until the retention of its topic ends", to, s.what()))
-	}
 	var old *subscriptionDefinition
 	if topic != nil {
 		old = topic.subscriptions[cmq.FoldName(d.name)]
 	}
+	p.warnOfSubscription(s, t, d, topic, old, want, is)
 	signed := old != nil && *old.signed
 	if d.signed != nil && *d.signed && !signed && d.settings.Push.Secret == nil {
 		s.cannot = "its deliveries are signed, and the file has no secret for that; add push-secret: TEXT, or take out signed: true"
@@ -220,6 +226,7 @@ func (p *plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		if byKey && len(d.settings.BindingKeys) == 0 {
 			s.cannot = "its topic filters by keys, and it has none; key: '#' gets every message"
 		}
+		p.setDeadLetter(s, change.settings.Push.DeadLetter, want, is)
 		s.changes = differences(change.list(), nil)
 		s.do = func(ctx context.Context, c *client.Client) error {
 			_, err := c.Topic(t.name).Subscribe(ctx, d.name, change.settings)
@@ -229,11 +236,12 @@ func (p *plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	}
 	p.compareSecret(&change, signed)
 	before := *old
-	if before.settings.Protocol == client.ToQueue {
-		before.settings.Endpoint = spelt(before.settings.Endpoint, is, want)
+	moved := !sameDestination(&change.settings, &before.settings)
+	if !moved {
+		change.settings.Endpoint = before.settings.Endpoint
 	}
-	moved := change.settings.Protocol != before.settings.Protocol || change.settings.Endpoint != before.settings.Endpoint
 	takeOut(reflect.ValueOf(&change.settings).Elem(), reflect.ValueOf(before.settings))
+	p.setDeadLetter(s, change.settings.Push.DeadLetter, want, is)
 	if moved {
 		change.settings.Protocol, change.settings.Endpoint = d.settings.Protocol, d.settings.Endpoint
 		s.cannot = "a subscription keeps where it delivers; give the new one another name, or delete this one with what it has still to deliver: cmq subscription delete " +
@@ -250,6 +258,17 @@ func (p *plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		return setSubscription(ctx, c.Topic(t.name), old.name, change.settings)
 	}
 	return s
+}
+
+// sameDestination reports whether a subscription of the file delivers where the one in the cluster does.
+func sameDestination(want, is *client.Subscription) bool {
+	switch {
+	case want.Protocol != is.Protocol:
+		return false
+	case want.Protocol == client.ToQueue:
+		return cmq.FoldName(want.Endpoint) == cmq.FoldName(is.Endpoint)
+	}
+	return want.Endpoint == is.Endpoint
 }
 
 // compareSecret leaves of signing what differs, as far as anybody can know: the service tells no secret.

@@ -33,7 +33,7 @@ func (a *app) readDefinitions(ctx context.Context, files []string) (*definitions
 	}
 	r := definitionReader{all: new(definitions)}
 	for _, name := range files {
-		data, err := a.readWhole(ctx, name)
+		data, err := a.readWhole(ctx, name, "Type the definitions")
 		if err != nil {
 			return nil, err
 		}
@@ -45,19 +45,16 @@ func (a *app) readDefinitions(ctx context.Context, files []string) (*definitions
 	if len(r.flaws) == 0 && r.all.queues == nil && r.all.topics == nil {
 		r.flaw(strings.Join(files, ", "), "has neither queues nor topics; a file to begin with is made by: cmq export")
 	}
-	if more := len(r.flaws) - maxFlaws; more > 0 {
-		r.flaws = append(r.flaws[:maxFlaws], fmt.Sprintf("and %d more", more))
-	}
 	if len(r.flaws) > 0 {
-		return nil, usagef("nothing was done, because of\n%s", strings.Join(r.flaws, "\n"))
+		return nil, usagef("nothing was done, because of\n%s", r.report())
 	}
 	return r.all, nil
 }
 
-func (a *app) readWhole(ctx context.Context, name string) ([]byte, error) {
+func (a *app) readWhole(ctx context.Context, name, prompt string) ([]byte, error) {
 	r := io.Reader(nil)
 	if name == "-" {
-		r = a.typed(ctx, "Type the definitions")
+		r = a.typed(ctx, prompt)
 	} else {
 		f, err := os.Open(name)
 		if err != nil {
@@ -73,7 +70,7 @@ func (a *app) readWhole(ctx context.Context, name string) ([]byte, error) {
 	case err != nil:
 		return nil, usageError{err.Error()}
 	case len(data) > maxDefinitions:
-		return nil, usagef("%s has more than %d bytes, definitions have less", name, maxDefinitions)
+		return nil, usagef("%s has more than the limit of %d bytes; is it the right file?", name, maxDefinitions)
 	}
 	return data, nil
 }
@@ -86,6 +83,14 @@ type definitionReader struct {
 
 func (r *definitionReader) flaw(at, format string, args ...any) {
 	r.flaws = append(r.flaws, at+": "+fmt.Sprintf(format, args...))
+}
+
+// report lists the mistakes, one per line.
+func (r *definitionReader) report() string {
+	if more := len(r.flaws) - maxFlaws; more > 0 {
+		return fmt.Sprintf("%s\nand %d more", strings.Join(r.flaws[:maxFlaws], "\n"), more)
+	}
+	return strings.Join(r.flaws, "\n")
 }
 
 func (r *definitionReader) read(path string, data []byte) {
@@ -111,7 +116,7 @@ func (r *definitionReader) members(path, of string, section *yaml.Node, known []
 	case section.ShortTag() == "!!null":
 		return
 	case section.Kind != yaml.MappingNode:
-		r.flaw(fmt.Sprintf("%s:%d", path, section.Line), `%s wants lines of the form "NAME: …", and has something else`, of)
+		r.flaw(fmt.Sprintf("%s:%d", path, section.Line), `%s must have lines of the form "NAME: …"; %s`, of, notASection(section))
 		return
 	}
 	seen := make(map[string]int)
@@ -124,6 +129,10 @@ func (r *definitionReader) members(path, of string, section *yaml.Node, known []
 		switch {
 		case again:
 			r.flaw(at, "%s is given twice; the first is in line %d", key.Value, line)
+		case strings.Contains(key.Value, "\u00a0"):
+			r.flaw(at, "%q has a no-break space, which looks like an ordinary space; replace it", key.Value)
+		case strings.ContainsAny(key.Value, "“”‘’„"):
+			r.flaw(at, "%s has curly quotes; replace them with straight ones", key.Value)
 		case known == nil && !cmq.ValidName(key.Value):
 			r.flaw(at, "%q is no name: %s", key.Value, nameRule)
 		case known != nil && !slices.Contains(known, key.Value):
@@ -136,6 +145,19 @@ func (r *definitionReader) members(path, of string, section *yaml.Node, known []
 			do(at, key.Value, value)
 		}
 	}
+}
+
+// notASection describes a value that stands where a section belongs.
+func notASection(n *yaml.Node) string {
+	switch {
+	case n.Kind == yaml.SequenceNode:
+		return "this is a list"
+	case strings.HasPrefix(n.Value, "//"), strings.HasPrefix(n.Value, "/*"):
+		return "this is a comment that neither JSON nor YAML allows; remove it, or start it with #"
+	case strings.Contains(n.Value, "\u00a0"):
+		return "this has a no-break space, which looks like an ordinary space; replace it"
+	}
+	return fmt.Sprintf("found %q; check the indentation, and the space after the colon", oneLine(n.Value, 40))
 }
 
 // followed is what an alias stands for.
@@ -259,10 +281,10 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 			r.flaw(at, "%s: %s", name, strings.ReplaceAll(err.Error(), "--", ""))
 			return
 		}
-		if given("tag") && f.tags == nil {
+		if given("tag") && isEmptyList(f.tags) {
 			d.settings.FilterTags = []string{}
 		}
-		if given("key") && f.keys == nil {
+		if given("key") && isEmptyList(f.keys) {
 			d.settings.BindingKeys = []string{}
 		}
 		if given("filter-header") && f.headers == nil {
@@ -271,8 +293,12 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		if given("ca") {
 			d.settings.Push.CA = &ca
 		}
-		secret := d.settings.Push.Secret
+		secret, length := d.settings.Push.Secret, cmq.DefaultLimits().PushSecret
 		switch {
+		case valueOf(secret) != "" && !length.Holds(int64(len(*secret))):
+			r.flaw(at, "%s: push-secret has %d bytes; it must have %d to %d", name, len(*secret), length.Min, length.Max)
+		case f.agent != "" && !cmq.Protocol(d.settings.Protocol).Agents():
+			r.flaw(at, "%s: agent goes only with http and function", name)
 		case given("signed") && secret != nil && signed != (*secret != ""):
 			r.flaw(at, "%s: signed: %v does not fit its push-secret; take one of them out", name, signed)
 		case given("signed"):
@@ -282,6 +308,11 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 			d.signed = &signed
 		}
 	})
+}
+
+// isEmptyList reports whether a list was written as [] or as "".
+func isEmptyList(values []string) bool {
+	return len(values) == 0 || len(values) == 1 && values[0] == ""
 }
 
 // asTypedCommand is a command about something, so far without flags.
@@ -354,7 +385,10 @@ func setFlag(f *pflag.Flag, value *yaml.Node) error {
 	for _, v := range values {
 		v = followed(v)
 		if v.ShortTag() == "!!null" {
-			return errors.New("has no value")
+			if f.Name == "key" {
+				return errors.New(`has no value; # starts a comment, so write the wildcard in quotes: "#"`)
+			}
+			return errors.New("has no value; give it one, or remove the line")
 		}
 		if v.Kind != yaml.ScalarNode {
 			return errors.New("wants one value, not a list or section")

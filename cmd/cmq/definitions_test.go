@@ -87,17 +87,17 @@ change subscription news hook: signed false (was true)
 	require.Equal(t, strings.NewReplacer("create ", "created ", "change ", "changed ").Replace(planned), must(t, url, "apply", "-f", file))
 	require.Contains(t, must(t, url, "queue", "list"), "dead ")
 
-	code, out, errs := call(t, url, "yes\n", "apply", "--prune", "-f", file)
+	code, out, errs := call(t, url, "", "apply", "--prune", "--yes", "-f", file)
+	require.Equal(t, []any{exitUsage, ""}, []any{code, out})
+	require.Contains(t, errs, "queue dead: it cannot be deleted while it is the dead-letter queue of subscription news hook")
+	must(t, url, "subscription", "set", "news", "hook", "--dead-letter", "")
+	code, out, errs = call(t, url, "yes\n", "apply", "--prune", "-f", file)
 	require.Equal(t, exitUsage, code)
 	require.Empty(t, out)
 	require.Contains(t, errs, "delete subscription calls code\ndelete subscription calls phone\ndelete subscription calls post\ndelete subscription routes eu\ndelete topic calls\ndelete topic routes\ndelete queue dead\ndelete queue on\nQueues are deleted with all their messages.")
 	code, out, errs = call(t, url, "delete 8\n", "apply", "--prune", "-f", file)
-	require.Equal(t, exitFailure, code, "a subscription has its dead letters there")
-	require.Equal(t, 7, strings.Count(out, "deleted "))
-	require.Contains(t, errs, "cmq: queue dead: ")
-	require.Contains(t, errs, "refused: 1 of 8")
-	must(t, url, "subscription", "set", "news", "hook", "--dead-letter", "")
-	require.Equal(t, "deleted queue dead\n", must(t, url, "apply", "--prune", "--yes", "-f", file))
+	require.Equal(t, exitOK, code, errs)
+	require.Equal(t, 8, strings.Count(out, "deleted "))
 	require.Empty(t, must(t, url, "diff", "--prune", "-f", fileWith(t, "queues: {aged: , new: , aged2: , orders: }")), "it says nothing of topics")
 }
 
@@ -110,9 +110,12 @@ func TestDefinitionsThatAreWrong(t *testing.T) {
 			`yaml:3: retention "4 days": durations are written as`, `yaml:4: a queue has no "max_size"; did you mean max-size?`, "did you mean dead-letter?",
 			`yaml:6: transactional "yes" is neither true nor false`, `yaml:7: max-in-flight "1.5" is no whole number`, "yaml:8: rewind has no value"},
 		"queues:\n  a: {retention: 400h}\n  A:\n  1.10:\n": {"yaml:2: retention 400h is out of bounds", "yaml:3: A is given twice; the first is in line 2", `yaml:4: "1.10" is no name`},
-		"queues:\n\ta:\n":                     {"yaml:2: is indented with a tab"},
-		"q\x00u\x00\n\x00":                    {"yaml:1: has zero bytes; save the file as UTF-8"},
-		"queues: [a]\n":                       {`yaml:1: queues wants lines of the form "NAME: …"`},
+		"// exported\n{\"queues\": {}}\n":                  {"yaml:1: ", "a comment that neither JSON nor YAML allows"},
+		"queues:\n\ta:\n":                                  {"yaml:2: is indented with a tab"},
+		"q\x00u\x00\n\x00":                                 {"yaml:1: has zero bytes; save the file as UTF-8"},
+		"queues: [a]\n":                                    {`yaml:1: queues must have lines of the form "NAME: …"; this is a list`},
+		"topics:\n  t:\n    subscriptions:\n      s:\n        key: *.paid\n": {"yaml:5: has a value that starts with *"},
+		"topics:\n  t:\n    subscriptions:\n      s:\n        key: #\n":      {"yaml:5: key has no value; # starts a comment"},
 		"":                                    {"has neither queues nor topics"},
 		"queue:\n  a:\n":                      {`the file has no "queue"; did you mean queues?`},
 		"queues:\n  a:\n---\nqueues:\n  a:\n": {"yaml:5: the queue a is given twice; the first is at"},

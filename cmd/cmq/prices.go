@@ -1,51 +1,74 @@
 package main
 
 import (
-	"bytes"
-	"fmt"
+	"context"
 	"math/big"
-	"os"
+	"regexp"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/config"
 )
 
-// prices is a price book. What it does not name costs nothing.
+// prices is a price book. An item that it does not name costs nothing. Prices are exact: money is rounded only at the end.
 type prices struct {
-	Currency string `yaml:"currency"`
-	Requests price  `yaml:"million_requests"`
-	In       price  `yaml:"gb_in"`
-	Out      price  `yaml:"gb_out"`
-	Held     price  `yaml:"gb_hour"`
+	Currency                string
+	Requests, In, Out, Held big.Rat
 }
 
-// price is exact: money is not rounded before the end.
-type price struct{ big.Rat }
-
-// UnmarshalYAML reads the number as it is written.
-func (p *price) UnmarshalYAML(n *yaml.Node) error {
-	if _, ok := p.SetString(n.Value); !ok || n.Kind != yaml.ScalarNode || p.Sign() < 0 {
-		return fmt.Errorf("line %d: %q is no price; write 0.08", n.Line, n.Value)
-	}
-	return nil
-}
-
-// readPrices reads a price book; nil: there is none.
-func readPrices(name string) (*prices, error) {
+// readPrices reads a price book; nil: there is none. The error names every mistake in the file.
+func (a *app) readPrices(ctx context.Context, name string) (*prices, error) {
 	if name == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(name)
+	data, err := a.readWhole(ctx, name, "Type the prices")
 	if err != nil {
-		return nil, usageError{err.Error()}
+		return nil, err
 	}
-	book, d := new(prices), yaml.NewDecoder(bytes.NewReader(text))
-	d.KnownFields(true)
-	if err := d.Decode(book); err != nil {
-		return nil, usagef("%s is no price book: %v", name, err)
+	var r definitionReader
+	documents, at, err := config.Documents(name, data)
+	switch {
+	case err != nil:
+		r.flaw(at, "%v", err)
+	case len(documents) == 0:
+		r.flaw(name, "is empty; for an example, see: cmq usage --help")
+	case len(documents) > 1:
+		r.flaw(name, `has more prices after a line "---"; remove that line`)
+	}
+	book := new(prices)
+	items := map[string]*big.Rat{"million_requests": &book.Requests, "gb_in": &book.In, "gb_out": &book.Out, "gb_hour": &book.Held}
+	for _, doc := range documents {
+		r.members(name, "a price book", doc, append(sortedKeys(items), "currency"), func(at, key string, value *yaml.Node) {
+			switch {
+			case value.Kind != yaml.ScalarNode:
+				r.flaw(at, "%s wants one value, not a list or section", key)
+			case value.ShortTag() == "!!null" || strings.TrimSpace(value.Value) == "":
+				r.flaw(at, "%s has no value; give it one, or remove the line", key)
+			case key == "currency":
+				book.Currency = value.Value
+			default:
+				if _, ok := items[key].SetString(strings.TrimSpace(value.Value)); !ok || items[key].Sign() < 0 {
+					r.flaw(at, "%s %q is not a price; %s", key, value.Value, priceAdvice(value.Value))
+				}
+			}
+		})
+	}
+	if len(r.flaws) > 0 {
+		return nil, usagef("the prices cannot be read:\n%s", r.report())
 	}
 	return book, nil
+}
+
+// decimalComma matches a number whose comma cannot be a thousands separator.
+var decimalComma = regexp.MustCompile(`^(0,\d+|\d+,(\d{1,2}|\d{4,}))$`)
+
+func priceAdvice(text string) string {
+	if decimalComma.MatchString(text) {
+		return "use a decimal point: " + strings.Replace(text, ",", ".", 1)
+	}
+	return "write a number of 0 or more without a currency or thousands separators, such as 0.08"
 }
 
 // amount is what a row costs.
@@ -53,10 +76,10 @@ func (p *prices) amount(r *adminapi.UsageRow) string {
 	sum := new(big.Rat)
 	for _, one := range []struct {
 		n, per uint64
-		price  *price
+		price  *big.Rat
 	}{{r.Requests, 1e6, &p.Requests}, {r.InBytes, 1e9, &p.In}, {r.OutBytes, 1e9, &p.Out}, {r.Held, 3600e9, &p.Held}} {
 		part := new(big.Rat).SetFrac(bigOf(one.n), bigOf(one.per))
-		sum.Add(sum, part.Mul(part, &one.price.Rat))
+		sum.Add(sum, part.Mul(part, one.price))
 	}
 	return sum.FloatString(6)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/client"
@@ -18,7 +19,7 @@ func (a *app) doubtSubscription(ctx context.Context, c *client.Client, topic, na
 		return // it is stored; what can be said about it is not worth an error
 	}
 	if at, err := t.Attributes(ctx); err == nil {
-		if text := filterDoubt(at.Filter, len(s.FilterTags), len(s.BindingKeys)); text != "" {
+		if text := filterDoubt(at.Filter, len(s.FilterTags), len(s.BindingKeys), "--"); text != "" {
 			fmt.Fprintf(a.stderr, "cmq: the topic %s filters by %s: %s\n", topic, asTyped(at.Filter, filters), text)
 		}
 	}
@@ -35,11 +36,13 @@ func (a *app) doubtSubscription(ctx context.Context, c *client.Client, topic, na
 
 // doubtCommas warns of values that are several ones for whoever typed them.
 func (a *app) doubtCommas(flag string, values []string) {
-	for _, v := range values {
-		if strings.Contains(v, ",") {
-			fmt.Fprintf(a.stderr, "cmq: %q is one %s, with a comma in it; for several repeat --%s\n", v, flag, flag)
-		}
+	for _, v := range withCommas(values) {
+		fmt.Fprintf(a.stderr, "cmq: %q is one %s, with a comma in it; for several repeat --%s\n", v, flag, flag)
 	}
+}
+
+func withCommas(values []string) []string {
+	return slices.DeleteFunc(slices.Clone(values), func(v string) bool { return !strings.Contains(v, ",") })
 }
 
 // doubtPublication warns of tags with commas, and of tags or a key that the topic does not look at. A message may have both: programs publish the same to topics of either
@@ -53,21 +56,21 @@ func (a *app) doubtPublication(ctx context.Context, t *client.Topic, o *client.P
 	switch {
 	case err != nil: // publishing says so, if it matters
 	case at.Filter == client.ByTags && o.RoutingKey != "":
-		fmt.Fprintf(a.stderr, "cmq: the topic %s filters by tags: --key counts for nothing\n", t.Name())
+		fmt.Fprintf(a.stderr, "cmq: the topic %s filters by tags: --key is ignored\n", t.Name())
 	case at.Filter == client.ByKey && len(o.Tags) > 0:
-		fmt.Fprintf(a.stderr, "cmq: the topic %s filters by keys: --tag counts for nothing\n", t.Name())
+		fmt.Fprintf(a.stderr, "cmq: the topic %s filters by keys: --tag is ignored\n", t.Name())
 	}
 }
 
-// filterDoubt says what becomes of tags and keys that the topic does not look at.
-func filterDoubt(by client.Filter, tags, keys int) string {
+// filterDoubt says what becomes of tags and keys that the topic does not look at. dashes is "--" for flags, and empty for a file.
+func filterDoubt(by client.Filter, tags, keys int, dashes string) string {
 	switch {
 	case by == client.ByTags && keys > 0 && tags == 0:
-		return "--key counts for nothing, and the subscription gets every message; narrow it with --tag"
+		return dashes + "key is ignored, and the subscription gets every message; narrow it with " + dashes + "tag"
 	case by == client.ByTags && keys > 0:
-		return "--key counts for nothing"
+		return dashes + "key is ignored"
 	case by == client.ByKey && tags > 0:
-		return "--tag counts for nothing"
+		return dashes + "tag is ignored"
 	}
 	return ""
 }

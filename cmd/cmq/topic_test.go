@@ -205,9 +205,9 @@ func TestPublicationsThatMayBeSlips(t *testing.T) {
 		must(t, url, strings.Fields(line)...)
 	}
 	for line, want := range map[string]string{
-		"tags x --key a": "cmq: the topic tags filters by tags: --key counts for nothing\n", "tags x --tag a": "", "tags x": "",
+		"tags x --key a": "cmq: the topic tags filters by tags: --key is ignored\n", "tags x --tag a": "", "tags x": "",
 		"tags x --tag a,b":       "cmq: \"a,b\" is one tag, with a comma in it; for several repeat --tag\n",
-		"keys x --key a --tag b": "cmq: the topic keys filters by keys: --tag counts for nothing\n", "keys x --key a": "",
+		"keys x --key a --tag b": "cmq: the topic keys filters by keys: --tag is ignored\n", "keys x --key a": "",
 	} {
 		code, _, errs := call(t, url, "", append([]string{"topic", "publish"}, strings.Fields(line)...)...)
 		require.Equal(t, exitOK, code, errs)
@@ -224,10 +224,10 @@ func TestSubscriptionsThatMayBeSlips(t *testing.T) {
 	for line, want := range map[string]string{
 		"create tags a --queue q":                 "",
 		"create tags b --queue q --tag x":         "",
-		"create tags c --queue q --key a.b":       "the topic tags filters by tags: --key counts for nothing, and the subscription gets every message",
-		"create tags d --queue q --key a --tag x": "--key counts for nothing",
+		"create tags c --queue q --key a.b":       "the topic tags filters by tags: --key is ignored, and the subscription gets every message",
+		"create tags d --queue q --key a --tag x": "--key is ignored",
 		"create keys e --queue q --key a.b":       "",
-		"create keys g --queue q --key a --tag x": "--tag counts for nothing",
+		"create keys g --queue q --key a --tag x": "--tag is ignored",
 		"create tags h --queue nosuch":            "there is no queue nosuch yet",
 		"create tags i --http http://10.0.0.1/":   "",
 		"create tags j --queue q --tag x,y":       "\"x,y\" is one tag, with a comma in it; for several repeat --tag",
@@ -242,5 +242,5 @@ func TestSubscriptionsThatMayBeSlips(t *testing.T) {
 	require.Contains(t, errs, "\"a,b\" is one key, with a comma in it; for several repeat --key")
 	code, _, errs := call(t, url, "", "subscription", "set", "tags", "a", "--key", "a.b")
 	require.Equal(t, exitOK, code)
-	require.Contains(t, errs, "--key counts for nothing")
+	require.Contains(t, errs, "--key is ignored")
 }

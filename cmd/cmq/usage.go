@@ -51,7 +51,7 @@ func (a *app) usageCommand() *cobra.Command {
 				ask.Set(t.flag, at.UTC().Format(time.RFC3339))
 			}
 		}
-		book, err := readPrices(*prices)
+		book, err := a.readPrices(cmd.Context(), *prices)
 		if err != nil {
 			return err
 		}

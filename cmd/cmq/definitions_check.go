@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// checkAtServer gives each step that the server would refuse its reason: a value, an address that the server does not deliver to, a missing
+// permission, or a limit of the account. It changes nothing.
+func (a *app) checkAtServer(ctx context.Context, p *plan, is *definitions) error {
+	steps := slices.DeleteFunc(p.steps(), func(s *step) bool { return s.cannot != "" })
+	if len(steps) == 0 {
+		return nil
+	}
+	dry, err := a.client(client.WithDryRun())
+	if err != nil {
+		return err
+	}
+	defer dry.Close()
+	var limits countLimits
+	err = dry.Call(ctx, "Limits", nil, &limits)
+	if client.Unsupported(err) {
+		fmt.Fprintln(a.stderr, "cmq: this server cannot check changes in advance, so it may still refuse some of them")
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(steps, atOnce) {
+		for i, err := range doAll(ctx, dry, some) {
+			switch {
+			case err == nil, client.Unsupported(err): // another node may run an older release
+			case errors.As(err, new(*client.Error)) && !client.Temporary(err):
+				some[i].cannot = a.refusalText(some[i], err)
+			default:
+				return err
+			}
+		}
+	}
+	limits.check(p, is)
+	return nil
+}
+
+// countLimits is the answer of the action CheckLimits.
+type countLimits struct{ MaxQueues, MaxTopics, MaxSubscriptions int }
+
+// check refuses the steps that would create more than the limits allow.
+func (l *countLimits) check(p *plan, is *definitions) {
+	type group struct{ kind, topic string }
+	counts := map[group]int{{kind: "queue"}: len(is.queues), {kind: "topic"}: len(is.topics)}
+	for name, t := range is.topics {
+		counts[group{"subscription", name}] = len(t.subscriptions)
+	}
+	for _, s := range p.steps() {
+		if s.verb != "create" {
+			continue
+		}
+		limit, owner, raise := l.MaxSubscriptions, "a topic", "limits.subscriptions_per_topic"
+		switch s.kind {
+		case "queue":
+			limit, owner, raise = l.MaxQueues, "the account", "cmq account limit --max-queues"
+		case "topic":
+			limit, owner, raise = l.MaxTopics, "the account", "cmq account limit --max-topics"
+		}
+		in := group{s.kind, cmq.FoldName(s.topic)}
+		counts[in]++
+		if counts[in] <= limit || s.cannot != "" {
+			continue
+		}
+		s.cannot = fmt.Sprintf("%s may have %d %ss, and this would be number %d; delete some first, or ask an operator to raise the limit with %s",
+			owner, limit, s.kind, counts[in], raise)
+		if p.prune {
+			s.cannot += "\n--prune deletes only after everything is created"
+		}
+	}
+}

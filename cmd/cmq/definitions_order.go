@@ -1,0 +1,182 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// schedule orders the steps so that the cluster's rules for dead-letter queues hold after each of them, and appends the deletions of --prune. A step
+// that no order allows gets its reason. Deletions always come last, so a file that is refused halfway has lost no messages.
+func (p *plan) schedule(want, is *definitions) {
+	model, waiting := newDeadLetterModel(is), p.stages
+	p.stages = nil
+	for progress := true; progress; {
+		progress = false
+		for i, steps := range waiting {
+			var ready []*step
+			waiting[i] = nil
+			for _, s := range steps {
+				if s.cannot == "" && model.refusal(s) != "" {
+					waiting[i] = append(waiting[i], s)
+					continue
+				}
+				model.apply(s)
+				ready = append(ready, s)
+			}
+			if len(ready) > 0 {
+				p.stages, progress = append(p.stages, ready), true
+			}
+		}
+	}
+	rest := [][]*step{slices.Concat(waiting...)}
+	if p.prune {
+		rest = append(rest, surplus(want, is)...)
+	}
+	for _, steps := range rest {
+		for _, s := range steps {
+			s.cannot = model.refusal(s)
+		}
+		for _, s := range steps { // also those that are refused, so that only the cause is reported and not its consequences
+			model.apply(s)
+		}
+	}
+	p.stages = append(p.stages, rest...)
+}
+
+// dependsOnOthers reports whether schedule needs the settings of queues and subscriptions that the file does not have.
+func (p *plan) dependsOnOthers() bool {
+	return slices.ContainsFunc(p.steps(), func(s *step) bool {
+		return valueOf(s.deadLetter) != "" || valueOf(s.transactional) && s.verb == "change"
+	})
+}
+
+// deadLetterSource is a queue, or a subscription of a topic.
+type deadLetterSource struct{ topic, name string }
+
+func (d deadLetterSource) folded() deadLetterSource {
+	return deadLetterSource{cmq.FoldName(d.topic), cmq.FoldName(d.name)}
+}
+
+// deadLetterModel follows which queues exist and where dead letters go while the steps of a plan are carried out. It repeats the rules of
+// mayBind and deleteQueue in package meta. All keys are folded names.
+type deadLetterModel struct {
+	transactional map[string]bool                                  // has every queue that exists
+	targets       map[deadLetterSource]string                      // the dead-letter queue of each source
+	sources       map[string]map[deadLetterSource]deadLetterSource // of each dead-letter queue; the values are as they are spelt
+}
+
+func newDeadLetterModel(is *definitions) *deadLetterModel {
+	m := &deadLetterModel{make(map[string]bool), make(map[deadLetterSource]string), make(map[string]map[deadLetterSource]deadLetterSource)}
+	for name, q := range is.queues {
+		m.transactional[name] = valueOf(q.settings.Transactional)
+		m.bind(deadLetterSource{name: q.name}, valueOf(q.settings.DeadLetter).Queue)
+	}
+	for _, t := range is.topics {
+		for _, d := range t.subscriptions {
+			m.bind(deadLetterSource{t.name, d.name}, valueOf(d.settings.Push.DeadLetter))
+		}
+	}
+	return m
+}
+
+// bind gives a source its dead-letter queue; empty: none.
+func (m *deadLetterModel) bind(source deadLetterSource, queue string) {
+	key, target := source.folded(), cmq.FoldName(queue)
+	delete(m.sources[cmq.FoldName(m.targets[key])], key)
+	m.targets[key] = queue
+	if queue == "" {
+		return
+	}
+	if m.sources[target] == nil {
+		m.sources[target] = make(map[deadLetterSource]deadLetterSource)
+	}
+	m.sources[target][key] = source
+}
+
+func (m *deadLetterModel) apply(s *step) {
+	source, name := deadLetterSource{s.topic, s.of.name}, cmq.FoldName(s.of.name)
+	switch {
+	case s.kind == "topic":
+	case s.verb == "delete":
+		m.bind(source, "")
+	case s.deadLetter != nil:
+		m.bind(source, *s.deadLetter)
+	}
+	if s.kind == "queue" && (s.verb == "create" || s.transactional != nil) {
+		m.transactional[name] = valueOf(s.transactional)
+	}
+}
+
+// refusal says why the cluster would refuse the step now; empty: it would not.
+func (m *deadLetterModel) refusal(s *step) string {
+	queue := valueOf(s.deadLetter)
+	if s.kind == "queue" {
+		if text := m.refusalOfSource(s); text != "" {
+			return text
+		}
+	}
+	if queue == "" {
+		return ""
+	}
+	target := cmq.FoldName(queue)
+	transactional, exists := m.transactional[target]
+	further := m.targets[deadLetterSource{name: target}]
+	switch limit := cmq.DefaultLimits().SourcesPerDeadLetterQueue; {
+	case s.kind == "queue" && target == cmq.FoldName(s.of.name):
+		return "a queue cannot be its own dead-letter queue"
+	case !exists:
+		return fmt.Sprintf("its dead-letter queue %s cannot be created as the file describes it", queue)
+	case further != "":
+		return fmt.Sprintf("%s cannot be a dead-letter queue, because it has a dead-letter queue itself, %s", queue, further)
+	case transactional:
+		return fmt.Sprintf("%s cannot be a dead-letter queue, because it is transactional", queue)
+	case s.kind == "queue" && m.otherQueues(target, s.of.name) >= limit:
+		return fmt.Sprintf("%s is the dead-letter queue of %d other queues, which is the limit; use another one", queue, limit)
+	}
+	return ""
+}
+
+// refusalOfSource is the part of refusal that applies while the step's own queue is a dead-letter queue.
+func (m *deadLetterModel) refusalOfSource(s *step) string {
+	sources := slices.Collect(maps.Values(m.sources[cmq.FoldName(s.of.name)]))
+	var refused string
+	switch {
+	case len(sources) == 0:
+		return ""
+	case s.verb == "delete":
+		refused = "cannot be deleted"
+	case valueOf(s.deadLetter) != "":
+		refused = "cannot have a dead-letter queue"
+	case valueOf(s.transactional):
+		refused = "cannot be transactional"
+	default:
+		return ""
+	}
+	users := make(map[string]string) // with the command that ends the use
+	for _, source := range sources {
+		if source.topic == "" {
+			users["queue "+source.name] = "cmq queue set " + source.name + " --no-dead-letter"
+		} else {
+			users["subscription "+source.topic+" "+source.name] = "cmq subscription set " + source.topic + " " + source.name + " --dead-letter ''"
+		}
+	}
+	first := sortedKeys(users)[0]
+	who := first
+	if len(users) > 1 {
+		who += fmt.Sprintf(" and %d more", len(users)-1)
+	}
+	return fmt.Sprintf("it %s while it is the dead-letter queue of %s; change that in the file, or first run: %s", refused, who, users[first])
+}
+
+// otherQueues counts the queues beside the named one whose dead letters go to target. Subscriptions do not count towards the limit.
+func (m *deadLetterModel) otherQueues(target, name string) (n int) {
+	for source := range m.sources[target] {
+		if source.topic == "" && source.name != cmq.FoldName(name) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,58 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// warnOfSubscription adds the warnings that cmq subscription create prints, for the subscription d of the topic t in the file. oldTopic and old are
+// their counterparts in the cluster; nil: there is none.
+func (p *plan) warnOfSubscription(s *step, t *topicDefinition, d *subscriptionDefinition, oldTopic *topicDefinition, old *subscriptionDefinition, want, is *definitions) {
+	warn := func(text string) { p.doubts = append(p.doubts, fmt.Sprintf("%s%s: %s", placeOf(s.of), s.what(), text)) }
+	filter, tags := t.settings.Filter, d.settings.FilterTags
+	if oldTopic != nil {
+		filter = oldTopic.settings.Filter
+	}
+	filter = cmp.Or(filter, client.ByTags)
+	if old != nil && tags == nil && filter == client.ByTags {
+		tags = old.settings.FilterTags // they stay, and go on filtering
+	}
+	if text := filterDoubt(filter, len(tags), len(d.settings.BindingKeys), ""); text != "" {
+		warn(fmt.Sprintf("the topic filters by %s: %s", asTyped(filter, filters), text))
+	}
+	for _, list := range d.list() {
+		values, _ := list.value.([]string)
+		for _, value := range withCommas(values) {
+			warn(fmt.Sprintf("%q is one %s, with a comma in it; for several write a list: %[2]s: [%s]", value, list.name, value))
+		}
+	}
+	if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && cmq.ValidName(to) && !p.willBe(to, want, is) {
+		warn(missingDestination(to, is))
+	}
+}
+
+// warnOfPrunedDestinations warns of subscriptions that the file does not have and that stay, while --prune deletes their queue.
+func (p *plan) warnOfPrunedDestinations(want, is *definitions) {
+	for _, t := range inOrder(is.topics) {
+		wanted := want.topics[cmq.FoldName(t.name)]
+		if want.topics != nil && (wanted == nil || wanted.subscriptions != nil) {
+			continue // its subscriptions are in the file, or are pruned too
+		}
+		for _, d := range inOrder(t.subscriptions) {
+			if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && is.queues[cmq.FoldName(to)] != nil && !p.willBe(to, want, is) {
+				p.doubts = append(p.doubts, fmt.Sprintf("subscription %s %s: %s", t.name, d.name, missingDestination(to, is)))
+			}
+		}
+	}
+}
+
+func missingDestination(queue string, is *definitions) string {
+	cause := "there is no queue " + queue
+	if is.queues[cmq.FoldName(queue)] != nil {
+		cause = "--prune deletes its queue " + queue
+	}
+	return cause + "; messages wait until that queue exists, or until the topic's retention ends"
+}
