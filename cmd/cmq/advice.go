@@ -67,7 +67,7 @@ var refusals = []refusal{
 	{err: cmq.ErrHeaders, says: "the headers are not as they can be", do: "16 texts without control characters, with names of letters, digits, -, _ and . of up to 64 bytes; 4 KiB in all", flags: "header"},
 	{err: cmq.ErrHeaderFilter, says: "this is no filter by headers", do: "write NAME=TEXT, or NAME for any text; up to 16, and 1 KiB in all", flags: "filter-header"},
 	{err: cmq.ErrBodyEmpty, do: "a message has at least one byte"},
-	{err: cmq.ErrMsgSize, do: fmt.Sprintf("the queue takes longer ones, up to %d bytes, after: cmq queue set {queue} --max-size BYTES (a topic: cmq topic set)", maxBody)},
+	{err: cmq.ErrMsgSize, do: fmt.Sprintf("raise the limit, up to %d bytes, with: cmq queue set {queue} --max-size BYTES (a topic: cmq topic set)", maxBody)},
 	{err: cmq.ErrDelayRange, do: "ten years are the most: 3650d", flags: "delay"},
 	{err: cmq.ErrDelayExpires, says: "the message would be removed before it is due", do: "let the queue keep messages for longer: cmq queue set {queue} --retention; or finish the upgrade of the cluster: cmq cluster version --finalize", flags: "delay"},
 	{err: cmq.ErrHeapFull, do: "the queue, or its account, has as many messages as it may have; let consumers delete some, or: cmq queue set {queue} --max-messages, cmq account limit"},

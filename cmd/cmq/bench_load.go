@@ -198,7 +198,12 @@ func (l *load) fill(ctx context.Context, queues []string) error {
 				for j := range bodies {
 					bodies[j] = l.message(buf, time.Now())
 				}
-				if _, err := q.BatchSend(ctx, bodies, 0); err != nil {
+				_, err := q.BatchSend(ctx, bodies, 0)
+				for client.RetryAfter(err) > 0 && ctx.Err() == nil {
+					sleepUntil(ctx, time.Now().Add(client.RetryAfter(err)))
+					_, err = q.BatchSend(ctx, bodies, 0)
+				}
+				if err != nil {
 					failed.CompareAndSwap(nil, &err)
 				}
 			}
@@ -375,7 +380,7 @@ func (l *load) failed(ctx context.Context, err error) {
 		l.errs["other errors"]++
 	}
 	l.mu.Unlock()
-	sleepUntil(ctx, time.Now().Add(10*time.Millisecond))
+	sleepUntil(ctx, time.Now().Add(max(10*time.Millisecond, client.RetryAfter(err))))
 }
 
 func (l *load) firstError() string {

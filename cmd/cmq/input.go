@@ -21,6 +21,7 @@ import (
 type inputFlags struct {
 	file              string
 	lines, jsonl, csv bool
+	null              bool
 	bodyColumn        string
 	encoding          string
 	fromLine          int
@@ -32,8 +33,9 @@ type inputFlags struct {
 
 func (in *inputFlags) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&in.file, "file", "", "read this file, not standard input; it is one message, unless --lines, --jsonl or --csv says more")
+	f.StringVar(&in.file, "file", "", "read this file, not standard input; it is one message, unless --lines, --null, --jsonl or --csv says more")
 	f.BoolVar(&in.lines, "lines", false, "each line of the input is a message; lines without anything but blanks are left out")
+	f.BoolVar(&in.null, "null", false, "a NUL byte ends each message of the input, as cmq receive --null prints them; --from-line counts these messages")
 	f.BoolVar(&in.jsonl, "jsonl", false, "each line of the input is a JSON object with a message, as cmq receive -o json prints them")
 	f.BoolVar(&in.csv, "csv", false, "the input is a table with a head line; each row is a message, its text in the column body")
 	f.StringVar(&in.bodyColumn, "body-column", "", "with --csv: the column with the messages; those that cmq does not know are left out")
@@ -44,7 +46,7 @@ func (in *inputFlags) flags(cmd *cobra.Command) {
 
 // form is the flag that says what separates messages; empty: the input is one.
 func (in *inputFlags) form() string {
-	for name, on := range map[string]bool{"--lines": in.lines, "--jsonl": in.jsonl, "--csv": in.csv} {
+	for name, on := range map[string]bool{"--lines": in.lines, "--null": in.null, "--jsonl": in.jsonl, "--csv": in.csv} {
 		if on {
 			return name
 		}
@@ -58,6 +60,8 @@ func (in *inputFlags) check(bodies []string) error {
 	switch {
 	case in.lines && in.jsonl || in.lines && in.csv || in.jsonl && in.csv:
 		return usagef("--lines, --jsonl and --csv exclude each other")
+	case in.null && (in.lines || in.jsonl || in.csv || in.encoding != ""):
+		return usagef("--null sends each message byte for byte; leave out --lines, --jsonl, --csv and --encoding")
 	case in.file != "" && len(bodies) > 0:
 		return usagef("--file %s is the input; it takes no BODY beside it", in.file)
 	case form != "" && len(bodies) > 0:
@@ -72,7 +76,7 @@ func (in *inputFlags) check(bodies []string) error {
 	case in.fromLine < 1:
 		return usagef("--from-line counts from 1")
 	case in.fromLine > 1 && form == "":
-		return usagef("--from-line goes with --lines, --jsonl or --csv")
+		return usagef("--from-line goes with --lines, --jsonl, --csv or --null")
 	case in.encoding == "":
 		return nil
 	case form == "":
@@ -94,6 +98,10 @@ type input struct {
 // open opens the input. Of a file it reads all messages first, and refuses it if one of them is wrong: then nothing is sent.
 func (a *app) open(ctx context.Context, in *inputFlags, like message) (*input, error) {
 	if in.file == "" || in.file == "-" {
+		if in.file == "" && in.form() == "" && partlyRead(a.stdin) {
+			return nil, usagef("no BODY is given, and standard input is a file that is already partly read, as in a loop with: while read\n" +
+				"Nothing was sent. Is a variable empty? Put it in quotes. To send the rest of the file as one message, add: --file -")
+		}
 		what := "type the message"
 		if in.form() != "" {
 			what = "type one message per line"
@@ -119,6 +127,20 @@ func (a *app) open(ctx context.Context, in *inputFlags, like message) (*input, e
 		return nil, errors.Join(err, f.Close())
 	}
 	return &input{source: r, Closer: f, messages: n}, nil
+}
+
+// partlyRead reports whether r is a regular file from which another program has already read.
+func partlyRead(r io.Reader) bool {
+	f, isFile := r.(*os.File)
+	if !isFile {
+		return false
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	offset, err := f.Seek(0, io.SeekCurrent)
+	return err == nil && offset > 0
 }
 
 // warnings prints what is odd about the input, the first thing only.
@@ -163,6 +185,9 @@ func (in *inputFlags) examine(ctx context.Context, f *os.File, like message) (me
 		case errors.Is(err, context.Canceled):
 			return 0, err
 		case err != nil:
+			if errors.Is(err, errLongLine) && most < maxBody {
+				err = fmt.Errorf("%w; it is set to %d", err, most)
+			}
 			faults = append(faults, fmt.Sprintf("line %d: %v", at.line, err))
 			more = errors.As(err, new(badMessage))
 		default:
@@ -180,6 +205,10 @@ func (in *inputFlags) examine(ctx context.Context, f *os.File, like message) (me
 func (in *inputFlags) source(r io.Reader, like message, warn func(string)) (source, error) {
 	if in.form() == "" {
 		return &whole{r: r, like: like}, nil
+	}
+	if in.null {
+		records := lineReader{r: bufio.NewReader(r), max: maxBody, long: errLongLine, null: true}
+		return &from{&textLines{lineReader: records, like: like}, in.fromLine, like.tags, warn}, nil
 	}
 	text, err := utf8Of(r, in.encoding)
 	if err != nil {
@@ -229,11 +258,17 @@ func (w *whole) next() (message, error) {
 	}
 	w.done = true
 	body, err := io.ReadAll(io.LimitReader(w.r, maxBody+1))
+	if err == nil && len(body) > maxBody {
+		r.unread, err = io.Copy(io.Discard, io.LimitReader(w.r, maxCounted-maxBody))
+	}
 	if r.body = string(body); err != nil {
 		return r, fmt.Errorf("the input ended early: %w", err)
 	}
 	return r, nil
 }
+
+// maxCounted is how far an input that is too long is read on, only to name its size. It may have no end.
+const maxCounted = 64 << 20
 
 // from leaves out what is before a line. Of the rest it says what may not be what was meant.
 type from struct {

@@ -16,11 +16,12 @@ import (
 
 // message is a message of the input with its settings.
 type message struct {
-	line  int // where it begins, from 1; 0: it is the whole input
-	body  string
-	delay time.Duration // of a message for a queue
-	tags  []string      // of a message for a topic
-	key   string        // of a message for a topic
+	line   int // where it begins, from 1; 0: it is the whole input
+	body   string
+	unread int64         // bytes that follow a body that is too long for every queue, as far as they were counted
+	delay  time.Duration // of a message for a queue
+	tags   []string      // of a message for a topic
+	key    string        // of a message for a topic
 
 	headers string // as JSON; empty: none
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -28,9 +29,12 @@ func (a *app) receiveCommand() *cobra.Command {
 			"Work that takes longer keeps its message with: cmq extend QUEUE HANDLE; what cannot be done now goes back with: cmq release\n" +
 			"With -o json there is one JSON object a line. The exit code is 3 if there was no message.\n" +
 			"\n" +
+			"--body adds a newline to each body. To copy bodies byte for byte through a pipe, use --raw for one message and --null for many; see the examples.\n" +
+			"\n" +
 			"--follow goes on until Ctrl-C (exit code 130) or SIGTERM (0). With --exec it is a worker: a shell runs COMMAND for each message, with the body on its standard\n" +
 			"input, and CMQ_MSG_ID, CMQ_MSG_QUEUE, CMQ_MSG_RECEIVES (counted from 1), CMQ_MSG_SENT and CMQ_MSG_HANDLE in its environment, and each header as\n" +
-			"CMQ_HEADER_NAME. The message stays locked while the command runs, for however long. Then the exit code of the command says what becomes of it:\n" +
+			"CMQ_HEADER_NAME. If several names give the same variable, as a-b and a_b do, the later ones get _2, _3 and so on; CMQ_MSG_HEADERS has all\n" +
+			"headers as JSON. The message stays locked while the command runs, for however long. Then the exit code of the command says what becomes of it:\n" +
 			"\n" +
 			"  0       it is done, and deleted\n" +
 			"  65      it is no good: it goes to the dead-letter queue, with the last line of the command's standard error\n" +
@@ -38,6 +42,8 @@ func (a *app) receiveCommand() *cobra.Command {
 			"\n" +
 			"At the first signal nothing more is received, and commands have 30s to finish; what is not done comes again.",
 		Example: "  cmq receive orders --wait 30s --delete\n" +
+			"  cmq receive orders --raw | cmq send copies\n" +
+			"  cmq receive orders --null --max 100 | cmq send copies --null\n" +
 			"  cmq receive orders --follow --exec './ship.sh' --parallel 4 --exec-timeout 10m",
 	}
 	f := cmd.Flags()
@@ -46,6 +52,8 @@ func (a *app) receiveCommand() *cobra.Command {
 	durationVar(f, &r.lock, "visibility-timeout", 0, "how long the messages are locked, 1s to 12h; default: as the queue is set")
 	f.BoolVar(&r.delete, "delete", false, "delete the messages after they are printed")
 	f.BoolVar(&r.bodies, "body", false, "print only the bodies, each followed by a newline")
+	f.BoolVar(&r.raw, "raw", false, "print only the body of one message, byte for byte, without a newline")
+	f.BoolVar(&r.null, "null", false, "print only the bodies, each followed by a NUL byte, for cmq send --null or xargs -0")
 	f.BoolVar(&r.follow, "follow", false, "go on until Ctrl-C; --max, if given, ends it after so many messages")
 	f.StringVar(&r.command, "exec", "", "with --follow: run this `COMMAND` for each message, and delete what it has done")
 	f.IntVar(&r.parallel, "parallel", 1, "with --exec: how many commands run at once")
@@ -86,6 +94,7 @@ type receiving struct {
 	max            int
 	wait, lock     time.Duration
 	delete, bodies bool
+	raw, null      bool // forms of bodies
 	died           bool // some messages of the first batch are dead letters
 	headed         bool // some have headers
 
@@ -100,7 +109,12 @@ func (r *receiving) checkWork(f *pflag.FlagSet) error {
 	if r.follow && !f.Changed("max") {
 		r.max = 0
 	}
+	r.bodies = r.bodies || r.raw || r.null
 	switch {
+	case r.raw && r.null:
+		return usagef("--raw and --null exclude each other")
+	case r.raw && r.max != 1 && r.command == "":
+		return usagef("--raw prints one message, because nothing would separate several; for many, use --null")
 	case f.Changed("exec") && strings.TrimSpace(r.command) == "":
 		return usagef("--exec is empty: say which command is to work on the messages")
 	case r.command == "" && (f.Changed("parallel") || f.Changed("exec-timeout")):
@@ -110,7 +124,7 @@ func (r *receiving) checkWork(f *pflag.FlagSet) error {
 	case !r.follow:
 		return usagef("--exec works on messages as they come: add --follow, and --max for only so many")
 	case r.delete || r.bodies:
-		return usagef("with --exec, messages are deleted when the command has done its work, and it gets their bodies: leave out --delete and --body")
+		return usagef("with --exec, messages are deleted when the command has done its work, and it gets their bodies: leave out --delete, --body, --raw and --null")
 	case r.parallel < 1 || r.limit < 0:
 		return usagef("--parallel is at least 1, and --exec-timeout not negative")
 	}
@@ -155,7 +169,7 @@ func (r *receiving) goOn(ctx context.Context, a *app, q *client.Queue) error {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(time.Second):
+			case <-time.After(max(time.Second, client.RetryAfter(err))):
 			}
 		}
 	}
@@ -231,6 +245,9 @@ func viewOf(m *client.Message) messageView {
 }
 
 func (r *receiving) print(a *app, messages []client.Message, first bool) error {
+	if i := slices.IndexFunc(messages, func(m client.Message) bool { return r.null && strings.Contains(m.Body, "\x00") }); i >= 0 {
+		return fmt.Errorf("message %s contains a NUL byte, so --null would split it; it stays in the queue. Use -o json and cmq send --jsonl", messages[i].ID)
+	}
 	var rows [][]string
 	if first {
 		r.headed = slices.ContainsFunc(messages, func(m client.Message) bool { return m.Headers != "" })
@@ -239,6 +256,10 @@ func (r *receiving) print(a *app, messages []client.Message, first bool) error {
 	for _, m := range messages {
 		var err error
 		switch {
+		case r.raw:
+			_, err = io.WriteString(a.stdout, m.Body)
+		case r.null:
+			_, err = io.WriteString(a.stdout, m.Body+"\x00")
 		case r.bodies:
 			_, err = fmt.Fprintln(a.stdout, m.Body)
 		case a.output == "json":

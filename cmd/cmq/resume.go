@@ -272,7 +272,7 @@ func (b *bookmark) send(ctx context.Context, some []message) ([]string, error) {
 		if again && attempt == 1 {
 			b.waits(err)
 		}
-		if !again || !rest(ctx, attempt) {
+		if !again || !rest(ctx, attempt, err) {
 			if attempt > 1 {
 				err = &client.DeliveryError{Attempts: attempt, Outcome: outcome, Err: err}
 			}
@@ -288,9 +288,9 @@ func (b *bookmark) send(ctx context.Context, some []message) ([]string, error) {
 	return ids, nil
 }
 
-// rest waits after a failed attempt, longer each time; it reports whether ctx goes on.
-func rest(ctx context.Context, attempt int) bool {
-	t := time.NewTimer(min(time.Duration(attempt)*100*time.Millisecond, 2*time.Second))
+// rest waits after a failed attempt, longer each time and at least as long as err asks for; it reports whether ctx goes on.
+func rest(ctx context.Context, attempt int, err error) bool {
+	t := time.NewTimer(max(min(time.Duration(attempt)*100*time.Millisecond, 2*time.Second), client.RetryAfter(err)))
 	defer t.Stop()
 	select {
 	case <-t.C:

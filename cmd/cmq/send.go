@@ -18,10 +18,12 @@ func (a *app) sendCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "send QUEUE [BODY]...", Short: "send messages", Args: atLeast("QUEUE"),
 		Long: "Sends each BODY as one message and prints its id. Without BODY the message is read from standard input, or from --file;\n" +
-			"with --lines, --jsonl or --csv there are many in it. Of a --file nothing is sent if one of them is wrong.\n" +
+			"with --lines, --null, --jsonl or --csv there are many in it. Of a --file nothing is sent if one of them is wrong.\n" +
 			"An id is printed once the message is on the disks of a majority of the nodes.",
 		Example: "  cmq send orders 'order 4711' --delay 1h\n" +
 			"  cmq send orders --csv --file orders.csv\n" +
+			"  cmq receive failed --raw | cmq send orders\n" +
+			"  cmq receive failed --null --max 100 | cmq send orders --null\n" +
 			"  cmq receive failed -o json --max 100 > saved.jsonl\n" +
 			"  cmq send orders --jsonl --file saved.jsonl --resume",
 	}
@@ -53,7 +55,7 @@ func (a *app) sendCommand() *cobra.Command {
 				}
 				return at.MaxMsgSize, nil
 			}
-			s := &sending{app: a, send: func(ctx context.Context, some []message) ([]string, error) {
+			s := &sending{app: a, kind: "queue", name: args[0], maxSize: in.maxSize, send: func(ctx context.Context, some []message) ([]string, error) {
 				if len(some) == 1 {
 					id, err := q.SendWith(ctx, some[0].body, some[0].options())
 					return []string{id}, err

@@ -27,6 +27,9 @@ type sending struct {
 	mark *bookmark                                                           // where it is noted down what is sent; nil: nowhere
 	sent int
 
+	kind, name string                             // of the queue or topic
+	maxSize    func(context.Context) (int, error) // as that of inputFlags
+
 	progress *progress // nil: none
 	quiet    bool      // the ids were printed before, or nobody needs them
 }
@@ -148,7 +151,7 @@ func (s *sending) all(ctx context.Context, from source) error {
 			return nil
 		}
 		if err != nil {
-			return s.stopped(next, err, true)
+			return s.stopped(next, s.explainSize(ctx, next, err), true)
 		}
 	}
 }
@@ -211,9 +214,38 @@ func (s *sending) requests(ctx context.Context, all [][]message) error {
 		if len(some) > 1 && s.oneIsTheCause(err) {
 			return s.requests(ctx, slices.Concat(slices.Collect(slices.Chunk(some, 1)), all[i+1:]))
 		}
-		return s.stopped(some, err, false)
+		return s.stopped(some, s.explainSize(ctx, some, err), false)
 	}
 	return nil
+}
+
+// explainSize adds the size of the message and the limit of the queue or topic to a refusal for size. Other errors stay as they are.
+func (s *sending) explainSize(ctx context.Context, some []message, err error) error {
+	longLine := errors.Is(err, errLongLine)
+	if !longLine && (len(some) != 1 || !errors.Is(err, client.ErrMsgSize)) {
+		return err
+	}
+	limit, unknown := s.maxSize(ctx)
+	accepts := fmt.Sprintf("%s %s accepts %d", s.kind, s.name, limit)
+	if unknown != nil || limit == 0 { // the key lacks the permission, or there is no HTTP endpoint
+		accepts = fmt.Sprintf("that is more than the --max-size of %s %s", s.kind, s.name)
+	}
+	if longLine {
+		return fmt.Errorf("%w; %s", err, accepts)
+	}
+	size := int64(len(some[0].body)) + some[0].unread
+	says := fmt.Sprintf("the message has %d bytes; %s", size, accepts)
+	if size > maxCounted {
+		says = fmt.Sprintf("the message has more than %d bytes; %s", maxCounted, accepts)
+	}
+	if size > maxBody {
+		return advised{err, says, fmt.Sprintf("no %s accepts more than %d bytes; store the data elsewhere, and send its address", s.kind, maxBody)}
+	}
+	enough := fmt.Sprintf("%dK", (size+1023)>>10)
+	if limit == 0 {
+		enough = "BYTES"
+	}
+	return advised{err, says, fmt.Sprintf("raise the limit with: cmq %s set %s --max-size %s", s.kind, s.name, enough)}
 }
 
 // oneIsTheCause reports whether a request may have been refused for one of its messages, and nothing of it is stored. If it may have been

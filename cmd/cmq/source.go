@@ -35,6 +35,7 @@ type lineReader struct {
 	max    int
 	long   error // for a line that has more bytes than max
 	number int   // of the newest line, from 1
+	null   bool  // a NUL byte ends a line, and every other byte belongs to it
 	rest   bool  // of a line that was too long is still to be passed
 
 	order string // the encoding with which the first line is UTF-16, if the input is that
@@ -43,14 +44,25 @@ type lineReader struct {
 // next gives a line without its end.
 func (l *lineReader) next() (string, error) {
 	line, err := l.line()
-	return withoutEnd(line), err
+	return l.withoutEnd(line), err
+}
+
+func (l *lineReader) withoutEnd(line string) string {
+	if l.null {
+		return strings.TrimSuffix(line, "\x00")
+	}
+	return withoutEnd(line)
 }
 
 func (l *lineReader) line() (string, error) {
 	var line []byte
 	l.number++
+	end := byte('\n')
+	if l.null {
+		end = 0
+	}
 	for {
-		part, err := l.r.ReadSlice('\n')
+		part, err := l.r.ReadSlice(end)
 		whole := !errors.Is(err, bufio.ErrBufferFull)
 		switch {
 		case whole && err != nil && (!errors.Is(err, io.EOF) || len(line)+len(part) == 0):
@@ -60,7 +72,7 @@ func (l *lineReader) line() (string, error) {
 			continue
 		}
 		line = append(line, part...)
-		if len(line) > l.max && len(withoutEnd(string(line[l.max:]))) > 0 {
+		if len(line) > l.max && len(l.withoutEnd(string(line[l.max:]))) > 0 {
 			l.rest = !whole
 			return "", bad(l.long)
 		}
@@ -79,7 +91,7 @@ func withoutEnd(line string) string { return strings.TrimSuffix(strings.TrimSuff
 type textLines struct {
 	lineReader
 	like  message                            // settings of all
-	doubt func(line int, body, order string) // sees each
+	doubt func(line int, body, order string) // sees each, except with null
 }
 
 func (t *textLines) next() (message, error) {
@@ -89,6 +101,9 @@ func (t *textLines) next() (message, error) {
 		r.line, r.body = t.number, body
 		if err != nil {
 			return r, err
+		}
+		if t.null && body != "" {
+			return r, nil
 		}
 		if strings.TrimSpace(body) != "" {
 			t.doubt(r.line, body, t.order)

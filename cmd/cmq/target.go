@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -113,7 +115,20 @@ func (a *app) client(opts ...client.Option) (*client.Client, error) {
 		return nil, err
 	}
 	a.went = t
-	return t.client(t.endpoints, opts...)
+	return t.client(t.endpoints, append(opts, client.WithThrottleWait(throttleWait, a.throttleNotice()))...)
+}
+
+// throttleWait is how long one request of a command waits for a rate quota. It is long, because the user sees a notice and can press Ctrl-C.
+const throttleWait = 15 * time.Minute
+
+// throttleNotice gives a function that explains the first wait for a quota that is long enough to be noticed.
+func (a *app) throttleNotice() func(error) {
+	var once sync.Once
+	return func(err error) {
+		if reason, _ := refused(err); client.RetryAfter(err) >= time.Second {
+			once.Do(func() { fmt.Fprintf(a.stderr, "cmq: %s; waiting\n", reason.Message) })
+		}
+	}
 }
 
 // client makes a client for some endpoints.

@@ -180,7 +180,7 @@ func (a *app) topicPublish() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "publish NAME [BODY]...", Short: "publish messages", Args: atLeast("NAME"),
 		Long: "Publishes each BODY as one message and prints its id. Without BODY the message is read from standard input, or from --file;\n" +
-			"with --lines, --jsonl or --csv there are many in it. Of a --file nothing is published if one of them is wrong.\n" +
+			"with --lines, --null, --jsonl or --csv there are many in it. Of a --file nothing is published if one of them is wrong.\n" +
 			"An id is printed once the message is on the disks of a majority of the nodes, for all subscriptions that match.\n" +
 			"A message that no subscription matches is refused and not stored.",
 	}
@@ -209,7 +209,7 @@ func (a *app) topicPublish() *cobra.Command {
 				}
 				return at.MaxMsgSize, nil
 			}
-			s := &sending{app: a, send: func(ctx context.Context, some []message) ([]string, error) {
+			s := &sending{app: a, kind: "topic", name: args[0], maxSize: in.maxSize, send: func(ctx context.Context, some []message) ([]string, error) {
 				o := client.PublishOptions{Tags: some[0].tags, RoutingKey: some[0].key, Headers: some[0].options().Headers}
 				if len(some) == 1 {
 					id, err := t.Publish(ctx, some[0].body, o)

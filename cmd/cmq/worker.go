@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -95,7 +97,7 @@ func (w *worker) handle(ctx context.Context, m *client.Message) error {
 	defer context.AfterFunc(w.now, end)()
 	said := &lastLine{to: shared{&w.mu, w.app.stderr}}
 	cmd := shell(ctx, w.command)
-	cmd.Env = append(w.app.environ, variables(w.q, m)...)
+	cmd.Env = append(slices.DeleteFunc(slices.Clone(w.app.environ), describesHeaders), variables(w.q, m)...)
 	printed := &failing{to: shared{&w.mu, w.app.stdout}}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(m.Body), printed, said
 	cmd.WaitDelay = lastBreath
@@ -232,10 +234,32 @@ func variables(q *client.Queue, m *client.Message) []string {
 	if m.Headers != "" {
 		list = append(list, "CMQ_MSG_HEADERS="+string(m.Headers))
 	}
-	for name, text := range m.Headers.All() {
-		list = append(list, "CMQ_HEADER_"+strings.Map(variable, name)+"="+text)
+	return append(list, headerVariables(m.Headers.All())...)
+}
+
+// headerVariables gives each header a variable. If several names give the same variable, the first name in alphabetical order gets it, and each
+// further name gets the first suffix of _2, _3 and so on that no other header uses.
+func headerVariables(headers map[string]string) (list []string) {
+	names := slices.SortedFunc(maps.Keys(headers), func(a, b string) int { return strings.Compare(strings.ToLower(a), strings.ToLower(b)) })
+	owners := make(map[string]string) // the header of each variable
+	for _, name := range slices.Backward(names) {
+		owners[strings.Map(variable, name)] = name
+	}
+	for _, name := range names {
+		base := strings.Map(variable, name)
+		free := base
+		for n := 2; owners[free] != "" && owners[free] != name; n++ {
+			free = base + "_" + strconv.Itoa(n)
+		}
+		owners[free] = name
+		list = append(list, "CMQ_HEADER_"+free+"="+headers[name])
 	}
 	return list
+}
+
+// describesHeaders reports whether a variable has headers of a message. A worker that another worker has started must not pass these on.
+func describesHeaders(variable string) bool {
+	return strings.HasPrefix(variable, "CMQ_HEADER_") || strings.HasPrefix(variable, "CMQ_MSG_HEADERS=")
 }
 
 // variable makes names of headers those of variables.
