@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cmq"
 )
 
 // definitionFlags are those of apply and diff.
@@ -291,6 +292,12 @@ func (a *app) refusalText(s *step, reason error) string {
 		defer func() { a.ran = ran }()
 	}
 	says, do := a.explain(reason)
+	for _, protocol := range []string{client.ToHTTP, client.ToFunction} {
+		if url, _ := a.flag(protocol); cmq.HasCredentials(url) {
+			mask := strings.NewReplacer(url, cmq.MaskURL(url))
+			says, do = mask.Replace(says), mask.Replace(do)
+		}
+	}
 	return strings.ReplaceAll("\n"+twoLines(says, do), "\n--", "\n")[1:]
 }
 

@@ -148,7 +148,7 @@ func (t *topicDefinition) list() (s settings) {
 func (d *subscriptionDefinition) list() (s settings) {
 	at, push := &d.settings, &d.settings.Push
 	if at.Protocol != "" {
-		s = append(s, setting{at.Protocol, at.Endpoint})
+		s = append(s, setting{at.Protocol, cmq.MaskURL(at.Endpoint)})
 	}
 	if at.FilterTags != nil {
 		s = append(s, setting{"tag", at.FilterTags})

@@ -59,7 +59,7 @@ func TestApplyChecksTheWholeFileFirst(t *testing.T) {
 		{subscription("http: example.com"), "", "a URL is http://HOST/PATH"},
 		{subscription("http: 'http://forbidden/'"), "", "the server does not deliver to this address"},
 		{subscription("http: 'https://example.com/', push-secret: short"), "", "push-secret has 5 bytes"},
-		{subscription("http: 'https://example.com/', ca: nonsense"), "", "ca"},
+		{subscription("http: 'https://example.com/', ca: ca.pem"), "", "ca has no certificate"},
 	} {
 		args := append([]string{"-f", fileWith(t, row.file)}, strings.Fields(row.flags)...)
 		code, out, errs := call(t, endpoint, "", append([]string{"apply", "--yes"}, args...)...)

@@ -216,7 +216,7 @@ func (p *plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	if topic != nil {
 		old = topic.subscriptions[cmq.FoldName(d.name)]
 	}
-	p.warnOfSubscription(s, t, d, topic, old, want, is)
+	p.warnOfSubscription(s, t, topic, d, old, want, is)
 	signed := old != nil && *old.signed
 	if d.signed != nil && *d.signed && !signed && d.settings.Push.Secret == nil {
 		s.cannot = "its deliveries are signed, and the file has no secret for that; add push-secret: TEXT, or take out signed: true"
@@ -225,6 +225,9 @@ func (p *plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		byKey := t.settings.Filter == client.ByKey || topic != nil && topic.settings.Filter == client.ByKey
 		if byKey && len(d.settings.BindingKeys) == 0 {
 			s.cannot = "its topic filters by keys, and it has none; key: '#' gets every message"
+		}
+		if cmq.IsMasked(d.settings.Endpoint) { // release 0.2.0 would store the mask
+			s.cannot = "its URL has " + cmq.Mask + " in the place of a credential, as cmq export writes it; write the real credential there"
 		}
 		p.setDeadLetter(s, change.settings.Push.DeadLetter, want, is)
 		s.changes = differences(change.list(), nil)
@@ -267,6 +270,8 @@ func sameDestination(want, is *client.Subscription) bool {
 		return false
 	case want.Protocol == client.ToQueue:
 		return cmq.FoldName(want.Endpoint) == cmq.FoldName(is.Endpoint)
+	case cmq.IsMasked(want.Endpoint) || cmq.IsMasked(is.Endpoint): // only the rest of the URL can be compared
+		return cmq.MaskURL(want.Endpoint) == cmq.MaskURL(is.Endpoint)
 	}
 	return want.Endpoint == is.Endpoint
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -297,6 +298,8 @@ func (r *definitionReader) subscriptions(path string, t *topicDefinition, sectio
 		switch {
 		case valueOf(secret) != "" && !length.Holds(int64(len(*secret))):
 			r.flaw(at, "%s: push-secret has %d bytes; it must have %d to %d", name, len(*secret), length.Min, length.Max)
+		case ca != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(ca)):
+			r.flaw(at, "%s: ca has no certificate in PEM form; it takes the text of the certificates, not the name of a file", name)
 		case f.agent != "" && !cmq.Protocol(d.settings.Protocol).Agents():
 			r.flaw(at, "%s: agent goes only with http and function", name)
 		case given("signed") && secret != nil && signed != (*secret != ""):

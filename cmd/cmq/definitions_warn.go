@@ -10,7 +10,7 @@ import (
 
 // warnOfSubscription adds the warnings that cmq subscription create prints, for the subscription d of the topic t in the file. oldTopic and old are
 // their counterparts in the cluster; nil: there is none.
-func (p *plan) warnOfSubscription(s *step, t *topicDefinition, d *subscriptionDefinition, oldTopic *topicDefinition, old *subscriptionDefinition, want, is *definitions) {
+func (p *plan) warnOfSubscription(s *step, t, oldTopic *topicDefinition, d, old *subscriptionDefinition, want, is *definitions) {
 	warn := func(text string) { p.doubts = append(p.doubts, fmt.Sprintf("%s%s: %s", placeOf(s.of), s.what(), text)) }
 	filter, tags := t.settings.Filter, d.settings.FilterTags
 	if oldTopic != nil {
@@ -28,6 +28,9 @@ func (p *plan) warnOfSubscription(s *step, t *topicDefinition, d *subscriptionDe
 		for _, value := range withCommas(values) {
 			warn(fmt.Sprintf("%q is one %s, with a comma in it; for several write a list: %[2]s: [%s]", value, list.name, value))
 		}
+	}
+	if old != nil && cmq.HasCredentials(d.settings.Endpoint) && cmq.IsMasked(old.settings.Endpoint) && sameDestination(&d.settings, &old.settings) {
+		warn("the credentials in its URL cannot be compared, and stay as they are; to change them, give the subscription another name")
 	}
 	if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && cmq.ValidName(to) && !p.willBe(to, want, is) {
 		warn(missingDestination(to, is))
