@@ -46,6 +46,7 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 	limits.QueuesPerOwner = c.Limits.QueuesPerOwner
 	limits.TopicsPerOwner, limits.SubscriptionsPerTopic = c.Limits.TopicsPerOwner, c.Limits.SubscriptionsPerTopic
 	limits.RequestBytes = c.Limits.RequestBytes
+	site, firstBlock := cmq.SiteOfNumber(c.Site.Number)
 	n, err := node.Start(node.Options{
 		ID:          cmq.NodeID(c.Node.ID),
 		Version:     version().String(),
@@ -102,7 +103,8 @@ func startNode(_ context.Context, o nodeOptions) (process, error) {
 		MergeAfter:   c.Cluster.MergeAfter,
 		SetRate:      c.Limits.SetRate,
 		Zone:         c.Node.Zone,
-		Site:         cmq.SiteID(c.Site.Number),
+		Site:         site,
+		FirstBlock:   firstBlock,
 		SiteName:     c.Site.Name,
 
 		AvoidSecondCluster: o.cluster == nil, // cmq dev knows all its nodes

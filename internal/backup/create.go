@@ -135,6 +135,7 @@ func (c *creation) attempt(ctx context.Context) error {
 	}
 	c.m = &Manifest{
 		Format: format, Cluster: cluster.Name, ID: cluster.ID, Stamp: cluster.Stamp, Level: cluster.Level, Began: c.Now().UTC(), Protections: cluster.Protections,
+		FirstBlock: cluster.FirstBlock,
 	}
 	if err := c.lookBack(ctx); err != nil {
 		return err

@@ -38,6 +38,8 @@ type Manifest struct {
 	Generation  int      `json:"generation,omitzero"`   // counts the backups of a place, from 1
 	Keep        int      `json:"keep,omitzero"`         // how many generations the run kept; the default for the next run
 	Protections []string `json:"protections,omitempty"` // see Cluster
+
+	FirstBlock cmq.IndexBlock `json:"firstBlock,omitzero"` // see Cluster
 }
 
 // Set is the copy of one set.

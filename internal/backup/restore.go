@@ -74,7 +74,7 @@ func Restore(ctx context.Context, from Place, to Target) (*Restored, error) {
 	if err := empty(to, &id); err != nil {
 		return nil, err
 	}
-	id.ID, id.Stamp, id.Level, id.Recovering = datadir.Draw(), m.Stamp, m.Level, true
+	id.ID, id.Stamp, id.Level, id.FirstBlock, id.Recovering = datadir.Draw(), m.Stamp, m.Level, m.FirstBlock, true
 	if err := dir.Write(id); err != nil {
 		return nil, err
 	}

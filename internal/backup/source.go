@@ -24,6 +24,8 @@ type Cluster struct {
 	Stamp datadir.Number `json:"stamp"`
 	Level cmq.Level      `json:"level"`
 	Sets  []cmq.SetID    `json:"sets"` // ascending
+	// FirstBlock is that of datadir.Identity.
+	FirstBlock cmq.IndexBlock `json:"firstBlock"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup.
 	Protections []string `json:"protections"`
 }

@@ -99,7 +99,7 @@ const limitsOfSites = `
 | what | limit |
 |---|---|
 | sites of a link | 2, and a cluster has one link |
-| number of a site | %d to %d; that of a former site is never used again |
+| number of a site | %d to %s; a rebuilt site gets a new one |
 | name of a site | %d characters |
 | data sets of a site | %d at site 1, %d at each other |
 | a code for linking | good once, and for an hour |
@@ -130,7 +130,7 @@ func TestLimitsPageIsCurrent(t *testing.T) {
 			written++
 		}
 	}
-	fmt.Fprintf(&page, limitsOfSites, FirstSite, LastSite, MaxNameLength, laterSets-1, setsOfSite)
+	fmt.Fprintf(&page, limitsOfSites, FirstSite, grouped(MaxSiteNumber), MaxNameLength, laterSets-1, setsOfSite)
 	require.Equal(t, values.NumField(), written, "a limit has no line, or two")
 	current(t, "limits.md", bytes.ReplaceAll(page.Bytes(), []byte("  |"), []byte(" |")))
 }

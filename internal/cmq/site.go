@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// SiteID is the number of a cluster among those that are, or ever were, linked with each other. It is chosen when the cluster is founded, and
-// gives it a range of set numbers of its own, so that no two sites make the same message id.
+// SiteID identifies a cluster in its pair. It follows from the site.number with which the cluster is founded (see SiteOfNumber), and gives the
+// cluster a range of set numbers of its own, so that the two sites never make the same message id.
 type SiteID uint8
 
 // The numbers of sites.
@@ -89,7 +89,10 @@ type Sites struct {
 
 	Addrs   map[NodeID]string `json:"addrs,omitempty"`   // where the nodes of this site listen for the other one
 	Invited int64             `json:"invited,omitempty"` // Unix milliseconds until which another site may come
-	Former  []SiteID          `json:"former,omitempty"`  // sites that there were; no new one may have their numbers
+	Former  []SiteID          `json:"former,omitempty"`  // sites that there were; see Unused
+
+	// Reached is, for the other site and the former ones, the highest block in which they may have assigned message ids.
+	Reached map[SiteID]IndexBlock `json:"reached,omitempty"`
 
 	// Leader is the site that takes changes of accounts, queues and topics, since the order Reign. Of two records the later reign counts.
 	Leader SiteID   `json:"leader,omitempty"`
@@ -134,7 +137,10 @@ func (s *Sites) CountPauses(n uint64) { s.Pauses, s.Paused = n, n%2 == 1 }
 
 // Unlinked is what is left when the link ends. Its Reign is the last order of any kind, so that those of a later link come after all that families remember.
 func (s *Sites) Unlinked() Sites {
-	left := Sites{Revision: s.Revision, Addrs: s.Addrs, Former: append(slices.Clone(s.Former), s.Other.Number), Reign: max(s.Reign, s.Heeded)}
+	left := Sites{Revision: s.Revision, Addrs: s.Addrs, Former: s.Former, Reached: s.Reached, Reign: max(s.Reign, s.Heeded)}
+	if !slices.Contains(s.Former, s.Other.Number) {
+		left.Former = append(slices.Clone(s.Former), s.Other.Number)
+	}
 	for _, sw := range []*Switch{s.Switch, s.Forced, s.Against} {
 		if sw != nil {
 			left.Reign = max(left.Reign, sw.Order)
@@ -160,7 +166,7 @@ type Switch struct {
 	Forced bool      `json:"forced,omitempty"`
 	Only   []QueueID `json:"only,omitempty"` // queues and topics; none: all, and the metadata
 
-	Back    bool `json:"back,omitempty"`    // it is a return
+	Back    bool `json:"back,omitempty"`    // it is a return; with Forced, see EndsLink
 	Stopped bool `json:"stopped,omitempty"` // forced: an operator has said that the other site is stopped
 	Unsure  bool `json:"unsure,omitempty"`  // forced: the other site may have confirmed alone for queues that wait
 	Cleared bool `json:"cleared,omitempty"` // forced: the other site confirms no more; from here on it is not given up
@@ -169,6 +175,26 @@ type Switch struct {
 	Heard int64  `json:"heard,omitempty"` // forced: when the other site was heard last
 	Ended int64  `json:"ended,omitempty"`
 	Why   string `json:"why,omitempty"` // it was given up
+}
+
+// UnlinkSwitch is the forced switch by which a site that unlinks fences the other site. It is marked by Back, which no other forced switch has,
+// because a witness and a site of release 0.2.0 would drop a new field.
+func UnlinkSwitch(order SwitchID, to SiteID, stopped bool, now int64) *Switch {
+	return &Switch{Order: order, To: to, Forced: true, Back: true, Stopped: stopped, Began: now}
+}
+
+// EndsLink reports whether there is a switch, and it is an UnlinkSwitch.
+func (s *Switch) EndsLink() bool { return s != nil && s.Forced && s.Back }
+
+// Takeover is the newest forced switch of this site, not counting that of an unlink which has failed or is under way; nil: there is none.
+func (s *Sites) Takeover() *Switch {
+	switch {
+	case !s.Forced.EndsLink():
+		return s.Forced
+	case s.Switch != nil && s.Switch.Forced:
+		return s.Switch
+	}
+	return nil
 }
 
 // Names reports whether the switch is about a queue or topic.

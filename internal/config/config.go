@@ -67,7 +67,7 @@ type Cluster struct {
 
 // Site is the cluster as one of two that are linked.
 type Site struct {
-	Number int    `koanf:"number" doc:"Number of this cluster among those that are linked with each other, from 1 to 9. It counts when the cluster is founded, and never changes. Give all nodes the same, and the other site another one."`
+	Number int    `koanf:"number" doc:"Number of this cluster among those that are linked with each other, from 1 to 10000. It counts when the cluster is founded, and never changes. Give all nodes the same, and the other site another one. A rebuilt site needs a new number, which cmq site unlink and cmq site link print."`
 	Name   string `koanf:"name" doc:"What operators call this cluster when it is one of two sites: at most 64 ASCII characters, without blanks or an asterisk, and not a number. Give all nodes the same. Empty: site- and its number."`
 
 	Listener `about:"the nodes of the other site"`

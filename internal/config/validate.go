@@ -125,9 +125,12 @@ func (v *validator) site() {
 	if s.Rate != 0 && s.Rate < 16<<10 {
 		v.report("site.rate", "is %d; give at least 16KiB, or 0 for no limit", s.Rate)
 	}
-	if s.Number < int(cmq.FirstSite) || s.Number > int(cmq.LastSite) {
-		v.report("site.number", "is %d; sites are numbered from %d to %d", s.Number, cmq.FirstSite, cmq.LastSite)
-	} else if first, last := cmq.SiteID(s.Number).Sets(); !v.c.Cluster.Join && len(v.c.Cluster.Nodes) > int(last-first)+1 {
+	if s.Number < int(cmq.FirstSite) || s.Number > cmq.MaxSiteNumber {
+		v.report("site.number", "is %d; sites are numbered from %d to %d", s.Number, cmq.FirstSite, cmq.MaxSiteNumber)
+		return
+	}
+	site, _ := cmq.SiteOfNumber(s.Number)
+	if first, last := site.Sets(); !v.c.Cluster.Join && len(v.c.Cluster.Nodes) > int(last-first)+1 {
 		v.report("cluster.nodes", "has more than the %d nodes with which site %d can be founded", last-first+1, s.Number)
 	}
 }

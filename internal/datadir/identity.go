@@ -53,6 +53,8 @@ type Identity struct {
 	ID Number `json:"id,omitzero"`
 	// Stamp is in the headers of all files, which travel between replicas, and never changes.
 	Stamp Number `json:"stamp,omitzero"`
+	// FirstBlock is where the logs of the cluster's data sets begin. It follows from site.number, and never changes.
+	FirstBlock cmq.IndexBlock `json:"firstBlock,omitzero"`
 	// Directory tells this directory from others that the same node had or will have.
 	Directory Number `json:"directory,omitzero"`
 	// Promised is the cluster that the node has agreed to found; 0: none. It alone gives the right to begin Sets.

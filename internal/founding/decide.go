@@ -18,7 +18,7 @@ type Node struct {
 	Joins   bool           `json:"joins,omitzero"`   // it is told to join a cluster and never founds one
 	Level   uint16         `json:"level,omitzero"`   // newest level of formats its program can write
 	Version string         `json:"version,omitzero"` // of its program
-	Site    cmq.SiteID     `json:"site,omitzero"`    // the number in its configuration; 0: the first
+	Site    cmq.SiteID     `json:"site,omitzero"`    // from site.number in its configuration; 0: the first
 	Cluster datadir.Number `json:"cluster,omitzero"` // that it is a member of
 	Stamp   datadir.Number `json:"stamp,omitzero"`   // in the headers of that cluster's files
 	Promise datadir.Number `json:"promise,omitzero"` // the cluster that it has agreed to found
@@ -28,9 +28,12 @@ type Node struct {
 
 	InForce uint16 `json:"inForce,omitzero"` // the level in force in the cluster that it is a member of; 0: the first
 	Release string `json:"release,omitzero"` // the first that knows it
+
+	FirstBlock cmq.IndexBlock `json:"firstBlock,omitzero"` // from site.number, like Site
 }
 
-func (n *Node) site() cmq.SiteID { return max(n.Site, cmq.FirstSite) }
+// site is the site.number of the node.
+func (n *Node) site() int { return max(n.Site, cmq.FirstSite).Number(n.FirstBlock) }
 
 // Step is what a node without a cluster does next.
 type Step int

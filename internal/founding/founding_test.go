@@ -49,6 +49,7 @@ func TestDecide(t *testing.T) {
 		"a cluster of a later level":      {empty(1), []Node{member(2, 7), change(member(3, 7), func(n *Node) { n.InForce, n.Release = 3, "0.9.0" })}, Wait, "install cmq 0.9.0 or newer"},
 		"a cluster of another site":       {empty(1), []Node{change(member(2, 7), func(n *Node) { n.Site = 2 })}, Wait, "belongs to site 2"},
 		"other sites":                     {empty(1), []Node{change(empty(2), func(n *Node) { n.Site = 2 }), empty(3)}, Wait, "site.number is 1 here and 2 on node 2"},
+		"other first blocks":              {change(empty(1), func(n *Node) { n.Site = 3 }), []Node{change(empty(2), func(n *Node) { n.Site, n.FirstBlock = 3, 1 }), empty(3)}, Wait, "is 3 here and 10 on node 2"},
 		"the first site, said or not":     {empty(1), []Node{change(empty(2), func(n *Node) { n.Site = 1 }), empty(3)}, Found, ""},
 		"told to join":                    {change(empty(1), func(n *Node) { n.Joins = true }), []Node{empty(2), empty(3)}, Wait, "cluster.join"},
 		"told to join, and it is there":   {change(empty(1), func(n *Node) { n.Joins = true }), []Node{member(2, 7)}, Join, ""},

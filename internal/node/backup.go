@@ -27,7 +27,7 @@ func (n *Node) serveCluster(w http.ResponseWriter, r *http.Request, _ []byte) {
 		return
 	}
 	id, table := n.identity.Load(), n.meta.Table()
-	out := adminapi.Copied{Name: n.opt.Cluster, ID: id.ID.String(), Stamp: id.Stamp.String(), Level: table.Level(), Protections: n.protections()}
+	out := adminapi.Copied{Name: n.opt.Cluster, ID: id.ID.String(), Stamp: id.Stamp.String(), Level: table.Level(), FirstBlock: id.FirstBlock, Protections: n.protections()}
 	for _, s := range table.Sets() {
 		out.Sets = append(out.Sets, s.ID)
 	}

@@ -28,7 +28,7 @@ func backupSource(n *Node, moment func()) copied { return copied{n, make(chan st
 
 func (c copied) Cluster(ctx context.Context) (*backup.Cluster, error) {
 	id, table := c.identity.Load(), c.meta.Table()
-	out := &backup.Cluster{Name: c.opt.Cluster, ID: id.ID, Stamp: id.Stamp, Level: table.Level(), Protections: c.protections()}
+	out := &backup.Cluster{Name: c.opt.Cluster, ID: id.ID, Stamp: id.Stamp, Level: table.Level(), FirstBlock: id.FirstBlock, Protections: c.protections()}
 	for _, s := range table.Sets() {
 		out.Sets = append(out.Sets, s.ID)
 	}

@@ -43,7 +43,7 @@ func (n *Node) identify(id datadir.Identity) error {
 func (n *Node) record() founding.Node {
 	id := n.identity.Load()
 	r := founding.Node{
-		ID: n.opt.ID, Name: n.opt.Cluster, Joins: n.opt.Join, Level: uint16(cmq.NewestLevel), Version: n.opt.Version, Site: n.opt.Site,
+		ID: n.opt.ID, Name: n.opt.Cluster, Joins: n.opt.Join, Level: uint16(cmq.NewestLevel), Version: n.opt.Version, Site: n.opt.Site, FirstBlock: n.opt.FirstBlock,
 		Cluster: id.ID, Stamp: id.Stamp, Promise: id.Promised, Former: id.Former, Votes: n.takesPart(),
 	}
 	if id.Level > cmq.FirstLevel {
@@ -151,6 +151,7 @@ func (n *Node) becomeMember(promised datadir.Number, d founding.Decision) (bool,
 	if !ok {
 		return false, nil
 	}
+	id.FirstBlock = n.opt.FirstBlock
 	id.Private = (n.opt.Secret != nil || n.certificate != nil) && n.peerMode() == transport.Require
 	return true, n.identify(id)
 }

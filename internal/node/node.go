@@ -171,7 +171,7 @@ func withDefaults(opt Options) Options {
 		opt.Storage.FetchRate = 64 << 20
 	}
 	opt.Site = cmp.Or(opt.Site, cmq.FirstSite)
-	opt.SiteName = cmp.Or(opt.SiteName, fmt.Sprintf("site-%d", opt.Site))
+	opt.SiteName = cmp.Or(opt.SiteName, fmt.Sprintf("site-%d", opt.siteNumber()))
 	opt.UnsignedAdmin = cmp.Or(opt.UnsignedAdmin, UnsignedOwner)
 	opt.LeaseTerm = cmp.Or(opt.LeaseTerm, switching.Term)
 	opt.MergeAfter = cmp.Or(opt.MergeAfter, 10*time.Minute)

@@ -38,7 +38,8 @@ type opening struct {
 	newcomer bool
 }
 
-// bootIndex is the index of the image with which every replica of a new set begins, as if it had installed a snapshot.
+// bootIndex is the index of the image with which every replica of a new set begins, as if it had installed a snapshot. For a data set it counts
+// from the start of the site's first block.
 const bootIndex = 1
 
 // openSets opens the replicas that the directory has, and makes those that are to begin. No directory is touched before it is known that
@@ -62,13 +63,20 @@ func (n *Node) openSets() error {
 
 // ofThisSite refuses the sets of a cluster that was founded with another number than the configuration has.
 func (n *Node) ofThisSite(held []datadir.Held) error {
+	site, first := n.opt.Site, n.opt.FirstBlock
 	for _, h := range held {
-		if site := h.Set.Site(); h.Set != cmq.ControllerSet && site != n.opt.Site {
-			return fmt.Errorf("site.number is %d, but the cluster in %s was founded as site %d, and that never changes: write site.number: %d; nothing was changed",
-				n.opt.Site, n.opt.DataDir, site, site)
+		if h.Set != cmq.ControllerSet && h.Set.Site() != n.opt.Site {
+			site = h.Set.Site()
 		}
 	}
-	return nil
+	if id := n.identity.Load(); id.Member() {
+		first = id.FirstBlock
+	}
+	if site == n.opt.Site && first == n.opt.FirstBlock {
+		return nil
+	}
+	return fmt.Errorf("site.number is %d, but the cluster in %s was founded as site %d, and that never changes: write site.number: %d; nothing was changed",
+		n.opt.siteNumber(), n.opt.DataDir, site.Number(first), site.Number(first))
 }
 
 // host opens replicas and shows them to the node, all or none. err is why it should not.
@@ -266,7 +274,11 @@ func (n *Node) openStore(o *opening) (*store.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, err := store.Create(o.h.fs, dir, o.opt, store.Image{Image: imagefile.Image{Index: bootIndex, Term: 1, ConfState: confState}})
+	index := uint64(bootIndex)
+	if o.h.id != cmq.ControllerSet {
+		index += n.opt.FirstBlock.Start()
+	}
+	st, err := store.Create(o.h.fs, dir, o.opt, store.Image{Image: imagefile.Image{Index: index, Term: 1, ConfState: confState}})
 	if err != nil {
 		return nil, err
 	}

@@ -38,10 +38,11 @@ type Options struct {
 	// of the node that leads set 0 count.
 	Spread     bool
 	MergeAfter time.Duration
-	SetRate    int        // messages a second that a set stores at most while this node leads it; 0: as many as it can
-	Zone       string     // what fails together with this node; empty: nothing
-	Site       cmq.SiteID // the number of the cluster, which counts when it is founded and must be the same ever after; the first if zero
-	SiteName   string     // "site-" and the number if empty
+	SetRate    int            // messages a second that a set stores at most while this node leads it; 0: as many as it can
+	Zone       string         // what fails together with this node; empty: nothing
+	Site       cmq.SiteID     // of the cluster, which counts when it is founded and must be the same ever after; the first if zero
+	FirstBlock cmq.IndexBlock // in which the logs of its data sets begin; it never changes either. See cmq.SiteOfNumber
+	SiteName   string         // "site-" and the number if empty
 	Key        cmq.AccessKey
 	// KeyIDAt and KeySecretAt name where the halves of Key were given, for people; empty: in the configuration.
 	KeyIDAt, KeySecretAt string

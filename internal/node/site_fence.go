@@ -39,7 +39,8 @@ func (f *siteFence) init() {
 type lagReport struct {
 	Node   cmq.NodeID `json:"node"`
 	Behind cmq.Lag    `json:"behind"`
-	At     int64      `json:"at,omitempty"` // it has arrived, in Unix milliseconds
+	At     int64      `json:"at,omitempty"`    // it has arrived, in Unix milliseconds
+	Index  uint64     `json:"index,omitempty"` // see highestIndex
 }
 
 // fenced reports whether the other site may have taken a family that has a twin by force.
@@ -173,7 +174,7 @@ func (n *Node) askSiteForLease(ctx context.Context) {
 		}
 		return
 	}
-	question := cmq.Payload(lagReport{Node: n.opt.ID, Behind: n.lagOfLedSets(ctx)})
+	question := cmq.Payload(lagReport{Node: n.opt.ID, Behind: n.lagOfLedSets(ctx), Index: n.highestIndex()})
 	until := n.opt.LeaseClock() + n.opt.LeaseTerm
 	var a switching.Answer
 	if data, err := n.callSite(ctx, link.Leases, question); err == nil && json.Unmarshal(data, &a) == nil {
@@ -215,6 +216,7 @@ func (n *Node) grantLease(ctx context.Context, question []byte) ([]byte, error) 
 	n.fence.mu.Lock()
 	n.fence.lags[report.Node] = report
 	n.fence.mu.Unlock()
+	_ = n.recordIndex(ctx, report.Index) // the next request reports it again
 	a, err := switching.Serve(ctx, switcher{n}, switching.Question{})
 	return cmq.Payload(a), err
 }

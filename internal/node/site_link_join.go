@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,10 @@ type guest struct {
 	Former     []cmq.SiteID `json:"former"`
 	Invitation string       `json:"invitation"`       // its secret
 	Secret     string       `json:"secret,omitempty"` // of the pair; empty: it only asks whether it may come
+
+	// Release 0.2.0 sends neither.
+	FirstBlock cmq.IndexBlock `json:"firstBlock,omitempty"`
+	Index      uint64         `json:"index,omitempty"` // see highestIndex
 }
 
 // welcome is the answer.
@@ -40,6 +45,8 @@ type welcome struct {
 	Site   cmq.Site     `json:"site"`
 	Former []cmq.SiteID `json:"former"`
 	Reign  cmq.SwitchID `json:"reign"`
+
+	Reached map[cmq.SiteID]cmq.IndexBlock `json:"reached,omitempty"` // see reachedForGuest
 }
 
 func siteRefusal(format string, args ...any) error { return cmq.ErrSite(fmt.Sprintf(format, args...)) }
@@ -79,7 +86,7 @@ func (n *Node) invite(ctx context.Context, c *adminapi.LinkChange, done *adminap
 		return linkedAlready(s)
 	})
 	v.Site = n.ownSite(n.meta.Table())
-	done.Code, done.Until = v.Code(), until
+	done.Code, done.Until, done.UnusedNumber = v.Code(), until, n.meta.Table().Sites().UnusedNumber(n.opt.Site)
 	return err
 }
 
@@ -97,32 +104,35 @@ func (n *Node) answerGuest(ctx context.Context, payload []byte) ([]byte, error) 
 		err = n.changeSites(ctx, "LinkSite", func(s *cmq.Sites) error {
 			err := n.admitGuest(&g, s)
 			s.Other, s.Secret, s.Invited, s.Leader, s.Former = g.Site, n.hidePair(g.Secret), 0, n.opt.Site, union(s.Former, g.Former)
+			if g.Index != 0 && n.recordsIndexBlocks() {
+				s.Reach(g.Site.Number, cmq.BlockReached(g.Index))
+			}
 			return err
 		})
 	}
 	table := n.meta.Table()
-	return cmq.Payload(welcome{n.ownSite(table), table.Sites().Former, table.Sites().Reign}), err
+	return cmq.Payload(welcome{n.ownSite(table), table.Sites().Former, table.Sites().Reign, n.reachedForGuest(*table.Sites())}), err
 }
 
 // admitGuest says why a cluster may not join this one, for the operator there.
 func (n *Node) admitGuest(g *guest, s *cmq.Sites) error {
 	secret, err := n.pairSecret(s)
-	switch host := n.opt.SiteName; {
+	host, numberErr := n.opt.SiteName, n.admitNumber(g, s)
+	switch {
 	case err != nil:
 		return err
 	case s.Linked() || secret != g.Invitation:
 		return notInvited(host)
 	case n.clock.Now().UnixMilli() > s.Invited:
 		return siteRefusal("the code is more than an hour old; get a new one at %s: cmq site link", host)
-	case g.Site.Number == n.opt.Site:
-		return siteRefusal("both clusters have site.number %d, which never changes: found this one anew with another, in empty data directories", n.opt.Site)
-	case slices.Contains(s.Former, g.Site.Number):
-		return siteRefusal("%s has had a site with the number %d before, whose message ids must not come again: found this cluster anew with another site.number, in empty data directories",
-			host, g.Site.Number)
+	case numberErr != nil:
+		return numberErr
 	case slices.Contains(g.Former, n.opt.Site):
 		return siteRefusal("this cluster has been linked with a site of the number %d before: found it anew, in empty data directories", n.opt.Site)
 	case g.Site.Name == host:
 		return siteRefusal("both clusters are called %s: give this one another site.name, and restart its nodes", host)
+	case g.Index == 0: // a newer guest checks this itself
+		return mayRecordBlocks(false, g.Site.Name, slices.Collect(maps.Values(n.reachedForGuest(*s)))...)
 	}
 	return nil
 }
@@ -152,8 +162,14 @@ func (n *Node) joinSite(ctx context.Context, c *adminapi.LinkChange, done *admin
 		return err
 	}
 	table := n.meta.Table()
-	g := guest{Site: n.ownSite(table), Former: table.Sites().Former, Invitation: v.Secret}
+	g := guest{Site: n.ownSite(table), Invitation: v.Secret, FirstBlock: n.opt.FirstBlock, Index: n.highestIndex()}
+	if !table.Sites().Linked() { // otherwise an earlier attempt has added the former sites of the host, which may include the host's own SiteID
+		g.Former = table.Sites().Former
+	}
 	w, err := n.knock(ctx, v, &g)
+	if err == nil {
+		err = n.bothRecordBlocks(&w)
+	}
 	if done.Other = &w.Site; err != nil || c.DryRun {
 		return err
 	}
@@ -167,7 +183,7 @@ func (n *Node) joinSite(ctx context.Context, c *adminapi.LinkChange, done *admin
 	codeUsed := err != nil && strings.Contains(err.Error(), unknownCode)
 	if errors.As(err, new(*cmq.Error)) && !codeUsed && !before.Linked() {
 		return errors.Join(err, n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
-			s.Other, s.Secret, s.Leader, s.Former = cmq.Site{}, "", 0, before.Former
+			s.Other, s.Secret, s.Leader, s.Former, s.Reached = cmq.Site{}, "", 0, before.Former, before.Reached
 			return nil
 		}))
 	}
@@ -216,6 +232,9 @@ func (n *Node) noteHost(ctx context.Context, w *welcome) (secret string, err err
 		err, secret = linkedAlready(s), link.NewSecret()
 		s.Other, s.Secret, s.Invited = w.Site, n.hidePair(secret), 0
 		s.Leader, s.Reign, s.Former = w.Site.Number, w.Reign, union(s.Former, w.Former)
+		if n.recordsIndexBlocks() {
+			s.Reached = w.Reached
+		}
 		return err
 	})
 	return secret, err

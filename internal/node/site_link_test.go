@@ -98,7 +98,7 @@ func TestEitherSiteTakesRequests(t *testing.T) {
 
 		code := a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Invite}).Code
 		_, err = startSite(t, 2).nodes[0].changeLink(ctx, &adminapi.LinkChange{Do: adminapi.Join, Code: code})
-		require.ErrorContains(t, err, "has had a site with the number 2 before")
+		require.ErrorContains(t, err, "with site.number 2 this cluster could repeat message ids")
 		b = startSite(t, 3).nodes[0]
 		linkSites(t, a, b)
 		awaitSites(t, func() bool { return b.twinOf(ctx, "orders").Role == cmq.TwinStandby })

@@ -47,7 +47,7 @@ func (l listers) at(set cmq.SetID) func(context.Context, cmq.Request) (*cmq.Repl
 func (l listers) Describe(shard cmq.ShardID) reconcile.Place {
 	table := l.n.meta.Table()
 	if q := table.QueueByID(shard.Queue()); q != nil {
-		return reconcile.Place{Account: q.Owner, Queue: q.Name, Mode: q.Attributes.Site.Mode, Takers: shardsOf(q)}
+		return reconcile.Place{Account: q.Owner, Queue: q.Name, Mode: q.Attributes.Site.Mode, Takers: shardsOf(q), FirstBlock: l.n.opt.FirstBlock}
 	}
 	if t := table.TopicByID(cmq.TopicID(shard.Queue())); t != nil {
 		return reconcile.Place{Account: t.Owner, Topic: t.Name, Mode: t.Site.Mode}
@@ -57,7 +57,7 @@ func (l listers) Describe(shard cmq.ShardID) reconcile.Place {
 		return reconcile.Place{}
 	}
 	t := table.TopicByID(sub.Topic)
-	p := reconcile.Place{Account: t.Owner, Topic: t.Name, Subscription: sub.Name, Takers: []cmq.ShardID{shard}}
+	p := reconcile.Place{Account: t.Owner, Topic: t.Name, Subscription: sub.Name, Takers: []cmq.ShardID{shard}, FirstBlock: l.n.opt.FirstBlock}
 	if sub.Protocol == cmq.ProtocolQueue {
 		p.Takers = shardsOf(table.Queue(t.Owner, sub.Endpoint))
 	}

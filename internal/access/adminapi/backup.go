@@ -14,6 +14,8 @@ type Copied struct {
 	Stamp string      `json:"stamp"` // of its files
 	Level cmq.Level   `json:"level"`
 	Sets  []cmq.SetID `json:"sets"` // ascending
+	// FirstBlock is where the logs of the data sets begin, if site.number is above 9.
+	FirstBlock cmq.IndexBlock `json:"firstBlock,omitzero"`
 	// Protections names the security settings that the answering node has in its configuration, which is not part of a backup:
 	// cluster.secret_file, peer.cert_file, tls.cert_file, tls.required and tls.client_ca_file.
 	Protections []string `json:"protections,omitempty"`

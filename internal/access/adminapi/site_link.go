@@ -24,6 +24,8 @@ type LinkChange struct {
 	Do     string `json:"do"`
 	Code   string `json:"code,omitempty"`   // Join
 	DryRun bool   `json:"dryRun,omitempty"` // only see whether it would be refused
+
+	Stopped bool `json:"oldSiteIsStopped,omitempty"` // Unlink: the operator's word that the other site is stopped for good
 }
 
 // Link is the outcome.
@@ -35,6 +37,9 @@ type Link struct {
 	DryRun  bool      `json:"dryRun"`
 
 	GivenUp []string `json:"givenUp,omitempty"` // Unlink: what only the other site may have, which cannot be asked
+	Warning string   `json:"warning,omitempty"` // Unlink: nothing keeps the other site from serving the same queues
+
+	UnusedNumber int `json:"unusedSiteNumber,omitempty"` // Invite, Unlink: the lowest site.number with which a new cluster can join this one
 
 	Code  string    `json:"code,omitempty"` // Invite
 	Until time.Time `json:"until,omitzero"`

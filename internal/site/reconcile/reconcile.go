@@ -36,6 +36,8 @@ type Place struct {
 	Mode                                cmq.SiteMode // of a queue or topic
 	// Takers are where its messages wait for consumers: the shards of the queue, of the queue that the subscription feeds, or its own.
 	Takers []cmq.ShardID
+	// FirstBlock is that of this site. The takers may remember transfers of a former site with the same set numbers, which had a lower one.
+	FirstBlock cmq.IndexBlock
 }
 
 // site is Here or There.

@@ -245,14 +245,20 @@ func (s Settler) note(ctx context.Context, to cmq.QueueID, number uint64, run []
 
 var errNoTaker = errors.New("the queue or subscription has been deleted")
 
+// transfersOfBlock separates the transfer numbers of sites that have the same set numbers. A shard keeps numbers that are this far apart separately,
+// as it does for those of two eras.
+const transfersOfBlock = 1 << 40
+
 // bring stores the messages of a run in the one shard of their queue that takes this site's transfers.
 func (s Settler) bring(ctx context.Context, number uint64, run []*Line) (err error) {
 	if err := locate(ctx, s, run); err != nil { // a line of its subscription may have brought it just now
 		return err
 	}
 	set, _ := s.Site.Sets()
+	place := s.Describe(run[0].Shard)
+	number += uint64(place.FirstBlock) * transfersOfBlock
 	err = errNoTaker
-	for _, taker := range s.Describe(run[0].Shard).Takers {
+	for _, taker := range place.Takers {
 		w := writer{at: active(s), to: taker, from: cmq.UncertainLedger.Outbox(set)}
 		if err = w.bring(ctx, number, run); !errors.Is(err, cmq.ErrSealed) {
 			break

@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Each site records how far the logs of the other site have come, so that a cluster that replaces that site later repeats none of its message ids.
+// The nodes report their highest index when the sites are linked, and with every request for a lease. See cmq.SiteOfNumber.
+
+// siteNumber is the setting site.number.
+func (o *Options) siteNumber() int { return o.Site.Number(o.FirstBlock) }
+
+// highestIndex is the highest raft index of the data sets on this node, and at least the index at which they begin.
+func (n *Node) highestIndex() uint64 {
+	highest := n.opt.FirstBlock.Start() + bootIndex
+	for _, h := range n.sets.all() {
+		if h.id != cmq.ControllerSet {
+			highest = max(highest, h.host.Status().Last)
+		}
+	}
+	return highest
+}
+
+func (n *Node) recordsIndexBlocks() bool { return n.meta.Table().Level() >= cmq.RecordsIndexBlocks }
+
+// recordIndex records an index that a node of the other site has reported. Release 0.2.0 reports 0.
+func (n *Node) recordIndex(ctx context.Context, index uint64) error {
+	known, block := *n.meta.Table().Sites(), cmq.BlockReached(index)
+	if index == 0 || !known.Linked() || !n.recordsIndexBlocks() || !known.Reach(known.Other.Number, block) {
+		return nil
+	}
+	return n.changeSites(ctx, "", func(s *cmq.Sites) error {
+		s.Reach(known.Other.Number, block)
+		return nil
+	})
+}
+
+// reachedForGuest is what a joining cluster must record about this site and its former partners; nil: this cluster records nothing.
+func (n *Node) reachedForGuest(s cmq.Sites) map[cmq.SiteID]cmq.IndexBlock {
+	if !n.recordsIndexBlocks() {
+		return nil
+	}
+	s.Reach(n.opt.Site, cmq.BlockReached(n.highestIndex()))
+	return s.Reached
+}
+
+// admitNumber says why a cluster with the guest's site.number cannot join this one, for the operator there.
+func (n *Node) admitNumber(g *guest, s *cmq.Sites) error {
+	host, number := n.opt.SiteName, g.Site.Number.Number(g.FirstBlock)
+	advice := "and no number is left: move the messages to a new cluster"
+	if unused := s.UnusedNumber(n.opt.Site); unused != 0 {
+		advice = fmt.Sprintf("so create this cluster again in empty data directories, with site.number: %d", unused)
+	}
+	switch {
+	case number == n.opt.siteNumber():
+		return siteRefusal("both clusters have site.number %d, which never changes, %s", number, advice)
+	case g.Site.Number == n.opt.Site:
+		return siteRefusal("site.number %d and the number %d of %s stand for the same set numbers, %s", number, n.opt.siteNumber(), host, advice)
+	case !s.Unused(g.Site.Number, g.FirstBlock):
+		return siteRefusal("with site.number %d this cluster could repeat message ids of a site that %s was linked with before, %s", number, host, advice)
+	}
+	return nil
+}
+
+// mayRecordBlocks refuses a link if one cluster would not record a block that is higher than it will assume later.
+func mayRecordBlocks(records bool, cluster string, blocks ...cmq.IndexBlock) error {
+	if records || slices.Max(append(blocks, 0)) <= cmq.AssumedBlock {
+		return nil
+	}
+	return siteRefusal("these site numbers need level %d at both clusters; upgrade %s, and run there: cmq cluster version --finalize", cmq.RecordsIndexBlocks, cluster)
+}
+
+// bothRecordBlocks applies mayRecordBlocks at the joining cluster, in both directions.
+func (n *Node) bothRecordBlocks(w *welcome) error {
+	if err := mayRecordBlocks(w.Reached != nil, w.Site.Name, n.opt.FirstBlock); err != nil {
+		return err
+	}
+	return mayRecordBlocks(n.recordsIndexBlocks(), n.opt.SiteName, slices.Collect(maps.Values(w.Reached))...)
+}
