@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -25,7 +26,7 @@ func (a *app) linkCommand(cmd *cobra.Command, do string, prepare func(*operator,
 		case err != nil:
 			return err
 		case done.DryRun:
-			return a.tell(done, givenUp(&done)+"nothing stands in the way, and nothing was changed; without --dry-run this is done")
+			return a.tell(done, unlinkWarnings(&done)+"nothing stands in the way, and nothing was changed; without --dry-run this is done")
 		}
 		return then(o, &done)
 	}
@@ -51,6 +52,9 @@ func (a *app) siteLinkCommand() *cobra.Command {
 	return a.linkCommand(cmd, adminapi.Invite, a.takeCode, func(o *operator, l *adminapi.Link) error {
 		if l.Code != "" {
 			fmt.Fprintf(a.stderr, "cmq: this code is good once, until %s; at the empty cluster run: cmq site link CODE\n", moment(l.Until))
+			if l.UnusedNumber != 0 {
+				fmt.Fprintf(a.stderr, "cmq: that cluster needs an unused site.number, such as %d\n", l.UnusedNumber)
+			}
 			return a.tell(l, l.Code)
 		}
 		linked := l.Site.Name + " is linked with " + l.Other.Name
@@ -83,28 +87,42 @@ func (a *app) takeCode(_ *operator, c *adminapi.LinkChange, args []string) error
 func (a *app) siteUnlinkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "unlink", Short: "go on without the other site for good", Args: exactly(),
-		Long: "Ends the link, at the site where all queues and topics are active and that leads the accounts. The other site is not told, and cannot be\n" +
-			"linked again: stop it. A cluster that is founded anew with another site.number can take its place.",
+		Long: "Ends the link, at the site where all queues and topics are active and that leads the accounts. The witness, and the other site if it\n" +
+			"answers, are told first, so that the other site serves nothing any more. It cannot be linked again: stop it. An empty cluster with a\n" +
+			"new site.number can take its place.\n" +
+			"With a witness, --old-site-is-stopped is needed if the witness does not answer, if the other site has forced a switch, or if this site\n" +
+			"was restored from a backup or an older copy of its data. See docs/operate/sites.md.",
 	}
 	yes := cmd.Flags().Bool("yes", false, "do not ask")
+	var stopped bool
+	stoppedFlag(cmd, &stopped)
 	return a.linkCommand(cmd, adminapi.Unlink, func(o *operator, c *adminapi.LinkChange, _ []string) error {
+		c.Stopped = stopped
 		if c.DryRun || *yes {
 			return nil
 		}
-		l, err := post[adminapi.Link](o, cmd, adminapi.LinkPath, &adminapi.LinkChange{Do: adminapi.Unlink, DryRun: true})
+		l, err := post[adminapi.Link](o, cmd, adminapi.LinkPath, &adminapi.LinkChange{Do: adminapi.Unlink, DryRun: true, Stopped: stopped})
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(a.stderr, "%s%s goes on alone, and its messages have no copy elsewhere; %s cannot be linked again.\n", givenUp(&l), l.Site.Name, l.Other.Name)
+		fmt.Fprintf(a.stderr, "%s%s goes on alone, and its messages have no copy elsewhere; %s cannot be linked again.\n", unlinkWarnings(&l), l.Site.Name, l.Other.Name)
 		return a.confirmWord(cmd.Context(), fmt.Sprintf("Type %q to end the link for good: ", l.Other.Name), l.Other.Name)
 	}, func(_ *operator, l *adminapi.Link) error {
-		return a.tell(l, givenUp(l)+fmt.Sprintf("%s is not linked any more, and its messages have no copy elsewhere; stop the nodes of %s", l.Site.Name, l.Other.Name))
+		said := unlinkWarnings(l) + fmt.Sprintf("%s is not linked any more, and its messages have no copy elsewhere; stop the nodes of %s", l.Site.Name, l.Other.Name)
+		if l.UnusedNumber != 0 {
+			said += fmt.Sprintf("\nan empty cluster with site.number %d can be linked in its place", l.UnusedNumber)
+		}
+		return a.tell(l, said)
 	})
 }
 
-// givenUp has a line for each thing that is lost with the other site.
-func givenUp(l *adminapi.Link) string {
-	return strings.Join(each(l.GivenUp, func(what string) string { return "warning: " + what + "\n" }), "")
+// unlinkWarnings has a line for each thing that is lost with the other site, and one if that site is not fenced.
+func unlinkWarnings(l *adminapi.Link) string {
+	lines := l.GivenUp
+	if l.Warning != "" {
+		lines = append(slices.Clone(lines), l.Warning)
+	}
+	return strings.Join(each(lines, func(what string) string { return "warning: " + what + "\n" }), "")
 }
 
 func (a *app) sitePauseCommand() *cobra.Command {

@@ -32,6 +32,7 @@ func TestCommandsOfTheLink(t *testing.T) {
 		"pause":                    {[]string{"pause"}, "", exitOK, "south is out of reach", "", changes{{Do: adminapi.Pause}}},
 		"resume":                   {[]string{"resume", "-o", "json"}, "", exitOK, `"paused": false`, "", changes{{Do: adminapi.Resume}}},
 		"unlink":                   {[]string{"unlink"}, "south\n", exitOK, "stop the nodes of south", "", changes{{Do: adminapi.Unlink, DryRun: true}, {Do: adminapi.Unlink}}},
+		"unlink, on the word":      {[]string{"unlink", "--old-site-is-stopped"}, "south\n", exitOK, "site.number 3 can be linked", "warning: not fenced", changes{{Do: adminapi.Unlink, DryRun: true, Stopped: true}, {Do: adminapi.Unlink, Stopped: true}}},
 		"unlink, preview":          {[]string{"unlink", "--dry-run"}, "", exitOK, "warning: its list", "", changes{{Do: adminapi.Unlink, DryRun: true}}},
 		"unlink, prompt":           {[]string{"unlink"}, "", exitUsage, "", "its list\nnorth goes on alone, and its messages have no copy elsewhere; south cannot be linked again.\nType \"south\"", changes{{Do: adminapi.Unlink, DryRun: true}}},
 		"unlink, not confirmed":    {[]string{"unlink"}, "north\n", exitUsage, "", "not confirmed", changes{{Do: adminapi.Unlink, DryRun: true}}},
@@ -47,6 +48,9 @@ func TestCommandsOfTheLink(t *testing.T) {
 			}
 			if c.Do == adminapi.Unlink {
 				l.GivenUp = []string{"its list"}
+			}
+			if c.Stopped {
+				l.Warning, l.UnusedNumber = "not fenced", 3
 			}
 			json.NewEncoder(w).Encode(l)
 		}))

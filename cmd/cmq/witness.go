@@ -18,7 +18,7 @@ func (a *app) witnessCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "witness --data-dir DIR", Short: "run the witness of two sites, in a third place", Args: exactly(),
 		Long: "Gives leases to the nodes of two linked sites, and tells each of the other's forced switches, until Ctrl-C or SIGTERM. So both\n" +
-			"never confirm for one queue, whoever forces a switch. It sees no messages, and serves one pair of sites.\n" +
+			"never confirm for one queue, whoever forces a switch. It sees no messages, and serves one pair of sites at a time.\n" +
 			"At its first start it writes a secret to the file code in DIR, for: cmq site witness HOST:PORT --code-file FILE\n" +
 			"Never put an old copy of DIR back. If DIR is lost, remove the witness and set it again.",
 		Example: "  cmq witness --addr :7675 --data-dir /var/lib/cmq-witness",

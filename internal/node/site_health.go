@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/set"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/switching"
+	"github.com/opencmq/cmq/internal/site/witness"
 )
 
 // linkHealth is the link as this node sees it. It asks nobody.
@@ -34,9 +35,10 @@ func (n *Node) linkHealth() adminapi.LinkHealth {
 		l.Error, l.Stranger = err.Error(), errors.Is(err, link.ErrStranger)
 		l.OtherWentBack = errors.Is(err, switching.ErrOtherWentBack)
 	}
-	if s := sites.Forced; s != nil {
-		l.TookOver = s.Cleared && s.Ended != 0 && s.Why == "" && len(s.Only) == 0 && s.Order > sites.Obeyed
+	if s := sites.Takeover(); s != nil {
+		l.TookOver = s.Cleared && s.Ended != 0 && s.Why == "" && len(s.Only) == 0 && s.Order > max(sites.Obeyed, sites.Against.ID())
 	}
+	l.OtherUnlinked = !l.TookOver && (l.ForcedOut && sites.Against.EndsLink() || l.WitnessDown == witness.LinkEnded)
 	return l
 }
 

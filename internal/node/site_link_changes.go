@@ -8,7 +8,6 @@ import (
 	"github.com/opencmq/cmq/internal/access/adminapi"
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
-	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/switching"
 )
 
@@ -78,27 +77,24 @@ func (n *Node) pauseLink(ctx context.Context, c *adminapi.LinkChange, done *admi
 	return nil
 }
 
-// unlink makes this site a cluster of its own. The other one is not told: it has nothing but copies, and may be gone.
+// unlink makes this site a cluster of its own.
 func (n *Node) unlink(ctx context.Context, c *adminapi.LinkChange, done *adminapi.Link) (err error) {
-	if n.wentBack(n.meta.Table().Sites()) {
-		return n.goOnAlone(ctx, c.DryRun)
+	if sites := n.meta.Table().Sites(); n.wentBack(sites) { // after a restore the record may not say so yet
+		if err := switching.StopSite(ctx, switcher{n}, sites.Other); err != nil {
+			return err
+		}
 	}
-	sites := n.meta.Table().Sites()
-	if err := n.mayUnlink(ctx, sites); err != nil {
+	r := switching.UnlinkRequest{Name: n.opt.SiteName, Stopped: c.Stopped, DryRun: c.DryRun, Check: func(s *cmq.Sites) (err error) {
+		done.GivenUp, err = n.mayLeaveList(ctx, s)
+		return err
+	}}
+	done.Warning, err = switching.Unlink(ctx, switcher{n}, r)
+	if err != nil || c.DryRun {
 		return err
 	}
-	if done.GivenUp, err = n.mayLeaveList(ctx, sites); err != nil || c.DryRun {
-		return err
-	}
-	err = n.changeSites(ctx, "UnlinkSite", func(s *cmq.Sites) error {
-		err := n.mayUnlink(ctx, s)
-		*s = s.Unlinked()
-		return err
-	})
-	if err == nil {
-		n.awaitShards(ctx)
-	}
-	return err
+	n.awaitShards(ctx)
+	done.UnusedNumber = n.meta.Table().Sites().UnusedNumber(n.opt.Site)
+	return nil
 }
 
 // awaitShards waits until the sets have been told what the metadata has decided, or ctx ends. Before that synchronous queues wait for a site that is gone.
@@ -106,42 +102,4 @@ func (n *Node) awaitShards(ctx context.Context) {
 	for changed := n.board.Changed(); len(n.meta.Table().Tasks()) > 0 && ctx.Err() == nil; changed = n.board.Changed() {
 		clock.Wait(ctx, n.clock, callLimit, changed)
 	}
-}
-
-func (n *Node) mayUnlink(ctx context.Context, s *cmq.Sites) error {
-	switchHere := "cmq site switch --to " + n.opt.SiteName
-	switch {
-	case !s.Linked():
-		return errNoLink()
-	case s.Switch != nil && s.Switch.Ended == 0 && s.Switch.Why == "":
-		return siteRefusal("a switch is under way; wait for its end, see: cmq site status")
-	case s.Leader != n.opt.Site:
-		return siteRefusal("%s leads the accounts, queues and topics: unlink there, or bring all here first: %s", s.Other.Name, switchHere)
-	}
-	elsewhere, err := n.activeElsewhere(ctx, n.meta.Table())
-	if len(elsewhere) > 0 {
-		return siteRefusal("not all queues and topics are active here, such as %s (%d in all); bring them here first: %s", elsewhere[0].Name, len(elsewhere), switchHere)
-	}
-	return err
-}
-
-// activeElsewhere lists the families that this site does not serve.
-func (n *Node) activeElsewhere(ctx context.Context, table *meta.Table) (list []meta.Family, err error) {
-	roles := make(map[cmq.SetID]map[cmq.ShardID]cmq.TwinRole)
-	for _, f := range table.Families() {
-		if roles[f.Set] == nil {
-			twins, err := n.twinsOn(ctx, f.Set)
-			if err != nil {
-				return nil, err
-			}
-			roles[f.Set] = make(map[cmq.ShardID]cmq.TwinRole, len(twins))
-			for _, s := range twins {
-				roles[f.Set][s.Family] = s.Role
-			}
-		}
-		if role := roles[f.Set][f.Shard]; role != cmq.TwinActive && (role != cmq.TwinNone || f.Policy.Home != table.Site()) {
-			list = append(list, f)
-		}
-	}
-	return list, nil
 }

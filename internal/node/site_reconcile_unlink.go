@@ -17,7 +17,7 @@ func otherHasForced(s *cmq.Sites) bool { return s.Heeded != 0 || s.Against != ni
 // mayLeaveList refuses to end the link while the other site has uncertain messages that this one lacks. One that cannot be asked may be gone
 // for good, and prevents nothing: givenUp says what may be lost with it.
 func (n *Node) mayLeaveList(ctx context.Context, s *cmq.Sites) (givenUp []string, err error) {
-	if !otherHasForced(s) && s.Forced == nil {
+	if !otherHasForced(s) && s.Takeover() == nil {
 		return nil, nil
 	}
 	ctx, cancel := clock.WithTimeout(ctx, n.clock, callLimit/2) // the rest is for unlinking
@@ -38,7 +38,7 @@ func (n *Node) mayLeaveList(ctx context.Context, s *cmq.Sites) (givenUp []string
 	if otherHasForced(s) {
 		givenUp = append(givenUp, other+" cannot be asked and has forced a switch: its list of uncertain messages is given up, with the messages that only it has")
 	}
-	if s.Forced != nil && s.Forced.Cleared && s.Obeyed < s.Forced.Order {
+	if took := s.Takeover(); took != nil && took.Cleared && s.Obeyed < took.Order {
 		givenUp = append(givenUp, other+" has not come back since the forced switch: what it had confirmed and not copied is given up, and will not be listed")
 	}
 	return givenUp, nil

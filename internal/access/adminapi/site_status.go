@@ -59,6 +59,7 @@ type LinkHealth struct {
 	WentBack      bool `json:"wentBack,omitempty"`      // this site has started from a backup or an older copy of its data, and serves nothing
 	OtherWentBack bool `json:"otherWentBack,omitempty"` // the other site has
 	ForcedOut     bool `json:"forcedOut,omitempty"`     // the other site has forced a switch, and this site has not stepped down yet
+	OtherUnlinked bool `json:"otherUnlinked,omitempty"` // the other site has ended the link, and this site serves nothing
 
 	Fenced       string  `json:"fenced,omitempty"` // why the node does not answer for some or all queues
 	Witness      string  `json:"witness,omitempty"`

@@ -34,6 +34,13 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 				"If "+l.To+" is lost, or you give up its data: stop it, and run here: cmq site unlink --old-site-is-stopped.")
 		return list
 	}
+	if l := &h.Link; l.OtherUnlinked { // likewise
+		add(true, "unlinked", true, l.To+" has ended the link with cmq site unlink",
+			"This site serves no queue or topic, and its copies are not updated any more.",
+			"Use "+l.To+". Stop this site, and link an empty cluster in its place, see docs/operate/sites.md. "+
+				"If "+l.To+" is lost, and surely stopped: "+l.takeOver()+", then "+l.unlink()+".")
+		return list
+	}
 	const which = "cmq site status --queues names them."
 	l, lag := &h.Link, h.Behind()
 	add(!l.Up, "link-down", false, l.whyDown(), l.downMeans(), l.downAdvice())
@@ -71,10 +78,11 @@ func (s *SitesStatus) Degraded() bool {
 }
 
 func (l *LinkHealth) witnessAdvice() string {
+	const start = "Start cmq witness there if it does not run"
 	if l.Up {
-		return "Start cmq witness there, or remove it: cmq site witness --remove"
+		return start + ", or remove it: cmq site witness --remove"
 	}
-	return "Start cmq witness there."
+	return start + "."
 }
 
 func (l *LinkHealth) whyDown() string {
@@ -94,7 +102,7 @@ func (l *LinkHealth) downMeans() string {
 
 func (l *LinkHealth) downAdvice() string {
 	const check = "Check that it runs, and that this site reaches it at its site.advertise."
-	const rebuild = "End the link with cmq site unlink; then link an empty cluster in its place, see docs/operate/sites.md."
+	rebuild := "End the link with " + l.unlink() + "; then link an empty cluster in its place, see docs/operate/sites.md."
 	switch {
 	case l.TookOver && l.OtherWentBack:
 		return "It cannot follow this site again. " + rebuild
@@ -103,10 +111,10 @@ func (l *LinkHealth) downAdvice() string {
 	case l.OtherWentBack:
 		return "This site has the newer data. Stop " + l.To + ", and take over: " + l.takeOver() + ". " + rebuild
 	case l.TookOver:
-		return "When it runs again: cmq site return. If it is lost for good: cmq site unlink."
+		return "When it runs again: cmq site return. If it is lost for good: " + l.unlink() + "."
 	case l.Stranger:
 		return "It has unlinked, was restored or founded anew, or the address is that of another cluster; run cmq site status there. " +
-			"If it goes on with the queues, stop this site. If it has lost them, see docs/operate/switching.md."
+			"If it goes on with the queues, stop this site. If it has lost them, stop it, and see \"Rebuilding a site\" in docs/operate/sites.md."
 	}
 	switch {
 	case l.WitnessDown != "":
@@ -129,6 +137,14 @@ func (l *LinkHealth) takeOver() string {
 	return force
 }
 
+// unlink is the command line by which this site ends the link once it has taken over.
+func (l *LinkHealth) unlink() string {
+	if l.WitnessDown != "" || l.Witness != "" && l.ForcedOut {
+		return "cmq site unlink --old-site-is-stopped"
+	}
+	return "cmq site unlink"
+}
+
 const removeWitness = "cmq site witness --remove --old-site-is-stopped"
 
 // stoppedAdvice is for queues that are not served until the other site answers.
@@ -136,6 +152,8 @@ func (l *LinkHealth) stoppedAdvice() string {
 	switch {
 	case l.Up:
 		return l.copyAdvice("That ends by itself while the link is up.")
+	case l.TookOver && l.ForcedOut:
+		return "This site has taken over again, and serves its queues. This warning ends when " + l.To + " is back, or with: " + l.unlink() + "."
 	case l.Stranger:
 		return "See first what has become of " + l.To + "."
 	case l.OtherWentBack:

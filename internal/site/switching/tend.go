@@ -20,6 +20,7 @@ func Tend(ctx context.Context, c Cluster) error {
 	}
 	switch s := t.Sites().Switch; {
 	case !s.UnderWay():
+		err = cancelInterruptedUnlink(ctx, c, t.Sites())
 	case s.Forced:
 		err = force(ctx, c, t)
 	default:

@@ -3,6 +3,7 @@
 package witness
 
 import (
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -12,7 +13,7 @@ import (
 type Question struct {
 	Pair  string     `json:"pair"` // the same at both sites, and at no others
 	Site  cmq.SiteID `json:"site"`
-	Enrol bool       `json:"enrol,omitempty"` // a witness that serves nobody is to serve this pair
+	Enrol bool       `json:"enrol,omitempty"` // the witness is to serve this pair, unless another pair still needs it
 
 	// Of the site's record:
 	Revision uint64       `json:"revision"`
@@ -40,7 +41,16 @@ type Answer struct {
 type State struct {
 	Pair  string                 `json:"pair"`
 	Sites [cmq.LastSite + 1]Site `json:"sites"` // by number
+
+	// Unlinked are the earlier pairs that one of their sites has ended. The other site gets no lease, and is told why.
+	Unlinked []string `json:"unlinked,omitempty"`
 }
+
+// LinkEnded is the refusal for a site whose partner has unlinked, once the witness serves a new pair.
+const LinkEnded = "the other site has ended the link"
+
+// abandonedAfter is for how long both sites must have been silent before another pair can take their place. Running nodes ask every second.
+const abandonedAfter = 10 * time.Second
 
 // Site is what a witness knows of one.
 type Site struct {
@@ -57,12 +67,17 @@ func (s *State) Answer(q Question, now time.Duration) (a Answer, changed bool) {
 	switch {
 	case q.Pair == "" || q.Site < cmq.FirstSite || q.Site > cmq.LastSite:
 		return Answer{Refusal: "the question names no site"}, false
-	case s.Pair == "" && q.Enrol:
-		s.Pair, changed = q.Pair, true
+	case s.Pair != q.Pair && q.Enrol && s.vacant(now):
+		s.enrol(q.Pair)
+		changed = true
 	case s.Pair == "":
 		return Answer{Refusal: "it remembers nothing of these sites; remove it and set it again"}, false
+	case s.Pair != q.Pair && q.Enrol:
+		return Answer{Refusal: "it serves another pair of sites; stop both and wait " + abandonedAfter.String() + ", or start a witness with an empty directory"}, false
+	case s.Pair != q.Pair && slices.Contains(s.Unlinked, q.Pair):
+		return Answer{Refusal: LinkEnded}, false
 	case s.Pair != q.Pair:
-		return Answer{Refusal: "it serves another pair of sites; start one with an empty directory"}, false
+		return Answer{Refusal: "it serves another pair of sites; remove it, and start one with an empty directory"}, false
 	}
 	own, other := &s.Sites[q.Site], s.otherThan(q.Site)
 	own.asked = now
@@ -77,6 +92,25 @@ func (s *State) Answer(q Question, now time.Duration) (a Answer, changed bool) {
 		own.Forced, changed = q.Force, true
 	}
 	return Answer{Own: own.Forced.ID(), Count: own.Count, Forced: other.Forced, Alone: other.Alone, Silent: now - other.asked}, changed
+}
+
+// vacant reports whether a new pair may take the witness. Only availability depends on it: the sites of the present pair then get no leases from the
+// witness and cannot force a switch, as if it were down.
+func (s *State) vacant(now time.Duration) bool {
+	return s.Pair == "" || s.linkEnded() || !slices.ContainsFunc(s.Sites[:], func(site Site) bool { return now-site.asked < abandonedAfter })
+}
+
+func (s *State) linkEnded() bool {
+	return slices.ContainsFunc(s.Sites[:], func(site Site) bool { return site.Forced.EndsLink() })
+}
+
+// enrol forgets the sites of the present pair, and serves a new one.
+func (s *State) enrol(pair string) {
+	next := State{Pair: pair, Unlinked: s.Unlinked}
+	if s.linkEnded() {
+		next.Unlinked = append(slices.Clone(s.Unlinked), s.Pair)
+	}
+	*s = next
 }
 
 // MayForce reports whether a site may force a switch although the other one has: if it has heeded that, or overrules it on an operator's word.
