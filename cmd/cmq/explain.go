@@ -106,7 +106,7 @@ func (a *app) advise(e *client.Error) (says, do string) {
 	if parameter, is := outOfRange(e); is {
 		name := cmp.Or(flagOf[parameter], parameter)
 		if value, usage := a.flag(name); usage != "" {
-			return fmt.Sprintf("--%s %s is refused", name, value), fmt.Sprintf("--%s: %s", name, usage)
+			return fmt.Sprintf("--%s %s is refused", name, cmq.MaskURL(value)), fmt.Sprintf("--%s: %s", name, usage)
 		}
 		return "", ""
 	}
@@ -117,6 +117,8 @@ func (a *app) advise(e *client.Error) (says, do string) {
 	_, missing, more := strings.Cut(e.Message, ": ")
 	switch do = a.places().Replace(r.do); {
 	case more && errors.Is(e, client.ErrNoRights): // of a user; the server says which right, and how to see why
+		do = missing
+	case more && isRefusal(e, cmq.ErrEndpointFormat): // the URL has a mask in the place of a credential
 		do = missing
 	case r.do == nameRule:
 		do = a.misnamed() + nameRule
@@ -131,7 +133,7 @@ func (a *app) advise(e *client.Error) (says, do string) {
 	}
 	for name := range strings.FieldsSeq(r.flags) {
 		if value, usage := a.flag(name); usage != "" {
-			do += fmt.Sprintf("\n--%s %s: %s", name, value, usage)
+			do += fmt.Sprintf("\n--%s %s: %s", name, cmq.MaskURL(value), usage)
 		}
 	}
 	return r.says, do

@@ -58,6 +58,11 @@ func TestExportHasNoCredentialsOrHiddenNames(t *testing.T) {
 		} {
 			assert.NotContains(t, must(line+root), "marker")
 		}
+		for address, want := range map[string]string{"http://***@127.0.0.1:1/": "write the real credential", "ftp://shop:marker@127.0.0.1:1/": "ftp://***@"} {
+			code, output := runLine("subscription create news refused --agent plant --http "+address+root, "")
+			assert.Equal(t, exitFailure, code)
+			assert.Contains(t, output, want)
+		}
 		for _, preset := range []string{"consumer", "producer", "manager", "viewer"} {
 			must("user create " + preset + admin)
 			must("user grant " + preset + " " + preset + " --queue open --topic news" + admin)
@@ -67,6 +72,9 @@ func TestExportHasNoCredentialsOrHiddenNames(t *testing.T) {
 				assert.Contains(t, output, "127.0.0.1:1/", line)
 				assert.NotRegexp(t, "marker|payroll", output, "%s as %s", line, preset)
 			}
+			code, output := runLine("apply -f -"+user, must("export"+user))
+			assert.Equal(t, exitOK, code, "%s applies their own export: %s", preset, output)
+			assert.NotContains(t, output, "changed")
 		}
 	})
 }
