@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
@@ -34,7 +35,8 @@ func (g *Guard) feedsUnnamed(t *Target, queue, role string) error {
 	if g.seesQueueName(t, queue) {
 		role = "queue " + queue + ", " + role
 	}
-	return cmq.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on %s", t.by.Who.User(), t.by.Who.KeyID(), rights[SendMessage].Qualified(), role))
+	who := t.by.Who
+	return cmq.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on %s", who.User(), who.KeyID(), rights[SendMessage].Qualified(), role))
 }
 
 // mayUse checks the dead-letter queue in the settings of a queue.
@@ -74,7 +76,7 @@ func (b *Backend) mayChangeFilter(ctx context.Context, t *Target) error {
 
 // mayRunJob checks the destinations of a job that the call starts or resumes.
 func (b *Backend) mayRunJob(t *Target, job *cmq.Job) error {
-	ctx, cancel := context.WithTimeout(context.Background(), namesWait)
+	ctx, cancel := clock.WithTimeout(context.Background(), b.clock, namesWait)
 	defer cancel()
 	switch {
 	case job.Order != nil:

@@ -273,7 +273,8 @@ func TestCredentialsAreWriteOnly(t *testing.T) {
 			subscribe+"web protocol=http endpoint="+address("web")+" pushSecret="+mark("web-signing"),
 			subscribe+"function protocol=function endpoint="+address("function"),
 			subscribe+"remote protocol=http agent=plant endpoint="+address("remote")+" pushSecret="+mark("remote-signing"))
-		channel := adminapi.NewChannel{Name: "ops", Kind: cmq.ChannelWebhook, Address: address("channel") + "&x=" + mark("channel-other"), Secret: mark("channel-signing")}
+		channel := adminapi.NewChannel{Name: "ops", Kind: cmq.ChannelWebhook, Secret: mark("channel-signing")}
+		channel.Address = address("channel") + "&x=" + mark("channel-other")
 		_, err := n.changeAlarms(s.ctx, &adminapi.AlarmChange{Do: adminapi.PutChannel, Channel: channel})
 		require.NoError(t, err)
 		findMarkers(t, "operator", map[string]string{"channel test": fmt.Sprint(n.testChannel(s.ctx, n.meta.Table(), "ops"))}, markers...)
@@ -292,7 +293,8 @@ func TestCredentialsAreWriteOnly(t *testing.T) {
 		require.Equal(t, shown, web.Endpoint)
 		require.NoError(t, s.client(0, s.root).Topic("news").SetSubscription(s.ctx, "web", web.Subscription))
 		s.must(s.root, "SetSubscriptionAttributes topicName=news subscriptionName=web protocol=http endpoint="+shown)
-		require.NotContains(t, s.call(s.root, "ModifyCmqSubscriptionAttribute Version=2020-02-17 TopicName=news SubscriptionName=web NotifyContentFormat=SIMPLIFIED"), "Error")
+		const modify = "ModifyCmqSubscriptionAttribute Version=2020-02-17 TopicName=news SubscriptionName=web NotifyContentFormat=SIMPLIFIED"
+		require.NotContains(t, s.call(s.root, modify), "Error")
 		form := url.Values{"secret": {"********"}, "rate": {"50"}, "strategy": {"EXPONENTIAL_DECAY_RETRY"}, "format": {"SIMPLIFIED"}, "confirm": {""}}
 		s.body(s.signIn(s.root).PostForm(s.console()+"topic/news/subscription/web", form))
 		topic := n.meta.Table().Topic("1", "news")
@@ -375,7 +377,9 @@ func TestHiddenQueueIsNeverNamed(t *testing.T) {
 			findMarkers(t, preset.Name, responses, "payroll")
 		}
 		manager := s.user(adminapi.Grant{Policy: "manager", Queue: "open*"})
-		for _, request := range []string{"SetJobState queueName=open jobId=5 state=running", "DeleteQueue queueName=open-failed", "UnbindDeadLetterQueue queueName=open"} {
+		for _, request := range []string{
+			"SetJobState queueName=open jobId=5 state=running", "DeleteQueue queueName=open-failed", "UnbindDeadLetterQueue queueName=open",
+		} {
 			require.NotContains(t, s.call(manager, request), "payroll", request)
 		}
 		viewer := s.user(adminapi.Grant{Policy: "viewer"})
