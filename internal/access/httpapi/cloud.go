@@ -20,17 +20,17 @@ import (
 )
 
 // API 3.0, the management API of today's SDKs, has other names for what API 2.0 does. Its requests become those of 2.0 and are carried out as
-// such; lists have answers of their own:
+// such, unless the action has a handler of its own:
 //
 //	headers or parameters ──► flat parameters ──► those of 2.0 ──► handler ──► {"Response":{…}}
-//	                                         └──► cloudLists ───────────────┘
+//	                                         └──► cloudAction.serve ────────┘
 
 // cloudCall is a request of API 3.0.
 type cloudCall struct {
 	action  string
 	version string
 	header  http.Header // nil: it is signed by its parameters
-	result  any         // of a list
+	result  any         // of an action with a handler of its own
 	refusal *cmq.Error
 	failure *cloudError // a refusal that 2.0 does not have
 }
@@ -133,10 +133,10 @@ func (c *call) serveCloud(params []auth.Param) error {
 		return &cloudError{"InvalidAction", "there is no action " + c.cloud.action + " in version " + c.cloud.version}
 	}
 	c.action = row.action
-	if row.list != nil {
+	if row.serve != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), c.door.config.CallTimeout)
 		defer cancel()
-		result, err := row.list(c, ctx, given)
+		result, err := row.serve(c, ctx, given)
 		if err == nil {
 			err = given.rest()
 		}
@@ -175,7 +175,7 @@ func (p cloudParams) all(name string) (list []string) {
 }
 
 // ignored are parameters of things that are not here: tags of the cloud's bills, and sizes that are never reached.
-var ignored = regexp.MustCompile(`^(Tags|RetentionSizeInMB|TagKey|IsTagFilter)(\.|$)`)
+var ignored = regexp.MustCompile(`^(Tags|RetentionSizeInMB|IsTagFilter)(\.|$)`)
 
 // rest refuses what nobody has taken, the same of several each time.
 func (p cloudParams) rest() error {
@@ -297,9 +297,10 @@ func (r *cloudCall) denied(d *access.Denied, request uint64) error {
 		request, service, r.action, d.Who.Account(), kind, d.Name, d.Error())}
 }
 
-// cloudAction is how an action of API 3.0 is carried out: as one of 2.0, or as a list, for which one needs the right to that of 2.0.
+// cloudAction is how an action of API 3.0 is carried out: translate turns it into the action of 2.0, or serve handles it. Either way the
+// caller needs the permission for the action of 2.0. A serve that changes something must refuse unknown parameters first: see translateAll.
 type cloudAction struct {
 	action    access.Action
 	translate func(c *call, given cloudParams) error
-	list      func(c *call, ctx context.Context, given cloudParams) (any, error)
+	serve     func(c *call, ctx context.Context, given cloudParams) (any, error)
 }
