@@ -129,17 +129,21 @@ func (m *inMemory) everywhere() {
 
 // receive takes as many messages as are wanted, and gives their bodies.
 func (m *inMemory) receive(n *Node, queue string, want int) (bodies []string) {
-	ctx, wait := m.timeout(), 10*time.Second
+	ctx, wait, seen := timeout(m.t), 10*time.Second, map[cmq.MsgID]bool{}
+	var locksEnd time.Time // a receive whose answer was lost may have locked messages until then
 	for len(bodies) < want {
 		msgs, err := n.calls().Receive(ctx, "1", queue, 16, &wait, 0)
 		for err != nil && ctx.Err() == nil { // leaders change when a replica has been filled, and clients ask again
+			locksEnd = time.Now().Add(cmq.DefaultQueueAttributes().VisibilityTimeout + wait)
 			n.pause(nil, time.Millisecond)
 			msgs, err = n.calls().Receive(ctx, "1", queue, 16, &wait, 0)
 		}
 		require.NoError(m.t, err)
-		require.NotEmpty(m.t, msgs, "%d of %d messages are there", len(bodies), want)
+		require.True(m.t, len(msgs) > 0 || time.Now().Before(locksEnd), "%d of %d messages are there", len(bodies), want)
 		for _, msg := range msgs {
-			bodies = append(bodies, string(msg.Body))
+			if !seen[msg.ID] { // its lock may have ended during the wait
+				seen[msg.ID], bodies = true, append(bodies, string(msg.Body))
+			}
 		}
 	}
 	slices.Sort(bodies)
