@@ -132,7 +132,7 @@ func (v *visit) jobOrder(q *queueHead) (order *cmq.Order, command string, err er
 		if order.Target = v.value("target"); order.Target == "" {
 			return nil, "", v.wrong("bad.target")
 		}
-		command = "move " + q.Name + " " + order.Target
+		command = "move-messages " + q.Name + " " + order.Target
 	}
 	for _, name := range []string{order.Source, order.Target} {
 		if _, err := v.queueNamed(name); name != "" && err != nil {

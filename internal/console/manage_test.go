@@ -129,6 +129,9 @@ func TestDeadLettersGoBack(t *testing.T) {
 	require.Contains(t, page, "The job has begun.")
 	require.Eventually(t, func() bool { return messages(orders) == 1 }, patience, time.Millisecond)
 	s.comes("jobs", "job-done")
+	require.Contains(t, s.accepted("queue/dead/jobs", "do", "move", "target", "orders"), "cmq queue move-messages dead orders")
+	s.confirm("", "queue/dead/jobs", "do", "redrive")
+	s.comes("jobs", "Skipped 20: 0 from a deleted queue or a subscription, 20 not dead-lettered")
 }
 
 // TestTextOfMessagesIsNeverObeyed: whatever is in a body or a header stays text on every page.
