@@ -30,6 +30,15 @@ func Unlisted(ctx context.Context, do func(context.Context, cmq.Request) (*cmq.R
 // An era numbers the lines of its list from a floor of its own, as it does positions. A site cedes each era of a family once, and later ones later.
 const eraShift = 40
 
+// firstLine is the number of the first line in the list of a family that has ceded. Every new link begins with era 0 again, and the ledger would
+// drop lines with the numbers of an earlier link as duplicates. So era 0 uses the otherwise unused upper half of the era to which it has ceded.
+func firstLine(ceded *cmq.TwinStatus) uint64 {
+	if ceded.Mark.Era == 0 {
+		return uint64(ceded.CededTo)<<eraShift + 1<<(eraShift-1)
+	}
+	return uint64(ceded.Mark.Era) << eraShift
+}
+
 // List takes down, at the other site, in what a family that has ceded here differs from the cut, and then lets it trail again. After an error
 // call it again.
 func List(ctx context.Context, sites Sites, ceded cmq.TwinStatus) error {
@@ -57,7 +66,7 @@ func takeDown(ctx context.Context, sites Sites, ceded *cmq.TwinStatus) error {
 		return fmt.Errorf("family %d has changed meanwhile", ceded.Family)
 	}
 	l := &listing{
-		Sites: sites, base: base, placed: ceded.Mark.Messages - min(base.Cut.Messages, ceded.Mark.Messages), number: uint64(ceded.Mark.Era) << eraShift,
+		Sites: sites, base: base, placed: ceded.Mark.Messages - min(base.Cut.Messages, ceded.Mark.Messages), number: firstLine(ceded),
 		confirmed: last.Alone() || last.Together() > base.Cut.Number,
 		ledger:    writer{at: sites.There, to: cmq.UncertainLedger.Shard(0), from: ceded.Family},
 	}

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/access/adminapi"
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// An unlink resets the era of every queue, while the ledger of the reconciliation report remembers the line numbers of earlier links.
+func TestSecondPartnerThatIsForcedOutIsInTheReport(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := startNumbered(t, 1).nodes[0]
+		_, err := a.router.CreateQueue(timeout(t), "1", "orders", cmq.QueueSettings{})
+		require.NoError(t, err)
+		for _, number := range []int{2, 3} {
+			other := startNumbered(t, number)
+			b := other.nodes[0]
+			linkSites(t, a, b)
+			a.mustSwitch(t, adminapi.SwitchChange{To: b.opt.SiteName}, a)
+			strandAndBring(t, b, a)
+			a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Unlink})
+			other.stop(0)
+		}
+	})
+}
