@@ -48,7 +48,7 @@ type Job struct {
 
 	// Messages that match the job's filters and were in Queue when it started, but that it has left there. They are counted when State is JobDone.
 	NotDead    int64 // a redrive has no destination for them, because they are not dead letters
-	SourceGone int64 // dead letters of a deleted queue or of a subscription
+	SourceGone int64 // dead letters of a deleted queue, of a subscription, or of a queue to which the job's user may not send
 	Locked     int64 // a consumer had received them when the job reached them
 	Delayed    int64 // they were not due when the job started
 }

@@ -295,7 +295,7 @@ func skippedError(job *client.Job) error {
 		n       int64
 		why, do string
 	}{
-		{job.SourceGone, "from a deleted queue or a subscription", move}, {job.NotDead, "not dead-lettered", move},
+		{job.SourceGone, "from a deleted queue or a subscription, or from a queue to which you may not send", move}, {job.NotDead, "not dead-lettered", move},
 		{job.Locked, "locked by a consumer", again}, {job.Delayed, "delayed", again},
 	} {
 		if r.n > 0 {

@@ -99,7 +99,29 @@ func (b *Backend) mayStartJob(ctx context.Context, t *Target, order *cmq.Order) 
 	case order.Source != "":
 		return b.feeds(t, order.Source)
 	}
-	return b.mayRedriveAll(ctx, t)
+	if err := b.mayRedriveAll(ctx, t); err != nil {
+		return err
+	}
+	return b.restrictRedrive(ctx, t, order)
+}
+
+// restrictRedrive limits a redrive to the queues to which the caller may send. Checking the present sources is not enough: a dead letter may
+// come from a queue that has another dead-letter queue by now, or a job may have moved it here.
+func (b *Backend) restrictRedrive(ctx context.Context, t *Target, order *cmq.Order) error {
+	if t.by.Who.Root() {
+		return nil
+	}
+	_, queues, err := b.at(t).ListQueues(ctx, t.owner, "", 0, math.MaxInt)
+	var permitted, forbidden []cmq.QueueID
+	for _, q := range queues {
+		if b.may(t.by, SendMessage, q.Name, "") {
+			permitted = append(permitted, q.ID)
+		} else {
+			forbidden = append(forbidden, q.ID)
+		}
+	}
+	order.Permitted = cmq.NewQueueSet(permitted, forbidden)
+	return err
 }
 
 func (b *Backend) mayResumeJob(ctx context.Context, t *Target) error {

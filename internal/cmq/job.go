@@ -26,6 +26,10 @@ type Order struct {
 	Which  Peek    `json:"which,omitzero"`   // only messages that this shows; where it begins and how many it shows does not count
 	Rate   int     `json:"rate,omitempty"`   // messages a second, for the whole queue; 0: as fast as it goes
 
+	// Permitted are the queues into which a redrive without From may move messages: those to which the user who started it may send. A node of
+	// release 0.2.0 leaves it out.
+	Permitted *QueueSet `json:"permitted,omitempty"`
+
 	// The router fills these in, as it does To and From. A node of release 0.2.0 leaves them out.
 	Shards        []ShardID `json:"shards,omitempty"`        // of the queue, when the job was started in this shard
 	Subscriptions []QueueID `json:"subscriptions,omitempty"` // with From: the subscriptions whose dead letters come to the queue

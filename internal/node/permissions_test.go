@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -56,6 +57,31 @@ func TestEveryWayIntoAQueueNeedsSendMessage(t *testing.T) {
 		s.must(manager, "ClearSubscriptionFilterTags topicName=news subscriptionName=order", "StartJob queueName=failed jobType=redrive sourceQueueName=orders")
 		s.awaitJob("failed")
 		require.Equal(t, []int64{0, 1}, []int64{s.active("salaries"), s.active("orders")})
+	})
+}
+
+// TestRedriveSkipsForbiddenQueues: the dead letters are in a queue that is not the dead-letter queue of their sources.
+func TestRedriveSkipsForbiddenQueues(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newTenancy(t)
+		s.must(s.root, "CreateQueue queueName=orders-failed", "CreateQueue queueName=orders-parked", "CreateQueue queueName=salaries"+deadLettersTo("orders-failed"),
+			"CreateQueue queueName=orders"+deadLettersTo("orders-failed"))
+		deny := s.policy("no-salaries", "deny", "cmqqueue:SendMessage", "qcs::tdmq:::queue/salaries")
+		for i, grants := range [][]adminapi.Grant{{{Policy: "manager"}, deny}, {{Policy: "manager", Queue: "orders*"}}} {
+			manager := s.user(grants...)
+			s.must(s.root, "ClearQueue queueName=orders", "ClearQueue queueName=orders-parked")
+			for j := range 3 * i { // now most queues are forbidden
+				s.must(s.root, fmt.Sprint("CreateQueue queueName=other", j))
+			}
+			s.deadLetter("salaries", "orders-failed")
+			s.deadLetter("orders", "orders-failed")
+			s.must(manager, "StartJob queueName=orders-failed jobType=move targetQueueName=orders-parked")
+			s.awaitJob("orders-failed")
+			s.must(manager, "StartJob queueName=orders-parked jobType=redrive")
+			s.awaitJob("orders-parked")
+			require.Equal(t, []int64{0, 1, 1}, []int64{s.active("salaries"), s.active("orders"), s.active("orders-parked")})
+			require.Contains(t, s.call(manager, "ListJob"), `"sourceGoneMsgNum":1`)
+		}
 	})
 }
 

@@ -192,7 +192,7 @@ func (r *Run) look() Step {
 		if r.phase == counting {
 			home = r.sourceToCheck(i)
 		}
-		if _, known := r.homes[home]; home != 0 && !known {
+		if _, known := r.homes[home]; home != 0 && !known && r.status.Order.Permitted.Has(home) { // a forbidden queue is skipped like a deleted one
 			r.pending = home
 			return Step{Find: home}
 		}
