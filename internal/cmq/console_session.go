@@ -1,8 +1,5 @@
 package cmq
 
-// EndsSessions is the level from which the metadata records which console sessions have ended before they expire.
-const EndsSessions = Level3
-
 // ConsoleSession identifies one sign-in to the console.
 type ConsoleSession struct {
 	ID      uint64

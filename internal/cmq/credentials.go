@@ -6,10 +6,6 @@ import (
 	"strings"
 )
 
-// EncryptsEndpoints is the level from which the URL of a subscription is stored encrypted if it contains credentials. Nodes of lower levels
-// would deliver to the encrypted text.
-const EncryptsEndpoints = Level3
-
 // Mask replaces a credential, or a name that the caller has no permission to see.
 const Mask = "***"
 

@@ -72,7 +72,11 @@ const (
 	HasSites         = Level2 // a cluster may be linked with another, which has a twin of each queue and topic
 	TellsActors      = Level2 // changes of the metadata say who has asked for them, and are noted in a ledger
 
-	CountsSiteHistory = Level3 // the record of the link has a SiteHistory
+	CountsSiteHistory  = Level3 // the record of the link has a SiteHistory
+	RecordsIndexBlocks = Level3 // the record of the link has Reached, so site numbers above 9 can be checked
+	RecordsRevocations = Level3 // revocations are recorded and merged between sites; a deleted queue that the other site still serves is kept
+	EncryptsEndpoints  = Level3 // the URL of a subscription is stored encrypted if it contains credentials
+	EndsSessions       = Level3 // the metadata records the console sessions that have ended before they expire
 )
 
 // EndsUnread reports whether a message that is delayed for so long expires before anybody can receive it.

@@ -19,9 +19,6 @@ const (
 	reusedSites            = int(LastSite-firstReusedSite) + 1
 )
 
-// RecordsIndexBlocks is the level from which the record of the link has Reached.
-const RecordsIndexBlocks = Level3
-
 // IndexBlock numbers the blocks of 2^28 raft indexes.
 type IndexBlock uint16
 
