@@ -29,10 +29,16 @@ import (
 type cloudCall struct {
 	action  string
 	version string
+	client  string      // the name that the SDK or tool gives itself
 	header  http.Header // nil: it is signed by its parameters
 	result  any         // of an action with a handler of its own
 	refusal *cmq.Error
 	failure *cloudError // a refusal that 2.0 does not have
+}
+
+// fromTerraform reports whether the Terraform provider has sent the request.
+func (c *cloudCall) fromTerraform() bool {
+	return strings.HasPrefix(strings.ToLower(c.client), "terraform")
 }
 
 // cloudType is the type of all answers. Clients look for errors only in answers of exactly this type.
@@ -45,7 +51,8 @@ var dated = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
 func (c *call) findCloud() {
 	if version, given := auth.Find(c.params, "Version"); given && dated.Match(version) {
 		action, _ := auth.Find(c.params, "Action")
-		c.cloud = &cloudCall{action: string(action), version: string(version)}
+		client, _ := auth.Find(c.params, "RequestClient")
+		c.cloud = &cloudCall{action: string(action), version: string(version), client: string(client)}
 	}
 }
 

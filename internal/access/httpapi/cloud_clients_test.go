@@ -105,7 +105,7 @@ func (q *terraformQueue) apply(changes string) {
 	}
 	q.client.must(action, "QueueName="+q.name+" "+changes)
 
-	described := q.client.queue(q.name)
+	described := q.client.must("DescribeCmqQueueDetail", "RequestClient=Terraform-latest QueueName="+q.name)["QueueDescribe"].(cloudObject)
 	described["Transaction"] = map[any]int{false: 0, true: 1}[described["Transaction"]]
 	for _, part := range []string{"TransactionPolicy", "DeadLetterPolicy"} {
 		nested, _ := described[part].(cloudObject)
@@ -263,6 +263,16 @@ func TestCloudDeadLetterSources(t *testing.T) {
 	const filter = "DeadLetterQueueName=dead Filters.0.Name=SourceQueueName Filters.0.Values.0=eu Filters.0.Values.1=ai"
 	require.Equal(t, "2: shop-eu mail", c.legacy().listed("DescribeDeadLetterSourceQueues", filter, "QueueName"))
 	require.Contains(t, c.listed("DescribeCmqQueues", "QueueName=dead", "DeadLetterSource"), "QueueName:mail")
+	require.Len(t, c.queue("dead")["DeadLetterSource"], 3)
+}
+
+func TestCloudOmitsAMaskedEndpointForTerraform(t *testing.T) {
+	c := newTDMQClient(t)
+	c.must("CreateCmqTopic", "TopicName=t")
+	c.must("CreateCmqSubscribe", "TopicName=t SubscriptionName=s Protocol=http Endpoint=http://shop:password@127.0.0.1:1/")
+	const action = "DescribeCmqSubscriptionDetail"
+	require.Contains(t, fmt.Sprint(c.must(action, "TopicName=t")), cmq.Mask+"@127.0.0.1:1/")
+	require.NotContains(t, fmt.Sprint(c.must(action, "TopicName=t RequestClient=Terraform-latest")), "Endpoint")
 }
 
 // subscribedClient has the topics t and u with subscriptions that deliver to the queues a and b.

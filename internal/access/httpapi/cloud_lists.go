@@ -194,8 +194,8 @@ func (c *call) describeCmqQueue(ctx context.Context, given cloudParams) (any, er
 		return nil, err
 	}
 	// The Terraform provider reads a queue with this action and takes its first source for its dead-letter queue. Every plan would then try to
-	// change each dead-letter queue. The lists of queues do name the sources.
-	if len(q.DeadLetterSource) > 0 {
+	// change each dead-letter queue.
+	if c.cloud.fromTerraform() {
 		q.DeadLetterSource = nil
 	}
 	return struct{ QueueDescribe *cloudQueue }{q}, nil

@@ -49,7 +49,7 @@ type cloudSubscription struct {
 	CreateTime          int64
 	LastModifyTime      int64
 	BindingKey          []string
-	Endpoint            string
+	Endpoint            string `json:",omitempty"`
 	FilterTags          []string
 	Protocol            string
 	NotifyStrategy      string
@@ -72,6 +72,9 @@ func (c *call) cloudSubscription(ctx context.Context, id subscriptionName) (*clo
 		SubscriptionName: s.Name, SubscriptionID: s.ID.String(), TopicOwner: number(s.Owner), MsgCount: messages,
 		CreateTime: c.when(s.Created), LastModifyTime: c.when(s.Modified), BindingKey: append([]string{}, s.Keys...), Endpoint: s.Endpoint,
 		FilterTags: append([]string{}, s.Tags...), Protocol: string(s.Protocol), NotifyStrategy: string(s.Strategy), NotifyContentFormat: string(s.Format),
+	}
+	if c.cloud.fromTerraform() && cmq.IsMasked(s.Endpoint) { // the provider would report the mask as a difference in every plan
+		out.Endpoint = ""
 	}
 	if c.isTDMQ() {
 		out.TopicName = id.topic

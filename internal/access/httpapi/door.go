@@ -169,7 +169,7 @@ func (d *Door) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := d.newCall(p)
 	c.method, c.host, c.path, c.query, c.encoded = r.Method, r.Host, signedPath(r), []byte(r.URL.RawQuery), slices.ContainsFunc(r.Header["Content-Encoding"], http1.Compressed)
 	if action := r.Header.Get("X-TC-Action"); action != "" {
-		c.cloud = &cloudCall{action: action, version: r.Header.Get("X-TC-Version"), header: r.Header}
+		c.cloud = &cloudCall{action: action, version: r.Header.Get("X-TC-Version"), client: r.Header.Get("X-TC-RequestClient"), header: r.Header}
 	}
 	c.by.From = d.config.Proxies.ClientOfRequest(p.conn(), r)
 	var err error
