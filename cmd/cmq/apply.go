@@ -83,7 +83,7 @@ func (a *app) diffCommand() *cobra.Command {
 func (a *app) comparing(cmd *cobra.Command, f *definitionFlags, do func(context.Context, *client.Client, *plan) error) {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-			want, err := a.readDefinitions(ctx, slices.Concat(f.files, args))
+			want, err := a.readDefinitions(ctx, slices.Concat(f.files, args), f.prune)
 			if err != nil {
 				return err
 			}

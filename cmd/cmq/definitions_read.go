@@ -28,11 +28,11 @@ const maxDefinitions = 64 << 20
 const maxFlaws = 20
 
 // readDefinitions reads files, of which "-" is standard input, as one. The error names all that is wrong with them.
-func (a *app) readDefinitions(ctx context.Context, files []string) (*definitions, error) {
+func (a *app) readDefinitions(ctx context.Context, files []string, prune bool) (*definitions, error) {
 	if len(files) == 0 {
 		return nil, usagef("say what to read: -f FILE, or -f - for standard input")
 	}
-	r := definitionReader{all: new(definitions)}
+	r := definitionReader{all: new(definitions), prune: prune}
 	for _, name := range files {
 		data, err := a.readWhole(ctx, name, "Type the definitions")
 		if err != nil {
@@ -80,6 +80,7 @@ func (a *app) readWhole(ctx context.Context, name, prompt string) ([]byte, error
 type definitionReader struct {
 	all   *definitions
 	flaws []string
+	prune bool // the file also says what to delete
 }
 
 func (r *definitionReader) flaw(at, format string, args ...any) {
@@ -115,6 +116,9 @@ func (r *definitionReader) members(path, of string, section *yaml.Node, known []
 	section = followed(section)
 	switch {
 	case section.ShortTag() == "!!null":
+		if r.prune && known == nil { // more likely a template that produced nothing than the wish to delete everything
+			r.flaw(fmt.Sprintf("%s:%d", path, section.Line), "%[1]s has no value; to have --prune delete all %[1]s, write %[1]s: {}", of)
+		}
 		return
 	case section.Kind != yaml.MappingNode:
 		r.flaw(fmt.Sprintf("%s:%d", path, section.Line), `%s must have lines of the form "NAME: …"; %s`, of, notASection(section))

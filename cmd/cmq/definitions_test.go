@@ -149,3 +149,14 @@ func TestDefinitionsAsSaved(t *testing.T) {
 	require.Contains(t, words(must(t, url, "queue", "attributes", "b")), "retention 2h0m0s rewind 0s max in flight 120000 dead letter dead after 3 receives")
 	require.Contains(t, must(t, url, "export"), "\n  \"null\":\n")
 }
+
+func TestPruneRefusesASectionWithoutAValue(t *testing.T) {
+	url := newDoor(t)
+	must(t, url, "queue", "create", "orders")
+	code, _, errs := call(t, url, "", "apply", "--prune", "--yes", "-f", fileWith(t, "queues:\n"))
+	require.Equal(t, exitUsage, code)
+	require.Contains(t, errs, "write queues: {}")
+	must(t, url, "queue", "attributes", "orders")
+	must(t, url, "apply", "--prune", "--yes", "-f", fileWith(t, "queues: {}\n"))
+	require.NotContains(t, must(t, url, "queue", "list"), "orders")
+}
