@@ -230,7 +230,9 @@ func (r *reconciler) gaps() (all []gap, err error) {
 				return nil, err
 			}
 			for _, g := range answer.Gaps {
-				if one := (gap{g, s}); len(r.ask.Places) == 0 || slices.ContainsFunc(r.ask.Places, func(p string) bool { return familyName(p) == one.name() }) {
+				one := gap{g, s}
+				named := func(place string) bool { return cmq.FoldName(familyName(place)) == cmq.FoldName(one.name()) }
+				if len(r.ask.Places) == 0 || slices.ContainsFunc(r.ask.Places, named) {
 					all = append(all, one)
 				}
 			}

@@ -119,9 +119,11 @@ type Reconcile struct {
 
 // Means reports whether a line is asked for.
 func (r *Reconcile) Means(u *Uncertain) bool {
+	named := func(place string) bool {
+		return FoldName(place) == FoldName(u.Place()) || u.Topic != "" && FoldName(place) == FoldName(u.Topic)
+	}
 	return (len(r.Kinds) == 0 || slices.Contains(r.Kinds, u.Kind)) && (r.Account == "" || r.Account == u.Account) &&
-		(len(r.Places) == 0 || slices.Contains(r.Places, u.Place()) || u.Topic != "" && slices.Contains(r.Places, u.Topic)) &&
-		(len(r.IDs) == 0 || slices.Contains(r.IDs, u.ID))
+		(len(r.Places) == 0 || slices.ContainsFunc(r.Places, named)) && (len(r.IDs) == 0 || slices.Contains(r.IDs, u.ID))
 }
 
 // Reconciled is that page.

@@ -104,7 +104,9 @@ func (n *Node) reconcile(ctx context.Context, ask *adminapi.Reconcile) (answer a
 // lacking gives the names that no queue or topic of an account has, or of any.
 func lacking(families []meta.Family, account string, names []string) []string {
 	return slices.DeleteFunc(names, func(name string) bool {
-		return slices.ContainsFunc(families, func(f meta.Family) bool { return f.Name == name && (account == "" || f.Owner == account) })
+		return slices.ContainsFunc(families, func(f meta.Family) bool {
+			return cmq.FoldName(f.Name) == cmq.FoldName(name) && (account == "" || f.Owner == account)
+		})
 	})
 }
 
