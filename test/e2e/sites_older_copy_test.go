@@ -30,8 +30,8 @@ func awaitSiteStatus(t *testing.T, c *cluster.Cluster, succeeds bool, want func(
 	}))
 }
 
-// TestSiteOfThreeStartsFromOlderCopies follows "Copies of stopped nodes" in backup.md at the active site: two nodes are copied one after the other, and
-// later all three disks are lost. The other site must keep the messages and the queue that came after the copies.
+// TestSiteOfThreeStartsFromOlderCopies follows "Copies of stopped nodes" in docs/operate/backup.md at the active site: two nodes are copied one after
+// the other, and later all three disks are lost. The other site must keep the messages and the queue that came after the copies.
 func TestSiteOfThreeStartsFromOlderCopies(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
