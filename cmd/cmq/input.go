@@ -33,7 +33,7 @@ type inputFlags struct {
 
 func (in *inputFlags) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&in.file, "file", "", "read this file, not standard input; it is one message, unless --lines, --null, --jsonl or --csv says more")
+	f.StringVar(&in.file, "file", "", "read this file instead of standard input; the whole file is one message unless you give --lines, --null, --jsonl or --csv")
 	f.BoolVar(&in.lines, "lines", false, "each line of the input is a message; lines without anything but blanks are left out")
 	f.BoolVar(&in.null, "null", false, "a NUL byte ends each message of the input, as cmq receive --null prints them; --from-line counts these messages")
 	f.BoolVar(&in.jsonl, "jsonl", false, "each line of the input is a JSON object with a message, as cmq receive -o json prints them")

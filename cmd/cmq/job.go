@@ -269,8 +269,8 @@ func jobOutcome(ctx context.Context, c *client.Client, job *client.Job) error {
 		why = fmt.Sprintf("the job has ended, because the queue %s was deleted", job.Target)
 		do = "what had not arrived there is still in " + job.Queue + "; begin again with another queue"
 	case client.JobStopped:
-		why = fmt.Sprintf("the job has stopped, because %d messages that were moved came back dead", job.Returned)
-		do = "see why they died with: cmq queue peek " + job.Queue + "; when their consumers can work on them, begin again, with --rate to go slowly"
+		why = fmt.Sprintf("the job has stopped, because %d moved messages were dead-lettered again", job.Returned)
+		do = "see the reasons with: cmq queue peek " + job.Queue + "; fix the consumers, then run the command again, with --rate to limit its speed"
 	default:
 		why, do = "the job was "+job.State, "run the command again for the remaining messages"
 	}

@@ -122,7 +122,7 @@ func TestDryRunCountsWhatLeaves(t *testing.T) {
 
 // TestJobsEndThemselves: who waits reads why, and what to do.
 func TestJobsEndThemselves(t *testing.T) {
-	for state, want := range map[string]string{"failed": "what had not arrived there is still in dead", "stopped": "see why they died with: cmq queue peek dead"} {
+	for state, want := range map[string]string{"failed": "what had not arrived there is still in dead", "stopped": "see the reasons with: cmq queue peek dead"} {
 		f, url := newFakeService(t)
 		f.lists = map[string]object{"StartJob": {"jobInfo": object{"jobId": "7", "queueName": "dead", "jobType": "move", "targetQueueName": "shelf", "state": state}}, "GetQueueAttributes": {}}
 		code, _, errs := call(t, url, "", "queue", "move-messages", "dead", "shelf")
@@ -142,7 +142,7 @@ func TestJobThatLeavesMessagesFails(t *testing.T) {
 		{object{"state": "done", "notDeadMsgNum": 1, "lockedMsgNum": 2, "delayedMsgNum": 4},
 			[]string{"left 7 messages", "1 not dead-lettered", "2 locked", "4 delayed"}},
 		{object{"state": "cancelled"}, []string{"the job was cancelled", "messages still in dead: 5"}},
-		{object{"state": "stopped", "returnedMsgNum": 20}, []string{"20 messages that were moved came back dead", "messages still in dead: 5"}},
+		{object{"state": "stopped", "returnedMsgNum": 20}, []string{"20 moved messages were dead-lettered again", "messages still in dead: 5"}},
 	} {
 		f, url := newFakeService(t)
 		row.job["jobId"], row.job["queueName"], row.job["jobType"] = "7", "dead", "redrive"

@@ -18,7 +18,7 @@ func (a *app) sendCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "send QUEUE [BODY]...", Short: "send messages", Args: atLeast("QUEUE"),
 		Long: "Sends each BODY as one message and prints its id. Without BODY the message is read from standard input, or from --file;\n" +
-			"with --lines, --null, --jsonl or --csv there are many in it. Of a --file nothing is sent if one of them is wrong.\n" +
+			"with --lines, --null, --jsonl or --csv there are many in it. If any message in a --file is invalid, none is sent.\n" +
 			"An id is printed once the message is on the disks of a majority of the nodes.",
 		Example: "  cmq send orders 'order 4711' --delay 1h\n" +
 			"  cmq send orders --csv --file orders.csv\n" +

@@ -180,7 +180,7 @@ func (a *app) topicPublish() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "publish NAME [BODY]...", Short: "publish messages", Args: atLeast("NAME"),
 		Long: "Publishes each BODY as one message and prints its id. Without BODY the message is read from standard input, or from --file;\n" +
-			"with --lines, --null, --jsonl or --csv there are many in it. Of a --file nothing is published if one of them is wrong.\n" +
+			"with --lines, --null, --jsonl or --csv there are many in it. If any message in a --file is invalid, none is published.\n" +
 			"An id is printed once the message is on the disks of a majority of the nodes, for all subscriptions that match.\n" +
 			"A message that no subscription matches is refused and not stored.",
 	}

@@ -134,7 +134,7 @@ func (o leadingSite) Await(ctx context.Context, mark meta.Mark, needsOther bool)
 	}
 	other := n.meta.Table().Sites().Other.Name
 	if needsOther {
-		return fmt.Errorf("it is deleted at %s, but %s has not confirmed that and may keep it; look again when the link is back: %w",
+		return fmt.Errorf("the deletion is done at %s, but %s has not confirmed it, so it may be undone; check it again when the link is back: %w",
 			n.opt.SiteName, other, cmq.ErrUnknownOutcome)
 	}
 	n.warn(ctx, fmt.Sprintf("this is in force at %[1]s, but %[2]s does not have it yet. A forced switch to %[2]s undoes it; then run the command again there",

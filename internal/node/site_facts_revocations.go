@@ -75,8 +75,8 @@ func (o leadingSite) ShareRevocation(ctx context.Context) {
 	call, cancel := clock.WithTimeout(ctx, n.clock, 2*shareLimit)
 	defer cancel()
 	if n.exchangeRevocations(call) != nil {
-		n.warn(ctx, fmt.Sprintf("this is in force at %[1]s, but %[2]s does not have it yet. It gets it when the link is back, and no switch undoes it. "+
-			"If %[2]s is running, or if %[1]s may never reach it again, run the same command there", n.opt.SiteName, n.meta.Table().Sites().Other.Name))
+		n.warn(ctx, fmt.Sprintf("the revocation applies at %[1]s, but %[2]s does not have it yet. It is sent when the link is back, and no switch undoes it. "+
+			"If %[2]s is running, or the link may never return, run the same command at %[2]s", n.opt.SiteName, n.meta.Table().Sites().Other.Name))
 	}
 }
 
@@ -102,7 +102,7 @@ func (n *Node) changeLinkAndNameKeys(ctx context.Context, c *adminapi.LinkChange
 	}
 	if len(own) > 0 {
 		n.warn(ctx, fmt.Sprintf("these access keys work only at %[1]s, where they now give access to the queues and topics of both sites: %[2]s. "+
-			"If a key is not meant to, delete it at %[1]s: cmq key delete ID", here, someOf(own)))
+			"If a key should not have that access, delete it at %[1]s: cmq key delete ID", here, someOf(own)))
 	}
 	return done, nil
 }

@@ -60,7 +60,7 @@ func (n *Node) admitNumber(g *guest, s *cmq.Sites) error {
 	case number == n.opt.siteNumber():
 		return siteRefusal("both clusters have site.number %d, which never changes, %s", number, advice)
 	case g.Site.Number == n.opt.Site:
-		return siteRefusal("site.number %d and the number %d of %s stand for the same set numbers, %s", number, n.opt.siteNumber(), host, advice)
+		return siteRefusal("site.number %d would produce the same message ids as site.number %d of %s, %s", number, n.opt.siteNumber(), host, advice)
 	case !s.Unused(g.Site.Number, g.FirstBlock):
 		return siteRefusal("with site.number %d this cluster could repeat message ids of a site that %s was linked with before, %s", number, host, advice)
 	}

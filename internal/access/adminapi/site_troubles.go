@@ -114,7 +114,8 @@ func (l *LinkHealth) downAdvice() string {
 		return "When it runs again: cmq site return. If it is lost for good: " + l.unlink() + "."
 	case l.Stranger:
 		return "It has unlinked, was restored or founded anew, or the address is that of another cluster; run cmq site status there. " +
-			"If it goes on with the queues, stop this site. If it has lost them, stop it, and see \"Rebuilding a site\" in docs/operate/sites.md."
+			"If " + l.To + " still serves the queues, stop this site. " +
+			"If " + l.To + " has lost its data, stop " + l.To + ", and see \"Rebuilding a site\" in docs/operate/sites.md."
 	}
 	switch {
 	case l.WitnessDown != "":

@@ -90,7 +90,7 @@ func requireAllActive(ctx context.Context, c Cluster, t Table, r UnlinkRequest) 
 	case s.Switch.UnderWay():
 		return nil, refuse("a switch is under way; wait for its end, see: cmq site status")
 	case s.Leader != t.Site():
-		return nil, refuse("%s leads the accounts, queues and topics: unlink there, or bring all here first: %s", s.Other.Name, switchHere)
+		return nil, refuse("%s leads the accounts, queues and topics: run cmq site unlink there, or first switch everything to this site: %s", s.Other.Name, switchHere)
 	}
 	all, err := survey(ctx, c, t, &cmq.Switch{})
 	if err != nil {
@@ -126,7 +126,7 @@ func (u *unlinking) refusal(forcedOut bool, witnessErr error) error {
 	s, other := u.before, u.before.Other.Name
 	witnessTrouble := text(witnessErr)
 	if s.Witness != "" && !s.Witnessed() {
-		witnessTrouble = fmt.Sprintf("the witness %s is only %s", s.Witness, s.Witnessing.Stage)
+		witnessTrouble = fmt.Sprintf("the witness %s is still being set or removed (%s)", s.Witness, s.Witnessing.Stage)
 	}
 	switch {
 	case u.stopped:

@@ -68,7 +68,7 @@ func TestUnlinkNeedsTheWordUnlessTheWitnessCanFence(t *testing.T) {
 		warns   bool
 	}{
 		"the witness is down":                      {func(w *world) { w.north.blind = true }, "so south could still take over", true},
-		"it is not in force yet":                   {func(w *world) { w.north.record.Witnessing.Stage = cmq.WitnessJoining }, "is only joining", true},
+		"it is not in force yet":                   {func(w *world) { w.north.record.Witnessing.Stage = cmq.WitnessJoining }, "is still being set or removed", true},
 		"the site went back":                       {func(w *world) { w.north.record.SetWentBack() }, "went back in time", true},
 		"only the witness knows that it went back": {func(w *world) { w.witness.Sites[1].Count = 9 }, "went back in time", true},
 		"the other site has forced": {func(w *world) {

@@ -73,7 +73,8 @@ func (s *State) Answer(q Question, now time.Duration) (a Answer, changed bool) {
 	case s.Pair == "":
 		return Answer{Refusal: "it remembers nothing of these sites; remove it and set it again"}, false
 	case s.Pair != q.Pair && q.Enrol:
-		return Answer{Refusal: "it serves another pair of sites; stop both and wait " + abandonedAfter.String() + ", or start a witness with an empty directory"}, false
+		return Answer{Refusal: "it serves another pair of sites; stop all nodes of that old pair and wait " + abandonedAfter.String() +
+			", or start a witness with an empty directory"}, false
 	case s.Pair != q.Pair && slices.Contains(s.Unlinked, q.Pair):
 		return Answer{Refusal: LinkEnded}, false
 	case s.Pair != q.Pair:
