@@ -236,15 +236,20 @@ func TestProblems(t *testing.T) {
 
 // TestAnotherProgramsFile has thousands of keys that nobody here knows: the first are named, at once.
 func TestAnotherProgramsFile(t *testing.T) {
-	var file strings.Builder
-	for i := range 20_000 {
-		fmt.Fprintf(&file, "some_key_of_another_program_%d: 1\n", i)
+	allocations := func(keys int) float64 {
+		var file strings.Builder
+		for i := range keys {
+			fmt.Fprintf(&file, "some_key_of_another_program_%d: 1\n", i)
+		}
+		return testing.AllocsPerRun(1, func() {
+			_, err := load(t, file.String(), nil)
+			require.ErrorContains(t, err, "configuration has 21 problems:\n  cmq.yaml:1: unknown key \"some_key_of_another_program_0\"\n")
+			require.ErrorContains(t, err, "cmq.yaml:21: more unknown keys follow; is this a configuration of cmq?")
+		})
 	}
-	began := time.Now()
-	_, err := load(t, file.String(), nil)
-	require.ErrorContains(t, err, "configuration has 21 problems:\n  cmq.yaml:1: unknown key \"some_key_of_another_program_0\"\n")
-	require.ErrorContains(t, err, "cmq.yaml:21: more unknown keys follow; is this a configuration of cmq?")
-	require.Less(t, time.Since(began), 10*time.Second)
+	// A search for similar settings takes thousands of allocations, and only the 20 keys that are named need it.
+	perFurtherKey := (allocations(2050) - allocations(50)) / 2000
+	require.Less(t, perFurtherKey, 200.0)
 }
 
 // YAML has its own idea of what 0123 or 1.10 means; keys and names are text.
