@@ -74,7 +74,7 @@ func (b *Backend) mayChangeFilter(ctx context.Context, t *Target) error {
 	return err
 }
 
-// mayRunJob checks the destinations of a job that the call starts or resumes.
+// mayRunJob checks the queue and the destinations of a job that the call starts or resumes.
 func (b *Backend) mayRunJob(t *Target, job *cmq.Job) error {
 	ctx, cancel := clock.WithTimeout(context.Background(), b.clock, namesWait)
 	defer cancel()
@@ -88,6 +88,9 @@ func (b *Backend) mayRunJob(t *Target, job *cmq.Job) error {
 }
 
 func (b *Backend) mayStartJob(ctx context.Context, t *Target, order *cmq.Order) error {
+	if err := b.mayTakeMessages(t, order); err != nil {
+		return err
+	}
 	if order.Source != "" && !b.seesQueueName(t, order.Source) { // refused, or the response would reveal whether that queue exists
 		return b.feeds(t, order.Source)
 	}
@@ -103,6 +106,24 @@ func (b *Backend) mayStartJob(ctx context.Context, t *Target, order *cmq.Order) 
 		return err
 	}
 	return b.restrictRedrive(ctx, t, order)
+}
+
+// mayTakeMessages refuses a job that would do what a statement denies the caller on the job's queue. Every job removes messages, and a move
+// also makes them readable in a queue of the caller's choice. Without such a statement, the permission for the job itself is enough.
+func (b *Backend) mayTakeMessages(t *Target, order *cmq.Order) error {
+	actions := []Action{DeleteMessage}
+	if order.Target != "" {
+		actions = []Action{ReceiveMessage, DeleteMessage}
+	}
+	for _, do := range actions {
+		if !b.explicitlyDenied(t.by, do, t.name, "") {
+			continue
+		}
+		if denied := b.denied(t.by, do, t.name, ""); denied != nil {
+			return denied
+		}
+	}
+	return nil
 }
 
 // restrictRedrive limits a redrive to the queues to which the caller may send. Checking the present sources is not enough: a dead letter may
@@ -130,9 +151,15 @@ func (b *Backend) mayResumeJob(ctx context.Context, t *Target) error {
 		return err
 	}
 	job, err := cmq.ReadPayload[cmq.JobStatus](reply.Payload)
-	switch order := &job.Order; {
-	case err != nil || order.Delete:
+	if err != nil {
 		return err
+	}
+	if err := b.mayTakeMessages(t, &job.Order); err != nil {
+		return err
+	}
+	switch order := &job.Order; {
+	case order.Delete:
+		return nil
 	case order.Target != "":
 		return b.feedsUnnamed(t, order.Target, "the destination of the job")
 	case order.Source != "":
