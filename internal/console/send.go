@@ -103,7 +103,7 @@ func (v *visit) body() ([]byte, error) {
 	case len(body) == 0:
 		return nil, v.wrong("bad.body")
 	case int64(len(body)) > v.config.Limits.MaxMsgSize.Max:
-		return nil, cmq.ErrMsgSize
+		return nil, &cmq.SizeError{Size: len(body), Limit: int(v.config.Limits.MaxMsgSize.Max)}
 	}
 	return body, nil
 }

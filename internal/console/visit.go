@@ -252,10 +252,13 @@ func (v *visit) fail(status int, key string, err error) {
 // saying is an error as people read it, without the numbers of the API.
 func saying(err error) string {
 	var denied *access.Denied
+	var tooLarge *cmq.SizeError
 	var refusal *cmq.Error
 	switch {
 	case errors.As(err, &denied):
 		return denied.Error()
+	case errors.As(err, &tooLarge):
+		return cmq.ErrMsgSize.Text + strings.TrimPrefix(tooLarge.Error(), cmq.ErrMsgSize.Error())
 	case errors.As(err, &refusal):
 		return refusal.Text
 	}

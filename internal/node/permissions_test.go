@@ -60,6 +60,49 @@ func TestEveryWayIntoAQueueNeedsSendMessage(t *testing.T) {
 	})
 }
 
+func TestJobsObeyDenialsOnTheirQueue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newTenancy(t)
+		s.must(s.root, "CreateQueue queueName=salaries", "CreateQueue queueName=mine")
+		manager, onSalaries := adminapi.Grant{Policy: "manager"}, "qcs::tdmq:::queue/salaries"
+		noReceive := s.user(manager, s.policy("no-receive", "deny", "cmqqueue:ReceiveMessage", onSalaries))
+		noDelete := s.user(manager, s.policy("no-delete", "deny", "cmqqueue:DeleteMessage", onSalaries))
+		onlyJobs := s.user(adminapi.Grant{Policy: "producer"}, s.policy("jobs", "allow", "cmqqueue:StartJob", "*"))
+		const start = "StartJob queueName=salaries jobType="
+		const move, remove, redrive = start + "move targetQueueName=mine", start + "delete searchWord=x", start + "redrive"
+		assert.Contains(t, s.call(noReceive, move), "cmqqueue:ReceiveMessage on queue salaries")
+		for _, request := range []string{move, remove, redrive} {
+			assert.Contains(t, s.call(noDelete, request), "cmqqueue:DeleteMessage on queue salaries", request)
+		}
+		for request, user := range map[string]adminapi.Key{move: onlyJobs, remove: noReceive, redrive: noReceive} {
+			s.must(user, request)
+			s.awaitJob("salaries")
+		}
+		const set = "SetJobState queueName=salaries jobId=5 state="
+		s.must(s.root, "BatchSendMessage queueName=salaries msgBody.1=a msgBody.2=b msgBody.3=c", move+" jobId=5 messagesPerSecond=1")
+		s.must(noReceive, set+"paused")
+		assert.Contains(t, s.call(noReceive, set+"running"), permissionDenied)
+		assert.Contains(t, s.call(noDelete, set+"running"), permissionDenied)
+		s.must(noDelete, set+"cancelled")
+	})
+}
+
+func TestAPI3RefusalsHaveCodeAndDetails(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newTenancy(t)
+		s.must(s.root, "CreateQueue queueName=salaries maxMsgSize=2048", "CreateTopic topicName=news maxMsgSize=1024",
+			"Subscribe topicName=news subscriptionName=pay protocol=queue endpoint=salaries")
+		const version = " Version=2020-02-17"
+		manager := s.user(adminapi.Grant{Policy: "manager", Topic: "news"})
+		assert.Contains(t, s.call(manager, "ClearCmqSubscriptionFilterTags TopicName=news SubscriptionName=pay"+version), `"Code":"UnauthorizedOperation"`)
+		body := strings.Repeat("x", 3000)
+		const refusal = "(10230)exceed maximum message size"
+		assert.Contains(t, s.call(s.root, "SendCmqMsg QueueName=salaries MsgContent="+body+version), refusal+": the message has 3000 bytes; queue salaries accepts 2048")
+		assert.Contains(t, s.call(s.root, "PublishCmqMsg TopicName=news MsgContent="+body+version), refusal+": the message has 3000 bytes; topic news accepts 1024")
+		assert.Contains(t, s.call(s.root, "SendMessage queueName=salaries msgBody="+body), `"`+refusal+`"`, "API 2.0 keeps the published text")
+	})
+}
+
 // TestRedriveSkipsForbiddenQueues: the dead letters are in a queue that is not the dead-letter queue of their sources.
 func TestRedriveSkipsForbiddenQueues(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 func (r *Router) refuse(q *cmq.Queue, call cmq.Call) error {
 	for _, body := range cmq.BodiesIn(call) {
 		if len(body) > q.Attributes.MaxMsgSize {
-			return cmq.ErrMsgSize
+			return &cmq.SizeError{Size: len(body), Limit: q.Attributes.MaxMsgSize, Destination: "queue " + q.Name}
 		}
 	}
 	switch c := call.(type) {

@@ -47,7 +47,7 @@ func unpublishable(t *cmq.Topic, publish *cmq.Publish) error {
 	}
 	for _, body := range publish.Bodies {
 		if len(body) > t.MaxMsgSize {
-			return cmq.ErrMsgSize
+			return &cmq.SizeError{Size: len(body), Limit: t.MaxMsgSize, Destination: "topic " + t.Name}
 		}
 	}
 	return nil

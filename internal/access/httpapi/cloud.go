@@ -230,6 +230,10 @@ func cloudCode(e *cmq.Error) string {
 	if code, known := cloudCodes[*e]; known {
 		return code
 	}
+	published, _, _ := strings.Cut(e.Text, ": ") // details may follow the text of the catalogue
+	if code, known := cloudCodes[cmq.Error{Code: e.Code, Module: e.Module, Text: published}]; known {
+		return code
+	}
 	switch e.Code {
 	case 4440:
 		return "ResourceNotFound"
@@ -284,6 +288,10 @@ func (r *cloudCall) refusedBy(err error, request uint64) bool {
 	var denied *access.Denied
 	if errors.As(err, &denied) {
 		err = r.denied(denied, request)
+	}
+	var tooLarge *cmq.SizeError
+	if errors.As(err, &tooLarge) {
+		err = &cloudError{cloudCode(cmq.ErrMsgSize), tooLarge.Error()}
 	}
 	return errors.As(err, &r.failure)
 }

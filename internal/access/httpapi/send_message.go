@@ -129,7 +129,7 @@ func (c *call) checkBody(body []byte) error {
 	case len(body) == 0:
 		return cmq.ErrBodyEmpty
 	case int64(len(body)) > c.door.config.Limits.MaxMsgSize.Max:
-		return cmq.ErrMsgSize
+		return &cmq.SizeError{Size: len(body), Limit: int(c.door.config.Limits.MaxMsgSize.Max)}
 	}
 	return nil
 }
