@@ -51,9 +51,11 @@ type Job struct {
 	SourceGone int64 // dead letters of a deleted queue, of a subscription, or of a queue to which the job's user may not send
 	Locked     int64 // a consumer had received them when the job reached them
 	Delayed    int64 // they were not due when the job started
+
+	SkippedUnknown bool // the job is done, but the four counts are missing: a node of release 0.2.0 ran the job or answered the request
 }
 
-// Skipped is the number of messages that a job which is done has left in its queue, for any reason.
+// Skipped is the number of messages that a job which is done has left in its queue, for any reason. It is 0 if SkippedUnknown is set.
 func (j *Job) Skipped() int64 { return j.NotDead + j.SourceGone + j.Locked + j.Delayed }
 
 // Over reports whether the job is at an end.
@@ -153,10 +155,20 @@ type wireJob struct {
 	Leaving  int64  `json:"leavingMsgNum"`
 	Returned int64  `json:"returnedMsgNum"`
 
-	NotDead    int64 `json:"notDeadMsgNum"`
-	SourceGone int64 `json:"sourceGoneMsgNum"`
-	Locked     int64 `json:"lockedMsgNum"`
-	Delayed    int64 `json:"delayedMsgNum"`
+	NotDead    *int64 `json:"notDeadMsgNum"` // nil: the answer has none of the four counts
+	SourceGone int64  `json:"sourceGoneMsgNum"`
+	Locked     int64  `json:"lockedMsgNum"`
+	Delayed    int64  `json:"delayedMsgNum"`
 }
 
-func (w *wireJob) job() Job { return Job(*w) }
+func (w *wireJob) job() Job {
+	j := Job{
+		ID: w.ID, Queue: w.Queue, Type: w.Type, State: w.State, Target: w.Target, Source: w.Source, Rate: w.Rate,
+		Searched: w.Searched, Moved: w.Moved, Leaving: w.Leaving, Returned: w.Returned,
+		SourceGone: w.SourceGone, Locked: w.Locked, Delayed: w.Delayed, SkippedUnknown: w.State == JobDone && w.NotDead == nil,
+	}
+	if w.NotDead != nil {
+		j.NotDead = *w.NotDead
+	}
+	return j
+}

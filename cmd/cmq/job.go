@@ -154,43 +154,67 @@ const mostPerSecond = 1_000_000
 // samples is how many messages a dry run shows.
 const samples = 10
 
-// count looks for the messages that would leave the queue.
-func (m *moving) count(ctx context.Context, a *app, c *client.Client, q *client.Queue) error {
+// waitingStates are the states of the messages that are still to be consumed from a queue.
+var waitingStates = []string{client.StateReady, client.StateLocked, client.StateDelayed}
+
+// eachMatch visits the messages that match the job's filters, until visit returns false. source is the queue in which a message died, if that
+// matters and the queue exists.
+func (m *moving) eachMatch(ctx context.Context, c *client.Client, q *client.Queue, visit func(msg client.PeekedMessage, source string) bool) error {
 	names, err := m.queues(ctx, c)
 	if err != nil {
 		return err
 	}
-	o := m.PeekOptions
-	o.State, o.MaxBody, o.Max = client.StateReady, (shownBody+1)*utf8.UTFMax, client.MaxBatch
-	var shown []client.PeekedMessage
-	n, stay := 0, 0
-	for {
-		page, err := q.Peek(ctx, o)
-		if err != nil {
-			return err
+	for _, state := range waitingStates {
+		o := m.PeekOptions
+		o.State, o.MaxBody, o.Max = state, (shownBody+1)*utf8.UTFMax, client.MaxBatch
+		for more := true; more; {
+			page, err := q.Peek(ctx, o)
+			if err != nil {
+				return err
+			}
+			for _, msg := range page.Messages {
+				source := ""
+				if msg.Origin != nil {
+					source = names[msg.Origin.QueueID]
+				}
+				if msg.State != state || m.Source != "" && source != m.Source { // --id finds a message in any state
+					continue
+				}
+				if !visit(msg, source) {
+					return nil
+				}
+			}
+			o.Position, more = page.Next, page.Next != ""
 		}
-		for _, msg := range page.Messages {
-			died := ""
-			if msg.Origin != nil {
-				died = names[msg.Origin.QueueID]
-			}
-			if m.Source != "" && died != m.Source {
-				continue
-			}
-			if m.home && died == "" {
-				stay++
-				continue
-			}
-			if n++; len(shown) < samples {
+	}
+	return nil
+}
+
+// count looks for the messages that would leave the queue, and for those that the job would skip.
+func (m *moving) count(ctx context.Context, a *app, c *client.Client, q *client.Queue) error {
+	var shown []client.PeekedMessage
+	var n, noSource, locked, delayed int
+	err := m.eachMatch(ctx, c, q, func(msg client.PeekedMessage, source string) bool {
+		switch {
+		case m.home && source == "":
+			noSource++
+		case msg.State == client.StateLocked:
+			locked++
+		case msg.State == client.StateDelayed:
+			delayed++
+		default:
+			n++
+			if len(shown) < samples {
 				shown = append(shown, msg)
 			}
 		}
-		if o.Position = page.Next; page.Next == "" {
-			break
-		}
+		return true
+	})
+	if err != nil {
+		return err
 	}
 	if a.output == "json" && m.dry {
-		return a.jsonLine(map[string]any{"queue": q.Name(), "messages": n})
+		return a.jsonLine(map[string]any{"queue": q.Name(), "messages": n, "skipped": noSource + locked + delayed})
 	}
 	if len(shown) > 0 {
 		died := origins{c: c, dead: q}
@@ -200,8 +224,41 @@ func (m *moving) count(ctx context.Context, a *app, c *client.Client, q *client.
 		}
 	}
 	fmt.Fprintf(a.stderr, "messages that would be %s: %d\n", m.verb, n)
-	if stay > 0 {
-		fmt.Fprintf(a.stderr, "messages that would be skipped, because they are not dead letters of an existing queue: %d\n", stay)
+	for _, skipped := range []struct {
+		n   int
+		why string
+	}{{noSource, "not dead letters of an existing queue"}, {locked, "locked by a consumer"}, {delayed, "delayed"}} {
+		if skipped.n > 0 {
+			fmt.Fprintf(a.stderr, "messages that would be skipped, because they are %s: %d\n", skipped.why, skipped.n)
+		}
+	}
+	return nil
+}
+
+// checkRemaining is the outcome of a job that is done, and whose skipped messages the server has not counted. It looks for matching messages
+// itself, and cannot tell them from those that arrived after the start of the job.
+func (m *moving) checkRemaining(ctx context.Context, a *app, c *client.Client, q *client.Queue) error {
+	const unknown = "the number of skipped messages is unknown, because a node of release 0.2.0 does not count them"
+	remain := false
+	err := m.eachMatch(ctx, c, q, func(client.PeekedMessage, string) bool {
+		remain = true
+		return false
+	})
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if err != nil && m.Source == "" && m.PeekOptions == (client.PeekOptions{}) { // without filters, every message matches
+		var at *client.Attributes
+		at, err = q.Attributes(ctx)
+		remain = err == nil && at.ActiveMsgNum+at.InactiveMsgNum+at.DelayMsgNum > 0
+	}
+	switch {
+	case remain:
+		return advised{fmt.Errorf("%s; matching messages remain in %s", unknown, q.Name()), "", "see them with: cmq queue peek " + q.Name() + " --state all"}
+	case err != nil:
+		fmt.Fprintf(a.stderr, "cmq: %s; looking for them in %s failed: %v\n", unknown, q.Name(), err)
+	default:
+		fmt.Fprintf(a.stderr, "cmq: %s; no matching message remains in %s\n", unknown, q.Name())
 	}
 	return nil
 }
@@ -255,6 +312,9 @@ func (m *moving) follow(ctx context.Context, a *app, c *client.Client, job *clie
 	}
 	if err := a.showJob(job); err != nil {
 		return err
+	}
+	if job.SkippedUnknown {
+		return m.checkRemaining(ctx, a, c, c.Queue(job.Queue))
 	}
 	return jobOutcome(ctx, c, job)
 }
@@ -386,6 +446,8 @@ type jobView struct {
 	SourceGone int64 `json:"sourceGone,omitempty"`
 	Locked     int64 `json:"locked,omitempty"`
 	Delayed    int64 `json:"delayed,omitempty"`
+
+	SkippedUnknown bool `json:"skippedUnknown,omitempty"`
 }
 
 func (a *app) showJobs(jobs []client.Job) error {
@@ -407,5 +469,9 @@ func jobRow(j client.Job) []string {
 		what += " to " + j.Target
 	}
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
-	return []string{j.Queue, what, j.State, number(j.Searched), number(j.Moved), number(j.Leaving), number(j.Returned), number(j.Skipped())}
+	skipped := number(j.Skipped())
+	if j.SkippedUnknown {
+		skipped = "unknown"
+	}
+	return []string{j.Queue, what, j.State, number(j.Searched), number(j.Moved), number(j.Leaving), number(j.Returned), skipped}
 }

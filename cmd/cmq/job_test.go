@@ -13,7 +13,7 @@ import (
 // TestJobCommands: what is typed is asked for, and what becomes of it is shown.
 func TestJobCommands(t *testing.T) {
 	f, url := newFakeService(t)
-	job := object{"jobId": "7", "queueName": "dead", "jobType": "redrive", "state": "done", "searchedMsgNum": 3, "doneMsgNum": 2}
+	job := object{"jobId": "7", "queueName": "dead", "jobType": "redrive", "state": "done", "searchedMsgNum": 3, "doneMsgNum": 2, "notDeadMsgNum": 0}
 	f.lists = map[string]object{"StartJob": {"jobInfo": job}, "SetJobState": {"jobInfo": job}, "ListJob": {"jobList": []any{job}}, "GetQueueAttributes": {}}
 	for _, row := range []struct {
 		args []string
@@ -137,7 +137,7 @@ func TestJobThatLeavesMessagesFails(t *testing.T) {
 		job  object
 		want []string
 	}{
-		{object{"state": "done", "sourceGoneMsgNum": 3},
+		{object{"state": "done", "notDeadMsgNum": 0, "sourceGoneMsgNum": 3},
 			[]string{"the job left 3 messages in dead", "3 from a deleted queue or a subscription", "cmq queue move-messages dead"}},
 		{object{"state": "done", "notDeadMsgNum": 1, "lockedMsgNum": 2, "delayedMsgNum": 4},
 			[]string{"left 7 messages", "1 not dead-lettered", "2 locked", "4 delayed"}},
@@ -158,12 +158,47 @@ func TestJobThatLeavesMessagesFails(t *testing.T) {
 	}
 }
 
+// TestJobWithoutCounts: a node of release 0.2.0 does not say what a job has skipped.
+func TestJobWithoutCounts(t *testing.T) {
+	for _, row := range []struct {
+		peek object
+		want int
+	}{
+		{object{}, exitOK},
+		{object{"msgInfoList": []any{object{"msgId": "11", "state": "ready"}}}, exitFailure},
+		{object{"msgInfoList": []any{object{"msgId": "11", "state": "delayed"}}}, exitFailure},
+		{refuse(4000, 10461, "no cam authentication"), exitFailure},
+	} {
+		f, url := newFakeService(t)
+		f.lists = map[string]object{
+			"StartJob":    {"jobInfo": object{"jobId": "7", "queueName": "dead", "jobType": "move", "state": "done"}},
+			"PeekMessage": row.peek, "GetQueueAttributes": {"activeMsgNum": 1},
+		}
+		code, out, errs := call(t, url, "", "queue", "move-messages", "dead", "shelf")
+		require.Equal(t, row.want, code, "%v: %s", row.peek, errs)
+		require.Contains(t, out, "unknown")
+		require.Contains(t, errs, "the number of skipped messages is unknown")
+	}
+}
+
+func TestDryRunCountsLockedAndDelayedMessages(t *testing.T) {
+	f, url := newFakeService(t)
+	var messages []any
+	for i, state := range []string{"ready", "locked", "locked", "delayed", "delayed", "delayed"} {
+		messages = append(messages, object{"msgId": fmt.Sprint(i + 1), "state": state})
+	}
+	f.lists = map[string]object{"PeekMessage": {"msgInfoList": messages}}
+	_, _, errs := call(t, url, "", "queue", "move-messages", "a", "b", "--dry-run")
+	require.Regexp(t, "would be moved: 1\n.*locked by a consumer: 2\n.*delayed: 3\n", errs)
+	require.JSONEq(t, `{"queue":"a","messages":1,"skipped":5}`, must(t, url, "queue", "move-messages", "a", "b", "--dry-run", "-o", "json"))
+}
+
 func TestRedriveOfASourceQueueNamesItsDeadLetterQueue(t *testing.T) {
 	f, url := newFakeService(t)
 	f.lists = map[string]object{
 		"GetQueueAttributes": {"deadLetterPolicy": `{"deadLetterQueue": "failed", "policy": 0, "maxReceiveCount": 1}`},
 		"PeekMessage":        {"msgInfoList": []any{object{"msgId": "11", "state": "ready"}}},
-		"StartJob":           {"jobInfo": object{"jobId": "7", "queueName": "orders", "jobType": "redrive", "state": "done"}},
+		"StartJob":           {"jobInfo": object{"jobId": "7", "queueName": "orders", "jobType": "redrive", "state": "done", "notDeadMsgNum": 0}},
 	}
 	for _, args := range []string{"orders", "orders --dry-run", "orders --detach", "orders --from Orders"} {
 		code, _, errs := call(t, url, "", strings.Fields("queue redrive "+args)...)

@@ -6,13 +6,15 @@ type Skipped struct {
 	SourceGone uint64 `json:"sourceGone,omitempty"` // dead letters of a deleted queue or of a subscription
 	Locked     uint64 `json:"locked,omitempty"`     // a consumer had received them when the job reached them
 	Delayed    uint64 `json:"delayed,omitempty"`    // they were not due when the job started
+
+	Incomplete bool `json:"incomplete,omitempty"` // a node of release 0.2.0, which does not count, has finished the job in at least one shard
 }
 
 // Total is the number of skipped messages.
 func (k Skipped) Total() uint64 { return k.NotDead + k.SourceGone + k.Locked + k.Delayed }
 
 func (k Skipped) plus(o Skipped) Skipped {
-	return Skipped{k.NotDead + o.NotDead, k.SourceGone + o.SourceGone, k.Locked + o.Locked, k.Delayed + o.Delayed}
+	return Skipped{k.NotDead + o.NotDead, k.SourceGone + o.SourceGone, k.Locked + o.Locked, k.Delayed + o.Delayed, k.Incomplete || o.Incomplete}
 }
 
 // The position of a job in a shard, JobStatus.Next, also records the job's progress after its last message:
@@ -49,7 +51,7 @@ func (s *JobStatus) CountedPosition(k Skipped) Position {
 // skippedInShard reads the counts that CountedPosition has recorded.
 func (s *JobStatus) skippedInShard() Skipped {
 	if !s.Counted() {
-		return Skipped{}
+		return Skipped{Incomplete: s.State == JobDone}
 	}
 	lane, seq := uint64(s.Next.Lane-s.Made-2), s.Next.Seq
 	return Skipped{NotDead: lane >> countBits, SourceGone: lane & maxCount, Locked: seq >> countBits, Delayed: seq & maxCount}

@@ -176,7 +176,7 @@ func (c *call) appendJob(j *cmq.QueueJob) {
 	c.number("doneMsgNum", int64(j.Taken-min(j.Leaving, j.Taken)))
 	c.number("leavingMsgNum", int64(j.Leaving))
 	c.number("returnedMsgNum", int64(j.Back))
-	if k := j.Skipped; j.State == cmq.JobDone && k.Total() > 0 {
+	if k := j.Skipped; j.State == cmq.JobDone && !k.Incomplete {
 		c.number("notDeadMsgNum", int64(k.NotDead))
 		c.number("sourceGoneMsgNum", int64(k.SourceGone))
 		c.number("lockedMsgNum", int64(k.Locked))
