@@ -298,7 +298,7 @@ func (a *app) refusalText(s *step, reason error) string {
 			says, do = mask.Replace(says), mask.Replace(do)
 		}
 	}
-	return strings.ReplaceAll("\n"+twoLines(says, do), "\n--", "\n")[1:]
+	return strings.ReplaceAll("\n"+maskPasswords(twoLines(says, do)), "\n--", "\n")[1:]
 }
 
 // refusedStep reports why the service did not carry out a step.

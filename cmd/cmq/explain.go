@@ -280,7 +280,7 @@ func (a *app) report(err error) {
 		return
 	}
 	says, do := a.explain(err)
-	fmt.Fprintln(a.stderr, "cmq: "+strings.ReplaceAll(twoLines(says, do), "\n", "\n     "))
+	fmt.Fprintln(a.stderr, "cmq: "+strings.ReplaceAll(maskPasswords(twoLines(says, do)), "\n", "\n     "))
 	if a.output != "json" {
 		return
 	}
@@ -291,7 +291,7 @@ func (a *app) report(err error) {
 		says = err.Error() // as release 0.1.0 wrote it: a program may look for the service's words
 		j.Error.Code, j.Error.Module, j.Error.RequestID = refused.Code, refused.Module, refused.RequestID
 	}
-	j.Error.Message = twoLines(says, do)
+	j.Error.Message = maskPasswords(twoLines(says, do))
 	json.NewEncoder(a.stdout).Encode(j) // stdout may be closed; stderr has the text already
 }
 

@@ -36,6 +36,21 @@ func TestEmptyNameGrantsNothing(t *testing.T) {
 	}
 }
 
+func TestErrorsMaskPasswordsOfMalformedAddresses(t *testing.T) {
+	endpoint := newDoor(t)
+	must(t, endpoint, "topic", "create", "t")
+	for _, address := range []string{"http://u:marker/x@127.0.0.1:1/", "u:marker@127.0.0.1:1/", "http://u:marker?x@127.0.0.1:1/", "http://u:/marker@127.0.0.1:1/%"} {
+		for _, line := range []string{"queue list --endpoint ", "queue list -o json --endpoint ", "subscription create t s --endpoint " + endpoint + " --http "} {
+			code, output := runLine(line+address+" --secret-id AKIDa --secret-key b", "")
+			assert.NotEqual(t, exitOK, code, line+address)
+			assert.NotContains(t, output, "marker", line+address)
+		}
+	}
+	for _, text := range []string{"ops@example.com", "http://example.com:81/a@b", "http://[::1]:81/?to=a@b", "https://example.com/a:b@c"} {
+		assert.Equal(t, text, maskPasswords(text))
+	}
+}
+
 // TestExportHasNoCredentialsOrHiddenNames completes the marker tests of internal/node.
 func TestExportHasNoCredentialsOrHiddenNames(t *testing.T) {
 	withDev(t, filepath.Join(t.TempDir(), "d"), func(p ports, _ *devRun) {

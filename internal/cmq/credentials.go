@@ -44,11 +44,22 @@ func replaceCredentials(address string, replace func(credential string) string) 
 	}
 	parameters := strings.Split(query, "&")
 	for i, parameter := range parameters {
-		if name, value, _ := strings.Cut(parameter, "="); value != "" && namesCredential(name) {
-			parameters[i] = name + "=" + replace(value)
-		}
+		parameters[i] = replaceValue(parameter, replace)
 	}
 	return base + "?" + strings.Join(parameters, "&")
+}
+
+// replaceValue handles the text between two ampersands of a query. Some servers also split it at semicolons, and others do not. So a name
+// may begin after a semicolon, and the value of a credential extends to the end of the text.
+func replaceValue(parameter string, replace func(credential string) string) string {
+	for rest := parameter; rest != ""; {
+		name, value, _ := strings.Cut(rest, "=")
+		if value != "" && namesCredential(name) {
+			return parameter[:len(parameter)-len(value)] + replace(value)
+		}
+		_, rest, _ = strings.Cut(value, ";")
+	}
+	return parameter
 }
 
 func namesCredential(parameter string) bool {
