@@ -98,9 +98,8 @@ type input struct {
 // open opens the input. Of a file it reads all messages first, and refuses it if one of them is wrong: then nothing is sent.
 func (a *app) open(ctx context.Context, in *inputFlags, like message) (*input, error) {
 	if in.file == "" || in.file == "-" {
-		if in.file == "" && in.form() == "" && partlyRead(a.stdin) {
-			return nil, usagef("no BODY is given, and standard input is a file that is already partly read, as in a loop with: while read\n" +
-				"Nothing was sent. Is a variable empty? Put it in quotes. To send the rest of the file as one message, add: --file -")
+		if err := a.checkPartlyRead(in); err != nil {
+			return nil, err
 		}
 		what := "type the message"
 		if in.form() != "" {
@@ -129,18 +128,43 @@ func (a *app) open(ctx context.Context, in *inputFlags, like message) (*input, e
 	return &input{source: r, Closer: f, messages: n}, nil
 }
 
-// partlyRead reports whether r is a regular file from which another program has already read.
-func partlyRead(r io.Reader) bool {
-	f, isFile := r.(*os.File)
-	if !isFile {
-		return false
+// checkPartlyRead refuses standard input that is a regular file from which another program has already read, unless --file - asks for it.
+// An input of many messages may follow one header line, as in: { read header; cmq send q --lines; } < file. That gets only a warning,
+// although the first iteration of a loop looks the same.
+func (a *app) checkPartlyRead(in *inputFlags) error {
+	f, isFile := a.stdin.(*os.File)
+	if !isFile || in.file == "-" {
+		return nil
 	}
+	offset := offsetIn(f)
+	switch {
+	case offset == 0:
+		return nil
+	case in.form() != "" && isSecondLine(f, offset):
+		fmt.Fprintln(a.stderr, "cmq: the first line of standard input is already read; sending the rest of the file. To avoid this warning, add: --file -")
+		return nil
+	}
+	return usagef("no BODY is given, and standard input is a file that is already partly read, as in a loop with: while read\n" +
+		"Nothing was sent. Is a variable empty? Put it in quotes. To send the rest of the file, add: --file -")
+}
+
+// offsetIn returns how many bytes of a regular file are already read, and 0 for any other file.
+func offsetIn(f *os.File) int64 {
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() {
-		return false
+		return 0
 	}
 	offset, err := f.Seek(0, io.SeekCurrent)
-	return err == nil && offset > 0
+	if err != nil {
+		return 0
+	}
+	return offset
+}
+
+// isSecondLine reports whether the second line of the file begins at the offset.
+func isSecondLine(f *os.File, offset int64) bool {
+	first, err := bufio.NewReader(io.NewSectionReader(f, 0, min(offset, maxBody))).ReadString('\n')
+	return err == nil && int64(len(first)) == offset
 }
 
 // warnings prints what is odd about the input, the first thing only.

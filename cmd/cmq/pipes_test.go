@@ -65,6 +65,7 @@ func TestPipesCopyBodiesExactly(t *testing.T) {
 func TestSendRefusesAPartlyReadFile(t *testing.T) {
 	_, endpoint := newFakeService(t)
 	must(t, endpoint, "queue", "create", "q")
+	const text = "1\n2\n3 text\n"
 	for _, row := range []struct {
 		command string
 		offset  int64
@@ -72,8 +73,9 @@ func TestSendRefusesAPartlyReadFile(t *testing.T) {
 	}{
 		{"send q", 2, exitUsage}, {"topic publish t", 2, exitUsage},
 		{"send q", 0, exitOK}, {"send q text", 2, exitOK}, {"send q --file -", 2, exitOK}, {"send q --lines", 2, exitOK},
+		{"send q --lines", 4, exitUsage}, {"send q --jsonl", 4, exitUsage}, {"send q --null", 4, exitUsage}, {"send q --lines --file -", 4, exitOK},
 	} {
-		file, err := os.Open(fileWith(t, "1\n2 text\n"))
+		file, err := os.Open(fileWith(t, text))
 		require.NoError(t, err)
 		_, err = file.Seek(row.offset, io.SeekStart)
 		require.NoError(t, err)
@@ -84,7 +86,7 @@ func TestSendRefusesAPartlyReadFile(t *testing.T) {
 			require.Contains(t, errs.String(), "already partly read")
 			rest, err := io.ReadAll(file)
 			require.NoError(t, err)
-			require.Equal(t, "2 text\n", string(rest), "the loop goes on with the next line")
+			require.Equal(t, text[row.offset:], string(rest), "the loop goes on with the next line")
 		}
 		require.NoError(t, file.Close())
 	}
