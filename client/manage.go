@@ -175,6 +175,9 @@ func (s Settings) params(name string) []Param {
 	duration("pollingWaitSeconds", s.PollingWait)
 	duration("visibilityTimeout", s.VisibilityTimeout)
 	duration("msgRetentionSeconds", s.MsgRetention)
+	if s.MsgRetention != nil && *s.MsgRetention < time.Minute {
+		p = append(p, Param{"shortRetention", "1"}) // an extension of cmq: the published minimum is a minute
+	}
 	duration("rewindSeconds", s.Rewind)
 	if s.MaxInFlight != nil {
 		p = append(p, Param{"maxInFlight", strconv.Itoa(*s.MaxInFlight)})

@@ -29,7 +29,7 @@ func TestRefusalsAreTold(t *testing.T) {
 		{"queue create x --dead-letter nowhere --max-receives 3", "there is no such dead-letter queue … cmq queue create nowhere\n"},
 		{"queue create x --dead-letter dead --max-ttl 1m", "the dead-letter policy does not fit … --max-ttl 1m: … 5m to 12h"},
 		{"queue create x --dead-letter q --max-receives 3", "choose another one … --dead-letter q"},
-		{"queue set q --retention 1s", "--retention 1s is refused … --retention: how long a message is kept, received or not, 1m to 360h"},
+		{"queue set q --retention 1s", "--retention 1s is refused … --retention: how long a message is kept, received or not, 30s to 360h"},
 		{"queue set q --max-messages 10", "--max-messages 10 is refused … 1000000 to 1000000000"},
 		{"queue set q --rewind 200h", "deleted messages cannot be kept for longer than others … --retention"},
 		{"queue set kept --no-dead-letter", "the queue has no dead-letter queue … nothing was changed"},

@@ -206,6 +206,7 @@ func (p *plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	change := *d
 	if d.settings.Protocol == client.ToQueue {
 		change.settings.Endpoint = spelt(d.settings.Endpoint, is, want)
+		change.settings.NotifyContentFormat = "" // the server does not store it
 	}
 	if dead := d.settings.Push.DeadLetter; dead != nil {
 		name := spelt(*dead, is, want)

@@ -363,6 +363,7 @@ func bounds(kind string) map[string]cmq.Range {
 	l := cmq.DefaultLimits()
 	switch kind {
 	case "queue":
+		l.MsgRetentionSeconds.Min = cmq.MinShortRetention
 		return map[string]cmq.Range{
 			"visibility-timeout": l.VisibilityTimeout, "polling-wait": l.PollingWaitSeconds, "retention": l.MsgRetentionSeconds, "rewind": l.RewindSeconds,
 			"max-messages": l.MaxMsgHeapNum, "max-size": l.MaxMsgSize, "max-in-flight": l.MaxInFlight, "max-receives": l.MaxReceiveCount,

@@ -29,6 +29,9 @@ func (p *plan) warnOfSubscription(s *step, t, oldTopic *topicDefinition, d, old 
 			warn(fmt.Sprintf("%q is one %s, with a comma in it; for several write a list: %[2]s: [%s]", value, list.name, value))
 		}
 	}
+	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified {
+		warn("format " + asTyped(format, formats) + " is ignored: a queue gets the body as it is")
+	}
 	if old != nil && cmq.HasCredentials(d.settings.Endpoint) && cmq.IsMasked(old.settings.Endpoint) && sameDestination(&d.settings, &old.settings) {
 		warn("the credentials in its URL cannot be compared, and stay as they are; to change them, give the subscription another name")
 	}

@@ -54,7 +54,7 @@ func (s *queueSettings) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	durationVar(f, &s.visibility, "visibility-timeout", 30*time.Second, "how long a received message is locked, 1s to 12h")
 	durationVar(f, &s.polling, "polling-wait", 0, "how long a receive waits that does not say so itself, 0s to 30s")
-	durationVar(f, &s.retention, "retention", 96*time.Hour, "how long a message is kept, received or not, 1m to 360h")
+	durationVar(f, &s.retention, "retention", 96*time.Hour, "how long a message is kept, received or not, 30s to 360h")
 	durationVar(f, &s.rewind, "rewind", 0, "how long deleted messages can be rewound, up to the retention; 0s is off")
 	f.Int64Var(&s.heap, "max-messages", 100_000_000, "messages the queue may hold, 1000000 to 1000000000")
 	sizeVar(f, &s.size, "max-size", 65536, "largest message, in bytes or as in 64K, 1K to 1M")

@@ -96,6 +96,9 @@ func DefaultLimits() Limits {
 	}
 }
 
+// MinShortRetention is the shortest retention of a queue that TDMQ documents, in seconds. API 2.0 accepts it only with shortRetention.
+const MinShortRetention = 30
+
 // RelaxedLimits are for tests that want a full heap, an expired message or a full dead-letter queue without
 // sending a million messages or waiting for minutes. Only lower bounds and the number of queues differ.
 func RelaxedLimits() Limits {

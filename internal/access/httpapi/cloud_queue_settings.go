@@ -9,9 +9,6 @@ import (
 	"github.com/opencmq/cmq/internal/cmq"
 )
 
-// minTDMQRetention is the shortest retention that TDMQ documents, in seconds. API 2.0 requires 60.
-const minTDMQRetention = 30
-
 // The limits of a dead-letter policy that is given without them. They are the defaults of the Terraform provider, which sends only the
 // fields that changed.
 const (
@@ -68,7 +65,7 @@ func (c *call) cloudQueueSettings(given cloudParams) (queue access.Target, setti
 	}
 	allowed := c.door.config.Limits.MsgRetentionSeconds
 	if c.isTDMQ() {
-		allowed.Min = min(allowed.Min, minTDMQRetention)
+		allowed.Min = min(allowed.Min, cmq.MinShortRetention)
 	}
 	settings.MsgRetentionSeconds = retention
 	return queue, settings, deadLetter, checkRange("MsgRetentionSeconds", *retention, allowed)

@@ -32,7 +32,14 @@ func (c *call) createQueue(ctx context.Context) error {
 // settings reads the attributes that CreateQueue and SetQueueAttributes have in common.
 func (c *call) settings() (s cmq.QueueSettings, err error) {
 	l := &c.door.config.Limits
+	shortRetention, err := c.boolean("shortRetention")
+	if err != nil {
+		return s, err
+	}
 	for _, n := range cmq.Numbers(&s, new(cmq.QueueAttributes), l) {
+		if n.Given == &s.MsgRetentionSeconds && shortRetention != nil && *shortRetention {
+			n.Range.Min = min(n.Range.Min, cmq.MinShortRetention)
+		}
 		if *n.Given, err = c.integer(n.Name, n.Range); err != nil {
 			return s, err
 		}
