@@ -39,7 +39,9 @@ func TestEmptyNameGrantsNothing(t *testing.T) {
 func TestErrorsMaskPasswordsOfMalformedAddresses(t *testing.T) {
 	endpoint := newDoor(t)
 	must(t, endpoint, "topic", "create", "t")
-	for _, address := range []string{"http://u:marker/x@127.0.0.1:1/", "u:marker@127.0.0.1:1/", "http://u:marker?x@127.0.0.1:1/", "http://u:/marker@127.0.0.1:1/%"} {
+	for _, address := range []string{
+		"http://u:marker/x@127.0.0.1:1/", "u:marker@127.0.0.1:1/", "http://u:marker?x@127.0.0.1:1/", "http://u:/marker@127.0.0.1:1/%",
+	} {
 		for _, line := range []string{"queue list --endpoint ", "queue list -o json --endpoint ", "subscription create t s --endpoint " + endpoint + " --http "} {
 			code, output := runLine(line+address+" --secret-id AKIDa --secret-key b", "")
 			assert.NotEqual(t, exitOK, code, line+address)

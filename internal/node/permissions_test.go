@@ -97,8 +97,10 @@ func TestAPI3RefusalsHaveCodeAndDetails(t *testing.T) {
 		assert.Contains(t, s.call(manager, "ClearCmqSubscriptionFilterTags TopicName=news SubscriptionName=pay"+version), `"Code":"UnauthorizedOperation"`)
 		body := strings.Repeat("x", 3000)
 		const refusal = "(10230)exceed maximum message size"
-		assert.Contains(t, s.call(s.root, "SendCmqMsg QueueName=salaries MsgContent="+body+version), refusal+": the message has 3000 bytes; queue salaries accepts 2048")
-		assert.Contains(t, s.call(s.root, "PublishCmqMsg TopicName=news MsgContent="+body+version), refusal+": the message has 3000 bytes; topic news accepts 1024")
+		assert.Contains(t, s.call(s.root, "SendCmqMsg QueueName=salaries MsgContent="+body+version),
+			refusal+": the message has 3000 bytes; queue salaries accepts 2048")
+		assert.Contains(t, s.call(s.root, "PublishCmqMsg TopicName=news MsgContent="+body+version),
+			refusal+": the message has 3000 bytes; topic news accepts 1024")
 		assert.Contains(t, s.call(s.root, "SendMessage queueName=salaries msgBody="+body), `"`+refusal+`"`, "API 2.0 keeps the published text")
 	})
 }
