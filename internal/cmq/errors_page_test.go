@@ -160,7 +160,8 @@ var explanations = []explained{
 	{ErrRelocating, "operators only: somebody else, or the controller, was faster", "look at `cmq cluster moves`, and try again when that is over"},
 	{ErrRelocation("WHY"), "operators only: a [move, split or merge](../operate/placement.md) is not possible", "see what it says"},
 	{ErrOtherSite, "between nodes only: the node asks the other site", "nothing: clients do not get it"},
-	{ErrSiteDown, "the link between two sites is down and the queue is active at the other one, or it is down or paused and the queue waits for the other site", "try again, also at the other site"},
+	{ErrSiteDown, "the link between two sites is down and the queue is active at the other one, or it is down or paused and the queue waits for the other site. " +
+		"The same code comes with a different text when a fenced site refuses a change, or when a deletion needs the other site", "try again, also at the other site"},
 	{ErrSiteBehind, "operators only: a planned switch needs the other site to be up to date", "look at `cmq site status`"},
 	{ErrSitesChanged, "operators only: somebody else was faster", "look at `cmq site status`, and try again"},
 	{ErrSite("WHY"), "operators only: something cannot be done with the link between two sites", "see what it says"},

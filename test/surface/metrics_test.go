@@ -34,6 +34,9 @@ func monitored(t *testing.T, text string) {
 	labels["cmq_site_link_up"], labels["cmq_site_behind_seconds"] = "", ""                                    // nor another site
 	for _, s := range series.FindAllStringSubmatch(text, -1) {
 		labels[s[1]] = s[2]
+		if strings.HasPrefix(s[1], "cmq_queue_") { // only the queues of further accounts have this label, and this node has none
+			labels[s[1]] += " account "
+		}
 	}
 	for _, file := range []string{"alerts.yaml", "dashboard.json"} {
 		data, err := os.ReadFile("../../docs/operate/" + file)
