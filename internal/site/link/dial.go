@@ -161,7 +161,8 @@ func (l *Link) connect(ctx context.Context, keys *tls.Config, addr string, limit
 }
 
 // open starts a session on its first connection, and runs Config.Open.
-func (l *Link) open(p *pairing, g *greeting) (s *session, err error) {
+func (l *Link) open(p *pairing, g *greeting) (*session, error) {
+	var s *session
 	s = l.newSession(p, g.number, g.addr, func(_ way, m message) { s.hear(m) })
 	s.bundles[wayAsync].limiter = l.limiter
 	s.unfit.Store(!g.fit)
