@@ -95,7 +95,7 @@ func (n *Node) mayDelete(ctx context.Context, c meta.Command) (needsOther bool, 
 		}
 		if verdict == facts.DeleteLater {
 			return false, notNow("nothing was deleted: a switch of %s was forced, and the old site has not reported its uncertain messages yet. "+
-				"Delete it when %s is back and has caught up, or after: cmq site unlink", f.Name, other)
+				"Delete it when the link to %s is up and that report exists, or after: cmq site unlink", f.Name, other)
 		}
 	}
 	return needsOther, nil

@@ -71,6 +71,11 @@ func (n *Node) mergeRevocations(ctx context.Context, records meta.Revocations) e
 // ShareRevocation implements controller.OtherSite.
 func (o leadingSite) ShareRevocation(ctx context.Context) {
 	n := o.n
+	if sites := n.meta.Table().Sites(); n.wentBack(sites) {
+		n.warn(ctx, fmt.Sprintf("the revocation applies only at %s, which went back in time and sends nothing to %s; run the same command there",
+			n.opt.SiteName, sites.Other.Name))
+		return
+	}
 	n.link.noteChange()
 	call, cancel := clock.WithTimeout(ctx, n.clock, 2*shareLimit)
 	defer cancel()

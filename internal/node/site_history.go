@@ -81,17 +81,41 @@ func (n *Node) openSession(ctx context.Context, call func([]byte) ([]byte, error
 	if err := n.readMetadataOnce(ctx); err != nil {
 		return err
 	}
-	own := n.ownNews()
+	news, err := callOpening(call, n.ownNews())
+	if err != nil {
+		return err
+	}
+	n.link.otherHasWitness.Store(news.Witnessed)
+	err = n.checkHistory(ctx, news.History)
+	if errors.Is(err, switching.ErrOtherWentBack) {
+		n.sendRevocations(call, &news)
+	}
+	return err
+}
+
+func callOpening(call func([]byte) ([]byte, error), own siteNews) (siteNews, error) {
 	own.Opening = true
 	answer, err := call(cmq.Payload(own))
 	if err != nil {
-		return err
+		return siteNews{}, err
 	}
-	news, err := cmq.ReadPayload[siteNews](answer)
-	if err != nil {
-		return err
+	return cmq.ReadPayload[siteNews](answer)
+}
+
+// sendRevocations gives this site's revocations to a site that went back in time, so that a revoked key does not work there again. After a failure,
+// the next attempt to open a session repeats it.
+func (n *Node) sendRevocations(call func([]byte) ([]byte, error), other *siteNews) {
+	own := n.ownNews()
+	if own.RevocationSum == nil || other.RevocationSum == nil {
+		return
 	}
-	return n.checkHistory(ctx, news.History)
+	if sent := n.link.revocationsSent.Load(); sent != nil && *sent == [2]uint64{*own.RevocationSum, *other.RevocationSum} {
+		return
+	}
+	own.Revocations = n.meta.Table().Revocations()
+	if after, err := callOpening(call, own); err == nil && after.RevocationSum != nil {
+		n.link.revocationsSent.Store(&[2]uint64{*own.RevocationSum, *after.RevocationSum})
+	}
 }
 
 // noteChange says that this node has done something of which the other site knows, so that a copy of the data from before is out of date.

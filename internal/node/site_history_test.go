@@ -23,6 +23,7 @@ func awaitRecorded(t *testing.T, other *Node, above uint64) {
 func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
 	for name, row := range map[string]struct {
 		witness bool // and the link is cut when the older copy starts
+		revokes bool // a key, after the copy
 		since   func(t *testing.T, north, south *Node)
 		queue   string // that south must have afterwards
 		bodies  int    // in it
@@ -31,6 +32,7 @@ func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
 			_, err := north.calls().Send(timeout(t), "1", "pay", [][]byte{[]byte("paid")}, 0)
 			require.NoError(t, err)
 		}},
+		"a deleted key": {revokes: true, queue: "pay", since: func(*testing.T, *Node, *Node) {}},
 		"a new queue": {queue: "later", since: func(t *testing.T, north, _ *Node) {
 			_, err := north.router.CreateQueue(timeout(t), "1", "later", cmq.QueueSettings{})
 			require.NoError(t, err)
@@ -53,6 +55,8 @@ func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
 					_, err = a.changeWitness(ctx, third)
 					require.NoError(t, err)
 				}
+				key, err := a.putKey(ctx, "1", "", time.Time{})
+				require.NoError(t, err)
 				healthy := func() bool { return !a.sitesStatus(ctx).Degraded() }
 				awaitSites(t, healthy)
 
@@ -62,6 +66,9 @@ func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
 				a = north.startAgain()
 				awaitSites(t, healthy)
 				row.since(t, a, b)
+				if row.revokes {
+					a.mustChangeKey(t, "delete", key.ID)
+				}
 				awaitRecorded(t, b, count)
 				require.NoError(t, a.syncFence(ctx))
 				a.askWitnessForLease(ctx) // a witness learns the counter with the next renewal
@@ -80,6 +87,7 @@ func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
 				between.set(false)
 				awaitSites(t, func() bool { return b.linkHealth().OtherWentBack })
 				require.False(t, a.link.Up() || b.link.Up())
+				awaitSites(t, func() bool { return row.revokes == (a.meta.Table().Key(key.ID) == nil) })
 
 				north.stop(0)
 				b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, Stopped: !row.witness}, b)

@@ -20,6 +20,9 @@ type siteLink struct {
 
 	changed  chan struct{} // see noteChange
 	stopping atomic.Bool   // this node is recording that the site went back in time
+
+	otherHasWitness atomic.Bool               // as the other site has last reported
+	revocationsSent atomic.Pointer[[2]uint64] // the sums of both sites' records after the last sendRevocations
 }
 
 // makeLink comes before all that calls the other site or serves it. The link opens when the node runs, see runLink.

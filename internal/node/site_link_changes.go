@@ -88,6 +88,7 @@ func (n *Node) unlink(ctx context.Context, c *adminapi.LinkChange, done *adminap
 		done.GivenUp, err = n.mayLeaveList(ctx, s)
 		return err
 	}}
+	r.OtherHasWitness = n.link.otherHasWitness.Load()
 	done.Warning, err = switching.Unlink(ctx, switcher{n}, r)
 	if err != nil || c.DryRun {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/clock"
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/facts"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/switching"
 )
@@ -113,12 +114,18 @@ type siteNews struct {
 	Pauses  uint64            `json:"pauses"`
 	History switching.History `json:"history,omitzero"`
 	Opening bool              `json:"opening,omitempty"` // it is the first call of a session: the receiver only compares the histories
+
+	// For a site that went back in time, which takes part in nothing else:
+	Witnessed     bool             `json:"witnessed,omitempty"`     // the sender has a witness
+	RevocationSum *uint64          `json:"revocationSum,omitempty"` // of the sender's records; nil: it keeps none
+	Revocations   meta.Revocations `json:"revocations,omitempty"`   // that the receiver is to merge
 }
 
 func (n *Node) ownNews() siteNews {
 	table := n.meta.Table()
 	news := siteNews{Site: n.ownSite(table), Pauses: table.Sites().Pauses, History: switching.HistoryOf(table)}
 	news.History.WentBack = n.wentBack(table.Sites())
+	news.Witnessed, news.RevocationSum = table.Sites().Witness != "", facts.RevocationSum(table)
 	return news
 }
 
@@ -145,6 +152,9 @@ func (n *Node) answerNews(ctx context.Context, payload []byte) ([]byte, error) {
 	}
 	if errors.Is(err, switching.ErrWentBack) && news.Opening {
 		err = nil // the answer says so, in a form that the other site can act on
+		if len(news.Revocations) > 0 {
+			err = n.mergeRevocations(ctx, news.Revocations)
+		}
 	}
 	return cmq.Payload(n.ownNews()), err
 }
@@ -155,6 +165,7 @@ func (n *Node) takeNews(ctx context.Context, news *siteNews) error {
 	if known.Other.Cluster != news.Site.Cluster {
 		return cmq.ErrSiteDown // the link has just been ended
 	}
+	n.link.otherHasWitness.Store(news.Witnessed)
 	if err := n.checkHistory(ctx, news.History); err != nil || news.Opening {
 		return err
 	}

@@ -31,7 +31,7 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 		add(true, "went-back", true, "this site went back in time: it was restored, recovered or started from an older copy of its data",
 			"It serves no queue or topic, and copies nothing to "+l.To+", which may have newer data.",
 			"To keep the data of "+l.To+": stop this site, and follow the advice of cmq site status at "+l.To+". "+
-				"If "+l.To+" is lost, or you give up its data: stop it, and run here: cmq site unlink --old-site-is-stopped.")
+				"If "+l.To+" is lost, went back too, or you give up its data: stop it, and run here: cmq site unlink --old-site-is-stopped.")
 		return list
 	}
 	if l := &h.Link; l.OtherUnlinked { // likewise
@@ -109,7 +109,8 @@ func (l *LinkHealth) downAdvice() string {
 	case l.TookOver && l.Stranger:
 		return "It is another cluster now. " + rebuild
 	case l.OtherWentBack:
-		return "This site has the newer data. Stop " + l.To + ", and take over: " + l.takeOver() + ". " + rebuild
+		return l.To + " has lost changes that this site has. If it has served clients since, after a forced switch or go-on, first save its messages: " +
+			"see \"One of two sites\" in docs/operate/backup.md. Then stop " + l.To + ", and take over: " + l.takeOver() + ". " + rebuild
 	case l.TookOver:
 		return "When it runs again: cmq site return. If it is lost for good: " + l.unlink() + "."
 	case l.Stranger:

@@ -82,6 +82,9 @@ func withEarlier(s *cmq.Sites, only []cmq.QueueID) []cmq.QueueID {
 func taking(s *cmq.Sites) bool { return s.Switch.UnderWay() && s.Switch.Cleared }
 
 func overrules(s *cmq.Sites) string {
+	if s.Against.EndsLink() {
+		return fmt.Sprintf("%[1]s has ended the link, and may be serving the queues; if %[1]s is stopped for good, add --old-site-is-stopped", s.Other.Name)
+	}
 	return fmt.Sprintf("%[1]s has forced a switch itself, which this site has not carried out yet; if %[1]s has stopped since, add --old-site-is-stopped", s.Other.Name)
 }
 
@@ -260,8 +263,12 @@ func GoOn(ctx context.Context, c Cluster, stopped, dryRun bool) (*cmq.SwitchPlan
 		against, p.Running = later(against, a.Forced), err == nil && runs(c, a)
 		p.Checks = append(p.Checks, needsWitness(s, err))
 	}
-	p.Checks = append(p.Checks, warning("switches of the other site", when(against.ID() > s.Heeded,
-		s.Other.Name+" has forced a switch; what it has taken stays there, unless it is forced back")))
+	switches := warning("switches of the other site", when(against.ID() > s.Heeded,
+		s.Other.Name+" has forced a switch; what it has taken stays there, unless it is forced back"))
+	if against.ID() > s.Heeded && against.EndsLink() {
+		switches = lasting(switches.Name, s.Other.Name+" has ended the link and serves all queues, so this site would serve none; see: cmq site status")
+	}
+	p.Checks = append(p.Checks, switches)
 	if dryRun || p.Obstacle() != nil {
 		return p, nil
 	}

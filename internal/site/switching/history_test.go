@@ -98,3 +98,46 @@ func TestWitnessStopsAnOlderCopyWhileTheLinkIsDown(t *testing.T) {
 		})
 	}
 }
+
+func TestRemovedWitnessGivesAnOlderCopyNoLease(t *testing.T) {
+	w := newWitnessedWorld(t)
+	older := w.south.record
+	require.NoError(t, RemoveWitness(t.Context(), w.north, false, false))
+	w.cut = true
+	w.south.restore(older)
+	w.pass(3 * time.Second)
+	require.NotNil(t, w.south.order(w.south.force(false)).Obstacle())
+	w.settle()
+	require.Equal(t, "nnn", w.owners())
+}
+
+func TestRemovedWitnessCanBeSetAgain(t *testing.T) {
+	w := newWitnessedWorld(t)
+	require.NoError(t, RemoveWitness(t.Context(), w.north, false, false))
+	again := theWitness
+	again.ID++
+	require.NoError(t, AddWitness(t.Context(), w.north, again, false))
+	w.cut = true
+	w.pass(2 * Term)
+	require.Equal(t, "nnn", w.owners())
+}
+
+func TestUnlinkedSiteCannotGoOn(t *testing.T) {
+	w := newWitnessedWorld(t)
+	_, err := w.north.unlink(false)
+	require.NoError(t, err)
+	w.cut = true
+	p, err := GoOn(t.Context(), w.south, false, false)
+	require.NoError(t, err)
+	require.Contains(t, p.Obstacle().Trouble, "north has ended the link")
+}
+
+func TestOlderCopyNeedsTheWordIfOnlyTheOtherSiteKnowsAWitness(t *testing.T) {
+	w := newWorld(t)
+	w.north.record.SetWentBack()
+	_, err := Unlink(t.Context(), w.north, UnlinkRequest{OtherHasWitness: true})
+	require.ErrorContains(t, err, addStopped)
+	warning, err := Unlink(t.Context(), w.north, UnlinkRequest{OtherHasWitness: true, Stopped: true})
+	require.NoError(t, err)
+	require.Contains(t, warning, "cmq key list")
+}

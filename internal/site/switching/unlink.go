@@ -26,6 +26,9 @@ type UnlinkRequest struct {
 	Stopped bool   // the operator's word that the other site is stopped
 	DryRun  bool
 
+	// OtherHasWitness is what the other site has last reported. A site that went back in time may have no record of the witness itself.
+	OtherHasWitness bool
+
 	// Check may refuse the request after Unlink has found everything active here. It is optional, and not called at a site that went back in time.
 	Check func(*cmq.Sites) error
 }
@@ -239,13 +242,14 @@ func cancelInterruptedUnlink(ctx context.Context, c Cluster, s *cmq.Sites) error
 // be a copy that was restored for a test, while the original still runs with the same witness.
 func unlinkOlderState(ctx context.Context, c Cluster, t Table, r UnlinkRequest) (warning string, err error) {
 	s := t.Sites()
-	if s.Witness != "" && !r.Stopped {
+	if (s.Witness != "" || r.OtherHasWitness) && !r.Stopped {
 		return "", refuse("this site went back in time, and %[1]s may be serving the queues with newer data; to give that data up, stop %[1]s for good and %[2]s",
 			s.Other.Name, addStopped)
 	}
 	all, err := survey(ctx, c, t, &cmq.Switch{})
+	warning = notFenced(s) + ". Keys and permissions that were revoked after this data was copied may work again; check them with: cmq key list"
 	if err != nil || r.DryRun {
-		return notFenced(s), err
+		return warning, err
 	}
 	// A family refuses an order that is lower than one it has promised, which neither the record nor the survey shows. So this may take several rounds.
 	order := max(highest(s), all.highest())
@@ -262,7 +266,7 @@ func unlinkOlderState(ctx context.Context, c Cluster, t Table, r UnlinkRequest) 
 			return "", err
 		}
 	}
-	return notFenced(s), c.ChangeSites(ctx, "UnlinkSite", func(now *cmq.Sites) error {
+	return warning, c.ChangeSites(ctx, "UnlinkSite", func(now *cmq.Sites) error {
 		if now.Other.Cluster != s.Other.Cluster {
 			return errOtherCommand
 		}

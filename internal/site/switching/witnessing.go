@@ -45,7 +45,7 @@ func AddWitness(ctx context.Context, c Cluster, w WitnessChange, dryRun bool) er
 	return w.atBoth(ctx, c, t, cmq.WitnessJoining, cmq.WitnessJoining, cmq.WitnessInForce)
 }
 
-// RemoveWitness ends the witness at both sites, and does not need it for that. On the word that the other site is stopped, it does so here if that
+// RemoveWitness ends the witness at both sites, and tells it so if it answers. On the word that the other site is stopped, it does so here if that
 // does not answer, and declares it gone.
 func RemoveWitness(ctx context.Context, c Cluster, stopped, dryRun bool) error {
 	t, err := linked(ctx, c)
@@ -66,8 +66,21 @@ func RemoveWitness(ctx context.Context, c Cluster, stopped, dryRun bool) error {
 	case dryRun:
 		return nil
 	case err == nil:
-		return w.atBoth(ctx, c, t, cmq.WitnessLeaving, "")
+		err = w.atBoth(ctx, c, t, cmq.WitnessLeaving, "")
+	default:
+		err = removeWitnessHere(ctx, c, t)
 	}
+	if err == nil && s.Witness != "" {
+		q := asking(t.Site(), s)
+		q.Dismiss = true
+		_, _ = c.Witness(ctx, s, q) // a witness is often removed because it is gone
+	}
+	return err
+}
+
+// removeWitnessHere ends the witness at this site alone, and declares the other site gone.
+func removeWitnessHere(ctx context.Context, c Cluster, t Table) error {
+	s := t.Sites()
 	last, _ := askWitness(ctx, c, s, asking(t.Site(), s)) // if it is there, what it knows is not lost
 	return change(ctx, c, "RemoveWitness", func(s *cmq.Sites) error {
 		s.Witness, s.Witnessing, s.Alone, s.Against = "", cmq.Witnessing{}, true, later(s.Against, last.Forced)

@@ -11,9 +11,10 @@ import (
 
 // Question is put by a node of a site.
 type Question struct {
-	Pair  string     `json:"pair"` // the same at both sites, and at no others
-	Site  cmq.SiteID `json:"site"`
-	Enrol bool       `json:"enrol,omitempty"` // the witness is to serve this pair, unless another pair still needs it
+	Pair    string     `json:"pair"` // the same at both sites, and at no others
+	Site    cmq.SiteID `json:"site"`
+	Enrol   bool       `json:"enrol,omitempty"`   // the witness is to serve this pair, unless another pair still needs it
+	Dismiss bool       `json:"dismiss,omitempty"` // the pair has removed the witness
 
 	// Of the site's record:
 	Revision uint64       `json:"revision"`
@@ -41,6 +42,9 @@ type Answer struct {
 type State struct {
 	Pair  string                 `json:"pair"`
 	Sites [cmq.LastSite + 1]Site `json:"sites"` // by number
+
+	// Dismissed says that the pair has removed this witness. Only an older copy of a site still asks then, and it must get no lease.
+	Dismissed bool `json:"dismissed,omitempty"`
 
 	// Unlinked are the earlier pairs that one of their sites has ended. The other site gets no lease, and is told why.
 	Unlinked []string `json:"unlinked,omitempty"`
@@ -79,6 +83,11 @@ func (s *State) Answer(q Question, now time.Duration) (a Answer, changed bool) {
 		return Answer{Refusal: LinkEnded}, false
 	case s.Pair != q.Pair:
 		return Answer{Refusal: "it serves another pair of sites; remove it, and start one with an empty directory"}, false
+	case q.Dismiss || q.Enrol:
+		changed, s.Dismissed = s.Dismissed != q.Dismiss, q.Dismiss
+	}
+	if s.Dismissed {
+		return Answer{Refusal: "it has been removed from this pair of sites"}, changed
 	}
 	own, other := &s.Sites[q.Site], s.otherThan(q.Site)
 	own.asked = now
@@ -98,7 +107,7 @@ func (s *State) Answer(q Question, now time.Duration) (a Answer, changed bool) {
 // vacant reports whether a new pair may take the witness. Only availability depends on it: the sites of the present pair then get no leases from the
 // witness and cannot force a switch, as if it were down.
 func (s *State) vacant(now time.Duration) bool {
-	return s.Pair == "" || s.linkEnded() || !slices.ContainsFunc(s.Sites[:], func(site Site) bool { return now-site.asked < abandonedAfter })
+	return s.Pair == "" || s.Dismissed || s.linkEnded() || !slices.ContainsFunc(s.Sites[:], func(site Site) bool { return now-site.asked < abandonedAfter })
 }
 
 func (s *State) linkEnded() bool {
