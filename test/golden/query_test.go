@@ -198,10 +198,25 @@ func onlyNodesDiffer(a, b any) bool {
 	return !assert.ObjectsAreEqual(a, b) && assert.ObjectsAreEqual(withoutNodes(a), withoutNodes(b))
 }
 
+// withoutAgentCredentials corrects a recorded list of policies. In release 0.2.0 the presets had ListSubscriptionByAgent, which gave every consumer the
+// push secrets. The changelog lists the correction.
+func (q *query) withoutAgentCredentials() *query {
+	corrected := *q
+	corrected.Response = nil
+	recorded := strings.ReplaceAll(string(toJSON(q.Response)), `\"cmqtopic:ListSubscriptionByAgent\",`, "")
+	if err := json.Unmarshal([]byte(recorded), &corrected.Response); err != nil {
+		panic(err)
+	}
+	return &corrected
+}
+
 // check sends the request and compares the response with the recorded one. It repeats a request that fails, as it may during an election.
 // It also waits until a trace names all nodes that have an event: a new leader knows that only when each of them has answered it.
 func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 	var now any
+	if strings.HasPrefix(q.Path, "/cluster/policies") {
+		q = q.withoutAgentCredentials()
+	}
 	require.NoError(t, cluster.Eventually(patience, func() (err error) {
 		if now, err = q.run(ctx, at); err == nil && !q.Grows && onlyNodesDiffer(onlyKnown(now, q.Response), q.Response) {
 			err = fmt.Errorf("the response names other nodes than the release did: %s", toJSON(now))

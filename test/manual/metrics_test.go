@@ -28,6 +28,7 @@ const aboutQueues = `
 A node has them for the queues that it leads, and only for 50 that are busiest and 50 that are deepest: all others have one set of them
 together, ` + "`queue=\"(others)\"`" + `, with the age of the oldest message of all. So thousands of queues cost no more than a hundred.
 ` + "`GET /metrics/queues?search=TEXT`" + ` has them for each queue with that text in its name, up to 1000.
+The queues of all accounts except the first also have the label ` + "`account`" + `, with the name of the account.
 Queues of other accounts than the first also have the label ` + "`account`" + `, with the name of the account.
 
 When another node takes over a queue, its counters begin there at 0, as after a restart; its messages and their age are right at once.
