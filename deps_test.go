@@ -67,7 +67,7 @@ var mayImport = map[string][]string{
 	"internal/site/reconcile": {"internal/cmq", "internal/mutant", "internal/core/...", "internal/engine", "internal/set", "internal/store", "internal/trace", "internal/vfs"}, // from engine on: for tests
 	"internal/relocate":       {"internal/cmq", "internal/core/meta", "internal/mutant"},
 
-	"internal/site/facts":     {"internal/cmq", "internal/core/meta"},
+	"internal/site/facts":     {"internal/cmq", "internal/core/meta", "internal/mutant"},
 	"internal/site/status":    {"internal/cmq", "internal/core/meta", "internal/access/adminapi"},
 	"internal/site/gate":      {"internal/cmq", "internal/core/command", "internal/route/layout"},
 	"internal/site/switching": {"internal/cmq", "internal/core/meta", "internal/mutant", "internal/site/witness"},

@@ -91,7 +91,7 @@ func (m *Machine) marks(s *shard) (marks []command.Mark, next int64, complete bo
 		m.loadMarks(s, p.lookup)
 		p.next = now + recheckDelay
 	}
-	if len(marks) > 0 && m.shardFenced(s.id) {
+	if len(marks) > 0 && m.shardFenced(s.id) && !mutant.On(mutant.ExpiresWhileFenced) {
 		return nil, m.now, true
 	}
 	return marks, max(m.b.SetTime(s.id, p.next), m.now+lanes/16), p.exact

@@ -79,6 +79,11 @@ const (
 	LeasesNotAwaited
 	LeavesWaitAlone
 	OlderCopyAccepted
+	UnlinksUnannounced
+	RevocationsNotMerged
+	ExpiresWhileFenced
+	DeletesUnreported
+	OvertakenNotListed
 	end
 )
 
@@ -136,6 +141,8 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/route/search", "TestWhoIsAsked"
 	case AnswersTwice:
 		return "internal/route", "TestOneAnswer"
+	case OvertakenNotListed: // only one simulation in some hundreds finds it
+		return "internal/site/reconcile", "TestDeadLetterThatItsQueueSkipsIsListedWithItsBody"
 	}
 	return "", ""
 }
@@ -274,6 +281,16 @@ func describe(id ID) description {
 		return description{"LeavesWaitAlone", "A family ceases to wait for its twin although that does not know."}
 	case OlderCopyAccepted:
 		return description{"OlderCopyAccepted", "A site that has started from an older copy of its data passes the comparison of histories."}
+	case UnlinksUnannounced:
+		return description{"UnlinksUnannounced", "A site ends its link without telling the witness or the other site."}
+	case RevocationsNotMerged:
+		return description{"RevocationsNotMerged", "A site adopts the keys of the leading site before the two have merged their revocations."}
+	case ExpiresWhileFenced:
+		return description{"ExpiresWhileFenced", "Messages expire at a fenced site, before they are in the reconciliation report."}
+	case DeletesUnreported:
+		return description{"DeletesUnreported", "A queue is deleted although the other site may have acknowledged messages for it that are in no report."}
+	case OvertakenNotListed:
+		return description{"OvertakenNotListed", "The reconciliation report omits a dead letter that its queue has discarded as a duplicate."}
 	}
 	return description{"None", "No deliberate bug."}
 }

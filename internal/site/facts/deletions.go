@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // Deleting a queue or subscription discards its messages. It must not discard messages that the other site acknowledges while it does not know of the
@@ -44,6 +45,8 @@ func MayDelete(t *meta.Table, f meta.Family, here *cmq.TwinStatus) Verdict {
 	s, id := t.Sites(), f.Shard.Queue()
 	createdSince := s.Forced != nil && s.Forced.Ended != 0 && here.Mark.Era < s.Forced.Order && Serves(t, f, here)
 	switch {
+	case mutant.On(mutant.DeletesUnreported):
+		return DeleteAlone
 	case here.Role == cmq.TwinCeded && !here.Listed,
 		s.Against.ID() > s.Heeded && s.Against.Names(id),
 		s.Forced.ID() > s.Obeyed && s.Forced.Names(id) && !createdSince:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/cmq"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // RevocationSum is what a site tells the other one about its records of revocations; nil: its level has none.
@@ -21,7 +22,7 @@ func MustMerge(t *meta.Table, other *uint64) bool {
 	if other == nil {
 		return t.SharesRevocations() // the answer came from a node with an old table
 	}
-	return t.Level() >= cmq.RecordsRevocations && (!t.SharesRevocations() || *other != t.RevocationSum())
+	return t.Level() >= cmq.RecordsRevocations && (!t.SharesRevocations() || *other != t.RevocationSum() && !mutant.On(mutant.RevocationsNotMerged))
 }
 
 // Merges returns the commands that store the records of the other site. There are none if the table is up to date.

@@ -26,7 +26,7 @@ type lister struct {
 // shard lists the difference between two states of a shard.
 func (l *listing) shard(ctx context.Context, id cmq.ShardID, cut, last *queue.Shard) error {
 	s := &lister{listing: l, id: id, place: l.Describe(id), cut: cut, last: last, Difference: last.Since(cut)}
-	if len(s.Overtaken) > 0 {
+	if len(s.Overtaken) > 0 && !mutant.On(mutant.OvertakenNotListed) {
 		l.overtaken = append(l.overtaken, s)
 	}
 	if s.Placed %= 1 << eraShift; id == l.base.Family { // the positions of a new subscription begin with its era

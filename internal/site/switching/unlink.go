@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/mutant"
 )
 
 // A site that has unlinked needs no lease, so nothing can stop it any more. The other site must therefore lose the ability to take over first:
@@ -147,7 +148,7 @@ func (u *unlinking) refusal(forcedOut bool, witnessErr error) error {
 
 // run ends the link, and reports whether the other site is fenced for good.
 func (u *unlinking) run(ctx context.Context, c Cluster, order cmq.SwitchID) (fenced bool, err error) {
-	if !u.reachable && !u.witnessAnswers {
+	if !u.reachable && !u.witnessAnswers || mutant.On(mutant.UnlinksUnannounced) {
 		return false, u.forget(ctx, c, u.before.Forced)
 	}
 	last := cmq.UnlinkSwitch(order, u.site, u.stopped, c.Now())
