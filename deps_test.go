@@ -70,7 +70,7 @@ var mayImport = map[string][]string{
 	"internal/site/facts":     {"internal/cmq", "internal/core/meta", "internal/mutant"},
 	"internal/site/status":    {"internal/cmq", "internal/core/meta", "internal/access/adminapi"},
 	"internal/site/gate":      {"internal/cmq", "internal/core/command", "internal/route/layout"},
-	"internal/site/switching": {"internal/cmq", "internal/core/meta", "internal/mutant", "internal/site/witness"},
+	"internal/site/switching": {"internal/cmq", "internal/core/command", "internal/core/meta", "internal/mutant", "internal/site/witness"},
 	"internal/site/witness":   {"internal/cmq", "internal/mutant", "internal/site/link", "internal/vfs"},
 	"internal/site/link":      {"internal/cmq", "internal/codec"},
 

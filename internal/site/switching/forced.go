@@ -38,6 +38,7 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 	p.Switch.Order = known.Next(t.Site())
 	p.Checks = append(p.Checks,
 		passing("earlier switches", when(taking(s), "a forced one is under way")),
+		lasting("accounts and settings", when(s.Leader != t.Site() && t.Lead().Mark.Number == 0, neverAdopted(s))),
 		lasting("switches of the old site", when(!witness.MayForce(&p.Switch, s.Heeded, against), overrules(s))),
 		lasting("only one site confirms", cmp.Or(uninformed(c, s, &p.Switch), doubt(s, &p.Switch, all))))
 	if r.DryRun || p.Obstacle() != nil {
@@ -52,6 +53,12 @@ func takeOver(ctx context.Context, c Cluster, t Table, r Request) (*cmq.SwitchPl
 		now.Forced = now.Switch
 		return nil
 	})
+}
+
+// neverAdopted is why a site that has just joined cannot take over. It would delete the keys of the other site, and assign its queue ids again.
+func neverAdopted(s *cmq.Sites) string {
+	return fmt.Sprintf("this site has never received the accounts, keys and queues of %[1]s, so it has nothing to take over; "+
+		"let it reach %[1]s or, if that is lost, restore %[1]s from a backup", s.Other.Name)
 }
 
 // runs reports whether the other site has not missed a renewal of its leases.
@@ -229,7 +236,7 @@ func take(ctx context.Context, c Cluster, t Table) (left string, err error) {
 	for i, f := range all {
 		steps[i] = step(f.Family, cmq.Twin{Step: cmq.TwinTake, Order: s.Order, Away: away, Wary: wary})
 	}
-	if err := doAll(ctx, c, steps); err != nil || !wary {
+	if err := takeAll(ctx, c, steps); err != nil || !wary {
 		return "", err
 	}
 	all, err = survey(ctx, c, t, s)

@@ -105,7 +105,8 @@ func yield(ctx context.Context, c Cluster, s *cmq.Switch) error {
 			return end(ctx, c, s.Order, t.Sites().Other.Name+" has forced a switch")
 		}
 		open := yieldOnce(ctx, c, t, s)
-		if open == "" && len(s.Only) == 0 && t.Sites().Leader == t.Site() {
+		leadCameBack := t.Sites().Reign > s.Order // by a later switch of the other site
+		if open == "" && len(s.Only) == 0 && t.Sites().Leader == t.Site() && !leadCameBack {
 			if open = text(c.YieldLead(ctx, s.Order)); open == "" {
 				continue // for the queues that were made here until now
 			}

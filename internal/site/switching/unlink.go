@@ -2,7 +2,6 @@ package switching
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -78,8 +77,33 @@ func Unlink(ctx context.Context, c Cluster, r UnlinkRequest) (warning string, er
 		if fenced, err = u.run(ctx, c, known.Next(t.Site())); err != nil {
 			return "", err
 		}
+		if err := takeBackCeded(ctx, c); err != nil {
+			return "", fmt.Errorf("the link has ended, but it could not be checked that all queues and topics are still active here: %w", err)
+		}
 	}
 	return when(!fenced, notFenced(s)), nil
+}
+
+// takeBackCeded runs when the link has ended. A forced switch of the other site may have reached a set after Unlink has found everything active here.
+// Without a link no switch can be ordered, so the families that have ceded to it would never be served again.
+func takeBackCeded(ctx context.Context, c Cluster) error {
+	_ = c.Spread(ctx) // nodes that know of the unlink accept no more shipments
+	t, err := c.Table(ctx)
+	if err != nil {
+		return err
+	}
+	all, err := survey(ctx, c, t, &cmq.Switch{})
+	if err != nil || len(all.inactive()) == 0 {
+		return err
+	}
+	order, err := takeAsTheyAre(ctx, c, t, all.inactive(), max(t.Sites().Reign, all.highest()))
+	if err != nil {
+		return err
+	}
+	return c.ChangeSites(ctx, "", func(now *cmq.Sites) error {
+		now.Reign = max(now.Reign, order)
+		return nil
+	})
 }
 
 func notFenced(s *cmq.Sites) string {
@@ -252,20 +276,9 @@ func unlinkOlderState(ctx context.Context, c Cluster, t Table, r UnlinkRequest) 
 	if err != nil || r.DryRun {
 		return warning, err
 	}
-	// A family refuses an order that is lower than one it has promised, which neither the record nor the survey shows. So this may take several rounds.
-	order := max(highest(s), all.highest())
-	for left := all.activeElsewhere(t.Site()); len(left) > 0; left = all.in(cmq.TwinStandby, cmq.TwinBlank, cmq.TwinCeded) {
-		order = order.Next(t.Site())
-		steps := make([]Step, len(left))
-		for i, f := range left {
-			steps[i] = step(f.Family, cmq.Twin{Step: cmq.TwinTake, Order: order})
-		}
-		if err := errors.Join(doAll(ctx, c, steps), ctx.Err()); err != nil {
-			return "", err
-		}
-		if all, err = survey(ctx, c, t, &cmq.Switch{}); err != nil {
-			return "", err
-		}
+	order, err := takeAsTheyAre(ctx, c, t, all.activeElsewhere(t.Site()), max(highest(s), all.highest()))
+	if err != nil {
+		return "", err
 	}
 	return warning, c.ChangeSites(ctx, "UnlinkSite", func(now *cmq.Sites) error {
 		if now.Other.Cluster != s.Other.Cluster {

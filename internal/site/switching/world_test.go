@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/site/witness"
 )
@@ -50,6 +51,7 @@ type site struct {
 	stopped bool
 	blind   bool        // it does not reach the witness
 	behind  cmq.ShardID // cannot yield
+	dropped cmq.ShardID // its set refuses all steps until a seed begins
 	moving  []*cmq.Relocation
 	moved   []*cmq.Relocation
 }
@@ -61,7 +63,7 @@ func newWorld(t *testing.T) *world {
 	for s, role := range map[*site]cmq.TwinRole{w.north: cmq.TwinActive, w.south: cmq.TwinStandby} {
 		name := map[*site]string{w.north: "south", w.south: "north"}[s]
 		s.record = cmq.Sites{Revision: 1, Leader: 1, Other: cmq.Site{Number: s.other.number, Name: name, Cluster: uint64(s.other.number)}}
-		s.twins = map[cmq.ShardID]*cmq.TwinStatus{}
+		s.twins, s.facts = map[cmq.ShardID]*cmq.TwinStatus{}, meta.Mark{Number: 1}
 		for _, f := range s.Families() {
 			s.twins[f.Shard] = &cmq.TwinStatus{Family: f.Shard, Role: role, Mode: f.Policy.Mode, Alone: f.Policy.Mode == cmq.SiteAsync, Waits: f.Policy.Mode == cmq.SiteWait, Known: true}
 		}
@@ -251,10 +253,23 @@ func travel[T any](v T) (arrived T) {
 func (s *site) DoAll(_ context.Context, steps []Step) {
 	for i := range steps {
 		steps[i].Err = s.call(func() error {
+			if trail, ok := steps[i].Request.Call.(*cmq.Trail); ok {
+				steps[i].Reply = s.beginSeed(trail)
+				return nil
+			}
 			steps[i].Reply = s.do(steps[i].Set, steps[i].Request.Shard, steps[i].Request.Call.(*cmq.Twin))
 			return nil
 		})
 	}
+}
+
+func (s *site) beginSeed(trail *cmq.Trail) *cmq.Reply {
+	parcels, err := command.ReadParcels(trail.Parcels)
+	require.NoError(s.t, err)
+	if p := parcels[0]; p.Family == s.dropped && p.Purpose == command.ToHost && p.Mark.Era != 0 {
+		s.dropped, s.twins[p.Family].Role = 0, cmq.TwinBlank
+	}
+	return &cmq.Reply{}
 }
 
 func (s *site) do(set cmq.SetID, id cmq.ShardID, call *cmq.Twin) *cmq.Reply {
@@ -275,6 +290,9 @@ func (s *site) do(set cmq.SetID, id cmq.ShardID, call *cmq.Twin) *cmq.Reply {
 			own.Role, own.Order, own.Ships = cmq.TwinStandby, call.Order, true
 		}
 	case cmq.TwinTake:
+		if id == s.dropped {
+			return &cmq.Reply{Err: cmq.ErrQueueNotExist}
+		}
 		if call.Order > max(own.Mark.Era, own.CededTo) && (!call.Wary || twin{status: *own}.safe()) {
 			own.Role, own.Mark.Era, own.Order, own.Alone = cmq.TwinActive, call.Order, call.Order, true
 		}
