@@ -268,6 +268,7 @@ func (r *Reconciler) attempt(ctx context.Context, t *meta.Task) error {
 // carryOut tells the shard's set, then the controller. A shard may have been opened with an older version
 // before, so that a newer one is set as well; both do nothing where they come too late.
 func (r *Reconciler) carryOut(ctx context.Context, t *meta.Task) error {
+	before := r.cfg.Board.Table().Sites()
 	wanted := &cmq.OpenShard{Version: t.Version, Attributes: t.Attributes, Subscriber: t.Subscriber}
 	switch t.Kind {
 	case meta.OpenShard:
@@ -288,7 +289,20 @@ func (r *Reconciler) carryOut(ctx context.Context, t *meta.Task) error {
 			return err
 		}
 	}
+	if MustRepeat(t, before, r.cfg.Board.Table().Sites()) {
+		return cmq.ErrSite("a forced switch to this site has overlapped with the task")
+	}
 	return r.cfg.Meta.Done(ctx, t.Shard, t.Version)
+}
+
+// MustRepeat reports whether a task has to be carried out again although it has succeeded. before and now are the records of the link at its start
+// and at its end.
+//
+// The end of a forced switch leaves tasks to open the shards that it has taken, with the versions that they have. An attempt that the old site has
+// answered must not complete such a task, or a queue that was taken without a copy would never be opened here.
+func MustRepeat(t *meta.Task, before, now *cmq.Sites) bool {
+	overlaps := before.Forced.UnderWay() || before.Forced.ID() != now.Forced.ID()
+	return t.Kind != meta.DropShard && overlaps && now.Forced != nil && !now.Forced.EndsLink()
 }
 
 // tell puts a call to the task's shard and takes a refusal for a failure, except that a shard which is to be dropped may be

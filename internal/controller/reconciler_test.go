@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
 )
 
 // shards notes what the data sets are told, and fails as it is bidden.
@@ -284,5 +286,26 @@ func TestReconcilerStopsInTheMiddleOfAnAttempt(t *testing.T) {
 		w.will(q.Shards[0].Set, true, nil)
 		pass(2 * grace)
 		require.Len(t, w.take(), 1)
+	})
+}
+
+func TestTaskThatOverlapsAForcedSwitchIsRepeated(t *testing.T) {
+	tend(t, func(t *testing.T, w *tended) {
+		force := func(s cmq.Switch) {
+			sites := *w.m.Table().Sites()
+			sites.Other, sites.Leader, sites.Forced = cmq.Site{Number: 2}, cmq.FirstSite, &s
+			_, err := w.m.Commit(t.Context(), &meta.PutSites{Sites: sites})
+			require.NoError(t, err)
+		}
+		shard := w.create(t, "q").Shards[0].ID
+		open := func(task meta.Task) bool { return task.Shard == shard }
+		force(cmq.Switch{Order: 17, Forced: true})
+		pass(2 * grace)
+		require.NotEmpty(t, w.take())
+		require.True(t, slices.ContainsFunc(w.m.Table().Tasks(), open), "the old site may have answered")
+
+		force(cmq.Switch{Order: 17, Forced: true, Ended: 1})
+		pass(2 * maxBackoff)
+		require.Empty(t, w.m.Table().Tasks())
 	})
 }
