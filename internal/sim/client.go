@@ -39,6 +39,7 @@ type answer struct {
 type call struct {
 	c         *client
 	set       cmq.SetID
+	site      *site // of the set; a site that replaces it may have a set of the same number
 	req       cmq.Request
 	search    search.Search
 	deadline  time.Duration
@@ -92,7 +93,7 @@ func (c *client) newCall(id cmq.SetID, req cmq.Request, timeout time.Duration, d
 	if req.By == "" {
 		req.By = caller(c.id).Caller()
 	}
-	return &call{c: c, set: id, req: req, began: c.w.now, deadline: c.w.now + timeout, done: done}
+	return &call{c: c, set: id, site: c.w.siteOf(id), req: req, began: c.w.now, deadline: c.w.now + timeout, done: done}
 }
 
 func (k *call) begin() *call {
@@ -275,7 +276,7 @@ func (a *attempt) arrive() {
 	a.inc = n.incarnation
 	n.exec(func() {
 		p := n.replica(a.call.set)
-		if !n.serves() || p == nil {
+		if !n.serves() || p == nil || n.site != a.call.site {
 			a.refuse(cmq.ErrDropped)
 			return
 		}

@@ -15,7 +15,7 @@ import (
 
 // callThere is a call to this shard's set at the site at which the client is not.
 func (c *client) callThere(here *site, shard cmq.ShardID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
-	if !c.w.pair.wan.up(here) {
+	if l := c.w.pair.wan; !l.up(here) || !l.compared || !here.paired() {
 		c.w.after(time.Millisecond, func() { done(answer{outcome: check.Fail}) })
 		return nil
 	}
@@ -25,6 +25,9 @@ func (c *client) callThere(here *site, shard cmq.ShardID, req cmq.Request, timeo
 
 // callAt is a call to a site's set of a shard, by a client at one that may be the other. It is nil if the site knows no such shard.
 func (c *client) callAt(to, from *site, shard cmq.ShardID, req cmq.Request, timeout time.Duration, done func(answer)) *call {
+	if req.Call.Kind() == cmq.KindDropShard && c.w.knobs.operations {
+		return c.dropAt(to, from, req, timeout, done)
+	}
 	at, q := layout.Find(to.metadata.table(), shard)
 	if q == nil && req.Call.Kind() == cmq.KindDropShard {
 		at, q = layout.Find(to.metadata.table(), c.w.pair.familyOf(shard).q.shard)
@@ -37,6 +40,22 @@ func (c *client) callAt(to, from *site, shard cmq.ShardID, req cmq.Request, time
 		req.Epoch = q.Placed.Epoch()
 	}
 	k := c.newCall(at.Set, req, timeout, done)
+	k.stays, k.far = true, to != from
+	return k.begin()
+}
+
+// dropAt is callAt for the shard of a deleted queue. As with a router, a site drops it only if its own metadata has deleted the queue too.
+func (c *client) dropAt(to, from *site, req cmq.Request, timeout time.Duration, done func(answer)) *call {
+	table, refusal := to.metadata.table(), cmq.ErrQueueNotExist
+	set, owed := table.TaskSet(req.Shard)
+	if table.QueueByID(req.Shard.Queue()) != nil {
+		owed, refusal = false, cmq.ErrOtherSite
+	}
+	if !owed {
+		c.w.after(c.w.pair.wan.base, func() { done(answer{reply: &cmq.Reply{Err: refusal}, outcome: check.Fail}) })
+		return nil
+	}
+	k := c.newCall(set, req, timeout, done)
 	k.stays, k.far = true, to != from
 	return k.begin()
 }

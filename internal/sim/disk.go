@@ -33,10 +33,10 @@ func (n *node) storeOptions(id cmq.SetID) store.Options {
 	}
 }
 
-// createSet makes a replica that belongs to its set from the beginning: with an image of the empty state at index 1. In some seeds the set
-// began on one node alone, and the others were added by the first entries of the log. Only the newest image of that one node knows of it.
+// createSet makes a replica that belongs to its set from the beginning: with an image of the empty state at the site's first index. In some seeds
+// the set began on one node alone, and the others were added by the first entries of the log. Only the newest image of that one node knows of it.
 func (n *node) createSet(id cmq.SetID) (*store.Store, error) {
-	boot, members := imagefile.Image{Index: 1, Term: 1}, n.w.firstMembers(id)
+	boot, members := imagefile.Image{Index: n.site.firstBlock.Start() + 1, Term: 1}, n.w.firstMembers(id)
 	var added []segment.Entry
 	if founder := n.w.knobs.founder; founder != 0 {
 		for _, other := range members {

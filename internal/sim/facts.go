@@ -7,7 +7,8 @@ import (
 	"github.com/opencmq/cmq/internal/site/facts"
 )
 
-// The metadata of the first site takes all changes, also when that is lost. The second one adopts them late, while the link is up.
+// In the workload of a single site the metadata of the first site takes all changes, also when that site is lost. The second site adopts them late,
+// while the link is up.
 
 // offerFacts lets the second site hear of a change, after a while.
 func (p *sitePair) offerFacts() {
@@ -24,20 +25,23 @@ func (p *sitePair) adopt() {
 		p.w.after(wanBeat, p.adopt)
 		return
 	}
-	if steps := facts.Steps(m.view(), home.metadata.view()); len(steps) > 0 {
-		m.must(&meta.Adopt{After: m.table().Adoptions(), Facts: steps})
+	if steps := facts.Steps(viewOf(m.table()), viewOf(home.metadata.table())); len(steps) > 0 {
+		m.must(&meta.Adopt{After: m.table().Adoptions(), Facts: steps, Lead: new(home.metadata.table().Lead())})
 		m.tell()
 	}
 	p.adopted = true
 }
 
-func (m *metadata) view() facts.View {
-	view, _ := new(facts.Viewer).View(m.table(), func(x meta.Fact) (meta.Fact, error) { return x, nil })
+func viewOf(table *meta.Table) facts.View {
+	view, _ := new(facts.Viewer).View(table, func(x meta.Fact) (meta.Fact, error) { return x, nil })
 	return view
 }
 
 // retell gives all queues and subscriptions new versions, as a site does that has taken the lead by force: their tails may have had changes.
 func (p *sitePair) retell() {
+	if p.operations != nil { // its sites take the lead themselves
+		return
+	}
 	m := p.w.metadata
 	for _, q := range p.families {
 		if !q.subject.Topic {

@@ -58,7 +58,7 @@ func kinds() []fault {
 		{name: "lostreply", lo: 1 * s, hi: 5 * s, strike: (*fault).lostReply},
 		{name: "ambush", lo: 300 * ms, hi: 2 * s, strike: (*fault).lieInWait, group: relocationGroup},
 		{name: "members", lo: 3 * s, hi: 10 * s, strike: (*fault).members, group: membersGroup},
-	}, slices.Concat(storageKinds(), siteKinds())...)
+	}, slices.Concat(storageKinds(), siteKinds(), operationKinds())...)
 }
 
 // FaultNames lists the kinds of faults, with the names of groups.
@@ -67,12 +67,12 @@ func FaultNames() []string {
 	for _, k := range kinds() {
 		names = append(names, k.name)
 	}
-	return append(names, storageGroup, membersGroup, relocationGroup, sitesGroup)
+	return append(names, storageGroup, membersGroup, relocationGroup, sitesGroup, operationsGroup)
 }
 
 // allowed tells whether faults of the kind may strike in this run.
 func (k *fault) allowed(cfg *Config) bool {
-	if k.group == sitesGroup && !cfg.Sites {
+	if (k.group == sitesGroup || k.group == operationsGroup) && !cfg.Sites {
 		return false
 	}
 	if (k.group == storageGroup || k.group == membersGroup) && cfg.Nodes != copies || k.name == "zone" && cfg.Nodes <= copies {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -17,6 +18,12 @@ import (
 type guard struct {
 	fence            switching.Fence
 	tending, listing bool
+
+	connections        map[*node]*connection // by peer
+	changed, advancing bool                  // see noteChange
+
+	following bool          // see followFacts
+	inContact time.Duration // when it last had all facts of the other site; 0: something has failed since
 }
 
 // beatsInTerm is how often a lease is renewed while it lasts.
@@ -70,7 +77,7 @@ func (c *steward) leaseFromSite(ctx context.Context) {
 	if a, err := c.Ask(ctx, switching.Question{}); err == nil {
 		c.node.fence.Answered(a, until())
 		c.note(ctx)
-	} else if ctx.Err() == nil {
+	} else if ctx.Err() == nil && !errors.Is(err, errOwnMetadata) {
 		c.node.fence.Unreached()
 	}
 }
@@ -78,9 +85,13 @@ func (c *steward) leaseFromSite(ctx context.Context) {
 func (c *steward) leaseFromWitness(ctx context.Context) {
 	f, until := &c.node.fence, c.leaseEnd()
 	q, _ := f.Asking(c.site.id)
-	id := f.Sites().Witnessing.ID
-	if a, err := c.Witness(ctx, f.Sites(), q); err == nil {
-		f.Witnessed(id, a, until())
+	asked := new(*f.Sites())
+	a, err := c.Witness(ctx, asked, q)
+	if err == nil {
+		err = switching.CheckWitnessed(ctx, c, asked, a)
+	}
+	if err == nil {
+		f.Witnessed(asked.Witnessing.ID, a, until())
 		c.note(ctx)
 	}
 }
@@ -110,7 +121,11 @@ func (n *node) leadsSetZero() bool {
 // tendSite does what the leader of set 0 does about the other site.
 func (n *node) tendSite() {
 	if !n.leadsSetZero() {
+		n.inContact = 0
 		return
+	}
+	if n.w.knobs.operations {
+		n.followFacts()
 	}
 	if !n.tending {
 		n.tending = true

@@ -31,6 +31,9 @@ func (w *world) endOfFaults() {
 	if len(w.wounded()) > 0 {
 		w.limit += healLimit
 	}
+	if w.knobs.operations { // a site may have to be replaced first
+		w.limit += endLimit
+	}
 	for _, n := range w.nodes {
 		w.enlarge(n)
 	}
@@ -110,6 +113,11 @@ func (w *world) takeStock() {
 		return
 	}
 	w.oracle.provided()
+	if o := w.operations(); o != nil {
+		w.phase = draining
+		o.ledger.drain(w.now + deliveryLimit)
+		return
+	}
 	waiting := len(w.queues)
 	for i, q := range w.queues {
 		a := w.newActor(q, 1000+i)
@@ -197,6 +205,9 @@ func (w *world) maybeFinish() {
 func (w *world) whatWaits() string {
 	s := w.unfinished()
 	for _, n := range w.nodes {
+		if n.site.lost {
+			continue
+		}
 		if !n.up {
 			s += fmt.Sprintf("node %d is down; ", n.id)
 			continue

@@ -41,6 +41,9 @@ type knobs struct {
 	exported  int           // bytes of a family that go to its copy at a time; 0: the default, which is more than a run has
 	restless  time.Duration // average pause between two relocations
 	lag       time.Duration // with which a node hears of a change of the metadata, at most
+
+	operations bool // two sites have the workload of that type
+	secondSite int  // the site.number of the second site in that workload
 }
 
 func newKnobs(cfg Config) knobs {
@@ -88,6 +91,9 @@ func newKnobs(cfg Config) knobs {
 	if cfg.Sites {
 		k.forSites(cfg.Seed)
 	}
+	if cfg.Sites && cfg.Mode == Safety && newStream(cfg.Seed, "workload").chance(50) {
+		k.forOperations(cfg.Seed)
+	}
 	if k.tidy {
 		k.imageBytes, k.segmentSize = min(k.imageBytes, 4<<10), min(k.segmentSize, 16<<10)
 	}
@@ -107,6 +113,15 @@ func (k *knobs) forSites(seed uint64) {
 	k.lag = pick(s, []time.Duration{2 * time.Millisecond, 50 * time.Millisecond, 500 * time.Millisecond})
 	k.exported = pick(s, []int{0, 300 + 2*k.maxBody, 1000 + 10*k.maxBody})
 	k.think, k.producers, k.consumers = max(2*k.think, 300*time.Millisecond), 1, min(k.consumers, 2) // so that a run is long enough for leases to end
+}
+
+// forOperations chooses the workload of that type.
+func (k *knobs) forOperations(seed uint64) {
+	s := newStream(seed, "operation knobs")
+	k.operations, k.relocates, k.secondSite = true, false, 2+s.IntN(2)
+	if s.chance(70) { // rules 1 and 3 need it
+		k.level = cmq.NewestLevel
+	}
 }
 
 // Limits of what clients ask for; the end of a run waits that long.

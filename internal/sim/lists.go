@@ -57,12 +57,15 @@ func (c *steward) There(ctx context.Context, req cmq.Request) (*cmq.Reply, error
 
 // Describe implements reconcile.Sites.
 func (c *steward) Describe(shard cmq.ShardID) reconcile.Place {
-	return reconcile.Place{Account: owner, Takers: []cmq.ShardID{shard}}
+	if c.w.knobs.operations && c.node.knows().QueueByID(shard.Queue()) == nil {
+		return reconcile.Place{}
+	}
+	return reconcile.Place{Account: owner, FirstBlock: c.site.firstBlock, Takers: []cmq.ShardID{shard}}
 }
 
 // readLists fetches the lines of both sites, once nothing fails any more. It reports whether that is done.
 func (p *sitePair) readLists() bool {
-	if p == nil {
+	if p == nil || p.operations != nil {
 		return true
 	}
 	done := true
@@ -212,7 +215,7 @@ func (p *sitePair) judgeLine(t *truth, l *reconcile.Line) {
 	once := len(p.familyOf(l.Shard).forks) == 1 // else a message may be in several tails
 	switch {
 	case l.ID == 0 || t.vague[l.Shard] || p.familyOf(l.Shard).revived:
-	case l.Kind.New() && t.kept[m] && !p.w.queueByID(l.Shard.Queue()).attrs.Transaction.On:
+	case l.Kind.New() && len(l.Targets) == 0 && t.kept[m] && !p.w.queueByID(l.Shard.Queue()).attrs.Transaction.On:
 		why = "it was stored before the cut"
 	case (l.Kind == cmq.OnlyThere || l.Kind == cmq.DeliveredThere) && t.deleted[m] != nil && once && !p.w.history.Unsure[l.ID]:
 		why = "it was deleted there"

@@ -37,10 +37,15 @@ func (w *world) begin() {
 	w.skewClocks()
 	w.startAll()
 	w.addLate()
-	w.makeQueues()
+	if !w.knobs.operations {
+		w.makeQueues()
+	}
 	w.pair.prepare()
 	w.makeFaults()
 	w.planRaise()
+	if o := w.operations(); o != nil {
+		o.begin()
+	}
 	for i, q := range w.queues {
 		if q.push == nil {
 			w.newActor(q, i).openQueue(w.opened)

@@ -41,7 +41,11 @@ func newMetadata(s *site) *metadata {
 	for _, n := range s.nodes {
 		nodes = append(nodes, cmq.Node{ID: n.id})
 	}
-	plan := controller.Plan(cluster, nodes, cmq.AccessKey{}, &cmq.Limits{})
+	var key cmq.AccessKey
+	if w.knobs.operations {
+		key = accessKey(configuredKey)
+	}
+	plan := controller.Plan(s.cluster, nodes, key, &cmq.Limits{})
 	sets := s.firstSets()
 	for len(plan.Sets) <= len(sets) {
 		plan.Sets = append(plan.Sets, cmq.Set{Replicas: s.nodeIDs()})
@@ -67,7 +71,7 @@ func (m *metadata) do(command meta.Command) meta.Result {
 	if m.site.relocator != nil && !slices.Contains(m.recent, m.table()) {
 		m.publish()
 	}
-	if p := m.w.pair; p != nil && m == m.w.metadata {
+	if p := m.w.pair; p != nil && p.operations == nil && m == m.w.metadata {
 		p.offerFacts()
 	}
 	return result
@@ -207,7 +211,7 @@ func (m *metadata) unsubscribe(t *topic, id cmq.SubscriptionID) {
 // tell does what the controller does with its tasks: it puts each to its set, until that has carried it out.
 func (m *metadata) tell() {
 	for _, task := range m.table().Tasks() {
-		if !m.telling[task.Shard] && !m.site.lost {
+		if !m.telling[task.Shard] && !m.site.lost && m.site.metadata == m {
 			m.telling[task.Shard] = true
 			m.put(task)
 		}
@@ -222,8 +226,10 @@ func (m *metadata) put(task meta.Task) {
 	}
 	kind := map[meta.TaskKind]cmq.Kind{meta.OpenShard: cmq.KindOpenShard, meta.SetShard: cmq.KindSetShard, meta.DropShard: cmq.KindDropShard}[task.Kind]
 	c := &client{w: m.w, id: teller, rng: m.rng, leaders: map[cmq.SetID]cmq.NodeID{}}
+	c.alive = func() bool { return m.site.metadata == m } // a restore replaces it
+	before := m.table().Sites()
 	m.ask(c, task, wanted, kind, func(ok bool) {
-		if ok {
+		if ok && !controller.MustRepeat(&task, before, m.table().Sites()) {
 			m.do(&meta.Done{Shard: task.Shard, Version: task.Version})
 		}
 		if m.pending(task.Shard) {
@@ -256,6 +262,8 @@ func (m *metadata) ask(c *client, task meta.Task, wanted *cmq.OpenShard, kind cm
 		case kind == cmq.KindSetShard && err == cmq.ErrQueueNotExist:
 			m.ask(c, task, wanted, cmq.KindOpenShard, func(bool) { done(false) })
 			return
+		case kind == cmq.KindDropShard && err == cmq.ErrQueueNotExist && m.w.knobs.operations:
+			err = nil
 		}
 		done(err == nil)
 	})

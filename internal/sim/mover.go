@@ -15,6 +15,8 @@ type movers struct {
 	w      *world
 	active map[moverKey]bool // true: notified again meanwhile
 	offers map[courierKey][]*offer
+
+	heldUntil time.Duration // no mover begins before then
 }
 
 type moverKey struct {
@@ -36,7 +38,7 @@ func (v *movers) notify(p *replica, shard cmq.ShardID) {
 	n := p.node
 	m := &mover{v: v, key: key, outbox: v.w.outbox(shard), client: n.newClient(fmt.Sprint("mover ", key))}
 	m.source = transfer.Source{Set: p.set, Shard: shard, Outbox: m.outbox != nil}
-	n.after(0, func() { m.follow(m.source.Begin()) })
+	n.after(max(0, v.heldUntil-v.w.now), func() { m.follow(m.source.Begin()) })
 }
 
 // mover works on one shard.
@@ -98,14 +100,13 @@ func (a *answer) result() (*cmq.Reply, error) {
 func (m *mover) find(id cmq.QueueID) (to transfer.Destination, ok bool) {
 	if id != 0 {
 		m.overdue()
-		q := m.v.w.queueByID(id)
-		if q == nil {
+		if m.v.w.node(m.key.node).knows().QueueByID(id) == nil {
 			return to, false
 		}
-		return m.home(q), true
+		return m.home(id), true
 	}
 	s := m.outbox
-	to = m.home(s.to)
+	to = m.home(s.to.id)
 	if s.patience > 0 && to.Set != m.source.Set && m.client.rng.chance(5) {
 		to.MaxMsgSize = 0
 	}
@@ -113,8 +114,8 @@ func (m *mover) find(id cmq.QueueID) (to transfer.Destination, ok bool) {
 }
 
 // home is the shard of a queue that takes what comes from this source, as far as the node knows.
-func (m *mover) home(q *queue) transfer.Destination {
-	return transfer.Into(m.v.w.node(m.key.node).knows().QueueByID(q.id), m.source.Shard)
+func (m *mover) home(id cmq.QueueID) transfer.Destination {
+	return transfer.Into(m.v.w.node(m.key.node).knows().QueueByID(id), m.source.Shard)
 }
 
 func (m *mover) overdue() {

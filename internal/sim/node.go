@@ -183,8 +183,10 @@ func (n *node) start() {
 		n.recoveryCrash = 0
 	}
 	n.forgetTables()
-	if n.guard = (guard{}); n.w.pair != nil {
+	if n.w.pair != nil {
+		n.guard = guard{connections: map[*node]*connection{}}
 		n.after(0, n.guardSite)
+		n.noteChange()
 	}
 	n.run(n.boot)
 }

@@ -26,10 +26,13 @@ type sitePair struct {
 	forces   bool          // the seed has forced switches
 	rash     bool          // its operator says that a site is stopped when it is not
 	linked   bool
+	links    int      // how often sites were linked in this run
 	leader   *site    // of the metadata, see leadTable
 	ambush   *fault   // waits for a family to get another role; nil: none does
 	adopted  bool     // false: the second site is about to hear of a change of the metadata
 	families []*queue // queues, and the places of topics
+
+	operations *operations // nil: the run has the workload of a single site
 
 	lineages  map[cmq.QueueID]*lineage
 	stamps    []*stamp
@@ -52,6 +55,9 @@ func newSitePair(w *world) *sitePair {
 	p.rash = p.rng.chance(35)
 	p.term = pick(p.rng, []time.Duration{time.Second, 2 * time.Second, switching.Term})
 	w.sites[0].other, w.sites[1].other = w.sites[1], w.sites[0]
+	if w.knobs.operations {
+		p.operations = newOperations(p)
+	}
 	return p
 }
 
@@ -66,6 +72,12 @@ func (p *sitePair) linkOf(r *replica) engine.Link {
 // chooses tells whether the seed has a fault, and lets it strike at either site. Those of one cluster are rarer, for there are more kinds.
 func (p *sitePair) chooses(f *fault, drawn bool) bool {
 	f.site = pick(f.rng, p.w.sites)
+	if p.operations != nil {
+		return p.operations.chooses(f, drawn)
+	}
+	if f.group == operationsGroup {
+		return false
+	}
 	switch f.name {
 	case "switch":
 		return drawn || f.rng.chance(50)
@@ -117,24 +129,31 @@ func (p *sitePair) link() {
 		w.after(heedEvery, p.link)
 		return
 	}
+	if p.operations != nil {
+		p.operations.link(w.home(), w.home().other)
+		return
+	}
 	w.trace.say(w.now, "the sites are linked")
 	for _, s := range w.sites {
-		other := cmq.Site{Number: s.other.id, Name: sprint("site ", s.other.id), Cluster: uint64(s.other.id)}
-		s.metadata.must(&meta.PutSites{Sites: cmq.Sites{Other: other, Leader: w.home().id}})
+		s.metadata.must(&meta.PutSites{Sites: cmq.Sites{Other: s.other.asOther(), Leader: w.home().id}})
 	}
-	p.linked = true
+	p.linked, p.links = true, 1
 	for _, q := range p.families {
 		q.attrs.Site.Home = w.home().id
 		p.setMode(q, q.attrs.Site.Mode)
 	}
 	if p.rng.chance(50) {
-		p.addWitness()
+		p.addWitness(p.links)
 	}
 	w.after(p.rng.between(0, loadTime), p.addQueue)
 }
 
 // setMode gives a queue or topic a policy.
 func (p *sitePair) setMode(q *queue, mode cmq.SiteMode) {
+	if p.operations != nil {
+		p.operations.setMode(pick(p.rng, p.w.sites), q, mode)
+		return
+	}
 	m := p.w.metadata
 	q.relaxed = q.relaxed || q.attrs.Site.Mode == cmq.SiteWait && mode != cmq.SiteWait
 	if q.attrs.Site.Mode = mode; !p.linked {
@@ -165,26 +184,29 @@ func (p *sitePair) addQueue() {
 	})
 }
 
-// operate has an operator work at any node of a site, and says how that has ended if it has.
-func (p *sitePair) operate(at *site, work func(context.Context, *steward) error) {
-	if n := pick(p.rng, at.nodes); n.serves() {
-		n.attend(func(ctx context.Context, c *steward) {
-			if err := work(ctx, c); err != nil && ctx.Err() == nil {
-				p.w.trace.say(p.w.now, "the operator at site %d: %v", at.id, err)
-			}
-		})
+// operate has an operator work at any node of a site, and says how that has ended if it has. It returns nil if that node is down.
+func (p *sitePair) operate(at *site, work func(context.Context, *steward) error) *routine {
+	n := pick(p.rng, at.nodes)
+	if !n.serves() {
+		return nil
 	}
+	return n.attend(func(ctx context.Context, c *steward) {
+		if err := work(ctx, c); err != nil && ctx.Err() == nil {
+			p.w.trace.say(p.w.now, "the operator at site %d: %v", at.id, err)
+		}
+	})
 }
 
-// addWitness tries until there is one at both sites.
-func (p *sitePair) addWitness() {
-	if p.w.phase != loading || !slices.ContainsFunc(p.w.sites, func(s *site) bool { return !s.metadata.table().Sites().Witnessed() }) {
+// addWitness tries until there is one at both sites of a link. All links of a run use the same witness.
+func (p *sitePair) addWitness(link int) {
+	lacksWitness := func(s *site) bool { return !s.metadata.table().Sites().Witnessed() }
+	if p.w.phase != loading || p.links != link || !p.linked || !slices.ContainsFunc(p.w.sites, lacksWitness) {
 		return
 	}
 	p.operate(pick(p.rng, p.w.sites), func(ctx context.Context, c *steward) error {
-		return switching.AddWitness(ctx, c, switching.WitnessChange{Addr: "witness", Witnessing: cmq.Witnessing{ID: 1}}, false)
+		return switching.AddWitness(ctx, c, switching.WitnessChange{Addr: "witness", Witnessing: cmq.Witnessing{ID: uint64(link)}}, false)
 	})
-	p.w.after(time.Second, p.addWitness)
+	p.w.after(time.Second, func() { p.addWitness(link) })
 }
 
 // order asks for a switch.
@@ -219,20 +241,25 @@ func (p *sitePair) force(at *site, only []cmq.QueueID) {
 // needsWord tells whether a site has no witness, and one of these has never waited for its twin.
 func (p *sitePair) needsWord(at *site, only []cmq.QueueID) bool {
 	return !at.metadata.table().Sites().Witnessed() && slices.ContainsFunc(p.families, func(q *queue) bool {
-		return (len(only) == 0 || slices.Contains(only, q.family)) && q.attrs.Site.Mode != cmq.SiteWait && !q.relaxed
+		return (len(only) == 0 || slices.Contains(only, q.family)) && q.attrs.Site.Mode != cmq.SiteWait && (!q.relaxed || p.operations != nil)
 	})
 }
 
 // survive forces until the site that is left has everything.
 func (p *sitePair) survive(s *site) {
+	p.takeOver(s)
+	p.w.after(time.Second, func() { p.survive(s) })
+}
+
+// takeOver gives the next command that a site needs to go on without a site that is lost.
+func (p *sitePair) takeOver(s *site) {
 	sites := s.metadata.table().Sites()
 	if sites.Witness != "" && !sites.Witnessed() { // it gives no leases
 		p.operate(s, func(ctx context.Context, c *steward) error { return switching.RemoveWitness(ctx, c, true, false) })
 	}
-	if !sites.Switch.UnderWay() && (!sites.Alone || sites.Forced.ID() < sites.Against.ID() || p.apart() != "") {
+	if !sites.Switch.UnderWay() && (!sites.Alone || p.operations != nil && sites.Leader != s.id || sites.Forced.ID() < sites.Against.ID() || p.apart() != "") {
 		p.force(s, nil)
 	}
-	p.w.after(time.Second, func() { p.survive(s) })
 }
 
 // record looks at a change of what a site's metadata says about the link.
@@ -240,6 +267,20 @@ func (p *sitePair) record(s *site, was, now *cmq.Sites) {
 	p.w.trace.mix(14, uint64(p.w.now), uint64(s.id), now.Revision)
 	if p.w.trace.on() {
 		p.w.trace.say(p.w.now, "site %d records %s", s.id, cmq.Payload(now))
+	}
+	if now.WentBack() && !was.WentBack() {
+		p.checkWentBack(s, sprint("its record was ", string(cmq.Payload(was))))
+	}
+	if !now.Linked() {
+		if was.Linked() {
+			p.operations.recordUnlink(s, was)
+		} else {
+			p.w.stats.hit("queues that ceded during an unlink")
+		}
+		return
+	}
+	if now.Forced != was.Forced || now.Obeyed != was.Obeyed {
+		s.saidStopped = now.Forced.ID() > now.Obeyed && now.Forced.Stopped
 	}
 	if p.wentOn = p.wentOn || now.Alone; now.Heeded != was.Heeded || now.Alone != was.Alone {
 		p.w.after(0, p.retell)
@@ -277,7 +318,11 @@ func (p *sitePair) repeat(set cmq.SetID, req cmq.Request) {
 	if !ok || !step.Step.Logged() || !p.rng.chance(p.wan.duplicate) {
 		return
 	}
+	resets := p.wan.resets
 	p.w.after(p.rng.mostly(0, 3*time.Second), func() {
+		if p.wan.resets != resets {
+			return
+		}
 		p.w.stats.hit("late steps of switches")
 		late := &client{w: p.w, id: teller, rng: p.rng, leaders: map[cmq.SetID]cmq.NodeID{}}
 		late.callHere(set, req, stepTimeout, func(answer) {})
@@ -318,6 +363,9 @@ func (p *sitePair) unsettled() string {
 	}
 	if !p.linked || !p.adopted {
 		return "the second site lacks metadata; "
+	}
+	if o := p.operations; o != nil && o.unsettled() != "" {
+		return o.unsettled()
 	}
 	for _, s := range p.w.sites {
 		if sites := s.metadata.table().Sites(); !s.lost && (sites.Switch.UnderWay() || (switching.Busy(sites) || sites.Untold) && !s.other.lost || s.other.lost && !sites.Alone) {

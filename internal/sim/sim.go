@@ -85,6 +85,7 @@ type world struct {
 	trace      *tracer
 	logger     *slog.Logger
 	sites      []*site
+	founded    []*site // these, and those that they have replaced
 	nodes      []*node // of all sites
 	net        *network
 	oracle     *oracle
@@ -247,6 +248,9 @@ func (w *world) loop() {
 
 // judge lets the checker look at the history.
 func (w *world) judge() {
+	if w.operations() != nil { // its rules were checked before the run could end
+		return
+	}
 	if w.pair != nil {
 		w.pair.undo()
 	}

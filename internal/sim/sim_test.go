@@ -78,16 +78,48 @@ func missing(sum *Summary) (names []string) {
 func TestSitesKeepTheirPromises(t *testing.T) {
 	wanted := []string{
 		"families handed over", "families taken, standby", "families ceded", "replies undone", "twins compared", "requests to the other site", "late shipments",
-		"planned switches ended", "forced switches ended", "lines, only-there", "lines, deleted-there", "shipments to a site of a lower level",
+		"planned switches ended", "forced switches ended", "lines, only-there", "lines, deleted-there", "shipments to a site of a lower level", "histories compared",
 	}
 	sum := NewSummary()
 	lacks := func(name string) bool { return sum.Hits[name] == 0 }
-	for seed := uint64(0); seed < 6 || seed < 60 && slices.ContainsFunc(wanted, lacks); seed++ {
-		c := Config{Seed: 520_000 + seed, Sites: true, Nodes: 1, Steps: 5000}
-		if seed%6 == 5 {
+	for seed := uint64(520_000); sum.Seeds < 6 || sum.Seeds < 60 && slices.ContainsFunc(wanted, lacks); seed++ {
+		c := Config{Seed: seed, Sites: true, Nodes: 1, Steps: 5000}
+		if sum.Seeds%6 == 5 {
 			c.Nodes, c.Mode = 3, Liveness
 		}
-		sum.add(c, simulate(t, c))
+		if !newKnobs(c.withDefaults()).operations {
+			sum.add(c, simulate(t, c))
+		}
+	}
+	for _, name := range wanted {
+		if lacks(name) {
+			t.Errorf("never came about: %s", name)
+		}
+	}
+}
+
+// Each operation on two sites must really happen, and not only be tried. The short form does not wait for the rare ones.
+func TestSitesStaySafeUnderOperations(t *testing.T) {
+	wanted := []string{
+		"sites restored", "restored sites that stopped themselves", "sites unlinked beside a running site", "unlinks refused", "sites rebuilt and linked",
+		"set numbers of a former site used again", "messages kept over a rebuild", "queues deleted", "queues created at a linked site",
+		"keys revoked at the leading site", "keys revoked at the following site", "site policies changed", "dead-letter policies removed",
+		"dead-letter policies set", "bodies exported from a report", "lines brought", "lines dismissed",
+	}
+	if !testing.Short() {
+		wanted = append(wanted, "restored sites kept", "deletions of queues refused", "deleted queues taken back", "queues offered to the leading site",
+			"lines dropped")
+	}
+	sum := NewSummary()
+	lacks := func(name string) bool { return sum.Hits[name] == 0 }
+	for seed := uint64(530_000); sum.Seeds < 4 || sum.Seeds < 200 && slices.ContainsFunc(wanted, lacks); seed++ {
+		c := Config{Seed: seed, Sites: true, Nodes: 1, Steps: 8000}
+		if sum.Seeds%4 == 3 {
+			c.Nodes = 3
+		}
+		if newKnobs(c.withDefaults()).operations {
+			sum.add(c, simulate(t, c))
+		}
 	}
 	for _, name := range wanted {
 		if lacks(name) {

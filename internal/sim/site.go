@@ -1,14 +1,21 @@
 package sim
 
-import "github.com/opencmq/cmq/internal/cmq"
+import (
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
 
 // site is one cluster. Most seeds have only one.
 type site struct {
-	w         *world
-	id        cmq.SiteID
-	nodes     []*node
-	metadata  *metadata
-	relocator *relocator // nil: everything stays where it is
+	w          *world
+	id         cmq.SiteID
+	firstBlock cmq.IndexBlock // in which the logs of its sets begin
+	cluster    uint64         // its id
+	nodes      []*node
+	metadata   *metadata
+	relocator  *relocator // nil: everything stays where it is
 
 	other       *site                // nil: it is the only one
 	lost        bool                 // for good, with its disks
@@ -16,21 +23,46 @@ type site struct {
 	unwitnessed int                  // and from the witness
 	fading      bool                 // the witness's answers come late, and none from a forced switch on
 	opened      map[cmq.QueueID]bool // queues and topics of which its sets have been told
+
+	// Only in the workload of type operations:
+	restored       *siteCopy     // from which it has started; nil: it has not gone back in time
+	raised         bool          // it was founded during the run, and its sets have their level
+	saidStopped    bool          // its forced switch has an operator's word that the other site is stopped, and that site has not heeded it
+	unlinkedOnWord bool          // an operator has given that word to cmq site unlink
+	reported       time.Duration // it has unlinked, and up to this time the other site had no uncertain messages
+	exported       time.Duration // when the operator last exported its whole report
 }
 
-// addSite makes a cluster whose nodes have the next numbers.
+// addSite makes one of the clusters with which a run begins.
 func (w *world) addSite() *site {
-	s := &site{w: w, id: cmq.FirstSite + cmq.SiteID(len(w.sites)), opened: map[cmq.QueueID]bool{}}
+	number := 1 + len(w.sites)
+	if number > 1 && w.knobs.operations {
+		number = w.knobs.secondSite
+	}
+	s := w.newSite(number)
+	w.sites = append(w.sites, s)
+	return s
+}
+
+// newSite makes a cluster with a site.number. Its nodes have the next numbers.
+func (w *world) newSite(number int) *site {
+	s := &site{w: w, cluster: cluster + uint64(len(w.founded)), opened: map[cmq.QueueID]bool{}}
+	s.id, s.firstBlock = cmq.SiteOfNumber(number)
 	for range w.cfg.Nodes {
 		n := newNode(s, cmq.NodeID(1+len(w.nodes)))
 		s.nodes, w.nodes = append(s.nodes, n), append(w.nodes, n)
 	}
-	w.sites = append(w.sites, s)
+	w.founded = append(w.founded, s)
 	s.metadata = newMetadata(s)
 	for _, id := range s.firstSets() {
 		w.shapes[id] = &shape{}
 	}
 	return s
+}
+
+// asOther is the site as the other site records it.
+func (s *site) asOther() cmq.Site {
+	return cmq.Site{Number: s.id, Name: sprint("site ", s.id), Cluster: s.cluster}
 }
 
 func (s *site) relocates() bool { return !s.lost && len(s.metadata.table().Relocations()) > 0 }
@@ -46,8 +78,15 @@ func (w *world) living() *site {
 // home is the site at which the queues begin.
 func (w *world) home() *site { return w.sites[0] }
 
-// siteOf is the one that has a set.
-func (w *world) siteOf(id cmq.SetID) *site { return w.sites[id.Site()-cmq.FirstSite] }
+// siteOf is the site that has a set, or that had it last.
+func (w *world) siteOf(id cmq.SetID) *site {
+	for _, s := range slices.Backward(w.founded) {
+		if s.id == id.Site() {
+			return s
+		}
+	}
+	panic(sprint("BUG: no site has set ", id))
+}
 
 // stream is one of the site's own.
 func (s *site) stream(name string) stream {

@@ -203,13 +203,20 @@ func (f *fault) forcedSwitch() {
 		f.part(pick(f.rng, [][]*site{f.w.sites, f.w.sites, f.w.sites[:1], f.w.sites[1:]}), d)
 		wait = f.rng.between(0, d/2)
 	}
-	if !p.rash && p.needsWord(at, only) {
-		f.later(wait, func() { f.darken(at.other); f.later(f.brief(), at.other.light) })
-	}
-	f.later(wait, func() { f.w.pair.force(at, only) })
+	f.later(wait, func() { f.forceCarefully(at, only) })
 	if both {
 		f.later(wait+f.rng.mostly(0, time.Second), func() { f.w.pair.force(at.other, only) })
 	}
+}
+
+// forceCarefully orders a forced switch. If that needs the operator's word, an operator who is not rash first takes the power from the other site.
+func (f *fault) forceCarefully(at *site, only []cmq.QueueID) {
+	p := f.w.pair
+	if !p.rash && !at.lost && p.needsWord(at, only) {
+		f.darken(at.other)
+		f.later(f.brief(), at.other.light)
+	}
+	p.force(at, only)
 }
 
 // fade cuts a site off from the other one. The witness answers it late, and not at all from a forced switch on. It gives after what time nobody waits for

@@ -23,7 +23,7 @@ func (n *node) attend(work func(context.Context, *steward)) *routine {
 	return n.spawn(func(ctx context.Context, r *routine) { work(ctx, &steward{r, n.w, n.site}) })
 }
 
-// leadTable is a table that says which site leads the metadata. That is only said: the first site's takes all changes.
+// leadTable is a table that says which site leads the metadata. In the workload of a single site that is only said: the first site takes all changes.
 type leadTable struct {
 	*meta.Table
 	sites cmq.Sites
@@ -42,19 +42,17 @@ func (c *steward) reachSetZero(ctx context.Context) error {
 
 // Table implements switching.Cluster.
 func (c *steward) Table(ctx context.Context) (switching.Table, error) {
-	if err := c.reachSetZero(ctx); err != nil {
-		return nil, err
+	table, err := c.table(ctx)
+	if err != nil || c.w.knobs.operations {
+		return table, err
 	}
-	table := c.site.metadata.table()
 	t := &leadTable{table, *table.Sites()}
 	t.sites.Leader = c.w.pair.leader.id
-	c.node.hear(table)
-	c.Rest(ctx, c.w.net.latency())
-	return t, ctx.Err()
+	return t, nil
 }
 
 // ChangeSites implements switching.Cluster.
-func (c *steward) ChangeSites(ctx context.Context, _ string, change func(*cmq.Sites) error) error {
+func (c *steward) ChangeSites(ctx context.Context, action string, change func(*cmq.Sites) error) error {
 	if c.Rest(ctx, c.w.knobs.disk); c.reachSetZero(ctx) != nil {
 		return cmq.ErrNoContact
 	}
@@ -67,6 +65,10 @@ func (c *steward) ChangeSites(ctx context.Context, _ string, change func(*cmq.Si
 	c.w.pair.record(c.site, was, &sites)
 	m.must(&meta.PutSites{Sites: sites})
 	m.tell()
+	c.node.hear(m.table())
+	if action != "" {
+		c.node.noteChange()
+	}
 	if c.Rest(ctx, c.w.net.latency()); ctx.Err() != nil || c.w.loseReply() {
 		return cmq.ErrUnknownOutcome
 	}
@@ -84,6 +86,9 @@ func (c *steward) DoAll(ctx context.Context, steps []switching.Step) {
 	}
 	for i := range steps {
 		s := &steps[i]
+		if s.Request.Call.Kind() == cmq.KindTrail {
+			c.w.stats.hit("dropped queues taken by force")
+		}
 		c.w.pair.repeat(s.Set, s.Request)
 		c.node.router().callHere(s.Set, s.Request, 2*stepTimeout, func(a answer) {
 			if a.reply != nil {
@@ -126,12 +131,20 @@ func (c *steward) LastHeard(context.Context) (int64, cmq.Lag) {
 func (c *steward) Told() bool { return c.node.fence.Told() }
 
 // overLink is callSite for a routine, which another one at the other site answers.
-func overLink[T any](ctx context.Context, c *steward, serve func(context.Context, *steward) (T, error)) (answer T, err error) {
+func overLink[T any](ctx context.Context, c *steward, serve func(context.Context, *steward) (T, error)) (T, error) {
+	return await(ctx, c, func(serve func(*node, func(T, error)), done func(T, error)) { callSite(c.node, serve, done) }, serve)
+}
+
+// sender is callSite, or transmit for a connection.
+type sender[T any] func(serve func(at *node, reply func(T, error)), done func(T, error))
+
+// await sends a call, which a routine at the other site answers, and waits for its outcome.
+func await[T any](ctx context.Context, c *steward, send sender[T], serve func(context.Context, *steward) (T, error)) (answer T, err error) {
 	if err = ctx.Err(); err != nil {
 		return answer, err
 	}
 	err = cmq.ErrUnknownOutcome
-	callSite(c.node, func(at *node, reply func(T, error)) {
+	send(func(at *node, reply func(T, error)) {
 		at.attend(func(ctx context.Context, there *steward) {
 			if a, err := serve(ctx, there); ctx.Err() == nil {
 				reply(a, err)
@@ -153,13 +166,16 @@ func (c *steward) Ask(ctx context.Context, q switching.Question) (switching.Answ
 }
 
 // Witness implements switching.Cluster. Now and then its answer takes long.
-func (c *steward) Witness(ctx context.Context, _ *cmq.Sites, q witness.Question) (witness.Answer, error) {
+func (c *steward) Witness(ctx context.Context, sites *cmq.Sites, q witness.Question) (witness.Answer, error) {
 	p := c.w.pair
+	if sites.WentBack() {
+		return witness.Answer{}, switching.ErrWentBack
+	}
 	if c.Rest(ctx, p.wan.base); ctx.Err() != nil || c.site.unwitnessed > 0 {
 		c.Rest(ctx, c.Term()/4)
 		return witness.Answer{}, cmq.ErrNoContact
 	}
-	q.Pair = clusterName
+	q.Pair = sprint(min(c.site.cluster, sites.Other.Cluster), " and ", max(c.site.cluster, sites.Other.Cluster))
 	a, _ := p.witness.Answer(q, c.w.now)
 	if old := c.site.other; q.Force != nil && c.w.phase == loading && (old.fading || p.rng.chance(50)) { // it never hears of that, and has only its leases
 		old.unwitnessed++
@@ -177,13 +193,18 @@ func (c *steward) Witness(ctx context.Context, _ *cmq.Sites, q witness.Question)
 }
 
 // YieldLead implements switching.Cluster.
-func (c *steward) YieldLead(ctx context.Context, _ cmq.SwitchID) error {
-	_, err := overLink(ctx, c, func(ctx context.Context, there *steward) (struct{}, error) { return struct{}{}, there.TakeLead(ctx, 0) })
-	return err
+func (c *steward) YieldLead(ctx context.Context, order cmq.SwitchID) error {
+	if c.w.knobs.operations {
+		return c.yieldLead(ctx, order)
+	}
+	return c.atOtherSite(ctx, func(ctx context.Context, there *steward) error { return there.TakeLead(ctx, 0) })
 }
 
 // TakeLead implements switching.Cluster.
-func (c *steward) TakeLead(context.Context, cmq.SwitchID) error {
+func (c *steward) TakeLead(ctx context.Context, order cmq.SwitchID) error {
+	if c.w.knobs.operations {
+		return c.commit(ctx, &meta.SetLead{Leader: c.site.id, Reign: order, Forced: true})
+	}
 	c.w.pair.leader = c.site
 	return nil
 }

@@ -21,6 +21,9 @@ type stamp struct {
 	late bool          // the family has been taken here since
 	kind cmq.Kind
 
+	cutOff   bool // the link was down
+	unlinked bool // its site had ended the link
+
 	carried []cmq.MsgID // on their way from one queue to another
 	op      *check.Op   // nil: no client has heard of it
 }
@@ -65,11 +68,11 @@ func (st *stamp) carries(r *cmq.Reply) {
 // arrives stamps the arrival of messages from another family, which will forget them. If that waits for its twin, they must be at both sites.
 func (p *sitePair) arrives(a *attempt, shard, from cmq.ShardID, ids []cmq.MsgID) {
 	st := p.stamp(a, shard, true)
-	if st == nil {
+	if st == nil || st.site.restored != nil {
 		return
 	}
 	st.carried = ids
-	if source := p.familyOf(from); source.active() != nil && !p.alone(st.site) {
+	if source := p.familyOf(from); source != nil && source.active() != nil && !p.alone(st.site) {
 		side := source.sides[source.active()]
 		st.firm = st.firm || side.Mode == cmq.SiteWait && !side.Alone && !source.q.relaxed && a.node.modeOf(from) == cmq.SiteWait
 	}
@@ -80,6 +83,9 @@ func (p *sitePair) arrives(a *attempt, shard, from cmq.ShardID, ids []cmq.MsgID)
 
 // atBoth checks that the twin has what is confirmed, if that was promised or if the twin believes it.
 func (p *sitePair) atBoth(st *stamp) {
+	if o := p.operations; o != nil && (st.site.other.restored != nil || len(o.ledger.deletions[st.of.q]) > 0) {
+		return
+	}
 	twin := st.of.sides[st.site.other]
 	believes := twin.Role == cmq.TwinStandby && twin.Mode == cmq.SiteWait && !twin.Alone && twin.Mark.Era == st.mark.Era && !p.wentOn && !st.late
 	if (st.firm || believes) && twin.Mark.Before(st.mark) {
@@ -107,7 +113,17 @@ func (p *sitePair) stamp(a *attempt, shard cmq.ShardID, confirms bool) *stamp {
 	}
 	w, s := p.w, a.node.site
 	now := a.machine.Broker().TwinStatus(l.q.shard)
-	st := &stamp{of: l, site: s, mark: now.Mark, at: w.now, kind: a.req.Call.Kind()}
+	st := &stamp{of: l, site: s, mark: now.Mark, at: w.now, kind: a.req.Call.Kind(), cutOff: !p.wan.up(s)}
+	st.unlinked = now.Role == cmq.TwinNone && p.linked && !s.metadata.table().Sites().Linked()
+	if confirms && p.operations != nil {
+		p.operations.checkOneActive(st)
+	}
+	if s.restored != nil {
+		if confirms {
+			p.checkRestoredServes(st)
+		}
+		return st
+	}
 	if i := slices.IndexFunc(a.held, func(held *stamp) bool { return held.of == l }); i >= 0 {
 		st.mark, st.at = a.held[i].mark, a.held[i].at
 	}

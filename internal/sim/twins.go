@@ -20,6 +20,8 @@ type lineage struct {
 	forks map[cmq.SwitchID]fork // by the era that each begins
 	sums  map[cmq.Mark]uint64
 
+	served map[*site]time.Duration // when a leader there last found it active and not fenced
+
 	revived     bool // a site has taken it back with a history that the other one had ended
 	copiedWhole bool // a site that had ceded has dropped all of it
 }
@@ -41,7 +43,7 @@ type fork struct {
 func (p *sitePair) lineageOf(q *queue) *lineage {
 	l := p.lineages[q.family]
 	if l == nil {
-		l = &lineage{q: q, sides: map[*site]*side{}, forks: map[cmq.SwitchID]fork{}, sums: map[cmq.Mark]uint64{}}
+		l = &lineage{q: q, sides: map[*site]*side{}, forks: map[cmq.SwitchID]fork{}, sums: map[cmq.Mark]uint64{}, served: map[*site]time.Duration{}}
 		for _, s := range p.w.sites {
 			l.sides[s] = &side{}
 		}
@@ -52,7 +54,7 @@ func (p *sitePair) lineageOf(q *queue) *lineage {
 
 // look follows the families of a set. r has just applied an entry, before anybody else.
 func (p *sitePair) look(r *replica) {
-	if p == nil {
+	if p == nil || r.node.site.restored != nil {
 		return
 	}
 	b, s := r.m.Broker(), r.node.site
@@ -60,6 +62,9 @@ func (p *sitePair) look(r *replica) {
 		now := side{b.TwinStatus(q.shard), r.set}
 		l := p.lineageOf(q)
 		was := *l.sides[s]
+		if now.Role == cmq.TwinNone && was.set == r.set && p.operations != nil && p.operations.dropped(q, s) {
+			*l.sides[s] = side{}
+		}
 		if now.Role == cmq.TwinNone || now.Role == was.Role && now.Mark == was.Mark && now.Listed == was.Listed && now.set == was.set {
 			continue
 		}
@@ -166,6 +171,9 @@ func (p *sitePair) apart() string {
 	i := slices.IndexFunc(p.families, func(q *queue) bool {
 		l := p.lineageOf(q)
 		s := l.active()
+		if p.operations != nil && !p.operations.exists(q) {
+			return false
+		}
 		if s == nil { // a set knows nothing of a topic without subscriptions
 			return !q.subject.Topic || len(p.w.metadata.table().Subscriptions(cmq.TopicID(q.family))) > 0
 		}

@@ -19,6 +19,9 @@ type wan struct {
 	spread time.Duration
 	ways   map[*site]*way // by where they begin
 
+	compared bool // the sites have accepted each other's history since they were linked, or since the last reset
+	resets   int  // see reset
+
 	// What faults add for the time being.
 	loss, duplicate int // percent
 	reorder         bool
@@ -32,6 +35,8 @@ type way struct {
 	cuts  int           // how many faults hold it cut
 	last  time.Duration // arrival of the newest message
 	heard time.Duration // when an answer came last to the site at which it begins
+
+	wasDown time.Duration // when that site last found the link down
 }
 
 const (
@@ -54,11 +59,26 @@ func newWAN(w *world) *wan {
 // beat notes again and again whether the sites hear each other.
 func (l *wan) beat() {
 	for _, s := range l.w.sites {
-		if l.ways[s].cuts+l.ways[s.other].cuts == 0 && l.stalled <= l.w.now && slices.ContainsFunc(s.other.nodes, (*node).runs) {
+		if !l.up(s) {
+			l.ways[s].wasDown = l.w.now
+		}
+		if s.paired() && l.ways[s].cuts+l.ways[s.other].cuts == 0 && l.stalled <= l.w.now && slices.ContainsFunc(s.other.nodes, (*node).runs) {
 			l.ways[s].heard = l.w.now
 		}
 	}
 	l.w.after(wanBeat, l.beat)
+}
+
+// paired reports whether the records of both sites have the link, and neither site knows that it went back in time.
+func (s *site) paired() bool {
+	here, there := s.metadata.table().Sites(), s.other.metadata.table().Sites()
+	return here.Other.Cluster == s.other.cluster && there.Other.Cluster == s.cluster && !here.WentBack() && !there.WentBack()
+}
+
+// reset ends everything that is on its way between the sites, because one of them was restored or replaced.
+func (l *wan) reset() {
+	l.compared = false
+	l.resets++
 }
 
 func (n *node) runs() bool { return n.serves() && !n.paused }
@@ -106,7 +126,23 @@ func (n *node) peer() *node {
 
 // callSite has a node of the other site answer. done is called once on this node, unless its process ends, and never before callSite returns.
 func callSite[T any](n *node, serve func(at *node, reply func(T, error)), done func(T, error)) {
-	l, inc, ended := n.w.pair.wan, n.incarnation, false
+	var none T
+	if !n.w.pair.wan.up(n.site) || !n.talksTo(n.site.other) || n.knows().Sites().WentBack() {
+		n.after(time.Millisecond, func() { done(none, cmq.ErrSiteDown) })
+		return
+	}
+	n.connect(n.peer(), func(conn *connection, err error) {
+		if err != nil {
+			done(none, err)
+			return
+		}
+		transmit(n, conn, serve, done)
+	})
+}
+
+// transmit is callSite over a given connection.
+func transmit[T any](n *node, conn *connection, serve func(at *node, reply func(T, error)), done func(T, error)) {
+	l, at, inc, ended := n.w.pair.wan, conn.peer, n.incarnation, false
 	var none T
 	end := func(answer T, err error) {
 		if !ended {
@@ -114,24 +150,22 @@ func callSite[T any](n *node, serve func(at *node, reply func(T, error)), done f
 			done(answer, err)
 		}
 	}
-	if !l.up(n.site) {
-		n.after(time.Millisecond, func() { end(none, cmq.ErrSiteDown) })
-		return
-	}
-	at := n.peer()
-	reply := func(answer T, err error) {
+	back := func(arrive func()) {
 		l.carry(at.site, func() {
 			if n.incarnation == inc {
-				n.exec(func() { end(answer, err) })
+				n.exec(arrive)
 			}
 		})
 	}
 	l.carry(n.site, func() {
-		if !at.serves() {
-			reply(none, cmq.ErrSiteDown)
+		if !at.serves() || !at.talksTo(n.site) || conn.incarnation != 0 && conn.incarnation != at.incarnation {
+			back(func() {
+				n.disconnect(conn)
+				end(none, cmq.ErrSiteDown)
+			})
 			return
 		}
-		at.exec(func() { serve(at, reply) })
+		at.exec(func() { serve(at, func(answer T, err error) { back(func() { end(answer, err) }) }) })
 	})
 	n.after(wanTimeout, func() {
 		if !ended && n.connected == at {
@@ -161,11 +195,18 @@ func (o outpost) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 		n.after(time.Millisecond, func() { end(nil, cmq.ErrSiteDown) })
 		return
 	}
+	n.noteChange()
 	n.w.stats.hit("shipments")
 	n.w.trace.mix(13, uint64(n.w.now), uint64(n.id), hashBytes(parcels))
 	n.w.pair.sayParcels(o.p, parcels)
+	restored := n.site.restored != nil
 	n.w.oracle.checkShipment(o.p, parcels)
-	callSite(n, func(at *node, reply func([]byte, error)) { at.pass(parcels, reply) }, end)
+	callSite(n, func(at *node, reply func([]byte, error)) {
+		if restored {
+			n.w.pair.overwrites(n.site, "a shipment")
+		}
+		at.pass(parcels, reply)
+	}, end)
 	if l.rng.chance(l.duplicate) {
 		l.again(n.site.other, parcels)
 	}
@@ -173,9 +214,12 @@ func (o outpost) Ship(_ cmq.Lane, parcels []byte, done func([]byte, error)) {
 
 // again lets a shipment arrive once more, a moment or seconds later.
 func (l *wan) again(to *site, parcels []byte) {
-	at, off := pick(l.rng, to.nodes), l.w.off
+	at, off, resets := pick(l.rng, to.nodes), l.w.off, l.resets
+	if !l.compared {
+		return
+	}
 	l.w.after(l.base+l.rng.mostly(0, pick(l.rng, []time.Duration{l.base, 5 * time.Second})), func() {
-		if l.w.off == off && at.serves() { // nothing is on its way for days
+		if l.w.off == off && l.resets == resets && at.serves() && at.talksTo(to.other) { // nothing is on its way for days
 			l.w.stats.hit("late shipments")
 			at.exec(func() { at.pass(parcels, func([]byte, error) {}) })
 		}
@@ -184,6 +228,7 @@ func (l *wan) again(to *site, parcels []byte) {
 
 // pass is a shipment at the gate.
 func (n *node) pass(parcels []byte, done func([]byte, error)) {
+	n.noteChange()
 	gate.Pass(n.knows(), parcels, func(set cmq.SetID, req cmq.Request, done func(*cmq.Reply, error)) cmq.Pending {
 		n.router().call(set, req, wanTimeout, func(a answer) { n.exec(func() { done(a.result()) }) })
 		return cmq.Answered{}
@@ -208,7 +253,14 @@ func (o outpost) Up() bool {
 func (o outpost) Alone() bool { return o.p.node.knows().Sites().Alone }
 
 // Fenced implements engine.Link.
-func (o outpost) Fenced(family cmq.ShardID) bool { return o.p.node.fenced(family) }
+func (o outpost) Fenced(family cmq.ShardID) bool {
+	n := o.p.node
+	fenced := n.fenced(family)
+	if l := n.w.pair.lineages[family.Queue()]; !fenced && l != nil && l.sides[n.site].Role == cmq.TwinActive {
+		l.served[n.site] = n.w.now
+	}
+	return fenced
+}
 
 // ModeOf implements engine.Link.
 func (o outpost) ModeOf(shard cmq.ShardID) cmq.SiteMode { return o.p.node.modeOf(shard) }
@@ -217,7 +269,7 @@ func (o outpost) ModeOf(shard cmq.ShardID) cmq.SiteMode { return o.p.node.modeOf
 func (o outpost) WentBack(family cmq.ShardID) {
 	n := o.p.node
 	other := n.knows().Sites().Other
-	n.w.trace.say(n.w.now, "node %d finds the twin of %v ahead", n.id, family)
+	n.w.pair.checkWentBack(n.site, sprint("node ", n.id, " finds the twin of ", family, " ahead"))
 	n.attend(func(ctx context.Context, c *steward) { _ = switching.StopSite(ctx, c, other) }) // the next receipt leads here again
 }
 

@@ -1,0 +1,188 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+)
+
+// Rule 4: an acknowledged message is delivered, or is in the reconciliation report with its body. A message counts as delivered only when a
+// consumer has accepted it, so one that a consumer rejects must come again or reach the dead-letter queue.
+
+// messageLedger follows the acknowledged messages of a run.
+type messageLedger struct {
+	o *operations
+	w *world
+
+	open      []*acknowledged // in the order of their sends; those that are accounted for are removed now and then
+	byID      map[cmq.MsgID]*acknowledged
+	accounted map[string]bool // bodies that a consumer has accepted or the operator has exported
+	deletions map[*queue][]deletion
+}
+
+// acknowledged is a message whose send was confirmed.
+type acknowledged struct {
+	id     cmq.MsgID
+	body   string
+	sent   time.Duration // when the send was called
+	stamps []*stamp      // of its send, and of each arrival in another queue
+}
+
+// deletion is the command that has deleted a queue.
+type deletion struct {
+	site *site
+	era  cmq.SwitchID // of the site's copy of the queue
+	at   time.Duration
+	// Both sites have the level at which a deletion is taken back if the other site has gone on serving the queue.
+	revocable bool
+}
+
+// deliveryLimit is how long consumers have for all messages, once everything has settled.
+const deliveryLimit = 15 * time.Second
+
+func newMessageLedger(o *operations) *messageLedger {
+	return &messageLedger{o: o, w: o.w, byID: map[cmq.MsgID]*acknowledged{}, accounted: map[string]bool{}, deletions: map[*queue][]deletion{}}
+}
+
+// add notes a confirmed send. A restored site is replaced, with all that it has confirmed.
+func (l *messageLedger) add(m *acknowledged) {
+	if st := m.stamps[0]; st.site.restored != nil || st.of != l.o.p.lineages[st.of.q.id] {
+		return
+	}
+	if other := l.byID[m.id]; other != nil {
+		l.w.violation("message id twice", "%.12q and %.12q both have the id %d", other.body, m.body, m.id)
+	}
+	l.open, l.byID[m.id] = append(l.open, m), m
+}
+
+// exported notes a line of a report.
+func (l *messageLedger) exported(line *cmq.UncertainMessage) {
+	if len(line.Body) > 0 {
+		l.accounted[string(line.Body)] = true
+		l.w.stats.hit("bodies exported from a report")
+	}
+}
+
+func (l *messageLedger) deleted(q *queue, at *site) {
+	l.deletions[q] = append(l.deletions[q], deletion{at, l.o.p.lineageOf(q).sides[at].Mark.Era, l.w.now, at.metadata.table().SharesRevocations()})
+}
+
+// update adds the arrivals of messages to their stamps, and removes the messages that are accounted for or were rightly destroyed.
+func (l *messageLedger) update() {
+	p := l.o.p
+	for _, st := range p.stamps {
+		for _, id := range st.carried {
+			if m := l.byID[id]; m != nil && st.kind != cmq.KindDeadList {
+				m.stamps = append(m.stamps, st)
+			}
+		}
+	}
+	p.stamps = nil
+	l.open = slices.DeleteFunc(l.open, func(m *acknowledged) bool {
+		return l.accounted[m.body] || slices.ContainsFunc(m.stamps, func(st *stamp) bool { return l.deletedWithQueue(st) || l.expired(m, st) })
+	})
+}
+
+// deletedWithQueue reports whether an operator has deleted the message with its queue. A deletion must spare the messages that the other site
+// confirms in another history, or afterwards while the link is down. If the deletion is undone, it destroys only what the other site lacked.
+func (l *messageLedger) deletedWithQueue(st *stamp) bool {
+	return slices.ContainsFunc(l.deletions[st.of.q], func(d deletion) bool {
+		switch unaware := st.site != d.site && st.at > d.at; {
+		case l.o.exists(st.of.q):
+			return st.site == d.site && st.undone()
+		case unaware && !d.revocable:
+			return true
+		case unaware && st.cutOff:
+			return false
+		}
+		return st.site == d.site || !st.of.undone(st, d.era)
+	})
+}
+
+// expired reports whether the retention of a message may have ended at a site that served its queue.
+func (l *messageLedger) expired(m *acknowledged, st *stamp) bool {
+	if st.of.q.attrs.MsgRetention != shortRetention {
+		return false
+	}
+	served := st.of.served[st.site]
+	for _, jump := range l.w.history.Jumps {
+		if jump.At >= m.sent {
+			served += jump.Ahead
+		}
+	}
+	return !st.undone() || st.kind != cmq.KindSend || served+time.Second >= m.sent+shortRetention
+}
+
+// keep forgets the messages that are lost with a site: those of which the site that stays had no copy.
+func (l *messageLedger) keep(s *site) {
+	l.update()
+	l.open = slices.DeleteFunc(l.open, func(m *acknowledged) bool {
+		return s.restored != nil || slices.ContainsFunc(m.stamps, func(st *stamp) bool { return !l.survives(st, s) })
+	})
+	l.w.stats.hits["messages kept over a rebuild"] += len(l.open)
+	if s.restored != nil { // it assigns the ids again that it has lost
+		clear(l.byID)
+	}
+	clear(l.deletions)
+}
+
+// relink makes the messages that were kept count as sent before the next link.
+func (l *messageLedger) relink(s *site) {
+	for _, m := range l.open {
+		for i, st := range m.stamps {
+			m.stamps[i] = &stamp{of: l.o.p.lineageOf(st.of.q), site: s, at: st.at, kind: st.kind}
+		}
+	}
+}
+
+// survives reports whether a site has the change behind a reply, or was promised to have it or to have it in its report.
+func (l *messageLedger) survives(st *stamp, s *site) bool {
+	side := st.of.sides[s]
+	switch {
+	case s.metadata.table().QueueByID(st.of.q.id) == nil:
+		return false
+	case st.at < s.reported, st.firm && !st.of.lostWhole() && len(l.deletions[st.of.q]) == 0:
+		return true
+	case side.Role == cmq.TwinNone, st.unlinked:
+		return st.site == s
+	}
+	return !st.of.undone(st, side.Mark.Era) && (side.Mark.Era != st.mark.Era || side.Mark.Number >= st.mark.Number)
+}
+
+// drain reads both reports, and waits until the consumers have accepted every other message.
+func (l *messageLedger) drain(limit time.Duration) {
+	for _, s := range l.w.sites {
+		if s.exported < limit-deliveryLimit {
+			l.o.p.operate(s, func(ctx context.Context, c *steward) error { return c.readReport(ctx) })
+		}
+	}
+	l.update()
+	switch {
+	case len(l.open) == 0:
+		l.o.keys.judge()
+		l.w.maybeFinish()
+	case l.w.now < limit:
+		l.w.after(500*time.Millisecond, func() { l.drain(limit) })
+	default:
+		m := l.open[0]
+		st := m.stamps[len(m.stamps)-1]
+		l.w.violation("acknowledged message lost", "%d messages are neither delivered nor in a report with their bodies, such as %d (%.12q), sent at %v; "+
+			"site %d last confirmed a %s for it in %s at %+v, %v", len(l.open), m.id, m.body, m.sent, st.site.id, st.kind, st.of.q.name, st.mark, st.at)
+	}
+}
+
+// readReport completes the settlements that were interrupted, as a node does by itself, and exports the report.
+func (c *steward) readReport(ctx context.Context) (err error) {
+	if c.site.metadata.table().QueueByID(cmq.UncertainLedger) != nil {
+		err = c.settler().Carry(ctx)
+	}
+	if err == nil {
+		_, err = c.exportReport(ctx)
+	}
+	if err == nil {
+		c.site.exported = c.w.now
+	}
+	return err
+}

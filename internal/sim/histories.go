@@ -1,0 +1,177 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/site/switching"
+)
+
+// The sites compare their histories as in package node: before a node's first call to a node of the other site, and whenever a site raises its
+// history counter.
+
+// historyPause is the shortest time between two steps of a site's history counter.
+const historyPause = time.Second
+
+// errOwnMetadata says that the histories could not be compared for a reason at this site, so the other site may well be reachable.
+var errOwnMetadata = errors.New("this site cannot read or change its own metadata")
+
+// connection leads from one process to one process of the other site.
+type connection struct {
+	peer        *node
+	incarnation int           // of the peer; 0: the histories are still being compared
+	waiting     []func(error) // calls that wait for the comparison
+}
+
+// talksTo reports whether the node's table shows a link with the site.
+func (n *node) talksTo(s *site) bool { return n.knows().Sites().Other.Cluster == s.cluster }
+
+// connect calls use with a connection to the peer over which the histories were compared, or with an error.
+func (n *node) connect(peer *node, use func(*connection, error)) {
+	conn := n.connections[peer]
+	if conn != nil && conn.incarnation != 0 {
+		use(conn, nil)
+		return
+	}
+	if conn == nil {
+		conn = &connection{peer: peer}
+		n.connections[peer] = conn
+		n.attend(func(ctx context.Context, c *steward) { c.open(ctx, conn) })
+	}
+	conn.waiting = append(conn.waiting, func(err error) { use(conn, err) })
+}
+
+// disconnect makes the node compare the histories again before its next call to that peer.
+func (n *node) disconnect(conn *connection) {
+	if n.connections[conn.peer] == conn {
+		delete(n.connections, conn.peer)
+	}
+}
+
+// open compares the histories, and then sends or fails the calls that have waited.
+func (c *steward) open(ctx context.Context, conn *connection) {
+	incarnation, err := c.compareHistories(ctx, conn)
+	if ctx.Err() != nil {
+		return
+	}
+	if err != nil {
+		c.node.disconnect(conn)
+	} else {
+		conn.incarnation, c.w.pair.wan.compared = incarnation, true
+		c.w.stats.hit("histories compared")
+	}
+	for _, call := range conn.waiting {
+		call(err)
+	}
+	conn.waiting = nil
+}
+
+// greeting is the answer to the first call over a connection.
+type greeting struct {
+	history     switching.History
+	incarnation int
+}
+
+func (c *steward) compareHistories(ctx context.Context, conn *connection) (incarnation int, err error) {
+	if c.readMetadataOnce(ctx) != nil {
+		return 0, errOwnMetadata
+	}
+	own := switching.HistoryOf(c.node.knows())
+	send := func(serve func(*node, func(greeting, error)), done func(greeting, error)) {
+		transmit(c.node, conn, serve, done)
+	}
+	g, err := await(ctx, c, send, func(ctx context.Context, there *steward) (greeting, error) { return there.greet(ctx, own) })
+	if err != nil {
+		return 0, cmq.ErrSiteDown
+	}
+	switch err := switching.CheckHistory(ctx, c, c.node.knows(), g.history); {
+	case errors.Is(err, switching.ErrWentBack), errors.Is(err, switching.ErrOtherWentBack):
+		return 0, cmq.ErrSiteDown
+	case err != nil:
+		return 0, errOwnMetadata
+	}
+	return g.incarnation, nil
+}
+
+// greet answers the first call over a connection. If this site went back in time, the answer says so.
+func (c *steward) greet(ctx context.Context, other switching.History) (greeting, error) {
+	err := c.readMetadataOnce(ctx)
+	if err == nil {
+		err = switching.CheckHistory(ctx, c, c.node.knows(), other)
+	}
+	if errors.Is(err, switching.ErrWentBack) {
+		err = nil
+	}
+	return greeting{switching.HistoryOf(c.node.knows()), c.node.incarnation}, err
+}
+
+// readMetadataOnce returns when the node has read the metadata since it started.
+func (c *steward) readMetadataOnce(ctx context.Context) error {
+	if c.node.fence.Fresh() {
+		return nil
+	}
+	_, err := c.Table(ctx)
+	return err
+}
+
+// exchangeHistories is a switching.Exchange.
+func (c *steward) exchangeHistories(ctx context.Context) (switching.History, error) {
+	own := switching.HistoryOf(c.node.knows())
+	other, err := overLink(ctx, c, func(ctx context.Context, there *steward) (switching.History, error) {
+		err := there.takeHistory(ctx, own)
+		return switching.HistoryOf(there.node.knows()), err
+	})
+	if err != nil {
+		return other, err
+	}
+	return other, c.takeHistory(ctx, other)
+}
+
+func (c *steward) takeHistory(ctx context.Context, other switching.History) error {
+	known := c.node.knows()
+	if err := switching.CheckHistory(ctx, c, known, other); err != nil {
+		return err
+	}
+	return switching.RecordHistory(ctx, c, known, other)
+}
+
+// noteChange says that the node has done something of which the other site knows, so that a copy of the data from before is out of date.
+func (n *node) noteChange() {
+	n.changed = true
+	if n.advancing {
+		return
+	}
+	n.advancing = true
+	n.attend(func(ctx context.Context, c *steward) {
+		c.advanceHistory(ctx)
+		n.advancing = false
+	})
+}
+
+// advanceHistory raises the site's history counter until it covers every change of the node.
+func (c *steward) advanceHistory(ctx context.Context) {
+	n := c.node
+	count := func() uint64 { return n.knows().Sites().History.Count }
+	for n.changed && ctx.Err() == nil && n.knows().Sites().Linked() && !n.knows().Sites().WentBack() {
+		n.changed = false
+		if switching.AdvanceHistory(ctx, c, n.knows(), c.exchangeHistories) != nil {
+			n.changed = true
+			c.Rest(ctx, historyPause/2)
+			continue
+		}
+		for waiting := true; waiting && ctx.Err() == nil; { // as long as other nodes raise the counter, this node need not
+			before := count()
+			c.Rest(ctx, historyPause)
+			waiting = count() != before
+		}
+	}
+}
+
+// checkWentBack is called when the product concludes that a site went back in time.
+func (p *sitePair) checkWentBack(s *site, evidence string) {
+	if s.restored == nil {
+		p.w.violation("false alarm", "site %d was never restored, and is taken to have gone back in time: %s", s.id, evidence)
+	}
+}

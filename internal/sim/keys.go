@@ -1,0 +1,138 @@
+package sim
+
+import (
+	"context"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// Rule 3: a revocation is never silently undone. The operator never enables a key again, so a revoked key must never work again at a site that has
+// had the revocation. Sites below level 3 only warn that a revocation may be undone, so their revocations are not followed.
+
+// configuredKey is in the configuration of every site, also of those that are founded after it was revoked.
+const configuredKey = "AKIDconfigured"
+
+// keyLedger follows the revoked keys of a run.
+type keyLedger struct {
+	w       *world
+	revoked []*revocation
+	made    int
+}
+
+// revocation is a key that a site has deleted or disabled.
+type revocation struct {
+	key   string
+	sites []*site // at which it is in force
+}
+
+func accessKey(id string) cmq.AccessKey {
+	return cmq.AccessKey{ID: id, Secret: "secret of " + id, Owner: owner, Enabled: true}
+}
+
+// newKey is the command that creates the next key.
+func (l *keyLedger) newKey() meta.Command {
+	l.made++
+	return &meta.PutKey{Key: accessKey(sprint("AKIDmade", l.made))}
+}
+
+// revoke deletes or disables a key, and creates another one.
+func (f *fault) revoke() {
+	f.nowOrInOutage(func(at *site) {
+		o, keys := f.w.operations(), at.metadata.table().Keys()
+		if len(keys) == 0 {
+			return
+		}
+		id := pick(f.rng, keys).ID
+		f.say("%s at site %d", id, at.id)
+		o.change(at, pick(f.rng, []meta.Command{&meta.DeleteKey{ID: id}, &meta.EnableKey{ID: id}}), o.keys.newKey())
+	})
+}
+
+func (s *site) accepts(key string) bool {
+	k := s.metadata.table().Key(key)
+	return k != nil && k.Enabled
+}
+
+func (l *keyLedger) find(key string) *revocation {
+	if i := slices.IndexFunc(l.revoked, func(r *revocation) bool { return r.key == key }); i >= 0 {
+		return l.revoked[i]
+	}
+	return nil
+}
+
+// revokedAt notes a revocation that a site has committed.
+func (l *keyLedger) revokedAt(s *site, key string) {
+	t := s.metadata.table()
+	if t.Level() < cmq.RecordsRevocations || t.Sites().Linked() && !t.SharesRevocations() || !t.Sites().Linked() && s != s.w.operations().keeper {
+		return
+	}
+	l.w.stats.hit(map[bool]string{false: "keys revoked at the leading site", true: "keys revoked at the following site"}[t.Follows()])
+	r := l.find(key)
+	if r == nil {
+		r = &revocation{key: key}
+		l.revoked = append(l.revoked, r)
+	}
+	r.sites = append(r.sites, s)
+}
+
+// check looks at a site whose metadata has changed.
+func (l *keyLedger) check(s *site) {
+	for _, r := range l.revoked {
+		switch known := slices.Contains(r.sites, s); {
+		case s.restored != nil:
+		case known && s.accepts(r.key):
+			l.w.violation("revoked key returns", "%s was revoked at site %d, and works there again", r.key, s.id)
+		case !known && s.metadata.table().Key(r.key) != nil && !s.accepts(r.key) && s.metadata.table().SharesRevocations():
+			r.sites = append(r.sites, s)
+		}
+	}
+}
+
+// confirmed is called when a command has told the operator, without a warning, that a key is revoked.
+func (l *keyLedger) confirmed(key string, other *site) {
+	if r := l.find(key); r != nil && other.restored == nil {
+		r.sites = append(r.sites, other)
+		l.check(other)
+	}
+}
+
+// keep forgets the revocations that are lost with a site. The operator was warned of each.
+func (l *keyLedger) keep(s *site) {
+	l.revoked = slices.DeleteFunc(l.revoked, func(r *revocation) bool { return s.restored != nil || !slices.Contains(r.sites, s) })
+}
+
+// judge checks at the end that every revocation has reached both sites.
+func (l *keyLedger) judge() {
+	for _, r := range l.revoked {
+		for _, s := range l.w.sites {
+			if s.accepts(r.key) && min(s.level(), s.other.level()) >= cmq.RecordsRevocations {
+				l.w.violation("revoked key returns", "%s was revoked at site %d, and works at site %d in the end", r.key, r.sites[0].id, s.id)
+			}
+		}
+	}
+}
+
+// revoke makes a revocation at this site, whichever site leads, and shares it.
+func (c *steward) revoke(ctx context.Context, command meta.Command) error {
+	if err := c.commit(ctx, command); err != nil {
+		return err
+	}
+	c.node.noteChange()
+	if other := c.site.other; c.exchangeRevocations(ctx) == nil {
+		c.w.operations().keys.confirmed(revokedKey(command), other)
+	}
+	return nil
+}
+
+// revokedKey is the id of the key that a command deletes or disables; empty: there is none.
+func revokedKey(command meta.Command) string {
+	switch c := command.(type) {
+	case *meta.DeleteKey:
+		return c.ID
+	case *meta.EnableKey:
+		return c.ID
+	}
+	return ""
+}

@@ -1,0 +1,299 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/facts"
+)
+
+// In the workload of type operations each site takes changes of the metadata, and adopts those of the leading site, as in package node. Packages
+// meta and facts make the decisions. A node asks for news several times in each term and after each change, instead of keeping a question open.
+
+// table reads the metadata from set 0.
+func (c *steward) table(ctx context.Context) (*meta.Table, error) {
+	if err := c.reachSetZero(ctx); err != nil {
+		return nil, err
+	}
+	table := c.site.metadata.table()
+	c.node.hear(table)
+	c.Rest(ctx, c.w.net.latency())
+	return table, ctx.Err()
+}
+
+// commit has set 0 of this site carry out a command.
+func (c *steward) commit(ctx context.Context, command meta.Command) error {
+	c.Rest(ctx, c.w.knobs.disk)
+	if err := c.reachSetZero(ctx); err != nil {
+		return err
+	}
+	m := c.site.metadata
+	result := m.do(command)
+	c.w.operations().committed(c.site, command, result)
+	m.tell()
+	c.node.hear(m.table())
+	c.Rest(ctx, c.w.net.latency())
+	switch {
+	case ctx.Err() != nil || c.w.loseReply():
+		return cmq.ErrUnknownOutcome
+	case result.Err != nil:
+		return result.Err
+	}
+	return nil
+}
+
+// atOtherSite is overLink for a call without an answer.
+func (c *steward) atOtherSite(ctx context.Context, serve func(context.Context, *steward) error) error {
+	_, err := overLink(ctx, c, func(ctx context.Context, there *steward) (struct{}, error) { return struct{}{}, serve(ctx, there) })
+	return err
+}
+
+// change carries out an operator's command: here, or at the other site if that leads.
+func (c *steward) change(ctx context.Context, command meta.Command) error {
+	switch known := c.node.knows(); {
+	case known.SharesRevocations() && meta.Revokes(command):
+		return c.revoke(ctx, command)
+	case !known.ChangesFacts(command):
+		return c.commit(ctx, command)
+	case known.Follows():
+		return c.atOtherSite(ctx, func(ctx context.Context, there *steward) error { return there.lead(ctx, command) })
+	}
+	return c.lead(ctx, command)
+}
+
+// lead carries out a change at the leading site, unless that is fenced as a whole or the change would delete messages of the other site.
+func (c *steward) lead(ctx context.Context, command meta.Command) error {
+	if !meta.Revokes(command) && c.node.fenced(0) {
+		return errors.New("the site is fenced")
+	}
+	if _, deletes := command.(*meta.DeleteQueue); deletes {
+		if err := c.mayDelete(ctx, command); err != nil {
+			c.w.stats.hit("deletions of queues refused")
+			return err
+		}
+	}
+	return c.commit(ctx, command)
+}
+
+func (c *steward) mayDelete(ctx context.Context, command meta.Command) error {
+	table, err := c.table(ctx)
+	if err != nil {
+		return err
+	}
+	for _, f := range facts.FamiliesDeletedBy(table, command) {
+		here, err := showTwin(ctx, c.Here, f)
+		if err != nil {
+			return err
+		}
+		verdict := facts.MayDelete(table, f, &here)
+		if verdict == facts.DeleteTogether {
+			there, err := showTwin(ctx, c.There, f)
+			if err != nil {
+				return err
+			}
+			if there.Role == cmq.TwinCeded && !there.Listed {
+				verdict = facts.DeleteLater
+			}
+		}
+		if verdict == facts.DeleteLater {
+			return errors.New("the old site has not reported its uncertain messages yet")
+		}
+	}
+	return nil
+}
+
+// showTwin asks one site for the state of a family. The role is cmq.TwinNone if that site does not have it.
+func showTwin(ctx context.Context, do func(context.Context, cmq.Request) (*cmq.Reply, error), f meta.Family) (s cmq.TwinStatus, err error) {
+	reply, err := do(ctx, cmq.Request{Shard: f.Shard, Call: &cmq.Twin{Step: cmq.TwinShow}})
+	switch {
+	case err != nil:
+		return s, err
+	case reply.Err == nil:
+		return cmq.ReadPayload[cmq.TwinStatus](reply.Payload)
+	case reply.Err.Is(cmq.ErrQueueNotExist):
+		return s, nil
+	}
+	return s, reply.Err
+}
+
+// yieldLead lets the other site lead, and returns when it does.
+func (c *steward) yieldLead(ctx context.Context, order cmq.SwitchID) error {
+	table, err := c.table(ctx)
+	if err == nil && !table.Follows() {
+		err = c.commit(ctx, &meta.SetLead{Leader: table.Sites().Other.Number, Reign: order})
+	}
+	for reign := c.node.knows().Sites().Reign; err == nil; c.Rest(ctx, wanBeat) {
+		var there cmq.SwitchID
+		there, err = overLink(ctx, c, func(_ context.Context, there *steward) (cmq.SwitchID, error) {
+			return there.node.knows().Sites().Reign, nil
+		})
+		if there >= reign {
+			break
+		}
+	}
+	return err
+}
+
+// followFacts has the leader of set 0 ask the other site for news, until there is none.
+func (n *node) followFacts() {
+	sites := n.knows().Sites()
+	if n.following || !sites.Linked() || sites.WentBack() {
+		return
+	}
+	n.following = true
+	n.attend(func(ctx context.Context, c *steward) {
+		for again := true; again && ctx.Err() == nil; c.Rest(ctx, 10*time.Millisecond) {
+			var err error
+			if again, err = c.fetchFacts(ctx); err != nil {
+				n.inContact = 0
+				break
+			}
+		}
+		n.following = false
+	})
+}
+
+// factsAnswer is how the other site stands.
+type factsAnswer struct {
+	leader        cmq.SiteID
+	reign         cmq.SwitchID
+	lead          meta.Lead
+	facts         facts.View // nil: it has no news
+	revocationSum *uint64
+	restored      bool // the site had started from an older copy
+}
+
+// askFacts has a node of the other site answer from the table that it knows.
+func (c *steward) askFacts(ctx context.Context, table *meta.Table) (factsAnswer, error) {
+	return overLink(ctx, c, func(_ context.Context, there *steward) (factsAnswer, error) {
+		t, reign := there.node.knows(), table.Sites().Reign
+		a := factsAnswer{leader: t.Sites().Leader, reign: t.Sites().Reign, lead: t.Lead(), revocationSum: facts.RevocationSum(t)}
+		if table.Follows() && (a.reign > reign || a.reign == reign && !t.Follows() && table.Lead().Mark.Before(a.lead.Mark)) {
+			a.facts, a.restored = viewOf(t), there.site.restored != nil
+			there.node.noteChange()
+		}
+		return a, nil
+	})
+}
+
+// fetchFacts asks once for news and takes them in. It reports whether more has to be done at once.
+func (c *steward) fetchFacts(ctx context.Context) (again bool, err error) {
+	n := c.node
+	table, err := c.table(ctx)
+	if err != nil {
+		return false, err
+	}
+	a, err := c.askFacts(ctx, table)
+	if err != nil {
+		return false, err
+	}
+	if facts.MustMerge(table, a.revocationSum) {
+		return true, c.exchangeRevocations(ctx)
+	}
+	// An open question would have failed if the link had been down meanwhile.
+	inContact, later := n.inContact > c.w.pair.wan.ways[c.site].wasDown, a.reign > table.Sites().Reign
+	n.inContact = 0
+	if a.facts != nil && (!later || a.leader == table.Site()) {
+		own := viewOf(table)
+		if offers := facts.Offers(own, a.facts, table.Site()); len(offers) > 0 && !later {
+			c.w.stats.hit("queues offered to the leading site")
+			return true, c.offer(ctx, &meta.Keep{Facts: offers})
+		}
+		if !inContact && !later {
+			if restored, err := c.restoreServed(ctx, table, own, a.facts); restored || err != nil {
+				return true, err
+			}
+		}
+		if a.restored {
+			c.w.pair.overwrites(c.site.other, "facts")
+		}
+		n.noteChange()
+		adopt := &meta.Adopt{Reign: table.Sites().Reign, After: table.Adoptions(), Facts: facts.Steps(own, a.facts), Lead: &a.lead}
+		if err := c.commit(ctx, overTheWire(adopt)); err != nil {
+			return false, err
+		}
+	}
+	if later {
+		return true, c.commit(ctx, &meta.SetLead{Leader: a.leader, Reign: a.reign})
+	}
+	n.inContact = c.w.now
+	return false, nil
+}
+
+// overTheWire is a command that shares no memory with the tables from which it was made.
+func overTheWire(command meta.Command) meta.Command {
+	decoded, err := meta.Decode(meta.Encode(command))
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return decoded
+}
+
+func (c *steward) offer(ctx context.Context, keep *meta.Keep) error {
+	err := c.atOtherSite(ctx, func(ctx context.Context, there *steward) error { return there.commit(ctx, overTheWire(keep)) })
+	c.Rest(ctx, 50*time.Millisecond) // or what the other site passes over would be offered without end
+	return err
+}
+
+// restoreServed asks the leading site to take back the deleted queues that are active here, and reports whether there were any.
+func (c *steward) restoreServed(ctx context.Context, table *meta.Table, own, leader facts.View) (bool, error) {
+	deleted, served := facts.Deleted(own, leader), map[cmq.QueueID]bool{}
+	for _, f := range table.Families() {
+		if !deleted[f.Shard.Queue()] || !table.SharesRevocations() {
+			continue
+		}
+		here, err := showTwin(ctx, c.Here, f)
+		if err != nil {
+			return false, err
+		}
+		if here.Role != cmq.TwinActive {
+			continue
+		}
+		served[f.Shard.Queue()] = true
+		reply, err := c.Here(ctx, cmq.Request{Shard: f.Shard, Call: &cmq.Twin{Step: cmq.TwinTake, Order: facts.RestoredEra}})
+		if err != nil {
+			return false, err
+		}
+		if reply.Err != nil {
+			return false, reply.Err
+		}
+	}
+	if len(served) == 0 {
+		return false, nil
+	}
+	c.w.stats.hit("deleted queues taken back")
+	return true, c.offer(ctx, &meta.Keep{Facts: facts.Restores(own, leader, table.Site(), served), Restore: true})
+}
+
+// exchangeRevocations returns nil when each site has all revocations that the other one had before the call.
+func (c *steward) exchangeRevocations(ctx context.Context) error {
+	own := c.node.knows().Revocations()
+	other, err := overLink(ctx, c, func(ctx context.Context, there *steward) (meta.Revocations, error) {
+		_, err := there.table(ctx)
+		if err == nil {
+			err = there.mergeRevocations(ctx, own)
+		}
+		return there.node.knows().Revocations(), err
+	})
+	if err != nil {
+		return err
+	}
+	return c.mergeRevocations(ctx, other)
+}
+
+func (c *steward) mergeRevocations(ctx context.Context, records meta.Revocations) error {
+	table := c.node.knows()
+	if table.Level() < cmq.RecordsRevocations {
+		return cmq.ErrNotYet
+	}
+	for _, command := range facts.Merges(table, records) {
+		if err := c.commit(ctx, command); err != nil {
+			return err
+		}
+		c.node.noteChange()
+	}
+	return nil
+}

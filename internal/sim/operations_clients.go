@@ -1,0 +1,117 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/check"
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/route/layout"
+)
+
+// application is a producer or a consumer in the workload of type operations. It finds its queue by name at any site, so it follows when the queue is
+// created again or a site is replaced.
+type application struct {
+	*actor
+	ledger *messageLedger
+	name   string
+}
+
+func (l *messageLedger) startClients() {
+	for i, name := range []string{plainQueue, temporaryQueue, wornQueue, shortQueue, deadQueue} {
+		consumer := &application{l.w.newActor(nil, 2*i), l, name}
+		consumer.consume()
+		if name != deadQueue {
+			producer := &application{l.w.newActor(nil, 2*i+1), l, name}
+			producer.pausing(producer.produce)
+		}
+	}
+}
+
+// find returns the application's queue as one of the sites has it. A queue that the old leading site had created during an outage has a longer name.
+func (k *application) find() *cmq.Queue {
+	s := pick(k.rng, k.w.sites)
+	if s.lost || s.dark > 0 {
+		s = s.other
+	}
+	list := slices.DeleteFunc(s.metadata.table().AllQueues(), func(q *cmq.Queue) bool { return !strings.HasPrefix(q.Name, k.name) })
+	if len(list) == 0 {
+		return nil
+	}
+	return pick(k.rng, list)
+}
+
+// put records an operation in the history and sends its call to a site's set of the queue.
+func (k *application) put(record *cmq.Queue, op *check.Op, call cmq.Call, then func(answer)) {
+	q := k.ledger.o.queues[record.ID]
+	k.q = q
+	k.invoke(op)
+	shard := record.Shards[0]
+	k.call(shard.Set, cmq.Request{Shard: shard.ID, Epoch: layout.EpochFor(record, call), Call: call}, time.Second, func(ans answer) {
+		if ans.outcome == check.OK {
+			op.IDs = ans.reply.IDs
+		}
+		k.finish(op, ans)
+		then(ans)
+	})
+}
+
+func (k *application) produce() {
+	record := k.find()
+	if record == nil {
+		k.pausing(k.produce)
+		return
+	}
+	op := &check.Op{Kind: check.Send, Bodies: []string{k.body()}}
+	k.put(record, op, &cmq.Send{Bodies: [][]byte{[]byte(op.Bodies[0])}}, func(ans answer) {
+		if ans.outcome == check.OK {
+			k.ledger.add(&acknowledged{id: op.IDs[0], body: op.Bodies[0], sent: op.Call, stamps: []*stamp{ans.stamp}})
+		}
+		k.pausing(k.produce)
+	})
+}
+
+// consume goes on until the run ends. Under load it is slower than the producer, so that queues have messages when a site takes over.
+func (k *application) consume() {
+	again := func() { k.w.after(k.rng.between(0, 2*time.Second), k.consume) }
+	record := k.find()
+	if record == nil || k.name == shortQueue && k.rng.chance(80) {
+		again()
+		return
+	}
+	op, receive := &check.Op{Kind: check.Receive}, &cmq.Receive{Max: 3, Lock: k.rng.between(minLock, maxLock).Truncate(time.Millisecond)}
+	if k.w.phase != loading {
+		receive.Max, receive.Lock = 16, maxLock
+	}
+	k.put(record, op, receive, func(ans answer) {
+		handles := k.accept(op, ans)
+		if len(handles) == 0 {
+			again()
+			return
+		}
+		k.put(record, &check.Op{Kind: check.Delete, Handles: handles}, &cmq.Delete{Handles: handles}, func(answer) {
+			if k.w.phase == loading {
+				again()
+			} else {
+				k.consume()
+			}
+		})
+	})
+}
+
+// accept returns the handles of the messages that the consumer accepts. Under load it rejects most of those that can become dead letters.
+func (k *application) accept(op *check.Op, ans answer) (handles []cmq.Handle) {
+	if ans.outcome != check.OK {
+		return nil
+	}
+	for i := range ans.reply.Messages {
+		m := &ans.reply.Messages[i]
+		op.Messages = append(op.Messages, check.Delivery{ID: m.ID, Handle: m.Handle, Body: string(m.Body), Count: m.DequeueCount})
+		if k.name != wornQueue || k.w.phase != loading || k.rng.chance(20) {
+			k.ledger.accounted[string(m.Body)] = true
+			handles = append(handles, m.Handle)
+		}
+	}
+	return handles
+}

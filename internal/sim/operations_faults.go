@@ -1,0 +1,189 @@
+package sim
+
+import (
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/site/reconcile"
+)
+
+// operationsGroup is that of the operator's actions in the workload of type operations.
+const operationsGroup = "operations"
+
+func operationKinds() []fault {
+	const s = time.Second
+	list := []fault{
+		{name: "restore", lo: 5 * s, hi: 25 * s, strike: (*fault).restore},
+		{name: "unlink", lo: 3 * s, hi: 15 * s, strike: (*fault).unlink},
+		{name: "rebuild", lo: 8 * s, hi: 30 * s, strike: (*fault).rebuild},
+		{name: "recreate", lo: 3 * s, hi: 15 * s, strike: (*fault).recreate},
+		{name: "revoke", lo: 2 * s, hi: 12 * s, strike: (*fault).revoke},
+		{name: "deadletter", lo: 2 * s, hi: 12 * s, strike: (*fault).rebindDeadLetters},
+		{name: "settle", lo: 1 * s, hi: 6 * s, strike: (*fault).settle},
+	}
+	for i := range list {
+		list[i].group = operationsGroup
+	}
+	return list
+}
+
+// chooses tells whether the seed has a fault. drawn is true in half of the seeds.
+func (o *operations) chooses(f *fault, drawn bool) bool {
+	switch {
+	case f.group == storageGroup, f.group == membersGroup, f.group == relocationGroup:
+		return false
+	case f.name == "disaster", f.name == "off": // "rebuild" takes the place of the first, and no retention outlasts the second
+		return false
+	case f.name == "force":
+		o.p.forces = f.allowed(&o.w.cfg)
+		return drawn
+	case f.name == "unlink":
+		return drawn
+	case f.name == "restore", f.name == "rebuild": // what is lost with a site hides other losses
+		return drawn && f.rng.chance(70)
+	case f.group == operationsGroup, f.name == "switch", f.name == "policy":
+		return drawn || f.rng.chance(30)
+	}
+	return drawn && f.rng.chance(40)
+}
+
+// nowOrInOutage has the operator act at any site: at once, or while the link is cut and one site takes over by force. Chance alone would seldom
+// bring the three together.
+func (f *fault) nowOrInOutage(act func(at *site)) {
+	p, taker := f.w.pair, f.anySite()
+	f.struck()
+	if taker == nil || !p.forces || !p.operations.rested() || f.rng.chance(50) {
+		act(pick(f.rng, f.w.sites))
+		return
+	}
+	before := f.rng.between(500*time.Millisecond, 2500*time.Millisecond)
+	takeover := before + wanTimeout + p.term*3/2
+	d := takeover + f.rng.between(time.Second, 4*time.Second)
+	f.beginOutage(d)
+	f.later(before, func() { f.forceCarefully(taker, nil) })
+	if old := taker.other; f.rng.chance(60) {
+		f.later(f.rng.between(0, before), func() { act(old) })
+	}
+	if f.rng.chance(70) {
+		f.later(f.rng.between(takeover, d), func() { act(taker) })
+	}
+}
+
+// recoveryTime is how long the operator's faults leave a pair alone after a link or an outage. Otherwise the sites would hardly ever catch up.
+const recoveryTime = 3 * time.Second
+
+// rested reports whether that time has passed.
+func (o *operations) rested() bool { return o.w.now >= o.disturbed+recoveryTime }
+
+// beginOutage cuts the link both ways.
+func (f *fault) beginOutage(d time.Duration) {
+	f.part(f.w.sites, d)
+	f.w.operations().disturbed = f.w.now + d
+}
+
+// recreate deletes a queue and creates one of the same name.
+func (f *fault) recreate() {
+	f.nowOrInOutage(func(at *site) {
+		o, name := f.w.operations(), pick(f.rng, []string{temporaryQueue, temporaryQueue, temporaryQueue, wornQueue, shortQueue})
+		f.say("%s at site %d", name, at.id)
+		o.change(at, &meta.DeleteQueue{Owner: owner, Name: name}, o.creation(name, f.rng))
+	})
+}
+
+// rebindDeadLetters removes a dead-letter policy and sets it again.
+func (f *fault) rebindDeadLetters() {
+	if f.anySite() != nil && f.w.pair.forces && f.w.operations().rested() && f.rng.chance(50) {
+		f.rebindInTransit()
+		return
+	}
+	f.nowOrInOutage(f.rebind)
+}
+
+func (f *fault) rebind(at *site) {
+	o := f.w.operations()
+	f.say("at site %d", at.id)
+	o.change(at, &meta.Unbind{Owner: owner, Name: wornQueue})
+	f.later(f.rng.mostly(20*time.Millisecond, time.Second), func() {
+		o.change(at, &meta.SetQueue{Owner: owner, Name: wornQueue, Settings: cmq.QueueSettings{DeadLetter: deadLetterSettings()}})
+	})
+}
+
+// rebindInTransit does so while dead letters are in transit and the twin gets no changes, and then has the twin take over. A transfer takes
+// milliseconds, so the fault holds the transfers up until then.
+func (f *fault) rebindInTransit() {
+	w, p := f.w, f.w.pair
+	f.struck()
+	held, diverged := f.rng.between(2*time.Second, 5*time.Second), f.rng.between(time.Second, 3*time.Second)
+	w.movers.heldUntil = w.now + held + time.Second/2
+	p.operations.disturbed = w.now + held + diverged
+	f.later(held, func() {
+		record := w.sites[0].metadata.table().Queue(owner, wornQueue)
+		if record == nil || !p.operations.intact() {
+			return
+		}
+		old := p.lineageOf(p.operations.queues[record.ID]).active()
+		if old == nil {
+			return
+		}
+		p.wan.paused = true
+		f.rebind(old)
+		f.later(diverged, func() { f.forceCarefully(old.other, []cmq.QueueID{record.ID}) })
+		f.later(diverged+time.Second, func() { p.wan.paused = false })
+	})
+}
+
+// settle settles lines of a site's report in one of the three ways that lose no message.
+func (f *fault) settle() {
+	o, at, how := f.w.operations(), pick(f.rng, f.w.sites), pick(f.rng, []cmq.Settlement{cmq.Brought, cmq.Brought, cmq.Dropped, cmq.Dismissed})
+	f.struck()
+	f.say("%s at site %d", how, at.id)
+	o.administer(at, func(ctx context.Context, c *steward) error { return c.settle(ctx, how) })
+}
+
+func (c *steward) settler() reconcile.Settler {
+	return reconcile.Settler{Sites: c, Site: c.site.id, Now: time.UnixMilli(c.Now())}
+}
+
+// settle brings the messages that only the old site had, drops those that were deleted there, or exports lines and dismisses them.
+func (c *steward) settle(ctx context.Context, how cmq.Settlement) error {
+	ask := cmq.Reconcile{Settle: how}
+	switch how {
+	case cmq.Brought:
+		ask.Kinds = []cmq.Doubt{cmq.OnlyThere}
+	case cmq.Dropped:
+		ask.Kinds = []cmq.Doubt{cmq.DeletedThere}
+	default:
+		var err error
+		if ask.IDs, err = c.exportReport(ctx); err != nil || len(ask.IDs) == 0 {
+			return err
+		}
+	}
+	return c.pages(ctx, ask, func(page *cmq.Reconciled) { c.w.stats.hits["lines "+string(how)] += int(page.Done) })
+}
+
+// exportReport gives the bodies in the site's report to the operator, and returns the ids of all lines.
+func (c *steward) exportReport(ctx context.Context) (ids []cmq.MsgID, err error) {
+	err = c.pages(ctx, cmq.Reconcile{Bodies: true}, func(page *cmq.Reconciled) {
+		for i := range page.Lines {
+			ids = append(ids, page.Lines[i].ID)
+			c.w.operations().ledger.exported(&page.Lines[i])
+		}
+	})
+	return ids, err
+}
+
+func (c *steward) pages(ctx context.Context, ask cmq.Reconcile, visit func(*cmq.Reconciled)) error {
+	for {
+		page, err := reconcile.Page(ctx, c.settler(), &ask)
+		if err != nil {
+			return err
+		}
+		visit(&page)
+		if page.Next == nil {
+			return nil
+		}
+		ask.From = *page.Next
+	}
+}

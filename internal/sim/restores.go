@@ -1,0 +1,140 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/vfs"
+)
+
+// The fault "restore" copies all disks and the metadata of a site at one moment, as a snapshot of its virtual machines does, and puts the copy back
+// later. Rule 1: that site then serves nothing and overwrites nothing.
+
+// siteCopy is a site at an earlier moment, with what the oracle knew of its sets.
+type siteCopy struct {
+	of       *site
+	link     int // which link of the run the site had
+	disks    []*vfs.Kept
+	metadata []byte
+	number   uint64 // of the last entry of set 0
+	count    uint64 // the site's history counter
+	sets     map[cmq.SetID]*setTruth
+}
+
+// restoreTime is how long the site is off at least. Every request to its earlier processes has ended by then.
+const restoreTime = 2500 * time.Millisecond
+
+func (f *fault) restore() {
+	o, s := f.w.operations(), f.anySite()
+	if s == nil || !o.intact() || min(s.level(), s.other.level()) < cmq.CountsSiteHistory || !o.allTwinned() {
+		return
+	}
+	f.say("site %d is copied", s.id)
+	c := s.copy()
+	f.later(f.rng.mostly(0, 10*time.Second), func() { f.putBackWhenOlder(c) })
+}
+
+// allTwinned reports whether the link has reached every set. Until then a copy is like one from before the link: its sets know of no other site.
+func (o *operations) allTwinned() bool {
+	return !slices.ContainsFunc(o.p.families, func(q *queue) bool {
+		sides := o.p.lineageOf(q).sides
+		return o.exists(q) && (sides[o.w.sites[0]].Role == cmq.TwinNone || sides[o.w.sites[1]].Role == cmq.TwinNone)
+	})
+}
+
+func (s *site) copy() *siteCopy {
+	table := s.metadata.table()
+	c := &siteCopy{
+		of: s, link: s.w.pair.links, metadata: table.Encode(), number: s.metadata.number, count: table.Sites().History.Count, sets: map[cmq.SetID]*setTruth{},
+	}
+	for _, n := range s.nodes {
+		c.disks = append(c.disks, n.keepDisk())
+	}
+	for _, id := range s.setIDs() {
+		c.sets[id] = s.w.oracle.sets[id].clone()
+	}
+	return c
+}
+
+func (t *setTruth) clone() *setTruth {
+	c := *t
+	c.leaders, c.votes, c.entries, c.log, c.digests = maps.Clone(t.leaders), maps.Clone(t.votes), maps.Clone(t.entries), maps.Clone(t.log), maps.Clone(t.digests)
+	c.elects = map[ballot]map[cmq.NodeID]bool{}
+	for candidate, voters := range t.elects {
+		c.elects[candidate] = maps.Clone(voters)
+	}
+	return &c
+}
+
+// putBackWhenOlder waits until the other site has stored a higher history counter than the copy has. Rule 1 promises nothing for a newer copy.
+func (f *fault) putBackWhenOlder(c *siteCopy) {
+	p, s := f.w.pair, c.of
+	switch {
+	case p.links != c.link || !p.operations.intact():
+		return
+	case s.other.metadata.table().Sites().History.Seen <= c.count:
+		f.later(wanBeat, func() { f.putBackWhenOlder(c) })
+		return
+	}
+	f.struck()
+	f.say("site %d goes back to history counter %d", s.id, c.count)
+	f.w.stats.hit("sites restored")
+	d := restoreTime + f.rng.mostly(0, 4*time.Second)
+	c.putBack(d)
+	f.react(s, d)
+	if f.rng.chance(40) { // it starts without a way to the other site
+		f.beginOutage(d + f.outage())
+	}
+}
+
+// putBack stops the site, and starts it from the copy after a while.
+func (c *siteCopy) putBack(d time.Duration) {
+	s := c.of
+	w := s.w
+	state, err := meta.DecodeState(c.metadata)
+	if err != nil {
+		w.violation("simulator", "%v", err)
+		return
+	}
+	s.restored = c
+	s.metadata = &metadata{w: w, site: s, rng: s.metadata.rng, state: state, number: c.number, telling: map[cmq.ShardID]bool{}}
+	maps.Copy(w.oracle.sets, c.sets)
+	w.pair.wan.reset()
+	for i, n := range s.nodes {
+		n.kill(vfs.KillProcess, "its site is restored")
+		n.putBack(c.disks[i])
+		n.table, n.abandoned = s.metadata.table(), true
+		w.after(d+n.rng.mostly(0, 500*time.Millisecond), func() {
+			n.abandoned = false
+			n.start()
+			s.metadata.tell()
+		})
+	}
+}
+
+// checkRestoredServes is called when a restored site confirms an operation. The site may do so only while nothing can tell it what has happened:
+// it works without the other site by an operator's decision, or under a lease from a witness that has not seen more of it than it has.
+func (p *sitePair) checkRestoredServes(st *stamp) {
+	s := st.site
+	sites, seen := s.metadata.table().Sites(), p.witness.Sites[s.id]
+	unwarned := sites.Alone || sites.Forced.ID() > sites.Obeyed
+	if sites.Witness != "" {
+		unwarned = seen.Count <= sites.History.Count && seen.Forced.ID() <= sites.Forced.ID()
+	}
+	switch {
+	case !sites.Linked(): // an operator has chosen to go on with the older data
+	case unwarned:
+		p.w.stats.hit("replies of a restored site that cannot know")
+	default:
+		p.w.violation("restored site serves", "site %d has started from an older copy, and confirms a %s for %s with the record %s",
+			s.id, st.kind, st.of.q.name, cmq.Payload(sites))
+	}
+}
+
+// overwrites reports that the other site takes messages or facts from a restored site.
+func (p *sitePair) overwrites(from *site, what string) {
+	p.w.violation("restored site overwrites", "site %d has started from an older copy, and site %d takes %s from it", from.id, from.other.id, what)
+}
