@@ -44,6 +44,8 @@ const (
 func MayDelete(t *meta.Table, f meta.Family, here *cmq.TwinStatus) Verdict {
 	s, id := t.Sites(), f.Shard.Queue()
 	createdSince := s.Forced != nil && s.Forced.Ended != 0 && here.Mark.Era < s.Forced.Order && Serves(t, f, here)
+	// If both sites have forced a switch, the other site may have a history to report although this site has no cut.
+	mayHaveCeded := s.Against != nil && here.Mark.Era > 0 && !here.Known
 	switch {
 	case mutant.On(mutant.DeletesUnreported):
 		return DeleteAlone
@@ -51,7 +53,7 @@ func MayDelete(t *meta.Table, f meta.Family, here *cmq.TwinStatus) Verdict {
 		s.Against.ID() > s.Heeded && s.Against.Names(id),
 		s.Forced.ID() > s.Obeyed && s.Forced.Names(id) && !createdSince:
 		return DeleteLater
-	case Serves(t, f, here) && here.Cut == nil && t.SharesRevocations(): // both sites have the level that Restores needs
+	case Serves(t, f, here) && here.Cut == nil && !mayHaveCeded && t.SharesRevocations(): // both sites have the level that Restores needs
 		return DeleteAlone
 	}
 	return DeleteTogether
