@@ -26,7 +26,7 @@ func (p *sitePair) adopt() {
 		return
 	}
 	if steps := facts.Steps(viewOf(m.table()), viewOf(home.metadata.table())); len(steps) > 0 {
-		m.must(&meta.Adopt{After: m.table().Adoptions(), Facts: steps, Lead: new(home.metadata.table().Lead())})
+		m.must(&meta.Adopt{After: m.table().Adoptions(), Facts: steps})
 		m.tell()
 	}
 	p.adopted = true

@@ -62,6 +62,9 @@ func (f *fault) nowOrInOutage(act func(at *site)) {
 	takeover := before + wanTimeout + p.term*3/2
 	d := takeover + f.rng.between(time.Second, 4*time.Second)
 	f.beginOutage(d)
+	if taker.metadata.table().Sites().Witnessed() && f.rng.chance(60) {
+		before = f.fade(taker.other)
+	}
 	f.later(before, func() { f.forceCarefully(taker, nil) })
 	if old := taker.other; f.rng.chance(60) {
 		f.later(f.rng.between(0, before), func() { act(old) })

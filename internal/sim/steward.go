@@ -27,9 +27,11 @@ func (n *node) attend(work func(context.Context, *steward)) *routine {
 type leadTable struct {
 	*meta.Table
 	sites cmq.Sites
+	lead  meta.Lead // of the first site
 }
 
 func (t *leadTable) Sites() *cmq.Sites { return &t.sites }
+func (t *leadTable) Lead() meta.Lead   { return t.lead }
 
 // reachSetZero is the way there, which a node has only while it hears most of its site.
 func (c *steward) reachSetZero(ctx context.Context) error {
@@ -46,7 +48,7 @@ func (c *steward) Table(ctx context.Context) (switching.Table, error) {
 	if err != nil || c.w.knobs.operations {
 		return table, err
 	}
-	t := &leadTable{table, *table.Sites()}
+	t := &leadTable{table, *table.Sites(), c.w.metadata.table().Lead()}
 	t.sites.Leader = c.w.pair.leader.id
 	return t, nil
 }
