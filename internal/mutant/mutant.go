@@ -141,6 +141,8 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/route/search", "TestWhoIsAsked"
 	case AnswersTwice:
 		return "internal/route", "TestOneAnswer"
+	case DeletesUnreported: // 200 seeds do not find it reliably
+		return "internal/site/facts", "TestDeletionAfterBothSitesHaveForcedWaitsForTheReport"
 	case OvertakenNotListed: // only one simulation in some hundreds finds it
 		return "internal/site/reconcile", "TestDeadLetterThatItsQueueSkipsIsListedWithItsBody"
 	}

@@ -31,6 +31,7 @@ func (c *steward) list(ctx context.Context) {
 				c.w.stats.hit("lists begun again")
 				return
 			}
+			c.w.settleSoon(c.site.other)
 		}
 	}
 }

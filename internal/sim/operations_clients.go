@@ -72,11 +72,12 @@ func (k *application) produce() {
 	})
 }
 
-// consume goes on until the run ends. Under load it is slower than the producer, so that queues have messages when a site takes over.
+// consume goes on until the run ends.
 func (k *application) consume() {
 	again := func() { k.w.after(k.rng.between(0, 2*time.Second), k.consume) }
 	record := k.find()
-	if record == nil || k.name == shortQueue && k.rng.chance(80) {
+	slow := k.name == shortQueue || k.name == plainQueue && k.w.phase == loading && k.w.settling() != nil // only a backlog leaves lines to settle
+	if record == nil || slow && k.rng.chance(80) {
 		again()
 		return
 	}

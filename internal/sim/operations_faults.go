@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/cmq"
@@ -137,12 +138,32 @@ func (f *fault) rebindInTransit() {
 	})
 }
 
-// settle settles lines of a site's report in one of the three ways that lose no message.
+// settle settles lines of a site's report.
 func (f *fault) settle() {
-	o, at, how := f.w.operations(), pick(f.rng, f.w.sites), pick(f.rng, []cmq.Settlement{cmq.Brought, cmq.Brought, cmq.Dropped, cmq.Dismissed})
 	f.struck()
+	f.settleAt(pick(f.rng, f.w.sites))
+}
+
+// settleAt does so in one of the three ways that lose no message.
+func (f *fault) settleAt(at *site) {
+	how := pick(f.rng, []cmq.Settlement{cmq.Brought, cmq.Brought, cmq.Dropped, cmq.Dismissed})
 	f.say("%s at site %d", how, at.id)
-	o.administer(at, func(ctx context.Context, c *steward) error { return c.settle(ctx, how) })
+	f.w.operations().administer(at, func(ctx context.Context, c *steward) error { return c.settle(ctx, how) })
+}
+
+// settleSoon is called when a site's report has got lines. A line can be dropped only until a consumer has taken its message.
+func (w *world) settleSoon(at *site) {
+	if f := w.settling(); f != nil {
+		f.later(f.rng.mostly(0, 300*time.Millisecond), func() { f.settleAt(at) })
+	}
+}
+
+// settling is the fault "settle"; nil: the seed does not have it.
+func (w *world) settling() *fault {
+	if i := slices.IndexFunc(w.faults, func(f *fault) bool { return f.name == "settle" }); i >= 0 {
+		return w.faults[i]
+	}
+	return nil
 }
 
 func (c *steward) settler() reconcile.Settler {

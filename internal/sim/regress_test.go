@@ -54,7 +54,7 @@ var regressions = []struct {
 	{"a segment that began with a replacement could not be read after it was written anew", Config{Seed: 0xb8000c94, Mode: Safety, Steps: 15000, Nodes: 3}},
 	{"a cluster that was off for days lost everything at its start", Config{Seed: 0xaae87, Steps: 6000, Faults: []string{"off", "clock", "crash"}}},
 	{"a topic without subscriptions that had moved could have no twin, so a forced switch was never heeded", Config{Seed: 29, Sites: true, Nodes: 1}},
-	{"a queue that ceded to a forced switch during an unlink was never served again", Config{Seed: 20783, Sites: true, Nodes: 1}},
+	{"a forced switch never ended at a site that had dropped a queue whose deletion was undone", Config{Seed: 50366, Sites: true, Nodes: 1}},
 	{"after both sites had forced a switch, a queue was deleted before the other site had reported its messages", Config{Seed: 20711, Sites: true, Nodes: 1}},
 }
 

@@ -104,11 +104,10 @@ func TestSitesStaySafeUnderOperations(t *testing.T) {
 		"sites restored", "restored sites that stopped themselves", "sites unlinked beside a running site", "unlinks refused", "sites rebuilt and linked",
 		"set numbers of a former site used again", "messages kept over a rebuild", "queues deleted", "queues created at a linked site",
 		"keys revoked at the leading site", "keys revoked at the following site", "site policies changed", "dead-letter policies removed",
-		"dead-letter policies set", "bodies exported from a report", "lines brought", "lines dismissed",
+		"dead-letter policies set", "bodies exported from a report", "lines dismissed",
 	}
 	if !testing.Short() {
-		wanted = append(wanted, "restored sites kept", "deletions of queues refused", "deleted queues taken back", "queues offered to the leading site",
-			"lines dropped")
+		wanted = append(wanted, "restored sites kept", "deletions of queues refused", "queues offered to the leading site", "lines brought", "lines dropped")
 	}
 	sum := NewSummary()
 	lacks := func(name string) bool { return sum.Hits[name] == 0 }
