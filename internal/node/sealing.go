@@ -26,10 +26,7 @@ func (n *Node) followSeals() {
 	reloaded := make(chan struct{}, 1)
 	defer n.guardSecret(reloaded)()
 	for n.ctx.Err() == nil {
-		table, seals := n.meta.Table(), n.vault.seals()
-		if seals != nil && n.peerMode() == transport.Off {
-			seals = []string{leaving}
-		}
+		table, seals := n.meta.Table(), n.sealsToReport()
 		if now := strings.Join(seals, " "); table.Version() > 0 && (table != looked || now != with) {
 			if err := n.sealWhatIsClear(table, seals); err != nil {
 				n.log.Debug("secrets could not be sealed yet", "err", err)
@@ -43,19 +40,31 @@ func (n *Node) followSeals() {
 	}
 }
 
+// sealsToReport are the fingerprints of this node's keys, as the metadata is to have them.
+func (n *Node) sealsToReport() []string {
+	seals := n.vault.seals()
+	if seals != nil && n.peerMode() == transport.Off {
+		return []string{leaving}
+	}
+	return seals
+}
+
+// reportSeals records the fingerprints in the metadata, unless they are there already or the level has no sealing.
+func (n *Node) reportSeals(ctx context.Context, table *meta.Table, seals []string) error {
+	if table.Level() < cmq.SealsSecrets || slices.Equal(table.SealsOf(n.opt.ID), seals) {
+		return nil
+	}
+	return n.meta.HoldSeals(ctx, n.opt.ID, seals)
+}
+
 func (n *Node) sealWhatIsClear(table *meta.Table, seals []string) error {
 	if table.Level() < cmq.SealsSecrets {
 		return nil
 	}
 	ctx, cancel := clock.WithTimeout(n.ctx, n.clock, callLimit)
 	defer cancel()
-	if !slices.Equal(table.SealsOf(n.opt.ID), seals) {
-		if err := n.meta.HoldSeals(ctx, n.opt.ID, seals); err != nil {
-			return err
-		}
-	}
-	if !n.board.Leading() {
-		return nil
+	if err := n.reportSeals(ctx, table, seals); err != nil || !n.board.Leading() {
+		return err
 	}
 	if table = n.meta.Table(); leaves(table) {
 		return n.unseal(ctx, table)
@@ -170,6 +179,9 @@ func (n *Node) serveSealing(w http.ResponseWriter, r *http.Request, _ []byte) {
 
 // sealAllAnew seals with the first line of the cluster's secret what is not.
 func (n *Node) sealAllAnew(ctx context.Context) error {
+	if err := n.reportSeals(ctx, n.meta.Table(), n.sealsToReport()); err != nil { // right after a start, followSeals may not have done it yet
+		return err
+	}
 	table := n.meta.Table()
 	s := n.sealing(table)
 	switch {

@@ -245,3 +245,10 @@ func TestStoppedWhileSecretsLeave(t *testing.T) {
 		m.stop(1)
 	}
 }
+
+func TestResealRightAfterTheFirstStart(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := startSite(t, 1, func(o *Options) { o.Secret = newRingFile(t, secret.New()).ring }).nodes[0]
+		require.NoError(t, n.sealAllAnew(timeout(t)))
+	})
+}
