@@ -125,6 +125,9 @@ func (n *Node) ownNews() siteNews {
 	table := n.meta.Table()
 	news := siteNews{Site: n.ownSite(table), Pauses: table.Sites().Pauses, History: switching.HistoryOf(table)}
 	news.History.WentBack = n.wentBack(table.Sites())
+	if vouched := n.fence.now.Load().Sites(); vouched.Other.Cluster == table.Sites().Other.Cluster { // after a start it may be newer than the table
+		news.History.Seen.Count = max(news.History.Seen.Count, vouched.History.Seen)
+	}
 	news.Witnessed, news.RevocationSum = table.Sites().Witness != "", facts.RevocationSum(table)
 	return news
 }
