@@ -19,6 +19,8 @@ type keyLedger struct {
 	w       *world
 	revoked []*revocation
 	made    int
+
+	signedOut []endedSession
 }
 
 // revocation is a key that a site has deleted or disabled.
@@ -79,6 +81,7 @@ func (l *keyLedger) revokedAt(s *site, key string) {
 
 // check looks at a site whose metadata has changed.
 func (l *keyLedger) check(s *site) {
+	l.checkSessions(s)
 	for _, r := range l.revoked {
 		switch known := slices.Contains(r.sites, s); {
 		case s.restored != nil:

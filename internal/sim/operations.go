@@ -114,6 +114,8 @@ func (o *operations) committed(s *site, command meta.Command, result meta.Result
 		q.relaxed = q.relaxed || q.attrs.Site.Mode != cmq.SiteWait
 	case *meta.Unbind:
 		o.w.stats.hit("dead-letter policies removed")
+	case *meta.PutKey:
+		o.keys.signOut(s, c.Key.ID)
 	case *meta.DeleteKey, *meta.EnableKey:
 		o.keys.revokedAt(s, revokedKey(command))
 	}

@@ -1,0 +1,41 @@
+package sim
+
+import (
+	"math"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/cmq"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+// A console session that was ended at a site stays ended there, whatever the site adopts from the other site afterwards.
+
+// endedSession is a session of an access key whose user has signed out at a site.
+type endedSession struct {
+	metadata *metadata // of the site; a restore replaces it
+	key      string
+}
+
+// consoleSession is the session that the simulated user of each new key ends.
+var consoleSession = cmq.ConsoleSession{ID: 1, Expires: math.MaxInt64}
+
+// signOut ends a session of a key that the site has just created.
+func (l *keyLedger) signOut(s *site, key string) {
+	if s.metadata.table().Level() < cmq.EndsSessions {
+		return
+	}
+	s.metadata.must(&meta.EndSession{Key: key, Session: consoleSession})
+	l.signedOut = append(l.signedOut, endedSession{s.metadata, key})
+	l.w.stats.hit("console sessions ended")
+}
+
+// checkSessions looks at a site whose metadata has changed. A session ends with its key too.
+func (l *keyLedger) checkSessions(s *site) {
+	table := s.metadata.table()
+	l.signedOut = slices.DeleteFunc(l.signedOut, func(e endedSession) bool { return e.metadata == s.metadata && table.Key(e.key) == nil })
+	for _, e := range l.signedOut {
+		if ended := table.KeyHistory(e.key).Sessions; e.metadata == s.metadata && ended.Epoch == 0 && !slices.Contains(ended.SignedOut, consoleSession) {
+			l.w.violation("ended session returns", "a console session of %s was ended at site %d, and works there again", e.key, s.id)
+		}
+	}
+}
