@@ -81,7 +81,7 @@ func TestSiteCommandsSurviveMishaps(t *testing.T) {
 // siteIs is a change.done: the status of the scene's site is as wanted.
 func (s *mishapScene) siteIs(want func(*adminapi.SiteStatus) bool) func() error {
 	return func() error {
-		out, err := s.ask("site status")
+		out, err := s.try("site status") // it exits with 1 while the pair is degraded
 		var status adminapi.SitesStatus
 		if json.Unmarshal([]byte(out), &status) != nil || len(status.Sites) == 0 || !want(&status.Sites[0]) {
 			return fmt.Errorf("the site is not as wanted: %v %s", err, out)
