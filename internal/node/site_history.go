@@ -64,21 +64,17 @@ func (n *Node) checkHistory(ctx context.Context, other switching.History) error 
 	return fmt.Errorf("%w: %w", errOwnMetadata, err)
 }
 
-// readMetadataOnce returns when the node has read the metadata since it started. Before that, it would report too little of the other site's history.
-func (n *Node) readMetadataOnce(ctx context.Context) error {
-	if n.fence.now.Load().Fresh() {
-		return nil
-	}
+// readMetadata brings the node's table up to date, as switching.HistoryOf needs it.
+func (n *Node) readMetadata(ctx context.Context) error {
 	if err := n.syncFence(ctx); err != nil {
 		return fmt.Errorf("%w: %w", errOwnMetadata, err)
 	}
 	return nil
 }
 
-// openSession compares the histories before a session of the link carries anything else. It changes no metadata when all is well, so it does not
-// wait for an election in set 0.
+// openSession compares the histories before a session of the link carries anything else. That needs set 0 of both sites.
 func (n *Node) openSession(ctx context.Context, call func([]byte) ([]byte, error)) error {
-	if err := n.readMetadataOnce(ctx); err != nil {
+	if err := n.readMetadata(ctx); err != nil {
 		return err
 	}
 	news, err := callOpening(call, n.ownNews())

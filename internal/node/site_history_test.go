@@ -101,3 +101,22 @@ func TestSiteFromAnOlderCopyServesNothingAndOverwritesNothing(t *testing.T) {
 		})
 	}
 }
+
+// A node that cannot reach set 0 may have an outdated counter of the other site, which an older copy of that site would pass.
+func TestNodeWithoutCurrentMetadataComparesNoHistories(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		a := startSite(t, 1).nodes[0]
+		south := startCluster(t, 3, func(o *Options) { o.Site, o.Finalize, o.Link.Listener = 2, true, listen(t, anyPort) })
+		south.ready(timeout(t))
+		b := south.nodes[0]
+		awaitSites(t, func() bool { return b.meta.Table().Level() == cmq.NewestLevel })
+		linkSites(t, a, b)
+		south.stop(1)
+		south.stop(2)
+
+		ctx, cancel := context.WithTimeout(timeout(t), 5*time.Second)
+		defer cancel()
+		_, err := callOpening(func(news []byte) ([]byte, error) { return b.answerNews(ctx, news) }, a.ownNews())
+		require.ErrorIs(t, err, errOwnMetadata)
+	})
+}

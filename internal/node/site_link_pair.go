@@ -125,9 +125,6 @@ func (n *Node) ownNews() siteNews {
 	table := n.meta.Table()
 	news := siteNews{Site: n.ownSite(table), Pauses: table.Sites().Pauses, History: switching.HistoryOf(table)}
 	news.History.WentBack = n.wentBack(table.Sites())
-	if vouched := n.fence.now.Load().Sites(); vouched.Other.Cluster == table.Sites().Other.Cluster { // after a start it may be newer than the table
-		news.History.Seen.Count = max(news.History.Seen.Count, vouched.History.Seen)
-	}
 	news.Witnessed, news.RevocationSum = table.Sites().Witness != "", facts.RevocationSum(table)
 	return news
 }
@@ -148,7 +145,7 @@ func (n *Node) exchangeNews(ctx context.Context) (switching.History, error) {
 func (n *Node) answerNews(ctx context.Context, payload []byte) ([]byte, error) {
 	news, err := cmq.ReadPayload[siteNews](payload)
 	if err == nil {
-		err = n.readMetadataOnce(ctx)
+		err = n.readMetadata(ctx)
 	}
 	if err == nil {
 		err = n.takeNews(ctx, &news)

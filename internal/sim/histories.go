@@ -75,7 +75,7 @@ type greeting struct {
 }
 
 func (c *steward) compareHistories(ctx context.Context, conn *connection) (incarnation int, err error) {
-	if c.readMetadataOnce(ctx) != nil {
+	if _, err := c.Table(ctx); err != nil {
 		return 0, errOwnMetadata
 	}
 	own := switching.HistoryOf(c.node.knows())
@@ -97,7 +97,7 @@ func (c *steward) compareHistories(ctx context.Context, conn *connection) (incar
 
 // greet answers the first call over a connection. If this site went back in time, the answer says so.
 func (c *steward) greet(ctx context.Context, other switching.History) (greeting, error) {
-	err := c.readMetadataOnce(ctx)
+	_, err := c.Table(ctx)
 	if err == nil {
 		err = switching.CheckHistory(ctx, c, c.node.knows(), other)
 	}
@@ -107,20 +107,14 @@ func (c *steward) greet(ctx context.Context, other switching.History) (greeting,
 	return greeting{switching.HistoryOf(c.node.knows()), c.node.incarnation}, err
 }
 
-// readMetadataOnce returns when the node has read the metadata since it started.
-func (c *steward) readMetadataOnce(ctx context.Context) error {
-	if c.node.fence.Fresh() {
-		return nil
-	}
-	_, err := c.Table(ctx)
-	return err
-}
-
 // exchangeHistories is a switching.Exchange.
 func (c *steward) exchangeHistories(ctx context.Context) (switching.History, error) {
 	own := switching.HistoryOf(c.node.knows())
 	other, err := overLink(ctx, c, func(ctx context.Context, there *steward) (switching.History, error) {
-		err := there.takeHistory(ctx, own)
+		_, err := there.Table(ctx)
+		if err == nil {
+			err = there.takeHistory(ctx, own)
+		}
 		return switching.HistoryOf(there.node.knows()), err
 	})
 	if err != nil {

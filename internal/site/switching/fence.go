@@ -114,9 +114,6 @@ func (f *Fence) Unreached() {
 	f.Know(&f.sites)
 }
 
-// Fresh reports whether the node has read the metadata since it started.
-func (f *Fence) Fresh() bool { return f.fresh }
-
 // Synced takes the record of a table that was read from set 0 since the node started.
 func (f *Fence) Synced(s *cmq.Sites) {
 	f.fresh = true

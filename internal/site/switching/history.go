@@ -36,7 +36,8 @@ type History struct {
 	WentBack bool     `json:"wentBack,omitempty"` // the sender knows that it went back in time
 }
 
-// HistoryOf is what the site with this table tells the other site.
+// HistoryOf is what the site with this table tells the other site. For an answer, and for the first call of a session, the table must have been read
+// from set 0 just now: an older table would report too low a counter, which an older copy of the other site could pass and then raise.
 func HistoryOf(t Table) History {
 	s := t.Sites()
 	return History{s.History.Count, Position{s.History.Seen, max(s.Against.ID(), s.Heeded), t.Lead().Mark}, s.WentBack()}
