@@ -75,7 +75,9 @@ func (v *visit) raw(method, path string, body any) ([]byte, error) {
 	if a.status != http.StatusOK {
 		return a.body.Bytes(), &refusedByAdmin{a.status, strings.TrimSpace(a.body.String())}
 	}
-	v.oneSiteOnly = v.oneSiteOnly || a.header.Get(adminapi.WarningHeader) != ""
+	if a.header.Get(adminapi.WarningHeader) != "" { // only a change is answered so; requests that only read may run in parallel
+		v.oneSiteOnly = true
+	}
 	return a.body.Bytes(), nil
 }
 
