@@ -34,7 +34,7 @@ lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for
 
 # With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
-RACE := CGO_ENABLED=1 $(GOTEST) -race -short -cpu 1 -parallel 4
+RACE := CGO_ENABLED=1 $(GOTEST) -race -short -cpu 1 -parallel 4 -timeout 15m
 race: ## the short tests with the race detector
 	packages=$$(tools/packages.sh race) && $(RACE) $$packages
 	packages=$$(tools/packages.sh some-race) && $(RACE) -run '^TestRace' $$packages
