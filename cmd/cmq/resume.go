@@ -290,14 +290,8 @@ func (b *bookmark) send(ctx context.Context, some []message) ([]string, error) {
 
 // rest waits after a failed attempt, longer each time and at least as long as err asks for; it reports whether ctx goes on.
 func rest(ctx context.Context, attempt int, err error) bool {
-	t := time.NewTimer(max(min(time.Duration(attempt)*100*time.Millisecond, 2*time.Second), client.RetryAfter(err)))
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	backoff := min(time.Duration(attempt)*100*time.Millisecond, 2*time.Second)
+	return sleepUntil(ctx, time.Now().Add(max(backoff, client.RetryAfter(err))))
 }
 
 // lostError says that the queue does not know what it has of a file.
