@@ -5,8 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
-	"unicode/utf16"
+	"reflect"
 	"unicode/utf8"
 )
 
@@ -36,28 +35,12 @@ func hasUnpairedSurrogate(literal []byte) bool {
 		if i < 0 {
 			return false
 		}
-		first, rest := cutEscape(literal[i:])
-		if utf16.IsSurrogate(first) {
-			var second rune
-			second, rest = cutEscape(rest)
-			if utf16.DecodeRune(first, second) == utf8.RuneError {
-				return true
-			}
+		_, size := unescape(literal[i:])
+		if size == 0 {
+			return true
 		}
-		literal = rest
+		literal = literal[i+size:]
 	}
-}
-
-// cutEscape removes the escape at the start of text, if there is one. It returns the code unit of a \u escape, and otherwise 0.
-func cutEscape(text []byte) (unit rune, rest []byte) {
-	switch {
-	case text[0] != '\\':
-		return 0, text
-	case text[1] != 'u':
-		return 0, text[2:]
-	}
-	n, _ := strconv.ParseUint(string(text[2:6]), 16, 16)
-	return rune(n), text[6:]
 }
 
 // maxValues limits the values in a JSON request. A decoded list can be a hundred times larger than its text.
@@ -79,7 +62,8 @@ func countCommas(text []byte) (n int) {
 	return n
 }
 
-// DecodeJSON fills the struct that into points to. It ignores unknown members, and treats an empty body as an empty object.
+// DecodeJSON fills the zero struct that into points to. It ignores unknown members, and treats an empty body as an empty object. The
+// result shares no memory with body.
 func DecodeJSON(body []byte, into any) error {
 	if len(body) == 0 {
 		return nil
@@ -87,6 +71,11 @@ func DecodeJSON(body []byte, into any) error {
 	if bytes.Count(body, []byte(",")) >= maxValues && countCommas(body) >= maxValues {
 		return fmt.Errorf("the body has more than %d values", maxValues)
 	}
+	v := reflect.ValueOf(into).Elem()
+	if decodeFast(body, v) {
+		return nil
+	}
+	v.SetZero()
 	err := json.Unmarshal(body, into)
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mismatch.Field != "" {
 		return fmt.Errorf("the member %s has the wrong type, or is out of range", Quote(mismatch.Field))
@@ -98,9 +87,20 @@ func DecodeJSON(body []byte, into any) error {
 }
 
 // EncodeJSON encodes a struct.
-func EncodeJSON(v any) []byte {
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
+func EncodeJSON(v any) []byte { return AppendJSON(nil, v) }
+
+// AppendJSON appends the encoding of a struct.
+func AppendJSON(out []byte, v any) []byte {
+	if p := planOf(reflect.TypeOf(v)); p != nil {
+		return appendValue(out, p, reflect.ValueOf(v))
+	}
+	return appendSlow(out, v)
+}
+
+// appendSlow encodes a value whose type has no plan.
+func appendSlow(to []byte, v any) []byte {
+	out := bytes.NewBuffer(to)
+	encoder := json.NewEncoder(out)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(v); err != nil {
 		panic("BUG: " + err.Error())

@@ -1,10 +1,8 @@
 package awswire
 
 import (
-	"cmp"
 	"encoding/base64"
 	"reflect"
-	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -12,11 +10,7 @@ import (
 // ValidText reports whether text is UTF-8 and has only characters that XML can carry. SQS allows only these in messages, in both
 // encodings.
 func ValidText[T ~string | ~[]byte](text T) bool {
-	for i := 0; i < len(text); {
-		if c := text[i]; c >= ' ' && c < utf8.RuneSelf {
-			i++
-			continue
-		}
+	for i := printablePrefix(text); i < len(text); i += printablePrefix(text[i:]) {
 		r, size := utf8.DecodeRuneInString(string(text[i:min(i+utf8.UTFMax, len(text))]))
 		if r == utf8.RuneError && size == 1 || !allowedInXML(r) {
 			return false
@@ -67,9 +61,7 @@ func appendElement(out []byte, f field, v reflect.Value) []byte {
 		}
 		return out
 	case v.Kind() == reflect.Map:
-		keys := v.MapKeys()
-		slices.SortFunc(keys, func(a, b reflect.Value) int { return cmp.Compare(a.String(), b.String()) })
-		for _, key := range keys {
+		for _, key := range sortedKeys(v) {
 			out = appendElement(appendTag(out, "<", f.name), field{name: f.key}, key)
 			out = appendTag(appendElement(out, field{name: f.value}, v.MapIndex(key)), "</", f.name)
 		}

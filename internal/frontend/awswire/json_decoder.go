@@ -1,0 +1,218 @@
+package awswire
+
+import (
+	"encoding/base64"
+	"reflect"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// decoder is the fast path of DecodeJSON. It reads the JSON that SDKs write. Its methods return false for all other input, whether or
+// not it is valid: null, a member that is unknown or repeated, invalid UTF-8, an unpaired surrogate, and every error.
+type decoder struct {
+	rest      []byte // the text that has not been read
+	unescaped []byte // the buffer for the latest string that has escapes
+}
+
+// decodeFast sets v, which must be zero, from a complete JSON text. If it returns false, it may have set parts of v.
+func decodeFast(text []byte, v reflect.Value) bool {
+	d, p := decoder{rest: text}, planOf(v.Type())
+	if p == nil || !d.value(p, v) {
+		return false
+	}
+	d.skipSpace()
+	return len(d.rest) == 0
+}
+
+func (d *decoder) skipSpace() {
+	for len(d.rest) > 0 && (d.rest[0] == ' ' || d.rest[0] == '\n' || d.rest[0] == '\r' || d.rest[0] == '\t') {
+		d.rest = d.rest[1:]
+	}
+}
+
+// consume reads the token if it is next.
+func (d *decoder) consume(token string) bool {
+	d.skipSpace()
+	if len(d.rest) < len(token) || string(d.rest[:len(token)]) != token {
+		return false
+	}
+	d.rest = d.rest[len(token):]
+	return true
+}
+
+func (d *decoder) value(p *plan, v reflect.Value) bool {
+	switch p.kind {
+	case stringKind:
+		text, ok := d.string()
+		v.SetString(string(text))
+		return ok
+	case bytesKind:
+		text, ok := d.string()
+		data, err := base64.StdEncoding.AppendDecode([]byte{}, text)
+		v.SetBytes(data)
+		return ok && err == nil
+	case boolKind:
+		v.SetBool(d.consume("true"))
+		return v.Bool() || d.consume("false")
+	case intKind:
+		n, ok := d.integer()
+		v.SetInt(n)
+		return ok
+	case pointerKind:
+		v.Set(reflect.New(v.Type().Elem()))
+		return d.value(p.elem, v.Elem())
+	case listKind:
+		return d.list(p, v)
+	case mapKind:
+		return d.entries(p, v)
+	}
+	return d.members(p, v)
+}
+
+// sequence reads an array or an object, and calls item to read each of its items.
+func (d *decoder) sequence(opening, closing string, item func() bool) bool {
+	if !d.consume(opening) {
+		return false
+	}
+	if d.consume(closing) {
+		return true
+	}
+	for item() {
+		if !d.consume(",") {
+			return d.consume(closing)
+		}
+	}
+	return false
+}
+
+func (d *decoder) list(p *plan, v reflect.Value) bool {
+	v.Set(reflect.MakeSlice(v.Type(), 0, 0))
+	return d.sequence("[", "]", func() bool {
+		n := v.Len()
+		v.Grow(1)
+		v.SetLen(n + 1)
+		return d.value(p.elem, v.Index(n))
+	})
+}
+
+func (d *decoder) entries(p *plan, v reflect.Value) bool {
+	v.Set(reflect.MakeMap(v.Type()))
+	return d.sequence("{", "}", func() bool {
+		name, ok := d.string()
+		key, value := reflect.ValueOf(string(name)), reflect.New(v.Type().Elem()).Elem()
+		ok = ok && d.consume(":") && d.value(p.elem, value)
+		v.SetMapIndex(key, value)
+		return ok
+	})
+}
+
+func (d *decoder) members(p *plan, v reflect.Value) bool {
+	var seen uint64
+	return d.sequence("{", "}", func() bool {
+		name, ok := d.string()
+		i := p.find(name)
+		if !ok || i < 0 || seen&(1<<i) != 0 {
+			return false
+		}
+		seen |= 1 << i
+		return d.consume(":") && d.value(p.members[i].plan, v.FieldByIndex(p.members[i].index))
+	})
+}
+
+// integer reads the sign and the digits of a number. The caller fails at a fraction or an exponent, because it expects a delimiter.
+func (d *decoder) integer() (int64, bool) {
+	d.skipSpace()
+	first := 0 // the position of the first digit
+	if len(d.rest) > 0 && d.rest[0] == '-' {
+		first = 1
+	}
+	end := first
+	for end < len(d.rest) && '0' <= d.rest[end] && d.rest[end] <= '9' {
+		end++
+	}
+	leadingZero := end > first+1 && d.rest[first] == '0'
+	n, err := strconv.ParseInt(string(d.rest[:end]), 10, 64)
+	d.rest = d.rest[end:]
+	return n, err == nil && !leadingZero
+}
+
+// string reads a string. The result is valid until the next call.
+func (d *decoder) string() (text []byte, ok bool) {
+	if !d.consume(`"`) {
+		return nil, false
+	}
+	d.unescaped = d.unescaped[:0]
+	for n := 0; ; { // d.rest[:n] is a part of the string that has no escapes
+		n += unescapedPrefix(d.rest[n:])
+		switch {
+		case n == len(d.rest) || d.rest[n] < ' ':
+			return nil, false
+		case d.rest[n] == '"':
+			text, d.rest = d.rest[:n], d.rest[n+1:]
+			if len(d.unescaped) > 0 {
+				d.unescaped = append(d.unescaped, text...)
+				text = d.unescaped
+			}
+			return text, true
+		case d.rest[n] == '\\':
+			r, size := unescape(d.rest[n:])
+			if size == 0 {
+				return nil, false
+			}
+			if d.unescaped == nil {
+				d.unescaped = make([]byte, 0, min(len(d.rest), initialUnescaped))
+			}
+			d.unescaped = utf8.AppendRune(append(d.unescaped, d.rest[:n]...), r)
+			d.rest, n = d.rest[n+size:], 0
+		default:
+			_, size := utf8.DecodeRune(d.rest[n:])
+			if size == 1 {
+				return nil, false
+			}
+			n += size
+		}
+	}
+}
+
+// initialUnescaped is enough for most messages, so that the buffer rarely grows.
+const initialUnescaped = 16 << 10
+
+// The characters that have an escape of two bytes, and the second bytes of these escapes.
+const (
+	shortEscaped = "\"\\/\b\f\n\r\t"
+	shortEscapes = `"\/bfnrt`
+)
+
+// unescape decodes the escape or the surrogate pair with which text begins. size is 0 if it is invalid.
+func unescape(text []byte) (r rune, size int) {
+	if len(text) < 2 {
+		return 0, 0
+	}
+	if i := strings.IndexByte(shortEscapes, text[1]); i >= 0 {
+		return rune(shortEscaped[i]), 2
+	}
+	first, ok := codeUnit(text)
+	switch {
+	case !ok:
+		return 0, 0
+	case !utf16.IsSurrogate(first):
+		return first, 6
+	}
+	second, _ := codeUnit(text[6:])
+	r = utf16.DecodeRune(first, second)
+	if r == utf8.RuneError {
+		return 0, 0
+	}
+	return r, 12
+}
+
+// codeUnit decodes the \u escape with which text begins.
+func codeUnit(text []byte) (unit rune, ok bool) {
+	if len(text) < 6 || text[0] != '\\' || text[1] != 'u' {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(string(text[2:6]), 16, 16)
+	return rune(n), err == nil
+}
