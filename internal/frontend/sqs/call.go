@@ -17,7 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
-// call is the state of one request. It implements http1.Call.
+// call is the state of one request. It implements http1.Call. Calls are pooled, so no reference to a call may outlive Finish.
 type call struct {
 	httpcall.Call
 	server  *Server
@@ -29,8 +29,9 @@ type call struct {
 	name      string // of the action
 	namespace string // of the XML response
 
-	result any // a struct; nil if the action has no result
-	sent   bool
+	result   any // a struct; nil if the action has no result
+	sent     bool
+	panicked bool // other goroutines may still refer to the call, so it is not reused
 }
 
 const (
@@ -55,7 +56,7 @@ func (c *call) ReleaseMemory() { c.request, c.params = nil, nil }
 
 // Finish implements http1.Call.
 func (c *call) Finish() {
-	defer c.End(false)
+	defer c.release()
 	if c.Err == httpcall.ErrDeferred {
 		c.begin()
 	}
@@ -78,6 +79,15 @@ func (c *call) Finish() {
 	}
 }
 
+func (c *call) release() {
+	c.End(!c.panicked)
+	if !c.panicked {
+		pool := &c.server.calls
+		*c = call{Call: c.Call}
+		pool.Put(c)
+	}
+}
+
 func (c *call) render() {
 	defer c.recoverPanic()
 	c.Err = c.Render()
@@ -87,7 +97,7 @@ func (c *call) render() {
 func (c *call) recoverPanic() {
 	if panicValue := recover(); panicValue != nil {
 		c.server.config.Port.Logger.Error("BUG: an SQS request made the server panic", "action", c.name, "panic", panicValue, "stack", string(debug.Stack()))
-		c.Err = api.ErrInternal
+		c.Err, c.panicked = api.ErrInternal, true
 	}
 }
 
@@ -125,7 +135,10 @@ func (c *call) respond(flush bool) error {
 	case c.result == nil:
 		return c.send(http.StatusOK, id, "", []byte("{}"), flush)
 	}
-	return c.send(http.StatusOK, id, "", awswire.EncodeJSON(c.result), flush)
+	b := c.server.takeBuffers()
+	defer c.server.returnBuffers(b)
+	b.body = awswire.AppendJSON(b.body, c.result)
+	return c.send(http.StatusOK, id, "", b.body, flush)
 }
 
 // respondWithError sends an error response, and logs failures that are the server's fault.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -28,7 +29,11 @@ type Config struct {
 }
 
 // Server is the SQS front end. It implements httpcall.Protocol, and is safe for concurrent use.
-type Server struct{ config Config }
+type Server struct {
+	config  Config
+	calls   sync.Pool // *call
+	buffers sync.Pool // *buffers
+}
 
 // New creates a Server.
 func New(config Config) *Server {
@@ -36,7 +41,7 @@ func New(config Config) *Server {
 		config.Limits = api.DefaultLimits()
 	}
 	config.PublicURL = strings.TrimSuffix(config.PublicURL, "/")
-	return &Server{config}
+	return &Server{config: config}
 }
 
 const (
@@ -72,7 +77,11 @@ func (s *Server) Accepts(r *http1.Request) bool {
 
 // Begin implements httpcall.Protocol.
 func (s *Server) Begin(peer httpcall.Peer, r *http1.Request, first bool) http1.Call {
-	c := &call{server: s, request: new(*r), namespace: sqsNamespace}
+	c, found := s.calls.Get().(*call)
+	if !found {
+		c = new(call)
+	}
+	c.server, c.request, c.namespace = s, new(*r), sqsNamespace
 	c.Call.Begin(s.config.Port, peer, r.ForwardedFor)
 	c.json = r.Headers.Get("x-amz-target") != nil
 	c.Err = httpcall.ErrDeferred
@@ -142,8 +151,13 @@ func (c *call) authenticate() (err error) {
 	if err != nil {
 		return formError(err)
 	}
+	b := c.server.takeBuffers()
+	defer c.server.returnBuffers(b)
+	for name, value := range r.Headers.All() {
+		b.headers = append(b.headers, auth.Param{Name: name, Value: value})
+	}
 	c.Caller.Principal, c.scope, err = port.Verifier.VerifySigV4(&auth.SigV4Request{
-		Method: r.Method, Host: r.Host, Path: r.Path, Query: c.params, Headers: r.Headers, Body: r.Body,
+		Method: r.Method, Host: r.Host, Path: r.Path, Query: c.params, Headers: b.headers, Body: r.Body,
 	})
 	if refusal, refused := errors.AsType[*api.Error](err); refused {
 		port.Audit.RecordAuthFailure(c.Caller.RemoteAddr, "", refusal)

@@ -1,6 +1,13 @@
 package auth
 
-import "sync/atomic"
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+	"sync"
+	"sync/atomic"
+)
 
 // signingKeys caches the last few keys that Signature Version 4 has derived from one secret. Deriving a key costs four HMACs, and a
 // client needs another key only for another day, region or service.
@@ -10,8 +17,22 @@ type signingKeys struct {
 }
 
 type signingKey struct {
-	scope string
-	key   []byte
+	Scope
+	scope   string // DATE/REGION/SERVICE/aws4_request
+	key     []byte
+	hashers sync.Pool // *hasher
+}
+
+// appendSignature appends the HMAC of text in hexadecimal digits.
+func (k *signingKey) appendSignature(to, text []byte) []byte {
+	h, found := k.hashers.Get().(*hasher)
+	if !found {
+		h = &hasher{hash: hmac.New(sha256.New, k.key)}
+	}
+	defer k.hashers.Put(h)
+	h.hash.Reset()
+	h.hash.Write(text)
+	return hex.AppendEncode(to, h.hash.Sum(h.sum[:0]))
 }
 
 // find returns the key for the signature's scope, and derives it if it is not cached.
@@ -25,7 +46,7 @@ func (c *signingKeys) find(secret string, s *sigV4) *signingKey {
 	for _, part := range []string{s.date, s.Region, s.Service, "aws4_request"} {
 		key = hmacSHA256(key, part)
 	}
-	return &signingKey{s.scope, key}
+	return &signingKey{Scope: Scope{strings.Clone(s.Region), strings.Clone(s.Service)}, scope: strings.Clone(s.scope), key: key}
 }
 
 // store caches a result of find.

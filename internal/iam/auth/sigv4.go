@@ -3,12 +3,10 @@ package auth
 import (
 	"bytes"
 	"cmp"
-	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
 	"fmt"
-	"iter"
 	"net/http"
 	"path"
 	"slices"
@@ -30,10 +28,32 @@ type SigV4Request struct {
 	Body    []byte
 }
 
-// Headers gives access to the headers of a request. Names are in lower case.
-type Headers interface {
-	Get(name string) []byte
-	Values(name string) iter.Seq[[]byte]
+// Headers are the headers of a request in their order. Names may be in any case, and values have no surrounding spaces.
+type Headers []Param
+
+// get returns the value of the first header with this name, or nil. name must be in lower case.
+func (h Headers) get(name string) []byte {
+	for i := range h {
+		if hasName(&h[i], name) {
+			return h[i].Value
+		}
+	}
+	return nil
+}
+
+func hasName(header *Param, lower string) bool {
+	if len(header.Name) != len(lower) {
+		return false
+	}
+	for i, c := range header.Name {
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		if c != lower[i] {
+			return false
+		}
+	}
+	return true
 }
 
 // Scope names the region and the service for which a request was signed.
@@ -78,6 +98,7 @@ type sigV4 struct {
 	signedHeaders string
 	signature     string
 	time          time.Time
+	timestamp     string // time in the format sigV4Time
 	presigned     bool
 	expires       time.Duration // of a presigned URL
 }
@@ -100,7 +121,7 @@ func (v *Verifier) VerifySigV4(r *SigV4Request) (*Principal, Scope, error) {
 	}
 	cached, known := v.lookup([]byte(s.keyID))
 	key := cached.signingKeys.find(cached.key.Secret, &s)
-	valid := v.sigV4Matches(r, &s, key.key)
+	valid := v.sigV4Matches(r, &s, key)
 	switch {
 	case !known:
 		return nil, s.Scope, v.unknownKeyError()
@@ -112,7 +133,7 @@ func (v *Verifier) VerifySigV4(r *SigV4Request) (*Principal, Scope, error) {
 	if refusal != nil {
 		return nil, s.Scope, refusal
 	}
-	return principal, s.Scope, nil
+	return principal, key.Scope, nil // a long poll keeps the scope, and s.Scope would keep the whole header in memory
 }
 
 // parseSigV4 reads the signature from the Authorization header or from the query.
@@ -126,7 +147,7 @@ func parseSigV4(r *SigV4Request) (s sigV4, err error) {
 		}
 		return ""
 	}
-	switch header := r.Headers.Get("authorization"); {
+	switch header := r.Headers.get("authorization"); {
 	case header != nil:
 		var fields string
 		algorithm, fields, _ = strings.Cut(string(header), " ")
@@ -140,7 +161,7 @@ func parseSigV4(r *SigV4Request) (s sigV4, err error) {
 				s.signature = value
 			}
 		}
-		timestamp = string(r.Headers.Get("x-amz-date"))
+		timestamp = string(r.Headers.get("x-amz-date"))
 	case inQuery("X-Amz-Algorithm") != "":
 		algorithm, credential, timestamp = inQuery("X-Amz-Algorithm"), inQuery("X-Amz-Credential"), inQuery("X-Amz-Date")
 		s.signedHeaders, s.signature, s.presigned = inQuery("X-Amz-SignedHeaders"), inQuery("X-Amz-Signature"), true
@@ -161,10 +182,14 @@ func parseSigV4(r *SigV4Request) (s sigV4, err error) {
 	}
 	s.time, err = time.Parse(sigV4Time, timestamp)
 	if err != nil && timestamp == "" {
-		s.time, err = parseDateHeader(string(r.Headers.Get("date")))
+		s.time, err = parseDateHeader(string(r.Headers.get("date")))
 	}
 	if err != nil {
 		return s, malformed("The request needs X-Amz-Date in the form 20260101T000000Z, or a Date header.")
+	}
+	s.timestamp = timestamp
+	if len(timestamp) != len(sigV4Time) { // the time is from the Date header, or has a fraction of a second
+		s.timestamp = s.time.Format(sigV4Time)
 	}
 	return s, s.checkCoverage(r)
 }
@@ -210,9 +235,9 @@ func (s *sigV4) checkCoverage(r *SigV4Request) error {
 		return malformed("The signature is missing.")
 	case !host || count > maxSignedHeaders:
 		return malformed("SignedHeaders must include host, and may name at most %d headers.", maxSignedHeaders)
-	case !target && r.Headers.Get("x-amz-target") != nil:
+	case !target && r.Headers.get("x-amz-target") != nil:
 		return malformed("SignedHeaders must include x-amz-target.")
-	case string(r.Headers.Get("x-amz-content-sha256")) == unsignedPayload:
+	case string(r.Headers.get("x-amz-content-sha256")) == unsignedPayload:
 		return malformed("%s is not supported: the signature must cover the body.", unsignedPayload)
 	}
 	return nil
@@ -220,8 +245,7 @@ func (s *sigV4) checkCoverage(r *SigV4Request) error {
 
 // checkSigV4Time checks the request's time. A presigned URL expires even if the check of the clock skew is turned off.
 func (v *Verifier) checkSigV4Time(s *sigV4) error {
-	var date [8]byte
-	if string(s.time.AppendFormat(date[:0], "20060102")) != s.date {
+	if date, _, _ := strings.Cut(s.timestamp, "T"); date != s.date {
 		return malformed("The date in the credential differs from the date of the request.")
 	}
 	now, window := v.config.Clock(), v.config.Window
@@ -238,18 +262,17 @@ func (v *Verifier) checkSigV4Time(s *sigV4) error {
 }
 
 // sigV4Matches reports whether the signature is valid for one of the hosts that the client may have signed.
-func (v *Verifier) sigV4Matches(r *SigV4Request, s *sigV4, key []byte) bool {
+func (v *Verifier) sigV4Matches(r *SigV4Request, s *sigV4, key *signingKey) bool {
 	buffer := v.tails.Get().(*[]byte)
 	defer v.putTail(buffer)
 	bodyHash := sha256.Sum256(r.Body)
 	return hostCandidates(r.Host, v.config.Aliases, func(host string) bool {
 		*buffer = appendCanonicalRequest((*buffer)[:0], r, s, host, bodyHash[:])
 		sum := sha256.Sum256(*buffer)
-		text := s.time.AppendFormat(append((*buffer)[:0], SigV4Algorithm+"\n"...), sigV4Time)
+		text := append(append((*buffer)[:0], SigV4Algorithm+"\n"...), s.timestamp...)
 		text = hex.AppendEncode(append(append(append(text, '\n'), s.scope...), '\n'), sum[:])
-		mac := hmac.New(sha256.New, key)
-		mac.Write(text)
-		return subtle.ConstantTimeCompare(hex.AppendEncode(text[:0], mac.Sum(nil)), []byte(s.signature)) == 1
+		var signature, given [2 * sha256.Size]byte
+		return subtle.ConstantTimeCompare(key.appendSignature(signature[:0], text), append(given[:0], s.signature...)) == 1
 	})
 }
 
@@ -300,11 +323,15 @@ func appendCanonicalQuery(to []byte, query []Param, presigned bool) []byte {
 // appendHeaderValues joins the values of a header with commas, and replaces each run of spaces with one space.
 func appendHeaderValues(to []byte, headers Headers, name string) []byte {
 	first := true
-	for value := range headers.Values(name) {
+	for h := range headers {
+		if !hasName(&headers[h], name) {
+			continue
+		}
 		if !first {
 			to = append(to, ',')
 		}
 		first = false
+		value := headers[h].Value
 		for i, c := range value {
 			if c != ' ' || i == 0 || value[i-1] != ' ' {
 				to = append(to, c)

@@ -2,7 +2,7 @@ package auth
 
 import (
 	"errors"
-	"iter"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,24 +12,19 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// headerMap implements Headers. A line feed separates the values of a repeated header.
-type headerMap map[string]string
-
-func (h headerMap) Get(name string) []byte {
-	for value := range h.Values(name) {
-		return value
+// set replaces a header. A line feed separates the values of a repeated header.
+func (h *Headers) set(name, values string) {
+	*h = slices.DeleteFunc(*h, func(p Param) bool { return strings.EqualFold(string(p.Name), name) })
+	for value := range strings.Lines(values) {
+		*h = append(*h, Param{[]byte(name), []byte(strings.TrimSpace(value))})
 	}
-	return nil
 }
 
-func (h headerMap) Values(name string) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for value := range strings.Lines(h[name]) {
-			if !yield([]byte(strings.TrimSpace(value))) {
-				return
-			}
-		}
+func headersOf(values map[string]string) (h Headers) {
+	for name, value := range values {
+		h.set(name, value)
 	}
+	return h
 }
 
 type singleKey api.AccessKey
@@ -40,11 +35,11 @@ var newYear = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // signedExample is a request whose signature was computed by another implementation.
 func signedExample() *SigV4Request {
-	return &SigV4Request{Method: "POST", Host: "127.0.0.1:7670", Path: "/", Body: []byte(`{"QueueName":"orders"}`), Headers: headerMap{
-		"content-type": "application/x-amz-json-1.0", "x-amz-date": "20260101T000000Z", "x-amz-target": "AmazonSQS.GetQueueUrl",
+	return &SigV4Request{Method: "POST", Host: "127.0.0.1:7670", Path: "/", Body: []byte(`{"QueueName":"orders"}`), Headers: headersOf(map[string]string{
+		"Content-Type": "application/x-amz-json-1.0", "x-amz-date": "20260101T000000Z", "x-amz-target": "AmazonSQS.GetQueueUrl",
 		"authorization": "AWS4-HMAC-SHA256 Credential=AKIDtest/20260101/us-east-1/sqs/aws4_request, SignedHeaders=content-type;host;x-amz-date;x-amz-target, " +
 			"Signature=1d35e0b721c6d8eb673ea7704020dce3f9612134b9d645d0932aae3d4e6fd390",
-	}}
+	})}
 }
 
 func sigV4Verifier(now time.Time) *Verifier {
@@ -57,12 +52,11 @@ func sigV4Verifier(now time.Time) *Verifier {
 func TestSigV4(t *testing.T) {
 	type change func(*SigV4Request)
 	header := func(name, value string) change {
-		return func(r *SigV4Request) { r.Headers.(headerMap)[name] = value }
+		return func(r *SigV4Request) { r.Headers.set(name, value) }
 	}
 	replace := func(old, text string) change {
 		return func(r *SigV4Request) {
-			h := r.Headers.(headerMap)
-			h["authorization"] = strings.ReplaceAll(h["authorization"], old, text)
+			r.Headers.set("authorization", strings.ReplaceAll(string(r.Headers.get("authorization")), old, text))
 		}
 	}
 	for name, c := range map[string]struct {
@@ -117,7 +111,7 @@ func TestSigV4(t *testing.T) {
 }
 
 func TestSigV4CanonicalRequest(t *testing.T) {
-	r := &SigV4Request{Method: "GET", Path: "/a%20b//./c/", Headers: headerMap{"x-a": "one   two\nthree"}, Query: []Param{
+	r := &SigV4Request{Method: "GET", Path: "/a%20b//./c/", Headers: headersOf(map[string]string{"X-a": "one   two\nthree"}), Query: []Param{
 		{[]byte("b"), []byte("2")}, {[]byte("X-Amz-Signature"), []byte("x")}, {[]byte("b"), []byte("1 /+~é")}, {[]byte("a-b"), nil}, {[]byte("a"), nil},
 	}}
 	got := appendCanonicalRequest(nil, r, &sigV4{signedHeaders: "host;x-a", presigned: true}, "h:1", []byte{0xab})
@@ -125,7 +119,7 @@ func TestSigV4CanonicalRequest(t *testing.T) {
 }
 
 func TestPresignedURLLastsUntilItExpires(t *testing.T) {
-	s := &sigV4{date: "20260101", time: newYear, presigned: true, expires: 24 * time.Hour}
+	s := &sigV4{date: "20260101", time: newYear, timestamp: "20260101T000000Z", presigned: true, expires: 24 * time.Hour}
 	require.NoError(t, sigV4Verifier(newYear.Add(24*time.Hour)).checkSigV4Time(s), "the clock skew does not limit it")
 	require.ErrorContains(t, sigV4Verifier(newYear.Add(24*time.Hour+time.Second)).checkSigV4Time(s), "Signature expired")
 	require.ErrorContains(t, sigV4Verifier(newYear.Add(-time.Hour)).checkSigV4Time(s), "Signature expired", "it is not valid before its date")
@@ -134,19 +128,20 @@ func TestPresignedURLLastsUntilItExpires(t *testing.T) {
 func TestPresignedURLNeedsALifetimeOfUpToAWeek(t *testing.T) {
 	for _, expires := range []string{"0", "-1", "604801", "x"} {
 		query := []Param{{[]byte("X-Amz-Algorithm"), []byte(SigV4Algorithm)}, {[]byte("X-Amz-Expires"), []byte(expires)}}
-		_, err := parseSigV4(&SigV4Request{Query: query, Headers: headerMap{}})
+		_, err := parseSigV4(&SigV4Request{Query: query})
 		require.ErrorContains(t, err, "X-Amz-Expires", expires)
 	}
 }
 
 func FuzzSigV4(f *testing.F) {
-	example := signedExample().Headers.(headerMap)
-	f.Add(example["authorization"], example["x-amz-date"], "/a/../b", "X-Amz-Expires", "60")
+	example := signedExample().Headers
+	f.Add(string(example.get("authorization")), string(example.get("x-amz-date")), "/a/../b", "X-Amz-Expires", "60")
 	f.Add("", "", "/", "X-Amz-Algorithm", SigV4Algorithm)
 	v := sigV4Verifier(newYear)
 	f.Fuzz(func(t *testing.T, authorization, date, path, name, value string) {
 		r := &SigV4Request{
-			Method: "GET", Host: "h", Path: path, Query: []Param{{[]byte(name), []byte(value)}}, Headers: headerMap{"authorization": authorization, "x-amz-date": date},
+			Method: "GET", Host: "h", Path: path, Query: []Param{{[]byte(name), []byte(value)}},
+			Headers: headersOf(map[string]string{"authorization": authorization, "x-amz-date": date}),
 		}
 		principal, _, err := v.VerifySigV4(r)
 		require.Error(t, err)
