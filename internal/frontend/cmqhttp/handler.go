@@ -58,7 +58,7 @@ type Config struct {
 	Producers *frontend.Producers // provides the addresses of producers of prepared messages; may be nil
 
 	CallTimeout   time.Duration // for Backend calls other than polls; default: 8 s, because clients give up after 10 s
-	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB; default: 256 MiB
+	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB; default: 256 MiB, or 5 times Limits.RequestBytes if that is more
 	MaxConns      int           // at this limit, new connections evict unauthenticated ones; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
 
@@ -126,7 +126,8 @@ func New(config Config) *Server {
 		config.Protocols = []api.Protocol{api.ProtocolQueue, api.ProtocolHTTP, api.ProtocolFunction}
 	}
 	orDefault(&config.CallTimeout, 8*time.Second)
-	orDefault(&config.MaxBodyMemory, 256<<20)
+	// The largest request of any protocol must fit. It has twice RequestBytes, and its buffer exists twice while it grows.
+	orDefault(&config.MaxBodyMemory, max(256<<20, 5*int64(config.Limits.RequestBytes)))
 	orDefault(&config.MaxConns, 20_000)
 	orDefault(&config.MaxConnsPerIP, config.MaxConns)
 	verifier := auth.NewVerifier(auth.Config{
@@ -158,10 +159,23 @@ func (s *Server) begin(peer httpcall.Peer, r *http1.Request, first bool, api3 *a
 			return other.Begin(peer, r, first)
 		}
 	}
+	if len(r.Body) > s.config.Limits.RequestBytes { // the head alone looked like a request of another protocol
+		r.Body, r.Err = nil, http1.ErrTooLarge
+	}
 	c := s.newCall(peer, r)
 	c.api3 = api3
 	c.begin(bodyRefusal(r.Err), first)
 	return c
+}
+
+// maxBodyOf returns the size limit for the body of a request, of which only the head has been read.
+func (s *Server) maxBodyOf(head *http1.Request) int {
+	for _, other := range s.others {
+		if other.Accepts(head) {
+			return other.MaxBody()
+		}
+	}
+	return s.config.Limits.RequestBytes
 }
 
 // bodyRefusal converts an error from reading the request body to an API error.
@@ -180,7 +194,7 @@ func bodyRefusal(err error) error {
 
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	peer, request, free := s.port.ReadRequest(w, r, int64(s.config.Limits.RequestBytes))
+	peer, request, free := s.port.ReadRequest(w, r, s.maxBodyOf)
 	defer free()
 	var api3 *api3Call
 	if action := r.Header.Get("X-TC-Action"); action != "" {

@@ -24,6 +24,7 @@ func (s *Server) NewHTTPServer() *http1.Server {
 		Pages:           strings.TrimSuffix(s.config.PagesPath, "/"),
 		MaxHead:         maxHeader,
 		MaxBody:         s.config.Limits.RequestBytes,
+		MaxBodyOf:       s.maxBodyOf,
 		Reserve:         s.port.Reserve,
 		HeadTimeout:     headerTimeout,
 		IdleTimeout:     idleTimeout,

@@ -175,8 +175,9 @@ func (incompleteError) Error() string { return "the rest of the request has not 
 // readBody reads the body that follows a head of n bytes. It returns the size of the body, and the offset of the next request from
 // the start of this request.
 func (c *Conn) readBody(h *head, n int, wait bool) (size, next int, err error) {
+	limit := c.server.bodyLimit(h)
 	switch {
-	case h.size > int64(c.server.config.MaxBody):
+	case h.size > int64(limit):
 		return 0, 0, ErrTooLarge
 	case h.size == 0:
 		return 0, n, nil
@@ -190,7 +191,7 @@ func (c *Conn) readBody(h *head, n int, wait bool) (size, next int, err error) {
 		c.Flush()
 	}
 	if h.size == chunked {
-		return c.readChunkedBody(n)
+		return c.readChunkedBody(n, limit)
 	}
 	size, begun := int(h.size), time.Now()
 	for c.end-c.pos < n+size {
@@ -201,8 +202,16 @@ func (c *Conn) readBody(h *head, n int, wait bool) (size, next int, err error) {
 	return size, n + size, nil
 }
 
+// bodyLimit returns the maximum size of the request's body. It calls MaxBodyOf only if MaxBody may be too small.
+func (s *Server) bodyLimit(h *head) int {
+	if s.config.MaxBodyOf == nil || h.size != chunked && h.size <= int64(s.config.MaxBody) {
+		return s.config.MaxBody
+	}
+	return s.config.MaxBodyOf(&Request{Query: h.query, Headers: h.headers})
+}
+
 // readChunkedBody is like readBody for a chunked body, which it decodes in place.
-func (c *Conn) readChunkedBody(n int) (size, next int, err error) {
+func (c *Conn) readChunkedBody(n, limit int) (size, next int, err error) {
 	d := chunkDecoder{trailers: c.server.config.MaxHead}
 	begun := time.Now()
 	from, to := n, n
@@ -212,7 +221,7 @@ func (c *Conn) readChunkedBody(n int) (size, next int, err error) {
 		switch {
 		case err != nil:
 			return 0, 0, err
-		case to-n+d.left > c.server.config.MaxBody:
+		case to-n+d.left > limit:
 			return 0, 0, ErrTooLarge
 		case done:
 			return to - n, from, nil

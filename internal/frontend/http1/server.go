@@ -74,7 +74,10 @@ type Config struct {
 	Pages    string       // path prefix that goes to Fallback, as does a browser's request for "/"; empty disables both
 
 	MaxHead int // bytes of a request line and headers
-	MaxBody int
+	MaxBody int // bytes of a body
+	// MaxBodyOf may allow a request more than MaxBody bytes. Its argument has only the query and the headers. It may be nil.
+	MaxBodyOf func(*Request) int
+
 	Reserve func(bytes int64) bool // reserves memory for a request larger than the pooled buffers; a negative number frees it
 
 	HeadTimeout     time.Duration // from the first byte of a request to the end of its head, and from accepting to its beginning

@@ -2,6 +2,7 @@ package httpcall
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -115,9 +116,10 @@ func (p *netHTTPPeer) Respond(status int, headers string, body []byte, flush boo
 	return err
 }
 
-// ReadRequest reads a request that net/http has received, with a body of at most limit bytes, and returns it as http1 would. It first
-// reserves memory for the largest possible body. The caller must call free when the request has been answered.
-func (p *Port) ReadRequest(w http.ResponseWriter, r *http.Request, limit int64) (peer Peer, request *http1.Request, free func()) {
+// ReadRequest reads a request that net/http has received, and returns it as http1 would. maxBodyOf returns the size limit of the body,
+// which has not been read yet. ReadRequest first reserves memory for the largest possible body. The caller must call free when the
+// request has been answered.
+func (p *Port) ReadRequest(w http.ResponseWriter, r *http.Request, maxBodyOf func(*http1.Request) int) (peer Peer, request *http1.Request, free func()) {
 	var headers bytes.Buffer
 	r.Header.Write(&headers)
 	request = &http1.Request{
@@ -129,6 +131,7 @@ func (p *Port) ReadRequest(w http.ResponseWriter, r *http.Request, limit int64) 
 	if r.ContentLength == 0 || r.Body == nil {
 		return peer, request, free
 	}
+	limit := int64(maxBodyOf(request))
 	if r.ContentLength > 0 {
 		limit = min(limit, r.ContentLength)
 	}
@@ -139,10 +142,11 @@ func (p *Port) ReadRequest(w http.ResponseWriter, r *http.Request, limit int64) 
 	begun := time.Now()
 	var err error
 	request.Body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
 	case os.IsTimeout(err):
 		request.Err = http1.SlowBodyError{Bytes: len(request.Body), Elapsed: time.Since(begun)}
-	case r.ContentLength > limit:
+	case tooLarge || r.ContentLength > limit:
 		request.Err = http1.ErrTooLarge
 	case err != nil:
 		request.Err = http1.ErrBody

@@ -51,6 +51,8 @@ func NewPort(config Config) *Port {
 type Protocol interface {
 	// Accepts reports whether the request belongs to this protocol. It must not modify the request.
 	Accepts(r *http1.Request) bool
+	// MaxBody returns the maximum size of a body. It applies to the requests that Accepts accepts without their bodies.
+	MaxBody() int
 	// Begin starts a request that Accepts has accepted; see http1.Handler.
 	Begin(peer Peer, r *http1.Request, first bool) http1.Call
 }

@@ -75,6 +75,10 @@ func (s *Server) Accepts(r *http1.Request) bool {
 	return aws || bytes.HasPrefix(r.Headers.Get("authorization"), []byte("AWS4-"))
 }
 
+// MaxBody implements httpcall.Protocol. The limit is twice that of CMQ's API, because a JSON escape takes up to 6 bytes for one byte
+// of a message, and URL encoding takes up to 3.
+func (s *Server) MaxBody() int { return 2 * s.config.Limits.RequestBytes }
+
 // Begin implements httpcall.Protocol.
 func (s *Server) Begin(peer httpcall.Peer, r *http1.Request, first bool) http1.Call {
 	c, found := s.calls.Get().(*call)
@@ -129,7 +133,7 @@ func (c *call) checkRequest() error {
 	case isSlow:
 		return requestTimeout.with("The body did not arrive in time: %v.", slow)
 	case r.Err == http1.ErrTooLarge:
-		return invalidParameter.with("The request is larger than %d bytes.", config.Limits.RequestBytes)
+		return invalidParameter.with("The request is larger than %d bytes.", c.server.MaxBody())
 	case r.Err != nil:
 		return invalidParameter.with("The body of the request ended early.")
 	case len(r.Headers) > maxHeaderBytes:
