@@ -274,6 +274,9 @@ func (c *Conn) makeRoom(want int) error {
 		c.small = smallBuffers.Get().(*smallBuffer)
 		c.buf = c.small[:]
 	}
+	if have == 0 { // use the whole buffer, so that the next request needs only one read
+		c.pos, c.end = 0, 0
+	}
 	if c.pos+want <= len(c.buf) {
 		return nil
 	}
