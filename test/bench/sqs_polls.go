@@ -1,0 +1,84 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+const (
+	idlePolls    = 10_000
+	maxPollBytes = 8 << 10
+	longestWait  = 20 * time.Second // of SQS
+)
+
+// sqsPolls (the subject "sqs-polls") measures the resident memory that idle long polls take on three nodes together. Each poll has its
+// own connection. The subject then sends a message for each poll, which the poll must receive.
+func sqsPolls(o *options) error {
+	const queue, message = "q", "x"
+	c, err := o.clusterWithQueue(queue)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	if _, _, err := c.sendAndConsume(newSQSProtocol, queue, message, 100*time.Millisecond); err != nil { // warm-up
+		return err
+	}
+	before := c.rss()
+	conns, err := c.dialGenerator(idlePolls, newSQSProtocol, queue, message)
+	if err != nil {
+		return err
+	}
+	defer closeGenerator(conns)
+	ended := make(chan error, len(conns))
+	for _, g := range conns {
+		go func() { ended <- g.awaitMessage() }()
+	}
+	select {
+	case err := <-ended:
+		return fmt.Errorf("a poll of an empty queue has ended with the error %v", err)
+	case <-time.After(longestWait / 2):
+	}
+	first := c.rss()
+	time.Sleep(longestWait)
+	renewed := c.rss()
+
+	cl := c.client()
+	defer cl.Close()
+	if _, err := fill(cl, []string{queue}, len(conns), len(message), nil); err != nil {
+		return err
+	}
+	timeout := time.After(2 * longestWait)
+	for range conns {
+		select {
+		case err := <-ended:
+			if err != nil {
+				return err
+			}
+		case <-timeout:
+			return errors.New("a poll has not received its message")
+		}
+	}
+	kib := func(rss int64) float64 { return float64(rss-before) / idlePolls / 1024 }
+	return o.report.bound(max(first, renewed)-before <= idlePolls*maxPollBytes,
+		"%d idle long polls: %.1f KiB each in all nodes, and %.1f KiB after the clients have renewed them (<= %d KiB)",
+		idlePolls, kib(first), kib(renewed), maxPollBytes>>10)
+}
+
+// awaitMessage repeats a long poll until it has received and deleted a message.
+func (g *generatorConn) awaitMessage() error {
+	for {
+		if err := g.consume(longestWait); err != errEmpty {
+			return err
+		}
+	}
+}
+
+// rss is the resident memory of all nodes in bytes.
+func (c *cluster) rss() (sum int64) {
+	for _, p := range c.nodes {
+		now, _ := p.rss()
+		sum += now
+	}
+	return sum
+}
