@@ -68,10 +68,7 @@ func (c *clients) receive(t *testing.T, url *string, n int) (messages []types.Me
 }
 
 func TestGoSDK(t *testing.T) {
-	t.Chdir("../..") // cmq is built in its own module
-	binary, err := cluster.Build(t.TempDir())
-	require.NoError(t, err)
-	c := cluster.Start(t, cluster.Options{Binary: binary, Config: "storage: {segment_bytes: 4MiB}"})
+	c := startCluster(t, build(t))
 	sdk := new(clients)
 	for _, n := range c.Nodes {
 		sdk.all = append(sdk.all, sqs.NewFromConfig(config(n, cluster.SecretKey)))
@@ -82,6 +79,7 @@ func TestGoSDK(t *testing.T) {
 	t.Run("both protocols", func(t *testing.T) { testBothProtocols(t, c, sdk) })
 	t.Run("identity", func(t *testing.T) { testIdentity(t, c.Nodes[0]) })
 	t.Run("presigned URL", func(t *testing.T) { testPresignedURL(t, c.Nodes[0]) })
+	t.Run("example of the guide", func(t *testing.T) { testGoExample(t, c) })
 }
 
 func testQueues(t *testing.T, sdk *clients) {

@@ -137,6 +137,28 @@ var table = []group{
 		},
 	}},
 
+	{"Clients of Amazon SQS", []proof{
+		{
+			name:   "sqs-clients",
+			proves: "boto3, the AWS CLI, the SDK for JavaScript, sqs-consumer, Celery, Symfony Messenger and OpenTofu work unmodified, as does their guide",
+			needs: needs{
+				programs: []program{micromamba, {name: "/usr/bin/php", debian: "php-cli"}},
+				files: []file{
+					debianFile("/usr/lib/python3/dist-packages/boto3", "python3-boto3"),
+					debianFile("/usr/share/php/Symfony/Component/Messenger/Bridge/AmazonSqs", "php-symfony-amazon-sqs-messenger"),
+				},
+				disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"},
+			},
+			limit:    45 * time.Minute,
+			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients"),
+		},
+		{
+			name: "sqs-celery", proves: "Celery runs all of 20,000 tasks while the leader is killed every 10 s; counts the duplicates",
+			needs: needs{programs: []program{micromamba, {name: "/usr/sbin/haproxy", debian: "haproxy"}}}, limit: time.Hour,
+			defaults: []string{sqsClientsDir, "CMQ_CELERY_TASKS=20000", "CMQ_CELERY_KILL_SECONDS=10"}, steps: sqsClients("TestCeleryThroughFailover"),
+		},
+	}},
+
 	{"Disk and network faults", []proof{
 		{
 			name: "test-faults", proves: "all tests with faults of real disks, system calls and networks pass at their small sizes",
@@ -357,6 +379,20 @@ func faults(tests ...string) []step {
 
 func sites(tests ...string) []step {
 	return []step{goTest{packages: []string{"./test/sites"}, tag: "faults", tests: tests}}
+}
+
+func sqsClients(test string) []step {
+	return []step{goTest{module: "test/aws", packages: []string{"."}, tag: "integration", tests: []string{test}}}
+}
+
+// sqsClientsDir is the directory in which the tests of test/aws install clients, and keep them for later runs.
+const sqsClientsDir = "CMQ_SQS_CLIENTS=$PWD/.build/sqs-clients"
+
+var micromamba = program{name: "micromamba", source: "https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"}
+
+// debianFile is a file that shows that a Debian package without programs is installed.
+func debianFile(path, name string) file {
+	return file{pattern: path, what: name, remedy: "On Debian, run: sudo apt-get install " + name}
 }
 
 var helm = program{name: "helm", source: "https://helm.sh/docs/intro/install/"}

@@ -1,0 +1,77 @@
+//go:build integration
+
+package aws
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The conda-forge packages of each client. The clients have separate environments, so that a test installs only the client that it runs.
+var (
+	pythonPackages   = []string{"python=3.12", "boto3=1.43", "celery=5.6", "pycurl"}
+	awsCLIPackages   = []string{"awscli=2.36"}
+	nodePackages     = []string{"nodejs=24"} // sqs-consumer needs a newer Node.js than Debian has
+	openTofuPackages = []string{"opentofu=1.11", "terraform-provider-aws=6.46"}
+)
+
+// cacheDir returns the directory in which clients are installed. It skips the test if none is set.
+func cacheDir(t *testing.T) string {
+	dir := os.Getenv("CMQ_SQS_CLIENTS")
+	if dir == "" {
+		t.Skip("this test installs clients; make soak runs it, with a directory for them in CMQ_SQS_CLIENTS")
+	}
+	require.True(t, filepath.IsAbs(dir), "CMQ_SQS_CLIENTS is %q; it must be an absolute path", dir)
+	return dir
+}
+
+// cached returns a directory of the cache that install has filled. It calls install unless an installation from the same specification has
+// completed before. Two tests must not install the same specification in parallel.
+func cached(t *testing.T, kind, specification string, install func(dir string)) string {
+	digest := sha256.Sum256([]byte(specification))
+	dir := filepath.Join(cacheDir(t), fmt.Sprintf("%s-%x", kind, digest[:6]))
+	marker := filepath.Join(dir, ".complete")
+	if _, err := os.Stat(marker); err == nil {
+		return dir
+	}
+	require.NoError(t, os.RemoveAll(dir)) // an interrupted installation
+	install(dir)
+	require.NoError(t, os.WriteFile(marker, nil, 0o644))
+	return dir
+}
+
+// installConda returns the directory of an environment with packages from conda-forge.
+func installConda(t *testing.T, packages []string) string {
+	list := strings.Join(packages, " ")
+	return cached(t, "conda", list, func(dir string) {
+		t.Log("installing", list)
+		args := []string{"create", "--yes", "--quiet", "--no-pyc", "--prefix", dir, "--override-channels", "--channel", "conda-forge"}
+		output, err := exec.CommandContext(t.Context(), "micromamba", append(args, packages...)...).CombinedOutput()
+		require.NoError(t, err, "micromamba could not install %s:\n%s", list, output)
+	})
+}
+
+// installNPM returns a node_modules directory with the packages of the lock file. nodeEnv is the environment that has Node.js.
+func installNPM(t *testing.T, nodeEnv string) string {
+	source := filepath.Join(testdata, "javascript")
+	lock, err := os.ReadFile(filepath.Join(source, "package-lock.json"))
+	require.NoError(t, err)
+	dir := cached(t, "npm", string(lock), func(dir string) {
+		t.Log("installing the npm packages")
+		require.NoError(t, os.CopyFS(dir, os.DirFS(source)))
+		bin := filepath.Join(nodeEnv, "bin")
+		npm := exec.CommandContext(t.Context(), filepath.Join(bin, "npm"), "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline")
+		npm.Dir = dir
+		npm.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
+		output, err := npm.CombinedOutput()
+		require.NoError(t, err, "npm ci:\n%s", output)
+	})
+	return filepath.Join(dir, "node_modules")
+}
