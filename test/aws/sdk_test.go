@@ -96,7 +96,10 @@ func testQueues(t *testing.T, sdk *clients) {
 	require.NoError(t, err)
 	require.Subset(t, got.Attributes, map[string]string{"VisibilityTimeout": "5", "MessageRetentionPeriod": "600", "QueueArn": arnOf + "page-a"})
 	_, err = sdk.next().TagQueue(ctx, &sqs.TagQueueInput{QueueUrl: url, Tags: map[string]string{"k": "v"}})
-	require.ErrorAs(t, err, new(*types.UnsupportedOperation))
+	require.NoError(t, err)
+	tags, err := sdk.next().ListQueueTags(ctx, &sqs.ListQueueTagsInput{QueueUrl: url})
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"k": "v"}, tags.Tags)
 
 	var pages [][]string
 	for p := sqs.NewListQueuesPaginator(sdk.next(), &sqs.ListQueuesInput{QueueNamePrefix: new("page-"), MaxResults: new(int32(1))}); p.HasMorePages(); {
