@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -154,6 +156,28 @@ func TestDevGivenKey(t *testing.T) {
 	code, r = runDevWith(t, func(r *devRun) { r.app.Environ = append(r.app.Environ, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b c") }, nil, "--data-dir", t.TempDir())
 	require.Equal(t, exit.Usage, code)
 	require.Contains(t, r.errs.String(), "CMQ_SECRET_KEY: auth.secret_key has spaces")
+}
+
+// TestDevPrintsAWSVariables gives the printed line to a shell, and checks the environment that results.
+func TestDevPrintsAWSVariables(t *testing.T) {
+	const secret = `a'b$HOME"c`
+	for _, scheme := range []string{"http", "https"} {
+		dir := filepath.Join(t.TempDir(), "Anna's data")
+		code, r := runDev(t, func(*devRun) { sendInterrupt(t) },
+			"--data-dir", dir, "--secret-id", "AKIDgiven", "--secret-key", secret, fmt.Sprintf("--tls=%t", scheme == "https"))
+		require.Equal(t, exit.OK, code, r.errs.String())
+		want := []string{"AWS_ENDPOINT_URL=" + scheme + "://" + r.nodes[0].options.Listeners.HTTP.Addr().String(), "AWS_REGION=us-east-1",
+			"AWS_DEFAULT_REGION=us-east-1", "AWS_ACCESS_KEY_ID=AKIDgiven", "AWS_SECRET_ACCESS_KEY=" + secret}
+		if scheme == "https" {
+			want = append(want, "AWS_CA_BUNDLE="+filepath.Join(dir, "tls", "ca.pem"))
+		}
+		sh := exec.Command("sh", "-ec", regexp.MustCompile(`(?m)^  export AWS_.*$`).FindString(r.out.String())+"\nenv")
+		sh.Env = []string{"PATH=" + os.Getenv("PATH")}
+		environ, err := sh.Output()
+		require.NoError(t, err)
+		require.ElementsMatch(t, want, regexp.MustCompile(`(?m)^AWS_.*$`).FindAllString(string(environ), -1))
+		require.NotRegexp(t, `CMQ_ENDPOINT.*AWS_|AWS_.*CMQ_ENDPOINT`, r.out.String(), "the line for cmq's commands leaves AWS credentials alone")
+	}
 }
 
 func TestDevEndsWhenANodeFails(t *testing.T) {

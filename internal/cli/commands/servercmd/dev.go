@@ -443,6 +443,7 @@ func (d *devCluster) welcomeText(all []NodeAddrs, program invocation) (string, e
 			return "", err
 		}
 	}
+	fmt.Fprintf(&b, "For Amazon SQS clients, in place of your AWS credentials:\n\n  export %s\n\n", d.awsVariables(endpoint))
 	fmt.Fprintf(&b, "Paste into another terminal:\n\n  export CMQ_ENDPOINT=%s CMQ_SECRET_ID=%s CMQ_SECRET_KEY=%s%s\n", endpoint,
 		output.ShellQuote(auth.SecretID), output.ShellQuote(auth.SecretKey), more)
 	for _, line := range []string{"queue create hello", "send hello 'Hello, world'", "receive hello --delete"} {
@@ -450,6 +451,17 @@ func (d *devCluster) welcomeText(all []NodeAddrs, program invocation) (string, e
 	}
 	b.WriteString("\nCtrl-C stops it; the data stays.\n")
 	return b.String(), nil
+}
+
+// awsVariables returns the assignments that point AWS clients at the cluster. They are not part of the line that exports the CMQ_
+// variables, because they redirect every AWS tool in the shell. Any region works; some clients read only one of the two variables.
+func (d *devCluster) awsVariables(endpoint string) string {
+	text := fmt.Sprintf("AWS_ENDPOINT_URL=%s AWS_REGION=us-east-1 AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s",
+		output.ShellQuoteIfNeeded(endpoint), output.ShellQuote(d.conf.Auth.SecretID), output.ShellQuote(d.conf.Auth.SecretKey))
+	if d.tls {
+		text += " AWS_CA_BUNDLE=" + output.ShellQuote(localfile.AbsolutePath(d.path("tls/ca.pem")))
+	}
+	return text
 }
 
 // writeCurlExamples writes signed curl commands, for users who want to see the protocol or have no other client yet.
