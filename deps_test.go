@@ -276,6 +276,10 @@ var mayImport = map[string][]string{
 		"internal/ops/doctor", "internal/store/datadir",
 	},
 	"internal/cli/commands/contextcmd": {"internal/cli/app", "internal/cli/cmdline", "internal/cli/localfile", "internal/cli/output"},
+	"internal/cli/commands/importcmd": {
+		"client", "internal/cli/app", "internal/cli/cmdline", "internal/cli/exit", "internal/cli/flagvalue", "internal/cli/output",
+		"internal/cli/sqsclient", "internal/cli/sqsimport",
+	},
 	"internal/cli/commands/messagecmd": {
 		"client", "internal/api", "internal/cli/advice", "internal/cli/app", "internal/cli/cmdline", "internal/cli/connection", "internal/cli/exit",
 		"internal/cli/flagvalue", "internal/cli/importer", "internal/cli/interrupt", "internal/cli/output", "internal/cli/settings", "internal/cli/worker",
@@ -332,6 +336,8 @@ var mayImport = map[string][]string{
 	"internal/cli/localfile": {"internal/base/vfs", "internal/cli/interrupt"},
 	"internal/cli/output":    {"internal/api/adminapi"},
 	"internal/cli/settings":  {"client", "internal/api", "internal/cli/exit", "internal/cli/flagvalue", "internal/cli/output"},
+	"internal/cli/sqsclient": {"internal/cli/exit", "internal/cli/interrupt", "internal/cli/output", "internal/frontend/awswire", "internal/iam/auth"},
+	"internal/cli/sqsimport": {"internal/cli/exit", "internal/cli/interrupt", "internal/cli/sqsclient"},
 	"internal/cli/textfile":  {"internal/cli/output"},
 	"internal/cli/worker":    {"client", "internal/cli/exit", "internal/cli/interrupt", "internal/cli/output"},
 	"internal/cli/yamlfile":  {"internal/api", "internal/cli/advice", "internal/cli/flagvalue", "internal/cli/output"},

@@ -28,7 +28,7 @@ var commandSuggestions = map[string]map[string]string{
 		"queue peek": "peek browse",
 		"delete":     "ack", "release": "nack", "dead-letter": "reject bury fail", "topic publish": "publish pub", "subscription create": "subscribe sub",
 		"dev": "start run up", "server": "serve", "cluster status": "status health nodes", "context add": "login config configure",
-		"export": "dump", "apply": "import restore load",
+		"export": "dump", "apply": "restore load",
 		"queue redrive": "redrive requeue", "queue move-messages": "move-messages", "queue delete-messages": "delete-messages", "queue rewind": "rewind",
 	},
 	"cmq queue": {

@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/commands/benchcmd"
 	"github.com/opencmq/cmq/internal/cli/commands/clustercmd"
 	"github.com/opencmq/cmq/internal/cli/commands/contextcmd"
+	"github.com/opencmq/cmq/internal/cli/commands/importcmd"
 	"github.com/opencmq/cmq/internal/cli/commands/messagecmd"
 	"github.com/opencmq/cmq/internal/cli/commands/monitorcmd"
 	"github.com/opencmq/cmq/internal/cli/commands/queuecmd"
@@ -80,7 +81,7 @@ func newRootCommand(a *app.App, start servercmd.NodeStarter) *cobra.Command {
 		queue, topic, queuecmd.Subscription(a), queuecmd.Top(a),
 		messagecmd.Send(a), messagecmd.Receive(a), messagecmd.Extend(a), messagecmd.Release(a), messagecmd.DeadLetter(a), messagecmd.Delete(a),
 		messagecmd.Trace(a), messagecmd.Job(a),
-		applycmd.Export(a), applycmd.Apply(a), applycmd.Diff(a), contextcmd.Context(a))
+		applycmd.Export(a), applycmd.Apply(a), applycmd.Diff(a), importcmd.Import(a), contextcmd.Context(a))
 	addToGroup(root, "tools",
 		servercmd.Cert(a), clustercmd.Cluster(a), clustercmd.Node(a), clustercmd.Doctor(a), sitecmd.Site(a),
 		accountcmd.Account(a), accountcmd.User(a), accountcmd.Policy(a), accountcmd.Share(a), accountcmd.Access(a), accountcmd.Key(a),

@@ -26,7 +26,7 @@ type Target struct {
 
 // Client creates a client for the given endpoints, with the target's credentials.
 func (t *Target) Client(endpoints []string, opts ...client.Option) (*client.Client, error) {
-	private, err := t.tlsConfig()
+	private, err := t.TLSConfig()
 	if err != nil {
 		return nil, exit.UsageError{Text: err.Error()}
 	}
@@ -44,8 +44,8 @@ func (t *Target) Client(endpoints []string, opts ...client.Option) (*client.Clie
 	return c, nil
 }
 
-// tlsConfig loads the TLS files. It returns nil if none are given.
-func (t *Target) tlsConfig() (*tls.Config, error) {
+// TLSConfig loads the TLS files. It returns nil if none are given.
+func (t *Target) TLSConfig() (*tls.Config, error) {
 	if t.CA == "" && t.Cert == "" && t.CertKey == "" {
 		return nil, nil
 	}

@@ -1,0 +1,123 @@
+package sqsclient
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/interrupt"
+	"github.com/opencmq/cmq/internal/frontend/awswire"
+	"github.com/opencmq/cmq/internal/iam/auth"
+)
+
+const (
+	jsonType = "application/x-amz-json-1.0"
+
+	requestTimeout   = 30 * time.Second
+	retryPeriod      = time.Minute // outlasts a change of leader and most throttling
+	firstRetryPause  = 100 * time.Millisecond
+	maxRetryPause    = 5 * time.Second
+	maxResponseBytes = 64 << 20 // ten messages of 1 MiB, in which JSON escapes every character
+)
+
+// Config says where a client connects and how it signs.
+type Config struct {
+	Name      string   // how errors name the service, such as "the source"
+	Endpoints []string // at least one, as scheme://host[:port]; after a temporary failure the client uses the next
+	Region    string
+
+	KeyID, Secret string
+	SessionToken  string // only for temporary credentials
+
+	Transport http.RoundTripper
+}
+
+// Client is safe for concurrent use.
+type Client struct {
+	config   Config
+	failures atomic.Uint64 // selects the endpoint
+	reached  atomic.Bool   // an endpoint has responded at least once
+}
+
+// New returns a client. It does not connect.
+func New(config Config) *Client { return &Client{config: config} }
+
+// Endpoints returns the configured endpoints.
+func (c *Client) Endpoints() []string { return c.config.Endpoints }
+
+// call performs an action of SQS, with retries.
+func (c *Client) call(ctx context.Context, action string, input, result any) error {
+	return c.retry(ctx, action, func(endpoint string) error { return c.callOnce(ctx, endpoint, action, input, result) })
+}
+
+func (c *Client) callOnce(ctx context.Context, endpoint, action string, input, result any) error {
+	header := http.Header{"Content-Type": {jsonType}, "X-Amz-Target": {"AmazonSQS." + action}}
+	body, contentType, err := c.post(ctx, endpoint, "sqs", header, awswire.EncodeJSON(input))
+	if err != nil {
+		return err
+	}
+	// Without the check of the type, the JSON of another service would be decoded as an empty result.
+	if !strings.HasPrefix(contentType, jsonType) || json.Unmarshal(body, result) != nil {
+		return unexpectedResponse(endpoint, body)
+	}
+	return nil
+}
+
+// retry calls attempt until it succeeds, fails permanently, or has failed for retryPeriod. If no endpoint has ever responded, it tries
+// each only once, so that a wrong address is reported at once.
+func (c *Client) retry(ctx context.Context, action string, attempt func(endpoint string) error) error {
+	endpoints := c.config.Endpoints
+	deadline, pause := time.Now().Add(retryPeriod), firstRetryPause
+	for attempts := 1; ; attempts++ {
+		failures := c.failures.Load()
+		err := attempt(endpoints[failures%uint64(len(endpoints))])
+		if err == nil {
+			return nil
+		}
+		neverReached := !c.reached.Load() && attempts >= len(endpoints)
+		if !isTemporary(err) || neverReached || time.Now().After(deadline) {
+			return fmt.Errorf("%s at %s: %w", action, c.config.Name, err)
+		}
+		c.failures.CompareAndSwap(failures, failures+1) // concurrent failures at one endpoint count once
+		if err := interrupt.Sleep(ctx, pause/2+rand.N(pause/2)); err != nil {
+			return fmt.Errorf("%s at %s: %w", action, c.config.Name, err)
+		}
+		pause = min(2*pause, maxRetryPause)
+	}
+}
+
+// post sends one signed request, and returns the response if its status is 200.
+func (c *Client) post(ctx context.Context, endpoint, service string, header http.Header, payload []byte) (body []byte, contentType string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint+"/", bytes.NewReader(payload))
+	if err != nil {
+		return nil, "", err
+	}
+	request.Header = header
+	if c.config.SessionToken != "" {
+		header.Set("X-Amz-Security-Token", c.config.SessionToken)
+	}
+	auth.SignSigV4(request, payload, c.config.KeyID, c.config.Secret, auth.Scope{Region: c.config.Region, Service: service}, time.Now())
+	response, err := c.config.Transport.RoundTrip(request)
+	if err == nil {
+		defer response.Body.Close()
+		c.reached.Store(true)
+		body, err = io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+	}
+	if err != nil {
+		return nil, "", exit.UnreachableError{Err: fmt.Errorf("no response from %s: %w", endpoint, err)}
+	}
+	if response.StatusCode != http.StatusOK {
+		return nil, "", parseError(response.StatusCode, body)
+	}
+	return body, response.Header.Get("Content-Type"), nil
+}

@@ -1,0 +1,132 @@
+package sqsclient
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Limits of SQS for a receive or a batch.
+const (
+	maxBatchEntries = 10
+	maxBatchBytes   = 1 << 20
+)
+
+// The system attributes that a sender can set.
+const (
+	traceHeader = "AWSTraceHeader"
+	groupID     = "MessageGroupId"
+)
+
+// Message is a received message.
+type Message struct {
+	ID               string `json:"MessageId"`
+	ReceiptHandle    string
+	Body             string
+	Attributes       Attributes        `json:"MessageAttributes"`
+	SystemAttributes map[string]string `json:"Attributes"`
+
+	MD5OfBody, MD5OfMessageAttributes string
+}
+
+// Receive returns up to 10 messages with all their attributes. The caller checks each with Verify.
+func (c *Client) Receive(ctx context.Context, url string, wait, visibilityTimeout time.Duration) ([]*Message, error) {
+	all := []string{"All"}
+	var result struct{ Messages []*Message }
+	err := c.call(ctx, "ReceiveMessage", object{
+		"QueueUrl": url, "MaxNumberOfMessages": maxBatchEntries,
+		"WaitTimeSeconds": int(wait.Seconds()), "VisibilityTimeout": int(visibilityTimeout.Seconds()),
+		"MessageAttributeNames": all, "MessageSystemAttributeNames": all,
+		"AttributeNames": all, // the former name of MessageSystemAttributeNames, which older servers need
+	}, &result)
+	return result.Messages, err
+}
+
+// Verify returns an error if a received message does not match its digests.
+func (c *Client) Verify(m *Message) error {
+	return c.checkDigests(m, m.MD5OfBody, m.MD5OfMessageAttributes)
+}
+
+func (c *Client) checkDigests(m *Message, ofBody, ofAttributes string) error {
+	switch {
+	case ofBody != md5Hex([]byte(m.Body)):
+		return fmt.Errorf("the MD5 digest from %s does not match the body", c.config.Name)
+	case len(m.Attributes) > 0 && ofAttributes != m.Attributes.Digest():
+		return fmt.Errorf("the MD5 digest from %s does not match the message attributes", c.config.Name)
+	}
+	return nil
+}
+
+// Send sends copies of up to 10 messages, without a delay. It returns a result for each message, which is nil only if the service has
+// acknowledged the message with the right digests. If err is not nil, a whole request has failed; the results are still valid.
+func (c *Client) Send(ctx context.Context, url string, messages []*Message) (results []error, err error) {
+	for len(messages) > 0 && err == nil {
+		n := fitInBatch(messages)
+		var batchResults []error
+		batchResults, err = c.batch(ctx, "SendMessageBatch", url, messages[:n], sendEntry, c.checkSent)
+		results, messages = append(results, batchResults...), messages[n:]
+	}
+	for range messages {
+		results = append(results, err)
+	}
+	return results, err
+}
+
+// fitInBatch returns how many of the first messages fit into one batch; at least 1.
+func fitInBatch(messages []*Message) int {
+	size := 0
+	for i, m := range messages {
+		size += len(m.Body) + m.Attributes.size()
+		if size > maxBatchBytes {
+			return max(1, i)
+		}
+	}
+	return len(messages)
+}
+
+func sendEntry(m *Message) object {
+	entry := object{"MessageBody": m.Body, "DelaySeconds": 0} // an explicit 0 overrides the queue's delay
+	if len(m.Attributes) > 0 {
+		entry["MessageAttributes"] = m.Attributes
+	}
+	if system := m.sendableSystemAttributes(); system != nil {
+		entry["MessageSystemAttributes"] = system
+	}
+	if group := m.SystemAttributes[groupID]; group != "" {
+		entry[groupID] = group
+	}
+	return entry
+}
+
+func (m *Message) sendableSystemAttributes() Attributes {
+	if trace := m.SystemAttributes[traceHeader]; trace != "" {
+		return Attributes{traceHeader: {DataType: "String", StringValue: trace}}
+	}
+	return nil
+}
+
+func (c *Client) checkSent(m *Message, result *successfulEntry) error {
+	if system := m.sendableSystemAttributes(); system != nil && result.MD5OfMessageSystemAttributes != system.Digest() {
+		return fmt.Errorf("the MD5 digest from %s does not match %s", c.config.Name, traceHeader)
+	}
+	return c.checkDigests(m, result.MD5OfMessageBody, result.MD5OfMessageAttributes)
+}
+
+// Delete deletes up to 10 messages, and returns a result for each.
+func (c *Client) Delete(ctx context.Context, url string, messages []*Message) []error {
+	entry := func(m *Message) object { return object{"ReceiptHandle": m.ReceiptHandle} }
+	results, _ := c.batch(ctx, "DeleteMessageBatch", url, messages, entry, nil) // the results repeat the error of a whole request
+	return results
+}
+
+// Release makes received messages visible again. It ignores the failures of single messages, such as an expired receipt handle.
+func (c *Client) Release(ctx context.Context, url string, messages []*Message) error {
+	entry := func(m *Message) object { return object{"ReceiptHandle": m.ReceiptHandle, "VisibilityTimeout": 0} }
+	for batch := range slices.Chunk(messages, maxBatchEntries) {
+		if _, err := c.batch(ctx, "ChangeMessageVisibilityBatch", url, batch, entry, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
