@@ -119,7 +119,7 @@ func (p *sitePair) clientView() *clientView {
 	}
 	undone, ids := map[*check.Op]bool{}, map[handleKey]api.MsgID{}
 	for _, st := range p.stamps {
-		undone[st.op], t.early[st.op] = st.undone(), st.position.Number == 0
+		undone[st.op], t.early[st.op] = st.undone(), st.precedesLink()
 		// its session had already stored it on another branch of the history
 		if st.op != nil && len(st.op.IDs) > 0 && st.op.IDs[0].Set().Site() != st.site.id {
 			t.early[st.op] = true

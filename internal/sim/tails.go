@@ -173,6 +173,13 @@ func (st *replyStamp) undone() bool {
 	return s != nil && st.unit.undone(st, st.unit.sides[s].Position.FailoverEpoch)
 }
 
+// precedesLink reports whether the operation was applied before its placement unit was mirrored. A stamp has the position after the
+// whole log entry, so an operation that precedes the link in the same entry has the link's number, 1. Every change after the link has
+// a higher number, even in that entry.
+func (st *replyStamp) precedesLink() bool {
+	return st.position.Number == 0 || st.position.FailoverEpoch == 0 && st.position.Number == 1
+}
+
 // removeTails checks the reconciliation reports, and removes the operations of all tails from the history. Undoing a synchronous
 // change is a violation.
 func (p *sitePair) removeTails() {
