@@ -199,6 +199,7 @@ func TestBenchAgainstAService(t *testing.T) {
 	for _, args := range []string{"--mode send --batch 1", "--mode both --queues 2 --rate 2000",
 		"--mode receive --prefill 100 --size 70000 --outstanding 8 --duration 60s"} {
 		f, url := newFakeService(t)
+		began := time.Now()
 		code, out, errs := call(t, url, "", append(strings.Fields("bench -o json --duration 200ms --warmup 0s --outstanding 4 --pid 1"), strings.Fields(args)...)...)
 		require.Equal(t, exit.OK, code, errs)
 		var r bench.Result
@@ -212,7 +213,7 @@ func TestBenchAgainstAService(t *testing.T) {
 			require.Positive(t, r.SendLatency.P50)
 		case "both":
 			require.Positive(t, r.EndToEnd.Count)
-			require.LessOrEqual(t, r.Sent, int64(2000))
+			require.LessOrEqual(t, float64(r.Sent), float64(r.Batch)+r.Rate*time.Since(began).Seconds(), "--rate limits the senders")
 		case "receive":
 			require.EqualValues(t, 100, r.Received)
 			require.Positive(t, r.ReceiveLatency.Count)

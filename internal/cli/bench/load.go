@@ -123,13 +123,15 @@ func (l *loadGenerator) run(ctx context.Context, queues []string) (*Result, erro
 	return r, nil
 }
 
-// measure waits for the warm-up and then for the measured period. It ends early if the backlog is drained or ctx ends.
+// measure waits for the warm-up and then for the measured period. It ends early if the backlog is drained or ctx ends, and late if
+// there is no result yet.
 func (l *loadGenerator) measure(ctx context.Context) *Result {
 	l.wait(ctx, l.options.Warmup, "warm-up")
 	before := readCPUUsage(l.options.PIDs)
 	start := time.Now()
 	l.measuring.Store(true)
 	l.wait(ctx, l.options.Duration, l.options.Mode)
+	l.awaitFirstResults(ctx)
 	l.measuring.Store(false)
 	end := time.Now()
 	if done := l.lastDone.Load(); l.options.Mode == "receive" && l.remaining.Load() <= 0 && done > start.UnixNano() {
@@ -144,6 +146,25 @@ func (l *loadGenerator) measure(ctx context.Context) *Result {
 	}
 	readCPUUsage(l.options.PIDs).fillRates(before, r)
 	return r
+}
+
+// awaitFirstResults extends the measured period while the service has not answered the first requests. It waits at most for the
+// timeout of a request, because there may be no message to count: --rate may be very low, or another program may empty the queue.
+func (l *loadGenerator) awaitFirstResults(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, client.DefaultTimeout)
+	defer cancel()
+	for ctx.Err() == nil && !l.hasResults() {
+		interrupt.SleepUntil(ctx, time.Now().Add(time.Millisecond))
+	}
+}
+
+// hasResults reports whether a request has failed, or a message was counted in each direction that the mode measures.
+func (l *loadGenerator) hasResults() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	sent := l.options.Mode == "receive" || l.sent.Load() > 0
+	received := l.options.Mode == "send" || l.received.Load() > 0
+	return len(l.errs) > 0 || sent && received
 }
 
 // wait sleeps for d or until ctx ends. On a terminal it shows the rates once a second.

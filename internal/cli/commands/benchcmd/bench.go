@@ -26,7 +26,8 @@ func Bench(a *app.App) *cobra.Command {
 			"connections to each address; --batch 1 then measures pipelined requests of one message.\n\n" +
 			"Without --rate, the load is a closed loop: the next request is sent when a response arrives. With --rate, it is an open loop: each\n" +
 			"request has a planned time, and its latency is measured from that time. A stall of the service then shows in all requests that were\n" +
-			"planned during the stall. A request that was planned but never sent is counted as late.",
+			"planned during the stall. A request that was planned but never sent is counted as late.\n\n" +
+			"If the first requests are still unanswered when --duration ends, the measurement continues until they are answered, for up to 10 s.",
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.Mode, "mode", "both", "send, receive or both")
