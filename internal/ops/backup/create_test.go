@@ -155,6 +155,35 @@ func TestGenerationsAreKeptAndPruned(t *testing.T) {
 	})
 }
 
+// truncatedCluster is a fakeCluster that truncates its log, and takes a snapshot at logEnd, while a backup pins the first snapshot.
+type truncatedCluster struct {
+	fakeCluster
+	logEnd uint64
+}
+
+func (c *truncatedCluster) Ask(ctx context.Context, id api.SetID, q *api.AskReplica) ([]byte, error) {
+	m, err := transport.Decode(q.Message)
+	if err != nil {
+		return nil, err
+	}
+	if m.Request.Kind == fetch.Entries {
+		a := &fetch.Response{ID: m.Request.ID, Kind: fetch.Entries, Verdict: fetch.Absent, First: c.logEnd + 1, Last: c.logEnd}
+		return transport.Encode(&set.Message{Response: a}), nil
+	}
+	raw, err := c.fakeCluster.Ask(ctx, id, q)
+	c.index = c.logEnd
+	return raw, err
+}
+
+func TestBackupStartsAgainIfTheLogWasTruncated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := Dir(t.TempDir())
+		_, err := Create(t.Context(), &truncatedCluster{fakeCluster{index: 2}, 7}, p, Options{})
+		require.NoError(t, err)
+		require.Equal(t, map[int]uint64{1: 7}, restorableIndexes(t, p))
+	})
+}
+
 // TestBackupOfRelease02IsContinued starts from a backup of release 0.2.0, which has only backup.json, without a generation number.
 func TestBackupOfRelease02IsContinued(t *testing.T) {
 	inEachDestination(t, func(t *testing.T, p Destination) {

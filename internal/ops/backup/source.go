@@ -102,6 +102,8 @@ func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, 
 			return answer, raw, err
 		case answer.Verdict == fetch.Absent && q.Kind == fetch.Messages: // the messages are no longer needed
 			return answer, nil, nil
+		case answer.Verdict == fetch.Absent && q.Kind == fetch.Entries: // the log was truncated before the pin took effect
+			return nil, nil, fmt.Errorf("the leader of replica set %d no longer has log entry %d: %w", id, q.Lo, set.ErrNotPinned)
 		}
 		if a.Now().Sub(began) > responseTimeout {
 			return nil, nil, fmt.Errorf("replica set %d has not sent its data to the backup for %v: %w", id, responseTimeout, busy)
