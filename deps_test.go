@@ -23,7 +23,7 @@ const module = "github.com/opencmq/cmq/"
 // mayImport lists, for each package, the packages of this module that it may import. "dir/..." stands for dir and everything below
 // it. A package without a line fails the test, so that its author decides where it belongs.
 var mayImport = map[string][]string{
-	"internal/api":          {},
+	"internal/api":          {"internal/base/codec"},
 	"internal/base/clock":   {},
 	"internal/base/codec":   {},
 	"internal/base/mutant":  {},
@@ -136,14 +136,14 @@ var mayImport = map[string][]string{
 	"internal/frontend/http1":          {},
 	"internal/frontend/httpcall":       {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
 	"internal/frontend/awswire":        {"internal/iam/auth"},
-	"internal/frontend/sqs":            {"internal/api", "internal/frontend", "internal/frontend/awswire", "internal/frontend/http1", "internal/frontend/httpcall", "internal/iam/auth", "internal/iam/quota"},
+	"internal/frontend/sqs":            {"internal/api", "internal/base/clock", "internal/base/codec", "internal/frontend", "internal/frontend/awswire", "internal/frontend/http1", "internal/frontend/httpcall", "internal/iam/auth", "internal/iam/quota"},
 	"internal/frontend/cmqhttp":        {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/httpcall", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/iam/quota"},
 	"internal/frontend/cmqtcp":         {"internal/api", "internal/frontend", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
 	"internal/frontend/tlsconn":        {},
 	"internal/frontend/proxy":          {},
 	"internal/frontend/sockowner":      {},
 	"internal/frontend/cmqtcp/tcppb":   {}, // for tests
-	"internal/admin/console":           {"internal/api", "internal/base/clock", "internal/frontend", "internal/api/adminapi", "internal/frontend/http1", "internal/iam/auth", "internal/iam/quota", "internal/core/topic", "internal/ops/doctor", "internal/observe/alarm/runbook"},
+	"internal/admin/console":           {"internal/api", "internal/base/clock", "internal/frontend", "internal/api/adminapi", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/iam/quota", "internal/core/topic", "internal/ops/doctor", "internal/observe/alarm/runbook"},
 	"internal/admin/server": {
 		"internal/api", "internal/api/adminapi", "internal/admin/lookup", "internal/base/clock", "internal/base/nearest", "internal/cluster/controller",
 		"internal/core/broker", "internal/core/meta", "internal/engine", "internal/frontend/proxy", "internal/frontend/sockowner", "internal/iam/policy",

@@ -25,6 +25,7 @@ type Settings struct {
 	MsgRetention      *time.Duration // a message expires this long after its send, whether received or not
 	Rewind            *time.Duration // deleted messages can be rewound this long after their send
 	MaxInFlight       *int           // maximum number of locked messages; 1 to 10,000,000. An extension of cmq
+	Delay             *time.Duration // of messages that are sent without a delay. An extension of cmq
 	DeadLetter        *DeadLetterPolicy
 	Site              SiteMode // 0 has the effect of nil
 
@@ -43,6 +44,7 @@ type Attributes struct {
 	MsgRetention      time.Duration
 	Rewind            time.Duration
 	MaxInFlight       int               // see Settings; 0: the service does not report it
+	Delay             time.Duration     // see Settings
 	DeadLetter        *DeadLetterPolicy // nil: none
 	Site              SiteMode          // 0: the service has only one site and does not report it
 	Created           time.Time
@@ -179,6 +181,7 @@ func (s Settings) params(name string) []Param {
 		p = append(p, Param{"shortRetention", "1"}) // an extension of cmq: the published minimum is a minute
 	}
 	duration("rewindSeconds", s.Rewind)
+	duration("delaySeconds", s.Delay)
 	if s.MaxInFlight != nil {
 		p = append(p, Param{"maxInFlight", strconv.Itoa(*s.MaxInFlight)})
 	}
@@ -223,6 +226,7 @@ type wireAttributes struct {
 	MsgRetentionSeconds int64  `json:"msgRetentionSeconds"`
 	RewindSeconds       int64  `json:"rewindSeconds"`
 	MaxInFlight         int    `json:"maxInFlight"`
+	DelaySeconds        int64  `json:"delaySeconds"`
 	DeadLetterPolicy    string `json:"deadLetterPolicy"`
 	CreateTime          int64  `json:"createTime"`
 	LastModifyTime      int64  `json:"lastModifyTime"`
@@ -248,6 +252,7 @@ func (w *wireAttributes) attributes() *Attributes {
 		MsgRetention:      time.Duration(w.MsgRetentionSeconds) * time.Second,
 		Rewind:            time.Duration(w.RewindSeconds) * time.Second,
 		MaxInFlight:       w.MaxInFlight,
+		Delay:             time.Duration(w.DelaySeconds) * time.Second,
 		Site:              w.mode(),
 		Created:           time.Unix(w.CreateTime, 0),
 		Modified:          time.Unix(w.LastModifyTime, 0),

@@ -51,6 +51,8 @@ type QueueAttributes struct {
 	PollingWait time.Duration
 	MaxMsgSize  int
 	Trace       bool
+	Delay       time.Duration // of a message that is sent without a delay of its own
+	SQS         SQSAttributes
 }
 
 // ShardAttributes are the attributes of a queue that the replicated state of its shards needs.
@@ -103,8 +105,10 @@ type QueueSettings struct {
 	MaxQueryCount       *int64
 	Trace               *bool
 	MaxInFlight         *int64 // messages locked at a time, in each shard
+	DelaySeconds        *int64
 	DeadLetter          *DeadLetterSettings
 	SiteMode            *SiteMode // needs FeatureSites; has an effect only while the cluster is linked
+	SQS                 SQSSettings
 }
 
 // DeadLetterSettings is a dead-letter policy as a client passes it, with the queue's name instead of its id.
@@ -148,6 +152,7 @@ func NumericSettings(s *QueueSettings, a *QueueAttributes, l *Limits) []NumericS
 		},
 		{Name: "maxQueryCount", Flag: "max-queries", Given: &s.MaxQueryCount, Value: &a.Transaction.MaxQueryCount, Range: l.MaxQueryCount, Transactional: true},
 		{Name: "maxInFlight", Flag: "max-in-flight", Given: &s.MaxInFlight, Value: &a.MaxInFlight, Range: l.MaxInFlight, OnlyAPI2: true},
+		{Name: "delaySeconds", Flag: "delay", Given: &s.DelaySeconds, Value: &a.Delay, Range: l.DelaySeconds, OnlyAPI2: true, AddedIn: FeatureSQS},
 	}
 }
 
@@ -166,11 +171,14 @@ func FindNumericSetting(name string) (NumericSetting, bool) {
 	return all[i], true
 }
 
-// RequiredLevel returns the lowest feature level at which every replica can decode the given settings.
+// RequiredLevel returns the lowest feature level at which every replica can decode and apply the given settings.
 func (s *QueueSettings) RequiredLevel() Level {
 	level := FirstLevel
 	if s.SiteMode != nil {
 		level = FeatureSites
+	}
+	if s.SQS != (SQSSettings{}) || s.VisibilityTimeout != nil && *s.VisibilityTimeout == 0 {
+		level = FeatureSQS
 	}
 	for _, n := range NumericSettings(s, new(QueueAttributes), new(Limits)) {
 		if *n.Given != nil {
@@ -178,6 +186,17 @@ func (s *QueueSettings) RequiredLevel() Level {
 		}
 	}
 	return level
+}
+
+// AtLevel returns the settings without the added settings that a cluster at this level lacks and that are given as 0. All its queues
+// have that value already, so a client that sends every setting is not refused for them.
+func (s QueueSettings) AtLevel(level Level) QueueSettings {
+	for _, n := range NumericSettings(&s, new(QueueAttributes), new(Limits)) {
+		if n.AddedIn > level && *n.Given != nil && **n.Given == 0 {
+			*n.Given = nil
+		}
+	}
+	return s
 }
 
 // Apply changes the attribute if the setting is given.
@@ -209,7 +228,8 @@ func (n *NumericSetting) APIValue() int64 {
 
 // Apply returns the attributes that a queue has after the change. deadLetter is the id of the queue that s.DeadLetter names, and is
 // ignored if s.DeadLetter is nil. Apply fails with ErrRewindRetention if messages would be rewindable for longer than they are
-// retained, and with ErrDeadLetterParams if they would expire before they are dead-lettered.
+// retained, and with ErrDeadLetterParams if they would expire before they are dead-lettered. For s.SQS, it can also fail with
+// ErrQueueTags and ErrQueueChanged.
 func (s *QueueSettings) Apply(a QueueAttributes, deadLetter QueueID) (QueueAttributes, *Error) {
 	for _, n := range NumericSettings(s, &a, new(Limits)) {
 		n.Apply()
@@ -226,7 +246,8 @@ func (s *QueueSettings) Apply(a QueueAttributes, deadLetter QueueID) (QueueAttri
 	case a.DeadLetter.Queue != 0 && a.DeadLetter.Policy == PolicyAge && a.DeadLetter.MaxTimeToLive >= a.MsgRetention:
 		return a, ErrDeadLetterParams
 	}
-	return a, nil
+	err := s.SQS.apply(&a.SQS)
+	return a, err
 }
 
 func (d *DeadLetterSettings) policy(queue QueueID) DeadLetterPolicy {

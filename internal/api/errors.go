@@ -69,6 +69,13 @@ var (
 	ErrRewindTime      = &Error{4000, 10680, "invalid rewind time, you can get the vaild range of that via GetQueueAttributes"}
 )
 
+// Errors about the attributes that SQS clients set. The published service does not have them.
+var (
+	ErrQueueTags        = &Error{4450, 11400, "a queue can have at most 50 tags"}
+	ErrQueueChanged     = &Error{4490, 11410, "another request has changed the queue meanwhile; try again"}
+	ErrSourceNotAllowed = &Error{4000, 11420, "the RedriveAllowPolicy of the dead-letter queue does not allow this queue"}
+)
+
 // Errors about dead-letter policies.
 var (
 	ErrDeadLetterJSON     = &Error{4000, 10710, "deadLetterPolicy must be a json string"}

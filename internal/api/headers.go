@@ -11,6 +11,7 @@ import (
 
 // Headers are name-value pairs that a sender attaches to a message beside its body. They are stored as one ASCII-only JSON object,
 // sorted by name, or as no bytes if the message has no headers. Only front ends, filters and searches parse them.
+// A message of an SQS client has MessageAttributes instead, so code that shows headers must call HeaderJSON or HeaderMap.
 
 // Limits on headers.
 const (
@@ -68,8 +69,12 @@ func ASCII(text []byte) []byte {
 	return out
 }
 
-// HeaderMap decodes stored headers. It returns nil if there are none.
+// HeaderMap decodes stored headers, or returns the MessageAttributes that are valid as headers. It returns nil if there are none.
 func HeaderMap(headers []byte) (all map[string]string) {
+	if HasAttributes(headers) {
+		attributes := DecodeAttributes(headers)
+		return attributes.asHeaders()
+	}
 	if len(headers) > 0 && json.Unmarshal(headers, &all) != nil {
 		return nil // not possible for headers from ReadHeaders
 	}

@@ -1,8 +1,11 @@
 package api
 
 import (
+	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"strconv"
+	"strings"
 )
 
 // NodeID is the number of one server process. It is also its raft id in every set it holds a replica of.
@@ -77,6 +80,43 @@ func (m MsgID) Slot() uint16 { return uint16(m & (MaxSlots - 1)) }
 
 // String is the decimal form used in JSON.
 func (m MsgID) String() string { return strconv.FormatUint(uint64(m), 10) }
+
+// uuidPrefix begins the UUID of every message. It is "cmqmsg" in ASCII.
+const uuidPrefix = 0x636d716d7367 << 16
+
+// UUID returns the id in the form that SQS clients see; some of them require a UUID. It depends on nothing else, so it stays the same
+// in a dead-letter queue, after a restore and at the other site.
+func (m MsgID) UUID() string { return FormatUUID(uuidPrefix, uint64(m)) }
+
+// FormatUUID returns a UUID of version 4 that has the high 48 bits of prefix at its start, and all of id in its last 18 digits:
+//
+//	PPPPPPPP-PPPP-40II-80II-IIIIIIIIIIII
+func FormatUUID(prefix, id uint64) string {
+	var raw [16]byte
+	binary.BigEndian.PutUint64(raw[:8], prefix)
+	binary.BigEndian.PutUint64(raw[8:], id)
+	raw[6], raw[7], raw[8] = 0x40, raw[8], 0x80
+	text := make([]byte, 0, uuidLength)
+	for i, group := range [...][]byte{raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:]} {
+		if i > 0 {
+			text = append(text, '-')
+		}
+		text = hex.AppendEncode(text, group)
+	}
+	return string(text)
+}
+
+const uuidLength = 36
+
+// ParseMsgID reads a message id in the form of String or of UUID.
+func ParseMsgID(text string) (id MsgID, ok bool) {
+	if len(text) != uuidLength {
+		n, err := strconv.ParseUint(text, 10, 64)
+		return MsgID(n), err == nil
+	}
+	n, err := strconv.ParseUint(text[16:18]+text[21:23]+text[24:], 16, 64)
+	return MsgID(n), err == nil && strings.EqualFold(MsgID(n).UUID(), text)
+}
 
 // Handle is a receipt handle: proof of one delivery of one message.
 //

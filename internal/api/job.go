@@ -29,6 +29,9 @@ type JobSpec struct {
 	Filter Peek    `json:"which,omitzero"`   // only messages that this Peek matches; its start and its maximum are ignored
 	Rate   int     `json:"rate,omitempty"`   // messages per second, for the whole queue; 0: no limit
 
+	// Expected is the number of messages that were ready when an SQS client started the job. It is only shown to clients.
+	Expected int64 `json:"expected,omitempty"`
+
 	// Permitted are the queues into which a redrive without From may move messages: those to which the user who started it may send. A node of
 	// release 0.2.0 leaves it out.
 	Permitted *QueueSet `json:"permitted,omitempty"`

@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Level is a feature level: a version of the formats and rules that replicas share. It determines how log entries, snapshots and
 // files sent between replicas are encoded, and how a replica applies an entry. Replicas that followed different rules would diverge,
@@ -24,11 +27,11 @@ const (
 // ForReplication returns the level at which a set that runs at level l encodes the state and the operations of a queue or topic for
 // a copy in another set or for a mirror at the other site.
 //
-// It is at most level 2, because linked sites are upgraded and finalized independently and do not tell each other their levels.
-// Release 0.2.0 rejects a batch or a state of a higher level, so replication to it would stop.
+// It is at most level 2, because linked sites are upgraded and finalized independently. Release 0.2.0 rejects a batch or a state of
+// a higher level, so replication to it would stop.
 //
-// This is correct only while higher levels store a queue as level 2 does and apply its operations by the same rules. A level that
-// changes either must first make the sites exchange their levels, and must not come into force before the other site supports it.
+// This is correct only while higher levels store a queue as level 2 does, and apply the operations of level 2 by the same rules. A
+// higher level may add kinds of operations, if no node proposes them before both sites have that level: see Sites.SharedLevel.
 func (l Level) ForReplication() Level { return min(l, Level2) }
 
 // Release returns the first release that supports the level, or "" if this program does not know the level.
@@ -78,7 +81,34 @@ const (
 	FeatureRevocationRecords  = Level3 // revocations are recorded and merged between sites; a deleted queue that the other site still serves is kept
 	FeatureEndpointEncryption = Level3 // the URL of a subscription is stored encrypted if it contains credentials
 	FeatureSessionRevocation  = Level3 // the metadata records console sessions that ended before they expired
+	FeaturePeerLevel          = Level3 // Sites has PeerLevel
+
+	// FeatureSQS stands for all that Amazon SQS needs beyond level 2: Receipt, Receive.SQSRules, Send.Delays, MessageAttributes,
+	// SQSAttributes, a queue's delay, a visibility timeout of 0, the names of ValidQueueName, and deleting a dead-letter queue that
+	// is in use. The other site must understand these too, so code must compare this constant with Sites.SharedLevel.
+	FeatureSQS = Level3
 )
+
+// RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.
+func RequiredLevel(call Call) Level {
+	switch c := call.(type) {
+	case *Send:
+		if len(c.Delays) > 0 {
+			return FeatureSQS
+		}
+	case *Receive:
+		if c.SQSRules {
+			return FeatureSQS
+		}
+	}
+	switch headers := HeadersIn(call); {
+	case len(ReceiptsIn(call)) > 0 || slices.ContainsFunc(headers, HasAttributes):
+		return FeatureSQS
+	case len(headers) > 0:
+		return FeatureHeaders
+	}
+	return FirstLevel
+}
 
 // ExpiresBeforeDue reports whether, at this level, a message with this delay would expire before it can be received.
 func (l Level) ExpiresBeforeDue(delay, retention time.Duration) bool {

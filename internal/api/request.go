@@ -25,10 +25,33 @@ type Call interface{ Kind() Kind }
 // Send stores messages. Reply: IDs.
 type Send struct {
 	Bodies  [][]byte
-	Headers [][]byte // empty, or one item for each message; see ReadHeaders
+	Headers [][]byte // empty, or one item for each message; see ReadHeaders and MessageAttributes
+	// Delay is the delay of all messages. The router replaces 0 with the queue's delay; NoDelay prevents that.
 	Delay   time.Duration
+	Delays  []time.Duration // empty, or in place of Delay one item for each message; needs FeatureSQS
 	Session Session
-	Joined  bool // see Joined
+	Joined  bool // see Joined; excludes Delays
+}
+
+// NoDelay, as the delay of a message, makes it receivable at once even if the queue has a delay.
+const NoDelay = -time.Millisecond
+
+// DelayOf returns the delay of the i-th message.
+func (s *Send) DelayOf(i int) time.Duration {
+	if len(s.Delays) > 0 {
+		return s.Delays[i]
+	}
+	return s.Delay
+}
+
+// Undelayed counts the messages that can be received as soon as they are stored.
+func (s *Send) Undelayed() (n int) {
+	for i := range s.Bodies {
+		if s.DelayOf(i) <= 0 {
+			n++
+		}
+	}
+	return n
 }
 
 // Receive delivers messages and locks them. Reply: Messages, which is empty if none arrived in time.
@@ -37,16 +60,33 @@ type Receive struct {
 	Lock   time.Duration // 0: the queue's VisibilityTimeout
 	Wait   time.Duration // how long to wait for a message
 	Probe  bool          // other shards are asked too, so an empty result is not counted as an empty receive
-	Joined bool          // see Joined
+	Joined bool          // see Joined; excludes SQSRules
+
+	// SQSRules changes two rules, and needs FeatureSQS:
+	//   - A visibility timeout of 0, which is NoLock or the queue's setting, counts the delivery but leaves the message receivable.
+	//     Without SQSRules, the lock lasts at least MinLock.
+	//   - A receivable message that has already reached the receive count of the dead-letter policy is dead-lettered, not delivered.
+	SQSRules bool
 }
+
+// NoLock, as Receive.Lock with SQSRules, is a visibility timeout of 0.
+const NoLock = -time.Millisecond
+
+// MinLock is the lock of a receive without SQSRules from a queue whose VisibilityTimeout is 0. Such a consumer has no Receipt, so it
+// could not delete a message that is not locked.
+const MinLock = time.Second
 
 // QueueDefaultWait, as Receive.Wait, selects the queue's PollingWait.
 const QueueDefaultWait time.Duration = -1
 
 // Delete deletes messages by their receipt handles. Reply: Errors has one item for each handle, which is nil on success.
+//
+// With its Receipt, a message is also deleted after its lock has ended, unless another delivery has locked it or it has become a dead
+// letter.
 type Delete struct {
-	Handles []Handle
-	Joined  bool // see Joined
+	Handles  []Handle
+	Joined   bool      // see Joined; excludes Receipts
+	Receipts []Receipt // empty, or one item for each handle
 }
 
 // Release undoes deliveries that no consumer received or looked at: it unlocks the messages and restores their receive counts.
@@ -55,9 +95,13 @@ type Release struct{ Handles []Handle }
 
 // ChangeVisibility makes locks expire after Lock, counted from now. 0 unlocks at once. For negative values, see DeadLetterLock.
 // Reply: Errors as for Delete.
+//
+// With its Receipt, a message whose lock has ended is locked again, unless it was delivered again or has become a dead letter. The
+// error of such a message is ErrTooMany if the shard has MaxInFlight locked.
 type ChangeVisibility struct {
-	Handles []Handle
-	Lock    time.Duration
+	Handles  []Handle
+	Lock     time.Duration
+	Receipts []Receipt // empty, or one item for each handle
 }
 
 // DeadLetterLock returns the ChangeVisibility.Lock that moves a message to the dead-letter queue at once, whatever its receive
@@ -234,15 +278,27 @@ func HandlesIn(call Call) *[]Handle {
 	return nil
 }
 
+// WellFormed reports whether the optional lists of a call have one item for each message or handle, and its flags fit together.
+func WellFormed(call Call) bool {
+	switch c := call.(type) {
+	case *Send:
+		return len(c.Delays) == 0 || len(c.Delays) == len(c.Bodies) && !c.Joined
+	case *Receive:
+		return !c.SQSRules || !c.Joined
+	}
+	receipts := ReceiptsIn(call)
+	return len(receipts) == 0 || len(receipts) == len(*HandlesIn(call)) && !IsJoined(call)
+}
+
 // WithHandles returns a copy of the request with its receipt handles replaced.
 func (r Request) WithHandles(handles []Handle) Request {
 	switch c := r.Call.(type) {
 	case *Delete:
-		r.Call = &Delete{handles, c.Joined}
+		r.Call = &Delete{handles, c.Joined, c.Receipts}
 	case *Release:
 		r.Call = &Release{handles}
 	case *ChangeVisibility:
-		r.Call = &ChangeVisibility{handles, c.Lock}
+		r.Call = &ChangeVisibility{handles, c.Lock, c.Receipts}
 	case *DeadLetterNow:
 		r.Call = &DeadLetterNow{handles, c.Reason}
 	}
@@ -378,7 +434,8 @@ type Message struct {
 	DequeueCount int
 	Publication  *Publication // set if the message is delivered by a subscription's shard; nil for a queue
 	Source       *Source      // set for a dead letter; otherwise nil
-	Headers      []byte       // see ReadHeaders; empty: none
+	Headers      []byte       // see ReadHeaders and MessageAttributes; empty: none
+	Receipt      Receipt      // of a receive; may be zero below FeatureSQS
 }
 
 // HandlesOf lists the handles of deliveries.

@@ -86,6 +86,8 @@ type Sites struct {
 	LinkedClusterID uint64 `json:"self,omitempty,string"`
 
 	History SiteHistory `json:"history,omitzero"`
+	// PeerLevel is the highest feature level that the other site has reported, or 0. Release 0.2.0 reports none.
+	PeerLevel Level `json:"peerLevel,omitempty"`
 
 	Other        Site   `json:"other,omitzero"`   // zero: there is no link
 	Secret       string `json:"secret,omitempty"` // the pair's secret, encrypted; set before the other site joins
@@ -129,6 +131,16 @@ type Sites struct {
 
 // Linked reports whether there is another site.
 func (s *Sites) Linked() bool { return s.Other.Number != 0 }
+
+// SharedLevel returns the highest feature level that both this cluster, whose level is own, and the other site are known to have.
+// A feature whose data reaches the other site must not be used below its level. The result never decreases for a cluster that has
+// queues, because such a cluster accepts no new partner that lacks a feature of this kind.
+func (s *Sites) SharedLevel(own Level) Level {
+	if !s.Linked() {
+		return own
+	}
+	return min(own, max(s.PeerLevel, FeatureSites))
+}
 
 // SiteHistory lets two sites notice that one of them has started from an older copy of its data. Package failover describes the
 // protocol.

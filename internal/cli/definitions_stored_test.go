@@ -30,3 +30,10 @@ func TestFormatOfAQueueSubscriptionIsNoDifference(t *testing.T) {
 		require.Contains(t, errs, "format cloudevents is ignored")
 	}
 }
+
+// An export has such a name if an SQS client has created the queue.
+func TestApplyReportsANameThatBeginsWithAHyphen(t *testing.T) {
+	code, _, stderr := call(t, newHTTPServer(t), "", "apply", "-f", fileWith(t, "queues: {-x: {retention: 30s}}"))
+	require.Equal(t, exit.Usage, code, "only SQS clients can create the queue")
+	require.Contains(t, stderr, "-x")
+}

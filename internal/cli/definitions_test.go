@@ -154,7 +154,7 @@ func TestDefinitionFileFormats(t *testing.T) {
 	mustRun(t, url, "apply", "-f", fileWith(t, string(wide)))
 	require.Empty(t, mustRun(t, url, "diff", fileWith(t, "\xef\xbb\xbf"+text)), "shells write a.yaml b.yaml for *.yaml")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", "b")),
-		"retention 2h0m0s rewind 0s max in flight 120000 dead-letter queue dead after 3 receives")
+		"retention 2h0m0s rewind 0s max in flight 120000 delay 0s dead-letter queue dead after 3 receives")
 	require.Contains(t, mustRun(t, url, "export"), "\n  \"null\":\n")
 }
 

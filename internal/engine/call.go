@@ -21,6 +21,7 @@ type Result struct {
 	shard       api.ShardID
 	positions   []command.LaneSeq // positions of Reply.Messages
 	deadList    bool              // the messages are the head of the dead list, not deliveries
+	bySQSRules  bool              // the deliveries may have no lock; see api.Receive.SQSRules
 	peek        *peekState        // the peek to carry out; nil: none
 	trace       *trace.Query      // the trace query to answer; nil: none
 	readRecall  func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
@@ -142,7 +143,7 @@ func sizeOf(req api.Request) int {
 	n, each := 64, 32
 	switch call := req.Call.(type) {
 	case *api.Delete, *api.Release, *api.ChangeVisibility:
-		n += 8 * len(*api.HandlesIn(call))
+		n += 8*len(*api.HandlesIn(call)) + 20*len(api.ReceiptsIn(call))
 	case *api.DeadLetterNow:
 		n += 8*len(call.Handles) + len(call.Reason)
 	case *api.Decide:

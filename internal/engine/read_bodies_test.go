@@ -47,6 +47,20 @@ func TestMessageLostEverywhereIsQuarantined(t *testing.T) {
 	require.Equal(t, []string{"a", "c"}, bodies(r.receive(16)))
 }
 
+func TestReceiveWithoutALockRepairsAndQuarantines(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	ids := r.send("a", "b", "c")
+	r.damage(ids[0], here)
+	r.damage(ids[1], nobody)
+	for range 2 {
+		got := r.do(api.Request{Call: &api.Receive{Max: 16, Lock: api.NoLock, SQSRules: true}})
+		require.Equal(t, []string{"a", "c"}, bodies(got.Messages))
+	}
+	require.EqualValues(t, 1, r.m.Stats().Quarantined.Load())
+	require.EqualValues(t, 2, r.status().Active)
+}
+
 // A message is not deleted while it is unknown whether another replica has it.
 func TestUnreachableMessageIsLeftOutAndStays(t *testing.T) {
 	r := newRig(t)

@@ -106,7 +106,9 @@ func (rp *repairer) stillExists(r *Result, i int) bool {
 		return rp.peekedStillExists(r, i)
 	}
 	if !r.deadList {
-		return rp.b.Holds(r.shard, r.Reply.Messages[i].Handle.Inward(r.shard.Queue()))
+		m := &r.Reply.Messages[i]
+		handle := m.Handle.Inward(r.shard.Queue())
+		return rp.b.Holds(r.shard, handle) || r.bySQSRules && rp.b.IsReturned(r.shard, handle, m.Receipt)
 	}
 	number, at := rp.b.DeadHead(r.shard, len(r.positions))
 	return number == r.Reply.Number && i < len(at) && at[i].LaneSeq == r.positions[i]
@@ -197,6 +199,9 @@ func (rp *repairer) quarantine(r *Result, t *readFailure) bool {
 		return true
 	case r.deadList:
 		req.Call = &api.Forget{Number: r.Reply.Number + 1}
+	case r.bySQSRules:
+		m := &r.Reply.Messages[t.i]
+		req.Call = &api.Delete{Handles: []api.Handle{m.Handle}, Receipts: []api.Receipt{m.Receipt}}
 	default:
 		req.Call = &api.Delete{Handles: []api.Handle{r.Reply.Messages[t.i].Handle}}
 	}

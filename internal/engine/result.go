@@ -32,8 +32,8 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 	s := m.views.byID[c.req.Shard]
 	switch call := c.req.Call.(type) {
 	case *api.Send:
-		if s != nil && call.Delay <= 0 {
-			s.sends -= int64(len(call.Bodies))
+		if s != nil {
+			s.sends -= int64(call.Undelayed())
 		}
 		m.completeSend(c, index, r)
 	case *api.Publish:
@@ -202,6 +202,7 @@ func (m *Machine) deliver(s *shard, c *Call, r *broker.Result) {
 	deliveries := r.Deliveries
 	res := newDelivery(len(deliveries))
 	res.shard, res.published, res.displayClock = c.req.Shard, m.b.Subscriber(c.req.Shard) != nil, m.displayClockOf(c.req.Shard)
+	res.bySQSRules = c.req.Call.(*api.Receive).SQSRules
 	for i := range deliveries {
 		d := &deliveries[i]
 		until := d.Deadline
@@ -211,6 +212,7 @@ func (m *Machine) deliver(s *shard, c *Call, r *broker.Result) {
 		res.positions[i] = command.LaneSeq{Lane: d.Lane, Seq: d.Seq}
 		res.Reply.Messages[i] = api.Message{
 			Handle: d.Handle.Outward(c.req.Shard.Queue()), DequeueCount: d.Count, FirstDequeue: at(res.displayClock.At(d.First)), NextVisible: at(until),
+			Receipt: api.Receipt{Lane: d.Lane, Seq: d.Seq, First: d.First, Count: d.Count},
 		}
 	}
 	m.stats.Received.Add(uint64(len(deliveries)))

@@ -51,8 +51,12 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		m.refuseFull(c)
 		return
 	}
-	if len(api.HeadersIn(req.Call)) > 0 && m.b.Level() < api.FeatureHeaders {
-		c.refuse(api.ErrUpgradePending)
+	if !api.WellFormed(req.Call) {
+		c.refuse(api.ErrParameters)
+		return
+	}
+	if level := api.RequiredLevel(req.Call); level > m.b.Level() {
+		m.raiseFor(c, level)
 		return
 	}
 	if m.throttle.takes(c) {
@@ -146,6 +150,26 @@ func (m *Machine) raise(c *Call, level api.Level) {
 	}
 }
 
+// raiseFor handles a call that needs a higher feature level than the set has. A router sends a call that needs api.FeatureSQS only when
+// the metadata has that level, so the controller is about to raise the set. The leader does so at once and then executes the call,
+// because SQS clients do not retry a refusal.
+func (m *Machine) raiseFor(c *Call, level api.Level) {
+	if level < api.FeatureSQS {
+		c.refuse(api.ErrUpgradePending)
+		return
+	}
+	m.enqueue(newCall(api.Request{Call: &api.RaiseLevel{Level: level}}, resultHandlerFunc(func(_ *Result, err error) {
+		switch {
+		case err != nil:
+			c.finish(nil, api.ErrDropped) // the call itself was not proposed
+		case c.cancelled && c.req.Call.Kind() == api.KindReceive:
+			c.finish(&Result{}, nil)
+		default:
+			m.submit(m.now, c, c.req, c.done)
+		}
+	})))
+}
+
 // enqueue queues a call for an entry at the current time.
 func (m *Machine) enqueue(c *Call) { m.queue.add(c, m.now) }
 
@@ -155,9 +179,9 @@ func (m *Machine) send(c *Call, call *api.Send) {
 		return
 	}
 	m.enqueue(c)
-	if call.Delay <= 0 {
+	if n := call.Undelayed(); n > 0 {
 		s := m.views.shard(c.req.Shard)
-		s.sends += int64(len(call.Bodies))
+		s.sends += int64(n)
 		m.polls.wake(s)
 	}
 }
@@ -170,7 +194,7 @@ func (m *Machine) inward(req api.Request) api.Call {
 		m.handles = append(m.handles, h.Inward(req.Shard.Queue()))
 	}
 	if _, ok := req.Call.(*api.Delete); ok {
-		m.deletes = api.Delete{Handles: m.handles, Joined: api.IsJoined(req.Call)}
+		m.deletes = api.Delete{Handles: m.handles, Joined: api.IsJoined(req.Call), Receipts: api.ReceiptsIn(req.Call)}
 		return &m.deletes
 	}
 	return req.WithHandles(m.handles).Call
@@ -180,7 +204,13 @@ func (m *Machine) inward(req api.Request) api.Call {
 // references or a fold, or it is a fold that has become obsolete.
 func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api.Error, later bool) {
 	switch call := c.req.Call.(type) {
-	case *api.Send, *api.Receive, *api.Publish, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.OpenShard, *api.DropShard, *api.Forget,
+	case *api.Receive:
+		if a, _, ok := m.b.Attributes(s.id); ok && a.VisibilityTimeout == 0 && call.Lock <= 0 && !call.SQSRules {
+			call = new(*call)
+			call.Lock = api.MinLock
+		}
+		return call, nil, false
+	case *api.Send, *api.Publish, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.OpenShard, *api.DropShard, *api.Forget,
 		*api.Discard, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
 	case *api.Delete, *api.Release:

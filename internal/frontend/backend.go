@@ -2,11 +2,13 @@ package frontend
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/iam/policy"
 )
 
 // Backend is the API that the front ends call. Its methods are documented at the methods of Unguarded with the same names. Instead
@@ -32,6 +34,10 @@ func (b *Backend) unguardedFor(t *Target) Unguarded {
 // Start starts a call on a queue, a topic, or a subscription that an agent delivers.
 func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) api.Pending {
 	to := b.unguardedFor(&t)
+	if b.needsTLS(&t) {
+		done(nil, errQueueNeedsTLS)
+		return api.Answered{}
+	}
 	if job, ok := call.(*api.Job); ok {
 		if err := b.checkJob(&t, job); err != nil {
 			done(nil, err)
@@ -44,6 +50,17 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 		return to.StartForAgent(t.caller.traceCaller(), t.owner, t.name, t.id, call, done)
 	}
 	return to.Start(t.caller.traceCaller(), t.owner, t.name, call, done)
+}
+
+var errQueueNeedsTLS = api.ErrDenied("the Policy of the queue allows access to its messages only over TLS")
+
+// needsTLS reports whether the target is a queue that requires TLS, and the caller's connection has none.
+func (b *Backend) needsTLS(t *Target) bool {
+	if !t.caller.Plaintext || permissions[t.action].Kind() != policy.Queue {
+		return false
+	}
+	q := b.unguarded.KnownQueue(t.owner, t.name)
+	return q != nil && q.Attributes.SQS.RequireTLS
 }
 
 func (b *Backend) CreateQueue(ctx context.Context, t Target, settings api.QueueSettings) (api.QueueID, error) {
@@ -77,6 +94,14 @@ func (b *Backend) KnownQueue(t Target) *api.Queue {
 	return b.unguardedFor(&t).KnownQueue(t.owner, t.name)
 }
 
+// QueueName returns the name of the queue that a message of the target names as its source, or "" if the caller may not see it.
+func (b *Backend) QueueName(t Target, id api.QueueID) string {
+	if name := b.unguardedFor(&t).QueueName(id); name != "" && !t.isForeign() && b.canSeeQueueName(&t, name) {
+		return name
+	}
+	return ""
+}
+
 func (b *Backend) QueueAttributes(ctx context.Context, t Target) (*api.Queue, api.ShardStatus, error) {
 	q, status, err := b.unguardedFor(&t).QueueAttributes(ctx, t.owner, t.name)
 	return b.redactQueue(&t, q), status, err
@@ -93,6 +118,13 @@ func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings api
 func (b *Backend) DeleteQueue(ctx context.Context, t Target) error {
 	return b.unguardedFor(&t).DeleteQueue(t.caller.withActor(ctx), t.owner, t.name)
 }
+
+func (b *Backend) ForceDeleteQueue(ctx context.Context, t Target) error {
+	return b.unguardedFor(&t).ForceDeleteQueue(t.caller.withActor(ctx), t.owner, t.name)
+}
+
+// SharedLevel needs no permission.
+func (b *Backend) SharedLevel() api.Level { return b.unguarded.SharedLevel() }
 
 func (b *Backend) DeadLetterSources(ctx context.Context, t Target, search string, offset, limit int) (total int, queues []*api.Queue, err error) {
 	if t.isForeign() {
@@ -179,6 +211,12 @@ func (b *Backend) TopicRoute(ctx context.Context, t Target) ([]string, error) {
 func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.SubscriptionSettings) (api.SubscriptionID, error) {
 	if err := b.checkSubscriptionDestinations(&t, &settings); err != nil {
 		return 0, err
+	}
+	if s := &settings; s.Protocol != nil && *s.Protocol == api.ProtocolQueue && s.Endpoint != nil && !api.ValidName(*s.Endpoint) {
+		// Such a name is valid only if an SQS client has created the queue; see RefusalForName.
+		if _, err := b.unguardedFor(&t).FindQueue(ctx, t.owner, *s.Endpoint); errors.Is(err, api.ErrQueueNotExist) {
+			return 0, api.ErrEndpointFormat
+		}
 	}
 	return b.unguardedFor(&t).Subscribe(t.caller.withActor(ctx), t.owner, t.name, t.subscription, settings)
 }

@@ -3,6 +3,7 @@ package frontend
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"strconv"
 	"time"
@@ -17,11 +18,18 @@ import (
 type Caller struct {
 	Principal  *auth.Principal
 	RemoteAddr netip.AddrPort // the client's address, also behind a trusted proxy; the zero value if unknown
+	Plaintext  bool           // the client is not known to use TLS
 
 	RequestID uint64       // 0 if the request has no id
 	Audit     *AuditBuffer // records the caller's allowed and refused requests; nil disables auditing
 
 	PushResult *api.PushResult // the delivery result that an agent reports with the request, or nil
+}
+
+// IsPlaintext reports whether a client's connection has no TLS.
+func IsPlaintext(conn net.Conn) bool {
+	c, ok := conn.(interface{ IsTLS() bool })
+	return !ok || !c.IsTLS()
 }
 
 // traceCaller returns the caller in the form that message traces record.

@@ -55,6 +55,7 @@ func (dryRun) SetSubscriptionAttributes(context.Context, string, string, string,
 }
 
 func (dryRun) UnbindDeadLetter(context.Context, string, string) error { return nil }
+func (dryRun) ForceDeleteQueue(context.Context, string, string) error { return nil }
 func (dryRun) DeleteQueue(context.Context, string, string) error      { return nil }
 func (dryRun) SetTopicAttributes(context.Context, string, string, api.TopicSettings) error {
 	return nil

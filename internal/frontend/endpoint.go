@@ -31,7 +31,7 @@ func CheckEndpoint(l *api.Limits, protocol api.Protocol, endpoint string) *api.E
 	case api.ProtocolHTTP, api.ProtocolFunction:
 		return checkURL(endpoint)
 	case api.ProtocolQueue:
-		if api.ValidName(endpoint) {
+		if api.ValidQueueName(endpoint) {
 			return nil
 		}
 	case api.ProtocolMail:

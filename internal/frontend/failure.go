@@ -25,6 +25,15 @@ func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 	return actions[action].failure, true
 }
 
+// RefusalForName returns the error that a CMQ client gets for a request on the queue with this name. A name that only SQS clients can
+// create is malformed for CMQ's API, unless such a queue exists.
+func RefusalForName(name string, refusal *api.Error) *api.Error {
+	if refusal.Is(api.ErrQueueNotExist) && api.ValidQueueName(name) && !api.ValidName(name) {
+		return api.ErrQueueName
+	}
+	return refusal
+}
+
 // OverQuota returns the API error for a request that exceeds a quota.
 func OverQuota(e *quota.Excess) *api.Error {
 	return &api.Error{Code: api.ErrThrottled.Code, Module: api.ErrThrottled.Module, Text: api.ErrThrottled.Text + ": " + e.Error()}

@@ -30,7 +30,7 @@ func (g *Guard) redactQueue(t *Target, q *api.Queue) *api.Queue {
 	}
 	q = new(*q)
 	if t.isForeign() {
-		q.DeadLetterName = ""
+		q.DeadLetterName, q.Attributes.SQS.Stored, q.Attributes.SQS.Tags = "", "", ""
 	}
 	q.DeadLetterName = g.nameOrID(t, q.DeadLetterName, q.Attributes.DeadLetter.Queue)
 	return q

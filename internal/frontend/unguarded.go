@@ -9,7 +9,7 @@ import (
 // Unguarded executes the actions of the API for an account (owner) without checking permissions. The server uses it directly for its
 // own work. Front ends use a Backend, which checks permissions first.
 //
-// The caller has already checked names with api.ValidName and numbers against api.Limits. An error that the client caused is an
+// The caller has already checked names with api.ValidName or api.ValidQueueName, and numbers against api.Limits. An error that the client caused is an
 // *api.Error (use errors.As). Any other error is a failure of the server, which the client sees as a generic failure. Calls return
 // when ctx is done.
 //
@@ -39,6 +39,9 @@ type Unguarded interface {
 	// that copy has no such queue. DeadLetterName is empty, and the result must not be modified.
 	KnownQueue(owner, name string) *api.Queue
 
+	// QueueName returns the name of a queue from this node's copy of the metadata, or "" if that has no such queue.
+	QueueName(api.QueueID) string
+
 	// QueueAttributes returns the queue, with DeadLetterName filled in, and the sum of its shards' counters.
 	QueueAttributes(ctx context.Context, owner, name string) (*api.Queue, api.ShardStatus, error)
 
@@ -48,6 +51,13 @@ type Unguarded interface {
 
 	// DeleteQueue fails with ErrDeadLetterInUse while the queue is the dead-letter queue of another queue.
 	DeleteQueue(ctx context.Context, owner, name string) error
+
+	// ForceDeleteQueue is like DeleteQueue, but removes the dead-letter policies of other queues that name the queue. It still fails
+	// if a subscription names the queue, and can fail with ErrUpgradePending.
+	ForceDeleteQueue(ctx context.Context, owner, name string) error
+
+	// SharedLevel returns the feature level that decides whether api.FeatureSQS is available; see api.Sites.SharedLevel.
+	SharedLevel() api.Level
 
 	// DeadLetterSources lists the queues that use the named queue as their dead-letter queue. Search, order and paging are as in
 	// ListQueues.

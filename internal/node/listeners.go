@@ -40,7 +40,8 @@ func (n *Node) startFrontends() {
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits,
 	})
 	n.httpServer.AddProtocol(sqs.New(sqs.Config{
-		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, PublicURL: n.opt.PublicURL, Unavailable: n.contact.RejectsClients,
+		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
+		PublicURL: n.opt.PublicURL, AccountNumbers: n.opt.AccountNumbers,
 	}))
 	if n.opt.HTTP != nil {
 		n.serve(n.httpServer.NewHTTPServer(), n.maybeTLS(n.maybeProxied("http", n.opt.HTTP), n.httpServer.AnswerPlaintext))

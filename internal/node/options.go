@@ -72,9 +72,10 @@ type Options struct {
 
 	Link Link
 
-	TCPLimits TCPLimits
-	Console   string // URL path of the web console, with a slash at both ends; empty disables the console
-	PublicURL string // see sqs.Config.PublicURL
+	TCPLimits      TCPLimits
+	Console        string            // URL path of the web console, with a slash at both ends; empty disables the console
+	PublicURL      string            // see sqs.Config.PublicURL
+	AccountNumbers map[string]string // see sqs.Config.AccountNumbers
 
 	Limits      api.Limits // api.DefaultLimits if zero
 	ClockSkew   time.Duration

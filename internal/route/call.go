@@ -58,11 +58,11 @@ func (r *Router) Start(by api.Caller, owner, name string, op api.Call, done func
 
 // firstShard chooses the shard for the first attempt. It returns the zero Shard if the call needs the slow path, on a goroutine.
 func (c *call) firstShard() (shard api.Shard, refusal error) {
-	if !c.req.Call.Kind().ForClients() {
+	if !c.req.Call.Kind().ForClients() || !api.WellFormed(c.req.Call) {
 		return shard, api.ErrParameters
 	}
 	table := c.r.cfg.Meta.Table()
-	if table.Level() < api.FeatureHeaders && len(api.HeadersIn(c.req.Call)) > 0 {
+	if table.SharedLevel() < api.RequiredLevel(c.req.Call) {
 		return shard, api.ErrUpgradePending
 	}
 	if publish, ok := c.req.Call.(*api.Publish); ok {
@@ -82,7 +82,7 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 	case *api.Send, *api.Prepare, *api.OpenSession:
 		shards := layout.ShardsForSend(q, op, c.r.turns.send(q))
 		c.hasOtherShards = len(shards) > 1
-		return shards[0], c.r.validate(q, op)
+		return shards[0], c.r.prepare(q, op)
 	case *api.Receive:
 		if len(q.Shards) == 1 {
 			op.Wait, c.req.Epoch = c.waitAt(q), q.Placement.Epoch()

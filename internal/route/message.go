@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,9 @@ import (
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
-// validate checks a call that stores messages or opens a session against the queue's attributes. It needs no leader.
-func (r *Router) validate(q *api.Queue, call api.Call) error {
+// prepare checks a call that stores messages or opens a session against the queue's attributes, and gives the queue's delay to messages
+// that have none. It needs no leader.
+func (r *Router) prepare(q *api.Queue, call api.Call) error {
 	for _, body := range api.BodiesIn(call) {
 		if len(body) > q.Attributes.MaxMsgSize {
 			return &api.SizeError{Size: len(body), Limit: q.Attributes.MaxMsgSize, Destination: "queue " + q.Name}
@@ -24,6 +26,10 @@ func (r *Router) validate(q *api.Queue, call api.Call) error {
 			return api.ErrParameters
 		}
 	case *api.Send:
+		c.Delay = cmp.Or(c.Delay, q.Attributes.Delay)
+		for i, delay := range c.Delays {
+			c.Delays[i] = cmp.Or(delay, q.Attributes.Delay)
+		}
 		if r.cfg.Meta.Table().Level().ExpiresBeforeDue(c.Delay, q.Attributes.MsgRetention) {
 			return api.ErrDelayExpires // a leader of release 0.1.0 would store the message and let it expire undelivered
 		}
@@ -33,7 +39,7 @@ func (r *Router) validate(q *api.Queue, call api.Call) error {
 
 // store sends new messages to one shard, and tries the next shard if that one is full.
 func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
-	if err := c.r.validate(t.q, c.req.Call); err != nil {
+	if err := c.r.prepare(t.q, c.req.Call); err != nil {
 		return nil, err
 	}
 	err := noShards(t.q)
@@ -92,11 +98,11 @@ func (c *call) onHandles(ctx context.Context, t *retrier, handles []api.Handle) 
 	}
 	begun := false
 	err := t.each(ctx, func(shard api.Shard) error {
-		part, places := handlesOfShard(shard, handles)
+		places := handlesOfShard(shard, handles)
 		if len(places) == 0 {
 			return nil
 		}
-		one := c.req.WithHandles(part)
+		one := c.req.SelectHandles(places)
 		reply, err := t.ask(ctx, shard, one)
 		if err == nil {
 			err = checkAnswerCount(shard.Set, one, reply)
@@ -146,14 +152,14 @@ func (t *retrier) coverHandlesFrom(table Table, handles []api.Handle) bool {
 	return countMissing(t.q) == 0
 }
 
-// handlesOfShard returns the handles that the shard issued, and their indexes in the list.
-func handlesOfShard(shard api.Shard, handles []api.Handle) (part []api.Handle, places []int) {
+// handlesOfShard returns the indexes of the handles that the shard issued.
+func handlesOfShard(shard api.Shard, handles []api.Handle) (places []int) {
 	for i, h := range handles {
 		if h.Ordinal() == shard.ID.Ordinal() && h>>63 == 0 {
-			part, places = append(part, h), append(places, i)
+			places = append(places, i)
 		}
 	}
-	return part, places
+	return places
 }
 
 // sameShard returns the shard that issued all the handles, or the zero Shard if there is no single such shard.

@@ -80,7 +80,7 @@ func (r *Router) locate(ctx context.Context, req api.Request) (api.Shard, *api.Q
 // There executes req at the other site, through that site's Here.
 func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error) {
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
-		return r.cfg.OtherSite.Start(encodeRequest(api.FeatureSites, 0, req), done, func(late []byte) {
+		return r.cfg.OtherSite.Start(encodeRequest(max(api.FeatureSites, r.SharedLevel()), 0, req), done, func(late []byte) {
 			if reply, err := decodeAnswer(late); err == nil {
 				r.releaseUnclaimedHere(req.Shard, reply.Deliveries())
 			}
@@ -129,7 +129,7 @@ func (r *Router) ServeSite(payload []byte, reply func([]byte, error) bool) api.P
 		if errors.Is(err, api.ErrNoContact) && !errors.Is(err, api.ErrUnknownOutcome) {
 			err = api.ErrDropped
 		}
-		if !reply(encodeAnswer(wireVersion, answer, err), nil) {
+		if !reply(encodeAnswer(payload[0], answer, err), nil) {
 			r.releaseUnclaimedHere(req.Shard, answer.Deliveries())
 		}
 	})

@@ -148,7 +148,9 @@ func (p *poll) sweep(ctx context.Context) {
 // start sends a probe to a shard of q. If done is not nil, it receives whether the probe got messages.
 func (p *poll) start(ctx context.Context, q *api.Queue, shard api.Shard, counts bool, done chan<- bool) *probe {
 	b := &probe{retrier: p.r.newRetrier(q), shard: shard}
-	req := api.Request{Call: &api.Receive{Max: p.request.Max, Lock: p.request.Lock, Probe: !counts || p.request.Probe, Joined: p.request.Joined}, By: p.by}
+	receive := p.request
+	receive.Wait, receive.Probe = 0, !counts || receive.Probe
+	req := api.Request{Call: &receive, By: p.by}
 	p.inFlight++
 	go func() {
 		b.err = b.retrier.repeat(ctx, func() error { return b.receive(ctx, req) })

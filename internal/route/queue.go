@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strings"
 
@@ -174,7 +175,34 @@ func (r *Router) DeleteQueue(ctx context.Context, owner, name string) error {
 	if err != nil {
 		return err
 	}
-	err = r.notifyShards(ctx, api.KindDropShard, q)
+	return r.dropShards(ctx, q)
+}
+
+// ForceDeleteQueue is like DeleteQueue, but also deletes the dead-letter queue of other queues. It tells their shards that they
+// have no dead-letter policy any more. The controller does that for a shard that is not reached.
+func (r *Router) ForceDeleteQueue(ctx context.Context, owner, name string) error {
+	_, sources, _ := r.DeadLetterSources(ctx, owner, name, "", 0, math.MaxInt) // the deletion reports a failure
+	q, err := r.cfg.Meta.ForceDeleteQueue(ctx, owner, name)
+	if err != nil {
+		return err
+	}
+	for _, old := range sources {
+		source, err := r.findFresh(ctx, owner, old.Name)
+		if err == nil {
+			err = r.notifyShards(ctx, api.KindSetShard, source)
+		}
+		if err != nil {
+			r.log.Info("a dead-letter queue is deleted, but a shard of its source queue could not be told yet", "queue", old.Name, "err", err)
+		}
+	}
+	return r.dropShards(ctx, q)
+}
+
+// SharedLevel returns the feature level that this cluster and its linked site both have, according to this node's table.
+func (r *Router) SharedLevel() api.Level { return r.cfg.Meta.Table().SharedLevel() }
+
+func (r *Router) dropShards(ctx context.Context, q *api.Queue) error {
+	err := r.notifyShards(ctx, api.KindDropShard, q)
 	if errors.Is(err, api.ErrQueueNotExist) {
 		return nil
 	}
@@ -184,12 +212,12 @@ func (r *Router) DeleteQueue(ctx context.Context, owner, name string) error {
 // withDeadLetterName returns a copy of the queue with DeadLetterName filled in.
 func (r *Router) withDeadLetterName(q *api.Queue) *api.Queue {
 	c := *q
-	c.DeadLetterName = r.queueName(q.Attributes.DeadLetter.Queue)
+	c.DeadLetterName = r.QueueName(q.Attributes.DeadLetter.Queue)
 	return &c
 }
 
-// queueName returns the name of a queue, or "" if the queue does not exist.
-func (r *Router) queueName(id api.QueueID) string {
+// QueueName returns the name of a queue, or "" if the queue does not exist.
+func (r *Router) QueueName(id api.QueueID) string {
 	if id != 0 {
 		if q := r.cfg.Meta.Table().QueueByID(id); q != nil {
 			return q.Name

@@ -37,6 +37,7 @@ type Table interface {
 	Nodes() []*api.Node        // by id
 	Version() uint64           // grows with every change
 	Level() api.Level          // the cluster's current feature level
+	SharedLevel() api.Level    // see api.Sites.SharedLevel
 }
 
 // Meta is the metadata of the cluster. Refusals are *api.Error.
@@ -52,6 +53,7 @@ type Meta interface {
 	CreateQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error)
 	SetQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error)
 	DeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error)
+	ForceDeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error)
 	Unbind(ctx context.Context, owner, name string) (*api.Queue, error)
 
 	// The methods for topics work in the same way. Those for subscriptions also return the topic, because a subscription's shard is

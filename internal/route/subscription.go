@@ -146,7 +146,7 @@ func (r *Router) SubscriptionAttributes(ctx context.Context, owner, topic, name 
 // namedSubscription returns a copy of the subscription with the name of its dead-letter queue filled in.
 func (r *Router) namedSubscription(s *api.Subscription) *api.Subscription {
 	c := *s
-	c.Push.DeadLetterName = r.queueName(s.Push.DeadLetter)
+	c.Push.DeadLetterName = r.QueueName(s.Push.DeadLetter)
 	return &c
 }
 

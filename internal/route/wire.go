@@ -21,10 +21,13 @@ import (
 //
 // The highest bit of the kind means that the call is api.Joined.
 //
+// From api.FeatureSQS on, nodes write version 8. It appends command.SQSFields to a request, and the receipts of the messages to a reply.
+//
 // While the cluster may contain nodes of release 0.1.0, nodes write version 6, see wire_0_1.go. Newer nodes read both versions.
 // Version 6 cannot carry message headers, so anything with headers is written in version 7. That is safe because headers exist only
 // once all nodes read version 7, even nodes that have not learned of the new feature level yet.
 const (
+	versionSQS  = 8
 	wireVersion = 7
 	version01   = 6
 )
@@ -56,10 +59,14 @@ func encodeRequest(level api.Level, set api.SetID, req api.Request) []byte {
 	for _, b := range api.BodiesIn(req.Call) {
 		size += 8 + len(b)
 	}
-	if level < api.FeatureCompactRequests && len(api.HeadersIn(req.Call)) == 0 {
+	version := byte(wireVersion)
+	switch level := max(level, api.RequiredLevel(req.Call)); {
+	case level < api.FeatureCompactRequests:
 		return encodeRequest01(make([]byte, 0, 2*size), set, req)
+	case level >= api.FeatureSQS:
+		version = versionSQS
 	}
-	f := codec.Writer(append(make([]byte, 0, size), wireVersion))
+	f := codec.Writer(append(make([]byte, 0, size), version))
 	codec.Uint(&f, &set)
 	kind := byte(req.Call.Kind())
 	if api.IsJoined(req.Call) {
@@ -69,8 +76,15 @@ func encodeRequest(level api.Level, set api.SetID, req api.Request) []byte {
 	codec.Uint(&f, &req.Shard)
 	codec.Uint(&f, &req.Epoch)
 	f.Text((*string)(&req.By))
-	command.CallFields(&f, req.Call)
+	callFields(&f, version, req.Call)
 	return f.Out
+}
+
+func callFields(f *codec.Form, version byte, call api.Call) {
+	command.CallFields(f, call)
+	if version >= versionSQS {
+		command.SQSFields(f, call)
+	}
 }
 
 // decodeRequest reads a request. Bodies and payload alias b.
@@ -79,14 +93,14 @@ func decodeRequest(b []byte) (set api.SetID, req api.Request, err error) {
 	switch version := f.Byte(); {
 	case version == version01:
 		set, req = decodeRequest01(&f)
-	case version == wireVersion:
+	case version == wireVersion || version == versionSQS:
 		codec.Uint(&f, &set)
 		req.Call = newCall(f.Byte())
 		codec.Uint(&f, &req.Shard)
 		codec.Uint(&f, &req.Epoch)
 		f.Text((*string)(&req.By))
 		if req.Call != nil {
-			command.CallFields(&f, req.Call)
+			callFields(&f, version, req.Call)
 		}
 	case !f.Bad():
 		return 0, req, unknown(version)
@@ -115,7 +129,7 @@ func newCall(kind byte) api.Call {
 }
 
 func unknown(version byte) error {
-	return fmt.Errorf("%w: it has version %d, but this program supports versions %d and %d", errCodec, version, version01, wireVersion)
+	return fmt.Errorf("%w: it has version %d, but this program supports versions %d to %d", errCodec, version, version01, versionSQS)
 }
 
 // answer is the outcome of a request, as it is encoded.
@@ -136,6 +150,9 @@ func (a *answer) fields(f *codec.Form) {
 		} else {
 			replyFields(f, &a.reply)
 		}
+		for i := 0; i < len(a.reply.Messages) && a.version >= versionSQS; i++ {
+			a.reply.Messages[i].Receipt.Fields(f)
+		}
 	case outcomeNotLeader:
 		codec.Uint(f, &a.not.Set)
 		codec.Uint(f, &a.not.Leader)
@@ -152,10 +169,10 @@ func (a *answer) fields(f *codec.Form) {
 	}
 }
 
-// encodeAnswer encodes a reply or an error in the given version, or in the current version if the reply has message headers.
+// encodeAnswer encodes a reply or an error in the given version, or at least in version 7 if the reply has message headers.
 func encodeAnswer(version byte, reply *api.Reply, err error) []byte {
 	if reply != nil && api.HeadersOf(reply.Messages) != nil {
-		version = wireVersion
+		version = max(version, wireVersion)
 	}
 	a := answer{version: version}
 	size := 128
@@ -185,7 +202,7 @@ func encodeAnswer(version byte, reply *api.Reply, err error) []byte {
 func decodeAnswer(b []byte) (*api.Reply, error) {
 	f := codec.FormOf(b)
 	a := &answer{version: f.Byte(), outcome: f.Byte()}
-	if len(b) > 0 && a.version != version01 && a.version != wireVersion {
+	if len(b) > 0 && (a.version < version01 || a.version > versionSQS) {
 		return nil, unknown(a.version)
 	}
 	a.fields(&f)

@@ -16,16 +16,19 @@ import (
 
 // values gives every field, however deeply nested, a non-zero value, so that a field that the codec omits is noticed.
 type values struct {
-	n     int64
-	scale int64 // of numbers with a sign
-	old   bool  // only what version 6 has
+	n       int64
+	scale   int64 // of numbers with a sign
+	version byte  // only what this version has
 }
 
 // newer are fields that version 6 does not have.
 var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site", "Joined"}
 
+// sqsFields are fields that only version 8 has. They use up no numbers, like addedJSON.
+var sqsFields = []string{"Delays", "SQSRules", "Receipts", "Receipt"}
+
 // addedJSON are members that JSON requests got after release 0.2.0. They use up no numbers, so that the examples of other requests stay the same.
-var addedJSON = []string{"Peek.Remaining", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted"}
+var addedJSON = []string{"Peek.Remaining", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted", "JobSpec.Expected"}
 
 func (next *values) fill(v reflect.Value) {
 	next.n++
@@ -41,9 +44,10 @@ func (next *values) fill(v reflect.Value) {
 		}
 		for i := range v.NumField() {
 			switch name := v.Type().Field(i).Name; {
-			case slices.Contains(addedJSON, v.Type().Name()+"."+name):
+			case slices.Contains(sqsFields, name) && next.version < versionSQS:
+			case slices.Contains(addedJSON, v.Type().Name()+"."+name), slices.Contains(sqsFields, name):
 				new(*next).fill(v.Field(i))
-			case !next.old || !slices.Contains(newer, name):
+			case next.version > version01 || !slices.Contains(newer, name):
 				next.fill(v.Field(i))
 			}
 		}
@@ -76,15 +80,15 @@ func (next *values) fill(v reflect.Value) {
 	}
 }
 
-func full[T any](n, scale int64, old bool) *T {
+func full[T any](n, scale int64, version byte) *T {
 	v := new(T)
-	(&values{n, scale, old}).fill(reflect.ValueOf(v).Elem())
+	(&values{n, scale, version}).fill(reflect.ValueOf(v).Elem())
 	return v
 }
 
 // everyRequest returns two requests of each kind that exists at a feature level: one with a value in every field, and an empty one.
 func everyRequest(level api.Level) (list []api.Request) {
-	next := &values{1, 1, level < api.FeatureCompactRequests}
+	next := &values{1, 1, versions[level-api.FirstLevel]}
 	for kind := range api.KindEnd {
 		if call := kind.New(); call != nil && kind.Since() <= level {
 			next.fill(reflect.ValueOf(call).Elem())
@@ -114,12 +118,12 @@ func TestEveryRequestArrives(t *testing.T) {
 	}
 }
 
-// versions are the wire versions in which nodes answer.
-var versions = []byte{version01, wireVersion}
+// versions are the wire versions, by feature level.
+var versions = []byte{version01, wireVersion, versionSQS}
 
 func TestRepliesArrive(t *testing.T) {
 	for _, version := range versions {
-		want := full[api.Reply](2000, 1, version == version01)
+		want := full[api.Reply](2000, 1, version)
 		want.Errors[1] = nil
 		for _, want := range []*api.Reply{want, {}, {Err: api.ErrHeapFull}} {
 			got, err := decodeAnswer(encodeAnswer(version, want, nil))
@@ -164,7 +168,7 @@ func TestTruncatedAndForeignPayloads(t *testing.T) {
 		}
 	}
 	for _, version := range versions {
-		whole := encodeAnswer(version, full[api.Reply](1, 1, version == version01), nil)
+		whole := encodeAnswer(version, full[api.Reply](1, 1, version), nil)
 		for i := range whole {
 			_, err := decodeAnswer(whole[:i:i])
 			require.ErrorIs(t, err, errCodec)
@@ -178,7 +182,7 @@ func TestTruncatedAndForeignPayloads(t *testing.T) {
 
 // TestBytes pins the encodings of release 0.1.0 and of the compact format that replaced it.
 func TestBytes(t *testing.T) {
-	next, set := &values{1000, -1, true}, api.SetID(77)
+	next, set := &values{1000, -1, version01}, api.SetID(77)
 	var q request01
 	var p api.Reply
 	next.fill(reflect.ValueOf(&q).Elem())
@@ -187,14 +191,17 @@ func TestBytes(t *testing.T) {
 	q.fields(&f, &set)
 	golden.Bytes(t, "request to another node", version01, f.Out)
 	golden.Bytes(t, "reply to another node", version01, encodeAnswer(version01, &p, nil))
-	var all []byte
-	for _, req := range everyRequest(api.NewestLevel) {
-		if kind := req.Call.Kind(); kind != api.KindPeek && kind != api.KindJob { // these are JSON, which may get further members
-			all = append(all, encodeRequest(api.NewestLevel, set, req)...)
+	for level := api.FeatureCompactRequests; level <= api.NewestLevel; level++ {
+		var all []byte
+		for _, req := range everyRequest(level) {
+			if kind := req.Call.Kind(); kind != api.KindPeek && kind != api.KindJob { // these are JSON, which may get further members
+				all = append(all, encodeRequest(level, set, req)...)
+			}
 		}
+		version := versions[level-api.FirstLevel]
+		golden.Bytes(t, "request to another node", version, all)
+		golden.Bytes(t, "reply to another node", version, encodeAnswer(version, full[api.Reply](1, 1, version), nil))
 	}
-	golden.Bytes(t, "request to another node", wireVersion, all)
-	golden.Bytes(t, "reply to another node", wireVersion, encodeAnswer(wireVersion, full[api.Reply](1, 1, false), nil))
 }
 
 func FuzzDecodeRequest(f *testing.F) {
@@ -216,7 +223,7 @@ func FuzzDecodeRequest(f *testing.F) {
 
 func FuzzDecodeAnswer(f *testing.F) {
 	for _, version := range versions {
-		f.Add(encodeAnswer(version, full[api.Reply](1, 1, false), nil))
+		f.Add(encodeAnswer(version, full[api.Reply](1, 1, version), nil))
 		f.Add(encodeAnswer(version, nil, &api.NotLeaderError{Set: 1, Leader: 2}))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -18,6 +18,9 @@ func (a *actor) receive() {
 		receive.Wait = a.rng.between(50*time.Millisecond, time.Second)
 	}
 	receive.Joined = receive.Wait == 0 && receive.Max > 1
+	if a.usesSQS() {
+		a.receiveAsSQS(receive)
+	}
 	timeout := receive.Wait + time.Second
 	if a.rng.chance(10) {
 		timeout = a.rng.between(time.Millisecond, 300*time.Millisecond)
@@ -30,7 +33,7 @@ func (a *actor) receive() {
 
 // receiveOnce sends one receive, and passes the finished operation to then.
 func (a *actor) receiveOnce(receive *api.Receive, timeout time.Duration, then func(op *check.Op)) {
-	op := a.invoke(&check.Op{Kind: check.Receive, Max: receive.Max, Lock: receive.Lock})
+	op := a.invoke(&check.Op{Kind: check.Receive, Max: receive.Max, Lock: max(receive.Lock, 0), Unlocked: receive.Lock < 0, SQSRules: receive.SQSRules})
 	k := a.ask(receive, timeout, func(ans answer) {
 		a.recordDeliveries(op, ans)
 		a.finish(op, ans)
@@ -57,6 +60,7 @@ func (a *actor) recordDeliveries(op *check.Op, ans answer) {
 			Enqueued: m.Enqueued.UnixMilli(), Until: m.NextVisible.UnixMilli(), From: a.w.sourceQueueName(m),
 		})
 		a.q.remember(m.Handle)
+		a.q.rememberReceipt(m, op.SQSRules)
 		a.q.clockOffset = m.NextVisible.Sub(time.UnixMilli(epoch)) - op.Lock - a.w.now - a.w.offTime
 		a.q.compareSource(m)
 		a.w.compareHeaders(a.q, m)
@@ -144,6 +148,8 @@ func (a *actor) processDeliveries(op *check.Op) {
 			a.w.after(a.rng.between(0, 300*time.Millisecond), func() { a.removeUnderLoad(check.Delete, []api.Handle{h}) })
 		case p < 85:
 			a.w.after(a.rng.between(0, op.Lock), func() { a.removeUnderLoad(check.Release, []api.Handle{h}) })
+		case p < 89 && op.SQSRules: // after the lock has ended
+			a.w.after(op.Lock+a.rng.between(0, minLock), func() { a.setVisibility(h, id) })
 		case p < 94:
 			a.w.after(a.rng.between(0, op.Lock), func() { a.setVisibility(h, id) })
 		}
@@ -176,10 +182,12 @@ func (a *actor) setVisibility(h api.Handle, id api.MsgID) {
 		lock = 0
 	}
 	op := a.invoke(&check.Op{Kind: check.ChangeVisibility, Handles: []api.Handle{h}, Lock: lock})
-	var call api.Call = &api.ChangeVisibility{Handles: op.Handles, Lock: lock}
+	var call api.Call
 	if deadLetter {
 		call = &api.DeadLetterNow{Handles: op.Handles, Reason: reason(id)}
 		a.w.stats.hit("messages given up")
+	} else {
+		call = &api.ChangeVisibility{Handles: op.Handles, Lock: lock, Receipts: a.receiptsFor(op)}
 	}
 	k := a.ask(call, time.Second, func(ans answer) {
 		a.recordDone(op, ans)
@@ -214,9 +222,10 @@ func (a *actor) removeUnderLoad(kind check.Kind, handles []api.Handle) {
 
 func (a *actor) remove(kind check.Kind, handles []api.Handle, then func(op *check.Op)) {
 	op := a.invoke(&check.Op{Kind: kind, Handles: handles})
-	var call api.Call = &api.Delete{Handles: handles, Joined: len(handles)%2 == 0}
-	if kind == check.Release {
-		call = &api.Release{Handles: handles}
+	var call api.Call = &api.Release{Handles: handles}
+	if kind == check.Delete {
+		receipts := a.receiptsFor(op)
+		call = &api.Delete{Handles: handles, Receipts: receipts, Joined: receipts == nil && len(handles)%2 == 0}
 	}
 	k := a.ask(call, time.Second, func(ans answer) {
 		if kind == check.Delete {

@@ -27,6 +27,7 @@ type knobs struct {
 	deletesMost           bool       // nearly every message is deleted soon, so that the start of the log can be dropped
 	headers               bool       // messages have headers
 	deadLettersExplicitly bool       // consumers sometimes dead-letter messages themselves
+	sqs                   bool       // clients also use the calls of the SQS front end, when the feature level allows them
 	minFoldLanes          int        // engine.Config.MinFoldLanes; no run reaches the default
 	turnThreshold         int64      // engine.Config.TurnThreshold; few entries reach the default
 	firstVoter            api.NodeID // the only voter with which the sets start; 0 means all nodes
@@ -66,6 +67,7 @@ func newKnobs(cfg Config) knobs {
 	k.minFoldLanes = pick(newStream(cfg.Seed, "folds"), []int{2, 5})
 	k.turnThreshold = pick(newStream(cfg.Seed, "turns"), []int64{1, 1, 0})
 	k.headers = newStream(cfg.Seed, "headers").chance(50)
+	k.sqs = newStream(cfg.Seed, "sqs").chance(70)
 	k.deadLettersExplicitly = newStream(cfg.Seed, "given up").chance(50)
 	if s := newStream(cfg.Seed, "founder"); cfg.Nodes == replicationFactor && s.chance(33) {
 		k.firstVoter = api.NodeID(1 + s.IntN(cfg.Nodes))
@@ -156,9 +158,10 @@ type queue struct {
 	leftWaitPolicy  bool // its site policy has been something weaker than wait
 	idle            bool // for a push subscription: nothing is left to deliver
 
-	handles     []api.Handle        // recently issued, for clients that use stale handles
-	sendTimes   map[api.MsgID]int64 // of the messages that were received from it, in Unix milliseconds
-	clockOffset time.Duration       // how far its cluster time was last seen ahead of true time
+	handles     []api.Handle               // recently issued, for clients that use stale handles
+	receipts    map[api.Handle]api.Receipt // of the deliveries by SQS's rules
+	sendTimes   map[api.MsgID]int64        // of the messages that were received from it, in Unix milliseconds
+	clockOffset time.Duration              // how far its cluster time was last seen ahead of true time
 	drained     bool
 
 	prepared     []api.MsgID // prepared messages that the final drain still has to commit

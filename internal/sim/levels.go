@@ -132,11 +132,20 @@ func (o *oracle) checkReplicationLevel(from *replica, data []byte) {
 	for _, changeBatch := range batches {
 		for _, change := range changeBatch.Changes {
 			batch, err := command.Parse(change.Batch)
-			if err == nil && batch.Level > to.level() {
-				o.w.violation("written ahead", "set %d ships a batch of level %d, and level %d is in force at site %d", from.set, batch.Level, to.level(), to.id)
+			if err == nil && levelOf(&batch) > to.level() {
+				o.w.violation("written ahead", "set %d ships a batch of level %d, and level %d is in force at site %d", from.set, levelOf(&batch), to.level(), to.id)
 			}
 		}
 	}
+}
+
+// levelOf returns the feature level that a program must support to apply the batch.
+func levelOf(batch *command.Batch) api.Level {
+	level, ops := batch.Level, batch.Ops()
+	for op := (command.Op{}); ops.Next(&op); {
+		level = max(level, api.RequiredLevel(op.Call))
+	}
+	return level
 }
 
 // checkLevel checks that an entry is not written at a higher feature level than the one in force at its index. It also counts lane

@@ -273,6 +273,9 @@ func (a *actor) send() {
 		op.Delay = a.rng.between(time.Millisecond, maxDelay).Truncate(time.Millisecond)
 		send.Delay = op.Delay
 	}
+	if a.usesSQS() {
+		a.sendAsSQS(send, op)
+	}
 	timeout := time.Second
 	if a.rng.chance(20) { // long enough for the reply of a leader that was partitioned for a while
 		timeout = 12 * time.Second

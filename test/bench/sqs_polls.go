@@ -34,14 +34,16 @@ func sqsPolls(o *options) error {
 	for _, g := range conns {
 		go func() { ended <- g.awaitMessage() }()
 	}
-	select {
-	case err := <-ended:
-		return fmt.Errorf("a poll of an empty queue has ended with the error %v", err)
-	case <-time.After(longestWait / 2):
+	var sizes []int64 // halfway through the first polls, and halfway through the polls that renew them
+	for _, idle := range []time.Duration{longestWait / 2, longestWait} {
+		select {
+		case err := <-ended:
+			return fmt.Errorf("a poll of an empty queue has ended with the error %v", err)
+		case <-time.After(idle):
+			sizes = append(sizes, c.rss())
+		}
 	}
-	first := c.rss()
-	time.Sleep(longestWait)
-	renewed := c.rss()
+	first, renewed := sizes[0], sizes[1]
 
 	cl := c.client()
 	defer cl.Close()

@@ -188,7 +188,7 @@ func (s *mishapScene) runOnce(c change, addr string, interrupt <-chan struct{}) 
 		err = <-ended
 		assert.Error(s.t, err, "cmq %s has exited 0 without an answer", c.line)
 	}
-	s.t.Logf("cmq %s: exit code %d", c.line, cmd.ProcessState.ExitCode())
+	s.t.Logf("cmq %s: exit code %d: %.300s", c.line, cmd.ProcessState.ExitCode(), &out)
 	assert.NotEqual(s.t, 2, cmd.ProcessState.ExitCode(), "cmq %s is no valid command: %s", c.line, &out)
 	assert.NotContains(s.t, fmt.Sprint(err), "killed", "cmq %s hangs: %s", c.line, &out)
 	if err == nil {

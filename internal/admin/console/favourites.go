@@ -12,7 +12,7 @@ import (
 const maxFavourites = 10
 
 func (v *pageRequest) favourites() []string {
-	names := slices.DeleteFunc(strings.Split(v.readCookie(favouritesCookie), "."), func(name string) bool { return !api.ValidName(name) })
+	names := slices.DeleteFunc(strings.Split(v.readCookie(favouritesCookie), "."), func(name string) bool { return !api.ValidQueueName(name) })
 	return names[:min(len(names), maxFavourites)]
 }
 

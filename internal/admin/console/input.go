@@ -68,8 +68,8 @@ func parseNumber(text string) (int64, bool) {
 
 // parseID parses a message ID.
 func parseID(text string) (api.MsgID, bool) {
-	id, err := strconv.ParseUint(text, 10, 63)
-	return api.MsgID(id), err == nil && id != 0
+	id, ok := api.ParseMsgID(text)
+	return id, ok && id != 0 && id <= math.MaxInt64
 }
 
 // nonBlankLines returns the trimmed lines of a text, without the empty lines.

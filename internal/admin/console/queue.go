@@ -37,7 +37,7 @@ func (v *pageRequest) queueHead() (*queueHead, error) {
 }
 
 func (v *pageRequest) queueNamed(name string) (*queueHead, error) {
-	if !api.ValidName(name) {
+	if !api.ValidQueueName(name) {
 		return nil, api.ErrQueueNotExist
 	}
 	q := &queueHead{Queue: &api.Queue{Name: name}, Hidden: v.Denied("GetQueueAttributes", name) != ""}

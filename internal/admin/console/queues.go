@@ -66,7 +66,7 @@ func (v *pageRequest) find() error {
 // deleteQueues deletes the selected queues, and names each queue that could not be deleted.
 func (v *pageRequest) deleteQueues() error {
 	names := v.r.PostForm["queue"]
-	if len(names) == 0 || len(names) > pageSize || slices.ContainsFunc(names, func(name string) bool { return !api.ValidName(name) }) {
+	if len(names) == 0 || len(names) > pageSize || slices.ContainsFunc(names, func(name string) bool { return !api.ValidQueueName(name) }) {
 		return v.localizedError("bad.selection", pageSize)
 	}
 	c := v.deletion(v.t("queues.selected"), v.t("queues.deleteAbout"),

@@ -20,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/http1"
+	"github.com/opencmq/cmq/internal/frontend/proxy"
 	"github.com/opencmq/cmq/internal/iam/auth"
 )
 
@@ -152,6 +153,13 @@ func (v *pageRequest) usesTLS() bool {
 	return ok && conn.IsTLS()
 }
 
+// provenTLS is like usesTLS, but believes only a trusted proxy. It is for decisions about access.
+func (v *pageRequest) provenTLS() bool {
+	conn := http1.ConnOf(v.r)
+	viaTrustedProxy := conn != nil && v.client().Addr() != proxy.RemoteAddr(conn).Addr() // the server has taken the address from its header
+	return v.r.TLS != nil || !frontend.IsPlaintext(conn) || viaTrustedProxy && v.usesTLS()
+}
+
 // client returns the address of the browser, or the zero value if it is unknown.
 func (v *pageRequest) client() netip.AddrPort {
 	client, _ := netip.ParseAddrPort(v.r.RemoteAddr)
@@ -186,7 +194,7 @@ const (
 func (v *pageRequest) authenticateSessions() {
 	if key := v.sessionKey(accountCookie); key != nil && key.Owner != api.Operators {
 		if who, _, refusal := v.authenticate(key.ID, key.Secret); refusal == nil {
-			v.caller = &frontend.Caller{Principal: who, RemoteAddr: v.client(), RequestID: v.requestID, Audit: v.config.Notes}
+			v.caller = &frontend.Caller{Principal: who, RemoteAddr: v.client(), Plaintext: !v.provenTLS(), RequestID: v.requestID, Audit: v.config.Notes}
 			v.Account, v.Key, v.Root = who.Account(), who.KeyID(), who.Root()
 		}
 	}

@@ -49,7 +49,7 @@ func (v *pageRequest) queueChanges(f *form, q *api.Queue) (s api.QueueSettings, 
 	s.Transaction, s.SiteMode = f.boolean("transactional"), f.siteMode()
 	target, receives, age := f.field("deadLetter"), f.field("receives"), f.field("age")
 	if unbinds := target.changed() && target.Value == ""; !unbinds && (target.changed() || receives.changed() || age.changed()) {
-		if !api.ValidName(target.Value) || (receives.Value == "") == (age.Value == "") {
+		if !api.ValidQueueName(target.Value) || (receives.Value == "") == (age.Value == "") {
 			return s, v.localizedError("bad.deadLetter")
 		}
 		count, _ := parseNumber(receives.Value) // an invalid number gives 0, which fails the range check

@@ -96,7 +96,7 @@ func (h *accessHandlers) importPolicy(ctx context.Context, a *api.Account, old *
 	if err := checkPrincipalName(c.Name, "a policy"); err != nil {
 		return shown, err
 	}
-	document, err := policy.Parse(c.Document, policy.Options{Account: a.Number, Lenient: c.Lenient})
+	document, err := policy.Parse(c.Document, policy.Options{Account: a.Number, Lenient: c.Lenient, ShortNames: h.Meta.Table().SharedLevel() < api.FeatureSQS})
 	if err != nil {
 		return shown, badRequest(err)
 	}

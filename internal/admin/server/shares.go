@@ -79,7 +79,7 @@ func (h *accessHandlers) share(ctx context.Context, table *meta.Table, x *api.Sh
 	case x.With == x.Owner:
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "an account cannot share with itself; give its users permissions with: cmq user grant")
 	case !api.ValidName(x.As):
-		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%q cannot be the name of a %s", x.As, what)
+		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%q cannot be the name of a %s that is shared; give another name with --as", x.As, what)
 	case x.Preset != shareablePresets[0] && x.Preset != shareablePresets[1] && x.Preset != shareablePresets[2]:
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "a %s can be shared as consumer, producer or viewer, not as %q%s", what, x.Preset, known)
 	case x.Topic && table.Topic(x.Owner, x.Name) == nil, !x.Topic && table.Queue(x.Owner, x.Name) == nil:

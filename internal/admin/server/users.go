@@ -152,6 +152,8 @@ func (h *accessHandlers) grant(ctx context.Context, table *meta.Table, u *api.Us
 		}
 	} else if _, err := preset.Text(policy.Scope{Queue: g.Queue, Topic: g.Topic}); err != nil {
 		return badRequest(err)
+	} else if given && table.SharedLevel() < api.FeatureSQS && (policy.NeedsLongNames(g.Queue) || policy.NeedsLongNames(g.Topic)) {
+		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%s", policy.LongNamesAdvice)
 	}
 	err := h.Meta.ChangeIAM(ctx, &meta.SetGrant{User: u.Number, Grant: g, Given: given})
 	if errors.Is(err, api.ErrPolicyNotExist) && !given {

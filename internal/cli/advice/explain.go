@@ -211,11 +211,11 @@ func (c *Command) adviceReplacer() *strings.Replacer {
 	if c.Flags != nil {
 		of := map[string][]string{"cmq": {"queue"}, "queue": {"queue"}, "topic": {"topic"}, "subscription": {"topic", "subscription"}}[c.Parent]
 		for i, arg := range c.Flags.Args() {
-			if i < len(of) && api.ValidName(arg) {
+			if i < len(of) && api.ValidQueueName(arg) {
 				names[of[i]] = arg
 			}
 		}
-		if dead, _ := c.GivenFlag("dead-letter"); api.ValidName(dead) {
+		if dead, _ := c.GivenFlag("dead-letter"); api.ValidQueueName(dead) {
 			names["dead-letter"] = dead
 		}
 	}

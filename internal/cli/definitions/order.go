@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cli/advice"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
@@ -114,6 +115,9 @@ func (m *deadLetterModel) apply(s *planStep) {
 
 // refusal returns why the cluster would refuse the step in the model's current state, or "" if the cluster would accept it.
 func (m *deadLetterModel) refusal(s *planStep) string {
+	if s.verb == "create" && !api.ValidName(s.def.name) { // the file may name an existing queue that an SQS client has created
+		return "it cannot be created with this name: " + advice.NameRule
+	}
 	queue := settings.DerefOrZero(s.deadLetter)
 	if s.kind == "queue" {
 		if text := m.refusalOfSource(s); text != "" {

@@ -94,7 +94,7 @@ func (r *definitionReader) queues(path string, section *yaml.Node) {
 		switch {
 		case err != nil:
 			r.AddProblem(at, "%s: %s", name, strings.ReplaceAll(err.Error(), "--", ""))
-		case s.DeadLetter != "" && !api.ValidName(s.DeadLetter):
+		case s.DeadLetter != "" && !api.ValidQueueName(s.DeadLetter):
 			r.AddProblem(at, "%s: dead-letter %q is not a valid name: %s", name, s.DeadLetter, advice.NameRule)
 		case !s.Transactional && (given("first-query") || given("max-queries")):
 			r.AddProblem(at, "%s: first-query and max-queries need transactional: true", name)
@@ -200,8 +200,8 @@ func isEmptyList(values []string) bool {
 // newFlagSet returns an empty set of flags that has the names as its arguments. The reader adds the flags, and sets them from the file.
 func newFlagSet(names ...string) *pflag.FlagSet {
 	flags := pflag.NewFlagSet("set", pflag.ContinueOnError)
-	if err := flags.Parse(names); err != nil {
-		panic("BUG: a name looks like a flag: " + err.Error())
+	if err := flags.Parse(append([]string{"--"}, names...)); err != nil { // a queue's name may begin with a hyphen
+		panic("BUG: arguments after -- were refused: " + err.Error())
 	}
 	return flags
 }

@@ -38,7 +38,7 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 	if old != nil && api.HasCredentials(d.settings.Endpoint) && api.IsMasked(old.settings.Endpoint) && sameDestination(&d.settings, &old.settings) {
 		warn("the credentials in its URL cannot be compared with the stored ones, and stay as they are; to change them, give the subscription another name")
 	}
-	if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && api.ValidName(to) && !p.willExist(to, want, current) {
+	if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && api.ValidQueueName(to) && !p.willExist(to, want, current) {
 		warn(missingDestination(to, current))
 	}
 }

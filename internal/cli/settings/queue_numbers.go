@@ -23,6 +23,7 @@ type QueueNumbersView struct {
 	RetentionSeconds         int64 `json:"retentionSeconds"`
 	RewindSeconds            int64 `json:"rewindSeconds"`
 	MaxInFlight              int64 `json:"maxInFlight"`
+	DelaySeconds             int64 `json:"delaySeconds,omitempty"`
 }
 
 // numberTable has a row for each of api.NumericSettings, in the order in which cmq queue attributes shows them. The flags of cmq queue
@@ -43,7 +44,8 @@ func numberTable(s *client.Settings, a *client.Attributes, v *QueueNumbersView) 
 		},
 		{
 			name: "visibilityTimeout", fields: bind(&s.VisibilityTimeout, &a.VisibilityTimeout), view: &v.VisibilityTimeoutSeconds, filePosition: 1,
-			usage: "how long a received message stays in flight, hidden from other consumers, 1s to 12h",
+			omitZero: true, // only SQS clients can set 0
+			usage:    "how long a received message stays in flight, hidden from other consumers, 1s to 12h",
 		},
 		{
 			name: "msgRetentionSeconds", fields: bind(&s.MsgRetention, &a.MsgRetention), view: &v.RetentionSeconds, filePosition: 3,
@@ -54,8 +56,12 @@ func numberTable(s *client.Settings, a *client.Attributes, v *QueueNumbersView) 
 			usage: "how long deleted messages are kept for a rewind, up to the retention; 0s turns rewind off",
 		},
 		{
-			name: "maxInFlight", fields: bind(&s.MaxInFlight, &a.MaxInFlight), view: &v.MaxInFlight, zeroIsUnknown: true,
+			name: "maxInFlight", fields: bind(&s.MaxInFlight, &a.MaxInFlight), view: &v.MaxInFlight, omitZero: true, // the SDK reports 0 if the service does not have the setting
 			usage: "maximum number of messages in flight, 1 to 10000000",
+		},
+		{
+			name: "delaySeconds", fields: bind(&s.Delay, &a.Delay), view: &v.DelaySeconds,
+			usage: "delay of messages that are sent without a delay of their own, up to 87600h",
 		},
 		{
 			name: "firstQueryInterval", fields: bind(&s.FirstQuery, &a.FirstQuery),
@@ -70,13 +76,13 @@ func numberTable(s *client.Settings, a *client.Attributes, v *QueueNumbersView) 
 
 // numberRow connects a numeric setting of a queue with the SDK and the command line.
 type numberRow struct {
-	name          string // in api.NumericSettings, which has the flag's name, the default and the range
-	fields        sdkFields
-	view          *int64 // nil if the JSON output does not have the setting
-	usage         string
-	isSize        bool // a number of bytes, which may be written as 64K
-	zeroIsUnknown bool // the SDK reports 0 if the service does not have the setting
-	filePosition  int  // in an exported file, from 1; the settings without a position follow in the order of the table
+	name         string // in api.NumericSettings, which has the flag's name, the default and the range
+	fields       sdkFields
+	view         *int64 // nil if the JSON output does not have the setting
+	usage        string
+	isSize       bool // a number of bytes, which may be written as 64K
+	omitZero     bool // the API refuses 0, so QueueFromAttributes leaves that value out
+	filePosition int  // in an exported file, from 1; the settings without a position follow in the order of the table
 }
 
 // sdkFields gives access to a setting's field in client.Settings and to its field in client.Attributes, whatever their type.
@@ -148,9 +154,9 @@ func ShowQueueNumbers(a *client.Attributes) (view QueueNumbersView, general, tra
 func QueueFromAttributes(a *client.Attributes) client.Settings {
 	s := client.Settings{DeadLetter: a.DeadLetter, Transactional: &a.Transactional, Site: a.Site}
 	for _, n := range numberTable(&s, a, new(QueueNumbersView)) {
-		unknown := n.zeroIsUnknown && n.fields.apiValue == 0
+		omitted := n.omitZero && n.fields.apiValue == 0
 		unused := n.describe().Transactional && !a.Transactional
-		if !unknown && !unused {
+		if !omitted && !unused {
 			n.fields.setFromAttribute()
 		}
 	}

@@ -177,7 +177,7 @@ func (m *Meta) do(ctx context.Context, payload []byte) (*api.Reply, error) {
 
 // command executes a change at the appropriate site and waits until the metadata cache includes it.
 func (m *Meta) command(ctx context.Context, c meta.Command) (*api.Reply, error) {
-	if m.Table().Level() < levelOfSettings(c) { // a replica that runs an older release could not decode the command
+	if m.Table().SharedLevel() < levelOfSettings(c) { // a replica that runs an older release could not decode the command
 		return nil, api.ErrUpgradePending
 	}
 	if m.cfg.Other != nil && m.Table().SharesRevocations() && meta.Revokes(c) {
@@ -223,17 +223,22 @@ func (m *Meta) changeQueue(ctx context.Context, c meta.Command) (*api.Queue, err
 // CreateQueue creates a queue with one shard. The shard is not open yet: either the caller opens it with the queue's version and
 // reports Done, or the Reconciler does.
 func (m *Meta) CreateQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error) {
-	return m.changeQueue(ctx, &meta.CreateQueue{Owner: owner, Name: name, Settings: settings, Shards: 1})
+	return m.changeQueue(ctx, &meta.CreateQueue{Owner: owner, Name: name, Settings: settings.AtLevel(m.Table().SharedLevel()), Shards: 1})
 }
 
 // SetQueue changes a queue's attributes and returns the updated queue. The caller or the Reconciler must then update its shards.
 func (m *Meta) SetQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error) {
-	return m.changeQueue(ctx, &meta.SetQueue{Owner: owner, Name: name, Settings: settings})
+	return m.changeQueue(ctx, &meta.SetQueue{Owner: owner, Name: name, Settings: settings.AtLevel(m.Table().SharedLevel())})
 }
 
 // DeleteQueue deletes a queue. It returns the deleted queue, with the version under which its shards must be dropped.
 func (m *Meta) DeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error) {
 	return m.changeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name})
+}
+
+// ForceDeleteQueue is like DeleteQueue, but first removes the dead-letter policies of the queues that name the queue.
+func (m *Meta) ForceDeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error) {
+	return m.changeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name, Force: true})
 }
 
 // Unbind removes the queue's dead-letter policy and returns the updated queue.

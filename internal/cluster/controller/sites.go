@@ -133,6 +133,10 @@ func levelOfSettings(c meta.Command) api.Level {
 		return c.Settings.RequiredLevel()
 	case *meta.SetQueue:
 		return c.Settings.RequiredLevel()
+	case *meta.DeleteQueue:
+		if c.Force {
+			return api.FeatureSQS
+		}
 	case *meta.CreateTopic:
 		mode = c.Settings.SiteMode
 	case *meta.SetTopic:

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tidwall/btree"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
-	"github.com/tidwall/btree"
 )
 
 // Options holds the settings of one replica. They must not influence the state, which is the same on all replicas.
@@ -306,7 +307,11 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		b.send(s, op, c, r, out)
 	case *api.Receive:
 		at := len(out.deliveries)
-		out.deliveries, r.Err = s.Receive(b.ruleLevel(), b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
+		if c.SQSRules {
+			out.deliveries, r.Err = s.ReceiveBySQSRules(b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
+		} else {
+			out.deliveries, r.Err = s.Receive(b.ruleLevel(), b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
+		}
 		r.Deliveries = out.deliveries[at:len(out.deliveries):len(out.deliveries)]
 		s.ownership.hashDeliveries(r.Deliveries)
 	case *api.Delete, *api.Release, *api.ChangeVisibility, *api.DeadLetterNow:
@@ -363,9 +368,8 @@ func (b *Broker) send(s *shard, op *command.Op, c *api.Send, r *Result, out *Out
 		op = new(*op)
 		op.N = room
 	}
-	lane, seq, err := s.Send(b.now(s, 0), c.Delay.Milliseconds(), op.N)
-	if err != nil {
-		r.Err = err
+	r.Err = b.placeSent(s, op, c, out)
+	if r.Err != nil {
 		return
 	}
 	if c.Session.ID != 0 {
@@ -377,7 +381,25 @@ func (b *Broker) send(s *shard, op *command.Op, c *api.Send, r *Result, out *Out
 	}
 	r.FirstSlot, r.N = op.First, op.N
 	b.recordNewestID(s.ownership, op)
-	b.put(event.Sent, 0, Placed{Shard: op.Shard, Lane: lane, Seq: seq, Slot: op.First, N: op.N}, out)
+}
+
+// placeSent gives positions to all messages of a send, or to none if the shard has no room for all.
+func (b *Broker) placeSent(s *shard, op *command.Op, c *api.Send, out *Output) *api.Error {
+	if len(c.Delays) > 0 && s.Room(op.N) < op.N {
+		return api.ErrHeapFull
+	}
+	n := op.N // messages that get their positions together
+	if len(c.Delays) > 0 {
+		n = 1
+	}
+	for i := range max(1, len(c.Delays)) {
+		lane, seq, err := s.Send(b.now(s, 0), c.DelayOf(i).Milliseconds(), n)
+		if err != nil {
+			return err
+		}
+		b.put(event.Sent, 0, Placed{Shard: op.Shard, Lane: lane, Seq: seq, Slot: op.First + uint16(i), N: n}, out)
+	}
+	return nil
 }
 
 // firstID returns the id of the first message that an operation stores. Ids come from this set's log position, except at a copy or
@@ -405,17 +427,25 @@ func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output)
 		return
 	}
 	at := len(out.errors)
-	for _, h := range *api.HandlesIn(call) {
+	for i, h := range *api.HandlesIn(call) {
 		err := (*api.Error)(nil)
 		switch c := call.(type) {
 		case *api.Delete:
-			err = s.Delete(h)
+			if len(c.Receipts) > 0 {
+				err = s.DeleteByReceipt(h, c.Receipts[i])
+			} else {
+				err = s.Delete(h)
+			}
 		case *api.Release:
 			err = s.Release(h)
 		case *api.DeadLetterNow:
 			err = s.GiveUp(h, c.Reason)
 		case *api.ChangeVisibility:
-			err = s.ChangeVisibility(b.ruleLevel(), b.now(s, 0), c.Lock.Milliseconds(), h)
+			if len(c.Receipts) > 0 {
+				err = s.ChangeVisibilityByReceipt(b.now(s, 0), c.Lock.Milliseconds(), h, c.Receipts[i])
+			} else {
+				err = s.ChangeVisibility(b.ruleLevel(), b.now(s, 0), c.Lock.Milliseconds(), h)
+			}
 		}
 		out.errors = append(out.errors, err)
 	}

@@ -10,10 +10,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"pgregory.net/rapid"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
-	"pgregory.net/rapid"
 )
 
 // historiesPerKind is how many random histories each kind of queue gets. In the short form, rapid runs a fifth of them.
@@ -94,6 +95,7 @@ type history struct {
 	builder    *command.Builder
 	now        int64
 	handles    []api.Handle // all that were ever returned
+	deliveries []Delivery   // all that were ever returned
 	prepared   []api.MsgID  // all that were ever prepared
 	epochs     []uint64     // all session epochs so far
 	lanes      []int64      // all that were ever sent to
@@ -176,6 +178,7 @@ func (h *history) op() command.Op {
 		h.open, h.set, h.drop, h.transfer, h.transfer, h.forget, h.change, h.giveUp, h.prepare, h.prepare, h.decide, h.ask, h.openSession,
 		h.publish, h.publish, h.publish, h.move, h.move, h.spread, h.spread, h.raise, h.setClock, h.weigh, h.fold, h.fold,
 		h.startJob, h.steerJob, h.pick, h.pick, h.pick, h.takeBack,
+		h.sendWithDelays, h.receiveBySQSRules, h.receiveBySQSRules, h.deleteByReceipt, h.deleteByReceipt, h.changeByReceipt,
 	}).Draw(h.T, "kind")
 	op.Call = draw(&op)
 	return op
@@ -423,7 +426,7 @@ func (h *history) step(ops []command.Op) {
 			}
 		}
 		for _, d := range r.Deliveries {
-			h.handles = append(h.handles, d.Handle)
+			h.handles, h.deliveries = append(h.handles, d.Handle), append(h.deliveries, d)
 		}
 	}
 	for _, p := range h.out.Placed {

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -142,6 +143,9 @@ func (m *model) apply(now int64, op command.Op, first uint16) (Result, []Placed)
 }
 
 func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Result, []Placed) {
+	if s.applyBySQSRules(now, call, &r) {
+		return r, nil
+	}
 	switch c := call.(type) {
 	case *api.Send:
 		if c.Session.ID != 0 && s.repeated(c.Session, &r) {
@@ -154,15 +158,24 @@ func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Re
 			r.Err = api.ErrHeapFull
 			return r, nil
 		}
-		lane := int64(0)
-		if c.Delay > 0 {
-			lane = dueAt(now, c.Delay.Milliseconds())
+		laneOf := func(delay time.Duration) int64 {
+			if delay <= 0 {
+				return 0
+			}
+			return dueAt(now, delay.Milliseconds())
 		}
 		r.FirstSlot, r.N = first, len(c.Bodies)
 		if e := s.sessions[c.Session.ID]; e != nil {
 			e.done[c.Session.Number] = modelSent{s.index, first, len(c.Bodies)}
 		}
-		return r, s.place(lane, first, len(c.Bodies))
+		if len(c.Delays) == 0 {
+			return r, s.place(laneOf(c.Delay), first, len(c.Bodies))
+		}
+		var placed []Placed
+		for i, delay := range c.Delays {
+			placed = append(placed, s.place(laneOf(delay), first+uint16(i), 1)...)
+		}
+		return r, placed
 	case *api.Transfer:
 		next := max(s.arrived[c.From], c.Base)
 		if c.Number > next {
@@ -184,7 +197,7 @@ func (s *modelShard) apply(now int64, call api.Call, first uint16, r Result) (Re
 		}
 		return r, s.place(0, r.FirstSlot, r.N)
 	case *api.Receive:
-		r.Deliveries, r.Err = s.receive(now, c.Max, c.Lock.Milliseconds())
+		r.Deliveries, r.Err = s.receive(s.level >= api.Level2, now, c.Max, c.Lock.Milliseconds())
 	case *api.Delete:
 		for _, h := range c.Handles {
 			r.Errors = append(r.Errors, s.end(h, false))
@@ -377,7 +390,7 @@ func (s *modelShard) remove(m *message) {
 	}
 }
 
-func (s *modelShard) receive(now int64, limit int, lock int64) ([]Delivery, *api.Error) {
+func (s *modelShard) receive(fair bool, now int64, limit int, lock int64) ([]Delivery, *api.Error) {
 	those := func(is func(*message) bool) (list []*message) {
 		s.each(func(m *message) {
 			if is(m) {
@@ -386,7 +399,7 @@ func (s *modelShard) receive(now int64, limit int, lock int64) ([]Delivery, *api
 		})
 		return list
 	}
-	list := inTurns(s.level >= api.Level2 && s.a.MaxInFlight > 1, s.handles,
+	list := inTurns(fair && s.a.MaxInFlight > 1, s.handles,
 		those(func(m *message) bool { return m.state == returned }),
 		those(func(m *message) bool { return m.state == fresh && m.lane > 0 && m.lane <= now }),
 		those(func(m *message) bool { return m.state == fresh && m.lane == 0 }))

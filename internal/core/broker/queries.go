@@ -146,6 +146,12 @@ func (b *Broker) Holds(id api.ShardID, h api.Handle) bool {
 	return s != nil && s.Holds(h)
 }
 
+// IsReturned is queue.Shard.IsReturned.
+func (b *Broker) IsReturned(id api.ShardID, h api.Handle, receipt api.Receipt) bool {
+	s := b.shards[id]
+	return s != nil && s.IsReturned(h, receipt)
+}
+
 // Lane describes one lane cheaply: Oldest and Needed are only lower bounds.
 func (b *Broker) Lane(id api.ShardID, lane int64) (LaneInfo, bool) {
 	if s := b.shards[id]; s != nil {

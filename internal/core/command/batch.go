@@ -190,7 +190,7 @@ func (o *Ops) Next(op *Op) bool {
 	codec.Uint(&o.f, &op.Shard)
 	op.extraFields(&o.f, o.kind)
 	op.fields(&o.f)
-	if c, ok := op.Call.(*api.Publish); ok && o.kind == publishWithHeaders && len(c.Headers) != op.N {
+	if !op.extraFieldsMatch(o.kind) {
 		o.f.Fail()
 	}
 	o.slot += op.N

@@ -30,6 +30,18 @@ func TestBytesOfJoinedCalls(t *testing.T) {
 	}
 }
 
+func TestBytesOfSQSCalls(t *testing.T) {
+	for _, op := range sqsOps() {
+		b := NewBuilder()
+		b.Reset(Header{Level: api.FeatureSQS, Proposer: 31, Number: 32})
+		b.Add(op)
+		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureSQS, b.Finish(33))
+	}
+	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Binary", Value: []byte{0}}}, Sender: "1", GroupID: "g", TraceHeader: "t"}
+	golden.Bytes(t, "attributes of a message", api.FeatureSQS, attributes.Encode())
+	require.Equal(t, attributes, api.DecodeAttributes(attributes.Encode()))
+}
+
 func TestBytesBetweenMirrors(t *testing.T) {
 	mark := api.ReplicationPosition{FailoverEpoch: 1, Number: 2, Messages: 3, Bytes: 4}
 	batch := ChangeBatch{Unit: 5, Purpose: PurposeReplicate, Position: mark, Seed: 6, First: 7, SenderClock: SenderClock{8, 9, 10, 4}, Changes: []Change{{mark, 11, []byte{12}}}}

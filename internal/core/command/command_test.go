@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -80,6 +81,17 @@ func joinedOps() []Op {
 	}
 }
 
+// sqsOps returns the kinds of api.FeatureSQS, whose numbers follow those of joinedOps.
+func sqsOps() []Op {
+	receipts := []api.Receipt{{Lane: 1 << 41, Seq: 48, First: 1<<41 + 49, Count: 50}}
+	return []Op{
+		{Shard: 47, Call: &api.Send{Bodies: [][]byte{[]byte("three"), []byte("four")}, Delays: []time.Duration{api.NoDelay, time.Second}}},
+		{Shard: 47, Call: &api.Receive{Max: 10, Lock: api.NoLock, SQSRules: true}},
+		{Shard: 47, Call: &api.Delete{Handles: []api.Handle{51}, Receipts: receipts}},
+		{Shard: 47, Call: &api.ChangeVisibility{Handles: []api.Handle{52}, Lock: time.Second, Receipts: receipts}},
+	}
+}
+
 // The sizes of the properties in everyOp: flags, id and source for its Transfer; flags, two tags and the routing key for its
 // Publish.
 const (
@@ -109,7 +121,7 @@ func TestSubscriberThatReadsHeaders(t *testing.T) {
 }
 
 func TestBatchRoundTripsEveryOperation(t *testing.T) {
-	ops := append(everyOp(), joinedOps()...)
+	ops := slices.Concat(everyOp(), joinedOps(), sqsOps())
 	if len(ops) != len(kinds)-1 {
 		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}
@@ -117,7 +129,7 @@ func TestBatchRoundTripsEveryOperation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b.Header != (Header{api.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 13 {
+	if b.Header != (Header{api.Level2, 31, 32, 33}) || b.Count != len(ops) || b.Slots != 15 {
 		t.Fatalf("%+v", b)
 	}
 	it, slot := b.Ops(), 0

@@ -200,6 +200,28 @@ func callFields(f *codec.Form, call api.Call, op *Op) {
 	}
 }
 
+// SQSFields encodes or decodes the fields of a call that need api.FeatureSQS. Most kinds of call have none.
+func SQSFields(f *codec.Form, call api.Call) {
+	switch c := call.(type) {
+	case *api.Send:
+		for i := range codec.List(f, &c.Delays, 1) {
+			f.Duration(&c.Delays[i])
+		}
+	case *api.Receive:
+		f.Bool(&c.SQSRules)
+	case *api.Delete:
+		receipts(f, &c.Receipts)
+	case *api.ChangeVisibility:
+		receipts(f, &c.Receipts)
+	}
+}
+
+func receipts(f *codec.Form, list *[]api.Receipt) {
+	for i := range codec.List(f, list, 4) {
+		(*list)[i].Fields(f)
+	}
+}
+
 func (p *LaneSeq) fields(f *codec.Form) {
 	codec.Int(f, &p.Lane)
 	codec.Uint(f, &p.Seq)

@@ -57,6 +57,11 @@ var kinds = [...]kind{
 	joinedSend:    {"send", func() api.Call { return &api.Send{Joined: true} }},
 	joinedReceive: {"receive", func() api.Call { return &api.Receive{Joined: true} }},
 	joinedDelete:  {"delete", func() api.Call { return &api.Delete{Joined: true} }},
+
+	sendWithDelays:     {"send", api.KindSend.New},
+	receiveBySQSRules:  {"receive", api.KindReceive.New},
+	deleteWithReceipts: {"delete", api.KindDelete.New},
+	changeWithReceipts: {"relock", api.KindChangeVisibility.New},
 }
 
 // Kinds that are variants of a kind with a lower number.
@@ -65,14 +70,14 @@ const (
 	publishWithHeaders   = 30 // a Publish with Headers, which filters read, from api.FeatureHeaders on
 
 	joinedSend, joinedReceive, joinedDelete = 40, 41, 42 // calls that are Joined, from api.FeatureJoinedRequests on
+
+	sendWithDelays, receiveBySQSRules, deleteWithReceipts, changeWithReceipts = 43, 44, 45, 46 // from api.FeatureSQS on; see SQSFields
 )
 
 // numbers maps an api.Kind to its number in the log, ignoring the variants.
 var numbers = func() (of [256]byte) {
-	for n := range kinds {
-		if n > 0 && n != transferWithReturned && n != publishWithHeaders && !api.IsJoined(kinds[n].new()) {
-			of[kinds[n].new().Kind()] = byte(n)
-		}
+	for n := len(kinds) - 1; n > 0; n-- { // the lowest number of a kind remains
+		of[kinds[n].new().Kind()] = byte(n)
 	}
 	return of
 }()
@@ -84,13 +89,26 @@ func (op *Op) Number() byte {
 		if c.Joined {
 			return joinedSend
 		}
+		if len(c.Delays) > 0 {
+			return sendWithDelays
+		}
 	case *api.Receive:
 		if c.Joined {
 			return joinedReceive
 		}
+		if c.SQSRules {
+			return receiveBySQSRules
+		}
 	case *api.Delete:
 		if c.Joined {
 			return joinedDelete
+		}
+		if len(c.Receipts) > 0 {
+			return deleteWithReceipts
+		}
+	case *api.ChangeVisibility:
+		if len(c.Receipts) > 0 {
+			return changeWithReceipts
 		}
 	case *api.Transfer:
 		if c.Returned > 0 {
@@ -111,7 +129,22 @@ func (op *Op) extraFields(f *codec.Form, number byte) {
 		maxCount(f, &op.Call.(*api.Transfer).Returned)
 	case publishWithHeaders:
 		bodies(f, &op.Call.(*api.Publish).Headers)
+	case sendWithDelays, receiveBySQSRules, deleteWithReceipts, changeWithReceipts:
+		SQSFields(f, op.Call)
 	}
+}
+
+// extraFieldsMatch reports whether the lists among the decoded fields of a variant have one item for each message or handle.
+func (op *Op) extraFieldsMatch(number byte) bool {
+	switch number {
+	case publishWithHeaders:
+		return len(op.Call.(*api.Publish).Headers) == op.N
+	case sendWithDelays:
+		return len(op.Call.(*api.Send).Delays) == op.N
+	case deleteWithReceipts, changeWithReceipts:
+		return api.WellFormed(op.Call)
+	}
+	return true
 }
 
 // Name returns the name of the operation for people who inspect a log.

@@ -176,7 +176,7 @@ func propertiesOf(call api.Call, i int) (p Properties) {
 // listsMatch reports whether the per-message lists of a call have matching lengths.
 func listsMatch(call api.Call) bool {
 	n, headers := len(api.BodiesIn(call)), len(api.HeadersIn(call))
-	if headers != 0 && headers != n {
+	if headers != 0 && headers != n || !api.WellFormed(call) {
 		return false
 	}
 	switch c := call.(type) {

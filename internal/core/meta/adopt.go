@@ -194,10 +194,10 @@ func (s *State) unbindAll(dlq api.QueueID) {
 	s.deadLetterUsers.Delete(dlq)
 }
 
-// canAdopt reports whether a queue, topic or subscription from the other site may have this id, owner and name here. exists says
-// that this site already has a resource of the same kind with that id.
-func (t *tables) canAdopt(id api.QueueID, exists bool, owner, name string) bool {
-	return id != 0 && id>>countBits <= lastRange && uint32(id+1) > 1 && (exists || t.nameOf(id) == "") && validOwner(owner) && api.ValidName(name)
+// canAdopt reports whether a queue, topic or subscription from the other site may have this id and owner here. exists says that
+// this site already has a resource of the same kind with that id.
+func (t *tables) canAdopt(id api.QueueID, exists bool, owner string) bool {
+	return id != 0 && id>>countBits <= lastRange && uint32(id+1) > 1 && (exists || t.nameOf(id) == "") && validOwner(owner)
 }
 
 // queueExistsOrZero reports whether id is 0 or the id of an existing queue.
@@ -208,7 +208,8 @@ func (t *tables) queueExistsOrZero(id api.QueueID) bool {
 
 func (s *State) adoptQueue(q api.Queue) bool {
 	old, exists := s.queues.Get(q.ID)
-	if sameName := s.find(q.Owner, q.Name); !s.canAdopt(q.ID, exists, q.Owner, q.Name) || sameName != nil && sameName != old || !s.queueExistsOrZero(q.Attributes.DeadLetter.Queue) {
+	if sameName := s.find(q.Owner, q.Name); !s.canAdopt(q.ID, exists, q.Owner) || !api.ValidQueueName(q.Name) ||
+		sameName != nil && sameName != old || !s.queueExistsOrZero(q.Attributes.DeadLetter.Queue) {
 		return false
 	}
 	if !exists {
@@ -272,7 +273,8 @@ func (s *State) adoptTopic(topic api.Topic) bool {
 	id := api.QueueID(topic.ID)
 	old, exists := s.topics.Get(topic.ID)
 	sameName, places := s.findTopic(topic.Owner, topic.Name), s.placeAdopted(id, 1)
-	if !s.canAdopt(id, exists, topic.Owner, topic.Name) || sameName != nil && sameName != old || exists && old.Owner != topic.Owner || places == nil {
+	if !s.canAdopt(id, exists, topic.Owner) || !api.ValidName(topic.Name) ||
+		sameName != nil && sameName != old || exists && old.Owner != topic.Owner || places == nil {
 		return false
 	}
 	if exists {
@@ -292,7 +294,8 @@ func (s *State) adoptSubscription(sub *api.Subscription) bool {
 	old, exists := s.subscriptions.Get(sub.ID)
 	topic, ok := s.topics.Get(sub.Topic)
 	if sameName := s.findSubscription(sub.Topic, sub.Name); !ok || topic.Owner != sub.Owner || sameName != nil && sameName != old ||
-		!s.canAdopt(api.QueueID(sub.ID), exists, sub.Owner, sub.Name) || !s.queueExistsOrZero(sub.Push.DeadLetter) || exists && old.Topic != sub.Topic {
+		!s.canAdopt(api.QueueID(sub.ID), exists, sub.Owner) || !api.ValidName(sub.Name) ||
+		!s.queueExistsOrZero(sub.Push.DeadLetter) || exists && old.Topic != sub.Topic {
 		return false
 	}
 	shard := api.Shard{ID: sub.ID.Shard(), Set: topic.Set}

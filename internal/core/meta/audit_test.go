@@ -27,7 +27,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 
 	restored, err := DecodeState(s.Encode())
 	require.NoError(t, err)
-	require.Nil(t, restored.Apply(&WithActor{by, &DeleteQueue{owner, "a"}}, start+6).Err)
+	require.Nil(t, restored.Apply(&WithActor{by, &DeleteQueue{Owner: owner, Name: "a"}}, start+6).Err)
 	_, list := restored.Records(api.AuditLedger, 99)
 	var actions []string
 	last := ""

@@ -21,7 +21,7 @@ func TestBytesOfSites(t *testing.T) {
 		plan.AtSite(2), &RaiseLevel{api.Level2}, &SetQuotas{1, Quotas{9, 9, 9, time.Hour, time.Hour}},
 		&CreateQueue{Owner: "1", Name: "q", Shards: 1, Settings: api.QueueSettings{SiteMode: new(api.SiteWait)}},
 		&CreateTopic{Owner: "1", Name: "t", Settings: api.TopicSettings{SiteMode: new(api.SiteDegrade)}},
-		&CreateQueue{Owner: "1", Name: "deleted", Shards: 1}, &WithActor{actor, &DeleteQueue{"1", "deleted"}}, link,
+		&CreateQueue{Owner: "1", Name: "deleted", Shards: 1}, &WithActor{actor, &DeleteQueue{Owner: "1", Name: "deleted"}}, link,
 	} {
 		require.Nil(t, s.Apply(c, 1_000_000).Err, "%T", c)
 		for _, task := range s.Table().Tasks() {

@@ -29,7 +29,9 @@ func commands() []Command {
 		&CreateQueue{"o", "n", full, 9},
 		&SetQueue{"o", "n", api.QueueSettings{RewindSeconds: ptr(int64(0))}},
 		&SetQueue{"o", "n", full},
-		&DeleteQueue{"o", "n"},
+		&DeleteQueue{Owner: "o", Name: "n"},
+		&DeleteQueue{Owner: "o", Name: "n", Force: true},
+		&SetQueue{"o", "n", sqsQueueSettings()},
 		&UnbindDeadLetter{"o", "n"},
 		&CompleteTask{1 << 60, 2},
 		&PutKey{key},
@@ -207,7 +209,7 @@ func populatedState(t testing.TB) *State {
 	create(t, s, "dead", api.QueueSettings{})
 	create(t, s, "source", deadLetter("dead"))
 	deleted := s.Apply(&CreateQueue{Owner: owner, Name: "gone", Shards: 3}, start+1).Queue
-	require.Nil(t, s.Apply(&DeleteQueue{owner, "gone"}, start+2).Err)
+	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "gone"}, start+2).Err)
 	require.Nil(t, s.Apply(&CompleteTask{deleted.Shards[1].ID, 2}, start+2).Err)
 	settled := create(t, s, "settled", api.QueueSettings{})
 	require.Nil(t, s.Apply(&CompleteTask{settled.Shards[0].ID, 1}, start+3).Err)
@@ -240,7 +242,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	news := s.Table().Topic(owner, "news").ID
 	require.Equal(t, s.Table().Subscriptions(news), got.Table().Subscriptions(news))
 	require.Equal(t, s.Table().Subscription(news, "READER"), got.Table().Subscription(news, "reader"))
-	require.Equal(t, api.ErrDeadLetterInUse, got.Apply(&DeleteQueue{owner, "dead"}, start+6).Err)
+	require.Equal(t, api.ErrDeadLetterInUse, got.Apply(&DeleteQueue{Owner: owner, Name: "dead"}, start+6).Err)
 	require.Equal(t, s.Table().Nodes(), got.Table().Nodes())
 	require.Equal(t, s.Table().Sets(), got.Table().Sets())
 	for _, set := range got.Table().Sets() {

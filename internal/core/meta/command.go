@@ -47,7 +47,12 @@ type SetQueue struct {
 }
 
 // DeleteQueue deletes a queue and creates a task to drop each of its shards.
-type DeleteQueue struct{ Owner, Name string }
+type DeleteQueue struct {
+	Owner, Name string
+	// Force deletes the queue even if it is the dead-letter queue of other queues, and removes their dead-letter policies. It requires
+	// api.FeatureSQS.
+	Force bool
+}
 
 // UnbindDeadLetter removes the queue's dead-letter policy.
 type UnbindDeadLetter struct{ Owner, Name string }

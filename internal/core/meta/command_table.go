@@ -60,8 +60,16 @@ var commandTable = []*commandType{
 	}),
 	define(commandRow[DeleteQueue]{
 		tag: 5, global: true,
+		matches: func(c *DeleteQueue) bool { return !c.Force },
 		audit:   func(c *DeleteQueue) (string, string) { return "DeleteQueue", "queue " + c.Owner + "/" + c.Name },
 		summary: func(c *DeleteQueue) string { return "delete queue " + c.Name },
+	}),
+	define(commandRow[DeleteQueue]{
+		tag: 73, level: api.FeatureSQS, belowLevel: api.ErrUpgradePending, global: true,
+		initial: DeleteQueue{Force: true},
+		matches: func(c *DeleteQueue) bool { return c.Force },
+		audit:   func(c *DeleteQueue) (string, string) { return "DeleteQueue", "queue " + c.Owner + "/" + c.Name },
+		summary: func(c *DeleteQueue) string { return "delete queue " + c.Name + " and unbind its source queues" },
 	}),
 	define(commandRow[UnbindDeadLetter]{
 		tag: 6, global: true,

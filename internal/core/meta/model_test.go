@@ -69,20 +69,31 @@ func (m *model) sources(dlq *modelQueue) (list []*modelQueue) {
 	return list
 }
 
+// chainHas reports whether q is first or one of the dead-letter queues that follow it.
+func (m *model) chainHas(first, q *modelQueue) bool {
+	return first != nil && (first == q || m.chainHas(first.dlq, q))
+}
+
 // apply validates the settings and merges them into a copy of q.
 func (m *model) apply(q modelQueue, self *modelQueue, s *api.QueueSettings) (modelQueue, *api.Error) {
+	if s.SQS.UnrestrictedDeadLetter && !m.newest {
+		return q, api.ErrUpgradePending
+	}
 	if d := s.DeadLetter; d != nil {
 		target := m.find(q.owner, d.Queue)
 		switch {
 		case target == nil:
 			return q, api.ErrDeadLetterNotExist
-		case target == self, target.dlq != nil, self != nil && m.isDead(self):
+		case target == q.dlq && m.newest:
+		case s.SQS.UnrestrictedDeadLetter && m.chainHas(target, self):
+			return q, api.ErrDeadLetterNest
+		case !s.SQS.UnrestrictedDeadLetter && (target == self || target.dlq != nil || self != nil && m.isDead(self)):
 			return q, api.ErrDeadLetterNest
 		case target.transaction:
 			return q, api.ErrDeadLetterParams
 		}
 		bound := m.sources(target)
-		if !slices.Contains(bound, self) && len(bound) >= 6 {
+		if !slices.Contains(bound, self) && len(bound) >= 6 && !s.SQS.UnrestrictedDeadLetter {
 			return q, api.ErrDeadLetterBinds
 		}
 		q.dlq, q.policy, q.count, q.age = target, d.Policy, 0, 0
@@ -210,6 +221,19 @@ func (m *model) unbind(owner, name string) *api.Error {
 	changed.dlq, changed.policy, changed.count, changed.age = nil, 0, 0, 0
 	m.replace(q, changed)
 	return nil
+}
+
+// forceDelete first unbinds the queues whose dead letters go to the queue, unless a subscription prevents the deletion.
+func (m *model) forceDelete(owner, name string) *api.Error {
+	if !m.newest {
+		return api.ErrUpgradePending
+	}
+	if q := m.find(owner, name); q != nil && !m.isDeadOfSubscription(q) {
+		for _, source := range m.sources(q) {
+			m.unbind(source.owner, source.name)
+		}
+	}
+	return m.delete(owner, name)
 }
 
 func (m *model) delete(owner, name string) *api.Error {
@@ -344,6 +368,7 @@ func drawSettings(t *rapid.T, names *rapid.Generator[string]) (s api.QueueSettin
 			MaxReceiveCount: rapid.Int64Range(1, 2).Draw(t, "count"),
 			MaxTimeToLive:   rapid.SampledFrom([]int64{300, 400}).Draw(t, "age"),
 		}
+		s.SQS.UnrestrictedDeadLetter = rapid.Bool().Draw(t, "unrestricted")
 	}
 	return s
 }
@@ -388,8 +413,12 @@ func TestStateAgainstModel(t *testing.T) {
 				step(t, c, m.unbind(c.Owner, c.Name))
 			},
 			"delete": func(t *rapid.T) {
-				c := &DeleteQueue{owners.Draw(t, "owner"), names.Draw(t, "name")}
+				c := &DeleteQueue{Owner: owners.Draw(t, "owner"), Name: names.Draw(t, "name")}
 				step(t, c, m.delete(c.Owner, c.Name))
+			},
+			"force delete": func(t *rapid.T) {
+				c := &DeleteQueue{Owner: owners.Draw(t, "owner"), Name: names.Draw(t, "name"), Force: true}
+				step(t, c, m.forceDelete(c.Owner, c.Name))
 			},
 			"done": func(t *rapid.T) {
 				tasks := state.Table().Tasks()

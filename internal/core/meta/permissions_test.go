@@ -111,8 +111,8 @@ func TestAccountsAndUsers(t *testing.T) {
 	require.Equal(t, api.ErrPolicyInUse, do(&DeletePolicy{"20", "orders"}))
 	require.Equal(t, api.ErrPolicyExists, do(&PutPolicy{api.Policy{Account: "20", Name: "orders", Document: "x", Version: 2}}), "somebody was faster")
 
-	require.Nil(t, do(&DeleteQueue{"20", "source"}))
-	require.Nil(t, do(&DeleteQueue{"20", "b"}))
+	require.Nil(t, do(&DeleteQueue{Owner: "20", Name: "source"}))
+	require.Nil(t, do(&DeleteQueue{Owner: "20", Name: "b"}))
 	require.Nil(t, do(&DeleteTopic{"20", "t"}))
 	require.Nil(t, do(&DeleteAccount{"20"}))
 	require.Len(t, s.Table().Keys(), 1)
@@ -258,7 +258,7 @@ func TestPermissionsAgainstModel(t *testing.T) {
 				if s := state.Table(); s.Queue("1", "q") == nil {
 					require.Nil(t, both(&CreateQueue{Owner: "1", Name: "q", Shards: 1}))
 				} else if rapid.Bool().Draw(t, "deleted") {
-					require.Nil(t, both(&DeleteQueue{"1", "q"}))
+					require.Nil(t, both(&DeleteQueue{Owner: "1", Name: "q"}))
 					require.Empty(t, state.Shares())
 					return
 				}

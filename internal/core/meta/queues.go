@@ -16,7 +16,7 @@ func validOwner(owner string) bool {
 }
 
 func (t *tables) find(owner, name string) *api.Queue {
-	if !api.ValidName(name) {
+	if !api.ValidQueueName(name) {
 		return nil
 	}
 	id, ok := t.names.Get(nameKey(owner, name))
@@ -105,7 +105,7 @@ func (c *CreateQueue) execute(s *State) Result {
 // planQueue validates the command and returns the new queue, without changing the state.
 func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 	switch {
-	case !api.ValidName(c.Name):
+	case !api.ValidName(c.Name) && (!api.ValidQueueName(c.Name) || s.SharedLevel() < api.FeatureSQS):
 		return nil, api.ErrQueueName
 	case !validOwner(c.Owner) || c.Shards < 1 || c.Shards > api.MaxShards:
 		return nil, api.ErrParameters
@@ -114,7 +114,7 @@ func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 	case lenOf(s.owned, c.Owner) >= orDefault(s.quotasOfAccount(c.Owner).Queues, s.maxQueues):
 		return nil, api.ErrQueueLimit
 	}
-	attributes, err := s.applyQueueSettings(nil, c.Owner, api.DefaultQueueAttributes(), &c.Settings)
+	attributes, err := s.applyQueueSettings(&api.Queue{Owner: c.Owner, Name: c.Name, Attributes: api.DefaultQueueAttributes()}, &c.Settings)
 	if err != nil {
 		return nil, err
 	}
@@ -171,56 +171,67 @@ func (s *State) place(id api.QueueID, shards int) []api.Shard {
 	return placed
 }
 
-// applyQueueSettings validates the settings and returns the attributes that result from applying them to a. q is the queue, or nil
-// if the queue is being created.
-func (s *State) applyQueueSettings(q *api.Queue, owner string, a api.QueueAttributes, settings *api.QueueSettings) (api.QueueAttributes, *api.Error) {
+// applyQueueSettings validates the settings and returns the attributes that q has after the change. The ID of q is 0 if the queue is
+// being created.
+func (s *State) applyQueueSettings(q *api.Queue, settings *api.QueueSettings) (api.QueueAttributes, *api.Error) {
+	a := q.Attributes
 	if err := cmp.Or(checkSettings(settings), s.checkMode(settings.SiteMode)); err != nil {
 		return a, err
 	}
-	if s.level < settings.RequiredLevel() {
+	if s.SharedLevel() < settings.RequiredLevel() {
 		return a, api.ErrUpgradePending
 	}
 	var dlq api.QueueID
 	if settings.DeadLetter != nil {
-		target := s.find(owner, settings.DeadLetter.Queue)
+		target := s.find(q.Owner, settings.DeadLetter.Queue)
 		if target == nil {
 			return a, api.ErrDeadLetterNotExist
 		}
-		if err := s.checkDeadLetterBinding(q, target); err != nil {
+		if err := s.checkDeadLetterBinding(q, target, settings.SQS.UnrestrictedDeadLetter); err != nil {
 			return a, err
 		}
 		dlq = target.ID
 	}
-	if a, err := settings.Apply(a, dlq); err != nil || !a.Transaction.On || q == nil || !s.isDeadLetter(q.ID) {
+	if a, err := settings.Apply(a, dlq); err != nil || !a.Transaction.On || !s.isDeadLetter(q.ID) {
 		return a, err
 	}
 	return a, api.ErrNotAllowed
 }
 
-// checkDeadLetterBinding checks that target may become the dead-letter queue of q, which is nil for a queue that is being created. A
-// dead-letter queue must not have a dead-letter queue itself, must not be transactional, and is shared by a limited number of
-// queues.
-func (s *State) checkDeadLetterBinding(q, target *api.Queue) *api.Error {
-	sources, _ := s.sources.Get(target.ID)
-	others := len(sources)
-	if q != nil {
-		if q.ID == target.ID || s.isDeadLetter(q.ID) {
-			return api.ErrDeadLetterNest
-		}
-		if q.Attributes.DeadLetter.Queue == target.ID {
-			others--
-		}
-	}
-	if err := checkDeadLetterTarget(target); err != nil {
-		return err
-	}
-	if others >= s.maxSources {
+// checkDeadLetterBinding checks that target may become the dead-letter queue of q. A dead-letter queue must allow the source queue and
+// must not be transactional. Unless the binding is unrestricted, it must not have a dead-letter queue itself, and is shared by a
+// limited number of queues.
+func (s *State) checkDeadLetterBinding(q, target *api.Queue, unrestricted bool) *api.Error {
+	switch sources, _ := s.sources.Get(target.ID); {
+	case q.Attributes.DeadLetter.Queue == target.ID && s.level >= api.FeatureSQS: // the existing binding may be unrestricted
+		return nil
+	case !target.Attributes.SQS.Sources.Allows(q.Name):
+		return api.ErrSourceNotAllowed
+	case q.ID == target.ID, unrestricted && s.deadLettersReach(target, q.ID):
+		return api.ErrDeadLetterNest
+	case !unrestricted && (s.isDeadLetter(q.ID) || target.Attributes.DeadLetter.Queue != 0):
+		return api.ErrDeadLetterNest
+	case target.Attributes.Transaction.On:
+		return api.ErrDeadLetterParams
+	case !unrestricted && len(sources) >= s.maxSources && !slices.Contains(sources, q.ID):
 		return api.ErrDeadLetterBinds
 	}
 	return nil
 }
 
-// checkDeadLetterTarget checks the rules for a dead-letter queue that do not depend on the source.
+// deadLettersReach reports whether the chain of dead-letter queues that begins at from contains the queue with this id.
+func (s *State) deadLettersReach(from *api.Queue, id api.QueueID) bool {
+	for range s.queues.Len() { // bounded, because a partly adopted change of the other site may form a cycle for a moment
+		next, exists := s.queues.Get(from.Attributes.DeadLetter.Queue)
+		if !exists || next.ID == id {
+			return exists
+		}
+		from = next
+	}
+	return true
+}
+
+// checkDeadLetterTarget checks that target may become the dead-letter queue of a subscription.
 func checkDeadLetterTarget(target *api.Queue) *api.Error {
 	switch {
 	case target.Attributes.DeadLetter.Queue != 0:
@@ -236,7 +247,7 @@ func (c *SetQueue) execute(s *State) Result {
 	if q == nil {
 		return Result{Err: api.ErrQueueNotExist}
 	}
-	attributes, err := s.applyQueueSettings(q, c.Owner, q.Attributes, &c.Settings)
+	attributes, err := s.applyQueueSettings(q, &c.Settings)
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -251,9 +262,14 @@ func (c *UnbindDeadLetter) execute(s *State) Result {
 	case q.Attributes.DeadLetter.Queue == 0:
 		return Result{Err: api.ErrDeadLetterNotExist}
 	}
+	return Result{Queue: s.unbind(q)}
+}
+
+// unbind removes the dead-letter policy of q.
+func (s *State) unbind(q *api.Queue) *api.Queue {
 	attributes := q.Attributes
 	attributes.DeadLetter = api.DeadLetterPolicy{}
-	return Result{Queue: s.update(q, attributes)}
+	return s.update(q, attributes)
 }
 
 // update replaces the attributes of q. If attributes of the shards have changed, it creates a task for each shard.
@@ -283,8 +299,13 @@ func (c *DeleteQueue) execute(s *State) Result {
 	switch {
 	case q == nil:
 		return Result{Err: api.ErrQueueNotExist}
-	case s.isDeadLetter(q.ID):
+	case s.isDeadLetter(q.ID) && !c.Force, lenOf(s.deadLetterUsers, q.ID) > 0:
 		return Result{Err: api.ErrDeadLetterInUse}
+	}
+	sources, _ := s.sources.Get(q.ID)
+	for _, id := range sources {
+		source, _ := s.queues.Get(id)
+		s.unbind(source)
 	}
 	s.endShares(q.Owner, q.Name, false)
 	s.changed()

@@ -148,7 +148,7 @@ func TestRelocationsAgainstModel(t *testing.T) {
 			},
 			"delete": func(t *rapid.T) {
 				subject := subjects.Draw(t, "subject")
-				var c Command = &DeleteQueue{owner, subject.Name}
+				var c Command = &DeleteQueue{Owner: owner, Name: subject.Name}
 				if subject.Topic {
 					c = &DeleteTopic{owner, subject.Name}
 				}

@@ -450,7 +450,7 @@ func TestTasksOfSubscriptionsFollowTheirTopic(t *testing.T) {
 
 // The relocation record outlives the deletion, because the relocation's driver must drop shards that the metadata does not list.
 func TestDeleteDuringRelocation(t *testing.T) {
-	deleteQueue, deleteTopic := &DeleteQueue{owner, "q"}, &DeleteTopic{owner, "t"}
+	deleteQueue, deleteTopic := &DeleteQueue{Owner: owner, Name: "q"}, &DeleteTopic{owner, "t"}
 	for _, row := range []struct {
 		name     string
 		subject  Subject
@@ -491,7 +491,7 @@ func TestDeleteDuringRelocation(t *testing.T) {
 func TestDeletingDropsSealedShardsToo(t *testing.T) {
 	m := newRelocationFixture(t)
 	m.seal(2, 3)
-	m.must(&DeleteQueue{owner, "q"})
+	m.must(&DeleteQueue{Owner: owner, Name: "q"})
 	require.Equal(t, []string{"drop 1.0@1 v2", "drop 1.1@2 v2", "drop 1.2@3 v2"}, m.pending())
 	m.finishTasks()
 	require.Equal(t, [3]int{0, 1, 0}, loads(m.State))

@@ -21,7 +21,8 @@ func splitAdded(all []api.NumericSetting) (original, added []api.NumericSetting)
 }
 
 // queueSettings encodes or decodes the optional settings of a queue: the first six numeric settings, then Trace, DeadLetter and
-// Transaction, then the remaining original numeric settings, then SiteMode, and then the added settings if any of them is given.
+// Transaction, then the remaining original numeric settings, then SiteMode, then the added settings if any of them is given, and
+// then the SQS settings if any of them is given.
 func queueSettings(f *form, s *api.QueueSettings) {
 	original, added := splitAdded(numbers(s))
 	o := f.options(2)
@@ -36,6 +37,44 @@ func queueSettings(f *form, s *api.QueueSettings) {
 	option(&o, &s.SiteMode, unsigned)
 	if o.present(anyGiven(added)) {
 		addedSettings(f, added)
+	}
+	if o.present(s.SQS != api.SQSSettings{}) {
+		sqsSettings(f, &s.SQS)
+	}
+}
+
+func sqsSettings(f *form, s *api.SQSSettings) {
+	o := f.options(1)
+	option(&o, &s.Tags, mapChange)
+	option(&o, &s.Stored, mapChange)
+	option(&o, &s.RequireTLS, boolean)
+	option(&o, &s.Sources, text)
+	if o.present(s.UnrestrictedDeadLetter) && !f.Writes {
+		s.UnrestrictedDeadLetter = true
+	}
+	if !f.Writes && (o.given == 0 || o.given>>o.next != 0) {
+		f.fail("unknown SQS setting of a queue")
+	}
+}
+
+func mapChange(f *form, c *api.MapChange) {
+	textMap(f, &c.Expect)
+	texts(f, &c.Remove)
+	textMap(f, &c.Set)
+}
+
+func textMap(f *form, m *api.TextMap) { longText(f, m, api.MaxTextMap) }
+
+// sqsAttributes encodes or decodes the attribute Transaction.On, whose byte also says whether the SQS attributes follow. They are omitted
+// if they have the zero value, as in addedAttributes.
+func sqsAttributes(f *form, transactional *bool, a *api.SQSAttributes) {
+	follow := *a != api.SQSAttributes{}
+	f.BoolWithFlag(transactional, &follow)
+	if follow {
+		textMap(f, &a.Tags)
+		textMap(f, &a.Stored)
+		f.Bool(&a.RequireTLS)
+		text(f, &a.Sources)
 	}
 }
 

@@ -214,6 +214,9 @@ func (t *tables) IsMetadataFollower() bool {
 // Sites returns the record of the link between the sites.
 func (t *Table) Sites() *api.Sites { return &t.sites }
 
+// SharedLevel returns the feature level that this cluster and its linked site both have; see api.Sites.SharedLevel.
+func (t *tables) SharedLevel() api.Level { return t.sites.SharedLevel(t.level) }
+
 // Site returns this cluster's site number, which is derived from its set numbers.
 func (t *tables) Site() api.SiteID {
 	last := t.sets.MaxKey()

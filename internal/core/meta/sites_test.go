@@ -78,7 +78,7 @@ func TestLinkRefusals(t *testing.T) {
 		"both clusters are site 1": {linkWith(1, 1), nil},
 		"is being moved":           {linkWith(2, 1), []Command{waitingQueue, move}},
 		"has queues or topics":     {linkWith(2, 2), []Command{goingOnTopic}},
-		"has had queues or topics": {linkWith(2, 2), []Command{waitingQueue, &DeleteQueue{"1", "q"}}},
+		"has had queues or topics": {linkWith(2, 2), []Command{waitingQueue, &DeleteQueue{Owner: "1", Name: "q"}}},
 		"has accounts":             {linkWith(2, 2), []Command{&CreateAccount{api.Account{Number: "7", Name: "x"}}}},
 	} {
 		require.ErrorContains(t, siteState(t, 1, row.before...).Apply(row.link, 2).Err, why)

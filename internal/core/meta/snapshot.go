@@ -253,7 +253,7 @@ func tombstone(f *form, g *Tombstone) {
 
 // loadQueue validates a decoded queue and adds it to the indexes. checkReferences later checks its dead-letter queue.
 func (f *form) loadQueue(t *tables, q *api.Queue) {
-	if q.ID == 0 || !t.isAllocated(q.ID) || !api.ValidName(q.Name) || !validOwner(q.Owner) {
+	if q.ID == 0 || !t.isAllocated(q.ID) || !api.ValidQueueName(q.Name) || !validOwner(q.Owner) {
 		f.fail("a queue has an invalid id, name or owner")
 		return
 	}

@@ -188,7 +188,7 @@ func TestLimitOfQueues(t *testing.T) {
 	third := &CreateQueue{Owner: owner, Name: "c", Shards: 1}
 	require.Equal(t, api.ErrQueueLimit, s.Apply(third, start).Err)
 	require.Nil(t, s.Apply(&CreateQueue{Owner: "other", Name: "c", Shards: 1}, start).Err)
-	require.Nil(t, s.Apply(&DeleteQueue{owner, "a"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "a"}, start).Err)
 	require.Nil(t, s.Apply(third, start).Err)
 }
 
@@ -209,7 +209,7 @@ func TestDeadLetterRules(t *testing.T) {
 	require.Equal(t, api.ErrDeadLetterNest, set("dead", deadLetter("free")), "is somebody's dead-letter queue")
 	require.Equal(t, api.ErrDeadLetterNest, set("free", deadLetter("s1")), "names a queue with a policy")
 	require.Equal(t, api.ErrDeadLetterNest, set("free", deadLetter("free")), "itself")
-	require.Equal(t, api.ErrDeadLetterInUse, s.Apply(&DeleteQueue{owner, "dead"}, start).Err)
+	require.Equal(t, api.ErrDeadLetterInUse, s.Apply(&DeleteQueue{Owner: owner, Name: "dead"}, start).Err)
 	require.Len(t, s.Table().Sources(dead.ID), 6)
 
 	require.Nil(t, set("s1", deadLetter("dead2")), "to another one")
@@ -220,10 +220,10 @@ func TestDeadLetterRules(t *testing.T) {
 	require.Equal(t, api.ErrDeadLetterNotExist, s.Apply(&UnbindDeadLetter{owner, "free"}, start).Err)
 	require.Equal(t, api.ErrQueueNotExist, s.Apply(&UnbindDeadLetter{owner, "none"}, start).Err)
 	for _, name := range []string{"s2", "s3", "s4", "s5", "s6"} {
-		require.Nil(t, s.Apply(&DeleteQueue{owner, name}, start).Err)
+		require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: name}, start).Err)
 	}
 	require.Empty(t, s.Table().Sources(dead.ID))
-	require.Nil(t, s.Apply(&DeleteQueue{owner, "dead"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "dead"}, start).Err)
 }
 
 func TestSetQueueMergesSettingsAndRaisesVersion(t *testing.T) {
@@ -280,7 +280,7 @@ func TestTasksSurviveUntilDone(t *testing.T) {
 	s.Apply(&SetQueue{owner, "q", api.QueueSettings{PollingWaitSeconds: ptr(int64(5))}}, start)
 	require.Empty(t, s.Table().Tasks(), "the shards do not care how long a poll waits")
 
-	deleted := s.Apply(&DeleteQueue{owner, "q"}, start).Queue
+	deleted := s.Apply(&DeleteQueue{Owner: owner, Name: "q"}, start).Queue
 	task(DropShard, deleted.Version)
 	require.Len(t, s.Table().Tombstones(), 1)
 	done(deleted.Version - 1) // a late report for an earlier change
@@ -296,8 +296,8 @@ func TestTasksSurviveUntilDone(t *testing.T) {
 func TestRecreatedQueueGetsNewID(t *testing.T) {
 	s := cluster(t)
 	old := create(t, s, "q", api.QueueSettings{})
-	require.Nil(t, s.Apply(&DeleteQueue{owner, "Q"}, start).Err)
-	require.Equal(t, api.ErrQueueNotExist, s.Apply(&DeleteQueue{owner, "q"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "Q"}, start).Err)
+	require.Equal(t, api.ErrQueueNotExist, s.Apply(&DeleteQueue{Owner: owner, Name: "q"}, start).Err)
 	renewed := create(t, s, "q", api.QueueSettings{})
 	require.NotEqual(t, old.ID, renewed.ID)
 	tasks := s.Table().Tasks()
@@ -357,7 +357,7 @@ func TestPublishedTablesDoNotChange(t *testing.T) {
 	create(t, s, "r", deadLetter("q"))
 	s.Apply(&PutNode{api.Node{ID: 9}}, start)
 	s.Apply(&DeleteKey{"AKID"}, start)
-	s.Apply(&DeleteQueue{owner, "r"}, start)
+	s.Apply(&DeleteQueue{Owner: owner, Name: "r"}, start)
 	require.Equal(t, before, table.Encode())
 	require.NotSame(t, table, s.Table())
 	require.Empty(t, table.Sources(table.Queue(owner, "q").ID))

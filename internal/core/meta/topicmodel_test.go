@@ -73,7 +73,9 @@ func (s *modelSubscription) inShard() string {
 }
 
 // isDead reports whether the queue is the dead-letter queue of any queue or subscription.
-func (m *model) isDead(q *modelQueue) bool {
+func (m *model) isDead(q *modelQueue) bool { return m.isDeadOfSubscription(q) || len(m.sources(q)) > 0 }
+
+func (m *model) isDeadOfSubscription(q *modelQueue) bool {
 	for _, topic := range m.topics {
 		for _, sub := range topic.subs {
 			if sub.dlq == q {
@@ -81,7 +83,7 @@ func (m *model) isDead(q *modelQueue) bool {
 			}
 		}
 	}
-	return len(m.sources(q)) > 0
+	return false
 }
 
 func (m *model) topic(owner, name string) *modelTopic {

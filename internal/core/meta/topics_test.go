@@ -287,20 +287,20 @@ func TestDeadLetterQueuesOfSubscriptions(t *testing.T) {
 		t.Helper()
 		require.Equal(t, err, s.Apply(c, start).Err)
 	}
-	refused(&DeleteQueue{owner, "dead"}, api.ErrDeadLetterInUse)
+	refused(&DeleteQueue{Owner: owner, Name: "dead"}, api.ErrDeadLetterInUse)
 	refused(&SetQueue{owner, "dead", deadLetter("dead2")}, api.ErrDeadLetterNest)
 	refused(&SetQueue{owner, "dead", api.QueueSettings{Transaction: ptr(true)}}, api.ErrNotAllowed)
 	create(t, s, "source", deadLetter("dead"))
-	require.Nil(t, s.Apply(&DeleteQueue{owner, "source"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "source"}, start).Err)
 	for i := range 7 {
 		require.Nil(t, s.Apply(&Unsubscribe{owner, "news", fmt.Sprint("s", i)}, start).Err)
 	}
-	refused(&DeleteQueue{owner, "dead"}, api.ErrDeadLetterInUse)
+	refused(&DeleteQueue{Owner: owner, Name: "dead"}, api.ErrDeadLetterInUse)
 	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "s7", api.SubscriptionSettings{DeadLetter: ptr("dead2")}}, start).Err)
-	require.Nil(t, s.Apply(&DeleteQueue{owner, "dead"}, start).Err)
-	refused(&DeleteQueue{owner, "dead2"}, api.ErrDeadLetterInUse)
+	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "dead"}, start).Err)
+	refused(&DeleteQueue{Owner: owner, Name: "dead2"}, api.ErrDeadLetterInUse)
 	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "s7", api.SubscriptionSettings{DeadLetter: ptr("")}}, start).Err)
-	require.Nil(t, s.Apply(&DeleteQueue{owner, "dead2"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "dead2"}, start).Err)
 }
 
 func TestTopicsAreListedByCreationThenName(t *testing.T) {

@@ -74,7 +74,7 @@ func (t *flights) get(counter uint64) *flight {
 	return nil
 }
 
-// add inserts a flight, whose counter must be higher than all earlier ones.
+// add inserts a flight, whose counter must not be in the table.
 func (t *flights) add(f flight) {
 	if t.pages == nil {
 		t.pages, t.deep = []*page{t.newPage(0, 0)}, 1

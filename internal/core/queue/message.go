@@ -72,10 +72,19 @@ func (s *Shard) place(due int64, n uint64) (seq uint64) {
 //
 // If messages are ready but the shard already has MaxInFlight locked, the error is ErrTooMany.
 func (s *Shard) Receive(level api.Level, now int64, limit int, lock int64, out []Delivery) ([]Delivery, *api.Error) {
-	limit = max(limit, 0)
-	for s.ready() < uint64(limit) && s.unlockExpired(limit) {
+	s.unlockFor(limit)
+	return s.receive(level >= api.FeatureFairRedelivery, now, limit, lock, out)
+}
+
+// unlockFor processes expired locks until limit messages are ready or no such lock is left.
+func (s *Shard) unlockFor(limit int) {
+	for limit > 0 && s.ready() < uint64(limit) && s.unlockExpired(limit) {
 	}
-	n := min(uint64(limit), s.ready())
+}
+
+// receive is Receive without processing expired locks. fair selects the rule of api.FeatureFairRedelivery.
+func (s *Shard) receive(fair bool, now int64, limit int, lock int64, out []Delivery) ([]Delivery, *api.Error) {
+	n := min(uint64(max(limit, 0)), s.ready())
 	if n == 0 {
 		return out, nil
 	}
@@ -88,7 +97,7 @@ func (s *Shard) Receive(level api.Level, now int64, limit int, lock int64, out [
 	if lock <= 0 {
 		lock = a.VisibilityTimeout.Milliseconds()
 	}
-	turns := level >= api.FeatureFairRedelivery && a.MaxInFlight > 1
+	turns := fair && a.MaxInFlight > 1
 	return s.deliverNext(turns, now, until(now, lock), n, out), nil
 }
 
@@ -173,10 +182,14 @@ func (s *Shard) Delete(h api.Handle) *api.Error {
 	if !ok {
 		return api.ErrHandleInvalid
 	}
-	r := run{lane: f.lane, seq: f.seq, n: 1}
+	s.deleted(run{lane: f.lane, seq: f.seq, n: 1})
+	return nil
+}
+
+// deleted completes the delete of messages that were taken from the in-flight or the returned messages.
+func (s *Shard) deleted(r run) {
 	s.report(event.Deleted, r)
 	s.removeLive(r)
-	return nil
 }
 
 // Release undoes the delivery with this handle: the lock ends and the delivery does not count.
@@ -191,12 +204,17 @@ func (s *Shard) Release(h api.Handle) *api.Error {
 	}
 	r := run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}
 	s.report(event.Released, r)
-	if s.exceedsAge(s.lane(f.lane), f.seq) {
+	s.returnUnlessOverdue(r)
+	return nil
+}
+
+// returnUnlessOverdue makes a message receivable again, whatever its receive count. If it is too old, it becomes a dead letter.
+func (s *Shard) returnUnlessOverdue(r run) {
+	if s.exceedsAge(s.lane(r.lane), r.seq) {
 		s.die(r)
 	} else {
 		s.returned.add(r)
 	}
-	return nil
 }
 
 // ChangeVisibility sets the lock of the delivery with this handle to expire lock milliseconds from now, which may be earlier or

@@ -163,7 +163,7 @@ func (d *deadLetterChange) merge(p api.DeadLetterSettings, l *api.Limits) (*api.
 	if d.queue != "" {
 		p.Queue = d.queue
 	}
-	if !api.ValidName(p.Queue) {
+	if !api.ValidQueueName(p.Queue) {
 		return nil, api.ErrDeadLetterNotExist
 	}
 	if d.policy != nil {

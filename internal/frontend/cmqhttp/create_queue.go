@@ -11,6 +11,9 @@ func (c *call) createQueue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !api.ValidName(queue.Name()) {
+		return api.ErrQueueName
+	}
 	settings, err := c.settings()
 	if err != nil {
 		return err

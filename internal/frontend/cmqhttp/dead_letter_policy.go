@@ -33,7 +33,7 @@ func parseDeadLetterPolicy(text []byte, limits *api.Limits) (*api.DeadLetterSett
 	if json.Unmarshal(members["deadLetterQueue"], &d.Queue) != nil || d.Queue == "" {
 		return nil, api.ErrDeadLetterQueue
 	}
-	if !api.ValidName(d.Queue) {
+	if !api.ValidQueueName(d.Queue) {
 		return nil, api.ErrDeadLetterNotExist
 	}
 	policy, ok := parseDecimal(members["policy"])

@@ -330,6 +330,7 @@ func (c *call) refuse(err error) {
 		return
 	}
 	refusal, internal := frontend.Refusal(c.Action, err)
+	refusal = frontend.RefusalForName(c.lastName, refusal)
 	if internal && !c.ClientClosed() {
 		c.LogFailure(err)
 	}

@@ -54,16 +54,21 @@ func (c *call) authorizeAccount() (frontend.Target, error) { return c.authorize(
 
 // queueName reads a required parameter that names a queue.
 func (c *call) queueName(parameter string) (string, error) {
-	return c.name(parameter, api.ErrQueueName)
+	return c.nameBy(api.ValidQueueName, parameter, api.ErrQueueName)
 }
 
 // name reads a required parameter that names a resource. It returns the error malformed if the value is not a valid name.
 func (c *call) name(parameter string, malformed *api.Error) (string, error) {
+	return c.nameBy(api.ValidName, parameter, malformed)
+}
+
+// nameBy is name with another rule for valid names.
+func (c *call) nameBy(valid func([]byte) bool, parameter string, malformed *api.Error) (string, error) {
 	value, err := c.required(parameter)
 	if err != nil {
 		return "", err
 	}
-	if !api.ValidName(value) {
+	if !valid(value) {
 		return "", malformed
 	}
 	if string(value) != c.lastName {

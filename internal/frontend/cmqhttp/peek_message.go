@@ -1,6 +1,7 @@
 package cmqhttp
 
 import (
+	"bytes"
 	"math"
 	"unicode/utf8"
 
@@ -110,11 +111,11 @@ func (c *call) readMessageFilter() (ask api.Peek, err error) {
 	if end, _ := c.find("endEnqueueTime"); end != nil {
 		ask.Until = max(ask.Until, 1) // 0 would mean no limit; 1 matches nothing, since no message is that old
 	}
-	id, err := c.integerOr("msgId", api.Range{Min: 1, Max: math.MaxInt64}, 0)
+	ask.ID, err = c.optionalMsgID()
 	if err != nil {
 		return ask, err
 	}
-	ask.ID, ask.Word, ask.JSON = api.MsgID(id), texts["searchWord"], api.JSONPath(texts["jsonPath"])
+	ask.Word, ask.JSON = texts["searchWord"], api.JSONPath(texts["jsonPath"])
 	if texts["jsonPath"] != nil && !ask.JSON.Valid() {
 		return ask, api.ErrParameterRange("jsonPath")
 	}
@@ -179,4 +180,15 @@ func truncateBody(body []byte, limit int) []byte {
 		return body[:end]
 	}
 	return body[:limit]
+}
+
+// optionalMsgID reads the parameter msgId, which is a number or the UUID that SQS clients see. It returns 0 if the parameter is absent.
+func (c *call) optionalMsgID() (api.MsgID, error) {
+	number, err := c.integerOr("msgId", api.Range{Min: 1, Max: math.MaxInt64}, 0)
+	if text, _ := c.find("msgId"); bytes.ContainsRune(text, '-') {
+		if id, ok := api.ParseMsgID(string(text)); ok && id != 0 {
+			return id, nil
+		}
+	}
+	return api.MsgID(number), err
 }

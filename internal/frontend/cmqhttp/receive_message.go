@@ -97,9 +97,9 @@ func (c *call) appendMessage(m *api.Message) {
 	c.unix("firstDequeueTime", m.FirstDequeue)
 	c.unix("nextVisibleTime", m.NextVisible)
 	c.number("dequeueCount", int64(m.DequeueCount))
-	if len(m.Headers) > 0 {
+	if headers := api.HeaderJSON(m.Headers); len(headers) > 0 {
 		c.key("msgHeaders")
-		c.out = append(c.out, m.Headers...) // already JSON
+		c.out = append(c.out, headers...)
 	}
 	if s := m.Source; s != nil {
 		c.text("originalQueueId", s.Queue.String())

@@ -35,10 +35,11 @@ func (c *call) transactionPolicy(queue *api.Queue) {
 	}
 }
 
-// numbers writes either the numeric settings that concern transactions, or all other numeric settings.
+// numbers writes either the numeric settings that concern transactions, or all other numeric settings. It omits added settings
+// that are 0.
 func (c *call) numbers(list []api.NumericSetting, transactional bool) {
 	for _, n := range list {
-		if n.Transactional == transactional {
+		if n.Transactional == transactional && (n.AddedIn == 0 || n.APIValue() != 0) {
 			c.number(n.Name, n.APIValue())
 		}
 	}

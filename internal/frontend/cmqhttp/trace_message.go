@@ -17,11 +17,11 @@ func (c *call) traceMessage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	id, err := strconv.ParseUint(string(text), 10, 64)
-	if err != nil || id == 0 {
+	id, ok := api.ParseMsgID(string(text))
+	if !ok || id == 0 {
 		return api.ErrParameterRange("msgId")
 	}
-	trace, err := c.backend().Trace(ctx, all, api.MsgID(id))
+	trace, err := c.backend().Trace(ctx, all, id)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func (c *conn) auth() error {
 		c.respond(refusal(e.seqno, e.cmd, frontend.OverQuota(excess)))
 		return c.loginFailed()
 	}
-	c.caller, c.failedLogins = &frontend.Caller{Principal: principal, RemoteAddr: proxy.RemoteAddr(c.net), Audit: c.server.config.Audit}, 0
+	c.caller, c.failedLogins = &frontend.Caller{Principal: principal, RemoteAddr: proxy.RemoteAddr(c.net), Plaintext: frontend.IsPlaintext(c.net), Audit: c.server.config.Audit}, 0
 	c.reader.limit = c.server.maxFrame
 	c.server.tracker.markAuthenticated(c)
 	c.respond(head{seqno: e.seqno, cmd: e.cmd})

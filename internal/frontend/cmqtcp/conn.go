@@ -355,7 +355,7 @@ func (c *conn) refreshCaller() bool {
 		return false
 	case c.caller.Principal:
 	default:
-		c.caller = &frontend.Caller{Principal: principal, RemoteAddr: proxy.RemoteAddr(c.net), Audit: c.server.config.Audit}
+		c.caller = &frontend.Caller{Principal: principal, RemoteAddr: proxy.RemoteAddr(c.net), Plaintext: frontend.IsPlaintext(c.net), Audit: c.server.config.Audit}
 	}
 	return true
 }
@@ -386,7 +386,7 @@ func (r *request) authorizeQueue(name []byte, given bool) *api.Error {
 	case !given:
 		return api.ErrParameterMissing("queue_name")
 	case c.queueName != "" && string(name) == c.queueName:
-	case !api.ValidName(name):
+	case !api.ValidQueueName(name):
 		return api.ErrQueueName
 	default:
 		c.queueName = string(name)

@@ -208,6 +208,8 @@ type stalledBackend struct {
 	released  []api.Handle
 }
 
+func (*stalledBackend) KnownQueue(string, string) *api.Queue { return nil }
+
 // Cancel breaks the rule that a cancelled request is answered, to simulate a Backend that is late.
 func (s *stalledBackend) Cancel() {
 	s.mu.Lock()

@@ -200,6 +200,7 @@ func (r *request) expired() {
 // refuse sends the API error for err, and logs failures that are the server's fault. The caller has ended the request.
 func (r *request) refuse(err error) {
 	refused, internal := frontend.Refusal(r.action, err)
+	refused = frontend.RefusalForName(r.target.Name(), refused)
 	if internal {
 		r.c.server.logFailure(r.action, err)
 	}

@@ -135,8 +135,8 @@ func sizeMessage(m *api.Message) int {
 			n += sizeBytes(pulledSourceCause, len(s.Cause)) + sizeBytes(pulledSourceError, len(s.Why))
 		}
 	}
-	if len(m.Headers) > 0 {
-		n += sizeBytes(pulledHeaders, len(m.Headers))
+	if headers := api.HeaderJSON(m.Headers); len(headers) > 0 {
+		n += sizeBytes(pulledHeaders, len(headers))
 	}
 	return n
 }
@@ -160,8 +160,8 @@ func (b *batch) pulled(m *api.Message) {
 			b.buf = appendText(b.buf, pulledSourceError, s.Why)
 		}
 	}
-	if len(m.Headers) > 0 {
-		b.buf = append(appendLength(b.buf, pulledHeaders, len(m.Headers)), m.Headers...)
+	if headers := api.HeaderJSON(m.Headers); len(headers) > 0 {
+		b.buf = append(appendLength(b.buf, pulledHeaders, len(headers)), headers...)
 	}
 }
 

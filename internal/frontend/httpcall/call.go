@@ -49,6 +49,7 @@ func (c *Call) Begin(port *Port, peer Peer, forwardedFor []byte) {
 	}
 	c.port, c.Peer, c.ID = port, peer, frontend.RequestID()
 	c.Caller.RemoteAddr = port.Proxies.Client(proxy.RemoteAddr(peer.Conn()), forwardedFor)
+	c.Caller.Plaintext = frontend.IsPlaintext(peer.Conn())
 }
 
 // End frees the call's slot among the long polls. If reuse is true, it also clears the call. reuse must be false if other goroutines

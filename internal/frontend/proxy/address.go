@@ -86,3 +86,9 @@ func Format(client netip.AddrPort) string {
 	}
 	return client.String()
 }
+
+// TerminatesTLS reports whether the peer of the connection is a trusted proxy, and says in the header X-Forwarded-Proto that its client
+// uses TLS.
+func (t Trusted) TerminatesTLS(conn net.Conn, forwardedProto string) bool {
+	return forwardedProto == "https" && t.Contains(RemoteAddr(conn).Addr())
+}

@@ -34,18 +34,16 @@ var sqsActions = map[string]action{
 	"ListMessageMoveTasks":  {frontend.ListJob, blocking((*call).listMessageMoveTasks)},
 	"CancelMessageMoveTask": {frontend.SetJobState, withInput((*call).cancelMessageMoveTask)},
 
-	"ListQueueTags":    {frontend.GetQueueAttributes, withInput((*call).listQueueTags)},
-	"TagQueue":         {frontend.SetQueueAttributes, refusing("tags")},
-	"UntagQueue":       {frontend.SetQueueAttributes, refusing("tags")},
-	"AddPermission":    {frontend.SetQueueAttributes, refusing(queuePolicies)},
-	"RemovePermission": {frontend.SetQueueAttributes, refusing(queuePolicies)},
+	"ListQueueTags":    {frontend.GetQueueAttributes, blocking((*call).listQueueTags)},
+	"TagQueue":         {frontend.SetQueueAttributes, blocking((*call).tagQueue)},
+	"UntagQueue":       {frontend.SetQueueAttributes, blocking((*call).untagQueue)},
+	"AddPermission":    {frontend.SetQueueAttributes, blocking((*call).addPermission)},
+	"RemovePermission": {frontend.SetQueueAttributes, blocking((*call).removePermission)},
 }
 
 var stsActions = map[string]action{
 	"GetCallerIdentity": {frontend.ListEndpoint, (*call).getCallerIdentity},
 }
-
-const queuePolicies = "queue policies; use cmq's own users, policies and shares"
 
 // withInput builds the function of an action from a handler that takes the decoded parameters.
 func withInput[In any](handle func(*call, *In) error) func(*call) error {
@@ -67,20 +65,10 @@ func blocking[In any](handle func(*call, context.Context, *In) error) func(*call
 	})
 }
 
-// refusing builds the function of an action on a queue that needs a feature which cmq lacks.
-func refusing(feature string) func(*call) error {
-	return withInput(func(c *call, in *queueInput) error {
-		if _, err := c.queueAt(in.QueueURL); err != nil {
-			return err
-		}
-		return notSupported("%s", feature)
-	})
-}
-
 // getCallerIdentity answers the STS action that tools call to learn their account.
 func (c *call) getCallerIdentity() error {
 	principal := c.Caller.Principal
-	account, resource := accountNumber(principal.Account()), "root"
+	account, resource := c.awsNumber(principal.Account()), "root"
 	if !principal.Root() {
 		resource = "user/" + principal.User()
 	}
@@ -88,6 +76,6 @@ func (c *call) getCallerIdentity() error {
 		Arn     string
 		UserID  string `query:"UserId"`
 		Account string
-	}{"arn:aws:iam::" + account + ":" + resource, accountNumber(principal.User()), account}
+	}{"arn:aws:iam::" + account + ":" + resource, c.awsNumber(principal.User()), account}
 	return nil
 }

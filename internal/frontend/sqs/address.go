@@ -14,9 +14,13 @@ type address struct {
 	name    string
 }
 
-// accountNumber pads the number of an account or a user to the 12 digits that AWS's tools expect.
-func accountNumber(number string) string {
-	return strings.Repeat("0", max(0, 12-len(number))) + number
+// awsNumber returns the 12 digits that AWS's tools expect for an account or a user: those that the operator has configured, or else
+// cmq's number padded with zeros.
+func (c *call) awsNumber(number string) string {
+	if configured, ok := c.server.config.AccountNumbers[number]; ok {
+		return configured
+	}
+	return "000000000000"[min(len(number), 12):] + number
 }
 
 // maxURL limits the length of a queue URL, which a waiting receive keeps in memory.
@@ -50,7 +54,7 @@ func parseARN(arn string) (address, bool) {
 // ownAddress returns the address of a queue of the caller's account. A queue that another account shares has such an address too,
 // with the name under which the caller's account knows it.
 func (c *call) ownAddress(name string) address {
-	return address{accountNumber(c.Caller.Principal.Account()), name}
+	return address{c.awsNumber(c.Caller.Principal.Account()), name}
 }
 
 func (c *call) arn(a address) string {
@@ -61,7 +65,7 @@ func (c *call) url(a address) string {
 	base := c.server.config.PublicURL
 	if base == "" {
 		base = "http://" + c.request.Host
-		if conn, ok := c.Peer.Conn().(interface{ IsTLS() bool }); ok && conn.IsTLS() {
+		if !c.Caller.Plaintext {
 			base = "https://" + c.request.Host
 		}
 	}
@@ -99,7 +103,7 @@ func (c *call) queueAt(url string) (*queue, error) {
 // findQueue authorizes the action on a queue and looks the queue up. With fresh, it waits until the node's metadata is up to date; it
 // also does that before it reports that a queue does not exist.
 func (c *call) findQueue(a address, fresh bool) (*queue, error) {
-	if !api.ValidName(a.name) {
+	if !api.ValidQueueName(a.name) {
 		return nil, api.ErrQueueNotExist
 	}
 	target, err := c.Authorize(c.backend(), a.name, "")
@@ -110,7 +114,7 @@ func (c *call) findQueue(a address, fresh bool) (*queue, error) {
 	if a.account == "" {
 		a = own
 	}
-	if a != own && a != (address{accountNumber(target.Account()), target.Name()}) {
+	if a != own && a != (address{c.awsNumber(target.Account()), target.Name()}) {
 		return nil, queueDoesNotExist.with("The specified queue does not exist. The number of your account is %s.", own.account)
 	}
 	// cmq ignores the case of names, and SQS does not. The caller does not know how the owner of a shared queue spells its name.

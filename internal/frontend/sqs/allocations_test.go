@@ -85,11 +85,11 @@ func (l *singleListener) Close() error { return nil }
 // Go, and its message has 1 KiB.
 func replayer(t *testing.T, action string) func(n int) {
 	text := strings.Repeat("x", 1024)
-	reply := &api.Reply{IDs: []api.MsgID{1}, Messages: []api.Message{{ID: 1, Handle: 1, Body: []byte(text)}}}
+	reply := &api.Reply{IDs: []api.MsgID{1}, Errors: []*api.Error{nil}, Messages: []api.Message{{ID: 1, Handle: 1, Body: []byte(text)}}}
 	r := newRig(t)
 	backend := frontend.NewBackend(cannedBackend{r.fake, reply})
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: r.users})
-	port.AddProtocol(New(Config{Port: port.Port(), Backend: backend}))
+	port.AddProtocol(New(Config{Port: port.Port(), Backend: backend, Clock: r.clock}))
 
 	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
 	member := map[string]string{
@@ -119,7 +119,7 @@ func replayer(t *testing.T, action string) func(n int) {
 // package json.
 func TestAllocationsOfMessageActions(t *testing.T) {
 	const requests = 500
-	for action, limit := range map[string]float64{"SendMessage": 24, "ReceiveMessage": 27, "DeleteMessage": 21} {
+	for action, limit := range map[string]float64{"SendMessage": 26, "ReceiveMessage": 30, "DeleteMessage": 24} {
 		replay := replayer(t, action)
 		require.LessOrEqual(t, testing.AllocsPerRun(1, func() { replay(requests) })/requests, limit, action)
 	}

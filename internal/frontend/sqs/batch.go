@@ -2,7 +2,6 @@ package sqs
 
 import (
 	"slices"
-	"time"
 
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
@@ -13,6 +12,8 @@ const maxBatchEntries = 10
 type entryID struct {
 	ID string `json:"Id" query:"Id"`
 }
+
+type batchEntry interface{ entry() entryID }
 
 func (e entryID) entry() entryID { return e }
 
@@ -30,7 +31,7 @@ type batch struct {
 }
 
 // newBatch checks the number of entries and their ids.
-func newBatch[E interface{ entry() entryID }](entries []E) (*batch, error) {
+func newBatch[E batchEntry](entries []E) (*batch, error) {
 	switch {
 	case len(entries) == 0:
 		return nil, emptyBatch.with("The batch must have at least one entry.")
@@ -51,18 +52,18 @@ func newBatch[E interface{ entry() entryID }](entries []E) (*batch, error) {
 	return b, nil
 }
 
-// runGroups executes the entries that have no error yet. One call of the Backend takes one delay or timeout, so run is called for each
-// group of entries with the same duration, with their indexes.
+// runGroups executes the entries that have no error yet. together reports whether one call of the Backend can execute two entries. run
+// is called for each such group of entries, with their indexes.
 //
 // If the first group fails, the whole request fails with that error, so that an SDK retries it. If a later group fails, earlier groups
 // have taken effect, so only the remaining entries fail.
-func (b *batch) runGroups(durationOf func(i int) time.Duration, run func(group []int) error) error {
+func (b *batch) runGroups(together func(i, k int) bool, run func(group []int) error) error {
 	var groups [][]int
 	for i, err := range b.errors {
 		if err != nil {
 			continue
 		}
-		at := slices.IndexFunc(groups, func(group []int) bool { return durationOf(group[0]) == durationOf(i) })
+		at := slices.IndexFunc(groups, func(group []int) bool { return together(group[0], i) })
 		if at < 0 {
 			at, groups = len(groups), append(groups, nil)
 		}

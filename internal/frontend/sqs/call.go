@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"runtime/debug"
 	"strconv"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -101,6 +102,8 @@ func (c *call) recoverPanic() {
 	}
 }
 
+func (c *call) now() time.Time { return c.server.config.Clock.Now() }
+
 func (c *call) backend() *frontend.Backend { return c.server.config.Backend }
 
 // context limits a blocking call into the Backend. It does not depend on the connection, because a client that has closed its sending
@@ -124,7 +127,7 @@ func (c *call) decode(into any) error {
 }
 
 // requestID returns the request id as a UUID. Its first half is random too, because clients may show only the first digits.
-func (c *call) requestID() string { return formatUUID(bits.RotateLeft64(c.ID, 16), c.ID) }
+func (c *call) requestID() string { return api.FormatUUID(bits.RotateLeft64(c.ID, 16), c.ID) }
 
 // respond sends c.result.
 func (c *call) respond(flush bool) error {

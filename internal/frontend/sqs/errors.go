@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/iam/auth"
@@ -105,12 +106,14 @@ var translations = []struct {
 	{api.ErrQueueNameBusy, queueDeletedRecently, "A queue with this name is still being deleted. Try again in a moment."},
 	{api.ErrQueueLimit, overLimit, "The account has reached its limit on the number of queues."},
 	{api.ErrHeapFull, overLimit, "The queue or the account has reached its limit on the number of stored messages."},
-	{api.ErrHandleInvalid, invalidHandle, "The receipt handle has expired: the visibility timeout has ended, or the message is already deleted."},
+	{api.ErrTooMany, overLimit, "The queue has reached its limit on the number of messages in flight."},
+	{api.ErrQueueTags, invalidParameter, "A queue can have at most 50 tags."},
+	{api.ErrQueueChanged, unavailable, ""},
+	{api.ErrSourceNotAllowed, invalidParameter, "The RedriveAllowPolicy of the dead-letter queue does not allow this source queue."},
 	{api.ErrDeadLetterNotExist, invalidParameter, "The dead-letter queue in RedrivePolicy does not exist."},
-	{api.ErrDeadLetterNest, invalidParameter, "A dead-letter queue cannot have a dead-letter queue of its own."},
-	{api.ErrDeadLetterBinds, invalidParameter, "The dead-letter queue in RedrivePolicy has reached its limit on the number of source queues."},
+	{api.ErrDeadLetterNest, invalidParameter, "RedrivePolicy would send the queue's dead letters back to the queue itself."},
 	{api.ErrDeadLetterParams, invalidParameter, "A transactional queue cannot be a dead-letter queue, and the retention must exceed the age limit of a dead-letter policy."},
-	{api.ErrDeadLetterInUse, unsupported, "The queue is a dead-letter queue. Remove the RedrivePolicy of its source queues before you delete it."},
+	{api.ErrDeadLetterInUse, unsupported, "The queue is the dead-letter queue of a subscription. Change the subscription before you delete the queue."},
 	{api.ErrRewindRetention, invalidAttributeValue, "MessageRetentionPeriod cannot be shorter than the queue's rewindSeconds."},
 	{api.ErrJobRunning, invalidParameter, "The source queue already has a running task. Wait until it has ended, or cancel it."},
 	{api.ErrJobTarget, invalidParameter, "The source queue and the destination queue must differ."},
@@ -146,7 +149,7 @@ func translateRefusal(err error, refusal *api.Error) *awsError {
 		switch {
 		case !refusal.Is(t.from):
 		case t.message == "":
-			return &awsError{t.to, refusal.Text}
+			return &awsError{t.to, strings.TrimPrefix(refusal.Text, api.ErrPermission.Text+": ")}
 		default:
 			return &awsError{t.to, t.message}
 		}

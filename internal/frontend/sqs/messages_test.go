@@ -21,7 +21,7 @@ func TestLifeOfAMessage(t *testing.T) {
 	r := newRig(t)
 	sent := parse[sendResult](t, r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"hello","DelaySeconds":10,"MessageAttributes":%s}`, twoAttributes))
 	require.Regexp(t, uuid, sent.MessageID)
-	require.Equal(t, sendResult{sent.MessageID, "5d41402abc4b2a76b9719d911017c592", "fca026605781cb4126a1e9044df24232"}, sent)
+	require.Equal(t, sendResult{sent.MessageID, "5d41402abc4b2a76b9719d911017c592", "fca026605781cb4126a1e9044df24232", ""}, sent)
 	require.Equal(t, "{}", r.ok("ReceiveMessage", `{"QueueUrl":"q"}`))
 	require.Equal(t, "0 0 1", r.counts("q"))
 
@@ -30,7 +30,9 @@ func TestLifeOfAMessage(t *testing.T) {
 	require.Equal(t, receivedMessage{
 		MessageID: sent.MessageID, ReceiptHandle: first.ReceiptHandle, Body: "hello", MD5OfBody: sent.MD5OfMessageBody,
 		MessageAttributes: parse[messageAttributes](t, twoAttributes), MD5OfMessageAttributes: sent.MD5OfMessageAttributes,
-		Attributes: map[string]string{"SentTimestamp": "1700000000000", "ApproximateFirstReceiveTimestamp": "1700000011000", "ApproximateReceiveCount": "1"},
+		Attributes: map[string]string{
+			"SentTimestamp": "1700000000000", "ApproximateFirstReceiveTimestamp": "1700000011000", "ApproximateReceiveCount": "1", "SenderId": "000000000001",
+		},
 	}, first)
 	require.Equal(t, "0 1 0", r.counts("q"))
 
@@ -43,7 +45,6 @@ func TestLifeOfAMessage(t *testing.T) {
 	require.Equal(t, "2", second.Attributes["ApproximateReceiveCount"])
 
 	r.fails("400 InvalidParameterValue", "ChangeMessageVisibility", change, first.ReceiptHandle, 5)
-	r.fails("404 ReceiptHandleIsInvalid", "DeleteMessage", `{"QueueUrl":"q","ReceiptHandle":%q}`, first.ReceiptHandle)
 	r.fails("404 ReceiptHandleIsInvalid", "DeleteMessage", `{"QueueUrl":"q","ReceiptHandle":"garbage"}`)
 	r.ok("CreateQueue", `{"QueueName":"other"}`)
 	require.Contains(t, r.fails("404 ReceiptHandleIsInvalid", "DeleteMessage", `{"QueueUrl":"other","ReceiptHandle":%q}`, second.ReceiptHandle), "another queue")
@@ -84,9 +85,13 @@ func TestInvalidMessageIsNotStored(t *testing.T) {
 		attribute("n", "String", ""):                                                "InvalidParameterValue",
 		attribute("n", "Binary", "v"):                                               "InvalidParameterValue",
 		attribute("n", "String", `\u0000`):                                          "InvalidParameterValue",
-		attribute("n", "Number", "1"):                                               "UnsupportedOperation",
-		attribute("n", "String", `two\nlines`):                                      "UnsupportedOperation",
-		`"MessageBody":"a","MessageGroupId":"g"`:                                    "UnsupportedOperation",
+		attribute("n", "Number", "one"):                                             "InvalidParameterValue",
+		attribute("n", "Number", "1e127"):                                           "InvalidParameterValue",
+		attribute("n", "Number", strings.Repeat("1", 39)):                           "InvalidParameterValue",
+		attribute(strings.Repeat("n", 257), "String", "v"):                          "InvalidParameterValue",
+		`"MessageBody":"a","MessageGroupId":""`:                                     "InvalidParameterValue",
+		`"MessageBody":"a","MessageGroupId":"a b"`:                                  "InvalidParameterValue",
+		`"MessageBody":"a","MessageSystemAttributes":` + twoAttributes:              "InvalidParameterValue",
 	} {
 		r.fails("400 "+want, "SendMessage", `{"QueueUrl":"q",%s}`, members)
 	}
@@ -97,7 +102,6 @@ func TestInvalidMessageIsNotStored(t *testing.T) {
 		`"MessageAttributeNames":["` + strings.Repeat("n", maxNameBytes) + `"]`} {
 		r.fails("400 InvalidParameterValue", "ReceiveMessage", `{"QueueUrl":"q",%s}`, member)
 	}
-	r.fails("400 UnsupportedOperation", "ReceiveMessage", `{"QueueUrl":"q","VisibilityTimeout":0}`)
 	require.Equal(t, "1 0 0", r.counts("q"))
 	r.ok("PurgeQueue", `{"QueueUrl":"q"}`)
 	require.Equal(t, "0 0 0", r.counts("q"))
@@ -106,7 +110,7 @@ func TestInvalidMessageIsNotStored(t *testing.T) {
 func TestSelectAttributes(t *testing.T) {
 	headers := []byte(`{"Hello":"1","Help.Me":"2","General":"3","empty":""}`)
 	for patterns, want := range map[string]int{"": 0, "All": 3, ".*": 3, "*": 3, "Hel.*": 2, "Hello General": 2, "hello": 0, "Hel*": 0} {
-		require.Len(t, selectAttributes(headers, strings.Fields(patterns)), want, patterns)
+		require.Len(t, selectAttributes(attributesOfHeaders(headers), strings.Fields(patterns)), want, patterns)
 	}
 }
 
@@ -139,15 +143,17 @@ func TestBatches(t *testing.T) {
 		`{"Id":"a","ReceiptHandle":%q,"VisibilityTimeout":0},{"Id":"x","ReceiptHandle":"x","VisibilityTimeout":0},`+
 			`{"Id":"d","ReceiptHandle":%q,"VisibilityTimeout":500},{"Id":"e","ReceiptHandle":%q}`, got[0].ReceiptHandle, got[1].ReceiptHandle, got[2].ReceiptHandle))))
 	require.Equal(t, "1 2 1", r.counts("q"))
-	require.Equal(t, "d e x:ReceiptHandleIsInvalid a:ReceiptHandleIsInvalid", outcomes(t, r.ok("DeleteMessageBatch", batch, fmt.Sprintf(
+	require.Equal(t, "a d e x:ReceiptHandleIsInvalid", outcomes(t, r.ok("DeleteMessageBatch", batch, fmt.Sprintf(
 		`{"Id":"x","ReceiptHandle":"x"},{"Id":"a","ReceiptHandle":%q},{"Id":"d","ReceiptHandle":%q},{"Id":"e","ReceiptHandle":%q}`,
 		got[0].ReceiptHandle, got[1].ReceiptHandle, got[2].ReceiptHandle))))
-	require.Equal(t, "1 0 1", r.counts("q"))
+	require.Equal(t, "0 0 1", r.counts("q"))
 }
 
-// If the whole request failed, an SDK would retry it and store the first entry twice.
+// If the whole request failed, an SDK would retry it and store the first entry twice. Only a cluster that is not finalized needs several
+// log entries for a batch.
 func TestBatchReportsWhatWasStoredBeforeAFailure(t *testing.T) {
 	r := newRig(t)
+	r.level.Store(uint32(api.Level2))
 	r.fake.Answer(func(req api.Request) (*api.Reply, error) {
 		if send, is := req.Call.(*api.Send); is && send.Delay > 0 {
 			return nil, api.ErrThrottled
@@ -172,7 +178,7 @@ func TestMessagesOfOtherProtocols(t *testing.T) {
 	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"back","MessageAttributes":%s}`, twoAttributes)
 	reply, err := frontend.Ask(t.Context(), r.fake, "1", "q", &api.Receive{Max: 1})
 	require.NoError(t, err)
-	require.Equal(t, `{"General":"Kenobi","Hello":"There"}`, string(reply.Messages[0].Headers))
+	require.Equal(t, `{"General":"Kenobi","Hello":"There"}`, string(api.HeaderJSON(reply.Messages[0].Headers)))
 }
 
 func TestLongPoll(t *testing.T) {
@@ -227,11 +233,6 @@ func TestDeadLettersAndMoveTasks(t *testing.T) {
 	r.fails("404 ResourceNotFoundException", "StartMessageMoveTask", start, arnOf+"none", "")
 	r.fails("404 ResourceNotFoundException", "StartMessageMoveTask", start, arnOf+"q", arnOf+"none")
 	require.Equal(t, `{"Results":[]}`, r.ok("ListMessageMoveTasks", `{"SourceArn":%q}`, arnOf+"q"))
-	await := func(queue, counts string) {
-		for r.counts(queue) != counts {
-			runtime.Gosched()
-		}
-	}
 	endedTask := func() task {
 		for {
 			newest := parse[struct{ Results []task }](t, r.ok("ListMessageMoveTasks", `{"SourceArn":%q}`, arnOf+"q")).Results[0]
@@ -248,29 +249,32 @@ func TestDeadLettersAndMoveTasks(t *testing.T) {
 	r.clock.Advance(time.Second)
 	original := r.receive("work")[0]
 	release("work", original)
-	await("q", "1 0 0")
+	r.awaitCounts("q", "1 0 0")
 	dead := r.receive("q")[0]
 	require.Equal(t, original.MessageID, dead.MessageID)
 	require.Equal(t, "2", dead.Attributes["ApproximateReceiveCount"])
 	require.Equal(t, "1700000000000", dead.Attributes["SentTimestamp"])
+	require.Equal(t, arnOf+"work", dead.Attributes["DeadLetterQueueSourceArn"])
 	release("q", dead)
 
 	handle := parse[struct{ TaskHandle string }](t, r.ok("StartMessageMoveTask", start, arnOf+"q", "")).TaskHandle
-	await("work", "1 0 0")
-	await("q", "0 0 0")
+	r.awaitCounts("work", "1 0 0")
+	r.awaitCounts("q", "0 0 0")
 	for endedTask().ApproximateNumberOfMessagesMoved == 0 { // the source queue learns a moment later that the message has arrived
 		runtime.Gosched()
 	}
-	require.Equal(t, task{Status: "COMPLETED", SourceArn: arnOf + "q", ApproximateNumberOfMessagesMoved: 1, StartedTimestamp: 1700000001000}, endedTask())
+	require.Equal(t, task{
+		Status: "COMPLETED", SourceArn: arnOf + "q", ApproximateNumberOfMessagesMoved: 1, ApproximateNumberOfMessagesToMove: 1, StartedTimestamp: 1700000001000,
+	}, endedTask())
 	r.fails("404 ResourceNotFoundException", "CancelMessageMoveTask", `{"TaskHandle":%q}`, handle)
 	r.fails("400 InvalidParameterValue", "CancelMessageMoveTask", `{"TaskHandle":"x"}`)
 
 	release("work", r.receive("work")[0])
-	await("q", "1 0 0")
+	r.awaitCounts("q", "1 0 0")
 	r.ok("CreateQueue", `{"QueueName":"other"}`)
 	r.clock.Advance(time.Second)
 	r.ok("StartMessageMoveTask", start, arnOf+"q", arnOf+"other")
-	await("other", "1 0 0")
+	r.awaitCounts("other", "1 0 0")
 	require.Equal(t, "1", r.receive("other")[0].Attributes["ApproximateReceiveCount"], "a moved message starts again")
 	require.Equal(t, "COMPLETED", endedTask().Status)
 

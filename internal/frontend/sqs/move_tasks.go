@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"strconv"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
@@ -18,11 +19,13 @@ import (
 
 // taskHandle is encoded as the Base64 of its JSON.
 type taskHandle struct {
-	Job    uint64 `json:"taskId,string"`
+	Task   string `json:"taskId"` // the id of the job
 	Source string `json:"sourceArn"`
 }
 
-func (h taskHandle) String() string { return base64.StdEncoding.EncodeToString(awswire.EncodeJSON(h)) }
+func formatTaskHandle(job uint64, sourceARN string) string {
+	return base64.StdEncoding.EncodeToString(awswire.EncodeJSON(taskHandle{strconv.FormatUint(job, 10), sourceARN}))
+}
 
 // queueOfTask finds a queue that a request about a task names by its ARN.
 func (c *call) queueOfTask(parameter, arn string) (*queue, error) {
@@ -63,29 +66,34 @@ func (c *call) startMessageMoveTask(ctx context.Context, in *startTaskInput) err
 	if err != nil {
 		return err
 	}
-	spec, err := c.readTask(in)
+	spec, err := c.readTask(ctx, in)
 	if err != nil {
 		return err
 	}
-	if spec.Target == "" && c.Caller.Principal.Root() { // other users may not be allowed to see the source queues
+	if c.Caller.Principal.Root() { // other users may not be allowed to see the source queues
 		sources, _, err := c.backend().DeadLetterSources(ctx, source.target, "", 0, 0)
 		if err != nil {
 			return err
 		}
 		if sources == 0 {
-			return invalidParameter.with("Without DestinationArn, the source queue must be the dead-letter queue of another queue.")
+			return invalidParameter.with("The source queue must be the dead-letter queue of another queue.")
 		}
 	}
-	handle := taskHandle{1 + uint64(rand.Int64N(math.MaxInt64)), c.arn(source.address)}
-	_, err = c.StartAndWait(c.backend(), source.target, &api.Job{ID: handle.Job, Spec: spec})
+	_, status, err := c.backend().QueueAttributes(ctx, source.target)
+	if err != nil {
+		return err
+	}
+	spec.Expected = status.Active
+	id := 1 + uint64(rand.Int64N(math.MaxInt64))
+	_, err = c.StartAndWait(c.backend(), source.target, &api.Job{ID: id, Spec: spec})
 	if errors.Is(err, api.ErrQueueNotExist) {
 		return noSuchResource("DestinationArn")
 	}
-	c.result = &struct{ TaskHandle string }{handle.String()}
+	c.result = &struct{ TaskHandle string }{formatTaskHandle(id, c.arn(source.address))}
 	return err
 }
 
-func (c *call) readTask(in *startTaskInput) (*api.JobSpec, error) {
+func (c *call) readTask(ctx context.Context, in *startTaskInput) (*api.JobSpec, error) {
 	spec := new(api.JobSpec)
 	if err := inRange("MaxNumberOfMessagesPerSecond", in.MaxNumberOfMessagesPerSecond, api.Range{Min: 1, Max: 500}); err != nil {
 		return nil, err
@@ -100,11 +108,11 @@ func (c *call) readTask(in *startTaskInput) (*api.JobSpec, error) {
 	if err != nil {
 		return nil, err
 	}
-	if destination != c.ownAddress(destination.name) || !api.ValidName(destination.name) {
+	if destination != c.ownAddress(destination.name) || !api.ValidQueueName(destination.name) {
 		return nil, noSuchResource("DestinationArn")
 	}
 	spec.Target = destination.name
-	return spec, nil
+	return spec, c.checkSpelling(ctx, destination.name, noSuchResource("DestinationArn"))
 }
 
 type listTasksInput struct {
@@ -113,14 +121,15 @@ type listTasksInput struct {
 }
 
 type task struct {
-	TaskHandle                       string `json:",omitempty"`
-	Status                           string
-	SourceArn                        string
-	DestinationArn                   string `json:",omitempty"`
-	MaxNumberOfMessagesPerSecond     int64  `json:",omitempty"`
-	ApproximateNumberOfMessagesMoved int64
-	FailureReason                    string `json:",omitempty"`
-	StartedTimestamp                 int64  `json:",omitempty"`
+	TaskHandle                        string `json:",omitempty"`
+	Status                            string
+	SourceArn                         string
+	DestinationArn                    string `json:",omitempty"`
+	MaxNumberOfMessagesPerSecond      int64  `json:",omitempty"`
+	ApproximateNumberOfMessagesMoved  int64
+	ApproximateNumberOfMessagesToMove int64  `json:",omitempty"`
+	FailureReason                     string `json:",omitempty"`
+	StartedTimestamp                  int64  `json:",omitempty"`
 }
 
 var taskStates = map[api.JobState]struct{ status, reason string }{
@@ -163,6 +172,7 @@ func (c *call) taskOf(source *queue, job *api.JobStatus) task {
 	t := task{
 		Status: state.status, FailureReason: state.reason, SourceArn: c.arn(source.address), StartedTimestamp: job.Began,
 		MaxNumberOfMessagesPerSecond: int64(job.Spec.Rate), ApproximateNumberOfMessagesMoved: movedBy(job),
+		ApproximateNumberOfMessagesToMove: job.Spec.Expected,
 	}
 	if left := job.Skipped.NotDead + job.Skipped.SourceGone; job.State == api.JobDone && left > 0 {
 		t.Status = "FAILED"
@@ -172,7 +182,7 @@ func (c *call) taskOf(source *queue, job *api.JobStatus) task {
 		t.DestinationArn = c.arn(c.ownAddress(job.Spec.Target))
 	}
 	if !job.State.Over() {
-		t.TaskHandle = taskHandle{job.ID, t.SourceArn}.String()
+		t.TaskHandle = formatTaskHandle(job.ID, t.SourceArn)
 	}
 	return t
 }
@@ -183,14 +193,18 @@ func (c *call) cancelMessageMoveTask(in *struct{ TaskHandle string }) error {
 	}
 	var handle taskHandle
 	text, err := base64.StdEncoding.DecodeString(in.TaskHandle)
-	if err != nil || json.Unmarshal(text, &handle) != nil || handle.Job == 0 {
+	if err != nil || json.Unmarshal(text, &handle) != nil || handle.Task == "" {
 		return invalidParameter.with("%s is not a task handle.", awswire.Quote(in.TaskHandle))
 	}
 	source, err := c.queueOfTask("TaskHandle", handle.Source)
 	if err != nil {
 		return err
 	}
-	reply, err := c.StartAndWait(c.backend(), source.target, &api.Job{ID: handle.Job, State: api.JobCancelled})
+	id, err := strconv.ParseUint(handle.Task, 10, 64)
+	if err != nil || id == 0 { // such as the UUID of a task at Amazon
+		return api.ErrNoJob
+	}
+	reply, err := c.StartAndWait(c.backend(), source.target, &api.Job{ID: id, State: api.JobCancelled})
 	if err != nil {
 		return err
 	}

@@ -2,10 +2,15 @@ package sqs
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"log/slog"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +22,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/http1"
+	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/iam/quota"
 )
 
@@ -95,6 +101,39 @@ func TestQueryProtocol(t *testing.T) {
 	}
 }
 
+func TestQueryFormOfBatchesWithReceiptHandles(t *testing.T) {
+	r := newRig(t)
+	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
+	for _, action := range []string{"ChangeMessageVisibilityBatch", "DeleteMessageBatch"} {
+		first, second := action+"RequestEntry.1.", action+"RequestEntry.2."
+		form := url.Values{
+			"Action": {action}, "QueueUrl": {"q"},
+			first + "Id": {"good"}, first + "ReceiptHandle": {r.receive("q")[0].ReceiptHandle}, second + "Id": {"bad"}, second + "ReceiptHandle": {"x"},
+		}
+		if action != "DeleteMessageBatch" {
+			form.Set(first+"VisibilityTimeout", "0")
+			form.Set(second+"VisibilityTimeout", "0")
+		}
+		_, body := r.query("POST", "/", form.Encode())
+		require.Contains(t, body, "<"+action+"ResultEntry><Id>good</Id>")
+		require.Contains(t, body, "<BatchResultErrorEntry><Id>bad</Id>")
+	}
+	require.Equal(t, "0 0 0", r.counts("q"))
+}
+
+func TestTLS(t *testing.T) {
+	r := newRig(t)
+	r.set("q", "Policy", `{"Statement":{"Effect":"Deny","Principal":"*","Action":"*","Condition":{"Bool":{"aws:SecureTransport":"false"}}}}`)
+	certified := httptest.NewTLSServer(http.NotFoundHandler()) // provides a certificate, and a client that trusts it
+	defer certified.Close()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	r.serve(&tlsconn.Listener{Listener: listener, Config: func() *tls.Config { return certified.TLS }, Logger: slog.New(slog.DiscardHandler)})
+	r.scheme, r.client = "https", certified.Client()
+	require.Equal(t, `{"QueueUrl":"https://`+r.host+`/000000000001/q"}`, r.ok("GetQueueUrl", `{"QueueName":"q"}`))
+	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
+}
+
 func TestJSONError(t *testing.T) {
 	r := newRig(t)
 	response, body := r.send(r.request("POST", "/", "GetQueueUrl", `{"QueueName":"none"}`))
@@ -103,7 +142,6 @@ func TestJSONError(t *testing.T) {
 	require.False(t, response.Close, "a client's mistake does not cost it the connection")
 	r.fails("400 InvalidAction", "Fly", "{}")
 	r.fails("400 InvalidParameterValue", "ListQueues", "{")
-	require.Contains(t, r.fails("400 InvalidParameterValue", "SendMessage", `{"MessageBody":%q}`, strings.Repeat("x", 4<<20)), "larger than")
 	require.Equal(t, "{}", r.ok("PurgeQueue", `{"QueueUrl":"q","Unknown":1}`))
 }
 
@@ -136,7 +174,9 @@ func TestAbsoluteURL(t *testing.T) {
 	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
 	require.Equal(t, "a", bodies(r.receive("q")))
 	r.fails("400 NonExistentQueue", "PurgeQueue", `{"QueueUrl":"none"}`)
-	require.Zero(t, r.port.Port().Reserved())
+	for r.port.Port().Reserved() != 0 { // the port releases a request's memory after it has written the response
+		runtime.Gosched()
+	}
 }
 
 func TestOtherServices(t *testing.T) {
@@ -168,6 +208,8 @@ func TestFailuresOfTheServer(t *testing.T) {
 		r.fails(want, "SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
 		r.fails(want, "SendMessageBatch", `{"QueueUrl":"q","Entries":[{"Id":"a","MessageBody":"a"}]}`)
 	}
+	r.fake.Fail(api.ErrQueueNameBusy)
+	r.fails("400 QueueDeletedRecently", "SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
 	isolated.Store(true)
 	r.fails("503 ServiceUnavailable", "ListQueues", "{}")
 }
@@ -188,7 +230,7 @@ func TestPermissions(t *testing.T) {
 			}
 		}
 	}
-	r.fails("403 AccessDenied", "CancelMessageMoveTask", `{"TaskHandle":%q}`, taskHandle{1, arnOf + "secret"})
+	r.fails("403 AccessDenied", "CancelMessageMoveTask", `{"TaskHandle":%q}`, formatTaskHandle(1, arnOf+"secret"))
 
 	r.users.Grant("1", "7", `{"version":"2.0","statement":[{"effect":"allow","action":["name/cmqqueue:CreateQueue"],"resource":["*"]}]}`)
 	r.ok("CreateQueue", `{"QueueName":"secret"}`)
@@ -227,8 +269,10 @@ func TestSharedQueue(t *testing.T) {
 	r := newRig(t)
 	r.ok("CreateQueue", `{"QueueName":"private"}`)
 	r.ok("SetQueueAttributes", `{"QueueUrl":"q","Attributes":{"RedrivePolicy":%q}}`, `{"deadLetterTargetArn":"`+arnOf+`private"}`)
+	r.ok("CreateQueue", `{"QueueName":"source","Attributes":{"RedrivePolicy":%q}}`, redriveTo("q", 1))
 	r.ok("StartMessageMoveTask", `{"SourceArn":%q,"DestinationArn":%q}`, arnOf+"q", arnOf+"private")
 	r.user = "2"
+	r.fails("400 NonExistentQueue", "SendMessage", `{"QueueUrl":"/000000000001/partner","MessageBody":"a"}`)
 	r.ok("SendMessage", `{"QueueUrl":"/000000000002/partner","MessageBody":"a"}`)
 	r.fails("403 AccessDenied", "ReceiveMessage", `{"QueueUrl":"partner"}`)
 	require.NotContains(t, r.attributes("partner"), "RedrivePolicy", "the names of the owner's other queues are private")

@@ -1,7 +1,6 @@
 package sqs
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -32,16 +31,7 @@ var numericAttributes = map[string]struct {
 	"MaximumMessageSize":            {"maxMsgSize", api.Range{Min: 1024, Max: maxMessageSize}},
 	"MessageRetentionPeriod":        {"msgRetentionSeconds", api.Range{Min: 60, Max: 1_209_600}},
 	"ReceiveMessageWaitTimeSeconds": {"pollingWaitSeconds", waitRange},
-}
-
-// fixedAttributes are the attributes of SQS for features that cmq lacks. Each accepts only the value that turns its feature off.
-var fixedAttributes = map[string]struct{ value, feature string }{
-	"DelaySeconds":                 {"0", "a default delay for a queue; give each message its DelaySeconds"},
-	"SqsManagedSseEnabled":         {"false", "the encryption of messages on disk"},
-	"KmsMasterKeyId":               {"", "the encryption of messages on disk"},
-	"KmsDataKeyReusePeriodSeconds": {"", "the encryption of messages on disk"},
-	"Policy":                       {"", queuePolicies},
-	"RedriveAllowPolicy":           {"", "RedriveAllowPolicy; a user who sets a RedrivePolicy needs the permission to send to the dead-letter queue"},
+	"DelaySeconds":                  {"delaySeconds", delayRange},
 }
 
 // fifoAttributes exist only on FIFO queues.
@@ -57,27 +47,24 @@ type attributeChange struct {
 	removeRedrivePolicy bool
 }
 
-func (c *call) readAttributes(given map[string]string) (*attributeChange, error) {
-	change := new(attributeChange)
-	settings := api.NumericSettings(&change.QueueSettings, new(api.QueueAttributes), &c.server.config.Limits)
+func (c *call) readAttributes(ctx context.Context, given map[string]string) (*attributeChange, error) {
+	change, limits := new(attributeChange), c.server.config.Limits
+	limits.VisibilityTimeout.Min = 0
+	settings := api.NumericSettings(&change.QueueSettings, new(api.QueueAttributes), &limits)
+	stored := make(map[string]string)
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		text := given[name]
-		numeric, isNumeric := numericAttributes[name]
-		fixed, isFixed := fixedAttributes[name]
 		var err error
-		switch {
+		switch numeric, isNumeric := numericAttributes[name]; {
 		case isNumeric:
 			err = readSetting(name, text, numeric.allowed, findSetting(settings, numeric.setting))
-		case isFixed && strings.EqualFold(text, fixed.value):
-		case name == "DelaySeconds":
-			_, err = readNumber(name, text, delayRange)
-			err = cmp.Or[error](err, notSupported("%s", fixed.feature))
-		case isFixed:
-			err = notSupported("%s", fixed.feature)
+		case slices.Contains(storedAttributes, name):
+			stored[name], err = c.readStored(name, text, &change.SQS)
 		case name == "RedrivePolicy" && text == "":
 			change.removeRedrivePolicy = true
 		case name == "RedrivePolicy":
-			change.DeadLetter, err = c.readRedrivePolicy(text)
+			change.DeadLetter, err = c.readRedrivePolicy(ctx, text)
+			change.SQS.UnrestrictedDeadLetter = true
 		default:
 			err = unknownAttribute(name)
 		}
@@ -85,7 +72,27 @@ func (c *call) readAttributes(given map[string]string) (*attributeChange, error)
 			return nil, err
 		}
 	}
-	return change, nil
+	var err error
+	change.SQS.Stored, err = changeOfStored(stored)
+	if err != nil || c.finalized() {
+		return change, err
+	}
+	return change, change.reduceToLevel2()
+}
+
+// reduceToLevel2 removes the settings that need api.FeatureSQS. It fails if one of them would have an effect.
+func (change *attributeChange) reduceToLevel2() error {
+	stored := change.SQS.Stored
+	change.SQS = api.SQSSettings{}
+	switch {
+	case stored != nil && stored.Set != "":
+		return needsUpgrade("the attribute %s", slices.Min(slices.Collect(maps.Keys(stored.Set.Map()))))
+	case change.DelaySeconds != nil && *change.DelaySeconds > 0:
+		return needsUpgrade("the attribute DelaySeconds")
+	case change.VisibilityTimeout != nil && *change.VisibilityTimeout == 0:
+		return needsUpgrade("a VisibilityTimeout of 0")
+	}
+	return nil
 }
 
 func unknownAttribute(name string) error {
@@ -113,34 +120,6 @@ func readSetting(name, text string, allowed api.Range, setting *api.NumericSetti
 	return nil
 }
 
-// redrivePolicy is the value of the attribute RedrivePolicy. Tools compare it as JSON, so it must have no other members.
-type redrivePolicy struct {
-	Target   string      `json:"deadLetterTargetArn"`
-	Receives json.Number `json:"maxReceiveCount"` // clients write a number or a string
-}
-
-func (c *call) readRedrivePolicy(text string) (*api.DeadLetterSettings, error) {
-	policy := redrivePolicy{Receives: "10"}
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if !json.Valid([]byte(text)) || decoder.Decode(&policy) != nil {
-		return nil, invalidParameter.with("RedrivePolicy must be a JSON object with the members deadLetterTargetArn and maxReceiveCount.")
-	}
-	allowed := c.server.config.Limits.MaxReceiveCount
-	receives, err := policy.Receives.Int64()
-	if err != nil || !allowed.Contains(receives) {
-		return nil, invalidParameter.with("maxReceiveCount in RedrivePolicy must be a whole number from %d to %d.", allowed.Min, allowed.Max)
-	}
-	target, ok := parseARN(policy.Target)
-	switch {
-	case !ok || target != c.ownAddress(target.name):
-		return nil, invalidParameter.with("deadLetterTargetArn in RedrivePolicy must be the ARN of a queue of your account, such as %s.", c.arn(c.ownAddress("NAME")))
-	case !api.ValidName(target.name):
-		return nil, api.ErrDeadLetterNotExist
-	}
-	return &api.DeadLetterSettings{Queue: target.name, Policy: api.PolicyReceives, MaxReceiveCount: receives}, nil
-}
-
 // conflictWith returns the error for CreateQueue if the existing queue has another spelling or other values than the request.
 func (change *attributeChange) conflictWith(q *api.Queue, name string) error {
 	differs := func(attribute string) error {
@@ -159,6 +138,9 @@ func (change *attributeChange) conflictWith(q *api.Queue, name string) error {
 	if change.removeRedrivePolicy && current.Queue != 0 ||
 		wanted != nil && (!current.LimitsReceives() || !strings.EqualFold(wanted.Queue, q.DeadLetterName) || wanted.MaxReceiveCount != int64(current.MaxReceiveCount)) {
 		return differs("RedrivePolicy")
+	}
+	if name := firstDifference(change.SQS.Stored, q.Attributes.SQS.Stored); name != "" {
+		return differs(name)
 	}
 	return nil
 }
@@ -215,9 +197,7 @@ func (c *call) attributesOf(a address, q *api.Queue, status api.ShardStatus) map
 	for name, numeric := range numericAttributes {
 		all[name] = number(findSetting(settings, numeric.setting).APIValue())
 	}
-	for name, fixed := range fixedAttributes {
-		all[name] = fixed.value
-	}
+	maps.Copy(all, showStored(q.Attributes.SQS.Stored))
 	if policy := &q.Attributes.DeadLetter; policy.LimitsReceives() && q.DeadLetterName != "" {
 		all["RedrivePolicy"] = string(awswire.EncodeJSON(redrivePolicy{c.arn(c.ownAddress(q.DeadLetterName)), json.Number(number(int64(policy.MaxReceiveCount)))}))
 	}

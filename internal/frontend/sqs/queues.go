@@ -23,48 +23,45 @@ type urlResult struct {
 	QueueURL string `json:"QueueUrl" query:"QueueUrl"`
 }
 
-// maxNameLength is SQS's limit for the name of a queue and for the id of a batch entry.
-const maxNameLength = 80
+// maxNameLength is SQS's limit for the name of a queue, the id of a batch entry and the label of a permission.
+const maxNameLength = api.MaxQueueNameLength
 
-// isIdentifier reports whether text is valid in SQS as the name of a standard queue or the id of a batch entry.
-func isIdentifier(text string) bool {
-	return text != "" && len(text) <= maxNameLength && !strings.ContainsFunc(text, func(r rune) bool {
-		return r != '-' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
-	})
-}
+// isIdentifier reports whether text is valid for one of these. They follow the same rule.
+func isIdentifier(text string) bool { return api.ValidQueueName(text) }
 
-func (in *createQueueInput) checkName() error {
+func (in *createQueueInput) checkName(finalized bool) error {
 	base, fifo := strings.CutSuffix(in.QueueName, ".fifo")
 	switch {
-	case in.QueueName == "":
-		return missing("QueueName")
 	case !isIdentifier(base) || len(in.QueueName) > maxNameLength || fifo != strings.EqualFold(in.Attributes["FifoQueue"], "true"):
 		return invalidParameter.with("A queue name must have 1 to %d letters, digits, hyphens or underscores. It must end with .fifo if and only if FifoQueue is true.", maxNameLength)
 	case fifo:
 		return notSupported("FIFO queues")
-	case !api.ValidName(in.QueueName):
-		return notSupported("queue names that do not begin with a letter, or that have more than %d characters", api.MaxNameLength)
+	case !finalized && !api.ValidName(in.QueueName):
+		return needsUpgrade("queue names that do not begin with a letter or have more than %d characters", api.MaxNameLength)
 	}
 	return nil
 }
 
 // createQueue succeeds for an existing queue if the given attributes equal its current attributes.
 func (c *call) createQueue(ctx context.Context, in *createQueueInput) error {
-	if err := in.checkName(); err != nil {
+	if err := in.checkName(c.finalized()); err != nil {
 		return err
 	}
 	target, err := c.Authorize(c.backend(), in.QueueName, "")
 	if err != nil {
 		return err
 	}
-	change, err := c.readAttributes(in.Attributes)
+	change, err := c.readAttributes(ctx, in.Attributes)
 	if err != nil {
 		return err
 	}
-	if len(in.Tags) > 0 {
-		return notSupported("tags")
-	}
 	settings := change.QueueSettings
+	if len(in.Tags) > 0 {
+		settings.SQS.Tags, err = c.readTags(in.Tags)
+		if err != nil {
+			return err
+		}
+	}
 	if settings.MaxMsgSize == nil {
 		settings.MaxMsgSize = new(min(maxMessageSize, c.server.config.Limits.MaxMsgSize.Max))
 	}
@@ -72,6 +69,7 @@ func (c *call) createQueue(ctx context.Context, in *createQueueInput) error {
 	existing, err := c.backend().FindQueue(ctx, target)
 	if errors.Is(err, api.ErrQueueNotExist) {
 		_, err = c.backend().CreateQueue(ctx, target, settings)
+		err = c.explainRestriction(err)
 		if errors.Is(err, api.ErrQueueExists) { // a concurrent request has created it, or another account shares a queue under the name
 			existing, _ = c.backend().FindQueue(ctx, target)
 		}
@@ -120,7 +118,7 @@ func (c *call) page(queues []*api.Queue, in pageInput) (urls []string, nextToken
 		return nil, "", err
 	}
 	after, err := base64.RawURLEncoding.DecodeString(in.NextToken)
-	if err != nil || in.NextToken != "" && !api.ValidName(after) {
+	if err != nil || in.NextToken != "" && !api.ValidQueueName(after) {
 		return nil, "", invalidParameter.with("NextToken %s does not come from an earlier response.", awswire.Quote(in.NextToken))
 	}
 	var names []string
@@ -196,7 +194,10 @@ func (c *call) deleteQueue(ctx context.Context, in *queueInput) error {
 	if err != nil {
 		return err
 	}
-	return c.backend().DeleteQueue(ctx, q.target)
+	if c.finalized() {
+		return c.backend().ForceDeleteQueue(ctx, q.target)
+	}
+	return c.explainRestriction(c.backend().DeleteQueue(ctx, q.target))
 }
 
 func (c *call) purgeQueue(in *queueInput) error {
@@ -205,13 +206,6 @@ func (c *call) purgeQueue(in *queueInput) error {
 		return err
 	}
 	_, err = c.StartAndWait(c.backend(), q.target, &api.Clear{})
-	return err
-}
-
-// listQueueTags answers that the queue has no tags, which is true of every queue. Tools such as Terraform always ask.
-func (c *call) listQueueTags(in *queueInput) error {
-	c.result = &struct{}{}
-	_, err := c.queueAt(in.QueueURL)
 	return err
 }
 
@@ -228,7 +222,7 @@ func (c *call) setQueueAttributes(ctx context.Context, in *setAttributesInput) e
 	if len(in.Attributes) == 0 {
 		return missing("Attribute.Name")
 	}
-	change, err := c.readAttributes(in.Attributes)
+	change, err := c.readAttributes(ctx, in.Attributes)
 	if err != nil {
 		return err
 	}
@@ -242,7 +236,7 @@ func (c *call) setQueueAttributes(ctx context.Context, in *setAttributesInput) e
 	}
 	if change.QueueSettings != (api.QueueSettings{}) {
 		if _, err := c.backend().SetQueueAttributes(ctx, q.target, change.QueueSettings); err != nil {
-			return err
+			return c.explainRestriction(err)
 		}
 	}
 	if !change.removeRedrivePolicy {

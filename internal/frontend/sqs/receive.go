@@ -46,7 +46,7 @@ func (c *call) receiveMessage(in *receiveInput) error {
 	if err != nil {
 		return err
 	}
-	request, err := in.validate()
+	request, err := in.validate(c.finalized())
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (c *call) receiveMessage(in *receiveInput) error {
 		}
 		result := &receiveResult{make([]receivedMessage, len(reply.Messages))}
 		for i := range reply.Messages {
-			result.Messages[i] = in.present(id, &reply.Messages[i])
+			result.Messages[i] = c.present(in, id, from, &reply.Messages[i])
 		}
 		c.result = result
 		return c.Deliver(c.backend(), from, reply.Messages, func() error { return c.respond(true) })
@@ -75,7 +75,8 @@ func (c *call) pauseReceive() error { return c.DelayRefusal(500*time.Millisecond
 // maxNameBytes limits the attribute names of a receive, which it keeps in memory while it waits.
 const maxNameBytes = 4 << 10
 
-func (in *receiveInput) validate() (*api.Receive, error) {
+// validate returns the call for the receive. finalized is the result of call.finalized.
+func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 	err := cmp.Or(
 		inRange("MaxNumberOfMessages", in.MaxNumberOfMessages, api.Range{Min: 1, Max: maxBatchEntries}),
 		inRange("WaitTimeSeconds", in.WaitTimeSeconds, waitRange),
@@ -91,7 +92,7 @@ func (in *receiveInput) validate() (*api.Receive, error) {
 	if size > maxNameBytes {
 		return nil, invalidParameter.with("The lists of attribute names have %d bytes together. At most %d are allowed.", size, maxNameBytes)
 	}
-	request := &api.Receive{Max: 1, Wait: api.QueueDefaultWait}
+	request := &api.Receive{Max: 1, Wait: api.QueueDefaultWait, SQSRules: finalized}
 	if in.MaxNumberOfMessages != nil {
 		request.Max = int(*in.MaxNumberOfMessages)
 	}
@@ -99,9 +100,9 @@ func (in *receiveInput) validate() (*api.Receive, error) {
 		request.Wait = time.Duration(*in.WaitTimeSeconds) * time.Second
 	}
 	if in.VisibilityTimeout != nil {
-		request.Lock = time.Duration(*in.VisibilityTimeout) * time.Second
-		if request.Lock == 0 {
-			return nil, notSupported("a receive with VisibilityTimeout 0; use at least 1, or look at messages with cmq queue peek")
+		request.Lock = cmp.Or(time.Duration(*in.VisibilityTimeout)*time.Second, api.NoLock)
+		if request.Lock == api.NoLock && !finalized {
+			return nil, needsUpgrade("a VisibilityTimeout of 0")
 		}
 	}
 	return request, nil
@@ -112,9 +113,16 @@ func (in *receiveInput) validate() (*api.Receive, error) {
 const encodingAttribute = "cmq.bodyEncoding"
 
 // present converts a message to the form that the receive asks for.
-func (in *receiveInput) present(queue api.QueueID, m *api.Message) receivedMessage {
-	body, attributes := m.Body, selectAttributes(m.Headers, in.MessageAttributeNames)
-	delete(attributes, encodingAttribute) // only this front end may set it
+func (c *call) present(in *receiveInput, queue api.QueueID, from frontend.Target, m *api.Message) receivedMessage {
+	var stored api.MessageAttributes
+	wantsSystem := len(in.AttributeNames)+len(in.MessageSystemAttributeNames) > 0
+	switch wantsTyped := len(in.MessageAttributeNames) > 0; {
+	case api.HasAttributes(m.Headers) && (wantsTyped || wantsSystem):
+		stored = api.DecodeAttributes(m.Headers)
+	case wantsTyped:
+		stored.Typed = attributesOfHeaders(m.Headers)
+	}
+	body, attributes := m.Body, selectAttributes(stored.Typed, in.MessageAttributeNames)
 	if !awswire.ValidText(body) {
 		body = base64.StdEncoding.AppendEncode(nil, body)
 		if attributes == nil {
@@ -122,32 +130,38 @@ func (in *receiveInput) present(queue api.QueueID, m *api.Message) receivedMessa
 		}
 		attributes[encodingAttribute] = attributeValue{DataType: "String", StringValue: "base64"}
 	}
-	return receivedMessage{
-		MessageID: messageID(m.ID), ReceiptHandle: formatReceipt(queue, m), Body: string(body), MD5OfBody: md5Hex(body),
-		Attributes: in.systemAttributes(m), MessageAttributes: attributes, MD5OfMessageAttributes: attributes.digest(),
+	handle := receiptHandle{queue, m.Handle, m.Receipt, c.now().Unix()}
+	out := receivedMessage{
+		MessageID: m.ID.UUID(), ReceiptHandle: handle.String(), Body: string(body), MD5OfBody: md5Hex(body),
+		MessageAttributes: attributes, MD5OfMessageAttributes: attributes.digest(),
 	}
+	if wantsSystem {
+		out.Attributes = c.systemAttributes(from, m, &stored)
+		maps.DeleteFunc(out.Attributes, func(name, value string) bool { return value == "" || !in.asksFor("All") && !in.asksFor(name) })
+	}
+	return out
 }
 
-// systemAttributes returns the system attributes that the receive asks for. As in SQS, a dead letter keeps its send time, and its
-// receive count continues. Both start again when a task moves the message.
-func (in *receiveInput) systemAttributes(m *api.Message) map[string]string {
-	if len(in.AttributeNames)+len(in.MessageSystemAttributeNames) == 0 {
-		return nil
+func (in *receiveInput) asksFor(systemAttribute string) bool {
+	return slices.Contains(in.AttributeNames, systemAttribute) || slices.Contains(in.MessageSystemAttributeNames, systemAttribute)
+}
+
+// systemAttributes returns all system attributes of a message; those that it lacks are empty. As in SQS, a dead letter keeps its send
+// time, and its receive count continues. Only the count starts again when a task moves the message.
+func (c *call) systemAttributes(from frontend.Target, m *api.Message, stored *api.MessageAttributes) map[string]string {
+	all := map[string]string{"MessageGroupId": stored.GroupID, traceAttribute: stored.TraceHeader}
+	if stored.Sender != "" {
+		all["SenderId"] = c.awsNumber(stored.Sender)
 	}
 	sent, receives := m.Enqueued, m.DequeueCount
 	if s := m.Source; s != nil && s.Queue != 0 && s.Since.IsZero() {
 		sent, receives = s.Enqueued, receives+s.DequeueCount
+		if name := c.backend().QueueName(from, s.Queue); name != "" {
+			all["DeadLetterQueueSourceArn"] = c.arn(c.ownAddress(name))
+		}
 	}
-	all := map[string]string{
-		"SentTimestamp":                    strconv.FormatInt(sent.UnixMilli(), 10),
-		"ApproximateFirstReceiveTimestamp": strconv.FormatInt(m.FirstDequeue.UnixMilli(), 10),
-		"ApproximateReceiveCount":          strconv.Itoa(receives),
-	}
-	asked := func(name string) bool {
-		return slices.Contains(in.AttributeNames, name) || slices.Contains(in.MessageSystemAttributeNames, name)
-	}
-	if !asked("All") {
-		maps.DeleteFunc(all, func(name, _ string) bool { return !asked(name) })
-	}
+	all["SentTimestamp"] = strconv.FormatInt(sent.UnixMilli(), 10)
+	all["ApproximateFirstReceiveTimestamp"] = strconv.FormatInt(m.FirstDequeue.UnixMilli(), 10)
+	all["ApproximateReceiveCount"] = strconv.Itoa(receives)
 	return all
 }

@@ -10,7 +10,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,9 +32,11 @@ type rig struct {
 	fake    *frontendtest.Backend
 	users   *frontendtest.Users
 	port    *cmqhttp.Server
+	scheme  string
 	host    string
 	client  *http.Client
-	user    string // whose key signs the requests
+	level   atomic.Uint32 // replaces the feature level that the front end sees, unless it is 0
+	user    string        // whose key signs the requests
 	service string
 }
 
@@ -42,12 +46,16 @@ const (
 )
 
 func newRig(t *testing.T, change ...func(*cmqhttp.Config, *Config)) *rig {
+	return newRigWithLimits(t, func(*api.Limits) {}, change...)
+}
+
+func newRigWithLimits(t *testing.T, limits func(*api.Limits), change ...func(*cmqhttp.Config, *Config)) *rig {
 	c := clock.NewManual(time.Unix(1700000000, 0))
-	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c), users: new(frontendtest.Users), user: "1", service: "sqs", client: &http.Client{Transport: new(http.Transport)}}
+	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c, limits), users: new(frontendtest.Users), scheme: "http", user: "1", service: "sqs", client: &http.Client{Transport: new(http.Transport)}}
 	r.users.Grant("1", "1")
 	r.users.Grant("2", "2")
-	portConfig := cmqhttp.Config{Backend: frontend.NewBackend(sharing{r.fake}), Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
-	config := Config{Backend: portConfig.Backend}
+	portConfig := cmqhttp.Config{Backend: frontend.NewBackend(sharing{r.fake, &r.level}), Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
+	config := Config{Backend: portConfig.Backend, Clock: c}
 	for _, f := range change {
 		f(&portConfig, &config)
 	}
@@ -56,22 +64,34 @@ func newRig(t *testing.T, change ...func(*cmqhttp.Config, *Config)) *rig {
 	r.port.AddProtocol(New(config))
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
+	r.serve(listener)
+	r.ok("CreateQueue", `{"QueueName":"q"}`)
+	return r
+}
+
+// serve makes the port accept connections from listener until the test ends. Later requests of the rig go there.
+func (r *rig) serve(listener net.Listener) {
 	server, done := r.port.NewHTTPServer(), make(chan struct{})
 	go func() {
 		server.Serve(listener)
 		close(done)
 	}()
-	t.Cleanup(func() {
+	r.t.Cleanup(func() {
 		server.Close()
 		<-done
 	})
 	r.host = listener.Addr().String()
-	r.ok("CreateQueue", `{"QueueName":"q"}`)
-	return r
 }
 
 // sharing shares the queue "q" of account 1 with account 2 as "partner". The owner has typed the name in another case.
-type sharing struct{ frontend.Unguarded }
+type sharing struct {
+	frontend.Unguarded
+	level *atomic.Uint32
+}
+
+func (s sharing) SharedLevel() api.Level {
+	return cmp.Or(api.Level(s.level.Load()), s.Unguarded.SharedLevel())
+}
 
 func (sharing) Shared(account string, _ bool, name string) *api.Sharing {
 	if account != "2" || name != "partner" {
@@ -82,7 +102,7 @@ func (sharing) Shared(account string, _ bool, name string) *api.Sharing {
 
 // request returns a signed request. target is the path with a canonical query, and jsonAction is empty for the Query protocol.
 func (r *rig) request(method, target, jsonAction, body string) *http.Request {
-	request, err := http.NewRequest(method, "http://"+r.host+target, strings.NewReader(body))
+	request, err := http.NewRequest(method, r.scheme+"://"+r.host+target, strings.NewReader(body))
 	require.NoError(r.t, err)
 	request.Header.Set("X-Amz-Date", testDate)
 	names, headers := "host;x-amz-date", "host:"+r.host+"\nx-amz-date:"+testDate+"\n"
@@ -167,6 +187,26 @@ func (r *rig) counts(queue string) string {
 	r.t.Helper()
 	all := r.attributes(queue)
 	return all["ApproximateNumberOfMessages"] + " " + all["ApproximateNumberOfMessagesNotVisible"] + " " + all["ApproximateNumberOfMessagesDelayed"]
+}
+
+// awaitCounts waits for messages that the node moves between queues in the background.
+func (r *rig) awaitCounts(queue, counts string) {
+	r.t.Helper()
+	for r.counts(queue) != counts {
+		runtime.Gosched()
+	}
+}
+
+// set changes one attribute of a queue.
+func (r *rig) set(queue, name, value string) {
+	r.t.Helper()
+	r.ok("SetQueueAttributes", setOne, queue, name, value)
+}
+
+const setOne = `{"QueueUrl":%q,"Attributes":{%q:%q}}`
+
+func redriveTo(queue string, receives int) string {
+	return fmt.Sprintf(`{"deadLetterTargetArn":"%s%s","maxReceiveCount":%d}`, arnOf, queue, receives)
 }
 
 // outcomes summarizes the response to a batch, such as "a b c:InvalidParameterValue".

@@ -1,6 +1,9 @@
 package sqs
 
 import (
+	"cmp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -18,9 +21,10 @@ type messageInput struct {
 }
 
 type sendResult struct {
-	MessageID              string `json:"MessageId" query:"MessageId"`
-	MD5OfMessageBody       string
-	MD5OfMessageAttributes string `json:",omitempty"`
+	MessageID                    string `json:"MessageId" query:"MessageId"`
+	MD5OfMessageBody             string
+	MD5OfMessageAttributes       string `json:",omitempty"`
+	MD5OfMessageSystemAttributes string `json:",omitempty"`
 }
 
 // message is a validated message.
@@ -32,7 +36,7 @@ type message struct {
 
 func (in *messageInput) size() int { return len(in.MessageBody) + in.MessageAttributes.size() }
 
-func (in *messageInput) validate(q *queue) (*message, error) {
+func (in *messageInput) validate(c *call, q *queue) (*message, error) {
 	switch {
 	case in.MessageBody == "":
 		return nil, missing("MessageBody")
@@ -42,36 +46,68 @@ func (in *messageInput) validate(q *queue) (*message, error) {
 		return nil, invalidContents.with("The message body has a character that is not allowed. %s", allowedCharacters)
 	case in.DeduplicationID != nil:
 		return nil, invalidParameter.with("The parameter MessageDeduplicationId is valid only for FIFO queues.")
-	case in.GroupID != nil:
-		return nil, notSupported("MessageGroupId")
-	case len(in.MessageSystemAttributes) > 0:
-		return nil, notSupported("MessageSystemAttributes; send a trace context as the message attribute traceparent")
+	case in.GroupID != nil && !validGroupID(*in.GroupID):
+		return nil, invalidParameter.with("MessageGroupId must have 1 to %d ASCII letters, digits or punctuation marks.", maxGroupID)
 	}
-	if err := inRange("DelaySeconds", in.DelaySeconds, delayRange); err != nil {
-		return nil, err
-	}
-	headers, err := in.MessageAttributes.headers()
+	err := cmp.Or(inRange("DelaySeconds", in.DelaySeconds, delayRange), in.MessageAttributes.check(), in.MessageSystemAttributes.checkSystem())
 	if err != nil {
 		return nil, err
 	}
-	m := &message{body: []byte(in.MessageBody), headers: headers}
-	m.result = sendResult{MD5OfMessageBody: md5Hex(m.body), MD5OfMessageAttributes: in.MessageAttributes.digest()}
+	m := &message{body: []byte(in.MessageBody)}
+	m.headers, err = in.storedAttributes(c)
+	if err != nil {
+		return nil, err
+	}
+	m.result = sendResult{
+		MD5OfMessageBody: md5Hex(m.body), MD5OfMessageAttributes: in.MessageAttributes.digest(), MD5OfMessageSystemAttributes: in.MessageSystemAttributes.digest(),
+	}
 	if in.DelaySeconds != nil {
 		m.delay = time.Duration(*in.DelaySeconds) * time.Second
+		if m.delay == 0 && c.finalized() {
+			m.delay = api.NoDelay
+		}
 	}
 	return m, nil
 }
 
-// sendCall returns the call that stores messages, which all have the same delay.
+const maxGroupID = 128
+
+func validGroupID(id string) bool {
+	return id != "" && len(id) <= maxGroupID && !strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' })
+}
+
+// storedAttributes returns the data that is stored beside the body of a valid message.
+func (in *messageInput) storedAttributes(c *call) ([]byte, error) {
+	if !c.finalized() {
+		if in.GroupID != nil || len(in.MessageSystemAttributes) > 0 {
+			return nil, needsUpgrade("MessageGroupId or MessageSystemAttributes")
+		}
+		return in.MessageAttributes.asHeaders()
+	}
+	stored := api.MessageAttributes{
+		Typed: in.MessageAttributes.typed(), Sender: c.Caller.Principal.User(), TraceHeader: string(in.MessageSystemAttributes[traceAttribute].StringValue),
+	}
+	if header := c.request.Headers.Get("x-amzn-trace-id"); stored.TraceHeader == "" && len(header) <= maxTraceHeader && awswire.ValidText(header) {
+		stored.TraceHeader = string(header)
+	}
+	if in.GroupID != nil {
+		stored.GroupID = *in.GroupID
+	}
+	return stored.Encode(), nil
+}
+
+// sendCall returns the call that stores messages in one log entry.
 func sendCall(messages ...*message) *api.Send {
 	send := &api.Send{Delay: messages[0].delay}
-	for i, m := range messages {
+	hasHeaders := slices.ContainsFunc(messages, func(m *message) bool { return m.headers != nil })
+	delaysDiffer := slices.ContainsFunc(messages, func(m *message) bool { return m.delay != send.Delay })
+	for _, m := range messages {
 		send.Bodies = append(send.Bodies, m.body)
-		if m.headers != nil && send.Headers == nil {
-			send.Headers = make([][]byte, len(messages))
+		if hasHeaders {
+			send.Headers = append(send.Headers, m.headers)
 		}
-		if m.headers != nil {
-			send.Headers[i] = m.headers
+		if delaysDiffer {
+			send.Delays = append(send.Delays, m.delay)
 		}
 	}
 	return send
@@ -87,12 +123,12 @@ func (c *call) sendMessage(in *sendInput) error {
 	if err != nil {
 		return err
 	}
-	m, err := in.validate(q)
+	m, err := in.validate(c, q)
 	if err != nil {
 		return err
 	}
 	return c.Start(c.backend(), q.target, sendCall(m), func(reply *api.Reply) error {
-		m.result.MessageID, c.result = messageID(reply.IDs[0]), &m.result
+		m.result.MessageID, c.result = reply.IDs[0].UUID(), &m.result
 		return nil
 	})
 }
@@ -125,18 +161,19 @@ func (c *call) sendMessageBatch(in *sendBatchInput) error {
 	messages := make([]*message, len(in.Entries))
 	for i := range in.Entries {
 		total += in.Entries[i].size()
-		messages[i], b.errors[i] = in.Entries[i].validate(q)
+		messages[i], b.errors[i] = in.Entries[i].validate(c, q)
 	}
 	if total > maxMessageSize {
 		return batchTooLong.with("The messages of the batch have %d bytes together. At most %d are allowed.", total, maxMessageSize)
 	}
-	err = b.runGroups(func(i int) time.Duration { return messages[i].delay }, func(group []int) error {
+	together := func(i, k int) bool { return messages[i].delay == messages[k].delay || c.finalized() }
+	err = b.runGroups(together, func(group []int) error {
 		reply, err := c.StartAndWait(c.backend(), q.target, sendCall(pick(messages, group)...))
 		if err != nil {
 			return err
 		}
 		for k, i := range group {
-			messages[i].result.MessageID = messageID(reply.IDs[k])
+			messages[i].result.MessageID = reply.IDs[k].UUID()
 		}
 		return nil
 	})

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 	"github.com/opencmq/cmq/internal/frontend/http1"
@@ -19,10 +20,14 @@ import (
 type Config struct {
 	Port    *httpcall.Port
 	Backend *frontend.Backend
-	Limits  api.Limits // default: api.DefaultLimits
+	Limits  api.Limits  // default: api.DefaultLimits
+	Clock   clock.Clock // default: the real clock
 
 	// PublicURL is the scheme and host with which queue URLs begin. If it is empty, they begin as the request's URL did.
 	PublicURL string
+
+	// AccountNumbers maps the numbers of some accounts to their 12 digits in URLs and ARNs. Other accounts use their own numbers.
+	AccountNumbers map[string]string
 
 	// Unavailable reports whether this node cannot serve any request while other nodes can. It may be nil.
 	Unavailable func() bool
@@ -40,6 +45,7 @@ func New(config Config) *Server {
 	if config.Limits == (api.Limits{}) {
 		config.Limits = api.DefaultLimits()
 	}
+	config.Clock = clock.OrReal(config.Clock)
 	config.PublicURL = strings.TrimSuffix(config.PublicURL, "/")
 	return &Server{config: config}
 }
@@ -87,6 +93,9 @@ func (s *Server) Begin(peer httpcall.Peer, r *http1.Request, first bool) http1.C
 	}
 	c.server, c.request, c.namespace = s, new(*r), sqsNamespace
 	c.Call.Begin(s.config.Port, peer, r.ForwardedFor)
+	if proto := r.Headers.Get("x-forwarded-proto"); proto != nil && s.config.Port.Proxies.TerminatesTLS(peer.Conn(), string(proto)) {
+		c.Caller.Plaintext = false
+	}
 	c.json = r.Headers.Get("x-amz-target") != nil
 	c.Err = httpcall.ErrDeferred
 	if first {

@@ -7,34 +7,136 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
+// settlement is a validated delete or change of visibility.
+type settlement struct {
+	receiptHandle
+	deletes bool
+	timeout time.Duration // of a change of visibility
+}
+
+// sharesCallWith reports whether one call of the Backend can execute both settlements.
+func (s *settlement) sharesCallWith(other *settlement) bool {
+	return s.timeout == other.timeout && s.outlivesLock() == other.outlivesLock()
+}
+
+// settleCall returns the call that executes the settlements.
+func settleCall(list ...*settlement) api.Call {
+	var handles []api.Handle
+	var receipts []api.Receipt
+	for _, s := range list {
+		handles = append(handles, s.handle)
+		if s.outlivesLock() {
+			receipts = append(receipts, s.receipt)
+		}
+	}
+	if list[0].deletes {
+		return &api.Delete{Handles: handles, Receipts: receipts}
+	}
+	return &api.ChangeVisibility{Handles: handles, Receipts: receipts, Lock: list[0].timeout}
+}
+
+// outcome converts the Backend's result for the settlement to the result that SQS defines.
+func (s *settlement) outcome(refusal *api.Error) error {
+	switch {
+	case refusal == nil:
+		return nil
+	case !errors.Is(refusal, api.ErrHandleInvalid):
+		return refusal
+	case !s.deletes:
+		return invalidParameter.with("The message is no longer in flight with this receipt handle: it was deleted, dead-lettered or received again.")
+	case s.outlivesLock(): // the message is gone, or another consumer has it
+		return nil
+	}
+	return invalidHandle.with("The visibility timeout has ended, or the message is already deleted. Such deletes succeed for messages " +
+		"that are received after the upgrade of the cluster is finalized.")
+}
+
+// settlementInput is the input of a single action, or of an entry of a batch, without the queue and the id.
+type settlementInput interface {
+	validate(*call, *queue) (*settlement, error)
+}
+
+type deletion struct{ ReceiptHandle string }
+
+func (in deletion) validate(c *call, q *queue) (*settlement, error) {
+	handle, err := c.parseReceiptHandle(q.ID, in.ReceiptHandle)
+	return &settlement{receiptHandle: handle, deletes: true}, err
+}
+
+type visibilityChange struct {
+	ReceiptHandle     string
+	VisibilityTimeout *int64
+}
+
+func (in visibilityChange) validate(c *call, q *queue) (*settlement, error) {
+	if in.VisibilityTimeout == nil {
+		return nil, missing("VisibilityTimeout")
+	}
+	if err := inRange("VisibilityTimeout", in.VisibilityTimeout, visibilityRange); err != nil {
+		return nil, err
+	}
+	handle, err := c.parseReceiptHandle(q.ID, in.ReceiptHandle)
+	if err != nil {
+		return nil, err
+	}
+	if left := max(0, visibilityRange.Max-(c.now().Unix()-handle.received)); *in.VisibilityTimeout > left {
+		return nil, invalidParameter.with("A message can be hidden for at most %d seconds after its receive, so VisibilityTimeout must be at most %d now.",
+			visibilityRange.Max, left)
+	}
+	return &settlement{receiptHandle: handle, timeout: time.Duration(*in.VisibilityTimeout) * time.Second}, nil
+}
+
+func (c *call) settle(url string, in settlementInput) error {
+	q, err := c.queueAt(url)
+	if err != nil {
+		return err
+	}
+	s, err := in.validate(c, q)
+	if err != nil {
+		return err
+	}
+	return c.Start(c.backend(), q.target, settleCall(s), func(reply *api.Reply) error { return s.outcome(reply.Errors[0]) })
+}
+
+// settleBatch executes a batch of settlements, and returns the outcome of each entry.
+func settleBatch[E interface {
+	batchEntry
+	settlementInput
+}](c *call, url string, entries []E) (*batch, error) {
+	q, err := c.queueAt(url)
+	if err != nil {
+		return nil, err
+	}
+	b, err := newBatch(entries)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]*settlement, len(entries))
+	for i, e := range entries {
+		list[i], b.errors[i] = e.validate(c, q)
+	}
+	return b, b.runGroups(func(i, k int) bool { return list[i].sharesCallWith(list[k]) }, func(group []int) error {
+		reply, err := c.StartAndWait(c.backend(), q.target, settleCall(pick(list, group)...))
+		if err != nil {
+			return err
+		}
+		for k, i := range group {
+			b.errors[i] = list[i].outcome(reply.Errors[k])
+		}
+		return nil
+	})
+}
+
 type deleteInput struct {
 	queueInput
-	ReceiptHandle string
+	deletion
 }
 
-func (c *call) deleteMessage(in *deleteInput) error {
-	q, err := c.queueAt(in.QueueURL)
-	if err != nil {
-		return err
-	}
-	handle, err := parseReceipt(q.ID, in.ReceiptHandle)
-	if err != nil {
-		return err
-	}
-	return c.Start(c.backend(), q.target, &api.Delete{Handles: []api.Handle{handle}}, func(reply *api.Reply) error { return errorOfHandle(reply, 0) })
-}
-
-// errorOfHandle returns the error of the i-th handle of a call.
-func errorOfHandle(reply *api.Reply, i int) error {
-	if i < len(reply.Errors) && reply.Errors[i] != nil {
-		return reply.Errors[i]
-	}
-	return nil
-}
+func (c *call) deleteMessage(in *deleteInput) error { return c.settle(in.QueueURL, &in.deletion) }
 
 type deleteEntry struct {
 	entryID
-	ReceiptHandle string
+	deletion
 }
 
 type deleteBatchInput struct {
@@ -43,28 +145,7 @@ type deleteBatchInput struct {
 }
 
 func (c *call) deleteMessageBatch(in *deleteBatchInput) error {
-	q, err := c.queueAt(in.QueueURL)
-	if err != nil {
-		return err
-	}
-	b, err := newBatch(in.Entries)
-	if err != nil {
-		return err
-	}
-	handles := make([]api.Handle, len(in.Entries))
-	for i, e := range in.Entries {
-		handles[i], b.errors[i] = parseReceipt(q.ID, e.ReceiptHandle)
-	}
-	err = b.runGroups(func(int) time.Duration { return 0 }, func(group []int) error {
-		reply, err := c.StartAndWait(c.backend(), q.target, &api.Delete{Handles: pick(handles, group)})
-		if err != nil {
-			return err
-		}
-		for k, i := range group {
-			b.errors[i] = errorOfHandle(reply, k)
-		}
-		return nil
-	})
+	b, err := settleBatch(c, in.QueueURL, in.Entries)
 	if err != nil {
 		return err
 	}
@@ -75,51 +156,13 @@ func (c *call) deleteMessageBatch(in *deleteBatchInput) error {
 	return nil
 }
 
-// visibilityChange is the change in ChangeMessageVisibility or in an entry of ChangeMessageVisibilityBatch.
-type visibilityChange struct {
-	ReceiptHandle     string
-	VisibilityTimeout *int64
-}
-
-func (in *visibilityChange) validate(q *queue) (api.Handle, error) {
-	if in.VisibilityTimeout == nil {
-		return 0, missing("VisibilityTimeout")
-	}
-	if err := inRange("VisibilityTimeout", in.VisibilityTimeout, visibilityRange); err != nil {
-		return 0, err
-	}
-	return parseReceipt(q.ID, in.ReceiptHandle)
-}
-
-func (in *visibilityChange) timeout() time.Duration {
-	return time.Duration(*in.VisibilityTimeout) * time.Second
-}
-
-// errorOfChange is like errorOfHandle for a change of visibility, where SQS reports an expired handle as an invalid value.
-func errorOfChange(reply *api.Reply, i int) error {
-	err := errorOfHandle(reply, i)
-	if errors.Is(err, api.ErrHandleInvalid) {
-		return invalidParameter.with("The message is no longer in flight: its visibility timeout has ended, or it is deleted.")
-	}
-	return err
-}
-
 type changeVisibilityInput struct {
 	queueInput
 	visibilityChange
 }
 
 func (c *call) changeMessageVisibility(in *changeVisibilityInput) error {
-	q, err := c.queueAt(in.QueueURL)
-	if err != nil {
-		return err
-	}
-	handle, err := in.validate(q)
-	if err != nil {
-		return err
-	}
-	request := &api.ChangeVisibility{Handles: []api.Handle{handle}, Lock: in.timeout()}
-	return c.Start(c.backend(), q.target, request, func(reply *api.Reply) error { return errorOfChange(reply, 0) })
+	return c.settle(in.QueueURL, &in.visibilityChange)
 }
 
 type changeVisibilityEntry struct {
@@ -133,29 +176,7 @@ type changeVisibilityBatchInput struct {
 }
 
 func (c *call) changeMessageVisibilityBatch(in *changeVisibilityBatchInput) error {
-	q, err := c.queueAt(in.QueueURL)
-	if err != nil {
-		return err
-	}
-	b, err := newBatch(in.Entries)
-	if err != nil {
-		return err
-	}
-	handles := make([]api.Handle, len(in.Entries))
-	for i := range in.Entries {
-		handles[i], b.errors[i] = in.Entries[i].validate(q)
-	}
-	timeoutOf := func(i int) time.Duration { return in.Entries[i].timeout() }
-	err = b.runGroups(timeoutOf, func(group []int) error {
-		reply, err := c.StartAndWait(c.backend(), q.target, &api.ChangeVisibility{Handles: pick(handles, group), Lock: timeoutOf(group[0])})
-		if err != nil {
-			return err
-		}
-		for k, i := range group {
-			b.errors[i] = errorOfChange(reply, k)
-		}
-		return nil
-	})
+	b, err := settleBatch(c, in.QueueURL, in.Entries)
 	if err != nil {
 		return err
 	}

@@ -24,6 +24,9 @@ type Options struct {
 	// Lenient skips statements that concern only services which cmq does not have, and lists them in Document.Notes. Documents
 	// written for Tencent Cloud often have such statements.
 	Lenient bool
+
+	// ShortNames refuses the resources for which NeedsLongNames is true.
+	ShortNames bool
 }
 
 // Document is a parsed policy.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -129,6 +130,18 @@ const Off = "off"
 // SQS configures the protocols of Amazon SQS, which the listener at http.addr serves.
 type SQS struct {
 	PublicURL string `koanf:"public_url" doc:"Scheme and host with which queue URLs begin, such as https://queues.example.com. Set it if a proxy terminates TLS. A proxy that changes the Host header also needs auth.host_aliases. Empty: queue URLs begin with the scheme and host of the request."`
+
+	AccountNumbers []string `koanf:"account_numbers" doc:"The 12-digit numbers of accounts in queue URLs and ARNs (1=123456789012, comma separated), so that programs can keep the numbers that they have at AWS. Set the same list on all nodes. An account that is not listed has its own number, padded with zeros."`
+}
+
+// AccountNumberMap returns AccountNumbers by the number of the cmq account.
+func (s *SQS) AccountNumberMap() map[string]string {
+	numbers := make(map[string]string)
+	for _, item := range s.AccountNumbers {
+		account, number, _ := strings.Cut(item, "=")
+		numbers[account] = number
+	}
+	return numbers
 }
 
 // Auth holds the initial access key of a new cluster, and the settings for verifying signatures.
@@ -205,7 +218,7 @@ type Limits struct {
 
 	SetRate int `koanf:"set_rate" doc:"Maximum messages per second that one replica set stores. Further sends wait, or are refused as busy if they would wait more than a second. Receives and deletes are not limited. A set near this rate is treated as busy, so its queues are spread over other sets. Set the same value on all nodes. 0: no limit."`
 
-	RequestBytes int `koanf:"request_bytes" doc:"Maximum size of an HTTP request after URL encoding, in bytes." size:"true"`
+	RequestBytes int `koanf:"request_bytes" doc:"Maximum size of an HTTP request after URL encoding, in bytes. Requests of AWS clients may be twice as large." size:"true"`
 
 	TCPConnections     int `koanf:"tcp_connections" doc:"Maximum number of open client connections over the TCP protocol. Further connections are closed immediately."`
 	TCPUnauthenticated int `koanf:"tcp_unauthenticated" doc:"Maximum number of TCP connections that have not logged in yet. Above it, the oldest of them is closed."`

@@ -178,6 +178,17 @@ func (v *validator) sqs() {
 	if text != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || strings.TrimSuffix(text, "/") != u.Scheme+"://"+u.Host) {
 		v.report("sqs.public_url", "is %q; give only a scheme and a host, such as https://queues.example.com", text)
 	}
+	seen := make(map[string]bool)
+	for _, item := range v.c.SQS.AccountNumbers {
+		account, number, _ := strings.Cut(item, "=")
+		switch {
+		case !api.ValidAccountNumber(account) || len(number) != 12 || strings.Trim(number, "0123456789") != "":
+			v.report("sqs.account_numbers", "has %q; give the number of a cmq account, an equals sign and 12 digits, such as 1=123456789012", item)
+		case seen[account+"="] || seen["="+number]:
+			v.report("sqs.account_numbers", "has %q, whose account or number is listed twice", item)
+		}
+		seen[account+"="], seen["="+number] = true, true
+	}
 }
 
 // checkAddress requires host:port with a numeric port. anyPort allows an empty host and port 0, for listening.

@@ -328,7 +328,7 @@ func (e *entries) body(data []byte, index uint64, slot uint16, b *command.Batch)
 		body.Tags, body.RoutingKey = p.Tags, p.RoutingKey
 	}
 	if e.Body {
-		body.Headers = properties.Headers
+		body.Headers = api.HeaderJSON(properties.Headers)
 	}
 	switch {
 	case !e.Body:

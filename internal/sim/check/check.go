@@ -54,6 +54,7 @@ func Check(h *History) *Report {
 		}
 		c.checkTransaction(m)
 		c.checkLocks(m)
+		c.checkLateDeletes(m)
 		c.checkDequeueCounts(m)
 		c.checkDelayAndRetention(m)
 		c.checkSingleQueue(m)
@@ -86,8 +87,9 @@ type checker struct {
 
 // sentBody is one body of a Send.
 type sentBody struct {
-	op *Op
-	id api.MsgID // from the send's reply, or else from the first delivery
+	op    *Op
+	id    api.MsgID // from the send's reply, or else from the first delivery
+	delay time.Duration
 }
 
 type handleKey struct {
@@ -103,6 +105,7 @@ type queue struct {
 	clears         []*Op           // that did not fail
 	infoReceives   []time.Duration // call times of the receives with an unknown outcome, sorted
 	infoPrepares   int             // number of prepares with an unknown outcome
+	unlocks        bool            // a receive with a visibility timeout of 0 may have taken effect
 	statuses       []*Op
 	drainUncertain bool          // the drain found a message that is in History.Uncertain
 	drained        int           // messages received in the drain
@@ -123,6 +126,7 @@ type message struct {
 type delivery struct {
 	*Delivery
 	op           *Op
+	lateDeletes  []*Op // acknowledged deletes by receipt that may have come after later deliveries; see indexLateDelete
 	deleted      *Op   // the first Delete that was applied
 	maybeDeleted *Op   // a Delete with an unknown outcome
 	released     *Op   // a Release that did not fail
@@ -220,6 +224,7 @@ func (c *checker) indexOp(op *Op, q *queue) {
 		if op.Outcome == Info {
 			q.infoReceives = append(q.infoReceives, op.Call)
 		}
+		q.unlocks = q.unlocks || op.Unlocked
 		c.indexReceive(op, q)
 	case Rewind:
 		q.rewinds = append(q.rewinds, op)
@@ -236,7 +241,10 @@ func (c *checker) indexOp(op *Op, q *queue) {
 
 func (c *checker) indexSend(op *Op) {
 	for i, body := range op.Bodies {
-		s := &sentBody{op: op}
+		s := &sentBody{op: op, delay: op.Delay}
+		if i < len(op.Delays) {
+			s.delay = op.Delays[i]
+		}
 		if op.Outcome == OK && i < len(op.IDs) {
 			s.id = op.IDs[i]
 			if m := c.message(c.scope(op.Queue), s.id); m.op != nil {
@@ -338,6 +346,7 @@ func (c *checker) indexHandles(op *Op) {
 			if done || op.Outcome == Info {
 				d.lockChanges = append(d.lockChanges, op)
 			}
+		case op.ByReceipt && (done || op.Outcome == Info) && c.indexLateDelete(op, d):
 		case op.Outcome == Info:
 			d.maybeDeleted = op
 		case done && d.deleted == nil:

@@ -20,6 +20,8 @@
 //	T2 no rolled-back message is delivered, and no message is decided twice
 //	T3 no undecided message is lost
 //
+// A delete by receipt (receipts.go) may also use an earlier delivery of an unlocked message; I6 and I7 allow for that.
+//
 // Producer sessions:
 //
 //	S1 a send is stored once, however often it is retried

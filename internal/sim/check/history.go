@@ -75,16 +75,20 @@ type Op struct {
 	Return  time.Duration `json:"-"` // Never while open and for Info
 	Outcome Outcome       `json:"-"`
 
-	Bodies    []string      `json:"bodies,omitempty"`
-	Session   bool          `json:"session,omitempty"` // sent in a producer session: stored once, however often it is retried
-	Delay     time.Duration `json:"delay,omitempty"`
-	Max       int           `json:"max,omitempty"`
-	State     api.State     `json:"state,omitempty"`
-	Lock      time.Duration `json:"lock,omitempty"` // 0 means the queue's default, and then the lock is not checked
-	Handles   []api.Handle  `json:"handles,omitempty"`
-	To        int64         `json:"to,omitempty"` // ms
-	Settings  *Settings     `json:"settings,omitempty"`
-	Decisions []Decision    `json:"decisions,omitempty"`
+	Bodies    []string        `json:"bodies,omitempty"`
+	Session   bool            `json:"session,omitempty"` // sent in a producer session: stored once, however often it is retried
+	Delay     time.Duration   `json:"delay,omitempty"`
+	Delays    []time.Duration `json:"delays,omitempty"`     // empty, or in place of Delay one item for each body
+	Unlocked  bool            `json:"unlocked,omitempty"`   // of a Receive: its visibility timeout is 0
+	SQSRules  bool            `json:"sqs_rules,omitempty"`  // of a Receive: see api.Receive
+	ByReceipt bool            `json:"by_receipt,omitempty"` // of a Delete or ChangeVisibility: it may succeed after the lock has ended
+	Max       int             `json:"max,omitempty"`
+	State     api.State       `json:"state,omitempty"`
+	Lock      time.Duration   `json:"lock,omitempty"` // 0 means the queue's default, and then the lock is not checked
+	Handles   []api.Handle    `json:"handles,omitempty"`
+	To        int64           `json:"to,omitempty"` // ms
+	Settings  *Settings       `json:"settings,omitempty"`
+	Decisions []Decision      `json:"decisions,omitempty"`
 
 	Tags         []string      `json:"tags,omitempty"`
 	HasHeaders   []bool        `json:"headed,omitempty"` // of a Publish: which messages have headers; empty if none has

@@ -15,7 +15,8 @@ func (c *checker) checkLocks(m *message) {
 		next := m.deliveries[i+1]
 		q := c.queue(d.op.Queue)
 		revived := (d.deleted != nil || d.maybeDeleted != nil) && q.rewoundSince(d.op.Call, d.Enqueued)
-		if d.released == nil && !revived {
+		undone := next.released != nil && d.mayHaveRelocked() // d can be locked again after the next delivery was undone
+		if d.released == nil && !revived && !undone {
 			c.checkExclusive(d, next)
 		}
 		if d.deleted != nil {
@@ -101,7 +102,11 @@ func (c *checker) checkDequeueCounts(m *message) {
 		if d.Count < lowest || d.Count > highest {
 			c.violation("I8", "%s: message %d has dequeue count %d at receive %d; expected %d to %d", d.op.Queue, d.ID, d.Count, d.op.ID, lowest, highest)
 		}
-		if n := q.maxReceives(); n > 0 && d.Count > n {
+		n := q.maxReceives()
+		if n > 0 && q.unlocks && !d.op.SQSRules { // a delivery without a lock leaves dead-lettering to the next receive by SQS's rules
+			n++
+		}
+		if n > 0 && d.Count > n {
 			c.violation("I8", "%s: message %d was delivered %d times; the policy allows %d", d.op.Queue, d.ID, d.Count, n)
 		}
 	}
@@ -161,7 +166,7 @@ func contested(del *Op, users []*Op) bool {
 }
 
 func (c *checker) checkRejectedHandle(del *Op, d *delivery) {
-	if d == nil || d.op.Lock == 0 || d.released != nil {
+	if d == nil || d.op.Lock == 0 || d.released != nil || d.mayHaveRelocked() { // a lock that was taken again may have had gaps
 		return
 	}
 	q := c.queue(del.Queue)

@@ -18,7 +18,7 @@ func (c *checker) checkDelayAndRetention(m *message) {
 			continue
 		}
 		if s.op.Queue == d.op.Queue {
-			c.checkNotEarly(d, s.op)
+			c.checkNotEarly(d, s.op, s.delay)
 		}
 		_, longest := c.queue(d.op.Queue).retention()
 		moved := s.op.Queue != d.op.Queue && c.queue(s.op.Queue).moves()
@@ -26,7 +26,7 @@ func (c *checker) checkDelayAndRetention(m *message) {
 			continue
 		}
 		if c.raised(api.FeatureRetentionFromDueTime, d.op.Return) {
-			longest += s.op.Delay
+			longest += s.delay
 		}
 		if c.raised(api.FeatureDowntimeExclusion, d.op.Return) {
 			longest += c.jumpedAhead(0, d.op.Return)
@@ -65,8 +65,7 @@ func (c *checker) raised(level api.Level, at time.Duration) bool {
 	return slices.ContainsFunc(c.raises, func(op *Op) bool { return op.Level >= int(level) && op.Call < at })
 }
 
-func (c *checker) checkNotEarly(d *delivery, send *Op) {
-	wait := send.Delay
+func (c *checker) checkNotEarly(d *delivery, send *Op, wait time.Duration) {
 	if earliest := send.Call + wait - Eps(wait) - c.jumpedAhead(send.Call, d.op.Return); d.op.Return < earliest {
 		c.violation("I10", "%s: message %d, sent at %v with a delay of %v, was received at %v (receive %d)", d.op.Queue, d.ID, send.Call, wait, d.op.Return, d.op.ID)
 	}

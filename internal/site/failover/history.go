@@ -35,6 +35,7 @@ type History struct {
 	Count    uint64          `json:"count,omitempty"`    // the sender's counter
 	Seen     HistoryPosition `json:"seen,omitzero"`      // what the sender has seen of the receiver
 	WentBack bool            `json:"wentBack,omitempty"` // the sender knows that it went back in time
+	Level    api.Level       `json:"level,omitempty"`    // the sender's feature level; see api.Sites.PeerLevel
 }
 
 // HistoryOf returns what the site with this table sends to the peer. For a response, and for the first call of a session, the table
@@ -42,7 +43,7 @@ type History struct {
 // could pass the check and then increment its counter.
 func HistoryOf(t Table) History {
 	s := t.Sites()
-	return History{s.History.Count, HistoryPosition{s.History.Seen, max(s.PeerFailover.ID(), s.FailoverAcked), t.GlobalSync().Version}, s.WentBack()}
+	return History{s.History.Count, HistoryPosition{s.History.Seen, max(s.PeerFailover.ID(), s.FailoverAcked), t.GlobalSync().Version}, s.WentBack(), t.Level()}
 }
 
 func positionOf(t Table) HistoryPosition {
@@ -108,16 +109,17 @@ func CheckHistory(ctx context.Context, c Store, known Table, other History) erro
 	return err
 }
 
-// RecordHistory stores the peer's counter. Call it only after CheckHistory has passed.
+// RecordHistory stores the peer's counter and feature level. Call it only after CheckHistory has passed.
 func RecordHistory(ctx context.Context, c Store, known Table, other History) error {
-	if known.Level() < api.FeatureSiteHistory || other.Count <= known.Sites().History.Seen {
+	isNew := func(s *api.Sites) bool { return other.Count > s.History.Seen || other.Level > s.PeerLevel }
+	if known.Level() < max(api.FeatureSiteHistory, api.FeaturePeerLevel) || !isNew(known.Sites()) {
 		return nil
 	}
 	return updateSites(ctx, c, "", func(s *api.Sites) error {
-		if s.Other.Cluster != known.Sites().Other.Cluster || other.Count <= s.History.Seen {
+		if s.Other.Cluster != known.Sites().Other.Cluster || !isNew(s) {
 			return errNoChange
 		}
-		s.History.Seen = other.Count
+		s.History.Seen, s.PeerLevel = max(s.History.Seen, other.Count), max(s.PeerLevel, other.Level)
 		return nil
 	})
 }

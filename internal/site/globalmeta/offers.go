@@ -114,7 +114,8 @@ func (o *offering) canBeDeadLetterQueue(id api.QueueID) bool {
 		return o.wanted(o.local[x.Key()])
 	}
 	q := o.owner[x.Key()].Value.(*api.Queue)
-	return q.Attributes.DeadLetter.Queue == 0 && !q.Attributes.Transaction.On
+	wasChain := o.local[x.Key()] != nil && deadLetterOf(o.local[x.Key()].GlobalRecord) != 0 // so the level allows chains
+	return (q.Attributes.DeadLetter.Queue == 0 || wasChain) && !q.Attributes.Transaction.On
 }
 
 // names returns all names in use, each prefixed with its scope.

@@ -60,10 +60,20 @@ func (v View) neverSaw(e *entry) bool {
 	return counter == nil || !counter.Value.(*meta.Counter).Knows(id)
 }
 
-// deadLetterQueuesFirst sorts records by kind, and puts queues that have a dead-letter queue after the queues that can be one.
+// deadLetterQueuesFirst sorts records by kind, and puts each queue after its dead-letter queue.
 func deadLetterQueuesFirst(list []meta.GlobalRecord) []meta.GlobalRecord {
+	next := make(map[api.QueueID]api.QueueID)
+	for _, x := range list {
+		next[x.ID()] = deadLetterOf(x)
+	}
+	chainLength := func(x meta.GlobalRecord) (n int) {
+		for id := deadLetterOf(x); id != 0 && n < len(list); id = next[id] {
+			n++
+		}
+		return n
+	}
 	slices.SortStableFunc(list, func(a, b meta.GlobalRecord) int {
-		return cmp.Or(cmp.Compare(a.Key()[0], b.Key()[0]), cmp.Compare(deadLetterOf(a), deadLetterOf(b)))
+		return cmp.Or(cmp.Compare(a.Key()[0], b.Key()[0]), cmp.Compare(chainLength(a), chainLength(b)))
 	})
 	return list
 }

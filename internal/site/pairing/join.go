@@ -39,7 +39,8 @@ type joinRequest struct {
 	Invitation string       `json:"invitation"`       // the invitation's secret
 	Secret     string       `json:"secret,omitempty"` // the pair's secret; empty: the guest only asks whether it may join
 
-	// Release 0.2.0 sends neither of these fields.
+	// Release 0.2.0 sends none of these fields.
+	Level      api.Level      `json:"level,omitempty"`
 	FirstBlock api.IndexBlock `json:"firstBlock,omitempty"`
 	Index      uint64         `json:"index,omitempty"` // see local.Sets.HighestIndex
 }
@@ -51,6 +52,7 @@ type joinResponse struct {
 	OwnerSince api.SwitchID `json:"reign"`
 
 	Reached map[api.SiteID]api.IndexBlock `json:"reached,omitempty"` // see reachedForGuest
+	Level   api.Level                     `json:"level,omitempty"`
 }
 
 // mayLink returns an error if this cluster cannot be linked with any other.
@@ -110,6 +112,7 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 			err := l.checkJoin(&guest, s)
 			s.Other, s.Secret, s.InvitedUntil = guest.Site, l.secrets.EncryptPairSecret(guest.Secret), 0
 			s.MetadataOwner, s.Former = l.node.Site, union(s.Former, guest.Former)
+			l.recordPeerLevel(s, guest.Level)
 			if guest.Index != 0 && l.meta.RecordsIndexBlocks() {
 				s.RecordBlock(guest.Site.Number, api.BlockReached(guest.Index))
 			}
@@ -117,7 +120,14 @@ func (l *Linker) HandleJoin(ctx context.Context, payload []byte) ([]byte, error)
 		})
 	}
 	table := l.meta.Table()
-	return api.Payload(joinResponse{l.pair.localSite(table), table.Sites().Former, table.Sites().OwnerSince, l.reachedForGuest(*table.Sites())}), err
+	return api.Payload(joinResponse{l.pair.localSite(table), table.Sites().Former, table.Sites().OwnerSince, l.reachedForGuest(*table.Sites()), table.Level()}), err
+}
+
+// recordPeerLevel stores the other site's feature level, if this cluster's level has a place for it.
+func (l *Linker) recordPeerLevel(s *api.Sites, level api.Level) {
+	if l.meta.Table().Level() >= api.FeaturePeerLevel {
+		s.PeerLevel = level
+	}
 }
 
 // checkJoin returns an error, worded for the guest's operator, if the guest may not join this cluster.
@@ -138,6 +148,9 @@ func (l *Linker) checkJoin(guest *joinRequest, s *api.Sites) error {
 			"create it again in empty data directories", l.node.Site)
 	case guest.Site.Name == name:
 		return refuse("both clusters are called %s: give this cluster another site.name, and restart its nodes", name)
+	case l.meta.Table().Level() >= api.FeatureSQS && guest.Level < api.FeatureSQS: // the guest may be unable to read this cluster's queues
+		return refuse("%s is at feature level %d, so the cluster that joins it needs that level too: install release %s or later on its nodes, "+
+			"then run there: cmq cluster version --finalize", name, api.FeatureSQS, api.FeatureSQS.Release())
 	case guest.Index == 0: // a guest of a later release checks this itself
 		return mayRecordBlocks(false, guest.Site.Name, slices.Collect(maps.Values(l.reachedForGuest(*s)))...)
 	}
@@ -174,7 +187,7 @@ func (l *Linker) joinSite(ctx context.Context, c *adminapi.LinkChange, result *a
 		return err
 	}
 	table := l.meta.Table()
-	guest := joinRequest{Site: l.pair.localSite(table), Invitation: invitation.Secret, FirstBlock: l.node.FirstBlock, Index: l.sets.HighestIndex()}
+	guest := joinRequest{Site: l.pair.localSite(table), Invitation: invitation.Secret, Level: table.Level(), FirstBlock: l.node.FirstBlock, Index: l.sets.HighestIndex()}
 	if !table.Sites().Linked() { // otherwise an earlier attempt has added the former sites of the host, which may include the host's own SiteID
 		guest.Former = table.Sites().Former
 	}
@@ -191,12 +204,11 @@ func (l *Linker) joinSite(ctx context.Context, c *adminapi.LinkChange, result *a
 	if err != nil {
 		return err
 	}
-	// If the code was used since the first request, a second run of this command may have used it. Then the host is linked with this
-	// cluster, which must keep the link.
 	_, err = l.sendJoin(ctx, invitation, &guest)
-	if errors.As(err, new(*api.Error)) && !isNotInvited(err) && !before.Linked() {
+	if refusesEveryRun(err) && !before.Linked() {
 		return errors.Join(err, l.meta.ChangeSites(ctx, "UnlinkSite", func(s *api.Sites) error {
-			s.Other, s.Secret, s.MetadataOwner, s.Former, s.ReachedBlocks = api.Site{}, "", 0, before.Former, before.ReachedBlocks
+			s.Other, s.Secret, s.MetadataOwner, s.PeerLevel = api.Site{}, "", 0, 0
+			s.Former, s.ReachedBlocks = before.Former, before.ReachedBlocks
 			return nil
 		}))
 	}
@@ -206,6 +218,18 @@ func (l *Linker) joinSite(ctx context.Context, c *adminapi.LinkChange, result *a
 	}
 	return nil
 }
+
+// refusesEveryRun reports whether an error of sendJoin shows that the host has not recorded this cluster for any run of the command.
+// A concurrent run may have used the code, or may reach the host although this run did not. The host is then linked with this cluster,
+// which must keep the link.
+func refusesEveryRun(err error) bool {
+	return errors.Is(err, api.ErrSite("")) && !isNotInvited(err) && !errors.Is(err, link.ErrNotReached)
+}
+
+// hostNotReached is a refusal that also matches link.ErrNotReached.
+type hostNotReached struct{ error }
+
+func (e hostNotReached) Unwrap() []error { return []error{e.error, link.ErrNotReached} }
 
 // mayJoin returns an error if this cluster cannot accept the invitation, as far as it can tell without the host.
 func (l *Linker) mayJoin(ctx context.Context, invitation *link.Invitation) error {
@@ -230,7 +254,7 @@ func (l *Linker) sendJoin(ctx context.Context, invitation *link.Invitation, gues
 	case errors.Is(err, link.ErrNotInvited):
 		return host, notInvited(invitation.Site.Name)
 	case errors.Is(err, link.ErrNotReached):
-		return host, refuse("%s: %v; check that site.advertise of its nodes has addresses that this site can reach", invitation.Site.Name, err)
+		return host, hostNotReached{refuse("%s: %v; check that site.advertise of its nodes has addresses that this site can reach", invitation.Site.Name, err)}
 	case err != nil:
 		return host, err
 	}
@@ -247,6 +271,7 @@ func (l *Linker) recordHost(ctx context.Context, host *joinResponse) (secret str
 		err, secret = linkedAlready(s), link.NewSecret()
 		s.Other, s.Secret, s.InvitedUntil = host.Site, l.secrets.EncryptPairSecret(secret), 0
 		s.MetadataOwner, s.OwnerSince, s.Former = host.Site.Number, host.OwnerSince, union(s.Former, host.Former)
+		l.recordPeerLevel(s, host.Level)
 		if l.meta.RecordsIndexBlocks() {
 			s.ReachedBlocks = host.Reached
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,8 +106,8 @@ func (p *peekOptions) parseFilters(f *pflag.FlagSet, now time.Time) (err error) 
 			return exit.Usagef("--%s is empty: give it a value, or omit the flag; nothing was done", name)
 		}
 	}
-	if _, wrong := strconv.ParseUint(p.ID, 10, 63); p.ID != "" && wrong != nil {
-		return exit.Usagef("--id %s is not a message id; an id is a number, shown in the first column of: cmq queue peek", p.ID)
+	if id, ok := api.ParseMsgID(p.ID); p.ID != "" && (!ok || id > math.MaxInt64) {
+		return exit.Usagef("--id %s is not a message id; an id is the UUID of an SQS client, or a number, shown in the first column of: cmq queue peek", p.ID)
 	}
 	if p.since != "" {
 		p.Since, err = flagvalue.ParseTime("since", p.since, now)

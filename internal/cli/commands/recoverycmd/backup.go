@@ -224,7 +224,7 @@ func backupMessages(a *app.App) *cobra.Command {
 		q.Name = args[1]
 		now := time.Now()
 		return backup.Messages(ctx, from, q, func(m *api.Message, state api.State) error {
-			v := backupMessageView{ID: m.ID.String(), Body: string(m.Body), Enqueued: m.Enqueued.UTC(), Headers: m.Headers}
+			v := backupMessageView{ID: m.ID.String(), Body: string(m.Body), Enqueued: m.Enqueued.UTC(), Headers: api.HeaderJSON(m.Headers)}
 			if !utf8.Valid(m.Body) {
 				v.Exact = m.Body
 			}

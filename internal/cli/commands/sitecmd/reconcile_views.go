@@ -372,8 +372,8 @@ func exportOf(m *api.ReportEntryWithMessage) exportedEntry {
 	if !utf8.Valid(m.Body) {
 		e.Exact = m.Body
 	}
-	if len(m.Headers) > 0 {
-		e.Headers = m.Headers
+	if headers := api.HeaderJSON(m.Headers); len(headers) > 0 {
+		e.Headers = headers
 	}
 	if p := m.Publication; p != nil {
 		e.Tags, e.RoutingKey = p.Tags, p.RoutingKey

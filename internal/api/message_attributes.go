@@ -1,0 +1,120 @@
+package api
+
+import (
+	"strings"
+	"unicode/utf8"
+
+	"github.com/opencmq/cmq/internal/base/codec"
+)
+
+// MessageAttributes is the data that an SQS client sends with a message beside its body. It is stored in place of the message's
+// headers, from FeatureSQS on, so all code that stores or moves messages carries it without knowing it. Clients of CMQ's protocols
+// see those attributes that are valid as headers: see HeaderJSON.
+type MessageAttributes struct {
+	Typed       []TypedAttribute // sorted by name
+	Sender      string           // number of the user who sent the message
+	GroupID     string
+	TraceHeader string
+}
+
+// TypedAttribute is an attribute that the sender has named.
+type TypedAttribute struct {
+	Name  string
+	Type  string // String, Number or Binary, optionally followed by a period and a label
+	Value []byte
+}
+
+// IsBinary reports whether the value is binary data instead of text.
+func (a *TypedAttribute) IsBinary() bool { return strings.HasPrefix(a.Type, "Binary") }
+
+// The stored form is the byte attributesMarker, with which no JSON text begins, and then any number of entries:
+//
+//	name, type, value   each with its length as a varint
+//
+// An entry with an empty type is one of the other fields of MessageAttributes, and is omitted if that field is empty.
+const attributesMarker = 0xff
+
+func (m *MessageAttributes) systemFields() [3]systemField {
+	return [...]systemField{{"s", &m.Sender}, {"g", &m.GroupID}, {"t", &m.TraceHeader}}
+}
+
+type systemField struct {
+	name  string
+	value *string
+}
+
+// Encode returns the stored form, for the Headers of a call.
+func (m *MessageAttributes) Encode() []byte {
+	size := 16 + len(m.Sender) + len(m.GroupID) + len(m.TraceHeader)
+	for _, a := range m.Typed {
+		size += 8 + len(a.Name) + len(a.Type) + len(a.Value)
+	}
+	b := append(make([]byte, 0, size), attributesMarker)
+	for _, field := range m.systemFields() {
+		if *field.value != "" {
+			b = codec.AppendText(codec.AppendText(codec.AppendText(b, field.name), ""), *field.value)
+		}
+	}
+	for _, a := range m.Typed {
+		b = codec.AppendBytes(codec.AppendText(codec.AppendText(b, a.Name), a.Type), a.Value)
+	}
+	return b
+}
+
+// HasAttributes reports whether a message's stored headers are the result of MessageAttributes.Encode.
+func HasAttributes(stored []byte) bool { return len(stored) > 0 && stored[0] == attributesMarker }
+
+// DecodeAttributes reads the result of Encode. The values share the bytes of stored. Ordinary headers give the zero value.
+func DecodeAttributes(stored []byte) (m MessageAttributes) {
+	if !HasAttributes(stored) {
+		return m
+	}
+	for r := codec.NewReader(stored[1:]); r.Len() > 0; {
+		a := TypedAttribute{Name: r.Text(), Type: r.Text(), Value: r.Bytes()}
+		if r.Bad() {
+			break // not possible for the result of Encode
+		}
+		if a.Type != "" {
+			m.Typed = append(m.Typed, a)
+			continue
+		}
+		for _, field := range m.systemFields() {
+			if field.name == a.Name {
+				*field.value = string(a.Value)
+			}
+		}
+	}
+	return m
+}
+
+// asHeaders returns the text attributes that satisfy the rules for headers, or nil. If they exceed a limit together, or if names
+// differ only in case, the attributes that come first are chosen.
+func (m *MessageAttributes) asHeaders() (headers map[string]string) {
+	size := 0
+	for _, a := range m.Typed {
+		n := len(a.Name) + len(a.Value)
+		if a.IsBinary() || size+n > MaxHeaderBytes || len(headers) == MaxHeaders || !validHeader(a.Name) || !utf8.Valid(a.Value) {
+			continue
+		}
+		value := string(a.Value)
+		if _, taken := HeaderOf(headers, a.Name); taken || strings.ContainsFunc(value, isControl) {
+			continue
+		}
+		if headers == nil {
+			headers = make(map[string]string)
+		}
+		headers[a.Name], size = value, size+n
+	}
+	return headers
+}
+
+// HeaderJSON returns the headers that a client of CMQ's protocols sees, as the JSON object of ReadHeaders, or nil if there are none.
+func HeaderJSON(stored []byte) []byte {
+	if !HasAttributes(stored) {
+		return stored
+	}
+	if headers := HeaderMap(stored); headers != nil {
+		return ASCII(Payload(headers))
+	}
+	return nil
+}

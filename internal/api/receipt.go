@@ -1,0 +1,51 @@
+package api
+
+import "github.com/opencmq/cmq/internal/base/codec"
+
+// Receipt identifies the message of a delivery independently of its lock. A Handle is valid only while the lock is held. With the
+// Receipt as well, a consumer can still delete the message, or lock it again, after the lock has ended. It needs FeatureSQS.
+type Receipt struct {
+	Lane  int64 // the message's position in its shard
+	Seq   uint64
+	First int64 // the shard's time at the first delivery; it tells the message from a rewound one, or another in the same position
+	Count int   // deliveries including this one
+}
+
+// Fields encodes or decodes the receipt. Log entries, replies between nodes and SQS's receipt handles use this format.
+func (r *Receipt) Fields(f *codec.Form) {
+	codec.Int(f, &r.Lane)
+	codec.Uint(f, &r.Seq)
+	codec.Int(f, &r.First)
+	codec.Int(f, &r.Count)
+}
+
+// ReceiptsIn returns the receipts of a call: an empty list, or one item for each handle.
+func ReceiptsIn(call Call) []Receipt {
+	switch c := call.(type) {
+	case *Delete:
+		return c.Receipts
+	case *ChangeVisibility:
+		return c.Receipts
+	}
+	return nil
+}
+
+// SelectHandles returns a copy of the request that has only the handles, and their receipts, with these indexes.
+func (r Request) SelectHandles(indexes []int) Request {
+	r = r.WithHandles(pick(*HandlesIn(r.Call), indexes))
+	switch c := r.Call.(type) {
+	case *Delete:
+		c.Receipts = pick(c.Receipts, indexes)
+	case *ChangeVisibility:
+		c.Receipts = pick(c.Receipts, indexes)
+	}
+	return r
+}
+
+// pick returns the items with these indexes, or nil if the list is empty.
+func pick[T any](all []T, indexes []int) (picked []T) {
+	for i := 0; i < len(indexes) && len(all) > 0; i++ {
+		picked = append(picked, all[indexes[i]])
+	}
+	return picked
+}

@@ -1,0 +1,57 @@
+package api
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/base/codec"
+)
+
+// TextMap is an immutable map of strings that can be compared with ==. It is the keys and values in the order of the keys, each with
+// its length as a varint. The zero value is the empty map.
+type TextMap string
+
+// NewTextMap returns a TextMap with the entries of m.
+func NewTextMap(m map[string]string) TextMap {
+	var b []byte
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		b = codec.AppendText(codec.AppendText(b, key), m[key])
+	}
+	return TextMap(b)
+}
+
+// Map returns the entries in a new map, which is never nil.
+func (t TextMap) Map() map[string]string {
+	m := make(map[string]string)
+	for r := codec.NewReader([]byte(t)); r.Len() > 0 && !r.Bad(); {
+		key := r.Text()
+		m[key] = r.Text()
+	}
+	return m
+}
+
+// MapChange changes some entries of a TextMap, so that concurrent changes of other entries are not lost.
+type MapChange struct {
+	Expect TextMap // the change is refused unless the map has these values; an empty value stands for a missing key
+	Remove []string
+	Set    TextMap
+}
+
+// applyTo changes *t. It fails with ErrQueueChanged if *t differs from c.Expect. c may be nil.
+func (c *MapChange) applyTo(t *TextMap) *Error {
+	if c == nil {
+		return nil
+	}
+	entries := t.Map()
+	for key, value := range c.Expect.Map() {
+		if entries[key] != value {
+			return ErrQueueChanged
+		}
+	}
+	for _, key := range c.Remove {
+		delete(entries, key)
+	}
+	maps.Copy(entries, c.Set.Map())
+	*t = NewTextMap(entries)
+	return nil
+}

@@ -1,0 +1,43 @@
+package meta
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/test/golden"
+)
+
+// sqsQueueSettings gives a value to every setting of api.FeatureSQS.
+func sqsQueueSettings() api.QueueSettings {
+	return api.QueueSettings{DelaySeconds: ptr(int64(5)), VisibilityTimeout: ptr(int64(0)), SQS: api.SQSSettings{
+		Tags:       &api.MapChange{Remove: []string{"old"}, Set: api.NewTextMap(map[string]string{"team": "payments"})},
+		Stored:     &api.MapChange{Expect: api.NewTextMap(map[string]string{"Policy": ""}), Set: api.NewTextMap(map[string]string{"Policy": "{}"})},
+		RequireTLS: ptr(true), Sources: ptr(api.OnlySources("A")), UnrestrictedDeadLetter: true,
+	}}
+}
+
+func TestSQSSettingsNeedTheirLevelAtBothSites(t *testing.T) {
+	s := cluster(t)
+	require.Nil(t, s.Apply(&RaiseLevel{api.FeatureSQS}, start).Err)
+	link := api.Sites{Other: api.Site{Number: 2}, MetadataOwner: 1}
+	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)
+	create := &CreateQueue{owner, "1st", sqsQueueSettings(), 1}
+	require.Equal(t, api.ErrQueueName, s.Apply(create, start).Err)
+	require.Equal(t, api.ErrUpgradePending, s.Apply(&CreateQueue{owner, "first", sqsQueueSettings(), 1}, start).Err)
+
+	link.Revision, link.PeerLevel = s.sites.Revision, api.FeatureSQS
+	require.Nil(t, s.Apply(&PutSites{Sites: link}, start).Err)
+	created := s.Apply(create, start)
+	require.Nil(t, created.Err)
+	require.Equal(t, api.ErrQueueChanged, s.Apply(&SetQueue{owner, "1st", sqsQueueSettings()}, start).Err, "Policy is no longer empty")
+	golden.Bytes(t, "settings of a queue of SQS clients", queueVersion, EncodeQueue(created.Queue))
+
+	restored, err := DecodeState(s.Encode())
+	require.NoError(t, err)
+	require.Equal(t, created.Queue.Attributes, restored.Table().Queue(owner, "1st").Attributes)
+	records, err := DecodeGlobalRecords(EncodeGlobalRecords([]GlobalRecord{{Value: created.Queue}}))
+	require.NoError(t, err)
+	require.Equal(t, created.Queue.Attributes, records[0].Value.(*api.Queue).Attributes)
+}

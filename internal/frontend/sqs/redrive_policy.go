@@ -1,0 +1,91 @@
+package sqs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+)
+
+// decodeStrictly reports whether text is one JSON value that fits into the struct and has no other members.
+func decodeStrictly(text string, into any) bool {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	return json.Valid([]byte(text)) && decoder.Decode(into) == nil
+}
+
+// redrivePolicy is the value of the attribute RedrivePolicy. Tools compare it as JSON, so it must have no other members.
+type redrivePolicy struct {
+	Target   string      `json:"deadLetterTargetArn"`
+	Receives json.Number `json:"maxReceiveCount"` // clients write a number or a string
+}
+
+func (c *call) readRedrivePolicy(ctx context.Context, text string) (*api.DeadLetterSettings, error) {
+	policy := redrivePolicy{Receives: "10"}
+	if !decodeStrictly(text, &policy) {
+		return nil, invalidParameter.with("RedrivePolicy must be a JSON object with the members deadLetterTargetArn and maxReceiveCount.")
+	}
+	allowed := c.server.config.Limits.MaxReceiveCount
+	receives, err := policy.Receives.Int64()
+	if err != nil || !allowed.Contains(receives) {
+		return nil, invalidParameter.with("maxReceiveCount in RedrivePolicy must be a whole number from %d to %d.", allowed.Min, allowed.Max)
+	}
+	target, ok := parseARN(policy.Target)
+	switch {
+	case !ok || target != c.ownAddress(target.name):
+		return nil, invalidParameter.with("deadLetterTargetArn in RedrivePolicy must be the ARN of a queue of your account, such as %s.", c.arn(c.ownAddress("NAME")))
+	case !api.ValidQueueName(target.name):
+		return nil, api.ErrDeadLetterNotExist
+	}
+	return &api.DeadLetterSettings{Queue: target.name, Policy: api.PolicyReceives, MaxReceiveCount: receives}, c.checkSpelling(ctx, target.name, api.ErrDeadLetterNotExist)
+}
+
+// checkSpelling returns notFound if the queue to which messages shall go exists only with another capitalization. It leaves a missing
+// queue to the Backend.
+func (c *call) checkSpelling(ctx context.Context, name string, notFound error) error {
+	target, denied := c.backend().Authorize(&c.Caller, frontend.SendMessage, name, "") // the Backend requires this permission too
+	if denied != nil {
+		return denied
+	}
+	q, err := c.backend().FindQueue(ctx, target)
+	switch {
+	case errors.Is(err, api.ErrQueueNotExist):
+		return nil
+	case err == nil && q.Name != name:
+		return notFound
+	}
+	return err
+}
+
+// maxAllowedSources is SQS's limit for the queues in a RedriveAllowPolicy.
+const maxAllowedSources = 10
+
+// readRedriveAllowPolicy returns the queues that the value of RedriveAllowPolicy allows.
+func (c *call) readRedriveAllowPolicy(text string) (api.SourceFilter, error) {
+	var policy struct {
+		Permission string   `json:"redrivePermission"`
+		Sources    []string `json:"sourceQueueArns"`
+	}
+	switch valid, n := decodeStrictly(text, &policy), len(policy.Sources); {
+	case text == "", valid && policy.Permission == "allowAll" && n == 0:
+		return "", nil
+	case valid && policy.Permission == "denyAll" && n == 0:
+		return api.OnlySources(), nil
+	case !valid || policy.Permission != "byQueue" || n == 0 || n > maxAllowedSources:
+		return "", invalidAttributeValue.with("RedriveAllowPolicy must be a JSON object whose redrivePermission is allowAll, denyAll or byQueue. "+
+			"With byQueue, and only then, it must have 1 to %d sourceQueueArns.", maxAllowedSources)
+	}
+	var names []string
+	for _, arn := range policy.Sources {
+		source, ok := parseARN(arn)
+		if !ok || source != c.ownAddress(source.name) || !api.ValidQueueName(source.name) {
+			return "", invalidAttributeValue.with("Each of the sourceQueueArns in RedriveAllowPolicy must be the ARN of a queue of your account, such as %s.",
+				c.arn(c.ownAddress("NAME")))
+		}
+		names = append(names, source.name)
+	}
+	return api.OnlySources(names...), nil
+}

@@ -1,0 +1,119 @@
+package sqs
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awswire"
+)
+
+// The attributes in api.SQSAttributes.Stored. The three for encryption have no effect.
+const (
+	policyAttribute       = "Policy"
+	redriveAllowAttribute = "RedriveAllowPolicy"
+	managedSSEAttribute   = "SqsManagedSseEnabled"
+	kmsKeyAttribute       = "KmsMasterKeyId"
+	kmsReuseAttribute     = "KmsDataKeyReusePeriodSeconds"
+)
+
+var storedAttributes = []string{policyAttribute, redriveAllowAttribute, managedSSEAttribute, kmsKeyAttribute, kmsReuseAttribute}
+
+// maxStoredValue is SQS's limit for the size of Policy in bytes. cmq applies it to all stored attributes.
+const maxStoredValue = 8192
+
+// defaultKMSReuse is the value of KmsDataKeyReusePeriodSeconds for a queue that has only a key.
+const defaultKMSReuse = "300"
+
+// readStored validates a stored attribute, and records its effect in settings. It returns the value to store, or "" to remove the
+// attribute.
+func (c *call) readStored(name, text string, settings *api.SQSSettings) (string, error) {
+	if len(text) > maxStoredValue || !awswire.ValidText(text) {
+		return "", invalidAttributeValue.with("The value of %s must have at most %d bytes. %s", name, maxStoredValue, allowedCharacters)
+	}
+	switch name {
+	case policyAttribute:
+		policy, err := parsePolicy(text)
+		settings.RequireTLS = &policy.requiresTLS
+		return text, err
+	case redriveAllowAttribute:
+		sources, err := c.readRedriveAllowPolicy(text)
+		settings.Sources = &sources
+		return text, err
+	case kmsReuseAttribute:
+		seconds, err := readNumber(name, text, api.Range{Min: 60, Max: 86400})
+		return strconv.FormatInt(seconds, 10), err
+	case managedSSEAttribute:
+		if strings.EqualFold(text, "true") {
+			return "true", nil
+		}
+		if !strings.EqualFold(text, "false") {
+			return "", invalidAttributeValue.with("The value %s of %s is invalid. It must be true or false.", awswire.Quote(text), name)
+		}
+		return "", nil
+	}
+	return text, nil
+}
+
+// changeOfStored converts the results of readStored to a change, which is nil if there are none. Choosing one kind of encryption turns
+// the other kind off.
+func changeOfStored(values map[string]string) (*api.MapChange, error) {
+	switch managed, kms := values[managedSSEAttribute] != "", values[kmsKeyAttribute] != ""; {
+	case len(values) == 0:
+		return nil, nil
+	case managed && kms:
+		return nil, invalidAttributeName.with("A queue can have only one of %s and %s.", managedSSEAttribute, kmsKeyAttribute)
+	case managed:
+		values[kmsKeyAttribute] = ""
+	case kms:
+		values[managedSSEAttribute] = ""
+	}
+	change := new(api.MapChange)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if values[name] == "" {
+			change.Remove = append(change.Remove, name)
+			delete(values, name)
+		}
+	}
+	change.Set = api.NewTextMap(values)
+	return change, nil
+}
+
+// showStored returns all stored attributes as clients see them. An attribute that is not set has the empty value.
+func showStored(stored api.TextMap) map[string]string {
+	all := make(map[string]string)
+	for _, name := range storedAttributes {
+		all[name] = ""
+	}
+	maps.Copy(all, stored.Map())
+	all[managedSSEAttribute] = cmp.Or(all[managedSSEAttribute], "false")
+	if all[kmsKeyAttribute] != "" {
+		all[kmsReuseAttribute] = cmp.Or(all[kmsReuseAttribute], defaultKMSReuse)
+	}
+	return all
+}
+
+// firstDifference returns the name of an attribute to which the change would give a new value, or "". change may be nil.
+func firstDifference(change *api.MapChange, stored api.TextMap) string {
+	if change == nil {
+		return ""
+	}
+	has, shown, wanted := stored.Map(), showStored(stored), change.Set.Map()
+	for _, name := range storedAttributes {
+		value, given := wanted[name]
+		if given && value != shown[name] && !sameJSON(value, shown[name]) || has[name] != "" && slices.Contains(change.Remove, name) {
+			return name
+		}
+	}
+	return ""
+}
+
+func sameJSON(a, b string) bool {
+	var x, y any
+	return json.Unmarshal([]byte(a), &x) == nil && json.Unmarshal([]byte(b), &y) == nil && reflect.DeepEqual(x, y)
+}

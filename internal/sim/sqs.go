@@ -1,0 +1,79 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/sim/check"
+)
+
+// In some seeds, clients mix the calls of the SQS front end with those of CMQ's protocols, on the same queues.
+
+// usesSQS decides whether the next call is one of the SQS front end. As in a node, that needs the feature level at both sites.
+func (a *actor) usesSQS() bool {
+	w := a.w
+	if !w.knobs.sqs || !w.raised || w.pair != nil && !w.pair.linked {
+		return false
+	}
+	for _, s := range w.sites {
+		if s.metadata.table().SharedLevel() >= api.FeatureSQS {
+			return a.rng.chance(60)
+		}
+	}
+	return false
+}
+
+// sendAsSQS gives each message of a send its own delay, and attributes in place of headers.
+func (a *actor) sendAsSQS(send *api.Send, op *check.Op) {
+	send.Joined, send.Delay, op.Delay = false, 0, 0
+	for range send.Bodies {
+		delay := time.Duration(0)
+		if a.q.delays && a.rng.chance(50) {
+			delay = a.rng.between(time.Millisecond, maxDelay).Truncate(time.Millisecond)
+		}
+		send.Delays = append(send.Delays, delay)
+	}
+	op.Delays = send.Delays
+	send.Headers = nil
+	for _, body := range send.Bodies {
+		attributes := api.MessageAttributes{Sender: "1", Typed: []api.TypedAttribute{{Name: "of", Type: "Binary", Value: body[:min(len(body), 8)]}}}
+		stored := attributes.Encode()
+		send.Headers, a.w.headers[string(body)] = append(send.Headers, stored), string(stored)
+	}
+	a.w.stats.hit("sends with attributes and separate delays")
+}
+
+// receiveAsSQS makes a receive follow SQS's rules, sometimes with a visibility timeout of 0.
+func (a *actor) receiveAsSQS(receive *api.Receive) {
+	receive.SQSRules, receive.Joined = true, false
+	if a.rng.chance(15) {
+		receive.Lock = api.NoLock
+		a.w.stats.hit("receives without a lock")
+	}
+}
+
+// rememberReceipt keeps the receipt of a delivery if its consumer will use it. A restored cluster issues some handles again.
+func (q *queue) rememberReceipt(m *api.Message, used bool) {
+	if !used {
+		delete(q.receipts, m.Handle)
+		return
+	}
+	if q.receipts == nil {
+		q.receipts = map[api.Handle]api.Receipt{}
+	}
+	q.receipts[m.Handle] = m.Receipt
+}
+
+// receiptsFor returns the receipts for the handles of op, and marks op, if all handles come from receives by SQS's rules.
+func (a *actor) receiptsFor(op *check.Op) (receipts []api.Receipt) {
+	for _, h := range op.Handles {
+		receipt, known := a.q.receipts[h]
+		if !known {
+			return nil
+		}
+		receipts = append(receipts, receipt)
+	}
+	op.ByReceipt = true
+	a.w.stats.hit("deletes and lock changes by receipt")
+	return receipts
+}
