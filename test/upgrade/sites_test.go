@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,11 +67,16 @@ func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
 		restart(first, this, first.Nodes...)
 	}
 	finalize(t, first)
+	requireSQSIsRestricted(t, first.Nodes[0])
 	bothWays("the first site is finalized, and the second runs 0.2.0", api.NewestLevel, api.Level2)
 	restart(second, this, second.Nodes...)
 	bothWays("the second site is upgraded", api.NewestLevel, api.Level2)
 	finalize(t, second)
+	storeSQS(t, second.Nodes[0])
 	bothWays("both sites are finalized", api.NewestLevel, api.NewestLevel)
+	p.replicatesTo(second)
+	consumeSQS(t, first.Nodes[0])
+	p.replicatesTo(first)
 
 	for _, load := range loads {
 		load.Stop()
@@ -90,9 +96,15 @@ func TestFailoverBetweenReleases(t *testing.T) {
 	for name, binaries := range map[string][2]string{"to 0.2.0": {released, this}, "from 0.2.0": {this, released}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := startPair(t, 1, binaries[0], binaries[1])
+			p := startPair(t, 1, released, binaries[1])
 			survivor, lost := p.sites[0], p.sites[1]
 			here, there := survivor.Nodes[0], lost.Nodes[0]
+			if binaries[0] == this { // 0.2.0 cannot join a site at the newest level, so that site is upgraded after linking
+				stop(t, survivor, here)
+				start(survivor, here, this)
+				awaitNewestLevel(t, here)
+				p.awaitCopies(survivor)
+			}
 			require.ElementsMatch(t, []api.Level{api.Level2, api.NewestLevel}, []api.Level{levelAt(t, here), levelAt(t, there)})
 			p.replicatesTo(lost)
 
@@ -112,6 +124,24 @@ func TestFailoverBetweenReleases(t *testing.T) {
 			receive(t, lost.SDK(false).Queue("logs"), stranded)
 		})
 	}
+}
+
+// A site at the newest level may have queues and messages that 0.2.0 cannot read.
+func TestOlderReleaseCannotJoin(t *testing.T) {
+	t.Parallel()
+	released, this := release02.binaries(t)
+	host := cluster.Start(t, cluster.Options{Binary: this, Nodes: 1, Site: 1, Config: settings}).Nodes[0]
+	guest := cluster.Start(t, cluster.Options{Binary: released, Nodes: 1, Site: 2, Config: settings}).Nodes[0]
+	awaitNewestLevel(t, host)
+	awaitLevel2 := func() error {
+		if level := levelAt(t, guest); level != api.Level2 {
+			return fmt.Errorf("the guest is at level %d", level)
+		}
+		return nil
+	}
+	eventually(t, awaitLevel2)
+	_, err := command(released, "site", "link", "--admin", guest.Admin, ask[adminapi.Link](t, host, "site", "link").Code)
+	require.ErrorContains(t, err, "the cluster that joins it needs that level too")
 }
 
 // pair is two linked sites with an asynchronous queue "logs" and a synchronous queue "pay". All queues are active at the first site in the beginning.
@@ -181,7 +211,13 @@ func (p *pair) awaitCopies(active *cluster.Cluster) {
 			return err
 		}
 		status, err := api.ReadPayload[adminapi.SitesStatus]([]byte(text))
-		if err != nil || !status.Linked || len(status.Queues) != 2+p.probes {
+		ofThePair := 0
+		for _, q := range status.Queues {
+			if q.Name == "logs" || q.Name == "pay" || strings.HasPrefix(q.Name, "probe-") {
+				ofThePair++
+			}
+		}
+		if err != nil || !status.Linked || ofThePair != 2+p.probes {
 			return errors.Join(fmt.Errorf("the status is %s", text), err)
 		}
 		for _, q := range status.Queues {

@@ -84,6 +84,7 @@ func TestUpgradeFrom02(t *testing.T) {
 	u.restart(u.this, three)
 	u.finalizeIsRefused(three, "node 1 runs cmq 0.2.0-dev, which supports feature levels up to 2: install 0.3.0 or newer")
 	u.finalizeIsRefused(one, "node 1 runs cmq 0.2.0-dev, which knows levels up to 2: install ")
+	requireSQSIsRestricted(t, three)
 	u.restart(u.this, one, two)
 	f.use(one, "upgraded")
 	f.restore(f.backup(one), u.released)
@@ -92,13 +93,16 @@ func TestUpgradeFrom02(t *testing.T) {
 	u.goForward(two)
 	require.Equal(t, api.Level2, levelAt(t, one))
 
+	requireSQSIsRestricted(t, one)
 	finalize(t, u.c)
+	storeSQS(t, two)
 	f.use(one, "finalized")
 	_, err := command(u.released, "backup", "restore", f.backup(one), filepath.Join(t.TempDir(), "data"))
 	require.ErrorContains(t, err, "the backup is of level 3, and this program knows levels up to 2")
 	u.finish(refusals{data: "start cmq 0.3.0 or newer; nothing was changed", join: "knows levels up to 2: install cmq 0.3.0 or newer"})
 	f.check(two)
 	f.receiveFrom(u.c)
+	consumeSQS(t, one)
 }
 
 // upgrade is a cluster of three nodes under load, which began with a release.
