@@ -149,14 +149,19 @@ var table = []group{
 				},
 				disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"},
 			},
-			limit:    45 * time.Minute,
+			takes: "8 min, and the downloads", limit: 45 * time.Minute,
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients"),
 		},
 		{
 			name: "sqs-celery", proves: "Celery runs all of 20,000 tasks while the leader is killed every 10 s; counts the duplicates",
-			needs: needs{programs: []program{micromamba, {name: "/usr/sbin/haproxy", debian: "haproxy"}}}, limit: time.Hour,
+			needs: needs{programs: []program{micromamba, {name: "/usr/sbin/haproxy", debian: "haproxy"}}}, takes: "6 min", limit: time.Hour,
 			defaults: []string{sqsClientsDir, "CMQ_CELERY_TASKS=20000", "CMQ_CELERY_KILL_SECONDS=10"}, steps: sqsClients("TestCeleryThroughFailover"),
 		},
+		{
+			name: "sqs-bench", proves: "single SQS requests reach 0.85 of the rate of CMQ's HTTP API",
+			needs: needs{disk: benchDisk(12), quiet: true}, takes: "2 min", steps: goRun("./test/bench sqs -seconds 18"),
+		},
+		{name: "sqs-polls-bench", proves: "10,000 idle SQS long polls take at most 8 KiB each", takes: "1 min", steps: goRun("./test/bench sqs-polls")},
 	}},
 
 	{"Disk and network faults", []proof{
