@@ -31,8 +31,8 @@ type devShell struct {
 }
 
 func newDevShell(t *testing.T, r *devRun) *devShell {
-	_, line, _ := strings.Cut(r.out.String(), "export ")
-	line, _, _ = strings.Cut(line, "\n")
+	_, line, _ := strings.Cut(r.out.String(), "export CMQ_")
+	line, _, _ = strings.Cut("CMQ_"+line, "\n")
 	return &devShell{t, strings.Fields(strings.ReplaceAll(line, "'", ""))}
 }
 

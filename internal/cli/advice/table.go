@@ -82,6 +82,8 @@ var adviceTable = []errorAdvice{
 	{err: api.ErrDeadLetterNotExist, problem: "there is no such dead-letter queue", advice: "create it first with: cmq queue create {dead-letter}"},
 	{err: api.ErrDeadLetterNest, problem: "a dead-letter queue cannot have its own dead-letter queue",
 		advice: "use a dead-letter queue that has none itself, and do not give one to a queue that receives dead letters", flags: "dead-letter"},
+	{err: api.ErrSourceNotAllowed, problem: "the RedriveAllowPolicy of the dead-letter queue does not allow this queue as a source",
+		advice: "change that attribute with an SQS client, or choose another dead-letter queue"},
 	{err: api.ErrDeadLetterInUse, problem: "the queue cannot be deleted, because it is in use as a dead-letter queue",
 		advice: "first remove it from each queue that uses it, with: cmq queue set SOURCE --no-dead-letter"},
 	{err: api.ErrNoDeadLetters, problem: "the queue has no dead-letter queue",
