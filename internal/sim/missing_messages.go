@@ -15,6 +15,10 @@ import (
 // none. The needed messages are computed from the current state, independently of the store's own maintenance records.
 func (p *replica) unreadable() (problem string) {
 	err := broker.WalkSnapshot(p.set, [][]byte{p.m.Broker().Encode()}, func(id api.ShardID, s *corequeue.Shard) (err error) {
+		// A copy has its state before its messages. A replica whose disk is full can stay at that point after the move has ended.
+		if p.m.Broker().Role(id) == broker.Seeding {
+			return nil
+		}
 		s.StoredPrepared(func(h corequeue.PreparedMessage) bool {
 			err = p.readable(store.Ref{Index: h.Index, Slot: h.Slot})
 			return err == nil

@@ -56,6 +56,7 @@ var regressions = []struct {
 	{"a relocated topic without subscriptions could have no mirror, so a forced failover was never acknowledged", Config{Seed: 29, Sites: true, Nodes: 1}},
 	{"a forced failover never ended at a site that had dropped a queue whose deletion was undone", Config{Seed: 50366, Sites: true, Nodes: 1}},
 	{"after both sites had forced a failover, a queue was deleted before the other site had reported its messages", Config{Seed: 20711, Sites: true, Nodes: 1}},
+	{"the checker required all messages of a copy that a replica with a full disk was still seeding", Config{Seed: 0x19da334, Mode: Safety, Steps: 15000, Nodes: 3}},
 }
 
 func TestRegressions(t *testing.T) {
