@@ -79,10 +79,10 @@ func (c *siteTask) renewPeerLease(ctx context.Context) {
 	until := c.leaseEnd()
 	if a, err := c.AskPeer(ctx, failover.PeerRequest{}); err == nil {
 		c.node.fence.ApplyPeerLease(a, until())
-		c.recordPeerFailover(ctx)
 	} else if ctx.Err() == nil && !errors.Is(err, errLocalMetadata) {
 		c.node.fence.MarkPeerUnreachable()
 	}
+	c.recordPeerFailover(ctx)
 }
 
 func (c *siteTask) renewWitnessLease(ctx context.Context) {
@@ -95,8 +95,8 @@ func (c *siteTask) renewWitnessLease(ctx context.Context) {
 	}
 	if err == nil {
 		f.ApplyWitnessLease(asked.WitnessState.ID, a, until())
-		c.recordPeerFailover(ctx)
 	}
+	c.recordPeerFailover(ctx)
 }
 
 // leaseEnd is called when the node requests a lease, and returns a function that gives the end of that lease. The lease counts from
@@ -111,8 +111,8 @@ func (c *siteTask) leaseEnd() func() time.Duration {
 	}
 }
 
-// recordPeerFailover writes to the metadata a forced failover that only the node's fence knows about. If that fails, the next lease
-// renewal tries again.
+// recordPeerFailover writes to the metadata a forced failover that only the node's fence knows about. As in package lease, it runs
+// after every attempt to renew a lease, also after a failed attempt: the other site may have been lost since it reported the failover.
 func (c *siteTask) recordPeerFailover(ctx context.Context) {
 	_ = failover.RecordPeerFailover(ctx, c, c.node.fence.UnrecordedFailover())
 }

@@ -65,6 +65,7 @@ func (c *siteTask) ChangeSites(ctx context.Context, action string, change func(*
 	was := m.table().Sites()
 	sites := *was
 	if err := change(&sites); err != nil {
+		c.node.observeTable(m.table()) // a real node brings its table up to date before it calls change
 		return err
 	}
 	c.w.pair.observeSitesChange(c.site, was, &sites)
