@@ -192,13 +192,16 @@ func (p *Pair) HandleInfo(ctx context.Context, payload []byte) ([]byte, error) {
 	if err == nil {
 		err = p.applyInfo(ctx, &info)
 	}
-	if errors.Is(err, failover.ErrWentBack) && info.Opening {
+	wentBack := errors.Is(err, failover.ErrWentBack)
+	if wentBack && info.Opening {
 		err = nil // the response carries History.WentBack, on which the other site can act
 		if len(info.Revocations) > 0 {
 			err = p.cfg.MergeRevocations(ctx, info.Revocations)
 		}
 	}
-	return api.Payload(p.localInfo()), err
+	own := p.localInfo()
+	own.History.WentBack = own.History.WentBack || wentBack // the node's table may not include the change of the record yet
+	return api.Payload(own), err
 }
 
 // applyInfo compares the histories, and then stores what has changed at the other site.
