@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -65,6 +66,9 @@ type ShardAttributes struct {
 	Transaction       TransactionPolicy
 	MaxInFlight       int // messages locked at a time, in each shard; DefaultMaxInFlight if 0
 	Site              SitePolicy
+	Groups            GroupPolicy
+	Dedup             DedupPolicy
+	Backoff           Backoff
 }
 
 // DefaultMaxInFlight is the default limit on the locked messages of one shard. Each takes about 100 bytes of memory.
@@ -109,6 +113,14 @@ type QueueSettings struct {
 	DeadLetter          *DeadLetterSettings
 	SiteMode            *SiteMode // needs FeatureSites; has an effect only while the cluster is linked
 	SQS                 SQSSettings
+
+	Groups               GroupSettings
+	MaxInFlightPerGroup  *int64
+	MaxGroups            *int64
+	DedupWindowSeconds   *int64
+	MaxDedupIDs          *int64
+	RetryDelaySeconds    *int64
+	MaxRetryDelaySeconds *int64
 }
 
 // DeadLetterSettings is a dead-letter policy as a client passes it, with the queue's name instead of its id.
@@ -153,6 +165,30 @@ func NumericSettings(s *QueueSettings, a *QueueAttributes, l *Limits) []NumericS
 		{Name: "maxQueryCount", Flag: "max-queries", Given: &s.MaxQueryCount, Value: &a.Transaction.MaxQueryCount, Range: l.MaxQueryCount, Transactional: true},
 		{Name: "maxInFlight", Flag: "max-in-flight", Given: &s.MaxInFlight, Value: &a.MaxInFlight, Range: l.MaxInFlight, OnlyAPI2: true},
 		{Name: "delaySeconds", Flag: "delay", Given: &s.DelaySeconds, Value: &a.Delay, Range: l.DelaySeconds, OnlyAPI2: true, AddedIn: FeatureSQS},
+		{
+			Name: "maxInFlightPerGroup", Flag: "max-in-flight-per-group", Given: &s.MaxInFlightPerGroup, Value: &a.Groups.MaxInFlight,
+			Range: l.MaxInFlightPerGroup, OnlyAPI2: true, AddedIn: FeatureGroups,
+		},
+		{
+			Name: "maxGroups", Flag: "max-groups", Given: &s.MaxGroups, Value: &a.Groups.MaxGroups,
+			Range: l.MaxGroups, OnlyAPI2: true, AddedIn: FeatureGroups,
+		},
+		{
+			Name: "dedupWindowSeconds", Flag: "dedup-window", Given: &s.DedupWindowSeconds, Value: &a.Dedup.Window,
+			Range: l.DedupWindowSeconds, OnlyAPI2: true, AddedIn: FeatureGroups,
+		},
+		{
+			Name: "maxDedupIds", Flag: "max-dedup-ids", Given: &s.MaxDedupIDs, Value: &a.Dedup.MaxIDs,
+			Range: l.MaxDedupIDs, OnlyAPI2: true, AddedIn: FeatureGroups,
+		},
+		{
+			Name: "retryDelaySeconds", Flag: "retry-delay", Given: &s.RetryDelaySeconds, Value: &a.Backoff.Delay,
+			Range: l.RetryDelaySeconds, OnlyAPI2: true, AddedIn: FeatureGroups,
+		},
+		{
+			Name: "maxRetryDelaySeconds", Flag: "max-retry-delay", Given: &s.MaxRetryDelaySeconds, Value: &a.Backoff.MaxDelay,
+			Range: l.RetryDelaySeconds, OnlyAPI2: true, AddedIn: FeatureGroups,
+		},
 	}
 }
 
@@ -180,6 +216,9 @@ func (s *QueueSettings) RequiredLevel() Level {
 	if s.SQS != (SQSSettings{}) || s.VisibilityTimeout != nil && *s.VisibilityTimeout == 0 {
 		level = FeatureSQS
 	}
+	if s.Groups != (GroupSettings{}) {
+		level = FeatureGroups
+	}
 	for _, n := range NumericSettings(s, new(QueueAttributes), new(Limits)) {
 		if *n.Given != nil {
 			level = max(level, n.AddedIn)
@@ -188,12 +227,17 @@ func (s *QueueSettings) RequiredLevel() Level {
 	return level
 }
 
-// AtLevel returns the settings without the added settings that a cluster at this level lacks and that are given as 0. All its queues
+// AtLevel returns the settings without the added settings that a cluster at this level lacks and that are given as 0 or false. All its queues
 // have that value already, so a client that sends every setting is not refused for them.
 func (s QueueSettings) AtLevel(level Level) QueueSettings {
 	for _, n := range NumericSettings(&s, new(QueueAttributes), new(Limits)) {
 		if n.AddedIn > level && *n.Given != nil && **n.Given == 0 {
 			*n.Given = nil
+		}
+	}
+	for _, given := range []**bool{&s.Groups.FIFO, &s.Groups.DedupByContent, &s.Groups.DedupPerGroup} {
+		if level < FeatureGroups && *given != nil && !**given {
+			*given = nil
 		}
 	}
 	return s
@@ -229,7 +273,7 @@ func (n *NumericSetting) APIValue() int64 {
 // Apply returns the attributes that a queue has after the change. deadLetter is the id of the queue that s.DeadLetter names, and is
 // ignored if s.DeadLetter is nil. Apply fails with ErrRewindRetention if messages would be rewindable for longer than they are
 // retained, and with ErrDeadLetterParams if they would expire before they are dead-lettered. For s.SQS, it can also fail with
-// ErrQueueTags and ErrQueueChanged.
+// ErrQueueTags and ErrQueueChanged. A combination that groups, deduplication or backoff do not support gets ErrUnsupported.
 func (s *QueueSettings) Apply(a QueueAttributes, deadLetter QueueID) (QueueAttributes, *Error) {
 	for _, n := range NumericSettings(s, &a, new(Limits)) {
 		n.Apply()
@@ -237,6 +281,9 @@ func (s *QueueSettings) Apply(a QueueAttributes, deadLetter QueueID) (QueueAttri
 	set(&a.Transaction.On, s.Transaction)
 	set(&a.Trace, s.Trace)
 	set(&a.Site.Mode, s.SiteMode)
+	set(&a.Groups.FIFO, s.Groups.FIFO)
+	set(&a.Dedup.ByContent, s.Groups.DedupByContent)
+	set(&a.Dedup.PerGroup, s.Groups.DedupPerGroup)
 	if d := s.DeadLetter; d != nil {
 		a.DeadLetter = d.policy(deadLetter)
 	}
@@ -246,7 +293,7 @@ func (s *QueueSettings) Apply(a QueueAttributes, deadLetter QueueID) (QueueAttri
 	case a.DeadLetter.Queue != 0 && a.DeadLetter.Policy == PolicyAge && a.DeadLetter.MaxTimeToLive >= a.MsgRetention:
 		return a, ErrDeadLetterParams
 	}
-	err := s.SQS.apply(&a.SQS)
+	err := cmp.Or(a.checkGroups(), s.SQS.apply(&a.SQS))
 	return a, err
 }
 

@@ -76,6 +76,18 @@ var (
 	ErrSourceNotAllowed = &Error{4000, 11420, "the RedriveAllowPolicy of the dead-letter queue does not allow this queue"}
 )
 
+// Errors about message groups and deduplication. The published service does not have them.
+var (
+	ErrGroupID        = &Error{4000, 11430, "a group id must be 1 to 128 ASCII letters, digits and punctuation, without spaces"}
+	ErrDedupID        = &Error{4000, 11440, "a deduplication id must be 1 to 128 ASCII letters, digits and punctuation, without spaces"}
+	ErrPriority       = &Error{4000, 11450, "a priority must be urgent, high, normal or low"}
+	ErrDedupFull      = &Error{4420, 11460, "the queue remembers its maximum number of deduplication ids; try again later, raise maxDedupIds or shorten dedupWindowSeconds"}
+	ErrTooManyDelayed = &Error{4420, 11470, "the FIFO queue has its maximum number of delayed sends; try again when some are due"}
+)
+
+// ErrUnsupported rejects a combination of settings, or of a message and the settings of its queue, that is not supported.
+func ErrUnsupported(why string) *Error { return &Error{4000, 11480, why} }
+
 // Errors about dead-letter policies.
 var (
 	ErrDeadLetterJSON     = &Error{4000, 10710, "deadLetterPolicy must be a json string"}

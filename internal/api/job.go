@@ -90,6 +90,8 @@ type JobStatus struct {
 	Began   int64   `json:"began,omitempty"`   // Created on the clock of messages' send times; 0 from a leader of release 0.2.0
 	Standby bool    `json:"standby,omitempty"` // the set does not serve the shard, so this status may be out of date
 	Skipped Skipped `json:"skipped,omitzero"`  // set only by Add; complete when State is JobDone
+
+	GroupsEnd int64 `json:"groupsEnd,omitempty"` // the shard's group lanes were below this lane when the job started; 0: it had none
 }
 
 // JobState is the state of a job. The numbers are stored in the log and must not change.
@@ -154,10 +156,14 @@ func (s *JobStatus) Add(part *JobStatus) {
 	*s = sum
 }
 
-// Covers reports whether the message at this position was in the queue, and due, when the job started.
-func (s *JobStatus) Covers(at Position) bool {
-	if at.Lane == 0 {
+// Covers reports whether the message at this position, which was sent at the given time, was in the queue and due when the job
+// started.
+func (s *JobStatus) Covers(at Position, sent time.Time) bool {
+	switch {
+	case at.Lane == 0:
 		return at.Seq < s.Tail
+	case IsGroupLane(at.Lane):
+		return at.Lane < s.GroupsEnd && sent.UnixMilli() <= s.Began
 	}
 	return at.Lane <= s.Created
 }

@@ -20,7 +20,7 @@ func (k Skipped) plus(o Skipped) Skipped {
 // The position of a job in a shard, JobStatus.Next, also records the job's progress after its last message:
 //
 //	Lane                                         Seq
-//	up to Created                                any                     the job is scanning the shard
+//	up to Created, or a group lane               any                     the job is scanning the shard
 //	Created + 1                                  0                       it has scanned the shard
 //	Created + 2 + (NotDead << 30 | SourceGone)   Locked << 30 | Delayed  it has also counted the messages that it skipped
 //
@@ -32,10 +32,10 @@ const (
 )
 
 // Scanned reports whether the job has passed all its messages in the shard.
-func (s *JobStatus) Scanned() bool { return s.Next.Lane > s.Created }
+func (s *JobStatus) Scanned() bool { return DueTimeOf(s.Next.Lane) > s.Created }
 
 // Counted reports whether the job has counted the messages that it skipped in the shard.
-func (s *JobStatus) Counted() bool { return s.Next.Lane > s.Created+1 }
+func (s *JobStatus) Counted() bool { return DueTimeOf(s.Next.Lane) > s.Created+1 }
 
 // ScannedPosition is the position of the job when it has passed all its messages in the shard.
 func (s *JobStatus) ScannedPosition() Position {

@@ -49,6 +49,7 @@ const (
 	KindReplicate
 	KindReadForReport
 	KindDiscard
+	KindListGroups
 	KindEnd // one more than the last kind
 )
 
@@ -88,6 +89,7 @@ var kinds = [KindEnd]traits{
 	KindWatch:         {name: "Watch", new: empty[Watch], waits: true, repeatable: true, since: FeatureRelocation},
 	KindReadTrace:     {name: "ReadTrace", new: empty[ReadTrace], repeatable: true, since: FeatureTracing},
 	KindReadForReport: {name: "Recall", new: empty[ReadForReport], repeatable: true, since: FeatureSites},
+	KindListGroups:    {name: "ListGroups", new: empty[ListGroups], clients: true, repeatable: true, since: FeatureGroups},
 	// These carry versions, ids or numbers that are never reused, so the leader recognizes a duplicate.
 	KindOpenShard:     {name: "OpenShard", new: empty[OpenShard], logged: true, repeatable: true},
 	KindSetShard:      {name: "SetShard", new: empty[SetShard], logged: true, repeatable: true},

@@ -31,7 +31,8 @@ const (
 // a higher level, so replication to it would stop.
 //
 // This is correct only while higher levels store a queue as level 2 does, and apply the operations of level 2 by the same rules. A
-// higher level may add kinds of operations, if no node proposes them before both sites have that level: see Sites.SharedLevel.
+// higher level may add kinds of operations, and state that a flag in the snapshot announces, if no node uses them before both sites
+// have that level: see Sites.SharedLevel.
 func (l Level) ForReplication() Level { return min(l, Level2) }
 
 // Release returns the first release that supports the level, or "" if this program does not know the level.
@@ -87,6 +88,10 @@ const (
 	// SQSAttributes, a queue's delay, a visibility timeout of 0, the names of ValidQueueName, and deleting a dead-letter queue that
 	// is in use. The other site must understand these too, so code must compare this constant with Sites.SharedLevel.
 	FeatureSQS = Level3
+
+	// FeatureGroups stands for MessageKeys, GroupPolicy, DedupPolicy, Backoff, Receive.Attempt and ListGroups. As for FeatureSQS, code
+	// must compare this constant with Sites.SharedLevel.
+	FeatureGroups = Level3
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.

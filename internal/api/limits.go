@@ -40,6 +40,11 @@ type Limits struct {
 	FirstQueryInterval  Range
 	MaxQueryCount       Range
 	MaxInFlight         Range
+	MaxInFlightPerGroup Range
+	MaxGroups           Range
+	DedupWindowSeconds  Range
+	MaxDedupIDs         Range
+	RetryDelaySeconds   Range // also of the longest retry delay
 	TopicRetention      Range // seconds
 	ListLimit           Range
 	SubscriptionList    Range // limit of ListSubscriptionByTopic
@@ -84,6 +89,11 @@ func DefaultLimits() Limits {
 		FirstQueryInterval:        Range{1, 3600},
 		MaxQueryCount:             Range{1, 100},
 		MaxInFlight:               Range{1, 10_000_000},
+		MaxInFlightPerGroup:       Range{0, 10_000_000},
+		MaxGroups:                 Range{0, 1 << 24},
+		DedupWindowSeconds:        Range{0, 86400},
+		MaxDedupIDs:               Range{0, 1 << 24},
+		RetryDelaySeconds:         Range{0, 43200},
 		TopicRetention:            Range{60, 86400},
 		ListLimit:                 Range{0, 50},
 		SubscriptionList:          Range{0, 100},

@@ -7,14 +7,14 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// MessageAttributes is the data that an SQS client sends with a message beside its body. It is stored in place of the message's
-// headers, from FeatureSQS on, so all code that stores or moves messages carries it without knowing it. Clients of CMQ's protocols
-// see those attributes that are valid as headers: see HeaderJSON.
+// MessageAttributes is the data that an SQS client, or a client that uses MessageKeys, sends with a message beside its body. It is
+// stored in place of the message's headers, from FeatureSQS on, so all code that stores or moves messages carries it without knowing
+// it. Clients of CMQ's protocols see those attributes that are valid as headers: see HeaderJSON.
 type MessageAttributes struct {
 	Typed       []TypedAttribute // sorted by name
 	Sender      string           // number of the user who sent the message
-	GroupID     string
 	TraceHeader string
+	MessageKeys
 }
 
 // TypedAttribute is an attribute that the sender has named.
@@ -31,11 +31,15 @@ func (a *TypedAttribute) IsBinary() bool { return strings.HasPrefix(a.Type, "Bin
 //
 //	name, type, value   each with its length as a varint
 //
-// An entry with an empty type is one of the other fields of MessageAttributes, and is omitted if that field is empty.
+// An entry with an empty type is one of the other fields of MessageAttributes, and is omitted if that field is empty. These
+// entries come first.
 const attributesMarker = 0xff
 
-func (m *MessageAttributes) systemFields() [3]systemField {
-	return [...]systemField{{"s", &m.Sender}, {"g", &m.GroupID}, {"t", &m.TraceHeader}}
+// The names of the entries for MessageKeys. The value of the priority is one byte.
+const groupField, dedupField, priorityField = "g", "d", "p"
+
+func (m *MessageAttributes) systemFields() [4]systemField {
+	return [...]systemField{{"s", &m.Sender}, {groupField, &m.GroupID}, {"t", &m.TraceHeader}, {dedupField, &m.DedupID}}
 }
 
 type systemField struct {
@@ -45,7 +49,7 @@ type systemField struct {
 
 // Encode returns the stored form, for the Headers of a call.
 func (m *MessageAttributes) Encode() []byte {
-	size := 16 + len(m.Sender) + len(m.GroupID) + len(m.TraceHeader)
+	size := 24 + len(m.Sender) + len(m.GroupID) + len(m.DedupID) + len(m.TraceHeader)
 	for _, a := range m.Typed {
 		size += 8 + len(a.Name) + len(a.Type) + len(a.Value)
 	}
@@ -54,6 +58,9 @@ func (m *MessageAttributes) Encode() []byte {
 		if *field.value != "" {
 			b = codec.AppendText(codec.AppendText(codec.AppendText(b, field.name), ""), *field.value)
 		}
+	}
+	if m.Priority != PriorityNormal {
+		b = codec.AppendBytes(codec.AppendText(codec.AppendText(b, priorityField), ""), []byte{byte(m.Priority)})
 	}
 	for _, a := range m.Typed {
 		b = codec.AppendBytes(codec.AppendText(codec.AppendText(b, a.Name), a.Type), a.Value)
@@ -77,6 +84,9 @@ func DecodeAttributes(stored []byte) (m MessageAttributes) {
 		if a.Type != "" {
 			m.Typed = append(m.Typed, a)
 			continue
+		}
+		if a.Name == priorityField {
+			m.Priority = decodePriority(a.Value)
 		}
 		for _, field := range m.systemFields() {
 			if field.name == a.Name {

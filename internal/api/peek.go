@@ -23,13 +23,19 @@ type Peek struct {
 	Header      string  `json:"header,omitempty"`      // has this header
 	HeaderValue *string `json:"headerValue,omitempty"` // that header has this value; nil: any
 
+	// GroupID restricts the peek to one group, at all priorities. The empty id is the group of the messages without an id in a FIFO
+	// queue. It needs FeatureGroups.
+	GroupID *string `json:"groupId,omitempty"`
+
 	// Remaining asks, with StateAll, only for messages whose state Remains. They come without bodies and headers, and there may be more than
 	// Max. A leader of release 0.2.0 ignores it.
 	Remaining bool `json:"remaining,omitempty"`
 }
 
 // Searches reports whether the filters require reading the stored messages.
-func (p *Peek) Searches() bool { return len(p.Word)+len(p.JSON)+len(p.Header) > 0 || p.ID != 0 }
+func (p *Peek) Searches() bool {
+	return len(p.Word)+len(p.JSON)+len(p.Header) > 0 || p.ID != 0 || p.GroupID != nil
+}
 
 // InTimeRange reports whether a send time passes the filters Since and Until.
 func (p *Peek) InTimeRange(sent int64) bool {
@@ -50,8 +56,12 @@ func (p *Peek) Matcher() (func(*Message) bool, error) {
 	}
 	word := newWordSearch(p.Word)
 	return func(m *Message) bool {
-		return (p.ID == 0 || p.ID == m.ID) && p.InTimeRange(m.Enqueued.UnixMilli()) && p.hasHeader(m) && word.in(m.Body) && has(m.Body)
+		return (p.ID == 0 || p.ID == m.ID) && p.InTimeRange(m.Enqueued.UnixMilli()) && p.inGroup(m) && p.hasHeader(m) && word.in(m.Body) && has(m.Body)
 	}, nil
+}
+
+func (p *Peek) inGroup(m *Message) bool {
+	return p.GroupID == nil || *p.GroupID == KeysOf(m.Headers).GroupID
 }
 
 // hasHeader reports whether a message passes the header filter. The header's name is compared ignoring case.
@@ -118,7 +128,8 @@ const (
 
 // Position is the place of a message in a queue. It never changes, whatever happens to this or other messages.
 //
-// Messages without a delay come first, in send order. Delayed messages follow, ordered by due time, and prepared messages come last.
+// Messages without a delay come first, in send order. Delayed messages follow, ordered by due time, then the messages of groups, by group, and
+// prepared messages come last.
 //
 // Clients receive a position as an opaque string.
 type Position struct {

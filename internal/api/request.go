@@ -22,7 +22,8 @@ type Request struct {
 // arrived.
 type Call interface{ Kind() Kind }
 
-// Send stores messages. Reply: IDs.
+// Send stores messages. Reply: IDs. A duplicate (see DedupPolicy) gets the id of the first message. If the queue is FIFO or a message
+// has MessageKeys, Numbers has the position of each message, which rises within a group.
 type Send struct {
 	Bodies  [][]byte
 	Headers [][]byte // empty, or one item for each message; see ReadHeaders and MessageAttributes
@@ -62,12 +63,20 @@ type Receive struct {
 	Probe  bool          // other shards are asked too, so an empty result is not counted as an empty receive
 	Joined bool          // see Joined; excludes SQSRules
 
-	// SQSRules changes two rules, and needs FeatureSQS:
+	// SQSRules changes three rules, and needs FeatureSQS:
 	//   - A visibility timeout of 0, which is NoLock or the queue's setting, counts the delivery but leaves the message receivable.
 	//     Without SQSRules, the lock lasts at least MinLock.
 	//   - A receivable message that has already reached the receive count of the dead-letter policy is dead-lettered, not delivered.
+	//   - A FIFO group gives as many messages as fit. Without SQSRules it gives one, so a consumer may process a reply in parallel.
 	SQSRules bool
+
+	// Attempt makes a receive with SQSRules repeatable, if it is not zero. A repeat within AttemptWindow gets the same messages and
+	// handles, and restarts their locks, if all of them are still locked and no lock was changed. It needs FeatureGroups.
+	Attempt DedupHash
 }
+
+// AttemptWindow is the time for which a shard remembers a Receive.Attempt.
+const AttemptWindow = 5 * time.Minute
 
 // NoLock, as Receive.Lock with SQSRules, is a visibility timeout of 0.
 const NoLock = -time.Millisecond
@@ -284,7 +293,7 @@ func WellFormed(call Call) bool {
 	case *Send:
 		return len(c.Delays) == 0 || len(c.Delays) == len(c.Bodies) && !c.Joined
 	case *Receive:
-		return !c.SQSRules || !c.Joined
+		return c.SQSRules && !c.Joined || !c.SQSRules && c.Attempt == DedupHash{}
 	}
 	receipts := ReceiptsIn(call)
 	return len(receipts) == 0 || len(receipts) == len(*HandlesIn(call)) && !IsJoined(call)
@@ -415,7 +424,7 @@ type Reply struct {
 	Queue    QueueID
 	Base     uint64 // DeadList: all transfers with lower numbers are complete
 	Number   uint64
-	Numbers  []uint64 // Spread: the next expected transfer number for each Share
+	Numbers  []uint64 // Spread: the next expected transfer number for each Share; Send: see there
 	Upto     MsgID    // DeadList: the list has no other message with an id up to this one; 0 if it continues after Messages
 	Overdue  int      // DeadList of an outbox: this many of the first messages are too old for delivery, and go to Queue
 	Payload  []byte

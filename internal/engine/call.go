@@ -22,6 +22,8 @@ type Result struct {
 	positions   []command.LaneSeq // positions of Reply.Messages
 	deadList    bool              // the messages are the head of the dead list, not deliveries
 	bySQSRules  bool              // the deliveries may have no lock; see api.Receive.SQSRules
+	inOrder     bool              // a delivery must not reach the consumer without the earlier deliveries of its lane
+	groups      *groupListing     // the groups whose ids must be read; nil: the request is not a ListGroups
 	peek        *peekState        // the peek to carry out; nil: none
 	trace       *trace.Query      // the trace query to answer; nil: none
 	readRecall  func(*Result)     // reads the answer to a ReadForReport; nil: the request is not a ReadForReport
@@ -48,7 +50,7 @@ type readFailure struct {
 
 // Unread reports whether messages have to be read before the reply is complete.
 func (r *Result) Unread() bool {
-	return len(r.positions) > 0 || r.hasPrepared || r.peek != nil || r.trace != nil || r.readRecall != nil
+	return len(r.positions) > 0 || r.hasPrepared || r.groups != nil || r.peek != nil || r.trace != nil || r.readRecall != nil
 }
 
 // unreadCount returns how many messages must be read. A list of prepared messages counts as one, because little of each record is
@@ -96,6 +98,7 @@ type Call struct {
 	deferrals   int           // how many entries have left this send out in favour of consumers
 	arrival     time.Duration // see set.Link; 0: unknown, or the call has waited for a message or for Config.MaxRate
 	reserved    int           // messages that this receive has added to shard.reserved
+	expected    int           // messages of a send that are counted in shard.sends
 	cancelled   bool          // the caller no longer waits
 	guarded     bool          // the reply passes through mirroring.Sender.Confirm
 	parked      bool

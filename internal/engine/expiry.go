@@ -10,7 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// A shard may have a million delayed lanes, so one scan visits only some: the firstLanes that are due first, whose messages a
+// A shard may have a million lanes, so one scan visits only some: the firstLanes that are due or were created first, whose messages a
 // consumer could notice, and nextLanes of the others in rotation. Such a scan takes about half a millisecond.
 const (
 	firstLanes = 2048
@@ -80,7 +80,7 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 	lanes, window := int64(0), int64(math.MaxInt64)
 	all := e.eachLane(s, func(l broker.LaneInfo) {
 		lanes++
-		p.soon = lanes > firstLanes
+		p.soon, p.since = lanes > firstLanes, l.Since
 		mark := command.LaneWatermarks{Lane: l.Lane, Low: l.Low, Floor: l.Floor, Age: l.Age}
 		mark.Low = p.firstUnexpired(l.Lane, retention, l.Low, l.Tail, &p.next)
 		if a.Rewind > 0 {
@@ -150,13 +150,14 @@ type ageScan struct {
 	level api.Level
 	now   int64
 	next  int64
-	soon  bool // the lane will be scanned again soon anyway, so it need not lower next
+	soon  bool  // the lane will be scanned again soon anyway, so it need not lower next
+	since int64 // the Since of the lane
 }
 
 // firstUnexpired returns the first position in [from, to) whose message has been receivable for less than age. It lowers *next to
 // the time at which that message reaches the age. All messages of a delayed lane become receivable at the same time.
 func (p *ageScan) firstUnexpired(lane, age int64, from, to uint64, next *int64) uint64 {
-	if lane == 0 || p.level < api.FeatureRetentionFromDueTime || from >= to {
+	if api.DueTimeOf(lane) == 0 || p.level < api.FeatureRetentionFromDueTime || from >= to {
 		return p.firstYounger(lane, age, from, to, next)
 	}
 	if lane <= p.now-age {
@@ -174,11 +175,19 @@ func (p *ageScan) firstYounger(lane, age int64, from, to uint64, next *int64) ui
 	if from >= to {
 		return from
 	}
+	if p.since > p.now-age { // this saves the lookups for almost all groups
+		if !p.soon {
+			*next = min(*next, p.since+age)
+		}
+		return from
+	}
 	k := msgindex.Key{Shard: uint64(p.shard), Lane: lane}
 	exact := p.exact
 	seq := min(max(p.seqAt(k, p.now-age+1, to), from), to)
-	if lane > p.now {
-		p.exact = exact // messages that are not due are not delivered, so no receive has to wait for their watermarks
+	// No receive has to wait for the watermarks of messages that are not due. Nor does it wait for the groups that are scanned in
+	// rotation, whose watermarks are late anyway.
+	if api.DueTimeOf(lane) > p.now || api.IsGroupLane(lane) && p.soon {
+		p.exact = exact
 	}
 	if seq < to && !p.soon {
 		if sent, ok := p.timeAt(k, seq); ok {

@@ -92,7 +92,7 @@ func (m *Machine) jobStatus(id api.ShardID) api.JobStatus {
 	s := api.JobStatus{
 		Shard: id,
 		ID:    j.ID, State: j.State, Created: j.Created, Tail: j.Tail, Examined: j.Scanned, Processed: j.Taken, Returned: j.Returned, Leaving: leaving,
-		Next: api.Position{Ordinal: id.Ordinal(), Lane: j.Next.Lane, Seq: j.Next.Seq},
+		Next: api.Position{Ordinal: id.Ordinal(), Lane: j.Next.Lane, Seq: j.Next.Seq}, GroupsEnd: j.GroupsEnd,
 	}
 	if j.ID != 0 {
 		s.Began = m.displayClockOf(id).At(j.Created)

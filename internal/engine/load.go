@@ -77,7 +77,7 @@ func (t *traffic) recent(now int64) api.Flow {
 func (r *Result) countWait(i int, came int64) {
 	if msg := &r.Reply.Messages[i]; r.traffic != nil && msg.DequeueCount == 1 {
 		r.firstDeliveries++
-		r.waited += max(0, msg.FirstDequeue.UnixMilli()-r.displayClock.At(max(came, r.positions[i].Lane)))
+		r.waited += max(0, msg.FirstDequeue.UnixMilli()-r.displayClock.At(max(came, api.DueTimeOf(r.positions[i].Lane))))
 	}
 }
 

@@ -72,7 +72,11 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 		default:
 			a, _, _ := m.b.Attributes(c.req.Shard)
 			l.policy, l.hasForeignMessages, l.now = a.DeadLetter, m.b.Adopts(c.req.Shard), m.timeOf(c.req.Shard)
-			l.view = m.b.View(c.req.Shard, m.now, l.request.State, l.from(), l.request.Back)
+			if group := l.request.GroupID; group != nil {
+				l.view = m.b.GroupView(c.req.Shard, m.now, l.request.State, l.from(), l.request.Back, *group)
+			} else {
+				l.view = m.b.View(c.req.Shard, m.now, l.request.State, l.from(), l.request.Back)
+			}
 			c.finish(&Result{shard: c.req.Shard, peek: l, displayClock: m.displayClockOf(c.req.Shard)}, nil)
 		}
 	})

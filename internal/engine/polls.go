@@ -25,6 +25,8 @@ func (p *polls) receive(c *Call, call *api.Receive) {
 	s := p.views.shard(c.req.Shard)
 	ready := p.views.ready(s)
 	switch {
+	case call.Attempt != api.DedupHash{} && p.b.Repeats(s.id, p.now, call.Attempt):
+		p.queue.priority.add(c, p.now)
 	case ready > 0 && s.parkedCount() == 0:
 		p.reserve(s, c, ready)
 	case c.until > 0:
@@ -78,6 +80,9 @@ func (p *polls) shouldGather(s *shard, ready int64) bool {
 // reserve queues a receive and reserves its part of the ready messages, so that no other receive is proposed for them.
 func (p *polls) reserve(s *shard, c *Call, ready int64) {
 	c.reserved = int(min(int64(c.maxItems), ready))
+	if c.req.Call.(*api.Receive).SQSRules && p.b.GroupPolicy(s.id).FIFO {
+		c.reserved = 1 // ready counts groups, and one group may fill this receive
+	}
 	s.reserved += int64(c.reserved)
 	if ready-s.sends >= int64(c.reserved) {
 		p.queue.priority.add(c, p.now)

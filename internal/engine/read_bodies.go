@@ -50,6 +50,10 @@ func (br *bodyReader) readAll(results []*Result) {
 			r.Reply.Payload = api.Payload(br.cfg.Traces.Find(*r.trace))
 			continue
 		}
+		if r.groups != nil {
+			br.readGroupIDs(r)
+			continue
+		}
 		if r.hasPrepared {
 			br.readPrepared(r)
 			continue

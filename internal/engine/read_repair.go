@@ -262,6 +262,9 @@ func (w *repair) finish() error {
 	}
 	messages := r.Reply.Messages[:0]
 	for i := range r.positions {
+		if r.inOrder && i > 0 && r.positions[i-1].Seq == leftOut && r.positions[i-1].Lane == r.positions[i].Lane {
+			r.positions[i].Seq = leftOut // it stays locked, like the earlier message of its group
+		}
 		if r.positions[i].Seq != leftOut {
 			messages = append(messages, r.Reply.Messages[i])
 		} else if r.deadList {

@@ -96,8 +96,8 @@ func (m *Machine) runsOf(id api.ShardID, spans []api.Span) (runs []broker.ViewRu
 			if !there {
 				continue
 			}
-		} else if p.Lane != 0 {
-			run.Until = p.Lane
+		} else {
+			run.Until = api.DueTimeOf(p.Lane)
 		}
 		if run.N > 0 {
 			runs = append(runs, run)

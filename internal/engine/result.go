@@ -16,7 +16,7 @@ type Stats struct {
 	Sent, Received, Deleted, Released, Empty, Busy atomic.Uint64
 
 	Published   atomic.Uint64 // messages published to topics, each once
-	Repeated    atomic.Uint64 // messages that a producer session resent and that were already stored
+	Repeated    atomic.Uint64 // messages that were already stored: a producer session resent them, or they were duplicates
 	Full        atomic.Uint64 // requests refused because a disk is full
 	Repaired    atomic.Uint64 // messages that could not be read here and came from another replica
 	Quarantined atomic.Uint64 // messages that were deleted because no replica could read them
@@ -33,7 +33,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 	switch call := c.req.Call.(type) {
 	case *api.Send:
 		if s != nil {
-			s.sends -= int64(call.Undelayed())
+			s.sends -= int64(c.expected)
 		}
 		m.completeSend(c, index, r)
 	case *api.Publish:
@@ -128,7 +128,10 @@ func (m *Machine) completeSend(c *Call, index uint64, r *broker.Result) {
 		index = r.Index
 		m.stats.Repeated.Add(uint64(r.N))
 	} else {
-		m.stats.Sent.Add(uint64(r.N))
+		m.stats.Sent.Add(uint64(r.N - r.Duplicates))
+		if r.Duplicates > 0 {
+			m.stats.Repeated.Add(uint64(r.Duplicates))
+		}
 	}
 	m.stored(c, index, r)
 }
@@ -152,6 +155,9 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 	}
 	for i := range ids {
 		ids[i] = api.NewMsgID(cmp.Or(r.Set, m.cfg.Set), index, r.FirstSlot+uint16(i))
+	}
+	for i, stored := range r.Stored {
+		ids[i], res.Reply.Numbers = stored.ID, append(res.Reply.Numbers, stored.Seq)
 	}
 	res.Reply.IDs = ids[:r.N]
 	c.finish(&res.Result, nil)
@@ -203,6 +209,7 @@ func (m *Machine) deliver(s *shard, c *Call, r *broker.Result) {
 	res := newDelivery(len(deliveries))
 	res.shard, res.published, res.displayClock = c.req.Shard, m.b.Subscriber(c.req.Shard) != nil, m.displayClockOf(c.req.Shard)
 	res.bySQSRules = c.req.Call.(*api.Receive).SQSRules
+	res.inOrder = res.bySQSRules && m.b.GroupPolicy(c.req.Shard).FIFO
 	for i := range deliveries {
 		d := &deliveries[i]
 		until := d.Deadline

@@ -74,6 +74,9 @@ func (m *Machine) rewindPositions(c *Call, from int64, folds int) (to []command.
 		}
 		k := msgindex.Key{Shard: uint64(c.req.Shard), Lane: i.Lane}
 		seq, ready := known[i.Lane]
+		if i.Since >= from && api.IsGroupLane(i.Lane) {
+			seq, ready = i.Low, true
+		}
 		if !ready {
 			// Up to the tail, not the cursor: an earlier rewind may have left the cursor behind what was deleted since.
 			seq, ready = unread.refs.SeqAt(k, from, i.Tail)

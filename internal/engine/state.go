@@ -64,9 +64,32 @@ func (rs *replicaState) minMsgTime(id api.ShardID, l *lookup) int64 {
 		}
 		return n < maxLanesTimed
 	})
+	oldest = rs.oldestInGroups(id, l, oldest)
 	if oldest == math.MaxInt64 {
 		return now
 	}
+	return oldest
+}
+
+// maxGroupsTimed is like maxLanesTimed for groups. Each group costs a lookup in the references.
+const maxGroupsTimed = 256
+
+// oldestInGroups returns the send time of the oldest message that is in a group and not deleted, if that is before oldest.
+// Otherwise it returns oldest.
+func (rs *replicaState) oldestInGroups(id api.ShardID, l *lookup, oldest int64) int64 {
+	n := 0
+	rs.b.LanesFrom(id, api.FirstGroupLane, func(i broker.LaneInfo) bool {
+		if i.Since >= oldest { // the later lanes were created later
+			return false
+		}
+		if i.Oldest < i.Tail {
+			n++
+			if sent, ok := l.timeAt(msgindex.Key{Shard: uint64(id), Lane: i.Lane}, i.Oldest); ok {
+				oldest = min(oldest, max(sent, i.Since))
+			}
+		}
+		return n < maxGroupsTimed
+	})
 	return oldest
 }
 

@@ -94,6 +94,8 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		m.listPrepared(c, call)
 	case *api.Peek:
 		m.peek(c, *call)
+	case *api.ListGroups:
+		m.listGroups(c, call)
 	case *api.DeadList:
 		if ledger, _ := req.Shard.Outbox(); ledger != 0 {
 			m.metering.listRecords(c, call.Max)
@@ -179,9 +181,12 @@ func (m *Machine) send(c *Call, call *api.Send) {
 		return
 	}
 	m.enqueue(c)
-	if n := call.Undelayed(); n > 0 {
+	if p := m.b.GroupPolicy(c.req.Shard); p.FIFO || p.MaxInFlight > 0 {
+		return // the messages may go to a blocked group, so a receive that is logged for them might find nothing
+	}
+	if c.expected = call.Undelayed(); c.expected > 0 {
 		s := m.views.shard(c.req.Shard)
-		s.sends += int64(n)
+		s.sends += int64(c.expected)
 		m.polls.wake(s)
 	}
 }

@@ -76,7 +76,7 @@ func (e *expiry) firstExpiry(id api.ShardID, lane int64) int64 {
 	sent := e.b.TimeOf(id, e.b.Time())
 	from := sent // retention and time to live count from here
 	if e.b.Level() >= api.FeatureRetentionFromDueTime {
-		from = min(max(sent, lane), math.MaxInt64/2)
+		from = min(max(sent, api.DueTimeOf(lane)), math.MaxInt64/2)
 	}
 	at := from + a.MsgRetention.Milliseconds()
 	if a.DeadLetter.LimitsAge() {

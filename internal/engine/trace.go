@@ -41,7 +41,7 @@ func (tr *tracer) record(after uint64, out *broker.Output) {
 func (tr *tracer) tracedUntil(out *broker.Output) int64 {
 	due, retention := tr.b.Time(), time.Duration(0)
 	for i := range out.Placed {
-		if p := &out.Placed[i]; p.Lane != 0 {
+		if p := &out.Placed[i]; api.DueTimeOf(p.Lane) != 0 {
 			due = max(due, tr.b.ToSetTime(p.Shard, min(p.Lane, math.MaxInt64/2)))
 		}
 	}

@@ -33,6 +33,9 @@ func (r *Router) prepare(q *api.Queue, call api.Call) error {
 		if r.cfg.Meta.Table().Level().ExpiresBeforeDue(c.Delay, q.Attributes.MsgRetention) {
 			return api.ErrDelayExpires // a leader of release 0.1.0 would store the message and let it expire undelivered
 		}
+		return r.prepareKeys(q, c)
+	case *api.Prepare:
+		return checkPreparedKeys(c)
 	}
 	return nil
 }

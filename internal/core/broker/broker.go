@@ -187,7 +187,7 @@ func (b *Broker) execute(batch *command.Batch, op *command.Op, r *Result, out *O
 		b.publish(op, c, r, out)
 		return nil
 	case *api.Spread:
-		b.spread(c.Shares, op.First, r, out)
+		b.spread(op, c.Shares, r, out)
 		return nil
 	case *api.RaiseLevel:
 		return b.raise(c.Level, r)
@@ -264,7 +264,10 @@ func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
 	}
 	held := s.PreparedCount()
 	s.ReportTo(b.eventsOf(id, b.caller, out))
-	b.measure(id, s, out, change)
+	b.measure(id, s, out, func() {
+		change()
+		s.Settle()
+	})
 	s.ReportTo(nil)
 	s.ownership.convertEventTimes(id, out.events.Events[reported:])
 	if hasDead := s.Dead() > 0; hasDead != hadDead && s.ownership.serves() {
@@ -308,7 +311,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 	case *api.Receive:
 		at := len(out.deliveries)
 		if c.SQSRules {
-			out.deliveries, r.Err = s.ReceiveBySQSRules(b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
+			out.deliveries, r.Err = s.ReceiveBySQSRules(b.now(s, 0), c.Max, c.Lock.Milliseconds(), c.Attempt, out.deliveries)
 		} else {
 			out.deliveries, r.Err = s.Receive(b.ruleLevel(), b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
 		}
@@ -362,13 +365,18 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 
 func (b *Broker) send(s *shard, op *command.Op, c *api.Send, r *Result, out *Output) {
 	if c.Session.ID != 0 && b.repeated(s, c.Session, r) {
+		b.recallStored(s, op, r, out)
 		return
 	}
 	if room := s.Room(op.N); c.Joined && 0 < room && room < op.N {
 		op = new(*op)
 		op.N = room
 	}
-	r.Err = b.placeSent(s, op, c, out)
+	if s.placesByKey(op) {
+		r.Err = b.placeKeyed(s, op, c, r, out)
+	} else {
+		r.Err = b.placeSent(s, op, c, out)
+	}
 	if r.Err != nil {
 		return
 	}
@@ -397,18 +405,26 @@ func (b *Broker) placeSent(s *shard, op *command.Op, c *api.Send, out *Output) *
 		if err != nil {
 			return err
 		}
-		b.put(event.Sent, 0, Placed{Shard: op.Shard, Lane: lane, Seq: seq, Slot: op.First + uint16(i), N: n}, out)
+		b.put(event.Sent, 0, Placed{Shard: op.Shard, Lane: lane, Seq: seq, Slot: op.First + uint16(i), N: n, due: lane}, out)
 	}
 	return nil
 }
 
-// firstID returns the id of the first message that an operation stores. Ids come from this set's log position, except at a copy or
-// mirror, where the messages carry their original ids.
+// firstID returns the id of the first message that an operation stores.
 func (b *Broker) firstID(op *command.Op) api.MsgID {
-	if b.following != nil && op.N > 0 {
-		return b.batch.OriginalID(op.First)
+	if op.N == 0 {
+		return api.NewMsgID(b.set, b.index, op.First)
 	}
-	return api.NewMsgID(b.set, b.index, op.First)
+	return b.idOf(op.First)
+}
+
+// idOf returns the id of the message in a slot. Ids come from this set's log position, except at a copy or mirror, where the
+// messages carry their original ids.
+func (b *Broker) idOf(slot uint16) api.MsgID {
+	if b.following != nil {
+		return b.batch.OriginalID(slot)
+	}
+	return api.NewMsgID(b.set, b.index, slot)
 }
 
 // repeated fills in r and returns true if a session's send must not be stored: it is a duplicate, or the shard cannot tell whether

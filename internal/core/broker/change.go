@@ -48,7 +48,7 @@ func (b *Broker) ExtractChanges(batch *command.Batch, out *Output, wanted func(a
 		}
 		for _, unit := range slices.DeleteFunc(b.unitsOf(op.Call, r), func(id api.ShardID) bool { return !wanted(id) }) {
 			own, slots := b.sharesOf(unit, op.Call.(*api.Spread), r)
-			add(unit, command.Op{Call: own, By: op.By, First: op.First}, slots)
+			add(unit, command.Op{Call: own, By: op.By, First: op.First, Keys: selectKeys(&op, slots)}, slots)
 		}
 	}
 	changes := make(map[api.ShardID]Change, len(all))

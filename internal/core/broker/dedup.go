@@ -97,13 +97,13 @@ func (b *Broker) transfer(s *shard, op *command.Op, c *api.Transfer, r *Result, 
 		return
 	}
 	r.FirstSlot, r.N = op.First+uint16(lo), hi-lo
-	b.put(event.Arrived, c.From, Placed{Shard: op.Shard, Seq: s.Arrive(r.N), Slot: r.FirstSlot, N: r.N}, out)
+	b.arrive(s, op, event.Arrived, c.From, Placed{Shard: op.Shard, Slot: r.FirstSlot, N: r.N}, out)
 	s.CountReturned(min(r.N, c.Returned))
 }
 
 // spread delivers messages from the outboxes of another set to their target shards. Several shards may refer to one stored message,
 // as after a publish on this set. Each share gets its own result, so a full or deleted queue does not block the others.
-func (b *Broker) spread(shares []api.Share, first uint16, r *Result, out *Output) {
+func (b *Broker) spread(op *command.Op, shares []api.Share, r *Result, out *Output) {
 	errs, numbers := len(out.errors), len(out.numbers)
 	for i := range shares {
 		share := &shares[i]
@@ -113,7 +113,7 @@ func (b *Broker) spread(shares []api.Share, first uint16, r *Result, out *Output
 			if b.beginUnitChange(s.ownership, out) {
 				r.ShippedShares = append(r.ShippedShares, i)
 			}
-			b.touch(share.Shard, s, out, func() { next, err = b.takeShare(s, share, first, out) })
+			b.touch(share.Shard, s, out, func() { next, err = b.takeShare(s, op, share, out) })
 		}
 		out.errors, out.numbers = append(out.errors, err), append(out.numbers, next)
 	}
@@ -123,19 +123,21 @@ func (b *Broker) spread(shares []api.Share, first uint16, r *Result, out *Output
 
 // takeShare stores a share's messages in the shard and returns the next expected transfer number. Messages in consecutive slots are
 // placed together.
-func (b *Broker) takeShare(s *shard, share *api.Share, first uint16, out *Output) (next uint64, err *api.Error) {
+func (b *Broker) takeShare(s *shard, op *command.Op, share *api.Share, out *Output) (next uint64, err *api.Error) {
 	lo, hi, next, err := s.accept(share.From, share.Base, share.Number, len(share.Indexes), s.Room)
 	if err != nil {
 		return next, err
 	}
-	seq := s.Arrive(hi - lo)
+	if lo == hi {
+		s.Arrive(0, 0) // after a failover, released versions move the main lane to the epoch base here
+	}
 	for places := share.Indexes[lo:hi]; len(places) > 0; {
 		n := 1
 		for n < len(places) && places[n] == places[n-1]+1 {
 			n++
 		}
-		b.put(event.Arrived, share.From, Placed{Shard: share.Shard, Seq: seq, Slot: first + places[0], N: n}, out)
-		seq, places = seq+uint64(n), places[n:]
+		b.arrive(s, op, event.Arrived, share.From, Placed{Shard: share.Shard, Slot: op.First + places[0], N: n}, out)
+		places = places[n:]
 	}
 	return next, nil
 }

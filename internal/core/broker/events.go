@@ -53,7 +53,7 @@ func (b *Broker) put(how event.Kind, from api.ShardID, p Placed, out *Output) {
 			events.Add(e)
 		}
 	default:
-		e.Until = p.Lane
+		e.Until = p.due
 		events.Add(e)
 	}
 }

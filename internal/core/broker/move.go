@@ -10,13 +10,15 @@ import (
 // move transfers messages from the head of an outbox to a queue on the same set. The queue refers to the original locations, which
 // the ids give, so no body is written again. Both shards change in one step, so a message that the outbox has already moved or
 // expired cannot arrive. Messages for which the queue has no room stay in the outbox.
+//
+// The lane of a group needs its messages in the order of their locations, so a message that belongs in such a lane must be copied.
 func (b *Broker) move(s *shard, id api.ShardID, c *api.Move, r *Result, out *Output) {
 	from := b.shards[c.From]
 	if from == nil || from == s || !from.forwards() {
 		r.Err = api.ErrParameters
 		return
 	}
-	if !from.ownership.canReference(c.IDs) || !s.ownership.canReference(c.IDs) {
+	if s.FIFO() || !from.ownership.canReference(c.IDs) || !s.ownership.canReference(c.IDs) {
 		r.Err = api.ErrMustCopy
 		return
 	}
@@ -60,7 +62,8 @@ func (b *Broker) adopt(s, from *shard, to api.ShardID, c *api.Move, r *Result, o
 			}
 			return number
 		}
-		b.put(event.Arrived, c.From, Placed{Shard: to, Seq: s.Arrive(1), Index: id.Index(), Slot: id.Slot(), N: 1, Bytes: c.Sizes[i]}, out)
+		_, seq := s.Arrive(0, 1)
+		b.put(event.Arrived, c.From, Placed{Shard: to, Seq: seq, Index: id.Index(), Slot: id.Slot(), N: 1, Bytes: c.Sizes[i]}, out)
 		r.N++
 	}
 	return c.Number + uint64(len(c.IDs))

@@ -10,6 +10,9 @@ import (
 // Delivery is one delivery of a message.
 type Delivery = queue.Delivery
 
+// Stored identifies a message that a send has stored.
+type Stored = queue.Stored
+
 // Result is the result of one operation. The operation's call determines which fields are set.
 type Result struct {
 	Kind       byte // number of the operation's kind in the log
@@ -19,6 +22,8 @@ type Result struct {
 	Index      uint64         // Send: for a duplicate, the entry that has the original messages; 0: this entry
 	FirstSlot  uint16         // Send, Prepare, Transfer, Publish: slot of the first message stored
 	N          int            // Send, Prepare, Transfer, Publish: how many were stored, in consecutive slots; Move, Fold: how many were moved
+	Stored     []Stored       // Send: one item for each message, if the shard is FIFO or a message has keys; a duplicate has that of its original
+	Duplicates int            // Send: how many of the N messages were duplicates, and got no position
 	Deliveries []Delivery     // Receive
 	Estimate   meter.Estimate // Receive: the estimated size with which the messages were metered; see command.CorrectUsage
 	Errors     []*api.Error   // Delete, Release, ChangeVisibility, GiveUp, Decide, Spread: one per handle, decision or share; nil: success
@@ -44,7 +49,8 @@ type Placed struct {
 	Time  int64  // their send time; 0: now
 	Now   int64  // the current time on the shard's clock
 
-	id api.MsgID // of a prepared message
+	id  api.MsgID // of a prepared message
+	due int64     // when the delay of a sent message ends; 0: it has none
 }
 
 // Output is the outcome of applying one batch. It is reused: its contents are valid until the next Apply with the same Output.
@@ -69,6 +75,7 @@ type Output struct {
 
 	events     event.List
 	deliveries []Delivery   // backs Results[i].Deliveries
+	stored     []Stored     // backs Results[i].Stored
 	errors     []*api.Error // backs Results[i].Errors
 	queries    []api.Query  // backs Results[i].Queries
 	numbers    []uint64     // backs Results[i].Numbers
@@ -78,7 +85,7 @@ func (o *Output) reset() {
 	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.Departed, o.Arrived, o.Sealed, o.Diverged = o.Departed[:0], o.Arrived[:0], o.Sealed[:0], o.Diverged[:0]
-	o.Mirrors = o.Mirrors[:0]
+	o.Mirrors, o.stored = o.Mirrors[:0], o.stored[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }
 

@@ -91,7 +91,7 @@ func (b *Broker) HasUnlockBacklog(id api.ShardID) bool {
 	return s != nil && s.HasUnlockBacklog()
 }
 
-// Lanes visits the lanes of a shard, first the main lane and then the others by due time, until yield returns false. A lane that it
+// Lanes visits the lanes of a shard, in ascending order, until yield returns false. A lane that it
 // does not visit has no messages left. The cost is linear in the number of lanes and in-flight messages.
 func (b *Broker) Lanes(id api.ShardID, yield func(LaneInfo) bool) {
 	if s := b.shards[id]; s != nil {
@@ -99,18 +99,18 @@ func (b *Broker) Lanes(id api.ShardID, yield func(LaneInfo) bool) {
 	}
 }
 
-// Undeleted is like Lanes, but skips most lanes whose messages are all deleted.
+// Undeleted is queue.Shard.Undeleted.
 func (b *Broker) Undeleted(id api.ShardID, yield func(LaneInfo) bool) {
 	if s := b.shards[id]; s != nil {
 		s.Undeleted(yield)
 	}
 }
 
-// LanesFrom visits the lanes of a shard that are due at or after due, first the main lane if due is 0, until yield returns false.
+// LanesFrom visits the lanes of a shard from this number on, in ascending order, until yield returns false.
 // The cost is linear in the lanes visited, because Oldest and Needed are only lower bounds.
-func (b *Broker) LanesFrom(id api.ShardID, due int64, yield func(LaneInfo) bool) {
+func (b *Broker) LanesFrom(id api.ShardID, lane int64, yield func(LaneInfo) bool) {
 	if s := b.shards[id]; s != nil {
-		s.LanesFrom(due, yield)
+		s.LanesFrom(lane, yield)
 	}
 }
 
@@ -232,6 +232,35 @@ func (b *Broker) DeadHead(id api.ShardID, max int) (number uint64, at []Dead) {
 func (b *Broker) View(id api.ShardID, now int64, state api.State, from *command.LaneSeq, back bool) *View {
 	s := b.shards[id]
 	return s.View(b.now(s, now), state, from, back)
+}
+
+// GroupView is queue.Shard.GroupView. The shard must exist.
+func (b *Broker) GroupView(id api.ShardID, now int64, state api.State, from *command.LaneSeq, back bool, groupID string) *View {
+	s := b.shards[id]
+	return s.GroupView(b.now(s, now), state, from, back, groupID)
+}
+
+// GroupInfo describes a message group.
+type GroupInfo = queue.GroupInfo
+
+// Groups is queue.Shard.Groups. The shard must exist.
+func (b *Broker) Groups(id api.ShardID, now int64, ask *api.ListGroups) (total, blocked int64, list []GroupInfo) {
+	s := b.shards[id]
+	return s.Groups(b.now(s, now), ask)
+}
+
+// GroupPolicy returns how a shard delivers groups, or the zero value if the shard does not exist.
+func (b *Broker) GroupPolicy(id api.ShardID) api.GroupPolicy {
+	if s := b.shards[id]; s != nil {
+		return s.Attributes().Groups
+	}
+	return api.GroupPolicy{}
+}
+
+// Repeats is queue.Shard.Repeats.
+func (b *Broker) Repeats(id api.ShardID, now int64, attempt api.DedupHash) bool {
+	s := b.shards[id]
+	return s != nil && s.Repeats(attempt, b.now(s, now))
 }
 
 // Adopts reports whether a shard may have messages that came from another shard or set and kept their ids.

@@ -126,7 +126,7 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	b.recordNewestID(ownership, op)
 	b.countPublish(op)
 	for _, s := range b.shares {
-		b.place(s, out)
+		b.place(s, op, out)
 	}
 }
 
@@ -143,13 +143,15 @@ func groups(t subscriptions, list [][]byte) []map[string]string {
 	return each
 }
 
-func (b *Broker) place(s share, out *Output) {
+func (b *Broker) place(s share, op *command.Op, out *Output) {
 	b.touch(s.id, s.shard, out, func() {
-		how, place := event.Published, s.shard.Publish
-		if s.shard.forwards() {
-			how, place = event.Forwarded, s.shard.Forward
+		p := Placed{Shard: s.id, Slot: s.first, N: s.n}
+		if !s.shard.forwards() {
+			b.arrive(s.shard, op, event.Published, 0, p, out)
+			return
 		}
-		b.put(how, 0, Placed{Shard: s.id, Seq: place(s.n), Slot: s.first, N: s.n}, out)
+		p.Seq = s.shard.Forward(s.n)
+		b.put(event.Forwarded, 0, p, out)
 	})
 }
 

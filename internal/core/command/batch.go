@@ -70,6 +70,7 @@ type Batch struct {
 type Reader struct {
 	calls   [len(kinds)]api.Call // one reusable call per operation kind, allocated at first use
 	callers []api.Caller         // indexed by caller number
+	keys    []api.KeyHashes      // of the operation read last
 }
 
 // Parse parses one batch with a new Reader.
@@ -173,7 +174,11 @@ func (o *Ops) Next(op *Op) bool {
 	if o.f.Len() == 0 {
 		return false
 	}
-	first := o.f.Byte()
+	first, keys := o.f.Byte(), []api.KeyHashes(nil)
+	if first == keysPrefix {
+		keyHashes(&o.f, &o.reader.keys)
+		first, keys = o.f.Byte(), o.reader.keys
+	}
 	o.kind = first &^ hasCaller
 	if o.kind == 0 || int(o.kind) >= len(kinds) {
 		o.unknown = true
@@ -183,14 +188,14 @@ func (o *Ops) Next(op *Op) bool {
 	if *call == nil {
 		*call = kinds[o.kind].new()
 	}
-	*op = Op{Call: *call, First: uint16(o.slot)}
+	*op = Op{Call: *call, First: uint16(o.slot), Keys: keys}
 	if first&hasCaller != 0 {
 		op.By = o.readCaller()
 	}
 	codec.Uint(&o.f, &op.Shard)
 	op.extraFields(&o.f, o.kind)
 	op.fields(&o.f)
-	if !op.extraFieldsMatch(o.kind) {
+	if !op.extraFieldsMatch(o.kind) || len(keys) != 0 && len(keys) != op.N {
 		o.f.Fail()
 	}
 	o.slot += op.N

@@ -16,7 +16,8 @@ type Builder struct {
 	count   int
 	bytes   int // total size of the bodies
 	bodies  []pendingMessage
-	callers []api.Caller // indexed by caller number
+	callers []api.Caller    // indexed by caller number
+	keys    []api.KeyHashes // reused
 }
 
 // pendingMessage is a message that Finish will write: its slot's origin, its encoded properties (head) and its body.
@@ -33,7 +34,7 @@ func (b *Builder) Reset(h Header) {
 	clear(b.bodies)
 	*b = Builder{
 		header: h,
-		ops:    b.ops[:0], bodies: b.bodies[:0], callers: b.callers[:0],
+		ops:    b.ops[:0], bodies: b.bodies[:0], callers: b.callers[:0], keys: b.keys,
 	}
 }
 
@@ -69,6 +70,8 @@ func (b *Builder) Add(op Op) (first uint16) {
 		panic("BUG: operation does not fit into the batch")
 	}
 	first, op.N = uint16(len(b.bodies)), 0
+	b.keys = appendKeys(b.keys[:0], api.HeadersIn(op.Call))
+	op.Keys = b.keys
 	b.write(&op)
 	for i, body := range api.BodiesIn(op.Call) {
 		p := propertiesOf(op.Call, i)
@@ -100,6 +103,10 @@ func (b *Builder) write(op *Op) {
 		panic("BUG: no log has such an operation")
 	}
 	f := codec.Writer(b.ops)
+	if len(op.Keys) > 0 {
+		f.Out = append(f.Out, keysPrefix)
+		keyHashes(&f, &op.Keys)
+	}
 	b.writeKind(&f, number, op.By)
 	codec.Uint(&f, &op.Shard)
 	op.extraFields(&f, number)

@@ -37,7 +37,7 @@ func TestBytesOfSQSCalls(t *testing.T) {
 		b.Add(op)
 		golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureSQS, b.Finish(33))
 	}
-	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Binary", Value: []byte{0}}}, Sender: "1", GroupID: "g", TraceHeader: "t"}
+	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Binary", Value: []byte{0}}}, Sender: "1", MessageKeys: api.MessageKeys{GroupID: "g"}, TraceHeader: "t"}
 	golden.Bytes(t, "attributes of a message", api.FeatureSQS, attributes.Encode())
 	require.Equal(t, attributes, api.DecodeAttributes(attributes.Encode()))
 }

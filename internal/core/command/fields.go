@@ -12,7 +12,7 @@ import (
 // The functions of this file both write and read, depending on the codec.Form that they get. Numbers are varints of encoding/binary,
 // and times are milliseconds. Slots are assigned in the order of the operations, so slot numbers are not written:
 //
-//	operation  kind (1 byte), caller if there is one (see caller.go), shard, then the fields of Op.fields
+//	operation  keys if there are any (see keys.go), kind (1 byte), caller if there is one (see caller.go), shard, then the fields of Op.fields
 //	Fold       n, n × (lane - previous, floor, tail - floor), n, n × (index - previous, slot, n, bytes, time - previous)
 //	messages   their number
 //
@@ -208,7 +208,9 @@ func SQSFields(f *codec.Form, call api.Call) {
 			f.Duration(&c.Delays[i])
 		}
 	case *api.Receive:
-		f.Bool(&c.SQSRules)
+		repeatable := c.Attempt != api.DedupHash{}
+		f.BoolWithFlag(&c.SQSRules, &repeatable)
+		dedupHash(f, repeatable, &c.Attempt)
 	case *api.Delete:
 		receipts(f, &c.Receipts)
 	case *api.ChangeVisibility:
@@ -343,19 +345,56 @@ func Attributes(f *codec.Form, a *api.ShardAttributes) {
 	codec.Int(f, &a.DeadLetter.MaxReceiveCount)
 	period(f, &a.DeadLetter.MaxTimeToLive)
 	codec.Int(f, &a.MaxInFlight)
-	linked := a.Site != api.SitePolicy{} // from api.FeatureSites on
-	f.BoolWithFlag(&a.Transaction.On, &linked)
-	if linked {
+	flags := attributeFlags(a)
+	codec.Uint(f, &flags)
+	if !f.Writes {
+		a.Transaction.On = flags&transactional != 0
+		a.Site, a.Groups, a.Dedup, a.Backoff = api.SitePolicy{}, api.GroupPolicy{}, api.DedupPolicy{}, api.Backoff{}
+	}
+	if flags&hasSitePolicy != 0 {
 		codec.Uint(f, &a.Site.Mode)
 		codec.Uint(f, &a.Site.Home)
-		if a.Site.Mode > api.SiteWait || a.Site.Home > api.LastSite {
-			f.Fail()
-		}
-	} else if !f.Writes {
-		a.Site = api.SitePolicy{}
+	}
+	if flags&hasGroupPolicies != 0 {
+		groupPolicies(f, a)
+	}
+	if flags >= attributeFlagsEnd || a.Site.Mode > api.SiteWait || a.Site.Home > api.LastSite {
+		f.Fail()
 	}
 	period(f, &a.Transaction.FirstQueryInterval)
 	codec.Int(f, &a.Transaction.MaxQueryCount)
+}
+
+// The flags among the attributes of a shard. Attributes that later levels have added are omitted while they are zero.
+const (
+	transactional    = 1 << iota
+	hasSitePolicy    // from api.FeatureSites on
+	hasGroupPolicies // from api.FeatureGroups on
+	attributeFlagsEnd
+)
+
+func attributeFlags(a *api.ShardAttributes) (flags uint8) {
+	if a.Transaction.On {
+		flags |= transactional
+	}
+	if a.Site != (api.SitePolicy{}) {
+		flags |= hasSitePolicy
+	}
+	if a.Groups != (api.GroupPolicy{}) || a.Dedup != (api.DedupPolicy{}) || a.Backoff != (api.Backoff{}) {
+		flags |= hasGroupPolicies
+	}
+	return flags
+}
+
+func groupPolicies(f *codec.Form, a *api.ShardAttributes) {
+	f.Bool(&a.Groups.FIFO)
+	codec.Int(f, &a.Groups.MaxInFlight)
+	codec.Int(f, &a.Groups.MaxGroups)
+	period(f, &a.Dedup.Window)
+	f.BoolWithFlag(&a.Dedup.ByContent, &a.Dedup.PerGroup)
+	codec.Int(f, &a.Dedup.MaxIDs)
+	period(f, &a.Backoff.Delay)
+	period(f, &a.Backoff.MaxDelay)
 }
 
 // period encodes or decodes a duration that cannot be negative.

@@ -13,6 +13,18 @@ type Op struct {
 
 	First uint16 // slot of the operation's first message
 	N     int    // number of its messages, which are in consecutive slots
+
+	// Keys is empty, or has one item for each message. Builder.Add derives it from the headers of the call, because applying an
+	// operation must not depend on the stored messages. It is valid until the next operation is decoded.
+	Keys []api.KeyHashes
+}
+
+// KeysAt returns the keys of the operation's i-th message.
+func (op *Op) KeysAt(i int) api.KeyHashes {
+	if len(op.Keys) == 0 {
+		return api.KeyHashes{}
+	}
+	return op.Keys[i]
 }
 
 // Rewind makes the deleted messages from these positions on receivable again.
@@ -68,8 +80,7 @@ type CorrectUsage struct {
 	First int64 // difference for those that were delivered for the first time
 }
 
-// LaneSeq is a message position: sequence number Seq in lane Lane. Lane 0 is the main lane; any other lane is named by the time at
-// which its messages become receivable.
+// LaneSeq is a message position: sequence number Seq in lane Lane. For the numbers of lanes, see api.FirstGroupLane.
 type LaneSeq struct {
 	Lane int64
 	Seq  uint64

@@ -211,7 +211,7 @@ func attributes(f *form, a *api.QueueAttributes) {
 	intField(f, &a.DeadLetter.Policy)
 	intField(f, &a.DeadLetter.MaxReceiveCount)
 	signed(f, &a.DeadLetter.MaxTimeToLive)
-	sqsAttributes(f, &a.Transaction.On, &a.SQS)
+	level3Attributes(f, a)
 	signed(f, &a.Transaction.FirstQueryInterval)
 	intField(f, &a.Transaction.MaxQueryCount)
 	_, added := splitAdded(api.NumericSettingsOf(a))

@@ -181,6 +181,9 @@ func (s *State) applyQueueSettings(q *api.Queue, settings *api.QueueSettings) (a
 	if s.SharedLevel() < settings.RequiredLevel() {
 		return a, api.ErrUpgradePending
 	}
+	if fifo := settings.Groups.FIFO; fifo != nil && q.ID != 0 && *fifo != a.Groups.FIFO {
+		return a, api.ErrUnsupported("whether a queue is FIFO is chosen when it is created, and cannot be changed; create a new queue")
+	}
 	var dlq api.QueueID
 	if settings.DeadLetter != nil {
 		target := s.find(q.Owner, settings.DeadLetter.Queue)

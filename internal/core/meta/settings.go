@@ -22,7 +22,7 @@ func splitAdded(all []api.NumericSetting) (original, added []api.NumericSetting)
 
 // queueSettings encodes or decodes the optional settings of a queue: the first six numeric settings, then Trace, DeadLetter and
 // Transaction, then the remaining original numeric settings, then SiteMode, then the added settings if any of them is given, and
-// then the SQS settings if any of them is given.
+// then the SQS settings and the group settings, each if any of them is given.
 func queueSettings(f *form, s *api.QueueSettings) {
 	original, added := splitAdded(numbers(s))
 	o := f.options(2)
@@ -40,6 +40,19 @@ func queueSettings(f *form, s *api.QueueSettings) {
 	}
 	if o.present(s.SQS != api.SQSSettings{}) {
 		sqsSettings(f, &s.SQS)
+	}
+	if o.present(s.Groups != api.GroupSettings{}) {
+		groupSettings(f, &s.Groups)
+	}
+}
+
+func groupSettings(f *form, s *api.GroupSettings) {
+	o := f.options(1)
+	option(&o, &s.FIFO, boolean)
+	option(&o, &s.DedupByContent, boolean)
+	option(&o, &s.DedupPerGroup, boolean)
+	if !f.Writes && (o.given == 0 || o.given>>o.next != 0) {
+		f.fail("unknown group setting of a queue")
 	}
 }
 
@@ -65,16 +78,17 @@ func mapChange(f *form, c *api.MapChange) {
 
 func textMap(f *form, m *api.TextMap) { longText(f, m, api.MaxTextMap) }
 
-// sqsAttributes encodes or decodes the attribute Transaction.On, whose byte also says whether the SQS attributes follow. They are omitted
-// if they have the zero value, as in addedAttributes.
-func sqsAttributes(f *form, transactional *bool, a *api.SQSAttributes) {
-	follow := *a != api.SQSAttributes{}
-	f.BoolWithFlag(transactional, &follow)
+// level3Attributes encodes or decodes the attribute Transaction.On, whose byte also says whether the SQS attributes and the switches
+// for groups and deduplication follow. They are omitted if they all have the zero value, as in addedAttributes.
+func level3Attributes(f *form, a *api.QueueAttributes) {
+	follow := a.SQS != api.SQSAttributes{} || a.Groups.FIFO || a.Dedup.ByContent || a.Dedup.PerGroup
+	f.BoolWithFlag(&a.Transaction.On, &follow)
 	if follow {
-		textMap(f, &a.Tags)
-		textMap(f, &a.Stored)
-		f.Bool(&a.RequireTLS)
-		text(f, &a.Sources)
+		textMap(f, &a.SQS.Tags)
+		textMap(f, &a.SQS.Stored)
+		f.BoolWithFlag(&a.SQS.RequireTLS, &a.Groups.FIFO)
+		text(f, &a.SQS.Sources)
+		f.BoolWithFlag(&a.Dedup.ByContent, &a.Dedup.PerGroup)
 	}
 }
 

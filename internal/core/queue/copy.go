@@ -11,20 +11,25 @@ import (
 
 // Stage records that the n messages from seq on are stored here, and returns how many of the first of them the shard already had.
 // The positions of a lane must arrive in ascending order.
-func (s *Shard) Stage(due int64, seq, n uint64) (had uint64) {
+func (s *Shard) Stage(lane int64, seq, n uint64) (had uint64) {
 	end := seq + n
-	l, known := s.Lane(due)
+	l, known := s.Lane(lane)
 	switch {
-	case end > maxPosition || known && l.Tail >= end:
+	case end > maxPosition || n == 0 && api.IsGroupLane(lane) || known && l.Tail >= end:
 		return n
+	case api.IsGroupLane(lane):
+		s.stageInGroup(lane, seq, end)
+		if known {
+			had = max(l.Tail, seq) - seq
+		}
 	case !known:
-		s.makeDelayed().Add(due, seq, n)
+		s.makeDelayed().Add(lane, seq, n)
 	default:
-		if own := s.touch(due); own != nil {
+		if own := s.touch(lane); own != nil {
 			own.tail = end
 		}
-		if due != 0 {
-			s.delayed.Add(due, 0, end-l.Tail)
+		if lane != 0 {
+			s.delayed.Add(lane, 0, end-l.Tail)
 		}
 		had = max(l.Tail, seq) - seq
 	}

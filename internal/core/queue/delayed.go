@@ -115,9 +115,9 @@ func (d *delayed) unspent() walk {
 // lane returns the current lane, or nil at the end. It is valid until next is called.
 func (w *walk) lane() *lane {
 	switch {
-	case w.more && (w.spent.lane.due == 0 || w.lanes.Key() < w.spent.lane.due):
+	case w.more && (w.spent.lane.id == 0 || w.lanes.Key() < w.spent.lane.id):
 		return w.lanes.Value()
-	case w.spent.lane.due != 0:
+	case w.spent.lane.id != 0:
 		return &w.spent.lane
 	}
 	return nil

@@ -33,21 +33,21 @@ func (s *Shard) Since(base *Shard) Difference {
 	d := Difference{Placed: s.sent - min(max(base.sent, s.epochBase), s.sent), Prepared: s.preparedNotIn(base), Decided: base.preparedNotIn(s)}
 	was, is := base.undeleted(), s.undeleted()
 	for _, l := range is {
-		info, _ := base.Lane(l.due)
-		d.New = appendOfLane(d.New, l.due, l.all.from(info.Tail))
+		info, _ := base.Lane(l.id)
+		d.New = appendOfLane(d.New, l.id, l.all.from(info.Tail))
 	}
 	next, overtaken := base.dead.number(), s.mayHaveOvertaken(base)
 	for _, old := range was {
 		var now laneState
-		if i, found := slices.BinarySearchFunc(is, old.due, func(l laneState, due int64) int { return cmp.Compare(l.due, due) }); found {
+		if i, found := slices.BinarySearchFunc(is, old.id, func(l laneState, due int64) int { return cmp.Compare(l.id, due) }); found {
 			now = is[i]
 		}
 		dying := now.dead.minus(old.dead).within(old.all)
-		d.Left = appendOfLane(d.Left, old.due, old.all.minus(now.all))
-		d.Dying = appendOfLane(d.Dying, old.due, dying)
-		d.Delivered = appendOfLane(d.Delivered, old.due, now.deliveredSince(&old, base.counter).within(old.all).minus(dying))
+		d.Left = appendOfLane(d.Left, old.id, old.all.minus(now.all))
+		d.Dying = appendOfLane(d.Dying, old.id, dying)
+		d.Delivered = appendOfLane(d.Delivered, old.id, now.deliveredSince(&old, base.counter).within(old.all).minus(dying))
 		if overtaken {
-			d.Overtaken = appendOfLane(d.Overtaken, old.due, old.deadLetters(next).within(now.all).minus(now.deadLetters(next)))
+			d.Overtaken = appendOfLane(d.Overtaken, old.id, old.deadLetters(next).within(now.all).minus(now.deadLetters(next)))
 		}
 	}
 	return d
@@ -68,7 +68,7 @@ func (s *Shard) Knows(due int64, seq uint64) bool {
 
 // laneState holds the messages of a lane that are not deleted.
 type laneState struct {
-	due     int64
+	id      int64
 	all     spans
 	dead    spans
 	handled []handled // by position
@@ -86,12 +86,12 @@ type handled struct {
 // undeleted lists the lanes that have undeleted messages, by due time.
 func (s *Shard) undeleted() (lanes []laneState) {
 	list := s.handled()
-	s.merged(0, func(l *lane) bool {
+	s.allLanes(func(l *lane) bool {
 		n := 0
-		for n < len(list) && list[n].lane <= l.due {
+		for n < len(list) && list[n].lane <= l.id {
 			n++
 		}
-		state := laneState{due: l.due, handled: list[:n]}
+		state := laneState{id: l.id, handled: list[:n]}
 		var all, dead []span
 		for _, h := range state.handled {
 			all = append(all, span{h.seq, h.seq + h.n})

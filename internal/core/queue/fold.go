@@ -17,7 +17,7 @@ func (s *Shard) Fold(lanes []command.Folded, n uint64) (due int64, seq uint64, o
 	}
 	due, seq = lanes[len(lanes)-1].Lane, s.sent
 	s.sent += n
-	s.delayed.spent.add(&lane{due: due, low: seq, floor: seq, age: seq, cursor: s.sent, tail: s.sent})
+	s.delayed.spent.add(&lane{id: due, low: seq, floor: seq, age: seq, cursor: s.sent, tail: s.sent})
 	return due, seq, true
 }
 
@@ -58,18 +58,18 @@ func (s *Shard) Foldable(from int64, minCount, maxCount int, span int64) (lanes 
 	if s.Spent() < minCount {
 		return nil
 	}
-	for w := s.delayed.spent.from(from); w.lane.due != 0 && len(lanes) < maxCount; w.next() {
+	for w := s.delayed.spent.from(from); w.lane.id != 0 && len(lanes) < maxCount; w.next() {
 		l := &w.lane
 		if l.tail-l.floor > manyMessages {
 			continue
 		}
-		if len(lanes) > 0 && l.due-lanes[0].Lane > span {
+		if len(lanes) > 0 && l.id-lanes[0].Lane > span {
 			if len(lanes) >= minCount {
 				break
 			}
 			lanes = lanes[:0]
 		}
-		lanes = append(lanes, command.Folded{Lane: l.due, Floor: l.floor, Tail: l.tail})
+		lanes = append(lanes, command.Folded{Lane: l.id, Floor: l.floor, Tail: l.tail})
 	}
 	if len(lanes) < minCount {
 		return nil

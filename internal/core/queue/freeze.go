@@ -4,7 +4,7 @@ import "slices"
 
 // Weight returns the approximate number of entries in the shard's snapshot. The cost of AppendSnapshot grows with it.
 func (s *Shard) Weight() int {
-	n := s.flights.len() + len(s.dead.list()) + s.prepared.len() + s.sessions.weight()
+	n := s.flights.len() + len(s.dead.list()) + s.prepared.len() + s.sessions.weight() + s.groups.len() + s.dedupIDs.len() + s.attempts.len()
 	if s.delayed != nil {
 		n += s.delayed.lanes.Len() + s.delayed.spent.n + s.delayed.Len()
 	}
@@ -25,6 +25,7 @@ func (s *Shard) Freeze() Shard {
 		ordinal: s.ordinal, attributes: s.attributes, counter: s.counter, sent: s.sent, now: s.now, main: s.main,
 		delayed: s.delayed.copy(), flights: s.flights.copy(), returned: s.returned, prepared: s.prepared.freeze(),
 		sessions: s.sessions.freeze(), kept: s.kept.copy(), epochBase: s.epochBase,
+		groups: s.groups.copy(), dedupIDs: s.dedupIDs.copy(), attempts: s.attempts.copy(),
 	}
 	if s.job != nil {
 		job := *s.job

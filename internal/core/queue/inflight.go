@@ -12,9 +12,15 @@ type flight struct {
 	counter  uint64 // number of the delivery, from 1; the handle contains it
 	seq      uint64
 	lane     int64
-	deadline int64 // Unix milliseconds; the lock is held before this time
+	deadline int64 // Unix milliseconds; the lock and then the pause last until this time
 	first    int64 // time of the first delivery
 	count    uint32
+	pause    uint32 // milliseconds; see backoff.go
+}
+
+// run returns the flight's message with its delivery history.
+func (f *flight) run() run {
+	return run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}
 }
 
 // flights is the in-flight table: the flights by counter, and their deadlines in order of time. The layout depends on the table's
@@ -38,19 +44,19 @@ type flights struct {
 
 // page is a small hash table with open addressing and linear probing. Its slots contain no pointers.
 type page struct {
-	slots  []flight // counter 0: free; the length is a power of two, from group to pageSlots
+	slots  []flight // counter 0: free; the length is a power of two, from neighbors to pageSlots
 	n      int
 	depth  uint8
 	copies uint32 // the table's value of copies when the page was created
 }
 
 const (
-	group     = 16  // number of consecutive counters that are stored side by side
+	neighbors = 16  // number of consecutive counters that are stored side by side
 	pageSlots = 512 // splitting or copying a page of this size takes a few microseconds
 	phi       = 0x9E3779B97F4A7C15
 )
 
-func hash(counter uint64) uint64 { return counter / group * phi }
+func hash(counter uint64) uint64 { return counter / neighbors * phi }
 
 func (t *flights) len() int {
 	if t == nil {
@@ -237,7 +243,7 @@ func (t *flights) newPage(depth uint8, n int) *page {
 }
 
 // slotsFor is the length of a page that n flights fill to between three eighths and three quarters.
-func slotsFor(n int) int { return max(group, 1<<bits.Len(uint(n*4/3))) }
+func slotsFor(n int) int { return max(neighbors, 1<<bits.Len(uint(n*4/3))) }
 
 // split splits the page at this directory index in two.
 func (t *flights) split(at int) {
@@ -283,7 +289,7 @@ func (t *flights) shrink(at int) {
 	if p.depth == 0 {
 		return // see fit
 	}
-	if len(p.slots) > group && p.n < len(p.slots)/8 {
+	if len(p.slots) > neighbors && p.n < len(p.slots)/8 {
 		p.resize(len(p.slots) / 2)
 	}
 	other := t.pages[at^t.places(p)]
@@ -327,8 +333,8 @@ func (t *flights) halve() {
 
 // home returns the slot of the flight with this counter if there is no collision.
 func (p *page) home(counter uint64) int {
-	groups := uint(len(p.slots) / group)
-	return int(hash(counter)<<p.depth>>(64-bits.Len(groups-1))*group | counter%group)
+	blocks := uint(len(p.slots) / neighbors)
+	return int(hash(counter)<<p.depth>>(64-bits.Len(blocks-1))*neighbors | counter%neighbors)
 }
 
 // find returns the slot of the flight with this counter.

@@ -11,13 +11,16 @@ import (
 // the positions that leave (Pick). The progress is replicated, so the next leader continues from there and no message is selected
 // twice.
 //
-// A job covers the messages that are receivable when it starts: the main lane below Tail, and the lanes that are due by then.
+// A job covers the messages that are receivable when it starts: the main lane below Tail, the lanes that are due by then, and the
+// messages that were sent by then to the groups below GroupsEnd.
 type Job struct {
 	ID      uint64 // chosen by the requester, so that the request can be retried
 	State   api.JobState
 	Spec    string // the job's request, which only leaders interpret
 	Created int64  // cluster time at which the job started
 	Tail    uint64
+
+	GroupsEnd int64 // 0: the shard had no groups
 
 	Next     command.LaneSeq // all earlier positions have been scanned
 	Scanned  uint64          // number of messages scanned
@@ -55,6 +58,9 @@ func (s *Shard) StartJob(id uint64, order []byte) *api.Error {
 		return api.ErrJobRunning
 	}
 	s.job = &Job{ID: id, State: api.JobRunning, Spec: string(order), Created: s.now, Tail: s.main.tail}
+	if s.groups != nil {
+		s.job.GroupsEnd = api.FirstGroupLane + int64(s.sent)
+	}
 	return nil
 }
 
@@ -100,6 +106,7 @@ func (s *Shard) pick(p command.Picked) (n uint64) {
 			s.leave(deadRun{run: r, to: p.To})
 		}
 	})
+	s.markGroup(p.Lane)
 	l := s.lane(p.Lane)
 	if w, ok := s.delayed.get(p.Lane); l == nil && ok && w.First < hi && p.Seq < w.First+w.N {
 		l = s.open(p.Lane)
@@ -114,11 +121,11 @@ func (s *Shard) pick(p command.Picked) (n uint64) {
 	before := l.pending()
 	l.setSkip(union(l.skip(), fresh))
 	if p.To == 0 {
-		s.reportSpans(event.Discarded, l.due, fresh)
+		s.reportSpans(event.Discarded, l.id, fresh)
 	} else {
 		for _, f := range fresh.list {
 			l.enlist(f.lo, f.hi-f.lo)
-			s.leave(deadRun{run: run{lane: l.due, seq: f.lo, n: f.hi - f.lo}, to: p.To})
+			s.leave(deadRun{run: run{lane: l.id, seq: f.lo, n: f.hi - f.lo}, to: p.To})
 		}
 	}
 	l.seek(l.cursor)
@@ -154,6 +161,8 @@ func (s *Shard) CountReturned(n int) {
 //
 //	n, n × (index in the dead list, queue)   runs that a job moves
 //	state; unless that is 0: id, spec, created, tail, next, scanned, taken, returned
+//
+// If the state has the flag jobHasGroups, the job's GroupsEnd follows it.
 func (s *Shard) AppendJob(b []byte) []byte {
 	moved := 0
 	for _, r := range s.dead.list() {
@@ -171,10 +180,17 @@ func (s *Shard) AppendJob(b []byte) []byte {
 	if j == nil {
 		return append(b, 0)
 	}
-	b = appendNumbers(append(b, byte(j.State)), j.ID)
+	if j.GroupsEnd != 0 {
+		b = appendNumbers(append(b, byte(j.State)|jobHasGroups), uint64(j.GroupsEnd))
+	} else {
+		b = append(b, byte(j.State))
+	}
+	b = appendNumbers(b, j.ID)
 	b = codec.AppendText(b, j.Spec)
 	return appendNumbers(b, uint64(j.Created), j.Tail, uint64(j.Next.Lane), j.Next.Seq, j.Scanned, j.Taken, j.Returned)
 }
+
+const jobHasGroups = 0x80
 
 // ReadJob reads what AppendJob wrote.
 func (s *Shard) ReadJob(r *codec.Reader) {
@@ -191,8 +207,15 @@ func (s *Shard) ReadJob(r *codec.Reader) {
 	if state == 0 {
 		return
 	}
+	groupsEnd := int64(0)
+	if state&jobHasGroups != 0 {
+		state, groupsEnd = state-jobHasGroups, r.Int()
+		if groupsEnd == 0 {
+			r.Fail()
+		}
+	}
 	s.job = &Job{
-		State: state, ID: r.Uvarint(), Spec: r.Text(), Created: r.Int(), Tail: r.Uvarint(),
+		GroupsEnd: groupsEnd, State: state, ID: r.Uvarint(), Spec: r.Text(), Created: r.Int(), Tail: r.Uvarint(),
 		Next: command.LaneSeq{Lane: r.Int(), Seq: r.Uvarint()}, Scanned: r.Uvarint(), Taken: r.Uvarint(), Returned: r.Uvarint(),
 	}
 	if !state.Valid() {

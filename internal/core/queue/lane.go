@@ -1,12 +1,12 @@
 package queue
 
-// lane is a sequence of positions that become receivable in send order. The main lane holds the messages sent without a delay. Every
-// other lane holds the messages with one due time.
+// lane is a sequence of positions that become receivable in send order. Every lane but the main lane holds the messages with one due
+// time, or those of one group.
 //
 // Invariants: low ≤ floor ≤ cursor ≤ tail and age ≤ tail; skip lies in [cursor, tail) and does not begin at cursor; purged lies in
 // [floor, tail) and, above the cursor, within skip.
 type lane struct {
-	due    int64  // Unix milliseconds; 0: the main lane
+	id     int64  // the number of the lane; see api.FirstGroupLane
 	low    uint64 // retention watermark: every message below it is gone, whatever its state was
 	floor  uint64 // rewind watermark: deleted messages below it stay deleted; stale while rewinding is off
 	age    uint64 // below it messages are too old for dead-letter policy 1
@@ -54,6 +54,11 @@ func (l *lane) setHoles(skip, purged spans) {
 
 // pending counts the messages that the cursor has yet to deliver once the lane is due.
 func (l *lane) pending() uint64 { return l.tail - l.cursor - l.skip().n }
+
+// pendingFrom counts the pending messages at or after a position.
+func (l *lane) pendingFrom(seq uint64) uint64 {
+	return l.tail - max(l.cursor, seq) - l.skip().from(seq).n
+}
 
 // deleted counts the deleted positions at or above floor that a rewind can restore.
 func (l *lane) deleted() uint64 {

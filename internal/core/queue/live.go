@@ -8,21 +8,21 @@ import (
 )
 
 // Live visits the positions whose messages may still be needed: those that can be delivered, moved to the dead-letter queue or
-// restored by a rewind. It visits maximal spans [lo, hi), by the lanes' due time and ascending within a lane, until yield returns
+// restored by a rewind. It visits maximal spans [lo, hi), by lane and ascending within a lane, until yield returns
 // false. Any other position is gone for good. Prepared messages have no positions; EachPrepared visits them.
 //
 // The cost is linear in the number of lanes and of in-flight, returned and dead messages.
 func (s *Shard) Live(yield func(lane int64, lo, hi uint64) bool) {
 	listed := s.listed()
-	s.merged(0, func(l *lane) bool {
+	s.allLanes(func(l *lane) bool {
 		n := 0
-		for n < len(listed) && listed[n].lane <= l.due {
+		for n < len(listed) && listed[n].lane <= l.id {
 			n++
 		}
 		live := s.liveOf(l, listed[:n])
 		listed = listed[n:]
 		for _, p := range live.list {
-			if !yield(l.due, p.lo, p.hi) {
+			if !yield(l.id, p.lo, p.hi) {
 				return false
 			}
 		}
@@ -68,7 +68,7 @@ func (s *Shard) Needed(yield func(lane int64, from uint64) bool) {
 // Holds reports whether the delivery with this handle is still the message's newest and its lock has not ended.
 func (s *Shard) Holds(h api.Handle) bool {
 	f := s.flights.get(s.counterOf(h))
-	return f != nil && f.deadline > s.now
+	return f != nil && f.lockEnd() > s.now
 }
 
 // Numbers returns counters that summarize the shard. Two shards with different Numbers are in different states.
@@ -77,7 +77,7 @@ func (s *Shard) Numbers() [16]uint64 {
 	opened, uses := s.sessions.numbers()
 	return [...]uint64{
 		l.low, l.floor, l.age, l.cursor, l.tail, l.skip().n + l.purged().n<<32, s.sent, s.counter,
-		uint64(s.flights.len()), s.returned.n, s.dead.len() + s.dead.number()<<32, s.delayed.total(),
-		uint64(s.PreparedCount()), uint64(s.NextQuery()), opened, uses,
+		uint64(s.flights.len()), s.returned.n, s.dead.len() + s.dead.number()<<32, s.pending() - l.pending(),
+		uint64(s.PreparedCount()), uint64(s.NextQuery()), opened + uint64(s.groups.len())<<32, uses + uint64(s.dedupIDs.len())<<32,
 	}
 }

@@ -17,23 +17,25 @@ func (s *Shard) Send(now, wait int64, n int) (lane int64, seq uint64, err *api.E
 		return 0, 0, api.ErrHeapFull
 	}
 	if wait > 0 {
-		lane = delay.Due(now, wait)
+		lane = dueTime(now, wait)
 	}
 	return lane, s.place(lane, uint64(n)), nil
 }
 
-// Arrive stores n messages that were transferred from another shard, regardless of MaxMsgHeapNum.
-func (s *Shard) Arrive(n int) (seq uint64) {
-	return s.place(0, uint64(n))
+// dueTime returns the time at which a delay of wait milliseconds ends.
+func dueTime(now, wait int64) int64 { return min(delay.Due(now, wait), api.FirstGroupLane-1) }
+
+// Arrive stores n messages with one group key that were transferred from another shard or published to a subscription. It ignores
+// MaxMsgHeapNum: a subscription that does not consume its messages must not block the topic's other subscriptions. It also ignores
+// deduplication ids, or a message that a job returns to its queue would vanish.
+func (s *Shard) Arrive(key api.GroupKey, n int) (lane int64, seq uint64) {
+	if n > 0 && s.hasGroupLane(key, 0) {
+		return s.placeInGroup(key, s.now, 0, uint64(n))
+	}
+	return 0, s.place(0, uint64(n))
 }
 
-// Publish stores n messages in a subscription's shard, regardless of MaxMsgHeapNum: a subscription that does not consume its
-// messages must not block the topic's other subscriptions.
-func (s *Shard) Publish(n int) (seq uint64) {
-	return s.place(0, uint64(n))
-}
-
-// Forward stores n messages as Publish does, and then puts all pending messages of the main lane on the dead list, where they wait
+// Forward stores n messages in the main lane, regardless of MaxMsgHeapNum, and then puts all pending messages of the main lane on the dead list, where they wait
 // for transfer to another queue.
 func (s *Shard) Forward(n int) (seq uint64) {
 	seq = s.place(0, uint64(n))
@@ -70,50 +72,69 @@ func (s *Shard) place(due int64, n uint64) (seq uint64) {
 // MaxInFlight is 1, which asks for order, or before api.FeatureFairRedelivery, returned messages come first, then the delayed lanes,
 // then the main lane.
 //
+// If the shard has groups, see schedule.
+//
 // If messages are ready but the shard already has MaxInFlight locked, the error is ErrTooMany.
 func (s *Shard) Receive(level api.Level, now int64, limit int, lock int64, out []Delivery) ([]Delivery, *api.Error) {
 	s.unlockFor(limit)
-	return s.receive(level >= api.FeatureFairRedelivery, now, limit, lock, out)
+	return s.receive(receiveRules{fair: level >= api.FeatureFairRedelivery}, now, limit, lock, out)
+}
+
+// receiveRules selects the variants of a receive.
+type receiveRules struct {
+	fair bool // the rule of api.FeatureFairRedelivery
+	sqs  bool // see api.Receive.SQSRules
 }
 
 // unlockFor processes expired locks until limit messages are ready or no such lock is left.
 func (s *Shard) unlockFor(limit int) {
-	for limit > 0 && s.ready() < uint64(limit) && s.unlockExpired(limit) {
+	for more := limit > 0; more && s.ready() < uint64(limit); s.Settle() {
+		more = s.unlockExpired(limit)
 	}
 }
 
-// receive is Receive without processing expired locks. fair selects the rule of api.FeatureFairRedelivery.
-func (s *Shard) receive(fair bool, now int64, limit int, lock int64, out []Delivery) ([]Delivery, *api.Error) {
-	n := min(uint64(max(limit, 0)), s.ready())
-	if n == 0 {
+// receive is Receive without processing expired locks.
+func (s *Shard) receive(rules receiveRules, now int64, limit int, lock int64, out []Delivery) ([]Delivery, *api.Error) {
+	ready := s.ready()
+	if limit <= 0 || ready == 0 {
 		return out, nil
 	}
-	a := s.attributes.Value()
-	room := a.MaxInFlight - s.flights.len()
+	maxInFlight := s.attributes.Value().MaxInFlight
+	room := maxInFlight - s.flights.len()
 	if room <= 0 {
 		return out, api.ErrTooMany
 	}
-	n = min(n, uint64(room))
-	if lock <= 0 {
-		lock = a.VisibilityTimeout.Milliseconds()
+	turns := rules.fair && maxInFlight > 1
+	if s.groups != nil {
+		return s.deliverByTurns(rules, turns, now, s.lockEndFor(now, lock), min(limit, room), out), nil
 	}
-	turns := fair && a.MaxInFlight > 1
-	return s.deliverNext(turns, now, until(now, lock), n, out), nil
+	return s.deliverNext(turns, now, s.lockEndFor(now, lock), min(uint64(min(limit, room)), ready), out), nil
 }
 
-// ready counts the messages that can be delivered now.
-func (s *Shard) ready() uint64 { return s.returned.n + s.fresh() }
+// lockEndFor returns the end of a lock of this many milliseconds, or of the VisibilityTimeout if lock is not positive.
+func (s *Shard) lockEndFor(now, lock int64) int64 {
+	if lock <= 0 {
+		lock = s.attributes.Value().VisibilityTimeout.Milliseconds()
+	}
+	return until(now, lock)
+}
 
-// fresh counts the ready messages that were never delivered, or were rewound.
+// ready counts the messages that can be delivered now. For groups the count is a lower bound; see groupCounts.available.
+func (s *Shard) ready() uint64 { return s.readyUngrouped() + s.groups.totals().available }
+
+// readyUngrouped counts the messages of the main lane and the delayed lanes that can be delivered now.
+func (s *Shard) readyUngrouped() uint64 { return s.returned.ungrouped() + s.fresh() }
+
+// fresh counts the ready messages outside groups that were never delivered, or were rewound.
 func (s *Shard) fresh() uint64 { return s.delayed.ready(s.now) + s.main.pending() }
 
-// deliverNext delivers the next n messages, which must be ready. If turns is true, every second delivery is a new message, if there
-// is one. Otherwise a hundred messages that always fail could starve all later messages. The delivery counter determines whose turn
+// deliverNext delivers the next n messages outside groups, which must be ready. If turns is true, every second delivery is a new
+// message, if there is one. Otherwise a hundred messages that always fail could starve all later messages. The delivery counter determines whose turn
 // it is.
 func (s *Shard) deliverNext(turns bool, now, deadline int64, n uint64, out []Delivery) []Delivery {
 	for all := len(out) + int(n); len(out) < all; {
 		switch {
-		case s.returned.n == 0:
+		case s.returned.ungrouped() == 0:
 			out = s.deliverNew(turns, now, deadline, uint64(all-len(out)), out)
 		case turns && s.counter%2 == 0 && s.fresh() > 0:
 			out = s.deliverNew(turns, now, deadline, 1, out)
@@ -148,31 +169,59 @@ func (s *Shard) deliverNew(turns bool, now, deadline int64, n uint64, out []Deli
 	}
 	k := min(n, l.pending())
 	for range k {
-		out = append(out, s.deliver(run{lane: l.due, seq: l.next(), first: now}, deadline))
+		out = append(out, s.deliver(run{lane: l.id, seq: l.next(), first: now}, deadline))
 	}
-	if l.due != 0 {
-		s.delayed.Take(l.due, k)
+	if l.id != 0 {
+		s.delayed.Take(l.id, k)
 	}
 	return out
 }
 
-func (s *Shard) deliver(r run, deadline int64) Delivery {
+func (s *Shard) deliver(r run, lockEnd int64) Delivery {
 	s.counter++
-	f := flight{counter: s.counter, seq: r.seq, lane: r.lane, deadline: deadline, first: r.first, count: r.count + 1}
-	s.addFlight(f)
-	s.reportLock(event.Received, &f, deadline)
+	f := flight{counter: s.counter, seq: r.seq, lane: r.lane, first: r.first, count: r.count + 1}
+	s.lock(&f, lockEnd)
+	s.reportLock(event.Received, &f, lockEnd)
+	return s.deliveryOf(&f)
+}
+
+func (s *Shard) deliveryOf(f *flight) Delivery {
 	return Delivery{
 		Lane: f.lane, Seq: f.seq, Handle: api.NewHandle(s.ordinal, f.counter),
-		Count: int(f.count), First: f.first, Deadline: f.deadline,
+		Count: int(f.count), First: f.first, Deadline: f.lockEnd(),
 	}
 }
 
+// lock gives a flight its pause and its deadline, and adds it to the in-flight table.
+func (s *Shard) lock(f *flight, lockEnd int64) {
+	f.pause = s.pauseAfter(f)
+	f.deadline = until(lockEnd, int64(f.pause))
+	s.addFlight(f)
+}
+
 // addFlight puts a message into the in-flight table.
-func (s *Shard) addFlight(f flight) {
+func (s *Shard) addFlight(f *flight) {
 	if s.flights == nil {
 		s.flights = &flights{}
 	}
-	s.flights.add(f)
+	s.flights.add(*f)
+	if api.IsGroupLane(f.lane) {
+		s.groupLocked(f)
+	}
+}
+
+// removeFlight takes a message out of the in-flight table. The counter must be in the table.
+func (s *Shard) removeFlight(counter uint64) flight {
+	f, _ := s.flights.remove(counter)
+	s.flightRemoved(&f)
+	return f
+}
+
+// flightRemoved must follow every removal from the in-flight table.
+func (s *Shard) flightRemoved(f *flight) {
+	if api.IsGroupLane(f.lane) {
+		s.groupUnlocked(f)
+	}
 }
 
 // Delete deletes the message whose newest delivery has this handle and is still locked. For any other handle the error is
@@ -202,7 +251,7 @@ func (s *Shard) Release(h api.Handle) *api.Error {
 	if f.count == 0 {
 		f.first = 0
 	}
-	r := run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}
+	r := f.run()
 	s.report(event.Released, r)
 	s.returnUnlessOverdue(r)
 	return nil
@@ -223,27 +272,30 @@ func (s *Shard) returnUnlessOverdue(r run) {
 //
 // The error is ErrHandleInvalid unless the handle belongs to the message's newest delivery and is still locked.
 func (s *Shard) ChangeVisibility(level api.Level, now, lock int64, h api.Handle) *api.Error {
-	if lock > 0 {
-		if !s.Holds(h) {
-			return api.ErrHandleInvalid
-		}
-		s.flights.move(s.counterOf(h), until(now, lock))
-		f := s.flights.get(s.counterOf(h))
-		s.reportLock(event.LockChanged, f, f.deadline)
-		return nil
-	}
-	f, ok := s.take(h)
-	if !ok {
+	if !s.Holds(h) {
 		return api.ErrHandleInvalid
 	}
-	s.reportLock(event.LockEnded, &f, now)
 	if lock < 0 && level >= api.FeatureImmediateDeadLetter && s.hasDeadLetterQueue() {
+		f := s.removeFlight(s.counterOf(h))
+		s.reportLock(event.LockEnded, &f, now)
 		s.remember(f)
-		s.die(run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first})
-	} else {
-		s.unlock(f)
+		s.die(f.run())
+		return nil
 	}
+	s.changeLock(s.counterOf(h), now, lock)
 	return nil
+}
+
+// changeLock makes the lock of a flight end lock milliseconds from now, or now if lock is not positive.
+func (s *Shard) changeLock(counter uint64, now, lock int64) {
+	if f := s.flights.get(counter); lock > 0 || f.pause > 0 && !s.diesOnUnlock(f) {
+		f = s.moveLockEnd(counter, until(now, max(lock, 0)))
+		s.reportLock(event.LockChanged, f, f.lockEnd())
+		return
+	}
+	f := s.removeFlight(counter)
+	s.reportLock(event.LockEnded, &f, now)
+	s.unlock(f)
 }
 
 // GiveUp makes the message of the delivery with this handle a dead letter, and keeps the consumer's reason. The errors are those of
@@ -257,7 +309,7 @@ func (s *Shard) GiveUp(h api.Handle, why string) *api.Error {
 		return api.ErrHandleInvalid
 	}
 	s.remember(f)
-	s.leave(deadRun{run: run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}, givenUp: true, why: why})
+	s.leave(deadRun{run: f.run(), givenUp: true, why: why})
 	return nil
 }
 
@@ -283,15 +335,16 @@ func (s *Shard) take(h api.Handle) (flight, bool) {
 	if !s.Holds(h) {
 		return flight{}, false
 	}
-	return s.flights.remove(s.counterOf(h))
+	return s.removeFlight(s.counterOf(h)), true
 }
 
-// Clear removes every message, including rewindable and prepared messages.
+// Clear removes every message, including rewindable and prepared messages, and forgets the deduplication ids.
 func (s *Shard) Clear() {
 	s.events.Add(event.Event{Kind: event.Cleared})
 	t := s.main.tail
 	s.main = lane{low: t, floor: t, age: t, cursor: t, tail: t}
 	s.delayed, s.flights, s.returned, s.prepared = nil, nil, returned{}, nil
+	s.groups, s.dedupIDs, s.attempts = nil, nil, nil
 	s.clearDead()
 }
 
@@ -319,7 +372,7 @@ func (s *Shard) Forget(number uint64) {
 		for i := 0; i < len(arrived); {
 			l := s.lane(arrived[i].lane)
 			var list []span
-			for ; i < len(arrived) && arrived[i].lane == l.due; i++ {
+			for ; i < len(arrived) && arrived[i].lane == l.id; i++ {
 				list = append(list, span{max(arrived[i].seq, l.floor), arrived[i].seq + arrived[i].n})
 			}
 			l.setPurged(l.purged().with(newSpans(list)))

@@ -15,6 +15,7 @@ func (s *Shard) ForgetLocks() {
 	for s.unlockExpired(maxUnlocksPerBatch) {
 	}
 	s.now = now
+	s.Settle()
 }
 
 // DeleteLocally deletes a message on this replica only, for the mutant DeleteNotReplicated.
@@ -24,5 +25,6 @@ func (s *Shard) DeleteLocally(h api.Handle) *api.Error {
 		return api.ErrHandleInvalid
 	}
 	s.removeLive(run{lane: f.lane, seq: f.seq, n: 1})
+	s.Settle()
 	return nil
 }

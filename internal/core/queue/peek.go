@@ -13,15 +13,17 @@ import (
 // View is a read-only view of a shard at one moment, from a starting position on. Creating a view is cheap however large the shard
 // is, and changes nothing. Another goroutine may read the view while the shard keeps changing.
 //
-// The scan order is the main lane, then the delayed lanes by due time, then the prepared messages. A backward scan reads the main
-// lane from its tail, then the delayed lanes from the last, then the prepared messages.
+// The scan order is the main lane, then the delayed lanes by due time, then the groups from the oldest, then the prepared messages. A
+// backward scan reads the main lane from its tail, then the other lanes from the last, then the prepared messages.
 type View struct {
 	now   int64
 	state api.State
 	back  bool
 	from  command.LaneSeq
 
-	lanes    []lane // the next lanes in scan order that have unlisted messages; unsorted, with duplicates
+	lanes    []lane                 // the next lanes in scan order that have unlisted messages; unsorted, with duplicates
+	delays   map[int64][]groupDelay // of those lanes that belong to groups, as far as they are not due
+	only     []int64                // the lanes to which the view is restricted; nil: all
 	rewinds  bool
 	flights  *flights
 	dying    map[uint64]bool // counters of the flights whose lock has expired and that will become dead letters
@@ -45,9 +47,9 @@ type ViewRun struct {
 }
 
 // PreparedLane is the lane of prepared messages. They have no positions, so their ids are used instead.
-const PreparedLane = math.MaxInt64
+const PreparedLane = api.PreparedLane
 
-// lanesAhead is the maximum number of delayed lanes in a View.
+// lanesAhead is the maximum number of lanes in a View.
 const lanesAhead = 1024
 
 // View returns a view of the messages that are in the given state at now, beginning at from. If from is nil, it begins at the head
@@ -65,6 +67,7 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 	}
 	if v.has(api.StateReady) || v.has(api.StateDelayed) || v.has(api.StateDeleted) {
 		v.lanes = s.ahead(v)
+		s.addGroupsAhead(v)
 	}
 	if hasExpired := s.flights.countExpired(now) > 0; hasExpired || v.has(api.StateLocked) || v.has(api.StateDeleted) {
 		v.flights = s.flights.copy()
@@ -90,10 +93,51 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 	return v
 }
 
+// GroupView is like View, but is restricted to the lanes that may have messages with this group id.
+func (s *Shard) GroupView(now int64, state api.State, from *command.LaneSeq, back bool, groupID string) *View {
+	v := s.View(now, state, from, back)
+	v.lanes, v.only = nil, append([]int64{}, s.lanesOfGroup(groupID)...)
+	for _, lane := range v.only {
+		v.addGroup(s.findGroup(lane))
+	}
+	return v
+}
+
+// addGroupsAhead copies the groups that come next in the view's scan order.
+func (s *Shard) addGroupsAhead(v *View) {
+	if s.groups == nil || v.from.Lane == PreparedLane || v.state == api.StateDelayed && s.groups.total.delayed == 0 {
+		return
+	}
+	n := 0
+	take := func(g *group) bool {
+		v.addGroup(g)
+		n++
+		return n <= lanesAhead
+	}
+	switch {
+	case !v.back:
+		s.groupsFrom(v.from.Lane, take)
+	case v.from.Lane == 0:
+		s.groupsUpTo(PreparedLane, take)
+	default:
+		s.groupsUpTo(v.from.Lane, take)
+	}
+}
+
+func (v *View) addGroup(g *group) {
+	v.lanes = append(v.lanes, g.lane)
+	if delays := g.delaysAfter(v.now); len(delays) > 0 {
+		if v.delays == nil {
+			v.delays = make(map[int64][]groupDelay)
+		}
+		v.delays[g.id] = delays
+	}
+}
+
 // has reports whether the view includes messages in this state.
 func (v *View) has(state api.State) bool { return v.state == state || v.state == api.StateAll }
 
-// ahead copies the lanes that come next in the view's scan order.
+// ahead copies the main lane and the delayed lanes that come next in the view's scan order.
 func (s *Shard) ahead(v *View) (list []lane) {
 	if v.from.Lane == 0 {
 		list = append(list, s.main)
@@ -118,7 +162,7 @@ func (s *Shard) ahead(v *View) (list []lane) {
 	}
 	n := 0
 	take := func(l *lane) bool {
-		if l.due < lo || l.due > hi {
+		if l.id < lo || l.id > hi {
 			return false
 		}
 		list = append(list, *l)
@@ -150,7 +194,7 @@ func (s *Shard) ahead(v *View) (list []lane) {
 	}
 	d.lanes.Ascend(lo, own)
 	n = 0
-	for w := d.spent.from(lo); w.lane.due != 0 && take(&w.lane); w.next() {
+	for w := d.spent.from(lo); w.lane.id != 0 && take(&w.lane); w.next() {
 	}
 	return list
 }
@@ -215,11 +259,11 @@ type viewPage struct {
 // lanes sorts the lanes of the view. If there are too many, the page ends before the first lane that is omitted.
 func (w *viewPage) lanes() {
 	v := w.v
-	slices.SortStableFunc(v.lanes, func(a, b lane) int { return cmp.Compare(v.key(a.due), v.key(b.due)) })
-	v.lanes = slices.CompactFunc(v.lanes, func(a, b lane) bool { return a.due == b.due })
+	slices.SortStableFunc(v.lanes, func(a, b lane) int { return cmp.Compare(v.key(a.id), v.key(b.id)) })
+	v.lanes = slices.CompactFunc(v.lanes, func(a, b lane) bool { return a.id == b.id })
 	if len(v.lanes) > lanesAhead {
 		l := &v.lanes[lanesAhead]
-		w.end = &command.LaneSeq{Lane: l.due}
+		w.end = &command.LaneSeq{Lane: l.id}
 		if v.back {
 			w.end.Seq = math.MaxUint64
 		}
@@ -230,6 +274,9 @@ func (w *viewPage) lanes() {
 // add adds the part of a run that lies within the page.
 func (w *viewPage) add(s ViewRun) {
 	v := w.v
+	if v.only != nil && !slices.Contains(v.only, s.Lane) {
+		return
+	}
 	lo, hi := s.Seq, s.Seq+s.N
 	if c := cmp.Compare(v.key(s.Lane), v.key(v.from.Lane)); c < 0 {
 		return
@@ -309,21 +356,19 @@ func (r run) seen(state api.State) ViewRun {
 // holds the listed runs from this lane on, in scan order. unlisted returns those that follow the lane.
 func (w *viewPage) unlisted(l *lane, listed []ViewRun) []ViewRun {
 	v := w.v
-	for len(listed) > 0 && v.key(listed[0].Lane) < v.key(l.due) {
+	for len(listed) > 0 && v.key(listed[0].Lane) < v.key(l.id) {
 		listed = listed[1:]
 	}
 	var own []span
-	for len(listed) > 0 && listed[0].Lane == l.due {
+	for len(listed) > 0 && listed[0].Lane == l.id {
 		own = append(own, span{listed[0].Seq, listed[0].Seq + listed[0].N})
 		listed = listed[1:]
 	}
 	fresh := newSpans([]span{{l.cursor, l.tail}}).minus(l.skip())
-	state, until := api.StateReady, int64(0)
-	if l.due > v.now {
-		state, until = api.StateDelayed, l.due
-	}
-	if v.has(state) {
-		w.addSpans(l, fresh, ViewRun{State: state, Until: until})
+	if due := api.DueTimeOf(l.id); due > v.now {
+		w.addPending(l, fresh, due)
+	} else {
+		w.addPendingByDelay(l, fresh)
 	}
 	if v.has(api.StateDeleted) && v.rewinds {
 		kept := newSpans([]span{{l.floor, l.tail}}).minus(l.purged()).minus(fresh).minus(newSpans(own))
@@ -332,9 +377,31 @@ func (w *viewPage) unlisted(l *lane, listed []ViewRun) []ViewRun {
 	return listed
 }
 
+// addPendingByDelay adds the pending messages of a lane that is due, or of a group, whose delays divide them.
+func (w *viewPage) addPendingByDelay(l *lane, pending spans) {
+	due := int64(0)
+	for _, d := range w.v.delays[l.id] {
+		later := pending.from(d.from)
+		w.addPending(l, pending.minus(later), due)
+		pending, due = later, d.due
+	}
+	w.addPending(l, pending, due)
+}
+
+// addPending adds pending messages that are delayed until due, or ready if due is 0.
+func (w *viewPage) addPending(l *lane, pending spans, due int64) {
+	state := api.StateReady
+	if due != 0 {
+		state = api.StateDelayed
+	}
+	if w.v.has(state) {
+		w.addSpans(l, pending, ViewRun{State: state, Until: due})
+	}
+}
+
 func (w *viewPage) addSpans(l *lane, spans spans, as ViewRun) {
 	for _, p := range spans.list {
-		as.LaneSeq, as.N = command.LaneSeq{Lane: l.due, Seq: p.lo}, p.hi-p.lo
+		as.LaneSeq, as.N = command.LaneSeq{Lane: l.id, Seq: p.lo}, p.hi-p.lo
 		w.add(as)
 	}
 }

@@ -47,7 +47,7 @@ func (s *Shard) state(now int64, at command.LaneSeq) api.State {
 	switch {
 	case !s.isPending(at):
 		return ""
-	case at.Lane > now:
+	case api.DueTimeOf(at.Lane) > now:
 		return api.StateDelayed
 	}
 	return api.StateReady

@@ -42,7 +42,7 @@ func (s *Shard) rewind(l *lane, to uint64) {
 // used returns the lane's positions at or after from that are in flight, returned or dead.
 func (s *Shard) used(l *lane, from uint64) spans {
 	var list []span
-	s.eachLive(l.due, func(p span) {
+	s.eachLive(l, func(p span) {
 		list = append(list, span{max(p.lo, from), p.hi})
 	})
 	return newSpans(list)
@@ -95,17 +95,19 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 		l.removeLive(r.seq, r.n)
 	}
 	var ended []uint64
-	s.flights.each(func(f *flight) {
-		if f.lane == l.due && f.seq < low {
+	s.flightsOf(l, func(f *flight) {
+		if f.seq < low {
 			ended = append(ended, f.counter)
 		}
 	})
 	for _, counter := range ended {
-		f, _ := s.flights.remove(counter)
+		f := s.removeFlight(counter)
 		expire(run{lane: f.lane, seq: f.seq, n: 1})
 	}
-	s.returned.below(l.due, low, expire)
-	s.dead.below(l.due, low, expire)
+	s.returned.below(l.id, low, expire)
+	if l.live > 0 {
+		s.dead.below(l.id, low, expire)
+	}
 	l.oldest = low
 }
 
@@ -123,7 +125,7 @@ func (s *Shard) raiseFloor(l *lane, floor uint64) {
 	}
 	l.under = 0
 	oldest := l.tail
-	s.eachLive(l.due, func(p span) {
+	s.eachLive(l, func(p span) {
 		oldest = min(oldest, p.lo)
 		if p.lo < floor {
 			l.under += min(p.hi, floor) - p.lo
@@ -134,7 +136,7 @@ func (s *Shard) raiseFloor(l *lane, floor uint64) {
 
 // moveOverdue moves the unlocked messages below the lane's age watermark to the dead list.
 func (s *Shard) moveOverdue(l *lane) {
-	s.returned.below(l.due, l.age, s.die)
+	s.returned.below(l.id, l.age, s.die)
 	before := l.pending()
 	s.moveToDeadList(l, l.age)
 	s.changed(l, before)
@@ -148,7 +150,7 @@ func (s *Shard) moveToDeadList(l *lane, limit uint64) {
 			upto = min(upto, skip.list[0].lo)
 		}
 		n := upto - l.cursor
-		s.die(run{lane: l.due, seq: l.cursor, n: n})
+		s.die(run{lane: l.id, seq: l.cursor, n: n})
 		l.enlist(l.cursor, n)
 		l.seek(upto)
 	}
@@ -167,10 +169,15 @@ func (s *Shard) Set(a api.ShardAttributes) {
 // policy; see Forward.
 func (s *Shard) Adjust(a api.ShardAttributes) {
 	old := s.Attributes()
+	a.Groups.FIFO = old.Groups.FIFO
 	s.storeAttributes(a)
+	if a.Dedup.Window == 0 {
+		s.dedupIDs = nil
+	}
 	if old.DeadLetter != a.DeadLetter {
 		for _, l := range s.opened() {
 			l.age = l.low
+			s.markGroup(l.id)
 		}
 		if s.delayed != nil {
 			s.delayed.spent.resetAges()
@@ -189,6 +196,9 @@ func (s *Shard) Adjust(a api.ShardAttributes) {
 		if s.delayed != nil {
 			s.delayed.spent = spent{}
 		}
+	}
+	if (old.Rewind > 0) != (a.Rewind > 0) || old.Groups.MaxInFlight != a.Groups.MaxInFlight {
+		s.recountGroups()
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 
 	"github.com/tidwall/btree"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 // run is n messages in consecutive positions of one lane that have the same delivery history.
@@ -35,7 +37,20 @@ func (r run) split(at uint64) (below, above run) {
 type returned struct {
 	tree *btree.BTreeG[run] // nil: empty; allocated at first use, because most shards are idle
 	n    uint64
+
+	inGroups uint64 // the messages in the lanes of groups, which come last
 }
+
+// count changes the number of messages for a run that was added (sign 1) or removed (sign -1).
+func (t *returned) count(r run, sign int64) {
+	t.n += r.n * uint64(sign)
+	if api.IsGroupLane(r.lane) {
+		t.inGroups += r.n * uint64(sign)
+	}
+}
+
+// ungrouped counts the messages in the main lane and the delayed lanes.
+func (t *returned) ungrouped() uint64 { return t.n - t.inGroups }
 
 func (t *returned) add(r run) {
 	if r.n == 0 {
@@ -45,7 +60,7 @@ func (t *returned) add(r run) {
 		less := func(a, b run) bool { return a.compare(b) < 0 }
 		t.tree = btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 	}
-	t.n += r.n
+	t.count(r, 1)
 	t.tree.Set(t.joined(r))
 }
 
@@ -76,14 +91,14 @@ func (r run) continuedBy(o run) bool {
 func (t *returned) put(r run) {
 	if r.n > 0 {
 		t.tree.Set(r)
-		t.n += r.n
+		t.count(r, 1)
 	}
 }
 
 // pop removes and returns the first message, which must exist.
 func (t *returned) pop() run {
 	r, _ := t.tree.PopMin()
-	t.n -= r.n
+	t.count(r, -1)
 	one, rest := r.split(r.seq + 1)
 	t.put(rest)
 	return one
@@ -98,7 +113,7 @@ func (t *returned) below(lane int64, limit uint64, visit func(run)) {
 			return
 		}
 		t.tree.Delete(r)
-		t.n -= r.n
+		t.count(r, -1)
 		under, rest := r.split(limit)
 		t.put(rest)
 		visit(under)
@@ -113,7 +128,7 @@ func (t *returned) within(lane int64, lo, hi uint64, visit func(run)) {
 			return
 		}
 		t.tree.Delete(r)
-		t.n -= r.n
+		t.count(r, -1)
 		under, rest := r.split(lo)
 		taken, above := rest.split(hi)
 		t.put(under)
@@ -136,6 +151,19 @@ func (t *returned) firstFrom(lane int64, seq uint64) (found run) {
 		return run{}
 	}
 	return found
+}
+
+// eachOf visits the runs of one lane in order.
+func (t *returned) eachOf(lane int64, visit func(run)) {
+	if t.tree == nil {
+		return
+	}
+	t.tree.Ascend(run{lane: lane}, func(r run) bool {
+		if r.lane == lane {
+			visit(r)
+		}
+		return r.lane == lane
+	})
 }
 
 // each visits all runs in order.

@@ -9,8 +9,8 @@ import (
 )
 
 // Shard is the state of one shard of one queue. All times are cluster time in Unix milliseconds. Package broker guarantees that time
-// never goes back between operations, and calls AdvanceTime before the first operation of each batch. A Shard is not safe for concurrent
-// use.
+// never goes back between operations, calls AdvanceTime before the first operation of each batch, and calls Settle after each
+// operation. A Shard is not safe for concurrent use.
 //
 // Most shards of a large cluster are idle, so unused parts are nil, and equal attributes are shared.
 type Shard struct {
@@ -21,12 +21,16 @@ type Shard struct {
 
 	main     lane
 	delayed  *delayed // nil: there are no delayed lanes
+	groups   *groups  // nil: there are no groups
 	flights  *flights // nil: nothing is in flight
 	returned returned
 	dead     *deadList // nil: nothing ever died
 	prepared *prepared // nil: nothing is prepared
 	sessions *sessions // nil: no session was ever opened
 	job      *Job      // the newest; nil: there was none
+
+	dedupIDs *recentIDs // nil: none; the value of an entry is a Stored
+	attempts *recentIDs // nil: none; see attempts.go
 
 	kept         *kept       // nil: no messages are kept
 	epochBase    uint64      // see AdvanceToEpochBase; 0: never advanced
@@ -66,9 +70,14 @@ func (s *Shard) Attributes() api.ShardAttributes { return s.attributes.Value() }
 // rewinds reports whether deleted messages are kept for a rewind.
 func (s *Shard) rewinds() bool { return s.attributes.Value().Rewind > 0 }
 
+// pending counts the messages that were never delivered or were rewound, whether they are due or not.
+func (s *Shard) pending() uint64 {
+	return s.main.pending() + s.delayed.total() + s.groups.totals().pending
+}
+
 // heap counts the messages that are not deleted.
 func (s *Shard) heap() uint64 {
-	return s.main.pending() + s.delayed.total() + s.returned.n + uint64(s.flights.len()) + s.dead.len() + uint64(s.prepared.len())
+	return s.pending() + s.returned.n + uint64(s.flights.len()) + s.dead.len() + uint64(s.prepared.len())
 }
 
 // full reports whether n more messages would exceed the shard's share of MaxMsgHeapNum.
@@ -98,6 +107,14 @@ func (s *Shard) AdvanceTime(now int64) {
 	s.delayed.advance(now)
 	s.unlockExpired(maxUnlocksPerBatch)
 	s.prepared.settle(now, maxUnlocksPerBatch)
+	if s.groups != nil {
+		s.endGroupDelays(maxUnlocksPerBatch)
+		s.Settle()
+	}
+	if s.dedupIDs != nil || s.attempts != nil {
+		s.dedupIDs = s.dedupIDs.without(s.dedupHorizon(), maxUnlocksPerBatch)
+		s.attempts = s.attempts.without(attemptHorizon(now), maxUnlocksPerBatch)
+	}
 }
 
 // unlockExpired processes up to n expired locks, and reports whether it found n.
@@ -107,7 +124,8 @@ func (s *Shard) unlockExpired(n int) bool {
 		if !ok {
 			return false
 		}
-		s.reportLock(event.LockEnded, &f, f.deadline)
+		s.flightRemoved(&f)
+		s.reportLock(event.LockEnded, &f, f.lockEnd())
 		s.unlock(f)
 	}
 	return true
@@ -136,7 +154,7 @@ func (s *Shard) ReleaseMemory() {
 // unlock makes a message whose lock has ended receivable again, or puts it on the dead list.
 func (s *Shard) unlock(f flight) {
 	s.remember(f)
-	r := run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first}
+	r := f.run()
 	if s.exceedsReceives(f.count) || s.exceedsAge(s.lane(f.lane), f.seq) {
 		s.die(r)
 	} else {
@@ -154,12 +172,14 @@ func (s *Shard) leave(r deadRun) {
 	}
 	s.reportLeaving(&r)
 	s.dead.add(r)
+	s.markGroup(r.lane)
 }
 
 // returnToQueue makes messages that were taken off the dead list receivable again.
 func (s *Shard) returnToQueue(r run) {
 	s.report(event.Kept, r)
 	s.returned.add(r)
+	s.markGroup(r.lane)
 }
 
 // exceedsReceives reports whether the dead-letter policy applies to a message after this many receives.
@@ -176,32 +196,45 @@ func (s *Shard) ages() bool {
 	return p.LimitsAge()
 }
 
-// lane returns the lane with this due time if it has a state of its own, or nil. It does not find spent lanes, which have no
-// in-flight, returned or dead messages.
-func (s *Shard) lane(due int64) *lane {
-	if due == 0 {
+// lane returns the lane with this number if it has a state of its own, or nil. It does not find spent lanes and closed groups, which
+// have no in-flight, returned or dead messages.
+func (s *Shard) lane(id int64) *lane {
+	switch {
+	case id == 0:
 		return &s.main
-	}
-	if s.delayed == nil {
+	case api.IsGroupLane(id):
+		return s.openedGroup(id).laneOrNil()
+	case s.delayed == nil:
 		return nil
 	}
-	l, _ := s.delayed.lanes.Get(due)
+	l, _ := s.delayed.lanes.Get(id)
 	return l
 }
 
-// touch is like lane, but also unpacks a spent lane, so that the caller can change it.
-func (s *Shard) touch(due int64) *lane {
-	l := s.lane(due)
+func (g *group) laneOrNil() *lane {
+	if g == nil {
+		return nil
+	}
+	return &g.lane
+}
+
+// touch is like lane, but also unpacks a spent lane or opens a group, so that the caller can change it.
+func (s *Shard) touch(id int64) *lane {
+	if api.IsGroupLane(id) {
+		return s.openGroup(id).laneOrNil()
+	}
+	l := s.lane(id)
 	if l == nil && s.delayed != nil {
-		l = s.delayed.spent.take(due)
+		l = s.delayed.spent.take(id)
 		if l != nil {
-			s.delayed.lanes.Set(due, l)
+			s.delayed.lanes.Set(id, l)
 		}
 	}
 	return l
 }
 
-// open is like lane, but gives a state of its own to a lane that was only sent to so far. It returns nil if there is no such lane.
+// open is like lane, but gives a state of its own to a delayed lane that was only sent to so far. It returns nil if there is no such
+// lane.
 func (s *Shard) open(due int64) *lane {
 	if l := s.lane(due); l != nil {
 		return l
@@ -216,25 +249,30 @@ func (s *Shard) open(due int64) *lane {
 }
 
 func newLane(w delay.Lane) *lane {
-	return &lane{due: w.Due, low: w.First, floor: w.First, age: w.First, cursor: w.First, tail: w.First + w.N}
+	return &lane{id: w.Due, low: w.First, floor: w.First, age: w.First, cursor: w.First, tail: w.First + w.N}
 }
 
 // changed updates the delay set after the number of a lane's pending messages has changed from before.
 func (s *Shard) changed(l *lane, before uint64) {
-	if l.due == 0 {
+	if l.id == 0 || api.IsGroupLane(l.id) {
+		s.markGroup(l.id)
 		return
 	}
 	if after := l.pending(); after > before {
-		s.delayed.Add(l.due, 0, after-before)
+		s.delayed.Add(l.id, 0, after-before)
 	} else {
-		s.delayed.Take(l.due, before-after)
+		s.delayed.Take(l.id, before-after)
 	}
 }
 
-// tidy forgets a delayed lane that has nothing left, or packs it if it is spent.
+// tidy forgets a delayed lane that has nothing left, or packs it if it is spent. Settle does the same for a group.
 func (s *Shard) tidy(l *lane) {
-	if l.due != 0 && l.cursor == l.tail && l.live == 0 && (!s.rewinds() || l.deleted() == 0) {
-		s.delayed.lanes.Delete(l.due)
+	if api.IsGroupLane(l.id) {
+		s.markGroup(l.id)
+		return
+	}
+	if l.id != 0 && l.cursor == l.tail && l.live == 0 && (!s.rewinds() || l.deleted() == 0) {
+		s.delayed.lanes.Delete(l.id)
 		return
 	}
 	s.spend(l)
@@ -243,19 +281,25 @@ func (s *Shard) tidy(l *lane) {
 // spend packs a lane into the spent lanes if it is spent.
 func (s *Shard) spend(l *lane) {
 	if l.isSpent() {
-		s.delayed.lanes.Delete(l.due)
+		s.delayed.lanes.Delete(l.id)
 		s.delayed.spent.add(l)
 	}
 }
 
-// opened lists the main lane and all lanes that have a state of their own, except the spent lanes. The caller may change the lanes
-// while it iterates.
+// opened lists the main lane and all lanes that have a state of their own, except the spent lanes, in ascending order. The caller
+// may change the lanes while it iterates.
 func (s *Shard) opened() []*lane {
 	list := make([]*lane, 1, 1+s.delayed.opened())
 	list[0] = &s.main
 	if s.delayed != nil {
 		s.delayed.lanes.Scan(func(_ int64, l *lane) bool {
 			list = append(list, l)
+			return true
+		})
+	}
+	if s.groups != nil {
+		s.groups.open.Scan(func(_ int64, g *group) bool {
+			list = append(list, &g.lane)
 			return true
 		})
 	}
@@ -270,20 +314,33 @@ func (s *Shard) removeLive(r run) {
 }
 
 // eachLive visits the positions of the lane that are in flight, returned or dead, in no particular order.
-func (s *Shard) eachLive(due int64, visit func(span)) {
-	s.flights.each(func(f *flight) {
-		if f.lane == due {
-			visit(span{f.seq, f.seq + 1})
-		}
-	})
-	s.returned.each(func(r run) {
-		if r.lane == due {
-			visit(span{r.seq, r.seq + r.n})
-		}
-	})
+func (s *Shard) eachLive(l *lane, visit func(span)) {
+	left := l.live
+	see := func(r run) {
+		left -= r.n
+		visit(span{r.seq, r.seq + r.n})
+	}
+	s.flightsOf(l, func(f *flight) { see(f.run()) })
+	s.returned.eachOf(l.id, see)
 	for _, r := range s.dead.list() {
-		if r.lane == due {
-			visit(span{r.seq, r.seq + r.n})
+		if left == 0 {
+			break
+		}
+		if r.lane == l.id {
+			see(r.run)
 		}
 	}
+}
+
+// flightsOf visits the messages of a lane that are in flight, in no particular order.
+func (s *Shard) flightsOf(l *lane, visit func(*flight)) {
+	if api.IsGroupLane(l.id) {
+		s.flightsOfGroup(s.openedGroup(l.id), visit)
+		return
+	}
+	s.flights.each(func(f *flight) {
+		if f.lane == l.id {
+			visit(f)
+		}
+	})
 }

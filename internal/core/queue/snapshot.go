@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/delay"
@@ -15,6 +16,7 @@ import (
 // The snapshot format of a shard. All numbers are varints of encoding/binary:
 //
 //	attributes, counter, sent
+//	extension                     only if the counter has the flag hasExtension; see group_snapshot.go
 //	main lane
 //	n, n × lane                   delayed lanes, by due time
 //	n, n × flight                 by counter
@@ -25,7 +27,7 @@ import (
 //
 //	lane      due, low, floor-low, age-low (two's complement), cursor-floor, tail-cursor, skip, purged
 //	spans     n, n × (lo - previous end, length)
-//	flight    counter, lane, seq, deadline, first, count
+//	flight    counter, lane, seq, deadline, first, count + pause << 32
 //	run       lane, seq, n, count, first
 //	prepared  id - previous, bytes, count, interval, next, phase, node, connection
 //	session   id - previous, epoch, used, low, n, n × (number - previous, index, slot, messages)
@@ -40,12 +42,16 @@ const flightBytes = 24
 func (s *Shard) AppendSnapshot(b []byte) []byte {
 	a := s.Attributes()
 	b = codec.Append(b, command.Attributes, &a)
-	b = appendNumbers(b, s.counter, s.sent)
+	if s.needsExtension() {
+		b = s.appendExtension(appendNumbers(b, s.counter|hasExtension, s.sent))
+	} else {
+		b = appendNumbers(b, s.counter, s.sent)
+	}
 	b = appendLane(b, &s.main)
 	b = s.appendLanes(b)
 	b = appendNumbers(slices.Grow(b, flightBytes*s.flights.len()), uint64(s.flights.len()))
 	s.flights.ascending(func(f *flight) {
-		b = appendNumbers(b, f.counter, uint64(f.lane), f.seq, uint64(f.deadline), uint64(f.first), uint64(f.count))
+		b = appendNumbers(b, f.counter, uint64(f.lane), f.seq, uint64(f.deadline), uint64(f.first), uint64(f.count)|uint64(f.pause)<<32)
 	})
 	return s.appendSessions(s.appendPrepared(s.appendRuns(b)))
 }
@@ -62,7 +68,7 @@ func (s *Shard) appendLanes(b []byte) []byte {
 		})
 	}
 	b = appendNumbers(b, uint64(n))
-	s.merged(1, func(l *lane) bool {
+	s.ungroupedFrom(1, func(l *lane) bool {
 		b = appendLane(b, l)
 		return true
 	})
@@ -94,7 +100,12 @@ func appendRun(b []byte, r run) []byte {
 }
 
 func appendLane(b []byte, l *lane) []byte {
-	b = appendNumbers(b, uint64(l.due), l.low, l.floor-l.low, l.age-l.low, l.cursor-l.floor, l.tail-l.cursor)
+	return appendAboveLow(appendNumbers(b, uint64(l.id), l.low), l)
+}
+
+// appendAboveLow appends the part of a lane that follows its low watermark.
+func appendAboveLow(b []byte, l *lane) []byte {
+	b = appendNumbers(b, l.floor-l.low, l.age-l.low, l.cursor-l.floor, l.tail-l.cursor)
 	return appendSpans(appendSpans(b, l.skip()), l.purged())
 }
 
@@ -117,7 +128,11 @@ func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64) (Shard, error) {
 	s := Shard{ordinal: ordinal, now: now}
 	s.storeAttributes(codec.Read(r, command.Attributes))
 	s.counter, s.sent = r.Uvarint(), r.Uvarint()
-	if l := readLane(r); l.due == 0 {
+	if s.counter&hasExtension != 0 {
+		s.counter -= hasExtension
+		s.readExtension(r)
+	}
+	if l := readLane(r); l.id == 0 {
 		s.main = l
 	} else {
 		r.Fail()
@@ -125,11 +140,11 @@ func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64) (Shard, error) {
 	last := int64(0)
 	for n := r.Count(8); n > 0; n-- {
 		l := readLane(r)
-		if l.due <= last {
+		if l.id <= last || l.id >= api.FirstGroupLane {
 			r.Fail()
 			break
 		}
-		last = l.due
+		last = l.id
 		s.adoptLane(l)
 	}
 	s.readFlights(r)
@@ -140,22 +155,29 @@ func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64) (Shard, error) {
 	if r.Bad() || !s.consistent() {
 		return Shard{}, errSnapshot
 	}
+	s.Settle()
 	return s, nil
 }
 
 // adoptLane adds a delayed lane from a snapshot. A lane that was only sent to needs no state of its own.
 func (s *Shard) adoptLane(l lane) {
 	d := s.makeDelayed()
-	d.Add(l.due, l.low, l.pending())
+	d.Add(l.id, l.low, l.pending())
 	if s.rewinds() && l.isSpent() { // enlist takes it out again if it turns out to have live messages
 		d.spent.add(&l)
 	} else if l.cursor != l.low || l.age != l.low || l.holes != nil || l.pending() == 0 {
-		d.lanes.Set(l.due, &l)
+		d.lanes.Set(l.id, &l)
 	}
 }
 
 func readLane(r *codec.Reader) lane {
-	l := lane{due: r.Int(), low: r.Uvarint()}
+	l := lane{id: r.Int(), low: r.Uvarint()}
+	readAboveLow(r, &l)
+	return l
+}
+
+// readAboveLow reads what appendAboveLow wrote.
+func readAboveLow(r *codec.Reader, l *lane) {
 	l.floor = sum(r, l.low)
 	l.age = l.low + r.Uvarint()
 	l.cursor = sum(r, l.floor)
@@ -165,7 +187,6 @@ func readLane(r *codec.Reader) lane {
 	if l.age > l.tail || len(skip.list) > 0 && skip.list[0].lo == l.cursor {
 		r.Fail()
 	}
-	return l
 }
 
 // sum reads a number and adds it to base. A result above maxPosition is damage.
@@ -201,17 +222,17 @@ func readSpans(r *codec.Reader, lo, hi uint64) spans {
 func (s *Shard) readFlights(r *codec.Reader) {
 	last := uint64(0)
 	for n := r.Count(6); n > 0; n-- {
-		f := flight{
-			counter: r.Uvarint(), lane: r.Int(), seq: r.Uvarint(),
-			deadline: r.Int(), first: r.Int(), count: readCount(r),
-		}
+		f := flight{counter: r.Uvarint(), lane: r.Int(), seq: r.Uvarint(), deadline: r.Int(), first: r.Int()}
+		countAndPause := r.Uvarint()
+		f.count, f.pause = uint32(countAndPause), uint32(countAndPause>>32)
 		if f.counter <= last || f.counter > s.counter || f.count == 0 {
 			r.Fail()
 			return
 		}
 		last = f.counter
-		s.enlist(r, run{lane: f.lane, seq: f.seq, n: 1})
-		s.addFlight(f)
+		if s.enlist(r, f.run()); !r.Bad() {
+			s.addFlight(&f)
+		}
 	}
 }
 
@@ -275,7 +296,7 @@ func (s *Shard) consistent() bool {
 	lanes := s.opened()
 	used := make([][]span, len(lanes))
 	see := func(due int64, p span) {
-		i, _ := slices.BinarySearchFunc(lanes, due, func(l *lane, due int64) int { return cmp.Compare(l.due, due) })
+		i, _ := slices.BinarySearchFunc(lanes, due, func(l *lane, due int64) int { return cmp.Compare(l.id, due) })
 		used[i] = append(used[i], p)
 	}
 	s.flights.each(func(f *flight) { see(f.lane, span{f.seq, f.seq + 1}) })
@@ -291,7 +312,7 @@ func (s *Shard) consistent() bool {
 		}
 	}
 	if s.delayed != nil {
-		for w := s.delayed.spent.from(0); w.lane.due != 0; w.next() {
+		for w := s.delayed.spent.from(0); w.lane.id != 0; w.next() {
 			if w.lane.tail > s.sent {
 				return false
 			}

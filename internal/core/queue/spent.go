@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/tidwall/btree"
+
+	"github.com/opencmq/cmq/internal/api"
 )
 
 // spent is compact storage for spent lanes: delayed lanes whose messages are all deleted and can all be rewound. There is one for
@@ -29,7 +31,7 @@ const pageSize = 512
 
 // isSpent reports whether all messages of a delayed lane are deleted and its watermarks describe it completely.
 func (l *lane) isSpent() bool {
-	return l.due != 0 && l.cursor == l.tail && l.live == 0 && l.holes == nil
+	return api.DueTimeOf(l.id) != 0 && l.cursor == l.tail && l.live == 0 && l.holes == nil
 }
 
 // next decodes the page's first lane, given the lane before it. At the end it returns a zero lane.
@@ -45,23 +47,23 @@ func (p spentPage) next(before *lane) (l lane, rest spentPage) {
 	}
 	low := before.low + (v[1]>>1 ^ -(v[1] & 1))
 	return lane{
-		due: before.due + int64(v[0]), low: low, floor: low + v[2], age: low + v[3], cursor: low + v[4], tail: low + v[4],
+		id: before.id + int64(v[0]), low: low, floor: low + v[2], age: low + v[3], cursor: low + v[4], tail: low + v[4],
 	}, p
 }
 
 // with appends l to a page whose last lane is before. It ignores a zero lane.
 func (p spentPage) with(before, l *lane) spentPage {
-	if l.due == 0 {
+	if l.id == 0 {
 		return p
 	}
 	low := l.low - before.low
-	return appendNumbers(p, uint64(l.due-before.due), low<<1^uint64(int64(low)>>63), l.floor-l.low, l.age-l.low, l.tail-l.low)
+	return appendNumbers(p, uint64(l.id-before.id), low<<1^uint64(int64(low)>>63), l.floor-l.low, l.age-l.low, l.tail-l.low)
 }
 
 // at splits the page at due. It returns the lanes before due, the last of those, the first lane at or after due, and the rest.
 func (p spentPage) at(due int64) (head spentPage, before, l lane, rest spentPage) {
 	l, rest = p.next(&lane{})
-	for l.due != 0 && l.due < due {
+	for l.id != 0 && l.id < due {
 		head, before = p[:len(p)-len(rest)], l
 		l, rest = rest.next(&before)
 	}
@@ -83,11 +85,11 @@ func (p *spent) page(due int64) (first int64, at spentPage) {
 // put replaces the page whose first lane had the due time old.
 func (p *spent) put(old int64, with spentPage) {
 	first, _ := with.next(&lane{})
-	if first.due != old {
+	if first.id != old {
 		p.pages.Delete(old)
 	}
 	if len(with) > 0 {
-		p.pages.Set(first.due, with)
+		p.pages.Set(first.id, with)
 	}
 }
 
@@ -95,15 +97,15 @@ func (p *spent) put(old int64, with spentPage) {
 func (p *spent) add(l *lane) {
 	p.n++
 	p.deleted += l.tail - l.floor
-	first, old := p.page(l.due)
-	head, before, after, rest := old.at(l.due)
+	first, old := p.page(l.id)
+	head, before, after, rest := old.at(l.id)
 	if len(old) >= pageSize {
 		if len(head) > 0 {
 			p.put(first, head)
 		} else {
 			after, rest = lane{}, nil // the later lanes stay in the old page
 		}
-		head, before, first = nil, lane{}, l.due
+		head, before, first = nil, lane{}, l.id
 	}
 	both := make(spentPage, 0, len(head)+len(rest)+64)
 	both = append(both, head...).with(&before, l).with(l, &after)
@@ -114,7 +116,7 @@ func (p *spent) add(l *lane) {
 func (p *spent) take(due int64) *lane {
 	first, old := p.page(due)
 	head, before, l, rest := old.at(due)
-	if due == 0 || l.due != due {
+	if due == 0 || l.id != due {
 		return nil
 	}
 	p.n--
@@ -127,7 +129,7 @@ func (p *spent) take(due int64) *lane {
 
 // get returns a lane, or nil if it is not stored.
 func (p *spent) get(due int64) *lane {
-	if w := p.from(due); due != 0 && w.lane.due == due {
+	if w := p.from(due); due != 0 && w.lane.id == due {
 		return &w.lane
 	}
 	return nil
@@ -137,7 +139,7 @@ func (p *spent) get(due int64) *lane {
 func (p *spent) before(due int64, visit func(*lane) bool) {
 	p.pages.Descend(due, func(_ int64, page spentPage) bool {
 		var lanes []lane
-		for l, rest := page.next(&lane{}); l.due != 0 && l.due <= due; l, rest = rest.next(&l) {
+		for l, rest := page.next(&lane{}); l.id != 0 && l.id <= due; l, rest = rest.next(&l) {
 			lanes = append(lanes, l)
 		}
 		for i := range slices.Backward(lanes) {
@@ -153,7 +155,7 @@ func (p *spent) before(due int64, visit func(*lane) bool) {
 func (p *spent) resetAges() {
 	old := *p
 	*p = spent{}
-	for w := old.from(0); w.lane.due != 0; w.next() {
+	for w := old.from(0); w.lane.id != 0; w.next() {
 		w.lane.age = w.lane.low
 		p.add(&w.lane)
 	}
@@ -175,7 +177,7 @@ func (p *spent) from(due int64) (w spentWalk) {
 	w.pages = p.pages.Iter()
 	if w.pages.Seek(first) {
 		w.rest = w.pages.Value()
-		for w.next(); w.lane.due != 0 && w.lane.due < due; w.next() {
+		for w.next(); w.lane.id != 0 && w.lane.id < due; w.next() {
 		}
 	}
 	return w

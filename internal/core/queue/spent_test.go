@@ -32,7 +32,7 @@ func TestSpentLanesAgreeWithAMap(t *testing.T) {
 			if table.take(due) != nil {
 				t.Fatalf("%d is there", due)
 			}
-			l := lane{due: due, low: rapid.Uint64Range(0, maxPosition).Draw(t, "low")}
+			l := lane{id: due, low: rapid.Uint64Range(0, maxPosition).Draw(t, "low")}
 			l.floor, l.age, l.tail = l.low+rapid.Uint64Range(0, 2).Draw(t, "floor"), l.low+rapid.Uint64Range(0, 3).Draw(t, "age"), l.low+3
 			l.cursor = l.tail
 			table.add(&l)
@@ -43,7 +43,7 @@ func TestSpentLanesAgreeWithAMap(t *testing.T) {
 		dues := slices.Sorted(maps.Keys(model))
 		for i := range dues {
 			w, young := copied.from(dues[i]-1), table.from(dues[i])
-			if w.lane.due != dues[i] {
+			if w.lane.id != dues[i] {
 				w.next()
 			}
 			for _, due := range dues[i:] {
@@ -58,7 +58,7 @@ func TestSpentLanesAgreeWithAMap(t *testing.T) {
 				w.next()
 				young.next()
 			}
-			if w.lane.due != 0 || young.lane.due != 0 {
+			if w.lane.id != 0 || young.lane.id != 0 {
 				t.Fatalf("%+v is there, and nothing should be", w.lane)
 			}
 		}

@@ -5,24 +5,36 @@ import (
 	"github.com/opencmq/cmq/internal/core/event"
 )
 
-// The operations of this file implement the rules in which Amazon SQS differs from CMQ. They add no state, and do not depend on the
-// feature level in force, so a copy or mirror applies them as its owner did.
+// The operations of this file implement the rules in which Amazon SQS differs from CMQ. They do not depend on the feature level in
+// force, so a copy or mirror applies them as its owner did.
 
 // ReceiveBySQSRules is Receive with the differences that api.Receive.SQSRules describes. A negative lock is a visibility timeout of 0.
-func (s *Shard) ReceiveBySQSRules(now int64, limit int, lock int64, out []Delivery) ([]Delivery, *api.Error) {
-	s.unlockFor(limit)
-	s.deadLetterExhausted(limit)
+func (s *Shard) ReceiveBySQSRules(now int64, limit int, lock int64, attempt api.DedupHash, out []Delivery) ([]Delivery, *api.Error) {
+	var err *api.Error
 	before := len(out)
-	out, err := s.receive(true, now, limit, lock, out)
+	if counters, ok := s.repeatable(attempt, now); ok {
+		out = s.deliverAgain(counters, s.lockEndFor(now, lock), out)
+	} else {
+		s.unlockFor(limit)
+		s.deadLetterExhausted(limit)
+		s.Settle()
+		out, err = s.receive(receiveRules{fair: true, sqs: true}, now, limit, lock, out)
+	}
 	if lock > 0 || lock == 0 && s.attributes.Value().VisibilityTimeout > 0 {
+		s.rememberAttempt(attempt, now, out[before:])
 		return out, err
 	}
 	// The messages are unlocked only now, so that one receive does not deliver a message twice.
 	for i := before; i < len(out); i++ {
-		f, _ := s.flights.remove(s.counterOf(out[i].Handle))
-		s.reportLock(event.LockEnded, &f, now)
-		s.returnUnlessOverdue(run{lane: f.lane, seq: f.seq, n: 1, count: f.count, first: f.first})
 		out[i].Deadline = now
+		counter := s.counterOf(out[i].Handle)
+		if s.flights.get(counter).pause > 0 {
+			s.changeLock(counter, now, 0)
+			continue
+		}
+		f := s.removeFlight(counter)
+		s.reportLock(event.LockEnded, &f, now)
+		s.returnUnlessOverdue(f.run())
 	}
 	return out, err
 }
@@ -52,7 +64,7 @@ func (s *Shard) deadLetterExhausted(limit int) {
 // changes, if another delivery holds the message's lock, or if the message is dead or gone.
 func (s *Shard) DeleteByReceipt(h api.Handle, receipt api.Receipt) *api.Error {
 	if f := s.flightOf(h, receipt); f != nil {
-		s.flights.remove(f.counter)
+		s.removeFlight(f.counter)
 		s.deleted(run{lane: receipt.Lane, seq: receipt.Seq, n: 1})
 		return nil
 	}
@@ -67,7 +79,13 @@ func (s *Shard) DeleteByReceipt(h api.Handle, receipt api.Receipt) *api.Error {
 // was not delivered since. That is not a new delivery. A negative lock has the effect of 0.
 func (s *Shard) ChangeVisibilityByReceipt(now, lock int64, h api.Handle, receipt api.Receipt) *api.Error {
 	if f := s.flightOf(h, receipt); f != nil {
-		return s.ChangeVisibility(api.FirstLevel, now, lock, h) // the level matters only for dead-lettering by a negative lock
+		if f.deadline <= now {
+			return api.ErrHandleInvalid
+		}
+		if lock > 0 || f.lockEnd() > now { // ending a lock again would restart the pause
+			s.changeLock(f.counter, now, lock)
+		}
+		return nil
 	}
 	counter := s.counterOf(h)
 	count, found := s.returnedCount(h, receipt)
@@ -80,9 +98,9 @@ func (s *Shard) ChangeVisibilityByReceipt(now, lock int64, h api.Handle, receipt
 		return api.ErrTooMany
 	}
 	s.returned.within(receipt.Lane, receipt.Seq, receipt.Seq+1, func(r run) {
-		f := flight{counter: counter, seq: r.seq, lane: r.lane, deadline: until(now, lock), first: r.first, count: r.count}
-		s.addFlight(f)
-		s.reportLock(event.LockChanged, &f, f.deadline)
+		f := flight{counter: counter, seq: r.seq, lane: r.lane, first: r.first, count: r.count}
+		s.lock(&f, until(now, lock))
+		s.reportLock(event.LockChanged, &f, f.lockEnd())
 	})
 	return nil
 }
@@ -104,8 +122,10 @@ func (s *Shard) returnedCount(h api.Handle, receipt api.Receipt) (count uint32, 
 	return r.count, r.n > 0 && r.seq <= receipt.Seq && r.count > 0 && r.first == receipt.First
 }
 
-// IsReturned reports whether the message of a receipt is receivable again, as it is at once after a visibility timeout of 0.
+// IsReturned reports whether the message of a receipt is receivable again or waits for its retry, as it does at once after a
+// visibility timeout of 0.
 func (s *Shard) IsReturned(h api.Handle, receipt api.Receipt) bool {
 	_, found := s.returnedCount(h, receipt)
-	return found
+	f := s.flightOf(h, receipt)
+	return found || f != nil && f.pause > 0
 }

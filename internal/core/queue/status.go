@@ -14,17 +14,20 @@ import (
 func (s *Shard) Status(now int64) api.ShardStatus {
 	back := int64(s.flights.countExpired(now) - s.countDying(now))
 	due := int64(s.delayed.ready(now))
+	delayed := int64(s.delayed.total()+s.delayedInGroups(now)) - due
 	st := api.ShardStatus{
-		Active:   int64(s.main.pending()+s.returned.n) + due + back,
+		Active:   int64(s.pending()+s.returned.n) - delayed + back,
 		Inactive: int64(s.flights.len()) + int64(s.dead.len()) - back,
-		Delayed:  int64(s.delayed.total()) - due,
+		Delayed:  delayed,
 	}
 	st.Prepared, st.Undecided = s.Prepared(now)
 	if s.rewinds() {
-		for _, l := range s.opened() {
-			st.Rewindable += int64(l.deleted())
-		}
+		st.Rewindable = int64(s.main.deleted() + s.groups.totals().deleted)
 		if s.delayed != nil {
+			s.delayed.lanes.Scan(func(_ int64, l *lane) bool {
+				st.Rewindable += int64(l.deleted())
+				return true
+			})
 			st.Rewindable += int64(s.delayed.spent.deleted)
 		}
 	}
@@ -72,9 +75,23 @@ func (s *Shard) countReturning(now int64) (back int) {
 
 // Ready counts the messages that a receive at now could return, ignoring MaxInFlight. If thousands of locks have expired, the count
 // may be too low.
+//
+// For groups the count is an estimate. It is never 0 if a receive would get a message. If it is above 0 and a receive gets nothing,
+// that receive has processed the expired locks and delays that were counted.
 func (s *Shard) Ready(now int64) int64 {
-	return int64(s.main.pending()+s.returned.n+s.delayed.ready(now)) + int64(s.countReturning(now))
+	n := int64(s.main.pending()+s.returned.ungrouped()+s.delayed.ready(now)) + int64(s.countReturning(now))
+	if s.groups == nil {
+		return n
+	}
+	n += int64(s.groups.total.available) + int64(s.groupsDue(now, maxCountedGroups))
+	if n == 0 && s.flights.countExpired(now) > 0 { // a message that becomes a dead letter may free its group
+		return 1
+	}
+	return n
 }
+
+// maxCountedGroups limits the groups with due delays that Ready counts.
+const maxCountedGroups = 256
 
 // Dying reports whether locks have expired by now whose messages will enter the dead list with a later operation of any kind on the
 // shard.
@@ -90,7 +107,10 @@ func (s *Shard) Dying(now int64) (dying bool) {
 
 // HasUnlockBacklog reports whether locks that had expired before the last operation are still in the in-flight table. They were too
 // many for one batch, and another operation is needed to continue.
-func (s *Shard) HasUnlockBacklog() bool { return s.flights.countExpired(s.now) > 0 }
+// The same holds for the delays of groups.
+func (s *Shard) HasUnlockBacklog() bool {
+	return s.flights.countExpired(s.now) > 0 || s.groupsDue(s.now, 1) > 0
+}
 
 // NextWake returns the first time after now at which a lock expires or a lane becomes due, or 0 if there is none.
 func (s *Shard) NextWake(now int64) int64 {
@@ -98,8 +118,10 @@ func (s *Shard) NextWake(now int64) int64 {
 	if wake == math.MaxInt64 {
 		wake = 0
 	}
-	if due := s.delayed.next(now); due != 0 && (wake == 0 || due < wake) {
-		wake = due
+	for _, due := range [...]int64{s.delayed.next(now), s.nextGroupDue(now)} {
+		if due != 0 && (wake == 0 || due < wake) {
+			wake = due
+		}
 	}
 	return wake
 }
@@ -155,16 +177,18 @@ type LaneInfo struct {
 	Oldest uint64 // first position not deleted: pending, in flight, returned or dead; Tail: none
 	Needed uint64 // first position that may ever be delivered or moved again; Tail: none
 	Passed uint64 // messages that are in flight, returned, dead, or deleted and can be rewound
+	Since  int64  // for the lane of a group: a lower bound of the send times of its messages
 }
 
-// Lanes visits all lanes, first the main lane and then the others by due time, until yield returns false. A lane that it does not
+// Lanes visits all lanes, in ascending order, until yield returns false. A lane that it does not
 // visit has no messages left. The cost is linear in the number of lanes and in-flight messages.
 func (s *Shard) Lanes(yield func(LaneInfo) bool) {
 	s.refreshOldest()
 	s.LanesFrom(0, yield)
 }
 
-// Undeleted is like Lanes, but skips most lanes whose messages are all deleted.
+// Undeleted is like Lanes, but skips the groups, and most lanes whose messages are all deleted. It also makes Oldest exact for a call
+// of LanesFrom that follows.
 func (s *Shard) Undeleted(yield func(LaneInfo) bool) {
 	s.refreshOldest()
 	if yield(s.info(&s.main)) && s.delayed != nil {
@@ -172,25 +196,32 @@ func (s *Shard) Undeleted(yield func(LaneInfo) bool) {
 	}
 }
 
-// LanesFrom visits the lanes that are due at or after due, first the main lane if due is 0, until yield returns false. The cost is
-// linear in the lanes visited, because Oldest and Needed are only lower bounds.
-func (s *Shard) LanesFrom(due int64, yield func(LaneInfo) bool) {
-	s.merged(due, func(l *lane) bool { return yield(s.info(l)) })
+// LanesFrom visits the lanes from this number on, in ascending order, until yield returns false. The cost is linear in the lanes
+// visited, because Oldest and Needed are only lower bounds.
+func (s *Shard) LanesFrom(id int64, yield func(LaneInfo) bool) {
+	if s.ungroupedFrom(id, func(l *lane) bool { return yield(s.info(l)) }) {
+		s.groupsFrom(id, func(g *group) bool { return yield(s.groupInfo(g)) })
+	}
 }
 
-// merged visits the main lane, if due is 0, and then all delayed lanes from due on, including those without a state of their own,
-// until yield returns false.
-func (s *Shard) merged(due int64, yield func(*lane) bool) {
+// allLanes visits all lanes in ascending order, including those without a state of their own, until yield returns false.
+func (s *Shard) allLanes(yield func(*lane) bool) {
+	if s.ungroupedFrom(0, yield) {
+		s.groupsFrom(0, func(g *group) bool { return yield(&g.lane) })
+	}
+}
+
+// ungroupedFrom visits the main lane, if due is 0, and then all delayed lanes from due on, including those without a state of their
+// own. It stops and returns false when yield returns false.
+func (s *Shard) ungroupedFrom(due int64, yield func(*lane) bool) bool {
 	if due <= 0 && !yield(&s.main) {
-		return
+		return false
 	}
-	if s.delayed != nil {
-		s.merge(s.delayed.from(due), due, yield)
-	}
+	return s.delayed == nil || s.merge(s.delayed.from(due), due, yield)
 }
 
 // merge visits, by due time, the lanes of the walk and the lanes from due on that have no state of their own.
-func (s *Shard) merge(own walk, due int64, yield func(*lane) bool) {
+func (s *Shard) merge(own walk, due int64, yield func(*lane) bool) bool {
 	going := true
 	next := func(l *lane) {
 		going = yield(l)
@@ -200,12 +231,12 @@ func (s *Shard) merge(own walk, due int64, yield func(*lane) bool) {
 	}
 	s.delayed.LanesFrom(due, func(w delay.Lane) bool {
 		l := own.lane()
-		for ; going && l != nil && l.due < w.Due; l = own.lane() {
+		for ; going && l != nil && l.id < w.Due; l = own.lane() {
 			next(l)
 		}
 		switch {
 		case !going:
-		case l != nil && l.due == w.Due:
+		case l != nil && l.id == w.Due:
 			next(l)
 		default:
 			going = yield(newLane(w))
@@ -215,19 +246,26 @@ func (s *Shard) merge(own walk, due int64, yield func(*lane) bool) {
 	for l := own.lane(); going && l != nil; l = own.lane() {
 		next(l)
 	}
+	return going
 }
 
 // Lane describes one lane. Oldest and Needed are only lower bounds.
-func (s *Shard) Lane(due int64) (LaneInfo, bool) {
-	if l := s.lane(due); l != nil {
+func (s *Shard) Lane(id int64) (LaneInfo, bool) {
+	if api.IsGroupLane(id) {
+		if g := s.findGroup(id); g != nil {
+			return s.groupInfo(g), true
+		}
+		return LaneInfo{}, false
+	}
+	if l := s.lane(id); l != nil {
 		return s.info(l), true
 	}
 	if s.delayed != nil {
-		if l := s.delayed.spent.get(due); l != nil {
+		if l := s.delayed.spent.get(id); l != nil {
 			return s.info(l), true
 		}
 	}
-	if w, ok := s.delayed.get(due); ok {
+	if w, ok := s.delayed.get(id); ok {
 		return s.info(newLane(w)), true
 	}
 	return LaneInfo{}, false
@@ -242,7 +280,7 @@ func (s *Shard) refreshOldest() {
 	}
 	l := &s.main
 	see := func(due int64, seq uint64) {
-		if l.due != due {
+		if l.id != due {
 			l = s.lane(due)
 		}
 		l.oldest = min(l.oldest, seq)
@@ -256,7 +294,7 @@ func (s *Shard) refreshOldest() {
 
 func (s *Shard) info(l *lane) LaneInfo {
 	i := LaneInfo{
-		Lane: l.due, Low: l.low, Floor: l.floor, Age: l.age, Cursor: l.cursor, Tail: l.tail,
+		Lane: l.id, Low: l.low, Floor: l.floor, Age: l.age, Cursor: l.cursor, Tail: l.tail,
 		Oldest: l.cursor,
 	}
 	if l.live > 0 {
@@ -270,8 +308,14 @@ func (s *Shard) info(l *lane) LaneInfo {
 	return i
 }
 
+func (s *Shard) groupInfo(g *group) LaneInfo {
+	i := s.info(&g.lane)
+	i.Since = g.since
+	return i
+}
+
 // Stock counts the messages that were never received or were rewound, and all other undeleted messages.
 func (s *Shard) Stock() meter.Stock {
-	waiting := s.main.pending() + s.delayed.total()
+	waiting := s.pending()
 	return meter.Stock{Waiting: waiting, Taken: s.heap() - waiting}
 }

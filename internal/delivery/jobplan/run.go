@@ -228,7 +228,7 @@ var errUnknown = errors.New("the job could not check whether a source or destina
 func (r *Run) destination(i int) (to api.QueueID, chosen bool) {
 	msg, at, o := &r.page.Messages[i], r.seen.Messages[i].At, &r.status.Spec
 	switch {
-	case r.seen.Messages[i].State != api.StateReady, !r.status.Covers(at), !o.MatchesSource(msg):
+	case r.seen.Messages[i].State != api.StateReady, !r.status.Covers(at, msg.Enqueued), !o.MatchesSource(msg):
 		return 0, false
 	case o.Delete:
 		return 0, true
@@ -271,19 +271,35 @@ func (r *Run) advance(p *api.JobBatch) Step {
 
 // next returns the position at which the job continues, or its final position if no messages are left to scan.
 func (r *Run) next() api.Position {
-	next := r.seen.Next
-	if next == nil || next.Ordinal != r.Shard.Ordinal() || next.Lane > r.status.Created {
-		return r.status.ScannedPosition()
+	s := &r.status
+	if r.seen.Next == nil || r.seen.Next.Ordinal != r.Shard.Ordinal() {
+		return s.ScannedPosition()
 	}
-	return r.skipNewer(*next)
+	next := r.skipNewer(*r.seen.Next)
+	if api.DueTimeOf(next.Lane) > s.Created { // the remaining delayed messages were not due
+		next = api.Position{Ordinal: next.Ordinal, Lane: api.FirstGroupLane}
+	}
+	if r.pastGroups(next) {
+		return s.ScannedPosition()
+	}
+	return next
 }
 
-// skipNewer moves a position past the messages of the main lane that came after the job started.
+// skipNewer moves the position that follows the page past the messages of its lane that came after the job started.
 func (r *Run) skipNewer(at api.Position) api.Position {
-	if at.Lane == 0 && at.Seq >= r.status.Tail {
-		return api.Position{Ordinal: at.Ordinal, Lane: 1}
+	newer := at.Lane == 0 && at.Seq >= r.status.Tail
+	if last := len(r.seen.Messages) - 1; last >= 0 && api.IsGroupLane(at.Lane) && r.seen.Messages[last].At.Lane == at.Lane {
+		newer = !r.status.Covers(at, r.page.Messages[last].Enqueued)
+	}
+	if newer {
+		return api.Position{Ordinal: at.Ordinal, Lane: at.Lane + 1}
 	}
 	return at
+}
+
+// pastGroups reports whether a position is after all group lanes that existed when the job started.
+func (r *Run) pastGroups(at api.Position) bool {
+	return at.Lane >= max(r.status.GroupsEnd, api.FirstGroupLane)
 }
 
 // fail returns a wait with exponential backoff.

@@ -33,13 +33,13 @@ func (r *Run) countPage() Step {
 		case !s.Spec.MatchesSource(msg):
 		case s.Spec.Redrives() && msg.Source == nil:
 			k.NotDead++
-		case r.seen.Messages[i].At.Lane > s.Created:
+		case api.DueTimeOf(r.seen.Messages[i].At.Lane) > s.Created || r.seen.Messages[i].State == api.StateDelayed:
 			k.Delayed++
 		default:
 			k.Locked++
 		}
 	}
-	if next := r.seen.Next; next != nil && next.Ordinal == r.Shard.Ordinal() {
+	if next := r.seen.Next; next != nil && next.Ordinal == r.Shard.Ordinal() && !r.pastGroups(*next) {
 		return r.countFrom(r.skipNewer(*next))
 	}
 	return r.advance(&api.JobBatch{Next: s.CountedPosition(*k)})
@@ -51,10 +51,10 @@ func (r *Run) remains(i int) bool {
 	switch {
 	case !sight.State.Remains():
 		return false
-	case sight.At.Lane > r.status.Created:
+	case api.DueTimeOf(sight.At.Lane) > r.status.Created:
 		return r.page.Messages[i].Enqueued.UnixMilli() <= r.status.Began
 	}
-	return r.status.Covers(sight.At)
+	return r.status.Covers(sight.At, r.page.Messages[i].Enqueued)
 }
 
 // sourceToCheck is the queue in which the i-th message of the page died, if the message counts as skipped when that queue is gone; otherwise 0.

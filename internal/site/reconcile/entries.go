@@ -54,8 +54,8 @@ func (l *unitReporter) shard(ctx context.Context, id api.ShardID, fork, last *qu
 func (s *shardReporter) write(ctx context.Context, i uint64, l *Entry) error {
 	l.setNames(s.place)
 	l.Shard, l.At.Ordinal, l.Confirmed = s.id, s.id.Ordinal(), s.confirmed
-	if lane := l.At.Lane; lane != 0 && lane != queue.PreparedLane && l.Due.IsZero() {
-		l.Due = time.UnixMilli(lane).UTC()
+	if due := api.DueTimeOf(l.At.Lane); due != 0 && l.Due.IsZero() {
+		l.Due = time.UnixMilli(due).UTC()
 	}
 	return s.ledger.addEntry(ctx, s.number+i, l)
 }

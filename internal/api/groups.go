@@ -1,0 +1,139 @@
+package api
+
+import (
+	"cmp"
+	"time"
+)
+
+// GroupPolicy says how a queue delivers messages that have a group id. The zero value is a fair queue: its groups share the
+// consumers, and have no order and no limit. Any other value needs FeatureGroups.
+type GroupPolicy struct {
+	// FIFO delivers each group in send order, and locks no further message of a group while an earlier message is locked. Messages
+	// without a group id form one group. FIFO is chosen when the queue is created.
+	FIFO bool
+	// MaxInFlight limits the locked messages of each group of a fair queue; 0: no limit.
+	MaxInFlight int
+	// MaxGroups is the number of groups that a shard keeps apart; DefaultMaxGroups if 0. Further groups share lanes.
+	MaxGroups int
+}
+
+// DedupPolicy says how a queue recognizes a repeated send. Any value but the zero value needs FeatureGroups.
+type DedupPolicy struct {
+	Window    time.Duration // for how long a deduplication id is remembered after its first send; 0: no deduplication
+	ByContent bool          // a message without a deduplication id gets the SHA-256 of its body as its id
+	PerGroup  bool          // equal ids in different groups are different messages
+	MaxIDs    int           // ids that a shard remembers; DefaultMaxDedupIDs if 0. A send that needs more gets ErrDedupFull.
+}
+
+// Backoff is the pause between the end of a message's lock and its next delivery. Any value but the zero value needs FeatureGroups.
+type Backoff struct {
+	Delay    time.Duration // after the first delivery; it doubles with each further delivery. 0: no pause
+	MaxDelay time.Duration // 0: DefaultMaxRetryDelay, or Delay if that is longer
+}
+
+// Limit returns the longest pause.
+func (b Backoff) Limit() time.Duration { return max(cmp.Or(b.MaxDelay, DefaultMaxRetryDelay), b.Delay) }
+
+// The defaults of the policies. Replicas apply them, so they are part of the rules of FeatureGroups and must not change.
+const (
+	DefaultMaxGroups     = 1 << 20
+	DefaultMaxDedupIDs   = 1 << 21
+	DefaultMaxRetryDelay = 15 * time.Minute
+)
+
+// GroupSettings are the switches among the settings for groups and deduplication. A nil field was not given. The numbers are in
+// NumericSettings.
+type GroupSettings struct {
+	FIFO           *bool
+	DedupByContent *bool
+	DedupPerGroup  *bool
+}
+
+// Keyed reports whether the queue must store all messages with the same key in the same shard. Such a queue keeps the number of
+// shards with which it was created, and its shards move only by copying.
+func (a *ShardAttributes) Keyed() bool {
+	return a.Groups.FIFO || a.Groups.MaxInFlight > 0 || a.Dedup.Window > 0
+}
+
+// checkGroups refuses the combinations of attributes that are not supported.
+func (a *QueueAttributes) checkGroups() *Error {
+	switch {
+	case a.Keyed() && a.Transaction.On:
+		return ErrUnsupported("a transactional queue cannot be FIFO, deduplicate or have maxInFlightPerGroup")
+	case a.Groups.FIFO && a.Groups.MaxInFlight > 0:
+		return ErrUnsupported("a FIFO queue cannot have maxInFlightPerGroup, because it delivers each group to one consumer at a time")
+	case a.Groups.MaxInFlight > 0 && a.Delay > 0:
+		return ErrUnsupported("a queue cannot have both delaySeconds and maxInFlightPerGroup, because the limit does not apply to delayed messages")
+	case a.Groups.FIFO && a.Delay >= a.MsgRetention:
+		return ErrUnsupported("delaySeconds of a FIFO queue must be less than msgRetentionSeconds, because retention counts from the send")
+	case a.Dedup.Window == 0 && (a.Dedup.ByContent || a.Dedup.PerGroup):
+		return ErrUnsupported("deduplication by content or per group needs a window; set dedupWindowSeconds")
+	case a.Backoff.MaxDelay > 0 && a.Backoff.MaxDelay < a.Backoff.Delay:
+		return ErrUnsupported("maxRetryDelaySeconds must be at least retryDelaySeconds")
+	}
+	return nil
+}
+
+// CheckMessage refuses a message whose keys and delay the queue does not support.
+func (a *QueueAttributes) CheckMessage(keys MessageKeys, delay time.Duration) *Error {
+	switch prioritized := keys.Priority != PriorityNormal; {
+	case keys.DedupID != "" && a.Dedup.Window == 0:
+		return ErrUnsupported("the message has a deduplication id, but the queue does not deduplicate; set dedupWindowSeconds of the queue")
+	case prioritized && (a.Groups.FIFO || a.MaxInFlight == 1):
+		return ErrUnsupported("a queue that delivers in order (FIFO, or maxInFlight 1) does not accept a message with a priority")
+	case delay <= 0:
+	case prioritized:
+		return ErrUnsupported("a delayed message cannot have a priority")
+	case keys.GroupID != "" && a.Groups.MaxInFlight > 0:
+		return ErrUnsupported("a queue with maxInFlightPerGroup does not accept a delayed message with a group id")
+	case a.Groups.FIFO && delay >= a.MsgRetention:
+		return ErrUnsupported("the delay of a message in a FIFO queue must be less than msgRetentionSeconds, because retention counts from the send")
+	}
+	return nil
+}
+
+// ListGroups describes groups of a shard (a linearizable read). It needs FeatureGroups. Reply: Payload is a GroupList.
+type ListGroups struct {
+	Max     int     `json:"max,omitempty"`     // at most MaxListedGroups
+	Blocked bool    `json:"blocked,omitempty"` // only groups that have a message to deliver and may not deliver it now
+	GroupID *string `json:"groupId,omitempty"` // only this group, once for each priority that it has
+}
+
+// Kind implements Call.
+func (*ListGroups) Kind() Kind { return KindListGroups }
+
+// MaxListedGroups limits ListGroups.Max. The state has no group ids, so the leader reads one message of each listed group.
+const MaxListedGroups = 16
+
+// GroupList is the reply to ListGroups.
+type GroupList struct {
+	Total   int64         `json:"total"`   // groups in the shard
+	Blocked int64         `json:"blocked"` // those that are blocked
+	Groups  []GroupStatus `json:"groups"`  // the largest first
+}
+
+// GroupStatus describes one group.
+type GroupStatus struct {
+	GroupID  string   `json:"groupId"`
+	Priority Priority `json:"priority,omitempty"`
+	Shared   bool     `json:"shared,omitempty"` // the counts include other groups, because the shard had reached MaxGroups
+	Messages int64    `json:"messages"`         // not deleted, including those in flight
+	InFlight int64    `json:"inFlight"`
+
+	First        MsgID       `json:"first,omitempty"`        // the oldest message that is not deleted
+	ReceiveCount int         `json:"receiveCount,omitempty"` // of that message
+	Blocked      BlockReason `json:"blocked,omitempty"`
+	Until        time.Time   `json:"until,omitzero"` // when the lock, the pause or the delay ends
+}
+
+// BlockReason says why a group delivers none of its waiting messages.
+type BlockReason string
+
+// The reasons.
+const (
+	NotBlocked     BlockReason = ""
+	BlockedByLock  BlockReason = "locked"  // a consumer has locked an earlier message of the FIFO group
+	BlockedByRetry BlockReason = "backoff" // an earlier message of the FIFO group waits for its retry
+	BlockedByDelay BlockReason = "delayed" // the next message of the FIFO group is not due
+	BlockedAtLimit BlockReason = "limit"   // the group has GroupPolicy.MaxInFlight messages in flight
+)

@@ -1,0 +1,203 @@
+package api
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/base/codec"
+)
+
+// MessageKeys are the values with which a sender controls the order and the deduplication of a message. They are stored in the
+// message's MessageAttributes, so they follow it into other queues. Any value but the zero value needs FeatureGroups.
+type MessageKeys struct {
+	GroupID  string
+	DedupID  string
+	Priority Priority
+}
+
+// MaxKeyLength is the maximum length of a group id and of a deduplication id.
+const MaxKeyLength = 128
+
+// ValidKey reports whether a text may be a group id or a deduplication id: 1 to MaxKeyLength ASCII letters, digits and punctuation.
+func ValidKey(key string) bool {
+	return key != "" && len(key) <= MaxKeyLength && !strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' })
+}
+
+// Check validates the keys that a client has sent. Empty ids are valid.
+func (k MessageKeys) Check() *Error {
+	switch {
+	case k.GroupID != "" && !ValidKey(k.GroupID):
+		return ErrGroupID
+	case k.DedupID != "" && !ValidKey(k.DedupID):
+		return ErrDedupID
+	case k.Priority >= Priorities:
+		return ErrPriority
+	}
+	return nil
+}
+
+// ContentDedupID returns the deduplication id of a message in a queue that deduplicates by content.
+func ContentDedupID(body []byte) string {
+	sum := sha256.Sum256(body)
+	return hex.EncodeToString(sum[:])
+}
+
+// KeysOf returns the keys in a message's stored headers.
+func KeysOf(stored []byte) MessageKeys {
+	group, dedup, priority := findKeys(stored)
+	return MessageKeys{GroupID: string(group), DedupID: string(dedup), Priority: priority}
+}
+
+// findKeys is KeysOf without allocation.
+func findKeys(stored []byte) (group, dedup []byte, priority Priority) {
+	if !HasAttributes(stored) {
+		return nil, nil, PriorityNormal
+	}
+	for r := codec.NewReader(stored[1:]); r.Len() > 0; {
+		name, dataType, value := r.Bytes(), r.Bytes(), r.Bytes()
+		if r.Bad() || len(dataType) > 0 { // the typed attributes come last
+			break
+		}
+		switch string(name) {
+		case groupField:
+			group = value
+		case dedupField:
+			dedup = value
+		case priorityField:
+			priority = decodePriority(value)
+		}
+	}
+	return group, dedup, priority
+}
+
+// WithKeys returns a message's stored headers with these keys in place of the keys that they have. stored is empty, or the result
+// of ReadHeaders or of MessageAttributes.Encode, and is not modified.
+func WithKeys(stored []byte, keys MessageKeys) []byte {
+	if keys == KeysOf(stored) {
+		return stored
+	}
+	m := DecodeAttributes(stored)
+	if !HasAttributes(stored) {
+		for name, value := range HeaderMap(stored) {
+			m.Typed = append(m.Typed, TypedAttribute{Name: name, Type: "String", Value: []byte(value)})
+		}
+		slices.SortFunc(m.Typed, func(a, b TypedAttribute) int { return strings.Compare(a.Name, b.Name) })
+	}
+	m.MessageKeys = keys
+	return m.Encode()
+}
+
+// Priority is the priority of a message. The numbers are stored and must not change.
+type Priority uint8
+
+// The priorities. While all have messages, urgent, high, normal and low get 8, 4, 2 and 1 of every 15 deliveries.
+const (
+	PriorityNormal Priority = iota
+	PriorityLow
+	PriorityHigh
+	PriorityUrgent
+
+	Priorities = 4 // their number
+)
+
+var priorityNames = [Priorities]string{"normal", "low", "high", "urgent"}
+
+// String returns the name that clients use for the priority.
+func (p Priority) String() string { return priorityNames[p%Priorities] }
+
+// ParsePriority returns the priority with this name, or ErrPriority. The empty name means PriorityNormal.
+func ParsePriority(name string) (Priority, *Error) {
+	i := slices.Index(priorityNames[:], name)
+	if i < 0 && name != "" {
+		return PriorityNormal, ErrPriority
+	}
+	return Priority(max(i, 0)), nil
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (p Priority) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (p *Priority) UnmarshalText(name []byte) error {
+	parsed, err := ParsePriority(string(name))
+	if err != nil {
+		return err
+	}
+	*p = parsed
+	return nil
+}
+
+func decodePriority(value []byte) Priority {
+	if len(value) != 1 {
+		return PriorityNormal
+	}
+	return Priority(value[0] % Priorities)
+}
+
+// KeyHashes is the form of a message's keys in a log operation and in the replicated state. The hash functions are part of the
+// format.
+type KeyHashes struct {
+	Group GroupKey
+	Dedup DedupHash // zero: the message has no deduplication id
+}
+
+// GroupKey identifies a group at one priority. Two group ids with the same hash form one group, which keeps the order of both. The
+// zero value is the key of a message that has no group id and the normal priority.
+//
+//	bits 0 and 1  the priority
+//	bit 2         set in the key of a lane that several groups share
+//	bits 3 to 63  the hash of the group id; 0: the message has no group id
+type GroupKey uint64
+
+const (
+	sharedBit = 1 << 2
+	hashShift = 3
+)
+
+// NewGroupKey returns the key of a group id, which may be empty.
+func NewGroupKey[T ~string | ~[]byte](groupID T, p Priority) GroupKey {
+	if len(groupID) == 0 {
+		return GroupKey(p)
+	}
+	sum := sha256.Sum256([]byte(groupID))
+	return GroupKey(max(binary.LittleEndian.Uint64(sum[:])>>hashShift, 1)<<hashShift | uint64(p))
+}
+
+// Priority returns the priority of the key's messages.
+func (k GroupKey) Priority() Priority { return Priority(k % Priorities) }
+
+// WithoutPriority returns the key of the same group at the normal priority.
+func (k GroupKey) WithoutPriority() GroupKey { return k - k%Priorities }
+
+// Hash returns the hash of the group id, or 0 if the key has no group id.
+func (k GroupKey) Hash() uint64 { return uint64(k) >> hashShift }
+
+// Shared reports whether the key is a result of SharedKey.
+func (k GroupKey) Shared() bool { return k&sharedBit != 0 }
+
+// SharedKey returns the key of the lane that the group shares with others, if there are 2^bits such lanes for each priority. It uses
+// the high bits of the hash, because the low bits choose the shard.
+func (k GroupKey) SharedKey(bits uint8) GroupKey {
+	return (k>>(64-bits)+1)<<hashShift | sharedBit | k%Priorities
+}
+
+// DedupHash is the hash of a deduplication id.
+type DedupHash [2]uint64
+
+// NewDedupHash returns the hash of an id. Only the empty id has the hash zero.
+func NewDedupHash[T ~string | ~[]byte](id T) DedupHash {
+	if len(id) == 0 {
+		return DedupHash{}
+	}
+	sum := sha256.Sum256([]byte(id))
+	return DedupHash{binary.LittleEndian.Uint64(sum[:]), binary.LittleEndian.Uint64(sum[8:]) | 1}
+}
+
+// HashKeys returns the hashes of the keys in a message's stored headers.
+func HashKeys(stored []byte) KeyHashes {
+	group, dedup, priority := findKeys(stored)
+	return KeyHashes{NewGroupKey(group, priority), NewDedupHash(dedup)}
+}

@@ -1,0 +1,30 @@
+package queue
+
+import "math"
+
+// After a lock ends without a delete, a message of a queue with an api.Backoff stays in the in-flight table for a pause. Its handle
+// is no longer valid then. So the pause needs no timer of its own, keeps a FIFO group blocked, and counts towards the limits on
+// messages in flight, which bounds the memory when every message fails.
+
+// lockEnd returns the time at which the flight's lock ends and its pause begins.
+func (f *flight) lockEnd() int64 { return f.deadline - int64(f.pause) }
+
+// moveLockEnd changes the end of a flight's lock, and returns the flight.
+func (s *Shard) moveLockEnd(counter uint64, lockEnd int64) *flight {
+	s.flights.move(counter, until(lockEnd, int64(s.flights.get(counter).pause)))
+	return s.flights.get(counter)
+}
+
+// pauseAfter returns the pause in milliseconds that follows a delivery. It doubles with each delivery of the message. Up to a fifth
+// is added, by a hash of the position, so that messages that failed together are not retried together. A message that becomes a
+// dead letter after this delivery has no pause.
+func (s *Shard) pauseAfter(f *flight) uint32 {
+	b := s.attributes.Value().Backoff
+	if b.Delay <= 0 || s.exceedsReceives(f.count) {
+		return 0
+	}
+	limit := min(uint64(b.Limit().Milliseconds()), math.MaxUint32)
+	pause := min(min(uint64(b.Delay.Milliseconds()), limit)<<min(f.count-1, 31), limit)
+	jitter := (uint64(f.lane) + f.seq*phi + uint64(f.count)) * phi >> 56
+	return uint32(min(pause+pause*jitter/(5<<8), limit))
+}

@@ -1,0 +1,77 @@
+package queue
+
+import (
+	"cmp"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// Stored identifies a message that a send has stored.
+type Stored struct {
+	ID  api.MsgID
+	Seq uint64 // its position in its lane
+}
+
+// dedupID returns the id under which the shard remembers a message with these keys, and whether it remembers such a message at all.
+func (s *Shard) dedupID(keys api.KeyHashes) (id api.DedupHash, remembered bool) {
+	p, id := s.attributes.Value().Dedup, keys.Dedup
+	if p.PerGroup {
+		id[0] ^= keys.Group.Hash()
+	}
+	return id, p.Window > 0 && keys.Dedup != api.DedupHash{}
+}
+
+// dedupHorizon returns the newest send time that is outside the deduplication window.
+func (s *Shard) dedupHorizon() int64 { return s.now - s.attributes.Value().Dedup.Window.Milliseconds() }
+
+// Original returns the message of which a message with these keys is a duplicate, if there is one.
+func (s *Shard) Original(keys api.KeyHashes) (Stored, bool) {
+	if id, remembered := s.dedupID(keys); remembered {
+		if e := s.dedupIDs.find(id, s.dedupHorizon()); e != nil {
+			return Stored{api.MsgID(e.value[0]), e.value[1]}, true
+		}
+	}
+	return Stored{}, false
+}
+
+// AdmitSend checks that the shard has room for all n messages of a send, except the duplicates of earlier sends. keys is empty, or
+// has one item for each message. A full table of deduplication ids refuses the send, because forgetting an id early would store a
+// duplicate.
+func (s *Shard) AdmitSend(keys []api.KeyHashes, n int, delayed bool) *api.Error {
+	ids := 0
+	for _, k := range keys {
+		if _, duplicate := s.Original(k); duplicate {
+			n--
+		} else if _, remembered := s.dedupID(k); remembered {
+			ids++
+		}
+	}
+	s.dedupIDs = s.dedupIDs.without(s.dedupHorizon(), ids)
+	switch limit := cmp.Or(max(s.attributes.Value().Dedup.MaxIDs, 0), api.DefaultMaxDedupIDs); {
+	case n == 0:
+	case s.full(n):
+		return api.ErrHeapFull
+	case ids > 0 && s.dedupIDs.len()+ids > limit:
+		return api.ErrDedupFull
+	case delayed && s.groups != nil && s.groups.timers.delays >= maxGroupDelays:
+		return api.ErrTooManyDelayed
+	}
+	return nil
+}
+
+// SendKeyed stores one message that AdmitSend has admitted and that is no duplicate. It remembers the message's deduplication id.
+// due is the time at which the message's delay ends, or 0.
+func (s *Shard) SendKeyed(now, wait int64, keys api.KeyHashes, msg api.MsgID) (lane int64, seq uint64, due int64) {
+	if wait > 0 {
+		due = dueTime(now, wait)
+	}
+	if s.hasGroupLane(keys.Group, wait) {
+		lane, seq = s.placeInGroup(keys.Group, now, wait, 1)
+	} else {
+		lane, seq = due, s.place(due, 1)
+	}
+	if id, remembered := s.dedupID(keys); remembered {
+		s.dedupIDs = s.dedupIDs.with(recentID{id, now, [2]uint64{uint64(msg), seq}})
+	}
+	return lane, seq, due
+}

@@ -1,0 +1,256 @@
+package queue
+
+import (
+	"math"
+	"math/bits"
+
+	"github.com/tidwall/btree"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// schedule is the state with which a shard chooses the group that a receive serves next.
+//
+// Each priority has a list of its ready groups, ordered by rank. A group's rank is its turn plus turnsPerLock for each message that
+// it has in flight. So the group with the fewest messages in flight gets the next free consumer, and among equals the group that
+// has waited longest. Unlike a strict order by messages in flight, the rank lets no group wait for ever behind a long lock.
+//
+// The messages in the main and the delayed lanes compete as one more group of the normal priority.
+type schedule struct {
+	turn          uint64 // the newest turn that was given out
+	ungroupedTurn uint64 // the turn of the messages outside groups
+	slot          uint8  // the slot of the cycle of priorities that was used last, from 1 to prioritySlots; 0: none yet
+}
+
+const turnsPerLock = 16
+
+// A cycle has 15 slots. The number of trailing zero bits of a slot is 0 for 8 slots, 1 for 4, 2 for 2 and 3 for 1 slot, which gives
+// the weights of the priorities and spreads their slots evenly.
+const prioritySlots = 15
+
+var prioritiesByWeight = [...]api.Priority{api.PriorityUrgent, api.PriorityHigh, api.PriorityNormal, api.PriorityLow}
+
+// groupIndex is derived from the groups. Only shards that apply sends or receives need it, not the shards that are decoded to walk a
+// snapshot.
+type groupIndex struct {
+	lanes  map[api.GroupKey]int64
+	shared int // number of shared lanes
+	ready  [api.Priorities]*btree.BTreeG[readyGroup]
+}
+
+type readyGroup struct {
+	rank uint64
+	lane int64
+}
+
+func (a readyGroup) before(b readyGroup) bool {
+	return a.rank < b.rank || a.rank == b.rank && a.lane < b.lane
+}
+
+// groupIndex returns the index of the groups, and builds it if necessary. s.groups must not be nil.
+func (s *Shard) groupIndex() *groupIndex {
+	gs := s.groups
+	if gs.index != nil {
+		return gs.index
+	}
+	gs.index = &groupIndex{lanes: make(map[api.GroupKey]int64, gs.table.n)}
+	s.groupsFrom(0, func(g *group) bool {
+		gs.index.add(&groupRecord{lane: g.id, key: g.key})
+		gs.index.move(g, 0, g.rank)
+		return true
+	})
+	return gs.index
+}
+
+func (x *groupIndex) add(r *groupRecord) {
+	x.lanes[r.key] = r.lane
+	if r.key.Shared() {
+		x.shared++
+	}
+}
+
+// remove undoes add. x may be nil.
+func (x *groupIndex) remove(r *groupRecord) {
+	if x == nil {
+		return
+	}
+	delete(x.lanes, r.key)
+	if r.key.Shared() {
+		x.shared--
+	}
+}
+
+// move changes the rank of a group in its ready list. The rank 0 means that the group is not in the list. x may be nil.
+func (x *groupIndex) move(g *group, from, to uint64) {
+	if x == nil || from == to {
+		return
+	}
+	list := &x.ready[g.key.Priority()]
+	if *list == nil {
+		*list = btree.NewBTreeGOptions(readyGroup.before, btree.Options{NoLocks: true})
+	}
+	if from != 0 {
+		(*list).Delete(readyGroup{from, g.id})
+	}
+	if to != 0 {
+		(*list).Set(readyGroup{to, g.id})
+	}
+}
+
+// first returns the ready group of a priority that has the lowest rank.
+func (x *groupIndex) first(p api.Priority) (readyGroup, bool) {
+	if x.ready[p] == nil {
+		return readyGroup{}, false
+	}
+	return x.ready[p].Min()
+}
+
+// updateRank adds a group to its ready list, moves it there or removes it, according to its counts.
+func (s *Shard) updateRank(g *group) {
+	rank := uint64(0)
+	switch {
+	case g.counted.available == 0:
+		g.turn = 0
+	case g.turn == 0:
+		g.turn = s.groups.schedule.nextTurn()
+		fallthrough
+	default:
+		rank = g.turn + turnsPerLock*uint64(g.inFlight)
+	}
+	s.groups.index.move(g, g.rank, rank)
+	g.rank = rank
+}
+
+func (c *schedule) nextTurn() uint64 {
+	c.turn++
+	return c.turn
+}
+
+// available returns a lower bound of the messages that a group may deliver now. It is 0 only if the group may deliver none.
+func (s *Shard) available(g *group) uint64 {
+	if s.FIFO() {
+		if _, ok := s.nextInOrder(g, g.firstLocked()); ok {
+			return 1
+		}
+		return 0
+	}
+	n := g.pending() + s.firstReturned(g).n
+	if limit := s.attributes.Value().Groups.MaxInFlight; limit > 0 && g.key.Hash() != 0 {
+		return min(n, uint64(max(limit-g.inFlight, 0)))
+	}
+	return n
+}
+
+// firstReturned returns the first run of a group's returned messages, or an empty run.
+func (s *Shard) firstReturned(g *group) run {
+	if g.live == uint64(g.inFlight) || s.returned.n == 0 {
+		return run{}
+	}
+	return s.returned.firstFrom(g.id, 0)
+}
+
+// noLock is the result of firstLocked for a group without a locked message.
+const noLock = math.MaxUint64
+
+// firstLocked returns the position of the first locked message of a FIFO group, or noLock.
+func (g *group) firstLocked() uint64 {
+	if len(g.locks) == 0 {
+		return noLock
+	}
+	return g.locks[0].seq
+}
+
+// nextInOrder returns the next message of a FIFO group, if the group may deliver it. locked is the first position that an earlier
+// receive has locked. The result is a run of returned messages, or an empty run for the message at the cursor.
+//
+// A returned message may be delivered while later messages of its receive are still locked, as in SQS. A message at the cursor
+// waits for all locks, which matters after a rewind.
+func (s *Shard) nextInOrder(g *group, locked uint64) (r run, ok bool) {
+	if r := s.firstReturned(g); r.n > 0 && r.seq < g.cursor {
+		return r, r.seq < locked
+	}
+	return run{}, locked == noLock && g.cursor < g.dueEnd()
+}
+
+// deliverByTurns delivers up to n messages of a shard that has groups. turns is as for deliverNext.
+func (s *Shard) deliverByTurns(rules receiveRules, turns bool, now, lockEnd int64, n int, out []Delivery) []Delivery {
+	for end := len(out) + n; len(out) < end; {
+		g, found := s.chooseGroup()
+		switch {
+		case !found:
+			return out
+		case g == nil:
+			out = s.deliverNext(turns, now, lockEnd, 1, out)
+			s.groups.schedule.ungroupedTurn = s.groups.schedule.nextTurn()
+			continue
+		case s.FIFO():
+			out = s.deliverInOrder(g, rules, now, lockEnd, end-len(out), out)
+		default:
+			out = s.deliverFromGroup(g, s.nextUnordered(g), rules, now, lockEnd, out)
+		}
+		g.turn = 0 // it goes behind the groups that are waiting
+		s.Settle()
+	}
+	return out
+}
+
+// chooseGroup opens the group that is served next. It returns nil and true if it is the turn of the messages outside groups.
+func (s *Shard) chooseGroup() (g *group, found bool) {
+	c, index := &s.groups.schedule, s.groupIndex()
+	for range prioritySlots {
+		c.slot = c.slot%prioritySlots + 1
+		p := prioritiesByWeight[bits.TrailingZeros8(c.slot)]
+		next, found := index.first(p)
+		if p == api.PriorityNormal && s.readyUngrouped() > 0 {
+			if rank := c.ungroupedTurn + turnsPerLock*uint64(s.flights.len()-s.groups.inFlight); !found || rank <= next.rank {
+				return nil, true
+			}
+		}
+		if found {
+			return s.openGroup(next.lane), true
+		}
+	}
+	return nil, false
+}
+
+// deliverInOrder delivers the first message of a ready FIFO group or, by the rules of SQS, up to n messages.
+func (s *Shard) deliverInOrder(g *group, rules receiveRules, now, lockEnd int64, n int, out []Delivery) []Delivery {
+	if !rules.sqs {
+		n = 1
+	}
+	for end, locked := len(out)+n, g.firstLocked(); len(out) < end; {
+		r, ok := s.nextInOrder(g, locked)
+		if !ok {
+			break
+		}
+		out = s.deliverFromGroup(g, r, rules, now, lockEnd, out)
+	}
+	return out
+}
+
+// nextUnordered returns the next message of a ready group of a fair queue, in the form of nextInOrder. If the group has both returned
+// and new messages, a hash of its turn decides, so that messages that always fail cannot starve the others.
+func (s *Shard) nextUnordered(g *group) run {
+	if g.pending() > 0 && g.turn*phi>>63 == 0 {
+		return run{}
+	}
+	return s.firstReturned(g)
+}
+
+// deliverFromGroup delivers the first message of r, or the message at the cursor if r is empty. By the rules of SQS, it dead-letters r
+// instead if r has reached the receive count of the dead-letter policy.
+func (s *Shard) deliverFromGroup(g *group, r run, rules receiveRules, now, lockEnd int64, out []Delivery) []Delivery {
+	switch {
+	case r.n == 0:
+		r = run{lane: g.id, seq: g.next()}
+	case rules.sqs && s.exceedsReceives(r.count):
+		s.returned.within(r.lane, r.seq, r.seq+r.n, s.die)
+		return out
+	default:
+		s.returned.within(r.lane, r.seq, r.seq+1, func(run) {})
+	}
+	if r.first == 0 {
+		r.first = now
+	}
+	return append(out, s.deliver(r, lockEnd))
+}

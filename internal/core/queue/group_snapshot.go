@@ -1,0 +1,120 @@
+package queue
+
+import (
+	"encoding/binary"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
+)
+
+// The state that api.FeatureGroups has added is written only if the shard has any, and a flag in the delivery counter announces it.
+// A shard without such state is therefore encoded as at level 2, which a linked site of that level can read.
+//
+//	extension  groups, deduplication ids, receive attempts
+//	groups     n; unless that is 0: turn, ungrouped turn, slot, shared bits, n × group
+//	group      lane - previous, low - first position, the rest of the lane, key (8 bytes), since - previous (signed), turn,
+//	           n, n × (from - previous, due - previous)
+const hasExtension = 1 << 56
+
+func (s *Shard) needsExtension() bool {
+	return s.groups != nil || s.dedupIDs != nil || s.attempts != nil
+}
+
+func (s *Shard) appendExtension(b []byte) []byte {
+	return s.attempts.append(s.dedupIDs.append(s.appendGroups(b)))
+}
+
+func (s *Shard) readExtension(r *codec.Reader) {
+	s.readGroups(r)
+	s.dedupIDs, s.attempts = readRecentIDs(r), readRecentIDs(r)
+	if !s.needsExtension() {
+		r.Fail()
+	}
+}
+
+func (s *Shard) appendGroups(b []byte) []byte {
+	gs := s.groups
+	b = appendNumbers(b, uint64(gs.len()))
+	if gs == nil {
+		return b
+	}
+	b = appendNumbers(b, gs.schedule.turn, gs.schedule.ungroupedTurn, uint64(gs.schedule.slot), uint64(gs.sharedBits))
+	lane, since := int64(api.FirstGroupLane), int64(0)
+	s.groupsFrom(0, func(g *group) bool {
+		b = appendAboveLow(appendNumbers(b, uint64(g.id-lane), g.low-firstPosition(g.id)), &g.lane)
+		b = binary.AppendVarint(binary.LittleEndian.AppendUint64(b, uint64(g.key)), g.since-since)
+		b = appendNumbers(b, g.turn, uint64(len(g.delays)))
+		previous := groupDelay{}
+		for _, d := range g.delays {
+			b = appendNumbers(b, d.from-previous.from, uint64(d.due-previous.due))
+			previous = d
+		}
+		lane, since = g.id, g.since
+		return true
+	})
+	return b
+}
+
+func firstPosition(groupLane int64) uint64 { return uint64(groupLane - api.FirstGroupLane) }
+
+// readGroups reads the groups. The caller must call Settle when it has read the in-flight, returned and dead messages.
+func (s *Shard) readGroups(r *codec.Reader) {
+	n := r.Count(16)
+	if n == 0 {
+		return
+	}
+	gs := s.makeGroups()
+	gs.schedule = schedule{turn: r.UpTo(maxPosition), ungroupedTurn: r.UpTo(maxPosition), slot: uint8(r.UpTo(prioritySlots))}
+	gs.sharedBits = uint8(r.UpTo(maxSharedBits))
+	previous := group{lane: lane{id: api.FirstGroupLane}}
+	for i := range n {
+		g := group{lane: lane{id: previous.id + int64(r.UpTo(maxPosition))}}
+		g.low = firstPosition(g.id) + r.Uvarint()
+		readAboveLow(r, &g.lane)
+		g.key, g.since, g.turn = api.GroupKey(r.Uint64()), previous.since+r.Varint(), r.UpTo(gs.schedule.turn)
+		g.delays = readGroupDelays(r, g.tail)
+		if r.Bad() || !api.IsGroupLane(g.id) || i > 0 && g.id == previous.id || g.tail > s.sent || firstPosition(g.id) >= s.sent {
+			r.Fail()
+			return
+		}
+		s.adoptGroup(g)
+		previous = g
+	}
+}
+
+func readGroupDelays(r *codec.Reader, tail uint64) (list []groupDelay) {
+	previous := groupDelay{}
+	for n := r.Count(2); n > 0; n-- {
+		d := groupDelay{sum(r, previous.from), int64(sum(r, uint64(previous.due)))}
+		if d.due == previous.due || d.from >= tail {
+			r.Fail()
+			return nil
+		}
+		list, previous = append(list, d), d
+	}
+	return list
+}
+
+// adoptGroup adds a group from a snapshot. The group stays closed only if settling would not change it.
+func (s *Shard) adoptGroup(g group) {
+	r, complete := g.pack()
+	s.groups.table.set(r)
+	counts := s.countGroup(&g)
+	if complete && (s.rewinds() || g.floor == g.cursor) && counts.pending+counts.deleted > 0 && (counts.available > 0) == (g.turn != 0) {
+		s.groups.total.replace(groupCounts{}, counts)
+		return
+	}
+	s.groups.open.Set(g.id, new(g))
+	s.groups.timers.delays += len(g.delays)
+	s.markGroup(g.id)
+}
+
+// stageInGroup is the part of Stage for the lane of a group. The state that replaces the staged shard has the group's key.
+func (s *Shard) stageInGroup(lane int64, seq, end uint64) {
+	if s.findGroup(lane) == nil {
+		s.makeGroups().table.set(groupRecord{lane: lane, floor: seq, cursor: seq, tail: seq})
+	}
+	s.openGroup(lane).tail = end
+	s.sent = max(s.sent, firstPosition(lane)+1)
+	s.Settle()
+}

@@ -1,0 +1,383 @@
+package queue
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// groups holds the message groups of a shard. Each group has a lane of its own, which exists while it has a message that is not
+// deleted or can be rewound. DESIGN.md gives the reasons.
+//
+// An operation opens the groups that it changes, and marks them. Settle then brings the totals and the ready lists up to date, and
+// closes or removes the groups. So all groups are settled between two operations.
+type groups struct {
+	table  groupTable               // all groups; of an open group, only lane and key are current
+	open   btree.Map[int64, *group] // the groups that a groupRecord cannot describe, and the marked groups
+	marked []*group
+	total  groupCounts // sum of all groups, as of their last settling
+
+	inFlight   int   // locked messages of all groups
+	sharedBits uint8 // there may be 2^sharedBits shared lanes for each priority; it changes only while there is none
+	schedule   schedule
+	timers     delayTimers
+
+	index  *groupIndex // nil until it is needed; see Shard.groupIndex
+	locked []flightRef // nil until an operation needs it; see Shard.flightsOfGroup
+}
+
+// group is an open group.
+type group struct {
+	lane
+	key   api.GroupKey
+	since int64  // when the lane was created, which is a lower bound of the send times of its messages
+	turn  uint64 // when the group became ready or was served last, as a value of schedule.turn; 0: it is not ready
+
+	inFlight int
+	locks    []flightRef  // only in a FIFO queue: the locked messages, by position
+	delays   []groupDelay // only in a FIFO queue; never modified in place
+
+	counted groupCounts // its part of groups.total
+	rank    uint64      // its place in the ready list; 0: it is not in the list
+	timer   int64       // its entry in groups.timers; 0: it has none
+	marked  bool
+}
+
+// flightRef names a message in the in-flight table.
+type flightRef struct {
+	lane    int64
+	seq     uint64
+	counter uint64
+}
+
+func (r flightRef) compare(o flightRef) int {
+	return cmp.Or(cmp.Compare(r.lane, o.lane), cmp.Compare(r.seq, o.seq))
+}
+
+// groupCounts counts the messages of one group or of all groups.
+type groupCounts struct {
+	pending   uint64 // as lane.pending
+	delayed   uint64 // pending messages that wait for a groupDelay
+	deleted   uint64 // as lane.deleted, if rewinding is on
+	available uint64 // a lower bound of the messages that can be delivered now, which is 0 only if there is none
+}
+
+// replace exchanges one part of a sum for another.
+func (c *groupCounts) replace(old, now groupCounts) {
+	c.pending += now.pending - old.pending
+	c.delayed += now.delayed - old.delayed
+	c.deleted += now.deleted - old.deleted
+	c.available += now.available - old.available
+}
+
+// totals returns the counts of all groups. gs may be nil.
+func (gs *groups) totals() groupCounts {
+	if gs == nil {
+		return groupCounts{}
+	}
+	return gs.total
+}
+
+// len counts the groups. gs may be nil.
+func (gs *groups) len() int {
+	if gs == nil {
+		return 0
+	}
+	return gs.table.n
+}
+
+// FIFO reports whether the shard belongs to a FIFO queue.
+func (s *Shard) FIFO() bool { return s.attributes.Value().Groups.FIFO }
+
+// hasGroupLane reports whether a message with this key and delay is stored in the lane of a group. A fair queue keeps a delayed
+// message in the lane of its due time, because the message must not hold up its group. A limit of one message in flight asks for
+// the order of the whole queue.
+func (s *Shard) hasGroupLane(key api.GroupKey, wait int64) bool {
+	return s.FIFO() || key != 0 && wait <= 0 && s.attributes.Value().MaxInFlight != 1
+}
+
+// placeInGroup appends n messages to the lane of their group.
+func (s *Shard) placeInGroup(key api.GroupKey, now, wait int64, n uint64) (lane int64, seq uint64) {
+	if s.FIFO() {
+		key = key.WithoutPriority() // a dead letter or a published message may have a priority
+	}
+	g := s.groupFor(key, now)
+	if s.epochBase != 0 {
+		s.skipToEpochBase(g.id)
+	}
+	if wait > 0 {
+		s.delayGroup(g, dueTime(now, wait))
+	}
+	seq = g.tail
+	g.tail += n
+	s.sent += n
+	return g.id, seq
+}
+
+// groupFor opens the group that gets the next message with this key, and creates it if necessary.
+//
+// A key gets a shared lane if the shard has its maximum number of groups. It keeps using the shared lane while that lane exists. So
+// the messages of a key are never in two lanes, and stay in order.
+func (s *Shard) groupFor(key api.GroupKey, now int64) *group {
+	gs, index := s.makeGroups(), s.groupIndex()
+	if lane, found := index.lanes[key]; found {
+		return s.openGroup(lane)
+	}
+	limit := cmp.Or(max(s.attributes.Value().Groups.MaxGroups, 0), api.DefaultMaxGroups)
+	if index.shared == 0 {
+		gs.sharedBits = uint8(min(max(bits.Len(uint(limit))-5, 1), maxSharedBits))
+	}
+	shared := key.SharedKey(gs.sharedBits)
+	if lane, found := index.lanes[shared]; found {
+		return s.openGroup(lane)
+	}
+	if gs.table.n-index.shared >= limit {
+		key = shared
+	}
+	r := groupRecord{lane: api.FirstGroupLane + int64(s.sent), key: key, since: now, floor: s.sent, cursor: s.sent, tail: s.sent}
+	gs.table.set(r)
+	index.add(&r)
+	return s.openGroup(r.lane)
+}
+
+// maxSharedBits gives 65,536 shared lanes, which is a sixteenth of api.DefaultMaxGroups.
+const maxSharedBits = 16
+
+// makeGroups returns s.groups, and allocates it if necessary.
+func (s *Shard) makeGroups() *groups {
+	if s.groups == nil {
+		s.groups = new(groups)
+	}
+	return s.groups
+}
+
+// openedGroup returns the group with this lane if it is open, or nil.
+func (s *Shard) openedGroup(lane int64) *group {
+	if s.groups == nil {
+		return nil
+	}
+	g, _ := s.groups.open.Get(lane)
+	return g
+}
+
+// openGroup opens and marks the group with this lane, so that the caller can change it. It returns nil if there is no such group.
+func (s *Shard) openGroup(lane int64) *group {
+	if s.groups == nil {
+		return nil
+	}
+	g := s.openedGroup(lane)
+	if g == nil {
+		r, found := s.groups.table.get(lane)
+		if !found {
+			return nil
+		}
+		g = new(r.unpack())
+		g.counted = s.countGroup(g)
+		s.groups.open.Set(lane, g)
+	}
+	if !g.marked {
+		g.marked, s.groups.marked = true, append(s.groups.marked, g)
+	}
+	return g
+}
+
+// markGroup notes that a lane has changed, if it is the lane of a group.
+func (s *Shard) markGroup(lane int64) {
+	if api.IsGroupLane(lane) {
+		s.openGroup(lane)
+	}
+}
+
+func (r *groupRecord) unpack() group {
+	return group{
+		lane: lane{id: r.lane, low: r.floor, floor: r.floor, age: r.floor, cursor: r.cursor, tail: r.tail},
+		key:  r.key, since: r.since, turn: r.turn, rank: r.turn,
+	}
+}
+
+// pack returns the group's record, and whether the record describes the group completely.
+func (g *group) pack() (r groupRecord, complete bool) {
+	r = groupRecord{lane: g.id, key: g.key, since: g.since, turn: g.turn, floor: g.floor, cursor: g.cursor, tail: g.tail}
+	return r, g.live == 0 && g.holes == nil && len(g.delays) == 0 && g.low == g.floor && g.age == g.floor
+}
+
+// Settle completes an operation. The caller must call it after each change of the shard, before any query or snapshot.
+func (s *Shard) Settle() {
+	gs := s.groups
+	if gs == nil {
+		return
+	}
+	for _, g := range gs.marked {
+		s.settleGroup(g)
+	}
+	clear(gs.marked)
+	gs.marked, gs.locked = gs.marked[:0], nil
+	if gs.table.n == 0 {
+		s.groups = nil
+	}
+}
+
+// settleGroup updates everything that is derived from a changed group, and closes or removes the group if possible. It changes
+// nothing if the group is already settled.
+func (s *Shard) settleGroup(g *group) {
+	gs := s.groups
+	g.marked = false
+	if g.live == 0 { // no message below floor is left, so the other watermarks can follow it
+		if !s.rewinds() {
+			s.raiseFloor(&g.lane, g.cursor)
+		}
+		g.low, g.age = g.floor, max(g.age, g.floor)
+	}
+	counts := s.countGroup(g)
+	gs.total.replace(g.counted, counts)
+	g.counted = counts
+	s.updateTimer(g)
+	s.updateRank(g)
+	switch r, complete := g.pack(); {
+	case g.live == 0 && counts.pending+counts.deleted == 0:
+		gs.open.Delete(g.id)
+		gs.table.delete(g.id)
+		gs.index.remove(&r)
+	case complete:
+		gs.open.Delete(g.id)
+		gs.table.set(r)
+	}
+}
+
+func (s *Shard) countGroup(g *group) groupCounts {
+	c := groupCounts{pending: g.pending(), available: s.available(g)}
+	if len(g.delays) > 0 {
+		c.delayed = g.pendingFrom(g.delays[0].from)
+	}
+	if s.rewinds() {
+		c.deleted = g.deleted()
+	}
+	return c
+}
+
+// recountGroups settles all groups anew, after a change of the attributes on which their counts depend.
+func (s *Shard) recountGroups() {
+	gs := s.groups
+	if gs == nil {
+		return
+	}
+	gs.total, gs.marked = groupCounts{}, nil
+	all := gs.table.copy()
+	all.from(0, func(r *groupRecord) bool {
+		g := s.openGroup(r.lane)
+		g.counted, gs.marked = groupCounts{}, gs.marked[:0]
+		s.settleGroup(g)
+		return true
+	})
+}
+
+// groupsFrom visits the groups from a lane on, in ascending order, until yield returns false. It opens none. A group is valid only
+// until yield returns, and must not be changed.
+func (s *Shard) groupsFrom(lane int64, yield func(*group) bool) {
+	if s.groups != nil {
+		s.groups.table.from(lane, s.unpacking(yield))
+	}
+}
+
+// groupsUpTo is like groupsFrom, in descending order.
+func (s *Shard) groupsUpTo(lane int64, yield func(*group) bool) {
+	if s.groups != nil {
+		s.groups.table.upTo(lane, s.unpacking(yield))
+	}
+}
+
+func (s *Shard) unpacking(yield func(*group) bool) func(*groupRecord) bool {
+	var closed group
+	return func(r *groupRecord) bool {
+		if g := s.openedGroup(r.lane); g != nil {
+			return yield(g)
+		}
+		closed = r.unpack()
+		return yield(&closed)
+	}
+}
+
+// findGroup returns the group with this lane, or nil. It does not open the group, and the caller must not change it.
+func (s *Shard) findGroup(lane int64) *group {
+	if g := s.openedGroup(lane); g != nil || s.groups == nil {
+		return g
+	}
+	if r, found := s.groups.table.get(lane); found {
+		return new(r.unpack())
+	}
+	return nil
+}
+
+// groupLocked records that a message of a group has entered the in-flight table.
+func (s *Shard) groupLocked(f *flight) {
+	g := s.openGroup(f.lane)
+	g.inFlight++
+	s.groups.inFlight++
+	s.groups.locked = nil
+	if s.FIFO() {
+		ref := flightRef{f.lane, f.seq, f.counter}
+		i, _ := slices.BinarySearchFunc(g.locks, ref, flightRef.compare)
+		g.locks = slices.Insert(g.locks, i, ref)
+	}
+}
+
+// groupUnlocked records that a message of a group has left the in-flight table.
+func (s *Shard) groupUnlocked(f *flight) {
+	g := s.openGroup(f.lane)
+	g.inFlight--
+	s.groups.inFlight--
+	if i, found := slices.BinarySearchFunc(g.locks, flightRef{lane: f.lane, seq: f.seq}, flightRef.compare); found {
+		g.locks = slices.Delete(g.locks, i, i+1)
+	}
+}
+
+// flightsOfGroup visits the messages of a group that are in flight, by position. One operation may ask for thousands of groups, so
+// the first call sorts the flights of all groups, and Settle drops that list.
+func (s *Shard) flightsOfGroup(g *group, visit func(*flight)) {
+	if g.inFlight == 0 {
+		return
+	}
+	list := g.locks
+	if !s.FIFO() {
+		if s.groups.locked == nil {
+			s.groups.locked = s.sortedGroupFlights()
+		}
+		list = s.groups.locked
+	}
+	i, _ := slices.BinarySearchFunc(list, flightRef{lane: g.id}, flightRef.compare)
+	for ; i < len(list) && list[i].lane == g.id; i++ {
+		if f := s.flights.get(list[i].counter); f != nil {
+			visit(f)
+		}
+	}
+}
+
+func (s *Shard) sortedGroupFlights() []flightRef {
+	list := make([]flightRef, 0, s.groups.inFlight)
+	s.flights.each(func(f *flight) {
+		if api.IsGroupLane(f.lane) {
+			list = append(list, flightRef{f.lane, f.seq, f.counter})
+		}
+	})
+	slices.SortFunc(list, flightRef.compare)
+	return list
+}
+
+// copy returns a read-only copy that another goroutine may use. gs may be nil.
+func (gs *groups) copy() *groups {
+	if gs == nil {
+		return nil
+	}
+	c := &groups{table: gs.table.copy(), total: gs.total, inFlight: gs.inFlight, sharedBits: gs.sharedBits, schedule: gs.schedule, timers: gs.timers.copy()}
+	gs.open.Scan(func(lane int64, g *group) bool {
+		own := *g
+		own.locks = slices.Clone(g.locks)
+		c.open.Load(lane, &own)
+		return true
+	})
+	return c
+}

@@ -1,0 +1,45 @@
+package route
+
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// prepareKeys checks that the queue supports the keys and the delay of each message. If the queue deduplicates by content, it gives
+// a deduplication id to the messages that have none.
+func (r *Router) prepareKeys(q *api.Queue, send *api.Send) error {
+	a := &q.Attributes
+	if len(send.Headers) == 0 && !a.Keyed() {
+		return nil
+	}
+	if len(send.Headers) == 0 && a.Dedup.ByContent {
+		send.Headers = make([][]byte, len(send.Bodies))
+	}
+	for i, body := range send.Bodies {
+		var keys api.MessageKeys
+		if i < len(send.Headers) {
+			keys = api.KeysOf(send.Headers[i])
+		}
+		if keys != (api.MessageKeys{}) && r.cfg.Meta.Table().SharedLevel() < api.FeatureGroups {
+			return api.ErrUpgradePending
+		}
+		if err := a.CheckMessage(keys, send.DelayOf(i)); err != nil {
+			return err
+		}
+		if a.Dedup.ByContent && keys.DedupID == "" && i < len(send.Headers) {
+			keys.DedupID = api.ContentDedupID(body)
+			send.Headers[i] = api.WithKeys(send.Headers[i], keys)
+		}
+	}
+	return nil
+}
+
+// checkPreparedKeys refuses prepared messages that have keys. A committed message keeps its place in the log, and the message index
+// needs the messages of a group in the order of their places.
+func checkPreparedKeys(prepare *api.Prepare) error {
+	if slices.ContainsFunc(prepare.Headers, func(stored []byte) bool { return api.KeysOf(stored) != api.MessageKeys{} }) {
+		return api.ErrUnsupported("a transactional message cannot have a group id, a deduplication id or a priority")
+	}
+	return nil
+}
