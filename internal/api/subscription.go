@@ -15,8 +15,32 @@ func (s Strategy) MaxAttempts() int {
 }
 
 // InOrder reports whether messages are delivered one at a time, so that a failing delivery blocks later ones. The published service
-// documents this for BACKOFF_RETRY, and PushAttributes.Ordered requests it.
-func (s *Subscription) InOrder() bool { return s.Push.Ordered || s.Strategy == BackoffRetry }
+// documents this for BACKOFF_RETRY, and PushAttributes.Ordered requests it. A FIFO subscription keeps the order only within each
+// group, with either strategy.
+func (s *Subscription) InOrder() bool {
+	return s.Push.Ordered || s.Strategy == BackoffRetry && !s.Push.FIFO
+}
+
+// GroupPolicy returns how the subscription's shard delivers messages that have a group id.
+func (a *PushAttributes) GroupPolicy() GroupPolicy {
+	return GroupPolicy{FIFO: a.FIFO, MaxInFlight: a.MaxInFlightPerGroup}
+}
+
+// CheckGroups refuses the combinations of FIFO and MaxInFlightPerGroup with other attributes that are not supported.
+func (s *Subscription) CheckGroups() *Error {
+	switch p := &s.Push; {
+	case p.GroupPolicy() == GroupPolicy{}:
+	case s.Protocol == ProtocolQueue:
+		return ErrUnsupported("a subscription that forwards to a queue cannot be FIFO or have maxInFlightPerGroup; use these settings of the queue")
+	case p.FIFO && p.MaxInFlightPerGroup > 0:
+		return ErrUnsupported("a FIFO subscription cannot have maxInFlightPerGroup, because it delivers one message of each group at a time")
+	case p.FIFO && p.Ordered:
+		return ErrUnsupported("a subscription cannot be both FIFO (order within each group) and ordered (one order for all messages)")
+	case s.InOrder():
+		return ErrUnsupported("a subscription that is ordered or uses BACKOFF_RETRY cannot have maxInFlightPerGroup, because it delivers one message at a time")
+	}
+	return nil
+}
 
 // subscriptionLock is the default visibility timeout of a push. A delivery takes at most 15 s, and recording its outcome may take as
 // long again.
@@ -38,6 +62,7 @@ func (s *Subscription) ShardAttributes(t *Topic) ShardAttributes {
 		MsgRetention:      t.MsgRetention,
 		MaxInFlight:       DefaultMaxInFlight,
 		Site:              t.Site,
+		Groups:            s.Push.GroupPolicy(),
 	}
 	if s.InOrder() {
 		a.MaxInFlight = 1
@@ -113,6 +138,10 @@ func (s *SubscriptionSettings) applyPush(a *PushAttributes, deadLetter QueueID) 
 	}
 	set(&a.CA, s.CA)
 	set(&a.Agent, s.Agent)
+	set(&a.FIFO, s.FIFO)
+	if s.MaxInFlightPerGroup != nil {
+		a.MaxInFlightPerGroup = int(*s.MaxInFlightPerGroup)
+	}
 }
 
 // DefaultFormat returns the default format of deliveries: the published service's JSON for HTTP, and the plain body for all other

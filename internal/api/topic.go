@@ -145,6 +145,13 @@ type PushAttributes struct {
 	CA          string  // the only PEM certificates that are trusted for this https endpoint; empty: the system's
 	Agent       string  // name of the agent that delivers from within its own network; empty: the server does
 
+	// FIFO delivers the messages of each group one at a time, in publish order; a failing delivery blocks only its own group. It is
+	// chosen when the subscription is created. It needs FeatureGroups.
+	FIFO bool
+	// MaxInFlightPerGroup limits the messages of each group that are being delivered or await a retry; 0: no limit. It needs
+	// FeatureGroups.
+	MaxInFlightPerGroup int
+
 	// DeadLetterName is the name of DeadLetter. The code that reads a subscription for a front end sets it in a copy.
 	DeadLetterName string
 	// Agents is the number of connected agents with the name Agent, or negative if that is unknown. It is set in a copy, like
@@ -187,6 +194,9 @@ type SubscriptionSettings struct {
 	DeadLetter  *string // name of a queue of the same account; "": none
 	CA          *string
 	Agent       *string
+
+	FIFO                *bool // cannot be changed later
+	MaxInFlightPerGroup *int64
 }
 
 // Subscriber has the settings that the replicated state of a subscription's shard needs.
