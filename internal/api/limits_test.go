@@ -22,6 +22,17 @@ func TestValidName(t *testing.T) {
 	}
 }
 
+func TestQueueNameMayEndWithFIFOSuffix(t *testing.T) {
+	for name, want := range map[string]bool{
+		"a.fifo": true, "9.FIFO": true, ".fifo": false, "a.fif": false, "a.fifo.fifo": false, "a.b.fifo": false, "a.fifos": false,
+		strings.Repeat("a", 75) + ".fifo": true, strings.Repeat("a", 76) + ".fifo": false,
+	} {
+		if ValidQueueName(name) != want || ValidQueueName([]byte(name)) != want || ValidName(name) {
+			t.Errorf("ValidQueueName(%q) is not %v, or ValidName accepts the name", name, want)
+		}
+	}
+}
+
 func TestRange(t *testing.T) {
 	r := Range{1, 3}
 	for v, want := range map[int64]bool{0: false, 1: true, 3: true, 4: false} {

@@ -11,13 +11,31 @@ const (
 // ValidName reports whether name is valid for a topic, a subscription or an agent, and for a queue at every feature level: 1 to 64
 // characters, first a letter, then letters, digits, '-' and '_'. The published rule has no '_', but the official clients allow it.
 func ValidName[T ~string | ~[]byte](name T) bool {
-	return ValidQueueName(name) && len(name) <= MaxNameLength && isLetter(name[0])
+	return len(name) <= MaxNameLength && isWord(name) && isLetter(name[0])
 }
 
-// ValidQueueName reports whether a queue can have this name: 1 to 80 letters, digits, '-' and '_'. Creating a queue whose name fails
-// ValidName needs FeatureSQS.
+// ValidQueueName reports whether a queue can have this name: letters, digits, '-' and '_', optionally followed by FIFOSuffix, and
+// 1 to 80 characters in all. Creating a queue whose name fails ValidName needs FeatureSQS.
 func ValidQueueName[T ~string | ~[]byte](name T) bool {
-	if len(name) == 0 || len(name) > MaxQueueNameLength {
+	base := name
+	if HasFIFOSuffix(name) {
+		base = name[:len(name)-len(FIFOSuffix)]
+	}
+	return len(name) <= MaxQueueNameLength && isWord(base)
+}
+
+// FIFOSuffix ends the name of each FIFO queue that an SQS client creates. Only a FIFO queue can have such a name.
+const FIFOSuffix = ".fifo"
+
+// HasFIFOSuffix reports whether name ends with FIFOSuffix. Like every comparison of names, it ignores case.
+func HasFIFOSuffix[T ~string | ~[]byte](name T) bool {
+	at := len(name) - len(FIFOSuffix)
+	return at >= 0 && name[at] == '.' && strings.EqualFold(string(name[at:]), FIFOSuffix)
+}
+
+// isWord reports whether name consists of one or more letters, digits, '-' and '_'.
+func isWord[T ~string | ~[]byte](name T) bool {
+	if len(name) == 0 {
 		return false
 	}
 	for i := range len(name) {

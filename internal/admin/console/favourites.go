@@ -11,8 +11,15 @@ import (
 // maxFavourites limits the favourite queues in the menu. The browser stores them in a cookie.
 const maxFavourites = 10
 
+// Periods separate the names in the cookie, so the period in the name of a FIFO queue is stored as a tilde.
+var (
+	toFavouritesCookie   = strings.NewReplacer(" ", ".", ".", "~")
+	fromFavouritesCookie = strings.NewReplacer(".", " ", "~", ".")
+)
+
 func (v *pageRequest) favourites() []string {
-	names := slices.DeleteFunc(strings.Split(v.readCookie(favouritesCookie), "."), func(name string) bool { return !api.ValidQueueName(name) })
+	names := strings.Fields(fromFavouritesCookie.Replace(v.readCookie(favouritesCookie)))
+	names = slices.DeleteFunc(names, func(name string) bool { return !api.ValidQueueName(name) })
 	return names[:min(len(names), maxFavourites)]
 }
 
@@ -22,7 +29,7 @@ func (v *pageRequest) favouritesExcept(names ...string) []string {
 
 func (v *pageRequest) setFavourites(names []string) {
 	v.Favourites = names[:min(len(names), maxFavourites)]
-	v.setCookie(favouritesCookie, strings.Join(v.Favourites, "."), 365*24*time.Hour)
+	v.setCookie(favouritesCookie, toFavouritesCookie.Replace(strings.Join(v.Favourites, " ")), 365*24*time.Hour)
 }
 
 // Favours reports whether a queue is a favourite.

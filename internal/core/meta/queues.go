@@ -118,6 +118,9 @@ func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
+	if api.HasFIFOSuffix(c.Name) && !attributes.Groups.FIFO {
+		return nil, api.ErrQueueName
+	}
 	attributes.Site.Home = s.home()
 	q := &api.Queue{
 		ID: s.nextID(c.Owner), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Attributes: attributes,

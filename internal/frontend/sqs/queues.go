@@ -26,8 +26,8 @@ type urlResult struct {
 // maxNameLength is SQS's limit for the name of a queue, the id of a batch entry and the label of a permission.
 const maxNameLength = api.MaxQueueNameLength
 
-// isIdentifier reports whether text is valid for one of these. They follow the same rule.
-func isIdentifier(text string) bool { return api.ValidQueueName(text) }
+// isIdentifier reports whether text is valid for one of these. They follow the same rule, except for the suffix of a FIFO queue.
+func isIdentifier(text string) bool { return api.ValidQueueName(text) && !api.HasFIFOSuffix(text) }
 
 func (in *createQueueInput) checkName(finalized bool) error {
 	base, fifo := strings.CutSuffix(in.QueueName, ".fifo")

@@ -158,8 +158,12 @@ func isUser(text string) bool {
 
 // isName reports whether a pattern can match a valid name of a queue, topic or subscription.
 func isName(pattern string) bool {
-	fixed := strings.ReplaceAll(pattern, "*", "")
-	return api.ValidQueueName(fixed) || fixed == "" && pattern != ""
+	base, suffix, dotted := strings.Cut(pattern, ".")
+	if dotted && !glob("."+suffix, api.FIFOSuffix) {
+		return false
+	}
+	fixed := strings.ReplaceAll(base, "*", "")
+	return api.ValidQueueName(fixed) || fixed == "" && base != ""
 }
 
 // LongNamesAdvice explains why a pattern for which NeedsLongNames is true is refused.
