@@ -121,6 +121,10 @@ type QueueSettings struct {
 	MaxDedupIDs          *int64
 	RetryDelaySeconds    *int64
 	MaxRetryDelaySeconds *int64
+
+	// Shards is the number of shards of a new queue, up to MaxActiveShards; 0 means 1. It is not an attribute: the controller passes it
+	// beside the settings, and ignores it when a queue is changed.
+	Shards int
 }
 
 // DeadLetterSettings is a dead-letter policy as a client passes it, with the queue's name instead of its id.

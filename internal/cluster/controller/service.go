@@ -220,10 +220,10 @@ func (m *Meta) changeQueue(ctx context.Context, c meta.Command) (*api.Queue, err
 	return q, nil
 }
 
-// CreateQueue creates a queue with one shard. The shard is not open yet: either the caller opens it with the queue's version and
+// CreateQueue creates a queue. Its shards are not open yet: either the caller opens them with the queue's version and
 // reports Done, or the Reconciler does.
 func (m *Meta) CreateQueue(ctx context.Context, owner, name string, settings api.QueueSettings) (*api.Queue, error) {
-	return m.changeQueue(ctx, &meta.CreateQueue{Owner: owner, Name: name, Settings: settings.AtLevel(m.Table().SharedLevel()), Shards: 1})
+	return m.changeQueue(ctx, &meta.CreateQueue{Owner: owner, Name: name, Settings: settings.AtLevel(m.Table().SharedLevel()), Shards: max(settings.Shards, 1)})
 }
 
 // SetQueue changes a queue's attributes and returns the updated queue. The caller or the Reconciler must then update its shards.
