@@ -63,6 +63,20 @@ const (
 	GapAccepted
 	ChangeAppliedTwice
 	CopyUsesLocalTime
+	GroupFreedByFirstDelete
+	SeveralMessagesOfGroup
+	KeyLeavesSharedLane
+	GroupLimitExceeded
+	LockEndWakesNoGroup
+	ReadyOrderNotInSnapshot
+	GroupLanesNotLive
+	GroupDelayIgnored
+	DelayedMessageOvertaken
+	BackoffNotDoubled
+	HandleValidDuringBackoff
+	DedupIDOutlivesWindow
+	FullDedupTableEvicts
+	DedupIDsLostInMove
 
 	// These bugs can be detected only with two sites.
 	ConfirmedWithoutMirror
@@ -255,6 +269,34 @@ func describe(id ID) description {
 		return description{"ChangeAppliedTwice", "A copy applies a resent change a second time."}
 	case CopyUsesLocalTime:
 		return description{"CopyUsesLocalTime", "A copy applies operations at the time of its own set instead of the time of the change."}
+	case GroupFreedByFirstDelete:
+		return description{"GroupFreedByFirstDelete", "A FIFO group delivers new messages as soon as the first message of a receive is deleted."}
+	case SeveralMessagesOfGroup:
+		return description{"SeveralMessagesOfGroup", "A receive without the rules of SQS gets several messages of one FIFO group."}
+	case KeyLeavesSharedLane:
+		return description{"KeyLeavesSharedLane", "A group gets a lane of its own while it still has messages in a shared lane."}
+	case GroupLimitExceeded:
+		return description{"GroupLimitExceeded", "A group of a fair queue gets one message more than its limit of messages in flight."}
+	case LockEndWakesNoGroup:
+		return description{"LockEndWakesNoGroup", "The end of a lock does not wake the polls that wait for its group."}
+	case ReadyOrderNotInSnapshot:
+		return description{"ReadyOrderNotInSnapshot", "A snapshot omits the order in which the ready groups are served."}
+	case GroupLanesNotLive:
+		return description{"GroupLanesNotLive", "The list of live messages omits the lanes of groups."}
+	case GroupDelayIgnored:
+		return description{"GroupDelayIgnored", "A FIFO queue delivers a delayed message at once."}
+	case DelayedMessageOvertaken:
+		return description{"DelayedMessageOvertaken", "Later messages of a FIFO group overtake a delayed message."}
+	case BackoffNotDoubled:
+		return description{"BackoffNotDoubled", "The pause before a retry does not grow with the number of deliveries."}
+	case HandleValidDuringBackoff:
+		return description{"HandleValidDuringBackoff", "A receipt handle stays valid during the pause that follows its lock."}
+	case DedupIDOutlivesWindow:
+		return description{"DedupIDOutlivesWindow", "A deduplication id is remembered for three times its window."}
+	case FullDedupTableEvicts:
+		return description{"FullDedupTableEvicts", "A full table of deduplication ids forgets its oldest ids instead of refusing the send."}
+	case DedupIDsLostInMove:
+		return description{"DedupIDsLostInMove", "The copy of a shard does not get the deduplication ids."}
 	case ConfirmedWithoutMirror:
 		return description{"ConfirmedWithoutMirror", "A synchronous placement unit replies before its mirror has the change."}
 	case ServesAfterSwitch:

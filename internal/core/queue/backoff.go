@@ -1,6 +1,10 @@
 package queue
 
-import "math"
+import (
+	"math"
+
+	"github.com/opencmq/cmq/internal/base/mutant"
+)
 
 // After a lock ends without a delete, a message of a queue with an api.Backoff stays in the in-flight table for a pause. Its handle
 // is no longer valid then. So the pause needs no timer of its own, keeps a FIFO group blocked, and counts towards the limits on
@@ -25,6 +29,9 @@ func (s *Shard) pauseAfter(f *flight) uint32 {
 	}
 	limit := min(uint64(b.Limit().Milliseconds()), math.MaxUint32)
 	pause := min(min(uint64(b.Delay.Milliseconds()), limit)<<min(f.count-1, 31), limit)
+	if mutant.On(mutant.BackoffNotDoubled) {
+		pause = uint64(b.Delay.Milliseconds())
+	}
 	jitter := (uint64(f.lane) + f.seq*phi + uint64(f.count)) * phi >> 56
 	return uint32(min(pause+pause*jitter/(5<<8), limit))
 }

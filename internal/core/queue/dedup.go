@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // Stored identifies a message that a send has stored.
@@ -22,7 +23,13 @@ func (s *Shard) dedupID(keys api.KeyHashes) (id api.DedupHash, remembered bool) 
 }
 
 // dedupHorizon returns the newest send time that is outside the deduplication window.
-func (s *Shard) dedupHorizon() int64 { return s.now - s.attributes.Value().Dedup.Window.Milliseconds() }
+func (s *Shard) dedupHorizon() int64 {
+	window := s.attributes.Value().Dedup.Window.Milliseconds()
+	if mutant.On(mutant.DedupIDOutlivesWindow) {
+		window *= 3
+	}
+	return s.now - window
+}
 
 // Original returns the message of which a message with these keys is a duplicate, if there is one.
 func (s *Shard) Original(keys api.KeyHashes) (Stored, bool) {
@@ -52,6 +59,10 @@ func (s *Shard) AdmitSend(keys []api.KeyHashes, n int, delayed bool) *api.Error 
 	case s.full(n):
 		return api.ErrHeapFull
 	case ids > 0 && s.dedupIDs.len()+ids > limit:
+		if mutant.On(mutant.FullDedupTableEvicts) {
+			s.dedupIDs = s.dedupIDs.without(s.now, ids)
+			return nil
+		}
 		return api.ErrDedupFull
 	case delayed && s.groups != nil && s.groups.timers.delays >= maxGroupDelays:
 		return api.ErrTooManyDelayed

@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // schedule is the state with which a shard chooses the group that a receive serves next.
@@ -136,6 +137,9 @@ func (s *Shard) available(g *group) uint64 {
 	}
 	n := g.pending() + s.firstReturned(g).n
 	if limit := s.attributes.Value().Groups.MaxInFlight; limit > 0 && g.key.Hash() != 0 {
+		if mutant.On(mutant.GroupLimitExceeded) {
+			limit++
+		}
 		return min(n, uint64(max(limit-g.inFlight, 0)))
 	}
 	return n
@@ -168,6 +172,9 @@ func (g *group) firstLocked() uint64 {
 func (s *Shard) nextInOrder(g *group, locked uint64) (r run, ok bool) {
 	if r := s.firstReturned(g); r.n > 0 && r.seq < g.cursor {
 		return r, r.seq < locked
+	}
+	if mutant.On(mutant.GroupFreedByFirstDelete) && locked > g.floor {
+		locked = noLock
 	}
 	return run{}, locked == noLock && g.cursor < g.dueEnd()
 }
@@ -215,7 +222,7 @@ func (s *Shard) chooseGroup() (g *group, found bool) {
 
 // deliverInOrder delivers the first message of a ready FIFO group or, by the rules of SQS, up to n messages.
 func (s *Shard) deliverInOrder(g *group, rules receiveRules, now, lockEnd int64, n int, out []Delivery) []Delivery {
-	if !rules.sqs {
+	if !rules.sqs && !mutant.On(mutant.SeveralMessagesOfGroup) {
 		n = 1
 	}
 	for end, locked := len(out)+n, g.firstLocked(); len(out) < end; {

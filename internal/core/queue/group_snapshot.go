@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // The state that api.FeatureGroups has added is written only if the shard has any, and a flag in the delivery counter announces it.
@@ -76,6 +77,9 @@ func (s *Shard) readGroups(r *codec.Reader) {
 		if r.Bad() || !api.IsGroupLane(g.id) || i > 0 && g.id == previous.id || g.tail > s.sent || firstPosition(g.id) >= s.sent {
 			r.Fail()
 			return
+		}
+		if mutant.On(mutant.ReadyOrderNotInSnapshot) {
+			g.turn = 0
 		}
 		s.adoptGroup(g)
 		previous = g

@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // groups holds the message groups of a shard. Each group has a lane of its own, which exists while it has a message that is not
@@ -97,6 +98,9 @@ func (s *Shard) FIFO() bool { return s.attributes.Value().Groups.FIFO }
 // message in the lane of its due time, because the message must not hold up its group. A limit of one message in flight asks for
 // the order of the whole queue.
 func (s *Shard) hasGroupLane(key api.GroupKey, wait int64) bool {
+	if mutant.On(mutant.DelayedMessageOvertaken) && wait > 0 {
+		return false
+	}
 	return s.FIFO() || key != 0 && wait <= 0 && s.attributes.Value().MaxInFlight != 1
 }
 
@@ -109,7 +113,7 @@ func (s *Shard) placeInGroup(key api.GroupKey, now, wait int64, n uint64) (lane 
 	if s.epochBase != 0 {
 		s.skipToEpochBase(g.id)
 	}
-	if wait > 0 {
+	if wait > 0 && !mutant.On(mutant.GroupDelayIgnored) {
 		s.delayGroup(g, dueTime(now, wait))
 	}
 	seq = g.tail
@@ -132,7 +136,7 @@ func (s *Shard) groupFor(key api.GroupKey, now int64) *group {
 		gs.sharedBits = uint8(min(max(bits.Len(uint(limit))-5, 1), maxSharedBits))
 	}
 	shared := key.SharedKey(gs.sharedBits)
-	if lane, found := index.lanes[shared]; found {
+	if lane, found := index.lanes[shared]; found && !(mutant.On(mutant.KeyLeavesSharedLane) && gs.table.n-index.shared < limit) {
 		return s.openGroup(lane)
 	}
 	if gs.table.n-index.shared >= limit {

@@ -31,3 +31,6 @@ func (s *Shard) newer(h api.Handle) api.Handle {
 	}
 	return h
 }
+
+// ForgetDedupIDs empties the table of deduplication ids, for the mutant DedupIDsLostInMove.
+func (s *Shard) ForgetDedupIDs() { s.dedupIDs = nil }
