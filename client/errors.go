@@ -69,6 +69,14 @@ var (
 	ErrFrequency     = &Error{Code: 4480, Module: 10460, Message: "exceed interface frequency limit, please slow down"}
 )
 
+// Errors about groups and deduplication. The Message of an error that matches ErrUnsupportedCombination says which settings of the
+// queue, or which options of the message, cannot be used together.
+var (
+	ErrDedupFull              = &Error{Code: 4420, Module: 11460, Message: "the queue remembers its maximum number of deduplication ids"}
+	ErrTooManyDelayed         = &Error{Code: 4420, Module: 11470, Message: "the FIFO queue has its maximum number of delayed sends"}
+	ErrUnsupportedCombination = &Error{Code: 4000, Module: 11480, Message: "this combination of settings and options is not supported"}
+)
+
 // newError splits "(10200)no message" into number and text.
 func newError(action string, code int, message, requestID string) *Error {
 	e := &Error{Code: code, Message: message, RequestID: requestID, Action: action}

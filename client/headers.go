@@ -49,22 +49,44 @@ type SendOptions struct {
 	// 0.1.0 ignore them.
 	Headers map[string]string
 
+	// GroupID names the group of the messages. A FIFO queue delivers each group in order, and any other queue shares its consumers
+	// fairly between groups. Like DedupID, it has up to 128 ASCII letters, digits and punctuation characters. GroupID, DedupID and
+	// Priority are extensions of cmq: see ErrKeysIgnored. A queue that does not support them returns ErrUnsupportedCombination.
+	GroupID string
+
+	// DedupID makes a send idempotent, in a queue with a DedupWindow: within that time, a further message with this id is not stored,
+	// and its send returns the id of the first message. The Client therefore retries a send after an unknown outcome if each of its
+	// messages has a DedupID. For a batch, use Keys.
+	DedupID string
+
+	Priority Priority // not for FIFO queues, and not together with a delay
+
+	// Keys has an element for each message of a batch, or is empty. Its empty fields take their values from the fields above.
+	Keys []MessageKeys
+
 	FirstQuery time.Duration // only for prepared messages: see SendPrepared
+}
+
+func (o *SendOptions) request() *sendOptions {
+	return &sendOptions{delay: o.Delay, headers: headersOf(o.Headers), keys: keysOf(MessageKeys{o.GroupID, o.DedupID, o.Priority}, o.Keys)}
 }
 
 // SendWith is Send with options.
 func (q *Queue) SendWith(ctx context.Context, body string, o SendOptions) (string, error) {
-	return q.send(ctx, body, &sendOptions{delay: o.Delay, headers: headersOf(o.Headers)})
+	return q.send(ctx, body, o.request())
 }
 
-// BatchSendWith is BatchSend with options for all messages.
+// BatchSendWith is BatchSend with options. In a queue that has several shards and chooses them by the keys of the messages, each shard
+// stores its part of the batch separately, so after an unknown outcome the batch may be stored in part.
 func (q *Queue) BatchSendWith(ctx context.Context, bodies []string, o SendOptions) ([]string, error) {
-	return q.batchSend(ctx, bodies, &sendOptions{delay: o.Delay, headers: headersOf(o.Headers)})
+	return q.batchSend(ctx, bodies, o.request())
 }
 
 // SendNumberedWith is SendNumbered with options for all messages.
 func (q *Queue) SendNumberedWith(ctx context.Context, s Session, number uint64, bodies []string, o SendOptions) ([]string, error) {
-	return q.batchSend(ctx, bodies, &sendOptions{delay: o.Delay, headers: headersOf(o.Headers), session: &wire.Session{ID: s.ID, Epoch: s.Epoch, Number: number}})
+	request := o.request()
+	request.session = &wire.Session{ID: s.ID, Epoch: s.Epoch, Number: number}
+	return q.batchSend(ctx, bodies, request)
 }
 
 // SendPreparedWith is SendPrepared with options. A prepared message cannot be delayed.
@@ -78,5 +100,7 @@ func (q *Queue) BatchSendPreparedWith(ctx context.Context, bodies []string, o Se
 }
 
 func (o *SendOptions) prepared() *sendOptions {
-	return &sendOptions{delay: o.Delay, headers: headersOf(o.Headers), prepared: true, firstQuery: o.FirstQuery}
+	request := o.request()
+	request.prepared, request.firstQuery = true, o.FirstQuery
+	return request
 }

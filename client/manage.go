@@ -33,6 +33,22 @@ type Settings struct {
 	Transactional *bool
 	FirstQuery    *time.Duration // time before the producer is asked for a missing decision, and between queries; 1 s to 1 h
 	MaxQueryCount *int           // maximum number of queries; 1 to 100
+
+	// The settings for groups, deduplication and retries are extensions of cmq; see SendOptions for the keys of a message. A number
+	// that is 0 turns its feature off, or selects the default.
+	FIFO                *bool          // each group is delivered in order, one message at a time; cannot be changed later
+	MaxInFlightPerGroup *int           // maximum number of locked messages of each group, in a queue that is not FIFO
+	MaxGroups           *int           // groups that each shard schedules separately; further groups are combined
+	DedupWindow         *time.Duration // how long a deduplication id is remembered; up to 24 h
+	DedupByContent      *bool          // a message without a deduplication id gets the SHA-256 of its body as its id
+	DedupPerGroup       *bool          // equal deduplication ids in different groups are different messages
+	MaxDedupIDs         *int           // deduplication ids that each shard remembers; see ErrDedupFull
+	RetryDelay          *time.Duration // pause after a lock has ended without a delete; it doubles with each delivery
+	MaxRetryDelay       *time.Duration // limit of that pause; default 15 minutes
+
+	// Shards is the number of shards, 1 to 32, of a queue that is FIFO, deduplicates or has MaxInFlightPerGroup. Such a queue is not
+	// split automatically. Only CreateQueue accepts it.
+	Shards *int
 }
 
 // Attributes holds the settings and the message counts of a queue.
@@ -60,6 +76,18 @@ type Attributes struct {
 	MaxQueryCount   int
 	PreparedMsgNum  int64 // neither committed nor rolled back
 	UndecidedMsgNum int64 // prepared messages with MaxQueryCount unanswered queries; they wait for Confirm
+
+	// See Settings for these fields.
+	FIFO                bool
+	MaxInFlightPerGroup int
+	MaxGroups           int
+	DedupWindow         time.Duration
+	DedupByContent      bool
+	DedupPerGroup       bool
+	MaxDedupIDs         int
+	RetryDelay          time.Duration
+	MaxRetryDelay       time.Duration
+	Shards              int // 0: the service chooses the number
 }
 
 // QueueInfo is one entry in a list of queues.
@@ -168,12 +196,20 @@ func (s Settings) params(name string) []Param {
 			p = append(p, Param{key, seconds(*d)})
 		}
 	}
+	count := func(key string, n *int) {
+		if n != nil {
+			p = append(p, Param{key, strconv.Itoa(*n)})
+		}
+	}
+	boolean := func(key string, on *bool) {
+		if on != nil {
+			p = append(p, Param{key, strconv.FormatBool(*on)})
+		}
+	}
 	if s.MaxMsgHeapNum != nil {
 		p = append(p, Param{"maxMsgHeapNum", strconv.FormatInt(*s.MaxMsgHeapNum, 10)})
 	}
-	if s.MaxMsgSize != nil {
-		p = append(p, Param{"maxMsgSize", strconv.Itoa(*s.MaxMsgSize)})
-	}
+	count("maxMsgSize", s.MaxMsgSize)
 	duration("pollingWaitSeconds", s.PollingWait)
 	duration("visibilityTimeout", s.VisibilityTimeout)
 	duration("msgRetentionSeconds", s.MsgRetention)
@@ -182,9 +218,7 @@ func (s Settings) params(name string) []Param {
 	}
 	duration("rewindSeconds", s.Rewind)
 	duration("delaySeconds", s.Delay)
-	if s.MaxInFlight != nil {
-		p = append(p, Param{"maxInFlight", strconv.Itoa(*s.MaxInFlight)})
-	}
+	count("maxInFlight", s.MaxInFlight)
 	if s.DeadLetter != nil {
 		p = append(p, Param{"deadLetterPolicy", s.DeadLetter.wire()})
 	}
@@ -192,9 +226,17 @@ func (s Settings) params(name string) []Param {
 		p = append(p, Param{"transaction", map[bool]string{false: "0", true: "1"}[*s.Transactional]})
 	}
 	duration("firstQueryInterval", s.FirstQuery)
-	if s.MaxQueryCount != nil {
-		p = append(p, Param{"maxQueryCount", strconv.Itoa(*s.MaxQueryCount)})
-	}
+	count("maxQueryCount", s.MaxQueryCount)
+	boolean("fifo", s.FIFO)
+	count("maxInFlightPerGroup", s.MaxInFlightPerGroup)
+	count("maxGroups", s.MaxGroups)
+	duration("dedupWindowSeconds", s.DedupWindow)
+	boolean("dedupByContent", s.DedupByContent)
+	boolean("dedupPerGroup", s.DedupPerGroup)
+	count("maxDedupIds", s.MaxDedupIDs)
+	duration("retryDelaySeconds", s.RetryDelay)
+	duration("maxRetryDelaySeconds", s.MaxRetryDelay)
+	count("shards", s.Shards)
 	return s.Site.params(p)
 }
 
@@ -241,6 +283,17 @@ type wireAttributes struct {
 	PreparedMsgNum      int64  `json:"preparedMsgNum"`
 	UndecidedMsgNum     int64  `json:"undecidedMsgNum"`
 	wireSite
+
+	FIFO                 bool  `json:"fifo"`
+	MaxInFlightPerGroup  int   `json:"maxInFlightPerGroup"`
+	MaxGroups            int   `json:"maxGroups"`
+	DedupWindowSeconds   int64 `json:"dedupWindowSeconds"`
+	DedupByContent       bool  `json:"dedupByContent"`
+	DedupPerGroup        bool  `json:"dedupPerGroup"`
+	MaxDedupIDs          int   `json:"maxDedupIds"`
+	RetryDelaySeconds    int64 `json:"retryDelaySeconds"`
+	MaxRetryDelaySeconds int64 `json:"maxRetryDelaySeconds"`
+	Shards               int   `json:"shards"`
 }
 
 func (w *wireAttributes) attributes() *Attributes {
@@ -266,6 +319,17 @@ func (w *wireAttributes) attributes() *Attributes {
 		MaxQueryCount:     w.MaxQueryCount,
 		PreparedMsgNum:    w.PreparedMsgNum,
 		UndecidedMsgNum:   w.UndecidedMsgNum,
+
+		FIFO:                w.FIFO,
+		MaxInFlightPerGroup: w.MaxInFlightPerGroup,
+		MaxGroups:           w.MaxGroups,
+		DedupWindow:         time.Duration(w.DedupWindowSeconds) * time.Second,
+		DedupByContent:      w.DedupByContent,
+		DedupPerGroup:       w.DedupPerGroup,
+		MaxDedupIDs:         w.MaxDedupIDs,
+		RetryDelay:          time.Duration(w.RetryDelaySeconds) * time.Second,
+		MaxRetryDelay:       time.Duration(w.MaxRetryDelaySeconds) * time.Second,
+		Shards:              w.Shards,
 	}
 	var p wirePolicy
 	if w.DeadLetterPolicy != "" && json.Unmarshal([]byte(w.DeadLetterPolicy), &p) == nil && p.Queue != "" {

@@ -28,7 +28,7 @@ func (o Outcome) String() string {
 
 // OutcomeOf classifies the error of a send, or of any other request that changes something:
 //
-//	nil                                              Stored
+//	nil, ErrKeysIgnored                              Stored
 //	ErrSiteDown                                      NotStored
 //	*Error with Code 6000 (the server failed)        Unknown
 //	any other *Error                                 NotStored
@@ -39,7 +39,7 @@ func (o Outcome) String() string {
 //	*BatchError (some handles were rejected)         Unknown; Failed lists the handles that were not processed
 //	anything else                                    Unknown
 func OutcomeOf(err error) Outcome {
-	if err == nil {
+	if err == nil || errors.Is(err, ErrKeysIgnored) {
 		return Stored
 	}
 	var (
@@ -86,7 +86,7 @@ func Temporary(err error) bool {
 		return false
 	}
 	if errors.As(err, &refused) {
-		for _, t := range []*Error{ErrThrottled, ErrFrequency, ErrDiskFull, ErrHeapFull, ErrTooMany} {
+		for _, t := range []*Error{ErrThrottled, ErrFrequency, ErrDiskFull, ErrHeapFull, ErrTooMany, ErrDedupFull, ErrTooManyDelayed} {
 			if refused.Is(t) {
 				return true
 			}

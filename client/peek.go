@@ -132,12 +132,16 @@ type wirePeeked struct {
 	FromReason   string          `json:"originalDeadLetterReason"`
 	FromError    string          `json:"originalDeadLetterError"`
 	Headers      json.RawMessage `json:"msgHeaders"`
+	GroupID      string          `json:"groupId"`
+	DedupID      string          `json:"dedupId"`
+	Priority     Priority        `json:"priority"`
 }
 
 func (w *wirePeeked) message() PeekedMessage {
 	m := PeekedMessage{State: w.State, DeadLetterReason: w.Reason, DeadLetterError: w.Error, Position: w.Position, Size: w.Size, Message: Message{
 		ID: w.ID, Body: w.Body, Enqueued: unixOrZero(w.Enqueued), FirstDequeue: unixOrZero(w.FirstDequeue),
 		NextVisible: unixOrZero(w.NextVisible), DequeueCount: w.DequeueCount, Headers: Headers(w.Headers),
+		GroupID: w.GroupID, DedupID: w.DedupID, Priority: w.Priority,
 	}}
 	if w.Exact != nil {
 		m.Body = string(w.Exact)

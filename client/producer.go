@@ -122,11 +122,11 @@ type publisher struct {
 }
 
 func (p publisher) sendOne(ctx context.Context, body string, o *sendOptions) (string, error) {
-	return p.t.publish(ctx, body, &p.o, o.headers)
+	return p.t.publish(ctx, body, &p.o, o)
 }
 
 func (p publisher) sendAll(ctx context.Context, bodies []string, o *sendOptions) ([]string, error) {
-	return p.t.batchPublish(ctx, bodies, &p.o, o.headers)
+	return p.t.batchPublish(ctx, bodies, &p.o, o)
 }
 
 // NewProducer returns a Producer for the queue.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -20,8 +21,8 @@ type carrier interface {
 	changeVisibility(ctx context.Context, queue string, handles []string, d time.Duration) error
 	release(ctx context.Context, queue string, handles []string) error
 	deadLetter(ctx context.Context, queue string, handles []string, why string) error
-	publish(ctx context.Context, topic, body string, o *PublishOptions, headers []string) (string, error)
-	batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, headers []string) ([]string, error)
+	publish(ctx context.Context, topic, body string, o *PublishOptions, with *sendOptions) (string, error)
+	batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error)
 	openSession(ctx context.Context, queue string, id uint64) (epoch uint64, err error)
 	confirm(ctx context.Context, queue string, decisions []Decision) error
 	maxPerRequest() int // limit for the messages of one receive and the handles of one request
@@ -29,13 +30,27 @@ type carrier interface {
 	address() string    // host:port, for traces
 }
 
-// sendOptions holds the optional parameters of a send.
+// sendOptions holds the optional parameters of a send. A publish uses only headers and keys.
 type sendOptions struct {
 	delay      time.Duration
 	headers    []string // see Headers: none, one for all messages, or one for each
+	keys       wire.Keys
 	prepared   bool
 	firstQuery time.Duration
 	session    *wire.Session // nil: none
+}
+
+// idempotent reports whether the service stores the messages only once, however often the request is repeated.
+func (o *sendOptions) idempotent() bool {
+	return o.session != nil || len(o.keys.DedupIDs) > 0 && !slices.Contains(o.keys.DedupIDs, "")
+}
+
+// safety returns the retry rule for the send.
+func (o *sendOptions) safety() retrySafety {
+	if o.idempotent() {
+		return idempotent
+	}
+	return onlyUnsent
 }
 
 // httpCarrier is the carrier for HTTP.
@@ -64,15 +79,20 @@ func (h httpCarrier) batchSend(ctx context.Context, queue string, bodies []strin
 	return allIDs("BatchSendMessage", len(bodies))(h.store(ctx, "BatchSendMessage", params, o))
 }
 
-// store executes a send. A send in a session may be retried after any failure.
+// store executes a send or a publish.
 func (h httpCarrier) store(ctx context.Context, action string, params []Param, o *sendOptions) (*reply, error) {
-	params = withHeaders(withDelay(params, o.delay), o.headers)
+	params = withDelay(params, o.delay)
+	params = withPerMessage(params, "msgHeaders", o.headers)
+	params = withPerMessage(params, "groupId", o.keys.GroupIDs)
+	params = withPerMessage(params, "dedupId", o.keys.DedupIDs)
+	params = withPerMessage(params, "priority", o.keys.Priorities)
 	if s := o.session; s != nil {
 		number := func(n uint64) string { return strconv.FormatUint(n, 10) }
 		params = append(params, Param{"sessionId", number(s.ID)}, Param{"sessionEpoch", number(s.Epoch)},
 			Param{"sessionNumber", number(s.Number)}, Param{"sessionAcked", number(s.Acked)})
 	}
-	return h.c.messageIf(ctx, action, params, 0, safetyOf(o.session != nil))
+	r, err := h.c.messageIf(ctx, action, params, 0, o.safety())
+	return r, checkKeysAccepted(action, &o.keys, r.keysAccepted, err)
 }
 
 func (h httpCarrier) receive(ctx context.Context, queue string, o ReceiveOptions) ([]Message, error) {
@@ -129,14 +149,14 @@ func (h httpCarrier) onHandles(ctx context.Context, action string, params []Para
 	return batchFailure(h.c.message(ctx, "Batch"+action, withList(params, "receiptHandle", handles), 0))
 }
 
-func (h httpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions, headers []string) (string, error) {
-	params := withHeaders(o.params([]Param{{"topicName", topic}, {"msgBody", body}}), headers)
-	return oneID("PublishMessage")(h.c.message(ctx, "PublishMessage", params, 0))
+func (h httpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions, with *sendOptions) (string, error) {
+	params := o.params([]Param{{"topicName", topic}, {"msgBody", body}})
+	return oneID("PublishMessage")(h.store(ctx, "PublishMessage", params, with))
 }
 
-func (h httpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, headers []string) ([]string, error) {
-	params := withHeaders(o.params(withList([]Param{{"topicName", topic}}, "msgBody", bodies)), headers)
-	return allIDs("BatchPublishMessage", len(bodies))(h.c.message(ctx, "BatchPublishMessage", params, 0))
+func (h httpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error) {
+	params := o.params(withList([]Param{{"topicName", topic}}, "msgBody", bodies))
+	return allIDs("BatchPublishMessage", len(bodies))(h.store(ctx, "BatchPublishMessage", params, with))
 }
 
 func (h httpCarrier) openSession(ctx context.Context, queue string, id uint64) (uint64, error) {
@@ -196,11 +216,12 @@ func withDelay(params []Param, delay time.Duration) []Param {
 	return append(params, Param{"delaySeconds", seconds(delay)})
 }
 
-func withHeaders(params []Param, headers []string) []Param {
-	if len(headers) == 1 {
-		return append(params, Param{"msgHeaders", headers[0]})
+// withPerMessage appends a parameter that has no value, one value for all messages, or one value for each message.
+func withPerMessage(params []Param, name string, values []string) []Param {
+	if len(values) == 1 {
+		return append(params, Param{name, values[0]})
 	}
-	return withList(params, "msgHeaders", headers)
+	return withList(params, name, values)
 }
 
 func withWait(params []Param, wait time.Duration) []Param {

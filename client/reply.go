@@ -16,6 +16,9 @@ type Message struct {
 	DequeueCount int       // number of receives so far, including this one
 	Origin       *Origin   // for a dead letter: its source queue; otherwise nil
 	Headers      Headers   // the headers that it was sent with
+	GroupID      string    // see SendOptions; empty: none
+	DedupID      string    // see SendOptions. A queue that deduplicates by content has set it to the SHA-256 of the body
+	Priority     Priority
 }
 
 // Origin describes the source queue of a dead letter.
@@ -35,6 +38,8 @@ type reply struct {
 	ids       []string  // msgId, msgList
 	messages  []Message // the message of ReceiveMessage, msgInfoList
 	failed    []HandleError
+
+	keysAccepted bool // see ErrKeysIgnored
 }
 
 // decode parses the response to an action on messages.
@@ -49,6 +54,8 @@ func (r *reply) decode(action string, data []byte) error {
 			r.message = s.str()
 		case "requestId":
 			r.requestID = s.str()
+		case "keysAccepted":
+			r.keysAccepted = s.raw() == "true"
 		case "msgList":
 			s.elements(func() {
 				s.members(func(key []byte) {
@@ -114,6 +121,12 @@ func (m *wireMessage) member(s *scanner, key []byte) {
 		m.DequeueCount = int(s.num())
 	case "msgHeaders":
 		m.Headers = Headers(s.raw())
+	case "groupId":
+		m.GroupID = s.str()
+	case "dedupId":
+		m.DedupID = s.str()
+	case "priority":
+		m.Priority = Priority(s.str())
 	case "originalQueueId":
 		m.origin().QueueID = s.str()
 	case "originalEnqueueTime":

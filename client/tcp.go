@@ -256,7 +256,8 @@ func refusal(action string, module int32, text string) *Error {
 // code.
 func codeOf(module int32) int {
 	switch module {
-	case 10000, 10010, 10020, 10110, 10120, 10350, 10360, 10370, 10380, 10390, 10430, 10461, 10590, 10691, 10692, 10700, 10720:
+	case 10000, 10010, 10020, 10110, 10120, 10350, 10360, 10370, 10380, 10390, 10430, 10461, 10590, 10691, 10692, 10700, 10720,
+		11430, 11440, 11450, 11480:
 		return 4000
 	case 10030, 10031, 10032, 10080, 10270, 11200:
 		return 4100
@@ -264,7 +265,7 @@ func codeOf(module int32) int {
 		return 4400
 	case 10240:
 		return 4410
-	case 10250:
+	case 10250, 11460, 11470:
 		return 4420
 	case 10260:
 		return 4430
@@ -301,7 +302,7 @@ func (t *tcpCarrier) send(ctx context.Context, queue, body string, o *sendOption
 	defer t.put(call)
 	call.Request.Body = body
 	t.sending(&call.Request, o)
-	return t.oneID(ctx, "SendMessage", call, o.session != nil)
+	return t.oneID(ctx, "SendMessage", call, o.safety())
 }
 
 func (t *tcpCarrier) batchSend(ctx context.Context, queue string, bodies []string, o *sendOptions) ([]string, error) {
@@ -309,12 +310,12 @@ func (t *tcpCarrier) batchSend(ctx context.Context, queue string, bodies []strin
 	defer t.put(call)
 	call.Request.Bodies = bodies
 	t.sending(&call.Request, o)
-	return t.allIDs(ctx, "BatchSendMessage", call, o.session != nil)
+	return t.allIDs(ctx, "BatchSendMessage", call, o.safety())
 }
 
 func (t *tcpCarrier) sending(r *wire.Request, o *sendOptions) {
 	r.RequestID = t.requests.Add(1)
-	r.Delay, r.Headers = wholeSeconds(o.delay), o.headers
+	r.Delay, r.Headers, r.Keys = wholeSeconds(o.delay), o.headers, o.keys
 	r.Prepared, r.FirstQuery = o.prepared, wholeSeconds(o.firstQuery)
 	if r.FirstQuery >= 1000 {
 		r.FirstQuery *= 1000 // servers read larger numbers as milliseconds
@@ -336,37 +337,35 @@ func (t *tcpCarrier) openSession(ctx context.Context, queue string, id uint64) (
 	return call.Answer.Epoch, err
 }
 
-func (t *tcpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions, headers []string) (string, error) {
+func (t *tcpCarrier) publish(ctx context.Context, topic, body string, o *PublishOptions, with *sendOptions) (string, error) {
 	call := t.call(wire.Publish, topic)
 	defer t.put(call)
 	call.Request.Body = body
-	t.publishing(&call.Request, o, headers)
-	return t.oneID(ctx, "PublishMessage", call, false)
+	t.publishing(&call.Request, o, with)
+	return t.oneID(ctx, "PublishMessage", call, onlyUnsent)
 }
 
-func (t *tcpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, headers []string) ([]string, error) {
+func (t *tcpCarrier) batchPublish(ctx context.Context, topic string, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error) {
 	call := t.call(wire.BatchPublish, topic)
 	defer t.put(call)
 	call.Request.Bodies = bodies
-	t.publishing(&call.Request, o, headers)
-	return t.allIDs(ctx, "BatchPublishMessage", call, false)
+	t.publishing(&call.Request, o, with)
+	return t.allIDs(ctx, "BatchPublishMessage", call, onlyUnsent)
 }
 
-func (t *tcpCarrier) publishing(r *wire.Request, o *PublishOptions, headers []string) {
+func (t *tcpCarrier) publishing(r *wire.Request, o *PublishOptions, with *sendOptions) {
 	r.RequestID = t.requests.Add(1)
-	r.Tags, r.RoutingKey, r.Headers = o.Tags, o.RoutingKey, headers
+	r.Tags, r.RoutingKey, r.Headers, r.Keys = o.Tags, o.RoutingKey, with.headers, with.keys
 }
 
-// safetyOf returns the retry rule for a send. In a session, which once indicates, a send is idempotent.
-func safetyOf(once bool) retrySafety {
-	if once {
-		return idempotent
-	}
-	return onlyUnsent
+// store makes a call that sends or publishes messages.
+func (t *tcpCarrier) store(ctx context.Context, action string, call *link.Call, safe retrySafety) error {
+	err := t.do(ctx, action, call, 0, safe)
+	return checkKeysAccepted(action, &call.Request.Keys, call.Answer.KeysAccepted, err)
 }
 
-func (t *tcpCarrier) oneID(ctx context.Context, action string, call *link.Call, once bool) (string, error) {
-	return onlyID(action, call, t.do(ctx, action, call, 0, safetyOf(once)))
+func (t *tcpCarrier) oneID(ctx context.Context, action string, call *link.Call, safe retrySafety) (string, error) {
+	return onlyID(action, call, t.store(ctx, action, call, safe))
 }
 
 // onlyID extracts the id from the response to a single send.
@@ -380,8 +379,8 @@ func onlyID(action string, call *link.Call, err error) (string, error) {
 	return strconv.FormatUint(call.Answer.IDs[0], 10), nil
 }
 
-func (t *tcpCarrier) allIDs(ctx context.Context, action string, call *link.Call, once bool) ([]string, error) {
-	if err := t.do(ctx, action, call, 0, safetyOf(once)); err != nil {
+func (t *tcpCarrier) allIDs(ctx context.Context, action string, call *link.Call, safe retrySafety) ([]string, error) {
+	if err := t.store(ctx, action, call, safe); err != nil {
 		return nil, err
 	}
 	if got, want := len(call.Answer.IDs), len(call.Request.Bodies); got != want {
@@ -443,6 +442,7 @@ func deliveries(from []wire.Message) []Message {
 			ID: ids[:n], Handle: ids[n:], Body: m.Body,
 			Enqueued: time.Unix(m.Enqueued, 0), FirstDequeue: time.Unix(m.FirstDequeue, 0), NextVisible: time.Unix(m.NextVisible, 0),
 			DequeueCount: int(m.DequeueCount), Headers: Headers(m.Headers),
+			GroupID: m.GroupID, DedupID: m.DedupID, Priority: Priority(m.Priority),
 		}
 		if m.OriginQueue != "" {
 			messages[i].Origin = &Origin{QueueID: m.OriginQueue, Enqueued: time.Unix(m.OriginTime, 0), DequeueCount: int(m.OriginDequeue),

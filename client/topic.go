@@ -144,7 +144,15 @@ type PublishOptions struct {
 	Tags       []string // at most 5, each of at most 16 characters
 	RoutingKey string   // at most 64 bytes and 15 dots, as in "order.paid.eu"
 
-	Headers map[string]string // see SendOptions
+	// See SendOptions for these fields. Topics do not deduplicate, so the service rejects Keys with a DedupID.
+	Headers  map[string]string
+	GroupID  string
+	Priority Priority
+	Keys     []MessageKeys
+}
+
+func (o *PublishOptions) request() *sendOptions {
+	return &sendOptions{headers: headersOf(o.Headers), keys: keysOf(MessageKeys{GroupID: o.GroupID, Priority: o.Priority}, o.Keys)}
 }
 
 func (o *PublishOptions) params(p []Param) []Param {
@@ -160,24 +168,24 @@ func (o *PublishOptions) params(p []Param) []Param {
 // The service rejects it with ErrTopicNotExist, with ErrNobody if the topic has no subscription, or with ErrNoMatch if no
 // subscription matches. The message is then not stored.
 func (t *Topic) Publish(ctx context.Context, body string, o PublishOptions) (string, error) {
-	return t.publish(ctx, body, &o, headersOf(o.Headers))
+	return t.publish(ctx, body, &o, o.request())
 }
 
-func (t *Topic) publish(ctx context.Context, body string, o *PublishOptions, headers []string) (string, error) {
+func (t *Topic) publish(ctx context.Context, body string, o *PublishOptions, with *sendOptions) (string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, 1)
-	id, err := t.c.carrier.publish(ctx, t.name, body, o, headers)
+	id, err := t.c.carrier.publish(ctx, t.name, body, o, with)
 	op.endMessage(ctx, id, err)
 	return id, err
 }
 
 // BatchPublish atomically stores 1 to MaxBatch messages with the same tags or routing key, and returns their ids in the same order.
 func (t *Topic) BatchPublish(ctx context.Context, bodies []string, o PublishOptions) ([]string, error) {
-	return t.batchPublish(ctx, bodies, &o, headersOf(o.Headers))
+	return t.batchPublish(ctx, bodies, &o, o.request())
 }
 
-func (t *Topic) batchPublish(ctx context.Context, bodies []string, o *PublishOptions, headers []string) ([]string, error) {
+func (t *Topic) batchPublish(ctx context.Context, bodies []string, o *PublishOptions, with *sendOptions) ([]string, error) {
 	ctx, op := t.c.observe(ctx, OpSend, t.name, len(bodies))
-	ids, err := t.c.carrier.batchPublish(ctx, t.name, bodies, o, headers)
+	ids, err := t.c.carrier.batchPublish(ctx, t.name, bodies, o, with)
 	op.end(ctx, err)
 	return ids, err
 }

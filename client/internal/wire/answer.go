@@ -16,6 +16,8 @@ type Answer struct {
 	Decisions []Decision // answer to Confirm
 	Query     QueryBody  // body of a Query
 	Epoch     uint64     // answer to OpenSession
+
+	KeysAccepted bool // 10006: the server knows the Keys of a send or publish
 }
 
 // Message is one delivery. Times are Unix seconds.
@@ -33,6 +35,9 @@ type Message struct {
 	OriginReason  string
 	OriginError   string
 	Headers       string // JSON
+	GroupID       string
+	DedupID       string
+	Priority      string
 }
 
 // Failure says why one handle was refused.
@@ -101,6 +106,8 @@ func (a *Answer) Decode(body []byte) error {
 			f.err = each(f.data, 2, a.decision)
 		case f.is(10004, kindVarint):
 			a.Epoch = f.value
+		case f.is(10006, kindVarint):
+			a.KeysAccepted = f.value != 0
 		case f.is(223, kindBytes):
 			f.err = a.Query.decode(f.data)
 		}
@@ -140,6 +147,12 @@ func (a *Answer) message(data []byte) error {
 				m.OriginError = string(f.data)
 			case 10002:
 				m.Headers = string(f.data)
+			case 10003:
+				m.GroupID = string(f.data)
+			case 10004:
+				m.DedupID = string(f.data)
+			case 10005:
+				m.Priority = string(f.data)
 			}
 			continue
 		}

@@ -20,6 +20,7 @@ type Request struct {
 	Tags        []string // Publish, BatchPublish
 	RoutingKey  string   // Publish, BatchPublish
 	Headers     []string // Send, BatchSend, Publish, BatchPublish: JSON, one element for all messages or one for each
+	Keys        Keys     // Send, BatchSend, Publish, BatchPublish
 	Max         int      // BatchReceive: messages
 	Wait        int64    // Receive, BatchReceive: seconds; negative: the queue's setting
 	Lock        int64    // Receive, BatchReceive: seconds; 0: the queue's setting. ChangeVisibility: seconds from now
@@ -31,6 +32,13 @@ type Request struct {
 	Session     Session  // Send, BatchSend: zero: none. OpenSession: its ID
 	Decisions   []Decision
 	Credentials Credentials // Auth
+}
+
+// Keys holds the keys of the messages of a request. Each list is empty, has one element for all messages, or has one for each.
+type Keys struct {
+	GroupIDs   []string // 10002
+	DedupIDs   []string // 10003
+	Priorities []string // 10004
 }
 
 // Session makes a send idempotent. It is field 10000 of the send's body.
@@ -165,9 +173,9 @@ func (e *encoder) body(r *Request) {
 	}
 }
 
-// sending writes delay_seconds (3), is_transaction (4), first_query_interval (5), session (10000) and msg_headers (10001).
+// sending writes delay_seconds (3), is_transaction (4), first_query_interval (5), session (10000) and the fields of headersAndKeys.
 func (e *encoder) sending(r *Request) {
-	e.texts(10001, r.Headers)
+	e.headersAndKeys(r)
 	if r.Delay > 0 {
 		e.number(3, uint64(r.Delay))
 	}
@@ -196,13 +204,21 @@ func (e *encoder) waiting(wait, lock int, r *Request) {
 	}
 }
 
-// labels writes msgTags (3), routing_key (4) and msg_headers (10001).
+// labels writes msgTags (3), routing_key (4) and the fields of headersAndKeys.
 func (e *encoder) labels(r *Request) {
 	e.texts(3, r.Tags)
 	if r.RoutingKey != "" {
 		e.text(4, r.RoutingKey)
 	}
+	e.headersAndKeys(r)
+}
+
+// headersAndKeys writes msg_headers (10001), group_id (10002), dedup_id (10003) and priority (10004).
+func (e *encoder) headersAndKeys(r *Request) {
 	e.texts(10001, r.Headers)
+	e.texts(10002, r.Keys.GroupIDs)
+	e.texts(10003, r.Keys.DedupIDs)
+	e.texts(10004, r.Keys.Priorities)
 }
 
 // decision writes a cmq_transaction_confirm_item: msg_id (1), state (2).

@@ -122,6 +122,8 @@ func (q *queueDefinition) list() (s settingList) {
 	at := &q.settings
 	general, transactional := settings.QueueNumbers(at)
 	s.addNumbers(general)
+	settings.QueueSwitches(at, s.add)
+	s.add("shards", at.Shards)
 	if d := at.DeadLetter; d != nil {
 		s.add("dead-letter", &d.Queue)
 		switch {

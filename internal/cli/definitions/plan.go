@@ -146,7 +146,11 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 	s.blocker = checkQueueDurations(&change, old)
 	if old != nil {
 		change.settings.Site = siteChange(change.settings.Site, old.settings.Site)
+		if old.settings.Shards == nil && settings.DerefOrZero(change.settings.Shards) == 1 {
+			change.settings.Shards = nil // the default, which every queue may be created with
+		}
 		clearUnchanged(reflect.ValueOf(&change.settings).Elem(), reflect.ValueOf(old.settings))
+		s.blocker = cmp.Or(s.blocker, checkFixedSettings(&change.settings))
 	}
 	s.transactional = change.settings.Transactional
 	if d := change.settings.DeadLetter; d != nil {
@@ -184,6 +188,17 @@ func (p *Plan) setDeadLetter(s *planStep, queue *string, want, current *Set) {
 	default:
 		s.blocker = "its dead-letter queue " + name + " is neither in the cluster nor in the file"
 	}
+}
+
+// checkFixedSettings returns why an existing queue cannot be changed in this way, or "".
+func checkFixedSettings(change *client.Settings) string {
+	switch {
+	case change.FIFO != nil:
+		return "fifo is chosen when a queue is created, and cannot be changed; give the new queue another name"
+	case change.Shards != nil:
+		return "the number of shards is chosen when a queue is created, and cannot be changed; give the new queue another name"
+	}
+	return ""
 }
 
 // checkQueueDurations returns why the rewind period or max-ttl of q would conflict with its retention, or "". old is the queue in

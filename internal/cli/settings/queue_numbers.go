@@ -24,6 +24,12 @@ type QueueNumbersView struct {
 	RewindSeconds            int64 `json:"rewindSeconds"`
 	MaxInFlight              int64 `json:"maxInFlight"`
 	DelaySeconds             int64 `json:"delaySeconds,omitempty"`
+	MaxInFlightPerGroup      int64 `json:"maxInFlightPerGroup,omitempty"`
+	MaxGroups                int64 `json:"maxGroups,omitempty"`
+	DedupWindowSeconds       int64 `json:"dedupWindowSeconds,omitempty"`
+	MaxDedupIDs              int64 `json:"maxDedupIds,omitempty"`
+	RetryDelaySeconds        int64 `json:"retryDelaySeconds,omitempty"`
+	MaxRetryDelaySeconds     int64 `json:"maxRetryDelaySeconds,omitempty"`
 }
 
 // numberTable has a row for each of api.NumericSettings, in the order in which cmq queue attributes shows them. The flags of cmq queue
@@ -64,6 +70,30 @@ func numberTable(s *client.Settings, a *client.Attributes, v *QueueNumbersView) 
 			usage: "delay of messages that are sent without a delay of their own, up to 87600h",
 		},
 		{
+			name: "retryDelaySeconds", fields: bind(&s.RetryDelay, &a.RetryDelay), view: &v.RetryDelaySeconds, hideZero: true,
+			usage: "pause before a message that was received and not deleted is delivered again, doubled with each delivery, up to 12h; 0s: no pause",
+		},
+		{
+			name: "maxRetryDelaySeconds", fields: bind(&s.MaxRetryDelay, &a.MaxRetryDelay), view: &v.MaxRetryDelaySeconds, hideZero: true,
+			usage: "longest pause of --retry-delay, up to 12h; 0s: 15m, or --retry-delay if that is longer",
+		},
+		{
+			name: "maxInFlightPerGroup", fields: bind(&s.MaxInFlightPerGroup, &a.MaxInFlightPerGroup), view: &v.MaxInFlightPerGroup, hideZero: true,
+			usage: "maximum number of messages in flight for each group of a queue that is not FIFO, up to 10000000; 0: no limit",
+		},
+		{
+			name: "maxGroups", fields: bind(&s.MaxGroups, &a.MaxGroups), view: &v.MaxGroups, hideZero: true,
+			usage: "number of groups that each shard schedules separately, up to 16777216; further groups are combined; 0: 1048576",
+		},
+		{
+			name: "dedupWindowSeconds", fields: bind(&s.DedupWindow, &a.DedupWindow), view: &v.DedupWindowSeconds, hideZero: true,
+			usage: "time after a send in which a message with the same deduplication id is not stored again, up to 24h; 0s turns deduplication off",
+		},
+		{
+			name: "maxDedupIds", fields: bind(&s.MaxDedupIDs, &a.MaxDedupIDs), view: &v.MaxDedupIDs, hideZero: true,
+			usage: "maximum number of deduplication ids that each shard remembers, up to 16777216; 0: 2097152",
+		},
+		{
 			name: "firstQueryInterval", fields: bind(&s.FirstQuery, &a.FirstQuery),
 			usage: "time after which the producer of a prepared message is asked whether to commit or roll it back, and the interval between queries, 1s to 1h",
 		},
@@ -82,6 +112,7 @@ type numberRow struct {
 	usage        string
 	isSize       bool // a number of bytes, which may be written as 64K
 	omitZero     bool // the API refuses 0, so QueueFromAttributes leaves that value out
+	hideZero     bool // the table of cmq queue attributes has no row for the value 0
 	filePosition int  // in an exported file, from 1; the settings without a position follow in the order of the table
 }
 
@@ -136,6 +167,9 @@ func ShowQueueNumbers(a *client.Attributes) (view QueueNumbersView, general, tra
 		if n.view != nil {
 			*n.view = n.fields.apiValue
 		}
+		if n.hideZero && n.fields.apiValue == 0 {
+			continue
+		}
 		setting := n.describe()
 		row := []string{strings.ReplaceAll(setting.Flag, "-", " "), n.fields.text}
 		if n.isSize {
@@ -153,6 +187,12 @@ func ShowQueueNumbers(a *client.Attributes) (view QueueNumbersView, general, tra
 // QueueFromAttributes returns the settings that give a queue these attributes. The result points into a.
 func QueueFromAttributes(a *client.Attributes) client.Settings {
 	s := client.Settings{DeadLetter: a.DeadLetter, Transactional: &a.Transactional, Site: a.Site}
+	for _, w := range switchTable(&s, a) {
+		*w.setting = w.attribute
+	}
+	if a.Shards > 0 {
+		s.Shards = &a.Shards
+	}
 	for _, n := range numberTable(&s, a, new(QueueNumbersView)) {
 		omitted := n.omitZero && n.fields.apiValue == 0
 		unused := n.describe().Transactional && !a.Transactional

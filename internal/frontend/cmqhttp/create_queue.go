@@ -20,8 +20,13 @@ func (c *call) createQueue(ctx context.Context) error {
 	}
 	// The defaults of a new queue are known here, so invalid combinations are refused without asking the controller. The dead-letter
 	// queue is not looked up for this check: any id other than 0 stands for it.
-	if _, refusal := settings.Apply(api.DefaultQueueAttributes(), 1); refusal != nil {
+	attributes, refusal := settings.Apply(api.DefaultQueueAttributes(), 1)
+	if refusal != nil {
 		return refusal
+	}
+	settings.Shards, err = c.shards(&attributes)
+	if err != nil {
+		return err
 	}
 	id, err := c.backend().CreateQueue(ctx, queue, settings)
 	if err != nil {
@@ -63,6 +68,10 @@ func (c *call) settings() (s api.QueueSettings, err error) {
 		return s, err
 	}
 	s.SiteMode, err = c.siteMode()
+	if err != nil {
+		return s, err
+	}
+	s.Groups, err = c.groupSettings()
 	if err != nil {
 		return s, err
 	}

@@ -28,6 +28,7 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 	c.number("rewindmsgNum", status.Rewindable) // the other clients and the documentation use this spelling
 	c.unix("minMsgTime", status.MinMsgTime)
 	c.numbers(settings[6:], false)
+	c.groupPolicy(queue)
 	c.transactionPolicy(queue)
 	if queue.Attributes.Transaction.On || status.Prepared > 0 {
 		c.number("preparedMsgNum", status.Prepared)

@@ -79,7 +79,7 @@ func (c *call) pollingWait() (time.Duration, error) {
 	return frontend.ClampWait(seconds, c.server.config.Limits.PollingWaitSeconds.Max), nil
 }
 
-// appendMessage writes the fields of a delivery, without braces: the seven published fields, and the extensions for headers, dead
+// appendMessage writes the fields of a delivery, without braces: the seven published fields, and the extensions for headers, keys, dead
 // letters and binary bodies. For a binary body, the exact Base64 form directly follows the lossy text form.
 func (c *call) appendMessage(m *api.Message) {
 	c.out = append(c.out, `"msgBody":`...)
@@ -101,6 +101,7 @@ func (c *call) appendMessage(m *api.Message) {
 		c.key("msgHeaders")
 		c.out = append(c.out, headers...)
 	}
+	c.appendKeys(api.KeysOf(m.Headers))
 	if s := m.Source; s != nil {
 		c.text("originalQueueId", s.Queue.String())
 		c.unix("originalEnqueueTime", s.Enqueued)
@@ -111,5 +112,18 @@ func (c *call) appendMessage(m *api.Message) {
 		if s.Why != "" {
 			c.text("originalDeadLetterError", s.Why)
 		}
+	}
+}
+
+// appendKeys writes those keys of a message that it has.
+func (c *call) appendKeys(keys api.MessageKeys) {
+	if keys.GroupID != "" {
+		c.text("groupId", keys.GroupID)
+	}
+	if keys.DedupID != "" {
+		c.text("dedupId", keys.DedupID)
+	}
+	if keys.Priority != api.PriorityNormal {
+		c.text("priority", keys.Priority.String())
 	}
 }

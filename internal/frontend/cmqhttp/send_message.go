@@ -42,36 +42,50 @@ func (c *call) store(queue frontend.Target, bodies [][]byte, answer func(*api.Re
 	if err != nil {
 		return err
 	}
-	headers, err := c.headers(len(bodies))
+	headers, err := c.headers(len(bodies), frontend.KeyLists.AddTo)
 	if err != nil {
 		return err
 	}
 	return c.start(queue, &api.Send{Bodies: bodies, Headers: headers, Delay: delay, Session: session}, answer)
 }
 
-// headers reads the headers of n messages, given as one parameter for all or, in a batch, as a list.
-func (c *call) headers(n int) ([][]byte, error) {
-	single, err := c.find("msgHeaders")
-	var given [][]byte
-	if single != nil {
-		given = [][]byte{single}
-	}
-	if err != nil { // find has met a numbered entry
-		if c.Action != frontend.BatchSendMessage && c.Action != frontend.BatchPublishMessage {
-			return nil, err
-		}
-		c.values = nil // the caller still uses the previous list
-		if given, err = c.entries("msgHeaders", n); err == errTooMany {
-			return nil, api.ErrParameterBatch("msgHeaders")
-		} else if err != nil {
+// headers reads the headers and the keys of n messages, and returns them in the stored form. addKeys is a method of frontend.KeyLists.
+func (c *call) headers(n int, addKeys func(frontend.KeyLists, [][]byte, int) ([][]byte, *api.Error)) ([][]byte, error) {
+	var lists [4][][]byte
+	for i, name := range [...]string{"msgHeaders", "groupId", "dedupId", "priority"} {
+		var err error
+		lists[i], err = c.perMessage(name, n)
+		if err != nil {
 			return nil, err
 		}
 	}
-	headers, refusal := frontend.ReadHeaders(given, n)
+	keys := frontend.KeyLists{GroupIDs: lists[1], DedupIDs: lists[2], Priorities: lists[3]}
+	c.hasKeys = keys.Given()
+	headers, refusal := frontend.ReadHeaders(lists[0], n)
+	if refusal == nil {
+		headers, refusal = addKeys(keys, headers, n)
+	}
 	if refusal != nil {
 		return nil, refusal
 	}
 	return headers, nil
+}
+
+// perMessage reads an optional parameter of n messages, given as one value for all or, in a batch, as a list.
+func (c *call) perMessage(name string, n int) ([][]byte, error) {
+	single, err := c.find(name)
+	switch {
+	case single != nil:
+		return [][]byte{single}, nil
+	case err == nil || c.Action != frontend.BatchSendMessage && c.Action != frontend.BatchPublishMessage:
+		return nil, err
+	}
+	c.values = nil // find has met a numbered entry, and the caller still uses the previous list
+	list, err := c.entries(name, n)
+	if err == errTooMany {
+		return nil, api.ErrParameterBatch(name)
+	}
+	return list, err
 }
 
 // msgID writes the response with the id of a single message.
@@ -79,6 +93,7 @@ func (c *call) msgID(reply *api.Reply) error {
 	c.envelope(nil)
 	c.key("msgId")
 	c.out = appendQuotedUint(c.out, uint64(reply.IDs[0]))
+	c.flagIfSet("keysAccepted", c.hasKeys)
 	return nil
 }
 
@@ -93,6 +108,7 @@ func (c *call) msgList(reply *api.Reply) error {
 		c.out = append(c.out, '}')
 	}
 	c.out = append(c.out, ']')
+	c.flagIfSet("keysAccepted", c.hasKeys)
 	return nil
 }
 

@@ -15,12 +15,16 @@ func (c *call) setQueueAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if shards, err := c.find("shards"); shards != nil || err != nil {
+		return api.ErrUnsupported("the number of shards is chosen when a queue is created, and cannot be set later; create a new queue")
+	}
 	changed, err := c.backend().SetQueueAttributes(ctx, queue, settings)
 	if err != nil {
 		return err
 	}
 	c.envelope(nil)
 	c.numbers(api.NumericSettingsOf(&changed.Attributes), false)
+	c.groupPolicy(changed)
 	c.transactionPolicy(changed)
 	c.deadLetterPolicy(changed)
 	c.sitePolicy(changed.Attributes.Site)

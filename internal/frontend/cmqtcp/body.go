@@ -1,5 +1,7 @@
 package cmqtcp
 
+import "github.com/opencmq/cmq/internal/frontend"
+
 // A view is the decoded form of a request body. Its byte slices point into the frame. The has… fields tell whether a required field
 // was present.
 
@@ -83,6 +85,7 @@ type sendView struct {
 	firstQueryInterval int32
 	session            sessionView
 	headers            [][]byte
+	keys               frontend.KeyLists
 }
 
 func (v *sendView) merge(b []byte) error {
@@ -108,9 +111,23 @@ func (v *sendView) merge(b []byte) error {
 			if err := v.session.merge(f.data); err != nil {
 				return err
 			}
+		default:
+			mergeKey(&v.keys, &f)
 		}
 	}
 	return f.err
+}
+
+// mergeKey adds the current field of a send or publish to its list, if it is a group id, a deduplication id or a priority.
+func mergeKey(keys *frontend.KeyLists, f *fields) {
+	switch {
+	case f.isData(fieldGroupID):
+		keys.GroupIDs = appendBounded(keys.GroupIDs, f.data)
+	case f.isData(fieldDedupID):
+		keys.DedupIDs = appendBounded(keys.DedupIDs, f.data)
+	case f.isData(fieldPriority):
+		keys.Priorities = appendBounded(keys.Priorities, f.data)
+	}
 }
 
 // sessionView is a Session (10000 of a send).
@@ -294,6 +311,7 @@ type publishView struct {
 	key      []byte // routing_key
 	hasKey   bool
 	headers  [][]byte
+	keys     frontend.KeyLists
 }
 
 func (v *publishView) merge(b []byte) error {
@@ -313,6 +331,8 @@ func (v *publishView) merge(b []byte) error {
 			v.key, v.hasKey = f.data, true
 		case f.isData(fieldHeaders):
 			v.headers = appendBounded(v.headers, f.data)
+		default:
+			mergeKey(&v.keys, &f)
 		}
 	}
 	return f.err

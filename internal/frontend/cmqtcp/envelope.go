@@ -54,9 +54,13 @@ const (
 	fieldOpenSession      = 10003
 	fieldSessionEpoch     = 10004
 	fieldDeadLetter       = 10005
+	fieldKeysAccepted     = 10006
 
-	fieldSession = 10000 // within the body of a send
-	fieldHeaders = 10001 // within the body of a send or publish
+	fieldSession  = 10000 // within the body of a send
+	fieldHeaders  = 10001 // within the body of a send or publish, like the following fields
+	fieldGroupID  = 10002
+	fieldDedupID  = 10003
+	fieldPriority = 10004
 )
 
 // envelope is the view of a received CMQProto. Its body points into the frame.

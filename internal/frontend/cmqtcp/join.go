@@ -82,8 +82,10 @@ func (u joinGroup) start() {
 	if u.first.cmd == cmdSend {
 		u.copyBodies()
 	}
-	if u.n == 1 {
-		u.first.startSingle()
+	if u.n == 1 || u.first.cmd == cmdSend && u.first.shardDependsOnKeys() {
+		for r := u.first; r != nil; r, r.joined = r.joined, nil {
+			r.startSingle()
+		}
 		return
 	}
 	j := u.newJoinedCall()
@@ -92,11 +94,7 @@ func (u joinGroup) start() {
 	}
 	switch u.first.cmd {
 	case cmdSend:
-		bodies := make([][]byte, len(j.members))
-		for i, r := range j.members {
-			bodies[i] = r.body[0]
-		}
-		j.start(&api.Send{Bodies: bodies, Joined: true}, j.sent)
+		j.start(joinSends(j.members), j.sent)
 	case cmdDelete:
 		handles := make([]api.Handle, len(j.members))
 		for i, r := range j.members {
@@ -106,6 +104,29 @@ func (u joinGroup) start() {
 	default:
 		j.start(&api.Receive{Max: len(j.members), Lock: u.first.poll.lock, Probe: true, Joined: true}, j.received)
 	}
+}
+
+// shardDependsOnKeys reports whether the keys of a message choose among several shards of the request's queue. Sends to such a queue
+// are not joined, because the replica set of one shard may be unavailable.
+func (r *request) shardDependsOnKeys() bool {
+	q := r.c.server.config.Backend.KnownQueue(r.target)
+	return q != nil && len(q.Shards) > 1 && q.Attributes.Keyed()
+}
+
+// joinSends returns the call that sends the messages of several requests.
+func joinSends(members []*request) *api.Send {
+	send := &api.Send{Bodies: make([][]byte, len(members)), Joined: true}
+	for i, r := range members {
+		send.Bodies[i] = r.body[0]
+		if r.headers == nil {
+			continue
+		}
+		if send.Headers == nil {
+			send.Headers = make([][]byte, len(members))
+		}
+		send.Headers[i] = r.headers[0]
+	}
+	return send
 }
 
 // copyBodies copies the bodies from the reader's buffer into one allocation, because the Backend keeps them.
@@ -129,7 +150,7 @@ func (u joinGroup) copyBodies() {
 func (r *request) startSingle() {
 	switch r.cmd {
 	case cmdSend:
-		r.start(&api.Send{Bodies: r.body[:]}, r.sent)
+		r.start(&api.Send{Bodies: r.body[:], Headers: r.headers}, r.sent)
 	case cmdDelete:
 		r.start(&api.Delete{Handles: r.handle[:]}, r.deleted)
 	default:
@@ -188,7 +209,7 @@ func (j *joinedCall) Cancel() {
 // sent is the Backend's callback for joined sends. If the queue became full, only the first members have ids.
 func (j *joinedCall) sent(reply *api.Reply, err error) {
 	switch {
-	case errors.Is(err, api.ErrMsgSize): // nothing was stored, but only some of the messages are too large
+	case concernsOneMessage(err):
 		j.retrySeparately(j.members)
 	case err != nil:
 		for _, r := range j.members {
@@ -197,12 +218,20 @@ func (j *joinedCall) sent(reply *api.Reply, err error) {
 	default:
 		j.respondAll(func(b *batch, i int, r *request) {
 			if i < len(reply.IDs) {
-				b.ids(r.head(nil), reply.IDs[i:i+1])
+				b.ids(r.head(nil), reply.IDs[i:i+1], r.hasKeys)
 			} else {
 				b.empty(r.head(api.ErrHeapFull))
 			}
 		})
 	}
+}
+
+// concernsOneMessage reports whether a send was refused, with nothing stored, for the size or the keys of a message, so that its other
+// messages may be acceptable. The router refuses such a send before its Start returns, so the separate sends keep their order.
+func concernsOneMessage(err error) bool {
+	var refusal *api.Error
+	return errors.Is(err, api.ErrMsgSize) || errors.Is(err, api.ErrUpgradePending) ||
+		errors.As(err, &refusal) && refusal.Module == api.ErrUnsupported("").Module
 }
 
 func (j *joinedCall) deleted(reply *api.Reply, err error) {

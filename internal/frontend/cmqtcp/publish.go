@@ -19,6 +19,10 @@ func (c *conn) publish() {
 	if refused == nil {
 		v.headers, refused = frontend.ReadHeaders(v.headers, len(v.bodies))
 	}
+	if refused == nil {
+		r.hasKeys = v.keys.Given()
+		v.headers, refused = v.keys.AddToPublished(v.headers, len(v.bodies))
+	}
 	if refused != nil {
 		r.respond(refused)
 		return

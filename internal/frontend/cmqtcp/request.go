@@ -15,6 +15,7 @@ type request struct {
 	seqno        int64
 	cmd          int32
 	oneWay       bool // the client wants no response
+	hasKeys      bool // it has frontend.KeyLists, which the response confirms
 	action       frontend.Action
 	target       frontend.Target // the queue or topic
 	deadline     time.Time
@@ -23,6 +24,7 @@ type request struct {
 	poll         *poll
 
 	body    [1][]byte     // inline storage for the body of a single send
+	headers [][]byte      // of a single send that can be joined: nil, or its stored headers with its keys
 	handle  [1]api.Handle // inline storage for a single handle
 	receive poll          // inline storage that poll points to
 

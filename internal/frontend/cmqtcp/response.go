@@ -72,15 +72,21 @@ func (b *batch) epoch(h head, epoch uint64) {
 	b.buf = appendVarint(b.buf, fieldSessionEpoch, epoch)
 }
 
-// ids encodes the response to a send.
-func (b *batch) ids(h head, ids []api.MsgID) {
+// ids encodes the response to a send. It confirms the keys of a request that has them, because older servers ignore these fields.
+func (b *batch) ids(h head, ids []api.MsgID, hasKeys bool) {
 	size := 0
+	if hasKeys {
+		size = sizeVarint(fieldKeysAccepted, 1)
+	}
 	for _, id := range ids {
 		size += sizeVarint(fieldMsgIDs, uint64(id))
 	}
 	b.buf = h.appendTo(b.buf, size)
 	for _, id := range ids {
 		b.buf = appendVarint(b.buf, fieldMsgIDs, uint64(id))
+	}
+	if hasKeys {
+		b.buf = appendVarint(b.buf, fieldKeysAccepted, 1)
 	}
 }
 
@@ -122,7 +128,18 @@ const (
 	pulledSourceCause  = 10000 // why it was dead-lettered
 	pulledSourceError  = 10001 // the error text of the consumer that dead-lettered it
 	pulledHeaders      = 10002
+	pulledGroupID      = 10003 // followed by the deduplication id and the priority
 )
+
+// keyTexts returns the values of the fields from pulledGroupID on. A field with an empty value is omitted.
+func keyTexts(m *api.Message) [3]string {
+	keys := api.KeysOf(m.Headers)
+	texts := [3]string{keys.GroupID, keys.DedupID}
+	if keys.Priority != api.PriorityNormal {
+		texts[2] = keys.Priority.String()
+	}
+	return texts
+}
 
 func sizeMessage(m *api.Message) int {
 	n := sizeVarint(pulledID, uint64(m.ID)) + sizeVarint(pulledHandle, uint64(m.Handle)) + sizeBytes(pulledBody, len(m.Body)) +
@@ -137,6 +154,11 @@ func sizeMessage(m *api.Message) int {
 	}
 	if headers := api.HeaderJSON(m.Headers); len(headers) > 0 {
 		n += sizeBytes(pulledHeaders, len(headers))
+	}
+	for i, text := range keyTexts(m) {
+		if text != "" {
+			n += sizeBytes(pulledGroupID+protowire.Number(i), len(text))
+		}
 	}
 	return n
 }
@@ -162,6 +184,11 @@ func (b *batch) pulled(m *api.Message) {
 	}
 	if headers := api.HeaderJSON(m.Headers); len(headers) > 0 {
 		b.buf = append(appendLength(b.buf, pulledHeaders, len(headers)), headers...)
+	}
+	for i, text := range keyTexts(m) {
+		if text != "" {
+			b.buf = appendText(b.buf, pulledGroupID+protowire.Number(i), text)
+		}
 	}
 }
 

@@ -23,6 +23,10 @@ func (c *conn) send(owned bool) {
 	if refused == nil {
 		v.headers, refused = frontend.ReadHeaders(v.headers, len(v.bodies))
 	}
+	if refused == nil {
+		r.hasKeys = v.keys.Given()
+		v.headers, refused = v.keys.AddTo(v.headers, len(v.bodies))
+	}
 	if refused != nil {
 		r.respond(refused)
 		return
@@ -30,8 +34,8 @@ func (c *conn) send(owned bool) {
 	if !c.beginSend(r) {
 		return
 	}
-	if !v.batch && v.transaction == 0 && v.delay == 0 && !v.session.given && len(v.headers) == 0 {
-		r.body[0], r.aliasesBuffer = v.bodies[0], !owned
+	if !v.batch && v.transaction == 0 && v.delay == 0 && !v.session.given && (len(v.headers) == 0 || r.hasKeys) {
+		r.body[0], r.headers, r.aliasesBuffer = v.bodies[0], v.headers, !owned
 		c.join(r)
 		return
 	}
@@ -131,7 +135,7 @@ func (r *request) sent(reply *api.Reply, err error) {
 		r.refuse(err)
 	case !r.oneWay:
 		if b := r.c.out.lock(); b != nil {
-			b.ids(r.head(nil), reply.IDs)
+			b.ids(r.head(nil), reply.IDs, r.hasKeys)
 		}
 		r.c.unlockOutbox()
 	}

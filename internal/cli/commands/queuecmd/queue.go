@@ -107,6 +107,7 @@ type attributesView struct {
 	Undecided     int64     `json:"undecided"`
 	Oldest        time.Time `json:"oldest"`
 	settings.QueueNumbersView
+	settings.QueueGroupsView
 	DeadLetter *deadLetterView `json:"deadLetter,omitempty"`
 	Created    time.Time       `json:"created"`
 	Modified   time.Time       `json:"modified"`
@@ -125,10 +126,11 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 		return err
 	}
 	numbers, generalRows, transactionRows := settings.ShowQueueNumbers(at)
+	groups, groupRows := settings.ShowQueueGroups(at)
 	v := attributesView{
 		Name: q.Name(), Active: at.ActiveMsgNum, Inactive: at.InactiveMsgNum, Delayed: at.DelayMsgNum, Rewindable: at.RewindMsgNum,
 		Transactional: at.Transactional, Prepared: at.PreparedMsgNum, Undecided: at.UndecidedMsgNum,
-		Oldest: at.MinMsgTime.UTC(), QueueNumbersView: numbers,
+		Oldest: at.MinMsgTime.UTC(), QueueNumbersView: numbers, QueueGroupsView: groups,
 		Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
 	}
 	dead := "none"
@@ -149,7 +151,7 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 		{"ready", count(v.Active)}, {"in flight", count(v.Inactive)}, {"delayed", count(v.Delayed)}, {"rewindable", count(v.Rewindable)},
 		{"oldest message", oldest},
 	}
-	rows = slices.Concat(rows, generalRows, [][]string{
+	rows = slices.Concat(rows, generalRows, groupRows, [][]string{
 		{"dead-letter queue", dead}, {"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)},
 	})
 	if v.Transactional || v.Prepared > 0 {

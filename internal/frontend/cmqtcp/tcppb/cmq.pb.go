@@ -56,6 +56,7 @@ type CMQProto struct {
 	OpenSession             *OpenSession             `protobuf:"bytes,10003,opt,name=open_session,json=openSession" json:"open_session,omitempty"`
 	SessionEpoch            *uint64                  `protobuf:"varint,10004,opt,name=session_epoch,json=sessionEpoch" json:"session_epoch,omitempty"`
 	DeadLetter              *DeadLetter              `protobuf:"bytes,10005,opt,name=dead_letter,json=deadLetter" json:"dead_letter,omitempty"`
+	KeysAccepted            *bool                    `protobuf:"varint,10006,opt,name=keys_accepted,json=keysAccepted" json:"keys_accepted,omitempty"`
 	unknownFields           protoimpl.UnknownFields
 	sizeCache               protoimpl.SizeCache
 }
@@ -286,6 +287,13 @@ func (x *CMQProto) GetDeadLetter() *DeadLetter {
 	return nil
 }
 
+func (x *CMQProto) GetKeysAccepted() bool {
+	if x != nil && x.KeysAccepted != nil {
+		return *x.KeysAccepted
+	}
+	return false
+}
+
 // Envelope is CMQProto without its bodies, for the comparison with a reader that only looks for them.
 type Envelope struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -424,6 +432,9 @@ type SendMsg struct {
 	FirstQueryInterval *int32                 `protobuf:"varint,5,opt,name=first_query_interval,json=firstQueryInterval" json:"first_query_interval,omitempty"`
 	Session            *Session               `protobuf:"bytes,10000,opt,name=session" json:"session,omitempty"`
 	MsgHeaders         []string               `protobuf:"bytes,10001,rep,name=msg_headers,json=msgHeaders" json:"msg_headers,omitempty"`
+	GroupId            []string               `protobuf:"bytes,10002,rep,name=group_id,json=groupId" json:"group_id,omitempty"`
+	DedupId            []string               `protobuf:"bytes,10003,rep,name=dedup_id,json=dedupId" json:"dedup_id,omitempty"`
+	Priority           []string               `protobuf:"bytes,10004,rep,name=priority" json:"priority,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -507,6 +518,27 @@ func (x *SendMsg) GetMsgHeaders() []string {
 	return nil
 }
 
+func (x *SendMsg) GetGroupId() []string {
+	if x != nil {
+		return x.GroupId
+	}
+	return nil
+}
+
+func (x *SendMsg) GetDedupId() []string {
+	if x != nil {
+		return x.DedupId
+	}
+	return nil
+}
+
+func (x *SendMsg) GetPriority() []string {
+	if x != nil {
+		return x.Priority
+	}
+	return nil
+}
+
 type BatchSendMsg struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	QueueName          *string                `protobuf:"bytes,1,req,name=queue_name,json=queueName" json:"queue_name,omitempty"`
@@ -516,6 +548,9 @@ type BatchSendMsg struct {
 	FirstQueryInterval *int32                 `protobuf:"varint,5,opt,name=first_query_interval,json=firstQueryInterval" json:"first_query_interval,omitempty"`
 	Session            *Session               `protobuf:"bytes,10000,opt,name=session" json:"session,omitempty"`
 	MsgHeaders         []string               `protobuf:"bytes,10001,rep,name=msg_headers,json=msgHeaders" json:"msg_headers,omitempty"`
+	GroupId            []string               `protobuf:"bytes,10002,rep,name=group_id,json=groupId" json:"group_id,omitempty"`
+	DedupId            []string               `protobuf:"bytes,10003,rep,name=dedup_id,json=dedupId" json:"dedup_id,omitempty"`
+	Priority           []string               `protobuf:"bytes,10004,rep,name=priority" json:"priority,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -595,6 +630,27 @@ func (x *BatchSendMsg) GetSession() *Session {
 func (x *BatchSendMsg) GetMsgHeaders() []string {
 	if x != nil {
 		return x.MsgHeaders
+	}
+	return nil
+}
+
+func (x *BatchSendMsg) GetGroupId() []string {
+	if x != nil {
+		return x.GroupId
+	}
+	return nil
+}
+
+func (x *BatchSendMsg) GetDedupId() []string {
+	if x != nil {
+		return x.DedupId
+	}
+	return nil
+}
+
+func (x *BatchSendMsg) GetPriority() []string {
+	if x != nil {
+		return x.Priority
 	}
 	return nil
 }
@@ -742,6 +798,9 @@ type PullRsp struct {
 	OriginalDeadLetterReason *string                `protobuf:"bytes,10000,opt,name=original_dead_letter_reason,json=originalDeadLetterReason" json:"original_dead_letter_reason,omitempty"`
 	OriginalDeadLetterError  *string                `protobuf:"bytes,10001,opt,name=original_dead_letter_error,json=originalDeadLetterError" json:"original_dead_letter_error,omitempty"`
 	MsgHeaders               *string                `protobuf:"bytes,10002,opt,name=msg_headers,json=msgHeaders" json:"msg_headers,omitempty"`
+	GroupId                  *string                `protobuf:"bytes,10003,opt,name=group_id,json=groupId" json:"group_id,omitempty"`
+	DedupId                  *string                `protobuf:"bytes,10004,opt,name=dedup_id,json=dedupId" json:"dedup_id,omitempty"`
+	Priority                 *string                `protobuf:"bytes,10005,opt,name=priority" json:"priority,omitempty"`
 	unknownFields            protoimpl.UnknownFields
 	sizeCache                protoimpl.SizeCache
 }
@@ -863,6 +922,27 @@ func (x *PullRsp) GetOriginalDeadLetterError() string {
 func (x *PullRsp) GetMsgHeaders() string {
 	if x != nil && x.MsgHeaders != nil {
 		return *x.MsgHeaders
+	}
+	return ""
+}
+
+func (x *PullRsp) GetGroupId() string {
+	if x != nil && x.GroupId != nil {
+		return *x.GroupId
+	}
+	return ""
+}
+
+func (x *PullRsp) GetDedupId() string {
+	if x != nil && x.DedupId != nil {
+		return *x.DedupId
+	}
+	return ""
+}
+
+func (x *PullRsp) GetPriority() string {
+	if x != nil && x.Priority != nil {
+		return *x.Priority
 	}
 	return ""
 }
@@ -1082,6 +1162,9 @@ type PublishMsg struct {
 	MsgTags       []string               `protobuf:"bytes,3,rep,name=msgTags" json:"msgTags,omitempty"`
 	RoutingKey    *string                `protobuf:"bytes,4,opt,name=routing_key,json=routingKey" json:"routing_key,omitempty"`
 	MsgHeaders    []string               `protobuf:"bytes,10001,rep,name=msg_headers,json=msgHeaders" json:"msg_headers,omitempty"`
+	GroupId       []string               `protobuf:"bytes,10002,rep,name=group_id,json=groupId" json:"group_id,omitempty"`
+	DedupId       []string               `protobuf:"bytes,10003,rep,name=dedup_id,json=dedupId" json:"dedup_id,omitempty"`
+	Priority      []string               `protobuf:"bytes,10004,rep,name=priority" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1151,6 +1234,27 @@ func (x *PublishMsg) GetMsgHeaders() []string {
 	return nil
 }
 
+func (x *PublishMsg) GetGroupId() []string {
+	if x != nil {
+		return x.GroupId
+	}
+	return nil
+}
+
+func (x *PublishMsg) GetDedupId() []string {
+	if x != nil {
+		return x.DedupId
+	}
+	return nil
+}
+
+func (x *PublishMsg) GetPriority() []string {
+	if x != nil {
+		return x.Priority
+	}
+	return nil
+}
+
 type BatchPublishMsg struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TopicName     *string                `protobuf:"bytes,1,req,name=topic_name,json=topicName" json:"topic_name,omitempty"`
@@ -1158,6 +1262,9 @@ type BatchPublishMsg struct {
 	MsgTags       []string               `protobuf:"bytes,3,rep,name=msgTags" json:"msgTags,omitempty"`
 	RoutingKey    *string                `protobuf:"bytes,4,opt,name=routing_key,json=routingKey" json:"routing_key,omitempty"`
 	MsgHeaders    []string               `protobuf:"bytes,10001,rep,name=msg_headers,json=msgHeaders" json:"msg_headers,omitempty"`
+	GroupId       []string               `protobuf:"bytes,10002,rep,name=group_id,json=groupId" json:"group_id,omitempty"`
+	DedupId       []string               `protobuf:"bytes,10003,rep,name=dedup_id,json=dedupId" json:"dedup_id,omitempty"`
+	Priority      []string               `protobuf:"bytes,10004,rep,name=priority" json:"priority,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1223,6 +1330,27 @@ func (x *BatchPublishMsg) GetRoutingKey() string {
 func (x *BatchPublishMsg) GetMsgHeaders() []string {
 	if x != nil {
 		return x.MsgHeaders
+	}
+	return nil
+}
+
+func (x *BatchPublishMsg) GetGroupId() []string {
+	if x != nil {
+		return x.GroupId
+	}
+	return nil
+}
+
+func (x *BatchPublishMsg) GetDedupId() []string {
+	if x != nil {
+		return x.DedupId
+	}
+	return nil
+}
+
+func (x *BatchPublishMsg) GetPriority() []string {
+	if x != nil {
+		return x.Priority
 	}
 	return nil
 }
@@ -1799,7 +1927,7 @@ var File_cmq_proto protoreflect.FileDescriptor
 
 const file_cmq_proto_rawDesc = "" +
 	"\n" +
-	"\tcmq.proto\x12\acmq.tcp\"\xbe\v\n" +
+	"\tcmq.proto\x12\acmq.tcp\"\xe4\v\n" +
 	"\bCMQProto\x12\x14\n" +
 	"\x05seqno\x18\x01 \x02(\x03R\x05seqno\x12\x10\n" +
 	"\x03cmd\x18\x02 \x02(\x05R\x03cmd\x12\x16\n" +
@@ -1834,7 +1962,8 @@ const file_cmq_proto_rawDesc = "" +
 	"\fopen_session\x18\x93N \x01(\v2\x14.cmq.tcp.OpenSessionR\vopenSession\x12$\n" +
 	"\rsession_epoch\x18\x94N \x01(\x04R\fsessionEpoch\x125\n" +
 	"\vdead_letter\x18\x95N \x01(\v2\x13.cmq.tcp.DeadLetterR\n" +
-	"deadLetter\"O\n" +
+	"deadLetter\x12$\n" +
+	"\rkeys_accepted\x18\x96N \x01(\bR\fkeysAccepted\"O\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05seqno\x18\x01 \x02(\x03R\x05seqno\x12\x10\n" +
 	"\x03cmd\x18\x02 \x02(\x05R\x03cmd\x12\x1b\n" +
@@ -1843,7 +1972,7 @@ const file_cmq_proto_rawDesc = "" +
 	"\tsecret_id\x18\x01 \x02(\tR\bsecretId\x12\x1c\n" +
 	"\tsignature\x18\x02 \x02(\tR\tsignature\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x02(\tR\bclientId\x12)\n" +
-	"\x10signature_method\x18\x04 \x02(\tR\x0fsignatureMethod\"\x8f\x02\n" +
+	"\x10signature_method\x18\x04 \x02(\tR\x0fsignatureMethod\"\xe4\x02\n" +
 	"\aSendMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x18\n" +
@@ -1853,7 +1982,10 @@ const file_cmq_proto_rawDesc = "" +
 	"\x14first_query_interval\x18\x05 \x01(\x05R\x12firstQueryInterval\x12+\n" +
 	"\asession\x18\x90N \x01(\v2\x10.cmq.tcp.SessionR\asession\x12 \n" +
 	"\vmsg_headers\x18\x91N \x03(\tR\n" +
-	"msgHeaders\"\x94\x02\n" +
+	"msgHeaders\x12\x1a\n" +
+	"\bgroup_id\x18\x92N \x03(\tR\agroupId\x12\x1a\n" +
+	"\bdedup_id\x18\x93N \x03(\tR\adedupId\x12\x1b\n" +
+	"\bpriority\x18\x94N \x03(\tR\bpriority\"\xe9\x02\n" +
 	"\fBatchSendMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x18\n" +
@@ -1863,7 +1995,10 @@ const file_cmq_proto_rawDesc = "" +
 	"\x14first_query_interval\x18\x05 \x01(\x05R\x12firstQueryInterval\x12+\n" +
 	"\asession\x18\x90N \x01(\v2\x10.cmq.tcp.SessionR\asession\x12 \n" +
 	"\vmsg_headers\x18\x91N \x03(\tR\n" +
-	"msgHeaders\"}\n" +
+	"msgHeaders\x12\x1a\n" +
+	"\bgroup_id\x18\x92N \x03(\tR\agroupId\x12\x1a\n" +
+	"\bdedup_id\x18\x93N \x03(\tR\adedupId\x12\x1b\n" +
+	"\bpriority\x18\x94N \x03(\tR\bpriority\"}\n" +
 	"\aPullMsg\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12*\n" +
@@ -1874,7 +2009,7 @@ const file_cmq_proto_rawDesc = "" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x12\x17\n" +
 	"\anum_msg\x18\x02 \x02(\x05R\x06numMsg\x12*\n" +
 	"\x11poll_wait_seconds\x18\x03 \x01(\x05R\x0fpollWaitSeconds\x12'\n" +
-	"\x0fvisible_timeout\x18\x04 \x01(\rR\x0evisibleTimeout\"\xaa\x04\n" +
+	"\x0fvisible_timeout\x18\x04 \x01(\rR\x0evisibleTimeout\"\xff\x04\n" +
 	"\aPullRsp\x12\x15\n" +
 	"\x06msg_id\x18\x01 \x02(\x04R\x05msgId\x12%\n" +
 	"\x0ereceipt_handle\x18\x03 \x01(\x04R\rreceiptHandle\x12\x19\n" +
@@ -1890,7 +2025,10 @@ const file_cmq_proto_rawDesc = "" +
 	"\x1boriginal_dead_letter_reason\x18\x90N \x01(\tR\x18originalDeadLetterReason\x12<\n" +
 	"\x1aoriginal_dead_letter_error\x18\x91N \x01(\tR\x17originalDeadLetterError\x12 \n" +
 	"\vmsg_headers\x18\x92N \x01(\tR\n" +
-	"msgHeaders\";\n" +
+	"msgHeaders\x12\x1a\n" +
+	"\bgroup_id\x18\x93N \x01(\tR\agroupId\x12\x1a\n" +
+	"\bdedup_id\x18\x94N \x01(\tR\adedupId\x12\x1b\n" +
+	"\bpriority\x18\x95N \x01(\tR\bpriority\";\n" +
 	"\fBatchPullRsp\x12+\n" +
 	"\bmsg_list\x18\x01 \x03(\v2\x10.cmq.tcp.PullRspR\amsgList\"Q\n" +
 	"\tDeleteMsg\x12\x1d\n" +
@@ -1904,7 +2042,7 @@ const file_cmq_proto_rawDesc = "" +
 	"\fDeleteResult\x12%\n" +
 	"\x0ereceipt_handle\x18\x01 \x02(\x04R\rreceiptHandle\x12\x19\n" +
 	"\berr_code\x18\x02 \x02(\x05R\aerrCode\x12\x17\n" +
-	"\aerr_msg\x18\x03 \x02(\tR\x06errMsg\"\xa2\x01\n" +
+	"\aerr_msg\x18\x03 \x02(\tR\x06errMsg\"\xf7\x01\n" +
 	"\n" +
 	"PublishMsg\x12\x1d\n" +
 	"\n" +
@@ -1914,7 +2052,10 @@ const file_cmq_proto_rawDesc = "" +
 	"\vrouting_key\x18\x04 \x01(\tR\n" +
 	"routingKey\x12 \n" +
 	"\vmsg_headers\x18\x91N \x03(\tR\n" +
-	"msgHeaders\"\xa7\x01\n" +
+	"msgHeaders\x12\x1a\n" +
+	"\bgroup_id\x18\x92N \x03(\tR\agroupId\x12\x1a\n" +
+	"\bdedup_id\x18\x93N \x03(\tR\adedupId\x12\x1b\n" +
+	"\bpriority\x18\x94N \x03(\tR\bpriority\"\xfc\x01\n" +
 	"\x0fBatchPublishMsg\x12\x1d\n" +
 	"\n" +
 	"topic_name\x18\x01 \x02(\tR\ttopicName\x12\x18\n" +
@@ -1923,7 +2064,10 @@ const file_cmq_proto_rawDesc = "" +
 	"\vrouting_key\x18\x04 \x01(\tR\n" +
 	"routingKey\x12 \n" +
 	"\vmsg_headers\x18\x91N \x03(\tR\n" +
-	"msgHeaders\"h\n" +
+	"msgHeaders\x12\x1a\n" +
+	"\bgroup_id\x18\x92N \x03(\tR\agroupId\x12\x1a\n" +
+	"\bdedup_id\x18\x93N \x03(\tR\adedupId\x12\x1b\n" +
+	"\bpriority\x18\x94N \x03(\tR\bpriority\"h\n" +
 	"\x12TransactionConfirm\x12\x1d\n" +
 	"\n" +
 	"queue_name\x18\x01 \x02(\tR\tqueueName\x123\n" +
