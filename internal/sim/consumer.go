@@ -181,7 +181,7 @@ func (a *actor) setVisibility(h api.Handle, id api.MsgID) {
 	if deadLetter {
 		lock = 0
 	}
-	op := a.invoke(&check.Op{Kind: check.ChangeVisibility, Handles: []api.Handle{h}, Lock: lock})
+	op := a.invoke(&check.Op{Kind: check.ChangeVisibility, Handles: []api.Handle{h}, Lock: lock, GivesUp: deadLetter})
 	var call api.Call
 	if deadLetter {
 		call = &api.DeadLetterNow{Handles: op.Handles, Reason: reason(id)}

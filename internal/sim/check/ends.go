@@ -64,14 +64,19 @@ func (c *checker) lost(m *message, s residence, after time.Duration) bool {
 			return false
 		}
 	}
-	if last := m.lastDelivery(after); last != nil {
+	last := m.lastDelivery(after)
+	if last != nil {
 		s = c.seenBy(last, s)
 	}
 	if c.mayHaveEnded(s) {
 		return false
 	}
 	for _, set := range s.q.settings {
-		if died, may := c.mayHaveDied(s, set.Settings); may && c.mayHaveEnded(residence{q: c.queue(set.Settings.DeadLetter), arrived: died, seen: died}) {
+		died, may := c.mayHaveDied(s, set.Settings)
+		if set.Settings.DeadLetter != "" && last != nil && slices.ContainsFunc(last.lockChanges, func(op *Op) bool { return op.GivesUp }) {
+			died, may = s.seen, true
+		}
+		if may && c.mayHaveEnded(residence{q: c.queue(set.Settings.DeadLetter), arrived: died, seen: died}) {
 			return false
 		}
 	}

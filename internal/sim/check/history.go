@@ -82,6 +82,7 @@ type Op struct {
 	Unlocked  bool            `json:"unlocked,omitempty"`   // of a Receive: its visibility timeout is 0
 	SQSRules  bool            `json:"sqs_rules,omitempty"`  // of a Receive: see api.Receive
 	ByReceipt bool            `json:"by_receipt,omitempty"` // of a Delete or ChangeVisibility: it may succeed after the lock has ended
+	GivesUp   bool            `json:"gives_up,omitempty"`   // of a ChangeVisibility: the consumer dead-letters the message
 	Max       int             `json:"max,omitempty"`
 	State     api.State       `json:"state,omitempty"`
 	Lock      time.Duration   `json:"lock,omitempty"` // 0 means the queue's default, and then the lock is not checked
