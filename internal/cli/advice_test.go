@@ -120,11 +120,11 @@ func TestEveryServiceErrorHasAdvice(t *testing.T) {
 	require.NoError(t, err)
 	rows := regexp.MustCompile("(?m)^\\| (\\d+) \\| `\\((\\d+)\\)` (.*?) \\|").FindAllStringSubmatch(string(page), -1)
 	require.Greater(t, len(rows), 80)
-	// Errors of requests that no command sends, and batch errors, whose items have their own errors.
+	// Errors of requests that no command sends, errors whose text has the advice, and batch errors, whose items have their own errors.
 	elsewhere := strings.Fields("4000/10110 4000/10280 4000/10310 4000/10330 4000/10350 4000/10360 4000/10370 4000/10380 4000/10390 4000/10410 " +
 		"4000/10520 4000/10530 4000/10710 4000/10760 4000/10770 4450/10880 4460/10870 4470/10300 " +
 		"4440/11000 4440/11030 4440/11050 4450/11080 4460/11010 4460/11040 4460/11060 4490/11020 4490/11070 4490/10860 4490/10950 4490/10960 6000/10840 6000/10850 " +
-		"4000/11330 4490/11320 6000/11300 6000/11310 6000/11340 6000/11350 4490/11370 4490/11380 4000/11390 4450/11400 4490/11410 " +
+		"4000/11330 4490/11320 6000/11300 6000/11310 6000/11340 6000/11350 4490/11370 4490/11380 4000/11390 4450/11400 4490/11410 4000/11480 " +
 		"6010/10150 6010/10820 6010/10980 6020/10290 6020/10830 6020/10990 6040/10660 6040/10760 7000/10200")
 	a := &advice.Command{IDSource: "here", SecretSource: "there"}
 	for _, r := range rows {

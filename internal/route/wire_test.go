@@ -25,10 +25,10 @@ type values struct {
 var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site", "Joined"}
 
 // sqsFields are fields that only version 8 has. They use up no numbers, like addedJSON.
-var sqsFields = []string{"Delays", "SQSRules", "Receipts", "Receipt"}
+var sqsFields = []string{"Delays", "SQSRules", "Receipts", "Receipt", "Attempt", "Groups", "Dedup", "Backoff"}
 
 // addedJSON are members that JSON requests got after release 0.2.0. They use up no numbers, so that the examples of other requests stay the same.
-var addedJSON = []string{"Peek.Remaining", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted", "JobSpec.Expected"}
+var addedJSON = []string{"Peek.Remaining", "Peek.GroupID", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted", "JobSpec.Expected"}
 
 func (next *values) fill(v reflect.Value) {
 	next.n++
@@ -56,6 +56,10 @@ func (next *values) fill(v reflect.Value) {
 		next.fill(v.Elem())
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 3, 3))
+		for i := range v.Len() {
+			next.fill(v.Index(i))
+		}
+	case reflect.Array:
 		for i := range v.Len() {
 			next.fill(v.Index(i))
 		}

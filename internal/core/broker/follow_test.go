@@ -22,7 +22,11 @@ func TestCopiesFollow(t *testing.T) {
 	kinds := list(attributes(transactions, rewind), attributes(either, rewind), attributes(receives), attributes(age, transactions))
 	rapid.Check(t, func(t *rapid.T) {
 		h := newHistory(t, rapid.OneOf(kinds...))
-		c := &copies{history: h, to: New(9, Options{}), skew: rapid.SampledFrom([]int64{0, -900_000, 1 << 33}).Draw(t, "skew")}
+		keyed := rapid.Bool().Draw(t, "keyed")
+		if keyed {
+			h.attributes = withGroupPolicies(h.attributes)
+		}
+		c := &copies{history: h, keyed: keyed, to: New(9, Options{}), skew: rapid.SampledFrom([]int64{0, -900_000, 1 << 33}).Draw(t, "skew")}
 		c.play(shardIDs[0], topicID.Shard())
 	})
 }
@@ -32,6 +36,7 @@ type copies struct {
 	*history
 	to      *Broker
 	skew    int64
+	keyed   bool                   // messages have groups and deduplication ids
 	changes map[api.ShardID]uint64 // number of changes sent to each copy
 }
 
@@ -80,6 +85,9 @@ func (c *copies) handover(unit api.ShardID, step api.HandoverStep) command.Op {
 func (c *copies) op() command.Op {
 	for {
 		op := c.history.op()
+		if c.keyed {
+			addKeys(c.T, op.Call)
+		}
 		if send, ok := op.Call.(*api.Send); !ok || len(send.Bodies) > 0 {
 			return op
 		}

@@ -4,9 +4,10 @@ import (
 	"maps"
 	"slices"
 
+	"pgregory.net/rapid"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
-	"pgregory.net/rapid"
 )
 
 // fold gives new positions to the deleted messages of some lanes, if those lanes have no other messages.
@@ -35,7 +36,7 @@ func (s *modelShard) fold(now int64, c *command.Fold, r *Result) (placed []Place
 	}
 	for _, at := range c.Runs {
 		p := s.place(last, at.Slot, int(at.N))[0]
-		p.Index, p.Bytes, p.Time = at.Index, at.Bytes, at.Time
+		p.Index, p.Bytes, p.Time, p.due = at.Index, at.Bytes, at.Time, 0
 		placed = append(placed, p)
 	}
 	for _, m := range s.messages {

@@ -1,9 +1,10 @@
 package broker
 
 import (
+	"pgregory.net/rapid"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
-	"pgregory.net/rapid"
 )
 
 // The reference model's jobs.

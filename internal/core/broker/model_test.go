@@ -322,7 +322,7 @@ func (s *modelShard) place(lane int64, slot uint16, n int) []Placed {
 		s.lanes[lane] = &modelLane{s.sent, s.sent, s.sent, s.sent}
 	}
 	l := s.lanes[lane]
-	p := Placed{Shard: s.id, Lane: lane, Seq: l.tail, Slot: slot, N: n}
+	p := Placed{Shard: s.id, Lane: lane, Seq: l.tail, Slot: slot, N: n, due: lane}
 	for range n {
 		s.messages = append(s.messages, &message{lane: lane, seq: l.tail})
 		l.tail++

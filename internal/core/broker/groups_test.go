@@ -1,0 +1,256 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
+)
+
+// groupRig is a broker with one shard. It names each message by the text that the test has given it.
+type groupRig struct {
+	*rig
+	now     int64
+	names   map[command.LaneSeq]string
+	handles map[string]api.Handle
+}
+
+func newGroupRig(t testing.TB, change func(*api.ShardAttributes)) *groupRig {
+	r := &groupRig{rig: newRig(t), now: 1_000_000, names: map[command.LaneSeq]string{}, handles: map[string]api.Handle{}}
+	a := api.ShardAttributes{VisibilityTimeout: 30 * time.Second, MsgRetention: time.Hour}
+	change(&a)
+	r.do(&api.RaiseLevel{Level: api.NewestLevel})
+	r.do(&api.OpenShard{Version: 1, Attributes: a})
+	return r
+}
+
+func fifo(a *api.ShardAttributes) { a.Groups.FIFO = true }
+func fair(*api.ShardAttributes)   {}
+
+func (r *groupRig) do(call api.Call) Result {
+	return r.one(r.now, command.Op{Shard: groupShard, Call: call})
+}
+
+func (r *groupRig) sendKeyed(keys api.MessageKeys, names ...string) Result {
+	send := &api.Send{Bodies: bodies(len(names))}
+	for range names {
+		send.Headers = append(send.Headers, api.WithKeys(nil, keys))
+	}
+	result := r.do(send)
+	for _, p := range r.out.Placed {
+		for i := range p.N {
+			r.names[command.LaneSeq{Lane: p.Lane, Seq: p.Seq + uint64(i)}] = names[int(p.Slot)+i]
+		}
+	}
+	return result
+}
+
+func (r *groupRig) send(group string, names ...string) {
+	r.sendKeyed(api.MessageKeys{GroupID: group}, names...)
+}
+
+func (r *groupRig) receive(call *api.Receive) (names []string) {
+	for _, d := range r.do(call).Deliveries {
+		name := r.names[command.LaneSeq{Lane: d.Lane, Seq: d.Seq}]
+		names, r.handles[name] = append(names, name), d.Handle
+	}
+	return names
+}
+
+func (r *groupRig) delete(names ...string) {
+	for _, name := range names {
+		require.Nil(r.t, r.do(&api.Delete{Handles: []api.Handle{r.handles[name]}}).Errors[0])
+	}
+}
+
+func (r *groupRig) relock(name string, lock time.Duration) {
+	require.Nil(r.t, r.do(&api.ChangeVisibility{Handles: []api.Handle{r.handles[name]}, Lock: lock}).Errors[0])
+}
+
+func (r *groupRig) restore() {
+	b, err := Decode(7, r.b.Encode(), Options{})
+	require.NoError(r.t, err)
+	r.b = b
+}
+
+func numbered(prefix string, n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprint(prefix, i))
+	}
+	return names
+}
+
+func TestGroupsAreServedInTurn(t *testing.T) {
+	r := newGroupRig(t, fifo)
+	r.send("b", "b1", "b2")
+	r.send("a", "a1", "a2")
+	r.send("c", "c1")
+	require.Equal(t, []string{"b1", "a1"}, r.receive(&api.Receive{Max: 2}))
+	r.delete("a1", "b1")
+	r.restore()
+	require.Equal(t, []string{"c1", "a2", "b2"}, r.receive(&api.Receive{Max: 10}))
+}
+
+func TestQuietGroupGetsTheNextConsumer(t *testing.T) {
+	for _, flooding := range []string{"flood", ""} {
+		r := newGroupRig(t, fair)
+		r.send(flooding, numbered("f", 100)...)
+		r.receive(&api.Receive{Max: 20})
+		r.send("quiet", "q1", "q2", "q3")
+		require.Equal(t, []string{"q1", "q2", "q3", "f20"}, r.receive(&api.Receive{Max: 4}))
+	}
+}
+
+func TestLongLockDoesNotStarveItsGroup(t *testing.T) {
+	r := newGroupRig(t, fair)
+	r.send("stuck", "s1", "s2")
+	r.receive(&api.Receive{Max: 1})
+	r.send("busy", numbered("b", 100)...)
+	var got []string
+	for range 20 {
+		got = append(got, r.receive(&api.Receive{Max: 1})...)
+		r.delete(got[len(got)-1])
+	}
+	require.Contains(t, got, "s2")
+}
+
+func TestPrioritiesGetTheirShares(t *testing.T) {
+	shares := func(priorities ...api.Priority) map[string]int {
+		r, got := newGroupRig(t, fair), map[string]int{}
+		for _, p := range priorities {
+			names := make([]string, 200)
+			for i := range names {
+				names[i] = p.String()
+			}
+			r.sendKeyed(api.MessageKeys{Priority: p}, names...)
+		}
+		for range 15 {
+			for _, name := range r.receive(&api.Receive{Max: 6}) {
+				got[name]++
+			}
+			r.restore()
+		}
+		return got
+	}
+	require.Equal(t, map[string]int{"urgent": 48, "high": 24, "normal": 12, "low": 6}, shares(api.PriorityLow, api.PriorityNormal, api.PriorityHigh, api.PriorityUrgent))
+	require.Equal(t, map[string]int{"normal": 60, "low": 30}, shares(api.PriorityLow, api.PriorityNormal))
+}
+
+func TestOneMessageInFlightKeepsTheOrderOfTheQueue(t *testing.T) {
+	r := newGroupRig(t, func(a *api.ShardAttributes) { a.MaxInFlight = 1 })
+	r.send("a", "a1", "a2")
+	r.send("b", "b1")
+	for _, want := range []string{"a1", "a2", "b1"} {
+		require.Equal(t, []string{want}, r.receive(&api.Receive{Max: 5}))
+		r.delete(want)
+	}
+}
+
+func TestFullTableOfIDsRefusesNewIDs(t *testing.T) {
+	r := newGroupRig(t, func(a *api.ShardAttributes) { a.Dedup = api.DedupPolicy{Window: time.Minute, MaxIDs: 2} })
+	first := r.sendKeyed(api.MessageKeys{DedupID: "1"}, "a").Stored[0]
+	r.now += 1000
+	r.sendKeyed(api.MessageKeys{DedupID: "2"}, "b")
+	require.Equal(t, api.ErrDedupFull, r.sendKeyed(api.MessageKeys{DedupID: "3"}, "c").Err)
+	require.Equal(t, []Stored{first}, r.sendKeyed(api.MessageKeys{DedupID: "1"}, "a again").Stored)
+	require.Nil(t, r.sendKeyed(api.MessageKeys{}, "without an id").Err)
+	r.now += 59_000
+	require.Nil(t, r.sendKeyed(api.MessageKeys{DedupID: "3"}, "c").Err)
+	require.Equal(t, []string{"a", "b", "without an id", "c"}, r.receive(&api.Receive{Max: 10}))
+}
+
+func TestManyIDsSurviveASnapshot(t *testing.T) {
+	r := newGroupRig(t, func(a *api.ShardAttributes) { a.Dedup.Window = 2500 * time.Millisecond })
+	duplicates := func(id int) int { return r.sendKeyed(api.MessageKeys{DedupID: fmt.Sprint(id)}, "m").Duplicates }
+	for id := range 5000 {
+		r.now++
+		require.Zero(t, duplicates(id))
+	}
+	for range 2 {
+		for id := 2500; id < 5000; id++ {
+			require.Equal(t, 1, duplicates(id))
+		}
+		r.restore()
+	}
+	require.Zero(t, duplicates(2499))
+}
+
+func TestRepeatedSessionRequestReturnsTheIDOfTheOriginal(t *testing.T) {
+	r := newGroupRig(t, func(a *api.ShardAttributes) { a.Dedup.Window = time.Minute })
+	original := r.sendKeyed(api.MessageKeys{DedupID: "x"}, "a").Stored[0].ID
+	send := &api.Send{
+		Bodies: bodies(2), Headers: [][]byte{api.WithKeys(nil, api.MessageKeys{DedupID: "x"}), nil},
+		Session: api.Session{ID: 5, Epoch: r.do(&api.OpenSession{ID: 5}).Number, Number: 1},
+	}
+	second := r.do(send).Stored[1].ID
+	again := r.do(send).Stored
+	require.Equal(t, []api.MsgID{original, second}, []api.MsgID{again[0].ID, again[1].ID})
+}
+
+func TestReceiveAttemptIsRepeated(t *testing.T) {
+	r := newGroupRig(t, fifo)
+	attempt := &api.Receive{Max: 2, SQSRules: true, Attempt: api.NewDedupHash("try")}
+	r.send("g", "a", "b", "c")
+	require.Equal(t, []string{"a", "b"}, r.receive(attempt))
+	handle := r.handles["a"]
+	for range 3 { // each repeat restarts the locks
+		r.now += 20_000
+		r.restore()
+		require.Equal(t, []string{"a", "b"}, r.receive(attempt))
+		require.Equal(t, handle, r.handles["a"])
+		require.Equal(t, 1, r.out.Results[0].Deliveries[0].Count)
+	}
+	r.relock("b", time.Minute)
+	require.Empty(t, r.receive(attempt))
+}
+
+func TestGroupsSayWhyTheyAreBlocked(t *testing.T) {
+	r := newGroupRig(t, func(a *api.ShardAttributes) {
+		a.Groups.FIFO, a.Backoff = true, api.Backoff{Delay: time.Minute, MaxDelay: time.Minute}
+	})
+	r.send("locked", "l1", "l2", "l3", "l4")
+	r.send("failing", "f1", "f2", "f3")
+	r.receive(&api.Receive{Max: 2})
+	r.relock("f1", 0)
+	delayed := api.WithKeys(nil, api.MessageKeys{GroupID: "delayed"})
+	r.do(&api.Send{Bodies: bodies(2), Headers: [][]byte{delayed, delayed}, Delay: time.Second})
+	r.send("ready", numbered("r", 9)...)
+	describe := func(ask api.ListGroups) (lines []string) {
+		total, blocked, list := r.b.Groups(groupShard, r.now, &ask)
+		for _, g := range list {
+			lines = append(lines, fmt.Sprintf("%d %s %d %s", g.Messages, g.Blocked, max(g.BlockedEnd-r.now, 0), r.names[g.FirstAt]))
+		}
+		return append(lines, fmt.Sprint(total, blocked))
+	}
+	require.Equal(t, []string{"9  0 r0", "4 locked 30000 l1", "4 3"}, describe(api.ListGroups{Max: 2}))
+	require.Equal(t, []string{"4 locked 30000 l1", "3 backoff 60000 f1", "2 delayed 1000 ", "4 3"}, describe(api.ListGroups{Max: 9, Blocked: true}))
+	require.Equal(t, []string{"3 backoff 60000 f1", "1 1"}, describe(api.ListGroups{Max: 9, GroupID: new("failing")}))
+}
+
+func TestThousandsOfGroups(t *testing.T) {
+	r := newGroupRig(t, fifo)
+	names := numbered("g", 3000)
+	for _, name := range names {
+		r.send(name, name)
+	}
+	frozen := r.b.shards[groupShard].Freeze()
+	before := frozen.AppendSnapshot(nil)
+	for _, back := range []bool{false, true} {
+		seen := 0
+		for from, more := (*command.LaneSeq)(nil), true; more; more = from != nil {
+			var runs []ViewRun
+			runs, from = r.b.View(groupShard, r.now, api.StateReady, from, back).Messages(2000)
+			seen += len(runs)
+		}
+		require.Equal(t, len(names), seen)
+	}
+	require.Equal(t, names, r.receive(&api.Receive{Max: 4000}))
+	r.delete(names...)
+	require.Equal(t, before, frozen.AppendSnapshot(nil), "a frozen copy")
+	_, known := r.b.Lane(groupShard, api.FirstGroupLane)
+	require.False(t, known)
+}
