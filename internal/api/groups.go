@@ -55,6 +55,16 @@ func (a *ShardAttributes) Keyed() bool {
 	return a.Groups.FIFO || a.Groups.MaxInFlight > 0 || a.Dedup.Window > 0
 }
 
+// ShardedByKey reports whether the queue has several shards, and the keys of a message decide which of them stores it.
+func (q *Queue) ShardedByKey() bool { return len(q.Shards) > 1 && q.Attributes.Keyed() }
+
+// ShardForGroup returns the shard that stores a group in a queue that is ShardedByKey.
+func (q *Queue) ShardForGroup(key GroupKey) Shard { return q.Shards[key.Hash()%uint64(len(q.Shards))] }
+
+// SpansGroups reports whether equal deduplication ids in different groups are duplicates. In a queue with several shards, the
+// deduplication id must then decide the shard, and the group cannot.
+func (p *DedupPolicy) SpansGroups() bool { return p.Window > 0 && !p.PerGroup }
+
 // checkGroups refuses the combinations of attributes that are not supported.
 func (a *QueueAttributes) checkGroups() *Error {
 	switch {

@@ -171,6 +171,9 @@ func checkPlacementChange(table *meta.Table, q *api.Queue, c *adminapi.Placement
 	case split && q.Ordered():
 		return adminapi.Errorf(adminapi.CodeConflict, "queue %s keeps the order of its messages (maxInFlight is 1), so it must have a single shard; "+
 			"to move it to a less busy set: cmq queue move %s --to SET", q.Name, q.Name)
+	case q.Attributes.Keyed() && (split || c.Do == "merge" && len(q.Shards) > 1):
+		return adminapi.Errorf(adminapi.CodeConflict, "queue %s is FIFO, deduplicates or has maxInFlightPerGroup, so it keeps the number of shards "+
+			"with which it was created; to move a shard to another set: cmq queue move %s --from SET --to SET", q.Name, q.Name)
 	case split && len(sets) == 1:
 		return errOneSet(sets[0])
 	case split && c.Shards > len(sets):
@@ -219,6 +222,10 @@ func (v *inventory) command(q *api.Queue, c *adminapi.PlacementChange) (*meta.Re
 
 func moveCommand(q *api.Queue, c *adminapi.PlacementChange) (*meta.Relocate, error) {
 	active, to := q.ActiveShards(), c.To[0]
+	if c.From == 0 && q.ShardedByKey() {
+		return nil, adminapi.Errorf(adminapi.CodeConflict, "queue %s has %d shards, on %s; choose the shard to move with --from",
+			q.Name, len(active), setNames(setsOf(active)))
+	}
 	if c.From == 0 && len(active) > 1 {
 		return nil, adminapi.Errorf(adminapi.CodeConflict, "queue %s has %d active shards, on %s; choose the shard to move with --from, "+
 			"or merge them: cmq queue merge %s --to %d",
@@ -246,7 +253,7 @@ func moveCommand(q *api.Queue, c *adminapi.PlacementChange) (*meta.Relocate, err
 
 // byCopying reports whether a move is by copying.
 func byCopying(q *api.Queue, c *adminapi.PlacementChange) bool {
-	return c.Method == api.Copying.String() || c.Method == "" && (c.Topic || q.Ordered() || q.Linked())
+	return c.Method == api.Copying.String() || c.Method == "" && (c.Topic || q.Ordered() || q.Linked() || q.Attributes.Keyed())
 }
 
 // toCopy lists, in order, the shards that a move by copying still has to copy. A merge leaves sealed shards where they are.

@@ -407,3 +407,19 @@ func randomModel(t *testing.T, r *rand.Rand) *model {
 	}
 	return m
 }
+
+func TestKeyedQueueKeepsItsShards(t *testing.T) {
+	fifo := api.QueueSettings{Groups: api.GroupSettings{FIFO: new(true)}}
+	m := newModel(t, 3)
+	m.create("q", 1, 120, fifo)
+	m.run(60)
+	require.Equal(t, []string{"stay q: the queue is FIFO, deduplicates or has maxInFlightPerGroup, so it cannot be split; no move would lower the highest load"}, m.waiting())
+
+	m.offers["q"] = 45
+	m.create("b", 1, 45, fifo)
+	m.apply(&meta.CreateQueue{Owner: owner, Name: "quiet", Settings: fifo, Shards: 2})
+	m.run(1800)
+	require.Len(t, m.done, 1)
+	require.Regexp(t, "^copy [qb] ", m.done[0])
+	require.Empty(t, m.waiting(), "no merge is planned for the quiet queue")
+}

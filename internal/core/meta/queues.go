@@ -121,6 +121,9 @@ func (s *State) planQueue(c *CreateQueue) (*api.Queue, *api.Error) {
 	if api.HasFIFOSuffix(c.Name) && !attributes.Groups.FIFO {
 		return nil, api.ErrQueueName
 	}
+	if err := checkKeyedShards(&attributes, c.Shards); err != nil {
+		return nil, err
+	}
 	attributes.Site.Home = s.home()
 	q := &api.Queue{
 		ID: s.nextID(c.Owner), Name: c.Name, Owner: c.Owner, Creator: s.creator(c.Owner), Attributes: attributes,
@@ -255,6 +258,9 @@ func (c *SetQueue) execute(s *State) Result {
 	}
 	attributes, err := s.applyQueueSettings(q, &c.Settings)
 	if err != nil {
+		return Result{Err: err}
+	}
+	if err := s.checkKeyedChange(q, &attributes); err != nil {
 		return Result{Err: err}
 	}
 	return Result{Queue: s.update(q, attributes)}

@@ -122,6 +122,8 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 		why = "a topic is stored on a single set, and can be moved only by copying"
 	case q.Linked():
 		why = "it is mirrored to the other site, so it cannot be split or merged, and can be moved only by copying"
+	case q.Attributes.Keyed():
+		why = "it is FIFO, deduplicates or has maxInFlightPerGroup, so it cannot be split or merged, and can be moved only by copying"
 	case c.Way == api.Sealing:
 		why = planSealing(r, q, c.Sets)
 	case c.Way == api.Retiring:

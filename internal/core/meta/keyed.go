@@ -1,0 +1,49 @@
+package meta
+
+import "github.com/opencmq/cmq/internal/api"
+
+// A keyed queue (see api.ShardAttributes.Keyed) must have all messages with the same key in one shard. The checks of this file and
+// planRelocation keep two things constant while a queue is keyed: its list of shards, and which key chooses a message's shard.
+
+// checkKeyedShards refuses the attributes that a keyed queue with this many shards cannot keep.
+func checkKeyedShards(a *api.QueueAttributes, shards int) *api.Error {
+	switch {
+	case !a.Keyed() || shards == 1:
+	case a.MaxInFlight == 1:
+		return api.ErrUnsupported("a queue with maxInFlight 1 must have a single shard")
+	case a.Dedup.SpansGroups() && (a.Groups.FIFO || a.Groups.MaxInFlight > 0):
+		return api.ErrUnsupported("a queue with several shards that is FIFO or has maxInFlightPerGroup can deduplicate only per group, because the group decides the shard")
+	}
+	return nil
+}
+
+// checkKeyedChange refuses new attributes for a queue if messages with the same key would then be in different shards.
+func (s *State) checkKeyedChange(q *api.Queue, a *api.QueueAttributes) *api.Error {
+	if q.ShardedByKey() {
+		return checkShardedChange(q, a)
+	}
+	r, relocating := s.relocations.Get(q.ID)
+	switch {
+	case !a.Keyed():
+	case relocating && r.Method == api.Sealing:
+		return api.ErrUnsupported("a queue cannot get deduplication or maxInFlightPerGroup while it is being split, merged or moved by sealing; wait until that ends")
+	case len(q.Shards) > 1:
+		return api.ErrUnsupported("only a queue with a single shard can get deduplication or maxInFlightPerGroup; merge it, and wait until its sealed shards are retired")
+	}
+	return nil
+}
+
+// checkShardedChange is checkKeyedChange for a queue that is sharded by key. Such a queue must stay keyed, because a transfer that is
+// repeated after the change would go to another shard and be stored twice.
+func checkShardedChange(q *api.Queue, a *api.QueueAttributes) *api.Error {
+	if err := checkKeyedShards(a, len(q.Shards)); err != nil {
+		return err
+	}
+	switch {
+	case !a.Keyed():
+		return api.ErrUnsupported("a queue that was created with several shards must keep its deduplication or its maxInFlightPerGroup; create a new queue")
+	case a.Dedup.SpansGroups() != q.Attributes.Dedup.SpansGroups():
+		return api.ErrUnsupported("a queue with several shards cannot start or stop deduplicating across groups, because that decides the shard of a message")
+	}
+	return nil
+}
