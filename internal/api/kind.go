@@ -167,11 +167,11 @@ func (k Kind) Logged() bool { return k.traits().logged }
 // Waits reports whether a leader may hold a call of this kind until it has a result.
 func (k Kind) Waits() bool { return k.traits().waits }
 
-// Repeatable reports whether the request may be retried when its outcome is unknown. A Send with a session is repeatable, because
-// the session deduplicates it.
+// Repeatable reports whether the request may be retried when its outcome is unknown. A Send is repeatable if the shard deduplicates
+// it: by its session, or because every message has a deduplication id.
 func (r Request) Repeatable() bool {
 	send, ok := r.Call.(*Send)
-	return kinds[r.Call.Kind()].repeatable || ok && send.Session.ID != 0
+	return kinds[r.Call.Kind()].repeatable || ok && (send.Session.ID != 0 || send.allHaveDedupIDs())
 }
 
 // FailsIfRepeated reports whether a retry of the request may be rejected because the first attempt succeeded.

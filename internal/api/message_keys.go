@@ -73,6 +73,15 @@ func findKeys(stored []byte) (group, dedup []byte, priority Priority) {
 	return group, dedup, priority
 }
 
+// allHaveDedupIDs reports whether every message of the send has a deduplication id.
+func (s *Send) allHaveDedupIDs() bool {
+	lacksID := func(stored []byte) bool {
+		_, dedup, _ := findKeys(stored)
+		return len(dedup) == 0
+	}
+	return len(s.Headers) > 0 && !slices.ContainsFunc(s.Headers, lacksID)
+}
+
 // WithKeys returns a message's stored headers with these keys in place of the keys that they have. stored is empty, or the result
 // of ReadHeaders or of MessageAttributes.Encode, and is not modified.
 func WithKeys(stored []byte, keys MessageKeys) []byte {

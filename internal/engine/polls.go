@@ -27,6 +27,8 @@ func (p *polls) receive(c *Call, call *api.Receive) {
 	switch {
 	case call.Attempt != api.DedupHash{} && p.b.Repeats(s.id, p.now, call.Attempt):
 		p.queue.priority.add(c, p.now)
+	case call.Attempt != api.DedupHash{} && call.Max == 0: // a router looks for the shard that knows the attempt
+		p.endEmpty(s, c)
 	case ready > 0 && s.parkedCount() == 0:
 		p.reserve(s, c, ready)
 	case c.until > 0:

@@ -80,9 +80,13 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 	c.queue = q
 	switch op := c.req.Call.(type) {
 	case *api.Send, *api.Prepare, *api.OpenSession:
-		shards := layout.ShardsForSend(q, op, c.r.turns.send(q))
-		c.hasOtherShards = len(shards) > 1
-		return shards[0], c.r.prepare(q, op)
+		if err := c.r.prepare(q, op); err != nil {
+			return shard, err
+		}
+		if shards := layout.ShardsForSend(q, op, c.r.turns.send(q)); len(shards) > 0 {
+			c.hasOtherShards = len(shards) > 1
+			return shards[0], nil
+		}
 	case *api.Receive:
 		if len(q.Shards) == 1 {
 			op.Wait, c.req.Epoch = c.waitAt(q), q.Placement.Epoch()

@@ -25,6 +25,7 @@ func (r *Router) prepare(q *api.Queue, call api.Call) error {
 		if c.ID == 0 {
 			return api.ErrParameters
 		}
+		return checkSessions(q)
 	case *api.Send:
 		c.Delay = cmp.Or(c.Delay, q.Attributes.Delay)
 		for i, delay := range c.Delays {
@@ -40,10 +41,14 @@ func (r *Router) prepare(q *api.Queue, call api.Call) error {
 	return nil
 }
 
-// store sends new messages to one shard, and tries the next shard if that one is full.
+// store sends new messages to one shard, and tries the next shard if that one is full. In a queue that is sharded by key, each
+// message has only one possible shard.
 func (c *call) store(ctx context.Context, t *retrier) (*api.Reply, error) {
 	if err := c.r.prepare(t.q, c.req.Call); err != nil {
 		return nil, err
+	}
+	if send, ok := c.req.Call.(*api.Send); ok && t.q.ShardedByKey() {
+		return c.storeByKey(ctx, t.q, send)
 	}
 	err := noShards(t.q)
 	for _, shard := range layout.ShardsForSend(t.q, c.req.Call, c.r.turns.send(t.q)) {
@@ -85,6 +90,9 @@ func (c *call) receive(ctx context.Context, t *retrier) (*api.Reply, error) {
 	}
 	if t.q.Ordered() {
 		return c.receiveInOrder(ctx, t, until)
+	}
+	if reply, err := c.repeatAttempt(ctx, t); reply != nil || err != nil {
+		return reply, err
 	}
 	return c.pollShards(ctx, t.q, until)
 }

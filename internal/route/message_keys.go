@@ -13,6 +13,11 @@ func (r *Router) prepareKeys(q *api.Queue, send *api.Send) error {
 	if len(send.Headers) == 0 && !a.Keyed() {
 		return nil
 	}
+	if send.Session.ID != 0 {
+		if err := checkSessions(q); err != nil {
+			return err
+		}
+	}
 	if len(send.Headers) == 0 && a.Dedup.ByContent {
 		send.Headers = make([][]byte, len(send.Bodies))
 	}

@@ -204,13 +204,17 @@ func (p *poll) await(ctx context.Context, b *probe) bool {
 	return false
 }
 
-// handleProbe handles the answer to a probe. It releases any messages beyond the requested number.
+// handleProbe handles the answer to a probe. It releases any messages beyond the requested number. These are the last messages of
+// the answer, so each FIFO group keeps its order. A receive that can be repeated takes the answer of only one shard.
 func (p *poll) handleProbe(b *probe) {
 	p.inFlight--
 	if b.retrier.q.Placement.Epoch() >= p.q.Placement.Epoch() {
 		p.q = b.retrier.q
 	}
 	fit := min(len(b.got), p.request.Max-len(p.got))
+	if len(p.got) > 0 && p.request.Attempt != (api.DedupHash{}) {
+		fit = 0
+	}
 	p.got = append(p.got, b.got[:fit]...)
 	p.r.releaseUnclaimed(b.shard.Set, b.shard.ID, api.HandlesOf(b.got[fit:]))
 	switch {

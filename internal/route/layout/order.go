@@ -11,8 +11,9 @@ import (
 const activeFirst = 4
 
 // ShardsForSend returns the shards that may store the new messages of a call, in the order in which to try them. turn counts such
-// calls. The messages of a producer session must go to the shard that holds the session's deduplication state. The caller must not
-// change the list.
+// calls. The messages of a producer session must go to the shard that holds the session's deduplication state. In a queue
+// that is sharded by key, only one shard may store a send, and the list is empty if the send must be divided: see DivideSend. The
+// caller must not change the list.
 func ShardsForSend(q *api.Queue, call api.Call, turn uint64) []api.Shard {
 	if len(q.Shards) <= 1 {
 		return q.Shards
@@ -20,6 +21,9 @@ func ShardsForSend(q *api.Queue, call api.Call, turn uint64) []api.Shard {
 	session := uint64(0)
 	switch c := call.(type) {
 	case *api.Send:
+		if q.ShardedByKey() {
+			return onlyShard(DivideSend(q, c, turn))
+		}
 		session = c.Session.ID
 	case *api.OpenSession:
 		session = c.ID
