@@ -9,7 +9,8 @@
 // The shard of a subscription that delivers to a queue is an outbox: all its messages are on its dead list from the start. A queue
 // on the outbox's own set gets a reference to the stored message instead of a copy, in one step. The messages of several outboxes of
 // a topic for another set are sent in one request (spread.go). After a relocation, neither may be possible for older messages. Each
-// outbox then copies those separately.
+// outbox then copies those separately. Messages that belong to groups are always copied, and if the queue is sharded by key, each
+// goes to the shard of its group (by_group.go).
 package transfer
 
 import (
@@ -57,13 +58,20 @@ type Destination struct {
 	Shard      api.ShardID
 	MaxMsgSize int         // of the queue, in bytes
 	Shards     []api.Shard // all shards of the queue
+	FIFO       bool
+
+	byGroup *api.Queue // the queue, if it is sharded by key; Set and Shard are then not used
 }
 
 // DestinationOf returns the queue's shard that receives the messages from source. That shard has the deduplication state for the
 // source's transfer numbers.
 func DestinationOf(q *api.Queue, source api.ShardID) Destination {
 	home := q.ShardForKey(source.DedupKey())
-	return Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize, Shards: q.Shards}
+	to := Destination{Set: home.Set, Shard: home.ID, MaxMsgSize: q.Attributes.MaxMsgSize, Shards: q.Shards, FIFO: q.Attributes.Groups.FIFO}
+	if q.ShardedByKey() {
+		to.byGroup = q
+	}
+	return to
 }
 
 // Source is the state of moving one shard's dead list. It is not safe for concurrent use.
@@ -81,6 +89,7 @@ type Source struct {
 	since   time.Time    // when that message was first found to be too large; zero: there was none
 	givenUp *api.Message // the oversized message that is being given up
 	backoff time.Duration
+	round   round // the requests that bring the listed messages to a queue that is sharded by key
 }
 
 // phase is the kind of request in the last step.
@@ -91,6 +100,7 @@ const (
 	moving        // by reference; the same request makes the source forget the messages
 	copying
 	spreading // copying the list of a single outbox
+	dividing  // copying to several shards, one request of the round after another
 	forgetting
 )
 
@@ -147,6 +157,8 @@ func (s *Source) Answered(reply *api.Reply, err error) Step {
 			return s.fail(refusal)
 		}
 		return s.forget(reply.Numbers[0])
+	case dividing:
+		return s.continueRound(reply)
 	}
 	step := s.Begin()
 	step.GivenUp, s.givenUp, s.backoff = s.givenUp, nil, 0
@@ -193,17 +205,26 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	}
 	s.to = to
 	switch {
+	case to.byGroup != nil:
+		return s.startRound(s.spreadsByGroup(to.byGroup))
 	// the topic has moved, so the ids are not ascending as Pack requires
 	case slices.ContainsFunc(fit, func(m api.Message) bool { return m.ID.Set() != s.Set }):
 		return s.spread()
-	case to.Set != s.Set:
+	case to.Set != s.Set || s.grouped():
 		return Step{Set: to.Set, Offer: s.offer()}
 	}
 	s.phase = moving
 	return Step{Set: to.Set, Request: move(s.Shard, to.Shard, s.list.Number, s.list.Messages)}
 }
 
-func (s *Source) offer() *Offer { return &Offer{From: s.Shard, To: s.to.Shard, List: s.list} }
+// grouped reports whether the queue stores any of the listed messages in the lane of a group. A reference cannot be stored there.
+func (s *Source) grouped() bool {
+	return s.to.FIFO || slices.ContainsFunc(s.list.Messages, func(m api.Message) bool { return api.HashKeys(m.Headers).Group != 0 })
+}
+
+func (s *Source) offer() *Offer {
+	return &Offer{From: s.Shard, To: s.to.Shard, List: s.list, Grouped: s.grouped()}
+}
 
 // spread copies the outbox's listed messages without waiting for other outboxes.
 func (s *Source) spread() Step {
@@ -213,8 +234,11 @@ func (s *Source) spread() Step {
 
 // copy transfers dead letters.
 func (s *Source) copy(to Destination) Step {
+	if to.byGroup != nil {
+		return s.startRound(s.transfersByGroup(to.byGroup))
+	}
 	s.phase = copying
-	return Step{Set: to.Set, Request: transfer(s.Shard, to.Shard, s.list, &s.deaths)}
+	return Step{Set: to.Set, Request: transfer(s.Shard, to.Shard, s.list, &s.deaths, 0, len(s.list.Messages))}
 }
 
 // reclaim returns messages to their source because the job's target queue was deleted. Copies that had arrived there were deleted
@@ -282,15 +306,15 @@ func (s *Source) AfterBackoff(changed bool) Step {
 	return s.Begin()
 }
 
-// transfer returns the request that copies dead letters or a job's messages, up to moveBytes.
-func transfer(from, to api.ShardID, dead *api.Reply, listed *api.DeadListInfo) api.Request {
-	call := &api.Transfer{From: from, Base: dead.Base, Number: dead.Number}
-	headers := api.HeadersOf(dead.Messages)
+// transfer returns the request that copies the listed dead letters or job's messages with the indexes [lo, hi), up to moveBytes.
+func transfer(from, to api.ShardID, dead *api.Reply, listed *api.DeadListInfo, lo, hi int) api.Request {
+	call := &api.Transfer{From: from, Base: dead.Base + uint64(lo), Number: dead.Number + uint64(lo)}
+	headers := api.HeadersOf(dead.Messages[lo:hi])
 	size := 0
-	for i := range dead.Messages {
+	for i := lo; i < hi; i++ {
 		msg := &dead.Messages[i]
 		size += len(msg.Body)
-		if i > 0 && size > moveBytes {
+		if i > lo && size > moveBytes {
 			break
 		}
 		call.Bodies = append(call.Bodies, msg.Body)

@@ -181,7 +181,7 @@ func TestFitting(t *testing.T) {
 
 func TestTransferStaysSmall(t *testing.T) {
 	big := make([]byte, 700<<10)
-	call := transfer(1, 2, &api.Reply{Messages: []api.Message{{Body: big}, {Body: big}, {Body: big}}, Number: 7, Base: 7}, new(api.DeadListInfo)).Call.(*api.Transfer)
+	call := transfer(1, 2, &api.Reply{Messages: []api.Message{{Body: big}, {Body: big}, {Body: big}}, Number: 7, Base: 7}, new(api.DeadListInfo), 0, 3).Call.(*api.Transfer)
 	require.Len(t, call.Bodies, 1)
 	require.EqualValues(t, 7, call.Number)
 }

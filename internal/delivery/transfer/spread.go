@@ -11,11 +11,13 @@ import (
 // maxSpread limits the messages in one Spread request. An entry can hold api.MaxSlots.
 const maxSpread = 1024
 
-// Offer is the messages that an outbox has for a queue on another set.
+// Offer is the messages that an outbox has for a queue that needs copies of them, usually because it is on another set.
 type Offer struct {
 	From api.ShardID // the outbox
 	To   api.ShardID
 	List *api.Reply // the reply to a KindDeadList request
+
+	Grouped bool // the queue stores some of the messages in the lanes of groups
 }
 
 // Batch is the content of one request from several outboxes of a topic to queues on one set.
@@ -44,7 +46,9 @@ type Part struct {
 // will include its messages, so it waits for one round.
 func Pack(offers []*Offer) *Batch {
 	l := new(Batch)
-	windows, late := windowsOf(offers)
+	now, later := oneGroupedOfferPerShard(offers)
+	windows, late := windowsOf(now)
+	late = append(late, later...)
 	oldest := slices.IndexFunc(windows, func(w window) bool { return slices.Contains(w.offers, offers[0]) })
 	if oldest > 0 {
 		w := windows[oldest]
@@ -62,6 +66,19 @@ func Pack(offers []*Offer) *Batch {
 	// Keep the deferred offers in their order of arrival.
 	slices.SortStableFunc(l.Deferred, func(a, b *Offer) int { return cmp.Compare(slices.Index(offers, a), slices.Index(offers, b)) })
 	return l
+}
+
+// oneGroupedOfferPerShard separates the grouped offers for a shard that an older grouped offer has as its target too. The lane of a
+// group needs its messages in the order of their places in the log, and two offers could add the same place to it twice.
+func oneGroupedOfferPerShard(offers []*Offer) (now, later []*Offer) {
+	for _, o := range offers {
+		if o.Grouped && slices.ContainsFunc(now, func(older *Offer) bool { return older.Grouped && older.To == o.To }) {
+			later = append(later, o)
+		} else {
+			now = append(now, o)
+		}
+	}
+	return now, later
 }
 
 // singleOfferBatch returns the batch for one offer. Its ids may be in any order.
