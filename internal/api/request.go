@@ -23,7 +23,7 @@ type Request struct {
 type Call interface{ Kind() Kind }
 
 // Send stores messages. Reply: IDs. A duplicate (see DedupPolicy) gets the id of the first message. If the queue is FIFO or a message
-// has MessageKeys, Numbers has the position of each message, which rises within a group.
+// has MessageKeys, Numbers has the position of each message, which rises within a group. Number counts the duplicates.
 type Send struct {
 	Bodies  [][]byte
 	Headers [][]byte // empty, or one item for each message; see ReadHeaders and MessageAttributes

@@ -159,7 +159,7 @@ func (m *Machine) stored(c *Call, index uint64, r *broker.Result) {
 	for i, stored := range r.Stored {
 		ids[i], res.Reply.Numbers = stored.ID, append(res.Reply.Numbers, stored.Seq)
 	}
-	res.Reply.IDs = ids[:r.N]
+	res.Reply.IDs, res.Reply.Number = ids[:r.N], uint64(r.Duplicates)
 	c.finish(&res.Result, nil)
 }
 
