@@ -21,7 +21,7 @@ func TestLifeOfAMessage(t *testing.T) {
 	r := newRig(t)
 	sent := parse[sendResult](t, r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"hello","DelaySeconds":10,"MessageAttributes":%s}`, twoAttributes))
 	require.Regexp(t, uuid, sent.MessageID)
-	require.Equal(t, sendResult{sent.MessageID, "5d41402abc4b2a76b9719d911017c592", "fca026605781cb4126a1e9044df24232", ""}, sent)
+	require.Equal(t, sendResult{sent.MessageID, "5d41402abc4b2a76b9719d911017c592", "fca026605781cb4126a1e9044df24232", "", ""}, sent)
 	require.Equal(t, "{}", r.ok("ReceiveMessage", `{"QueueUrl":"q"}`))
 	require.Equal(t, "0 0 1", r.counts("q"))
 

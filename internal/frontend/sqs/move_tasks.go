@@ -66,7 +66,7 @@ func (c *call) startMessageMoveTask(ctx context.Context, in *startTaskInput) err
 	if err != nil {
 		return err
 	}
-	spec, err := c.readTask(ctx, in)
+	spec, err := c.readTask(ctx, in, source)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (c *call) startMessageMoveTask(ctx context.Context, in *startTaskInput) err
 	return err
 }
 
-func (c *call) readTask(ctx context.Context, in *startTaskInput) (*api.JobSpec, error) {
+func (c *call) readTask(ctx context.Context, in *startTaskInput, source *queue) (*api.JobSpec, error) {
 	spec := new(api.JobSpec)
 	if err := inRange("MaxNumberOfMessagesPerSecond", in.MaxNumberOfMessagesPerSecond, api.Range{Min: 1, Max: 500}); err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func (c *call) readTask(ctx context.Context, in *startTaskInput) (*api.JobSpec, 
 		return nil, noSuchResource("DestinationArn")
 	}
 	spec.Target = destination.name
-	return spec, c.checkSpelling(ctx, destination.name, noSuchResource("DestinationArn"))
+	return spec, c.checkDestination(ctx, destination.name, source.Attributes.Groups.FIFO, noSuchResource("DestinationArn"))
 }
 
 type listTasksInput struct {

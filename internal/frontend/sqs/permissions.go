@@ -133,7 +133,7 @@ func (c *call) replacePolicy(ctx context.Context, q *queue, before string, p *po
 		p.members["Statement"] = p.statements
 		text = string(api.Payload(p.members))
 	}
-	change, err := c.readAttributes(ctx, map[string]string{policyAttribute: text})
+	change, err := c.readAttributes(ctx, map[string]string{policyAttribute: text}, &q.Attributes)
 	if err != nil {
 		return err
 	}

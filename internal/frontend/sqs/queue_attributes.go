@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
@@ -34,9 +35,6 @@ var numericAttributes = map[string]struct {
 	"DelaySeconds":                  {"delaySeconds", delayRange},
 }
 
-// fifoAttributes exist only on FIFO queues.
-var fifoAttributes = []string{"FifoQueue", "ContentBasedDeduplication", "DeduplicationScope", "FifoThroughputLimit"}
-
 func findSetting(all []api.NumericSetting, name string) *api.NumericSetting {
 	return &all[slices.IndexFunc(all, func(n api.NumericSetting) bool { return n.Name == name })]
 }
@@ -47,28 +45,38 @@ type attributeChange struct {
 	removeRedrivePolicy bool
 }
 
-func (c *call) readAttributes(ctx context.Context, given map[string]string) (*attributeChange, error) {
+// readAttributes validates the given attributes for a queue that has the attributes current.
+func (c *call) readAttributes(ctx context.Context, given map[string]string, current *api.QueueAttributes) (*attributeChange, error) {
 	change, limits := new(attributeChange), c.server.config.Limits
 	limits.VisibilityTimeout.Min = 0
 	settings := api.NumericSettings(&change.QueueSettings, new(api.QueueAttributes), &limits)
-	stored := make(map[string]string)
+	stored, fifo := make(map[string]string), current.Groups.FIFO
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		text := given[name]
 		var err error
 		switch numeric, isNumeric := numericAttributes[name]; {
 		case isNumeric:
 			err = readSetting(name, text, numeric.allowed, findSetting(settings, numeric.setting))
+		case slices.Contains(fifoAttributes, name):
+			if !fifo {
+				err = invalidAttributeName.with("The attribute %s is valid only for FIFO queues.", name)
+			}
 		case slices.Contains(storedAttributes, name):
 			stored[name], err = c.readStored(name, text, &change.SQS)
 		case name == "RedrivePolicy" && text == "":
 			change.removeRedrivePolicy = true
 		case name == "RedrivePolicy":
-			change.DeadLetter, err = c.readRedrivePolicy(ctx, text)
+			change.DeadLetter, err = c.readRedrivePolicy(ctx, text, fifo)
 			change.SQS.UnrestrictedDeadLetter = true
 		default:
 			err = unknownAttribute(name)
 		}
 		if err != nil {
+			return nil, err
+		}
+	}
+	if fifo {
+		if err := change.readFIFO(given, current, stored); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +104,7 @@ func (change *attributeChange) reduceToLevel2() error {
 }
 
 func unknownAttribute(name string) error {
-	return invalidAttributeName.with("A standard queue has no attribute %s that can be used here.", awswire.Quote(name))
+	return invalidAttributeName.with("A queue has no attribute %s that can be used here.", awswire.Quote(name))
 }
 
 func readNumber(name, text string, allowed api.Range) (int64, error) {
@@ -139,7 +147,7 @@ func (change *attributeChange) conflictWith(q *api.Queue, name string) error {
 		wanted != nil && (!current.LimitsReceives() || !strings.EqualFold(wanted.Queue, q.DeadLetterName) || wanted.MaxReceiveCount != int64(current.MaxReceiveCount)) {
 		return differs("RedrivePolicy")
 	}
-	if name := firstDifference(change.SQS.Stored, q.Attributes.SQS.Stored); name != "" {
+	if name := cmp.Or(change.fifoDifference(&q.Attributes), firstDifference(change.SQS.Stored, q.Attributes.SQS.Stored)); name != "" {
 		return differs(name)
 	}
 	return nil
@@ -171,7 +179,7 @@ func (c *call) getQueueAttributes(ctx context.Context, in *getAttributesInput) e
 			maps.Copy(result.Attributes, all)
 		case known:
 			result.Attributes[name] = value
-		case !slices.Contains(fifoAttributes, name):
+		default:
 			return unknownAttribute(name)
 		}
 	}
@@ -179,7 +187,7 @@ func (c *call) getQueueAttributes(ctx context.Context, in *getAttributesInput) e
 	return nil
 }
 
-// attributesOf returns all attributes of a standard queue. An attribute that is not set has the empty value. Values may lie outside
+// attributesOf returns all attributes of a queue. An attribute that is not set has the empty value. Values may lie outside
 // the ranges of SQS if the queue was configured through CMQ's API.
 func (c *call) attributesOf(a address, q *api.Queue, status api.ShardStatus) map[string]string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
@@ -198,6 +206,7 @@ func (c *call) attributesOf(a address, q *api.Queue, status api.ShardStatus) map
 		all[name] = number(findSetting(settings, numeric.setting).APIValue())
 	}
 	maps.Copy(all, showStored(q.Attributes.SQS.Stored))
+	maps.Copy(all, showFIFO(&q.Attributes))
 	if policy := &q.Attributes.DeadLetter; policy.LimitsReceives() && q.DeadLetterName != "" {
 		all["RedrivePolicy"] = string(awswire.EncodeJSON(redrivePolicy{c.arn(c.ownAddress(q.DeadLetterName)), json.Number(number(int64(policy.MaxReceiveCount)))}))
 	}

@@ -30,12 +30,12 @@ const maxNameLength = api.MaxQueueNameLength
 func isIdentifier(text string) bool { return api.ValidQueueName(text) && !api.HasFIFOSuffix(text) }
 
 func (in *createQueueInput) checkName(finalized bool) error {
-	base, fifo := strings.CutSuffix(in.QueueName, ".fifo")
+	base, fifo := strings.CutSuffix(in.QueueName, api.FIFOSuffix)
 	switch {
-	case !isIdentifier(base) || len(in.QueueName) > maxNameLength || fifo != strings.EqualFold(in.Attributes["FifoQueue"], "true"):
+	case !isIdentifier(base) || len(in.QueueName) > maxNameLength || fifo != strings.EqualFold(in.Attributes[fifoAttribute], "true"):
 		return invalidParameter.with("A queue name must have 1 to %d letters, digits, hyphens or underscores. It must end with .fifo if and only if FifoQueue is true.", maxNameLength)
-	case fifo:
-		return notSupported("FIFO queues")
+	case !finalized && fifo:
+		return needsUpgrade("FIFO queues")
 	case !finalized && !api.ValidName(in.QueueName):
 		return needsUpgrade("queue names that do not begin with a letter or have more than %d characters", api.MaxNameLength)
 	}
@@ -51,11 +51,16 @@ func (c *call) createQueue(ctx context.Context, in *createQueueInput) error {
 	if err != nil {
 		return err
 	}
-	change, err := c.readAttributes(ctx, in.Attributes)
+	var initial api.QueueAttributes
+	initial.Groups.FIFO = api.HasFIFOSuffix(in.QueueName)
+	change, err := c.readAttributes(ctx, in.Attributes, &initial)
 	if err != nil {
 		return err
 	}
 	settings := change.QueueSettings
+	if initial.Groups.FIFO {
+		settings.DedupWindowSeconds = new(int64(dedupWindowSeconds))
+	}
 	if len(in.Tags) > 0 {
 		settings.SQS.Tags, err = c.readTags(in.Tags)
 		if err != nil {
@@ -222,7 +227,13 @@ func (c *call) setQueueAttributes(ctx context.Context, in *setAttributesInput) e
 	if len(in.Attributes) == 0 {
 		return missing("Attribute.Name")
 	}
-	change, err := c.readAttributes(ctx, in.Attributes)
+	if q.Attributes.Groups.FIFO { // its attributes depend on each other, so a change that was just made at another node must be seen
+		q.Queue, err = c.backend().FindQueue(ctx, q.target)
+		if err != nil {
+			return err
+		}
+	}
+	change, err := c.readAttributes(ctx, in.Attributes, &q.Attributes)
 	if err != nil {
 		return err
 	}

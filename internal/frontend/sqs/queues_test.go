@@ -65,7 +65,6 @@ func TestInvalidQueueIsNotCreated(t *testing.T) {
 		attribute("KmsDataKeyReusePeriodSeconds", "59"):                    "InvalidAttributeValue",
 		attribute("ContentBasedDeduplication", "true"):                     "InvalidAttributeName",
 		`"QueueName":"a","tags":{"":"v"}`:                                  "InvalidParameterValue",
-		`"QueueName":"a.fifo","Attributes":{"FifoQueue":"true"}`:           "UnsupportedOperation",
 	} {
 		r.fails("400 "+want, "CreateQueue", "{%s}", members)
 	}

@@ -14,7 +14,7 @@ type receiptHandle struct {
 	queue    api.QueueID
 	handle   api.Handle
 	receipt  api.Receipt // zero if the message was received below api.FeatureSQS
-	received int64       // Unix seconds
+	received int64       // Unix seconds; 0 if the receive had a ReceiveRequestAttemptId
 }
 
 const receiptVersion = 1
@@ -31,9 +31,6 @@ func (h *receiptHandle) String() string {
 	h.fields(&f)
 	return base64.RawURLEncoding.EncodeToString(codec.AppendChecksum(f.Out, 0))
 }
-
-// outlivesLock reports whether the handle can be used after its visibility timeout has ended.
-func (h *receiptHandle) outlivesLock() bool { return h.receipt != api.Receipt{} }
 
 // parseReceiptHandle reads a receipt handle of the queue.
 func (c *call) parseReceiptHandle(queue api.QueueID, text string) (h receiptHandle, _ error) {

@@ -22,6 +22,14 @@ type receiveInput struct {
 	AttributeNames              []string `query:"AttributeName"`
 	MessageSystemAttributeNames []string `query:"MessageSystemAttributeName"`
 	MessageAttributeNames       []string `query:"MessageAttributeName"`
+	AttemptID                   *string  `json:"ReceiveRequestAttemptId" query:"ReceiveRequestAttemptId"`
+}
+
+// source is what a waiting receive keeps of its queue, in place of the queue's attributes.
+type source struct {
+	id     api.QueueID
+	target frontend.Target
+	fifo   bool
 }
 
 type receiveResult struct {
@@ -46,21 +54,24 @@ func (c *call) receiveMessage(in *receiveInput) error {
 	if err != nil {
 		return err
 	}
+	from := source{q.ID, q.target, q.Attributes.Groups.FIFO}
+	if !from.fifo {
+		in.AttemptID = nil // SQS ignores it
+	}
 	request, err := in.validate(c.finalized())
 	if err != nil {
 		return err
 	}
-	id, from := q.ID, q.target // a waiting call keeps only these, and not the queue's attributes
-	err = c.StartReceive(c.backend(), from, request, func(reply *api.Reply) error {
+	err = c.StartReceive(c.backend(), from.target, request, func(reply *api.Reply) error {
 		if len(reply.Messages) == 0 {
 			return api.ErrNoMessage
 		}
 		result := &receiveResult{make([]receivedMessage, len(reply.Messages))}
 		for i := range reply.Messages {
-			result.Messages[i] = c.present(in, id, from, &reply.Messages[i])
+			result.Messages[i] = c.present(in, from, &reply.Messages[i])
 		}
 		c.result = result
-		return c.Deliver(c.backend(), from, reply.Messages, func() error { return c.respond(true) })
+		return c.Deliver(c.backend(), from.target, reply.Messages, func() error { return c.respond(true) })
 	})
 	if err == httpcall.ErrTooManyPolls {
 		return c.pauseReceive()
@@ -81,6 +92,7 @@ func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 		inRange("MaxNumberOfMessages", in.MaxNumberOfMessages, api.Range{Min: 1, Max: maxBatchEntries}),
 		inRange("WaitTimeSeconds", in.WaitTimeSeconds, waitRange),
 		inRange("VisibilityTimeout", in.VisibilityTimeout, visibilityRange),
+		checkKey("ReceiveRequestAttemptId", in.AttemptID),
 	)
 	if err != nil {
 		return nil, err
@@ -95,6 +107,9 @@ func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 	request := &api.Receive{Max: 1, Wait: api.QueueDefaultWait, SQSRules: finalized}
 	if in.MaxNumberOfMessages != nil {
 		request.Max = int(*in.MaxNumberOfMessages)
+	}
+	if in.AttemptID != nil {
+		request.Attempt = api.NewDedupHash(*in.AttemptID)
 	}
 	if in.WaitTimeSeconds != nil {
 		request.Wait = time.Duration(*in.WaitTimeSeconds) * time.Second
@@ -113,7 +128,7 @@ func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 const encodingAttribute = "cmq.bodyEncoding"
 
 // present converts a message to the form that the receive asks for.
-func (c *call) present(in *receiveInput, queue api.QueueID, from frontend.Target, m *api.Message) receivedMessage {
+func (c *call) present(in *receiveInput, from source, m *api.Message) receivedMessage {
 	var stored api.MessageAttributes
 	wantsSystem := len(in.AttributeNames)+len(in.MessageSystemAttributeNames) > 0
 	switch wantsTyped := len(in.MessageAttributeNames) > 0; {
@@ -130,7 +145,10 @@ func (c *call) present(in *receiveInput, queue api.QueueID, from frontend.Target
 		}
 		attributes[encodingAttribute] = attributeValue{DataType: "String", StringValue: "base64"}
 	}
-	handle := receiptHandle{queue, m.Handle, m.Receipt, c.now().Unix()}
+	handle := receiptHandle{queue: from.id, handle: m.Handle, receipt: m.Receipt}
+	if in.AttemptID == nil { // a repeated attempt must get the same handle, and does not know the time of the first attempt
+		handle.received = c.now().Unix()
+	}
 	out := receivedMessage{
 		MessageID: m.ID.UUID(), ReceiptHandle: handle.String(), Body: string(body), MD5OfBody: md5Hex(body),
 		MessageAttributes: attributes, MD5OfMessageAttributes: attributes.digest(),
@@ -148,15 +166,18 @@ func (in *receiveInput) asksFor(systemAttribute string) bool {
 
 // systemAttributes returns all system attributes of a message; those that it lacks are empty. As in SQS, a dead letter keeps its send
 // time, and its receive count continues. Only the count starts again when a task moves the message.
-func (c *call) systemAttributes(from frontend.Target, m *api.Message, stored *api.MessageAttributes) map[string]string {
+func (c *call) systemAttributes(from source, m *api.Message, stored *api.MessageAttributes) map[string]string {
 	all := map[string]string{"MessageGroupId": stored.GroupID, traceAttribute: stored.TraceHeader}
+	if from.fifo {
+		addFIFOAttributes(all, m, stored.MessageKeys)
+	}
 	if stored.Sender != "" {
 		all["SenderId"] = c.awsNumber(stored.Sender)
 	}
 	sent, receives := m.Enqueued, m.DequeueCount
 	if s := m.Source; s != nil && s.Queue != 0 && s.Since.IsZero() {
 		sent, receives = s.Enqueued, receives+s.DequeueCount
-		if name := c.backend().QueueName(from, s.Queue); name != "" {
+		if name := c.backend().QueueName(from.target, s.Queue); name != "" {
 			all["DeadLetterQueueSourceArn"] = c.arn(c.ownAddress(name))
 		}
 	}

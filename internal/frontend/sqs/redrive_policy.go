@@ -23,7 +23,8 @@ type redrivePolicy struct {
 	Receives json.Number `json:"maxReceiveCount"` // clients write a number or a string
 }
 
-func (c *call) readRedrivePolicy(ctx context.Context, text string) (*api.DeadLetterSettings, error) {
+// readRedrivePolicy reads the RedrivePolicy of a FIFO queue or a standard queue.
+func (c *call) readRedrivePolicy(ctx context.Context, text string, fifo bool) (*api.DeadLetterSettings, error) {
 	policy := redrivePolicy{Receives: "10"}
 	if !decodeStrictly(text, &policy) {
 		return nil, invalidParameter.with("RedrivePolicy must be a JSON object with the members deadLetterTargetArn and maxReceiveCount.")
@@ -40,12 +41,13 @@ func (c *call) readRedrivePolicy(ctx context.Context, text string) (*api.DeadLet
 	case !api.ValidQueueName(target.name):
 		return nil, api.ErrDeadLetterNotExist
 	}
-	return &api.DeadLetterSettings{Queue: target.name, Policy: api.PolicyReceives, MaxReceiveCount: receives}, c.checkSpelling(ctx, target.name, api.ErrDeadLetterNotExist)
+	settings := &api.DeadLetterSettings{Queue: target.name, Policy: api.PolicyReceives, MaxReceiveCount: receives}
+	return settings, c.checkDestination(ctx, target.name, fifo, api.ErrDeadLetterNotExist)
 }
 
-// checkSpelling returns notFound if the queue to which messages shall go exists only with another capitalization. It leaves a missing
-// queue to the Backend.
-func (c *call) checkSpelling(ctx context.Context, name string, notFound error) error {
+// checkDestination checks the queue to which the messages of a FIFO queue or a standard queue shall go. Both queues must be of the same
+// type. It returns notFound if the queue exists only with another capitalization, and leaves a missing queue to the Backend.
+func (c *call) checkDestination(ctx context.Context, name string, fifo bool, notFound error) error {
 	target, denied := c.backend().Authorize(&c.Caller, frontend.SendMessage, name, "") // the Backend requires this permission too
 	if denied != nil {
 		return denied
@@ -54,10 +56,14 @@ func (c *call) checkSpelling(ctx context.Context, name string, notFound error) e
 	switch {
 	case errors.Is(err, api.ErrQueueNotExist):
 		return nil
-	case err == nil && q.Name != name:
+	case err != nil:
+		return err
+	case q.Name != name:
 		return notFound
+	case q.Attributes.Groups.FIFO != fifo:
+		return invalidParameter.with("The source queue and the queue %s must both be FIFO queues, or both be standard queues.", name)
 	}
-	return err
+	return nil
 }
 
 // maxAllowedSources is SQS's limit for the queues in a RedriveAllowPolicy.

@@ -3,7 +3,6 @@ package sqs
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -25,13 +24,23 @@ type sendResult struct {
 	MD5OfMessageBody             string
 	MD5OfMessageAttributes       string `json:",omitempty"`
 	MD5OfMessageSystemAttributes string `json:",omitempty"`
+	SequenceNumber               string `json:",omitempty"`
 }
 
 // message is a validated message.
 type message struct {
 	body, headers []byte
 	delay         time.Duration
-	result        sendResult // without the id
+	result        sendResult // see acknowledge
+}
+
+// acknowledge completes the result of the i-th message of a send. A duplicate gets the id and the number of its original, but keeps its
+// own digests, because SDKs compare them with the request.
+func (m *message) acknowledge(reply *api.Reply, i int, fifo bool) {
+	m.result.MessageID = reply.IDs[i].UUID()
+	if fifo {
+		m.result.SequenceNumber = sequenceNumber(reply.Numbers[i])
+	}
 }
 
 func (in *messageInput) size() int { return len(in.MessageBody) + in.MessageAttributes.size() }
@@ -44,40 +53,37 @@ func (in *messageInput) validate(c *call, q *queue) (*message, error) {
 		return nil, tooLong(in.size(), q.Attributes.MaxMsgSize)
 	case !awswire.ValidText(in.MessageBody):
 		return nil, invalidContents.with("The message body has a character that is not allowed. %s", allowedCharacters)
-	case in.DeduplicationID != nil:
-		return nil, invalidParameter.with("The parameter MessageDeduplicationId is valid only for FIFO queues.")
-	case in.GroupID != nil && !validGroupID(*in.GroupID):
-		return nil, invalidParameter.with("MessageGroupId must have 1 to %d ASCII letters, digits or punctuation marks.", maxGroupID)
+	case q.Attributes.Groups.FIFO && in.DelaySeconds != nil && *in.DelaySeconds != 0:
+		return nil, invalidParameter.with("A message for a FIFO queue cannot have its own DelaySeconds. Set the attribute DelaySeconds of the queue.")
 	}
-	err := cmp.Or(inRange("DelaySeconds", in.DelaySeconds, delayRange), in.MessageAttributes.check(), in.MessageSystemAttributes.checkSystem())
+	keys, err := in.keys(&q.Attributes)
+	err = cmp.Or(err, inRange("DelaySeconds", in.DelaySeconds, delayRange), in.MessageAttributes.check(), in.MessageSystemAttributes.checkSystem())
 	if err != nil {
 		return nil, err
 	}
 	m := &message{body: []byte(in.MessageBody)}
-	m.headers, err = in.storedAttributes(c)
+	m.headers, err = in.storedAttributes(c, keys)
 	if err != nil {
 		return nil, err
 	}
 	m.result = sendResult{
 		MD5OfMessageBody: md5Hex(m.body), MD5OfMessageAttributes: in.MessageAttributes.digest(), MD5OfMessageSystemAttributes: in.MessageSystemAttributes.digest(),
 	}
-	if in.DelaySeconds != nil {
+	if in.DelaySeconds != nil && !q.Attributes.Groups.FIFO { // in a FIFO queue, 0 leaves the queue's delay in force
 		m.delay = time.Duration(*in.DelaySeconds) * time.Second
 		if m.delay == 0 && c.finalized() {
 			m.delay = api.NoDelay
 		}
 	}
+	// The Backend checks this too, but would refuse a whole batch.
+	if refusal := q.Attributes.CheckMessage(keys, m.delay); refusal != nil {
+		return nil, refusal
+	}
 	return m, nil
 }
 
-const maxGroupID = 128
-
-func validGroupID(id string) bool {
-	return id != "" && len(id) <= maxGroupID && !strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' })
-}
-
 // storedAttributes returns the data that is stored beside the body of a valid message.
-func (in *messageInput) storedAttributes(c *call) ([]byte, error) {
+func (in *messageInput) storedAttributes(c *call, keys api.MessageKeys) ([]byte, error) {
 	if !c.finalized() {
 		if in.GroupID != nil || len(in.MessageSystemAttributes) > 0 {
 			return nil, needsUpgrade("MessageGroupId or MessageSystemAttributes")
@@ -86,12 +92,10 @@ func (in *messageInput) storedAttributes(c *call) ([]byte, error) {
 	}
 	stored := api.MessageAttributes{
 		Typed: in.MessageAttributes.typed(), Sender: c.Caller.Principal.User(), TraceHeader: string(in.MessageSystemAttributes[traceAttribute].StringValue),
+		MessageKeys: keys,
 	}
 	if header := c.request.Headers.Get("x-amzn-trace-id"); stored.TraceHeader == "" && len(header) <= maxTraceHeader && awswire.ValidText(header) {
 		stored.TraceHeader = string(header)
-	}
-	if in.GroupID != nil {
-		stored.GroupID = *in.GroupID
 	}
 	return stored.Encode(), nil
 }
@@ -127,8 +131,10 @@ func (c *call) sendMessage(in *sendInput) error {
 	if err != nil {
 		return err
 	}
+	fifo := q.Attributes.Groups.FIFO
 	return c.Start(c.backend(), q.target, sendCall(m), func(reply *api.Reply) error {
-		m.result.MessageID, c.result = reply.IDs[0].UUID(), &m.result
+		m.acknowledge(reply, 0, fifo)
+		c.result = &m.result
 		return nil
 	})
 }
@@ -160,12 +166,16 @@ func (c *call) sendMessageBatch(in *sendBatchInput) error {
 	total := 0
 	messages := make([]*message, len(in.Entries))
 	for i := range in.Entries {
+		if err := in.Entries[i].missingKey(&q.Attributes); err != nil { // as in SQS, this fails the whole request
+			return invalidParameter.with("The entry %s is invalid. %s", in.Entries[i].ID, err.message)
+		}
 		total += in.Entries[i].size()
 		messages[i], b.errors[i] = in.Entries[i].validate(c, q)
 	}
 	if total > maxMessageSize {
 		return batchTooLong.with("The messages of the batch have %d bytes together. At most %d are allowed.", total, maxMessageSize)
 	}
+	var duplicates uint64
 	together := func(i, k int) bool { return messages[i].delay == messages[k].delay || c.finalized() }
 	err = b.runGroups(together, func(group []int) error {
 		reply, err := c.StartAndWait(c.backend(), q.target, sendCall(pick(messages, group)...))
@@ -173,8 +183,9 @@ func (c *call) sendMessageBatch(in *sendBatchInput) error {
 			return err
 		}
 		for k, i := range group {
-			messages[i].result.MessageID = reply.IDs[k].UUID()
+			messages[i].acknowledge(reply, k, q.Attributes.Groups.FIFO)
 		}
+		duplicates += reply.Number
 		return nil
 	})
 	if err != nil {
@@ -183,7 +194,9 @@ func (c *call) sendMessageBatch(in *sendBatchInput) error {
 	result := &struct {
 		Successful []sendBatchResultEntry `query:"SendMessageBatchResultEntry"`
 		Failed     []failedEntry          `query:"BatchResultErrorEntry"`
-	}{[]sendBatchResultEntry{}, b.failed(c)}
+		// DuplicateCount is an extension. cmq import sqs must not delete a message at its source unless cmq has stored it.
+		DuplicateCount int64 `json:",omitempty"`
+	}{[]sendBatchResultEntry{}, b.failed(c), int64(duplicates)}
 	for i, id := range b.ids {
 		if b.errors[i] == nil {
 			result.Successful = append(result.Successful, sendBatchResultEntry{id, messages[i].result})

@@ -2,6 +2,7 @@ package sqs
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -10,9 +11,13 @@ import (
 // settlement is a validated delete or change of visibility.
 type settlement struct {
 	receiptHandle
+	fifo    bool // the queue is a FIFO queue
 	deletes bool
 	timeout time.Duration // of a change of visibility
 }
+
+// outlivesLock reports whether the handle can be used after its visibility timeout has ended.
+func (s *settlement) outlivesLock() bool { return !s.fifo && s.receipt != api.Receipt{} }
 
 // sharesCallWith reports whether one call of the Backend can execute both settlements.
 func (s *settlement) sharesCallWith(other *settlement) bool {
@@ -42,6 +47,8 @@ func (s *settlement) outcome(refusal *api.Error) error {
 		return nil
 	case !errors.Is(refusal, api.ErrHandleInvalid):
 		return refusal
+	case s.fifo:
+		return errHandleExpired
 	case !s.deletes:
 		return invalidParameter.with("The message is no longer in flight with this receipt handle: it was deleted, dead-lettered or received again.")
 	case s.outlivesLock(): // the message is gone, or another consumer has it
@@ -49,6 +56,47 @@ func (s *settlement) outcome(refusal *api.Error) error {
 	}
 	return invalidHandle.with("The visibility timeout has ended, or the message is already deleted. Such deletes succeed for messages " +
 		"that are received after the upgrade of the cluster is finalized.")
+}
+
+var errHandleExpired = invalidParameter.with("The receipt handle has expired: the message is no longer in flight with it.")
+
+// runSettlements executes settlements that can share a call, and returns the outcome of each.
+func (c *call) runSettlements(q *queue, list []*settlement) ([]error, error) {
+	reply, err := c.StartAndWait(c.backend(), q.target, settleCall(list...))
+	if err != nil {
+		return nil, err
+	}
+	outcomes := make([]error, len(list))
+	for i, s := range list {
+		outcomes[i] = s.outcome(reply.Errors[i])
+	}
+	if list[0].deletes && slices.Contains(outcomes, error(errHandleExpired)) {
+		return outcomes, c.acceptRepeatedDeletes(q, list, outcomes)
+	}
+	return outcomes, nil
+}
+
+// acceptRepeatedDeletes removes errHandleExpired from the outcomes of the deletes whose messages do not wait for another receive. SQS
+// refuses a late delete in a FIFO queue, but accepts a repeated delete, and the Backend reports both as an invalid handle. Ending the
+// locks by receipt tells them apart: it has no effect on a lock that has ended, and succeeds only if the message is waiting.
+func (c *call) acceptRepeatedDeletes(q *queue, list []*settlement, outcomes []error) error {
+	var refused []int
+	probe := new(api.ChangeVisibility)
+	for i, s := range list {
+		if outcomes[i] == errHandleExpired {
+			refused, probe.Handles, probe.Receipts = append(refused, i), append(probe.Handles, s.handle), append(probe.Receipts, s.receipt)
+		}
+	}
+	reply, err := c.StartAndWait(c.backend(), q.target, probe)
+	if err != nil {
+		return err
+	}
+	for k, i := range refused {
+		if reply.Errors[k] != nil {
+			outcomes[i] = nil
+		}
+	}
+	return nil
 }
 
 // settlementInput is the input of a single action, or of an entry of a batch, without the queue and the id.
@@ -60,7 +108,7 @@ type deletion struct{ ReceiptHandle string }
 
 func (in deletion) validate(c *call, q *queue) (*settlement, error) {
 	handle, err := c.parseReceiptHandle(q.ID, in.ReceiptHandle)
-	return &settlement{receiptHandle: handle, deletes: true}, err
+	return &settlement{receiptHandle: handle, fifo: q.Attributes.Groups.FIFO, deletes: true}, err
 }
 
 type visibilityChange struct {
@@ -79,11 +127,11 @@ func (in visibilityChange) validate(c *call, q *queue) (*settlement, error) {
 	if err != nil {
 		return nil, err
 	}
-	if left := max(0, visibilityRange.Max-(c.now().Unix()-handle.received)); *in.VisibilityTimeout > left {
+	if left := max(0, visibilityRange.Max-(c.now().Unix()-handle.received)); handle.received != 0 && *in.VisibilityTimeout > left {
 		return nil, invalidParameter.with("A message can be hidden for at most %d seconds after its receive, so VisibilityTimeout must be at most %d now.",
 			visibilityRange.Max, left)
 	}
-	return &settlement{receiptHandle: handle, timeout: time.Duration(*in.VisibilityTimeout) * time.Second}, nil
+	return &settlement{receiptHandle: handle, fifo: q.Attributes.Groups.FIFO, timeout: time.Duration(*in.VisibilityTimeout) * time.Second}, nil
 }
 
 func (c *call) settle(url string, in settlementInput) error {
@@ -94,6 +142,13 @@ func (c *call) settle(url string, in settlementInput) error {
 	s, err := in.validate(c, q)
 	if err != nil {
 		return err
+	}
+	if s.fifo && s.deletes { // it may need two calls
+		outcomes, err := c.runSettlements(q, []*settlement{s})
+		if err != nil {
+			return err
+		}
+		return outcomes[0]
 	}
 	return c.Start(c.backend(), q.target, settleCall(s), func(reply *api.Reply) error { return s.outcome(reply.Errors[0]) })
 }
@@ -116,12 +171,12 @@ func settleBatch[E interface {
 		list[i], b.errors[i] = e.validate(c, q)
 	}
 	return b, b.runGroups(func(i, k int) bool { return list[i].sharesCallWith(list[k]) }, func(group []int) error {
-		reply, err := c.StartAndWait(c.backend(), q.target, settleCall(pick(list, group)...))
+		outcomes, err := c.runSettlements(q, pick(list, group))
 		if err != nil {
 			return err
 		}
 		for k, i := range group {
-			b.errors[i] = list[i].outcome(reply.Errors[k])
+			b.errors[i] = outcomes[k]
 		}
 		return nil
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
-// The attributes in api.SQSAttributes.Stored. The three for encryption have no effect.
+// The attributes in api.SQSAttributes.Stored, beside throughputAttribute. The three for encryption have no effect.
 const (
 	policyAttribute       = "Policy"
 	redriveAllowAttribute = "RedriveAllowPolicy"
@@ -22,7 +22,7 @@ const (
 	kmsReuseAttribute     = "KmsDataKeyReusePeriodSeconds"
 )
 
-var storedAttributes = []string{policyAttribute, redriveAllowAttribute, managedSSEAttribute, kmsKeyAttribute, kmsReuseAttribute}
+var storedAttributes = []string{policyAttribute, redriveAllowAttribute, managedSSEAttribute, kmsKeyAttribute, kmsReuseAttribute, throughputAttribute}
 
 // maxStoredValue is SQS's limit for the size of Policy in bytes. cmq applies it to all stored attributes.
 const maxStoredValue = 8192

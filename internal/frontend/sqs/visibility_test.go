@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -151,11 +152,13 @@ func TestTypedAndSystemAttributes(t *testing.T) {
 	r.send(request)
 
 	got := r.receive("q")
+	slices.SortFunc(got, func(a, b receivedMessage) int { return strings.Compare(a.Body, b.Body) }) // different groups have no order
 	require.Equal(t, parse[messageAttributes](t, attributes), got[0].MessageAttributes)
 	require.Equal(t, sent.MD5OfMessageAttributes, got[0].MD5OfMessageAttributes)
 	require.Equal(t, "g Root=1 Root=2", got[0].Attributes["MessageGroupId"]+" "+got[0].Attributes["AWSTraceHeader"]+" "+got[1].Attributes["AWSTraceHeader"])
 	require.NotContains(t, got[1].Attributes, "MessageGroupId")
 
+	r.ok("DeleteMessage", deleteOne, "q", got[1].ReceiptHandle)
 	r.clock.Advance(time.Minute)
 	selected := parse[receiveResult](t, r.ok("ReceiveMessage", `{"QueueUrl":"q","MessageAttributeNames":["b"],"MessageSystemAttributeNames":["SenderId"]}`)).Messages[0]
 	require.Equal(t, map[string]string{"SenderId": "000000000001"}, selected.Attributes)
@@ -186,6 +189,7 @@ func TestClusterThatIsNotFinalized(t *testing.T) {
 		{"SetQueueAttributes", `"Attributes":{"VisibilityTimeout":"0"}`}, {"SetQueueAttributes", `"Attributes":{"DelaySeconds":"1"}`},
 		{"SetQueueAttributes", `"Attributes":{"Policy":"{}"}`}, {"RemovePermission", `"Label":"a"`}, {"DeleteQueue", `"Unused":1`},
 		{"CreateQueue", `"QueueName":"a","Attributes":{"RedrivePolicy":` + string(api.Payload(redriveTo("work", 1))) + `}`},
+		{"CreateQueue", `"QueueName":"a.fifo","Attributes":{"FifoQueue":"true"}`},
 		{"SendMessage", `"MessageBody":"a","MessageGroupId":"g"`}, {"ReceiveMessage", `"VisibilityTimeout":0`},
 		{"SendMessage", `"MessageBody":"a","MessageAttributes":{"n":{"DataType":"Number","StringValue":"1"}}`},
 	} {

@@ -1,0 +1,64 @@
+package sqs
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// checkKey checks an optional parameter that has the syntax of a group id.
+func checkKey(parameter string, value *string) error {
+	if value != nil && !api.ValidKey(*value) {
+		return invalidParameter.with("%s must have 1 to %d ASCII letters, digits or punctuation marks.", parameter, api.MaxKeyLength)
+	}
+	return nil
+}
+
+// missingKey returns an error if a message for a FIFO queue lacks an id that the queue requires.
+func (in *messageInput) missingKey(a *api.QueueAttributes) *awsError {
+	switch {
+	case !a.Groups.FIFO:
+	case in.GroupID == nil:
+		return missing("MessageGroupId")
+	case in.DeduplicationID == nil && a.Dedup.Window > 0 && !a.Dedup.ByContent:
+		return invalidParameter.with("The message must have a MessageDeduplicationId, because the queue does not have ContentBasedDeduplication.")
+	}
+	return nil
+}
+
+// keys validates the group id and the deduplication id of a message for a queue with these attributes.
+func (in *messageInput) keys(a *api.QueueAttributes) (keys api.MessageKeys, _ error) {
+	if err := in.missingKey(a); err != nil {
+		return keys, err
+	}
+	if in.DeduplicationID != nil && !a.Groups.FIFO {
+		return keys, invalidParameter.with("The parameter MessageDeduplicationId is valid only for FIFO queues.")
+	}
+	if in.GroupID != nil {
+		keys.GroupID = *in.GroupID
+	}
+	// A FIFO queue that was created through CMQ's API may have no window, and then refuses ids. Many clients always send an id.
+	if in.DeduplicationID != nil && a.Dedup.Window > 0 {
+		keys.DedupID = *in.DeduplicationID
+	}
+	return keys, cmp.Or(checkKey("MessageGroupId", in.GroupID), checkKey("MessageDeduplicationId", in.DeduplicationID))
+}
+
+// sequenceNumber returns the SequenceNumber of the message at a position: 10^20 plus the position. As in SQS, all numbers have the same
+// length, so a program may compare them as text.
+func sequenceNumber(position uint64) string { return fmt.Sprintf("1%020d", position) }
+
+// defaultGroup is shown as the group of the messages in a FIFO queue that have no group id. Only CMQ clients can send them.
+const defaultGroup = "cmq.default"
+
+// addFIFOAttributes adds the system attributes that each message of a FIFO queue has. As in SQS, the deduplication id of a dead letter is
+// its message id. The same applies to a message that was sent without an id.
+func addFIFOAttributes(all map[string]string, m *api.Message, keys api.MessageKeys) {
+	if keys.DedupID == "" || m.Source != nil && m.Source.Queue != 0 {
+		keys.DedupID = m.ID.UUID()
+	}
+	all["MessageGroupId"] = cmp.Or(keys.GroupID, defaultGroup)
+	all["MessageDeduplicationId"] = keys.DedupID
+	all["SequenceNumber"] = sequenceNumber(m.Receipt.Seq)
+}
