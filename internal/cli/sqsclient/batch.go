@@ -12,6 +12,8 @@ type successfulEntry struct {
 	ID string `json:"Id"`
 
 	MD5OfMessageBody, MD5OfMessageAttributes, MD5OfMessageSystemAttributes string
+
+	duplicates int // batchResult.DuplicateCount of the response
 }
 
 type batchResult struct {
@@ -21,6 +23,7 @@ type batchResult struct {
 		Code, Message string
 		SenderFault   bool
 	}
+	DuplicateCount int // only cmq returns it
 }
 
 // batch performs a batch action with one entry for each message, and returns a result for each. It retries only the entries that have
@@ -51,6 +54,7 @@ func (c *Client) batch(ctx context.Context, action, url string, messages []*Mess
 		}
 		for _, entry := range response.Successful {
 			if i, ok := pending[entry.ID]; ok && check != nil {
+				entry.duplicates = response.DuplicateCount
 				results[i] = check(messages[i], &entry)
 			}
 			delete(pending, entry.ID)

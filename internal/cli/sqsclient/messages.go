@@ -1,6 +1,7 @@
 package sqsclient
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,6 +18,7 @@ const (
 const (
 	traceHeader = "AWSTraceHeader"
 	groupID     = "MessageGroupId"
+	dedupID     = "MessageDeduplicationId"
 )
 
 // Message is a received message.
@@ -29,6 +31,9 @@ type Message struct {
 
 	MD5OfBody, MD5OfMessageAttributes string
 }
+
+// GroupID returns the id of the message's group, or "".
+func (m *Message) GroupID() string { return m.SystemAttributes[groupID] }
 
 // Receive returns up to 10 messages with all their attributes. The caller checks each with Verify.
 func (c *Client) Receive(ctx context.Context, url string, wait, visibilityTimeout time.Duration) ([]*Message, error) {
@@ -73,6 +78,29 @@ func (c *Client) Send(ctx context.Context, url string, messages []*Message) (res
 	return results, err
 }
 
+// SendFIFO sends a copy of one message to a FIFO queue of cmq. result and err are as for Send.
+//
+// The copy keeps the message's deduplication id. But two messages that were sent more than five minutes apart may have the same id, and
+// cmq would drop the second copy. So if cmq reports a duplicate, the copy is sent again with the message id as its deduplication id.
+func (c *Client) SendFIFO(ctx context.Context, url string, m *Message) (result, err error) {
+	id, duplicate := cmp.Or(m.SystemAttributes[dedupID], m.ID), false
+	entryOf := func(m *Message) object {
+		entry := sendEntry(m)
+		entry[dedupID] = id
+		return entry
+	}
+	check := func(m *Message, sent *successfulEntry) error {
+		duplicate = sent.duplicates > 0
+		return c.checkSent(m, sent)
+	}
+	results, err := c.batch(ctx, "SendMessageBatch", url, []*Message{m}, entryOf, check)
+	if results[0] == nil && duplicate && id != m.ID {
+		id = m.ID
+		results, err = c.batch(ctx, "SendMessageBatch", url, []*Message{m}, entryOf, check)
+	}
+	return results[0], err
+}
+
 // fitInBatch returns how many of the first messages fit into one batch; at least 1.
 func fitInBatch(messages []*Message) int {
 	size := 0
@@ -93,7 +121,7 @@ func sendEntry(m *Message) object {
 	if system := m.sendableSystemAttributes(); system != nil {
 		entry["MessageSystemAttributes"] = system
 	}
-	if group := m.SystemAttributes[groupID]; group != "" {
+	if group := m.GroupID(); group != "" {
 		entry[groupID] = group
 	}
 	return entry

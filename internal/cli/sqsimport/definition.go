@@ -15,15 +15,21 @@ const tagsName = "Tags"
 
 // Copied lists the parts of a queue's definition that an import copies.
 var Copied = []string{
-	"DelaySeconds", "KmsDataKeyReusePeriodSeconds", "KmsMasterKeyId", "MaximumMessageSize", "MessageRetentionPeriod", "Policy",
-	"ReceiveMessageWaitTimeSeconds", "RedriveAllowPolicy", "RedrivePolicy", "SqsManagedSseEnabled", "VisibilityTimeout", tagsName,
+	"ContentBasedDeduplication", "DeduplicationScope", "DelaySeconds", "FifoThroughputLimit", "KmsDataKeyReusePeriodSeconds", "KmsMasterKeyId",
+	"MaximumMessageSize", "MessageRetentionPeriod", "Policy", "ReceiveMessageWaitTimeSeconds", "RedriveAllowPolicy", "RedrivePolicy",
+	"SqsManagedSseEnabled", "VisibilityTimeout", tagsName,
 }
+
+// fifoAttribute is copied too, but cannot be skipped.
+const fifoAttribute = "FifoQueue"
 
 // definition describes a queue as the destination should have it.
 type definition struct {
 	attributes, tags map[string]string
 	deadLetterQueue  string // the name of the queue in RedrivePolicy, if any
 }
+
+func (d definition) fifo() bool { return d.attributes[fifoAttribute] != "" }
 
 type redrivePolicy struct {
 	Target   string      `json:"deadLetterTargetArn"`
@@ -48,6 +54,9 @@ func translateAttributes(source map[string]string, skip []string, arnPrefix stri
 		if value != "" && slices.Contains(Copied, name) && !slices.Contains(skip, name) {
 			d.attributes[name] = strings.ReplaceAll(value, `"`+sourcePrefix, `"`+arnPrefix)
 		}
+	}
+	if source[fifoAttribute] == "true" {
+		d.attributes[fifoAttribute] = "true"
 	}
 	if d.attributes["KmsMasterKeyId"] != "" {
 		delete(d.attributes, "SqsManagedSseEnabled") // a request may name only one kind of encryption

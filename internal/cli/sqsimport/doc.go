@@ -8,4 +8,5 @@
 //  2. Messages are received from a queue only if the destination has another queue with the same name and definition.
 //  3. The definition of an existing queue is never changed, and no queue is deleted.
 //  4. An import keeps no state. Each run compares the two sides again.
+//  5. A message of a FIFO queue is sent only after the destination has acknowledged all earlier messages of its group.
 package sqsimport

@@ -3,6 +3,7 @@ package sqsimport
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -50,7 +51,7 @@ func (p *Plan) drain(ctx, requests context.Context, q *queue) error {
 
 // moveBatch receives messages, sends them, and deletes those that the destination has acknowledged. It reports whether to continue.
 func (d *drainer) moveBatch(ctx context.Context) bool {
-	source, destination, q := d.config.Source, d.config.Destination, d.queue
+	source, q := d.config.Source, d.queue
 	received, err := source.Receive(ctx, q.source.url, receiveWait, visibilityTimeout)
 	if err != nil {
 		d.stop(err)
@@ -60,15 +61,24 @@ func (d *drainer) moveBatch(ctx context.Context) bool {
 	if len(fresh) == 0 {
 		return false
 	}
-	var intact, acknowledged []*sqsclient.Message
-	for _, m := range fresh {
-		if err := source.Verify(m); err != nil {
+	send := d.sendTogether
+	if q.fifo() {
+		send = d.sendInOrder
+	}
+	return d.countDeletes(source.Delete(ctx, q.source.url, send(ctx, fresh)))
+}
+
+// sendTogether sends messages of a standard queue, and returns those that the destination has acknowledged.
+func (d *drainer) sendTogether(ctx context.Context, messages []*sqsclient.Message) (acknowledged []*sqsclient.Message) {
+	var intact []*sqsclient.Message
+	for _, m := range messages {
+		if err := d.config.Source.Verify(m); err != nil {
 			d.keepUnsent(m, err)
 		} else {
 			intact = append(intact, m)
 		}
 	}
-	results, err := destination.Send(ctx, q.destination.url, intact)
+	results, err := d.config.Destination.Send(ctx, d.queue.destination.url, intact)
 	if err != nil {
 		d.stop(err)
 	}
@@ -79,7 +89,38 @@ func (d *drainer) moveBatch(ctx context.Context) bool {
 			acknowledged = append(acknowledged, m)
 		}
 	}
-	return d.countDeletes(source.Delete(ctx, q.source.url, acknowledged))
+	return acknowledged
+}
+
+// sendInOrder is sendTogether for a FIFO queue. It sends one message at a time, because a batch stores the entries behind an entry that
+// fails. Other workers cannot disturb the order: the source delivers no more of a group until these messages are deleted.
+func (d *drainer) sendInOrder(ctx context.Context, messages []*sqsclient.Message) (acknowledged []*sqsclient.Message) {
+	for _, m := range messages {
+		failure := cmp.Or(d.reasonToHold(m), d.config.Source.Verify(m))
+		if failure == nil {
+			var err error
+			failure, err = d.config.Destination.SendFIFO(ctx, d.queue.destination.url, m)
+			if err != nil {
+				d.stop(err)
+			}
+		}
+		if failure != nil {
+			d.keepUnsent(m, failure)
+		} else {
+			acknowledged = append(acknowledged, m)
+		}
+	}
+	return acknowledged
+}
+
+// reasonToHold returns an error if a message of a FIFO queue must not be sent, because its group or the whole queue has stopped.
+func (d *drainer) reasonToHold(m *sqsclient.Message) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.queue.stoppedGroups[m.GroupID()] {
+		return errors.New("an earlier message of its group could not be moved")
+	}
+	return d.err
 }
 
 func (d *drainer) stop(err error) {
@@ -108,6 +149,9 @@ func (d *drainer) keepUnsent(m *sqsclient.Message, reason error) {
 	defer d.mu.Unlock()
 	q := d.queue
 	q.unsent[m.ID] = &sqsclient.Message{ID: m.ID, ReceiptHandle: m.ReceiptHandle} // without the body, which may be large
+	if q.fifo() {
+		q.stoppedGroups[m.GroupID()] = true
+	}
 	q.Failed++
 	q.firstFailure = cmp.Or(q.firstFailure, fmt.Errorf("message %q: %w", m.ID, reason))
 	if d.err == nil && len(q.unsent) >= maxUnsent {

@@ -34,6 +34,7 @@ type fakeSQS struct {
 type fakeQueue struct {
 	attributes, tags map[string]string
 	messages         []*fakeMessage
+	dedupIDs         []string // of all messages that were sent to a FIFO queue
 }
 
 type fakeMessage struct {
@@ -46,6 +47,7 @@ type fakeEntry struct {
 	ID                                         string `json:"Id"`
 	ReceiptHandle, MessageBody                 string
 	GroupID                                    string `json:"MessageGroupId"`
+	DedupID                                    string `json:"MessageDeduplicationId"`
 	DelaySeconds                               *int
 	MessageAttributes, MessageSystemAttributes sqsclient.Attributes
 }
@@ -211,8 +213,10 @@ func (f *fakeSQS) redrive(attributes map[string]string) (*fakeQueue, int) {
 // receive dead-letters a message at the receive that would exceed maxReceiveCount, as Amazon does.
 func (f *fakeSQS) receive(q *fakeQueue, visibility time.Duration) (received []sqsclient.Message) {
 	target, maxReceives := f.redrive(q.attributes)
+	lockedGroups := make(map[string]bool)
 	q.messages = slices.DeleteFunc(q.messages, func(m *fakeMessage) bool {
-		if len(received) == 10 || m.visible.After(time.Now()) {
+		if len(received) == 10 || m.visible.After(time.Now()) || lockedGroups[m.GroupID()] {
+			lockedGroups[m.GroupID()] = q.attributes["FifoQueue"] == "true"
 			return false
 		}
 		if target != nil && m.receives >= maxReceives {
@@ -240,6 +244,7 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 		return nil, "BatchRequestTooLong"
 	}
 	var successful, failed []object
+	duplicates := 0
 	for _, e := range entries {
 		if strings.HasPrefix(e.MessageBody, "bad") {
 			failed = append(failed, object{"Id": e.ID, "Code": "InvalidMessageContents", "SenderFault": true})
@@ -247,11 +252,19 @@ func (f *fakeSQS) send(q *fakeQueue, entries []fakeEntry) (result object, errorC
 		}
 		m := f.add(q, e.MessageBody, e.MessageAttributes)
 		m.SystemAttributes = map[string]string{"AWSTraceHeader": e.MessageSystemAttributes["AWSTraceHeader"].StringValue, "MessageGroupId": e.GroupID}
+		if e.DedupID != "" {
+			m.SystemAttributes["MessageDeduplicationId"] = e.DedupID
+			if slices.Contains(q.dedupIDs, e.DedupID) {
+				q.messages = q.messages[:len(q.messages)-1]
+				duplicates++
+			}
+			q.dedupIDs = append(q.dedupIDs, e.DedupID)
+		}
 		if e.DelaySeconds == nil || *e.DelaySeconds != 0 {
 			m.visible = time.Now().Add(time.Hour)
 		}
 		successful = append(successful, object{"Id": e.ID, "MD5OfMessageBody": m.MD5OfBody, "MD5OfMessageAttributes": m.MD5OfMessageAttributes,
 			"MD5OfMessageSystemAttributes": e.MessageSystemAttributes.Digest()})
 	}
-	return object{"Successful": successful, "Failed": failed}, ""
+	return object{"Successful": successful, "Failed": failed, "DuplicateCount": duplicates}, ""
 }

@@ -146,7 +146,8 @@ func TestDeadLetterQueueIsNotDrainedUnlessSelected(t *testing.T) {
 func TestSkippedQueuesAreNotTouched(t *testing.T) {
 	withRig(t, func(r *rig) {
 		r.fill("good", nil, 1)
-		r.fill("q.fifo", nil, 1)
+		r.fill("q.fifo", map[string]string{"FifoQueue": "true"}, 1)
+		r.to.create("q.fifo", nil)
 		r.fill("denies", map[string]string{"Policy": `{"Effect":"Deny"}`}, 1)
 		r.fill("needs-denies", r.deadLetterTo("denies"), 1)
 		r.fill("needs-missing", r.deadLetterTo("missing"), 1)
@@ -156,7 +157,7 @@ func TestSkippedQueuesAreNotTouched(t *testing.T) {
 		r.to.create("differs", nil)
 		reports := r.run()
 		for name, want := range map[string]string{
-			"q.fifo":        "does not support FIFO",
+			"q.fifo":        "only one of the two queues is a FIFO queue",
 			"denies":        "CreateQueue at cmq: InvalidAttributeValue: refused (" + skipAdvice,
 			"needs-denies":  "its dead-letter queue denies cannot be imported",
 			"needs-missing": "its dead-letter queue missing: GetQueueUrl at the source: QueueDoesNotExist",
@@ -168,7 +169,7 @@ func TestSkippedQueuesAreNotTouched(t *testing.T) {
 			require.Equal(r, Skipped, reports[name].Definition, name)
 			require.Zero(r, r.from.queues[name].messages[0].receives, name)
 		}
-		require.ElementsMatch(r, []string{"good", "differs"}, slices.Collect(maps.Keys(r.to.queues)))
+		require.ElementsMatch(r, []string{"good", "differs", "q.fifo"}, slices.Collect(maps.Keys(r.to.queues)))
 		require.EqualValues(r, 1, reports["good"].Moved)
 
 		r.config.Skip = []string{"Policy", "RedrivePolicy", "DelaySeconds", "Tags"}

@@ -43,6 +43,7 @@ type queue struct {
 	source, destination location                      // destination is zero while the queue is missing there
 	unsent              map[string]*sqsclient.Message // by id: messages that could not be sent, and that stay in flight until the run ends
 	firstFailure        error                         // why the first of them could not be sent
+	stoppedGroups       map[string]bool               // the ids of the FIFO groups that have such a message
 }
 
 // location is a queue on one side, as the plan found it.
@@ -104,7 +105,10 @@ func (p *Plan) add(ctx context.Context, url string) (*queue, error) {
 	if q := p.byName[name]; q != nil {
 		return q, nil
 	}
-	q := &queue{QueueReport: QueueReport{Name: name, Definition: Skipped}, source: location{url: url}, unsent: make(map[string]*sqsclient.Message)}
+	q := &queue{
+		QueueReport: QueueReport{Name: name, Definition: Skipped}, source: location{url: url},
+		unsent: make(map[string]*sqsclient.Message), stoppedGroups: make(map[string]bool),
+	}
 	p.byName[name] = q
 	err := p.readSource(ctx, q)
 	if err == nil && q.deadLetterQueue != "" {
@@ -137,9 +141,6 @@ func (p *Plan) readSource(ctx context.Context, q *queue) (err error) {
 	q.Remaining, err = parseCounts(q.source.attributes)
 	if err != nil {
 		return err
-	}
-	if strings.HasSuffix(q.Name, ".fifo") {
-		return errors.New("cmq does not support FIFO queues yet")
 	}
 	q.definition, err = translateAttributes(q.source.attributes, p.config.Skip, p.arnPrefix)
 	if err != nil || slices.Contains(p.config.Skip, tagsName) {
@@ -192,6 +193,9 @@ func (p *Plan) readDestination(ctx context.Context, q *queue) error {
 	tags, err := p.config.Destination.Tags(ctx, url)
 	if err != nil {
 		return err
+	}
+	if q.fifo() != (attributes[fifoAttribute] == "true") {
+		return errors.New("cmq already has this queue, but only one of the two queues is a FIFO queue; delete the queue in cmq")
 	}
 	if found := q.differences(attributes, tags); len(found) > 0 {
 		return fmt.Errorf("cmq already has this queue, but %s; change the queue, or keep its value with --skip-attribute NAME", strings.Join(found, ", and "))

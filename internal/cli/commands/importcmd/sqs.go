@@ -49,8 +49,8 @@ func sqsCommand(a *app.App) *cobra.Command {
 			"deleted at the source only after cmq has acknowledged it. You can interrupt the command and run it again. After a crash or a lost\n" +
 			"response, cmq may have a message twice.\n\n" +
 			"Select queues by name, with --prefix or with --all. The dead-letter queue of a selected queue is created too, but its messages are\n" +
-			"moved only if it is selected itself. A queue is skipped if it is a FIFO queue, if cmq refuses one of its attributes, or if cmq already\n" +
-			"has it with other attributes.\n\n" +
+			"moved only if it is selected itself. A queue is skipped if cmq refuses one of its attributes, or if cmq already has it with other\n" +
+			"attributes. The messages of a FIFO queue keep their group ids and their order within each group.\n\n" +
 			"The credentials for the source come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN. The exit code is 0 only if\n" +
 			"no queue was skipped and the source counts no more messages in the drained queues.",
 		Example: "  cmq import sqs --from https://sqs.eu-west-1.amazonaws.com --prefix shop- --dry-run\n" +
