@@ -151,22 +151,24 @@ func TestTypedAndSystemAttributes(t *testing.T) {
 	request.Header.Set("X-Amzn-Trace-Id", "Root=2")
 	r.send(request)
 
+	byBody := func(a, b receivedMessage) int { return strings.Compare(a.Body, b.Body) } // different groups have no order
 	got := r.receive("q")
-	slices.SortFunc(got, func(a, b receivedMessage) int { return strings.Compare(a.Body, b.Body) }) // different groups have no order
+	slices.SortFunc(got, byBody)
 	require.Equal(t, parse[messageAttributes](t, attributes), got[0].MessageAttributes)
 	require.Equal(t, sent.MD5OfMessageAttributes, got[0].MD5OfMessageAttributes)
 	require.Equal(t, "g Root=1 Root=2", got[0].Attributes["MessageGroupId"]+" "+got[0].Attributes["AWSTraceHeader"]+" "+got[1].Attributes["AWSTraceHeader"])
 	require.NotContains(t, got[1].Attributes, "MessageGroupId")
 
-	r.ok("DeleteMessage", deleteOne, "q", got[1].ReceiptHandle)
 	r.clock.Advance(time.Minute)
-	selected := parse[receiveResult](t, r.ok("ReceiveMessage", `{"QueueUrl":"q","MessageAttributeNames":["b"],"MessageSystemAttributeNames":["SenderId"]}`)).Messages[0]
+	const selection = `{"QueueUrl":"q","MaxNumberOfMessages":2,"MessageAttributeNames":["b"],"MessageSystemAttributeNames":["SenderId"]}`
+	selected := slices.MinFunc(parse[receiveResult](t, r.ok("ReceiveMessage", selection)).Messages, byBody)
 	require.Equal(t, map[string]string{"SenderId": "000000000001"}, selected.Attributes)
 	require.Equal(t, messageAttributes{"b": got[0].MessageAttributes["b"]}.digest(), selected.MD5OfMessageAttributes, "the digest covers only what is returned")
 
 	r.clock.Advance(time.Minute)
 	viaCMQ, err := r.fake.Receive(t.Context(), "1", "q", 2, nil, 0)
 	require.NoError(t, err)
+	slices.SortFunc(viaCMQ, func(a, b api.Message) int { return slices.Compare(a.Body, b.Body) })
 	require.Equal(t, `{"n":"007.50"}`, string(api.HeaderJSON(viaCMQ[0].Headers)), "only attributes that are valid as headers")
 	require.Nil(t, api.HeaderJSON(viaCMQ[1].Headers))
 	id, ok := api.ParseMsgID(sent.MessageID)
