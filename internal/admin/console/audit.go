@@ -54,7 +54,7 @@ func (v *pageRequest) audit() error {
 
 // activity shows the audit records of one queue.
 func (v *pageRequest) activity(q *queueHead) error {
-	pipe := " | grep -iE " + shellQuote("queue ("+v.Account+"/)?"+q.Name+"([^a-z0-9_-]|$)")
+	pipe := " | grep -iE " + shellQuote("queue ("+v.Account+"/)?"+strings.ReplaceAll(q.Name, ".", "[.]")+"([^a-z0-9._-]|$)")
 	if v.operator == nil {
 		v.Commands = []string{"cmq audit list --from 7d" + pipe}
 		return v.renderPage("audit", q.Name, nil)

@@ -15,3 +15,10 @@ func TestLongNamesCanBeRefused(t *testing.T) {
 		require.Equal(t, long, err != nil, "%s: %v", name, err)
 	}
 }
+
+func TestPatternsMatchTheSuffixOfFIFOQueues(t *testing.T) {
+	for pattern, valid := range map[string]bool{"orders.fifo": true, "*.fifo": true, "orders.*": true, ".fifo": false, "a.b": false, "a.fifo.*": false} {
+		require.Equal(t, valid, isName(pattern), pattern)
+		require.Equal(t, valid, valid && glob(pattern, "Orders.fifo") && NeedsLongNames(pattern), pattern)
+	}
+}
