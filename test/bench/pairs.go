@@ -39,13 +39,18 @@ func pairs(o *options) error {
 	return nil
 }
 
+// pairRatios divides each new value by the old value of its pair.
+func pairRatios(old, now []float64) (ratios []float64) {
+	for i := range old {
+		ratios = append(ratios, now[i]/old[i])
+	}
+	return ratios
+}
+
 // describeRatios summarizes the ratios of new to old values. more is true if a higher value is better.
 func describeRatios(old, now []float64, more bool) string {
-	var ratios []float64
-	worse := 0
-	for i := range old {
-		r := now[i] / old[i]
-		ratios = append(ratios, r)
+	ratios, worse := pairRatios(old, now), 0
+	for _, r := range ratios {
 		if r != 1 && (r < 1) == more {
 			worse++
 		}

@@ -162,6 +162,12 @@ var table = []group{
 			needs: needs{disk: benchDisk(12), quiet: true}, takes: "2 min", steps: goRun("./test/bench sqs -seconds 18"),
 		},
 		{name: "sqs-polls-bench", proves: "10,000 idle SQS long polls take at most 8 KiB each", takes: "1 min", steps: goRun("./test/bench sqs-polls")},
+		{
+			name: "groups-bench", proves: "message groups meet their goals for a blocked group, a million groups, rates and fair share",
+			needs: needs{disk: benchDisk(20), quiet: true}, takes: "20 min", limit: time.Hour,
+			steps: slices.Concat(goRun("./test/bench groups-blocked -messages 10000000 -size 100"), goRun("./test/bench groups-backlog -messages 20000000 -size 100"),
+				goRun("./test/bench groups-rates -messages 700000"), goRun("./test/bench groups-fair -size 100 -seconds 21")),
+		},
 	}},
 
 	{"Disk and network faults", []proof{
