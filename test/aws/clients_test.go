@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,11 +32,18 @@ func TestClients(t *testing.T) {
 		{"javascript", nodePackages, testJavaScript},
 		{"celery", pythonPackages, testCelery},
 		{"symfony", nil, testSymfony},
+		{"boto3-fifo", pythonPackages, testBoto3FIFO},
+		{"debian-boto3-fifo", nil, testBoto3FIFO},
+		{"javascript-fifo", nodePackages, testJavaScriptFIFO},
+		{"celery-fifo", pythonPackages, testCeleryFIFO},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			prefix := "/usr"
 			if row.packages != nil {
 				prefix = installConda(t, row.packages)
+			}
+			if slices.Equal(row.packages, nodePackages) {
+				installNPM(t, prefix) // now, because two rows must not install in parallel
 			}
 			t.Parallel()
 			c := startCluster(t, binary)
@@ -64,9 +72,14 @@ func testAWSCLI(t *testing.T, c *cluster.Cluster, s *shell, _ string) {
 	s.run("bash test_sqs.sh")
 }
 
-func testJavaScript(t *testing.T, c *cluster.Cluster, s *shell, prefix string) {
+// copyJavaScript puts the JavaScript programs and their packages into the shell's directory.
+func copyJavaScript(t *testing.T, s *shell, prefix string) {
 	require.NoError(t, os.Symlink(installNPM(t, prefix), filepath.Join(s.dir, "node_modules")))
 	s.copy("javascript")
+}
+
+func testJavaScript(t *testing.T, c *cluster.Cluster, s *shell, prefix string) {
+	copyJavaScript(t, s, prefix)
 	t.Log(s.run(`node -p 'process.version + " " + JSON.stringify(require("./package.json").dependencies)'`))
 	s.write("hello.mjs", example(t, "JavaScript"))
 	requireFirstMessage(t, c, s, "node hello.mjs")

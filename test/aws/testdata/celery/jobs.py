@@ -35,12 +35,23 @@ def fail_twice(self):
     record(f"retried {self.request.retries}")
 
 
+@app.task(bind=True)
+def record_in_group(self, number):
+    record(f"{self.request.properties['MessageGroupId']} {number}")
+
+
 def send_each_kind():
     record.delay("plain 你好")
     record.apply_async(["countdown"], countdown=1)
     record.apply_async(["routed"], queue="jobs.urgent")
     record_length.delay("x" * 500_000)
     fail_twice.delay()
+
+
+def send_groups(groups, per_group):
+    for number in range(per_group):
+        for group in range(groups):
+            record_in_group.apply_async([number], queue="jobs.fifo", MessageGroupId=str(group))
 
 
 def send_numbered(count):
