@@ -48,7 +48,7 @@ func (c *Consumer) settleBatch(some []*delivery) {
 		case errors.As(d.err, new(giveUpError)):
 			dead[d.err.Error()] = append(dead[d.err.Error()], d)
 		default:
-			if delay := c.o.RetryDelay(d.m, d.err); delay >= 0 {
+			if delay := c.retryDelay(d); delay >= 0 {
 				delay = time.Duration(wholeSeconds(delay)) * time.Second
 				retries[delay] = append(retries[delay], d)
 			}
@@ -83,7 +83,7 @@ func (c *Consumer) deadLetter(ctx context.Context, first *delivery, handles []st
 		return err
 	}
 	c.q.c.log.Warn("rejected messages could not be dead-lettered, and will be delivered again", "queue", c.q.name, "messages", len(handles), "error", err)
-	delay := c.o.RetryDelay(first.m, first.err)
+	delay := c.retryDelay(first)
 	if delay < 0 {
 		return nil
 	}

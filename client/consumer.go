@@ -52,6 +52,9 @@ type ConsumerOptions struct {
 	// RetryDelay returns how long a message stays invisible after its handler has failed. The default is 1 s, doubled with each
 	// receive, up to 5 minutes. A negative result leaves the lock unchanged. If the service does not support ChangeVisibility, the
 	// message is delivered again when its lock expires.
+	//
+	// A queue with a RetryDelay of its own adds its pause to this time. So for such a queue the default is 0, if the Consumer reads the
+	// queue's settings: see Visibility.
 	RetryDelay func(m *Message, err error) time.Duration
 }
 
@@ -68,12 +71,18 @@ func (o ConsumerOptions) withDefaults() ConsumerOptions {
 	o.Batch = min(o.Batch, MaxWide)
 	setDefault(&o.Wait, 10*time.Second)
 	setDefault(&o.StopTimeout, 30*time.Second)
-	if o.RetryDelay == nil {
-		o.RetryDelay = func(m *Message, _ error) time.Duration {
-			return min(time.Second<<min(max(m.DequeueCount-1, 0), 20), 5*time.Minute)
-		}
-	}
 	return o
+}
+
+// retryDelay returns how long a message stays locked after its handler has failed; see ConsumerOptions.RetryDelay.
+func (c *Consumer) retryDelay(d *delivery) time.Duration {
+	switch {
+	case c.o.RetryDelay != nil:
+		return c.o.RetryDelay(d.m, d.err)
+	case c.queueBackoff:
+		return 0
+	}
+	return min(time.Second<<min(max(d.m.DequeueCount-1, 0), 20), 5*time.Minute)
 }
 
 // Consumer receives messages from a queue and calls a Handler for each, several concurrently. It extends the messages' locks while
@@ -83,6 +92,9 @@ func (o ConsumerOptions) withDefaults() ConsumerOptions {
 // lost. But two handlers never process it at the same time, provided that handlers stop when their contexts end. The Consumer counts
 // a lock's time from when it sent the receive, which is before the service locked the message, and subtracts a margin for clock
 // drift.
+//
+// A FIFO queue delivers the next message of a group only after the previous one is deleted or dead-lettered. So the handlers process
+// each group in order, with any Concurrency and Prefetch, and a failed message is retried before the later messages of its group.
 //
 //	receive ──► arrived ──► handlers ──► settlers: delete, or make visible again
 //	                 locks: extend at half time, cancel contexts
@@ -96,9 +108,10 @@ type Consumer struct {
 	done    chan *delivery // deliveries that wait to be settled
 	locks   locks
 
-	visibility time.Duration
-	base       context.Context // parent of the handlers' contexts
-	stop       context.CancelCauseFunc
+	visibility   time.Duration
+	queueBackoff bool            // the queue is known to have a RetryDelay
+	base         context.Context // parent of the handlers' contexts
+	stop         context.CancelCauseFunc
 
 	mu    sync.Mutex
 	fatal error // why the Consumer cannot continue
@@ -182,7 +195,7 @@ func (c *Consumer) resolveVisibility(ctx context.Context) error {
 		a, err := c.q.Attributes(ctx)
 		switch needs := (*NeedsEndpointError)(nil); {
 		case err == nil:
-			c.visibility = a.VisibilityTimeout
+			c.visibility, c.queueBackoff = a.VisibilityTimeout, a.RetryDelay > 0
 		case errors.As(err, &needs):
 			c.visibility = 30 * time.Second
 		case ctx.Err() != nil:

@@ -39,6 +39,11 @@
 // concurrently. It extends the locks of messages while handlers run, deletes processed messages, and makes failed messages visible
 // again.
 //
+// # Groups, deduplication and priorities
+//
+// SendOptions gives a message a GroupID, a DedupID and a Priority, and Settings says what the queue does with them. A Producer keeps
+// the order of each group, and so does a Consumer of a FIFO queue.
+//
 // # Many requests in flight
 //
 // Blocking methods need a goroutine for each request in flight. A program with hundreds of them can use StartSend, StartReceive and
@@ -57,8 +62,8 @@
 //     the service rejected it because of a rate limit.
 //   - The connection broke, and a retry changes nothing more, as for reads and SetQueueAttributes.
 //
-// A send whose connection broke is not retried, because the message might be stored twice; the caller decides. The exception is a
-// Producer with Once, which has a session with cmq: it retries the send, and the message is stored once.
+// A send whose connection broke is not retried, because the message might be stored twice; the caller decides. There are two
+// exceptions, in which cmq stores the message only once: a Producer with Once, and a send whose messages all have a DedupID.
 //
 // # Logs, traces and metrics
 //

@@ -34,7 +34,7 @@ func (o Outcome) String() string {
 //	any other *Error                                 NotStored
 //	*TransportError with Sent                        Unknown
 //	*TransportError without Sent                     NotStored
-//	*NeedsEndpointError, ErrClosed                   NotStored
+//	*NeedsEndpointError, ErrClosed, ErrGroupStopped  NotStored
 //	*DeliveryError (of several attempts)             its Outcome
 //	*BatchError (some handles were rejected)         Unknown; Failed lists the handles that were not processed
 //	anything else                                    Unknown
@@ -64,7 +64,7 @@ func OutcomeOf(err error) Outcome {
 			return Unknown
 		}
 		return NotStored
-	case errors.As(err, &needs), errors.Is(err, ErrClosed):
+	case errors.As(err, &needs), errors.Is(err, ErrClosed), errors.Is(err, ErrGroupStopped):
 		return NotStored
 	}
 	return Unknown
@@ -110,7 +110,7 @@ var ErrClosed = errors.New("closed")
 // cases:
 //
 //   - A Producer has made several attempts, or its caller has stopped waiting.
-//   - An idempotent request, such as a send in a session, was certainly not executed in its last attempt, but the outcome of an
+//   - An idempotent request, such as a send in a session or with a DedupID, was certainly not executed in its last attempt, but the outcome of an
 //     earlier attempt is unknown.
 //   - A call with more handles than fit in one request failed after some of its requests had succeeded.
 type DeliveryError struct {

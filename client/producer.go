@@ -20,11 +20,13 @@ type ProducerOptions struct {
 
 	// Once makes sends idempotent. The Producer opens a session with the queue, in which a message is stored once however often its
 	// request is repeated, so it also retries a batch whose outcome is unknown. Only cmq has sessions; with other services every
-	// send fails: see Unsupported. Topics have no sessions.
+	// send fails: see Unsupported. Topics have no sessions. Nor has a queue with several Shards: the Producer then sends without a
+	// session, and retries after an unknown outcome only if the messages have a DedupID.
 	Once bool
 
 	// RepeatUnknown also retries a batch whose outcome is unknown. No message is lost then, but some may be stored twice. By default
-	// the caller gets the error and decides.
+	// the caller gets the error and decides, unless the messages have a DedupID, which makes the retry safe. RetryFor should then be
+	// shorter than the queue's DedupWindow.
 	RepeatUnknown bool
 }
 
@@ -56,42 +58,65 @@ func setDefault[T int | time.Duration](option *T, def T) {
 // A batch is retried with backoff for up to RetryFor, as long as it is certainly not stored and the error is temporary. If the
 // service rejects a batch because of one of its messages, the Producer sends the messages one by one, so that only that message
 // fails.
+//
+// Messages with the same GroupID are stored in the order in which the Producer has accepted them, also after retries and failovers,
+// because only one request at a time has messages of the group. Different groups share batches and are sent in parallel. Messages
+// without a GroupID keep their order only if InFlight is 1. When a message of a group has finally failed, the Producer stops that
+// group: see ErrGroupStopped.
 type Producer struct {
 	c       *Client
 	name    string
 	o       ProducerOptions
 	to      sender
 	headers string          // default for messages without their own headers; see Headers
+	keys    MessageKeys     // defaults for messages without their own keys
 	session *session        // nil: none
 	ctx     context.Context // cancelled when Close stops waiting
 	cancel  context.CancelFunc
 
 	mu            sync.Mutex
-	open          *batch   // the batch that accepts messages; nil: the next message creates one
-	ready         []*batch // closed batches that wait for a worker
-	number        uint64   // of the last batch
-	batches       int      // number of unfinished batches
+	queues        []*batchQueue             // the first is for messages without a group; up to InFlight ordered queues follow
+	groups        map[string]*producerGroup // the groups that have unfinished messages or are stopped
+	number        uint64                    // of the last batch
+	batches       int                       // number of unfinished batches
 	workers       int
 	idle          sync.WaitGroup // workers
 	messages      int            // accepted and not finished
 	bytes         int
 	capacityFreed chan struct{} // closed when a batch finishes; nil if no caller is blocked
-	linger        *time.Timer   // closes the open batch; nil if not running
 	flushes       []*flush
 	closed        bool
 }
 
 // batch holds the messages of one request.
 type batch struct {
-	number  uint64
-	delay   time.Duration
-	bodies  []string
-	headers []string // the headers of each message; see Headers
-	bytes   int
-	done    chan struct{} // closed when ids and errs are final
-	ids     []string
-	err     error
-	errs    []error // per message, after the batch was split; nil: err applies to all
+	number   uint64
+	queue    *batchQueue
+	kind     batchKind
+	messages []outgoing
+	bytes    int
+	done     chan struct{} // closed when the results of the messages are final
+}
+
+// batchKind is what all messages of a batch have in common.
+type batchKind struct {
+	delay      time.Duration
+	hasDedupID bool // the batch can be retried after an unknown outcome
+}
+
+// outgoing is a message that a Producer has accepted.
+type outgoing struct {
+	body    string
+	headers string // see Headers
+	keys    MessageKeys
+	group   *producerGroup // nil: it has no group id
+
+	id  string
+	err error
+}
+
+func (m *outgoing) size() int {
+	return len(m.body) + len(m.headers) + len(m.keys.GroupID) + len(m.keys.DedupID)
 }
 
 // flush is a call of Flush that waits for all batches up to the number upTo.
@@ -138,10 +163,11 @@ func (q *Queue) NewProducer(o ProducerOptions) *Producer {
 	return p
 }
 
-// NewProducer returns a Producer for the topic. All its messages have the tags or routing key of p, and the headers of p unless a
-// send specifies others. Messages cannot be delayed, and Once is ignored.
+// NewProducer returns a Producer for the topic. All its messages have the tags or routing key of p, and the headers, GroupID and
+// Priority of p unless a send specifies others. Messages cannot be delayed, and Once and p.Keys are ignored.
 func (t *Topic) NewProducer(o ProducerOptions, p PublishOptions) *Producer {
 	producer := newProducer(t.c, t.name, o, publisher{t, p})
+	producer.keys = MessageKeys{GroupID: p.GroupID, Priority: p.Priority}
 	if len(p.Headers) > 0 {
 		producer.headers = headersOf(p.Headers)[0]
 	}
@@ -149,7 +175,7 @@ func (t *Topic) NewProducer(o ProducerOptions, p PublishOptions) *Producer {
 }
 
 func newProducer(c *Client, name string, o ProducerOptions, to sender) *Producer {
-	p := &Producer{c: c, name: name, o: o.withDefaults(), to: to}
+	p := &Producer{c: c, name: name, o: o.withDefaults(), to: to, queues: []*batchQueue{{}}, groups: make(map[string]*producerGroup)}
 	p.ctx, p.cancel = context.WithCancel(withCallerWaiting(context.Background())) // RetryFor bounds the waits
 	return p
 }
@@ -180,13 +206,8 @@ func (f Future) Wait(ctx context.Context) (string, error) {
 }
 
 func (f Future) result() (string, error) {
-	switch {
-	case f.b.errs != nil && f.b.errs[f.i] != nil:
-		return "", f.b.errs[f.i]
-	case f.b.err != nil:
-		return "", f.b.err
-	}
-	return f.b.ids[f.i], nil
+	m := &f.b.messages[f.i]
+	return m.id, m.err
 }
 
 // Send calls SendAsync and waits for the result.
@@ -204,7 +225,7 @@ func (p *Producer) SendWith(ctx context.Context, body string, o SendOptions) (st
 }
 
 // SendAsync queues a message for sending. It blocks only while the Producer is full, and at most until ctx ends. An error, which is
-// ErrClosed or wraps the error of ctx, means that the message was not accepted and is not stored.
+// ErrClosed or wraps ErrGroupStopped or the error of ctx, means that the message was not accepted and is not stored.
 func (p *Producer) SendAsync(ctx context.Context, body string) (Future, error) {
 	return p.SendWithAsync(ctx, body, SendOptions{})
 }
@@ -215,20 +236,24 @@ func (p *Producer) SendDelayedAsync(ctx context.Context, body string, delay time
 	return p.SendWithAsync(ctx, body, SendOptions{Delay: delay})
 }
 
-// SendWithAsync is SendAsync with options. Each message of a batch keeps its own headers.
+// SendWithAsync is SendAsync with options. Each message of a batch keeps its own headers and keys. Messages with a DedupID do not
+// share a batch with other messages.
 func (p *Producer) SendWithAsync(ctx context.Context, body string, o SendOptions) (Future, error) {
 	ctx, op := p.c.observe(ctx, OpCreate, p.name, 1)
-	headers := p.headers
+	m := outgoing{body: body, headers: p.headers, keys: MessageKeys{o.GroupID, o.DedupID, o.Priority}.or(p.keys)}
 	if len(o.Headers) > 0 {
-		headers = headersOf(o.Headers)[0]
+		m.headers = headersOf(o.Headers)[0]
 	}
-	f, err := p.accept(ctx, body, headers, o.Delay)
+	if len(o.Keys) > 0 {
+		m.keys = o.Keys[0].or(m.keys)
+	}
+	f, err := p.accept(ctx, &m, o.Delay)
 	op.end(ctx, err)
 	return f, err
 }
 
-func (p *Producer) accept(ctx context.Context, body, headers string, delay time.Duration) (Future, error) {
-	size := len(body) + len(headers)
+func (p *Producer) accept(ctx context.Context, m *outgoing, delay time.Duration) (Future, error) {
+	size := m.size()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for !p.closed && p.messages > 0 && (p.messages >= p.o.MaxMessages || p.bytes+size > p.o.MaxBytes) {
@@ -239,17 +264,20 @@ func (p *Producer) accept(ctx context.Context, body, headers string, delay time.
 	if p.closed {
 		return Future{}, ErrClosed
 	}
-	b := p.batchLocked(size, delay)
-	b.bodies = append(b.bodies, body)
-	b.headers = append(b.headers, headers)
+	q, err := p.assignQueueLocked(m)
+	if err != nil {
+		return Future{}, err
+	}
+	b := p.batchLocked(q, size, batchKind{delay, m.keys.DedupID != ""})
+	b.messages = append(b.messages, *m)
 	b.bytes += size
 	p.messages++
 	p.bytes += size
-	if len(b.bodies) == p.o.Batch || b.bytes >= p.o.BatchBytes {
-		p.closeBatchLocked()
+	if len(b.messages) == p.o.Batch || b.bytes >= p.o.BatchBytes {
+		q.closeBatch()
 	}
-	p.workLocked()
-	return Future{b, len(b.bodies) - 1}, nil
+	p.workLocked(q)
+	return Future{b, len(b.messages) - 1}, nil
 }
 
 // awaitCapacityLocked releases p.mu and waits until a batch finishes or the Producer is closed.
@@ -268,49 +296,36 @@ func (p *Producer) awaitCapacityLocked(ctx context.Context) error {
 	}
 }
 
-// batchLocked returns the open batch if the message fits in it, and otherwise a new batch.
-func (p *Producer) batchLocked(size int, delay time.Duration) *batch {
-	if b := p.open; b != nil && (b.delay != delay || b.bytes+size > p.o.BatchBytes) {
-		p.closeBatchLocked()
+// batchLocked returns the open batch of q if the message fits in it, and otherwise a new batch.
+func (p *Producer) batchLocked(q *batchQueue, size int, kind batchKind) *batch {
+	if b := q.open; b != nil && (b.kind != kind || b.bytes+size > p.o.BatchBytes) {
+		q.closeBatch()
 	}
-	if p.open == nil {
+	if q.open == nil {
 		p.number++
 		p.batches++
-		p.open = &batch{number: p.number, delay: delay, done: make(chan struct{})}
+		q.open = &batch{number: p.number, queue: q, kind: kind, done: make(chan struct{})}
 		if p.o.Linger > 0 {
-			b := p.open
-			p.linger = time.AfterFunc(p.o.Linger, func() { p.lingerExpired(b) })
+			b := q.open
+			q.linger = time.AfterFunc(p.o.Linger, func() { p.lingerExpired(b) })
 		}
 	}
-	return p.open
-}
-
-// closeBatchLocked moves the open batch, if there is one, to the ready list.
-func (p *Producer) closeBatchLocked() {
-	if p.open == nil {
-		return
-	}
-	p.ready = append(p.ready, p.open)
-	p.open = nil
-	if p.linger != nil {
-		p.linger.Stop()
-		p.linger = nil
-	}
+	return q.open
 }
 
 // lingerExpired sends a batch whose Linger time has passed.
 func (p *Producer) lingerExpired(b *batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.open == b {
-		p.closeBatchLocked()
-		p.workLocked()
+	if b.queue.open == b {
+		b.queue.closeBatch()
+		p.workLocked(b.queue)
 	}
 }
 
-// workLocked starts a worker if a batch can be sent and InFlight allows it.
-func (p *Producer) workLocked() {
-	if p.workers < p.o.InFlight && (len(p.ready) > 0 || p.open != nil && p.o.Linger == 0) {
+// workLocked starts a worker if a batch of q can be sent and InFlight allows it.
+func (p *Producer) workLocked(q *batchQueue) {
+	if p.workers < p.o.InFlight && q.sendable(p.o.Linger) != nil {
 		p.workers++
 		p.idle.Go(p.work)
 	}
@@ -328,42 +343,76 @@ func (p *Producer) work() {
 	}
 }
 
+// next takes the oldest batch that can be sent. If there is none, it returns nil, and the worker must end.
 func (p *Producer) next() *batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.ready) == 0 && p.o.Linger == 0 {
-		p.closeBatchLocked()
+	var oldest *batch
+	for _, q := range p.queues {
+		if b := q.sendable(p.o.Linger); b != nil && (oldest == nil || b.number < oldest.number) {
+			oldest = b
+		}
 	}
-	if len(p.ready) == 0 {
+	if oldest == nil {
 		p.workers--
 		return nil
 	}
-	b := p.ready[0]
-	p.ready = p.ready[1:]
-	return b
+	oldest.queue.take()
+	return oldest
 }
 
 // deliver sends a batch until its outcome is final. If the service rejects the batch with a permanent error, deliver sends its
 // messages one by one.
 func (p *Producer) deliver(b *batch) {
-	b.ids, b.err = p.try(b.bodies, b.headers, b.delay)
-	if b.err == nil || len(b.bodies) == 1 || OutcomeOf(b.err) != NotStored || Temporary(b.err) || p.ctx.Err() != nil {
+	some := make([]*outgoing, 0, len(b.messages))
+	for i := range b.messages {
+		if m := &b.messages[i]; !p.failIfStopped(m) {
+			some = append(some, m)
+		}
+	}
+	if len(some) == 0 {
 		return
 	}
-	b.ids, b.errs = make([]string, len(b.bodies)), make([]error, len(b.bodies))
-	b.err = nil
-	for i, body := range b.bodies {
-		ids, err := p.try([]string{body}, b.headers[i:i+1], b.delay)
-		b.errs[i] = err
-		if err == nil {
-			b.ids[i] = ids[0]
+	ids, err := p.try(some, b.kind.delay)
+	if err == nil || len(some) == 1 || OutcomeOf(err) != NotStored || Temporary(err) || p.ctx.Err() != nil {
+		p.record(some, ids, err)
+		return
+	}
+	for i, m := range some {
+		if !p.failIfStopped(m) {
+			ids, err := p.try(some[i:i+1], b.kind.delay)
+			p.record(some[i:i+1], ids, err)
 		}
 	}
 }
 
-// try sends bodies in one request, and retries as far as the options allow.
-func (p *Producer) try(bodies, headers []string, delay time.Duration) ([]string, error) {
-	o := &sendOptions{delay: delay, headers: commonHeaders(headers)}
+// record sets the final result of the messages of one request.
+func (p *Producer) record(some []*outgoing, ids []string, err error) {
+	for i, m := range some {
+		if err == nil {
+			m.id = ids[i]
+			continue
+		}
+		m.err = err
+		p.maybeStopGroup(m)
+	}
+}
+
+// try sends messages in one request, and retries as far as the options allow.
+func (p *Producer) try(some []*outgoing, delay time.Duration) ([]string, error) {
+	bodies, headers := make([]string, len(some)), make([]string, len(some))
+	var keys []MessageKeys
+	for i, m := range some {
+		bodies[i], headers[i] = m.body, m.headers
+		if m.keys == (MessageKeys{}) {
+			continue
+		}
+		if keys == nil {
+			keys = make([]MessageKeys, len(some))
+		}
+		keys[i] = m.keys
+	}
+	o := &sendOptions{delay: delay, headers: commonHeaders(headers), keys: keysOf(MessageKeys{}, keys)}
 	ids, err := p.attempts(bodies, o)
 	if o.session != nil {
 		p.session.done(o.session, err)
@@ -393,10 +442,10 @@ func (p *Producer) attempts(bodies []string, o *sendOptions) ([]string, error) {
 		if err == nil {
 			return ids, nil
 		}
-		if OutcomeOf(err) == Unknown {
-			outcome = Unknown
+		if last := OutcomeOf(err); last != NotStored {
+			outcome = last
 		}
-		may := Temporary(err) && (outcome == NotStored || p.o.RepeatUnknown || o.session != nil)
+		may := Temporary(err) && (outcome == NotStored || p.o.RepeatUnknown || o.idempotent())
 		if !may || time.Since(begun)+RetryAfter(err) >= p.o.RetryFor || !pause(p.ctx, attempt, err) {
 			if attempt > 0 {
 				err = &DeliveryError{Attempts: attempt + 1, Outcome: outcome, Err: err}
@@ -431,7 +480,8 @@ func (p *Producer) finished(b *batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.batches--
-	p.messages -= len(b.bodies)
+	p.messages -= len(b.messages)
+	p.releaseGroupsLocked(b)
 	p.bytes -= b.bytes
 	if p.capacityFreed != nil {
 		close(p.capacityFreed)
@@ -456,14 +506,16 @@ func (p *Producer) finished(b *batch) {
 // Futures; Flush returns only the error of ctx.
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mu.Lock()
-	p.closeBatchLocked()
+	for _, q := range p.queues {
+		q.closeBatch()
+		p.workLocked(q)
+	}
 	f := &flush{upTo: p.number, left: p.batches, done: make(chan struct{})}
 	if f.left > 0 {
 		p.flushes = append(p.flushes, f)
 	} else {
 		close(f.done)
 	}
-	p.workLocked()
 	p.mu.Unlock()
 	select {
 	case <-f.done:

@@ -21,6 +21,7 @@ type session struct {
 	q *Queue
 
 	opening chan struct{} // holds a token while a caller is in next, so that only one opens the session
+	refused bool          // the queue has no sessions; guarded by opening
 
 	mu      sync.Mutex
 	id      uint64              // random
@@ -33,7 +34,8 @@ func newSession(q *Queue) *session {
 	return &session{q: q, opening: make(chan struct{}, 1), pending: make(map[uint64]struct{})}
 }
 
-// next returns the session id, epoch and number for a new request. It opens the session first if necessary.
+// next returns the session id, epoch and number for a new request. It opens the session first if necessary. It returns nil
+// if the queue has no sessions.
 func (s *session) next(ctx context.Context) (*wire.Session, error) {
 	select {
 	case s.opening <- struct{}{}:
@@ -41,11 +43,20 @@ func (s *session) next(ctx context.Context) (*wire.Session, error) {
 	case <-ctx.Done():
 		return nil, ErrClosed
 	}
+	if s.refused {
+		return nil, nil
+	}
 	s.mu.Lock()
 	open := s.epoch != 0
 	s.mu.Unlock()
 	if !open {
 		opened, err := s.q.OpenSession(ctx)
+		if errors.Is(err, ErrUnsupportedCombination) {
+			s.refused = true
+			s.q.c.log.Warn("the queue has no producer sessions; after an unknown outcome, only messages with a deduplication id are retried",
+				"queue", s.q.name, "error", err)
+			return nil, nil
+		}
 		if err != nil {
 			return nil, &TransportError{Endpoint: "tcp", Action: "SendMessage", Err: err} // the send itself was not attempted
 		}

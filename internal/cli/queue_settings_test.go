@@ -28,15 +28,16 @@ func TestEveryQueueSettingReachesTheServer(t *testing.T) {
 			require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "attributes", queue))+" ", row, queue)
 		}
 
-		mustRun(t, url, "queue", "create", "created-"+n.Flag, "--transactional", "--"+n.Flag, written)
+		transactional := fmt.Sprint("--transactional=", n.Transactional)
+		mustRun(t, url, "queue", "create", "created-"+n.Flag, transactional, "--"+n.Flag, written)
 		showsValue("created-" + n.Flag)
 		require.Contains(t, mustRun(t, url, "export"), fmt.Sprintf(" %s: %s\n", n.Flag, written))
 
-		mustRun(t, url, "queue", "create", "set-"+n.Flag, "--transactional")
+		mustRun(t, url, "queue", "create", "set-"+n.Flag, transactional)
 		mustRun(t, url, "queue", "set", "set-"+n.Flag, "--"+n.Flag, written)
 		showsValue("set-" + n.Flag)
 
-		mustRun(t, url, "apply", "-f", fileWith(t, fmt.Sprintf("queues:\n  applied-%s: {transactional: true, %[1]s: %s}\n", n.Flag, written)))
+		mustRun(t, url, "apply", "-f", fileWith(t, fmt.Sprintf("queues:\n  applied-%s: {%[1]s: %s, transactional: %t}\n", n.Flag, written, n.Transactional)))
 		showsValue("applied-" + n.Flag)
 	}
 }

@@ -37,7 +37,7 @@ func (h Headers) JSON() (string, error) {
 	return string(headers), nil
 }
 
-// options returns the options with which the message is sent.
-func (m *inputMessage) options() client.SendOptions {
-	return client.SendOptions{Delay: m.delay, Headers: client.Headers(m.headers).All()}
+// optionsOf returns the options with which the messages of one request are sent.
+func optionsOf(some []inputMessage) client.SendOptions {
+	return client.SendOptions{Delay: some[0].delay, Headers: client.Headers(some[0].headers).All(), Keys: keysOf(some)}
 }

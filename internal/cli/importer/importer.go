@@ -25,10 +25,11 @@ type Defaults struct {
 	Tags    []string      // only for a topic
 	Key     string        // the routing key; only for a topic
 	Headers string        // a JSON object, or empty
+	Keys    client.MessageKeys
 }
 
 func (d Defaults) message() inputMessage {
-	return inputMessage{delay: d.Delay, tags: d.Tags, key: d.Key, headers: d.Headers}
+	return inputMessage{delay: d.Delay, tags: d.Tags, key: d.Key, headers: d.Headers, keys: d.Keys}
 }
 
 // SendToQueue sends the bodies or, if there are none, the messages of the input. It prints the id of each message that is stored.
@@ -43,10 +44,10 @@ func SendToQueue(ctx context.Context, config Config, q *client.Queue, bodies []s
 	s := &sender{config: config, kind: "queue", name: q.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) ([]string, error) {
 		if len(some) == 1 {
-			id, err := q.SendWith(ctx, some[0].body, some[0].options())
+			id, err := q.SendWith(ctx, some[0].body, optionsOf(some))
 			return []string{id}, err
 		}
-		return q.BatchSendWith(ctx, bodiesOf(some), some[0].options())
+		return q.BatchSendWith(ctx, bodiesOf(some), optionsOf(some))
 	}
 	if in.Resume {
 		return s.resume(ctx, q, in, defaults.message())
@@ -66,7 +67,8 @@ func PublishToTopic(ctx context.Context, config Config, t *client.Topic, bodies 
 	}
 	s := &sender{config: config, kind: "topic", name: t.Name(), maxSize: in.maxSize}
 	s.send = func(ctx context.Context, some []inputMessage) ([]string, error) {
-		o := client.PublishOptions{Tags: some[0].tags, RoutingKey: some[0].key, Headers: some[0].options().Headers}
+		with := optionsOf(some)
+		o := client.PublishOptions{Tags: some[0].tags, RoutingKey: some[0].key, Headers: with.Headers, Keys: with.Keys}
 		if len(some) == 1 {
 			id, err := t.Publish(ctx, some[0].body, o)
 			return []string{id}, err

@@ -42,7 +42,7 @@ func (in *Input) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&in.null, "null", false, "a NUL byte ends each message of the input, as cmq receive --null prints them; --from-line counts these messages")
 	f.BoolVar(&in.jsonl, "jsonl", false, "each line of the input is a JSON object with a message, as cmq receive -o json prints them")
 	f.BoolVar(&in.csv, "csv", false, "the input is CSV with a header line; each row is a message, and the column named body has its text")
-	f.StringVar(&in.bodyColumn, "body-column", "", "with --csv: the column that has the message bodies; unknown columns are then ignored")
+	f.StringVar(&in.bodyColumn, "body-column", "", "with --csv: the column that has the message bodies; unknown columns, groupId, dedupId and priority are then ignored")
 	f.StringVar(&in.encoding, "encoding", "",
 		"encoding of the input, such as gbk, big5, shift_jis, windows-1252 or utf-16le; messages are sent as UTF-8.\nDefault: UTF-8, or the encoding of "+
 			"the byte-order mark; invalid UTF-8 is sent unchanged with --lines, and rejected with --jsonl and --csv")

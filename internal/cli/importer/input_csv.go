@@ -92,6 +92,9 @@ func (t *csvSource) mapColumns(head []string, body string, chosen, topic bool) e
 	sent := make(fieldNames)
 	for _, name := range head {
 		f, err := fieldOf(name, topic)
+		if chosen && (f == groupField || f == dedupField || f == priorityField) {
+			f, err = ignoredField, nil // as in release 0.2.0; a file that was not made for cmq may well have a column named group or priority
+		}
 		switch {
 		case chosen && name == body:
 			f = bodyField

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/nearest"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
@@ -25,9 +26,11 @@ type inputMessage struct {
 	key    string        // the routing key; only for a topic
 
 	headers string // a JSON object, or empty
+	keys    client.MessageKeys
 }
 
-// sameOptions reports whether two messages can share a request. A request has one set of options for all its messages.
+// sameOptions reports whether two messages can share a request. A request has one set of options for all its messages, and
+// separate keys for each.
 func (m *inputMessage) sameOptions(o *inputMessage) bool {
 	return m.delay == o.delay && m.key == o.key && m.headers == o.headers && slices.Equal(m.tags, o.tags)
 }
@@ -76,6 +79,9 @@ const (
 	tagField        inputField = "tag"
 	keyField        inputField = "routingKey"
 	headersField    inputField = "msgHeaders"
+	groupField      inputField = "groupId"
+	dedupField      inputField = "dedupId"
+	priorityField   inputField = "priority"
 	ignoredField    inputField = "" // printed by cmq receive or cmq queue peek, but irrelevant for sending
 )
 
@@ -85,6 +91,7 @@ var inputFieldsByName = map[string]inputField{
 	"msgbody": bodyField, "body": bodyField, "msgbodybase64": base64BodyField, "bodybase64": base64BodyField,
 	"delay": delayField, "delayseconds": secondsField,
 	"msgheaders": headersField, "headers": headersField,
+	"groupid": groupField, "group": groupField, "dedupid": dedupField, "priority": priorityField,
 	"tag": tagField, "tags": tagField, "msgtag": tagField, "routingkey": keyField, "key": keyField,
 	"msgid": ignoredField, "receipthandle": ignoredField, "enqueued": ignoredField, "firstdequeue": ignoredField, "nextvisible": ignoredField,
 	"dequeuecount": ignoredField, "state": ignoredField, "deadletterreason": ignoredField, "deadlettererror": ignoredField, "position": ignoredField,
@@ -97,19 +104,21 @@ var separators = strings.NewReplacer("_", "", "-", "", " ", "")
 // fieldOf returns the field for a member or column name. The error lists the valid names.
 func fieldOf(name string, topic bool) (inputField, error) {
 	f, known := inputFieldsByName[strings.ToLower(separators.Replace(name))]
-	others := []string{string(delayField), string(secondsField)}
+	others := []string{string(delayField), string(secondsField), string(dedupField)}
 	if topic {
 		others = []string{string(tagField), string(keyField)}
 	}
 	switch {
 	case known && topic && (f == delayField || f == secondsField):
 		return f, fmt.Errorf("%q applies only to queues; messages of a topic cannot be delayed", name)
+	case known && topic && f == dedupField:
+		return f, fmt.Errorf("%q applies only to queues; topics do not deduplicate", name)
 	case known && !topic && (f == tagField || f == keyField):
 		return f, fmt.Errorf("%q applies only to topics; see: cmq topic publish", name)
 	case known:
 		return f, nil
 	}
-	all := append([]string{string(bodyField), string(base64BodyField), string(headersField)}, others...)
+	all := append([]string{string(bodyField), string(base64BodyField), string(headersField), string(groupField), string(priorityField)}, others...)
 	text := fmt.Sprintf("%q is not a known field; the fields are %s", name, strings.Join(all, ", "))
 	if suggestion := nearest.Word(name, all); suggestion != "" {
 		text += fmt.Sprintf("; did you mean %q?", suggestion)
@@ -128,7 +137,7 @@ func (n fieldNames) add(name string, f inputField) error {
 	}
 	before, twice := n[what]
 	n[what] = name
-	if twice && (what == bodyField || what == headersField || what == base64BodyField || what == delayField || what == keyField) {
+	if twice && what != tagField && what != ignoredField {
 		return fmt.Errorf("%q and %q both set %s; keep only one of them", before, name, what)
 	}
 	return nil
@@ -197,6 +206,10 @@ func (m *inputMessage) setField(v fieldValue, has map[inputField]bool) (err erro
 			return fmt.Errorf("%s: %s", v.field, refusal.Text)
 		}
 		m.headers = string(headers)
+	case groupField, dedupField, priorityField:
+		if err := setKey(&m.keys, v); err != nil {
+			return fmt.Errorf("%s: %w", v.field, err)
+		}
 	}
 	return nil
 }

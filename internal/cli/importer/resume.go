@@ -67,6 +67,9 @@ func (s messageHash) extend(m *inputMessage) messageHash {
 	h.Write(s)
 	_ = binary.Write(h, binary.BigEndian, int64(m.delay)) // writing to a hash never fails
 	h.Write([]byte(m.headers))
+	if m.keys != (client.MessageKeys{}) { // the hash of other messages must stay as in the progress files of release 0.2.0
+		fmt.Fprintf(h, "%q", m.keys)
+	}
 	h.Write([]byte(m.body))
 	return h.Sum(nil)
 }
@@ -100,6 +103,10 @@ func (b *bookmark) openSession(ctx context.Context) (err error) {
 	b.current.Session, err = b.q.OpenSession(ctx)
 	if client.Unsupported(err) {
 		return errors.New("this service does not support producer sessions, which --resume needs to avoid duplicates; send the file without --resume")
+	}
+	if errors.Is(err, client.ErrUnsupportedCombination) {
+		return fmt.Errorf("queue %s has several shards and so has no producer sessions, which --resume needs; to send a file twice without "+
+			"duplicates, set --dedup-window of the queue and give each message a dedupId", b.q.Name())
 	}
 	return err
 }
@@ -273,7 +280,7 @@ func (b *bookmark) send(ctx context.Context, some []inputMessage) ([]string, err
 	var err error
 	outcome := client.NotStored
 	for begun, attempt := time.Now(), 1; ; attempt++ {
-		ids, err = b.q.SendNumberedWith(ctx, b.current.Session, b.current.Number, bodiesOf(some), some[0].options())
+		ids, err = b.q.SendNumberedWith(ctx, b.current.Session, b.current.Number, bodiesOf(some), optionsOf(some))
 		if err == nil {
 			break
 		}

@@ -284,6 +284,7 @@ type lineError struct {
 	err       error
 	unsent    bool // the failure happened before the request was sent
 	noneSent  bool // no earlier message of the input was stored
+	hasKeys   bool // the failed request has messages with keys, which may belong to different shards
 	resumable bool // there is a bookmark, so the same command continues at the right line
 }
 
@@ -302,7 +303,8 @@ func (s *sender) failureAt(some []inputMessage, err error, unsent bool) error {
 		return err
 	}
 	noneSent := s.sent == 0 && (s.bookmark == nil || s.bookmark.current.Messages == 0)
-	return &lineError{from: some[0].line, to: some[len(some)-1].line, err: err, unsent: unsent, noneSent: noneSent, resumable: s.bookmark != nil}
+	return &lineError{from: some[0].line, to: some[len(some)-1].line, err: err, unsent: unsent, noneSent: noneSent,
+		hasKeys: keysOf(some) != nil, resumable: s.bookmark != nil}
 }
 
 // Error says which lines were sent, and how to continue.
@@ -322,6 +324,8 @@ func (e *lineError) Error() string {
 		before = "nothing was sent"
 	}
 	switch unknown := !e.unsent && client.OutcomeOf(e.err) == client.Unknown; {
+	case errors.Is(e.err, client.ErrKeysIgnored):
+		return text + fmt.Sprintf("all lines up to %d were sent, and no others", e.to)
 	case e.resumable && ends:
 		return text + before + "; correct this line, and run the same command again to continue"
 	case e.resumable:
@@ -329,6 +333,10 @@ func (e *lineError) Error() string {
 	case unknown:
 		if !e.noneSent {
 			text += before + "; "
+		}
+		if e.hasKeys && e.to > e.from {
+			return text + fmt.Sprintf("the request with %s may or may not have been stored, and in part if the queue has several shards\n", where) +
+				fmt.Sprintf("continue with --from-line %d; messages without a dedupId may then be stored twice", e.from)
 		}
 		return text + fmt.Sprintf("the request with %s may or may not have been stored, but never in part\n", where) +
 			fmt.Sprintf("if line %d is in the queue, continue with --from-line %d; otherwise continue with --from-line %d", e.from, e.to+1, e.from)

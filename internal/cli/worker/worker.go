@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -254,6 +255,7 @@ func messageEnv(q *client.Queue, m *client.Message) []string {
 		"CMQ_MSG_QUEUE=" + q.Name(), "CMQ_MSG_ID=" + m.ID, "CMQ_MSG_HANDLE=" + m.Handle, "CMQ_MSG_RECEIVES=" + strconv.Itoa(m.DequeueCount),
 		"CMQ_MSG_SENT=" + m.Enqueued.UTC().Format(time.RFC3339),
 	}
+	list = append(list, "CMQ_MSG_GROUP="+m.GroupID, "CMQ_MSG_DEDUP_ID="+m.DedupID, "CMQ_MSG_PRIORITY="+cmp.Or(string(m.Priority), "normal"))
 	if m.Headers != "" {
 		list = append(list, "CMQ_MSG_HEADERS="+string(m.Headers))
 	}

@@ -398,6 +398,7 @@ type peekedView struct {
 	Error        string          `json:"deadLetterError,omitempty"`  // the error text of the consumer that gave it up
 	Position     string          `json:"position"`
 	Headers      json.RawMessage `json:"msgHeaders,omitempty"`
+	keysView
 	originView
 }
 
@@ -407,7 +408,8 @@ func (p *peekOptions) print(a *app.App, m *client.PeekedMessage, from *originRes
 		return err
 	}
 	v := peekedView{ID: m.ID, State: m.State, Body: m.Body, Enqueued: m.Enqueued.UTC(), DequeueCount: m.DequeueCount, Reason: m.DeadLetterReason,
-		Error: m.DeadLetterError, Position: m.Position, Headers: json.RawMessage(m.Headers), originView: viewOfOrigin(m.Origin)}
+		Error: m.DeadLetterError, Position: m.Position, Headers: json.RawMessage(m.Headers),
+		keysView: viewOfKeys(&m.Message), originView: viewOfOrigin(m.Origin)}
 	v.Queue = from.names[v.QueueID]
 	if !m.FirstDequeue.IsZero() {
 		v.FirstDequeue = m.FirstDequeue.UTC()

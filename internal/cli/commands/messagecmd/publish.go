@@ -45,6 +45,8 @@ func Publish(a *app.App) *cobra.Command {
 	f.StringVar(&o.RoutingKey, "key", "", "routing key of the messages, such as order.paid.eu, up to 64 bytes, for a topic that filters by keys")
 	var heads importer.Headers
 	heads.AddFlag(f)
+	var keys importer.Keys
+	keys.AddFlags(f)
 	var in importer.Input
 	in.AddFlags(f)
 	a.TargetFlags(cmd)
@@ -56,10 +58,15 @@ func Publish(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		defaults := importer.Defaults{Tags: o.Tags, Key: o.RoutingKey, Headers: headers}
+		defaults.Keys, err = keys.Values(args[1:], &in)
+		if err != nil {
+			return err
+		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
 			t := c.Topic(args[0])
 			warnAboutPublish(ctx, a, t, &o)
-			return importer.PublishToTopic(ctx, importConfig(a), t, args[1:], &in, importer.Defaults{Tags: o.Tags, Key: o.RoutingKey, Headers: headers})
+			return importer.PublishToTopic(ctx, importConfig(a), t, args[1:], &in, defaults)
 		})
 	}
 	return cmd

@@ -41,7 +41,8 @@ func Receive(a *app.App) *cobra.Command {
 			"--follow keeps receiving until Ctrl-C (exit code 130) or SIGTERM (exit code 0). With --exec, a shell runs COMMAND for each message,\n" +
 			"with the body on standard input. The environment has CMQ_MSG_ID, CMQ_MSG_QUEUE, CMQ_MSG_RECEIVES (counted from 1), CMQ_MSG_SENT and\n" +
 			"CMQ_MSG_HANDLE, and each header as CMQ_HEADER_NAME. If several header names give the same variable, as a-b and a_b do, the later\n" +
-			"ones get the suffixes _2, _3 and so on. CMQ_MSG_HEADERS has all headers as JSON.\n\n" +
+			"ones get the suffixes _2, _3 and so on. CMQ_MSG_HEADERS has all headers as JSON.\n" +
+			"CMQ_MSG_GROUP, CMQ_MSG_DEDUP_ID and CMQ_MSG_PRIORITY have the message's group id, deduplication id and priority.\n\n" +
 			"The message stays in flight for as long as the command runs. The command's exit code then decides what happens to the message:\n\n" +
 			"  0       it is deleted\n" +
 			"  65      it goes to the dead-letter queue, with the last line of the command's standard error as the reason\n" +
@@ -102,9 +103,10 @@ type receiveOptions struct {
 	max            int
 	wait, lock     time.Duration
 	delete, bodies bool
-	raw, null      bool // output formats that print only bodies
-	showOrigin     bool // the first batch had dead letters, so the table has a column for the reason
-	showHeaders    bool // the first batch had headers, so the table has a column for them
+	raw, null      bool       // output formats that print only bodies
+	showOrigin     bool       // the first batch had dead letters, so the table has a column for the reason
+	showHeaders    bool       // the first batch had headers, so the table has a column for them
+	keys           keyColumns // for the keys that the first batch had
 
 	follow      bool
 	command     string
@@ -223,6 +225,7 @@ type messageView struct {
 	NextVisible  time.Time       `json:"nextVisible"`
 	DequeueCount int             `json:"dequeueCount"`
 	Headers      json.RawMessage `json:"msgHeaders,omitempty"`
+	keysView
 	originView
 }
 
@@ -245,7 +248,8 @@ func viewOfOrigin(o *client.Origin) originView {
 
 func viewOfMessage(m *client.Message) messageView {
 	v := messageView{ID: m.ID, Handle: m.Handle, Body: m.Body, Enqueued: m.Enqueued.UTC(), FirstDequeue: m.FirstDequeue.UTC(),
-		NextVisible: m.NextVisible.UTC(), DequeueCount: m.DequeueCount, Headers: json.RawMessage(m.Headers), originView: viewOfOrigin(m.Origin)}
+		NextVisible: m.NextVisible.UTC(), DequeueCount: m.DequeueCount, Headers: json.RawMessage(m.Headers),
+		keysView: viewOfKeys(m), originView: viewOfOrigin(m.Origin)}
 	if !utf8.ValidString(m.Body) {
 		v.Exact = []byte(m.Body)
 	}
@@ -259,6 +263,7 @@ func (r *receiveOptions) print(a *app.App, messages []client.Message, first bool
 	var rows [][]string
 	if first {
 		r.showHeaders = slices.ContainsFunc(messages, func(m client.Message) bool { return m.Headers != "" })
+		r.keys = keyColumnsFor(messages)
 		r.showOrigin = slices.ContainsFunc(messages, func(m client.Message) bool { return m.Origin != nil })
 	}
 	for _, m := range messages {
@@ -277,6 +282,7 @@ func (r *receiveOptions) print(a *app.App, messages []client.Message, first bool
 			if r.showOrigin {
 				row = slices.Insert(row, 4, deadLetterReasonText(m.Origin))
 			}
+			row = slices.Insert(row, len(row)-1, r.keys.cells(&m)...)
 			if r.showHeaders {
 				row = slices.Insert(row, len(row)-1, output.OneLine(cmp.Or(string(m.Headers), "-"), output.MaxHeaderChars))
 			}
@@ -293,6 +299,7 @@ func (r *receiveOptions) print(a *app.App, messages []client.Message, first bool
 	if r.showOrigin {
 		header = slices.Insert(header, 4, "dead-lettered")
 	}
+	header = slices.Insert(header, len(header)-1, r.keys.titles()...)
 	if r.showHeaders {
 		header = slices.Insert(header, len(header)-1, "headers")
 	}

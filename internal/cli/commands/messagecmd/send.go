@@ -19,6 +19,7 @@ func Send(a *app.App) *cobra.Command {
 	var (
 		delay time.Duration
 		heads importer.Headers
+		keys  importer.Keys
 		in    importer.Input
 	)
 	cmd := &cobra.Command{
@@ -27,6 +28,7 @@ func Send(a *app.App) *cobra.Command {
 			"--null, --jsonl or --csv, the input has many messages. If any message in a --file is invalid, none is sent.\n" +
 			"An id is printed once the message is on the disks of a majority of the nodes.",
 		Example: "  cmq send orders 'order 4711' --delay 1h\n" +
+			"  cmq send orders 'order 4711 paid' --group customer-7 --dedup-id paid-4711\n" +
 			"  cmq send orders --csv --file orders.csv\n" +
 			"  cmq receive failed --raw | cmq send orders\n" +
 			"  cmq receive failed --null --max 100 | cmq send orders --null\n" +
@@ -35,6 +37,8 @@ func Send(a *app.App) *cobra.Command {
 	}
 	flagvalue.DurationVar(cmd.Flags(), &delay, "delay", 0, "how long the messages are delayed before they can be received")
 	heads.AddFlag(cmd.Flags())
+	keys.AddFlags(cmd.Flags())
+	keys.AddDedupFlag(cmd.Flags())
 	in.AddFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&in.Resume, "resume", false,
 		"record the progress in a file next to --file, so that the same command continues after an interruption and sends no message twice")
@@ -47,11 +51,16 @@ func Send(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		defaults := importer.Defaults{Delay: delay, Headers: headers}
+		defaults.Keys, err = keys.Values(args[1:], &in)
+		if err != nil {
+			return err
+		}
 		if err := in.CheckNotPartlySent(args[0]); err != nil {
 			return err
 		}
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			return importer.SendToQueue(ctx, importConfig(a), c.Queue(args[0]), args[1:], &in, importer.Defaults{Delay: delay, Headers: headers})
+			return importer.SendToQueue(ctx, importConfig(a), c.Queue(args[0]), args[1:], &in, defaults)
 		})
 	}
 	return cmd
