@@ -29,7 +29,7 @@ func TestSendAndReceiveWithKeys(t *testing.T) {
 	require.Contains(t, table, " g d high x")
 
 	mustRun(t, url, "topic", "create", "t")
-	mustRun(t, url, "topic", "subscribe", "t", "s", "--queue", "copy")
+	mustRun(t, url, "subscription", "create", "t", "s", "--queue", "copy")
 	mustRun(t, url, "topic", "publish", "t", "y", "--group", "p", "--priority", "low")
 	require.Contains(t, mustRun(t, url, "receive", "copy", "--wait", "10s", "-o", "json"), `"groupId":"p","priority":"low"`)
 
@@ -70,6 +70,7 @@ func TestBodyColumnIgnoresColumnsNamedLikeKeys(t *testing.T) {
 	mustRun(t, url, "queue", "create", "q")
 	code, _, errs := call(t, url, "text,group,priority\nx,Sales team,P1\n", "send", "q", "--csv", "--body-column", "text")
 	require.Equal(t, exit.OK, code, errs)
+	require.Contains(t, errs, `"priority"`, "the user is told")
 	require.NotContains(t, mustRun(t, url, "receive", "q", "-o", "json"), "groupId")
 }
 

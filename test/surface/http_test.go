@@ -37,6 +37,7 @@ ListAlarm
 ListEndpoint
 GetQueueAttributes queueName=q
 GetQueueAttributes queueName=tx
+GetQueueAttributes queueName=keyed
 SetQueueAttributes queueName=q
 SetQueueAttributes queueName=tx
 DeleteQueue queueName=q
@@ -47,12 +48,16 @@ UnbindDeadLetterQueue queueName=q
 QueryQueueRoute queueName=q
 SendMessage queueName=q msgBody=x
 SendMessage queueName=q msgBody=x msgHeaders={"a":"b"}
+SendMessage queueName=q msgBody=x groupId=g
 SendMessage queueName=q msgBody=x sessionId=7 sessionEpoch=E sessionNumber=1
 BatchSendMessage queueName=q msgBody.1=x
 BatchSendMessage queueName=q msgBody.1=x msgHeaders=wrong
+BatchSendMessage queueName=q msgBody.1=x groupId=g
 BatchSendMessage queueName=q msgBody.1=x sessionId=7 sessionEpoch=E sessionNumber=1
 ReceiveMessage queueName=dead
 BatchReceiveMessage queueName=dead numOfMsg=1
+ReceiveMessage queueName=keyed
+BatchReceiveMessage queueName=keyed numOfMsg=1
 DeleteMessage queueName=q receiptHandle=H
 BatchDeleteMessage queueName=q receiptHandle.1=H
 BatchDeleteMessage queueName=q receiptHandle.1=wrong
@@ -85,9 +90,11 @@ DeleteTopic topicName=empty
 QueryTopicRoute topicName=tags
 PublishMessage topicName=tags msgBody=x
 PublishMessage topicName=tags msgBody=x msgHeaders={"a":"b"}
+PublishMessage topicName=tags msgBody=x groupId=g
 PublishMessage topicName=keys msgBody=x routingKey=a
 BatchPublishMessage topicName=tags msgBody.1=x
 BatchPublishMessage topicName=tags msgBody.1=x msgHeaders=wrong
+BatchPublishMessage topicName=tags msgBody.1=x groupId=g
 BatchPublishMessage topicName=keys msgBody.1=x routingKey=a
 Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q
 ListSubscriptionByTopic topicName=tags
@@ -113,6 +120,8 @@ CreateQueue queueName=dead
 CreateQueue queueName=q rewindSeconds=600 deadLetterPolicy={"deadLetterQueue":"dead","policy":0,"maxReceiveCount":3}
 CreateQueue queueName=tx transaction=1
 SendMessage queueName=q msgBody=x
+CreateQueue queueName=keyed dedupWindowSeconds=60 dedupByContent=1 dedupPerGroup=1
+SendMessage queueName=keyed msgBody=x groupId=g priority=high
 CreateQueue queueName=many
 BatchSendMessage queueName=many msgBody.1=x msgBody.2={"a":"b"}
 CreateTopic topicName=empty

@@ -87,14 +87,13 @@ func isBodyColumn(name, body string) bool {
 }
 
 // mapColumns assigns a field to each column. It rejects unknown columns, because they may be misspelled. If chosen is set, the user
-// has named the body column with --body-column, and unknown columns are ignored.
+// has named the body column with --body-column, and unknown columns are ignored. So are the columns for keys, as in release 0.2.0,
+// because a file that was not made for cmq may have a column named group or priority with another meaning.
 func (t *csvSource) mapColumns(head []string, body string, chosen, topic bool) error {
 	sent := make(fieldNames)
 	for _, name := range head {
 		f, err := fieldOf(name, topic)
-		if chosen && (f == groupField || f == dedupField || f == priorityField) {
-			f, err = ignoredField, nil // as in release 0.2.0; a file that was not made for cmq may well have a column named group or priority
-		}
+		isKey := f == groupField || f == dedupField || f == priorityField
 		switch {
 		case chosen && name == body:
 			f = bodyField
@@ -102,7 +101,7 @@ func (t *csvSource) mapColumns(head []string, body string, chosen, topic bool) e
 			f = ignoredField
 		case name == "":
 			f = unnamedField
-		case chosen && (err != nil || f == bodyField || f == base64BodyField):
+		case chosen && (err != nil || f == bodyField || f == base64BodyField || isKey):
 			t.ignoredColumns = append(t.ignoredColumns, strconv.Quote(name))
 			f = ignoredField
 		case err != nil:
