@@ -15,7 +15,11 @@ func (c *call) setQueueAttributes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if shards, err := c.find("shards"); shards != nil || err != nil {
+	shards, err := c.find("shards")
+	if err != nil {
+		return err
+	}
+	if shards != nil {
 		return api.ErrUnsupported("the number of shards is chosen when a queue is created, and cannot be set later; create a new queue")
 	}
 	changed, err := c.backend().SetQueueAttributes(ctx, queue, settings)
