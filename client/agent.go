@@ -86,6 +86,8 @@ type wireAgentSubscription struct {
 	Rate       *int    `json:"rateLimit"`
 	Concurrent *int    `json:"concurrency"`
 	Ordered    *bool   `json:"ordered"`
+	FIFO       *bool   `json:"fifo"`
+	PerGroup   *int    `json:"maxInFlightPerGroup"`
 	Paused     *bool   `json:"paused"`
 	DeadLetter *string `json:"deadLetterQueueName"`
 	CA         *string `json:"ca"`
@@ -94,7 +96,8 @@ type wireAgentSubscription struct {
 func (w *wireAgentSubscription) subscription() AgentSubscription {
 	return AgentSubscription{ID: w.ID, Name: w.Name, Topic: w.Topic, TopicOwner: w.TopicOwner, Subscription: Subscription{
 		Protocol: w.Protocol, Endpoint: w.Endpoint, NotifyStrategy: w.Strategy, NotifyContentFormat: w.Format,
-		Push: PushSettings{Secret: w.Secret, Rate: w.Rate, Concurrency: w.Concurrent, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetter, CA: w.CA},
+		Push: PushSettings{Secret: w.Secret, Rate: w.Rate, Concurrency: w.Concurrent, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetter, CA: w.CA,
+			FIFO: w.FIFO, MaxInFlightPerGroup: w.PerGroup},
 	}}
 }
 
@@ -114,6 +117,7 @@ type PublishedMessage struct {
 	Tags         []string
 	RoutingKey   string
 	Headers      Headers
+	GroupID      string // empty if the message was published without a group id
 }
 
 // Receive receives 1 to o.Max messages of a subscription and locks them for o.Visibility, or for 30 s by default. If there is no
@@ -139,6 +143,7 @@ func (a *Agent) Receive(ctx context.Context, subscriptionID string, o ReceiveOpt
 			Tags       []string        `json:"msgTag"`
 			RoutingKey string          `json:"routingKey"`
 			Headers    json.RawMessage `json:"msgHeaders"`
+			GroupID    string          `json:"groupId"`
 		} `json:"msgInfoList"`
 	}
 	if err := a.c.callFor(ctx, "ReceiveSubscriptionMessage", params, wait, onlyUnsent, &w); err != nil {
@@ -147,7 +152,7 @@ func (a *Agent) Receive(ctx context.Context, subscriptionID string, o ReceiveOpt
 	messages := make([]PublishedMessage, len(w.List))
 	for i, m := range w.List {
 		messages[i] = PublishedMessage{ID: m.ID, Handle: m.Handle, Body: m.Body, Published: time.UnixMilli(m.Published), NextVisible: time.UnixMilli(m.Visible),
-			DequeueCount: m.Count, Tags: m.Tags, RoutingKey: m.RoutingKey, Headers: Headers(m.Headers)}
+			DequeueCount: m.Count, Tags: m.Tags, RoutingKey: m.RoutingKey, Headers: Headers(m.Headers), GroupID: m.GroupID}
 	}
 	return messages, nil
 }

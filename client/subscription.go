@@ -49,6 +49,12 @@ type PushSettings struct {
 	DeadLetter  *string // queue of the same account for messages that exhaust their retries; "": they are dropped
 	CA          *string // PEM certificates, the only ones trusted for an https endpoint; "": the service's default
 	Agent       *string // name of the agent that delivers the messages, see Agent; "": the service delivers them
+
+	// FIFO delivers the messages of each group one at a time, in order of publishing; a failing delivery blocks only its own group.
+	// It can be chosen only in Subscribe.
+	FIFO *bool
+	// MaxInFlightPerGroup limits the messages of each group that are being delivered or await a retry; 0: unlimited.
+	MaxInFlightPerGroup *int
 }
 
 // SubscriptionAttributes holds the settings and the state of a subscription.
@@ -107,6 +113,8 @@ func (s *PushSettings) params(p []Param) []Param {
 	p = withNumber(p, "rateLimit", s.Rate)
 	p = withNumber(p, "concurrency", s.Concurrency)
 	p = withSwitch(p, "ordered", s.Ordered)
+	p = withSwitch(p, "fifo", s.FIFO)
+	p = withNumber(p, "maxInFlightPerGroup", s.MaxInFlightPerGroup)
 	p = withSwitch(p, "paused", s.Paused)
 	p = withText(p, "deadLetterQueueName", s.DeadLetter)
 	p = withText(p, "ca", s.CA)
@@ -200,6 +208,8 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 		RateLimit           *int     `json:"rateLimit"`
 		Concurrency         *int     `json:"concurrency"`
 		Ordered             *bool    `json:"ordered"`
+		FIFO                *bool    `json:"fifo"`
+		MaxInFlightPerGroup *int     `json:"maxInFlightPerGroup"`
 		Paused              *bool    `json:"paused"`
 		DeadLetterQueueName *string  `json:"deadLetterQueueName"`
 		CA                  *string  `json:"ca"`
@@ -212,7 +222,8 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 	return &SubscriptionAttributes{
 		Subscription: Subscription{Protocol: w.Protocol, Endpoint: w.Endpoint, NotifyStrategy: w.NotifyStrategy, NotifyContentFormat: w.NotifyContentFormat,
 			FilterTags: w.FilterTag, BindingKeys: w.BindingKey, FilterHeaders: w.FilterHeader,
-			Push: PushSettings{Rate: w.RateLimit, Concurrency: w.Concurrency, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetterQueueName, CA: w.CA, Agent: w.Agent}},
+			Push: PushSettings{Rate: w.RateLimit, Concurrency: w.Concurrency, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetterQueueName, CA: w.CA, Agent: w.Agent,
+				FIFO: w.FIFO, MaxInFlightPerGroup: w.MaxInFlightPerGroup}},
 		MsgCount: w.MsgCount, Signed: w.PushSigned, Agents: w.Agents, Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
 }
 

@@ -75,6 +75,8 @@ type printedSubscription struct {
 	Rate        int       `json:"rate"`
 	Concurrency int       `json:"concurrency"`
 	Ordered     bool      `json:"ordered"`
+	FIFO        bool      `json:"fifo"`
+	PerGroup    int       `json:"maxInFlightPerGroup"`
 	DeadLetter  string    `json:"deadLetter"`
 	CA          string    `json:"ca"`
 	Agent       string    `json:"agent"`

@@ -46,7 +46,12 @@ func (dryRun) SetQueueAttributes(context.Context, string, string, api.QueueSetti
 	return new(api.Queue), nil
 }
 
-func (dryRun) Subscribe(context.Context, string, string, string, api.SubscriptionSettings) (api.SubscriptionID, error) {
+func (dryRun) Subscribe(_ context.Context, _, _, _ string, settings api.SubscriptionSettings) (api.SubscriptionID, error) {
+	var s api.Subscription
+	settings.Apply(&s, 0)
+	if err := s.CheckGroups(); err != nil {
+		return 0, err
+	}
 	return 0, nil
 }
 

@@ -85,6 +85,28 @@ func TestCreateUserWithKey(t *testing.T) {
 	require.NotContains(t, page, "<code>"+made[1])
 }
 
+func TestGroupSettingsOfSubscriptions(t *testing.T) {
+	s := open(t)
+	s.signIn(key)
+	s.postAccepted("topics", "name", "orders", "filter", "tags")
+	subscription := func(name string, more ...string) []string {
+		return append([]string{"subscription", name, "protocol", "http", "endpoint", "http://10.0.0.7/", "agent", "plant"}, more...)
+	}
+	s.postAccepted("topic/orders/subscribe", subscription("in-order", "fifo", "true")...)
+	page := s.page("topic/orders/subscription/in-order")
+	require.Contains(t, page, "FIFO: keep the order")
+	require.NotContains(t, page, `name="fifo"`)
+
+	s.postAccepted("topic/orders/subscribe", subscription("tenants", "maxInFlightPerGroup", "2")...)
+	s.confirm("", "topic/orders/subscription/tenants", "maxInFlightPerGroup", "3")
+	got, err := s.client.Topic("orders").Subscription(t.Context(), "tenants")
+	require.NoError(t, err)
+	require.Equal(t, new(3), got.Push.MaxInFlightPerGroup)
+
+	page = s.postRefused("topic/orders/subscribe", "subscription", "s", "protocol", "queue", "endpoint", "paid", "fifo", "true")
+	require.Contains(t, page, "forwards to a queue")
+}
+
 // TestTopicLifecycle checks, among other steps, that a published message arrives at the subscriptions.
 func TestTopicLifecycle(t *testing.T) {
 	s := open(t)

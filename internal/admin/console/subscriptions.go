@@ -65,7 +65,14 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 			&field{Name: "format", Flag: "format", Each: firstWord, Label: v.t("subscription.format"), Now: string(s.Format), Options: formats},
 			&field{Name: "rate", Flag: "rate", Label: v.t("jobs.rate"), Now: strconv.Itoa(p.Rate), Hint: v.numberRangeHint(l.PushRate) + " " + v.t("form.noLimit")},
 			&field{Name: "concurrency", Flag: "concurrency", Label: v.t("subscription.concurrency"), Now: strconv.Itoa(p.Concurrency), Hint: v.numberRangeHint(l.PushConcurrency) + " " + v.t("form.default")},
-			v.toggle("ordered", v.t("subscription.ordered"), p.Ordered),
+			v.toggle("ordered", v.t("subscription.ordered"), p.Ordered))
+		if s.ID == 0 { // an existing subscription cannot change it
+			fifo := v.toggle("fifo", v.t("subscription.fifo"), false)
+			fifo.Hint = v.t("subscription.fifoHint")
+			delivery = append(delivery, fifo)
+		}
+		delivery = append(delivery,
+			&field{Name: "maxInFlightPerGroup", Flag: "max-in-flight-per-group", Label: v.t("setting.maxInFlightPerGroup"), Now: strconv.Itoa(p.MaxInFlightPerGroup), Hint: v.numberRangeHint(l.MaxInFlightPerGroup) + " " + v.t("form.noLimit")},
 			&field{Name: "agent", Flag: "agent", Label: v.t("subscription.byAgent"), Now: p.Agent, Hint: v.t("subscription.agentHint")},
 			signing,
 			&field{Name: "ca", Lines: true, Label: v.t("subscription.ca"), Now: p.CA, Hint: v.t("subscription.caHint")})
@@ -96,6 +103,7 @@ func (v *pageRequest) subscriptionChanges(f *form) (s api.SubscriptionSettings, 
 		Tags: filter("tags", l.Tags, api.ErrFilterTags, frontend.CheckTag), Keys: filter("keys", l.BindingKeys, api.ErrBindingKeys, frontend.CheckBindingKey),
 		Strategy: (*api.Strategy)(f.text("strategy")), Format: (*api.Format)(f.text("format")), Ordered: f.boolean("ordered"),
 		Rate: f.number("rate", l.PushRate), Concurrency: f.number("concurrency", l.PushConcurrency),
+		FIFO: f.boolean("fifo"), MaxInFlightPerGroup: f.number("maxInFlightPerGroup", l.MaxInFlightPerGroup),
 		DeadLetter: f.text("deadLetter"), Agent: f.text("agent"), Secret: f.text("secret"), CA: f.text("ca"),
 	}
 	if text := f.text("headers"); text != nil {

@@ -181,6 +181,8 @@ func (d *subscriptionDefinition) list() (s settingList) {
 	s.add("rate", push.Rate)
 	s.add("concurrency", push.Concurrency)
 	s.add("ordered", push.Ordered)
+	s.add("fifo", push.FIFO)
+	s.add("max-in-flight-per-group", push.MaxInFlightPerGroup)
 	s.add("paused", push.Paused)
 	s.add("dead-letter", push.DeadLetter)
 	s.add("agent", push.Agent)

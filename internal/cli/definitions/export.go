@@ -55,7 +55,7 @@ func isIrrelevantSetting(t *topicDefinition, d *subscriptionDefinition, name str
 		return t.settings.Filter == client.ByKey
 	case "key":
 		return t.settings.Filter == client.ByTags
-	case "format":
+	case "format", "fifo", "max-in-flight-per-group":
 		return d.settings.Protocol == client.ToQueue
 	case "signed", "agent", "ca":
 		return d.settings.Protocol != client.ToHTTP && d.settings.Protocol != client.ToFunction

@@ -138,7 +138,7 @@ func subscriptionFromAttributes(name string, at *client.SubscriptionAttributes) 
 	s.FilterTags, s.BindingKeys = append([]string{}, s.FilterTags...), append([]string{}, s.BindingKeys...)
 	s.FilterHeaders = append([]string{}, s.FilterHeaders...)
 	s.Push = client.PushSettings{Rate: orNew(p.Rate), Concurrency: orNew(p.Concurrency), Ordered: orNew(p.Ordered), Paused: orNew(p.Paused),
-		DeadLetter: orNew(p.DeadLetter), CA: orNew(p.CA), Agent: orNew(p.Agent)}
+		DeadLetter: orNew(p.DeadLetter), CA: orNew(p.CA), Agent: orNew(p.Agent), FIFO: orNew(p.FIFO), MaxInFlightPerGroup: orNew(p.MaxInFlightPerGroup)}
 	return &subscriptionDefinition{definition: definition{name: name}, settings: s, signed: &at.Signed}
 }
 

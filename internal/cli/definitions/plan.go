@@ -316,6 +316,10 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 			"undelivered messages: cmq subscription delete " +
 			t.name + " " + d.name
 	}
+	if change.settings.Push.FIFO != nil {
+		s.blocker = "fifo is chosen when a subscription is created; give the new subscription another name, or first delete the old one with its " +
+			"undelivered messages: cmq subscription delete " + t.name + " " + d.name
+	}
 	if keys := change.settings.BindingKeys; keys != nil && len(keys) == 0 {
 		s.blocker = "binding keys can be replaced, but not removed"
 	}

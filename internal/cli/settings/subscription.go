@@ -25,7 +25,9 @@ type Subscription struct {
 	secret, deadLetter string
 	caFile, Agent      string
 	rate, concurrency  int
+	perGroup           int
 	ordered, paused    bool
+	fifo               bool
 }
 
 // Values of --strategy and --format.
@@ -34,8 +36,10 @@ var (
 	Formats    = map[string]string{"json": client.FormatJSON, "simplified": client.FormatSimplified, "cloudevents": client.FormatCloudEvents}
 )
 
-// AddTargetFlags adds the flags that say where the messages go. Only a new subscription has them.
+// AddTargetFlags adds the flags that only a new subscription has: where the messages go, and --fifo.
 func (s *Subscription) AddTargetFlags(f *pflag.FlagSet) {
+	f.BoolVar(&s.fifo, "fifo", false, "push the messages of each group one at a time, in order of publishing; a failing message blocks only its "+
+		"own group; cannot be changed later")
 	s.To = make(map[string]*string)
 	for protocol, usage := range map[string]string{
 		client.ToQueue:    "queue of the same account that gets the messages",
@@ -78,6 +82,7 @@ func (s *Subscription) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&s.rate, "rate", 0, "maximum deliveries per second, up to 100000; 0 means no limit")
 	f.IntVar(&s.concurrency, "concurrency", 0, "maximum concurrent deliveries, up to 1000; 0 uses the server's default")
 	f.BoolVar(&s.ordered, "ordered", false, "deliver one message at a time, in order of publishing; a failing message blocks the later ones")
+	f.IntVar(&s.perGroup, "max-in-flight-per-group", 0, "maximum messages of one group that are being pushed or wait for a retry; 0 means no limit")
 	f.BoolVar(&s.paused, "paused", false, "deliver nothing until the subscription is resumed")
 	f.StringVar(&s.deadLetter, "dead-letter", "", "dead-letter queue for messages whose retries are exhausted; if empty, these messages are dropped")
 	f.StringVar(&s.Agent, "agent", "",
@@ -111,6 +116,8 @@ func (s *Subscription) Values(f *pflag.FlagSet) (out client.Subscription, err er
 	setIfGiven(set("rate"), &p.Rate, &s.rate)
 	setIfGiven(set("concurrency"), &p.Concurrency, &s.concurrency)
 	setIfGiven(set("ordered"), &p.Ordered, &s.ordered)
+	setIfGiven(set("fifo"), &p.FIFO, &s.fifo)
+	setIfGiven(set("max-in-flight-per-group"), &p.MaxInFlightPerGroup, &s.perGroup)
 	setIfGiven(set("paused"), &p.Paused, &s.paused)
 	setIfGiven(set("dead-letter"), &p.DeadLetter, &s.deadLetter)
 	setIfGiven(set("agent"), &p.Agent, &s.Agent)

@@ -281,13 +281,28 @@ func (m *Meta) DeleteTopic(ctx context.Context, owner, name string) error {
 // Subscribe creates a subscription and returns it with its topic. The caller or the Reconciler must then open its shard on the
 // topic's set.
 func (m *Meta) Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {
-	return m.changeTopic(ctx, &meta.Subscribe{Owner: owner, Topic: topic, Name: name, Settings: settings})
+	return m.changeTopic(ctx, &meta.Subscribe{Owner: owner, Topic: topic, Name: name, Settings: m.atSharedLevel(settings)})
 }
 
 // SetSubscription changes a subscription and returns the updated subscription with its topic. The caller or the Reconciler must then
 // update its shard.
 func (m *Meta) SetSubscription(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error) {
-	return m.changeTopic(ctx, &meta.SetSubscription{Owner: owner, Topic: topic, Name: name, Settings: settings})
+	return m.changeTopic(ctx, &meta.SetSubscription{Owner: owner, Topic: topic, Name: name, Settings: m.atSharedLevel(settings)})
+}
+
+// atSharedLevel does for a subscription what api.QueueSettings.AtLevel does for a queue: while the cluster lacks api.FeatureGroups,
+// it removes the group settings that are given as false or 0, so that a client that sends every setting is not refused for them.
+func (m *Meta) atSharedLevel(s api.SubscriptionSettings) api.SubscriptionSettings {
+	if m.Table().SharedLevel() >= api.FeatureGroups {
+		return s
+	}
+	if s.FIFO != nil && !*s.FIFO {
+		s.FIFO = nil
+	}
+	if s.MaxInFlightPerGroup != nil && *s.MaxInFlightPerGroup == 0 {
+		s.MaxInFlightPerGroup = nil
+	}
+	return s
 }
 
 // Unsubscribe deletes a subscription. It returns the deleted subscription, with the version under which its shard must be dropped.

@@ -137,6 +137,12 @@ func levelOfSettings(c meta.Command) api.Level {
 		if c.Force {
 			return api.FeatureSQS
 		}
+	case *meta.Subscribe:
+		if meta.HasGroupSettings(&c.Settings) {
+			return api.FeatureGroups
+		}
+	case *meta.SetSubscription:
+		return levelOfSettings((*meta.Subscribe)(c))
 	case *meta.CreateTopic:
 		mode = c.Settings.SiteMode
 	case *meta.SetTopic:

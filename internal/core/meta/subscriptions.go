@@ -109,7 +109,7 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 	if err := checkSubscriptionSettings(settings); err != nil {
 		return nil, err
 	}
-	if settings.Headers != nil && s.level < api.FeatureHeaders {
+	if settings.Headers != nil && s.level < api.FeatureHeaders || HasGroupSettings(settings) && s.SharedLevel() < api.FeatureGroups {
 		return nil, api.ErrUpgradePending
 	}
 	if settings.Protocol != nil && *settings.Protocol != old.Protocol {
@@ -126,6 +126,9 @@ func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, sett
 		return nil, api.ErrBindingKey
 	case sub.ByAgent() && !sub.Protocol.SupportsAgents():
 		return nil, api.ErrParameterRange("agent")
+	}
+	if err := sub.CheckGroups(); err != nil {
+		return nil, err
 	}
 	return &sub, nil
 }
@@ -150,6 +153,9 @@ func (c *SetSubscription) execute(s *State) Result {
 	sub, err := s.changeSubscription(topic, old, &c.Settings)
 	if err != nil {
 		return Result{Err: err}
+	}
+	if sub.Push.FIFO != old.Push.FIFO {
+		return Result{Err: api.ErrUnsupported("whether a subscription is FIFO is chosen when it is created, and cannot be changed; create a new subscription")}
 	}
 	if !sameSubscription(sub, old) {
 		sub.Version++

@@ -41,16 +41,21 @@ func subscription(f *form, s *api.Subscription) {
 }
 
 // push encodes or decodes the push attributes. more says whether the subscription has fields that release 0.1.0 did not know. It is
-// stored in a bit that was unused in that release.
+// stored in a bit that was unused in that release. The byte of Paused says in the same way whether the settings for groups follow.
 func push(f *form, a *api.PushAttributes, more *bool) {
 	text(f, &a.Secret)
 	intField(f, &a.Rate)
 	intField(f, &a.Concurrency)
 	f.BoolWithFlag(&a.Ordered, more)
-	f.Bool(&a.Paused)
+	grouped := a.GroupPolicy() != api.GroupPolicy{}
+	f.BoolWithFlag(&a.Paused, &grouped)
 	unsigned(f, &a.DeadLetter)
 	longText(f, &a.CA, maxCertificates)
 	text(f, &a.Agent)
+	if grouped {
+		f.Bool(&a.FIFO)
+		intField(f, &a.MaxInFlightPerGroup)
+	}
 }
 
 // topicVersion is the version of the encoding that EncodeTopic writes. Snapshots do not use it.

@@ -28,6 +28,24 @@ func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	option(&o, &s.CA, func(f *form, v *string) { longText(f, v, maxCertificates) })
 	option(&o, &s.Agent, text)
 	option(&o, &s.Headers, texts)
+	if o.present(HasGroupSettings(s)) {
+		subscriptionGroupSettings(f, s)
+	}
+}
+
+// HasGroupSettings reports whether one of the settings that need api.FeatureGroups is given.
+func HasGroupSettings(s *api.SubscriptionSettings) bool {
+	return s.FIFO != nil || s.MaxInFlightPerGroup != nil
+}
+
+// subscriptionGroupSettings has a bitmap of its own, because the bitmap of the other settings is full.
+func subscriptionGroupSettings(f *form, s *api.SubscriptionSettings) {
+	o := f.options(1)
+	option(&o, &s.FIFO, boolean)
+	option(&o, &s.MaxInFlightPerGroup, signed)
+	if !f.Writes && (o.given == 0 || o.given>>o.next != 0) {
+		f.fail("unknown group setting of a subscription")
+	}
 }
 
 // checkTopicSettings refuses values that no front end accepts and that would overflow here.
@@ -64,6 +82,8 @@ func checkSubscriptionSettings(s *api.SubscriptionSettings) *api.Error {
 		return api.ErrParameterRange("rate")
 	case s.Concurrency != nil && (*s.Concurrency < 0 || *s.Concurrency > maxSeconds):
 		return api.ErrParameterRange("concurrency")
+	case s.MaxInFlightPerGroup != nil && !limits.MaxInFlightPerGroup.Contains(*s.MaxInFlightPerGroup):
+		return api.ErrParameterRange("maxInFlightPerGroup")
 	}
 	return nil
 }

@@ -200,6 +200,7 @@ func (a *Agent) outlet(s *client.AgentSubscription) (push.Outlet, error) {
 		Push: api.PushAttributes{
 			Secret: valueOf(p.Secret), Rate: a.shareOf(valueOf(p.Rate)), Concurrency: a.shareOf(valueOf(p.Concurrency)),
 			Ordered: valueOf(p.Ordered), Paused: valueOf(p.Paused), CA: valueOf(p.CA), Agent: a.cfg.Name,
+			FIFO: valueOf(p.FIFO), MaxInFlightPerGroup: valueOf(p.MaxInFlightPerGroup), // not divided among the agents, because the shard enforces it
 		},
 	}
 	if valueOf(p.DeadLetter) != "" {

@@ -61,7 +61,8 @@ func message(m *client.PublishedMessage) (api.Message, error) {
 	}
 	return api.Message{
 		ID: api.MsgID(id), Handle: api.Handle(handle), Body: m.Body, Enqueued: m.Published, NextVisible: m.NextVisible, DequeueCount: m.DequeueCount,
-		Publication: &api.Publication{Tags: m.Tags, RoutingKey: m.RoutingKey}, Headers: []byte(m.Headers),
+		Publication: &api.Publication{Tags: m.Tags, RoutingKey: m.RoutingKey},
+		Headers:     api.WithKeys([]byte(m.Headers), api.MessageKeys{GroupID: m.GroupID}),
 	}, nil
 }
 

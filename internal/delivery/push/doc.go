@@ -27,4 +27,11 @@
 // scheduled retries are made. These retries are the probes. If there are few of them, a new message is occasionally used as a probe.
 // The circuit breaker never delays or skips a retry, and a message that has had no attempt can only be removed by its topic's
 // retention.
+//
+// # Message groups
+//
+// The shard keeps the order of a FIFO subscription and the limit MaxInFlightPerGroup: it gives out no message of a group that has its
+// maximum of locked messages, and a message stays locked until its retry. So both hold through a change of leader and across agents.
+// A worker only has to keep failing groups from delaying the others. It skips slow start, and its circuit breaker counts failing
+// groups instead of failed attempts. While the circuit is open, a due retry waits for its group's turn, and can be late.
 package push

@@ -34,6 +34,9 @@ func (d *Delivery) Tags() []string {
 	return d.Message.Publication.Tags
 }
 
+// GroupID returns the group id that the message was published with, or "". It consists of printable ASCII characters.
+func (d *Delivery) GroupID() string { return api.KeysOf(d.Message.Headers).GroupID }
+
 // Reason is the cause of a failed attempt in one word. It may be shown to the subscription's owner.
 type Reason string
 

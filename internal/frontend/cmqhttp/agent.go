@@ -200,9 +200,12 @@ func (c *call) appendPublished(m *api.Message) {
 		c.texts("msgTag", p.Tags)
 		c.text("routingKey", p.RoutingKey)
 	}
-	if len(m.Headers) > 0 {
+	if headers := api.HeaderJSON(m.Headers); len(headers) > 0 {
 		c.key("msgHeaders")
-		c.out = append(c.out, m.Headers...)
+		c.out = append(c.out, headers...)
+	}
+	if group := api.KeysOf(m.Headers).GroupID; group != "" {
+		c.text("groupId", group)
 	}
 	c.out = append(c.out, '}')
 }

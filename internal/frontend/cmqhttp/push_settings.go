@@ -28,6 +28,14 @@ func (c *call) pushSettings(s *api.SubscriptionSettings) (err error) {
 	if err != nil {
 		return err
 	}
+	s.FIFO, err = c.boolean("fifo")
+	if err != nil {
+		return err
+	}
+	s.MaxInFlightPerGroup, err = c.integer("maxInFlightPerGroup", l.MaxInFlightPerGroup)
+	if err != nil {
+		return err
+	}
 	s.Paused, err = c.boolean("paused")
 	if err != nil {
 		return err
@@ -109,6 +117,10 @@ func (c *call) pushAttributes(p *api.PushAttributes) {
 		c.number("concurrency", int64(p.Concurrency))
 	}
 	c.flagIfSet("ordered", p.Ordered)
+	c.flagIfSet("fifo", p.FIFO)
+	if p.MaxInFlightPerGroup > 0 {
+		c.number("maxInFlightPerGroup", int64(p.MaxInFlightPerGroup))
+	}
 	c.flagIfSet("paused", p.Paused)
 	if p.DeadLetter != 0 {
 		c.text("deadLetterQueueName", p.DeadLetterName)

@@ -145,6 +145,8 @@ type subscriptionView struct {
 	Rate        int       `json:"rate"`
 	Concurrency int       `json:"concurrency"`
 	Ordered     bool      `json:"ordered"`
+	FIFO        bool      `json:"fifo"`
+	PerGroup    int       `json:"maxInFlightPerGroup"`
 	DeadLetter  string    `json:"deadLetter"`
 	CA          string    `json:"ca"`
 	Agent       string    `json:"agent"`
@@ -163,7 +165,7 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		Keys: append([]string{}, at.BindingKeys...), Headers: append([]string{}, at.FilterHeaders...), Waiting: at.MsgCount, Strategy: at.NotifyStrategy,
 		Format: at.NotifyContentFormat,
 		Paused: settings.DerefOrZero(p.Paused), Signed: at.Signed, Rate: settings.DerefOrZero(p.Rate), Concurrency: settings.DerefOrZero(p.Concurrency),
-		Ordered:    settings.DerefOrZero(p.Ordered),
+		Ordered: settings.DerefOrZero(p.Ordered), FIFO: settings.DerefOrZero(p.FIFO), PerGroup: settings.DerefOrZero(p.MaxInFlightPerGroup),
 		DeadLetter: settings.DerefOrZero(p.DeadLetter), CA: settings.DerefOrZero(p.CA), Agent: settings.DerefOrZero(p.Agent), Agents: at.Agents,
 		Created: at.Created.UTC(), Modified: at.Modified.UTC()}
 	rows := [][]string{
@@ -185,6 +187,7 @@ func (v *subscriptionView) pushRows() (rows [][]string) {
 		{"headers", strings.Join(v.Headers, ", "), len(v.Headers) > 0}, {"paused", "yes", v.Paused}, {"signed", "yes", v.Signed},
 		{"rate", strconv.Itoa(v.Rate) + " per second", v.Rate > 0},
 		{"concurrency", strconv.Itoa(v.Concurrency), v.Concurrency > 0}, {"ordered", "yes", v.Ordered},
+		{"fifo", "yes", v.FIFO}, {"max in flight per group", strconv.Itoa(v.PerGroup), v.PerGroup > 0},
 		{"dead-letter queue", v.DeadLetter, v.DeadLetter != ""}, {"CA certificates", "custom", v.CA != ""},
 		{"agent", v.agentText(), v.Agent != ""},
 	} {

@@ -136,6 +136,9 @@ func (t *Target) message(to string, d *push.Delivery) (*gomail.Msg, error) {
 	m.SetGenHeader("X-Cmq-Message-Id", d.Message.ID.String())
 	m.SetGenHeader("X-Cmq-Topic", headerLine(d.Topic.Name))
 	m.SetGenHeader("X-Cmq-Subscription", headerLine(d.Subscription.Name))
+	if group := d.GroupID(); group != "" {
+		m.SetGenHeader("X-Cmq-Group-Id", group)
+	}
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
 	m.SetBodyString(gomail.TypeTextPlain, strings.ToValidUTF8(string(d.Message.Body), "\ufffd"))
 	return m, nil

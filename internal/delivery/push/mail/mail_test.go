@@ -112,9 +112,12 @@ func TestMailIsSubmitted(t *testing.T) {
 	s := newServer()
 	target, err := New(Server{Addr: s.listen(t), From: "cmq@shop.example", TLS: Never})
 	require.NoError(t, err)
-	require.NoError(t, target.Deliver(t.Context(), delivery("ops@shop.example")))
+	d := delivery("ops@shop.example")
+	d.Message.Headers = api.WithKeys(nil, api.MessageKeys{GroupID: "order-1"})
+	require.NoError(t, target.Deliver(t.Context(), d))
 	got := <-s.mail
-	for _, want := range []string{"MAIL FROM:<cmq@shop.example>", "RCPT TO:<ops@shop.example>", "Subject: paid: a  Bcc: x@y.example, b", "X-Cmq-Message-Id: 7", "X-Cmq-Subscription: shop", "order 1\nis paid"} {
+	for _, want := range []string{"MAIL FROM:<cmq@shop.example>", "RCPT TO:<ops@shop.example>", "Subject: paid: a  Bcc: x@y.example, b", "X-Cmq-Message-Id: 7", "X-Cmq-Subscription: shop",
+		"X-Cmq-Group-Id: order-1", "order 1\nis paid"} {
 		require.Contains(t, got, want)
 	}
 	require.NotContains(t, got, "\nBcc:")

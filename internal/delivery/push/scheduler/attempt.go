@@ -156,6 +156,6 @@ func (t *Attempt) finish(unwritten bool) (e End) {
 		e.Lost, e.Closed = unwritten, t.scheduler.flow.succeeded()
 		return e
 	}
-	e.Opened = t.scheduler.flow.failed()
+	e.Opened = t.scheduler.flow.failed(t.Message)
 	return e
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"container/heap"
+	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -44,11 +45,14 @@ type flowControl struct {
 	perSec       int           // of limit
 	window       int           // current limit of concurrent attempts; at most maxInFlight
 	inFlight     int
-	failures     int       // consecutive failures
+	failures     int       // consecutive failures; see countFailure
 	open         bool      // the circuit breaker is open
 	lastNew      time.Time // when the last message was received that was not a known retry
 	foreignUntil time.Time // foreign retries may become due until this time
 	shared       bool      // other agents deliver too, so foreign retries may become due at any time
+
+	groups       api.GroupPolicy
+	failedGroups []api.GroupKey // the groups that have counted towards failures; at most OpenAfter
 
 	due     dueHeap
 	waiting map[api.MsgID]time.Time // the messages awaiting a retry, with their due times
@@ -101,7 +105,17 @@ func (g *flowControl) set(s *api.Subscription) {
 			g.limit = rate.NewLimiter(rate.Limit(g.perSec), max(1, g.perSec/10))
 		}
 	}
-	g.window = min(g.window, g.maxInFlight)
+	g.groups = s.Push.GroupPolicy()
+	g.window = min(max(g.window, g.initialWindow()), g.maxInFlight)
+}
+
+// initialWindow returns the window at the start and after the circuit has closed. A subscription that isolates its groups has no
+// slow start, because an attempt that hangs would fill a small window and hold up all other groups.
+func (g *flowControl) initialWindow() int {
+	if g.groups != (api.GroupPolicy{}) {
+		return g.maxInFlight
+	}
+	return 1
 }
 
 // permit allows a receive of up to n messages, with long polling if wait is set. If n is 0, nothing may be received until the given
@@ -213,6 +227,9 @@ func (g *flowControl) began(id api.MsgID, now time.Time) bool {
 // shard returns retries first, so the due messages must then have been removed by retention or a clear, and they are forgotten.
 // Otherwise they are expected for lostAfter longer. The same applies to a shared subscription, where the unknown message may be
 // another agent's retry.
+//
+// Among groups, a retry waits for its group's turn, so a forgotten message may still exist. The new message has then been the probe
+// in its place, and a later receive returns the retry. Expecting it longer would attempt a message of every waiting group.
 func (g *flowControl) missing(now time.Time, deleted bool) {
 	deleted = deleted && !g.shared
 	for len(g.due) > 0 && !g.due[0].at.After(now) && (deleted || now.Sub(g.due[0].at) > lostAfter) {
@@ -227,24 +244,44 @@ func (g *flowControl) missing(now time.Time, deleted bool) {
 // succeeded records a success, and reports whether it closed the circuit.
 func (g *flowControl) succeeded() (closed bool) {
 	g.inFlight--
-	g.failures = 0
+	g.failures, g.failedGroups = 0, g.failedGroups[:0]
 	if g.open {
-		g.open, g.window = false, 1
+		g.open, g.window = false, g.initialWindow()
 		return true
 	}
 	g.window = min(g.window+1, g.maxInFlight)
 	return false
 }
 
-// failed records a failure, and reports whether it opened the circuit.
-func (g *flowControl) failed() (opened bool) {
+// failed records a failed attempt to deliver m, and reports whether it opened the circuit.
+func (g *flowControl) failed(m *api.Message) (opened bool) {
 	g.inFlight--
-	g.failures++
-	if g.open || g.failures < OpenAfter {
+	if g.open {
+		return false
+	}
+	g.countFailure(m)
+	if g.failures < OpenAfter {
 		return false
 	}
 	g.open, g.window = true, 1
 	return true
+}
+
+// countFailure counts a failure towards opening the circuit.
+//
+// If the shard limits the messages in flight of m's group, that limit already keeps the group's other messages from using up their
+// attempts. The circuit must then open only if the whole endpoint fails, or a few failing groups would delay all others. So such a
+// group counts once, and only for a first attempt.
+func (g *flowControl) countFailure(m *api.Message) {
+	id := api.KeysOf(m.Headers).GroupID
+	if limited := g.groups.FIFO || g.groups.MaxInFlight > 0 && id != ""; limited {
+		group := api.NewGroupKey(id, api.PriorityNormal)
+		if m.DequeueCount > 1 || slices.Contains(g.failedGroups, group) {
+			return
+		}
+		g.failedGroups = append(g.failedGroups, group)
+	}
+	g.failures++
 }
 
 // scheduleRetry records when the message's retry is due.

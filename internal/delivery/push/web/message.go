@@ -26,6 +26,7 @@ const userAgent = "Qcloud Notification Service Agent"
 //	Content-Type: text/plain
 //	x-cmq-message-id: 6942316962
 //	x-cmq-message-tag: a, b             omitted if there are no tags
+//	x-cmq-group-id: order-4711          omitted if the message has no group id
 //	x-cmq-message-headers: {"a":"b"}    omitted if there are no headers; see messageHeaders for long ones
 //	traceparent, tracestate             if the message's headers include them
 //	x-cmq-push-…                        if the subscription has a secret, see Sign
@@ -69,8 +70,11 @@ func headers(d *push.Delivery) http.Header {
 	if tags := d.Tags(); len(tags) > 0 {
 		h["x-cmq-message-tag"] = []string{clean(strings.Join(tags, ", "))}
 	}
-	if len(d.Message.Headers) > 0 {
-		name, value := messageHeaders(d.Message.Headers)
+	if group := d.GroupID(); group != "" {
+		h["x-cmq-group-id"] = []string{group}
+	}
+	if text := api.HeaderJSON(d.Message.Headers); len(text) > 0 {
+		name, value := messageHeaders(text)
 		h[name] = []string{value}
 	}
 	if parent, state := api.TraceContext(d.Message.Headers); parent != "" {
@@ -111,7 +115,9 @@ func object(d *push.Delivery) []byte {
 		PublishTime      int64           `json:"publishTime"`
 		Exact            []byte          `json:"msgBodyBase64,omitempty"`
 		Headers          json.RawMessage `json:"msgHeaders,omitempty"`
-	}{number(d.Topic.Owner), d.Topic.Name, d.Subscription.Name, d.Message.ID.String(), string(d.Message.Body), d.Message.Enqueued.Unix(), exact, d.Message.Headers})
+		GroupID          string          `json:"groupId,omitempty"`
+	}{number(d.Topic.Owner), d.Topic.Name, d.Subscription.Name, d.Message.ID.String(), string(d.Message.Body), d.Message.Enqueued.Unix(), exact,
+		api.HeaderJSON(d.Message.Headers), d.GroupID()})
 	if err != nil {
 		panic("BUG: a message has no JSON form: " + err.Error())
 	}

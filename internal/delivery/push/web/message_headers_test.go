@@ -48,3 +48,15 @@ func TestLongMessageHeaders(t *testing.T) {
 		require.Equal(t, row.headers, got, name)
 	}
 }
+
+// A group id is stored with the headers, but a request must not show it as one of them.
+func TestGroupIDWithoutHeaders(t *testing.T) {
+	d := delivery("http://example.com/", api.FormatJSON)
+	d.Message.Headers = api.WithKeys(nil, api.MessageKeys{GroupID: `order"1`})
+	r := request(d, published)
+	lines := map[string][]string(r.Header)
+	require.Equal(t, []string{`order"1`}, lines["x-cmq-group-id"])
+	require.NotContains(t, lines, "x-cmq-message-headers")
+	require.Contains(t, string(r.Body), `"groupId":"order\"1"`)
+	require.NotContains(t, string(r.Body), "msgHeaders")
+}
