@@ -104,8 +104,9 @@ func TestPublishedMessagesKeepTheirKeys(t *testing.T) {
 
 func TestGroupSettings(t *testing.T) {
 	c := newClient(t, startFrontends(t))
-	q := createQueue(t, c, "q", client.Settings{FIFO: new(true), DedupWindow: new(time.Minute), DedupByContent: new(true), Shards: new(3)})
-	require.NoError(t, q.SetAttributes(t.Context(), client.Settings{DedupByContent: new(false), DedupPerGroup: new(true)}))
+	q := createQueue(t, c, "q", client.Settings{FIFO: new(true), DedupWindow: new(time.Minute), DedupByContent: new(true),
+		DedupPerGroup: new(true), Shards: new(3)})
+	require.NoError(t, q.SetAttributes(t.Context(), client.Settings{DedupByContent: new(false)}))
 	a, err := q.Attributes(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []any{true, time.Minute, false, true, 3}, []any{a.FIFO, a.DedupWindow, a.DedupByContent, a.DedupPerGroup, a.Shards})
@@ -156,9 +157,14 @@ func TestSendWithDedupIDsIsRetriedAfterABrokenConnection(t *testing.T) {
 // A Producer fills a FIFO queue, and Consumers empty it. Handlers fail, one handler outlasts its first lock, and each Consumer is
 // stopped while it has prefetched messages.
 func TestGroupsStayInOrderFromProducerToConsumer(t *testing.T) {
+	t.Run("one shard", func(t *testing.T) { groupsStayInOrder(t, 1) })
+	t.Run("three shards and no session", func(t *testing.T) { groupsStayInOrder(t, 3) })
+}
+
+func groupsStayInOrder(t *testing.T, shards int) {
 	const groups, perGroup = 12, 25
 	overBothProtocols(t, func(t *testing.T, c *client.Client) {
-		q := createQueue(t, c, "q", client.Settings{FIFO: new(true), VisibilityTimeout: new(2 * time.Second)})
+		q := createQueue(t, c, "q", client.Settings{FIFO: new(true), Shards: &shards, VisibilityTimeout: new(2 * time.Second)})
 		p := q.NewProducer(client.ProducerOptions{Once: true})
 		want := make(map[string][]string)
 		for i := range groups * perGroup {

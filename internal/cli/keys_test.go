@@ -78,9 +78,9 @@ func TestGroupSettingsAreShownExportedAndApplied(t *testing.T) {
 	url := newHTTPServer(t)
 	mustRun(t, url, "queue", "create", "plain")
 	require.NotContains(t, mustRun(t, url, "queue", "attributes", "plain"), "dedup")
-	mustRun(t, url, "queue", "create", "q", "--fifo", "--dedup-window", "5m", "--dedup-by-content", "--shards", "2")
+	mustRun(t, url, "queue", "create", "q", "--fifo", "--dedup-window", "5m", "--dedup-per-group", "--shards", "2")
 	const groupRows = "dedup window 5m0s fifo yes dedup by content yes dedup per group yes shards 2"
-	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "set", "q", "--dedup-per-group")), groupRows)
+	require.Contains(t, collapseSpaces(mustRun(t, url, "queue", "set", "q", "--dedup-by-content")), groupRows)
 	code, _, errs := call(t, url, "", "queue", "set", "q", "--fifo=false")
 	require.Equal(t, exit.Failure, code)
 	require.Contains(t, errs, "cannot be changed")

@@ -39,9 +39,9 @@ func TestGroupSettings(t *testing.T) {
 	r := newRig(t)
 	r.ok("CreateQueue", "queueName=plain")
 	require.NotContains(t, r.ok("GetQueueAttributes", "queueName=plain"), "shards")
-	r.ok("CreateQueue", "queueName=q", "fifo=true", "dedupWindowSeconds=60", "dedupByContent=1", "shards=2")
-	require.Contains(t, r.ok("GetQueueAttributes", "queueName=q"), `"dedupWindowSeconds":60,"fifo":true,"dedupByContent":true,"shards":2`)
-	require.Contains(t, r.ok("SetQueueAttributes", "queueName=q", "fifo=1", "dedupByContent=false", "dedupPerGroup=true"), `"fifo":true,"dedupPerGroup":true`)
+	r.ok("CreateQueue", "queueName=q", "fifo=true", "dedupWindowSeconds=60", "dedupByContent=1", "dedupPerGroup=1", "shards=2")
+	require.Contains(t, r.ok("GetQueueAttributes", "queueName=q"), `"dedupWindowSeconds":60,"fifo":true,"dedupByContent":true,"dedupPerGroup":true,"shards":2`)
+	require.Contains(t, r.ok("SetQueueAttributes", "queueName=q", "fifo=1", "dedupByContent=false"), `"fifo":true,"dedupPerGroup":true`)
 
 	require.Contains(t, r.do("SetQueueAttributes", "queueName=q", "fifo=false"), "cannot be changed")
 	require.Contains(t, r.do("SetQueueAttributes", "queueName=q", "shards=2"), "cannot be set later")
