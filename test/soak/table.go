@@ -90,6 +90,12 @@ var table = []group{
 			defaults: []string{"CMQ_E2E_ORDERED_MOVES=50"}, steps: e2e("TestOrderedQueueMoves"),
 		},
 		{
+			name:   "group-moves",
+			proves: "a FIFO queue stores each retried send once, and keeps each group in order, through 50 moves and 25 kills of a leader",
+			takes:  "4 min", limit: 30 * time.Minute,
+			defaults: []string{"CMQ_E2E_GROUP_MOVES=50"}, steps: e2e("TestGroupsThroughMovesAndKills"),
+		},
+		{
 			name:   "relocations",
 			proves: "1,000 moves, splits and merges, with one of four nodes killed every 5 s: no loss, no duplicate, each receipt handle valid once",
 			takes:  "5 min", limit: 40 * time.Minute,

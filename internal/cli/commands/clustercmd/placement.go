@@ -54,8 +54,8 @@ func queueMove(a *app.App) *cobra.Command {
 			"(removed) when consumers have emptied it.\n\n" +
 			"Copying (--copy): the shards, including sealed shards, are copied to the target set with all their messages, one at a time. With\n" +
 			"--from, only the shards on that set are copied.\n\n" +
-			"By default, an ordered queue (maxInFlight 1) is copied, and other queues are sealed. To move messages to another queue, see: cmq\n" +
-			"queue move-messages." + relocationHelp,
+			"By default, an ordered queue (maxInFlight 1) is copied, and other queues are sealed. A queue that is FIFO, deduplicates or has\n" +
+			"maxInFlightPerGroup is always copied. To move messages to another queue, see: cmq queue move-messages." + relocationHelp,
 		Example: "  cmq queue move orders --to 2 --dry-run\n  cmq queue move orders --from 1 --to 3 --copy",
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
