@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
@@ -154,7 +156,7 @@ func TestSendWithDedupIDsIsRetriedAfterABrokenConnection(t *testing.T) {
 	}
 }
 
-// A Producer fills a FIFO queue, and Consumers empty it. Handlers fail, one handler outlasts its first lock, and each Consumer is
+// A Producer fills a FIFO queue, and Consumers empty it. Handlers fail, one handler runs until its lock is extended, and each Consumer is
 // stopped while it has prefetched messages.
 func TestGroupsStayInOrderFromProducerToConsumer(t *testing.T) {
 	t.Run("one shard", func(t *testing.T) { groupsStayInOrder(t, 1) })
@@ -190,7 +192,12 @@ func groupsStayInOrder(t *testing.T, shards int) {
 				running[m.GroupID] = true
 				mu.Unlock()
 				if m.Body == "0" && m.DequeueCount == 1 {
-					time.Sleep(2500 * time.Millisecond) // longer than the lock, which the Consumer must extend
+					assert.Eventually(t, func() bool {
+						page, err := q.Peek(ctx, client.PeekOptions{State: client.StateLocked, Word: m.Body})
+						return err == nil && slices.ContainsFunc(page.Messages, func(locked client.PeekedMessage) bool {
+							return locked.ID == m.ID && locked.NextVisible.After(m.NextVisible.Add(time.Second))
+						})
+					}, 30*time.Second, 100*time.Millisecond, "the Consumer extends the lock")
 				}
 				mu.Lock()
 				defer mu.Unlock()

@@ -105,7 +105,7 @@ func TestProducerKeepsGroupsInOrderThroughFailures(t *testing.T) {
 			open++
 			maxOpen = max(maxOpen, open)
 			mu.Unlock()
-			time.Sleep(latency) // in the bubble's time; lets requests overtake each other
+			<-time.After(latency) // simulated latency in the bubble's time, so that requests overtake each other
 			mu.Lock()
 			open--
 			for i, id := range r.Texts(10003) {
