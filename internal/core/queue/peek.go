@@ -23,7 +23,7 @@ type View struct {
 
 	lanes    []lane                 // the next lanes in scan order that have unlisted messages; unsorted, with duplicates
 	delays   map[int64][]groupDelay // of those lanes that belong to groups, as far as they are not due
-	only     []int64                // the lanes to which the view is restricted; nil: all
+	only     []int64                // those of the main lane and the group lanes that the view includes; nil: all
 	rewinds  bool
 	flights  *flights
 	dying    map[uint64]bool // counters of the flights whose lock has expired and that will become dead letters
@@ -93,14 +93,25 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 	return v
 }
 
-// GroupView is like View, but is restricted to the lanes that may have messages with this group id.
+// GroupView is like View, but is restricted to the lanes that may have messages with this group id. Besides the group's own lanes,
+// these are all delayed lanes, and the main lane if the id is empty or the queue allows one message in flight: see hasGroupLane.
 func (s *Shard) GroupView(now int64, state api.State, from *command.LaneSeq, back bool, groupID string) *View {
 	v := s.View(now, state, from, back)
-	v.lanes, v.only = nil, append([]int64{}, s.lanesOfGroup(groupID)...)
-	for _, lane := range v.only {
+	own := s.lanesOfGroup(groupID)
+	v.only = append([]int64{}, own...)
+	if groupID == "" || s.attributes.Value().MaxInFlight == 1 {
+		v.only = append(v.only, 0)
+	}
+	v.lanes = slices.DeleteFunc(v.lanes, func(l lane) bool { return v.omits(l.id) })
+	for _, lane := range own {
 		v.addGroup(s.findGroup(lane))
 	}
 	return v
+}
+
+// omits reports whether the view is restricted to a group that cannot have messages in this lane.
+func (v *View) omits(lane int64) bool {
+	return v.only != nil && (lane == 0 || api.IsGroupLane(lane)) && !slices.Contains(v.only, lane)
 }
 
 // addGroupsAhead copies the groups that come next in the view's scan order.
@@ -274,7 +285,7 @@ func (w *viewPage) lanes() {
 // add adds the part of a run that lies within the page.
 func (w *viewPage) add(s ViewRun) {
 	v := w.v
-	if v.only != nil && !slices.Contains(v.only, s.Lane) {
+	if v.omits(s.Lane) {
 		return
 	}
 	lo, hi := s.Seq, s.Seq+s.N
