@@ -183,6 +183,8 @@ func (c *call) dispatch(ctx context.Context, t *retrier) (*api.Reply, error) {
 		return t.repeatForReply(ctx, c.queries)
 	case *api.Peek:
 		return t.repeatForReply(ctx, c.peek)
+	case *api.ListGroups:
+		return c.listGroups(ctx, t, *op)
 	case *api.Delete, *api.ChangeVisibility, *api.Release, *api.DeadLetterNow:
 		return c.onHandles(ctx, t, *api.HandlesIn(op))
 	case *api.Decide:

@@ -12,6 +12,9 @@ import (
 // the next shard, or to the end of the previous shard for a backward peek.
 func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 	ask := *c.req.Call.(*api.Peek)
+	if ask.GroupID != nil && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureGroups { // an older leader would ignore the filter
+		return nil, api.ErrUpgradePending
+	}
 	shards, first := t.q.Shards, func(ordinal uint8) api.Position { return api.Position{Ordinal: ordinal} }
 	if ask.Back {
 		shards = slices.Clone(shards)

@@ -89,7 +89,7 @@ func same(a, b *api.Queue) bool {
 // refuses them if the router does not know all shards. Other calls carry 0, which is never refused.
 func EpochFor(q *api.Queue, call api.Call) uint64 {
 	switch call.(type) {
-	case *api.Receive, *api.Watch, *api.Clear, *api.Rewind, *api.Status, *api.Decide, *api.Queries, *api.Job, *api.ListPrepared, *api.Peek:
+	case *api.Receive, *api.Watch, *api.Clear, *api.Rewind, *api.Status, *api.Decide, *api.Queries, *api.Job, *api.ListPrepared, *api.Peek, *api.ListGroups:
 		return q.Placement.Epoch()
 	}
 	return 0
