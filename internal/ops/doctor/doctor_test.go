@@ -246,13 +246,18 @@ func TestWrongStateIsFound(t *testing.T) {
 
 func TestPositionsAreNamed(t *testing.T) {
 	a, b := api.QueueID(1).Shard(0), api.QueueID(2).Shard(0)
-	const due = 1893553445000
+	const due, group = 1893553445000, api.FirstGroupLane + 3
 	for want, p := range map[string]inspect.Positions{
 		"positions 3 to 9 of queue queue-00000001": {Shard: a, LastShard: a, Lo: 3, Hi: 10},
 		"positions 3 to the end of the delayed messages of queue queue-00000001 that are due at 2030-01-02T03:04:05Z": {Shard: a, LastShard: a, Lane: due, LastLane: due, Lo: 3, Hi: math.MaxUint64},
 		"delayed messages of queue queue-00000001 that are due between 2030-01-02T03:04:05Z and 2030-01-02T03:04:06Z": {Shard: a, LastShard: a, Lane: due, LastLane: due + 1000},
-		"delayed messages of the queues from queue-00000001 to queue-00000002":                                        {Shard: a, LastShard: b, Lane: due, LastLane: due},
-		"delayed messages of queue-00000001 and of the queues that were created after it":                             {Shard: a, LastShard: math.MaxUint64, Lane: due, LastLane: math.MaxInt64, Hi: math.MaxUint64},
+		"delayed or grouped messages of the queues from queue-00000001 to queue-00000002":                             {Shard: a, LastShard: b, Lane: due, LastLane: due},
+		"delayed or grouped messages of queue-00000001 and of the queues that were created after it":                  {Shard: a, LastShard: math.MaxUint64, Lane: due, LastLane: math.MaxInt64, Hi: math.MaxUint64},
+
+		"positions 3 to 9 of a message group of queue queue-00000001": {Shard: a, LastShard: a, Lane: group, LastLane: group, Lo: 3, Hi: 10},
+		"messages of several groups of queue queue-00000001":          {Shard: a, LastShard: a, Lane: group, LastLane: group + 9},
+
+		"delayed messages of queue queue-00000001 that are due at 2030-01-02T03:04:05Z or later, and messages of its groups": {Shard: a, LastShard: a, Lane: due, LastLane: group},
 	} {
 		got, _ := (&replica{}).positions(&p)
 		require.Equal(t, want, got)

@@ -124,9 +124,15 @@ func (r *replica) positions(p *inspect.Positions) (where, queue string) {
 	switch {
 	case p.Shard != p.LastShard:
 		if p.LastShard != math.MaxUint64 {
-			return fmt.Sprintf("delayed messages of the queues from %s to %s", r.names.Of(p.Shard), r.names.Of(p.LastShard)), "these queues"
+			return fmt.Sprintf("delayed or grouped messages of the queues from %s to %s", r.names.Of(p.Shard), r.names.Of(p.LastShard)), "these queues"
 		}
-		return fmt.Sprintf("delayed messages of %s and of the queues that were created after it", r.names.Of(p.Shard)), "these queues"
+		return fmt.Sprintf("delayed or grouped messages of %s and of the queues that were created after it", r.names.Of(p.Shard)), "these queues"
+	case api.IsGroupLane(p.Lane) && p.Lane == p.LastLane:
+		return fmt.Sprintf("positions %d to %s of a message group of %s", p.Lo, hi, queue), queue
+	case api.IsGroupLane(p.Lane):
+		return "messages of several groups of " + queue, queue
+	case p.LastLane >= api.FirstGroupLane:
+		return fmt.Sprintf("delayed messages of %s that are due at %s or later, and messages of its groups", queue, due(p.Lane)), queue
 	case p.Lane != p.LastLane:
 		return fmt.Sprintf("delayed messages of %s that are due between %s and %s", queue, due(p.Lane), due(p.LastLane)), queue
 	case p.Lane != 0:

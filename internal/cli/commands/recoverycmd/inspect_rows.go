@@ -214,11 +214,19 @@ func (in *inspector) chunks(n *inspect.Node, s *inspect.Set, sec *inspectSection
 			positions = fmt.Sprintf("from %d", c.Lo)
 		}
 		sec.table = append(sec.table, []string{
-			where, offset, c.State, c.Queue, formatUnixMillis(c.Lane), positions, formatRange(c.First, c.Last), formatNumber(c.Runs), output.Size(int64(c.Bytes)),
+			where, offset, c.State, c.Queue, formatLane(c.Lane), positions, formatRange(c.First, c.Last), formatNumber(c.Runs), output.Size(int64(c.Bytes)),
 			output.Size(c.Size),
 		})
 	}
 	return err
+}
+
+// formatLane formats the due time of a lane. The lane of a message group has no due time, and is shown by its first position.
+func formatLane(lane int64) string {
+	if api.IsGroupLane(lane) {
+		return fmt.Sprintf("(group at %d)", lane-api.FirstGroupLane)
+	}
+	return formatUnixMillis(lane)
 }
 
 func (in *inspector) refFiles(rows chunkRows, sec *inspectSection) {
