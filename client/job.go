@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"strconv"
 )
 
@@ -87,6 +88,9 @@ func (q *Queue) DeleteMessages(ctx context.Context, o JobOptions) (*Job, error) 
 }
 
 func (q *Queue) startJob(ctx context.Context, o JobOptions, params ...Param) (*Job, error) {
+	if o.Which.GroupID != nil { // without this filter, the job would move or delete the messages of all groups
+		return nil, errors.New("a job cannot select messages by group id")
+	}
 	var random [8]byte
 	rand.Read(random[:])
 	// The client chooses the id, so that a retried request refers to the same job.

@@ -44,6 +44,7 @@ type PeekOptions struct {
 	JSONValue   *string   // the value at JSONPath is this string, or is written as this number, true, false or null
 	Header      string    // has a header of this name, ignoring case
 	HeaderValue *string   // that header has this value
+	GroupID     *string   // has this group id; empty: has no group id. Servers of release 0.2.0 ignore this filter.
 }
 
 // PeekedMessage is a message that Peek has returned. It is not received, so it has no Handle.
@@ -60,12 +61,12 @@ type PeekedMessage struct {
 type PeekPage struct {
 	Messages []PeekedMessage
 	Next     string // Position of the next page; empty: this is the last
-	Searched int    // number of messages examined for ID, Word or JSONPath
+	Searched int    // number of messages examined for ID, Word, JSONPath, Header or GroupID
 }
 
 // Peek returns messages without receiving them: it locks nothing, counts no receive and does not change the order. Messages without
-// a delay come first, in the order in which they were sent. Messages that were sent with a delay follow, by due time, and prepared
-// messages come last.
+// a delay come first, in the order in which they were sent. Messages that were sent with a delay follow, by due time, then the
+// messages of groups, group by group. Prepared messages come last.
 //
 // One call examines at most about 10,000 messages. To search a whole queue, continue with Next until it is empty.
 //
@@ -109,6 +110,9 @@ func (o *PeekOptions) params(queue string) []Param {
 	add(o.Header != "", "headerName", o.Header)
 	if o.HeaderValue != nil {
 		add(true, "headerValue", *o.HeaderValue)
+	}
+	if o.GroupID != nil {
+		add(true, "groupId", *o.GroupID)
 	}
 	return params
 }

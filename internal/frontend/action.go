@@ -30,6 +30,7 @@ const (
 	BatchDeadLetterMessage       // extension
 	ListPreparedMessages         // extension
 	PeekMessage                  // extension
+	ListMessageGroups            // extension
 	TraceMessage                 // extension
 	StartJob                     // extension
 	SetJobState                  // extension
@@ -93,6 +94,7 @@ var actions = [ActionEnd]struct {
 	BatchDeadLetterMessage:              {"BatchDeadLetterMessage", api.ErrDeadLetterNow},
 	ListPreparedMessages:                {"ListPreparedMessages", api.ErrInternal},
 	PeekMessage:                         {"PeekMessage", api.ErrInternal},
+	ListMessageGroups:                   {"ListMessageGroups", api.ErrInternal},
 	TraceMessage:                        {"TraceMessage", api.ErrInternal},
 	StartJob:                            {"StartJob", api.ErrInternal},
 	SetJobState:                         {"SetJobState", api.ErrInternal},

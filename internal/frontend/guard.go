@@ -157,6 +157,7 @@ var permissions = func() (all [ActionEnd]policy.Action) {
 	for a := CreateQueue; a < ActionEnd; a++ {
 		all[a] = policy.ActionNamed(a.String())
 	}
-	all[OpenSession] = all[SendMessage] // opening a session is part of sending
+	all[OpenSession] = all[SendMessage]       // opening a session is part of sending
+	all[ListMessageGroups] = all[PeekMessage] // group ids are part of the messages
 	return all
 }()

@@ -20,6 +20,7 @@ var messageActions = [frontend.ActionEnd]func(*call) error{
 	frontend.BatchDeadLetterMessage:              (*call).batchDeadLetterMessage,
 	frontend.ListPreparedMessages:                (*call).listPreparedMessages,
 	frontend.PeekMessage:                         (*call).peekMessage,
+	frontend.ListMessageGroups:                   (*call).listMessageGroups,
 	frontend.StartJob:                            (*call).startJob,
 	frontend.SetJobState:                         (*call).setJobState,
 	frontend.ConfirmTransaction:                  (*call).confirmTransaction,

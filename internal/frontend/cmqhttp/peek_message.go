@@ -60,6 +60,10 @@ func (c *call) readPeek() (ask api.Peek, err error) {
 	if ask, err = c.readMessageFilter(); err != nil {
 		return ask, err
 	}
+	ask.GroupID, err = c.groupFilter()
+	if err != nil {
+		return ask, err
+	}
 	state, err := c.find("state")
 	if err != nil {
 		return ask, err
