@@ -47,7 +47,8 @@ func queuePeek(a *app.App) *cobra.Command {
 			"  deleted    deleted, and kept for a rewind\n" +
 			"  prepared   sent in a transaction that is not yet committed\n" +
 			"  all        any state\n\n" +
-			"A queue with several shards is shown shard by shard, not in order of time. So with --tail, its newest message may not come first.\n\n" +
+			"A queue with several shards is shown shard by shard, not in order of time. So with --tail, its newest message may not come first.\n" +
+			"Messages with a group id or a priority come after the other messages, group by group. --group shows one group, in all states.\n\n" +
 			"--id, --search and --json-path search the whole queue, in all states. That takes some seconds for a million messages; Ctrl-C stops\n" +
 			"it. Tables show only the beginning of each body; -o json (one object per line) and --body print whole bodies. If there may be more\n" +
 			"messages, a line on standard error says how to continue. The exit code is 0 even if no message is found.\n" +
@@ -60,6 +61,7 @@ func queuePeek(a *app.App) *cobra.Command {
 	f.BoolVar(&p.NewestFirst, "tail", false, "start at the tail of the queue, newest first; a queue with several shards is shown shard by shard")
 	p.addFilterFlags(f)
 	f.StringVar(&p.ID, "id", "", "only the message with this id, whatever its state")
+	f.String("group", "", "only messages with this group `ID`; '' selects the messages without a group id")
 	f.IntVar(&p.max, "max", 10, "maximum number of messages to show")
 	f.StringVar(&p.Position, "position", "", "continue at this position in the queue, as printed by an earlier cmq queue peek; -o json also gives the position of each message")
 	f.BoolVar(&p.bodies, "body", false, "print only the bodies, each followed by a newline")
@@ -87,6 +89,10 @@ func (p *peekOptions) complete(f *pflag.FlagSet, now time.Time) (err error) {
 		return exit.Usagef("--max must be at least 1")
 	}
 	if err := p.parseFilters(f, now); err != nil {
+		return err
+	}
+	p.GroupID, err = groupFilter(f)
+	if err != nil {
 		return err
 	}
 	if p.isSearch() && !f.Changed("state") { // a user who searches for a message does not know its state
@@ -163,7 +169,7 @@ func cutPath(s string) (path, value string, given bool) {
 }
 
 func (p *peekOptions) isSearch() bool {
-	return p.ID != "" || p.Word != "" || p.Header != "" || p.JSONPath != ""
+	return p.ID != "" || p.Word != "" || p.Header != "" || p.JSONPath != "" || p.GroupID != nil
 }
 
 // maxBodyChars is the number of characters of a body that a table shows. A character may have four bytes.
@@ -433,7 +439,7 @@ func nextVisibleText(m *client.PeekedMessage) string {
 
 // QueueSubcommands returns the subcommands of cmq queue that show, move, delete or decide about single messages.
 func QueueSubcommands(a *app.App) []*cobra.Command {
-	cmds := []*cobra.Command{queuePeek(a), queueRedrive(a), queueMoveMessages(a), queueDeleteMessages(a), queueUndecided(a), queueDecide(a)}
+	cmds := []*cobra.Command{queuePeek(a), queueGroups(a), queueRedrive(a), queueMoveMessages(a), queueDeleteMessages(a), queueUndecided(a), queueDecide(a)}
 	a.TargetFlags(cmds...)
 	return cmds
 }
