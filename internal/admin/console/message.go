@@ -131,13 +131,20 @@ func indentedSize(body []byte) int64 {
 	return total
 }
 
-// resend sends an exact copy of the message.
+// resend sends a copy of the message in the same group. The copy never has the original's deduplication id, because the queue would
+// discard it as a duplicate. A message from a topic or another queue may have keys that this queue refuses in a send; the copy lacks them.
 func (v *pageRequest) resend(q *queueHead) error {
 	m, _, err := v.requestedMessage(q)
 	if m == nil {
 		return cmp.Or(err, v.localizedError("error.noMessage"))
 	}
-	return v.store(q, m.Body, m.Headers, 0, 1)
+	keys, a := m.Keys(), &q.Attributes
+	deduplicates := a.Dedup.Window > 0 || q.Hidden && keys.DedupID != ""
+	keys.DedupID = ""
+	if a.CheckMessage(keys, 0) != nil {
+		keys.Priority = api.PriorityNormal
+	}
+	return v.store(q, outgoing{body: m.Body, headers: api.WithKeys(m.Headers, keys), copies: 1, newDedupIDs: deduplicates})
 }
 
 var jsonEscapes = regexp.MustCompile(`(?:\\u[0-9a-fA-F]{4})+|\\.`)

@@ -36,6 +36,9 @@ func (s peekedMessage) DeadLetter() bool {
 	return s.State == api.StateReady && s.Source != nil && s.Source.Queue != 0 && s.Source.Since.IsZero()
 }
 
+// Keys returns the message's group id, deduplication id and priority.
+func (s peekedMessage) Keys() api.MessageKeys { return api.KeysOf(s.Headers) }
+
 // Preview returns the beginning of the body.
 func (s peekedMessage) Preview() string { return oneLine(string(firstOf(s.Body, 1024)), 160) }
 
@@ -152,13 +155,16 @@ type messageList struct {
 	scanResult
 	States   []api.State
 	Searches bool
+	OneGroup bool   // the list is restricted to a group, which a job cannot be
 	OnlyPath bool   // the JSON filter has no value
 	Escaped  string // the search text as it appears in ASCII-only JSON; empty if that is the same
 }
 
 func (v *pageRequest) messages(q *queueHead) error {
 	look, badFilter := v.filter()
+	groupID, badGroup := v.groupFilter()
 	from, err := v.position()
+	look.GroupID = groupID
 	look.State, look.Back, look.From = api.State(v.formValue("state")), v.formValue("tail") != "", from
 	if !look.State.Valid() {
 		look.State = api.StateReady
@@ -166,11 +172,11 @@ func (v *pageRequest) messages(q *queueHead) error {
 			look.State = api.StateAll
 		}
 	}
-	data := &messageList{States: messageStates, Searches: look.Searches(), OnlyPath: look.JSON != "" && look.Value == nil}
+	data := &messageList{States: messageStates, Searches: look.Searches(), OneGroup: groupID != nil, OnlyPath: look.JSON != "" && look.Value == nil}
 	if text := string(look.Word); escapeNonASCII(text) != text {
 		data.Escaped = escapeNonASCII(text)
 	}
-	if err = cmp.Or(badFilter, err); err != nil {
+	if err = cmp.Or(badFilter, badGroup, err); err != nil {
 		v.Bad = err.Error()
 	} else {
 		data.scanResult, err = v.scan(q.Name, look, pageSize, nil)
@@ -179,6 +185,9 @@ func (v *pageRequest) messages(q *queueHead) error {
 		}
 	}
 	command := "cmq queue peek " + q.Name + v.filterFlags() + formatFlags("state", v.formValue("state"), "position", v.formValue("position"))
+	if groupID != nil {
+		command += " --group=" + shellQuote(*groupID)
+	}
 	if look.Back {
 		command += " --tail"
 	}

@@ -24,7 +24,7 @@ func (v *pageRequest) publishPage(t *topicHead) error {
 }
 
 func (v *pageRequest) showPublish(t *topicHead, data *publishPage) error {
-	command := "cmq topic publish " + t.Name + " 'Hello, world'" + formatFlags("key", v.formValue("key"))
+	command := "cmq topic publish " + t.Name + " 'Hello, world'" + formatFlags("key", v.formValue("key")) + v.keyFlags()
 	for _, tag := range splitCommaStrings(v.formValue("tags")) {
 		command += formatFlags("tag", tag)
 	}
@@ -35,9 +35,11 @@ func (v *pageRequest) showPublish(t *topicHead, data *publishPage) error {
 func (v *pageRequest) publish(t *topicHead) error {
 	publication, refusal := frontend.ReadPublication(&v.config.Limits, splitCommas(v.formValue("tags")), []byte(v.formValue("key")))
 	headers, err := v.headers()
-	if err = cmp.Or(errorOf(refusal), err); err != nil {
+	keys, badKeys := v.messageKeys()
+	if err = cmp.Or(errorOf(refusal), err, badKeys); err != nil {
 		return err
 	}
+	headers = api.WithKeys(headers, keys)
 	if v.formValue("do") == "preview" {
 		return v.preview(t, &publication, api.HeaderMap(headers))
 	}

@@ -90,6 +90,7 @@ type queuePage struct {
 	Sources []*api.Queue
 	Alarms  []api.Alarm
 	Charts  *charts
+	Groups  groupsSection
 }
 
 func (v *pageRequest) queue(q *queueHead) error {
@@ -102,6 +103,10 @@ func (v *pageRequest) queue(q *queueHead) error {
 		return v.exportHistory(data.Charts)
 	}
 	data.Load, data.Sources = v.load(q), v.deadLetterSources(q)
+	data.Groups = v.messageGroups(q)
+	if data.Groups.Total > 0 {
+		v.Commands = append(v.Commands, "cmq queue groups "+q.Name)
+	}
 	alarms, _ := v.accountAlarms() // the alarms page shows the error
 	data.Alarms = slices.DeleteFunc(alarms, func(a api.Alarm) bool { return a.Scope != api.ScopeQueue || a.Name != q.Name })
 	return v.renderPage("queue", q.Name, data)

@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"crypto/rand"
 	"errors"
 	"io"
 	"slices"
@@ -40,6 +41,7 @@ func (v *pageRequest) sendCommand(q *queueHead) string {
 	if v.formValue("headers") == "true" {
 		command += " --header NAME=TEXT"
 	}
+	command += v.keyFlags()
 	if seconds, ok := parseNumber(v.formValue("delayed")); ok && seconds > 0 {
 		command += formatFlags("delay", (time.Duration(seconds) * time.Second).String())
 	}
@@ -49,7 +51,8 @@ func (v *pageRequest) sendCommand(q *queueHead) string {
 func (v *pageRequest) send(q *queueHead) error {
 	body, badBody := v.body()
 	headers, err := v.headers()
-	if err = cmp.Or(badBody, err); err != nil {
+	keys, badKeys := v.messageKeys()
+	if err = cmp.Or(badBody, err, badKeys); err != nil {
 		return err
 	}
 	delay, ok := parseDuration(cmp.Or(v.formValue("delay"), "0"))
@@ -60,18 +63,42 @@ func (v *pageRequest) send(q *queueHead) error {
 	if limit := min(maxCopies, v.config.Limits.RequestBytes/len(body)); !ok || copies < 1 || copies > int64(limit) {
 		return v.localizedError("bad.copies", limit)
 	}
-	return v.store(q, body, headers, delay, int(copies))
+	if copies > 1 && keys.DedupID != "" {
+		return v.localizedError("bad.copiesWithDedup")
+	}
+	return v.store(q, outgoing{
+		body: body, headers: api.WithKeys(headers, keys), delay: delay, copies: int(copies), newDedupIDs: copies > 1 && q.Attributes.Dedup.ByContent,
+	})
+}
+
+// outgoing is a message that the console sends.
+type outgoing struct {
+	body, headers []byte // the headers include the message's keys
+	delay         time.Duration
+	copies        int
+	newDedupIDs   bool // each copy gets a random deduplication id, so that the queue stores it even if it has seen the same body
+}
+
+// headersOfCopy returns the stored headers for one copy of the message.
+func (m *outgoing) headersOfCopy() []byte {
+	if !m.newDedupIDs {
+		return m.headers
+	}
+	keys := api.KeysOf(m.headers)
+	keys.DedupID = rand.Text()
+	return api.WithKeys(m.headers, keys)
 }
 
 // store sends copies of a message in batches. If there are several copies, each batch counts against the account's quotas.
-func (v *pageRequest) store(q *queueHead, body, headers []byte, delay time.Duration, copies int) error {
+func (v *pageRequest) store(q *queueHead, m outgoing) error {
+	body, copies, headerBytes := m.body, m.copies, len(m.headersOfCopy())
 	l, begun := &v.config.Limits, clock.Instant(v.config.Clock)
 	var last api.MsgID
 	for stored := 0; stored < copies; {
-		n := min(copies-stored, l.BatchEntries, max(1, l.BatchBytes/(len(body)+len(headers))))
-		call := &api.Send{Bodies: slices.Repeat([][]byte{body}, n), Delay: delay}
-		if len(headers) > 0 {
-			call.Headers = slices.Repeat([][]byte{headers}, n)
+		n := min(copies-stored, l.BatchEntries, max(1, l.BatchBytes/(len(body)+headerBytes)))
+		call := &api.Send{Bodies: slices.Repeat([][]byte{body}, n), Delay: m.delay}
+		for headerBytes > 0 && len(call.Headers) < n {
+			call.Headers = append(call.Headers, m.headersOfCopy())
 		}
 		if copies > 1 {
 			if excess := v.config.Quotas.Take(v.Account, n*len(body)); excess != nil {
@@ -88,7 +115,8 @@ func (v *pageRequest) store(q *queueHead, body, headers []byte, delay time.Durat
 	}
 	took := max(1, clock.Since(v.config.Clock, begun).Milliseconds())
 	v.redirect(string(link("queue/"+q.Name+"/send", "id", last, "stored", copies, "took", took, "first", v.formValue("first"),
-		"delayed", int64(delay/time.Second), "headers", len(headers) > 0)))
+		"delayed", int64(m.delay/time.Second), "headers", len(api.HeaderMap(m.headers)) > 0,
+		"group", v.formValue("group"), "priority", v.formValue("priority"))))
 	return nil
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
 )
@@ -48,7 +47,7 @@ var pageValues = map[string]struct{ head, data any }{
 	"queue":          {&queueHead{}, &queuePage{}},
 	"queues":         {nil, &queueList{}},
 	"quotas":         {&accessHead{}, &form{}},
-	"receive":        {&queueHead{}, &api.Message{}},
+	"receive":        {&queueHead{}, &peekedMessage{}},
 	"relocations":    {nil, []adminapi.Relocation{}},
 	"rule":           {nil, &form{}},
 	"rules":          {nil, &alarmsPage{}},
