@@ -31,8 +31,8 @@ type GroupList struct {
 // GroupStatus describes the messages that have the same group id and the same priority.
 type GroupStatus struct {
 	GroupID  string // empty: the messages without a group id
-	Priority string // urgent, high, normal or low
-	Messages int64  // messages that are not deleted, including those in flight
+	Priority Priority
+	Messages int64 // messages that are not deleted, including those in flight
 	InFlight int64
 	Combined bool // the counts include other groups, because the queue had reached its maximum number of groups
 
@@ -77,13 +77,13 @@ func (q *Queue) ListGroups(ctx context.Context, o ListGroupsOptions) (*GroupList
 }
 
 type wireGroup struct {
-	GroupID       string `json:"groupId"`
-	Priority      string `json:"priority"`
-	Messages      int64  `json:"msgNum"`
-	InFlight      int64  `json:"inactiveMsgNum"`
-	Combined      bool   `json:"combined"`
-	FirstID       string `json:"firstMsgId"`
-	DequeueCount  int    `json:"dequeueCount"`
-	BlockedReason string `json:"blockedReason"`
-	BlockedUntil  int64  `json:"blockedUntil"`
+	GroupID       string   `json:"groupId"`
+	Priority      Priority `json:"priority"`
+	Messages      int64    `json:"msgNum"`
+	InFlight      int64    `json:"inactiveMsgNum"`
+	Combined      bool     `json:"combined"`
+	FirstID       string   `json:"firstMsgId"`
+	DequeueCount  int      `json:"dequeueCount"`
+	BlockedReason string   `json:"blockedReason"`
+	BlockedUntil  int64    `json:"blockedUntil"`
 }

@@ -75,6 +75,7 @@ PeekMessage queueName=many searchWord=x
 PeekMessage queueName=many headerName=a headerValue=b
 PeekMessage queueName=many jsonPath=a jsonValue=b
 ListMessageGroups queueName=blocked
+ListMessageGroups queueName=urgent
 StartJob queueName=q jobType=redrive jobId=5
 StartJob queueName=q jobType=move jobId=5 targetQueueName=dead sourceQueueName=tx messagesPerSecond=9
 SetJobState queueName=q jobId=5 state=wrong
@@ -127,6 +128,8 @@ CreateQueue queueName=many
 BatchSendMessage queueName=many msgBody.1=x msgBody.2={"a":"b"}
 CreateQueue queueName=blocked fifo=1
 SendMessage queueName=blocked msgBody=x delaySeconds=60
+CreateQueue queueName=urgent
+SendMessage queueName=urgent msgBody=x priority=urgent
 CreateTopic topicName=empty
 CreateTopic topicName=tags
 CreateTopic topicName=keys filterType=2

@@ -66,7 +66,7 @@ func TestGroupsOfAFIFOQueue(t *testing.T) {
 	require.NoError(t, err)
 	require.WithinDuration(t, time.Now().Add(time.Hour), list.Groups[0].BlockedUntil, time.Minute)
 	require.Equal(t, &client.GroupList{Total: 3, Blocked: 2, Groups: []client.GroupStatus{{
-		GroupID: punctuatedGroup, Priority: "normal", Messages: 2, InFlight: 1, FirstID: locked, DequeueCount: 1,
+		GroupID: punctuatedGroup, Messages: 2, InFlight: 1, FirstID: locked, DequeueCount: 1,
 		BlockedReason: client.BlockedByLock, BlockedUntil: list.Groups[0].BlockedUntil,
 	}}}, list)
 }
@@ -84,7 +84,7 @@ func TestCopiesAreNotDeduplicated(t *testing.T) {
 		list, err := s.client.Queue("orders").ListGroups(t.Context(), client.ListGroupsOptions{})
 		require.NoError(t, err)
 		require.Len(t, list.Groups, 1)
-		require.Equal(t, []string{"a", "high"}, []string{list.Groups[0].GroupID, list.Groups[0].Priority})
+		require.Equal(t, []string{"a", "high"}, []string{list.Groups[0].GroupID, string(list.Groups[0].Priority)})
 		return list.Groups[0].Messages
 	}
 	send := func(more ...string) string {

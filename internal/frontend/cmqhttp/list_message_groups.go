@@ -59,7 +59,9 @@ func (c *call) groupFilter() (*string, error) {
 // appendGroup writes one entry of the list.
 func (c *call) appendGroup(g *api.GroupStatus) {
 	c.out = appendString(append(c.out, `{"groupId":`...), g.GroupID)
-	c.text("priority", g.Priority.String())
+	if g.Priority != api.PriorityNormal {
+		c.text("priority", g.Priority.String())
+	}
 	c.number("msgNum", g.Messages)
 	c.number("inactiveMsgNum", g.InFlight)
 	c.key("firstMsgId")

@@ -87,15 +87,15 @@ func showGroups(a *app.App, list *client.GroupList, o client.ListGroupsOptions) 
 	var rows [][]string
 	for i := range list.Groups {
 		g := &list.Groups[i]
-		name, why := cmp.Or(g.GroupID, noGroupID), explainBlock(g)
+		name, priority, why := cmp.Or(g.GroupID, noGroupID), cmp.Or(string(g.Priority), "normal"), explainBlock(g)
 		if g.Combined {
 			name += " and other groups"
 		}
 		view.Groups = append(view.Groups, groupView{
-			GroupID: g.GroupID, Priority: g.Priority, Messages: g.Messages, InFlight: g.InFlight, Combined: g.Combined, FirstID: g.FirstID,
+			GroupID: g.GroupID, Priority: priority, Messages: g.Messages, InFlight: g.InFlight, Combined: g.Combined, FirstID: g.FirstID,
 			DequeueCount: g.DequeueCount, BlockedReason: g.BlockedReason, BlockedUntil: g.BlockedUntil.UTC(), Explanation: why,
 		})
-		rows = append(rows, []string{name, g.Priority, strconv.FormatInt(g.Messages, 10), strconv.FormatInt(g.InFlight, 10), cmp.Or(why, "-")})
+		rows = append(rows, []string{name, priority, strconv.FormatInt(g.Messages, 10), strconv.FormatInt(g.InFlight, 10), cmp.Or(why, "-")})
 	}
 	if a.Output == "json" {
 		return output.JSON(a.Stdout, view)
