@@ -208,6 +208,23 @@ func TestReceiveAttemptIsRepeated(t *testing.T) {
 	require.Empty(t, r.receive(attempt))
 }
 
+// A node releases the messages of a reply that has not reached its client. By then the client may have repeated the receive.
+func TestReleaseOfALostReplyKeepsTheLocksOfItsRepeat(t *testing.T) {
+	r := newGroupRig(t, fifo)
+	attempt := &api.Receive{Max: 1, SQSRules: true, Attempt: api.NewDedupHash("try")}
+	r.send("g", "a")
+	r.receive(attempt)
+	r.do(&api.Release{Handles: []api.Handle{r.handles["a"]}})
+	require.Equal(t, []string{"a"}, r.receive(&api.Receive{Max: 1}), "a receive that was not repeated is undone")
+	r.do(&api.Release{Handles: []api.Handle{r.handles["a"]}})
+
+	r.receive(attempt)
+	require.Equal(t, []string{"a"}, r.receive(attempt))
+	r.restore()
+	r.do(&api.Release{Handles: []api.Handle{r.handles["a"]}})
+	require.Empty(t, r.receive(&api.Receive{Max: 1}))
+}
+
 func TestGroupsSayWhyTheyAreBlocked(t *testing.T) {
 	r := newGroupRig(t, func(a *api.ShardAttributes) {
 		a.Groups.FIFO, a.Backoff = true, api.Backoff{Delay: time.Minute, MaxDelay: time.Minute}

@@ -23,7 +23,20 @@ func (s *Shard) rememberAttempt(attempt api.DedupHash, now int64, deliveries []D
 		return
 	}
 	value := [2]uint64{s.counterOf(deliveries[0].Handle), uint64(deliveries[0].Deadline-now)<<attemptCountBits | uint64(len(deliveries))}
-	s.attempts = s.attempts.without(math.MaxInt64, s.attempts.len()+1-maxAttempts).with(recentID{attempt, now, value})
+	s.addAttemptEntry(recentID{attempt, now, value})
+}
+
+func (s *Shard) addAttemptEntry(e recentID) {
+	s.attempts = s.attempts.without(math.MaxInt64, s.attempts.len()+1-maxAttempts).with(e)
+}
+
+// repeatMark returns the id of the entry that marks a delivery as repeated. It is no attempt id, because their second half is odd.
+func repeatMark(counter uint64) api.DedupHash { return api.DedupHash{counter * phi, 0} }
+
+// wasRepeated reports whether the delivery with this handle was in more than one reply. A node releases the messages of a reply that
+// has not reached its client, and that must not end the locks that the client has got with the other reply.
+func (s *Shard) wasRepeated(h api.Handle) bool {
+	return s.attempts.find(repeatMark(s.counterOf(h)), attemptHorizon(s.now)) != nil
 }
 
 // repeatable returns the counters of the deliveries of a receive, if all are still locked at now as that receive has locked them.
@@ -51,10 +64,11 @@ func (s *Shard) Repeats(attempt api.DedupHash, now int64) bool {
 }
 
 // deliverAgain restarts the locks of the deliveries with these counters, and appends the deliveries to out. They do not count again.
-func (s *Shard) deliverAgain(counters span, lockEnd int64, out []Delivery) []Delivery {
+func (s *Shard) deliverAgain(counters span, now, lockEnd int64, out []Delivery) []Delivery {
 	for counter := counters.lo; counter < counters.hi; counter++ {
 		f := s.moveLockEnd(counter, lockEnd)
 		s.reportLock(event.LockChanged, f, lockEnd)
+		s.addAttemptEntry(recentID{id: repeatMark(counter), at: now})
 		out = append(out, s.deliveryOf(f))
 	}
 	return out

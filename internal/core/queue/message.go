@@ -241,8 +241,12 @@ func (s *Shard) deleted(r run) {
 	s.removeLive(r)
 }
 
-// Release undoes the delivery with this handle: the lock ends and the delivery does not count.
+// Release undoes the delivery with this handle: the lock ends and the delivery does not count. A delivery that a receive has
+// repeated cannot be undone.
 func (s *Shard) Release(h api.Handle) *api.Error {
+	if s.wasRepeated(h) {
+		return api.ErrHandleInvalid
+	}
 	f, ok := s.take(h)
 	if !ok {
 		return api.ErrHandleInvalid

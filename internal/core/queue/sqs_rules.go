@@ -13,7 +13,7 @@ func (s *Shard) ReceiveBySQSRules(now int64, limit int, lock int64, attempt api.
 	var err *api.Error
 	before := len(out)
 	if counters, ok := s.repeatable(attempt, now); ok {
-		out = s.deliverAgain(counters, s.lockEndFor(now, lock), out)
+		out = s.deliverAgain(counters, now, s.lockEndFor(now, lock), out)
 	} else {
 		s.unlockFor(limit)
 		s.deadLetterExhausted(limit)
