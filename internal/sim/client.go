@@ -61,17 +61,18 @@ type call struct {
 
 // attempt is one try to have a particular node serve a call.
 type attempt struct {
-	call      *call
-	req       api.Request
-	node      *node
-	via       *node // relays the request; nil if the client reaches the node directly
-	inc       int   // the node's incarnation when the request arrived
-	engine    *engine.Call
-	machine   *machine
-	cancelled bool // the client has stopped waiting
-	done      bool // the node has answered
-	stamp     *replyStamp
-	held      []*replyStamp // the positions of its placement units when the reply began to wait for a mirror
+	call       *call
+	req        api.Request
+	node       *node
+	via        *node // relays the request; nil if the client reaches the node directly
+	inc        int   // the node's incarnation when the request arrived
+	engine     *engine.Call
+	machine    *machine
+	cancelled  bool // the client has stopped waiting
+	done       bool // the node has answered
+	stamp      *replyStamp
+	readyShard *readyShard   // set if the poll was seen waiting although a message was ready
+	held       []*replyStamp // the positions of its placement units when the reply began to wait for a mirror
 }
 
 // leaderWait limits the search for a leader, as in a router.
@@ -307,6 +308,7 @@ func (a *attempt) arrive() {
 			a.call.onCommitPoint(beforeCommit)
 		}
 		a.engine = p.m.Submit(p.r.Time(n.now()), a.req, func(r *engine.Result, err error) { a.result(p, r, err) })
+		n.w.oracle.watchPoll(a)
 		p.drive()
 	})
 }
@@ -354,6 +356,7 @@ func (a *attempt) result(p *replica, r *engine.Result, err error) {
 	a.done = true
 	if err == nil {
 		p.node.w.oracle.checkReply(a, &r.Reply)
+		p.node.w.oracle.checkEmptyPoll(a, &r.Reply)
 		p.node.w.pair.observeReply(a, &r.Reply)
 	}
 	switch {

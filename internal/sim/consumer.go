@@ -25,21 +25,30 @@ func (a *actor) receive() {
 	if a.rng.chance(10) {
 		timeout = a.rng.between(time.Millisecond, 300*time.Millisecond)
 	}
-	a.receiveOnce(receive, timeout, func(op *check.Op) {
+	then := func(op *check.Op) {
 		a.processDeliveries(op)
 		a.afterThinkTime(a.receive)
-	})
+	}
+	if receive.SQSRules && a.w.usesGroups() && a.keyRNG.chance(40) {
+		a.receiveWithAttempt(receive, timeout, then)
+		return
+	}
+	a.receiveOnce(receive, timeout, then)
 }
 
 // receiveOnce sends one receive, and passes the finished operation to then.
 func (a *actor) receiveOnce(receive *api.Receive, timeout time.Duration, then func(op *check.Op)) {
-	op := a.invoke(&check.Op{Kind: check.Receive, Max: receive.Max, Lock: max(receive.Lock, 0), Unlocked: receive.Lock < 0, SQSRules: receive.SQSRules})
+	op := a.invoke(receiveOp(receive))
 	k := a.ask(receive, timeout, func(ans answer) {
 		a.recordDeliveries(op, ans)
 		a.finish(op, ans)
 		then(op)
 	})
 	k.onRetry = a.retryRecorder(op)
+}
+
+func receiveOp(receive *api.Receive) *check.Op {
+	return &check.Op{Kind: check.Receive, Max: receive.Max, Lock: max(receive.Lock, 0), Unlocked: receive.Lock < 0, SQSRules: receive.SQSRules}
 }
 
 // retryRecorder returns a function that records a retry of op in the history. It is for requests whose first attempt may still take

@@ -68,7 +68,7 @@ func (w *world) settle() {
 		w.after(repairPoll, w.settle)
 		return
 	}
-	w.after(settleTime, func() { w.endPushing(func() { w.endMoving(w.readFinalCounts) }) })
+	w.after(settleTime+w.knobs.longestPause(), func() { w.endPushing(func() { w.endMoving(w.readFinalCounts) }) })
 }
 
 // enlargeDisk removes the size limit of a node with a small disk. It does so at once if any node is damaged, because the repair must
@@ -162,11 +162,14 @@ func (a *actor) drain() {
 			a.q.drained = true
 			a.w.maybeFinish()
 		case op.Outcome == check.OK:
+			if a.q.attrs.Keyed() { // a receive may get only one message of each group, so a backlog takes long
+				a.w.limit = max(a.w.limit, a.w.now+endLimit)
+			}
 			a.deleteDrained(op)
 		case op.Outcome == check.Fail: // the limit of messages in flight is reached, or there is no leader
 			a.w.after(50*time.Millisecond, a.drain)
 		default: // wait until any messages that the receive may have locked are visible again
-			a.w.after(drainLock+time.Second, a.drain)
+			a.w.after(drainLock+a.w.knobs.longestPause()+time.Second, a.drain)
 		}
 	})
 }

@@ -28,6 +28,7 @@ type knobs struct {
 	headers               bool       // messages have headers
 	deadLettersExplicitly bool       // consumers sometimes dead-letter messages themselves
 	sqs                   bool       // clients also use the calls of the SQS front end, when the feature level allows them
+	groups                bool       // messages have groups and priorities when the feature level allows them; see groups.go
 	minFoldLanes          int        // engine.Config.MinFoldLanes; no run reaches the default
 	turnThreshold         int64      // engine.Config.TurnThreshold; few entries reach the default
 	firstVoter            api.NodeID // the only voter with which the sets start; 0 means all nodes
@@ -96,6 +97,7 @@ func newKnobs(cfg Config) knobs {
 	if cfg.Sites && cfg.Mode == Safety && newStream(cfg.Seed, "workload").chance(50) {
 		k.forOperations(cfg.Seed)
 	}
+	k.groups = k.raises && !k.operations && newStream(cfg.Seed, "groups").chance(50)
 	if k.deletesMost {
 		k.snapshotBytes, k.segmentSize = min(k.snapshotBytes, 4<<10), min(k.segmentSize, 16<<10)
 	}
@@ -131,6 +133,7 @@ func (k *knobs) forOperations(seed uint64) {
 const (
 	maxLock  = 1500 * time.Millisecond
 	maxDelay = 1500 * time.Millisecond
+	maxPause = 1200 * time.Millisecond // of a backoff
 	minLock  = 100 * time.Millisecond
 )
 
@@ -143,6 +146,7 @@ type queue struct {
 	subject         meta.Subject // the name under which the metadata records that unit's location
 	shard           api.ShardID  // its initial shard
 	set             api.SetID    // the set of its initial shard
+	secondSet       api.SetID    // the initial set of the second shard of a queue that is sharded by key; 0 for any other queue
 	attrs           api.ShardAttributes
 	version         uint64
 	deadLetterQueue *queue // or the target of its jobs, if movedByJobs is set
@@ -158,6 +162,7 @@ type queue struct {
 	leftWaitPolicy  bool // its site policy has been something weaker than wait
 	idle            bool // for a push subscription: nothing is left to deliver
 
+	dedupIDs    []api.MessageKeys          // the keys of recent messages with a deduplication id, for producers that use an id again
 	handles     []api.Handle               // recently issued, for clients that use stale handles
 	receipts    map[api.Handle]api.Receipt // of the deliveries by SQS's rules
 	sendTimes   map[api.MsgID]int64        // of the messages that were received from it, in Unix milliseconds
@@ -244,6 +249,7 @@ func (w *world) makeQueues() {
 		q := add("ordered")
 		q.ordered, q.attrs.MaxInFlight = true, 1
 	}
+	w.chooseGroupPolicies()
 	for _, q := range w.queues {
 		if q.push == nil {
 			w.metadata.patchRecord(q)
@@ -272,6 +278,9 @@ func (w *world) queueByID(id api.QueueID) *queue {
 // settings returns the queue's attributes in the form that the checker needs.
 func (q *queue) settings() *check.Settings {
 	s := &check.Settings{Retention: q.attrs.MsgRetention, Rewind: q.attrs.Rewind, Fed: q.fed, Ordered: q.ordered}
+	s.FIFO, s.MaxInFlightPerGroup = q.attrs.Groups.FIFO, q.attrs.Groups.MaxInFlight
+	s.DedupWindow, s.DedupPerGroup = q.attrs.Dedup.Window, q.attrs.Dedup.PerGroup
+	s.RetryDelay, s.MaxRetryDelay = q.attrs.Backoff.Delay, q.attrs.Backoff.MaxDelay
 	if q.push != nil {
 		s.Schedule = q.push.schedule()
 	}

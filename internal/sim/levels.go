@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -18,7 +19,7 @@ func (w *world) planRaise() {
 	case !w.knobs.raises:
 		w.stats.hit("load starts at level 1")
 		w.upgrade(loadTime)
-	case s.chance(33) || w.cfg.Sites:
+	case s.chance(33) || w.cfg.Sites || w.knobs.groupPolicies():
 		w.stats.hit(sprint("load starts at level ", w.knobs.level))
 		w.raise(s)
 	default:
@@ -119,6 +120,14 @@ func (w *world) sendLevel(id api.SetID, then func()) {
 
 // level returns the feature level of the site's metadata.
 func (s *site) level() api.Level { return s.metadata.table().Level() }
+
+// sharesLevel reports whether a node would accept requests that need a feature level at both sites.
+func (w *world) sharesLevel(level api.Level) bool {
+	if !w.raised || w.pair != nil && !w.pair.linked {
+		return false
+	}
+	return slices.ContainsFunc(w.sites, func(s *site) bool { return s.metadata.table().SharedLevel() >= level })
+}
 
 // checkReplicationLevel checks that a replication request has no batch above the receiving site's feature level, because that site's
 // release may not know a higher level.

@@ -13,21 +13,23 @@ import (
 // actor is one client program that works on one queue, one request after another.
 type actor struct {
 	*client
-	q       *queue
-	number  int
-	counter int // number of bodies that it has generated
-	session *session
-	table   *meta.Table // the metadata that it routes by; nil makes it fetch the newest
-	turn    uint64      // rotates its requests over the shards of its queue
-	site    *site       // the site that it called last; nil before the first call
-	failed  bool        // its last request failed
+	q           *queue
+	number      int
+	counter     int // number of bodies that it has generated
+	session     *session
+	keyRNG      stream            // draws all choices about groups and deduplication
+	unconfirmed []api.MessageKeys // the keys of its last send, if the outcome of that send is unknown
+	table       *meta.Table       // the metadata that it routes by; nil makes it fetch the newest
+	turn        uint64            // rotates its requests over the shards of its queue
+	site        *site             // the site that it called last; nil before the first call
+	failed      bool              // its last request failed
 }
 
 // firstActor is the lowest network address of an actor.
 const firstActor = 100
 
 func (w *world) newActor(q *queue, number int) *actor {
-	return &actor{q: q, number: number, client: &client{
+	return &actor{q: q, number: number, keyRNG: newStream(w.cfg.Seed, fmt.Sprint("keys ", number)), client: &client{
 		w: w, id: api.NodeID(firstActor + number), rng: newStream(w.cfg.Seed, fmt.Sprint("client ", number)), leaders: map[api.SetID]api.NodeID{},
 	}}
 }
@@ -45,6 +47,15 @@ func (w *world) begin() {
 	w.planRaise()
 	if o := w.operations(); o != nil {
 		o.begin()
+	}
+	w.openQueues()
+}
+
+// openQueues opens the queues and subscriptions. Queues with group policies must wait for their feature level.
+func (w *world) openQueues() {
+	if w.knobs.groupPolicies() && !w.raised {
+		w.after(controllerPoll, w.openQueues)
+		return
 	}
 	for i, q := range w.queues {
 		if q.push == nil {
@@ -83,6 +94,9 @@ func detail(op *check.Op, ans answer) string {
 		fmt.Fprintf(&b, " %.12q", body)
 		if ans.outcome == check.OK {
 			fmt.Fprintf(&b, "=%d", op.IDs[i])
+		}
+		if i < len(op.Keys) {
+			fmt.Fprintf(&b, " %v", op.Keys[i])
 		}
 	}
 	if op.Delay > 0 {
@@ -128,8 +142,26 @@ func (a *actor) openQueue(then func()) {
 			a.openQueue(then)
 			return
 		}
-		q.open = true
+		a.openSecondShard(func() {
+			q.open = true
+			then()
+		})
+	})
+}
+
+// openSecondShard opens the second shard of the queue, if it starts with two.
+func (a *actor) openSecondShard(then func()) {
+	q := a.q
+	if q.secondSet == 0 {
 		then()
+		return
+	}
+	a.call(q.secondSet, api.Request{Shard: q.id.Shard(1), Call: &api.OpenShard{Attributes: q.attrs, Version: q.version}}, 5*time.Second, func(ans answer) {
+		if ans.outcome == check.OK {
+			then()
+		} else {
+			a.openSecondShard(then)
+		}
 	})
 }
 
@@ -183,7 +215,7 @@ func (w *world) startClients(q *queue, lastNumber int) int {
 			switch {
 			case q.attrs.Transaction.On:
 				a.afterThinkTime(a.produce)
-			case !q.delays && a.rng.chance(40):
+			case !q.delays && q.secondSet == 0 && a.rng.chance(40):
 				a.afterThinkTime(a.openSession)
 			default:
 				a.afterThinkTime(a.send)
@@ -276,6 +308,7 @@ func (a *actor) send() {
 	if a.usesSQS() {
 		a.sendAsSQS(send, op)
 	}
+	a.addSendKeys(send, op)
 	timeout := time.Second
 	if a.rng.chance(20) { // long enough for the reply of a leader that was partitioned for a while
 		timeout = 12 * time.Second
@@ -289,6 +322,7 @@ func (a *actor) send() {
 			}
 		}
 		a.finish(op, ans)
+		a.noteSendOutcome(op, ans)
 		if a.q.attrs.Transaction.On {
 			a.afterThinkTime(a.produce)
 		} else {

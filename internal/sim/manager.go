@@ -99,6 +99,8 @@ func (a *actor) clear(next func()) {
 func (a *actor) changeAttribute(next func()) {
 	q := a.q
 	switch {
+	case q.attrs.Groups.MaxGroups > 0 && a.keyRNG.chance(40):
+		q.changeGroupPolicy(a.keyRNG)
 	case q.attrs.DeadLetter.MaxReceiveCount > 0:
 		q.attrs.DeadLetter.MaxReceiveCount = 1 + a.rng.IntN(3)
 	case q.attrs.MaxInFlight < 10 && !q.ordered:

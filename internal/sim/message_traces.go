@@ -75,9 +75,9 @@ func (w *world) checkTraces() {
 				}
 			}
 		case op.Call > since && (op.Kind == check.Send || op.Kind == check.Prepare || op.Kind == check.Publish):
-			for _, id := range op.IDs {
+			for i, id := range op.IDs {
 				traced[id] = true
-				if op.Kind != check.Publish {
+				if op.Kind != check.Publish && !mayBeDuplicate(op, i) {
 					seen = append(seen, tracedOp{op, id, 0})
 				}
 			}
@@ -87,7 +87,7 @@ func (w *world) checkTraces() {
 	for range min(len(seen), tracesChecked) {
 		s := pick(rng, seen)
 		q, sets := w.queueNamed(s.op.Queue), w.setIDs()
-		if w.home().relocator == nil {
+		if w.home().relocator == nil && q.secondSet == 0 {
 			sets = []api.SetID{q.set}
 		}
 		if q.push != nil || slices.ContainsFunc(sets, func(id api.SetID) bool { return len(indexes[id]) == 0 }) {

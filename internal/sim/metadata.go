@@ -179,6 +179,15 @@ func (m *metadata) patchRecord(q *queue) {
 	}
 }
 
+// addSecondShard writes a second shard into the record of a queue that is not open yet, as if it had been created with two.
+func (m *metadata) addSecondShard(q *queue) {
+	record := m.table().QueueByID(q.id)
+	second := record.Shards[0]
+	second.ID, second.Set = q.id.Shard(1), q.secondSet
+	record.Shards = append(record.Shards, second)
+	m.w.stats.hit("queues sharded by key")
+}
+
 // change gives the queue's record a new version, with the attributes in q.attrs.
 func (m *metadata) change(q *queue) {
 	other := int64(api.DefaultQueueAttributes().VisibilityTimeout / time.Second) // differs from every value that a run uses

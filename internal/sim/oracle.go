@@ -287,6 +287,8 @@ func (o *oracle) checkMessagesReadable() {
 			}
 			if problem := p.unreadable(); problem != "" {
 				o.w.violation("live set", "set %d node %d: %s", p.set, n.id, problem)
+			} else if o.w.knobs.groups {
+				o.checkOneLanePerKey(p)
 			}
 		}
 	}

@@ -71,6 +71,7 @@ func (o *oracle) checkExclusive(t *ownership) {
 		case other.shardOnSet == t.shardOnSet || other.set.Site() != t.set.Site() || other.shard.Queue() != t.shard.Queue():
 		case other.shard == t.shard && other.serves && t.serves:
 			o.w.violation("one owner", "sets %d and %d both serve shard %d of %d", t.set, other.set, t.shard.Ordinal(), t.shard.Queue())
+		case o.w.shardedByKey(t.shard.Queue()): // the keys of messages decide the shard, and the queue has no producer sessions
 		case other.active && t.active && (other.hashRange.Count != t.hashRange.Count || other.hashRange.Index == t.hashRange.Index):
 			o.w.violation("one shard a key", "shard %d of %d takes %+v on set %d, and shard %d %+v on set %d",
 				t.shard.Ordinal(), t.shard.Queue(), t.hashRange, t.set, other.shard.Ordinal(), other.hashRange, other.set)

@@ -124,7 +124,7 @@ func (r *relocator) choose(q *queue, layout *api.Queue) *meta.Relocate {
 	}
 	sets := r.site.setIDs()
 	r.rng.Shuffle(len(sets), func(i, j int) { sets[i], sets[j] = sets[j], sets[i] })
-	if q.subject.Topic || q.ordered || r.w.pair != nil || r.rng.chance(30) {
+	if q.subject.Topic || q.ordered || q.attrs.Keyed() || r.w.pair != nil || r.rng.chance(30) {
 		s := pick(r.rng, layout.Shards)
 		sets = slices.DeleteFunc(sets, func(id api.SetID) bool { return id == s.Set })
 		return &meta.Relocate{Way: api.Copying, Ordinal: s.ID.Ordinal(), Sets: sets[:1]}

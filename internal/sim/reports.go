@@ -140,10 +140,10 @@ func (p *sitePair) clientView() *clientView {
 
 func (t *clientView) add(op *check.Op, shard api.ShardID, undone, repeated bool, ids map[handleKey]api.MsgID) {
 	doubtful := undone || repeated || op.Outcome == check.Info
-	for _, id := range op.IDs {
+	for i, id := range op.IDs {
 		if !undone {
 			t.kept[messageRef{shard, id}] = true
-		} else if op.Kind != check.Resend {
+		} else if op.Kind != check.Resend && !mayBeDuplicate(op, i) {
 			t.sent[messageRef{shard, id}] = op
 		}
 	}
@@ -161,7 +161,7 @@ func (t *clientView) add(op *check.Op, shard api.ShardID, undone, repeated bool,
 		}
 	}
 	for _, m := range op.Messages {
-		if undone && op.Kind == check.Receive {
+		if undone && op.Kind == check.Receive && op.FirstCall == 0 { // a repeated receive may return deliveries from before the fork point
 			t.received[messageRef{shard, m.ID}] = op
 		}
 	}

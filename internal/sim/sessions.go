@@ -56,6 +56,7 @@ func (a *actor) sendInSession() {
 		op.Bodies, send.Bodies = append(op.Bodies, b), append(send.Bodies, []byte(b))
 	}
 	send.Headers = a.makeHeaders(send.Bodies)
+	a.addSendKeys(send, op)
 	a.attemptSend(op, send, func(again, lost bool) {
 		switch {
 		case lost, !again && a.w.knobs.relocates && a.rng.chance(3):

@@ -11,16 +11,7 @@ import (
 
 // usesSQS decides whether the next call is one of the SQS front end. As in a node, that needs the feature level at both sites.
 func (a *actor) usesSQS() bool {
-	w := a.w
-	if !w.knobs.sqs || !w.raised || w.pair != nil && !w.pair.linked {
-		return false
-	}
-	for _, s := range w.sites {
-		if s.metadata.table().SharedLevel() >= api.FeatureSQS {
-			return a.rng.chance(60)
-		}
-	}
-	return false
+	return a.w.knobs.sqs && a.w.sharesLevel(api.FeatureSQS) && a.rng.chance(60)
 }
 
 // sendAsSQS gives each message of a send its own delay, and attributes in place of headers.

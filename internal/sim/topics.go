@@ -169,6 +169,7 @@ func (a *actor) publish(t *topic) {
 	for _, headers := range publish.Headers {
 		op.HasHeaders = append(op.HasHeaders, len(headers) > 0)
 	}
+	a.addPublishKeys(t, publish, op)
 	a.invoke(op)
 	a.ask(publish, time.Second, func(ans answer) {
 		switch {

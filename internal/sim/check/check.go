@@ -46,6 +46,8 @@ func Check(h *History) *Report {
 	c.checkIDsIncrease()
 	c.checkHandlesIncrease()
 	c.checkOrder()
+	c.checkGroups()
+	c.checkDeduplication()
 	c.checkPublishes()
 	for _, m := range c.order {
 		c.checkIdentity(m)
@@ -55,6 +57,7 @@ func Check(h *History) *Report {
 		c.checkTransaction(m)
 		c.checkLocks(m)
 		c.checkLateDeletes(m)
+		c.checkNoDeleteInPause(m)
 		c.checkDequeueCounts(m)
 		c.checkDelayAndRetention(m)
 		c.checkSingleQueue(m)
@@ -80,6 +83,9 @@ type checker struct {
 	byBody   map[bodyKey]*sentBody
 	byHandle map[handleKey]*delivery
 
+	byDedupKey map[dedupKey]*dedupSends
+	dedupOrder []*dedupSends // in order of first appearance
+
 	fed           map[string]bool            // queues to which a subscription delivers
 	subscriptions map[string][]*subscription // by topic
 	raises        []*Op
@@ -90,6 +96,9 @@ type sentBody struct {
 	op    *Op
 	id    api.MsgID // from the send's reply, or else from the first delivery
 	delay time.Duration
+	index int // in op.Bodies
+	keys  api.MessageKeys
+	dedup *dedupSends // nil if it has no deduplication id
 }
 
 type handleKey struct {
@@ -111,6 +120,10 @@ type queue struct {
 	drained        int           // messages received in the drain
 	drainEnd       time.Duration // return time of the drain's last operation; 0 if there was no drain
 	minID, maxID   api.MsgID     // seen in the drain
+
+	groups     groupPolicy
+	deliveries []*delivery
+	clocks     map[uint8]*shardClock // by shard ordinal; see clockOf
 }
 
 // message is everything known about one message.
@@ -127,6 +140,7 @@ type delivery struct {
 	*Delivery
 	op           *Op
 	lateDeletes  []*Op // acknowledged deletes by receipt that may have come after later deliveries; see indexLateDelete
+	deletes      []*Op // that were applied or have an unknown outcome
 	deleted      *Op   // the first Delete that was applied
 	maybeDeleted *Op   // a Delete with an unknown outcome
 	released     *Op   // a Release that did not fail
@@ -145,7 +159,7 @@ func (c *checker) violation(rule, format string, args ...any) {
 func (c *checker) queue(name string) *queue {
 	q := c.queues[name]
 	if q == nil {
-		q = &queue{name: name}
+		q = &queue{name: name, clocks: map[uint8]*shardClock{}}
 		c.queues[name] = q
 		c.names = append(c.names, name)
 	}
@@ -156,6 +170,7 @@ func (c *checker) queue(name string) *queue {
 func (c *checker) index() {
 	c.queues, c.byID = map[string]*queue{}, map[messageKey]*message{}
 	c.byBody, c.byHandle = map[bodyKey]*sentBody{}, map[handleKey]*delivery{}
+	c.byDedupKey = map[dedupKey]*dedupSends{}
 	c.indexTopics()
 	for _, op := range c.h.Ops {
 		if op.Kind != Deliver {
@@ -171,6 +186,7 @@ func (c *checker) index() {
 			c.indexOp(op, c.queue(op.Queue))
 		}
 	}
+	c.indexDedupMessages()
 	for _, op := range c.h.Ops {
 		switch op.Kind {
 		case Delete, Release, ChangeVisibility:
@@ -180,6 +196,7 @@ func (c *checker) index() {
 		}
 	}
 	for _, q := range c.queues {
+		q.groups = q.guaranteedGroupPolicy()
 		sort.Slice(q.infoReceives, func(i, j int) bool { return q.infoReceives[i] < q.infoReceives[j] })
 	}
 	for _, m := range c.order {
@@ -241,12 +258,16 @@ func (c *checker) indexOp(op *Op, q *queue) {
 
 func (c *checker) indexSend(op *Op) {
 	for i, body := range op.Bodies {
-		s := &sentBody{op: op, delay: op.Delay}
+		s := &sentBody{op: op, delay: op.Delay, index: i, keys: op.keysAt(i)}
 		if i < len(op.Delays) {
 			s.delay = op.Delays[i]
 		}
 		if op.Outcome == OK && i < len(op.IDs) {
 			s.id = op.IDs[i]
+		}
+		if s.keys.DedupID != "" {
+			c.indexDedupSend(s)
+		} else if s.id != 0 {
 			if m := c.message(c.scope(op.Queue), s.id); m.op != nil {
 				c.violation("I4", "id %d was given to two messages, %.16q and %.16q", s.id, m.body, body)
 			} else {
@@ -303,7 +324,7 @@ func (c *checker) indexReceive(op *Op, q *queue) {
 		if other := c.byHandle[key]; other != nil {
 			c.violation("I6", "%s: handle %d was given out twice, for messages %d and %d", op.Queue, d.Handle, other.ID, d.ID)
 		}
-		c.byHandle[key] = d
+		c.byHandle[key], q.deliveries = d, append(q.deliveries, d)
 		m := c.message(c.scopeOf(d.Delivery, op.Queue), d.ID)
 		again := m.drainedFrom(op.Queue)
 		m.deliveries = append(m.deliveries, d)
@@ -336,6 +357,9 @@ func (c *checker) indexHandles(op *Op) {
 	for i, h := range op.Handles {
 		d := c.byHandle[handleKey{op.Queue, h}]
 		done := op.Outcome == OK && i < len(op.Done) && op.Done[i]
+		if d != nil && op.Kind == Delete && (done || op.Outcome == Info) {
+			d.deletes = append(d.deletes, op)
+		}
 		switch {
 		case d == nil && done && op.Kind != Release:
 			c.violation("I6", "%s: %s %d: handle %d, which nobody was given, was accepted", op.Queue, op.Kind, op.ID, h)

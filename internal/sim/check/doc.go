@@ -31,6 +31,15 @@
 //	R1 the handles of a shard ordinal increase
 //	R2 an ordered queue keeps its order
 //
+// Groups (groups.go), backoff (backoff.go) and deduplication (dedup.go):
+//
+//	G1 a FIFO group has one consumer at a time   G2 a FIFO group keeps its order
+//	G3 no group exceeds its limit                B1 no retry comes before the end of its pause
+//	U1 an id stores one message in its window    U2 a new or expired id suppresses no message
+//
+// G4, that no long poll ends empty while a group is ready, cannot be decided from outside, because a deposed leader may answer a poll.
+// The simulator's oracle checks it.
+//
 // Peeks (peek.go), which change nothing:
 //
 //	L1 a message shown as live is not deleted    L2 a message shown as ready is not locked

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -12,7 +13,7 @@ type Kind string
 
 // The kinds of operations. The comments name the fields of Op that hold the request and, after the arrow, the reply.
 const (
-	Send             Kind = "send"    // Bodies, Delay → IDs
+	Send             Kind = "send"    // Bodies, Keys, Delay → IDs
 	Resend           Kind = "resend"  // Bodies → IDs: a retry of a Send in a producer session
 	Prepare          Kind = "prepare" // Bodies → IDs: the messages are invisible until they are committed
 	Decide           Kind = "decide"  // Decisions → Done
@@ -29,7 +30,7 @@ const (
 	// Operations on a topic, whose name is in Queue.
 	Subscribe   Kind = "subscribe"   // Subscription
 	Unsubscribe Kind = "unsubscribe" // Subscription, of which only the name is used
-	Publish     Kind = "publish"     // Bodies, Tags → IDs, or Refused
+	Publish     Kind = "publish"     // Bodies, Keys, Tags → IDs, or Refused
 
 	// Raise puts a feature level in force for all queues. Rules that depend on the level use it. A history without a Raise is
 	// checked at the first level.
@@ -90,6 +91,12 @@ type Op struct {
 	To        int64           `json:"to,omitempty"` // ms
 	Settings  *Settings       `json:"settings,omitempty"`
 	Decisions []Decision      `json:"decisions,omitempty"`
+
+	// Keys is empty, or has one item for each body of a Send or Publish.
+	Keys []api.MessageKeys `json:"keys,omitempty"`
+	// FirstCall is set if a Receive has an attempt id. It is the call time of the first Receive with that id, whose deliveries this
+	// Receive may return. Only one of these operations may have the outcome OK.
+	FirstCall time.Duration `json:"first_call,omitempty"`
 
 	Tags         []string      `json:"tags,omitempty"`
 	HasHeaders   []bool        `json:"headed,omitempty"` // of a Publish: which messages have headers; empty if none has
@@ -155,6 +162,13 @@ type Settings struct {
 	MaxReceives int           `json:"max_receives,omitempty"` // dead-letter policy 0
 	MaxAge      time.Duration `json:"max_age,omitempty"`      // dead-letter policy 1
 	Schedule    *Schedule     `json:"schedule,omitempty"`     // set if this is the shard of a push subscription
+
+	FIFO                bool          `json:"fifo,omitempty"`
+	MaxInFlightPerGroup int           `json:"max_in_flight_per_group,omitempty"`
+	DedupWindow         time.Duration `json:"dedup_window,omitempty"`
+	DedupPerGroup       bool          `json:"dedup_per_group,omitempty"`
+	RetryDelay          time.Duration `json:"retry_delay,omitempty"`
+	MaxRetryDelay       time.Duration `json:"max_retry_delay,omitempty"` // must be set with RetryDelay
 }
 
 // Counts is the reply to a Status.
@@ -207,3 +221,6 @@ func (op *Op) Finish(at time.Duration, o Outcome) {
 		op.Return = at
 	}
 }
+
+// earliestEffect returns the time from which the effect that the reply shows may have happened.
+func (op *Op) earliestEffect() time.Duration { return cmp.Or(op.FirstCall, op.Call) }

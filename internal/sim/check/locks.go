@@ -18,6 +18,7 @@ func (c *checker) checkLocks(m *message) {
 		undone := next.released != nil && d.mayHaveRelocked() // d can be locked again after the next delivery was undone
 		if d.released == nil && !revived && !undone {
 			c.checkExclusive(d, next)
+			c.checkPause(d, next, q)
 		}
 		if d.deleted != nil {
 			c.checkDeleteIsFinal(d, next, q)
@@ -169,14 +170,19 @@ func (c *checker) checkRejectedHandle(del *Op, d *delivery) {
 	if d == nil || d.op.Lock == 0 || d.released != nil || d.mayHaveRelocked() { // a lock that was taken again may have had gaps
 		return
 	}
-	q := c.queue(del.Queue)
-	ahead := c.jumpedAhead(d.op.Call, del.Return)
-	inTime := del.Return < d.heldUntil()-ahead
-	shortest, _ := q.retention()
-	age := del.Return - d.op.Call + ahead + time.Duration(d.Until-d.op.Lock.Milliseconds()-d.Enqueued)*time.Millisecond
-	if !inTime || q.clearedSince(d.op.Call) || shortest > 0 && age >= shortest-Eps(shortest) {
+	inTime := del.Return < d.heldUntil()-c.jumpedAhead(d.op.Call, del.Return)
+	if !inTime || c.mayBeGone(d, del.Return) {
 		return
 	}
 	c.violation("I6", "%s: %s %d with the handle of receive %d was refused %v after the receive began; the lock lasts %v",
 		del.Queue, del.Kind, del.ID, d.op.ID, del.Return-d.op.Call, d.heldUntil()-d.op.Call)
+}
+
+// mayBeGone reports whether a clear or the retention may have removed the message of d by the time t. The duration of the lock must be
+// known.
+func (c *checker) mayBeGone(d *delivery, t time.Duration) bool {
+	q := c.queue(d.op.Queue)
+	shortest, _ := q.retention()
+	age := d.age() + t - d.op.Call + c.jumpedAhead(d.op.Call, t)
+	return q.clearedSince(d.op.Call) || shortest > 0 && age >= shortest-Eps(shortest)
 }

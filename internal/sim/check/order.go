@@ -26,7 +26,7 @@ func (c *checker) checkIncreasing(numbers func(*Op) []counterValue, onViolation 
 	byQueue := map[string][]edge{}
 	for _, op := range c.h.Ops {
 		if got := numbers(op); op.Outcome == OK && len(got) > 0 {
-			byQueue[op.Queue] = append(byQueue[op.Queue], edge{op.Call, 0, op, got}, edge{op.Return, 1, op, got})
+			byQueue[op.Queue] = append(byQueue[op.Queue], edge{op.earliestEffect(), 0, op, got}, edge{op.Return, 1, op, got})
 		}
 	}
 	for _, name := range c.names {
@@ -46,10 +46,11 @@ func (c *checker) checkIncreasing(numbers func(*Op) []counterValue, onViolation 
 }
 
 // checkIDsIncrease checks that message ids increase (I4). An id contains a log index, so this holds only among the ids of one set.
+// A send with a deduplication id may get the id of an earlier message.
 func (c *checker) checkIDsIncrease() {
 	c.checkIncreasing(func(op *Op) (ids []counterValue) {
-		for _, id := range op.IDs {
-			if op.Kind == Send || op.Kind == Prepare {
+		for i, id := range op.IDs {
+			if (op.Kind == Send || op.Kind == Prepare) && op.keysAt(i).DedupID == "" {
 				ids = append(ids, counterValue{int(id.Set()), uint64(id)})
 			}
 		}

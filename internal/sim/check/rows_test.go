@@ -26,7 +26,7 @@ func badWith(rule, name string, settings Settings, f func(st *historyBuilder, s 
 }
 
 func badHistories() []badHistory {
-	return slices.Concat(badContents(), badEnds(), badLocks(), badTimes(), badTransactions(), badTopics(), badPushes(), badPeeks())
+	return slices.Concat(badContents(), badEnds(), badLocks(), badTimes(), badTransactions(), badTopics(), badPushes(), badPeeks(), badGroups(), badBackoffs(), badDeduplications())
 }
 
 func badContents() []badHistory {
@@ -357,7 +357,9 @@ func good(name string, settings Settings, f func(st *historyBuilder, s *Op)) goo
 	return goodHistory{name, b.story}
 }
 
-func goodHistories() []goodHistory { return slices.Concat(goodLifecycles(), goodEnds()) }
+func goodHistories() []goodHistory {
+	return slices.Concat(goodLifecycles(), goodEnds(), goodGroups(), goodBackoffs(), goodDeduplications())
+}
 
 func goodLifecycles() []goodHistory {
 	return []goodHistory{

@@ -89,7 +89,7 @@ func (c *checker) indexPublish(op *Op) {
 			if !s.matches(op, i) || !s.mayHaveExisted(op) {
 				continue
 			}
-			send.Bodies = append(send.Bodies, body)
+			send.Bodies, send.Keys = append(send.Bodies, body), append(send.Keys, op.keysAt(i))
 			if send.Outcome == OK {
 				send.IDs = append(send.IDs, op.IDs[i])
 			}
