@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
+)
 
 // polls handles receives and watches. It queues a receive only if a message is ready for it, and otherwise parks the call at its
 // shard until a message becomes ready or the call's time is up. It owns shard.reserved, and the parked calls and their alarms in
@@ -102,7 +105,7 @@ func (p *polls) unreserve(c *Call) {
 
 // scheduleWakeup sets the alarm for the next time at which a lock expires or a delay ends, if polls or watches are waiting.
 func (p *polls) scheduleWakeup(s *shard) {
-	if !s.hasWaiters() {
+	if !s.hasWaiters() || mutant.On(mutant.LockEndWakesNoGroup) && p.b.GroupPolicy(s.id).FIFO {
 		return
 	}
 	b := s.waitState

@@ -326,7 +326,7 @@ func (w *world) checkBackup() {
 
 // expectedBodies maps the bodies that clients sent to queues to whether the backup must contain them. It must if the send was
 // acknowledged before the backup began, and no client tried to delete the message before the backup ended. No message is required if
-// it may have been cleared, may have expired or may be a duplicate. Transactional queues are left out.
+// it may have been cleared or may have expired. Transactional queues and messages with a deduplication id are left out.
 func (c *backupRun) expectedBodies() map[string]bool {
 	w, known, body := c.w, map[string]bool{}, map[string]string{}
 	unsure := w.offTime > 0 || slices.ContainsFunc(w.history.Jumps, func(j check.Jump) bool { return j.Ahead.Abs() > time.Minute })
@@ -341,7 +341,9 @@ func (c *backupRun) expectedBodies() map[string]bool {
 		}
 		must := op.Outcome == check.OK && op.Return < c.began && !unsure && !w.knobs.clears && q.attrs.MsgRetention == time.Hour
 		for i, b := range op.Bodies {
-			known[b] = known[b] || must && !mayBeDuplicate(op, i)
+			if !mayBeDuplicate(op, i) {
+				known[b] = known[b] || must
+			}
 		}
 	}
 	for _, op := range w.history.Ops {

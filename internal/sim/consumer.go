@@ -29,7 +29,8 @@ func (a *actor) receive() {
 		a.processDeliveries(op)
 		a.afterThinkTime(a.receive)
 	}
-	if receive.SQSRules && a.w.usesGroups() && a.keyRNG.chance(40) {
+	// A forced failover may undo a repeated receive but not its deliveries, which the history cannot express.
+	if receive.SQSRules && a.w.usesGroups() && a.w.pair == nil && a.keyRNG.chance(40) {
 		a.receiveWithAttempt(receive, timeout, then)
 		return
 	}

@@ -116,6 +116,9 @@ func (a *actor) addSendKeys(send *api.Send, op *check.Op) {
 		}
 	}
 	op.Keys, send.Headers = keys, a.w.withKeys(send.Bodies, send.Headers, keys)
+	if (api.Request{Call: send}).Repeatable() { // the reply to a retry would not tell how many messages the first attempt stored
+		send.Joined = false
+	}
 }
 
 // addDedupID gives message i of a send the keys of an unconfirmed message, a recently used id, a new id or no id.

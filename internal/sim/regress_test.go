@@ -60,6 +60,7 @@ var regressions = []struct {
 	{"a simulated node answered from an old table after it had detected a restore", Config{Seed: 0x19f26d2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 	{"a simulated node never stored the failover of a site that was lost", Config{Seed: 0x19f16d2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 	{"the checker missed a message that a consumer had dead-lettered before that queue was cleared", Config{Seed: 0x1a096c8, Mode: Safety, Steps: 15000, Nodes: 3}},
+	{"a router repeated a send after its deduplication window, and the checker expected one message", Config{Seed: 0x5300041, Mode: Safety, Steps: 15000, Nodes: 3}},
 }
 
 func TestRegressions(t *testing.T) {

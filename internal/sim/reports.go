@@ -161,7 +161,7 @@ func (t *clientView) add(op *check.Op, shard api.ShardID, undone, repeated bool,
 		}
 	}
 	for _, m := range op.Messages {
-		if undone && op.Kind == check.Receive && op.FirstCall == 0 { // a repeated receive may return deliveries from before the fork point
+		if undone && op.Kind == check.Receive {
 			t.received[messageRef{shard, m.ID}] = op
 		}
 	}

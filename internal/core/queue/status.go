@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/delay"
 	"github.com/opencmq/cmq/internal/core/meter"
@@ -116,7 +115,7 @@ func (s *Shard) HasUnlockBacklog() bool {
 // NextWake returns the first time after now at which a lock expires or a lane becomes due, or 0 if there is none.
 func (s *Shard) NextWake(now int64) int64 {
 	wake := s.flights.nextEnd(now)
-	if wake == math.MaxInt64 || mutant.On(mutant.LockEndWakesNoGroup) && s.groups != nil {
+	if wake == math.MaxInt64 {
 		wake = 0
 	}
 	for _, due := range [...]int64{s.delayed.next(now), s.nextGroupDue(now)} {

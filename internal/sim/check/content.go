@@ -16,6 +16,7 @@ func (c *checker) checkIdentity(m *message) {
 		case s.op.Outcome == Fail:
 			c.violation("I3", "%s: receive %d got %.16q, whose send %d was refused", d.op.Queue, d.op.ID, d.Body, s.op.ID)
 			continue
+		case s.op.mayBeRepeated():
 		case s.id == 0:
 			s.id = d.ID
 		case s.id != d.ID && s.op.Session && c.h.Uncertain[d.ID]: // it was transferred before a forced failover made the session forget it

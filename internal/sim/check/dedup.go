@@ -10,6 +10,12 @@ import (
 // Sends with the same deduplication id have different bodies, like all sends of a history. The reply to a duplicate looks like any
 // other, so only a delivery tells which of the sends has stored the message.
 
+// mayBeRepeated reports whether a router retries the send after an unknown outcome, which it does if all messages have deduplication
+// ids. If a window ends between two attempts, the send stores a body twice, or its bodies out of order. U1 checks that it has ended.
+func (op *Op) mayBeRepeated() bool {
+	return len(op.Keys) > 0 && !slices.ContainsFunc(op.Keys, func(k api.MessageKeys) bool { return k.DedupID == "" })
+}
+
 // dedupKey is a deduplication id in its scope.
 type dedupKey struct{ queue, group, id string }
 
@@ -87,9 +93,9 @@ func (of *dedupSends) add(id api.MsgID, sent *sentBody) *dedupMessage {
 	return m
 }
 
-// firstCandidate returns the first send that got this id or has an unknown outcome. Such a send must exist.
+// firstCandidate returns the first send that got this id, or that has or had an unknown outcome. Such a send must exist.
 func (of *dedupSends) firstCandidate(id api.MsgID) *sentBody {
-	return of.sends[slices.IndexFunc(of.sends, func(s *sentBody) bool { return s.op.Outcome == Info || s.id == id })]
+	return of.sends[slices.IndexFunc(of.sends, func(s *sentBody) bool { return s.op.Outcome == Info || s.op.mayBeRepeated() || s.id == id })]
 }
 
 // checkDeduplication checks that a deduplication id stores one message within its window (U1), and suppresses no send after its window

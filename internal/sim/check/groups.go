@@ -128,7 +128,7 @@ func (c *checker) checkOneConsumer(q *queue, d groupDelivery, locked []groupDeli
 		case other.op == d.op && !d.op.SQSRules:
 			c.violation("G1", "%s: receive %d, which does not follow the rules of SQS, got the messages %d and %d of group %q",
 				q.name, d.op.ID, other.ID, d.ID, d.sent.keys.GroupID)
-		case other.op == d.op, other.followsInReply(d.ID), q.moves() && !other.sent.precedes(d.sent):
+		case other.op == d.op, other.followsInReply(d.ID), q.moves() && !other.precedes(d):
 		default:
 			c.violation("G1", "%s: receive %d got message %d of group %q while receive %d held the lock of message %d",
 				q.name, d.op.ID, d.ID, d.sent.keys.GroupID, other.op.ID, other.ID)
@@ -142,8 +142,12 @@ func (d *delivery) followsInReply(id api.MsgID) bool {
 }
 
 // precedes reports whether a message was certainly stored before another message of the same queue.
-func (s *sentBody) precedes(other *sentBody) bool {
-	return s.op.Return < other.op.Call || s.op == other.op && s.index < other.index
+func (d groupDelivery) precedes(other groupDelivery) bool {
+	s := d.sent
+	if s.op == other.sent.op {
+		return s.index < other.sent.index && !s.op.mayBeRepeated()
+	}
+	return s.op.Return < other.sent.op.Call && s.id == d.ID
 }
 
 // checkGroupOrder checks that a FIFO group delivers a message only if each earlier message is finished or precedes it in the reply
@@ -168,7 +172,7 @@ func (c *checker) checkGroupOrder(q *queue, list []groupDelivery) {
 				break
 			}
 			later := earlier.usedAfter(d.delivery)
-			if later != nil && earlier.sent.precedes(d.sent) && !d.followsInReply(earlier.ID) && !q.mayHaveRestored(earlier.message, d.op, later) {
+			if later != nil && earlier.precedes(d) && !d.followsInReply(earlier.ID) && !q.mayHaveRestored(earlier.message, d.op, later) {
 				c.violation("G2", "%s: receive %d got message %d of group %q, although the earlier message %d was still there for %s %d",
 					q.name, d.op.ID, d.ID, d.sent.keys.GroupID, earlier.ID, later.Kind, later.ID)
 				break

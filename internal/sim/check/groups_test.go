@@ -190,6 +190,10 @@ func badDeduplications() []badHistory {
 			st.sendWithID(30*ms, "x", "c", nil)
 			st.receive(40*ms, first, 0, 1)
 		}),
+		badWith("U1", "the body of a duplicate is delivered", dedup, func(st *historyBuilder, _ *Op) {
+			duplicate := st.sendWithID(30*ms, "x", "c", st.sendWithID(20*ms, "x", "b", nil))
+			st.receive(40*ms, duplicate, 0, 1).Messages[0].ID = 77
+		}),
 		badWith("U2", "a new id gets an old message", dedup, func(st *historyBuilder, _ *Op) {
 			st.sendWithID(30*ms, "y", "c", st.sendWithID(20*ms, "x", "b", nil))
 		}),
@@ -235,6 +239,12 @@ func goodDeduplications() []goodHistory {
 			st.sendWithID(1040*ms, "x", "d", nil)
 			st.jump(1050*ms, time.Second)
 			st.sendWithID(1060*ms, "x", "e", nil)
+		}),
+		good("a router repeats a send after the window", dedup, func(st *historyBuilder, _ *Op) {
+			send := st.sendWithID(20*ms, "x", "b", nil)
+			send.Return = 2 * time.Second
+			st.receive(30*ms, send, 0, 1).Messages[0].ID = 77
+			st.receive(3*time.Second, send, 0, 1)
 		}),
 		good("a late duplicate while cluster time may have stood still", dedup, func(st *historyBuilder, _ *Op) {
 			first := st.sendWithID(20*ms, "x", "b", nil)
