@@ -195,7 +195,7 @@ func (p *sitePair) removeTails() {
 	if p.w.cfg.Mode == Safety {
 		p.checkReports()
 	}
-	gone := map[handleKey]bool{}
+	gone := map[handleKey]api.MsgID{}
 	for _, st := range tails {
 		l := st.unit
 		p.w.stats.hit("replies undone")
@@ -206,7 +206,8 @@ func (p *sitePair) removeTails() {
 			undoOp(st.op, gone)
 		}
 	}
-	h.Ops = slices.DeleteFunc(h.Ops, func(op *check.Op) bool { return op.Kind == check.Deliver && gone[handleKey{op.Queue, op.Handles[0]}] })
+	h.Ops = slices.DeleteFunc(h.Ops, func(op *check.Op) bool { return op.Kind == check.Deliver && gone[handleKey{op.Queue, op.Handles[0]}] != 0 })
+	excuseUndoneReceipts(h, gone)
 	for _, t := range p.w.topics {
 		p.markSubscriptionsUnknown(t)
 	}
@@ -236,13 +237,30 @@ type handleKey struct {
 
 // undoOp marks an operation as failed. A send gets an unknown outcome instead, because its messages may have been transferred to
 // another queue, or may be sent again in their session.
-func undoOp(op *check.Op, gone map[handleKey]bool) {
+func undoOp(op *check.Op, gone map[handleKey]api.MsgID) {
 	for _, m := range op.Messages {
-		gone[handleKey{op.Queue, m.Handle}] = true
+		gone[handleKey{op.Queue, m.Handle}] = m.ID
 	}
 	op.Outcome, op.Refused, op.IDs, op.Messages, op.Done = check.Fail, "", nil, nil, nil
 	if op.Kind == check.Send || op.Kind == check.Prepare || op.Kind == check.Publish {
 		op.Outcome, op.Return = check.Info, check.Never
+	}
+}
+
+// excuseUndoneReceipts marks a message as uncertain if the promoted site may have accepted the receipt of an undone delivery. A receipt
+// names the message, so it works at a site that has never issued its handle.
+func excuseUndoneReceipts(h *check.History, gone map[handleKey]api.MsgID) {
+	for _, op := range h.Ops {
+		for i, handle := range op.Handles {
+			id := gone[handleKey{op.Queue, handle}]
+			switch {
+			case id == 0 || !op.ByReceipt:
+			case op.Outcome == check.Info:
+				h.Uncertain[id] = true
+			case op.Outcome == check.OK && op.Done[i]:
+				h.Uncertain[id], op.Done[i] = true, false
+			}
+		}
 	}
 }
 
