@@ -86,7 +86,7 @@ func TestSitesKeepTheirGuarantees(t *testing.T) {
 	}
 	sum := NewSummary()
 	unseen := func(name string) bool { return sum.Hits[name] == 0 }
-	for seed := uint64(520_000); sum.Seeds < 6 || sum.Seeds < 60 && slices.ContainsFunc(wanted, unseen); seed++ {
+	for seed := uint64(520_000); sum.Seeds < 6 || sum.Seeds < 200 && slices.ContainsFunc(wanted, unseen); seed++ {
 		c := Config{Seed: seed, Sites: true, Nodes: 1, Steps: 5000}
 		if sum.Seeds%6 == 5 {
 			c.Nodes, c.Mode = 3, Liveness
