@@ -31,7 +31,15 @@ var (
 	_ set.Machine           = (*Machine)(nil)
 	_ set.References        = (*Machine)(nil)
 	_ set.ClockOffsetKeeper = (*Machine)(nil)
+	_ set.BufferReporter    = (*Machine)(nil)
 )
+
+// maxPendingRefs is the memory for new references from which a snapshot is due. Small messages that go to many groups or due times
+// reach it long before the log has its size for a snapshot.
+const maxPendingRefs = 32 << 20
+
+// BuffersFull implements set.BufferReporter.
+func (m *Machine) BuffersFull() bool { return m.refs.Load().Pending() >= maxPendingRefs }
 
 // StartSnapshot implements set.Machine.
 func (m *Machine) StartSnapshot() {

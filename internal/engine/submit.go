@@ -184,7 +184,8 @@ func (m *Machine) send(c *Call, call *api.Send) {
 	if p := m.b.GroupPolicy(c.req.Shard); p.FIFO || p.MaxInFlight > 0 {
 		return // the messages may go to a blocked group, so a receive that is logged for them might find nothing
 	}
-	if c.expected = call.Undelayed(); c.expected > 0 {
+	c.expected = call.Undelayed()
+	if c.expected > 0 {
 		s := m.views.shard(c.req.Shard)
 		s.sends += int64(c.expected)
 		m.polls.wake(s)

@@ -80,7 +80,8 @@ func quietWaits(q *client.Queue, n int) (waits []time.Duration, err error) {
 		if sent, err := strconv.ParseInt(m.Body, 10, 64); err == nil {
 			job = quietJob
 			mu.Lock()
-			if waits = append(waits, time.Since(begin)-time.Duration(sent)); len(waits) == n {
+			waits = append(waits, time.Since(begin)-time.Duration(sent))
+			if len(waits) == n {
 				stop(done)
 			}
 			mu.Unlock()

@@ -23,7 +23,10 @@ func garbagePercent(live, maxGarbage uint64) int {
 	if live <= maxGarbage {
 		return 100
 	}
-	return max(int(100*maxGarbage/live), minGCPercent)
+	if live > 2*maxGarbage { // a heap of this size consists mostly of tables without pointers, which are cheap to collect
+		return minGCPercent
+	}
+	return int(100 * maxGarbage / live)
 }
 
 // BoundGarbage adjusts GOGC after each collection, and restores the default when ctx ends. It does nothing if the operator has set

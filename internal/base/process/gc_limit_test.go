@@ -19,6 +19,7 @@ func TestGarbageIsBounded(t *testing.T) {
 		"nothing":               {0, 100},
 		"as much as may be":     {128 * mb, 100},
 		"a replica catching up": {256 * mb, 50},
+		"a million groups":      {300 * mb, 25},
 		"millions of locks":     {1024 * mb, 25},
 	}
 	for name, row := range rows {

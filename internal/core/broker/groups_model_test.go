@@ -53,14 +53,14 @@ const groupShard = api.ShardID(1 << 8)
 
 type groupModel struct {
 	*rapid.T
-	a, twin  *Broker
-	out      Output
-	now      int64
-	attrs    api.ShardAttributes
-	version  uint64
-	arrived  uint64          // transferred messages
-	messages []*groupMessage // in the order of their arrival
-	ids      map[api.MessageKeys]rememberedID
+	a, restored *Broker
+	out         Output
+	now         int64
+	attrs       api.ShardAttributes
+	version     uint64
+	arrived     uint64          // transferred messages
+	messages    []*groupMessage // in the order of their arrival
+	ids         map[api.MessageKeys]rememberedID
 }
 
 type groupMessage struct {
@@ -126,7 +126,7 @@ func addKeys(t *rapid.T, call api.Call) {
 }
 
 func newGroupModel(t *rapid.T) *groupModel {
-	m := &groupModel{T: t, a: New(3, Options{}), twin: New(3, Options{}), now: 1_000_000, version: 1, ids: map[api.MessageKeys]rememberedID{}}
+	m := &groupModel{T: t, a: New(3, Options{}), restored: New(3, Options{}), now: 1_000_000, version: 1, ids: map[api.MessageKeys]rememberedID{}}
 	m.attrs = withGroupPolicies(rapid.Just(api.ShardAttributes{VisibilityTimeout: time.Second, MsgRetention: time.Hour})).Draw(t, "attributes")
 	m.attrs.Rewind = rapid.SampledFrom([]time.Duration{0, time.Hour}).Draw(t, "rewind")
 	if rapid.Bool().Draw(t, "dead letters") {
@@ -143,12 +143,12 @@ func (m *groupModel) apply(call api.Call) *Result {
 	builder.Add(command.Op{Shard: groupShard, Call: call})
 	batch, err := command.Parse(builder.Finish(m.now))
 	require.NoError(m, err)
-	require.NoError(m, m.twin.Apply(m.a.Index()+1, batch, new(Output)))
+	require.NoError(m, m.restored.Apply(m.a.Index()+1, batch, new(Output)))
 	require.NoError(m, m.a.Apply(m.a.Index()+1, batch, &m.out))
 	require.Nil(m, m.out.Results[0].Err)
-	require.Equal(m, m.a.Encode(), m.twin.Encode(), "the state of a replica that was restored")
+	require.Equal(m, m.a.Encode(), m.restored.Encode(), "the state of a replica that was restored")
 	if m.a.Index()%3 == 0 {
-		m.twin, err = Decode(3, m.twin.Encode(), Options{})
+		m.restored, err = Decode(3, m.restored.Encode(), Options{})
 		require.NoError(m, err)
 	}
 	return &m.out.Results[0]
@@ -231,7 +231,8 @@ func (m *groupModel) add(placed []Placed, keys api.MessageKeys, delay int64) []P
 		}
 	}
 	m.messages = append(m.messages, x)
-	if placed[0].Seq, placed[0].N = placed[0].Seq+1, placed[0].N-1; placed[0].N > 0 {
+	placed[0].Seq, placed[0].N = placed[0].Seq+1, placed[0].N-1
+	if placed[0].N > 0 {
 		return placed
 	}
 	return placed[1:]

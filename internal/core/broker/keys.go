@@ -70,7 +70,8 @@ func (b *Broker) arrive(s *shard, op *command.Op, how event.Kind, from api.Shard
 		}
 		p.Lane, p.Seq = s.Arrive(key, p.N)
 		b.put(how, from, p, out)
-		if all.Slot, all.N = all.Slot+uint16(p.N), all.N-p.N; all.N == 0 {
+		all.Slot, all.N = all.Slot+uint16(p.N), all.N-p.N
+		if all.N == 0 {
 			return
 		}
 	}

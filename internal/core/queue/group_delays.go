@@ -53,7 +53,8 @@ func (s *Shard) delayGroup(g *group, due int64) {
 // dropDelays removes the first n delays of a group.
 func (s *Shard) dropDelays(g *group, n int) {
 	s.groups.timers.delays -= n
-	if g.delays = g.delays[n:]; len(g.delays) == 0 {
+	g.delays = g.delays[n:]
+	if len(g.delays) == 0 {
 		g.delays = nil
 	}
 }
@@ -73,7 +74,8 @@ func (s *Shard) updateTimer(g *group) {
 		t.tree = btree.NewBTreeGOptions(delayTimer.before, btree.Options{NoLocks: true})
 	}
 	t.tree.Delete(delayTimer{g.timer, g.id})
-	if g.timer = due; due != 0 {
+	g.timer = due
+	if due != 0 {
 		t.tree.Set(delayTimer{due, g.id})
 	}
 }

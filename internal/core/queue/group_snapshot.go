@@ -2,6 +2,7 @@ package queue
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
@@ -16,6 +17,9 @@ import (
 //	group      lane - previous, low - first position, the rest of the lane, key (8 bytes), since - previous (signed), turn,
 //	           n, n × (from - previous, due - previous)
 const hasExtension = 1 << 56
+
+// groupBytes is the approximate size of a group in the snapshot.
+const groupBytes = 26
 
 func (s *Shard) needsExtension() bool {
 	return s.groups != nil || s.dedupIDs != nil || s.attempts != nil
@@ -39,7 +43,7 @@ func (s *Shard) appendGroups(b []byte) []byte {
 	if gs == nil {
 		return b
 	}
-	b = appendNumbers(b, gs.schedule.turn, gs.schedule.ungroupedTurn, uint64(gs.schedule.slot), uint64(gs.sharedBits))
+	b = appendNumbers(slices.Grow(b, groupBytes*gs.len()), gs.schedule.turn, gs.schedule.ungroupedTurn, uint64(gs.schedule.slot), uint64(gs.sharedBits))
 	lane, since := int64(api.FirstGroupLane), int64(0)
 	s.groupsFrom(0, func(g *group) bool {
 		b = appendAboveLow(appendNumbers(b, uint64(g.id-lane), g.low-firstPosition(g.id)), &g.lane)

@@ -62,13 +62,12 @@ func (t *groupTable) set(r groupRecord) {
 	case found:
 		t.writable(key, p).records[i] = r
 		return
-	case p == nil || i == len(p.records) && i >= groupsPerPage:
+	case p == nil:
 		t.pages.Set(r.lane, &groupPage{records: []groupRecord{r}, copies: t.copies})
+	case i == len(p.records) && i >= groupsPerPage:
+		t.pages.Set(r.lane, &groupPage{records: append(make([]groupRecord, 0, groupsPerPage), r), copies: t.copies})
 	default:
 		p = t.writable(key, p)
-		if n := len(p.records); n == cap(p.records) && n < groupsPerPage { // append would allocate more than a full page needs
-			p.records = append(make([]groupRecord, 0, min(2*n, groupsPerPage)), p.records...)
-		}
 		p.records = slices.Insert(p.records, i, r)
 	}
 	t.n++

@@ -230,7 +230,8 @@ func (s *Shard) readFlights(r *codec.Reader) {
 			return
 		}
 		last = f.counter
-		if s.enlist(r, f.run()); !r.Bad() {
+		s.enlist(r, f.run())
+		if !r.Bad() {
 			s.addFlight(&f)
 		}
 	}

@@ -11,10 +11,12 @@ func (c *call) createQueue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !api.ValidName(queue.Name()) {
+	settings, err := c.settings()
+	// A FIFO queue may have the name that SQS clients expect.
+	fifoName := err == nil && settings.Groups.FIFO != nil && *settings.Groups.FIFO && api.HasFIFOSuffix(queue.Name())
+	if !api.ValidName(queue.Name()) && !fifoName {
 		return api.ErrQueueName
 	}
-	settings, err := c.settings()
 	if err != nil {
 		return err
 	}

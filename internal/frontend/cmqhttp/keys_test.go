@@ -48,4 +48,6 @@ func TestGroupSettings(t *testing.T) {
 	require.Contains(t, r.do("CreateQueue", "queueName=r", "shards=2"), "can be created with several shards")
 	require.Contains(t, r.do("CreateQueue", "queueName=r", "fifo=true", "shards=33"), "(10350)")
 	require.Contains(t, r.do("CreateQueue", "queueName=r", "fifo=yes"), "(10360)")
+	r.ok("CreateQueue", "queueName=r.fifo", "fifo=true")
+	require.Contains(t, r.do("CreateQueue", "queueName=s.fifo"), "(10020)")
 }

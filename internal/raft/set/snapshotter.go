@@ -63,8 +63,20 @@ func (c *snapshotter) due(r *Replica, now Now) bool {
 	case r.applied == c.last:
 		return waited && !c.sameIndex
 	default:
-		return waited || c.bytes >= max(r.cfg.SnapshotBytes, 2*c.size)
+		return waited || c.bytes >= max(r.cfg.SnapshotBytes, 2*c.size) || c.bytes >= r.cfg.SnapshotBytes/16 && buffersFull(r.machine)
 	}
+}
+
+// BufferReporter is a Machine that keeps data in memory until the next snapshot writes it to disk.
+type BufferReporter interface {
+	// BuffersFull reports whether that data needs so much memory that a snapshot should be taken early. The replica still applies a
+	// sixteenth of SnapshotBytes between two snapshots, so that it does not repeat a failing snapshot continuously.
+	BuffersFull() bool
+}
+
+func buffersFull(m Machine) bool {
+	reporter, ok := m.(BufferReporter)
+	return ok && reporter.BuffersFull()
 }
 
 // step starts a snapshot when one is due, or continues encoding the current one.
