@@ -75,7 +75,7 @@ func (a *QueueAttributes) checkGroups() *Error {
 	case a.Groups.MaxInFlight > 0 && a.Delay > 0:
 		return ErrUnsupported("a queue cannot have both delaySeconds and maxInFlightPerGroup, because the limit does not apply to delayed messages")
 	case a.Groups.FIFO && a.Delay >= a.MsgRetention:
-		return ErrUnsupported("delaySeconds of a FIFO queue must be less than msgRetentionSeconds, because retention counts from the send")
+		return ErrUnsupported("delaySeconds of a FIFO queue must be less than msgRetentionSeconds, or the message would expire before its delivery")
 	case a.Dedup.Window == 0 && (a.Dedup.ByContent || a.Dedup.PerGroup):
 		return ErrUnsupported("deduplication by content or per group needs a window; set dedupWindowSeconds")
 	case a.Backoff.MaxDelay > 0 && a.Backoff.MaxDelay < a.Backoff.Delay:
@@ -97,7 +97,7 @@ func (a *QueueAttributes) CheckMessage(keys MessageKeys, delay time.Duration) *E
 	case keys.GroupID != "" && a.Groups.MaxInFlight > 0:
 		return ErrUnsupported("a queue with maxInFlightPerGroup does not accept a delayed message with a group id")
 	case a.Groups.FIFO && delay >= a.MsgRetention:
-		return ErrUnsupported("the delay of a message in a FIFO queue must be less than msgRetentionSeconds, because retention counts from the send")
+		return ErrUnsupported("the delay of a message in a FIFO queue must be less than msgRetentionSeconds, or the message would expire before its delivery")
 	}
 	return nil
 }

@@ -156,16 +156,15 @@ func (s *JobStatus) Add(part *JobStatus) {
 	*s = sum
 }
 
-// Covers reports whether the message at this position, which was sent at the given time, was in the queue and due when the job
-// started.
-func (s *JobStatus) Covers(at Position, sent time.Time) bool {
+// Covers reports whether a message was in the queue, and due, when the job started.
+func (s *JobStatus) Covers(m *PeekedMessage) bool {
 	switch {
-	case at.Lane == 0:
-		return at.Seq < s.Tail
-	case IsGroupLane(at.Lane):
-		return at.Lane < s.GroupsEnd && sent.UnixMilli() <= s.Began
+	case m.At.Lane == 0:
+		return m.At.Seq < s.Tail
+	case IsGroupLane(m.At.Lane):
+		return m.At.Lane < s.GroupsEnd && m.Arrived <= s.Began
 	}
-	return at.Lane <= s.Created
+	return m.At.Lane <= s.Created
 }
 
 // QueueJob is the newest job of a queue.

@@ -90,7 +90,7 @@ func DefaultLimits() Limits {
 		MaxQueryCount:             Range{1, 100},
 		MaxInFlight:               Range{1, 10_000_000},
 		MaxInFlightPerGroup:       Range{0, 10_000_000},
-		MaxGroups:                 Range{0, 1 << 24},
+		MaxGroups:                 Range{0, 1 << 21}, // a rewind lists all groups in one log entry
 		DedupWindowSeconds:        Range{0, 86400},
 		MaxDedupIDs:               Range{0, 1 << 24},
 		RetryDelaySeconds:         Range{0, 43200},

@@ -113,6 +113,10 @@ type PeekedMessage struct {
 	State State    `json:"state"`
 	Cause Cause    `json:"cause,omitempty"` // only for StateDead
 	Why   string   `json:"why,omitempty"`   // the reason given by the consumer that dead-lettered it
+
+	// Arrived is when the message entered the shard, in Unix milliseconds as clients see them. It is set only in the lane of a group. For
+	// a message that a job has moved, Message.Enqueued is earlier.
+	Arrived int64 `json:"arrived,omitempty"`
 }
 
 // Cause is why a message leaves the queue.

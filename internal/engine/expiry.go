@@ -78,6 +78,7 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 	retention := now - since
 	p.next = changes
 	lanes, window := int64(0), int64(math.MaxInt64)
+	rotation := s.rotation()
 	all := e.eachLane(s, func(l broker.LaneInfo) {
 		lanes++
 		p.soon, p.since = lanes > firstLanes, l.Since
@@ -104,6 +105,14 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 	if len(p.misses) > 0 {
 		e.loadMarks(s, p.lookup)
 		p.next = now + recheckDelay
+	}
+	if b := s.waitState; b != nil { // the same lanes are scanned again when their references have been read
+		b.repeats++
+		if !all && len(p.misses) > 0 && b.repeats <= maxLoads {
+			b.lane = rotation
+		} else {
+			b.repeats = 0
+		}
 	}
 	if len(marks) > 0 && e.shardFenced(s.id) && !mutant.On(mutant.ExpiresWhileFenced) {
 		return nil, e.now, true

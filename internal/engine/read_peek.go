@@ -160,7 +160,7 @@ func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 		n = min(n, max(l.maxMessages-len(r.positions), l.summary.Searched-len(r.positions))) // more at a time as the time filter rejects more
 	}
 	some := &Result{shard: r.shard, displayClock: r.displayClock, positions: make([]command.LaneSeq, n), Reply: api.Reply{Messages: make([]api.Message, n)}}
-	f := newReadPlan(n)
+	f, arrived := newReadPlan(n), make([]int64, n)
 	for i := 0; i < n; i++ {
 		some.positions[i] = w.position(i)
 		if run.Lane == broker.PreparedLane {
@@ -172,7 +172,9 @@ func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 		if len(f.refs) == found {
 			continue
 		}
-		if p := f.places[found]; !arrivals.InTimeRange(r.displayClock.At(p.sent)) {
+		p := f.places[found]
+		arrived[i] = r.displayClock.At(p.sent)
+		if !arrivals.InTimeRange(arrived[i]) {
 			f.refs, f.places = f.refs[:found], f.places[:found]
 			some.positions[i].Seq = leftOut
 		} else {
@@ -183,13 +185,13 @@ func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 		}
 	}
 	br.read(&f)
-	w.skip(l.take(r, some, &run, n))
+	w.skip(l.take(r, some, &run, arrived[:n]))
 	return bytes
 }
 
-// take adds the matches among the first n messages of some to the reply, until the reply is full. It returns how many messages it
-// examined.
-func (l *peekState) take(r, some *Result, run *broker.ViewRun, n int) int {
+// take adds the matches among the first messages of some to the reply, until the reply is full. arrived has the arrival time of each
+// of these messages. take returns how many messages it examined.
+func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) int {
 	var failed map[int]readFailure
 	for _, t := range some.failures {
 		if errors.Is(t.err, errNotHeld) { // the message has been deleted meanwhile
@@ -201,7 +203,7 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, n int) int {
 		}
 		failed[t.i] = t
 	}
-	for i := range n {
+	for i := range arrived {
 		l.summary.Searched++
 		msg := &some.Reply.Messages[i]
 		t, unread := failed[i]
@@ -225,6 +227,9 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, n int) int {
 		place := some.positions[i]
 		r.positions, r.Reply.Messages = append(r.positions, place), append(r.Reply.Messages, *msg)
 		sight := api.PeekedMessage{At: api.Position{Ordinal: r.shard.Ordinal(), Lane: place.Lane, Seq: place.Seq}, State: run.State}
+		if api.IsGroupLane(place.Lane) {
+			sight.Arrived = arrived[i]
+		}
 		switch {
 		case run.To != 0:
 			sight.Cause = api.CauseJob
@@ -236,5 +241,5 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, n int) int {
 			return i + 1
 		}
 	}
-	return n
+	return len(arrived)
 }

@@ -29,7 +29,8 @@ type waitState struct {
 	wakeAt  int64 // time of the alarm that wakes polls and watches; 0: none
 	gather  int64 // until this time, due messages may wait to be batched with others, see shouldGather; 0: no batching
 
-	lane         int64   // the lane at which the next partial scan of delayed lanes continues
+	lane         int64   // the lane at which the next partial scan of the lanes continues
+	repeats      int     // how often that scan has begun at this lane, because references were not in memory
 	loading      bool    // references are being read
 	marksUnknown bool    // the due watermarks are unknown until that read ends
 	awaitingRefs []*Call // calls that wait for references
@@ -45,9 +46,17 @@ func (s *shard) ensureWaitState() *waitState {
 	return s.waitState
 }
 
+// rotation returns the lane at which the next partial scan of the lanes continues.
+func (s *shard) rotation() int64 {
+	if s.waitState == nil {
+		return 0
+	}
+	return s.waitState.lane
+}
+
 // freeIfIdle drops the shard's waitState if it holds nothing.
 func (s *shard) freeIfIdle() {
-	if b := s.waitState; b != nil && len(b.parked)+len(b.watches)+len(b.awaitingRefs) == 0 && b.wakeAt == 0 && b.lane == 0 && !b.loading && !b.marksUnknown && b.queries.idle() {
+	if b := s.waitState; b != nil && len(b.parked)+len(b.watches)+len(b.awaitingRefs) == 0 && b.wakeAt == 0 && b.lane == 0 && b.repeats == 0 && !b.loading && !b.marksUnknown && b.queries.idle() {
 		s.waitState = nil
 	}
 }

@@ -36,7 +36,7 @@ var (
 
 // maxPendingRefs is the memory for new references from which a snapshot is due. Small messages that go to many groups or due times
 // reach it long before the log has its size for a snapshot.
-const maxPendingRefs = 32 << 20
+const maxPendingRefs = 24 << 20
 
 // BuffersFull implements set.BufferReporter.
 func (m *Machine) BuffersFull() bool { return m.refs.Load().Pending() >= maxPendingRefs }

@@ -78,16 +78,14 @@ const maxGroupsTimed = 256
 // Otherwise it returns oldest.
 func (rs *replicaState) oldestInGroups(id api.ShardID, l *lookup, oldest int64) int64 {
 	n := 0
-	rs.b.LanesFrom(id, api.FirstGroupLane, func(i broker.LaneInfo) bool {
+	rs.b.UndeletedGroups(id, func(i broker.LaneInfo) bool {
 		if i.Since >= oldest { // the later lanes were created later
 			return false
 		}
-		if i.Oldest < i.Tail {
-			n++
-			if sent, ok := l.timeAt(msgindex.Key{Shard: uint64(id), Lane: i.Lane}, i.Oldest); ok {
-				oldest = min(oldest, max(sent, i.Since))
-			}
+		if sent, ok := l.timeAt(msgindex.Key{Shard: uint64(id), Lane: i.Lane}, i.Oldest); ok {
+			oldest = min(oldest, max(sent, i.Since))
 		}
+		n++
 		return n < maxGroupsTimed
 	})
 	return oldest

@@ -47,6 +47,7 @@ func (e *expiry) sweep(s *shard) {
 			e.housekeep(s)
 			return
 		}
+		rotation := s.rotation()
 		marks, next, _ := e.computeMarks(s)
 		if len(marks) == 0 {
 			s.marksAt = next
@@ -55,6 +56,9 @@ func (e *expiry) sweep(s *shard) {
 			}
 			e.housekeep(s)
 			return
+		}
+		if s.waitState != nil {
+			s.waitState.lane = rotation // the command computes the watermarks again, and must scan the same lanes
 		}
 	}
 	e.queueSweep(s)

@@ -12,10 +12,14 @@ const (
 	// throttleWait is the longest time, in milliseconds, that a request may have to wait. A request that would wait longer is
 	// refused as busy.
 	throttleWait = 1000
+
+	// While the new references take twice the memory at which a snapshot is due, the set stores at most slowedRate messages a second.
+	// That happens when sends to a million groups arrive faster than a large merge of the index ends.
+	slowedRate = 10_000
 )
 
-// throttle limits a leader to Config.MaxRate. Requests with messages wait here in order, before any work is done for them. All other
-// requests bypass the throttle.
+// throttle limits a leader to Config.MaxRate, and at times to slowedRate. Requests with messages wait here in order, before any work
+// is done for them. All other requests bypass the throttle.
 type throttle struct {
 	*replicaState
 	alarms *alarms
@@ -29,11 +33,8 @@ type throttle struct {
 
 // takes reports whether the throttle has taken the call, either to delay it or to refuse it.
 func (t *throttle) takes(c *Call) bool {
-	if t.cfg.MaxRate == 0 || c == t.admitting {
-		return false
-	}
 	switch n := len(api.BodiesIn(c.req.Call)); {
-	case n == 0:
+	case n == 0 || c == t.admitting || len(t.waiting) == 0 && t.rate() == 0:
 		return false
 	case len(t.waiting) == 0 && t.nextAt <= float64(t.now):
 		t.charge(n)
@@ -51,9 +52,22 @@ func (t *throttle) takes(c *Call) bool {
 	return true
 }
 
-// timeFor returns how many milliseconds the given number of messages takes at Config.MaxRate.
+// rate returns the limit in messages per second, or 0 if there is none.
+func (t *throttle) rate() float64 {
+	rate := float64(t.cfg.MaxRate)
+	if (rate == 0 || rate > slowedRate) && t.refs.Load().Pending() >= 2*maxPendingRefs {
+		return slowedRate
+	}
+	return rate
+}
+
+// timeFor returns how many milliseconds the given number of messages takes at the current rate.
 func (t *throttle) timeFor(messages int) float64 {
-	return 1000 * float64(messages) / float64(t.cfg.MaxRate)
+	rate := t.rate()
+	if rate == 0 {
+		return 0
+	}
+	return 1000 * float64(messages) / rate
 }
 
 func (t *throttle) charge(messages int) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/queue"
 )
 
 // The model of this file has a record for each message of one shard, and no lanes of its own, ready lists or counters. It does not
@@ -469,4 +470,13 @@ func (m *groupModel) checkStored() {
 	})
 	require.Equal(m, fmt.Sprint(want), fmt.Sprint(got))
 	require.Equal(m, s.AppendSnapshot(nil), frozen.AppendSnapshot(nil))
+	requireWalkedAsEncoded(m, m.a)
+}
+
+// requireWalkedAsEncoded checks that WalkSnapshot, which leaves the groups encoded, gives the state of the shard.
+func requireWalkedAsEncoded(t require.TestingT, b *Broker) {
+	require.NoError(t, WalkSnapshot(b.set, [][]byte{b.Encode()}, func(id api.ShardID, s *queue.Shard) error {
+		require.Equal(t, b.shards[id].AppendSnapshot(nil), s.AppendSnapshot(nil))
+		return nil
+	}))
 }

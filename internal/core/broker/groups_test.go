@@ -248,6 +248,23 @@ func TestGroupsSayWhyTheyAreBlocked(t *testing.T) {
 	require.Equal(t, []string{"3 backoff 60000 f1", "1 1"}, describe(api.ListGroups{Max: 9, GroupID: new("failing")}))
 }
 
+func TestJobDoesNotMoveMessagesPastALockedOne(t *testing.T) {
+	r := newGroupRig(t, fifo)
+	r.send("a", "a1", "a2", "a3")
+	r.send("b", "b1", "b2")
+	r.receive(&api.Receive{Max: 1})
+	r.do(&command.StartJob{ID: 1})
+	pick := &command.Pick{ID: 1}
+	r.b.LanesFrom(groupShard, api.FirstGroupLane, func(l LaneInfo) bool {
+		pick.Picked = append(pick.Picked, command.Picked{To: 9, LaneSeq: command.LaneSeq{Lane: l.Lane, Seq: l.Cursor}, N: l.Tail - l.Cursor})
+		return true
+	})
+	require.Nil(t, r.do(pick).Err)
+	_, leaving := r.b.DeadHead(groupShard, 10)
+	require.Len(t, leaving, 2)
+	require.Equal(t, "b1", r.names[leaving[0].LaneSeq])
+}
+
 func TestThousandsOfGroups(t *testing.T) {
 	r := newGroupRig(t, fifo)
 	names := numbered("g", 3000)
@@ -265,7 +282,10 @@ func TestThousandsOfGroups(t *testing.T) {
 		}
 		require.Equal(t, len(names), seen)
 	}
-	require.Equal(t, names, r.receive(&api.Receive{Max: 4000}))
+	first := r.receive(&api.Receive{Max: 200})
+	requireWalkedAsEncoded(t, r.b)
+	r.restore()
+	require.Equal(t, names, append(first, r.receive(&api.Receive{Max: 4000})...))
 	r.delete(names...)
 	require.Equal(t, before, frozen.AppendSnapshot(nil), "a frozen copy")
 	_, known := r.b.Lane(groupShard, api.FirstGroupLane)

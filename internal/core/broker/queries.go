@@ -106,6 +106,13 @@ func (b *Broker) Undeleted(id api.ShardID, yield func(LaneInfo) bool) {
 	}
 }
 
+// UndeletedGroups is queue.Shard.UndeletedGroups.
+func (b *Broker) UndeletedGroups(id api.ShardID, yield func(LaneInfo) bool) {
+	if s := b.shards[id]; s != nil {
+		s.UndeletedGroups(yield)
+	}
+}
+
 // LanesFrom visits the lanes of a shard from this number on, in ascending order, until yield returns false.
 // The cost is linear in the lanes visited, because Oldest and Needed are only lower bounds.
 func (b *Broker) LanesFrom(id api.ShardID, lane int64, yield func(LaneInfo) bool) {

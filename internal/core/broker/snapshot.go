@@ -157,7 +157,7 @@ func appendArrivals(buf []byte, list []arrival) []byte {
 func Decode(set api.SetID, snapshot []byte, o Options) (*Broker, error) {
 	b := New(set, o)
 	var all subscriptions
-	h, err := walk(set, [][]byte{snapshot}, func(id api.ShardID, s *shard) error {
+	h, err := walk(set, [][]byte{snapshot}, false, func(id api.ShardID, s *shard) error {
 		all = append(all, subscription{id, s})
 		return nil
 	})
@@ -175,11 +175,12 @@ func Decode(set api.SetID, snapshot []byte, o Options) (*Broker, error) {
 // WalkSnapshot visits the shards of a snapshot in order of id, holding one in memory at a time. It stops at the first error from f
 // and returns it. The snapshot may be split into parts as by SnapshotWriter.Parts. f must not modify the shards.
 func WalkSnapshot(set api.SetID, parts [][]byte, f func(api.ShardID, *queue.Shard) error) error {
-	_, err := walk(set, parts, func(id api.ShardID, s *shard) error { return f(id, &s.Shard) })
+	_, err := walk(set, parts, true, func(id api.ShardID, s *shard) error { return f(id, &s.Shard) })
 	return err
 }
 
-func walk(set api.SetID, parts [][]byte, f func(api.ShardID, *shard) error) (head, error) {
+// walk decodes a snapshot. inPlace is as for queue.ReadSnapshot.
+func walk(set api.SetID, parts [][]byte, inPlace bool, f func(api.ShardID, *shard) error) (head, error) {
 	if len(parts) == 0 || len(parts[0]) < len(snapshotMagic) || string(parts[0][:len(snapshotMagic)]) != snapshotMagic {
 		return head{}, fmt.Errorf("%w: it does not begin with %q", errSnapshot, snapshotMagic)
 	}
@@ -195,7 +196,7 @@ func walk(set api.SetID, parts [][]byte, f func(api.ShardID, *shard) error) (hea
 			r, parts = codec.NewReader(parts[0]), parts[1:]
 		}
 		last = readID(&r, last, i)
-		s, err := readShard(&r, last, h.level, h.timeOf)
+		s, err := readShard(&r, last, h.level, inPlace, h.timeOf)
 		if err == nil && h.dropped.has(last) {
 			err = fmt.Errorf("%w: shard %d is listed both as existing and as deleted", errSnapshot, last)
 		}
@@ -271,12 +272,12 @@ func readArrivals(r *codec.Reader) (list []arrival) {
 	return list
 }
 
-func readShard(r *codec.Reader, id api.ShardID, level api.Level, timeOf func(unit api.ShardID) int64) (*shard, error) {
+func readShard(r *codec.Reader, id api.ShardID, level api.Level, inPlace bool, timeOf func(unit api.ShardID) int64) (*shard, error) {
 	s := &shard{version: r.Uvarint(), sub: newSubscriber(codec.Read(r, command.Subscriber))}
 	if list := readArrivals(r); len(list) > 0 {
 		s.arrivals, s.adopts = &list, true
 	}
-	q, err := queue.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)))
+	q, err := queue.ReadSnapshot(r, id.Ordinal(), timeOf(s.unit(id)), inPlace)
 	if err == nil && level >= api.FeatureJobs {
 		q.ReadJob(r)
 		q.ReadDeaths(r)

@@ -12,9 +12,10 @@ import (
 
 // schedule is the state with which a shard chooses the group that a receive serves next.
 //
-// Each priority has a list of its ready groups, ordered by rank. A group's rank is its turn plus turnsPerLock for each message that
-// it has in flight. So the group with the fewest messages in flight gets the next free consumer, and among equals the group that
-// has waited longest. Unlike a strict order by messages in flight, the rank lets no group wait for ever behind a long lock.
+// A turn is a sequence number that a group gets when it becomes ready, and again each time it is served. A group's rank is its turn
+// plus turnsPerLock for each message that it has in flight. Each priority has a list of its ready groups, ordered by rank. So the
+// group with the fewest messages in flight usually gets the next free consumer. Unlike a strict order by messages in flight, the
+// rank lets no group wait for ever behind a long lock.
 //
 // The messages in the main and the delayed lanes compete as one more group of the normal priority.
 type schedule struct {

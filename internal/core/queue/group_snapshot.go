@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -29,8 +30,8 @@ func (s *Shard) appendExtension(b []byte) []byte {
 	return s.attempts.append(s.dedupIDs.append(s.appendGroups(b)))
 }
 
-func (s *Shard) readExtension(r *codec.Reader) {
-	s.readGroups(r)
+func (s *Shard) readExtension(r *codec.Reader, inPlace bool) {
+	s.readGroups(r, inPlace)
 	s.dedupIDs, s.attempts = readRecentIDs(r), readRecentIDs(r)
 	if !s.needsExtension() {
 		r.Fail()
@@ -63,7 +64,7 @@ func (s *Shard) appendGroups(b []byte) []byte {
 func firstPosition(groupLane int64) uint64 { return uint64(groupLane - api.FirstGroupLane) }
 
 // readGroups reads the groups. The caller must call Settle when it has read the in-flight, returned and dead messages.
-func (s *Shard) readGroups(r *codec.Reader) {
+func (s *Shard) readGroups(r *codec.Reader, inPlace bool) {
 	n := r.Count(16)
 	if n == 0 {
 		return
@@ -71,22 +72,49 @@ func (s *Shard) readGroups(r *codec.Reader) {
 	gs := s.makeGroups()
 	gs.schedule = schedule{turn: r.UpTo(maxPosition), ungroupedTurn: r.UpTo(maxPosition), slot: uint8(r.UpTo(prioritySlots))}
 	gs.sharedBits = uint8(r.UpTo(maxSharedBits))
-	previous := group{lane: lane{id: api.FirstGroupLane}}
-	for i := range n {
-		g := group{lane: lane{id: previous.id + int64(r.UpTo(maxPosition))}}
-		g.low = firstPosition(g.id) + r.Uvarint()
-		readAboveLow(r, &g.lane)
-		g.key, g.since, g.turn = api.GroupKey(r.Uint64()), previous.since+r.Varint(), r.UpTo(gs.schedule.turn)
-		g.delays = readGroupDelays(r, g.tail)
-		if r.Bad() || !api.IsGroupLane(g.id) || i > 0 && g.id == previous.id || g.tail > s.sent || firstPosition(g.id) >= s.sent {
-			r.Fail()
-			return
+	g := group{lane: lane{id: api.FirstGroupLane}}
+	for gs.table.n < n {
+		count, first := min(n-gs.table.n, groupsPerPage), int64(0)
+		page := &groupPage{decode: pageDecoder(*r, g, count)}
+		for i := range count {
+			previous := g.id
+			readGroup(r, &g)
+			ascends := api.IsGroupLane(g.id) && (g.id > previous || gs.table.n+i == 0)
+			if r.Bad() || !ascends || g.tail > s.sent || firstPosition(g.id) >= s.sent || g.turn > gs.schedule.turn {
+				r.Fail()
+				return
+			}
+			first = cmp.Or(first, g.id)
+			s.adoptGroup(g)
 		}
-		if mutant.On(mutant.ReadyOrderNotInSnapshot) {
-			g.turn = 0
+		if !inPlace {
+			page = &groupPage{records: page.decode(make([]groupRecord, 0, count))}
 		}
-		s.adoptGroup(g)
-		previous = g
+		gs.table.appendPage(first, count, page)
+	}
+}
+
+// readGroup replaces g with the group that follows it.
+func readGroup(r *codec.Reader, g *group) {
+	since := g.since
+	*g = group{lane: lane{id: g.id + int64(r.UpTo(maxPosition))}}
+	g.low = firstPosition(g.id) + r.Uvarint()
+	readAboveLow(r, &g.lane)
+	g.key, g.since, g.turn = api.GroupKey(r.Uint64()), since+r.Varint(), r.Uvarint()
+	g.delays = readGroupDelays(r, g.tail)
+}
+
+// pageDecoder returns a groupPage.decode for the n groups that follow the group previous in r.
+func pageDecoder(r codec.Reader, previous group, n int) func([]groupRecord) []groupRecord {
+	id, since := previous.id, previous.since
+	return func(list []groupRecord) []groupRecord {
+		r, g := r, group{lane: lane{id: id}, since: since}
+		for range n {
+			readGroup(&r, &g)
+			record, _ := g.pack()
+			list = append(list, record)
+		}
+		return list
 	}
 }
 
@@ -103,10 +131,9 @@ func readGroupDelays(r *codec.Reader, tail uint64) (list []groupDelay) {
 	return list
 }
 
-// adoptGroup adds a group from a snapshot. The group stays closed only if settling would not change it.
+// adoptGroup counts a group from a snapshot, or opens it. The group stays closed only if settling would not change it.
 func (s *Shard) adoptGroup(g group) {
-	r, complete := g.pack()
-	s.groups.table.set(r)
+	_, complete := g.pack()
 	counts := s.countGroup(&g)
 	if complete && (s.rewinds() || g.floor == g.cursor) && counts.pending+counts.deleted > 0 && (counts.available > 0) == (g.turn != 0) {
 		s.groups.total.replace(groupCounts{}, counts)

@@ -28,8 +28,19 @@ type groupTable struct {
 }
 
 type groupPage struct {
-	records []groupRecord // not empty
+	records []groupRecord // not empty, unless decode is set
 	copies  uint32        // the table's value of copies when the page was created
+
+	// decode appends the records of a page that is still part of a snapshot; see ReadSnapshot. nil: records is valid.
+	decode func([]groupRecord) []groupRecord
+}
+
+// read returns the page's records. If it has to decode them, it uses the memory of scratch.
+func (p *groupPage) read(scratch []groupRecord) []groupRecord {
+	if p.decode == nil {
+		return p.records
+	}
+	return p.decode(scratch[:0])
 }
 
 // groupsPerPage is the length from which a page accepts no record at its end.
@@ -43,6 +54,9 @@ func (t *groupTable) find(lane int64) (key int64, p *groupPage, i int, found boo
 		return false
 	})
 	if p != nil {
+		if p.decode != nil {
+			p.records, p.decode = p.decode(nil), nil
+		}
 		i, found = slices.BinarySearchFunc(p.records, lane, func(r groupRecord, lane int64) int { return cmp.Compare(r.lane, lane) })
 	}
 	return key, p, i, found
@@ -97,12 +111,17 @@ func (t *groupTable) writable(key int64, p *groupPage) *groupPage {
 	return p
 }
 
-// from visits the records from a lane on, in ascending order, until yield returns false.
+// from visits the records from a lane on, in ascending order, until yield returns false. A record is valid until yield returns.
 func (t *groupTable) from(lane int64, yield func(*groupRecord) bool) {
 	key, _, _, _ := t.find(lane)
+	var scratch []groupRecord
 	t.pages.Ascend(key, func(_ int64, p *groupPage) bool {
-		for i := range p.records {
-			if p.records[i].lane >= lane && !yield(&p.records[i]) {
+		records := p.read(scratch)
+		if p.decode != nil {
+			scratch = records
+		}
+		for i := range records {
+			if records[i].lane >= lane && !yield(&records[i]) {
 				return false
 			}
 		}
@@ -113,13 +132,21 @@ func (t *groupTable) from(lane int64, yield func(*groupRecord) bool) {
 // upTo visits the records up to a lane, in descending order, until yield returns false.
 func (t *groupTable) upTo(lane int64, yield func(*groupRecord) bool) {
 	t.pages.Descend(lane, func(_ int64, p *groupPage) bool {
-		for i := range slices.Backward(p.records) {
-			if p.records[i].lane <= lane && !yield(&p.records[i]) {
+		records := p.read(nil)
+		for i := range slices.Backward(records) {
+			if records[i].lane <= lane && !yield(&records[i]) {
 				return false
 			}
 		}
 		return true
 	})
+}
+
+// appendPage adds a page of n records, whose lanes begin with first and are above all lanes of the table.
+func (t *groupTable) appendPage(first int64, n int, p *groupPage) {
+	p.copies = t.copies
+	t.pages.Load(first, p)
+	t.n += n
 }
 
 // copy returns a read-only copy that another goroutine may use.

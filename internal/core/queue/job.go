@@ -88,10 +88,18 @@ func (s *Shard) Pick(c *command.Pick) (n int, err *api.Error) {
 	}
 	taken := uint64(0)
 	for _, p := range c.Picked {
-		taken += s.pick(p)
+		taken += s.pick(s.beforeLocks(p))
 	}
 	j.Next, j.Scanned, j.Taken = c.Next, j.Scanned+c.Scanned, j.Taken+taken
 	return int(taken), nil
+}
+
+// beforeLocks shortens a selection that moves messages of a FIFO group, so that they do not overtake a locked message of the group.
+func (s *Shard) beforeLocks(p command.Picked) command.Picked {
+	if g := s.openedGroup(p.Lane); g != nil && p.To != 0 {
+		p.N = min(p.N, g.firstLocked()-min(p.Seq, g.firstLocked()))
+	}
+	return p
 }
 
 // pick puts the receivable messages of p on the dead list for p.To, or deletes them if p.To is 0.

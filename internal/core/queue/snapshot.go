@@ -124,13 +124,16 @@ var errSnapshot = errors.New("snapshot of a shard is damaged")
 
 // ReadSnapshot reads what AppendSnapshot wrote. It also detects damage that leaves the snapshot readable but makes its positions or
 // counts inconsistent. now must not be before the time of the last operation.
-func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64) (Shard, error) {
+//
+// If inPlace is true, the shard keeps its groups in the snapshot's bytes, and decodes them when they are visited. That saves their
+// memory for a caller that only walks the shard once, on one goroutine, and leaves the bytes unchanged meanwhile.
+func ReadSnapshot(r *codec.Reader, ordinal uint8, now int64, inPlace bool) (Shard, error) {
 	s := Shard{ordinal: ordinal, now: now}
 	s.storeAttributes(codec.Read(r, command.Attributes))
 	s.counter, s.sent = r.Uvarint(), r.Uvarint()
 	if s.counter&hasExtension != 0 {
 		s.counter -= hasExtension
-		s.readExtension(r)
+		s.readExtension(r, inPlace)
 	}
 	if l := readLane(r); l.id == 0 {
 		s.main = l

@@ -188,12 +188,30 @@ func (s *Shard) Lanes(yield func(LaneInfo) bool) {
 }
 
 // Undeleted is like Lanes, but skips the groups, and most lanes whose messages are all deleted. It also makes Oldest exact for a call
-// of LanesFrom that follows.
+// of UndeletedGroups that follows.
 func (s *Shard) Undeleted(yield func(LaneInfo) bool) {
 	s.refreshOldest()
 	if yield(s.info(&s.main)) && s.delayed != nil {
 		s.merge(s.delayed.unspent(), 0, func(l *lane) bool { return yield(s.info(l)) })
 	}
+}
+
+// UndeletedGroups visits the lanes of the groups that have a message which is not deleted, in ascending order, until yield returns
+// false. It skips the other groups quickly, because a million of them may wait in the rewind window.
+func (s *Shard) UndeletedGroups(yield func(LaneInfo) bool) {
+	if s.groups == nil {
+		return
+	}
+	open := s.groups.open.Iter()
+	more := open.First()
+	s.groups.table.from(0, func(r *groupRecord) bool {
+		if more && open.Key() == r.lane {
+			i := s.groupInfo(open.Value())
+			more = open.Next()
+			return i.Oldest == i.Tail || yield(i)
+		}
+		return r.cursor == r.tail || yield(s.groupInfo(new(r.unpack())))
+	})
 }
 
 // LanesFrom visits the lanes from this number on, in ascending order, until yield returns false. The cost is linear in the lanes

@@ -290,7 +290,7 @@ func checkSpans(t *rapid.T, s spans, want func(uint64) bool) {
 func TestDeadMessagesCostTheSameEach(t *testing.T) {
 	cost := func(n uint64) uint64 {
 		s := New(0, api.ShardAttributes{Rewind: time.Hour, DeadLetter: api.DeadLetterPolicy{Queue: 1}})
-		s.Arrive(0, int(2 * n))
+		s.Arrive(0, int(2*n))
 		for i := range n {
 			s.main.enlist(2*i, 1)
 			s.die(run{seq: 2 * i, n: 1})

@@ -56,6 +56,7 @@ func TestPartThatIsNeverStarted(t *testing.T) {
 
 func TestWhichMessagesCountAsSkipped(t *testing.T) {
 	const deleted, subscription, other, from, deletedLater = 17, 18, 19, 20, 21
+	group := api.Position{Lane: api.FirstGroupLane}
 	for _, row := range []struct {
 		name  string
 		died  api.QueueID
@@ -69,6 +70,8 @@ func TestWhichMessagesCountAsSkipped(t *testing.T) {
 		{name: "arrived later", died: from, sight: api.PeekedMessage{State: api.StateReady, At: api.Position{Seq: 7}}},
 		{name: "delayed", died: from, sight: api.PeekedMessage{State: api.StateDelayed, At: api.Position{Lane: 200}}, sent: 150, want: api.Skipped{Delayed: 1}},
 		{name: "delayed and sent later", died: from, sight: api.PeekedMessage{State: api.StateDelayed, At: api.Position{Lane: 200}}, sent: 151},
+		{name: "in a group", died: from, sight: api.PeekedMessage{State: api.StateLocked, At: group, Arrived: 150}, want: api.Skipped{Locked: 1}},
+		{name: "moved into a group later", died: from, sight: api.PeekedMessage{State: api.StateReady, At: group, Arrived: 151}, sent: 10},
 		{name: "of a deleted queue that may have had the name", died: deleted, sight: api.PeekedMessage{State: api.StateReady}, want: api.Skipped{SourceGone: 1}},
 		{name: "of a younger deleted queue", died: deletedLater, sight: api.PeekedMessage{State: api.StateReady}},
 		{name: "of a subscription", died: subscription, sight: api.PeekedMessage{State: api.StateReady}},
@@ -77,7 +80,7 @@ func TestWhichMessagesCountAsSkipped(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			r := newRun(1)
 			r.Begin()
-			status := api.JobStatus{ID: 5, State: api.JobRunning, Created: 100, Began: 150, Tail: 7, Next: api.Position{Lane: 101}}
+			status := api.JobStatus{ID: 5, State: api.JobRunning, Created: 100, Began: 150, Tail: 7, GroupsEnd: api.FirstGroupLane + 1, Next: api.Position{Lane: 101}}
 			status.Spec = api.JobSpec{From: from, Subscriptions: []api.QueueID{subscription}}
 			r.Answered(answer(status), nil)
 			reply := answer(api.PeekResult{Messages: []api.PeekedMessage{row.sight}})

@@ -226,9 +226,9 @@ var errUnknown = errors.New("the job could not check whether a source or destina
 // destination returns the queue that the i-th message of the page moves to, and whether the job selects the message. The queue is 0
 // if the job deletes it.
 func (r *Run) destination(i int) (to api.QueueID, chosen bool) {
-	msg, at, o := &r.page.Messages[i], r.seen.Messages[i].At, &r.status.Spec
+	msg, o := &r.page.Messages[i], &r.status.Spec
 	switch {
-	case r.seen.Messages[i].State != api.StateReady, !r.status.Covers(at, msg.Enqueued), !o.MatchesSource(msg):
+	case r.seen.Messages[i].State != api.StateReady, !r.status.Covers(&r.seen.Messages[i]), !o.MatchesSource(msg):
 		return 0, false
 	case o.Delete:
 		return 0, true
@@ -289,7 +289,7 @@ func (r *Run) next() api.Position {
 func (r *Run) skipNewer(at api.Position) api.Position {
 	newer := at.Lane == 0 && at.Seq >= r.status.Tail
 	if last := len(r.seen.Messages) - 1; last >= 0 && api.IsGroupLane(at.Lane) && r.seen.Messages[last].At.Lane == at.Lane {
-		newer = !r.status.Covers(at, r.page.Messages[last].Enqueued)
+		newer = !r.status.Covers(&r.seen.Messages[last])
 	}
 	if newer {
 		return api.Position{Ordinal: at.Ordinal, Lane: at.Lane + 1}

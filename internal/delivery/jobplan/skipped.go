@@ -54,7 +54,7 @@ func (r *Run) remains(i int) bool {
 	case api.DueTimeOf(sight.At.Lane) > r.status.Created:
 		return r.page.Messages[i].Enqueued.UnixMilli() <= r.status.Began
 	}
-	return r.status.Covers(sight.At, r.page.Messages[i].Enqueued)
+	return r.status.Covers(sight)
 }
 
 // sourceToCheck is the queue in which the i-th message of the page died, if the message counts as skipped when that queue is gone; otherwise 0.

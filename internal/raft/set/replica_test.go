@@ -42,7 +42,10 @@ type list struct {
 	damagedRefs msgindex.IndexRange // the range in which references are damaged
 	coding      []byte
 	slices      int
+	buffersFull bool
 }
+
+func (l *list) BuffersFull() bool { return l.buffersFull }
 
 func (l *list) Apply(index, _ uint64, data []byte) {
 	if l.index != 0 && index != l.index+1 {
@@ -635,6 +638,17 @@ func TestStallingDiskHandsOver(t *testing.T) {
 	c.hold[1] = false
 	c.tick(40)
 	c.same("a")
+}
+
+func TestFullBuffersCauseAnEarlySnapshot(t *testing.T) {
+	c := smallSnapshots(t)
+	l, other := c.elect(1), c.members[2]
+	l.m.buffersFull = true
+	c.fillUp(l, 1)
+	require.EqualValues(t, 1, l.r.snapshotter.last, "the replica has applied too little")
+	c.fillUp(l, 3)
+	c.tick(2)
+	require.Greater(t, l.r.snapshotter.last, other.r.snapshotter.last)
 }
 
 func TestLongAbsentReplicaGetsASnapshot(t *testing.T) {

@@ -225,6 +225,8 @@ func backupMessages(a *app.App) *cobra.Command {
 		now := time.Now()
 		return backup.Messages(ctx, from, q, func(m *api.Message, state api.State) error {
 			v := backupMessageView{ID: m.ID.String(), Body: string(m.Body), Enqueued: m.Enqueued.UTC(), Headers: api.HeaderJSON(m.Headers)}
+			keys := api.KeysOf(m.Headers)
+			v.GroupID, v.Priority = keys.GroupID, keys.Priority
 			if !utf8.Valid(m.Body) {
 				v.Exact = m.Body
 			}
@@ -237,12 +239,15 @@ func backupMessages(a *app.App) *cobra.Command {
 	return cmd
 }
 
-// backupMessageView is the JSON form of a message in a backup. cmq send --jsonl accepts it as input.
+// backupMessageView is the JSON form of a message in a backup. cmq send --jsonl accepts it as input. It has no deduplication id,
+// because a queue that remembers the id would not store the message again.
 type backupMessageView struct {
 	ID       string          `json:"msgId"`
 	Body     string          `json:"msgBody"`
 	Exact    []byte          `json:"msgBodyBase64,omitempty"` // if the body is not UTF-8
 	Enqueued time.Time       `json:"enqueued"`
+	GroupID  string          `json:"groupId,omitempty"`
+	Priority api.Priority    `json:"priority,omitempty"`
 	Delay    int64           `json:"delaySeconds,omitempty"` // the delay that remains now
 	Headers  json.RawMessage `json:"msgHeaders,omitempty"`
 }

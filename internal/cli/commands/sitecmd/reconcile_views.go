@@ -362,10 +362,13 @@ type exportedEntry struct {
 	Headers    json.RawMessage `json:"msgHeaders,omitempty"`
 	Tags       []string        `json:"msgTag,omitempty"`
 	RoutingKey string          `json:"routingKey,omitempty"`
+	GroupID    string          `json:"groupId,omitempty"`
+	Priority   api.Priority    `json:"priority,omitempty"`
 }
 
 func exportOf(m *api.ReportEntryWithMessage) exportedEntry {
-	e := exportedEntry{ReportEntry: &m.ReportEntry}
+	keys := api.KeysOf(m.Headers)
+	e := exportedEntry{ReportEntry: &m.ReportEntry, GroupID: keys.GroupID, Priority: keys.Priority}
 	if len(m.Body) > 0 {
 		e.Body = new(string(m.Body))
 	}
