@@ -74,8 +74,8 @@ func (o *oracle) walkShards(p *replica, visit func(api.ShardID, *corequeue.Shard
 	}
 }
 
-// pollPatience is how long a poll may wait although a message is ready. A leader waits up to 200 ms to fill a batch.
-const pollPatience = 250 * time.Millisecond
+// maxPollDelay is how long a poll may wait although a message is ready. A leader waits up to 200 ms to fill a batch.
+const maxPollDelay = 250 * time.Millisecond
 
 // readyShard describes a shard at a moment at which a poll was waiting although it could have got a message.
 type readyShard struct {
@@ -85,7 +85,7 @@ type readyShard struct {
 
 // watchPoll looks at the shard of a long poll shortly before the poll ends.
 func (o *oracle) watchPoll(a *attempt) {
-	lead := a.req.Wait() - pollPatience - 10*time.Millisecond
+	lead := a.req.Wait() - maxPollDelay - 10*time.Millisecond
 	if !o.w.usesGroups() || a.req.Call.Kind() != api.KindReceive || lead <= 0 {
 		return
 	}
@@ -97,14 +97,14 @@ func (o *oracle) watchPoll(a *attempt) {
 	})
 }
 
-// checkEmptyPoll checks that a poll does not end empty after it has waited beside the same ready message for pollPatience (G4).
+// checkEmptyPoll checks that a poll does not end empty after it has waited beside the same ready message for maxPollDelay (G4).
 func (o *oracle) checkEmptyPoll(a *attempt, r *api.Reply) {
 	before := a.readyShard
 	if before == nil || a.cancelled || r.Err != nil || len(r.Messages) > 0 {
 		return
 	}
 	now := o.findReadyMessage(a)
-	if now != nil && now.numbers == before.numbers && now.at-before.at >= pollPatience.Milliseconds() {
+	if now != nil && now.numbers == before.numbers && now.at-before.at >= maxPollDelay.Milliseconds() {
 		o.w.violation("G4", "set %d: a poll of shard %d of %d ended empty, although a message was ready for %d ms",
 			a.call.set, a.req.Shard.Ordinal(), a.req.Shard.Queue(), now.at-before.at)
 	}

@@ -206,7 +206,9 @@ func (p *sitePair) removeTails() {
 			undoOp(st.op, gone)
 		}
 	}
-	h.Ops = slices.DeleteFunc(h.Ops, func(op *check.Op) bool { return op.Kind == check.Deliver && gone[handleKey{op.Queue, op.Handles[0]}] != 0 })
+	h.Ops = slices.DeleteFunc(h.Ops, func(op *check.Op) bool {
+		return op.Kind == check.Deliver && gone[handleKey{op.Queue, op.Handles[0]}] != 0
+	})
 	excuseUndoneReceipts(h, gone)
 	for _, t := range p.w.topics {
 		p.markSubscriptionsUnknown(t)

@@ -102,6 +102,9 @@ func readGroup(r *codec.Reader, g *group) {
 	readAboveLow(r, &g.lane)
 	g.key, g.since, g.turn = api.GroupKey(r.Uint64()), since+r.Varint(), r.Uvarint()
 	g.delays = readGroupDelays(r, g.tail)
+	if mutant.On(mutant.ReadyOrderNotInSnapshot) {
+		g.turn = 0
+	}
 }
 
 // pageDecoder returns a groupPage.decode for the n groups that follow the group previous in r.
