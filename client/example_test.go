@@ -254,6 +254,17 @@ func ExampleProducer_once() {
 	// <nil>
 }
 
+// A FIFO queue keeps the order of each group. If it has a DedupWindow, it stores a message with a DedupID only once.
+func ExampleProducer_groups() {
+	c := tcpService()
+	defer c.Close()
+	ctx := context.Background()
+	p := c.Queue("orders").NewProducer(client.ProducerOptions{})
+	id, err := p.SendWith(ctx, "order 4711 paid", client.SendOptions{GroupID: "customer-7", DedupID: "paid-4711"})
+	fmt.Println(id, err)
+	fmt.Println(p.Close(ctx))
+}
+
 // A program that is killed repeats its last request with the same number, and the messages are stored once.
 func ExampleQueue_SendNumbered() {
 	c := tcpService()

@@ -83,7 +83,7 @@ func numberTable(s *client.Settings, a *client.Attributes, v *QueueNumbersView) 
 		},
 		{
 			name: "maxGroups", fields: bind(&s.MaxGroups, &a.MaxGroups), view: &v.MaxGroups, hideZero: true,
-			usage: "number of groups that each shard schedules separately, up to 16777216; further groups are combined; 0: 1048576",
+			usage: "number of groups that each shard schedules separately, up to 2097152; further groups are combined; 0: 1048576",
 		},
 		{
 			name: "dedupWindowSeconds", fields: bind(&s.DedupWindow, &a.DedupWindow), view: &v.DedupWindowSeconds, hideZero: true,
