@@ -225,7 +225,8 @@ func (m *groupModel) add(placed []Placed, keys api.MessageKeys, delay int64) []P
 			continue
 		}
 		if old.key == x.key {
-			require.Less(m, old.at.Seq, x.at.Seq, "positions rise within a group")
+			// A key that changes from its own lane to a shared lane continues at the positions of that lane.
+			require.True(m, old.at.Seq < x.at.Seq || m.attrs.Groups.MaxGroups != 0 && old.at.Lane != x.at.Lane, "positions rise within a group")
 			require.True(m, old.state == "" || old.at.Lane == x.at.Lane, "a key has two lanes")
 		} else if m.attrs.Groups.MaxGroups == 0 {
 			require.NotEqual(m, old.at.Lane, x.at.Lane, "two keys share a lane")
