@@ -85,6 +85,20 @@ var (
 	ErrTooManyDelayed = &Error{4420, 11470, "the FIFO queue has its maximum number of delayed sends; try again when some are due"}
 )
 
+// Errors about the attributes that SNS clients set, and about filter policies. The published service does not have them.
+var (
+	ErrTopicTags    = &Error{4450, 11490, "a topic can have at most 50 tags"}
+	ErrTopicChanged = &Error{4490, 11500, "another request has changed the topic or the subscription meanwhile; try again"}
+)
+
+// ErrFilterPolicy rejects a filter policy that is malformed or too complex.
+func ErrFilterPolicy(why string) *Error {
+	return &Error{4000, 11510, "the filter policy is not valid: " + why}
+}
+
+// ErrFilterPolicyLimit rejects a filter policy because the topic or the account would have too many.
+func ErrFilterPolicyLimit(why string) *Error { return &Error{4450, 11520, why} }
+
 // ErrUnsupported rejects a combination of settings, or of a message and the settings of its queue, that is not supported.
 func ErrUnsupported(why string) *Error { return &Error{4000, 11480, why} }
 

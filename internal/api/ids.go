@@ -88,6 +88,12 @@ const uuidPrefix = 0x636d716d7367 << 16
 // in a dead-letter queue, after a restore and at the other site.
 func (m MsgID) UUID() string { return FormatUUID(uuidPrefix, uint64(m)) }
 
+// topicUUIDPrefix is "cmqpub" in ASCII.
+const topicUUIDPrefix = 0x636d71707562 << 16
+
+// TopicUUID returns the id in the form that SNS clients see. As at AWS, it differs from the id that the message has in a queue.
+func (m MsgID) TopicUUID() string { return FormatUUID(topicUUIDPrefix, uint64(m)) }
+
 // FormatUUID returns a UUID of version 4 that has the high 48 bits of prefix at its start, and all of id in its last 18 digits:
 //
 //	PPPPPPPP-PPPP-40II-80II-IIIIIIIIIIII
@@ -108,14 +114,14 @@ func FormatUUID(prefix, id uint64) string {
 
 const uuidLength = 36
 
-// ParseMsgID reads a message id in the form of String or of UUID.
+// ParseMsgID reads a message id in the form of String, UUID or TopicUUID.
 func ParseMsgID(text string) (id MsgID, ok bool) {
 	if len(text) != uuidLength {
 		n, err := strconv.ParseUint(text, 10, 64)
 		return MsgID(n), err == nil
 	}
 	n, err := strconv.ParseUint(text[16:18]+text[21:23]+text[24:], 16, 64)
-	return MsgID(n), err == nil && strings.EqualFold(MsgID(n).UUID(), text)
+	return MsgID(n), err == nil && (strings.EqualFold(MsgID(n).UUID(), text) || strings.EqualFold(MsgID(n).TopicUUID(), text))
 }
 
 // Handle is a receipt handle: proof of one delivery of one message.

@@ -92,6 +92,10 @@ const (
 	// FeatureGroups stands for MessageKeys, GroupPolicy, DedupPolicy, Backoff, Receive.Attempt and ListGroups. As for FeatureSQS, code
 	// must compare this constant with Sites.SharedLevel.
 	FeatureGroups = Level3
+
+	// FeatureSNS stands for SNSTopic, SNSSubscription, FilterPolicy, TopicGroups, SigningKey, Publish.AllowUnmatched and the names of
+	// ValidTopicName. As for FeatureSQS, code must compare this constant with Sites.SharedLevel.
+	FeatureSNS = Level3
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.
@@ -100,6 +104,10 @@ func RequiredLevel(call Call) Level {
 	case *Send:
 		if len(c.Delays) > 0 {
 			return FeatureSQS
+		}
+	case *Publish:
+		if c.AllowUnmatched {
+			return FeatureSNS
 		}
 	case *Receive:
 		if c.SQSRules {

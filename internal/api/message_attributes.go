@@ -7,15 +7,21 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
-// MessageAttributes is the data that an SQS client, or a client that uses MessageKeys, sends with a message beside its body. It is
+// MessageAttributes is the data that an AWS client, or a client that uses MessageKeys, sends with a message beside its body. It is
 // stored in place of the message's headers, from FeatureSQS on, so all code that stores or moves messages carries it without knowing
 // it. Clients of CMQ's protocols see those attributes that are valid as headers: see HeaderJSON.
 type MessageAttributes struct {
 	Typed       []TypedAttribute // sorted by name
 	Sender      string           // number of the user who sent the message
 	TraceHeader string
+	Subject     string // of a message that an SNS client has published
+	// Structure is JSONStructure if the body is a JSON object with a text for each protocol, and is empty otherwise.
+	Structure string
 	MessageKeys
 }
+
+// JSONStructure is the only value of MessageAttributes.Structure, as it is of SNS's parameter MessageStructure.
+const JSONStructure = "json"
 
 // TypedAttribute is an attribute that the sender has named.
 type TypedAttribute struct {
@@ -38,8 +44,10 @@ const attributesMarker = 0xff
 // The names of the entries for MessageKeys. The value of the priority is one byte.
 const groupField, dedupField, priorityField = "g", "d", "p"
 
-func (m *MessageAttributes) systemFields() [4]systemField {
-	return [...]systemField{{"s", &m.Sender}, {groupField, &m.GroupID}, {"t", &m.TraceHeader}, {dedupField, &m.DedupID}}
+func (m *MessageAttributes) systemFields() [6]systemField {
+	return [...]systemField{
+		{"s", &m.Sender}, {groupField, &m.GroupID}, {"t", &m.TraceHeader}, {dedupField, &m.DedupID}, {"u", &m.Subject}, {"j", &m.Structure},
+	}
 }
 
 type systemField struct {
@@ -49,7 +57,7 @@ type systemField struct {
 
 // Encode returns the stored form, for the Headers of a call.
 func (m *MessageAttributes) Encode() []byte {
-	size := 24 + len(m.Sender) + len(m.GroupID) + len(m.DedupID) + len(m.TraceHeader)
+	size := 24 + len(m.Sender) + len(m.GroupID) + len(m.DedupID) + len(m.TraceHeader) + len(m.Subject) + len(m.Structure)
 	for _, a := range m.Typed {
 		size += 8 + len(a.Name) + len(a.Type) + len(a.Value)
 	}

@@ -4,11 +4,12 @@ import "strings"
 
 // Limits of the length of names, in bytes (all are ASCII).
 const (
-	MaxNameLength      = 64 // the published limit of CMQ
-	MaxQueueNameLength = 80 // the limit of Amazon SQS
+	MaxNameLength      = 64  // the published limit of CMQ
+	MaxQueueNameLength = 80  // the limit of Amazon SQS
+	MaxTopicNameLength = 256 // the limit of Amazon SNS
 )
 
-// ValidName reports whether name is valid for a topic, a subscription or an agent, and for a queue at every feature level: 1 to 64
+// ValidName reports whether name is valid for a subscription or an agent, and for a queue or a topic at every feature level: 1 to 64
 // characters, first a letter, then letters, digits, '-' and '_'. The published rule has no '_', but the official clients allow it.
 func ValidName[T ~string | ~[]byte](name T) bool {
 	return len(name) <= MaxNameLength && isWord(name) && isLetter(name[0])
@@ -17,14 +18,19 @@ func ValidName[T ~string | ~[]byte](name T) bool {
 // ValidQueueName reports whether a queue can have this name: letters, digits, '-' and '_', optionally followed by FIFOSuffix, and
 // 1 to 80 characters in all. Creating a queue whose name fails ValidName needs FeatureSQS.
 func ValidQueueName[T ~string | ~[]byte](name T) bool {
+	return len(name) <= MaxQueueNameLength && ValidTopicName(name)
+}
+
+// ValidTopicName is like ValidQueueName, but allows 256 characters. Creating a topic whose name fails ValidName needs FeatureSNS.
+func ValidTopicName[T ~string | ~[]byte](name T) bool {
 	base := name
 	if HasFIFOSuffix(name) {
 		base = name[:len(name)-len(FIFOSuffix)]
 	}
-	return len(name) <= MaxQueueNameLength && isWord(base)
+	return len(name) <= MaxTopicNameLength && isWord(base)
 }
 
-// FIFOSuffix ends the name of each FIFO queue that an SQS client creates. Only a FIFO queue can have such a name.
+// FIFOSuffix ends the name of each FIFO queue or topic that an AWS client creates. Other queues and topics cannot have such a name.
 const FIFOSuffix = ".fifo"
 
 // HasFIFOSuffix reports whether name ends with FIFOSuffix. Like every comparison of names, it ignores case.

@@ -249,11 +249,14 @@ type ListPrepared struct {
 // OpenSession starts a producer session, or takes over the existing session with this id. Reply: Number is the session's epoch.
 type OpenSession struct{ ID uint64 }
 
-// Publish stores messages once for all matching subscriptions of a topic. Request.Shard is the topic's shard. Reply: IDs.
+// Publish stores messages once for all matching subscriptions of a topic. Request.Shard is the topic's shard. Reply: IDs, and for
+// a FIFO topic Numbers, which has each message's sequence number.
 type Publish struct {
 	Bodies      [][]byte
 	Headers     [][]byte // empty, or one item for each message; see ReadHeaders
 	Publication Publication
+	// AllowUnmatched lets the call succeed for messages that match no subscription. They get ids, and are not kept. It needs FeatureSNS.
+	AllowUnmatched bool `json:",omitempty"`
 }
 
 // AgentHeartbeat tells set 0 that a member of a group (see AgentGroup) is connected. Reply: Number is the number of connected

@@ -16,9 +16,17 @@ func (s Strategy) MaxAttempts() int {
 
 // InOrder reports whether messages are delivered one at a time, so that a failing delivery blocks later ones. The published service
 // documents this for BACKOFF_RETRY, and PushAttributes.Ordered requests it. A FIFO subscription keeps the order only within each
-// group, with either strategy.
+// group, with either strategy. A subscription with a format of SNS has only the timing of BACKOFF_RETRY.
 func (s *Subscription) InOrder() bool {
-	return s.Push.Ordered || s.Strategy == BackoffRetry && !s.Push.FIFO
+	return s.Push.Ordered || s.Strategy == BackoffRetry && !s.Push.FIFO && !s.Format.OfSNS()
+}
+
+// MaxAttempts returns the maximum number of delivery attempts. t is the subscription's topic.
+func (s *Subscription) MaxAttempts(t *Topic) int {
+	if retry := s.EffectiveDeliveryPolicy(t).Retry; retry != (RetryPolicy{}) {
+		return 1 + retry.Retries
+	}
+	return s.Strategy.MaxAttempts()
 }
 
 // GroupPolicy returns how the subscription's shard delivers messages that have a group id.
@@ -69,7 +77,7 @@ func (s *Subscription) ShardAttributes(t *Topic) ShardAttributes {
 	}
 	if s.Push.DeadLetter != 0 {
 		a.DeadLetter = DeadLetterPolicy{
-			Queue: s.Push.DeadLetter, Policy: PolicyEither, MaxReceiveCount: s.Strategy.MaxAttempts(), MaxTimeToLive: t.MsgRetention,
+			Queue: s.Push.DeadLetter, Policy: PolicyEither, MaxReceiveCount: s.MaxAttempts(t), MaxTimeToLive: t.MsgRetention,
 		}
 		a.MsgRetention += deadLetterTime
 	}
@@ -78,7 +86,10 @@ func (s *Subscription) ShardAttributes(t *Topic) ShardAttributes {
 
 // Subscriber returns the filter and delivery settings that the subscription's shard needs. t is the subscription's topic.
 func (s *Subscription) Subscriber(t *Topic) *Subscriber {
-	return &Subscriber{Topic: t.ID.Shard(), Filter: t.Filter, Tags: s.Tags, Keys: s.Keys, Headers: s.Headers, Forward: s.Protocol == ProtocolQueue}
+	return &Subscriber{
+		Topic: t.ID.Shard(), Filter: t.Filter, Tags: s.Tags, Keys: s.Keys, Headers: s.Headers, Policy: s.Policy,
+		Inactive: s.SNS.Confirmation.State != Confirmed, Forward: s.Protocol == ProtocolQueue,
+	}
 }
 
 // Equal reports whether both have the same settings. Either may be nil.
@@ -87,10 +98,11 @@ func (s *Subscriber) Equal(o *Subscriber) bool {
 		return s == o
 	}
 	return s.Topic == o.Topic && s.Filter == o.Filter && s.Forward == o.Forward && slices.Equal(s.Tags, o.Tags) && slices.Equal(s.Keys, o.Keys) &&
-		slices.Equal(s.Headers, o.Headers)
+		slices.Equal(s.Headers, o.Headers) && s.Policy == o.Policy && s.Inactive == o.Inactive
 }
 
-// Apply copies the given settings to t, except the filter type, which is fixed at creation.
+// Apply copies the given settings to t, except the filter type and Groups.FIFO, which are fixed at creation. It does not
+// apply s.SNS.
 func (s *TopicSettings) Apply(t *Topic) {
 	if s.MaxMsgSize != nil {
 		t.MaxMsgSize = int(*s.MaxMsgSize)
@@ -98,11 +110,13 @@ func (s *TopicSettings) Apply(t *Topic) {
 	setSeconds(&t.MsgRetention, s.MsgRetentionSeconds)
 	set(&t.Trace, s.Trace)
 	set(&t.Site.Mode, s.SiteMode)
+	set(&t.Groups.DedupByContent, s.Groups.DedupByContent)
+	set(&t.Groups.DedupPerGroup, s.Groups.DedupPerGroup)
 }
 
 // Apply copies the given settings to p. deadLetter is the id of the queue that s.DeadLetter names, and is ignored if s.DeadLetter is
-// nil. A queue always receives plain bodies, whatever format was requested, because the official clients request JSON with every
-// protocol.
+// nil. It does not apply s.SNS. A queue receives plain bodies, whichever of CMQ's formats was requested, because the official clients
+// request JSON with every protocol.
 func (s *SubscriptionSettings) Apply(p *Subscription, deadLetter QueueID) {
 	set(&p.Protocol, s.Protocol)
 	set(&p.Endpoint, s.Endpoint)
@@ -118,7 +132,9 @@ func (s *SubscriptionSettings) Apply(p *Subscription, deadLetter QueueID) {
 		p.Headers = append([]string(nil), *s.Headers...)
 	}
 	s.applyPush(&p.Push, deadLetter)
-	if p.Protocol == ProtocolQueue {
+	set(&p.Policy.Text, s.FilterPolicy)
+	set(&p.Policy.OnBody, s.FilterOnBody)
+	if p.Protocol == ProtocolQueue && !p.Format.OfSNS() {
 		p.Format = FormatSimplified
 	}
 }

@@ -63,7 +63,9 @@ type Topic struct {
 	MsgRetention time.Duration
 	Trace        bool
 	Site         SitePolicy // also applies to its subscriptions
-	Version      uint64     // grows with every change of an attribute
+	Groups       TopicGroups
+	SNS          SNSTopic
+	Version      uint64 // grows with every change of an attribute
 	Created      time.Time
 	Modified     time.Time
 }
@@ -76,6 +78,8 @@ type TopicSettings struct {
 	Filter              *FilterType // at creation only
 	Trace               *bool
 	SiteMode            *SiteMode // as for a queue
+	Groups              TopicGroupSettings
+	SNS                 SNSTopicSettings
 }
 
 // Protocol says how a subscription delivers.
@@ -112,6 +116,10 @@ const (
 	FormatJSON        Format = "JSON"
 	FormatSimplified  Format = "SIMPLIFIED"
 	FormatCloudEvents Format = "CLOUDEVENTS" // version 1.0, HTTP binary content mode
+
+	// These two need FeatureSNS, and a subscription with an SNSIdentity.
+	FormatSNS    Format = "SNS"     // the JSON envelope of Amazon SNS
+	FormatSNSRaw Format = "SNS_RAW" // the message itself, with the HTTP headers of Amazon SNS
 )
 
 // Subscription is one subscription of a topic. Values are immutable once published.
@@ -124,10 +132,12 @@ type Subscription struct {
 	Endpoint string
 	Strategy Strategy
 	Format   Format
-	Tags     []string // for FilterTags; none: every message
-	Keys     []string // for FilterKeys
-	Headers  []string // an additional filter on headers; see CheckHeaderFilter
+	Tags     []string     // for FilterTags; none: every message
+	Keys     []string     // for FilterKeys
+	Headers  []string     // an additional filter on headers; see CheckHeaderFilter
+	Policy   FilterPolicy // an additional filter on attributes or on the body
 	Push     PushAttributes
+	SNS      SNSSubscription
 	Version  uint64 // grows with every change
 	Created  time.Time
 	Modified time.Time
@@ -197,6 +207,10 @@ type SubscriptionSettings struct {
 
 	FIFO                *bool // cannot be changed later
 	MaxInFlightPerGroup *int64
+
+	FilterPolicy *string // FilterPolicy.Text; "": none
+	FilterOnBody *bool   // FilterPolicy.OnBody
+	SNS          SNSSubscriptionSettings
 }
 
 // Subscriber has the settings that the replicated state of a subscription's shard needs.
@@ -207,6 +221,9 @@ type Subscriber struct {
 	Keys   []string
 	// Headers needs FeatureHeaders; see CheckHeaderFilter.
 	Headers []string
+	Policy  FilterPolicy
+	// Inactive is set while the subscription is not confirmed. It then matches no message. It needs FeatureSNS.
+	Inactive bool
 	// Forward is set if the subscription delivers to a queue. Its messages cannot be received. As soon as they are stored, DeadList
 	// returns them with transfer numbers, so that each arrives once.
 	Forward bool
