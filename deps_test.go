@@ -121,6 +121,7 @@ var mayImport = map[string][]string{
 	"internal/route/search":            {"internal/api", "internal/base/mutant", "internal/route/layout"},
 	"internal/delivery/dispatch":       {"internal/api", "internal/base/clock", "internal/delivery/transfer", "internal/delivery/jobplan"},
 	"internal/delivery/transfer":       {"internal/api", "internal/base/mutant"},
+	"internal/delivery/notification":   {"internal/api"},
 	"internal/delivery/jobplan":        {"internal/api"},
 	"internal/delivery/push":           {"internal/api", "internal/base/clock", "internal/delivery/push/scheduler"},
 	"internal/delivery/push/scheduler": {"internal/api", "internal/base/mutant", "internal/delivery/push/retry"},

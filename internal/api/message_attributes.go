@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -44,9 +45,13 @@ const attributesMarker = 0xff
 // The names of the entries for MessageKeys. The value of the priority is one byte.
 const groupField, dedupField, priorityField = "g", "d", "p"
 
+// structureField is the name of the entry for MessageAttributes.Structure.
+const structureField = "j"
+
 func (m *MessageAttributes) systemFields() [6]systemField {
 	return [...]systemField{
-		{"s", &m.Sender}, {groupField, &m.GroupID}, {"t", &m.TraceHeader}, {dedupField, &m.DedupID}, {"u", &m.Subject}, {"j", &m.Structure},
+		{"s", &m.Sender}, {groupField, &m.GroupID}, {"t", &m.TraceHeader}, {dedupField, &m.DedupID},
+		{"u", &m.Subject}, {structureField, &m.Structure},
 	}
 }
 
@@ -103,6 +108,38 @@ func DecodeAttributes(stored []byte) (m MessageAttributes) {
 		}
 	}
 	return m
+}
+
+// AttributesOf is like DecodeAttributes, but returns ordinary headers as attributes of the type String.
+func AttributesOf(stored []byte) (m MessageAttributes) {
+	if HasAttributes(stored) {
+		return DecodeAttributes(stored)
+	}
+	for name, value := range HeaderMap(stored) {
+		m.Typed = append(m.Typed, TypedAttribute{Name: name, Type: "String", Value: []byte(value)})
+	}
+	slices.SortFunc(m.Typed, func(a, b TypedAttribute) int { return strings.Compare(a.Name, b.Name) })
+	return m
+}
+
+// ScanAttributes returns the number of typed attributes in a message's stored headers, and whether the message has a Structure. It
+// does not allocate. Ordinary headers are not counted.
+func ScanAttributes(stored []byte) (typed int, structured bool) {
+	if !HasAttributes(stored) {
+		return 0, false
+	}
+	for r := codec.NewReader(stored[1:]); r.Len() > 0; {
+		name, dataType, _ := r.Bytes(), r.Bytes(), r.Bytes()
+		switch {
+		case r.Bad():
+			return typed, structured
+		case len(dataType) > 0:
+			typed++
+		case string(name) == structureField:
+			structured = true
+		}
+	}
+	return typed, structured
 }
 
 // asHeaders returns the text attributes that satisfy the rules for headers, or nil. If they exceed a limit together, or if names

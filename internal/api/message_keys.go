@@ -88,13 +88,7 @@ func WithKeys(stored []byte, keys MessageKeys) []byte {
 	if keys == KeysOf(stored) {
 		return stored
 	}
-	m := DecodeAttributes(stored)
-	if !HasAttributes(stored) {
-		for name, value := range HeaderMap(stored) {
-			m.Typed = append(m.Typed, TypedAttribute{Name: name, Type: "String", Value: []byte(value)})
-		}
-		slices.SortFunc(m.Typed, func(a, b TypedAttribute) int { return strings.Compare(a.Name, b.Name) })
-	}
+	m := AttributesOf(stored)
 	m.MessageKeys = keys
 	return m.Encode()
 }

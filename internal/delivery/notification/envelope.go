@@ -1,0 +1,82 @@
+package notification
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"time"
+	"unicode/utf8"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// Type is the kind of an envelope.
+type Type string
+
+// The types.
+const (
+	Notification             Type = "Notification"             // a published message
+	SubscriptionConfirmation Type = "SubscriptionConfirmation" // asks the endpoint to confirm a new subscription
+	UnsubscribeConfirmation  Type = "UnsubscribeConfirmation"  // tells the endpoint how to undo an Unsubscribe that was not signed
+)
+
+// envelope has the members of all types, in the order in which AWS writes them.
+type envelope struct {
+	Type              Type
+	MessageID         string `json:"MessageId"`
+	SequenceNumber    string `json:",omitempty"`
+	Token             string `json:",omitempty"`
+	TopicARN          string `json:"TopicArn"`
+	Subject           string `json:",omitempty"`
+	Message           string
+	SubscribeURL      string `json:",omitempty"`
+	Timestamp         string
+	SignatureVersion  string               `json:",omitempty"`
+	Signature         string               `json:",omitempty"`
+	SigningCertURL    string               `json:",omitempty"`
+	UnsubscribeURL    string               `json:",omitempty"`
+	MessageAttributes map[string]attribute `json:",omitempty"`
+}
+
+// attribute is a message attribute in an envelope. A binary value is in Base64.
+type attribute struct{ Type, Value string }
+
+// encodingAttribute marks a Message that is in Base64, because JSON cannot carry its bytes. Only CMQ clients can publish a body that is
+// not UTF-8. The SQS front end uses the same name.
+const encodingAttribute = "cmq.bodyEncoding"
+
+// setMessage sets the members that the publisher has chosen.
+func (e *envelope) setMessage(text []byte, attributes *api.MessageAttributes) {
+	e.Subject, e.Message = attributes.Subject, string(text)
+	e.MessageAttributes = make(map[string]attribute, len(attributes.Typed))
+	for _, a := range attributes.Typed {
+		value := string(a.Value)
+		if a.IsBinary() {
+			value = base64.StdEncoding.EncodeToString(a.Value)
+		}
+		e.MessageAttributes[a.Name] = attribute{a.Type, value}
+	}
+	if !utf8.Valid(text) {
+		e.Message = base64.StdEncoding.EncodeToString(text)
+		e.MessageAttributes[encodingAttribute] = attribute{"String", "base64"}
+	}
+}
+
+// encode returns the envelope as JSON. It escapes all characters that SQS forbids in a body.
+func (e *envelope) encode() []byte {
+	var b bytes.Buffer
+	encoder := json.NewEncoder(&b)
+	encoder.SetEscapeHTML(false)
+	if err := encoder.Encode(e); err != nil {
+		panic("BUG: an envelope has no JSON form: " + err.Error())
+	}
+	text := bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+	for _, forbidden := range [...]struct{ character, escape string }{{"\ufffe", `\ufffe`}, {"\uffff", `\uffff`}} {
+		if bytes.Contains(text, []byte(forbidden.character)) {
+			text = bytes.ReplaceAll(text, []byte(forbidden.character), []byte(forbidden.escape))
+		}
+	}
+	return text
+}
+
+func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
