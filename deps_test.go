@@ -36,6 +36,8 @@ var mayImport = map[string][]string{
 	"internal/iam/policy":   {"internal/api", "internal/base/nearest"},
 	"internal/iam/quota":    {"internal/api", "internal/base/clock", "internal/base/codec"},
 
+	"internal/core/filterpolicy": {"internal/api"},
+
 	"internal/core/command": {"internal/api", "internal/base/codec", "internal/base/mutant"},
 	"internal/core/delay":   {"internal/api", "internal/base/mutant"},
 	"internal/core/event":   {"internal/api"},

@@ -1,0 +1,167 @@
+package filterpolicy
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// Message is a message to which policies are applied. It parses its attributes and its body on first use, and keeps the result for
+// further policies. It is not safe for concurrent use.
+type Message struct {
+	headers, body []byte
+
+	attributes *node // nil until it is needed
+	document   *node // nil until it is needed, and if bodyError is set
+	bodyError  error
+}
+
+// NewMessage returns a Message for stored headers, in either form, and a body. The caller must not change them while it uses the result.
+func NewMessage(headers, body []byte) *Message { return &Message{headers: headers, body: body} }
+
+// node has everything that a message has under one path of keys. Arrays are flattened at every depth.
+type node struct {
+	scalars  []*value
+	elements []*node // the objects that are elements of arrays
+	fields   []field // the members of an object that is not an element of an array
+	sorted   bool    // fields is sorted by name
+}
+
+// field is a member of an object. As in SNS, the key "a.b" means the same as a key "b" in an object "a".
+type field struct {
+	name   string // the key up to its first period
+	rest   string // the key after that period
+	dotted bool   // the key has a period
+	value  *value
+	node   *node // caches the result of child, in the first field with this name
+}
+
+func newField(key string, v *value) field {
+	name, rest, dotted := strings.Cut(key, ".")
+	return field{name: name, rest: rest, dotted: dotted, value: v}
+}
+
+func (n *node) add(v *value, inArray bool) {
+	switch {
+	case v.kind == kindArray:
+		for i := range v.items {
+			n.add(&v.items[i], true)
+		}
+	case v.kind == kindObject && inArray:
+		element := new(node)
+		element.add(v, false)
+		n.elements = append(n.elements, element)
+	case v.kind == kindObject:
+		n.fields = slices.Grow(n.fields, len(v.items))
+		for i := range v.items {
+			n.fields = append(n.fields, newField(v.items[i].key, &v.items[i]))
+		}
+	default:
+		n.scalars = append(n.scalars, v)
+	}
+}
+
+// child returns the node of the fields with this name, or nil if there are none. n may be nil. Nodes are built on first use, so parts
+// of a message that no policy names cost nothing more.
+func (n *node) child(name string) *node {
+	if n == nil {
+		return nil
+	}
+	if !n.sorted {
+		slices.SortStableFunc(n.fields, func(a, b field) int { return strings.Compare(a.name, b.name) })
+		n.sorted = true
+	}
+	first, found := slices.BinarySearchFunc(n.fields, name, func(f field, name string) int { return strings.Compare(f.name, name) })
+	if !found {
+		return nil
+	}
+	if n.fields[first].node != nil {
+		return n.fields[first].node
+	}
+	child := new(node)
+	for _, f := range n.fields[first:] {
+		if f.name != name {
+			break
+		}
+		if f.dotted {
+			child.fields = append(child.fields, newField(f.rest, f.value))
+		} else {
+			child.add(f.value, false)
+		}
+	}
+	n.fields[first].node = child
+	return child
+}
+
+// attributeNode returns the attributes as the fields of a node. The headers of a CMQ client are attributes of type String.
+func (m *Message) attributeNode() *node {
+	if m.attributes != nil {
+		return m.attributes
+	}
+	m.attributes = new(node)
+	add := func(name string, v value) {
+		m.attributes.fields = append(m.attributes.fields, field{name: name, value: &v})
+	}
+	if !api.HasAttributes(m.headers) {
+		headers := api.HeaderMap(m.headers)
+		for _, name := range slices.Sorted(maps.Keys(headers)) {
+			add(name, value{kind: kindString, text: headers[name]})
+		}
+	}
+	for _, a := range api.DecodeAttributes(m.headers).Typed {
+		if !a.IsBinary() {
+			add(a.Name, attributeValue(a))
+		}
+	}
+	return m.attributes
+}
+
+// attributeValue interprets an attribute according to its type. A value that does not have the syntax of its type is a string.
+func attributeValue(a api.TypedAttribute) value {
+	text := string(a.Value)
+	switch {
+	case a.Type == "String.Array":
+		if v, err := parseJSON(a.Value); err == nil && v.kind != kindObject {
+			return v
+		}
+	case strings.HasPrefix(a.Type, "Number"):
+		if number, err := strconv.ParseFloat(text, 64); err == nil && !math.IsNaN(number) {
+			return value{kind: kindNumber, text: text, number: number}
+		}
+	}
+	return value{kind: kindString, text: text}
+}
+
+// bodyNode returns the node of the body, or the reason why no policy can match the body.
+func (m *Message) bodyNode() (*node, error) {
+	if m.document != nil || m.bodyError != nil {
+		return m.document, m.bodyError
+	}
+	m.document, m.bodyError = parseBody(m.body)
+	if m.bodyError == nil && api.DecodeAttributes(m.headers).Structure == api.JSONStructure {
+		// The body has a text for each protocol. Policies apply to the default text.
+		if texts := m.document.child("default"); texts != nil && len(texts.scalars) > 0 {
+			m.document, m.bodyError = parseBody([]byte(texts.scalars[len(texts.scalars)-1].text))
+		}
+	}
+	return m.document, m.bodyError
+}
+
+func parseBody(body []byte) (*node, error) {
+	v, err := parseJSON(body)
+	if err != nil {
+		return nil, fmt.Errorf("the body cannot be read as JSON: %w", err)
+	}
+	if v.kind != kindObject {
+		return nil, errors.New("the body is not a JSON object")
+	}
+	root := new(node)
+	root.add(&v, false)
+	return root, nil
+}
