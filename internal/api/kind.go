@@ -168,10 +168,15 @@ func (k Kind) Logged() bool { return k.traits().logged }
 func (k Kind) Waits() bool { return k.traits().waits }
 
 // Repeatable reports whether the request may be retried when its outcome is unknown. A Send is repeatable if the shard deduplicates
-// it: by its session, or because every message has a deduplication id.
+// it: by its session, or because every message has a deduplication id. A FIFO topic deduplicates every Publish.
 func (r Request) Repeatable() bool {
-	send, ok := r.Call.(*Send)
-	return kinds[r.Call.Kind()].repeatable || ok && (send.Session.ID != 0 || send.allHaveDedupIDs())
+	switch c := r.Call.(type) {
+	case *Send:
+		return c.Session.ID != 0 || allHaveDedupIDs(c.Headers)
+	case *Publish:
+		return c.FIFO
+	}
+	return kinds[r.Call.Kind()].repeatable
 }
 
 // FailsIfRepeated reports whether a retry of the request may be rejected because the first attempt succeeded.

@@ -106,9 +106,15 @@ func RequiredLevel(call Call) Level {
 			return FeatureSQS
 		}
 	case *Publish:
-		if c.AllowUnmatched {
+		if c.AllowUnmatched || c.AllowNoSubscription || c.FIFO || c.DedupPerGroup {
 			return FeatureSNS
 		}
+	case *OpenShard:
+		if s := c.Subscriber; s != nil && (s.Policy != FilterPolicy{} || s.Inactive) {
+			return FeatureSNS
+		}
+	case *SetShard:
+		return RequiredLevel((*OpenShard)(c))
 	case *Receive:
 		if c.SQSRules {
 			return FeatureSQS

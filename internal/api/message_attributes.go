@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/binary"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -18,6 +19,8 @@ type MessageAttributes struct {
 	Subject     string // of a message that an SNS client has published
 	// Structure is JSONStructure if the body is a JSON object with a text for each protocol, and is empty otherwise.
 	Structure string
+	// Sequence is the number that a FIFO topic has given the message, or 0. Only the leader of the topic's set writes it.
+	Sequence uint64
 	MessageKeys
 }
 
@@ -48,6 +51,9 @@ const groupField, dedupField, priorityField = "g", "d", "p"
 // structureField is the name of the entry for MessageAttributes.Structure.
 const structureField = "j"
 
+// sequenceField is the name of the entry for Sequence. Its value has 8 bytes, little endian, and it is the first entry.
+const sequenceField = "n"
+
 func (m *MessageAttributes) systemFields() [6]systemField {
 	return [...]systemField{
 		{"s", &m.Sender}, {groupField, &m.GroupID}, {"t", &m.TraceHeader}, {dedupField, &m.DedupID},
@@ -67,6 +73,7 @@ func (m *MessageAttributes) Encode() []byte {
 		size += 8 + len(a.Name) + len(a.Type) + len(a.Value)
 	}
 	b := append(make([]byte, 0, size), attributesMarker)
+	b = appendSequence(b, m.Sequence)
 	for _, field := range m.systemFields() {
 		if *field.value != "" {
 			b = codec.AppendText(codec.AppendText(codec.AppendText(b, field.name), ""), *field.value)
@@ -89,6 +96,7 @@ func DecodeAttributes(stored []byte) (m MessageAttributes) {
 	if !HasAttributes(stored) {
 		return m
 	}
+	m.Sequence = SequenceOf(stored)
 	for r := codec.NewReader(stored[1:]); r.Len() > 0; {
 		a := TypedAttribute{Name: r.Text(), Type: r.Text(), Value: r.Bytes()}
 		if r.Bad() {
@@ -141,6 +149,37 @@ func ScanAttributes(stored []byte) (typed int, structured bool) {
 	}
 	return typed, structured
 }
+
+// sequencePrefix is the start of stored attributes that have a Sequence: the marker, the entry's name, its empty type and its length.
+const sequencePrefix = "\xff\x01" + sequenceField + "\x00\x08"
+
+func appendSequence(b []byte, n uint64) []byte {
+	if n == 0 {
+		return b
+	}
+	return binary.LittleEndian.AppendUint64(append(b, sequencePrefix[1:]...), n)
+}
+
+// SequenceOf returns MessageAttributes.Sequence from a message's stored headers.
+func SequenceOf(stored []byte) uint64 {
+	if len(stored) < len(sequencePrefix)+8 || string(stored[:len(sequencePrefix)]) != sequencePrefix {
+		return 0
+	}
+	return binary.LittleEndian.Uint64(stored[len(sequencePrefix):])
+}
+
+// WithSequence returns a copy of stored, which must be a result of Encode, with n as its Sequence.
+func WithSequence(stored []byte, n uint64) []byte {
+	rest := stored[1:]
+	if SequenceOf(stored) != 0 {
+		rest = stored[len(sequencePrefix)+8:]
+	}
+	b := append(make([]byte, 0, len(sequencePrefix)+8+len(rest)), attributesMarker)
+	return append(appendSequence(b, n), rest...)
+}
+
+// TopicSequence returns the sequence number that a FIFO topic has given the message, or 0 for any other message.
+func (m *Message) TopicSequence() uint64 { return SequenceOf(m.Headers) }
 
 // asHeaders returns the text attributes that satisfy the rules for headers, or nil. If they exceed a limit together, or if names
 // differ only in case, the attributes that come first are chosen.

@@ -73,13 +73,13 @@ func findKeys(stored []byte) (group, dedup []byte, priority Priority) {
 	return group, dedup, priority
 }
 
-// allHaveDedupIDs reports whether every message of the send has a deduplication id.
-func (s *Send) allHaveDedupIDs() bool {
+// allHaveDedupIDs reports whether there are stored headers, and all have a deduplication id.
+func allHaveDedupIDs(headers [][]byte) bool {
 	lacksID := func(stored []byte) bool {
 		_, dedup, _ := findKeys(stored)
 		return len(dedup) == 0
 	}
-	return len(s.Headers) > 0 && !slices.ContainsFunc(s.Headers, lacksID)
+	return len(headers) > 0 && !slices.ContainsFunc(headers, lacksID)
 }
 
 // WithKeys returns a message's stored headers with these keys in place of the keys that they have. stored is empty, or the result

@@ -250,13 +250,22 @@ type ListPrepared struct {
 type OpenSession struct{ ID uint64 }
 
 // Publish stores messages once for all matching subscriptions of a topic. Request.Shard is the topic's shard. Reply: IDs, and for
-// a FIFO topic Numbers, which has each message's sequence number.
+// a FIFO topic Numbers, which has each message's sequence number. A duplicate gets the id and the sequence number of the first
+// message. Number counts the duplicates.
 type Publish struct {
 	Bodies      [][]byte
 	Headers     [][]byte // empty, or one item for each message; see ReadHeaders
 	Publication Publication
 	// AllowUnmatched lets the call succeed for messages that match no subscription. They get ids, and are not kept. It needs FeatureSNS.
 	AllowUnmatched bool `json:",omitempty"`
+
+	// The router sets the following fields from the topic's metadata. They need FeatureSNS.
+
+	// AllowNoSubscription extends AllowUnmatched to a topic without subscriptions. A set cannot tell such a topic from a topic that was
+	// deleted or has moved away, so the router sets this field only after it has synchronized its table.
+	AllowNoSubscription bool `json:",omitempty"`
+	FIFO                bool `json:",omitempty"` // TopicGroups.FIFO; every message then has a group id and a deduplication id
+	DedupPerGroup       bool `json:",omitempty"` // TopicGroups.DedupPerGroup
 }
 
 // AgentHeartbeat tells set 0 that a member of a group (see AgentGroup) is connected. Reply: Number is the number of connected
@@ -295,6 +304,8 @@ func WellFormed(call Call) bool {
 	switch c := call.(type) {
 	case *Send:
 		return len(c.Delays) == 0 || len(c.Delays) == len(c.Bodies) && !c.Joined
+	case *Publish:
+		return !c.FIFO || allHaveDedupIDs(c.Headers)
 	case *Receive:
 		return c.SQSRules && !c.Joined || !c.SQSRules && c.Attempt == DedupHash{}
 	}

@@ -182,6 +182,13 @@ type TopicGroups struct {
 	DedupPerGroup  bool // equal deduplication ids in different groups are not duplicates
 }
 
+// TopicDedupWindow is how long a FIFO topic remembers a deduplication id. Replicas apply it, so it must not change.
+const TopicDedupWindow = 5 * time.Minute
+
+// DedupShard returns the id of the shard in which a FIFO topic keeps its deduplication ids and its last sequence number. The topic's
+// set creates that shard at the first publish. It has no messages, and the metadata does not list it.
+func (t TopicID) DedupShard() ShardID { return QueueID(t).Shard(1) }
+
 // TopicGroupSettings changes TopicGroups. A nil field was not given.
 type TopicGroupSettings struct {
 	FIFO           *bool // at creation only

@@ -77,6 +77,11 @@ const (
 	DedupIDOutlivesWindow
 	FullDedupTableEvicts
 	DedupIDsLostInMove
+	PolicyOfFirstMessage
+	InactiveSubscriptionMatches
+	TopicDeliversDuplicate
+	SequenceNumberRepeated
+	EmptyTopicFromStaleTable
 
 	// These bugs can be detected only with two sites.
 	ConfirmedWithoutMirror
@@ -153,6 +158,10 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/store/archive", "TestEveryFlippedByteIsReported"
 	case ForgetsTheHint:
 		return "internal/route/search", "TestOrderOfNodesAsked"
+	case EmptyTopicFromStaleTable:
+		return "internal/route", "TestUnmatchedPublishWithAStaleTable"
+	case SequenceNumberRepeated:
+		return "internal/engine", "TestSequenceNumbersOfAFIFOTopic"
 	case AnswersTwice:
 		return "internal/route", "TestOneAnswer"
 	case DeletesUnreported: // 200 seeds do not find it reliably
@@ -297,6 +306,16 @@ func describe(id ID) description {
 		return description{"FullDedupTableEvicts", "A full table of deduplication ids forgets its oldest ids instead of refusing the send."}
 	case DedupIDsLostInMove:
 		return description{"DedupIDsLostInMove", "The copy of a shard does not get the deduplication ids."}
+	case PolicyOfFirstMessage:
+		return description{"PolicyOfFirstMessage", "A filter policy treats all messages of a publish like the first message."}
+	case InactiveSubscriptionMatches:
+		return description{"InactiveSubscriptionMatches", "A subscription that is not confirmed gets messages."}
+	case TopicDeliversDuplicate:
+		return description{"TopicDeliversDuplicate", "A FIFO topic gives a duplicate to its subscriptions."}
+	case SequenceNumberRepeated:
+		return description{"SequenceNumberRepeated", "The leader ignores the sequence numbers that it has proposed and not applied yet."}
+	case EmptyTopicFromStaleTable:
+		return description{"EmptyTopicFromStaleTable", "A publish to a topic without subscriptions succeeds without a check of the routing table."}
 	case ConfirmedWithoutMirror:
 		return description{"ConfirmedWithoutMirror", "A synchronous placement unit replies before its mirror has the change."}
 	case ServesAfterSwitch:

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/test/golden"
 )
 
@@ -40,6 +41,16 @@ func TestBytesOfSQSCalls(t *testing.T) {
 	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "n", Type: "Binary", Value: []byte{0}}}, Sender: "1", MessageKeys: api.MessageKeys{GroupID: "g"}, TraceHeader: "t"}
 	golden.Bytes(t, "attributes of a message", api.FeatureSQS, attributes.Encode())
 	require.Equal(t, attributes, api.DecodeAttributes(attributes.Encode()))
+
+	numbered := api.WithSequence(api.WithSequence(attributes.Encode(), 7), 1<<60)
+	attributes.Sequence = 1 << 60
+	golden.Bytes(t, "attributes of a message of a FIFO topic", api.FeatureSNS, numbered)
+	require.Equal(t, attributes.Encode(), numbered)
+	require.Equal(t, attributes, api.DecodeAttributes(numbered))
+	require.Equal(t, attributes.MessageKeys, api.KeysOf(numbered))
+
+	subscriber := &api.Subscriber{Topic: 1, Policy: api.FilterPolicy{Text: "{}", OnBody: true}, Inactive: true}
+	golden.Bytes(t, "subscriber with a filter policy", api.FeatureSNS, codec.Append(nil, Subscriber, &subscriber))
 }
 
 func TestBytesBetweenMirrors(t *testing.T) {

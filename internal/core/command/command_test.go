@@ -81,7 +81,7 @@ func joinedOps() []Op {
 	}
 }
 
-// sqsOps returns the kinds of api.FeatureSQS, whose numbers follow those of joinedOps.
+// sqsOps returns the kinds of api.FeatureSQS and api.FeatureSNS, whose numbers follow those of joinedOps.
 func sqsOps() []Op {
 	receipts := []api.Receipt{{Lane: 1 << 41, Seq: 48, First: 1<<41 + 49, Count: 50}}
 	return []Op{
@@ -89,6 +89,7 @@ func sqsOps() []Op {
 		{Shard: 47, Call: &api.Receive{Max: 10, Lock: api.NoLock, SQSRules: true}},
 		{Shard: 47, Call: &api.Delete{Handles: []api.Handle{51}, Receipts: receipts}},
 		{Shard: 47, Call: &api.ChangeVisibility{Handles: []api.Handle{52}, Lock: time.Second, Receipts: receipts}},
+		{Shard: 47, Call: &api.Publish{AllowUnmatched: true, AllowNoSubscription: true, DedupPerGroup: true}},
 	}
 }
 
@@ -108,10 +109,10 @@ func encode(ops []Op) []byte {
 	return b.Finish(33)
 }
 
-// TestSubscriberThatReadsHeaders checks that a subscriber without a header filter is encoded as in release 0.1.0, which had no
-// headers.
-func TestSubscriberThatReadsHeaders(t *testing.T) {
-	for _, s := range []*api.Subscriber{{Topic: 1, Headers: []string{"a=b", "c"}, Forward: true}, {Topic: 1, Headers: []string{"c"}}, {Topic: 1, Forward: true}} {
+func TestSubscriberRoundTripsItsOptionalFields(t *testing.T) {
+	for _, s := range []*api.Subscriber{{Topic: 1, Headers: []string{"a=b", "c"}, Forward: true}, {Topic: 1, Headers: []string{"c"}}, {Topic: 1, Forward: true},
+		{Topic: 1, Headers: []string{"c"}, Policy: api.FilterPolicy{Text: `{"a":[1]}`}}, {Topic: 1, Policy: api.FilterPolicy{OnBody: true}}, {Topic: 1, Inactive: true},
+	} {
 		data := codec.Append(nil, Subscriber, &s)
 		r := codec.NewReader(data)
 		if got := codec.Read(&r, Subscriber); !got.Equal(s) || r.End() != nil {

@@ -200,13 +200,16 @@ func callFields(f *codec.Form, call api.Call, op *Op) {
 	}
 }
 
-// SQSFields encodes or decodes the fields of a call that need api.FeatureSQS. Most kinds of call have none.
+// SQSFields encodes or decodes the fields of a call that need api.FeatureSQS or api.FeatureSNS. Most kinds of call have none.
 func SQSFields(f *codec.Form, call api.Call) {
 	switch c := call.(type) {
 	case *api.Send:
 		for i := range codec.List(f, &c.Delays, 1) {
 			f.Duration(&c.Delays[i])
 		}
+	case *api.Publish:
+		f.BoolWithFlag(&c.AllowUnmatched, &c.AllowNoSubscription)
+		f.BoolWithFlag(&c.FIFO, &c.DedupPerGroup)
 	case *api.Receive:
 		repeatable := c.Attempt != api.DedupHash{}
 		f.BoolWithFlag(&c.SQSRules, &repeatable)
@@ -419,11 +422,39 @@ func Subscriber(f *codec.Form, s **api.Subscriber) {
 	codec.Int(f, &(*s).Filter)
 	f.Texts(&(*s).Tags)
 	f.Texts(&(*s).Keys)
-	more := len((*s).Headers) > 0
-	f.BoolWithFlag(&(*s).Forward, &more)
-	if more {
+	flags := subscriberFlags(*s)
+	codec.Uint(f, &flags)
+	if flags >= subscriberFlagsEnd {
+		f.Fail()
+	}
+	if !f.Writes {
+		(*s).Forward, (*s).Inactive, (*s).Policy.OnBody = flags&forwards != 0, flags&inactive != 0, flags&policyOnBody != 0
+	}
+	if flags&hasHeaderFilter != 0 {
 		f.Texts(&(*s).Headers)
 	}
+	if flags&hasPolicy != 0 {
+		f.Text(&(*s).Policy.Text)
+	}
+}
+
+// The flags of a subscriber.
+const (
+	forwards        = 1 << iota
+	hasHeaderFilter // from api.FeatureHeaders on
+	hasPolicy       // from api.FeatureSNS on, like the next two
+	policyOnBody
+	inactive
+	subscriberFlagsEnd
+)
+
+func subscriberFlags(s *api.Subscriber) (flags uint8) {
+	for bit, set := range [...]bool{s.Forward, len(s.Headers) > 0, s.Policy.Text != "", s.Policy.OnBody, s.Inactive} {
+		if set {
+			flags |= 1 << bit
+		}
+	}
+	return flags
 }
 
 func publication(f *codec.Form, p *api.Publication) {

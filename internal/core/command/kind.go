@@ -62,6 +62,7 @@ var kinds = [...]kind{
 	receiveBySQSRules:  {"receive", api.KindReceive.New},
 	deleteWithReceipts: {"delete", api.KindDelete.New},
 	changeWithReceipts: {"relock", api.KindChangeVisibility.New},
+	publishWithOptions: {"publish", api.KindPublish.New},
 }
 
 // Kinds that are variants of a kind with a lower number.
@@ -72,6 +73,8 @@ const (
 	joinedSend, joinedReceive, joinedDelete = 40, 41, 42 // calls that are Joined, from api.FeatureJoinedRequests on
 
 	sendWithDelays, receiveBySQSRules, deleteWithReceipts, changeWithReceipts = 43, 44, 45, 46 // from api.FeatureSQS on; see SQSFields
+
+	publishWithOptions = 47 // a Publish with the fields that need api.FeatureSNS, and with its Headers if it has any
 )
 
 // numbers maps an api.Kind to its number in the log, ignoring the variants.
@@ -115,6 +118,9 @@ func (op *Op) Number() byte {
 			return transferWithReturned
 		}
 	case *api.Publish:
+		if c.AllowUnmatched || c.AllowNoSubscription || c.FIFO || c.DedupPerGroup {
+			return publishWithOptions
+		}
 		if len(c.Headers) > 0 {
 			return publishWithHeaders
 		}
@@ -129,6 +135,9 @@ func (op *Op) extraFields(f *codec.Form, number byte) {
 		maxCount(f, &op.Call.(*api.Transfer).Returned)
 	case publishWithHeaders:
 		bodies(f, &op.Call.(*api.Publish).Headers)
+	case publishWithOptions:
+		bodies(f, &op.Call.(*api.Publish).Headers)
+		SQSFields(f, op.Call)
 	case sendWithDelays, receiveBySQSRules, deleteWithReceipts, changeWithReceipts:
 		SQSFields(f, op.Call)
 	}
@@ -139,6 +148,9 @@ func (op *Op) extraFieldsMatch(number byte) bool {
 	switch number {
 	case publishWithHeaders:
 		return len(op.Call.(*api.Publish).Headers) == op.N
+	case publishWithOptions:
+		c := op.Call.(*api.Publish)
+		return len(c.Headers) == op.N && (!c.FIFO || len(op.Keys) == op.N) || len(c.Headers) == 0 && !c.FIFO
 	case sendWithDelays:
 		return len(op.Call.(*api.Send).Delays) == op.N
 	case deleteWithReceipts, changeWithReceipts:
