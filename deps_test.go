@@ -124,17 +124,18 @@ var mayImport = map[string][]string{
 	"internal/delivery/dispatch":       {"internal/api", "internal/base/clock", "internal/delivery/transfer", "internal/delivery/jobplan"},
 	"internal/delivery/transfer":       {"internal/api", "internal/base/mutant"},
 	"internal/delivery/notification":   {"internal/api"},
+	"internal/delivery/destination":    {"internal/api", "internal/core/meta", "internal/delivery/notification", "internal/delivery/transfer"},
 	"internal/delivery/jobplan":        {"internal/api"},
-	"internal/delivery/push":           {"internal/api", "internal/base/clock", "internal/delivery/push/scheduler"},
+	"internal/delivery/push":           {"internal/api", "internal/base/clock", "internal/delivery/push/scheduler", "internal/delivery/push/retry", "internal/delivery/notification"},
 	"internal/delivery/push/scheduler": {"internal/api", "internal/base/mutant", "internal/delivery/push/retry"},
 	"internal/delivery/push/guard":     {},
-	"internal/delivery/push/web":       {"internal/api", "internal/delivery/push", "internal/delivery/push/guard", "client"}, // client: for tests
-	"internal/delivery/push/mail":      {"internal/api", "internal/delivery/push"},
+	"internal/delivery/push/web":       {"internal/api", "internal/delivery/notification", "internal/delivery/push", "internal/delivery/push/guard", "client"}, // client: for tests
+	"internal/delivery/push/mail":      {"internal/api", "internal/delivery/notification", "internal/delivery/push"},
 	"internal/delivery/push/sms":       {"internal/api", "internal/delivery/push", "internal/delivery/push/guard", "internal/delivery/push/web"},
 	"internal/delivery/push/retry":     {"internal/api"},
 	"internal/delivery/agent":          {"internal/api", "internal/delivery/push", "internal/delivery/push/guard", "internal/delivery/push/web", "client"},
 	"internal/frontend":                {"internal/api", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/iam/quota"},
-	"internal/frontend/frontendtest":   {"internal/api", "internal/frontend", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/cluster/controller", "internal/core/...", "internal/delivery/dispatch", "internal/delivery/transfer", "internal/engine", "internal/route", "internal/raft/set", "internal/store", "internal/observe/trace", "internal/base/vfs", "internal/observe/history", "internal/observe/monitor"},
+	"internal/frontend/frontendtest":   {"internal/api", "internal/frontend", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/cluster/controller", "internal/core/...", "internal/delivery/dispatch", "internal/delivery/destination", "internal/delivery/notification", "internal/engine", "internal/route", "internal/raft/set", "internal/store", "internal/observe/trace", "internal/base/vfs", "internal/observe/history", "internal/observe/monitor"},
 	"internal/api/adminapi":            {"internal/api"},
 	"internal/frontend/http1":          {},
 	"internal/frontend/httpcall":       {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
@@ -229,7 +230,7 @@ var mayImport = map[string][]string{
 		"internal/core/meta", "internal/store/datadir",
 	},
 	"internal/delivery/push/service": {
-		"internal/api", "internal/base/clock", "internal/base/wake", "internal/core/meta", "internal/delivery/push",
+		"internal/api", "internal/base/clock", "internal/base/wake", "internal/core/meta", "internal/delivery/notification", "internal/delivery/push",
 		"internal/delivery/push/guard", "internal/delivery/push/mail", "internal/delivery/push/sms", "internal/delivery/push/web",
 	},
 

@@ -11,6 +11,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -49,6 +50,7 @@ type Mover struct {
 	stop            context.CancelFunc
 	wg              sync.WaitGroup
 	slots           chan struct{} // semaphore of size maxRequests
+	givenUp         atomic.Uint64
 
 	mu     sync.Mutex
 	active map[shardOnSet]bool // true: Notify was called again during the work
@@ -132,9 +134,8 @@ func (m *Mover) work(j *job) {
 
 // runStep executes one step and returns the next.
 func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
-	if msg := step.GivenUp; msg != nil {
-		m.log.Warn("a message exceeds the maximum message size of a subscription's queue, and was not delivered", "set", j.source.Set,
-			"subscription", j.source.Shard.Queue(), "msg_id", msg.ID, "bytes", len(msg.Body))
+	if step.GivenUp != nil {
+		m.reportGivenUp(j, step.GivenUp)
 	}
 	switch {
 	case step.Find != nil:
@@ -165,6 +166,18 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 	}
 	return j.source.Answered(m.call(step.Set, step.Request))
 }
+
+// reportGivenUp logs and counts the messages that have left an outbox without being delivered.
+func (m *Mover) reportGivenUp(j *job, g *transfer.GivenUp) {
+	m.givenUp.Add(uint64(len(g.Messages)))
+	for i := range g.Messages {
+		m.log.Warn("a message was not delivered to a subscription's queue", "set", j.source.Set, "subscription", j.source.Shard.Queue(),
+			"msg_id", g.Messages[i].ID, "bytes", len(g.Messages[i].Body), "dead_lettered", g.DeadLettered, "error", g.Reason)
+	}
+}
+
+// GivenUp returns the number of messages that were dropped or dead-lettered because a subscription's queue could not get them.
+func (m *Mover) GivenUp() uint64 { return m.givenUp.Load() }
 
 // backOff waits before the next attempt, and reports whether a metadata change ended the wait early. It always waits for
 // step.MinBackoff, so that a stream of changes cannot keep the Mover busy.

@@ -94,17 +94,24 @@ type Content struct {
 	MessageID string
 	Subject   string // may be empty
 	Body      []byte // the envelope, or the text of a raw delivery
+	TextSize  int    // the bytes of the published text
 	Link      string // the UnsubscribeURL of a Notification, and otherwise the SubscribeURL
 }
 
 // Notification returns the content for a published message.
 func (f *Formatter) Notification(m *api.Message) (*Content, error) {
 	attributes := api.AttributesOf(m.Headers)
-	c := &Content{Type: Notification, MessageID: m.ID.TopicUUID(), Subject: attributes.Subject, Body: Text(f.sub, m), Link: unsubscribeURL(f.base, &f.sub.SNS)}
+	text := Text(f.sub, m)
+	c := &Content{
+		Type: Notification, MessageID: m.ID.TopicUUID(), Subject: attributes.Subject, Body: text, TextSize: len(text), Link: unsubscribeURL(f.base, &f.sub.SNS),
+	}
 	if f.sub.Format == api.FormatSNSRaw {
 		return c, nil
 	}
 	e := envelope{Type: c.Type, MessageID: c.MessageID, TopicARN: f.sub.SNS.TopicARN, Timestamp: timestamp(m.Enqueued), UnsubscribeURL: c.Link}
+	if attributes.Sequence != 0 {
+		e.SequenceNumber = SequenceNumber(attributes.Sequence)
+	}
 	e.setMessage(c.Body, &attributes)
 	return f.finish(c, &e)
 }

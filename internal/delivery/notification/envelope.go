@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"time"
 	"unicode/utf8"
 
@@ -78,5 +79,9 @@ func (e *envelope) encode() []byte {
 	}
 	return text
 }
+
+// SequenceNumber returns the form in which SNS clients see the number that a FIFO topic has given a message: 10^20 plus the number. All
+// results have the same length, so they can be compared as texts.
+func SequenceNumber(n uint64) string { return fmt.Sprintf("1%020d", n) }
 
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }

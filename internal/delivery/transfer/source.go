@@ -10,7 +10,8 @@
 // on the outbox's own set gets a reference to the stored message instead of a copy, in one step. The messages of several outboxes of
 // a topic for another set are sent in one request (spread.go). After a relocation, neither may be possible for older messages. Each
 // outbox then copies those separately. Messages that belong to groups are always copied, and if the queue is sharded by key, each
-// goes to the shard of its group (by_group.go).
+// goes to the shard of its group (by_group.go). A subscriber may get a message in another form than it was published in, such as the
+// envelope of SNS. Each outbox then sends its own copies (convert.go).
 package transfer
 
 import (
@@ -49,16 +50,22 @@ const (
 var (
 	ErrNoTarget = errors.New("the destination queue is unknown, or accepts no deliveries now")
 	errTooLarge = errors.New("the message exceeds the maximum message size of the destination queue")
+	errDeleted  = errors.New("the destination queue does not exist")
 )
 
 // Destination is the shard of a queue that receives transferred messages.
 type Destination struct {
-	Deleted    bool // the queue no longer exists; the other fields are not set
+	Deleted    bool // the queue no longer exists; of the other fields, only FailFast may be set
 	Set        api.SetID
 	Shard      api.ShardID
 	MaxMsgSize int         // of the queue, in bytes
 	Shards     []api.Shard // all shards of the queue
 	FIFO       bool
+
+	// Convert is set if the source is the shard of a subscription. It also applies to the subscription's dead letters.
+	Convert Converter
+	// FailFast makes an outbox give up a message at once if the queue is Deleted or the message is too large, as SNS does.
+	FailFast bool
 
 	byGroup *api.Queue // the queue, if it is sharded by key; Set and Shard are then not used
 }
@@ -84,10 +91,10 @@ type Source struct {
 	phase   phase
 	list    *api.Reply // the head of the dead list
 	deaths  api.DeadListInfo
-	to      Destination  // the destination of an outbox's messages
-	refused uint64       // transfer number of the message that is too large for the queue
-	since   time.Time    // when that message was first found to be too large; zero: there was none
-	givenUp *api.Message // the oversized message that is being given up
+	to      Destination // the destination of an outbox's messages
+	refused uint64      // transfer number of the message that is too large for the queue
+	since   time.Time   // when that message was first found to be too large; zero: there was none
+	givenUp *GivenUp    // the messages that are being given up
 	backoff time.Duration
 	round   round // the requests that bring the listed messages to a queue that is sharded by key
 }
@@ -117,7 +124,14 @@ type Step struct {
 	MinBackoff   time.Duration // the shortest wait, even after a metadata change
 	Err          error         // the error that caused the backoff
 
-	GivenUp *api.Message // a message that exceeded OversizeTimeout, and was dead-lettered or dropped
+	GivenUp *GivenUp // set after messages have left an outbox without being delivered
+}
+
+// GivenUp describes messages that their queue cannot get.
+type GivenUp struct {
+	Messages     []api.Message
+	Reason       error
+	DeadLettered bool // they are in the subscription's dead-letter queue; otherwise they were dropped
 }
 
 // Target identifies the queue that receives the messages. Queue 0 means the endpoint of the subscription that owns the outbox.
@@ -191,22 +205,31 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	switch {
 	case s.deaths.Moved && to.Deleted:
 		return s.reclaim()
+	case to.Deleted && to.FailFast && s.Outbox && s.list.Overdue == 0:
+		return s.giveUp(len(s.list.Messages), errDeleted)
 	case !ok:
 		return s.fail(ErrNoTarget)
 	case !s.Outbox || s.list.Overdue > 0:
 		return s.copy(to)
 	}
-	fit := fitting(s.list.Messages, to.MaxMsgSize)
+	fit, converted, refusal, err := deliverable(s.list.Messages, &to)
 	switch {
+	case err != nil:
+		return s.fail(err)
+	case len(fit) == 0 && to.FailFast:
+		return s.giveUp(1, refusal)
 	case len(fit) == 0:
 		return s.tooLong(now)
 	case len(fit) < len(s.list.Messages):
-		s.list.Messages, s.list.Upto = fit, 0
+		s.list.Upto = 0
 	}
-	s.to = to
+	s.to, s.list.Messages = to, fit
 	switch {
 	case to.byGroup != nil:
 		return s.startRound(s.spreadsByGroup(to.byGroup))
+	// an Offer would be combined with those of other outboxes, which have other bodies under the same ids
+	case converted:
+		return s.spread()
 	// the topic has moved, so the ids are not ascending as Pack requires
 	case slices.ContainsFunc(fit, func(m api.Message) bool { return m.ID.Set() != s.Set }):
 		return s.spread()
@@ -234,6 +257,9 @@ func (s *Source) spread() Step {
 
 // copy transfers dead letters.
 func (s *Source) copy(to Destination) Step {
+	if err := convertDeadLetters(s.list.Messages, &to); err != nil {
+		return s.fail(err)
+	}
 	if to.byGroup != nil {
 		return s.startRound(s.transfersByGroup(to.byGroup))
 	}
@@ -257,13 +283,21 @@ func (s *Source) tooLong(now time.Time) Step {
 	if now.Sub(s.since) < s.OversizeTimeout {
 		return s.fail(errTooLarge)
 	}
-	s.list.Messages = s.list.Messages[:1]
-	s.givenUp = &s.list.Messages[0]
+	return s.giveUp(1, errTooLarge)
+}
+
+// giveUp moves the outbox's first n messages to the subscription's dead-letter queue, or drops them if there is none.
+func (s *Source) giveUp(n int, reason error) Step {
+	s.list.Messages = s.list.Messages[:n]
+	s.givenUp = &GivenUp{Messages: s.list.Messages, Reason: reason, DeadLettered: s.list.Queue != 0}
 	if s.list.Queue == 0 {
-		return s.forget(s.list.Number + 1)
+		return s.forget(s.list.Number + uint64(n))
 	}
-	s.list.Overdue = 1 // dead-letter it like an overdue message
-	s.deaths.ConsumerReasons = map[int]string{0: errTooLarge.Error()}
+	s.list.Overdue = n // dead-letter them like overdue messages
+	s.deaths.ConsumerReasons = make(map[int]string, n)
+	for i := range n {
+		s.deaths.ConsumerReasons[i] = reason.Error()
+	}
 	return Step{Find: &Target{s.list.Queue}}
 }
 
@@ -277,6 +311,9 @@ func (s *Source) Offered(next uint64, err error) Step {
 
 // forget lets the source forget the messages numbered below number.
 func (s *Source) forget(number uint64) Step {
+	if g := s.givenUp; g != nil { // one transfer may not have had room for all of them
+		g.Messages = g.Messages[:min(uint64(len(g.Messages)), number-s.list.Number)]
+	}
 	s.phase = forgetting
 	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.Forget{Number: number}}}
 }
@@ -357,17 +394,4 @@ func move(from, to api.ShardID, number uint64, messages []api.Message) api.Reque
 		call.IDs, call.Sizes = append(call.IDs, messages[i].ID), append(call.Sizes, uint32(len(messages[i].Body)))
 	}
 	return api.Request{Shard: to, Call: call}
-}
-
-// fitting returns the longest prefix of messages in which no body exceeds limit and which fits into one transfer.
-func fitting(messages []api.Message, limit int) []api.Message {
-	size := 0
-	for i := range messages {
-		n := len(messages[i].Body)
-		size += n
-		if n > limit || i > 0 && size > moveBytes {
-			return messages[:i]
-		}
-	}
-	return messages
 }

@@ -133,7 +133,7 @@ func TestOversizeTimeout(t *testing.T) {
 		}
 		step = s.Answered(&api.Reply{}, nil)
 		require.Equal(t, "list 0 at 1", describe(step))
-		require.Equal(t, api.NewMsgID(1, 1, 0), step.GivenUp.ID)
+		require.Equal(t, api.NewMsgID(1, 1, 0), step.GivenUp.Messages[0].ID)
 	}
 }
 

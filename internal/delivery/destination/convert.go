@@ -1,0 +1,68 @@
+package destination
+
+import (
+	"fmt"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/notification"
+	"github.com/opencmq/cmq/internal/delivery/transfer"
+)
+
+const (
+	// maxRawAttributes is the number of attributes that SQS allows on a message.
+	maxRawAttributes = 10
+	// maxEnvelope is the largest maximum message size that a queue can have. The sizes of replies rely on it.
+	maxEnvelope = 1 << 20
+)
+
+// converter converts the messages of one subscription for one queue. Its methods raw and envelope are transfer.Converters.
+type converter struct {
+	sub       *api.Subscription
+	formatter *notification.Formatter // nil unless the subscription gets envelopes
+	dropKeys  bool                    // as at AWS, a FIFO topic passes the group id and the deduplication id only to FIFO queues
+}
+
+// raw returns the message's text for the subscription, with its attributes. Most messages stay unchanged, and are not even decoded.
+func (c *converter) raw(m *api.Message) (transfer.Converted, error) {
+	out := transfer.Unchanged(m)
+	typed, structured := api.ScanAttributes(m.Headers)
+	// The headers of a CMQ client, which has no Sender, are delivered in any number.
+	if typed > maxRawAttributes && c.sub.Format == api.FormatSNSRaw && api.DecodeAttributes(m.Headers).Sender != "" {
+		out.Refusal = fmt.Errorf("the message has %d attributes; raw delivery to a queue allows %d", typed, maxRawAttributes)
+	}
+	if !structured && !c.dropKeys {
+		return out, nil
+	}
+	attributes := api.AttributesOf(m.Headers)
+	out.Body, out.Headers, out.Changed = notification.Text(c.sub, m), c.headers(&attributes, attributes.Typed), true
+	out.Size = len(out.Body)
+	return out, nil
+}
+
+// envelope returns the message's envelope, without attributes. Only the text in it counts against the queue's maximum message size.
+func (c *converter) envelope(m *api.Message) (transfer.Converted, error) {
+	content, err := c.formatter.Notification(m)
+	if err != nil {
+		return transfer.Converted{}, err
+	}
+	if len(content.Body) > maxEnvelope { // no queue can hold it, so a dead-letter queue gets the text
+		out, err := c.raw(m)
+		out.Refusal = fmt.Errorf("the envelope of the message has %d bytes; a queue can hold %d", len(content.Body), maxEnvelope)
+		return out, err
+	}
+	attributes := api.DecodeAttributes(m.Headers)
+	out := transfer.Converted{Body: content.Body, Changed: true, Size: content.TextSize}
+	if api.HasAttributes(m.Headers) {
+		out.Headers = c.headers(&attributes, nil)
+	}
+	return out, nil
+}
+
+// headers returns the stored headers of a converted message. They omit the values that only a topic uses.
+func (c *converter) headers(published *api.MessageAttributes, typed []api.TypedAttribute) []byte {
+	kept := api.MessageAttributes{Typed: typed, Sender: published.Sender, TraceHeader: published.TraceHeader, MessageKeys: published.MessageKeys}
+	if c.dropKeys {
+		kept.GroupID, kept.DedupID = "", ""
+	}
+	return kept.Encode()
+}

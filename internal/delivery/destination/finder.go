@@ -1,0 +1,97 @@
+// Package destination looks up the queue to which package dispatch transfers a shard's messages. If the shard is a subscription's, it
+// also chooses the form in which the queue gets them (convert.go). Package node creates one Finder.
+package destination
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/delivery/notification"
+	"github.com/opencmq/cmq/internal/delivery/transfer"
+)
+
+// Meta is the part of the metadata service that a Finder uses.
+type Meta interface {
+	Table() *meta.Table
+	Sync(ctx context.Context) error
+	TargetQueue(ctx context.Context, queue api.QueueID, source api.ShardID) *api.Queue
+	IsDeleted(ctx context.Context, queue api.QueueID) bool
+}
+
+// Finder finds destinations. It is safe for concurrent use.
+type Finder struct {
+	Meta          Meta
+	Notifications *notification.Builder
+	// Decrypt returns a subscription with its secrets in plaintext, or false if this node cannot decrypt them.
+	Decrypt func(topic string, s *api.Subscription) (*api.Subscription, bool)
+	Logger  *slog.Logger
+}
+
+// Find is a dispatch.Target.
+func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
+	q := f.Meta.TargetQueue(ctx, queue, source)
+	switch {
+	case q == nil && queue == 0:
+		deleted := f.snsQueueIsDeleted(ctx, source)
+		return transfer.Destination{Deleted: deleted, FailFast: deleted}, false
+	case q == nil:
+		return transfer.Destination{Deleted: f.Meta.IsDeleted(ctx, queue)}, false
+	}
+	to, table := transfer.DestinationOf(q, source), f.Meta.Table()
+	if !source.Internal() && table.QueueByID(source.Queue()) == nil && table.SubscriptionByShard(source) == nil {
+		if f.Meta.Sync(ctx) != nil { // the source may be a new subscription, whose messages need conversion
+			return to, false
+		}
+		table = f.Meta.Table()
+	}
+	s := table.SubscriptionByShard(source)
+	if s == nil {
+		return to, queue != 0 // the source is a queue, or a subscription that has just been deleted
+	}
+	to.FailFast = s.Format.OfSNS()
+	var ok bool
+	to.Convert, ok = f.converter(ctx, table.TopicByID(s.Topic), s, q)
+	return to, ok
+}
+
+// converter returns the Converter for the messages that q gets from a subscription. It returns false if that is not possible now.
+func (f *Finder) converter(ctx context.Context, t *api.Topic, s *api.Subscription, q *api.Queue) (transfer.Converter, bool) {
+	if t == nil {
+		return nil, false
+	}
+	s, ok := f.decrypted(t, s)
+	if !ok {
+		return nil, false
+	}
+	c := &converter{sub: s, dropKeys: s.Format.OfSNS() && t.Groups.FIFO && !q.Attributes.Groups.FIFO}
+	if s.Format != api.FormatSNS {
+		return c.raw, true
+	}
+	var err error
+	c.formatter, err = f.Notifications.For(ctx, t, s)
+	if err != nil {
+		f.Logger.Warn("messages wait, because their envelopes cannot be built", "topic", t.Name, "subscription", s.Name, "error", err)
+		return nil, false
+	}
+	return c.envelope, true
+}
+
+// decrypted decrypts a subscription of SNS. The dead letters of other subscriptions do not wait for the cluster secret.
+func (f *Finder) decrypted(t *api.Topic, s *api.Subscription) (*api.Subscription, bool) {
+	if !s.Format.OfSNS() {
+		return s, true
+	}
+	return f.Decrypt(t.Name, s)
+}
+
+// snsQueueIsDeleted reports whether source is the shard of an SNS subscription whose queue certainly does not exist. The messages of a
+// paused subscription wait. So do those of a cluster that is linked, because the other site may just have created the queue.
+func (f *Finder) snsQueueIsDeleted(ctx context.Context, source api.ShardID) bool {
+	lacksQueue := func(table *meta.Table) bool {
+		s := table.SubscriptionByShard(source)
+		return s != nil && s.Format.OfSNS() && !s.Push.Paused && !table.Sites().Linked() && table.Queue(s.Owner, s.Endpoint) == nil
+	}
+	return lacksQueue(f.Meta.Table()) && f.Meta.Sync(ctx) == nil && lacksQueue(f.Meta.Table())
+}
