@@ -239,7 +239,7 @@ func newPusher(p *replica, q *queue, i int) *pusher {
 	n := p.node
 	c := n.newClient(fmt.Sprint("courier ", n.id, n.incarnation, q.name, n.w.now))
 	c.leaders[p.set] = n.id
-	return &pusher{node: n, schedule: scheduler.New(q.push.sub), actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: c}}
+	return &pusher{node: n, schedule: scheduler.New(q.push.topic, q.push.sub), actor: &actor{q: q, number: 4000 + 10*int(n.id) + i, client: c}}
 }
 
 // now returns the scheduler's current time.
@@ -278,7 +278,7 @@ func (c *pusher) step() {
 
 // change passes the subscription's current settings to the scheduler.
 func (c *pusher) change() {
-	c.schedule.Change(c.q.push.sub)
+	c.schedule.Change(c.q.push.topic, c.q.push.sub)
 	c.step()
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/delivery/push/scheduler"
 )
 
@@ -40,17 +41,47 @@ func (c *worker) attempt(topic *api.Topic, t *scheduler.Attempt) {
 	c.writeOutcome(topic, t, v.Write, err)
 }
 
-// deliver passes the message to the target for the subscription's protocol, and returns Delivery.Status.
+// deliver delivers a stored message, and returns Delivery.Status.
 func (d *Dispatcher) deliver(topic *api.Topic, t *scheduler.Attempt) (status int, err error) {
-	target, err := d.target(t.Subscription)
-	if err != nil {
-		return 0, err
-	}
 	d.stats.InFlight.Add(1)
 	defer d.stats.InFlight.Add(-1)
-	delivery := &Delivery{Request: rand.Uint64N(1 << 53), Topic: topic, Subscription: t.Subscription, Message: t.Message}
-	err = target.Deliver(d.ctx, delivery)
+	delivery := &Delivery{Topic: topic, Subscription: t.Subscription, Message: t.Message}
+	err = d.send(d.ctx, delivery)
 	return delivery.Status, err
+}
+
+// send gives the delivery its id and its content, and passes it to the target for the subscription's protocol.
+func (d *Dispatcher) send(ctx context.Context, delivery *Delivery) error {
+	target, err := d.target(delivery.Subscription)
+	if err != nil {
+		return err
+	}
+	m := *delivery.Message
+	if delivery.Subscription.Format.OfSNS() {
+		delivery.SNS, err = d.snsContent(ctx, delivery)
+		if err != nil {
+			return &Failure{Reason: Unsigned, Err: err}
+		}
+		m.Body = delivery.SNS.Body
+	} else {
+		m.Body = notification.Text(delivery.Subscription, &m)
+	}
+	delivery.Request, delivery.Message = rand.Uint64N(1<<53), &m
+	return target.Deliver(ctx, delivery)
+}
+
+// snsContent returns the content of a delivery in a format of SNS. A subscription that is not confirmed gets only its confirmation.
+func (d *Dispatcher) snsContent(ctx context.Context, delivery *Delivery) (*notification.Content, error) {
+	ctx, cancel := clock.WithTimeout(ctx, d.cfg.Clock, callTimeout)
+	defer cancel()
+	f, err := d.cfg.Notifications.For(ctx, delivery.Topic, delivery.Subscription)
+	if err != nil {
+		return nil, err
+	}
+	if !confirmed(delivery.Subscription) {
+		return f.Confirmation()
+	}
+	return f.Notification(delivery.Message)
 }
 
 // target returns the Target for the subscription. It rejects a subscription of a different agent, because that subscription's

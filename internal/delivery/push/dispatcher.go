@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/delivery/push/scheduler"
 )
 
@@ -31,9 +32,11 @@ type Outlet struct {
 type Config struct {
 	Do      Do
 	Targets map[api.Protocol]Target
-	Agent   string      // the name of this agent; empty if the Dispatcher runs in the cluster
-	Clock   clock.Clock // the real clock if nil
-	Logger  *slog.Logger
+	// Notifications builds the content for subscriptions with a format of SNS. It is nil in an agent, which has no such subscriptions.
+	Notifications *notification.Builder
+	Agent         string      // the name of this agent; empty if the Dispatcher runs in the cluster
+	Clock         clock.Clock // the real clock if nil
+	Logger        *slog.Logger
 }
 
 // Stats has counters since the start. Open and InFlight are gauges.
@@ -55,9 +58,10 @@ type Dispatcher struct {
 	workers  sync.WaitGroup
 	attempts sync.WaitGroup
 
-	mu      sync.Mutex
-	byShard map[api.ShardID]*worker
-	closed  bool
+	mu            sync.Mutex
+	byShard       map[api.ShardID]*worker
+	confirmations map[api.ShardID]confirmation // of the listed subscriptions that are not confirmed
+	closed        bool
 }
 
 // New returns a Dispatcher without subscriptions. Close stops it.
@@ -78,17 +82,19 @@ func (d *Dispatcher) Workers() int {
 	return len(d.byShard)
 }
 
-// Update sets the subscriptions to deliver, which on a node are those of the sets that it leads. It skips paused subscriptions. For
-// a subscription that is no longer listed, receiving stops and the attempts in flight finish.
+// Update sets the subscriptions to deliver, which on a node are those of the sets that it leads. It skips paused subscriptions. A
+// subscription that is not confirmed gets only its confirmation message. For a subscription that is no longer listed, receiving stops
+// and the attempts in flight finish.
 func (d *Dispatcher) Update(outlets []Outlet) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return
 	}
+	d.updateConfirmations(outlets)
 	wanted := make(map[api.ShardID]bool, len(outlets))
 	for _, o := range outlets {
-		if o.Subscription.Push.Paused {
+		if o.Subscription.Push.Paused || !confirmed(o.Subscription) {
 			continue
 		}
 		shard := o.Subscription.ID.Shard()
@@ -112,7 +118,7 @@ func (d *Dispatcher) Update(outlets []Outlet) {
 }
 
 func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
-	c := &worker{d: d, set: o.Set, wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Subscription), outlet: o}
+	c := &worker{d: d, set: o.Set, wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
 	c.scheduler.SetShared(o.Shared, clock.Instant(d.cfg.Clock))
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c
@@ -125,6 +131,7 @@ func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
 func (d *Dispatcher) Close(ctx context.Context) {
 	d.mu.Lock()
 	d.closed = true
+	d.updateConfirmations(nil)
 	for shard, c := range d.byShard {
 		c.close()
 		delete(d.byShard, shard)

@@ -28,6 +28,11 @@
 // The circuit breaker never delays or skips a retry, and a message that has had no attempt can only be removed by its topic's
 // retention.
 //
+// # Amazon SNS
+//
+// For a subscription with a format of SNS, package notification builds the body of each attempt, and the subscription's DeliveryPolicy
+// can replace the retry strategy and limit the rate. A subscription that is not confirmed has no worker; see confirmation.go.
+//
 // # Message groups
 //
 // The shard keeps the order of a FIFO subscription and the limit MaxInFlightPerGroup: it gives out no message of a group that has its

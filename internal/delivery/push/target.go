@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 )
 
 // Target delivers messages over one protocol. Deliver is called concurrently. It returns nil if the endpoint has accepted the
@@ -21,9 +22,11 @@ type Delivery struct {
 	Request      uint64 // random id of the attempt
 	Topic        *api.Topic
 	Subscription *api.Subscription
-	Message      *api.Message // as received from the subscription's shard
-	Record       *Record      // filled in by the target; nil: not wanted
-	Status       int          // the HTTP status, filled in by targets whose endpoints use HTTP
+	Message      *api.Message // as received from the subscription's shard, but with the Body that the endpoint gets
+	// SNS is set if the subscription has a format of SNS. For a confirmation, Message has only a Body and the time Enqueued.
+	SNS    *notification.Content
+	Record *Record // filled in by the target; nil: not wanted
+	Status int     // the HTTP status, filled in by targets whose endpoints use HTTP
 }
 
 // Tags returns the tags that the message was published with.
@@ -50,6 +53,8 @@ const (
 	Certificate Reason = "certificate" // the endpoint's certificate could not be verified
 	TimedOut    Reason = "time-out"    // no response in time
 	Answered    Reason = "status"      // the response has a status other than 2xx
+	Unconfirmed Reason = "unconfirmed" // the endpoint has not confirmed its SNS subscription
+	Unsigned    Reason = "unsigned"    // the node could not sign the SNS envelope
 )
 
 // Failure describes a failed attempt.

@@ -24,21 +24,25 @@ func (d *Dispatcher) Trial(ctx context.Context, o Outlet, body []byte) *api.Deli
 	t := &api.DeliveryTestResult{Accepted: f == nil, Sent: r.Sent, Status: r.Status, Took: clock.Since(d.cfg.Clock, begin)}
 	if f != nil {
 		t.Reason, t.Advice = string(f.Reason), f.advice()
-		if p := o.Subscription.Protocol; f.Reason != Invalid && (p == api.ProtocolMail || p == api.ProtocolSMS) {
+		if p := o.Subscription.Protocol; f.Reason != Invalid && f.Reason != Unconfirmed && (p == api.ProtocolMail || p == api.ProtocolSMS) {
 			t.Advice = "The node could not pass the message to the mail server or SMS gateway. Ask the operator: the node logs the reason at level debug."
 		}
 	}
 	return t
 }
 
+// trialUUID replaces the secret UUID of an SNS subscription in a test message, because the caller is shown the request.
+const trialUUID = "00000000-0000-0000-0000-000000000000"
+
 // test delivers the test message. It returns nil if the endpoint accepted it.
 func (d *Dispatcher) test(ctx context.Context, o Outlet, body []byte, r *Record) *Failure {
-	target, err := d.target(o.Subscription)
-	if err != nil {
-		return failureOf(err)
+	s := *o.Subscription
+	if !confirmed(&s) {
+		return &Failure{Reason: Unconfirmed}
 	}
+	s.SNS.UUID = trialUUID
 	m := &api.Message{ID: api.MsgID(1 + rand.Uint64N(1<<53-1)), Body: body, Enqueued: d.cfg.Clock.Now(), DequeueCount: 1, Publication: &api.Publication{}}
-	err = target.Deliver(ctx, &Delivery{Request: rand.Uint64N(1 << 53), Topic: o.Topic, Subscription: o.Subscription, Message: m, Record: r})
+	err := d.send(ctx, &Delivery{Topic: o.Topic, Subscription: &s, Message: m, Record: r})
 	if err != nil {
 		return failureOf(err)
 	}
@@ -58,6 +62,10 @@ func (f *Failure) advice() string {
 		return "The connection failed, or broke before a response arrived. Check that the endpoint listens on this port, that firewalls allow the connection, and that the URL begins with https if the endpoint uses TLS, and with http if it does not."
 	case Certificate:
 		return "The endpoint's certificate is not trusted: it has expired, is for another host name, or is signed by an unknown authority. Renew it, serve its whole chain, or set the subscription's ca."
+	case Unconfirmed:
+		return "The endpoint has not confirmed the subscription. It must visit the SubscribeURL of its confirmation message. Subscribe again to resend that message."
+	case Unsigned:
+		return "The node could not sign the message. Ask the operator: the node needs the cluster's signing key."
 	case TimedOut:
 		return "The endpoint did not respond within 15 s. It should store the message, respond with 200 immediately, and process the message afterwards."
 	}

@@ -28,7 +28,7 @@ type worker struct {
 func (c *worker) change(o Outlet) {
 	c.mu.Lock()
 	c.outlet = o
-	c.scheduler.Change(o.Subscription)
+	c.scheduler.Change(o.Topic, o.Subscription)
 	c.scheduler.SetShared(o.Shared, clock.Instant(c.d.cfg.Clock))
 	c.mu.Unlock()
 	c.changed()

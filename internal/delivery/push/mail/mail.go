@@ -127,20 +127,23 @@ func (t *Target) message(to string, d *push.Delivery) (*gomail.Msg, error) {
 	if err := m.To(to); err != nil {
 		return nil, err
 	}
-	subject := d.Topic.Name
+	subject, id, text := d.Topic.Name, d.Message.ID.String(), string(d.Message.Body)
 	if tags := d.Tags(); len(tags) > 0 {
 		subject += ": " + strings.Join(tags, ", ")
 	}
+	if d.SNS != nil {
+		subject, id, text = snsSubject(d), d.SNS.MessageID, snsText(d)
+	}
 	m.Subject(headerLine(subject))
 	m.SetDateWithValue(d.Message.Enqueued)
-	m.SetGenHeader("X-Cmq-Message-Id", d.Message.ID.String())
+	m.SetGenHeader("X-Cmq-Message-Id", id)
 	m.SetGenHeader("X-Cmq-Topic", headerLine(d.Topic.Name))
 	m.SetGenHeader("X-Cmq-Subscription", headerLine(d.Subscription.Name))
 	if group := d.GroupID(); group != "" {
 		m.SetGenHeader("X-Cmq-Group-Id", group)
 	}
 	m.SetGenHeader("Auto-Submitted", "auto-generated")
-	m.SetBodyString(gomail.TypeTextPlain, strings.ToValidUTF8(string(d.Message.Body), "\ufffd"))
+	m.SetBodyString(gomail.TypeTextPlain, strings.ToValidUTF8(text, "\ufffd"))
 	return m, nil
 }
 

@@ -1,5 +1,5 @@
-// Package retry computes when a failed delivery is retried. The result depends only on the strategy, the number of attempts and the
-// durations that the caller supplies. Package scheduler is the caller.
+// Package retry computes when a failed delivery is retried. The result depends only on the strategy or policy, the number of attempts
+// and the durations that the caller supplies. Package scheduler is the caller.
 package retry
 
 import (
@@ -31,11 +31,12 @@ func Interval(s api.Strategy, n int, random float64) time.Duration {
 // Failure describes a failed attempt.
 type Failure struct {
 	Strategy api.Strategy
-	Attempt  int           // the attempt's number, from 1
-	Age      time.Duration // time from publishing until the failure
-	Took     time.Duration // duration of the attempt
-	After    time.Duration // the delay that the endpoint requested before a retry; 0: none
-	Random   float64       // in [0, 1)
+	Policy   api.RetryPolicy // replaces the strategy, unless it is zero
+	Attempt  int             // the attempt's number, from 1
+	Age      time.Duration   // time from publishing until the failure
+	Took     time.Duration   // duration of the attempt
+	After    time.Duration   // the delay that the endpoint requested before a retry; 0: none
+	Random   float64         // in [0, 1)
 }
 
 // Next returns how long to wait before the next attempt. It returns false if the strategy has no attempts left, or if the wait would
@@ -44,18 +45,24 @@ type Failure struct {
 //
 // The intervals of BackoffRetry start when an attempt has failed. Those of ExponentialRetry start when the attempt began, because
 // its 176 retries fill the whole day. Otherwise an endpoint that times out after 15 s each time would not get all of them. The wait
-// is always at least one second.
+// of a strategy is always at least one second. The delays of a Policy start when an attempt has failed, and can be 0.
 func (f *Failure) Next() (time.Duration, bool) {
-	if f.Attempt >= f.Strategy.MaxAttempts() {
-		return 0, false
-	}
-	wait := Interval(f.Strategy, f.Attempt, f.Random)
-	if f.Strategy != api.BackoffRetry {
-		wait = max(wait-f.Took, time.Second)
-	}
+	wait, again := f.scheduled()
 	left := Day - f.Age
-	if wait > left {
+	if !again || wait > left {
 		return 0, false
 	}
 	return max(wait, min(f.After, left)), true
+}
+
+// scheduled returns the wait that the policy or the strategy prescribes, and whether it has a retry left.
+func (f *Failure) scheduled() (wait time.Duration, again bool) {
+	if f.Policy != (api.RetryPolicy{}) {
+		return policyDelay(&f.Policy, f.Attempt), f.Attempt <= f.Policy.Retries
+	}
+	wait = Interval(f.Strategy, f.Attempt, f.Random)
+	if f.Strategy != api.BackoffRetry {
+		wait = max(wait-f.Took, time.Second)
+	}
+	return wait, f.Attempt < f.Strategy.MaxAttempts()
 }

@@ -16,9 +16,11 @@ type Attempt struct {
 	Subscription *api.Subscription // the settings at the start of the attempt
 
 	scheduler    *Scheduler
+	retries      api.RetryPolicy
 	received     time.Time
 	locked       time.Time // the lock holds until this time, unless clocks disagree
 	known        bool      // the attempt is a retry that this Scheduler has scheduled
+	rejected     bool      // an SNS endpoint has refused the message for good, which shows that the endpoint works
 	verdict      Verdict
 	pause        time.Duration // backoff before the next request to record the outcome
 	maybeWritten bool          // an earlier request to record the outcome may have succeeded
@@ -82,7 +84,7 @@ type Verdict struct {
 
 // OnOutcome takes the outcome and returns the verdict. The caller sends the verdict's request and passes the reply to Written.
 func (t *Attempt) OnOutcome(now time.Time, o Outcome) Verdict {
-	t.verdict = t.decide(now, o)
+	t.verdict, t.rejected = t.decide(now, o), o.Final && t.Subscription.Format.OfSNS()
 	t.verdict.Write.By = t.verdict.Write.By.WithPushResult(api.PushResult{Accepted: o.Accepted, Answer: o.Answer})
 	return t.verdict
 }
@@ -92,13 +94,13 @@ func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
 		return Verdict{Disposition: Delivered, Write: t.remove()}
 	}
 	s, took := t.Subscription, now.Sub(t.received)
-	f := retry.Failure{Strategy: s.Strategy, Attempt: t.number(), Age: t.age() + took, Took: took, After: o.After, Random: o.Random}
+	f := retry.Failure{Strategy: s.Strategy, Policy: t.retries, Attempt: t.number(), Age: t.age() + took, Took: took, After: o.After, Random: o.Random}
 	wait, again := f.Next()
 	switch {
 	case again && !o.Final:
 		return Verdict{Disposition: Retry, Wait: wait, Write: t.setVisibility(wait)}
 	case again && s.Push.DeadLetter != 0:
-		return Verdict{Disposition: Dead, Write: t.setVisibility(api.DeadLetterLock(wait))}
+		return Verdict{Disposition: Dead, Write: t.setVisibility(api.DeadLetterLock(max(wait, time.Second)))} // 0 would only unlock it
 	case s.Push.DeadLetter != 0: // release the lock; the shard then dead-letters the message because of its receive count or age
 		return Verdict{Disposition: Dead, Write: t.setVisibility(0)}
 	}
@@ -154,6 +156,10 @@ type End struct {
 func (t *Attempt) finish(unwritten bool) (e End) {
 	if t.verdict.Disposition == Delivered {
 		e.Lost, e.Closed = unwritten, t.scheduler.flow.succeeded()
+		return e
+	}
+	if t.rejected { // it has no retry that could close the circuit again
+		e.Closed = t.scheduler.flow.succeeded()
 		return e
 	}
 	e.Opened = t.scheduler.flow.failed(t.Message)

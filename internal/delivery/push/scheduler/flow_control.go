@@ -90,8 +90,8 @@ func (g *flowControl) share(shared bool, now time.Time) {
 	g.shared = shared
 }
 
-// set applies the subscription's settings.
-func (g *flowControl) set(s *api.Subscription) {
+// set applies the subscription's settings. perSecond is its rate limit, or 0.
+func (g *flowControl) set(s *api.Subscription, perSecond int) {
 	g.maxInFlight, g.ordered = s.Push.Concurrency, s.InOrder()
 	if g.maxInFlight <= 0 {
 		g.maxInFlight = DefaultConcurrency
@@ -99,8 +99,8 @@ func (g *flowControl) set(s *api.Subscription) {
 	if g.ordered {
 		g.maxInFlight = 1
 	}
-	if g.perSec != s.Push.Rate {
-		g.perSec, g.limit = s.Push.Rate, nil
+	if g.perSec != perSecond {
+		g.perSec, g.limit = perSecond, nil
 		if g.perSec > 0 {
 			g.limit = rate.NewLimiter(rate.Limit(g.perSec), max(1, g.perSec/10))
 		}

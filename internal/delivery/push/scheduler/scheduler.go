@@ -44,6 +44,7 @@ const (
 type Scheduler struct {
 	shard        api.ShardID
 	subscription *api.Subscription
+	retries      api.RetryPolicy // of the subscription's effective DeliveryPolicy
 	flow         *flowControl
 
 	checkedStatus bool      // the initial check for locked messages is done
@@ -52,17 +53,26 @@ type Scheduler struct {
 	backoff       time.Duration
 }
 
-// New returns the Scheduler for a subscription whose set this node has begun to lead.
-func New(s *api.Subscription) *Scheduler {
+// New returns the Scheduler for a subscription of the topic t, whose set this node has begun to lead.
+func New(t *api.Topic, s *api.Subscription) *Scheduler {
 	c := &Scheduler{shard: s.ID.Shard(), flow: newFlowControl(), backoff: minBackoff}
-	c.Change(s)
+	c.Change(t, s)
 	return c
 }
 
-// Change applies the subscription's current settings. Attempts in flight keep the old settings.
-func (c *Scheduler) Change(s *api.Subscription) {
-	c.subscription = s
-	c.flow.set(s)
+// Change applies the current settings of the subscription and its topic. Attempts in flight keep the old settings.
+func (c *Scheduler) Change(t *api.Topic, s *api.Subscription) {
+	policy := s.EffectiveDeliveryPolicy(t)
+	c.subscription, c.retries = s, policy.Retry
+	c.flow.set(s, lowerLimit(s.Push.Rate, policy.Rate))
+}
+
+// lowerLimit returns the lower of two limits, for which 0 means no limit.
+func lowerLimit(a, b int) int {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
 }
 
 // SetShared sets whether other agents deliver the subscription too, and schedule retries that this Scheduler does not know.
@@ -126,7 +136,10 @@ func (c *Scheduler) received(now time.Time, messages []api.Message) (tries []*At
 	for i := range messages {
 		known := c.flow.began(messages[i].ID, now)
 		fresh = fresh || !known
-		tries = append(tries, &Attempt{Message: &messages[i], Subscription: c.subscription, scheduler: c, received: now, locked: now.Add(LockTime), pause: minBackoff, known: known})
+		tries = append(tries, &Attempt{
+			Message: &messages[i], Subscription: c.subscription, scheduler: c, retries: c.retries,
+			received: now, locked: now.Add(LockTime), pause: minBackoff, known: known,
+		})
 	}
 	if len(messages) == 0 || fresh {
 		c.flow.missing(now, fresh)

@@ -21,7 +21,7 @@ func subscription(change ...func(s *api.Subscription)) *api.Subscription {
 
 // begun returns a Scheduler whose initial check found no locked messages.
 func begun(t *testing.T, s *api.Subscription) *Scheduler {
-	c := New(s)
+	c := New(new(api.Topic), s)
 	require.Equal(t, api.KindStatus, c.Next(start).Ask.Call.Kind())
 	require.Empty(t, c.Answered(start, &api.Reply{}, nil))
 	return c

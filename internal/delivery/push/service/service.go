@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/wake"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
 	"github.com/opencmq/cmq/internal/delivery/push/mail"
@@ -48,6 +49,8 @@ type Config struct {
 	PerHost int         // limit on concurrent deliveries to one host; 0 means no limit
 	Mail    mail.Server // the SMTP server; no mail is sent if Addr is empty
 	SMS     sms.Gateway // the SMS gateway; no text messages are sent if URL is empty
+	// Notifications builds the content for subscriptions with a format of SNS.
+	Notifications *notification.Builder
 	// Listeners are this node's listeners, to which nothing may be delivered. Entries may be nil.
 	Listeners []net.Listener
 	// Dial connects to addresses that the guard has allowed. If it is nil, the real network is used.
@@ -136,7 +139,7 @@ func (p *Service) createDispatcher() error {
 			return err
 		}
 	}
-	p.dispatcher = push.New(push.Config{Do: p.doPush, Clock: p.cfg.Clock, Logger: p.cfg.Logger, Targets: targets})
+	p.dispatcher = push.New(push.Config{Do: p.doPush, Clock: p.cfg.Clock, Logger: p.cfg.Logger, Targets: targets, Notifications: p.cfg.Notifications})
 	return nil
 }
 

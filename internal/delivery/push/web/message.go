@@ -33,6 +33,8 @@ const userAgent = "Qcloud Notification Service Agent"
 //	x-cmq-request-id: 2394928734
 //
 //	the body; format JSON wraps it in an object; format CLOUDEVENTS adds headers, see cloudEvent
+//
+// The formats of SNS have other headers, see snsHeaders.
 type Endpoints struct{ client *Client }
 
 // NewEndpoints returns the target.
@@ -40,7 +42,11 @@ func NewEndpoints(c *Client) *Endpoints { return &Endpoints{client: c} }
 
 // Deliver implements push.Target.
 func (e *Endpoints) Deliver(ctx context.Context, d *push.Delivery) error {
-	return e.client.Do(ctx, request(d, time.Now()))
+	err := e.client.Do(ctx, request(d, time.Now()))
+	if d.SNS != nil {
+		markFinalStatus(err)
+	}
+	return err
 }
 
 // request builds the request of one attempt. Header names are lower case, as in the original CMQ service.
@@ -52,6 +58,8 @@ func request(d *push.Delivery, now time.Time) *Request {
 		body = object(d)
 	case api.FormatCloudEvents:
 		cloudEvent(h, d)
+	case api.FormatSNS, api.FormatSNSRaw:
+		h = snsHeaders(d)
 	}
 	if secret := d.Subscription.Push.Secret; secret != "" {
 		Sign(h, secret, now, body)
