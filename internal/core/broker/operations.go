@@ -1,0 +1,99 @@
+package broker
+
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
+)
+
+// change applies an operation to an existing shard. It returns false if the kind of operation is unknown.
+func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Result, out *Output) bool {
+	switch c := op.Call.(type) {
+	case *api.OpenShard: // execute has already opened the shard
+	case *api.Send:
+		b.send(s, op, c, r, out)
+	case *api.Receive:
+		at := len(out.deliveries)
+		if c.SQSRules {
+			out.deliveries, r.Err = s.ReceiveBySQSRules(b.now(s, 0), c.Max, c.Lock.Milliseconds(), c.Attempt, out.deliveries)
+		} else {
+			out.deliveries, r.Err = s.Receive(b.ruleLevel(), b.now(s, 0), c.Max, c.Lock.Milliseconds(), out.deliveries)
+		}
+		r.Deliveries = out.deliveries[at:len(out.deliveries):len(out.deliveries)]
+		s.ownership.hashDeliveries(r.Deliveries)
+	case *api.Delete, *api.Release, *api.ChangeVisibility, *api.DeadLetterNow:
+		b.applyToHandles(s, c, r, out)
+	case *command.Rewind:
+		r.Err = s.Rewind(c.To)
+	case *api.Clear:
+		s.Clear()
+		out.Cleared = append(out.Cleared, op.Shard)
+	case *command.Expire:
+		s.Expire(c.Watermarks)
+	case *api.SetShard:
+		if c.Version > s.version {
+			s.version = c.Version
+			s.adjust(c)
+		}
+	case *api.Transfer:
+		b.transfer(s, op, c, r, out)
+	case *api.Move:
+		b.move(s, op.Shard, c, r, out)
+	case *api.Forget:
+		s.Forget(c.Number)
+	case *command.Fold:
+		b.fold(s, op.Shard, c, r, out)
+	case *command.StartJob, *command.SetJobState, *command.Pick, *command.Reclaim:
+		b.job(s, op, r)
+	case *api.Discard:
+		b.discard(s, op.Shard, c, r, out)
+	case *api.OpenSession:
+		r.Number = s.OpenSession(c.ID)
+	case *api.Prepare:
+		b.prepare(s, batch, op, c, r, out)
+	case *api.Decide:
+		b.decide(s, op.Shard, c.Decisions, r, out)
+	case *command.CorrectUsage:
+		if s.meter != nil {
+			s.meter.Correct(c.Out, c.First)
+		}
+	case *command.RecordQueries:
+		at := len(out.queries)
+		out.queries = s.RecordQueries(b.now(s, 0), c.IDs, out.queries)
+		r.Queries = out.queries[at:len(out.queries):len(out.queries)]
+	default:
+		return false
+	}
+	return true
+}
+
+// applyToHandles applies Delete, Release, ChangeVisibility and GiveUp. Each handle gets its own result.
+func (b *Broker) applyToHandles(s *shard, call api.Call, r *Result, out *Output) {
+	if _, gives := call.(*api.DeadLetterNow); gives && b.ruleLevel() < api.FeatureDeadLetterReason {
+		r.Err = api.ErrUpgradePending
+		return
+	}
+	at := len(out.errors)
+	for i, h := range *api.HandlesIn(call) {
+		err := (*api.Error)(nil)
+		switch c := call.(type) {
+		case *api.Delete:
+			if len(c.Receipts) > 0 {
+				err = s.DeleteByReceipt(h, c.Receipts[i])
+			} else {
+				err = s.Delete(h)
+			}
+		case *api.Release:
+			err = s.Release(h)
+		case *api.DeadLetterNow:
+			err = s.GiveUp(h, c.Reason)
+		case *api.ChangeVisibility:
+			if len(c.Receipts) > 0 {
+				err = s.ChangeVisibilityByReceipt(b.now(s, 0), c.Lock.Milliseconds(), h, c.Receipts[i])
+			} else {
+				err = s.ChangeVisibility(b.ruleLevel(), b.now(s, 0), c.Lock.Milliseconds(), h)
+			}
+		}
+		out.errors = append(out.errors, err)
+	}
+	r.Errors = out.errors[at:len(out.errors):len(out.errors)]
+}

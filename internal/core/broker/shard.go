@@ -1,0 +1,76 @@
+package broker
+
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meter"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+type shard struct {
+	queue.Shard
+	version   uint64       // of the attributes
+	sub       *subscriber  // nil for a queue's shard
+	arrivals  *[]arrival   // sorted; nil: none
+	ownership *ownership   // of its placement unit; nil: the unit has no record
+	adopts    bool         // it has received messages that keep their ids from another shard
+	settled   uint64       // the round in which it was last settled; see Broker.round
+	touched   uint64       // index of the last batch that listed it in Output.Touched
+	warm      bool         // it is in Broker.warm
+	meter     *meter.Meter // nil: nothing was counted in this hour or the one before
+	saved     uint64       // number of the last snapshot that has the shard, or that began before the shard was created
+}
+
+// touch runs change on a shard, with the bookkeeping that every change needs. Before, it saves the shard for a running snapshot and
+// settles it. Afterwards, it updates the meter and the broker's derived lists.
+func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
+	b.saveForSnapshot(id, s)
+	hadDead := s.Dead() > 0
+	if s.touched != b.index {
+		s.touched = b.index
+		out.Touched = append(out.Touched, id)
+	}
+	reported := len(out.events.Events)
+	if turn := b.round(); s.settled != turn {
+		s.settled = turn
+		s.ReportTo(b.eventsOf(id, "", out)) // events caused by the passing of time have no caller
+		s.AdvanceTime(b.now(s, 0))
+	}
+	held := s.PreparedCount()
+	s.ReportTo(b.eventsOf(id, b.caller, out))
+	b.measure(id, s, out, func() {
+		change()
+		s.Settle()
+	})
+	s.ReportTo(nil)
+	s.ownership.convertEventTimes(id, out.events.Events[reported:])
+	if hasDead := s.Dead() > 0; hasDead != hadDead && s.ownership.serves() {
+		b.setHasDead(id, hasDead)
+	}
+	b.preparedCount += s.PreparedCount() - held
+}
+
+// warmShards is the number of shards that keep their spare memory. A busy shard should not allocate again each time its last message
+// is deleted, but a hundred thousand idle shards must not hold any spare memory.
+const warmShards = 64
+
+// warmUp lets the shard keep its spare memory, and releases that of the shard which has been warm longest.
+func (b *Broker) warmUp(id api.ShardID, s *shard) {
+	if s.warm || !s.Warm() {
+		return
+	}
+	if old := b.shards[b.warm[b.warmed]]; old != nil {
+		old.warm = false
+		old.ReleaseMemory()
+	}
+	b.warm[b.warmed], s.warm = id, true
+	b.warmed = (b.warmed + 1) % warmShards
+}
+
+// setHasDead adds a shard to the set of shards with dead messages, or removes it.
+func (b *Broker) setHasDead(id api.ShardID, dead bool) {
+	if dead {
+		b.dead.Insert(id)
+	} else {
+		b.dead.Delete(id)
+	}
+}

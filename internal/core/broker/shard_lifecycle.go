@@ -1,0 +1,111 @@
+package broker
+
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/queue"
+)
+
+// open creates a shard, unless it exists or has existed.
+func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
+	unit := id
+	if c.Subscriber != nil {
+		unit = c.Subscriber.Topic
+	}
+	t := b.ownershipOf(unit)
+	switch {
+	case b.shards[id] != nil:
+		return nil
+	case b.createdAtOtherSite(unit, &c.Attributes):
+		return b.createUninitialized(unit).notServedError()
+	case !b.admits(t):
+		return t.notServedError()
+	case b.following != nil && id != unit:
+		b.clearTombstone(id)
+	// a unit that was promoted while uninitialized has an ownership record but no shard
+	case b.dropped.has(id) || b.ownershipOf(id) != nil && !b.ownershipOf(id).mirrored():
+		return b.WhyNotServed(id)
+	}
+	s := &shard{Shard: queue.NewAtFloor(id.Ordinal(), c.Attributes, t.epochBase()), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
+	if floor := t.epochBase(); floor != 0 {
+		s.AdvanceToEpochBase(floor)
+	}
+	b.insert(id, s)
+	return nil
+}
+
+// insert adds a shard to the broker's maps and derived lists.
+func (b *Broker) insert(id api.ShardID, s *shard) {
+	b.shards[id] = s
+	b.order.Insert(id)
+	b.subscribe(id, s)
+	b.preparedCount += s.PreparedCount()
+	s.ownership, _ = b.ownerships.Get(s.unit(id))
+	if s.ownership != nil {
+		s.DivideLimit(s.ownership.hashRange.Count)
+	}
+	if s.ownership.serves() {
+		b.registerWork(id, s)
+	}
+}
+
+// registerWork adds a served shard to the lists of background work: dead messages, jobs and meters.
+func (b *Broker) registerWork(id api.ShardID, s *shard) {
+	b.setHasDead(id, s.Dead() > 0)
+	if s.HasJob() {
+		b.jobs.Insert(id)
+	}
+	if s.meter != nil {
+		b.meters.open.Insert(id)
+	}
+}
+
+// adjust changes the shard's attributes and, for a subscription, its filter.
+func (s *shard) adjust(to *api.SetShard) {
+	s.change(to.Subscriber)
+	if s.forwards() {
+		s.Adjust(to.Attributes)
+	} else {
+		s.Set(to.Attributes)
+	}
+}
+
+// drop deletes a shard or a topic and leaves a tombstone for its id, even if it never existed. A placement unit is dropped in any
+// role, but a single subscription only where its topic is served.
+func (b *Broker) drop(id api.ShardID, r *Result, out *Output) {
+	s := b.shards[id]
+	if s != nil && s.sub != nil {
+		if !b.admits(s.ownership) {
+			r.Err = s.ownership.notServedError()
+			return
+		}
+		b.markShipped(s.ownership, r, out)
+	}
+	b.dropped.add(id)
+	t, hasOwnership := b.ownerships.Delete(id)
+	if t.mirrored() {
+		out.Mirrors = append(out.Mirrors, id)
+	}
+	if hasOwnership || s != nil {
+		for _, m := range b.members(id) {
+			b.remove(m.id, m.shard, out)
+		}
+	}
+}
+
+// remove deletes a shard with its messages.
+func (b *Broker) remove(id api.ShardID, s *shard, out *Output) {
+	b.saveForSnapshot(id, s)
+	b.endMeter(id, s)
+	b.unregister(id, s)
+	out.Dropped = append(out.Dropped, id)
+}
+
+// unregister undoes insert.
+func (b *Broker) unregister(id api.ShardID, s *shard) {
+	b.preparedCount -= s.PreparedCount()
+	delete(b.shards, id)
+	b.unsubscribe(id, s)
+	b.order.Delete(id)
+	b.dead.Delete(id)
+	b.jobs.Delete(id)
+}
