@@ -44,8 +44,8 @@ var mayImport = map[string][]string{
 	"internal/core/meter":   {"internal/api", "internal/base/codec"},
 	"internal/core/outbox":  {"internal/base/codec"},
 	"internal/core/queue":   {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/event"},
-	"internal/core/topic":   {"internal/api"},
-	"internal/core/broker":  {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic", "internal/core/event"},
+	"internal/core/topic":   {"internal/api", "internal/base/mutant", "internal/core/filterpolicy"},
+	"internal/core/broker":  {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic", "internal/core/event", "internal/core/filterpolicy"},
 	"internal/core/meta":    {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/outbox"},
 
 	"internal/store":              {"internal/base/codec", "internal/base/vfs", "internal/base/mutant", "internal/store/..."},

@@ -160,6 +160,10 @@ func sizeOf(req api.Request) int {
 		if call.Batch != nil {
 			n += 40 * len(call.Batch.Ranges)
 		}
+	case *api.OpenShard:
+		n += policyBytes(call.Subscriber)
+	case *api.SetShard:
+		n += policyBytes(call.Subscriber)
 	case *api.Handover:
 		n += len(call.DedupState)
 	case *api.Follow:
@@ -185,6 +189,13 @@ func sizeOf(req api.Request) int {
 		n += len(b) + each
 	}
 	return n
+}
+
+func policyBytes(s *api.Subscriber) int {
+	if s == nil {
+		return 0
+	}
+	return len(s.Policy.Text)
 }
 
 // proposal is an entry that this leader has proposed and that is not applied yet.

@@ -133,7 +133,7 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 			return false
 		}
 		n++
-		if !id.Internal() && ll.b.Serves(id) {
+		if !id.Internal() && ll.b.Serves(id) && !ll.b.IsDedupShard(id) {
 			one := ll.loadOf(id, &times)
 			list = api.AppendLoad(list, id, &one)
 		}

@@ -42,6 +42,9 @@ type Machine struct {
 	throttle     throttle
 	turns        turns
 
+	// sequences has the last sequence number of each FIFO topic in the pending entries and in the entry being built.
+	sequences map[api.ShardID]uint64
+
 	// Waiting calls and housekeeping, on the leader.
 	alarms    alarms
 	views     shardViews
@@ -73,7 +76,7 @@ func New(cfg Config) *Machine {
 	if cfg.FS != nil {
 		cfg.FS = store.Readable(cfg.FS, cfg.Logger)
 	}
-	m := &Machine{replicaState: replicaState{cfg: cfg}, builder: command.NewBuilder()}
+	m := &Machine{replicaState: replicaState{cfg: cfg}, builder: command.NewBuilder(), sequences: make(map[api.ShardID]uint64)}
 	m.connectParts()
 	m.reset()
 	return m
@@ -272,6 +275,9 @@ const maxReusedEntry = 1 << 20
 func (m *Machine) NextEntry(now int64, limit int) []byte {
 	m.now = max(m.now, now)
 	m.number++
+	if len(m.pending) == 0 {
+		clear(m.sequences)
+	}
 	m.builder.Reset(command.Header{Level: m.writeLevel(), Proposer: uint64(m.cfg.Node), Number: m.number})
 	calls := m.fill(limit)
 	if m.builder.Ops() == 0 {

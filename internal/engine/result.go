@@ -137,12 +137,15 @@ func (m *Machine) completeSend(c *Call, index uint64, r *broker.Result) {
 }
 
 func (m *Machine) completePublish(c *Call, index uint64, r *broker.Result) {
-	delete(m.views.byID, c.req.Shard) // a topic has no shard, so nothing else would drop this view
+	delete(m.views.byID, c.req.Shard) // no shard has the topic's id, so nothing else would drop this view
 	if r.Err != nil {
 		c.refuse(r.Err)
 		return
 	}
-	m.stats.Published.Add(uint64(r.N))
+	m.stats.Published.Add(uint64(r.N - r.Duplicates))
+	if r.Duplicates > 0 {
+		m.stats.Repeated.Add(uint64(r.Duplicates))
+	}
 	m.stored(c, index, r)
 }
 

@@ -216,7 +216,12 @@ func (m *Machine) toLogCommand(c *Call, s *shard) (logged api.Call, refusal *api
 			call.Lock = api.MinLock
 		}
 		return call, nil, false
-	case *api.Send, *api.Publish, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.OpenShard, *api.DropShard, *api.Forget,
+	case *api.Publish:
+		if call.FIFO {
+			call = m.withSequenceNumbers(s.id, call)
+		}
+		return call, nil, false
+	case *api.Send, *api.Prepare, *api.Decide, *api.OpenSession, *api.Clear, *api.OpenShard, *api.DropShard, *api.Forget,
 		*api.Discard, *api.RaiseLevel, *api.Handover, *command.SetClock:
 		return call, nil, false
 	case *api.Delete, *api.Release:

@@ -25,6 +25,7 @@ type call struct {
 	wait           time.Duration // as requested by the client
 	queue          *api.Queue    // the layout used for the first attempt; nil: none
 	topic          *api.Topic    // the topic used for the first attempt; nil: none
+	forTopic       *api.Publish  // the call of the first attempt, as prepared for topic; nil: req.Call
 	refusal        error         // why the first attempt failed
 	hasOtherShards bool          // other shards could take the messages
 
@@ -51,7 +52,11 @@ func (r *Router) Start(by api.Caller, owner, name string, op api.Call, done func
 		c.continueInBackground()
 	default:
 		c.set, c.req.Shard = shard.Set, shard.ID
-		c.start(c.req)
+		first := c.req
+		if c.forTopic != nil {
+			first.Call = c.forTopic
+		}
+		c.start(first)
 	}
 	return c
 }
@@ -68,6 +73,10 @@ func (c *call) firstShard() (shard api.Shard, refusal error) {
 	if publish, ok := c.req.Call.(*api.Publish); ok {
 		t := table.Topic(c.owner, c.name)
 		if t == nil {
+			return shard, nil
+		}
+		c.forTopic, refusal = prepareForTopic(t, publish)
+		if refusal != nil { // the table may be stale
 			return shard, nil
 		}
 		c.topic = t

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // prepareKeys checks that the queue supports the keys and the delay of each message. If the queue deduplicates by content, it gives
@@ -47,4 +48,37 @@ func checkPreparedKeys(prepare *api.Prepare) error {
 		return api.ErrUnsupported("a transactional message cannot have a group id, a deduplication id or a priority")
 	}
 	return nil
+}
+
+// prepareForTopic checks that the topic supports the keys of each message, and returns the call to send to the topic's set. It does not
+// modify publish, because a later attempt may find a topic with other settings.
+func prepareForTopic(t *api.Topic, publish *api.Publish) (*api.Publish, error) {
+	if publish.AllowUnmatched && mutant.On(mutant.EmptyTopicFromStaleTable) {
+		publish.AllowNoSubscription = true
+	}
+	if !t.Groups.FIFO {
+		if slices.ContainsFunc(publish.Headers, func(stored []byte) bool { return api.KeysOf(stored).DedupID != "" }) {
+			return nil, api.ErrUnsupported("only a FIFO topic accepts a message with a deduplication id")
+		}
+		return publish, nil
+	}
+	prepared := *publish
+	prepared.FIFO, prepared.DedupPerGroup = true, t.Groups.DedupPerGroup
+	prepared.Headers = make([][]byte, len(publish.Bodies))
+	copy(prepared.Headers, publish.Headers)
+	for i, body := range publish.Bodies {
+		keys := api.KeysOf(prepared.Headers[i])
+		switch {
+		case keys.GroupID == "":
+			return nil, api.ErrUnsupported("a FIFO topic needs a group id for each message")
+		case keys.Priority != api.PriorityNormal:
+			return nil, api.ErrUnsupported("a FIFO topic does not accept a message with a priority")
+		case keys.DedupID == "" && !t.Groups.DedupByContent:
+			return nil, api.ErrUnsupported("a FIFO topic needs a deduplication id for each message, unless it deduplicates by content")
+		case keys.DedupID == "":
+			keys.DedupID = api.ContentDedupID(body)
+			prepared.Headers[i] = api.WithKeys(prepared.Headers[i], keys)
+		}
+	}
+	return &prepared, nil
 }

@@ -8,12 +8,16 @@ import (
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
-// publish is the slow path of a Publish. It follows the topic through relocations. If the first attempt found no subscription, the
-// topic may have been deleted and created again under the same name, so publish checks a synchronized table before it reports that.
+// publish is the slow path of a Publish. It follows the topic through relocations.
+//
+// If the first attempt found no subscription, the topic may have moved, or may have been deleted and created again under the same name.
+// So publish checks a synchronized table before it reports that, or before it lets the set discard the messages. That table has the
+// topic of every subscription that was confirmed before the publish began.
 func (c *call) publish(ctx context.Context, publish *api.Publish) (*api.Reply, error) {
 	if layout.Outdated(c.refusal) {
 		c.queue = layout.OfTopic(c.topic)
-		if reply, err := c.publishAt(ctx, c.topic); !errors.Is(err, api.ErrTopicNotExist) {
+		reply, err := c.publishAt(ctx, c.topic, c.forTopic)
+		if !errors.Is(err, api.ErrTopicNotExist) && !(publish.AllowUnmatched && errors.Is(err, api.ErrNoSubscription)) {
 			return reply, err
 		}
 	}
@@ -21,18 +25,33 @@ func (c *call) publish(ctx context.Context, publish *api.Publish) (*api.Reply, e
 	if err == nil {
 		err = unpublishable(t, publish)
 	}
+	if err == nil {
+		publish, err = prepareForTopic(t, publish)
+	}
 	switch {
 	case err != nil:
 		return nil, err
+	case publish.AllowUnmatched:
+		return c.publishToCurrentTopic(ctx, t, *publish)
 	case c.topic != nil && t.ID == c.topic.ID && t.Placed.Epoch() == c.topic.Placed.Epoch():
 		return nil, api.ErrNoSubscription
 	}
-	return c.publishAt(ctx, t)
+	return c.publishAt(ctx, t, publish)
 }
 
-func (c *call) publishAt(ctx context.Context, topic *api.Topic) (*api.Reply, error) {
+// publishToCurrentTopic publishes to a topic from a synchronized table, whether or not the topic has subscriptions.
+func (c *call) publishToCurrentTopic(ctx context.Context, t *api.Topic, publish api.Publish) (*api.Reply, error) {
+	publish.AllowNoSubscription = true
+	reply, err := c.publishAt(ctx, t, &publish)
+	if errors.Is(err, api.ErrNoSubscription) { // the set has dropped the topic since
+		return nil, api.ErrTopicNotExist
+	}
+	return reply, err
+}
+
+func (c *call) publishAt(ctx context.Context, topic *api.Topic, publish *api.Publish) (*api.Reply, error) {
 	reply, err := c.runWithRetrier(ctx, c.r.newRetrier(layout.OfTopic(topic)), func(ctx context.Context, t *retrier) (*api.Reply, error) {
-		return t.atTopic(ctx, api.Request{Shard: topic.ID.Shard(), Call: c.req.Call, By: c.req.By})
+		return t.atTopic(ctx, api.Request{Shard: topic.ID.Shard(), Call: publish, By: c.req.By})
 	})
 	if errors.Is(err, api.ErrQueueNotExist) {
 		return nil, api.ErrTopicNotExist

@@ -151,3 +151,46 @@ func TestPublishCancelled(t *testing.T) {
 		require.Equal(t, time.Second, time.Since(began))
 	})
 }
+
+// start runs a call at a node and waits for its answer.
+func (c *cluster) start(node api.NodeID, topic string, call api.Call) (reply *api.Reply, err error) {
+	done := make(chan struct{})
+	c.router(node).Start("", "me", topic, call, func(r *api.Reply, e error) {
+		reply, err = r, e
+		close(done)
+	})
+	<-done
+	return reply, err
+}
+
+func TestUnmatchedPublishWithAStaleTable(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		publish := func() (*api.Reply, error) {
+			return c.start(3, "news", &api.Publish{Bodies: bodies("x"), AllowUnmatched: true})
+		}
+		red := topicWith(t, c, "news", "red")
+		reply, err := publish()
+		require.NoError(t, err, "no subscription matches")
+		require.Len(t, reply.IDs, 1)
+		require.Empty(t, c.published(red))
+
+		require.NoError(t, c.router(1).Unsubscribe(ctx, "me", "news", "s"))
+		reply, err = publish()
+		require.NoError(t, err, "the topic has no subscription")
+		require.Len(t, reply.IDs, 1)
+
+		c.nodes[3].fallBehind()
+		require.NoError(t, c.router(1).DeleteTopic(ctx, "me", "news"))
+		all := topicWith(t, c, "news")
+		reply, err = publish()
+		require.NoError(t, err)
+		require.Equal(t, reply.IDs, c.published(all), "the subscription of the new topic gets the message")
+
+		c.nodes[3].fallBehind()
+		require.NoError(t, c.router(1).Unsubscribe(ctx, "me", "news", "s"))
+		require.NoError(t, c.router(1).DeleteTopic(ctx, "me", "news"))
+		_, err = publish()
+		require.ErrorIs(t, err, api.ErrTopicNotExist)
+	})
+}

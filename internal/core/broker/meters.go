@@ -80,7 +80,7 @@ func (b *Broker) rollHour() {
 
 // metered returns the shard's meter for the current hour, or nil if the shard is not metered.
 func (b *Broker) metered(id api.ShardID, s *shard) *meter.Meter {
-	if b.ruleLevel() < api.FeatureUsageMetering || id.Internal() {
+	if b.ruleLevel() < api.FeatureUsageMetering || id.Internal() || s.isDedupShard(id) {
 		return nil
 	}
 	switch m := &b.meters; {

@@ -208,11 +208,11 @@ func (b *Broker) createdAtOtherSite(unit api.ShardID, a *api.ShardAttributes) bo
 	return a.Site.Home != 0 && a.Site.Home != b.set.Site() && b.vacant(unit) && !b.dropped.has(unit)
 }
 
-// vacant reports whether the set has no state of a placement unit. That includes a topic without subscriptions that was moved here,
-// which has only an ownership record.
+// vacant reports whether the set has no state of a placement unit. That includes a topic without subscriptions that is not mirrored,
+// even if it has an ownership record or a deduplication shard. Both sites accept publishes to such a topic.
 func (b *Broker) vacant(unit api.ShardID) bool {
 	t := b.ownershipOf(unit)
-	return b.Role(unit) == Absent || t != nil && t.id == unit && t.role == Active && !t.mirrored() && len(b.members(unit)) == 0
+	return (t == nil || t.id == unit && t.role == Active && !t.mirrored()) && b.shards[unit] == nil && !b.hasSubscriptions(unit)
 }
 
 // createUninitialized creates the ownership record of a mirror that has no state yet. It keeps the relocation epoch of an earlier
@@ -223,6 +223,9 @@ func (b *Broker) createUninitialized(unit api.ShardID) *ownership {
 		t.epoch, t.aborted = old.epoch, old.aborted
 	}
 	b.ownerships.Set(unit, t)
+	for _, m := range b.members(unit) { // at most a deduplication shard, which the seed or a promotion will remove
+		m.shard.ownership = t
+	}
 	return t
 }
 

@@ -25,12 +25,17 @@ func (b *Broker) open(id api.ShardID, c *api.OpenShard) *api.Error {
 	case b.dropped.has(id) || b.ownershipOf(id) != nil && !b.ownershipOf(id).mirrored():
 		return b.WhyNotServed(id)
 	}
+	b.insert(id, b.newShard(id, c, t))
+	return nil
+}
+
+// newShard returns an empty shard for the placement unit t, which may be nil.
+func (b *Broker) newShard(id api.ShardID, c *api.OpenShard, t *ownership) *shard {
 	s := &shard{Shard: queue.NewAtFloor(id.Ordinal(), c.Attributes, t.epochBase()), version: c.Version, sub: newSubscriber(c.Subscriber), saved: b.writers}
 	if floor := t.epochBase(); floor != 0 {
 		s.AdvanceToEpochBase(floor)
 	}
-	b.insert(id, s)
-	return nil
+	return s
 }
 
 // insert adds a shard to the broker's maps and derived lists.
@@ -89,6 +94,9 @@ func (b *Broker) drop(id api.ShardID, r *Result, out *Output) {
 		for _, m := range b.members(id) {
 			b.remove(m.id, m.shard, out)
 		}
+	}
+	if i, found := b.topics[id].find(dedupShardOf(id)); found {
+		b.remove(dedupShardOf(id), b.topics[id][i].shard, out)
 	}
 }
 

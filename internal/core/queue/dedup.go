@@ -7,10 +7,10 @@ import (
 	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
-// Stored identifies a message that a send has stored.
+// Stored identifies a message that a send or a publish has stored.
 type Stored struct {
 	ID  api.MsgID
-	Seq uint64 // its position in its lane
+	Seq uint64 // its position in its lane, or the sequence number that a FIFO topic has given it
 }
 
 // dedupID returns the id under which the shard remembers a message with these keys, and whether it remembers such a message at all.
@@ -81,8 +81,39 @@ func (s *Shard) SendKeyed(now, wait int64, keys api.KeyHashes, msg api.MsgID) (l
 	} else {
 		lane, seq = due, s.place(due, 1)
 	}
-	if id, remembered := s.dedupID(keys); remembered {
-		s.dedupIDs = s.dedupIDs.with(recentID{id, now, [2]uint64{uint64(msg), seq}})
-	}
+	s.rememberDedupID(now, keys, Stored{msg, seq})
 	return lane, seq, due
 }
+
+func (s *Shard) rememberDedupID(now int64, keys api.KeyHashes, m Stored) {
+	if id, remembered := s.dedupID(keys); remembered {
+		s.dedupIDs = s.dedupIDs.with(recentID{id, now, [2]uint64{uint64(m.ID), m.Seq}})
+	}
+}
+
+// Duplicates marks the messages that repeat a remembered deduplication id, or the id of an earlier message in keys. It returns nil if
+// there is no such message.
+func (s *Shard) Duplicates(keys []api.KeyHashes) (duplicate []bool) {
+	earlier := make(map[api.DedupHash]bool)
+	for i, k := range keys {
+		id, remembered := s.dedupID(k)
+		if _, known := s.Original(k); known || earlier[id] {
+			if duplicate == nil {
+				duplicate = make([]bool, len(keys))
+			}
+			duplicate[i] = true
+		}
+		earlier[id] = remembered
+	}
+	return duplicate
+}
+
+// RecordPublished remembers a message of a FIFO topic in the topic's deduplication shard. That shard delivers nothing, so its delivery
+// counter holds the last sequence number. Snapshots and checksums cover that counter, and a forced failover advances it.
+func (s *Shard) RecordPublished(keys api.KeyHashes, m Stored) {
+	s.rememberDedupID(s.now, keys, m)
+	s.counter = max(s.counter, min(m.Seq, counterEnd-1))
+}
+
+// LastSequence returns the last sequence number of a deduplication shard.
+func (s *Shard) LastSequence() uint64 { return s.counter }

@@ -12,6 +12,7 @@ func (s *Shard) AdvanceToEpochBase(floor uint64) {
 // The counter in a handle has only 56 bits, fewer than a position. When floor is above half of that range, the counter does not
 // follow it, but advances by handleAdvance from maxHandleFloor or from its current value, whichever is higher.
 const (
+	counterEnd     = 1 << 56
 	maxHandleFloor = 1 << 55
 	handleAdvance  = 1 << 39
 )

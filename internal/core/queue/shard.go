@@ -15,7 +15,7 @@ import (
 // Most shards of a large cluster are idle, so unused parts are nil, and equal attributes are shared.
 type Shard struct {
 	attributes unique.Handle[api.ShardAttributes]
-	counter    uint64 // of the last delivery
+	counter    uint64 // of the last delivery; see also RecordPublished
 	sent       uint64 // messages ever sent or folded; a new lane's positions begin here, so none is reused
 	now        int64  // of the last AdvanceTime
 

@@ -322,5 +322,5 @@ func (s *Shard) consistent() bool {
 			}
 		}
 	}
-	return s.sent <= maxPosition && s.counter < 1<<56
+	return s.sent <= maxPosition && s.counter < counterEnd
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
+	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
 // Filter is the compiled filter of one subscription. It is immutable.
@@ -12,18 +14,57 @@ type Filter struct {
 	tags []string
 	keys []binding
 
-	headers []header
+	headers  []header
+	policy   *policy // nil: none
+	inactive bool
+}
+
+// Inputs is a set of the parts of a message that filters read, apart from its tags and its routing key.
+type Inputs uint8
+
+// The parts of a message.
+const (
+	Headers    Inputs = 1 << iota // Message.Headers
+	Attributes                    // Message.Content, without the body
+	Body                          // Message.Content, with the body
+)
+
+// Message has the Inputs of one message. All filters of a topic share it, so each part is parsed at most once.
+type Message struct {
+	Headers map[string]string
+	Content *filterpolicy.Message
+	// BodyDamaged is set if the body does not match its checksum. The only replica of a set can meet such a body when it replays its
+	// log. Every policy on the body then accepts the message. If a subscription got fewer messages than before the replay, the
+	// deletes that follow in the log would remove undelivered messages. With more messages, it at worst delivers a message twice.
+	BodyDamaged bool
 }
 
 // NewFilter makes the filter of a subscription.
 func NewFilter(s *api.Subscriber) *Filter {
-	f := &Filter{by: s.Filter, tags: slices.Clone(s.Tags), headers: headers(s.Headers)}
+	f := &Filter{by: s.Filter, tags: slices.Clone(s.Tags), headers: headers(s.Headers), policy: newPolicy(s.Policy), inactive: s.Inactive}
 	if f.by == api.FilterKeys {
 		for _, key := range s.Keys {
 			f.keys = append(f.keys, bind(key))
 		}
 	}
 	return f
+}
+
+// Inputs returns the parts of a Message that Accepts needs.
+func (f *Filter) Inputs() (inputs Inputs) {
+	if len(f.headers) > 0 {
+		inputs = Headers
+	}
+	if f.policy != nil {
+		inputs |= f.policy.input
+	}
+	return inputs
+}
+
+// Accepts reports whether the subscription gets a message: it is active, and the message passes all its filters.
+func (f *Filter) Accepts(p *api.Publication, m *Message) bool {
+	active := !f.inactive || mutant.On(mutant.InactiveSubscriptionMatches)
+	return active && f.Match(p) && f.MatchHeaders(m.Headers) && (f.policy == nil || f.policy.match(m))
 }
 
 // Match reports whether a message's tags or routing key match the subscription.

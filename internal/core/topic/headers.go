@@ -27,9 +27,6 @@ func headers(filter []string) (all []header) {
 	return all
 }
 
-// ReadsHeaders reports whether the filter has any condition on headers.
-func (f *Filter) ReadsHeaders() bool { return len(f.headers) > 0 }
-
 // MatchHeaders reports whether these headers satisfy the subscription's conditions. The message must also pass Match.
 func (f *Filter) MatchHeaders(of map[string]string) bool {
 	return !slices.ContainsFunc(f.headers, func(h header) bool {

@@ -1,0 +1,59 @@
+package engine
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// fifoPublish returns a publish to a FIFO topic in which each message has its body as its deduplication id.
+func fifoPublish(bodies ...string) api.Request {
+	c := &api.Publish{FIFO: true, AllowUnmatched: true}
+	for _, body := range bodies {
+		c.Bodies = append(c.Bodies, []byte(body))
+		c.Headers = append(c.Headers, api.WithKeys(nil, api.MessageKeys{GroupID: "g", DedupID: body}))
+	}
+	return api.Request{Shard: topic.Shard(), Call: c}
+}
+
+func TestSequenceNumbersOfAFIFOTopic(t *testing.T) {
+	r := newRig(t)
+	r.subscribe()
+	first := r.do(fifoPublish("a", "b"))
+	require.Equal(t, []uint64{1, 2}, first.Numbers)
+
+	// Three publishes are proposed in two entries before any of them is applied.
+	var replies []api.Reply
+	submit := func(req api.Request) {
+		r.m.Submit(r.now, req, func(result *Result, err error) {
+			require.NoError(t, err)
+			replies = append(replies, result.Reply)
+		})
+	}
+	submit(fifoPublish("c"))
+	submit(fifoPublish("a", "d"))
+	r.held = append(r.held, r.propose())
+	submit(fifoPublish("e"))
+	r.held = append(r.held, r.propose())
+	r.applyHeld()
+	require.Len(t, replies, 3)
+	require.Equal(t, []uint64{1, 5}, replies[1].Numbers, "the duplicate has the number of the first message")
+	require.Equal(t, first.IDs[0], replies[1].IDs[0])
+	require.EqualValues(t, 1, replies[1].Number)
+	require.EqualValues(t, 5, r.m.Stats().Published.Load())
+	require.Equal(t, []uint64{7}, r.do(fifoPublish("f")).Numbers)
+
+	list := r.do(api.Request{Shard: outbox.Shard(), Call: &api.DeadList{Max: 16}}).Messages
+	require.Equal(t, []string{"a", "b", "c", "d", "e", "f"}, bodies(list))
+	var numbers []uint64
+	for i := range list {
+		numbers = append(numbers, list[i].TopicSequence())
+	}
+	require.Equal(t, []uint64{1, 2, 3, 5, 6, 7}, numbers)
+
+	api.ReadLoads(r.do(api.Request{Call: &api.ListLoads{}}).Numbers, func(id api.ShardID, _ *api.Load) {
+		require.NotEqual(t, topic.DedupShard(), id)
+	})
+}
