@@ -34,9 +34,9 @@ func TestSequenceNumbersOfAFIFOTopic(t *testing.T) {
 	}
 	submit(fifoPublish("c"))
 	submit(fifoPublish("a", "d"))
-	r.held = append(r.held, r.propose())
+	r.propose()
 	submit(fifoPublish("e"))
-	r.held = append(r.held, r.propose())
+	r.propose()
 	r.applyHeld()
 	require.Len(t, replies, 3)
 	require.Equal(t, []uint64{1, 5}, replies[1].Numbers, "the duplicate has the number of the first message")

@@ -25,7 +25,10 @@ type values struct {
 var newer = []string{"Cause", "Why", "Headers", "Returned", "Since", "Probe", "Site", "Joined"}
 
 // sqsFields are fields that only version 8 has. They use up no numbers, like addedJSON.
-var sqsFields = []string{"Delays", "SQSRules", "Receipts", "Receipt", "Attempt", "Groups", "Dedup", "Backoff"}
+var sqsFields = []string{
+	"Delays", "SQSRules", "Receipts", "Receipt", "Attempt", "Groups", "Dedup", "Backoff",
+	"Subscriber.Policy", "Subscriber.Inactive", "AllowUnmatched", "AllowNoSubscription", "Publish.FIFO", "DedupPerGroup",
+}
 
 // addedJSON are members that JSON requests got after release 0.2.0. They use up no numbers, so that the examples of other requests stay the same.
 var addedJSON = []string{"Peek.Remaining", "Peek.GroupID", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted", "JobSpec.Expected"}
@@ -43,9 +46,11 @@ func (next *values) fill(v reflect.Value) {
 			return
 		}
 		for i := range v.NumField() {
-			switch name := v.Type().Field(i).Name; {
-			case slices.Contains(sqsFields, name) && next.version < versionSQS:
-			case slices.Contains(addedJSON, v.Type().Name()+"."+name), slices.Contains(sqsFields, name):
+			name := v.Type().Field(i).Name
+			qualified := v.Type().Name() + "." + name
+			switch needsSQS := slices.Contains(sqsFields, name) || slices.Contains(sqsFields, qualified); {
+			case needsSQS && next.version < versionSQS:
+			case slices.Contains(addedJSON, qualified), needsSQS:
 				new(*next).fill(v.Field(i))
 			case next.version > version01 || !slices.Contains(newer, name):
 				next.fill(v.Field(i))

@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"flag"
+	"strconv"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -87,6 +88,13 @@ func (c *copies) op() command.Op {
 		op := c.history.op()
 		if c.keyed {
 			addKeys(c.T, op.Call)
+		}
+		if publish, ok := op.Call.(*api.Publish); ok && c.keyed && len(publish.Bodies) > 0 && c.below("FIFO topic", 2) == 0 {
+			keys := make([]api.MessageKeys, len(publish.Bodies))
+			for i := range keys {
+				keys[i] = api.MessageKeys{GroupID: "g", DedupID: strconv.Itoa(int(c.below("deduplication id", 8)))}
+			}
+			publish.FIFO, publish.Headers = true, fifoPublish(c.a.LastSequence(op.Shard), keys...).Headers
 		}
 		if send, ok := op.Call.(*api.Send); !ok || len(send.Bodies) > 0 {
 			return op

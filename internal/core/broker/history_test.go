@@ -131,6 +131,8 @@ func (h *history) subscriber(id api.ShardID) *api.Subscriber {
 	s := &api.Subscriber{Topic: topicID.Shard(), Filter: api.FilterTags, Forward: id == shardIDs[4]}
 	s.Tags = rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 0, 2).Draw(h.T, "tags")
 	s.Headers = rapid.SampledFrom([][]string{nil, nil, {"k=1"}, {"k=1", "k=2"}}).Draw(h.T, "header filter")
+	s.Policy = rapid.SampledFrom([]api.FilterPolicy{{}, {}, {}, {}, attributePolicy, bodyPolicy}).Draw(h.T, "policy")
+	s.Inactive = rapid.IntRange(0, 9).Draw(h.T, "inactive") == 9
 	if id == shardIDs[5] {
 		s.Topic, s.Filter = otherTopic.Shard(), api.FilterKeys
 		s.Keys = rapid.SliceOfN(rapid.SampledFrom([]string{"#", "a.#", "*.b", "c"}), 0, 2).Draw(h.T, "keys")
@@ -278,6 +280,11 @@ func (h *history) publish(op *command.Op) api.Call {
 		Tags:       rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "d"}), 0, 2).Draw(h.T, "message tags"),
 		RoutingKey: rapid.SampledFrom([]string{"", "a", "a.b", ".b", "c", "d"}).Draw(h.T, "routing key"),
 	}}
+	for i := range c.Bodies {
+		c.Bodies[i] = []byte(rapid.SampledFrom([]string{matchingBody, `{"b":2}`, "no JSON"}).Draw(h.T, "body"))
+	}
+	c.AllowUnmatched = rapid.IntRange(0, 2).Draw(h.T, "allow unmatched") == 2
+	c.AllowNoSubscription = c.AllowUnmatched && rapid.Bool().Draw(h.T, "allow no subscription")
 	if rapid.Bool().Draw(h.T, "headed") {
 		for range c.Bodies {
 			c.Headers = append(c.Headers, []byte(rapid.SampledFrom([]string{`{"k":"1"}`, `{"k":"2"}`, `{"k":"3"}`, ""}).Draw(h.T, "headers")))

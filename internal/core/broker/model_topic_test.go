@@ -9,25 +9,63 @@ import (
 
 // Topics in the reference model: every publish scans all shards.
 
+// The filter policies of the histories, and the only body that bodyPolicy accepts.
+var (
+	attributePolicy = api.FilterPolicy{Text: `{"k":["2"]}`}
+	bodyPolicy      = api.FilterPolicy{Text: `{"b":[1]}`, OnBody: true}
+)
+
+const matchingBody = `{"b":1}`
+
 // publish gives the messages to every matching subscription of the topic.
 func (m *model) publish(topic api.ShardID, c *api.Publish, first uint16, r Result) (Result, []Placed) {
-	if len(c.Headers) > 1 && m.readsHeaders(topic) {
-		return m.publishEach(topic, c, first, r)
+	has := func(test func(*api.Subscriber) bool) bool {
+		return slices.ContainsFunc(m.ids(), func(id api.ShardID) bool {
+			sub := m.shards[id].sub
+			return sub != nil && sub.Topic == topic && test(sub)
+		})
+	}
+	if !c.AllowNoSubscription && !has(func(*api.Subscriber) bool { return true }) {
+		r.Err = api.ErrNoSubscription
+		return r, nil
+	}
+	parts := []*api.Publish{c}
+	if has(func(s *api.Subscriber) bool { return s.Policy.Text != "" || len(s.Headers) > 0 && len(c.Headers) > 0 }) {
+		parts = oneByOne(c)
+	}
+	for _, part := range parts {
+		if !c.AllowUnmatched && !has(func(s *api.Subscriber) bool { return wants(s, part) }) {
+			r.Err = api.ErrNoMatch
+			return r, nil
+		}
 	}
 	var placed []Placed
-	r.Err = api.ErrNoSubscription
+	for i, part := range parts {
+		placed = append(placed, m.publishTogether(topic, part, first+uint16(i))...)
+	}
+	r.FirstSlot, r.N = first, len(c.Bodies)
+	return r, placed
+}
+
+// oneByOne returns a publish for each message of c.
+func oneByOne(c *api.Publish) (parts []*api.Publish) {
+	for i := range c.Bodies {
+		part := &api.Publish{Publication: c.Publication, Bodies: c.Bodies[i : i+1]}
+		if len(c.Headers) > 0 {
+			part.Headers = c.Headers[i : i+1]
+		}
+		parts = append(parts, part)
+	}
+	return parts
+}
+
+// publishTogether gives all messages to the subscriptions that match the first.
+func (m *model) publishTogether(topic api.ShardID, c *api.Publish, first uint16) (placed []Placed) {
 	for _, id := range m.ids() {
 		s := m.shards[id]
-		if s.sub == nil || s.sub.Topic != topic {
+		if s.sub == nil || s.sub.Topic != topic || !wants(s.sub, c) {
 			continue
 		}
-		if !wants(s.sub, c) {
-			if r.Err == api.ErrNoSubscription {
-				r.Err = api.ErrNoMatch
-			}
-			continue
-		}
-		r.Err, r.FirstSlot, r.N = nil, first, len(c.Bodies)
 		s.settle(m.time)
 		placed = append(placed, s.place(0, first, len(c.Bodies))...)
 		if s.sub.Forward {
@@ -39,46 +77,7 @@ func (m *model) publish(topic api.ShardID, c *api.Publish, first uint16, r Resul
 			})
 		}
 	}
-	return r, placed
-}
-
-// publishEach publishes the messages one by one, if each of them matches a subscription.
-func (m *model) publishEach(topic api.ShardID, c *api.Publish, first uint16, r Result) (Result, []Placed) {
-	one := func(i int) *api.Publish {
-		return &api.Publish{Publication: c.Publication, Bodies: c.Bodies[i : i+1], Headers: c.Headers[i : i+1]}
-	}
-	for i := range c.Bodies {
-		r.Err = m.unwanted(topic, one(i))
-		if r.Err != nil {
-			return r, nil
-		}
-	}
-	var placed []Placed
-	for i := range c.Bodies {
-		_, more := m.publish(topic, one(i), first+uint16(i), r)
-		placed = append(placed, more...)
-	}
-	r.FirstSlot, r.N = first, len(c.Bodies)
-	return r, placed
-}
-
-func (m *model) readsHeaders(topic api.ShardID) bool {
-	for _, s := range m.shards {
-		if s.sub != nil && s.sub.Topic == topic && len(s.sub.Headers) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// unwanted returns the error with which a publish would be refused.
-func (m *model) unwanted(topic api.ShardID, c *api.Publish) *api.Error {
-	for _, s := range m.shards {
-		if s.sub != nil && s.sub.Topic == topic && wants(s.sub, c) {
-			return nil
-		}
-	}
-	return api.ErrNoMatch
+	return placed
 }
 
 // move transfers messages from the head of an outbox to another shard, which refers to their original locations.
@@ -189,6 +188,12 @@ func (m *model) ids() (ids []api.ShardID) {
 // wants implements the table in docs/reference/api/topics.md, Filters.
 func wants(s *api.Subscriber, c *api.Publish) bool {
 	p := &c.Publication
+	switch {
+	case s.Inactive,
+		s.Policy == attributePolicy && (len(c.Headers) == 0 || header(c.Headers[0]) != "k=2"),
+		s.Policy == bodyPolicy && string(c.Bodies[0]) != matchingBody:
+		return false
+	}
 	if len(s.Headers) > 0 && (len(c.Headers) == 0 || !slices.Contains(s.Headers, header(c.Headers[0]))) {
 		return false
 	}
