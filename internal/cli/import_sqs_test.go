@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 	"github.com/opencmq/cmq/internal/frontend/sqs"
@@ -21,7 +22,7 @@ import (
 func newSQSServer(t *testing.T) (url, alias string) {
 	backend := frontend.NewBackend(frontendtest.New(t, clock.Real()))
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: frontendtest.OneKey("AKIDa", "b", "1"), Logger: slog.New(slog.DiscardHandler)})
-	port.AddProtocol(sqs.New(sqs.Config{Backend: backend, Port: port.Port()}))
+	port.AddProtocol(awscall.New(awscall.Config{Backend: backend, Port: port.Port()}, sqs.Service()))
 	listen := func() string {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		require.NoError(t, err)

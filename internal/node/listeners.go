@@ -14,6 +14,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
 	"github.com/opencmq/cmq/internal/frontend/sqs"
@@ -39,10 +40,10 @@ func (n *Node) startFrontends() {
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits,
 	})
-	n.httpServer.AddProtocol(sqs.New(sqs.Config{
+	n.httpServer.AddProtocol(awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
 		PublicURL: n.opt.PublicURL, AccountNumbers: n.opt.AccountNumbers,
-	}))
+	}, sqs.Service()))
 	if n.opt.HTTP != nil {
 		n.serve(n.httpServer.NewHTTPServer(), n.maybeTLS(n.maybeProxied("http", n.opt.HTTP), n.httpServer.AnswerPlaintext))
 	}

@@ -74,8 +74,8 @@ type Options struct {
 
 	TCPLimits      TCPLimits
 	Console        string            // URL path of the web console, with a slash at both ends; empty disables the console
-	PublicURL      string            // see sqs.Config.PublicURL
-	AccountNumbers map[string]string // see sqs.Config.AccountNumbers
+	PublicURL      string            // see awscall.Config.PublicURL
+	AccountNumbers map[string]string // see awscall.Config.AccountNumbers
 
 	Limits      api.Limits // api.DefaultLimits if zero
 	ClockSkew   time.Duration

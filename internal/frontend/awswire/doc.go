@@ -8,6 +8,11 @@
 //	AttributeNames []string          `query:"AttributeName"`        // AttributeName.1=…
 //	Attributes     map[string]string `query:"Attribute,Name,Value"` // Attribute.1.Name=…&Attribute.1.Value=…
 //
-// Lists and maps are flattened, as in SQS: they have no enclosing element. Fields may be strings, Text, []byte (Base64), booleans,
+// These lists and maps are flattened, as in SQS: they have no enclosing element. For those of SNS, the tag begins with the name of the
+// enclosing element and a period:
+//
+//	TagKeys []string `query:"TagKeys.member"` // TagKeys.member.1=…
+//
+// Fields may be strings, Text, []byte (Base64), booleans,
 // int64, structs, and pointers, slices and maps of these. The fields of an embedded struct count as fields of the outer struct.
 package awswire

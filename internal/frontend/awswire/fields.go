@@ -10,6 +10,7 @@ import (
 // field describes one field of a struct in the Query protocol.
 type field struct {
 	index      []int
+	wrapper    string // the element that encloses a list or a map; empty if it is flattened
 	name       string
 	key, value string // the names of the two parts of a map's entry
 	omitEmpty  bool
@@ -28,7 +29,13 @@ func fieldsOf(t reflect.Type) []field {
 		}
 		name, entry, _ := strings.Cut(f.Tag.Get("query"), ",")
 		key, value, _ := strings.Cut(entry, ",")
-		fields = append(fields, field{f.Index, cmp.Or(name, f.Name), key, value, strings.HasSuffix(f.Tag.Get("json"), ",omitempty")})
+		wrapper, item, wrapped := strings.Cut(name, ".")
+		if wrapped {
+			name = item
+		} else {
+			wrapper = ""
+		}
+		fields = append(fields, field{f.Index, wrapper, cmp.Or(name, f.Name), key, value, strings.HasSuffix(f.Tag.Get("json"), ",omitempty")})
 	}
 	fieldCache.Store(t, fields)
 	return fields

@@ -91,9 +91,16 @@ func (n *node) decode(v reflect.Value, f field) error {
 func (n *node) decodeStruct(v reflect.Value) error {
 	for _, f := range fieldsOf(v.Type()) {
 		target := v.FieldByIndex(f.index)
-		child := n.children[f.name]
+		parent := n
+		if f.wrapper != "" {
+			parent = n.children[f.wrapper]
+		}
+		if parent == nil {
+			continue
+		}
+		child := parent.children[f.name]
 		if child == nil && (target.Kind() == reflect.Slice || target.Kind() == reflect.Map) {
-			child = n.children[f.name+"s"] // some clients write the plural
+			child = parent.children[f.name+"s"] // some clients write the plural
 		}
 		if child == nil {
 			continue
@@ -133,7 +140,7 @@ func (n *node) decodeMap(v reflect.Value, f field) error {
 		}
 		key, value := reflect.ValueOf(string(name.value)), reflect.New(v.Type().Elem()).Elem()
 		if v.MapIndex(key).IsValid() {
-			return fmt.Errorf("%s is given twice as %s", Quote(key.String()), f.name)
+			return fmt.Errorf("%s is given twice as %s", Quote(key.String()), cmp.Or(f.wrapper, f.name))
 		}
 		if given := entry.children[f.value]; given != nil {
 			if err := given.decode(value, field{}); err != nil {

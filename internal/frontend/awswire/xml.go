@@ -41,7 +41,11 @@ func EncodeResponse(action, namespace, requestID string, result any) []byte {
 
 func appendFields(out []byte, v reflect.Value) []byte {
 	for _, f := range fieldsOf(v.Type()) {
-		if value := v.FieldByIndex(f.index); !f.omitEmpty || !value.IsZero() {
+		switch value := v.FieldByIndex(f.index); {
+		case f.omitEmpty && value.IsZero():
+		case f.wrapper != "":
+			out = appendTag(appendElement(appendTag(out, "<", f.wrapper), f, value), "</", f.wrapper)
+		default:
 			out = appendElement(out, f, value)
 		}
 	}

@@ -25,6 +25,15 @@ func (c *Call) Admit(size int) error {
 	return nil
 }
 
+// AdmitUnsigned is Admit for a request that needs no signature. The error is an *api.Error.
+func (c *Call) AdmitUnsigned() error {
+	c.Caller.RequestID, c.Caller.Audit = c.ID, c.port.Audit
+	if excess := c.port.Quotas.TakeUnsigned(c.Caller.RemoteAddr.Addr()); excess != nil {
+		return frontend.OverQuota(excess)
+	}
+	return nil
+}
+
 // Authorize checks the permission and the quotas for the call's action on the named queue or topic, or on a subscription of the topic.
 // The name is empty for an action on the whole account. A front end calls it once for each request.
 func (c *Call) Authorize(b *frontend.Backend, name, subscription string) (frontend.Target, error) {

@@ -4,78 +4,65 @@ import (
 	"context"
 
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 )
 
-// action is an action of an AWS service.
-type action struct {
-	permission frontend.Action // the action of CMQ's API whose permission and quota apply
-	run        func(*call) error
+// Service returns SQS as a service of an awscall.Server.
+func Service() *awscall.Service {
+	return &awscall.Service{
+		Name: "sqs", Namespace: "http://queue.amazonaws.com/doc/2012-11-05/", TargetPrefix: "AmazonSQS.", Actions: actions,
+		InvalidParameter: invalidParameter, Throttled: throttled, AccessDenied: accessDenied, Translations: translations, TooLong: tooLong,
+	}
 }
 
-var sqsActions = map[string]action{
-	"CreateQueue":                {frontend.CreateQueue, blocking((*call).createQueue)},
-	"GetQueueUrl":                {frontend.QueryQueueRoute, blocking((*call).getQueueURL)},
-	"ListQueues":                 {frontend.ListQueue, blocking((*call).listQueues)},
-	"DeleteQueue":                {frontend.DeleteQueue, blocking((*call).deleteQueue)},
-	"PurgeQueue":                 {frontend.ClearQueue, withInput((*call).purgeQueue)},
-	"GetQueueAttributes":         {frontend.GetQueueAttributes, blocking((*call).getQueueAttributes)},
-	"SetQueueAttributes":         {frontend.SetQueueAttributes, blocking((*call).setQueueAttributes)},
-	"ListDeadLetterSourceQueues": {frontend.ListDeadLetterSourceQueues, blocking((*call).listDeadLetterSourceQueues)},
+// call adds the actions of SQS to a request.
+type call struct{ *awscall.Call }
 
-	"SendMessage":                  {frontend.SendMessage, withInput((*call).sendMessage)},
-	"SendMessageBatch":             {frontend.BatchSendMessage, withInput((*call).sendMessageBatch)},
-	"ReceiveMessage":               {frontend.ReceiveMessage, withInput((*call).receiveMessage)},
-	"DeleteMessage":                {frontend.DeleteMessage, withInput((*call).deleteMessage)},
-	"DeleteMessageBatch":           {frontend.BatchDeleteMessage, withInput((*call).deleteMessageBatch)},
-	"ChangeMessageVisibility":      {frontend.ChangeMessageVisibility, withInput((*call).changeMessageVisibility)},
-	"ChangeMessageVisibilityBatch": {frontend.BatchChangeMessageVisibility, withInput((*call).changeMessageVisibilityBatch)},
+var actions = map[string]awscall.Action{
+	"CreateQueue":                {Permission: frontend.CreateQueue, Run: blocking(call.createQueue)},
+	"GetQueueUrl":                {Permission: frontend.QueryQueueRoute, Run: blocking(call.getQueueURL)},
+	"ListQueues":                 {Permission: frontend.ListQueue, Run: blocking(call.listQueues)},
+	"DeleteQueue":                {Permission: frontend.DeleteQueue, Run: blocking(call.deleteQueue)},
+	"PurgeQueue":                 {Permission: frontend.ClearQueue, Run: withInput(call.purgeQueue)},
+	"GetQueueAttributes":         {Permission: frontend.GetQueueAttributes, Run: blocking(call.getQueueAttributes)},
+	"SetQueueAttributes":         {Permission: frontend.SetQueueAttributes, Run: blocking(call.setQueueAttributes)},
+	"ListDeadLetterSourceQueues": {Permission: frontend.ListDeadLetterSourceQueues, Run: blocking(call.listDeadLetterSourceQueues)},
 
-	"StartMessageMoveTask":  {frontend.StartJob, blocking((*call).startMessageMoveTask)},
-	"ListMessageMoveTasks":  {frontend.ListJob, blocking((*call).listMessageMoveTasks)},
-	"CancelMessageMoveTask": {frontend.SetJobState, withInput((*call).cancelMessageMoveTask)},
+	"SendMessage":                  {Permission: frontend.SendMessage, Run: withInput(call.sendMessage)},
+	"SendMessageBatch":             {Permission: frontend.BatchSendMessage, Run: withInput(call.sendMessageBatch)},
+	"ReceiveMessage":               {Permission: frontend.ReceiveMessage, Run: withInput(call.receiveMessage), Recover: recoverReceive},
+	"DeleteMessage":                {Permission: frontend.DeleteMessage, Run: withInput(call.deleteMessage)},
+	"DeleteMessageBatch":           {Permission: frontend.BatchDeleteMessage, Run: withInput(call.deleteMessageBatch)},
+	"ChangeMessageVisibility":      {Permission: frontend.ChangeMessageVisibility, Run: withInput(call.changeMessageVisibility)},
+	"ChangeMessageVisibilityBatch": {Permission: frontend.BatchChangeMessageVisibility, Run: withInput(call.changeMessageVisibilityBatch)},
 
-	"ListQueueTags":    {frontend.GetQueueAttributes, blocking((*call).listQueueTags)},
-	"TagQueue":         {frontend.SetQueueAttributes, blocking((*call).tagQueue)},
-	"UntagQueue":       {frontend.SetQueueAttributes, blocking((*call).untagQueue)},
-	"AddPermission":    {frontend.SetQueueAttributes, blocking((*call).addPermission)},
-	"RemovePermission": {frontend.SetQueueAttributes, blocking((*call).removePermission)},
-}
+	"StartMessageMoveTask":  {Permission: frontend.StartJob, Run: blocking(call.startMessageMoveTask)},
+	"ListMessageMoveTasks":  {Permission: frontend.ListJob, Run: blocking(call.listMessageMoveTasks)},
+	"CancelMessageMoveTask": {Permission: frontend.SetJobState, Run: withInput(call.cancelMessageMoveTask)},
 
-var stsActions = map[string]action{
-	"GetCallerIdentity": {frontend.ListEndpoint, (*call).getCallerIdentity},
+	"ListQueueTags":    {Permission: frontend.GetQueueAttributes, Run: blocking(call.listQueueTags)},
+	"TagQueue":         {Permission: frontend.SetQueueAttributes, Run: blocking(call.tagQueue)},
+	"UntagQueue":       {Permission: frontend.SetQueueAttributes, Run: blocking(call.untagQueue)},
+	"AddPermission":    {Permission: frontend.SetQueueAttributes, Run: blocking(call.addPermission)},
+	"RemovePermission": {Permission: frontend.SetQueueAttributes, Run: blocking(call.removePermission)},
 }
 
 // withInput builds the function of an action from a handler that takes the decoded parameters.
-func withInput[In any](handle func(*call, *In) error) func(*call) error {
-	return func(c *call) error {
+func withInput[In any](handle func(call, *In) error) func(*awscall.Call) error {
+	return func(c *awscall.Call) error {
 		in := new(In)
-		if err := c.decode(in); err != nil {
+		if err := c.Decode(in); err != nil {
 			return err
 		}
-		return handle(c, in)
+		return handle(call{c}, in)
 	}
 }
 
 // blocking is like withInput for a handler that reads or changes metadata, which needs a context.
-func blocking[In any](handle func(*call, context.Context, *In) error) func(*call) error {
-	return withInput(func(c *call, in *In) error {
-		ctx, cancel := c.context()
+func blocking[In any](handle func(call, context.Context, *In) error) func(*awscall.Call) error {
+	return withInput(func(c call, in *In) error {
+		ctx, cancel := c.Context()
 		defer cancel()
 		return handle(c, ctx, in)
 	})
-}
-
-// getCallerIdentity answers the STS action that tools call to learn their account.
-func (c *call) getCallerIdentity() error {
-	principal := c.Caller.Principal
-	account, resource := c.awsNumber(principal.Account()), "root"
-	if !principal.Root() {
-		resource = "user/" + principal.User()
-	}
-	c.result = &struct {
-		Arn     string
-		UserID  string `query:"UserId"`
-		Account string
-	}{"arn:aws:iam::" + account + ":" + resource, c.awsNumber(principal.User()), account}
-	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
@@ -12,15 +13,6 @@ import (
 type address struct {
 	account string // 12 digits; empty for the caller's account
 	name    string
-}
-
-// awsNumber returns the 12 digits that AWS's tools expect for an account or a user: those that the operator has configured, or else
-// cmq's number padded with zeros.
-func (c *call) awsNumber(number string) string {
-	if configured, ok := c.server.config.AccountNumbers[number]; ok {
-		return configured
-	}
-	return "000000000000"[min(len(number), 12):] + number
 }
 
 // maxURL limits the length of a queue URL, which a waiting receive keeps in memory.
@@ -42,35 +34,21 @@ func parseURL(url string) (address, bool) {
 	return a, a.name != "" && len(url) <= maxURL
 }
 
-// parseARN reads arn:PARTITION:sqs:REGION:ACCOUNT:NAME. Partition and region are ignored, because a cluster has one set of queues.
+// parseARN reads the ARN of a queue.
 func parseARN(arn string) (address, bool) {
-	parts := strings.SplitN(arn, ":", 7)
-	if len(parts) != 6 || parts[0] != "arn" || parts[2] != "sqs" || parts[4] == "" || parts[5] == "" {
-		return address{}, false
-	}
-	return address{parts[4], parts[5]}, true
+	account, name, ok := awscall.ParseARN(arn, "sqs")
+	return address{account, name}, ok && !strings.Contains(name, ":")
 }
 
 // ownAddress returns the address of a queue of the caller's account. A queue that another account shares has such an address too,
 // with the name under which the caller's account knows it.
-func (c *call) ownAddress(name string) address {
-	return address{c.awsNumber(c.Caller.Principal.Account()), name}
+func (c call) ownAddress(name string) address {
+	return address{c.AWSNumber(c.Caller.Principal.Account()), name}
 }
 
-func (c *call) arn(a address) string {
-	return "arn:aws:sqs:" + c.scope.Region + ":" + a.account + ":" + a.name
-}
+func (c call) arn(a address) string { return c.ARN("sqs", a.account, a.name) }
 
-func (c *call) url(a address) string {
-	base := c.server.config.PublicURL
-	if base == "" {
-		base = "http://" + c.request.Host
-		if !c.Caller.Plaintext {
-			base = "https://" + c.request.Host
-		}
-	}
-	return base + "/" + a.account + "/" + a.name
-}
+func (c call) url(a address) string { return c.BaseURL() + "/" + a.account + "/" + a.name }
 
 // queue is a queue on which the caller may perform the request's action.
 type queue struct {
@@ -86,27 +64,27 @@ type queueInput struct {
 
 // queueAt authorizes the action on the queue with this URL, and looks the queue up. In the Query protocol, the request's path names the
 // queue if url is empty.
-func (c *call) queueAt(url string) (*queue, error) {
-	if url == "" && (c.json || c.request.Path == "/") {
+func (c call) queueAt(url string) (*queue, error) {
+	if url == "" && (c.IsJSON() || c.Request().Path == "/") {
 		return nil, missing("QueueUrl")
 	}
 	if url == "" {
-		url = c.request.Path
+		url = c.Request().Path
 	}
 	a, ok := parseURL(url)
 	if !ok {
-		return nil, invalidAddress.with("The address %s is not a queue URL. A queue URL ends with /ACCOUNT/NAME.", awswire.Quote(url))
+		return nil, invalidAddress.With("The address %s is not a queue URL. A queue URL ends with /ACCOUNT/NAME.", awswire.Quote(url))
 	}
 	return c.findQueue(a, false)
 }
 
 // findQueue authorizes the action on a queue and looks the queue up. With fresh, it waits until the node's metadata is up to date; it
 // also does that before it reports that a queue does not exist.
-func (c *call) findQueue(a address, fresh bool) (*queue, error) {
+func (c call) findQueue(a address, fresh bool) (*queue, error) {
 	if !api.ValidQueueName(a.name) {
 		return nil, api.ErrQueueNotExist
 	}
-	target, err := c.Authorize(c.backend(), a.name, "")
+	target, err := c.Authorize(c.Backend(), a.name, "")
 	if err != nil {
 		return nil, err
 	}
@@ -114,23 +92,23 @@ func (c *call) findQueue(a address, fresh bool) (*queue, error) {
 	if a.account == "" {
 		a = own
 	}
-	if a != own && a != (address{c.awsNumber(target.Account()), target.Name()}) {
-		return nil, queueDoesNotExist.with("The specified queue does not exist. The number of your account is %s.", own.account)
+	if a != own && a != (address{c.AWSNumber(target.Account()), target.Name()}) {
+		return nil, queueDoesNotExist.With("The specified queue does not exist. The number of your account is %s.", own.account)
 	}
 	// cmq ignores the case of names, and SQS does not. The caller does not know how the owner of a shared queue spells its name.
 	shared := target.Account() != c.Caller.Principal.Account()
 	matches := func(q *api.Queue) bool { return q != nil && (shared || q.Name == a.name) }
-	q := c.backend().KnownQueue(target)
+	q := c.Backend().KnownQueue(target)
 	if fresh || !matches(q) {
-		ctx, cancel := c.context()
+		ctx, cancel := c.Context()
 		defer cancel()
-		q, err = c.backend().FindQueue(ctx, target)
+		q, err = c.Backend().FindQueue(ctx, target)
 		if err != nil {
 			return nil, err
 		}
 	}
 	if !matches(q) {
-		return nil, queueDoesNotExist.with("The specified queue does not exist. There is a queue %s, whose name differs in case.", q.Name)
+		return nil, queueDoesNotExist.With("The specified queue does not exist. There is a queue %s, whose name differs in case.", q.Name)
 	}
 	return &queue{q, a, target}, nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 )
 
@@ -89,7 +90,7 @@ func replayer(t *testing.T, action string) func(n int) {
 	r := newRig(t)
 	backend := frontend.NewBackend(cannedBackend{r.fake, reply})
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: r.users})
-	port.AddProtocol(New(Config{Port: port.Port(), Backend: backend, Clock: r.clock}))
+	port.AddProtocol(awscall.New(awscall.Config{Port: port.Port(), Backend: backend, Clock: r.clock}, Service()))
 
 	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
 	member := map[string]string{

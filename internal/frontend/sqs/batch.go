@@ -3,10 +3,8 @@ package sqs
 import (
 	"slices"
 
-	"github.com/opencmq/cmq/internal/frontend/awswire"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 )
-
-const maxBatchEntries = 10
 
 // entryID is the id that a client gives to an entry of a batch.
 type entryID struct {
@@ -32,24 +30,11 @@ type batch struct {
 
 // newBatch checks the number of entries and their ids.
 func newBatch[E batchEntry](entries []E) (*batch, error) {
-	switch {
-	case len(entries) == 0:
-		return nil, emptyBatch.with("The batch must have at least one entry.")
-	case len(entries) > maxBatchEntries:
-		return nil, tooManyEntries.with("The batch has %d entries. At most %d are allowed.", len(entries), maxBatchEntries)
+	b := &batch{ids: make([]entryID, len(entries)), errors: make([]error, len(entries))}
+	for i, e := range entries {
+		b.ids[i] = e.entry()
 	}
-	b := &batch{errors: make([]error, len(entries))}
-	for _, e := range entries {
-		switch id := e.entry(); {
-		case !isIdentifier(id.ID):
-			return nil, invalidEntryID.with("The entry id %s is invalid. It must have 1 to %d letters, digits, hyphens or underscores.", awswire.Quote(id.ID), maxNameLength)
-		case slices.Contains(b.ids, id):
-			return nil, entryIDsNotDistinct.with("Two entries have the id %s.", id.ID)
-		default:
-			b.ids = append(b.ids, id)
-		}
-	}
-	return b, nil
+	return b, awscall.CheckBatch(codePrefix, len(entries), func(i int) string { return b.ids[i].ID })
 }
 
 // runGroups executes the entries that have no error yet. together reports whether one call of the Backend can execute two entries. run
@@ -95,13 +80,13 @@ func pick[T any](all []T, indexes []int) []T {
 }
 
 // failed lists the entries that have an error. The list is not nil, because the response must have it even if it is empty.
-func (b *batch) failed(c *call) []failedEntry {
+func (b *batch) failed(c call) []failedEntry {
 	list := []failedEntry{}
 	for i, err := range b.errors {
 		if err != nil {
-			e := c.translate(err)
-			retryable := e.fault() == "Receiver" || e.errorType == throttled || e.errorType == overLimit
-			list = append(list, failedEntry{b.ids[i], !retryable, e.code, e.message})
+			e := c.Translate(err)
+			retryable := e.Fault() == "Receiver" || e.ErrorType == throttled || e.ErrorType == overLimit
+			list = append(list, failedEntry{b.ids[i], !retryable, e.Code, e.Message})
 		}
 	}
 	return list

@@ -42,7 +42,7 @@ func (c choice) read(given map[string]string, name string) (*bool, error) {
 		value = strings.ToLower(text)
 	}
 	if value != c.on && value != c.off {
-		return nil, invalidAttributeValue.with("The value %s of %s is invalid. It must be %s or %s.", awswire.Quote(text), name, c.on, c.off)
+		return nil, invalidAttributeValue.With("The value %s of %s is invalid. It must be %s or %s.", awswire.Quote(text), name, c.on, c.off)
 	}
 	return new(value == c.on), nil
 }
@@ -65,10 +65,10 @@ func (change *attributeChange) readFIFO(given map[string]string, current *api.Qu
 		return err
 	}
 	if fifo != nil && !*fifo {
-		return invalidAttributeValue.with("%s cannot be changed after the queue is created.", fifoAttribute)
+		return invalidAttributeValue.With("%s cannot be changed after the queue is created.", fifoAttribute)
 	}
 	if *cmp.Or(highThroughput, new(hasHighThroughput(current))) && !*cmp.Or(perGroup, &current.Dedup.PerGroup) {
-		return invalidAttributeValue.with("%s %s requires %s %s.", throughputAttribute, throughputValues.on, dedupScopeAttribute, scopeValues.on)
+		return invalidAttributeValue.With("%s %s requires %s %s.", throughputAttribute, throughputValues.on, dedupScopeAttribute, scopeValues.on)
 	}
 	change.Groups = api.GroupSettings{FIFO: fifo, DedupByContent: byContent, DedupPerGroup: perGroup}
 	// A FIFO queue that was created through CMQ's API may have no window.

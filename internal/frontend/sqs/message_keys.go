@@ -5,24 +5,25 @@ import (
 	"fmt"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 )
 
 // checkKey checks an optional parameter that has the syntax of a group id.
 func checkKey(parameter string, value *string) error {
 	if value != nil && !api.ValidKey(*value) {
-		return invalidParameter.with("%s must have 1 to %d ASCII letters, digits or punctuation marks.", parameter, api.MaxKeyLength)
+		return invalidParameter.With("%s must have 1 to %d ASCII letters, digits or punctuation marks.", parameter, api.MaxKeyLength)
 	}
 	return nil
 }
 
 // missingKey returns an error if a message for a FIFO queue lacks an id that the queue requires.
-func (in *messageInput) missingKey(a *api.QueueAttributes) *awsError {
+func (in *messageInput) missingKey(a *api.QueueAttributes) *awscall.Error {
 	switch {
 	case !a.Groups.FIFO:
 	case in.GroupID == nil:
 		return missing("MessageGroupId")
 	case in.DeduplicationID == nil && a.Dedup.Window > 0 && !a.Dedup.ByContent:
-		return invalidParameter.with("The message must have a MessageDeduplicationId, because the queue does not have ContentBasedDeduplication.")
+		return invalidParameter.With("The message must have a MessageDeduplicationId, because the queue does not have ContentBasedDeduplication.")
 	}
 	return nil
 }
@@ -33,7 +34,7 @@ func (in *messageInput) keys(a *api.QueueAttributes) (keys api.MessageKeys, _ er
 		return keys, err
 	}
 	if in.DeduplicationID != nil && !a.Groups.FIFO {
-		return keys, invalidParameter.with("The parameter MessageDeduplicationId is valid only for FIFO queues.")
+		return keys, invalidParameter.With("The parameter MessageDeduplicationId is valid only for FIFO queues.")
 	}
 	if in.GroupID != nil {
 		keys.GroupID = *in.GroupID

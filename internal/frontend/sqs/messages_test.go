@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 )
 
@@ -183,7 +184,7 @@ func TestMessagesOfOtherProtocols(t *testing.T) {
 
 func TestLongPoll(t *testing.T) {
 	polls := frontend.NewPolls(1)
-	r := newRig(t, func(port *cmqhttp.Config, _ *Config) { port.Polls = polls })
+	r := newRig(t, func(port *cmqhttp.Config, _ *awscall.Config) { port.Polls = polls })
 	r.fake.Waiting, r.fake.Cancelled = make(chan api.ShardID, 1), make(chan api.ShardID, 1)
 	const poll = `{"QueueUrl":"q","WaitTimeSeconds":20}`
 	start := func(ctx context.Context) <-chan string {

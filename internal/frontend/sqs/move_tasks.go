@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
@@ -28,13 +29,13 @@ func formatTaskHandle(job uint64, sourceARN string) string {
 }
 
 // queueOfTask finds a queue that a request about a task names by its ARN.
-func (c *call) queueOfTask(parameter, arn string) (*queue, error) {
+func (c call) queueOfTask(parameter, arn string) (*queue, error) {
 	a, err := parseTaskARN(parameter, arn)
 	if err != nil {
 		return nil, err
 	}
 	q, err := c.findQueue(a, true)
-	if e, is := errors.AsType[*awsError](err); is && e.errorType == queueDoesNotExist || errors.Is(err, api.ErrQueueNotExist) {
+	if e, is := errors.AsType[*awscall.Error](err); is && e.ErrorType == queueDoesNotExist || errors.Is(err, api.ErrQueueNotExist) {
 		return nil, noSuchResource(parameter)
 	}
 	return q, err
@@ -46,13 +47,13 @@ func parseTaskARN(parameter, arn string) (address, error) {
 	}
 	a, ok := parseARN(arn)
 	if !ok {
-		return a, invalidParameter.with("%s must be the ARN of a queue, in the form arn:aws:sqs:REGION:ACCOUNT:NAME.", parameter)
+		return a, invalidParameter.With("%s must be the ARN of a queue, in the form arn:aws:sqs:REGION:ACCOUNT:NAME.", parameter)
 	}
 	return a, nil
 }
 
 func noSuchResource(parameter string) error {
-	return resourceNotFound.with("The queue that %s names does not exist.", parameter)
+	return resourceNotFound.With("The queue that %s names does not exist.", parameter)
 }
 
 type startTaskInput struct {
@@ -61,7 +62,7 @@ type startTaskInput struct {
 	MaxNumberOfMessagesPerSecond *int64
 }
 
-func (c *call) startMessageMoveTask(ctx context.Context, in *startTaskInput) error {
+func (c call) startMessageMoveTask(ctx context.Context, in *startTaskInput) error {
 	source, err := c.queueOfTask("SourceArn", in.SourceArn)
 	if err != nil {
 		return err
@@ -71,29 +72,29 @@ func (c *call) startMessageMoveTask(ctx context.Context, in *startTaskInput) err
 		return err
 	}
 	if c.Caller.Principal.Root() { // other users may not be allowed to see the source queues
-		sources, _, err := c.backend().DeadLetterSources(ctx, source.target, "", 0, 0)
+		sources, _, err := c.Backend().DeadLetterSources(ctx, source.target, "", 0, 0)
 		if err != nil {
 			return err
 		}
 		if sources == 0 {
-			return invalidParameter.with("The source queue must be the dead-letter queue of another queue.")
+			return invalidParameter.With("The source queue must be the dead-letter queue of another queue.")
 		}
 	}
-	_, status, err := c.backend().QueueAttributes(ctx, source.target)
+	_, status, err := c.Backend().QueueAttributes(ctx, source.target)
 	if err != nil {
 		return err
 	}
 	spec.Expected = status.Active
 	id := 1 + uint64(rand.Int64N(math.MaxInt64))
-	_, err = c.StartAndWait(c.backend(), source.target, &api.Job{ID: id, Spec: spec})
+	_, err = c.StartAndWait(c.Backend(), source.target, &api.Job{ID: id, Spec: spec})
 	if errors.Is(err, api.ErrQueueNotExist) {
 		return noSuchResource("DestinationArn")
 	}
-	c.result = &struct{ TaskHandle string }{formatTaskHandle(id, c.arn(source.address))}
+	c.Result = &struct{ TaskHandle string }{formatTaskHandle(id, c.arn(source.address))}
 	return err
 }
 
-func (c *call) readTask(ctx context.Context, in *startTaskInput, source *queue) (*api.JobSpec, error) {
+func (c call) readTask(ctx context.Context, in *startTaskInput, source *queue) (*api.JobSpec, error) {
 	spec := new(api.JobSpec)
 	if err := inRange("MaxNumberOfMessagesPerSecond", in.MaxNumberOfMessagesPerSecond, api.Range{Min: 1, Max: 500}); err != nil {
 		return nil, err
@@ -138,12 +139,12 @@ var taskStates = map[api.JobState]struct{ status, reason string }{
 	api.JobDone:      {status: "COMPLETED"},
 	api.JobCancelled: {status: "CANCELLED"},
 	api.JobStopped:   {"FAILED", "The moved messages were dead-lettered again."},
-	api.JobFailed:    {"FAILED", queueDoesNotExist.code},
+	api.JobFailed:    {"FAILED", queueDoesNotExist.Code},
 }
 
 func movedBy(job *api.JobStatus) int64 { return int64(job.Processed - min(job.Leaving, job.Processed)) }
 
-func (c *call) listMessageMoveTasks(ctx context.Context, in *listTasksInput) error {
+func (c call) listMessageMoveTasks(ctx context.Context, in *listTasksInput) error {
 	source, err := c.queueOfTask("SourceArn", in.SourceArn)
 	if err != nil {
 		return err
@@ -151,7 +152,7 @@ func (c *call) listMessageMoveTasks(ctx context.Context, in *listTasksInput) err
 	if err := inRange("MaxResults", in.MaxResults, api.Range{Min: 1, Max: 10}); err != nil {
 		return err
 	}
-	jobs, err := c.backend().Jobs(ctx, source.target)
+	jobs, err := c.Backend().Jobs(ctx, source.target)
 	if err != nil {
 		return err
 	}
@@ -163,11 +164,11 @@ func (c *call) listMessageMoveTasks(ctx context.Context, in *listTasksInput) err
 			result.Results = append(result.Results, c.taskOf(source, &job.JobStatus))
 		}
 	}
-	c.result = result
+	c.Result = result
 	return nil
 }
 
-func (c *call) taskOf(source *queue, job *api.JobStatus) task {
+func (c call) taskOf(source *queue, job *api.JobStatus) task {
 	state := taskStates[job.State]
 	t := task{
 		Status: state.status, FailureReason: state.reason, SourceArn: c.arn(source.address), StartedTimestamp: job.Began,
@@ -187,14 +188,14 @@ func (c *call) taskOf(source *queue, job *api.JobStatus) task {
 	return t
 }
 
-func (c *call) cancelMessageMoveTask(in *struct{ TaskHandle string }) error {
+func (c call) cancelMessageMoveTask(in *struct{ TaskHandle string }) error {
 	if in.TaskHandle == "" {
 		return missing("TaskHandle")
 	}
 	var handle taskHandle
 	text, err := base64.StdEncoding.DecodeString(in.TaskHandle)
 	if err != nil || json.Unmarshal(text, &handle) != nil || handle.Task == "" {
-		return invalidParameter.with("%s is not a task handle.", awswire.Quote(in.TaskHandle))
+		return invalidParameter.With("%s is not a task handle.", awswire.Quote(in.TaskHandle))
 	}
 	source, err := c.queueOfTask("TaskHandle", handle.Source)
 	if err != nil {
@@ -204,11 +205,11 @@ func (c *call) cancelMessageMoveTask(in *struct{ TaskHandle string }) error {
 	if err != nil || id == 0 { // such as the UUID of a task at Amazon
 		return api.ErrNoJob
 	}
-	reply, err := c.StartAndWait(c.backend(), source.target, &api.Job{ID: id, State: api.JobCancelled})
+	reply, err := c.StartAndWait(c.Backend(), source.target, &api.Job{ID: id, State: api.JobCancelled})
 	if err != nil {
 		return err
 	}
 	job, err := api.ReadPayload[api.JobStatus](reply.Payload)
-	c.result = &struct{ ApproximateNumberOfMessagesMoved int64 }{movedBy(&job)}
+	c.Result = &struct{ ApproximateNumberOfMessagesMoved int64 }{movedBy(&job)}
 	return err
 }

@@ -7,10 +7,15 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
-// AddPermission and RemovePermission edit the attribute Policy. They grant nothing; see policy.
+// AddPermission and RemovePermission edit the attribute Policy. They grant nothing; see awscall.Policy.
+
+const maxStatements = 20
+
+var policyRules = awscall.PolicyRules{Invalid: invalidAttributeValue, MaxStatements: maxStatements, TLSActions: []string{"sqs:*"}}
 
 type removePermissionInput struct {
 	queueInput
@@ -37,85 +42,71 @@ func (in *addPermissionInput) statement() (map[string]any, error) {
 	case len(in.Actions) == 0:
 		return nil, missing("Actions")
 	case len(in.Accounts) == 0:
-		return nil, invalidParameter.with("AWSAccountIds must have at least one account number.")
+		return nil, invalidParameter.With("AWSAccountIds must have at least one account number.")
 	case len(in.Actions) > maxStatementActions:
-		return nil, overLimit.with("The permission has %d actions. At most %d are allowed.", len(in.Actions), maxStatementActions)
+		return nil, overLimit.With("The permission has %d actions. At most %d are allowed.", len(in.Actions), maxStatementActions)
 	}
-	var principals, actions []string
-	for _, account := range in.Accounts {
-		if len(account) != 12 || strings.Trim(account, "0123456789") != "" {
-			return nil, invalidParameter.with("%s is not an account number, which has 12 digits.", awswire.Quote(account))
-		}
-		principals = append(principals, "arn:aws:iam::"+account+":root")
-	}
+	var actions []string
 	for _, action := range in.Actions {
 		if !slices.Contains(grantableActions, action) {
-			return nil, invalidParameter.with("The action %s cannot be granted. The valid actions are %s.", awswire.Quote(action), strings.Join(grantableActions, ", "))
+			return nil, invalidParameter.With("The action %s cannot be granted. The valid actions are %s.", awswire.Quote(action), strings.Join(grantableActions, ", "))
 		}
 		actions = append(actions, "SQS:"+action)
 	}
-	return map[string]any{"Sid": in.Label, "Effect": "Allow", "Principal": map[string]any{"AWS": unlisted(principals)}, "Action": unlisted(actions)}, nil
+	return awscall.AllowStatement(in.Label, in.Accounts, actions, invalidParameter)
 }
 
-// unlisted returns the only item of a list, or else the list.
-func unlisted(list []string) any {
-	if len(list) == 1 {
-		return list[0]
-	}
-	return list
-}
-
-func (c *call) addPermission(ctx context.Context, in *addPermissionInput) error {
-	return c.editPolicy(ctx, &in.removePermissionInput, func(p *policy, arn string, at int) error {
+func (c call) addPermission(ctx context.Context, in *addPermissionInput) error {
+	return c.editPolicy(ctx, &in.removePermissionInput, func(p *awscall.Policy, arn string, at int) error {
 		statement, err := in.statement()
 		switch {
 		case err != nil:
 			return err
 		case at >= 0:
-			return invalidParameter.with("The queue already has a permission with the label %s.", in.Label)
-		case p.members == nil:
-			p.members = map[string]any{"Version": "2008-10-17", "Id": arn + "/SQSDefaultPolicy"}
+			return invalidParameter.With("The queue already has a permission with the label %s.", in.Label)
+		case p.Members == nil:
+			p.Members = map[string]any{"Version": "2008-10-17", "Id": arn + "/SQSDefaultPolicy"}
 		}
-		statement["Resource"], p.statements = arn, append(p.statements, statement)
+		statement["Resource"], p.Statements = arn, append(p.Statements, statement)
 		return nil
 	})
 }
 
-func (c *call) removePermission(ctx context.Context, in *removePermissionInput) error {
-	return c.editPolicy(ctx, in, func(p *policy, _ string, at int) error {
+func (c call) removePermission(ctx context.Context, in *removePermissionInput) error {
+	return c.editPolicy(ctx, in, func(p *awscall.Policy, _ string, at int) error {
 		if at < 0 {
-			return invalidParameter.with("The queue has no permission with the label %s.", in.Label)
+			return invalidParameter.With("The queue has no permission with the label %s.", in.Label)
 		}
-		p.statements = slices.Delete(p.statements, at, at+1)
+		p.Statements = slices.Delete(p.Statements, at, at+1)
 		return nil
 	})
 }
 
 // editPolicy changes a queue's policy. edit gets the queue's ARN and the index of the statement with the label, or -1. It is called
 // again if another request changes the policy first.
-func (c *call) editPolicy(ctx context.Context, in *removePermissionInput, edit func(p *policy, arn string, at int) error) error {
+func (c call) editPolicy(ctx context.Context, in *removePermissionInput, edit func(p *awscall.Policy, arn string, at int) error) error {
 	q, err := c.queueAt(in.QueueURL)
 	switch {
 	case err != nil:
 		return err
 	case in.Label == "":
 		return missing("Label")
-	case !isIdentifier(in.Label):
-		return invalidParameter.with("Label must have 1 to %d letters, digits, hyphens or underscores.", maxNameLength)
+	case !awscall.IsIdentifier(in.Label):
+		return invalidParameter.With("Label must have 1 to %d letters, digits, hyphens or underscores.", maxNameLength)
 	case !c.finalized():
 		return needsUpgrade("the attribute Policy")
 	}
 	for {
-		current, err := c.backend().FindQueue(ctx, q.target)
+		current, err := c.Backend().FindQueue(ctx, q.target)
 		if err != nil {
 			return err
 		}
 		before := current.Attributes.SQS.Stored.Map()[policyAttribute]
-		p, err := parsePolicy(before)
+		p, err := policyRules.Parse(before)
 		if err != nil {
 			return err
 		}
-		at := slices.IndexFunc(p.statements, func(s map[string]any) bool { return s["Sid"] == in.Label })
+		at := p.Find(in.Label)
 		if err := edit(&p, c.arn(q.address), at); err != nil {
 			return err
 		}
@@ -127,17 +118,16 @@ func (c *call) editPolicy(ctx context.Context, in *removePermissionInput, edit f
 
 // replacePolicy stores p, or removes the policy if p has no statements. It fails with api.ErrQueueChanged unless the stored text is
 // still before.
-func (c *call) replacePolicy(ctx context.Context, q *queue, before string, p *policy) error {
+func (c call) replacePolicy(ctx context.Context, q *queue, before string, p *awscall.Policy) error {
 	text := ""
-	if len(p.statements) > 0 {
-		p.members["Statement"] = p.statements
-		text = string(api.Payload(p.members))
+	if len(p.Statements) > 0 {
+		text = p.Text()
 	}
 	change, err := c.readAttributes(ctx, map[string]string{policyAttribute: text}, &q.Attributes)
 	if err != nil {
 		return err
 	}
 	change.SQS.Stored.Expect = api.NewTextMap(map[string]string{policyAttribute: before})
-	_, err = c.backend().SetQueueAttributes(ctx, q.target, change.QueueSettings)
+	_, err = c.Backend().SetQueueAttributes(ctx, q.target, change.QueueSettings)
 	return err
 }

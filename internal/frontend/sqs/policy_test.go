@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/proxy"
 )
@@ -46,7 +47,7 @@ func TestPolicyCanRequireTLS(t *testing.T) {
 
 func TestOnlyATrustedProxyCanVouchForTLS(t *testing.T) {
 	for trusted, status := range map[string]int{"127.0.0.0/8": http.StatusOK, "10.0.0.0/8": http.StatusForbidden} {
-		r := newRig(t, func(c *cmqhttp.Config, _ *Config) { c.Proxies = proxy.Trusted{netip.MustParsePrefix(trusted)} })
+		r := newRig(t, func(c *cmqhttp.Config, _ *awscall.Config) { c.Proxies = proxy.Trusted{netip.MustParsePrefix(trusted)} })
 		r.set("q", "Policy", denyPlaintext)
 		request := r.request("POST", "/", "SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
 		request.Header.Set("X-Forwarded-Proto", "https")

@@ -20,6 +20,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/http1"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
@@ -47,7 +48,7 @@ func TestAccepts(t *testing.T) {
 		{"", "", "Action=SendMessage&appId=1&msgBody=Version=2012-11-05", false},
 		{"", "", "", false},
 	} {
-		require.Equal(t, c.want, new(Server).Accepts(&http1.Request{Headers: []byte(c.headers), Query: []byte(c.query), Body: []byte(c.body)}), "%+v", c)
+		require.Equal(t, c.want, awscall.New(awscall.Config{}, Service()).Accepts(&http1.Request{Headers: []byte(c.headers), Query: []byte(c.query), Body: []byte(c.body)}), "%+v", c)
 	}
 }
 
@@ -94,7 +95,7 @@ func TestQueryProtocol(t *testing.T) {
 		"<Message>The specified queue does not exist.</Message></Error><RequestId>ID</RequestId></ErrorResponse>", body)
 	for form, code := range map[string]string{
 		"": "MissingAction", "Action=Fly": "InvalidAction", "Action=PurgeQueue": "MissingParameter", "Action=%zz": "MalformedQueryString",
-		"Action=ListQueues&MaxResults=x": "InvalidParameterValue", strings.Repeat("a=1&", maxParameters+1): "InvalidParameterValue",
+		"Action=ListQueues&MaxResults=x": "InvalidParameterValue", strings.Repeat("a=1&", awscall.MaxParameters+1): "InvalidParameterValue",
 	} {
 		_, body = r.query("POST", "/", form)
 		require.Contains(t, body, "<Code>"+code+"</Code>", form)
@@ -156,7 +157,7 @@ func TestAuthentication(t *testing.T) {
 	require.Equal(t, "403 MissingAuthenticationToken;Sender", code(func(q *http.Request) { q.Header.Del("Authorization") }))
 	require.Equal(t, "400 IncompleteSignature;Sender", code(func(q *http.Request) { q.Header.Del("X-Amz-Date") }))
 	require.Equal(t, "403 SignatureDoesNotMatch;Sender", code(func(q *http.Request) { q.Header.Set("X-Amz-Target", "AmazonSQS.DeleteQueue") }))
-	require.Equal(t, "400 InvalidParameterValue;Sender", code(func(q *http.Request) { q.Header.Set("X-Long", strings.Repeat("x", maxHeaderBytes)) }))
+	require.Equal(t, "400 InvalidParameterValue;Sender", code(func(q *http.Request) { q.Header.Set("X-Long", strings.Repeat("x", awscall.MaxHeaderBytes)) }))
 	r.user = "nobody"
 	r.fails("403 InvalidClientTokenId", "ListQueues", "{}")
 
@@ -199,7 +200,7 @@ func TestOtherServices(t *testing.T) {
 
 func TestFailuresOfTheServer(t *testing.T) {
 	var isolated atomic.Bool
-	r := newRig(t, func(_ *cmqhttp.Config, c *Config) { c.Unavailable = isolated.Load })
+	r := newRig(t, func(_ *cmqhttp.Config, c *awscall.Config) { c.Unavailable = isolated.Load })
 	for err, want := range map[error]string{
 		errors.New("broken"): "500 InternalError", context.DeadlineExceeded: "500 InternalError", api.ErrDiskFull: "503 ServiceUnavailable",
 		api.ErrHeapFull: "403 OverLimit", api.ErrThrottled: "403 RequestThrottled", api.ErrTryAnotherNode: "503 ServiceUnavailable",
@@ -223,7 +224,7 @@ func TestPermissions(t *testing.T) {
 	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
 	require.NotContains(t, r.ok("ListQueues", "{}"), "secret")
 	require.Contains(t, r.fails("403 AccessDenied", "SendMessage", `{"QueueUrl":"secret","MessageBody":"a"}`), "lacks the permission")
-	for name := range sqsActions {
+	for name := range actions {
 		if name != "ListQueues" && name != "CancelMessageMoveTask" {
 			for _, queue := range []string{"secret", "missing"} {
 				r.fails("403 AccessDenied", name, `{"QueueUrl":%q,"QueueName":%[1]q,"SourceArn":%q}`, queue, arnOf+queue)
@@ -247,7 +248,7 @@ func TestQuotas(t *testing.T) {
 	now := clock.NewManual(time.Unix(1, 0))
 	now.Advance(time.Minute)
 	quotas := quota.NewLimiter(now)
-	r := newRig(t, func(port *cmqhttp.Config, _ *Config) { port.Quotas = quotas })
+	r := newRig(t, func(port *cmqhttp.Config, _ *awscall.Config) { port.Quotas = quotas })
 	const send = `{"QueueUrl":"q","MessageBody":"a"}`
 	for _, q := range []api.AccountQuotas{{Requests: 1000}, {QueueRequests: 1000}} {
 		quotas.Set(nil)

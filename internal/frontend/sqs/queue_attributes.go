@@ -46,10 +46,10 @@ type attributeChange struct {
 }
 
 // readAttributes validates the given attributes for a queue that has the attributes current.
-func (c *call) readAttributes(ctx context.Context, given map[string]string, current *api.QueueAttributes) (*attributeChange, error) {
-	change, limits := new(attributeChange), c.server.config.Limits
+func (c call) readAttributes(ctx context.Context, given map[string]string, current *api.QueueAttributes) (*attributeChange, error) {
+	change, limits := new(attributeChange), c.Limits()
 	limits.VisibilityTimeout.Min = 0
-	settings := api.NumericSettings(&change.QueueSettings, new(api.QueueAttributes), &limits)
+	settings := api.NumericSettings(&change.QueueSettings, new(api.QueueAttributes), limits)
 	stored, fifo := make(map[string]string), current.Groups.FIFO
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		text := given[name]
@@ -59,7 +59,7 @@ func (c *call) readAttributes(ctx context.Context, given map[string]string, curr
 			err = readSetting(name, text, numeric.allowed, findSetting(settings, numeric.setting))
 		case slices.Contains(fifoAttributes, name):
 			if !fifo {
-				err = invalidAttributeName.with("The attribute %s is valid only for FIFO queues.", name)
+				err = invalidAttributeName.With("The attribute %s is valid only for FIFO queues.", name)
 			}
 		case slices.Contains(storedAttributes, name):
 			stored[name], err = c.readStored(name, text, &change.SQS)
@@ -104,13 +104,13 @@ func (change *attributeChange) reduceToLevel2() error {
 }
 
 func unknownAttribute(name string) error {
-	return invalidAttributeName.with("A queue has no attribute %s that can be used here.", awswire.Quote(name))
+	return invalidAttributeName.With("A queue has no attribute %s that can be used here.", awswire.Quote(name))
 }
 
 func readNumber(name, text string, allowed api.Range) (int64, error) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || !allowed.Contains(n) {
-		return 0, invalidAttributeValue.with("The value %s of %s is invalid. It must be a whole number from %d to %d.", awswire.Quote(text), name, allowed.Min, allowed.Max)
+		return 0, invalidAttributeValue.With("The value %s of %s is invalid. It must be a whole number from %d to %d.", awswire.Quote(text), name, allowed.Min, allowed.Max)
 	}
 	return n, nil
 }
@@ -131,10 +131,10 @@ func readSetting(name, text string, allowed api.Range, setting *api.NumericSetti
 // conflictWith returns the error for CreateQueue if the existing queue has another spelling or other values than the request.
 func (change *attributeChange) conflictWith(q *api.Queue, name string) error {
 	differs := func(attribute string) error {
-		return queueNameExists.with("A queue with this name already exists, and has a different value of the attribute %s.", attribute)
+		return queueNameExists.With("A queue with this name already exists, and has a different value of the attribute %s.", attribute)
 	}
 	if q.Name != name {
-		return queueNameExists.with("The queue %s already exists. cmq does not allow two queues whose names differ only in case.", q.Name)
+		return queueNameExists.With("The queue %s already exists. cmq does not allow two queues whose names differ only in case.", q.Name)
 	}
 	settings := api.NumericSettings(&change.QueueSettings, &q.Attributes, new(api.Limits))
 	for _, attribute := range slices.Sorted(maps.Keys(numericAttributes)) {
@@ -158,12 +158,12 @@ type getAttributesInput struct {
 	AttributeNames []string `query:"AttributeName"`
 }
 
-func (c *call) getQueueAttributes(ctx context.Context, in *getAttributesInput) error {
+func (c call) getQueueAttributes(ctx context.Context, in *getAttributesInput) error {
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err
 	}
-	current, status, err := c.backend().QueueAttributes(ctx, q.target)
+	current, status, err := c.Backend().QueueAttributes(ctx, q.target)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (c *call) getQueueAttributes(ctx context.Context, in *getAttributesInput) e
 	var result struct {
 		Attributes map[string]string `json:",omitempty" query:"Attribute,Name,Value"`
 	}
-	result.Attributes, c.result = make(map[string]string), &result
+	result.Attributes, c.Result = make(map[string]string), &result
 	for _, name := range in.AttributeNames {
 		value, known := all[name]
 		switch {
@@ -189,7 +189,7 @@ func (c *call) getQueueAttributes(ctx context.Context, in *getAttributesInput) e
 
 // attributesOf returns all attributes of a queue. An attribute that is not set has the empty value. Values may lie outside
 // the ranges of SQS if the queue was configured through CMQ's API.
-func (c *call) attributesOf(a address, q *api.Queue, status api.ShardStatus) map[string]string {
+func (c call) attributesOf(a address, q *api.Queue, status api.ShardStatus) map[string]string {
 	number := func(n int64) string { return strconv.FormatInt(n, 10) }
 	seconds := func(t time.Time) string { return number(max(0, t.Unix())) }
 	all := map[string]string{

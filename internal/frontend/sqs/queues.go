@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
@@ -23,17 +24,14 @@ type urlResult struct {
 	QueueURL string `json:"QueueUrl" query:"QueueUrl"`
 }
 
-// maxNameLength is SQS's limit for the name of a queue, the id of a batch entry and the label of a permission.
+// maxNameLength is SQS's limit for the name of a queue and the label of a permission.
 const maxNameLength = api.MaxQueueNameLength
-
-// isIdentifier reports whether text is valid for one of these. They follow the same rule, except for the suffix of a FIFO queue.
-func isIdentifier(text string) bool { return api.ValidQueueName(text) && !api.HasFIFOSuffix(text) }
 
 func (in *createQueueInput) checkName(finalized bool) error {
 	base, fifo := strings.CutSuffix(in.QueueName, api.FIFOSuffix)
 	switch {
-	case !isIdentifier(base) || len(in.QueueName) > maxNameLength || fifo != strings.EqualFold(in.Attributes[fifoAttribute], "true"):
-		return invalidParameter.with("A queue name must have 1 to %d letters, digits, hyphens or underscores. It must end with .fifo if and only if FifoQueue is true.", maxNameLength)
+	case !awscall.IsIdentifier(base) || len(in.QueueName) > maxNameLength || fifo != strings.EqualFold(in.Attributes[fifoAttribute], "true"):
+		return invalidParameter.With("A queue name must have 1 to %d letters, digits, hyphens or underscores. It must end with .fifo if and only if FifoQueue is true.", maxNameLength)
 	case !finalized && fifo:
 		return needsUpgrade("FIFO queues")
 	case !finalized && !api.ValidName(in.QueueName):
@@ -43,11 +41,11 @@ func (in *createQueueInput) checkName(finalized bool) error {
 }
 
 // createQueue succeeds for an existing queue if the given attributes equal its current attributes.
-func (c *call) createQueue(ctx context.Context, in *createQueueInput) error {
+func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 	if err := in.checkName(c.finalized()); err != nil {
 		return err
 	}
-	target, err := c.Authorize(c.backend(), in.QueueName, "")
+	target, err := c.Authorize(c.Backend(), in.QueueName, "")
 	if err != nil {
 		return err
 	}
@@ -68,26 +66,26 @@ func (c *call) createQueue(ctx context.Context, in *createQueueInput) error {
 		}
 	}
 	if settings.MaxMsgSize == nil {
-		settings.MaxMsgSize = new(min(maxMessageSize, c.server.config.Limits.MaxMsgSize.Max))
+		settings.MaxMsgSize = new(min(maxMessageSize, c.Limits().MaxMsgSize.Max))
 	}
 	// An existing queue is looked up first, because a limit or a dead-letter rule could refuse the creation before its name is checked.
-	existing, err := c.backend().FindQueue(ctx, target)
+	existing, err := c.Backend().FindQueue(ctx, target)
 	if errors.Is(err, api.ErrQueueNotExist) {
-		_, err = c.backend().CreateQueue(ctx, target, settings)
+		_, err = c.Backend().CreateQueue(ctx, target, settings)
 		err = c.explainRestriction(err)
 		if errors.Is(err, api.ErrQueueExists) { // a concurrent request has created it, or another account shares a queue under the name
-			existing, _ = c.backend().FindQueue(ctx, target)
+			existing, _ = c.Backend().FindQueue(ctx, target)
 		}
 	}
 	if existing != nil && len(in.Attributes) > 0 { // the result of the comparison reveals the queue's attributes
-		if _, denied := c.backend().Authorize(&c.Caller, frontend.GetQueueAttributes, in.QueueName, ""); denied != nil {
+		if _, denied := c.Backend().Authorize(&c.Caller, frontend.GetQueueAttributes, in.QueueName, ""); denied != nil {
 			return denied
 		}
 	}
 	if existing != nil {
 		err = change.conflictWith(existing, in.QueueName)
 	}
-	c.result = &urlResult{c.url(c.ownAddress(in.QueueName))}
+	c.Result = &urlResult{c.url(c.ownAddress(in.QueueName))}
 	return err
 }
 
@@ -96,7 +94,7 @@ type getQueueURLInput struct {
 	Owner     string `json:"QueueOwnerAWSAccountId" query:"QueueOwnerAWSAccountId"`
 }
 
-func (c *call) getQueueURL(_ context.Context, in *getQueueURLInput) error {
+func (c call) getQueueURL(_ context.Context, in *getQueueURLInput) error {
 	if in.QueueName == "" {
 		return missing("QueueName")
 	}
@@ -104,7 +102,7 @@ func (c *call) getQueueURL(_ context.Context, in *getQueueURLInput) error {
 	if err != nil {
 		return err
 	}
-	c.result = &urlResult{c.url(q.address)}
+	c.Result = &urlResult{c.url(q.address)}
 	return nil
 }
 
@@ -118,13 +116,13 @@ const maxPage = 1000
 
 // page returns the URLs of a page of the queues, in the order of their names. The token names the last queue of the previous page, so
 // that no queue is skipped or repeated when others are created or deleted. Without MaxResults there is no next page.
-func (c *call) page(queues []*api.Queue, in pageInput) (urls []string, nextToken string, err error) {
+func (c call) page(queues []*api.Queue, in pageInput) (urls []string, nextToken string, err error) {
 	if err := inRange("MaxResults", in.MaxResults, api.Range{Min: 1, Max: maxPage}); err != nil {
 		return nil, "", err
 	}
 	after, err := base64.RawURLEncoding.DecodeString(in.NextToken)
 	if err != nil || in.NextToken != "" && !api.ValidQueueName(after) {
-		return nil, "", invalidParameter.with("NextToken %s does not come from an earlier response.", awswire.Quote(in.NextToken))
+		return nil, "", invalidParameter.With("NextToken %s does not come from an earlier response.", awswire.Quote(in.NextToken))
 	}
 	var names []string
 	for _, q := range queues {
@@ -152,12 +150,12 @@ type listQueuesInput struct {
 	pageInput
 }
 
-func (c *call) listQueues(ctx context.Context, in *listQueuesInput) error {
-	account, err := c.Authorize(c.backend(), "", "")
+func (c call) listQueues(ctx context.Context, in *listQueuesInput) error {
+	account, err := c.Authorize(c.Backend(), "", "")
 	if err != nil {
 		return err
 	}
-	_, queues, err := c.backend().ListQueues(ctx, account, in.QueueNamePrefix, 0, math.MaxInt)
+	_, queues, err := c.Backend().ListQueues(ctx, account, in.QueueNamePrefix, 0, math.MaxInt)
 	if err != nil {
 		return err
 	}
@@ -166,7 +164,7 @@ func (c *call) listQueues(ctx context.Context, in *listQueuesInput) error {
 		QueueURLs []string `json:"QueueUrls,omitempty" query:"QueueUrl"`
 		NextToken string   `json:",omitempty"`
 	}
-	c.result = &result
+	c.Result = &result
 	result.QueueURLs, result.NextToken, err = c.page(queues, in.pageInput)
 	return err
 }
@@ -176,12 +174,12 @@ type listSourcesInput struct {
 	pageInput
 }
 
-func (c *call) listDeadLetterSourceQueues(ctx context.Context, in *listSourcesInput) error {
+func (c call) listDeadLetterSourceQueues(ctx context.Context, in *listSourcesInput) error {
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err
 	}
-	_, sources, err := c.backend().DeadLetterSources(ctx, q.target, "", 0, math.MaxInt)
+	_, sources, err := c.Backend().DeadLetterSources(ctx, q.target, "", 0, math.MaxInt)
 	if err != nil {
 		return err
 	}
@@ -189,28 +187,28 @@ func (c *call) listDeadLetterSourceQueues(ctx context.Context, in *listSourcesIn
 		QueueURLs []string `json:"queueUrls" query:"QueueUrl"`
 		NextToken string   `json:",omitempty"`
 	}
-	c.result = &result
+	c.Result = &result
 	result.QueueURLs, result.NextToken, err = c.page(sources, in.pageInput)
 	return err
 }
 
-func (c *call) deleteQueue(ctx context.Context, in *queueInput) error {
+func (c call) deleteQueue(ctx context.Context, in *queueInput) error {
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err
 	}
 	if c.finalized() {
-		return c.backend().ForceDeleteQueue(ctx, q.target)
+		return c.Backend().ForceDeleteQueue(ctx, q.target)
 	}
-	return c.explainRestriction(c.backend().DeleteQueue(ctx, q.target))
+	return c.explainRestriction(c.Backend().DeleteQueue(ctx, q.target))
 }
 
-func (c *call) purgeQueue(in *queueInput) error {
+func (c call) purgeQueue(in *queueInput) error {
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err
 	}
-	_, err = c.StartAndWait(c.backend(), q.target, &api.Clear{})
+	_, err = c.StartAndWait(c.Backend(), q.target, &api.Clear{})
 	return err
 }
 
@@ -219,7 +217,7 @@ type setAttributesInput struct {
 	Attributes map[string]string `query:"Attribute,Name,Value"`
 }
 
-func (c *call) setQueueAttributes(ctx context.Context, in *setAttributesInput) error {
+func (c call) setQueueAttributes(ctx context.Context, in *setAttributesInput) error {
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err
@@ -228,7 +226,7 @@ func (c *call) setQueueAttributes(ctx context.Context, in *setAttributesInput) e
 		return missing("Attribute.Name")
 	}
 	if q.Attributes.Groups.FIFO { // its attributes depend on each other, so a change that was just made at another node must be seen
-		q.Queue, err = c.backend().FindQueue(ctx, q.target)
+		q.Queue, err = c.Backend().FindQueue(ctx, q.target)
 		if err != nil {
 			return err
 		}
@@ -240,20 +238,20 @@ func (c *call) setQueueAttributes(ctx context.Context, in *setAttributesInput) e
 	var unbind frontend.Target
 	if change.removeRedrivePolicy { // authorized first, so that a refusal changes nothing
 		var denied *frontend.Denied
-		unbind, denied = c.backend().Authorize(&c.Caller, frontend.UnbindDeadLetterQueue, q.address.name, "")
+		unbind, denied = c.Backend().Authorize(&c.Caller, frontend.UnbindDeadLetterQueue, q.address.name, "")
 		if denied != nil {
 			return denied
 		}
 	}
 	if change.QueueSettings != (api.QueueSettings{}) {
-		if _, err := c.backend().SetQueueAttributes(ctx, q.target, change.QueueSettings); err != nil {
+		if _, err := c.Backend().SetQueueAttributes(ctx, q.target, change.QueueSettings); err != nil {
 			return c.explainRestriction(err)
 		}
 	}
 	if !change.removeRedrivePolicy {
 		return nil
 	}
-	err = c.backend().UnbindDeadLetter(ctx, unbind)
+	err = c.Backend().UnbindDeadLetter(ctx, unbind)
 	if errors.Is(err, api.ErrDeadLetterNotExist) { // the queue had no policy
 		return nil
 	}

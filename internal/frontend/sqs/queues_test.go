@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 )
 
@@ -72,7 +73,7 @@ func TestInvalidQueueIsNotCreated(t *testing.T) {
 }
 
 func TestQueueURLs(t *testing.T) {
-	r := newRig(t, func(_ *cmqhttp.Config, c *Config) { c.PublicURL = "https://queues.example.com/" })
+	r := newRig(t, func(_ *cmqhttp.Config, c *awscall.Config) { c.PublicURL = "https://queues.example.com/" })
 	require.Equal(t, `{"QueueUrl":"https://queues.example.com/000000000001/q"}`, r.ok("GetQueueUrl", `{"QueueName":"q"}`))
 	for _, url := range []string{"q", "/000000000001/q", "https://other.example.com/000000000001/q/", "http://h/prefix/000000000001/q?x=1"} {
 		r.ok("ListQueueTags", `{"QueueUrl":%q}`, url)
@@ -143,7 +144,7 @@ func TestLongNames(t *testing.T) {
 }
 
 func TestConfiguredAccountNumber(t *testing.T) {
-	r := newRig(t, func(_ *cmqhttp.Config, c *Config) { c.AccountNumbers = map[string]string{"1": "123456789012"} })
+	r := newRig(t, func(_ *cmqhttp.Config, c *awscall.Config) { c.AccountNumbers = map[string]string{"1": "123456789012"} })
 	require.Equal(t, "arn:aws:sqs:eu-west-1:123456789012:q", r.attributes("/123456789012/q")["QueueArn"])
 	r.fails("400 NonExistentQueue", "PurgeQueue", `{"QueueUrl":"/000000000001/q"}`)
 	r.user = "2"

@@ -33,7 +33,7 @@ func (h *receiptHandle) String() string {
 }
 
 // parseReceiptHandle reads a receipt handle of the queue.
-func (c *call) parseReceiptHandle(queue api.QueueID, text string) (h receiptHandle, _ error) {
+func (c call) parseReceiptHandle(queue api.QueueID, text string) (h receiptHandle, _ error) {
 	if text == "" {
 		return h, missing("ReceiptHandle")
 	}
@@ -47,9 +47,9 @@ func (c *call) parseReceiptHandle(queue api.QueueID, text string) (h receiptHand
 	}
 	switch {
 	case !valid:
-		return h, invalidHandle.with("%s is not a receipt handle.", awswire.Quote(text))
+		return h, invalidHandle.With("%s is not a receipt handle.", awswire.Quote(text))
 	case h.queue != queue:
-		return h, invalidHandle.with("The receipt handle belongs to another queue.")
+		return h, invalidHandle.With("The receipt handle belongs to another queue.")
 	case !c.finalized():
 		h.receipt = api.Receipt{}
 	}

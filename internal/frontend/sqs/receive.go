@@ -3,6 +3,7 @@ package sqs
 import (
 	"cmp"
 	"encoding/base64"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 	"github.com/opencmq/cmq/internal/frontend/httpcall"
 )
@@ -46,7 +48,7 @@ type receivedMessage struct {
 	MessageAttributes      messageAttributes `json:",omitempty" query:"MessageAttribute,Name,Value"`
 }
 
-func (c *call) receiveMessage(in *receiveInput) error {
+func (c call) receiveMessage(in *receiveInput) error {
 	if in.MaxNumberOfMessages != nil && *in.MaxNumberOfMessages > 1 {
 		c.Action = frontend.BatchReceiveMessage
 	}
@@ -62,7 +64,7 @@ func (c *call) receiveMessage(in *receiveInput) error {
 	if err != nil {
 		return err
 	}
-	err = c.StartReceive(c.backend(), from.target, request, func(reply *api.Reply) error {
+	err = c.StartReceive(c.Backend(), from.target, request, func(reply *api.Reply) error {
 		if len(reply.Messages) == 0 {
 			return api.ErrNoMessage
 		}
@@ -70,8 +72,8 @@ func (c *call) receiveMessage(in *receiveInput) error {
 		for i := range reply.Messages {
 			result.Messages[i] = c.present(in, from, &reply.Messages[i])
 		}
-		c.result = result
-		return c.Deliver(c.backend(), from.target, reply.Messages, func() error { return c.respond(true) })
+		c.Result = result
+		return c.Deliver(c.Backend(), from.target, reply.Messages, func() error { return c.Respond(true) })
 	})
 	if err == httpcall.ErrTooManyPolls {
 		return c.pauseReceive()
@@ -79,9 +81,21 @@ func (c *call) receiveMessage(in *receiveInput) error {
 	return err
 }
 
+// recoverReceive turns the failures of a receive that only mean "no messages now" into an empty result.
+func recoverReceive(c *awscall.Call, err error) error {
+	switch {
+	case errors.Is(err, api.ErrTooMany):
+		return call{c}.pauseReceive()
+	case errors.Is(err, api.ErrNoMessage):
+		c.Result = &receiveResult{}
+		return nil
+	}
+	return err
+}
+
 // pauseReceive ends a receive without messages after a pause. It is for a node that has too many long polls, and for a queue at its
 // limit of in-flight messages. An error would make some clients stop, and an immediate response would make them ask again at once.
-func (c *call) pauseReceive() error { return c.DelayRefusal(500*time.Millisecond, api.ErrNoMessage) }
+func (c call) pauseReceive() error { return c.DelayRefusal(500*time.Millisecond, api.ErrNoMessage) }
 
 // maxNameBytes limits the attribute names of a receive, which it keeps in memory while it waits.
 const maxNameBytes = 4 << 10
@@ -89,7 +103,7 @@ const maxNameBytes = 4 << 10
 // validate returns the call for the receive. finalized is the result of call.finalized.
 func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 	err := cmp.Or(
-		inRange("MaxNumberOfMessages", in.MaxNumberOfMessages, api.Range{Min: 1, Max: maxBatchEntries}),
+		inRange("MaxNumberOfMessages", in.MaxNumberOfMessages, api.Range{Min: 1, Max: awscall.MaxBatchEntries}),
 		inRange("WaitTimeSeconds", in.WaitTimeSeconds, waitRange),
 		inRange("VisibilityTimeout", in.VisibilityTimeout, visibilityRange),
 		checkKey("ReceiveRequestAttemptId", in.AttemptID),
@@ -102,7 +116,7 @@ func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 		size += len(name) + 1
 	}
 	if size > maxNameBytes {
-		return nil, invalidParameter.with("The lists of attribute names have %d bytes together. At most %d are allowed.", size, maxNameBytes)
+		return nil, invalidParameter.With("The lists of attribute names have %d bytes together. At most %d are allowed.", size, maxNameBytes)
 	}
 	request := &api.Receive{Max: 1, Wait: api.QueueDefaultWait, SQSRules: finalized}
 	if in.MaxNumberOfMessages != nil {
@@ -128,7 +142,7 @@ func (in *receiveInput) validate(finalized bool) (*api.Receive, error) {
 const encodingAttribute = "cmq.bodyEncoding"
 
 // present converts a message to the form that the receive asks for.
-func (c *call) present(in *receiveInput, from source, m *api.Message) receivedMessage {
+func (c call) present(in *receiveInput, from source, m *api.Message) receivedMessage {
 	var stored api.MessageAttributes
 	wantsSystem := len(in.AttributeNames)+len(in.MessageSystemAttributeNames) > 0
 	switch wantsTyped := len(in.MessageAttributeNames) > 0; {
@@ -143,11 +157,11 @@ func (c *call) present(in *receiveInput, from source, m *api.Message) receivedMe
 		if attributes == nil {
 			attributes = make(messageAttributes)
 		}
-		attributes[encodingAttribute] = attributeValue{DataType: "String", StringValue: "base64"}
+		attributes[encodingAttribute] = awscall.AttributeValue{DataType: "String", StringValue: "base64"}
 	}
 	handle := receiptHandle{queue: from.id, handle: m.Handle, receipt: m.Receipt}
 	if in.AttemptID == nil { // a repeated attempt must get the same handle, and does not know the time of the first attempt
-		handle.received = c.now().Unix()
+		handle.received = c.Now().Unix()
 	}
 	out := receivedMessage{
 		MessageID: m.ID.UUID(), ReceiptHandle: handle.String(), Body: string(body), MD5OfBody: md5Hex(body),
@@ -166,18 +180,18 @@ func (in *receiveInput) asksFor(systemAttribute string) bool {
 
 // systemAttributes returns all system attributes of a message; those that it lacks are empty. As in SQS, a dead letter keeps its send
 // time, and its receive count continues. Only the count starts again when a task moves the message.
-func (c *call) systemAttributes(from source, m *api.Message, stored *api.MessageAttributes) map[string]string {
+func (c call) systemAttributes(from source, m *api.Message, stored *api.MessageAttributes) map[string]string {
 	all := map[string]string{"MessageGroupId": stored.GroupID, traceAttribute: stored.TraceHeader}
 	if from.fifo {
 		addFIFOAttributes(all, m, stored.MessageKeys)
 	}
 	if stored.Sender != "" {
-		all["SenderId"] = c.awsNumber(stored.Sender)
+		all["SenderId"] = c.AWSNumber(stored.Sender)
 	}
 	sent, receives := m.Enqueued, m.DequeueCount
 	if s := m.Source; s != nil && s.Queue != 0 && s.Since.IsZero() {
 		sent, receives = s.Enqueued, receives+s.DequeueCount
-		if name := c.backend().QueueName(from.target, s.Queue); name != "" {
+		if name := c.Backend().QueueName(from.target, s.Queue); name != "" {
 			all["DeadLetterQueueSourceArn"] = c.arn(c.ownAddress(name))
 		}
 	}

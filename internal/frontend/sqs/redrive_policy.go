@@ -4,18 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 )
-
-// decodeStrictly reports whether text is one JSON value that fits into the struct and has no other members.
-func decodeStrictly(text string, into any) bool {
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.DisallowUnknownFields()
-	return json.Valid([]byte(text)) && decoder.Decode(into) == nil
-}
 
 // redrivePolicy is the value of the attribute RedrivePolicy. Tools compare it as JSON, so it must have no other members.
 type redrivePolicy struct {
@@ -24,20 +17,20 @@ type redrivePolicy struct {
 }
 
 // readRedrivePolicy reads the RedrivePolicy of a FIFO queue or a standard queue.
-func (c *call) readRedrivePolicy(ctx context.Context, text string, fifo bool) (*api.DeadLetterSettings, error) {
+func (c call) readRedrivePolicy(ctx context.Context, text string, fifo bool) (*api.DeadLetterSettings, error) {
 	policy := redrivePolicy{Receives: "10"}
-	if !decodeStrictly(text, &policy) {
-		return nil, invalidParameter.with("RedrivePolicy must be a JSON object with the members deadLetterTargetArn and maxReceiveCount.")
+	if !awscall.DecodeStrictly(text, &policy) {
+		return nil, invalidParameter.With("RedrivePolicy must be a JSON object with the members deadLetterTargetArn and maxReceiveCount.")
 	}
-	allowed := c.server.config.Limits.MaxReceiveCount
+	allowed := c.Limits().MaxReceiveCount
 	receives, err := policy.Receives.Int64()
 	if err != nil || !allowed.Contains(receives) {
-		return nil, invalidParameter.with("maxReceiveCount in RedrivePolicy must be a whole number from %d to %d.", allowed.Min, allowed.Max)
+		return nil, invalidParameter.With("maxReceiveCount in RedrivePolicy must be a whole number from %d to %d.", allowed.Min, allowed.Max)
 	}
 	target, ok := parseARN(policy.Target)
 	switch {
 	case !ok || target != c.ownAddress(target.name):
-		return nil, invalidParameter.with("deadLetterTargetArn in RedrivePolicy must be the ARN of a queue of your account, such as %s.", c.arn(c.ownAddress("NAME")))
+		return nil, invalidParameter.With("deadLetterTargetArn in RedrivePolicy must be the ARN of a queue of your account, such as %s.", c.arn(c.ownAddress("NAME")))
 	case !api.ValidQueueName(target.name):
 		return nil, api.ErrDeadLetterNotExist
 	}
@@ -47,12 +40,12 @@ func (c *call) readRedrivePolicy(ctx context.Context, text string, fifo bool) (*
 
 // checkDestination checks the queue to which the messages of a FIFO queue or a standard queue shall go. Both queues must be of the same
 // type. It returns notFound if the queue exists only with another capitalization, and leaves a missing queue to the Backend.
-func (c *call) checkDestination(ctx context.Context, name string, fifo bool, notFound error) error {
-	target, denied := c.backend().Authorize(&c.Caller, frontend.SendMessage, name, "") // the Backend requires this permission too
+func (c call) checkDestination(ctx context.Context, name string, fifo bool, notFound error) error {
+	target, denied := c.Backend().Authorize(&c.Caller, frontend.SendMessage, name, "") // the Backend requires this permission too
 	if denied != nil {
 		return denied
 	}
-	q, err := c.backend().FindQueue(ctx, target)
+	q, err := c.Backend().FindQueue(ctx, target)
 	switch {
 	case errors.Is(err, api.ErrQueueNotExist):
 		return nil
@@ -61,7 +54,7 @@ func (c *call) checkDestination(ctx context.Context, name string, fifo bool, not
 	case q.Name != name:
 		return notFound
 	case q.Attributes.Groups.FIFO != fifo:
-		return invalidParameter.with("The source queue and the queue %s must both be FIFO queues, or both be standard queues.", name)
+		return invalidParameter.With("The source queue and the queue %s must both be FIFO queues, or both be standard queues.", name)
 	}
 	return nil
 }
@@ -70,25 +63,25 @@ func (c *call) checkDestination(ctx context.Context, name string, fifo bool, not
 const maxAllowedSources = 10
 
 // readRedriveAllowPolicy returns the queues that the value of RedriveAllowPolicy allows.
-func (c *call) readRedriveAllowPolicy(text string) (api.SourceFilter, error) {
+func (c call) readRedriveAllowPolicy(text string) (api.SourceFilter, error) {
 	var policy struct {
 		Permission string   `json:"redrivePermission"`
 		Sources    []string `json:"sourceQueueArns"`
 	}
-	switch valid, n := decodeStrictly(text, &policy), len(policy.Sources); {
+	switch valid, n := awscall.DecodeStrictly(text, &policy), len(policy.Sources); {
 	case text == "", valid && policy.Permission == "allowAll" && n == 0:
 		return "", nil
 	case valid && policy.Permission == "denyAll" && n == 0:
 		return api.OnlySources(), nil
 	case !valid || policy.Permission != "byQueue" || n == 0 || n > maxAllowedSources:
-		return "", invalidAttributeValue.with("RedriveAllowPolicy must be a JSON object whose redrivePermission is allowAll, denyAll or byQueue. "+
+		return "", invalidAttributeValue.With("RedriveAllowPolicy must be a JSON object whose redrivePermission is allowAll, denyAll or byQueue. "+
 			"With byQueue, and only then, it must have 1 to %d sourceQueueArns.", maxAllowedSources)
 	}
 	var names []string
 	for _, arn := range policy.Sources {
 		source, ok := parseARN(arn)
 		if !ok || source != c.ownAddress(source.name) || !api.ValidQueueName(source.name) {
-			return "", invalidAttributeValue.with("Each of the sourceQueueArns in RedriveAllowPolicy must be the ARN of a queue of your account, such as %s.",
+			return "", invalidAttributeValue.With("Each of the sourceQueueArns in RedriveAllowPolicy must be the ARN of a queue of your account, such as %s.",
 				c.arn(c.ownAddress("NAME")))
 		}
 		names = append(names, source.name)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 )
 
@@ -18,7 +19,7 @@ import (
 func TestRequestSizes(t *testing.T) {
 	limits := api.DefaultLimits()
 	limits.RequestBytes = 64 << 10
-	r := newRig(t, func(port *cmqhttp.Config, c *Config) { port.Limits, c.Limits = limits, limits })
+	r := newRig(t, func(port *cmqhttp.Config, c *awscall.Config) { port.Limits, c.Limits = limits, limits })
 	aws := func(size int) *http.Request {
 		return r.request("POST", "/", "ListQueues", "{}"+strings.Repeat(" ", size-2))
 	}
@@ -67,7 +68,7 @@ func TestLargestMessageWithEveryByteEscaped(t *testing.T) {
 }
 
 func TestLargeRequestsCountAgainstTheMemoryLimit(t *testing.T) {
-	r := newRig(t, func(port *cmqhttp.Config, _ *Config) { port.MaxBodyMemory = 8 << 20 })
+	r := newRig(t, func(port *cmqhttp.Config, _ *awscall.Config) { port.MaxBodyMemory = 8 << 20 })
 	r.fails("403 RequestThrottled", "ListQueues", "{}%s", strings.Repeat(" ", 6<<20))
 	r.ok("ListQueues", "{}%s", strings.Repeat(" ", 1<<20))
 }

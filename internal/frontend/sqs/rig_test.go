@@ -21,6 +21,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 )
@@ -45,23 +46,23 @@ const (
 	arnOf    = "arn:aws:sqs:eu-west-1:000000000001:"
 )
 
-func newRig(t *testing.T, change ...func(*cmqhttp.Config, *Config)) *rig {
+func newRig(t *testing.T, change ...func(*cmqhttp.Config, *awscall.Config)) *rig {
 	return newRigWithLimits(t, func(*api.Limits) {}, change...)
 }
 
-func newRigWithLimits(t *testing.T, limits func(*api.Limits), change ...func(*cmqhttp.Config, *Config)) *rig {
+func newRigWithLimits(t *testing.T, limits func(*api.Limits), change ...func(*cmqhttp.Config, *awscall.Config)) *rig {
 	c := clock.NewManual(time.Unix(1700000000, 0))
 	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c, limits), users: new(frontendtest.Users), scheme: "http", user: "1", service: "sqs", client: &http.Client{Transport: new(http.Transport)}}
 	r.users.Grant("1", "1")
 	r.users.Grant("2", "2")
 	portConfig := cmqhttp.Config{Backend: frontend.NewBackend(sharing{r.fake, &r.level}), Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
-	config := Config{Backend: portConfig.Backend, Clock: c}
+	config := awscall.Config{Backend: portConfig.Backend, Clock: c}
 	for _, f := range change {
 		f(&portConfig, &config)
 	}
 	r.port = cmqhttp.New(portConfig)
 	config.Port = r.port.Port()
-	r.port.AddProtocol(New(config))
+	r.port.AddProtocol(awscall.New(config, Service()))
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	r.serve(listener)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
@@ -43,18 +44,20 @@ func (m *message) acknowledge(reply *api.Reply, i int, fifo bool) {
 	}
 }
 
-func (in *messageInput) size() int { return len(in.MessageBody) + in.MessageAttributes.size() }
+func (in *messageInput) size() int {
+	return len(in.MessageBody) + awscall.AttributeSize(in.MessageAttributes)
+}
 
-func (in *messageInput) validate(c *call, q *queue) (*message, error) {
+func (in *messageInput) validate(c call, q *queue) (*message, error) {
 	switch {
 	case in.MessageBody == "":
 		return nil, missing("MessageBody")
 	case in.size() > q.Attributes.MaxMsgSize:
 		return nil, tooLong(in.size(), q.Attributes.MaxMsgSize)
 	case !awswire.ValidText(in.MessageBody):
-		return nil, invalidContents.with("The message body has a character that is not allowed. %s", allowedCharacters)
+		return nil, invalidContents.With("The message body has a character that is not allowed. %s", awscall.AllowedCharacters)
 	case q.Attributes.Groups.FIFO && in.DelaySeconds != nil && *in.DelaySeconds != 0:
-		return nil, invalidParameter.with("A message for a FIFO queue cannot have its own DelaySeconds. Set the attribute DelaySeconds of the queue.")
+		return nil, invalidParameter.With("A message for a FIFO queue cannot have its own DelaySeconds. Set the attribute DelaySeconds of the queue.")
 	}
 	keys, err := in.keys(&q.Attributes)
 	err = cmp.Or(err, inRange("DelaySeconds", in.DelaySeconds, delayRange), in.MessageAttributes.check(), in.MessageSystemAttributes.checkSystem())
@@ -83,7 +86,7 @@ func (in *messageInput) validate(c *call, q *queue) (*message, error) {
 }
 
 // storedAttributes returns the data that is stored beside the body of a valid message.
-func (in *messageInput) storedAttributes(c *call, keys api.MessageKeys) ([]byte, error) {
+func (in *messageInput) storedAttributes(c call, keys api.MessageKeys) ([]byte, error) {
 	if !c.finalized() {
 		if in.GroupID != nil || len(in.MessageSystemAttributes) > 0 {
 			return nil, needsUpgrade("MessageGroupId or MessageSystemAttributes")
@@ -91,10 +94,10 @@ func (in *messageInput) storedAttributes(c *call, keys api.MessageKeys) ([]byte,
 		return in.MessageAttributes.asHeaders()
 	}
 	stored := api.MessageAttributes{
-		Typed: in.MessageAttributes.typed(), Sender: c.Caller.Principal.User(), TraceHeader: string(in.MessageSystemAttributes[traceAttribute].StringValue),
+		Typed: awscall.TypedAttributes(in.MessageAttributes), Sender: c.Caller.Principal.User(), TraceHeader: string(in.MessageSystemAttributes[traceAttribute].StringValue),
 		MessageKeys: keys,
 	}
-	if header := c.request.Headers.Get("x-amzn-trace-id"); stored.TraceHeader == "" && len(header) <= maxTraceHeader && awswire.ValidText(header) {
+	if header := c.Request().Headers.Get("x-amzn-trace-id"); stored.TraceHeader == "" && len(header) <= maxTraceHeader && awswire.ValidText(header) {
 		stored.TraceHeader = string(header)
 	}
 	return stored.Encode(), nil
@@ -122,7 +125,7 @@ type sendInput struct {
 	messageInput
 }
 
-func (c *call) sendMessage(in *sendInput) error {
+func (c call) sendMessage(in *sendInput) error {
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err
@@ -132,9 +135,9 @@ func (c *call) sendMessage(in *sendInput) error {
 		return err
 	}
 	fifo := q.Attributes.Groups.FIFO
-	return c.Start(c.backend(), q.target, sendCall(m), func(reply *api.Reply) error {
+	return c.Start(c.Backend(), q.target, sendCall(m), func(reply *api.Reply) error {
 		m.acknowledge(reply, 0, fifo)
-		c.result = &m.result
+		c.Result = &m.result
 		return nil
 	})
 }
@@ -154,7 +157,7 @@ type sendBatchResultEntry struct {
 	sendResult
 }
 
-func (c *call) sendMessageBatch(in *sendBatchInput) error {
+func (c call) sendMessageBatch(in *sendBatchInput) error {
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err
@@ -167,18 +170,18 @@ func (c *call) sendMessageBatch(in *sendBatchInput) error {
 	messages := make([]*message, len(in.Entries))
 	for i := range in.Entries {
 		if err := in.Entries[i].missingKey(&q.Attributes); err != nil { // as in SQS, this fails the whole request
-			return invalidParameter.with("The entry %s is invalid. %s", in.Entries[i].ID, err.message)
+			return invalidParameter.With("The entry %s is invalid. %s", in.Entries[i].ID, err.Message)
 		}
 		total += in.Entries[i].size()
 		messages[i], b.errors[i] = in.Entries[i].validate(c, q)
 	}
 	if total > maxMessageSize {
-		return batchTooLong.with("The messages of the batch have %d bytes together. At most %d are allowed.", total, maxMessageSize)
+		return batchTooLong.With("The messages of the batch have %d bytes together. At most %d are allowed.", total, maxMessageSize)
 	}
 	var duplicates uint64
 	together := func(i, k int) bool { return messages[i].delay == messages[k].delay || c.finalized() }
 	err = b.runGroups(together, func(group []int) error {
-		reply, err := c.StartAndWait(c.backend(), q.target, sendCall(pick(messages, group)...))
+		reply, err := c.StartAndWait(c.Backend(), q.target, sendCall(pick(messages, group)...))
 		if err != nil {
 			return err
 		}
@@ -202,6 +205,6 @@ func (c *call) sendMessageBatch(in *sendBatchInput) error {
 			result.Successful = append(result.Successful, sendBatchResultEntry{id, messages[i].result})
 		}
 	}
-	c.result = result
+	c.Result = result
 	return nil
 }

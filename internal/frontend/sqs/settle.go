@@ -50,19 +50,19 @@ func (s *settlement) outcome(refusal *api.Error) error {
 	case s.fifo:
 		return errHandleExpired
 	case !s.deletes:
-		return invalidParameter.with("The message is no longer in flight with this receipt handle: it was deleted, dead-lettered or received again.")
+		return invalidParameter.With("The message is no longer in flight with this receipt handle: it was deleted, dead-lettered or received again.")
 	case s.outlivesLock(): // the message is gone, or another consumer has it
 		return nil
 	}
-	return invalidHandle.with("The visibility timeout has ended, or the message is already deleted. Such deletes succeed for messages " +
+	return invalidHandle.With("The visibility timeout has ended, or the message is already deleted. Such deletes succeed for messages " +
 		"that are received after the upgrade of the cluster is finalized.")
 }
 
-var errHandleExpired = invalidParameter.with("The receipt handle has expired: the message is no longer in flight with it.")
+var errHandleExpired = invalidParameter.With("The receipt handle has expired: the message is no longer in flight with it.")
 
 // runSettlements executes settlements that can share a call, and returns the outcome of each.
-func (c *call) runSettlements(q *queue, list []*settlement) ([]error, error) {
-	reply, err := c.StartAndWait(c.backend(), q.target, settleCall(list...))
+func (c call) runSettlements(q *queue, list []*settlement) ([]error, error) {
+	reply, err := c.StartAndWait(c.Backend(), q.target, settleCall(list...))
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (c *call) runSettlements(q *queue, list []*settlement) ([]error, error) {
 // acceptRepeatedDeletes removes errHandleExpired from the outcomes of the deletes whose messages do not wait for another receive. SQS
 // refuses a late delete in a FIFO queue, but accepts a repeated delete, and the Backend reports both as an invalid handle. Ending the
 // locks by receipt tells them apart: it has no effect on a lock that has ended, and succeeds only if the message is waiting.
-func (c *call) acceptRepeatedDeletes(q *queue, list []*settlement, outcomes []error) error {
+func (c call) acceptRepeatedDeletes(q *queue, list []*settlement, outcomes []error) error {
 	var refused []int
 	probe := new(api.ChangeVisibility)
 	for i, s := range list {
@@ -87,7 +87,7 @@ func (c *call) acceptRepeatedDeletes(q *queue, list []*settlement, outcomes []er
 			refused, probe.Handles, probe.Receipts = append(refused, i), append(probe.Handles, s.handle), append(probe.Receipts, s.receipt)
 		}
 	}
-	reply, err := c.StartAndWait(c.backend(), q.target, probe)
+	reply, err := c.StartAndWait(c.Backend(), q.target, probe)
 	if err != nil {
 		return err
 	}
@@ -101,12 +101,12 @@ func (c *call) acceptRepeatedDeletes(q *queue, list []*settlement, outcomes []er
 
 // settlementInput is the input of a single action, or of an entry of a batch, without the queue and the id.
 type settlementInput interface {
-	validate(*call, *queue) (*settlement, error)
+	validate(call, *queue) (*settlement, error)
 }
 
 type deletion struct{ ReceiptHandle string }
 
-func (in deletion) validate(c *call, q *queue) (*settlement, error) {
+func (in deletion) validate(c call, q *queue) (*settlement, error) {
 	handle, err := c.parseReceiptHandle(q.ID, in.ReceiptHandle)
 	return &settlement{receiptHandle: handle, fifo: q.Attributes.Groups.FIFO, deletes: true}, err
 }
@@ -116,7 +116,7 @@ type visibilityChange struct {
 	VisibilityTimeout *int64
 }
 
-func (in visibilityChange) validate(c *call, q *queue) (*settlement, error) {
+func (in visibilityChange) validate(c call, q *queue) (*settlement, error) {
 	if in.VisibilityTimeout == nil {
 		return nil, missing("VisibilityTimeout")
 	}
@@ -127,14 +127,14 @@ func (in visibilityChange) validate(c *call, q *queue) (*settlement, error) {
 	if err != nil {
 		return nil, err
 	}
-	if left := max(0, visibilityRange.Max-(c.now().Unix()-handle.received)); handle.received != 0 && *in.VisibilityTimeout > left {
-		return nil, invalidParameter.with("A message can be hidden for at most %d seconds after its receive, so VisibilityTimeout must be at most %d now.",
+	if left := max(0, visibilityRange.Max-(c.Now().Unix()-handle.received)); handle.received != 0 && *in.VisibilityTimeout > left {
+		return nil, invalidParameter.With("A message can be hidden for at most %d seconds after its receive, so VisibilityTimeout must be at most %d now.",
 			visibilityRange.Max, left)
 	}
 	return &settlement{receiptHandle: handle, fifo: q.Attributes.Groups.FIFO, timeout: time.Duration(*in.VisibilityTimeout) * time.Second}, nil
 }
 
-func (c *call) settle(url string, in settlementInput) error {
+func (c call) settle(url string, in settlementInput) error {
 	q, err := c.queueAt(url)
 	if err != nil {
 		return err
@@ -150,14 +150,14 @@ func (c *call) settle(url string, in settlementInput) error {
 		}
 		return outcomes[0]
 	}
-	return c.Start(c.backend(), q.target, settleCall(s), func(reply *api.Reply) error { return s.outcome(reply.Errors[0]) })
+	return c.Start(c.Backend(), q.target, settleCall(s), func(reply *api.Reply) error { return s.outcome(reply.Errors[0]) })
 }
 
 // settleBatch executes a batch of settlements, and returns the outcome of each entry.
 func settleBatch[E interface {
 	batchEntry
 	settlementInput
-}](c *call, url string, entries []E) (*batch, error) {
+}](c call, url string, entries []E) (*batch, error) {
 	q, err := c.queueAt(url)
 	if err != nil {
 		return nil, err
@@ -187,7 +187,7 @@ type deleteInput struct {
 	deletion
 }
 
-func (c *call) deleteMessage(in *deleteInput) error { return c.settle(in.QueueURL, &in.deletion) }
+func (c call) deleteMessage(in *deleteInput) error { return c.settle(in.QueueURL, &in.deletion) }
 
 type deleteEntry struct {
 	entryID
@@ -199,12 +199,12 @@ type deleteBatchInput struct {
 	Entries []deleteEntry `query:"DeleteMessageBatchRequestEntry"`
 }
 
-func (c *call) deleteMessageBatch(in *deleteBatchInput) error {
+func (c call) deleteMessageBatch(in *deleteBatchInput) error {
 	b, err := settleBatch(c, in.QueueURL, in.Entries)
 	if err != nil {
 		return err
 	}
-	c.result = &struct {
+	c.Result = &struct {
 		Successful []entryID     `query:"DeleteMessageBatchResultEntry"`
 		Failed     []failedEntry `query:"BatchResultErrorEntry"`
 	}{b.successful(), b.failed(c)}
@@ -216,7 +216,7 @@ type changeVisibilityInput struct {
 	visibilityChange
 }
 
-func (c *call) changeMessageVisibility(in *changeVisibilityInput) error {
+func (c call) changeMessageVisibility(in *changeVisibilityInput) error {
 	return c.settle(in.QueueURL, &in.visibilityChange)
 }
 
@@ -230,12 +230,12 @@ type changeVisibilityBatchInput struct {
 	Entries []changeVisibilityEntry `query:"ChangeMessageVisibilityBatchRequestEntry"`
 }
 
-func (c *call) changeMessageVisibilityBatch(in *changeVisibilityBatchInput) error {
+func (c call) changeMessageVisibilityBatch(in *changeVisibilityBatchInput) error {
 	b, err := settleBatch(c, in.QueueURL, in.Entries)
 	if err != nil {
 		return err
 	}
-	c.result = &struct {
+	c.Result = &struct {
 		Successful []entryID     `query:"ChangeMessageVisibilityBatchResultEntry"`
 		Failed     []failedEntry `query:"BatchResultErrorEntry"`
 	}{b.successful(), b.failed(c)}

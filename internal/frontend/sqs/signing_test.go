@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
 )
@@ -110,7 +111,7 @@ func TestSignedHostMayOmitADefaultPort(t *testing.T) {
 // newRigWithSkew returns a rig that allows a clock skew of 15 minutes, and a function that sets the server's time relative to testDate.
 func newRigWithSkew(t *testing.T) (*rig, func(time.Duration)) {
 	var skew atomic.Int64
-	r := newRig(t, func(port *cmqhttp.Config, c *Config) {
+	r := newRig(t, func(port *cmqhttp.Config, c *awscall.Config) {
 		start := c.Clock.Now()
 		port.Window = 15 * time.Minute
 		port.Clock = func() time.Time { return start.Add(time.Duration(skew.Load())) }

@@ -2,14 +2,13 @@ package sqs
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
 
@@ -32,14 +31,14 @@ const defaultKMSReuse = "300"
 
 // readStored validates a stored attribute, and records its effect in settings. It returns the value to store, or "" to remove the
 // attribute.
-func (c *call) readStored(name, text string, settings *api.SQSSettings) (string, error) {
+func (c call) readStored(name, text string, settings *api.SQSSettings) (string, error) {
 	if len(text) > maxStoredValue || !awswire.ValidText(text) {
-		return "", invalidAttributeValue.with("The value of %s must have at most %d bytes. %s", name, maxStoredValue, allowedCharacters)
+		return "", invalidAttributeValue.With("The value of %s must have at most %d bytes. %s", name, maxStoredValue, awscall.AllowedCharacters)
 	}
 	switch name {
 	case policyAttribute:
-		policy, err := parsePolicy(text)
-		settings.RequireTLS = &policy.requiresTLS
+		policy, err := policyRules.Parse(text)
+		settings.RequireTLS = &policy.RequiresTLS
 		return text, err
 	case redriveAllowAttribute:
 		sources, err := c.readRedriveAllowPolicy(text)
@@ -53,7 +52,7 @@ func (c *call) readStored(name, text string, settings *api.SQSSettings) (string,
 			return "true", nil
 		}
 		if !strings.EqualFold(text, "false") {
-			return "", invalidAttributeValue.with("The value %s of %s is invalid. It must be true or false.", awswire.Quote(text), name)
+			return "", invalidAttributeValue.With("The value %s of %s is invalid. It must be true or false.", awswire.Quote(text), name)
 		}
 		return "", nil
 	}
@@ -67,21 +66,13 @@ func changeOfStored(values map[string]string) (*api.MapChange, error) {
 	case len(values) == 0:
 		return nil, nil
 	case managed && kms:
-		return nil, invalidAttributeName.with("A queue can have only one of %s and %s.", managedSSEAttribute, kmsKeyAttribute)
+		return nil, invalidAttributeName.With("A queue can have only one of %s and %s.", managedSSEAttribute, kmsKeyAttribute)
 	case managed:
 		values[kmsKeyAttribute] = ""
 	case kms:
 		values[managedSSEAttribute] = ""
 	}
-	change := new(api.MapChange)
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if values[name] == "" {
-			change.Remove = append(change.Remove, name)
-			delete(values, name)
-		}
-	}
-	change.Set = api.NewTextMap(values)
-	return change, nil
+	return awscall.ChangeOfAttributes(values), nil
 }
 
 // showStored returns all stored attributes as clients see them. An attribute that is not set has the empty value.
@@ -106,14 +97,9 @@ func firstDifference(change *api.MapChange, stored api.TextMap) string {
 	has, shown, wanted := stored.Map(), showStored(stored), change.Set.Map()
 	for _, name := range storedAttributes {
 		value, given := wanted[name]
-		if given && value != shown[name] && !sameJSON(value, shown[name]) || has[name] != "" && slices.Contains(change.Remove, name) {
+		if given && !awscall.SameValue(value, shown[name]) || has[name] != "" && slices.Contains(change.Remove, name) {
 			return name
 		}
 	}
 	return ""
-}
-
-func sameJSON(a, b string) bool {
-	var x, y any
-	return json.Unmarshal([]byte(a), &x) == nil && json.Unmarshal([]byte(b), &y) == nil && reflect.DeepEqual(x, y)
 }

@@ -3,7 +3,9 @@ package quota
 import (
 	"cmp"
 	"fmt"
+	"hash/crc32"
 	"math"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,6 +28,9 @@ const (
 	refusalsWithoutRate = 1000
 	// settlementsPerRequest is how many settlements a node accepts for each request of the quota: the most messages that one receive can lock.
 	settlementsPerRequest = 256
+	// UnsignedRate is how many requests without a signature a node accepts per second from one client address. It is enough for a server
+	// that confirms many subscriptions at once.
+	UnsignedRate = 200
 )
 
 // Limiter enforces the quotas of all accounts on this node.
@@ -33,6 +38,7 @@ type Limiter struct {
 	clock    clock.Clock
 	enabled  atomic.Bool // some account has quotas; if none has, requests skip all checks
 	accounts sync.Map    // of *account, by number
+	unsigned [64]bucket  // by a hash of the client's address, so that memory and the total rate are bounded; of this node only
 
 	mu    sync.Mutex
 	peers map[api.NodeID]peerUsage
@@ -146,6 +152,16 @@ func (k *Limiter) TakeSettlement(number string) *Excess {
 		return nil
 	}
 	return &Excess{Quota: fmt.Sprintf("the account's quota is %d deletes and lock changes a second", rate), Rate: rate, RetryAfter: wait, Hold: min(wait, maxHold)}
+}
+
+// TakeUnsigned counts a request that needs no signature, such as a link in an SNS message. The limit applies even if no account has quotas.
+func (k *Limiter) TakeUnsigned(from netip.Addr) *Excess {
+	address := from.As16()
+	g := &k.unsigned[crc32.ChecksumIEEE(address[:])%uint32(len(k.unsigned))]
+	if wait := g.take(k.clock.Mono(), 1, UnsignedRate); wait > 0 {
+		return &Excess{Quota: fmt.Sprintf("the limit for one address is %d unsigned requests a second", UnsignedRate), RetryAfter: wait}
+	}
+	return nil
 }
 
 // TakeForQueue counts a request that Take has admitted against the per-queue quota.

@@ -1,4 +1,4 @@
-package sqs
+package awscall
 
 import "github.com/opencmq/cmq/internal/iam/auth"
 

@@ -1,0 +1,57 @@
+package awscall
+
+import "strings"
+
+// AWSNumber returns the 12 digits that AWS's tools expect for an account or a user: those that the operator has configured, or else
+// cmq's number padded with zeros.
+func (c *Call) AWSNumber(number string) string {
+	if configured, ok := c.server.config.AccountNumbers[number]; ok {
+		return configured
+	}
+	return "000000000000"[min(len(number), 12):] + number
+}
+
+// AccountOf is the inverse of AWSNumber.
+func (c *Call) AccountOf(awsNumber string) string {
+	for account, configured := range c.server.config.AccountNumbers {
+		if configured == awsNumber {
+			return account
+		}
+	}
+	return strings.TrimLeft(awsNumber, "0")
+}
+
+// ParseARN reads arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE. Partition and region are ignored, because a cluster has one set of
+// queues and topics. The resource may contain colons.
+func ParseARN(arn, service string) (account, resource string, ok bool) {
+	parts := strings.SplitN(arn, ":", 6)
+	if len(parts) != 6 || parts[0] != "arn" || parts[2] != service || parts[4] == "" || parts[5] == "" {
+		return "", "", false
+	}
+	return parts[4], parts[5], true
+}
+
+// ARN returns the ARN of a resource in the region for which the request is signed. account is a result of AWSNumber.
+func (c *Call) ARN(service, account, resource string) string {
+	return "arn:aws:" + service + ":" + c.scope.Region + ":" + account + ":" + resource
+}
+
+// CallerARN returns the ARN of the user who has signed the request.
+func (c *Call) CallerARN() string {
+	principal, resource := c.Caller.Principal, "root"
+	if !principal.Root() {
+		resource = "user/" + principal.User()
+	}
+	return "arn:aws:iam::" + c.AWSNumber(principal.Account()) + ":" + resource
+}
+
+// BaseURL returns the scheme and host at which clients reach the cluster.
+func (c *Call) BaseURL() string {
+	switch {
+	case c.server.config.PublicURL != "":
+		return c.server.config.PublicURL
+	case c.Caller.Plaintext:
+		return "http://" + c.request.Host
+	}
+	return "https://" + c.request.Host
+}

@@ -1,0 +1,11 @@
+// Package awscall has the code that the front ends for Amazon SQS and SNS share: recognizing and authenticating a request, responses in
+// the JSON and Query protocols, errors, ARNs, and the validation of policies, tags, batches and message attributes. It also answers
+// GetCallerIdentity of AWS STS. It shares the client port with package cmqhttp, which passes it the requests that Server.Accepts
+// recognizes.
+//
+// The checks run in this order, and the first failure is reported: size and syntax of the request, signature, action, quotas, syntax of
+// the parameters. The action does all further checks.
+//
+// server.go recognizes and authenticates requests, call.go has the life of a request, and service.go describes a service. Package awswire
+// encodes and decodes the structs of the actions.
+package awscall

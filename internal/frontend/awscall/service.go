@@ -1,0 +1,54 @@
+package awscall
+
+import (
+	"net/http"
+
+	"github.com/opencmq/cmq/internal/frontend"
+)
+
+// Service describes an AWS service to the Server.
+type Service struct {
+	Name         string // in the scope of a signature
+	Namespace    string // of XML responses
+	TargetPrefix string // of the header X-Amz-Target; empty if the service has only the Query protocol
+	Actions      map[string]Action
+
+	// The errors whose codes differ between services.
+	InvalidParameter, Throttled, AccessDenied *ErrorType
+	// Translations take precedence over the translations that all services share.
+	Translations []Translation
+	// TooLong returns the error for an *api.SizeError. It is nil if the service takes no messages.
+	TooLong func(size, limit int) *Error
+
+	// ServeFile answers the requests whose path begins with FilePrefix. They need no signature. Both are empty if there are no files.
+	FilePrefix string
+	ServeFile  func(*Call) error
+}
+
+// Action is an action of a Service.
+type Action struct {
+	Permission frontend.Action // the action of CMQ's API whose permission and quota apply
+	Run        func(*Call) error
+	// Unsigned also allows requests without a signature. Their Caller has no Principal.
+	Unsigned bool
+	// Recover, unless it is nil, gets each error of the action and returns the outcome that replaces it.
+	Recover func(*Call, error) error
+}
+
+// sts has the action that tools call to learn their account.
+var sts = &Service{
+	Name: "sts", Namespace: "https://sts.amazonaws.com/doc/2011-06-15/",
+	Actions:          map[string]Action{"GetCallerIdentity": {Permission: frontend.ListEndpoint, Run: getCallerIdentity}},
+	InvalidParameter: NewErrorType("InvalidParameterValue", http.StatusBadRequest),
+	Throttled:        NewErrorType("RequestThrottled", http.StatusForbidden),
+	AccessDenied:     NewErrorType("AccessDenied", http.StatusForbidden),
+}
+
+func getCallerIdentity(c *Call) error {
+	c.Result = &struct {
+		Arn     string
+		UserID  string `query:"UserId"`
+		Account string
+	}{c.CallerARN(), c.AWSNumber(c.Caller.Principal.User()), c.AWSNumber(c.Caller.Principal.Account())}
+	return nil
+}
