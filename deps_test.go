@@ -46,7 +46,7 @@ var mayImport = map[string][]string{
 	"internal/core/queue":   {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/event"},
 	"internal/core/topic":   {"internal/api", "internal/base/mutant", "internal/core/filterpolicy"},
 	"internal/core/broker":  {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic", "internal/core/event", "internal/core/filterpolicy"},
-	"internal/core/meta":    {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/outbox"},
+	"internal/core/meta":    {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/filterpolicy", "internal/core/outbox"},
 
 	"internal/store":              {"internal/base/codec", "internal/base/vfs", "internal/base/mutant", "internal/store/..."},
 	"internal/store/segment":      {"internal/base/codec", "internal/base/vfs", "internal/base/mutant"},

@@ -15,6 +15,13 @@ type Topics interface {
 	// ListTopics returns the owner's topics whose name contains search. Order and paging are as in ListQueues.
 	ListTopics(ctx context.Context, owner, search string, offset, limit int) (total int, topics []*api.Topic, err error)
 
+	// FindTopic returns the topic's current settings. The result must not be modified.
+	FindTopic(ctx context.Context, owner, name string) (*api.Topic, error)
+
+	// KnownTopic is like FindTopic, but answers at once from this node's copy of the metadata, which may lag behind. It returns nil if
+	// that copy has no such topic.
+	KnownTopic(owner, name string) *api.Topic
+
 	// TopicAttributes returns the topic and the sum of the undelivered messages of all its subscriptions.
 	TopicAttributes(ctx context.Context, owner, name string) (topic *api.Topic, messages int64, err error)
 
@@ -23,6 +30,9 @@ type Topics interface {
 	// DeleteTopic fails with ErrTopicInUse while the topic has subscriptions.
 	DeleteTopic(ctx context.Context, owner, name string) error
 
+	// ForceDeleteTopic deletes the topic and its subscriptions. It can fail with ErrUpgradePending.
+	ForceDeleteTopic(ctx context.Context, owner, name string) error
+
 	// TopicRoute returns the "host:port" addresses of the TCP front end for the topic, the best first.
 	TopicRoute(ctx context.Context, owner, name string) ([]string, error)
 
@@ -30,7 +40,8 @@ type Topics interface {
 	// exist, ErrDeadLetterNotExist.
 	Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (api.SubscriptionID, error)
 
-	// ListSubscriptions returns the topic's subscriptions whose name contains search. Order and paging are as in ListQueues.
+	// ListSubscriptions returns the topic's subscriptions whose name contains search, with DeadLetterName filled in. Order and paging
+	// are as in ListQueues.
 	ListSubscriptions(ctx context.Context, owner, topic, search string, offset, limit int) (total int, subscriptions []*api.Subscription, err error)
 
 	// SubscriptionAttributes returns the subscription, with DeadLetterName and Agents filled in, and the number of its undelivered

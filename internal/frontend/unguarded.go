@@ -9,9 +9,9 @@ import (
 // Unguarded executes the actions of the API for an account (owner) without checking permissions. The server uses it directly for its
 // own work. Front ends use a Backend, which checks permissions first.
 //
-// The caller has already checked names with api.ValidName or api.ValidQueueName, and numbers against api.Limits. An error that the client caused is an
-// *api.Error (use errors.As). Any other error is a failure of the server, which the client sees as a generic failure. Calls return
-// when ctx is done.
+// The caller has already checked names with api.ValidName, api.ValidQueueName or api.ValidTopicName, and numbers against api.Limits.
+// An error that the client caused is an *api.Error (use errors.As). Any other error is a failure of the server, which the client sees
+// as a generic failure. Calls return when ctx is done.
 //
 // All methods that name a queue fail with ErrQueueNotExist if the owner has no such queue.
 type Unguarded interface {
@@ -52,8 +52,8 @@ type Unguarded interface {
 	// DeleteQueue fails with ErrDeadLetterInUse while the queue is the dead-letter queue of another queue.
 	DeleteQueue(ctx context.Context, owner, name string) error
 
-	// ForceDeleteQueue is like DeleteQueue, but removes the dead-letter policies of other queues that name the queue. It still fails
-	// if a subscription names the queue, and can fail with ErrUpgradePending.
+	// ForceDeleteQueue is like DeleteQueue, but removes the dead-letter policies of other queues and of subscriptions that name the
+	// queue. It can fail with ErrUpgradePending.
 	ForceDeleteQueue(ctx context.Context, owner, name string) error
 
 	// SharedLevel returns the feature level that decides whether api.FeatureSQS is available; see api.Sites.SharedLevel.
@@ -83,6 +83,13 @@ type Unguarded interface {
 	// Creator returns the number of the user that created the account's queue or topic with this name, or "" if there is no such
 	// resource. A resource that another account shares counts as created by the root user.
 	Creator(account string, topic bool, name string) string
+
+	// SigningKey returns the key that signs SNS envelopes, and creates it on first use. It can fail with ErrUpgradePending.
+	SigningKey(ctx context.Context) (*api.SigningKey, error)
+
+	// SigningCertificates returns the certificates, in PEM, of the signing key and of the keys that it has replaced. They are public.
+	// The list is empty until SigningKey has created a key.
+	SigningCertificates(ctx context.Context) ([]string, error)
 
 	// Endpoints returns the "host:port" client addresses of all nodes.
 	Endpoints() (http, tcp []string)

@@ -37,6 +37,12 @@ func (m routerMeta) SetSubscription(ctx context.Context, owner, topic, name stri
 	return m.Meta.SetSubscription(ctx, owner, topic, name, settings)
 }
 
+// CreateSigningKey implements route.Meta, like Subscribe.
+func (m routerMeta) CreateSigningKey(ctx context.Context, key api.SigningKey) error {
+	key.PrivateKey = m.vault.MaybeEncrypt(key.PrivateKey, vault.OwnerOfSigningKey())
+	return m.Meta.CreateSigningKey(ctx, key)
+}
+
 // frontendRouter is the router for the front ends. It decrypts the credentials of subscriptions and checks no permissions;
 // frontend.Backend decides which callers get them.
 type frontendRouter struct {

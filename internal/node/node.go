@@ -205,6 +205,7 @@ func (n *Node) runAsMember() {
 	n.run(n.settings.Run)
 	n.run(n.audit.Run)
 	n.run(n.vault.Run)
+	n.run(func(ctx context.Context) { n.meta.ExpireSubscriptions(ctx, n.clock, n.log) })
 	n.run(n.member.WatchForRecovery)
 	n.run(n.member.WatchForFirstCluster)
 }

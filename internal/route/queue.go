@@ -178,10 +178,11 @@ func (r *Router) DeleteQueue(ctx context.Context, owner, name string) error {
 	return r.dropShards(ctx, q)
 }
 
-// ForceDeleteQueue is like DeleteQueue, but also deletes the dead-letter queue of other queues. It tells their shards that they
-// have no dead-letter policy any more. The controller does that for a shard that is not reached.
+// ForceDeleteQueue is like DeleteQueue, but also deletes the dead-letter queue of other queues and of subscriptions. It tells their
+// shards that they have no dead-letter policy any more. The controller does that for a shard that is not reached.
 func (r *Router) ForceDeleteQueue(ctx context.Context, owner, name string) error {
 	_, sources, _ := r.DeadLetterSources(ctx, owner, name, "", 0, math.MaxInt) // the deletion reports a failure
+	before := r.cfg.Meta.Table()
 	q, err := r.cfg.Meta.ForceDeleteQueue(ctx, owner, name)
 	if err != nil {
 		return err
@@ -193,6 +194,18 @@ func (r *Router) ForceDeleteQueue(ctx context.Context, owner, name string) error
 		}
 		if err != nil {
 			r.log.Info("a dead-letter queue is deleted, but a shard of its source queue could not be told yet", "queue", old.Name, "err", err)
+		}
+	}
+	for _, old := range before.AllSubscriptions() {
+		if old.Push.DeadLetter != q.ID {
+			continue
+		}
+		t, s, err := r.findSubscription(ctx, owner, before.TopicByID(old.Topic).Name, old.Name)
+		if err == nil {
+			err = r.notifySubscription(ctx, api.KindSetShard, t, s)
+		}
+		if err != nil {
+			r.log.Info("a dead-letter queue is deleted, but the shard of a subscription that used it could not be told yet", "subscription", old.Name, "err", err)
 		}
 	}
 	return r.dropShards(ctx, q)

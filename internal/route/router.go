@@ -31,6 +31,9 @@ type Table interface {
 	Share(with string, topic bool, as string) *api.Sharing // nil: not found
 	Account(number string) *api.Account                    // nil: not found
 
+	SigningKey() *api.SigningKey // as stored; nil: not created yet
+	SigningCertificates() []string
+
 	Set(api.SetID) *api.Set    // nil: not found
 	Sets() []*api.Set          // by id
 	Node(api.NodeID) *api.Node // nil: not found
@@ -38,6 +41,7 @@ type Table interface {
 	Version() uint64           // grows with every change
 	Level() api.Level          // the cluster's current feature level
 	SharedLevel() api.Level    // see api.Sites.SharedLevel
+	Sites() *api.Sites
 }
 
 // Meta is the metadata of the cluster. Refusals are *api.Error.
@@ -61,11 +65,15 @@ type Meta interface {
 	CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error)
 	SetTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error)
 	DeleteTopic(ctx context.Context, owner, name string) error
+	ForceDeleteTopic(ctx context.Context, owner, name string) (*api.Topic, error)
 	Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error)
 	SetSubscription(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error)
 	Unsubscribe(ctx context.Context, owner, topic, name string) (*api.Topic, *api.Subscription, error)
 
 	Done(ctx context.Context, shard api.ShardID, version uint64) error
+
+	// CreateSigningKey stores the key, unless the cluster has a signing key already.
+	CreateSigningKey(ctx context.Context, key api.SigningKey) error
 }
 
 // Local gives access to this node's replicas. The errors *api.NotLeaderError, api.ErrDropped, api.ErrBusy and api.ErrStopping mean
@@ -98,6 +106,8 @@ type Config struct {
 	Leader func(api.SetID) api.NodeID
 	// Quiet returns how long another node has not answered any request from this node. Nil means that all nodes always answer.
 	Quiet func(api.NodeID) time.Duration
+	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.
+	DecryptSigningKey func(*api.SigningKey) (*api.SigningKey, error)
 	// Controllers are the nodes to ask for set 0 while the table does not name them yet.
 	Controllers []api.NodeID
 	// LeaderWait bounds the search for a set's leader: 8 s if zero.
@@ -119,7 +129,8 @@ type Router struct {
 	polls      polls
 	backoffs   backoffs
 
-	refreshing atomic.Bool // refresh is running
+	refreshing  atomic.Bool   // refresh is running
+	creatingKey chan struct{} // full while createSigningKey is running
 }
 
 // turns counts the sends and the receives of queues with several shards, so that successive calls start at different shards. With a
@@ -145,6 +156,9 @@ func New(cfg Config) *Router {
 	if cfg.Quiet == nil {
 		cfg.Quiet = func(api.NodeID) time.Duration { return 0 }
 	}
+	if cfg.DecryptSigningKey == nil {
+		cfg.DecryptSigningKey = func(key *api.SigningKey) (*api.SigningKey, error) { return key, nil }
+	}
 	if cfg.OtherSite == nil {
 		cfg.OtherSite = noSite{}
 	}
@@ -156,7 +170,7 @@ func New(cfg Config) *Router {
 	}
 	cfg.Clock = clock.OrReal(cfg.Clock)
 	return &Router{
-		cfg: cfg, log: cfg.Logger,
+		cfg: cfg, log: cfg.Logger, creatingKey: make(chan struct{}, 1),
 		empty: emptyShards{clock: cfg.Clock, began: cfg.Clock.Mono()}, pollGroups: pollGroups{of: make(map[api.QueueID]*pollGroup)},
 	}
 }

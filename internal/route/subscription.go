@@ -73,6 +73,12 @@ func (r *Router) Subscribe(ctx context.Context, owner, topic, name string, setti
 	if err := r.mayFilter(&settings); err != nil {
 		return 0, err
 	}
+	if settings.SNS.Identity != nil && r.cfg.Meta.Table().Sites().Linked() {
+		// Create the signing key now. At the first delivery, the site that owns the metadata may be unreachable.
+		if _, err := r.SigningKey(ctx); err != nil {
+			return 0, err
+		}
+	}
 	t, s, err := r.cfg.Meta.Subscribe(ctx, owner, topic, name, settings)
 	if err != nil {
 		return 0, err
@@ -105,14 +111,20 @@ func (r *Router) Unsubscribe(ctx context.Context, owner, topic, name string) err
 	if err != nil {
 		return err
 	}
-	err = r.notifySubscription(ctx, api.KindDropShard, t, s)
+	return r.dropSubscriptionShard(ctx, t, s)
+}
+
+// dropSubscriptionShard drops the shard of a deleted subscription.
+func (r *Router) dropSubscriptionShard(ctx context.Context, t *api.Topic, s *api.Subscription) error {
+	err := r.notifySubscription(ctx, api.KindDropShard, t, s)
 	if errors.Is(err, api.ErrSubscriptionNotExist) || errors.Is(err, api.ErrSiteBehind) { // only a mirror is left, which the controller drops later
 		return nil
 	}
 	return err
 }
 
-// ListSubscriptions lists the topic's subscriptions whose name contains search, in the same way as ListQueues.
+// ListSubscriptions lists the topic's subscriptions whose name contains search, in the same way as ListQueues. They are copies
+// with Push.DeadLetterName filled in.
 func (r *Router) ListSubscriptions(ctx context.Context, owner, topic, search string, offset, limit int) (int, []*api.Subscription, error) {
 	t, err := r.findTopicFresh(ctx, owner, topic)
 	if err != nil {

@@ -31,6 +31,16 @@ func (r *Router) findTopicFresh(ctx context.Context, owner, name string) (*api.T
 	return nil, api.ErrTopicNotExist
 }
 
+// FindTopic returns the topic from a synchronized table. The result must not be modified.
+func (r *Router) FindTopic(ctx context.Context, owner, name string) (*api.Topic, error) {
+	return r.findTopicFresh(ctx, owner, name)
+}
+
+// KnownTopic returns the topic from the table as it is, or nil.
+func (r *Router) KnownTopic(owner, name string) *api.Topic {
+	return r.cfg.Meta.Table().Topic(owner, name)
+}
+
 // CreateTopic creates a topic. A topic has no shard of its own, so no set has to be notified.
 func (r *Router) CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (api.TopicID, error) {
 	t, err := r.cfg.Meta.CreateTopic(ctx, owner, name, settings)
@@ -44,10 +54,10 @@ func (r *Router) CreateTopic(ctx context.Context, owner, name string, settings a
 // will reach the shard later.
 func (r *Router) SetTopicAttributes(ctx context.Context, owner, name string, settings api.TopicSettings) error {
 	t, err := r.cfg.Meta.SetTopic(ctx, owner, name, settings)
-	if err != nil || settings.MsgRetentionSeconds == nil {
+	if err != nil || settings.MsgRetentionSeconds == nil && settings.SNS.Delivery == nil {
 		return err
 	}
-	return r.eachSubscription(t, func(s *api.Subscription) error {
+	return eachSubscription(r.cfg.Meta.Table().Subscriptions(t.ID), func(s *api.Subscription) error {
 		err := r.notifySubscription(ctx, api.KindSetShard, t, s)
 		if errors.Is(err, api.ErrSubscriptionNotExist) {
 			return nil // the subscription was deleted meanwhile
@@ -56,13 +66,13 @@ func (r *Router) SetTopicAttributes(ctx context.Context, owner, name string, set
 	})
 }
 
-// eachSubscription calls do for every subscription of the topic, several at a time, and returns the first error.
-func (r *Router) eachSubscription(t *api.Topic, do func(*api.Subscription) error) error {
+// eachSubscription calls do for every subscription in the list, several at a time, and returns the first error.
+func eachSubscription(list []*api.Subscription, do func(*api.Subscription) error) error {
 	var wg sync.WaitGroup
 	var once sync.Once
 	var first error
 	turn := make(chan struct{}, maxConcurrentShards)
-	for _, s := range r.cfg.Meta.Table().Subscriptions(t.ID) {
+	for _, s := range list {
 		turn <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-turn }()
@@ -78,6 +88,25 @@ func (r *Router) eachSubscription(t *api.Topic, do func(*api.Subscription) error
 // DeleteTopic deletes a topic without subscriptions.
 func (r *Router) DeleteTopic(ctx context.Context, owner, name string) error {
 	return r.cfg.Meta.DeleteTopic(ctx, owner, name)
+}
+
+// ForceDeleteTopic deletes a topic, and its subscriptions with their undelivered messages. An error from a shard means the same as
+// for Unsubscribe.
+func (r *Router) ForceDeleteTopic(ctx context.Context, owner, name string) error {
+	if err := r.sync(ctx); err != nil {
+		return err
+	}
+	before := r.cfg.Meta.Table()
+	t, err := r.cfg.Meta.ForceDeleteTopic(ctx, owner, name)
+	if err != nil {
+		return err
+	}
+	// If a subscription was created or changed after before was read, the controller completes the task that drops its shard.
+	return eachSubscription(before.Subscriptions(t.ID), func(s *api.Subscription) error {
+		deleted := *s
+		deleted.Version++
+		return r.dropSubscriptionShard(ctx, t, &deleted)
+	})
 }
 
 // ListTopics lists the owner's topics whose name contains search, in the same way as ListQueues.
@@ -98,7 +127,7 @@ func (r *Router) TopicAttributes(ctx context.Context, owner, name string) (*api.
 	}
 	var mu sync.Mutex
 	var sum int64
-	err = r.eachSubscription(t, func(s *api.Subscription) error {
+	err = eachSubscription(r.cfg.Meta.Table().Subscriptions(t.ID), func(s *api.Subscription) error {
 		n, err := r.backlog(ctx, t, s)
 		mu.Lock()
 		defer mu.Unlock()

@@ -89,6 +89,8 @@ func (m *Machine) Submit(req api.Request, done func(*api.Reply, error)) {
 		done(nil, m.notLeader())
 	case w.command == nil && m.cfg.Read != nil:
 		m.read(w)
+	case len(w.command) > meta.MaxCommandAt(m.state.Level()): // a replica that runs an older release could not decode it
+		done(nil, fmt.Errorf("%w: a metadata command has %d bytes, but the maximum is %d", meta.ErrFormat, len(w.command), meta.MaxCommandAt(m.state.Level())))
 	case len(m.waiting) >= maxWaiting:
 		done(nil, api.ErrBusy)
 	default:

@@ -180,6 +180,9 @@ func (m *Meta) command(ctx context.Context, c meta.Command) (*api.Reply, error) 
 	if m.Table().SharedLevel() < levelOfSettings(c) { // a replica that runs an older release could not decode the command
 		return nil, api.ErrUpgradePending
 	}
+	if err := meta.CheckFilterPolicySize(c); err != nil {
+		return nil, err
+	}
 	if m.cfg.Other != nil && m.Table().SharesRevocations() && meta.Revokes(c) {
 		return m.revoke(ctx, c)
 	}
@@ -236,7 +239,7 @@ func (m *Meta) DeleteQueue(ctx context.Context, owner, name string) (*api.Queue,
 	return m.changeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name})
 }
 
-// ForceDeleteQueue is like DeleteQueue, but first removes the dead-letter policies of the queues that name the queue.
+// ForceDeleteQueue is like DeleteQueue, but first removes the dead-letter policies of the queues and subscriptions that name the queue.
 func (m *Meta) ForceDeleteQueue(ctx context.Context, owner, name string) (*api.Queue, error) {
 	return m.changeQueue(ctx, &meta.DeleteQueue{Owner: owner, Name: name, Force: true})
 }
@@ -261,20 +264,39 @@ func (m *Meta) changeTopic(ctx context.Context, c meta.Command) (*api.Topic, *ap
 
 // CreateTopic creates a topic.
 func (m *Meta) CreateTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error) {
-	topic, _, err := m.changeTopic(ctx, &meta.CreateTopic{Owner: owner, Name: name, Settings: settings})
+	topic, _, err := m.changeTopic(ctx, &meta.CreateTopic{Owner: owner, Name: name, Settings: m.topicAtSharedLevel(settings)})
 	return topic, err
 }
 
-// SetTopic changes a topic's attributes and returns the updated topic. If the retention or the site policy has changed, the shards
-// of its subscriptions must be updated, with the subscriptions' new versions.
+// SetTopic changes a topic's attributes and returns the updated topic. If the retention, the site policy or the delivery policy
+// has changed, the shards of its subscriptions must be updated, with the subscriptions' new versions.
 func (m *Meta) SetTopic(ctx context.Context, owner, name string, settings api.TopicSettings) (*api.Topic, error) {
-	topic, _, err := m.changeTopic(ctx, &meta.SetTopic{Owner: owner, Name: name, Settings: settings})
+	topic, _, err := m.changeTopic(ctx, &meta.SetTopic{Owner: owner, Name: name, Settings: m.topicAtSharedLevel(settings)})
 	return topic, err
 }
 
 // DeleteTopic deletes a topic that has no subscriptions.
 func (m *Meta) DeleteTopic(ctx context.Context, owner, name string) error {
 	_, _, err := m.changeTopic(ctx, &meta.DeleteTopic{Owner: owner, Name: name})
+	return err
+}
+
+// ForceDeleteTopic deletes a topic with its subscriptions, and returns the deleted topic. The caller or the Reconciler must then drop
+// the shards of the subscriptions.
+func (m *Meta) ForceDeleteTopic(ctx context.Context, owner, name string) (*api.Topic, error) {
+	topic, _, err := m.changeTopic(ctx, &meta.DeleteTopic{Owner: owner, Name: name, Force: true})
+	return topic, err
+}
+
+// CreateSigningKey stores the key that signs SNS envelopes, unless the cluster has one. It requires api.FeatureSNS.
+func (m *Meta) CreateSigningKey(ctx context.Context, key api.SigningKey) error {
+	_, err := m.command(ctx, &meta.CreateSigningKey{Key: key})
+	return err
+}
+
+// DiscardSigningKey removes a signing key that no node can decrypt; see meta.DiscardSigningKey.
+func (m *Meta) DiscardSigningKey(ctx context.Context, privateKey string) error {
+	_, err := m.command(ctx, &meta.DiscardSigningKey{PrivateKey: privateKey})
 	return err
 }
 
@@ -290,19 +312,32 @@ func (m *Meta) SetSubscription(ctx context.Context, owner, topic, name string, s
 	return m.changeTopic(ctx, &meta.SetSubscription{Owner: owner, Topic: topic, Name: name, Settings: m.atSharedLevel(settings)})
 }
 
-// atSharedLevel does for a subscription what api.QueueSettings.AtLevel does for a queue: while the cluster lacks api.FeatureGroups,
-// it removes the group settings that are given as false or 0, so that a client that sends every setting is not refused for them.
+// atSharedLevel does for a subscription what api.QueueSettings.AtLevel does for a queue: it removes the settings that the cluster's
+// level lacks and that are given as false, 0 or "", so that a client that sends every setting is not refused for them.
 func (m *Meta) atSharedLevel(s api.SubscriptionSettings) api.SubscriptionSettings {
-	if m.Table().SharedLevel() >= api.FeatureGroups {
-		return s
+	level := m.Table().SharedLevel()
+	if level < api.FeatureGroups {
+		s.FIFO, s.MaxInFlightPerGroup = nilIfZero(s.FIFO), nilIfZero(s.MaxInFlightPerGroup)
 	}
-	if s.FIFO != nil && !*s.FIFO {
-		s.FIFO = nil
-	}
-	if s.MaxInFlightPerGroup != nil && *s.MaxInFlightPerGroup == 0 {
-		s.MaxInFlightPerGroup = nil
+	if level < api.FeatureSNS {
+		s.FilterPolicy, s.FilterOnBody = nilIfZero(s.FilterPolicy), nilIfZero(s.FilterOnBody)
 	}
 	return s
+}
+
+// topicAtSharedLevel is atSharedLevel for a topic.
+func (m *Meta) topicAtSharedLevel(s api.TopicSettings) api.TopicSettings {
+	if g := &s.Groups; m.Table().SharedLevel() < api.FeatureSNS {
+		g.FIFO, g.DedupByContent, g.DedupPerGroup = nilIfZero(g.FIFO), nilIfZero(g.DedupByContent), nilIfZero(g.DedupPerGroup)
+	}
+	return s
+}
+
+func nilIfZero[T comparable](v *T) *T {
+	if v == nil || *v == *new(T) {
+		return nil
+	}
+	return v
 }
 
 // Unsubscribe deletes a subscription. It returns the deleted subscription, with the version under which its shard must be dropped.

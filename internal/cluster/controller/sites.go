@@ -127,7 +127,6 @@ func localizeTopic(payload []byte, now, before *meta.Table) ([]byte, error) {
 
 // levelOfSettings returns the lowest feature level at which every replica can decode the queue or topic settings in a command.
 func levelOfSettings(c meta.Command) api.Level {
-	var mode *api.SiteMode
 	switch c := c.(type) {
 	case *meta.CreateQueue:
 		return c.Settings.RequiredLevel()
@@ -138,18 +137,29 @@ func levelOfSettings(c meta.Command) api.Level {
 			return api.FeatureSQS
 		}
 	case *meta.Subscribe:
+		if meta.HasSNSSubscriptionSettings(&c.Settings) {
+			return api.FeatureSNS
+		}
 		if meta.HasGroupSettings(&c.Settings) {
 			return api.FeatureGroups
 		}
 	case *meta.SetSubscription:
 		return levelOfSettings((*meta.Subscribe)(c))
 	case *meta.CreateTopic:
-		mode = c.Settings.SiteMode
+		if meta.HasSNSTopicSettings(&c.Settings) {
+			return api.FeatureSNS
+		}
+		if c.Settings.SiteMode != nil {
+			return api.FeatureSites
+		}
 	case *meta.SetTopic:
-		mode = c.Settings.SiteMode
-	}
-	if mode != nil {
-		return api.FeatureSites
+		return levelOfSettings((*meta.CreateTopic)(c))
+	case *meta.DeleteTopic:
+		if c.Force {
+			return api.FeatureSNS
+		}
+	case *meta.CreateSigningKey:
+		return api.FeatureSNS
 	}
 	return api.FirstLevel
 }

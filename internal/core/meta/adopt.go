@@ -107,6 +107,9 @@ func (s *State) putRecord(x GlobalRecord) bool {
 		return s.adoptSubscription(v)
 	case *Counter:
 		return s.adoptCounter(v)
+	case *api.SigningKey:
+		s.setSigningKey(v)
+		return true
 	case *api.Account:
 		if !validAccount(v) {
 			return false
@@ -156,6 +159,9 @@ func (s *State) dropRecord(x GlobalRecord) bool {
 		return true
 	case *Counter:
 		return s.dropCounter(v.Next >> countBits)
+	case *api.SigningKey:
+		s.setSigningKey(nil)
+		return true
 	case *api.Account:
 		if v.Number != api.FirstAccount && len(s.Users(v.Number)) > 0 {
 			return false
@@ -273,7 +279,7 @@ func (s *State) adoptTopic(topic api.Topic) bool {
 	id := api.QueueID(topic.ID)
 	old, exists := s.topics.Get(topic.ID)
 	sameName, places := s.findTopic(topic.Owner, topic.Name), s.placeAdopted(id, 1)
-	if !s.canAdopt(id, exists, topic.Owner) || !api.ValidName(topic.Name) ||
+	if !s.canAdopt(id, exists, topic.Owner) || !api.ValidTopicName(topic.Name) ||
 		sameName != nil && sameName != old || exists && old.Owner != topic.Owner || places == nil {
 		return false
 	}

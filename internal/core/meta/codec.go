@@ -170,6 +170,14 @@ func (o *options) present(given bool) bool {
 	return given
 }
 
+// failIfEmptyOrUnknown ends a list that is written only if it has a setting. Decoding fails if the bitmap is empty, or has a bit beyond
+// the settings that this program knows.
+func (o *options) failIfEmptyOrUnknown(what string) {
+	if !o.Writes && (o.given == 0 || o.given>>o.next != 0) {
+		o.fail("unknown " + what)
+	}
+}
+
 // option encodes or decodes the next optional setting. A nil pointer means that the setting is absent.
 func option[T any](o *options, v **T, valueFields func(*form, *T)) {
 	if !o.present(*v != nil) {

@@ -43,8 +43,8 @@ func commands() []Command {
 		&SetSubscription{"o", "t", "s", fullSubscriptionSettings()},
 		&SetSubscription{"o", "t", "s", api.SubscriptionSettings{Tags: ptr([]string(nil))}},
 		&SetSubscription{"o", "t", "s", api.SubscriptionSettings{Headers: ptr([]string{"a=b"})}},
-		&Unsubscribe{"o", "t", "s"},
-		&DeleteTopic{"o", "t"},
+		&Unsubscribe{Owner: "o", Topic: "t", Name: "s"},
+		&DeleteTopic{Owner: "o", Name: "t"},
 		&RaiseLevel{api.Level2},
 		&SetQuotas{5, Quotas{6, 7, 8, 9, 10}},
 		&EnableKey{"i", true},
@@ -219,7 +219,7 @@ func populatedState(t testing.TB) *State {
 	settings.DeadLetter = ptr("dead")
 	subscribe(t, s, "news", "reader", settings)
 	require.Nil(t, s.Apply(&CompleteTask{subscribe(t, s, "news", "left", settings).ID.Shard(), 1}, start+5).Err)
-	require.Nil(t, s.Apply(&Unsubscribe{owner, "news", "left"}, start+6).Err)
+	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "left"}, start+6).Err)
 	return s
 }
 

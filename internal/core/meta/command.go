@@ -49,8 +49,8 @@ type SetQueue struct {
 // DeleteQueue deletes a queue and creates a task to drop each of its shards.
 type DeleteQueue struct {
 	Owner, Name string
-	// Force deletes the queue even if it is the dead-letter queue of other queues, and removes their dead-letter policies. It requires
-	// api.FeatureSQS.
+	// Force deletes the queue even if it is the dead-letter queue of other queues or of subscriptions, and removes their dead-letter
+	// policies. It requires api.FeatureSQS.
 	Force bool
 }
 
@@ -72,8 +72,12 @@ type SetTopic struct {
 }
 
 // DeleteTopic deletes a topic that has no subscriptions. A topic has no shard, so the command creates a task only if the topic's set
-// holds state for it: that is, if the topic was relocated or is mirrored.
-type DeleteTopic struct{ Owner, Name string }
+// holds state for it: that is, if the topic was relocated, is mirrored or is FIFO.
+type DeleteTopic struct {
+	Owner, Name string
+	// Force also deletes the topic's subscriptions, as Unsubscribe does. It requires api.FeatureSNS.
+	Force bool
+}
 
 // Subscribe creates a subscription. Settings must contain a protocol and an endpoint.
 type Subscribe struct {
@@ -92,7 +96,12 @@ type SetSubscription struct {
 }
 
 // Unsubscribe deletes a subscription and creates a task to drop its shard.
-type Unsubscribe struct{ Owner, Topic, Name string }
+type Unsubscribe struct {
+	Owner, Topic, Name string
+	// IfExpired refuses the command with api.ErrTopicChanged unless the subscription has been unconfirmed for api.ConfirmationTimeout.
+	// It requires api.FeatureSNS.
+	IfExpired bool
+}
 
 // CompleteTask reports that the shard's set has executed the shard's task up to Version.
 type CompleteTask struct {
@@ -107,8 +116,17 @@ type RaiseLevel struct{ Level api.Level }
 // commandVersion is the version of the command encoding. A replica that reads a newer version must stop.
 const commandVersion = 4
 
-// MaxCommand is the maximum size of an encoded command in bytes. It is large enough for the Bootstrap of a large cluster.
-const MaxCommand = 256 << 10
+// MaxCommand is the maximum size of an encoded command in bytes. It is large enough for a subscription with the largest filter policy.
+const MaxCommand = 1 << 20
+
+// MaxCommandAt returns the size of the largest command that every replica can decode at a feature level. The limit of the earlier
+// releases is large enough for the Bootstrap of a large cluster.
+func MaxCommandAt(level api.Level) int {
+	if level < api.FeatureSNS {
+		return 256 << 10
+	}
+	return MaxCommand
+}
 
 // Encode returns the encoding of a command.
 //

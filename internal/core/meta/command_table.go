@@ -90,8 +90,16 @@ var commandTable = []*commandType{
 	}),
 	define(commandRow[DeleteTopic]{
 		tag: 12, global: true,
+		matches: func(c *DeleteTopic) bool { return !c.Force },
 		audit:   func(c *DeleteTopic) (string, string) { return "DeleteTopic", "topic " + c.Owner + "/" + c.Name },
 		summary: func(c *DeleteTopic) string { return "delete topic " + c.Name },
+	}),
+	define(commandRow[DeleteTopic]{
+		tag: 74, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		initial: DeleteTopic{Force: true},
+		matches: func(c *DeleteTopic) bool { return c.Force },
+		audit:   func(c *DeleteTopic) (string, string) { return "DeleteTopic", "topic " + c.Owner + "/" + c.Name },
+		summary: func(c *DeleteTopic) string { return "delete topic " + c.Name + " and its subscriptions" },
 	}),
 	define(commandRow[Subscribe]{
 		tag: 13, global: true,
@@ -109,10 +117,32 @@ var commandTable = []*commandType{
 	}),
 	define(commandRow[Unsubscribe]{
 		tag: 15, global: true,
+		matches: func(c *Unsubscribe) bool { return !c.IfExpired },
 		audit: func(c *Unsubscribe) (string, string) {
 			return "Unsubscribe", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
 		},
 		summary: func(c *Unsubscribe) string { return "unsubscribe " + c.Topic + "/" + c.Name },
+	}),
+	define(commandRow[Unsubscribe]{
+		tag: 75, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		initial: Unsubscribe{IfExpired: true},
+		matches: func(c *Unsubscribe) bool { return c.IfExpired },
+		audit: func(c *Unsubscribe) (string, string) {
+			return "Unsubscribe", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
+		},
+		summary: func(c *Unsubscribe) string {
+			return "unsubscribe " + c.Topic + "/" + c.Name + " if its confirmation has expired"
+		},
+	}),
+
+	// The key that signs SNS envelopes.
+	define(commandRow[CreateSigningKey]{
+		tag: 76, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		audit: func(*CreateSigningKey) (string, string) { return "CreateSigningKey", "the cluster" },
+	}),
+	define(commandRow[DiscardSigningKey]{
+		tag: 77, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending,
+		audit: func(*DiscardSigningKey) (string, string) { return "DiscardSigningKey", "the cluster" },
 	}),
 
 	// Access keys, console sessions and the encryption of secrets.

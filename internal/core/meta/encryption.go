@@ -15,7 +15,8 @@ type SetEncryptionKeys struct {
 
 // ReencryptSecret re-encrypts the secret of an access key, a subscription or an alarm channel: it replaces Old with New, another encryption
 // of the same secret. If the stored value is no longer Old, the secret was changed concurrently and the command has no effect. From
-// api.FeatureEndpointEncryption on, Old may also be the endpoint of the subscription.
+// api.FeatureEndpointEncryption on, Old may also be the endpoint of the subscription. A command that names none of the three concerns
+// the private signing key.
 type ReencryptSecret struct {
 	Key          string // id of the access key; only one of Key, Subscription and Channel is set
 	Subscription api.SubscriptionID
@@ -54,6 +55,10 @@ func (c *ReencryptSecret) execute(s *State) Result {
 		key := *old
 		key.Secret = c.New
 		s.keys.Set(key.ID, &key)
+		s.changed()
+	}
+	if old := s.signingKey; old != nil && old.PrivateKey == c.Old && c.Key == "" && c.Subscription == 0 && c.Channel == "" {
+		s.signingKey = &api.SigningKey{PrivateKey: c.New, Certificate: old.Certificate}
 		s.changed()
 	}
 	if old := s.AlarmChannel(c.Channel); old != nil && old.Secret == c.Old {

@@ -11,7 +11,8 @@ import (
 // GlobalRecord is one item of the global metadata, which both linked sites share. The location of shards is not part of it, because
 // each site places shards on its own sets.
 type GlobalRecord struct {
-	// Value is a *api.Account, *api.User, *api.Policy, *api.AccessKey, *api.Queue, *api.Topic, *api.Subscription, *api.Sharing or *Counter.
+	// Value is a *api.Account, *api.User, *api.Policy, *api.AccessKey, *api.Queue, *api.Topic, *api.Subscription, *api.Sharing, *Counter
+	// or *api.SigningKey.
 	Value   any
 	Topic   string // for a subscription, the name of its topic, which is an input to the encryption of its secret
 	Deleted bool   // the receiver must delete the record
@@ -28,6 +29,7 @@ const (
 	recordSubscription
 	recordShare
 	recordCounter
+	recordSigningKey // from api.FeatureSNS on
 )
 
 // Key returns the record's unique key. Keys sort each record after the kinds of records that it depends on.
@@ -53,6 +55,8 @@ func (x GlobalRecord) Key() string {
 		return named(recordShare, shareKey(v.With, v.Topic, v.As))
 	case *Counter:
 		return numbered(recordCounter, uint64(v.Next>>countBits))
+	case *api.SigningKey:
+		return named(recordSigningKey, "")
 	}
 	panic(fmt.Sprintf("BUG: %T is not a global record", x.Value))
 }
@@ -112,6 +116,8 @@ func (x *GlobalRecord) canonicalFields(f *form) (placed *api.Placement) {
 		share(f, valueOf[api.Sharing](f, x))
 	case recordCounter:
 		valueOf[Counter](f, x).fields(f)
+	case recordSigningKey:
+		signingKey(f, valueOf[api.SigningKey](f, x))
 	default:
 		f.fail("kind of a global record")
 	}
@@ -194,6 +200,9 @@ func (t *Table) GlobalRecords() []GlobalRecord {
 	list = appendRecords(list, t.shares.Values())
 	for _, n := range append([]api.QueueID{0}, t.idRanges.Keys()...) {
 		list = append(list, GlobalRecord{Value: new(t.counter(n))})
+	}
+	if t.signingKey != nil {
+		list = append(list, GlobalRecord{Value: t.signingKey})
 	}
 	return list
 }

@@ -113,7 +113,7 @@ func TestAccountsAndUsers(t *testing.T) {
 
 	require.Nil(t, do(&DeleteQueue{Owner: "20", Name: "source"}))
 	require.Nil(t, do(&DeleteQueue{Owner: "20", Name: "b"}))
-	require.Nil(t, do(&DeleteTopic{"20", "t"}))
+	require.Nil(t, do(&DeleteTopic{Owner: "20", Name: "t"}))
 	require.Nil(t, do(&DeleteAccount{"20"}))
 	require.Len(t, s.Table().Keys(), 1)
 	require.Empty(t, s.Table().Users("20"))

@@ -240,10 +240,11 @@ func (s *State) deadLettersReach(from *api.Queue, id api.QueueID) bool {
 	return true
 }
 
-// checkDeadLetterTarget checks that target may become the dead-letter queue of a subscription.
-func checkDeadLetterTarget(target *api.Queue) *api.Error {
+// checkDeadLetterTarget checks that target may become the dead-letter queue of a subscription. allowChain permits a target that has
+// a dead-letter queue itself, as SNS does.
+func checkDeadLetterTarget(target *api.Queue, allowChain bool) *api.Error {
 	switch {
-	case target.Attributes.DeadLetter.Queue != 0:
+	case target.Attributes.DeadLetter.Queue != 0 && !allowChain:
 		return api.ErrDeadLetterNest
 	case target.Attributes.Transaction.On:
 		return api.ErrDeadLetterParams
@@ -311,13 +312,19 @@ func (c *DeleteQueue) execute(s *State) Result {
 	switch {
 	case q == nil:
 		return Result{Err: api.ErrQueueNotExist}
-	case s.isDeadLetter(q.ID) && !c.Force, lenOf(s.deadLetterUsers, q.ID) > 0:
+	case s.isDeadLetter(q.ID) && !c.Force:
 		return Result{Err: api.ErrDeadLetterInUse}
 	}
 	sources, _ := s.sources.Get(q.ID)
 	for _, id := range sources {
 		source, _ := s.queues.Get(id)
 		s.unbind(source)
+	}
+	for _, old := range valuesByKey(s.deadLetterUsers, q.ID, s.subscriptions) {
+		sub := new(*old)
+		sub.Push.DeadLetter = 0
+		topic, _ := s.topics.Get(sub.Topic)
+		s.replaceSubscription(topic, old, sub)
 	}
 	s.endShares(q.Owner, q.Name, false)
 	s.changed()

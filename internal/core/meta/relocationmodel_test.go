@@ -141,7 +141,7 @@ func TestRelocationsAgainstModel(t *testing.T) {
 				subscription := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "subscription")
 				s.Apply(rapid.SampledFrom([]Command{
 					&SetQueue{owner, subject.Name, api.QueueSettings{VisibilityTimeout: &seconds}},
-					&Subscribe{owner, "t", subscription, toURL()}, &Unsubscribe{owner, "t", subscription},
+					&Subscribe{owner, "t", subscription, toURL()}, &Unsubscribe{Owner: owner, Topic: "t", Name: subscription},
 					&SetTopic{owner, "t", api.TopicSettings{MsgRetentionSeconds: &seconds}},
 					&CancelRelocation{subject}, &Pin{subject, seconds == 60},
 				}).Draw(t, "command"), start)
@@ -150,7 +150,7 @@ func TestRelocationsAgainstModel(t *testing.T) {
 				subject := subjects.Draw(t, "subject")
 				var c Command = &DeleteQueue{Owner: owner, Name: subject.Name}
 				if subject.Topic {
-					c = &DeleteTopic{owner, subject.Name}
+					c = &DeleteTopic{Owner: owner, Name: subject.Name}
 				}
 				if len(s.Table().Relocations()) < MaxRelocations/2 && rapid.IntRange(0, 3).Draw(t, "really") == 3 && s.Apply(c, start).Err == nil {
 					delete(layouts, subject)

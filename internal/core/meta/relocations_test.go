@@ -436,7 +436,7 @@ func TestTasksOfSubscriptionsFollowTheirTopic(t *testing.T) {
 	m.finishTasks()
 	r := m.begin(theTopic, api.Copying, 0, 1)
 	m.must(&SetSubscription{owner, "t", "changed", api.SubscriptionSettings{Tags: ptr([]string{"a"})}})
-	gone := m.must(&Unsubscribe{owner, "t", "gone"}).Subscription
+	gone := m.must(&Unsubscribe{Owner: owner, Topic: "t", Name: "gone"}).Subscription
 	m.must(&Subscribe{owner, "t", "new", toURL()})
 	m.must(&Subscribe{owner, "other", "foreign", toURL()})
 	m.must(report(r, api.Switched))
@@ -450,7 +450,7 @@ func TestTasksOfSubscriptionsFollowTheirTopic(t *testing.T) {
 
 // The relocation record outlives the deletion, because the relocation's driver must drop shards that the metadata does not list.
 func TestDeleteDuringRelocation(t *testing.T) {
-	deleteQueue, deleteTopic := &DeleteQueue{Owner: owner, Name: "q"}, &DeleteTopic{owner, "t"}
+	deleteQueue, deleteTopic := &DeleteQueue{Owner: owner, Name: "q"}, &DeleteTopic{Owner: owner, Name: "t"}
 	for _, row := range []struct {
 		name     string
 		subject  Subject

@@ -51,9 +51,7 @@ func groupSettings(f *form, s *api.GroupSettings) {
 	option(&o, &s.FIFO, boolean)
 	option(&o, &s.DedupByContent, boolean)
 	option(&o, &s.DedupPerGroup, boolean)
-	if !f.Writes && (o.given == 0 || o.given>>o.next != 0) {
-		f.fail("unknown group setting of a queue")
-	}
+	o.failIfEmptyOrUnknown("group setting of a queue")
 }
 
 func sqsSettings(f *form, s *api.SQSSettings) {
@@ -65,9 +63,7 @@ func sqsSettings(f *form, s *api.SQSSettings) {
 	if o.present(s.UnrestrictedDeadLetter) && !f.Writes {
 		s.UnrestrictedDeadLetter = true
 	}
-	if !f.Writes && (o.given == 0 || o.given>>o.next != 0) {
-		f.fail("unknown SQS setting of a queue")
-	}
+	o.failIfEmptyOrUnknown("SQS setting of a queue")
 }
 
 func mapChange(f *form, c *api.MapChange) {

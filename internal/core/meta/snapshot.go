@@ -28,8 +28,8 @@ import (
 //	              relocations in progress | ended relocations | sites | global sync state
 //	   n-4     4  CRC32C of everything before it, little endian
 //
-// Fields marked * exist only in version 6. From feature level 3 on, a key history ends with the key's ended console sessions, and
-// the global sync state ends with the revocation records.
+// Fields marked * exist only in version 6. From feature level 3 on, a key history ends with the key's ended console sessions, the
+// global sync state ends with the revocation records, and the signing key and the former certificates follow it.
 const (
 	snapshotMagic   = 0x49514d43 // "CMQI"
 	firstVersion    = 5
@@ -190,6 +190,9 @@ func (t *tables) fields(f *form) {
 		sites(f, &t.sites)
 		t.globalSyncFields(f)
 	}
+	if t.level >= api.FeatureSNS {
+		t.signingKeyFields(f)
+	}
 	if f.readingOK() {
 		f.checkReferences(t)
 	}
@@ -273,7 +276,7 @@ func (f *form) loadQueue(t *tables, q *api.Queue) {
 // loadTopic validates a decoded topic and adds it to the indexes.
 func (f *form) loadTopic(t *tables, topic *api.Topic) {
 	_, queue := t.queues.Get(api.QueueID(topic.ID))
-	if topic.ID == 0 || !t.isAllocated(api.QueueID(topic.ID)) || queue || !api.ValidName(topic.Name) || !validOwner(topic.Owner) {
+	if topic.ID == 0 || !t.isAllocated(api.QueueID(topic.ID)) || queue || !api.ValidTopicName(topic.Name) || !validOwner(topic.Owner) {
 		f.fail("a topic has an invalid id, name or owner")
 		return
 	}

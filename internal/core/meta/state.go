@@ -77,6 +77,9 @@ type tables struct {
 
 	revocations revocationState // from api.FeatureRevocationRecords on
 
+	signingKey         *api.SigningKey // nil until it is first needed; this field and the next exist from api.FeatureSNS on
+	formerCertificates []string        // of replaced signing keys, newest first
+
 	// Indexes that are derived from the fields above. They are not encoded.
 	names   *stringMap[api.QueueID]                // see nameKey
 	owned   *stringMap[*idSet[api.QueueID]]        // by owner; id order is creation order
@@ -88,6 +91,7 @@ type tables struct {
 	subscriptionNames *stringMap[api.SubscriptionID]                      // see subscriptionKey
 	subscribed        *numberMap[api.TopicID, *idSet[api.SubscriptionID]] // by topic
 	deadLetterUsers   *numberMap[api.QueueID, *idSet[api.SubscriptionID]] // by dead-letter queue: the subscriptions that use it
+	filterPolicies    *stringMap[filterPolicyUsage]                       // by owner
 	userNames         *stringMap[string]                                  // user numbers, by nameKey
 }
 
@@ -126,6 +130,7 @@ func newTables() tables {
 		subscriptionNames: &stringMap[api.SubscriptionID]{},
 		subscribed:        &numberMap[api.TopicID, *idSet[api.SubscriptionID]]{},
 		deadLetterUsers:   &numberMap[api.QueueID, *idSet[api.SubscriptionID]]{},
+		filterPolicies:    &stringMap[filterPolicyUsage]{},
 	}
 }
 
@@ -162,6 +167,7 @@ func (t *tables) snapshot() tables {
 	c.subscriptionNames = t.subscriptionNames.Copy()
 	c.subscribed = t.subscribed.Copy()
 	c.deadLetterUsers = t.deadLetterUsers.Copy()
+	c.filterPolicies = t.filterPolicies.Copy()
 	return c
 }
 

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -18,6 +19,7 @@ func (t *tables) addSubscription(topic *api.Topic, sub *api.Subscription) {
 	t.subscriptionNames.Set(subscriptionKey(topic.ID, sub.Name), sub.ID)
 	t.subscribed.Set(topic.ID, withID(t.subscribed, topic.ID, sub.ID))
 	t.addDeadLetterUser(sub)
+	t.countFilterPolicy(sub, 1)
 	t.addLoad(topic.Set, 1)
 }
 
@@ -28,6 +30,7 @@ func (t *tables) removeSubscription(sub *api.Subscription) {
 	t.subscriptionNames.Delete(subscriptionKey(sub.Topic, sub.Name))
 	removeID(t.subscribed, sub.Topic, sub.ID)
 	t.dropDeadLetterUser(sub)
+	t.countFilterPolicy(sub, -1)
 }
 
 // addDeadLetterUser indexes the subscription under its dead-letter queue, if it has one.
@@ -97,52 +100,60 @@ func (s *State) planSubscription(topic *api.Topic, c *Subscribe) (*api.Subscript
 	case c.Settings.Endpoint == nil || *c.Settings.Endpoint == "":
 		return nil, api.ErrEndpointFormat
 	}
-	return s.changeSubscription(topic, &api.Subscription{
+	sub := &api.Subscription{
 		ID: api.SubscriptionID(s.nextID(topic.Owner)), Topic: topic.ID, Name: c.Name, Owner: topic.Owner,
-		Protocol: *c.Settings.Protocol, Strategy: api.ExponentialRetry, Format: c.Settings.Protocol.DefaultFormat(),
+		Protocol: *c.Settings.Protocol, Endpoint: *c.Settings.Endpoint, Strategy: api.ExponentialRetry, Format: c.Settings.Protocol.DefaultFormat(),
 		Version: 1, Created: s.nowTime(), Modified: s.nowTime(),
-	}, &c.Settings)
+	}
+	if identity := c.Settings.SNS.Identity; identity != nil && identity.UUID != "" {
+		sub.SNS.SNSIdentity, sub.Format = *identity, api.FormatSNS
+	}
+	return s.changeSubscription(topic, sub, &c.Settings)
 }
 
 // changeSubscription validates the settings and returns a copy of old with the settings applied.
 func (s *State) changeSubscription(topic *api.Topic, old *api.Subscription, settings *api.SubscriptionSettings) (*api.Subscription, *api.Error) {
-	if err := checkSubscriptionSettings(settings); err != nil {
+	if err := checkSubscriptionSettings(settings, createdBySNS(old)); err != nil {
 		return nil, err
 	}
-	if settings.Headers != nil && s.level < api.FeatureHeaders || HasGroupSettings(settings) && s.SharedLevel() < api.FeatureGroups {
+	if settings.Headers != nil && s.level < api.FeatureHeaders || HasGroupSettings(settings) && s.SharedLevel() < api.FeatureGroups ||
+		HasSNSSubscriptionSettings(settings) && s.SharedLevel() < api.FeatureSNS {
 		return nil, api.ErrUpgradePending
 	}
 	if settings.Protocol != nil && *settings.Protocol != old.Protocol {
 		return nil, api.ErrProtocol
 	}
-	dlq, err := s.deadLetterOf(topic.Owner, settings)
+	dlq, err := s.deadLetterOf(old, settings)
 	if err != nil {
 		return nil, err
 	}
 	sub := *old
 	settings.Apply(&sub, dlq)
+	if err := s.applySNSSettings(&sub, old, settings); err != nil {
+		return nil, err
+	}
 	switch {
 	case topic.Filter == api.FilterKeys && len(sub.Keys) == 0:
 		return nil, api.ErrBindingKey
 	case sub.ByAgent() && !sub.Protocol.SupportsAgents():
 		return nil, api.ErrParameterRange("agent")
 	}
-	if err := sub.CheckGroups(); err != nil {
+	if err := cmp.Or(sub.CheckGroups(), s.checkFIFOSubscription(topic, &sub, settings), s.checkFilterPolicy(topic, old.Policy, sub.Policy)); err != nil {
 		return nil, err
 	}
 	return &sub, nil
 }
 
 // deadLetterOf returns the id of the dead-letter queue named in the settings, or 0 if they name none.
-func (s *State) deadLetterOf(owner string, settings *api.SubscriptionSettings) (api.QueueID, *api.Error) {
+func (s *State) deadLetterOf(sub *api.Subscription, settings *api.SubscriptionSettings) (api.QueueID, *api.Error) {
 	if settings.DeadLetter == nil || *settings.DeadLetter == "" {
 		return 0, nil
 	}
-	target := s.find(owner, *settings.DeadLetter)
+	target := s.find(sub.Owner, *settings.DeadLetter)
 	if target == nil {
 		return 0, api.ErrDeadLetterNotExist
 	}
-	return target.ID, checkDeadLetterTarget(target)
+	return target.ID, checkDeadLetterTarget(target, createdBySNS(sub))
 }
 
 func (c *SetSubscription) execute(s *State) Result {
@@ -157,6 +168,13 @@ func (c *SetSubscription) execute(s *State) Result {
 	if sub.Push.FIFO != old.Push.FIFO {
 		return Result{Err: api.ErrUnsupported("whether a subscription is FIFO is chosen when it is created, and cannot be changed; create a new subscription")}
 	}
+	s.replaceSubscription(topic, old, sub)
+	s.changed()
+	return Result{Topic: topic, Subscription: sub}
+}
+
+// replaceSubscription stores sub, which is a changed copy of old. If the change concerns the shard, it creates a task to update it.
+func (s *State) replaceSubscription(topic *api.Topic, old, sub *api.Subscription) {
 	if !sameSubscription(sub, old) {
 		sub.Version++
 	}
@@ -166,11 +184,11 @@ func (c *SetSubscription) execute(s *State) Result {
 		s.dropDeadLetterUser(old)
 		s.addDeadLetterUser(sub)
 	}
+	s.countFilterPolicy(old, -1)
+	s.countFilterPolicy(sub, 1)
 	if old.ShardAttributes(topic) != sub.ShardAttributes(topic) || !old.Subscriber(topic).Equal(sub.Subscriber(topic)) {
 		s.changeShard(api.Shard{ID: sub.ID.Shard(), Set: topic.Set}, sub.Version)
 	}
-	s.changed()
-	return Result{Topic: topic, Subscription: sub}
 }
 
 // sameSubscription reports whether all fields are equal, by comparing the encodings.
@@ -185,6 +203,9 @@ func (c *Unsubscribe) execute(s *State) Result {
 	topic, sub, err := s.subscription(c.Owner, c.Topic, c.Name)
 	if err != nil {
 		return Result{Err: err}
+	}
+	if c.IfExpired && !confirmationExpired(sub, s.nowTime()) {
+		return Result{Err: api.ErrTopicChanged}
 	}
 	s.changed()
 	return Result{Topic: topic, Subscription: s.dropSubscription(topic, sub)}

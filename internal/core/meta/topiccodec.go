@@ -5,6 +5,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 )
 
+// topic encodes or decodes a topic. The byte of Trace also says whether the fields of api.FeatureSNS follow.
 func topic(f *form, t *api.Topic) {
 	unsigned(f, &t.ID)
 	text(f, &t.Name)
@@ -13,7 +14,11 @@ func topic(f *form, t *api.Topic) {
 	intField(f, &t.Filter)
 	intField(f, &t.MaxMsgSize)
 	signed(f, &t.MsgRetention)
-	f.Bool(&t.Trace)
+	sns := t.Groups != api.TopicGroups{} || t.SNS != api.SNSTopic{}
+	f.BoolWithFlag(&t.Trace, &sns)
+	if sns {
+		snsTopic(f, t)
+	}
 	unsigned(f, &t.Version)
 	timestamp(f, &t.Created)
 	timestamp(f, &t.Modified)
@@ -31,29 +36,34 @@ func subscription(f *form, s *api.Subscription) {
 	texts(f, &s.Tags)
 	texts(f, &s.Keys)
 	more := len(s.Headers) > 0
-	push(f, &s.Push, &more)
+	sns := s.Policy != api.FilterPolicy{} || s.SNS != api.SNSSubscription{}
+	push(f, &s.Push, &more, &sns)
 	unsigned(f, &s.Version)
 	timestamp(f, &s.Created)
 	timestamp(f, &s.Modified)
 	if more {
 		texts(f, &s.Headers)
 	}
+	if sns {
+		snsSubscription(f, s)
+	}
 }
 
 // push encodes or decodes the push attributes. more says whether the subscription has fields that release 0.1.0 did not know. It is
-// stored in a bit that was unused in that release. The byte of Paused says in the same way whether the settings for groups follow.
-func push(f *form, a *api.PushAttributes, more *bool) {
+// stored in a bit that was unused in that release. The byte of Paused says in the same way whether the settings for groups follow,
+// and the byte of FIFO stores sns, which says whether the subscription has fields of api.FeatureSNS.
+func push(f *form, a *api.PushAttributes, more, sns *bool) {
 	text(f, &a.Secret)
 	intField(f, &a.Rate)
 	intField(f, &a.Concurrency)
 	f.BoolWithFlag(&a.Ordered, more)
-	grouped := a.GroupPolicy() != api.GroupPolicy{}
+	grouped := a.GroupPolicy() != api.GroupPolicy{} || *sns
 	f.BoolWithFlag(&a.Paused, &grouped)
 	unsigned(f, &a.DeadLetter)
 	longText(f, &a.CA, maxCertificates)
 	text(f, &a.Agent)
 	if grouped {
-		f.Bool(&a.FIFO)
+		f.BoolWithFlag(&a.FIFO, sns)
 		intField(f, &a.MaxInFlightPerGroup)
 	}
 }

@@ -365,7 +365,7 @@ func topicActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.
 		step(t, c, m.setTopic(c, *now))
 	}
 	actions["delete topic"] = func(t *rapid.T) {
-		c := &DeleteTopic{owners.Draw(t, "owner"), names.Draw(t, "name")}
+		c := &DeleteTopic{Owner: owners.Draw(t, "owner"), Name: names.Draw(t, "name")}
 		step(t, c, m.deleteTopic(c.Owner, c.Name))
 	}
 	actions["subscribe"] = func(t *rapid.T) {
@@ -379,7 +379,7 @@ func topicActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.
 		step(t, c, m.setSubscription(c, *now))
 	}
 	actions["unsubscribe"] = func(t *rapid.T) {
-		c := &Unsubscribe{owners.Draw(t, "owner"), names.Draw(t, "topic"), names.Draw(t, "name")}
+		c := &Unsubscribe{Owner: owners.Draw(t, "owner"), Topic: names.Draw(t, "topic"), Name: names.Draw(t, "name")}
 		step(t, c, m.unsubscribe(c.Owner, c.Topic, c.Name))
 	}
 }

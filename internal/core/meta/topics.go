@@ -24,7 +24,7 @@ func (t *tables) removeTopic(topic *api.Topic) {
 }
 
 func (t *tables) findTopic(owner, name string) *api.Topic {
-	if !api.ValidName(name) {
+	if !api.ValidTopicName(name) {
 		return nil
 	}
 	id, ok := t.topicNames.Get(nameKey(owner, name))
@@ -49,7 +49,7 @@ func (c *CreateTopic) execute(s *State) Result {
 // planTopic validates the command and returns the new topic, without changing the state.
 func (s *State) planTopic(c *CreateTopic) (*api.Topic, *api.Error) {
 	switch {
-	case !api.ValidName(c.Name):
+	case !api.ValidName(c.Name) && (!api.ValidTopicName(c.Name) || s.SharedLevel() < api.FeatureSNS):
 		return nil, api.ErrTopicName
 	case !validOwner(c.Owner):
 		return nil, api.ErrParameters
@@ -58,7 +58,7 @@ func (s *State) planTopic(c *CreateTopic) (*api.Topic, *api.Error) {
 	case lenOf(s.topicsOf, c.Owner) >= orDefault(s.quotasOfAccount(c.Owner).Topics, s.maxTopics):
 		return nil, api.ErrTopicLimit
 	}
-	if err := cmp.Or(checkTopicSettings(&c.Settings), s.checkMode(c.Settings.SiteMode)); err != nil {
+	if err := s.checkTopicSettings(&c.Settings); err != nil {
 		return nil, err
 	}
 	id := s.nextID(c.Owner)
@@ -74,28 +74,49 @@ func (s *State) planTopic(c *CreateTopic) (*api.Topic, *api.Error) {
 	if c.Settings.Filter != nil {
 		topic.Filter = *c.Settings.Filter
 	}
-	c.Settings.Apply(topic)
-	return topic, nil
+	if fifo := c.Settings.Groups.FIFO; fifo != nil {
+		topic.Groups.FIFO = *fifo
+	}
+	if api.HasFIFOSuffix(c.Name) && !topic.Groups.FIFO {
+		return nil, api.ErrTopicName
+	}
+	return topic, applyTopicSettings(topic, &c.Settings)
 }
 
-// execute changes a topic. The topic's retention and site policy apply to all its subscriptions, so changing either updates their
-// shards.
+// checkTopicSettings refuses settings that are out of range, or that need a higher feature level.
+func (s *State) checkTopicSettings(settings *api.TopicSettings) *api.Error {
+	if HasSNSTopicSettings(settings) && s.SharedLevel() < api.FeatureSNS {
+		return api.ErrUpgradePending
+	}
+	return cmp.Or(checkTopicRanges(settings), s.checkMode(settings.SiteMode))
+}
+
+// applyTopicSettings changes topic, which is not stored yet, and checks the result.
+func applyTopicSettings(topic *api.Topic, settings *api.TopicSettings) *api.Error {
+	settings.Apply(topic)
+	return cmp.Or(checkTopicGroups(topic, &settings.Groups), settings.SNS.Apply(&topic.SNS))
+}
+
+// execute changes a topic. The topic's retention, site policy and delivery policy apply to all its subscriptions, so changing one of
+// them updates their shards.
 func (c *SetTopic) execute(s *State) Result {
 	old := s.findTopic(c.Owner, c.Name)
 	if old == nil {
 		return Result{Err: api.ErrTopicNotExist}
 	}
-	if err := cmp.Or(checkTopicSettings(&c.Settings), s.checkMode(c.Settings.SiteMode)); err != nil {
+	if err := s.checkTopicSettings(&c.Settings); err != nil {
 		return Result{Err: err}
 	}
 	topic := *old
-	c.Settings.Apply(&topic)
+	if err := applyTopicSettings(&topic, &c.Settings); err != nil {
+		return Result{Err: err}
+	}
 	if topic != *old {
 		topic.Version++
 	}
 	topic.Modified = s.nowTime()
 	s.topics.Set(topic.ID, &topic)
-	if topic.MsgRetention != old.MsgRetention || topic.Site != old.Site {
+	if topic.MsgRetention != old.MsgRetention || topic.Site != old.Site || topic.SNS.Delivery != old.SNS.Delivery {
 		s.changeSubscriptions(&topic, 0)
 	}
 	s.changed()
@@ -124,8 +145,11 @@ func (c *DeleteTopic) execute(s *State) Result {
 	switch {
 	case topic == nil:
 		return Result{Err: api.ErrTopicNotExist}
-	case lenOf(s.subscribed, topic.ID) > 0:
+	case lenOf(s.subscribed, topic.ID) > 0 && !c.Force:
 		return Result{Err: api.ErrTopicInUse}
+	}
+	for _, sub := range valuesByKey(s.subscribed, topic.ID, s.subscriptions) {
+		s.dropSubscription(topic, sub)
 	}
 	s.dropTopic(topic)
 	s.endShares(topic.Owner, topic.Name, true)
@@ -135,7 +159,7 @@ func (c *DeleteTopic) execute(s *State) Result {
 
 func (s *State) dropTopic(topic *api.Topic) {
 	s.removeTopic(topic)
-	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 { // the topic's set holds ownership state for it, which must be dropped
+	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 || topic.Groups.FIFO { // the topic's set holds its ownership or deduplication state
 		id := api.QueueID(topic.ID)
 		s.tombstones.Set(id, &Tombstone{Queue: id, Owner: topic.Owner, Name: topic.Name, Deleted: s.nowTime(), Shards: 1})
 		s.tasks.Set(topic.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: topic.Version})

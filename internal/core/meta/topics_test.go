@@ -64,8 +64,8 @@ func TestTopicsAreSpreadOverTheSets(t *testing.T) {
 		subscribe(t, s, "t1", fmt.Sprint("s", i), toURL())
 	}
 	require.Equal(t, api.SetID(3), create(t, s, "q", api.QueueSettings{}).Shards[0].Set, "subscriptions count where their topic is")
-	require.Nil(t, s.Apply(&DeleteTopic{owner, "t0"}, start).Err)
-	require.Nil(t, s.Apply(&DeleteTopic{owner, "t3"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteTopic{Owner: owner, Name: "t0"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteTopic{Owner: owner, Name: "t3"}, start).Err)
 	require.Equal(t, api.SetID(1), createTopic(t, s, "t", api.TopicSettings{}).Set, "what is deleted does not count any more")
 	require.Equal(t, api.ErrInternal, New().planTopicAnywhere())
 }
@@ -150,7 +150,7 @@ func TestTopicRefusals(t *testing.T) {
 		})
 	}
 	require.Equal(t, api.ErrParameters, s.Apply(&CreateTopic{Owner: "a\x00b", Name: "x"}, start).Err)
-	require.Equal(t, api.ErrTopicNotExist, s.Apply(&DeleteTopic{owner + "1", "tags"}, start).Err, "topic of another owner")
+	require.Equal(t, api.ErrTopicNotExist, s.Apply(&DeleteTopic{Owner: owner + "1", Name: "tags"}, start).Err, "topic of another owner")
 }
 
 func TestLimitsOfTopicsAndSubscriptions(t *testing.T) {
@@ -167,11 +167,11 @@ func TestLimitsOfTopicsAndSubscriptions(t *testing.T) {
 	subscribe(t, s, "a", "y", toURL())
 	require.Equal(t, api.ErrSubscriptionLimit, s.Apply(&Subscribe{owner, "a", "z", toURL()}, start).Err)
 	subscribe(t, s, "b", "x", toURL())
-	require.Nil(t, s.Apply(&Unsubscribe{owner, "a", "x"}, start).Err)
+	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "a", Name: "x"}, start).Err)
 	subscribe(t, s, "a", "z", toURL())
 
-	require.Nil(t, s.Apply(&Unsubscribe{owner, "b", "x"}, start).Err)
-	require.Nil(t, s.Apply(&DeleteTopic{owner, "b"}, start).Err)
+	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "b", Name: "x"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteTopic{Owner: owner, Name: "b"}, start).Err)
 	require.Nil(t, s.Apply(third, start).Err)
 }
 
@@ -245,7 +245,7 @@ func TestTasksOfASubscription(t *testing.T) {
 	require.Equal(t, *byHeader.Headers, snapshot.Table().SubscriptionByShard(shard).Headers)
 	done(6)
 
-	deleted := s.Apply(&Unsubscribe{owner, "news", "reader"}, start+4).Subscription
+	deleted := s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "reader"}, start+4).Subscription
 	require.Equal(t, Task{Kind: DropShard, Shard: shard, Set: topic.Set, Version: deleted.Version}, only())
 	require.Nil(t, s.Table().SubscriptionByShard(shard))
 	require.Nil(t, s.Table().SubscriptionByShard(dead.Shards[0].ID))
@@ -260,13 +260,13 @@ func TestRecreatedTopicsAndSubscriptionsGetNewIDs(t *testing.T) {
 	s := cluster(t)
 	topic := createTopic(t, s, "news", api.TopicSettings{})
 	old := subscribe(t, s, "news", "reader", toURL())
-	require.Nil(t, s.Apply(&Unsubscribe{owner, "news", "reader"}, start).Err)
+	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "reader"}, start).Err)
 	renewed := subscribe(t, s, "news", "READER", toURL())
 	require.NotEqual(t, old.ID, renewed.ID)
 	tasks := s.Table().Tasks()
 	require.Equal(t, []TaskKind{DropShard, OpenShard}, []TaskKind{tasks[0].Kind, tasks[1].Kind})
-	require.Nil(t, s.Apply(&Unsubscribe{owner, "news", "reader"}, start).Err)
-	require.Nil(t, s.Apply(&DeleteTopic{owner, "news"}, start).Err)
+	require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: "reader"}, start).Err)
+	require.Nil(t, s.Apply(&DeleteTopic{Owner: owner, Name: "news"}, start).Err)
 	require.NotEqual(t, topic.ID, createTopic(t, s, "news", api.TopicSettings{}).ID)
 	require.Len(t, s.Table().Tasks(), 2, "those to drop the shards are there after their topic")
 	_, err := DecodeState(s.Encode())
@@ -293,7 +293,7 @@ func TestDeadLetterQueuesOfSubscriptions(t *testing.T) {
 	create(t, s, "source", deadLetter("dead"))
 	require.Nil(t, s.Apply(&DeleteQueue{Owner: owner, Name: "source"}, start).Err)
 	for i := range 7 {
-		require.Nil(t, s.Apply(&Unsubscribe{owner, "news", fmt.Sprint("s", i)}, start).Err)
+		require.Nil(t, s.Apply(&Unsubscribe{Owner: owner, Topic: "news", Name: fmt.Sprint("s", i)}, start).Err)
 	}
 	refused(&DeleteQueue{Owner: owner, Name: "dead"}, api.ErrDeadLetterInUse)
 	require.Nil(t, s.Apply(&SetSubscription{owner, "news", "s7", api.SubscriptionSettings{DeadLetter: ptr("dead2")}}, start).Err)

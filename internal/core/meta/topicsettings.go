@@ -9,6 +9,9 @@ func topicSettings(f *form, s *api.TopicSettings) {
 	option(&o, &s.Filter, intField)
 	option(&o, &s.Trace, boolean)
 	option(&o, &s.SiteMode, unsigned)
+	if o.present(HasSNSTopicSettings(s)) {
+		snsTopicSettings(f, s)
+	}
 }
 
 func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
@@ -28,8 +31,8 @@ func subscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	option(&o, &s.CA, func(f *form, v *string) { longText(f, v, maxCertificates) })
 	option(&o, &s.Agent, text)
 	option(&o, &s.Headers, texts)
-	if o.present(HasGroupSettings(s)) {
-		subscriptionGroupSettings(f, s)
+	if o.present(HasGroupSettings(s) || HasSNSSubscriptionSettings(s)) {
+		level3SubscriptionSettings(f, s)
 	}
 }
 
@@ -38,18 +41,19 @@ func HasGroupSettings(s *api.SubscriptionSettings) bool {
 	return s.FIFO != nil || s.MaxInFlightPerGroup != nil
 }
 
-// subscriptionGroupSettings has a bitmap of its own, because the bitmap of the other settings is full.
-func subscriptionGroupSettings(f *form, s *api.SubscriptionSettings) {
+// level3SubscriptionSettings has a bitmap of its own, because the bitmap of the other settings is full.
+func level3SubscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	o := f.options(1)
 	option(&o, &s.FIFO, boolean)
 	option(&o, &s.MaxInFlightPerGroup, signed)
-	if !f.Writes && (o.given == 0 || o.given>>o.next != 0) {
-		f.fail("unknown group setting of a subscription")
+	if o.present(HasSNSSubscriptionSettings(s)) {
+		snsSubscriptionSettings(f, s)
 	}
+	o.failIfEmptyOrUnknown("setting of a subscription")
 }
 
-// checkTopicSettings refuses values that no front end accepts and that would overflow here.
-func checkTopicSettings(s *api.TopicSettings) *api.Error {
+// checkTopicRanges refuses values that no front end accepts and that would overflow here.
+func checkTopicRanges(s *api.TopicSettings) *api.Error {
 	switch {
 	case s.MaxMsgSize != nil && (*s.MaxMsgSize < 0 || *s.MaxMsgSize > maxSeconds):
 		return api.ErrParameterRange("maxMsgSize")
@@ -57,20 +61,22 @@ func checkTopicSettings(s *api.TopicSettings) *api.Error {
 		return api.ErrParameterRange("msgRetentionSeconds")
 	case s.Filter != nil && *s.Filter != api.FilterTags && *s.Filter != api.FilterKeys:
 		return api.ErrParameterRange("filterType")
+	case s.SNS.Delivery != nil:
+		return checkDeliveryPolicy(&s.SNS.Delivery.Default)
 	}
 	return nil
 }
 
 // checkSubscriptionSettings refuses values that no front end accepts and that could not be stored. It need not check the length of
-// strings, because decoding the command has already done so.
-func checkSubscriptionSettings(s *api.SubscriptionSettings) *api.Error {
+// strings, because decoding the command has already done so. sns allows the formats of SNS.
+func checkSubscriptionSettings(s *api.SubscriptionSettings, sns bool) *api.Error {
 	limits := api.DefaultLimits()
 	switch {
 	case s.Endpoint != nil && *s.Endpoint == "":
 		return api.ErrEndpointFormat
 	case s.Strategy != nil && *s.Strategy != api.BackoffRetry && *s.Strategy != api.ExponentialRetry:
 		return api.ErrStrategy
-	case s.Format != nil && *s.Format != api.FormatJSON && *s.Format != api.FormatSimplified && *s.Format != api.FormatCloudEvents:
+	case s.Format != nil && *s.Format != api.FormatJSON && *s.Format != api.FormatSimplified && *s.Format != api.FormatCloudEvents && !(sns && s.Format.OfSNS()):
 		return api.ErrFormat
 	case s.Tags != nil && len(*s.Tags) > limits.Tags:
 		return api.ErrFilterTags

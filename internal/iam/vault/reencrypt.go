@@ -76,6 +76,10 @@ func (v *Vault) encryptPlaintextSecrets(ctx context.Context, table *meta.Table, 
 		return err
 	}
 	table = v.cfg.Meta.Table()
+	if signingKeyIsLost(table) {
+		v.cfg.Logger.Warn("no node can decrypt the key that signs SNS envelopes, so it is discarded; the next envelope is signed with a new key")
+		return v.cfg.Meta.DiscardSigningKey(ctx, table.SigningKey().PrivateKey)
+	}
 	if encryptionIsBeingDisabled(table) {
 		return v.decryptAllSecrets(ctx, table)
 	}

@@ -32,6 +32,9 @@ func OwnerOfEndpoint(owner, topic, subscription string) []string {
 // OwnerOfPair identifies the secret that two linked sites share.
 func OwnerOfPair() []string { return []string{"pair"} }
 
+// OwnerOfSigningKey identifies the private key that signs SNS envelopes.
+func OwnerOfSigningKey() []string { return []string{"signing key"} }
+
 // PackSecret encodes an encrypted secret as base64, because api.Sites is stored as JSON, whose strings cannot hold arbitrary bytes.
 func PackSecret(stored string) string { return base64.StdEncoding.EncodeToString([]byte(stored)) }
 
@@ -58,6 +61,9 @@ func listStoredSecrets(table *meta.Table) (list []storedSecret) {
 	}
 	if secret := table.Sites().Secret; secret != "" {
 		list = append(list, storedSecret{meta.ReencryptSecret{Old: UnpackSecret(secret)}, OwnerOfPair()})
+	}
+	if key := table.SigningKey(); key != nil {
+		list = append(list, storedSecret{meta.ReencryptSecret{Old: key.PrivateKey}, OwnerOfSigningKey()})
 	}
 	for _, ch := range table.AlarmChannels() {
 		list = append(list, storedSecret{meta.ReencryptSecret{Channel: ch.Name, Old: ch.Secret}, OwnerOfChannel(ch.Name)})

@@ -21,6 +21,7 @@ type Meta interface {
 	Sync(ctx context.Context) error
 	SetEncryptionKeys(ctx context.Context, node api.NodeID, fingerprints []string) error
 	Reencrypt(ctx context.Context, c *meta.ReencryptSecret) error
+	DiscardSigningKey(ctx context.Context, privateKey string) error
 }
 
 // Config is what a Vault needs.
@@ -50,6 +51,7 @@ type Vault struct {
 	mu           sync.RWMutex
 	keys         map[string]decrypted[api.AccessKey]
 	subs         map[api.SubscriptionID]decrypted[api.Subscription]
+	signingKey   decrypted[api.SigningKey]
 	checkedTable *meta.Table // the table for which missing was computed
 	checkedKeys  string      // the fingerprints of this node's keys at that time
 	missing      []string

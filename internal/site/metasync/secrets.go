@@ -26,6 +26,7 @@ func (s *Syncer) encryptSecret(secret string, owner []string) (string, error) {
 // transformSecret returns the record with its secrets, if it has any, encrypted or decrypted.
 func transformSecret(x meta.GlobalRecord, transform secretTransform) (_ meta.GlobalRecord, err error) {
 	x = globalmeta.Modify(x, func(k *api.AccessKey) { k.Secret, err = transform(k.Secret, vault.OwnerOfKey(k)) })
+	x = globalmeta.Modify(x, func(k *api.SigningKey) { k.PrivateKey, err = transform(k.PrivateKey, vault.OwnerOfSigningKey()) })
 	x = globalmeta.Modify(x, func(s *api.Subscription) {
 		var ofSecret, ofEndpoint error
 		s.Push.Secret, ofSecret = transform(s.Push.Secret, vault.OwnerOfPush(s.Owner, x.Topic, s.Name))
@@ -57,6 +58,8 @@ func transformSecrets(c meta.Command, transform secretTransform) (err error) {
 		c.Key.Secret, err = transform(c.Key.Secret, vault.OwnerOfKey(&c.Key))
 	case *meta.AddKey:
 		c.Key.Secret, err = transform(c.Key.Secret, vault.OwnerOfKey(&c.Key))
+	case *meta.CreateSigningKey:
+		c.Key.PrivateKey, err = transform(c.Key.PrivateKey, vault.OwnerOfSigningKey())
 	case *meta.Subscribe:
 		ofPush(c)
 	case *meta.SetSubscription:

@@ -1,0 +1,96 @@
+package meta
+
+import "github.com/opencmq/cmq/internal/api"
+
+// This file has the encodings of the fields that need api.FeatureSNS. A topic, a subscription or a command contains them only if one
+// of them is used, so that all other values are encoded as in the earlier releases.
+
+func snsTopic(f *form, t *api.Topic) {
+	f.Bool(&t.Groups.FIFO)
+	f.Bool(&t.Groups.DedupByContent)
+	f.Bool(&t.Groups.DedupPerGroup)
+	textMap(f, &t.SNS.Tags)
+	textMap(f, &t.SNS.Stored)
+	f.Bool(&t.SNS.RequireTLS)
+	f.Bool(&t.SNS.SignWithSHA256)
+	topicDeliveryPolicy(f, &t.SNS.Delivery)
+}
+
+func snsSubscription(f *form, s *api.Subscription) {
+	filterPolicyText(f, &s.Policy.Text)
+	f.Bool(&s.Policy.OnBody)
+	snsIdentity(f, &s.SNS.SNSIdentity)
+	confirmation(f, &s.SNS.Confirmation)
+	deliveryPolicy(f, &s.SNS.Delivery)
+	textMap(f, &s.SNS.Stored)
+}
+
+func filterPolicyText(f *form, v *string) { longText(f, v, api.MaxFilterPolicyBytes) }
+
+func snsIdentity(f *form, i *api.SNSIdentity) {
+	names(f, &i.UUID, &i.TopicARN, &i.BaseURL, &i.Principal)
+}
+
+func confirmation(f *form, c *api.Confirmation) {
+	unsigned(f, &c.State)
+	text(f, &c.Token)
+	f.Bool(&c.Authenticated)
+	signed(f, &c.Since)
+	if c.State > api.Unsubscribed {
+		f.fail("unknown state of a confirmation")
+	}
+}
+
+func topicDeliveryPolicy(f *form, p *api.TopicDeliveryPolicy) {
+	deliveryPolicy(f, &p.Default)
+	f.Bool(&p.DisableOverrides)
+}
+
+func deliveryPolicy(f *form, p *api.DeliveryPolicy) {
+	r := &p.Retry
+	for _, count := range []*int{&r.Retries, &r.NoDelayRetries, &r.MinDelayRetries, &r.MaxDelayRetries} {
+		intField(f, count)
+	}
+	signed(f, &r.MinDelay)
+	signed(f, &r.MaxDelay)
+	unsigned(f, &r.Curve)
+	intField(f, &p.Rate)
+	text(f, &p.ContentType)
+	if r.Curve > api.ExponentialBackoff {
+		f.fail("unknown backoff function")
+	}
+}
+
+// HasSNSTopicSettings reports whether one of the settings that need api.FeatureSNS is given.
+func HasSNSTopicSettings(s *api.TopicSettings) bool {
+	return s.Groups != api.TopicGroupSettings{} || s.SNS != api.SNSTopicSettings{}
+}
+
+func snsTopicSettings(f *form, s *api.TopicSettings) {
+	o := f.options(2)
+	option(&o, &s.Groups.FIFO, boolean)
+	option(&o, &s.Groups.DedupByContent, boolean)
+	option(&o, &s.Groups.DedupPerGroup, boolean)
+	option(&o, &s.SNS.Tags, mapChange)
+	option(&o, &s.SNS.Stored, mapChange)
+	option(&o, &s.SNS.RequireTLS, boolean)
+	option(&o, &s.SNS.SignWithSHA256, boolean)
+	option(&o, &s.SNS.Delivery, topicDeliveryPolicy)
+	o.failIfEmptyOrUnknown("SNS setting of a topic")
+}
+
+// HasSNSSubscriptionSettings reports whether one of the settings that need api.FeatureSNS is given.
+func HasSNSSubscriptionSettings(s *api.SubscriptionSettings) bool {
+	return s.FilterPolicy != nil || s.FilterOnBody != nil || s.SNS != api.SNSSubscriptionSettings{}
+}
+
+func snsSubscriptionSettings(f *form, s *api.SubscriptionSettings) {
+	o := f.options(1)
+	option(&o, &s.FilterPolicy, filterPolicyText)
+	option(&o, &s.FilterOnBody, boolean)
+	option(&o, &s.SNS.Identity, snsIdentity)
+	option(&o, &s.SNS.Confirmation, confirmation)
+	option(&o, &s.SNS.Delivery, deliveryPolicy)
+	option(&o, &s.SNS.Stored, mapChange)
+	o.failIfEmptyOrUnknown("SNS setting of a subscription")
+}
