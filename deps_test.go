@@ -141,6 +141,7 @@ var mayImport = map[string][]string{
 	"internal/frontend/httpcall":       {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
 	"internal/frontend/awswire":        {"internal/iam/auth"},
 	"internal/frontend/awscall":        {"internal/api", "internal/base/clock", "internal/frontend", "internal/frontend/awswire", "internal/frontend/http1", "internal/frontend/httpcall", "internal/iam/auth", "internal/iam/quota"},
+	"internal/frontend/sns":            {"internal/api", "internal/delivery/notification", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire"},
 	"internal/frontend/sqs":            {"internal/api", "internal/base/codec", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire", "internal/frontend/httpcall"},
 	"internal/frontend/cmqhttp":        {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/httpcall", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/iam/quota"},
 	"internal/frontend/cmqtcp":         {"internal/api", "internal/frontend", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
@@ -196,7 +197,7 @@ var mayImport = map[string][]string{
 	"internal/observe/metrics": {
 		"internal/api", "internal/base/clock", "internal/base/process", "internal/cluster/controller", "internal/cluster/hosting",
 		"internal/cluster/peers", "internal/core/meta", "internal/delivery/dispatch", "internal/delivery/push/service", "internal/engine",
-		"internal/frontend/cmqtcp", "internal/frontend/awscall", "internal/frontend/sqs",
+		"internal/frontend/cmqtcp", "internal/frontend/awscall", "internal/frontend/sns", "internal/frontend/sqs",
 		"internal/iam/certs", "internal/observe/diskspace", "internal/observe/history", "internal/observe/monitor",
 		"internal/observe/slow", "internal/raft/set",
 	},

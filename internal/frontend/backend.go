@@ -34,8 +34,8 @@ func (b *Backend) unguardedFor(t *Target) Unguarded {
 // Start starts a call on a queue, a topic, or a subscription that an agent delivers.
 func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) api.Pending {
 	to := b.unguardedFor(&t)
-	if b.needsTLS(&t) {
-		done(nil, errQueueNeedsTLS)
+	if refusal := b.checkTLS(&t); refusal != nil {
+		done(nil, refusal)
 		return api.Answered{}
 	}
 	if job, ok := call.(*api.Job); ok {
@@ -52,15 +52,25 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 	return to.Start(t.caller.traceCaller(), t.owner, t.name, call, done)
 }
 
-var errQueueNeedsTLS = api.ErrDenied("the Policy of the queue allows access to its messages only over TLS")
+var (
+	errQueueNeedsTLS = api.ErrDenied("the Policy of the queue allows access to its messages only over TLS")
+	errTopicNeedsTLS = api.ErrDenied("the Policy of the topic allows publishing only over TLS")
+)
 
-// needsTLS reports whether the target is a queue that requires TLS, and the caller's connection has none.
-func (b *Backend) needsTLS(t *Target) bool {
-	if !t.caller.Plaintext || permissions[t.action].Kind() != policy.Queue {
-		return false
+// checkTLS refuses a call on a queue, or a publish to a topic, if the target requires TLS and the caller's connection has none.
+func (b *Backend) checkTLS(t *Target) *api.Error {
+	switch {
+	case !t.caller.Plaintext:
+	case t.action == PublishMessage || t.action == BatchPublishMessage:
+		if topic := b.unguarded.KnownTopic(t.owner, t.name); topic != nil && topic.SNS.RequireTLS {
+			return errTopicNeedsTLS
+		}
+	case permissions[t.action].Kind() == policy.Queue:
+		if q := b.unguarded.KnownQueue(t.owner, t.name); q != nil && q.Attributes.SQS.RequireTLS {
+			return errQueueNeedsTLS
+		}
 	}
-	q := b.unguarded.KnownQueue(t.owner, t.name)
-	return q != nil && q.Attributes.SQS.RequireTLS
+	return nil
 }
 
 func (b *Backend) CreateQueue(ctx context.Context, t Target, settings api.QueueSettings) (api.QueueID, error) {
@@ -192,6 +202,16 @@ func (b *Backend) ListTopics(ctx context.Context, t Target, search string, offse
 	}, func(topic *api.Topic) bool { return b.canSee(&t, topic.Name, "") })
 }
 
+// FindTopic and KnownTopic accept a target of any action, like FindQueue and KnownQueue.
+func (b *Backend) FindTopic(ctx context.Context, t Target) (*api.Topic, error) {
+	topic, err := b.unguardedFor(&t).FindTopic(ctx, t.owner, t.name)
+	return redactTopic(&t, topic), err
+}
+
+func (b *Backend) KnownTopic(t Target) *api.Topic {
+	return b.unguardedFor(&t).KnownTopic(t.owner, t.name)
+}
+
 func (b *Backend) TopicAttributes(ctx context.Context, t Target) (topic *api.Topic, messages int64, err error) {
 	return b.unguardedFor(&t).TopicAttributes(ctx, t.owner, t.name)
 }
@@ -204,6 +224,25 @@ func (b *Backend) DeleteTopic(ctx context.Context, t Target) error {
 	return b.unguardedFor(&t).DeleteTopic(t.caller.withActor(ctx), t.owner, t.name)
 }
 
+// ForceDeleteTopic also needs the permission Unsubscribe for each subscription of the topic.
+func (b *Backend) ForceDeleteTopic(ctx context.Context, t Target) error {
+	_, subscriptions, err := b.unguardedFor(&t).ListSubscriptions(ctx, t.owner, t.name, "", 0, math.MaxInt)
+	if err != nil {
+		return err
+	}
+	for _, s := range subscriptions {
+		if denied := b.denied(t.caller, Unsubscribe, t.name, s.Name); denied != nil {
+			return denied
+		}
+	}
+	return b.unguardedFor(&t).ForceDeleteTopic(t.caller.withActor(ctx), t.owner, t.name)
+}
+
+// SigningCertificates needs no permission, because the certificates are public.
+func (b *Backend) SigningCertificates(ctx context.Context) ([]string, error) {
+	return b.unguarded.SigningCertificates(ctx)
+}
+
 func (b *Backend) TopicRoute(ctx context.Context, t Target) ([]string, error) {
 	return b.unguardedFor(&t).TopicRoute(ctx, t.owner, t.name)
 }
@@ -212,7 +251,7 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.Subscrip
 	if err := b.checkSubscriptionDestinations(&t, &settings); err != nil {
 		return 0, err
 	}
-	if s := &settings; s.Protocol != nil && *s.Protocol == api.ProtocolQueue && s.Endpoint != nil && !api.ValidName(*s.Endpoint) {
+	if s := &settings; s.SNS.Identity == nil && s.Protocol != nil && *s.Protocol == api.ProtocolQueue && s.Endpoint != nil && !api.ValidName(*s.Endpoint) {
 		// Such a name is valid only if an SQS client has created the queue; see RefusalForName.
 		if _, err := b.unguardedFor(&t).FindQueue(ctx, t.owner, *s.Endpoint); errors.Is(err, api.ErrQueueNotExist) {
 			return 0, api.ErrEndpointFormat
@@ -240,7 +279,7 @@ func (b *Backend) SetSubscriptionAttributes(ctx context.Context, t Target, setti
 	if err := b.checkSubscriptionDestinations(&t, &settings); err != nil {
 		return err
 	}
-	if settings.Tags != nil || settings.Keys != nil || settings.Headers != nil {
+	if settings.Tags != nil || settings.Keys != nil || settings.Headers != nil || settings.FilterPolicy != nil || settings.FilterOnBody != nil {
 		if err := b.checkFilterChange(ctx, &t); err != nil {
 			return err
 		}

@@ -16,9 +16,9 @@ import (
 
 // Caller identifies the sender of a request and its address. Only one goroutine at a time may make requests with a Caller.
 type Caller struct {
-	Principal  *auth.Principal
-	RemoteAddr netip.AddrPort // the client's address, also behind a trusted proxy; the zero value if unknown
-	Plaintext  bool           // the client is not known to use TLS
+	Principal  *auth.Principal // nil only for a link in an SNS message, which needs no signature
+	RemoteAddr netip.AddrPort  // the client's address, also behind a trusted proxy; the zero value if unknown
+	Plaintext  bool            // the client is not known to use TLS
 
 	RequestID uint64       // 0 if the request has no id
 	Audit     *AuditBuffer // records the caller's allowed and refused requests; nil disables auditing
@@ -49,7 +49,10 @@ func (c *Caller) requestContext(now time.Time) *policy.RequestContext {
 
 // withActor returns a context that attributes metadata changes to the caller in the audit log.
 func (c *Caller) withActor(ctx context.Context) context.Context {
-	actor := api.Actor{Account: c.Principal.Account(), User: c.Principal.User(), Key: c.Principal.KeyID(), Address: proxy.Format(c.RemoteAddr)}
+	actor := api.Actor{Address: proxy.Format(c.RemoteAddr)}
+	if c.Principal != nil {
+		actor.Account, actor.User, actor.Key = c.Principal.Account(), c.Principal.User(), c.Principal.KeyID()
+	}
 	if c.RequestID != 0 {
 		actor.Request = strconv.FormatUint(c.RequestID, 10)
 	}

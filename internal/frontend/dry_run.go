@@ -65,6 +65,7 @@ func (dryRun) DeleteQueue(context.Context, string, string) error      { return n
 func (dryRun) SetTopicAttributes(context.Context, string, string, api.TopicSettings) error {
 	return nil
 }
+func (dryRun) ForceDeleteTopic(context.Context, string, string) error        { return nil }
 func (dryRun) DeleteTopic(context.Context, string, string) error             { return nil }
 func (dryRun) ClearFilterTags(context.Context, string, string, string) error { return nil }
 func (dryRun) Unsubscribe(context.Context, string, string, string) error     { return nil }

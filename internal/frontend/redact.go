@@ -36,8 +36,18 @@ func (g *Guard) redactQueue(t *Target, q *api.Queue) *api.Queue {
 	return q
 }
 
+// redactTopic removes the policy and the tags of a topic that another account shares.
+func redactTopic(t *Target, topic *api.Topic) *api.Topic {
+	if topic == nil || !t.isForeign() {
+		return topic
+	}
+	topic = new(*topic)
+	topic.SNS.Stored, topic.SNS.Tags = "", ""
+	return topic
+}
+
 // redactSubscription masks the credentials of a subscription; the result shows only whether a push secret is set. If another account
-// shares the topic, it removes all destinations.
+// shares the topic, it removes all destinations. The secret UUID is removed unless the caller may unsubscribe anyway.
 func (g *Guard) redactSubscription(t *Target, s *api.Subscription) *api.Subscription {
 	if s == nil {
 		return nil
@@ -46,6 +56,7 @@ func (g *Guard) redactSubscription(t *Target, s *api.Subscription) *api.Subscrip
 	switch {
 	case t.isForeign():
 		s.Endpoint, s.Push.DeadLetterName, s.Push.Agent = "", "", ""
+		s.SNS.SNSIdentity, s.SNS.Stored = api.SNSIdentity{}, ""
 	case s.Protocol == api.ProtocolQueue && !g.canSeeQueueName(t, s.Endpoint):
 		s.Endpoint = api.Mask // the queue need not exist, so there may be no id
 	default:
@@ -53,6 +64,12 @@ func (g *Guard) redactSubscription(t *Target, s *api.Subscription) *api.Subscrip
 	}
 	if s.Push.Secret != "" {
 		s.Push.Secret = api.Mask
+	}
+	if s.SNS.Confirmation.Token != "" {
+		s.SNS.Confirmation.Token = api.Mask
+	}
+	if s.SNS.UUID != "" && !g.isAllowed(t.caller, Unsubscribe, t.name, s.Name) {
+		s.SNS.UUID = ""
 	}
 	s.Push.DeadLetterName = g.nameOrID(t, s.Push.DeadLetterName, s.Push.DeadLetter)
 	return s

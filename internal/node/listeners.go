@@ -17,6 +17,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
+	"github.com/opencmq/cmq/internal/frontend/sns"
 	"github.com/opencmq/cmq/internal/frontend/sqs"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/iam/keystore"
@@ -43,7 +44,7 @@ func (n *Node) startFrontends() {
 	n.httpServer.AddProtocol(awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
 		PublicURL: n.opt.PublicURL, AccountNumbers: n.opt.AccountNumbers,
-	}, sqs.Service()))
+	}, sqs.Service(), sns.Service(sns.Config{Protocols: n.push.Protocols(), CheckURL: n.push.CheckEndpoint})))
 	if n.opt.HTTP != nil {
 		n.serve(n.httpServer.NewHTTPServer(), n.maybeTLS(n.maybeProxied("http", n.opt.HTTP), n.httpServer.AnswerPlaintext))
 	}

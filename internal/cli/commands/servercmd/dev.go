@@ -443,7 +443,7 @@ func (d *devCluster) welcomeText(all []NodeAddrs, program invocation) (string, e
 			return "", err
 		}
 	}
-	fmt.Fprintf(&b, "For Amazon SQS clients, in place of your AWS credentials:\n\n  export %s\n\n", d.awsVariables(endpoint))
+	fmt.Fprintf(&b, "For Amazon SQS and SNS clients, in place of your AWS credentials:\n\n  export %s\n\n", d.awsVariables(endpoint))
 	fmt.Fprintf(&b, "Paste into another terminal:\n\n  export CMQ_ENDPOINT=%s CMQ_SECRET_ID=%s CMQ_SECRET_KEY=%s%s\n", endpoint,
 		output.ShellQuote(auth.SecretID), output.ShellQuote(auth.SecretKey), more)
 	for _, line := range []string{"queue create hello", "send hello 'Hello, world'", "receive hello --delete"} {

@@ -1,0 +1,109 @@
+package sns
+
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/notification"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
+)
+
+// Config says to which endpoints the node can deliver.
+type Config struct {
+	Protocols []api.Protocol
+	// CheckURL returns an error if the URL itself shows that the node would never deliver to it.
+	CheckURL func(url string) error
+}
+
+// call adds the actions of SNS to a request.
+type call struct {
+	*awscall.Call
+	config *Config
+}
+
+// Service returns SNS as a service of an awscall.Server.
+func Service(config Config) *awscall.Service {
+	c := &config
+	actions := map[string]awscall.Action{
+		"CreateTopic":        blocking(c, frontend.CreateTopic, call.createTopic),
+		"DeleteTopic":        blocking(c, frontend.DeleteTopic, call.deleteTopic),
+		"ListTopics":         blocking(c, frontend.ListTopic, call.listTopics),
+		"GetTopicAttributes": blocking(c, frontend.GetTopicAttributes, call.getTopicAttributes),
+		"SetTopicAttributes": blocking(c, frontend.SetTopicAttributes, call.setTopicAttributes),
+
+		"ListTagsForResource": blocking(c, frontend.GetTopicAttributes, call.listTagsForResource),
+		"TagResource":         blocking(c, frontend.SetTopicAttributes, call.tagResource),
+		"UntagResource":       blocking(c, frontend.SetTopicAttributes, call.untagResource),
+		"AddPermission":       blocking(c, frontend.SetTopicAttributes, call.addPermission),
+		"RemovePermission":    blocking(c, frontend.SetTopicAttributes, call.removePermission),
+
+		"Subscribe":                 blocking(c, frontend.Subscribe, call.subscribe),
+		"ConfirmSubscription":       unsigned(blocking(c, frontend.Subscribe, call.confirmSubscription)),
+		"Unsubscribe":               unsigned(blocking(c, frontend.Unsubscribe, call.unsubscribe)),
+		"ListSubscriptions":         blocking(c, frontend.ListSubscriptionByTopic, call.listSubscriptions),
+		"ListSubscriptionsByTopic":  blocking(c, frontend.ListSubscriptionByTopic, call.listSubscriptionsByTopic),
+		"GetSubscriptionAttributes": blocking(c, frontend.GetSubscriptionAttributes, call.getSubscriptionAttributes),
+		"SetSubscriptionAttributes": blocking(c, frontend.SetSubscriptionAttributes, call.setSubscriptionAttributes),
+
+		"Publish":      withInput(c, frontend.PublishMessage, call.publish),
+		"PublishBatch": withInput(c, frontend.BatchPublishMessage, call.publishBatch),
+	}
+	for feature, names := range refusedActions {
+		for _, name := range names {
+			actions[name] = awscall.Action{Run: func(*awscall.Call) error {
+				return awscall.InvalidAction.With("cmq does not support %s, and therefore has no action %s.", feature, name)
+			}}
+		}
+	}
+	return &awscall.Service{
+		Name: "sns", Namespace: "http://sns.amazonaws.com/doc/2010-03-31/", Actions: actions,
+		InvalidParameter: invalidParameter, Throttled: throttled, AccessDenied: authorizationError, Translations: translations, TooLong: tooLong,
+		FilePrefix: notification.CertificatePathPrefix, ServeFile: serveCertificate,
+	}
+}
+
+// refusedActions has the actions of the features that cmq lacks.
+var refusedActions = map[string][]string{
+	"mobile push": {
+		"CreatePlatformApplication", "DeletePlatformApplication", "GetPlatformApplicationAttributes", "SetPlatformApplicationAttributes",
+		"ListPlatformApplications", "CreatePlatformEndpoint", "DeleteEndpoint", "GetEndpointAttributes", "SetEndpointAttributes",
+		"ListEndpointsByPlatformApplication",
+	},
+	"managing SMS settings and phone numbers": {
+		"GetSMSAttributes", "SetSMSAttributes", "CheckIfPhoneNumberIsOptedOut", "ListPhoneNumbersOptedOut", "OptInPhoneNumber", "ListOriginationNumbers",
+		"GetSMSSandboxAccountStatus", "CreateSMSSandboxPhoneNumber", "DeleteSMSSandboxPhoneNumber", "ListSMSSandboxPhoneNumbers",
+		"VerifySMSSandboxPhoneNumber",
+	},
+	"data protection policies": {"GetDataProtectionPolicy", "PutDataProtectionPolicy"},
+}
+
+// withInput builds an action from a handler that takes the decoded parameters.
+func withInput[In any](config *Config, permission frontend.Action, handle func(call, *In) error) awscall.Action {
+	return awscall.Action{Permission: permission, Run: func(c *awscall.Call) error {
+		if c.Backend().SharedLevel() < api.FeatureSNS {
+			return awscall.InvalidAction.With("This cluster cannot serve SNS until its upgrade is finalized. When all nodes run release %s or later, run "+
+				"cmq cluster version --finalize, also at a linked site.", api.FeatureSNS.Release())
+		}
+		in := new(In)
+		if err := c.Decode(in); err != nil {
+			return err
+		}
+		return handle(call{c, config}, in)
+	}}
+}
+
+// blocking is like withInput for a handler that reads or changes metadata, which needs a context.
+func blocking[In any](config *Config, permission frontend.Action, handle func(call, context.Context, *In) error) awscall.Action {
+	return withInput(config, permission, func(c call, in *In) error {
+		ctx, cancel := c.Context()
+		defer cancel()
+		return handle(c, ctx, in)
+	})
+}
+
+// unsigned marks an action that the links in messages call.
+func unsigned(action awscall.Action) awscall.Action {
+	action.Unsigned = true
+	return action
+}

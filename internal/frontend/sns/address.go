@@ -1,0 +1,171 @@
+package sns
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
+	"github.com/opencmq/cmq/internal/frontend/awswire"
+)
+
+// address names a topic as an ARN does.
+type address struct {
+	account string // 12 digits
+	name    string
+}
+
+// parseTopicARN reads the value of a parameter that names a topic.
+func parseTopicARN(parameter, arn string) (address, error) {
+	account, name, ok := awscall.ParseARN(arn, "sns")
+	if !ok || !api.ValidTopicName(name) {
+		return address{}, invalid(parameter, "%s is not the ARN of a topic, which has the form arn:aws:sns:REGION:ACCOUNT:NAME.", awswire.Quote(arn))
+	}
+	return address{account, name}, nil
+}
+
+// parseSubscriptionARN returns the topic and the UUID of a subscription. Its error does not repeat the ARN, which is a secret.
+func parseSubscriptionARN(arn string) (_ address, uuid string, _ error) {
+	account, resource, ok := awscall.ParseARN(arn, "sns")
+	name, uuid, _ := strings.Cut(resource, ":")
+	if !ok || !api.ValidTopicName(name) || uuid == "" {
+		return address{}, "", invalid("SubscriptionArn", "The ARN of a subscription has the form arn:aws:sns:REGION:ACCOUNT:TOPIC:UUID.")
+	}
+	return address{account, name}, uuid, nil
+}
+
+// ownAccount returns the number of the caller's account in ARNs.
+func (c call) ownAccount() string { return c.AWSNumber(c.Caller.Principal.Account()) }
+
+func (c call) arn(a address) string { return c.ARN("sns", a.account, a.name) }
+
+// topic is a topic on which the caller may perform the request's action.
+type topic struct {
+	*api.Topic
+	address address
+	target  frontend.Target
+}
+
+// authorize checks the permission for the action on a topic, or on a subscription of the topic. As for queues, the address has the
+// caller's account, or the owner of a topic that is shared under its own name.
+func (c call) authorize(a address, subscription string) (*topic, error) {
+	target, err := c.Authorize(c.Backend(), a.name, subscription)
+	if err != nil {
+		return nil, err
+	}
+	if own := c.ownAccount(); a.account != own && a != (address{c.AWSNumber(target.Account()), target.Name()}) {
+		return nil, notFound.With("Topic does not exist. The number of your account is %s.", own)
+	}
+	return &topic{address: a, target: target}, nil
+}
+
+// hasName reports whether found is the topic at t's address. cmq ignores the case of names, and SNS does not. The caller does not know
+// how the owner of a shared topic spells its name.
+func (c call) hasName(t *topic, found *api.Topic) bool {
+	return found != nil && (found.Name == t.address.name || found.Owner != c.Caller.Principal.Account())
+}
+
+// load reads the current settings of an authorized topic.
+func (c call) load(ctx context.Context, t *topic) error {
+	found, err := c.Backend().FindTopic(ctx, t.target)
+	if err != nil {
+		return err
+	}
+	if !c.hasName(t, found) {
+		return notFound.With("Topic does not exist. There is a topic %s, whose name differs in case.", found.Name)
+	}
+	t.Topic = found
+	return nil
+}
+
+// findTopic authorizes the action on a topic, or on a subscription of the topic, and looks the topic up.
+func (c call) findTopic(ctx context.Context, a address, subscription string) (*topic, error) {
+	t, err := c.authorize(a, subscription)
+	if err != nil {
+		return nil, err
+	}
+	return t, c.load(ctx, t)
+}
+
+// topicInput is the input of an action that takes only a topic.
+type topicInput struct {
+	TopicARN string `query:"TopicArn"`
+}
+
+// topicAt is findTopic for the parameter TopicArn.
+func (c call) topicAt(ctx context.Context, arn string) (*topic, error) {
+	a, err := parseTopicARN("TopicArn", arn)
+	if err != nil {
+		return nil, err
+	}
+	return c.findTopic(ctx, a, "")
+}
+
+// subscriptionAt authorizes the action on the subscription with this ARN, and looks it up. The topic's target is the subscription.
+func (c call) subscriptionAt(ctx context.Context, arn string) (*topic, *api.Subscription, error) {
+	a, uuid, err := parseSubscriptionARN(arn)
+	if err != nil {
+		return nil, nil, err
+	}
+	name, err := c.Backend().NameOfSubscription(ctx, &c.Caller, a.name, uuid)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, err := c.findTopic(ctx, a, name)
+	if isNotFound(err) {
+		err = api.ErrSubscriptionNotExist
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := c.Backend().FindSubscription(ctx, t.target)
+	return t, s, err
+}
+
+// isNotFound reports whether err says that a topic or a subscription does not exist.
+func isNotFound(err error) bool {
+	e, is := errors.AsType[*awscall.Error](err)
+	return is && e.ErrorType == notFound || errors.Is(err, api.ErrTopicNotExist) || errors.Is(err, api.ErrSubscriptionNotExist)
+}
+
+// ignoreNotFound makes a deletion repeatable.
+func ignoreNotFound(err error) error {
+	if isNotFound(err) {
+		return nil
+	}
+	return err
+}
+
+// subscriptionARN returns the ARN of a subscription that the Backend has returned.
+func (c call) subscriptionARN(a address, s *api.Subscription) string {
+	if s.SNS.UUID != "" {
+		return s.SNS.ARN()
+	}
+	return c.topicARNOf(a, s) + ":" + frontend.PublicUUID(s)
+}
+
+// topicARNOf returns the ARN of a subscription's topic. It keeps the region in which an SNS client has subscribed.
+func (c call) topicARNOf(a address, s *api.Subscription) string {
+	if s.SNS.TopicARN != "" {
+		return s.SNS.TopicARN
+	}
+	return c.arn(a)
+}
+
+// parseQueueARN returns the name of a queue of the caller's account.
+func (c call) parseQueueARN(parameter, arn string) (string, error) {
+	account, name, ok := awscall.ParseARN(arn, "sqs")
+	if !ok || account != c.ownAccount() || !api.ValidQueueName(name) || len(arn) > c.Limits().EndpointLength || !awswire.ValidText(arn) {
+		return "", invalid(parameter, "%s is not the ARN of a queue of your account, such as %s.", awswire.Quote(arn), c.ARN("sqs", c.ownAccount(), "NAME"))
+	}
+	target, denied := c.Backend().Authorize(&c.Caller, frontend.SendMessage, name, "") // the Backend requires this permission too
+	if denied != nil {
+		return "", denied
+	}
+	if q := c.Backend().KnownQueue(target); q != nil && q.Owner == c.Caller.Principal.Account() && q.Name != name {
+		return "", invalid(parameter, "The queue %s does not exist. There is a queue %s, whose name differs in case.", name, q.Name)
+	}
+	return name, nil
+}

@@ -1,0 +1,103 @@
+package sns
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
+	"github.com/opencmq/cmq/internal/frontend/awswire"
+)
+
+// protocol says how cmq delivers with a protocol of SNS.
+type protocol struct {
+	native    api.Protocol
+	format    api.Format // unless RawMessageDelivery is set
+	strategy  api.Strategy
+	confirmed bool   // the endpoint must confirm the subscription
+	endpoint  string // describes a valid endpoint
+}
+
+var protocols = map[string]protocol{
+	"sqs":        {api.ProtocolQueue, api.FormatSNS, api.ExponentialRetry, false, ""},
+	"http":       {api.ProtocolHTTP, api.FormatSNS, api.BackoffRetry, true, "a URL that begins with http://"},
+	"https":      {api.ProtocolHTTP, api.FormatSNS, api.BackoffRetry, true, "a URL that begins with https://"},
+	"email":      {api.ProtocolMail, api.FormatSNSRaw, api.ExponentialRetry, true, "an email address"},
+	"email-json": {api.ProtocolMail, api.FormatSNS, api.ExponentialRetry, true, "an email address"},
+	"sms":        {api.ProtocolSMS, api.FormatSNSRaw, api.ExponentialRetry, false, "a phone number"},
+}
+
+// refusedProtocols names the features behind the other protocols of SNS.
+var refusedProtocols = map[string]string{"application": "mobile push", "lambda": "AWS Lambda", "firehose": "Amazon Data Firehose"}
+
+// endpointAttribute keeps the ARN of a subscribed queue in api.SNSSubscription.Stored. Tools expect to read back the ARN that they have
+// given, with its region.
+const endpointAttribute = "Endpoint"
+
+// subscriptionName returns the name of the subscription that an SNS client creates. Names are unique within a topic, so concurrent
+// requests cannot subscribe an endpoint twice.
+func subscriptionName(protocol, endpoint string) string {
+	if _, queue, isARN := awscall.ParseARN(endpoint, "sqs"); isARN {
+		endpoint = api.FoldName(queue)
+	}
+	hash := sha256.Sum256([]byte(protocol + " " + endpoint))
+	return "sns-" + hex.EncodeToString(hash[:12])
+}
+
+// readEndpoint validates the protocol and the endpoint of Subscribe. It returns a subscription that has them, and the default attributes.
+func (c call) readEndpoint(name, endpoint string) (*api.Subscription, error) {
+	p, known := protocols[name]
+	switch {
+	case refusedProtocols[name] != "":
+		return nil, invalid("Protocol", "cmq does not support %s. Subscribe a queue or an HTTP endpoint instead.", refusedProtocols[name])
+	case !known:
+		return nil, invalid("Protocol", "The protocol %s is unknown. The protocols are sqs, http, https, email, email-json and sms.", awswire.Quote(name))
+	case !slices.Contains(c.config.Protocols, p.native):
+		return nil, invalid("Protocol", "This cluster cannot deliver with the protocol %s, because its operator has not configured %s delivery.", name, p.native)
+	}
+	s := &api.Subscription{Protocol: p.native, Endpoint: endpoint, Format: p.format, Strategy: p.strategy}
+	if p.native == api.ProtocolQueue {
+		var err error
+		s.Endpoint, err = c.parseQueueARN("Endpoint", endpoint)
+		return s, err
+	}
+	isURL := p.native == api.ProtocolHTTP
+	switch {
+	case frontend.CheckEndpoint(c.Limits(), p.native, endpoint) != nil, !awswire.ValidText(endpoint), isURL && !strings.HasPrefix(endpoint, name+"://"):
+		return nil, invalid("Endpoint", "For the protocol %s, the endpoint must be %s, with at most %d bytes.", name, p.endpoint, c.Limits().EndpointLength)
+	case isURL && c.config.CheckURL(endpoint) != nil: // the reason would reveal details of the server's network
+		return nil, authorizationError.With("This cluster does not deliver to the address of the endpoint. Its operator can allow the address with the setting push.allow.")
+	}
+	return s, nil
+}
+
+// protocolOf returns the protocol of any subscription, as SNS clients see it.
+func protocolOf(s *api.Subscription) string {
+	switch {
+	case s.Protocol == api.ProtocolQueue:
+		return "sqs"
+	case s.Protocol == api.ProtocolMail && s.Format == api.FormatSNS:
+		return "email-json"
+	case s.Protocol == api.ProtocolMail:
+		return "email"
+	case s.Protocol == api.ProtocolSMS:
+		return "sms"
+	case strings.HasPrefix(strings.ToLower(s.Endpoint), "https:"):
+		return "https"
+	}
+	return "http"
+}
+
+// endpointOf returns the endpoint of a subscription that the Backend has returned, as SNS clients see it.
+func (c call) endpointOf(s *api.Subscription) string {
+	if s.Protocol != api.ProtocolQueue || !api.ValidQueueName(s.Endpoint) { // the Backend may have masked the name
+		return s.Endpoint
+	}
+	if given := s.SNS.Stored.Map()[endpointAttribute]; given != "" {
+		return given
+	}
+	return c.ARN("sqs", c.AWSNumber(s.Owner), s.Endpoint)
+}

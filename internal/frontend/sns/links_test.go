@@ -1,0 +1,129 @@
+package sns
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/notification"
+	"github.com/opencmq/cmq/internal/iam/quota"
+)
+
+func confirmLink(token string) string {
+	return "/?Action=ConfirmSubscription&TopicArn=" + topicT + "&Token=" + token
+}
+
+func unsubscribeLink(arn string) string { return "/?Action=Unsubscribe&SubscriptionArn=" + arn }
+
+func (r *rig) confirmation() api.Confirmation { return r.stored("https", hook).SNS.Confirmation }
+
+// listedARN returns what lists show as the ARN of the only subscription.
+func (r *rig) listedARN() string {
+	listed := r.ok("ListSubscriptions").Result.Subscriptions
+	require.Len(r.t, listed, 1)
+	return listed[0].ARN
+}
+
+func TestConfirmWithTheLink(t *testing.T) {
+	r := newRig(t)
+	request := []string{"TopicArn", topicT, "Protocol", "https", "Endpoint", hook}
+	require.Equal(t, "pending confirmation", r.ok("Subscribe", request...).Result.SubscriptionARN)
+	first := r.confirmation()
+	r.clock.Advance(time.Minute)
+	arn := r.subscribe(topicT, "https", hook)
+	require.Equal(t, first.Token, r.confirmation().Token)
+	require.Greater(t, r.confirmation().Since, first.Since, "a repeated Subscribe sends the request for confirmation again")
+	require.Equal(t, "PendingConfirmation", r.listedARN())
+	require.Equal(t, "true", r.subscription(arn)["PendingConfirmation"])
+
+	for _, wrong := range []string{"", api.Mask, first.Token[1:], strings.Repeat("0", len(first.Token))} {
+		require.Equal(t, badParameter, r.get(confirmLink(wrong)).outcome())
+	}
+	require.Equal(t, badParameter, r.get("/?Action=ConfirmSubscription&TopicArn="+topics+"none&Token="+first.Token).outcome())
+	require.Equal(t, denied, r.get(confirmLink(first.Token)+"&AuthenticateOnUnsubscribe=true").outcome())
+	require.Equal(t, api.PendingConfirmation, r.confirmation().State)
+	require.NotEmpty(t, r.audit.Drain())
+
+	for range 2 {
+		p := r.get(confirmLink(first.Token))
+		require.Equal(t, arn, p.Result.SubscriptionARN)
+		require.Contains(t, p.text, `<ConfirmSubscriptionResponse xmlns="http://sns.amazonaws.com/doc/2010-03-31/">`)
+	}
+	all := r.subscription(arn)
+	require.Equal(t, "false false", all["PendingConfirmation"]+" "+all["ConfirmationWasAuthenticated"])
+	require.Equal(t, arn, r.ok("Subscribe", request...).Result.SubscriptionARN)
+	require.Equal(t, arn, r.listedARN())
+}
+
+func TestUnsubscribeWithTheLinkCanBeUndone(t *testing.T) {
+	r := newRig(t)
+	arn := r.subscribe(topicT, "https", hook)
+	old := r.confirmation().Token
+	r.get(confirmLink(old))
+	require.Equal(t, "200", r.get(unsubscribeLink(topicT+":"+anyUUID)).outcome())
+	require.Equal(t, arn, r.listedARN())
+
+	require.Equal(t, "200", r.get(unsubscribeLink(arn)).outcome())
+	token := r.confirmation().Token
+	require.Equal(t, "200", r.get(unsubscribeLink(arn)).outcome())
+	require.Equal(t, "Deleted", r.listedARN())
+	require.Equal(t, "1", r.topic(topicT)["SubscriptionsDeleted"])
+	r.fails(absent, "GetSubscriptionAttributes", "SubscriptionArn", arn)
+
+	require.Equal(t, badParameter, r.get(confirmLink(old)).outcome())
+	require.Equal(t, arn, r.get(confirmLink(token)).Result.SubscriptionARN)
+	require.Equal(t, arn, r.listedARN())
+}
+
+func TestUnsubscribeAQueueWithTheLink(t *testing.T) {
+	r := newRig(t)
+	require.Equal(t, "200", r.get(unsubscribeLink(r.subscribe(topicT, "sqs", queues+"q"))).outcome())
+	require.Empty(t, r.ok("ListSubscriptions").Result.Subscriptions)
+}
+
+func TestAuthenticateOnUnsubscribe(t *testing.T) {
+	r := newRig(t)
+	arn := r.subscribe(topicT, "https", hook)
+	token := r.confirmation().Token
+	r.ok("ConfirmSubscription", "TopicArn", topicT, "Token", token, "AuthenticateOnUnsubscribe", "true")
+	r.get(confirmLink(token))
+	require.Equal(t, "true", r.subscription(arn)["ConfirmationWasAuthenticated"], "the link does not undo the protection")
+	require.Equal(t, denied, r.get(unsubscribeLink(arn)).outcome())
+	r.ok("Unsubscribe", "SubscriptionArn", arn)
+	require.Empty(t, r.ok("ListSubscriptions").Result.Subscriptions)
+}
+
+func TestOtherActionsNeedASignature(t *testing.T) {
+	r := newRig(t)
+	r.user = ""
+	for _, action := range []string{"Publish", "ListTopics", "DeleteTopic", "Subscribe"} {
+		r.fails("403 MissingAuthenticationToken", action, "TopicArn", topicT)
+	}
+	r.user = "unknown"
+	r.fails("403 InvalidClientTokenId", "Unsubscribe", "SubscriptionArn", topicT+":"+anyUUID)
+}
+
+func TestUnsignedRequestsHaveARateLimit(t *testing.T) {
+	r := newRig(t)
+	r.clock.Advance(time.Minute) // a bucket takes the time 0 for "never used"
+	for range quota.UnsignedRate + 1 {
+		require.Equal(t, badParameter, r.get(confirmLink("a")).outcome())
+	}
+	require.Equal(t, "400 Throttling", r.get(confirmLink("a")).outcome())
+	r.ok("ListTopics")
+	r.clock.Advance(time.Second)
+	require.Equal(t, badParameter, r.get(confirmLink("a")).outcome())
+}
+
+func TestCertificateIsServedWithoutASignature(t *testing.T) {
+	r := newRig(t)
+	key, err := r.fake.SigningKey(t.Context())
+	require.NoError(t, err)
+	p := r.get(notification.CertificatePath(key.Certificate))
+	require.Equal(t, "200", p.outcome())
+	require.Equal(t, key.Certificate, p.text)
+	require.Equal(t, absent, r.get(notification.CertificatePath("another certificate")).outcome())
+}

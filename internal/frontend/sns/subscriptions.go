@@ -1,0 +1,155 @@
+package sns
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
+)
+
+type subscribeInput struct {
+	topicInput
+	Protocol   string
+	Endpoint   string
+	Attributes map[string]string `query:"Attributes.entry,key,value"`
+	ReturnARN  bool              `query:"ReturnSubscriptionArn"`
+}
+
+// subscriptionInput is the input of an action that takes only a subscription.
+type subscriptionInput struct {
+	SubscriptionARN string `query:"SubscriptionArn"`
+}
+
+// subscribe succeeds for an existing subscription if the given attributes equal its current attributes.
+func (c call) subscribe(ctx context.Context, in *subscribeInput) error {
+	a, err := parseTopicARN("TopicArn", in.TopicARN)
+	if err != nil {
+		return err
+	}
+	in.Protocol = strings.ToLower(in.Protocol)
+	t, err := c.findTopic(ctx, a, subscriptionName(in.Protocol, in.Endpoint))
+	if err != nil {
+		return err
+	}
+	wanted, err := c.readEndpoint(in.Protocol, in.Endpoint)
+	if err != nil {
+		return err
+	}
+	change, err := c.readSubscriptionAttributes(in.Attributes, wanted)
+	if err != nil {
+		return err
+	}
+	s, created, err := c.findOrCreate(ctx, t, c.creationSettings(t, in, wanted, change))
+	if err == nil && !created {
+		err = c.subscribeAgain(ctx, t, s, change)
+	}
+	if err != nil {
+		return err
+	}
+	result := &subscriptionInput{c.subscriptionARN(a, s)}
+	if needsConfirmation := protocols[in.Protocol].confirmed && (created || s.SNS.Confirmation.State != api.Confirmed); needsConfirmation && !in.ReturnARN {
+		result.SubscriptionARN = "pending confirmation"
+	}
+	c.Result = result
+	return nil
+}
+
+// creationSettings returns the settings of a new subscription. wanted is the result of readEndpoint.
+func (c call) creationSettings(t *topic, in *subscribeInput, wanted *api.Subscription, change *subscriptionChange) api.SubscriptionSettings {
+	settings, stored := change.SubscriptionSettings, maps.Clone(change.stored)
+	settings.Protocol, settings.Endpoint, settings.Strategy = &wanted.Protocol, &wanted.Endpoint, &wanted.Strategy
+	if settings.Format == nil {
+		settings.Format = &wanted.Format
+	}
+	if wanted.Protocol == api.ProtocolQueue {
+		stored[endpointAttribute] = in.Endpoint
+	}
+	settings.SNS.Stored = awscall.ChangeOfAttributes(stored)
+	settings.SNS.Identity = &api.SNSIdentity{UUID: frontend.NewSubscriptionUUID(), TopicARN: c.arn(t.address), BaseURL: c.BaseURL(), Principal: c.CallerARN()}
+	if protocols[in.Protocol].confirmed {
+		settings.SNS.Confirmation = frontend.NewConfirmation(api.PendingConfirmation)
+	}
+	return settings
+}
+
+// findOrCreate returns the subscription that is the target of t. It creates the subscription if it does not exist.
+func (c call) findOrCreate(ctx context.Context, t *topic, settings api.SubscriptionSettings) (s *api.Subscription, created bool, err error) {
+	_, err = c.Backend().Subscribe(ctx, t.target, settings)
+	if err != nil && !errors.Is(err, api.ErrSubscriptionExists) {
+		return nil, false, err
+	}
+	created = err == nil
+	s, err = c.Backend().FindSubscription(ctx, t.target)
+	if errors.Is(err, api.ErrSubscriptionNotExist) {
+		err = api.ErrTopicChanged // another request has deleted it meanwhile
+	}
+	return s, created, err
+}
+
+// subscribeAgain handles a Subscribe for the existing subscription s. MassTransit searches the message of the error for the word "exists".
+func (c call) subscribeAgain(ctx context.Context, t *topic, s *api.Subscription, change *subscriptionChange) error {
+	if !s.Format.OfSNS() {
+		return invalid("Endpoint", "The topic has a subscription %s that a CMQ client has created. cmq needs this name for the endpoint.", s.Name)
+	}
+	if len(change.values) > 0 { // the result of the comparison reveals the subscription's attributes
+		if _, denied := c.Backend().Authorize(&c.Caller, frontend.GetSubscriptionAttributes, t.address.name, s.Name); denied != nil {
+			return denied
+		}
+	}
+	current := c.subscriptionAttributes(t, s)
+	current[scopeAttribute] = scopeOf(s)
+	for _, name := range slices.Sorted(maps.Keys(change.values)) {
+		if !awscall.SameValue(change.values[name], current[name]) {
+			return invalid("Attributes", "Subscription already exists with different attributes: %s differs.", name)
+		}
+	}
+	if s.SNS.Confirmation.State == api.Confirmed {
+		return nil
+	}
+	return c.Backend().RequestConfirmation(ctx, t.target)
+}
+
+type confirmInput struct {
+	topicInput
+	Token                     string
+	AuthenticateOnUnsubscribe string
+}
+
+// confirmSubscription needs no permission, because the token proves that the caller owns the endpoint.
+func (c call) confirmSubscription(ctx context.Context, in *confirmInput) error {
+	a, err := parseTopicARN("TopicArn", in.TopicARN)
+	if err != nil {
+		return err
+	}
+	authenticated := strings.EqualFold(in.AuthenticateOnUnsubscribe, "true")
+	if authenticated && c.Caller.Principal == nil {
+		return authorizationError.With("A request with AuthenticateOnUnsubscribe must be signed.")
+	}
+	arn, err := c.Backend().ConfirmSubscription(ctx, &c.Caller, c.AccountOf(a.account), a.name, in.Token, authenticated)
+	if isNotFound(err) {
+		return invalid("Token", "The token belongs to no subscription of this topic. A token that is not used expires after %.0f hours.", api.ConfirmationTimeout.Hours())
+	}
+	c.Result = &subscriptionInput{arn}
+	return err
+}
+
+// unsubscribe succeeds if the subscription does not exist.
+func (c call) unsubscribe(ctx context.Context, in *subscriptionInput) error {
+	if c.Caller.Principal == nil {
+		a, uuid, err := parseSubscriptionARN(in.SubscriptionARN)
+		if err == nil {
+			err = c.Backend().UnsubscribeByLink(ctx, &c.Caller, c.AccountOf(a.account), a.name, uuid)
+		}
+		return ignoreNotFound(err)
+	}
+	t, _, err := c.subscriptionAt(ctx, in.SubscriptionARN)
+	if err == nil {
+		err = c.Backend().Unsubscribe(ctx, t.target)
+	}
+	return ignoreNotFound(err)
+}
