@@ -77,8 +77,13 @@ func (c call) creationSettings(t *topic, in *subscribeInput, wanted *api.Subscri
 	return settings
 }
 
-// findOrCreate returns the subscription that is the target of t. It creates the subscription if it does not exist.
+// findOrCreate returns the subscription that is the target of t. It creates the subscription if it does not exist. The lookup comes
+// first, because many clients subscribe at each start, and a refused change would be written to the log.
 func (c call) findOrCreate(ctx context.Context, t *topic, settings api.SubscriptionSettings) (s *api.Subscription, created bool, err error) {
+	s, err = c.Backend().FindSubscription(ctx, t.target)
+	if !errors.Is(err, api.ErrSubscriptionNotExist) {
+		return s, false, err
+	}
 	_, err = c.Backend().Subscribe(ctx, t.target, settings)
 	if err != nil && !errors.Is(err, api.ErrSubscriptionExists) {
 		return nil, false, err
