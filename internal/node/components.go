@@ -16,7 +16,9 @@ import (
 	"github.com/opencmq/cmq/internal/cluster/settings"
 	"github.com/opencmq/cmq/internal/cluster/upgrade"
 	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/delivery/destination"
 	"github.com/opencmq/cmq/internal/delivery/dispatch"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/delivery/push/mail"
 	"github.com/opencmq/cmq/internal/delivery/push/service"
 	"github.com/opencmq/cmq/internal/engine"
@@ -123,11 +125,13 @@ func (n *Node) buildRouter() {
 
 func (n *Node) buildDelivery() (err error) {
 	o := &n.opt
-	n.mover = dispatch.NewMover(n.doMove, n.transferTarget, n.metadataCache.Changed, n.clock, n.log)
-	n.jobs = dispatch.NewJobs(n.router.DoHere, n.transferTarget, n.clock, n.log)
+	notifications := notification.NewBuilder(notification.Config{SigningKey: n.router.SigningKey, PublicURL: o.PublicURL, UnsignedForQueues: o.UnsignedForQueues})
+	destinations := &destination.Finder{Meta: n.meta, Notifications: notifications, Decrypt: n.vault.Subscription, Logger: n.log}
+	n.mover = dispatch.NewMover(n.doMove, destinations.Find, n.metadataCache.Changed, n.clock, n.log)
+	n.jobs = dispatch.NewJobs(n.router.DoHere, destinations.Find, n.clock, n.log)
 	n.attendance = dispatch.NewPresence(n.clock)
 	n.push, err = service.New(service.Config{
-		Self: o.ID, Allow: o.PushAllow, PerHost: o.PushPerHost, Mail: o.Mail, SMS: o.SMS, Dial: o.DialEndpoint,
+		Self: o.ID, Allow: o.PushAllow, PerHost: o.PushPerHost, Mail: o.Mail, SMS: o.SMS, Dial: o.DialEndpoint, Notifications: notifications,
 		Listeners: []net.Listener{o.HTTP, o.TCP, o.Peer, o.Admin, o.Link.Listener},
 		Router:    n.router, Meta: n.meta, MetadataChanged: n.metadataCache.Changed, Leader: n.sets.Leader, Decrypt: n.vault.Subscription,
 		Context: n.ctx, Go: n.wg.Go, Clock: n.clock, Logger: n.log,
@@ -260,7 +264,7 @@ func (n *Node) buildObservability() (err error) {
 func (n *Node) metricSources() metrics.Sources {
 	return metrics.Sources{
 		Self: n.opt.ID, FirstAccount: n.opt.Key.Owner, Metadata: n.metadataCache, Replicas: n.sets, Network: n.network, Certificates: n.certs,
-		Disk: n.disk, Push: n.push, Attendance: n.attendance, Slow: n.slow, Clock: n.clock,
+		Disk: n.disk, Push: n.push, Mover: n.mover, Attendance: n.attendance, Slow: n.slow, Clock: n.clock,
 		Ready: n.isReadyForClients, HTTPConns: n.httpServer.Conns, TCPStats: n.tcpServer.Stats, OpenPolls: n.polls.Open,
 		SpansDropped: n.spans.Dropped, LinesDropped: n.opt.LinesDropped, EndedRelocations: n.placer.EndedRelocations,
 	}

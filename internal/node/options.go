@@ -77,6 +77,8 @@ type Options struct {
 	PublicURL      string            // see awscall.Config.PublicURL
 	AccountNumbers map[string]string // see awscall.Config.AccountNumbers
 
+	UnsignedForQueues bool // see notification.Config.UnsignedForQueues
+
 	Limits      api.Limits // api.DefaultLimits if zero
 	ClockSkew   time.Duration
 	HostAliases []string

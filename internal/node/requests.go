@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
-	"github.com/opencmq/cmq/internal/delivery/transfer"
 	"github.com/opencmq/cmq/internal/route"
 )
 
@@ -54,15 +53,6 @@ func (n *Node) serveAttendance(h *hosting.Replica, call *api.AgentHeartbeat) (*a
 		return nil, err
 	}
 	return n.attendance.Heartbeat(call), nil
-}
-
-// transferTarget returns the shard of queue that receives the transfers from source; see dispatch.Target.
-func (n *Node) transferTarget(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
-	q := n.meta.TargetQueue(ctx, queue, source)
-	if q == nil {
-		return transfer.Destination{Deleted: queue != 0 && n.meta.IsDeleted(ctx, queue)}, false
-	}
-	return transfer.DestinationOf(q, source), true
 }
 
 // doMove is the do function of the mover. The target of a transfer may be active at the other site, so those requests may be

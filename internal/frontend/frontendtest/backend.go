@@ -10,8 +10,9 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/delivery/destination"
 	"github.com/opencmq/cmq/internal/delivery/dispatch"
-	"github.com/opencmq/cmq/internal/delivery/transfer"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/route"
 )
@@ -44,9 +45,15 @@ func New(t interface{ Cleanup(func()) }, c clock.Clock, change ...func(*api.Limi
 	metadataCache := controller.NewMetadataCache()
 	b.Meta = controller.NewMeta(controller.MetaConfig{MetadataCache: metadataCache, Do: do, Replica: func() bool { return true }})
 	b.monitoring = newMonitoring(b.Meta, c, log)
-	mover := dispatch.NewMover(do, b.target, metadataCache.Changed, clock.Real(), log)
+	destinations := &destination.Finder{
+		Meta: b.Meta, Logger: log, Decrypt: func(_ string, s *api.Subscription) (*api.Subscription, bool) { return s, true },
+		Notifications: notification.NewBuilder(notification.Config{
+			SigningKey: func(ctx context.Context) (*api.SigningKey, error) { return b.Router.SigningKey(ctx) },
+		}),
+	}
+	mover := dispatch.NewMover(do, destinations.Find, metadataCache.Changed, clock.Real(), log)
 	t.Cleanup(mover.Close)
-	jobs := dispatch.NewJobs(do, b.target, clock.Real(), log)
+	jobs := dispatch.NewJobs(do, destinations.Find, clock.Real(), log)
 	t.Cleanup(jobs.Close)
 	plan := controller.Plan(1, []api.Node{{ID: Node, HTTP: "127.0.0.1:7670", TCP: "127.0.0.1:7671"}}, api.AccessKey{}, &limits)
 	b.Router = route.New(route.Config{Node: Node, Meta: metadata{b.Meta}, Local: hooked{b.Hooks, NewSets(c, plan, metadataCache, mover.Notify, jobs.Notify)}, Logger: log})
@@ -59,12 +66,3 @@ type metadata struct{ *controller.Meta }
 
 // Table implements route.Meta.
 func (m metadata) Table() route.Table { return m.Meta.Table() }
-
-// target implements dispatch.Target.
-func (b *Backend) target(ctx context.Context, queue api.QueueID, source api.ShardID) (transfer.Destination, bool) {
-	q := b.Meta.TargetQueue(ctx, queue, source)
-	if q == nil {
-		return transfer.Destination{Deleted: queue != 0 && b.Meta.IsDeleted(ctx, queue)}, false
-	}
-	return transfer.DestinationOf(q, source), true
-}

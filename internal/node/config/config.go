@@ -129,7 +129,7 @@ const Off = "off"
 
 // SQS configures the protocols of Amazon SQS, which the listener at http.addr serves.
 type SQS struct {
-	PublicURL string `koanf:"public_url" doc:"Scheme and host with which queue URLs begin, such as https://queues.example.com. Set it if a proxy terminates TLS. A proxy that changes the Host header also needs auth.host_aliases. Empty: queue URLs begin with the scheme and host of the request."`
+	PublicURL string `koanf:"public_url" doc:"Scheme and host with which queue URLs and the links in SNS messages begin, such as https://queues.example.com. Set it if a proxy terminates TLS. A proxy that changes the Host header also needs auth.host_aliases. Empty: they begin with the scheme and host of the request; for links, of the Subscribe request."`
 
 	AccountNumbers []string `koanf:"account_numbers" doc:"The 12-digit numbers of accounts in queue URLs and ARNs (1=123456789012, comma separated), so that programs can keep the numbers that they have at AWS. Set the same list on all nodes. An account that is not listed has its own number, padded with zeros."`
 }
@@ -194,6 +194,8 @@ type Push struct {
 	Allow []string `koanf:"allow" doc:"Address ranges (10.0.0.0/8, comma separated) that messages may be delivered to, in addition to public addresses. Other addresses are refused when the node connects. The cluster's own listeners are always refused."`
 
 	HostConnections int `koanf:"host_connections" doc:"Maximum number of concurrent deliveries from this node to one host and port, over all subscriptions. Further deliveries wait. 0: no limit."`
+
+	SignForQueues string `koanf:"sign_for_queues" doc:"on: the SNS envelopes that queues get are signed, as at AWS, which takes about a millisecond of CPU time for each message. off: they have no signature. Envelopes for HTTP and email are always signed. Set the same value on all nodes." oneof:"on off"`
 
 	SMTPAddr         string `koanf:"smtp_addr" doc:"Address (host:port) of the SMTP server that sends email. Empty: no email is sent."`
 	SMTPFrom         string `koanf:"smtp_from" doc:"Sender address of email."`
@@ -266,7 +268,7 @@ func Default() Config {
 		Auth:     Auth{ClockSkew: 2 * time.Hour, UnsignedAdmin: "owner"},
 		Log:      Log{Level: "info", Format: "auto"},
 		Storage:  Storage{SegmentBytes: 64 << 20, CacheBytes: 32 << 20, FetchRate: 64 << 20, ScrubRate: 8 << 20, ScrubPause: 10 * time.Minute, DirectWrites: "on"},
-		Push:     Push{HostConnections: 256, SMTPTLS: "starttls", SMSContentType: "application/json"},
+		Push:     Push{HostConnections: 256, SignForQueues: "on", SMTPTLS: "starttls", SMSContentType: "application/json"},
 		Limits:   Limits{QueuesPerOwner: 1000, TopicsPerOwner: 1000, SubscriptionsPerTopic: 500, RequestBytes: 4 << 20, TCPConnections: 20_000, TCPUnauthenticated: 1000, TCPAuthTimeout: 10 * time.Second, TCPIdleTimeout: time.Minute},
 		Usage:    Usage{Retention: 90 * 24 * time.Hour},
 		Audit:    Audit{Retention: 90 * 24 * time.Hour},

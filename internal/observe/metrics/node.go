@@ -130,7 +130,7 @@ func newCollector(src *Sources) *collector {
 		pushed:      single("cmq_push_delivered_total", "Deliveries of subscription messages that the subscription's endpoint accepted."),
 		pushFailed:  single("cmq_push_failed_total", "Deliveries that failed."),
 		pushGivenUp: single("cmq_push_given_up_total",
-			"Messages of subscriptions that were dropped or dead-lettered because the last delivery attempt failed."),
+			"Messages of subscriptions that were dropped or dead-lettered because the last delivery attempt failed, or because their queue could not get them."),
 		agents: single("cmq_agents", "Delivery agents (cmq agent) that are connected to the cluster. Reported by the leader of set 0; 0 on other nodes."),
 		agentsMissed: single("cmq_agent_subscriptions_waiting",
 			"Subscriptions that deliver nothing because none of their delivery agents (cmq agent) is connected. Reported by the leader of set 0; 0 on other nodes."),
@@ -241,7 +241,7 @@ func (c *collector) collectPush(gauge func(*prometheus.Desc, float64, ...string)
 	gauge(c.pushWaiting, float64(c.src.Push.Waiting()))
 	counter(c.pushed, s.Delivered.Load())
 	counter(c.pushFailed, s.Failed.Load())
-	counter(c.pushGivenUp, s.GivenUp.Load())
+	counter(c.pushGivenUp, s.GivenUp.Load()+c.src.Mover.GivenUp())
 	counter(c.pushUnsettled, s.Unsettled.Load())
 	connected, waiting := c.src.agentCounts()
 	gauge(c.agents, float64(connected))

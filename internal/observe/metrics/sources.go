@@ -29,6 +29,7 @@ type Sources struct {
 	Certificates *certs.Set
 	Disk         *diskspace.Watcher
 	Push         *service.Service
+	Mover        *dispatch.Mover
 	Attendance   *dispatch.Presence // the connected agents; valid while this node leads set 0
 	Slow         *slow.Recorder
 	Clock        clock.Clock
