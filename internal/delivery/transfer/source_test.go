@@ -174,9 +174,9 @@ func TestFitting(t *testing.T) {
 		{[]int{11, 1}, 0},
 		{[]int{1, 11, 1}, 1},
 	} {
-		require.Len(t, fitting(list(row.sizes...), 10), row.want, fmt.Sprint(row.sizes))
+		require.Len(t, fitting(t, list(row.sizes...), 10), row.want, fmt.Sprint(row.sizes))
 	}
-	require.Len(t, fitting(list(700<<10, 700<<10), 1<<20), 1, "one transfer stays small")
+	require.Len(t, fitting(t, list(700<<10, 700<<10), 1<<20), 1, "one transfer stays small")
 }
 
 func TestTransferStaysSmall(t *testing.T) {
@@ -242,4 +242,11 @@ func TestStandbySourceRetriesSoon(t *testing.T) {
 		}
 		require.Equal(t, StandbyBackoff, step.Backoff)
 	}
+}
+
+// fitting returns the messages that one transfer brings to a queue with this maximum message size.
+func fitting(t *testing.T, messages []api.Message, limit int) []api.Message {
+	fit, _, _, err := deliverable(messages, &Destination{MaxMsgSize: limit})
+	require.NoError(t, err)
+	return fit
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/delivery/push"
 )
 
@@ -121,6 +122,32 @@ func TestMailIsSubmitted(t *testing.T) {
 		require.Contains(t, got, want)
 	}
 	require.NotContains(t, got, "\nBcc:")
+}
+
+func TestMailForSNS(t *testing.T) {
+	for _, row := range []struct {
+		format  api.Format
+		kind    notification.Type
+		subject string
+		want    []string
+		not     string
+	}{
+		{api.FormatSNSRaw, notification.Notification, "hello", []string{"Subject: hello", "CONTENT", "To unsubscribe", "LINK", "X-Cmq-Message-Id: ID"}, "confirm"},
+		{api.FormatSNSRaw, notification.SubscriptionConfirmation, "", []string{"Subject: Confirm your subscription to paid", "LINK"}, "CONTENT"},
+		{api.FormatSNSRaw, notification.UnsubscribeConfirmation, "", []string{"Subject: You have unsubscribed from paid", "LINK"}, "CONTENT"},
+		{api.FormatSNS, notification.Notification, "", []string{"Subject: paid\n", "CONTENT"}, "LINK"},
+		{api.FormatSNS, notification.SubscriptionConfirmation, "", []string{"CONTENT"}, "LINK"},
+	} {
+		s, d := newServer(), delivery("ops@shop.example")
+		d.Subscription.Format = row.format
+		d.SNS = &notification.Content{Type: row.kind, MessageID: "ID", Subject: row.subject, Body: []byte("CONTENT"), Link: "LINK"}
+		require.NoError(t, s.piped(t, Server{TLS: Never}).Deliver(t.Context(), d))
+		got := <-s.mail
+		for _, want := range row.want {
+			require.Contains(t, got, want)
+		}
+		require.NotContains(t, got, row.not)
+	}
 }
 
 func TestMailOfTheCluster(t *testing.T) {
