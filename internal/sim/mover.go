@@ -111,7 +111,19 @@ func (m *mover) find(id api.QueueID) (to transfer.Destination, ok bool) {
 	if s.maxAge > 0 && to.Set != m.source.Set && m.client.rng.chance(5) {
 		to.MaxMsgSize = 0
 	}
+	if m.v.w.deliversLikeSNS() && m.client.rng.chance(50) {
+		to.Convert = m.convert
+	}
 	return to, true
+}
+
+// convert makes the outbox send its own copy, as it does for an envelope. The copy has the same bytes, by which the checkers know the
+// message. Attempts for the same message can differ in whether they convert, as when a client changes RawMessageDelivery.
+func (m *mover) convert(msg *api.Message) (transfer.Converted, error) {
+	m.v.w.stats.hit("converted for a subscriber")
+	c := transfer.Unchanged(msg)
+	c.Changed = true
+	return c, nil
 }
 
 // destination returns the shard of a queue that accepts transfers from this source, according to the node's table.

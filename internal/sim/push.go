@@ -49,9 +49,19 @@ func (w *world) makePushes(add func(name string) *queue) {
 	if s.chance(40) {
 		bank.Strategy, bank.Push.Ordered = api.ExponentialRetry, true
 	}
+	if w.deliversLikeSNS() && bank.Strategy == api.BackoffRetry {
+		bank.Format, bank.SNS.Delivery.Retry = api.FormatSNSRaw, api.RetryPolicy{
+			Retries: 5, NoDelayRetries: 1, MaxDelayRetries: 1, MinDelay: 4 * time.Second, MaxDelay: 20 * time.Second,
+		}
+	}
 	for _, sub := range []*api.Subscription{shop, bank} {
 		t.push(s, sub, add)
 	}
+}
+
+// deliversLikeSNS reports whether, in this run, a push subscription may have a DeliveryPolicy, and some outboxes convert their messages.
+func (w *world) deliversLikeSNS() bool {
+	return w.knobs.groups && newStream(w.cfg.Seed, "SNS delivery").chance(40)
 }
 
 // push adds a push subscription. Messages that fail their last attempt go to a dead-letter queue or are dropped.
@@ -82,6 +92,13 @@ func (o *pushSubscription) schedule() *check.Schedule {
 	s := &check.Schedule{
 		MaxAttempts: 177, FromAttemptStart: true, MinPause: time.Second / timeScale, MaxAge: retry.Day / timeScale, Lock: toClusterTime(scheduler.LockTime), InOrder: o.sub.InOrder(),
 		Slack: 2 * time.Millisecond, DeadLetters: o.sub.Push.DeadLetter != 0,
+	}
+	if o.sub.Format.OfSNS() { // see makePushes for the policy
+		s.MaxAttempts, s.FromAttemptStart, s.MinPause = 6, false, 0
+		for _, seconds := range []time.Duration{0, 4, 12, 20} {
+			s.Pauses = append(s.Pauses, check.Pause{Min: seconds * time.Second / timeScale, Max: seconds * time.Second / timeScale})
+		}
+		return s
 	}
 	if o.sub.Strategy == api.BackoffRetry {
 		s.MaxAttempts, s.FromAttemptStart, s.Pauses = 4, false, []check.Pause{{Min: 19 * time.Second / timeScale, Max: 29 * time.Second / timeScale}}
