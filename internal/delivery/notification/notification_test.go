@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,8 +28,8 @@ type keys struct {
 	err     error
 }
 
-func newKeys(t *testing.T, certificate string) *keys {
-	private, err := rsa.GenerateKey(rand.Reader, 1024) // faster than the cluster's 2048 bits
+func newKeys(t testing.TB, certificate string) *keys {
+	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	require.NoError(t, err)
 	der, err := x509.MarshalPKCS8PrivateKey(private)
 	require.NoError(t, err)
@@ -162,5 +163,27 @@ func TestText(t *testing.T) {
 	} {
 		require.Equal(t, row.want, string(Text(&row.sub, structured)), protocolName(&row.sub))
 		require.Equal(t, body, string(Text(&row.sub, message(body, api.MessageAttributes{}))))
+	}
+}
+
+// BenchmarkEnvelope builds envelopes for a text of 1 KiB. The first subscriber of a message computes the signature; the others find it
+// in the cache.
+func BenchmarkEnvelope(b *testing.B) {
+	k := newKeys(b, "certificate")
+	for _, name := range []string{"unsigned", "first subscriber", "other subscribers"} {
+		b.Run(name, func(b *testing.B) {
+			builder := NewBuilder(Config{SigningKey: k.get, UnsignedForQueues: name == "unsigned"})
+			f, err := builder.For(b.Context(), new(api.Topic), subscription(api.ProtocolQueue, api.FormatSNS))
+			require.NoError(b, err)
+			m := message(strings.Repeat("x", 1024), api.MessageAttributes{})
+			for b.Loop() {
+				if name == "first subscriber" {
+					m.ID++
+				}
+				if _, err := f.Notification(m); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }
