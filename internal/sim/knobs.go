@@ -154,6 +154,7 @@ type queue struct {
 	ordered         bool   // it always delivers one message at a time
 	hasProducers    bool
 	fed             bool              // a subscription delivers to it
+	fedByFIFOTopic  bool              // the topic of that subscription deduplicates
 	noConsumers     bool              // no client receives its messages before the final drain
 	job             uint64            // id of the newest job
 	movedByJobs     bool              // jobs move its messages to deadLetterQueue; it has no dead letters
@@ -280,6 +281,9 @@ func (q *queue) settings() *check.Settings {
 	s := &check.Settings{Retention: q.attrs.MsgRetention, Rewind: q.attrs.Rewind, Fed: q.fed, Ordered: q.ordered}
 	s.FIFO, s.MaxInFlightPerGroup = q.attrs.Groups.FIFO, q.attrs.Groups.MaxInFlight
 	s.DedupWindow, s.DedupPerGroup = q.attrs.Dedup.Window, q.attrs.Dedup.PerGroup
+	if q.fedByFIFOTopic {
+		s.DedupWindow, s.DedupAtTopic = api.TopicDedupWindow, true
+	}
 	s.RetryDelay, s.MaxRetryDelay = q.attrs.Backoff.Delay, q.attrs.Backoff.MaxDelay
 	if q.push != nil {
 		s.Schedule = q.push.schedule()

@@ -281,7 +281,11 @@ func (a *actor) makeHeaders(bodies [][]byte) (headers [][]byte) {
 
 // compareHeaders checks that a message has the headers with which it was sent.
 func (w *world) compareHeaders(q *queue, m *api.Message) {
-	if want := w.headers[string(m.Body)]; string(m.Headers) != want {
+	sent := m.Headers
+	if m.TopicSequence() != 0 {
+		sent = api.WithSequence(sent, 0)
+	}
+	if want := w.headers[string(m.Body)]; string(sent) != want {
 		w.violation("headers", "%s: message %d has %s and was sent with %s", q.name, m.ID, m.Headers, want)
 	} else if want != "" {
 		w.stats.hit("headers compared")

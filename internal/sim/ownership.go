@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/core/meta"
 	corequeue "github.com/opencmq/cmq/internal/core/queue"
 )
 
@@ -150,7 +151,7 @@ func (o *oracle) checkLayoutAt(at *site) {
 		}
 	}
 	for _, id := range at.setIDs() {
-		o.checkShards(id, wanted)
+		o.checkShards(table, id, wanted)
 	}
 	if len(wanted) > 0 {
 		o.w.violation("layout", "these shards are not where the metadata has them: %v", wanted)
@@ -158,13 +159,13 @@ func (o *oracle) checkLayoutAt(at *site) {
 }
 
 // checkShards compares the shards of a set with the wanted shards, and removes them from wanted.
-func (o *oracle) checkShards(id api.SetID, wanted map[shardOnSet]uint64) {
+func (o *oracle) checkShards(table *meta.Table, id api.SetID, wanted map[shardOnSet]uint64) {
 	b := o.w.broker(id)
 	err := broker.WalkSnapshot(id, [][]byte{b.Encode()}, func(shard api.ShardID, _ *corequeue.Shard) error {
 		want, known := wanted[shardOnSet{shard, id}]
 		delete(wanted, shardOnSet{shard, id})
 		switch _, version, _ := b.Attributes(shard); {
-		case shard == divergenceShard(id) || shard.Internal():
+		case shard == divergenceShard(id) || shard.Internal() || o.w.isDedupShardOn(table, id, shard):
 		// the unsubscribe was undone by a forced failover
 		case !known && o.w.pair != nil && b.Subscriber(shard) != nil && len(o.w.pair.unitOf(b.Subscriber(shard).Topic).forks) > 0:
 		case o.w.restored && b.Role(shard) == broker.Active && (known || b.Subscriber(shard) != nil):

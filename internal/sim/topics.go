@@ -19,6 +19,9 @@ type topic struct {
 	subscriptions []*subscription
 	ending        *subscription // the subscription that ends during the run; nil if none does
 	transient     *subscription // is added and removed during relocations, and matches nothing; nil while absent
+
+	hasPolicies, fifo bool           // see policy_topic.go
+	recent            []eventMessage // the last messages of a FIFO topic
 }
 
 // subscription is a subscription of a topic of the run.
@@ -37,10 +40,11 @@ func (w *world) makeTopics(s stream, add func(name string) *queue) {
 		{Name: "green", Tags: []string{"green"}}, {Name: "only red", Tags: []string{"red"}}, {Name: "red and blue", Tags: []string{"red", "blue"}, RequiresHeaders: w.knobs.headers},
 	})
 	w.newTopic(s, "brief", add, []check.Subscription{{Name: "reader"}})
+	w.makePolicyTopic(add)
 }
 
 // newTopic creates a topic whose first subscription may end during the run.
-func (w *world) newTopic(s stream, name string, add func(name string) *queue, subscriptions []check.Subscription) {
+func (w *world) newTopic(s stream, name string, add func(name string) *queue, subscriptions []check.Subscription) *topic {
 	t := w.metadata.createTopic(name, api.SetID(1+s.IntN(w.knobs.sets)))
 	for _, of := range subscriptions {
 		sub := &subscription{Subscription: of, id: w.metadata.subscribe(t), to: add(of.Name)}
@@ -54,6 +58,7 @@ func (w *world) newTopic(s stream, name string, add func(name string) *queue, su
 		t.ending = t.subscriptions[0]
 	}
 	w.topics = append(w.topics, t)
+	return t
 }
 
 // subscribed reports whether all subscriptions have been opened on their sets.
@@ -122,8 +127,10 @@ func (s *subscription) shard(t *topic, version uint64) *api.OpenShard {
 	if o := s.to.push; o != nil {
 		return &api.OpenShard{Version: version, Attributes: s.to.attrs, Subscriber: o.sub.Subscriber(o.topic)}
 	}
-	wants := &api.Subscriber{Topic: t.id.Shard(), Filter: api.FilterTags, Tags: s.Tags, Forward: true}
-	if s.RequiresHeaders {
+	wants := &api.Subscriber{Topic: t.id.Shard(), Filter: api.FilterTags, Tags: s.Tags, Forward: true, Inactive: s.Inactive}
+	if t.hasPolicies {
+		wants.Policy = s.policy()
+	} else if s.RequiresHeaders {
 		wants.Headers = []string{"of"}
 	}
 	return &api.OpenShard{Version: version, Attributes: s.attributes(), Subscriber: wants}
@@ -156,8 +163,11 @@ func (t *topic) begin(number int) int {
 	return number
 }
 
-// publish publishes one message or a few.
-func (a *actor) publish(t *topic) {
+// drawPublish returns a publish of one message or a few.
+func (a *actor) drawPublish(t *topic) (*api.Publish, *check.Op) {
+	if t.hasPolicies {
+		return a.drawEvents(t)
+	}
 	tags := pick(a.rng, [][]string{{"red"}, {"red", "blue"}, {"blue"}, {"green"}, {"black"}, nil})
 	op := &check.Op{Kind: check.Publish, Tags: tags}
 	publish := &api.Publish{Publication: api.Publication{Tags: tags}}
@@ -170,11 +180,17 @@ func (a *actor) publish(t *topic) {
 		op.HasHeaders = append(op.HasHeaders, len(headers) > 0)
 	}
 	a.addPublishKeys(t, publish, op)
+	return publish, op
+}
+
+// publish publishes again and again.
+func (a *actor) publish(t *topic) {
+	publish, op := a.drawPublish(t)
 	a.invoke(op)
 	a.ask(publish, time.Second, func(ans answer) {
 		switch {
 		case ans.outcome == check.OK:
-			op.IDs = ans.reply.IDs
+			op.IDs, op.Sequences = ans.reply.IDs, ans.reply.Numbers
 			a.w.stats.hit("publishes")
 		case ans.reply != nil && ans.reply.Err == api.ErrNoSubscription:
 			op.Refused = check.NoSubscription

@@ -25,7 +25,7 @@ type meters struct {
 	next    api.ShardID              // while closing, shards from this id on may still count an earlier hour
 	closing bool                     // the previous hour is being closed
 	open    btree.Set[api.ShardID]   // shards that have a meter; derived from the shards
-	topic   map[api.ShardID]*counted // topics that were published to in this hour; a topic has no shard
+	topic   map[api.ShardID]*counted // topics that were published to in this hour; no shard has a topic's id
 	order   btree.Set[api.ShardID]   // the keys of topic, for ordered iteration
 
 	closed []uint64 // see api.AppendMetered; only appended to, so snapshots may share it

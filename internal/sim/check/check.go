@@ -49,6 +49,7 @@ func Check(h *History) *Report {
 	c.checkGroups()
 	c.checkDeduplication()
 	c.checkPublishes()
+	c.checkSequences()
 	for _, m := range c.order {
 		c.checkIdentity(m)
 		if h.Uncertain[m.id] {

@@ -126,6 +126,9 @@ func (c *checker) checkDeduplication() {
 
 // forgotten reports whether the queue must have forgotten the deduplication id of a message before the time t.
 func (q *queue) forgotten(m *dedupMessage, window, t time.Duration) bool {
+	if slices.ContainsFunc(q.settings, func(op *Op) bool { return op.Settings.DedupAtTopic }) {
+		return false // neither a Clear nor the clock of the queue affects the topic
+	}
 	if slices.ContainsFunc(q.clears, func(op *Op) bool { return op.Call > m.storedBy && op.Return < t }) {
 		return true
 	}

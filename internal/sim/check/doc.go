@@ -48,7 +48,8 @@
 // Topics (topics.go):
 //
 //	P1 a publish that matches a subscription is not rejected
-//	P2 a publish that matches no subscription is rejected
+//	P2 a publish that matches no subscription is rejected, unless it allows unmatched messages
+//	P3 a message of a FIFO topic has one sequence number, which is above those of the messages that were acknowledged before it
 //
 // Deliveries to endpoints (push.go):
 //

@@ -103,6 +103,9 @@ type Op struct {
 	Subscription *Subscription `json:"subscription,omitempty"`
 	Refused      string        `json:"refused,omitempty"` // of a Publish: NoSubscription or NoMatch
 
+	AllowUnmatched bool     `json:"allow_unmatched,omitempty"` // of a Publish: its messages need no matching subscription
+	Sequences      []uint64 `json:"sequences,omitempty"`       // of a Publish to a FIFO topic: the sequence number for each of the IDs
+
 	Attempt        int           `json:"try,omitempty"`   // of a Deliver: the attempt number that the endpoint was given
 	RetryAfter     time.Duration `json:"after,omitempty"` // of a Deliver: the pause that the endpoint asked for
 	AnswerReceived time.Duration `json:"heard,omitempty"` // of a Deliver: when the pushing node got the answer; 0 means never
@@ -142,7 +145,9 @@ type Subscription struct {
 	Queue string   `json:"queue"`
 	Tags  []string `json:"tags,omitempty"`
 
-	RequiresHeaders bool `json:"headed,omitempty"` // it matches only messages that have headers
+	RequiresHeaders bool   `json:"headed,omitempty"`        // it matches only messages that have headers
+	BodyContains    string `json:"body_contains,omitempty"` // it matches only messages with this text in their body
+	Inactive        bool   `json:"inactive,omitempty"`      // it matches no message
 }
 
 // Decision commits a prepared message or rolls it back.
@@ -153,15 +158,16 @@ type Decision struct {
 
 // Settings are the attributes of a queue that the rules depend on.
 type Settings struct {
-	Retention   time.Duration `json:"retention"`
-	Rewind      time.Duration `json:"rewind,omitempty"`
-	Fed         bool          `json:"fed,omitempty"`          // only a subscription delivers to it
-	Ordered     bool          `json:"ordered,omitempty"`      // it delivers one message at a time, and has no delays or rewinds
-	DeadLetter  string        `json:"dead_letter,omitempty"`  // name of the dead-letter queue
-	Moves       bool          `json:"moves,omitempty"`        // jobs may move messages to DeadLetter at any time
-	MaxReceives int           `json:"max_receives,omitempty"` // dead-letter policy 0
-	MaxAge      time.Duration `json:"max_age,omitempty"`      // dead-letter policy 1
-	Schedule    *Schedule     `json:"schedule,omitempty"`     // set if this is the shard of a push subscription
+	Retention    time.Duration `json:"retention"`
+	Rewind       time.Duration `json:"rewind,omitempty"`
+	Fed          bool          `json:"fed,omitempty"`            // only a subscription delivers to it
+	Ordered      bool          `json:"ordered,omitempty"`        // it delivers one message at a time, and has no delays or rewinds
+	DeadLetter   string        `json:"dead_letter,omitempty"`    // name of the dead-letter queue
+	Moves        bool          `json:"moves,omitempty"`          // jobs may move messages to DeadLetter at any time
+	MaxReceives  int           `json:"max_receives,omitempty"`   // dead-letter policy 0
+	MaxAge       time.Duration `json:"max_age,omitempty"`        // dead-letter policy 1
+	DedupAtTopic bool          `json:"dedup_at_topic,omitempty"` // DedupWindow is that of the FIFO topic that delivers to it
+	Schedule     *Schedule     `json:"schedule,omitempty"`       // set if this is the shard of a push subscription
 
 	FIFO                bool          `json:"fifo,omitempty"`
 	MaxInFlightPerGroup int           `json:"max_in_flight_per_group,omitempty"`

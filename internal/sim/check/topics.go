@@ -2,6 +2,8 @@ package check
 
 import (
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -10,10 +12,12 @@ import (
 // all rules of queues apply: no message is lost, none arrives that does not match, and none arrives twice. The same message is in
 // several such queues, so the queue's name is part of the message's key.
 //
-// In addition, a publish must be rejected, with the right error, exactly if it matches no subscription:
+// In addition, a publish must be rejected, with the right error, exactly if it matches no subscription. The deduplication of a FIFO
+// topic is checked as that of each queue (dedup.go).
 //
 //	P1 a publish that matches a subscription is not rejected
-//	P2 a publish that matches no subscription is rejected
+//	P2 a publish that matches no subscription is rejected, unless it allows unmatched messages
+//	P3 a message of a FIFO topic has one sequence number, which is above those of the messages that were acknowledged before it
 
 // scope returns the queue's part of a message key: the name of a queue to which a subscription delivers, and "" for other queues.
 func (c *checker) scope(queue string) string {
@@ -53,6 +57,9 @@ func (s *subscription) mayHaveExisted(op *Op) bool { return s.end == nil || s.en
 
 // matches reports whether the subscription's filter matches message i of a publish.
 func (s *subscription) matches(op *Op, i int) bool {
+	if s.Inactive || !strings.Contains(op.Bodies[i], s.BodyContains) {
+		return false
+	}
 	if s.RequiresHeaders && (len(op.HasHeaders) == 0 || !op.HasHeaders[i]) {
 		return false
 	}
@@ -130,7 +137,9 @@ func (c *checker) checkPublish(op *Op) {
 	}
 	wanted, mayBeWanted := c.allMatched(op, (*subscription).existedThroughout), c.allMatched(op, (*subscription).mayHaveExisted)
 	switch {
-	case op.Outcome == OK && !mayBeWanted:
+	case op.Refused == NoMatch && op.AllowUnmatched:
+		c.violation("P1", "%s: publish %d allows unmatched messages, and was rejected because of one", op.Queue, op.ID)
+	case op.Outcome == OK && !mayBeWanted && !op.AllowUnmatched && len(op.Sequences) == 0: // a duplicate needs no subscription
 		c.violation("P2", "%s: publish %d with tags %v was confirmed, and no subscription wanted it", op.Queue, op.ID, op.Tags)
 	case op.Refused == NoSubscription && existing != nil:
 		c.violation("P1", "%s: publish %d was told that there is no subscription, and there was %s", op.Queue, op.ID, existing.Name)
@@ -139,4 +148,52 @@ func (c *checker) checkPublish(op *Op) {
 	case op.Refused == NoMatch && !mayExist:
 		c.violation("P2", "%s: publish %d was told that nobody wants it, and there was no subscription at all", op.Queue, op.ID)
 	}
+}
+
+// numberedMessage is a message of a FIFO topic.
+type numberedMessage struct {
+	topic        string
+	id           api.MsgID
+	sequence     uint64
+	firstCall    time.Duration // of any publish with its deduplication id
+	acknowledged time.Duration // when the first reply with its id returned
+}
+
+// checkSequences checks the sequence numbers in the replies of FIFO topics (P3).
+func (c *checker) checkSequences() {
+	messages := c.numberedMessages()
+	for _, m := range messages {
+		for _, earlier := range messages {
+			if earlier != m && earlier.topic == m.topic && (earlier.sequence == m.sequence || earlier.acknowledged < m.firstCall && earlier.sequence > m.sequence) {
+				c.violation("P3", "%s: message %d has the sequence number %d, but message %d had %d before", m.topic, m.id, m.sequence, earlier.id, earlier.sequence)
+				return
+			}
+		}
+	}
+}
+
+// numberedMessages lists the messages that FIFO topics have acknowledged. It checks that all replies with one id have the same number.
+func (c *checker) numberedMessages() (messages []*numberedMessage) {
+	firstCalls, byID := map[dedupKey]time.Duration{}, map[api.MsgID]*numberedMessage{}
+	for _, op := range c.h.Ops {
+		for i := 0; i < len(op.Keys) && op.Kind == Publish; i++ {
+			key := dedupKey{queue: op.Queue, id: op.Keys[i].DedupID}
+			if _, seen := firstCalls[key]; !seen {
+				firstCalls[key] = op.Call
+			}
+			if op.Outcome != OK || len(op.Sequences) == 0 {
+				continue
+			}
+			m := byID[op.IDs[i]]
+			if m == nil {
+				m = &numberedMessage{op.Queue, op.IDs[i], op.Sequences[i], firstCalls[key], op.Return}
+				byID[m.id], messages = m, append(messages, m)
+			}
+			m.acknowledged = min(m.acknowledged, op.Return)
+			if m.sequence != op.Sequences[i] {
+				c.violation("P3", "%s: message %d has the sequence numbers %d and %d", op.Queue, m.id, m.sequence, op.Sequences[i])
+			}
+		}
+	}
+	return messages
 }

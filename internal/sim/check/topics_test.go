@@ -1,6 +1,7 @@
 package check
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -23,6 +24,18 @@ func (st *historyBuilder) publish(at time.Duration, body string, tags ...string)
 	op := st.add(&Op{Kind: Publish, Queue: "t", Call: at, Bodies: []string{body}, Tags: tags}, OK)
 	op.IDs = []api.MsgID{api.MsgID(st.slot)}
 	return op
+}
+
+// publishNumbered publishes a message that matches no subscription to a FIFO topic. Its deduplication id is its body.
+func (st *historyBuilder) publishNumbered(at time.Duration, body string, sequence uint64) *Op {
+	op := st.publish(at, body, "green")
+	op.AllowUnmatched, op.Keys, op.Sequences = true, []api.MessageKeys{{GroupID: "g", DedupID: body}}, []uint64{sequence}
+	return op
+}
+
+// firstSubscription returns the subscription "red".
+func (st *historyBuilder) firstSubscription() *Subscription {
+	return st.Ops[slices.IndexFunc(st.Ops, func(op *Op) bool { return op.Kind == Subscribe })].Subscription
 }
 
 func (st *historyBuilder) refused(at time.Duration, why string, tags ...string) {
@@ -117,6 +130,30 @@ func badTopics() []badHistory {
 			st.refused(10*ms, NoMatch, "red")
 			st.unsubscribe(20*ms, "red", OK)
 		}),
+		row("I2", "an inactive subscription gets a message", func(st *historyBuilder) {
+			st.firstSubscription().Inactive = true
+			st.empty("red", st.publish(10*ms, "a", "red", "blue"))
+		}),
+		row("I2", "a subscription gets a body that its policy does not accept", func(st *historyBuilder) {
+			st.firstSubscription().BodyContains = "b"
+			st.empty("red", st.publish(10*ms, "a", "red", "blue"))
+		}),
+		row("P1", "rejected although unmatched messages are allowed", func(st *historyBuilder) {
+			st.refused(10*ms, NoMatch, "green")
+			st.Ops[len(st.Ops)-1].AllowUnmatched = true
+		}),
+		row("P3", "a later message has a lower sequence number", func(st *historyBuilder) {
+			st.publishNumbered(10*ms, "a", 2)
+			st.publishNumbered(20*ms, "b", 1)
+		}),
+		row("P3", "two messages have one sequence number", func(st *historyBuilder) {
+			st.publishNumbered(10*ms, "a", 1)
+			st.publishNumbered(10*ms, "b", 1)
+		}),
+		row("P3", "a duplicate has another sequence number", func(st *historyBuilder) {
+			first := st.publishNumbered(10*ms, "a", 1)
+			st.publishNumbered(20*ms, "a", 2).IDs = first.IDs
+		}),
 		row("P2", "confirmed, and nobody wants it", func(st *historyBuilder) { st.publish(10*ms, "a", "green") }),
 		row("P2", "confirmed, and the only one who did has left", func(st *historyBuilder) {
 			st.unsubscribe(5*ms, "red", OK)
@@ -147,6 +184,11 @@ func TestGoodTopicsPass(t *testing.T) {
 			for _, queue := range []string{"red", "blue", "dead"} {
 				st.emptyReceive(2*time.Second, queue)
 			}
+		},
+		"a duplicate has the sequence number of the first message": func(st *historyBuilder) {
+			first := st.publishNumbered(10*ms, "a", 1)
+			st.publishNumbered(20*ms, "b", 3)
+			st.publishNumbered(30*ms, "a", 1).IDs = first.IDs
 		},
 		"refused when nobody wants it": func(st *historyBuilder) { st.refused(10*ms, NoMatch, "green") },
 		"refused when all have left": func(st *historyBuilder) {

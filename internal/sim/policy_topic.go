@@ -1,0 +1,88 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta"
+	"github.com/opencmq/cmq/internal/sim/check"
+)
+
+// A seed with topics and with group policies starts at api.FeatureSNS. It gets a further topic, which has filter policies and an inactive
+// subscription, and is usually a FIFO topic. Most of its publishes allow unmatched messages.
+
+// urgentField is the part of a body that the policy on the body accepts.
+const urgentField = `"urgent":true`
+
+// makePolicyTopic creates that topic.
+func (w *world) makePolicyTopic(add func(name string) *queue) {
+	s := newStream(w.cfg.Seed, "policy topic")
+	if !w.knobs.groupPolicies() {
+		return
+	}
+	t := w.newTopic(s, "events", add, []check.Subscription{
+		{Name: "unconfirmed", Inactive: true}, {Name: "with attribute", RequiresHeaders: true}, {Name: "urgent", BodyContains: urgentField},
+	})
+	t.hasPolicies, t.fifo = true, s.chance(70)
+	for _, sub := range t.subscriptions {
+		sub.to.fedByFIFOTopic = t.fifo
+	}
+}
+
+// policy returns the filter policy that has the effect which the checker expects of the subscription.
+func (s *subscription) policy() api.FilterPolicy {
+	switch {
+	case s.RequiresHeaders:
+		return api.FilterPolicy{Text: `{"of":[{"exists":true}]}`}
+	case s.BodyContains != "":
+		return api.FilterPolicy{Text: `{"urgent":[true]}`, OnBody: true}
+	}
+	return api.FilterPolicy{}
+}
+
+// eventMessage has the parts of a message that decide which subscriptions get it, and whether it is a duplicate.
+type eventMessage struct {
+	keys                 api.MessageKeys
+	hasAttribute, urgent bool
+}
+
+// drawEvent returns the i-th message of a publish. In a FIFO topic it may repeat a recent message.
+func (a *actor) drawEvent(t *topic, i int) eventMessage {
+	const remembered = 20
+	s := a.keyRNG
+	if len(t.recent) > 0 && s.chance(30) {
+		a.w.stats.hit("deduplication ids repeated at a topic")
+		return pick(s, t.recent)
+	}
+	e := eventMessage{hasAttribute: s.chance(60), urgent: s.chance(60)}
+	if t.fifo {
+		e.keys = api.MessageKeys{GroupID: sprint("g", s.IntN(3)), DedupID: sprint("d", a.number, ".", a.counter, ".", i)}
+		t.recent = append(t.recent[max(0, len(t.recent)+1-remembered):], e)
+	}
+	return e
+}
+
+// drawEvents returns a publish to the topic with policies. Even a duplicate has a new body, so a delivery shows which message was stored.
+func (a *actor) drawEvents(t *topic) (*api.Publish, *check.Op) {
+	publish := &api.Publish{AllowUnmatched: a.keyRNG.chance(80), FIFO: t.fifo}
+	op := &check.Op{Kind: check.Publish, AllowUnmatched: publish.AllowUnmatched}
+	for i := range 1 + a.rng.IntN(3) {
+		e := a.drawEvent(t, i)
+		body, attributes := fmt.Sprintf(`{"text":%q,"urgent":%t}`, a.body(), e.urgent), api.MessageAttributes{MessageKeys: e.keys}
+		if e.hasAttribute {
+			attributes.Typed = []api.TypedAttribute{{Name: "of", Type: "Number", Value: []byte("1")}}
+		}
+		a.w.headers[body] = string(attributes.Encode())
+		publish.Bodies, publish.Headers = append(publish.Bodies, []byte(body)), append(publish.Headers, attributes.Encode())
+		op.Bodies, op.HasHeaders, op.Keys = append(op.Bodies, body), append(op.HasHeaders, e.hasAttribute), append(op.Keys, e.keys)
+	}
+	return publish, op
+}
+
+// isDedupShardOn reports whether the shard is the deduplication shard of a FIFO topic that the table has on this set.
+func (w *world) isDedupShardOn(table *meta.Table, set api.SetID, shard api.ShardID) bool {
+	return slices.ContainsFunc(w.topics, func(t *topic) bool {
+		return t.fifo && t.id.DedupShard() == shard && table.TopicByID(t.id).Set == set
+	})
+}
