@@ -194,3 +194,51 @@ func TestUnmatchedPublishWithAStaleTable(t *testing.T) {
 		require.ErrorIs(t, err, api.ErrTopicNotExist)
 	})
 }
+
+func TestPublishToAFIFOTopic(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		publish := func(topic, body string, keys api.MessageKeys) (*api.Reply, error) {
+			return c.start(3, topic, &api.Publish{Bodies: bodies(body), Headers: [][]byte{api.WithKeys(nil, keys)}, AllowUnmatched: true})
+		}
+		_, err := c.router(1).CreateTopic(ctx, "me", "orders.fifo", api.TopicSettings{Groups: api.TopicGroupSettings{FIFO: new(true)}})
+		require.NoError(t, err)
+		topicWith(t, c, "news")
+
+		keys := api.MessageKeys{GroupID: "g", DedupID: "d"}
+		first, err := publish("orders.fifo", "x", keys)
+		require.NoError(t, err, "the topic has no subscription")
+		again, err := publish("orders.fifo", "y", keys)
+		require.NoError(t, err)
+		require.Equal(t, first.IDs, again.IDs)
+		require.Equal(t, first.Numbers, again.Numbers)
+
+		for want, keys := range map[string]api.MessageKeys{
+			"needs a group id": {DedupID: "d"}, "needs a deduplication id": {GroupID: "g"}, "priority": {GroupID: "g", DedupID: "d", Priority: api.PriorityHigh},
+		} {
+			_, err = publish("orders.fifo", "x", keys)
+			require.ErrorContains(t, err, want)
+		}
+		_, err = publish("news", "x", keys)
+		require.ErrorContains(t, err, "only a FIFO topic")
+
+		c.nodes[3].fallBehind()
+		require.NoError(t, c.router(1).SetTopicAttributes(ctx, "me", "orders.fifo", api.TopicSettings{Groups: api.TopicGroupSettings{DedupByContent: new(true)}}))
+		byContent, err := publish("orders.fifo", "x", api.MessageKeys{GroupID: "g"})
+		require.NoError(t, err, "the node synchronizes its table before it refuses the keys")
+		require.Greater(t, byContent.Numbers[0], first.Numbers[0])
+		again, err = publish("orders.fifo", "x", api.MessageKeys{GroupID: "h"})
+		require.NoError(t, err)
+		require.Equal(t, byContent.IDs, again.IDs)
+
+		s, err := c.router(1).Subscribe(ctx, "me", "orders.fifo", "s", api.SubscriptionSettings{Protocol: new(api.ProtocolQueue), Endpoint: new("q")})
+		require.NoError(t, err)
+		c.after = onceOf(api.KindPublish, api.ErrUnknownOutcome)
+		retried, err := publish("orders.fifo", "z", api.MessageKeys{GroupID: "g"})
+		require.NoError(t, err, "the router repeats a publish whose answer was lost")
+		waiting := c.ask(s.Shard(), &api.DeadList{Max: 16}).Messages
+		require.Len(t, waiting, 1)
+		require.Equal(t, retried.IDs[0], waiting[0].ID)
+		require.Equal(t, retried.Numbers[0], waiting[0].TopicSequence())
+	})
+}
