@@ -324,3 +324,35 @@ func TestUnsubscribeDoesNotWaitForAMirrorThatIsBehind(t *testing.T) {
 		require.True(t, owed, "the controller finishes the deletion")
 	})
 }
+
+// homeAtSite1 is a table whose topics have their home at site 1.
+type homeAtSite1 struct{ route.Table }
+
+func (t homeAtSite1) Topic(owner, name string) *api.Topic {
+	topic := *t.Table.Topic(owner, name)
+	topic.Site.Home = 1
+	return &topic
+}
+
+func TestUnmatchedPublishBeforeTheFirstSubscriptionIsReplicated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, home := twoSites(t, 1)
+		here.standby.Store(false)
+		_, err := here.cluster.router(1).CreateTopic(t.Context(), "me", "news", api.TopicSettings{})
+		require.NoError(t, err)
+		s := topicWith(t, home.cluster, "news")
+		here.table = func(table route.Table) route.Table { return homeAtSite1{table} }
+		publish := func() (*api.Reply, error) {
+			return api.Await(t.Context(), func(done func(*api.Reply, error)) api.Pending {
+				return here.router.Start("", "me", "news", &api.Publish{Bodies: bodies("x"), AllowUnmatched: true}, done)
+			})
+		}
+		reply, err := publish()
+		require.NoError(t, err)
+		require.Equal(t, reply.IDs, home.published(s))
+
+		here.downSince = time.Now()
+		_, err = publish()
+		require.ErrorIs(t, err, api.ErrSiteDown)
+	})
+}

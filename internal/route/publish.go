@@ -40,13 +40,37 @@ func (c *call) publish(ctx context.Context, publish *api.Publish) (*api.Reply, e
 }
 
 // publishToCurrentTopic publishes to a topic from a synchronized table, whether or not the topic has subscriptions.
-func (c *call) publishToCurrentTopic(ctx context.Context, t *api.Topic, publish api.Publish) (*api.Reply, error) {
+func (c *call) publishToCurrentTopic(ctx context.Context, t *api.Topic, publish api.Publish) (reply *api.Reply, err error) {
 	publish.AllowNoSubscription = true
-	reply, err := c.publishAt(ctx, t, &publish)
-	if errors.Is(err, api.ErrNoSubscription) { // the set has dropped the topic since
+	elsewhere, err := c.r.onlyAtOtherSite(ctx, t)
+	switch {
+	case err != nil:
+	case elsewhere:
+		reply, err = refusalToError(c.r.There(ctx, api.Request{Shard: t.ID.Shard(), Call: &publish, By: c.req.By}))
+	default:
+		reply, err = c.publishAt(ctx, t, &publish)
+	}
+	switch {
+	case missing(err): // the topic has been deleted since
 		return nil, api.ErrTopicNotExist
+	case elsewhere && layout.Outdated(err): // the other site is moving the topic
+		return nil, api.ErrBusy
 	}
 	return reply, err
+}
+
+// onlyAtOtherSite reports whether the other site is the topic's home, and this site has no mirror of the topic. This site's set would
+// then discard the messages, although the topic may have subscriptions that are not replicated yet.
+func (r *Router) onlyAtOtherSite(ctx context.Context, t *api.Topic) (bool, error) {
+	if t.Site.Home == 0 || t.Site.Home == r.cfg.Site {
+		return false, nil
+	}
+	reply, err := refusalToError(r.DoHere(ctx, t.Set, api.Request{Shard: t.ID.Shard(), Call: &api.MirrorControl{Step: api.MirrorGetStatus, Topic: true}}))
+	if err != nil {
+		return false, err
+	}
+	status, err := api.ReadPayload[api.MirrorStatus](reply.Payload)
+	return status.Role == api.MirrorNone, err
 }
 
 func (c *call) publishAt(ctx context.Context, topic *api.Topic, publish *api.Publish) (*api.Reply, error) {

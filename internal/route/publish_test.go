@@ -153,14 +153,8 @@ func TestPublishCancelled(t *testing.T) {
 }
 
 // start runs a call at a node and waits for its answer.
-func (c *cluster) start(node api.NodeID, topic string, call api.Call) (reply *api.Reply, err error) {
-	done := make(chan struct{})
-	c.router(node).Start("", "me", topic, call, func(r *api.Reply, e error) {
-		reply, err = r, e
-		close(done)
-	})
-	<-done
-	return reply, err
+func (c *cluster) start(node api.NodeID, topic string, call api.Call) (*api.Reply, error) {
+	return api.Await(context.Background(), func(done func(*api.Reply, error)) api.Pending { return c.router(node).Start("", "me", topic, call, done) })
 }
 
 func TestUnmatchedPublishWithAStaleTable(t *testing.T) {

@@ -209,7 +209,7 @@ func (b *Broker) createdAtOtherSite(unit api.ShardID, a *api.ShardAttributes) bo
 }
 
 // vacant reports whether the set has no state of a placement unit. That includes a topic without subscriptions that is not mirrored,
-// even if it has an ownership record or a deduplication shard. Both sites accept publishes to such a topic.
+// even if it has an ownership record or a deduplication shard.
 func (b *Broker) vacant(unit api.ShardID) bool {
 	t := b.ownershipOf(unit)
 	return (t == nil || t.id == unit && t.role == Active && !t.mirrored()) && b.shards[unit] == nil && !b.hasSubscriptions(unit)
