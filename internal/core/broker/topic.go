@@ -16,7 +16,7 @@ import (
 //	publish ──► slots of the entry ◄──┬── position of subscription 1
 //	                                  └── position of subscription 3 (2 does not match)
 
-// subscriber holds the topic and filter of a subscription's shard. It is immutable.
+// subscriber holds the topic and filter of a subscription's shard. Snapshots share it, so its Subscriber never changes.
 type subscriber struct {
 	api.Subscriber
 	filter *topic.Filter

@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
-// Filter is the compiled filter of one subscription. It is immutable.
+// Filter is the compiled filter of one subscription. Its criteria never change. It is not safe for concurrent use.
 type Filter struct {
 	by   api.FilterType
 	tags []string

@@ -1,16 +1,16 @@
 package topic
 
 import (
-	"sync"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
 // policy is the filter policy of a subscription. It is parsed for the first message, because most readers of a snapshot never match one.
 type policy struct {
+	source api.FilterPolicy
 	input  Inputs
-	parsed func() (*filterpolicy.Policy, *api.Error)
+	parsed *filterpolicy.Policy // nil until the first message, and if err is set
+	err    *api.Error
 }
 
 // newPolicy returns nil if p has no text.
@@ -22,11 +22,13 @@ func newPolicy(p api.FilterPolicy) *policy {
 	if p.OnBody {
 		input = Body
 	}
-	return &policy{input, sync.OnceValues(func() (*filterpolicy.Policy, *api.Error) { return filterpolicy.Parse(p) })}
+	return &policy{source: p, input: input}
 }
 
 // match reports whether the policy accepts the message. An invalid policy, which the metadata never stores, accepts no message.
 func (p *policy) match(m *Message) bool {
-	parsed, err := p.parsed()
-	return err == nil && (m.BodyDamaged && p.input == Body || parsed.Match(m.Content))
+	if p.parsed == nil && p.err == nil {
+		p.parsed, p.err = filterpolicy.Parse(p.source)
+	}
+	return p.err == nil && (m.BodyDamaged && p.input == Body || p.parsed.Match(m.Content))
 }
