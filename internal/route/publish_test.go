@@ -154,7 +154,9 @@ func TestPublishCancelled(t *testing.T) {
 
 // start runs a call at a node and waits for its answer.
 func (c *cluster) start(node api.NodeID, topic string, call api.Call) (*api.Reply, error) {
-	return api.Await(context.Background(), func(done func(*api.Reply, error)) api.Pending { return c.router(node).Start("", "me", topic, call, done) })
+	return api.Await(context.Background(), func(done func(*api.Reply, error)) api.Pending {
+		return c.router(node).Start("", "me", topic, call, done)
+	})
 }
 
 func TestUnmatchedPublishWithAStaleTable(t *testing.T) {
