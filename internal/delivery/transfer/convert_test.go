@@ -60,3 +60,10 @@ func TestDeletedQueue(t *testing.T) {
 	require.Equal(t, "forget 8 at 1", describe(s.Answered(&api.Reply{Number: 8}, nil)))
 	require.Len(t, s.Answered(&api.Reply{}, nil).GivenUp.Messages, 1, "the second message is reported with the next transfer")
 }
+
+func TestDeletedDeadLetterQueueDoesNotBlockTheOutbox(t *testing.T) {
+	s := listed(deadList(9, 2, 1))
+	require.Equal(t, "find 9", describe(s.Found(Destination{Set: 2, MaxMsgSize: 9, Convert: wrap, FailFast: true}, true, start)))
+	require.Equal(t, "forget 8 at 1", describe(s.Found(Destination{Deleted: true}, false, start)))
+	require.False(t, s.Answered(&api.Reply{}, nil).GivenUp.DeadLettered)
+}

@@ -205,6 +205,9 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	switch {
 	case s.deaths.Moved && to.Deleted:
 		return s.reclaim()
+	case to.Deleted && s.givenUp != nil: // the dead-letter queue was deleted, and waiting for it would block the later messages
+		s.givenUp.DeadLettered = false
+		return s.forget(s.list.Number + uint64(len(s.list.Messages)))
 	case to.Deleted && to.FailFast && s.Outbox && s.list.Overdue == 0:
 		return s.giveUp(len(s.list.Messages), errDeleted)
 	case !ok:
