@@ -78,6 +78,17 @@ func TestUnsubscribeWithTheLinkCanBeUndone(t *testing.T) {
 	require.Equal(t, arn, r.listedARN())
 }
 
+func TestSubscribeAfterUnsubscribingWithTheLink(t *testing.T) {
+	r := newRig(t)
+	old := r.subscribe(topicT, "https", hook)
+	r.get(confirmLink(r.confirmation().Token))
+	r.get(unsubscribeLink(old))
+	arn := r.subscribe(topicT, "https", hook, "RawMessageDelivery", "true")
+	require.NotEqual(t, old, arn)
+	all := r.subscription(arn)
+	require.Equal(t, "true true", all["RawMessageDelivery"]+" "+all["PendingConfirmation"])
+}
+
 func TestUnsubscribeAQueueWithTheLink(t *testing.T) {
 	r := newRig(t)
 	require.Equal(t, "200", r.get(unsubscribeLink(r.subscribe(topicT, "sqs", queues+"q"))).outcome())

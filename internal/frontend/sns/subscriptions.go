@@ -1,6 +1,7 @@
 package sns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -81,6 +82,9 @@ func (c call) creationSettings(t *topic, in *subscribeInput, wanted *api.Subscri
 // first, because many clients subscribe at each start, and a refused change would be written to the log.
 func (c call) findOrCreate(ctx context.Context, t *topic, settings api.SubscriptionSettings) (s *api.Subscription, created bool, err error) {
 	s, err = c.Backend().FindSubscription(ctx, t.target)
+	if err == nil && s.SNS.Confirmation.State == api.Unsubscribed {
+		err = c.deleteEnded(ctx, t)
+	}
 	if !errors.Is(err, api.ErrSubscriptionNotExist) {
 		return s, false, err
 	}
@@ -94,6 +98,17 @@ func (c call) findOrCreate(ctx context.Context, t *topic, settings api.Subscript
 		err = api.ErrTopicChanged // another request has deleted it meanwhile
 	}
 	return s, created, err
+}
+
+// deleteEnded deletes a subscription that its endpoint has ended with the link, and returns api.ErrSubscriptionNotExist. SNS clients see
+// such a subscription as deleted, so its attributes must not conflict with those of a new Subscribe. If the caller may not unsubscribe,
+// deleteEnded returns nil, and the subscription is used again.
+func (c call) deleteEnded(ctx context.Context, t *topic) error {
+	target, denied := c.Backend().Authorize(&c.Caller, frontend.Unsubscribe, t.address.name, t.target.Subscription())
+	if denied != nil {
+		return nil
+	}
+	return cmp.Or(c.Backend().Unsubscribe(ctx, target), error(api.ErrSubscriptionNotExist))
 }
 
 // subscribeAgain handles a Subscribe for the existing subscription s. MassTransit searches the message of the error for the word "exists".
