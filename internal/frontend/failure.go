@@ -25,11 +25,14 @@ func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 	return actions[action].failure, true
 }
 
-// RefusalForName returns the error that a CMQ client gets for a request on the queue with this name. A name that only SQS clients can
-// create is malformed for CMQ's API, unless such a queue exists.
+// RefusalForName returns the error that a CMQ client gets for a request on the queue or topic with this name. A name that only AWS
+// clients can create is malformed for CMQ's API, unless such a queue or topic exists.
 func RefusalForName(name string, refusal *api.Error) *api.Error {
 	if refusal.Is(api.ErrQueueNotExist) && api.ValidQueueName(name) && !api.ValidName(name) {
 		return api.ErrQueueName
+	}
+	if refusal.Is(api.ErrTopicNotExist) && api.ValidTopicName(name) && !api.ValidName(name) {
+		return api.ErrTopicName
 	}
 	return refusal
 }

@@ -248,3 +248,24 @@ func TestTopicRouteBeginsWithTheLeader(t *testing.T) {
 	require.Equal(t, "node3:7671", addrs[0])
 	require.ElementsMatch(t, []string{"node1:7671", "node2:7671", "node3:7671"}, addrs)
 }
+
+func TestForcedDeletionsReachTheShardsOfSubscriptions(t *testing.T) {
+	c, dead := withQueue(t, 1)
+	r, ctx := c.router(1), t.Context()
+	_, err := r.CreateTopic(ctx, "me", "news", api.TopicSettings{})
+	require.NoError(t, err)
+	settings := toURL()
+	settings.DeadLetter = &dead.Name
+	sub, err := r.Subscribe(ctx, "me", "news", "reader", settings)
+	require.NoError(t, err)
+
+	require.NoError(t, r.ForceDeleteQueue(ctx, "me", dead.Name))
+	_, attributes, left := c.subscriber(sub)
+	require.Zero(t, attributes.DeadLetter)
+	require.Empty(t, left)
+
+	require.NoError(t, r.ForceDeleteTopic(ctx, "me", "news"))
+	require.Nil(t, r.KnownTopic("me", "news"))
+	require.Nil(t, c.ask(sub.Shard(), &api.Status{}))
+	require.Empty(t, c.metadataCache.Table().Tasks())
+}

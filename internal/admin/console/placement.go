@@ -21,7 +21,7 @@ func placementPage(s adminapi.Subject) string { return "cluster/" + s.Kind() + "
 
 // relocations lists the moves, splits and merges. If the request names a queue or topic, it redirects to its placement page.
 func (v *pageRequest) relocations() error {
-	if s := (adminapi.Subject{Account: v.formValue("account"), Name: v.formValue("name"), Topic: v.formValue("kind") == "topic"}); api.ValidQueueName(s.Name) {
+	if s := (adminapi.Subject{Account: v.formValue("account"), Name: v.formValue("name"), Topic: v.formValue("kind") == "topic"}); api.ValidTopicName(s.Name) {
 		v.redirect(string(link(placementPage(s), "account", s.Account)))
 		return nil
 	} else if s.Name != "" {

@@ -55,7 +55,7 @@ func (t *topicHead) ByKeys() bool { return t.Filter == api.FilterKeys }
 
 func (v *pageRequest) topicHead() (*topicHead, error) {
 	name, t := v.r.PathValue("name"), &topicHead{}
-	if !api.ValidName(name) {
+	if !api.ValidTopicName(name) {
 		return nil, api.ErrTopicNotExist
 	}
 	return t, v.authorizedCall(frontend.GetTopicAttributes, name, func(ctx context.Context, to frontend.Target) (err error) {

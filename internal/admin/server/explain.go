@@ -118,7 +118,8 @@ func parseAccessQuestion(u *api.User, q *adminapi.ExplainRequest) (a policy.Acti
 	if on.Kind == policy.Subscription && on.Subscription == "" {
 		what = "topic " + on.Name
 	}
-	if !api.ValidQueueName(on.Name) || on.Subscription != "" && (on.Kind != policy.Subscription || !api.ValidName(on.Subscription)) {
+	if !api.ValidTopicName(on.Name) || on.Kind == policy.Queue && !api.ValidQueueName(on.Name) ||
+		on.Subscription != "" && (on.Kind != policy.Subscription || !api.ValidName(on.Subscription)) {
 		return a, on, "", adminapi.Errorf(adminapi.CodeInvalidRequest,
 			"%q is not a valid resource for %s; give the name of a queue or topic, or TOPIC/NAME for a subscription", q.Resource, a)
 	}

@@ -211,7 +211,7 @@ func (c *Command) adviceReplacer() *strings.Replacer {
 	if c.Flags != nil {
 		of := map[string][]string{"cmq": {"queue"}, "queue": {"queue"}, "topic": {"topic"}, "subscription": {"topic", "subscription"}}[c.Parent]
 		for i, arg := range c.Flags.Args() {
-			if i < len(of) && api.ValidQueueName(arg) {
+			if i < len(of) && api.ValidTopicName(arg) {
 				names[of[i]] = arg
 			}
 		}

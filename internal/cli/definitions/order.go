@@ -115,8 +115,8 @@ func (m *deadLetterModel) apply(s *planStep) {
 
 // refusal returns why the cluster would refuse the step in the model's current state, or "" if the cluster would accept it.
 func (m *deadLetterModel) refusal(s *planStep) string {
-	fifoName := s.kind == "queue" && api.HasFIFOSuffix(s.def.name)     // the cluster checks that the queue is FIFO
-	if s.verb == "create" && !api.ValidName(s.def.name) && !fifoName { // the file may name an existing queue that an SQS client has created
+	fifoName := s.kind != "subscription" && api.HasFIFOSuffix(s.def.name) // the cluster checks that the queue or topic is FIFO
+	if s.verb == "create" && !api.ValidName(s.def.name) && !fifoName {    // the file may name an existing queue or topic that an AWS client has created
 		return "it cannot be created with this name: " + advice.NameRule
 	}
 	queue := settings.DerefOrZero(s.deadLetter)

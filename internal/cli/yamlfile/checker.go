@@ -63,7 +63,7 @@ func (r *Checker) EachKey(path, of string, section *yaml.Node, known []string, d
 			r.AddProblem(at, "%q has a no-break space, which looks like an ordinary space; replace it", key.Value)
 		case strings.ContainsAny(key.Value, "“”‘’„"):
 			r.AddProblem(at, "%s has curly quotes; replace them with straight ones", key.Value)
-		case known == nil && !api.ValidQueueName(key.Value):
+		case known == nil && !api.ValidTopicName(key.Value): // the least strict rule; the cluster checks the names of other resources
 			r.AddProblem(at, "%q is not a valid name: %s", key.Value, advice.NameRule)
 		case known != nil && !slices.Contains(known, key.Value):
 			text := "the valid keys are " + strings.Join(known, ", ")

@@ -223,12 +223,19 @@ func (m *model) unbind(owner, name string) *api.Error {
 	return nil
 }
 
-// forceDelete first unbinds the queues whose dead letters go to the queue, unless a subscription prevents the deletion.
-func (m *model) forceDelete(owner, name string) *api.Error {
+// forceDelete first unbinds the queues and subscriptions whose dead letters go to the queue.
+func (m *model) forceDelete(owner, name string, now int64) *api.Error {
 	if !m.newest {
 		return api.ErrUpgradePending
 	}
-	if q := m.find(owner, name); q != nil && !m.isDeadOfSubscription(q) {
+	if q := m.find(owner, name); q != nil {
+		for _, topic := range m.topics {
+			for _, sub := range topic.subs {
+				if sub.dlq == q {
+					sub.dlq, sub.version, sub.want, sub.modified = nil, sub.version+1, sub.version+1, now
+				}
+			}
+		}
 		for _, source := range m.sources(q) {
 			m.unbind(source.owner, source.name)
 		}
@@ -339,7 +346,7 @@ func describeTasks(t *Table) (list []string) {
 	for _, task := range t.Tasks() {
 		line := fmt.Sprintf("%v %d of set %d, version %d", task.Kind, task.Shard, task.Set, task.Version)
 		if s := task.Subscriber; s != nil {
-			line += fmt.Sprintf(", retention %d, %v", int64(task.Attributes.MsgRetention/time.Second), []any{s.Tags, s.Keys, s.Forward})
+			line += fmt.Sprintf(", retention %d, %v", int64(task.Attributes.MsgRetention/time.Second), []any{s.Tags, s.Keys, s.Forward, s.Policy.Text})
 		}
 		list = append(list, line)
 	}
@@ -418,7 +425,7 @@ func TestStateAgainstModel(t *testing.T) {
 			},
 			"force delete": func(t *rapid.T) {
 				c := &DeleteQueue{Owner: owners.Draw(t, "owner"), Name: names.Draw(t, "name"), Force: true}
-				step(t, c, m.forceDelete(c.Owner, c.Name))
+				step(t, c, m.forceDelete(c.Owner, c.Name, now))
 			},
 			"done": func(t *rapid.T) {
 				tasks := state.Table().Tasks()

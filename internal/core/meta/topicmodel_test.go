@@ -42,6 +42,7 @@ type modelSubscription struct {
 	keys     []string
 	ordered  bool
 	agent    string
+	policy   string
 	dlq      *modelQueue
 	version  uint64
 	reported uint64 // version the shard's set is known to have
@@ -52,7 +53,7 @@ type modelSubscription struct {
 
 // filter returns the subscription's filter as its shard must know it.
 func (s *modelSubscription) filter() []any {
-	return []any{s.tags, s.keys, s.protocol == api.ProtocolQueue}
+	return []any{s.tags, s.keys, s.protocol == api.ProtocolQueue, s.policy}
 }
 
 // keeps returns the shard's retention in seconds.
@@ -157,13 +158,18 @@ func (m *model) setTopic(c *SetTopic, now int64) *api.Error {
 	return nil
 }
 
-func (m *model) deleteTopic(owner, name string) *api.Error {
+func (m *model) deleteTopic(owner, name string, force bool) *api.Error {
 	topic := m.topic(owner, name)
 	switch {
+	case force && !m.newest:
+		return api.ErrUpgradePending
 	case topic == nil:
 		return api.ErrTopicNotExist
-	case len(topic.subs) > 0:
+	case len(topic.subs) > 0 && !force:
 		return api.ErrTopicInUse
+	}
+	for len(topic.subs) > 0 {
+		m.unsubscribe(owner, name, topic.subs[0].name)
 	}
 	m.topics = slices.DeleteFunc(m.topics, func(o *modelTopic) bool { return o == topic })
 	return nil
@@ -193,6 +199,9 @@ func (m *model) subscribe(c *Subscribe, now int64) *api.Error {
 }
 
 func (m *model) changeSubscription(topic *modelTopic, sub *modelSubscription, s *api.SubscriptionSettings) *api.Error {
+	if s.FilterPolicy != nil && !m.newest {
+		return api.ErrUpgradePending
+	}
 	if s.DeadLetter != nil {
 		sub.dlq = nil
 		if *s.DeadLetter != "" {
@@ -222,6 +231,9 @@ func (m *model) changeSubscription(topic *modelTopic, sub *modelSubscription, s 
 	}
 	if s.Ordered != nil {
 		sub.ordered = *s.Ordered
+	}
+	if s.FilterPolicy != nil {
+		sub.policy = *s.FilterPolicy
 	}
 	if s.Agent != nil {
 		sub.agent = *s.Agent
@@ -293,7 +305,7 @@ func (m *model) describeTopics(owner string) (list []string) {
 			if s.dlq != nil {
 				dlq = s.dlq.id
 			}
-			list = append(list, fmt.Sprint(s.id, topic.id, s.name, s.protocol, s.endpoint, s.strategy, s.tags, s.keys, s.ordered, s.agent, dlq, s.version, s.created, s.modified))
+			list = append(list, fmt.Sprint(s.id, topic.id, s.name, s.protocol, s.endpoint, s.strategy, s.tags, s.keys, s.ordered, s.agent, s.policy, dlq, s.version, s.created, s.modified))
 		}
 	}
 	return list
@@ -304,7 +316,7 @@ func describeTopics(t *Table, owner string) (list []string) {
 		list = append(list, fmt.Sprint(topic.ID, topic.Name, topic.Creator, topic.Set, topic.Filter, int64(topic.MaxMsgSize), int64(topic.MsgRetention/time.Second),
 			topic.Version, topic.Created.UnixMilli(), topic.Modified.UnixMilli()))
 		for _, s := range t.Subscriptions(topic.ID) {
-			list = append(list, fmt.Sprint(s.ID, s.Topic, s.Name, s.Protocol, s.Endpoint, s.Strategy, s.Tags, s.Keys, s.Push.Ordered, s.Push.Agent, s.Push.DeadLetter,
+			list = append(list, fmt.Sprint(s.ID, s.Topic, s.Name, s.Protocol, s.Endpoint, s.Strategy, s.Tags, s.Keys, s.Push.Ordered, s.Push.Agent, s.Policy.Text, s.Push.DeadLetter,
 				s.Version, s.Created.UnixMilli(), s.Modified.UnixMilli()))
 		}
 	}
@@ -341,6 +353,9 @@ func drawSubscriptionSettings(t *rapid.T, queues *rapid.Generator[string]) (s ap
 	if maybe("agent") {
 		s.Agent = ptr(rapid.SampledFrom([]string{"", "plant", "office"}).Draw(t, "agent"))
 	}
+	if maybe("filter policy") {
+		s.FilterPolicy = ptr(rapid.SampledFrom([]string{"", `{"a":[1]}`, `{"b":["x"]}`}).Draw(t, "filter policy"))
+	}
 	if maybe("dead letter") {
 		s.DeadLetter = ptr("")
 		if rapid.Bool().Draw(t, "bound") {
@@ -365,8 +380,8 @@ func topicActions(actions map[string]func(*rapid.T), m *model, step func(*rapid.
 		step(t, c, m.setTopic(c, *now))
 	}
 	actions["delete topic"] = func(t *rapid.T) {
-		c := &DeleteTopic{Owner: owners.Draw(t, "owner"), Name: names.Draw(t, "name")}
-		step(t, c, m.deleteTopic(c.Owner, c.Name))
+		c := &DeleteTopic{Owner: owners.Draw(t, "owner"), Name: names.Draw(t, "name"), Force: rapid.Bool().Draw(t, "force")}
+		step(t, c, m.deleteTopic(c.Owner, c.Name, c.Force))
 	}
 	actions["subscribe"] = func(t *rapid.T) {
 		c := &Subscribe{owners.Draw(t, "owner"), names.Draw(t, "topic"), names.Draw(t, "name"), drawSubscriptionSettings(t, queues)}

@@ -149,13 +149,17 @@ func (c *SetGrant) execute(s *State) Result {
 // presets exist.
 func (t *tables) grantable(u *api.User, g *api.Grant) bool {
 	if g.Preset {
-		return api.ValidUserName(g.Policy) && len(g.Queue) <= maxScope && len(g.Topic) <= maxScope
+		topicFits := len(g.Topic) <= maxScope || len(g.Topic) <= maxTopicScope && t.SharedLevel() >= api.FeatureSNS
+		return api.ValidUserName(g.Policy) && len(g.Queue) <= maxScope && topicFits
 	}
 	return t.Policy(u.Account, g.Policy) != nil && g.Queue == "" && g.Topic == ""
 }
 
 // maxScope is the maximum length of the name pattern for which a preset is granted: a queue name plus wildcards.
 const maxScope = 2 * api.MaxNameLength
+
+// maxTopicScope replaces maxScope for topics from api.FeatureSNS on.
+const maxTopicScope = 2 * api.MaxTopicNameLength
 
 func compareGrants(a, b api.Grant) int {
 	order := cmp.Or(cmp.Compare(api.FoldName(a.Policy), api.FoldName(b.Policy)), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Topic, b.Topic))

@@ -11,6 +11,9 @@ func (c *call) createTopic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !api.ValidName(topic.Name()) && !api.HasFIFOSuffix(topic.Name()) { // the metadata checks that such a topic is FIFO
+		return api.ErrTopicName
+	}
 	settings, err := c.topicSettings()
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 // topic reads the topic name and authorizes the action on that topic.
 func (c *call) topic() (frontend.Target, error) {
-	name, err := c.name("topicName", api.ErrTopicName)
+	name, err := c.nameBy(api.ValidTopicName, "topicName", api.ErrTopicName)
 	if err != nil {
 		return frontend.Target{}, err
 	}
@@ -18,7 +18,7 @@ func (c *call) topic() (frontend.Target, error) {
 
 // subscription reads the names of the topic and the subscription, and authorizes the action on that subscription.
 func (c *call) subscription() (frontend.Target, error) {
-	topic, err := c.name("topicName", api.ErrTopicName)
+	topic, err := c.nameBy(api.ValidTopicName, "topicName", api.ErrTopicName)
 	if err != nil {
 		return frontend.Target{}, err
 	}
@@ -26,6 +26,7 @@ func (c *call) subscription() (frontend.Target, error) {
 	if err != nil {
 		return frontend.Target{}, err
 	}
+	c.lastName = topic // for frontend.RefusalForName
 	return c.authorize(topic, name)
 }
 

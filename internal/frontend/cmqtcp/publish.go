@@ -45,7 +45,7 @@ func (c *conn) checkPublish(r *request, v *publishView) (p api.Publication, refu
 		return p, refused
 	case !v.hasTopic:
 		return p, api.ErrParameterMissing("topic_name")
-	case !api.ValidName(v.topic):
+	case !api.ValidTopicName(v.topic):
 		return p, api.ErrTopicName
 	}
 	refused = r.authorize(string(v.topic))

@@ -163,7 +163,7 @@ func isName(pattern string) bool {
 		return false
 	}
 	fixed := strings.ReplaceAll(base, "*", "")
-	return api.ValidQueueName(fixed) || fixed == "" && base != ""
+	return api.ValidTopicName(fixed) || fixed == "" && base != ""
 }
 
 // LongNamesAdvice explains why a pattern for which NeedsLongNames is true is refused.

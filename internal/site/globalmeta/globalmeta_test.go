@@ -351,3 +351,24 @@ func TestOneChangeCostsFarLessThanAll(t *testing.T) {
 	require.Less(t, one, all/50)
 	t.Logf("all: %d bytes, one change: %d", all, one)
 }
+
+func TestDisconnectedSitesMergeFIFOTopicsAndSigningKeys(t *testing.T) {
+	a, b := newPair(t)
+	for _, s := range []*site{a, b} {
+		sites := *s.Table().Sites()
+		sites.PeerLevel = api.FeatureSNS
+		s.must(&meta.PutSites{Sites: sites})
+	}
+	b.follow(a, -1)
+	topic := &meta.CreateTopic{Owner: "1", Name: "t.fifo", Settings: api.TopicSettings{Groups: api.TopicGroupSettings{FIFO: new(true)}}}
+	sub := subscribe("1", "t.fifo", "s")
+	sub.Settings.SNS.Identity = &api.SNSIdentity{UUID: "u", TopicARN: "arn:t.fifo"}
+	a.must(topic, sub, &meta.CreateSigningKey{Key: api.SigningKey{PrivateKey: "a", Certificate: "A"}})
+	b.must(&meta.SetMetadataOwner{Owner: 2, OwnerSince: 18, Forced: true}, topic, &meta.CreateSigningKey{Key: api.SigningKey{PrivateKey: "b", Certificate: "B"}})
+	a.follow(b, -1)
+
+	require.NotNil(t, b.Table().Topic("1", "t-site1.fifo"))
+	require.Equal(t, "arn:t-site1.fifo", b.Table().AllSubscriptions()[0].SNS.TopicARN)
+	require.Equal(t, "b", a.Table().SigningKey().PrivateKey)
+	require.Equal(t, []string{"B", "A"}, a.SigningCertificates(), "envelopes that the old key has signed can still be verified")
+}

@@ -50,10 +50,13 @@ type offering struct {
 func (o *offering) add(x meta.GlobalRecord) {
 	scope, name := scopeOf(x)
 	if o.ownerNames[scope+api.FoldName(name)] {
-		free := name
+		free, base, ending := name, name, ""
+		if api.HasFIFOSuffix(name) { // it is valid only at the end of a name
+			base, ending = name[:len(name)-len(api.FIFOSuffix)], api.FIFOSuffix
+		}
 		for n := 1; o.ownerNames[scope+api.FoldName(free)] || o.localNames[scope+api.FoldName(free)]; n++ {
-			suffix := strings.TrimSuffix(fmt.Sprintf("-site%d-%d", o.site, n), "-1")
-			free = name[:min(len(name), api.MaxNameLength-len(suffix))] + suffix
+			suffix := strings.TrimSuffix(fmt.Sprintf("-site%d-%d", o.site, n), "-1") + ending
+			free = base[:min(len(base), api.MaxNameLength-len(suffix))] + suffix
 		}
 		x, o.localNames[scope+api.FoldName(free)] = withName(x, free), true
 	}
@@ -88,6 +91,10 @@ func (o *offering) fixReferences(x meta.GlobalRecord) meta.GlobalRecord {
 			x.Topic = nameOf(topic)
 		} else if o.owner[key] != nil {
 			x.Topic = nameOf(o.owner[key].GlobalRecord)
+		}
+		if arn := sub.SNS.TopicARN; arn != "" && !strings.HasSuffix(arn, ":"+x.Topic) { // envelopes must name the renamed topic
+			arn = arn[:strings.LastIndexByte(arn, ':')+1] + x.Topic
+			x = Modify(x, func(s *api.Subscription) { s.SNS.TopicARN, s.Version = arn, s.Version+1 })
 		}
 		if name := o.renamed[sub.Owner+"/"+api.FoldName(sub.Endpoint)]; name != "" && sub.Protocol == api.ProtocolQueue {
 			x = Modify(x, func(s *api.Subscription) { s.Endpoint, s.Version = name, s.Version+1 })

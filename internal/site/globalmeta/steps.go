@@ -9,7 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// Limits of one command. Its last record may exceed chunkBytes by some 100 KiB.
+// Limits of one command. Its last record may exceed chunkBytes by some 400 KiB.
 const (
 	chunkRecords = 256
 	chunkBytes   = 64 << 10
