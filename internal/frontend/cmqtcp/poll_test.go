@@ -210,6 +210,8 @@ type stalledBackend struct {
 
 func (*stalledBackend) KnownQueue(string, string) *api.Queue { return nil }
 
+func (*stalledBackend) KnownTopic(string, string) *api.Topic { return nil }
+
 // Cancel breaks the rule that a cancelled request is answered, to simulate a Backend that is late.
 func (s *stalledBackend) Cancel() {
 	s.mu.Lock()
