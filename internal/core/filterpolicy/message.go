@@ -3,7 +3,6 @@ package filterpolicy
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -105,18 +104,9 @@ func (m *Message) attributeNode() *node {
 		return m.attributes
 	}
 	m.attributes = new(node)
-	add := func(name string, v value) {
-		m.attributes.fields = append(m.attributes.fields, field{name: name, value: &v})
-	}
-	if !api.HasAttributes(m.headers) {
-		headers := api.HeaderMap(m.headers)
-		for _, name := range slices.Sorted(maps.Keys(headers)) {
-			add(name, value{kind: kindString, text: headers[name]})
-		}
-	}
-	for _, a := range api.DecodeAttributes(m.headers).Typed {
+	for _, a := range api.AttributesOf(m.headers).Typed {
 		if !a.IsBinary() {
-			add(a.Name, attributeValue(a))
+			m.attributes.fields = append(m.attributes.fields, field{name: a.Name, value: new(attributeValue(a))})
 		}
 	}
 	return m.attributes
