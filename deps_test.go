@@ -143,13 +143,13 @@ var mayImport = map[string][]string{
 	"internal/frontend/awscall":        {"internal/api", "internal/base/clock", "internal/frontend", "internal/frontend/awswire", "internal/frontend/http1", "internal/frontend/httpcall", "internal/iam/auth", "internal/iam/quota"},
 	"internal/frontend/sns":            {"internal/api", "internal/delivery/notification", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire"},
 	"internal/frontend/sqs":            {"internal/api", "internal/base/codec", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire", "internal/frontend/httpcall"},
-	"internal/frontend/cmqhttp":        {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/httpcall", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/iam/quota"},
+	"internal/frontend/cmqhttp":        {"internal/api", "internal/core/filterpolicy", "internal/frontend", "internal/frontend/http1", "internal/frontend/httpcall", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/iam/quota"},
 	"internal/frontend/cmqtcp":         {"internal/api", "internal/frontend", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
 	"internal/frontend/tlsconn":        {},
 	"internal/frontend/proxy":          {},
 	"internal/frontend/sockowner":      {},
 	"internal/frontend/cmqtcp/tcppb":   {}, // for tests
-	"internal/admin/console":           {"internal/api", "internal/base/clock", "internal/frontend", "internal/api/adminapi", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/iam/quota", "internal/core/topic", "internal/ops/doctor", "internal/observe/alarm/runbook"},
+	"internal/admin/console":           {"internal/api", "internal/base/clock", "internal/frontend", "internal/api/adminapi", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/iam/quota", "internal/core/topic", "internal/core/filterpolicy", "internal/ops/doctor", "internal/observe/alarm/runbook"},
 	"internal/admin/server": {
 		"internal/api", "internal/api/adminapi", "internal/admin/lookup", "internal/base/clock", "internal/base/nearest", "internal/cluster/controller",
 		"internal/core/broker", "internal/core/meta", "internal/engine", "internal/frontend/proxy", "internal/frontend/sockowner", "internal/iam/policy",

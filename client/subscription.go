@@ -18,6 +18,17 @@ const (
 	FormatJSON        = "JSON"        // NotifyContentFormat: the body in a JSON object that describes the message
 	FormatSimplified  = "SIMPLIFIED"  // NotifyContentFormat: only the body; always used for a queue
 	FormatCloudEvents = "CLOUDEVENTS" // NotifyContentFormat: CloudEvents 1.0, with the body unchanged. An extension of cmq
+
+	// Only a subscription that an Amazon SNS client has created has one of these formats, and it cannot get another.
+	FormatSNS    = "SNS"     // NotifyContentFormat: the JSON envelope of SNS
+	FormatSNSRaw = "SNS_RAW" // NotifyContentFormat: the raw message delivery of SNS
+)
+
+// Values for SubscriptionAttributes.Confirmation.
+const (
+	Confirmed           = "confirmed"
+	PendingConfirmation = "pending"      // the owner of the endpoint has not confirmed the subscription yet
+	Unsubscribed        = "unsubscribed" // the owner of the endpoint has used the link to unsubscribe
 )
 
 // Subscription says which messages of a topic are delivered, and where. In Subscribe, empty fields select the service's defaults.
@@ -33,6 +44,12 @@ type Subscription struct {
 	// conditions and 1 KiB in total. If several values are given for one name, one of them must match. In SetSubscription, nil
 	// leaves the conditions unchanged and an empty list removes them. An extension of cmq.
 	FilterHeaders []string
+
+	// FilterPolicy is an additional condition on a message's headers or on its JSON body, in the filter policy language of Amazon SNS,
+	// such as {"price": [{"numeric": [">", 100]}]}. In SetSubscription, nil leaves the policy unchanged and "" removes it. An extension
+	// of cmq; see also Client.TestFilterPolicy and ErrFilterPolicyIgnored.
+	FilterPolicy      *string
+	FilterPolicyScope string // ScopeAttributes or ScopeBody; "": ScopeAttributes
 
 	Push PushSettings
 }
@@ -65,6 +82,9 @@ type SubscriptionAttributes struct {
 	Agents   *int  // number of connected processes of Push.Agent; nil if no agent is set or the number is unknown
 	Created  time.Time
 	Modified time.Time
+
+	// Confirmation is empty unless an SNS client has created the subscription. Such a subscription gets messages only while it is Confirmed.
+	Confirmation string
 }
 
 // SubscriptionInfo is one entry in a list of subscriptions.
@@ -88,9 +108,12 @@ func (t *Topic) Subscribe(ctx context.Context, name string, s Subscription) (str
 	params := t.params(Param{"subscriptionName", name}, Param{"protocol", s.Protocol}, Param{"endpoint", s.Endpoint})
 	var out struct {
 		ID string `json:"subscriptionId"`
+		wirePolicyAccepted
 	}
-	err := t.c.call(ctx, "Subscribe", s.params(params), onlyUnsent, &out)
-	return out.ID, err
+	if err := t.c.call(ctx, "Subscribe", s.params(params), onlyUnsent, &out); err != nil {
+		return out.ID, err
+	}
+	return out.ID, out.check(t.c, &s)
 }
 
 // params appends the parameters that both Subscribe and SetSubscription accept.
@@ -105,6 +128,10 @@ func (s *Subscription) params(p []Param) []Param {
 		p = append(p, Param{"filterHeader.1", ""})
 	}
 	p = withList(withList(withList(p, "filterTag", s.FilterTags), "bindingKey", s.BindingKeys), "filterHeader", s.FilterHeaders)
+	p = withText(p, "filterPolicy", s.FilterPolicy)
+	if s.FilterPolicyScope != "" {
+		p = append(p, Param{"filterPolicyScope", s.FilterPolicyScope})
+	}
 	return s.Push.params(p)
 }
 
@@ -204,6 +231,9 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 		FilterTag           []string `json:"filterTag"`
 		BindingKey          []string `json:"bindingKey"`
 		FilterHeader        []string `json:"filterHeader"`
+		FilterPolicy        *string  `json:"filterPolicy"`
+		FilterPolicyScope   string   `json:"filterPolicyScope"`
+		Confirmation        string   `json:"confirmation"`
 		PushSigned          bool     `json:"pushSigned"`
 		RateLimit           *int     `json:"rateLimit"`
 		Concurrency         *int     `json:"concurrency"`
@@ -221,16 +251,21 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 	}
 	return &SubscriptionAttributes{
 		Subscription: Subscription{Protocol: w.Protocol, Endpoint: w.Endpoint, NotifyStrategy: w.NotifyStrategy, NotifyContentFormat: w.NotifyContentFormat,
-			FilterTags: w.FilterTag, BindingKeys: w.BindingKey, FilterHeaders: w.FilterHeader,
+			FilterTags: w.FilterTag, BindingKeys: w.BindingKey, FilterHeaders: w.FilterHeader, FilterPolicy: w.FilterPolicy, FilterPolicyScope: w.FilterPolicyScope,
 			Push: PushSettings{Rate: w.RateLimit, Concurrency: w.Concurrency, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetterQueueName, CA: w.CA, Agent: w.Agent,
 				FIFO: w.FIFO, MaxInFlightPerGroup: w.MaxInFlightPerGroup}},
-		MsgCount: w.MsgCount, Signed: w.PushSigned, Agents: w.Agents, Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
+		MsgCount: w.MsgCount, Signed: w.PushSigned, Agents: w.Agents, Confirmation: w.Confirmation,
+		Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
 }
 
 // SetSubscription changes the fields of s that are not empty, and the fields of s.Push that are not nil. Protocol and Endpoint
 // cannot be changed and are ignored. A list replaces the old list. To remove all tags, use ClearFilterTags.
 func (t *Topic) SetSubscription(ctx context.Context, name string, s Subscription) error {
-	return t.c.call(ctx, "SetSubscriptionAttributes", s.params(t.params(Param{"subscriptionName", name})), idempotent, nil)
+	var out wirePolicyAccepted
+	if err := t.c.call(ctx, "SetSubscriptionAttributes", s.params(t.params(Param{"subscriptionName", name})), idempotent, &out); err != nil {
+		return err
+	}
+	return out.check(t.c, &s)
 }
 
 // ClearFilterTags removes all filter tags of a subscription, which then gets every message.

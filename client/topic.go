@@ -35,6 +35,12 @@ type TopicSettings struct {
 	MsgRetention time.Duration // 1 minute to 1 day, rounded up to whole seconds; default 1 day. An extension of cmq
 	Filter       Filter        // default ByTags; cannot be changed later
 	Site         SiteMode      // default SiteAsync
+
+	// FIFO makes a topic that keeps the order within each message group, drops duplicates for 5 minutes, and delivers only to queues.
+	// It can be chosen only in CreateTopic. This field and the next two are extensions of cmq.
+	FIFO           *bool
+	DedupByContent *bool // a FIFO topic uses the SHA-256 of the body for a message without a DedupID
+	DedupPerGroup  *bool // for a FIFO topic, equal deduplication ids in different groups are not duplicates
 }
 
 // TopicAttributes holds the settings and the message count of a topic.
@@ -46,6 +52,10 @@ type TopicAttributes struct {
 	MsgCount     int64    // messages not delivered to all subscriptions yet
 	Created      time.Time
 	Modified     time.Time
+
+	FIFO           bool
+	DedupByContent bool
+	DedupPerGroup  bool
 }
 
 // TopicInfo is one entry in a list of topics.
@@ -82,6 +92,9 @@ func (s *TopicSettings) params(p []Param) []Param {
 	if s.MsgRetention > 0 {
 		p = append(p, Param{"msgRetentionSeconds", seconds(s.MsgRetention)})
 	}
+	p = withSwitch(p, "fifo", s.FIFO)
+	p = withSwitch(p, "dedupByContent", s.DedupByContent)
+	p = withSwitch(p, "dedupPerGroup", s.DedupPerGroup)
 	return s.Site.params(p)
 }
 
@@ -106,13 +119,17 @@ func (t *Topic) Attributes(ctx context.Context) (*TopicAttributes, error) {
 		CreateTime          int64 `json:"createTime"`
 		LastModifyTime      int64 `json:"lastModifyTime"`
 		FilterType          int   `json:"filterType"`
+		FIFO                bool  `json:"fifo"`
+		DedupByContent      bool  `json:"dedupByContent"`
+		DedupPerGroup       bool  `json:"dedupPerGroup"`
 		wireSite
 	}
 	if err := t.c.call(ctx, "GetTopicAttributes", t.params(), always, &w); err != nil {
 		return nil, err
 	}
 	return &TopicAttributes{MaxMsgSize: w.MaxMsgSize, MsgRetention: time.Duration(w.MsgRetentionSeconds) * time.Second, Filter: Filter(w.FilterType),
-		Site: w.mode(), MsgCount: w.MsgCount, Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
+		Site: w.mode(), MsgCount: w.MsgCount, Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0),
+		FIFO: w.FIFO, DedupByContent: w.DedupByContent, DedupPerGroup: w.DedupPerGroup}, nil
 }
 
 // SetMaxMsgSize changes the maximum size of a message, from 1024 bytes to 1 MiB.
@@ -144,15 +161,16 @@ type PublishOptions struct {
 	Tags       []string // at most 5, each of at most 16 characters
 	RoutingKey string   // at most 64 bytes and 15 dots, as in "order.paid.eu"
 
-	// See SendOptions for these fields. Topics do not deduplicate, so the service rejects Keys with a DedupID.
+	// See SendOptions for these fields. Only a FIFO topic accepts a DedupID.
 	Headers  map[string]string
 	GroupID  string
+	DedupID  string
 	Priority Priority
 	Keys     []MessageKeys
 }
 
 func (o *PublishOptions) request() *sendOptions {
-	return &sendOptions{headers: headersOf(o.Headers), keys: keysOf(MessageKeys{GroupID: o.GroupID, Priority: o.Priority}, o.Keys)}
+	return &sendOptions{headers: headersOf(o.Headers), keys: keysOf(MessageKeys{GroupID: o.GroupID, DedupID: o.DedupID, Priority: o.Priority}, o.Keys)}
 }
 
 func (o *PublishOptions) params(p []Param) []Param {

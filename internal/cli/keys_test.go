@@ -39,7 +39,7 @@ func TestSendAndReceiveWithKeys(t *testing.T) {
 	}
 	code, _, errs = call(t, url, `{"body":"x","dedupId":"d"}`, "topic", "publish", "t", "--jsonl")
 	require.Equal(t, exit.Failure, code)
-	require.Contains(t, errs, "topics do not deduplicate")
+	require.Contains(t, errs, "only a FIFO topic accepts")
 }
 
 func TestFileKeepsTheOrderOfEachGroup(t *testing.T) {

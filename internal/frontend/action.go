@@ -56,6 +56,7 @@ const (
 	ClearSubscriptionFilterTags
 	Unsubscribe
 	TestSubscription        // extension
+	TestFilterPolicy        // extension
 	GetSubscriptionHistory  // extension
 	ListSubscriptionByAgent // this action and the next three are extensions for agents
 	ReceiveSubscriptionMessage
@@ -120,6 +121,7 @@ var actions = [ActionEnd]struct {
 	ClearSubscriptionFilterTags:         {"ClearSubscriptionFilterTags", api.ErrInternal},
 	Unsubscribe:                         {"Unsubscribe", api.ErrInternal},
 	TestSubscription:                    {"TestSubscription", api.ErrInternal},
+	TestFilterPolicy:                    {"TestFilterPolicy", api.ErrInternal},
 	GetSubscriptionHistory:              {"GetSubscriptionHistory", api.ErrInternal},
 	ListSubscriptionByAgent:             {"ListSubscriptionByAgent", api.ErrInternal},
 	ReceiveSubscriptionMessage:          {"ReceiveSubscriptionMessage", api.ErrReceive},

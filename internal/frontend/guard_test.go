@@ -107,7 +107,7 @@ func BenchmarkAuthorize(b *testing.B) {
 // A new action needs an entry in package policy, or must be listed among the actions that need no permission.
 func TestEveryActionHasAPermission(t *testing.T) {
 	for a := CreateQueue; a < ActionEnd; a++ {
-		require.Equal(t, a == ListEndpoint, permissions[a] == 0, "%s", a)
+		require.Equal(t, a == ListEndpoint || a == TestFilterPolicy, permissions[a] == 0, "%s", a)
 	}
 }
 

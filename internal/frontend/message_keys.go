@@ -11,7 +11,7 @@ type KeyLists struct {
 // Given reports whether the request has any of the lists.
 func (l KeyLists) Given() bool { return len(l.GroupIDs)+len(l.DedupIDs)+len(l.Priorities) > 0 }
 
-// AddTo validates the keys of n messages that are sent to a queue, and adds them to headers, which is a result of ReadHeaders. The
+// AddTo validates the keys of n messages for a queue or a topic, and adds them to headers, which is a result of ReadHeaders. The
 // result does not share memory with the lists.
 func (l KeyLists) AddTo(headers [][]byte, n int) ([][]byte, *api.Error) {
 	fits := func(list [][]byte) bool { return len(list) <= 1 || len(list) == n }
@@ -41,16 +41,6 @@ func (l KeyLists) AddTo(headers [][]byte, n int) ([][]byte, *api.Error) {
 		headers[i] = api.WithKeys(headers[i], keys)
 	}
 	return headers, nil
-}
-
-// AddToPublished is like AddTo, for messages that are published to a topic.
-func (l KeyLists) AddToPublished(headers [][]byte, n int) ([][]byte, *api.Error) {
-	for _, id := range l.DedupIDs {
-		if len(id) > 0 {
-			return nil, api.ErrUnsupported("a published message cannot have a deduplication id, because topics do not deduplicate")
-		}
-	}
-	return l.AddTo(headers, n)
 }
 
 // keysOf returns the validated keys of message i.

@@ -87,6 +87,7 @@ OpenSession queueName=q sessionId=8
 CreateTopic topicName=new
 ListTopic
 GetTopicAttributes topicName=tags
+GetTopicAttributes topicName=empty
 SetTopicAttributes topicName=tags
 DeleteTopic topicName=empty
 QueryTopicRoute topicName=tags
@@ -99,16 +100,20 @@ BatchPublishMessage topicName=tags msgBody.1=x msgHeaders=wrong
 BatchPublishMessage topicName=tags msgBody.1=x groupId=g
 BatchPublishMessage topicName=keys msgBody.1=x routingKey=a
 Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q
+Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q filterPolicy={"a":[1]}
 ListSubscriptionByTopic topicName=tags
 GetSubscriptionAttributes topicName=tags subscriptionName=full
 GetSubscriptionAttributes topicName=tags subscriptionName=other
 GetSubscriptionAttributes topicName=keys subscriptionName=all
 SetSubscriptionAttributes topicName=tags subscriptionName=full
 SetSubscriptionAttributes topicName=keys subscriptionName=all
+SetSubscriptionAttributes topicName=keys subscriptionName=all filterPolicy={"a":[1]}
 ClearSubscriptionFilterTags topicName=tags subscriptionName=full
 Unsubscribe topicName=tags subscriptionName=full
 GetSubscriptionHistory topicName=tags subscriptionName=full points=1
 TestSubscription topicName=tags subscriptionName=full
+TestFilterPolicy filterPolicy={"a":[1]} msgAttributes={"a":2}
+TestFilterPolicy filterPolicy={"a":[1]} filterPolicyScope=MessageBody msgBody={"a":1}
 ListSubscriptionByAgent agent=plant instance=7
 ReceiveSubscriptionMessage agent=plant subscriptionId=S
 DeleteSubscriptionMessage agent=plant subscriptionId=S receiptHandle=A
@@ -130,12 +135,12 @@ CreateQueue queueName=blocked fifo=1
 SendMessage queueName=blocked msgBody=x delaySeconds=60
 CreateQueue queueName=urgent
 SendMessage queueName=urgent msgBody=x priority=urgent
-CreateTopic topicName=empty
+CreateTopic topicName=empty fifo=1 dedupByContent=1 dedupPerGroup=1
 CreateTopic topicName=tags
 CreateTopic topicName=keys filterType=2
 Subscribe topicName=keys subscriptionName=all protocol=queue endpoint=q bindingKey.1=#
 Subscribe topicName=tags subscriptionName=full protocol=http endpoint=http://127.0.0.1/ agent=plant pushSecret=0123456789abcdef rateLimit=1000 concurrency=9 paused=1 deadLetterQueueName=dead
-Subscribe topicName=tags subscriptionName=other protocol=http endpoint=http://127.0.0.1/ agent=plant ordered=1 filterTag.1=t
+Subscribe topicName=tags subscriptionName=other protocol=http endpoint=http://127.0.0.1/ agent=plant ordered=1 filterTag.1=t filterPolicy={"a":[{"exists":false}]}
 PublishMessage topicName=tags msgBody=x msgTag.1=t
 PublishMessage topicName=tags msgBody=x msgTag.1=t
 `

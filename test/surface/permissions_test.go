@@ -181,7 +181,7 @@ func TestPermissions(t *testing.T) {
 			command = fmt.Sprint(how.command)
 		}
 		fmt.Fprintf(&table, " %s | %s |\n", inCloud[name], command)
-		require.Equal(t, a == frontend.ListEndpoint, may[name]["nobody"], "%s without any policy", name)
+		require.Equal(t, a == frontend.ListEndpoint || a == frontend.TestFilterPolicy, may[name]["nobody"], "%s without any policy", name)
 	}
 	text, err := os.ReadFile(page)
 	require.NoError(t, err)

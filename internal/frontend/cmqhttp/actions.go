@@ -64,5 +64,6 @@ var managementActions = [frontend.ActionEnd]func(*call, context.Context) error{
 	frontend.SetSubscriptionAttributes:   (*call).setSubscriptionAttributes,
 	frontend.ClearSubscriptionFilterTags: onSubscription((*frontend.Backend).ClearFilterTags),
 	frontend.Unsubscribe:                 onSubscription((*frontend.Backend).Unsubscribe),
+	frontend.TestFilterPolicy:            (*call).testFilterPolicy,
 	frontend.ListSubscriptionByAgent:     (*call).listSubscriptionByAgent,
 }

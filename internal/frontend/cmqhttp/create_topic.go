@@ -22,6 +22,8 @@ func (c *call) createTopic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	g := &settings.Groups // default values are dropped, so that they need no feature level
+	g.FIFO, g.DedupByContent, g.DedupPerGroup = onlyIfTrue(g.FIFO), onlyIfTrue(g.DedupByContent), onlyIfTrue(g.DedupPerGroup)
 	id, err := c.backend().CreateTopic(ctx, topic, settings)
 	if err != nil {
 		return err
@@ -63,6 +65,11 @@ func (c *call) topicSettings() (s api.TopicSettings, err error) {
 	if err != nil {
 		return s, err
 	}
+	groups, err := c.groupSettings()
+	if err != nil {
+		return s, err
+	}
+	s.Groups = api.TopicGroupSettings{FIFO: groups.FIFO, DedupByContent: groups.DedupByContent, DedupPerGroup: groups.DedupPerGroup}
 	s.Trace, err = c.boolean("trace")
 	return s, err
 }

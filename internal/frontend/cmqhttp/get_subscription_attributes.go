@@ -1,6 +1,10 @@
 package cmqhttp
 
-import "context"
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // getSubscriptionAttributes returns some fields under two names, because the published clients spell them differently.
 func (c *call) getSubscriptionAttributes(ctx context.Context) error {
@@ -29,6 +33,20 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 	if len(s.Headers) > 0 {
 		c.texts("filterHeader", s.Headers)
 	}
+	c.filterPolicy(s.Policy)
+	if s.Format.OfSNS() { // the subscription's ARN and its token are secret
+		c.text("confirmation", confirmationName(s.SNS.Confirmation.State))
+	}
 	c.pushAttributes(&s.Push)
 	return nil
+}
+
+func confirmationName(state api.ConfirmationState) string {
+	switch state {
+	case api.PendingConfirmation:
+		return "pending"
+	case api.Unsubscribed:
+		return "unsubscribed"
+	}
+	return "confirmed"
 }

@@ -18,6 +18,9 @@ func (c *call) getTopicAttributes(ctx context.Context) error {
 	c.unix("createTime", topic.Created)
 	c.unix("lastModifyTime", topic.Modified)
 	c.number("filterType", int64(topic.Filter))
+	c.flagIfSet("fifo", topic.Groups.FIFO)
+	c.flagIfSet("dedupByContent", topic.Groups.DedupByContent)
+	c.flagIfSet("dedupPerGroup", topic.Groups.DedupPerGroup)
 	c.sitePolicy(topic.Site)
 	return nil
 }

@@ -26,7 +26,7 @@ func TestMessageKeys(t *testing.T) {
 		"delayed message cannot have":           {"SendMessage", []string{"queueName=q", "msgBody=x", "priority=low", "delaySeconds=5"}},
 		"groupId":                               {"BatchSendMessage", append([]string{"groupId.1=a", "groupId.2=b"}, batch...)},
 		"one deduplication id for each message": {"BatchSendMessage", append([]string{"dedupId=a"}, batch...)},
-		"topics do not deduplicate":             {"PublishMessage", []string{"topicName=t", "msgBody=x", "dedupId=a"}},
+		"only a FIFO topic accepts":             {"PublishMessage", []string{"topicName=t", "msgBody=x", "dedupId=a"}},
 	} {
 		answer := r.do(row.action, row.params...)
 		require.Contains(t, answer, `"code":4000`, want)

@@ -22,7 +22,7 @@ func (c *call) publish(read func() ([][]byte, error), answer func(*api.Reply) er
 	if err != nil {
 		return err
 	}
-	headers, err := c.headers(len(bodies), frontend.KeyLists.AddToPublished)
+	headers, err := c.headers(len(bodies))
 	if err != nil {
 		return err
 	}

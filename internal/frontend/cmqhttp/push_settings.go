@@ -40,7 +40,7 @@ func (c *call) pushSettings(s *api.SubscriptionSettings) (err error) {
 	if err != nil {
 		return err
 	}
-	s.DeadLetter, err = c.nameOrNone("deadLetterQueueName", api.ErrQueueName)
+	s.DeadLetter, err = c.nameOrNone(api.ValidQueueName, "deadLetterQueueName", api.ErrQueueName)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (c *call) pushSettings(s *api.SubscriptionSettings) (err error) {
 	if err != nil {
 		return err
 	}
-	s.Agent, err = c.nameOrNone("agent", api.ErrParameterRange("agent"))
+	s.Agent, err = c.nameOrNone(api.ValidName, "agent", api.ErrParameterRange("agent"))
 	return err
 }
 
@@ -66,12 +66,12 @@ func (c *call) secret(length api.Range) (*string, error) {
 }
 
 // nameOrNone reads an optional resource name. An empty value clears the setting.
-func (c *call) nameOrNone(parameter string, malformed *api.Error) (*string, error) {
+func (c *call) nameOrNone(valid func([]byte) bool, parameter string, malformed *api.Error) (*string, error) {
 	value, err := c.find(parameter)
 	if err != nil || value == nil {
 		return nil, err
 	}
-	if len(value) > 0 && !api.ValidName(value) {
+	if len(value) > 0 && !valid(value) {
 		return nil, malformed
 	}
 	name := string(value)

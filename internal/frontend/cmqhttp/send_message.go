@@ -42,15 +42,15 @@ func (c *call) store(queue frontend.Target, bodies [][]byte, answer func(*api.Re
 	if err != nil {
 		return err
 	}
-	headers, err := c.headers(len(bodies), frontend.KeyLists.AddTo)
+	headers, err := c.headers(len(bodies))
 	if err != nil {
 		return err
 	}
 	return c.start(queue, &api.Send{Bodies: bodies, Headers: headers, Delay: delay, Session: session}, answer)
 }
 
-// headers reads the headers and the keys of n messages, and returns them in the stored form. addKeys is a method of frontend.KeyLists.
-func (c *call) headers(n int, addKeys func(frontend.KeyLists, [][]byte, int) ([][]byte, *api.Error)) ([][]byte, error) {
+// headers reads the headers and the keys of n messages, and returns them in the stored form.
+func (c *call) headers(n int) ([][]byte, error) {
 	var lists [4][][]byte
 	for i, name := range [...]string{"msgHeaders", "groupId", "dedupId", "priority"} {
 		var err error
@@ -63,7 +63,7 @@ func (c *call) headers(n int, addKeys func(frontend.KeyLists, [][]byte, int) ([]
 	c.hasKeys = keys.Given()
 	headers, refusal := frontend.ReadHeaders(lists[0], n)
 	if refusal == nil {
-		headers, refusal = addKeys(keys, headers, n)
+		headers, refusal = keys.AddTo(headers, n)
 	}
 	if refusal != nil {
 		return nil, refusal

@@ -31,6 +31,7 @@ func (c *call) subscribe(ctx context.Context) error {
 	}
 	c.envelope(nil)
 	c.text("subscriptionId", id.String())
+	c.confirmFilterPolicy(&settings)
 	return nil
 }
 
@@ -49,6 +50,7 @@ func (c *call) setSubscriptionAttributes(ctx context.Context) error {
 		return err
 	}
 	c.envelope(nil)
+	c.confirmFilterPolicy(&settings)
 	return nil
 }
 
@@ -93,13 +95,15 @@ func (c *call) checkTarget(protocol api.Protocol, endpoint string, s *api.Subscr
 
 // subscriptionSettings reads the attributes that Subscribe and SetSubscriptionAttributes have in common. Clients send an empty
 // strategy or format to leave it unspecified. Every format is accepted for a queue subscription, because some clients send JSON with
-// every protocol; the queue gets the plain body regardless.
+// every protocol; the queue gets the plain body regardless. The metadata allows the formats of SNS only for a subscription that an
+// SNS client has created.
 func (c *call) subscriptionSettings() (s api.SubscriptionSettings, err error) {
 	s.Strategy, err = enumParam(c, "notifyStrategy", api.ErrStrategy, api.BackoffRetry, api.ExponentialRetry)
 	if err != nil {
 		return s, err
 	}
-	s.Format, err = enumParam(c, "notifyContentFormat", api.ErrFormat, api.FormatJSON, api.FormatSimplified, api.FormatCloudEvents)
+	s.Format, err = enumParam(c, "notifyContentFormat", api.ErrFormat,
+		api.FormatJSON, api.FormatSimplified, api.FormatCloudEvents, api.FormatSNS, api.FormatSNSRaw)
 	if err != nil {
 		return s, err
 	}
@@ -114,6 +118,9 @@ func (c *call) subscriptionSettings() (s api.SubscriptionSettings, err error) {
 	}
 	s.Headers, err = c.headerFilter()
 	if err != nil {
+		return s, err
+	}
+	if err := c.filterPolicySettings(&s); err != nil {
 		return s, err
 	}
 	err = c.pushSettings(&s)

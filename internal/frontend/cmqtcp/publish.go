@@ -21,7 +21,7 @@ func (c *conn) publish() {
 	}
 	if refused == nil {
 		r.hasKeys = v.keys.Given()
-		v.headers, refused = v.keys.AddToPublished(v.headers, len(v.bodies))
+		v.headers, refused = v.keys.AddTo(v.headers, len(v.bodies))
 	}
 	if refused != nil {
 		r.respond(refused)

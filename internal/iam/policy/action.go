@@ -101,6 +101,7 @@ var withoutPermission = map[string]string{
 	"ListEndpoint":      "needs no permission: every access key may list the addresses of the cluster",
 	"ListMessageGroups": "shows parts of messages, and needs the permission PeekMessage",
 	"OpenSession":       "is a part of sending, and needs the permission SendMessage or PublishMessage",
+	"TestFilterPolicy":  "needs no permission: it uses only the data in the request",
 }
 
 // ActionNamed finds an action by its name in API 2.0 or 3.0, ignoring case. It returns 0 if no action with this name has a
