@@ -172,6 +172,7 @@ var adviceTable = []errorAdvice{
 var flagByParameter = map[string]string{
 	"msgTag": "tag", "filterTag": "tag", "routingKey": "key", "bindingKey": "key", "filterHeader": "filter-header",
 	"pushSecret": "push-secret", "rateLimit": "rate", "concurrency": "concurrency", "ca": "ca-file", "notifyContentFormat": "format",
+	"filterPolicy": "filter-policy", "filterPolicyScope": "filter-policy-scope", "msgAttributes": "attributes",
 }
 
 // flagOf returns the flag that sets an API parameter, or "" if there is none.

@@ -48,6 +48,11 @@ type subscriptionDefinition struct {
 	signed   *bool
 }
 
+// ofSNS reports whether the subscription has a format that only the subscriptions of SNS clients have.
+func (d *subscriptionDefinition) ofSNS() bool {
+	return api.Format(d.settings.NotifyContentFormat).OfSNS()
+}
+
 // sortedByName returns the definitions in the order of their names, so that output is deterministic.
 func sortedByName[T any](all map[string]T) []T {
 	var list []T
@@ -150,6 +155,9 @@ func (t *topicDefinition) list() (s settingList) {
 	if kept := t.settings.MsgRetention; kept != 0 {
 		s.add("retention", &kept)
 	}
+	s.add("fifo", t.settings.FIFO)
+	s.add("dedup-by-content", t.settings.DedupByContent)
+	s.add("dedup-per-group", t.settings.DedupPerGroup)
 	s.addSite(t.settings.Site)
 	return s
 }
@@ -167,6 +175,10 @@ func (d *subscriptionDefinition) list() (s settingList) {
 	}
 	if at.FilterHeaders != nil {
 		s = append(s, setting{"filter-header", at.FilterHeaders})
+	}
+	s.add("filter-policy", at.FilterPolicy)
+	if at.FilterPolicyScope != "" {
+		s = append(s, setting{"filter-policy-scope", settings.ChoiceName(at.FilterPolicyScope, settings.FilterPolicyScopes)})
 	}
 	if at.NotifyStrategy != "" {
 		s = append(s, setting{"strategy", settings.ChoiceName(at.NotifyStrategy, settings.Strategies)})

@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
 // AsMap returns the content of a definition file as nested maps, for encoding as JSON.
@@ -34,7 +35,7 @@ func definitionsNode(all *Set) *yaml.Node {
 		addMapping(queues, q.name, settingsNode(q.list()))
 	}
 	for _, t := range sortedByName(all.topics) {
-		topic, subscriptions := settingsNode(t.list()), newMapping()
+		topic, subscriptions := settingsNode(slices.DeleteFunc(t.list(), t.isIrrelevantSetting)), newMapping()
 		for _, d := range sortedByName(t.subscriptions) {
 			addMapping(subscriptions, d.name, settingsNode(slices.DeleteFunc(d.list(), func(s setting) bool { return isIrrelevantSetting(t, d, s.name) })))
 		}
@@ -47,6 +48,11 @@ func definitionsNode(all *Set) *yaml.Node {
 	return doc
 }
 
+// isIrrelevantSetting reports whether a setting concerns only FIFO topics, and the topic is not one.
+func (t *topicDefinition) isIrrelevantSetting(s setting) bool {
+	return !settings.DerefOrZero(t.settings.FIFO) && slices.Contains([]string{"fifo", "dedup-by-content", "dedup-per-group"}, s.name)
+}
+
 // isIrrelevantSetting reports whether a subscription's setting has no effect, given the topic's filter type and the subscription's
 // protocol.
 func isIrrelevantSetting(t *topicDefinition, d *subscriptionDefinition, name string) bool {
@@ -55,7 +61,11 @@ func isIrrelevantSetting(t *topicDefinition, d *subscriptionDefinition, name str
 		return t.settings.Filter == client.ByKey
 	case "key":
 		return t.settings.Filter == client.ByTags
-	case "format", "fifo", "max-in-flight-per-group":
+	case "filter-policy-scope":
+		return settings.DerefOrZero(d.settings.FilterPolicy) == ""
+	case "format":
+		return d.settings.Protocol == client.ToQueue && !d.ofSNS()
+	case "fifo", "max-in-flight-per-group":
 		return d.settings.Protocol == client.ToQueue
 	case "signed", "agent", "ca":
 		return d.settings.Protocol != client.ToHTTP && d.settings.Protocol != client.ToFunction

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -112,7 +113,8 @@ func (t *topicDefinition) fetchSettings(ctx context.Context, c *client.Client) e
 	if err != nil {
 		return err
 	}
-	t.settings = client.TopicSettings{MaxMsgSize: at.MaxMsgSize, MsgRetention: at.MsgRetention, Filter: at.Filter, Site: at.Site}
+	t.settings = client.TopicSettings{MaxMsgSize: at.MaxMsgSize, MsgRetention: at.MsgRetention, Filter: at.Filter, Site: at.Site,
+		FIFO: &at.FIFO, DedupByContent: &at.DedupByContent, DedupPerGroup: &at.DedupPerGroup}
 	t.subscriptions = make(map[string]*subscriptionDefinition)
 	subscriptions, err := connection.AllSubscriptions(ctx, topic, "")
 	if err != nil {
@@ -137,6 +139,7 @@ func subscriptionFromAttributes(name string, at *client.SubscriptionAttributes) 
 	s, p := at.Subscription, &at.Push
 	s.FilterTags, s.BindingKeys = append([]string{}, s.FilterTags...), append([]string{}, s.BindingKeys...)
 	s.FilterHeaders = append([]string{}, s.FilterHeaders...)
+	s.FilterPolicy, s.FilterPolicyScope = orNew(s.FilterPolicy), cmp.Or(s.FilterPolicyScope, client.ScopeAttributes)
 	s.Push = client.PushSettings{Rate: orNew(p.Rate), Concurrency: orNew(p.Concurrency), Ordered: orNew(p.Ordered), Paused: orNew(p.Paused),
 		DeadLetter: orNew(p.DeadLetter), CA: orNew(p.CA), Agent: orNew(p.Agent), FIFO: orNew(p.FIFO), MaxInFlightPerGroup: orNew(p.MaxInFlightPerGroup)}
 	return &subscriptionDefinition{definition: definition{name: name}, settings: s, signed: &at.Signed}

@@ -132,6 +132,7 @@ func (p *Plan) compare(want, current *Set) {
 	}
 	p.stages = [][]*planStep{free, bound, topics, subscriptions}
 	p.warnOfPrunedDestinations(want, current)
+	p.warnOfKeptSNSSubscriptions(want, current)
 }
 
 func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
@@ -241,8 +242,26 @@ func (p *Plan) willExist(name string, want, current *Set) bool {
 	return want.queues[name] != nil || current.queues[name] != nil && !pruned
 }
 
+// checkTopicGroups returns why the FIFO settings of t cannot be applied, or "". old is the topic in the cluster, or nil if t is new.
+func checkTopicGroups(t, old *topicDefinition) string {
+	fifo := settings.DerefOrZero(t.settings.FIFO)
+	if old != nil {
+		fifo = settings.DerefOrZero(old.settings.FIFO)
+	}
+	switch {
+	case t.settings.FIFO != nil && *t.settings.FIFO != fifo:
+		return "fifo is chosen when a topic is created, and cannot be changed; give the new topic another name"
+	case !fifo && (settings.DerefOrZero(t.settings.DedupByContent) || settings.DerefOrZero(t.settings.DedupPerGroup)):
+		return "dedup-by-content and dedup-per-group need fifo: true"
+	case !fifo && api.HasFIFOSuffix(t.name):
+		return "a name that ends with " + api.FIFOSuffix + " needs fifo: true"
+	}
+	return ""
+}
+
 func (p *Plan) topic(t, old *topicDefinition) *planStep {
 	s := &planStep{verb: "create", kind: "topic", def: &t.definition, changes: differences(t.list(), nil)}
+	s.blocker = checkTopicGroups(t, old)
 	if old == nil {
 		s.run = func(ctx context.Context, c *client.Client) error {
 			_, err := c.CreateTopic(ctx, t.name, t.settings)
@@ -270,7 +289,9 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	change := *d
 	if d.settings.Protocol == client.ToQueue {
 		change.settings.Endpoint = canonicalQueueName(d.settings.Endpoint, current, want)
-		change.settings.NotifyContentFormat = "" // the server does not store it
+		if !d.ofSNS() {
+			change.settings.NotifyContentFormat = "" // the server does not store it
+		}
 	}
 	if dead := d.settings.Push.DeadLetter; dead != nil {
 		name := canonicalQueueName(*dead, current, want)
@@ -286,6 +307,9 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	if d.signed != nil && *d.signed && !signed && d.settings.Push.Secret == nil {
 		s.blocker = "the file says signed: true, but has no secret to sign with; add push-secret: TEXT, or remove signed: true"
 	}
+	if fifo := cmp.Or(topic, t).settings.FIFO; settings.DerefOrZero(fifo) && d.settings.Protocol != client.ToQueue {
+		s.blocker = "a FIFO topic delivers only to queues"
+	}
 	if old == nil {
 		byKey := t.settings.Filter == client.ByKey || topic != nil && topic.settings.Filter == client.ByKey
 		if byKey && len(d.settings.BindingKeys) == 0 {
@@ -293,6 +317,9 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		}
 		if api.IsMasked(d.settings.Endpoint) { // release 0.2.0 would store the mask
 			s.blocker = "its URL has " + api.Mask + " in the place of a credential, as cmq export writes it; write the real credential there"
+		}
+		if d.ofSNS() {
+			s.blocker = "only an SNS client can create a subscription with the format sns or sns-raw; subscribe with that client, and remove this entry"
 		}
 		p.setDeadLetter(s, change.settings.Push.DeadLetter, want, current)
 		s.changes = differences(change.list(), nil)
@@ -304,6 +331,9 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	}
 	p.compareSecret(&change, signed)
 	before := *old
+	if policy := change.settings.FilterPolicy; policy != nil && samePolicy(*policy, *before.settings.FilterPolicy) {
+		change.settings.FilterPolicy = nil
+	}
 	moved := !sameDestination(&change.settings, &before.settings)
 	if !moved {
 		change.settings.Endpoint = before.settings.Endpoint
@@ -319,6 +349,9 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 	if change.settings.Push.FIFO != nil {
 		s.blocker = "fifo is chosen when a subscription is created; give the new subscription another name, or first delete the old one with its " +
 			"undelivered messages: cmq subscription delete " + t.name + " " + d.name
+	}
+	if change.settings.NotifyContentFormat != "" && change.ofSNS() != old.ofSNS() {
+		s.blocker = "a subscription has the format sns or sns-raw if an SNS client has created it, and otherwise cannot have these formats"
 	}
 	if keys := change.settings.BindingKeys; keys != nil && len(keys) == 0 {
 		s.blocker = "binding keys can be replaced, but not removed"
@@ -384,7 +417,8 @@ func setSubscription(ctx context.Context, t *client.Topic, name string, s client
 }
 
 // pruneSteps returns the stages that delete the cluster's objects that are not in the file, for the kinds that the file has a
-// section for. An object that refers to another object is deleted first.
+// section for. An object that refers to another object is deleted first. A subscription of an SNS client is deleted only with
+// its topic, because a file cannot create it again.
 func pruneSteps(want, current *Set) (stages [][]*planStep) {
 	var subscriptions, topics, sources, queues []*planStep
 	for _, t := range sortedByName(current.topics) {
@@ -393,7 +427,7 @@ func pruneSteps(want, current *Set) (stages [][]*planStep) {
 			continue
 		}
 		for _, d := range sortedByName(t.subscriptions) {
-			if wanted == nil || wanted.subscriptions[api.FoldName(d.name)] == nil {
+			if wanted == nil || wanted.subscriptions[api.FoldName(d.name)] == nil && !d.ofSNS() {
 				subscriptions = append(subscriptions, &planStep{verb: "delete", kind: "subscription", def: &d.definition, topic: t.name,
 					run: func(ctx context.Context, c *client.Client) error { return c.Topic(t.name).Unsubscribe(ctx, d.name) }})
 			}

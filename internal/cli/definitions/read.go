@@ -116,6 +116,7 @@ func (r *definitionReader) topics(path string, section *yaml.Node) {
 		var s settings.Topic
 		t.flags = newFlagSet(name)
 		s.AddFlags(t.flags)
+		s.AddFIFOFlag(t.flags)
 		filter := t.flags.String("filter", "", "tags or keys")
 		given := r.setFlags(path, "topic", section, t.flags, map[string]func(*yaml.Node){
 			"subscriptions": func(all *yaml.Node) { r.subscriptions(path, t, all) },
@@ -264,6 +265,13 @@ func numericFlagValue(v pflag.Value) int64 {
 
 // setFlag sets a flag from a YAML value.
 func setFlag(f *pflag.Flag, value *yaml.Node) error {
+	if f.Name == "filter-policy" && yamlfile.ResolveAlias(value).Kind == yaml.MappingNode {
+		policy, err := appendPolicyJSON(nil, value)
+		if err != nil {
+			return err
+		}
+		return f.Value.Set(string(policy))
+	}
 	values := []*yaml.Node{value}
 	if value.Kind == yaml.SequenceNode && f.Value.Type() == "stringArray" {
 		values = value.Content

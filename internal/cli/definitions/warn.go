@@ -32,7 +32,7 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 			warn(fmt.Sprintf("%q is one %s that contains a comma; to give several, write a list: %[2]s: [%s]", value, list.name, value))
 		}
 	}
-	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified {
+	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified && !d.ofSNS() {
 		warn("format " + settings.ChoiceName(format, settings.Formats) + " is ignored: a destination queue always gets the message body unchanged")
 	}
 	if old != nil && api.HasCredentials(d.settings.Endpoint) && api.IsMasked(old.settings.Endpoint) && sameDestination(&d.settings, &old.settings) {
@@ -48,12 +48,31 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 func (p *Plan) warnOfPrunedDestinations(want, current *Set) {
 	for _, t := range sortedByName(current.topics) {
 		wanted := want.topics[api.FoldName(t.name)]
-		if want.topics != nil && (wanted == nil || wanted.subscriptions != nil) {
-			continue // its subscriptions are in the file, or are pruned too
+		if want.topics != nil && wanted == nil {
+			continue // its subscriptions are pruned too
 		}
 		for _, d := range sortedByName(t.subscriptions) {
+			if wanted != nil && wanted.subscriptions != nil && (!d.ofSNS() || wanted.subscriptions[api.FoldName(d.name)] != nil) {
+				continue // it is in the file, or is pruned too
+			}
 			if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && current.queues[api.FoldName(to)] != nil && !p.willExist(to, want, current) {
 				p.warnings = append(p.warnings, fmt.Sprintf("subscription %s %s: %s", t.name, d.name, missingDestination(to, current)))
+			}
+		}
+	}
+}
+
+// warnOfKeptSNSSubscriptions names the subscriptions that --prune keeps although they are not in the file: see pruneSteps.
+func (p *Plan) warnOfKeptSNSSubscriptions(want, current *Set) {
+	for _, t := range sortedByName(current.topics) {
+		wanted := want.topics[api.FoldName(t.name)]
+		if !p.config.Prune || wanted == nil || wanted.subscriptions == nil {
+			continue
+		}
+		for _, d := range sortedByName(t.subscriptions) {
+			if d.ofSNS() && wanted.subscriptions[api.FoldName(d.name)] == nil {
+				p.warnings = append(p.warnings, fmt.Sprintf("subscription %s %s: --prune keeps it, because an SNS client has created it; "+
+					"to delete it, run: cmq subscription delete %[1]s %[2]s", t.name, d.name))
 			}
 		}
 	}

@@ -22,7 +22,8 @@ func (k *Keys) AddFlags(f *pflag.FlagSet) {
 
 // AddDedupFlag adds --dedup-id.
 func (k *Keys) AddDedupFlag(f *pflag.FlagSet) {
-	f.StringVar(&k.dedupID, "dedup-id", "", "deduplication `ID` of a single message; a queue with --dedup-window stores only the first message with this id")
+	f.StringVar(&k.dedupID, "dedup-id", "", "deduplication `ID` of a single message; a queue with --dedup-window, or a FIFO topic, stores only the first "+
+		"message with this id")
 }
 
 // Values validates the flags. bodies are the messages on the command line; if there are none, in has the messages.

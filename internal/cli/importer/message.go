@@ -111,8 +111,6 @@ func fieldOf(name string, topic bool) (inputField, error) {
 	switch {
 	case known && topic && (f == delayField || f == secondsField):
 		return f, fmt.Errorf("%q applies only to queues; messages of a topic cannot be delayed", name)
-	case known && topic && f == dedupField:
-		return f, fmt.Errorf("%q applies only to queues; topics do not deduplicate", name)
 	case known && !topic && (f == tagField || f == keyField):
 		return f, fmt.Errorf("%q applies only to topics; see: cmq topic publish", name)
 	case known:

@@ -21,6 +21,7 @@ type Subscription struct {
 	To                 map[string]*string // the endpoint for each protocol; only for create
 	Tags, Keys         []string
 	Headers            []string
+	policy             FilterPolicy
 	strategy, format   string
 	secret, deadLetter string
 	caFile, Agent      string
@@ -33,7 +34,10 @@ type Subscription struct {
 // Values of --strategy and --format.
 var (
 	Strategies = map[string]string{"backoff": client.BackoffRetry, "exponential": client.ExponentialRetry}
-	Formats    = map[string]string{"json": client.FormatJSON, "simplified": client.FormatSimplified, "cloudevents": client.FormatCloudEvents}
+	Formats    = map[string]string{
+		"json": client.FormatJSON, "simplified": client.FormatSimplified, "cloudevents": client.FormatCloudEvents,
+		"sns": client.FormatSNS, "sns-raw": client.FormatSNSRaw,
+	}
 )
 
 // AddTargetFlags adds the flags that only a new subscription has: where the messages go, and --fifo.
@@ -74,10 +78,12 @@ func (s *Subscription) AddFlags(f *pflag.FlagSet) {
 		"bytes of words separated by dots; * matches one word, and # any number of words; repeat the flag for up to 5 keys")
 	f.StringArrayVar(&s.Headers, "filter-header", nil, "deliver only messages with this header: `NAME=TEXT`, or NAME for any value; repeat the flag for "+
 		"up to 16 filters: every name must match, with any one of its values; an empty value removes all filters")
+	s.policy.AddFlags(f, "deliver only messages that match this filter policy, which is `JSON` in the language of Amazon SNS; an empty value removes it")
 	f.StringVar(&s.strategy, "strategy", "exponential",
 		"when a failed delivery is retried: backoff (3 times, 19s to 29s apart) or exponential (1s, 2s, 4s … 512s apart, for a day)")
 	f.StringVar(&s.format, "format", "json",
-		"format of pushes to a URL: json, simplified (only the body) or cloudevents; a queue always gets the body unchanged")
+		"format of pushes to a URL: json, simplified (only the body) or cloudevents; a queue always gets the body unchanged; "+
+			"a subscription that an SNS client has created has the format sns or sns-raw instead")
 	f.StringVar(&s.secret, "push-secret", "", "secret of 16 to 256 bytes with which each push is signed; an empty value removes it")
 	f.IntVar(&s.rate, "rate", 0, "maximum deliveries per second, up to 100000; 0 means no limit")
 	f.IntVar(&s.concurrency, "concurrency", 0, "maximum concurrent deliveries, up to 1000; 0 uses the server's default")
@@ -96,6 +102,10 @@ func (s *Subscription) Values(f *pflag.FlagSet) (out client.Subscription, err er
 	set := f.Changed
 	out.FilterTags, out.BindingKeys = s.Tags, s.Keys
 	out.FilterHeaders, err = headerFilter(s.Headers)
+	if err != nil {
+		return out, err
+	}
+	out.FilterPolicy, out.FilterPolicyScope, err = s.policy.Values(f)
 	if err != nil {
 		return out, err
 	}

@@ -47,6 +47,7 @@ func Publish(a *app.App) *cobra.Command {
 	heads.AddFlag(f)
 	var keys importer.Keys
 	keys.AddFlags(f)
+	keys.AddDedupFlag(f)
 	var in importer.Input
 	in.AddFlags(f)
 	a.TargetFlags(cmd)

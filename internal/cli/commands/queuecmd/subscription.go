@@ -29,7 +29,7 @@ func Subscription(a *app.App) *cobra.Command {
 	}
 	cmd.AddCommand(subscriptionCreate(a), subscriptionList(a), subscriptionShow(a), subscriptionSet(a), subscriptionDelete(a),
 		subscriptionPause(a, "pause", "pause a subscription's deliveries; its messages are kept until the topic's retention ends", "paused", true),
-		subscriptionPause(a, "resume", "resume delivery after a pause", "resumed", false), subscriptionClearTags(a), subscriptionTest(a))
+		subscriptionPause(a, "resume", "resume delivery after a pause", "resumed", false), subscriptionClearTags(a), subscriptionTest(a), subscriptionTestPolicy(a))
 	a.TargetFlags(cmd.Commands()...)
 	return cmdline.Group(cmd)
 }
@@ -153,6 +153,10 @@ type subscriptionView struct {
 	Agents      *int      `json:"agents"` // the number of connected agents; null if the subscription has no agent, or the number is unknown
 	Created     time.Time `json:"created"`
 	Modified    time.Time `json:"modified"`
+
+	FilterPolicy      string `json:"filterPolicy,omitempty"`
+	FilterPolicyScope string `json:"filterPolicyScope,omitempty"`
+	Confirmation      string `json:"confirmation,omitempty"` // only if an SNS client has created the subscription
 }
 
 func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string) error {
@@ -167,7 +171,8 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		Paused: settings.DerefOrZero(p.Paused), Signed: at.Signed, Rate: settings.DerefOrZero(p.Rate), Concurrency: settings.DerefOrZero(p.Concurrency),
 		Ordered: settings.DerefOrZero(p.Ordered), FIFO: settings.DerefOrZero(p.FIFO), PerGroup: settings.DerefOrZero(p.MaxInFlightPerGroup),
 		DeadLetter: settings.DerefOrZero(p.DeadLetter), CA: settings.DerefOrZero(p.CA), Agent: settings.DerefOrZero(p.Agent), Agents: at.Agents,
-		Created: at.Created.UTC(), Modified: at.Modified.UTC()}
+		Created: at.Created.UTC(), Modified: at.Modified.UTC(),
+		FilterPolicy: settings.DerefOrZero(at.FilterPolicy), FilterPolicyScope: at.FilterPolicyScope, Confirmation: at.Confirmation}
 	rows := [][]string{
 		{"topic", v.Topic}, {"name", v.Name}, {"protocol", v.Protocol}, {"endpoint", v.Endpoint},
 		{"tags", strings.Join(v.Tags, ", ")}, {"keys", strings.Join(v.Keys, ", ")},
@@ -184,7 +189,10 @@ func (v *subscriptionView) pushRows() (rows [][]string) {
 		name, value string
 		set         bool
 	}{
-		{"headers", strings.Join(v.Headers, ", "), len(v.Headers) > 0}, {"paused", "yes", v.Paused}, {"signed", "yes", v.Signed},
+		{"headers", strings.Join(v.Headers, ", "), len(v.Headers) > 0},
+		{"filter policy", compactJSON(v.FilterPolicy), v.FilterPolicy != ""},
+		{"filter policy scope", settings.ChoiceName(v.FilterPolicyScope, settings.FilterPolicyScopes), v.FilterPolicyScope != ""},
+		{"confirmation", v.confirmationText(), v.Confirmation != ""}, {"paused", "yes", v.Paused}, {"signed", "yes", v.Signed},
 		{"rate", strconv.Itoa(v.Rate) + " per second", v.Rate > 0},
 		{"concurrency", strconv.Itoa(v.Concurrency), v.Concurrency > 0}, {"ordered", "yes", v.Ordered},
 		{"fifo", "yes", v.FIFO}, {"max in flight per group", strconv.Itoa(v.PerGroup), v.PerGroup > 0},
@@ -206,6 +214,14 @@ func (v *subscriptionView) waitingText() string {
 		return count
 	}
 	return fmt.Sprintf("%s (to check the endpoint, run: cmq subscription test %s %s)", count, v.Topic, v.Name)
+}
+
+// confirmationText formats the state of a subscription that an SNS client has created.
+func (v *subscriptionView) confirmationText() string {
+	if v.Confirmation == client.Confirmed {
+		return v.Confirmation
+	}
+	return v.Confirmation + " (it gets no messages, and is deleted after 48 hours unless the owner of the endpoint confirms it)"
 }
 
 // agentText formats the agent's name, with the number of connected agents.

@@ -3,6 +3,7 @@ package queuecmd
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -33,6 +34,7 @@ func topicCreate(a *app.App) *cobra.Command {
 	var s settings.Topic
 	cmd := &cobra.Command{Use: "create NAME", Short: "create a topic", Args: cmdline.ExactArgs("NAME")}
 	s.AddFlags(cmd.Flags())
+	s.AddFIFOFlag(cmd.Flags())
 	filter := cmd.Flags().String("filter", "tags", "how subscriptions select messages: tags, or keys (routing keys); this cannot be changed later")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		values, err := s.Values(cmd.Flags())
@@ -116,6 +118,9 @@ type topicView struct {
 	RetentionSeconds int64     `json:"retentionSeconds"`
 	Created          time.Time `json:"created"`
 	Modified         time.Time `json:"modified"`
+	FIFO             bool      `json:"fifo,omitempty"`
+	DedupByContent   bool      `json:"dedupByContent,omitempty"`
+	DedupPerGroup    bool      `json:"dedupPerGroup,omitempty"`
 	settings.SitePolicy
 }
 
@@ -125,12 +130,26 @@ func showTopic(ctx context.Context, a *app.App, t *client.Topic) error {
 		return err
 	}
 	v := topicView{Name: t.Name(), Filter: settings.ChoiceName(at.Filter, settings.TopicFilters), Waiting: at.MsgCount, MaxSize: at.MaxMsgSize,
-		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site]}
-	return a.Show(v, nil, append([][]string{
+		RetentionSeconds: int64(at.MsgRetention / time.Second), Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
+		FIFO: at.FIFO, DedupByContent: at.DedupByContent, DedupPerGroup: at.DedupPerGroup}
+	return a.Show(v, nil, slices.Concat([][]string{
 		{"name", v.Name}, {"filter", v.Filter}, {"undelivered", strconv.FormatInt(v.Waiting, 10)}, {"max size", fmt.Sprintf("%d bytes", v.MaxSize)},
 		{"retention", at.MsgRetention.String()},
 		{"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)},
-	}, v.Rows()...))
+	}, v.fifoRows(), v.Rows()))
+}
+
+// fifoRows returns table rows for the settings of a FIFO topic that are on.
+func (v *topicView) fifoRows() (rows [][]string) {
+	for _, r := range []struct {
+		name string
+		on   bool
+	}{{"fifo", v.FIFO}, {"dedup by content", v.DedupByContent}, {"dedup per group", v.DedupPerGroup}} {
+		if r.on {
+			rows = append(rows, []string{r.name, "yes"})
+		}
+	}
+	return rows
 }
 
 func topicDelete(a *app.App) *cobra.Command {
