@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/filterpolicy"
 	"github.com/opencmq/cmq/internal/core/topic"
 	"github.com/opencmq/cmq/internal/frontend"
 )
@@ -40,10 +41,10 @@ func (v *pageRequest) publish(t *topicHead) error {
 		return err
 	}
 	headers = api.WithKeys(headers, keys)
-	if v.formValue("do") == "preview" {
-		return v.preview(t, &publication, api.HeaderMap(headers))
-	}
 	body, err := v.body()
+	if v.formValue("do") == "preview" { // a preview does not need a valid body
+		return v.preview(t, &publication, &topic.Message{Headers: api.HeaderMap(headers), Content: filterpolicy.NewMessage(headers, body)})
+	}
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func (v *pageRequest) publish(t *topicHead) error {
 }
 
 // preview shows which subscriptions match the message, using the same filter code as the replicas.
-func (v *pageRequest) preview(t *topicHead, p *api.Publication, headers map[string]string) error {
+func (v *pageRequest) preview(t *topicHead, p *api.Publication, m *topic.Message) error {
 	if t.ByKeys() && p.RoutingKey == "" {
 		return api.ErrRoutingKey
 	}
@@ -69,7 +70,7 @@ func (v *pageRequest) preview(t *topicHead, p *api.Publication, headers map[stri
 	}
 	data := &publishPage{Previewed: true}
 	for _, s := range list {
-		if filter := topic.NewFilter(s.Subscriber(t.Topic)); filter.Match(p) && filter.MatchHeaders(headers) {
+		if topic.NewFilter(s.Subscriber(t.Topic)).Accepts(p, m) {
 			data.Match = append(data.Match, s)
 		} else {
 			data.Miss = append(data.Miss, s)

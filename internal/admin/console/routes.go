@@ -42,6 +42,7 @@ var routes = []route{
 	topicRoute("/publish", (*pageRequest).publishPage, (*pageRequest).publish),
 	topicRoute("/subscribe", (*pageRequest).subscribePage, (*pageRequest).subscribe),
 	topicRoute("/subscription/{subscription}", (*pageRequest).subscription, (*pageRequest).setSubscription),
+	topicRoute("/test-policy", (*pageRequest).policyTestPage, (*pageRequest).testPolicy),
 	topicRoute("/settings", (*pageRequest).topicSettings, (*pageRequest).setTopic),
 	topicRoute("/delete", (*pageRequest).deleteTopic, (*pageRequest).deleteTopic),
 	{"alarms", "alarms", requireAnyKey, (*pageRequest).alarms, (*pageRequest).acknowledge},

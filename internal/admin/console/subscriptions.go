@@ -22,6 +22,17 @@ type subscriptionRow struct {
 	Known   bool
 }
 
+// Unconfirmed returns the catalog key for the state of a subscription that an SNS client has created, or "" if it gets messages.
+func (r subscriptionRow) Unconfirmed() string {
+	switch r.SNS.Confirmation.State {
+	case api.PendingConfirmation:
+		return "subscription.pending"
+	case api.Unsubscribed:
+		return "subscription.unsubscribed"
+	}
+	return ""
+}
+
 func (v *pageRequest) subscriptions(t *topicHead) (list []*api.Subscription, err error) {
 	err = v.authorizedCall(frontend.ListSubscriptionByTopic, t.Name, func(ctx context.Context, to frontend.Target) error {
 		_, list, err = v.config.Backend.ListSubscriptions(ctx, to, "", 0, math.MaxInt32)
@@ -51,18 +62,17 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 	}
 	headers := &field{Name: "headers", Flag: "filter-header", Each: nonBlankLines, Lines: true, Label: v.t("subscription.headers"), Now: strings.Join(s.Headers, "\n"), Hint: v.t("send.headersHint")}
 	delivery := []*field{{Name: "deadLetter", Flag: "dead-letter", Label: v.t("setting.deadLetter"), Now: p.DeadLetterName, Hint: v.t("subscription.deadHint")}}
+	if s.Protocol == api.ProtocolQueue && s.Format.OfSNS() {
+		delivery = append(delivery, v.formatField(s.Format))
+	}
 	if s.Protocol != api.ProtocolQueue {
-		formats := options(api.FormatJSON, api.FormatSimplified, api.FormatCloudEvents)
-		if s.Format == "" {
-			formats = slices.Insert(formats, 0, option{"", v.t("value.default")})
-		}
 		signing := &field{Name: "secret", Flag: "push-secret", Secret: true, Label: v.t("subscription.secret"), Hint: v.t("subscription.secretHint", l.PushSecret.Min, l.PushSecret.Max)}
 		signing.Now = map[bool]string{true: secretMask}[p.Secret != ""]
 		delivery = append(delivery,
 			&field{Name: "strategy", Flag: "strategy", Each: firstWord, Label: v.t("subscription.retries"), Hint: v.t("subscription.retriesHint"), Now: string(s.Strategy), Options: []option{
 				{string(api.ExponentialRetry), v.t("subscription.exponential")}, {string(api.BackoffRetry), v.t("subscription.backoff")},
 			}},
-			&field{Name: "format", Flag: "format", Each: firstWord, Label: v.t("subscription.format"), Now: string(s.Format), Options: formats},
+			v.formatField(s.Format),
 			&field{Name: "rate", Flag: "rate", Label: v.t("jobs.rate"), Now: strconv.Itoa(p.Rate), Hint: v.numberRangeHint(l.PushRate) + " " + v.t("form.noLimit")},
 			&field{Name: "concurrency", Flag: "concurrency", Label: v.t("subscription.concurrency"), Now: strconv.Itoa(p.Concurrency), Hint: v.numberRangeHint(l.PushConcurrency) + " " + v.t("form.default")},
 			v.toggle("ordered", v.t("subscription.ordered"), p.Ordered))
@@ -77,10 +87,24 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 			signing,
 			&field{Name: "ca", Lines: true, Label: v.t("subscription.ca"), Now: p.CA, Hint: v.t("subscription.caHint")})
 	}
-	return v.form(group{v.t("subscription.filter"), []*field{filter, headers}}, group{v.t("subscription.delivery"), delivery})
+	filters := append([]*field{filter, headers}, v.filterPolicyFields(s.Policy)...)
+	return v.form(group{v.t("subscription.filter"), filters}, group{v.t("subscription.delivery"), delivery})
 }
 
-// firstWord converts a strategy or format to its command-line spelling: BACKOFF_RETRY becomes backoff.
+// formatField offers the formats that can replace the current format, which is empty for a new subscription.
+func (v *pageRequest) formatField(current api.Format) *field {
+	formats := options(api.FormatJSON, api.FormatSimplified, api.FormatCloudEvents)
+	switch {
+	case current == "":
+		formats = slices.Insert(formats, 0, option{"", v.t("value.default")})
+	case current.OfSNS():
+		formats = options(api.FormatSNS, api.FormatSNSRaw)
+	}
+	flagValue := func(format string) []string { return []string{strings.ReplaceAll(strings.ToLower(format), "_", "-")} }
+	return &field{Name: "format", Flag: "format", Each: flagValue, Label: v.t("subscription.format"), Now: string(current), Options: formats}
+}
+
+// firstWord converts a strategy to its command-line spelling: BACKOFF_RETRY becomes backoff.
 func firstWord(name string) []string { return strings.Split(strings.ToLower(name), "_")[:1] }
 
 // subscriptionChanges returns the settings that the form changes. It validates them as the API does.
@@ -110,9 +134,9 @@ func (v *pageRequest) subscriptionChanges(f *form) (s api.SubscriptionSettings, 
 		s.Headers = new(nonBlankLines(*text))
 		err = cmp.Or(err, errorOf(api.CheckHeaderFilter(*s.Headers)))
 	}
-	for _, name := range []string{"deadLetter", "agent"} {
-		f.check(name, f.value(name) == "" || api.ValidName(f.value(name)))
-	}
+	err = cmp.Or(err, f.filterPolicyChanges(&s))
+	f.check("deadLetter", f.value("deadLetter") == "" || api.ValidQueueName(f.value("deadLetter")))
+	f.check("agent", f.value("agent") == "" || api.ValidName(f.value("agent")))
 	f.check("secret", s.Secret == nil || *s.Secret == "" || l.PushSecret.Contains(int64(len(*s.Secret))))
 	f.check("ca", s.CA == nil || len(*s.CA) <= l.CALength && onlyCertificates([]byte(*s.CA)))
 	return s, cmp.Or(err, f.err)

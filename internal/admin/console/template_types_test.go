@@ -61,6 +61,7 @@ var pageValues = map[string]struct{ head, data any }{
 	"subscribe":      {&topicHead{}, &subscriptionPage{}},
 	"subscription":   {&topicHead{}, &subscriptionPage{}},
 	"support":        {nil, &supportPage{}},
+	"test-policy":    {&topicHead{}, &policyTestPage{}},
 	"topic":          {&topicHead{}, &topicPage{}},
 	"topic-settings": {&topicHead{}, &form{}},
 	"topics":         {nil, &topicList{}},

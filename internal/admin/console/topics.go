@@ -35,8 +35,12 @@ func (v *pageRequest) createTopic() error {
 	if !api.ValidName(name) {
 		return v.localizedError("bad.name")
 	}
+	settings := api.TopicSettings{Filter: &filter}
+	if v.formValue("fifo") == "true" {
+		settings.Groups.FIFO = new(true)
+	}
 	return v.authorizedCall(frontend.CreateTopic, name, func(ctx context.Context, to frontend.Target) error {
-		if _, err := v.config.Backend.CreateTopic(ctx, to, api.TopicSettings{Filter: &filter}); err != nil {
+		if _, err := v.config.Backend.CreateTopic(ctx, to, settings); err != nil {
 			return err
 		}
 		return v.redirectDone("topic", "topic/"+name)
@@ -99,10 +103,15 @@ func (v *pageRequest) showTopic(t *topicHead, data *topicPage) error {
 
 func (v *pageRequest) topicForm(t *topicHead) *form {
 	l := &v.config.Limits
-	return v.form(group{v.t("tab.messages"), []*field{
+	fields := []*field{
 		{Name: "size", Flag: "max-size", Label: v.t("setting.maxMsgSize"), Now: strconv.Itoa(t.MaxMsgSize), Hint: v.numberRangeHint(l.MaxMsgSize)},
 		{Name: "retention", Flag: "retention", Label: v.t("setting.msgRetentionSeconds"), Now: formatShortDuration(int64(t.MsgRetention / time.Second)), Hint: v.durationRangeHint(l.TopicRetention)},
-	}}, v.sitePolicy(t.Site.Mode))
+	}
+	if t.Groups.FIFO {
+		byContent := v.toggle("dedup-by-content", v.t("setting.dedupByContent"), t.Groups.DedupByContent)
+		fields = append(fields, byContent, v.toggle("dedup-per-group", v.t("setting.dedupPerGroup"), t.Groups.DedupPerGroup))
+	}
+	return v.form(group{v.t("tab.messages"), fields}, v.sitePolicy(t.Site.Mode))
 }
 
 func (v *pageRequest) topicSettings(t *topicHead) error {
@@ -113,6 +122,7 @@ func (v *pageRequest) topicSettings(t *topicHead) error {
 func (v *pageRequest) setTopic(t *topicHead) error {
 	f, l := v.topicForm(t), &v.config.Limits
 	settings := api.TopicSettings{MaxMsgSize: f.number("size", l.MaxMsgSize), MsgRetentionSeconds: f.seconds("retention", l.TopicRetention), SiteMode: f.siteMode()}
+	settings.Groups = api.TopicGroupSettings{DedupByContent: f.boolean("dedup-by-content"), DedupPerGroup: f.boolean("dedup-per-group")}
 	return f.review(t.Name, "cmq topic set "+t.Name+siteFlags(settings.SiteMode), func() error {
 		return v.authorizedCall(frontend.SetTopicAttributes, t.Name, func(ctx context.Context, to frontend.Target) error {
 			if err := v.config.Backend.SetTopicAttributes(ctx, to, settings); err != nil {
