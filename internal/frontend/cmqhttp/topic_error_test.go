@@ -351,7 +351,7 @@ func TestTopicFailures(t *testing.T) {
 	r.want(r.do("Subscribe", subscribing("t", "subscriptionName=more")...), refusal("4500", "(10480)number of subscription has reached the limit"))
 	r.fake.Fail(errors.New("disk on fire"))
 	for a := frontend.CreateTopic; a < frontend.ListSubscriptionByAgent; a++ {
-		if a == frontend.QueryTopicRoute || a == frontend.GetSubscriptionHistory { // the node answers these from local state
+		if a == frontend.QueryTopicRoute || a == frontend.GetSubscriptionHistory || a == frontend.TestFilterPolicy { // the node answers these itself
 			continue
 		}
 		want := refusal("6000", "(10050)server internal error")
