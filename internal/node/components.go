@@ -127,6 +127,7 @@ func (n *Node) buildDelivery() (err error) {
 	o := &n.opt
 	notifications := notification.NewBuilder(notification.Config{SigningKey: n.router.SigningKey, PublicURL: o.PublicURL, UnsignedForQueues: o.UnsignedForQueues})
 	destinations := &destination.Finder{Meta: n.meta, Notifications: notifications, Decrypt: n.vault.Subscription, Logger: n.log}
+	n.site.Reports.SetConverter(destinations.Convert)
 	n.mover = dispatch.NewMover(n.doMove, destinations.Find, n.metadataCache.Changed, n.clock, n.log)
 	n.jobs = dispatch.NewJobs(n.router.DoHere, destinations.Find, n.clock, n.log)
 	n.attendance = dispatch.NewPresence(n.clock)

@@ -55,7 +55,9 @@ func (c snsTopic) subscribeQueue(name string, format api.Format) {
 func (c snsTopic) publish(body string, attributes api.MessageAttributes) *api.Reply {
 	attributes.Sender = "1"
 	call := &api.Publish{Bodies: [][]byte{[]byte(body)}, Headers: [][]byte{attributes.Encode()}, AllowUnmatched: true}
-	reply, err := api.Await(timeout(c.t), func(done func(*api.Reply, error)) api.Pending { return c.nodes[0].router.Start("", "1", "news", call, done) })
+	reply, err := api.Await(timeout(c.t), func(done func(*api.Reply, error)) api.Pending {
+		return c.nodes[0].router.Start("", "1", "news", call, done)
+	})
 	require.NoError(c.t, err)
 	return reply
 }

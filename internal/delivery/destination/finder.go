@@ -4,6 +4,7 @@ package destination
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -54,6 +55,29 @@ func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID
 	var ok bool
 	to.Convert, ok = f.converter(ctx, table.TopicByID(s.Topic), s, q)
 	return to, ok
+}
+
+// errNotConverted is temporary: a node can convert messages as soon as it has the subscription, its queue and the keys.
+var errNotConverted = errors.New("the message cannot be converted for the subscription's queue now; see the node's log, and try again")
+
+// Convert changes a message of a subscription's shard to the form that the subscription's queue gets. It is for a message that an
+// operator restores, so it also works for a paused subscription, and it refuses no message.
+func (f *Finder) Convert(ctx context.Context, subscription api.ShardID, m *api.Message) error {
+	table := f.Meta.Table()
+	s := table.SubscriptionByShard(subscription)
+	if s == nil || table.Queue(s.Owner, s.Endpoint) == nil {
+		return errNotConverted
+	}
+	convert, ok := f.converter(ctx, table.TopicByID(s.Topic), s, table.Queue(s.Owner, s.Endpoint))
+	if !ok {
+		return errNotConverted
+	}
+	converted, err := convert(m)
+	if err != nil {
+		return err
+	}
+	m.Body, m.Headers = converted.Body, converted.Headers
+	return nil
 }
 
 // converter returns the Converter for the messages that q gets from a subscription. It returns false if that is not possible now.

@@ -44,7 +44,12 @@ type Resource struct {
 	// FirstBlock is this site's first index block. The destinations may remember transfers from a former site with the same set
 	// numbers, which had a lower block.
 	FirstBlock api.IndexBlock
+	// Convert is set for a subscription that feeds a queue. A restored message bypasses the subscription, so it needs this conversion.
+	Convert Converter
 }
+
+// Converter changes a message of a subscription's shard to the form that the subscription's queue gets, such as an envelope of SNS.
+type Converter func(ctx context.Context, subscription api.ShardID, m *api.Message) error
 
 // site is Sites.Here or Sites.There.
 type site func(context.Context, api.Request) (*api.Reply, error)

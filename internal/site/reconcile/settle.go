@@ -268,19 +268,25 @@ func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) (err 
 	err = errNoDestination
 	for _, dest := range place.Destinations {
 		w := writer{at: active(s), to: dest, from: api.ReportLedger.Outbox(set)}
-		if err = w.restore(ctx, number, run); !errors.Is(err, api.ErrSealed) {
+		if err = w.restore(ctx, number, run, place.Convert); !errors.Is(err, api.ErrSealed) {
 			break
 		}
 	}
 	return err
 }
 
-func (w *writer) restore(ctx context.Context, number uint64, run []*Entry) error {
+func (w *writer) restore(ctx context.Context, number uint64, run []*Entry, convert Converter) error {
 	for i, l := range run {
 		if l.NewSite != api.NewSiteNeverReceived {
 			continue
 		}
-		if err := w.add(ctx, number+uint64(i), &api.Message{ID: l.ID, Body: l.body, Headers: l.headers, Source: l.Source}); err != nil {
+		m := &api.Message{ID: l.ID, Body: l.body, Headers: l.headers, Source: l.Source, Enqueued: l.Sent}
+		if convert != nil {
+			if err := convert(ctx, l.Shard, m); err != nil {
+				return err
+			}
+		}
+		if err := w.add(ctx, number+uint64(i), m); err != nil {
 			return err
 		}
 	}

@@ -35,8 +35,11 @@ type Reporter struct {
 
 // New returns a Reporter.
 func New(node *local.Node, metadata *local.Metadata, sets *local.Sets, l *link.Link) *Reporter {
-	return &Reporter{node: node, meta: metadata, sets: sets, link: l, sites: sites{node, metadata, sets}}
+	return &Reporter{node: node, meta: metadata, sets: sets, link: l, sites: sites{node: node, meta: metadata, sets: sets}}
 }
+
+// SetConverter sets the conversion of the published messages that are restored to a queue. It must be called before any report is settled.
+func (r *Reporter) SetConverter(convert reconcile.Converter) { r.sites.convert = convert }
 
 func (r *Reporter) settler() reconcile.Settler {
 	return reconcile.Settler{Sites: r.sites, Site: r.meta.Table().Site(), Now: r.node.Clock.Now()}

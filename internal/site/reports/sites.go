@@ -14,6 +14,8 @@ type sites struct {
 	node *local.Node
 	meta *local.Metadata
 	sets *local.Sets
+
+	convert reconcile.Converter
 }
 
 // Here implements reconcile.Sites.
@@ -55,7 +57,7 @@ func (s sites) Describe(shard api.ShardID) reconcile.Resource {
 	t := table.TopicByID(sub.Topic)
 	p := reconcile.Resource{Account: t.Owner, Topic: t.Name, Subscription: sub.Name, Destinations: []api.ShardID{shard}, FirstBlock: s.node.FirstBlock}
 	if sub.Protocol == api.ProtocolQueue {
-		p.Destinations = shardsOf(table.Queue(t.Owner, sub.Endpoint))
+		p.Destinations, p.Convert = shardsOf(table.Queue(t.Owner, sub.Endpoint)), s.convert
 	}
 	return p
 }
