@@ -2,6 +2,7 @@ package node
 
 import (
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
 
@@ -35,29 +36,64 @@ func snsSites(t *testing.T, settings api.TopicSettings) (a, b snsTopic) {
 	return a, b
 }
 
+// pauseSubscription keeps published messages in the subscription's shard.
+func (c snsTopic) pauseSubscription(name string) {
+	require.NoError(c.t, c.nodes[0].router.SetSubscriptionAttributes(timeout(c.t), "1", "news", name, api.SubscriptionSettings{Paused: new(true)}))
+}
+
+// failOverAndRestore forces a failover to b while the link is paused, and restores the n messages that only a has.
+func failOverAndRestore(t *testing.T, a, b *Node, n int64) {
+	b.mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, OperatorConfirmed: true}, b)
+	a.mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
+	awaitSites(t, func() bool { return int64(b.site.Reports.UncertainCount()) == n })
+	page, err := b.site.Reports.SettleUncertain(timeout(t), &adminapi.SettleUncertain{
+		Settle: api.Restored, ReportQuery: adminapi.ReportQuery{Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite}},
+	})
+	require.NoError(t, err)
+	require.EqualValues(t, n, page.Done, "skipped: %v", page.Skipped)
+}
+
+func TestRestoredMessagesGoToTheShardOfTheirGroup(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const groups = 12
+		a, b := snsSites(t, fifoTopic())
+		a.createQueue("ordered", api.QueueSettings{
+			Shards: 3, DedupWindowSeconds: new(int64(300)), Groups: api.GroupSettings{FIFO: new(true), DedupPerGroup: new(true)},
+		})
+		a.subscribe("ordered", api.FormatSNSRaw, toQueue("ordered"))
+		a.pauseSubscription("ordered")
+		a.nodes[0].pause(nil, 2*time.Second)
+		a.nodes[0].mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
+		for i := range groups {
+			a.publish("m", api.MessageAttributes{MessageKeys: api.MessageKeys{GroupID: strconv.Itoa(i), DedupID: strconv.Itoa(i)}})
+		}
+		failOverAndRestore(t, a.nodes[0], b.nodes[0], groups)
+
+		q, restored := b.nodes[0].meta.Table().Queue("1", "ordered"), 0
+		require.Len(t, q.Shards, 3)
+		for _, shard := range q.Shards {
+			reply, err := b.nodes[0].router.Here(timeout(t), api.Request{Shard: shard.ID, Call: &api.Peek{Max: groups, State: api.StateAll}})
+			require.NoError(t, err)
+			for _, m := range reply.Messages {
+				require.Equal(t, q.ShardForGroup(api.HashKeys(m.Headers).Group).ID, shard.ID)
+				restored++
+			}
+		}
+		require.Equal(t, groups, restored)
+	})
+}
+
 func TestRestoredSNSMessagesHaveTheFormOfTheirSubscription(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		a, b := snsSites(t, api.TopicSettings{})
 		a.subscribeQueue("envelopes", api.FormatSNS)
 		a.subscribeQueue("raw", api.FormatSNSRaw)
-		setPaused := func(site snsTopic, paused bool) {
-			for _, name := range []string{"envelopes", "raw"} {
-				require.NoError(t, site.nodes[0].router.SetSubscriptionAttributes(timeout(t), "1", "news", name, api.SubscriptionSettings{Paused: &paused}))
-			}
-		}
-		setPaused(a, true) // the message stays in the subscriptions
+		a.pauseSubscription("envelopes")
+		a.pauseSubscription("raw")
 		a.nodes[0].pause(nil, 2*time.Second)
 		a.nodes[0].mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Pause})
 		id := a.publish(`{"default":"d","sqs":"for queues"}`, api.MessageAttributes{Structure: api.JSONStructure}).IDs[0]
-		b.nodes[0].mustSwitch(t, adminapi.SwitchChange{To: "site-2", Force: true, OperatorConfirmed: true}, b.nodes[0])
-		a.nodes[0].mustChangeLink(t, adminapi.LinkChange{Do: adminapi.Resume})
-		awaitSites(t, func() bool { return b.nodes[0].site.Reports.UncertainCount() == 2 })
-
-		page, err := b.nodes[0].site.Reports.SettleUncertain(timeout(t), &adminapi.SettleUncertain{
-			Settle: api.Restored, ReportQuery: adminapi.ReportQuery{Kinds: []api.DiscrepancyKind{api.OnlyAtOldSite}},
-		})
-		require.NoError(t, err)
-		require.EqualValues(t, 2, page.Done)
+		failOverAndRestore(t, a.nodes[0], b.nodes[0], 2)
 		require.Equal(t, "for queues", string(b.next("raw").Body))
 		e := envelopeOf(t, b.next("envelopes").Body)
 		require.Equal(t, []string{id.TopicUUID(), "for queues"}, []string{e.MessageID, e.Message})

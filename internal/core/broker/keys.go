@@ -57,12 +57,13 @@ func (b *Broker) recallStored(s *shard, op *command.Op, r *Result, out *Output) 
 	r.Stored = out.stored[at:len(out.stored):len(out.stored)]
 }
 
-// arrive gives positions to the transferred or published messages in the slots of all, each in the lane of its group.
+// arrive gives positions to the transferred or published messages in the slots of all, each in the lane of its group. An internal shard
+// has only the main lane, because the reconciliation report finds its entries by their sequence numbers alone.
 func (b *Broker) arrive(s *shard, op *command.Op, how event.Kind, from api.ShardID, all Placed, out *Output) {
 	for {
 		p, first := all, int(all.Slot-op.First)
 		var key api.GroupKey
-		if len(op.Keys) > 0 && all.N > 0 {
+		if len(op.Keys) > 0 && all.N > 0 && !all.Shard.Internal() {
 			key, p.N = op.Keys[first].Group, 1
 			for p.N < all.N && op.Keys[first+p.N].Group == key {
 				p.N++

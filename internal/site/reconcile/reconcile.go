@@ -46,6 +46,8 @@ type Resource struct {
 	FirstBlock api.IndexBlock
 	// Convert is set for a subscription that feeds a queue. A restored message bypasses the subscription, so it needs this conversion.
 	Convert Converter
+	// ByGroup is the queue of the Destinations, if it is sharded by key. Each message must then be restored to the shard of its group.
+	ByGroup *api.Queue
 }
 
 // Converter changes a message of a subscription's shard to the form that the subscription's queue gets, such as an envelope of SNS.

@@ -257,34 +257,56 @@ var errNoDestination = errors.New("the queue or subscription has been deleted")
 // apart separately, as it does for two failover epochs.
 const transfersPerBlock = 1 << 40
 
-// restore stores the messages of a run in the one shard of their queue that accepts this site's transfers.
-func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) (err error) {
+// restore stores the messages of a run in the one shard of their queue that accepts this site's transfers. In a queue that is sharded
+// by key, it stores each message in the shard of its group.
+func (s Settler) restore(ctx context.Context, number uint64, run []*Entry) error {
 	if err := locate(ctx, s, run); err != nil { // an entry of a subscription may have just restored the same message
 		return err
 	}
 	set, _ := s.Site.SetRange()
 	place := s.Describe(run[0].Shard)
+	messages, err := messagesToRestore(ctx, run, place.Convert)
+	if err != nil {
+		return err
+	}
 	number += uint64(place.FirstBlock) * transfersPerBlock
 	err = errNoDestination
 	for _, dest := range place.Destinations {
 		w := writer{at: active(s), to: dest, from: api.ReportLedger.Outbox(set)}
-		if err = w.restore(ctx, number, run, place.Convert); !errors.Is(err, api.ErrSealed) {
+		err = w.restore(ctx, number, messages, place.ByGroup)
+		if err == nil && place.ByGroup != nil {
+			continue
+		}
+		if place.ByGroup != nil || !errors.Is(err, api.ErrSealed) {
 			break
 		}
 	}
 	return err
 }
 
-func (w *writer) restore(ctx context.Context, number uint64, run []*Entry, convert Converter) error {
+// messagesToRestore returns the message of each entry, or nil if this site has already received it. convert may be nil.
+func messagesToRestore(ctx context.Context, run []*Entry, convert Converter) ([]*api.Message, error) {
+	messages := make([]*api.Message, len(run))
 	for i, l := range run {
 		if l.NewSite != api.NewSiteNeverReceived {
 			continue
 		}
-		m := &api.Message{ID: l.ID, Body: l.body, Headers: l.headers, Source: l.Source, Enqueued: l.Sent}
-		if convert != nil {
-			if err := convert(ctx, l.Shard, m); err != nil {
-				return err
-			}
+		messages[i] = &api.Message{ID: l.ID, Body: l.body, Headers: l.headers, Source: l.Source, Enqueued: l.Sent}
+		if convert == nil {
+			continue
+		}
+		if err := convert(ctx, l.Shard, messages[i]); err != nil {
+			return nil, err
+		}
+	}
+	return messages, nil
+}
+
+// restore stores the messages that are not nil. If byGroup is not nil, it leaves out the messages that belong to its other shards.
+func (w *writer) restore(ctx context.Context, number uint64, messages []*api.Message, byGroup *api.Queue) error {
+	for i, m := range messages {
+		if m == nil || byGroup != nil && byGroup.ShardForGroup(api.HashKeys(m.Headers).Group).ID != w.to {
+			continue
 		}
 		if err := w.add(ctx, number+uint64(i), m); err != nil {
 			return err

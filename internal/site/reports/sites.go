@@ -45,7 +45,9 @@ func (s sites) at(set api.SetID) func(context.Context, api.Request) (*api.Reply,
 func (s sites) Describe(shard api.ShardID) reconcile.Resource {
 	table := s.meta.Table()
 	if q := table.QueueByID(shard.Queue()); q != nil {
-		return reconcile.Resource{Account: q.Owner, Queue: q.Name, Mode: q.Attributes.Site.Mode, Destinations: shardsOf(q), FirstBlock: s.node.FirstBlock}
+		return reconcile.Resource{
+			Account: q.Owner, Queue: q.Name, Mode: q.Attributes.Site.Mode, Destinations: shardsOf(q), ByGroup: ifShardedByKey(q), FirstBlock: s.node.FirstBlock,
+		}
 	}
 	if t := table.TopicByID(api.TopicID(shard.Queue())); t != nil {
 		return reconcile.Resource{Account: t.Owner, Topic: t.Name, Mode: t.Site.Mode}
@@ -57,7 +59,8 @@ func (s sites) Describe(shard api.ShardID) reconcile.Resource {
 	t := table.TopicByID(sub.Topic)
 	p := reconcile.Resource{Account: t.Owner, Topic: t.Name, Subscription: sub.Name, Destinations: []api.ShardID{shard}, FirstBlock: s.node.FirstBlock}
 	if sub.Protocol == api.ProtocolQueue {
-		p.Destinations, p.Convert = shardsOf(table.Queue(t.Owner, sub.Endpoint)), s.convert
+		q := table.Queue(t.Owner, sub.Endpoint)
+		p.Destinations, p.ByGroup, p.Convert = shardsOf(q), ifShardedByKey(q), s.convert
 	}
 	return p
 }
@@ -68,4 +71,12 @@ func shardsOf(q *api.Queue) (ids []api.ShardID) {
 		ids = append(ids, q.Shards[i].ID)
 	}
 	return ids
+}
+
+// ifShardedByKey returns q if it is sharded by key, and otherwise nil. q may be nil.
+func ifShardedByKey(q *api.Queue) *api.Queue {
+	if q == nil || !q.ShardedByKey() {
+		return nil
+	}
+	return q
 }
