@@ -36,6 +36,10 @@ func TestClients(t *testing.T) {
 		{"debian-boto3-fifo", nil, testBoto3FIFO},
 		{"javascript-fifo", nodePackages, testJavaScriptFIFO},
 		{"celery-fifo", pythonPackages, testCeleryFIFO},
+		{"sns-opentofu", openTofuPackages, testOpenTofuSNS},
+		{"sns-boto3", pythonPackages, testBoto3SNS},
+		{"sns-aws-cli", awsCLIPackages, testSNSGuide},
+		{"sns-validator", nodePackages, testSNSValidator},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			prefix := "/usr"
@@ -43,7 +47,7 @@ func TestClients(t *testing.T) {
 				prefix = installConda(t, row.packages)
 			}
 			if slices.Equal(row.packages, nodePackages) {
-				installNPM(t, prefix) // now, because two rows must not install in parallel
+				installNPM(t, prefix, "javascript") // now, because two rows must not install in parallel
 			}
 			t.Parallel()
 			c := startCluster(t, binary)
@@ -74,7 +78,7 @@ func testAWSCLI(t *testing.T, c *cluster.Cluster, s *shell, _ string) {
 
 // copyJavaScript puts the JavaScript programs and their packages into the shell's directory.
 func copyJavaScript(t *testing.T, s *shell, prefix string) {
-	require.NoError(t, os.Symlink(installNPM(t, prefix), filepath.Join(s.dir, "node_modules")))
+	require.NoError(t, os.Symlink(installNPM(t, prefix, "javascript"), filepath.Join(s.dir, "node_modules")))
 	s.copy("javascript")
 }
 

@@ -58,9 +58,9 @@ func installConda(t *testing.T, packages []string) string {
 	})
 }
 
-// installNPM returns a node_modules directory with the packages of the lock file. nodeEnv is the environment that has Node.js.
-func installNPM(t *testing.T, nodeEnv string) string {
-	source := filepath.Join(testdata, "javascript")
+// installNPM returns a node_modules directory with the packages of a project in testdata. nodeEnv is the environment that has Node.js.
+func installNPM(t *testing.T, nodeEnv, project string) string {
+	source := filepath.Join(testdata, project)
 	lock, err := os.ReadFile(filepath.Join(source, "package-lock.json"))
 	require.NoError(t, err)
 	dir := cached(t, "npm", string(lock), func(dir string) {

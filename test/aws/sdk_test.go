@@ -78,6 +78,7 @@ func TestGoSDK(t *testing.T) {
 	t.Run("dead letters", func(t *testing.T) { testDeadLetters(t, sdk) })
 	t.Run("FIFO order", func(t *testing.T) { testFIFOOrder(t, sdk) })
 	t.Run("FIFO retries", func(t *testing.T) { testFIFORetries(t, sdk) })
+	t.Run("SNS", func(t *testing.T) { testSNS(t, c, sdk) })
 	t.Run("both protocols", func(t *testing.T) { testBothProtocols(t, c, sdk) })
 	t.Run("identity", func(t *testing.T) { testIdentity(t, c.Nodes[0]) })
 	t.Run("presigned URL", func(t *testing.T) { testPresignedURL(t, c.Nodes[0]) })
