@@ -44,7 +44,7 @@ func (n *Node) startFrontends() {
 	n.httpServer.AddProtocol(awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
 		PublicURL: n.opt.PublicURL, AccountNumbers: n.opt.AccountNumbers,
-	}, sqs.Service(), sns.Service(sns.Config{Protocols: n.push.Protocols(), CheckURL: n.push.CheckEndpoint})))
+	}, sqs.Service(), sns.Service(sns.Config{CheckURL: n.push.CheckEndpoint})))
 	if n.opt.HTTP != nil {
 		n.serve(n.httpServer.NewHTTPServer(), n.maybeTLS(n.maybeProxied("http", n.opt.HTTP), n.httpServer.AnswerPlaintext))
 	}

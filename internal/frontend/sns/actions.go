@@ -11,7 +11,6 @@ import (
 
 // Config says to which endpoints the node can deliver.
 type Config struct {
-	Protocols []api.Protocol
 	// CheckURL returns an error if the URL itself shows that the node would never deliver to it.
 	CheckURL func(url string) error
 }

@@ -3,7 +3,6 @@ package sns
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -55,8 +54,6 @@ func (c call) readEndpoint(name, endpoint string) (*api.Subscription, error) {
 		return nil, invalid("Protocol", "cmq does not support %s. Subscribe a queue or an HTTP endpoint instead.", refusedProtocols[name])
 	case !known:
 		return nil, invalid("Protocol", "The protocol %s is unknown. The protocols are sqs, http, https, email, email-json and sms.", awswire.Quote(name))
-	case !slices.Contains(c.config.Protocols, p.native):
-		return nil, invalid("Protocol", "This cluster cannot deliver with the protocol %s, because its operator has not configured %s delivery.", name, p.native)
 	}
 	s := &api.Subscription{Protocol: p.native, Endpoint: endpoint, Format: p.format, Strategy: p.strategy}
 	if p.native == api.ProtocolQueue {

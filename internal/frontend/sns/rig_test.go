@@ -66,7 +66,7 @@ func newRig(t *testing.T, limits ...func(*api.Limits)) *rig {
 	r.users.Grant("2", "2")
 	backend := frontend.NewBackend(sharing{r.fake, &r.level})
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: r.users, Quotas: r.quotas, Audit: r.audit, Logger: slog.New(slog.DiscardHandler)})
-	service := Service(Config{Protocols: []api.Protocol{api.ProtocolQueue, api.ProtocolHTTP, api.ProtocolMail}, CheckURL: refuseInternalHosts})
+	service := Service(Config{CheckURL: refuseInternalHosts})
 	port.AddProtocol(awscall.New(awscall.Config{Port: port.Port(), Backend: backend, Clock: c}, sqs.Service(), service))
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -39,7 +39,7 @@ func TestSubscribeChecksTheEndpoint(t *testing.T) {
 	} {
 		r.fails(badParameter, "Subscribe", to(topicT, c[0], c[1])...)
 	}
-	for protocol, reason := range map[string]string{"lambda": "Lambda", "firehose": "Firehose", "application": "mobile push", "sms": "has not configured"} {
+	for protocol, reason := range map[string]string{"lambda": "Lambda", "firehose": "Firehose", "application": "mobile push"} {
 		require.Contains(t, r.fails(badParameter, "Subscribe", to(topicT, protocol, "+15555550100")...), reason)
 	}
 	r.fails(denied, "Subscribe", to(topicT, "http", "http://db.internal/")...)
@@ -50,6 +50,7 @@ func TestSubscribeChecksTheEndpoint(t *testing.T) {
 	r.subscribe(fifo, "sqs", queues+"q.fifo")
 	r.subscribe(fifo, "sqs", queues+"q")
 	r.subscribe(topicT, "sqs", queues+"0-created-later")
+	r.subscribe(topicT, "sms", "+15555550100") // only the delivery needs a gateway
 }
 
 func TestSubscribeComparesWithAnExistingSubscription(t *testing.T) {
