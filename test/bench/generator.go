@@ -12,19 +12,25 @@ import (
 	"time"
 )
 
-// The generator sends single requests over HTTP/1.1 in CMQ's protocol or in SQS's. An SDK would need more processor time than the
-// server, and a different amount for each protocol. The generator treats both alike: it sends only the required headers, signs every
+// The generator sends single requests over HTTP/1.1 in the protocol of CMQ, SQS or SNS. An SDK would need more processor time than the
+// server, and a different amount for each protocol. The generator treats all alike: it sends only the required headers, signs every
 // request with HMAC-SHA256, and checks every response without a JSON parser.
+
+// sender builds the requests that send or publish one message body, and checks their responses. The methods are like those of protocol.
+type sender interface {
+	sendRequest() (headers, body []byte)
+	sent(response []byte) bool
+}
 
 // protocol builds the requests and checks the responses for one connection, one queue and one message body.
 type protocol interface {
+	sender
+
 	// The results of these methods are valid until the next call.
-	sendRequest() (headers, body []byte)
 	receiveRequest(wait time.Duration) (headers, body []byte)
 	deleteRequest(handle []byte) (headers, body []byte)
 
 	// These methods examine the body of a response with status 200.
-	sent(response []byte) bool
 	received(response []byte) (handle []byte) // nil unless the response has the expected message
 	empty(response []byte) bool               // the receive has found no message
 	deleted(response []byte) bool
@@ -65,9 +71,11 @@ func closeGenerator(conns []*generatorConn) {
 // errEmpty means that a receive has found no message.
 var errEmpty = errors.New("the queue is empty")
 
-func (g *generatorConn) send() error {
-	err := g.roundTrip(g.sendRequest())
-	if err == nil && !g.sent(g.response) {
+func (g *generatorConn) send() error { return g.sendWith(g.protocol) }
+
+func (g *generatorConn) sendWith(s sender) error {
+	err := g.roundTrip(s.sendRequest())
+	if err == nil && !s.sent(g.response) {
 		return g.unexpected("send")
 	}
 	return err

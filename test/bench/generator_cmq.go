@@ -21,6 +21,10 @@ type cmqProtocol struct {
 }
 
 func newCMQProtocol(host, queue, message string) protocol {
+	return cmqProtocolFor(host, queue, message)
+}
+
+func cmqProtocolFor(host, queue, message string) *cmqProtocol {
 	return &cmqProtocol{queue: queue, message: message, prefix: []byte("POST" + host + "/?"), mac: hmac.New(sha256.New, []byte(secretKey))}
 }
 
@@ -66,4 +70,14 @@ func (p *cmqProtocol) empty(response []byte) bool {
 
 func (p *cmqProtocol) deleted(response []byte) bool {
 	return bytes.HasPrefix(response, []byte(`{"code":0,`))
+}
+
+// cmqPublisher publishes with CMQ's HTTP API.
+type cmqPublisher struct {
+	*cmqProtocol
+	topic string
+}
+
+func (p cmqPublisher) sendRequest() (headers, body []byte) {
+	return p.request("PublishMessage", "&msgBody=", p.message, "&topicName=", p.topic)
 }

@@ -49,7 +49,7 @@ func (o *options) publishTo(n, messages int) error {
 	if _, err := f.publish(nodeClients, connections*batch, o.size); err != nil { // warm-up, which opens all connections
 		return err
 	}
-	if err := f.awaitDelivered(time.Minute); err != nil {
+	if err := awaitDelivered(f.topic, time.Minute); err != nil {
 		return err
 	}
 
@@ -62,7 +62,7 @@ func (o *options) publishTo(n, messages int) error {
 	if err != nil {
 		return err
 	}
-	if err := f.awaitDelivered(2 * time.Minute); err != nil {
+	if err := awaitDelivered(f.topic, 2*time.Minute); err != nil {
 		return err
 	}
 	all := time.Since(begin)
@@ -155,11 +155,11 @@ func (f *fanOut) publish(nodeClients []*client.Client, messages, size int) (time
 }
 
 // awaitDelivered waits until the topic has no pending messages.
-func (f *fanOut) awaitDelivered(limit time.Duration) error {
+func awaitDelivered(topic *client.Topic, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	for {
-		a, err := f.topic.Attributes(ctx)
+		a, err := topic.Attributes(ctx)
 		if err != nil {
 			return err
 		}

@@ -96,6 +96,12 @@ var table = []group{
 			defaults: []string{"CMQ_E2E_GROUP_MOVES=50"}, steps: e2e("TestGroupsThroughMovesAndKills"),
 		},
 		{
+			name:   "sns-filters",
+			proves: "100 filtered queues of an SNS topic, and 100 of a FIFO topic, get exactly the matching messages, once, through 16 kills of a leader",
+			takes:  "2 min", limit: 20 * time.Minute,
+			defaults: []string{"CMQ_E2E_FILTERED_QUEUES=100", "CMQ_E2E_FILTER_KILLS=16"}, steps: e2e("TestFilteredTopicsThroughKills"),
+		},
+		{
 			name:   "relocations",
 			proves: "1,000 moves, splits and merges, with one of four nodes killed every 5 s: no loss, no duplicate, each receipt handle valid once",
 			takes:  "5 min", limit: 40 * time.Minute,
@@ -168,6 +174,10 @@ var table = []group{
 			needs: needs{disk: benchDisk(12), quiet: true}, takes: "2 min", steps: goRun("./test/bench sqs -seconds 18"),
 		},
 		{name: "sqs-polls-bench", proves: "10,000 idle SQS long polls take at most 8 KiB each", takes: "1 min", steps: goRun("./test/bench sqs-polls")},
+		{
+			name: "sns-bench", proves: "raw SNS delivery to 10 queues reaches 0.8 of the rate of a CMQ topic; measures the cost of envelopes and of signing",
+			needs: needs{disk: benchDisk(15), quiet: true}, takes: "2 min", steps: goRun("./test/bench sns -seconds 14"),
+		},
 		{
 			name: "groups-bench", proves: "message groups meet their goals for a blocked group, a million groups, rates and fair share",
 			needs: needs{disk: benchDisk(20), quiet: true}, takes: "20 min", limit: time.Hour,

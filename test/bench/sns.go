@@ -1,0 +1,150 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	testcluster "github.com/opencmq/cmq/test/cluster"
+)
+
+const (
+	snsRounds   = 7
+	snsMinRatio = 0.8 // of the rate of a CMQ topic, for raw delivery
+	// These constants limit the messages that are published for each second of a turn with envelopes. Envelopes are delivered
+	// more slowly than they are published, so a turn without a limit would last many times longer than the others.
+	snsMaxUnsigned, snsMaxSigned = 5000, 1000
+)
+
+// snsRates (the subject "sns") compares SNS topics with a CMQ topic that has the same fan-out. The topics take turns, and deliver to the
+// same queues. Signing is a setting of the nodes, so it is measured on a second cluster, again in comparison with a CMQ topic.
+func snsRates(o *options) error {
+	const highestRate = 50_000 // copies a second that are stored as envelopes
+	if err := checkDiskSpace(3 * int64(o.seconds) * highestRate * int64(o.size+1024)); err != nil {
+		return err
+	}
+	return errors.Join(
+		o.compareTopics("off", &topicLoad{name: "raw", raw: true}, &topicLoad{name: "unsigned-envelopes", maxRate: snsMaxUnsigned}),
+		o.compareTopics("on", &topicLoad{name: "signed-envelopes", maxRate: snsMaxSigned}))
+}
+
+// topicLoad is a topic and the results of its turns.
+type topicLoad struct {
+	name      string
+	raw       bool
+	maxRate   int // messages for each second of a turn; 0: no limit
+	newSender func(host string) sender
+
+	rates, cpu []float64 // messages a second; microseconds of all nodes for one message
+}
+
+// compareTopics measures SNS topics and a CMQ topic on a new cluster. signing is the value of push.sign_for_queues.
+func (o *options) compareTopics(signing string, snsTopics ...*topicLoad) error {
+	c, err := o.newCluster(3, "--push-sign-for-queues", signing)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	if err := testcluster.AwaitNewestLevel("http://"+c.nodes[0].admin, time.Minute); err != nil {
+		return err
+	}
+	cl := c.client()
+	defer cl.Close()
+	message := strings.Repeat("x", o.size)
+	f, err := newFanOut(cl, "cmq", o.fanOut)
+	if err != nil {
+		return err
+	}
+	conns, err := c.dialGenerator(sqsConnections, newCMQProtocol, "", "") // the topics have their own senders
+	if err != nil {
+		return err
+	}
+	defer closeGenerator(conns)
+	cmq := &topicLoad{name: "cmq", newSender: func(host string) sender { return cmqPublisher{cmqProtocolFor(host, "", message), "cmq"} }}
+	for _, t := range snsTopics {
+		arn, err := createSNSTopic(conns[0], t, f.queues)
+		if err != nil {
+			return err
+		}
+		t.newSender = func(host string) sender { return newSNSProtocol(host, arn, message) }
+	}
+
+	all := append([]*topicLoad{cmq}, snsTopics...)
+	turn := time.Duration(o.seconds) * time.Second / snsRounds
+	for round := range 1 + snsRounds { // round 0 is the warm-up
+		for i := range all {
+			t := all[(round+i)%len(all)] // rotate the order
+			result, err := c.publishTurn(conns, f, t, turn)
+			if err != nil {
+				return fmt.Errorf("topic %s: %w", t.name, err)
+			}
+			if round > 0 {
+				t.rates, t.cpu = append(t.rates, result.rate), append(t.cpu, result.cpu)
+			}
+		}
+	}
+	o.report.figure("push.sign_for_queues %s; %d queues; messages of %d B", signing, o.fanOut, o.size)
+	o.report.figure("  cmq: %s", cmq.describe())
+	var errs []error
+	for _, t := range snsTopics {
+		ratios := pairRatios(cmq.rates, t.rates)
+		line := fmt.Sprintf("  %s: %s; a median of %.3f of CMQ's rate (rounds from %.3f to %.3f)",
+			t.name, t.describe(), median(ratios), slices.Min(ratios), slices.Max(ratios))
+		if t.raw {
+			errs = append(errs, o.report.bound(median(ratios) >= snsMinRatio, "%s (>= %.1f)", line, snsMinRatio))
+		} else {
+			o.report.figure("%s", line)
+		}
+	}
+	return errors.Join(append(errs, f.checkCounts(o))...)
+}
+
+func (t *topicLoad) describe() string {
+	return fmt.Sprintf("%.0f messages/s, %.0f µs of processor time on all nodes for one message", median(t.rates), median(t.cpu))
+}
+
+// createSNSTopic creates a topic through SNS, subscribes the queues, and returns the topic's ARN.
+func createSNSTopic(g *generatorConn, t *topicLoad, queues []string) (arn string, err error) {
+	p := newSNSProtocol(g.host, "", "")
+	if err := g.roundTrip(p.request("CreateTopic", "&Name=", t.name)); err != nil {
+		return "", err
+	}
+	_, arn, _ = strings.Cut(string(g.response), "<TopicArn>")
+	arn, _, _ = strings.Cut(arn, "<")
+	queuePrefix := strings.Replace(strings.TrimSuffix(arn, t.name), ":sns:", ":sqs:", 1)
+	for _, q := range queues {
+		err := g.roundTrip(p.request("Subscribe", "&TopicArn=", url.QueryEscape(arn), "&Protocol=sqs&Endpoint=", url.QueryEscape(queuePrefix+q),
+			"&Attributes.entry.1.key=RawMessageDelivery&Attributes.entry.1.value=", strconv.FormatBool(t.raw)))
+		if err != nil {
+			return "", err
+		}
+	}
+	return arn, nil
+}
+
+// publishTurn publishes to a topic for the given time, and waits until the copies are in f's queues.
+func (c *cluster) publishTurn(conns []*generatorConn, f *fanOut, t *topicLoad, turn time.Duration) (throughput, error) {
+	var published atomic.Int64
+	limit := int64(float64(t.maxRate) * turn.Seconds())
+	begin, cpu := time.Now(), c.cpu()
+	err := inParallel(len(conns), func(i int) (err error) {
+		s := t.newSender(conns[i].host)
+		for err == nil && time.Since(begin) < turn && (t.maxRate == 0 || published.Load() < limit) {
+			published.Add(1)
+			err = conns[i].sendWith(s)
+		}
+		return err
+	})
+	if err != nil {
+		return throughput{}, err
+	}
+	err = awaitDelivered(f.cl.Topic(t.name), 2*time.Minute)
+	n := published.Load()
+	f.each += n
+	return throughput{float64(n) / time.Since(begin).Seconds(), float64((c.cpu() - cpu).Microseconds()) / float64(n)}, err
+}
