@@ -118,7 +118,7 @@ var mayImport = map[string][]string{
 	"internal/site": {"internal/api", "internal/route", "internal/site/..."},
 
 	"internal/iam/auth":                {"internal/api", "internal/base/clock", "internal/iam/policy"},
-	"internal/route":                   {"internal/api", "internal/base/clock", "internal/base/codec", "internal/core/command", "internal/base/mutant", "internal/route/layout", "internal/route/search", "internal/observe/slow", "internal/observe/trace"},
+	"internal/route":                   {"internal/api", "internal/base/clock", "internal/base/codec", "internal/core/command", "internal/core/filterpolicy", "internal/base/mutant", "internal/route/layout", "internal/route/search", "internal/observe/slow", "internal/observe/trace"},
 	"internal/route/layout":            {"internal/api"},
 	"internal/route/search":            {"internal/api", "internal/base/mutant", "internal/route/layout"},
 	"internal/delivery/dispatch":       {"internal/api", "internal/base/clock", "internal/delivery/transfer", "internal/delivery/jobplan"},

@@ -54,7 +54,11 @@ func shorten(text string) string {
 // parseJSON parses a complete JSON text.
 func parseJSON(text []byte) (value, error) {
 	if !json.Valid(text) {
-		return value{}, json.Unmarshal(text, new(json.RawMessage)) // gives the reason
+		err := json.Unmarshal(text, new(json.RawMessage)) // gives the reason
+		if strings.Contains(err.Error(), "exceeded max depth") {
+			err = errNesting // package json has its own, higher limit
+		}
+		return value{}, err
 	}
 	r := reader{text: string(text)}
 	return r.value(0)

@@ -142,3 +142,16 @@ func TestPublishToAFIFOTopic(t *testing.T) {
 	require.Greater(t, batch.Successful[1].SequenceNumber, number)
 	require.Equal(t, "1 2 3", bodies(r.receive("q.fifo", 3)))
 }
+
+func TestPublishRefusesABodyBeyondTheLimitsOfABodyPolicy(t *testing.T) {
+	r := newRig(t)
+	nested := func(n int) string { return `{"a":` + strings.Repeat("[", n) + "1" + strings.Repeat("]", n) + "}" }
+	r.ok("Publish", message(nested(1000))...)
+	r.subscribe(topicT, "sqs", queues+"q", "FilterPolicyScope", "MessageBody", "FilterPolicy", `{"a":[`+strings.Repeat("1,", 99)+`1]}`)
+	r.ok("Publish", message(nested(999))...)
+	r.ok("Publish", message(strings.Repeat("text,", 2000))...)
+	for _, n := range []int{1000, 20000} {
+		require.Contains(t, r.fails(badParameter, "Publish", message(nested(n))...), "1000 levels")
+	}
+	require.Contains(t, r.fails(badParameter, "Publish", message(`{"a":[`+strings.Repeat("0,", 10000)+`1]}`)...), "1000000 comparisons")
+}
