@@ -113,7 +113,7 @@ func recordPeerState(ctx context.Context, c Cluster, was *api.Sites, peer PeerRe
 	if errors.Is(update(new(*was)), errNoChange) {
 		return nil
 	}
-	return updateSites(ctx, c, "", update)
+	return updateLink(ctx, c, was, "", update)
 }
 
 // ackFailover acknowledges a failover of the peer, which has ended. Every set first asks all its mirrors for their failover epoch
@@ -137,7 +137,7 @@ func ackFailover(ctx context.Context, c Cluster, before Table, forced *api.Switc
 		return errors.New("a queue or topic is being moved")
 	}
 	// Every promoted unit is demoted in its set's log now, and that survives restarts and changes of leader. The fence may be lifted.
-	return updateSites(ctx, c, "", func(s *api.Sites) error {
+	return updateLink(ctx, c, before.Sites(), "", func(s *api.Sites) error {
 		s.FailoverAcked = max(s.FailoverAcked, forced.SwitchID)
 		return nil
 	})

@@ -178,6 +178,17 @@ func updateSites(ctx context.Context, c Store, action string, f func(*api.Sites)
 	return err
 }
 
+// updateLink is updateSites for a change that was decided on the basis of the record known. It returns errRelinked if the site has
+// been linked with another site since then.
+func updateLink(ctx context.Context, c Store, known *api.Sites, action string, f func(*api.Sites) error) error {
+	return updateSites(ctx, c, action, func(s *api.Sites) error {
+		if s.Other.Cluster != known.Other.Cluster {
+			return errRelinked
+		}
+		return f(s)
+	})
+}
+
 // updateSwitch changes the switch with the given ID, together with the site record. It returns errSwitchEnded if that switch has
 // ended or another has replaced it, so a deposed leader of set 0 cannot modify a finished switch.
 func updateSwitch(ctx context.Context, c Cluster, switchID api.SwitchID, f func(*api.Sites, *api.Switch) error) error {

@@ -181,7 +181,7 @@ func (f *Fence) ApplyStartupState(v StartupState) {
 
 // ObservePeerFailover records a failover of the peer without extending the lease. It ignores nil.
 func (f *Fence) ObservePeerFailover(forced *api.Switch) {
-	if f.sites.Linked() {
+	if f.belongsToLink(forced) {
 		f.peerFailover = laterSwitch(f.peerFailover, forced)
 	}
 }
@@ -210,9 +210,14 @@ func (f *Fence) ApplyWitnessLease(id uint64, a witness.Response, until time.Dura
 // extendLease extends the lease and records the failover that came with it, in one step. Responses may be applied out of order,
 // so it keeps the later end and the later failover. An older response can therefore never hide a failover that a newer one carried.
 func (f *Fence) extendLease(forced *api.Switch, until time.Duration) {
-	if f.sites.Linked() {
+	if f.belongsToLink(forced) {
 		f.startupChecked, f.peerFailover, f.leaseEnd = true, laterSwitch(f.peerFailover, forced), max(f.leaseEnd, until)
 	}
+}
+
+// belongsToLink reports whether the site is linked, and the failover in a response, if it has one, is not that of a former peer.
+func (f *Fence) belongsToLink(forced *api.Switch) bool {
+	return f.sites.Linked() && (forced == nil || forced.To == f.sites.Other.Number)
 }
 
 // UnrecordedFailover returns a failover of the peer that the node knows only in memory, and would forget at a restart. It returns

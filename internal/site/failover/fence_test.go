@@ -21,7 +21,7 @@ func TestFence(t *testing.T) {
 		return record(2, func(s *api.Sites) { s.Witness, s.WitnessState = "third:1", api.WitnessState{ID: 7, Stage: stage} })
 	}
 	plain, standalone := record(1, func(*api.Sites) {}), record(1, func(s *api.Sites) { s.Standalone = true })
-	inForce, forced := staged(api.WitnessActive), &api.Switch{SwitchID: 18}
+	inForce, forced := staged(api.WitnessActive), &api.Switch{SwitchID: 18, To: 2}
 	for name, row := range map[string]struct {
 		scenario func(*Fence)
 		why      FenceReason
@@ -86,6 +86,11 @@ func TestFence(t *testing.T) {
 		"the failover is acknowledged": {func(f *Fence) {
 			f.ApplyStartupState(StartupState{Sites: *plain, PeerFailover: forced})
 			f.Observe(record(2, func(s *api.Sites) { s.FailoverAcked = 18 }))
+		}, NotFenced},
+		"a late response of a former peer": {func(f *Fence) {
+			f.ApplyStartupState(StartupState{Sites: *record(3, func(s *api.Sites) { s.Other = api.Site{Number: 3, Cluster: 3} })})
+			f.ApplyPeerLease(PeerResponse{Failover: forced}, now+1)
+			f.ObservePeerFailover(forced)
 		}, NotFenced},
 		"it is of an earlier link": {func(f *Fence) {
 			f.ApplyStartupState(StartupState{Sites: *plain, PeerFailover: forced})

@@ -60,7 +60,7 @@ func beginFailover(ctx context.Context, c Cluster, t Table, r SwitchRequest) (*a
 		return p, nil
 	}
 	// Step A4, first grantor: this commit tells all nodes of this site, because GrantLease reads the record for every lease.
-	return p, updateSites(ctx, c, "ForceSite", func(now *api.Sites) error {
+	return p, updateLink(ctx, c, s, "ForceSite", func(now *api.Sites) error {
 		// The checks above hold only if no other switch has been recorded since the table was read.
 		if highestSwitchID(now) > known || now.Switch.ID() != s.Switch.ID() || failoverCommitted(now) {
 			return refuse("another switchover or failover has just begun; see: cmq site status")
@@ -342,7 +342,7 @@ func DeclareStandalone(ctx context.Context, c Cluster, stopped, dryRun bool) (*a
 	if dryRun || p.FirstBlocker() != nil {
 		return p, nil
 	}
-	return p, updateSites(ctx, c, "GoOnAlone", func(s *api.Sites) error {
+	return p, updateLink(ctx, c, s, "GoOnAlone", func(s *api.Sites) error {
 		s.Standalone = true
 		return nil
 	})

@@ -79,13 +79,16 @@ func handleRequest(ctx context.Context, c Cluster, q PeerRequest) (*api.SwitchPl
 }
 
 // RecordPeerFailover stores a failover of the peer in the site record, which fences all nodes here for the queues that it covers. It
-// ignores nil.
+// ignores nil. It refuses a failover of a former peer, which a node with an old site record may still have in memory.
 func RecordPeerFailover(ctx context.Context, c Store, forced *api.Switch) error {
 	if forced == nil {
 		return nil
 	}
 	return updateSites(ctx, c, "", func(s *api.Sites) error {
-		if forced.SwitchID <= max(s.PeerFailover.ID(), s.FailoverAcked) {
+		switch {
+		case forced.To != s.Other.Number:
+			return errRelinked
+		case forced.SwitchID <= max(s.PeerFailover.ID(), s.FailoverAcked):
 			return errNoChange
 		}
 		s.PeerFailover = forced

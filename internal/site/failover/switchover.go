@@ -65,7 +65,7 @@ func beginSwitchover(ctx context.Context, c Cluster, r SwitchRequest) (*api.Swit
 	if r.DryRun || p.FirstBlocker() != nil {
 		return p, nil
 	}
-	return p, updateSites(ctx, c, "SwitchSite", func(s *api.Sites) error {
+	return p, updateLink(ctx, c, t.Sites(), "SwitchSite", func(s *api.Sites) error {
 		if s.Switch.InProgress() || peerFailoverUnacked(s) || localFailoverUnacked(s) {
 			return refuse("another switchover or failover has just begun; see: cmq site status")
 		}

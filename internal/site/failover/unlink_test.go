@@ -162,3 +162,47 @@ func TestUnlinkUnderFaults(t *testing.T) {
 		})
 	}
 }
+
+func TestFailoverOfFormerPeerIsNotRecorded(t *testing.T) {
+	s := newWorld(t).north
+	s.record.Other = api.Site{Number: 3, Cluster: 3}
+	require.ErrorIs(t, RecordPeerFailover(t.Context(), s, &api.Switch{SwitchID: 34, To: 2, Forced: true}), errRelinked)
+	require.Nil(t, s.record.PeerFailover)
+
+	current := &api.Switch{SwitchID: 35, To: 3, Forced: true}
+	require.NoError(t, RecordPeerFailover(t.Context(), s, current))
+	require.Equal(t, current, s.record.PeerFailover)
+}
+
+// A command that is slow must not change the record of a link that was made while it ran.
+func TestCommandOfFormerLinkChangesNothing(t *testing.T) {
+	for name, command := range map[string]func(*site) error{
+		"remove the witness": func(s *site) error { return RemoveWitness(s.t.Context(), s, true, false) },
+		"standalone":         func(s *site) error { _, err := DeclareStandalone(s.t.Context(), s, true, false); return err },
+		"failover":           func(s *site) error { _, err := Begin(s.t.Context(), s, s.force(true)); return err },
+	} {
+		t.Run(name, func(t *testing.T) {
+			begin := func() *world {
+				w := newWitnessedWorld(t)
+				w.north.stopped = true
+				w.pass(2 * LeaseDuration)
+				w.calls = 0
+				return w
+			}
+			w := begin()
+			revision := w.south.record.Revision
+			require.NoError(t, command(w.south))
+			require.Greater(t, w.south.record.Revision, revision)
+
+			relinked := api.Sites{Revision: 100, MetadataOwner: 2, Other: api.Site{Number: 3, Cluster: 3}}
+			last := w.calls
+			w = begin()
+			w.at, w.fault = last, func() (before, after error) { w.south.record = relinked; return nil, nil }
+			if name == "remove the witness" {
+				w.at-- // its last call dismisses the witness
+			}
+			require.ErrorIs(t, command(w.south), errRelinked)
+			require.Equal(t, relinked, w.south.record)
+		})
+	}
+}

@@ -90,7 +90,7 @@ func RemoveWitness(ctx context.Context, c Cluster, stopped, dryRun bool) error {
 func removeWitnessHere(ctx context.Context, c Cluster, t Table) error {
 	s := t.Sites()
 	last, _ := askWitness(ctx, c, s, witnessRequest(t.Site(), s)) // keep any failover of the peer that only the witness knows
-	return updateSites(ctx, c, "RemoveWitness", func(s *api.Sites) error {
+	return updateLink(ctx, c, s, "RemoveWitness", func(s *api.Sites) error {
 		s.Witness, s.WitnessState, s.Standalone, s.PeerFailover = "", api.WitnessState{}, true, laterSwitch(s.PeerFailover, last.PeerFailover)
 		if s.Switch.InProgress() && s.Switch.Forced {
 			s.Switch = new(*s.Switch)
