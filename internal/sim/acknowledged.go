@@ -19,7 +19,7 @@ type messageLedger struct {
 
 	pending   []*ackedMessage // in send order; update removes the messages that are accounted for
 	byID      map[api.MsgID]*ackedMessage
-	accounted map[string]bool // bodies that a consumer has accepted or the operator has exported
+	accounted map[string]bool // bodies that a consumer has accepted or the operator has exported; see also recordUnansweredRestore
 	deletions map[*queue][]deletion
 }
 
@@ -65,6 +65,16 @@ func (l *messageLedger) recordExport(entry *api.ReportEntryWithMessage) {
 	if len(entry.Body) > 0 {
 		l.accounted[string(entry.Body)] = true
 		l.w.stats.hit("bodies exported from a report")
+	}
+}
+
+// recordUnansweredRestore records that the operator has restored messages to a queue with an unknown outcome. If they were stored, no reply
+// is stamped and the request is not repeated. In a queue with shortRetention they may then expire before a consumer asks for them.
+func (l *messageLedger) recordUnansweredRestore(to *unitHistory, ids []api.MsgID) {
+	for _, id := range ids {
+		if m := l.byID[id]; m != nil && to != nil && to.q.attrs.MsgRetention == shortRetention {
+			l.accounted[m.body] = true
+		}
 	}
 }
 

@@ -61,6 +61,8 @@ var regressions = []struct {
 	{"a simulated node never stored the failover of a site that was lost", Config{Seed: 0x19f16d2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 	{"the checker missed a message that a consumer had dead-lettered before that queue was cleared", Config{Seed: 0x1a096c8, Mode: Safety, Steps: 15000, Nodes: 3}},
 	{"a router repeated a send after its deduplication window, and the checker expected one message", Config{Seed: 0x5300041, Mode: Safety, Steps: 15000, Nodes: 3}},
+	{"a slow removal of the witness made the site standalone after it had been linked with another site", Config{Seed: 0x1a22b92, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
+	{"the checker missed a message that was restored without a reply and then expired", Config{Seed: 0x1a22d12, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 }
 
 func TestRegressions(t *testing.T) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -40,6 +41,9 @@ func (c *siteTask) reportDemoted(ctx context.Context) {
 func (c *siteTask) do(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error) {
 	steps := []failover.Step{{Set: set, Request: req}}
 	c.DoAll(ctx, steps)
+	if transfer, ok := req.Call.(*api.Transfer); ok && errors.Is(steps[0].Err, api.ErrUnknownOutcome) && c.w.operations() != nil {
+		c.w.operations().ledger.recordUnansweredRestore(c.w.pair.unitOf(req.Shard), transfer.IDs)
+	}
 	return steps[0].Reply, steps[0].Err
 }
 
