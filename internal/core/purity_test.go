@@ -23,7 +23,7 @@ const module = "github.com/opencmq/cmq/"
 // scheduler or randomness. Package time is allowed for its Duration; which of its names may be used is checked separately.
 var allowed = map[string]bool{
 	"bytes": true, "cmp": true, "crypto/sha256": true, "encoding/binary": true, "encoding/hex": true, "errors": true, "fmt": true,
-	"hash/crc32": true, "iter": true, "math": true, "math/bits": true, "slices": true, "sort": true,
+	"hash/crc32": true, "iter": true, "math": true, "math/bits": true, "net/netip": true, "slices": true, "sort": true,
 	"strconv": true, "strings": true, "time": true, "unicode": true, "unique": true, "unicode/utf8": true,
 	"encoding/json": true, "github.com/tidwall/btree": true, "github.com/cespare/xxhash/v2": true,
 	module + "internal/api": true, module + "internal/base/codec": true, module + "internal/base/mutant": true,
@@ -34,6 +34,10 @@ var clock = map[string]bool{
 	"Now": true, "Since": true, "Until": true, "Sleep": true, "After": true, "AfterFunc": true, "Tick": true,
 	"NewTimer": true, "NewTicker": true, "Local": true, "LoadLocation": true,
 }
+
+// comparesFloats is the only package that may use floating-point numbers, because JSON has them. It may parse and compare them, which
+// gives the same result on every processor. It may not calculate with them, because compilers fuse operations on some processors.
+const comparesFloats = "filterpolicy"
 
 func TestCoreIsPure(t *testing.T) {
 	fset := token.NewFileSet()
@@ -63,7 +67,7 @@ func TestCoreIsPure(t *testing.T) {
 			for _, f := range files {
 				checkImports(t, fset, f)
 				ast.Inspect(f, func(n ast.Node) bool {
-					if why := impure(n, info); why != "" {
+					if why := impure(n, info, dir == comparesFloats); why != "" {
 						t.Errorf("%s: %s", fset.Position(n.Pos()), why)
 					}
 					return true
@@ -92,16 +96,20 @@ func exportData(t *testing.T) importer.Lookup {
 
 func TestImpureCodeIsFound(t *testing.T) {
 	for _, c := range []struct {
-		code string
-		pure bool
+		code   string
+		floats bool
+		pure   bool
 	}{
-		{"var m map[int]int; m[1] = 2; delete(m, 1)", true},
-		{"for range []int{1} { }", true},
-		{"type t map[int]int; for range (t{}) { }", false},
-		{"go func() {}()", false},
-		{"select {}", false},
-		{"var c chan int; _ = c", false},
-		{"x := 1; _ = float32(x)", false},
+		{code: "var m map[int]int; m[1] = 2; delete(m, 1)", pure: true},
+		{code: "for range []int{1} { }", pure: true},
+		{code: "type t map[int]int; for range (t{}) { }"},
+		{code: "go func() {}()"},
+		{code: "select {}"},
+		{code: "var c chan int; _ = c"},
+		{code: "x := 1; _ = float32(x)"},
+		{code: "x := 1.5; _ = x < 1<<53", floats: true, pure: true},
+		{code: "x := 1.5; _ = x*x + x", floats: true},
+		{code: "x := 1.5; x *= x", floats: true},
 	} {
 		fset := token.NewFileSet()
 		f, err := parser.ParseFile(fset, "x.go", "package x\nfunc f() {"+c.code+"}", 0)
@@ -114,7 +122,7 @@ func TestImpureCodeIsFound(t *testing.T) {
 		}
 		pure := true
 		ast.Inspect(f, func(n ast.Node) bool {
-			pure = pure && impure(n, info) == ""
+			pure = pure && impure(n, info, c.floats) == ""
 			return true
 		})
 		if pure != c.pure {
@@ -142,8 +150,12 @@ func checkImports(t *testing.T, fset *token.FileSet, f *ast.File) {
 	}
 }
 
-// impure returns why a syntax node is impure, or "" if it is pure.
-func impure(n ast.Node, info *types.Info) string {
+// impure returns why a syntax node is impure, or "" if it is pure. With floats set, floating-point numbers are pure but arithmetic on
+// them is not.
+func impure(n ast.Node, info *types.Info, floats bool) string {
+	if isFloatArithmetic(n, info) {
+		return "floating-point arithmetic"
+	}
 	switch n := n.(type) {
 	case *ast.GoStmt:
 		return "goroutine"
@@ -160,9 +172,25 @@ func impure(n ast.Node, info *types.Info) string {
 			return "time." + n.Sel.Name + ": the core is told the time"
 		}
 	case ast.Expr:
-		if b, ok := info.TypeOf(n).(*types.Basic); ok && b.Info()&(types.IsFloat|types.IsComplex) != 0 {
+		if !floats && isFloat(n, info) {
 			return "floating point"
 		}
 	}
 	return ""
+}
+
+func isFloat(e ast.Expr, info *types.Info) bool {
+	b, ok := info.TypeOf(e).(*types.Basic)
+	return ok && b.Info()&(types.IsFloat|types.IsComplex) != 0
+}
+
+// isFloatArithmetic ignores constant expressions, which the compiler evaluates exactly.
+func isFloatArithmetic(n ast.Node, info *types.Info) bool {
+	switch n := n.(type) {
+	case *ast.BinaryExpr:
+		return isFloat(n, info) && info.Types[n].Value == nil
+	case *ast.AssignStmt:
+		return n.Tok != token.ASSIGN && n.Tok != token.DEFINE && isFloat(n.Lhs[0], info)
+	}
+	return false
 }
