@@ -93,9 +93,9 @@ func checkKey(parameter string, value *string) error {
 }
 
 // addTo adds a valid message to the call that publishes it. As in SNS, any MessageStructure but json is ignored.
-func (in *messageInput) addTo(publish *api.Publish, sender string) {
+func (in *messageInput) addTo(publish *api.Publish, c call) {
 	stored := api.MessageAttributes{
-		Typed: awscall.TypedAttributes(in.Attributes), Sender: sender, Subject: orEmpty(in.Subject),
+		Typed: awscall.TypedAttributes(in.Attributes), Sender: c.Caller.Principal.User(), Subject: orEmpty(in.Subject), TraceHeader: c.TraceHeader(),
 		MessageKeys: api.MessageKeys{GroupID: orEmpty(in.GroupID), DedupID: orEmpty(in.DeduplicationID)},
 	}
 	if in.Structure == api.JSONStructure {
@@ -172,7 +172,7 @@ func (c call) publish(in *publishInput) error {
 		return err
 	}
 	publish := &api.Publish{AllowUnmatched: true}
-	in.addTo(publish, c.Caller.Principal.User())
+	in.addTo(publish, c)
 	return c.Start(c.Backend(), t.target, publish, func(reply *api.Reply) error {
 		c.Result = new(resultOf(reply, 0))
 		return nil

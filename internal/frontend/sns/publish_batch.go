@@ -74,7 +74,7 @@ func (c call) publishBatch(in *publishBatchInput) error {
 			result.Failed = append(result.Failed, failedEntry{entry.entryID, e.Code, e.Message, true})
 			continue
 		}
-		entry.addTo(publish, c.Caller.Principal.User())
+		entry.addTo(publish, c)
 		result.Successful = append(result.Successful, successfulEntry{entryID: entry.entryID})
 	}
 	c.Result = result

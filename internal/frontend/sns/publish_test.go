@@ -57,6 +57,16 @@ func TestPublishKeepsAttributesAndGroup(t *testing.T) {
 	require.Equal(t, []api.TypedAttribute{{Name: "bin", Type: "Binary", Value: []byte{0, 1}}, {Name: "list", Type: "String.Array", Value: []byte(`["a","b"]`)}}, stored.Typed)
 }
 
+func TestPublishPassesTheTraceHeaderToQueues(t *testing.T) {
+	for _, raw := range []string{"true", "false"} {
+		r := newRig(t)
+		r.subscribe(topicT, "sqs", queues+"q", "RawMessageDelivery", raw)
+		r.traceHeader = "Root=1-5759e988-bd862e3fe1be46a994272793"
+		r.ok("Publish", message("traced")...)
+		require.Equal(t, r.traceHeader, api.DecodeAttributes(r.receive("q", 1)[0].Headers).TraceHeader, "raw: "+raw)
+	}
+}
+
 func TestPublishChecksTheMessage(t *testing.T) {
 	r := newRig(t)
 	full := strings.Repeat("m", maxMessageSize)

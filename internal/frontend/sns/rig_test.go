@@ -30,6 +30,8 @@ import (
 
 // rig is the client port of a node, with an in-memory backend and a manual clock. Its account 1 has the topic "t" and the queue "q".
 type rig struct {
+	traceHeader string // sent with each request, if set
+
 	t      *testing.T
 	clock  *clock.Manual
 	fake   *frontendtest.Backend
@@ -156,6 +158,9 @@ func (r *rig) post(service, action string, parameters ...string) *response {
 	body := form.Encode()
 	request, err := http.NewRequest(http.MethodPost, r.base+"/", strings.NewReader(body))
 	require.NoError(r.t, err)
+	if r.traceHeader != "" {
+		request.Header.Set("X-Amzn-Trace-Id", r.traceHeader)
+	}
 	if r.user != "" {
 		auth.SignSigV4(request, []byte(body), r.user, frontendtest.Secret, auth.Scope{Region: r.region, Service: service}, r.clock.Now())
 	}

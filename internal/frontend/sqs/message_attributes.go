@@ -36,18 +36,14 @@ func (all messageAttributes) check() error {
 	return nil
 }
 
-// traceAttribute is the only system attribute that a sender can set. It does not count toward the size of the message, so cmq limits
-// it separately.
-const (
-	traceAttribute = "AWSTraceHeader"
-	maxTraceHeader = 4 << 10
-)
+// traceAttribute is the only system attribute that a sender can set.
+const traceAttribute = "AWSTraceHeader"
 
 // checkSystem validates the system attributes of a send.
 func (all messageAttributes) checkSystem() error {
 	for _, name := range awscall.AttributeNames(all) {
-		if value := all[name]; name != traceAttribute || value.DataType != "String" || len(value.StringValue) > maxTraceHeader {
-			return invalidParameter.With("The only message system attribute is %s, of the type String and with at most %d bytes.", traceAttribute, maxTraceHeader)
+		if value := all[name]; name != traceAttribute || value.DataType != "String" || len(value.StringValue) > awscall.MaxTraceHeader {
+			return invalidParameter.With("The only message system attribute is %s, of the type String and with at most %d bytes.", traceAttribute, awscall.MaxTraceHeader)
 		}
 		if err := attributeRules.Check(name, all[name]); err != nil {
 			return err

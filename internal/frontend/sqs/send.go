@@ -97,8 +97,8 @@ func (in *messageInput) storedAttributes(c call, keys api.MessageKeys) ([]byte, 
 		Typed: awscall.TypedAttributes(in.MessageAttributes), Sender: c.Caller.Principal.User(), TraceHeader: string(in.MessageSystemAttributes[traceAttribute].StringValue),
 		MessageKeys: keys,
 	}
-	if header := c.Request().Headers.Get("x-amzn-trace-id"); stored.TraceHeader == "" && len(header) <= maxTraceHeader && awswire.ValidText(header) {
-		stored.TraceHeader = string(header)
+	if stored.TraceHeader == "" {
+		stored.TraceHeader = c.TraceHeader()
 	}
 	return stored.Encode(), nil
 }
