@@ -96,7 +96,7 @@ This page lists the limits of messages, queues, topics and subscriptions, and th
 A limit that has a setting can be changed in the [configuration](configuration.md) of the nodes; the tables show its default.
 
 Names of queues, topics and subscriptions have 1 to %d letters, digits, ` + "`-`" + ` and ` + "`_`" + `, and begin with a letter.
-SQS clients have [the limits of SQS](sqs.md), such as longer names.
+SQS clients have [the limits of SQS](sqs.md), such as longer names. [SNS](sns.md) and [filter policies](filter-policies.md#limits) have further limits.
 
 Other pages have the limits of [HTTP connections](api/README.md#a-request), of [TCP connections](tcp-protocol.md#limits), and of
 [moving and splitting queues](../operate/placement.md#limits).

@@ -25,7 +25,7 @@ func TestSettings(t *testing.T) {
 		page, err := os.ReadFile(path)
 		require.NoError(t, err)
 		for _, b := range blocks(string(page)) {
-			if b.language != "yaml" || strings.HasPrefix(b.text, "scrape_configs:") || strings.HasPrefix(b.text, "queues:") || strings.HasPrefix(b.text, "currency:") { // for Prometheus; for cmq apply; for cmq usage
+			if b.language != "yaml" || strings.HasPrefix(b.text, "scrape_configs:") || strings.HasPrefix(b.text, "queues:") || strings.HasPrefix(b.text, "topics:") || strings.HasPrefix(b.text, "currency:") { // for Prometheus; for cmq apply; for cmq usage
 				continue
 			}
 			dir := t.TempDir()

@@ -152,7 +152,7 @@ var table = []group{
 	{"Clients of Amazon SQS", []proof{
 		{
 			name:   "sqs-clients",
-			proves: "boto3, the AWS CLI, the SDK for JavaScript, sqs-consumer, Celery, Symfony Messenger and OpenTofu work unmodified, as does their guide",
+			proves: "boto3, the AWS CLI, the SDK for JavaScript, sqs-consumer, Celery, Symfony Messenger, OpenTofu and sns-validator work unmodified with SQS and SNS, as do the guides",
 			needs: needs{
 				programs: []program{micromamba, {name: "/usr/bin/php", debian: "php-cli"}},
 				files: []file{
@@ -161,7 +161,7 @@ var table = []group{
 				},
 				disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"},
 			},
-			takes: "8 min, and the downloads", limit: 45 * time.Minute,
+			takes: "11 min, and the downloads", limit: 45 * time.Minute,
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients"),
 		},
 		{

@@ -18,7 +18,7 @@ import (
 // is further behind the others has its messages signed again.
 const cacheGeneration = 8192
 
-// signer signs envelopes with one key. An RSA signature takes about a millisecond, and does not cover the members that differ between
+// signer signs envelopes with one key. An RSA signature is expensive, and does not cover the members that differ between
 // subscriptions. So the signer computes each signature once, and caches it. It is safe for concurrent use.
 type signer struct {
 	key             *rsa.PrivateKey

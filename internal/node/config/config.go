@@ -195,7 +195,7 @@ type Push struct {
 
 	HostConnections int `koanf:"host_connections" doc:"Maximum number of concurrent deliveries from this node to one host and port, over all subscriptions. Further deliveries wait. 0: no limit."`
 
-	SignForQueues string `koanf:"sign_for_queues" doc:"on: the SNS envelopes that queues get are signed, as at AWS, which takes about a millisecond of CPU time for each message. off: they have no signature. Envelopes for HTTP and email are always signed. Set the same value on all nodes." oneof:"on off"`
+	SignForQueues string `koanf:"sign_for_queues" doc:"on: the SNS envelopes that queues get are signed, as at AWS, which limits the rate of a topic. off: they have no signature. Envelopes for HTTP and email are always signed. Set the same value on all nodes." oneof:"on off"`
 
 	SMTPAddr         string `koanf:"smtp_addr" doc:"Address (host:port) of the SMTP server that sends email. Empty: no email is sent."`
 	SMTPFrom         string `koanf:"smtp_from" doc:"Sender address of email."`
