@@ -111,10 +111,18 @@ func (m *mover) find(id api.QueueID) (to transfer.Destination, ok bool) {
 	if s.maxAge > 0 && to.Set != m.source.Set && m.client.rng.chance(5) {
 		to.MaxMsgSize = 0
 	}
-	if m.v.w.deliversLikeSNS() && m.client.rng.chance(50) {
+	if m.v.w.deliversLikeSNS() && m.client.rng.chance(50) && m.setHasSNS() {
 		to.Convert = m.convert
 	}
 	return to, true
+}
+
+// setHasSNS reports whether the outbox's set is at a feature level that has SNS. A node raises a set's level before it opens a
+// subscription's shard there, so no outbox converts messages below that level. At level 1, a queue would accept both a copy of a
+// message and a reference to it.
+func (m *mover) setHasSNS() bool {
+	p := m.v.w.node(m.key.node).replica(m.source.Set)
+	return p != nil && p.m.Broker().Level() >= api.FeatureSNS
 }
 
 // convert makes the outbox send its own copy, as it does for an envelope. The copy has the same bytes, by which the checkers know the
