@@ -502,6 +502,18 @@ func TestCancelledReceiveNotYetProposedLocksNothing(t *testing.T) {
 	require.Equal(t, []string{"kept"}, bodies(r.receive(1)))
 }
 
+func TestCancelledReceiveLeavesItsMessageToAWaitingPoll(t *testing.T) {
+	r := newRig(t)
+	r.open(nil)
+	r.send("kept")
+	_, call := r.submit(api.Request{Call: &api.Receive{Max: 1}})
+	poll, _ := r.submit(api.Request{Call: &api.Receive{Max: 1, Wait: 10 * time.Second}})
+	r.m.Cancel(call)
+	r.settle()
+	require.Equal(t, 1, poll.n, "the poll still waits")
+	require.Equal(t, []string{"kept"}, bodies(poll.got.Reply.Messages))
+}
+
 func (r *rig) setVisibility(lock time.Duration, handles ...api.Handle) []*api.Error {
 	return r.do(api.Request{Call: &api.ChangeVisibility{Lock: lock, Handles: handles}}).Errors
 }

@@ -321,6 +321,7 @@ func (m *Machine) add(c *Call) (added, full bool) {
 	if c.cancelled && c.req.Call.Kind() == api.KindReceive {
 		m.polls.unreserve(c)
 		c.finish(&Result{}, nil)
+		m.polls.wake(s) // other polls may have been parked because this receive had reserved the messages
 		return false, false
 	}
 	// The receive was queued or parked before the fence began, and must lock nothing.

@@ -63,6 +63,7 @@ var regressions = []struct {
 	{"a router repeated a send after its deduplication window, and the checker expected one message", Config{Seed: 0x5300041, Mode: Safety, Steps: 15000, Nodes: 3}},
 	{"a slow removal of the witness made the site standalone after it had been linked with another site", Config{Seed: 0x1a22b92, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 	{"the checker missed a message that was restored without a reply and then expired", Config{Seed: 0x1a22d12, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
+	{"a poll waited beside a message that a cancelled receive had reserved", Config{Seed: 0x1a3b5f4, Mode: Safety, Steps: 15000, Nodes: 3}},
 }
 
 func TestRegressions(t *testing.T) {
