@@ -79,7 +79,12 @@ func (l *messageLedger) recordUnansweredRestore(to *unitHistory, ids []api.MsgID
 }
 
 func (l *messageLedger) recordDeletion(q *queue, at *site) {
-	l.deletions[q] = append(l.deletions[q], deletion{at, l.o.p.historyOf(q).sides[at].Position.FailoverEpoch, l.w.now, at.metadata.table().SharesRevocations()})
+	side := l.o.p.historyOf(q).sides[at]
+	epoch := side.Position.FailoverEpoch
+	if side.Role == api.MirrorDemoted && side.Reported { // the site has accepted the failover, although it still has its old state
+		epoch = side.DemotedTo
+	}
+	l.deletions[q] = append(l.deletions[q], deletion{at, epoch, l.w.now, at.metadata.table().SharesRevocations()})
 }
 
 // update adds the stamps of new transfers to the transferred messages. It then removes the messages that are accounted for or were
