@@ -69,7 +69,7 @@ func (c *call) topicSettings() (s api.TopicSettings, err error) {
 	if err != nil {
 		return s, err
 	}
-	s.Groups = api.TopicGroupSettings{FIFO: groups.FIFO, DedupByContent: groups.DedupByContent, DedupPerGroup: groups.DedupPerGroup}
+	s.Groups = api.TopicGroupSettings(groups)
 	s.Trace, err = c.boolean("trace")
 	return s, err
 }
