@@ -319,14 +319,13 @@ func (m *Machine) add(c *Call) (added, full bool) {
 	}
 	s := m.views.shard(c.req.Shard)
 	if c.cancelled && c.req.Call.Kind() == api.KindReceive {
-		m.polls.unreserve(c)
+		m.polls.withdraw(s, c)
 		c.finish(&Result{}, nil)
-		m.polls.wake(s) // other polls may have been parked because this receive had reserved the messages
 		return false, false
 	}
 	// The receive was queued or parked before the fence began, and must lock nothing.
 	if c.req.Call.Kind() == api.KindReceive && m.mirrors.ShardFenced(s.id) {
-		m.polls.unreserve(c)
+		m.polls.withdraw(s, c)
 		c.refuse(api.ErrOtherSite)
 		return false, false
 	}

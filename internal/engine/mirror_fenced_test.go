@@ -64,3 +64,15 @@ func TestPollFromBeforeTheFenceLocksNothing(t *testing.T) {
 	r.wire.fenced = false
 	require.Equal(t, []string{"due later"}, r.consumeAll())
 }
+
+func TestFenceEndsAllPollsThatWaitForOneMessage(t *testing.T) {
+	r := partitionedSite(t, api.DeadLetterPolicy{})
+	r.consumeAll()
+	require.Nil(t, r.sendDelayed(5*time.Second, "due later"))
+	r.submit(api.Request{Call: &api.Receive{Max: 1, Wait: 30 * time.Second}})
+	second, _ := r.submit(api.Request{Call: &api.Receive{Max: 1, Wait: 30 * time.Second}})
+	r.wire.fenced = true
+	r.pass(6 * time.Second)
+	require.Equal(t, 1, second.n, "it waits beside a ready message, and the end of the fence would not wake it")
+	require.Equal(t, api.ErrOtherSite, second.got.Reply.Err)
+}

@@ -103,6 +103,12 @@ func (p *polls) unreserve(c *Call) {
 	c.reserved = 0
 }
 
+// withdraw ends the reservation of a queued receive that will not be logged, and offers its messages to the parked polls.
+func (p *polls) withdraw(s *shard, c *Call) {
+	p.unreserve(c)
+	p.wake(s)
+}
+
 // scheduleWakeup sets the alarm for the next time at which a lock expires or a delay ends, if polls or watches are waiting.
 func (p *polls) scheduleWakeup(s *shard) {
 	if !s.hasWaiters() || mutant.On(mutant.LockEndWakesNoGroup) && p.b.GroupPolicy(s.id).FIFO {
