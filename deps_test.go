@@ -306,8 +306,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/cli/commands/servercmd": {
 		"client", "internal/api", "internal/api/adminapi", "internal/base/stdio", "internal/base/vfs", "internal/cli/app", "internal/cli/cmdline",
-		"internal/cli/connection", "internal/cli/credentials", "internal/cli/exit", "internal/cli/flagvalue", "internal/cli/interrupt",
-		"internal/cli/localfile", "internal/cli/output", "internal/delivery/agent", "internal/delivery/push/guard", "internal/iam/secret",
+		"internal/cli/connection", "internal/cli/credentials", "internal/cli/definitions", "internal/cli/exit", "internal/cli/flagvalue",
+		"internal/cli/interrupt", "internal/cli/localfile", "internal/cli/output", "internal/delivery/agent", "internal/delivery/push/guard", "internal/iam/secret",
 		"internal/node/config", "internal/ops/kube", "internal/site/witness", "internal/store/datadir",
 	},
 	"internal/cli/commands/simcmd": {

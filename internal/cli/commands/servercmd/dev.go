@@ -2,6 +2,7 @@ package servercmd
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"encoding/hex"
@@ -55,6 +56,8 @@ type devCluster struct {
 	curl         bool // also print signed requests for curl
 	keyFromFlags bool // the access key was given on the command line
 
+	applyFiles []string // the definition files to apply at the start
+
 	idSource, secretSource string // where the key's id and secret come from, for error messages
 
 	variables map[string]string // maps a setting's key to the environment variable that has set it
@@ -85,6 +88,8 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 			"those of the previous node (7670, 7680, 7690). A free port is chosen if you give port 0, or if a default port is in use.\n\n" +
 			"When all nodes are ready, their addresses are written to ports.json in the data directory. The access key is created at the first\n" +
 			"start, and saved there in dev.json. CMQ_SECRET_ID and CMQ_SECRET_KEY are used only at the first start.\n\n" +
+			"--apply FILE creates and changes queues, topics and subscriptions like cmq apply --push-secrets, before ports.json is written and\n" +
+			"\"cmq is ready\" is printed. If the file cannot be applied, cmq dev stops with an error. For the file format, see: cmq apply --help\n\n" +
 			"Other server settings can be given as environment variables, such as CMQ_LIMITS_QUEUES_PER_OWNER; a flag overrides its variable. cmq\n" +
 			"dev chooses the addresses, node ids, certificates and secrets itself, and prints a note for each variable that it ignores for that\n" +
 			"reason.\n\n" +
@@ -95,6 +100,8 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 	f.IntVar(&d.nodes, "nodes", 1, "number of nodes, 1 to 9")
 	f.BoolVar(&d.tls, "tls", false, "create a certificate, so that clients can also use https:// and tcps://")
 	f.BoolVar(&d.curl, "curl", false, "also print example curl commands with signed requests")
+	f.StringArrayVar(&d.applyFiles, "apply", nil,
+		"`FILE` with queues and topics to create at the start, or - for standard input; repeat the flag to combine several files")
 	f.StringVar(&d.dir, "data-dir", "cmq-data", "directory for all data (or CMQ_DATA_DIR)")
 	f.StringVar(&d.conf.HTTP.Addr, "http-addr", d.conf.HTTP.Addr, "address of node 1 for clients over HTTP")
 	f.StringVar(&d.conf.TCP.Addr, "tcp-addr", d.conf.TCP.Addr, "address of node 1 for clients over the TCP protocol")
@@ -119,6 +126,13 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 func (d *devCluster) run(cmd *cobra.Command) error {
 	if d.nodes < 1 || d.nodes > 9 {
 		return exit.Usagef("--nodes must be between 1 and 9")
+	}
+	if flag := d.flagThatCallsCluster(); flag != "" && d.conf.HTTP.Addr == config.Off {
+		return exit.Usagef("%s needs the HTTP address for clients; remove --http-addr off", flag)
+	}
+	wanted, err := readDefinitions(cmd.Context(), d.app, d.applyFiles)
+	if err != nil {
+		return err
 	}
 	if err := d.loadState(); err != nil {
 		return err
@@ -163,7 +177,25 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and that must stay so
 		r.hangups = notifyHangups()
 	}
-	return r.run(cmd.Context(), options, func() error { return d.announce(all, r.nodes[0].KeyProblem()) })
+	return r.run(cmd.Context(), options, func(ctx context.Context) error {
+		problem := r.nodes[0].KeyProblem()
+		if err := d.checkAndSaveKey(problem); err != nil {
+			return err
+		}
+		target := devTarget{localEndpoint(options[0].Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey}
+		if err := applyDefinitions(ctx, d.app, target, wanted); err != nil {
+			return err
+		}
+		return d.announce(all, problem)
+	})
+}
+
+// flagThatCallsCluster returns the name of a given flag that makes cmq dev a client of its own cluster, or "".
+func (d *devCluster) flagThatCallsCluster() string {
+	if len(d.applyFiles) > 0 {
+		return "--apply"
+	}
+	return ""
 }
 
 // loadState reads dev.json, checks the number of nodes, and chooses the access key.
@@ -215,7 +247,7 @@ func (d *devCluster) chooseKey() error {
 }
 
 // prepare creates the data directory and locks it. The key of a new cluster is saved before the cluster is bootstrapped with it. For
-// an existing cluster, announce saves the key only after the cluster has accepted it.
+// an existing cluster, checkAndSaveKey saves the key only after the cluster has accepted it.
 func (d *devCluster) prepare() (unlock func(), err error) {
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -368,17 +400,23 @@ func (d *devCluster) listen(configs []config.Config) (options []NodeOptions, all
 	return options, all, nil
 }
 
-// announce writes ports.json and prints how to use the cluster. problem says why the cluster rejects the access key, and is empty if
-// the key is valid. A rejected key is neither saved nor shown.
-func (d *devCluster) announce(all []NodeAddrs, problem string) error {
-	if problem != "" && d.keyFromFlags {
+// checkAndSaveKey saves a valid access key. problem says why the cluster rejects the key, and is empty if the key is valid. A rejected
+// key is an error only if the user gave it on the command line, or if cmq dev itself needs a key.
+func (d *devCluster) checkAndSaveKey(problem string) error {
+	switch flag := d.flagThatCallsCluster(); {
+	case problem == "":
+		return d.saveState()
+	case d.keyFromFlags:
 		return exit.Usagef("%s; omit --secret-id and --secret-key to use the key that is saved in %s", problem, d.path(devFile))
+	case flag != "":
+		return exit.Usagef("%s needs a valid access key: %s; start cmq dev without %[1]s to see how to create a key, and then give that key "+
+			"with --secret-id and --secret-key", flag, problem)
 	}
-	if problem == "" {
-		if err := d.saveState(); err != nil {
-			return err
-		}
-	}
+	return nil
+}
+
+// announce writes ports.json and prints how to use the cluster. If problem is not empty, it is printed in place of the access key.
+func (d *devCluster) announce(all []NodeAddrs, problem string) error {
 	data, err := json.MarshalIndent(all, "", "  ")
 	if err != nil {
 		return err

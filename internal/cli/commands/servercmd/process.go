@@ -152,11 +152,12 @@ func (f *nodeFailure) Error() string { return "a node stopped because of a failu
 
 func (f *nodeFailure) Unwrap() error { return f.err }
 
-// run starts one node for each element of options, calls ready when all are ready, and returns when all have stopped.
+// run starts one node for each element of options, calls ready when all are ready, and returns when all have stopped. The
+// context of ready ends at a signal to stop, or when a node fails.
 //
 // If a node fails, run returns at once without stopping the others, so that the process exits. An orderly shutdown would leave the
 // failed node reachable for longer, and writing or closing files on a failed disk may hang.
-func (r *nodeRunner) run(ctx context.Context, options []NodeOptions, ready func() error) error {
+func (r *nodeRunner) run(ctx context.Context, options []NodeOptions, ready func(context.Context) error) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
@@ -179,7 +180,7 @@ func (r *nodeRunner) run(ctx context.Context, options []NodeOptions, ready func(
 }
 
 // wait returns nil at the first signal to stop, or an error if a node fails before that.
-func (r *nodeRunner) wait(ctx context.Context, signals <-chan os.Signal, ready func() error) error {
+func (r *nodeRunner) wait(ctx context.Context, signals <-chan os.Signal, ready func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	errSignal := errors.New("signal")
@@ -207,7 +208,7 @@ func (r *nodeRunner) wait(ctx context.Context, signals <-chan os.Signal, ready f
 		}
 	}
 	if ctx.Err() == nil {
-		if err := ready(); err != nil {
+		if err := ready(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
 		<-ctx.Done()

@@ -118,7 +118,7 @@ func (r *nodeRunner) serve(ctx context.Context, c config.Config, notes []string,
 			}
 		})
 	}
-	return r.run(ctx, []NodeOptions{options}, func() error {
+	return r.run(ctx, []NodeOptions{options}, func(context.Context) error {
 		log.Info("ready", "node", options.Config.Node.ID, "http", p.HTTP, "tcp", p.TCP, "peer", p.Peer, "admin", p.Admin)
 		r.notify.ready()
 		return nil

@@ -1,0 +1,68 @@
+package servercmd
+
+import (
+	"context"
+	"net"
+	"net/http"
+
+	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/definitions"
+)
+
+// devTarget is the endpoint and the access key with which cmq dev calls the cluster that it has started. Contexts and variables such as
+// CMQ_ENDPOINT have no effect on it, because they may name another cluster.
+type devTarget struct {
+	endpoint, secretID, secretKey string
+}
+
+func (t devTarget) client(opts ...client.Option) (*client.Client, error) {
+	direct := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 16}} // ignores HTTP_PROXY
+	return client.New(t.endpoint, t.secretID, t.secretKey, append(opts, client.WithHTTPClient(direct))...)
+}
+
+// localEndpoint returns the URL at which this process reaches its own HTTP listener. The advertised address is not suitable: for a wildcard
+// address it contains the machine's name, which may not resolve, or may resolve to another machine. The result is empty if
+// the listener is off.
+func localEndpoint(l net.Listener) string {
+	if l == nil {
+		return ""
+	}
+	host, port, _ := net.SplitHostPort(l.Addr().String()) // cannot fail for a TCP listener
+	if net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return "http://" + net.JoinHostPort(host, port)
+}
+
+// readDefinitions reads and checks the files of --apply. It needs no cluster. The result is nil if there are no files.
+func readDefinitions(ctx context.Context, a *app.App, files []string) (*definitions.Set, error) {
+	if len(files) == 0 {
+		return nil, nil
+	}
+	return definitions.Read(files, false, func(name string) ([]byte, error) { return a.ReadFileOrStdin(ctx, name, "Type the definitions") })
+}
+
+// applyDefinitions does the same as cmq apply --push-secrets, and prints each change. It does nothing if want is nil.
+func applyDefinitions(ctx context.Context, a *app.App, target devTarget, want *definitions.Set) error {
+	if want == nil {
+		return nil
+	}
+	c, err := target.client()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	plan, err := definitions.NewPlan(ctx, want, definitions.Config{
+		OverwriteSecrets: true,
+		Client:           c, NewDryRunClient: func() (*client.Client, error) { return target.client(client.WithDryRun()) },
+		Command: a.CommandLine(), Stdout: a.Stdout, Stderr: a.Stderr,
+	})
+	if err != nil {
+		return err
+	}
+	if err := plan.CheckFeasible(); err != nil || plan.Empty() {
+		return err
+	}
+	return plan.Apply(ctx)
+}
