@@ -82,6 +82,9 @@ func TestSurfaceOfJSON(t *testing.T) {
 		name := cmd.CommandPath()
 		fields, err := code.JSON(cmd.Short, cmd.RunE)
 		require.NoError(t, err, name)
+		if name == "cmq dev" {
+			fields = nil // --apply shares the code of cmq apply, but never turns its JSON output on
+		}
 		for _, field := range fields {
 			lines = append(lines, name+" gives "+field)
 		}
