@@ -306,9 +306,9 @@ var mayImport = map[string][]string{
 	},
 	"internal/cli/commands/servercmd": {
 		"client", "internal/api", "internal/api/adminapi", "internal/base/stdio", "internal/base/vfs", "internal/cli/app", "internal/cli/cmdline",
-		"internal/cli/connection", "internal/cli/credentials", "internal/cli/definitions", "internal/cli/exit", "internal/cli/flagvalue",
-		"internal/cli/interrupt", "internal/cli/localfile", "internal/cli/output", "internal/delivery/agent", "internal/delivery/push/guard", "internal/iam/secret",
-		"internal/node/config", "internal/ops/kube", "internal/site/witness", "internal/store/datadir",
+		"internal/cli/connection", "internal/cli/credentials", "internal/cli/definitions", "internal/cli/demo", "internal/cli/exit",
+		"internal/cli/flagvalue", "internal/cli/interrupt", "internal/cli/localfile", "internal/cli/output", "internal/delivery/agent",
+		"internal/delivery/push/guard", "internal/iam/secret", "internal/node/config", "internal/ops/kube", "internal/site/witness", "internal/store/datadir",
 	},
 	"internal/cli/commands/simcmd": {
 		"internal/base/nearest", "internal/cli/app", "internal/cli/cmdline", "internal/cli/exit", "internal/cli/flagvalue", "internal/cli/output",
@@ -333,6 +333,7 @@ var mayImport = map[string][]string{
 		"client", "internal/api", "internal/cli/advice", "internal/cli/connection", "internal/cli/exit", "internal/cli/flagvalue", "internal/cli/output",
 		"internal/cli/settings", "internal/cli/yamlfile", "internal/node/config",
 	},
+	"internal/cli/demo":      {"client"},
 	"internal/cli/exit":      {"client", "internal/node/config"},
 	"internal/cli/flagvalue": {"internal/api", "internal/base/nearest", "internal/cli/exit"},
 	"internal/cli/importer": {

@@ -5,8 +5,8 @@
 //
 //   - commands/...: the commands by area, with their flags, help texts and output. These packages do not import each other.
 //   - app and cmdline: the application context and the checks of arguments, which all commands share.
-//   - Libraries without cobra. definitions, importer, sqsimport, sqsclient, bench, worker and credentials do the work of the larger
-//     commands. advice, connection, exit, flagvalue, interrupt, localfile, output, settings, textfile and yamlfile serve many commands.
+//   - Libraries without cobra. definitions, importer, sqsimport, sqsclient, bench, worker, demo and credentials do the work of the
+//     larger commands. advice, connection, exit, flagvalue, interrupt, localfile, output, settings, textfile and yamlfile serve many commands.
 package cli
 
 import (

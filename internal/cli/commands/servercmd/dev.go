@@ -28,6 +28,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/credentials"
+	"github.com/opencmq/cmq/internal/cli/demo"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/localfile"
 	"github.com/opencmq/cmq/internal/cli/output"
@@ -54,6 +55,7 @@ type devCluster struct {
 	fresh        bool // the directory has no data yet, so this run bootstraps the cluster
 	tls          bool // clients can use TLS
 	curl         bool // also print signed requests for curl
+	demo         bool // run the example shop
 	keyFromFlags bool // the access key was given on the command line
 
 	applyFiles []string // the definition files to apply at the start
@@ -90,6 +92,8 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 			"start, and saved there in dev.json. CMQ_SECRET_ID and CMQ_SECRET_KEY are used only at the first start.\n\n" +
 			"--apply FILE creates and changes queues, topics and subscriptions like cmq apply --push-secrets, before ports.json is written and\n" +
 			"\"cmq is ready\" is printed. If the file cannot be applied, cmq dev stops with an error. For the file format, see: cmq apply --help\n\n" +
+			"--demo creates the queues and the topic of a small shop, and sends and consumes about 2 orders a second, so that the web console has\n" +
+			"something to show. Their names begin with " + demo.Prefix + ". They stay in the data directory, and their messages expire after an hour.\n\n" +
 			"Other server settings can be given as environment variables, such as CMQ_LIMITS_QUEUES_PER_OWNER; a flag overrides its variable. cmq\n" +
 			"dev chooses the addresses, node ids, certificates and secrets itself, and prints a note for each variable that it ignores for that\n" +
 			"reason.\n\n" +
@@ -102,6 +106,7 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 	f.BoolVar(&d.curl, "curl", false, "also print example curl commands with signed requests")
 	f.StringArrayVar(&d.applyFiles, "apply", nil,
 		"`FILE` with queues and topics to create at the start, or - for standard input; repeat the flag to combine several files")
+	f.BoolVar(&d.demo, "demo", false, "create the queues of an example shop, and keep messages flowing through them")
 	f.StringVar(&d.dir, "data-dir", "cmq-data", "directory for all data (or CMQ_DATA_DIR)")
 	f.StringVar(&d.conf.HTTP.Addr, "http-addr", d.conf.HTTP.Addr, "address of node 1 for clients over HTTP")
 	f.StringVar(&d.conf.TCP.Addr, "tcp-addr", d.conf.TCP.Addr, "address of node 1 for clients over the TCP protocol")
@@ -186,14 +191,26 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 		if err := applyDefinitions(ctx, d.app, target, wanted); err != nil {
 			return err
 		}
-		return d.announce(all, problem)
+		if !d.demo {
+			return d.announce(all, problem)
+		}
+		if err := createDemo(ctx, target); err != nil {
+			return err
+		}
+		if err := d.announce(all, problem); err != nil {
+			return err
+		}
+		return runDemo(ctx, d.app.Stderr, target)
 	})
 }
 
 // flagThatCallsCluster returns the name of a given flag that makes cmq dev a client of its own cluster, or "".
 func (d *devCluster) flagThatCallsCluster() string {
-	if len(d.applyFiles) > 0 {
+	switch {
+	case len(d.applyFiles) > 0:
 		return "--apply"
+	case d.demo:
+		return "--demo"
 	}
 	return ""
 }
@@ -445,12 +462,8 @@ func (d *devCluster) addressesText(all []NodeAddrs) string {
 	for _, p := range all {
 		fmt.Fprintf(&b, "  node %d      http://%s   tcp://%s   admin http://%s\n", p.Node, p.HTTP, p.TCP, p.Admin)
 	}
-	if path := d.conf.Console.At(); path != "" {
-		scheme := "http"
-		if d.tls {
-			scheme = "https"
-		}
-		fmt.Fprintf(&b, "  console     %s://%s%s   (sign in with the secret id and key)\n", scheme, all[0].HTTP, path)
+	if url := d.consoleURL(all[0]); url != "" {
+		fmt.Fprintf(&b, "  console     %s   (sign in with the secret id and key)\n", url)
 	}
 	if d.tls {
 		b.WriteString("  with TLS    https:// and tcps:// at the same addresses\n")
@@ -460,6 +473,18 @@ func (d *devCluster) addressesText(all []NodeAddrs) string {
 			"each terminal.\n\n", strings.Join(d.busyAddrs, ", "))
 	}
 	return b.String()
+}
+
+// consoleURL returns the address of a node's web console, or "" if the console is off.
+func (d *devCluster) consoleURL(node NodeAddrs) string {
+	switch path := d.conf.Console.At(); {
+	case path == "":
+		return ""
+	case d.tls:
+		return "https://" + node.HTTP + path
+	default:
+		return "http://" + node.HTTP + path
+	}
 }
 
 // welcomeText returns the addresses, the access key, and commands that the user can paste into another terminal.
@@ -486,6 +511,9 @@ func (d *devCluster) welcomeText(all []NodeAddrs, program invocation) (string, e
 		output.ShellQuote(auth.SecretID), output.ShellQuote(auth.SecretKey), more)
 	for _, line := range []string{"queue create hello", "send hello 'Hello, world'", "receive hello --delete"} {
 		fmt.Fprintf(&b, "  %s %s\n", program.command, line)
+	}
+	if d.demo {
+		b.WriteString(demoText(d.consoleURL(all[0]), program.command))
 	}
 	b.WriteString("\nCtrl-C stops it; the data stays.\n")
 	return b.String(), nil

@@ -153,7 +153,7 @@ func (f *nodeFailure) Error() string { return "a node stopped because of a failu
 func (f *nodeFailure) Unwrap() error { return f.err }
 
 // run starts one node for each element of options, calls ready when all are ready, and returns when all have stopped. The
-// context of ready ends at a signal to stop, or when a node fails.
+// context of ready ends at a signal to stop, or when a node fails; the nodes are stopped only after ready has returned.
 //
 // If a node fails, run returns at once without stopping the others, so that the process exits. An orderly shutdown would leave the
 // failed node reachable for longer, and writing or closing files on a failed disk may hang.
