@@ -9,7 +9,7 @@ import (
 type Actor struct {
 	Account string `json:"account,omitempty"`
 	User    string `json:"user,omitempty"`
-	Key     string `json:"key,omitempty"` // id of the access key; empty for an unsigned request on the node's machine
+	Key     string `json:"key,omitempty"` // id of the access key; empty for an unsigned request on the node's machine, and for an SNS link
 	Address string `json:"address,omitempty"`
 	Request string `json:"request,omitempty"` // the request's id
 }

@@ -99,6 +99,30 @@ type Confirmation struct {
 	Since int64
 }
 
+// SubscriptionCondition makes a change or a deletion depend on what the caller has read before. It needs FeatureSNS.
+type SubscriptionCondition struct {
+	ID           SubscriptionID // another subscription may have taken the name
+	Confirmation *Confirmation  // nil: any. Since is not compared
+}
+
+// Check fails with ErrSubscriptionNotExist if s is another subscription, and with ErrTopicChanged if s has another confirmation. A nil
+// condition always holds.
+func (c *SubscriptionCondition) Check(s *Subscription) *Error {
+	switch {
+	case c == nil:
+		return nil
+	case c.ID != s.ID:
+		return ErrSubscriptionNotExist
+	case c.Confirmation == nil:
+		return nil
+	}
+	want, has := c.Confirmation, &s.SNS.Confirmation
+	if want.State != has.State || want.Token != has.Token || want.Authenticated != has.Authenticated {
+		return ErrTopicChanged
+	}
+	return nil
+}
+
 // ConfirmationState is the state of a Confirmation. The numbers are stored and must not change.
 type ConfirmationState uint8
 
@@ -200,6 +224,11 @@ type TopicGroupSettings struct {
 type SigningKey struct {
 	PrivateKey  string // PKCS #8 in Base64; stored like the other secrets of the metadata
 	Certificate string // PEM; it is public
+}
+
+// HasFixedFormat reports whether the format is part of the subscription's SNS protocol, which is so for email, email-json and sms.
+func (s *Subscription) HasFixedFormat() bool {
+	return s.Format.OfSNS() && (s.Protocol == ProtocolMail || s.Protocol == ProtocolSMS)
 }
 
 // OfSNS reports whether the format is FormatSNS or FormatSNSRaw.

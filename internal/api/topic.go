@@ -211,6 +211,8 @@ type SubscriptionSettings struct {
 	FilterPolicy *string // FilterPolicy.Text; "": none
 	FilterOnBody *bool   // FilterPolicy.OnBody
 	SNS          SNSSubscriptionSettings
+
+	If *SubscriptionCondition // for changing a subscription; it is ignored when subscribing
 }
 
 // Subscriber has the settings that the replicated state of a subscription's shard needs.

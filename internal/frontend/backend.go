@@ -251,13 +251,18 @@ func (b *Backend) Subscribe(ctx context.Context, t Target, settings api.Subscrip
 	if err := b.checkSubscriptionDestinations(&t, &settings); err != nil {
 		return 0, err
 	}
-	if s := &settings; s.SNS.Identity == nil && s.Protocol != nil && *s.Protocol == api.ProtocolQueue && s.Endpoint != nil && !api.ValidName(*s.Endpoint) {
+	if s := &settings; s.SNS.Identity == nil && s.Protocol != nil && *s.Protocol == api.ProtocolQueue && s.Endpoint != nil && !b.canCreate(*s.Endpoint) {
 		// Such a name is valid only if an SQS client has created the queue; see RefusalForName.
 		if _, err := b.unguardedFor(&t).FindQueue(ctx, t.owner, *s.Endpoint); errors.Is(err, api.ErrQueueNotExist) {
 			return 0, api.ErrEndpointFormat
 		}
 	}
 	return b.unguardedFor(&t).Subscribe(t.caller.withActor(ctx), t.owner, t.name, t.subscription, settings)
+}
+
+// canCreate reports whether a CMQ client can create a queue with this name.
+func (b *Backend) canCreate(queue string) bool {
+	return api.ValidName(queue) || api.HasFIFOSuffix(queue) && b.unguarded.SharedLevel() >= api.FeatureSQS
 }
 
 func (b *Backend) ListSubscriptions(ctx context.Context, t Target, search string, offset, limit int) (total int, subscriptions []*api.Subscription, err error) {
@@ -300,6 +305,11 @@ func (b *Backend) TestSubscription(ctx context.Context, t Target, body []byte) (
 
 func (b *Backend) Unsubscribe(ctx context.Context, t Target) error {
 	return b.unguardedFor(&t).Unsubscribe(t.caller.withActor(ctx), t.owner, t.name, t.subscription)
+}
+
+// UnsubscribeByID fails with ErrSubscriptionNotExist if the target's name belongs to another subscription by now.
+func (b *Backend) UnsubscribeByID(ctx context.Context, t Target, id api.SubscriptionID) error {
+	return b.unguardedFor(&t).UnsubscribeIf(t.caller.withActor(ctx), t.owner, t.name, t.subscription, api.SubscriptionCondition{ID: id})
 }
 
 func (b *Backend) AgentSubscriptions(ctx context.Context, t Target, p api.Presence) (list []api.AgentSubscription, connected int, err error) {

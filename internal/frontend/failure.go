@@ -28,6 +28,9 @@ func Refusal(action Action, err error) (refusal *api.Error, internal bool) {
 // RefusalForName returns the error that a CMQ client gets for a request on the queue or topic with this name. A name that only AWS
 // clients can create is malformed for CMQ's API, unless such a queue or topic exists.
 func RefusalForName(name string, refusal *api.Error) *api.Error {
+	if api.HasFIFOSuffix(name) { // a CMQ client can give this name to a FIFO queue or topic
+		return refusal
+	}
 	if refusal.Is(api.ErrQueueNotExist) && api.ValidQueueName(name) && !api.ValidName(name) {
 		return api.ErrQueueName
 	}

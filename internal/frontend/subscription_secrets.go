@@ -62,10 +62,10 @@ func findSubscription(ctx context.Context, in Topics, owner, topic, search strin
 	return nil, api.ErrSubscriptionNotExist
 }
 
-// NameOfSubscription returns the name of the subscription with this secret or public UUID, so that a request can be authorized. If there
-// is no such subscription, it returns a name that no subscription can have. The result of authorization then does not reveal whether
-// the topic exists.
-func (g *Guard) NameOfSubscription(ctx context.Context, caller *Caller, topic, uuid string) (string, error) {
+// NameOfSubscription returns the name and the id of the subscription with this secret or public UUID, so that a request can be authorized.
+// If there is no such subscription, it returns a name that no subscription can have. The result of authorization then does not reveal
+// whether the topic exists.
+func (g *Guard) NameOfSubscription(ctx context.Context, caller *Caller, topic, uuid string) (string, api.SubscriptionID, error) {
 	owner := caller.Principal.Account()
 	if shared := g.unguarded.Shared(owner, true, topic); shared != nil {
 		owner, topic = shared.Owner, shared.Name
@@ -74,11 +74,11 @@ func (g *Guard) NameOfSubscription(ctx context.Context, caller *Caller, topic, u
 	s, err := findSubscription(ctx, g.unguarded, owner, topic, "", hasUUID)
 	switch {
 	case errors.Is(err, api.ErrSubscriptionNotExist):
-		return "(unknown)", nil
+		return "(unknown)", 0, nil
 	case err != nil:
-		return "", err
+		return "", 0, err
 	}
-	return s.Name, nil
+	return s.Name, s.ID, nil
 }
 
 func (b *Backend) subscriptionOf(ctx context.Context, t *Target) (*api.Subscription, error) {
@@ -90,60 +90,4 @@ func (b *Backend) subscriptionOf(ctx context.Context, t *Target) (*api.Subscript
 func (b *Backend) FindSubscription(ctx context.Context, t Target) (*api.Subscription, error) {
 	s, err := b.subscriptionOf(ctx, &t)
 	return b.redactSubscription(&t, s), err
-}
-
-// RequestConfirmation sends the request for confirmation again, unless the subscription is confirmed. The token stays the same, because
-// the endpoint may be about to use it.
-func (b *Backend) RequestConfirmation(ctx context.Context, t Target) error {
-	s, err := b.subscriptionOf(ctx, &t)
-	if err != nil || s.SNS.Confirmation.State == api.Confirmed {
-		return err
-	}
-	return b.setConfirmation(ctx, t.caller, t.name, s, &api.Confirmation{State: api.PendingConfirmation, Token: s.SNS.Confirmation.Token})
-}
-
-// setConfirmation includes the identity, so that the change fails if another subscription has taken the name meanwhile.
-func (b *Backend) setConfirmation(ctx context.Context, caller *Caller, topic string, s *api.Subscription, to *api.Confirmation) error {
-	settings := api.SubscriptionSettings{SNS: api.SNSSubscriptionSettings{Identity: &s.SNS.SNSIdentity, Confirmation: to}}
-	return b.unguarded.SetSubscriptionAttributes(caller.withActor(ctx), s.Owner, topic, s.Name, settings)
-}
-
-// findBySecret is findSubscription for a request whose secret replaces a signature. It records a wrong secret for the audit log.
-func (b *Backend) findBySecret(ctx context.Context, caller *Caller, owner, topic string, matches func(*api.Subscription) bool) (*api.Subscription, error) {
-	s, err := findSubscription(ctx, b.unguarded, owner, topic, "", matches)
-	if errors.Is(err, api.ErrSubscriptionNotExist) {
-		caller.Audit.RecordAuthFailure(caller.RemoteAddr, "", api.ErrSubscriptionNotExist)
-	}
-	return s, err
-}
-
-// ConfirmSubscription confirms the subscription that has this token, and returns its ARN. The caller needs no Principal. With
-// authenticated, only signed requests can unsubscribe afterwards. It fails with ErrSubscriptionNotExist if the token is wrong.
-func (b *Backend) ConfirmSubscription(ctx context.Context, caller *Caller, owner, topic, token string, authenticated bool) (arn string, err error) {
-	s, err := b.findBySecret(ctx, caller, owner, topic, func(s *api.Subscription) bool { return isSecret(s.SNS.Confirmation.Token, token) })
-	if err != nil {
-		return "", err
-	}
-	if current := s.SNS.Confirmation; current.State != api.Confirmed || authenticated && !current.Authenticated {
-		err = b.setConfirmation(ctx, caller, topic, s, &api.Confirmation{State: api.Confirmed, Token: token, Authenticated: authenticated})
-	}
-	return s.SNS.ARN(), err
-}
-
-// UnsubscribeByLink ends the subscription that has this secret UUID. The caller needs no Principal. An endpoint that has confirmed the
-// subscription gets a new token, with which it can undo this. It fails with ErrSubscriptionNotExist if the UUID is wrong.
-func (b *Backend) UnsubscribeByLink(ctx context.Context, caller *Caller, owner, topic, uuid string) error {
-	s, err := b.findBySecret(ctx, caller, owner, topic, func(s *api.Subscription) bool { return isSecret(s.SNS.UUID, uuid) })
-	if err != nil {
-		return err
-	}
-	switch current := s.SNS.Confirmation; {
-	case current.Authenticated:
-		return api.ErrDenied("the subscription was confirmed with AuthenticateOnUnsubscribe, so only a signed request can unsubscribe")
-	case current.Token == "": // its protocol has no confirmations
-		return b.unguarded.Unsubscribe(caller.withActor(ctx), owner, topic, s.Name)
-	case current.State != api.Confirmed:
-		return nil
-	}
-	return b.setConfirmation(ctx, caller, topic, s, NewConfirmation(api.Unsubscribed))
 }

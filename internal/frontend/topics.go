@@ -60,4 +60,10 @@ type Topics interface {
 
 	// Unsubscribe deletes the subscription and its undelivered messages.
 	Unsubscribe(ctx context.Context, owner, topic, name string) error
+
+	// UnsubscribeIf is like Unsubscribe, but can also fail like api.SubscriptionCondition.Check, and with ErrUpgradePending.
+	UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) error
+
+	// UpdateSubscriptionShard returns when all committed changes of the subscription apply to the messages that are published next.
+	UpdateSubscriptionShard(ctx context.Context, owner, topic, name string) error
 }

@@ -69,6 +69,7 @@ type Meta interface {
 	Subscribe(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error)
 	SetSubscription(ctx context.Context, owner, topic, name string, settings api.SubscriptionSettings) (*api.Topic, *api.Subscription, error)
 	Unsubscribe(ctx context.Context, owner, topic, name string) (*api.Topic, *api.Subscription, error)
+	UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) (*api.Topic, *api.Subscription, error)
 
 	Done(ctx context.Context, shard api.ShardID, version uint64) error
 

@@ -80,10 +80,28 @@ func (r *Router) Subscribe(ctx context.Context, owner, topic, name string, setti
 		}
 	}
 	t, s, err := r.cfg.Meta.Subscribe(ctx, owner, topic, name, settings)
+	if errors.Is(err, api.ErrSubscriptionExists) { // a client that retries takes this error for success
+		if err := r.UpdateSubscriptionShard(ctx, owner, topic, name); err != nil {
+			r.log.Info("a subscription exists, but its shard could not be updated yet", "subscription", name, "err", err)
+		}
+	}
 	if err != nil {
 		return 0, err
 	}
 	return s.ID, r.notifySubscription(ctx, api.KindOpenShard, t, s)
+}
+
+// UpdateSubscriptionShard returns when the subscription's shard has all committed changes of the subscription. A request that finds its
+// change in the metadata calls it, because the request that made the change may have failed or may still be running.
+func (r *Router) UpdateSubscriptionShard(ctx context.Context, owner, topic, name string) error {
+	t, s, err := r.findSubscription(ctx, owner, topic, name)
+	if err != nil {
+		return err
+	}
+	if _, pending := r.cfg.Meta.Table().TaskSet(s.ID.Shard()); !pending {
+		return nil
+	}
+	return r.notifySubscription(ctx, api.KindSetShard, t, s)
 }
 
 // SetSubscriptionAttributes changes the attributes that settings contains. Messages published after it returns are filtered by the
@@ -108,6 +126,15 @@ func (r *Router) ClearFilterTags(ctx context.Context, owner, topic, name string)
 // are deleted later, together with any that the subscription gets until then.
 func (r *Router) Unsubscribe(ctx context.Context, owner, topic, name string) error {
 	t, s, err := r.cfg.Meta.Unsubscribe(ctx, owner, topic, name)
+	if err != nil {
+		return err
+	}
+	return r.dropSubscriptionShard(ctx, t, s)
+}
+
+// UnsubscribeIf is like Unsubscribe, but fails unless the condition holds.
+func (r *Router) UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) error {
+	t, s, err := r.cfg.Meta.UnsubscribeIf(ctx, owner, topic, name, condition)
 	if err != nil {
 		return err
 	}

@@ -39,5 +39,9 @@ func (r *Router) queueTrial(s *api.Subscription) *api.DeliveryTestResult {
 	if r.cfg.Meta.Table().Queue(s.Owner, s.Endpoint) != nil {
 		return &api.DeliveryTestResult{Accepted: true}
 	}
-	return &api.DeliveryTestResult{Reason: "no queue", Advice: "The subscription's queue does not exist. Create the queue. Until then, published messages wait in the subscription."}
+	until := "Until then, published messages wait in the subscription."
+	if s.Format.OfSNS() && !s.Push.Paused && !r.cfg.Meta.Table().Sites().Linked() { // see destination.Finder
+		until = "Until then, published messages are dead-lettered, or dropped if the subscription has no dead-letter queue."
+	}
+	return &api.DeliveryTestResult{Reason: "no queue", Advice: "The subscription's queue does not exist. Create the queue. " + until}
 }

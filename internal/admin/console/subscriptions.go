@@ -63,7 +63,7 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 	headers := &field{Name: "headers", Flag: "filter-header", Each: nonBlankLines, Lines: true, Label: v.t("subscription.headers"), Now: strings.Join(s.Headers, "\n"), Hint: v.t("send.headersHint")}
 	delivery := []*field{{Name: "deadLetter", Flag: "dead-letter", Label: v.t("setting.deadLetter"), Now: p.DeadLetterName, Hint: v.t("subscription.deadHint")}}
 	if s.Protocol == api.ProtocolQueue && s.Format.OfSNS() {
-		delivery = append(delivery, v.formatField(s.Format))
+		delivery = append(delivery, v.formatField(s))
 	}
 	if s.Protocol != api.ProtocolQueue {
 		signing := &field{Name: "secret", Flag: "push-secret", Secret: true, Label: v.t("subscription.secret"), Hint: v.t("subscription.secretHint", l.PushSecret.Min, l.PushSecret.Max)}
@@ -72,7 +72,7 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 			&field{Name: "strategy", Flag: "strategy", Each: firstWord, Label: v.t("subscription.retries"), Hint: v.t("subscription.retriesHint"), Now: string(s.Strategy), Options: []option{
 				{string(api.ExponentialRetry), v.t("subscription.exponential")}, {string(api.BackoffRetry), v.t("subscription.backoff")},
 			}},
-			v.formatField(s.Format),
+			v.formatField(s),
 			&field{Name: "rate", Flag: "rate", Label: v.t("jobs.rate"), Now: strconv.Itoa(p.Rate), Hint: v.numberRangeHint(l.PushRate) + " " + v.t("form.noLimit")},
 			&field{Name: "concurrency", Flag: "concurrency", Label: v.t("subscription.concurrency"), Now: strconv.Itoa(p.Concurrency), Hint: v.numberRangeHint(l.PushConcurrency) + " " + v.t("form.default")},
 			v.toggle("ordered", v.t("subscription.ordered"), p.Ordered))
@@ -92,9 +92,11 @@ func (v *pageRequest) subscriptionForm(t *topicHead, s *api.Subscription) *form 
 }
 
 // formatField offers the formats that can replace the current format, which is empty for a new subscription.
-func (v *pageRequest) formatField(current api.Format) *field {
-	formats := options(api.FormatJSON, api.FormatSimplified, api.FormatCloudEvents)
+func (v *pageRequest) formatField(s *api.Subscription) *field {
+	current, formats := s.Format, options(api.FormatJSON, api.FormatSimplified, api.FormatCloudEvents)
 	switch {
+	case s.HasFixedFormat():
+		formats = options(current)
 	case current == "":
 		formats = slices.Insert(formats, 0, option{"", v.t("value.default")})
 	case current.OfSNS():

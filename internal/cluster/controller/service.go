@@ -345,6 +345,11 @@ func (m *Meta) Unsubscribe(ctx context.Context, owner, topic, name string) (*api
 	return m.changeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: topic, Name: name})
 }
 
+// UnsubscribeIf is like Unsubscribe, but fails unless the condition holds. It requires api.FeatureSNS.
+func (m *Meta) UnsubscribeIf(ctx context.Context, owner, topic, name string, condition api.SubscriptionCondition) (*api.Topic, *api.Subscription, error) {
+	return m.changeTopic(ctx, &meta.Unsubscribe{Owner: owner, Topic: topic, Name: name, If: &condition})
+}
+
 // Done reports that the shard's set has executed the shard's task up to this version of the queue or subscription.
 func (m *Meta) Done(ctx context.Context, shard api.ShardID, version uint64) error {
 	_, err := m.do(ctx, meta.Encode(&meta.CompleteTask{Shard: shard, Version: version}))

@@ -158,6 +158,10 @@ func levelOfSettings(c meta.Command) api.Level {
 		if c.Force {
 			return api.FeatureSNS
 		}
+	case *meta.Unsubscribe:
+		if c.If != nil {
+			return api.FeatureSNS
+		}
 	case *meta.CreateSigningKey:
 		return api.FeatureSNS
 	}

@@ -101,6 +101,8 @@ type Unsubscribe struct {
 	// IfExpired refuses the command with api.ErrTopicChanged unless the subscription has been unconfirmed for api.ConfirmationTimeout.
 	// It requires api.FeatureSNS.
 	IfExpired bool
+	// If refuses the command unless the condition holds. It requires api.FeatureSNS, and cannot be combined with IfExpired.
+	If *api.SubscriptionCondition
 }
 
 // CompleteTask reports that the shard's set has executed the shard's task up to Version.
@@ -217,7 +219,17 @@ func (c *Subscribe) fields(f *form) {
 }
 
 func (c *SetSubscription) fields(f *form) { (*Subscribe)(c).fields(f) }
-func (c *Unsubscribe) fields(f *form)     { names(f, &c.Owner, &c.Topic, &c.Name) }
+
+func (c *Unsubscribe) fields(f *form) {
+	names(f, &c.Owner, &c.Topic, &c.Name)
+	if c.If == nil { // the tag says whether there is a condition
+		return
+	}
+	if !f.Writes {
+		c.If = new(api.SubscriptionCondition) // all commands that are being decoded share the initial value of their row
+	}
+	subscriptionCondition(f, c.If)
+}
 
 func (c *RaiseLevel) fields(f *form) { level(f, &c.Level) }
 

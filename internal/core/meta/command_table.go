@@ -111,13 +111,13 @@ var commandTable = []*commandType{
 	define(commandRow[SetSubscription]{
 		tag: 14, global: true,
 		audit: func(c *SetSubscription) (string, string) {
-			return "SetSubscriptionAttributes", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
+			return auditActionOf(&c.Settings), "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
 		},
 		summary: func(c *SetSubscription) string { return "set subscription " + c.Topic + "/" + c.Name },
 	}),
 	define(commandRow[Unsubscribe]{
 		tag: 15, global: true,
-		matches: func(c *Unsubscribe) bool { return !c.IfExpired },
+		matches: func(c *Unsubscribe) bool { return !c.IfExpired && c.If == nil },
 		audit: func(c *Unsubscribe) (string, string) {
 			return "Unsubscribe", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
 		},
@@ -132,6 +132,17 @@ var commandTable = []*commandType{
 		},
 		summary: func(c *Unsubscribe) string {
 			return "unsubscribe " + c.Topic + "/" + c.Name + " if its confirmation has expired"
+		},
+	}),
+	define(commandRow[Unsubscribe]{
+		tag: 78, level: api.FeatureSNS, belowLevel: api.ErrUpgradePending, global: true,
+		initial: Unsubscribe{If: new(api.SubscriptionCondition)},
+		matches: func(c *Unsubscribe) bool { return c.If != nil },
+		audit: func(c *Unsubscribe) (string, string) {
+			return "Unsubscribe", "subscription " + c.Owner + "/" + c.Topic + "/" + c.Name
+		},
+		summary: func(c *Unsubscribe) string {
+			return "unsubscribe " + c.Topic + "/" + c.Name + " if it is " + c.If.ID.String()
 		},
 	}),
 

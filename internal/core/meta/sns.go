@@ -82,6 +82,19 @@ func (s *State) checkFIFOSubscription(topic *api.Topic, sub *api.Subscription, s
 	return nil
 }
 
+// auditActionOf returns the name under which the audit log shows a change of a subscription.
+func auditActionOf(settings *api.SubscriptionSettings) string {
+	switch c := settings.SNS.Confirmation; {
+	case c == nil:
+		return "SetSubscriptionAttributes"
+	case c.State == api.Confirmed:
+		return "ConfirmSubscription"
+	case c.State == api.Unsubscribed:
+		return "Unsubscribe"
+	}
+	return "RequestConfirmation"
+}
+
 // confirmationExpired reports whether the subscription has been unconfirmed for api.ConfirmationTimeout at the time now.
 func confirmationExpired(sub *api.Subscription, now time.Time) bool {
 	c := &sub.SNS.Confirmation

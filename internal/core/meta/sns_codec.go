@@ -1,6 +1,9 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
+)
 
 // This file has the encodings of the fields that need api.FeatureSNS. A topic, a subscription or a command contains them only if one
 // of them is used, so that all other values are encoded as in the earlier releases.
@@ -38,6 +41,13 @@ func confirmation(f *form, c *api.Confirmation) {
 	signed(f, &c.Since)
 	if c.State > api.Unsubscribed {
 		f.fail("unknown state of a confirmation")
+	}
+}
+
+func subscriptionCondition(f *form, c *api.SubscriptionCondition) {
+	unsigned(f, &c.ID)
+	if codec.Optional(&f.Form, &c.Confirmation) {
+		confirmation(f, c.Confirmation)
 	}
 }
 
@@ -81,7 +91,7 @@ func snsTopicSettings(f *form, s *api.TopicSettings) {
 
 // HasSNSSubscriptionSettings reports whether one of the settings that need api.FeatureSNS is given.
 func HasSNSSubscriptionSettings(s *api.SubscriptionSettings) bool {
-	return s.FilterPolicy != nil || s.FilterOnBody != nil || s.SNS != api.SNSSubscriptionSettings{}
+	return s.FilterPolicy != nil || s.FilterOnBody != nil || s.SNS != api.SNSSubscriptionSettings{} || s.If != nil
 }
 
 func snsSubscriptionSettings(f *form, s *api.SubscriptionSettings) {
@@ -92,5 +102,6 @@ func snsSubscriptionSettings(f *form, s *api.SubscriptionSettings) {
 	option(&o, &s.SNS.Confirmation, confirmation)
 	option(&o, &s.SNS.Delivery, deliveryPolicy)
 	option(&o, &s.SNS.Stored, mapChange)
+	option(&o, &s.If, subscriptionCondition)
 	o.failIfEmptyOrUnknown("SNS setting of a subscription")
 }

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -94,7 +95,12 @@ func TestSNSFieldsAreStored(t *testing.T) {
 
 func TestSNSCommandsAreEncodedAndNeedTheirLevelAtBothSites(t *testing.T) {
 	deletions := []Command{&DeleteTopic{Owner: "o", Name: "t", Force: true}, &Unsubscribe{Owner: "o", Topic: "t", Name: "s", IfExpired: true}}
-	for i, c := range append(snsCommands(), deletions...) {
+	condition := &api.SubscriptionCondition{ID: 7, Confirmation: withState(toURL(), api.Unsubscribed).SNS.Confirmation}
+	conditional := []Command{
+		&Unsubscribe{Owner: "o", Topic: "t", Name: "s", If: condition}, &Unsubscribe{Owner: "o", Topic: "t", Name: "s", If: &api.SubscriptionCondition{ID: 8}},
+		&SetSubscription{"o", "t", "s", api.SubscriptionSettings{If: condition}},
+	}
+	for i, c := range slices.Concat(snsCommands(), deletions, conditional) {
 		b := Encode(c)
 		golden.Bytes(t, fmt.Sprintf("SNS command %s of the controller, example %d", typeName(c), i+1), commandVersion, b)
 		got, err := Decode(b)
@@ -245,4 +251,51 @@ func TestFirstSigningKeyWinsAndCanBeReencrypted(t *testing.T) {
 	}
 	require.Equal(t, &api.SigningKey{PrivateKey: "encrypted", Certificate: "A"}, s.Table().SigningKey())
 	require.Equal(t, []string{"A"}, s.SigningCertificates())
+}
+
+func TestAuditNamesTheChangeOfAConfirmation(t *testing.T) {
+	for state, want := range map[api.ConfirmationState]string{
+		api.Confirmed: "ConfirmSubscription", api.PendingConfirmation: "RequestConfirmation", api.Unsubscribed: "Unsubscribe",
+	} {
+		action, resource := describeForAudit(&SetSubscription{"o", "t", "s", withState(api.SubscriptionSettings{}, state)})
+		require.Equal(t, want+" subscription o/t/s", action+" "+resource)
+	}
+}
+
+func TestDecodedConditionsAreIndependent(t *testing.T) {
+	first := &Unsubscribe{If: &api.SubscriptionCondition{ID: 1}}
+	got, err := Decode(Encode(first))
+	require.NoError(t, err)
+	_, err = Decode(Encode(&Unsubscribe{If: &api.SubscriptionCondition{ID: 2}}))
+	require.NoError(t, err)
+	require.Equal(t, first, got)
+}
+
+func TestConditionalChangesOfASubscription(t *testing.T) {
+	s, _ := clusterWithTopic(t)
+	sub := s.Apply(&Subscribe{owner, "news", "s", withState(bySNS(toURL()), api.PendingConfirmation)}, start).Subscription
+	commands := func(id api.SubscriptionID, c api.Confirmation) []Command {
+		condition := &api.SubscriptionCondition{ID: id, Confirmation: &c}
+		return []Command{
+			&SetSubscription{owner, "news", "s", api.SubscriptionSettings{Paused: ptr(true), If: condition}},
+			&Unsubscribe{Owner: owner, Topic: "news", Name: "s", If: condition},
+		}
+	}
+	requireResult := func(want *api.Error, list []Command) {
+		t.Helper()
+		for _, c := range list {
+			require.Equal(t, want, s.Apply(c, start).Err, "%T", c)
+		}
+	}
+	current := api.Confirmation{State: api.PendingConfirmation, Token: "secret-token", Authenticated: true}
+	requireResult(api.ErrSubscriptionNotExist, commands(sub.ID+1, current))
+	for _, other := range []api.Confirmation{
+		{State: api.Confirmed, Token: current.Token, Authenticated: true}, {State: current.State, Token: "other", Authenticated: true},
+		{State: current.State, Token: current.Token},
+	} {
+		requireResult(api.ErrTopicChanged, commands(sub.ID, other))
+	}
+	require.Equal(t, sub, s.Table().Subscription(sub.Topic, "s"))
+	requireResult(nil, commands(sub.ID, current))
+	require.Nil(t, s.Table().Subscription(sub.Topic, "s"))
 }

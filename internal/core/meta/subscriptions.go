@@ -161,12 +161,19 @@ func (c *SetSubscription) execute(s *State) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	if err := c.Settings.If.Check(old); err != nil {
+		return Result{Err: err}
+	}
 	sub, err := s.changeSubscription(topic, old, &c.Settings)
 	if err != nil {
 		return Result{Err: err}
 	}
 	if sub.Push.FIFO != old.Push.FIFO {
 		return Result{Err: api.ErrUnsupported("whether a subscription is FIFO is chosen when it is created, and cannot be changed; create a new subscription")}
+	}
+	if old.HasFixedFormat() && sub.Format != old.Format {
+		return Result{Err: api.ErrUnsupported("the SNS protocol (email, email-json or sms) decides the format of this subscription, so the format " +
+			"cannot be changed; create a new subscription with an SNS client")}
 	}
 	s.replaceSubscription(topic, old, sub)
 	s.changed()
@@ -202,6 +209,9 @@ func sameSubscription(a, b *api.Subscription) bool {
 func (c *Unsubscribe) execute(s *State) Result {
 	topic, sub, err := s.subscription(c.Owner, c.Topic, c.Name)
 	if err != nil {
+		return Result{Err: err}
+	}
+	if err := c.If.Check(sub); err != nil {
 		return Result{Err: err}
 	}
 	if c.IfExpired && !confirmationExpired(sub, s.nowTime()) {

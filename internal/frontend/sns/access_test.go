@@ -93,3 +93,15 @@ func TestRefusedActions(t *testing.T) {
 	r.level.Store(uint32(api.FeatureSNS - 1))
 	require.Contains(t, r.fails("400 InvalidAction", "ListTopics"), "cmq cluster version --finalize")
 }
+
+func TestDeletingWithTheARNOfAnotherAccountFails(t *testing.T) {
+	r := newRig(t)
+	arn := r.subscribe(topicT, "sqs", queues+"q")
+	r.user = "2"
+	for _, topic := range []string{topicT, topics + "none"} { // the answer does not reveal which topics exist
+		require.Contains(t, r.fails(denied, "DeleteTopic", "TopicArn", topic), "000000000002")
+		r.fails(denied, "Unsubscribe", "SubscriptionArn", topic+arn[len(topicT):])
+	}
+	r.user = "1"
+	r.subscription(arn)
+}

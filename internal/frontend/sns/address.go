@@ -56,6 +56,9 @@ func (c call) authorize(a address, subscription string) (*topic, error) {
 		return nil, err
 	}
 	if own := c.ownAccount(); a.account != own && a != (address{c.AWSNumber(target.Account()), target.Name()}) {
+		if c.Action == frontend.DeleteTopic || c.Action == frontend.Unsubscribe { // these actions would report notFound as success
+			return nil, authorizationError.With("The ARN belongs to another account. The number of your account is %s.", own)
+		}
 		return nil, notFound.With("Topic does not exist. The number of your account is %s.", own)
 	}
 	return &topic{address: a, target: target}, nil
@@ -109,7 +112,7 @@ func (c call) subscriptionAt(ctx context.Context, arn string) (*topic, *api.Subs
 	if err != nil {
 		return nil, nil, err
 	}
-	name, err := c.Backend().NameOfSubscription(ctx, &c.Caller, a.name, uuid)
+	name, id, err := c.Backend().NameOfSubscription(ctx, &c.Caller, a.name, uuid)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -121,6 +124,9 @@ func (c call) subscriptionAt(ctx context.Context, arn string) (*topic, *api.Subs
 		return nil, nil, err
 	}
 	s, err := c.Backend().FindSubscription(ctx, t.target)
+	if err == nil && s.ID != id { // the endpoint has been subscribed again meanwhile
+		return nil, nil, api.ErrSubscriptionNotExist
+	}
 	return t, s, err
 }
 

@@ -138,3 +138,28 @@ func TestCertificateIsServedWithoutASignature(t *testing.T) {
 	require.Equal(t, key.Certificate, p.text)
 	require.Equal(t, absent, r.get(notification.CertificatePath("another certificate")).outcome())
 }
+
+func TestRefusedLinksAreAudited(t *testing.T) {
+	r := newRig(t)
+	arn := r.subscribe(topicT, "https", hook)
+	r.ok("ConfirmSubscription", "TopicArn", topicT, "Token", r.confirmation().Token, "AuthenticateOnUnsubscribe", "true")
+	r.audit.Drain()
+	requireRecord := func(key, action, on string) {
+		t.Helper()
+		records := r.audit.Drain()
+		require.Len(t, records, 1)
+		got := records[0]
+		require.Equal(t, []string{key, "127.0.0.1", action, on}, []string{got.Key, got.Address, got.Action, got.On})
+		require.NotEmpty(t, got.Refusal)
+	}
+	r.get(unsubscribeLink(arn))
+	requireRecord("", "Unsubscribe", "topic 1/t")
+	r.get(unsubscribeLink(topicT + ":" + anyUUID))
+	requireRecord("", "Unsubscribe", "topic 1/t")
+	r.get(unsubscribeLink(topics + "none:" + anyUUID))
+	requireRecord("", "Unsubscribe", "")
+	r.get(confirmLink("wrong"))
+	requireRecord("", "ConfirmSubscription", "topic 1/t")
+	r.fails(badParameter, "ConfirmSubscription", "TopicArn", topicT, "Token", "wrong")
+	requireRecord("1", "ConfirmSubscription", "topic 1/t")
+}

@@ -43,6 +43,8 @@ type rig struct {
 	level  atomic.Uint32 // replaces the feature level that the front end sees, unless it is 0
 	user   string        // whose key signs the requests; empty for unsigned requests
 	region string
+
+	afterRead atomic.Pointer[func()] // see observed
 }
 
 const (
@@ -66,7 +68,7 @@ func newRig(t *testing.T, limits ...func(*api.Limits)) *rig {
 	}
 	r.users.Grant("1", "1")
 	r.users.Grant("2", "2")
-	backend := frontend.NewBackend(sharing{r.fake, &r.level})
+	backend := frontend.NewBackend(sharing{observed{r.fake, &r.afterRead}, &r.level})
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: r.users, Quotas: r.quotas, Audit: r.audit, Logger: slog.New(slog.DiscardHandler)})
 	service := Service(Config{CheckURL: refuseInternalHosts})
 	port.AddProtocol(awscall.New(awscall.Config{Port: port.Port(), Backend: backend, Clock: c}, sqs.Service(), service))

@@ -201,5 +201,6 @@ func (c call) setSubscriptionAttributes(ctx context.Context, in *setSubscription
 	if s.Format.OfSNS() {
 		change.SNS.Stored = awscall.ChangeOfAttributes(change.stored)
 	}
+	change.If = &api.SubscriptionCondition{ID: s.ID}
 	return c.Backend().SetSubscriptionAttributes(ctx, t.target, change.SubscriptionSettings)
 }

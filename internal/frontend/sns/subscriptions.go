@@ -45,10 +45,18 @@ func (c call) subscribe(ctx context.Context, in *subscribeInput) error {
 	if err != nil {
 		return err
 	}
-	s, created, err := c.findOrCreate(ctx, t, c.creationSettings(t, in, wanted, change))
-	if err == nil && !created {
-		err = c.subscribeAgain(ctx, t, s, change)
-	}
+	var s *api.Subscription
+	var created bool
+	err = frontend.RetryAfterConflict(func() (err error) {
+		s, created, err = c.findOrCreate(ctx, t, c.creationSettings(t, in, wanted, change))
+		if err == nil && !created {
+			err = c.subscribeAgain(ctx, t, s, change)
+		}
+		if errors.Is(err, api.ErrSubscriptionNotExist) {
+			return api.ErrTopicChanged // another request has deleted the subscription meanwhile
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -83,32 +91,28 @@ func (c call) creationSettings(t *topic, in *subscribeInput, wanted *api.Subscri
 func (c call) findOrCreate(ctx context.Context, t *topic, settings api.SubscriptionSettings) (s *api.Subscription, created bool, err error) {
 	s, err = c.Backend().FindSubscription(ctx, t.target)
 	if err == nil && s.SNS.Confirmation.State == api.Unsubscribed {
-		err = c.deleteEnded(ctx, t)
+		err = c.deleteEnded(ctx, t, s)
 	}
 	if !errors.Is(err, api.ErrSubscriptionNotExist) {
 		return s, false, err
 	}
-	_, err = c.Backend().Subscribe(ctx, t.target, settings)
+	id, err := c.Backend().Subscribe(ctx, t.target, settings)
 	if err != nil && !errors.Is(err, api.ErrSubscriptionExists) {
 		return nil, false, err
 	}
-	created = err == nil
 	s, err = c.Backend().FindSubscription(ctx, t.target)
-	if errors.Is(err, api.ErrSubscriptionNotExist) {
-		err = api.ErrTopicChanged // another request has deleted it meanwhile
-	}
-	return s, created, err
+	return s, err == nil && s.ID == id, err
 }
 
 // deleteEnded deletes a subscription that its endpoint has ended with the link, and returns api.ErrSubscriptionNotExist. SNS clients see
 // such a subscription as deleted, so its attributes must not conflict with those of a new Subscribe. If the caller may not unsubscribe,
 // deleteEnded returns nil, and the subscription is used again.
-func (c call) deleteEnded(ctx context.Context, t *topic) error {
+func (c call) deleteEnded(ctx context.Context, t *topic, s *api.Subscription) error {
 	target, denied := c.Backend().Authorize(&c.Caller, frontend.Unsubscribe, t.address.name, t.target.Subscription())
 	if denied != nil {
 		return nil
 	}
-	return cmp.Or(c.Backend().Unsubscribe(ctx, target), error(api.ErrSubscriptionNotExist))
+	return cmp.Or(c.Backend().UnsubscribeIfUnchanged(ctx, target, s), error(api.ErrSubscriptionNotExist))
 }
 
 // subscribeAgain handles a Subscribe for the existing subscription s. MassTransit searches the message of the error for the word "exists".
@@ -128,10 +132,7 @@ func (c call) subscribeAgain(ctx context.Context, t *topic, s *api.Subscription,
 			return invalid("Attributes", "Subscription already exists with different attributes: %s differs.", name)
 		}
 	}
-	if s.SNS.Confirmation.State == api.Confirmed {
-		return nil
-	}
-	return c.Backend().RequestConfirmation(ctx, t.target)
+	return c.Backend().SubscribeAgain(ctx, t.target, s)
 }
 
 type confirmInput struct {
@@ -167,9 +168,9 @@ func (c call) unsubscribe(ctx context.Context, in *subscriptionInput) error {
 		}
 		return ignoreNotFound(err)
 	}
-	t, _, err := c.subscriptionAt(ctx, in.SubscriptionARN)
+	t, s, err := c.subscriptionAt(ctx, in.SubscriptionARN)
 	if err == nil {
-		err = c.Backend().Unsubscribe(ctx, t.target)
+		err = c.Backend().UnsubscribeByID(ctx, t.target, s.ID)
 	}
 	return ignoreNotFound(err)
 }

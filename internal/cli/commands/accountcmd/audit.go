@@ -62,18 +62,30 @@ func auditList(a *app.App) *cobra.Command {
 				continue
 			}
 			all = append(all, r)
-			who := cmp.Or(r.User, r.Account, map[bool]string{true: "unknown", false: "the cluster"}[r.Times > 0])
 			switch auditCategory(&r) {
 			case "refusals":
 				r.On = strings.TrimSpace(fmt.Sprintf("%s refused %d times: %s", r.On, r.Times, r.Refused))
 			case "messages":
 				r.On = fmt.Sprintf("%s %d times", r.On, r.Times)
 			}
-			rows = append(rows, []string{r.Time, who, cmp.Or(r.Key, "-"), cmp.Or(r.Address, "-"), cmp.Or(r.Action, "-"), r.On})
+			rows = append(rows, []string{r.Time, auditCaller(&r), cmp.Or(r.Key, "-"), cmp.Or(r.Address, "-"), cmp.Or(r.Action, "-"), r.On})
 		}
 		return a.Show(all, []string{"TIME", "CALLER", "KEY", "FROM", "ACTION", "TARGET"}, rows)
 	}
 	return cmd
+}
+
+// auditCaller names the caller of a record.
+func auditCaller(r *api.Audited) string {
+	switch {
+	case r.User != "" || r.Account != "":
+		return cmp.Or(r.User, r.Account)
+	case r.Times > 0:
+		return "unknown"
+	case r.Actor != api.Actor{}: // only the links in SNS messages make changes without an account
+		return "SNS link"
+	}
+	return "the cluster"
 }
 
 // auditCategories are the categories of audit records, as --only accepts them.

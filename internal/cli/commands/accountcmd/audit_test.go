@@ -43,3 +43,12 @@ func TestAuditVerifyNamesTheBrokenLine(t *testing.T) {
 		require.Equal(t, want, problem)
 	}
 }
+
+func TestAuditCaller(t *testing.T) {
+	for want, r := range map[string]api.Audited{
+		"7": {Actor: api.Actor{Account: "1", User: "7"}}, "1": {Actor: api.Actor{Account: "1"}}, "the cluster": {},
+		"SNS link": {Actor: api.Actor{Address: "192.0.2.1:4000"}}, "unknown": {Actor: api.Actor{Address: "192.0.2.1"}, Times: 1},
+	} {
+		require.Equal(t, want, auditCaller(&r))
+	}
+}
