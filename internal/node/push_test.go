@@ -120,6 +120,31 @@ func TestPushThroughThreeNodes(t *testing.T) {
 	})
 }
 
+// TestNothingIsPushedAfterAPause publishes as soon as the pause has returned, when the dispatcher still has the earlier settings.
+func TestNothingIsPushedAfterAPause(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 3, allowLoopback)
+		ctx := timeout(t)
+		c.ready(ctx)
+		endpoint := newReceiver(t)
+		_, err := c.nodes[0].calls().CreateTopic(ctx, "1", "news", api.TopicSettings{})
+		require.NoError(t, err)
+		_, err = c.nodes[0].calls().Subscribe(ctx, "1", "news", "s", toHTTP(endpoint.URL))
+		require.NoError(t, err)
+		for i := range 2 * len(c.nodes) {
+			r := c.nodes[i%len(c.nodes)].calls()
+			require.NoError(t, r.SetSubscriptionAttributes(ctx, "1", "news", "s", api.SubscriptionSettings{Paused: new(true)}))
+			_, err = r.Publish(ctx, "1", "news", [][]byte{fmt.Append(nil, "m", i)}, api.Publication{})
+			require.NoError(t, err)
+			c.nodes[0].pause(nil, time.Second) // of virtual time
+			require.Len(t, endpoint.wait(ctx, t, 0), i)
+			require.NoError(t, r.SetSubscriptionAttributes(ctx, "1", "news", "s", api.SubscriptionSettings{Paused: new(false)}))
+			endpoint.wait(ctx, t, i+1)
+		}
+		c.delivered(ctx, 0, "news")
+	})
+}
+
 // TestPushIsRefusedWhereItIsNotAllowed checks that nothing is delivered to a loopback endpoint, nor to the cluster's own listeners
 // even if they are in an allowed range.
 func TestPushIsRefusedWhereItIsNotAllowed(t *testing.T) {

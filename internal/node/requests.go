@@ -21,6 +21,10 @@ func (n *Node) Start(id api.SetID, req api.Request, done func(*api.Reply, error)
 	switch call := req.Call.(type) {
 	case *api.TestDelivery:
 		return n.push.StartTestDelivery(id, req.Shard, call.Body, answer)
+	case *api.SetShard:
+		if call.Subscriber != nil {
+			answer = n.push.AwaitMetadata(req.Shard, call.Version, answer)
+		}
 	case *api.ListReplicas:
 		h.ListReplicas(answer)
 		return api.Answered{}

@@ -34,9 +34,11 @@ type Config struct {
 	Targets map[api.Protocol]Target
 	// Notifications builds the content for subscriptions with a format of SNS. It is nil in an agent, which has no such subscriptions.
 	Notifications *notification.Builder
-	Agent         string      // the name of this agent; empty if the Dispatcher runs in the cluster
-	Clock         clock.Clock // the real clock if nil
-	Logger        *slog.Logger
+	// Paused reports whether a subscription is paused now, which Update may not have been told yet. It may be nil.
+	Paused func(api.ShardID) bool
+	Agent  string      // the name of this agent; empty if the Dispatcher runs in the cluster
+	Clock  clock.Clock // the real clock if nil
+	Logger *slog.Logger
 }
 
 // Stats has counters since the start. Open and InFlight are gauges.

@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -60,7 +61,21 @@ func (c *worker) run() {
 			continue
 		}
 		reply, err := c.d.call(c.ctx, c.set, step.Ask)
+		if paused := c.d.cfg.Paused; err == nil && len(reply.Messages) > 0 && paused != nil && paused(step.Ask.Shard) {
+			c.release(step.Ask.Shard, reply.Messages)
+			reply, err = nil, errPaused
+		}
 		c.startAttempts(reply, err)
+	}
+}
+
+// errPaused makes the scheduler wait before the next receive. Update normally stops the worker before then.
+var errPaused = errors.New("the subscription is paused")
+
+// release returns messages to the shard without counting an attempt. If that fails, they return when their locks expire.
+func (c *worker) release(shard api.ShardID, messages []api.Message) {
+	if _, err := c.d.call(c.d.ctx, c.set, api.Request{Shard: shard, Call: &api.Release{Handles: api.HandlesOf(messages)}}); err != nil {
+		c.d.cfg.Logger.Info("messages of a paused subscription stay locked until their visibility timeout ends", "subscription", shard.Queue(), "error", err)
 	}
 }
 

@@ -139,7 +139,9 @@ func (p *Service) createDispatcher() error {
 			return err
 		}
 	}
-	p.dispatcher = push.New(push.Config{Do: p.doPush, Clock: p.cfg.Clock, Logger: p.cfg.Logger, Targets: targets, Notifications: p.cfg.Notifications})
+	p.dispatcher = push.New(push.Config{
+		Do: p.doPush, Paused: p.paused, Clock: p.cfg.Clock, Logger: p.cfg.Logger, Targets: targets, Notifications: p.cfg.Notifications,
+	})
 	return nil
 }
 
