@@ -35,7 +35,8 @@ type Settings struct {
 	MaxQueryCount *int           // maximum number of queries; 1 to 100
 
 	// The settings for groups, deduplication and retries are extensions of cmq; see SendOptions for the keys of a message. A number
-	// that is 0 turns its feature off, or selects the default.
+	// that is 0 turns its feature off, or selects the default. A service without these settings changes nothing, and the call fails: see
+	// Unsupported.
 	FIFO                *bool          // each group is delivered in order, one message at a time; cannot be changed later
 	MaxInFlightPerGroup *int           // maximum number of locked messages of each group, in a queue that is not FIFO
 	MaxGroups           *int           // groups that each shard schedules separately; further groups are combined
@@ -114,7 +115,7 @@ func (c *Client) CreateQueue(ctx context.Context, name string, s Settings) (stri
 	var out struct {
 		QueueID string `json:"queueId"`
 	}
-	err := c.call(ctx, "CreateQueue", s.params(name), onlyUnsent, &out)
+	err := c.callWithSettings(ctx, "CreateQueue", s.params(name), onlyUnsent, &out)
 	return out.QueueID, err
 }
 
@@ -141,7 +142,7 @@ func (q *Queue) Attributes(ctx context.Context) (*Attributes, error) {
 
 // SetAttributes changes the fields of s that are not nil.
 func (q *Queue) SetAttributes(ctx context.Context, s Settings) error {
-	return q.c.call(ctx, "SetQueueAttributes", s.params(q.name), idempotent, nil)
+	return q.c.callWithSettings(ctx, "SetQueueAttributes", s.params(q.name), idempotent, nil)
 }
 
 // Rewind makes deleted messages available again, if they were sent at or after start and are still kept for rewinding.

@@ -110,7 +110,7 @@ func (t *Topic) Subscribe(ctx context.Context, name string, s Subscription) (str
 		ID string `json:"subscriptionId"`
 		wirePolicyAccepted
 	}
-	if err := t.c.call(ctx, "Subscribe", s.params(params), onlyUnsent, &out); err != nil {
+	if err := t.c.callWithSettings(ctx, "Subscribe", s.params(params), onlyUnsent, &out); err != nil {
 		return out.ID, err
 	}
 	return out.ID, out.check(t.c, &s)
@@ -262,7 +262,7 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 // cannot be changed and are ignored. A list replaces the old list. To remove all tags, use ClearFilterTags.
 func (t *Topic) SetSubscription(ctx context.Context, name string, s Subscription) error {
 	var out wirePolicyAccepted
-	if err := t.c.call(ctx, "SetSubscriptionAttributes", s.params(t.params(Param{"subscriptionName", name})), idempotent, &out); err != nil {
+	if err := t.c.callWithSettings(ctx, "SetSubscriptionAttributes", s.params(t.params(Param{"subscriptionName", name})), idempotent, &out); err != nil {
 		return err
 	}
 	return out.check(t.c, &s)

@@ -37,7 +37,8 @@ type TopicSettings struct {
 	Site         SiteMode      // default SiteAsync
 
 	// FIFO makes a topic that keeps the order within each message group, drops duplicates for 5 minutes, and delivers only to queues.
-	// It can be chosen only in CreateTopic. This field and the next two are extensions of cmq.
+	// It can be chosen only in CreateTopic. This field and the next two are extensions of cmq. A service without them changes nothing, and
+	// the call fails: see Unsupported.
 	FIFO           *bool
 	DedupByContent *bool // a FIFO topic uses the SHA-256 of the body for a message without a DedupID
 	DedupPerGroup  *bool // for a FIFO topic, equal deduplication ids in different groups are not duplicates
@@ -80,7 +81,7 @@ func (c *Client) CreateTopic(ctx context.Context, name string, s TopicSettings) 
 	var out struct {
 		TopicID string `json:"topicId"`
 	}
-	err := c.call(ctx, "CreateTopic", params, onlyUnsent, &out)
+	err := c.callWithSettings(ctx, "CreateTopic", params, onlyUnsent, &out)
 	return out.TopicID, err
 }
 
@@ -139,7 +140,7 @@ func (t *Topic) SetMaxMsgSize(ctx context.Context, bytes int) error {
 
 // SetAttributes changes the fields of s that are not zero, except Filter.
 func (t *Topic) SetAttributes(ctx context.Context, s TopicSettings) error {
-	return t.c.call(ctx, "SetTopicAttributes", s.params(t.params()), idempotent, nil)
+	return t.c.callWithSettings(ctx, "SetTopicAttributes", s.params(t.params()), idempotent, nil)
 }
 
 // Route returns the TCP addresses ("host:port") for this topic.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
@@ -35,7 +36,7 @@ func (p *Plan) checkAtServer(ctx context.Context, current *Set) error {
 	for some := range slices.Chunk(steps, maxConcurrentRequests) {
 		for i, err := range runSteps(ctx, dry, some) {
 			switch {
-			case err == nil, client.Unsupported(err): // another node may run an older release
+			case err == nil, client.Unsupported(err) && !strings.Contains(err.Error(), api.ErrUpgradePending.Text): // another node may run an older release
 			case errors.As(err, new(*client.Error)) && !client.Temporary(err):
 				some[i].blocker = p.refusalText(some[i], err)
 			default:
