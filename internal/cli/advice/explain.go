@@ -132,6 +132,9 @@ func (c *Command) advise(e *client.Error) (problem, do string) {
 	}
 	_, details, more := strings.Cut(e.Message, ": ")
 	problem, do = r.problem, c.adviceReplacer().Replace(r.advice)
+	if strings.Contains(do, " create ") && api.HasFIFOSuffix(do) { // the advice ends with the name of a queue or topic to create
+		do += " --fifo"
+	}
 	switch {
 	case more && errors.Is(e, client.ErrNoRights): // the server's text names the user's missing permission, and how to see why
 		do = details
@@ -141,8 +144,10 @@ func (c *Command) advise(e *client.Error) (problem, do string) {
 		problem += ": " + details
 	case r.err.Text == api.ErrDeadLetterParams.Text: // compared by text, because ErrMsgTags has the same numbers
 		do = c.deadLetterAdvice()
+	case r.advice == NameRule && c.lacksFIFOFlag():
+		do = "a name that ends with " + api.FIFOSuffix + " needs --fifo"
 	case r.advice == NameRule:
-		do = c.invalidNameText() + NameRule
+		do = c.invalidNameText(!r.err.Is(api.ErrSubscriptionName)) + NameRule
 	case errors.Is(e, client.ErrHandleInvalid) && c.isMessageID():
 		do = "this is a message id, not a receipt handle; the handle is in the second column of: cmq receive"
 	case errors.Is(e, client.ErrEndpoint) && c.endpointFormatProblem() != "":
@@ -280,8 +285,18 @@ func (c *Command) GivenFlag(name string) (value, usage string) {
 	return strings.Trim(f.Value.String(), "[]"), f.Usage
 }
 
+// lacksFIFOFlag reports whether the command creates a standard queue or topic under a name that only a FIFO queue or topic can have.
+func (c *Command) lacksFIFOFlag() bool {
+	if c.Flags == nil || c.Name != "create" || c.Parent != "queue" && c.Parent != "topic" {
+		return false
+	}
+	fifo, _ := c.GivenFlag("fifo")
+	return api.HasFIFOSuffix(c.Flags.Arg(0)) && fifo != "true"
+}
+
 // invalidNameText returns the start of an error message that quotes the first argument or flag that is not a valid name, or "".
-func (c *Command) invalidNameText() string {
+// ofQueueOrTopic is false if the service has refused the name of a subscription, which cannot end with api.FIFOSuffix.
+func (c *Command) invalidNameText(ofQueueOrTopic bool) string {
 	if c.Flags == nil {
 		return ""
 	}
@@ -291,7 +306,12 @@ func (c *Command) invalidNameText() string {
 			names = append(names, value)
 		}
 	}
-	i := slices.IndexFunc(names, func(n string) bool { return !api.ValidName(n) })
+	if !ofQueueOrTopic && len(names) > 1 {
+		names = names[1:] // the first argument is the topic
+	}
+	i := slices.IndexFunc(names, func(n string) bool {
+		return !api.ValidName(n) && (!ofQueueOrTopic || !api.HasFIFOSuffix(n) || !api.ValidQueueName(n))
+	})
 	if i < 0 {
 		return ""
 	}

@@ -135,6 +135,8 @@ func (p *Plan) compare(want, current *Set) {
 	p.warnOfKeptSNSSubscriptions(want, current)
 }
 
+const fifoNameRule = "a name that ends with " + api.FIFOSuffix + " needs fifo: true"
+
 func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 	change := *q
 	if d := q.settings.DeadLetter; d != nil {
@@ -152,6 +154,9 @@ func (p *Plan) queue(q *queueDefinition, want, current *Set) *planStep {
 		}
 		clearUnchanged(reflect.ValueOf(&change.settings).Elem(), reflect.ValueOf(old.settings))
 		s.blocker = cmp.Or(s.blocker, checkFixedSettings(&change.settings))
+	}
+	if old == nil && api.HasFIFOSuffix(q.name) && !settings.DerefOrZero(q.settings.FIFO) {
+		s.blocker = fifoNameRule
 	}
 	s.transactional = change.settings.Transactional
 	if d := change.settings.DeadLetter; d != nil {
@@ -254,7 +259,7 @@ func checkTopicGroups(t, old *topicDefinition) string {
 	case !fifo && (settings.DerefOrZero(t.settings.DedupByContent) || settings.DerefOrZero(t.settings.DedupPerGroup)):
 		return "dedup-by-content and dedup-per-group need fifo: true"
 	case !fifo && api.HasFIFOSuffix(t.name):
-		return "a name that ends with " + api.FIFOSuffix + " needs fifo: true"
+		return fifoNameRule
 	}
 	return ""
 }
@@ -286,10 +291,14 @@ func (p *Plan) topic(t, old *topicDefinition) *planStep {
 }
 
 func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic *topicDefinition, want, current *Set) *planStep {
+	var old *subscriptionDefinition
+	if topic != nil {
+		old = topic.subscriptions[api.FoldName(d.name)]
+	}
 	change := *d
 	if d.settings.Protocol == client.ToQueue {
 		change.settings.Endpoint = canonicalQueueName(d.settings.Endpoint, current, want)
-		if !d.ofSNS() {
+		if !d.ofSNS() && (old == nil || !old.ofSNS()) {
 			change.settings.NotifyContentFormat = "" // the server does not store it
 		}
 	}
@@ -298,10 +307,6 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		change.settings.Push.DeadLetter = &name
 	}
 	s := &planStep{verb: "create", kind: "subscription", def: &d.definition, topic: t.name}
-	var old *subscriptionDefinition
-	if topic != nil {
-		old = topic.subscriptions[api.FoldName(d.name)]
-	}
 	p.warnOfSubscription(s, t, topic, d, old, want, current)
 	signed := old != nil && *old.signed
 	if d.signed != nil && *d.signed && !signed && d.settings.Push.Secret == nil {
@@ -350,7 +355,12 @@ func (p *Plan) subscription(t *topicDefinition, d *subscriptionDefinition, topic
 		s.blocker = "fifo is chosen when a subscription is created; give the new subscription another name, or first delete the old one with its " +
 			"undelivered messages: cmq subscription delete " + t.name + " " + d.name
 	}
-	if change.settings.NotifyContentFormat != "" && change.ofSNS() != old.ofSNS() {
+	stored := api.Subscription{Protocol: api.Protocol(old.settings.Protocol), Format: api.Format(old.settings.NotifyContentFormat)}
+	switch {
+	case change.settings.NotifyContentFormat == "":
+	case stored.HasFixedFormat():
+		s.blocker = "the SNS protocol (email, email-json or sms) decides the format of this subscription, so the format cannot be changed"
+	case change.ofSNS() != old.ofSNS():
 		s.blocker = "a subscription has the format sns or sns-raw if an SNS client has created it, and otherwise cannot have these formats"
 	}
 	if keys := change.settings.BindingKeys; keys != nil && len(keys) == 0 {

@@ -15,15 +15,23 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 	warn := func(text string) {
 		p.warnings = append(p.warnings, fmt.Sprintf("%s%s: %s", positionPrefix(s.def), s.subject(), text))
 	}
-	filter, tags := t.settings.Filter, d.settings.FilterTags
+	filter := t.settings.Filter
 	if oldTopic != nil {
 		filter = oldTopic.settings.Filter
 	}
 	filter = cmp.Or(filter, client.ByTags)
-	if old != nil && tags == nil && filter == client.ByTags {
-		tags = old.settings.FilterTags // the existing tags stay in effect
+	effective := d.settings // with the existing settings that the file leaves in effect
+	if old != nil {
+		if effective.FilterTags == nil && filter == client.ByTags {
+			effective.FilterTags = old.settings.FilterTags
+		}
+		if effective.FilterHeaders == nil {
+			effective.FilterHeaders = old.settings.FilterHeaders
+		}
+		effective.FilterPolicy = cmp.Or(effective.FilterPolicy, old.settings.FilterPolicy)
+		effective.NotifyContentFormat = old.settings.NotifyContentFormat // it cannot change between the formats of CMQ and those of SNS
 	}
-	if text := settings.IgnoredFilterWarning(filter, len(tags), len(d.settings.BindingKeys), ""); text != "" {
+	if text := settings.IgnoredFilterWarning(filter, &effective, ""); text != "" {
 		warn(fmt.Sprintf("the topic filters by %s: %s", settings.ChoiceName(filter, settings.TopicFilters), text))
 	}
 	for _, list := range d.list() {
@@ -32,14 +40,15 @@ func (p *Plan) warnOfSubscription(s *planStep, t, oldTopic *topicDefinition, d, 
 			warn(fmt.Sprintf("%q is one %s that contains a comma; to give several, write a list: %[2]s: [%s]", value, list.name, value))
 		}
 	}
-	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified && !d.ofSNS() {
+	ofSNS := d.ofSNS() || old != nil && old.ofSNS()
+	if format := d.settings.NotifyContentFormat; d.settings.Protocol == client.ToQueue && format != "" && format != client.FormatSimplified && !ofSNS {
 		warn("format " + settings.ChoiceName(format, settings.Formats) + " is ignored: a destination queue always gets the message body unchanged")
 	}
 	if old != nil && api.HasCredentials(d.settings.Endpoint) && api.IsMasked(old.settings.Endpoint) && sameDestination(&d.settings, &old.settings) {
 		warn("the credentials in its URL cannot be compared with the stored ones, and stay as they are; to change them, give the subscription another name")
 	}
 	if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && api.ValidQueueName(to) && !p.willExist(to, want, current) {
-		warn(missingDestination(to, current))
+		warn(missingDestination(&effective, current))
 	}
 }
 
@@ -56,7 +65,7 @@ func (p *Plan) warnOfPrunedDestinations(want, current *Set) {
 				continue // it is in the file, or is pruned too
 			}
 			if to := d.settings.Endpoint; d.settings.Protocol == client.ToQueue && current.queues[api.FoldName(to)] != nil && !p.willExist(to, want, current) {
-				p.warnings = append(p.warnings, fmt.Sprintf("subscription %s %s: %s", t.name, d.name, missingDestination(to, current)))
+				p.warnings = append(p.warnings, fmt.Sprintf("subscription %s %s: %s", t.name, d.name, missingDestination(&d.settings, current)))
 			}
 		}
 	}
@@ -78,10 +87,11 @@ func (p *Plan) warnOfKeptSNSSubscriptions(want, current *Set) {
 	}
 }
 
-func missingDestination(queue string, current *Set) string {
+func missingDestination(s *client.Subscription, current *Set) string {
+	queue := s.Endpoint
 	cause := "there is no queue " + queue
 	if current.queues[api.FoldName(queue)] != nil {
 		cause = "--prune deletes its queue " + queue
 	}
-	return cause + "; messages wait until that queue exists, or until the topic's retention ends"
+	return cause + "; " + settings.MissingQueueEffect(s.NotifyContentFormat)
 }

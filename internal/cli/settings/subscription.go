@@ -220,9 +220,10 @@ func WithCommas(values []string) []string {
 
 // IgnoredFilterWarning returns a warning about tags or binding keys that the topic ignores, or "". dashes is "--" for flags, and
 // empty for a definition file.
-func IgnoredFilterWarning(by client.Filter, tags, keys int, dashes string) string {
+func IgnoredFilterWarning(by client.Filter, s *client.Subscription, dashes string) string {
+	tags, keys := len(s.FilterTags), len(s.BindingKeys)
 	switch {
-	case by == client.ByTags && keys > 0 && tags == 0:
+	case by == client.ByTags && keys > 0 && tags == 0 && len(s.FilterHeaders) == 0 && DerefOrZero(s.FilterPolicy) == "":
 		return dashes + "key is ignored, and the subscription gets every message; narrow it with " + dashes + "tag"
 	case by == client.ByTags && keys > 0:
 		return dashes + "key is ignored"
@@ -230,4 +231,12 @@ func IgnoredFilterWarning(by client.Filter, tags, keys int, dashes string) strin
 		return dashes + "tag is ignored"
 	}
 	return ""
+}
+
+// MissingQueueEffect says what happens to the messages of a subscription with this format while its queue does not exist.
+func MissingQueueEffect(format string) string {
+	if api.Format(format).OfSNS() {
+		return "an SNS client has created the subscription, so its messages are dead-lettered or dropped, unless it is paused or the cluster has two sites"
+	}
+	return "messages wait until that queue exists, or until the topic's retention ends"
 }

@@ -60,7 +60,7 @@ func subscriptionCreate(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnAboutSubscription(ctx, a, c, args[0], args[1])
+			warnAboutSubscription(ctx, a, c, args[0], args[1], s.NotifyContentFormat)
 			return a.Show(viewOfSubscription(client.SubscriptionInfo{ID: id, Name: args[1], Protocol: s.Protocol, Endpoint: api.MaskURL(s.Endpoint)}), nil,
 				[][]string{{"created", args[1], id}})
 		})
@@ -88,8 +88,8 @@ func subscriptionSet(a *app.App) *cobra.Command {
 			if err := t.SetSubscription(ctx, args[1], s); err != nil {
 				return err
 			}
-			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 {
-				warnAboutSubscription(ctx, a, c, args[0], args[1])
+			if len(s.FilterTags)+len(s.BindingKeys)+len(s.FilterHeaders) > 0 || s.NotifyContentFormat != "" {
+				warnAboutSubscription(ctx, a, c, args[0], args[1], s.NotifyContentFormat)
 			}
 			return showSubscription(ctx, a, t, args[1])
 		})

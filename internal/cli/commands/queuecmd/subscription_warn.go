@@ -6,20 +6,21 @@ import (
 	"fmt"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/settings"
 )
 
 // warnAboutSubscription warns if a created or changed subscription probably does not do what the user meant. The service accepts
-// such settings, and programs may rely on that, so only the command line warns.
-func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, topic, name string) {
+// such settings, and programs may rely on that, so only the command line warns. format is the format that the user has given, or "".
+func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, topic, name, format string) {
 	t := c.Topic(topic)
 	s, err := t.Subscription(ctx, name)
 	if err != nil {
 		return // the change has succeeded, and the warnings are optional
 	}
 	if at, err := t.Attributes(ctx); err == nil {
-		if text := settings.IgnoredFilterWarning(at.Filter, len(s.FilterTags), len(s.BindingKeys), "--"); text != "" {
+		if text := settings.IgnoredFilterWarning(at.Filter, &s.Subscription, "--"); text != "" {
 			fmt.Fprintf(a.Stderr, "cmq: the topic %s filters by %s: %s\n", topic, settings.ChoiceName(at.Filter, settings.TopicFilters), text)
 		}
 	}
@@ -29,9 +30,15 @@ func warnAboutSubscription(ctx context.Context, a *app.App, c *client.Client, to
 	if s.Protocol != client.ToQueue {
 		return
 	}
+	if api.Format(s.NotifyContentFormat).OfSNS() && format != "" && format != s.NotifyContentFormat {
+		fmt.Fprintf(a.Stderr, "cmq: --format is ignored, and the subscription keeps the format %s; an SNS client has created it, so use sns or sns-raw\n",
+			settings.ChoiceName(s.NotifyContentFormat, settings.Formats))
+	}
 	if _, err := c.Queue(s.Endpoint).Attributes(ctx); errors.Is(err, client.ErrQueueNotExist) {
-		fmt.Fprintf(a.Stderr, "cmq: there is no queue %s yet; messages wait until it exists, or until the topic's retention ends. Create it with: cmq "+
-			"queue create %s\n",
-			s.Endpoint, s.Endpoint)
+		create := "cmq queue create " + s.Endpoint
+		if api.HasFIFOSuffix(s.Endpoint) {
+			create += " --fifo"
+		}
+		fmt.Fprintf(a.Stderr, "cmq: there is no queue %s yet; %s. Create it with: %s\n", s.Endpoint, settings.MissingQueueEffect(s.NotifyContentFormat), create)
 	}
 }
