@@ -241,6 +241,11 @@ var mayImport = map[string][]string{
 	"internal/sim/check":   {"internal/api"},
 	"internal/sim":         {"internal/..."},
 	"internal/node":        {"internal/..."},
+	"internal/testserver": {
+		"internal/admin/server", "internal/api", "internal/api/adminapi", "internal/base/clock", "internal/base/vfs", "internal/core/delay", "internal/engine",
+		"internal/frontend", "internal/node",
+	},
+	"cmqtest": {"client", "internal/api", "internal/api/adminapi", "internal/node", "internal/testserver"},
 
 	"test/loopback": {},
 	"test/memnet":   {},
@@ -266,7 +271,7 @@ var mayImport = map[string][]string{
 	"cmd/cmq": {"internal/cli"},
 	"internal/cli": {
 		"client", "internal/api", "internal/api/adminapi", "internal/cli/...", "internal/delivery/push/mail", "internal/delivery/push/sms",
-		"internal/frontend/tlsconn", "internal/node", "internal/node/config", "internal/sim",
+		"internal/admin/server", "internal/frontend/tlsconn", "internal/node", "internal/node/config", "internal/sim", "internal/testserver",
 	},
 	"internal/cli/commands/accountcmd": {
 		"internal/api", "internal/api/adminapi", "internal/base/nearest", "internal/cli/app", "internal/cli/cmdline", "internal/cli/exit",
@@ -368,7 +373,7 @@ var mayImport = map[string][]string{
 
 // neverImports are exceptions to the "..." patterns of mayImport: product code must not import test code.
 var neverImports = map[string][]string{
-	"internal/node": {"internal/sim", "internal/sim/check", "internal/node/config", "internal/ops/inspect/...", "internal/ops/doctor", "internal/ops/recovery", "internal/ops/backup", "internal/frontend/frontendtest"},
+	"internal/node": {"internal/testserver", "internal/sim", "internal/sim/check", "internal/node/config", "internal/ops/inspect/...", "internal/ops/doctor", "internal/ops/recovery", "internal/ops/backup", "internal/frontend/frontendtest"},
 }
 
 // mayLetTimePass is the only file below test/ that waits for a duration instead of an event. Its comment says when that is right.

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"net/http/pprof"
 	"sync"
 
+	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/credentials"
@@ -100,6 +102,7 @@ func startNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		Logger:       o.Log.Logger,
 		LinesDropped: o.Log.Lines.Dropped,
 		Failed:       p.fail,
+		Profiles:     adminserver.Profiles{Index: pprof.Index, CPU: pprof.Profile, Symbol: pprof.Symbol, Trace: pprof.Trace},
 		Finalize:     o.Finalize,
 		Balance:      c.Cluster.Balance == "on",
 		ReplaceAfter: c.Cluster.ReplaceAfter,

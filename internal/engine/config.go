@@ -73,6 +73,9 @@ type Config struct {
 	MaxRate int
 	// ExportBytes is the approximate size of one Export reply or replication request. 0 means exportBytes.
 	ExportBytes int
+	// NoDowntime makes gaps in the log count for retention, so that the leader also needs no keepalive entries. It is for a test server,
+	// whose clock jumps.
+	NoDowntime bool
 	// ClusterTime makes replies show cluster time instead of wall-clock time. It is for test checkers that know only cluster time.
 	ClusterTime bool
 	// Wall returns the local wall clock in milliseconds. Only the mutant RetentionByWallClock uses it.

@@ -74,7 +74,11 @@ func (e *expiry) computeMarks(s *shard) (marks []command.LaneWatermarks, next in
 	p := ageScan{lookup: e.refs.lookup(), shard: s.id, level: e.b.Level(), now: e.b.TimeOf(s.id, e.retentionTime())}
 	// Downtime, in which no consumer could receive, does not count for retention. It does count for the time to live, which moves a
 	// message instead of deleting it, and for the rewind window, because a rewind names a point in time.
-	since, changes := e.b.DowntimesOf(s.id, e.now).Since(now, a.MaxLifetime().Milliseconds())
+	var downtimes broker.Downtimes
+	if !e.cfg.NoDowntime {
+		downtimes = e.b.DowntimesOf(s.id, e.now)
+	}
+	since, changes := downtimes.Since(now, a.MaxLifetime().Milliseconds())
 	retention := now - since
 	p.next = changes
 	lanes, window := int64(0), int64(math.MaxInt64)

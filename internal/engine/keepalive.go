@@ -16,7 +16,7 @@ type keepalive struct {
 // watchLog ensures that the log gets an entry at least every broker.KeepAliveInterval while messages are ageing. The broker treats a longer
 // gap as downtime, which does not count for retention.
 func (k *keepalive) watchLog() {
-	if k.b.Level() < api.FeatureDowntimeExclusion {
+	if k.b.Level() < api.FeatureDowntimeExclusion || k.cfg.NoDowntime {
 		return
 	}
 	if at := k.b.Time() + broker.KeepAliveInterval; k.logAt == 0 || k.logAt > at {

@@ -60,6 +60,9 @@ func (tr *tracer) tracedUntil(out *broker.Output) int64 {
 
 // traceTime returns the time by which traces expire. As for messages, the set's downtime does not count.
 func (tr *tracer) traceTime() int64 {
+	if tr.cfg.NoDowntime {
+		return tr.b.Time()
+	}
 	since, _ := tr.b.Downtimes(tr.b.Time()).Since(tr.b.Time(), broker.MaxRetention)
 	return since + broker.MaxRetention
 }

@@ -41,7 +41,7 @@ func (n *Node) adminConfig() adminserver.Config {
 				health.Serve(w, r, n.readyChecks(), n.site.Health.Notes()...)
 			},
 			Metrics: exporter.Handler().ServeHTTP, QueueMetrics: exporter.ServeQueues,
-			Slow: n.slow, State: n.state,
+			Slow: n.slow, State: n.state, Profiles: n.opt.Profiles,
 		},
 		Access: adminserver.Access{
 			DefaultAccount: n.opt.Key.Owner, Permissions: n.keys.PermissionsOf, Creator: n.router.Creator,
@@ -84,6 +84,7 @@ func (n *Node) adminConfig() adminserver.Config {
 			DeclareStandalone: switches.DeclareStandalone, ChangeWitness: switches.ChangeWitness,
 			Reconcile: reports.Reconcile, ListUncertain: reports.ListUncertain, SettleUncertain: reports.SettleUncertain,
 		},
+		Dev: n.opt.TestServer.Admin,
 	}
 }
 

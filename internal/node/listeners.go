@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"net"
 	"net/http"
 	"slices"
 	"sync"
-	"time"
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
@@ -31,7 +29,7 @@ const maxPolls = 100_000
 func (n *Node) startFrontends() {
 	n.polls = frontend.NewPolls(maxPolls)
 	n.producers = frontend.NewProducersWithClock(n.opt.Site.GlobalNodeID(n.opt.ID), n.router, n.clock, n.log)
-	backend := frontend.NewBackendWithClock(frontendRouter{n.router, n.vault, n.monitoring.Monitor}, n.clock)
+	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(frontendRouter{n.router, n.vault, n.monitoring.Monitor}), n.clock)
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console,
@@ -39,7 +37,7 @@ func (n *Node) startFrontends() {
 		Backend: backend, Keys: n.keys, Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.push.CheckEndpoint, Protocols: n.push.Protocols(),
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
-		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits,
+		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits, AnyAWSKey: n.opt.substituteKey(),
 	})
 	n.httpServer.AddProtocol(awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
@@ -57,13 +55,9 @@ func (n *Node) startFrontends() {
 	if n.opt.TCP != nil {
 		n.wg.Go(func() { n.serveTCP(n.maybeTLS(n.maybeProxied("tcp", n.opt.TCP), cmqtcp.RefusePlaintext)) })
 	}
-	admin := adminserver.New(n.adminConfig())
-	n.admin.Store(admin)
+	n.admin.Store(adminserver.New(n.adminConfig()))
 	if n.opt.Admin != nil {
-		n.serve(&http.Server{
-			Handler: admin, ConnContext: admin.ConnContext,
-			ReadHeaderTimeout: 5 * time.Second, ErrorLog: slog.NewLogLogger(n.log.Handler(), slog.LevelDebug),
-		}, n.maybeProxied("admin", n.opt.Admin))
+		n.serve(adminserver.NewHTTPServer(n.admin.Load, n.log), n.maybeProxied("admin", n.opt.Admin))
 	}
 }
 

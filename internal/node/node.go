@@ -164,8 +164,10 @@ func (n *Node) start() error {
 	n.wg.Go(n.hosting.RestorePreferredLeaders)
 	n.wg.Go(func() { n.disk.Run(n.ctx, n.sets.SetSpace) })
 	n.hosting.RemoveLeftovers()
-	n.wg.Go(func() { process.ReleaseIdleMemory(n.ctx, n.sets.DropCaches) })
-	process.BoundGarbage(n.ctx, process.MaxGarbageBytes)
+	if !n.opt.TestServer.SharesProcess {
+		n.wg.Go(func() { process.ReleaseIdleMemory(n.ctx, n.sets.DropCaches) })
+		process.BoundGarbage(n.ctx, process.MaxGarbageBytes)
+	}
 	n.wg.Go(n.push.Run)
 
 	n.startFrontends()

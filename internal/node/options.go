@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
@@ -107,6 +108,9 @@ type Options struct {
 	// LeaseClock measures the duration of this node's leases. It defaults to a monotonic clock that keeps running while the machine
 	// is suspended.
 	LeaseClock func() time.Duration
+
+	Profiles   adminserver.Profiles // serves the endpoints below /debug/pprof/; if it is zero, they do not exist
+	TestServer TestServer
 
 	// LinesDropped returns the number of log lines that could not be written. It may be nil.
 	LinesDropped func() uint64

@@ -31,6 +31,7 @@ type Auth struct {
 type authenticator struct {
 	*Node
 	Auth
+	publicDev bool // see Dev.Public
 
 	mu   sync.Mutex
 	seen map[string]time.Time // used signatures with their expiry; each node accepts a signature once
@@ -50,13 +51,16 @@ const maxAdminBodyBytes = 64 << 10
 
 // requireOperator returns an error unless the request has operator permissions and the node belongs to a cluster. It returns the caller for
 // the audit log, and the body, which it must read to verify the signature.
-func (a *authenticator) requireOperator(w http.ResponseWriter, r *http.Request) (actor api.Actor, body []byte, err error) {
+func (a *authenticator) requireOperator(w http.ResponseWriter, r *http.Request, route *adminapi.Route) (actor api.Actor, body []byte, err error) {
 	if err := new(http.CrossOriginProtection).Check(r); err != nil {
 		return actor, nil, adminapi.Errorf(adminapi.CodeForbidden, "%v", err)
 	}
 	body, err = io.ReadAll(http.MaxBytesReader(w, r.Body, maxAdminBodyBytes))
 	if err != nil {
 		return actor, nil, badRequest(err)
+	}
+	if route.InMemory && a.publicDev {
+		return actor, body, nil
 	}
 	client, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value if the address is unknown
 	if err := a.authorizeOperator(r, body); err != nil {
@@ -77,7 +81,7 @@ func (a *authenticator) authorizeOperator(r *http.Request, body []byte) error {
 	if !signed {
 		return a.authorizeUnsigned(r)
 	}
-	now := a.Clock.Now()
+	now := signingTime()
 	if d := now.Sub(s.Time); d > adminapi.MaxClockSkew || d < -adminapi.MaxClockSkew {
 		return errBadSignature
 	}

@@ -39,7 +39,7 @@ func (s *Server) dispatch(candidates []binding, w http.ResponseWriter, r *http.R
 		b.serve(w, r, nil)
 		return
 	}
-	actor, body, err := s.auth.requireOperator(w, r)
+	actor, body, err := s.auth.requireOperator(w, r, &b.route)
 	if err != nil {
 		writeError(w, err)
 		return

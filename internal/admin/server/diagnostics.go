@@ -19,10 +19,15 @@ type Diagnostics struct {
 	Metrics      http.HandlerFunc
 	QueueMetrics http.HandlerFunc
 	Slow         *slow.Recorder
+	Profiles     Profiles
 
 	// State collects the node's state, except State.SlowRelocations. A loop that does not respond before the context ends is reported as hung.
 	State func(context.Context) adminapi.State
 }
+
+// Profiles has the handlers of net/http/pprof. This package does not import them, because that would add them to http.DefaultServeMux in
+// every test that uses package cmqtest.
+type Profiles struct{ Index, CPU, Symbol, Trace http.HandlerFunc }
 
 type diagnosticsHandlers struct {
 	*Node

@@ -13,5 +13,8 @@ func withTimeout(ctx context.Context, limit time.Duration) (context.Context, con
 	return context.WithTimeout(ctx, limit)
 }
 
+// signingTime returns the time with which the date of a signature is compared. Operators sign with real time.
+func signingTime() time.Time { return time.Now() }
+
 // pause waits until ctx ends or d has passed in real time.
 func pause(ctx context.Context, d time.Duration) { clock.Wait(ctx, clock.Real(), d, nil) }

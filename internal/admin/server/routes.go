@@ -1,8 +1,6 @@
 package server
 
 import (
-	"net/http/pprof"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
@@ -23,11 +21,16 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	bindGet(s, adminapi.GetCopyProgress, placement.copyProgress)
 	s.bindHTTP(adminapi.Relay.Route, s.serveRelay)
 
-	s.bindHTTP(adminapi.GetProfiles.Route, pprof.Index)
 	bindGet(s, adminapi.GetProgramName, programName)
-	s.bindHTTP(adminapi.GetCPUProfile.Route, pprof.Profile)
-	s.bindHTTP(adminapi.GetSymbols.Route, pprof.Symbol)
-	s.bindHTTP(adminapi.GetExecutionTrace.Route, pprof.Trace)
+	if profiles := cfg.Diagnostics.Profiles; profiles.Index != nil {
+		s.bindHTTP(adminapi.GetProfiles.Route, profiles.Index)
+		s.bindHTTP(adminapi.GetCPUProfile.Route, profiles.CPU)
+		s.bindHTTP(adminapi.GetSymbols.Route, profiles.Symbol)
+		s.bindHTTP(adminapi.GetExecutionTrace.Route, profiles.Trace)
+	}
+	if cfg.Dev.Status != nil {
+		s.bindDev(&cfg.Dev)
+	}
 
 	access := &accessHandlers{n, cfg.Access}
 	bindGet(s, adminapi.ListKeys, syncedRead(n, access.listKeys))

@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"strconv"
 	"time"
@@ -40,6 +41,7 @@ type Config struct {
 	Placement   Placement
 	Monitoring  Monitoring
 	Sites       Sites
+	Dev         Dev
 }
 
 // Node has the parts of the node that most handlers use.
@@ -73,11 +75,20 @@ type Server struct {
 func New(cfg Config) *Server {
 	s := &Server{
 		node: &cfg.Node, name: fmt.Sprintf("node %d of cluster %s", cfg.Node.ID, strconv.QuoteToASCII(cfg.Node.Cluster)),
-		auth: &authenticator{Node: &cfg.Node, Auth: cfg.Auth, seen: map[string]time.Time{}},
+		auth: &authenticator{Node: &cfg.Node, Auth: cfg.Auth, publicDev: cfg.Dev.Public, seen: map[string]time.Time{}},
 		mux:  http.NewServeMux(), bindings: map[string][]binding{},
 	}
 	s.bindEndpoints(&cfg)
 	return s
+}
+
+// NewHTTPServer returns the HTTP server for the admin address. It passes each connection and request to the Server that current returns.
+func NewHTTPServer(current func() *Server, log *slog.Logger) *http.Server {
+	return &http.Server{
+		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { current().ServeHTTP(w, r) }),
+		ConnContext:       func(ctx context.Context, conn net.Conn) context.Context { return current().ConnContext(ctx, conn) },
+		ReadHeaderTimeout: 5 * time.Second, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+	}
 }
 
 // ServeHTTP implements http.Handler.

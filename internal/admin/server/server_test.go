@@ -15,8 +15,40 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
+// withAllEndpoints returns a server that also has the optional endpoints.
+func withAllEndpoints() *Server {
+	return New(Config{
+		Node:        Node{Log: slog.New(slog.DiscardHandler)},
+		Diagnostics: Diagnostics{Profiles: Profiles{Index: http.NotFound}},
+		Dev:         Dev{Status: func() adminapi.DevStatus { panic("not authorized") }},
+	})
+}
+
+func TestOnlyATestServerHasTheEndpointsOfTests(t *testing.T) {
+	s, found := New(Config{}), 0
+	for _, route := range adminapi.Routes() {
+		if route.InMemory {
+			found++
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, httptest.NewRequest(route.Method, route.Path, strings.NewReader("{}")))
+			require.EqualValues(t, adminapi.CodeUnknownEndpoint, w.Header().Get(adminapi.CodeHeader), route.Path)
+		}
+	}
+	require.Equal(t, 5, found)
+}
+
+func TestPublicEndpointsOfTestsOpenNoOtherEndpoint(t *testing.T) {
+	status := func() adminapi.DevStatus { return adminapi.DevStatus{} }
+	s := New(Config{Node: Node{Log: slog.New(slog.DiscardHandler)}, Dev: Dev{Public: true, Status: status}})
+	for path, want := range map[string]int{adminapi.GetDevStatus.Path: http.StatusOK, adminapi.ListKeys.Path: http.StatusForbidden} {
+		w := httptest.NewRecorder()
+		s.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+		require.Equal(t, want, w.Code, path)
+	}
+}
+
 func TestEveryEndpointHasAHandler(t *testing.T) {
-	s := New(Config{})
+	s := withAllEndpoints()
 	var bound []adminapi.Route
 	for _, list := range s.bindings {
 		for _, b := range list {
@@ -29,7 +61,7 @@ func TestEveryEndpointHasAHandler(t *testing.T) {
 
 // The handlers of this server would panic, so the test also shows that none of them runs.
 func TestOperatorEndpointsRejectUnsignedRemoteRequests(t *testing.T) {
-	s := New(Config{Node: Node{Log: slog.New(slog.DiscardHandler)}})
+	s := withAllEndpoints()
 	for _, route := range adminapi.Routes() {
 		if route.Access == adminapi.Public {
 			require.Equal(t, http.MethodGet, route.Method, route.Path)

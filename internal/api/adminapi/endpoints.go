@@ -21,6 +21,7 @@ func Routes() []Route {
 		ListAlarms.Route, ChangeAlarms.Route, ListAlarmEvents.Route, QueryHistory.Route, GetUsage.Route, GetAuditLog.Route,
 		GetSiteStatus.Route, ChangeLink.Route, GetSwitch.Route, StartSwitch.Route, DeclareStandalone.Route, ChangeWitness.Route, ReconcileSites.Route,
 		ActionDescribeSites.Route, ActionSwitchSite.Route, ActionReturnSite.Route, ActionListUncertain.Route, ActionSettleUncertain.Route,
+		GetDevStatus.Route, AdvanceClock.Route, ResetServer.Route, InjectFault.Route, ClearFaults.Route,
 	}
 }
 
@@ -341,5 +342,29 @@ var (
 	ActionSettleUncertain = post[SettleUncertain, api.ReportPage](Route{
 		Path: "/actions/SettleUncertainMessages", Access: Operator, Since: "0.2.0", Strict: true,
 		Summary: "Settles one page of entries in the reconciliation reports of both sites.",
+	})
+)
+
+// Only with cmq dev --in-memory or package cmqtest.
+var (
+	GetDevStatus = get[DevStatus](Route{
+		Path: "/v1/dev", Access: Operator, Since: Unreleased, InMemory: true,
+		Summary: "Returns the server's time and the faults that are not over.",
+	})
+	AdvanceClock = post[Advance, DevStatus](Route{
+		Path: "/v1/dev/advance", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Summary: "Moves the server's clock ahead, and responds when the server has done all work that became due.",
+	})
+	ResetServer = post[Empty, DevStatus](Route{
+		Path: "/v1/dev/reset", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Summary: "Returns the server to its state after the start, which deletes all its data.",
+	})
+	InjectFault = post[Fault, DevStatus](Route{
+		Path: "/v1/dev/inject-fault", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Summary: "Makes the next requests of clients fail in a way that applications should survive.",
+	})
+	ClearFaults = post[Empty, DevStatus](Route{
+		Path: "/v1/dev/clear-faults", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Summary: "Ends all injected faults.",
 	})
 )

@@ -29,6 +29,8 @@ type Route struct {
 	Strict bool
 	// Relayed allows a request through another node; see Client.Via. Such an endpoint is read-only and returns no secrets.
 	Relayed bool
+	// InMemory is set if only an in-memory test server has the endpoint.
+	InMemory bool
 	// Selector is set if the endpoint shares its method and path with another one. It names the query parameter that selects this endpoint.
 	Selector string
 	// NegativeResult is set if the endpoint sends its normal response, instead of a line of text, with the status of this error code.

@@ -1,5 +1,5 @@
-// Package clock abstracts time: Real is the clock of a running node, and Manual is a clock that tests and the simulator advance.
-// Cluster time is separate; internal/raft/set derives it from these clocks.
+// Package clock abstracts time: Real is the clock of a running node, Manual is a clock that tests and the simulator advance, and Offset
+// is the clock of an in-memory test server. Cluster time is separate; internal/raft/set derives it from these clocks.
 //
 // A Clock has two readings that must not be mixed. Now is the wall clock. It may jump, and is used only for display and for
 // comparing the clocks of nodes. Mono never goes back, and measures every wait and every lock.

@@ -22,6 +22,10 @@ func Sleep(ctx context.Context, c Clock, d time.Duration) error {
 func Wait(ctx context.Context, c Clock, d time.Duration, event <-chan struct{}) bool {
 	timer := c.NewTimer(d)
 	defer timer.Stop()
+	return waitForTimer(ctx, timer, event)
+}
+
+func waitForTimer(ctx context.Context, timer Timer, event <-chan struct{}) bool {
 	select {
 	case <-event:
 		return true
@@ -87,9 +91,10 @@ func (r *repeater) Stop() {
 
 // WithTimeout is context.WithTimeout on c: the context ends with context.DeadlineExceeded when d has passed on c.
 //
-// Unless c is the real clock, Deadline returns only the deadline of the parent, because dialers and sockets would compare it with real time.
+// The jumps of an Offset clock do not count. With a Manual clock, Deadline returns only the deadline of the parent, because dialers and
+// sockets would compare it with real time.
 func WithTimeout(parent context.Context, c Clock, d time.Duration) (context.Context, context.CancelFunc) {
-	if isReal(c) {
+	if _, jumps := c.(*Offset); jumps || isReal(c) {
 		return context.WithTimeout(parent, d)
 	}
 	inner, cancel := context.WithCancelCause(parent)

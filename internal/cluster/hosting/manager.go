@@ -132,6 +132,8 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 		OnJob:            func(shard api.ShardID) { m.cfg.Events.JobStarted(h.ID, shard) },
 		Wall:             func() int64 { return m.cfg.Clock.Now().UnixMilli() },
 
+		NoDowntime: m.clockJumps(),
+
 		Link:      m.cfg.Link(h),
 		MaxRate:   m.cfg.SetRate,
 		QueueName: m.cfg.QueueName,
@@ -140,6 +142,12 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 	})
 	h.Service = &engine.Service{Machine: machine, Loop: h, Go: h.work.Go, Reading: m.timeReading(h.ID)}
 	return machine
+}
+
+// clockJumps reports whether the node is a test server, whose clock can be advanced.
+func (m *Manager) clockJumps() bool {
+	_, jumps := m.cfg.Clock.(*clock.Offset)
+	return jumps
 }
 
 // timeReading returns the engine.Service.Reading hook for a set, which records slow reads of message bodies.

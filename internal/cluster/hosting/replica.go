@@ -81,6 +81,20 @@ func (h *Replica) onLoop(ctx context.Context, call func(set.Now)) bool {
 	}
 }
 
+// RunTimedWork calls engine.Machine.RunTimedWork on the loop of a data replica.
+func (h *Replica) RunTimedWork(ctx context.Context, pushed []api.ShardID) (engine.TimedWork, error) {
+	result := make(chan engine.TimedWork, 1)
+	if !h.Exec(set.TimedFunc(func(now int64) { result <- h.Service.Machine.RunTimedWork(now, pushed) })) {
+		return engine.TimedWork{}, api.ErrStopping
+	}
+	select {
+	case work := <-result:
+		return work, nil
+	case <-ctx.Done():
+		return engine.TimedWork{}, ctx.Err()
+	}
+}
+
 // runThen runs work on another goroutine, and afterwards runs then on the loop.
 func (h *Replica) runThen(work, then func()) {
 	h.work.Go(func() {

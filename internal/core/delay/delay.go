@@ -16,14 +16,19 @@ func Due(now, delay int64) int64 {
 	if delay > math.MaxInt64-second-now {
 		return math.MaxInt64
 	}
-	at, step := now+delay, int64(1)
+	at, step := now+delay, Step(delay)
+	return (at + step - 1) / step * step
+}
+
+// Step returns the multiple to which Due rounds the due time of a message with this delay. Both are milliseconds.
+func Step(delay int64) int64 {
 	switch {
 	case delay > hour:
-		step = second
+		return second
 	case delay > minute:
-		step = second / 10
+		return second / 10
 	}
-	return (at + step - 1) / step * step
+	return 1
 }
 
 const (

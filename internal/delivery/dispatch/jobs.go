@@ -46,7 +46,8 @@ func (j *Jobs) Notify(set api.SetID, shard api.ShardID) {
 	}
 	j.active[at] = false
 	run := &jobplan.Run{Set: set, Shard: shard, Shards: func() []api.Shard { return j.shardsOfQueue(shard) }}
-	j.wg.Go(func() { j.work(run) })
+	task := clock.StartTask(j.clock)
+	j.wg.Go(func() { j.work(task, run) })
 }
 
 // shardsOfQueue lists all shards of the queue that a shard belongs to; none if the queue is not known.
@@ -67,11 +68,12 @@ func (j *Jobs) Close() {
 }
 
 // work continues a job until nothing is left to do and there was no further Notify.
-func (j *Jobs) work(r *jobplan.Run) {
+func (j *Jobs) work(task *clock.Task, r *jobplan.Run) {
+	defer task.End()
 	at := shardOnSet{r.Set, r.Shard}
 	for {
 		for step := r.Begin(); !step.Done && j.ctx.Err() == nil; {
-			step = j.runStep(r, step)
+			step = j.runStep(task, r, step)
 		}
 		j.mu.Lock()
 		if again := j.active[at]; !again || j.ctx.Err() != nil {
@@ -85,12 +87,12 @@ func (j *Jobs) work(r *jobplan.Run) {
 }
 
 // runStep executes one step and returns the next.
-func (j *Jobs) runStep(r *jobplan.Run, step jobplan.Step) jobplan.Step {
+func (j *Jobs) runStep(task *clock.Task, r *jobplan.Run, step jobplan.Step) jobplan.Step {
 	if step.Wait > 0 {
 		if step.Err != nil {
 			j.log.Debug("a job is delayed", "set", r.Set, "shard", r.Shard, "error", step.Err)
 		}
-		clock.Wait(j.ctx, j.clock, step.Wait, nil)
+		task.Wait(j.ctx, step.Wait, nil)
 		return r.Begin()
 	}
 	ctx, cancel := clock.WithTimeout(j.ctx, j.clock, callTimeout)

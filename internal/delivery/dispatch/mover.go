@@ -85,7 +85,7 @@ func (m *Mover) Notify(set api.SetID, shard, topic api.ShardID) {
 		return
 	}
 	m.active[at] = false
-	j := &job{topic: topic, source: transfer.Source{Set: set, Shard: shard, Outbox: topic != 0, OversizeTimeout: transfer.OversizeTimeout}}
+	j := &job{task: clock.StartTask(m.clock), topic: topic, source: transfer.Source{Set: set, Shard: shard, Outbox: topic != 0, OversizeTimeout: transfer.OversizeTimeout}}
 	if topic != 0 {
 		m.topicOf(j.key()).listing[shard] = true
 	}
@@ -104,6 +104,7 @@ func (m *Mover) Close() {
 
 // job is the state of moving one shard's messages.
 type job struct {
+	task            *clock.Task
 	source          transfer.Source
 	topic           api.ShardID     // the topic that owns the outbox; 0: the shard is not an outbox
 	metadataChanged <-chan struct{} // closed if the metadata has changed since the dead list was read
@@ -114,6 +115,7 @@ func (j *job) key() topicKey { return topicKey{j.source.Set, j.topic} }
 // work moves the shard's dead list until it is empty and there was no further Notify.
 func (m *Mover) work(j *job) {
 	defer m.wg.Done()
+	defer j.task.End()
 	at := shardOnSet{j.source.Set, j.source.Shard}
 	for {
 		for step := j.source.Begin(); !step.Done && m.ctx.Err() == nil; {
@@ -186,8 +188,8 @@ func (m *Mover) backOff(j *job, step transfer.Step) (changedEarly bool) {
 	if !step.WakeOnChange {
 		changed = nil
 	}
-	clock.Wait(m.ctx, m.clock, step.MinBackoff, nil)
-	return clock.Wait(m.ctx, m.clock, step.Backoff-step.MinBackoff, changed)
+	j.task.Wait(m.ctx, step.MinBackoff, nil)
+	return j.task.Wait(m.ctx, step.Backoff-step.MinBackoff, changed)
 }
 
 // call sends a request to a set. It returns an error in the reply as the error.

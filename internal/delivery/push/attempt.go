@@ -13,8 +13,9 @@ import (
 )
 
 // attempt delivers one message and records the outcome in its shard.
-func (c *worker) attempt(topic *api.Topic, t *scheduler.Attempt) {
+func (c *worker) attempt(task *clock.Task, topic *api.Topic, t *scheduler.Attempt) {
 	defer c.d.attempts.Done()
+	defer task.End()
 	stopKeeping := c.keepLock(t)
 	status, err := c.d.deliver(topic, t)
 	stopKeeping()

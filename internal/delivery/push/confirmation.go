@@ -49,7 +49,8 @@ func (d *Dispatcher) updateConfirmations(outlets []Outlet) {
 		}
 		ctx, stop := context.WithCancel(d.ctx)
 		d.confirmations[shard] = confirmation{wanted, o.Set, stop}
-		d.attempts.Go(func() { d.sendConfirmation(ctx, o) })
+		task := clock.StartTask(d.cfg.Clock)
+		d.attempts.Go(func() { d.sendConfirmation(ctx, task, o) })
 	}
 	for _, c := range former {
 		c.stop()
@@ -57,7 +58,8 @@ func (d *Dispatcher) updateConfirmations(outlets []Outlet) {
 }
 
 // sendConfirmation sends the outlet's confirmation, and retries on the schedule of api.BackoffRetry until ctx ends.
-func (d *Dispatcher) sendConfirmation(ctx context.Context, o Outlet) {
+func (d *Dispatcher) sendConfirmation(ctx context.Context, task *clock.Task, o Outlet) {
+	defer task.End()
 	since := time.UnixMilli(o.Subscription.SNS.Confirmation.Since)
 	if !d.awaitShard(ctx, o, since.Add(confirmationWindow)) {
 		return
@@ -75,7 +77,7 @@ func (d *Dispatcher) sendConfirmation(ctx context.Context, o Outlet) {
 		if !again {
 			return
 		}
-		clock.Wait(ctx, d.cfg.Clock, wait, nil)
+		task.Wait(ctx, wait, nil)
 	}
 }
 

@@ -120,7 +120,7 @@ func (d *Dispatcher) Update(outlets []Outlet) {
 }
 
 func (d *Dispatcher) open(shard api.ShardID, o Outlet) {
-	c := &worker{d: d, set: o.Set, wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
+	c := &worker{d: d, set: o.Set, task: clock.StartTask(d.cfg.Clock), wake: make(chan struct{}, 1), scheduler: scheduler.New(o.Topic, o.Subscription), outlet: o}
 	c.scheduler.SetShared(o.Shared, clock.Instant(d.cfg.Clock))
 	c.ctx, c.stop = context.WithCancel(d.ctx)
 	d.byShard[shard] = c

@@ -16,6 +16,7 @@ import (
 type worker struct {
 	d    *Dispatcher
 	set  api.SetID
+	task *clock.Task     // of the goroutine that receives
 	ctx  context.Context // for the receives; attempts continue after it ends
 	stop context.CancelFunc
 	wake chan struct{} // capacity 1; signals that the scheduler's next step may have changed
@@ -42,16 +43,12 @@ func (c *worker) serves(o Outlet) bool {
 	return c.outlet == o
 }
 
-func (c *worker) changed() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
+func (c *worker) changed() { c.task.Wake(c.wake) }
 
 // run receives messages and starts attempts until the worker is stopped.
 func (c *worker) run() {
 	defer c.d.workers.Done()
+	defer c.task.End()
 	for c.ctx.Err() == nil {
 		c.mu.Lock()
 		step := c.scheduler.Next(clock.Instant(c.d.cfg.Clock))
@@ -60,7 +57,11 @@ func (c *worker) run() {
 			c.pause(step.Until)
 			continue
 		}
+		if step.Ask.Wait() > 0 {
+			c.task.Block(uint64(step.Ask.Shard))
+		}
 		reply, err := c.d.call(c.ctx, c.set, step.Ask)
+		c.task.Resume()
 		if paused := c.d.cfg.Paused; err == nil && len(reply.Messages) > 0 && paused != nil && paused(step.Ask.Shard) {
 			c.release(step.Ask.Shard, reply.Messages)
 			reply, err = nil, errPaused
@@ -85,22 +86,16 @@ func (c *worker) startAttempts(reply *api.Reply, err error) {
 	defer c.mu.Unlock()
 	for _, t := range c.scheduler.Answered(clock.Instant(c.d.cfg.Clock), reply, err) {
 		c.d.attempts.Add(1)
-		go c.attempt(c.outlet.Topic, t)
+		go c.attempt(clock.StartTask(c.d.cfg.Clock), c.outlet.Topic, t)
 	}
 }
 
 // pause waits for a change, but at most until the given time if that is not zero.
 func (c *worker) pause(until time.Time) {
-	var at <-chan time.Time
-	if !until.IsZero() {
-		t := c.d.cfg.Clock.NewTimer(clock.Until(c.d.cfg.Clock, until))
-		defer t.Stop()
-		at = t.C()
-	}
-	select {
-	case <-c.ctx.Done():
-	case <-c.wake:
-	case <-at:
+	if until.IsZero() {
+		c.task.WaitFor(c.ctx, c.wake)
+	} else {
+		c.task.Wait(c.ctx, clock.Until(c.d.cfg.Clock, until), c.wake)
 	}
 }
 

@@ -39,6 +39,7 @@ type Config struct {
 	Hosts      []string      // additional host names that clients may sign, see auth.Config.Aliases
 	Window     time.Duration // allowed clock skew, see auth.Config.Window; 0 disables the check
 	AppIDOwner string        // see auth.Config.AppIDOwner
+	AnyAWSKey  string        // see auth.Config.AnyAWSKey
 
 	Proxies proxy.Trusted // the proxies whose X-Forwarded-For headers are trusted
 
@@ -132,6 +133,7 @@ func New(config Config) *Server {
 	orDefault(&config.MaxConnsPerIP, config.MaxConns)
 	verifier := auth.NewVerifier(auth.Config{
 		Keys: config.Keys, Window: config.Window, Clock: config.Clock, NodeClock: config.NodeClock, Aliases: config.Hosts, AppIDOwner: config.AppIDOwner,
+		AnyAWSKey: config.AnyAWSKey,
 	})
 	return &Server{config: config, port: httpcall.NewPort(httpcall.Config{
 		Verifier: verifier, Quotas: config.Quotas, Polls: config.Polls, Audit: config.Audit, Proxies: config.Proxies, Clock: nodeClock, Logger: config.Logger,

@@ -113,6 +113,11 @@ func malformed(format string, args ...any) error {
 // X-Amz-Security-Token is verified like any signed header and has no other effect, because this server issues no temporary keys.
 func (v *Verifier) VerifySigV4(r *SigV4Request) (*Principal, Scope, error) {
 	s, err := parseSigV4(r)
+	if err == nil && v.config.AnyAWSKey != "" {
+		if principal := v.substitute(r, s.keyID); principal != nil {
+			return principal, s.Scope, nil
+		}
+	}
 	if err == nil {
 		err = v.checkSigV4Time(&s)
 	}
@@ -134,6 +139,20 @@ func (v *Verifier) VerifySigV4(r *SigV4Request) (*Principal, Scope, error) {
 		return nil, s.Scope, refusal
 	}
 	return principal, key.Scope, nil // a long poll keeps the scope, and s.Scope would keep the whole header in memory
+}
+
+// substitute returns the principal of Config.AnyAWSKey if keyID is unknown, and otherwise nil. It also returns nil for a request that
+// a browser sends for another site, so that a web page cannot use the test server on a developer's machine.
+func (v *Verifier) substitute(r *SigV4Request, keyID string) *Principal {
+	if _, known := v.config.Keys.Key(keyID); known || string(r.Headers.get("sec-fetch-site")) == "cross-site" {
+		return nil
+	}
+	cached, known := v.lookup([]byte(v.config.AnyAWSKey))
+	if !known {
+		return nil
+	}
+	principal, _ := v.principal(cached) // nil if that key is disabled
+	return principal
 }
 
 // parseSigV4 reads the signature from the Authorization header or from the query.

@@ -58,6 +58,10 @@ type Config struct {
 	// AppIDOwner is the account of unsigned requests with the parameter appId, which the published Go client sends when it has
 	// neither id nor key ("private deployment"). If it is empty, such requests are refused like any unsigned request.
 	AppIDOwner string
+
+	// AnyAWSKey, which only a test server sets, is the id of a key. A request with a well-formed Signature Version 4 and an unknown
+	// key id then counts as signed with that key, whatever its signature and its date are.
+	AnyAWSKey string
 }
 
 // DefaultWindow is the default for the allowed clock skew between client and server. CMQ documents no value; other services with

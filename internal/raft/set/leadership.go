@@ -33,7 +33,7 @@ func (r *Replica) writeDuration(now Now) time.Duration {
 // watchDisk transfers leadership when one disk write has lasted for DiskStall. It tries again after each further DiskStall.
 func (r *Replica) watchDisk(now Now) {
 	lasts := r.writeDuration(now)
-	if lasts < r.stalled+r.cfg.DiskStall {
+	if lasts < r.stalled+r.cfg.DiskStall || r.cfg.ClockJumps {
 		return
 	}
 	r.stalled = lasts
@@ -231,6 +231,9 @@ func (r *Replica) ahead() int64 {
 // steer slews cluster time towards the wall clocks, and tells the machine when they have jumped.
 func (r *Replica) steer(now Now) {
 	r.clock.ahead = r.ahead()
+	if r.cfg.ClockJumps {
+		return
+	}
 	if jumped := r.clock.steer(now); jumped != 0 {
 		if m, ok := r.machine.(ClockOffsetKeeper); ok {
 			m.SetAhead(r.clock.ahead + jumped)

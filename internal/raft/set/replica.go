@@ -70,6 +70,9 @@ type Config struct {
 	DirectWrites bool
 	// DiskStall is how long one disk write may last before a leader hands over; 0 means 1 s.
 	DiskStall time.Duration
+	// ClockJumps is set on a test server, whose clock can be advanced. A disk write then never counts as stalled. Nor is cluster time
+	// slewed towards the wall clocks, because a slew that lasted for a jump of 90 days would be an error of an hour.
+	ClockJumps bool
 }
 
 // Replica is this node's replica of one set. It is not safe for concurrent use: one goroutine drives it, calls

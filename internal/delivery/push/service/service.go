@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -78,6 +79,7 @@ type Service struct {
 	dispatcher        *push.Dispatcher
 	endpoints         *web.Client
 	gateway           *web.Client   // client for the SMS gateway; nil if none is configured
+	updateMu          sync.Mutex    // keeps an older list of subscriptions from replacing a newer list
 	leadershipChanged chan struct{} // capacity 1; signals that the sets led by this node have changed
 	testDeliverySlots chan struct{} // semaphore that limits concurrent test deliveries
 }
@@ -217,7 +219,7 @@ func (p *Service) CheckEndpoint(url string) error {
 func (p *Service) Run() {
 	for p.cfg.Context.Err() == nil {
 		changed := p.cfg.MetadataChanged()
-		p.dispatcher.Update(p.outlets())
+		p.Update()
 		select {
 		case <-p.cfg.Context.Done():
 		case <-changed:
@@ -225,6 +227,13 @@ func (p *Service) Run() {
 		}
 		clock.Wait(p.cfg.Context, p.cfg.Clock, outletsMinInterval, nil)
 	}
+}
+
+// Update passes the current subscriptions to the dispatcher. Run calls it soon after each change.
+func (p *Service) Update() {
+	p.updateMu.Lock()
+	defer p.updateMu.Unlock()
+	p.dispatcher.Update(p.outlets())
 }
 
 func (p *Service) outlets() (list []push.Outlet) {

@@ -1,0 +1,96 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	adminserver "github.com/opencmq/cmq/internal/admin/server"
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/frontend"
+)
+
+// This file has what package testserver needs from a node.
+
+// TestServer has the options of a node that is an in-memory test server. They are all zero for other nodes.
+type TestServer struct {
+	// SharesProcess keeps the node from tuning the garbage collector and from forcing collections.
+	SharesProcess bool
+	// AnyAWSKey makes every unknown AWS access key act as Options.Key.
+	AnyAWSKey bool
+	// Intercept wraps the execution of all requests of clients about messages.
+	Intercept func(frontend.Unguarded) frontend.Messages
+	// Admin serves the admin endpoints that only a test server has.
+	Admin adminserver.Dev
+}
+
+// intercepted replaces the requests about messages.
+type intercepted struct {
+	frontend.Unguarded
+	messages frontend.Messages
+}
+
+// Start implements frontend.Messages.
+func (i intercepted) Start(caller api.Caller, owner, name string, call api.Call, done func(*api.Reply, error)) api.Pending {
+	return i.messages.Start(caller, owner, name, call, done)
+}
+
+func (t *TestServer) wrap(u frontend.Unguarded) frontend.Unguarded {
+	if t.Intercept == nil {
+		return u
+	}
+	return intercepted{u, t.Intercept(u)}
+}
+
+// substituteKey returns auth.Config.AnyAWSKey.
+func (o *Options) substituteKey() string {
+	if !o.TestServer.AnyAWSKey {
+		return ""
+	}
+	return o.Key.ID
+}
+
+// AdminHandler returns the handler of the admin API.
+func (n *Node) AdminHandler() *adminserver.Server { return n.admin.Load() }
+
+// AwaitNewestLevel waits until all features are active. Call it after Ready, in a cluster whose nodes all run this release.
+func (n *Node) AwaitNewestLevel(ctx context.Context) error {
+	_, finalized, err := n.upgrade.Finalize(ctx)
+	if err == nil && !finalized {
+		err = errors.New("not all nodes support the newest feature level")
+	}
+	return errors.Join(err, ctx.Err())
+}
+
+// HasQueueOrTopic reports whether any account has a queue or a topic with the name.
+func (n *Node) HasQueueOrTopic(name string) bool {
+	table, name := n.meta.Table(), api.FoldName(name)
+	for _, q := range table.AllQueues() {
+		if api.FoldName(q.Name) == name {
+			return true
+		}
+	}
+	for _, t := range table.AllTopics() {
+		if api.FoldName(t.Name) == name {
+			return true
+		}
+	}
+	return false
+}
+
+// RunTimedWork starts the push workers of new subscriptions, and calls engine.Machine.RunTimedWork for each data set that this node
+// leads. A set without a leader counts as busy.
+func (n *Node) RunTimedWork(ctx context.Context, pushed []api.ShardID) (all engine.TimedWork, err error) {
+	n.push.Update()
+	for _, h := range n.sets.All() {
+		if leader := h.Host.Leader(); h.Service == nil || leader != 0 && leader != n.opt.ID {
+			continue
+		}
+		work, err := h.RunTimedWork(ctx, pushed)
+		if err != nil {
+			return all, err
+		}
+		all.Add(work)
+	}
+	return all, nil
+}
