@@ -13,23 +13,41 @@ import (
 	"github.com/opencmq/cmq/internal/delivery/push/sms"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/internal/testserver"
 )
 
 // nodeProcess adapts node.Node to the process interface.
 type nodeProcess struct {
 	*node.Node
+	*failure
+}
+
+// inMemoryProcess adapts a test server to the process interface.
+type inMemoryProcess struct {
+	server *testserver.Server
+	*failure
+}
+
+func (p inMemoryProcess) Ready(context.Context) error { return nil } // testserver.Start has waited for that
+func (p inMemoryProcess) Waits() string               { return p.server.Node().Waits() }
+func (p inMemoryProcess) Stop(context.Context) error  { return p.server.Stop() }
+func (p inMemoryProcess) KeyProblem() string          { return p.server.Node().KeyProblem() }
+func (p inMemoryProcess) SetPeerTLS(mode string)      { p.server.Node().SetPeerTLS(mode) }
+
+// failure records the first error after which a node cannot continue.
+type failure struct {
 	failed chan struct{}
 	once   sync.Once
 	err    error // set before failed is closed
 }
 
 // Failed implements process.
-func (p *nodeProcess) Failed() <-chan struct{} { return p.failed }
+func (p *failure) Failed() <-chan struct{} { return p.failed }
 
 // Err implements process; call it after Failed is closed.
-func (p *nodeProcess) Err() error { return p.err }
+func (p *failure) Err() error { return p.err }
 
-func (p *nodeProcess) fail(err error) {
+func (p *failure) fail(err error) {
 	p.once.Do(func() {
 		p.err = err
 		close(p.failed)
@@ -42,7 +60,7 @@ const firstAccount = "1"
 
 // startNode is the servercmd.NodeStarter for real nodes.
 func startNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
-	p := &nodeProcess{failed: make(chan struct{})}
+	p := &failure{failed: make(chan struct{})}
 	c := &o.Config
 	idAt, secretAt := c.KeyFrom()
 	limits := api.DefaultLimits()
@@ -50,7 +68,7 @@ func startNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 	limits.TopicsPerOwner, limits.SubscriptionsPerTopic = c.Limits.TopicsPerOwner, c.Limits.SubscriptionsPerTopic
 	limits.RequestBytes = c.Limits.RequestBytes
 	site, firstBlock := api.SiteOfNumber(c.Site.Number)
-	n, err := node.Start(node.Options{
+	options := node.Options{
 		ID:          api.NodeID(c.Node.ID),
 		Version:     o.Version,
 		DataDir:     c.DataDir,
@@ -115,13 +133,20 @@ func startNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		SiteName:     c.Site.Name,
 
 		AvoidSecondCluster: o.Cluster == nil, // cmq dev knows all its nodes
-	})
+	}
+	if m := o.InMemory; m != nil {
+		server, err := testserver.Start(testserver.Config{Node: options, AnyAWSKey: m.AnyAWSKey, PublicAdmin: m.PublicAdmin, AfterReset: m.AfterReset})
+		if err != nil {
+			return nil, err
+		}
+		return inMemoryProcess{server, p}, nil
+	}
+	n, err := node.Start(options)
 	if err != nil {
 		o.Listeners.Close()
 		return nil, err
 	}
-	p.Node = n
-	return p, nil
+	return nodeProcess{n, p}, nil
 }
 
 // siteLink returns the options for the link with another site.

@@ -66,7 +66,7 @@ func TestSurfaceOfFlags(t *testing.T) {
 // withoutJSON are the commands that print no JSON of their own with -o json. cmq audit export copies the lines of GET /cluster/audit, which
 // are in test/surface/admin.txt.
 var withoutJSON = []string{
-	"cmq agent", "cmq dev", "cmq server", "cmq witness", "cmq audit export", "cmq cluster secret",
+	"cmq agent", "cmq server", "cmq witness", "cmq audit export", "cmq cluster secret",
 	"cmq cert ca", "cmq cert client", "cmq cert node", "cmq cert server",
 	"cmq kubernetes node-config", "cmq kubernetes prepare", "cmq kubernetes rollout",
 }
@@ -83,7 +83,9 @@ func TestSurfaceOfJSON(t *testing.T) {
 		fields, err := code.JSON(cmd.Short, cmd.RunE)
 		require.NoError(t, err, name)
 		if name == "cmq dev" {
-			fields = nil // --apply shares the code of cmq apply, but never turns its JSON output on
+			fields = slices.DeleteFunc(fields, func(field string) bool { // --apply shares the code of cmq apply, but never turns its JSON output on
+				return !regexp.MustCompile(`(?i)endpoint|admin|secret(Id|Key)`).MatchString(field)
+			})
 		}
 		for _, field := range fields {
 			lines = append(lines, name+" gives "+field)

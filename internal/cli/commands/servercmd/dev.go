@@ -17,21 +17,19 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/credentials"
+	"github.com/opencmq/cmq/internal/cli/definitions"
 	"github.com/opencmq/cmq/internal/cli/demo"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/localfile"
-	"github.com/opencmq/cmq/internal/cli/output"
 	"github.com/opencmq/cmq/internal/iam/secret"
 	"github.com/opencmq/cmq/internal/node/config"
 	"github.com/opencmq/cmq/internal/store/datadir"
@@ -56,8 +54,11 @@ type devCluster struct {
 	tls          bool // clients can use TLS
 	curl         bool // also print signed requests for curl
 	demo         bool // run the example shop
+	inMemory     bool // run a server for tests
+	dirGiven     bool // the user has chosen the directory
 	keyFromFlags bool // the access key was given on the command line
 
+	anyAWSKey  string   // the value of --any-aws-key
 	applyFiles []string // the definition files to apply at the start
 
 	idSource, secretSource string // where the key's id and secret come from, for error messages
@@ -94,6 +95,7 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 			"\"cmq is ready\" is printed. If the file cannot be applied, cmq dev stops with an error. For the file format, see: cmq apply --help\n\n" +
 			"--demo creates the queues and the topic of a small shop, and sends and consumes about 2 orders a second, so that the web console has\n" +
 			"something to show. Their names begin with " + demo.Prefix + ". They stay in the data directory, and their messages expire after an hour.\n\n" +
+			inMemoryHelp +
 			"Other server settings can be given as environment variables, such as CMQ_LIMITS_QUEUES_PER_OWNER; a flag overrides its variable. cmq\n" +
 			"dev chooses the addresses, node ids, certificates and secrets itself, and prints a note for each variable that it ignores for that\n" +
 			"reason.\n\n" +
@@ -119,7 +121,10 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 		"address ranges to which subscriptions may push, in addition to public addresses (or CMQ_PUSH_ALLOW)")
 	f.StringVar(&d.conf.Log.Level, "log-level", "warn", "minimum log level: debug, info, warn or error")
 	d.addrGiven = func(listener string) bool { return f.Changed(listener + "-addr") }
+	d.addInMemoryFlags(cmd)
+	cmd.AddCommand(devControlCommands(a)...)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		d.dirGiven = f.Changed("data-dir")
 		if err := d.applyVariables(f); err != nil {
 			return err
 		}
@@ -135,9 +140,15 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 	if flag := d.flagThatCallsCluster(); flag != "" && d.conf.HTTP.Addr == config.Off {
 		return exit.Usagef("%s needs the HTTP address for clients; remove --http-addr off", flag)
 	}
+	if err := d.checkInMemoryFlags(); err != nil {
+		return err
+	}
 	wanted, err := readDefinitions(cmd.Context(), d.app, d.applyFiles)
 	if err != nil {
 		return err
+	}
+	if d.inMemory {
+		return d.runInMemory(cmd.Context(), wanted)
 	}
 	if err := d.loadState(); err != nil {
 		return err
@@ -178,30 +189,40 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 		options[i].Log, options[i].Cluster, options[i].Finalize, options[i].Secret = log, all, true, ring
 		options[i].Config.TLS = private
 	}
-	r := &nodeRunner{app: d.app, start: d.start, deadline: d.conf.Shutdown.Deadline, notify: &systemdNotifier{}}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and that must stay so
-		r.hangups = notifyHangups()
-	}
+	r := d.newRunner()
 	return r.run(cmd.Context(), options, func(ctx context.Context) error {
 		problem := r.nodes[0].KeyProblem()
 		if err := d.checkAndSaveKey(problem); err != nil {
 			return err
 		}
 		target := devTarget{localEndpoint(options[0].Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey}
-		if err := applyDefinitions(ctx, d.app, target, wanted); err != nil {
-			return err
-		}
-		if !d.demo {
-			return d.announce(all, problem)
-		}
-		if err := createDemo(ctx, target); err != nil {
-			return err
-		}
-		if err := d.announce(all, problem); err != nil {
-			return err
-		}
-		return runDemo(ctx, d.app.Stderr, target)
+		return d.fillAndAnnounce(ctx, d.app.Stdout, target, wanted, func() error { return d.announce(all, problem) })
 	})
+}
+
+func (d *devCluster) newRunner() *nodeRunner {
+	r := &nodeRunner{app: d.app, start: d.start, deadline: d.conf.Shutdown.Deadline, notify: &systemdNotifier{}}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and that must stay so
+		r.hangups = notifyHangups()
+	}
+	return r
+}
+
+// fillAndAnnounce creates what --apply and --demo ask for, and then calls announce. With --demo, it returns only after ctx has ended.
+func (d *devCluster) fillAndAnnounce(ctx context.Context, changes io.Writer, target devTarget, wanted *definitions.Set, announce func() error) error {
+	if err := applyDefinitions(ctx, d.app, changes, target, wanted); err != nil {
+		return err
+	}
+	if !d.demo {
+		return announce()
+	}
+	if err := createDemo(ctx, target); err != nil {
+		return err
+	}
+	if err := announce(); err != nil {
+		return err
+	}
+	return runDemo(ctx, d.app.Stderr, target)
 }
 
 // flagThatCallsCluster returns the name of a given flag that makes cmq dev a client of its own cluster, or "".
@@ -429,124 +450,6 @@ func (d *devCluster) checkAndSaveKey(problem string) error {
 		return exit.Usagef("%s needs a valid access key: %s; start cmq dev without %[1]s to see how to create a key, and then give that key "+
 			"with --secret-id and --secret-key", flag, problem)
 	}
-	return nil
-}
-
-// announce writes ports.json and prints how to use the cluster. If problem is not empty, it is printed in place of the access key.
-func (d *devCluster) announce(all []NodeAddrs, problem string) error {
-	data, err := json.MarshalIndent(all, "", "  ")
-	if err != nil {
-		return err
-	}
-	if err := localfile.WriteAtomically(d.path("ports.json"), append(data, '\n'), 0o644); err != nil {
-		return err
-	}
-	text, program := d.addressesText(all), d.linkProgram()
-	if problem != "" {
-		text += fmt.Sprintf("\nThere is no access key to show: %s.\nTo create one, paste into another terminal:\n\n", problem)
-		if program.pathSetting != "" {
-			text += "  export" + program.pathSetting + "\n"
-		}
-		text += fmt.Sprintf("  %s key create --admin http://%s\n\nCtrl-C stops it; the data stays.\n", program.command, all[0].Admin)
-	} else if text, err = d.welcomeText(all, program); err != nil {
-		return err
-	}
-	_, err = fmt.Fprint(d.app.Stdout, text)
-	return err
-}
-
-// addressesText lists the addresses of the nodes and of the console.
-func (d *devCluster) addressesText(all []NodeAddrs) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "cmq is ready: %d node(s), data in %s\n\n", len(all), d.dir)
-	for _, p := range all {
-		fmt.Fprintf(&b, "  node %d      http://%s   tcp://%s   admin http://%s\n", p.Node, p.HTTP, p.TCP, p.Admin)
-	}
-	if url := d.consoleURL(all[0]); url != "" {
-		fmt.Fprintf(&b, "  console     %s   (sign in with the secret id and key)\n", url)
-	}
-	if d.tls {
-		b.WriteString("  with TLS    https:// and tcps:// at the same addresses\n")
-	}
-	if len(d.busyAddrs) > 0 {
-		fmt.Fprintf(&b, "\n  Other programs use %s, so free ports were chosen.\n  These ports change at each start, so paste the export line again in "+
-			"each terminal.\n\n", strings.Join(d.busyAddrs, ", "))
-	}
-	return b.String()
-}
-
-// consoleURL returns the address of a node's web console, or "" if the console is off.
-func (d *devCluster) consoleURL(node NodeAddrs) string {
-	switch path := d.conf.Console.At(); {
-	case path == "":
-		return ""
-	case d.tls:
-		return "https://" + node.HTTP + path
-	default:
-		return "http://" + node.HTTP + path
-	}
-}
-
-// welcomeText returns the addresses, the access key, and commands that the user can paste into another terminal.
-func (d *devCluster) welcomeText(all []NodeAddrs, program invocation) (string, error) {
-	auth := &d.conf.Auth
-	endpoint, more := "http://"+all[0].HTTP, ""
-	if d.tls {
-		endpoint, more = "https://"+all[0].HTTP, " CMQ_SERVER_CA="+output.ShellQuote(localfile.AbsolutePath(d.path("tls/ca.pem")))
-	}
-	if admin := "http://" + all[0].Admin; admin != app.DefaultAdmin { // another cluster may listen at the default address
-		more += " CMQ_ADMIN=" + admin
-	}
-	more += program.pathSetting
-	var b strings.Builder
-	b.WriteString(d.addressesText(all))
-	fmt.Fprintf(&b, "  secret id   %s\n  secret key  %s\n\n", auth.SecretID, auth.SecretKey)
-	if d.curl {
-		if err := d.writeCurlExamples(&b, "http://"+all[0].HTTP); err != nil {
-			return "", err
-		}
-	}
-	fmt.Fprintf(&b, "For Amazon SQS and SNS clients, in place of your AWS credentials:\n\n  export %s\n\n", d.awsVariables(endpoint))
-	fmt.Fprintf(&b, "Paste into another terminal:\n\n  export CMQ_ENDPOINT=%s CMQ_SECRET_ID=%s CMQ_SECRET_KEY=%s%s\n", endpoint,
-		output.ShellQuote(auth.SecretID), output.ShellQuote(auth.SecretKey), more)
-	for _, line := range []string{"queue create hello", "send hello 'Hello, world'", "receive hello --delete"} {
-		fmt.Fprintf(&b, "  %s %s\n", program.command, line)
-	}
-	if d.demo {
-		b.WriteString(demoText(d.consoleURL(all[0]), program.command))
-	}
-	b.WriteString("\nCtrl-C stops it; the data stays.\n")
-	return b.String(), nil
-}
-
-// awsVariables returns the assignments that point AWS clients at the cluster. They are not part of the line that exports the CMQ_
-// variables, because they redirect every AWS tool in the shell. Any region works; some clients read only one of the two variables.
-func (d *devCluster) awsVariables(endpoint string) string {
-	text := fmt.Sprintf("AWS_ENDPOINT_URL=%s AWS_REGION=us-east-1 AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s",
-		output.ShellQuoteIfNeeded(endpoint), output.ShellQuote(d.conf.Auth.SecretID), output.ShellQuote(d.conf.Auth.SecretKey))
-	if d.tls {
-		text += " AWS_CA_BUNDLE=" + output.ShellQuote(localfile.AbsolutePath(d.path("tls/ca.pem")))
-	}
-	return text
-}
-
-// writeCurlExamples writes signed curl commands, for users who want to see the protocol or have no other client yet.
-func (d *devCluster) writeCurlExamples(b *strings.Builder, endpoint string) error {
-	c, err := client.New(endpoint, d.conf.Auth.SecretID, d.conf.Auth.SecretKey)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	b.WriteString("Signed requests, valid for the next two hours:\n\n")
-	for _, call := range [][]client.Param{
-		{{Name: "CreateQueue"}, {Name: "queueName", Value: "hello-curl"}},
-		{{Name: "SendMessage"}, {Name: "queueName", Value: "hello-curl"}, {Name: "msgBody", Value: "Hello, world"}},
-		{{Name: "ReceiveMessage"}, {Name: "queueName", Value: "hello-curl"}},
-	} {
-		url, form := c.SignedForm(call[0].Name, call[1:]...)
-		fmt.Fprintf(b, "  curl %s -d %s\n", url, output.ShellQuote(form))
-	}
-	b.WriteString("\n")
 	return nil
 }
 

@@ -2,6 +2,7 @@ package servercmd
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 
@@ -28,11 +29,16 @@ func localEndpoint(l net.Listener) string {
 	if l == nil {
 		return ""
 	}
+	return "http://" + localAddress(l)
+}
+
+// localAddress returns the host and port at which this machine reaches a listener.
+func localAddress(l net.Listener) string {
 	host, port, _ := net.SplitHostPort(l.Addr().String()) // cannot fail for a TCP listener
 	if net.ParseIP(host).IsUnspecified() {
 		host = "127.0.0.1"
 	}
-	return "http://" + net.JoinHostPort(host, port)
+	return net.JoinHostPort(host, port)
 }
 
 // readDefinitions reads and checks the files of --apply. It needs no cluster. The result is nil if there are no files.
@@ -43,8 +49,8 @@ func readDefinitions(ctx context.Context, a *app.App, files []string) (*definiti
 	return definitions.Read(files, false, func(name string) ([]byte, error) { return a.ReadFileOrStdin(ctx, name, "Type the definitions") })
 }
 
-// applyDefinitions does the same as cmq apply --push-secrets, and prints each change. It does nothing if want is nil.
-func applyDefinitions(ctx context.Context, a *app.App, target devTarget, want *definitions.Set) error {
+// applyDefinitions does the same as cmq apply --push-secrets, and writes each change to changes. It does nothing if want is nil.
+func applyDefinitions(ctx context.Context, a *app.App, changes io.Writer, target devTarget, want *definitions.Set) error {
 	if want == nil {
 		return nil
 	}
@@ -56,7 +62,7 @@ func applyDefinitions(ctx context.Context, a *app.App, target devTarget, want *d
 	plan, err := definitions.NewPlan(ctx, want, definitions.Config{
 		OverwriteSecrets: true,
 		Client:           c, NewDryRunClient: func() (*client.Client, error) { return target.client(client.WithDryRun()) },
-		Command: a.CommandLine(), Stdout: a.Stdout, Stderr: a.Stderr,
+		Command: a.CommandLine(), Stdout: changes, Stderr: a.Stderr,
 	})
 	if err != nil {
 		return err

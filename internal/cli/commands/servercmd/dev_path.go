@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -38,6 +39,15 @@ func (d *devCluster) linkProgram() invocation {
 		return invocation{command: output.ShellQuote(program)}
 	}
 	return invocation{pathSetting: " PATH=" + output.ShellQuote(dir) + `:"$PATH"`, command: "cmq"}
+}
+
+// programPath returns how a shell calls this program if there is no link: "cmq" if the PATH has it under that name, or else its full path.
+func programPath() string {
+	program, err := os.Executable()
+	if found, _ := exec.LookPath("cmq"); err != nil || found == program {
+		return "cmq"
+	}
+	return output.ShellQuoteIfNeeded(program)
 }
 
 // replaceLink makes link a symbolic link to target. It replaces an earlier link, but never a file.

@@ -25,7 +25,7 @@ func (d *devCluster) applyVariables(flags *pflag.FlagSet) (err error) {
 			taken = append(taken, variable) // config.Override reports misspelt names
 		case value == "" || flags.Changed(key.Flag):
 		case key.Name == "data_dir":
-			d.dir = value
+			d.dir, d.dirGiven = value, true
 		case reason != "":
 			fmt.Fprintf(d.app.Stderr, "cmq: %s is ignored: %s\n", name, reason)
 		default:

@@ -48,6 +48,7 @@ type NodeOptions struct {
 	Finalize  bool         // new feature levels are finalized automatically
 	Secret    *secret.Ring // the cluster secret, or nil
 	Log       *serverLog
+	InMemory  *InMemory // nil unless the node is an in-memory test server
 }
 
 // listeners are opened before a node starts, because with port 0 the addresses are not known earlier, and the nodes of one process

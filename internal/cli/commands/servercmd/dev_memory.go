@@ -1,0 +1,159 @@
+package servercmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+
+	"github.com/spf13/cobra"
+
+	"github.com/opencmq/cmq/internal/cli/definitions"
+	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/internal/cli/output"
+	"github.com/opencmq/cmq/internal/node/config"
+)
+
+// InMemory has the options of a node that is an in-memory test server; see testserver.Config.
+type InMemory struct {
+	AnyAWSKey   bool
+	PublicAdmin bool
+	AfterReset  func(context.Context) error
+}
+
+// The values of --any-aws-key.
+const (
+	anyKeyOnLoopback = "loopback"
+	anyKeyFromAll    = "all"
+)
+
+const inMemoryHelp = "--in-memory runs one node for the tests of an application. Its data is lost when it stops. The commands below advance its clock,\n" +
+	"reset it and inject faults. It writes no file, except ports.json if you give --data-dir. With -o json, it prints its addresses\n" +
+	"and its access key as one line when it is ready.\n\n"
+
+// addInMemoryFlags adds the flags of the in-memory mode.
+func (d *devCluster) addInMemoryFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&d.inMemory, "in-memory", false, "run a server for tests, with its data in memory and a clock that can be advanced")
+	f.StringVar(&d.anyAWSKey, "any-aws-key", "", "with --in-memory: accept every AWS access key; the server must listen on loopback, unless you give "+
+		"--any-aws-key=all, which also lets every caller advance and reset the server")
+	f.Lookup("any-aws-key").NoOptDefVal = anyKeyOnLoopback
+}
+
+// checkInMemoryFlags refuses flags that need the in-memory mode or do not work in it.
+func (d *devCluster) checkInMemoryFlags() error {
+	switch c := &d.conf; {
+	case d.anyAWSKey != "" && d.anyAWSKey != anyKeyOnLoopback && d.anyAWSKey != anyKeyFromAll:
+		return exit.Usagef("%q is not a value of --any-aws-key; give --any-aws-key without a value, or --any-aws-key=all", d.anyAWSKey)
+	case d.anyAWSKey != "" && !d.inMemory:
+		return exit.Usagef("--any-aws-key needs --in-memory, because it lets every client read and delete all messages")
+	case !d.inMemory:
+		return nil
+	case d.nodes != 1:
+		return exit.Usagef("--in-memory runs one node; remove --nodes")
+	case d.tls && !d.dirGiven:
+		return exit.Usagef("with --in-memory, --tls needs --data-dir, in which it saves the certificate")
+	case c.HTTP.Addr == config.Off || c.TCP.Addr == config.Off || c.Admin.Addr == config.Off:
+		return exit.Usagef("--in-memory needs --http-addr, --tcp-addr and --admin-addr; give 127.0.0.1:0 instead of off, for a free port")
+	}
+	return nil
+}
+
+// runInMemory is run for --in-memory. It neither reads nor writes dev.json, which belongs to the cluster on disk.
+func (d *devCluster) runInMemory(ctx context.Context, wanted *definitions.Set) error {
+	d.conf.Peer.Addr = config.Off
+	if err := d.chooseKey(); err != nil {
+		return err
+	}
+	configs, err := d.configs()
+	if err != nil {
+		return err
+	}
+	log, err := openLog(d.app, d.conf.Log)
+	if err != nil {
+		return err
+	}
+	options, all, err := d.listen(configs)
+	if err != nil {
+		return err
+	}
+	node := &options[0]
+	cleanUp, err := d.prepareInMemory(node)
+	if err != nil {
+		node.Listeners.Close()
+		return err
+	}
+	defer cleanUp()
+
+	changes := d.app.Stdout
+	if d.app.Output == "json" { // standard output has only the line of JSON
+		changes = d.app.Stderr
+	}
+	target := devTarget{localEndpoint(node.Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey}
+	node.Log, node.Cluster, node.Finalize = log, all, true
+	node.InMemory = &InMemory{
+		AnyAWSKey: d.anyAWSKey != "", PublicAdmin: d.anyAWSKey == anyKeyFromAll,
+		AfterReset: func(ctx context.Context) error { return applyDefinitions(ctx, d.app, io.Discard, target, wanted) },
+	}
+	return d.newRunner().run(ctx, options, func(ctx context.Context) error {
+		return d.fillAndAnnounce(ctx, changes, target, wanted, func() error { return d.announceInMemory(all, node) })
+	})
+}
+
+// prepareInMemory checks the opened address. If a data directory was given, it also locks that directory and creates the certificate.
+func (d *devCluster) prepareInMemory(node *NodeOptions) (cleanUp func(), err error) {
+	if addr := node.Listeners.HTTP.Addr().(*net.TCPAddr); d.anyAWSKey == anyKeyOnLoopback && !addr.IP.IsLoopback() {
+		return nil, exit.Usagef("--any-aws-key would let other machines read and delete all messages at %s; listen on 127.0.0.1, or allow that with "+
+			"--any-aws-key=all, for example in a container", d.conf.HTTP.Addr)
+	}
+	if !d.dirGiven {
+		return func() {}, nil
+	}
+	unlock, err := d.prepare()
+	if err != nil {
+		return nil, err
+	}
+	if d.tls {
+		node.Config.TLS, err = d.certificate()
+		if err != nil {
+			unlock()
+			return nil, err
+		}
+	}
+	return func() {
+		d.removePorts()
+		unlock()
+	}, nil
+}
+
+// inMemoryReady is the output of cmq dev --in-memory -o json.
+type inMemoryReady struct {
+	Endpoint    string `json:"endpoint"`
+	TCPEndpoint string `json:"tcpEndpoint"`
+	Admin       string `json:"admin"`
+	SecretID    string `json:"secretId"`
+	SecretKey   string `json:"secretKey"`
+}
+
+// announceInMemory prints how to use the server.
+func (d *devCluster) announceInMemory(all []NodeAddrs, node *NodeOptions) error {
+	program := invocation{command: programPath()}
+	if d.dirGiven {
+		if err := d.writePorts(all); err != nil {
+			return err
+		}
+		program = d.linkProgram()
+	}
+	if d.app.Output == "json" {
+		return output.JSONLine(d.app.Stdout, inMemoryReady{
+			Endpoint: localEndpoint(node.Listeners.HTTP), TCPEndpoint: "tcp://" + localAddress(node.Listeners.TCP), Admin: localEndpoint(node.Listeners.Admin),
+			SecretID: d.conf.Auth.SecretID, SecretKey: d.conf.Auth.SecretKey,
+		})
+	}
+	text, err := d.welcomeText(all, program)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprint(d.app.Stdout, text)
+	return err
+}
