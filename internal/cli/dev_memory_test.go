@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -103,6 +104,16 @@ func TestDevInMemoryLeavesTheClusterOnDiskAlone(t *testing.T) {
 	after, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
 	require.Equal(t, saved, after)
+}
+
+// A node serves profiles only if the command gives it the handlers.
+func TestCommandServesProfiles(t *testing.T) {
+	withDev(t, t.TempDir(), func(p servercmd.NodeAddrs, _ *devRun) {
+		response, err := http.Get("http://" + p.Admin + "/debug/pprof/heap")
+		require.NoError(t, err)
+		require.NoError(t, response.Body.Close())
+		require.Equal(t, http.StatusOK, response.StatusCode)
+	})
 }
 
 func TestDevRefusesFlagsThatDoNotFitTheMode(t *testing.T) {

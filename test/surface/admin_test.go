@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -18,8 +19,13 @@ import (
 func adminRoutes(t *testing.T, admin string) (lines []string) {
 	code, err := loadSource("../../internal/api/adminapi")
 	require.NoError(t, err)
+	inMemory := cmqtest.Start(t)
 	for _, route := range adminapi.Routes() {
-		requireServed(t, admin, route)
+		if route.InMemory {
+			requireServed(t, inMemory.AdminEndpoint(), route)
+		} else {
+			requireServed(t, admin, route)
+		}
 		lines = append(lines, route.Pattern())
 		for _, p := range route.Params {
 			lines = append(lines, route.Pattern()+" takes parameter "+p.Name)

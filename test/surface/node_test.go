@@ -5,11 +5,13 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/http/pprof"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/node"
@@ -37,10 +39,11 @@ func startNode(t *testing.T) string {
 	web, tcp, peer, admin := listen(), listen(), listen(), listen()
 	n, err := node.Start(node.Options{
 		ID: 1, DataDir: "data", Cluster: "surface", HTTP: web, TCP: tcp, Peer: peer, Admin: admin, FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(),
-		Nodes:   []api.Node{{ID: 1, HTTP: web.Addr().String(), TCP: tcp.Addr().String(), Peer: peer.Addr().String()}},
-		Key:     api.AccessKey{ID: "i", Secret: "k", Owner: "1", Enabled: true},
-		Storage: node.Storage{SegmentSize: 1 << 20},
-		Logger:  slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Nodes:    []api.Node{{ID: 1, HTTP: web.Addr().String(), TCP: tcp.Addr().String(), Peer: peer.Addr().String()}},
+		Key:      api.AccessKey{ID: "i", Secret: "k", Owner: "1", Enabled: true},
+		Storage:  node.Storage{SegmentSize: 1 << 20},
+		Profiles: adminserver.Profiles{Index: pprof.Index, CPU: pprof.Profile, Symbol: pprof.Symbol, Trace: pprof.Trace},
+		Logger:   slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() {
