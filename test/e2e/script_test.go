@@ -21,7 +21,8 @@ import (
 
 // TestScripts runs testdata/script. Besides testscript's own commands there are
 //
-//	ports DIR           wait until DIR/ports.json is there; sets HTTP1, TCP1, ADMIN1, HTTP2, … to the addresses
+//	ports DIR [OUTPUT]  wait until DIR/ports.json is there, and until the file OUTPUT has all that cmq dev prints after that; sets
+//	                    HTTP1, TCP1, ADMIN1, HTTP2, … to the addresses
 //	applied URL...      wait until the nodes with these admin URLs have applied the same entries
 //	paste FILE PATTERN  send the form of the first curl line in FILE that matches, print the answer
 func TestScripts(t *testing.T) {
@@ -53,14 +54,17 @@ func waitRemoved(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func waitPorts(ts *testscript.TestScript, neg bool, args []string) {
-	if neg || len(args) != 1 {
-		ts.Fatalf("usage: ports DIR")
+	if neg || len(args) == 0 || len(args) > 2 {
+		ts.Fatalf("usage: ports DIR [OUTPUT]")
 	}
 	var ports []struct{ HTTP, TCP, Admin string }
 	err := cluster.Eventually(60*time.Second, func() error {
 		data, err := os.ReadFile(filepath.Join(ts.MkAbs(args[0]), "ports.json"))
 		if err != nil {
 			return err
+		}
+		if len(args) == 2 && !strings.Contains(ts.ReadFile(args[1]), "Ctrl-C stops it") {
+			return fmt.Errorf("%s is not complete", args[1])
 		}
 		return json.Unmarshal(data, &ports)
 	})
