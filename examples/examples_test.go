@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -52,11 +53,10 @@ func buildAndRun(m *testing.M) (err error) {
 
 func TestScenarios(t *testing.T) {
 	t.Parallel()
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Config: config})
 	for _, name := range scenarios(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			out, err := program(t, filepath.Join(programs, name), c).CombinedOutput()
+			out, err := program(t, filepath.Join(programs, name), cmqtest.Start(t).Env()).CombinedOutput()
 			require.NoError(t, err, "%s", out)
 			t.Logf("%s", out)
 		})
@@ -88,7 +88,7 @@ func TestScenariosThroughALeaderKill(t *testing.T) {
 func killDuring(t *testing.T, scenario, metric string, count float64) (during bool) {
 	c := cluster.Start(t, cluster.Options{Binary: binary, Config: config})
 	var out bytes.Buffer
-	p := program(t, scenario, c)
+	p := program(t, scenario, clusterEnv(c))
 	p.Stdout, p.Stderr = &out, &out
 	require.NoError(t, p.Start())
 	ended := make(chan error, 1)
@@ -124,14 +124,19 @@ func leaderAfter(t *testing.T, c *cluster.Cluster, metric string, count float64)
 	return leader
 }
 
-// program returns the command that runs a scenario with the endpoints of all nodes.
-func program(t *testing.T, path string, c *cluster.Cluster) *exec.Cmd {
+// clusterEnv returns the variables that point a scenario at all nodes of a cluster.
+func clusterEnv(c *cluster.Cluster) []string {
 	var endpoints []string
 	for _, n := range c.Nodes {
 		endpoints = append(endpoints, "http://"+n.HTTP)
 	}
+	return []string{"CMQ_ENDPOINT=" + strings.Join(endpoints, ","), "CMQ_SECRET_ID=" + cluster.SecretID, "CMQ_SECRET_KEY=" + cluster.SecretKey}
+}
+
+// program returns the command that runs a scenario with additional variables.
+func program(t *testing.T, path string, env []string) *exec.Cmd {
 	p := exec.CommandContext(t.Context(), path)
-	p.Env = append(os.Environ(), "CMQ_ENDPOINT="+strings.Join(endpoints, ","), "CMQ_SECRET_ID="+cluster.SecretID, "CMQ_SECRET_KEY="+cluster.SecretKey)
+	p.Env = append(os.Environ(), env...)
 	return p
 }
 
