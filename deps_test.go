@@ -567,6 +567,19 @@ func withoutComment(all []source) (findings []string) {
 
 func TestImports(t *testing.T) { require.Empty(t, badImports(sources(t, "."))) }
 
+// go mod tidy also resolves the test imports of the packages that a module uses. If the SDK's tests imported cmqtest, every user of the SDK
+// would have to download the server's dependencies.
+func TestClientDoesNotImportCmqtest(t *testing.T) {
+	for _, s := range sources(t, ".") {
+		if !covers("client/...", s.dir()) {
+			continue
+		}
+		for _, spec := range s.file.Imports {
+			require.NotEqual(t, strconv.Quote(module+"cmqtest"), spec.Path.Value, s.name)
+		}
+	}
+}
+
 // Only the commands, and the two packages that all commands share, know the library that parses command lines.
 func TestCommandLineLibrariesDoNotImportCobra(t *testing.T) {
 	for _, s := range sources(t, ".") {

@@ -1,5 +1,7 @@
-// Package surface checks that programs written for a release keep working. Each text file in this directory, and client/api.txt, has one line
-// for each thing that programs may rely on, such as a method of the SDK, a flag or a field of a response, under the release that added it.
+// Package surface checks that programs written for a release keep working. Each text file in this directory, client/api.txt and
+// cmqtest/api.txt have one line for each thing that programs may rely on, such as a method of the SDK, a flag or a field of a response, under
+// the release that added it.
+//
 // docs/compatibility.md states the promise. A test fails when a released line is no longer true, and when something new has no line.
 //
 //	go test -tags integration ./test/surface ./internal/cli -p 1 -run 'Surface' -update

@@ -16,11 +16,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSurfaceOfSDK lists the exported API of package client and the packages below it.
+// TestSurfaceOfSDK lists the exported API of the public Go packages.
 func TestSurfaceOfSDK(t *testing.T) {
 	t.Parallel()
-	var lines []string
-	require.NoError(t, filepath.WalkDir("../../client", func(dir string, d fs.DirEntry, err error) error {
+	for _, root := range []string{"../../client", "../../cmqtest"} {
+		keep(t, root+"/api.txt", exported(t, root))
+	}
+}
+
+// exported returns the exported API of the package in root and of the packages below it.
+func exported(t *testing.T, root string) (lines []string) {
+	require.NoError(t, filepath.WalkDir(root, func(dir string, d fs.DirEntry, err error) error {
 		if err != nil || !d.IsDir() {
 			return err
 		}
@@ -42,7 +48,7 @@ func TestSurfaceOfSDK(t *testing.T) {
 		}
 		return err
 	}))
-	keep(t, "../../client/api.txt", lines)
+	return lines
 }
 
 // declared returns a line for each exported name of a declaration. It omits parameter names and order of declaration, on which no
