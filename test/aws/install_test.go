@@ -16,7 +16,7 @@ import (
 
 // The conda-forge packages of each client. The clients have separate environments, so that a test installs only the client that it runs.
 var (
-	pythonPackages   = []string{"python=3.12", "boto3=1.43", "celery=5.6", "pycurl"}
+	pythonPackages   = []string{"python=3.12", "boto3=1.43", "celery=5.6", "pycurl", "pytest"}
 	awsCLIPackages   = []string{"awscli=2.36"}
 	nodePackages     = []string{"nodejs=24"} // sqs-consumer needs a newer Node.js than Debian has
 	openTofuPackages = []string{"opentofu=1.11", "terraform-provider-aws=6.46"}

@@ -52,6 +52,14 @@ type shell struct {
 
 // newShell returns a shell whose clients connect to the HTTP address addr. The programs in prefix/bin come first in its PATH.
 func newShell(t *testing.T, addr, prefix string) *shell {
+	s := newShellWithoutEndpoint(t, prefix)
+	s.env = append(s.env, "AWS_ENDPOINT_URL=http://"+addr, "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
+		"AWS_ACCESS_KEY_ID="+cluster.SecretID, "AWS_SECRET_ACCESS_KEY="+cluster.SecretKey)
+	return s
+}
+
+// newShellWithoutEndpoint returns a shell for programs that set their endpoint, region and key themselves.
+func newShellWithoutEndpoint(t *testing.T, prefix string) *shell {
 	// cmq's endpoint is plain HTTP, and Amazon's endpoints are HTTPS. A client that ignores the endpoint therefore connects to this proxy.
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t.Errorf("the client tried to connect to %s instead of cmq", r.Host)
@@ -61,8 +69,6 @@ func newShell(t *testing.T, addr, prefix string) *shell {
 	dir := t.TempDir()
 	return &shell{t: t, dir: dir, env: []string{
 		"PATH=" + filepath.Join(prefix, "bin") + ":/usr/bin:/bin", "HOME=" + dir, "LC_ALL=C.UTF-8",
-		"AWS_ENDPOINT_URL=http://" + addr, "AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1",
-		"AWS_ACCESS_KEY_ID=" + cluster.SecretID, "AWS_SECRET_ACCESS_KEY=" + cluster.SecretKey,
 		"AWS_EC2_METADATA_DISABLED=true", "https_proxy=" + proxy.URL,
 	}}
 }

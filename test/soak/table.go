@@ -162,7 +162,7 @@ var table = []group{
 				disk: disk{gigabytes: 4, dirFrom: "CMQ_SQS_CLIENTS"},
 			},
 			takes: "11 min, and the downloads", limit: 45 * time.Minute,
-			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients"),
+			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients", "TestInMemoryServerWithClients"),
 		},
 		{
 			name: "sqs-celery", proves: "Celery runs all of 20,000 tasks while the leader is killed every 10 s; counts the duplicates",
@@ -408,8 +408,8 @@ func sites(tests ...string) []step {
 	return []step{goTest{packages: []string{"./test/sites"}, tag: "faults", tests: tests}}
 }
 
-func sqsClients(test string) []step {
-	return []step{goTest{module: "test/aws", packages: []string{"."}, tag: "integration", tests: []string{test}}}
+func sqsClients(tests ...string) []step {
+	return []step{goTest{module: "test/aws", packages: []string{"."}, tag: "integration", tests: tests}}
 }
 
 // sqsClientsDir is the directory in which the tests of test/aws install clients, and keep them for later runs.
