@@ -15,13 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newInMemoryShell returns a shell that has cmq on its PATH. A server that the shell starts listens on free ports.
+// newInMemoryShell returns a shell that has cmq on its PATH.
 func newInMemoryShell(t *testing.T, binary, prefix string) *shell {
 	s := newShellWithoutEndpoint(t, prefix)
 	s.env = append(s.env, "PATH="+filepath.Dir(binary)+":"+filepath.Join(prefix, "bin")+":/usr/bin:/bin")
-	for _, listener := range []string{"HTTP", "TCP", "ADMIN"} {
-		s.env = append(s.env, "CMQ_"+listener+"_ADDR=127.0.0.1:0")
-	}
 	return s
 }
 
@@ -70,7 +67,7 @@ func TestInMemoryCommandsAndCalls(t *testing.T) {
 
 // startInMemory starts a server with the queues of queues.yaml, and returns its admin URL.
 func startInMemory(s *shell) string {
-	p := s.start("cmq dev --in-memory --apply queues.yaml -o json")
+	p := s.start("cmq dev --in-memory --apply queues.yaml -o json --http-addr 127.0.0.1:0 --tcp-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0")
 	require.NoError(s.t, p.awaitOutput("}\n"))
 	var ready struct{ Admin string }
 	output := p.output() // it includes standard error
