@@ -255,6 +255,7 @@ var mayImport = map[string][]string{
 	"test/faults":   {"test/cluster"},
 	"test/golden":   {},
 	"test/manual":   {},
+	"test/protocol": {},
 	"test/proxy":    {},
 	"test/sites":    {},
 	"test/soak":     {"internal/base/nearest"},

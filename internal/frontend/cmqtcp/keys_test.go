@@ -62,15 +62,3 @@ func TestSendsAreNotJoinedIfTheirKeysChooseTheShard(t *testing.T) {
 	}
 	require.Equal(t, "send wide 1, send wide 1, send wide 1", o.take())
 }
-
-func TestReceivedMessageHasItsKeys(t *testing.T) {
-	r := newRig(t, nil)
-	_, err := r.fake.CreateQueue(t.Context(), "me", "q", api.QueueSettings{DedupWindowSeconds: new(int64(60))})
-	require.NoError(t, err)
-	c := r.login()
-	send := sendWithKeys(1, "q", "x", "g", "d", "urgent")
-	send.TcpSendMsg.MsgHeaders = []string{`{"h":"v"}`}
-	c.call(send)
-	m := c.call(receiveFrom(2, "q", 0)).GetPullRsp()
-	require.Equal(t, []string{"g", "d", "urgent", `{"h":"v"}`}, []string{m.GetGroupId(), m.GetDedupId(), m.GetPriority(), m.GetMsgHeaders()})
-}

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -61,13 +59,4 @@ func (r *rig) pass(seconds int) {
 		r.clock.Advance(time.Duration(min(seconds, 10)) * time.Second)
 		r.ok("PurgeQueue", `{"QueueUrl":"q"}`)
 	}
-}
-
-// requireRising checks that the sequence numbers rise, both as numbers and as text.
-func requireRising(t *testing.T, numbers ...string) {
-	t.Helper()
-	for _, number := range numbers {
-		require.Regexp(t, `^[1-9][0-9]{20}$`, number)
-	}
-	require.IsIncreasing(t, numbers)
 }

@@ -61,12 +61,6 @@ func TestRequestSizes(t *testing.T) {
 	require.Eventually(t, func() bool { return r.port.Port().Reserved() == 0 }, 10*time.Second, time.Millisecond)
 }
 
-func TestLargestMessageWithEveryByteEscaped(t *testing.T) {
-	r := newRig(t)
-	r.ok("SendMessage", `{"QueueUrl":"q","MessageBody":"%s"}`, strings.Repeat(`\u003c`, 1<<20))
-	require.True(t, bodies(r.receive("q")) == strings.Repeat("<", 1<<20))
-}
-
 func TestLargeRequestsCountAgainstTheMemoryLimit(t *testing.T) {
 	r := newRig(t, func(port *cmqhttp.Config, _ *awscall.Config) { port.MaxBodyMemory = 8 << 20 })
 	r.fails("403 RequestThrottled", "ListQueues", "{}%s", strings.Repeat(" ", 6<<20))

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -188,14 +187,6 @@ func (r *rig) counts(queue string) string {
 	r.t.Helper()
 	all := r.attributes(queue)
 	return all["ApproximateNumberOfMessages"] + " " + all["ApproximateNumberOfMessagesNotVisible"] + " " + all["ApproximateNumberOfMessagesDelayed"]
-}
-
-// awaitCounts waits for messages that the node moves between queues in the background.
-func (r *rig) awaitCounts(queue, counts string) {
-	r.t.Helper()
-	for r.counts(queue) != counts {
-		runtime.Gosched()
-	}
 }
 
 // set changes one attribute of a queue.
