@@ -123,7 +123,8 @@ func (s *server) matchTimes(got, want string) string {
 		if inMilliseconds := at[4] >= 0; inMilliseconds {
 			actual /= 1000
 		}
-		if actual -= expected - epoch; earliest <= actual && actual <= latest {
+		actual -= expected - epoch
+		if earliest <= actual && actual <= latest {
 			got = want[:at[1]] + rest[len(number):]
 		}
 	}
@@ -140,7 +141,8 @@ func (s *server) matchTimesIn(got, want map[string]string) {
 // want compares a response with the expected text, whose timestamps are relative to epoch.
 func (s *server) want(got, want string, name ...string) {
 	s.t.Helper()
-	if got = s.matchTimes(got, want); got != want {
+	got = s.matchTimes(got, want)
+	if got != want {
 		s.t.Errorf("%s\n got %s\nwant %s\n(%d stands for %s)", strings.Join(name, " "), got, want, epoch, s.unix(0))
 	}
 }

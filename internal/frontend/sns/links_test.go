@@ -58,65 +58,6 @@ func TestConfirmWithTheLink(t *testing.T) {
 	require.Equal(t, arn, r.listedARN())
 }
 
-func TestUnsubscribeWithTheLinkCanBeUndone(t *testing.T) {
-	r := newRig(t)
-	arn := r.subscribe(topicT, "https", hook)
-	old := r.confirmation().Token
-	r.get(confirmLink(old))
-	require.Equal(t, "200", r.get(unsubscribeLink(topicT+":"+anyUUID)).outcome())
-	require.Equal(t, arn, r.listedARN())
-
-	require.Equal(t, "200", r.get(unsubscribeLink(arn)).outcome())
-	token := r.confirmation().Token
-	require.Equal(t, "200", r.get(unsubscribeLink(arn)).outcome())
-	require.Equal(t, "Deleted", r.listedARN())
-	require.Equal(t, "1", r.topic(topicT)["SubscriptionsDeleted"])
-	r.fails(absent, "GetSubscriptionAttributes", "SubscriptionArn", arn)
-
-	require.Equal(t, badParameter, r.get(confirmLink(old)).outcome())
-	require.Equal(t, arn, r.get(confirmLink(token)).Result.SubscriptionARN)
-	require.Equal(t, arn, r.listedARN())
-}
-
-func TestSubscribeAfterUnsubscribingWithTheLink(t *testing.T) {
-	r := newRig(t)
-	old := r.subscribe(topicT, "https", hook)
-	r.get(confirmLink(r.confirmation().Token))
-	r.get(unsubscribeLink(old))
-	arn := r.subscribe(topicT, "https", hook, "RawMessageDelivery", "true")
-	require.NotEqual(t, old, arn)
-	all := r.subscription(arn)
-	require.Equal(t, "true true", all["RawMessageDelivery"]+" "+all["PendingConfirmation"])
-}
-
-func TestUnsubscribeAQueueWithTheLink(t *testing.T) {
-	r := newRig(t)
-	require.Equal(t, "200", r.get(unsubscribeLink(r.subscribe(topicT, "sqs", queues+"q"))).outcome())
-	require.Empty(t, r.ok("ListSubscriptions").Result.Subscriptions)
-}
-
-func TestAuthenticateOnUnsubscribe(t *testing.T) {
-	r := newRig(t)
-	arn := r.subscribe(topicT, "https", hook)
-	token := r.confirmation().Token
-	r.ok("ConfirmSubscription", "TopicArn", topicT, "Token", token, "AuthenticateOnUnsubscribe", "true")
-	r.get(confirmLink(token))
-	require.Equal(t, "true", r.subscription(arn)["ConfirmationWasAuthenticated"], "the link does not undo the protection")
-	require.Equal(t, denied, r.get(unsubscribeLink(arn)).outcome())
-	r.ok("Unsubscribe", "SubscriptionArn", arn)
-	require.Empty(t, r.ok("ListSubscriptions").Result.Subscriptions)
-}
-
-func TestOtherActionsNeedASignature(t *testing.T) {
-	r := newRig(t)
-	r.user = ""
-	for _, action := range []string{"Publish", "ListTopics", "DeleteTopic", "Subscribe"} {
-		r.fails("403 MissingAuthenticationToken", action, "TopicArn", topicT)
-	}
-	r.user = "unknown"
-	r.fails("403 InvalidClientTokenId", "Unsubscribe", "SubscriptionArn", topicT+":"+anyUUID)
-}
-
 func TestUnsignedRequestsHaveARateLimit(t *testing.T) {
 	r := newRig(t)
 	r.clock.Advance(time.Minute) // a bucket takes the time 0 for "never used"

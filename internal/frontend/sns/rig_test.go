@@ -107,13 +107,6 @@ func (s sharing) SharedLevel() api.Level {
 	return cmp.Or(api.Level(s.level.Load()), s.Unguarded.SharedLevel())
 }
 
-func (sharing) Shared(account string, topic bool, name string) *api.Sharing {
-	if account != "2" || !topic || name != "partner" {
-		return nil
-	}
-	return &api.Sharing{With: account, As: name, Topic: true, Owner: "1", Name: "t", Preset: "producer"}
-}
-
 // response has the members of all responses that the tests read.
 type response struct {
 	status int
@@ -275,23 +268,4 @@ func (r *rig) createQueue(name string) {
 	}
 	p := r.post("sqs", "CreateQueue", parameters...)
 	require.Equal(r.t, "200", p.outcome(), p.text)
-}
-
-// receive waits until n messages have arrived in a queue, and deletes them.
-func (r *rig) receive(queue string, n int) (messages []api.Message) {
-	r.t.Helper()
-	for len(messages) < n {
-		got, err := r.fake.Receive(r.t.Context(), "1", queue, n-len(messages), new(20*time.Second), 0)
-		require.NoError(r.t, err)
-		_, err = r.fake.Delete(r.t.Context(), "1", queue, api.HandlesOf(got))
-		require.NoError(r.t, err)
-		messages = append(messages, got...)
-	}
-	return messages
-}
-
-// actAs makes user 7 of account 1 sign the requests, with the permission for these actions on all topics and queues.
-func (r *rig) actAs(actions ...string) {
-	r.users.Grant("1", "7", `{"version":"2.0","statement":[{"effect":"allow","action":["name/`+strings.Join(actions, `","name/`)+`"],"resource":["*"]}]}`)
-	r.user = "7"
 }

@@ -27,17 +27,16 @@ import (
 
 // rig is the client port of a node, with an in-memory backend and a manual clock. Its account 1 has the queue "q".
 type rig struct {
-	t       *testing.T
-	clock   *clock.Manual
-	fake    *frontendtest.Backend
-	users   *frontendtest.Users
-	port    *cmqhttp.Server
-	scheme  string
-	host    string
-	client  *http.Client
-	level   atomic.Uint32 // replaces the feature level that the front end sees, unless it is 0
-	user    string        // whose key signs the requests
-	service string
+	t      *testing.T
+	clock  *clock.Manual
+	fake   *frontendtest.Backend
+	users  *frontendtest.Users
+	port   *cmqhttp.Server
+	scheme string
+	host   string
+	client *http.Client
+	level  atomic.Uint32 // replaces the feature level that the front end sees, unless it is 0
+	user   string        // whose key signs the requests
 }
 
 const (
@@ -51,10 +50,10 @@ func newRig(t *testing.T, change ...func(*cmqhttp.Config, *awscall.Config)) *rig
 
 func newRigWithLimits(t *testing.T, limits func(*api.Limits), change ...func(*cmqhttp.Config, *awscall.Config)) *rig {
 	c := clock.NewManual(time.Unix(1700000000, 0))
-	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c, limits), users: new(frontendtest.Users), scheme: "http", user: "1", service: "sqs", client: &http.Client{Transport: new(http.Transport)}}
+	r := &rig{t: t, clock: c, fake: frontendtest.New(t, c, limits), users: new(frontendtest.Users), scheme: "http", user: "1", client: &http.Client{Transport: new(http.Transport)}}
 	r.users.Grant("1", "1")
 	r.users.Grant("2", "2")
-	portConfig := cmqhttp.Config{Backend: frontend.NewBackend(sharing{r.fake, &r.level}), Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
+	portConfig := cmqhttp.Config{Backend: frontend.NewBackend(forcedLevel{r.fake, &r.level}), Keys: r.users, Logger: slog.New(slog.DiscardHandler)}
 	config := awscall.Config{Backend: portConfig.Backend, Clock: c}
 	for _, f := range change {
 		f(&portConfig, &config)
@@ -83,21 +82,14 @@ func (r *rig) serve(listener net.Listener) {
 	r.host = listener.Addr().String()
 }
 
-// sharing shares the queue "q" of account 1 with account 2 as "partner". The owner has typed the name in another case.
-type sharing struct {
+// forcedLevel replaces the feature level, unless level is 0.
+type forcedLevel struct {
 	frontend.Unguarded
 	level *atomic.Uint32
 }
 
-func (s sharing) SharedLevel() api.Level {
+func (s forcedLevel) SharedLevel() api.Level {
 	return cmp.Or(api.Level(s.level.Load()), s.Unguarded.SharedLevel())
-}
-
-func (sharing) Shared(account string, _ bool, name string) *api.Sharing {
-	if account != "2" || name != "partner" {
-		return nil
-	}
-	return &api.Sharing{With: account, As: name, Owner: "1", Name: "Q", Preset: "producer"}
 }
 
 // request returns a signed request. target is the path with a canonical query, and jsonAction is empty for the Query protocol.
@@ -111,7 +103,7 @@ func (r *rig) request(method, target, jsonAction, body string) *http.Request {
 		names, headers = names+";x-amz-target", headers+"x-amz-target:AmazonSQS."+jsonAction+"\n"
 	}
 	path, query, _ := strings.Cut(target, "?")
-	scope := testDate[:8] + "/eu-west-1/" + r.service + "/aws4_request"
+	scope := testDate[:8] + "/eu-west-1/sqs/aws4_request"
 	canonical := fmt.Sprintf("%s\n%s\n%s\n%s\n%s\n%x", method, path, query, headers, names, sha256.Sum256([]byte(body)))
 	key := []byte("AWS4" + frontendtest.Secret)
 	for _, text := range append(strings.Split(scope, "/"), fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", testDate, scope, sha256.Sum256([]byte(canonical)))) {
