@@ -185,12 +185,22 @@ func (o *operations) driveOperator() {
 		if s.other.bootstrapped() && s.other.raised {
 			o.link(s, s.other)
 		}
+	case o.hasDemotedUnit(s): // the unlink was interrupted, so the operator repeats it
+		o.step(s, func(ctx context.Context, c *siteTask) error {
+			_, err := failover.ResumeUnlink(ctx, c, false)
+			return err
+		})
 	case s.metadata.unfinished() != "":
 	case o.w.now < s.lastExport+operatorPause*2:
 		o.replace(s.other)
 	default: // export the report first: it lists messages that the next site will not have
 		o.step(s, func(ctx context.Context, c *siteTask) error { return c.readReport(ctx) })
 	}
+}
+
+// hasDemotedUnit reports whether a failover has taken an existing placement unit from the site.
+func (o *operations) hasDemotedUnit(s *site) bool {
+	return slices.ContainsFunc(o.p.units, func(q *queue) bool { return o.exists(q) && o.p.historyOf(q).sides[s].Role == api.MirrorDemoted })
 }
 
 // step runs an operator's command, unless the previous command is still running.

@@ -66,6 +66,7 @@ var regressions = []struct {
 	{"a poll waited beside a message that a cancelled receive had reserved", Config{Seed: 0x1a3b5f4, Mode: Safety, Steps: 15000, Nodes: 3}},
 	{"the checker took a deletion by a demoted site for one that ignored the failover", Config{Seed: 0x1a3ad4c, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 	{"a poll waited beside a message that a fenced receive had reserved", Config{Seed: 0x1a3b13d, Mode: Liveness, Steps: 15000, Nodes: 3, Sites: true}},
+	{"an unlink was interrupted after the link was removed, and a demoted queue was never served again", Config{Seed: 0x1a54892, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 }
 
 func TestRegressions(t *testing.T) {

@@ -57,3 +57,24 @@ func TestUnlinkPromotesAQueueThatWasDemotedMeanwhile(t *testing.T) {
 	require.Equal(t, "nnn", w.owners())
 	require.Greater(t, w.north.record.OwnerSince, theirs)
 }
+
+func TestRepeatedUnlinkPromotesAQueueThatAnInterruptedUnlinkLeftDemoted(t *testing.T) {
+	w := newWorld(t)
+	w.partitioned = true
+	resume := func(dryRun bool) bool {
+		needed, err := ResumeUnlink(t.Context(), w.north, dryRun)
+		require.NoError(t, err)
+		return needed
+	}
+	require.False(t, resume(false), "the sites are linked")
+	_, err := Unlink(t.Context(), w.north, UnlinkRequest{Name: "north", OperatorConfirmed: true})
+	require.NoError(t, err)
+	require.False(t, resume(false), "the unlink was complete")
+
+	status := w.north.mirrors[logs.Shard(0)]
+	status.Role, status.DemotedTo = api.MirrorDemoted, api.SwitchID(0).Next(w.south.number)
+	require.True(t, resume(true))
+	require.Equal(t, api.MirrorDemoted, w.north.mirrors[logs.Shard(0)].Role)
+	require.True(t, resume(false))
+	require.Equal(t, "nnn", w.owners())
+}

@@ -82,10 +82,28 @@ func Unlink(ctx context.Context, c Cluster, r UnlinkRequest) (warning string, er
 			return "", err
 		}
 		if err := promoteDemoted(ctx, c); err != nil {
-			return "", fmt.Errorf("the link has ended, but this site could not check that all queues and topics are still active here: %w", err)
+			return "", fmt.Errorf("the link has ended, but this site could not check that all queues and topics are still active here; "+
+				"run cmq site unlink again: %w", err)
 		}
 	}
 	return textIf(!fenced, notFencedWarning(s)), nil
+}
+
+// ResumeUnlink does the last step of an Unlink that was interrupted after it had removed the link. It reports whether that step was
+// needed, which is the case if a site without a link has units that are not active.
+func ResumeUnlink(ctx context.Context, c Cluster, dryRun bool) (needed bool, err error) {
+	t, err := c.Table(ctx)
+	if err != nil || t.Sites().Linked() || len(t.Sites().Former) == 0 {
+		return false, err
+	}
+	all, err := survey(ctx, c, t, &api.Switch{})
+	if err != nil || len(all.inactive()) == 0 {
+		return false, err
+	}
+	if dryRun {
+		return true, nil
+	}
+	return true, promoteDemoted(ctx, c)
 }
 
 // promoteDemoted runs after the link has ended. A failover of the peer may have reached a set after Unlink found every unit active
@@ -93,7 +111,7 @@ func Unlink(ctx context.Context, c Cluster, r UnlinkRequest) (warning string, er
 func promoteDemoted(ctx context.Context, c Cluster) error {
 	_ = c.SyncFences(ctx) // nodes that know of the unlink accept no more replication requests
 	t, err := c.Table(ctx)
-	if err != nil {
+	if err != nil || t.Sites().Linked() { // with a new link, a unit may be active at the new site
 		return err
 	}
 	all, err := survey(ctx, c, t, &api.Switch{})

@@ -90,6 +90,8 @@ func (l *Linker) changeLink(ctx context.Context, c *adminapi.LinkChange) (*admin
 		err = l.joinSite(ctx, c, result)
 	case c.Do != adminapi.Unlink && c.Do != adminapi.Pause && c.Do != adminapi.Resume:
 		return nil, adminapi.Errorf(adminapi.CodeInvalidRequest, "%q is not a valid action for the link; use invite, join, unlink, pause or resume", c.Do)
+	case result.Other == nil && c.Do == adminapi.Unlink:
+		err = l.resumeUnlink(ctx, c, result)
 	case result.Other == nil:
 		err = errNoLink()
 	case c.Do == adminapi.Unlink:
@@ -161,6 +163,24 @@ func (l *Linker) unlink(ctx context.Context, c *adminapi.LinkChange, result *adm
 	}
 	l.awaitShardTasks(ctx)
 	result.UnusedNumber = l.meta.Table().Sites().UnusedNumber(l.node.Site)
+	return nil
+}
+
+// resumeUnlink completes an interrupted unlink at a site that has no link any more. If nothing is left to do, it refuses the command.
+func (l *Linker) resumeUnlink(ctx context.Context, c *adminapi.LinkChange, result *adminapi.Link) error {
+	needed, err := failover.ResumeUnlink(ctx, l.cluster, c.DryRun)
+	if err != nil {
+		return err
+	}
+	if !needed {
+		return errNoLink()
+	}
+	sites := l.meta.Table().Sites()
+	result.Other = &api.Site{Name: "the former site"} // the record no longer has its name
+	if !c.DryRun {
+		l.awaitShardTasks(ctx)
+		result.UnusedNumber = sites.UnusedNumber(l.node.Site)
+	}
 	return nil
 }
 
