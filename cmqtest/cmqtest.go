@@ -9,10 +9,10 @@
 //		// receive the message
 //	}
 //
-// Each server has its own ports, data and clock, so tests that start their own servers can run in parallel. A server changes no
-// setting of the test's process.
+// Each server has its own ports, data and clock, so tests that start their own servers can run in parallel. A server leaves the
+// garbage collector, the signal handlers, the environment and the default logger alone.
 //
-// The methods that have no error result call t.Fatal if they fail, where t is the argument of Start.
+// A method that fails calls Fatal on the argument of Start, which stops the test only if the test's own goroutine made the call.
 //
 // The guide "Testing your application" (docs/guides/testing.md) has complete examples, also for other languages.
 package cmqtest
@@ -22,6 +22,7 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -52,6 +53,9 @@ func Start(t testing.TB, options ...Option) *Server {
 	cfg.Node.Failed = func(err error) { t.Errorf("cmqtest: the server has failed: %v", err) }
 	for _, option := range options {
 		option.apply(&cfg)
+	}
+	if id, given := cfg.Node.AccountNumbers[api.FirstAccount]; given && (len(id) != 12 || strings.Trim(id, "0123456789") != "") {
+		t.Fatalf("cmqtest: the AWS account ID %q must have 12 digits", id)
 	}
 	listeners, err := listen(3)
 	s.check(err)
@@ -120,6 +124,7 @@ func (s *Server) Env() []string {
 	return []string{
 		"CMQ_ENDPOINT=" + s.Endpoint(), "CMQ_ADMIN=" + s.AdminEndpoint(), "CMQ_SECRET_ID=" + s.key.ID, "CMQ_SECRET_KEY=" + s.key.Secret,
 		"AWS_ENDPOINT_URL=" + s.Endpoint(), "AWS_ACCESS_KEY_ID=" + s.key.ID, "AWS_SECRET_ACCESS_KEY=" + s.key.Secret,
+		"AWS_ENDPOINT_URL_SQS=" + s.Endpoint(), "AWS_ENDPOINT_URL_SNS=" + s.Endpoint(), "AWS_ENDPOINT_URL_STS=" + s.Endpoint(), // these take precedence
 		"AWS_REGION=us-east-1", "AWS_DEFAULT_REGION=us-east-1", "AWS_EC2_METADATA_DISABLED=true",
 	}
 }
@@ -139,15 +144,17 @@ func (s *Server) NewClient(options ...client.Option) *client.Client {
 // Now returns the server's time: real time plus all advances.
 func (s *Server) Now() time.Time { return s.server.Status().Now }
 
-// Advance moves the server's clock ahead by d. It returns when everything that the server would have done in that time is done, in the
-// right order: delays and locks have ended, messages have expired or moved to dead-letter queues, and push deliveries were retried.
-// Advance(0) only waits for the work that is due, such as the delivery of a published message.
+// Advance moves the server's clock ahead by d. It returns when everything that the server would have done in that time is done: delays
+// and visibility timeouts have ended, messages have expired or moved to dead-letter queues, and push deliveries were retried.
+// Advance(0) waits for the work that is due, such as the delivery of a published message.
 //
 // Advance does not wait for clients, and does not affect their timers. So a consumer that is running may miss a message that becomes
 // receivable and expires during one call. The clock also keeps running with real time.
 //
-// The server rounds the end of a long delay up by at most a second. If such a delay has just ended, Advance adds that second, so that
-// advancing by exactly a message's delay always makes the message receivable.
+// The server rounds a delay of more than a minute up by at most a second. If such a delay has just ended, Advance adds the rounding, so
+// that advancing by exactly a message's delay makes the message receivable.
+//
+// Advance fails if the server stays busy for a minute of real time, or if the clock would be more than 3,650 days ahead.
 func (s *Server) Advance(d time.Duration) {
 	s.t.Helper()
 	s.check(s.server.Advance(context.Background(), d))

@@ -68,7 +68,7 @@ func TestServerChangesNothingGlobal(t *testing.T) {
 	require.Equal(t, before, state())
 
 	stacks := make([]byte, 1<<22)
-	require.NotContains(t, string(stacks[:runtime.Stack(stacks, true)]), "internal/base/process.", "no goroutine tunes the garbage collector")
+	require.NotContains(t, string(stacks[:runtime.Stack(stacks, true)]), "process.ReleaseIdleMemory", "no goroutine forces collections")
 	_, pattern := http.DefaultServeMux.Handler(httptest.NewRequest(http.MethodGet, "/debug/pprof/", nil))
 	require.Empty(t, pattern)
 }
@@ -160,6 +160,7 @@ func TestAdminCalls(t *testing.T) {
 	defer transport.CloseIdleConnections()
 	admin := &adminapi.Client{URL: srv.AdminEndpoint(), Transport: transport}
 	createQueue(t, srv.Client(), "orders", client.Settings{})
+	subscribe(t, srv.Client(), client.Subscription{Protocol: client.ToQueue, Endpoint: "orders"})
 
 	status, err := adminapi.AdvanceClock.Call(ctx, admin, &adminapi.Advance{Seconds: 86400.5})
 	require.NoError(t, err)
@@ -176,6 +177,7 @@ func TestAdminCalls(t *testing.T) {
 	for fault, want := range map[adminapi.Fault]string{
 		{Kind: "slow"}: "the kinds are deliver-twice, drop-ack, throttle and outage",
 		{Kind: adminapi.FaultDropAck, Queue: "odrers"}:            `no queue or topic named "odrers"`,
+		{Kind: adminapi.FaultDeliverTwice, Queue: "events"}:       "is a topic",
 		{Kind: adminapi.FaultDropAck, Count: -1}:                  "must be at least 1",
 		{Kind: adminapi.FaultThrottle, Seconds: 1}:                "only an outage has a duration",
 		{Kind: adminapi.FaultOutage}:                              "needs a duration",

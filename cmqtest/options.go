@@ -3,6 +3,7 @@ package cmqtest
 import (
 	"log/slog"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/testserver"
 )
 
@@ -17,7 +18,7 @@ func WithAnyAWSKey() Option {
 
 // WithAWSAccountID sets the 12 digits of the account in queue URLs and ARNs. The default is 000000000001.
 func WithAWSAccountID(id string) Option {
-	return Option{func(c *testserver.Config) { c.Node.AccountNumbers = map[string]string{"1": id} }}
+	return Option{func(c *testserver.Config) { c.Node.AccountNumbers = map[string]string{api.FirstAccount: id} }}
 }
 
 // WithLogger makes the server log to logger. At the level Warn, it reports failed push deliveries and alarms, for example.

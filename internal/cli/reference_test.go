@@ -230,8 +230,9 @@ func TestPagesNameCommands(t *testing.T) {
 			a := &app.App{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard, Environ: []string{"HOME=/"}}
 			cmd, rest, err := newRootCommand(a, startNode).Find(args)
 			require.NoError(t, err, "%s: cmq %s", path, line)
-			require.False(t, cmd.HasParent() && cmd.HasAvailableSubCommands() && !strings.Contains(cmd.Use, " ") && len(rest) > 0, "%s: cmq %s: no such command",
-				path, line)
+			isGroup := cmd.HasParent() && cmd.HasAvailableSubCommands() && !strings.Contains(cmd.Use, " ")
+			takesFlags := cmd.LocalNonPersistentFlags().HasFlags() && len(rest) > 0 && strings.HasPrefix(rest[0], "-") // as cmq dev does
+			require.False(t, isGroup && len(rest) > 0 && !takesFlags, "%s: cmq %s: no such command", path, line)
 			if err := cmd.ParseFlags(rest); err != nil && !strings.HasPrefix(err.Error(), "flag needs an argument") { // a page may name a flag without its value
 				require.NoError(t, err, "%s: cmq %s", path, line)
 			}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
@@ -62,20 +63,11 @@ func (n *Node) AwaitNewestLevel(ctx context.Context) error {
 	return errors.Join(err, ctx.Err())
 }
 
-// HasQueueOrTopic reports whether any account has a queue or a topic with the name.
-func (n *Node) HasQueueOrTopic(name string) bool {
+// Find reports whether any account has a queue with the name, and whether any account has such a topic.
+func (n *Node) Find(name string) (isQueue, isTopic bool) {
 	table, name := n.meta.Table(), api.FoldName(name)
-	for _, q := range table.AllQueues() {
-		if api.FoldName(q.Name) == name {
-			return true
-		}
-	}
-	for _, t := range table.AllTopics() {
-		if api.FoldName(t.Name) == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(table.AllQueues(), func(q *api.Queue) bool { return api.FoldName(q.Name) == name }),
+		slices.ContainsFunc(table.AllTopics(), func(t *api.Topic) bool { return api.FoldName(t.Name) == name })
 }
 
 // RunTimedWork starts the push workers of new subscriptions, and calls engine.Machine.RunTimedWork for each data set that this node

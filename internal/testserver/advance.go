@@ -2,6 +2,7 @@ package testserver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -14,15 +15,17 @@ import (
 const (
 	// advanceTimeout limits an Advance in real time. Only a slow push endpoint or constant heavy traffic makes it take that long.
 	advanceTimeout = time.Minute
-	// Some work repeats without end, such as the retries of a transfer to a full queue. So only the first exactSteps steps follow the
-	// work exactly, and the rest of the time is covered in at most coarseSteps more steps.
+	// Some work repeats without end, such as the retries of a transfer to a full queue. So only the first exactSteps jumps stop at the next
+	// scheduled work. At most coarseSteps larger jumps cover the rest of the time, and may pass scheduled work.
 	exactSteps, coarseSteps = 2000, 500
 )
 
+var errStillBusy = errors.New("the server was busy for a minute, probably with a push endpoint that answers slowly, or with a constant flow of messages")
+
 // Advance moves the clock of the nodes ahead by d, and returns when they have done all work that became due.
 //
-// One jump would give wrong results. A message whose last lock ends after 12 hours must reach its dead-letter queue then, and not
-// expire after 4 days in its first queue. So the clock jumps from one piece of work to the next, and only while the nodes are idle.
+// One jump would give wrong results. If a message's last lock ends after 12 hours and its retention after 4 days, one jump of 5 days would
+// let it expire instead of dead-lettering it. So the clock jumps from one piece of work to the next, and only while the nodes are idle.
 // Advance waits for sweeps, transfers, jobs and push deliveries. It does not wait for clients.
 func Advance(ctx context.Context, c *clock.Offset, d time.Duration, nodes ...*node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, advanceTimeout)
@@ -31,8 +34,10 @@ func Advance(ctx context.Context, c *clock.Offset, d time.Duration, nodes ...*no
 	for step := 0; ; step++ {
 		next, err := awaitIdle(ctx, c, nodes)
 		if err != nil {
-			return fmt.Errorf("the clock has advanced by only %v of %v, because the server is still busy, probably with a push endpoint that "+
-				"answers slowly, or with a constant flow of messages: %w", d-left, d, err)
+			if errors.Is(err, context.DeadlineExceeded) {
+				err = errStillBusy
+			}
+			return fmt.Errorf("the clock has advanced by only %v of %v: %w", d-left, d, err)
 		}
 		if left == 0 {
 			return nil
@@ -51,8 +56,8 @@ func Advance(ctx context.Context, c *clock.Offset, d time.Duration, nodes ...*no
 
 // awaitIdle waits until the nodes have no work that is due. It returns the time until more work is due, or 0 if none is scheduled.
 //
-// Each round waits for the tasks and for one turn of each set, and a set normally needs a few turns. If it needs many, as during an
-// election, awaitIdle pauses between the rounds.
+// Each round waits for the clock's tasks and for one iteration of each replica set's event loop. A few rounds are normally enough. If
+// more are needed, as during an election, awaitIdle pauses between them.
 func awaitIdle(ctx context.Context, c *clock.Offset, nodes []*node.Node) (next time.Duration, err error) {
 	for round := 0; ctx.Err() == nil; round++ {
 		work, err := timedWork(ctx, c, nodes)
@@ -68,8 +73,8 @@ func awaitIdle(ctx context.Context, c *clock.Offset, nodes []*node.Node) (next t
 
 // timedWork starts the work that is due in the replica sets, and combines their state with the state of the clock's tasks.
 //
-// Sets start tasks, and tasks change sets. So the nodes are idle only if no task has run from before the first set was asked until after
-// the last. A task that is blocked in a long poll is idle only if its set still has that poll.
+// Replica sets start tasks, and tasks write to replica sets. So the nodes are idle only if no task ran while the sets were queried. A
+// blocked task is a push worker in a long poll, and its key is the polled shard. It is idle only if the set has not answered that poll.
 func timedWork(ctx context.Context, c *clock.Offset, nodes []*node.Node) (all engine.TimedWork, err error) {
 	before := c.AwaitTasks(ctx)
 	pushed := make([]api.ShardID, len(before.Blocked))

@@ -47,6 +47,6 @@ func TestAdvanceReportsWorkThatDoesNotEnd(t *testing.T) {
 		cancel()
 		<-t.Context().Done()
 	})
-	require.ErrorContains(t, Advance(ctx, c, 24*time.Hour), "of 24h0m0s, because the server is still busy")
+	require.ErrorContains(t, Advance(ctx, c, 24*time.Hour), "of 24h0m0s: context canceled")
 	require.LessOrEqual(t, c.Ahead(), time.Hour)
 }

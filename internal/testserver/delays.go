@@ -10,7 +10,8 @@ import (
 )
 
 // delays remembers when the long delays of messages end. A queue rounds those times up by as much as a second. A test that advances the
-// clock by exactly a delay would therefore fail by chance, unless the Server also skips the rounding. It is safe for concurrent use.
+// clock by exactly a delay would therefore fail by chance, unless the Server also advances past the rounded time.
+// It is safe for concurrent use.
 type delays struct {
 	clock clock.Clock
 

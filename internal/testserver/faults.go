@@ -21,7 +21,7 @@ type faults struct {
 	mu        sync.Mutex
 	counted   []*adminapi.Fault // in the order of injection; each Count is positive
 	outageEnd time.Duration     // by the clock's Mono
-	// repeats has the deliveries, other than a message's first, that clients have received while a deliver-twice fault was waiting.
+	// repeats holds the redeliveries that clients have received while a deliver-twice fault was pending.
 	repeats map[delivery]bool
 }
 
@@ -48,7 +48,7 @@ func checkFault(f *adminapi.Fault) error {
 			return invalid("the fault %s takes a count; only an outage has a duration", f.Kind)
 		}
 		if f.Count < 0 {
-			return invalid("the count is %d, but must be at least 1", f.Count)
+			return invalid("the count is %d; it must be at least 1, or be left out", f.Count)
 		}
 	default:
 		return invalid("%q is not a kind of fault; the kinds are %s, %s, %s and %s", f.Kind,
@@ -64,7 +64,7 @@ func (f *faults) add(fault adminapi.Fault) error {
 	switch {
 	case fault.Kind == adminapi.FaultOutage:
 		f.outageEnd = f.clock.Mono() + fromSeconds(fault.Seconds)
-	case len(f.counted) == maxFaults:
+	case len(f.counted) >= maxFaults:
 		return invalid("%d faults are waiting, which is the limit; clear them, or give one fault a higher count", maxFaults)
 	default:
 		fault.Count = cmp.Or(fault.Count, 1)

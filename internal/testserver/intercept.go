@@ -11,7 +11,7 @@ import (
 )
 
 // interceptor applies the counted faults to the requests of all protocols, and records their delays. The node's own transfers and push
-// deliveries do not pass it.
+// deliveries bypass it.
 type interceptor struct {
 	faults *faults
 	delays *delays
@@ -65,8 +65,8 @@ func (x interceptor) delaysOf(owner, name string, call api.Call) (all []time.Dur
 	return all
 }
 
-// mayThrottle reports whether the fault throttle applies to a call. It leaves out the calls that SDKs and front ends make on their own,
-// so that a count means the same number of the application's requests.
+// mayThrottle reports whether the fault throttle applies to a call. It excludes the auxiliary calls of SDKs and front ends,
+// so that each request of the application uses one count.
 func mayThrottle(call api.Call) bool {
 	switch call.(type) {
 	case *api.Send, *api.Publish, *api.Prepare, *api.Receive, *api.Delete, *api.ChangeVisibility:

@@ -12,8 +12,8 @@ import (
 type port struct {
 	listener net.Listener
 	inOutage func() bool
-	// closeWait is how long disconnect waits for clients to close their ends. A goroutine of Go's HTTP client notices that an idle
-	// connection has ended. If a test sent a request before that goroutine has run, the request would fail.
+	// closeWait is how long disconnect waits for clients to close their ends. Go's HTTP client detects a closed idle connection
+	// asynchronously. Without this wait, the test's next request could use that connection and fail.
 	closeWait time.Duration
 	ended     chan struct{} // closed when the goroutine that accepts has ended
 
@@ -91,6 +91,12 @@ func (p *port) admit() {
 	defer p.mu.Unlock()
 	p.held = false
 	p.changed.Broadcast()
+}
+
+// refuse ends a hold when there is no node, so that clients get an error instead of waiting.
+func (p *port) refuse() {
+	p.listen().Close()
+	p.admit()
 }
 
 // hold makes new connections wait for the next admit, and ends the open connections.

@@ -32,7 +32,7 @@ const (
 // Config configures a Server.
 type Config struct {
 	// Node has the options of the only node. It needs Logger, Failed and the listeners HTTP, TCP and Admin, which the Server closes.
-	// The Server sets the disk, the clock, and the options that do not suit a clock that jumps.
+	// The Server overrides FS, DataDir, Clock, Storage, Balance, Spread and SlowRequest.
 	Node node.Options
 	// AnyAWSKey makes every unknown AWS access key act as Node.Key.
 	AnyAWSKey bool
@@ -155,10 +155,13 @@ func (s *Server) Reset(ctx context.Context) error {
 	}
 	s.http.hold()
 	s.tcp.hold()
-	if err := s.stopNode(); err != nil {
-		return err
+	err := s.stopNode()
+	if err == nil {
+		err = s.startNode()
 	}
-	if err := s.startNode(); err != nil {
+	if err != nil {
+		s.http.refuse()
+		s.tcp.refuse()
 		return err
 	}
 	if s.cfg.AfterReset == nil {
@@ -183,12 +186,12 @@ func (s *Server) Stop() error {
 // maxAhead limits the sum of all advances, far below the point at which durations overflow.
 const maxAhead = 3650 * 24 * time.Hour
 
-// Advance moves the clock ahead by d; see the function Advance. It adds up to a second if a long delay has just ended; see delays.
+// Advance calls the function Advance. If a rounded delay has just ended, it then adds up to a second; see the type delays.
 func (s *Server) Advance(ctx context.Context, d time.Duration) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	current := s.current.Load()
-	switch left := maxAhead - current.clock.Ahead(); {
+	switch left := max(maxAhead-current.clock.Ahead(), 0); {
 	case s.stopped:
 		return errStopped
 	case d < 0:
@@ -217,8 +220,12 @@ func (s *Server) InjectFault(f adminapi.Fault) error {
 	if err := checkFault(&f); err != nil {
 		return err
 	}
-	if f.Queue != "" && !current.node.HasQueueOrTopic(f.Queue) {
+	switch isQueue, isTopic := current.node.Find(f.Queue); {
+	case f.Queue == "" || isQueue:
+	case !isTopic:
 		return adminapi.Errorf(adminapi.CodeNotFound, "there is no queue or topic named %q; create it first, or name none to affect all", f.Queue)
+	case f.Kind == adminapi.FaultDeliverTwice:
+		return invalid("%q is a topic, but %s applies to queues; name the queue of a subscription", f.Queue, f.Kind)
 	}
 	if err := current.faults.add(f); err != nil {
 		return err

@@ -7,7 +7,8 @@ import (
 )
 
 // Task is background work that changes messages, such as a transfer to a dead-letter queue or a push delivery. A test server lets an
-// Offset clock jump only while no task is running, and never past the end of a task's sleep. On other clocks a Task only waits.
+// Offset clock jump only while no task is running, and stops it where a task's sleep ends. With other clocks, a Task tracks no
+// state, and its waits are ordinary waits.
 //
 // One goroutine runs the task and calls its methods. Any goroutine may call Wake.
 type Task struct {
@@ -62,7 +63,7 @@ func (t *Task) End() {
 	t.update(func() { delete(t.offset.tasks, t) })
 }
 
-// Wait is the function Wait for a task. Send to event with Wake, or else the task still counts as sleeping until its goroutine runs.
+// Wait is like the function Wait, and marks the task as sleeping. Signal event through Wake, which marks the task as running at once.
 func (t *Task) Wait(ctx context.Context, d time.Duration, event <-chan struct{}) bool {
 	timer := t.clock.NewTimer(d) // first, because the clock may jump as soon as the task sleeps
 	defer timer.Stop()
@@ -108,8 +109,8 @@ func (t *Task) Wake(event chan<- struct{}) {
 	}
 }
 
-// Block says that the task waits for another component until it calls Resume. The clock cannot tell when that wait is over, so
-// Offset.Tasks returns the key, with which its caller asks that component.
+// Block marks the task as waiting for another component, until Resume. Offset.Tasks reports the key, so that its caller can ask that
+// component whether the wait has ended.
 func (t *Task) Block(key uint64) {
 	t.update(func() { t.state, t.key = taskBlocked, key })
 }

@@ -21,17 +21,18 @@ import (
 func devControlCommands(a *app.App) []*cobra.Command {
 	fault := cmdline.Group(&cobra.Command{
 		Use: "fault", Short: "make an in-memory server fail in a way that applications should survive",
-		Long: "Injects a fault into a server that runs with cmq dev --in-memory. A fault applies to all protocols. cmq dev status shows the faults\n" +
-			"that have not happened yet.",
+		Long: "Injects a fault into a server that runs with cmq dev --in-memory. A fault applies to all protocols. cmq dev status shows the\n" +
+			"remaining faults, including a current outage.",
 	})
 	fault.AddCommand(
 		countedFault(a, adminapi.FaultDeliverTwice, "QUEUE", "deliver the next deleted message a second time", "messages",
-			"The server acknowledges the next delete, but only unlocks the message. It skips messages that were delivered more than once already."),
+			"The server reports success for the next delete, but makes the message visible again. It deletes the redelivered message normally."),
 		countedFault(a, adminapi.FaultDropAck, "QUEUE_OR_TOPIC", "store the next send or publish, but answer it with an error", "requests",
 			"The server stores the messages of the next send or publish, and answers with an internal error. A client that repeats the request\n"+
 				"without deduplication stores the messages twice."),
 		countedFault(a, adminapi.FaultThrottle, "QUEUE_OR_TOPIC", "refuse the next request with a throttling error", "requests",
-			"The server refuses the next send, publish, receive, delete or change of visibility. Most clients retry, and each retry counts."),
+			"The server refuses the next send, publish, receive, delete or change of visibility. Most clients retry, and each retry uses\n"+
+				"one of --count."),
 		devOutage(a), devClearFaults(a))
 	return []*cobra.Command{devAdvance(a), devReset(a), fault, devStatus(a)}
 }
@@ -39,9 +40,9 @@ func devControlCommands(a *app.App) []*cobra.Command {
 func devAdvance(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "advance DURATION", Short: "move the clock of an in-memory server ahead", Args: cmdline.ExactArgs("DURATION"),
-		Long: "Moves the clock of a server that runs with cmq dev --in-memory ahead, for example by 90s, 12h or 30d. The command returns when\n" +
-			"everything that would have happened in that time has happened: delays and locks have ended, messages have expired or moved to\n" +
-			"dead-letter queues, and push deliveries were retried. It does not wait for clients.",
+		Long: "Advances the clock of an in-memory server (cmq dev --in-memory), for example by 90s, 12h or 30d. The command returns when\n" +
+			"everything that would have happened in that time has happened: delays and visibility timeouts have ended, messages have expired or\n" +
+			"moved to dead-letter queues, and push deliveries were retried. It does not wait for clients.",
 	}
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -59,7 +60,7 @@ func devReset(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset", Short: "delete all data of an in-memory server", Args: cmdline.ExactArgs(),
 		Long: "Deletes all data of a server that runs with cmq dev --in-memory, ends its faults, returns its clock to real time, and applies the\n" +
-			"files of --apply again. The addresses and the access key stay the same. Clients have to connect again, and the shop of --demo stops.",
+			"files of --apply again. The addresses and the access key stay the same. Clients have to connect again, and the traffic of --demo stops.",
 	}
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -83,7 +84,7 @@ func devStatus(a *app.App) *cobra.Command {
 func countedFault(a *app.App, kind adminapi.FaultKind, argument, short, unit, long string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: fmt.Sprintf("%s [%s]", kind, argument), Short: short, Args: cmdline.MaxArgs(argument),
-		Long: long + "\n\nWithout a name, the fault applies to all queues and topics.",
+		Long: long + "\n\nWithout a name, the fault is not limited to one queue or topic.",
 	}
 	count := cmd.Flags().Int("count", 1, "number of "+unit+" to affect")
 	o := a.OperatorFlags(cmd)
@@ -100,7 +101,7 @@ func countedFault(a *app.App, kind adminapi.FaultKind, argument, short, unit, lo
 func devOutage(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "outage DURATION", Short: "close the connections of all clients for some time", Args: cmdline.ExactArgs("DURATION"),
-		Long: "The server closes the connections of all clients, and closes new connections at once until DURATION has passed on its clock. No\n" +
+		Long: "The server closes the connections of all clients, and rejects new connections until DURATION has passed on its clock. No\n" +
 			"message is lost. The admin address keeps working, so cmq dev advance and cmq dev fault clear can end the outage early.",
 	}
 	o := a.OperatorFlags(cmd)

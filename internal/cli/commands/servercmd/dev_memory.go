@@ -35,8 +35,8 @@ const inMemoryHelp = "--in-memory runs one node for the tests of an application.
 func (d *devCluster) addInMemoryFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&d.inMemory, "in-memory", false, "run a server for tests, with its data in memory and a clock that can be advanced")
-	f.StringVar(&d.anyAWSKey, "any-aws-key", "", "with --in-memory: accept every AWS access key; the server must listen on loopback, unless you give "+
-		"--any-aws-key=all, which also lets every caller advance and reset the server")
+	f.StringVar(&d.anyAWSKey, "any-aws-key", "", "with --in-memory: accept any AWS access key, on a loopback address only; --any-aws-key=all "+
+		"allows other addresses, and lets every caller reset the server, advance its clock and inject faults")
 	f.Lookup("any-aws-key").NoOptDefVal = anyKeyOnLoopback
 }
 
