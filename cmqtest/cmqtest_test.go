@@ -1,6 +1,10 @@
 package cmqtest_test
 
 import (
+	"context"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"log/slog"
@@ -102,13 +106,18 @@ func TestFirstRequestAfterResetSucceeds(t *testing.T) {
 	}
 }
 
-// callSQS signs a request with a key, and returns the status and the body of the response.
 func callSQS(t *testing.T, srv *cmqtest.Server, id, secret string, header http.Header, form string) string {
+	t.Helper()
+	return callAWS(t, srv, "sqs", id, secret, header, form)
+}
+
+// callAWS signs a request with a key, and returns the status and the body of the response.
+func callAWS(t *testing.T, srv *cmqtest.Server, service, id, secret string, header http.Header, form string) string {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, srv.Endpoint(), strings.NewReader(form))
 	require.NoError(t, err)
 	request.Header, request.Close = header, true
-	auth.SignSigV4(request, []byte(form), id, secret, auth.Scope{Region: "us-east-1", Service: "sqs"}, time.Now())
+	auth.SignSigV4(request, []byte(form), id, secret, auth.Scope{Region: "us-east-1", Service: service}, time.Now())
 	response, err := http.DefaultClient.Do(request)
 	require.NoError(t, err)
 	defer response.Body.Close()
@@ -192,4 +201,43 @@ func TestAdminCalls(t *testing.T) {
 	require.Equal(t, adminapi.DevStatus{Now: status.Now, Faults: []adminapi.Fault{}}, status)
 	_, err = srv.Client().Queue("orders").Attributes(ctx)
 	require.ErrorIs(t, err, client.ErrQueueNotExist)
+}
+
+func TestSigningCertificateIsValidInRealTimeAfterAnAdvance(t *testing.T) {
+	t.Parallel()
+	srv := cmqtest.Start(t)
+	srv.Advance(3000 * day)
+	q := createQueue(t, srv.Client(), "orders", client.Settings{})
+	const topic = "arn:aws:sns:us-east-1:000000000001:events"
+	for _, form := range []string{
+		"Action=CreateTopic&Name=events",
+		"Action=Subscribe&Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:000000000001:orders&TopicArn=" + topic,
+		"Action=Publish&Message=a&TopicArn=" + topic,
+	} {
+		require.Regexp(t, "^200 ", callAWS(t, srv, "sns", srv.SecretID(), srv.SecretKey(), http.Header{}, form))
+	}
+	srv.Advance(0)
+	var envelope struct{ SigningCertURL string }
+	require.NoError(t, json.Unmarshal([]byte(receive(t, q).Body), &envelope))
+	direct := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := direct.Get(envelope.SigningCertURL)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	require.NoError(t, err)
+	block, _ := pem.Decode(text)
+	require.NotNil(t, block, "%s", text)
+	certificate, err := x509.ParseCertificate(block.Bytes)
+	require.NoError(t, err)
+	require.True(t, certificate.NotBefore.Before(time.Now()))
+}
+
+func TestAbandonedResetDeletesNothing(t *testing.T) {
+	t.Parallel()
+	srv := cmqtest.Start(t)
+	q := createQueue(t, srv.Client(), "orders", client.Settings{})
+	abandoned, abandon := context.WithCancel(t.Context())
+	abandon()
+	require.ErrorIs(t, cmqtest.ServerOf(srv).Reset(abandoned), context.Canceled)
+	require.Equal(t, counts{}, countsOf(t, q))
 }

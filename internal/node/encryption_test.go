@@ -231,7 +231,7 @@ func TestNewClusterEncryptsFromTheStart(t *testing.T) {
 		made := c.createKey(true)
 		require.Empty(t, c.leaks(&log, key.Secret, made.Secret))
 		status, _ := c.keyCall(0, nil, nil, func(r *http.Request, body []byte) {
-			adminapi.Sign(r, body, adminapi.SecretID, file.ring.Key(adminapi.SecretUse), c.nodes[0].clock.Now())
+			adminapi.Sign(r, body, adminapi.SecretID, file.ring.Key(adminapi.SecretUse), time.Now())
 		})
 		require.Equal(t, http.StatusOK, status)
 	})

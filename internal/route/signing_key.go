@@ -62,7 +62,7 @@ func (r *Router) createSigningKey(ctx context.Context) (*api.SigningKey, error) 
 }
 
 // newSigningKey generates a key with a self-signed certificate. The key is never rotated, so the certificate is valid for 100 years.
-// It is also valid for the day before now, because the clock of a subscriber may be behind.
+// Its validity begins long before now, because a subscriber's clock may be behind, as it is by years after a test has advanced the server.
 func newSigningKey(now time.Time) (api.SigningKey, error) {
 	key, err := rsa.GenerateKey(rand.Reader, signingKeyBits)
 	if err != nil {
@@ -70,7 +70,7 @@ func newSigningKey(now time.Time) (api.SigningKey, error) {
 	}
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "cmq SNS signing key"}, KeyUsage: x509.KeyUsageDigitalSignature,
-		NotBefore: now.AddDate(0, 0, -1), NotAfter: now.AddDate(100, 0, 0),
+		NotBefore: now.AddDate(-11, 0, 0), NotAfter: now.AddDate(100, 0, 0),
 	}
 	certificate, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {

@@ -153,6 +153,9 @@ func (s *Server) Reset(ctx context.Context) error {
 	if s.closed {
 		return errStopped
 	}
+	if err := ctx.Err(); err != nil { // the caller gave up during an Advance, and its next test may have begun
+		return err
+	}
 	s.http.hold()
 	s.tcp.hold()
 	err := s.stopNode()

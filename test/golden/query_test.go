@@ -104,7 +104,7 @@ func (q *query) callAdmin(ctx context.Context, at addresses) (any, error) {
 		return nil, err
 	}
 	if q.Key != nil {
-		adminapi.Sign(request, q.Body, q.Key.ID, []byte(q.Key.Secret), at.now())
+		adminapi.Sign(request, q.Body, q.Key.ID, []byte(q.Key.Secret), time.Now())
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {

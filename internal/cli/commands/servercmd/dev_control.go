@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
+	"github.com/opencmq/cmq/internal/cli/interrupt"
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
@@ -50,7 +51,7 @@ func devAdvance(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		status, err := app.Change(cmd, o, adminapi.AdvanceClock, &adminapi.Advance{Seconds: d.Seconds()})
+		status, err := changeAndWait(cmd, o, adminapi.AdvanceClock, &adminapi.Advance{Seconds: d.Seconds()})
 		return printDevStatus(o, status, err)
 	}
 	return cmd
@@ -64,7 +65,7 @@ func devReset(a *app.App) *cobra.Command {
 	}
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		status, err := app.Change(cmd, o, adminapi.ResetServer, &adminapi.Empty{})
+		status, err := changeAndWait(cmd, o, adminapi.ResetServer, &adminapi.Empty{})
 		return printDevStatus(o, status, err)
 	}
 	return cmd
@@ -124,6 +125,24 @@ func devClearFaults(a *app.App) *cobra.Command {
 		return printDevStatus(o, status, err)
 	}
 	return cmd
+}
+
+// changeAndWait is app.Change without a time limit. An advance may wait for slow push endpoints, and a reset waits for an advance. The
+// server limits that time, and its error says how far the clock has moved.
+func changeAndWait[Request any](
+	cmd *cobra.Command, o *app.Operator, endpoint adminapi.Post[Request, adminapi.DevStatus], request *Request,
+) (status adminapi.DevStatus, err error) {
+	ctx, stop := interrupt.Context(cmd.Context())
+	defer stop()
+	err = o.Call(func(c *adminapi.Client) error {
+		c.Timeout = 0
+		status, err = endpoint.Call(ctx, c, request)
+		return err
+	})
+	if err != nil && ctx.Err() != nil {
+		err = app.ErrChangeInterrupted
+	}
+	return status, err
 }
 
 func durationArgument(text string) (time.Duration, error) {
