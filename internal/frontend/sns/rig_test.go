@@ -30,8 +30,6 @@ import (
 
 // rig is the client port of a node, with an in-memory backend and a manual clock. Its account 1 has the topic "t" and the queue "q".
 type rig struct {
-	traceHeader string // sent with each request, if set
-
 	t      *testing.T
 	clock  *clock.Manual
 	fake   *frontendtest.Backend
@@ -41,8 +39,6 @@ type rig struct {
 	base   string
 	client *http.Client
 	level  atomic.Uint32 // replaces the feature level that the front end sees, unless it is 0
-	user   string        // whose key signs the requests; empty for unsigned requests
-	region string
 
 	afterRead atomic.Pointer[func()] // see observed
 }
@@ -53,7 +49,6 @@ const (
 	topicT  = topics + "t"
 	hook    = "https://example.com/hook" // no test delivers to it
 	anyUUID = "0b7e6c1e-5f0a-4d5e-9d53-2f6f0c1a7b11"
-	uuid    = `[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}`
 
 	badParameter = "400 InvalidParameter"
 	denied       = "403 AuthorizationError"
@@ -64,11 +59,10 @@ func newRig(t *testing.T, limits ...func(*api.Limits)) *rig {
 	c := clock.NewManual(time.Unix(1700000000, 0))
 	r := &rig{
 		t: t, clock: c, fake: frontendtest.New(t, c, limits...), users: new(frontendtest.Users), quotas: quota.NewLimiter(c), audit: new(frontend.AuditBuffer),
-		client: &http.Client{Transport: new(http.Transport)}, user: "1", region: "eu-west-1",
+		client: &http.Client{Transport: new(http.Transport)},
 	}
 	r.users.Grant("1", "1")
-	r.users.Grant("2", "2")
-	backend := frontend.NewBackend(sharing{observed{r.fake, &r.afterRead}, &r.level})
+	backend := frontend.NewBackend(forcedLevel{observed{r.fake, &r.afterRead}, &r.level})
 	port := cmqhttp.New(cmqhttp.Config{Backend: backend, Keys: r.users, Quotas: r.quotas, Audit: r.audit, Logger: slog.New(slog.DiscardHandler)})
 	service := Service(Config{CheckURL: refuseInternalHosts})
 	port.AddProtocol(awscall.New(awscall.Config{Port: port.Port(), Backend: backend, Clock: c}, sqs.Service(), service))
@@ -97,13 +91,13 @@ func refuseInternalHosts(url string) error {
 	return nil
 }
 
-// sharing shares the topic "t" of account 1 with account 2 as "partner".
-type sharing struct {
+// forcedLevel replaces the feature level, unless level is 0.
+type forcedLevel struct {
 	frontend.Unguarded
 	level *atomic.Uint32
 }
 
-func (s sharing) SharedLevel() api.Level {
+func (s forcedLevel) SharedLevel() api.Level {
 	return cmp.Or(api.Level(s.level.Load()), s.Unguarded.SharedLevel())
 }
 
@@ -115,11 +109,6 @@ type response struct {
 	Result struct {
 		TopicARN        string `xml:"TopicArn"`
 		SubscriptionARN string `xml:"SubscriptionArn"`
-		MessageID       string `xml:"MessageId"`
-		SequenceNumber  string
-		NextToken       string
-		Topics          []string `xml:"Topics>member>TopicArn"`
-		Tags            []tag    `xml:"Tags>member"`
 		Attributes      []struct {
 			Key   string `xml:"key"`
 			Value string `xml:"value"`
@@ -129,18 +118,9 @@ type response struct {
 			TopicARN                  string `xml:"TopicArn"`
 			Owner, Protocol, Endpoint string
 		} `xml:"Subscriptions>member"`
-		Successful []batchOutcome `xml:"Successful>member"`
-		Failed     []batchOutcome `xml:"Failed>member"`
 	} `xml:",any"`
 	Metadata  struct{} `xml:"ResponseMetadata"`
 	RequestID string   `xml:"RequestId"`
-}
-
-type batchOutcome struct {
-	ID                   string `xml:"Id"`
-	MessageID            string `xml:"MessageId"`
-	SequenceNumber, Code string
-	SenderFault          bool
 }
 
 // post sends a request to a service. parameters are names and values in turn.
@@ -153,12 +133,7 @@ func (r *rig) post(service, action string, parameters ...string) *response {
 	body := form.Encode()
 	request, err := http.NewRequest(http.MethodPost, r.base+"/", strings.NewReader(body))
 	require.NoError(r.t, err)
-	if r.traceHeader != "" {
-		request.Header.Set("X-Amzn-Trace-Id", r.traceHeader)
-	}
-	if r.user != "" {
-		auth.SignSigV4(request, []byte(body), r.user, frontendtest.Secret, auth.Scope{Region: r.region, Service: service}, r.clock.Now())
-	}
+	auth.SignSigV4(request, []byte(body), "1", frontendtest.Secret, auth.Scope{Region: "eu-west-1", Service: service}, r.clock.Now())
 	return r.send(request)
 }
 
@@ -225,6 +200,11 @@ func withAttributes(parameters []string, attributes ...string) []string {
 
 func named(name string, attributes ...string) []string {
 	return withAttributes([]string{"Name", name}, attributes...)
+}
+
+// message returns the parameters of Publish for the topic "t".
+func message(text string, more ...string) []string {
+	return append([]string{"TopicArn", topicT, "Message", text}, more...)
 }
 
 // to returns the parameters of Subscribe.
