@@ -37,8 +37,11 @@ func TestHundredServersAtOnce(t *testing.T) {
 	t.Run("running", func(t *testing.T) {
 		servers := make([]*cmqtest.Server, count)
 		var wg sync.WaitGroup
+		turns := make(chan struct{}, 4) // all servers keep running, but 100 busy tests would starve each other into timeouts
 		for i := range servers {
 			wg.Go(func() {
+				turns <- struct{}{}
+				defer func() { <-turns }()
 				servers[i] = cmqtest.Start(t)
 				lifeOfAMessage(t, servers[i], servers[i].Client())
 			})
