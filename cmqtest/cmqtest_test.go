@@ -244,3 +244,10 @@ func TestAbandonedResetDeletesNothing(t *testing.T) {
 	require.ErrorIs(t, cmqtest.ServerOf(srv).Reset(abandoned), context.Canceled)
 	require.Equal(t, counts{}, countsOf(t, q))
 }
+
+func TestWithLogger(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	t.Run("server", func(t *testing.T) { cmqtest.Start(t, cmqtest.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))) })
+	require.Contains(t, log.String(), "msg=leading")
+}
