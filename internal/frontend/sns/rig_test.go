@@ -217,11 +217,6 @@ func (r *rig) subscribe(topic, protocol, endpoint string, attributes ...string) 
 	return r.ok("Subscribe", to(topic, protocol, endpoint, attributes...)...).Result.SubscriptionARN
 }
 
-func (r *rig) topic(arn string) map[string]string {
-	r.t.Helper()
-	return r.ok("GetTopicAttributes", "TopicArn", arn).attributes()
-}
-
 func (r *rig) subscription(arn string) map[string]string {
 	r.t.Helper()
 	return r.ok("GetSubscriptionAttributes", "SubscriptionArn", arn).attributes()
