@@ -31,8 +31,11 @@ func (s *Shard) rewind(l *lane, to uint64) {
 	before := l.pending()
 	kept := l.skip().minus(l.skip().from(to))
 	l.setSkip(union(kept, s.used(l, to), l.purged().from(to)))
-	s.reportPending(event.Rewound, l, to, l.tail)
+	rewound := newSpans([]span{{to, l.tail}}).minus(l.skip())
 	l.seek(min(l.cursor, to))
+	if l.pending() > before { // a lane without deleted messages may have a state of its own on only some replicas
+		s.reportSpans(event.Rewound, l.id, rewound)
+	}
 	s.changed(l, before)
 	if s.ages() {
 		s.moveOverdue(l)

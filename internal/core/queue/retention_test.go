@@ -1,0 +1,32 @@
+package queue
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
+)
+
+// A replica that is restored from a snapshot keeps no state for a rewound lane, and so cannot report a second rewind of it.
+func TestRewindThatRestoresNothingHasNoEvent(t *testing.T) {
+	const sent, due = 1000, 2000
+	s := New(0, api.ShardAttributes{Rewind: time.Hour, VisibilityTimeout: time.Minute})
+	s.Send(sent, due-sent, 1)
+	s.AdvanceTime(due)
+	received, _ := s.Receive(api.NewestLevel, due, 1, 0, nil)
+	require.Len(t, received, 1)
+	require.Nil(t, s.Delete(received[0].Handle))
+
+	rewind := func() []event.Event {
+		var list event.List
+		s.ReportTo(&list)
+		require.Nil(t, s.Rewind([]command.LaneSeq{{Lane: due}}))
+		return list.Events
+	}
+	require.Equal(t, []event.Event{{Kind: event.Rewound, Lane: due, N: 1}}, rewind())
+	require.Empty(t, rewind())
+}
