@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/raft/fetch"
 	"github.com/opencmq/cmq/internal/raft/set"
+	"github.com/opencmq/cmq/internal/store"
 )
 
 // Options configures Create.
@@ -51,7 +52,10 @@ func Create(ctx context.Context, from Source, to Destination, opt Options) (*Res
 	if opt.Runtime == nil {
 		opt.Runtime = systemRuntime(opt.Temp)
 	}
-	c := &backupRun{replicaClient: newReplicaClient(from, opt.Rate, opt.Runtime), to: to, opt: opt, verified: map[Object]bool{}, damage: []string{}}
+	c := &backupRun{
+		replicaClient: newReplicaClient(from, opt.Rate, opt.Runtime), to: to, opt: opt,
+		verified: map[Object]bool{}, damage: []string{}, absent: map[api.SetID]store.RefSet{},
+	}
 	// Taking the lock leaves a file behind, so check the cluster's address and the destination first.
 	if _, err := c.cluster(ctx); err != nil {
 		return nil, err
@@ -105,18 +109,25 @@ type backupRun struct {
 	opt Options
 
 	// These fields are kept across all attempts.
-	copied   int64           // bytes
-	verified map[Object]bool // objects that this run has written, or read without damage
-	damage   []string        // see Result
+	copied   int64                      // bytes
+	verified map[Object]bool            // objects that this run has written, or read without damage
+	damage   []string                   // see Result
+	absent   map[api.SetID]store.RefSet // messages that a snapshot refers to and that no replica has
 
 	m              *Manifest // the new generation
 	catalog        *catalog  // the earlier generations
 	reusable       *Manifest // message ranges that are already stored, also by interrupted runs
 	checkpointedAt time.Time // when reusable was last written to unfinished.json
+	newlyAbsent    int       // messages that this attempt has added to absent
 }
 
-// copyAll stores all objects of the new generation. When a set's leader changes, it starts over and reuses the messages that it has
-// already copied.
+// errMessagesAbsent ends an attempt that could not copy some messages. Only the leader keeps deleted messages for a backup, so a
+// message that the leader cannot read may have been deleted on the other replicas after the end of the copied log. The log of the
+// next attempt includes that deletion. If the restored state still needs the message then, the cluster itself has lost the message.
+var errMessagesAbsent = errors.New("no replica has some of the messages, which were deleted during the backup or are damaged on all replicas")
+
+// copyAll stores all objects of the new generation. When a set's leader changes or messages are absent, it starts over and reuses
+// the messages that it has already copied.
 func (c *backupRun) copyAll(ctx context.Context) error {
 	for tries := 0; ; {
 		had := c.copied
@@ -125,7 +136,7 @@ func (c *backupRun) copyAll(ctx context.Context) error {
 		if c.copied > had {
 			tries = 0
 		}
-		if !errors.Is(err, set.ErrNotPinned) || tries == maxRestarts {
+		if !errors.Is(err, set.ErrNotPinned) && !errors.Is(err, errMessagesAbsent) || tries == maxRestarts {
 			return err
 		}
 		c.opt.Progress(fmt.Sprintf("%v; restarting the backup, and reusing the data that is already copied", err))
@@ -137,6 +148,7 @@ func (c *backupRun) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.newlyAbsent = 0
 	c.m = &Manifest{
 		Format: format, Cluster: cluster.Name, ID: cluster.ID, Stamp: cluster.Stamp, Level: cluster.Level, Began: c.Now().UTC(), Protections: cluster.Protections,
 		FirstBlock: cluster.FirstBlock,
@@ -159,6 +171,9 @@ func (c *backupRun) attempt(ctx context.Context) error {
 			return err
 		}
 		c.opt.Progress(fmt.Sprintf("replica set %d is copied (%d of %d)", c.m.Sets[i].ID, i+1, len(c.m.Sets)))
+	}
+	if c.newlyAbsent > 0 {
+		return errMessagesAbsent
 	}
 	c.m.Ended = c.Now().UTC()
 	return nil

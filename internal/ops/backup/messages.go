@@ -203,7 +203,9 @@ func (m *messageCopier) copyWindow(ctx context.Context, live store.Live, w span)
 			if raw != nil {
 				data = appendResponse(data, raw)
 			}
-			refs = refs[min(int(a.Checked), len(refs)):]
+			checked := min(int(a.Checked), len(refs))
+			m.noteAbsent(refs[:checked], a.Messages)
+			refs = refs[checked:]
 		}
 		bytes = 0
 		if len(data) == 0 || !last && len(data) < objectBytes {
@@ -229,4 +231,23 @@ func (m *messageCopier) copyWindow(ctx context.Context, live store.Live, w span)
 		err = flush(true)
 	}
 	return copied, err
+}
+
+// noteAbsent records the requested messages that the response does not contain, because no replica has them.
+func (m *messageCopier) noteAbsent(requested []store.Ref, received []store.Message) {
+	if len(received) == len(requested) {
+		return
+	}
+	have := store.RefSet{}
+	for i := range received {
+		have.Add(received[i].Ref)
+	}
+	if m.absent[m.set.ID] == nil {
+		m.absent[m.set.ID] = store.RefSet{}
+	}
+	for _, ref := range requested {
+		if have.Add(ref) && m.absent[m.set.ID].Add(ref) {
+			m.newlyAbsent++
+		}
+	}
 }

@@ -91,6 +91,9 @@ func (a *replicaClient) cluster(ctx context.Context) (*Cluster, error) {
 // the set is busy or cannot provide the data. For hold, see api.AskReplica.HoldTransfers.
 func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, hold ...time.Duration) (*fetch.Response, []byte, error) {
 	busy := errors.New("the set's leader does not have the data that the backup requested")
+	if q.Kind == fetch.Messages {
+		busy = errors.New("the set's leader cannot read some messages, and a replica that may have them does not answer; start that replica's node, or run the backup again")
+	}
 	for began := a.Now(); ; {
 		answer, raw, err := a.askOnce(ctx, id, q, hold...)
 		switch {
@@ -100,7 +103,7 @@ func (a *replicaClient) ask(ctx context.Context, id api.SetID, q fetch.Request, 
 			busy = err
 		case err != nil || answer.Verdict == fetch.Found:
 			return answer, raw, err
-		case answer.Verdict == fetch.Absent && q.Kind == fetch.Messages: // the messages are no longer needed
+		case answer.Verdict == fetch.Absent && q.Kind == fetch.Messages: // see errMessagesAbsent
 			return answer, nil, nil
 		case answer.Verdict == fetch.Absent && q.Kind == fetch.Entries: // the log was truncated before the pin took effect
 			return nil, nil, fmt.Errorf("the leader of replica set %d no longer has log entry %d: %w", id, q.Lo, set.ErrNotPinned)

@@ -157,7 +157,8 @@ func (r *Replica) answerLogEnd(now Now, a *fetch.Response, reply func(Now)) {
 	})
 }
 
-// fetchUnreadable adds to a response the requested messages that this replica cannot read, by fetching them from peers.
+// fetchUnreadable adds to a response the requested messages that this replica cannot read, by fetching them from peers. The backup
+// must ask again if a peer that may have a missing message does not answer.
 func (r *Replica) fetchUnreadable(q *fetch.Request, a *fetch.Response, done func()) {
 	have := store.RefSet{}
 	for i := range a.Messages {
@@ -168,9 +169,15 @@ func (r *Replica) fetchUnreadable(q *fetch.Request, a *fetch.Response, done func
 		done()
 		return
 	}
-	r.FetchMessages(missing, func(found []store.Message, _ error) { // no replica has the messages that were deleted meanwhile
+	r.FetchMessages(missing, func(found []store.Message, err error) {
 		a.Messages = append(a.Messages, found...)
-		if len(found) > 0 {
+		switch {
+		case errors.Is(err, ErrUnsure):
+			a.Verdict, a.Messages = fetch.Retry, nil
+			if r.storage.snapshot.Index == q.Index {
+				r.snapshotter.request(1) // if the messages were deleted meanwhile, the next backup does not need them
+			}
+		case len(found) > 0:
 			a.Verdict = fetch.Found
 		}
 		done()

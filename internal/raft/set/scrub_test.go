@@ -146,3 +146,20 @@ func TestMessageOnNoReplicaIsLost(t *testing.T) {
 	_, err = asked()
 	require.ErrorIs(t, err, ErrUnsure, "the one that is being filled may get them")
 }
+
+func TestBackupMustAskAgainWhileAReplicaWithTheMessageIsDown(t *testing.T) {
+	c, l := withArchive(t)
+	ask := func(q fetch.Request) (response *fetch.Response) {
+		l.r.Ask(c.clock(), 1<<63, &q, func(a *fetch.Response, err error) {
+			require.NoError(t, err)
+			response = a
+		})
+		c.tick(int(8 * fetch.ResponseTimeout / TickInterval))
+		require.NotNil(t, response)
+		return response
+	}
+	messages := fetch.Request{Kind: fetch.Messages, Index: ask(fetch.Request{Kind: fetch.Manifest}).Index, Refs: []store.Ref{{Index: 3, Slot: 9}}}
+	require.Equal(t, fetch.Absent, ask(messages).Verdict)
+	c.crash(3)
+	require.Equal(t, fetch.Retry, ask(messages).Verdict)
+}
