@@ -55,6 +55,12 @@ func (f *Failure) Next() (time.Duration, bool) {
 	return max(wait, min(f.After, left)), true
 }
 
+// HasAttemptsLeft reports whether the policy or the strategy allows another attempt, regardless of the message's age.
+func (f *Failure) HasAttemptsLeft() bool {
+	_, again := f.scheduled()
+	return again
+}
+
 // scheduled returns the wait that the policy or the strategy prescribes, and whether it has a retry left.
 func (f *Failure) scheduled() (wait time.Duration, again bool) {
 	if f.Policy != (api.RetryPolicy{}) {

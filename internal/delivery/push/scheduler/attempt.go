@@ -101,6 +101,8 @@ func (t *Attempt) decide(now time.Time, o Outcome) Verdict {
 		return Verdict{Disposition: Retry, Wait: wait, Write: t.setVisibility(wait)}
 	case again && s.Push.DeadLetter != 0:
 		return Verdict{Disposition: Dead, Write: t.setVisibility(api.DeadLetterLock(max(wait, time.Second)))} // 0 would only unlock it
+	case s.Push.DeadLetter != 0 && f.HasAttemptsLeft() && f.Age < retry.Day: // too late for a retry, but the shard would still deliver it again
+		return Verdict{Disposition: Dead, Write: t.setVisibility(api.DeadLetterLock(max(retry.Day-f.Age, time.Second)))}
 	case s.Push.DeadLetter != 0: // release the lock; the shard then dead-letters the message because of its receive count or age
 		return Verdict{Disposition: Dead, Write: t.setVisibility(0)}
 	}

@@ -75,6 +75,15 @@ func TestDispositions(t *testing.T) {
 	}
 }
 
+// If the lock were only released, the shard would deliver the message again at once, until its attempts were used up.
+func TestMessageWithoutTimeForARetryIsDeadLetteredAtOnce(t *testing.T) {
+	now := start.Add(24*time.Hour - time.Minute)
+	s := subscription(func(s *api.Subscription) { s.Push.DeadLetter = 9 })
+	v := begun(t, s).try(t, now, 1, 30).OnOutcome(now, Outcome{})
+	require.Equal(t, Dead, v.Disposition)
+	require.Equal(t, &api.ChangeVisibility{Handles: []api.Handle{30}, Lock: api.DeadLetterLock(time.Minute)}, v.Write.Call)
+}
+
 // TestAWrongClockDoesNotEndTheDay checks that a message's age comes from its set, even if this node's clock is off by days.
 func TestAWrongClockDoesNotEndTheDay(t *testing.T) {
 	for _, off := range []time.Duration{-50 * time.Hour, 50 * time.Hour} {
