@@ -98,6 +98,24 @@ func TestReset(t *testing.T) {
 	})
 }
 
+func TestIDsAndHandlesDoNotRepeatAfterReset(t *testing.T) {
+	overBothProtocols(t, func(t *testing.T, srv *cmqtest.Server, c *client.Client) {
+		firstMessage := func() (*client.Queue, *client.Message) {
+			q := createQueue(t, c, "orders", client.Settings{})
+			send(t, q, "a")
+			return q, receive(t, q)
+		}
+		_, old := firstMessage()
+		srv.Reset()
+		q, m := firstMessage()
+		require.NotEqual(t, old.ID, m.ID)
+		require.Error(t, q.Delete(t.Context(), old.Handle))
+		require.Equal(t, counts{locked: 1}, countsOf(t, q))
+		require.NoError(t, q.Delete(t.Context(), m.Handle))
+		require.Equal(t, counts{}, countsOf(t, q))
+	})
+}
+
 // A client must have noticed that its idle connection was closed before the test sends the next request.
 func TestFirstRequestAfterResetSucceeds(t *testing.T) {
 	t.Parallel()
@@ -173,6 +191,11 @@ func TestAdminCalls(t *testing.T) {
 	admin := &adminapi.Client{URL: srv.AdminEndpoint(), Transport: transport}
 	createQueue(t, srv.Client(), "orders", client.Settings{})
 	subscribe(t, srv.Client(), client.Subscription{Protocol: client.ToQueue, Endpoint: "orders"})
+
+	withoutBody, err := (&http.Client{Transport: transport}).Post(srv.AdminEndpoint()+"/v1/dev/clear-faults", "application/json", nil)
+	require.NoError(t, err)
+	require.NoError(t, withoutBody.Body.Close())
+	require.Equal(t, http.StatusOK, withoutBody.StatusCode)
 
 	status, err := adminapi.AdvanceClock.Call(ctx, admin, &adminapi.Advance{Seconds: 86400.5})
 	require.NoError(t, err)

@@ -121,6 +121,8 @@ func TestDevRefusesFlagsThatDoNotFitTheMode(t *testing.T) {
 		"--any-aws-key":                                   "needs --in-memory",
 		"--in-memory --any-aws-key=yes":                   "not a value of --any-aws-key",
 		"--in-memory --any-aws-key --http-addr 0.0.0.0:0": "--any-aws-key=all",
+		"--in-memory --any-aws-key all":                   "with an equals sign",
+		"advnce 1h":                                       "did you mean: cmq dev advance 1h",
 		"--in-memory --nodes 3":                           "one node",
 		"--in-memory --tls":                               "needs --data-dir",
 		"--in-memory --admin-addr off":                    "instead of off",

@@ -16,8 +16,9 @@ const (
 	// advanceTimeout limits an Advance in real time. Only a slow push endpoint or constant heavy traffic makes it take that long.
 	advanceTimeout = time.Minute
 	// Some work repeats without end, such as the retries of a transfer to a full queue. So only the first exactSteps jumps stop at the next
-	// scheduled work. At most coarseSteps larger jumps cover the rest of the time, and may pass scheduled work.
-	exactSteps, coarseSteps = 2000, 500
+	// scheduled work. At most coarseSteps larger jumps cover the rest of the time, and may pass scheduled work. A subscription
+	// whose endpoint fails for a whole day needs about 6,000 steps, because it looks for new messages every 30 seconds.
+	exactSteps, coarseSteps = 20_000, 500
 )
 
 var errStillBusy = errors.New("the server was busy for a minute, probably with a push endpoint that answers slowly, or with a constant flow of messages")

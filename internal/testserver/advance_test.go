@@ -34,7 +34,7 @@ func TestAdvanceStopsAtEachPieceOfWork(t *testing.T) {
 
 func TestAdvanceLimitsItsStepsIfWorkRepeatsWithoutEnd(t *testing.T) {
 	c, runs := clock.NewOffset(), 0
-	repeat(t, c, 10*time.Minute, func() { runs++ })
+	repeat(t, c, time.Hour, func() { runs++ })
 	require.NoError(t, Advance(t.Context(), c, maxAhead))
 	require.Equal(t, exactSteps+coarseSteps, runs)
 	require.Equal(t, maxAhead, c.Ahead())

@@ -57,13 +57,13 @@ func checkFault(f *adminapi.Fault) error {
 	return nil
 }
 
-// add adds a fault that checkFault has accepted. An outage replaces the current outage.
+// add adds a fault that checkFault has accepted. An outage can only lengthen the current outage.
 func (f *faults) add(fault adminapi.Fault) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
 	case fault.Kind == adminapi.FaultOutage:
-		f.outageEnd = f.clock.Mono() + fromSeconds(fault.Seconds)
+		f.outageEnd = max(f.outageEnd, f.clock.Mono()+fromSeconds(fault.Seconds))
 	case len(f.counted) >= maxFaults:
 		return invalid("%d faults are waiting, which is the limit; clear them, or give one fault a higher count", maxFaults)
 	default:

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
@@ -27,12 +28,14 @@ const (
 	diskBytes = 4 << 30
 	// startTimeout limits the start of a node, which normally takes milliseconds.
 	startTimeout = time.Minute
+	// idBlocks is the number of resets after which message ids repeat. The log of each new node begins in the next api.IndexBlock.
+	idBlocks = 4000
 )
 
 // Config configures a Server.
 type Config struct {
 	// Node has the options of the only node. It needs Logger, Failed and the listeners HTTP, TCP and Admin, which the Server closes.
-	// The Server overrides FS, DataDir, Clock, Storage, Balance, Spread and SlowRequest.
+	// The Server overrides FS, DataDir, Clock, FirstBlock, SiteName, Storage, Balance, Spread and SlowRequest.
 	Node node.Options
 	// AnyAWSKey makes every unknown AWS access key act as Node.Key.
 	AnyAWSKey bool
@@ -53,6 +56,7 @@ type Server struct {
 	mu      sync.Mutex // held during Advance, Reset and Stop
 	stopped bool       // the current node is not running
 	closed  bool       // Stop was called
+	resets  int
 }
 
 // instance is the part of a Server that Reset replaces.
@@ -91,14 +95,17 @@ func (s *Server) startNode() error {
 	next := &instance{clock: clock.NewOffset()}
 	next.faults, next.delays = newFaults(next.clock), &delays{clock: next.clock}
 
-	opt := s.cfg.Node
+	opt, resets := s.cfg.Node, s.resets
 	opt.FS, opt.DataDir, opt.Clock = disk.Mount(), "data", next.clock
 	opt.HTTP, opt.TCP, opt.Peer, opt.Admin = s.http.listen(), s.tcp.listen(), nil, nil
 	opt.Storage = node.Storage{SegmentSize: 1 << 20, CacheBytes: 1 << 20}
+	opt.FirstBlock, opt.SiteName = api.IndexBlock(resets%idBlocks), "site-1"
 	opt.Balance, opt.Spread = false, false
 	opt.SlowRequest = 0 // every request during a jump would count as slow
 	opt.TestServer.AnyAWSKey = s.cfg.AnyAWSKey
-	opt.TestServer.Intercept = func(u frontend.Unguarded) frontend.Messages { return interceptor{next.faults, next.delays, u} }
+	opt.TestServer.Intercept = func(u frontend.Unguarded) frontend.Messages {
+		return interceptor{next.faults, next.delays, distinctHandles{u, resets}}
+	}
 	opt.TestServer.Admin = adminserver.Dev{
 		Public: s.cfg.PublicAdmin, Status: s.Status, Reset: s.Reset, InjectFault: s.InjectFault, ClearFaults: s.ClearFaults,
 		Advance: func(ctx context.Context, seconds float64) error { return s.Advance(ctx, fromSeconds(seconds)) },
@@ -158,6 +165,7 @@ func (s *Server) Reset(ctx context.Context) error {
 	}
 	s.http.hold()
 	s.tcp.hold()
+	s.resets++
 	err := s.stopNode()
 	if err == nil {
 		err = s.startNode()

@@ -19,6 +19,10 @@ func decodeRequest(body []byte, request any, strict bool) error {
 	switch request := request.(type) {
 	case *adminapi.None:
 		return nil
+	case *adminapi.Empty:
+		if len(body) == 0 {
+			return nil
+		}
 	case *[]byte:
 		*request = body
 		return nil

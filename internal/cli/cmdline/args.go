@@ -23,14 +23,17 @@ func MaxArgs(names ...string) cobra.PositionalArgs {
 // Group sets up a command that only groups subcommands: it shows its help, and suggests the nearest subcommand for an unknown
 // argument.
 func Group(cmd *cobra.Command) *cobra.Command {
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return nil
-		}
-		return unknownCommand(cmd, args)
-	}
+	cmd.Args = RefuseUnknownCommand
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	return cmd
+}
+
+// RefuseUnknownCommand checks the arguments of a command that has subcommands and takes no other arguments.
+func RefuseUnknownCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	return unknownCommand(cmd, args)
 }
 
 // subcommandNames lists the names of a command's available subcommands.

@@ -24,7 +24,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/cli/app"
-	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/credentials"
 	"github.com/opencmq/cmq/internal/cli/definitions"
 	"github.com/opencmq/cmq/internal/cli/demo"
@@ -85,7 +84,7 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 	d.conf.Cluster.Name = "dev"
 	d.conf.Storage.SegmentBytes = devSegment
 	cmd := &cobra.Command{
-		Use: "dev", Short: "run a cluster on this machine, without configuration", Args: cmdline.ExactArgs(),
+		Use: "dev", Short: "run a cluster on this machine, without configuration", Args: d.checkArgs,
 		Long: "Runs a cluster in one process until Ctrl-C, and prints how to use it. Without --in-memory, messages are stored as durably as in any\n" +
 			"other cluster. With --nodes 3, the nodes use the directories node1, node2 and node3 in the data directory, and each node's\n" +
 			"ports are 10 higher than those of the previous node (7670, 7680, 7690).\n" +
@@ -154,15 +153,7 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 	if err := d.loadState(); err != nil {
 		return err
 	}
-	configs, err := d.configs()
-	if err != nil {
-		return err
-	}
-	log, err := openLog(d.app, d.conf.Log)
-	if err != nil {
-		return err
-	}
-	options, all, err := d.listen(configs)
+	options, all, err := d.nodeOptions()
 	if err != nil {
 		return err
 	}
@@ -187,8 +178,7 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 		return err
 	}
 	for i := range options {
-		options[i].Log, options[i].Cluster, options[i].Finalize, options[i].Secret = log, all, true, ring
-		options[i].Config.TLS = private
+		options[i].Secret, options[i].Config.TLS = ring, private
 	}
 	r := d.newRunner()
 	return r.run(cmd.Context(), options, func(ctx context.Context) error {
@@ -199,6 +189,23 @@ func (d *devCluster) run(cmd *cobra.Command) error {
 		target := devTarget{localEndpoint(options[0].Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey}
 		return d.fillAndAnnounce(ctx, d.app.Stdout, target, wanted, func() error { return d.announce(all, problem) })
 	})
+}
+
+// nodeOptions returns the options of each node, with its open listeners, and the addresses of all nodes.
+func (d *devCluster) nodeOptions() (options []NodeOptions, all []NodeAddrs, err error) {
+	configs, err := d.configs()
+	if err != nil {
+		return nil, nil, err
+	}
+	log, err := openLog(d.app, d.conf.Log)
+	if err != nil {
+		return nil, nil, err
+	}
+	options, all, err = d.listen(configs)
+	for i := range options {
+		options[i].Log, options[i].Cluster, options[i].Finalize = log, all, true
+	}
+	return options, all, err
 }
 
 func (d *devCluster) newRunner() *nodeRunner {

@@ -60,8 +60,9 @@ func devAdvance(a *app.App) *cobra.Command {
 func devReset(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset", Short: "delete all data of an in-memory server", Args: cmdline.ExactArgs(),
-		Long: "Deletes all data of a server that runs with cmq dev --in-memory, ends its faults, returns its clock to real time, and applies the\n" +
-			"files of --apply again. The addresses and the access key stay the same. Clients have to connect again, and the traffic of --demo stops.",
+		Long: "Deletes all data of a server that runs with cmq dev --in-memory, ends its faults, and returns its clock to real time. It then creates\n" +
+			"the queues and topics of --apply again, as the files defined them when the server started. The addresses and the access key stay the\n" +
+			"same. Clients have to connect again, and the traffic of --demo stops. A reset waits for a running advance.",
 	}
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

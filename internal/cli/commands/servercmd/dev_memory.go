@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/opencmq/cmq/internal/cli/cmdline"
 	"github.com/opencmq/cmq/internal/cli/definitions"
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/output"
@@ -28,8 +29,8 @@ const (
 )
 
 const inMemoryHelp = "--in-memory runs one node for the tests of an application. Its data is lost when it stops. The commands below advance its clock,\n" +
-	"reset it and inject faults. It writes no file, except ports.json if you give --data-dir. With -o json, it prints its addresses\n" +
-	"and its access key as one line when it is ready.\n\n"
+	"reset it and inject faults. It writes files only if you give --data-dir: its addresses in ports.json, a lock file, a link to the\n" +
+	"program, and the certificate of --tls. With -o json, it prints its addresses and its access key as one line when it is ready.\n\n"
 
 // addInMemoryFlags adds the flags of the in-memory mode.
 func (d *devCluster) addInMemoryFlags(cmd *cobra.Command) {
@@ -38,6 +39,14 @@ func (d *devCluster) addInMemoryFlags(cmd *cobra.Command) {
 	f.StringVar(&d.anyAWSKey, "any-aws-key", "", "with --in-memory: accept any AWS access key, on a loopback address only; --any-aws-key=all "+
 		"allows other addresses, and lets every caller reset the server, advance its clock and inject faults")
 	f.Lookup("any-aws-key").NoOptDefVal = anyKeyOnLoopback
+}
+
+// checkArgs refuses all arguments of cmq dev, which are probably misspelled subcommands.
+func (d *devCluster) checkArgs(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 && args[0] == anyKeyFromAll && d.anyAWSKey != "" {
+		return exit.Usagef("write --any-aws-key=all, with an equals sign")
+	}
+	return cmdline.RefuseUnknownCommand(cmd, args)
 }
 
 // checkInMemoryFlags refuses flags that need the in-memory mode or do not work in it.
@@ -65,15 +74,7 @@ func (d *devCluster) runInMemory(ctx context.Context, wanted *definitions.Set) e
 	if err := d.chooseKey(); err != nil {
 		return err
 	}
-	configs, err := d.configs()
-	if err != nil {
-		return err
-	}
-	log, err := openLog(d.app, d.conf.Log)
-	if err != nil {
-		return err
-	}
-	options, all, err := d.listen(configs)
+	options, all, err := d.nodeOptions()
 	if err != nil {
 		return err
 	}
@@ -90,7 +91,6 @@ func (d *devCluster) runInMemory(ctx context.Context, wanted *definitions.Set) e
 		changes = d.app.Stderr
 	}
 	target := devTarget{localEndpoint(node.Listeners.HTTP), d.conf.Auth.SecretID, d.conf.Auth.SecretKey}
-	node.Log, node.Cluster, node.Finalize = log, all, true
 	node.InMemory = &InMemory{
 		AnyAWSKey: d.anyAWSKey != "", PublicAdmin: d.anyAWSKey == anyKeyFromAll,
 		AfterReset: func(ctx context.Context) error { return applyDefinitions(ctx, d.app, io.Discard, target, wanted) },
