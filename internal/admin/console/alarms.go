@@ -60,7 +60,7 @@ func (v *pageRequest) PathOf(a api.Alarm) string {
 	case a.Scope == api.ScopeAccount:
 		return "queues"
 	}
-	return "queue/" + a.Name + map[api.Metric]string{api.MetricDead: "/dead-letters", api.MetricDeadHere: "/messages", api.MetricUndecided: "/transactions"}[a.Metric]
+	return "queue/" + a.Name + map[api.Metric]string{api.MetricDead: "/dead-letters", api.MetricDeadHere: "/dead-letters", api.MetricUndecided: "/transactions"}[a.Metric]
 }
 
 func (v *pageRequest) alarms() error { return alarmSetup("alarms", "cmq alarm list")(v) }

@@ -15,6 +15,8 @@ var catalogFiles embed.FS
 type catalog struct {
 	Code  string // the language code that browsers use
 	texts map[string]string
+
+	serverTexts func() []serverText // compiled on first use; empty for English
 }
 
 // languages returns all catalogs. The first is the default.
@@ -22,6 +24,7 @@ var languages = sync.OnceValue(func() []*catalog { return []*catalog{readCatalog
 
 func readCatalog(code string) *catalog {
 	w := &catalog{Code: code}
+	w.serverTexts = sync.OnceValue(func() []serverText { return compileServerTexts(readServerTranslations(code)) })
 	text, err := catalogFiles.ReadFile("words/" + code + ".json")
 	if err == nil {
 		err = json.Unmarshal(text, &w.texts)

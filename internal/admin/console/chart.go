@@ -96,7 +96,7 @@ func (w *catalog) formatMetricValue(m api.Metric, value float64) string {
 	case value == 0:
 		return "0"
 	case unit == api.UnitBytes:
-		return formatBytes(int64(value))
+		return w.formatBytes(int64(value))
 	case unit == api.UnitSeconds:
 		return w.formatDuration(time.Duration(math.Round(min(value, 1e9) * 1e9)))
 	case value < 0.1:

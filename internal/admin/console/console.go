@@ -34,6 +34,7 @@ type Config struct {
 	Quotas  *quota.Limiter
 	Notes   *frontend.AuditBuffer
 	Admin   http.Handler // the node's admin API
+	Monitor Monitor
 
 	Protocols []api.Protocol         // the protocols that subscriptions may use
 	Endpoint  func(url string) error // returns an error for a URL to which the node never delivers messages
@@ -44,6 +45,15 @@ type Config struct {
 	Hosts       []string    // additional host names under which browsers reach the nodes; see auth.Config.Aliases
 	Clock       clock.Clock // the real clock if nil
 	Logger      *slog.Logger
+}
+
+// Monitor is the node's own view of the cluster; see monitor.Monitor. Its methods do not wait for other nodes, so every page can
+// call them. They check no permissions: the console calls ActiveAlarms only for operators, and uses the other methods only for alarms
+// and queues that the user may see.
+type Monitor interface {
+	ActiveAlarms() []*api.Alarm
+	CurrentValue(api.Subject, api.Metric) (value float64, known bool)
+	DeadLetterQueues() map[api.QueueID]bool
 }
 
 // Console is the HTTP handler of the web console.

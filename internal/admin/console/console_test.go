@@ -160,7 +160,7 @@ func TestPages(t *testing.T) {
 			"find?q=dead":                {"--search dead"},
 			"find?q=17":                  {"cmq trace 17"},
 			"sign-in":                    {`type="password"`},
-			"new-queue":                  {`name="visibilityTimeout" value="30s"`, "cmq queue create NAME"},
+			"new-queue":                  {`name="visibilityTimeout" value="30` + map[string]string{"en": "s", "zh": " 秒"}[lang] + `"`, "cmq queue create NAME"},
 			"queue/orders/messages":      {"<code>one</code>", "cmq queue peek orders"},
 			"queue/orders/messages?search=ON&since=1h&tail=1": {"<code>one</code>", "--search ON --since 1h --tail"},
 			"queue/orders/messages?json=a..b":                 {`class="bad"`},

@@ -17,6 +17,7 @@ type field struct {
 	Options           []option
 	Lines             bool // the value has several lines
 	Secret            bool
+	Duration          bool                  // the value may be a duration, which the form shows with the unit of the user's language
 	Each              func(string) []string // splits the value into the arguments of a repeated flag; nil passes the value as it is
 
 	Now   string // the current value
@@ -87,13 +88,20 @@ func (v *pageRequest) form(groups ...group) *form {
 		if v.r.PostForm.Has("was." + item.Name) {
 			was = v.formValue("was." + item.Name)
 		}
-		if typed := v.formValue(item.Name); v.r.PostForm.Has(item.Name) && typed != was {
+		typed := v.formValue(item.Name)
+		if item.Duration {
+			typed = standardDuration(typed)
+		}
+		if v.r.PostForm.Has(item.Name) && typed != was {
 			item.Was, item.Value = was, typed
 			f.check(item.Name, item.Options == nil || slices.ContainsFunc(item.Options, func(o option) bool { return o.Value == typed }))
 		}
 	}
 	return f
 }
+
+// Edited reports whether the request changes any setting.
+func (f *form) Edited() bool { return slices.ContainsFunc(f.all, (*field).changed) }
 
 // field returns the field with the given name. For an unknown name it returns an empty, unchanged field.
 func (f *form) field(name string) *field {
@@ -108,7 +116,11 @@ func (f *form) value(name string) string { return f.field(name).Value }
 // check records an error for the named field if ok is false. Only the first error is kept.
 func (f *form) check(name string, ok bool) {
 	if item := f.field(name); !ok && f.err == nil {
-		f.err = f.v.localizedError("bad.setting", item.Label, oneLine(item.Shown(item.Value), 40), item.Hint)
+		shown := item.Shown(item.Value)
+		if item.Duration {
+			shown = f.v.catalog.localDuration(shown)
+		}
+		f.err = f.v.localizedError("bad.setting", item.Label, oneLine(shown, 40), item.Hint)
 	}
 }
 
@@ -158,7 +170,7 @@ func (v *pageRequest) numberRangeHint(r api.Range) string {
 	return v.t("form.range", formatNumber(r.Min), formatNumber(r.Max))
 }
 func (v *pageRequest) durationRangeHint(r api.Range) string {
-	return v.t("form.range", formatShortDuration(r.Min), formatShortDuration(r.Max))
+	return v.t("form.range", v.catalog.localDuration(formatShortDuration(r.Min)), v.catalog.localDuration(formatShortDuration(r.Max)))
 }
 
 // flags formats the changes as command-line flags.

@@ -35,3 +35,14 @@ func TestPagesSuggestNextSteps(t *testing.T) {
 	s.postRefused("queue/q/jobs", "do", "rewind", "back", "1h", "confirm", "")
 	require.Contains(t, s.awaitText("queue/q/activity", "RewindQueue"), "refused × 1")
 }
+
+func TestNewQueueFoldsTheSettings(t *testing.T) {
+	s := open(t)
+	s.signIn(key)
+	form := s.page("new-queue")
+	require.Contains(t, form, `<details class="plain more">`)
+	_, page := s.submit(form, "new-queue", "name", "1")
+	require.Contains(t, page, `<details class="plain more">`)
+	_, page = s.submit(form, "new-queue", "name", "q", "visibilityTimeout", "soon")
+	require.Contains(t, page, `<details class="plain more" open>`, "the user must see the rejected setting")
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,33 @@ func formatShortDuration(seconds int64) string {
 	}
 	return strconv.FormatInt(seconds, 10) + "s"
 }
+
+var shortDuration = regexp.MustCompile(`^(\d+)([smhd])$`)
+
+// localDuration writes a duration such as 15m with the unit that users of the language type. It returns any other text unchanged.
+func (w *catalog) localDuration(text string) string {
+	if m := shortDuration.FindStringSubmatch(text); m != nil {
+		return m[1] + w.text("inputUnit."+m[2])
+	}
+	return text
+}
+
+// standardDuration reverses localDuration, for any language.
+func standardDuration(text string) string {
+	for _, w := range languages() {
+		for _, unit := range []string{"s", "m", "h", "d"} {
+			number, found := strings.CutSuffix(text, strings.TrimSpace(w.text("inputUnit."+unit)))
+			if short := strings.TrimSpace(number) + unit; found && shortDuration.MatchString(short) {
+				return short
+			}
+		}
+	}
+	return text
+}
+
+// durationParameters are the parameters outside settings forms that take a duration. readForm converts them with standardDuration,
+// so that the commands that pages show are valid in any language.
+var durationParameters = []string{"since", "until", "back", "delay", "for", "expires"}
 
 // parseDuration parses a duration such as 90s, 15m, 2h or 7d. A number without a unit means seconds.
 func parseDuration(text string) (time.Duration, bool) {
@@ -107,6 +135,11 @@ func (v *pageRequest) readForm() bool {
 		if v.r.Method == http.MethodPost {
 			maps.DeleteFunc(v.r.Form, func(name string, _ []string) bool { return !slices.Contains(viewParameters, name) })
 			maps.Copy(v.r.Form, v.r.PostForm)
+		}
+		for _, name := range durationParameters {
+			if v.r.Form.Has(name) {
+				v.r.Form.Set(name, standardDuration(v.formValue(name)))
+			}
 		}
 		return true
 	}

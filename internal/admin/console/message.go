@@ -89,15 +89,15 @@ func (v *pageRequest) message(q *queueHead) error {
 // maxIndentedBytes limits the size of a body after indenting it as JSON. With deep nesting, that size grows quadratically.
 const maxIndentedBytes = 8 << 20
 
-// bodyAs formats a body in the wanted view, or as raw text if that view is not available. It also returns the available views and
-// the view used.
+// bodyAs formats a body in the wanted view, or as raw text if that view is not available. If no view is wanted, JSON is indented;
+// its numbers and the order of its members stay as they were sent. bodyAs also returns the available views and the view used.
 func bodyAs(body []byte, wanted string) (views []string, view, text string) {
 	views = []string{"raw", "hex", "base64"}
 	var indented bytes.Buffer
 	if indentedSize(body) <= maxIndentedBytes && json.Indent(&indented, body, "", "  ") == nil {
 		views = slices.Insert(views, 1, "json")
-		if wanted == "json" {
-			return views, wanted, unescapeJSON(indented.String())
+		if wanted == "json" || wanted == "" {
+			return views, "json", unescapeJSON(indented.String())
 		}
 	}
 	switch wanted {
@@ -107,6 +107,12 @@ func bodyAs(body []byte, wanted string) (views []string, view, text string) {
 		return views, wanted, base64.StdEncoding.EncodeToString(body)
 	}
 	return views, "raw", string(body)
+}
+
+// indentedBody returns a body in its default view.
+func indentedBody(body []byte) string {
+	_, _, text := bodyAs(body, "")
+	return text
 }
 
 // indentedSize estimates the length of JSON after indenting.

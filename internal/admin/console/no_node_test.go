@@ -34,13 +34,20 @@ func TestSessionExpiresOvernight(t *testing.T) {
 	require.Len(t, strings.Split(cookie, "."), 3, "below level 3, nodes of release 0.2.0 must accept the cookie")
 }
 
+// idleMonitor is a Monitor without alarms and samples.
+type idleMonitor struct{}
+
+func (idleMonitor) ActiveAlarms() []*api.Alarm                           { return nil }
+func (idleMonitor) CurrentValue(api.Subject, api.Metric) (float64, bool) { return 0, false }
+func (idleMonitor) DeadLetterQueues() map[api.QueueID]bool               { return nil }
+
 // TestClusterWithoutAMajority checks that the cluster page still shows which nodes respond, and that it shows the progress of a
 // replica move once there is a majority again.
 func TestClusterWithoutAMajority(t *testing.T) {
 	state := adminapi.State{Node: 1, Nodes: []adminapi.Node{{ID: 1}, {ID: 2}, {ID: 3}}, Sets: []adminapi.Set{{Voters: []api.NodeID{1, 2, 3}}}, Disk: adminapi.Disk{FullIn: new(int64(7200))}}
 	answers := map[string]any{adminapi.GetState.Path: state, "/cluster/node/1" + adminapi.GetState.Path: state}
 	key := &api.AccessKey{ID: "id", Secret: "secret", Enabled: true, Owner: api.Operators}
-	c := New(Config{Path: "/", Keys: (*oneKey)(key), SessionKeys: func() [][]byte { return nil }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+	c := New(Config{Path: "/", Monitor: idleMonitor{}, Keys: (*oneKey)(key), SessionKeys: func() [][]byte { return nil }, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Admin: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if answer, there := answers[r.URL.Path]; there {
 				_, _ = w.Write(api.Payload(answer))

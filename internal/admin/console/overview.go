@@ -12,8 +12,6 @@ import (
 type overview struct {
 	*api.LoadList
 	Busy, Waiting []*api.QueueLoad
-	Alarms        []api.Alarm
-	Firing        int
 	Charts        *charts
 
 	// For operators only:
@@ -47,9 +45,6 @@ func (v *pageRequest) overview() (err error) {
 	api.SortLoads(data.Waiting, "oldest")
 	data.Busy, data.Waiting = firstOf(data.Busy, maxOverviewRows), firstOf(data.Waiting, maxOverviewRows)
 	// The following sections are omitted if their data is unavailable. Their own pages show the error.
-	if alarms, err := v.activeAlarms(0, maxOverviewRows); err == nil {
-		data.Alarms, data.Firing = alarms.Active, alarms.Total
-	}
 	if v.operator != nil {
 		data.Nodes, _ = v.fetchNodes(nil)
 	}

@@ -31,6 +31,9 @@ type pageRequest struct {
 	oneSiteOnly bool // the admin handler has warned that the other site does not have a change yet
 
 	userNames map[string]map[string]string // cache for UserName, by account and user number
+	firing    alarmList                    // cache for Firing
+
+	deadLetterQueues map[api.QueueID]bool // cache for IsDeadLetterQueue
 
 	pageFrame
 }

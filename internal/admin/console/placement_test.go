@@ -66,11 +66,11 @@ func TestSplitAndMove(t *testing.T) {
 	s.confirm("", at, "do", "split", "to", "1", "to", "3", "pin", "1")
 	require.Contains(t, s.awaitText(at, "finished"), "Pinned")
 	require.Contains(t, s.page("cluster/moves"), "1 → 1, 3")
-	require.Contains(t, s.page("queue/orders"), "<dd>1, 3")
+	require.Contains(t, s.page("queue/orders"), "<dd>replica set #1, replica set #3")
 	require.NotContains(t, s.postAccepted(at, "do", "unpin"), "Pinned")
 
 	s.confirm("", at, "do", "move", "from", "3", "to", "1", "way", "copying")
-	s.awaitText(at, `<select name="from"><option value="1">replica set 1</option></select>`) // set 1 has both shards
+	s.awaitText(at, `<select name="from"><option value="1">replica set #1</option></select>`) // set 1 has both shards
 
 	s.postAccepted("topics", "name", "events")
 	require.Contains(t, s.page("topic/events"), "cluster/topic/events?account=1")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -88,7 +87,6 @@ func (v *pageRequest) load(q *queueHead) *api.QueueLoad {
 type queuePage struct {
 	Load    *api.QueueLoad
 	Sources []*api.Queue
-	Alarms  []api.Alarm
 	Charts  *charts
 	Groups  groupsSection
 }
@@ -107,8 +105,6 @@ func (v *pageRequest) queue(q *queueHead) error {
 	if data.Groups.Total > 0 {
 		v.Commands = append(v.Commands, "cmq queue groups "+q.Name)
 	}
-	alarms, _ := v.accountAlarms() // the alarms page shows the error
-	data.Alarms = slices.DeleteFunc(alarms, func(a api.Alarm) bool { return a.Scope != api.ScopeQueue || a.Name != q.Name })
 	return v.renderPage("queue", q.Name, data)
 }
 

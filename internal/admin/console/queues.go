@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"html/template"
 	"math"
 	"slices"
 	"strings"
@@ -30,6 +31,23 @@ type queueList struct {
 }
 
 func isEmpty(q api.QueueLoad) bool { return q.Known && q.Messages()+q.Dead+q.Recent.Arrived == 0 }
+
+// MessagesOf returns the URL of the list of a queue's messages that are in a state. It returns "" if q is nil, as in a row of totals,
+// or if the user may not see the messages.
+func (v *pageRequest) MessagesOf(q *api.Queue, state string) template.URL {
+	if q == nil || v.Denied("PeekMessage", q.Name) != "" {
+		return ""
+	}
+	return link(v.Up+"queue/"+q.Name+"/messages", "state", state)
+}
+
+// IsDeadLetterQueue reports whether a queue or a subscription sends its dead letters to q.
+func (v *pageRequest) IsDeadLetterQueue(q *api.Queue) bool {
+	if v.deadLetterQueues == nil {
+		v.deadLetterQueues = v.config.Monitor.DeadLetterQueues()
+	}
+	return q.ID != 0 && q.Owner == v.Account && v.deadLetterQueues[q.ID]
+}
 
 func (v *pageRequest) queues() (err error) {
 	data := &queueList{Search: v.formValue("search"), Sort: v.formValue("sort"), Columns: api.LoadSortKeys}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -59,7 +58,11 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 		metrics = append(metrics, option{m.String(), v.catalog.metricName(m)})
 	}
 	scopes := func(list []api.Scope) string {
-		return strings.ReplaceAll(strings.Trim(fmt.Sprint(list), "[]"), " ", ", ")
+		names := make([]string, len(list))
+		for i, scope := range list {
+			names[i] = v.t("scope." + string(scope))
+		}
+		return strings.Join(names, ", ")
 	}
 	clears, side := "", "above"
 	if r.Clear != nil {
@@ -73,13 +76,13 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 		group{v.t("rule.when"), []*field{
 			{Name: "metric", Flag: "metric", Label: v.t("rule.metric"), Now: r.Metric.String(), Options: metrics},
 			{Name: "side", Label: v.t("rule.side"), Now: side, Options: []option{{"above", v.t("rule.above")}, {"below", v.t("rule.below")}}},
-			{Name: "threshold", Label: v.t("rule.threshold"), Now: thresholdText(r.Metric, r.Threshold), Hint: v.t("rule.thresholdHint")},
-			{Name: "for", Flag: "for", Label: v.t("rule.for"), Now: formatShortDuration(r.ForSeconds)},
-			{Name: "clear", Flag: "clear", Label: v.t("rule.clear"), Now: clears, Hint: v.t("rule.clearHint")},
-			{Name: "clearFor", Flag: "clear-for", Label: v.t("rule.clearFor"), Now: formatShortDuration(r.ClearForSeconds)},
+			{Name: "threshold", Duration: true, Label: v.t("rule.threshold"), Now: thresholdText(r.Metric, r.Threshold), Hint: v.t("rule.thresholdHint")},
+			{Name: "for", Duration: true, Flag: "for", Label: v.t("rule.for"), Now: formatShortDuration(r.ForSeconds)},
+			{Name: "clear", Duration: true, Flag: "clear", Label: v.t("rule.clear"), Now: clears, Hint: v.t("rule.clearHint")},
+			{Name: "clearFor", Duration: true, Flag: "clear-for", Label: v.t("rule.clearFor"), Now: formatShortDuration(r.ClearForSeconds)},
 		}},
 		group{v.t("rule.where"), []*field{
-			{Name: "scopes", Flag: "scope", Each: splitCommaStrings, Label: v.t("rule.scopes"), Now: scopes(r.Scopes), Hint: scopes(api.Scopes)},
+			{Name: "scopes", Flag: "scope", Each: v.parseScopes, Label: v.t("rule.scopes"), Now: scopes(r.Scopes), Hint: scopes(api.Scopes)},
 			{Name: "match", Flag: "match", Label: v.t("rule.match"), Now: r.Match, Hint: v.t("rule.matchHint")},
 			{Name: "except", Flag: "except", Label: v.t("rule.except"), Now: r.Except},
 			{Name: "account", Flag: "account", Label: v.t("usage.account"), Now: r.Account, Hint: all},
@@ -92,6 +95,17 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 		}})
 }
 
+// parseScopes splits a list of scopes, and replaces their translated names with the names of the API.
+func (v *pageRequest) parseScopes(text string) []string {
+	names := splitCommaStrings(strings.NewReplacer("，", ",", "、", ",").Replace(text))
+	for _, scope := range api.Scopes {
+		if i := slices.Index(names, v.t("scope."+string(scope))); i >= 0 {
+			names[i] = string(scope)
+		}
+	}
+	return names
+}
+
 // ruleOf builds a rule from the form. It records parse errors in f.err; the admin handler does the remaining validation.
 func ruleOf(f *form) api.AlarmRule {
 	r := api.AlarmRule{
@@ -99,7 +113,7 @@ func ruleOf(f *form) api.AlarmRule {
 		Severity: api.Severity(f.value("severity")), Channels: splitCommaStrings(f.value("channels")), Advice: f.value("advice"), Disabled: f.value("disabled") == "true",
 	}
 	f.check("metric", r.Metric.UnmarshalText([]byte(f.value("metric"))) == nil)
-	for _, scope := range splitCommaStrings(f.value("scopes")) {
+	for _, scope := range f.v.parseScopes(f.value("scopes")) {
 		r.Scopes = append(r.Scopes, api.Scope(scope))
 	}
 	threshold := func(name string) float64 {
@@ -126,8 +140,8 @@ func (v *pageRequest) rule() error {
 	}
 	f := v.ruleForm(&r)
 	v.Commands = []string{"cmq alarm rule set " + shellQuote(cmp.Or(r.Name, "NAME")) +
-		formatFlags("scope", strings.Join(splitCommaStrings(f.value("scopes")), ","), "metric", f.value("metric"), f.field("side").Now, f.value("threshold"), "for", f.value("for"))}
-	return v.renderPage("rule", cmp.Or(r.Name, v.t("rule.new")), f)
+		formatFlags("scope", strings.Join(v.parseScopes(f.value("scopes")), ","), "metric", f.value("metric"), f.field("side").Now, f.value("threshold"), "for", f.value("for"))}
+	return v.renderPage("rule", cmp.Or(v.catalog.ruleTitle(r.Name), v.t("rule.new")), f)
 }
 
 func (v *pageRequest) putRule() error {

@@ -20,7 +20,7 @@ func (v *pageRequest) queueForm(q *api.Queue) *form {
 	for _, n := range api.NumericSettings(new(api.QueueSettings), &a, l) {
 		item := &field{Name: n.Name, Label: v.t("setting." + n.Name), Flag: n.Flag, Now: strconv.FormatInt(n.APIValue(), 10), Hint: v.numberRangeHint(n.Range)}
 		if _, span := n.Value.(*time.Duration); span {
-			item.Now, item.Hint = formatShortDuration(n.APIValue()), v.durationRangeHint(n.Range)
+			item.Duration, item.Now, item.Hint = true, formatShortDuration(n.APIValue()), v.durationRangeHint(n.Range)
 		}
 		if about := "settingHint." + n.Name; v.catalog.has(about) {
 			item.Hint = v.t(about, item.Hint)
@@ -35,7 +35,7 @@ func (v *pageRequest) queueForm(q *api.Queue) *form {
 		}
 	}
 	receives := &field{Name: "receives", Label: v.t("settings.receives"), Hint: v.numberRangeHint(l.MaxReceiveCount)}
-	age := &field{Name: "age", Label: v.t("settings.age"), Hint: v.durationRangeHint(l.MaxTimeToLive)}
+	age := &field{Name: "age", Duration: true, Label: v.t("settings.age"), Hint: v.durationRangeHint(l.MaxTimeToLive)}
 	if d := &a.DeadLetter; d.LimitsReceives() {
 		receives.Now = strconv.Itoa(d.MaxReceiveCount)
 	} else if d.LimitsAge() {

@@ -105,7 +105,7 @@ func (v *pageRequest) topicForm(t *topicHead) *form {
 	l := &v.config.Limits
 	fields := []*field{
 		{Name: "size", Flag: "max-size", Label: v.t("setting.maxMsgSize"), Now: strconv.Itoa(t.MaxMsgSize), Hint: v.numberRangeHint(l.MaxMsgSize)},
-		{Name: "retention", Flag: "retention", Label: v.t("setting.msgRetentionSeconds"), Now: formatShortDuration(int64(t.MsgRetention / time.Second)), Hint: v.durationRangeHint(l.TopicRetention)},
+		{Name: "retention", Flag: "retention", Duration: true, Label: v.t("setting.msgRetentionSeconds"), Now: formatShortDuration(int64(t.MsgRetention / time.Second)), Hint: v.durationRangeHint(l.TopicRetention)},
 	}
 	if t.Groups.FIFO {
 		byContent := v.toggle("dedup-by-content", v.t("setting.dedupByContent"), t.Groups.DedupByContent)

@@ -47,11 +47,13 @@ func templateFuncs(w *catalog, c clock.Clock) template.FuncMap {
 		"t": w.text, "has": w.has, "n": formatNumber, "rate": formatRate, "visible": escapeControls, "one": oneLine,
 		"per":  func(lately int64) string { return formatRate(api.PerSecond(lately)) },
 		"age":  w.formatAge,
-		"span": w.formatDuration, "exact": formatTimestamp, "bytes": formatBytes,
+		"span": w.formatDuration, "exact": formatTimestamp, "bytes": w.formatBytes,
 		"ago":     func(t time.Time) string { return w.formatRelative(t, c.Now()) },
 		"seconds": func(s int64) string { return w.formatDuration(time.Duration(s) * time.Second) }, "used": func(r adminapi.UsageRow) string { return nameOf(&r) },
 		"past":  func(t time.Time) bool { return !t.IsZero() && t.Before(c.Now()) },
 		"milli": time.UnixMilli, "quote": shellQuote, "tidy": normalizeText, "measure": w.formatMetricValue, "metric": w.metricName, "subject": w.subjectName,
+		"translate": func(text string) string { return escapeControls(w.translate(text)) },
+		"duration":  w.localDuration, "rule": w.ruleTitle, "indented": indentedBody,
 		"link": link, "dict": dict, "list": func(values ...any) []any { return values },
 	}
 }
@@ -92,6 +94,15 @@ func formatBytes(of any) string {
 		f, unit = f/1024, unit+1
 	}
 	return strings.TrimSuffix(strconv.FormatFloat(f, 'f', 1, 64), ".0") + " " + []string{"KiB", "MiB", "GiB", "TiB"}[unit]
+}
+
+// formatBytes is like the function formatBytes, but translates the unit "B". KiB and the larger units are the same in all languages.
+func (w *catalog) formatBytes(of any) string {
+	text := formatBytes(of)
+	if number, small := strings.CutSuffix(text, " B"); small {
+		return w.text("unit.bytes", number)
+	}
+	return text
 }
 
 // formatDuration formats a duration in its largest unit, and adds the next smaller unit if the first number is below 10.

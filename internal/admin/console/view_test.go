@@ -54,3 +54,14 @@ func TestDeepJSONIsNotIndented(t *testing.T) {
 	_, view, _ := bodyAs([]byte(strings.Repeat("[", 5000)+strings.Repeat("]", 5000)), "json")
 	require.Equal(t, "raw", view)
 }
+
+func TestJSONIsIndentedByDefault(t *testing.T) {
+	const body = `{"z":12345678901234567890123,"a":1.10,"a":1e400}`
+	_, view, text := bodyAs([]byte(body), "")
+	require.Equal(t, "json", view)
+	require.Equal(t, "{\n  \"z\": 12345678901234567890123,\n  \"a\": 1.10,\n  \"a\": 1e400\n}", text)
+	_, _, text = bodyAs([]byte(body), "raw")
+	require.Equal(t, body, text)
+	_, view, _ = bodyAs([]byte(body[1:]), "")
+	require.Equal(t, "raw", view)
+}

@@ -36,6 +36,7 @@ type Monitor struct {
 	cfg       Config
 	evaluator alarm.Evaluator
 	leftOut   atomic.Int64
+	newest    atomic.Pointer[Sample]
 
 	sampled         time.Duration // when the last sample was taken
 	samplesSinceGap int           // samples since the last gap in sampling
@@ -64,10 +65,14 @@ func (m *Monitor) Receive(from api.NodeID, r *Report) {
 	m.latest[from] = receivedReport{r, m.cfg.Clock.Mono()}
 }
 
-// Sample holds the metrics of every subject at one time. It is immutable.
+// Sample holds the metrics of every subject at one time. The metrics are immutable.
 type Sample struct {
-	at   time.Time
-	list []alarm.Measurement
+	at    time.Time
+	taken time.Duration // monotonic time
+	list  []alarm.Measurement
+
+	index     map[api.Subject]*history.Row // of list; built by the first call of CurrentValue
+	indexOnce sync.Once
 
 	partial, stale bool // partial: a node's report is missing; stale: a report is from an earlier interval
 }
@@ -75,7 +80,7 @@ type Sample struct {
 // Sample combines the newest reports.
 func (m *Monitor) Sample(at time.Time) *Sample {
 	now, reports := m.cfg.Clock.Mono(), map[api.NodeID]*Report{}
-	table, s := m.cfg.Meta.Table(), &Sample{at: at}
+	table, s := m.cfg.Meta.Table(), &Sample{at: at, taken: now}
 	m.mu.Lock()
 	for node, h := range m.latest {
 		if now-h.at < reportTTLIntervals*h.Interval {
@@ -92,6 +97,7 @@ func (m *Monitor) Sample(at time.Time) *Sample {
 	m.samplesSinceGap++
 	s.list, m.shards = sampleOf(table, reports, m.shards, at, m.samplesSinceGap < reportTTLIntervals)
 	s.partial = len(reports) < len(table.Nodes())
+	m.newest.Store(s)
 	return s
 }
 

@@ -129,13 +129,8 @@ type backlog struct {
 
 // addBacklogs adds queues and subscriptions.
 func (s *sampler) addBacklogs() {
-	queues, subscriptions, isDeadLetterQueue := s.table.AllQueues(), s.table.AllSubscriptions(), map[api.QueueID]bool{}
-	for _, sub := range subscriptions {
-		isDeadLetterQueue[sub.Push.DeadLetter] = true
-	}
-	for _, q := range queues {
-		isDeadLetterQueue[q.Attributes.DeadLetter.Queue] = true
-	}
+	queues, subscriptions := s.table.AllQueues(), s.table.AllSubscriptions()
+	isDeadLetterQueue := deadLetterQueues(queues, subscriptions)
 	all := make([]backlog, 0, len(queues)+len(subscriptions))
 	for _, q := range queues {
 		b := backlog{api.Subject{Scope: api.ScopeQueue, Account: q.Owner, Name: q.Name}, history.QueueKey(q.ID), &q.Attributes.ShardAttributes, isDeadLetterQueue[q.ID]}

@@ -39,7 +39,8 @@ function checkJSON(body) {
     JSON.parse(body.value)
     said.textContent = body.dataset.json
   } catch (error) {
-    said.textContent = `${body.dataset.noJson} ${error.message}`
+    said.textContent = body.dataset.noJson
+    if (document.documentElement.lang === 'en') said.textContent += ` ${error.message}` // browsers write this text in English
   }
 }
 

@@ -14,6 +14,7 @@ const keys = {
   '/'(target) {
     if (target.matches('input:not([type=checkbox]), textarea, select')) return false
     const search = document.querySelector('main [type=search]') ?? document.querySelector('[type=search]')
+    if (search?.checkVisibility() === false) search.closest('[popover]')?.showPopover() // the menu is collapsed
     search?.focus()
     return Boolean(search)
   },
@@ -25,6 +26,7 @@ const keys = {
     return Boolean(box)
   },
   Escape(target) {
+    if (document.querySelector(':popover-open')) return false // the browser closes the menu
     document.querySelector('[data-cancel]')?.click()
     for (const box of document.querySelectorAll('.pick :checked')) box.checked = false
     target.closest('details')?.removeAttribute('open')

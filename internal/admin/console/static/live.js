@@ -47,8 +47,8 @@ async function refresh(dress) {
   }
   if (!answer.ok || !page) return 'lost'
   if (parts().some(busy)) return ''
-  for (const part of parts()) {
-    const now = page.querySelector(`#${part.getAttribute('id')}`) // in a form, a field named id hides the id property
+  for (const part of [...parts(), ...document.querySelectorAll('[data-also-live]')]) {
+    const now = page.ownerDocument.getElementById(part.getAttribute('id')) // in a form, a field named id hides the id property
     if (now) replace(part, now, dress)
   }
   updated = Date.now()

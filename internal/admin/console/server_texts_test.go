@@ -1,0 +1,103 @@
+package console
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/observe/alarm"
+)
+
+// sourceText returns the text of a string literal or a concatenation, with %s for each operand that is not a literal.
+func sourceText(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.BasicLit:
+		if text, err := strconv.Unquote(e.Value); err == nil && e.Kind == token.STRING {
+			return text
+		}
+	case *ast.BinaryExpr:
+		if e.Op == token.ADD {
+			return sourceText(e.X) + sourceText(e.Y)
+		}
+	}
+	return "%s"
+}
+
+// TestTranslatedServerTextsExist fails if a text of the server is reworded, and its translation therefore no longer applies.
+func TestTranslatedServerTextsExist(t *testing.T) {
+	t.Parallel()
+	inSource := map[string]bool{}
+	require.NoError(t, filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		for node := range ast.Preorder(file) {
+			if e, ok := node.(ast.Expr); ok {
+				inSource[sourceText(e)] = true
+			}
+		}
+		return nil
+	}))
+	entries := readServerTranslations("zh")
+	require.NotEmpty(t, entries)
+	for key, translation := range entries {
+		assert.True(t, inSource[key], "the server no longer has this text; update its key in words/server-zh.json: %s", key)
+		for _, name := range placeholder.FindAllString(translation, -1) {
+			assert.True(t, name > "{0}" && int(name[1]-'0') <= len(formatVerb.FindAllString(key, -1)), "there is no value %s in: %s", name, key)
+		}
+	}
+}
+
+func TestTranslateServerTexts(t *testing.T) {
+	en, zh := languages()[0], languages()[1]
+	nested := strings.Repeat("node 1 cannot stop now: ", 50)
+	for text, want := range map[string]string{
+		"queue is already existed":                                     "同名队列已存在",
+		"orders: queue is not existed, or deleted":                     "orders: 队列不存在或已被删除",
+		"node 1 cannot stop now: node 2 is stopping; what?":            "节点 1 现在不能停止：节点 2 正在停止；what?",
+		"statement 2 of policy queue-admin denies it":                  "策略 queue-admin 的第 2 条语句拒绝此操作",
+		"a disk write has been running for 1m30s and has not finished": "一次磁盘写入已持续 1 分钟 30 秒，仍未完成",
+		"queue orders has an unknown problem":                          "queue orders has an unknown problem",
+		"":                                                             "",
+		nested:                                                         nested,
+	} {
+		assert.Equal(t, want, zh.translate(text))
+		assert.Equal(t, text, en.translate(text))
+	}
+}
+
+func TestBuiltInAlarmsAreTranslated(t *testing.T) {
+	zh := languages()[1]
+	rules := alarm.Rules(nil, &api.Sites{Other: api.Site{Number: 2}})
+	require.NotNil(t, alarm.Find(rules, "site-behind"))
+	for _, r := range rules {
+		assert.True(t, zh.has("ruleTitle."+r.Name), "rule %s has no title", r.Name)
+		assert.NotEqual(t, r.Advice, zh.translate(r.Advice), "words/server-zh.json lacks the advice of rule %s", r.Name)
+	}
+	for m := api.MetricActive; m < api.MetricEnd; m++ {
+		assert.True(t, zh.has("load."+m.String()), "metric %s has no name", m)
+	}
+}
+
+func TestDurationsInTheUsersLanguage(t *testing.T) {
+	for short, chinese := range map[string]string{"30s": "30 秒", "15m": "15 分钟", "2h": "2 小时", "7d": "7 天", "1000": "1000", "5GiB": "5GiB", "": ""} {
+		assert.Equal(t, short, languages()[0].localDuration(short))
+		assert.Equal(t, chinese, languages()[1].localDuration(short))
+		assert.Equal(t, short, standardDuration(chinese))
+		assert.Equal(t, short, standardDuration(strings.ReplaceAll(chinese, " ", "")))
+	}
+	assert.Equal(t, "今天", standardDuration("今天"))
+}

@@ -1,0 +1,47 @@
+package monitor
+
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/observe/history"
+)
+
+// CurrentValue returns the value of a metric in this node's newest sample. It returns false if the value is unknown, or if the node
+// has stopped sampling.
+func (m *Monitor) CurrentValue(of api.Subject, metric api.Metric) (float64, bool) {
+	s := m.newest.Load()
+	if s == nil || m.cfg.Clock.Mono()-s.taken > reportTTLIntervals*m.cfg.Interval {
+		return 0, false
+	}
+	s.indexOnce.Do(func() {
+		s.index = make(map[api.Subject]*history.Row, len(s.list))
+		for _, measurement := range s.list {
+			s.index[measurement.Subject] = measurement.Row
+		}
+	})
+	row := s.index[of]
+	if row == nil || row.Unknown.Has(metric) {
+		return 0, false
+	}
+	return row.Values[metric], true
+}
+
+// ActiveAlarms lists the alarms of all accounts and of the cluster, in the order of ByUrgency. It reads this node's copy of the
+// metadata, so it does not wait for a leader.
+func (m *Monitor) ActiveAlarms() []*api.Alarm { return ByUrgency(m.cfg.Meta.Table()) }
+
+// DeadLetterQueues returns the set of queues that a queue or a subscription uses as its dead-letter queue.
+func (m *Monitor) DeadLetterQueues() map[api.QueueID]bool {
+	table := m.cfg.Meta.Table()
+	return deadLetterQueues(table.AllQueues(), table.AllSubscriptions())
+}
+
+func deadLetterQueues(queues []*api.Queue, subscriptions []*api.Subscription) map[api.QueueID]bool {
+	ids := map[api.QueueID]bool{}
+	for _, sub := range subscriptions {
+		ids[sub.Push.DeadLetter] = true
+	}
+	for _, q := range queues {
+		ids[q.Attributes.DeadLetter.Queue] = true
+	}
+	return ids
+}
