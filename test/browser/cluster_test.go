@@ -3,11 +3,11 @@ package browser
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -31,30 +31,12 @@ func quoted(text string) string {
 	return string(b)
 }
 
-// binary is the cmq that all tests run.
-var binary = os.Getenv("CMQ_BINARY")
-
-func TestMain(m *testing.M) {
-	if binary == "" {
-		dir, err := os.MkdirTemp("", "cmq-browser")
-		if err != nil {
-			panic(err)
-		}
-		defer os.RemoveAll(dir)
-		binary = filepath.Join(dir, "cmq")
-		if out, err := exec.Command("go", "build", "-C", "../..", "-o", binary, "./cmd/cmq").CombinedOutput(); err != nil {
-			panic(fmt.Sprintf("%v: %s", err, out))
-		}
-	}
-	m.Run()
-}
-
 const free = "127.0.0.1:0"
 
 // serve runs a node, or several, until the test ends.
 func (c *cluster) serve(args ...string) {
 	cmd := exec.Command(binary, append(args, "--http-addr", free, "--tcp-addr", free, "--admin-addr", free, "--log-level", "error")...)
-	cmd.Env, cmd.Stderr = []string{"HOME=" + c.dir}, os.Stderr
+	cmd.Env, cmd.Stderr = []string{"HOME=" + c.dir, "CMQ_MONITOR_INTERVAL=1s"}, c.t.Output()
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -64,7 +46,9 @@ func (c *cluster) serve(args ...string) {
 	})
 }
 
+// start starts a cluster for one test, which then runs in parallel with the other tests.
 func start(t *testing.T, flags ...string) *cluster {
+	t.Parallel()
 	c := &cluster{t: t, dir: t.TempDir()}
 	data := filepath.Join(c.dir, "data")
 	c.serve(append([]string{"dev", "--data-dir", data, "--peer-addr", free}, flags...)...)
@@ -124,10 +108,16 @@ func (c *cluster) newKey(whose string) (id, secret string) {
 	return words[2], words[5]
 }
 
+// checkedCommands holds the commands that requireCommandExists has seen in any test.
+var checkedCommands sync.Map
+
 // requireCommandExists checks that the CLI has a command and its flags, without running the command. A command group accepts any
 // word and has no flags of its own, so it does not count.
 func (c *cluster) requireCommandExists(command string) {
 	c.t.Helper()
+	if _, seen := checkedCommands.LoadOrStore(command, true); seen {
+		return
+	}
 	if help := c.shell(command + " --help"); strings.Contains(help, "Available Commands") && strings.Contains(help, "Flags:\n  -h, --help") {
 		c.t.Errorf("%s is no command", command)
 	}

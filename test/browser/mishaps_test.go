@@ -27,7 +27,7 @@ func TestHostileMessage(t *testing.T) {
 	b.press("Consumers")
 	b.run(`document.getElementById('consumers').stale = true`)
 	b.wait(`!document.getElementById('consumers').stale && !document.querySelector('img')`) // also after a refresh
-	b.click("#consumers td a")
+	b.follow(matching("#consumers td a"))
 	b.awaitText("Headers")
 	b.awaitText(text)
 	b.wait(`!document.querySelector('img')`)

@@ -3,7 +3,6 @@ package browser
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,36 +17,24 @@ type tab struct {
 	ctx   context.Context
 	c     *cluster
 	width int64
+
+	clicks int // the number of clicks so far, for journeys that must be short
 }
 
 // Widths of screens.
 const wide, phone = 1280, 390
 
 // waitTimeout limits waits that take only a moment on an idle machine.
-const waitTimeout = time.Minute
+const waitTimeout = 2 * time.Minute
 
-// openTab starts a browser with an empty page.
+// openTab opens an empty page, which shares no cookies or storage with other tests.
 func openTab(c *cluster) *tab {
-	t := c.t
-	path, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Fatal("chromium is not on the PATH; on Debian, install the packages chromium and fonts-noto-cjk")
+	ctx, cancel := chromedp.NewContext(chromium, chromedp.WithNewBrowserContext())
+	c.t.Cleanup(cancel)
+	if err := chromedp.Do(ctx, chromedp.EmulateViewport(wide, 800)); err != nil { // the tab lives as long as this context
+		c.t.Fatal(err)
 	}
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
-		chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
-	if os.Geteuid() == 0 {
-		options = append(options, chromedp.NoSandbox) // without it Chromium does not start for root
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*waitTimeout)
-	t.Cleanup(cancel)
-	ctx, cancel = chromedp.NewExecAllocator(ctx, options...)
-	t.Cleanup(cancel)
-	ctx, cancel = chromedp.NewContext(ctx)
-	t.Cleanup(cancel)
-	if err := chromedp.Do(ctx, chromedp.EmulateViewport(wide, 800)); err != nil { // the browser lives as long as this context
-		t.Fatal(err)
-	}
-	return &tab{t, ctx, c, wide}
+	return &tab{t: c.t, ctx: ctx, c: c, width: wide}
 }
 
 func (b *tab) do(steps ...chromedp.Action[chromedp.Void]) {
@@ -72,16 +59,48 @@ func (b *tab) fill(field, text string) {
 	})()`)
 }
 
-// press clicks the button or link with this text, and waits for the next page. The CLI commands that the page shows must exist.
-func (b *tab) press(text string) {
+// click clicks the element that a JavaScript expression returns, as soon as there is such an element and nothing covers it. It clicks
+// only once, even if the page is replaced before the browser has reported the click.
+func (b *tab) click(element string) {
+	b.t.Helper()
+	b.clicks++
+	b.run(`window.mustClick = true`)
+	b.wait(`(() => {
+		if (!window.mustClick) return true
+		const target = ` + element + `
+		target.scrollIntoView({block: 'center'})
+		const box = target.getClientRects()[0]
+		if (!target.contains(document.elementFromPoint(box.left + box.width / 2, box.top + box.height / 2))) throw Error('the element is covered')
+		window.mustClick = false
+		target.click()
+		return true
+	})()`)
+}
+
+// matching returns an expression for the first element that matches a CSS selector.
+func matching(selector string) string { return `document.querySelector(` + quoted(selector) + `)` }
+
+// labelled returns an expression for the first visible button, link or summary with this text. It ignores a count after the text.
+func labelled(text string) string {
+	return `['main button', 'main a', 'main summary', 'header :is(a, button)'].flatMap(s => [...document.querySelectorAll(s)])
+		.find(e => e.checkVisibility() && !e.disabled && (e.querySelector('.count') ? e.firstChild : e).textContent.trim() === ` + quoted(text) + `)`
+}
+
+// press clicks the button or link with this text, and waits for the next page.
+func (b *tab) press(text string) { b.t.Helper(); b.follow(labelled(text)) }
+
+// openMenu opens the collapsed menu on a phone.
+func (b *tab) openMenu() {
+	b.t.Helper()
+	b.wait(`!` + matching(".side nav") + `.checkVisibility()`)
+	b.click(matching(".burger"))
+}
+
+// follow clicks an element, and waits for the next page. The CLI commands that the page shows must exist.
+func (b *tab) follow(element string) {
 	b.t.Helper()
 	b.run(`window.leaving = true`)
-	b.wait(`(() => {
-		const one = ['main button', 'main a', 'header :is(a, button)'].flatMap(s => [...document.querySelectorAll(s)])
-			.find(e => e.checkVisibility() && e.textContent.trim() === ` + quoted(text) + ` && !e.disabled)
-		if (one) one.click()
-		return Boolean(one)
-	})()`)
+	b.click(element)
 	b.wait(`!window.leaving && document.readyState === 'complete'`)
 	for command := range strings.Lines(b.read(`[...document.querySelectorAll('.cli > pre > span')].map(e => e.textContent).join('\n')`)) {
 		b.c.requireCommandExists(strings.TrimSpace(command))
@@ -91,7 +110,7 @@ func (b *tab) press(text string) {
 // awaitText waits until a text is on the page.
 func (b *tab) awaitText(text string) {
 	b.t.Helper()
-	b.wait(`document.body.innerText.includes(` + quoted(text) + `)`)
+	b.wait(`document.readyState === 'complete' && document.body.innerText.includes(` + quoted(text) + `)`)
 }
 
 // wait waits until a JavaScript expression is true, even if another page is loaded meanwhile.
@@ -113,13 +132,17 @@ func (b *tab) wait(expression string) {
 
 func (b *tab) run(script string) {
 	b.t.Helper()
-	if _, err := chromedp.Run(b.ctx, chromedp.Evaluate[any](script)); err != nil {
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	defer cancel()
+	if _, err := chromedp.Run(ctx, chromedp.Evaluate[any](script)); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
 func (b *tab) read(expression string) string {
-	text, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string](expression))
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	defer cancel()
+	text, _ := chromedp.Run(ctx, chromedp.Evaluate[string](expression))
 	return text
 }
 
@@ -176,11 +199,6 @@ func (b *tab) keys(text string) {
 
 // Special keys, in the encoding of chromedp.
 const down, escape = "\u0301", "\x1b"
-
-func (b *tab) click(selector string) {
-	b.t.Helper()
-	b.run(`document.querySelector(` + quoted(selector) + `).click()`)
-}
 
 // goTo opens a page of the console.
 func (b *tab) goTo(path string) { b.t.Helper(); b.open(b.c.address + "/console/" + path) }
