@@ -1,6 +1,6 @@
 # The tests come in three tiers: make test, make ci (which .ci/run calls) and make soak. docs/develop/testing.md describes them.
 # Tests choose their tier themselves, by testing.Short and by build tags, so this file names no package and no test. It names only
-# the module of the tests with the AWS SDK.
+# the modules of the tests with the AWS SDK and with a browser.
 
 SHELL     := /bin/bash
 export GO ?= go
@@ -12,13 +12,13 @@ SIM_SEEDS ?= 250
 export CGO_ENABLED := 0
 
 # With the default GOGC, the compiler, the linker and the analyzers spend much of their time collecting garbage.
-test ci lint race integration sim mutants: export GOGC ?= 400
+test ci lint race integration browser sim mutants: export GOGC ?= 400
 lint: export GOMEMLIMIT ?= 4GiB
 
 # go test would run a part of go vet; make lint runs all of it.
 GOTEST := $(GO) test -vet=off
 
-.PHONY: help test ci lint race integration sim mutants soak bench fmt build release image clean
+.PHONY: help test ci lint race integration browser sim mutants soak bench fmt build release image clean
 
 help: ## show this list
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## /\1\t/' | expand -t 13
@@ -26,9 +26,9 @@ help: ## show this list
 test: ## the tests of every package in short form, with in-process clusters and a short simulation; needs only Go
 	$(GOTEST) -short -p 4 ./...
 
-# The integration tests wait most of the time, so lint, race and sim run in parallel with them.
-ci: test ## everything that continuous integration runs; needs a C compiler, Node.js, npm, curl, openssl, HAProxy and nginx
-	$(MAKE) --no-print-directory --jobs 2 --output-sync=target integration lint race sim
+# The integration tests wait most of the time, so lint, race, sim and browser run in parallel with them.
+ci: test ## everything that continuous integration runs; needs a C compiler, Node.js, npm, curl, openssl, HAProxy, nginx and Chromium
+	$(MAKE) --no-print-directory --jobs 2 --output-sync=target integration lint race sim browser
 
 lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for untidy go.mod files and unused functions
 	@tools/lint.sh
@@ -44,6 +44,9 @@ race: ## the short tests with the race detector
 integration: ## the full form of the tests that make test shortens, and the tests with real processes: end to end, upgrade, published SDKs
 	packages=$$(tools/packages.sh full) && $(GOTEST) -tags integration -count 1 -timeout 15m -p 4 -parallel 6 $$packages
 	$(GO) -C test/aws test -vet=off -tags integration -count 1 -timeout 15m ./...
+
+browser: ## the main journeys through the web console, in Chromium
+	$(GO) -C test/browser test -vet=off -count 1 -timeout 15m -parallel 3 .
 
 sim: ## simulated clusters with faults, seeds 1 to SIM_SEEDS, then a fifth as many single-node clusters
 	$(GO) run ./cmd/cmq sim --seeds $(SIM_SEEDS)

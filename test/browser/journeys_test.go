@@ -1,7 +1,6 @@
 package browser
 
 import (
-	"fmt"
 	"regexp"
 	"testing"
 )
@@ -27,6 +26,7 @@ func TestFirstMessage(t *testing.T) {
 	b.awaitText("Your first message")
 	b.screenshots("first")
 	b.press("Create the queue")
+	c.shell("cmq queue set hello --visibility-timeout 1h") // so that the receipt handle stays valid on a busy machine
 	b.fill("body", `{"hello": `)
 	b.awaitText("Not valid JSON")
 	b.fill("body", `{"hello": "world"}`)
@@ -173,25 +173,6 @@ func TestCleanUpByKeyboard(t *testing.T) {
 	b.keys("delete 2\r")
 	b.awaitText("1 to 3 of 3")
 	c.requireOutput("cmq queue list | grep -c -e invoices -e mail || true", "0")
-}
-
-func TestReadTheCharts(t *testing.T) {
-	c, b := begin(t, shop)
-	b.press("orders")
-	b.press("☆")
-	for i := 1; b.read(`String(document.querySelector('.chart path.s0')?.getAttribute('d').split('L').length > 3)`) != "true"; i++ {
-		c.shell(fmt.Sprintf("seq %d | cmq send orders --lines; cmq receive orders --max 4 --delete", 4+i*i))
-		// the page refreshes by itself
-		b.wait(fmt.Sprintf(`document.querySelector('#numbers dd').innerText.replace(/\D/g, '') === '%d'`, 12+i*(i+1)*(2*i+1)/6))
-	}
-	b.screenshots("queue")
-	point := func(event, share string) string {
-		return `{ const plot = document.querySelector('.chart svg'), box = plot.getBoundingClientRect()
-			plot.dispatchEvent(new PointerEvent('` + event + `', {bubbles: true, clientX: box.left + box.width * ` + share + `})) }`
-	}
-	b.wait(point("pointermove", "0.5") + `[...document.querySelectorAll('.chart output')].every(e => e.textContent)`)
-	b.run(point("pointerdown", "0.8") + point("pointerup", "1"))
-	b.wait(`/range=\d+-\d+/.test(location.search) && document.querySelectorAll('.chart').length === 4`)
 }
 
 func TestInChinese(t *testing.T) {

@@ -51,12 +51,15 @@ func runTests(m *testing.M) error {
 	return nil
 }
 
-// chromiumOptions returns the options for a browser that connects only to 127.0.0.1. Its background services are off, it ignores
-// proxy settings, and it resolves no other host name or address.
+// chromiumOptions returns the options for a browser that talks only to 127.0.0.1. Its background services are off, it ignores
+// proxy settings, and it resolves no other host name or address. It still asks the kernel for an IPv6 route, with a UDP socket on
+// which it sends nothing.
 func chromiumOptions(path string) []chromedp.ExecAllocatorOption {
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.DisableGPU, chromedp.WSURLReadTimeout(waitTimeout),
-		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))
-	for _, flag := range []string{"disable-background-networking", "disable-component-update", "disable-domain-reliability", "disable-quic", "disable-sync", "no-pings", "no-proxy-server"} {
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"),
+		// These features start processes or keep pages in memory, which only costs time here.
+		chromedp.Flag("disable-features", "Translate,BackForwardCache,RenderDocument,SpareRendererForSitePerProcess,OptimizationHints,OptimizationGuideOnDeviceModel,AutofillServerCommunication,PaintHolding"))
+	for _, flag := range []string{"disable-background-networking", "disable-component-update", "disable-domain-reliability", "disable-quic", "disable-sync", "no-pings", "no-proxy-server", "disable-software-rasterizer"} {
 		options = append(options, chromedp.Flag(flag, true))
 	}
 	if os.Geteuid() == 0 {

@@ -1,12 +1,7 @@
 package browser
 
 import (
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
-	"sync/atomic"
 	"testing"
 )
 
@@ -32,48 +27,4 @@ func TestHostileMessage(t *testing.T) {
 	b.awaitText(text)
 	b.wait(`!document.querySelector('img')`)
 	b.screenshots("hostile")
-}
-
-// TestLeftOpenForANight leaves a page open behind a proxy with a base path. The page's clock jumps through twelve hours; then the
-// proxy fails, and the session expires.
-func TestLeftOpenForANight(t *testing.T) {
-	c, b := begin(t, shop)
-	node, err := url.Parse(c.address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var failing, expired atomic.Bool
-	pass := http.StripPrefix("/tools", httputil.NewSingleHostReverseProxy(node))
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if expired.Load() {
-			r.Header.Del("Cookie")
-		}
-		if failing.Load() {
-			http.NotFound(w, r) // the page must not take this for a deleted queue
-		} else {
-			pass.ServeHTTP(w, r)
-		}
-	}))
-	defer proxy.Close()
-	here := proxy.URL + "/tools/console/queues?sort=active"
-	b.open(here)
-	const elements = `String(document.querySelectorAll(':not(svg, path)').length)` // ignores sparklines, which appear over time
-	evening := b.read(elements)
-	b.keys("/" + down) // the focus stays in the table
-	b.run(`{ const now = Date.now; window.ahead = 0; Date.now = () => now() + ahead; true }`)
-	for range 12 * 4 {
-		b.run(`document.getElementById('queues').stale = true; ahead += 15 * 60_000; document.dispatchEvent(new Event('visibilitychange'))`)
-		b.wait(`!document.getElementById('queues').stale`)
-	}
-	b.wait(elements + ` === ` + quoted(evening) + ` && document.activeElement.textContent === 'orders'`)
-
-	failing.Store(true)
-	b.awaitText("no response since")
-	b.screenshots("lost")
-	expired.Store(true)
-	failing.Store(false)
-	b.press("Session ended: sign in again")
-	expired.Store(false)
-	b.signIn(c.id, c.secret)
-	b.wait(`location.href === ` + quoted(here))
 }

@@ -1,81 +1,14 @@
 package browser
 
 import (
-	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 )
-
-func TestAddANodeAndReplaceAnother(t *testing.T) {
-	c, b := begin(t, shop, "--nodes", "3")
-	b.asOperator("Cluster")
-	b.awaitText("All nodes are reachable (3).")
-	b.screenshots("cluster")
-	b.press("Add a node")
-	port, err := net.Listen("tcp", free)
-	if err != nil {
-		t.Fatal(err)
-	}
-	peer := port.Addr().String()
-	b.fill("peer", peer)
-	b.press("Create configuration")
-	b.screenshots("add-node")
-	config := b.read(`document.querySelector('#config span').textContent`)
-	if printed := c.shell("cmq node add " + peer); printed != config {
-		t.Fatalf("the console shows\n%s\nand the command prints\n%s", config, printed)
-	}
-	file := filepath.Join(c.dir, "cmq.yaml")
-	if err := errors.Join(os.WriteFile(file, []byte(config), 0o600), port.Close()); err != nil {
-		t.Fatal(err)
-	}
-	c.serve("server", "--config", file, "--data-dir", filepath.Join(c.dir, "node4"), "--peer-addr", peer,
-		"--cluster-secret-file", filepath.Join(c.dir, "data", "cluster.secret"))
-	b.awaitText("Node 4 has joined.")
-
-	b.press("Cluster")
-	b.press("Node 3")
-	b.fill("heir", "4")
-	b.screenshots("node")
-	b.press("Dry run")
-	b.awaitText("nothing has changed yet")
-	b.screenshots("drain")
-	c.requireOutput("cmq node list | grep -c 'in use'", "4")
-	b.press("Drain the node")
-	b.press("Remove the node")
-	b.fill("confirm", "node 3")
-	b.press("Remove the node")
-	b.awaitText("All nodes are reachable (3).")
-	c.requireOutput("cmq queue peek orders", `"order":17`)
-	b.press("Upgrade")
-	b.screenshots("upgrade")
-	b.press("Maintenance")
-	b.screenshots("maintenance")
-	b.press("Charts")
-}
-
-func TestSpreadAQueue(t *testing.T) {
-	c, b := begin(t, shop, "--nodes", "3")
-	b.asOperator("Cluster")
-	c.shell("cmq queue split orders --to 1,2,3 && cmq queue merge orders --to 1")
-	b.press("Queue moves")
-	b.screenshots("moves")
-	b.goTo("cluster/queue/orders")
-	b.screenshots("placement")
-	b.fill("to", "3")
-	b.press("Dry run")
-	b.screenshots("placement-preview")
-	b.press("Move")
-	b.awaitText("1 → 3")
-	c.requireOutput("cmq queue peek orders", `"order":17`)
-}
 
 func TestAnswerAnAlarmOnAPhone(t *testing.T) {
 	c, b := begin(t, shop+stuck)

@@ -2,6 +2,7 @@ package browser
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -113,19 +114,34 @@ func (b *tab) awaitText(text string) {
 	b.wait(`document.readyState === 'complete' && document.body.innerText.includes(` + quoted(text) + `)`)
 }
 
-// wait waits until a JavaScript expression is true, even if another page is loaded meanwhile.
+// whenTrue is a script that evaluates an expression now, and again after each event that can change its value. An exception counts as
+// false, and is kept for the report of a failure.
+const whenTrue = `new Promise(resolve => {
+	const done = new AbortController(), observer = new MutationObserver(check)
+	function check() {
+		try { if (!(%s)) return } catch (error) { window.lastException = String(error); return }
+		observer.disconnect()
+		done.abort()
+		resolve(true)
+	}
+	observer.observe(document, {subtree: true, childList: true, attributes: true, characterData: true})
+	for (const event of ['readystatechange', 'focusin', 'input', 'keyup', 'toggle', 'resize']) addEventListener(event, check, {capture: true, signal: done.signal})
+	check()
+})`
+
+// wait waits until a JavaScript expression is true. If another page is loaded meanwhile, the script fails, and runs again in that page.
 func (b *tab) wait(expression string) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
-	for range time.Tick(20 * time.Millisecond) {
-		ok, err := chromedp.Run(ctx, chromedp.Evaluate[bool](expression))
-		if ok {
+	for {
+		_, err := chromedp.Run(ctx, chromedp.Evaluate[bool](fmt.Sprintf(whenTrue, expression), chromedp.EvalAwaitPromise))
+		if err == nil {
 			return
 		}
-		if ctx.Err() != nil {
+		if ctx.Err() != nil || strings.Contains(err.Error(), "SyntaxError") {
 			b.screenshot("failed-" + b.t.Name())
-			b.t.Fatalf("never true: %s (%v); the page says:\n%s", expression, err, b.read(`document.querySelector('main').innerText`))
+			b.t.Fatalf("never true: %s (%v; %s); the page says:\n%s", expression, err, b.read(`window.lastException`), b.read(`document.querySelector('main').innerText`))
 		}
 	}
 }
@@ -173,12 +189,20 @@ func (b *tab) screenshots(name string) {
 		if b.read(`String(document.documentElement.scrollWidth > innerWidth)`) != "false" {
 			b.t.Errorf("%s is wider than %d pixels", name, width)
 		}
-		for _, theme := range []string{"dark", "light"} {
+		for _, theme := range themes() {
 			b.run(`document.documentElement.dataset.theme = ` + quoted(theme))
 			b.screenshot(name + "-" + screen + "-" + theme)
 		}
 	}
 	b.resize(b.width)
+}
+
+// themes returns the themes of which screenshots are saved.
+func themes() []string {
+	if os.Getenv("CMQ_SHOTS") == "" {
+		return nil
+	}
+	return []string{"dark", "light"}
 }
 
 func (b *tab) resize(width int64) {

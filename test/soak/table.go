@@ -145,7 +145,7 @@ var table = []group{
 			name: "browser", proves: "the web console works in Chromium; leaves screenshots of all pages in .build/console",
 			needs: needs{programs: []program{{name: "chromium", debian: "chromium fonts-noto-cjk"}}}, takes: "3 min", limit: 10 * time.Minute,
 			defaults: []string{"CMQ_SHOTS=$PWD/.build/console"},
-			steps:    []step{command{"mkdir", "-p", "$CMQ_SHOTS"}, goTest{module: "test/browser", packages: []string{"."}}},
+			steps:    []step{command{"mkdir", "-p", "$CMQ_SHOTS"}, goTest{module: "test/browser", packages: []string{"."}, tag: "soak"}},
 		},
 	}},
 
