@@ -59,8 +59,8 @@ type LoadList struct {
 	Queues  []QueueLoad
 }
 
-// QueueLoads returns the load of the account's queues. One request can cover thousands of queues. It is an extension of cmq and
-// needs HTTP; other services reject it: see Unsupported.
+// QueueLoads returns the load of the account's queues, and of those that other accounts share with it. One request can cover
+// thousands of queues. It is an extension of cmq and needs HTTP; other services reject it: see Unsupported.
 func (c *Client) QueueLoads(ctx context.Context, o LoadOptions) (*LoadList, error) {
 	params := ListOptions{Search: o.Search, Offset: o.Offset, Limit: o.Limit}.params(nil)
 	if o.SortBy != "" {
@@ -103,6 +103,8 @@ func (l *LoadList) decode(data []byte) (code int, message, requestID string, err
 						q.ID = s.str()
 					case "queueName":
 						q.Name = s.str()
+					case "sharedBy":
+						q.SharedBy = s.str()
 					default:
 						q.Known = q.Load.member(&s, key) || q.Known
 					}

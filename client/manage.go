@@ -95,6 +95,8 @@ type Attributes struct {
 type QueueInfo struct {
 	ID   string `json:"queueId"`
 	Name string `json:"queueName"`
+	// SharedBy is the name of the account that owns the queue and shares it with this account. It is empty for the account's own queues.
+	SharedBy string `json:"sharedBy,omitempty"`
 }
 
 // QueueList is one page of a list.
@@ -108,6 +110,8 @@ type ListOptions struct {
 	Search string // part of the name
 	Offset int
 	Limit  int // at most 50; 0: the service's default
+	// IncludeShared also lists the queues or topics that other accounts share with this account. It is an extension of cmq.
+	IncludeShared bool
 }
 
 // CreateQueue creates a queue and returns its id. It returns ErrQueueExists if a queue with this name exists.
@@ -186,6 +190,9 @@ func (o ListOptions) params(p []Param) []Param {
 	}
 	if o.Limit != 0 {
 		p = append(p, Param{"limit", strconv.Itoa(o.Limit)})
+	}
+	if o.IncludeShared {
+		p = append(p, Param{"includeShared", "true"})
 	}
 	return p
 }

@@ -63,6 +63,8 @@ type TopicAttributes struct {
 type TopicInfo struct {
 	ID   string `json:"topicId"`
 	Name string `json:"topicName"`
+	// SharedBy is the name of the account that owns the topic and shares it with this account. It is empty for the account's own topics.
+	SharedBy string `json:"sharedBy,omitempty"`
 }
 
 // TopicList is one page of a list.

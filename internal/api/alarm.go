@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -14,6 +15,51 @@ const (
 	MaxAlarms        = 20_000 // firing at once; alarms of accounts, nodes and the cluster may exceed it
 	MaxAlarmEvents   = 20_000 // the newest are kept
 )
+
+// Limits on the alarm data that accounts own. It does not count toward the limits above, so accounts cannot displace the operators' data.
+const (
+	MaxAccountAlarmRules    = 50 // this and the next three limits apply to each account
+	MaxAccountAlarmChannels = 5
+	MaxAccountSilences      = 20
+	MaxAccountAlarms        = 200 // firing at once
+
+	MaxAlarmsOfAllAccounts = 10_000
+)
+
+// AlarmLimits are the numbers of rules, channels and silences that an owner may have.
+type AlarmLimits struct{ Rules, Channels, Silences int }
+
+// AlarmLimitsOf returns the limits of an account, or of the cluster if owner is empty.
+func AlarmLimitsOf(owner string) AlarmLimits {
+	if owner == "" {
+		return AlarmLimits{MaxAlarmRules, MaxAlarmChannels, MaxSilences}
+	}
+	return AlarmLimits{MaxAccountAlarmRules, MaxAccountAlarmChannels, MaxAccountSilences}
+}
+
+// OwnedName returns the name under which a rule or a channel of an account is stored: "ACCOUNT/NAME". The cluster's own rules and
+// channels have an empty owner and a plain name, which cannot contain a slash. An alarm or a silence belongs to the owner of its rule;
+// a silence for all rules of an account has the rule "ACCOUNT/". Owners need FeatureAccountAdmin.
+func OwnedName(owner, name string) string {
+	if owner == "" {
+		return name
+	}
+	return owner + "/" + name
+}
+
+// OwnerOfName returns the owner in a result of OwnedName.
+func OwnerOfName(stored string) string { return stored[:max(strings.IndexByte(stored, '/'), 0)] }
+
+// PlainName returns a result of OwnedName without the owner.
+func PlainName(stored string) string { return stored[strings.IndexByte(stored, '/')+1:] }
+
+// PlainNames applies PlainName to each name.
+func PlainNames(stored []string) (names []string) {
+	for _, name := range stored {
+		names = append(names, PlainName(name))
+	}
+	return names
+}
 
 // Severity is how urgent an alarm is.
 type Severity string
@@ -79,8 +125,19 @@ type Alarm struct {
 	Silenced bool `json:"silenced,omitempty"`
 
 	Acknowledged   time.Time `json:"acknowledged,omitzero"`
-	AcknowledgedBy string    `json:"acknowledgedBy,omitempty"` // a key's id, or an address
+	AcknowledgedBy string    `json:"acknowledgedBy,omitempty"` // an operator key's id, an address, or ACCOUNT/USER by name
 	Comment        string    `json:"comment,omitempty"`        // of the acknowledgement
+
+	AccountName string `json:"accountName,omitempty"` // of Subject.Account, even if it was deleted; not stored, but set in a copy
+}
+
+// SubjectName describes the subject, with the name of its account if that is known.
+func (a *Alarm) SubjectName() string {
+	named := a.Subject
+	if a.AccountName != "" && (a.Account != FirstAccount || a.Scope == ScopeAccount) {
+		named.Account = a.AccountName
+	}
+	return named.String()
 }
 
 // Summary says in one line what is wrong.
@@ -89,7 +146,7 @@ func (a *Alarm) Summary() string {
 	if a.Below {
 		side = "below"
 	}
-	return fmt.Sprintf("%s: %s: %s, %s %s", a.Subject, info.Help, info.Unit.Format(a.Value), side, info.Unit.Format(a.Threshold))
+	return fmt.Sprintf("%s: %s: %s, %s %s", a.SubjectName(), info.Help, info.Unit.Format(a.Value), side, info.Unit.Format(a.Threshold))
 }
 
 // AlarmChange is the kind of an AlarmEvent.
@@ -138,8 +195,10 @@ type Silence struct {
 	Account string    `json:"account,omitempty"`
 	Match   string    `json:"match,omitempty"` // as in AlarmRule
 	Until   time.Time `json:"until"`
-	By      string    `json:"by,omitempty"` // a key's id, or an address
+	By      string    `json:"by,omitempty"` // as Alarm.AcknowledgedBy
 	Comment string    `json:"comment,omitempty"`
+
+	AccountName string `json:"accountName,omitempty"` // of Account; not stored, but set in a copy
 }
 
 // ChannelKind is the format in which a channel receives alarms.

@@ -39,6 +39,43 @@ type Audited struct {
 
 	Refused string `json:"refused,omitempty"` // the reason if the request was refused; then nothing was changed
 	Times   uint64 `json:"times,omitempty"`   // number of such requests in ten seconds (see AuditCount); 0 for a change
+
+	// The following fields exist from FeatureAuditDetails on. Names are those at the time of the record.
+	AccountName string `json:"accountName,omitempty"` // of the caller's account
+	UserName    string `json:"userName,omitempty"`    // of the caller
+	Owner       string `json:"owner,omitempty"`       // number of the account that the resource belongs to; empty for the cluster's resources
+	OwnerName   string `json:"ownerName,omitempty"`
+	TargetUser  string `json:"targetUser,omitempty"` // name of the user that was changed, or whose key was changed
+
+	Changes []ValueChange `json:"changes,omitempty"`
+}
+
+// ValueChange has the old and the new value of one setting. A secret is shown as Mask, and a very long value ends with "…".
+type ValueChange struct {
+	Field string `json:"field"`
+	Old   string `json:"old,omitempty"` // empty if the resource was created, or the setting had no value
+	New   string `json:"new,omitempty"` // empty if the resource was deleted, or the setting has no value
+}
+
+// The categories of audit records.
+const (
+	AuditChanges  = "changes"
+	AuditRefusals = "refusals"
+	AuditMessages = "messages" // aggregated requests that were allowed
+)
+
+// AuditCategories lists them all.
+var AuditCategories = []string{AuditChanges, AuditRefusals, AuditMessages}
+
+// Category returns one of AuditCategories.
+func (r *Audited) Category() string {
+	switch {
+	case r.Refused != "":
+		return AuditRefusals
+	case r.Times > 0:
+		return AuditMessages
+	}
+	return AuditChanges
 }
 
 // AuditCount counts similar requests, which a node reports together instead of in one record each. It is used for refused requests

@@ -23,6 +23,8 @@ type Queue struct {
 	// DeadLetterName is the name of Attributes.DeadLetter.Queue. It is not stored. The code that reads a queue for a front end sets
 	// it in a copy.
 	DeadLetterName string
+	// SharedBy is the name of Owner in a copy for the list of another account, with which the queue is shared. It is not stored.
+	SharedBy string
 }
 
 // Shard says where one shard of a queue lives.

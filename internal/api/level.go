@@ -84,6 +84,14 @@ const (
 	FeatureSessionRevocation  = Level3 // the metadata records console sessions that ended before they expired
 	FeaturePeerLevel          = Level3 // Sites has PeerLevel
 
+	// FeatureAuditDetails stands for the names, the owner and the changed values in audit records, and for the names that the metadata
+	// keeps of deleted accounts and users.
+	FeatureAuditDetails = Level3
+
+	// FeatureAccountAdmin stands for account administrators, offered shares, and alarm settings that belong to an account. Users and
+	// shares are copied to the other site, so code that stores them must compare this constant with Sites.SharedLevel.
+	FeatureAccountAdmin = Level3
+
 	// FeatureSQS stands for all that Amazon SQS needs beyond level 2: Receipt, Receive.SQSRules, Send.Delays, MessageAttributes,
 	// SQSAttributes, a queue's delay, a visibility timeout of 0, the names of ValidQueueName, and deleting a dead-letter queue that
 	// is in use. The other site must understand these too, so code must compare this constant with Sites.SharedLevel.

@@ -148,6 +148,7 @@ type LoadQuery struct {
 	By            string // one of LoadSortKeys; empty: in order of creation
 	Offset, Limit int
 	Visible       func(name string) bool // reports whether the caller may see a queue; nil: all queues
+	Shared        bool                   // also list the queues that other accounts share with the account
 }
 
 // LoadSortKeys are the keys by which queues can be sorted. "name" sorts in ascending order, and all other keys in descending order.

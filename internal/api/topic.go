@@ -68,6 +68,8 @@ type Topic struct {
 	Version      uint64 // grows with every change of an attribute
 	Created      time.Time
 	Modified     time.Time
+
+	SharedBy string // as for a Queue
 }
 
 // TopicSettings are the attributes that a client passes when it creates or changes a topic. A nil field was not given: it gets the

@@ -54,7 +54,7 @@ func TestAlarmAndHistoryCommands(t *testing.T) {
 			{"alarm rule set deep --metric active --above 10 --clear 20", exit.Failure, "where it still fires"},
 			{"alarm rule set deep --metric active --above 10 --channel x", exit.Failure, `no channel "x"`},
 			{"alarm rule set deep --metric active --above 10 --clear 2 --channel ops --account first", exit.OK,
-				"deep queue of account 1 active > 10 at 2 warning ops ok"},
+				"deep queue of account first active > 10 at 2 warning ops ok"},
 			{"alarm rule set deep --for 5m", exit.OK, "active > 10 for 5m at 2 warning ops"},
 			{"alarm rule set deep --match a --match b --except c --except d", exit.OK, "queue a,b except c,d"},
 			{"alarm rule set deep", exit.OK, "matches nothing that exists now; check its account and name patterns cmq: no channel receives the rule's warning alarms"},

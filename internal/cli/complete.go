@@ -178,7 +178,7 @@ func (a completions) fetchNames(names func(ctx context.Context, c *client.Client
 
 func (a completions) queueNames(_ []string, begun string) []string {
 	return a.fetchNames(func(ctx context.Context, c *client.Client) (names []string) {
-		page, _ := c.ListQueues(ctx, client.ListOptions{Search: begun, Limit: 50}) // more than a screen of names is not useful
+		page, _ := c.ListQueues(ctx, client.ListOptions{Search: begun, Limit: 50, IncludeShared: true}) // more than a screen of names is not useful
 		for _, q := range page.Queues {
 			names = append(names, q.Name)
 		}
@@ -188,7 +188,7 @@ func (a completions) queueNames(_ []string, begun string) []string {
 
 func (a completions) topicNames(_ []string, begun string) []string {
 	return a.fetchNames(func(ctx context.Context, c *client.Client) (names []string) {
-		page, _ := c.ListTopics(ctx, client.ListOptions{Search: begun, Limit: 50})
+		page, _ := c.ListTopics(ctx, client.ListOptions{Search: begun, Limit: 50, IncludeShared: true})
 		for _, t := range page.Topics {
 			names = append(names, t.Name)
 		}
@@ -199,7 +199,7 @@ func (a completions) topicNames(_ []string, begun string) []string {
 // subscriptionNames completes the subscriptions of the topic in the first argument.
 func (a completions) subscriptionNames(args []string, begun string) []string {
 	return a.fetchNames(func(ctx context.Context, c *client.Client) (names []string) {
-		page, _ := c.Topic(args[0]).Subscriptions(ctx, client.ListOptions{Search: begun, Limit: 50})
+		page, _ := c.Topic(args[0]).Subscriptions(ctx, client.ListOptions{Search: begun, Limit: 50, IncludeShared: true})
 		for _, s := range page.Subscriptions {
 			names = append(names, s.Name)
 		}

@@ -31,7 +31,7 @@ var incompleteOutput = map[string]struct {
 // the node does not report its feature level, there is no note.
 func noteIncompleteOutput(a *app.App, cmd *cobra.Command) {
 	feature, listed := incompleteOutput[cmd.CommandPath()]
-	if !listed {
+	if !listed || a.ActsAsAccount {
 		return
 	}
 	admin, _ := cmd.Flags().GetString("admin") // all of these commands have the flag

@@ -86,7 +86,21 @@ func (b *Backend) ListQueues(ctx context.Context, t Target, search string, offse
 	}, b.queueFilter(&t))
 }
 
+func (b *Backend) ListQueuesWithShared(ctx context.Context, t Target, search string, offset, limit int) (total int, queues []*api.Queue, err error) {
+	return visiblePage(&t, offset, limit, func(offset, limit int) (int, []*api.Queue, error) {
+		return b.unguardedFor(&t).ListQueuesWithShared(ctx, t.owner, search, offset, limit)
+	}, b.queueFilter(&t))
+}
+
+func (b *Backend) ListTopicsWithShared(ctx context.Context, t Target, search string, offset, limit int) (total int, topics []*api.Topic, err error) {
+	return visiblePage(&t, offset, limit, func(offset, limit int) (int, []*api.Topic, error) {
+		return b.unguardedFor(&t).ListTopicsWithShared(ctx, t.owner, search, offset, limit)
+	}, func(topic *api.Topic) bool { return b.canSee(&t, topic.Name, "") })
+}
+
+// QueueLoads includes the queues that other accounts share with the caller's account.
 func (b *Backend) QueueLoads(ctx context.Context, t Target, order api.LoadQuery) (*api.LoadList, error) {
+	order.Shared = true
 	if !t.caller.Principal.Root() {
 		order.Visible = func(name string) bool { return b.canSee(&t, name, "") }
 	}

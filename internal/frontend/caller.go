@@ -85,6 +85,9 @@ func (d *Denied) Error() string {
 		d.Principal.User(), d.Principal.KeyID(), permissions[d.Action].Qualified(), d.resourceName(), d.Principal.KeyID(), permissions[d.Action], d.Name)
 }
 
+// Permission returns the name of the missing permission.
+func (d *Denied) Permission() string { return permissions[d.Action].String() }
+
 // resourceName returns the kind and name of the resource.
 func (d *Denied) resourceName() string {
 	if d.Kind != policy.Queue {

@@ -80,6 +80,11 @@ type Unguarded interface {
 	// Shared returns the queue or topic that another account shares with this account under the name, or nil.
 	Shared(account string, topic bool, name string) *api.Sharing
 
+	// ListQueuesWithShared and ListTopicsWithShared list the account's own queues or topics, and then those that other accounts share with
+	// it. These have the account's names for them, and SharedBy.
+	ListQueuesWithShared(ctx context.Context, account, search string, offset, limit int) (total int, queues []*api.Queue, err error)
+	ListTopicsWithShared(ctx context.Context, account, search string, offset, limit int) (total int, topics []*api.Topic, err error)
+
 	// Creator returns the number of the user that created the account's queue or topic with this name, or "" if there is no such
 	// resource. A resource that another account shares counts as created by the root user.
 	Creator(account string, topic bool, name string) string

@@ -28,6 +28,13 @@ func (n *Node) adminConfig() adminserver.Config {
 		},
 		Auth: adminserver.Auth{
 			Unsigned: adminserver.UnsignedAdmin(n.opt.UnsignedAdmin), TrustedProxies: n.trustedProxies, Key: n.keys.Key,
+			IsAdministrator: n.keys.IsAdministrator, RecordRefusal: n.notes.RecordRefusal,
+			TakeQuota: func(account string, bytes int) error {
+				if excess := n.quotas.Limiter.Take(account, bytes); excess != nil {
+					return excess
+				}
+				return nil
+			},
 			SecretKeys: func() [][]byte {
 				if n.opt.Secret == nil {
 					return nil
@@ -86,6 +93,16 @@ func (n *Node) adminConfig() adminserver.Config {
 		},
 		Dev: n.opt.TestServer.Admin,
 	}
+}
+
+// serveAdminForAccounts serves an admin request that has arrived at the address for clients.
+func (n *Node) serveAdminForAccounts(w http.ResponseWriter, r *http.Request) {
+	admin := n.admin.Load()
+	if admin == nil {
+		http.Error(w, errStarting.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	admin.ServeAccounts(w, r)
 }
 
 // servePeerAdmin serves an admin request that another node relays.

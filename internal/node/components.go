@@ -239,6 +239,10 @@ func (n *Node) buildObservability() (err error) {
 		})
 	}
 	n.sender = &notify.Sender{Web: n.push.NewOperatorClient()}
+	n.sender.AccountWeb, err = n.push.NewAccountClient()
+	if err != nil {
+		return err
+	}
 	if o.Mail.Addr != "" {
 		n.sender.Mail, err = mail.New(o.Mail)
 		if err != nil {

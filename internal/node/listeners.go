@@ -10,6 +10,7 @@ import (
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
@@ -32,7 +33,7 @@ func (n *Node) startFrontends() {
 	backend := frontend.NewBackendWithClock(n.opt.TestServer.wrap(frontendRouter{n.router, n.vault, n.monitoring.Monitor}), n.clock)
 	pages := n.newConsole(backend)
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
-		Pages: pages, PagesPath: n.opt.Console,
+		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",
 		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, NodeClock: n.clock, Proxies: n.trustedProxies,
 		Backend: backend, Keys: n.keys, Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.push.CheckEndpoint, Protocols: n.push.Protocols(),
@@ -155,7 +156,7 @@ func (n *Node) watchKeys() {
 		select {
 		case <-changed:
 		case <-tick.C:
-			for _, id := range slices.Concat(n.httpServer.Used(), n.tcpServer.Used(), n.console.Used()) {
+			for _, id := range slices.Concat(n.httpServer.Used(), n.tcpServer.Used(), n.console.Used(), n.admin.Load().Used()) {
 				unreported[id] = true
 			}
 			n.keys.ReportUses(n.ctx, unreported)

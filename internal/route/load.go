@@ -26,6 +26,9 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 	}
 	table := r.cfg.Meta.Table()
 	queues := table.Queues(owner)
+	if o.Shared {
+		queues = slices.Concat(queues, r.sharedQueues(table, owner))
+	}
 	loads := r.loadsOfBothSites(ctx, table, queues)
 	byID := make(map[api.QueueID]*api.QueueLoad, len(queues))
 	all := make([]api.QueueLoad, len(queues))

@@ -29,6 +29,7 @@ type Table interface {
 	Relocation(of api.QueueID) *api.Relocation // of a queue or topic; nil: none is in progress
 
 	Share(with string, topic bool, as string) *api.Sharing // nil: not found
+	SharedWith(account string) []*api.Sharing              // including offers
 	Account(number string) *api.Account                    // nil: not found
 
 	SigningKey() *api.SigningKey // as stored; nil: not created yet

@@ -3,6 +3,7 @@ package route
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -12,7 +13,7 @@ import (
 func (r *Router) Shared(account string, topic bool, name string) *api.Sharing {
 	table := r.cfg.Meta.Table()
 	x := table.Share(account, topic, name)
-	if x == nil {
+	if x == nil || x.IsOffer() {
 		return nil
 	}
 	if owner := table.Account(x.Owner); owner == nil || !owner.Enabled {
@@ -49,4 +50,44 @@ func (r *Router) creator(account string, topic bool, name string) string {
 		return cmp.Or(q.Creator, q.Owner)
 	}
 	return ""
+}
+
+// sharedQueues returns the queues that other accounts share with an account, under their names in that account.
+func (r *Router) sharedQueues(table Table, account string) (list []*api.Queue) {
+	for _, x := range table.SharedWith(account) {
+		if q := table.Queue(x.Owner, x.Name); q != nil && !x.Topic && r.Shared(account, false, x.As) != nil {
+			q = new(*q)
+			q.Name, q.SharedBy, q.Attributes.SQS.Stored, q.Attributes.SQS.Tags = x.As, table.Account(x.Owner).Name, "", ""
+			list = append(list, q)
+		}
+	}
+	return list
+}
+
+// ListQueuesWithShared is like ListQueues, but continues with the queues that other accounts share with the account.
+func (r *Router) ListQueuesWithShared(ctx context.Context, account, search string, offset, limit int) (int, []*api.Queue, error) {
+	if err := r.sync(ctx); err != nil {
+		return 0, nil, err
+	}
+	table := r.cfg.Meta.Table()
+	total, list := page(slices.Concat(table.Queues(account), r.sharedQueues(table, account)), search, offset, limit, func(q *api.Queue) string { return q.Name })
+	return total, list, nil
+}
+
+// ListTopicsWithShared is like ListTopics, but continues with the topics that other accounts share with the account.
+func (r *Router) ListTopicsWithShared(ctx context.Context, account, search string, offset, limit int) (int, []*api.Topic, error) {
+	if err := r.sync(ctx); err != nil {
+		return 0, nil, err
+	}
+	table := r.cfg.Meta.Table()
+	all := slices.Clone(table.Topics(account))
+	for _, x := range table.SharedWith(account) {
+		if t := table.Topic(x.Owner, x.Name); t != nil && x.Topic && r.Shared(account, true, x.As) != nil {
+			t = new(*t)
+			t.Name, t.SharedBy, t.SNS.Stored, t.SNS.Tags = x.As, table.Account(x.Owner).Name, "", ""
+			all = append(all, t)
+		}
+	}
+	total, list := page(all, search, offset, limit, func(t *api.Topic) string { return t.Name })
+	return total, list, nil
 }

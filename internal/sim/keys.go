@@ -22,6 +22,7 @@ type keyLedger struct {
 	created int
 
 	signedOut []endedSession
+	users     []*createdUser
 }
 
 // revocation is a key that a site has deleted or disabled.
@@ -50,6 +51,7 @@ func (f *fault) revoke() {
 		id := pick(f.rng, keys).ID
 		f.logf("%s at site %d", id, at.id)
 		o.change(at, pick(f.rng, []meta.Command{&meta.DeleteKey{ID: id}, &meta.EnableKey{ID: id}}), o.keys.newKey())
+		o.change(at, o.keys.replaceUser(at)...)
 	})
 }
 
@@ -84,6 +86,7 @@ func (l *keyLedger) recordRevocation(s *site, key string) {
 // have newly arrived at the site.
 func (l *keyLedger) check(s *site) {
 	l.checkSessions(s)
+	l.checkNames(s)
 	for _, r := range l.revoked {
 		switch known := slices.Contains(r.sites, s); {
 		case s.restored != nil:

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -20,10 +21,24 @@ func requireOperatorKey(do func(*pageRequest)) func(*pageRequest) {
 	}
 }
 
-// admin returns a client for the node's admin server. It signs with the operator's key, like a client on another machine.
+// requireAdministrator guards the pages that manage an account. They need an operator's key, or the key of an account administrator,
+// whom the admin server limits to that account.
+func requireAdministrator(do func(*pageRequest)) func(*pageRequest) {
+	return requireAnyKey(func(v *pageRequest) {
+		if v.Manages {
+			do(v)
+		} else {
+			v.askToSignIn(v.t("signin.needsAdministrator"))
+		}
+	})
+}
+
+// admin returns a client for the node's admin server. It signs like a client on another machine: with the operator's key, or else with
+// the account's key.
 func (v *pageRequest) admin() *adminapi.Client {
+	key := cmp.Or(v.operator, v.accountKey)
 	return &adminapi.Client{
-		URL: "http://console", Credentials: adminapi.Credentials{ID: v.operator.ID, Key: []byte(v.operator.Secret)},
+		URL: "http://console", Credentials: adminapi.Credentials{ID: key.ID, Key: []byte(key.Secret)},
 		Transport: adminapi.HandlerTransport(func(w http.ResponseWriter, r *http.Request) {
 			r.RemoteAddr = v.r.RemoteAddr // for the audit log
 			v.config.Admin.ServeHTTP(w, r)

@@ -19,10 +19,10 @@ func (v *pageRequest) accountAlarms() (list []api.Alarm, err error) {
 	return list, err
 }
 
-// activeAlarms returns the cluster's alarms and the alarm configuration to an operator. Other users get only the alarms of their
-// account.
+// activeAlarms returns the cluster's alarms and the alarm configuration to an operator, and those of the account to its
+// administrator. Other users get only the alarms of their account.
 func (v *pageRequest) activeAlarms(offset, limit int) (adminapi.Alarms, error) {
-	if v.operator != nil {
+	if v.Manages {
 		return adminapi.ListAlarms.Call(v.r.Context(), v.admin(), queryOf("offset", offset, "limit", limit))
 	}
 	list, err := v.accountAlarms()
@@ -74,7 +74,8 @@ func alarmSetup(name, command string) handler {
 			return err
 		}
 		v.Commands = []string{command}
-		return v.renderPage(name, v.t("menu.alarms"), &alarmsPage{all, newPaging(page, len(all.Active), all.Total), api.ChannelKinds})
+		kinds := slices.DeleteFunc(slices.Clone(api.ChannelKinds), func(k api.ChannelKind) bool { return k == api.ChannelHeartbeat && v.operator == nil })
+		return v.renderPage(name, v.t("menu.alarms"), &alarmsPage{all, newPaging(page, len(all.Active), all.Total), kinds})
 	}
 }
 
@@ -98,8 +99,8 @@ func (v *pageRequest) changeAlarms(change *adminapi.AlarmChange, done, next stri
 }
 
 func (v *pageRequest) acknowledge() error {
-	if v.operator == nil {
-		v.askToSignIn(v.t("signin.needsOperator"))
+	if !v.Manages {
+		v.askToSignIn(v.t("signin.needsAdministrator"))
 		return nil
 	}
 	return v.changeAlarms(&adminapi.AlarmChange{Do: adminapi.Acknowledge, Comment: v.formValue("comment")}, "acknowledged", "alarms")

@@ -22,7 +22,7 @@ func TestPagesForOperators(t *testing.T) {
 	s := open(t)
 	s.signIn(key)
 	for _, path := range []string{"cluster", "access", "audit", "usage"} {
-		require.Contains(t, s.pageWithStatus(401, path), "This needs an operator")
+		require.Contains(t, s.pageWithStatus(401, path), "an operator key")
 		status, _ := s.post(path)
 		require.Contains(t, []int{401, 404}, status, path)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
@@ -14,9 +15,8 @@ type overview struct {
 	Busy, Waiting []*api.QueueLoad
 	Charts        *charts
 
-	// For operators only:
-	Nodes   *nodeList
-	Changes []api.Audited
+	Nodes   *nodeList              // for operators
+	Changes []adminapi.AuditRecord // for operators and account administrators
 }
 
 // maxOverviewRows is the number of rows in each list of the start page.
@@ -48,9 +48,9 @@ func (v *pageRequest) overview() (err error) {
 	if v.operator != nil {
 		data.Nodes, _ = v.fetchNodes(nil)
 	}
-	if v.operator != nil && v.r.Header.Get("Cmq-Live") == "" { // reading the audit log is too expensive for every live refresh
-		text, _ := v.auditSince(v.config.Clock.Now().Add(-time.Hour))
-		data.Changes = parseAuditRecords(firstOf(newestLines(text, isChange), maxOverviewRows))
+	if v.Manages && v.r.Header.Get("Cmq-Live") == "" { // a live refresh does not replace this section
+		page, _ := v.auditPage(v.config.Clock.Now().Add(-time.Hour), queryOf("only", api.AuditChanges, "limit", maxOverviewRows))
+		data.Changes = page.Records
 	}
 	return v.renderPage("overview", v.t("menu.overview"), data)
 }

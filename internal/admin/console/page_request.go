@@ -30,8 +30,9 @@ type pageRequest struct {
 
 	oneSiteOnly bool // the admin handler has warned that the other site does not have a change yet
 
-	userNames map[string]map[string]string // cache for UserName, by account and user number
-	firing    alarmList                    // cache for Firing
+	accountKey *api.AccessKey // the key of caller
+
+	firing alarmList // cache for Firing
 
 	deadLetterQueues map[api.QueueID]bool // cache for IsDeadLetterQueue
 
@@ -49,6 +50,8 @@ type pageFrame struct {
 	Here    string // the path and query of this page, relative to the console's root
 
 	Account, Key string // of the signed-in account key; empty if there is none
+	User         string // the number of that key's user
+	Manages      bool   // the user is an operator, or an administrator of Account
 	Root         bool   // the key belongs to the account's root user
 	Operator     string // ID of the signed-in operator's key; empty if there is none
 
@@ -213,6 +216,7 @@ type errorPage struct {
 	Details string // the API's error text; may be empty
 	Do      string // advice for the user; may be empty
 	Request string
+	Explain template.URL // of the page that explains a refusal; may be empty
 }
 
 // showError renders the error page that fits an error from the cluster or the admin handler.
@@ -255,6 +259,9 @@ func (v *pageRequest) showFailure(status int, key string, err error) {
 	}
 	if err != nil {
 		t.Details = errorText(err)
+	}
+	if denied, ok := errors.AsType[*frontend.Denied](err); ok {
+		t.Explain = link(v.Up+"why", "action", denied.Permission(), "resource", denied.Name)
 	}
 	v.render(status, "trouble", t.What, t)
 }

@@ -11,7 +11,7 @@ import (
 // mainActions are the representative queue actions that the permissions page shows.
 var mainActions = []string{"SendMessage", "ReceiveMessage", "PeekMessage", "StartJob", "SetQueueAttributes", "DeleteQueue"}
 
-// permissionsPage shows the permissions of users on a queue. Only operators see the permissions of other users.
+// permissionsPage shows the permissions of users on a queue. Only operators and account administrators see the permissions of other users.
 type permissionsPage struct {
 	Actions []string
 	Users   [][]adminapi.ExplainResult // for each user, one answer per action
@@ -22,7 +22,7 @@ type permissionsPage struct {
 func (v *pageRequest) permissions(q *queueHead) error {
 	data := &permissionsPage{Actions: mainActions}
 	v.Commands = []string{"cmq access explain --key " + shellQuote(v.Key) + " SendMessage " + q.Name}
-	if v.operator == nil {
+	if !v.Manages {
 		return v.renderPage("permissions", q.Name, data)
 	}
 	users, noUsers := v.usersOf(v.Account)
@@ -30,7 +30,9 @@ func (v *pageRequest) permissions(q *queueHead) error {
 	if err = cmp.Or(noUsers, err); err != nil {
 		return err
 	}
-	data.Shares = slices.DeleteFunc(shares.Shares, func(s adminapi.Share) bool { return s.Owner != v.Account || !strings.EqualFold(s.Queue, q.Name) })
+	data.Shares = slices.DeleteFunc(shares.Shares, func(s adminapi.Share) bool {
+		return s.Owner != v.Account || s.Offered || !strings.EqualFold(s.Queue, q.Name)
+	})
 	users, data.Paging = paged(v, users)
 	for _, u := range users {
 		row := make([]adminapi.ExplainResult, len(mainActions))

@@ -112,24 +112,44 @@ type explainPage struct {
 }
 
 func (v *pageRequest) explain(a *accessHead) (err error) {
-	data := &explainPage{}
+	data := &explainPage{Actions: actionNames()}
 	data.Users, err = v.usersOf(a.Number)
 	if err != nil {
 		return err
 	}
-	for do := frontend.CreateQueue; do < frontend.ActionEnd; do++ {
-		data.Actions = append(data.Actions, do.String())
-	}
-	slices.Sort(data.Actions)
 	v.Commands = []string{"cmq access explain USER SendMessage QUEUE" + a.flag()}
 	if q := (adminapi.ExplainRequest{Account: a.Number, User: v.formValue("user"), Action: v.formValue("action"), Resource: v.formValue("resource"), From: v.formValue("from")}); q.Action != "" {
 		v.Commands = []string{fmt.Sprintf("cmq access explain %s %s %s", shellQuote(q.User), shellQuote(q.Action), shellQuote(q.Resource)) + formatFlags("from", q.From) + a.flag()}
-		result, err := adminapi.ExplainAccess.Call(v.r.Context(), v.admin(), &q)
-		if err != nil {
-			v.Bad = err.Error()
-		} else {
-			data.Answer = &result
-		}
+		data.Answer = v.askWhy(&q)
 	}
 	return v.renderPage("explain", v.t("tab.explain"), data)
+}
+
+// explainOwn lets every user ask about the key that it has signed in with.
+func (v *pageRequest) explainOwn() error {
+	data := &explainPage{Actions: actionNames()}
+	v.Commands = []string{"cmq access explain SendMessage QUEUE"}
+	if q := (adminapi.ExplainRequest{Key: v.Key, Action: v.formValue("action"), Resource: v.formValue("resource"), From: v.formValue("from")}); q.Action != "" {
+		v.Commands = []string{"cmq access explain " + shellQuote(q.Action) + " " + shellQuote(q.Resource) + formatFlags("from", q.From)}
+		data.Answer = v.askWhy(&q)
+	}
+	return v.renderPage("explain", v.t("menu.why"), data)
+}
+
+// askWhy returns the answer to a question. After an error it sets v.Bad and returns nil.
+func (v *pageRequest) askWhy(q *adminapi.ExplainRequest) *adminapi.ExplainResult {
+	result, err := adminapi.ExplainAccess.Call(v.r.Context(), v.admin(), q)
+	if err != nil {
+		v.Bad = err.Error()
+		return nil
+	}
+	return &result
+}
+
+func actionNames() (names []string) {
+	for do := frontend.CreateQueue; do < frontend.ActionEnd; do++ {
+		names = append(names, do.String())
+	}
+	slices.Sort(names)
+	return names
 }

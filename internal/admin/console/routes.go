@@ -46,11 +46,11 @@ var routes = []route{
 	topicRoute("/settings", (*pageRequest).topicSettings, (*pageRequest).setTopic),
 	topicRoute("/delete", (*pageRequest).deleteTopic, (*pageRequest).deleteTopic),
 	{"alarms", "alarms", requireAnyKey, (*pageRequest).alarms, (*pageRequest).acknowledge},
-	{"alarms/history", "alarms", requireOperatorKey, (*pageRequest).alarmHistory, nil},
-	{"alarms/rules", "alarms", requireOperatorKey, alarmSetup("rules", "cmq alarm rule list"), (*pageRequest).deleteRule},
-	{"alarms/rule", "alarms", requireOperatorKey, (*pageRequest).rule, (*pageRequest).putRule},
-	{"alarms/silences", "alarms", requireOperatorKey, alarmSetup("silences", "cmq alarm silences"), (*pageRequest).changeSilence},
-	{"alarms/channels", "alarms", requireOperatorKey, alarmSetup("channels", "cmq alarm channel list"), (*pageRequest).changeChannel},
+	{"alarms/history", "alarms", requireAdministrator, (*pageRequest).alarmHistory, nil},
+	{"alarms/rules", "alarms", requireAdministrator, alarmSetup("rules", "cmq alarm rule list"), (*pageRequest).deleteRule},
+	{"alarms/rule", "alarms", requireAdministrator, (*pageRequest).rule, (*pageRequest).putRule},
+	{"alarms/silences", "alarms", requireAdministrator, alarmSetup("silences", "cmq alarm silences"), (*pageRequest).changeSilence},
+	{"alarms/channels", "alarms", requireAdministrator, alarmSetup("channels", "cmq alarm channel list"), (*pageRequest).changeChannel},
 	{"cluster", "cluster", requireOperatorKey, (*pageRequest).cluster, nil},
 	{"cluster/charts", "cluster", requireOperatorKey, (*pageRequest).clusterCharts, nil},
 	{"cluster/moves", "cluster", requireOperatorKey, (*pageRequest).relocations, nil},
@@ -69,9 +69,10 @@ var routes = []route{
 	accessRoute("/explain", (*pageRequest).explain, nil),
 	accessRoute("/shares", (*pageRequest).shares, (*pageRequest).changeShare),
 	accessRoute("/quotas", (*pageRequest).quotas, (*pageRequest).setQuotas),
-	accessRoute("/accounts", (*pageRequest).accounts, (*pageRequest).changeAccount),
-	{"audit", "audit", requireOperatorKey, (*pageRequest).audit, nil},
-	{"usage", "usage", requireOperatorKey, (*pageRequest).usage, nil},
+	forOperators(accessRoute("/accounts", (*pageRequest).accounts, (*pageRequest).changeAccount)),
+	{"why", "why", requireAccountKey, (*pageRequest).explainOwn, nil},
+	{"audit", "audit", requireAdministrator, (*pageRequest).audit, nil},
+	{"usage", "usage", requireAdministrator, (*pageRequest).usage, nil},
 }
 
 func queueRoute(path string, show, change func(*pageRequest, *queueHead) error) route {
@@ -87,7 +88,12 @@ func placementRoute(kind string) route {
 }
 
 func accessRoute(path string, show, change func(*pageRequest, *accessHead) error) route {
-	return route{"access" + path, "access", requireOperatorKey, withSubject((*pageRequest).accessHead, show), withSubject((*pageRequest).accessHead, change)}
+	return route{"access" + path, "access", requireAdministrator, withSubject((*pageRequest).accessHead, show), withSubject((*pageRequest).accessHead, change)}
+}
+
+func forOperators(r route) route {
+	r.guard = requireOperatorKey
+	return r
 }
 
 // withSubject returns a handler that first looks up the queue, topic or account named in the URL, and then calls do.

@@ -71,7 +71,20 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 	if r.Below {
 		side = "below"
 	}
-	all := v.t("form.all")
+	all, known := v.t("form.all"), api.Scopes
+	where := []*field{
+		{Name: "match", Flag: "match", Label: v.t("rule.match"), Now: r.Match, Hint: v.t("rule.matchHint")},
+		{Name: "except", Flag: "except", Label: v.t("rule.except"), Now: r.Except},
+	}
+	if v.operator != nil {
+		where = append(where, &field{Name: "account", Flag: "account", Label: v.t("usage.account"), Now: r.Account, Hint: all})
+	} else {
+		known = []api.Scope{api.ScopeQueue, api.ScopeSubscription, api.ScopeAccount}
+		metrics = slices.DeleteFunc(metrics, func(o option) bool {
+			var m api.Metric
+			return m.UnmarshalText([]byte(o.Value)) != nil || !slices.ContainsFunc(known, func(s api.Scope) bool { return s.Check(m) == nil })
+		})
+	}
 	return v.form(
 		group{v.t("rule.when"), []*field{
 			{Name: "metric", Flag: "metric", Label: v.t("rule.metric"), Now: r.Metric.String(), Options: metrics},
@@ -81,12 +94,9 @@ func (v *pageRequest) ruleForm(r *api.AlarmRule) *form {
 			{Name: "clear", Duration: true, Flag: "clear", Label: v.t("rule.clear"), Now: clears, Hint: v.t("rule.clearHint")},
 			{Name: "clearFor", Duration: true, Flag: "clear-for", Label: v.t("rule.clearFor"), Now: formatShortDuration(r.ClearForSeconds)},
 		}},
-		group{v.t("rule.where"), []*field{
-			{Name: "scopes", Flag: "scope", Each: v.parseScopes, Label: v.t("rule.scopes"), Now: scopes(r.Scopes), Hint: scopes(api.Scopes)},
-			{Name: "match", Flag: "match", Label: v.t("rule.match"), Now: r.Match, Hint: v.t("rule.matchHint")},
-			{Name: "except", Flag: "except", Label: v.t("rule.except"), Now: r.Except},
-			{Name: "account", Flag: "account", Label: v.t("usage.account"), Now: r.Account, Hint: all},
-		}},
+		group{v.t("rule.where"), append([]*field{
+			{Name: "scopes", Flag: "scope", Each: v.parseScopes, Label: v.t("rule.scopes"), Now: scopes(r.Scopes), Hint: scopes(known)},
+		}, where...)},
 		group{v.t("rule.notify"), []*field{
 			{Name: "severity", Flag: "severity", Label: v.t("rule.severity"), Now: string(r.Severity), Options: []option{{"warning", v.t("severity.warning")}, {"critical", v.t("severity.critical")}}},
 			{Name: "channels", Flag: "channel", Each: splitCommaStrings, Label: v.t("tab.channels"), Now: strings.Join(r.Channels, ", "), Hint: all},
@@ -109,8 +119,11 @@ func (v *pageRequest) parseScopes(text string) []string {
 // ruleOf builds a rule from the form. It records parse errors in f.err; the admin handler does the remaining validation.
 func ruleOf(f *form) api.AlarmRule {
 	r := api.AlarmRule{
-		Account: f.value("account"), Match: f.value("match"), Except: f.value("except"), Below: f.value("side") == "below",
+		Match: f.value("match"), Except: f.value("except"), Below: f.value("side") == "below",
 		Severity: api.Severity(f.value("severity")), Channels: splitCommaStrings(f.value("channels")), Advice: f.value("advice"), Disabled: f.value("disabled") == "true",
+	}
+	if slices.ContainsFunc(f.Groups[1].Fields, func(x *field) bool { return x.Name == "account" }) { // only operators have this field
+		r.Account = f.value("account")
 	}
 	f.check("metric", r.Metric.UnmarshalText([]byte(f.value("metric"))) == nil)
 	for _, scope := range f.v.parseScopes(f.value("scopes")) {

@@ -196,10 +196,11 @@ func (v *pageRequest) authenticateSessions() {
 		if who, _, refusal := v.authenticate(key.ID, key.Secret); refusal == nil {
 			v.caller = &frontend.Caller{Principal: who, RemoteAddr: v.client(), Plaintext: !v.provenTLS(), RequestID: v.requestID, Audit: v.config.Notes}
 			v.Account, v.Key, v.Root = who.Account(), who.KeyID(), who.Root()
+			v.accountKey, v.User, v.Manages = key, who.User(), v.isAdministrator(who.User())
 		}
 	}
 	if key := v.sessionKey(operatorCookie); key != nil && key.Owner == api.Operators {
-		v.operator, v.Operator = key, key.ID
+		v.operator, v.Operator, v.Manages = key, key.ID, true
 	}
 }
 

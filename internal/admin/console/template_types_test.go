@@ -24,7 +24,7 @@ var pageValues = map[string]struct{ head, data any }{
 	"alarm-history":  {nil, adminapi.AlarmEvents{}},
 	"alarms":         {nil, &alarmsPage{}},
 	"all-jobs":       {nil, &jobsPage{}},
-	"audit":          {&queueHead{}, &auditPage{}},
+	"audit":          {&queueHead{}, &auditView{}},
 	"channels":       {nil, &alarmsPage{}},
 	"cluster":        {nil, &clusterPage{}},
 	"cluster-charts": {nil, &charts{}},

@@ -19,7 +19,7 @@ func (v *pageRequest) topics() error {
 	v.Commands, v.Curl = []string{"cmq topic list" + formatFlags("search", v.formValue("search"))}, v.curl(frontend.ListTopic)
 	return v.authorizedCall(frontend.ListTopic, "", func(ctx context.Context, all frontend.Target) error {
 		page := v.requestedPage()
-		total, list, err := v.config.Backend.ListTopics(ctx, all, v.formValue("search"), (page-1)*pageSize, pageSize)
+		total, list, err := v.config.Backend.ListTopicsWithShared(ctx, all, v.formValue("search"), (page-1)*pageSize, pageSize)
 		if err != nil {
 			return err
 		}

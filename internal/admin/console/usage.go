@@ -37,9 +37,9 @@ func (v *pageRequest) usage() error {
 		return err
 	}
 	if v.exporting() {
-		rows := [][]any{{"day", "account", "name", "requests", "messagesIn", "bytesIn", "messagesOut", "bytesOut", "messagesDeleted", "byteSeconds"}}
+		rows := [][]any{{"day", "account", "name", "requests", "messagesIn", "bytesIn", "messagesOut", "bytesOut", "messagesDeleted", "byteSeconds", "accountName"}}
 		for _, r := range usage.Rows {
-			rows = append(rows, []any{formatTimestamp(r.Time), r.Account, nameOf(&r), r.Requests, r.In, r.InBytes, r.Out, r.OutBytes, r.Deleted, r.ByteSeconds})
+			rows = append(rows, []any{formatTimestamp(r.Time), r.Account, nameOf(&r), r.Requests, r.In, r.InBytes, r.Out, r.OutBytes, r.Deleted, r.ByteSeconds, r.AccountName})
 		}
 		return v.export("usage", usage, rows)
 	}

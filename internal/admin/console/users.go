@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -31,24 +32,6 @@ func (*usersPage) Lifetime(k adminapi.Key) string {
 func (v *pageRequest) usersOf(account string) ([]adminapi.User, error) {
 	all, err := adminapi.ListUsers.Call(v.r.Context(), v.admin(), queryOf("account", account))
 	return all.Users, err
-}
-
-// UserName returns the name of a user, or "" if it is unknown. Only operators may see user names.
-func (v *pageRequest) UserName(account, number string) string {
-	if v.operator == nil || account == "" || number == "" {
-		return ""
-	}
-	if v.userNames == nil {
-		v.userNames = map[string]map[string]string{}
-	}
-	if v.userNames[account] == nil {
-		v.userNames[account] = map[string]string{}
-		users, _ := v.usersOf(account) // after an error the page still shows the key
-		for _, u := range users {
-			v.userNames[account][u.Number] = u.Name
-		}
-	}
-	return v.userNames[account][number]
 }
 
 func (v *pageRequest) users(a *accessHead) error {
@@ -107,6 +90,11 @@ func (v *pageRequest) createUserWithKey(a *accessHead) error {
 		return errors.Join(err, undoErr)
 	}
 	return nil
+}
+
+// ManagesRootKeys reports whether the user may create and change the keys of an account's root user.
+func (v *pageRequest) ManagesRootKeys(account string) bool {
+	return v.operator != nil || account != api.FirstAccount
 }
 
 // createKey creates an access key for a user. An empty name means the root user. The name "/operator", which no user can have,

@@ -31,6 +31,7 @@ type Access struct {
 type accessHandlers struct {
 	*Node
 	Access
+	isAdministrator func(user string) bool
 }
 
 // randomPrincipalNumber returns a random 12-digit number for a new account or user. A collision is very unlikely, and the controller
@@ -46,10 +47,10 @@ func requireUsersFeature(table *meta.Table) error {
 	return requireLevel(table, api.FeatureUsers, "accounts, users and policies need feature level %d")
 }
 
-func (h *accessHandlers) listAccounts(_ context.Context, query url.Values) (none adminapi.Accounts, _ error) {
+func (h *accessHandlers) listAccounts(ctx context.Context, query url.Values) (none adminapi.Accounts, _ error) {
 	table, list := h.Meta.Table(), []adminapi.Account{}
-	if nameOrNumber := query.Get("account"); nameOrNumber != "" {
-		a, err := lookup.Account(table, nameOrNumber)
+	if s, nameOrNumber := scopeOf(ctx), query.Get("account"); nameOrNumber != "" || !s.isOperator() {
+		a, err := s.account(table, nameOrNumber)
 		if err != nil {
 			return none, err
 		}

@@ -7,24 +7,22 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/opencmq/cmq/internal/admin/lookup"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
-	"github.com/opencmq/cmq/internal/base/nearest"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/observe/alarm"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 )
 
 func (h *monitoringHandlers) changeAlarms(ctx context.Context, c *adminapi.AlarmChange) (shown adminapi.Alarms, err error) {
-	table := h.Meta.Table()
-	if err := requireMonitoringFeature(table); err != nil {
+	o, err := alarmOwnerOf(ctx, h.Meta.Table(), c.Owner)
+	if err != nil {
 		return shown, err
 	}
 	if c.Do == adminapi.TestChannel {
-		return h.alarmsToAdmin(0, defaultAlarmPageSize, nil), h.testChannel(ctx, table, c.Name)
+		return h.alarmsToAdmin(o, 0, defaultAlarmPageSize, nil), h.testChannel(ctx, o, c.Name)
 	}
-	command, err := h.alarmCommand(table, c)
+	command, err := h.alarmCommand(o, c)
 	if err != nil {
 		return shown, err
 	}
@@ -32,13 +30,14 @@ func (h *monitoringHandlers) changeAlarms(ctx context.Context, c *adminapi.Alarm
 	if errors.Is(err, api.ErrParameters) {
 		err = adminapi.Errorf(adminapi.CodeConflict, "another request changed the alarm settings at the same time; check them, and retry if your change is still needed")
 	}
-	shown = h.alarmsToAdmin(0, defaultAlarmPageSize, nil)
-	shown.Warnings = alarmWarnings(table, command)
+	shown = h.alarmsToAdmin(alarmOwner{h.Meta.Table(), o.number}, 0, defaultAlarmPageSize, nil)
+	shown.Warnings = alarmWarnings(o, command)
 	return shown, err
 }
 
 // alarmWarnings returns the reasons why a valid change currently has no effect.
-func alarmWarnings(table *meta.Table, command meta.AlarmCommand) (list []string) {
+func alarmWarnings(o alarmOwner, command meta.AlarmCommand) (list []string) {
+	table := o.table
 	switch c := command.(type) {
 	case *meta.PutAlarmRule:
 		if c.Rule.Disabled {
@@ -47,11 +46,11 @@ func alarmWarnings(table *meta.Table, command meta.AlarmCommand) (list []string)
 		if !monitor.AnySubject(table, func(s *api.Subject) bool { return alarm.Covers(&c.Rule, s) }) {
 			list = append(list, "the rule matches nothing that exists now; check its account and name patterns")
 		}
-		if len(table.AlarmChannels()) > 0 && len(monitor.ChannelsOf(table, &c.Rule)) == 0 {
+		if len(o.channels()) > 0 && len(monitor.ChannelsOf(table, &c.Rule)) == 0 {
 			list = append(list, fmt.Sprintf("no channel receives the rule's %s alarms; see: cmq alarm channel list", c.Rule.Severity))
 		}
 	case *meta.PutSilence:
-		r := alarm.Find(alarm.Rules(table.AlarmRules(), table.Sites()), c.Silence.Rule)
+		r := alarm.Find(o.rules(), c.Silence.Rule)
 		if !monitor.AnySubject(table, func(s *api.Subject) bool {
 			return alarm.Selects(c.Silence.Account, c.Silence.Match, s) && (r == nil || alarm.Covers(r, s))
 		}) {
@@ -62,34 +61,40 @@ func alarmWarnings(table *meta.Table, command meta.AlarmCommand) (list []string)
 }
 
 // alarmCommand validates a change and converts it to a metadata command. Validating here lets the errors give advice.
-func (h *monitoringHandlers) alarmCommand(table *meta.Table, c *adminapi.AlarmChange) (meta.AlarmCommand, error) {
+func (h *monitoringHandlers) alarmCommand(o alarmOwner, c *adminapi.AlarmChange) (meta.AlarmCommand, error) {
 	switch c.Do {
 	case adminapi.PutRule:
-		return putRule(table, c.Rule)
+		return putRule(o, c.Rule)
 	case adminapi.DeleteRule:
-		if alarm.IsBuiltIn(c.Name) && alarm.Find(table.AlarmRules(), c.Name) == nil {
+		if alarm.IsBuiltIn(c.Name) && alarm.Find(o.table.AlarmRulesOf(o.number), o.stored(c.Name)) == nil {
 			return nil, adminapi.Errorf(adminapi.CodeConflict, "rule %s is built in and cannot be deleted; to disable it: cmq alarm rule set %[1]s --disabled",
 				c.Name)
 		}
-		return &meta.DeleteAlarmRule{Name: c.Name}, ruleExists(table, c.Name)
+		return &meta.DeleteAlarmRule{Name: o.stored(c.Name)}, o.requireRule(c.Name)
 	case adminapi.PutChannel:
-		return h.putChannel(table, &c.Channel)
+		return h.putChannel(o, &c.Channel)
 	case adminapi.DeleteChannel:
-		if r := table.RuleWithChannel(c.Name); r != nil {
-			return nil, adminapi.Errorf(adminapi.CodeConflict, "rule %s sends to channel %s, so the channel cannot be deleted; "+
-				"change the rule first", r.Name, c.Name)
+		if err := o.requireChannel(c.Name); err != nil {
+			return nil, err
 		}
-		return &meta.DeleteAlarmChannel{Name: c.Name}, channelExists(table, c.Name)
+		if r := o.table.RuleWithChannel(o.stored(c.Name)); r != nil {
+			return nil, adminapi.Errorf(adminapi.CodeConflict, "rule %s sends to channel %s, so the channel cannot be deleted; "+
+				"change the rule first", api.PlainName(r.Name), c.Name)
+		}
+		return &meta.DeleteAlarmChannel{Name: o.stored(c.Name)}, nil
 	case adminapi.Silence:
-		return h.putSilence(table, c.Silence)
+		return h.putSilence(o, c.Silence)
 	case adminapi.Unsilence:
-		if !slices.ContainsFunc(table.Silences(h.Clock.Now()), func(s *api.Silence) bool { return s.ID == c.ID }) {
+		if !slices.ContainsFunc(o.table.SilencesOf(o.number, h.Clock.Now()), func(s *api.Silence) bool { return s.ID == c.ID }) {
 			return nil, adminapi.Errorf(adminapi.CodeNotFound, "silence %d does not exist or has ended; see: cmq alarm silences", c.ID)
 		}
 		return &meta.DeleteSilence{ID: c.ID}, nil
 	case adminapi.Acknowledge:
-		if table.Alarm(c.ID) == nil {
+		switch a := o.table.Alarm(c.ID); {
+		case a == nil || !monitor.VisibleTo(o.table, o.number)(a):
 			return nil, adminapi.Errorf(adminapi.CodeNotFound, "alarm %d is not active; see: cmq alarm list", c.ID)
+		case api.OwnerOfName(a.Rule) != o.number && monitor.AcknowledgedByOperator(a):
+			return nil, adminapi.Errorf(adminapi.CodeConflict, "an operator has already acknowledged alarm %d", c.ID)
 		}
 		return &meta.AcknowledgeAlarm{ID: c.ID, Comment: c.Comment}, badRequest(alarm.CheckText("comment", c.Comment))
 	}
@@ -97,68 +102,38 @@ func (h *monitoringHandlers) alarmCommand(table *meta.Table, c *adminapi.AlarmCh
 		"unsilence and acknowledge")
 }
 
-func putRule(table *meta.Table, r api.AlarmRule) (meta.AlarmCommand, error) {
+func putRule(o alarmOwner, r api.AlarmRule) (meta.AlarmCommand, error) {
 	r.Severity = cmp.Or(r.Severity, api.Warning)
-	if err := cmp.Or(badRequest(alarm.CheckRule(&r)), toAccountNumber(table, &r.Account)); err != nil {
+	if o.number != "" && (slices.Contains(r.Scopes, api.ScopeNode) || slices.Contains(r.Scopes, api.ScopeCluster)) {
+		return nil, errOnlyOperators("watch nodes or the cluster; the rule of an account has the scopes queue, subscription and account")
+	}
+	if err := cmp.Or(badRequest(alarm.CheckRule(&r)), o.watchedAccount(&r.Account)); err != nil {
 		return nil, err
 	}
-	for _, name := range r.Channels {
-		if err := channelExists(table, name); err != nil {
+	for i, name := range r.Channels {
+		if err := o.requireChannel(name); err != nil {
 			return nil, err
 		}
-		if table.AlarmChannel(name).Kind == api.ChannelHeartbeat {
+		r.Channels[i] = o.stored(name)
+		if o.table.AlarmChannel(r.Channels[i]).Kind == api.ChannelHeartbeat {
 			return nil, badRequest(fmt.Errorf("channel %s is a heartbeat channel, which receives no alarms", name))
 		}
 	}
-	if stored := table.AlarmRules(); alarm.Find(stored, r.Name) == nil && len(stored) >= api.MaxAlarmRules {
-		return nil, errTooMany(api.MaxAlarmRules, "rules")
+	r.Name = o.stored(r.Name)
+	if stored, limit := o.table.AlarmRulesOf(o.number), api.AlarmLimitsOf(o.number).Rules; alarm.Find(stored, r.Name) == nil && len(stored) >= limit {
+		return nil, o.errTooMany(limit, "rules")
 	}
 	return &meta.PutAlarmRule{Rule: r}, nil
 }
 
-func (h *monitoringHandlers) putSilence(table *meta.Table, s api.Silence) (meta.AlarmCommand, error) {
-	err := cmp.Or(badRequest(alarm.CheckSilence(&s, h.Clock.Now())), toAccountNumber(table, &s.Account))
-	s.By = ""
+func (h *monitoringHandlers) putSilence(o alarmOwner, s api.Silence) (meta.AlarmCommand, error) {
+	err := cmp.Or(badRequest(alarm.CheckSilence(&s, h.Clock.Now())), o.watchedAccount(&s.Account))
 	if s.Rule != "" {
-		err = cmp.Or(err, ruleExists(table, s.Rule))
+		err = cmp.Or(err, o.requireRule(s.Rule))
 	}
-	if len(table.Silences(h.Clock.Now())) >= api.MaxSilences {
-		err = cmp.Or(err, errTooMany(api.MaxSilences, "silences"))
+	if limit := api.AlarmLimitsOf(o.number).Silences; len(o.table.SilencesOf(o.number, h.Clock.Now())) >= limit {
+		err = cmp.Or(err, o.errTooMany(limit, "silences"))
 	}
+	s.Rule, s.By, s.AccountName = o.stored(s.Rule), "", ""
 	return &meta.PutSilence{Silence: s}, err
-}
-
-// toAccountNumber replaces an account's name by its number. An empty string is unchanged.
-func toAccountNumber(table *meta.Table, nameOrNumber *string) error {
-	if *nameOrNumber == "" || *nameOrNumber == api.Operators {
-		return nil
-	}
-	account, err := lookup.Account(table, *nameOrNumber)
-	if err == nil {
-		*nameOrNumber = account.Number
-	}
-	return err
-}
-
-func errTooMany(limit int, what string) error {
-	return adminapi.Errorf(adminapi.CodeConflict, "a cluster can have at most %d %s; remove one first", limit, what)
-}
-
-func ruleExists(table *meta.Table, name string) error {
-	return requireName("rule", name, alarm.Rules(table.AlarmRules(), table.Sites()), func(r *api.AlarmRule) string { return r.Name })
-}
-
-func channelExists(table *meta.Table, name string) error {
-	return requireName("channel", name, table.AlarmChannels(), func(ch *api.AlarmChannel) string { return ch.Name })
-}
-
-func requireName[T any](what, name string, all []T, nameOf func(T) string) error {
-	var names []string
-	for _, v := range all {
-		names = append(names, nameOf(v))
-	}
-	if slices.Contains(names, name) {
-		return nil
-	}
-	return adminapi.Errorf(adminapi.CodeNotFound, "there is no %s %.80q%s; see: cmq alarm %[1]s list", what, name, nearest.Hint(name, names))
 }

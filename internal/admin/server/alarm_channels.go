@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -14,8 +13,12 @@ import (
 
 // putChannel returns the command that stores a channel. If the cluster encrypts secrets, the address and the signing secret are
 // encrypted before they enter the log.
-func (h *monitoringHandlers) putChannel(table *meta.Table, c *adminapi.NewChannel) (meta.AlarmCommand, error) {
-	old := table.AlarmChannel(c.Name)
+func (h *monitoringHandlers) putChannel(o alarmOwner, c *adminapi.NewChannel) (meta.AlarmCommand, error) {
+	if err := alarm.CheckName("channel", c.Name); err != nil {
+		return nil, badRequest(err)
+	}
+	name := o.stored(c.Name)
+	old := o.table.AlarmChannel(name)
 	if old != nil && c.KeepCriticalOnly {
 		c.CriticalOnly = old.CriticalOnly
 	}
@@ -26,26 +29,25 @@ func (h *monitoringHandlers) putChannel(table *meta.Table, c *adminapi.NewChanne
 		}
 		c.Secret = to.Secret
 	}
-	target, err := h.Sender.Check(&notify.Destination{Kind: c.Kind, Address: c.Address, Secret: c.Secret})
-	err = cmp.Or(alarm.CheckName("channel", c.Name), err)
+	target, err := h.Sender.Check(&notify.Destination{Kind: c.Kind, Address: c.Address, Secret: c.Secret, OfAccount: o.number != ""})
 	if err != nil {
 		return nil, badRequest(err)
 	}
-	if old == nil && len(table.AlarmChannels()) >= api.MaxAlarmChannels {
-		return nil, errTooMany(api.MaxAlarmChannels, "channels")
+	if limit := api.AlarmLimitsOf(o.number).Channels; old == nil && len(o.channels()) >= limit {
+		return nil, o.errTooMany(limit, "channels")
 	}
-	if r := table.RuleWithChannel(c.Name); r != nil && c.Kind == api.ChannelHeartbeat {
+	if r := o.table.RuleWithChannel(name); r != nil && c.Kind == api.ChannelHeartbeat {
 		return nil, badRequest(fmt.Errorf("rule %s sends to channel %s, and a heartbeat channel receives no alarms; "+
 			"choose another name for the heartbeat channel", r.Name, c.Name))
 	}
 	return &meta.PutAlarmChannel{Channel: api.AlarmChannel{
-		Name: c.Name, Kind: c.Kind, Target: target, CriticalOnly: c.CriticalOnly, Secret: h.EncryptChannel(c.Name, c.Address+"\n"+c.Secret),
+		Name: name, Kind: c.Kind, Target: target, CriticalOnly: c.CriticalOnly, Secret: h.EncryptChannel(name, c.Address+"\n"+c.Secret),
 	}}, nil
 }
 
 // testChannel sends a test notification from this node.
-func (h *monitoringHandlers) testChannel(ctx context.Context, table *meta.Table, name string) error {
-	if err := channelExists(table, name); err != nil {
+func (h *monitoringHandlers) testChannel(ctx context.Context, o alarmOwner, name string) error {
+	if err := o.requireChannel(name); err != nil {
 		return err
 	}
 	test := api.Alarm{Rule: "test", Subject: api.Subject{Scope: api.ScopeCluster}, Severity: api.Warning, Since: h.Clock.Now().UTC()}
@@ -53,7 +55,7 @@ func (h *monitoringHandlers) testChannel(ctx context.Context, table *meta.Table,
 		ID: name + "-test-" + randomHex(8), Cluster: h.Cluster, Channel: name, Test: true,
 		Events: []*api.AlarmEvent{{Change: api.AlarmFired, Alarm: test}},
 	}
-	to, err := h.Destination(table.AlarmChannel(name))
+	to, err := h.Destination(o.table.AlarmChannel(o.stored(name)))
 	if err == nil {
 		err = h.Sender.Send(ctx, to, note)
 	}

@@ -56,15 +56,16 @@ func readCount(query url.Values, name string, to *int) (err error) {
 	return nil
 }
 
-func (h *monitoringHandlers) listAlarms(_ context.Context, query url.Values) (none adminapi.Alarms, _ error) {
+func (h *monitoringHandlers) listAlarms(ctx context.Context, query url.Values) (none adminapi.Alarms, _ error) {
 	offset, limit := 0, defaultAlarmPageSize
-	if err := cmp.Or(requireMonitoringFeature(h.Meta.Table()), readCount(query, "offset", &offset), readCount(query, "limit", &limit)); err != nil {
+	o, err := alarmOwnerOf(ctx, h.Meta.Table(), query.Get("owner"))
+	if err := cmp.Or(err, readCount(query, "offset", &offset), readCount(query, "limit", &limit)); err != nil {
 		return none, err
 	}
-	table, rule, account, severity := h.Meta.Table(), query.Get("rule"), query.Get("account"), api.Severity(query.Get("severity"))
-	err := toAccountNumber(table, &account)
-	if rule != "" {
-		err = cmp.Or(err, ruleExists(table, rule))
+	rule, account, severity := query.Get("rule"), query.Get("account"), api.Severity(query.Get("severity"))
+	err = o.watchedAccount(&account)
+	if rule != "" && o.number == "" { // an account also sees alarms of the cluster's rules, whose names it cannot list
+		err = cmp.Or(err, o.requireRule(rule))
 	}
 	if severity != "" {
 		err = cmp.Or(err, badRequest(alarm.CheckSeverity(severity)))
@@ -72,57 +73,62 @@ func (h *monitoringHandlers) listAlarms(_ context.Context, query url.Values) (no
 	if err != nil {
 		return none, err
 	}
-	return h.alarmsToAdmin(offset, limit, func(a *api.Alarm) bool {
-		return rule != "" && a.Rule != rule || severity != "" && a.Severity != severity || !alarm.Selects(account, query.Get("match"), &a.Subject)
+	return h.alarmsToAdmin(o, offset, limit, func(a *api.Alarm) bool {
+		return rule != "" && api.PlainName(a.Rule) != rule || severity != "" && a.Severity != severity || !alarm.Selects(account, query.Get("match"), &a.Subject)
 	}), nil
 }
 
-func (h *monitoringHandlers) alarmsToAdmin(offset, limit int, omit func(*api.Alarm) bool) adminapi.Alarms {
-	table := h.Meta.Table()
-	active, stored, count := monitor.ByUrgency(table), table.AlarmRules(), map[string]int{}
+func (h *monitoringHandlers) alarmsToAdmin(o alarmOwner, offset, limit int, omit func(*api.Alarm) bool) adminapi.Alarms {
+	active, stored, count := monitor.ActiveOf(o.table, o.number), o.table.AlarmRulesOf(o.number), map[string]int{}
 	for _, a := range active {
-		count[a.Rule]++
+		count[api.PlainName(a.Rule)]++
 	}
 	if omit != nil {
 		active = slices.DeleteFunc(active, omit)
 	}
+	out := adminapi.Alarms{Total: len(active), LeftOut: h.Monitor.LeftOut(o.number), Active: []api.Alarm{}, Channels: []api.AlarmChannel{}, Silences: []api.Silence{}}
 	page := active[min(offset, len(active)):]
-	out := adminapi.Alarms{
-		Total: len(active), LeftOut: h.Monitor.LeftOut(), Active: derefAll(page[:min(limit, len(page))]),
-		Channels: derefAll(table.AlarmChannels()), Silences: derefAll(table.Silences(h.Clock.Now())),
+	for _, a := range page[:min(limit, len(page))] {
+		out.Active = append(out.Active, monitor.ShownTo(o.table, o.number, a))
 	}
-	for _, r := range alarm.Rules(stored, table.Sites()) {
-		builtIn := alarm.IsBuiltIn(r.Name)
-		out.Rules = append(out.Rules, adminapi.AlarmRule{
-			AlarmRule: *r, BuiltIn: builtIn, Changed: builtIn && slices.Contains(stored, r), Firing: count[r.Name],
-		})
+	for _, r := range o.rules() {
+		shown := adminapi.AlarmRule{AlarmRule: *r, AccountName: o.table.AccountName(r.Account)}
+		shown.Name, shown.Channels = api.PlainName(r.Name), api.PlainNames(r.Channels)
+		shown.BuiltIn, shown.Firing = alarm.IsBuiltIn(shown.Name), count[shown.Name]
+		shown.Changed = shown.BuiltIn && slices.Contains(stored, r)
+		out.Rules = append(out.Rules, shown)
+	}
+	for _, ch := range o.channels() {
+		shown := *ch
+		shown.Name = api.PlainName(ch.Name)
+		out.Channels = append(out.Channels, shown)
+	}
+	for _, s := range o.table.SilencesOf(o.number, h.Clock.Now()) {
+		shown := *s
+		shown.Rule, shown.AccountName = api.PlainName(s.Rule), o.table.AccountName(s.Account)
+		out.Silences = append(out.Silences, shown)
 	}
 	return out
 }
 
-func derefAll[T any](list []*T) []T {
-	out := make([]T, len(list))
-	for i, v := range list {
-		out[i] = *v
-	}
-	return out
-}
-
-func (h *monitoringHandlers) listAlarmEvents(_ context.Context, query url.Values) (none adminapi.AlarmEvents, _ error) {
-	table, rule, before, limit := h.Meta.Table(), query.Get("rule"), 0, defaultAlarmPageSize
-	if err := cmp.Or(requireMonitoringFeature(table), readCount(query, "before", &before), readCount(query, "limit", &limit)); err != nil {
+func (h *monitoringHandlers) listAlarmEvents(ctx context.Context, query url.Values) (none adminapi.AlarmEvents, _ error) {
+	rule, before, limit := query.Get("rule"), 0, defaultAlarmPageSize
+	o, err := alarmOwnerOf(ctx, h.Meta.Table(), query.Get("owner"))
+	if err := cmp.Or(err, readCount(query, "before", &before), readCount(query, "limit", &limit)); err != nil {
 		return none, err
 	}
-	out := adminapi.AlarmEvents{Events: []api.AlarmEvent{}}
-	for e := range table.AlarmEvents(0, uint64(cmp.Or(before, math.MaxInt)-1)) {
-		if rule != "" && e.Alarm.Rule != rule {
+	out, visible := adminapi.AlarmEvents{Events: []api.AlarmEvent{}}, monitor.VisibleTo(o.table, o.number)
+	for e := range o.table.AlarmEvents(0, uint64(cmp.Or(before, math.MaxInt)-1)) {
+		if rule != "" && api.PlainName(e.Alarm.Rule) != rule || !visible(&e.Alarm) {
 			continue
 		}
 		out.More = len(out.Events) == limit
 		if out.More {
 			break
 		}
-		out.Events = append(out.Events, *e)
+		shown := *e
+		shown.Alarm = monitor.ShownTo(o.table, o.number, &e.Alarm)
+		out.Events = append(out.Events, shown)
 	}
 	return out, nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/proxy"
 )
 
-// Auth has the settings and keys with which the server authenticates operators.
+// Auth has the settings and keys with which the server authenticates its callers.
 type Auth struct {
 	Unsigned       UnsignedAdmin // empty means UnsignedOwner
 	TrustedProxies proxy.Trusted // the proxies that may name the client of a request
@@ -24,10 +24,18 @@ type Auth struct {
 	SecretKeys func() [][]byte
 	// Key returns an access key with its decrypted secret.
 	Key func(id string) (*api.AccessKey, bool)
+
+	// IsAdministrator reports whether the user with this number administers its account.
+	IsAdministrator func(user string) bool
+	// TakeQuota counts a request toward the quotas of an account, and returns an error if one is exceeded.
+	TakeQuota func(account string, bytes int) error
+	// RecordRefusal adds a refused request of an account's key to the audit log.
+	RecordRefusal func(api.AuditCount)
 }
 
 // authenticator decides which requests have operator permissions: those that are signed with the cluster secret or an operator key, and
 // unsigned requests from the node's machine (see authorizeUnsigned). Unsigned requests are how the first operator key is created.
+// account_auth.go handles the requests that are signed with the key of an account.
 type authenticator struct {
 	*Node
 	Auth
@@ -35,6 +43,8 @@ type authenticator struct {
 
 	mu   sync.Mutex
 	seen map[string]time.Time // used signatures with their expiry; each node accepts a signature once
+
+	accounts accountRequests
 
 	ownerUnknown sync.Once // logs that this operating system does not tell the owner of a socket
 }
@@ -46,12 +56,12 @@ var (
 		"or the clocks of the client and the node are minutes apart")
 )
 
-// maxAdminBodyBytes limits the body of an operator's request.
+// maxAdminBodyBytes limits the body of a request.
 const maxAdminBodyBytes = 64 << 10
 
-// requireOperator returns an error unless the request has operator permissions and the node belongs to a cluster. It returns the caller for
-// the audit log, and the body, which it must read to verify the signature.
-func (a *authenticator) requireOperator(w http.ResponseWriter, r *http.Request, route *adminapi.Route) (actor api.Actor, body []byte, err error) {
+// authorize returns an error unless the caller may use the endpoint and the node belongs to a cluster. It returns the caller, and the
+// body, which it must read to verify the signature.
+func (a *authenticator) authorize(w http.ResponseWriter, r *http.Request, route *adminapi.Route) (actor api.Actor, body []byte, err error) {
 	if err := new(http.CrossOriginProtection).Check(r); err != nil {
 		return actor, nil, adminapi.Errorf(adminapi.CodeForbidden, "%v", err)
 	}
@@ -63,6 +73,10 @@ func (a *authenticator) requireOperator(w http.ResponseWriter, r *http.Request, 
 		return actor, body, nil
 	}
 	client, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value if the address is unknown
+	if key := a.accountKeyOf(r); atClientAddress(r) || key != nil && route.Access.OpenToAccounts() {
+		actor, err = a.authorizeAccount(r, route, key, client, body)
+		return actor, body, err
+	}
 	if err := a.authorizeOperator(r, body); err != nil {
 		a.Log.Warn("a request that needs operator permissions was refused", "remote", proxy.Format(client), "path", r.URL.Path, "err", err)
 		return actor, nil, adminapi.Errorf(adminapi.CodeForbidden, "%v", err)

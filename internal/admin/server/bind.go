@@ -39,11 +39,12 @@ func (s *Server) dispatch(candidates []binding, w http.ResponseWriter, r *http.R
 		b.serve(w, r, nil)
 		return
 	}
-	actor, body, err := s.auth.requireOperator(w, r, &b.route)
+	actor, body, err := s.auth.authorize(w, r, &b.route)
 	if err != nil {
 		writeError(w, err)
 		return
 	}
+	w.Header().Set(adminapi.NodeHeader, s.name) // the address for clients names the node only to authenticated callers
 	b.serve(w, r.WithContext(api.WithActor(r.Context(), actor)), body)
 }
 

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/opencmq/cmq/internal/admin/lookup"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -15,31 +14,17 @@ import (
 )
 
 // explainAccess reports whether a user or key may perform an action, and which policy statement decides that.
-func (h *accessHandlers) explainAccess(_ context.Context, q *adminapi.ExplainRequest) (answer adminapi.ExplainResult, err error) {
+func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainRequest) (answer adminapi.ExplainResult, err error) {
 	table := h.Meta.Table()
-	var u *api.User
-	var key *api.AccessKey
-	if q.Key != "" {
-		key = table.Key(q.Key)
-		switch {
-		case key == nil:
-			return answer, adminapi.Errorf(adminapi.CodeNotFound, "there is no access key %s; see: cmq key list", q.Key)
-		case key.Owner == api.Operators:
-			return answer, adminapi.Errorf(adminapi.CodeConflict, "%s is an operator key: it can administer the cluster, "+
-				"but cannot send or receive messages", q.Key)
-		case key.User != "":
-			u = table.User(key.User)
-		default:
-			u = &api.User{Number: key.Owner, Account: key.Owner, Name: "root", Enabled: true}
-		}
-	} else {
-		a, err := lookup.Account(table, q.Account)
-		if err != nil {
-			return answer, err
-		}
-		u, err = findUser(table, a, q.User)
-		if err != nil {
-			return answer, err
+	u, key, err := h.explainedUser(ctx, table, q)
+	if err != nil {
+		return answer, err
+	}
+	if by := api.ActorOf(ctx); q.From == "" && key != nil && key.ID == by.Key {
+		if client, err := netip.ParseAddrPort(by.Address); err == nil {
+			q.From = client.Addr().String()
+		} else {
+			q.From = by.Address // a proxy has sent no port
 		}
 	}
 	action, on, what, err := parseAccessQuestion(u, q)
@@ -60,7 +45,7 @@ func (h *accessHandlers) explainAccess(_ context.Context, q *adminapi.ExplainReq
 	}
 	d := h.Permissions(table, u).Decide(action, on, in)
 	answer = adminapi.ExplainResult{
-		Allowed: d.Allowed, User: u.Name, Number: u.Number, Account: u.Account, Action: action.String(), Resource: what,
+		Allowed: d.Allowed, User: u.Name, Number: u.Number, Account: u.Account, AccountName: table.AccountName(u.Account), Action: action.String(), Resource: what,
 		Reason: d.Reason(), Policy: d.Policy, Statement: d.Statement, Text: d.Text,
 	}
 	if d.Unmet != "" && q.From == "" && strings.HasSuffix(d.Unmet, "qcs:ip") {
@@ -78,6 +63,40 @@ func (h *accessHandlers) explainAccess(_ context.Context, q *adminapi.ExplainReq
 		answer.Allowed, answer.Reason = false, off
 	}
 	return answer, nil
+}
+
+// explainedUser returns the user that a question is about, and the key if the question names one. A user who is no administrator can
+// ask only about itself.
+func (h *accessHandlers) explainedUser(ctx context.Context, table *meta.Table, q *adminapi.ExplainRequest) (u *api.User, key *api.AccessKey, err error) {
+	s, by := scopeOf(ctx), api.ActorOf(ctx)
+	if !s.isOperator() && q.Key+q.User == "" {
+		q.Key = by.Key
+	}
+	if q.Key != "" {
+		u, key, err = userOfKey(s, table, q.Key)
+	} else if a, missing := s.account(table, q.Account); missing != nil {
+		err = missing
+	} else {
+		u, err = s.user(table, a, q.User)
+	}
+	if !s.isOperator() && !h.isAdministrator(by.User) && (err != nil || u.Number != by.User) {
+		return nil, nil, adminapi.Errorf(adminapi.CodeForbidden, "only an administrator of the account can ask about other users; "+
+			"to ask about your own key, run: cmq access explain ACTION RESOURCE")
+	}
+	return u, key, err
+}
+
+func userOfKey(s scope, table *meta.Table, id string) (*api.User, *api.AccessKey, error) {
+	switch key := s.key(table, id); {
+	case key == nil:
+		return nil, nil, adminapi.Errorf(adminapi.CodeNotFound, "there is no access key %s; see: cmq key list", id)
+	case key.Owner == api.Operators:
+		return nil, nil, adminapi.Errorf(adminapi.CodeConflict, "%s is an operator key: it can administer the cluster, but cannot send or receive messages", id)
+	case key.User != "":
+		return table.User(key.User), key, nil
+	default:
+		return &api.User{Number: key.Owner, Account: key.Owner, Name: "root", Enabled: true}, key, nil
+	}
 }
 
 func sharePreset(x *api.Sharing) string {

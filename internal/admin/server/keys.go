@@ -6,9 +6,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/url"
+	"slices"
 	"time"
 
-	"github.com/opencmq/cmq/internal/admin/lookup"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -17,10 +17,12 @@ import (
 // recentUseWindow is the time after a key's last use in which deleting the key needs confirmation.
 const recentUseWindow = 24 * time.Hour
 
-func (h *accessHandlers) listKeys(context.Context, url.Values) (adminapi.Keys, error) {
+func (h *accessHandlers) listKeys(ctx context.Context, _ url.Values) (adminapi.Keys, error) {
 	table, list := h.Meta.Table(), []adminapi.Key{}
 	for _, key := range table.Keys() {
-		list = append(list, keyToAdmin(table, key))
+		if scopeOf(ctx).includes(key.Owner) {
+			list = append(list, keyToAdmin(table, key))
+		}
 	}
 	return adminapi.Keys{Keys: list}, nil
 }
@@ -28,6 +30,7 @@ func (h *accessHandlers) listKeys(context.Context, url.Values) (adminapi.Keys, e
 func keyToAdmin(table *meta.Table, key *api.AccessKey) adminapi.Key {
 	history := table.KeyHistory(key.ID)
 	k := adminapi.Key{ID: key.ID, Account: key.Owner, Enabled: key.Enabled, Created: history.Created, LastUsed: history.Used}
+	k.AccountName = table.AccountName(key.Owner)
 	if key.Owner == api.Operators {
 		k.Operator, k.Account = true, ""
 	}
@@ -49,9 +52,12 @@ func (h *accessHandlers) changeKey(ctx context.Context, c *adminapi.KeyChange) (
 	if c.Do == "create" {
 		return h.createKey(ctx, c)
 	}
-	old := table.Key(c.ID)
+	old := scopeOf(ctx).key(table, c.ID)
 	if old == nil {
 		return k, api.ErrKeyUnknown
+	}
+	if err := h.checkKeyOwner(scopeOf(ctx), old.Owner, old.User); err != nil {
+		return k, err
 	}
 	k = keyToAdmin(table, old)
 	switch c.Do {
@@ -73,12 +79,31 @@ func (h *accessHandlers) changeKey(ctx context.Context, c *adminapi.KeyChange) (
 	return k, err
 }
 
-// createKey creates a random access key. If the request names no owner, the key belongs to the root user of the first account.
+// checkKeyOwner keeps account administrators from the root keys of the first account. The key in the nodes' configuration is one of these,
+// and it is the operators'. user is empty for the root user.
+func (h *accessHandlers) checkKeyOwner(s scope, account, user string) error {
+	if !s.isOperator() && user == "" && (account == api.FirstAccount || account == h.DefaultAccount) {
+		return errOnlyOperators("create or change the keys of this account's root user, because the nodes' configuration has such a key; " +
+			"create a key for a user instead: cmq key create USER")
+	}
+	return nil
+}
+
+// maxKeysOfAccount is the number of keys at which an account administrator can create no more. The cluster's limit on keys is shared by
+// all accounts.
+const maxKeysOfAccount = 200
+
+// createKey creates a random access key. If the request names no owner, the key belongs to the root user of the caller's account, or of
+// the first account for an operator.
 func (h *accessHandlers) createKey(ctx context.Context, c *adminapi.KeyChange) (k adminapi.Key, err error) {
 	if !c.Expires.IsZero() && !c.Expires.After(h.Clock.Now()) {
 		return k, adminapi.Errorf(adminapi.CodeInvalidRequest, "the key's expiry time is in the past: %s", c.Expires.Format(time.RFC3339))
 	}
+	s := scopeOf(ctx)
 	if c.Operator {
+		if !s.isOperator() {
+			return k, errOnlyOperators("create an operator key")
+		}
 		if c.Account+c.User != "" {
 			return k, adminapi.Errorf(adminapi.CodeInvalidRequest, "an operator key cannot belong to a user or an account, "+
 				"because it applies to the whole cluster")
@@ -86,17 +111,17 @@ func (h *accessHandlers) createKey(ctx context.Context, c *adminapi.KeyChange) (
 		return h.generateKey(ctx, api.Operators, "", c.Expires)
 	}
 	table := h.Meta.Table()
-	if c.Account+c.User == "" {
+	if s.isOperator() && c.Account+c.User == "" {
 		return h.generateKey(ctx, h.DefaultAccount, "", c.Expires)
 	}
-	a, err := lookup.Account(table, c.Account)
+	a, err := s.account(table, c.Account)
 	if err != nil {
 		return k, err
 	}
 	if c.User == "" {
 		return h.generateKey(ctx, a.Number, "", c.Expires)
 	}
-	u, err := findUser(table, a, c.User)
+	u, err := s.user(table, a, c.User)
 	switch {
 	case err != nil:
 		return k, err
@@ -114,6 +139,14 @@ func (h *accessHandlers) createKey(ctx context.Context, c *adminapi.KeyChange) (
 // generateKey generates and stores an access key. A zero expires means that the key never expires. The result is the only place where the
 // secret is revealed.
 func (h *accessHandlers) generateKey(ctx context.Context, owner, user string, expires time.Time) (adminapi.Key, error) {
+	s := scopeOf(ctx)
+	if err := h.checkKeyOwner(s, owner, user); err != nil {
+		return adminapi.Key{}, err
+	}
+	if !s.isOperator() && len(slices.DeleteFunc(h.Meta.Table().Keys(), func(k *api.AccessKey) bool { return k.Owner != owner })) >= maxKeysOfAccount {
+		return adminapi.Key{}, adminapi.Errorf(adminapi.CodeConflict, "the account has %d keys, which is the maximum for its administrators; "+
+			"delete an unused key, or ask an operator to create this one", maxKeysOfAccount)
+	}
 	key := api.AccessKey{ID: "AKID" + randomHex(8), Secret: randomHex(16), Owner: owner, User: user, Enabled: true}
 	if !expires.IsZero() {
 		key.Expires = expires.UnixMilli()

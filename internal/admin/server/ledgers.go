@@ -21,25 +21,31 @@ func (h *ledgerHandlers) readLedger(ctx context.Context, id api.QueueID, since t
 	}
 	ask := api.Peek{Max: 1000, Since: since.UnixMilli()}
 	for {
-		reply, err := h.Do(ctx, l.Shards[0].Set, api.Request{Shard: l.Shards[0].ID, Call: new(ask)})
-		switch {
-		case err != nil:
-			return err
-		case reply.Err != nil && reply.Err.Is(api.ErrQueueNotExist): // the ledger's shard is not open yet
-			return nil
-		case reply.Err != nil:
-			return reply.Err
-		}
-		for i := range reply.Messages {
-			if msg := &reply.Messages[i]; msg.Source != nil {
+		messages, then, err := h.peekLedger(ctx, l, ask)
+		for i := range messages {
+			if msg := &messages[i]; msg.Source != nil {
 				_, set := msg.Source.Queue.Shard(0).Outbox()
 				visit(set, msg)
 			}
 		}
-		then, err := api.ReadPayload[api.PeekResult](reply.Payload)
 		if err != nil || then.Next == nil {
 			return err
 		}
 		ask.From = then.Next
 	}
+}
+
+// peekLedger reads some records of a ledger.
+func (h *ledgerHandlers) peekLedger(ctx context.Context, l *api.Queue, ask api.Peek) (messages []api.Message, result api.PeekResult, err error) {
+	reply, err := h.Do(ctx, l.Shards[0].Set, api.Request{Shard: l.Shards[0].ID, Call: &ask})
+	switch {
+	case err != nil:
+		return nil, result, err
+	case reply.Err != nil && reply.Err.Is(api.ErrQueueNotExist): // the ledger's shard is not open yet
+		return nil, result, nil
+	case reply.Err != nil:
+		return nil, result, reply.Err
+	}
+	result, err = api.ReadPayload[api.PeekResult](reply.Payload)
+	return reply.Messages, result, err
 }

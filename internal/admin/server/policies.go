@@ -6,13 +6,21 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/opencmq/cmq/internal/admin/lookup"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/nearest"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/iam/policy"
 )
+
+// presetOf returns the preset that a name means in an account, or nil. Release 0.2.0 allowed a policy named like policy.AccountAdmin. Such
+// a policy hides the preset, so that a script which attaches the policy does not appoint an administrator.
+func presetOf(table *meta.Table, account, name string) *policy.Preset {
+	if name == policy.AccountAdmin && table.Policy(account, name) != nil {
+		return nil
+	}
+	return policy.PresetNamed(name)
+}
 
 func errNoPolicy(table *meta.Table, account, name string) error {
 	var names []string
@@ -26,9 +34,9 @@ func errNoPolicy(table *meta.Table, account, name string) error {
 		account, name, nearest.Hint(name, names), account)
 }
 
-func (h *accessHandlers) listPolicies(_ context.Context, query url.Values) (none adminapi.Policies, _ error) {
+func (h *accessHandlers) listPolicies(ctx context.Context, query url.Values) (none adminapi.Policies, _ error) {
 	table, list := h.Meta.Table(), []adminapi.Policy{}
-	a, err := lookup.Account(table, query.Get("account"))
+	a, err := scopeOf(ctx).account(table, query.Get("account"))
 	if err != nil {
 		return none, err
 	}
@@ -64,11 +72,11 @@ func (h *accessHandlers) changePolicy(ctx context.Context, c *adminapi.PolicyCha
 	if err := requireUsersFeature(table); err != nil {
 		return shown, err
 	}
-	a, err := lookup.Account(table, c.Account)
+	a, err := scopeOf(ctx).account(table, c.Account)
 	if err != nil {
 		return shown, err
 	}
-	if policy.PresetNamed(c.Name) != nil {
+	if c.Name != policy.AccountAdmin && policy.PresetNamed(c.Name) != nil { // see presetOf
 		return shown, adminapi.Errorf(adminapi.CodeConflict, "%s is a preset, which cannot be changed; use another name", c.Name)
 	}
 	old := table.Policy(a.Number, c.Name)
@@ -103,6 +111,9 @@ func (h *accessHandlers) importPolicy(ctx context.Context, a *api.Account, old *
 	if document.Len() == 0 {
 		return shown, adminapi.Errorf(adminapi.CodeInvalidRequest, "the policy has no statement about queues or topics")
 	}
+	if err := checkPolicyBytes(scopeOf(ctx), h.Meta.Table(), old, c.Document); err != nil {
+		return shown, err
+	}
 	p := api.Policy{Account: a.Number, Name: c.Name, Document: c.Document, Lenient: c.Lenient, Version: 1}
 	if old != nil && c.Replace {
 		p.Name, p.Version = old.Name, old.Version+1
@@ -119,4 +130,21 @@ func (h *accessHandlers) importPolicy(ctx context.Context, a *api.Account, old *
 	shown = policyToAdmin(h.Meta.Table(), &p)
 	shown.Notes = document.Notes
 	return shown, nil
+}
+
+// maxPolicyBytesOfAccount limits the documents that an account administrator can store. Every node keeps them in memory.
+const maxPolicyBytesOfAccount = 1 << 20
+
+func checkPolicyBytes(s scope, table *meta.Table, replaced *api.Policy, document string) error {
+	size := len(document)
+	for _, p := range table.Policies(string(s)) {
+		if replaced == nil || p.Name != replaced.Name {
+			size += len(p.Document)
+		}
+	}
+	if s.isOperator() || size <= maxPolicyBytesOfAccount {
+		return nil
+	}
+	return adminapi.Errorf(adminapi.CodeConflict, "the account's policies would have %d bytes, and its administrators can store %d; "+
+		"delete an unused policy, or ask an operator to import this one", size, maxPolicyBytesOfAccount)
 }

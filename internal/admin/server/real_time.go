@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net/http"
 	"time"
 
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -18,3 +19,8 @@ func signingTime() time.Time { return time.Now() }
 
 // pause waits until ctx ends or d has passed in real time.
 func pause(ctx context.Context, d time.Duration) { clock.Wait(ctx, clock.Real(), d, nil) }
+
+// limitResponseTime limits the time for a response, so that a client which does not read it cannot hold the connection.
+func limitResponseTime(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(2 * ledgerReadTimeout)) // a response in memory supports no deadline
+}

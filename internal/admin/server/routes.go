@@ -32,7 +32,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 		s.bindDev(&cfg.Dev)
 	}
 
-	access := &accessHandlers{n, cfg.Access}
+	access := &accessHandlers{n, cfg.Access, cfg.Auth.IsAdministrator}
 	bindGet(s, adminapi.ListKeys, syncedRead(n, access.listKeys))
 	bindPost(s, adminapi.ChangeKey, synced(n, access.changeKey))
 	bindGet(s, adminapi.ListAccounts, syncedRead(n, access.listAccounts))
@@ -44,6 +44,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	bindGet(s, adminapi.ListShares, syncedRead(n, access.listShares))
 	bindPost(s, adminapi.ChangeShare, synced(n, access.changeShare))
 	bindPost(s, adminapi.ExplainAccess, synced(n, access.explainAccess))
+	bindGet(s, adminapi.GetCaller, access.getCaller)
 
 	membership := &membershipHandlers{
 		Node: n, Membership: cfg.Membership, localState: cfg.Diagnostics.State, reservedMu: make(chan struct{}, 1), reservedIDs: map[string]api.NodeID{},
@@ -76,6 +77,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	ledgers := &ledgerHandlers{n}
 	bindGet(s, adminapi.GetUsage, ledgers.getUsage)
 	bindGet(s, adminapi.GetAuditLog, ledgers.getAuditLog)
+	bindGet(s, adminapi.ListAuditRecords, syncedRead(n, ledgers.listAuditRecords))
 
 	sites := &cfg.Sites
 	bindGet(s, adminapi.GetSiteStatus, sites.getStatus)

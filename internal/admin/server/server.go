@@ -1,6 +1,6 @@
 // Package server serves the admin API of a node. Package adminapi has the endpoint table; routes.go binds each endpoint to its handler.
 //
-// The server authenticates operators, decodes requests, and encodes responses and errors, so most handlers are plain functions from a request to
+// The server authenticates operators and the users of accounts, decodes requests, and encodes responses and errors, so most handlers are plain functions from a request to
 // a response. The handlers are grouped by area. Each group gets the functions that it needs from the node in one part of Config.
 // Package node creates the Server, and calls it from the admin listener, from the console, and for requests of other nodes.
 package server

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 
-	"github.com/opencmq/cmq/internal/admin/lookup"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/nearest"
@@ -16,16 +16,26 @@ import (
 // shareablePresets are the presets with which a queue or topic can be shared. None of them lets another account manage it.
 var shareablePresets = []string{"consumer", "producer", "viewer"}
 
-func (h *accessHandlers) listShares(context.Context, url.Values) (adminapi.Shares, error) {
-	list := []adminapi.Share{}
-	for _, x := range h.Meta.Table().Shares() {
-		list = append(list, shareToAdmin(x))
+func (h *accessHandlers) listShares(ctx context.Context, _ url.Values) (adminapi.Shares, error) {
+	table, s, list := h.Meta.Table(), scopeOf(ctx), []adminapi.Share{}
+	for _, x := range table.Shares() {
+		if s.includes(x.Owner) || s.includes(x.With) {
+			list = append(list, shareToAdmin(s, table, x))
+		}
 	}
 	return adminapi.Shares{Shares: list}, nil
 }
 
-func shareToAdmin(x *api.Sharing) adminapi.Share {
-	shown := adminapi.Share{Owner: x.Owner, With: x.With, As: x.As, Preset: x.Preset}
+// shareToAdmin names an account only to those that it has chosen as partners: the owner has offered the share, and the other account has
+// accepted it.
+func shareToAdmin(s scope, table *meta.Table, x *api.Sharing) adminapi.Share {
+	shown := adminapi.Share{Owner: x.Owner, OwnerName: table.AccountName(x.Owner), With: x.With, Preset: x.GrantedPreset(), Offered: x.IsOffer()}
+	if !shown.Offered {
+		shown.As = x.As
+	}
+	if !shown.Offered || s.includes(x.With) {
+		shown.WithName = table.AccountName(x.With)
+	}
 	if x.Topic {
 		shown.Topic = x.Name
 	} else {
@@ -39,14 +49,15 @@ func (h *accessHandlers) changeShare(ctx context.Context, c *adminapi.ShareChang
 	if err := requireUsersFeature(table); err != nil {
 		return shown, err
 	}
-	owner, err := lookup.Account(table, c.Owner)
+	s := scopeOf(ctx)
+	owner, err := s.partner(table, c.Owner)
 	if err != nil {
 		return shown, err
 	}
 	if c.Do == "share" && c.With == "" {
 		return shown, adminapi.Errorf(adminapi.CodeInvalidRequest, "name the account that gets access, with --with ACCOUNT; see: cmq account list")
 	}
-	with, err := lookup.Account(table, c.With)
+	with, err := s.partner(table, c.With)
 	if err != nil {
 		return shown, err
 	}
@@ -55,22 +66,28 @@ func (h *accessHandlers) changeShare(ctx context.Context, c *adminapi.ShareChang
 	}
 	x := &api.Sharing{With: with.Number, Topic: c.Topic != "", Owner: owner.Number, Name: c.Queue + c.Topic, Preset: c.Preset}
 	x.As = cmp.Or(c.As, x.Name)
-	switch c.Do {
-	case "share":
-		err = h.share(ctx, table, x, with.Name)
-	case "unshare":
+	switch {
+	case c.Do == "share" && s.isOperator():
+		err = h.share(ctx, table, x)
+	case c.Do == "share" && s.includes(x.Owner):
+		x, err = h.offer(ctx, table, x, c.As)
+	case c.Do == "accept" && s.includes(x.With):
+		err = h.accept(ctx, table, x)
+	case c.Do == "unshare" && (s.includes(x.Owner) || s.includes(x.With)):
 		x, err = h.unshare(ctx, table, x)
+	case c.Do == "share" || c.Do == "accept" || c.Do == "unshare":
+		err = adminapi.Errorf(adminapi.CodeForbidden, "this key can only share the queues and topics of account %s, and accept or end its shares", s)
 	default:
-		err = errUnknownAction(c.Do, "a share", "share or unshare")
+		err = errUnknownAction(c.Do, "a share", "share, accept or unshare")
 	}
 	if err != nil {
 		return shown, err
 	}
 	h.Log.Info("a share was changed", "do", c.Do, "owner", x.Owner, "name", x.Name, "with", x.With, "as", x.As)
-	return shareToAdmin(x), nil
+	return shareToAdmin(s, table, x), nil
 }
 
-func (h *accessHandlers) share(ctx context.Context, table *meta.Table, x *api.Sharing, with string) error {
+func checkShare(table *meta.Table, x *api.Sharing) error {
 	what := "queue"
 	if x.Topic {
 		what = "topic"
@@ -85,20 +102,35 @@ func (h *accessHandlers) share(ctx context.Context, table *meta.Table, x *api.Sh
 	case x.Topic && table.Topic(x.Owner, x.Name) == nil, !x.Topic && table.Queue(x.Owner, x.Name) == nil:
 		return adminapi.Errorf(adminapi.CodeNotFound, "account %s has no %s %s", x.Owner, what, x.Name)
 	}
+	return nil
+}
+
+func (h *accessHandlers) share(ctx context.Context, table *meta.Table, x *api.Sharing) error {
+	if err := checkShare(table, x); err != nil {
+		return err
+	}
 	err := h.Meta.ChangeIAM(ctx, &meta.PutShare{Share: *x})
 	if errors.Is(err, api.ErrQueueExists) || errors.Is(err, api.ErrTopicExists) {
-		return adminapi.Errorf(adminapi.CodeConflict, "account %s already uses the name %s; "+
-			"use --as to share the queue or topic under another name", with, x.As)
+		return errShareNameTaken(table, x)
 	}
 	return err
 }
 
-// unshare revokes all shares of a queue or topic with one account, under any alias, and returns the last of them.
+func errShareNameTaken(table *meta.Table, x *api.Sharing) error {
+	return adminapi.Errorf(adminapi.CodeConflict, "account %s already uses the name %s; use --as to share the queue or topic under another name",
+		table.AccountName(x.With), x.As)
+}
+
+// sharesLike returns the shares and the offer of a queue or topic for one account, under any name.
+func sharesLike(table *meta.Table, like *api.Sharing) []*api.Sharing {
+	return slices.DeleteFunc(table.SharedWith(like.With), func(x *api.Sharing) bool {
+		return x.Owner != like.Owner || x.Topic != like.Topic || api.FoldName(x.Name) != api.FoldName(like.Name)
+	})
+}
+
+// unshare revokes all shares and offers of a queue or topic with one account, under any alias, and returns the last of them.
 func (h *accessHandlers) unshare(ctx context.Context, table *meta.Table, like *api.Sharing) (last *api.Sharing, err error) {
-	for _, x := range table.SharedWith(like.With) {
-		if x.Owner != like.Owner || x.Topic != like.Topic || api.FoldName(x.Name) != api.FoldName(like.Name) {
-			continue
-		}
+	for _, x := range sharesLike(table, like) {
 		if err := h.Meta.ChangeIAM(ctx, &meta.DropShare{With: x.With, As: x.As, Topic: x.Topic}); err != nil {
 			return nil, err
 		}

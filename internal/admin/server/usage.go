@@ -27,7 +27,7 @@ func (h *ledgerHandlers) getUsage(ctx context.Context, query url.Values) (admina
 	if err != nil {
 		return adminapi.Usage{}, err
 	}
-	return usage.result(), nil
+	return usage.result(h.Meta.Table()), nil
 }
 
 // readUsage adds all usage records to b.
@@ -41,6 +41,11 @@ func (h *ledgerHandlers) readUsage(ctx context.Context, b *usageQuery) error {
 	}
 	table := h.Meta.Table()
 	if err := requireLevel(table, api.FeatureUsageMetering, "usage metering needs feature level %d"); err != nil {
+		return err
+	}
+	var err error
+	b.account, err = scopeOf(ctx).reportAccount(table, b.account)
+	if err != nil {
 		return err
 	}
 	b.addNames(table)
@@ -81,7 +86,8 @@ func (h *ledgerHandlers) readUsage(ctx context.Context, b *usageQuery) error {
 type usageQuery struct {
 	from, to  time.Time
 	per       time.Duration
-	byAccount bool // group by account instead of by queue
+	byAccount bool   // group by account instead of by queue
+	account   string // only this account, or all if it is empty; readUsage replaces a name by the number
 
 	mu    sync.Mutex
 	sums  map[usageKey]*api.Counts
@@ -96,7 +102,7 @@ type usageKey struct {
 
 // parseUsageQuery reads the query parameters of a request.
 func parseUsageQuery(q url.Values) (*usageQuery, error) {
-	b := &usageQuery{to: time.Unix(1<<40, 0), sums: make(map[usageKey]*api.Counts), names: make(map[api.QueueID]api.DeletedResource)}
+	b := &usageQuery{account: q.Get("account"), to: time.Unix(1<<40, 0), sums: make(map[usageKey]*api.Counts), names: make(map[api.QueueID]api.DeletedResource)}
 	for _, t := range []struct {
 		name string
 		to   *time.Time
@@ -164,10 +170,13 @@ func (b *usageQuery) add(list []uint64) {
 }
 
 // result returns the sorted rows. Call it after all counters have been added.
-func (b *usageQuery) result() adminapi.Usage {
+func (b *usageQuery) result(table *meta.Table) adminapi.Usage {
 	rows := make(map[adminapi.UsageRow]api.Counts)
 	for i, counts := range b.sums {
 		name := b.names[i.id]
+		if b.account != "" && name.Account != b.account {
+			continue
+		}
 		row := adminapi.UsageRow{Time: time.Unix(i.at*int64(b.per/time.Second), 0).UTC(), Account: name.Account}
 		if !b.byAccount {
 			row.Queue, row.Topic, row.Subscription, row.ID = name.Queue, name.Topic, name.Subscription, i.id.String()
@@ -178,7 +187,7 @@ func (b *usageQuery) result() adminapi.Usage {
 	}
 	u := adminapi.Usage{Rows: make([]adminapi.UsageRow, 0, len(rows))}
 	for row, counts := range rows {
-		row.Counts = counts
+		row.Counts, row.AccountName = counts, table.AccountName(row.Account)
 		u.Rows = append(u.Rows, row)
 	}
 	slices.SortFunc(u.Rows, func(a, b adminapi.UsageRow) int {

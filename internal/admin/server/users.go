@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"net/url"
+	"slices"
 	"strings"
 
-	"github.com/opencmq/cmq/internal/admin/lookup"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/nearest"
@@ -15,11 +15,8 @@ import (
 	"github.com/opencmq/cmq/internal/iam/policy"
 )
 
-// findUser finds a user of an account, including the root user, by name or number.
-func findUser(table *meta.Table, a *api.Account, nameOrNumber string) (*api.User, error) {
-	if u := table.User(nameOrNumber); u != nil { // user numbers are unique across accounts
-		return u, nil
-	}
+// findUserByName finds a user of an account, including the root user.
+func findUserByName(table *meta.Table, a *api.Account, nameOrNumber string) (*api.User, error) {
 	if api.FoldName(nameOrNumber) == "root" {
 		return table.User(a.Number), nil
 	}
@@ -34,27 +31,31 @@ func findUser(table *meta.Table, a *api.Account, nameOrNumber string) (*api.User
 		a.Number, a.Name, nameOrNumber, nearest.Hint(nameOrNumber, names), a.Number)
 }
 
-func (h *accessHandlers) listUsers(_ context.Context, query url.Values) (none adminapi.Users, _ error) {
+func (h *accessHandlers) listUsers(ctx context.Context, query url.Values) (none adminapi.Users, _ error) {
 	table, list := h.Meta.Table(), []adminapi.User{}
-	a, err := lookup.Account(table, query.Get("account"))
+	a, err := scopeOf(ctx).account(table, query.Get("account"))
 	if err != nil {
 		return none, err
 	}
 	if nameOrNumber := query.Get("user"); nameOrNumber != "" {
-		u, err := findUser(table, a, nameOrNumber)
+		u, err := scopeOf(ctx).user(table, a, nameOrNumber)
 		if err != nil {
 			return none, err
 		}
-		return adminapi.Users{Users: append(list, userToAdmin(table, u))}, nil
+		return adminapi.Users{Users: append(list, userToAdmin(ctx, table, u))}, nil
 	}
 	for _, u := range table.Users(a.Number) {
-		list = append(list, userToAdmin(table, u))
+		list = append(list, userToAdmin(ctx, table, u))
 	}
 	return adminapi.Users{Users: list}, nil
 }
 
-func userToAdmin(table *meta.Table, u *api.User) adminapi.User {
+func userToAdmin(ctx context.Context, table *meta.Table, u *api.User) adminapi.User {
 	shown := adminapi.User{Number: u.Number, Name: u.Name, Account: u.Account, Guest: u.HomeAccount, Enabled: u.Enabled, Policies: []adminapi.Grant{}}
+	shown.AccountName = table.AccountName(u.Account)
+	if scopeOf(ctx).isOperator() {
+		shown.GuestName = table.AccountName(u.HomeAccount)
+	}
 	for _, g := range u.Grants {
 		shown.Policies = append(shown.Policies, adminapi.Grant{Policy: g.Policy, Queue: g.Queue, Topic: g.Topic})
 	}
@@ -71,14 +72,14 @@ func (h *accessHandlers) changeUser(ctx context.Context, c *adminapi.UserChange)
 	if err := requireUsersFeature(table); err != nil {
 		return shown, err
 	}
-	a, err := lookup.Account(table, c.Account)
+	a, err := scopeOf(ctx).account(table, c.Account)
 	if err != nil {
 		return shown, err
 	}
 	if c.Do == "create" {
 		return h.createUser(ctx, a, c)
 	}
-	u, err := findUser(table, a, c.User)
+	u, err := scopeOf(ctx).user(table, a, c.User)
 	if err != nil {
 		return shown, err
 	}
@@ -103,7 +104,7 @@ func (h *accessHandlers) changeUser(ctx context.Context, c *adminapi.UserChange)
 	if now := h.Meta.Table().User(u.Number); now != nil {
 		u = now
 	}
-	return userToAdmin(h.Meta.Table(), u), nil
+	return userToAdmin(ctx, h.Meta.Table(), u), nil
 }
 
 func (h *accessHandlers) createUser(ctx context.Context, a *api.Account, c *adminapi.UserChange) (shown adminapi.User, err error) {
@@ -115,7 +116,7 @@ func (h *accessHandlers) createUser(ctx context.Context, a *api.Account, c *admi
 		return shown, adminapi.Errorf(adminapi.CodeConflict, "every account already has a user named root; use another name")
 	}
 	if c.Guest != "" {
-		home, err := lookup.Account(h.Meta.Table(), c.Guest)
+		home, err := scopeOf(ctx).partner(h.Meta.Table(), c.Guest)
 		switch {
 		case err != nil:
 			return shown, err
@@ -132,13 +133,16 @@ func (h *accessHandlers) createUser(ctx context.Context, a *api.Account, c *admi
 		return shown, err
 	}
 	h.Log.Info("a user was created", "user", u.Number, "account", a.Number, "name", u.Name)
-	return userToAdmin(h.Meta.Table(), &u), nil
+	return userToAdmin(ctx, h.Meta.Table(), &u), nil
 }
 
 // grant attaches a policy of the account or a preset to a user, or detaches it if given is false.
 func (h *accessHandlers) grant(ctx context.Context, table *meta.Table, u *api.User, wanted adminapi.Grant, given bool) error {
 	g := api.Grant{Policy: wanted.Policy, Queue: wanted.Queue, Topic: wanted.Topic}
-	preset := policy.PresetNamed(g.Policy)
+	preset := presetOf(table, u.Account, g.Policy)
+	if !given && slices.Contains(u.Grants, api.Grant{Policy: g.Policy, Preset: true}) {
+		preset = policy.PresetNamed(g.Policy)
+	}
 	g.Preset = preset != nil
 	if !g.Preset {
 		if p := table.Policy(u.Account, g.Policy); p != nil {
@@ -152,6 +156,9 @@ func (h *accessHandlers) grant(ctx context.Context, table *meta.Table, u *api.Us
 		}
 	} else if _, err := preset.Text(policy.Scope{Queue: g.Queue, Topic: g.Topic}); err != nil {
 		return badRequest(err)
+	} else if given && g.Policy == policy.AccountAdmin && table.SharedLevel() < api.FeatureAccountAdmin {
+		return adminapi.Errorf(adminapi.CodeConflict, "account administrators need feature level %d, also at a linked site; upgrade all nodes, then run: "+
+			"cmq cluster version --finalize", api.FeatureAccountAdmin)
 	} else if given && table.SharedLevel() < api.FeatureSQS && (policy.NeedsLongNames(g.Queue) || policy.NeedsLongNames(g.Topic)) {
 		return adminapi.Errorf(adminapi.CodeInvalidRequest, "%s", policy.LongNamesAdvice)
 	}

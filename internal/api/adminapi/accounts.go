@@ -44,13 +44,15 @@ type Users struct {
 
 // User signs requests with its own keys, and may do what its policies allow.
 type User struct {
-	Number   string  `json:"number"`
-	Name     string  `json:"name"`
-	Account  string  `json:"account"`         // its number
-	Guest    string  `json:"guest,omitempty"` // for a guest: the number of the user's home account
-	Enabled  bool    `json:"enabled"`
-	Policies []Grant `json:"policies"`
-	Keys     int     `json:"keys"`
+	Number      string  `json:"number"`
+	Name        string  `json:"name"`
+	Account     string  `json:"account"` // its number
+	AccountName string  `json:"accountName,omitempty"`
+	Guest       string  `json:"guest,omitempty"`     // for a guest: the number of the user's home account
+	GuestName   string  `json:"guestName,omitempty"` // the name of that account; only for operators
+	Enabled     bool    `json:"enabled"`
+	Policies    []Grant `json:"policies"`
+	Keys        int     `json:"keys"`
 }
 
 // Grant attaches a policy to a user: a policy of the account, or a preset, which may be limited to some queues or topics.
@@ -95,7 +97,17 @@ type PolicyChange struct {
 	Replace  bool   `json:"replace,omitempty"` // replace an existing policy of this name
 }
 
-// ExplainRequest asks whether a user may perform an action.
+// Caller identifies the sender of a request.
+type Caller struct {
+	Operator      bool   `json:"operator"`
+	Account       string `json:"account,omitempty"` // its number; this and the following fields are not set for an operator
+	AccountName   string `json:"accountName,omitempty"`
+	User          string `json:"user,omitempty"` // its number
+	UserName      string `json:"userName,omitempty"`
+	Administrator bool   `json:"administrator"` // the user administers the account
+}
+
+// ExplainRequest asks whether a user may perform an action. Without User and Key, it asks about the key that signed the request.
 type ExplainRequest struct {
 	Account  string `json:"account,omitempty"` // of User: name or number; empty: the first
 	User     string `json:"user,omitempty"`    // name or number
@@ -107,16 +119,17 @@ type ExplainRequest struct {
 
 // ExplainResult says whether the action is allowed, and why.
 type ExplainResult struct {
-	Allowed   bool   `json:"allowed"`
-	User      string `json:"user"` // name
-	Number    string `json:"number"`
-	Account   string `json:"account"` // its number
-	Action    string `json:"action"`
-	Resource  string `json:"resource"` // with its kind: "queue orders"
-	Reason    string `json:"reason"`
-	Policy    string `json:"policy,omitempty"`    // the policy with the deciding statement; empty if there is none
-	Statement int    `json:"statement,omitempty"` // the number of that statement
-	Text      string `json:"text,omitempty"`      // of the statement
+	Allowed     bool   `json:"allowed"`
+	User        string `json:"user"` // name
+	Number      string `json:"number"`
+	Account     string `json:"account"` // its number
+	AccountName string `json:"accountName,omitempty"`
+	Action      string `json:"action"`
+	Resource    string `json:"resource"` // with its kind: "queue orders"
+	Reason      string `json:"reason"`
+	Policy      string `json:"policy,omitempty"`    // the policy with the deciding statement; empty if there is none
+	Statement   int    `json:"statement,omitempty"` // the number of that statement
+	Text        string `json:"text,omitempty"`      // of the statement
 }
 
 // Shares lists the queues and topics that accounts share with other accounts, sorted by the account that may use them.
@@ -132,10 +145,16 @@ type Share struct {
 	With   string `json:"with"`   // the number of the account that may use it
 	As     string `json:"as"`     // its name in the account With
 	Preset string `json:"preset"` // the permissions: consumer, producer or viewer
+
+	// The following fields are ignored in requests.
+	OwnerName string `json:"ownerName,omitempty"`
+	WithName  string `json:"withName,omitempty"` // hidden from the owner's administrators until the share is accepted
+	Offered   bool   `json:"offered,omitempty"`  // the account With has not accepted the share yet, so As is empty
 }
 
-// ShareChange is a request to change a share. Accounts are given by name or number; empty means the first account.
+// ShareChange is a request to change a share. Operators give accounts by name or number; empty means the first account.
+// An account administrator gives the other account by number; empty means the administrator's own account.
 type ShareChange struct {
-	Do string `json:"do"` // share or unshare
+	Do string `json:"do"` // share, accept or unshare; a new share by an account administrator is an offer
 	Share
 }

@@ -16,9 +16,10 @@ type Alarms struct {
 // AlarmRule is a rule and its state.
 type AlarmRule struct {
 	api.AlarmRule
-	BuiltIn bool `json:"builtIn,omitempty"`
-	Changed bool `json:"changed,omitempty"` // it is built in, and an operator has adjusted it
-	Firing  int  `json:"firing"`
+	AccountName string `json:"accountName,omitempty"`
+	BuiltIn     bool   `json:"builtIn,omitempty"`
+	Changed     bool   `json:"changed,omitempty"` // it is built in, and has been adjusted
+	Firing      int    `json:"firing"`
 }
 
 // AlarmEvents is a page of the history of alarms.
@@ -42,6 +43,7 @@ const (
 // AlarmChange is a request to change a rule, a channel, a silence or an alarm.
 type AlarmChange struct {
 	Do      string        `json:"do"`
+	Owner   string        `json:"owner,omitempty"` // the account whose settings to change; empty: the caller's account, or the cluster for an operator
 	Name    string        `json:"name,omitempty"`
 	ID      uint64        `json:"id,omitempty"`
 	Comment string        `json:"comment,omitempty"`

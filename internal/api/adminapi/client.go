@@ -33,7 +33,7 @@ const (
 //
 // They fail with *Error, *UnreachableError, *NotAdminError or the error of the context. A Client is safe for concurrent use, and may be copied.
 type Client struct {
-	URL         string            // as ParseURL returns it
+	URL         string            // as ParseURL returns it, or a client address followed by ClientPrefix
 	Credentials Credentials       // the zero value leaves requests unsigned
 	Timeout     time.Duration     // for each request, in real time; 0: only the context limits it
 	Transport   http.RoundTripper // nil: a new connection for each request, without a proxy
@@ -45,7 +45,7 @@ type Client struct {
 	OnResponse func(node string, warnings []string)
 }
 
-// Credentials sign requests. They are an operator key, or SecretID with the key that is derived from the cluster secret for SecretUse.
+// Credentials sign requests. They are an access key, or SecretID with the key that is derived from the cluster secret for SecretUse.
 type Credentials struct {
 	ID  string
 	Key []byte

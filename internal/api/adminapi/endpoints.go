@@ -15,10 +15,10 @@ func Routes() []Route {
 		GetCopyProgress.Route, Relay.Route,
 		GetProfiles.Route, GetProgramName.Route, GetCPUProfile.Route, GetSymbols.Route, GetExecutionTrace.Route,
 		ListKeys.Route, ChangeKey.Route, ListAccounts.Route, ChangeAccount.Route, ListUsers.Route, ChangeUser.Route, ListPolicies.Route, ChangePolicy.Route,
-		ListShares.Route, ChangeShare.Route, ExplainAccess.Route, GetEncryption.Route, Reencrypt.Route,
+		ListShares.Route, ChangeShare.Route, ExplainAccess.Route, GetCaller.Route, GetEncryption.Route, Reencrypt.Route,
 		ListNodes.Route, ChangeNode.Route, CanStop.Route, GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route,
 		GetPlacement.Route, ChangePlacement.Route, ListRelocations.Route, AwaitRelocation.Route, PlanEvacuation.Route, GetPlan.Route,
-		ListAlarms.Route, ChangeAlarms.Route, ListAlarmEvents.Route, QueryHistory.Route, GetUsage.Route, GetAuditLog.Route,
+		ListAlarms.Route, ChangeAlarms.Route, ListAlarmEvents.Route, QueryHistory.Route, GetUsage.Route, GetAuditLog.Route, ListAuditRecords.Route,
 		GetSiteStatus.Route, ChangeLink.Route, GetSwitch.Route, StartSwitch.Route, DeclareStandalone.Route, ChangeWitness.Route, ReconcileSites.Route,
 		ActionDescribeSites.Route, ActionSwitchSite.Route, ActionReturnSite.Route, ActionListUncertain.Route, ActionSettleUncertain.Route,
 		GetDevStatus.Route, AdvanceClock.Route, ResetServer.Route, InjectFault.Route, ClearFaults.Route,
@@ -42,7 +42,8 @@ var (
 		{Balanced, FlagParam, "Plan the moves that the setting cluster.balance: on would cause."},
 		{Copies, FlagParam, "Ask all nodes for their state, and count the complete replicas of each set."},
 	}
-	accountParam = Param{"account", TextParam, "The name or number of the account. The default is the first account."}
+	accountParam = Param{"account", TextParam, "The name or number of the account. The default is the caller's account, or the first account for an operator."}
+	ownerParam   = Param{"owner", TextParam, "The account whose own alarms and settings to return. The default is the caller's account, or the cluster for an operator."}
 )
 
 // Health and diagnostics.
@@ -109,15 +110,15 @@ var (
 // Access control.
 var (
 	ListKeys = get[Keys](Route{
-		Path: "/cluster/keys", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/keys", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Lists the access keys, without their secrets.",
 	})
 	ChangeKey = post[KeyChange, Key](Route{
-		Path: "/cluster/keys", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/keys", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Creates, enables, disables or deletes an access key; deleting a key that was used within the last day needs force.",
 	})
 	ListAccounts = get[Accounts](Route{
-		Path: "/cluster/accounts", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/accounts", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Lists the accounts.",
 		Params:  []Param{{"account", TextParam, "Only the account with this name or number."}},
 	})
@@ -126,33 +127,37 @@ var (
 		Summary: "Creates, enables, disables or deletes an account, or changes its quotas or its auditing.",
 	})
 	ListUsers = get[Users](Route{
-		Path: "/cluster/users", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/users", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Lists the users of an account.",
 		Params:  []Param{accountParam, {"user", TextParam, "Only the user with this name or number."}},
 	})
 	ChangeUser = post[UserChange, User](Route{
-		Path: "/cluster/users", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/users", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Creates, enables, disables or deletes a user, or attaches or detaches a policy.",
 	})
 	ListPolicies = get[Policies](Route{
-		Path: "/cluster/policies", Access: Operator, Since: "0.2.0", Params: []Param{accountParam},
+		Path: "/cluster/policies", Access: AccountAdmin, Since: "0.2.0", Params: []Param{accountParam},
 		Summary: "Lists the policies of an account, and the presets.",
 	})
 	ChangePolicy = post[PolicyChange, Policy](Route{
-		Path: "/cluster/policies", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/policies", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Imports or deletes a policy.",
 	})
 	ListShares = get[Shares](Route{
-		Path: "/cluster/shares", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/shares", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Lists the queues and topics that accounts share with other accounts.",
 	})
 	ChangeShare = post[ShareChange, Share](Route{
-		Path: "/cluster/shares", Access: Operator, Since: "0.2.0",
-		Summary: "Shares a queue or topic with another account, or stops sharing it.",
+		Path: "/cluster/shares", Access: AccountAdmin, Since: "0.2.0",
+		Summary: "Shares a queue or topic with another account, accepts an offered share, or ends a share.",
 	})
 	ExplainAccess = post[ExplainRequest, ExplainResult](Route{
-		Path: "/cluster/explain", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/explain", Access: AnyKey, Since: "0.2.0",
 		Summary: "Reports whether a user or key may perform an action, and which policy statement decides that.",
+	})
+	GetCaller = get[Caller](Route{
+		Path: "/v1/caller", Access: AnyKey, Since: Unreleased,
+		Summary: "Returns the account and the user of the key that signed the request, and whether the user administers the account.",
 	})
 	// "sealing" is the released name of the encryption of secrets.
 	GetEncryption = get[EncryptionStatus](Route{
@@ -239,7 +244,7 @@ var (
 // Alarms, history, usage and audit.
 var (
 	ListAlarms = get[Alarms](Route{
-		Path: "/cluster/alarms", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/alarms", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Lists the active alarms, and all rules, channels and silences.",
 		Params: []Param{
 			{"offset", NumberParam, "The number of active alarms to skip."},
@@ -248,19 +253,21 @@ var (
 			{"severity", TextParam, "Only alarms of this severity."},
 			{"account", TextParam, "Only alarms of the account with this name or number."},
 			{"match", TextParam, "Only alarms whose subject has a name that matches this pattern."},
+			ownerParam,
 		},
 	})
 	ChangeAlarms = post[AlarmChange, Alarms](Route{
-		Path: "/cluster/alarms", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/alarms", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Changes a rule, a channel or a silence, acknowledges an alarm, or sends a test notification.",
 	})
 	ListAlarmEvents = get[AlarmEvents](Route{
-		Path: "/cluster/alarms/events", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/alarms/events", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Returns a page of the history of alarms, newest first.",
 		Params: []Param{
 			{"rule", TextParam, "Only events of this rule."},
 			{"before", NumberParam, "Only events whose number is lower than this value."},
 			{"limit", NumberParam, "The maximum number of events. The default is 100."},
+			ownerParam,
 		},
 	})
 	QueryHistory = post[HistoryQuery, api.History](Route{
@@ -268,19 +275,33 @@ var (
 		Summary: "Returns the recorded metrics of queues, subscriptions, accounts, nodes or the cluster; it works even if no replica set has a leader.",
 	})
 	GetUsage = get[Usage](Route{
-		Path: "/cluster/usage", Access: Operator, Since: "0.2.0",
+		Path: "/cluster/usage", Access: AccountAdmin, Since: "0.2.0",
 		Summary: "Returns the metered usage of accounts, queues, topics and subscriptions.",
 		Params: []Param{
 			{"from", TimeParam, "Only hours that begin at or after this time."},
 			{"to", TimeParam, "Only hours that begin before this time."},
 			{"per", TextParam, "The period that each row covers: hour (the default) or day."},
 			{"by", TextParam, "Whether each row covers a queue (the default) or an account; the values are queue and account."},
+			{"account", TextParam, "Only the usage of the account with this name or number."},
 		},
 	})
 	GetAuditLog = get[[]byte](Route{
 		Path: "/cluster/audit", Access: Operator, Since: "0.2.0", ContentType: jsonLines, Record: reflect.TypeFor[api.Audited](),
 		Summary: "Returns the audit log exactly as it was written, one JSON record per line.",
 		Params:  []Param{{"from", TimeParam, "Omit older records."}},
+	})
+	ListAuditRecords = get[AuditPage](Route{
+		Path: "/v1/audit", Access: AccountAdmin, Since: Unreleased,
+		Summary: "Returns a page of audit records, newest first, and reads only the part of the log that the page needs.",
+		Params: []Param{
+			{"from", TimeParam, "Omit older records."},
+			{"account", TextParam, "Only records whose caller or resource belongs to the account with this name or number."},
+			{"only", TextParam, "Only one category of records: changes, refusals or messages."},
+			{"queue", TextParam, "Only records about the queue with this name, in the given account."},
+			{"search", TextParam, "Only records that contain this text, ignoring case."},
+			{"limit", NumberParam, "The maximum number of records, from 1 to 1,000. The default is 100."},
+			{"cursor", TextParam, "The value next of the previous page."},
+		},
 	})
 )
 

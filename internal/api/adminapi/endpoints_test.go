@@ -53,7 +53,7 @@ func endpoints(t *testing.T) (all []endpoint) {
 
 func TestEndpointsAreDescribed(t *testing.T) {
 	for _, e := range endpoints(t) {
-		assert.Contains(t, []Access{Public, Operator}, e.Access, e.name)
+		assert.Contains(t, []Access{Public, Operator, AccountAdmin, AnyKey}, e.Access, e.name)
 		assert.Regexp(t, `^[A-Z].*\.$`, e.Summary, e.name)
 		assert.NotContains(t, e.Summary, ". ", "%s: the summary is one sentence", e.name)
 		assert.Equal(t, e.Response == reflect.TypeFor[[]byte](), e.ContentType != "", e.name)
@@ -82,7 +82,7 @@ var convention = []struct {
 	{"The path is `/v1/AREA` or `/v1/AREA/NAME`, in lower case with hyphens. It has no variable parts.", func(r *Route) bool {
 		return regexp.MustCompile(`^/v1(/[a-z]+(-[a-z]+)*){1,2}$`).MatchString(r.Path) && r.Selector == ""
 	}},
-	{"The endpoint needs operator permissions.", func(r *Route) bool { return r.Access == Operator }},
+	{"The endpoint is not public.", func(r *Route) bool { return r.Access != Public }},
 	{"A `GET` changes nothing, and takes query parameters. A `POST` takes one JSON object and no query parameters, and rejects unknown fields.",
 		func(r *Route) bool {
 			return r.Method == http.MethodGet || r.Strict && len(r.Params) == 0 && r.Request != nil && r.Request.Kind() == reflect.Struct

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 
@@ -29,6 +30,7 @@ const (
 	CodeDataGone         Code = "data_gone"
 	CodeBusy             Code = "busy"
 	CodeForceRequired    Code = "force_required"
+	CodeThrottled        Code = "throttled"
 	CodeRelayUnsupported Code = "relay_unsupported"
 	CodeUpstreamFailed   Code = "upstream_failed"
 	CodeUnavailable      Code = "unavailable"
@@ -59,6 +61,7 @@ func Codes() []CodeInfo {
 			"or the backup sent no request for half a minute."},
 		{CodeBusy, http.StatusLocked, "Another operation on the queue or topic is about to end. Retry shortly."},
 		{CodeForceRequired, http.StatusPreconditionRequired, "The change is risky. Repeat the request with force to make it anyway."},
+		{CodeThrottled, http.StatusTooManyRequests, "The caller's account has exceeded a quota of requests. Retry later."},
 		{CodeRelayUnsupported, http.StatusNotImplemented, "The node to which the request was forwarded cannot serve it: it is starting, " +
 			"or runs release 0.1.0."},
 		{CodeUpstreamFailed, http.StatusBadGateway, "The node to which the request was forwarded does not respond, or a test notification did not arrive."},
@@ -150,6 +153,12 @@ func (e *UnreachableError) Error() string {
 }
 
 func (e *UnreachableError) Unwrap() error { return e.Err }
+
+// BeforeSending reports whether the connection was never established, so that the request may be sent to another node.
+func (e *UnreachableError) BeforeSending() bool {
+	failure, ok := errors.AsType[*net.OpError](e.Err)
+	return ok && failure.Op == "dial"
+}
 
 // NotAdminError means that another kind of service listens at an address.
 type NotAdminError struct {

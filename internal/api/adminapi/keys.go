@@ -9,16 +9,17 @@ type Keys struct {
 
 // Key is an access key.
 type Key struct {
-	ID         string    `json:"id"`
-	Secret     string    `json:"secret,omitempty"`  // only in the response that created the key
-	Account    string    `json:"account,omitempty"` // the account that the key gives access to; empty for an operator
-	User       string    `json:"user,omitempty"`    // name of its user; empty for a root user or an operator
-	UserNumber string    `json:"userNumber,omitempty"`
-	Operator   bool      `json:"operator"` // it has permissions for the cluster, and none for messages
-	Enabled    bool      `json:"enabled"`
-	Expires    time.Time `json:"expires,omitzero"`  // it is rejected from this time on; zero: never
-	Created    time.Time `json:"created,omitzero"`  // zero: created at bootstrap, or before keys could be managed
-	LastUsed   time.Time `json:"lastUsed,omitzero"` // accurate to some minutes; zero: not used since use has been recorded
+	ID          string    `json:"id"`
+	Secret      string    `json:"secret,omitempty"`  // only in the response that created the key
+	Account     string    `json:"account,omitempty"` // the account that the key gives access to; empty for an operator
+	AccountName string    `json:"accountName,omitempty"`
+	User        string    `json:"user,omitempty"` // name of its user; empty for a root user or an operator
+	UserNumber  string    `json:"userNumber,omitempty"`
+	Operator    bool      `json:"operator"` // it has permissions for the cluster, and none for messages
+	Enabled     bool      `json:"enabled"`
+	Expires     time.Time `json:"expires,omitzero"`  // it is rejected from this time on; zero: never
+	Created     time.Time `json:"created,omitzero"`  // zero: created at bootstrap, or before keys could be managed
+	LastUsed    time.Time `json:"lastUsed,omitzero"` // accurate to some minutes; zero: not used since use has been recorded
 }
 
 // KeyChange is a request to change an access key.

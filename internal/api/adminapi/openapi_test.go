@@ -219,7 +219,7 @@ func (s *schemas) operation(list []endpoint) object {
 		"operationId": first.name, "tags": []string{first.group}, "description": description, "x-since": first.Since,
 		"parameters": params, "responses": responses,
 	}
-	if first.Access == Operator {
+	if first.Access != Public {
 		op["security"] = []object{{"signature": []string{}}}
 	}
 	if first.Request != nil {

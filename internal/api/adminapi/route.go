@@ -12,7 +12,18 @@ type Access string
 const (
 	Public   Access = "public"   // every caller that reaches the admin address
 	Operator Access = "operator" // callers with operator permissions; see Sign
+
+	// The handler of an endpoint with one of the following rules must limit the caller to its own account.
+	AccountAdmin Access = "account admin" // operators, and the administrators of accounts
+	AnyKey       Access = "any key"       // operators, and every valid key of an account
 )
+
+// OpenToAccounts reports whether some keys of accounts may use the endpoint.
+func (a Access) OpenToAccounts() bool { return a == AccountAdmin || a == AnyKey }
+
+// ClientPrefix is the path below which a node's HTTP address for clients serves the endpoints that are open to accounts. It accepts only
+// the keys of accounts there.
+const ClientPrefix = "/cmq-admin"
 
 // Unreleased is the Route.Since of an endpoint that no release has yet.
 const Unreleased = "unreleased"

@@ -15,6 +15,7 @@ type Usage struct {
 type UsageRow struct {
 	Time         time.Time `json:"time"` // the start of the hour or day
 	Account      string    `json:"account"`
+	AccountName  string    `json:"accountName,omitempty"` // also of a deleted account
 	Queue        string    `json:"queue,omitempty"`
 	Topic        string    `json:"topic,omitempty"` // also set for a subscription
 	Subscription string    `json:"subscription,omitempty"`

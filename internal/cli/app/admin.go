@@ -29,6 +29,8 @@ type Operator struct {
 	ResponderAnnounced bool   // AnnounceResponder has been called, or is not wanted
 
 	transport http.RoundTripper // if nil, each request uses a new connection
+
+	account *accountAccess // nil unless the command has AccountAdminFlags
 }
 
 // DefaultAdmin is the admin address of the first node of cmq dev, and of a server without configuration.
@@ -69,6 +71,9 @@ func (o *Operator) KeepConnections() (closeAll func()) {
 // Call passes a client to request, and prepares the error of request for the command line. The client prints the warnings of responses. Each
 // call reads the secret file again, so a long command keeps working while the cluster's secret is replaced.
 func (o *Operator) Call(request func(*adminapi.Client) error) error {
+	if o.account != nil && o.account.chosen(o) {
+		return o.account.call(o.App, request)
+	}
 	c, err := adminapi.NewClient(o.Admin)
 	if err != nil {
 		return exit.UsageError{Text: err.Error()}
@@ -88,6 +93,9 @@ func (o *Operator) Call(request func(*adminapi.Client) error) error {
 		}
 	}
 	err = request(c)
+	if o.account != nil {
+		defer o.account.explainFailure(o.App, err)
+	}
 	switch e := err.(type) { // errors about a wrong address name it as the user wrote it
 	case *adminapi.UnreachableError:
 		return exit.UnreachableError{Err: e}

@@ -30,6 +30,8 @@ type App struct {
 
 	IDSource, secretSource string // where the access key's id and secret come from, for error messages
 
+	ActsAsAccount bool // the command has sent its admin requests to the endpoint, with the access key; see AccountAdminFlags
+
 	CurrentCmd *cobra.Command // the running command; nil if the command line could not be parsed
 }
 

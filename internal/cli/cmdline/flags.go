@@ -16,7 +16,7 @@ import (
 
 // AccountFlag adds --account, which selects the account in which a command looks for users and policies.
 func AccountFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().String("account", "", "name or number of the `ACCOUNT` (default: the first account)")
+	return cmd.Flags().String("account", "", "name or number of the `ACCOUNT` (default: an administrator's own account, or the first account)")
 }
 
 // RejectEmptyFlags rejects flags that were given an empty value. Commands that grant access use it where the default would be the

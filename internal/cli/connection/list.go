@@ -36,11 +36,12 @@ func AllSubscriptions(ctx context.Context, t *client.Topic, search string) ([]cl
 	}
 }
 
-// AllTopics lists the topics whose names contain search, across all pages.
-func AllTopics(ctx context.Context, c *client.Client, search string) ([]client.TopicInfo, error) {
+// AllTopics lists the topics that o selects, across all pages.
+func AllTopics(ctx context.Context, c *client.Client, o client.ListOptions) ([]client.TopicInfo, error) {
 	topics := []client.TopicInfo{}
 	for {
-		page, err := c.ListTopics(ctx, client.ListOptions{Search: search, Offset: len(topics), Limit: 50})
+		o.Offset, o.Limit = len(topics), 50
+		page, err := c.ListTopics(ctx, o)
 		if err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ func Fetch(ctx context.Context, c *client.Client, wanted *Set) (*Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	topics, err := connection.AllTopics(ctx, c, "")
+	topics, err := connection.AllTopics(ctx, c, client.ListOptions{})
 	if err != nil {
 		return nil, err
 	}

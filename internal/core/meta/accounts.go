@@ -156,9 +156,17 @@ func (c *DeleteAccount) execute(s *State) Result {
 	for _, x := range s.SharedWith(c.Number) {
 		s.shares.Delete(shareKey(x.With, x.Topic, x.As))
 	}
-	s.accounts.Delete(c.Number)
+	s.dropAccount(c.Number)
 	s.changedPermissions()
 	return Result{}
+}
+
+// dropAccount removes the record of an account and its alarm settings, and keeps its name.
+func (s *State) dropAccount(number string) {
+	if a, found := s.accounts.Delete(number); found && number != api.FirstAccount {
+		s.keepName(number, formerName{Name: a.Name, Account: true})
+		s.dropAlarmSettings(number)
+	}
 }
 
 // Account returns the account with the given number, or nil if there is none.

@@ -166,10 +166,13 @@ func (s *State) dropRecord(x GlobalRecord) bool {
 		if v.Number != api.FirstAccount && len(s.Users(v.Number)) > 0 {
 			return false
 		}
-		s.accounts.Delete(v.Number)
+		s.dropAccount(v.Number)
 	case *api.User:
 		if u, ok := s.users.Delete(v.Number); ok {
 			s.userNames.Delete(nameKey(u.Account, u.Name))
+			if x.Deleted { // otherwise putRecord replaces the user
+				s.keepName(u.Number, formerName{Name: u.Name})
+			}
 		}
 	case *api.Policy:
 		s.policies.Delete(nameKey(v.Account, v.Name))

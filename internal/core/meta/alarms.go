@@ -54,7 +54,12 @@ func (c *PutAlarmRule) execute(s *State) Result { return s.changeAlarms(c) }
 
 func (c *PutAlarmRule) apply(s *State) bool {
 	_, exists := s.alarms.rules.Get(c.Rule.Name)
-	if !exists && s.alarms.rules.Len() >= api.MaxAlarmRules || slices.ContainsFunc(c.Rule.Channels, func(name string) bool { return s.AlarmChannel(name) == nil }) {
+	owner := api.OwnerOfName(c.Rule.Name)
+	unusable := func(channel string) bool { return s.AlarmChannel(channel) == nil || api.OwnerOfName(channel) != owner }
+	switch {
+	case !s.mayOwnAlarms(owner), owner != "" && c.Rule.Account != owner, slices.ContainsFunc(c.Rule.Channels, unusable):
+		return false
+	case !exists && len(s.AlarmRulesOf(owner)) >= api.AlarmLimitsOf(owner).Rules:
 		return false
 	}
 	s.alarms.rules.Set(c.Rule.Name, new(c.Rule))
@@ -79,7 +84,8 @@ func (c *PutAlarmChannel) execute(s *State) Result { return s.changeAlarms(c) }
 
 func (c *PutAlarmChannel) apply(s *State) bool {
 	ch, old := c.Channel, s.AlarmChannel(c.Channel.Name)
-	if old == nil && s.alarms.channels.Len() >= api.MaxAlarmChannels {
+	owner := api.OwnerOfName(ch.Name)
+	if !s.mayOwnAlarms(owner) || old == nil && len(s.AlarmChannelsOf(owner)) >= api.AlarmLimitsOf(owner).Channels {
 		return false
 	}
 	ch.Sent, ch.Claimed = s.LastAlarmEvent(), s.LastAlarmEvent()
@@ -109,7 +115,8 @@ type PutSilence struct{ Silence api.Silence }
 func (c *PutSilence) execute(s *State) Result { return s.changeAlarms(c) }
 
 func (c *PutSilence) apply(s *State) bool {
-	if len(s.Silences(s.wallTime())) >= api.MaxSilences {
+	owner := api.OwnerOfName(c.Silence.Rule)
+	if !s.mayOwnAlarms(owner) || len(s.SilencesOf(owner, s.wallTime())) >= api.AlarmLimitsOf(owner).Silences {
 		return false
 	}
 	for _, old := range s.alarms.silences.Values() {
@@ -260,14 +267,20 @@ func (c *SettleNotification) apply(s *State) bool {
 // wallTime returns the time of the current batch as wall-clock time.
 func (s *State) wallTime() time.Time { return time.UnixMilli(s.now + s.clockOffset).UTC() }
 
-func (s *State) actorName() string { return cmp.Or(s.actor.Key, s.actor.Address) }
+// actorName returns the value for api.Alarm.AcknowledgedBy and api.Silence.By.
+func (s *State) actorName() string {
+	if s.level >= api.FeatureAccountAdmin && s.actor.User != "" {
+		return s.AccountName(s.actor.Account) + "/" + s.UserName(s.actor.User)
+	}
+	return cmp.Or(s.actor.Key, s.actor.Address)
+}
 
-// AlarmRules returns the rules that operators have created or changed, ordered by name.
-func (t *tables) AlarmRules() []*api.AlarmRule { return t.alarms.rules.Values() }
+// AlarmRules returns the cluster's rules that operators have created or changed, ordered by name.
+func (t *tables) AlarmRules() []*api.AlarmRule { return t.AlarmRulesOf("") }
 
 // RuleWithChannel returns a rule that refers to the channel, or nil if there is none.
 func (t *tables) RuleWithChannel(name string) *api.AlarmRule {
-	for _, r := range t.AlarmRules() {
+	for _, r := range t.AlarmRulesOf(api.OwnerOfName(name)) {
 		if slices.Contains(r.Channels, name) {
 			return r
 		}
@@ -275,8 +288,8 @@ func (t *tables) RuleWithChannel(name string) *api.AlarmRule {
 	return nil
 }
 
-// AlarmChannels returns all channels, ordered by name.
-func (t *tables) AlarmChannels() []*api.AlarmChannel { return t.alarms.channels.Values() }
+// AlarmChannels returns the cluster's channels, ordered by name.
+func (t *tables) AlarmChannels() []*api.AlarmChannel { return t.AlarmChannelsOf("") }
 
 // AlarmChannel returns the channel with the given name, or nil if there is none.
 func (t *tables) AlarmChannel(name string) *api.AlarmChannel {
@@ -284,12 +297,12 @@ func (t *tables) AlarmChannel(name string) *api.AlarmChannel {
 	return ch
 }
 
-// Silences returns the silences that have not expired at now, oldest first.
+// Silences returns the silences of all owners that have not expired at now, oldest first.
 func (t *tables) Silences(now time.Time) []*api.Silence {
 	return slices.DeleteFunc(t.alarms.silences.Values(), func(s *api.Silence) bool { return !s.Until.After(now) })
 }
 
-// Alarms returns the active alarms, oldest first.
+// Alarms returns the active alarms of all owners, oldest first.
 func (t *tables) Alarms() []*api.Alarm { return t.alarms.active.Values() }
 
 // Alarm returns the active alarm with the given id, or nil if there is none.

@@ -45,9 +45,24 @@ func (c *RecordRequests) fields(f *form) {
 func (c *RecordRequests) execute(s *State) Result {
 	for i := range c.List {
 		r := &c.List[i]
-		s.appendAudit(api.Audited{Actor: r.Actor, Action: r.Action, On: r.On, Refused: r.Refusal, Times: r.Times})
+		s.appendAudit(api.Audited{Actor: r.Actor, Action: r.Action, On: r.On, Refused: r.Refusal, Times: r.Times, Owner: s.ownerOfRequested(r)})
 	}
 	return Result{}
+}
+
+// ownerOfRequested returns the account that the requests concern, for Audited.Owner. For a wrong signature, it is the account of the key.
+func (s *State) ownerOfRequested(r *api.AuditCount) string {
+	if s.level < api.FeatureAuditDetails {
+		return ""
+	}
+	if key, known := s.keys.Get(r.Key); known && r.Account == "" {
+		return accountOfKey(key)
+	}
+	_, name, _ := strings.Cut(r.On, " ")
+	if owner, _, qualified := strings.Cut(name, "/"); qualified && r.Refusal == "" { // a refusal may have any name that the client has sent
+		return owner
+	}
+	return r.Account
 }
 
 // execute applies the wrapped command on behalf of the actor.
@@ -58,10 +73,13 @@ func (c *WithActor) execute(s *State) Result {
 }
 
 // audit appends the audit record of a command that has changed the state. Both happen in the same Apply, so there is no change
-// without a record and no record without a change.
-func (s *State) audit(c Command) {
+// without a record and no record without a change. old is the result of auditedResource before the command.
+func (s *State) audit(c Command, old *auditedResource) {
 	if action, on := describeForAudit(c); action != "" {
-		s.appendAudit(api.Audited{Actor: s.actor, Action: action, On: on})
+		if _, drops := c.(*DropShare); drops && old != nil && old.setting("offered").value == "true" { // the command has only the offer's internal name
+			action, on = "EndShareOffer", "account "+old.owner
+		}
+		s.appendAudit(withChanges(api.Audited{Actor: s.actor, Action: action, On: on}, old, s.auditedResource(c)))
 	}
 }
 
@@ -72,7 +90,10 @@ func (s *State) appendAudit(r api.Audited) {
 		return
 	}
 	r.Number, r.Previous, r.Time = s.auditRecords.Next(), s.lastAuditHash, s.wallTime().Format("2006-01-02T15:04:05.000Z")
-	record := api.Payload(&r)
+	if s.level >= api.FeatureAuditDetails {
+		r.AccountName, r.UserName, r.OwnerName = s.AccountName(r.Account), s.UserName(r.User), s.AccountName(r.Owner)
+	}
+	record := encodeAuditRecord(&r)
 	sum := sha256.Sum256(record)
 	s.lastAuditHash = hex.EncodeToString(sum[:])
 	s.auditRecords.Add(s.now, record)

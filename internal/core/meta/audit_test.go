@@ -52,7 +52,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	refused, err := api.ReadPayload[api.Audited](list[4].Body)
 	require.NoError(t, err)
 	require.Equal(t, last, refused.Previous)
-	require.Equal(t, api.Audited{Number: 4, Previous: last, Time: refused.Time, Actor: by, Action: "SendMessage", On: "queue b", Refused: "no", Times: 1000}, refused)
+	require.Equal(t, api.Audited{Number: 4, Previous: last, Time: refused.Time, Actor: by, Action: "SendMessage", On: "queue b", Refused: "no", Times: 1000, Owner: owner}, refused)
 	restored.Apply(&TrimOutbox{api.AuditLedger, 4}, start+7)
 	number, list := restored.Records(api.AuditLedger, 99)
 	require.EqualValues(t, 4, number)

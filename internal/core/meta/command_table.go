@@ -299,7 +299,8 @@ var commandTable = []*commandType{
 	define(commandRow[PutShare]{
 		tag: 43, level: api.FeatureUsers, global: true,
 		audit: func(c *PutShare) (string, string) {
-			return "Share", resourcePrefix(c.Share.Topic) + c.Share.Owner + "/" + c.Share.Name + " with " + c.Share.With + " as " + c.Share.Preset
+			x := &c.Share
+			return choose(x.IsOffer(), "OfferShare", "Share"), resourcePrefix(x.Topic) + x.Owner + "/" + x.Name + " with " + x.With + " as " + x.GrantedPreset()
 		},
 	}),
 	define(commandRow[DropShare]{

@@ -323,6 +323,8 @@ func (c *MergeRevocations) execute(s *State) Result {
 func (s *State) enforce(r *Revocation) {
 	var done Command
 	before := s.version
+	deletion := map[byte]Command{recordKey: &DeleteKey{r.ID}, recordUser: &DeleteUser{r.ID}, recordAccount: &DeleteAccount{r.ID}}[r.Kind]
+	old := s.auditedResource(deletion)
 	switch key, found := s.keys.Get(r.ID); {
 	case r.Kind == recordKey && found && r.Deleted:
 		done = &DeleteKey{ID: r.ID}
@@ -349,6 +351,6 @@ func (s *State) enforce(r *Revocation) {
 	}
 	if s.version != before {
 		action, on := describeForAudit(done)
-		s.appendAudit(api.Audited{Action: action, On: on + ", at site " + s.sites.Other.Name})
+		s.appendAudit(withChanges(api.Audited{Action: action, On: on + ", at site " + s.sites.Other.Name}, old, s.auditedResource(deletion)))
 	}
 }

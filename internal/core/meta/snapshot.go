@@ -29,7 +29,7 @@ import (
 //	   n-4     4  CRC32C of everything before it, little endian
 //
 // Fields marked * exist only in version 6. From feature level 3 on, a key history ends with the key's ended console sessions, the
-// global sync state ends with the revocation records, and the signing key and the former certificates follow it.
+// global sync state ends with the revocation records, and the signing key, the former certificates and the former names follow it.
 const (
 	snapshotMagic   = 0x49514d43 // "CMQI"
 	firstVersion    = 5
@@ -192,6 +192,9 @@ func (t *tables) fields(f *form) {
 	}
 	if t.level >= api.FeatureSNS {
 		t.signingKeyFields(f)
+	}
+	if t.level >= api.FeatureAuditDetails {
+		t.formerNameFields(f)
 	}
 	if f.readingOK() {
 		f.checkReferences(t)

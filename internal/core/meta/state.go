@@ -59,6 +59,8 @@ type tables struct {
 	policies    *stringMap[*api.Policy]          // see nameKey
 	shares      *stringMap[*api.Sharing]         // see shareKey
 
+	formerNames *stringMap[*formerName] // of deleted accounts and users, by number; from api.FeatureAuditDetails on
+
 	topics        *numberMap[api.TopicID, *api.Topic]
 	subscriptions *numberMap[api.SubscriptionID, *api.Subscription]
 
@@ -117,6 +119,7 @@ func newTables() tables {
 		users:          &stringMap[*api.User]{},
 		policies:       &stringMap[*api.Policy]{},
 		shares:         &stringMap[*api.Sharing]{},
+		formerNames:    &stringMap[*formerName]{},
 		userNames:      &stringMap[string]{},
 		names:          &stringMap[api.QueueID]{},
 		owned:          &stringMap[*idSet[api.QueueID]]{},
@@ -155,6 +158,7 @@ func (t *tables) snapshot() tables {
 	c.users = t.users.Copy()
 	c.policies = t.policies.Copy()
 	c.shares = t.shares.Copy()
+	c.formerNames = t.formerNames.Copy()
 	c.userNames = t.userNames.Copy()
 	c.names = t.names.Copy()
 	c.owned = t.owned.Copy()
@@ -238,12 +242,13 @@ func (s *State) Apply(c Command, now int64) Result {
 		return Result{Err: api.ErrOtherSite}
 	}
 	disabled := s.disabledKeysBefore(c)
+	old := s.auditedResource(c)
 	r := s.executeAndRecord(c)
 	if s.version == before {
 		return r
 	}
 	s.endSessionsOfEnabled(disabled)
-	s.audit(c)
+	s.audit(c, old)
 	if isGlobal {
 		s.recordOwnerChange(c, &r)
 	}

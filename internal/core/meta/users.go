@@ -186,6 +186,7 @@ func (s *State) dropUser(u *api.User) {
 	for _, k := range s.keysOfUser(u.Number) {
 		s.dropKey(k.ID)
 	}
+	s.keepName(u.Number, formerName{Name: u.Name})
 	s.users.Delete(u.Number)
 	s.userNames.Delete(nameKey(u.Account, u.Name))
 }

@@ -70,6 +70,10 @@ type Config struct {
 	// proxy.
 	Pages     http.Handler
 	PagesPath string
+
+	// Admin serves the requests below AdminPath, in the same way as Pages. It is the part of the admin API that accounts may use.
+	Admin     http.Handler
+	AdminPath string
 }
 
 // Server is the HTTP front end. It is safe for concurrent use.

@@ -16,7 +16,15 @@ func (c *call) listQueue(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	total, queues, err := c.backend().ListQueues(ctx, all, search, offset, limit)
+	shared, err := c.boolean("includeShared")
+	if err != nil {
+		return err
+	}
+	list := c.backend().ListQueues
+	if shared != nil && *shared {
+		list = c.backend().ListQueuesWithShared
+	}
+	total, queues, err := list(ctx, all, search, offset, limit)
 	if err != nil {
 		return err
 	}
@@ -73,7 +81,15 @@ func (c *call) queueList(total int, queues []*api.Queue) {
 		c.out = appendString(c.out, q.ID.String())
 		c.out = append(c.out, `,"queueName":`...)
 		c.out = appendString(c.out, q.Name)
+		c.sharedBy(q.SharedBy)
 		c.out = append(c.out, '}')
 	}
 	c.out = append(c.out, ']')
+}
+
+// sharedBy marks an entry of a list that belongs to another account. It is an extension.
+func (c *call) sharedBy(account string) {
+	if account != "" {
+		c.text("sharedBy", account)
+	}
 }

@@ -51,6 +51,7 @@ func (c *call) listQueueLoad(ctx context.Context) error {
 		q := &list.Queues[i]
 		c.out = appendString(append(c.out, `{"queueId":`...), q.Queue.ID.String())
 		c.text("queueName", q.Queue.Name)
+		c.sharedBy(q.Queue.SharedBy)
 		if q.Known {
 			c.out = append(c.out, ',')
 			c.load(q)

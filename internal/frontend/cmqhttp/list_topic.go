@@ -11,7 +11,15 @@ func (c *call) listTopic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	total, topics, err := c.backend().ListTopics(ctx, all, search, offset, limit)
+	shared, err := c.boolean("includeShared")
+	if err != nil {
+		return err
+	}
+	list := c.backend().ListTopics
+	if shared != nil && *shared {
+		list = c.backend().ListTopicsWithShared
+	}
+	total, topics, err := list(ctx, all, search, offset, limit)
 	if err != nil {
 		return err
 	}
@@ -25,6 +33,7 @@ func (c *call) listTopic(ctx context.Context) error {
 		}
 		c.out = appendString(append(c.out, `{"topicId":`...), t.ID.String())
 		c.out = appendString(append(c.out, `,"topicName":`...), t.Name)
+		c.sharedBy(t.SharedBy)
 		c.out = append(c.out, '}')
 	}
 	c.out = append(c.out, ']')

@@ -22,6 +22,7 @@ func (s *Server) NewHTTPServer() *http1.Server {
 		Handler:         s,
 		Fallback:        http.HandlerFunc(s.serveFallback),
 		Pages:           strings.TrimSuffix(s.config.PagesPath, "/"),
+		Admin:           s.config.AdminPath,
 		MaxHead:         maxHeader,
 		MaxBody:         s.config.Limits.RequestBytes,
 		MaxBodyOf:       s.maxBodyOf,
@@ -38,11 +39,15 @@ func (s *Server) NewHTTPServer() *http1.Server {
 	return httpServer
 }
 
-// serveFallback handles the requests that net/http has read. It routes requests for the web pages to Config.Pages, and all others to
-// the API.
+// serveFallback handles the requests that net/http has read. It routes requests for the web pages to Config.Pages, those for the
+// admin API to Config.Admin, and all others to the API.
 func (s *Server) serveFallback(w http.ResponseWriter, r *http.Request) {
 	path := s.config.PagesPath
 	switch {
+	case s.config.AdminPath != "" && strings.HasPrefix(r.URL.Path, s.config.AdminPath):
+		r.RemoteAddr = s.config.Proxies.ClientOfRequest(http1.ConnOf(r), r).String()
+		s.config.Admin.ServeHTTP(w, r)
+		return
 	case path == "":
 	case strings.HasPrefix(r.URL.Path, path):
 		r.RemoteAddr = s.config.Proxies.ClientOfRequest(http1.ConnOf(r), r).String()

@@ -232,7 +232,12 @@ func (h *head) addForwardedFor(value []byte) {
 // forPages reports whether the request's path begins with the given prefix, or the request is a browser's GET of "/". It returns
 // false for an empty prefix.
 func (h *head) forPages(below string) bool {
-	return below != "" && (h.browser || len(h.path) >= len(below) && string(h.path[:len(below)]) == below)
+	return below != "" && h.browser || h.isBelow(below)
+}
+
+// isBelow reports whether the request's path begins with a prefix that is not empty.
+func (h *head) isBelow(prefix string) bool {
+	return prefix != "" && len(h.path) >= len(prefix) && string(h.path[:len(prefix)]) == prefix
 }
 
 // Compressed reports whether a Content-Encoding value names an encoding other than identity.

@@ -54,7 +54,7 @@ func (c *Conn) nextRequest(wait bool) (*Request, error) {
 	if err := h.parse(c.buf[c.pos : c.pos+n]); err != nil {
 		return nil, err
 	}
-	if h.forPages(c.server.config.Pages) {
+	if h.forPages(c.server.config.Pages) || h.isBelow(c.server.config.Admin) {
 		return nil, errFallback
 	}
 	r := &c.request

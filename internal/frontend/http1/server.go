@@ -72,6 +72,7 @@ type Config struct {
 	Handler  Handler
 	Fallback http.Handler // handles unusual requests through net/http, one request per connection
 	Pages    string       // path prefix that goes to Fallback, as does a browser's request for "/"; empty disables both
+	Admin    string       // another path prefix that goes to Fallback; may be empty
 
 	MaxHead int // bytes of a request line and headers
 	MaxBody int // bytes of a body

@@ -42,12 +42,29 @@ func (k *Store) Permissions(user string) *policy.Permissions {
 
 // Root implements auth.Users.
 func (k *Store) Root(account string) *policy.Permissions {
-	shares := k.meta.Table().SharedWith(account)
+	shares := acceptedShares(k.meta.Table(), account)
 	if len(shares) == 0 {
 		return rootPermissions
 	}
 	return k.permissions.getOrCompile(account, compiledPermissions{shares: shares}, policy.Root)
 }
+
+// acceptedShares omits offers, so that another account's offer does not end the long polls of this account.
+func acceptedShares(table *meta.Table, account string) []*api.Sharing {
+	return slices.DeleteFunc(table.SharedWith(account), (*api.Sharing).IsOffer)
+}
+
+// IsAdministrator reports whether a user administers its account.
+func (k *Store) IsAdministrator(user string) bool {
+	u := k.meta.Table().User(user)
+	return u != nil && slices.Contains(u.Grants, api.Grant{Policy: policy.AccountAdmin, Preset: true})
+}
+
+// AccountName implements console.Directory.
+func (k *Store) AccountName(number string) string { return k.meta.Table().AccountName(number) }
+
+// UserName implements console.Directory.
+func (k *Store) UserName(number string) string { return k.meta.Table().UserName(number) }
 
 // rootPermissions are the permissions of the root user of an account with which nothing is shared.
 var rootPermissions = policy.Root()
@@ -56,7 +73,7 @@ func (r *permissionCache) permissionsOf(table *meta.Table, u *api.User) *policy.
 	if u.Root() {
 		return policy.Root()
 	}
-	now := compiledPermissions{grants: u.Grants, shares: table.SharedWith(u.Account)}
+	now := compiledPermissions{grants: u.Grants, shares: acceptedShares(table, u.Account)}
 	for _, g := range u.Grants {
 		if p := table.Policy(u.Account, g.Policy); p != nil && !g.Preset {
 			now.policies = append(now.policies, *p)

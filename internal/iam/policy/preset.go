@@ -17,12 +17,18 @@ type Preset struct {
 	fixed   []string // the action and resource patterns of a preset with a published name; such a preset cannot be scoped
 }
 
+// AccountAdmin is the preset that makes a user an administrator of its account. No statement of a policy gives that permission, and the
+// root user does not have it, so a key gets it only by an explicit grant.
+const AccountAdmin = "account-admin"
+
 var presets = []Preset{
 	{Name: "consumer", Help: "receive and delete messages, and view settings; with --topic also read subscription credentials, which agents need",
 		classes: []Class{View, Receive}, onTopic: []Class{Credentials}},
 	{Name: "producer", Help: "send and publish messages, and view settings", classes: []Class{View, Send}},
 	{Name: "manager", Help: "everything", classes: []Class{View, Send, Receive, Manage}},
 	{Name: "viewer", Help: "view settings and message counts, but not messages", classes: []Class{View}},
+	{Name: AccountAdmin, Help: "everything, and manage the account's users, keys, policies, shares and alarms, and read its usage and audit log",
+		classes: []Class{View, Send, Receive, Manage}},
 
 	{Name: "QCloudCmqQueueFullAccess", Help: "all actions on queues", fixed: []string{"cmqqueue:*", "*"}},
 	{Name: "QCloudCmqTopicFullAccess", Help: "all actions on topics", fixed: []string{"cmqtopic:*", "*"}},
@@ -49,7 +55,7 @@ func PresetNamed(name string) *Preset {
 func (p *Preset) Allows(a Action) bool { return slices.Contains(p.classes, a.Class()) }
 
 // CanBeScoped reports whether the preset can be limited to some queues and topics.
-func (p *Preset) CanBeScoped() bool { return p.fixed == nil }
+func (p *Preset) CanBeScoped() bool { return p.fixed == nil && p.Name != AccountAdmin }
 
 // Scope limits a preset to the queues and topics that match name patterns, in which '*' matches any text. If both fields are empty,
 // the preset covers everything. If only one is set, the preset covers no resource of the other kind.

@@ -65,7 +65,7 @@ func listStoredSecrets(table *meta.Table) (list []storedSecret) {
 	if key := table.SigningKey(); key != nil {
 		list = append(list, storedSecret{meta.ReencryptSecret{Old: key.PrivateKey}, OwnerOfSigningKey()})
 	}
-	for _, ch := range table.AlarmChannels() {
+	for _, ch := range table.AllAlarmChannels() {
 		list = append(list, storedSecret{meta.ReencryptSecret{Channel: ch.Name, Old: ch.Secret}, OwnerOfChannel(ch.Name)})
 	}
 	for _, s := range table.AllSubscriptions() {

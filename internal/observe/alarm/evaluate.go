@@ -38,7 +38,9 @@ type Changes struct {
 	Fire      []api.Alarm
 	Clear     []api.AlarmClearing // to be applied before Fire
 	Unsilence []uint64
-	LeftOut   int // alarms that did not fire because of api.MaxAlarms
+	LeftOut   int // alarms of the cluster's rules that did not fire because of api.MaxAlarms
+
+	LeftOutOf map[string]int // by account: alarms of its rules that did not fire because of the limits for accounts
 }
 
 // Evaluator tracks how long each alarm's condition to fire or clear has held. It repeats a change until Input.Active reflects it.
@@ -70,10 +72,19 @@ func (e *Evaluator) Evaluate(in *Input) Changes {
 			v.ranOut[a.ID] = true
 		}
 		v.unseen[instance{a.Rule, a.Metric, a.Subject}] = a
+		v.counts.add(a.Rule)
+	}
+	byAccount := map[string][]*Measurement{} // the empty account has all measurements
+	for i := range in.Sample {
+		m := &in.Sample[i]
+		byAccount[""] = append(byAccount[""], m)
+		if m.Account != "" {
+			byAccount[m.Account] = append(byAccount[m.Account], m)
+		}
 	}
 	for _, r := range in.Rules {
-		for i := range in.Sample {
-			if m := &in.Sample[i]; Covers(r, &m.Subject) {
+		for _, m := range byAccount[r.Account] {
+			if Covers(r, &m.Subject) {
 				v.evaluate(r, m)
 			}
 		}
@@ -94,6 +105,7 @@ type evaluation struct {
 	before, since map[pending]time.Duration
 	unseen        map[instance]*api.Alarm
 	ranOut        map[uint64]bool
+	counts        alarmCounts // of Active and Fire
 }
 
 func (v *evaluation) evaluate(r *api.AlarmRule, m *Measurement) {
@@ -122,8 +134,8 @@ func (v *evaluation) evaluate(r *api.AlarmRule, m *Measurement) {
 	}
 	switch overdue := v.held(p) - time.Duration(wait)*time.Second; {
 	case overdue < 0:
-	case !p.firing && len(v.Active)+len(v.Fire) >= api.MaxAlarms && (m.Scope == api.ScopeQueue || m.Scope == api.ScopeSubscription):
-		v.LeftOut++
+	case !p.firing && v.counts.full(r.Name, m.Scope):
+		v.leaveOut(api.OwnerOfName(r.Name))
 	case v.Standby && (wait == 0 || overdue < v.Interval || v.Partial && m.Account == ""):
 	case !p.firing:
 		v.fire(r, &id, value)
@@ -147,7 +159,19 @@ func (v *evaluation) updateFiring(r *api.AlarmRule, a *api.Alarm, id *instance, 
 	}
 }
 
+func (v *evaluation) leaveOut(owner string) {
+	if owner == "" {
+		v.LeftOut++
+		return
+	}
+	if v.LeftOutOf == nil {
+		v.LeftOutOf = map[string]int{}
+	}
+	v.LeftOutOf[owner]++
+}
+
 func (v *evaluation) fire(r *api.AlarmRule, id *instance, value float64) {
+	v.counts.add(r.Name)
 	v.Fire = append(v.Fire, api.Alarm{
 		Rule: r.Name, Subject: id.subject, Severity: r.Severity, Metric: r.Metric, Value: value, Threshold: r.Threshold, Below: r.Below, Silenced: v.silenced(id),
 	})
@@ -182,7 +206,8 @@ func (v *evaluation) held(p pending) time.Duration {
 
 func (v *evaluation) silenced(id *instance) bool {
 	return slices.ContainsFunc(v.Silences, func(s *api.Silence) bool {
-		return (s.Rule == "" || s.Rule == id.rule) && Selects(s.Account, s.Match, &id.subject)
+		forAllRules := s.Rule == api.OwnedName(api.OwnerOfName(id.rule), "")
+		return (forAllRules || s.Rule == id.rule) && Selects(s.Account, s.Match, &id.subject)
 	})
 }
 

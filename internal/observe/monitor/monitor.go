@@ -35,7 +35,7 @@ type Config struct {
 type Monitor struct {
 	cfg       Config
 	evaluator alarm.Evaluator
-	leftOut   atomic.Int64
+	leftOut   atomic.Pointer[alarm.Changes] // only its numbers of omitted alarms are set
 	newest    atomic.Pointer[Sample]
 
 	sampled         time.Duration // when the last sample was taken
@@ -120,10 +120,10 @@ const maxChangesPerCommand = 500
 func (m *Monitor) Evaluate(ctx context.Context, s *Sample, leading bool) error {
 	table := m.cfg.Meta.Table()
 	c := m.evaluator.Evaluate(&alarm.Input{
-		Now: m.cfg.Clock.Mono(), Rules: alarm.Rules(table.AlarmRules(), table.Sites()), Silences: table.Silences(s.at), Active: table.Alarms(), Sample: s.list,
+		Now: m.cfg.Clock.Mono(), Rules: evaluatedRules(table), Silences: table.Silences(s.at), Active: table.Alarms(), Sample: s.list,
 		Interval: m.cfg.Interval, Standby: !leading, Partial: s.partial,
 	})
-	m.leftOut.Store(int64(c.LeftOut))
+	m.leftOut.Store(&alarm.Changes{LeftOut: c.LeftOut, LeftOutOf: c.LeftOutOf})
 	if !leading {
 		if s.stale || len(c.Fire)+len(c.Clear) == 0 {
 			return nil
@@ -160,6 +160,9 @@ func (m *Monitor) logEvents(after, upto uint64) {
 	count := map[string]int{}
 	for e := range m.cfg.Meta.Table().AlarmEvents(after, upto) {
 		a := &e.Alarm
+		if api.OwnerOfName(a.Rule) != "" { // the log is for operators
+			continue
+		}
 		count[a.Rule]++
 		switch {
 		case count[a.Rule] > loggedPerRule:
@@ -176,5 +179,15 @@ func (m *Monitor) logEvents(after, upto uint64) {
 	}
 }
 
-// LeftOut returns the number of alarms that did not fire because of api.MaxAlarms.
-func (m *Monitor) LeftOut() int { return int(m.leftOut.Load()) }
+// LeftOut returns the number of alarms of an account's rules, or of the cluster's rules if owner is empty, that did not fire because
+// too many alarms are active.
+func (m *Monitor) LeftOut(owner string) int {
+	switch c := m.leftOut.Load(); {
+	case c == nil:
+		return 0
+	case owner == "":
+		return c.LeftOut
+	default:
+		return c.LeftOutOf[owner]
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,7 +70,7 @@ func (n *Notifier) Tick(ctx context.Context) {
 		n.channels = map[string]*channelState{}
 	}
 	maps.DeleteFunc(n.channels, func(name string, _ *channelState) bool { return table.AlarmChannel(name) == nil })
-	for _, ch := range table.AlarmChannels() {
+	for _, ch := range table.AllAlarmChannels() {
 		l := n.channels[ch.Name]
 		if l == nil {
 			l = new(channelState)
@@ -85,7 +86,7 @@ func (n *Notifier) Tick(ctx context.Context) {
 			continue
 		}
 		l.pause = max(0, l.pause-1)
-		if l.pause > 0 || ch.Kind != api.ChannelHeartbeat && ch.Sent == table.LastAlarmEvent() {
+		if l.pause > 0 || ch.Kind != api.ChannelHeartbeat && !isDue(table, ch) {
 			continue
 		}
 		l.busy.Store(true)
@@ -98,6 +99,19 @@ func (n *Notifier) Tick(ctx context.Context) {
 	}
 }
 
+// maxIdleEvents is how many events an account's channel may fall behind while none of them concerns it. Catching up costs two log
+// entries, and a cluster may have thousands of such channels.
+const maxIdleEvents = 1000
+
+// isDue reports whether a channel has events to send or to skip.
+func isDue(table *meta.Table, ch *api.AlarmChannel) bool {
+	behind := table.LastAlarmEvent() - ch.Sent
+	if api.OwnerOfName(ch.Name) == "" {
+		return behind > 0
+	}
+	return behind > maxIdleEvents || ch.Claimed > ch.Sent || laterEventsWait(table, ch)
+}
+
 // undeliverable reports whether some rule has channels and all of them fail.
 func undeliverable(table *meta.Table) bool {
 	return slices.ContainsFunc(alarm.Rules(table.AlarmRules(), table.Sites()), func(r *api.AlarmRule) bool {
@@ -108,7 +122,7 @@ func undeliverable(table *meta.Table) bool {
 
 // ChannelsOf lists the channels that get a rule's alarms.
 func ChannelsOf(table *meta.Table, r *api.AlarmRule) []*api.AlarmChannel {
-	return slices.DeleteFunc(table.AlarmChannels(), func(ch *api.AlarmChannel) bool { return !ch.Accepts(r.Severity, r.Channels) })
+	return slices.DeleteFunc(table.AlarmChannelsOf(api.OwnerOfName(r.Name)), func(ch *api.AlarmChannel) bool { return !ch.Accepts(r.Severity, r.Channels) })
 }
 
 // Wait returns when no attempt is under way.
@@ -203,26 +217,29 @@ func concerns(e *api.AlarmEvent, ch *api.AlarmChannel) bool {
 }
 
 func isSentTo(a *api.Alarm, ch *api.AlarmChannel) bool {
-	return !a.Silenced && ch.Accepts(a.Severity, a.Channels)
+	return !a.Silenced && api.OwnerOfName(a.Rule) == api.OwnerOfName(ch.Name) && ch.Accepts(a.Severity, a.Channels)
 }
 
 // notificationOf builds the notification from the claimed events that concern the channel.
 func notificationOf(table *meta.Table, ch *api.AlarmChannel, cluster string) *notify.Notification {
-	note := &notify.Notification{Cluster: cluster, Channel: ch.Name, Advice: map[string]string{}, Lost: int(ch.Claimed - ch.Sent + ch.Missed)}
-	for _, r := range alarm.Rules(table.AlarmRules(), table.Sites()) {
-		note.Advice[r.Name] = r.Advice
+	owner := api.OwnerOfName(ch.Name)
+	note := &notify.Notification{Cluster: cluster, Channel: api.PlainName(ch.Name), Advice: map[string]string{}, Lost: int(ch.Claimed - ch.Sent + ch.Missed)}
+	for _, r := range RulesOf(table, owner) {
+		note.Advice[api.PlainName(r.Name)] = r.Advice
 	}
 	stamp := int64(0) // keeps ids unique when event numbers repeat after a restore from backup
 	for e := range table.AlarmEvents(ch.Sent, ch.Claimed) {
 		note.Lost--
 		stamp = max(stamp, e.Time.UnixMilli())
 		if concerns(e, ch) {
-			note.Events = append(note.Events, e)
+			shown := *e
+			shown.Alarm = ShownTo(table, owner, &e.Alarm)
+			note.Events = append(note.Events, &shown)
 		}
 	}
 	slices.Reverse(note.Events)
 	// An alarm that cleared after the claim is no longer active, but the channel learns that only from the next notification.
 	note.Firing = laterEventsWait(table, ch) || slices.ContainsFunc(table.Alarms(), func(a *api.Alarm) bool { return isSentTo(a, ch) })
-	note.ID = fmt.Sprintf("%s-%d-%x", ch.Name, ch.Claimed, table.Cluster()^uint64(stamp))
+	note.ID = fmt.Sprintf("%s-%d-%x", strings.ReplaceAll(ch.Name, "/", "-"), ch.Claimed, table.Cluster()^uint64(stamp))
 	return note
 }

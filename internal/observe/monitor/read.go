@@ -98,20 +98,21 @@ func (m *Monitor) Alarms(_ context.Context, owner string) (list []api.Alarm, err
 	if table.Level() < api.FeatureMonitoring {
 		return nil, api.ErrUpgradePending
 	}
-	for _, a := range ByUrgency(table) {
-		if a.Account == owner {
-			list = append(list, *a)
-		}
+	for _, a := range ActiveOf(table, owner) {
+		list = append(list, ShownTo(table, owner, a))
 	}
 	return list, nil
 }
 
-// ByUrgency lists the active alarms: critical ones first, then the newest.
-func ByUrgency(table *meta.Table) (list []*api.Alarm) {
-	all := table.Alarms()
+// ByUrgency lists the active alarms of the cluster's rules: critical ones first, then the newest.
+func ByUrgency(table *meta.Table) []*api.Alarm { return ActiveOf(table, "") }
+
+// ActiveOf lists the active alarms that are visible to an owner, in the order of ByUrgency.
+func ActiveOf(table *meta.Table, owner string) (list []*api.Alarm) {
+	all, visible := table.Alarms(), VisibleTo(table, owner)
 	for _, critical := range []bool{true, false} {
 		for _, a := range slices.Backward(all) {
-			if (a.Severity == api.Critical) == critical {
+			if (a.Severity == api.Critical) == critical && visible(a) {
 				list = append(list, a)
 			}
 		}

@@ -115,7 +115,7 @@ func (s *Service) evaluateMetrics(ctx, sending context.Context, samples chan<- *
 	})
 	close(samples)
 	notifier.Wait()
-	s.cfg.Sender.Web.Close()
+	s.cfg.Sender.Close()
 	close(s.stopped)
 }
 
@@ -134,7 +134,7 @@ func (s *Service) Destination(ch *api.AlarmChannel) (*notify.Destination, error)
 	if err != nil {
 		return nil, fmt.Errorf("node %d cannot decrypt the alarm channel's address: %w", s.cfg.Self, err)
 	}
-	to := &notify.Destination{Kind: ch.Kind}
+	to := &notify.Destination{Kind: ch.Kind, OfAccount: api.OwnerOfName(ch.Name) != ""}
 	to.Address, to.Secret, _ = strings.Cut(secret, "\n")
 	return to, nil
 }

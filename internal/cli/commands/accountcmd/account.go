@@ -21,7 +21,7 @@ func Account(a *app.App) *cobra.Command {
 			"account 1, which owns the access key in the cluster's configuration.\n\n" +
 			"The keys of an account's root user have all permissions in that account. For programs and people that need fewer permissions,\n" +
 			"create users: see cmq user.\n\n" +
-			"ACCOUNT is a name or a number.",
+			"ACCOUNT is a name or a number. An account's administrator can list and show that account; the other commands are for operators.",
 	}
 	cmd.AddCommand(accountCreate(a), accountList(a), accountShow(a), accountLimit(a),
 		accountChange(a, "disable", "disable an account; its keys are refused within a second, and its messages are kept"),
@@ -52,7 +52,7 @@ func accountCreate(a *app.App) *cobra.Command {
 
 func accountList(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the accounts, with their numbers of queues, topics and users", Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := app.Fetch(cmd, o, adminapi.ListAccounts, nil)
 		if err != nil {

@@ -1,6 +1,7 @@
 package accountcmd
 
 import (
+	"cmp"
 	"net/url"
 	"strings"
 
@@ -24,7 +25,7 @@ type accountDetails struct {
 
 func accountShow(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "show ACCOUNT", Short: "show an account with its quotas, keys, users, policies and shares", Args: cmdline.ExactArgs("ACCOUNT")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		accounts, err := app.Fetch(cmd, o, adminapi.ListAccounts, ofAccount(args[0]))
 		if err != nil {
@@ -68,9 +69,9 @@ func accountShow(a *app.App) *cobra.Command {
 		for _, s := range shares.Shares {
 			switch x.Number {
 			case s.Owner:
-				rows = append(rows, []string{"shares", s.Queue + s.Topic, "with " + s.With, "as " + s.As, s.Preset})
+				rows = append(rows, []string{"shares", s.Queue + s.Topic, "with " + cmp.Or(s.WithName, s.With), "as " + sharedAs(&s), s.Preset})
 			case s.With:
-				rows = append(rows, []string{"uses", s.As, "of " + s.Owner, "original name " + s.Queue + s.Topic, s.Preset})
+				rows = append(rows, []string{"uses", sharedAs(&s), "of " + cmp.Or(s.OwnerName, s.Owner), "original name " + s.Queue + s.Topic, s.Preset})
 			default:
 				continue
 			}
@@ -89,7 +90,7 @@ type userDetails struct {
 
 func userShow(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "show USER", Short: "show a user with its policies and access keys", Args: cmdline.ExactArgs("USER")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ask := url.Values{"account": {*account}, "user": {args[0]}}
@@ -105,9 +106,9 @@ func userShow(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		rows := [][]string{{"user", u.Number, u.Name}, {"account", u.Account}, {"state", enabledText(u.Enabled)}}
+		rows := [][]string{{"user", u.Number, u.Name}, {"account", u.Account, u.AccountName}, {"state", enabledText(u.Enabled)}}
 		if u.Guest != "" {
-			rows = append(rows, []string{"guest of", u.Guest})
+			rows = append(rows, []string{"guest of", u.Guest, u.GuestName})
 		}
 		for _, g := range u.Policies {
 			rows = append(rows, []string{"policy", describeGrant(g)})

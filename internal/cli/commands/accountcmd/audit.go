@@ -3,7 +3,6 @@ package accountcmd
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -12,7 +11,6 @@ import (
 	"io"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -34,71 +32,11 @@ func Audit(a *app.App) *cobra.Command {
 		Long: "The audit log records every change of queues, topics, subscriptions, keys, users, policies and nodes, and the caller that\n" +
 			"requested it. A change and its record are stored together, so neither exists without the other. Each record contains the SHA-256\n" +
 			"hash of the previous record, so an export reveals missing or modified records. Records never contain message bodies or secrets.\n\n" +
-			"Sends, receives and deletes of messages are recorded only for accounts that have this enabled: see cmq audit messages.",
+			"Sends, receives and deletes of messages are recorded only for accounts that have this enabled: see cmq audit messages.\n\n" +
+			"An account's administrator can list and export the records of that account.",
 	}
 	cmd.AddCommand(auditList(a), auditMessages(a), auditExport(a), auditVerify(a))
 	return cmdline.Group(cmd)
-}
-
-func auditList(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "list audit records, newest last", Args: cmdline.ExactArgs()}
-	o, from := auditFlags(a, cmd, "24h")
-	only := cmd.Flags().String("only", "", "only the records of one category (`WHAT`): changes, refusals or messages")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *only != "" && !slices.Contains(auditCategories, *only) {
-			return exit.Usagef("%q is not a category of audit records; --only takes %s", *only, strings.Join(auditCategories, ", "))
-		}
-		lines, err := auditLines(o, cmd, *from)
-		if err != nil {
-			return err
-		}
-		all, rows := []api.Audited{}, [][]string(nil)
-		for line := range strings.Lines(string(lines)) {
-			var r api.Audited
-			if err := json.Unmarshal([]byte(line), &r); err != nil {
-				return o.NotAdminError()
-			}
-			if *only != "" && *only != auditCategory(&r) {
-				continue
-			}
-			all = append(all, r)
-			switch auditCategory(&r) {
-			case "refusals":
-				r.On = strings.TrimSpace(fmt.Sprintf("%s refused %d times: %s", r.On, r.Times, r.Refused))
-			case "messages":
-				r.On = fmt.Sprintf("%s %d times", r.On, r.Times)
-			}
-			rows = append(rows, []string{r.Time, auditCaller(&r), cmp.Or(r.Key, "-"), cmp.Or(r.Address, "-"), cmp.Or(r.Action, "-"), r.On})
-		}
-		return a.Show(all, []string{"TIME", "CALLER", "KEY", "FROM", "ACTION", "TARGET"}, rows)
-	}
-	return cmd
-}
-
-// auditCaller names the caller of a record.
-func auditCaller(r *api.Audited) string {
-	switch {
-	case r.User != "" || r.Account != "":
-		return cmp.Or(r.User, r.Account)
-	case r.Times > 0:
-		return "unknown"
-	case r.Actor != api.Actor{}: // only the links in SNS messages make changes without an account
-		return "SNS link"
-	}
-	return "the cluster"
-}
-
-// auditCategories are the categories of audit records, as --only accepts them.
-var auditCategories = []string{"changes", "refusals", "messages"}
-
-func auditCategory(r *api.Audited) string {
-	switch {
-	case r.Refused != "":
-		return "refusals"
-	case r.Times > 0:
-		return "messages"
-	}
-	return "changes"
 }
 
 func auditMessages(a *app.App) *cobra.Command {
@@ -128,11 +66,23 @@ func auditExport(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export", Short: "print the audit records as JSON lines, for cmq audit verify", Args: cmdline.ExactArgs(),
 		Long: "Prints the audit records exactly as they were written, one per line. An attacker who controls the whole cluster can rewrite all\n" +
-			"records, so keep exports, or at least the last line of each day, outside the cluster.",
+			"records, so keep exports, or at least the last line of each day, outside the cluster.\n\n" +
+			"An account's administrator gets only the records of that account, so cmq audit verify cannot check that export.",
 	}
 	o, from := auditFlags(a, cmd, "")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		lines, err := auditLines(o, cmd, *from)
+		query, err := auditQuery(*from)
+		if err != nil {
+			return err
+		}
+		lines, err := auditLines(o, cmd, query)
+		if a.ActsAsAccount && adminapi.CodeOf(err) == adminapi.CodeForbidden {
+			var records []adminapi.AuditRecord
+			records, err = auditRecords(o, cmd, query, 0)
+			for i := range records {
+				lines = append(append(lines, api.Payload(&records[i])...), '\n')
+			}
+		}
 		if err == nil {
 			_, err = a.Stdout.Write(lines)
 		}
@@ -142,22 +92,24 @@ func auditExport(a *app.App) *cobra.Command {
 }
 
 func auditFlags(a *app.App, cmd *cobra.Command, since string) (*app.Operator, *string) {
-	return a.OperatorFlags(cmd), cmd.Flags().String("from", since, "only records written at this `TIME` or later: a timestamp, or a duration ago such as 2h")
+	return a.AccountAdminFlags(cmd), cmd.Flags().String("from", since, "only records written at this `TIME` or later: a timestamp, or a duration ago such as 2h")
 }
 
-func auditLines(o *app.Operator, cmd *cobra.Command, from string) ([]byte, error) {
+// auditQuery returns the query for the value of --from.
+func auditQuery(from string) (url.Values, error) {
+	if from == "" {
+		return url.Values{}, nil
+	}
+	at, err := flagvalue.ParseTime("from", from, time.Now())
+	return url.Values{"from": {at.UTC().Format(time.RFC3339)}}, err
+}
+
+// auditLines returns the records as they were written.
+func auditLines(o *app.Operator, cmd *cobra.Command, query url.Values) ([]byte, error) {
 	ctx, stop := interrupt.Context(cmd.Context())
 	defer stop()
-	ask := url.Values{}
-	if from != "" {
-		at, err := flagvalue.ParseTime("from", from, time.Now())
-		if err != nil {
-			return nil, err
-		}
-		ask.Set("from", at.UTC().Format(time.RFC3339))
-	}
 	var lines bytes.Buffer // not the output itself: a slow reader would use up the timeout of the request
-	err := o.Call(func(c *adminapi.Client) error { return adminapi.GetAuditLog.Stream(ctx, c, ask, &lines) })
+	err := o.Call(func(c *adminapi.Client) error { return adminapi.GetAuditLog.Stream(ctx, c, query, &lines) })
 	return lines.Bytes(), err
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
 // TestAuditVerifyNamesTheBrokenLine covers missing, swapped and changed records.
@@ -46,9 +47,10 @@ func TestAuditVerifyNamesTheBrokenLine(t *testing.T) {
 
 func TestAuditCaller(t *testing.T) {
 	for want, r := range map[string]api.Audited{
-		"7": {Actor: api.Actor{Account: "1", User: "7"}}, "1": {Actor: api.Actor{Account: "1"}}, "the cluster": {},
-		"SNS link": {Actor: api.Actor{Address: "192.0.2.1:4000"}}, "unknown": {Actor: api.Actor{Address: "192.0.2.1"}, Times: 1},
+		"1/7": {Actor: api.Actor{Account: "1", User: "7"}}, "operators": {Actor: api.Actor{Account: api.Operators}}, "the cluster": {},
+		"shop/anna": {Actor: api.Actor{Account: "2", User: "7"}, AccountName: "shop", UserName: "anna"},
+		"SNS link":  {Actor: api.Actor{Address: "192.0.2.1:4000"}}, "unknown": {Actor: api.Actor{Address: "192.0.2.1"}, Times: 1},
 	} {
-		require.Equal(t, want, auditCaller(&r))
+		require.Equal(t, want, auditCaller(&adminapi.AuditRecord{Audited: r}))
 	}
 }

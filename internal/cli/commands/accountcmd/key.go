@@ -23,7 +23,8 @@ func Key(a *app.App) *cobra.Command {
 		Use: "key", Short: "manage access keys",
 		Long: "Applications sign their requests with access keys. A cluster can have many keys, so that each application has its own. To rotate a\n" +
 			"key: create a new key, give it to the clients, check with cmq key list that the old key is no longer used, and delete the old key.\n\n" +
-			"Only operators can change keys. On a node's machine, root and the node's user and group need no key at the loopback admin address.\n" +
+			"An account's administrator manages the keys of that account, with the endpoint and the access key of any client command.\n\n" +
+			"Operators manage all keys. On a node's machine, root and the node's user and group need no key at the loopback admin address.\n" +
 			"Other callers sign with an operator key or the cluster secret. An operator key cannot send or receive messages,\nbut it can create access keys and take backups, which contain messages.",
 	}
 	cmd.AddCommand(keyCreate(a), keyList(a),
@@ -45,7 +46,7 @@ func keyCreate(a *app.App) *cobra.Command {
 			return cmdline.ExactArgs("USER")(cmd, args)
 		},
 	}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	var lives time.Duration
 	flagvalue.DurationVar(cmd.Flags(), &lives, "expires", 0, "let the key expire after this time, such as 90d (0s: never)")
@@ -76,7 +77,7 @@ func keyCreate(a *app.App) *cobra.Command {
 
 func keyList(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the access keys, without their secrets, and when each was last used", Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		keys, err := app.Fetch(cmd, o, adminapi.ListKeys, nil)
 		if err != nil {
@@ -84,7 +85,7 @@ func keyList(a *app.App) *cobra.Command {
 		}
 		var rows [][]string
 		for _, k := range keys.Keys {
-			rows = append(rows, []string{k.ID, cmp.Or(k.Account, "operator"), cmp.Or(k.User, "-"), stateOfKey(k), output.Time(k.Created), output.Time(k.LastUsed),
+			rows = append(rows, []string{k.ID, cmp.Or(k.AccountName, k.Account, "operator"), cmp.Or(k.User, "-"), stateOfKey(k), output.Time(k.Created), output.Time(k.LastUsed),
 				output.Time(k.Expires)})
 		}
 		return a.Show(output.Map(keys.Keys, viewOfKey), []string{"SECRET ID", "ACCOUNT", "USER", "STATE", "CREATED", "LAST USED", "EXPIRES"}, rows)
@@ -101,7 +102,7 @@ func stateOfKey(k adminapi.Key) string {
 
 func keyChange(a *app.App, do, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: do + " ID", Short: short, Args: cmdline.ExactArgs("ID")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		k, err := changeKey(o, cmd, &adminapi.KeyChange{Do: do, ID: args[0]})
 		if err != nil {
@@ -118,7 +119,7 @@ func keyDelete(a *app.App) *cobra.Command {
 		Long: "Deletes a key. Requests signed with it are refused within a second. If the key was used within the last day, you must confirm by\n" +
 			"typing its id. Without a terminal, the command then fails unless you give --yes.",
 	}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	yes := cmd.Flags().Bool("yes", false, "do not ask for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		change := adminapi.KeyChange{Do: "delete", ID: args[0], Force: *yes}

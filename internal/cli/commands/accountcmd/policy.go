@@ -38,7 +38,7 @@ func policyImport(a *app.App) *cobra.Command {
 		Long: "Imports a policy from a file; - is standard input. A document with any unknown field or value is rejected, so that no deny\n" +
 			"statement is silently skipped.",
 	}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	lenient := cmd.Flags().Bool("lenient", false, "skip policy statements that concern only services that cmq does not provide")
 	replace := cmd.Flags().Bool("replace", false, "replace the existing policy of this name; the change applies to all users to which it is attached")
@@ -89,7 +89,7 @@ func readAll(a *app.App, file string) (string, error) {
 
 func policyList(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the policies of an account, and the presets (built-in policies)", Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := app.Fetch(cmd, o, adminapi.ListPolicies, ofAccount(*account))
@@ -111,7 +111,7 @@ func policyList(a *app.App) *cobra.Command {
 
 func policyShow(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "show POLICY", Short: "show the document of a policy or preset (built-in policy)", Args: cmdline.ExactArgs("POLICY")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		list, err := app.Fetch(cmd, o, adminapi.ListPolicies, ofAccount(*account))
@@ -142,7 +142,7 @@ func policyShow(a *app.App) *cobra.Command {
 
 func policyDelete(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete POLICY", Short: "delete a policy that is not attached to any user", Args: cmdline.ExactArgs("POLICY")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		p, err := app.Change(cmd, o, adminapi.ChangePolicy, &adminapi.PolicyChange{Do: "delete", Account: *account, Name: args[0]})
@@ -157,7 +157,7 @@ func policyDelete(a *app.App) *cobra.Command {
 // policyAttach builds cmq policy attach and detach, which do the same as cmq user grant and revoke.
 func policyAttach(a *app.App, name, do, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: name + " POLICY USER", Short: short, Args: cmdline.ExactArgs("POLICY", "USER")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return attach(a, o, cmd, &adminapi.UserChange{Do: do, Account: *account, User: args[1], Grant: adminapi.Grant{Policy: args[0]}})

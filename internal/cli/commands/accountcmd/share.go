@@ -1,6 +1,9 @@
 package accountcmd
 
 import (
+	"cmp"
+	"fmt"
+
 	"github.com/spf13/cobra"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -16,9 +19,11 @@ func Share(a *app.App) *cobra.Command {
 		Use: "share", Short: "share queues and topics with other accounts",
 		Long: "A queue or topic belongs to one account. That account can give another account access as consumer, producer or viewer, optionally\n" +
 			"under a different name. Stored messages count toward the owner's usage, and requests toward the usage of the account that sends\n" +
-			"them.",
+			"them.\n\n" +
+			"An operator's share takes effect at once. An account administrator's share is an offer to an account number, which an administrator\n" +
+			"of that account accepts.\n\n" + app.AccountAdminHelp,
 	}
-	cmd.AddCommand(shareList(a),
+	cmd.AddCommand(shareList(a), shareAccept(a),
 		shareChange(a, "add NAME --with ACCOUNT PRESET", "share", "share a queue or topic with another account",
 			"Shares a queue or topic with another account. The users of that account also need a policy for it: see cmq user grant."),
 		shareChange(a, "remove NAME --with ACCOUNT", "unshare", "stop sharing a queue or topic; the other account's waiting receives end within a second", ""))
@@ -30,15 +35,15 @@ func shareChange(a *app.App, use, do, short, long string) *cobra.Command {
 	if do == "share" {
 		cmd.Args = cmdline.ExactArgs("NAME", "PRESET")
 	}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	c := &adminapi.ShareChange{Do: do}
 	f := cmd.Flags()
 	topic := f.Bool("topic", false, "NAME is a topic, not a queue")
-	f.StringVar(&c.Owner, "account", "", "`ACCOUNT` that owns the queue or topic, by name or number (default: the first account)")
+	f.StringVar(&c.Owner, "account", "", "`ACCOUNT` that owns the queue or topic, by name or number (default: an administrator's own account, or the first account)")
 	if do != "share" {
-		f.StringVar(&c.With, "with", "", "`ACCOUNT` that loses access, by name or number (default: the first account)")
+		f.StringVar(&c.With, "with", "", "`ACCOUNT` that loses access, by name or number (default: an administrator's own account, or the first account)")
 	} else {
-		f.StringVar(&c.With, "with", "", "`ACCOUNT` that gets access, by name or number (required)")
+		f.StringVar(&c.With, "with", "", "`ACCOUNT` that gets access, by name or number; an account administrator must give the number (required)")
 		f.StringVar(&c.As, "as", "", "name under which the other account sees the queue or topic (default: its name in the owning account)")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -59,9 +64,65 @@ func shareChange(a *app.App, use, do, short, long string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.Show(shareView(x), nil, [][]string{{do + "d", x.Queue + x.Topic, "with " + x.With, "as " + x.As, x.Preset}})
+		if do == "share" && x.Offered {
+			fmt.Fprintf(a.Stderr, "cmq: the share takes effect when an administrator of account %s runs: cmq share accept %s --from %s%s\n",
+				x.With, args[0], x.Owner, map[bool]string{true: " --topic"}[*topic])
+			return a.Show(shareView(x), nil, [][]string{{"offered", args[0], "to " + x.With, x.Preset}})
+		}
+		return showShareChange(a, do+"d", &x)
 	}
 	return cmd
+}
+
+func showShareChange(a *app.App, done string, x *adminapi.Share) error {
+	return a.Show(shareView(*x), nil, [][]string{{done, x.Queue + x.Topic, "with " + cmp.Or(x.WithName, x.With), "as " + sharedAs(x), x.Preset}})
+}
+
+// sharedAs returns the name of a share in the account that receives it.
+func sharedAs(x *adminapi.Share) string {
+	if x.Offered {
+		return "(not accepted)"
+	}
+	return x.As
+}
+
+func shareAccept(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "accept NAME --from ACCOUNT", Short: "accept a queue or topic that another account has offered", Args: cmdline.ExactArgs("NAME"),
+		Long: "Accepts an offer that cmq share list shows. NAME is the name in the owner's account. To decline the offer, or to end the share\n" +
+			"later, run: cmq share remove NAME --account OWNER",
+	}
+	o, c, f := a.AccountAdminFlags(cmd), &adminapi.ShareChange{Do: "accept"}, cmd.Flags()
+	topic := f.Bool("topic", false, "NAME is a topic, not a queue")
+	f.StringVar(&c.Owner, "from", "", "number of the `ACCOUNT` that has made the offer (required)")
+	f.StringVar(&c.With, "account", "", "`ACCOUNT` that accepts, by name or number (default: an administrator's own account, or the first account)")
+	f.StringVar(&c.As, "as", "", "name under which the accepting account sees the queue or topic (default: its name in the owning account)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if c.Owner == "" {
+			return exit.Usagef("name the account that has made the offer, with --from ACCOUNT; see: cmq share list")
+		}
+		if err := cmdline.RejectEmptyFlags(cmd, "account"); err != nil {
+			return err
+		}
+		c.Queue = args[0]
+		if *topic {
+			c.Queue, c.Topic = "", args[0]
+		}
+		x, err := app.Change(cmd, o, adminapi.ChangeShare, c)
+		if err != nil {
+			return err
+		}
+		return showShareChange(a, "accepted", &x)
+	}
+	return cmd
+}
+
+// nameAndNumber shows an account with its number, which administrators need to refer to another account.
+func nameAndNumber(name, number string) string {
+	if name == "" {
+		return number
+	}
+	return name + " (" + number + ")"
 }
 
 // shareView is the JSON form of a share.
@@ -69,7 +130,7 @@ type shareView adminapi.Share
 
 func shareList(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the shared queues and topics, and the accounts that have access", Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := app.Fetch(cmd, o, adminapi.ListShares, nil)
 		if err != nil {
@@ -81,7 +142,7 @@ func shareList(a *app.App) *cobra.Command {
 			if x.Topic != "" {
 				kind = "topic"
 			}
-			rows = append(rows, []string{kind, x.Queue + x.Topic, x.Owner, x.With, x.As, x.Preset})
+			rows = append(rows, []string{kind, x.Queue + x.Topic, nameAndNumber(x.OwnerName, x.Owner), nameAndNumber(x.WithName, x.With), sharedAs(&x), x.Preset})
 		}
 		return a.Show(output.Map(list.Shares, func(x adminapi.Share) shareView { return shareView(x) }),
 			[]string{"KIND", "NAME", "OWNER", "SHARED WITH", "SHARED AS", "PRESET"}, rows)

@@ -30,21 +30,25 @@ func Usage(a *app.App) *cobra.Command {
 			"    gb_in: 0\n" +
 			"    gb_out: 0.08\n" +
 			"    gb_hour: 0.0001\n\n" +
-			"A GB is 1,000,000,000 bytes. This command needs operator permissions: see cmq key.",
+			"A GB is 1,000,000,000 bytes. Operators see all accounts, and an account's administrator sees that account.",
 		Annotations: map[string]string{app.WritesCSV: "yes"},
 	}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	f := cmd.Flags()
 	hour, day := f.Bool("hour", false, "show one row of usage for each hour (the default)"), f.Bool("day", false, "a row for each day")
 	by := f.String("by", "queue", "group the rows by queue (including topics and subscriptions) or by account")
 	from := f.String("from", "24h", "show usage only for hours that begin at this `TIME` or later: a timestamp, or a duration ago such as 2h")
 	to := f.String("to", "", "show usage only for hours that begin before this `TIME`")
+	account := f.String("account", "", "show only the usage of this `ACCOUNT`, by name or number")
 	prices := f.String("prices", "", "`FILE` with prices, in YAML")
 	cmd.MarkFlagsMutuallyExclusive("hour", "day")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ask, now := url.Values{"by": {*by}, "per": {"hour"}}, time.Now()
 		if *by != "queue" && *by != "account" {
 			return exit.Usagef("--by must be queue or account, not %q", *by)
+		}
+		if *account != "" {
+			ask.Set("account", *account)
 		}
 		if *day && !*hour {
 			ask.Set("per", "day")
@@ -95,6 +99,9 @@ func showUsage(a *app.App, u adminapi.Usage, book *priceBook, accounts bool) err
 	if book != nil {
 		head = append(head, strings.TrimSpace("AMOUNT "+book.Currency))
 	}
+	if a.Output == "csv" { // programs read CSV by position, so the name is the last column there, and ACCOUNT is the number
+		head = append(head, "ACCOUNT NAME")
+	}
 	var rows [][]string
 	for _, r := range u.Rows {
 		row := []string{r.Time.Format(time.RFC3339), cmp.Or(r.Account, "-")}
@@ -108,6 +115,11 @@ func showUsage(a *app.App, u adminapi.Usage, book *priceBook, accounts bool) err
 		row = append(row, new(big.Rat).SetFrac(bigOf(r.ByteSeconds), bigOf(3600e9)).FloatString(6))
 		if book != nil {
 			row = append(row, book.amount(&r))
+		}
+		if a.Output == "csv" {
+			row = append(row, r.AccountName)
+		} else {
+			row[1] = cmp.Or(r.AccountName, row[1])
 		}
 		rows = append(rows, row)
 	}

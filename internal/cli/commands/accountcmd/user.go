@@ -1,6 +1,7 @@
 package accountcmd
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -20,7 +21,7 @@ func User(a *app.App) *cobra.Command {
 		Use: "user", Short: "manage the users of an account, and their permissions",
 		Long: "A user signs requests with its own access keys (cmq key create USER), and has only the permissions that its policies allow. A\n" +
 			"policy is either a document of the account (cmq policy import) or one of these presets:\n\n" + presetHelp() +
-			"\n\nUSER is a name or a number.",
+			"\n\nUSER is a name or a number.\n\n" + app.AccountAdminHelp,
 	}
 	cmd.AddCommand(userCreate(a), userList(a), userShow(a),
 		userChange(a, "disable", "disable a user; its keys are refused within a second"),
@@ -31,12 +32,12 @@ func User(a *app.App) *cobra.Command {
 	return cmdline.Group(cmd)
 }
 
-// presetHelp lists the presets that can be restricted to some queues and topics, for help texts.
+// presetHelp lists cmq's own presets, for help texts.
 func presetHelp() string {
 	var lines []string
 	for _, p := range policy.Presets() {
-		if p.CanBeScoped() {
-			lines = append(lines, fmt.Sprintf("  %-10s %s", p.Name, p.Help))
+		if p.CanBeScoped() || p.Name == policy.AccountAdmin {
+			lines = append(lines, fmt.Sprintf("  %-14s %s", p.Name, p.Help))
 		}
 	}
 	return strings.Join(lines, "\n")
@@ -44,7 +45,7 @@ func presetHelp() string {
 
 func userCreate(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "create NAME", Short: "create a user, without any permissions", Args: cmdline.ExactArgs("NAME")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	guest := cmd.Flags().String("guest-of", "", "another `ACCOUNT` that this user represents as a guest; disabling that account also disables the user")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -62,7 +63,7 @@ func userCreate(a *app.App) *cobra.Command {
 
 func userList(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the users of an account, and their policies", Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := app.Fetch(cmd, o, adminapi.ListUsers, ofAccount(*account))
@@ -96,14 +97,14 @@ func describeGrant(g adminapi.Grant) string {
 
 func userChange(a *app.App, do, short string) *cobra.Command {
 	cmd := &cobra.Command{Use: do + " USER", Short: short, Args: cmdline.ExactArgs("USER")}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		u, err := app.Change(cmd, o, adminapi.ChangeUser, &adminapi.UserChange{Do: do, Account: *account, User: args[0]})
 		if err != nil {
 			return err
 		}
-		return a.Show(viewOfUser(u), nil, [][]string{{do + "d", u.Number, u.Name, "of account " + u.Account}})
+		return a.Show(viewOfUser(u), nil, [][]string{{do + "d", u.Number, u.Name, "of account " + cmp.Or(u.AccountName, u.Account)}})
 	}
 	return cmd
 }
@@ -129,7 +130,7 @@ func userGrant(a *app.App, do, short string) *cobra.Command {
 			"\n\nA preset applies to all queues and topics, or only to those given with --queue and --topic.",
 		Example: "  cmq user " + do + " anna consumer --queue 'orders-*'",
 	}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	account := cmdline.AccountFlag(cmd)
 	queues := cmd.Flags().StringArray("queue", nil, "apply the preset only to queues with this `NAME`; * stands for any text; may be given several times")
 	topics := cmd.Flags().StringArray("topic", nil, "apply the preset only to topics with this `NAME`, and their subscriptions; * stands for any text; may be given several times")

@@ -30,13 +30,14 @@ func viewOfAccount(a adminapi.Account) accountView {
 }
 
 type userView struct {
-	Name     string      `json:"name"`
-	ID       string      `json:"id"`
-	Account  string      `json:"account"`
-	GuestOf  string      `json:"guestOf,omitempty"`
-	Enabled  bool        `json:"enabled"`
-	Policies []grantView `json:"policies"`
-	Keys     int         `json:"keys"`
+	Name        string      `json:"name"`
+	ID          string      `json:"id"`
+	Account     string      `json:"account"`
+	AccountName string      `json:"accountName,omitempty"`
+	GuestOf     string      `json:"guestOf,omitempty"`
+	Enabled     bool        `json:"enabled"`
+	Policies    []grantView `json:"policies"`
+	Keys        int         `json:"keys"`
 }
 
 type grantView struct {
@@ -47,7 +48,7 @@ type grantView struct {
 
 func viewOfUser(u adminapi.User) userView {
 	grants := output.Map(u.Policies, func(g adminapi.Grant) grantView { return grantView(g) })
-	return userView{u.Name, u.Number, u.Account, u.Guest, u.Enabled, grants, u.Keys}
+	return userView{u.Name, u.Number, u.Account, u.AccountName, u.Guest, u.Enabled, grants, u.Keys}
 }
 
 type policyView struct {
@@ -64,35 +65,37 @@ func viewOfPolicy(p adminapi.Policy) policyView {
 }
 
 type accessDecisionView struct {
-	Allowed   bool            `json:"allowed"`
-	User      string          `json:"user"`
-	UserID    string          `json:"userId"`
-	Account   string          `json:"account"`
-	Action    string          `json:"action"`
-	Resource  string          `json:"resource"`
-	Reason    string          `json:"reason"`
-	Policy    string          `json:"policy,omitempty"`
-	Number    int             `json:"statementNumber,omitempty"`
-	Statement json.RawMessage `json:"statement,omitempty"`
+	Allowed     bool            `json:"allowed"`
+	User        string          `json:"user"`
+	UserID      string          `json:"userId"`
+	Account     string          `json:"account"`
+	AccountName string          `json:"accountName,omitempty"`
+	Action      string          `json:"action"`
+	Resource    string          `json:"resource"`
+	Reason      string          `json:"reason"`
+	Policy      string          `json:"policy,omitempty"`
+	Number      int             `json:"statementNumber,omitempty"`
+	Statement   json.RawMessage `json:"statement,omitempty"`
 }
 
 func viewOfAccessDecision(a adminapi.ExplainResult) accessDecisionView {
-	return accessDecisionView{a.Allowed, a.User, a.Number, a.Account, a.Action, a.Resource, a.Reason, a.Policy, a.Statement, json.RawMessage(a.Text)}
+	return accessDecisionView{a.Allowed, a.User, a.Number, a.Account, a.AccountName, a.Action, a.Resource, a.Reason, a.Policy, a.Statement, json.RawMessage(a.Text)}
 }
 
 type keyView struct {
-	SecretID  string    `json:"secretId"`
-	SecretKey string    `json:"secretKey,omitempty"` // only for a newly created key
-	Account   string    `json:"account,omitempty"`
-	User      string    `json:"user,omitempty"` // the user's name; empty for the root user
-	UserID    string    `json:"userId,omitempty"`
-	Operator  bool      `json:"operator"`
-	Enabled   bool      `json:"enabled"`
-	Created   time.Time `json:"created,omitzero"`
-	LastUsed  time.Time `json:"lastUsed,omitzero"`
-	Expires   time.Time `json:"expires,omitzero"`
+	SecretID    string    `json:"secretId"`
+	SecretKey   string    `json:"secretKey,omitempty"` // only for a newly created key
+	Account     string    `json:"account,omitempty"`
+	AccountName string    `json:"accountName,omitempty"`
+	User        string    `json:"user,omitempty"` // the user's name; empty for the root user
+	UserID      string    `json:"userId,omitempty"`
+	Operator    bool      `json:"operator"`
+	Enabled     bool      `json:"enabled"`
+	Created     time.Time `json:"created,omitzero"`
+	LastUsed    time.Time `json:"lastUsed,omitzero"`
+	Expires     time.Time `json:"expires,omitzero"`
 }
 
 func viewOfKey(k adminapi.Key) keyView {
-	return keyView{k.ID, k.Secret, k.Account, k.User, k.UserNumber, k.Operator, k.Enabled, k.Created, k.LastUsed, k.Expires}
+	return keyView{k.ID, k.Secret, k.Account, k.AccountName, k.User, k.UserNumber, k.Operator, k.Enabled, k.Created, k.LastUsed, k.Expires}
 }

@@ -27,17 +27,33 @@ func Alarm(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "alarm", Short: "manage alarms, their rules, and the channels to which they are sent",
 		Long: "The cluster raises an alarm when a metric stays beyond the threshold of a rule. Some built-in rules are enabled by default. Add a\n" +
-			"channel to be notified by webhook, email or chat. These commands need operator permissions: see cmq key.",
+			"channel to be notified by webhook, email or chat.\n\n" + app.AccountAdminHelp + "\n\n" +
+			"Each account has its own rules, channels and silences, which do not affect those of the cluster. Operators see them with --owner.",
 	}
+	cmd.PersistentFlags().String("owner", "", "`ACCOUNT` whose own alarms and settings to use (default: an administrator's own account, or the cluster)")
 	cmd.AddCommand(alarmList(a), alarmHistory(a), alarmAck(a), alarmSilence(a), alarmSilences(a), alarmUnsilence(a), alarmRuleCommand(a), alarmChannelCommand(a))
 	return cmdline.Group(cmd)
 }
 
+// withOwner adds the value of --owner to a query.
+func withOwner(cmd *cobra.Command, query url.Values) url.Values {
+	if owner := cmd.Flag("owner").Value.String(); owner != "" {
+		query.Set("owner", owner)
+	}
+	return query
+}
+
 func alarms(o *app.Operator, cmd *cobra.Command, limit int) (adminapi.Alarms, error) {
-	return app.Fetch(cmd, o, adminapi.ListAlarms, url.Values{"limit": {strconv.Itoa(limit)}})
+	return app.Fetch(cmd, o, adminapi.ListAlarms, withOwner(cmd, url.Values{"limit": {strconv.Itoa(limit)}}))
 }
 
 func changeAlarms(o *app.Operator, cmd *cobra.Command, c *adminapi.AlarmChange) (adminapi.Alarms, error) {
+	c.Owner = cmd.Flag("owner").Value.String()
+	if c.Owner != "" { // a node of release 0.2.0 would ignore the owner, and change the cluster's settings
+		if _, err := app.Fetch(cmd, o, adminapi.GetCaller, nil); err != nil {
+			return adminapi.Alarms{}, err
+		}
+	}
 	after, err := app.Change(cmd, o, adminapi.ChangeAlarms, c)
 	for _, warning := range after.Warnings {
 		fmt.Fprintln(o.App.Stderr, "cmq:", warning)
@@ -68,7 +84,7 @@ func parseListedID(text string) (uint64, error) {
 // alarmAction builds a command that applies the change c to the object that its single argument, NAME or ID, identifies.
 func alarmAction(a *app.App, verb, arg, short, done string, c *adminapi.AlarmChange) *cobra.Command {
 	cmd := &cobra.Command{Use: verb + " " + arg, Short: short, Args: cmdline.ExactArgs(arg)}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if arg == "NAME" {
 			c.Name = args[0]
@@ -92,7 +108,7 @@ func alarmAction(a *app.App, verb, arg, short, done string, c *adminapi.AlarmCha
 
 func alarmList(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the active alarms, critical ones first", Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	f := cmd.Flags()
 	f.Int("limit", 100, "maximum number of alarms to list")
 	f.String("rule", "", "only alarms of the rule with this `NAME`")
@@ -100,7 +116,7 @@ func alarmList(a *app.App) *cobra.Command {
 	f.String("account", "", "only alarms of this `ACCOUNT`, by name or number")
 	f.Var(new(patternsValue), "match", "only alarms of queues, subscriptions or nodes whose name matches one of these `PATTERNS`, such as orders-*,billing")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		query := url.Values{}
+		query := withOwner(cmd, url.Values{})
 		for _, name := range []string{"limit", "rule", "severity", "account", "match"} {
 			query.Set(name, f.Lookup(name).Value.String())
 		}
@@ -111,7 +127,7 @@ func alarmList(a *app.App) *cobra.Command {
 		defer alarmNotes(a, &all)
 		return a.Show(all.Active, []string{"ID", "SEVERITY", "RULE", "SUBJECT", "VALUE WHEN FIRED", "SINCE", "NOTE"},
 			output.Map(all.Active, func(one api.Alarm) []string {
-				return []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, one.Subject.String(), one.Metric.Info().Unit.Format(one.Value),
+				return []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, one.SubjectName(), one.Metric.Info().Unit.Format(one.Value),
 					output.Time(one.Since), alarmNote(&one)}
 			}))
 	}
@@ -130,7 +146,8 @@ func alarmNotes(a *app.App, all *adminapi.Alarms) {
 		fmt.Fprintf(a.Stderr, "cmq: showing %d of %d alarms; raise --limit to see more\n", len(all.Active), all.Total)
 	}
 	if all.LeftOut > 0 {
-		fmt.Fprintf(a.Stderr, "cmq: %d more alarms would fire, but the cluster keeps at most %d active alarms\n", all.LeftOut, api.MaxAlarms)
+		fmt.Fprintf(a.Stderr, "cmq: %d more alarms would fire, but the cluster keeps at most %d active alarms, and %d for the rules of each account\n",
+			all.LeftOut, api.MaxAlarms, api.MaxAccountAlarms)
 	}
 	if !slices.ContainsFunc(all.Channels, func(ch api.AlarmChannel) bool { return ch.Kind != api.ChannelHeartbeat }) {
 		fmt.Fprintln(a.Stderr, "cmq: alarms are sent nowhere, because no channel is configured; see: cmq alarm channel set --help")
@@ -156,11 +173,11 @@ func alarmNote(one *api.Alarm) string {
 
 func alarmHistory(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "history", Short: "list when alarms fired and cleared, newest first", Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	rule := cmd.Flags().String("rule", "", "only alarm events (fired, cleared) of the rule with this `NAME`")
 	limit := cmd.Flags().Int("limit", 100, "maximum number of alarm events (fired, cleared) to list")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		page, err := app.Fetch(cmd, o, adminapi.ListAlarmEvents, url.Values{"rule": {*rule}, "limit": {strconv.Itoa(*limit)}})
+		page, err := app.Fetch(cmd, o, adminapi.ListAlarmEvents, withOwner(cmd, url.Values{"rule": {*rule}, "limit": {strconv.Itoa(*limit)}}))
 		if err != nil {
 			return err
 		}
@@ -173,7 +190,7 @@ func alarmHistory(a *app.App) *cobra.Command {
 			defer fmt.Fprintln(a.Stderr, "cmq: there are older events; raise --limit to see more")
 		}
 		return a.Show(page.Events, []string{"TIME", "EVENT", "ID", "RULE", "SUBJECT", "NOTE"}, output.Map(page.Events, func(e api.AlarmEvent) []string {
-			return []string{output.Time(e.Time), string(e.Change), fmt.Sprint(e.Alarm.ID), e.Alarm.Rule, e.Alarm.Subject.String(),
+			return []string{output.Time(e.Time), string(e.Change), fmt.Sprint(e.Alarm.ID), e.Alarm.Rule, e.Alarm.SubjectName(),
 				cmp.Or(string(e.Reason), alarmNote(&e.Alarm))}
 		}))
 	}
@@ -182,7 +199,7 @@ func alarmHistory(a *app.App) *cobra.Command {
 
 func alarmAck(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{Use: "ack ID...", Short: "acknowledge alarms, so that others see they are being handled", Args: cmdline.MinArgs("ID")}
-	o, comment := a.OperatorFlags(cmd), cmd.Flags().String("comment", "", "`TEXT` of a comment that other operators see with the alarm (default: keep the existing comment)")
+	o, comment := a.AccountAdminFlags(cmd), cmd.Flags().String("comment", "", "`TEXT` of a comment that other operators see with the alarm (default: keep the existing comment)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		ids := make([]uint64, len(args))
 		for i := range args {
@@ -210,7 +227,7 @@ func alarmSilence(a *app.App) *cobra.Command {
 		Long: "Suppresses the notifications of new alarms for a while: of all alarms, or of those that the flags select. Silenced alarms are\n" +
 			"still listed. If an alarm is still active when the silence ends, it is sent then.",
 	}
-	o, f, c := a.OperatorFlags(cmd), cmd.Flags(), &adminapi.AlarmChange{Do: adminapi.Silence}
+	o, f, c := a.AccountAdminFlags(cmd), cmd.Flags(), &adminapi.AlarmChange{Do: adminapi.Silence}
 	var length time.Duration
 	flagvalue.DurationVar(f, &length, "for", time.Hour, "duration of the silence, at most 90d")
 	f.StringVar(&c.Silence.Rule, "rule", "", "only alarms of the rule with this `NAME`")
@@ -236,7 +253,7 @@ func alarmSilence(a *app.App) *cobra.Command {
 // alarmConfigCommand builds a command that shows one part of the alarm configuration.
 func alarmConfigCommand(a *app.App, use, short string, show func(*adminapi.Alarms) error) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Args: cmdline.ExactArgs()}
-	o := a.OperatorFlags(cmd)
+	o := a.AccountAdminFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		all, err := alarms(o, cmd, 0)
 		if err != nil {
@@ -253,7 +270,7 @@ func alarmSilences(a *app.App) *cobra.Command {
 
 func showSilences(a *app.App, list []api.Silence) error {
 	return a.Show(list, []string{"ID", "RULE", "ACCOUNT", "MATCH", "UNTIL", "COMMENT"}, output.Map(list, func(s api.Silence) []string {
-		return []string{fmt.Sprint(s.ID), cmp.Or(s.Rule, "*"), cmp.Or(s.Account, "*"), cmp.Or(s.Match, "*"), output.Time(s.Until), output.OneLine(s.Comment, 60)}
+		return []string{fmt.Sprint(s.ID), cmp.Or(s.Rule, "*"), cmp.Or(s.AccountName, s.Account, "*"), cmp.Or(s.Match, "*"), output.Time(s.Until), output.OneLine(s.Comment, 60)}
 	}))
 }
 

@@ -50,7 +50,7 @@ func alarmChannelSet(a *app.App) *cobra.Command {
 			"When you change a channel, it keeps its --critical-only setting, and keeps its secret unless KIND changes. To remove them, give\n" +
 			"--critical-only=false or --signing-secret ''.",
 	}
-	o, c := a.OperatorFlags(cmd), &adminapi.AlarmChange{Do: adminapi.PutChannel}
+	o, c := a.AccountAdminFlags(cmd), &adminapi.AlarmChange{Do: adminapi.PutChannel}
 	cmd.Flags().StringVar(&c.Channel.Secret, "signing-secret", "", "`SECRET` with which cmq signs notifications to channels of the kinds webhook, dingtalk and lark")
 	cmd.Flags().BoolVar(&c.Channel.CriticalOnly, "critical-only", false, "send only critical alarms to this channel")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -38,7 +38,7 @@ func rulesNamed(all *adminapi.Alarms, name string) []adminapi.AlarmRule {
 func showRules(a *app.App, list []adminapi.AlarmRule) error {
 	return a.Show(list, []string{"NAME", "WATCHES", "FIRES", "CLEARS", "SEVERITY", "CHANNELS", "STATE"}, output.Map(list, func(r adminapi.AlarmRule) []string {
 		watches := strings.Join(output.Map(r.Scopes, func(s api.Scope) string { return string(s) }), ",")
-		for _, part := range [][2]string{{" ", r.Match}, {" except ", r.Except}, {" of account ", r.Account}} {
+		for _, part := range [][2]string{{" ", r.Match}, {" except ", r.Except}, {" of account ", cmp.Or(r.AccountName, r.Account)}} {
 			if part[1] != "" {
 				watches += part[0] + part[1]
 			}
@@ -63,7 +63,7 @@ func alarmRuleSet(a *app.App) *cobra.Command {
 			"--help lists the metrics. Write values in the metric's unit: 1000, 0.5, 10m or 20G.\n\n" +
 			"    cmq alarm rule set backlog --match 'orders-*' --metric active --above 10000 --for 5m --clear 1000",
 	}
-	o, flags := a.OperatorFlags(cmd), newRuleFlags(cmd.Flags())
+	o, flags := a.AccountAdminFlags(cmd), newRuleFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if flags.Changed("above") && flags.Changed("below") {
 			return exit.Usagef("give --above or --below, not both; for an upper and a lower threshold, create two rules")

@@ -42,7 +42,7 @@ const loadsHelp = "The columns, with their values for --sort:\n\n" +
 func queueList(a *app.App) *cobra.Command {
 	var o client.LoadOptions
 	cmd := &cobra.Command{Use: "list", Short: "list queues with their message counts and rates", Args: cmdline.ExactArgs(),
-		Long: "Lists queues in order of creation.\n\n" + loadsHelp}
+		Long: "Lists queues in order of creation, and then the queues that other accounts share with this account.\n\n" + loadsHelp}
 	cmd.Flags().StringVar(&o.Search, "search", "", "only queues whose names contain this text")
 	cmd.Flags().StringVar(&o.SortBy, "sort", "", "sort by "+joinWithOr(LoadSortKeys)+"; numbers are sorted in descending order, names alphabetically")
 	cmd.Flags().IntVar(&o.Limit, "limit", 0, "maximum number of queues to show; 0 shows all")
@@ -91,7 +91,7 @@ func loadTable(queues []client.QueueLoad) string {
 	for i, row := range rows {
 		id := "ID"
 		if i > 0 {
-			id = queues[i-1].ID
+			id = queues[i-1].ID + sharedNote(queues[i-1].SharedBy)
 		}
 		out.WriteString(row[0])
 		out.WriteString(strings.Repeat(" ", longest-utf8.RuneCountInString(row[0])))
@@ -102,6 +102,14 @@ func loadTable(queues []client.QueueLoad) string {
 		out.WriteByte('\n')
 	}
 	return out.String()
+}
+
+// sharedNote ends the row of a queue or topic that another account owns.
+func sharedNote(owner string) string {
+	if owner == "" {
+		return ""
+	}
+	return "  (shared by " + owner + ")"
 }
 
 // joinWithOr formats choices as "a, b or c".

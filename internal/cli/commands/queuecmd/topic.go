@@ -63,13 +63,13 @@ func topicList(a *app.App) *cobra.Command {
 	cmd.Flags().StringVar(&search, "search", "", "only topics whose names contain this text")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			topics, err := connection.AllTopics(ctx, c, search)
+			topics, err := connection.AllTopics(ctx, c, client.ListOptions{Search: search, IncludeShared: true})
 			if err != nil {
 				return err
 			}
 			rows := [][]string{}
 			for _, t := range topics {
-				rows = append(rows, []string{t.Name, t.ID})
+				rows = append(rows, []string{t.Name, t.ID + sharedNote(t.SharedBy)})
 			}
 			return a.Show(output.Map(topics, viewOfTopic), []string{"name", "id"}, rows)
 		})

@@ -115,13 +115,22 @@ func (p *Service) NewOperatorClient() *web.Client {
 	return web.NewClient(guard.New(guard.Config{Allow: all, ClusterAddrs: p.OwnAddresses, Dial: p.cfg.Dial}), 0)
 }
 
-// createDispatcher creates the dispatcher and the clients that deliver messages to endpoints.
-func (p *Service) createDispatcher() error {
+// NewAccountClient returns an HTTP client for destinations that an account has chosen. It may connect to the same addresses as
+// deliveries to subscribers. The caller closes it.
+func (p *Service) NewAccountClient() (*web.Client, error) {
 	allow, err := guard.ParseAllowed(p.cfg.Allow)
+	if err != nil {
+		return nil, err
+	}
+	return web.NewClient(guard.New(guard.Config{Allow: allow, ClusterAddrs: p.OwnAddresses, Dial: p.cfg.Dial}), 0), nil
+}
+
+// createDispatcher creates the dispatcher and the clients that deliver messages to endpoints.
+func (p *Service) createDispatcher() (err error) {
+	p.endpoints, err = p.NewAccountClient()
 	if err != nil {
 		return err
 	}
-	p.endpoints = web.NewClient(guard.New(guard.Config{Allow: allow, ClusterAddrs: p.OwnAddresses, Dial: p.cfg.Dial}), 0)
 	p.endpoints.LimitHosts(p.cfg.PerHost)
 	targets := map[api.Protocol]push.Target{
 		api.ProtocolHTTP:     web.NewEndpoints(p.endpoints),

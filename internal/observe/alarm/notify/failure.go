@@ -31,8 +31,14 @@ func (f *Failure) Error() string { return f.Text }
 
 func failureOf(err error, to *Destination) *Failure {
 	f := &Failure{Text: fmt.Sprintf("%.300s", to.redact(err.Error())), Refused: refused(err)}
+	if to.OfAccount && !errors.Is(err, errChatRefuses) { // the details would describe the server's network and its mail server
+		f.Text = "the notification could not be sent"
+	}
 	if cause, ok := errors.AsType[*push.Failure](err); ok {
 		f.RetryAfter = cause.After
+		if to.OfAccount {
+			f.Text = cause.Public()
+		}
 		if cause.Reason == push.TimedOut {
 			f.Text = "the receiver of the notification did not answer in time"
 		}

@@ -88,7 +88,7 @@ func (g *group) line(i int) string {
 	text := e.Alarm.Summary()
 	if g.cleared {
 		if g.fired[i] == 0 { // an earlier notification described the problem
-			text = e.Alarm.Subject.String()
+			text = e.Alarm.SubjectName()
 		}
 		text += fmt.Sprintf("; %s after %s", e.Reason, api.UnitSeconds.Format(e.Time.Sub(e.Alarm.Since).Seconds()))
 	}
@@ -109,7 +109,7 @@ func (n *Notification) title() string {
 	case len(groups) > 1:
 		return fmt.Sprintf("%s%s and %d more", prefix, groups[0].heading(), len(groups)-1)
 	case len(groups[0].events) == 1:
-		return prefix + groups[0].heading() + ": " + groups[0].events[0].Alarm.Subject.String()
+		return prefix + groups[0].heading() + ": " + groups[0].events[0].Alarm.SubjectName()
 	}
 	return prefix + groups[0].heading()
 }

@@ -29,12 +29,30 @@ var errNoMailServer = errors.New("this node has no SMTP server; set push.smtp_ad
 type Destination struct {
 	Kind            api.ChannelKind
 	Address, Secret string
+	OfAccount       bool // an account has chosen the address, not an operator
 }
 
 // Sender sends notifications. Its errors reveal only the host of a URL.
 type Sender struct {
 	Web  *web.Client
 	Mail *mail.Target // nil: there is no SMTP server
+	// AccountWeb serves the channels of accounts. It connects only to addresses that are also allowed for subscriptions.
+	AccountWeb *web.Client
+}
+
+func (s *Sender) client(to *Destination) *web.Client {
+	if to.OfAccount {
+		return s.AccountWeb
+	}
+	return s.Web
+}
+
+// Close closes the idle connections.
+func (s *Sender) Close() {
+	s.Web.Close()
+	if s.AccountWeb != nil {
+		s.AccountWeb.Close()
+	}
 }
 
 // Check validates a destination and returns the part of its address that is safe to display.
@@ -42,6 +60,8 @@ func (s *Sender) Check(to *Destination) (target string, err error) {
 	switch {
 	case !slices.Contains(api.ChannelKinds, to.Kind):
 		return "", fmt.Errorf("unknown channel kind %.64q; use one of %v", to.Kind, api.ChannelKinds)
+	case to.OfAccount && to.Kind == api.ChannelHeartbeat:
+		return "", errors.New("a heartbeat channel watches the whole cluster, so only operators can have one")
 	case len(to.Address) > maxAddress || len(to.Secret) > maxSecret:
 		return "", fmt.Errorf("a channel's address can have at most %d bytes, and its secret at most %d bytes", maxAddress, maxSecret)
 	case to.Secret != "" && to.Kind != api.ChannelWebhook && to.Kind != api.ChannelDingTalk && to.Kind != api.ChannelLark:
@@ -55,7 +75,7 @@ func (s *Sender) Check(to *Destination) (target string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return u.Host, s.Web.Check(to.Address)
+	return u.Host, s.client(to).Check(to.Address)
 }
 
 // Send makes one attempt. It returns nil when the other side has accepted the whole notification, and otherwise a *Failure.
@@ -73,7 +93,7 @@ func jsonHeader() http.Header {
 func (s *Sender) send(ctx context.Context, to *Destination, n *Notification) error {
 	switch to.Kind {
 	case api.ChannelHeartbeat:
-		return s.Web.Do(ctx, &web.Request{Method: http.MethodGet, Endpoint: to.Address, Header: http.Header{"User-Agent": {"cmq"}}})
+		return s.client(to).Do(ctx, &web.Request{Method: http.MethodGet, Endpoint: to.Address, Header: http.Header{"User-Agent": {"cmq"}}})
 	case api.ChannelMail:
 		if s.Mail == nil {
 			return errNoMailServer
@@ -84,7 +104,7 @@ func (s *Sender) send(ctx context.Context, to *Destination, n *Notification) err
 	}
 	address, body := chatRequest(to, n.text(chatPerRule, chatBytes), time.Now())
 	var answer bytes.Buffer
-	err := s.Web.Do(ctx, &web.Request{Endpoint: address, Header: jsonHeader(), Body: api.Payload(body), Response: &answer})
+	err := s.client(to).Do(ctx, &web.Request{Endpoint: address, Header: jsonHeader(), Body: api.Payload(body), Response: &answer})
 	if to.Kind == api.ChannelSlack {
 		return err
 	}
@@ -116,7 +136,7 @@ func (s *Sender) post(ctx context.Context, to *Destination, n *Notification, p p
 	if to.Secret != "" {
 		web.Sign(header, to.Secret, time.Now(), body)
 	}
-	err := s.Web.Do(ctx, &web.Request{Endpoint: to.Address, Header: header, Body: body})
+	err := s.client(to).Do(ctx, &web.Request{Endpoint: to.Address, Header: header, Body: body})
 	switch {
 	case err == nil:
 		n.Progress.record(p, accepted)

@@ -94,7 +94,7 @@ func TestWebhookIsSplitAndResumed(t *testing.T) {
 }
 
 func TestEchoedTokensAreHidden(t *testing.T) {
-	to := Destination{api.ChannelLark, "/hook/t0ken?key=an%2Bother", "s3cret"}
+	to := Destination{Kind: api.ChannelLark, Address: "/hook/t0ken?key=an%2Bother", Secret: "s3cret"}
 	_, err := send(t, to, notification(1), `{"code":1,"msg":"bad t0ken an+other an%2Bother s3cret"}`)
 	require.ErrorContains(t, err, `"bad *** *** *** ***"`)
 }
@@ -162,7 +162,7 @@ func TestChatFormats(t *testing.T) {
 		{api.ChannelDingTalk, "s", "k=1&sign=5XCc6OPsq8kzahf1d5I1%2FF06Yn2fO6xHHNQzjuhRDwU%3D&timestamp=1800000000000", `{"msgtype":"text","text":{"content":"＜a>"}}`},
 		{api.ChannelLark, "s", "k=1", `{"msg_type":"text","content":{"text":"＜a>"},"timestamp":"1800000000","sign":"Th8Wvyymm+fKSQVaBwS4wZascZ3Qm8Gaw6jYotQMyVA="}`},
 	} {
-		address, body := chatRequest(&Destination{c.kind, "/hook?k=1", c.secret}, "<a>", noon)
+		address, body := chatRequest(&Destination{Kind: c.kind, Address: "/hook?k=1", Secret: c.secret}, "<a>", noon)
 		require.Equal(t, "/hook?"+c.query, address)
 		require.JSONEq(t, c.body, string(api.Payload(body)))
 	}

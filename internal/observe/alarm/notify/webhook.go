@@ -85,6 +85,9 @@ func (n *Notification) alert(e *api.AlarmEvent) alert {
 	if a.Account != "" {
 		out.Labels["account"] = a.Account
 	}
+	if a.AccountName != "" { // not a label, because receivers identify an alert by its labels
+		out.Annotations["account_name"] = a.AccountName
+	}
 	if a.Name != "" {
 		out.Labels[string(a.Scope)] = a.Name
 	}

@@ -1,0 +1,148 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/frontend/proxy"
+	"github.com/opencmq/cmq/internal/iam/policy"
+)
+
+type clientAddressKey struct{}
+
+// atClientAddress reports whether a request has come through ServeAccounts.
+func atClientAddress(r *http.Request) bool { return r.Context().Value(clientAddressKey{}) != nil }
+
+// ServeAccounts serves a request below adminapi.ClientPrefix at the node's address for clients. That address may be public, so it has
+// only the endpoints that are open to accounts, and never gives operator permissions.
+func (s *Server) ServeAccounts(w http.ResponseWriter, r *http.Request) {
+	candidates := s.bindings[r.Method+" "+strings.TrimPrefix(r.URL.Path, adminapi.ClientPrefix)]
+	if len(candidates) == 0 || slices.ContainsFunc(candidates, func(b binding) bool { return !b.route.Access.OpenToAccounts() }) {
+		writeError(w, errOnlyOperators("send this request; they use the admin address"))
+		return
+	}
+	limitResponseTime(w)
+	s.dispatch(candidates, w, r.WithContext(context.WithValue(r.Context(), clientAddressKey{}, true)))
+}
+
+// Used lists the keys of accounts that have signed a request since the last call.
+func (s *Server) Used() []string {
+	a := &s.auth.accounts
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ids := slices.Collect(maps.Keys(a.used))
+	clear(a.used)
+	return ids
+}
+
+// accountKeyOf returns the key that a request claims to be signed with, if that key belongs to an account. Otherwise it returns nil.
+func (a *authenticator) accountKeyOf(r *http.Request) *api.AccessKey {
+	s, signed := adminapi.SignatureOf(r)
+	if !signed || s.ID == adminapi.SecretID {
+		return nil
+	}
+	if key, known := a.Key(s.ID); known && key.Owner != api.Operators {
+		return key
+	}
+	return nil
+}
+
+var errNeedsAccountKey = adminapi.Errorf(adminapi.CodeForbidden, "the request must be signed with the key of an account: the key is unknown, disabled "+
+	"or expired, its secret is incorrect, a proxy has changed the header Host, or the clocks of the client and the node are minutes apart")
+
+// authorizeAccount returns the caller if key, which may be nil, has signed the request and may use the endpoint. The handler must then
+// limit the request to the caller's account: see scope.
+func (a *authenticator) authorizeAccount(r *http.Request, route *adminapi.Route, key *api.AccessKey, client netip.AddrPort, body []byte) (api.Actor, error) {
+	s, _ := adminapi.SignatureOf(r)
+	now := signingTime()
+	refuse := func(by api.Actor, action, why string) {
+		if client.IsValid() {
+			by.Address = client.Addr().String() // without the port, so that equal refusals share a record
+		}
+		a.RecordRefusal(api.AuditCount{Actor: by, Action: action, Refusal: why})
+	}
+	if key == nil || !key.Enabled || key.Expired(a.Clock.Now()) || now.Sub(s.Time).Abs() > adminapi.MaxClockSkew || !s.SignedBy(r, body, []byte(key.Secret)) {
+		refuse(api.Actor{Key: s.ID[:min(len(s.ID), 64)]}, "Sign", "wrong signature of an admin request")
+		return api.Actor{}, errNeedsAccountKey
+	}
+	actor := api.Actor{Account: key.Owner, User: cmp.Or(key.User, key.Owner), Key: key.ID}
+	// The console calls in the same process. It counts its pages toward the quotas itself, and its signatures cannot be overheard.
+	fromNetwork := atClientAddress(r) || adminConnOf(r) != nil
+	if fromNetwork {
+		if err := a.TakeQuota(key.Owner, len(body)+len(r.URL.RawQuery)); err != nil {
+			return api.Actor{}, adminapi.Errorf(adminapi.CodeThrottled, "%v", err)
+		}
+	}
+	if route.Access == adminapi.AccountAdmin {
+		if !a.IsAdministrator(actor.User) {
+			refuse(actor, route.Pattern(), "not an account administrator")
+			return api.Actor{}, errNotAdministrator(key)
+		}
+		if fromNetwork {
+			if err := a.accounts.rejectReplay(key.Owner, s, now); err != nil {
+				return api.Actor{}, err
+			}
+		}
+	}
+	if route.Path != adminapi.GetCaller.Path { // the command line asks this before it decides whether to use the key
+		a.accounts.markUsed(key.ID)
+	}
+	actor.Address = proxy.Format(client)
+	return actor, a.requireCluster()
+}
+
+func errNotAdministrator(key *api.AccessKey) error {
+	user := cmp.Or(key.User, "USER")
+	return adminapi.Errorf(adminapi.CodeForbidden, "this key is not an operator key, and its user is not an administrator of account %s; an operator or "+
+		"an administrator can appoint any user but the root user with: cmq user grant %s %s --account %[1]s", key.Owner, user, policy.AccountAdmin)
+}
+
+// maxSignaturesPerAccount limits the unexpired signatures that a node remembers for one account, and so the account's admin requests.
+const maxSignaturesPerAccount = 5_000
+
+// accountRequests is what a node remembers about the requests of accounts. It is separate from the operators' signatures, so that
+// accounts cannot slow down operators.
+type accountRequests struct {
+	mu   sync.Mutex
+	seen map[string]map[string]time.Time // by account: used signatures with their expiry
+	used map[string]bool                 // ids of keys
+}
+
+func (a *accountRequests) rejectReplay(account string, s adminapi.Signature, now time.Time) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.seen == nil {
+		a.seen = map[string]map[string]time.Time{}
+	}
+	if a.seen[account] == nil {
+		a.seen[account] = map[string]time.Time{}
+	}
+	seen := a.seen[account]
+	maps.DeleteFunc(seen, func(_ string, until time.Time) bool { return until.Before(now) })
+	if _, again := seen[s.Sum]; again {
+		return errNeedsAccountKey
+	}
+	if len(seen) >= maxSignaturesPerAccount {
+		return adminapi.Errorf(adminapi.CodeThrottled, "an account may send %d admin requests to a node in five minutes; retry later", maxSignaturesPerAccount)
+	}
+	seen[s.Sum] = s.Time.Add(adminapi.MaxClockSkew)
+	return nil
+}
+
+func (a *accountRequests) markUsed(key string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.used == nil {
+		a.used = map[string]bool{}
+	}
+	a.used[key] = true
+}

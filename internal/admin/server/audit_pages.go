@@ -1,0 +1,206 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/core/meta"
+)
+
+const (
+	defaultAuditPageSize = 100
+	maxAuditPageSize     = 1000
+
+	// Limits on the work for one page. The client continues with the cursor.
+	maxAuditPeeks    = 128
+	maxAuditSearched = 50_000 // records that the ledger's leader has examined
+)
+
+// auditCursor is the place from which a page continues toward older records.
+type auditCursor struct {
+	before   uint64 // only records with a lower number
+	position uint64 // in the ledger; the record there is the first to be examined
+}
+
+// auditQuery collects one page of audit records.
+type auditQuery struct {
+	scope scope
+	table *meta.Table
+
+	from                         time.Time
+	account, only, queue, search string
+	limit                        int
+	at                           auditCursor
+
+	page adminapi.AuditPage
+}
+
+func parseAuditQuery(s scope, table *meta.Table, query url.Values) (q *auditQuery, err error) {
+	q = &auditQuery{
+		scope: s, table: table, from: time.Unix(0, 0), limit: defaultAuditPageSize, at: auditCursor{math.MaxUint64, math.MaxUint64},
+		only: query.Get("only"), queue: query.Get("queue"), search: strings.ToLower(query.Get("search")), page: adminapi.AuditPage{Records: []adminapi.AuditRecord{}},
+	}
+	q.account, err = s.reportAccount(table, query.Get("account"))
+	if err := cmp.Or(err, readCount(query, "limit", &q.limit), readFrom(query, &q.from)); err != nil {
+		return nil, err
+	}
+	if cursor := query.Get("cursor"); cursor != "" {
+		if _, err := fmt.Sscanf(cursor, "%x-%x", &q.at.before, &q.at.position); err != nil {
+			return nil, badRequest(fmt.Errorf("%.64q is not a cursor; give the value next of the previous page", cursor))
+		}
+	}
+	switch {
+	case q.limit < 1 || q.limit > maxAuditPageSize:
+		return nil, badRequest(fmt.Errorf("limit must be from 1 to %d, not %d", maxAuditPageSize, q.limit))
+	case q.only != "" && !slices.Contains(api.AuditCategories, q.only):
+		return nil, badRequest(fmt.Errorf("%.64q is not a category of audit records; use %s", q.only, strings.Join(api.AuditCategories, ", ")))
+	case q.queue != "" && q.account == "":
+		return nil, badRequest(fmt.Errorf("give the account of queue %.80q", q.queue))
+	}
+	return q, nil
+}
+
+// listAuditRecords reads backward from the cursor: first the records in the outbox of set 0, then the older ones in the ledger. As in
+// auditLines, the number of a record decides whether it has been listed, so a transfer between two pages neither repeats nor skips one.
+func (h *ledgerHandlers) listAuditRecords(ctx context.Context, query url.Values) (none adminapi.AuditPage, _ error) {
+	ctx, cancel := withTimeout(ctx, ledgerReadTimeout)
+	defer cancel()
+	q, err := parseAuditQuery(scopeOf(ctx), h.Meta.Table(), query)
+	if err != nil {
+		return none, err
+	}
+	pending, err := h.pendingAuditRecords(ctx)
+	if err != nil {
+		return none, err
+	}
+	for _, msg := range slices.Backward(pending.Messages) {
+		if !q.add(msg.Body) {
+			return q.page, nil
+		}
+	}
+	if err := h.readAuditBackward(ctx, q); err != nil {
+		return none, err
+	}
+	return q.page, nil
+}
+
+func (h *ledgerHandlers) readAuditBackward(ctx context.Context, q *auditQuery) error {
+	ledger := q.table.QueueByID(api.AuditLedger)
+	if ledger == nil {
+		return nil
+	}
+	for peeks, searched := 0, 0; peeks < maxAuditPeeks && searched < maxAuditSearched; peeks++ {
+		ask := api.Peek{Max: q.limit + 1, Back: true, From: &api.Position{Seq: q.at.position}, Since: q.from.UnixMilli(), Word: q.word()}
+		messages, result, err := h.peekLedger(ctx, ledger, ask)
+		if err != nil {
+			return err
+		}
+		for i := range messages {
+			q.at.position = result.Messages[i].At.Seq
+			if !q.add(messages[i].Body) {
+				return nil
+			}
+		}
+		if result.Next == nil {
+			return nil
+		}
+		q.at.position, searched = result.Next.Seq, searched+result.Searched
+	}
+	q.setCursor()
+	return nil
+}
+
+// word returns a text that every wanted record contains, so that the ledger's leader can skip the other records. An account's search text
+// is not used: the cursor would reveal whether the records of other accounts contain it.
+func (q *auditQuery) word() []byte {
+	switch {
+	case q.account != "":
+		return []byte(`"` + q.account + `"`)
+	case strings.ContainsAny(q.search, "/ "): // it may match only Target, which is not stored
+		return nil
+	}
+	return []byte(q.search)
+}
+
+func (q *auditQuery) setCursor() { q.page.Next = fmt.Sprintf("%x-%x", q.at.before, q.at.position) }
+
+// add adds a record to the page if it is wanted. It returns false if the page is complete.
+func (q *auditQuery) add(line []byte) bool {
+	stored, err := api.ReadPayload[api.Audited](line)
+	if err != nil || stored.Number >= q.at.before {
+		return true
+	}
+	if r := q.view(stored); q.wants(&r) {
+		if len(q.page.Records) == q.limit {
+			q.setCursor()
+			return false
+		}
+		q.page.Records = append(q.page.Records, r)
+	}
+	q.at.before = stored.Number
+	return true
+}
+
+func (q *auditQuery) wants(r *adminapi.AuditRecord) bool {
+	return r.Time >= auditTime(q.from) && (q.account == "" || r.Account == q.account || r.Owner == q.account) &&
+		(q.only == "" || r.Category() == q.only) && (q.queue == "" || q.isAboutQueue(r)) &&
+		(q.search == "" || bytes.Contains(bytes.ToLower(api.Payload(r)), []byte(q.search)))
+}
+
+func (q *auditQuery) isAboutQueue(r *adminapi.AuditRecord) bool {
+	rest, isQueue := strings.CutPrefix(r.On, "queue ")
+	name, _, _ := strings.Cut(rest, " ")
+	if !strings.Contains(name, "/") { // a refusal has the name that the caller has used in its own account
+		name = r.Account + "/" + name
+	}
+	return isQueue && strings.EqualFold(name, q.account+"/"+q.queue)
+}
+
+// view returns a record as the caller may see it. An account sees that an operator or another account has acted on its resources, but
+// gets no names from outside the account, and no key or address of an operator.
+func (q *auditQuery) view(stored api.Audited) adminapi.AuditRecord {
+	r := adminapi.AuditRecord{Audited: stored}
+	r.AccountName, r.UserName = cmp.Or(r.AccountName, q.table.AccountName(r.Account)), cmp.Or(r.UserName, q.table.UserName(r.User))
+	if !q.scope.isOperator() {
+		r.Previous = "" // the hash of a record that may belong to another account
+	}
+	if !q.scope.includes(r.Account) {
+		r.AccountName, r.UserName = "", ""
+		if r.Account == api.Operators {
+			r.Actor = api.Actor{Account: api.Operators}
+		}
+	}
+	if !q.scope.includes(r.Owner) {
+		r.OwnerName = ""
+	}
+	r.Target = q.target(&r.Audited)
+	return r
+}
+
+// target replaces the numbers of accounts and users in a record's resource by their names.
+func (q *auditQuery) target(r *api.Audited) string {
+	words := strings.Split(r.On, " ")
+	for i := 1; i < len(words); i++ {
+		end := strings.IndexAny(words[i]+",", "/,")
+		number, rest := words[i][:end], words[i][end:]
+		switch kind := words[i-1]; {
+		case kind == "user" && (r.TargetUser != "" || q.scope.isOperator()):
+			words[i] = cmp.Or(r.TargetUser, q.table.UserName(number), number) + rest
+		case (kind == "account" || kind == "of" || kind == "with" || strings.HasPrefix(rest, "/")) && q.scope.includes(number):
+			words[i] = cmp.Or(q.table.AccountName(number), number) + rest
+		}
+	}
+	if len(words) == 2 && words[0] == "key" && r.TargetUser != "" {
+		words = append(words, "of user", r.TargetUser)
+	}
+	return strings.Join(words, " ")
+}

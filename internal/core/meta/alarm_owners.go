@@ -1,0 +1,67 @@
+package meta
+
+import (
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// Alarm rules, channels and silences belong to the cluster or to an account: see api.OwnedName. In this file, the empty owner is the
+// cluster.
+
+func (s *State) mayOwnAlarms(owner string) bool {
+	return owner == "" || s.level >= api.FeatureAccountAdmin && s.Account(owner) != nil
+}
+
+// ownedBy returns the values of an owner, ordered by name.
+func ownedBy[V any](m *stringMap[V], owner string) (list []V) {
+	m.Ascend(api.OwnedName(owner, ""), func(name string, v V) bool {
+		own := api.OwnerOfName(name) == owner
+		if own {
+			list = append(list, v)
+		}
+		return own || owner == "" // the names of one account are adjacent
+	})
+	return list
+}
+
+// AlarmRulesOf returns the stored rules of an owner, ordered by name.
+func (t *tables) AlarmRulesOf(owner string) []*api.AlarmRule { return ownedBy(t.alarms.rules, owner) }
+
+// AlarmChannelsOf returns the channels of an owner, ordered by name.
+func (t *tables) AlarmChannelsOf(owner string) []*api.AlarmChannel {
+	return ownedBy(t.alarms.channels, owner)
+}
+
+// AllAlarmChannels returns the channels of all owners.
+func (t *tables) AllAlarmChannels() []*api.AlarmChannel { return t.alarms.channels.Values() }
+
+// SilencesOf returns the silences of an owner that have not expired at now, oldest first.
+func (t *tables) SilencesOf(owner string, now time.Time) []*api.Silence {
+	return slices.DeleteFunc(t.Silences(now), func(s *api.Silence) bool { return api.OwnerOfName(s.Rule) != owner })
+}
+
+// AlarmOwners returns the accounts that have a rule or a channel, in ascending order.
+func (t *tables) AlarmOwners() (accounts []string) {
+	for _, name := range slices.Concat(t.alarms.rules.Keys(), t.alarms.channels.Keys()) {
+		if owner := api.OwnerOfName(name); owner != "" {
+			accounts = append(accounts, owner)
+		}
+	}
+	slices.Sort(accounts)
+	return slices.Compact(accounts)
+}
+
+// dropAlarmSettings removes the rules, channels and silences of an account. The next evaluation clears its alarms.
+func (s *State) dropAlarmSettings(account string) {
+	for _, r := range s.AlarmRulesOf(account) {
+		s.alarms.rules.Delete(r.Name)
+	}
+	for _, ch := range s.AlarmChannelsOf(account) {
+		s.alarms.channels.Delete(ch.Name)
+	}
+	for _, x := range s.SilencesOf(account, time.Time{}) {
+		s.alarms.silences.Delete(x.ID)
+	}
+}
