@@ -472,3 +472,25 @@ func TestChannelOfAnAccountObeysTheAllowedAddresses(t *testing.T) {
 		require.NotContains(t, err.Error(), "127.0.0.1")
 	})
 }
+
+func TestAdministratorWorksAtBothSites(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		p := startPartitionablePair(t)
+		awaitSites(t, func() bool { return min(p.a.meta.Table().SharedLevel(), p.b.meta.Table().SharedLevel()) >= api.FeatureAccountAdmin })
+		shop, partner := p.north.newTeam("shop"), p.north.newTeam("partner")
+		shop.createQueue(t, "orders")
+		mustPost(t, shop.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: adminapi.Share{Queue: "orders", With: partner.Number, Preset: "viewer"}})
+		anna := newUserKey(t, shop.admin, "", "anna")
+		p.awaitHealthy(t)
+
+		mustPost(t, p.south.atClientAddress(partner.key), adminapi.ChangeShare, adminapi.ShareChange{Do: "accept", Share: adminapi.Share{Queue: "orders", Owner: shop.Number}})
+		mustPost(t, p.south.atClientAddress(shop.key), adminapi.ChangeUser, adminapi.UserChange{Do: "delete", User: "anna"})
+		p.awaitHealthy(t)
+		for _, n := range []*Node{p.a, p.b} {
+			table := n.meta.Table()
+			require.Equal(t, []*api.Sharing{{With: partner.Number, As: "orders", Owner: shop.Number, Name: "orders", Preset: "viewer"}}, table.Shares())
+			require.Nil(t, table.User(anna.UserNumber))
+			require.Equal(t, "anna", table.UserName(anna.UserNumber))
+		}
+	})
+}

@@ -39,6 +39,13 @@ func (a *App) AccountAdminFlags(cmd *cobra.Command) *Operator {
 	return o
 }
 
+// RequireAccountFilters fails if the node runs release 0.2.0. Such a node ignores the parameters that limit usage and alarms to one
+// account, and would show or change those of the whole cluster.
+func (o *Operator) RequireAccountFilters(cmd *cobra.Command) error {
+	_, err := Fetch(cmd, o, adminapi.GetCaller, nil)
+	return err
+}
+
 // UseAccessKey makes a command with AccountAdminFlags sign with the access key, even if that is not an administrator's.
 func (o *Operator) UseAccessKey() { o.account.decided, o.account.useKey = true, true }
 

@@ -35,25 +35,34 @@ func Alarm(a *app.App) *cobra.Command {
 	return cmdline.Group(cmd)
 }
 
-// withOwner adds the value of --owner to a query.
-func withOwner(cmd *cobra.Command, query url.Values) url.Values {
+// ownerFlag returns the value of --owner.
+func ownerFlag(o *app.Operator, cmd *cobra.Command) (string, error) {
 	if owner := cmd.Flag("owner").Value.String(); owner != "" {
-		query.Set("owner", owner)
+		return owner, o.RequireAccountFilters(cmd)
 	}
-	return query
+	return "", cmdline.RejectEmptyFlags(cmd, "owner")
+}
+
+// fetchOfOwner is app.Fetch for the owner that --owner names.
+func fetchOfOwner[Response any](cmd *cobra.Command, o *app.Operator, endpoint adminapi.Get[Response], query url.Values) (none Response, _ error) {
+	owner, err := ownerFlag(o, cmd)
+	if err != nil {
+		return none, err
+	}
+	query.Set("owner", owner)
+	return app.Fetch(cmd, o, endpoint, query)
 }
 
 func alarms(o *app.Operator, cmd *cobra.Command, limit int) (adminapi.Alarms, error) {
-	return app.Fetch(cmd, o, adminapi.ListAlarms, withOwner(cmd, url.Values{"limit": {strconv.Itoa(limit)}}))
+	return fetchOfOwner(cmd, o, adminapi.ListAlarms, url.Values{"limit": {strconv.Itoa(limit)}})
 }
 
 func changeAlarms(o *app.Operator, cmd *cobra.Command, c *adminapi.AlarmChange) (adminapi.Alarms, error) {
-	c.Owner = cmd.Flag("owner").Value.String()
-	if c.Owner != "" { // a node of release 0.2.0 would ignore the owner, and change the cluster's settings
-		if _, err := app.Fetch(cmd, o, adminapi.GetCaller, nil); err != nil {
-			return adminapi.Alarms{}, err
-		}
+	owner, err := ownerFlag(o, cmd)
+	if err != nil {
+		return adminapi.Alarms{}, err
 	}
+	c.Owner = owner
 	after, err := app.Change(cmd, o, adminapi.ChangeAlarms, c)
 	for _, warning := range after.Warnings {
 		fmt.Fprintln(o.App.Stderr, "cmq:", warning)
@@ -116,11 +125,11 @@ func alarmList(a *app.App) *cobra.Command {
 	f.String("account", "", "only alarms of this `ACCOUNT`, by name or number")
 	f.Var(new(patternsValue), "match", "only alarms of queues, subscriptions or nodes whose name matches one of these `PATTERNS`, such as orders-*,billing")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		query := withOwner(cmd, url.Values{})
+		query := url.Values{}
 		for _, name := range []string{"limit", "rule", "severity", "account", "match"} {
 			query.Set(name, f.Lookup(name).Value.String())
 		}
-		all, err := app.Fetch(cmd, o, adminapi.ListAlarms, query)
+		all, err := fetchOfOwner(cmd, o, adminapi.ListAlarms, query)
 		if err != nil {
 			return err
 		}
@@ -177,7 +186,7 @@ func alarmHistory(a *app.App) *cobra.Command {
 	rule := cmd.Flags().String("rule", "", "only alarm events (fired, cleared) of the rule with this `NAME`")
 	limit := cmd.Flags().Int("limit", 100, "maximum number of alarm events (fired, cleared) to list")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		page, err := app.Fetch(cmd, o, adminapi.ListAlarmEvents, withOwner(cmd, url.Values{"rule": {*rule}, "limit": {strconv.Itoa(*limit)}}))
+		page, err := fetchOfOwner(cmd, o, adminapi.ListAlarmEvents, url.Values{"rule": {*rule}, "limit": {strconv.Itoa(*limit)}})
 		if err != nil {
 			return err
 		}
