@@ -167,11 +167,16 @@ func (a *Agent) Delete(ctx context.Context, subscriptionID, handle string) error
 type PushResult struct {
 	Delivered bool
 	Answer    string // the endpoint's response, or why there was none; the service keeps 200 bytes
+
+	CircuitOpen bool // the attempt failed, and the agent's circuit breaker for the subscription is open
 }
 
 func (r *PushResult) appendTo(params []Param) []Param {
 	if r == nil {
 		return params
+	}
+	if r.CircuitOpen {
+		params = append(params, Param{"circuitOpen", "true"})
 	}
 	return append(params, Param{"delivered", strconv.FormatBool(r.Delivered)}, Param{"answer", r.Answer})
 }

@@ -28,7 +28,7 @@ const (
 // JobOptions selects the messages of a job and limits its rate. The zero value selects all messages that can be received now,
 // without a rate limit.
 type JobOptions struct {
-	Which  PeekOptions // filter; only Since, Until, ID, Word, JSONPath, JSONValue, Header and HeaderValue apply
+	Which  PeekOptions // filter; all filters but GroupID apply. IDs and Dead also need the permission to Peek
 	Source string      // only dead letters that came from this queue
 	Rate   int         // maximum number of messages per second; 0: unlimited
 }
@@ -52,7 +52,7 @@ type Job struct {
 	// These fields count the messages that match the job's filters and were in Queue when the job started, but that it has skipped.
 	// They are set when State is JobDone.
 	NotDead    int64 // a redrive has no destination for them, because they are not dead letters
-	SourceGone int64 // dead letters of a deleted queue, of a subscription, or of a queue to which the job's user may not send
+	SourceGone int64 // dead letters whose source was deleted, or to whose source the job's user may not send
 	Locked     int64 // a consumer had received them when the job reached them
 	Delayed    int64 // they were not due when the job started
 
@@ -66,7 +66,7 @@ func (j *Job) Skipped() int64 { return j.NotDead + j.SourceGone + j.Locked + j.D
 // Over reports whether the job has ended, in any state.
 func (j *Job) Over() bool { return j.State != JobRunning && j.State != JobPaused }
 
-// Redrive starts a job that moves dead letters from this queue back to their source queues. The messages keep their ids and send
+// Redrive starts a job that moves dead letters from this queue back to their queues and subscriptions. The messages keep their ids and send
 // times, and their receive counts and retention start over. Locked messages are skipped. If many messages come back as dead letters
 // while the job runs, it stops.
 //
@@ -96,6 +96,12 @@ func (q *Queue) startJob(ctx context.Context, o JobOptions, params ...Param) (*J
 	// The client chooses the id, so that a retried request refers to the same job.
 	params = append(params, Param{"jobId", strconv.FormatUint(binary.LittleEndian.Uint64(random[:])>>1|1, 10)})
 	which := PeekOptions{Since: o.Which.Since, Until: o.Which.Until, ID: o.Which.ID, Word: o.Which.Word, JSONPath: o.Which.JSONPath, JSONValue: o.Which.JSONValue, Header: o.Which.Header, HeaderValue: o.Which.HeaderValue}
+	which.IDs, which.Dead = o.Which.IDs, o.Which.Dead
+	if which.selectsDeadLetters() { // an older server would ignore these filters, and move or delete all messages
+		if _, err := q.Peek(ctx, PeekOptions{Max: 1, MaxBody: 1, Dead: &DeadLetterFilter{}}); err != nil {
+			return nil, err
+		}
+	}
 	params = append(params, which.params(q.name)...)
 	if o.Source != "" {
 		params = append(params, Param{"sourceQueueName", o.Source})

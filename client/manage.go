@@ -112,6 +112,8 @@ type ListOptions struct {
 	Limit  int // at most 50; 0: the service's default
 	// IncludeShared also lists the queues or topics that other accounts share with this account. It is an extension of cmq.
 	IncludeShared bool
+
+	WithLoad bool // also return the backlog and the rate; only for lists of topics and subscriptions
 }
 
 // CreateQueue creates a queue and returns its id. It returns ErrQueueExists if a queue with this name exists.
@@ -193,6 +195,9 @@ func (o ListOptions) params(p []Param) []Param {
 	}
 	if o.IncludeShared {
 		p = append(p, Param{"includeShared", "true"})
+	}
+	if o.WithLoad {
+		p = append(p, Param{"withLoad", "true"})
 	}
 	return p
 }

@@ -45,6 +45,10 @@ type PeekOptions struct {
 	Header      string    // has a header of this name, ignoring case
 	HeaderValue *string   // that header has this value
 	GroupID     *string   // has this group id; empty: has no group id. Servers of release 0.2.0 ignore this filter.
+
+	// With these filters, a call fails with ErrFiltersIgnored if the server does not know them.
+	IDs  string            // has one of these ids, which are separated by commas; at most 200
+	Dead *DeadLetterFilter // is a dead letter that matches this filter
 }
 
 // PeekedMessage is a message that Peek has returned. It is not received, so it has no Handle.
@@ -76,9 +80,13 @@ func (q *Queue) Peek(ctx context.Context, o PeekOptions) (*PeekPage, error) {
 		List     []wirePeeked `json:"msgInfoList"`
 		Next     string       `json:"nextPosition"`
 		Searched int          `json:"searchedMsgNum"`
+		Accepted bool         `json:"filtersAccepted"`
 	}
 	if err := q.c.call(ctx, "PeekMessage", o.params(q.name), always, &out); err != nil {
 		return nil, err
+	}
+	if o.selectsDeadLetters() && !out.Accepted {
+		return nil, ErrFiltersIgnored
 	}
 	page := &PeekPage{Messages: make([]PeekedMessage, len(out.List)), Next: out.Next, Searched: out.Searched}
 	for i := range out.List {
@@ -114,8 +122,11 @@ func (o *PeekOptions) params(queue string) []Param {
 	if o.GroupID != nil {
 		add(true, "groupId", *o.GroupID)
 	}
-	return params
+	add(o.IDs != "", "msgIds", o.IDs)
+	return o.Dead.appendTo(params)
 }
+
+func (o *PeekOptions) selectsDeadLetters() bool { return o.IDs != "" || o.Dead != nil }
 
 type wirePeeked struct {
 	State        string          `json:"state"`
@@ -139,6 +150,7 @@ type wirePeeked struct {
 	GroupID      string          `json:"groupId"`
 	DedupID      string          `json:"dedupId"`
 	Priority     Priority        `json:"priority"`
+	wireSource
 }
 
 func (w *wirePeeked) message() PeekedMessage {
@@ -151,7 +163,7 @@ func (w *wirePeeked) message() PeekedMessage {
 		m.Body = string(w.Exact)
 	}
 	if w.From != nil {
-		m.Origin = &Origin{QueueID: *w.From, Enqueued: time.Unix(w.FromEnqueued, 0), DequeueCount: w.FromCount, Reason: w.FromReason, Error: w.FromError}
+		m.Origin = &Origin{QueueID: *w.From, Enqueued: time.Unix(w.FromEnqueued, 0), DequeueCount: w.FromCount, Reason: w.FromReason, Error: w.FromError, Source: w.place()}
 	}
 	return m
 }

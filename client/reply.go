@@ -28,6 +28,8 @@ type Origin struct {
 	DequeueCount int       // number of receives in that queue
 	Reason       string    // such as ReasonReceives; empty from old servers. Later releases may add reasons
 	Error        string    // the text that the consumer passed to DeadLetter
+
+	Source Place // the names of the source. Only Peek sets it, and only if the source exists and the caller may see it
 }
 
 // reply is the union of the responses of all actions on messages.

@@ -85,6 +85,18 @@ type SubscriptionAttributes struct {
 
 	// Confirmation is empty unless an SNS client has created the subscription. Such a subscription gets messages only while it is Confirmed.
 	Confirmation string
+
+	Status PushStatus
+}
+
+// PushStatus describes the latest attempts to deliver to a subscription's endpoint. A time is zero if no such attempt is known.
+type PushStatus struct {
+	LastSuccess  time.Time
+	LastFailure  time.Time
+	LastError    string    // such as "status 503" or "time-out"
+	Failures     int64     // failed attempts since the last success
+	FailingSince time.Time // the first of these attempts
+	CircuitOpen  bool      // new messages wait, and only retries and occasional probes are attempted
 }
 
 // SubscriptionInfo is one entry in a list of subscriptions.
@@ -93,6 +105,11 @@ type SubscriptionInfo struct {
 	Name     string `json:"subscriptionName"`
 	Protocol string `json:"protocol"`
 	Endpoint string `json:"endpoint"`
+
+	// These fields need ListOptions.WithLoad.
+	MsgCount         *int64  `json:"msgCount,omitempty"` // undelivered messages; nil if the load is not known
+	ArrivedPerSecond float64 `json:"arrivedPerSecond,omitempty"`
+	Failing          bool    `json:"failing,omitempty"` // the last attempt to deliver to the endpoint has failed
 }
 
 // SubscriptionList is one page of a list.
@@ -245,6 +262,12 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 		CA                  *string  `json:"ca"`
 		Agent               *string  `json:"agent"`
 		Agents              *int     `json:"agents"`
+		LastSuccessTime     int64    `json:"lastSuccessTime"`
+		LastErrorTime       int64    `json:"lastErrorTime"`
+		LastError           string   `json:"lastError"`
+		ConsecutiveFailures int64    `json:"consecutiveFailures"`
+		FailingSince        int64    `json:"failingSince"`
+		CircuitOpen         bool     `json:"circuitOpen"`
 	}
 	if err := t.c.call(ctx, "GetSubscriptionAttributes", t.params(Param{"subscriptionName", name}), always, &w); err != nil {
 		return nil, err
@@ -255,6 +278,8 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 			Push: PushSettings{Rate: w.RateLimit, Concurrency: w.Concurrency, Ordered: w.Ordered, Paused: w.Paused, DeadLetter: w.DeadLetterQueueName, CA: w.CA, Agent: w.Agent,
 				FIFO: w.FIFO, MaxInFlightPerGroup: w.MaxInFlightPerGroup}},
 		MsgCount: w.MsgCount, Signed: w.PushSigned, Agents: w.Agents, Confirmation: w.Confirmation,
+		Status: PushStatus{LastSuccess: unixOrZero(w.LastSuccessTime), LastFailure: unixOrZero(w.LastErrorTime), LastError: w.LastError,
+			Failures: w.ConsecutiveFailures, FailingSince: unixOrZero(w.FailingSince), CircuitOpen: w.CircuitOpen},
 		Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
 }
 

@@ -65,6 +65,12 @@ type TopicInfo struct {
 	Name string `json:"topicName"`
 	// SharedBy is the name of the account that owns the topic and shares it with this account. It is empty for the account's own topics.
 	SharedBy string `json:"sharedBy,omitempty"`
+
+	// These fields need ListOptions.WithLoad. A message counts once for each subscription that gets it.
+	MsgCount             *int64  `json:"msgCount,omitempty"` // undelivered messages; nil if the load is not known
+	ArrivedPerSecond     float64 `json:"arrivedPerSecond,omitempty"`
+	Subscriptions        int     `json:"subscriptionNum,omitempty"`
+	FailingSubscriptions int     `json:"failingSubscriptionNum,omitempty"` // see SubscriptionInfo.Failing
 }
 
 // TopicList is one page of a list.

@@ -50,6 +50,9 @@ type TraceEvent struct {
 	Reason string    `json:"reason,omitempty"` // why it became a dead letter; "job" if a job deleted it
 	Text   string    `json:"text,omitempty"`   // the endpoint's response, or the consumer's error text
 	Nodes  []int     `json:"nodes,omitempty"`  // the nodes that are known to have stored it
+
+	// Related links the two messages of a Resend. In the event "sent" it is the id of the dead letter, and in "deleted" the id of the copy.
+	Related string `json:"relatedMsgId,omitempty"`
 }
 
 // TraceState is the state of a message in one queue or subscription.

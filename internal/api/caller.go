@@ -10,7 +10,8 @@ import (
 //
 //	account, user, key, address, node, push, answer      separated by line feeds; empty fields at the end are left out
 //
-// It is empty for operations that the cluster starts on its own.
+// Without a push, the last field has the id of a related message; see WithRelated. A Caller is empty for operations that the cluster
+// starts on its own.
 type Caller string
 
 // CallerInfo has the identity fields of a Caller.
@@ -26,6 +27,8 @@ type CallerInfo struct {
 type PushResult struct {
 	Accepted bool
 	Answer   string // the endpoint's response, or why there was none
+
+	CircuitOpen bool // the attempt failed, and the circuit breaker is open after it
 }
 
 // MaxPushAnswer is the maximum length of PushResult.Answer in bytes.
@@ -63,13 +66,40 @@ func (c Caller) Info() CallerInfo {
 func (c Caller) WithPushResult(r PushResult) Caller {
 	f := c.fields()
 	f[callerPush], f[callerAnswer] = strconv.FormatBool(r.Accepted), r.Answer
+	if r.CircuitOpen {
+		f[callerPush] = pushCircuitOpen
+	}
 	return packCaller(&f)
+}
+
+// pushCircuitOpen replaces "false" in the push field. Release 0.2.0 reads every value but "true" as a failure.
+const pushCircuitOpen = "open"
+
+// WithRelated returns the caller for a step of resending a dead letter. When the copy is sent, id is the dead letter. When the dead
+// letter is deleted, id is the copy.
+func (c Caller) WithRelated(id MsgID) Caller {
+	f := c.fields()
+	f[callerPush], f[callerAnswer] = "", id.String()
+	return packCaller(&f)
+}
+
+// Related returns the id that WithRelated has added, or 0.
+func (c Caller) Related() MsgID {
+	f := c.fields()
+	if f[callerPush] != "" {
+		return 0
+	}
+	id, _ := strconv.ParseUint(f[callerAnswer], 10, 64) // 0 if there is none
+	return MsgID(id)
 }
 
 // PushResult returns the outcome that WithPushResult has added, if there is one.
 func (c Caller) PushResult() (r PushResult, reported bool) {
+	if strings.Count(string(c), "\n") < callerPush { // avoids the allocation for most callers
+		return r, false
+	}
 	f := c.fields()
-	return PushResult{Accepted: f[callerPush] == "true", Answer: f[callerAnswer]}, f[callerPush] != ""
+	return PushResult{Accepted: f[callerPush] == "true", Answer: f[callerAnswer], CircuitOpen: f[callerPush] == pushCircuitOpen}, f[callerPush] != ""
 }
 
 func (c Caller) fields() (f [callerFields]string) {

@@ -32,13 +32,16 @@ type JobSpec struct {
 	// Expected is the number of messages that were ready when an SQS client started the job. It is only shown to clients.
 	Expected int64 `json:"expected,omitempty"`
 
-	// Permitted are the queues into which a redrive without From may move messages: those to which the user who started it may send. A node of
-	// release 0.2.0 leaves it out.
+	// Permitted are the queues and subscriptions to which a redrive without From may return messages: those to which the user who started
+	// it may send. A node of release 0.2.0 leaves it out.
 	Permitted *QueueSet `json:"permitted,omitempty"`
 
 	// The router fills these in, as it does To and From. A node of release 0.2.0 leaves them out.
 	Shards        []ShardID `json:"shards,omitempty"`        // of the queue, when the job was started in this shard
 	Subscriptions []QueueID `json:"subscriptions,omitempty"` // with From: the subscriptions whose dead letters go to the queue
+
+	// ToSubscriptions makes a redrive return the dead letters of subscriptions too. The router sets it from FeatureDeadLetterTools on.
+	ToSubscriptions bool `json:"toSubscriptions,omitempty"`
 }
 
 // Redrives reports whether the job moves each dead letter back to its source queue.

@@ -3,7 +3,7 @@ package api
 // Skipped counts, by reason, the messages that a job has left in its queue although they match its filters and were there when it started.
 type Skipped struct {
 	NotDead    uint64 `json:"notDead,omitempty"`    // a redrive has no destination for them, because they are not dead letters
-	SourceGone uint64 `json:"sourceGone,omitempty"` // dead letters of a deleted queue or of a subscription
+	SourceGone uint64 `json:"sourceGone,omitempty"` // dead letters whose source is deleted, or not in JobSpec.Permitted
 	Locked     uint64 `json:"locked,omitempty"`     // a consumer had received them when the job reached them
 	Delayed    uint64 `json:"delayed,omitempty"`    // they were not due when the job started
 

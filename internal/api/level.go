@@ -83,6 +83,7 @@ const (
 	FeatureEndpointEncryption = Level3 // the URL of a subscription is stored encrypted if it contains credentials
 	FeatureSessionRevocation  = Level3 // the metadata records console sessions that ended before they expired
 	FeaturePeerLevel          = Level3 // Sites has PeerLevel
+	FeatureFailingMetric      = Level3 // alarms and their rules may have MetricFailing
 
 	// FeatureAuditDetails stands for the names, the owner and the changed values in audit records, and for the names that the metadata
 	// keeps of deleted accounts and users.
@@ -104,6 +105,10 @@ const (
 	// FeatureSNS stands for SNSTopic, SNSSubscription, FilterPolicy, TopicGroups, SigningKey, Publish.AllowUnmatched and the names of
 	// ValidTopicName. As for FeatureSQS, code must compare this constant with Sites.SharedLevel.
 	FeatureSNS = Level3
+
+	// FeatureDeadLetterTools stands for Peek.IDs, Peek.Dead, Peek.Summarize, JobSpec.ToSubscriptions and resending a dead letter. A leader of
+	// an older release would ignore these fields. As for FeatureSQS, code must compare this constant with Sites.SharedLevel.
+	FeatureDeadLetterTools = Level3
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.

@@ -23,6 +23,8 @@ type Load struct {
 	Recent, All Flow
 	// Undecided counts prepared messages whose producers are no longer asked.
 	Undecided int64
+	// Failing is PushStatus.Failing in milliseconds. It is 0 below FeatureFailingMetric.
+	Failing int64
 }
 
 // Flow counts the traffic of a queue.
@@ -40,13 +42,13 @@ const LoadSpan = 10 * time.Second
 
 // numbers returns the fields of a load in wire order. New fields must be added at the end. The result is an array to avoid an
 // allocation, because one reply can have thousands of loads.
-func (l *Load) numbers() [17]*int64 {
+func (l *Load) numbers() [18]*int64 {
 	f, a := &l.Recent, &l.All
 	return [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
 		&f.Arrived, &f.Received, &f.Deleted, &f.Empty, &f.FirstReceived, &f.Waited,
 		&a.Arrived, &a.Received, &a.Deleted, &a.Empty, &a.FirstReceived, &a.Waited,
-		&l.Undecided,
+		&l.Undecided, &l.Failing,
 	}
 }
 
@@ -57,6 +59,7 @@ func (l *Load) Add(other *Load) {
 	l.Delayed += other.Delayed
 	l.Undecided += other.Undecided
 	l.Oldest = max(l.Oldest, other.Oldest)
+	l.Failing = max(l.Failing, other.Failing)
 	l.Recent.Add(other.Recent)
 	l.All.Add(other.All)
 }

@@ -202,6 +202,33 @@ func (m *MessageAttributes) asHeaders() (headers map[string]string) {
 	return headers
 }
 
+// WithHeaders returns a message's stored headers with edited, a result of ReadHeaders, in place of the headers that HeaderMap shows. The
+// message keeps its keys and the attributes that are not valid as headers. An attribute whose value is unchanged keeps its type.
+func WithHeaders(stored, edited []byte) []byte {
+	if !HasAttributes(stored) {
+		return edited
+	}
+	m, wanted := DecodeAttributes(stored), HeaderMap(edited)
+	shown := m.asHeaders()
+	m.Typed = slices.DeleteFunc(m.Typed, func(a TypedAttribute) bool {
+		_, wasShown := shown[a.Name]
+		value, isWanted := wanted[a.Name]
+		return isWanted && value != string(a.Value) || wasShown && !isWanted
+	})
+	m.AddMissing(AttributesOf(edited).Typed)
+	return m.Encode()
+}
+
+// AddMissing adds those attributes whose names m does not have yet.
+func (m *MessageAttributes) AddMissing(attributes []TypedAttribute) {
+	for _, a := range attributes {
+		i, found := slices.BinarySearchFunc(m.Typed, a.Name, func(b TypedAttribute, name string) int { return strings.Compare(b.Name, name) })
+		if !found {
+			m.Typed = slices.Insert(m.Typed, i, a)
+		}
+	}
+}
+
 // HeaderJSON returns the headers that a client of CMQ's protocols sees, as the JSON object of ReadHeaders, or nil if there are none.
 func HeaderJSON(stored []byte) []byte {
 	if !HasAttributes(stored) {

@@ -118,6 +118,7 @@ const (
 	MetricSiteUncertain
 	MetricSiteFenced
 	MetricWitnessDown
+	MetricFailing
 
 	MetricEnd // one more than the last metric
 )
@@ -183,6 +184,7 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricSiteUncertain:        {"site-uncertain", UnitCount, RollupMax, clusterScopes, "unsettled messages in the reconciliation report"},
 	MetricSiteFenced:           {"site-fenced", UnitCount, RollupMax, clusterScopes, "fenced nodes, which refuse requests because the other site may have failed over"},
 	MetricWitnessDown:          {"witness-down", UnitCount, RollupMax, clusterScopes, "nodes that get no answer from the witness"},
+	MetricFailing:              {"failing", UnitSeconds, RollupMax, []Scope{ScopeSubscription}, "time for which all deliveries to the endpoint have failed"},
 }
 
 // Info describes the metric. The caller must not modify the result.
@@ -190,6 +192,9 @@ func (m Metric) Info() *MetricInfo { return &metrics[m] }
 
 // NeedsSites reports whether only a linked cluster has the metric.
 func (m Metric) NeedsSites() bool { return m >= MetricSiteSilent && m <= MetricWitnessDown }
+
+// AvailableAt reports whether all nodes of a cluster at this level know the metric.
+func (m Metric) AvailableAt(l Level) bool { return m != MetricFailing || l >= FeatureFailingMetric }
 
 func (m Metric) String() string { return metrics[m].Name }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Peek reads messages without changing them (a linearizable read). Reply: Messages; Payload is a PeekResult.
@@ -27,6 +28,12 @@ type Peek struct {
 	// queue. It needs FeatureGroups.
 	GroupID *string `json:"groupId,omitempty"`
 
+	// These need FeatureDeadLetterTools.
+	IDs  []MsgID           `json:"ids,omitempty"`  // has one of these ids; at most MaxSelectedIDs
+	Dead *DeadLetterFilter `json:"dead,omitempty"` // is a dead letter that matches this filter
+	// Summarize returns PeekResult.Summary in place of the messages. Dead must be set.
+	Summarize bool `json:"summarize,omitempty"`
+
 	// Remaining asks, with StateAll, only for messages whose state Remains. They come without bodies and headers, and there may be more than
 	// Max. A leader of release 0.2.0 ignores it.
 	Remaining bool `json:"remaining,omitempty"`
@@ -34,8 +41,11 @@ type Peek struct {
 
 // Searches reports whether the filters require reading the stored messages.
 func (p *Peek) Searches() bool {
-	return len(p.Word)+len(p.JSON)+len(p.Header) > 0 || p.ID != 0 || p.GroupID != nil
+	return len(p.Word)+len(p.JSON)+len(p.Header) > 0 || p.ID != 0 || p.GroupID != nil || p.UsesDeadLetterTools()
 }
+
+// UsesDeadLetterTools reports whether the peek needs FeatureDeadLetterTools.
+func (p *Peek) UsesDeadLetterTools() bool { return len(p.IDs) > 0 || p.Dead != nil }
 
 // InTimeRange reports whether a send time passes the filters Since and Until.
 func (p *Peek) InTimeRange(sent int64) bool {
@@ -54,8 +64,14 @@ func (p *Peek) Matcher() (func(*Message) bool, error) {
 	} else if p.Value != nil {
 		return nil, errJSONPath
 	}
+	if len(p.IDs) > MaxSelectedIDs || p.Summarize && p.Dead == nil {
+		return nil, ErrParameters
+	}
 	word := newWordSearch(p.Word)
 	return func(m *Message) bool {
+		if len(p.IDs) > 0 && !slices.Contains(p.IDs, m.ID) || !p.Dead.Matches(m) {
+			return false
+		}
 		return (p.ID == 0 || p.ID == m.ID) && p.InTimeRange(m.Enqueued.UnixMilli()) && p.inGroup(m) && p.hasHeader(m) && word.in(m.Body) && has(m.Body)
 	}, nil
 }
@@ -105,6 +121,8 @@ type PeekResult struct {
 	Next     *Position       `json:"next,omitempty"`     // From of the next Peek; nil at the end
 	Searched int             `json:"searched,omitempty"` // number of messages examined
 	Messages []PeekedMessage `json:"each,omitempty"`     // one for each of Reply.Messages, in the same order
+
+	Summary *DeadLetterSummary `json:"summary,omitempty"` // of the examined messages, if Peek.Summarize is set
 }
 
 // PeekedMessage is the position and state of one message.

@@ -148,7 +148,7 @@ type Rewind struct{ Time time.Time }
 // Clear drops every message.
 type Clear struct{}
 
-// Status asks for the counters (a linearizable read). Reply: Status.
+// Status asks for the counters (a linearizable read). Reply: Status. For a subscription that has pushed messages, Payload is a PushStatus.
 type Status struct{}
 
 // OpenShard creates a shard. Nothing happens if it is there.

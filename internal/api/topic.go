@@ -169,6 +169,8 @@ type PushAttributes struct {
 	// Agents is the number of connected agents with the name Agent, or negative if that is unknown. It is set in a copy, like
 	// DeadLetterName.
 	Agents int
+	// Status is set in a copy, like DeadLetterName.
+	Status PushStatus `json:"-"`
 }
 
 // ByAgent reports whether the subscription is delivered by an agent, and not by the cluster.

@@ -48,6 +48,9 @@ type Step struct {
 	Cause Cause         `json:"cause,omitempty"`
 	Text  string        `json:"text,omitempty"`  // the endpoint's response, or the consumer's reason
 	Nodes []NodeID      `json:"nodes,omitempty"` // for a step that stores the message: the nodes known to have it in their logs
+
+	// Related links a dead letter and the copy that was sent to its source. In StepSent it is the dead letter, and in StepDeleted the copy.
+	Related MsgID `json:"related,omitempty"`
 }
 
 // StepKind says what happened.

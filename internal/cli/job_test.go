@@ -119,7 +119,7 @@ func TestDryRunCountsMovableMessages(t *testing.T) {
 		require.Contains(t, errs, fmt.Sprintf(": %d\n", len(want)), args)
 	}
 	_, _, errs := call(t, url, "", "queue", "redrive", "dead", "--dry-run")
-	require.Contains(t, errs, "would be skipped, because they are not dead letters of a queue that exists and that this key may see: 2")
+	require.Contains(t, errs, "would be skipped, because they are not dead letters of a source that exists and that this key may see: 2")
 }
 
 // TestJobThatEndsEarlyReportsWhy checks that the waiting command prints the reason and advice.
@@ -141,7 +141,7 @@ func TestJobThatLeavesMessagesFails(t *testing.T) {
 		want []string
 	}{
 		{object{"state": "done", "notDeadMsgNum": 0, "sourceGoneMsgNum": 3},
-			[]string{"the job left 3 messages in dead", "3 from a deleted queue or a subscription", "cmq queue move-messages dead"}},
+			[]string{"the job left 3 messages in dead", "3 from a source that was deleted", "cmq queue move-messages dead"}},
 		{object{"state": "done", "notDeadMsgNum": 1, "lockedMsgNum": 2, "delayedMsgNum": 4},
 			[]string{"left 7 messages", "1 not dead-lettered", "2 in flight", "4 delayed"}},
 		{object{"state": "cancelled"}, []string{"the job was cancelled", "messages still in dead: 5"}},

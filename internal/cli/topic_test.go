@@ -68,8 +68,8 @@ func TestTopicLifecycle(t *testing.T) {
 	mustRun(t, url, "queue", "create", "orders")
 	require.Equal(t, "created news topic-00000002", collapseSpaces(mustRun(t, url, "topic", "create", "news")))
 	mustRun(t, url, "topic", "create", "routes", "--filter", "keys", "--max-size", "2048", "--retention", "1h")
-	require.Equal(t, "name id news topic-00000002 routes topic-00000003", strings.ToLower(collapseSpaces(mustRun(t, url, "topic", "list"))))
-	require.Equal(t, "name id routes topic-00000003", strings.ToLower(collapseSpaces(mustRun(t, url, "topic", "list", "--search", "OUT"))))
+	require.Equal(t, "name id undelivered in/s failing subscriptions news topic-00000002 0 0 0 routes topic-00000003 0 0 0", strings.ToLower(collapseSpaces(mustRun(t, url, "topic", "list"))))
+	require.Equal(t, "name id undelivered in/s failing subscriptions routes topic-00000003 0 0 0", strings.ToLower(collapseSpaces(mustRun(t, url, "topic", "list", "--search", "OUT"))))
 	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "show", "routes")), "name routes filter keys undelivered 0 max size 2048 bytes retention 1h0m0s created 2")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "topic", "set", "routes", "--retention", "2m")), "max size 2048 bytes retention 2m0s")
 	var v printedTopic
@@ -116,7 +116,7 @@ func TestSubscriptionSettings(t *testing.T) {
 		"--push-secret", "0123456789abcdef", "--rate", "20", "--concurrency", "4", "--ordered", "--dead-letter", "failed")
 	mustRun(t, url, "subscription", "create", "news", "web", "--http", "http://example.com")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "subscription", "list", "news")),
-		"hook http https://example.com/hook subsc-00000003 web http http://example.com subsc-00000004")
+		"hook http https://example.com/hook subsc-00000003 0 0 no web http http://example.com subsc-00000004")
 	require.Contains(t, collapseSpaces(mustRun(t, url, "subscription", "show", "news", "hook")),
 		"topic news name hook protocol http endpoint https://example.com/hook tags keys undelivered 0 "+
 			"strategy backoff format cloudevents signed yes rate 20 per second concurrency 4 ordered yes dead-letter queue failed created 2")

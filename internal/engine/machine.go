@@ -76,7 +76,7 @@ func New(cfg Config) *Machine {
 	if cfg.FS != nil {
 		cfg.FS = store.Readable(cfg.FS, cfg.Logger)
 	}
-	m := &Machine{replicaState: replicaState{cfg: cfg}, builder: command.NewBuilder(), sequences: make(map[api.ShardID]uint64)}
+	m := &Machine{replicaState: replicaState{cfg: cfg, pushes: make(pushStatuses)}, builder: command.NewBuilder(), sequences: make(map[api.ShardID]uint64)}
 	m.connectParts()
 	m.reset()
 	return m
@@ -382,6 +382,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 		panic(fmt.Sprintf("set %d: the log entry at index %d cannot be applied: %v", m.cfg.Set, index, err))
 	}
 	m.tracer.record(traced, &m.out)
+	m.pushes.record(m.displayClock().At(m.b.Time()), &m.out)
 	refs := m.refs.Load()
 	for _, p := range m.out.Placed {
 		k := msgindex.Key{Shard: uint64(p.Shard), Lane: p.Lane}

@@ -55,6 +55,9 @@ func (m *Machine) peek(c *Call, ask api.Peek) {
 	if ask.Remaining {
 		l.maxMessages = maxRemaining
 	}
+	if ask.Summarize {
+		l.maxMessages, l.summary.Summary = minReplyMessages, new(api.DeadLetterSummary)
+	}
 	var err error
 	l.matches, err = l.request.Matcher()
 	if err != nil || !ask.State.Valid() {
@@ -115,6 +118,12 @@ func (l *peekState) answer(r *Result) {
 			msg := &r.Reply.Messages[i]
 			l.details[i].Cause = l.policy.Cause(msg.DequeueCount, at(r.displayClock.At(l.now)).Sub(msg.Enqueued))
 		}
+	}
+	if l.request.Summarize { // the reply has only the messages that needed a repair
+		for i := range r.Reply.Messages {
+			l.summary.Summary.AddMessage(&r.Reply.Messages[i])
+		}
+		r.Reply.Messages, l.details = nil, nil
 	}
 	if l.brief {
 		stripBodies(&r.Reply)

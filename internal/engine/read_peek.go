@@ -156,7 +156,7 @@ func (br *bodyReader) skipByTime(r *Result, w *scanCursor) {
 func (br *bodyReader) readNextBatch(r *Result, w *scanCursor) (bytes int) {
 	l, run, arrivals := r.peek, w.runs[0], r.peek.arrivalFilter()
 	n := int(min(run.N, readBatchMessages))
-	if !l.request.Searches() {
+	if !l.request.Searches() || l.request.Dead != nil && !l.request.Summarize { // most messages probably match
 		n = min(n, max(l.maxMessages-len(r.positions), l.summary.Searched-len(r.positions))) // more at a time as the time filter rejects more
 	}
 	some := &Result{shard: r.shard, displayClock: r.displayClock, positions: make([]command.LaneSeq, n), Reply: api.Reply{Messages: make([]api.Message, n)}}
@@ -208,6 +208,10 @@ func (l *peekState) take(r, some *Result, run *broker.ViewRun, arrived []int64) 
 		msg := &some.Reply.Messages[i]
 		t, unread := failed[i]
 		if some.positions[i].Seq == leftOut || !unread && !l.matches(msg) {
+			continue
+		}
+		if l.request.Summarize && !unread {
+			l.summary.Summary.AddMessage(msg)
 			continue
 		}
 		if unread {

@@ -16,6 +16,7 @@ type replicaState struct {
 	b       *broker.Broker // replaced by Restore only
 	refs    references
 	stats   Stats
+	pushes  pushStatuses
 	space   set.Space
 	leading bool
 	term    uint64 // of this replica's latest leadership

@@ -317,7 +317,7 @@ func (m *Machine) answerStatus(c *Call) {
 		m.await(c, s, l)
 		return
 	}
-	c.finish(&Result{Reply: api.Reply{Err: refusal, Status: st}}, nil)
+	c.finish(&Result{Reply: api.Reply{Err: refusal, Status: st, Payload: m.pushes.payload(c.req.Shard)}}, nil)
 }
 
 // Status returns the counters of a shard as this replica has them, at the cluster time now. It does not read from disk, so
@@ -363,7 +363,7 @@ func (m *Machine) deadList(c *Call, limit int) {
 			r.Reply.Overdue++
 		}
 	}
-	if moved || m.b.Subscriber(r.shard) == nil || r.Reply.Overdue > 0 { // the other messages of a subscription are ordinary deliveries, not dead letters
+	if sub := m.b.Subscriber(r.shard); moved || sub == nil || !sub.Forward || r.Reply.Overdue > 0 { // the other messages of an outbox are ordinary deliveries, not dead letters
 		r.Reply.Payload = api.Payload(m.deadLetterReasons(r.shard, moved, a.DeadLetter, dead))
 	}
 	c.finish(r, nil)

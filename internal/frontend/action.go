@@ -31,6 +31,8 @@ const (
 	ListPreparedMessages         // extension
 	PeekMessage                  // extension
 	ListMessageGroups            // extension
+	ListDeadLetterGroups         // extension
+	ResendMessage                // extension
 	TraceMessage                 // extension
 	StartJob                     // extension
 	SetJobState                  // extension
@@ -96,6 +98,8 @@ var actions = [ActionEnd]struct {
 	ListPreparedMessages:                {"ListPreparedMessages", api.ErrInternal},
 	PeekMessage:                         {"PeekMessage", api.ErrInternal},
 	ListMessageGroups:                   {"ListMessageGroups", api.ErrInternal},
+	ListDeadLetterGroups:                {"ListDeadLetterGroups", api.ErrInternal},
+	ResendMessage:                       {"ResendMessage", api.ErrSendFailed},
 	TraceMessage:                        {"TraceMessage", api.ErrInternal},
 	StartJob:                            {"StartJob", api.ErrInternal},
 	SetJobState:                         {"SetJobState", api.ErrInternal},

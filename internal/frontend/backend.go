@@ -216,6 +216,18 @@ func (b *Backend) ListTopics(ctx context.Context, t Target, search string, offse
 	}, func(topic *api.Topic) bool { return b.canSee(&t, topic.Name, "") })
 }
 
+// TopicLoads takes topics that ListTopics or FindTopic has returned for the same target. A load is not Known if the caller may not read the
+// topic's attributes.
+func (b *Backend) TopicLoads(ctx context.Context, t Target, topics []*api.Topic) ([]api.TopicLoad, error) {
+	loads, err := b.unguardedFor(&t).TopicLoads(ctx, topics)
+	for i := range loads {
+		if !b.isAllowed(t.caller, GetTopicAttributes, topics[i].Name, "") {
+			loads[i] = api.TopicLoad{}
+		}
+	}
+	return loads, err
+}
+
 // FindTopic and KnownTopic accept a target of any action, like FindQueue and KnownQueue.
 func (b *Backend) FindTopic(ctx context.Context, t Target) (*api.Topic, error) {
 	topic, err := b.unguardedFor(&t).FindTopic(ctx, t.owner, t.name)

@@ -103,7 +103,7 @@ func (b *Backend) checkJobStart(ctx context.Context, t *Target, order *api.JobSp
 	case order.Source != "":
 		return b.checkDestination(t, order.Source)
 	}
-	if err := b.checkRedriveAll(ctx, t); err != nil {
+	if err := b.checkRedrive(ctx, t, order); err != nil {
 		return err
 	}
 	return b.restrictRedrive(ctx, t, order)
@@ -128,8 +128,8 @@ func (b *Backend) checkJobSource(t *Target, order *api.JobSpec) error {
 	return nil
 }
 
-// restrictRedrive limits a redrive to the queues to which the caller may send. Checking the present sources is not enough: a dead letter may
-// come from a queue that has another dead-letter queue by now, or a job may have moved it here.
+// restrictRedrive limits a redrive to the queues and subscriptions to which the caller may send. Checking the present sources is not enough:
+// a dead letter may come from a queue that has another dead-letter queue by now, or a job may have moved it here.
 func (b *Backend) restrictRedrive(ctx context.Context, t *Target, order *api.JobSpec) error {
 	if t.caller.Principal.Root() {
 		return nil
@@ -141,6 +141,13 @@ func (b *Backend) restrictRedrive(ctx context.Context, t *Target, order *api.Job
 			permitted = append(permitted, q.ID)
 		} else {
 			forbidden = append(forbidden, q.ID)
+		}
+	}
+	for _, s := range b.unguarded.KnownSubscriptions(t.owner) {
+		if b.isAllowed(t.caller, PublishMessage, s.Topic.Name, "") {
+			permitted = append(permitted, api.QueueID(s.Subscription.ID))
+		} else {
+			forbidden = append(forbidden, api.QueueID(s.Subscription.ID))
 		}
 	}
 	order.Permitted = api.NewQueueSet(permitted, forbidden)
@@ -167,12 +174,39 @@ func (b *Backend) checkJobResume(ctx context.Context, t *Target) error {
 	case order.Source != "":
 		return b.checkImplicitDestination(t, order.Source, "the destination of the job")
 	}
-	return b.checkRedriveAll(ctx, t)
+	return b.checkRedrive(ctx, t, &job.Spec)
 }
 
-// checkRedriveAll checks every queue that has the target as its dead-letter queue.
-func (b *Backend) checkRedriveAll(ctx context.Context, t *Target) error {
-	if t.caller.Principal.Root() {
+// checkReturn checks that the caller may return dead letters to their source. For a subscription, that needs the permission to publish to
+// its topic. A deleted source passes, because nothing can return to it.
+func (g *Guard) checkReturn(t *Target, source api.TraceLocation) error {
+	action, name := SendMessage, source.Queue
+	if source.Topic != "" {
+		action, name = PublishMessage, source.Topic
+	}
+	if name == "" {
+		return nil
+	}
+	denied := g.denied(t.caller, action, name, "")
+	switch principal := t.caller.Principal; {
+	case denied == nil:
+		return nil
+	case g.canSeeSource(t, source):
+		return denied
+	default:
+		return api.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on the source of the dead letters", principal.User(), principal.KeyID(), permissions[action].Qualified()))
+	}
+}
+
+// checkRedrive checks the source that the job's filter names. Without a filter for sources or ids, it checks every queue that has the
+// target as its dead-letter queue.
+func (b *Backend) checkRedrive(ctx context.Context, t *Target, order *api.JobSpec) error {
+	switch dead := order.Filter.Dead; {
+	case t.caller.Principal.Root():
+		return nil
+	case dead != nil && dead.Source != 0:
+		return b.checkReturn(t, b.sourceOf(t, dead.Source))
+	case len(order.Filter.IDs) > 0: // the job skips the messages of other sources; see restrictRedrive
 		return nil
 	}
 	_, sources, err := b.unguardedFor(t).DeadLetterSources(ctx, t.owner, t.name, "", 0, math.MaxInt)

@@ -159,5 +159,7 @@ var permissions = func() (all [ActionEnd]policy.Action) {
 	}
 	all[OpenSession] = all[SendMessage]       // opening a session is part of sending
 	all[ListMessageGroups] = all[PeekMessage] // group ids are part of the messages
+	all[ListDeadLetterGroups] = all[PeekMessage]
+	all[ResendMessage] = all[PeekMessage] // Backend.Resend checks the other permissions
 	return all
 }()

@@ -15,6 +15,14 @@ func (g *Guard) canSeeQueueName(t *Target, queue string) bool {
 	return g.isAllowed(t.caller, ListQueue, queue, "") || g.isAllowed(t.caller, GetQueueAttributes, queue, "") || g.isAllowed(t.caller, SendMessage, queue, "")
 }
 
+// canSeeSource is like canSeeQueueName for the source of a dead letter, which is a queue or a subscription.
+func (g *Guard) canSeeSource(t *Target, s api.TraceLocation) bool {
+	if s.Topic == "" {
+		return g.canSeeQueueName(t, s.Queue)
+	}
+	return g.isAllowed(t.caller, ListSubscriptionByTopic, s.Topic, s.Subscription) || g.isAllowed(t.caller, GetSubscriptionAttributes, s.Topic, s.Subscription)
+}
+
 // nameOrID returns the name of a queue, or its id if the caller may not see the name. An empty name would mean "no queue" to a client that
 // writes the settings back.
 func (g *Guard) nameOrID(t *Target, name string, id api.QueueID) string {

@@ -44,7 +44,7 @@ type Topics interface {
 	// are as in ListQueues.
 	ListSubscriptions(ctx context.Context, owner, topic, search string, offset, limit int) (total int, subscriptions []*api.Subscription, err error)
 
-	// SubscriptionAttributes returns the subscription, with DeadLetterName and Agents filled in, and the number of its undelivered
+	// SubscriptionAttributes returns the subscription, with DeadLetterName, Agents and Status filled in, and the number of its undelivered
 	// messages.
 	SubscriptionAttributes(ctx context.Context, owner, topic, name string) (subscription *api.Subscription, messages int64, err error)
 
@@ -57,6 +57,13 @@ type Topics interface {
 	// TestSubscription delivers the body to the subscription's endpoint at once and returns the result; nothing is stored. It waits
 	// for the endpoint for up to 20 s. It fails with ErrFrequency if there are too many tests.
 	TestSubscription(ctx context.Context, owner, topic, name string, body []byte) (*api.DeliveryTestResult, error)
+
+	// TopicLoads returns the backlog and traffic of each topic. It can fail with ErrUpgradePending.
+	TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.TopicLoad, error)
+
+	// KnownSubscriptions lists the owner's subscriptions from this node's copy of the metadata. Their credentials may be encrypted, and
+	// they must not be modified.
+	KnownSubscriptions(owner string) []api.AgentSubscription
 
 	// Unsubscribe deletes the subscription and its undelivered messages.
 	Unsubscribe(ctx context.Context, owner, topic, name string) error

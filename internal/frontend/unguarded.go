@@ -42,6 +42,13 @@ type Unguarded interface {
 	// QueueName returns the name of a queue from this node's copy of the metadata, or "" if that has no such queue.
 	QueueName(api.QueueID) string
 
+	// Place returns the names of the queue or subscription that has the shard, and its account. All are empty if this node's copy of the
+	// metadata has no such queue or subscription.
+	Place(api.ShardID) (p api.TraceLocation, owner string)
+
+	// Follow executes a request at the shard that it names, on whichever set that is.
+	Follow(ctx context.Context, req api.Request) (*api.Reply, error)
+
 	// QueueAttributes returns the queue, with DeadLetterName filled in, and the sum of its shards' counters.
 	QueueAttributes(ctx context.Context, owner, name string) (*api.Queue, api.ShardStatus, error)
 

@@ -64,6 +64,39 @@ func (r *Router) QueueLoads(ctx context.Context, owner string, o api.LoadQuery) 
 	return list, nil
 }
 
+// TopicLoads returns the load of each topic. It asks each set once for all its topics.
+func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.TopicLoad, error) {
+	table := r.cfg.Meta.Table()
+	if table.Level() < api.FeatureQueueMetrics {
+		return nil, api.ErrUpgradePending
+	}
+	var backlogs []*api.Queue // each subscription, described as a queue
+	for _, t := range topics {
+		for _, s := range table.Subscriptions(t.ID) {
+			q := &api.Queue{ID: api.QueueID(s.ID), Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
+			q.Attributes.Site = t.Site
+			backlogs = append(backlogs, q)
+		}
+	}
+	loads, list := r.loadsOfBothSites(ctx, table, backlogs), make([]api.TopicLoad, len(topics))
+	for i, t := range topics {
+		sum := api.TopicLoad{Known: true, Subscriptions: make(map[api.SubscriptionID]*api.Load)}
+		for _, s := range table.Subscriptions(t.ID) {
+			one := loads.of(table, backlogs[0])
+			backlogs = backlogs[1:]
+			sum.Known, sum.Subscriptions[s.ID] = sum.Known && one.Known, &one.Load
+			sum.Add(&one.Load)
+			if one.Failing > 0 {
+				sum.FailingSubscriptions++
+			}
+		}
+		if sum.Known {
+			list[i] = sum
+		}
+	}
+	return list, nil
+}
+
 // setLoads holds the statistics that the sets have reported.
 type setLoads struct {
 	known            map[api.SetID]bool // the sets that have answered
@@ -135,7 +168,7 @@ func (r *Router) loadsOfBothSites(ctx context.Context, table Table, queues []*ap
 	l.otherSiteUnknown = err != nil || reply.Number > 0
 	if err == nil {
 		api.ReadLoads(reply.Numbers, func(id api.ShardID, load *api.Load) {
-			if shard, _ := layout.Find(table, id); shard.ID == id {
+			if shard, _ := layout.Find(table, id); shard.ID != 0 { // for a subscription, it is the shard of the topic
 				l.shards[place{id, shard.Set}] = load
 			}
 		})

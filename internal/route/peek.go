@@ -15,6 +15,9 @@ func (c *call) peek(ctx context.Context, t *retrier) (*api.Reply, error) {
 	if ask.GroupID != nil && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureGroups { // an older leader would ignore the filter
 		return nil, api.ErrUpgradePending
 	}
+	if ask.UsesDeadLetterTools() && c.r.cfg.Meta.Table().SharedLevel() < api.FeatureDeadLetterTools {
+		return nil, api.ErrUpgradePending
+	}
 	shards, first := t.q.Shards, func(ordinal uint8) api.Position { return api.Position{Ordinal: ordinal} }
 	if ask.Back {
 		shards = slices.Clone(shards)

@@ -171,11 +171,12 @@ func (r *Router) SubscriptionAttributes(ctx context.Context, owner, topic, name 
 	if err != nil {
 		return nil, 0, err
 	}
-	n, err := r.backlog(ctx, t, s)
+	n, status, err := r.backlog(ctx, t, s)
 	if err != nil {
 		return nil, 0, err
 	}
 	named := r.namedSubscription(s)
+	named.Push.Status = status
 	if named.ByAgent() {
 		named.Push.Agents = r.reportPresence(ctx, owner, named.Push.Agent, api.Presence{})
 	}
@@ -189,15 +190,27 @@ func (r *Router) namedSubscription(s *api.Subscription) *api.Subscription {
 	return &c
 }
 
-// backlog returns the number of the subscription's undelivered messages. It is 0 if the shard is not open because the set does not
-// know the subscription yet.
-func (r *Router) backlog(ctx context.Context, t *api.Topic, s *api.Subscription) (int64, error) {
+// backlog returns the number of the subscription's undelivered messages, and the status of its deliveries. Both are zero if the shard is not
+// open because the set does not know the subscription yet.
+func (r *Router) backlog(ctx context.Context, t *api.Topic, s *api.Subscription) (n int64, status api.PushStatus, err error) {
 	reply, err := r.newRetrier(layout.OfTopic(t)).atTopic(ctx, api.Request{Shard: s.ID.Shard(), Call: &api.Status{}})
 	switch {
 	case errors.Is(err, api.ErrQueueNotExist):
-		return 0, nil
+		return 0, status, nil
 	case err != nil:
-		return 0, err
+		return 0, status, err
 	}
-	return reply.Status.Active + reply.Status.Inactive + reply.Status.Delayed, nil
+	status, err = api.ReadPayload[api.PushStatus](reply.Payload)
+	return reply.Status.Active + reply.Status.Inactive + reply.Status.Delayed, status, err
+}
+
+// KnownSubscriptions lists the owner's subscriptions with their topics, from the table as it is. The results must not be modified.
+func (r *Router) KnownSubscriptions(owner string) (list []api.AgentSubscription) {
+	table := r.cfg.Meta.Table()
+	for _, t := range table.Topics(owner) {
+		for _, s := range table.Subscriptions(t.ID) {
+			list = append(list, api.AgentSubscription{Topic: t, Subscription: s})
+		}
+	}
+	return list
 }

@@ -128,7 +128,7 @@ func (r *Router) TopicAttributes(ctx context.Context, owner, name string) (*api.
 	var mu sync.Mutex
 	var sum int64
 	err = eachSubscription(r.cfg.Meta.Table().Subscriptions(t.ID), func(s *api.Subscription) error {
-		n, err := r.backlog(ctx, t, s)
+		n, _, err := r.backlog(ctx, t, s)
 		mu.Lock()
 		defer mu.Unlock()
 		sum += n

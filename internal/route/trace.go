@@ -37,6 +37,11 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID) (*api.Tr
 	all.Steps = inOrder(all.Steps)
 	all.Incomplete = all.Incomplete || errors.Join(errs...) != nil || hasGap(all)
 	all.Filter(func(p *api.TraceLocation) bool { return resolve(table, p) == owner })
+	for i := range all.Steps { // a set knows that a shard pushes only if the message was published to it, and not redriven or resent
+		if s := &all.Steps[i]; s.Kind == api.StepReceived && s.At.Subscription != "" {
+			s.Kind, s.Until = api.StepPushing, 0
+		}
+	}
 	if len(all.Steps) == 0 {
 		return all, errors.Join(errs...) // an empty trace is conclusive only if all sets have answered
 	}

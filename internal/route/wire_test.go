@@ -31,7 +31,10 @@ var sqsFields = []string{
 }
 
 // addedJSON are members that JSON requests got after release 0.2.0. They use up no numbers, so that the examples of other requests stay the same.
-var addedJSON = []string{"Peek.Remaining", "Peek.GroupID", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted", "JobSpec.Expected"}
+var addedJSON = []string{
+	"Peek.Remaining", "Peek.GroupID", "Job.WithStandby", "JobSpec.Shards", "JobSpec.Subscriptions", "JobSpec.Permitted", "JobSpec.Expected",
+	"Peek.IDs", "Peek.Dead", "Peek.Summarize", "JobSpec.ToSubscriptions",
+}
 
 func (next *values) fill(v reflect.Value) {
 	next.n++

@@ -23,7 +23,7 @@ func TestAlarmsLinkToRunbooks(t *testing.T) {
 	index := runbookLinks(t, "../../docs/runbooks/README.md", "")
 	inAlarmsPage := runbookLinks(t, filepath.Join(operatePages, "alarms.md"), "../runbooks/")
 	actual := map[string]string{}
-	for _, rule := range alarm.Rules(nil, &api.Sites{Other: api.Site{Number: 2}}) {
+	for _, rule := range alarm.Rules(nil, &api.Sites{Other: api.Site{Number: 2}}, api.NewestLevel) {
 		actual[rule.Name] = runbook.URL(rule.Name)
 		assert.Equal(t, actual[rule.Name], inAlarmsPage[rule.Name], "the link of %s in alarms.md", rule.Name)
 	}

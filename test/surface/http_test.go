@@ -74,6 +74,9 @@ PeekMessage queueName=many numOfMsg=1
 PeekMessage queueName=many searchWord=x
 PeekMessage queueName=many headerName=a headerValue=b
 PeekMessage queueName=many jsonPath=a jsonValue=b
+PeekMessage queueName=dead msgIds=1,2 originalQueueId=queue-00000002 originalDeadLetterReason=consumer originalDeadLetterError=x
+ListDeadLetterGroups queueName=dead
+ResendMessage queueName=dead msgId=2 msgBody=y msgHeaders={"a":"b"}
 ListMessageGroups queueName=blocked
 ListMessageGroups queueName=urgent
 StartJob queueName=q jobType=redrive jobId=5
@@ -86,6 +89,7 @@ ConfirmTransaction queueName=tx msgId.1=wrong state=1
 OpenSession queueName=q sessionId=8
 CreateTopic topicName=new
 ListTopic
+ListTopic withLoad=1
 GetTopicAttributes topicName=tags
 GetTopicAttributes topicName=empty
 SetTopicAttributes topicName=tags
@@ -102,6 +106,7 @@ BatchPublishMessage topicName=keys msgBody.1=x routingKey=a
 Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q
 Subscribe topicName=tags subscriptionName=new protocol=queue endpoint=q filterPolicy={"a":[1]}
 ListSubscriptionByTopic topicName=tags
+ListSubscriptionByTopic topicName=tags withLoad=1
 GetSubscriptionAttributes topicName=tags subscriptionName=full
 GetSubscriptionAttributes topicName=tags subscriptionName=other
 GetSubscriptionAttributes topicName=keys subscriptionName=all
@@ -170,7 +175,9 @@ func newServiceFor(t *testing.T, keys auth.Keys) *service {
 	dead, _, err := backend.QueueAttributes(t.Context(), "1", "dead")
 	require.NoError(t, err)
 	_, err = backend.Do(t.Context(), dead.Shards[0].Set, api.Request{Shard: dead.Shards[0].ID, Call: &api.Transfer{From: 9,
-		IDs: []api.MsgID{1}, Bodies: [][]byte{{0xff}}, Sources: []api.Source{{Queue: 9, Enqueued: now.Now(), DequeueCount: 3}}}})
+		IDs: []api.MsgID{1, 2}, Bodies: [][]byte{{0xff}, {'x'}}, Sources: []api.Source{
+			{Queue: 9, Enqueued: now.Now(), DequeueCount: 3}, {Queue: 2, Enqueued: now.Now(), DequeueCount: 1, Cause: api.CauseConsumer, Why: "x"},
+		}}})
 	require.NoError(t, err)
 	prepared, err := backend.Prepare(t.Context(), "1", "tx", [][]byte{[]byte("x")}, 0, 1)
 	require.NoError(t, err)

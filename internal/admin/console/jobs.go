@@ -128,7 +128,7 @@ func (v *pageRequest) parseJobOrder(q *queueHead) (order *api.JobSpec, command s
 		command = "redrive " + q.Name
 	case "delete":
 		order.Delete, command = true, "delete-messages "+q.Name
-		if which == "" {
+		if which == "" && order.Filter.Dead == nil {
 			return nil, "", v.localizedError("bad.search")
 		}
 	default:
@@ -142,6 +142,9 @@ func (v *pageRequest) parseJobOrder(q *queueHead) (order *api.JobSpec, command s
 		if _, err := v.queueNamed(name); name != "" && err != nil {
 			return nil, "", fmt.Errorf("%s: %s", oneLine(name, 64), errorText(err))
 		}
+	}
+	if order.Delete && which == "" { // all dead letters; the command needs a filter
+		which = formatFlags("until", formatTimestamp(v.config.Clock.Now()))
 	}
 	return order, "cmq queue " + command + which + formatFlags("rate", v.formValue("rate")), nil
 }
@@ -160,7 +163,7 @@ func (v *pageRequest) startJob(q *queueHead) error {
 	if order.Target != "" {
 		c.Title += " → " + order.Target
 	}
-	if order.Delete && order.Filter.ID == 0 {
+	if order.Delete && order.Filter.ID == 0 && len(order.Filter.IDs) == 0 {
 		c.Type = q.Name
 	}
 	if !v.confirming() || v.formValue("confirm") != c.Type {
@@ -191,8 +194,9 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, c *confirmation) 
 	})
 	look := order.Filter
 	look.State = api.StateReady
-	f, err := v.scan(q.Name, look, math.MaxInt, func(m *peekedMessage) bool {
-		return m.State == api.StateReady && (anywhere || m.Source != nil && sourceQueues[m.Source.Queue])
+	toSubscriptions := order.Source == "" && v.config.Backend.SharedLevel() >= api.FeatureDeadLetterTools
+	f, err := v.countMatches(q, look, func(source api.QueueID) bool {
+		return anywhere || sourceQueues[source] || toSubscriptions && v.sourceName(q.Name, source).Topic != ""
 	})
 	count := v.t("dry.count", formatNumber(f.Count))
 	if err = cmp.Or(err, unlisted); err != nil {
@@ -206,6 +210,29 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, c *confirmation) 
 	} else if order.Delete {
 		c.Says = append(c.Says, v.t("dry.forGood"))
 	}
+}
+
+// countMatches counts the ready messages that match look and whose source the job takes, and returns the first of them. The source of a
+// message that is not a dead letter is 0.
+func (v *pageRequest) countMatches(q *queueHead, look api.Peek, takes func(source api.QueueID) bool) (scanResult, error) {
+	keep := func(m *peekedMessage) bool {
+		return m.State == api.StateReady && takes(cmp.Or(m.Source, new(api.Source)).Queue)
+	}
+	if look.Dead == nil || look.ID != 0 {
+		return v.scan(q.Name, look, math.MaxInt, keep)
+	}
+	found, err := v.summarize(q.Name, look) // much faster than a scan
+	if err != nil {
+		return scanResult{}, err
+	}
+	f, err := v.scan(q.Name, look, dryRunSamples, keep)
+	f.Count, f.Searched, f.Next = 0, found.Searched, positionText(found.Next)
+	for _, g := range found.Summary.Groups {
+		if takes(g.Source) {
+			f.Count += int(g.Count)
+		}
+	}
+	return f, err
 }
 
 func (v *pageRequest) rewind(q *queueHead) error {

@@ -132,7 +132,7 @@ func TestRedriveDeadLetters(t *testing.T) {
 	s.awaitText("jobs", "job-done")
 	require.Contains(t, s.postAccepted("queue/dead/jobs", "do", "move", "target", "orders"), "cmq queue move-messages dead orders")
 	s.confirm("", "queue/dead/jobs", "do", "redrive")
-	s.awaitText("jobs", "Skipped 20: 0 from a deleted queue or a subscription, 20 not dead-lettered")
+	s.awaitText("jobs", "Skipped 20: 0 from a source that is deleted or not permitted, 20 not dead-lettered")
 }
 
 // TestMessageContentIsEscaped checks that bodies and headers are rendered as plain text on every page.

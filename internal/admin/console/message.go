@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -23,7 +24,7 @@ type messagePage struct {
 	Views      []string // the formats in which the body can be shown
 	View, Text string
 	Heads      map[string]string
-	Died       string         // name of the queue that dead-lettered the message; empty if none did, or if that queue is no longer known
+	Exact      string         // Text in Base64, for the button that copies it; empty if the page shows Text unchanged
 	Holder     api.CallerInfo // the client that holds the lock; zero if there is none or it is unknown
 	Trace      *api.Trace
 	NoTrace    string // why there is no trace
@@ -74,12 +75,8 @@ func (v *pageRequest) message(q *queueHead) error {
 		data.Holder, _ = v.lastReceiver(m)
 	}
 	data.Views, data.View, data.Text = bodyAs(m.Body, v.formValue("view"))
-	if m.Source != nil {
-		for _, source := range v.deadLetterSources(q) {
-			if source.ID == m.Source.Queue {
-				data.Died = source.Name
-			}
-		}
+	if escapeControls(data.Text) != data.Text && utf8.ValidString(data.Text) {
+		data.Exact = base64.StdEncoding.EncodeToString([]byte(data.Text))
 	}
 	v.Commands = []string{fmt.Sprintf("cmq queue peek %s --id %s -o json", q.Name, id), fmt.Sprint("cmq trace ", id)}
 	v.Curl = v.curl(frontend.PeekMessage, fmt.Sprint("msgId=", id), "queueName="+q.Name)
@@ -143,6 +140,10 @@ func (v *pageRequest) resend(q *queueHead) error {
 	m, _, err := v.requestedMessage(q)
 	if m == nil {
 		return cmp.Or(err, v.localizedError("error.noMessage"))
+	}
+	if m.Source != nil { // a copy in the dead-letter queue would have no source, so no redrive could return it
+		v.redirect(string(link(m.Path()+"/edit", "position", m.Position())))
+		return nil
 	}
 	keys, a := m.Keys(), &q.Attributes
 	deduplicates := a.Dedup.Window > 0 || q.Hidden && keys.DedupID != ""

@@ -21,6 +21,7 @@ type peekedMessage struct {
 	api.Message
 	api.PeekedMessage
 	Queue string
+	From  api.TraceLocation // the source of a dead letter; without names if it was deleted, or the user may not see it
 }
 
 // Path returns the path of the message's page.
@@ -56,6 +57,8 @@ type scanResult struct {
 	Count    int
 	Searched int    // the number of messages examined
 	Next     string // position at which to continue; empty if the scan reached the end
+
+	next *api.Position // the same as Next
 }
 
 // searchTimeout limits how long one page searches for messages. After that, the page offers to continue from the position reached.
@@ -78,7 +81,11 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 			return f, err
 		}
 		for i := range reply.Messages {
-			if m := (peekedMessage{reply.Messages[i], then.Messages[i], queue}); keep == nil || keep(&m) {
+			m := peekedMessage{Message: reply.Messages[i], PeekedMessage: then.Messages[i], Queue: queue}
+			if m.Source != nil {
+				m.From = v.sourceName(queue, m.Source.Queue)
+			}
+			if keep == nil || keep(&m) {
 				f.Count++
 				if f.Count <= pageSize {
 					f.Messages = append(f.Messages, m)
@@ -86,7 +93,7 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 			}
 		}
 		f.Searched += max(then.Searched, len(reply.Messages))
-		look.From, f.Next = then.Next, positionText(then.Next)
+		look.From, f.next, f.Next = then.Next, then.Next, positionText(then.Next)
 		if then.Next == nil || f.Count >= limit || clock.Since(v.config.Clock, begun) > searchTimeout && f.Searched >= minSearched {
 			return f, nil
 		}
@@ -130,12 +137,14 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 			}
 		}
 	}
-	return look, nil
+	err = v.deadLetterFilter(&look)
+	return look, err
 }
 
 // filterFlags formats the request's filter as command-line flags.
 func (v *pageRequest) filterFlags() string {
-	return formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.formValue("json"), "header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
+	ids := cmp.Or(v.formValue("id"), strings.Join(v.r.Form["message"], ","))
+	return formatFlags("from", v.formValue("from"), "reason", v.formValue("cause"), "error", v.formValue("error")) + formatFlags("id", ids, "search", v.r.FormValue("search"), "json-path", v.formValue("json"), "header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
 }
 
 // position returns the position at which the scan starts, or nil to start at the head or tail.

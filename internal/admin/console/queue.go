@@ -108,43 +108,6 @@ func (v *pageRequest) queue(q *queueHead) error {
 	return v.renderPage("queue", q.Name, data)
 }
 
-// deadLettersPage shows a queue's dead letters, and the dead letters that other queues have sent to it.
-type deadLettersPage struct {
-	Held    scanResult // the newest dead letters that other queues have sent to this queue
-	Sources []*api.Queue
-	Found   scanResult // this queue's messages in its dead-letter queue
-	Why     string     // why the messages for Found cannot be shown
-}
-
-func (v *pageRequest) deadLetters(q *queueHead) error {
-	if err := v.requireViewPermission(q); err != nil {
-		return err
-	}
-	data := &deadLettersPage{Sources: v.deadLetterSources(q)}
-	v.Commands = []string{"cmq queue attributes " + q.Name}
-	if len(data.Sources) > 0 && v.Denied("PeekMessage", q.Name) == "" {
-		v.Commands = []string{"cmq queue peek " + q.Name + " --tail"}
-		var err error
-		data.Held, err = v.scan(q.Name, api.Peek{State: api.StateReady, Back: true}, pageSize, (*peekedMessage).DeadLetter)
-		if err != nil {
-			return err
-		}
-	}
-	if dead := q.DeadLetterName; dead != "" {
-		v.Commands = []string{"cmq queue peek " + dead + " --tail", "cmq queue redrive " + dead + " --from " + q.Name}
-		data.Why = v.Denied("PeekMessage", dead)
-		if data.Why == "" {
-			var err error
-			diedHere := func(m *peekedMessage) bool { return m.Source != nil && m.Source.Queue == q.ID }
-			data.Found, err = v.scan(dead, api.Peek{State: api.StateReady, Back: true}, pageSize, diedHere)
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return v.renderPage("dead-letters", q.Name, data)
-}
-
 func (v *pageRequest) usageExamples(q *queueHead) error {
 	return v.renderPage("use", q.Name, v.curl(frontend.SendMessage, "msgBody=hello", "queueName="+q.Name))
 }

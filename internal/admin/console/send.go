@@ -123,18 +123,27 @@ func (v *pageRequest) store(q *queueHead, m outgoing) error {
 // body returns the message body from the form. An uploaded file is unchanged. In typed text, the CR LF line endings that browsers
 // always send become LF.
 func (v *pageRequest) body() ([]byte, error) {
-	body := []byte(strings.ReplaceAll(v.r.FormValue("body"), "\r\n", "\n"))
-	if upload, _, err := v.r.FormFile("file"); err == nil {
-		defer upload.Close()
-		if body, err = io.ReadAll(upload); err != nil {
-			return nil, err
-		}
+	body, _, err := v.uploadOrText()
+	return body, cmp.Or(err, v.checkBody(body))
+}
+
+// uploadOrText is like body, but does not validate the result.
+func (v *pageRequest) uploadOrText() (body []byte, uploaded bool, err error) {
+	upload, _, err := v.r.FormFile("file")
+	if err != nil {
+		return []byte(strings.ReplaceAll(v.r.FormValue("body"), "\r\n", "\n")), false, nil
 	}
+	defer upload.Close()
+	body, err = io.ReadAll(upload)
+	return body, true, err
+}
+
+func (v *pageRequest) checkBody(body []byte) error {
 	err := frontend.CheckBody(&v.config.Limits, body)
 	if errors.Is(err, api.ErrBodyEmpty) {
-		return nil, v.localizedError("bad.body")
+		return v.localizedError("bad.body")
 	}
-	return body, err
+	return err
 }
 
 // headers parses the form's message headers, given as lines of NAME=TEXT or NAME: TEXT.

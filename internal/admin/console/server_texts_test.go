@@ -81,7 +81,7 @@ func TestTranslateServerTexts(t *testing.T) {
 
 func TestBuiltInAlarmsAreTranslated(t *testing.T) {
 	zh := languages()[1]
-	rules := alarm.Rules(nil, &api.Sites{Other: api.Site{Number: 2}})
+	rules := alarm.Rules(nil, &api.Sites{Other: api.Site{Number: 2}}, api.NewestLevel)
 	require.NotNil(t, alarm.Find(rules, "site-behind"))
 	for _, r := range rules {
 		assert.True(t, zh.has("ruleTitle."+r.Name), "rule %s has no title", r.Name)

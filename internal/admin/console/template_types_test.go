@@ -30,6 +30,7 @@ var pageValues = map[string]struct{ head, data any }{
 	"cluster-charts": {nil, &charts{}},
 	"confirm":        {nil, &confirmation{}},
 	"consumers":      {&queueHead{}, &consumersPage{}},
+	"edit":           {&queueHead{}, &editPage{}},
 	"dead-letters":   {&queueHead{}, &deadLettersPage{}},
 	"explain":        {&accessHead{}, &explainPage{}},
 	"jobs":           {&queueHead{}, &jobsPage{}},

@@ -12,7 +12,13 @@ import (
 // topicList is the page that lists all topics.
 type topicList struct {
 	Paging
-	Topics []*api.Topic
+	Topics []topicRow
+}
+
+// topicRow is a topic with its load.
+type topicRow struct {
+	*api.Topic
+	Load *api.TopicLoad
 }
 
 func (v *pageRequest) topics() error {
@@ -23,7 +29,15 @@ func (v *pageRequest) topics() error {
 		if err != nil {
 			return err
 		}
-		return v.renderPage("topics", v.t("menu.topics"), &topicList{newPaging(page, len(list), total), list})
+		data := &topicList{Paging: newPaging(page, len(list), total)}
+		loads, err := v.config.Backend.TopicLoads(ctx, all, list)
+		if err != nil { // the list is useful without them
+			loads = make([]api.TopicLoad, len(list))
+		}
+		for i, t := range list {
+			data.Topics = append(data.Topics, topicRow{t, &loads[i]})
+		}
+		return v.renderPage("topics", v.t("menu.topics"), data)
 	})
 }
 

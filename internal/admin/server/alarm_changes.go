@@ -110,6 +110,9 @@ func putRule(o alarmOwner, r api.AlarmRule) (meta.AlarmCommand, error) {
 	if err := cmp.Or(badRequest(alarm.CheckRule(&r)), o.watchedAccount(&r.Account)); err != nil {
 		return nil, err
 	}
+	if !r.Metric.AvailableAt(o.table.Level()) {
+		return nil, requireLevel(o.table, api.FeatureFailingMetric, "a rule for the metric "+r.Metric.String()+" needs feature level %d")
+	}
 	for i, name := range r.Channels {
 		if err := o.requireChannel(name); err != nil {
 			return nil, err

@@ -23,9 +23,15 @@ func AllQueues(ctx context.Context, c *client.Client, search string) ([]client.Q
 
 // AllSubscriptions lists the subscriptions of a topic whose names contain search, across all pages.
 func AllSubscriptions(ctx context.Context, t *client.Topic, search string) ([]client.SubscriptionInfo, error) {
+	return ListSubscriptions(ctx, t, client.ListOptions{Search: search})
+}
+
+// ListSubscriptions is like AllSubscriptions, with the options Search and WithLoad.
+func ListSubscriptions(ctx context.Context, t *client.Topic, o client.ListOptions) ([]client.SubscriptionInfo, error) {
 	all := []client.SubscriptionInfo{}
 	for {
-		page, err := t.Subscriptions(ctx, client.ListOptions{Search: search, Offset: len(all), Limit: 100})
+		o.Offset, o.Limit = len(all), 100
+		page, err := t.Subscriptions(ctx, o)
 		if err != nil {
 			return nil, err
 		}

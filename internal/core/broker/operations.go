@@ -22,6 +22,9 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		s.ownership.hashDeliveries(r.Deliveries)
 	case *api.Delete, *api.Release, *api.ChangeVisibility, *api.DeadLetterNow:
 		b.applyToHandles(s, c, r, out)
+		if result, reported := op.By.PushResult(); reported && s.sub != nil {
+			out.Pushes = append(out.Pushes, Push{op.Shard, result})
+		}
 	case *command.Rewind:
 		r.Err = s.Rewind(c.To)
 	case *api.Clear:

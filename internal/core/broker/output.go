@@ -72,6 +72,8 @@ type Output struct {
 	Mirrors []api.ShardID
 	// Diverged lists the placement units whose copy or mirror on this set could not apply a change, and was wiped.
 	Diverged []api.ShardID
+	// Pushes lists the delivery attempts whose results the batch recorded.
+	Pushes []Push
 
 	events     event.List
 	deliveries []Delivery   // backs Results[i].Deliveries
@@ -81,11 +83,17 @@ type Output struct {
 	numbers    []uint64     // backs Results[i].Numbers
 }
 
+// Push is the result of an attempt to deliver a message of a subscription.
+type Push struct {
+	Shard api.ShardID
+	api.PushResult
+}
+
 func (o *Output) reset() {
 	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.Departed, o.Arrived, o.Sealed, o.Diverged = o.Departed[:0], o.Arrived[:0], o.Sealed[:0], o.Diverged[:0]
-	o.Mirrors, o.stored = o.Mirrors[:0], o.stored[:0]
+	o.Mirrors, o.Pushes, o.stored = o.Mirrors[:0], o.Pushes[:0], o.stored[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }
 

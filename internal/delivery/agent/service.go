@@ -15,7 +15,7 @@ func (a *Agent) do(ctx context.Context, _ api.SetID, req api.Request) (*api.Repl
 	id := api.SubscriptionID(req.Shard.Queue()).String()
 	var result *client.PushResult
 	if r, reported := req.By.PushResult(); reported {
-		result = &client.PushResult{Delivered: r.Accepted, Answer: r.Answer}
+		result = &client.PushResult{Delivered: r.Accepted, Answer: r.Answer, CircuitOpen: r.CircuitOpen}
 	}
 	switch call := req.Call.(type) {
 	case *api.Status:

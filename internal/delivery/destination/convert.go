@@ -58,6 +58,12 @@ func (c *converter) envelope(m *api.Message) (transfer.Converted, error) {
 	return out, nil
 }
 
+// unwrap is the transfer.Converter for dead letters that return to their subscription of SNS.
+func unwrap(m *api.Message) (transfer.Converted, error) {
+	body, headers := notification.Unwrap(m.ID, m.Body, m.Headers)
+	return transfer.Converted{Body: body, Headers: headers, Changed: true, Size: len(body)}, nil
+}
+
 // headers returns the stored headers of a converted message. They omit the values that only a topic uses.
 func (c *converter) headers(published *api.MessageAttributes, typed []api.TypedAttribute) []byte {
 	kept := api.MessageAttributes{Typed: typed, Sender: published.Sender, TraceHeader: published.TraceHeader, MessageKeys: published.MessageKeys}

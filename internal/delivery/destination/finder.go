@@ -37,6 +37,8 @@ func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID
 	case q == nil && queue == 0:
 		deleted := f.snsQueueIsDeleted(ctx, source)
 		return transfer.Destination{Deleted: deleted, FailFast: deleted}, false
+	case q == nil && f.Meta.Table().SubscriptionByShard(queue.Shard(0)) != nil:
+		return f.findSubscription(ctx, queue, source)
 	case q == nil:
 		return transfer.Destination{Deleted: f.Meta.IsDeleted(ctx, queue)}, false
 	}
@@ -49,12 +51,40 @@ func (f *Finder) Find(ctx context.Context, queue api.QueueID, source api.ShardID
 	}
 	s := table.SubscriptionByShard(source)
 	if s == nil {
+		to.IsSubscribed = func(id api.QueueID) bool {
+			s := table.SubscriptionByShard(id.Shard(0))
+			return s != nil && s.Protocol == api.ProtocolQueue && table.Queue(s.Owner, s.Endpoint) == table.QueueByID(q.ID)
+		}
 		return to, queue != 0 // the source is a queue, or a subscription that has just been deleted
 	}
 	to.FailFast = s.Format.OfSNS()
 	var ok bool
 	to.Convert, ok = f.converter(ctx, table.TopicByID(s.Topic), s, q)
 	return to, ok
+}
+
+// findSubscription returns the destination for the dead letters of a subscription that a redrive returns. A subscription that forwards
+// to a queue has converted its dead letters for that queue, so they go there directly.
+func (f *Finder) findSubscription(ctx context.Context, id api.QueueID, source api.ShardID) (transfer.Destination, bool) {
+	table := f.Meta.Table()
+	s := table.SubscriptionByShard(id.Shard(0))
+	if s == nil || table.TopicByID(s.Topic) == nil {
+		return transfer.Destination{}, false
+	}
+	if s.Protocol != api.ProtocolQueue {
+		to := transfer.Destination{Set: table.TopicByID(s.Topic).Set, Shard: s.ID.Shard(), OfSubscription: true}
+		if s.Format.OfSNS() {
+			to.Convert = unwrap
+		}
+		return to, true
+	}
+	q := table.Queue(s.Owner, s.Endpoint)
+	if q == nil || q.ID == source.Queue() {
+		return transfer.Destination{Deleted: f.Meta.Sync(ctx) == nil}, false
+	}
+	to := transfer.DestinationOf(q, source)
+	to.OfSubscription = true
+	return to, true
 }
 
 // errNotConverted is temporary: a node can convert messages as soon as it has the subscription, its queue and the keys.

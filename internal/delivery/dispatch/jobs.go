@@ -99,6 +99,9 @@ func (j *Jobs) runStep(task *clock.Task, r *jobplan.Run, step jobplan.Step) jobp
 	defer cancel()
 	if step.Find != 0 {
 		to, there := j.target(ctx, step.Find, r.Shard)
+		if to.OfSubscription {
+			return r.FoundSubscription(to.Shard.Queue())
+		}
 		return r.Found(there, to.Deleted)
 	}
 	reply, err := j.do(ctx, step.Set, step.Request)

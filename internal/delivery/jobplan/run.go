@@ -40,17 +40,17 @@ type Run struct {
 	Shard  api.ShardID
 	Shards func() []api.Shard // returns all shards of the queue, or none if this node does not know the queue
 
-	phase       phase
-	status      api.JobStatus
-	page        *api.Reply // the messages being examined
-	seen        api.PeekResult
-	queueExists map[api.QueueID]bool // whether each target or source queue of the page exists
-	pause       time.Duration        // the pause that the rate limit requires
-	backoff     time.Duration
-	pending     api.QueueID // the queue of the last Find step
-	others      otherParts
-	hasTurn     bool // the earlier parts have scanned their shards, and the pause after their last messages is over
-	count       count
+	phase   phase
+	status  api.JobStatus
+	page    *api.Reply // the messages being examined
+	seen    api.PeekResult
+	targets map[api.QueueID]api.QueueID // for each target or source of the page, the id to move messages to; 0: it does not exist
+	pause   time.Duration               // the pause that the rate limit requires
+	backoff time.Duration
+	pending api.QueueID // the queue of the last Find step
+	others  otherParts
+	hasTurn bool // the earlier parts have scanned their shards, and the pause after their last messages is over
+	count   count
 }
 
 // phase is the kind of request in the last step.
@@ -67,7 +67,7 @@ const (
 // Step is the caller's next action. Exactly one of the first four fields is set.
 type Step struct {
 	Request api.Request   // send it to the leader of Set, then call Answered
-	Find    api.QueueID   // check whether this queue exists, then call Found
+	Find    api.QueueID   // check whether this queue exists, then call Found or FoundSubscription
 	Wait    time.Duration // wait this long, then call Begin
 	Done    bool          // nothing is left to do: the job has ended or is paused, or another Run is active
 
@@ -184,7 +184,7 @@ func (r *Run) peeked(reply *api.Reply) (step Step) {
 	if err != nil || len(r.seen.Messages) != len(reply.Messages) {
 		return r.fail(errors.Join(errAnswer, err))
 	}
-	r.page, r.backoff, r.queueExists = reply, 0, make(map[api.QueueID]bool)
+	r.page, r.backoff, r.targets = reply, 0, make(map[api.QueueID]api.QueueID)
 	return r.checkQueues()
 }
 
@@ -197,7 +197,7 @@ func (r *Run) checkQueues() Step {
 		if r.phase == counting {
 			queue = r.sourceToCheck(i)
 		}
-		if _, known := r.queueExists[queue]; queue != 0 && !known && r.status.Spec.Permitted.Has(queue) { // a forbidden queue is skipped like a deleted one
+		if _, known := r.targets[queue]; queue != 0 && !known && r.status.Spec.Permitted.Has(queue) { // a forbidden queue is skipped like a deleted one
 			r.pending = queue
 			return Step{Find: queue}
 		}
@@ -217,7 +217,20 @@ func (r *Run) Found(exists, deleted bool) Step {
 	if !exists && r.pending == r.status.Spec.To && r.phase == peeking {
 		return r.setState(api.JobFailed)
 	}
-	r.queueExists[r.pending] = exists
+	r.targets[r.pending] = 0
+	if exists {
+		r.targets[r.pending] = r.pending
+	}
+	return r.checkQueues()
+}
+
+// FoundSubscription takes the result of a Find step whose id is a subscription's. to is that id, or the id of the queue to which the
+// subscription forwards.
+func (r *Run) FoundSubscription(to api.QueueID) Step {
+	if !r.status.Spec.ToSubscriptions {
+		return r.Found(false, true)
+	}
+	r.targets[r.pending] = to
 	return r.checkQueues()
 }
 
@@ -246,9 +259,10 @@ func (r *Run) pick() Step {
 	n := 0
 	for i := range r.page.Messages {
 		to, chosen := r.destination(i)
-		if !chosen || to != 0 && !r.queueExists[to] {
+		if !chosen || to != 0 && r.targets[to] == 0 {
 			continue
 		}
+		to = r.targets[to]
 		at := r.seen.Messages[i].At
 		n++
 		if k := len(p.Ranges) - 1; k >= 0 && p.Ranges[k].To == to && p.Ranges[k].At.Lane == at.Lane && p.Ranges[k].At.Seq+p.Ranges[k].N == at.Seq {

@@ -28,7 +28,7 @@ func (r *Run) countPage() Step {
 		source := r.sourceToCheck(i)
 		switch msg := &r.page.Messages[i]; {
 		case !r.remains(i):
-		case source != 0 && !r.queueExists[source]:
+		case source != 0 && r.targets[source] == 0:
 			k.SourceGone++
 		case !s.Spec.MatchesSource(msg):
 		case s.Spec.Redrives() && msg.Source == nil:

@@ -67,6 +67,12 @@ type Destination struct {
 	// FailFast makes an outbox give up a message at once if the queue is Deleted or the message is too large, as SNS does.
 	FailFast bool
 
+	// OfSubscription is set if the id that was looked up is a subscription's. The other fields then describe the subscription's own
+	// shard, or the queue to which it forwards.
+	OfSubscription bool
+	// IsSubscribed reports whether the subscription with this id forwards to the queue. It may be nil.
+	IsSubscribed func(api.QueueID) bool
+
 	byGroup *api.Queue // the queue, if it is sharded by key; Set and Shard are then not used
 }
 
@@ -262,6 +268,13 @@ func (s *Source) spread() Step {
 func (s *Source) copy(to Destination) Step {
 	if err := convertDeadLetters(s.list.Messages, &to); err != nil {
 		return s.fail(err)
+	}
+	for i := range s.list.Messages {
+		// A subscription's dead letter that a job moves to the subscription's queue is no longer a dead letter; see sourceAfterMove.
+		if m := &s.list.Messages[i]; s.deaths.Moved && m.Source != nil && to.IsSubscribed != nil && to.IsSubscribed(m.Source.Queue) {
+			m.Source = &api.Source{Enqueued: m.Source.Enqueued}
+			m.Enqueued = m.Source.Enqueued
+		}
 	}
 	if to.byGroup != nil {
 		return s.startRound(s.transfersByGroup(to.byGroup))

@@ -45,6 +45,8 @@ var managementActions = [frontend.ActionEnd]func(*call, context.Context) error{
 	frontend.ListDeadLetterSourceQueues:  (*call).listDeadLetterSourceQueues,
 	frontend.UnbindDeadLetterQueue:       onQueue((*frontend.Backend).UnbindDeadLetter),
 	frontend.QueryQueueRoute:             (*call).queryQueueRoute,
+	frontend.ListDeadLetterGroups:        (*call).listDeadLetterGroups,
+	frontend.ResendMessage:               (*call).resendMessage,
 	frontend.TraceMessage:                (*call).traceMessage,
 	frontend.ListJob:                     (*call).listJob,
 	frontend.ListQueueLoad:               (*call).listQueueLoad,

@@ -38,9 +38,14 @@ func (c *call) callerWithPushResult() (*frontend.Caller, error) {
 	if err != nil || taken == nil {
 		return &c.Caller, err
 	}
+	open, err := c.boolean("circuitOpen")
+	if err != nil {
+		return nil, err
+	}
 	answer, err := c.find("answer")
 	by := c.Caller
 	by.PushResult = &api.PushResult{Accepted: *taken, Answer: api.TruncateReason(string(truncateBody(answer, api.MaxPushAnswer)))}
+	by.PushResult.CircuitOpen = !*taken && open != nil && *open
 	return &by, err
 }
 

@@ -38,7 +38,24 @@ func (c *call) getSubscriptionAttributes(ctx context.Context) error {
 		c.text("confirmation", confirmationName(s.SNS.Confirmation.State))
 	}
 	c.pushAttributes(&s.Push)
+	c.pushStatus(&s.Push.Status)
 	return nil
+}
+
+// pushStatus writes what is known about the latest deliveries to an endpoint.
+func (c *call) pushStatus(s *api.PushStatus) {
+	if !s.LastSuccess.IsZero() {
+		c.unix("lastSuccessTime", s.LastSuccess)
+	}
+	if !s.LastFailure.IsZero() {
+		c.unix("lastErrorTime", s.LastFailure)
+		c.text("lastError", s.LastError)
+	}
+	if s.Failures > 0 {
+		c.number("consecutiveFailures", s.Failures)
+		c.unix("failingSince", s.FailingSince)
+	}
+	c.flagIfSet("circuitOpen", s.CircuitOpen)
 }
 
 func confirmationName(state api.ConfirmationState) string {

@@ -22,6 +22,13 @@ func (c *call) listSubscriptionByTopic(ctx context.Context) error {
 	if err != nil && !errors.Is(err, api.ErrTopicNotExist) { // clients expect an empty list after deleting a topic
 		return err
 	}
+	var loads []api.TopicLoad
+	if t := c.backend().KnownTopic(topic); t != nil {
+		loads, err = c.topicLoads(ctx, topic, []*api.Topic{t})
+		if err != nil {
+			return err
+		}
+	}
 	c.envelope(nil)
 	c.number("totalCount", int64(total))
 	c.key("subscriptionList")
@@ -34,6 +41,11 @@ func (c *call) listSubscriptionByTopic(ctx context.Context) error {
 		c.out = appendString(append(c.out, `,"subscriptionName":`...), s.Name)
 		c.out = appendString(append(c.out, `,"protocol":`...), string(s.Protocol))
 		c.out = appendString(append(c.out, `,"endpoint":`...), s.Endpoint)
+		if loads != nil && loads[0].Subscriptions[s.ID] != nil {
+			load := loads[0].Subscriptions[s.ID]
+			c.backlog(load)
+			c.flagIfSet("failing", load.Failing > 0)
+		}
 		c.out = append(c.out, '}')
 	}
 	c.out = append(c.out, ']')

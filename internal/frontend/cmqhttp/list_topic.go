@@ -1,6 +1,13 @@
 package cmqhttp
 
-import "context"
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+)
 
 func (c *call) listTopic(ctx context.Context) error {
 	all, err := c.authorizeAccount()
@@ -23,6 +30,10 @@ func (c *call) listTopic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	loads, err := c.topicLoads(ctx, all, topics)
+	if err != nil {
+		return err
+	}
 	c.envelope(nil)
 	c.number("totalCount", int64(total))
 	c.key("topicList")
@@ -34,8 +45,34 @@ func (c *call) listTopic(ctx context.Context) error {
 		c.out = appendString(append(c.out, `{"topicId":`...), t.ID.String())
 		c.out = appendString(append(c.out, `,"topicName":`...), t.Name)
 		c.sharedBy(t.SharedBy)
+		if loads != nil && loads[i].Known {
+			c.backlog(&loads[i].Load)
+			c.number("subscriptionNum", int64(len(loads[i].Subscriptions)))
+			c.number("failingSubscriptionNum", int64(loads[i].FailingSubscriptions))
+		}
 		c.out = append(c.out, '}')
 	}
 	c.out = append(c.out, ']')
 	return nil
+}
+
+// topicLoads returns the loads of the topics if the request has withLoad, which is an extension. Otherwise, and while the feature level is
+// too low, it returns nil.
+func (c *call) topicLoads(ctx context.Context, t frontend.Target, topics []*api.Topic) ([]api.TopicLoad, error) {
+	wanted, err := c.boolean("withLoad")
+	if wanted == nil || !*wanted {
+		return nil, err
+	}
+	loads, err := c.backend().TopicLoads(ctx, t, topics)
+	if errors.Is(err, api.ErrUpgradePending) {
+		return nil, nil
+	}
+	return loads, err
+}
+
+// backlog writes the load of a topic or a subscription.
+func (c *call) backlog(l *api.Load) {
+	c.number("msgCount", l.Messages())
+	c.key("arrivedPerSecond")
+	c.out = strconv.AppendFloat(c.out, api.PerSecond(l.Recent.Arrived), 'f', -1, 64)
 }

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 )
 
 // peekMessage returns messages without changing their state. It is an extension.
@@ -43,12 +44,13 @@ func (c *call) peekMessage() error {
 		if i > 0 {
 			c.out = append(c.out, ',')
 		}
-		c.appendPeeked(&reply.Messages[i], &peeked.Messages[i], int(body))
+		c.appendPeeked(queue, &reply.Messages[i], &peeked.Messages[i], int(body))
 	}
 	c.out = append(c.out, ']')
 	if ask.Searches() {
 		c.number("searchedMsgNum", int64(peeked.Searched))
 	}
+	c.flagIfSet("filtersAccepted", ask.UsesDeadLetterTools())
 	if peeked.Next != nil {
 		c.position("nextPosition", *peeked.Next)
 	}
@@ -72,7 +74,7 @@ func (c *call) readPeek() (ask api.Peek, err error) {
 	if err != nil {
 		return ask, err
 	}
-	at, err := c.find("position")
+	ask.From, err = c.optionalPosition()
 	if err != nil {
 		return ask, err
 	}
@@ -83,13 +85,20 @@ func (c *call) readPeek() (ask api.Peek, err error) {
 	if !ask.State.Valid() {
 		return ask, api.ErrParameterRange("state")
 	}
-	if len(at) > 0 {
-		ask.From = new(api.Position)
-		if ask.From.UnmarshalText(at) != nil {
-			return ask, api.ErrParameterRange("position")
-		}
-	}
 	return ask, nil
+}
+
+// optionalPosition reads the parameter position. It returns nil if the parameter is absent or empty.
+func (c *call) optionalPosition() (*api.Position, error) {
+	text, err := c.find("position")
+	if len(text) == 0 {
+		return nil, err
+	}
+	at := new(api.Position)
+	if at.UnmarshalText(text) != nil {
+		return nil, api.ErrParameterRange("position")
+	}
+	return at, nil
 }
 
 // readMessageFilter reads the conditions that select messages, regardless of their state and position.
@@ -116,6 +125,14 @@ func (c *call) readMessageFilter() (ask api.Peek, err error) {
 		ask.Until = max(ask.Until, 1) // 0 would mean no limit; 1 matches nothing, since no message is that old
 	}
 	ask.ID, err = c.optionalMsgID()
+	if err != nil {
+		return ask, err
+	}
+	ask.IDs, err = c.msgIDList()
+	if err != nil {
+		return ask, err
+	}
+	ask.Dead, err = c.readDeadLetterFilter()
 	if err != nil {
 		return ask, err
 	}
@@ -149,7 +166,7 @@ func (c *call) unixMillis(name string) (int64, error) {
 }
 
 // appendPeeked writes a message with up to limit bytes of its body.
-func (c *call) appendPeeked(m *api.Message, details *api.PeekedMessage, limit int) {
+func (c *call) appendPeeked(queue frontend.Target, m *api.Message, details *api.PeekedMessage, limit int) {
 	c.out = append(c.out, `{"state":`...)
 	c.out = appendString(c.out, string(details.State))
 	if details.Cause != "" {
@@ -163,6 +180,9 @@ func (c *call) appendPeeked(m *api.Message, details *api.PeekedMessage, limit in
 	m.Body = truncateBody(m.Body, limit)
 	c.out = append(c.out, ',')
 	c.appendMessage(m)
+	if m.Source != nil {
+		c.sourceName(c.backend().SourceName(queue, m.Source.Queue))
+	}
 	c.out = append(c.out, '}')
 }
 

@@ -30,6 +30,9 @@ func (c *call) traceMessage(ctx context.Context) error {
 		step := tracedStep{
 			Time: s.Time, Event: s.Kind, tracedPlace: placeOf(s.At), By: s.By, Count: s.Count, Until: s.Until, Reason: s.Cause, Text: s.Text, Nodes: s.Nodes,
 		}
+		if s.Related != 0 {
+			step.Related = s.Related.String()
+		}
 		if s.Kind == api.StepArrived {
 			step.From = placeOf(s.Other)
 		} else {
@@ -62,14 +65,15 @@ type tracedStep struct {
 	Time  int64        `json:"timeMs"`
 	Event api.StepKind `json:"event"`
 	tracedPlace
-	By     api.CallerInfo `json:"by,omitzero"`
-	From   tracedPlace    `json:"from,omitzero"`
-	To     tracedPlace    `json:"to,omitzero"`
-	Count  int            `json:"count,omitempty"`
-	Until  int64          `json:"untilMs,omitempty"`
-	Reason api.Cause      `json:"reason,omitempty"`
-	Text   string         `json:"text,omitempty"`
-	Nodes  []api.NodeID   `json:"nodes,omitempty"`
+	By      api.CallerInfo `json:"by,omitzero"`
+	From    tracedPlace    `json:"from,omitzero"`
+	To      tracedPlace    `json:"to,omitzero"`
+	Count   int            `json:"count,omitempty"`
+	Until   int64          `json:"untilMs,omitempty"`
+	Reason  api.Cause      `json:"reason,omitempty"`
+	Text    string         `json:"text,omitempty"`
+	Nodes   []api.NodeID   `json:"nodes,omitempty"`
+	Related string         `json:"relatedMsgId,omitempty"`
 }
 
 type tracedCopy struct {

@@ -98,10 +98,12 @@ var actionTable = [...]actionInfo{
 
 // withoutPermission lists the actions that a policy cannot name, with the reason.
 var withoutPermission = map[string]string{
-	"ListEndpoint":      "needs no permission: every access key may list the addresses of the cluster",
-	"ListMessageGroups": "shows parts of messages, and needs the permission PeekMessage",
-	"OpenSession":       "is a part of sending, and needs the permission SendMessage or PublishMessage",
-	"TestFilterPolicy":  "needs no permission: it uses only the data in the request",
+	"ListDeadLetterGroups": "shows parts of messages, and needs the permission PeekMessage",
+	"ResendMessage":        "needs the permissions PeekMessage, DeleteMessage, and SendMessage or PublishMessage for the source",
+	"ListEndpoint":         "needs no permission: every access key may list the addresses of the cluster",
+	"ListMessageGroups":    "shows parts of messages, and needs the permission PeekMessage",
+	"OpenSession":          "is a part of sending, and needs the permission SendMessage or PublishMessage",
+	"TestFilterPolicy":     "needs no permission: it uses only the data in the request",
 }
 
 // ActionNamed finds an action by its name in API 2.0 or 3.0, ignoring case. It returns 0 if no action with this name has a

@@ -81,7 +81,7 @@ func TestEvaluationSequences(t *testing.T) {
 }
 
 func TestQueuesDoNotCrowdOutNodes(t *testing.T) {
-	in := &Input{Rules: Rules(nil, &api.Sites{Other: api.Site{Number: 2}})}
+	in := &Input{Rules: Rules(nil, &api.Sites{Other: api.Site{Number: 2}}, api.NewestLevel)}
 	for i := range api.MaxAlarms + 3 {
 		in.Sample = append(in.Sample, measured(api.ScopeQueue, strconv.Itoa(i), api.MetricDeadHere, 1))
 	}

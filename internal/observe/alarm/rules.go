@@ -23,6 +23,9 @@ func builtIn() []*api.AlarmRule {
 		Name: "dead-letters", Scopes: queues, Metric: api.MetricDeadHere, ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "See why the messages were dead-lettered with cmq queue peek, and return them with cmq queue redrive.",
 	}, {
+		Name: "endpoint-failing", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricFailing, Threshold: 5 * minute, ClearForSeconds: minute,
+		Severity: api.Warning, Advice: "See the last error with cmq subscription show, and repair the endpoint.",
+	}, {
 		Name: "old-messages", Scopes: backlogs, Metric: api.MetricOldest, Threshold: hour, ForSeconds: minute,
 		Clear: new(30.0 * minute), ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "Check that the consumers or the endpoint are running and keeping up.",
@@ -55,9 +58,9 @@ func IsBuiltIn(name string) bool {
 }
 
 // Rules returns, sorted by name, the stored rules and the built-in rules that they do not override. The two-site rules are included
-// only if the cluster is linked.
-func Rules(stored []*api.AlarmRule, sites *api.Sites) []*api.AlarmRule {
-	all := builtIn()
+// only if the cluster is linked, and a built-in rule only if its metric is available at the level.
+func Rules(stored []*api.AlarmRule, sites *api.Sites, level api.Level) []*api.AlarmRule {
+	all := slices.DeleteFunc(builtIn(), func(r *api.AlarmRule) bool { return !r.Metric.AvailableAt(level) })
 	if sites.Linked() {
 		all = append(all, siteRules()...)
 	}

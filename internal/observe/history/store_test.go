@@ -199,7 +199,7 @@ func TestRecordingGoesOnAfterFailures(t *testing.T) {
 
 func TestBytes(t *testing.T) {
 	all := &Row{Key: AccountKey("1"), Unknown: leftOut}
-	for m := range all.Values {
+	for m := range api.MetricWitnessDown + 1 { // the metrics of release 0.2.0, which skips later metrics when it reads a row
 		all.Values[m] = float64(m)
 	}
 	golden.Bytes(t, "frame of the history", 1, encodeFrame(1, 2, 3, []*Row{row(4, 5), all}))

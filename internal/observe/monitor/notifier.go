@@ -114,7 +114,7 @@ func isDue(table *meta.Table, ch *api.AlarmChannel) bool {
 
 // undeliverable reports whether some rule has channels and all of them fail.
 func undeliverable(table *meta.Table) bool {
-	return slices.ContainsFunc(alarm.Rules(table.AlarmRules(), table.Sites()), func(r *api.AlarmRule) bool {
+	return slices.ContainsFunc(alarm.Rules(table.AlarmRules(), table.Sites(), table.Level()), func(r *api.AlarmRule) bool {
 		channels := ChannelsOf(table, r)
 		return !r.Disabled && len(channels) > 0 && !slices.ContainsFunc(channels, func(ch *api.AlarmChannel) bool { return ch.Failure == "" })
 	})

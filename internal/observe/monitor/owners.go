@@ -14,7 +14,7 @@ import (
 // RulesOf returns the stored and the built-in rules of an owner, sorted by name.
 func RulesOf(table *meta.Table, owner string) []*api.AlarmRule {
 	if owner == "" {
-		return alarm.Rules(table.AlarmRules(), table.Sites())
+		return alarm.Rules(table.AlarmRules(), table.Sites(), table.Level())
 	}
 	return alarm.AccountRules(owner, table.AlarmRulesOf(owner))
 }

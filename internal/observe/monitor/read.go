@@ -36,12 +36,12 @@ func (m *Monitor) History(ctx context.Context, subjects []api.Subject, q api.His
 		return nil, api.ErrParameterRange("metrics")
 	}
 	wanted, series := m.findAll(ctx, subjects), 1
-	linked := m.cfg.Meta.Table().Sites().Linked()
+	linked, level := m.cfg.Meta.Table().Sites().Linked(), m.cfg.Meta.Table().Level()
 	for i := range wanted {
 		w := &wanted[i]
 		w.Metrics = q.Metrics
 		if len(q.Metrics) == 0 {
-			w.Metrics = slices.DeleteFunc(w.Scope.Metrics(), func(m api.Metric) bool { return m.NeedsSites() && !linked })
+			w.Metrics = slices.DeleteFunc(w.Scope.Metrics(), func(m api.Metric) bool { return m.NeedsSites() && !linked || !m.AvailableAt(level) })
 		}
 		if slices.ContainsFunc(w.Metrics, func(m api.Metric) bool { return w.Scope.Check(m) != nil }) {
 			return nil, api.ErrParameterRange("metrics")

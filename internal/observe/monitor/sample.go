@@ -12,7 +12,7 @@ import (
 )
 
 // messageMetrics are the metrics that the sets' leaders report.
-const messageMetrics history.Mask = 1<<(api.MetricExpiresIn+1) - 2
+const messageMetrics history.Mask = 1<<(api.MetricExpiresIn+1) - 2 | 1<<api.MetricFailing
 
 // sampler combines the reports of all nodes.
 type sampler struct {

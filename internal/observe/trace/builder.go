@@ -115,6 +115,9 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 		Count: int(f.Count), Until: f.Until, Cause: m.cause, Text: f.Text,
 	}
 	p.state, p.until, p.now = m.state, f.Until, now
+	if id := f.By.Related(); id != 0 && (f.Kind == event.Sent || f.Kind == event.Discarded) {
+		step.Related, step.Cause = id, ""
+	}
 	switch f.Kind {
 	case event.Sent, event.Published, event.Forwarded, event.Prepared, event.Arrived:
 		step.Nodes = f.Nodes

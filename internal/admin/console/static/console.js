@@ -5,10 +5,18 @@ import './keyboard.js'
 import { bar, keepFresh } from './live.js'
 import { showTimes } from './time.js'
 
-// copy falls back to copying the selection, because pages without TLS have no navigator.clipboard.
+// copy falls back to copying the selection, because pages without TLS have no navigator.clipboard. If the page shows control characters
+// as escapes, the block has the exact text in Base64.
 async function copy(text) {
-  if (navigator.clipboard) return navigator.clipboard.writeText(text.textContent)
+  const exact = text.parentNode.dataset.exact
+  const bytes = exact && Uint8Array.from(atob(exact), (c) => c.charCodeAt(0))
+  const content = exact ? new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes) : text.textContent
+  if (navigator.clipboard) return navigator.clipboard.writeText(content)
   getSelection().selectAllChildren(text)
+  document.addEventListener('copy', (event) => {
+    event.clipboardData.setData('text/plain', content)
+    event.preventDefault()
+  }, { once: true })
   document.execCommand('copy')
   getSelection().removeAllRanges()
 }

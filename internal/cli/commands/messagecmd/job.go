@@ -1,6 +1,7 @@
 package messagecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,9 +45,9 @@ func queueRedrive(a *app.App) *cobra.Command {
 		return q.Redrive(ctx, o)
 	}}
 	return jobStartCommand(a, &m, &cobra.Command{
-		Use: "redrive NAME", Short: "move dead letters back to their source queues", Args: cmdline.ExactArgs("NAME"),
-		Long: "Moves the messages of a dead-letter queue back to the queues that dead-lettered them. They keep their ids and send times, and their\n" +
-			"receive counts start again. The job stops if many of them are dead-lettered again." + jobsHelp,
+		Use: "redrive NAME", Short: "move dead letters back to their source queues and subscriptions", Args: cmdline.ExactArgs("NAME"),
+		Long: "Moves the messages of a dead-letter queue back to the queues and subscriptions that dead-lettered them. They keep their ids and send\n" +
+			"times, and their receive counts start again. The job stops if many of them are dead-lettered again." + jobsHelp,
 	})
 }
 
@@ -76,8 +77,7 @@ func queueDeleteMessages(a *app.App) *cobra.Command {
 func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
 	m.addFilterFlags(f)
-	f.StringVar(&m.ID, "id", "", "only the message with this id")
-	f.StringVar(&m.Source, "from", "", "only dead letters whose source is this `QUEUE`")
+	f.StringVar(&m.ID, "id", "", "only the message with this id; several ids can be separated by commas")
 	f.IntVar(&m.Rate, "rate", 0, "maximum number of messages that the job processes per second, over all shards; 0 means no limit")
 	f.BoolVar(&m.dryRun, "dry-run", false, "change nothing; only count the selected messages and show a sample")
 	f.BoolVar(&m.detach, "detach", false, "start the job and do not wait for it to finish")
@@ -92,8 +92,16 @@ func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Comman
 		if m.Rate < 0 || m.Rate > maxJobRate {
 			return exit.Usagef("--rate must be between 0 (no limit) and %d", maxJobRate)
 		}
-		m.Which = m.PeekOptions
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return m.run(ctx, a, c, args) })
+		if api.ValidQueueName(m.from) && !isSourceID(m.from) { // servers of every release understand the name of a queue
+			m.Source, m.from = m.from, ""
+		}
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if err := m.resolveSource(ctx, c); err != nil {
+				return err
+			}
+			m.Which = m.PeekOptions
+			return m.run(ctx, a, c, args)
+		})
 	}
 	return cmd
 }
@@ -168,8 +176,8 @@ const dryRunSamples = 10
 // waitingStates are the states of the messages that are still to be consumed from a queue.
 var waitingStates = []string{client.StateReady, client.StateLocked, client.StateDelayed}
 
-// eachMatch visits the messages that match the job's filters, until visit returns false. source is the queue that dead-lettered the
-// message. It is set only for a redrive or with --from, and only if that queue still exists.
+// eachMatch visits the messages that match the job's filters, until visit returns false. source is the queue or subscription that
+// dead-lettered the message, if it still exists.
 func (m *jobRunner) eachMatch(ctx context.Context, c *client.Client, q *client.Queue, visit func(msg client.PeekedMessage, source string) bool) error {
 	names, err := m.sourceQueueNames(ctx, c)
 	if err != nil {
@@ -186,7 +194,7 @@ func (m *jobRunner) eachMatch(ctx context.Context, c *client.Client, q *client.Q
 			for _, msg := range page.Messages {
 				source := ""
 				if msg.Origin != nil {
-					source = names[msg.Origin.QueueID]
+					source = cmp.Or(names[msg.Origin.QueueID], msg.Origin.Source.Name())
 				}
 				if msg.State != state || m.Source != "" && source != m.Source { // --id finds a message in any state
 					continue
@@ -238,7 +246,7 @@ func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q
 	for _, skipped := range []struct {
 		n   int
 		why string
-	}{{noSource, "not dead letters of a queue that exists and that this key may see"}, {locked, "in flight"}, {delayed, "delayed"}} {
+	}{{noSource, "not dead letters of a source that exists and that this key may see"}, {locked, "in flight"}, {delayed, "delayed"}} {
 		if skipped.n > 0 {
 			fmt.Fprintf(a.Stderr, "messages that would be skipped, because they are %s: %d\n", skipped.why, skipped.n)
 		}
@@ -369,7 +377,7 @@ func skippedError(job *client.Job) error {
 		n       int64
 		why, do string
 	}{
-		{job.SourceGone, "from a deleted queue or a subscription, or from a queue to which you may not send", move}, {job.NotDead, "not dead-lettered", move},
+		{job.SourceGone, "from a source that was deleted, or to which you may not send", move}, {job.NotDead, "not dead-lettered", move},
 		{job.Locked, "in flight", again}, {job.Delayed, "delayed", again},
 	} {
 		if r.n > 0 {

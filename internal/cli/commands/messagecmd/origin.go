@@ -12,7 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/output"
 )
 
-// originResolver resolves the names of the source queues of dead letters. A dead letter carries only the id of its source queue.
+// originResolver resolves the names of the source queues of dead letters. A server of release 0.2.0 returns only their ids.
 type originResolver struct {
 	c         *client.Client
 	dead      *client.Queue // the queue that holds the dead letters
@@ -23,7 +23,9 @@ type originResolver struct {
 // resolve fetches the names of the source queues of the messages. A name stays unknown if the queue was deleted or a request fails.
 func (o *originResolver) resolve(ctx context.Context, list []client.PeekedMessage) {
 	missing := func() bool {
-		return slices.ContainsFunc(list, func(m client.PeekedMessage) bool { return m.Origin != nil && o.names[m.Origin.QueueID] == "" })
+		return slices.ContainsFunc(list, func(m client.PeekedMessage) bool {
+			return m.Origin != nil && m.Origin.Source.Name() == "" && o.names[m.Origin.QueueID] == ""
+		})
 	}
 	if o.allLoaded || !missing() {
 		return
@@ -50,7 +52,7 @@ func (o *originResolver) describe(m *client.PeekedMessage) string {
 	if m.Origin == nil {
 		return "-"
 	}
-	name, how := cmp.Or(o.names[m.Origin.QueueID], m.Origin.QueueID), deadLetterReasonText(m.Origin)
+	name, how := cmp.Or(m.Origin.Source.Name(), o.names[m.Origin.QueueID], m.Origin.QueueID), deadLetterReasonText(m.Origin)
 	if strings.HasPrefix(how, "after") {
 		return name + " " + how
 	}
@@ -64,8 +66,12 @@ func deadLetterReasonText(o *client.Origin) string {
 	}
 	how := fmt.Sprintf("after receive %d", o.DequeueCount)
 	switch {
-	case o.Reason == client.ReasonAge || o.DequeueCount == 0:
+	case o.Reason == client.ReasonAge || o.DequeueCount == 0 && o.Reason != client.ReasonConsumer:
 		how = "expired"
+	case o.Source.Topic != "" && o.Reason == client.ReasonConsumer:
+		how = "refused by the destination"
+	case o.Source.Topic != "":
+		how = fmt.Sprintf("after delivery attempt %d", o.DequeueCount)
 	case o.Reason == client.ReasonConsumer:
 		how = "rejected by a consumer " + how
 	}

@@ -28,11 +28,13 @@ import (
 // peekOptions holds the flags of cmq queue peek. Job commands embed it for its filters.
 type peekOptions struct {
 	client.PeekOptions
-	max          int
-	bodies       bool
-	since, until string
-	path         string
-	header       string
+	max                     int
+	bodies                  bool
+	since, until            string
+	path                    string
+	header                  string
+	all                     bool
+	from, reason, errorText string // select dead letters
 }
 
 func queuePeek(a *app.App) *cobra.Command {
@@ -60,7 +62,8 @@ func queuePeek(a *app.App) *cobra.Command {
 			"states by default")
 	f.BoolVar(&p.NewestFirst, "tail", false, "start at the tail of the queue, newest first; a queue with several shards is shown shard by shard")
 	p.addFilterFlags(f)
-	f.StringVar(&p.ID, "id", "", "only the message with this id, whatever its state")
+	f.StringVar(&p.ID, "id", "", "only the message with this id, whatever its state; several ids can be separated by commas")
+	f.BoolVar(&p.all, "all", false, "show all selected messages, without the limit of --max; with -o json, this downloads them")
 	f.String("group", "", "only messages with this group `ID`; '' selects the messages without a group id")
 	f.IntVar(&p.max, "max", 10, "maximum number of messages to show")
 	f.StringVar(&p.Position, "position", "", "continue at this position in the queue, as printed by an earlier cmq queue peek; -o json also gives the position of each message")
@@ -69,24 +72,35 @@ func queuePeek(a *app.App) *cobra.Command {
 		if err := p.complete(f, time.Now()); err != nil {
 			return err
 		}
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return p.run(ctx, a, c, c.Queue(args[0])) })
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
+			if err := p.resolveSource(ctx, c); err != nil {
+				return err
+			}
+			return p.run(ctx, a, c, c.Queue(args[0]))
+		})
 	}
 	return cmd
 }
 
-// addFilterFlags adds the flags that select messages by content and age.
+// addFilterFlags adds the flags that select messages by content and age, and dead letters by source and cause.
 func (p *peekOptions) addFilterFlags(f *pflag.FlagSet) {
 	f.StringVar(&p.since, "since", "", "only messages sent at this `TIME` or later")
 	f.StringVar(&p.until, "until", "", "only messages sent before this `TIME`")
 	f.StringVar(&p.Word, "search", "", "only messages whose body contains this text, ignoring case")
 	f.StringVar(&p.header, "header", "", "only messages that have a header with this `NAME`; with NAME=TEXT, the header must have that value")
 	f.StringVar(&p.path, "json-path", "", "only JSON messages that have a value at this `PATH`; with order.id=17, the value must be 17")
+	f.StringVar(&p.from, "from", "", "only dead letters from this `QUEUE`, from TOPIC/SUBSCRIPTION, or from a source id that cmq queue dead-letters shows")
+	f.StringVar(&p.reason, "reason", "", "only dead letters with this reason: maxReceiveCount, maxTimeToLive or consumer")
+	f.StringVar(&p.errorText, "error", "", "only dead letters with this error `TEXT`, or with this pattern that cmq queue dead-letters shows")
 }
 
 // complete validates the flags, and derives the client's options from them.
 func (p *peekOptions) complete(f *pflag.FlagSet, now time.Time) (err error) {
 	if p.max < 1 {
 		return exit.Usagef("--max must be at least 1")
+	}
+	if p.all {
+		p.max = math.MaxInt
 	}
 	if err := p.parseFilters(f, now); err != nil {
 		return err
@@ -102,7 +116,7 @@ func (p *peekOptions) complete(f *pflag.FlagSet, now time.Time) (err error) {
 }
 
 // filterFlagNames are the flags that select messages, in cmq queue peek and in the job commands.
-var filterFlagNames = []string{"id", "search", "header", "json-path", "since", "until", "from", "state"}
+var filterFlagNames = []string{"id", "search", "header", "json-path", "since", "until", "from", "reason", "error", "state"}
 
 // parseFilters parses the flags that select messages. It rejects an empty value, so that an unset shell variable does not select all
 // messages.
@@ -112,8 +126,8 @@ func (p *peekOptions) parseFilters(f *pflag.FlagSet, now time.Time) (err error) 
 			return exit.Usagef("--%s is empty: give it a value, or omit the flag; nothing was done", name)
 		}
 	}
-	if id, ok := api.ParseMsgID(p.ID); p.ID != "" && (!ok || id > math.MaxInt64) {
-		return exit.Usagef("--id %s is not a message id; an id is the UUID of an SQS client, or a number, shown in the first column of: cmq queue peek", p.ID)
+	if err := cmp.Or(p.parseIDs(), p.parseDeadLetterFilter()); err != nil {
+		return err
 	}
 	if p.since != "" {
 		p.Since, err = flagvalue.ParseTime("since", p.since, now)
@@ -169,7 +183,7 @@ func cutPath(s string) (path, value string, given bool) {
 }
 
 func (p *peekOptions) isSearch() bool {
-	return p.ID != "" || p.Word != "" || p.Header != "" || p.JSONPath != "" || p.GroupID != nil
+	return p.ID != "" || p.IDs != "" || p.Word != "" || p.Header != "" || p.JSONPath != "" || p.GroupID != nil
 }
 
 // maxBodyChars is the number of characters of a body that a table shows. A character may have four bytes.
@@ -416,7 +430,7 @@ func (p *peekOptions) print(a *app.App, m *client.PeekedMessage, from *originRes
 	v := peekedView{ID: m.ID, State: m.State, Body: m.Body, Enqueued: m.Enqueued.UTC(), DequeueCount: m.DequeueCount, Reason: m.DeadLetterReason,
 		Error: m.DeadLetterError, Position: m.Position, Headers: json.RawMessage(m.Headers),
 		keysView: viewOfKeys(&m.Message), originView: viewOfOrigin(m.Origin)}
-	v.Queue = from.names[v.QueueID]
+	v.Queue = cmp.Or(v.Queue, from.names[v.QueueID])
 	if !m.FirstDequeue.IsZero() {
 		v.FirstDequeue = m.FirstDequeue.UTC()
 	}
@@ -439,7 +453,7 @@ func nextVisibleText(m *client.PeekedMessage) string {
 
 // QueueSubcommands returns the subcommands of cmq queue that show, move, delete or decide about single messages.
 func QueueSubcommands(a *app.App) []*cobra.Command {
-	cmds := []*cobra.Command{queuePeek(a), queueGroups(a), queueRedrive(a), queueMoveMessages(a), queueDeleteMessages(a), queueUndecided(a), queueDecide(a)}
+	cmds := []*cobra.Command{queuePeek(a), queueGroups(a), queueDeadLetters(a), queueRedrive(a), queueResend(a), queueMoveMessages(a), queueDeleteMessages(a), queueUndecided(a), queueDecide(a)}
 	a.TargetFlags(cmds...)
 	return cmds
 }

@@ -231,19 +231,22 @@ type messageView struct {
 
 // originView describes the source of a dead letter. It is empty for other messages.
 type originView struct {
-	QueueID  string    `json:"originalQueueId,omitempty"`
-	Queue    string    `json:"originalQueueName,omitempty"` // only for peeked messages, and only if the queue still exists
-	Enqueued time.Time `json:"originalEnqueued,omitzero"`
-	Count    int       `json:"originalDequeueCount,omitempty"`
-	Reason   string    `json:"originalDeadLetterReason,omitempty"`
-	Error    string    `json:"originalDeadLetterError,omitempty"` // the error text of the consumer that gave it up
+	QueueID      string    `json:"originalQueueId,omitempty"`
+	Queue        string    `json:"originalQueueName,omitempty"` // only for peeked messages, and only if the queue still exists
+	Topic        string    `json:"originalTopicName,omitempty"` // likewise, for the dead letter of a subscription
+	Subscription string    `json:"originalSubscriptionName,omitempty"`
+	Enqueued     time.Time `json:"originalEnqueued,omitzero"`
+	Count        int       `json:"originalDequeueCount,omitempty"`
+	Reason       string    `json:"originalDeadLetterReason,omitempty"`
+	Error        string    `json:"originalDeadLetterError,omitempty"` // the error text of the consumer that gave it up
 }
 
 func viewOfOrigin(o *client.Origin) originView {
 	if o == nil {
 		return originView{}
 	}
-	return originView{QueueID: o.QueueID, Enqueued: o.Enqueued.UTC(), Count: o.DequeueCount, Reason: o.Reason, Error: o.Error}
+	return originView{QueueID: o.QueueID, Queue: o.Source.Queue, Topic: o.Source.Topic, Subscription: o.Source.Subscription,
+		Enqueued: o.Enqueued.UTC(), Count: o.DequeueCount, Reason: o.Reason, Error: o.Error}
 }
 
 func viewOfMessage(m *client.Message) messageView {

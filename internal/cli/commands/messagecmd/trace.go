@@ -109,11 +109,12 @@ func callerText(c client.Caller) string {
 	return cmp.Or(c.Key, withLabel("account ", c.Account)) + withLabel(" at ", c.Address)
 }
 
-// Labels for the Count and Until fields of an event, by event kind, and texts for its Reason.
+// Labels for the Count, Until and Related fields of an event, by event kind, and texts for its Reason.
 var (
-	countLabels  = map[string]string{"received": "delivery ", "pushing": "attempt ", "queried": "query "}
-	untilLabels  = map[string]string{"sent": "delayed until ", "pushFailed": "next attempt at "}
-	traceReasons = map[string]string{
+	countLabels   = map[string]string{"received": "delivery ", "pushing": "attempt ", "queried": "query "}
+	untilLabels   = map[string]string{"sent": "delayed until ", "pushFailed": "next attempt at "}
+	relatedLabels = map[string]string{"sent": "copy of dead letter ", "deleted": "resent as message "}
+	traceReasons  = map[string]string{
 		"maxReceiveCount": "received too often", "maxTimeToLive": "not deleted in time", "consumer": "rejected by a consumer", "job": "by a job",
 	}
 )
@@ -124,6 +125,7 @@ func eventDetails(e *client.TraceEvent) string {
 		reason = "all push attempts failed"
 	}
 	parts := []string{withLabel("from ", e.From.Name()), reason, output.OneLine(e.Text, 200), withLabel("goes to ", e.To.Name())}
+	parts = append(parts, withLabel(relatedLabels[e.Event], e.Related))
 	if label := countLabels[e.Event]; label != "" {
 		parts = append(parts, label+strconv.Itoa(e.Count))
 	}

@@ -103,15 +103,19 @@ func subscriptionList(a *app.App) *cobra.Command {
 	cmd.Flags().StringVar(&search, "search", "", "only subscriptions whose names contain this text")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			all, err := connection.AllSubscriptions(ctx, c.Topic(args[0]), search)
+			all, err := connection.ListSubscriptions(ctx, c.Topic(args[0]), client.ListOptions{Search: search, WithLoad: true})
 			if err != nil {
 				return err
 			}
 			rows := [][]string{}
 			for _, s := range all {
-				rows = append(rows, []string{s.Name, s.Protocol, s.Endpoint, s.ID})
+				failing := "no"
+				if s.Failing {
+					failing = "yes"
+				}
+				rows = append(rows, append([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, loadCells(s.MsgCount, s.ArrivedPerSecond, failing)...))
 			}
-			return a.Show(output.Map(all, viewOfSubscription), []string{"name", "protocol", "endpoint", "id"}, rows)
+			return a.Show(output.Map(all, viewOfSubscription), []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing"}, rows)
 		})
 	}
 	return cmd
@@ -157,6 +161,13 @@ type subscriptionView struct {
 	FilterPolicy      string `json:"filterPolicy,omitempty"`
 	FilterPolicyScope string `json:"filterPolicyScope,omitempty"`
 	Confirmation      string `json:"confirmation,omitempty"` // only if an SNS client has created the subscription
+
+	LastSuccess  time.Time `json:"lastSuccess,omitzero"`
+	LastFailure  time.Time `json:"lastErrorTime,omitzero"`
+	LastError    string    `json:"lastError,omitempty"`
+	Failures     int64     `json:"consecutiveFailures,omitempty"`
+	FailingSince time.Time `json:"failingSince,omitzero"`
+	CircuitOpen  bool      `json:"circuitOpen,omitempty"`
 }
 
 func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string) error {
@@ -172,15 +183,38 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		Ordered: settings.DerefOrZero(p.Ordered), FIFO: settings.DerefOrZero(p.FIFO), PerGroup: settings.DerefOrZero(p.MaxInFlightPerGroup),
 		DeadLetter: settings.DerefOrZero(p.DeadLetter), CA: settings.DerefOrZero(p.CA), Agent: settings.DerefOrZero(p.Agent), Agents: at.Agents,
 		Created: at.Created.UTC(), Modified: at.Modified.UTC(),
-		FilterPolicy: settings.DerefOrZero(at.FilterPolicy), FilterPolicyScope: at.FilterPolicyScope, Confirmation: at.Confirmation}
+		FilterPolicy: settings.DerefOrZero(at.FilterPolicy), FilterPolicyScope: at.FilterPolicyScope, Confirmation: at.Confirmation,
+		LastSuccess: at.Status.LastSuccess.UTC(), LastFailure: at.Status.LastFailure.UTC(), LastError: at.Status.LastError, Failures: at.Status.Failures,
+		FailingSince: at.Status.FailingSince.UTC(), CircuitOpen: at.Status.CircuitOpen}
 	rows := [][]string{
 		{"topic", v.Topic}, {"name", v.Name}, {"protocol", v.Protocol}, {"endpoint", v.Endpoint},
 		{"tags", strings.Join(v.Tags, ", ")}, {"keys", strings.Join(v.Keys, ", ")},
 		{"undelivered", v.waitingText()}, {"strategy", settings.ChoiceName(v.Strategy, settings.Strategies)}, {"format", settings.ChoiceName(v.Format,
 			settings.Formats)},
 	}
-	rows = append(rows, v.pushRows()...)
+	rows = append(append(rows, v.statusRows()...), v.pushRows()...)
 	return a.Show(v, nil, append(rows, []string{"created", v.Created.Format(time.RFC3339)}, []string{"modified", v.Modified.Format(time.RFC3339)}))
+}
+
+// statusRows returns table rows for the latest attempts to deliver to the endpoint. There are none before the first attempt.
+func (v *subscriptionView) statusRows() [][]string {
+	if v.LastSuccess.IsZero() && v.LastFailure.IsZero() {
+		return nil
+	}
+	state, success, failure, circuit := "working", "-", "-", "closed"
+	if v.Failures > 0 {
+		state = fmt.Sprintf("failing since %s; failed attempts: %d", v.FailingSince.Format(time.RFC3339), v.Failures)
+	}
+	if !v.LastSuccess.IsZero() {
+		success = v.LastSuccess.Format(time.RFC3339)
+	}
+	if !v.LastFailure.IsZero() {
+		failure = output.OneLine(v.LastError, output.MaxErrorChars) + " at " + v.LastFailure.Format(time.RFC3339)
+	}
+	if v.CircuitOpen {
+		circuit = "open (new messages wait until a delivery succeeds)"
+	}
+	return [][]string{{"delivery", state}, {"last success", success}, {"last error", failure}, {"circuit", circuit}}
 }
 
 // pushRows returns table rows for the delivery settings that differ from their defaults.
@@ -206,8 +240,8 @@ func (v *subscriptionView) pushRows() (rows [][]string) {
 	return rows
 }
 
-// waitingText formats the number of undelivered messages. It suggests cmq subscription test, because the service does not store the
-// endpoint's last response.
+// waitingText formats the number of undelivered messages. It suggests cmq subscription test, which gives advice about the
+// endpoint's response.
 func (v *subscriptionView) waitingText() string {
 	count := strconv.FormatInt(v.Waiting, 10)
 	if v.Waiting == 0 || v.Paused || v.Agent != "" { // the rows for paused and agent give the reason

@@ -59,22 +59,30 @@ func topicCreate(a *app.App) *cobra.Command {
 
 func topicList(a *app.App) *cobra.Command {
 	var search string
-	cmd := &cobra.Command{Use: "list", Short: "list topics", Args: cmdline.ExactArgs()}
+	cmd := &cobra.Command{Use: "list", Short: "list topics with their backlogs and rates", Args: cmdline.ExactArgs()}
 	cmd.Flags().StringVar(&search, "search", "", "only topics whose names contain this text")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error {
-			topics, err := connection.AllTopics(ctx, c, client.ListOptions{Search: search, IncludeShared: true})
+			topics, err := connection.AllTopics(ctx, c, client.ListOptions{Search: search, IncludeShared: true, WithLoad: true})
 			if err != nil {
 				return err
 			}
 			rows := [][]string{}
 			for _, t := range topics {
-				rows = append(rows, []string{t.Name, t.ID + sharedNote(t.SharedBy)})
+				rows = append(rows, append([]string{t.Name, t.ID + sharedNote(t.SharedBy)}, loadCells(t.MsgCount, t.ArrivedPerSecond, strconv.Itoa(t.FailingSubscriptions))...))
 			}
-			return a.Show(output.Map(topics, viewOfTopic), []string{"name", "id"}, rows)
+			return a.Show(output.Map(topics, viewOfTopic), []string{"name", "id", "undelivered", "in/s", "failing subscriptions"}, rows)
 		})
 	}
 	return cmd
+}
+
+// loadCells formats the load of a topic or a subscription. messages is nil if the load is not known.
+func loadCells(messages *int64, rate float64, failing string) []string {
+	if messages == nil {
+		return []string{"?", "?", "?"}
+	}
+	return []string{strconv.FormatInt(*messages, 10), strconv.FormatFloat(rate, 'f', -1, 64), failing}
 }
 
 func topicSet(a *app.App) *cobra.Command {

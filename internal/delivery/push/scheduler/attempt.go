@@ -85,7 +85,8 @@ type Verdict struct {
 // OnOutcome takes the outcome and returns the verdict. The caller sends the verdict's request and passes the reply to Written.
 func (t *Attempt) OnOutcome(now time.Time, o Outcome) Verdict {
 	t.verdict, t.rejected = t.decide(now, o), o.Final && t.Subscription.Format.OfSNS()
-	t.verdict.Write.By = t.verdict.Write.By.WithPushResult(api.PushResult{Accepted: o.Accepted, Answer: o.Answer})
+	open := !o.Accepted && !t.rejected && t.scheduler.flow.opensAfter(t.Message)
+	t.verdict.Write.By = t.verdict.Write.By.WithPushResult(api.PushResult{Accepted: o.Accepted, Answer: o.Answer, CircuitOpen: open})
 	return t.verdict
 }
 

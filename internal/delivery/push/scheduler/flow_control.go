@@ -267,6 +267,13 @@ func (g *flowControl) failed(m *api.Message) (opened bool) {
 	return true
 }
 
+// opensAfter reports whether the circuit will be open after a failed attempt to deliver m has ended. It changes nothing.
+func (g *flowControl) opensAfter(m *api.Message) bool {
+	trial := flowControl{failures: g.failures, groups: g.groups, failedGroups: slices.Clone(g.failedGroups)}
+	trial.countFailure(m)
+	return g.open || trial.failures >= OpenAfter
+}
+
 // countFailure counts a failure towards opening the circuit.
 //
 // If the shard limits the messages in flight of m's group, that limit already keeps the group's other messages from using up their

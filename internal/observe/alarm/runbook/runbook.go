@@ -10,6 +10,7 @@ const replication = "README.md#replication-between-sites-is-slow-or-degraded"
 // pages has the page of each built-in rule. A test in test/manual checks that every built-in rule has one, and that the manual agrees.
 var pages = map[string]string{
 	"dead-letters":           "dead-letters.md",
+	"endpoint-failing":       "README.md#push-deliveries-fail",
 	"old-messages":           "backlog.md",
 	"messages-expiring":      "backlog.md",
 	"undecided-transactions": "README.md#transactions-are-undecided",

@@ -1,0 +1,186 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+)
+
+// deadLettersPage shows the dead letters that a queue holds, and those that it has sent to its own dead-letter queue.
+type deadLettersPage struct {
+	Sources []api.TraceLocation // the queues and subscriptions that have this queue as their dead-letter queue
+	Held    *heldDeadLetters    // nil if the queue is not a dead-letter queue, or the user may not peek at it
+	Found   scanResult          // this queue's messages in its dead-letter queue
+	Why     string              // why the messages for Found cannot be shown
+}
+
+// heldDeadLetters is the part of a dead-letter queue that matches the page's filter.
+type heldDeadLetters struct {
+	scanResult            // the newest messages
+	Filter     url.Values // the parameters of the filter, for the forms that act on all matches
+	Groups     []deadLetterGroup
+	Total      int64
+	Partial    bool // the queue is too long to be grouped in one request, so the counts are too low
+	Omitted    bool // see api.DeadLetterSummary.ErrorsOmitted
+	Ungrouped  bool // the upgrade of the cluster is not finalized, so there are no groups, and no selections
+}
+
+// deadLetterGroup is a row of the table of groups.
+type deadLetterGroup struct {
+	api.DeadLetterGroup
+	From    api.TraceLocation
+	NoError bool // the group has only the messages that a consumer dead-lettered without an error text
+}
+
+// Times returns when the first and the last message were dead-lettered.
+func (g deadLetterGroup) Times() []time.Time {
+	return []time.Time{time.UnixMilli(g.First), time.UnixMilli(g.Last)}
+}
+
+// filterParameters are the parameters that pageRequest.filter reads, except for a selection of messages.
+var filterParameters = []string{"search", "json", "header", "id", "since", "until", "from", "cause", "error", "noError"}
+
+// deadLetterFilter adds the filters for dead letters, and the selected messages, to look.
+func (v *pageRequest) deadLetterFilter(look *api.Peek) error {
+	for _, text := range v.r.Form["message"] {
+		id, ok := parseID(text)
+		if !ok || len(look.IDs) == api.MaxSelectedIDs {
+			return v.localizedError("bad.id")
+		}
+		look.IDs = append(look.IDs, id)
+	}
+	if v.formValue("selection") != "" && len(look.IDs) == 0 {
+		return v.localizedError("dead.selectFirst")
+	}
+	dead := api.DeadLetterFilter{Cause: api.Cause(v.formValue("cause"))}
+	source, known := api.ParseSourceID(v.formValue("from"))
+	if v.formValue("from") != "" && !known || dead.Cause != "" && !dead.Cause.OfDeadLetter() {
+		return v.localizedError("dead.badGroup")
+	}
+	dead.Source = source
+	if text := v.formValue("error"); text != "" || v.formValue("noError") != "" {
+		dead.Error = &text
+	}
+	if dead != (api.DeadLetterFilter{}) || v.formValue("dead") != "" {
+		look.Dead = &dead
+	}
+	return nil
+}
+
+// sourceName returns the names of the source of a dead letter in the queue. They are empty if the user may not see them.
+func (v *pageRequest) sourceName(queue string, id api.QueueID) api.TraceLocation {
+	caller := *v.caller
+	caller.Audit = nil
+	to, denied := v.config.Backend.Authorize(&caller, frontend.PeekMessage, queue, "")
+	if denied != nil {
+		return api.TraceLocation{Shard: id.Shard(0)}
+	}
+	return v.config.Backend.SourceName(to, id)
+}
+
+// sourcesOf lists the queues and subscriptions that have q as their dead-letter queue, as far as the user may see them.
+func (v *pageRequest) sourcesOf(q *queueHead) (list []api.TraceLocation) {
+	for _, source := range v.deadLetterSources(q) {
+		list = append(list, api.TraceLocation{Shard: source.ID.Shard(0), Queue: source.Name})
+	}
+	if v.Denied("ListDeadLetterSourceQueues", q.Name) == "" {
+		_ = v.authorizedCall(frontend.ListDeadLetterSourceQueues, q.Name, func(_ context.Context, to frontend.Target) error {
+			list = append(list, firstOf(v.config.Backend.DeadLetterSubscriptions(to), pageSize)...)
+			return nil
+		}) // the permission is checked above
+	}
+	return list
+}
+
+// summarize groups the dead letters that match look.
+func (v *pageRequest) summarize(queue string, look api.Peek) (found api.PeekResult, err error) {
+	err = v.authorizedCall(frontend.ListDeadLetterGroups, queue, func(ctx context.Context, to frontend.Target) error {
+		found, err = v.config.Backend.SummarizeDeadLetters(ctx, to, look)
+		return err
+	})
+	return found, err
+}
+
+func (v *pageRequest) deadLetters(q *queueHead) error {
+	if err := v.requireViewPermission(q); err != nil {
+		return err
+	}
+	data := &deadLettersPage{Sources: v.sourcesOf(q)}
+	v.Commands = []string{"cmq queue attributes " + q.Name}
+	var err error
+	if v.Denied("PeekMessage", q.Name) == "" && (len(data.Sources) > 0 || v.beginsWithDeadLetters(q)) {
+		data.Held, err = v.heldDeadLetters(q)
+		if err != nil {
+			return err
+		}
+	}
+	if dead := q.DeadLetterName; dead != "" {
+		v.Commands = []string{"cmq queue peek " + dead + " --tail", "cmq queue redrive " + dead + " --from " + q.Name}
+		data.Why = v.Denied("PeekMessage", dead)
+		if data.Why == "" {
+			diedHere := func(m *peekedMessage) bool { return m.Source != nil && m.Source.Queue == q.ID }
+			data.Found, err = v.scan(dead, api.Peek{State: api.StateReady, Back: true}, pageSize, diedHere)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return v.renderPage("dead-letters", q.Name, data)
+}
+
+// beginsWithDeadLetters reports whether one of the first messages is a dead letter, although the queue is no longer a dead-letter queue.
+func (v *pageRequest) beginsWithDeadLetters(q *queueHead) bool {
+	head, _ := v.scan(q.Name, api.Peek{}, v.config.Limits.BatchEntries, nil) // the page works without this part
+	return slices.ContainsFunc(head.Messages, func(m peekedMessage) bool { return m.Source != nil })
+}
+
+func (v *pageRequest) heldDeadLetters(q *queueHead) (*heldDeadLetters, error) {
+	held := &heldDeadLetters{Filter: url.Values{}}
+	for _, name := range filterParameters {
+		if value := v.r.FormValue(name); value != "" {
+			held.Filter.Set(name, value)
+		}
+	}
+	v.Commands = []string{"cmq queue dead-letters " + q.Name + v.filterFlags(), "cmq queue peek " + q.Name + v.filterFlags() + " --tail"}
+	v.Curl = v.curl(frontend.ListDeadLetterGroups, "queueName="+q.Name)
+	look, badFilter := v.filter()
+	from, badPosition := v.position()
+	if err := cmp.Or(badFilter, badPosition); err != nil {
+		v.Bad = cmp.Or(v.Bad, err.Error())
+		return held, nil
+	}
+	found, err := v.summarize(q.Name, look)
+	switch {
+	case errors.Is(err, api.ErrUpgradePending):
+		held.Ungrouped = true
+	case err != nil:
+		return nil, err
+	default:
+		look.Dead = cmp.Or(look.Dead, new(api.DeadLetterFilter))
+		held.Total, held.Partial, held.Omitted = found.Summary.Total(), found.Next != nil, found.Summary.ErrorsOmitted
+		for _, g := range found.Summary.Groups {
+			noError := g.Cause == api.CauseConsumer && g.Error == "" && !held.Omitted
+			held.Groups = append(held.Groups, deadLetterGroup{g, v.sourceName(q.Name, g.Source), noError})
+		}
+	}
+	look.Back, look.From = true, from
+	held.scanResult, err = v.scan(q.Name, look, pageSize, func(m *peekedMessage) bool { return m.State == api.StateReady && m.Source != nil })
+	return held, err
+}
+
+// changeDeadLetters redrives, deletes or downloads the selected dead letters, or all that match the filter.
+func (v *pageRequest) changeDeadLetters(q *queueHead) error {
+	switch v.formValue("do") {
+	case "download":
+		return v.downloadMessages(q)
+	case "redrive", "delete":
+		return v.startJob(q)
+	}
+	return api.ErrParameters
+}

@@ -1,0 +1,152 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
+)
+
+// editPage is the form that edits a dead letter and sends it to its source.
+type editPage struct {
+	peekedMessage
+	Text, HeaderLines string
+	Base64            bool // Text is in Base64
+}
+
+// bodyEditor converts between a body and the text in a text area. Browsers do not preserve the line endings of such text.
+type bodyEditor struct {
+	base64 bool // the body is not plain text, or its line endings differ from each other
+	crlf   bool // all lines of the body end with CR LF
+}
+
+func editorFor(body []byte) bodyEditor {
+	text := strings.ReplaceAll(string(body), "\r\n", "\n")
+	crlf := bytes.Count(body, []byte("\r\n"))
+	return bodyEditor{base64: escapeControls(text) != text || crlf > 0 && crlf != strings.Count(text, "\n"), crlf: crlf > 0}
+}
+
+func (e bodyEditor) text(body []byte) string {
+	if e.base64 {
+		return base64.StdEncoding.EncodeToString(body)
+	}
+	return strings.ReplaceAll(string(body), "\r\n", "\n")
+}
+
+// body is the inverse of text. typed has LF line endings.
+func (e bodyEditor) body(typed []byte) ([]byte, error) {
+	switch {
+	case e.base64:
+		return base64.StdEncoding.DecodeString(strings.TrimSpace(string(typed)))
+	case e.crlf:
+		return bytes.ReplaceAll(typed, []byte("\n"), []byte("\r\n")), nil
+	}
+	return typed, nil
+}
+
+// headerLines returns the text that shows a message's headers in a form.
+func headerLines(stored []byte) string {
+	var lines []string
+	headers := api.HeaderMap(stored)
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		lines = append(lines, name+"="+escapeControls(headers[name]))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// requestedDeadLetter returns the dead letter that the URL names.
+func (v *pageRequest) requestedDeadLetter(q *queueHead) (*peekedMessage, error) {
+	m, _, err := v.requestedMessage(q)
+	switch {
+	case m == nil:
+		return nil, cmp.Or(err, v.localizedError("error.noMessage"))
+	case m.Source == nil:
+		return nil, v.localizedError("edit.notDead")
+	}
+	return m, nil
+}
+
+func (v *pageRequest) editPage(q *queueHead) error {
+	m, _, err := v.requestedMessage(q)
+	if err != nil {
+		return err
+	}
+	if m == nil || m.Source == nil { // that page says what has happened to the message
+		return v.message(q)
+	}
+	editor := editorFor(m.Body)
+	data := &editPage{peekedMessage: *m, Text: editor.text(m.Body), HeaderLines: headerLines(m.Headers), Base64: editor.base64}
+	if !v.Live { // the form was rejected
+		data.Text, data.HeaderLines = v.r.FormValue("body"), v.r.FormValue("header")
+	}
+	v.Commands = []string{fmt.Sprintf("cmq queue resend %s %s --body BODY --header NAME=TEXT", q.Name, m.ID)}
+	return v.renderPage("edit", v.t("title.message", m.ID), data)
+}
+
+// sendEdited sends the edited dead letter to its source, and shows the trace of the copy.
+func (v *pageRequest) sendEdited(q *queueHead) error {
+	m, err := v.requestedDeadLetter(q)
+	if err != nil {
+		return err
+	}
+	r := frontend.Resend{ID: m.ID, From: &m.At, Keep: v.formValue("keep") != ""}
+	r.Body, err = v.editedBody(m)
+	if err != nil {
+		return err
+	}
+	if v.formValue("header") != normalizeText(headerLines(m.Headers)) {
+		headers, err := v.editedHeaders(m)
+		if err != nil {
+			return err
+		}
+		r.Headers = &headers
+	}
+	return v.authorizedCall(frontend.ResendMessage, q.Name, func(ctx context.Context, to frontend.Target) error {
+		sent, err := v.config.Backend.Resend(ctx, to, r)
+		switch {
+		case err != nil:
+			return err
+		case sent.Deleted:
+			return v.redirectDone("resent", "trace", "id", sent.ID)
+		}
+		return v.redirectDone("resentKept", "trace", "id", sent.ID)
+	})
+}
+
+// editedBody returns the uploaded file, or the text of the form with the line endings of the original.
+func (v *pageRequest) editedBody(m *peekedMessage) ([]byte, error) {
+	body, uploaded, err := v.uploadOrText()
+	if err != nil {
+		return nil, err
+	}
+	if !uploaded {
+		body, err = editorFor(m.Body).body(body)
+		if err != nil {
+			return nil, v.localizedError("edit.badBinary")
+		}
+	}
+	return body, v.checkBody(body)
+}
+
+// editedHeaders is like headers, but a header whose line is unchanged keeps its exact value, which the line may not show.
+func (v *pageRequest) editedHeaders(m *peekedMessage) ([]byte, error) {
+	stored, err := v.headers()
+	if err != nil {
+		return nil, err
+	}
+	edited := api.HeaderMap(stored)
+	for name, value := range api.HeaderMap(m.Headers) {
+		if typed, there := edited[name]; there && typed == strings.TrimSpace(escapeControls(value)) {
+			edited[name] = value
+		}
+	}
+	stored, refusal := frontend.ReadHeaderMap(edited)
+	return stored, errorOf(refusal)
+}

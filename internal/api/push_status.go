@@ -1,0 +1,48 @@
+package api
+
+import "time"
+
+// PushStatus describes the latest attempts to deliver the messages of a subscription to its endpoint. Each replica derives it from the
+// log entries that it applies, so a new leader knows it too. It is not part of a snapshot. Times are zero if no such attempt is known.
+type PushStatus struct {
+	LastSuccess  time.Time `json:"lastSuccess,omitzero"`
+	LastFailure  time.Time `json:"lastFailure,omitzero"`
+	LastError    string    `json:"lastError,omitempty"`   // see PushResult.Answer
+	Failures     int64     `json:"failures,omitempty"`    // failed attempts since the last success
+	FailingSince time.Time `json:"failingSince,omitzero"` // the first of these attempts
+	CircuitOpen  bool      `json:"circuitOpen,omitempty"` // as reported with the last attempt
+}
+
+// Record adds the result of an attempt.
+func (s *PushStatus) Record(at time.Time, r PushResult) {
+	s.CircuitOpen = r.CircuitOpen
+	if r.Accepted {
+		s.LastSuccess, s.Failures, s.FailingSince = at, 0, time.Time{}
+		return
+	}
+	if s.Failures == 0 {
+		s.FailingSince = at
+	}
+	s.LastFailure, s.LastError = at, r.Answer
+	s.Failures++
+}
+
+// failureMemory is how long an endpoint counts as failing after its last attempt, if the subscription has no message left to try.
+const failureMemory = 15 * time.Minute
+
+// Failing returns for how long all attempts have failed, or 0 if the endpoint is not known to fail. backlog is the number of the
+// subscription's undelivered messages.
+func (s *PushStatus) Failing(now time.Time, backlog int64) time.Duration {
+	if s.Failures == 0 || backlog == 0 && now.Sub(s.LastFailure) > failureMemory {
+		return 0
+	}
+	return max(now.Sub(s.FailingSince), time.Millisecond)
+}
+
+// TopicLoad is the load of a topic. A message counts once for each subscription that gets it.
+type TopicLoad struct {
+	Load
+	Subscriptions        map[SubscriptionID]*Load
+	FailingSubscriptions int  // subscriptions whose Load.Failing is not 0
+	Known                bool // false: the topic's leader did not reply in time, and the counts are zero
+}

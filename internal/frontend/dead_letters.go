@@ -1,0 +1,79 @@
+package frontend
+
+import (
+	"context"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+)
+
+// sourceOf returns the names of a dead letter's source. They are empty if the source was deleted or belongs to another account.
+func (g *Guard) sourceOf(t *Target, id api.QueueID) api.TraceLocation {
+	source, owner := g.unguarded.Place(id.Shard(0))
+	if owner != t.owner || source.Queue == "" && source.Subscription == "" {
+		return api.TraceLocation{Shard: id.Shard(0)}
+	}
+	return source
+}
+
+// SourceName returns the names of the queue or subscription that a message of the target has as its source. They are empty if the source
+// was deleted, or if the caller may not see it.
+func (b *Backend) SourceName(t Target, id api.QueueID) api.TraceLocation {
+	source := b.sourceOf(&t, id)
+	if t.isForeign() || source.String() == "" || !b.canSeeSource(&t, source) {
+		return api.TraceLocation{Shard: source.Shard}
+	}
+	return source
+}
+
+// DeadLetterSubscriptions lists the visible subscriptions that have the target as their dead-letter queue.
+func (b *Backend) DeadLetterSubscriptions(t Target) (list []api.TraceLocation) {
+	q := b.KnownQueue(t)
+	if q == nil || t.isForeign() {
+		return nil
+	}
+	for _, s := range b.unguarded.KnownSubscriptions(t.owner) {
+		source := api.TraceLocation{Shard: s.Subscription.ID.Shard(), Topic: s.Topic.Name, Subscription: s.Subscription.Name}
+		if s.Subscription.Push.DeadLetter == q.ID && b.canSeeSource(&t, source) {
+			list = append(list, source)
+		}
+	}
+	return list
+}
+
+// summaryTime is how long one request groups dead letters. It leaves time to respond before clients give up.
+const summaryTime = 3 * time.Second
+
+// SummarizeDeadLetters groups the ready dead letters that match the filters of look, from look.From on. The result has no messages. If
+// the queue is too long for one request, Next says where to continue.
+func (b *Backend) SummarizeDeadLetters(ctx context.Context, t Target, look api.Peek) (api.PeekResult, error) {
+	look.State, look.Back, look.Summarize = api.StateReady, false, true
+	if look.Dead == nil {
+		look.Dead = new(api.DeadLetterFilter)
+	}
+	all, began := api.PeekResult{Summary: new(api.DeadLetterSummary)}, clock.Instant(b.clock)
+	for {
+		_, page, err := b.peek(ctx, t, look)
+		if err != nil {
+			return all, err
+		}
+		if page.Summary != nil {
+			all.Summary.Add(page.Summary)
+		}
+		all.Searched, all.Next, look.From = all.Searched+page.Searched, page.Next, page.Next
+		if all.Next == nil || clock.Since(b.clock, began) > summaryTime {
+			all.Summary.Sort()
+			return all, nil
+		}
+	}
+}
+
+func (b *Backend) peek(ctx context.Context, t Target, look api.Peek) ([]api.Message, api.PeekResult, error) {
+	reply, err := api.Await(ctx, func(done func(*api.Reply, error)) api.Pending { return b.Start(t, &look, done) })
+	if err != nil {
+		return nil, api.PeekResult{}, err
+	}
+	page, err := api.ReadPayload[api.PeekResult](reply.Payload)
+	return reply.Messages, page, err
+}
