@@ -476,7 +476,9 @@ func TestChannelOfAnAccountObeysTheAllowedAddresses(t *testing.T) {
 func TestAdministratorWorksAtBothSites(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		p := startPartitionablePair(t)
-		awaitSites(t, func() bool { return min(p.a.meta.Table().SharedLevel(), p.b.meta.Table().SharedLevel()) >= api.FeatureAccountAdmin })
+		awaitSites(t, func() bool {
+			return min(p.a.meta.Table().SharedLevel(), p.b.meta.Table().SharedLevel()) >= api.FeatureAccountAdmin
+		})
 		shop, partner := p.north.newTeam("shop"), p.north.newTeam("partner")
 		shop.createQueue(t, "orders")
 		mustPost(t, shop.admin, adminapi.ChangeShare, adminapi.ShareChange{Do: "share", Share: adminapi.Share{Queue: "orders", With: partner.Number, Preset: "viewer"}})
