@@ -219,6 +219,9 @@ func (r *Reconciler) work(ctx context.Context, o workerResult, tasks []meta.Task
 			o.err = err
 		}
 	}
+	if ctx.Err() != nil { // the reconciler is stopping, so an error is no failure of the set
+		return
+	}
 	select {
 	case r.finished <- o:
 	case <-ctx.Done():
