@@ -1,6 +1,7 @@
 package cmqtest_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -155,6 +156,21 @@ func TestAdvanceRetriesPushDeliveries(t *testing.T) {
 	require.EqualValues(t, 4, attempts.Load(), "the first attempt and three retries")
 	require.Equal(t, counts{ready: 1}, countsOf(t, dead))
 	require.Equal(t, counts{ready: 4}, countsOf(t, log))
+}
+
+func TestAdvanceSendsAllStatusQueries(t *testing.T) {
+	t.Parallel()
+	srv := cmqtest.Start(t)
+	undecided := func(context.Context, string, string) client.State { return client.Undecided }
+	c := srv.NewClient(client.WithTCP(), client.WithChecker("payments", undecided))
+	q := createQueue(t, c, "payments", client.Settings{Transactional: new(true), MaxQueryCount: new(7)})
+	_, err := q.SendPrepared(t.Context(), "charge", time.Minute)
+	require.NoError(t, err)
+	srv.Advance(time.Hour)
+	prepared, err := srv.Client().Queue("payments").PreparedMessages(t.Context(), client.PreparedOptions{Undecided: true})
+	require.NoError(t, err)
+	require.Len(t, prepared, 1)
+	require.Equal(t, 7, prepared[0].Queries)
 }
 
 func TestAdvanceWaitsForDeliveriesToQueues(t *testing.T) {

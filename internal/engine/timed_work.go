@@ -16,12 +16,15 @@ type TimedWork struct {
 	Next time.Duration
 	// Polled counts the shards, of those that were passed to RunTimedWork, at which a long poll is waiting.
 	Polled int
+	// QueryPolls counts the waiting long polls for queries about prepared messages.
+	QueryPolls int
 }
 
 // Add combines the work of two sets.
 func (w *TimedWork) Add(other TimedWork) {
 	w.Busy = w.Busy || other.Busy
 	w.Polled += other.Polled
+	w.QueryPolls += other.QueryPolls
 	if other.Next != 0 && (w.Next == 0 || other.Next < w.Next) {
 		w.Next = other.Next
 	}
@@ -46,6 +49,11 @@ func (m *Machine) RunTimedWork(now int64, pushed []api.ShardID) TimedWork {
 		}
 		work.Busy = work.Busy || s.sweep || s.waitState != nil && s.waitState.loading
 		dueAt(s.sweepAt)
+		if queries := s.queryState(); queries != nil {
+			work.Busy = work.Busy || queries.inFlight
+			work.QueryPolls += len(queries.parked)
+			dueAt(queries.at)
+		}
 	}
 	for _, id := range pushed {
 		if s := m.views.byID[id]; s != nil && s.parkedCount() > 0 {

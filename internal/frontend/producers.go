@@ -87,6 +87,9 @@ const (
 	maxQueryBackoff = 5 * time.Second
 )
 
+// QueryPollKey is the key for clock.Task.Block during a long poll for queries. Push workers use shard ids, which are never 0.
+const QueryPollKey = 0
+
 // NewProducers creates the Producers of a node; Close stops it. Connection ids start at a random value, because prepared messages
 // store them beyond the life of the process.
 func NewProducers(node api.NodeID, backend Queries, log *slog.Logger) *Producers {
@@ -124,7 +127,8 @@ func (p *Producers) Register(queue Target, number uint64, to Producer) {
 		ctx, stop := context.WithCancel(p.ctx)
 		q = &producerQueue{key: key, stop: stop}
 		p.queues[key] = q
-		p.wg.Go(func() { p.forwardQueries(ctx, q) })
+		task := clock.StartTask(p.clock)
+		p.wg.Go(func() { p.forwardQueries(ctx, task, q) })
 	}
 	if !q.has(number) {
 		q.conns = append(q.conns, producerConn{number, queue.name, queue.caller.Principal, to})
@@ -182,11 +186,14 @@ func (p *Producers) Close() {
 }
 
 // forwardQueries polls for the queue's queries and forwards them, until the queue's last producer has left or the queue is deleted.
-func (p *Producers) forwardQueries(ctx context.Context, q *producerQueue) {
+func (p *Producers) forwardQueries(ctx context.Context, task *clock.Task, q *producerQueue) {
+	defer task.End()
 	defer q.stop()
 	retry := minQueryBackoff
 	for ctx.Err() == nil {
+		task.Block(QueryPollKey)
 		reply, err := Ask(ctx, p.backend, q.key.owner, q.key.queue, &api.Queries{Max: queryBatchSize, Wait: queriesWait})
+		task.Resume()
 		if err == nil {
 			for _, query := range reply.Queries {
 				p.forwardQuery(q, query)
@@ -204,7 +211,7 @@ func (p *Producers) forwardQueries(ctx context.Context, q *producerQueue) {
 		case ctx.Err() == nil:
 			p.log.Debug("could not fetch the prepared messages whose producers are due for a status query; the queries are delayed", "queue", q.key.queue, "error", err)
 		}
-		clock.Wait(ctx, p.clock, retry, nil)
+		task.Wait(ctx, retry, nil)
 		retry = min(2*retry, maxQueryBackoff)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/engine"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/node"
 )
 
@@ -27,7 +28,7 @@ var errStillBusy = errors.New("the server was busy for a minute, probably with a
 //
 // One jump would give wrong results. If a message's last lock ends after 12 hours and its retention after 4 days, one jump of 5 days would
 // let it expire instead of dead-lettering it. So the clock jumps from one piece of work to the next, and only while the nodes are idle.
-// Advance waits for sweeps, transfers, jobs and push deliveries. It does not wait for clients.
+// Advance waits for sweeps, transfers, jobs, status queries and push deliveries. It does not wait for clients.
 func Advance(ctx context.Context, c *clock.Offset, d time.Duration, nodes ...*node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, advanceTimeout)
 	defer cancel()
@@ -76,12 +77,16 @@ func awaitIdle(ctx context.Context, c *clock.Offset, nodes []*node.Node) (next t
 //
 // Replica sets start tasks, and tasks write to replica sets. So the nodes are idle only if no task ran while the sets were queried. A
 // blocked task is a push worker in a long poll, and its key is the polled shard. It is idle only if the set has not answered that poll.
+// The same applies to the task that polls for the status queries of a transactional queue.
 func timedWork(ctx context.Context, c *clock.Offset, nodes []*node.Node) (all engine.TimedWork, err error) {
 	before := c.AwaitTasks(ctx)
-	pushed := make([]api.ShardID, len(before.Blocked))
-	for i, key := range before.Blocked {
-		pushed[i] = api.ShardID(key)
+	var pushed []api.ShardID
+	for _, key := range before.Blocked {
+		if key != frontend.QueryPollKey {
+			pushed = append(pushed, api.ShardID(key))
+		}
 	}
+	queryPolls := len(before.Blocked) - len(pushed)
 	for _, n := range nodes {
 		work, err := n.RunTimedWork(ctx, pushed)
 		if err != nil {
@@ -91,6 +96,6 @@ func timedWork(ctx context.Context, c *clock.Offset, nodes []*node.Node) (all en
 	}
 	after := c.Tasks()
 	tasksRan := before.Running || after.Running || before.Resumes != after.Resumes
-	all.Add(engine.TimedWork{Busy: tasksRan || all.Polled < len(pushed), Next: after.Next})
+	all.Add(engine.TimedWork{Busy: tasksRan || all.Polled < len(pushed) || all.QueryPolls < queryPolls, Next: after.Next})
 	return all, nil
 }

@@ -85,14 +85,14 @@ func Dev(a *app.App, start NodeStarter) *cobra.Command {
 	d.conf.Storage.SegmentBytes = devSegment
 	cmd := &cobra.Command{
 		Use: "dev", Short: "run a cluster on this machine, without configuration", Args: d.checkArgs,
-		Long: "Runs a cluster in one process until Ctrl-C, and prints how to use it. Without --in-memory, messages are stored as durably as in any\n" +
-			"other cluster. With --nodes 3, the nodes use the directories node1, node2 and node3 in the data directory, and each node's\n" +
+		Long: "Runs a cluster in one process until Ctrl-C, and prints how to use it. Messages are stored on disk, as in production, unless you\n" +
+			"give --in-memory. With --nodes 3, the nodes use the directories node1, node2 and node3 in the data directory, and each node's\n" +
 			"ports are 10 higher than those of the previous node (7670, 7680, 7690).\n" +
 			"A free port is chosen if you give port 0, or if a default port is in use.\n\n" +
 			"When all nodes are ready, their addresses are written to ports.json in the data directory. The access key is created at the first\n" +
 			"start, and saved there in dev.json. CMQ_SECRET_ID and CMQ_SECRET_KEY are used only at the first start.\n\n" +
-			"--apply FILE creates and changes queues, topics and subscriptions like cmq apply --push-secrets, before ports.json is written and\n" +
-			"\"cmq is ready\" is printed. If the file cannot be applied, cmq dev stops with an error. For the file format, see: cmq apply --help\n\n" +
+			"--apply FILE creates or updates the queues, topics and subscriptions in FILE, including their push secrets. cmq dev reports that it is\n" +
+			"ready only after that. If the file cannot be applied, cmq dev stops with an error. For the file format, see: cmq apply --help\n\n" +
 			"--demo creates the queues and the topic of a small shop, and sends and consumes about 2 orders a second, so that the web console has\n" +
 			"something to show. Their names begin with " + demo.Prefix + ". They stay in the data directory, and their messages expire after an hour.\n\n" +
 			inMemoryHelp +

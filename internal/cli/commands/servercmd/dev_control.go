@@ -60,9 +60,10 @@ func devAdvance(a *app.App) *cobra.Command {
 func devReset(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reset", Short: "delete all data of an in-memory server", Args: cmdline.ExactArgs(),
-		Long: "Deletes all data of a server that runs with cmq dev --in-memory, ends its faults, and returns its clock to real time. It then creates\n" +
-			"the queues and topics of --apply again, as the files defined them when the server started. The addresses and the access key stay the\n" +
-			"same. Clients have to connect again, and the traffic of --demo stops. A reset waits for a running advance.",
+		Long: "Deletes all data of a server that runs with cmq dev --in-memory, ends its faults, and returns its clock to real time. The addresses and\n" +
+			"the first access key stay the same; all other keys are deleted. Clients have to connect again, and the traffic of --demo stops.\n\n" +
+			"If the server was started with --apply, the reset creates those queues and topics again. It does not read the files again.\n" +
+			"If cmq dev advance is running, the reset starts when that command has finished.",
 	}
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {

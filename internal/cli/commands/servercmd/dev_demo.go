@@ -38,7 +38,8 @@ func runDemo(ctx context.Context, stderr io.Writer, target devTarget) error {
 	go func() {
 		defer close(done)
 		if err := demo.Run(ctx, c); err != nil && ctx.Err() == nil {
-			fmt.Fprintf(stderr, "cmq: the demo has stopped: %v; the cluster keeps running, and the next cmq dev --demo starts the demo again\n", err)
+			fmt.Fprintf(stderr, "cmq: the demo has stopped: %v; that is expected after a reset, or if you deleted a queue of the demo; "+
+				"the cluster keeps running, and the next cmq dev --demo starts the demo again\n", err)
 		}
 	}()
 	<-ctx.Done()

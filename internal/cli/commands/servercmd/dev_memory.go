@@ -29,15 +29,15 @@ const (
 )
 
 const inMemoryHelp = "--in-memory runs one node for the tests of an application. Its data is lost when it stops. The commands below advance its clock,\n" +
-	"reset it and inject faults. It writes files only if you give --data-dir: its addresses in ports.json, a lock file, a link to the\n" +
-	"program, and the certificate of --tls. With -o json, it prints its addresses and its access key as one line when it is ready.\n\n"
+	"reset it and inject faults. It writes no files unless you give --data-dir. That directory then holds ports.json, a lock file, a link\n" +
+	"to the cmq program and, with --tls, the certificate. With -o json, it prints its addresses and its access key as one line when it is ready.\n\n"
 
 // addInMemoryFlags adds the flags of the in-memory mode.
 func (d *devCluster) addInMemoryFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&d.inMemory, "in-memory", false, "run a server for tests, with its data in memory and a clock that can be advanced")
-	f.StringVar(&d.anyAWSKey, "any-aws-key", "", "with --in-memory: accept any AWS access key, on a loopback address only; --any-aws-key=all "+
-		"allows other addresses, and lets every caller reset the server, advance its clock and inject faults")
+	f.StringVar(&d.anyAWSKey, "any-aws-key", "", "with --in-memory: accept any AWS access key; --http-addr must be a loopback address; with "+
+		"--any-aws-key=all the server may listen on any address, and any client can reset it, advance its clock and inject faults")
 	f.Lookup("any-aws-key").NoOptDefVal = anyKeyOnLoopback
 }
 
