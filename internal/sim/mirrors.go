@@ -68,6 +68,9 @@ func (p *sitePair) observeUnits(r *replica) {
 		if now.Role == api.MirrorNone || now.Role == was.Role && now.Position == was.Position && now.Reported == was.Reported && now.set == was.set {
 			continue
 		}
+		if was.Role == api.MirrorNone && now.Role == api.MirrorActive { // a unit is never fenced before it is mirrored
+			l.served[s] = p.w.now
+		}
 		*l.sides[s] = now
 		if now.Role != was.Role || now.Position.FailoverEpoch != was.Position.FailoverEpoch {
 			p.w.trace.logf(p.w.now, "%s (%d) is %s at site %d, set %d, at %+v", q.name, q.shard, now.Role, s.id, r.set, now.Position)

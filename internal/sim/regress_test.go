@@ -68,6 +68,7 @@ var regressions = []struct {
 	{"a poll waited beside a message that a fenced receive had reserved", Config{Seed: 0x1a3b13d, Mode: Liveness, Steps: 15000, Nodes: 3, Sites: true}},
 	{"an unlink was interrupted after the link was removed, and a demoted queue was never served again", Config{Seed: 0x1a54892, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 	{"a backup left out a message that was damaged on the leader and deleted during the backup", Config{Seed: 0x1a6d220, Mode: Safety, Steps: 15000, Nodes: 3}},
+	{"the checker missed messages that expired before their queue was mirrored", Config{Seed: 0x1a831f2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 }
 
 func TestRegressions(t *testing.T) {
