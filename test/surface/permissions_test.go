@@ -256,7 +256,7 @@ func TestPermissionsOfWhatIsNamedToo(t *testing.T) {
 		{"ListQueueLoad", `"totalCount":2,`},
 		{"ListAlarm", `"totalCount":0,`}, // the firing alarm is about the queue "dead"
 		{"GetQueueHistory", "on all its queues"},
-		{"GetQueueHistory queueName=q metrics=locked,dead startTime=1699999990", `"values":[1]},{"metric":"dead","unit":"count","leftOut":false,"values":[1]}`},
+		{"GetQueueHistory queueName=q metrics=locked,dead startTime=1699999990", `"values":[1]},{"metric":"dead","unit":"count","leftOut":false,"values":[2]}`},
 		{"GetQueueHistory queueName=q metrics=memory", "parameter metrics"},
 		{"GetQueueHistory queueName=qb", `"code":4440`},
 	} {

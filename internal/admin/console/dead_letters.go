@@ -142,6 +142,8 @@ func (v *pageRequest) beginsWithDeadLetters(q *queueHead) bool {
 
 func (v *pageRequest) heldDeadLetters(q *queueHead) (*heldDeadLetters, error) {
 	held := &heldDeadLetters{Filter: url.Values{}}
+	v.r.Form.Del("selection") // after a rejected action, the page shows the whole list again
+	v.r.Form.Del("message")
 	for _, name := range filterParameters {
 		if value := v.r.FormValue(name); value != "" {
 			held.Filter.Set(name, value)

@@ -88,7 +88,9 @@ func TestGroupSelectAndActOnDeadLetters(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(s.postAccepted(path, "do", "download", "selection", "1", "message", ids[1])), &one))
 	require.Subset(t, one, map[string]any{"msgId": ids[1], "msgBody": "order 1", "originalQueueName": "orders", "originalDeadLetterError": "no customer 1"})
 
-	require.Contains(t, s.postRefused(path, "do", "redrive", "selection", "1"), "Select at least one")
+	status, page := s.post(path, "do", "redrive", "selection", "1")
+	require.Equal(t, http.StatusConflict, status)
+	require.Regexp(t, `(?s)Select at least one.*by cause and source: 5<`, page)
 	s.confirm("", path, "do", "redrive", "selection", "1", "message", ids[0], "message", ids[2])
 	s.awaitReady("orders", 2)
 	s.awaitText("jobs", "job-done")
@@ -109,7 +111,9 @@ func TestEditADeadLetterAndSendItToItsSource(t *testing.T) {
 	s.awaitReady("failed", 1)
 
 	edit := s.follow(s.page("queue/failed/dead-letters"), "Edit")
-	require.Contains(t, s.postRefused(edit, "body", "typed", "header", "no separator"), "class=")
+	status, again := s.post(edit, "body", "typed", "header", "no separator")
+	require.Equal(t, http.StatusConflict, status)
+	require.Contains(t, again, "\ntyped</textarea>", "a rejected form keeps the input")
 	trace := s.postAccepted(edit, "body", "a\r\nc", "header", "kept= x \r\nadded=z")
 	require.Contains(t, trace, "the dead letter was deleted")
 	require.Regexp(t, `Copy of dead letter <a href="[^"]*">`+id, trace)
