@@ -3,11 +3,15 @@ package protocol
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 )
+
+// pushStatus matches the fields that depend on how many deliveries have been attempted so far.
+var pushStatus = regexp.MustCompile(`,"lastErrorTime":\d+,"lastError":"status 404","consecutiveFailures":\d+,"failingSince":\d+`)
 
 // TestHTTPTopicResponses checks the successful response of the actions on topics and subscriptions byte for byte.
 func TestHTTPTopicResponses(t *testing.T) {
@@ -42,7 +46,8 @@ func TestHTTPTopicResponses(t *testing.T) {
 
 		r.advance(time.Second)
 		r.want(r.do("SetSubscriptionAttributes", "topicName=news", "subscriptionName=sub", "notifyStrategy=BACKOFF_RETRY", "notifyContentFormat=CLOUDEVENTS", "filterTag.1=red", "filterTag.2=蓝"), success)
-		r.want(r.do("GetSubscriptionAttributes", "topicName=news", "subscriptionName=sub"), `{"code":0,"message":"","requestId":"1","topicOwner":"1","msgCount":1,"protocol":"http","protocal":"http","endpoint":"`+hook+`","notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"CLOUDEVENTS","createTime":1700000001,"lastModifyTime":1700000002,"filterTag":["red","蓝"],"filterTags":["red","蓝"],"bindingKey":[],"bindindKey":[]}`)
+		settings := pushStatus.ReplaceAllString(r.do("GetSubscriptionAttributes", "topicName=news", "subscriptionName=sub"), "")
+		r.want(settings, `{"code":0,"message":"","requestId":"1","topicOwner":"1","msgCount":1,"protocol":"http","protocal":"http","endpoint":"`+hook+`","notifyStrategy":"BACKOFF_RETRY","notifyContentFormat":"CLOUDEVENTS","createTime":1700000001,"lastModifyTime":1700000002,"filterTag":["red","蓝"],"filterTags":["red","蓝"],"bindingKey":[],"bindindKey":[]}`)
 		r.want(r.do("ClearSubscriptionFilterTags", "topicName=news", "subscriptionName=sub"), success)
 		if answer := r.ok("GetSubscriptionAttributes", "topicName=news", "subscriptionName=sub"); !strings.Contains(answer, `"filterTag":[],"filterTags":[]`) {
 			t.Errorf("tags are not cleared: %s", answer)
