@@ -42,7 +42,7 @@ func TestAdministratorManagesItsAccount(t *testing.T) {
 	for _, lang := range []string{"zh", "en"} {
 		shop.postAccepted("look", "lang", lang)
 		for path, want := range map[string]string{
-			"": "CreateKey", "access": "anna", "access/policies": "account-admin", "access/explain": "anna", "access/shares": `name="with"`,
+			"": map[string]string{"en": "CreateKey", "zh": "创建密钥"}[lang], "access": "anna", "access/policies": "account-admin", "access/explain": "anna", "access/shares": `name="with"`,
 			"access/quotas": shopNumber, "audit": "shop/lead", "audit?only=changes&search=anna": "<ins>orders</ins>", "audit?as=csv": "user anna", "usage": "shop",
 			"alarms": "cmq alarm list", "alarms/rules": "deep", "alarms/rule?rule=deep": "deep", "alarms/silences": "shop/lead", "alarms/channels": "webhook",
 			"alarms/history": "cmq alarm history", "queue/orders/activity": "CreateQueue", "queue/orders/permissions": "anna",

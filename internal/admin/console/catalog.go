@@ -16,6 +16,7 @@ type catalog struct {
 	Code  string // the language code that browsers use
 	texts map[string]string
 
+	terms       map[string]string   // empty for English
 	serverTexts func() []serverText // compiled on first use; empty for English
 }
 
@@ -23,8 +24,8 @@ type catalog struct {
 var languages = sync.OnceValue(func() []*catalog { return []*catalog{readCatalog("en"), readCatalog("zh")} })
 
 func readCatalog(code string) *catalog {
-	w := &catalog{Code: code}
-	w.serverTexts = sync.OnceValue(func() []serverText { return compileServerTexts(readServerTranslations(code)) })
+	w := &catalog{Code: code, terms: readTranslations("terms", code)}
+	w.serverTexts = sync.OnceValue(func() []serverText { return compileServerTexts(readTranslations("server", code)) })
 	text, err := catalogFiles.ReadFile("words/" + code + ".json")
 	if err == nil {
 		err = json.Unmarshal(text, &w.texts)

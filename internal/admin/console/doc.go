@@ -10,7 +10,8 @@
 //
 // The server renders the pages (pages/*.html), including charts, and they work without JavaScript. The modules in static refresh the
 // numbers and add keyboard and pointer support and local time. All links are relative, so a proxy can serve the console under
-// another path. The texts are in words/*.json, one file per language.
+// another path. The texts are in words/*.json, one file per language; server_texts.go and terms.go translate the
+// texts that other packages write in English.
 //
 // Start with routes.go, which lists the pages. The shared code is in session.go (authentication), page_request.go (one request),
 // admin_client.go (calls to the admin handler), input.go (parsing), view.go, catalog.go and chart.go (formatting), form.go (settings

@@ -35,9 +35,9 @@ const namesPattern = `((?:, |\S)+)`
 // Limits on the work for one text, which may contain a user's input. Longer texts are not translated.
 const maxTranslatedBytes, maxTranslatedParts = 2000, 16
 
-// readServerTranslations returns the file of a language, or nil if the language has none.
-func readServerTranslations(code string) (entries map[string]string) {
-	file, err := catalogFiles.ReadFile("words/server-" + code + ".json")
+// readTranslations returns the entries of words/KIND-CODE.json, or nil if the language has no such file.
+func readTranslations(kind, code string) (entries map[string]string) {
+	file, err := catalogFiles.ReadFile("words/" + kind + "-" + code + ".json")
 	if err != nil {
 		return nil
 	}

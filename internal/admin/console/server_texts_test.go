@@ -51,7 +51,7 @@ func TestTranslatedServerTextsExist(t *testing.T) {
 		}
 		return nil
 	}))
-	entries := readServerTranslations("zh")
+	entries := readTranslations("server", "zh")
 	require.NotEmpty(t, entries)
 	for key, translation := range entries {
 		assert.True(t, inSource[key], "the server no longer has this text; update its key in words/server-zh.json: %s", key)
@@ -100,4 +100,18 @@ func TestDurationsInTheUsersLanguage(t *testing.T) {
 		assert.Equal(t, short, standardDuration(strings.ReplaceAll(chinese, " ", "")))
 	}
 	assert.Equal(t, "今天", standardDuration("今天"))
+}
+
+func TestAuditTargetsKeepNames(t *testing.T) {
+	for target, want := range map[string]string{
+		"key AKID1 of user queue":               "密钥 AKID1 属于 用户 queue",
+		"user topic of site":                    "用户 topic 属于 site",
+		"key AKID1 of operators":                "密钥 AKID1 属于 运维人员",
+		"queue shop/set with node as viewer":    "队列 shop/set 共享给 node 权限 查看者",
+		"rule old (warning): active > 1 for 0s": "规则 old (warning): active > 1 for 0s",
+		"of":                                    "属于",
+	} {
+		assert.Equal(t, want, languages()[1].auditTarget(target))
+		assert.Equal(t, target, languages()[0].auditTarget(target))
+	}
 }

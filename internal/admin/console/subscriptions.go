@@ -102,6 +102,9 @@ func (v *pageRequest) formatField(s *api.Subscription) *field {
 	case current.OfSNS():
 		formats = options(api.FormatSNS, api.FormatSNSRaw)
 	}
+	for i := range formats {
+		formats[i].Label = v.catalog.term(formats[i].Label)
+	}
 	flagValue := func(format string) []string { return []string{strings.ReplaceAll(strings.ToLower(format), "_", "-")} }
 	return &field{Name: "format", Flag: "format", Each: flagValue, Label: v.t("subscription.format"), Now: string(current), Options: formats}
 }

@@ -54,6 +54,7 @@ func templateFuncs(w *catalog, c clock.Clock) template.FuncMap {
 		"milli": time.UnixMilli, "quote": shellQuote, "tidy": normalizeText, "measure": w.formatMetricValue, "metric": w.metricName, "subject": w.subjectName,
 		"translate": func(text string) string { return escapeControls(w.translate(text)) },
 		"duration":  w.localDuration, "rule": w.ruleTitle, "indented": indentedBody,
+		"term": w.term, "target": w.auditTarget,
 		"link": link, "dict": dict, "list": func(values ...any) []any { return values },
 	}
 }
