@@ -249,6 +249,6 @@ func begin(t *testing.T, script string, flags ...string) (*cluster, *tab) {
 func (b *tab) asOperator(menu string) {
 	b.t.Helper()
 	b.press(menu)
-	b.awaitText("cmq key create --operator")
+	b.awaitText("operator key")
 	b.signIn(b.c.newKey("--operator"))
 }
