@@ -469,6 +469,7 @@ func TestChannelOfAnAccountObeysTheAllowedAddresses(t *testing.T) {
 		mustPost(t, operator, adminapi.ChangeAlarms, test)
 		_, err = adminapi.ChangeAlarms.Call(t.Context(), shop.admin, &test)
 		require.ErrorContains(t, err, "did not arrive")
+		require.ErrorContains(t, err, "push.allow")
 		require.NotContains(t, err.Error(), "127.0.0.1")
 	})
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/frontend/proxy"
 	"github.com/opencmq/cmq/internal/iam/policy"
 )
@@ -56,25 +58,24 @@ func (a *authenticator) accountKeyOf(r *http.Request) *api.AccessKey {
 	return nil
 }
 
-var errNeedsAccountKey = adminapi.Errorf(adminapi.CodeForbidden, "the request must be signed with the key of an account: the key is unknown, disabled "+
-	"or expired, its secret is incorrect, a proxy has changed the header Host, or the clocks of the client and the node are minutes apart")
+var errNeedsAccountKey = adminapi.Errorf(adminapi.CodeForbidden, "the request must be signed with the key of an account: the key is unknown, "+
+	"its secret is incorrect, a proxy has changed the header Host, or the clocks of the client and the node are minutes apart")
 
 // authorizeAccount returns the caller if key, which may be nil, has signed the request and may use the endpoint. The handler must then
 // limit the request to the caller's account: see scope.
 func (a *authenticator) authorizeAccount(r *http.Request, route *adminapi.Route, key *api.AccessKey, client netip.AddrPort, body []byte) (api.Actor, error) {
 	s, _ := adminapi.SignatureOf(r)
 	now := signingTime()
-	refuse := func(by api.Actor, action, why string) {
-		if client.IsValid() {
-			by.Address = client.Addr().String() // without the port, so that equal refusals share a record
-		}
-		a.RecordRefusal(api.AuditCount{Actor: by, Action: action, Refusal: why})
-	}
-	if key == nil || !key.Enabled || key.Expired(a.Clock.Now()) || now.Sub(s.Time).Abs() > adminapi.MaxClockSkew || !s.SignedBy(r, body, []byte(key.Secret)) {
-		refuse(api.Actor{Key: s.ID[:min(len(s.ID), 64)]}, "Sign", "wrong signature of an admin request")
+	if key == nil || now.Sub(s.Time).Abs() > adminapi.MaxClockSkew || !s.SignedBy(r, body, []byte(key.Secret)) {
+		a.refuse(api.Actor{Key: s.ID[:min(len(s.ID), 64)], Address: proxy.Format(client)}, "Sign", "wrong signature of an admin request")
 		return api.Actor{}, errNeedsAccountKey
 	}
-	actor := api.Actor{Account: key.Owner, User: cmp.Or(key.User, key.Owner), Key: key.ID}
+	actor := api.Actor{Account: key.Owner, User: cmp.Or(key.User, key.Owner), Key: key.ID, Address: proxy.Format(client)}
+	if !key.Enabled || key.Expired(a.Clock.Now()) {
+		why := a.whyUnusable(key)
+		a.refuse(actor, route.Pattern(), why)
+		return api.Actor{}, adminapi.Errorf(adminapi.CodeForbidden, "%s", why)
+	}
 	// The console calls in the same process. It counts its pages toward the quotas itself, and its signatures cannot be overheard.
 	fromNetwork := atClientAddress(r) || adminConnOf(r) != nil
 	if fromNetwork {
@@ -84,11 +85,16 @@ func (a *authenticator) authorizeAccount(r *http.Request, route *adminapi.Route,
 	}
 	if route.Access == adminapi.AccountAdmin {
 		if !a.IsAdministrator(actor.User) {
-			refuse(actor, route.Pattern(), "not an account administrator")
-			return api.Actor{}, errNotAdministrator(key)
+			a.refuse(actor, route.Pattern(), "not an account administrator")
+			return api.Actor{}, errNotAdministrator(a.Meta.Table(), key)
 		}
 		if fromNetwork {
 			if err := a.accounts.rejectReplay(key.Owner, s, now); err != nil {
+				return api.Actor{}, err
+			}
+		}
+		if route.Method == http.MethodPost {
+			if err := a.changes.take(key.Owner, len(body), now); err != nil {
 				return api.Actor{}, err
 			}
 		}
@@ -96,14 +102,42 @@ func (a *authenticator) authorizeAccount(r *http.Request, route *adminapi.Route,
 	if route.Path != adminapi.GetCaller.Path { // the command line asks this before it decides whether to use the key
 		a.accounts.markUsed(key.ID)
 	}
-	actor.Address = proxy.Format(client)
 	return actor, a.requireCluster()
 }
 
-func errNotAdministrator(key *api.AccessKey) error {
-	user := cmp.Or(key.User, "USER")
-	return adminapi.Errorf(adminapi.CodeForbidden, "this key is not an operator key, and its user is not an administrator of account %s; an operator or "+
-		"an administrator can appoint any user but the root user with: cmq user grant %s %s --account %[1]s", key.Owner, user, policy.AccountAdmin)
+// refuse adds a refused request to the audit log.
+func (a *authenticator) refuse(by api.Actor, action, why string) {
+	if client, err := netip.ParseAddrPort(by.Address); err == nil {
+		by.Address = client.Addr().String() // without the port, so that equal refusals share a record
+	}
+	a.RecordRefusal(api.AuditCount{Actor: by, Action: action, Refusal: why})
+}
+
+// auditForbidden records a refusal if a handler has forbidden the request of an account's key.
+func (a *authenticator) auditForbidden(ctx context.Context, route *adminapi.Route, err error) {
+	if adminapi.CodeOf(err) == adminapi.CodeForbidden && !scopeOf(ctx).isOperator() {
+		a.refuse(api.ActorOf(ctx), route.Pattern(), err.Error())
+	}
+}
+
+// whyUnusable returns the reason why a key that is disabled or has expired cannot be used.
+func (a *authenticator) whyUnusable(key *api.AccessKey) string {
+	table, s := a.Meta.Table(), scope(key.Owner)
+	u, stored, err := userOfKey(s, table, key.ID)
+	if err != nil || u == nil { // it has just been deleted
+		return fmt.Sprintf("key %s is disabled", key.ID)
+	}
+	return cmp.Or(whyDisabled(s, table, u, stored, a.Clock.Now()), fmt.Sprintf("key %s is disabled", key.ID))
+}
+
+func errNotAdministrator(table *meta.Table, key *api.AccessKey) error {
+	account := cmp.Or(table.AccountName(key.Owner), key.Owner)
+	if key.User == "" {
+		return adminapi.Errorf(adminapi.CodeForbidden, "this key is not an operator key; it belongs to the root user of account %s, who is not an administrator; "+
+			"use the key of a user with the preset %s", account, policy.AccountAdmin)
+	}
+	return adminapi.Errorf(adminapi.CodeForbidden, "user %s is not an administrator of account %s; ask an administrator to run: cmq user grant %[1]s %[3]s",
+		table.UserName(key.User), account, policy.AccountAdmin)
 }
 
 // maxSignaturesPerAccount limits the unexpired signatures that a node remembers for one account, and so the account's admin requests.

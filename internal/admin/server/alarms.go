@@ -106,6 +106,7 @@ func (h *monitoringHandlers) alarmsToAdmin(o alarmOwner, offset, limit int, omit
 	for _, s := range o.table.SilencesOf(o.number, h.Clock.Now()) {
 		shown := *s
 		shown.Rule, shown.AccountName = api.PlainName(s.Rule), o.table.AccountName(s.Account)
+		shown.By = monitor.ActorShownTo(o.number, s.By)
 		out.Silences = append(out.Silences, shown)
 	}
 	return out

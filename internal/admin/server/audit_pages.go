@@ -151,9 +151,14 @@ func (q *auditQuery) add(line []byte) bool {
 }
 
 func (q *auditQuery) wants(r *adminapi.AuditRecord) bool {
-	return r.Time >= auditTime(q.from) && (q.account == "" || r.Account == q.account || r.Owner == q.account) &&
+	return r.Time >= auditTime(q.from) && (q.account == "" || r.Account == q.account || r.Owner == q.account || isSharedWith(r, q.account)) &&
 		(q.only == "" || r.Category() == q.only) && (q.queue == "" || q.isAboutQueue(r)) &&
 		(q.search == "" || bytes.Contains(bytes.ToLower(api.Payload(r)), []byte(q.search)))
+}
+
+// isSharedWith reports whether a record is about a share or an offer that the account receives.
+func isSharedWith(r *adminapi.AuditRecord, account string) bool {
+	return slices.ContainsFunc(r.Changes, func(c api.ValueChange) bool { return c.Field == "with" && cmp.Or(c.New, c.Old) == account })
 }
 
 func (q *auditQuery) isAboutQueue(r *adminapi.AuditRecord) bool {
@@ -166,7 +171,7 @@ func (q *auditQuery) isAboutQueue(r *adminapi.AuditRecord) bool {
 }
 
 // view returns a record as the caller may see it. An account sees that an operator or another account has acted on its resources, but
-// gets no names from outside the account, and no key or address of an operator.
+// gets only the number of that account: no name, user, key or address.
 func (q *auditQuery) view(stored api.Audited) adminapi.AuditRecord {
 	r := adminapi.AuditRecord{Audited: stored}
 	r.AccountName, r.UserName = cmp.Or(r.AccountName, q.table.AccountName(r.Account)), cmp.Or(r.UserName, q.table.UserName(r.User))
@@ -175,8 +180,8 @@ func (q *auditQuery) view(stored api.Audited) adminapi.AuditRecord {
 	}
 	if !q.scope.includes(r.Account) {
 		r.AccountName, r.UserName = "", ""
-		if r.Account == api.Operators {
-			r.Actor = api.Actor{Account: api.Operators}
+		if r.Account != "" { // a wrong signature and an SNS link have no account
+			r.Actor = api.Actor{Account: r.Account}
 		}
 	}
 	if !q.scope.includes(r.Owner) {

@@ -45,6 +45,7 @@ type authenticator struct {
 	seen map[string]time.Time // used signatures with their expiry; each node accepts a signature once
 
 	accounts accountRequests
+	changes  changeLimiter
 
 	ownerUnknown sync.Once // logs that this operating system does not tell the owner of a socket
 }

@@ -56,6 +56,7 @@ func (s *Server) bindHTTP(route adminapi.Route, handler http.HandlerFunc) {
 func bindGet[Response any](s *Server, e adminapi.Get[Response], handler func(context.Context, url.Values) (Response, error)) {
 	s.bind(binding{e.Route, func(w http.ResponseWriter, r *http.Request, _ []byte) {
 		response, err := handler(r.Context(), declaredParams(&e.Route, r))
+		s.auth.auditForbidden(r.Context(), &e.Route, err)
 		writeResponse(w, &e.Route, response, err)
 	}})
 }
@@ -76,6 +77,7 @@ func bindPostWithQuery[Request, Response any](
 			return
 		}
 		response, err := handler(adminapi.WithWarnings(r.Context(), w.Header()), declaredParams(&e.Route, r), request)
+		s.auth.auditForbidden(r.Context(), &e.Route, err)
 		for _, text := range w.Header().Values(adminapi.WarningHeader) {
 			s.node.Log.Warn("an operator was warned", "warning", text)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -59,7 +60,7 @@ func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainR
 	if on.Kind == policy.Subscription && on.Subscription == "" && !answer.Allowed {
 		answer.Reason += fmt.Sprintf("; this result is for all subscriptions of the topic; to check a single subscription, give %s/NAME", on.Name)
 	}
-	if off := h.whyDisabled(table, u, key); off != "" {
+	if off := whyDisabled(scopeOf(ctx), table, u, key, h.Clock.Now()); off != "" {
 		answer.Allowed, answer.Reason = false, off
 	}
 	return answer, nil
@@ -107,9 +108,12 @@ func sharePreset(x *api.Sharing) string {
 }
 
 // whyDisabled returns the reason why the user, or the key if it is not nil, cannot authenticate, or "".
-func (h *accessHandlers) whyDisabled(table *meta.Table, u *api.User, key *api.AccessKey) string {
+func whyDisabled(s scope, table *meta.Table, u *api.User, key *api.AccessKey, now time.Time) string {
 	for _, number := range []string{u.Account, u.HomeAccount} {
 		if a := table.Account(number); a != nil && !a.Enabled {
+			if !s.includes(number) {
+				return fmt.Sprintf("user %s is a guest from an account that is disabled", u.Name)
+			}
 			return fmt.Sprintf("account %s (%s) is disabled", a.Number, a.Name)
 		}
 	}
@@ -118,7 +122,7 @@ func (h *accessHandlers) whyDisabled(table *meta.Table, u *api.User, key *api.Ac
 		return fmt.Sprintf("user %s is disabled", u.Name)
 	case key != nil && !key.Enabled:
 		return fmt.Sprintf("key %s is disabled", key.ID)
-	case key != nil && key.Expired(h.Clock.Now()):
+	case key != nil && key.Expired(now):
 		return fmt.Sprintf("key %s has expired", key.ID)
 	}
 	return ""

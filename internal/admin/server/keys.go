@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -89,9 +88,33 @@ func (h *accessHandlers) checkKeyOwner(s scope, account, user string) error {
 	return nil
 }
 
-// maxKeysOfAccount is the number of keys at which an account administrator can create no more. The cluster's limit on keys is shared by
-// all accounts.
-const maxKeysOfAccount = 200
+// All accounts share the cluster's limit on keys, so account administrators have lower limits.
+const (
+	maxKeysOfAccount = 200
+	reservedKeys     = 1_000 // of meta.MaxKeys; only operators can create them
+)
+
+// checkKeyLimits returns an error if the caller may not add a key to the cluster's keys.
+func checkKeyLimits(s scope, keys []*api.AccessKey) error {
+	own := 0
+	for _, k := range keys {
+		if k.Owner == string(s) {
+			own++
+		}
+	}
+	switch {
+	case s.isOperator() && len(keys) >= meta.MaxKeys:
+		return adminapi.Errorf(adminapi.CodeConflict, "the cluster has %d keys, which is the maximum; delete an unused key", meta.MaxKeys)
+	case s.isOperator():
+	case own >= maxKeysOfAccount:
+		return adminapi.Errorf(adminapi.CodeConflict, "the account has %d keys, which is the maximum for its administrators; "+
+			"delete an unused key, or ask an operator to create this one", maxKeysOfAccount)
+	case len(keys) >= meta.MaxKeys-reservedKeys:
+		return adminapi.Errorf(adminapi.CodeConflict, "the cluster is close to its limit of %d keys, and the remaining keys are reserved for operators; "+
+			"ask an operator to create this key", meta.MaxKeys)
+	}
+	return nil
+}
 
 // createKey creates a random access key. If the request names no owner, the key belongs to the root user of the caller's account, or of
 // the first account for an operator.
@@ -129,7 +152,7 @@ func (h *accessHandlers) createKey(ctx context.Context, c *adminapi.KeyChange) (
 		return h.generateKey(ctx, u.Account, "", c.Expires)
 	}
 	k, err = h.generateKey(ctx, u.Account, u.Number, c.Expires)
-	if errors.Is(err, api.ErrKeyLimit) {
+	if errors.Is(err, api.ErrKeyLimit) && userToAdmin(ctx, h.Meta.Table(), u).Keys >= meta.MaxKeysOfUser {
 		err = adminapi.Errorf(adminapi.CodeConflict, "user %s already has two keys, which is the maximum: "+
 			"find the unused key with cmq key list, and delete it", u.Name)
 	}
@@ -143,9 +166,8 @@ func (h *accessHandlers) generateKey(ctx context.Context, owner, user string, ex
 	if err := h.checkKeyOwner(s, owner, user); err != nil {
 		return adminapi.Key{}, err
 	}
-	if !s.isOperator() && len(slices.DeleteFunc(h.Meta.Table().Keys(), func(k *api.AccessKey) bool { return k.Owner != owner })) >= maxKeysOfAccount {
-		return adminapi.Key{}, adminapi.Errorf(adminapi.CodeConflict, "the account has %d keys, which is the maximum for its administrators; "+
-			"delete an unused key, or ask an operator to create this one", maxKeysOfAccount)
+	if err := checkKeyLimits(s, h.Meta.Table().Keys()); err != nil {
+		return adminapi.Key{}, err
 	}
 	key := api.AccessKey{ID: "AKID" + randomHex(8), Secret: randomHex(16), Owner: owner, User: user, Enabled: true}
 	if !expires.IsZero() {

@@ -35,7 +35,7 @@ func (s scope) account(table *meta.Table, nameOrNumber string) (*api.Account, er
 	if own := table.Account(string(s)); own != nil && (nameOrNumber == "" || s.isNamed(table, nameOrNumber)) {
 		return own, nil
 	}
-	return nil, adminapi.Errorf(adminapi.CodeForbidden, "this key can only be used for account %s (%s); leave out --account", s, table.AccountName(string(s)))
+	return nil, adminapi.Errorf(adminapi.CodeForbidden, "this key belongs to account %s and cannot access other accounts", table.AccountName(string(s)))
 }
 
 // isNamed reports whether the text is the name or the number of the caller's own account.

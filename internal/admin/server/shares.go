@@ -76,7 +76,8 @@ func (h *accessHandlers) changeShare(ctx context.Context, c *adminapi.ShareChang
 	case c.Do == "unshare" && (s.includes(x.Owner) || s.includes(x.With)):
 		x, err = h.unshare(ctx, table, x)
 	case c.Do == "share" || c.Do == "accept" || c.Do == "unshare":
-		err = adminapi.Errorf(adminapi.CodeForbidden, "this key can only share the queues and topics of account %s, and accept or end its shares", s)
+		err = adminapi.Errorf(adminapi.CodeForbidden, "this key belongs to account %s and cannot change the shares of other accounts; "+
+			"only the owner offers a share, and only the receiving account accepts it", table.AccountName(string(s)))
 	default:
 		err = errUnknownAction(c.Do, "a share", "share, accept or unshare")
 	}
@@ -117,7 +118,7 @@ func (h *accessHandlers) share(ctx context.Context, table *meta.Table, x *api.Sh
 }
 
 func errShareNameTaken(table *meta.Table, x *api.Sharing) error {
-	return adminapi.Errorf(adminapi.CodeConflict, "account %s already uses the name %s; use --as to share the queue or topic under another name",
+	return adminapi.Errorf(adminapi.CodeConflict, "account %s already uses the name %s; choose a different name with --as",
 		table.AccountName(x.With), x.As)
 }
 

@@ -1,13 +1,11 @@
 package app
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,9 +17,6 @@ import (
 const AccountAdminHelp = "Operators run these commands at an admin address: see cmq key. An account's administrator runs them for that account, with the\n" +
 	"endpoint and the access key of any client command. To appoint an administrator: cmq user grant USER account-admin"
 
-// probeTimeout limits the question whether the access key is an administrator's. An operator waits this long if the endpoint is down.
-const probeTimeout = 3 * time.Second
-
 // accountAccess decides whether a command acts as the user of an access key instead of as an operator, and then sends its requests to
 // the endpoint.
 type accountAccess struct {
@@ -29,6 +24,7 @@ type accountAccess struct {
 
 	decided, useKey bool
 	caller          *adminapi.Caller // the answer of the endpoint, if it was asked
+	undecidable     error            // why the command can act neither with the key nor as an operator
 }
 
 // AccountAdminFlags is OperatorFlags for a command that account administrators may run too. It also adds TargetFlags.
@@ -65,7 +61,7 @@ func (o *Operator) hasOperatorEnvironment() bool {
 
 // chosen reports whether the command uses the access key. Flags decide first, then the operator's environment variables. Without either,
 // the key is used if it is an administrator's, so that a script which has an application's key in its environment still acts as an operator.
-func (x *accountAccess) chosen(o *Operator) bool {
+func (x *accountAccess) chosen(o *Operator) (bool, error) {
 	if !x.decided {
 		x.decided = true
 		switch {
@@ -73,24 +69,11 @@ func (x *accountAccess) chosen(o *Operator) bool {
 		case slices.ContainsFunc([]string{"endpoint", "secret-id", "secret-key", "context"}, x.cmd.Flags().Changed):
 			x.useKey = true
 		case !o.hasOperatorEnvironment():
-			x.useKey = x.isAdministrator(o.App)
+			x.useKey, x.undecidable = x.isAdministrator(o)
 		}
 	}
 	o.App.ActsAsAccount = x.useKey
-	return x.useKey
-}
-
-func (x *accountAccess) isAdministrator(a *App) bool {
-	ctx, cancel := context.WithTimeout(x.cmd.Context(), probeTimeout)
-	defer cancel()
-	_ = x.call(a, func(c *adminapi.Client) error { // without an answer, the command acts as an operator
-		caller, err := adminapi.GetCaller.Call(ctx, c, nil)
-		if err == nil {
-			x.caller = &caller
-		}
-		return err
-	})
-	return x.caller != nil && x.caller.Administrator
+	return x.useKey, x.undecidable
 }
 
 // explainFailure says why the access key was not used, after a request as an operator has failed with err.

@@ -71,8 +71,12 @@ func (o *Operator) KeepConnections() (closeAll func()) {
 // Call passes a client to request, and prepares the error of request for the command line. The client prints the warnings of responses. Each
 // call reads the secret file again, so a long command keeps working while the cluster's secret is replaced.
 func (o *Operator) Call(request func(*adminapi.Client) error) error {
-	if o.account != nil && o.account.chosen(o) {
-		return o.account.call(o.App, request)
+	if o.account != nil {
+		if useKey, err := o.account.chosen(o); err != nil {
+			return err
+		} else if useKey {
+			return o.account.call(o.App, request)
+		}
 	}
 	c, err := adminapi.NewClient(o.Admin)
 	if err != nil {

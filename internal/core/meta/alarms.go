@@ -16,7 +16,7 @@ type alarms struct {
 	channels *stringMap[*api.AlarmChannel]
 	silences *numberMap[uint64, *api.Silence]
 	active   *numberMap[uint64, *api.Alarm]
-	events   *numberMap[uint64, *api.AlarmEvent] // the newest api.MaxAlarmEvents
+	events   *numberMap[uint64, *api.AlarmEvent] // see trimAlarmEvents
 
 	lastSilence uint64
 }
@@ -40,8 +40,12 @@ type AlarmCommand interface {
 }
 
 func (s *State) changeAlarms(c AlarmCommand) Result {
+	last := s.LastAlarmEvent()
 	if !c.apply(s) {
 		return Result{Err: api.ErrParameters}
+	}
+	if s.LastAlarmEvent() != last {
+		s.trimAlarmEvents()
 	}
 	s.changed()
 	return Result{}
@@ -197,9 +201,6 @@ func (c *UpdateAlarms) apply(s *State) bool {
 func (s *State) recordAlarm(change api.AlarmChange, a api.Alarm) *api.AlarmEvent {
 	e := &api.AlarmEvent{Number: s.LastAlarmEvent() + 1, Time: s.wallTime(), Change: change, Alarm: a}
 	s.alarms.events.Set(e.Number, e)
-	if s.alarms.events.Len() > api.MaxAlarmEvents {
-		s.alarms.events.DeleteMin()
-	}
 	if change == api.AlarmCleared {
 		s.alarms.active.Delete(a.ID)
 	} else {

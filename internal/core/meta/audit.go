@@ -76,10 +76,20 @@ func (c *WithActor) execute(s *State) Result {
 // without a record and no record without a change. old is the result of auditedResource before the command.
 func (s *State) audit(c Command, old *auditedResource) {
 	if action, on := describeForAudit(c); action != "" {
-		if _, drops := c.(*DropShare); drops && old != nil && old.setting("offered").value == "true" { // the command has only the offer's internal name
-			action, on = "EndShareOffer", "account "+old.owner
+		now := s.auditedResource(c)
+		r := withChanges(api.Audited{Actor: s.actor, Action: action, On: on}, old, now)
+		switch c := c.(type) {
+		case *DropShare: // the command has only the name in the receiving account
+			if old != nil {
+				r.Action = choose(old.setting("offered").value == "true", "EndShareOffer", action)
+				r.On = resourcePrefix(c.Topic) + old.owner + "/" + old.setting(choose(c.Topic, "topic", "queue")).value + " with " + c.With
+			}
+		case *PutShare: // the receiving account finds its records by this value, so a change of the preset has it too
+			if old != nil && now != nil {
+				r.Changes = append(r.Changes, api.ValueChange{Field: "with", New: c.Share.With})
+			}
 		}
-		s.appendAudit(withChanges(api.Audited{Actor: s.actor, Action: action, On: on}, old, s.auditedResource(c)))
+		s.appendAudit(r)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// maxKeys is the maximum number of access keys in a cluster. It is far more than operators can manage in practice.
-const maxKeys = 10_000
+// MaxKeys is the maximum number of access keys in a cluster.
+const MaxKeys = 10_000
 
 // PutKey adds an access key that does not expire. Below api.FeatureKeyManagement it also replaces a key with the same id.
 type PutKey struct{ Key api.AccessKey }
@@ -54,7 +54,7 @@ func (c *PutKey) execute(s *State) Result {
 	case s.level < api.FeatureKeyManagement:
 	case known:
 		return Result{Err: api.ErrKeyExists}
-	case s.keys.Len() >= maxKeys:
+	case s.keys.Len() >= MaxKeys:
 		return Result{Err: api.ErrKeyLimit}
 	default:
 		s.histories.Set(c.Key.ID, &KeyHistory{Created: s.nowTime()})

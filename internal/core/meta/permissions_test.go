@@ -246,7 +246,7 @@ func TestPermissionsAgainstModel(t *testing.T) {
 				a, u, k := accounts.Draw(t, "account"), names.Draw(t, "user"), rapid.IntRange(1, 3).Draw(t, "key")
 				id := fmt.Sprint("k", k, "-", number(a, u))
 				want := known(m.users, a+" "+u, api.ErrUserNotExist)
-				if has := under(m.keys, a+" "+u); want == nil && !slices.Contains(has, a+" "+u+" "+id) && len(has) >= maxKeysOfUser {
+				if has := under(m.keys, a+" "+u); want == nil && !slices.Contains(has, a+" "+u+" "+id) && len(has) >= MaxKeysOfUser {
 					want = api.ErrKeyLimit
 				}
 				if step(&AddKey{api.AccessKey{ID: id, Secret: "s", Owner: a, User: number(a, u), Enabled: true, Expires: int64(k)}}, want) {

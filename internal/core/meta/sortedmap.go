@@ -44,9 +44,6 @@ func (m *numberMap[K, V]) MaxKey() K {
 	return K(key)
 }
 
-// DeleteMin deletes the entry with the smallest key.
-func (m *numberMap[K, V]) DeleteMin() { m.tree.PopMin() }
-
 // Scan calls yield for all entries in ascending order, until it returns false.
 func (m *numberMap[K, V]) Scan(yield func(K, V) bool) { m.Ascend(0, yield) }
 

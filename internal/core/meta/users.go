@@ -13,7 +13,7 @@ import (
 const (
 	maxUsers      = 1_000
 	maxGrants     = 200 // per user
-	maxKeysOfUser = 2   // two are needed to rotate a key; root users have no such limit, because programs of old clusters share their keys
+	MaxKeysOfUser = 2   // two are needed to rotate a key; root users have no such limit, because programs of old clusters share their keys
 )
 
 // CreateUser adds a user to an account. The proposer chooses the user's number at random.
@@ -206,7 +206,7 @@ func (c *AddKey) execute(s *State) Result {
 		return Result{}
 	case known:
 		return Result{Err: api.ErrKeyExists}
-	case s.keys.Len() >= maxKeys || len(s.keysOfUser(u.Number)) >= maxKeysOfUser:
+	case s.keys.Len() >= MaxKeys || len(s.keysOfUser(u.Number)) >= MaxKeysOfUser:
 		return Result{Err: api.ErrKeyLimit}
 	}
 	key := c.Key

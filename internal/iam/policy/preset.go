@@ -27,7 +27,7 @@ var presets = []Preset{
 	{Name: "producer", Help: "send and publish messages, and view settings", classes: []Class{View, Send}},
 	{Name: "manager", Help: "everything", classes: []Class{View, Send, Receive, Manage}},
 	{Name: "viewer", Help: "view settings and message counts, but not messages", classes: []Class{View}},
-	{Name: AccountAdmin, Help: "everything, and manage the account's users, keys, policies, shares and alarms, and read its usage and audit log",
+	{Name: AccountAdmin, Help: "all actions; also manage the account's users, keys, policies, shares and alarms, and read its usage and audit log",
 		classes: []Class{View, Send, Receive, Manage}},
 
 	{Name: "QCloudCmqQueueFullAccess", Help: "all actions on queues", fixed: []string{"cmqqueue:*", "*"}},

@@ -223,13 +223,13 @@ func isSentTo(a *api.Alarm, ch *api.AlarmChannel) bool {
 // notificationOf builds the notification from the claimed events that concern the channel.
 func notificationOf(table *meta.Table, ch *api.AlarmChannel, cluster string) *notify.Notification {
 	owner := api.OwnerOfName(ch.Name)
-	note := &notify.Notification{Cluster: cluster, Channel: api.PlainName(ch.Name), Advice: map[string]string{}, Lost: int(ch.Claimed - ch.Sent + ch.Missed)}
+	note := &notify.Notification{Cluster: cluster, Channel: api.PlainName(ch.Name), Advice: map[string]string{}}
+	note.Lost = int(ch.Missed) + table.DeletedAlarmEvents(owner, ch.Sent, ch.Claimed)
 	for _, r := range RulesOf(table, owner) {
 		note.Advice[api.PlainName(r.Name)] = r.Advice
 	}
 	stamp := int64(0) // keeps ids unique when event numbers repeat after a restore from backup
 	for e := range table.AlarmEvents(ch.Sent, ch.Claimed) {
-		note.Lost--
 		stamp = max(stamp, e.Time.UnixMilli())
 		if concerns(e, ch) {
 			shown := *e

@@ -46,20 +46,34 @@ func VisibleTo(table *meta.Table, owner string) func(*api.Alarm) bool {
 }
 
 // ShownTo returns a copy of an alarm for an owner that sees it. The copy has plain names of rules and channels, and the name of the
-// account. An account does not get the cluster's channels, or the name and the comment of an operator who acknowledged the alarm.
+// account. An account does not get the cluster's channels, the key id or address of an operator who acknowledged the alarm, or the
+// operator's comment on an alarm of the cluster's rules.
 func ShownTo(table *meta.Table, owner string, stored *api.Alarm) api.Alarm {
 	a := *stored
 	a.Rule, a.Channels, a.AccountName = api.PlainName(a.Rule), api.PlainNames(a.Channels), table.AccountName(a.Account)
 	if api.OwnerOfName(stored.Rule) != owner {
 		a.Channels = nil
 		if AcknowledgedByOperator(stored) {
-			a.AcknowledgedBy, a.Comment = api.Operators, ""
+			a.Comment = ""
 		}
 	}
+	a.AcknowledgedBy = ActorShownTo(owner, a.AcknowledgedBy)
 	return a
 }
 
-// AcknowledgedByOperator reports whether the last acknowledgement is an operator's. Only the users of accounts are named with a slash.
+// ActorShownTo returns api.Alarm.AcknowledgedBy or api.Silence.By for an owner. An account gets api.Operators instead of the key id or
+// the address of an operator.
+func ActorShownTo(owner, actor string) string {
+	if owner != "" && actor != "" && !isUserOfAccount(actor) {
+		return api.Operators
+	}
+	return actor
+}
+
+// isUserOfAccount reports whether an actor has the form ACCOUNT/USER.
+func isUserOfAccount(actor string) bool { return strings.Contains(actor, "/") }
+
+// AcknowledgedByOperator reports whether the last acknowledgement is an operator's.
 func AcknowledgedByOperator(a *api.Alarm) bool {
-	return !a.Acknowledged.IsZero() && !strings.Contains(a.AcknowledgedBy, "/")
+	return !a.Acknowledged.IsZero() && !isUserOfAccount(a.AcknowledgedBy)
 }

@@ -145,6 +145,11 @@ func userGrant(a *app.App, do, short string) *cobra.Command {
 		for i := range max(len(*queues), len(*topics)) {
 			scopes = append(scopes, adminapi.Grant{Policy: args[1], Queue: elementOrEmpty(*queues, i), Topic: elementOrEmpty(*topics, i)})
 		}
+		if do == "grant" && args[1] == policy.AccountAdmin {
+			if err := warnIfPresetIsHidden(o, cmd, *account); err != nil {
+				return err
+			}
+		}
 		var u adminapi.User
 		for _, g := range scopes {
 			var err error
@@ -155,6 +160,18 @@ func userGrant(a *app.App, do, short string) *cobra.Command {
 		return showGrants(a, u)
 	}
 	return cmd
+}
+
+// warnIfPresetIsHidden warns if the account has a policy with the name of the preset for administrators.
+func warnIfPresetIsHidden(o *app.Operator, cmd *cobra.Command, account string) error {
+	list, err := app.Fetch(cmd, o, adminapi.ListPolicies, ofAccount(account))
+	for _, p := range list.Policies {
+		if !p.Preset && strings.EqualFold(p.Name, policy.AccountAdmin) {
+			fmt.Fprintf(o.App.Stderr, "cmq: warning: the account has its own policy named %s, so this command attaches that policy and does not "+
+				"appoint an administrator; to use the preset, first run: cmq policy delete %[1]s\n", p.Name)
+		}
+	}
+	return err
 }
 
 // elementOrEmpty returns list[i], or "" if i is out of range.

@@ -30,7 +30,7 @@ func Alarm(a *app.App) *cobra.Command {
 			"channel to be notified by webhook, email or chat.\n\n" + app.AccountAdminHelp + "\n\n" +
 			"Each account has its own rules, channels and silences, which do not affect those of the cluster. Operators see them with --owner.",
 	}
-	cmd.PersistentFlags().String("owner", "", "`ACCOUNT` whose own alarms and settings to use (default: an administrator's own account, or the cluster)")
+	cmd.PersistentFlags().String("owner", "", "use the alarms, rules, channels and silences of this `ACCOUNT` (default: the administrator's account; for an operator, the cluster)")
 	cmd.AddCommand(alarmList(a), alarmHistory(a), alarmAck(a), alarmSilence(a), alarmSilences(a), alarmUnsilence(a), alarmRuleCommand(a), alarmChannelCommand(a))
 	return cmdline.Group(cmd)
 }

@@ -39,6 +39,9 @@ func failureOf(err error, to *Destination) *Failure {
 		if to.OfAccount {
 			f.Text = cause.Public()
 		}
+		if to.OfAccount && cause.Reason == push.Refused {
+			f.Text = "the channel's address is not allowed; use a public address, or ask an operator to add it to the setting push.allow"
+		}
 		if cause.Reason == push.TimedOut {
 			f.Text = "the receiver of the notification did not answer in time"
 		}

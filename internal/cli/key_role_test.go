@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
+	"github.com/opencmq/cmq/internal/cli/exit"
+)
+
+// TestOnlyOrdinaryKeysFallBackToTheOperator runs commands with a key in the environment that the endpoint does not confirm.
+func TestOnlyOrdinaryKeysFallBackToTheOperator(t *testing.T) {
+	withDev(t, filepath.Join(t.TempDir(), "d"), func(p servercmd.NodeAddrs, _ *devRun) {
+		admin := p.Admin
+		runIn := func(environ []string, code int, line string) (stdout, stderr string) {
+			t.Helper()
+			var out, errs bytes.Buffer
+			a := &app.App{Stdout: &out, Stderr: &errs, Environ: environ, AdminAddr: admin}
+			require.Equal(t, code, run(a, startNode, strings.Fields(line)), "%s with %s: %s", line, environ, &errs)
+			return out.String(), errs.String()
+		}
+		operator := func(line string) string {
+			out, _ := runIn(nil, exit.OK, line)
+			return out
+		}
+		newKey := func(user string) (k printedKey) {
+			require.NoError(t, json.Unmarshal([]byte(operator("key create -o json --account shop "+user)), &k))
+			return k
+		}
+		check := func(endpoint, id, secret string, code int, want ...string) {
+			t.Helper()
+			out, errs := runIn([]string{"CMQ_ENDPOINT=" + endpoint, "CMQ_SECRET_ID=" + id, "CMQ_SECRET_KEY=" + secret}, code, "account list")
+			require.Equal(t, code == exit.OK, strings.Contains(out, "other"), "only an operator sees the other account")
+			for _, text := range want {
+				require.Contains(t, errs, text)
+			}
+		}
+		throttling := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "over quota", http.StatusTooManyRequests) }))
+		defer throttling.Close()
+		closed := httptest.NewServer(nil)
+		closed.Close()
+		up, down := "http://"+p.HTTP, closed.URL
+
+		for _, line := range []string{"account create shop", "account create other", "user create lead --account shop", "user create app --account shop"} {
+			operator(line)
+		}
+		lead, ordinary := newKey("lead"), newKey("app")
+		check(up, "AKIDunknown", "x", exit.OK) // the cluster has no administrator yet
+		check(throttling.URL, "AKIDunknown", "x", exit.Failure, "over quota", "another cluster")
+		operator("user grant lead account-admin --account shop")
+
+		check(up, lead.SecretID, "mistyped", exit.Failure, "its secret is incorrect", "user lead, an administrator", "--admin")
+		check(up, lead.SecretID+"x", lead.SecretKey, exit.Failure, "mistyped id", "--admin")
+		check(up, lead.SecretID, "", exit.Usage, "no access key", "--admin")
+		check(throttling.URL, lead.SecretID, lead.SecretKey, exit.Failure, "over quota", "--admin")
+		check(down, lead.SecretID, lead.SecretKey, exit.Unreachable, down+" cannot be reached", "--admin")
+		runIn([]string{"CMQ_CONTEXT=mistyped", "HOME=" + t.TempDir()}, exit.Usage, "account list")
+
+		check(up, ordinary.SecretID, "stale", exit.OK)
+		check(throttling.URL, ordinary.SecretID, ordinary.SecretKey, exit.OK)
+		check(down, ordinary.SecretID, ordinary.SecretKey, exit.OK)
+		newKey("lead") // so that the cluster still has an administrator's key
+		for _, change := range []string{"key disable ", "key delete --yes "} {
+			operator(change + ordinary.SecretID)
+			check(up, ordinary.SecretID, ordinary.SecretKey, exit.OK)
+			operator(change + lead.SecretID)
+			check(up, lead.SecretID, lead.SecretKey, exit.Failure, "user lead, an administrator")
+		}
+
+		file := filepath.Join(t.TempDir(), "policy.json")
+		require.NoError(t, os.WriteFile(file, []byte(`{"version":"2.0","statement":[{"effect":"allow","action":"*","resource":"*"}]}`), 0o600))
+		operator("policy import account-admin " + file + " --account shop")
+		_, warning := runIn(nil, exit.OK, "user grant app account-admin --account shop")
+		require.Contains(t, warning, "does not appoint an administrator")
+
+		admin = down
+		check(throttling.URL, lead.SecretID, lead.SecretKey, exit.Failure, "over quota", down+" cannot be reached")
+	})
+}
