@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -128,7 +129,12 @@ type ResendOptions struct {
 	Body     *string           // nil: unchanged
 	Headers  map[string]string // replace all headers; nil: unchanged
 	Keep     bool              // do not delete the dead letter
-	Position string            // PeekedMessage.Position, which saves a search; may be empty
+	Position string            // PeekedMessage.Position, so that the server need not search the whole queue; may be empty
+
+	// SourceID is the dead letter's Origin.QueueID. It or Position is required if dead letters of several sources have the same id.
+	SourceID string
+	// RemoveAttributes has the names of attributes to remove. Headers cannot remove an attribute that is not valid as a header.
+	RemoveAttributes []string
 }
 
 // Resent is the result of Resend.
@@ -136,6 +142,10 @@ type Resent struct {
 	ID      string // of the copy
 	To      Place  // zero if the caller may not see the name
 	Deleted bool   // the dead letter was deleted; false with Keep, or if the deletion failed after the copy was stored
+
+	SourceID string // the id of To
+	// AlreadyRemoved is set if another request resent, redrove or deleted the dead letter at the same time. To may then get the message twice.
+	AlreadyRemoved bool
 }
 
 // Resend sends a copy of the dead letter with this id to the queue or subscription that it came from, and then deletes the dead letter.
@@ -150,6 +160,12 @@ func (q *Queue) Resend(ctx context.Context, id string, o ResendOptions) (*Resent
 		text, _ := json.Marshal(o.Headers) // a map of strings always has a JSON form
 		params = append(params, Param{"msgHeaders", string(text)})
 	}
+	if o.SourceID != "" {
+		params = append(params, Param{"originalQueueId", o.SourceID})
+	}
+	if len(o.RemoveAttributes) > 0 {
+		params = append(params, Param{"removeAttributes", strings.Join(o.RemoveAttributes, ",")})
+	}
 	if o.Keep {
 		params = append(params, Param{"keepOriginal", "true"})
 	}
@@ -158,11 +174,13 @@ func (q *Queue) Resend(ctx context.Context, id string, o ResendOptions) (*Resent
 	}
 	var out struct {
 		wireSource
-		ID      string `json:"msgId"`
-		Deleted bool   `json:"originalDeleted"`
+		ID       string `json:"msgId"`
+		Deleted  bool   `json:"originalDeleted"`
+		Removed  bool   `json:"originalAlreadyRemoved"`
+		SourceID string `json:"originalQueueId"`
 	}
 	if err := q.c.call(ctx, "ResendMessage", params, onlyUnsent, &out); err != nil {
 		return nil, err
 	}
-	return &Resent{ID: out.ID, To: out.place(), Deleted: out.Deleted}, nil
+	return &Resent{ID: out.ID, To: out.place(), Deleted: out.Deleted, SourceID: out.SourceID, AlreadyRemoved: out.Removed}, nil
 }

@@ -59,6 +59,28 @@ type PeekedMessage struct {
 	DeadLetterError  string // the text that the consumer passed to DeadLetter, if State is StateDead
 	Position         string // its position in the queue, which does not change
 	Size             int    // size of the whole body in bytes; Body may be truncated
+
+	// Attributes has all attributes of an SQS or SNS message. It is empty if Headers has all of them, and all have the type String.
+	Attributes MessageAttributes
+}
+
+// MessageAttributes is a JSON list of the attributes of an SQS or SNS message, or empty.
+type MessageAttributes string
+
+// MessageAttribute is an attribute of an SQS or SNS message. Either Text or Binary is set.
+type MessageAttribute struct {
+	Name   string `json:"name"`
+	Type   string `json:"type"` // String, Number or Binary, optionally followed by a period and a label
+	Text   string `json:"value,omitempty"`
+	Binary []byte `json:"valueBase64,omitempty"`
+}
+
+// All returns the attributes, sorted by name. It returns nil if a is empty or not valid.
+func (a MessageAttributes) All() (list []MessageAttribute) {
+	if json.Unmarshal([]byte(a), &list) != nil {
+		return nil
+	}
+	return list
 }
 
 // PeekPage is one page of a queue's messages. A page may have few or no messages even if it is not the last.
@@ -147,6 +169,7 @@ type wirePeeked struct {
 	FromReason   string          `json:"originalDeadLetterReason"`
 	FromError    string          `json:"originalDeadLetterError"`
 	Headers      json.RawMessage `json:"msgHeaders"`
+	Attributes   json.RawMessage `json:"msgAttributes"`
 	GroupID      string          `json:"groupId"`
 	DedupID      string          `json:"dedupId"`
 	Priority     Priority        `json:"priority"`
@@ -159,6 +182,7 @@ func (w *wirePeeked) message() PeekedMessage {
 		NextVisible: unixOrZero(w.NextVisible), DequeueCount: w.DequeueCount, Headers: Headers(w.Headers),
 		GroupID: w.GroupID, DedupID: w.DedupID, Priority: w.Priority,
 	}}
+	m.Attributes = MessageAttributes(w.Attributes)
 	if w.Exact != nil {
 		m.Body = string(w.Exact)
 	}

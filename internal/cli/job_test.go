@@ -119,7 +119,7 @@ func TestDryRunCountsMovableMessages(t *testing.T) {
 		require.Contains(t, errs, fmt.Sprintf(": %d\n", len(want)), args)
 	}
 	_, _, errs := call(t, url, "", "queue", "redrive", "dead", "--dry-run")
-	require.Contains(t, errs, "would be skipped, because they are not dead letters of a source that exists and that this key may see: 2")
+	require.Contains(t, errs, "would be skipped, because they are not dead letters, or their source was deleted or is hidden from this key: 2")
 }
 
 // TestJobThatEndsEarlyReportsWhy checks that the waiting command prints the reason and advice.

@@ -109,5 +109,5 @@ func TestDeadLettersShowTheirSourceQueue(t *testing.T) {
 	require.Regexp(t, ` elsewhere, expired `, out, "not any more, or never, with a policy for this queue")
 	letter["originalQueueId"] = "queue-3"
 	_, out, _ = call(t, endpoint, "", "queue", "peek", "dead")
-	require.Regexp(t, ` queue-3, expired `, out, "it is deleted")
+	require.Regexp(t, ` queue-3 \(deleted or hidden\), expired `, out, "it is deleted")
 }

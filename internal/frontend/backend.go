@@ -13,14 +13,17 @@ import (
 
 // Backend is the API that the front ends call. Its methods are documented at the methods of Unguarded with the same names. Instead
 // of names they take a Target, which proves that the Guard has authorized the request.
-type Backend struct{ Guard }
+type Backend struct {
+	Guard
+	resendLocks queueLocks
+}
 
 // NewBackend wraps u with authorization checks.
 func NewBackend(u Unguarded) *Backend { return NewBackendWithClock(u, nil) }
 
 // NewBackendWithClock is like NewBackend, but evaluates the time conditions of policies with c. A nil c means the real clock.
 func NewBackendWithClock(u Unguarded, c clock.Clock) *Backend {
-	return &Backend{Guard{unguarded: u, clock: clock.OrReal(c)}}
+	return &Backend{Guard: Guard{unguarded: u, clock: clock.OrReal(c)}}
 }
 
 // unguardedFor returns the implementation that executes actions on t. It panics if t did not come from the Guard.
@@ -42,6 +45,9 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 		if err := b.checkJob(&t, job); err != nil {
 			done(nil, err)
 			return api.Answered{}
+		}
+		if job.Spec != nil || job.State == api.JobRunning {
+			done = b.excludeResends(&t, done)
 		}
 		done = b.redactingJob(t, done)
 	}

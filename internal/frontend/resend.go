@@ -1,9 +1,12 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/notification"
@@ -12,29 +15,44 @@ import (
 // Resend asks to send a copy of a dead letter, which may be edited, to the dead letter's source.
 type Resend struct {
 	ID      api.MsgID
-	From    *api.Position // the dead letter's position, which saves a search; may be nil
+	Source  api.QueueID   // the dead letter's source, because dead letters of several sources can have the same id; may be 0
+	From    *api.Position // with Source, where the search starts; without Source, the dead letter's exact position; may be nil
 	Body    []byte        // nil: unchanged
 	Headers *[]byte       // a result of api.ReadHeaders; nil: unchanged
+	Remove  []string      // the names of attributes to remove after Headers is applied
 	Keep    bool          // do not delete the dead letter
 }
 
 // Resent is the result of a Resend.
 type Resent struct {
-	ID      api.MsgID         // of the copy
+	ID      api.MsgID // of the copy
+	Source  api.QueueID
 	To      api.TraceLocation // see Backend.SourceName
 	Deleted bool              // the dead letter was deleted
+	// AlreadyRemoved is set if another request removed the dead letter while the copy was sent. The source may then get the message twice.
+	AlreadyRemoved bool
 }
 
 var (
 	errNoSuchMessage = api.ErrUnsupported("the queue has no message with this id; the dead letter may have been resent, redriven or deleted")
 	errNotDeadLetter = api.ErrUnsupported("the message is not a dead letter, so it has no source to be sent to")
-	errNotReady      = api.ErrUnsupported("the dead letter is in flight, so it cannot be deleted; wait until it is ready, or keep the original")
-	errSourceDeleted = api.ErrUnsupported("the source of the dead letter, or the queue of its subscription, has been deleted; move the message to another queue instead")
+	errNotReady      = api.ErrUnsupported("the dead letter is in flight, so it cannot be deleted; wait until it is ready, or keep it with --keep (keepOriginal in the API)")
+	errJobRunning    = api.ErrUnsupported("a running job may move or delete this dead letter; wait until the job has ended, or pause it")
+	errNoAttribute   = api.ErrUnsupported("removeAttributes names an attribute that the dead letter does not have")
 	errSharedResend  = api.ErrDenied("the queue belongs to another account, and only that account can resend its dead letters")
 )
 
+// errDestinationDeleted explains what to do with a dead letter of the target that cannot be resent.
+func errDestinationDeleted(t *Target, m *api.Message) error {
+	command := "cmq queue move-messages " + t.name + " TARGET --id " + m.ID.String() + " --from " + m.Source.Queue.String()
+	return api.ErrUnsupported("the queue or subscription that would get the copy has been deleted; move the dead letter to another queue with: " + command)
+}
+
 // Resend sends the copy, and then deletes the dead letter. So a failure between the two steps loses no message. The traces of both messages
 // name each other. It can fail like a Send, and with ErrUpgradePending.
+//
+// A replica set cannot lock a chosen message, so Resend can exclude only this node's other resends and the jobs that are already running.
+// It detects any other conflict afterwards; see Resent.AlreadyRemoved.
 func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (Resent, error) {
 	to := b.unguardedFor(&t)
 	switch {
@@ -51,13 +69,52 @@ func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (Resent, error
 	if err != nil {
 		return Resent{}, err
 	}
+	unlock, err := b.resendLocks.lock(ctx, &t)
+	if err != nil {
+		return Resent{}, err
+	}
+	defer unlock()
+	takenByJob, err := b.runningJobMatcher(ctx, t) // before the search, which would not notice a job that ends meanwhile
+	if err != nil {
+		return Resent{}, err
+	}
 	m, at, err := b.findDeadLetter(ctx, t, &r)
 	if err != nil {
 		return Resent{}, err
 	}
+	if !r.Keep && takenByJob(m) {
+		return Resent{}, errJobRunning
+	}
 	source := b.sourceOf(&t, m.Source.Queue)
 	if err := b.checkReturn(&t, source); err != nil {
 		return Resent{}, err
+	}
+	if err := r.edit(m); err != nil {
+		return Resent{}, err
+	}
+	reply, err := b.sendCopy(ctx, t, source, m)
+	if err != nil {
+		return Resent{}, err
+	}
+	result := Resent{ID: reply.IDs[0], Source: m.Source.Queue, To: b.SourceName(t, m.Source.Queue)}
+	if !r.Keep {
+		discard := &api.Discard{Spans: []api.Span{{Lane: at.Lane, Seq: at.Seq, N: 1}}}
+		reply, err = to.Follow(ctx, api.Request{Shard: q.ID.Shard(at.Ordinal), Call: discard, By: t.caller.traceCaller().WithRelated(result.ID)})
+		result.Deleted = err == nil && slices.Contains(reply.Numbers, 1) // an error would make the client send another copy
+		if err == nil && slices.Contains(reply.Numbers, 0) {
+			result.AlreadyRemoved = b.isRemoved(ctx, t, at)
+		}
+	}
+	return result, nil
+}
+
+// edit applies the edits to a dead letter.
+func (r *Resend) edit(m *api.Message) error {
+	before := api.AttributesOf(m.Headers).Typed
+	for _, name := range r.Remove {
+		if !slices.ContainsFunc(before, func(a api.TypedAttribute) bool { return a.Name == name }) {
+			return errNoAttribute
+		}
 	}
 	if r.Body != nil {
 		m.Body = r.Body
@@ -65,43 +122,78 @@ func (b *Backend) Resend(ctx context.Context, t Target, r Resend) (Resent, error
 	if r.Headers != nil {
 		m.Headers = api.WithHeaders(m.Headers, *r.Headers)
 	}
-	reply, err := b.sendCopy(ctx, t, source, m)
-	if err != nil {
-		return Resent{}, err
+	if len(r.Remove) > 0 {
+		all := api.AttributesOf(m.Headers)
+		all.Typed = slices.DeleteFunc(all.Typed, func(a api.TypedAttribute) bool { return slices.Contains(r.Remove, a.Name) })
+		m.Headers = all.Encode()
 	}
-	result := Resent{ID: reply.IDs[0], To: b.SourceName(t, m.Source.Queue)}
-	if !r.Keep {
-		discard := &api.Discard{Spans: []api.Span{{Lane: at.Lane, Seq: at.Seq, N: 1}}}
-		reply, err = to.Follow(ctx, api.Request{Shard: q.ID.Shard(at.Ordinal), Call: discard, By: t.caller.traceCaller().WithRelated(result.ID)})
-		result.Deleted = err == nil && slices.Contains(reply.Numbers, 1) // an error would make the client send another copy
-	}
-	return result, nil
+	return nil
 }
 
-// findDeadLetter returns the dead letter to resend, and its position.
+// runningJobMatcher returns a function that reports whether a job is running on the target, and has filters that match a message.
+func (b *Backend) runningJobMatcher(ctx context.Context, t Target) (func(*api.Message) bool, error) {
+	var job api.JobStatus
+	reply, err := Ask(ctx, b.unguarded, t.owner, t.name, &api.Job{})
+	if err == nil {
+		job, err = api.ReadPayload[api.JobStatus](reply.Payload)
+	}
+	if err != nil && !errors.Is(err, api.ErrNoJob) {
+		return nil, err
+	}
+	matches, err := job.Spec.Filter.Matcher()
+	return func(m *api.Message) bool {
+		return job.State == api.JobRunning && job.Spec.MatchesSource(m) && matches(m)
+	}, err
+}
+
+// isRemoved reports whether the message at a position is known to be deleted, or to be leaving the queue.
+func (b *Backend) isRemoved(ctx context.Context, t Target, at api.Position) bool {
+	_, page, err := b.peek(ctx, t, api.Peek{Max: 1, State: api.StateAll, From: &at})
+	return err == nil && (len(page.Messages) == 0 || page.Messages[0].At != at || !page.Messages[0].State.Remains())
+}
+
+// findDeadLetter returns the dead letter to resend, and its position. It fails if the request fits dead letters of several sources.
 func (b *Backend) findDeadLetter(ctx context.Context, t Target, r *Resend) (*api.Message, api.Position, error) {
-	for look := (api.Peek{Max: 1, ID: r.ID, From: r.From}); ; {
+	var found *api.Message
+	var details api.PeekedMessage
+	var sources []string
+	missing := errNoSuchMessage
+	look := api.Peek{Max: 1, State: api.StateAll, IDs: []api.MsgID{r.ID}, From: r.From}
+	if r.Source != 0 {
+		look.Dead = &api.DeadLetterFilter{Source: r.Source}
+	}
+	for more := true; more; {
 		messages, page, err := b.peek(ctx, t, look)
 		if err != nil {
 			return nil, api.Position{}, err
 		}
-		look.From = page.Next
-		if len(messages) > 0 {
-			switch found := page.Messages[0]; {
-			case !found.State.Remains(): // a message that was dead-lettered twice has a later position too
-				look.From = &api.Position{Ordinal: found.At.Ordinal, Lane: found.At.Lane, Seq: found.At.Seq + 1}
-			case messages[0].Source == nil:
-				return nil, found.At, errNotDeadLetter
-			case found.State == api.StateLocked && !r.Keep:
-				return nil, found.At, errNotReady
+		exact := r.Source == 0 && r.From != nil
+		for i := range messages {
+			switch m := &messages[i]; {
+			case !page.Messages[i].State.Remains(), exact && page.Messages[i].At != *r.From:
+			case m.Source == nil:
+				missing = errNotDeadLetter
 			default:
-				return &messages[0], found.At, nil
+				if found == nil {
+					found, details = m, page.Messages[i]
+				}
+				if name := cmp.Or(b.SourceName(t, m.Source.Queue).String(), m.Source.Queue.String()); !slices.Contains(sources, name) {
+					sources = append(sources, name)
+				}
 			}
 		}
-		if look.From == nil {
-			return nil, api.Position{}, errNoSuchMessage
-		}
+		look.From, more = page.Next, page.Next != nil && !exact && (r.Source == 0 || found == nil)
 	}
+	switch {
+	case found == nil:
+		return nil, details.At, missing
+	case len(sources) > 1:
+		return nil, details.At, api.ErrUnsupported("dead letters of several sources have this id: " + strings.Join(sources, ", ") +
+			"; choose one source with --from (originalQueueId in the API)")
+	case details.State == api.StateLocked && !r.Keep:
+		return nil, details.At, errNotReady
+	}
+	return found, details.At, nil
 }
 
 // sendCopy sends m, a dead letter with its edits, to its source. The dead letter of a subscription that forwards to a queue goes to that
@@ -120,7 +212,7 @@ func (b *Backend) sendCopy(ctx context.Context, t Target, source api.TraceLocati
 	q := b.unguarded.KnownQueue(t.owner, queue)
 	switch {
 	case q == nil:
-		return nil, errSourceDeleted
+		return nil, errDestinationDeleted(&t, m)
 	case t.caller.Plaintext && q.Attributes.SQS.RequireTLS:
 		return nil, errQueueNeedsTLS
 	}

@@ -84,6 +84,9 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 		for _, s := range table.Subscriptions(t.ID) {
 			one := loads.of(table, backlogs[0])
 			backlogs = backlogs[1:]
+			if s.Push.Paused { // it makes no attempts
+				one.Failing = 0
+			}
 			sum.Known, sum.Subscriptions[s.ID] = sum.Known && one.Known, &one.Load
 			sum.Add(&one.Load)
 			if one.Failing > 0 {

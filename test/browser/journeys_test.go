@@ -28,7 +28,7 @@ func TestFirstMessage(t *testing.T) {
 	b.press("Create the queue")
 	c.shell("cmq queue set hello --visibility-timeout 1h") // so that the receipt handle stays valid on a busy machine
 	b.fill("body", `{"hello": `)
-	b.awaitText("Not valid JSON")
+	b.awaitText("not valid JSON")
 	b.fill("body", `{"hello": "world"}`)
 	b.awaitText("Valid JSON")
 	b.screenshots("send")

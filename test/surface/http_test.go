@@ -76,7 +76,7 @@ PeekMessage queueName=many headerName=a headerValue=b
 PeekMessage queueName=many jsonPath=a jsonValue=b
 PeekMessage queueName=dead msgIds=1,2 originalQueueId=queue-00000002 originalDeadLetterReason=consumer originalDeadLetterError=x
 ListDeadLetterGroups queueName=dead
-ResendMessage queueName=dead msgId=2 msgBody=y msgHeaders={"a":"b"}
+ResendMessage queueName=dead msgId=2 originalQueueId=queue-00000002 msgBody=y msgHeaders={"a":"b"}
 ListMessageGroups queueName=blocked
 ListMessageGroups queueName=urgent
 StartJob queueName=q jobType=redrive jobId=5

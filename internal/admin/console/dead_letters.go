@@ -36,6 +36,8 @@ type deadLetterGroup struct {
 	api.DeadLetterGroup
 	From    api.TraceLocation
 	NoError bool // the group has only the messages that a consumer dead-lettered without an error text
+	// LastError is the latest delivery error of the source, if that is a subscription whose dead letters have no error text.
+	LastError string
 }
 
 // Times returns when the first and the last message were dead-lettered.
@@ -43,21 +45,11 @@ func (g deadLetterGroup) Times() []time.Time {
 	return []time.Time{time.UnixMilli(g.First), time.UnixMilli(g.Last)}
 }
 
-// filterParameters are the parameters that pageRequest.filter reads, except for a selection of messages.
+// filterParameters are the parameters that pageRequest.filter reads.
 var filterParameters = []string{"search", "json", "header", "id", "since", "until", "from", "cause", "error", "noError"}
 
-// deadLetterFilter adds the filters for dead letters, and the selected messages, to look.
+// deadLetterFilter adds the filters for dead letters to look.
 func (v *pageRequest) deadLetterFilter(look *api.Peek) error {
-	for _, text := range v.r.Form["message"] {
-		id, ok := parseID(text)
-		if !ok || len(look.IDs) == api.MaxSelectedIDs {
-			return v.localizedError("bad.id")
-		}
-		look.IDs = append(look.IDs, id)
-	}
-	if v.formValue("selection") != "" && len(look.IDs) == 0 {
-		return v.localizedError("dead.selectFirst")
-	}
 	dead := api.DeadLetterFilter{Cause: api.Cause(v.formValue("cause"))}
 	source, known := api.ParseSourceID(v.formValue("from"))
 	if v.formValue("from") != "" && !known || dead.Cause != "" && !dead.Cause.OfDeadLetter() {
@@ -142,8 +134,6 @@ func (v *pageRequest) beginsWithDeadLetters(q *queueHead) bool {
 
 func (v *pageRequest) heldDeadLetters(q *queueHead) (*heldDeadLetters, error) {
 	held := &heldDeadLetters{Filter: url.Values{}}
-	v.r.Form.Del("selection") // after a rejected action, the page shows the whole list again
-	v.r.Form.Del("message")
 	for _, name := range filterParameters {
 		if value := v.r.FormValue(name); value != "" {
 			held.Filter.Set(name, value)
@@ -168,12 +158,32 @@ func (v *pageRequest) heldDeadLetters(q *queueHead) (*heldDeadLetters, error) {
 		held.Total, held.Partial, held.Omitted = found.Summary.Total(), found.Next != nil, found.Summary.ErrorsOmitted
 		for _, g := range found.Summary.Groups {
 			noError := g.Cause == api.CauseConsumer && g.Error == "" && !held.Omitted
-			held.Groups = append(held.Groups, deadLetterGroup{g, v.sourceName(q.Name, g.Source), noError})
+			row := deadLetterGroup{DeadLetterGroup: g, From: v.sourceName(q.Name, g.Source), NoError: noError}
+			if g.Error == "" {
+				row.LastError = v.lastDeliveryError(row.From)
+			}
+			held.Groups = append(held.Groups, row)
 		}
 	}
 	look.Back, look.From = true, from
 	held.scanResult, err = v.scan(q.Name, look, pageSize, func(m *peekedMessage) bool { return m.State == api.StateReady && m.Source != nil })
 	return held, err
+}
+
+// lastDeliveryError returns the latest error of a subscription. It is empty for other sources, and if the user may not read it.
+func (v *pageRequest) lastDeliveryError(source api.TraceLocation) (text string) {
+	name := source.Topic + "/" + source.Subscription
+	if source.Topic == "" || v.Denied("GetSubscriptionAttributes", name) != "" {
+		return ""
+	}
+	_ = v.authorizedCall(frontend.GetSubscriptionAttributes, name, func(ctx context.Context, to frontend.Target) error {
+		s, _, err := v.config.Backend.SubscriptionAttributes(ctx, to)
+		if err == nil {
+			text = s.Push.Status.LastError
+		}
+		return err
+	}) // the page works without the error
+	return text
 }
 
 // changeDeadLetters redrives, deletes or downloads the selected dead letters, or all that match the filter.

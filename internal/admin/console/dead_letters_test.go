@@ -73,25 +73,26 @@ func TestGroupSelectAndActOnDeadLetters(t *testing.T) {
 
 	const path = "queue/failed/dead-letters"
 	page := s.page(path)
-	require.Contains(t, page, "by cause and source: 5<")
+	listed := page
+	require.Contains(t, page, "(5), grouped by")
 	require.Regexp(t, `(?s)no customer \*</a>.*?>orders</a></td><td class="num">3<`, page)
 	group := s.page(s.follow(page, "no customer *"))
-	require.Contains(t, group, "by cause and source: 3<")
+	require.Contains(t, group, "(3), grouped by")
 	require.NotContains(t, group, "<code>letter")
-	require.Contains(t, s.page(s.follow(page, "dead-lettered by a consumer")), "by cause and source: 1<", "the group without an error text")
-	require.Contains(t, s.page(path+"?search=ORDER+1"), "by cause and source: 1<")
+	require.Contains(t, s.page(s.follow(page, "dead-lettered by a consumer")), "(1), grouped by", "the group without an error text")
+	require.Contains(t, s.page(path+"?search=ORDER+1"), "(1), grouped by")
 
 	lines := strings.Split(strings.TrimSpace(s.postAccepted(path, "do", "download", "dead", "1")), "\n")
 	require.Len(t, lines, 5)
 	require.Contains(t, strings.Join(lines, ""), `"msgBodyBase64":"/w=="`)
 	var one map[string]any
-	require.NoError(t, json.Unmarshal([]byte(s.postAccepted(path, "do", "download", "selection", "1", "message", ids[1])), &one))
+	require.NoError(t, json.Unmarshal([]byte(s.postAccepted(path, "do", "download", "selection", "1", "message", checkbox(t, listed, ids[1], "orders"))), &one))
 	require.Subset(t, one, map[string]any{"msgId": ids[1], "msgBody": "order 1", "originalQueueName": "orders", "originalDeadLetterError": "no customer 1"})
 
 	status, page := s.post(path, "do", "redrive", "selection", "1")
 	require.Equal(t, http.StatusConflict, status)
-	require.Regexp(t, `(?s)Select at least one.*by cause and source: 5<`, page)
-	s.confirm("", path, "do", "redrive", "selection", "1", "message", ids[0], "message", ids[2])
+	require.Regexp(t, `(?s)Select at least one.*\(5\), grouped by`, page)
+	s.confirm("", path, "do", "redrive", "selection", "1", "message", checkbox(t, listed, ids[0], "orders"), "message", checkbox(t, listed, ids[2], "orders"))
 	s.awaitReady("orders", 2)
 	s.awaitText("jobs", "job-done")
 	require.Contains(t, s.postAccepted(path, "do", "delete", "dead", "1", "error", "no customer *"), "Messages that match: 2.")
@@ -166,6 +167,17 @@ func TestFailingEndpointIsShownAndRaisesAnAlarm(t *testing.T) {
 	require.Regexp(t, `failing subscriptions: 1</span></td>\s*<td class="num">8<`, s.page("topics"))
 	s.awaitText("alarms", "topic/news/subscription/erp")
 
+	pause := func(paused bool) {
+		require.NoError(t, s.client.Topic("news").SetSubscription(t.Context(), "erp", client.Subscription{Push: client.PushSettings{Paused: &paused}}))
+	}
+	pause(true)
+	require.NotContains(t, s.page("topics"), "failing subscriptions")
+	require.Eventually(t, func() bool {
+		_, page := s.get("alarms")
+		return !strings.Contains(page, "topic/news/subscription/erp")
+	}, waitTimeout, 50*time.Millisecond, "the alarm of a paused subscription does not clear")
+	pause(false)
+
 	works.Store(true)
 	page = s.awaitText("topic/news/subscription/erp", ">working<")
 	require.Contains(t, page, "<code>status 503</code>", "the last error stays")
@@ -203,6 +215,7 @@ func TestDeadLettersOfASubscriptionReturnOnlyToIt(t *testing.T) {
 
 	page := s.page(s.follow(s.page("topic/news/subscription/erp"), "failed"))
 	require.Regexp(t, `(?s)all delivery attempts failed</a>.*?>news/erp</a></td><td class="num">2<`, page)
+	require.Contains(t, page, "Latest error of this subscription: <code>status 500</code>")
 	next := func() string {
 		select {
 		case body := <-bodies:

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 )
 
 // downloadedMessage is one line of a download. Its members have the names that cmq queue peek -o json uses.
@@ -19,6 +20,8 @@ type downloadedMessage struct {
 	GroupID  string          `json:"groupId,omitempty"`
 	DedupID  string          `json:"dedupId,omitempty"`
 	Priority api.Priority    `json:"priority,omitempty"`
+
+	Attributes []frontend.Attribute `json:"msgAttributes,omitempty"`
 
 	SourceID     string    `json:"originalQueueId"`
 	Queue        string    `json:"originalQueueName,omitempty"`
@@ -34,7 +37,7 @@ func newDownloadedMessage(m *peekedMessage) downloadedMessage {
 	keys, s := m.Keys(), m.Source
 	line := downloadedMessage{
 		ID: m.ID.String(), Body: string(m.Body), Enqueued: m.Enqueued.UTC(), Headers: api.HeaderJSON(m.Headers),
-		GroupID: keys.GroupID, DedupID: keys.DedupID, Priority: keys.Priority,
+		GroupID: keys.GroupID, DedupID: keys.DedupID, Priority: keys.Priority, Attributes: frontend.TypedAttributes(m.Headers),
 		SourceID: s.Queue.String(), Queue: m.From.Queue, Topic: m.From.Topic, Subscription: m.From.Subscription,
 		Sent: s.Enqueued.UTC(), Receives: s.DequeueCount, Reason: s.Cause, Error: s.Why,
 	}
@@ -48,6 +51,10 @@ func newDownloadedMessage(m *peekedMessage) downloadedMessage {
 // so a download of any size needs little memory.
 func (v *pageRequest) downloadMessages(q *queueHead) error {
 	look, err := v.filter()
+	if err != nil {
+		return err
+	}
+	filters, err := v.splitSelection(look)
 	if err != nil {
 		return err
 	}
@@ -68,17 +75,20 @@ func (v *pageRequest) downloadMessages(q *queueHead) error {
 		return true
 	}
 	for writeErr == nil {
-		page, err := v.scan(q.Name, look, pageSize, write)
+		page, err := v.scan(q.Name, filters[0], pageSize, write)
 		switch {
 		case err != nil && !begun:
 			return err
 		case err != nil:
 			panic(http.ErrAbortHandler) // the browser must report a failed download, and not save a part as if it were complete
-		case page.Next == "":
+		case page.Next != "":
+			filters[0].From = page.next
+		case len(filters) > 1:
+			filters = filters[1:]
+		default:
 			begin()
 			return nil
 		}
-		look.From = page.next
 	}
 	return nil // the client has disconnected
 }

@@ -86,7 +86,7 @@ func (v *pageRequest) editPage(q *queueHead) error {
 	if !v.Live { // the form was rejected
 		data.Text, data.HeaderLines = v.r.FormValue("body"), v.r.FormValue("header")
 	}
-	v.Commands = []string{fmt.Sprintf("cmq queue resend %s %s --body BODY --header NAME=TEXT", q.Name, m.ID)}
+	v.Commands = []string{fmt.Sprintf("cmq queue resend %s %s%s --body BODY --header NAME=TEXT", q.Name, m.ID, formatFlags("from", m.From.String()))}
 	return v.renderPage("edit", v.t("title.message", m.ID), data)
 }
 
@@ -96,7 +96,7 @@ func (v *pageRequest) sendEdited(q *queueHead) error {
 	if err != nil {
 		return err
 	}
-	r := frontend.Resend{ID: m.ID, From: &m.At, Keep: v.formValue("keep") != ""}
+	r := frontend.Resend{ID: m.ID, Source: m.Source.Queue, From: &m.At, Keep: v.formValue("keep") != ""}
 	r.Body, err = v.editedBody(m)
 	if err != nil {
 		return err
@@ -113,6 +113,8 @@ func (v *pageRequest) sendEdited(q *queueHead) error {
 		switch {
 		case err != nil:
 			return err
+		case sent.AlreadyRemoved:
+			return v.redirectDone("resentTwice", "trace", "id", sent.ID)
 		case sent.Deleted:
 			return v.redirectDone("resent", "trace", "id", sent.ID)
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -123,12 +122,13 @@ func (v *pageRequest) parseJobOrder(q *queueHead) (order *api.JobSpec, command s
 		return nil, "", v.localizedError("bad.setting", v.t("jobs.rate"), oneLine(v.formValue("rate"), 40), v.numberRangeHint(jobRates))
 	}
 	which := v.filterFlags() + formatFlags("from", order.Source)
+	selects := len(v.r.Form["message"]) > 0 || v.formValue("selection") != "" // see splitSelection
 	switch v.formValue("do") {
 	case "redrive":
 		command = "redrive " + q.Name
 	case "delete":
 		order.Delete, command = true, "delete-messages "+q.Name
-		if which == "" && order.Filter.Dead == nil {
+		if which == "" && order.Filter.Dead == nil && !selects {
 			return nil, "", v.localizedError("bad.search")
 		}
 	default:
@@ -143,7 +143,7 @@ func (v *pageRequest) parseJobOrder(q *queueHead) (order *api.JobSpec, command s
 			return nil, "", fmt.Errorf("%s: %s", oneLine(name, 64), errorText(err))
 		}
 	}
-	if order.Delete && which == "" { // all dead letters; the command needs a filter
+	if order.Delete && which == "" && !selects { // all dead letters; the command needs a filter
 		which = formatFlags("until", formatTimestamp(v.config.Clock.Now()))
 	}
 	return order, "cmq queue " + command + which + formatFlags("rate", v.formValue("rate")), nil
@@ -155,6 +155,15 @@ func (v *pageRequest) startJob(q *queueHead) error {
 	if err != nil {
 		return err
 	}
+	filters, err := v.splitSelection(order.Filter)
+	if err != nil {
+		return err
+	}
+	var commands []string
+	for _, filter := range filters {
+		commands = append(commands, command+selectionFlags(filter))
+	}
+	command = strings.Join(commands, "\n")
 	what := v.t("job." + job{api.QueueJob{JobStatus: api.JobStatus{Spec: *order}}}.Kind())
 	c := &confirmation{Title: what + ": " + q.Name, Button: what, Command: command, Harmless: !order.Delete, Why: v.Denied("StartJob", q.Name)}
 	if id := order.Filter.ID; id != 0 {
@@ -163,16 +172,16 @@ func (v *pageRequest) startJob(q *queueHead) error {
 	if order.Target != "" {
 		c.Title += " → " + order.Target
 	}
-	if order.Delete && order.Filter.ID == 0 && len(order.Filter.IDs) == 0 {
+	if order.Delete && order.Filter.ID == 0 && len(filters[0].IDs) == 0 {
 		c.Type = q.Name
 	}
 	if !v.confirming() || v.formValue("confirm") != c.Type {
-		v.dryRun(q, order, c)
+		v.dryRun(q, order, filters, c)
 	}
 	if !v.confirmed(c) {
 		return nil
 	}
-	if _, err := v.callAndWait(frontend.StartJob, q.Name, &api.Job{ID: 1 + rand.Uint64N(math.MaxInt64), Spec: order}); err != nil {
+	if err := v.startJobs(q.Name, *order, filters); err != nil {
 		return err
 	}
 	return v.redirectDone("started", "queue/"+q.Name+"/jobs")
@@ -182,7 +191,7 @@ func (v *pageRequest) startJob(q *queueHead) error {
 const dryRunSamples = 10
 
 // dryRun counts the messages that the job would process, and adds the result to the confirmation.
-func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, c *confirmation) {
+func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, filters []api.Peek, c *confirmation) {
 	sourceQueues := map[api.QueueID]bool{} // a matching message must be a dead letter from one of these queues
 	anywhere := order.Source == "" && (order.Delete || order.Target != "")
 	unlisted := v.authorizedCall(frontend.ListQueue, "", func(ctx context.Context, all frontend.Target) error {
@@ -192,12 +201,19 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, c *confirmation) 
 		}
 		return err
 	})
-	look := order.Filter
-	look.State = api.StateReady
 	toSubscriptions := order.Source == "" && v.config.Backend.SharedLevel() >= api.FeatureDeadLetterTools
-	f, err := v.countMatches(q, look, func(source api.QueueID) bool {
+	takes := func(source api.QueueID) bool {
 		return anywhere || sourceQueues[source] || toSubscriptions && v.sourceName(q.Name, source).Topic != ""
-	})
+	}
+	var f scanResult
+	var err error
+	var skipped int
+	for _, look := range filters {
+		look.State = api.StateReady
+		part, others, failed := v.countMatches(q, look, takes)
+		f.Count, f.Searched, f.Next = f.Count+part.Count, max(f.Searched, part.Searched), cmp.Or(f.Next, part.Next)
+		f.Messages, skipped, err = append(f.Messages, part.Messages...), skipped+others, cmp.Or(err, failed)
+	}
 	count := v.t("dry.count", formatNumber(f.Count))
 	if err = cmp.Or(err, unlisted); err != nil {
 		count = v.t("dry.unknown", errorText(err))
@@ -205,6 +221,9 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, c *confirmation) 
 		count = v.t("dry.partial", formatNumber(f.Count), formatNumber(f.Searched), q.count())
 	}
 	c.Says, c.Messages = []string{count, v.t("dry.about")}, firstOf(f.Messages, dryRunSamples)
+	if skipped > 0 && order.Source == "" && err == nil {
+		c.Says = slices.Insert(c.Says, 1, v.t("dry.noSource", formatNumber(skipped)))
+	}
 	if order.Delete && q.Attributes.Rewind > 0 {
 		c.Says = append(c.Says, v.t("dry.undo", v.catalog.formatDuration(q.Attributes.Rewind)))
 	} else if order.Delete {
@@ -212,27 +231,32 @@ func (v *pageRequest) dryRun(q *queueHead, order *api.JobSpec, c *confirmation) 
 	}
 }
 
-// countMatches counts the ready messages that match look and whose source the job takes, and returns the first of them. The source of a
-// message that is not a dead letter is 0.
-func (v *pageRequest) countMatches(q *queueHead, look api.Peek, takes func(source api.QueueID) bool) (scanResult, error) {
+// countMatches counts the ready messages that match look and whose source the job takes, and returns the first of them. others counts the
+// matches with other sources. The source of a message that is not a dead letter is 0.
+func (v *pageRequest) countMatches(q *queueHead, look api.Peek, takes func(source api.QueueID) bool) (f scanResult, others int, err error) {
 	keep := func(m *peekedMessage) bool {
-		return m.State == api.StateReady && takes(cmp.Or(m.Source, new(api.Source)).Queue)
+		taken := takes(cmp.Or(m.Source, new(api.Source)).Queue)
+		if m.State == api.StateReady && !taken {
+			others++
+		}
+		return m.State == api.StateReady && taken
 	}
 	if look.Dead == nil || look.ID != 0 {
-		return v.scan(q.Name, look, math.MaxInt, keep)
+		f, err = v.scan(q.Name, look, math.MaxInt, keep)
+		return f, others, err
 	}
 	found, err := v.summarize(q.Name, look) // much faster than a scan
 	if err != nil {
-		return scanResult{}, err
+		return f, 0, err
 	}
-	f, err := v.scan(q.Name, look, dryRunSamples, keep)
+	f, err = v.scan(q.Name, look, dryRunSamples, keep)
 	f.Count, f.Searched, f.Next = 0, found.Searched, positionText(found.Next)
 	for _, g := range found.Summary.Groups {
 		if takes(g.Source) {
 			f.Count += int(g.Count)
 		}
 	}
-	return f, err
+	return f, int(found.Summary.Total()) - f.Count, err
 }
 
 func (v *pageRequest) rewind(q *queueHead) error {

@@ -38,7 +38,11 @@ func (v *pageRequest) requestedMessage(q *queueHead) (m *peekedMessage, next str
 		return nil, "", nil
 	}
 	from, _ := v.position() // without a position the search takes longer
-	f, err := v.scan(q.Name, api.Peek{ID: id, State: api.StateAll, From: from}, 1, nil)
+	look := api.Peek{ID: id, State: api.StateAll, From: from}
+	if source, ok := api.ParseSourceID(v.formValue("from")); ok { // dead letters of other sources can have the same id
+		look.Dead = &api.DeadLetterFilter{Source: source}
+	}
+	f, err := v.scan(q.Name, look, 1, nil)
 	if f.Count == 0 {
 		return nil, f.Next, err
 	}
@@ -142,7 +146,7 @@ func (v *pageRequest) resend(q *queueHead) error {
 		return cmp.Or(err, v.localizedError("error.noMessage"))
 	}
 	if m.Source != nil { // a copy in the dead-letter queue would have no source, so no redrive could return it
-		v.redirect(string(link(m.Path()+"/edit", "position", m.Position())))
+		v.redirect(string(link(m.Path()+"/edit", "position", m.Position(), "from", m.SourceID)))
 		return nil
 	}
 	keys, a := m.Keys(), &q.Attributes

@@ -22,6 +22,9 @@ type peekedMessage struct {
 	api.PeekedMessage
 	Queue string
 	From  api.TraceLocation // the source of a dead letter; without names if it was deleted, or the user may not see it
+	// SourceID is the value of the parameter "from" that distinguishes a dead letter from others with the same id. It is empty for other
+	// messages, and while the cluster's level does not have that filter.
+	SourceID string
 }
 
 // Path returns the path of the message's page.
@@ -84,6 +87,9 @@ func (v *pageRequest) scan(queue string, look api.Peek, limit int, keep func(*pe
 			m := peekedMessage{Message: reply.Messages[i], PeekedMessage: then.Messages[i], Queue: queue}
 			if m.Source != nil {
 				m.From = v.sourceName(queue, m.Source.Queue)
+				if m.Source.Queue != 0 && v.config.Backend.SharedLevel() >= api.FeatureDeadLetterTools {
+					m.SourceID = m.Source.Queue.String()
+				}
 			}
 			if keep == nil || keep(&m) {
 				f.Count++
@@ -143,8 +149,11 @@ func (v *pageRequest) filter() (look api.Peek, err error) {
 
 // filterFlags formats the request's filter as command-line flags.
 func (v *pageRequest) filterFlags() string {
-	ids := cmp.Or(v.formValue("id"), strings.Join(v.r.Form["message"], ","))
-	return formatFlags("from", v.formValue("from"), "reason", v.formValue("cause"), "error", v.formValue("error")) + formatFlags("id", ids, "search", v.r.FormValue("search"), "json-path", v.formValue("json"), "header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
+	dead := formatFlags("from", v.formValue("from"), "reason", v.formValue("cause"), "error", v.formValue("error"))
+	if v.formValue("noError") != "" && v.formValue("error") == "" {
+		dead += " --no-error"
+	}
+	return dead + formatFlags("id", v.formValue("id"), "search", v.r.FormValue("search"), "json-path", v.formValue("json"), "header", v.formValue("header"), "since", v.formValue("since"), "until", v.formValue("until"))
 }
 
 // position returns the position at which the scan starts, or nil to start at the head or tail.

@@ -96,7 +96,8 @@ var inputFieldsByName = map[string]inputField{
 	"msgid": ignoredField, "receipthandle": ignoredField, "enqueued": ignoredField, "firstdequeue": ignoredField, "nextvisible": ignoredField,
 	"dequeuecount": ignoredField, "state": ignoredField, "deadletterreason": ignoredField, "deadlettererror": ignoredField, "position": ignoredField,
 	"originalqueueid": ignoredField, "originalqueuename": ignoredField, "originalenqueued": ignoredField, "originaldequeuecount": ignoredField,
-	"originaldeadletterreason": ignoredField, "originaldeadlettererror": ignoredField,
+	"originaldeadletterreason": ignoredField, "originaldeadlettererror": ignoredField, "originaltopicname": ignoredField, "originalsubscriptionname": ignoredField,
+	"msgattributes": ignoredField,
 }
 
 var separators = strings.NewReplacer("_", "", "-", "", " ", "")

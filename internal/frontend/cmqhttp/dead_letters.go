@@ -130,6 +130,8 @@ func (c *call) resendMessage(ctx context.Context) error {
 	c.key("msgId")
 	c.out = appendQuotedUint(c.out, uint64(sent.ID))
 	c.flag("originalDeleted", sent.Deleted)
+	c.flagIfSet("originalAlreadyRemoved", sent.AlreadyRemoved)
+	c.text("originalQueueId", sent.Source.String())
 	c.sourceName(sent.To)
 	return nil
 }
@@ -145,6 +147,22 @@ func (c *call) readResend() (r frontend.Resend, err error) {
 	r.From, err = c.optionalPosition()
 	if err != nil {
 		return r, err
+	}
+	source, err := c.find("originalQueueId")
+	if err != nil {
+		return r, err
+	}
+	var valid bool
+	r.Source, valid = api.ParseSourceID(string(source))
+	if source != nil && !valid {
+		return r, api.ErrParameterRange("originalQueueId")
+	}
+	remove, err := c.find("removeAttributes")
+	if err != nil {
+		return r, err
+	}
+	if remove != nil {
+		r.Remove = strings.Split(string(remove), ",")
 	}
 	keep, err := c.boolean("keepOriginal")
 	if err != nil {

@@ -154,6 +154,9 @@ func (s *sampler) addBacklogs() {
 			set = r.To[0].Set
 		}
 		s.addShard(&b, sub.ID.Shard(), set)
+		if row := s.rows[b.key]; row != nil && sub.Push.Paused { // it makes no attempts, so its last failure says nothing about the endpoint
+			row.Values[api.MetricFailing] = 0
+		}
 		all = append(all, b)
 	}
 	for i := range all { // a second pass, because each needs the total of its dead-letter queue

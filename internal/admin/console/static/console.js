@@ -48,7 +48,7 @@ function checkJSON(body) {
     said.textContent = body.dataset.json
   } catch (error) {
     said.textContent = body.dataset.noJson
-    if (document.documentElement.lang === 'en') said.textContent += ` ${error.message}` // browsers write this text in English
+    if (document.documentElement.lang === 'en') said.textContent += ` (${error.message})` // browsers write this text in English
   }
 }
 

@@ -3,6 +3,7 @@ package messagecmd
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -37,7 +38,7 @@ func queueDeadLetters(a *app.App) *cobra.Command {
 		Long: "Groups the ready dead letters in a dead-letter queue by source, reason and error, and shows when the first and the last message of each\n" +
 			"group were dead-lettered. It changes nothing. In the column ERROR, an asterisk stands for a word that contains a digit, such as an id.\n\n" +
 			"To act on one group, pass its source, reason and error as --from, --reason and --error to cmq queue peek, cmq queue redrive or\n" +
-			"cmq queue delete-messages.\n" +
+			"cmq queue delete-messages. For a group without an error text, pass --no-error in place of --error.\n" +
 			"TIME is a time such as 2026-01-31T12:00:00Z, Unix seconds, or a duration before now, such as 2h.",
 	}
 	p.addFilterFlags(cmd.Flags())
@@ -52,6 +53,11 @@ func queueDeadLetters(a *app.App) *cobra.Command {
 			summary, err := c.Queue(args[0]).DeadLetterGroups(ctx, p.PeekOptions)
 			if err != nil {
 				return err
+			}
+			if len(summary.Groups) == 0 && a.Output != "json" {
+				fmt.Fprintf(a.Stderr, "found no ready dead letters in %s\n", args[0])
+				noteOtherStates(ctx, a, c.Queue(args[0]), "cmq queue peek "+args[0]+" --state all")
+				return nil
 			}
 			return showDeadLetterGroups(a, summary)
 		})
@@ -72,7 +78,7 @@ func showDeadLetterGroups(a *app.App, summary *client.DeadLetterSummary) error {
 		if g.Reason == client.ReasonConsumer {
 			why = cmp.Or(why, noError)
 		}
-		return []string{strconv.FormatInt(g.Messages, 10), cmp.Or(g.Source, g.SourceID), cmp.Or(g.Reason, "-"), g.First.Format(time.RFC3339),
+		return []string{strconv.FormatInt(g.Messages, 10), cmp.Or(g.Source, unnamedSource(g.SourceID)), cmp.Or(g.Reason, "-"), g.First.Format(time.RFC3339),
 			g.Last.Format(time.RFC3339), cmp.Or(why, "-")}
 	})
 	return a.Show(views, []string{"messages", "source", "reason", "first", "last", "error"}, rows)
@@ -98,16 +104,19 @@ func (p *peekOptions) parseIDs() error {
 	return nil
 }
 
-// parseDeadLetterFilter parses --reason and --error. resolveSource adds --from.
+// parseDeadLetterFilter parses --reason, --error and --no-error. resolveSource adds --from.
 func (p *peekOptions) parseDeadLetterFilter() error {
-	if p.reason == "" && p.errorText == "" {
+	if p.reason == "" && p.errorText == "" && !p.noError {
 		return nil
+	}
+	if p.errorText != "" && p.noError {
+		return exit.Usagef("give either --error or --no-error")
 	}
 	if p.reason != "" && !api.Cause(p.reason).OfDeadLetter() {
 		return exit.Usagef("--reason %s is not a reason; use maxReceiveCount, maxTimeToLive or consumer", output.OneLine(p.reason, 40))
 	}
 	p.Dead = &client.DeadLetterFilter{Reason: p.reason}
-	if p.errorText != "" {
+	if p.errorText != "" || p.noError {
 		p.Dead.Error = &p.errorText
 	}
 	return nil

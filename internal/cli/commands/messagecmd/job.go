@@ -29,6 +29,7 @@ type jobRunner struct {
 	client.JobOptions
 	dryRun, detach, yes bool
 	verb                string // "moved" or "deleted"
+	idsUnchecked        bool   // the search for the messages of --id has failed, for example because the key may not peek
 	redrive             bool   // messages return to the queues that dead-lettered them
 	begin               func(context.Context, *client.Queue, []string, client.JobOptions) (*client.Job, error)
 }
@@ -111,8 +112,12 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 	if err := m.checkDeadLetterQueue(ctx, q); err != nil {
 		return err
 	}
+	missing := m.missingIDs(ctx, c, q)
 	asks := m.verb == "deleted" && !m.yes
 	if m.dryRun || asks {
+		if len(missing) > 0 {
+			fmt.Fprintf(a.Stderr, "ids without a matching message: %s\n", strings.Join(missing, ", "))
+		}
 		if err := m.preview(ctx, a, c, q); err != nil || m.dryRun {
 			return err
 		}
@@ -126,13 +131,19 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 		}
 	}
 	job, err := m.begin(ctx, q, args, m.JobOptions)
-	if err != nil || m.detach {
-		if err == nil {
-			err = showJob(a, job)
-		}
+	if err != nil {
 		return err
 	}
-	return m.follow(ctx, a, c, job)
+	if m.detach {
+		return cmp.Or(showJob(a, job), missingIDsError(q, missing))
+	}
+	err = m.follow(ctx, a, c, job)
+	if err == nil {
+		err = m.checkEarlierSubscription(ctx, q)
+	} else if len(missing) > 0 {
+		fmt.Fprintln(a.Stderr, "cmq:", missingIDsError(q, missing))
+	}
+	return cmp.Or(err, missingIDsError(q, missing))
 }
 
 // checkDeadLetterQueue refuses to redrive a queue that itself has a dead-letter queue, and names that dead-letter queue. A queue
@@ -246,7 +257,7 @@ func (m *jobRunner) preview(ctx context.Context, a *app.App, c *client.Client, q
 	for _, skipped := range []struct {
 		n   int
 		why string
-	}{{noSource, "not dead letters of a source that exists and that this key may see"}, {locked, "in flight"}, {delayed, "delayed"}} {
+	}{{noSource, "not dead letters, or their source was deleted or is hidden from this key"}, {locked, "in flight"}, {delayed, "delayed"}} {
 		if skipped.n > 0 {
 			fmt.Fprintf(a.Stderr, "messages that would be skipped, because they are %s: %d\n", skipped.why, skipped.n)
 		}
@@ -338,7 +349,7 @@ func (m *jobRunner) follow(ctx context.Context, a *app.App, c *client.Client, jo
 	if job.SkippedUnknown {
 		return m.checkRemaining(ctx, a, c, c.Queue(job.Queue))
 	}
-	return jobOutcome(ctx, c, job)
+	return cmp.Or(jobOutcome(ctx, c, job), m.checkCount(job))
 }
 
 // jobOutcome is the error for a job that has ended and left messages behind, or nil.

@@ -52,12 +52,15 @@ func (o *originResolver) describe(m *client.PeekedMessage) string {
 	if m.Origin == nil {
 		return "-"
 	}
-	name, how := cmp.Or(m.Origin.Source.Name(), o.names[m.Origin.QueueID], m.Origin.QueueID), deadLetterReasonText(m.Origin)
+	name, how := cmp.Or(m.Origin.Source.Name(), o.names[m.Origin.QueueID], unnamedSource(m.Origin.QueueID)), deadLetterReasonText(m.Origin)
 	if strings.HasPrefix(how, "after") {
 		return name + " " + how
 	}
 	return name + ", " + how
 }
+
+// unnamedSource describes a source whose name the server does not return. The server does not reveal which of the two reasons applies.
+func unnamedSource(id string) string { return id + " (deleted or hidden)" }
 
 // deadLetterReasonText says why a message was dead-lettered.
 func deadLetterReasonText(o *client.Origin) string {

@@ -35,6 +35,7 @@ type peekOptions struct {
 	header                  string
 	all                     bool
 	from, reason, errorText string // select dead letters
+	noError                 bool
 }
 
 func queuePeek(a *app.App) *cobra.Command {
@@ -92,6 +93,7 @@ func (p *peekOptions) addFilterFlags(f *pflag.FlagSet) {
 	f.StringVar(&p.from, "from", "", "only dead letters from this `QUEUE`, from TOPIC/SUBSCRIPTION, or from a source id that cmq queue dead-letters shows")
 	f.StringVar(&p.reason, "reason", "", "only dead letters with this reason: maxReceiveCount, maxTimeToLive or consumer")
 	f.StringVar(&p.errorText, "error", "", "only dead letters with this error `TEXT`, or with this pattern that cmq queue dead-letters shows")
+	f.BoolVar(&p.noError, "no-error", false, "only dead letters without an error text")
 }
 
 // complete validates the flags, and derives the client's options from them.
@@ -116,11 +118,14 @@ func (p *peekOptions) complete(f *pflag.FlagSet, now time.Time) (err error) {
 }
 
 // filterFlagNames are the flags that select messages, in cmq queue peek and in the job commands.
-var filterFlagNames = []string{"id", "search", "header", "json-path", "since", "until", "from", "reason", "error", "state"}
+var filterFlagNames = []string{"id", "search", "header", "json-path", "since", "until", "from", "reason", "error", "no-error", "state"}
 
 // parseFilters parses the flags that select messages. It rejects an empty value, so that an unset shell variable does not select all
 // messages.
 func (p *peekOptions) parseFilters(f *pflag.FlagSet, now time.Time) (err error) {
+	if f.Changed("error") && p.errorText == "" {
+		return exit.Usagef("--error is empty: give it a value, or use --no-error to select the dead letters without an error text; nothing was done")
+	}
 	for _, name := range filterFlagNames {
 		if f.Changed(name) && f.Lookup(name).Value.String() == "" {
 			return exit.Usagef("--%s is empty: give it a value, or omit the flag; nothing was done", name)
@@ -250,7 +255,7 @@ func (p *peekOptions) run(ctx context.Context, a *app.App, c *client.Client, q *
 		fmt.Fprintf(a.Stderr, "searched %d messages, found %d\n", s.searched, s.found)
 	}
 	if failed == nil && s.found == 0 && p.Position == "" && p.State == client.StateReady {
-		noteOtherStates(ctx, a, q)
+		noteOtherStates(ctx, a, q, "--state all")
 	}
 	if len(shards) > 1 || p.NewestFirst && p.Position != "" && hasEarlierShard(ctx, q, shards) {
 		fmt.Fprintln(a.Stderr, "the queue has several shards, which are shown one after the other; messages are in order of time only within a shard")
@@ -289,7 +294,8 @@ func hasEarlierShard(ctx context.Context, q *client.Queue, found map[uint8]bool)
 }
 
 // noteOtherStates prints how many in-flight, delayed and prepared messages the queue has. It is called when no ready message was found.
-func noteOtherStates(ctx context.Context, a *app.App, q *client.Queue) {
+// seeWith is the flag or the command that shows them.
+func noteOtherStates(ctx context.Context, a *app.App, q *client.Queue, seeWith string) {
 	at, err := q.Attributes(ctx)
 	if err != nil {
 		return // the note is optional
@@ -304,7 +310,7 @@ func noteOtherStates(ctx context.Context, a *app.App, q *client.Queue) {
 		}
 	}
 	if others != nil {
-		fmt.Fprintf(a.Stderr, "no ready message to show; the queue has other messages (%s), which you can see with --state all\n", strings.Join(others, ", "))
+		fmt.Fprintf(a.Stderr, "no ready message to show; the queue has other messages (%s), which you can see with %s\n", strings.Join(others, ", "), seeWith)
 	}
 }
 
@@ -418,6 +424,7 @@ type peekedView struct {
 	Error        string          `json:"deadLetterError,omitempty"`  // the error text of the consumer that gave it up
 	Position     string          `json:"position"`
 	Headers      json.RawMessage `json:"msgHeaders,omitempty"`
+	Attributes   json.RawMessage `json:"msgAttributes,omitempty"`
 	keysView
 	originView
 }
@@ -428,7 +435,7 @@ func (p *peekOptions) print(a *app.App, m *client.PeekedMessage, from *originRes
 		return err
 	}
 	v := peekedView{ID: m.ID, State: m.State, Body: m.Body, Enqueued: m.Enqueued.UTC(), DequeueCount: m.DequeueCount, Reason: m.DeadLetterReason,
-		Error: m.DeadLetterError, Position: m.Position, Headers: json.RawMessage(m.Headers),
+		Error: m.DeadLetterError, Position: m.Position, Headers: json.RawMessage(m.Headers), Attributes: json.RawMessage(m.Attributes),
 		keysView: viewOfKeys(&m.Message), originView: viewOfOrigin(m.Origin)}
 	v.Queue = cmp.Or(v.Queue, from.names[v.QueueID])
 	if !m.FirstDequeue.IsZero() {

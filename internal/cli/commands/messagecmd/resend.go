@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -24,6 +25,7 @@ import (
 type resender struct {
 	client.ResendOptions
 	body, file  string
+	from        string
 	set, remove []string // headers
 }
 
@@ -33,6 +35,7 @@ type resentView struct {
 	Original string `json:"originalMsgId"`
 	To       string `json:"sentTo"`
 	Deleted  bool   `json:"originalDeleted"`
+	Removed  bool   `json:"originalAlreadyRemoved,omitempty"`
 }
 
 func queueResend(a *app.App) *cobra.Command {
@@ -40,23 +43,28 @@ func queueResend(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "resend NAME ID", Short: "edit a dead letter and send it to its source", Args: cmdline.ExactArgs("NAME", "ID"),
 		Long: "Sends a copy of a dead letter to the queue or subscription that it came from, and then deletes the dead letter from the dead-letter\n" +
-			"queue NAME. The flags change the body and the headers of the copy. The copy has a new id, and cmq trace links the two messages.",
+			"queue NAME. The flags change the body and the headers of the copy. The copy has a new id, and cmq trace links the two messages.\n" +
+			"If dead letters of several sources have this id, choose one source with --from.",
 		Example: "  cmq queue resend failed-orders 4503599627395072 --body '{\"customer\":17}' --header fixed-by=ann",
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.body, "body", "", "the new body")
 	f.StringVar(&r.file, "file", "", "read the new body from this `FILE`, byte for byte; - is standard input")
 	f.StringArrayVar(&r.set, "header", nil, "add or change a header, given as `NAME=TEXT`; may be repeated")
-	f.StringArrayVar(&r.remove, "remove-header", nil, "remove the header with this `NAME`; may be repeated")
+	f.StringArrayVar(&r.remove, "remove-header", nil, "remove the header or the SQS attribute with this `NAME`; may be repeated")
+	f.StringVar(&r.from, "from", "", "the source of the dead letter: a `QUEUE`, TOPIC/SUBSCRIPTION, or a source id that cmq queue dead-letters shows")
 	f.BoolVar(&r.Keep, "keep", false, "do not delete the dead letter")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if id, ok := api.ParseMsgID(args[1]); !ok || id == 0 {
 			return exit.Usagef("%q is not a message id; the ids are in the first column of: cmq queue peek %s", output.OneLine(args[1], 40), args[0])
 		}
+		if f.Changed("from") && r.from == "" {
+			return exit.Usagef("--from is empty: give it a value, or omit the flag; nothing was done")
+		}
 		if err := r.readBody(a, f.Changed("body"), f.Changed("file")); err != nil {
 			return err
 		}
-		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return r.run(ctx, a, c.Queue(args[0]), args[1]) })
+		return a.WithClient(cmd, func(ctx context.Context, c *client.Client) error { return r.run(ctx, a, c, c.Queue(args[0]), args[1]) })
 	}
 	return cmd
 }
@@ -95,7 +103,13 @@ func (r *resender) readBody(a *app.App, hasBody, hasFile bool) error {
 	return nil
 }
 
-func (r *resender) run(ctx context.Context, a *app.App, q *client.Queue, id string) error {
+func (r *resender) run(ctx context.Context, a *app.App, c *client.Client, q *client.Queue, id string) (err error) {
+	if r.from != "" {
+		r.SourceID, err = sourceID(ctx, c, r.from)
+		if err != nil {
+			return err
+		}
+	}
 	if len(r.set)+len(r.remove) > 0 {
 		if err := r.editHeaders(ctx, q, id); err != nil {
 			return err
@@ -105,34 +119,61 @@ func (r *resender) run(ctx context.Context, a *app.App, q *client.Queue, id stri
 	if err != nil {
 		return err
 	}
-	view := resentView{ID: sent.ID, Original: id, To: sent.To.Name(), Deleted: sent.Deleted}
+	view := resentView{ID: sent.ID, Original: id, To: sent.To.Name(), Deleted: sent.Deleted, Removed: sent.AlreadyRemoved}
 	if err := a.Show(view, nil, [][]string{{"sent", cmp.Or(view.To, "-"), view.ID}}); err != nil || sent.Deleted || r.Keep {
 		return err
 	}
+	source := cmp.Or(view.To, sent.SourceID)
+	if sent.AlreadyRemoved {
+		return advice.Error{Err: fmt.Errorf("the copy was sent, but another request resent, redrove or deleted dead letter %s at the same time", id),
+			Advice: fmt.Sprintf("do not resend it; %s may get the message twice; see what the other request did with: cmq trace %s", source, id)}
+	}
 	return advice.Error{Err: fmt.Errorf("the copy was sent, but dead letter %s may still be in %s", id, q.Name()),
-		Advice: fmt.Sprintf("do not resend it; delete it with: cmq queue delete-messages %s --id %s", q.Name(), id)}
+		Advice: fmt.Sprintf("do not resend it; delete it with: cmq queue delete-messages %s --id %s --from %s", q.Name(), id, source)}
+}
+
+// readDeadLetter returns the dead letter to resend. If the id is ambiguous, it returns the first match, and the server refuses the resend.
+func (r *resender) readDeadLetter(ctx context.Context, q *client.Queue, id string) (*client.PeekedMessage, error) {
+	look := client.PeekOptions{IDs: id, State: client.StateAll, MaxBody: 1, Dead: &client.DeadLetterFilter{SourceID: r.SourceID}}
+	for more := true; more; {
+		page, err := q.Peek(ctx, look)
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(page.Messages, func(m client.PeekedMessage) bool { return slices.Contains(waitingStates, m.State) }); i >= 0 {
+			return &page.Messages[i], nil
+		}
+		look.Position, more = page.Next, page.Next != ""
+	}
+	return nil, fmt.Errorf("queue %s has no matching dead letter with the id %s; see its dead letters with: cmq queue peek %[1]s", q.Name(), id)
 }
 
 // editHeaders reads the dead letter's headers, and applies the flags to them.
 func (r *resender) editHeaders(ctx context.Context, q *client.Queue, id string) error {
+	m, err := r.readDeadLetter(ctx, q, id)
+	if err != nil {
+		return err
+	}
 	r.Headers = make(map[string]string)
-	for look := (client.PeekOptions{ID: id, MaxBody: 1}); r.Position == ""; {
-		page, err := q.Peek(ctx, look)
-		if err != nil {
-			return err
+	maps.Copy(r.Headers, m.Headers.All())
+	names := slices.Collect(maps.Keys(r.Headers))
+	for _, a := range m.Attributes.All() {
+		if _, isHeader := r.Headers[a.Name]; isHeader {
+			continue
 		}
-		if len(page.Messages) > 0 {
-			maps.Copy(r.Headers, page.Messages[0].Headers.All())
-			r.Position = page.Messages[0].Position
-		} else if page.Next == "" {
-			return fmt.Errorf("queue %s has no message %s; see its dead letters with: cmq queue peek %[1]s", q.Name(), id)
+		names = append(names, a.Name)
+		if containsFold(r.remove, a.Name) {
+			r.RemoveAttributes = append(r.RemoveAttributes, a.Name)
 		}
-		look.Position = page.Next
 	}
 	remove := func(name string) {
 		maps.DeleteFunc(r.Headers, func(other, _ string) bool { return strings.EqualFold(name, other) })
 	}
 	for _, name := range r.remove {
+		if !containsFold(names, name) {
+			return advice.Error{Err: fmt.Errorf("dead letter %s has no header or attribute %q", id, output.OneLine(name, 80)),
+				Advice: fmt.Sprintf("nothing was sent; see its headers and attributes with: cmq queue peek %s --id %s -o json", q.Name(), id)}
+		}
 		remove(name)
 	}
 	for _, header := range r.set {
@@ -142,6 +183,11 @@ func (r *resender) editHeaders(ctx context.Context, q *client.Queue, id string) 
 		}
 		remove(name)
 		r.Headers[name] = text
+		r.RemoveAttributes = slices.DeleteFunc(r.RemoveAttributes, func(other string) bool { return other == name }) // the header replaces it
 	}
 	return nil
+}
+
+func containsFold(names []string, name string) bool {
+	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(name, other) })
 }

@@ -1,0 +1,186 @@
+package cli
+
+import (
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
+	"github.com/opencmq/cmq/internal/frontend/frontendtest"
+)
+
+// deadLetterRig has the queues left and right, and their dead-letter queue failed.
+type deadLetterRig struct {
+	*frontendtest.Backend
+	t      *testing.T
+	server string
+	added  uint64
+}
+
+func newDeadLetterRig(t *testing.T) *deadLetterRig {
+	r := &deadLetterRig{Backend: frontendtest.New(t, clock.Real()), t: t}
+	r.server = r.newNode()
+	for _, name := range []string{"failed", "left", "right"} {
+		r.run("queue create " + name)
+	}
+	return r
+}
+
+// newNode starts another front end for the same queues.
+func (r *deadLetterRig) newNode() string {
+	server := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(r.Backend), Keys: frontendtest.OneKey("AKIDa", "b", "1")}))
+	r.t.Cleanup(server.Close)
+	return server.URL
+}
+
+func (r *deadLetterRig) run(line string) string {
+	r.t.Helper()
+	return mustRun(r.t, r.server, strings.Fields(line)...)
+}
+
+func (r *deadLetterRig) fails(line, want string) {
+	r.t.Helper()
+	requireFailure(r.t, r.server, want, strings.Fields(line)...)
+}
+
+func (r *deadLetterRig) count(queue string) int {
+	return strings.Count(r.run("queue peek --all -o json "+queue), "\n")
+}
+
+func (r *deadLetterRig) idOf(queue string) api.QueueID { return r.KnownQueue("1", queue).ID }
+
+// add stores a dead letter in the queue failed.
+func (r *deadLetterRig) add(id api.MsgID, source api.QueueID, why string, headers []byte) {
+	shard := r.KnownQueue("1", "failed").Shards[0]
+	r.added++
+	_, err := r.Do(r.t.Context(), shard.Set, api.Request{Shard: shard.ID, Call: &api.Transfer{
+		From: api.QueueID(900 + r.added).Shard(0), IDs: []api.MsgID{id}, Bodies: [][]byte{[]byte("x")}, Headers: api.HeadersOf([]api.Message{{Headers: headers}}),
+		Sources: []api.Source{{Queue: source, Enqueued: time.Now(), Cause: api.CauseConsumer, Why: why}},
+	}})
+	require.NoError(r.t, err)
+}
+
+// beforeNextDiscard runs f when a resend has stored its copy. If f returns an error, the deletion of the dead letter fails.
+func (r *deadLetterRig) beforeNextDiscard(f func() error) {
+	var called atomic.Bool
+	r.Answer(func(req api.Request) (*api.Reply, error) {
+		if _, discards := req.Call.(*api.Discard); discards && !called.Swap(true) {
+			return nil, f()
+		}
+		return nil, nil
+	})
+}
+
+func TestResendRefusesAnAmbiguousID(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.add(1, r.idOf("left"), "", nil)
+	r.add(1, r.idOf("right"), "", nil)
+	r.fails("queue resend failed 1", "left, right; choose one source with --from")
+	r.fails("queue resend failed 1 --header a=b", "left, right; choose one source with --from")
+	require.Contains(t, r.run("queue resend failed 1 --from right --header a=b"), "right")
+	r.fails("queue resend failed 1 --from right", "no message with this id")
+	require.Equal(t, []int{0, 1, 1}, []int{r.count("left"), r.count("right"), r.count("failed")})
+
+	r.beforeNextDiscard(func() error { return api.ErrParameters })
+	r.fails("queue resend failed 1", "cmq queue delete-messages failed --id 1 --from left")
+}
+
+func TestConcurrentResendsStoreOneCopy(t *testing.T) {
+	r := newDeadLetterRig(t)
+	const messages = 10
+	var wg sync.WaitGroup
+	for id := api.MsgID(1); id <= messages; id++ {
+		r.add(id, r.idOf("left"), "", nil)
+	}
+	for id := api.MsgID(1); id <= messages; id++ {
+		for range 3 {
+			wg.Go(func() { call(t, r.server, "", "queue", "resend", "failed", id.String()) })
+		}
+		if id == messages/2 {
+			wg.Go(func() { call(t, r.server, "", "queue", "redrive", "failed") })
+		}
+	}
+	wg.Wait()
+	require.Equal(t, messages, r.count("left"))
+}
+
+func TestResendIsRefusedWhileAJobSelectsTheDeadLetter(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.add(1, r.idOf("left"), "", nil)
+	r.add(2, r.idOf("right"), "", nil)
+	r.Answer(func(req api.Request) (*api.Reply, error) {
+		if job, ok := req.Call.(*api.Job); ok && job.Batch != nil { // keeps the job running
+			return nil, api.ErrParameters
+		}
+		return nil, nil
+	})
+	r.run("queue redrive failed --from left --detach")
+	r.fails("queue resend failed 1", "a running job may move or delete this dead letter")
+	r.run("queue resend failed 2")
+}
+
+func TestResendReportsAConflictWithAnotherNode(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.add(1, r.idOf("left"), "", nil)
+	other := r.newNode()
+	r.beforeNextDiscard(func() error {
+		call(t, other, "", "queue", "resend", "failed", "1")
+		return nil
+	})
+	r.fails("queue resend failed 1", "left may get the message twice")
+}
+
+func TestPeekAndResendHandleAllAttributes(t *testing.T) {
+	r := newDeadLetterRig(t)
+	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{
+		{Name: "b", Type: "Binary", Value: []byte{0, 255}}, {Name: "n", Type: "Number.int", Value: []byte("15")}, {Name: "s", Type: "String", Value: []byte("a\nb")},
+	}}
+	r.add(1, r.idOf("left"), "", attributes.Encode())
+	const number = `{"name":"n","type":"Number.int","value":"15"}`
+	require.Contains(t, r.run("queue peek failed -o json"),
+		`"msgAttributes":[{"name":"b","type":"Binary","valueBase64":"AP8="},`+number+`,{"name":"s","type":"String","value":"a\nb"}]`)
+	r.fails("queue resend failed 1 --remove-header other", `no header or attribute "other"`)
+	r.run("queue resend failed 1 --remove-header B --remove-header s")
+	require.Contains(t, r.run("queue peek left -o json"), `"msgAttributes":[`+number+`]`)
+}
+
+func TestJobsReportIDsThatTheyDidNotFind(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.add(1, r.idOf("left"), "", nil)
+	r.add(1, r.idOf("right"), "", nil)
+	r.fails("queue delete-messages failed --yes --id 7", "no matching message for these ids: 7")
+	r.fails("queue redrive failed --id 1,8", "no matching message for these ids: 8")
+	require.Zero(t, r.count("failed"))
+}
+
+func TestRedriveReportsDeadLettersOfAnEarlierSubscription(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.run("topic create news")
+	r.run("subscription create news erp --queue left")
+	r.add(1, api.QueueID(r.KnownSubscriptions("1")[0].Subscription.ID), "", nil)
+	r.run("subscription delete news erp --yes")
+	r.run("subscription create news erp --queue left")
+	r.fails("queue redrive failed --from news/erp", "may be an earlier subscription news/erp, remain in failed: 1")
+	require.Contains(t, r.run("queue dead-letters failed"), "(deleted or hidden)")
+	r.fails("queue resend failed 1", "cmq queue move-messages failed TARGET --id 1 --from queue-0")
+}
+
+func TestSelectDeadLettersWithoutAnError(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.add(1, r.idOf("left"), "", nil)
+	r.add(2, r.idOf("left"), "bad", nil)
+	r.fails("queue delete-messages failed --error=", "use --no-error")
+	r.run("queue delete-messages failed --no-error --yes")
+	require.Contains(t, r.run("receive failed"), "bad")
+	_, out, errs := call(t, r.server, "", "queue", "dead-letters", "failed")
+	require.Empty(t, out)
+	require.Regexp(t, `(?s)no ready dead letters.*1 in flight`, errs)
+}
