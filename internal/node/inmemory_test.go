@@ -113,20 +113,20 @@ func (m *memCluster) send(n *Node, queue string) (bodies []string) {
 }
 
 // awaitReplicated waits until every replica has all entries of its set. After that, a node can be lost even if it acknowledged
-// entries ahead of a slower node.
+// entries ahead of a slower node. A replica's last entry may be only in its memory, but an applied entry is on its disk.
 func (m *memCluster) awaitReplicated() {
 	m.t.Helper()
 	require.Eventually(m.t, func() bool {
 		last := map[api.SetID]uint64{}
 		for _, n := range m.nodes {
 			for _, h := range n.sets.All() {
-				end := make(chan uint64, 1)
-				h.Host.Exec(func(now set.Now) { end <- h.Raft.Status(now).Last })
-				at := <-end
-				if had, ok := last[h.ID]; ok && had != at {
+				status := make(chan set.Status, 1)
+				h.Host.Exec(func(now set.Now) { status <- h.Raft.Status(now) })
+				s := <-status
+				if had, ok := last[h.ID]; ok && had != s.Last || s.Applied != s.Last {
 					return false
 				}
-				last[h.ID] = at
+				last[h.ID] = s.Last
 			}
 		}
 		return true
