@@ -18,20 +18,21 @@ type eventCount struct {
 	excess int    // how many events must be deleted
 }
 
-// countAlarmEvents returns the counts by owner. The cluster, which is the empty owner, always has an entry.
-func (t *tables) countAlarmEvents() map[string]*eventCount {
-	counts := map[string]*eventCount{"": {}}
+// countAlarmEvents returns the counts by owner. The cluster, which is the empty owner, always has an entry. accounts lists the
+// other entries.
+func (t *tables) countAlarmEvents() (counts map[string]*eventCount, accounts []*eventCount) {
+	counts = map[string]*eventCount{"": {}}
 	t.alarms.events.Scan(func(number uint64, e *api.AlarmEvent) bool {
 		owner := api.OwnerOfName(e.Alarm.Rule)
 		c := counts[owner]
 		if c == nil {
 			c = new(eventCount)
-			counts[owner] = c
+			counts[owner], accounts = c, append(accounts, c)
 		}
 		c.count, c.oldest = c.count+1, cmp.Or(c.oldest, number)
 		return true
 	})
-	return counts
+	return counts, accounts
 }
 
 // trimAlarmEvents deletes the events that exceed the limits. It reads all events, so it runs once for a command, not for each new event.
@@ -39,14 +40,8 @@ func (s *State) trimAlarmEvents() {
 	if s.alarms.events.Len() <= api.MaxAlarmEvents {
 		return
 	}
-	counts := s.countAlarmEvents()
+	counts, accounts := s.countAlarmEvents()
 	counts[""].excess = counts[""].count - api.MaxAlarmEvents
-	var accounts []*eventCount
-	for owner, c := range counts {
-		if owner != "" {
-			accounts = append(accounts, c)
-		}
-	}
 	slices.SortFunc(accounts, func(a, b *eventCount) int {
 		return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.oldest, b.oldest))
 	})
@@ -84,7 +79,7 @@ func (t *tables) DeletedAlarmEvents(owner string, after, upto uint64) int {
 	if missing(upto) == 0 {
 		return 0
 	}
-	counts := t.countAlarmEvents()
+	counts, accounts := t.countAlarmEvents()
 	own := counts[owner]
 	if own == nil || owner == "" && own.count < api.MaxAlarmEvents {
 		return 0
@@ -93,8 +88,8 @@ func (t *tables) DeletedAlarmEvents(owner string, after, upto uint64) int {
 		if t.alarms.events.Len()-counts[""].count < api.MaxAlarmEvents {
 			return 0
 		}
-		for other, c := range counts {
-			if other != "" && c.count > own.count+1 { // an account that has lost events stays within one event of the largest account
+		for _, c := range accounts {
+			if c.count > own.count+1 { // an account that has lost events stays within one event of the largest account
 				return 0
 			}
 		}

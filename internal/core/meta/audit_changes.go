@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
 )
 
 // An audit record gets its old and new values by comparing the command's resource before and after the command. The field names and the
@@ -51,13 +52,12 @@ func (r *auditedResource) seconds(field string, d time.Duration) {
 	r.text(field+"Seconds", text)
 }
 
-// entries adds one setting for each entry of a map.
+// entries adds one setting for each entry of a map, in the order of the keys.
 func (r *auditedResource) entries(prefix string, m api.TextMap) {
-	from := len(r.settings)
-	for key, value := range m.Map() {
-		r.text(prefix+"."+key, value)
+	for entries := codec.NewReader([]byte(m)); entries.Len() > 0 && !entries.Bad(); {
+		key := entries.Text()
+		r.text(prefix+"."+key, entries.Text())
 	}
-	slices.SortFunc(r.settings[from:], func(a, b auditedSetting) int { return cmp.Compare(a.field, b.field) })
 }
 
 func (r *auditedResource) setting(field string) auditedSetting {
