@@ -15,7 +15,7 @@ import (
 // of names they take a Target, which proves that the Guard has authorized the request.
 type Backend struct {
 	Guard
-	resendLocks queueLocks
+	resendLocks *queueLocks
 }
 
 // NewBackend wraps u with authorization checks.
@@ -23,7 +23,7 @@ func NewBackend(u Unguarded) *Backend { return NewBackendWithClock(u, nil) }
 
 // NewBackendWithClock is like NewBackend, but evaluates the time conditions of policies with c. A nil c means the real clock.
 func NewBackendWithClock(u Unguarded, c clock.Clock) *Backend {
-	return &Backend{Guard: Guard{unguarded: u, clock: clock.OrReal(c)}}
+	return &Backend{Guard: Guard{unguarded: u, clock: clock.OrReal(c)}, resendLocks: new(queueLocks)}
 }
 
 // unguardedFor returns the implementation that executes actions on t. It panics if t did not come from the Guard.
