@@ -200,7 +200,23 @@ func (o *operations) driveOperator() {
 
 // hasDemotedUnit reports whether a failover has taken an existing placement unit from the site.
 func (o *operations) hasDemotedUnit(s *site) bool {
-	return slices.ContainsFunc(o.p.units, func(q *queue) bool { return o.exists(q) && o.p.historyOf(q).sides[s].Role == api.MirrorDemoted })
+	return slices.ContainsFunc(o.p.units, func(q *queue) bool { return o.exists(q) && o.isDemoted(q, s) })
+}
+
+// isDemoted reports whether a placement unit is demoted at the site. The unit's history ignores a restored site, so for such a site
+// isDemoted asks the replicas.
+func (o *operations) isDemoted(q *queue, s *site) bool {
+	if s.restored == nil {
+		return o.p.historyOf(q).sides[s].Role == api.MirrorDemoted
+	}
+	for _, n := range s.nodes {
+		for _, r := range n.replicas {
+			if r.m.Broker().MirrorStatus(q.shard).Role == api.MirrorDemoted {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // step runs an operator's command, unless the previous command is still running.
