@@ -22,12 +22,28 @@ func (c *Consumer) settle() {
 				more = false
 			}
 		}
+		released := c.releaseSlotsOfHandled(some)
 		c.settleBatch(some)
 		for _, d := range some {
 			c.locks.remove(d)
 		}
-		c.releaseSlots(len(some))
+		c.releaseSlots(len(some) - released)
 	}
+}
+
+// releaseSlotsOfHandled releases the slots of the messages that are about to be deleted, and returns their number. The next receive
+// is then sent together with the delete, and the service stores both with one disk write.
+func (c *Consumer) releaseSlotsOfHandled(some []*delivery) (n int) {
+	if c.reachedMaxInFlight.Load() { // the service would refuse a receive that arrives before the delete
+		return 0
+	}
+	for _, d := range some {
+		if d.err == nil {
+			n++
+		}
+	}
+	c.releaseSlots(n)
+	return n
 }
 
 // settleBatch deletes the messages that were handled, dead-letters those that were given up, and makes the others visible again.

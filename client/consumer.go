@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -93,6 +94,9 @@ func (c *Consumer) retryDelay(d *delivery) time.Duration {
 // a lock's time from when it sent the receive, which is before the service locked the message, and subtracts a margin for clock
 // drift.
 //
+// The Consumer does not wait for the answer to a delete before it receives the next message. So while deletes fail, it may hold up to
+// Settlers times Batch processed messages in addition to Concurrency plus Prefetch.
+//
 // A FIFO queue delivers the next message of a group only after the previous one is deleted or dead-lettered. So the handlers process
 // each group in order, with any Concurrency and Prefetch, and a failed message is retried before the later messages of its group.
 //
@@ -107,6 +111,8 @@ type Consumer struct {
 	arrived chan *delivery
 	done    chan *delivery // deliveries that wait to be settled
 	locks   locks
+
+	reachedMaxInFlight atomic.Bool // the service has refused a receive, because the queue had too many locked messages
 
 	visibility   time.Duration
 	queueBackoff bool            // the queue is known to have a RetryDelay
@@ -245,6 +251,8 @@ func (c *Consumer) poll(ctx context.Context) error {
 			}
 		case !Temporary(err):
 			return err
+		case errors.Is(err, ErrTooMany) && !c.reachedMaxInFlight.Swap(true): // the receive may only have overtaken a delete
+			pause(ctx, 0, err)
 		default:
 			c.logReceiveError(err)
 			pause(ctx, failures, err)

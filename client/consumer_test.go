@@ -130,6 +130,57 @@ func TestConsumerLimitsHeldMessages(t *testing.T) {
 	})
 }
 
+// refuseDeletes returns a temporary error for a delete while refusing is true, and otherwise nil.
+func refuseDeletes(refusing *atomic.Bool, r *tcptest.Request) *tcptest.Answer {
+	if (r.Cmd == 1025 || r.Cmd == 1026) && refusing.Load() {
+		return &tcptest.Answer{Result: 10250, Error: "qps throttling"}
+	}
+	return nil
+}
+
+// The next receive does not wait for the answer to a delete. While deletes fail, each settler lets the consumer go on only once.
+func TestConsumerReceivesWhileItDeletes(t *testing.T) {
+	var handled atomic.Int32
+	var refusing atomic.Bool
+	refusing.Store(true)
+	h := func(context.Context, *client.Message) error { handled.Add(1); return nil }
+	consume(t, h, client.ConsumerOptions{Concurrency: 1, Prefetch: -1, Settlers: 2}, func(q *queue) {
+		q.Refuse = func(r *tcptest.Request) *tcptest.Answer { return refuseDeletes(&refusing, r) }
+	}, func(t *testing.T, c *consuming) {
+		c.Put(numbered(10)...)
+		tcptest.Pass(5 * time.Second)
+		require.EqualValues(t, 3, handled.Load(), "two messages that are being deleted, and one that waits for a settler")
+		refusing.Store(false)
+		tcptest.Pass(10 * time.Second)
+		require.Empty(t, c.Bodies())
+		require.EqualValues(t, 10, handled.Load())
+	})
+}
+
+// At a queue's MaxInFlight, a receive that overtakes a delete is refused. The consumer then waits for its deletes, and logs nothing.
+func TestConsumerWaitsForDeletesAtMaxInFlight(t *testing.T) {
+	var handled atomic.Int32
+	var refusing, refusedReceive atomic.Bool
+	refusing.Store(true)
+	h := func(context.Context, *client.Message) error { handled.Add(1); return nil }
+	consume(t, h, client.ConsumerOptions{Concurrency: 1, Prefetch: -1}, func(q *queue) {
+		q.Refuse = func(r *tcptest.Request) *tcptest.Answer {
+			if r.Cmd == 1024 && !refusedReceive.Swap(true) {
+				return &tcptest.Answer{Result: 10690, Error: "too many unacked(inactive) messages or delayed messages"}
+			}
+			return refuseDeletes(&refusing, r)
+		}
+	}, func(t *testing.T, c *consuming) {
+		c.Put(numbered(10)...)
+		tcptest.Pass(5 * time.Second)
+		require.EqualValues(t, 1, handled.Load())
+		refusing.Store(false)
+		tcptest.Pass(10 * time.Second)
+		require.Empty(t, c.Bodies())
+		require.NotContains(t, c.log.String(), "the receive failed")
+	})
+}
+
 // A message whose handler fails or panics is delivered again after the retry delay.
 func TestConsumerRetriesFailedMessages(t *testing.T) {
 	for name, fail := range map[string]func() error{"error": func() error { return errors.New("not now") }, "panic": func() error { panic("not now") }} {
