@@ -2,6 +2,7 @@ package main
 
 import (
 	"math/rand"
+	"sync"
 	"time"
 )
 
@@ -17,16 +18,19 @@ const (
 	letters  = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 )
 
-func (l *Load) newBody() []byte {
-	if l.noise == nil {
-		l.noise = make([]byte, 2<<20)
-		rand.New(rand.NewSource(1)).Read(l.noise)
-		for i, b := range l.noise {
-			l.noise[i] = letters[b%64]
-		}
+// noise returns the random letters from which all bodies are cut.
+var noise = sync.OnceValue(func() []byte {
+	text := make([]byte, 2<<20)
+	rand.New(rand.NewSource(1)).Read(text)
+	for i, b := range text {
+		text[i] = letters[b%64]
 	}
-	b := make([]byte, l.Size)
-	copy(b, l.noise[rand.Intn(len(l.noise)-l.Size):])
+	return text
+})
+
+func (l *Load) newBody() []byte {
+	b, text := make([]byte, l.Size), noise()
+	copy(b, text[rand.Intn(len(text)-l.Size):])
 	return b
 }
 

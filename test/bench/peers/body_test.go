@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unicode/utf8"
@@ -17,4 +19,18 @@ func TestStampRoundTrip(t *testing.T) {
 	if !utf8.Valid(b) {
 		t.Errorf("the body is no text: %q", b)
 	}
+}
+
+// All producers of a run ask for their first bodies at the same time.
+func TestConcurrentBodiesHaveOnlyLetters(t *testing.T) {
+	l := &Load{Size: 1024}
+	var wg sync.WaitGroup
+	for range 64 {
+		wg.Go(func() {
+			if rest := strings.Trim(string(l.newBody()), letters); rest != "" {
+				t.Errorf("a body contains %.20q", rest)
+			}
+		})
+	}
+	wg.Wait()
 }
