@@ -369,7 +369,9 @@ var mayImport = map[string][]string{
 	"test/kubernetes": {},
 
 	"test/compat": {},
-	"test/bench":  {"internal/iam/auth", "client", "test/cluster"},
+	"test/bench":  {"internal/iam/auth", "client", "test/bench/rawhttp", "test/cluster"},
+
+	"test/bench/rawhttp": {},
 }
 
 // neverImports are exceptions to the "..." patterns of mayImport: product code must not import test code.

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
 
 // cmqProtocol is CMQ's HTTP API.
@@ -32,14 +34,14 @@ var formHeader = []byte("Content-Type: application/x-www-form-urlencoded\r\n")
 
 // request signs a request. parameters are the parts of the action's own parameters, which must be sorted by name.
 func (p *cmqProtocol) request(action string, parameters ...string) (headers, body []byte) {
-	p.form = strconv.AppendInt(appendAll(p.form[:0], "Action=", action, "&Nonce="), int64(rand.Int32()), 10)
+	p.form = strconv.AppendInt(rawhttp.AppendAll(p.form[:0], "Action=", action, "&Nonce="), int64(rand.Int32()), 10)
 	p.form = append(p.form, "&SecretId="+secretID+"&SignatureMethod=HmacSHA256&Timestamp="...)
-	p.form = appendAll(strconv.AppendInt(p.form, time.Now().Unix(), 10), parameters...)
+	p.form = rawhttp.AppendAll(strconv.AppendInt(p.form, time.Now().Unix(), 10), parameters...)
 	p.mac.Reset()
 	p.mac.Write(p.prefix)
 	p.mac.Write(p.form)
 	p.sum = p.mac.Sum(p.sum[:0])
-	p.form = appendAll(p.form, "&Signature=", url.QueryEscape(base64.StdEncoding.EncodeToString(p.sum)))
+	p.form = rawhttp.AppendAll(p.form, "&Signature=", url.QueryEscape(base64.StdEncoding.EncodeToString(p.sum)))
 	return formHeader, p.form
 }
 
@@ -55,13 +57,15 @@ func (p *cmqProtocol) deleteRequest(handle []byte) (headers, body []byte) {
 	return p.request("DeleteMessage", "&queueName=", p.queue, "&receiptHandle=", string(handle))
 }
 
-func (p *cmqProtocol) sent(response []byte) bool { return stringAfter(response, `"msgId":"`) != nil }
+func (p *cmqProtocol) sent(response []byte) bool {
+	return rawhttp.StringAfter(response, `"msgId":"`) != nil
+}
 
 func (p *cmqProtocol) received(response []byte) []byte {
-	if string(stringAfter(response, `"msgBody":"`)) != p.message {
+	if string(rawhttp.StringAfter(response, `"msgBody":"`)) != p.message {
 		return nil
 	}
-	return stringAfter(response, `"receiptHandle":"`)
+	return rawhttp.StringAfter(response, `"receiptHandle":"`)
 }
 
 func (p *cmqProtocol) empty(response []byte) bool {

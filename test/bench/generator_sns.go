@@ -3,24 +3,26 @@ package main
 import (
 	"bytes"
 	"net/url"
+
+	"github.com/opencmq/cmq/test/bench/rawhttp"
 )
 
 // snsProtocol is the query protocol of SNS.
 type snsProtocol struct {
-	signer         awsSigner
+	signer         rawhttp.AWSSigner
 	topic, message string // topic is the escaped ARN
 	body           []byte
 }
 
 func newSNSProtocol(host, topicARN, message string) *snsProtocol {
-	signer := awsSigner{host: host, service: "sns", contentType: "application/x-www-form-urlencoded"}
+	signer := rawhttp.AWSSigner{Host: host, Service: "sns", ContentType: "application/x-www-form-urlencoded", SecretID: secretID, SecretKey: secretKey}
 	return &snsProtocol{signer: signer, topic: url.QueryEscape(topicARN), message: message}
 }
 
 // request signs a request. parameters are the parts of the action's own parameters.
 func (p *snsProtocol) request(action string, parameters ...string) (headers, body []byte) {
-	p.body = appendAll(appendAll(p.body[:0], "Action=", action, "&Version=2010-03-31"), parameters...)
-	return p.signer.sign(action, p.body), p.body
+	p.body = rawhttp.AppendAll(rawhttp.AppendAll(p.body[:0], "Action=", action, "&Version=2010-03-31"), parameters...)
+	return p.signer.Sign(action, p.body), p.body
 }
 
 func (p *snsProtocol) sendRequest() (headers, body []byte) {

@@ -110,15 +110,15 @@ func (t *topicLoad) describe() string {
 
 // createSNSTopic creates a topic through SNS, subscribes the queues, and returns the topic's ARN.
 func createSNSTopic(g *generatorConn, t *topicLoad, queues []string) (arn string, err error) {
-	p := newSNSProtocol(g.host, "", "")
-	if err := g.roundTrip(p.request("CreateTopic", "&Name=", t.name)); err != nil {
+	p := newSNSProtocol(g.Host, "", "")
+	if err := g.RoundTrip(p.request("CreateTopic", "&Name=", t.name)); err != nil {
 		return "", err
 	}
-	_, arn, _ = strings.Cut(string(g.response), "<TopicArn>")
+	_, arn, _ = strings.Cut(string(g.Response), "<TopicArn>")
 	arn, _, _ = strings.Cut(arn, "<")
 	queuePrefix := strings.Replace(strings.TrimSuffix(arn, t.name), ":sns:", ":sqs:", 1)
 	for _, q := range queues {
-		err := g.roundTrip(p.request("Subscribe", "&TopicArn=", url.QueryEscape(arn), "&Protocol=sqs&Endpoint=", url.QueryEscape(queuePrefix+q),
+		err := g.RoundTrip(p.request("Subscribe", "&TopicArn=", url.QueryEscape(arn), "&Protocol=sqs&Endpoint=", url.QueryEscape(queuePrefix+q),
 			"&Attributes.entry.1.key=RawMessageDelivery&Attributes.entry.1.value=", strconv.FormatBool(t.raw)))
 		if err != nil {
 			return "", err
@@ -133,7 +133,7 @@ func (c *cluster) publishTurn(conns []*generatorConn, f *fanOut, t *topicLoad, t
 	limit := int64(float64(t.maxRate) * turn.Seconds())
 	begin, cpu := time.Now(), c.cpu()
 	err := inParallel(len(conns), func(i int) (err error) {
-		s := t.newSender(conns[i].host)
+		s := t.newSender(conns[i].Host)
 		for err == nil && time.Since(begin) < turn && (t.maxRate == 0 || published.Load() < limit) {
 			published.Add(1)
 			err = conns[i].sendWith(s)
