@@ -275,6 +275,14 @@ var table = []group{
 			takes: "45 min", steps: []step{command{"test/bench/peers/scripts/run-all.sh"}},
 		},
 		{
+			name: "bench-workers", proves: "rates of one worker and of single messages over HTTP, and the p99 of sends, beside RabbitMQ, NATS and the goals",
+			needs: needs{
+				programs: []program{{name: "/usr/lib/rabbitmq/bin/rabbitmq-server", debian: "rabbitmq-server"}},
+				disk:     disk{gigabytes: 10, dirFrom: "RUN"}, quiet: true,
+			},
+			takes: "12 min", steps: []step{command{"test/bench/peers/scripts/workers.sh"}},
+		},
+		{
 			name: "publish-bench", proves: "rates, bytes written and processor time of publishing to 1, 10 and 100 queues on three nodes",
 			needs: needs{disk: benchDisk(15), quiet: true}, takes: "2 min", steps: goRun("./test/bench publish -messages 500000"),
 		},

@@ -24,7 +24,7 @@ func (o options) Set(s string) error {
 
 func main() {
 	if len(os.Args) < 2 {
-		fatal("usage: bench suite|latency|scale|polls|overload|fill|drain|depth|probe|failover|table|ratio|goals|limits|memory|naive-node|http-empty [flags]")
+		fatal("usage: bench suite|workers|latency|scale|polls|overload|fill|drain|depth|probe|failover|table|workers-table|ratio|goals|limits|memory|naive-node|http-empty [flags]")
 	}
 	cmd, args := os.Args[1], os.Args[2:]
 	switch cmd {
@@ -49,6 +49,9 @@ func main() {
 	case "goals":
 		goalsMain(args)
 		return
+	case "workers-table":
+		workersTableMain(args)
+		return
 	case "table":
 		tableMain(args)
 		return
@@ -58,7 +61,7 @@ func main() {
 	debug.SetGCPercent(400)
 	fs := flag.NewFlagSet(cmd, flag.ExitOnError)
 	var (
-		peer    = fs.String("peer", "", "cmq, rabbit, nats, naive, empty")
+		peer    = fs.String("peer", "", "cmq, sqs, rabbit, nats, naive, empty")
 		name    = fs.String("name", "", "name in the results (default: the peer)")
 		addrs   = fs.String("addrs", "", "client endpoints, comma separated, node 1 first")
 		queue   = fs.String("queue", "mq", "queue name")
@@ -84,6 +87,7 @@ func main() {
 		long    = fs.Duration("long", time.Minute, "overload: how long it lasts")
 		window  = fs.Int("window", 512, "overload: messages outstanding on each connection at most")
 		polls   = fs.Int("polls", 10_000, "polls: how many wait")
+		rows    = fs.String("rows", "", "workers: names of the rows (default: all)")
 		opt     = options{}
 	)
 	fs.Var(opt, "o", "peer's own setting, key=value")
@@ -97,6 +101,8 @@ func main() {
 	defer p.Close()
 	l := &Load{Name: *name, Peer: p, Size: *size, Conns: *conns, Warm: *warm, Dur: *dur, PidDir: *pids, Profile: *profile, Ready: *ready}
 	switch cmd {
+	case "workers":
+		l.workersMain(*rows, config, *backlog, *rep0, *out)
 	case "latency":
 		l.latencyMain(*svg, *out)
 	case "overload":
@@ -128,15 +134,7 @@ func main() {
 						fresh = true
 					}
 					if w == "consume" {
-						need := int64(float64(*backlog) * min(1, dur.Seconds()/15))
-						if c == 1 {
-							need /= 5
-						}
-						if d, err := p.Depth(); err == nil && d < need {
-							_, err := l.Fill(need-d, 1000)
-							check(err)
-						}
-						time.Sleep(time.Second)
+						check(l.fillBacklog(*backlog, c))
 					}
 					r, err := l.Run(w, c, rep)
 					if err != nil {

@@ -16,6 +16,7 @@ import (
 //   - batch=N puts up to N messages into a send.
 //   - receive=N receives up to N messages at a time and deletes them together, independently of batch.
 //   - http=true uses HTTP, with one request at a time on each connection.
+//   - worker=true consumes from one queue with the SDK's client.Consumer; see cmq_worker.go.
 //   - queues and sets are described in cmq_queues.go.
 func init() {
 	register("cmq", func(c Config) (Peer, error) { return newCMQ(c) })
@@ -31,6 +32,7 @@ type cmqPeer struct {
 	batch   int // messages in a send
 	receive int // messages in a receive and in a delete
 	http    bool
+	worker  bool
 	queues  int // number of queues
 	sets    int // 1: all queues on one set
 	names   []string
@@ -39,7 +41,7 @@ type cmqPeer struct {
 }
 
 func newCMQ(c Config) (*cmqPeer, error) {
-	p := &cmqPeer{Config: c, http: c.Opt["http"] == "true"}
+	p := &cmqPeer{Config: c, http: c.Opt["http"] == "true", worker: c.Opt["worker"] == "true"}
 	var err error
 	p.batch, err = count(c.Opt, "batch", 1, client.MaxBatch)
 	if err != nil {
@@ -242,6 +244,9 @@ func (p *cmqPeer) Consumer(i, prefetch int) (Consumer, error) {
 	c, err := p.client()
 	if err != nil {
 		return nil, err
+	}
+	if p.worker {
+		return newWorkerConsumer(c, c.Queue(p.names[0]), prefetch), nil
 	}
 	n := p.requests(prefetch, p.receive)
 	if p.receive == 1 && !p.http {

@@ -1,0 +1,104 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// workersTableMain is "bench workers-table". It prints the results of "bench workers" as a Markdown table.
+func workersTableMain(args []string) {
+	fs := flag.NewFlagSet("workers-table", flag.ExitOnError)
+	in := fs.String("in", "workers.jsonl", "results file")
+	names := fs.String("rows", "", "names of the rows (default: all)")
+	systems := fs.String("systems", "cmq", "names of the columns, separated by spaces")
+	fs.Parse(args)
+	rows, err := selectRows(*names)
+	check(err)
+	results, err := readResults(*in)
+	check(err)
+	fmt.Print(workersTable(rows, strings.Fields(*systems), results))
+}
+
+// workersTable has the median and the range of each row and system. Its ratios are ratios of medians.
+func workersTable(rows []workersRow, systems []string, results []Result) string {
+	runs := map[resultKey][]Result{}
+	for _, r := range results {
+		k := resultKey{r.Peer, r.Work, r.Outstanding}
+		runs[k] = append(runs[k], r)
+	}
+	head := slices.Concat([]string{"work (messages a second)"}, systems, []string{"cmq / cmq-old", "goal", "cmq / reference", "result"})
+	table := tableLine(head) + strings.Repeat("|---", len(head)) + "|\n"
+	for _, row := range rows {
+		cells := []string{row.title}
+		for _, system := range systems {
+			cells = append(cells, row.cell(runs[row.key(system)]))
+		}
+		toOld, _ := row.ratio(runs, "cmq-old")
+		toReference, result := row.ratio(runs, row.reference)
+		table += tableLine(append(cells, toOld, row.goal(), toReference, result))
+	}
+	return table
+}
+
+func tableLine(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
+
+// figure is the row's value in one run. If producers and consumers run together, it is the lower of their rates.
+func (row workersRow) figure(r Result) float64 {
+	switch {
+	case row.percent > 0:
+		return r.P99 / 1e3
+	case row.work == "both":
+		return min(r.ProduceRate, r.ConsumeRate)
+	}
+	return r.ConsumeRate
+}
+
+func (row workersRow) format(figure float64) string {
+	if row.percent > 0 {
+		return fmt.Sprintf("%.1f", figure)
+	}
+	return fmt.Sprintf("%.0f", figure)
+}
+
+// cell describes the runs of one system.
+func (row workersRow) cell(runs []Result) string {
+	if len(runs) == 0 {
+		return "–"
+	}
+	v := figures(runs, row.figure)
+	cell := fmt.Sprintf("%s (%s–%s)", row.format(median(v)), row.format(slices.Min(v)), row.format(slices.Max(v)))
+	failed := int64(0)
+	for _, r := range runs {
+		failed += r.Failed
+	}
+	if failed > 0 {
+		cell += fmt.Sprintf(", %d failed", failed)
+	}
+	return cell
+}
+
+func (row workersRow) goal() string {
+	if row.percent > 0 {
+		return fmt.Sprintf("≤ %.1f × %s", row.factor, row.reference)
+	}
+	return fmt.Sprintf("≥ %.1f × %s", row.factor, row.reference)
+}
+
+// ratio compares cmq with another system, and says whether that ratio meets the row's goal. Both are dashes if a figure is missing.
+func (row workersRow) ratio(runs map[resultKey][]Result, other string) (ratio, result string) {
+	own, theirs := runs[row.key("cmq")], median(figures(runs[row.key(other)], row.figure))
+	if len(own) == 0 || theirs == 0 {
+		return "–", "–"
+	}
+	r := median(figures(own, row.figure)) / theirs
+	met := r >= row.factor
+	if row.percent > 0 {
+		met = r <= row.factor
+	}
+	if met && !slices.ContainsFunc(own, func(r Result) bool { return r.Failed > 0 }) {
+		return fmt.Sprintf("%.2f", r), "met"
+	}
+	return fmt.Sprintf("%.2f", r), "missed"
+}
