@@ -15,8 +15,8 @@ import "time"
 // off and lingers less and less often.
 const (
 	// The leader lingers only if the previous entry answered between minLingerRequests and maxLingerRequests requests. With more
-	// requests, the fixed cost of a round is small in comparison.
-	minLingerRequests, maxLingerRequests = 4, 256
+	// requests, the fixed cost of a round is small in comparison. Two requests can be the delete and the next receive of a worker.
+	minLingerRequests, maxLingerRequests = 2, 256
 	// The leader lingers for at most lingerRounds times the duration of the previous round, and for at most maxLinger.
 	lingerRounds = 3
 	maxLinger    = 4 * time.Millisecond
@@ -59,7 +59,7 @@ func (g *linger) onApplied(now time.Duration, given, answered uint64) {
 	n := answered - g.answered
 	g.answered = answered
 	if g.filled {
-		g.recordOutcome(given-g.submitted > n/4)
+		g.recordOutcome(given-g.submitted > toleratedMisses(n))
 	}
 	switch {
 	case g.skip > 0:
@@ -67,6 +67,15 @@ func (g *linger) onApplied(now time.Duration, given, answered uint64) {
 	case minLingerRequests <= n && n <= maxLingerRequests:
 		g.target, g.until = given+n-n/8, now+min(lingerRounds*(now-g.proposedAt), maxLinger) // a few clients may have left
 	}
+}
+
+// toleratedMisses returns how many requests may miss an entry of n requests while lingering still counts as useful. For a small entry
+// the answer is none: otherwise a steady stream of requests that do not wait for replies would look like a group of clients.
+func toleratedMisses(n uint64) uint64 {
+	if n < 8 {
+		return 0
+	}
+	return n / 4
 }
 
 // recordOutcome records whether many requests missed an entry that had lingered.

@@ -1,6 +1,7 @@
 package set
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -56,6 +57,15 @@ func every(d time.Duration, n int) (list []time.Duration) {
 	return list
 }
 
+// atRandom returns the arrival times of a Poisson process with the given mean interval, for three seconds.
+func atRandom(mean time.Duration) (list []time.Duration) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for at := time.Duration(0); at < 3*time.Second; at += time.Duration(random.ExpFloat64() * float64(mean)) {
+		list = append(list, at)
+	}
+	return list
+}
+
 func TestLingerShortensWaitsOrCostsLittle(t *testing.T) {
 	const µs = time.Microsecond
 	for name, row := range map[string]struct {
@@ -63,11 +73,17 @@ func TestLingerShortensWaitsOrCostsLittle(t *testing.T) {
 		maxRatio float64 // relative to the latency without lingering
 	}{
 		"one client":                {workload{every(0, 1), 100 * µs}, 1},
+		"a producer and a worker":   {workload{[]time.Duration{0, 0, 500 * µs}, 100 * µs}, 0.6}, // the worker sends a delete and a receive
+		"3 that work for long":      {workload{every(300*µs, 3), 5000 * µs}, 1.03},
+		"pairs that do not wait":    {workload{slices.Sorted(slices.Values(slices.Repeat(every(2500*µs, 1100), 2))), 0}, 1.03},
 		"64 that are back at once":  {workload{every(30*µs, 64), 200 * µs}, 0.6},
 		"64 in three groups":        {workload{every(50*µs, 64), 1300 * µs}, 0.65},
 		"64 that work for long":     {workload{every(300*µs, 64), 20_000 * µs}, 1.03},
 		"arrivals that do not wait": {workload{every(50*µs, 60_000), 0}, 1.03},
 		"few such arrivals":         {workload{every(700*µs, 4000), 0}, 1},
+		"random, 500 a second":      {workload{atRandom(2000 * µs), 0}, 1.03},
+		"random, 1,000 a second":    {workload{atRandom(1000 * µs), 0}, 1.03},
+		"random, 3,000 a second":    {workload{atRandom(333 * µs), 0}, 1.03},
 	} {
 		with, without := row.meanWait(true), row.meanWait(false)
 		require.LessOrEqual(t, float64(with), row.maxRatio*float64(without), "%s: %v instead of %v", name, with, without)
