@@ -52,6 +52,11 @@ func (r *auditedResource) seconds(field string, d time.Duration) {
 	r.text(field+"Seconds", text)
 }
 
+// timestamp takes Unix milliseconds, or 0 for no time.
+func (r *auditedResource) timestamp(field string, millis int64) {
+	r.text(field, choose(millis == 0, "", time.UnixMilli(millis).UTC().Format(time.RFC3339)))
+}
+
 // entries adds one setting for each entry of a map, in the order of the keys.
 func (r *auditedResource) entries(prefix string, m api.TextMap) {
 	for entries := codec.NewReader([]byte(m)); entries.Len() > 0 && !entries.Bad(); {

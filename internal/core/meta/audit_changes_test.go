@@ -56,6 +56,39 @@ func TestAuditRecordsHaveOldAndNewValues(t *testing.T) {
 	require.Equal(t, []string{"anna", "anna"}, []string{r.UserName, r.TargetUser}, "a user has deleted itself")
 }
 
+func TestAuditRecordsOfRelocationsHaveOldAndNewValues(t *testing.T) {
+	s := audited(t, api.FeatureAuditDetails)
+	q := s.Apply(&CreateQueue{Owner: "20", Name: "orders", Shards: 1}, start).Queue
+	require.Nil(t, s.Apply(&CompleteTask{Shard: q.Shards[0].ID, Version: q.Version}, start).Err)
+	orders, from := Subject{Owner: "20", Name: "orders"}, q.Shards[0].Set
+	to := from%2 + 1
+	check := func(c Command, want string, values ...any) {
+		t.Helper()
+		r, _ := recordOf(t, s, c)
+		require.Equal(t, fmt.Sprintf(want, values...), fmt.Sprint(r.Changes))
+	}
+	check(&Relocate{Subject: orders, Epoch: 1, Way: api.Copying, Sets: []api.SetID{to}}, "[{sets %d %d}]", from, to)
+	check(&CancelRelocation{orders}, "[{sets %d %d}]", to, from)
+	require.Nil(t, s.Apply(&ReportRelocation{Of: q.ID, Epoch: 2, Stage: api.Aborted}, start).Err)
+	check(&Relocate{Subject: orders, Epoch: 2, Way: api.Sealing, Sets: []api.SetID{to}}, "[{sets %d %d} {sealedSets  %[1]d}]", from, to)
+	check(&Pin{orders, true}, "[{pinned false true}]")
+}
+
+func TestAuditRecordsOfSiteLinksHaveOldAndNewValues(t *testing.T) {
+	s := audited(t, api.FeatureAuditDetails)
+	change := func(sites api.Sites) []api.ValueChange {
+		sites.Revision = s.sites.Revision
+		r, line := recordOf(t, s, &PutSites{Sites: sites, Action: "Change"})
+		require.NotContains(t, line, "hidden")
+		return r.Changes
+	}
+	link := api.Sites{Other: api.Site{Number: 2, Name: "south"}, MetadataOwner: 1, Secret: "hidden"}
+	require.Contains(t, change(link), api.ValueChange{Field: "otherSite", New: "south"})
+	link.Paused, link.Witness = true, "w:1"
+	require.Equal(t, "[{paused false true} {witness  w:1}]", fmt.Sprint(change(link)))
+	require.Contains(t, change(api.Sites{}), api.ValueChange{Field: "otherSite", Old: "south"})
+}
+
 func TestAuditRecordsHaveNoSecrets(t *testing.T) {
 	s := audited(t, api.FeatureAuditDetails)
 	recordOf(t, s, &CreateTopic{Owner: "20", Name: "news"})

@@ -80,7 +80,7 @@ func (s *State) auditedQueue(owner, name string) *auditedResource {
 	r.large("maxMessages", a.MaxMsgHeapNum)
 	r.count("maxInFlight", a.MaxInFlight)
 	r.flag("trace", a.Trace)
-	r.text("deadLetterQueue", s.queueName(a.DeadLetter.Queue))
+	r.text("deadLetterQueue", s.nameOf(a.DeadLetter.Queue))
 	if a.DeadLetter.Queue != 0 {
 		r.text("deadLetterPolicy", label(a.DeadLetter.Policy, "receives", "age", "either"))
 		r.count("maxReceives", a.DeadLetter.MaxReceiveCount)
@@ -104,13 +104,6 @@ func (s *State) auditedQueue(owner, name string) *auditedResource {
 	r.entries("tag", a.SQS.Tags)
 	r.entries("attribute", a.SQS.Stored)
 	return r
-}
-
-func (s *State) queueName(id api.QueueID) string {
-	if q, found := s.queues.Get(id); found {
-		return q.Name
-	}
-	return ""
 }
 
 // label returns the name of a constant that counts from 0.
@@ -174,7 +167,7 @@ func (s *State) auditedSubscription(owner, topic, name string) *auditedResource 
 	r.count("concurrency", sub.Push.Concurrency)
 	r.flag("ordered", sub.Push.Ordered)
 	r.flag("paused", sub.Push.Paused)
-	r.text("deadLetterQueue", s.queueName(sub.Push.DeadLetter))
+	r.text("deadLetterQueue", s.nameOf(sub.Push.DeadLetter))
 	r.secret("ca", sub.Push.CA) // a user may paste a private key together with the certificates
 	r.text("agent", sub.Push.Agent)
 	r.flag("fifo", sub.Push.FIFO)
@@ -268,7 +261,7 @@ func (s *State) auditedKey(id string) *auditedResource {
 	r := &auditedResource{owner: accountOfKey(k), user: s.UserName(cmp.Or(k.User, k.Owner))}
 	r.flag("operator", k.Owner == api.Operators)
 	r.flag("enabled", k.Enabled)
-	r.text("expires", choose(k.Expires == 0, "", time.UnixMilli(k.Expires).UTC().Format(time.RFC3339)))
+	r.timestamp("expires", k.Expires)
 	return r
 }
 
@@ -389,6 +382,14 @@ func (s *State) auditedClusterSetting(c Command) *auditedResource {
 			r.text("replicas", choose(set.Wanted == nil, fmt.Sprintf("%d", set.Replicas), fmt.Sprintf("%d", set.Wanted)))
 			return r
 		}
+	case *Relocate:
+		return s.auditedPlacement(c.Subject)
+	case *CancelRelocation:
+		return s.auditedPlacement(c.Subject)
+	case *Pin:
+		return s.auditedPlacement(c.Subject)
+	case *PutSites:
+		return s.auditedSiteLink()
 	case *SetMetadataOwner:
 		r := new(auditedResource)
 		r.count("leadingSite", int(s.sites.MetadataOwner))
@@ -409,5 +410,56 @@ func (s *State) auditedNode(id api.NodeID) *auditedResource {
 	r.text("admin", n.Admin)
 	r.text("zone", state.Zone)
 	r.flag("draining", state.Draining)
+	return r
+}
+
+// auditedPlacement describes the placement that a queue or topic will have after its relocation, because the record is written when the
+// relocation is requested. The record has no owner, because accounts do not see replica sets.
+func (s *State) auditedPlacement(of Subject) *auditedResource {
+	q, err := s.Layout(of)
+	if err != nil {
+		return nil
+	}
+	if relocation, found := s.relocations.Get(q.ID); found && relocation.Stage == api.Begun {
+		q = q.AfterRelocation(relocation)
+	}
+	var active, sealed []string
+	for _, shard := range q.Shards {
+		set := strconv.FormatUint(uint64(shard.Set), 10)
+		if shard.Sealed {
+			sealed = append(sealed, set)
+		} else {
+			active = append(active, set)
+		}
+	}
+	r := new(auditedResource)
+	r.list("sets", active)
+	r.list("sealedSets", sealed)
+	r.flag("pinned", q.Placement.Pinned)
+	return r
+}
+
+// auditedSiteLink leaves out the pair's secret and the witness's key.
+func (s *State) auditedSiteLink() *auditedResource {
+	r, link := new(auditedResource), &s.sites
+	r.timestamp("invitedUntil", link.InvitedUntil)
+	if !link.Linked() {
+		return r
+	}
+	r.text("otherSite", link.Other.Name)
+	r.count("otherSiteNumber", int(link.Other.Number))
+	r.list("otherSiteAddresses", link.Other.Addrs)
+	r.count("leadingSite", int(link.MetadataOwner))
+	r.flag("paused", link.Paused)
+	r.flag("standalone", link.Standalone)
+	r.text("witness", link.Witness)
+	r.text("witnessStage", string(link.WitnessState.Stage))
+	if last := link.Switch; last != nil {
+		r.count("switchToSite", int(last.To))
+		r.flag("switchForced", last.Forced)
+		r.timestamp("switchBegan", last.Began)
+		r.timestamp("switchEnded", last.Ended)
+		r.text("switchAbortReason", last.AbortReason)
+	}
 	return r
 }
