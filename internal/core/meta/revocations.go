@@ -20,8 +20,13 @@ import (
 // The record of a deletion is kept even after the sites are unlinked. It removes a key that a rebuilt site still has in its
 // configuration.
 
-// maxRevocations is the maximum number of records. Beyond it, the oldest records are discarded.
-const maxRevocations = 10_000
+// Limits for the number of records. Beyond a limit, the oldest records that count toward it are discarded. The limits are separate so that an
+// account's administrator cannot displace the records of operators or of another account.
+const (
+	maxOperatorRevocations   = 10_000
+	maxAccountRevocations    = 1_000  // of one account; five times the keys that its administrators may create
+	maxAllAccountRevocations = 50_000 // bounds the list, which the sites exchange as a whole
+)
 
 // Credential identifies an access key, a user or an account.
 type Credential struct {
@@ -38,6 +43,8 @@ type Revocation struct {
 	Count   uint64
 	Deleted bool  // otherwise it was disabled
 	Time    int64 // of the last change, in Unix milliseconds; used to discard the oldest records first, and to break ties
+
+	By string // the account whose administrator has made the revocation; empty for an operator
 }
 
 // InForce reports whether the revocation has not been cancelled.
@@ -49,7 +56,7 @@ func (r *Revocation) supersedes(old *Revocation) bool {
 	if r.Count == old.Count && r.Deleted != old.Deleted {
 		return r.Deleted
 	}
-	return cmp.Or(cmp.Compare(r.Count, old.Count), cmp.Compare(r.Time, old.Time)) > 0
+	return cmp.Or(cmp.Compare(r.Count, old.Count), cmp.Compare(r.Time, old.Time), cmp.Compare(r.By, old.By)) > 0
 }
 
 func compareRevocations(a, b Revocation) int {
@@ -80,7 +87,7 @@ func (list Revocations) of(c Credential) Revocations {
 }
 
 func (list *Revocations) fields(f *form) {
-	for i := range codec.List(&f.Form, (*[]Revocation)(list), 6) {
+	for i := range codec.List(&f.Form, (*[]Revocation)(list), 7) {
 		r := &(*list)[i]
 		unsigned(f, &r.Kind)
 		text(f, &r.ID)
@@ -88,6 +95,7 @@ func (list *Revocations) fields(f *form) {
 		unsigned(f, &r.Count)
 		f.Bool(&r.Deleted)
 		signed(f, &r.Time)
+		text(f, &r.By)
 	}
 }
 
@@ -129,12 +137,28 @@ func (v *revocationState) put(newer Revocations) {
 			list[at] = r
 		}
 	}
-	if len(list) > maxRevocations {
-		slices.SortStableFunc(list, func(a, b Revocation) int { return cmp.Compare(a.Time, b.Time) })
-		list = list[len(list)-maxRevocations:]
-		slices.SortFunc(list, compareRevocations)
+	v.set(trimRevocations(list))
+}
+
+// trimRevocations discards the records that exceed the limits. It modifies list.
+func trimRevocations(list Revocations) Revocations {
+	if len(list) <= maxAccountRevocations {
+		return list
 	}
-	v.set(list)
+	slices.SortFunc(list, func(a, b Revocation) int { return cmp.Or(cmp.Compare(b.Time, a.Time), compareRevocations(b, a)) })
+	kept, counts := list[:0], map[string]int{}
+	for _, r := range list {
+		full := counts[""] == maxOperatorRevocations
+		if r.By != "" {
+			full = counts[r.By] == maxAccountRevocations || len(kept)-counts[""] == maxAllAccountRevocations
+		}
+		if !full {
+			kept = append(kept, r)
+			counts[r.By]++
+		}
+	}
+	slices.SortFunc(kept, compareRevocations)
+	return kept
 }
 
 // Revocations returns all records.
@@ -233,6 +257,9 @@ func (s *State) executeAndRecord(c Command) Result {
 // revocation returns this cluster's next record for a credential.
 func (s *State) revocation(c Credential, deleted bool) Revocation {
 	r := Revocation{Credential: c, Cluster: s.cluster, Count: 1, Deleted: deleted, Time: s.now}
+	if s.actor.Account != api.Operators {
+		r.By = s.actor.Account
+	}
 	if at, found := slices.BinarySearchFunc(s.revocations.records, r, compareRevocations); found {
 		r.Count = (s.revocations.records[at].Count + 1) | 1
 	}
