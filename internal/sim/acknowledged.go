@@ -185,6 +185,7 @@ func (l *messageLedger) drain(limit time.Duration) {
 	switch {
 	case len(l.pending) == 0:
 		l.o.keys.checkFinal()
+		l.o.accounts.checkFinal()
 		l.w.maybeFinish()
 	case l.w.now < limit:
 		l.w.after(500*time.Millisecond, func() { l.drain(limit) })

@@ -41,7 +41,7 @@ func (l *keyLedger) newKey() meta.Command {
 	return &meta.PutKey{Key: accessKey(sprint("AKIDmade", l.created))}
 }
 
-// revoke deletes or disables a key, and creates another key.
+// revoke deletes or disables a key, and creates another key. It also changes users and accounts.
 func (f *fault) revoke() {
 	f.nowOrInOutage(func(at *site) {
 		o, keys := f.w.operations(), at.metadata.table().Keys()
@@ -52,6 +52,7 @@ func (f *fault) revoke() {
 		f.logf("%s at site %d", id, at.id)
 		o.change(at, pick(f.rng, []meta.Command{&meta.DeleteKey{ID: id}, &meta.EnableKey{ID: id}}), o.keys.newKey())
 		o.change(at, o.keys.replaceUser(at)...)
+		o.accounts.change(at)
 	})
 }
 

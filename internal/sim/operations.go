@@ -25,6 +25,7 @@ type operations struct {
 	queues         map[api.QueueID]*queue // every queue that was created at a site of the current pair
 	ledger         *messageLedger
 	keys           *keyLedger
+	accounts       *accountLedger
 	survivor       *site // the site that stays while the other is replaced; nil if the pair is intact
 	unlinked       *firstUnlink
 	disturbedUntil time.Duration // end of the last outage, or time of the last link: see recovered
@@ -47,6 +48,7 @@ const shortRetention = 3 * time.Second
 func newOperations(p *sitePair) *operations {
 	o := &operations{w: p.w, p: p, rng: newStream(p.w.cfg.Seed, "operations"), queues: map[api.QueueID]*queue{}}
 	o.ledger, o.keys = newMessageLedger(o), &keyLedger{w: p.w}
+	o.accounts = &accountLedger{w: p.w, rng: newStream(p.w.cfg.Seed, "accounts"), alarmSettings: map[*meta.State][]alarmSetting{}}
 	return o
 }
 
@@ -122,6 +124,7 @@ func (o *operations) committed(s *site, command meta.Command, result meta.Result
 		o.keys.recordRevocation(s, revokedKey(command))
 	}
 	o.keys.check(s)
+	o.accounts.committed(s, command)
 	if other := s.other; o.p.linked { // a real node of the other site would have a long poll open
 		o.w.after(o.p.wan.base+o.rng.skewedLow(0, o.w.knobs.metadataLag), func() {
 			for _, n := range other.nodes {

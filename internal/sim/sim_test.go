@@ -109,7 +109,7 @@ func TestSitesStaySafeUnderOperations(t *testing.T) {
 		"sites restored", "restored sites that stopped themselves", "sites unlinked beside a running site", "unlinks refused", "sites rebuilt and linked",
 		"set numbers of a former site used again", "messages kept over a rebuild", "queues deleted", "queues created at a linked site",
 		"keys revoked at the leading site", "keys revoked at the following site", "site policies changed", "dead-letter policies removed",
-		"console sessions ended",
+		"console sessions ended", "alarm rules of accounts set", "shares offered", "offers accepted", "accounts deleted",
 		"dead-letter policies set", "bodies exported from a report", "lines dismissed",
 	}
 	if !testing.Short() {
