@@ -40,7 +40,7 @@ type options struct {
 // subjects maps the name of each measurement to its function.
 var subjects = map[string]func(o *options) error{
 	"backlog": backlog, "backup": backup, "sparse": sparse, "queues": manyQueues, "rejoin": rejoin, "delayed": delayed, "locked": locked, "publish": publish, "mixed": mixed, "private": tlsCost, "pairs": pairs, "changes": changes, "peek": peek, "members": members, "loads": loads, "tenants": tenants, "flood": floodMain, "spread": spread,
-	"sqs": sqsRates, "sqs-polls": sqsPolls, "sns": snsRates,
+	"sqs": sqsRates, "sqs-polls": sqsPolls, "sns": snsRates, "idle": idle,
 	"groups-blocked": blockedGroup, "groups-backlog": groupBacklog, "groups-move": groupMove, "groups-rates": groupRates, "groups-fair": fairShare,
 }
 
@@ -72,7 +72,7 @@ func run(args []string) error {
 	f.IntVar(&o.groups, "groups", 1_000_000, "message groups")
 	f.IntVar(&o.drain, "drain", 3_000_000, "messages that groups-backlog consumes")
 	f.IntVar(&o.rate, "rate", 20_000, "messages that fall due, or whose lock ends, in a second; for spread, that a set may store")
-	f.IntVar(&o.seconds, "seconds", 20, "for how many seconds they do; for sqs and sns, for how many seconds each protocol sends")
+	f.IntVar(&o.seconds, "seconds", 20, "for how many seconds they do; for sqs and sns, for how many seconds each protocol sends; for idle, how long it measures")
 	f.DurationVar(&o.every, "every", 50*time.Millisecond, "from one publish of a stream to the next")
 	f.DurationVar(&o.limit, "limit", 2*time.Hour, "after this time the measurement is given up and its data removed")
 	f.DurationVar(&o.settle, "settle", 2*time.Minute, "how long to wait before a node counts as idle, so that it can take and merge snapshots and release memory")
