@@ -14,7 +14,8 @@ import (
 // realTimeCalls read the time of the machine or wait for it. A node uses its clock.Clock instead, so that a test can advance it.
 var realTimeCalls = []string{
 	"time.Now", "time.Since", "time.Until", "time.Sleep", "time.After", "time.AfterFunc", "time.NewTimer", "time.NewTicker", "time.Tick",
-	"context.WithTimeout", "context.WithTimeoutCause", "context.WithDeadline", "context.WithDeadlineCause", "clock.Real", "unix.ClockGettime",
+	"context.WithTimeout", "context.WithTimeoutCause", "context.WithDeadline", "context.WithDeadlineCause", "clock.Real", "clock.RealOf",
+	"unix.ClockGettime",
 }
 
 // mayUseRealTime lists, by reason, the files and packages below internal/ that may make those calls.

@@ -137,7 +137,7 @@ var mayImport = map[string][]string{
 	"internal/frontend":                {"internal/api", "internal/delivery/notification", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/iam/quota"},
 	"internal/frontend/frontendtest":   {"internal/api", "internal/frontend", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/cluster/controller", "internal/core/...", "internal/delivery/dispatch", "internal/delivery/destination", "internal/delivery/notification", "internal/engine", "internal/route", "internal/raft/set", "internal/store", "internal/observe/trace", "internal/base/vfs", "internal/observe/history", "internal/observe/monitor"},
 	"internal/api/adminapi":            {"internal/api"},
-	"internal/frontend/http1":          {},
+	"internal/frontend/http1":          {"internal/base/clock"},
 	"internal/frontend/httpcall":       {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
 	"internal/frontend/awswire":        {"internal/iam/auth"},
 	"internal/frontend/awscall":        {"internal/api", "internal/base/clock", "internal/frontend", "internal/frontend/awswire", "internal/frontend/http1", "internal/frontend/httpcall", "internal/iam/auth", "internal/iam/quota"},
@@ -178,7 +178,7 @@ var mayImport = map[string][]string{
 
 	// The components that package node assembles.
 	"internal/base/wake":    {},
-	"internal/base/process": {},
+	"internal/base/process": {"internal/base/clock"},
 	"internal/iam/vault": {
 		"internal/api", "internal/api/adminapi", "internal/base/clock", "internal/base/wake", "internal/core/meta",
 		"internal/iam/encrypt", "internal/iam/secret",
@@ -214,7 +214,7 @@ var mayImport = map[string][]string{
 		"internal/store/msgindex", "internal/store/segment", "internal/store/snapshotfile",
 	},
 	"internal/cluster/contact": {
-		"internal/api", "internal/cluster/controller", "internal/cluster/hosting", "internal/cluster/peers", "internal/raft/set",
+		"internal/api", "internal/base/clock", "internal/cluster/controller", "internal/cluster/hosting", "internal/cluster/peers", "internal/raft/set",
 	},
 	"internal/cluster/membership": {
 		"internal/api", "internal/api/adminapi", "internal/base/clock", "internal/base/mutant", "internal/base/wake",

@@ -183,7 +183,7 @@ func (n *Node) buildMembership() {
 		Health: &n.health, Fail: n.fail, Clock: n.clock, Logger: n.log,
 	})
 	n.contact = contact.New(contact.Config{
-		Self: o.ID, Network: n.network, Replicas: n.sets, Metadata: n.metadataCache, Reaches: n.router.Reaches,
+		Self: o.ID, Network: n.network, Replicas: n.sets, Metadata: n.metadataCache, Clock: n.clock, Reaches: n.router.Reaches,
 		SecondCluster: func() bool { return n.member.SecondCluster() != "" },
 	})
 	n.reconciler = controller.NewReconciler(controller.ReconcilerConfig{

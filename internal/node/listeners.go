@@ -141,7 +141,7 @@ func (n *Node) countLimits(account string) cmqhttp.CountLimits {
 // watchKeys makes the front ends recheck their long polls and connections, so that revoked keys stop working. It also reports which
 // keys are in use, and updates the list of audited accounts.
 func (n *Node) watchKeys() {
-	tick := clock.NewTicker(n.clock, keystore.UseCheckInterval)
+	tick := clock.NewAlignedTicker(n.clock, keystore.UseCheckInterval)
 	defer tick.Stop()
 	unreported := map[string]bool{}
 	permissions := uint64(0)

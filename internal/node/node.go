@@ -165,7 +165,7 @@ func (n *Node) start() error {
 	n.wg.Go(func() { n.disk.Run(n.ctx, n.sets.SetSpace) })
 	n.hosting.RemoveLeftovers()
 	if !n.opt.TestServer.SharesProcess {
-		n.wg.Go(func() { process.ReleaseIdleMemory(n.ctx, n.sets.DropCaches) })
+		n.wg.Go(func() { process.ReleaseIdleMemory(n.ctx, n.clock, n.sets.DropCaches) })
 		process.BoundGarbage(n.ctx, process.MaxGarbageBytes)
 	}
 	n.wg.Go(n.push.Run)

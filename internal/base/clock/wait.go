@@ -48,10 +48,14 @@ func NewTicker(c Clock, period time.Duration) Ticker {
 		t := time.NewTicker(period)
 		return Ticker{C: t.C, running: t}
 	}
+	return newRepeater(c, func() time.Duration { return period })
+}
+
+func newRepeater(c Clock, period func() time.Duration) Ticker {
 	r := &repeater{clock: c, period: period, ticks: make(chan time.Time, 1)}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.timer = c.AfterFunc(period, r.tick)
+	r.timer = c.AfterFunc(period(), r.tick)
 	return Ticker{C: r.ticks, running: r}
 }
 
@@ -61,7 +65,7 @@ func (t Ticker) Stop() { t.running.Stop() }
 // repeater makes ticks with a timer that restarts itself.
 type repeater struct {
 	clock  Clock
-	period time.Duration
+	period func() time.Duration // the time until the next tick
 	ticks  chan time.Time
 
 	mu      sync.Mutex
@@ -75,7 +79,7 @@ func (r *repeater) tick() {
 	if r.stopped {
 		return
 	}
-	r.timer.Reset(r.period)
+	r.timer.Reset(r.period())
 	select {
 	case r.ticks <- r.clock.Now():
 	default:

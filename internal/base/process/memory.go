@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 const (
@@ -54,8 +56,8 @@ func (h heapStats) shouldRelease(before heapStats, gaps uint64) bool {
 
 // ReleaseIdleMemory returns the memory of a burst to the operating system once the node is idle. It calls dropCaches first. The
 // runtime would only release the memory during later collections, and an idle process has none.
-func ReleaseIdleMemory(ctx context.Context, dropCaches func()) {
-	ticker := time.NewTicker(memoryInterval)
+func ReleaseIdleMemory(ctx context.Context, c clock.Clock, dropCaches func()) {
+	ticker := clock.NewAlignedTicker(clock.RealOf(c), memoryInterval)
 	defer ticker.Stop()
 	before, gaps := readHeap(), uint64(0)
 	for {

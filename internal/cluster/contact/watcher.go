@@ -11,14 +11,21 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/cluster/peers"
 	"github.com/opencmq/cmq/internal/raft/set"
 )
 
-// checkInterval is how often a node checks which peers respond.
+// checkInterval is how often a node checks its peers while one of them is overdue. Otherwise it checks every clock.WakeInterval.
 const checkInterval = 100 * time.Millisecond
+
+// overdueAfter is the silence from which a peer is overdue. A healthy peer answers a ping every 200 ms.
+const overdueAfter = 250 * time.Millisecond
+
+// pausedAfter is how late a check must be for this process to count as having been paused.
+const pausedAfter = 200 * time.Millisecond
 
 // silentLeaderTimeout is how long a leader may fail to answer this node before a new election starts, even if the leader's own
 // messages still arrive. It is slightly longer than Raft's election timeout, which covers a leader whose messages do not arrive.
@@ -30,6 +37,7 @@ type Config struct {
 	Network  *peers.Network
 	Replicas *hosting.Registry
 	Metadata *controller.MetadataCache
+	Clock    clock.Clock // the node's clock; the Watcher runs in real time, see clock.RealOf
 	// Reaches reports whether enough replicas of a set respond to form a quorum.
 	Reaches func(api.SetID) bool
 	// SecondCluster reports whether the node must reject clients because it has created a second cluster by accident.
@@ -62,18 +70,16 @@ func (w *Watcher) Notify() { close(*w.changed.Swap(new(make(chan struct{})))) }
 
 // Run checks the peers until ctx ends. It calls setUnavailable when the node begins or ceases to reject clients.
 func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
+	realTime := clock.RealOf(w.cfg.Clock)
 	if w.rejectsClients.Load() { // set by New
 		setUnavailable(true)
 	}
-	for last := time.Now(); ; last = time.Now() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+	for {
+		began, wait := realTime.Mono(), w.untilNextCheck(realTime)
+		if clock.Sleep(ctx, realTime, wait) != nil {
 			return
 		}
-		if time.Since(last) > 3*checkInterval {
+		if realTime.Mono()-began > wait+pausedAfter {
 			w.cfg.Network.NoteResumed()
 		}
 		w.cfg.Network.CancelCallsToSilentPeers()
@@ -84,6 +90,18 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 			w.Notify()
 		}
 	}
+}
+
+// untilNextCheck returns the time until the next check. The timeouts for silence are multiples of checkInterval, so an overdue peer is
+// checked at the moment when its silence reaches each multiple. No other peer can reach a timeout within clock.WakeInterval.
+func (w *Watcher) untilNextCheck(realTime clock.Clock) time.Duration {
+	wait := clock.Align(realTime, clock.WakeInterval)
+	for _, id := range w.cfg.Network.Peers() {
+		if silence := w.cfg.Network.Silence(id); silence >= overdueAfter {
+			wait = min(wait, checkInterval-silence%checkInterval)
+		}
+	}
+	return wait
 }
 
 // reportLostQuorum tells each local replica if its leader is silent, or if too few of its peers respond to form a quorum. It reports

@@ -69,7 +69,7 @@ func (m *Manager) traceRoom() (limit int64, full bool) {
 
 // fillTraces fills the gaps in a replica's trace index from its peers, until the replica is removed or the node stops.
 func (m *Manager) fillTraces(h *Replica) {
-	for wait := traceGapInterval; h.ctx.Err() == nil; clock.Wait(h.ctx, m.cfg.Clock, wait, nil) {
+	for wait := traceGapInterval; h.ctx.Err() == nil; clock.Wait(h.ctx, m.cfg.Clock, clock.Align(m.cfg.Clock, wait), nil) {
 		gaps, filled := h.Traces.Gaps(), false
 		for _, gap := range gaps {
 			filled = m.fillGap(h, gap) || filled

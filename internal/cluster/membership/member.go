@@ -138,7 +138,7 @@ func (m *Member) MaintainConnections(ctx context.Context) {
 func (m *Member) PollMetadata(ctx context.Context) {
 	for ctx.Err() == nil {
 		if m.cfg.Replicas.HasLiveMetadataReplica() {
-			clock.Wait(ctx, m.cfg.Clock, controller.PollInterval, nil)
+			clock.Wait(ctx, m.cfg.Clock, clock.Align(m.cfg.Clock, controller.PollInterval), nil)
 			continue
 		}
 		call, cancel := clock.WithTimeout(ctx, m.cfg.Clock, controller.CallTimeout)

@@ -70,7 +70,7 @@ func New(cfg Config) *Network {
 func (n *Network) Listen(cfg transport.Config) {
 	n.startPeerAuth()
 	id := n.cfg.Identity.Load()
-	cfg.Node, cfg.Listener, cfg.Dial, cfg.Logger = n.cfg.Self, n.cfg.Listener, n.cfg.Dial, n.cfg.Logger
+	cfg.Node, cfg.Listener, cfg.Dial, cfg.Clock, cfg.Logger = n.cfg.Self, n.cfg.Listener, n.cfg.Dial, n.cfg.Clock, n.cfg.Logger
 	cfg.Auth, cfg.Mode, cfg.TLSPeers, cfg.OnTLSChange = n.prover, n.Mode(), id.SpokeTLS, n.notifyTLSPeersChanged
 	cfg.IsRemoved = func(peer api.NodeID) bool { return n.cfg.Metadata.Table().StateOf(peer).Removed }
 	if id.Member() {

@@ -64,7 +64,7 @@ func NewPlacer(cfg Config) *Placer {
 func (p *Placer) PlaceReplicas(ctx context.Context) {
 	overloadedSince := time.Duration(0) // since when some node has been overloaded; 0 if none is
 	for changed := p.cfg.Metadata.Changed(); ctx.Err() == nil; {
-		clock.Wait(ctx, p.cfg.Clock, CheckInterval, changed)
+		clock.Wait(ctx, p.cfg.Clock, clock.Align(p.cfg.Clock, CheckInterval), changed)
 		changed = p.cfg.Metadata.Changed()
 		p.updateOutages() // on every node, so that the next leader knows the outages too
 		table := p.cfg.Metadata.Table()

@@ -114,7 +114,7 @@ func (x *Usage) Run(ctx context.Context) {
 			wait = controller.MinBackoff
 		}
 		cancel()
-		clock.Wait(ctx, x.cfg.Clock, delay, nil)
+		clock.Wait(ctx, x.cfg.Clock, clock.Align(x.cfg.Clock, delay), nil)
 	}
 }
 

@@ -33,6 +33,7 @@ func (s *Server) NewHTTPServer() *http1.Server {
 		Enter:           s.port.Enter,
 		Leave:           s.port.Leave,
 		Wake:            s.config.Polls.Done(),
+		Clock:           s.config.NodeClock,
 		Logger:          s.config.Logger,
 	})
 	s.httpServer.Store(httpServer)

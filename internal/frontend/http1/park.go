@@ -1,6 +1,10 @@
 package http1
 
-import "time"
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/base/clock"
+)
 
 // A connection is parked if it has not sent anything yet, or if its call waits for a long time. A parked connection has no buffers.
 // Where a socketWatcher can watch its socket, it has no goroutine either. It resumes when the client sends data or disconnects, when
@@ -12,7 +16,7 @@ import "time"
 
 // sweepInterval is how late a parked connection may notice that its deadline has passed. Usually the call's result wakes the
 // connection earlier.
-const sweepInterval = 500 * time.Millisecond
+const sweepInterval = 400 * time.Millisecond
 
 // park parks the connection. Watching only the socket is safe, because the preceding read found no data, so layers such as TLS have
 // none buffered.
@@ -98,7 +102,7 @@ func (s *Server) sweep(all bool) {
 
 // sweepLoop sweeps periodically until the server is closed.
 func (s *Server) sweepLoop() {
-	tick := time.NewTicker(sweepInterval)
+	tick := clock.NewAlignedTicker(clock.RealOf(s.config.Clock), sweepInterval)
 	defer tick.Stop()
 	wake := s.config.Wake
 	for {

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // Request is a client's request. Its byte slices point into the connection's buffer. The call may read and modify them until it is
@@ -89,6 +91,7 @@ type Config struct {
 	Leave func(net.Conn)
 	Wake  <-chan struct{} // when it is closed, all connections check whether their calls still wait
 
+	Clock  clock.Clock // the node's clock, only to sweep when the node wakes up anyway; see clock.RealOf. It may be nil
 	Logger *slog.Logger
 }
 

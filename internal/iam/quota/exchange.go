@@ -15,7 +15,7 @@ import (
 const ReportTag = 0xfd
 
 // reportInterval is how often nodes exchange reports. Between reports, each node keeps its previous share of a quota.
-const reportInterval = 250 * time.Millisecond
+const reportInterval = clock.WakeInterval
 
 // backlogInterval is how often CountBacklogs runs.
 const backlogInterval = 2 * time.Second
@@ -49,7 +49,7 @@ type Exchange struct {
 // Run applies the accounts' quotas from the metadata, and reports the accounts' activity on this node to all peers.
 func (e *Exchange) Run(ctx context.Context) {
 	for permissions := uint64(0); ctx.Err() == nil; {
-		clock.Wait(ctx, e.Clock, reportInterval, nil)
+		clock.Wait(ctx, e.Clock, clock.Align(e.Clock, reportInterval), nil)
 		if table := e.Table(); table.Permissions() != permissions {
 			permissions = table.Permissions()
 			quotas := make(map[string]*api.AccountQuotas)
@@ -73,7 +73,7 @@ func (e *Exchange) Run(ctx context.Context) {
 // CountBacklogs periodically counts the stored messages of each account that has a backlog quota.
 func (e *Exchange) CountBacklogs(ctx context.Context) {
 	for ctx.Err() == nil {
-		clock.Wait(ctx, e.Clock, backlogInterval, nil)
+		clock.Wait(ctx, e.Clock, clock.Align(e.Clock, backlogInterval), nil)
 		for _, a := range e.Table().Accounts() {
 			if a.Quotas.Backlog <= 0 {
 				continue

@@ -22,7 +22,7 @@ func (c *clientLoad) run(t *testing.T, nodes []int, d time.Duration, takes time.
 	for end, usage := c.clock.Mono()+d, c.clock.Mono(); c.clock.Mono() < end; c.clock.Advance(time.Millisecond) {
 		now := c.clock.Mono()
 		if now >= usage {
-			usage = now + 250*time.Millisecond
+			usage = now + reportInterval
 			for i, k := range c.keepers {
 				list := k.CollectUsage()
 				for j, other := range c.keepers {

@@ -41,7 +41,8 @@ func (v *Vault) Run(ctx context.Context) {
 			purged = v.purgeOldEntries(table, purged)
 		}
 		logged = v.logMissingSecret(ctx, logged)
-		clock.Wait(ctx, v.cfg.Clock, checkInterval, reloaded) // not after every metadata change, because each round scans all subscriptions
+		// A metadata change does not end the wait, because each round scans all subscriptions.
+		clock.Wait(ctx, v.cfg.Clock, clock.Align(v.cfg.Clock, checkInterval), reloaded)
 	}
 }
 

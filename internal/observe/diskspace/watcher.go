@@ -59,7 +59,7 @@ func (w *Watcher) HasForecast() bool { return w.forecast.known() }
 
 // Run checks the disk until ctx ends, and calls report with the result of every check.
 func (w *Watcher) Run(ctx context.Context, report func(set.Space)) {
-	ticker := clock.NewTicker(w.cfg.Clock, spaceInterval)
+	ticker := clock.NewAlignedTicker(w.cfg.Clock, spaceInterval)
 	defer ticker.Stop()
 	last := set.SpaceOK
 	for {

@@ -163,7 +163,7 @@ func (t *Transport) serve(w *wire, h hello) error {
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		w.write(q, 0, stop) // closing the connection makes the reader see the failure too
+		w.write(q, nil, stop) // closing the connection makes the reader see the failure too
 		w.conn.Close()
 		q.close()
 	})

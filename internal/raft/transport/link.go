@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // link maintains one outgoing connection to a peer. It dials, redials after a loss, and writes the queued frames. One goroutine
@@ -211,7 +212,9 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	if l.kind == control {
 		ping = min(ping, l.t.cfg.PingInterval)
 	}
-	end(w.write(l.queue, ping, stop))
+	pings := clock.NewAlignedTicker(l.t.cfg.Clock, ping)
+	defer pings.Stop()
+	end(w.write(l.queue, pings.C, stop))
 	wg.Wait()
 	return first
 }

@@ -42,7 +42,7 @@ func TestUnwrittenItemsUseTheNextConnection(t *testing.T) {
 	}
 	here, there := net.Pipe()
 	there.Close()
-	require.Error(t, newWire(here, time.Second, new(Counters)).write(l.queue, 0, nil))
+	require.Error(t, newWire(here, time.Second, new(Counters)).write(l.queue, nil, nil))
 	l.failSent()
 	require.Len(t, lost, 2)
 	require.ErrorIs(t, lost[0], api.ErrUnknownOutcome)

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
@@ -68,6 +69,8 @@ type Config struct {
 	OnTLSChange func()
 
 	Logger *slog.Logger // slog.Default if nil
+	// Clock is the node's clock. Pings are sent when the node wakes up anyway, but always in real time; see clock.RealOf. It may be nil.
+	Clock clock.Clock
 
 	// Dial replaces net.Dialer.DialContext, for tests.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -87,6 +90,7 @@ func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
+	c.Clock = clock.RealOf(c.Clock)
 	if c.Dial == nil {
 		c.Dial = new(net.Dialer).DialContext
 	}

@@ -39,15 +39,9 @@ func (w *wire) read() (header, []byte, error) {
 	return h, payload, err
 }
 
-// write writes what comes into q until the connection fails or stop is closed. With ping > 0 it also sends a
-// ping that often.
-func (w *wire) write(q *queue, ping time.Duration, stop <-chan struct{}) error {
-	var tick <-chan time.Time
-	if ping > 0 {
-		ticker := time.NewTicker(ping)
-		defer ticker.Stop()
-		tick = ticker.C
-	}
+// write writes what comes into q until the connection fails or stop is closed. It also sends a ping for each value
+// from tick, which may be nil.
+func (w *wire) write(q *queue, tick <-chan time.Time, stop <-chan struct{}) error {
 	var e encoder
 	var items []item
 	for {
