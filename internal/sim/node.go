@@ -35,6 +35,7 @@ type node struct {
 	incarnation int  // incremented when the process starts and when it ends
 	oldRelease  bool // it runs the previous release, which knows only feature level 1
 	booted      time.Duration
+	ticks       int64 // the number of the latest Raft tick
 	replicas    []*replica
 	attempts    []*attempt // client requests that may still be open at this node
 
@@ -296,10 +297,11 @@ func (n *node) startFailed(id api.SetID, err error) {
 
 func (n *node) tick() {
 	now := n.now()
+	n.ticks++
 	n.pollController()
 	for _, p := range n.replicas {
 		p.syncMembership()
-		p.r.Tick(now)
+		p.r.TickTo(now, n.ticks)
 		if !p.drive() {
 			return
 		}

@@ -20,8 +20,8 @@ import (
 // which omits the messages deleted meanwhile. Installing the snapshot also frees the local copies of those messages.
 
 const (
-	// spaceHintTTL is how long the leader's space hint is valid. Heartbeats arrive every 50 ms, and the hint must expire before an
-	// election needs this replica.
+	// spaceHintTTL is how long the leader's space hint is valid. Heartbeats arrive every 50 ms while a replica is low on space, and
+	// the hint must expire before an election needs this replica.
 	spaceHintTTL = 300 * time.Millisecond
 	// fullRetryInterval is the wait before retrying entries that did not fit, if the set does not need this replica. It gives the
 	// node time to check its free space.

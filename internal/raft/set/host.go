@@ -12,7 +12,8 @@ import (
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
 
-// TickInterval is the interval of Raft's clock. With an election timeout of 12 ticks, a silent leader is replaced after 0.65 s.
+// TickInterval is the interval of Raft's clock. With an election timeout of 12 ticks, a silent leader is replaced 0.65 s after its
+// last message.
 const TickInterval = 50 * time.Millisecond
 
 // maxInbox is the maximum number of peer messages that wait for the loop. Further messages are dropped, and Raft resends them.
@@ -205,25 +206,18 @@ func (h *Host) handOver(ctx context.Context) {
 
 func (h *Host) loop(ctx context.Context) {
 	defer h.done.Done()
-	ticker := clock.NewTicker(h.cfg.Clock, TickInterval)
-	defer ticker.Stop()
-	timer := h.cfg.Clock.NewTimer(time.Hour)
+	timer := h.cfg.Clock.NewTimer(TickInterval)
 	defer timer.Stop()
 	for {
-		var ticked bool
 		select {
 		case <-ctx.Done():
 			h.close()
 			return
 		case <-h.wake:
 		case <-timer.C():
-		case <-ticker.C:
-			ticked = true
 		}
 		now := h.now()
-		if ticked {
-			h.r.Tick(now)
-		}
+		ticked := h.r.TickTo(now, int64(now.Mono/TickInterval))
 		h.drain(now)
 		out := h.r.Ready(h.now())
 		h.dispatch(ctx, out)
@@ -237,11 +231,11 @@ func (h *Host) loop(ctx context.Context) {
 			h.cfg.Failed(out.Failed)
 			return
 		}
+		wake := time.Duration(h.r.NextTick()) * TickInterval // the same instants for all sets of the node
 		if out.Wake != 0 {
-			timer.Reset(max(out.Wake-h.cfg.Clock.Mono(), 0))
-		} else {
-			timer.Reset(time.Hour)
+			wake = min(wake, out.Wake)
 		}
+		timer.Reset(max(wake-h.cfg.Clock.Mono(), 0))
 	}
 }
 

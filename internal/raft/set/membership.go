@@ -42,6 +42,7 @@ type Members struct {
 func (r *Replica) SetTargetMembers(nodes []api.NodeID) {
 	if !slices.Equal(nodes, r.members.wanted) {
 		r.members = membership{wanted: slices.Clone(nodes)}
+		r.inactiveTicks = 0
 	}
 }
 

@@ -121,6 +121,9 @@ type Replica struct {
 	ticks        int
 	silentTicks  int // ticks since the last message from the leader
 
+	tickNumber    int64 // the latest tick that TickTo has counted
+	inactiveTicks int   // ticks that have run since Raft did anything other than exchange heartbeats
+
 	fetcher       *fetch.Fetcher
 	answering     int           // responses being read from disk
 	storeJobs     int           // jobs that store fetched messages
@@ -327,9 +330,10 @@ func (r *Replica) Leader() api.NodeID { return r.leader }
 // Time is the estimate of cluster time in milliseconds, 0 while there is none.
 func (r *Replica) Time(now Now) int64 { return r.clock.at(now) }
 
-// Tick advances raft's clock; call it at a fixed interval (50 ms).
+// Tick advances Raft's clock by one TickInterval, and does the periodic work. Drivers call it through TickTo.
 func (r *Replica) Tick(now Now) {
 	defer r.recoverDamage()
+	r.inactiveTicks++
 	r.pins.Expire(now)
 	r.digests.tick(r, now)
 	r.scrub.tick(r, now)
@@ -409,6 +413,7 @@ func (r *Replica) handle(now Now, rd raft.Ready) {
 		r.reads.confirmed(&rd.ReadStates[i])
 	}
 	for _, m := range rd.Messages {
+		r.noteActivity(m)
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
 			r.queueAppend(m)

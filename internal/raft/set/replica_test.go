@@ -383,7 +383,7 @@ func (c *testSet) tick(n int) {
 		c.now += TickInterval
 		for _, id := range c.voters {
 			if m := c.members[id]; m.up && m.err == nil {
-				m.r.Tick(c.clock())
+				m.r.TickTo(c.clock(), int64(c.now/TickInterval))
 			}
 		}
 		c.work()

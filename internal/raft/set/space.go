@@ -13,7 +13,7 @@ import (
 const (
 	// peerLatencyTTL is how long a peer's reported disk latency is valid.
 	peerLatencyTTL = 10 * time.Second
-	// peerTimeout is how long a peer counts as present after its last Raft message. Followers answer heartbeats every 50 ms.
+	// peerTimeout is how long a peer counts as present after its last Raft message. Followers answer heartbeats at least every 200 ms.
 	peerTimeout = time.Second
 )
 

@@ -20,7 +20,8 @@ const (
 	// take up to 64 times the threshold.
 	samplesKept         = 1024
 	samplesPerThreshold = 16
-	// pauseThreshold is the gap between loop iterations above which the process counts as paused, because it missed a tick.
+	// pauseThreshold is the gap between loop iterations above which the process counts as paused, because it missed a tick. The
+	// ticks that an idle replica skips are added to it.
 	pauseThreshold = 2 * TickInterval
 	// loadEntries is the number of entries that a request must have waited behind to be attributed to load. None of them may have
 	// taken a quarter of the request's time.
@@ -32,6 +33,7 @@ const (
 type timeline struct {
 	sums       timeSample
 	waitingFor *time.Duration // the total to which the time until the next iteration is added
+	maxGap     time.Duration  // a longer time until the next iteration means that the process was paused
 	samples    []timeSample   // ascending; once full, between samplesKept and twice as many
 }
 
@@ -45,7 +47,7 @@ type timeSample struct {
 // turn records a loop iteration and what the replica waits for afterwards. Samples are at least step apart.
 func (t *timeline) turn(began, ended, step time.Duration, r *Replica) {
 	s := &t.sums
-	if gap := began - s.at; t.waitingFor != nil && gap > pauseThreshold {
+	if gap := began - s.at; t.waitingFor != nil && gap > t.maxGap {
 		s.paused += gap
 	} else if t.waitingFor != nil {
 		*t.waitingFor += gap
@@ -54,6 +56,7 @@ func (t *timeline) turn(began, ended, step time.Duration, r *Replica) {
 	t.addSample(step)
 	s.at, s.loop, s.entries = ended, s.loop+ended-began, r.applied
 	t.addSample(step)
+	t.maxGap = pauseThreshold + time.Duration(r.NextTick()-r.tickNumber-1)*TickInterval
 	switch {
 	case r.disk != nil || r.full != nil:
 		t.waitingFor = &s.disk
