@@ -17,8 +17,8 @@ import (
 	"github.com/opencmq/cmq/internal/cli/exit"
 )
 
-// TestOnlyOrdinaryKeysFallBackToTheOperator runs commands with a key in the environment that the endpoint does not confirm.
-func TestOnlyOrdinaryKeysFallBackToTheOperator(t *testing.T) {
+// TestOnlyKeysOfAdministratorsPreventRunningAsOperator runs commands with a key in the environment that the endpoint does not confirm.
+func TestOnlyKeysOfAdministratorsPreventRunningAsOperator(t *testing.T) {
 	withDev(t, filepath.Join(t.TempDir(), "d"), func(p servercmd.NodeAddrs, _ *devRun) {
 		admin := p.Admin
 		runIn := func(environ []string, code int, line string) (stdout, stderr string) {
@@ -44,6 +44,7 @@ func TestOnlyOrdinaryKeysFallBackToTheOperator(t *testing.T) {
 				require.Contains(t, errs, text)
 			}
 		}
+		notice := "running as an operator on node 1 of cluster"
 		throttling := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "over quota", http.StatusTooManyRequests) }))
 		defer throttling.Close()
 		closed := httptest.NewServer(nil)
@@ -54,21 +55,29 @@ func TestOnlyOrdinaryKeysFallBackToTheOperator(t *testing.T) {
 			operator(line)
 		}
 		lead, ordinary := newKey("lead"), newKey("app")
-		check(up, "AKIDunknown", "x", exit.OK) // the cluster has no administrator yet
-		check(throttling.URL, "AKIDunknown", "x", exit.Failure, "over quota", "another cluster")
+		check(up, "AKIDunknown", "x", exit.OK, notice) // the cluster has no administrator yet
 		operator("user grant lead account-admin --account shop")
 
 		check(up, lead.SecretID, "mistyped", exit.Failure, "its secret is incorrect", "user lead, an administrator", "--admin")
-		check(up, lead.SecretID+"x", lead.SecretKey, exit.Failure, "mistyped id", "--admin")
 		check(up, lead.SecretID, "", exit.Usage, "no access key", "--admin")
 		check(throttling.URL, lead.SecretID, lead.SecretKey, exit.Failure, "over quota", "--admin")
 		check(down, lead.SecretID, lead.SecretKey, exit.Unreachable, down+" cannot be reached", "--admin")
-		runIn([]string{"CMQ_CONTEXT=mistyped", "HOME=" + t.TempDir()}, exit.Usage, "account list")
+
+		// Release 0.2.0 ran these as an operator. The key may also be an administrator's key of another cluster.
+		check(up, "AKIDunknown", "x", exit.OK, notice)
+		check(throttling.URL, "AKIDunknown", "x", exit.OK, notice, "over quota")
+		check(down, "AKIDunknown", "x", exit.OK, notice, down+" cannot be reached")
+		for _, environ := range [][]string{{"CMQ_CONTEXT=mistyped", "HOME=" + t.TempDir()}, {"CMQ_SECRET_ID=AKIDunknown"}} {
+			out, errs := runIn(environ, exit.OK, "account list")
+			require.Contains(t, out, "other")
+			require.Regexp(t, "^cmq: "+notice+".*"+admin+".*\n$", errs, "exactly one line")
+		}
+		_, errs := runIn([]string{"HOME=" + t.TempDir()}, exit.OK, "account list")
+		require.NotContains(t, errs, notice)
 
 		check(up, ordinary.SecretID, "stale", exit.OK)
 		check(throttling.URL, ordinary.SecretID, ordinary.SecretKey, exit.OK)
 		check(down, ordinary.SecretID, ordinary.SecretKey, exit.OK)
-		newKey("lead") // so that the cluster still has an administrator's key
 		for _, change := range []string{"key disable ", "key delete --yes "} {
 			operator(change + ordinary.SecretID)
 			check(up, ordinary.SecretID, ordinary.SecretKey, exit.OK)

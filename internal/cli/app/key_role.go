@@ -1,11 +1,13 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -13,44 +15,44 @@ import (
 )
 
 // A command that has an access key only in its environment or context must find out whether the key is an account administrator's. An
-// administrator's command must never run as an operator, because it would change the first account. But operators' scripts often have an
-// application's key in their environment, and must work even if that key or its endpoint does not.
+// administrator's command should not run as an operator, because it would change the first account. But release 0.2.0 ignored the client
+// settings in these commands, so operators' scripts may have any key, endpoint or context in their environment. A command therefore runs as
+// an operator unless the key is known to be an administrator's. If nothing is known about the key, the command says what it does.
 
 // probeTimeout limits the question whether the access key is an administrator's. An operator waits this long if the endpoint is down.
 const probeTimeout = 3 * time.Second
 
 // isAdministrator asks the endpoint about the access key. If the endpoint does not confirm the key, it asks the admin address, and fails
-// unless the answer rules out an administrator.
+// if the key belongs to an administrator there.
 func (x *accountAccess) isAdministrator(o *Operator) (bool, error) {
-	target, _ := o.App.ResolveTarget() // probe returns the error
-	if target.SecretID == "" {
-		if name := o.App.Env("CMQ_CONTEXT"); name != "" {
-			if _, _, err := o.App.SavedContext(name); err != nil {
-				return false, fmt.Errorf("%w\n%s", err, useAdminFlag(o))
-			}
-		}
+	target, failure := o.App.ResolveTarget()
+	if target.SecretID != "" {
+		failure = x.probe(o.App)
+	} else if _, _, err := o.App.SavedContext(o.App.Env("CMQ_CONTEXT")); err == nil { // no access key is configured
 		return false, nil
 	}
-	failure := x.probe(o.App)
 	if failure == nil {
 		return x.caller.Administrator, nil
 	}
 	operator := *o
 	operator.account, operator.ResponderAnnounced = nil, true
-	keys := keyLookup{o: &operator, administrators: map[string][]string{}}
-	reason, err := keys.mayBeAdministrator(x.cmd.Context(), target.SecretID, adminapi.CodeOf(failure) == adminapi.CodeThrottled)
+	found, err := lookUpKey(x.cmd.Context(), &operator, target.SecretID)
 	switch {
 	case err != nil && exit.Code(failure) == exit.Usage: // the client settings are incomplete, so the admin address gives the exit code
 		return false, fmt.Errorf("%w\nthe access key was not used: %v", err, failure)
 	case err != nil:
 		return false, fmt.Errorf("%w\nthe command did not run as an operator either: %v", failure, err)
-	case reason != "":
-		return false, fmt.Errorf("%w\nthe command did not run, because %s; %s", failure, reason, useAdminFlag(o))
+	case found.administrator:
+		return false, fmt.Errorf("%w\nthe command did not run, because key %s belongs to user %s, an administrator of account %s; "+
+			"to act as an operator, add --admin %s", failure, target.SecretID, found.user, found.account, o.Admin)
+	case !found.known:
+		reason, _, _ := strings.Cut(failure.Error(), "\n")
+		fmt.Fprintf(o.App.Stderr, "cmq: running as an operator on %s at %s, because the client settings do not work (%s); "+
+			"to choose explicitly, use --admin or --endpoint\n", cmp.Or(found.node, "the node"), o.Admin, reason)
+		o.ResponderAnnounced = true
 	}
 	return false, nil
 }
-
-func useAdminFlag(o *Operator) string { return "to act as an operator, add --admin " + o.Admin }
 
 // probe asks the endpoint for the user of the access key, and sets x.caller.
 func (x *accountAccess) probe(a *App) error {
@@ -70,71 +72,61 @@ func (x *accountAccess) probe(a *App) error {
 // administratorPreset is policy.AccountAdmin; this package may not import that one.
 const administratorPreset = "account-admin"
 
-// keyLookup looks up access keys at the admin address.
-type keyLookup struct {
-	o              *Operator
-	administrators map[string][]string // the names of users, by account
+// keyOwner is what the admin address knows about an access key.
+type keyOwner struct {
+	node          string // the node that has responded, and its cluster
+	known         bool   // the cluster has the key, or its audit log shows the key's deletion
+	account, user string
+	administrator bool
 }
 
-// mayBeAdministrator returns the reason why the key with this id is or may be an administrator's, or "" if it is not. valid says that the
-// endpoint has accepted the key's signature.
-func (l *keyLookup) mayBeAdministrator(ctx context.Context, id string, valid bool) (reason string, err error) {
-	list, err := Get(ctx, l.o, adminapi.ListKeys, nil)
+// lookUpKey looks up an access key at the admin address. id may be empty.
+func lookUpKey(ctx context.Context, o *Operator, id string) (found keyOwner, err error) {
+	var list adminapi.Keys
+	err = o.Call(func(c *adminapi.Client) error {
+		c.OnResponse = func(node string, _ []string) { found.node = node }
+		list, err = adminapi.ListKeys.Call(ctx, c, nil)
+		return err
+	})
 	if adminapi.CodeOf(err) == adminapi.CodeUnknownEndpoint { // release 0.1.0 has no administrators
-		return "", nil
-	} else if err != nil {
-		return "", err
+		return found, nil
+	}
+	if err != nil || id == "" {
+		return found, err
 	}
 	if i := slices.IndexFunc(list.Keys, func(k adminapi.Key) bool { return k.ID == id }); i >= 0 {
-		return l.describeAdministrator(ctx, id, list.Keys[i].Account, list.Keys[i].User)
+		found.known, found.account, found.user = true, list.Keys[i].Account, list.Keys[i].User
+	} else if r := findKeyDeletion(ctx, o, id); r != nil {
+		found.known, found.account, found.user = true, r.Owner, r.TargetUser
 	}
-	if valid {
-		return fmt.Sprintf("key %s belongs to another cluster than the admin address", id), nil
+	if found.account == "" || found.user == "" {
+		return found, nil
 	}
-	for _, k := range list.Keys {
-		reason, err = l.describeAdministrator(ctx, k.ID, k.Account, k.User)
-		if err != nil {
-			return "", err
-		} else if reason != "" {
-			return l.describeUnknownKey(ctx, id)
+	policies, err := Get(ctx, o, adminapi.ListPolicies, url.Values{"account": {found.account}})
+	if adminapi.CodeOf(err) == adminapi.CodeNotFound { // the account of a deleted key may be deleted too
+		return found, nil
+	}
+	for _, p := range policies.Policies {
+		if p.Preset && p.Name == administratorPreset {
+			found.administrator = slices.Contains(p.Users, found.user)
 		}
 	}
-	return "", nil // the cluster has no administrator whose key id could have been mistyped
+	return found, err
 }
 
-// describeUnknownKey is mayBeAdministrator for an unknown id in a cluster with administrators. The audit log tells the user of a deleted key.
-func (l *keyLookup) describeUnknownKey(ctx context.Context, id string) (string, error) {
-	page, err := Get(ctx, l.o, adminapi.ListAuditRecords, url.Values{"only": {"changes"}, "search": {id}})
+// findKeyDeletion returns the audit record of a key's deletion. It returns nil if it finds none within probeTimeout, or if the audit log
+// cannot be read: an operator's command must not depend on that log.
+func findKeyDeletion(ctx context.Context, o *Operator, id string) *adminapi.AuditRecord {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	page, err := Get(ctx, o, adminapi.ListAuditRecords, url.Values{"only": {"changes"}, "search": {id}})
 	if err != nil {
-		return "", err
+		return nil
 	}
 	for _, r := range page.Records {
 		if r.Action == "DeleteKey" && r.On == "key "+id {
-			return l.describeAdministrator(ctx, id, r.Owner, r.TargetUser)
+			return &r
 		}
 	}
-	return fmt.Sprintf("the key id %s is unknown, and may be a mistyped id of an account administrator", id), nil
-}
-
-// describeAdministrator returns a text that names the user of a key if that user is an administrator, and "" otherwise.
-func (l *keyLookup) describeAdministrator(ctx context.Context, id, account, user string) (string, error) {
-	if account == "" || user == "" {
-		return "", nil
-	}
-	if _, known := l.administrators[account]; !known {
-		list, err := Get(ctx, l.o, adminapi.ListPolicies, url.Values{"account": {account}})
-		if err != nil && adminapi.CodeOf(err) != adminapi.CodeNotFound { // the account of a deleted key may be deleted too
-			return "", err
-		}
-		l.administrators[account] = nil
-		for _, p := range list.Policies {
-			if p.Preset && p.Name == administratorPreset {
-				l.administrators[account] = p.Users
-			}
-		}
-	}
-	if !slices.Contains(l.administrators[account], user) {
-		return "", nil
-	}
-	return fmt.Sprintf("key %s belongs to user %s, an administrator of account %s", id, user, account), nil
+	return nil
 }
