@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"bytes"
+	"io"
 	"net/http/httptest"
 	"strings"
 	"sync"
@@ -12,6 +14,8 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cli/app"
+	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
@@ -158,6 +162,45 @@ func TestJobsReportIDsThatTheyDidNotFind(t *testing.T) {
 	r.add(1, r.idOf("right"), "", nil)
 	r.fails("queue delete-messages failed --yes --id 7", "no matching message for these ids: 7")
 	r.fails("queue redrive failed --id 1,8", "no matching message for these ids: 8")
+	require.Zero(t, r.count("failed"))
+}
+
+func TestJobsSayHowManyMessagesAnIDSelects(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.add(1, r.idOf("left"), "", nil)
+	r.add(1, r.idOf("right"), "", nil)
+	r.add(2, r.idOf("right"), "", nil)
+	require.Equal(t, 2, strings.Count(r.run("queue peek failed --id 1 -o json"), "\n"), "a download has every message that a job would select")
+	const note = "id 1 selects 2 messages, from left, right; --from selects one source\n"
+	for _, line := range []string{"redrive failed --dry-run", "move-messages failed left --dry-run", "delete-messages failed", "delete-messages failed --yes"} {
+		_, _, errs := call(t, r.server, "", strings.Fields("queue "+line+" --id 1,2")...)
+		require.Contains(t, errs, note, line)
+		require.NotContains(t, errs, "id 2 selects", line)
+	}
+	require.Zero(t, r.count("failed"))
+}
+
+// readerFunc is an io.Reader that calls a function.
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+func TestDeleteByIDSparesADeadLetterThatWasNotInThePreview(t *testing.T) {
+	r := newDeadLetterRig(t)
+	r.add(1, r.idOf("left"), "", nil)
+	arrive := sync.OnceFunc(func() { r.add(1, r.idOf("right"), "", nil) })
+	confirm := readerFunc(func(p []byte) (int, error) {
+		arrive()
+		return copy(p, "failed\n"), io.EOF
+	})
+	var out bytes.Buffer
+	a := &app.App{Stdin: confirm, Stdout: &out, Stderr: &out, Environ: []string{"CMQ_ENDPOINT=" + r.server, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+	require.Equal(t, exit.Failure, run(a, startNode, strings.Fields("queue delete-messages failed --id 1")), &out)
+	require.Contains(t, out.String(), "has arrived in failed since the preview")
+	require.Equal(t, 2, r.count("failed"))
+
+	code, _, errs := call(t, r.server, "failed\n", "queue", "delete-messages", "failed", "--id", "1")
+	require.Equal(t, exit.OK, code, errs)
 	require.Zero(t, r.count("failed"))
 }
 

@@ -78,7 +78,7 @@ func queueDeleteMessages(a *app.App) *cobra.Command {
 func jobStartCommand(a *app.App, m *jobRunner, cmd *cobra.Command) *cobra.Command {
 	f := cmd.Flags()
 	m.addFilterFlags(f)
-	f.StringVar(&m.ID, "id", "", "only the message with this id; several ids can be separated by commas")
+	f.StringVar(&m.ID, "id", "", "only the messages with this id, from all sources unless --from is given; several ids can be separated by commas")
 	f.IntVar(&m.Rate, "rate", 0, "maximum number of messages that the job processes per second, over all shards; 0 means no limit")
 	f.BoolVar(&m.dryRun, "dry-run", false, "change nothing; only count the selected messages and show a sample")
 	f.BoolVar(&m.detach, "detach", false, "start the job and do not wait for it to finish")
@@ -112,7 +112,9 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 	if err := m.checkDeadLetterQueue(ctx, q); err != nil {
 		return err
 	}
-	missing := m.missingIDs(ctx, c, q)
+	found := m.matchIDs(ctx, c, q)
+	missing := m.missingIDs(found)
+	m.noteSharedIDs(a.Stderr, found)
 	asks := m.verb == "deleted" && !m.yes
 	if m.dryRun || asks {
 		if len(missing) > 0 {
@@ -122,6 +124,9 @@ func (m *jobRunner) run(ctx context.Context, a *app.App, c *client.Client, args 
 			return err
 		}
 		if err := a.Confirm(ctx, "queue", args[0], "delete these messages from"); err != nil {
+			return err
+		}
+		if err := m.checkNoNewMatches(ctx, c, q, found); err != nil {
 			return err
 		}
 	}

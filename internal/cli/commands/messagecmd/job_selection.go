@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/advice"
+	"github.com/opencmq/cmq/internal/cli/output"
 )
 
 // namedIDs returns the distinct ids of --id as numbers in decimal.
@@ -22,21 +24,63 @@ func (m *jobRunner) namedIDs() (ids []string) {
 	return ids
 }
 
-// missingIDs returns the ids of --id for which the queue has no message that matches the job's filters.
-func (m *jobRunner) missingIDs(ctx context.Context, c *client.Client, q *client.Queue) []string {
-	missing := m.namedIDs()
-	if len(missing) == 0 {
+// idMatches has the sources of the matching messages for each id of --id. The source is "" if it is unknown, or if the message is not a
+// dead letter.
+type idMatches map[string][]string
+
+// matchIDs searches for the messages of --id. It returns nil if there is no such flag, or if the search has failed.
+func (m *jobRunner) matchIDs(ctx context.Context, c *client.Client, q *client.Queue) idMatches {
+	if len(m.namedIDs()) == 0 {
 		return nil
 	}
-	err := m.eachMatch(ctx, c, q, func(msg client.PeekedMessage, _ string) bool {
-		missing = slices.DeleteFunc(missing, func(id string) bool { return id == msg.ID })
-		return len(missing) > 0
+	found := idMatches{}
+	err := m.eachMatch(ctx, c, q, func(msg client.PeekedMessage, source string) bool {
+		found[msg.ID] = append(found[msg.ID], source)
+		return true
 	})
 	if err != nil {
 		m.idsUnchecked = true
 		return nil
 	}
-	return missing
+	return found
+}
+
+// missingIDs returns the ids of --id for which the queue has no message that matches the job's filters.
+func (m *jobRunner) missingIDs(found idMatches) []string {
+	return slices.DeleteFunc(m.namedIDs(), func(id string) bool { return found == nil || len(found[id]) > 0 })
+}
+
+// noteSharedIDs prints a line for each id that selects several messages, such as the dead letters of several subscriptions.
+func (m *jobRunner) noteSharedIDs(w io.Writer, found idMatches) {
+	for _, id := range m.namedIDs() {
+		if len(found[id]) < 2 {
+			continue
+		}
+		sources := output.Map(found[id], func(source string) string { return cmp.Or(source, "an unknown source") })
+		slices.Sort(sources)
+		sources = slices.Compact(sources)
+		hint := ""
+		if len(sources) > 1 {
+			hint = "; --from selects one source"
+		}
+		fmt.Fprintf(w, "id %s selects %d messages, from %s%s\n", id, len(found[id]), strings.Join(sources, ", "), hint)
+	}
+}
+
+// checkNoNewMatches fails if an id selects more messages than when the user was asked to confirm their deletion. The subscriptions of a topic
+// dead-letter the same message at different times.
+func (m *jobRunner) checkNoNewMatches(ctx context.Context, c *client.Client, q *client.Queue, confirmed idMatches) error {
+	if confirmed == nil {
+		return nil
+	}
+	now := m.matchIDs(ctx, c, q)
+	for _, id := range m.namedIDs() {
+		if len(now[id]) > len(confirmed[id]) {
+			return advice.Error{Err: fmt.Errorf("another message with the id %s has arrived in %s since the preview", id, q.Name()),
+				Advice: "nothing was deleted; run the command again"}
+		}
+	}
+	return nil
 }
 
 // missingIDsError is nil if no id is missing.
@@ -48,7 +92,7 @@ func missingIDsError(q *client.Queue, missing []string) error {
 		Advice: "see what has happened to a message with: cmq trace " + missing[0]}
 }
 
-// checkCount detects missing ids from the counts of a finished job, if missingIDs could not search for them.
+// checkCount detects missing ids from the counts of a finished job, if matchIDs could not search for them.
 func (m *jobRunner) checkCount(job *client.Job) error {
 	if named := int64(len(m.namedIDs())); m.idsUnchecked && job.Moved < named {
 		return fmt.Errorf("the job found only %d of the %d messages that --id names", job.Moved, named)

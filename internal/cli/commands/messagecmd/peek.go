@@ -63,7 +63,7 @@ func queuePeek(a *app.App) *cobra.Command {
 			"states by default")
 	f.BoolVar(&p.NewestFirst, "tail", false, "start at the tail of the queue, newest first; a queue with several shards is shown shard by shard")
 	p.addFilterFlags(f)
-	f.StringVar(&p.ID, "id", "", "only the message with this id, whatever its state; several ids can be separated by commas")
+	f.StringVar(&p.ID, "id", "", "only the messages with this id, whatever their state and source; several ids can be separated by commas")
 	f.BoolVar(&p.all, "all", false, "show all selected messages, without the limit of --max; with -o json, this downloads them")
 	f.String("group", "", "only messages with this group `ID`; '' selects the messages without a group id")
 	f.IntVar(&p.max, "max", 10, "maximum number of messages to show")
