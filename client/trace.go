@@ -34,6 +34,9 @@ type Caller struct {
 	Key     string `json:"key,omitempty"`  // id of the access key
 	Address string `json:"address,omitempty"`
 	Node    int    `json:"node,omitempty"` // the node that pushed the message; Key is then empty
+
+	// AccountName is the name of Account. It is empty for another account with which this account shares no queue or topic.
+	AccountName string `json:"accountName,omitempty"`
 }
 
 // TraceEvent is one event in the history of a message. The manual's page on traces lists the events and their fields; later releases

@@ -21,6 +21,8 @@ type CallerInfo struct {
 	Key     string `json:"key,omitempty"`
 	Address string `json:"address,omitempty"` // without the port
 	Node    NodeID `json:"node,omitempty"`    // the node that pushes the message; Key is empty then
+
+	AccountName string `json:"accountName,omitempty"` // not part of a Caller; set in a trace if its reader may see the name
 }
 
 // PushResult is the outcome of one attempt to push a message.

@@ -143,6 +143,8 @@ type ReportPage struct {
 // ReportEntryWithMessage is a report entry with its message. The message is included if it was requested and is still stored.
 type ReportEntryWithMessage struct {
 	ReportEntry
+	AccountName string `json:"accountName,omitempty"`
+
 	Body        []byte       `json:"body,omitempty"`
 	Headers     []byte       `json:"headers,omitempty"`
 	Publication *Publication `json:"publication,omitempty"`
@@ -172,6 +174,8 @@ type FailoverGap struct {
 	Empty    bool      `json:"empty"`        // no message was ever received
 	// LastIDs has the newest received message id of each set on which the unit was active. No later id of that set was received.
 	LastIDs []MsgID `json:"last,omitempty"`
+
+	AccountName string `json:"accountName,omitempty"`
 }
 
 // Received reports whether this site received a message that was sent to the queue or published to the topic. known is false if that

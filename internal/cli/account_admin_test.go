@@ -63,10 +63,12 @@ func TestAccountAdministratorCommands(t *testing.T) {
 		operator(exit.OK, "alarm rule list --owner payments", "deep")
 		require.NotContains(t, operator(exit.OK, "alarm rule list"), "deep")
 
-		payments(exit.OK, "share add orders consumer --with "+partnerNumber, "cmq share accept orders --from "+paymentsNumber)
+		payments(exit.OK, "share add orders producer --with "+partnerNumber, "cmq share accept orders --from "+paymentsNumber)
 		partner(exit.OK, "share list", "payments ("+paymentsNumber+")", "(not accepted)")
 		partner(exit.OK, "share accept orders --as incoming --from "+paymentsNumber)
 		partner(exit.OK, "queue list", "incoming 1", "(shared by payments)")
+		sent := strings.TrimSpace(partner(exit.OK, "send incoming x"))
+		payments(exit.OK, "trace -o json "+sent, `"accountName": "partner"`)
 		require.NotContains(t, partner(exit.OK, "export"), "incoming")
 
 		payments(exit.OK, "user delete anna --yes")

@@ -100,7 +100,7 @@ func TestManualPlacement(t *testing.T) {
 		p.succeeds("audit list --only changes", "Relocate", "Pin", "Unpin")
 		require.EventuallyWithT(t, func(t *assert.CollectT) { // loads are reported every few seconds
 			_, out, errs := p.run("cluster plan")
-			require.Contains(t, out, "merge queue wide of account 1 from sets 2, 3 to set", errs)
+			require.Contains(t, out, "merge queue wide of account first from sets 2, 3 to set", errs)
 		}, time.Minute, 50*time.Millisecond)
 		p.succeeds("cluster plan -o json", `"planned"`, `"verb": "merge"`, "its 2 shards together use")
 		p.succeeds("queue shards wide", " %")
@@ -232,7 +232,7 @@ func checkEmptyingASet(p *devShell) {
 	p.succeeds("queue create carts --secret-id " + key.SecretID + " --secret-key " + key.SecretKey)
 	p.fails("queue merge carts", exit.Failure, "select that account with --account")
 	p.succeeds("queue move carts --account shop --to 1 --copy", "queue carts of account ")
-	p.succeeds("queue shards orders", "queue orders of account 1")
+	p.succeeds("queue shards orders", "queue orders of account first")
 
 	p.succeeds("cluster empty 1 --dry-run", "carts", "orders", "steps", "events (topic)", "records of usage and audit", "nothing was changed")
 	p.succeeds("cluster empty 1 --to 2", "4 of 4: topic events", "no queue or topic is on set 1", "records of usage and audit")

@@ -24,7 +24,7 @@ func runReconcile(t *testing.T, stdin, line string) (code int, out string, asked
 	sent := time.UnixMilli(1_800_000_000_118)
 	lines := []api.ReportEntryWithMessage{
 		{ReportEntry: api.ReportEntry{Kind: api.OnlyAtOldSite, Account: "1", Queue: "-pay", ID: 4503599627378688, Sent: sent, Confirmed: true, Bytes: 2,
-			NewSite: api.NewSiteNeverReceived}, Body: []byte("h\xff")},
+			NewSite: api.NewSiteNeverReceived}, AccountName: "shop", Body: []byte("h\xff")},
 		{ReportEntry: api.ReportEntry{Kind: api.DoneAtOldSite, Account: "1", Topic: "news", Subscription: "mail", Confirmed: true, Count: 7,
 			NewSite: api.NewSiteNeverReceived}},
 	}
@@ -34,7 +34,7 @@ func runReconcile(t *testing.T, stdin, line string) (code int, out string, asked
 		_ = json.NewDecoder(r.Body).Decode(&ask)
 		switch {
 		case ask.Gaps != nil:
-			answer.Gaps = []api.FailoverGap{{Account: "1", Queue: "orders", ForkTime: sent, LastIDs: []api.MsgID{9007199254749184}}}
+			answer.Gaps = []api.FailoverGap{{Account: "1", AccountName: "shop", Queue: "orders", ForkTime: sent, LastIDs: []api.MsgID{9007199254749184}}}
 		case ask.Entries == nil:
 			answer.Site = &adminapi.ReconcileSite{Number: 2, Other: "south", Paused: true, Forced: ask.OtherSite, Units: 3}
 		case !ask.Entries.Settled && len(ask.Entries.IDs) == 0:
@@ -58,13 +58,14 @@ func runReconcile(t *testing.T, stdin, line string) (code int, out string, asked
 func TestReconcileShowsTheReport(t *testing.T) {
 	ids := "queue;msg_id\norders;9007199254749184\norders;9007199254753280\n-pay;4503599627378688\nordres;9007199254753280\n"
 	for line, says := range map[string][]string{
-		"":                  {"done-there       7          0                    0", "news/mail  (up to 7)", "msg_id >= 9007199254749185 AND msg_id < 13510798882111488"},
+		"": {"done-there       7          0                    0", "news/mail  (up to 7)", "only-there  shop ", "\nshop     orders",
+			"msg_id >= 9007199254749185 AND msg_id < 13510798882111488"},
 		"-o csv":            {"only-there,1,'-pay,,,4503599627378688,2027-01-15T08:00:00.118Z,,true,2,,,never,,\n", "may be incomplete"},
 		"-o json":           {`{"kind":"done-there","account":"1","topic":"news","subscription":"mail","confirmed":true,"count":7,"here":"never"}` + "\n"},
 		"--summary -o csv":  {"kind,open,waiting,settled\n", "the link is paused"},
 		"--id 7":            {"No entry has the id 7"},
 		"--drop --id 7":     {"no unsettled entry has the id 7"},
-		"--export -":        {`"msg_id":"4503599627378688"`, `"msgBodyBase64":"aP8="`},
+		"--export -":        {`"accountName":"shop"`, `"msg_id":"4503599627378688"`, `"msgBodyBase64":"aP8="`},
 		"--bring --dry-run": {"2  would be brought"},
 		"--match - -o csv":  {"orders,2,came,\n", "orders,3,never-came,\n", "'-pay,4,never-came,only-there\n", "ordres,5,unknown,\n", `"ordres" is the correct queue name`},
 	} {

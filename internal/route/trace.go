@@ -42,10 +42,24 @@ func (r *Router) Trace(ctx context.Context, owner string, id api.MsgID) (*api.Tr
 			s.Kind, s.Until = api.StepPushing, 0
 		}
 	}
+	for i := range all.Steps {
+		nameAccount(table, owner, &all.Steps[i].By)
+	}
+	for i := range all.Copies {
+		nameAccount(table, owner, &all.Copies[i].By)
+	}
 	if len(all.Steps) == 0 {
 		return all, errors.Join(errs...) // an empty trace is conclusive only if all sets have answered
 	}
 	return all, nil
+}
+
+// nameAccount sets the name of a caller's account if that account is owner, or has accepted a share of owner.
+func nameAccount(table Table, owner string, by *api.CallerInfo) {
+	accepted := func(x *api.Sharing) bool { return x.Owner == owner && !x.IsOffer() }
+	if a := table.Account(by.Account); a != nil && (a.Number == owner || slices.ContainsFunc(table.SharedWith(a.Number), accepted)) {
+		by.AccountName = a.Name
+	}
 }
 
 func (r *Router) readTrace(ctx context.Context, set api.SetID, id api.MsgID) (trace.Findings, error) {

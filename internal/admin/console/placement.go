@@ -51,8 +51,8 @@ func (v *pageRequest) placement(l *adminapi.Layout) error {
 	if err != nil {
 		return err
 	}
-	v.Commands = []string{fmt.Sprintf("cmq %s move %s --to SET --dry-run --account %s", l.Kind(), l.Name, l.Account)}
-	v.Commands = append(v.Commands, fmt.Sprintf("cmq %s shards %s --account %s", l.Kind(), l.Name, l.Account))
+	account := formatFlags("account", cmp.Or(l.AccountName, l.Account))
+	v.Commands = []string{fmt.Sprintf("cmq %s move %s --to SET --dry-run%s", l.Kind(), l.Name, account), fmt.Sprintf("cmq %s shards %s%s", l.Kind(), l.Name, account)}
 	own := slices.DeleteFunc(slices.Concat(all.UnderWay, all.Over), func(r adminapi.Relocation) bool { return r.Subject != l.Subject })
 	return v.renderPage("placement", l.Name, own)
 }
@@ -107,7 +107,7 @@ func (v *pageRequest) previewPlacement(c adminapi.PlacementChange) (question *co
 	v.r.PostForm.Set("to", to)
 	question = &confirmation{
 		Title: l.Name + ": " + v.t("verb."+r.Verb), Button: v.t("verb." + r.Verb), Harmless: true, Says: v.consequences(&l),
-		Command: fmt.Sprint("cmq ", l.Kind(), " ", c.Do, " ", l.Name) + formatFlags("from", v.formValue("from"), "to", to, "account", l.Account),
+		Command: fmt.Sprint("cmq ", l.Kind(), " ", c.Do, " ", l.Name) + formatFlags("from", v.formValue("from"), "to", to, "account", cmp.Or(l.AccountName, l.Account)),
 	}
 	if c.Method == api.Copying.String() {
 		question.Command += " --copy"

@@ -52,7 +52,7 @@ func TestSplitAndMove(t *testing.T) {
 	s.pageWithStatus(401, "cluster/queue/orders")
 	s.signInWithBothKeys()
 	require.Contains(t, s.page("queue/orders"), "cluster/queue/orders?account=1")
-	require.Contains(t, s.page("cluster/moves?name=orders"), "cmq queue shards orders")
+	require.Contains(t, s.page("cluster/moves?name=orders"), "cmq queue shards orders --account first")
 	s.pageWithStatus(404, "cluster/topic/orders")
 
 	const at = "cluster/queue/orders"
@@ -66,6 +66,7 @@ func TestSplitAndMove(t *testing.T) {
 	s.confirm("", at, "do", "split", "to", "1", "to", "3", "pin", "1")
 	require.Contains(t, s.awaitText(at, "finished"), "Pinned")
 	require.Contains(t, s.page("cluster/moves"), "1 → 1, 3")
+	require.Contains(t, s.page("cluster/moves"), "orders</a> <small>account first<")
 	require.Contains(t, s.page("queue/orders"), "<dd>replica set #1, replica set #3")
 	require.NotContains(t, s.postAccepted(at, "do", "unpin"), "Pinned")
 
@@ -75,6 +76,6 @@ func TestSplitAndMove(t *testing.T) {
 	s.postAccepted("topics", "name", "events")
 	require.Contains(t, s.page("topic/events"), "cluster/topic/events?account=1")
 	s.postAccepted("look", "lang", "zh")
-	require.Contains(t, s.postAccepted("cluster/topic/events", "do", "move", "to", "1"), "cmq topic move events --to 1 --account 1")
+	require.Contains(t, s.postAccepted("cluster/topic/events", "do", "move", "to", "1"), "cmq topic move events --to 1 --account first")
 	require.Contains(t, s.page(at), "已完成")
 }

@@ -42,7 +42,7 @@ func (v *pageRequest) switchConfirmation(c *adminapi.SwitchChange, p *adminapi.S
 	if len(p.Names) > 0 {
 		what = strings.Join(p.Names, ", ")
 	}
-	q := &confirmation{Title: v.t("switch.to", p.To), Type: p.To, Checks: p.Checks, Harmless: !c.Force, Command: switchCommand(c),
+	q := &confirmation{Title: v.t("switch.to", p.To), Type: p.To, Checks: p.Checks, Harmless: !c.Force, Command: v.switchCommand(c),
 		Says: []string{v.t("switch.planned", p.To, what, p.From)}}
 	if c.Force {
 		q.Title, q.Says = v.t("switch.forceTo", p.To), append([]string{v.t("switch.forced", p.To, what)}, v.forcedFailoverWarnings(p)...)
@@ -75,7 +75,7 @@ func (v *pageRequest) forcedFailoverWarnings(p *adminapi.SwitchPlan) (says []str
 	return says
 }
 
-func switchCommand(c *adminapi.SwitchChange) string {
+func (v *pageRequest) switchCommand(c *adminapi.SwitchChange) string {
 	command := "cmq site return"
 	if c.To != "" {
 		command = "cmq site switch" + formatFlags("to", c.To)
@@ -84,7 +84,7 @@ func switchCommand(c *adminapi.SwitchChange) string {
 		command += formatFlags(s.Kind(), s.Name)
 	}
 	if len(c.Only) > 0 {
-		command += formatFlags("account", c.Only[0].Account)
+		command += formatFlags("account", v.AccountName(c.Only[0].Account))
 	}
 	if c.Force {
 		command += " --force"

@@ -66,6 +66,7 @@ func TestTwoSites(t *testing.T) {
 	south.asOperator(adminapi.ChangeLink.Path, `{"do":"join","code":"`+invited.Code+`"}`)
 	north.callActionUntil("SwitchSite", `{"to":"south","dryRun":true}`, `"families":2`)
 	require.Contains(t, north.awaitText("sites", "mirrors are up to date"), "sync, wait<")
+	require.Contains(t, north.page("sites"), "pay <small>account first<")
 	require.Contains(t, north.page("alarms/rules"), "site-link-down")
 
 	north.confirm("", "sites", "do", "pause")

@@ -97,8 +97,8 @@ func (h *placementHandlers) getPlan(ctx context.Context, _ url.Values) (none adm
 	}
 	for _, s := range h.Plan(h.Meta.Table(), true) {
 		plan.Steps = append(plan.Steps, adminapi.Step{
-			Subject: adminapi.Subject{Account: s.Owner, Name: s.Name, Topic: s.Topic},
-			Verb:    s.Verb, From: append([]api.SetID{}, s.From...), To: append([]api.SetID{}, s.To...), Why: s.Why, Waits: s.Waits,
+			Subject: adminapi.Subject{Account: s.Owner, Name: s.Name, Topic: s.Topic}, AccountName: h.Meta.Table().AccountName(s.Owner),
+			Verb: s.Verb, From: append([]api.SetID{}, s.From...), To: append([]api.SetID{}, s.To...), Why: s.Why, Waits: s.Waits,
 		})
 	}
 	return plan, nil

@@ -25,6 +25,8 @@ func (s Subject) Kind() string {
 // Layout lists the shards of a queue or topic and their sets.
 type Layout struct {
 	Subject
+	AccountName string `json:"accountName,omitempty"`
+
 	Epoch       uint64      `json:"epoch"` // grows with each relocation
 	Ordered     bool        `json:"ordered"`
 	MaxInFlight int         `json:"maxInFlight,omitempty"` // of each shard, if it was lowered
@@ -80,6 +82,8 @@ const Planned = "planned"
 // Relocation is a move, a split, a merge, or the retirement of a sealed shard.
 type Relocation struct {
 	Subject
+	AccountName string `json:"accountName,omitempty"`
+
 	ID     api.QueueID `json:"id,string"` // ID and Epoch together identify the relocation
 	Epoch  uint64      `json:"epoch"`
 	Verb   string      `json:"verb"` // move, split, merge or retire
@@ -138,6 +142,8 @@ type Plan struct {
 // Step is one action of a Plan.
 type Step struct {
 	Subject
+	AccountName string `json:"accountName,omitempty"`
+
 	Verb  string      `json:"verb"` // split, move, merge, retire or cancel; stay, if nothing can be done for a busy set
 	From  []api.SetID `json:"from"`
 	To    []api.SetID `json:"to"`

@@ -91,6 +91,8 @@ func (c *MirrorCounts) Add(o MirrorCounts) {
 // QueueAtSites is the replication status of a queue or topic.
 type QueueAtSites struct {
 	Subject
+	AccountName string `json:"accountName,omitempty"`
+
 	Policy string `json:"sitePolicy"`
 	Down   string `json:"siteDown,omitempty"`
 

@@ -38,13 +38,26 @@ func (r *Reporter) Reconcile(ctx context.Context, ask *adminapi.Reconcile) (answ
 		ask.Account = account.Number
 	}
 	if !ask.OtherSite {
-		return r.reconcileHere(ctx, ask)
+		answer, err = r.reconcileHere(ctx, ask)
+		return r.withAccountNames(answer), err
 	}
 	there, err := link.CallJSON[adminapi.Reconciled](ctx, r.link, link.Reports, forwardedReconcile{by, *ask})
 	if err != nil {
 		return answer, err
 	}
-	return *there, nil
+	return r.withAccountNames(*there), nil
+}
+
+// withAccountNames looks up the names at this site, because the other site may run a release that does not send them.
+func (r *Reporter) withAccountNames(answer adminapi.Reconciled) adminapi.Reconciled {
+	table := r.meta.Table()
+	for i, entry := range answer.Page.Entries {
+		answer.Page.Entries[i].AccountName = table.AccountName(entry.Account)
+	}
+	for i, gap := range answer.Gaps {
+		answer.Gaps[i].AccountName = table.AccountName(gap.Account)
+	}
+	return answer
 }
 
 func checkReconcile(ask *api.Reconcile) error {

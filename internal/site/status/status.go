@@ -24,6 +24,7 @@ type Report struct {
 type Table interface {
 	Sites() *api.Sites
 	Units() []meta.Unit
+	AccountName(number string) string
 }
 
 // siteView is a Report, indexed by placement unit.
@@ -55,7 +56,9 @@ func Combine(table Table, here, there *Report) *adminapi.SitesStatus {
 	}
 	views := [2]*siteView{newSiteView(here, &all.Sites[0]), newSiteView(there, &all.Sites[1])}
 	for _, shards := range byQueue(union(table.Units(), there.OwnerUnits)) {
-		all.Queues = append(all.Queues, queueAt(views, shards))
+		q := queueAt(views, shards)
+		q.AccountName = table.AccountName(q.Account)
+		all.Queues = append(all.Queues, q)
 	}
 	slices.SortStableFunc(all.Queues, func(a, b adminapi.QueueAtSites) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(api.FoldName(a.Name), api.FoldName(b.Name)))

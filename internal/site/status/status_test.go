@@ -16,6 +16,8 @@ type twoShardTable struct{}
 
 func (twoShardTable) Sites() *api.Sites { return &api.Sites{MetadataOwner: 1, OwnerSince: 34} }
 
+func (twoShardTable) AccountName(string) string { return "shop" }
+
 func (twoShardTable) Units() []meta.Unit {
 	return []meta.Unit{{Shard: api.QueueID(7).Shard(0), Name: "pay", Policy: api.SitePolicy{Home: 2}}, {Shard: api.QueueID(7).Shard(1), Name: "pay"}}
 }
@@ -81,6 +83,7 @@ func TestQueuesThatOnlyTheMetadataOwnerKnowsAreShown(t *testing.T) {
 		{Shard: api.QueueID(9).Shard(0), Name: "news", Topic: true, NoSubscriptions: true, Policy: api.SitePolicy{Home: 2}},
 	}
 	queues := Combine(twoShardTable{}, here, there).Queues
+	require.Equal(t, "shop", queues[0].AccountName)
 	require.Equal(t, []string{"seeding"}, queues[0].States())
 	require.Empty(t, queues[1].States(), "there is nothing to copy")
 }

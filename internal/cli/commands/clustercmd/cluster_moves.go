@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,7 +57,7 @@ func relocationRow(r adminapi.Relocation) []string {
 	if r.Verb == "move" {
 		what += " by " + r.Method
 	}
-	return []string{r.Account, output.Subject(r.Subject), what, setList(r.From), setList(r.To)}
+	return []string{cmp.Or(r.AccountName, r.Account), output.Subject(r.Subject), what, setList(r.From), setList(r.To)}
 }
 
 func clusterMovesCancel(a *app.App) *cobra.Command {
@@ -87,7 +88,7 @@ func clusterMovesCancel(a *app.App) *cobra.Command {
 			return err
 		}
 		if m.Stage != api.Aborted.String() {
-			return fmt.Errorf("too late: the %s is finished, and %s is on %s", m.Verb, subjectName(m.Subject, r.multiAccount), setNames(m.To))
+			return fmt.Errorf("too late: the %s is finished, and %s is on %s", m.Verb, subjectName(m.Subject, m.AccountName, r.multiAccount), setNames(m.To))
 		}
 		l.Relocation = m
 		return a.PrintResult(l, "cancelled: "+placementSummary(l))
@@ -193,9 +194,9 @@ func (r *relocator) emptySets(ctx context.Context, query url.Values, e *adminapi
 // movedSubjectText names the topic or shard that a relocation has copied.
 func movedSubjectText(m *adminapi.Relocation) string {
 	if m.Topic {
-		return subjectName(m.Subject, true)
+		return subjectName(m.Subject, m.AccountName, true)
 	}
-	return fmt.Sprintf("shard %d of %s", m.From[0].Ordinal, subjectName(m.Subject, true))
+	return fmt.Sprintf("shard %d of %s", m.From[0].Ordinal, subjectName(m.Subject, m.AccountName, true))
 }
 
 // runPlannedMove runs one move of a plan and returns the finished relocation, or nil if there was nothing to do.

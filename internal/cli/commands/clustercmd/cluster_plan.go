@@ -71,7 +71,7 @@ func showSteps(a *app.App, plan *adminapi.Plan) error {
 
 // stepText formats a step on several lines, because reasons are too long for a table.
 func stepText(s adminapi.Step) string {
-	subject := subjectName(s.Subject, true)
+	subject := subjectName(s.Subject, s.AccountName, true)
 	what, when := fmt.Sprintf("%s %s from %s to %s", s.Verb, subject, namesOfSets(s.From), namesOfSets(s.To)), "waiting: "+s.Waits
 	switch s.Verb {
 	case "stay":

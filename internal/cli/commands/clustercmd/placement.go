@@ -236,7 +236,7 @@ func shardsCommand(a *app.App, kind string) *cobra.Command {
 			return err
 		}
 		if l.SeveralAccounts {
-			fmt.Fprintln(a.Stdout, "these are the shards of "+subjectName(l.Subject, true))
+			fmt.Fprintln(a.Stdout, "these are the shards of "+subjectName(l.Subject, l.AccountName, true))
 		}
 		for _, shards := range sealedBySet(&l) {
 			fmt.Fprintln(a.Stdout, sealedShardsText(shards))

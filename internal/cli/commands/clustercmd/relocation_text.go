@@ -32,9 +32,9 @@ func namesOfSets(sets []api.SetID) string {
 }
 
 // subjectName names a queue or topic, with its account if the cluster has several.
-func subjectName(s adminapi.Subject, severalAccounts bool) string {
+func subjectName(s adminapi.Subject, accountName string, severalAccounts bool) string {
 	if severalAccounts {
-		return fmt.Sprintf("%s %s of account %s", s.Kind(), s.Name, s.Account)
+		return fmt.Sprintf("%s %s of account %s", s.Kind(), s.Name, cmp.Or(accountName, s.Account))
 	}
 	return s.Kind() + " " + s.Name
 }
@@ -83,7 +83,7 @@ const retireAfterJobsNote = "not earlier than one hour after the queue's last jo
 
 // relocationSummary describes the relocation of a layout in one line.
 func relocationSummary(l *adminapi.Layout) string {
-	r, name := l.Relocation, subjectName(l.Subject, l.SeveralAccounts)
+	r, name := l.Relocation, subjectName(l.Subject, l.AccountName, l.SeveralAccounts)
 	if len(r.To) == 0 {
 		return fmt.Sprintf("retire the empty shard of %s on %s", name, setNames(r.From))
 	}
@@ -186,7 +186,7 @@ func shardOutcomes(l *adminapi.Layout) (lines []string) {
 // placementSummary says in one line on which replica sets a queue or topic is.
 func placementSummary(l *adminapi.Layout) string {
 	active := slices.DeleteFunc(slices.Clone(l.Shards), func(s adminapi.Shard) bool { return s.Sealed })
-	text := fmt.Sprintf("%s is on %s", subjectName(l.Subject, l.SeveralAccounts), setNames(active))
+	text := fmt.Sprintf("%s is on %s", subjectName(l.Subject, l.AccountName, l.SeveralAccounts), setNames(active))
 	if l.Pinned {
 		text += ", and pinned"
 	}

@@ -126,7 +126,7 @@ func (r *relocator) awaitSuccess(ctx context.Context, m *adminapi.Relocation) (*
 	if err != nil || m.Stage != api.Aborted.String() {
 		return m, err
 	}
-	text := fmt.Sprintf("the %s of %s was aborted: %s", m.Verb, subjectName(m.Subject, r.multiAccount), m.Why)
+	text := fmt.Sprintf("the %s of %s was aborted: %s", m.Verb, subjectName(m.Subject, m.AccountName, r.multiAccount), m.Why)
 	if m.Why != api.AbortedByDeletion {
 		text += "; it is still on " + setNames(m.From)
 	}

@@ -64,16 +64,17 @@ func Trace(a *app.App) *cobra.Command {
 
 func showTrace(a *app.App, id string, t *client.Trace) error {
 	var rows [][]string
+	withAccounts := hasSeveralAccounts(t)
 	for i := range t.Events {
 		e := &t.Events[i]
 		event := e.Event
 		if event == "died" {
 			event = "dead-lettered"
 		}
-		rows = append(rows, []string{traceTime(e.Time), e.Name(), event, cmp.Or(callerText(e.By), "-"), eventDetails(e)})
+		rows = append(rows, []string{traceTime(e.Time), e.Name(), event, cmp.Or(callerText(e.By, withAccounts), "-"), eventDetails(e)})
 	}
 	for _, s := range t.States {
-		rows = append(rows, []string{"now", s.Name(), output.MessageState(s.State), cmp.Or(callerText(s.By), "-"), withLabel("until ", traceTime(s.Until))})
+		rows = append(rows, []string{"now", s.Name(), output.MessageState(s.State), cmp.Or(callerText(s.By, withAccounts), "-"), withLabel("until ", traceTime(s.Until))})
 	}
 	if len(t.States) == 0 {
 		rows = append(rows, []string{"now", "-", "elsewhere", "-", "the message went to a queue that is deleted, or that your access key has no permission to see"})
@@ -102,11 +103,27 @@ func withLabel(label, value string) string {
 	return label + value
 }
 
-func callerText(c client.Caller) string {
+// hasSeveralAccounts reports whether callers of more than one account appear in a trace.
+func hasSeveralAccounts(t *client.Trace) bool {
+	accounts := map[string]bool{}
+	for i := range t.Events {
+		if account := t.Events[i].By.Account; account != "" {
+			accounts[account] = true
+		}
+	}
+	return len(accounts) > 1
+}
+
+func callerText(c client.Caller, withAccount bool) string {
 	if c.Node != 0 {
 		return fmt.Sprint("node ", c.Node)
 	}
-	return cmp.Or(c.Key, withLabel("account ", c.Account)) + withLabel(" at ", c.Address)
+	account := withLabel("account ", cmp.Or(c.AccountName, c.Account))
+	text := cmp.Or(c.Key, account)
+	if c.Key != "" && withAccount {
+		text += withLabel(" of ", account)
+	}
+	return text + withLabel(" at ", c.Address)
 }
 
 // Labels for the Count, Until and Related fields of an event, by event kind, and texts for its Reason.

@@ -34,7 +34,8 @@ func (r *reconciler) list() error {
 	w := newRecordWriter(r.App, r.App.Stdout, entryColumns)
 	err := r.eachPage(r.query, true, func(page *api.ReportPage) error {
 		for i := range page.Entries {
-			w.write(&page.Entries[i].ReportEntry, entryCells(&page.Entries[i].ReportEntry))
+			entry := &page.Entries[i]
+			w.write(exportedEntry{ReportEntry: &entry.ReportEntry, AccountName: entry.AccountName}, entryCells(&entry.ReportEntry))
 		}
 		return w.flush()
 	})
@@ -140,8 +141,8 @@ func entryRow(u api.ReportEntryWithMessage) []string {
 		id = fmt.Sprintf("(up to %d)", u.Count)
 	}
 	row := []string{
-		string(u.Kind), u.Account, u.Resource(), id, formatTimeMillis(u.Sent), map[bool]string{true: "yes", false: "no"}[u.Confirmed], formatNonZero(uint64(u.Bytes)),
-		string(u.OldSite), string(u.NewSite), string(u.Settled),
+		string(u.Kind), cmp.Or(u.AccountName, u.Account), u.Resource(), id, formatTimeMillis(u.Sent), map[bool]string{true: "yes", false: "no"}[u.Confirmed],
+		formatNonZero(uint64(u.Bytes)), string(u.OldSite), string(u.NewSite), string(u.Settled),
 	}
 	return output.Map(row, func(cell string) string { return cmp.Or(cell, "-") })
 }
@@ -261,6 +262,8 @@ type gapView struct {
 	Heard     time.Time    `json:"old_site_heard,omitzero"`
 	Empty     bool         `json:"no_message_came"`
 	NeverCame []idInterval `json:"never_came"`
+
+	AccountName string `json:"accountName,omitempty"`
 }
 
 // idInterval is the half-open range of message ids [From, Below).
@@ -274,6 +277,8 @@ func viewOfGap(g siteGap) gapView {
 	v := gapView{
 		Account: g.Account, Queue: g.Queue, Topic: g.Topic, Whole: g.Complete, Cut: g.ForkTime, Heard: g.site.LastContact, Empty: g.Empty, NeverCame: []idInterval{},
 		Policy: [...]string{api.SiteAsync: "async", api.SiteDegrade: "sync, go-on", api.SiteWait: "sync, wait"}[min(g.Mode, api.SiteWait)],
+
+		AccountName: g.AccountName,
 	}
 	for _, last := range g.LastIDs {
 		if set := last.Set(); set.Site() != g.site.Number {
@@ -299,7 +304,7 @@ func (r *reconciler) showGaps(gaps []gapView) error {
 			ids = []string{"all messages sent at the old site since that time"}
 		}
 		for _, text := range ids {
-			rows = append(rows, []string{g.Account, g.Queue + g.Topic, g.Policy, cmp.Or(formatTimeMillis(g.Cut), "its creation"), text})
+			rows = append(rows, []string{cmp.Or(g.AccountName, g.Account), g.Queue + g.Topic, g.Policy, cmp.Or(formatTimeMillis(g.Cut), "its creation"), text})
 		}
 	}
 	fmt.Fprintf(r.App.Stdout, "\nThe report does not cover these queues and topics yet, because %s.\n"+
@@ -357,6 +362,8 @@ func (r *reconciler) showSettlement(s *settlement) error {
 // exportedEntry is a report entry with its message. The message's fields have the names that cmq receive uses.
 type exportedEntry struct {
 	*api.ReportEntry
+	AccountName string `json:"accountName,omitempty"`
+
 	Body       *string         `json:"msgBody,omitempty"`
 	Exact      []byte          `json:"msgBodyBase64,omitempty"` // if the body is not UTF-8
 	Headers    json.RawMessage `json:"msgHeaders,omitempty"`
@@ -368,7 +375,7 @@ type exportedEntry struct {
 
 func exportOf(m *api.ReportEntryWithMessage) exportedEntry {
 	keys := api.KeysOf(m.Headers)
-	e := exportedEntry{ReportEntry: &m.ReportEntry, GroupID: keys.GroupID, Priority: keys.Priority}
+	e := exportedEntry{ReportEntry: &m.ReportEntry, AccountName: m.AccountName, GroupID: keys.GroupID, Priority: keys.Priority}
 	if len(m.Body) > 0 {
 		e.Body = new(string(m.Body))
 	}

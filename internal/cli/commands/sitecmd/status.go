@@ -108,7 +108,7 @@ func queueAtSitesRow(q adminapi.QueueAtSites) []string {
 	if q.Presumed {
 		behind = "?"
 	}
-	return []string{q.Account, output.Subject(q.Subject), cmp.Or(strings.Join(q.ActiveAt, ", "), "-"),
+	return []string{cmp.Or(q.AccountName, q.Account), output.Subject(q.Subject), cmp.Or(strings.Join(q.ActiveAt, ", "), "-"),
 		settings.SitePolicy{Policy: q.Policy, Down: q.Down}.String(), behind, cmp.Or(strings.Join(output.Map(q.States(), stateLabel), ", "), "ok")}
 }
 
