@@ -55,7 +55,7 @@ func TestAccountAdministratorCommands(t *testing.T) {
 		anna(exit.Failure, "access explain SendMessage orders", "no user anna of account payments")
 		anna(exit.OK, "access explain SendMessage sandbox", "policy manager allows it")
 		anna(exit.Failure, "user list --endpoint http://"+p.HTTP, "not an administrator")
-		root(exit.OK, "account list", "partner") // a key that is no administrator's leaves the command to the local operator
+		root(exit.OK, "account list", "partner") // the key does not belong to an administrator, so the command runs as the local operator
 		require.NotContains(t, payments(exit.OK, "account list", "payments"), "partner")
 		payments(exit.Failure, "key create --operator", "only the cluster's operators")
 		payments(exit.OK, "account show payments", "user anna")

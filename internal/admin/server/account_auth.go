@@ -133,8 +133,8 @@ func (a *authenticator) whyUnusable(key *api.AccessKey) string {
 func errNotAdministrator(table *meta.Table, key *api.AccessKey) error {
 	account := cmp.Or(table.AccountName(key.Owner), key.Owner)
 	if key.User == "" {
-		return adminapi.Errorf(adminapi.CodeForbidden, "this key is not an operator key; it belongs to the root user of account %s, who is not an administrator; "+
-			"use the key of a user with the preset %s", account, policy.AccountAdmin)
+		return adminapi.Errorf(adminapi.CodeForbidden, "this key is not an operator key; it belongs to the root user of account %s, "+
+			"and a root user cannot administer its account; use the key of a user with the preset %s", account, policy.AccountAdmin)
 	}
 	return adminapi.Errorf(adminapi.CodeForbidden, "user %s is not an administrator of account %s; ask an administrator to run: cmq user grant %[1]s %[3]s",
 		table.UserName(key.User), account, policy.AccountAdmin)

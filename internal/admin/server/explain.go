@@ -66,8 +66,8 @@ func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainR
 	return answer, nil
 }
 
-// explainedUser returns the user that a question is about, and the key if the question names one. A user who is no administrator can
-// ask only about itself.
+// explainedUser returns the user that a question is about, and the key if the question names one. Only operators and administrators
+// can ask about another user.
 func (h *accessHandlers) explainedUser(ctx context.Context, table *meta.Table, q *adminapi.ExplainRequest) (u *api.User, key *api.AccessKey, err error) {
 	s, by := scopeOf(ctx), api.ActorOf(ctx)
 	if !s.isOperator() && q.Key+q.User == "" {

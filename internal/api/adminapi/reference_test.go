@@ -51,7 +51,7 @@ curl http://127.0.0.1:7673/cluster/nodes
 | public | Every caller that reaches the admin address. Public endpoints change nothing, and return no secrets and no message bodies. |
 | operator | Callers that [sign the request](../operate/security.md#for-programs), and [some local callers](../operate/security.md#operators). |
 | account admin | Operators, and [account administrators](../operate/account-admin.md), who see and change only their own account. |
-| any key | Operators, and every valid key of an account. A user who is no administrator can ask only about its own permissions. |
+| any key | Operators, and every valid key of an account. Only operators and administrators can ask about another user's permissions. |
 
 A node's HTTP address for clients also serves the endpoints with the access 'account admin' or 'any key', below the path '/cmq-admin'. It accepts only
 the keys of accounts there.
