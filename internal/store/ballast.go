@@ -23,16 +23,57 @@ const (
 	// reservedFiles is how many ballast files are reserved for a snapshot. Neither the log nor file maintenance may use them,
 	// because only a snapshot frees space. Startup may use them too, because a node that cannot start gets no help from its peers.
 	reservedFiles = 2
+	// growthMargin is how many segments of the new size must fit on the disk before the segments grow. The larger ballast and the
+	// spare take the space of two.
+	growthMargin = 4
 	// blockSize is the space that the smallest file takes on most file systems.
 	blockSize = 4 << 10
 	// minLogSpace is the space for the smallest segments that the log needs after a snapshot is installed, or at startup.
 	minLogSpace = 4 * blockSize
 )
 
-// ballastSize returns the size of each ballast file. All files together have space for two snapshots, however large the state is,
-// plus a margin for the files that accompany a snapshot. The size only doubles, so it seldom changes.
+// wantedSegmentSize returns the segment size that suits the amount of data in the store. It doubles the log's segment size, up to
+// the maximum, as long as the result is not larger than the log and the archive together. So a replica with little data preallocates
+// little, and a replica with much data has few files. The size never decreases while the store is open, because the ballast must
+// keep space for a copy of the last write.
+func (s *Store) wantedSegmentSize() int64 {
+	log, archive := s.Size()
+	size := s.log.SegmentSize()
+	for 2*size <= log+archive {
+		size *= 2
+	}
+	return min(size, s.fileLimit())
+}
+
+// growSegments raises the log's segment size to the wanted size. It enlarges the ballast first, because WriteLimit and the segments
+// that the log creates on a full disk grow with the segment size. It does nothing unless the disk has plenty of space, so it never
+// takes space that was released from the ballast.
+func (s *Store) growSegments() {
+	if !s.running.Load() || s.trashed.lowOnSpace.Load() {
+		return
+	}
+	s.ballast.Lock()
+	defer s.ballast.Unlock()
+	size := s.wantedSegmentSize()
+	if size <= s.log.SegmentSize() {
+		return
+	}
+	if free, _ := s.free(); free < growthMargin*size {
+		return
+	}
+	for i := range ballastFiles {
+		if err := s.extendBallast(i, size/ballastFiles); err != nil {
+			return // the segments keep their size, and the next spare tries again
+		}
+	}
+	s.log.SetSegmentSize(size)
+}
+
+// ballastSize returns the size of each ballast file. All files together have space for a segment of the wanted size, and for two
+// snapshots, however large the state is, plus a margin for the files that accompany a snapshot. The size only doubles, so it seldom
+// changes.
 func (s *Store) ballastSize() int64 {
-	size := max(s.fileLimit()/ballastFiles, minLogSpace)
+	size := max(s.wantedSegmentSize()/ballastFiles, minLogSpace)
 	for m := s.manifest(); len(m.snapshots) > 0 && size*reservedFiles < m.newest().Size+minLogSpace; {
 		size *= 2
 	}
@@ -41,7 +82,7 @@ func (s *Store) ballastSize() int64 {
 
 // WriteLimit returns the recommended maximum size of one write to the log, in bytes. Startup after a crash copies the last write,
 // and on a full disk it has only the reserved ballast files for that.
-func (s *Store) WriteLimit() int { return int(s.fileLimit() / ballastFiles) }
+func (s *Store) WriteLimit() int { return int(min(s.log.SegmentSize(), s.fileLimit()) / ballastFiles) }
 
 func ballastName(i int) string { return fmt.Sprintf("%s%d", ballastPrefix, i) }
 
@@ -67,26 +108,49 @@ func (s *Store) ensureBallast(n int) error {
 		if free, _ := s.free(); n == reservedFiles {
 			size = max(info.Size, min(size, (free+info.Size)/blockSize*blockSize))
 		}
-		if info.Size == size {
+		switch {
+		case info.Size < size:
+			err = s.extendBallast(i, size)
+		case info.Size > size:
+			err = s.truncate(name, size)
+		default:
 			continue
 		}
-		if err := s.preallocate(name, size); err != nil {
+		if err != nil {
 			return fmt.Errorf("cannot allocate the emergency reserve of disk space: %w", err)
 		}
 	}
 	return nil
 }
 
-func (s *Store) preallocate(name string, size int64) error {
-	f, err := s.fs.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+// extendBallast creates or extends a ballast file so that it has at least size bytes. After an error the file has its previous size.
+func (s *Store) extendBallast(i int, size int64) error {
+	name := s.path(ballastName(i))
+	f, err := s.fs.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(f.Preallocate(size), f.Close()); err != nil {
-		_ = s.fs.Remove(name) // free the space that was partly allocated
+	before, err := f.Size()
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	err = errors.Join(f.Preallocate(size), f.Close())
+	switch { // free the space that was partly allocated
+	case err == nil:
+	case before == 0:
+		_ = s.fs.Remove(name)
+	default:
+		_ = s.truncate(name, before)
+	}
+	return err
+}
+
+func (s *Store) truncate(name string, size int64) error {
+	f, err := s.fs.OpenFile(name, os.O_RDWR, 0)
+	if err != nil {
 		return err
 	}
-	return nil
+	return errors.Join(f.Truncate(size), f.Close())
 }
 
 // dropBallast removes one ballast file whose number is at least from, and reports whether there was such a file. Any goroutine may

@@ -141,6 +141,95 @@ func TestBallastGrowsWithTheState(t *testing.T) {
 	require.NoError(t, s.SaveSnapshot(large))
 }
 
+func growingOptions() Options {
+	o := testOptions()
+	o.InitialSegmentSize, o.SegmentSize = 64<<10, 512<<10
+	return o
+}
+
+// ballastBytes returns the total size of the ballast files.
+func ballastBytes(s *Store) int64 {
+	_, ballast := s.free()
+	return ballast
+}
+
+// A new replica preallocates little. Its segments grow with its data, and the ballast is never smaller than a segment, even if no
+// snapshot is taken meanwhile.
+func TestSegmentsAndBallastGrowWithTheData(t *testing.T) {
+	disk, opt := newTestDisk(1), growingOptions()
+	s, err := Create(disk.Mount(), "set", opt, testSnapshot(10))
+	require.NoError(t, err)
+	require.NoError(t, s.EnsureBallast())
+	require.Less(t, disk.Used(), 3*opt.InitialSegmentSize)
+	for next := uint64(11); s.Log().Size() < 4*opt.SegmentSize; next += 20 {
+		mustAppend(t, s, next, next+20)
+		require.Equal(t, s.Log().SegmentSize(), ballastBytes(s))
+		require.LessOrEqual(t, s.Log().SegmentSize(), max(s.Log().Size(), opt.InitialSegmentSize))
+	}
+	require.Equal(t, opt.SegmentSize, s.Log().SegmentSize())
+	sealed := s.Log().Sealed()
+	require.Greater(t, sealed[len(sealed)-1].Size, opt.SegmentSize*9/10)
+
+	require.NoError(t, s.Close())
+	s, err = Open(disk.Mount(), "set", opt)
+	require.NoError(t, err)
+	require.NoError(t, s.EnsureBallast())
+	require.Equal(t, opt.SegmentSize, ballastBytes(s), "a restart keeps the ballast of a replica with much data")
+}
+
+// A replica that writes for a long time but keeps no data does not grow.
+func TestSegmentsStaySmallWithoutData(t *testing.T) {
+	disk, opt := newTestDisk(1), growingOptions()
+	s, err := Create(disk.Mount(), "set", opt, testSnapshot(10))
+	require.NoError(t, err)
+	for next := uint64(11); next < 3000; next += 20 {
+		mustAppend(t, s, next, next+20)
+		require.NoError(t, s.SaveSnapshot(testSnapshot(next+19)))
+		_, err = s.Maintain(alive{}, 1<<60, noThrottle)
+		require.NoError(t, err)
+		require.NoError(t, s.EnsureBallast())
+		require.Less(t, disk.Used(), 4*opt.InitialSegmentSize)
+	}
+}
+
+// At every stage of the growth, a replica that crashes after the largest allowed write starts on a disk without a free byte, and
+// then has space for more entries.
+func TestGrowingReplicaStartsOnAFullDisk(t *testing.T) {
+	const entryBytes = slots*bodySize + 32 // with the header of its record
+	for writes := 1; writes <= 40; writes++ {
+		disk, opt := newTestDisk(1), growingOptions()
+		s, err := Create(disk.Mount(), "set", opt, testSnapshot(10))
+		require.NoError(t, err)
+		require.NoError(t, s.EnsureBallast())
+		next := uint64(11)
+		for range writes {
+			n := uint64(s.WriteLimit() / entryBytes)
+			require.NoError(t, s.Log().Append(testEntries(1, next, next+n), segment.HardState{Term: 1, Commit: next - 1}, true))
+			next += n
+		}
+		disk.Crash(vfs.KillProcess)
+		disk.SetBudget(disk.Used())
+		s, err = Open(disk.Mount(), "set", opt)
+		require.NoError(t, err, "after %d writes", writes)
+		require.Equal(t, next-1, s.Log().LastIndex())
+		require.Greater(t, appendUntilFull(t, s, next), next, "after %d writes", writes)
+	}
+}
+
+// Without space for a larger ballast, the segments keep their size and the ballast stays intact.
+func TestSegmentsDoNotGrowWithoutBallast(t *testing.T) {
+	disk, opt := newTestDisk(1), growingOptions()
+	s, err := Create(disk.Mount(), "set", opt, testSnapshot(10))
+	require.NoError(t, err)
+	require.NoError(t, s.EnsureBallast())
+	disk.SetBudget(disk.Used() + 4*opt.InitialSegmentSize)
+	s.SetRedundant(true)
+	appendUntilFull(t, s, 11)
+	require.Equal(t, opt.InitialSegmentSize, s.Log().SegmentSize())
+	require.ErrorIs(t, s.EnsureBallast(), syscall.ENOSPC)
+	require.Equal(t, opt.InitialSegmentSize, ballastBytes(s))
+}
+
 // A peer's snapshot can be installed with only the ballast's space. The files that it makes dead then free more.
 func TestInstallOnAFullDisk(t *testing.T) {
 	disk := newTestDisk(1)

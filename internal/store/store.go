@@ -178,6 +178,7 @@ func newStore(fsys vfs.FS, dir string, opt Options, lock io.Closer) *Store {
 	}
 	s := &Store{dir: dir, opt: opt, lock: lock, next: 1, pins: map[uint64]int{}, dead: map[string]bool{}, lostFiles: map[uint64]bool{}}
 	s.opt.MakeRoom = s.makeRoomForLog
+	s.opt.BeforeSpare = s.growSegments
 	s.onlyReplica.Store(opt.SingleReplica)
 	s.files = vfs.Watch(fsys)
 	s.fs = Readable(s.files, opt.Logger)

@@ -177,12 +177,16 @@ func (m *Manager) scrubRate() int {
 // controllerSegment is the segment size of set 0, which writes little.
 const controllerSegment = 4 << 20
 
+// initialSegment is the segment size of a replica that holds little data. It is the smallest size whose ballast has space for a copy
+// of the largest log entry, which a start on a full disk needs.
+const initialSegment = 4 << 20
+
 func (m *Manager) storeOptions(h *Replica) store.Options {
 	o := &m.cfg.Storage
 	opt := store.Options{
 		Options: segment.Options{
 			Cluster: m.cfg.Identity.Stamp(), Set: uint16(h.ID), Replica: uint64(m.cfg.Self),
-			SegmentSize: o.SegmentSize, CacheBytes: o.CacheBytes, Background: true, Logger: m.cfg.Logger,
+			SegmentSize: o.SegmentSize, InitialSegmentSize: initialSegment, CacheBytes: o.CacheBytes, Background: true, Logger: m.cfg.Logger,
 		},
 		Serial: func(f func() error) error { return h.Host.Serial(f) },
 		Voters: set.Voters, SingleReplica: len(h.replicas) == 1,

@@ -57,13 +57,22 @@ type Options struct {
 	// that ends before them has lost its end.
 	VerifyFrom uint64
 
-	SegmentSize    int64 // bytes preallocated; 64 MiB if 0; a larger batch makes a larger segment
+	// SegmentSize is the maximum number of bytes that are preallocated for a segment; 64 MiB if 0. A larger batch makes a larger
+	// segment.
+	SegmentSize int64
+	// InitialSegmentSize is the size of new segments until Log.SetSegmentSize is called; SegmentSize if 0.
+	InitialSegmentSize int64
+
 	CacheBytes     int64 // newest entries kept in memory; 16 MiB if 0
 	ReadCacheBytes int64 // older entries kept after Entry read them; 8 MiB if 0
 
 	// MakeRoom, if not nil, is called when the disk has no space for a segment that is needed now. It reports whether it freed any
 	// space. It runs on the appending goroutine.
 	MakeRoom func() bool
+
+	// BeforeSpare, if not nil, is called before the spare is created, on the goroutine that creates it. It may call
+	// Log.SetSegmentSize.
+	BeforeSpare func()
 
 	// Background makes the log preallocate the next segment in a separate goroutine. Otherwise Append does it, which is
 	// deterministic but makes some appends slow.
@@ -102,6 +111,10 @@ func (o Options) withDefaults() Options {
 		o.SegmentSize = defaultSegmentSize
 	}
 	o.SegmentSize = max(o.SegmentSize, minSegmentSize)
+	if o.InitialSegmentSize == 0 {
+		o.InitialSegmentSize = o.SegmentSize
+	}
+	o.InitialSegmentSize = min(max(o.InitialSegmentSize, minSegmentSize), o.SegmentSize)
 	if o.CacheBytes == 0 {
 		o.CacheBytes = defaultCache
 	}
@@ -148,6 +161,7 @@ type Log struct {
 
 	syncedEnd atomic.Int64 // a copy of synced, for Verify
 	lost      atomic.Int64 // number of lost entries
+	nextSize  atomic.Int64 // see SetSegmentSize; 0 until it is called
 
 	read readCache
 
@@ -180,7 +194,7 @@ func create(fsys vfs.FS, dir string, opt Options, b begin, doubts uint32) (*Log,
 	if err != nil {
 		return nil, err
 	}
-	head := header{id: opt.identity(), number: 1, size: opt.SegmentSize, salt: salt}
+	head := header{id: opt.identity(), number: 1, size: l.SegmentSize(), salt: salt}
 	active, err := l.makeClosed(head, &segment{begin: b, table: table{first: b.first, prevTerm: b.prevTerm}}, l.hs, nil)
 	if err != nil {
 		return nil, err

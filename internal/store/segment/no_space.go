@@ -11,7 +11,8 @@ const smallSegmentDivisor = 8
 // makeSegmentNow creates the next segment with at least want bytes. On a full disk it first tries a small segment, and then calls
 // Options.MakeRoom.
 func (l *Log) makeSegmentNow(want int64) (*segment, error) {
-	size, small := max(l.opt.SegmentSize, want), max(l.opt.SegmentSize/smallSegmentDivisor, minSegmentSize, want)
+	usual := l.SegmentSize()
+	size, small := max(usual, want), max(usual/smallSegmentDivisor, minSegmentSize, want)
 	for {
 		head, err := l.nextHeader(size)
 		if err != nil {

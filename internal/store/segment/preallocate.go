@@ -14,6 +14,15 @@ type spareResult struct {
 	err error
 }
 
+// SegmentSize returns the number of bytes that are preallocated for a new segment. Any goroutine may call it.
+func (l *Log) SegmentSize() int64 {
+	return min(max(l.nextSize.Load(), l.opt.InitialSegmentSize), l.opt.SegmentSize)
+}
+
+// SetSegmentSize sets the size of new segments, within the limits Options.InitialSegmentSize and Options.SegmentSize. Any goroutine
+// may call it.
+func (l *Log) SetSegmentSize(size int64) { l.nextSize.Store(size) }
+
 // prepareSpare creates the next segment once the active one is half full. So the next segment is ready when it is needed, and a full
 // disk shows early. A failure is logged once, and the next batch tries again.
 func (l *Log) prepareSpare() {
@@ -22,18 +31,27 @@ func (l *Log) prepareSpare() {
 	if l.spare != nil || l.pendingSpare != nil || l.err != nil || s.end < s.size/2 {
 		return
 	}
-	head, err := l.nextHeader(l.opt.SegmentSize)
+	head, err := l.nextHeader(l.SegmentSize())
 	if err != nil {
 		l.noteSpare(spareResult{err: err})
 		return
 	}
 	if !l.opt.Background {
-		l.noteSpare(l.makeSpare(head))
+		l.noteSpare(l.makeSpareAhead(head))
 		return
 	}
 	result := make(chan spareResult, 1)
 	l.pendingSpare = result
-	go func() { result <- l.makeSpare(head) }()
+	go func() { result <- l.makeSpareAhead(head) }()
+}
+
+// makeSpareAhead creates a spare that no batch is waiting for yet, so there is time to call Options.BeforeSpare.
+func (l *Log) makeSpareAhead(head header) spareResult {
+	if l.opt.BeforeSpare != nil {
+		l.opt.BeforeSpare()
+		head.size = l.SegmentSize()
+	}
+	return l.makeSpare(head)
 }
 
 func (l *Log) nextHeader(size int64) (header, error) {

@@ -322,7 +322,7 @@ func (l *Log) makeComplete(number uint64, like *segment, hs HardState, entries [
 		return nil, err
 	}
 	need := headerSize + batchSize(entries) + int64(footerSize(len(entries), len(entries))) + 2*commitSize
-	head := header{id: l.opt.identity(), number: number, size: max(l.opt.SegmentSize, need), salt: salt}
+	head := header{id: l.opt.identity(), number: number, size: max(l.SegmentSize(), need), salt: salt}
 	s, err := l.makeClosed(head, like, hs, entries)
 	for isDiskFull(err) && (head.size > need || l.opt.MakeRoom != nil && l.opt.MakeRoom()) {
 		head.size = need
