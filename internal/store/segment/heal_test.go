@@ -617,3 +617,16 @@ func TestSegmentThatBeganWithAReplacement(t *testing.T) {
 		r.later(t, l, as010)
 	}
 }
+
+// The repair of the last segment preallocates the log's current segment size, not the maximum.
+func TestRepairedLastSegmentStaysSmall(t *testing.T) {
+	r := newHealRig(t, true)
+	opt := testOptions()
+	opt.First, opt.VerifyFrom = 1, 1
+	opt.InitialSegmentSize, opt.SegmentSize = opt.SegmentSize, 64*opt.SegmentSize
+	l, err := Open(r.disk.Mount(), "log", opt)
+	must(t, err)
+	must(t, l.restore(len(l.segs)-1, nil))
+	require.Equal(t, opt.InitialSegmentSize, l.active().size)
+	r.later(t, l, r.disk)
+}

@@ -321,13 +321,14 @@ func (l *Log) rewriteTemplate(i int) *segment {
 func (l *Log) rewriteFile(s, like *segment, entries []Entry, isLast bool) (*segment, error) {
 	need := headerSize + batchSize(entries) + int64(footerSize(len(entries), len(entries))) + 2*commitSize
 	head := s.head
-	head.size = max(head.size, l.opt.SegmentSize, need)
 	if isLast {
+		head.size = max(head.size, l.SegmentSize(), need)
 		synced := l.synced
 		fresh, err := l.makeClosed(head, like, l.hs, entries)
 		l.setSynced(synced)
 		return fresh, err
 	}
+	head.size = max(head.size, l.opt.SegmentSize, need) // a lost segment's size is unknown, and sealing frees the unused space
 	return makeFile(l.fs, l.dir, head, func(f *segment) error {
 		f.begin, f.table = like.begin, like.table
 		if err := f.writePadded(&l.enc, entries, l.HardState(), s.end); err != nil {
