@@ -90,14 +90,16 @@ func (s *scene) receive(n int) {
 // lock receives n messages without deleting them.
 func (s *scene) lock(n int) (locked []client.Message) {
 	s.t.Helper()
-	require.NoError(s.t, cluster.Eventually(time.Minute, func() error {
-		messages, err := s.l.Look(s.t.Context(), s.queue, 0)
-		locked = append(locked, messages...)
-		if len(locked) < n {
-			return errors.Join(fmt.Errorf("only %d messages of %d were received", len(locked), n), err)
-		}
-		return nil
-	}))
+	for len(locked) < n {
+		require.NoError(s.t, cluster.Eventually(time.Minute, func() error {
+			messages, err := s.l.Look(s.t.Context(), s.queue, 0)
+			if len(messages) == 0 {
+				return errors.Join(fmt.Errorf("only %d messages of %d were received", len(locked), n), err)
+			}
+			locked = append(locked, messages...)
+			return nil
+		}))
+	}
 	return locked
 }
 
