@@ -56,7 +56,7 @@ func throttle(pause time.Duration) {
 // longTimeout is the option for a client whose requests must not time out on a slow machine.
 var longTimeout = client.WithTimeout(time.Minute)
 
-// start starts a cluster. Except in a soak its log segments are small: with the default size, three nodes preallocate 1.5 GB.
+// start starts a cluster. Except in a soak its log segments are small, so that the nodes preallocate little disk space.
 func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
 	o.Binary = binary
