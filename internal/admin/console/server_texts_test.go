@@ -61,6 +61,24 @@ func TestTranslatedServerTextsExist(t *testing.T) {
 	}
 }
 
+func TestErrorCatalogueIsTranslated(t *testing.T) {
+	file, err := parser.ParseFile(token.NewFileSet(), "../../api/errors.go", nil, parser.SkipObjectResolution)
+	require.NoError(t, err)
+	zh, checked := languages()[1], 0
+	for node := range ast.Preorder(file) {
+		entry, ok := node.(*ast.CompositeLit)
+		if !ok || len(entry.Elts) != 3 {
+			continue
+		}
+		if _, fixed := entry.Elts[2].(*ast.BasicLit); fixed { // the other texts name a parameter of the API and are for programs
+			text := sourceText(entry.Elts[2])
+			assert.NotEqual(t, text, zh.translate(text), "words/server-zh.json lacks this error")
+			checked++
+		}
+	}
+	require.Greater(t, checked, 100)
+}
+
 func TestTranslateServerTexts(t *testing.T) {
 	en, zh := languages()[0], languages()[1]
 	nested := strings.Repeat("node 1 cannot stop now: ", 50)
