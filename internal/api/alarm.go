@@ -129,6 +129,9 @@ type Alarm struct {
 	Comment        string    `json:"comment,omitempty"`        // of the acknowledgement
 
 	AccountName string `json:"accountName,omitempty"` // of Subject.Account, even if it was deleted; not stored, but set in a copy
+
+	// CurrentValue is the metric's value in the newest sample. It is set only in lists of active alarms, and only if the value is known.
+	CurrentValue *float64 `json:"currentValue,omitempty"`
 }
 
 // SubjectName describes the subject, with the name of its account if that is known.

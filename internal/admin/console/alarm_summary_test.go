@@ -1,13 +1,17 @@
 package console_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
 var alarmBlock = regexp.MustCompile(`(?s)<section class="alarms .*?</section>`)
@@ -23,6 +27,12 @@ func TestAlarmBlockShowsCurrentValues(t *testing.T) {
 	for _, path := range []string{"", "queue/orders", "alarms"} {
 		s.awaitText(path, "Ready: 3")
 	}
+	answer, err := http.Get(s.admin + adminapi.ListAlarms.Path + "?rule=backlog")
+	require.NoError(t, err)
+	defer answer.Body.Close()
+	var listed adminapi.Alarms
+	require.NoError(t, json.NewDecoder(answer.Body).Decode(&listed))
+	require.Equal(t, []any{1.0, new(3.0)}, []any{listed.Active[0].Value, listed.Active[0].CurrentValue}, "the admin API has both values")
 	require.Contains(t, s.page("alarms/history"), "Ready: 1<", "the history keeps the value at which the alarm fired")
 	s.confirm("orders", "queue/orders/clear")
 	s.awaitText("", `Ready: 0 <span class="is ready">back within threshold`)

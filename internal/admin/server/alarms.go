@@ -89,7 +89,7 @@ func (h *monitoringHandlers) alarmsToAdmin(o alarmOwner, offset, limit int, omit
 	out := adminapi.Alarms{Total: len(active), LeftOut: h.Monitor.LeftOut(o.number), Active: []api.Alarm{}, Channels: []api.AlarmChannel{}, Silences: []api.Silence{}}
 	page := active[min(offset, len(active)):]
 	for _, a := range page[:min(limit, len(page))] {
-		out.Active = append(out.Active, monitor.ShownTo(o.table, o.number, a))
+		out.Active = append(out.Active, h.Monitor.WithCurrentValue(monitor.ShownTo(o.table, o.number, a)))
 	}
 	for _, r := range o.rules() {
 		shown := adminapi.AlarmRule{AlarmRule: *r, AccountName: o.table.AccountName(r.Account)}

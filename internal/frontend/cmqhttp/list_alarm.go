@@ -41,6 +41,10 @@ func (c *call) listAlarm(ctx context.Context) error {
 		c.text("metric", a.Metric.String())
 		c.key("value")
 		c.out = strconv.AppendFloat(c.out, a.Value, 'f', -1, 64)
+		if a.CurrentValue != nil {
+			c.key("currentValue")
+			c.out = strconv.AppendFloat(c.out, *a.CurrentValue, 'f', -1, 64)
+		}
 		c.unix("startTime", a.Since)
 		c.flag("silenced", a.Silenced)
 		c.flag("acknowledged", !a.Acknowledged.IsZero())

@@ -25,6 +25,15 @@ func (m *Monitor) CurrentValue(of api.Subject, metric api.Metric) (float64, bool
 	return row.Values[metric], true
 }
 
+// WithCurrentValue returns the alarm with its CurrentValue. A countdown that has stopped has no value.
+func (m *Monitor) WithCurrentValue(a api.Alarm) api.Alarm {
+	value, known := m.CurrentValue(a.Subject, a.Metric)
+	if known && (value != 0 || a.Metric.Info().Rollup != api.RollupSoonest) {
+		a.CurrentValue = &value
+	}
+	return a
+}
+
 // ActiveAlarms lists the alarms of all accounts and of the cluster, in the order of ByUrgency. It reads this node's copy of the
 // metadata, so it does not wait for a leader.
 func (m *Monitor) ActiveAlarms() []*api.Alarm { return ByUrgency(m.cfg.Meta.Table()) }

@@ -99,7 +99,7 @@ func (m *Monitor) Alarms(_ context.Context, owner string) (list []api.Alarm, err
 		return nil, api.ErrUpgradePending
 	}
 	for _, a := range ActiveOf(table, owner) {
-		list = append(list, ShownTo(table, owner, a))
+		list = append(list, m.WithCurrentValue(ShownTo(table, owner, a)))
 	}
 	return list, nil
 }

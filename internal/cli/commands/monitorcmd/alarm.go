@@ -134,9 +134,13 @@ func alarmList(a *app.App) *cobra.Command {
 			return err
 		}
 		defer alarmNotes(a, &all)
-		return a.Show(all.Active, []string{"ID", "SEVERITY", "RULE", "SUBJECT", "VALUE WHEN FIRED", "SINCE", "NOTE"},
+		return a.Show(all.Active, []string{"ID", "SEVERITY", "RULE", "SUBJECT", "CURRENT VALUE", "VALUE WHEN FIRED", "SINCE", "NOTE"},
 			output.Map(all.Active, func(one api.Alarm) []string {
-				return []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, one.SubjectName(), one.Metric.Info().Unit.Format(one.Value),
+				unit, current := one.Metric.Info().Unit, "-"
+				if one.CurrentValue != nil {
+					current = unit.Format(*one.CurrentValue)
+				}
+				return []string{fmt.Sprint(one.ID), string(one.Severity), one.Rule, one.SubjectName(), current, unit.Format(one.Value),
 					output.Time(one.Since), alarmNote(&one)}
 			}))
 	}
