@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -77,6 +78,8 @@ PeekMessage queueName=many jsonPath=a jsonValue=b
 PeekMessage queueName=dead msgIds=1,2 originalQueueId=queue-00000002 originalDeadLetterReason=consumer originalDeadLetterError=x
 ListDeadLetterGroups queueName=dead
 ResendMessage queueName=dead msgId=2 originalQueueId=queue-00000002 msgBody=y msgHeaders={"a":"b"}
+ResendMessage queueName=raced msgId=1 originalQueueId=queue-00000002
+PeekMessage queueName=raced
 ListMessageGroups queueName=blocked
 ListMessageGroups queueName=urgent
 StartJob queueName=q jobType=redrive jobId=5
@@ -134,6 +137,7 @@ CreateQueue queueName=tx transaction=1
 SendMessage queueName=q msgBody=x
 CreateQueue queueName=keyed dedupWindowSeconds=60 dedupByContent=1 dedupPerGroup=1
 SendMessage queueName=keyed msgBody=x groupId=g priority=high
+CreateQueue queueName=raced
 CreateQueue queueName=many
 BatchSendMessage queueName=many msgBody.1=x msgBody.2={"a":"b"}
 CreateQueue queueName=blocked fifo=1
@@ -179,6 +183,7 @@ func newServiceFor(t *testing.T, keys auth.Keys) *service {
 			{Queue: 9, Enqueued: now.Now(), DequeueCount: 3}, {Queue: 2, Enqueued: now.Now(), DequeueCount: 1, Cause: api.CauseConsumer, Why: "x"},
 		}}})
 	require.NoError(t, err)
+	addRacedDeadLetters(t, backend, now.Now())
 	prepared, err := backend.Prepare(t.Context(), "1", "tx", [][]byte{[]byte("x")}, 0, 1)
 	require.NoError(t, err)
 	in := func(answer, name string) string {
@@ -193,6 +198,28 @@ func newServiceFor(t *testing.T, keys auth.Keys) *service {
 	require.NoError(t, backend.Sample())
 	s.ids = strings.NewReplacer("=E", "="+epoch, "=H", "="+handle, "=P", "="+fmt.Sprint(uint64(prepared[0])), "=S", "="+sub, "=A", "="+other)
 	return s
+}
+
+// addRacedDeadLetters fills the queue "raced" with dead letters of two sources that have the same id and typed attributes. Another request
+// removes such a dead letter just before a resend deletes it.
+func addRacedDeadLetters(t *testing.T, backend *frontendtest.Backend, now time.Time) {
+	shard := backend.KnownQueue("1", "raced").Shards[0]
+	attributes := api.MessageAttributes{Typed: []api.TypedAttribute{{Name: "a", Type: "Number", Value: []byte("1")}, {Name: "b", Type: "Binary", Value: []byte{0xff}}}}
+	for _, source := range []api.QueueID{2, 3} {
+		_, err := backend.Do(t.Context(), shard.Set, api.Request{Shard: shard.ID, Call: &api.Transfer{
+			From: source.Shard(0), IDs: []api.MsgID{1}, Bodies: [][]byte{{'x'}}, Headers: api.HeadersOf([]api.Message{{Headers: attributes.Encode()}}),
+			Sources: []api.Source{{Queue: source, Enqueued: now, DequeueCount: 1}},
+		}})
+		require.NoError(t, err)
+	}
+	var removed atomic.Bool
+	backend.Answer(func(req api.Request) (*api.Reply, error) {
+		if _, discards := req.Call.(*api.Discard); !discards || req.Shard != shard.ID || removed.Swap(true) {
+			return nil, nil
+		}
+		_, err := backend.Do(t.Context(), shard.Set, req)
+		return nil, err
+	})
 }
 
 // This type holds an HTTP front end and its address.
@@ -338,6 +365,9 @@ func literals(t *testing.T, dir string) (words []string) {
 func fields(v any, at string) (lines []string) {
 	switch v := v.(type) {
 	case map[string]any:
+		if strings.HasSuffix(at, ".msgHeaders") { // the sender chooses the names of headers
+			return []string{at + " object"}
+		}
 		for name, value := range v {
 			if _, err := strconv.Atoi(name); err == nil {
 				name = "ID"
