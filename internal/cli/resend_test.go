@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cli/app"
@@ -186,22 +187,50 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestDeleteByIDSparesADeadLetterThatWasNotInThePreview(t *testing.T) {
-	r := newDeadLetterRig(t)
-	r.add(1, r.idOf("left"), "", nil)
-	arrive := sync.OnceFunc(func() { r.add(1, r.idOf("right"), "", nil) })
-	confirm := readerFunc(func(p []byte) (int, error) {
-		arrive()
-		return copy(p, "failed\n"), io.EOF
-	})
-	var out bytes.Buffer
-	a := &app.App{Stdin: confirm, Stdout: &out, Stderr: &out, Environ: []string{"CMQ_ENDPOINT=" + r.server, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-	require.Equal(t, exit.Failure, run(a, startNode, strings.Fields("queue delete-messages failed --id 1")), &out)
-	require.Contains(t, out.String(), "has arrived in failed since the preview")
-	require.Equal(t, 2, r.count("failed"))
+	for name, row := range map[string]struct {
+		prepare func(r *deadLetterRig) (duringPrompt func())
+		left    int
+	}{
+		"another source adds it": {func(r *deadLetterRig) func() {
+			return func() { r.add(1, r.idOf("right"), "", nil) }
+		}, 2},
+		"another source replaces it": {func(r *deadLetterRig) func() {
+			return func() {
+				r.run("queue delete-messages failed --id 1 --yes")
+				r.add(1, r.idOf("right"), "", nil)
+			}
+		}, 1},
+		"it was in flight": {func(r *deadLetterRig) func() {
+			r.add(1, r.idOf("right"), "", nil)
+			c, err := client.New(r.server, "AKIDa", "b")
+			require.NoError(r.t, err)
+			r.t.Cleanup(func() { c.Close() })
+			locked, err := c.Queue("failed").ReceiveWith(r.t.Context(), client.ReceiveOptions{Max: 1})
+			require.NoError(r.t, err)
+			return func() {
+				require.NoError(r.t, c.Queue("failed").BatchRelease(r.t.Context(), []string{locked[0].Handle}))
+			}
+		}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDeadLetterRig(t)
+			r.add(1, r.idOf("left"), "", nil)
+			change := sync.OnceFunc(row.prepare(r))
+			confirm := readerFunc(func(p []byte) (int, error) {
+				change()
+				return copy(p, "failed\n"), io.EOF
+			})
+			var out bytes.Buffer
+			a := &app.App{Stdin: confirm, Stdout: &out, Stderr: &out, Environ: []string{"CMQ_ENDPOINT=" + r.server, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
+			require.Equal(t, exit.Failure, run(a, startNode, strings.Fields("queue delete-messages failed --id 1")), &out)
+			require.Contains(t, out.String(), "that the preview did not show")
+			require.Equal(t, row.left, r.count("failed"))
 
-	code, _, errs := call(t, r.server, "failed\n", "queue", "delete-messages", "failed", "--id", "1")
-	require.Equal(t, exit.OK, code, errs)
-	require.Zero(t, r.count("failed"))
+			code, _, errs := call(t, r.server, "failed\n", "queue", "delete-messages", "failed", "--id", "1")
+			require.Equal(t, exit.OK, code, errs)
+			require.Zero(t, r.count("failed"))
+		})
+	}
 }
 
 func TestRedriveReportsDeadLettersOfAnEarlierSubscription(t *testing.T) {

@@ -35,7 +35,7 @@ const (
 var adviceTable = []errorAdvice{
 	{err: api.ErrKeyUnknown, problem: "the access key does not exist", advice: "this cluster has no key with that secret id; the id comes from {id}"},
 	{err: api.ErrKeyDisabled, problem: "the access key, its user or its account is disabled",
-		advice: "an operator can enable it with one of: cmq key enable, cmq user enable, cmq account enable"},
+		advice: "an operator or the account's administrator can enable it with one of: cmq key enable, cmq user enable, cmq account enable"},
 	{err: api.ErrKeyExpired, problem: "the access key has expired", advice: "an operator or an administrator of the account can create a new key with: cmq key create"},
 	{err: api.ErrPermission, problem: "permission denied for this access key",
 		advice: "this is an operator key, which has no permissions for messages; create an account's key with: cmq key create"},

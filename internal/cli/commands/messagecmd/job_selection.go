@@ -24,9 +24,13 @@ func (m *jobRunner) namedIDs() (ids []string) {
 	return ids
 }
 
-// idMatches has the sources of the matching messages for each id of --id. The source is "" if it is unknown, or if the message is not a
-// dead letter.
-type idMatches map[string][]string
+// idMatches has the matching messages for each id of --id.
+type idMatches map[string][]idMatch
+
+type idMatch struct {
+	source string // "" if it is unknown, or if the message is not a dead letter
+	ready  bool   // a job skips messages that are in flight or delayed
+}
 
 // matchIDs searches for the messages of --id. It returns nil if there is no such flag, or if the search has failed.
 func (m *jobRunner) matchIDs(ctx context.Context, c *client.Client, q *client.Queue) idMatches {
@@ -35,7 +39,7 @@ func (m *jobRunner) matchIDs(ctx context.Context, c *client.Client, q *client.Qu
 	}
 	found := idMatches{}
 	err := m.eachMatch(ctx, c, q, func(msg client.PeekedMessage, source string) bool {
-		found[msg.ID] = append(found[msg.ID], source)
+		found[msg.ID] = append(found[msg.ID], idMatch{source, msg.State == client.StateReady})
 		return true
 	})
 	if err != nil {
@@ -56,7 +60,7 @@ func (m *jobRunner) noteSharedIDs(w io.Writer, found idMatches) {
 		if len(found[id]) < 2 {
 			continue
 		}
-		sources := output.Map(found[id], func(source string) string { return cmp.Or(source, "an unknown source") })
+		sources := output.Map(found[id], func(x idMatch) string { return cmp.Or(x.source, "an unknown source") })
 		slices.Sort(sources)
 		sources = slices.Compact(sources)
 		hint := ""
@@ -67,17 +71,23 @@ func (m *jobRunner) noteSharedIDs(w io.Writer, found idMatches) {
 	}
 }
 
-// checkNoNewMatches fails if an id selects more messages than when the user was asked to confirm their deletion. The subscriptions of a topic
-// dead-letter the same message at different times.
+// checkNoNewMatches fails if an id now selects a message whose deletion the user has not confirmed. The subscriptions of a topic
+// dead-letter the same message at different times, and a message that was in flight can become ready.
 func (m *jobRunner) checkNoNewMatches(ctx context.Context, c *client.Client, q *client.Queue, confirmed idMatches) error {
 	if confirmed == nil {
 		return nil
 	}
 	now := m.matchIDs(ctx, c, q)
 	for _, id := range m.namedIDs() {
-		if len(now[id]) > len(confirmed[id]) {
-			return advice.Error{Err: fmt.Errorf("another message with the id %s has arrived in %s since the preview", id, q.Name()),
-				Advice: "nothing was deleted; run the command again"}
+		shown := map[idMatch]int{}
+		for _, x := range confirmed[id] {
+			shown[x]++
+		}
+		for _, x := range now[id] {
+			if shown[x]--; x.ready && shown[x] < 0 {
+				return advice.Error{Err: fmt.Errorf("%s now has a message with the id %s that the preview did not show", q.Name(), id),
+					Advice: "nothing was deleted; run the command again"}
+			}
 		}
 	}
 	return nil
