@@ -119,13 +119,20 @@ func (o *options) clusterWith(bin string, n int, prepare func(*cluster) error, f
 	return c, nil
 }
 
+// givenPorts has the addresses that freePort has returned. The kernel may offer a port again before a node listens on it.
+var givenPorts sync.Map
+
 func freePort() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
+	for {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return "", err
+		}
+		defer l.Close()
+		if _, given := givenPorts.LoadOrStore(l.Addr().String(), true); !given {
+			return l.Addr().String(), nil
+		}
 	}
-	defer l.Close()
-	return l.Addr().String(), nil
 }
 
 // close ends all processes and removes their data.
