@@ -34,7 +34,9 @@ func (c *Consumer) settle() {
 // releaseSlotsOfHandled releases the slots of the messages that are about to be deleted, and returns their number. The next receive
 // is then sent together with the delete, and the service stores both with one disk write.
 func (c *Consumer) releaseSlotsOfHandled(some []*delivery) (n int) {
-	if c.reachedMaxInFlight.Load() { // the service would refuse a receive that arrives before the delete
+	// The receive may arrive before the delete. A queue at its MaxInFlight would refuse it. A FIFO queue would have no message for it,
+	// and without a long poll the Consumer would then pause.
+	if c.reachedMaxInFlight.Load() || c.wait() == 0 {
 		return 0
 	}
 	for _, d := range some {

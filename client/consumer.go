@@ -94,8 +94,9 @@ func (c *Consumer) retryDelay(d *delivery) time.Duration {
 // a lock's time from when it sent the receive, which is before the service locked the message, and subtracts a margin for clock
 // drift.
 //
-// The Consumer does not wait for the answer to a delete before it receives the next message. So while deletes fail, it may hold up to
-// Settlers times Batch processed messages in addition to Concurrency plus Prefetch.
+// The Consumer does not wait for the answer to a delete before it receives the next message, unless it does not use long polls or the
+// queue has reached its MaxInFlight. So while deletes fail, it may hold up to Settlers times Batch processed messages in addition to
+// Concurrency plus Prefetch.
 //
 // A FIFO queue delivers the next message of a group only after the previous one is deleted or dead-lettered. So the handlers process
 // each group in order, with any Concurrency and Prefetch, and a failed message is retried before the later messages of its group.

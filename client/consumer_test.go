@@ -157,6 +157,24 @@ func TestConsumerReceivesWhileItDeletes(t *testing.T) {
 	})
 }
 
+// A receive that overtakes a delete finds the next message of a FIFO group blocked. Without long polls, the consumer would then pause.
+func TestConsumerWaitsForDeletesWithoutLongPolls(t *testing.T) {
+	var handled atomic.Int32
+	var refusing atomic.Bool
+	refusing.Store(true)
+	h := func(context.Context, *client.Message) error { handled.Add(1); return nil }
+	consume(t, h, client.ConsumerOptions{Concurrency: 1, Prefetch: -1, Visibility: 2 * time.Second}, func(q *queue) {
+		q.Refuse = func(r *tcptest.Request) *tcptest.Answer { return refuseDeletes(&refusing, r) }
+	}, func(t *testing.T, c *consuming) {
+		c.Put(numbered(10)...)
+		tcptest.Pass(time.Second)
+		require.EqualValues(t, 1, handled.Load())
+		refusing.Store(false)
+		tcptest.Pass(10 * time.Second)
+		require.Empty(t, c.Bodies())
+	})
+}
+
 // At a queue's MaxInFlight, a receive that overtakes a delete is refused. The consumer then waits for its deletes, and logs nothing.
 func TestConsumerWaitsForDeletesAtMaxInFlight(t *testing.T) {
 	var handled atomic.Int32
