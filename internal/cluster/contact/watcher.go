@@ -93,7 +93,8 @@ func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
 }
 
 // untilNextCheck returns the time until the next check. The timeouts for silence are multiples of checkInterval, so an overdue peer is
-// checked at the moment when its silence reaches each multiple. No other peer can reach a timeout within clock.WakeInterval.
+// checked at the moment when its silence reaches each multiple. A peer that is not overdue cannot time out before the next
+// regular check.
 func (w *Watcher) untilNextCheck(realTime clock.Clock) time.Duration {
 	wait := clock.Align(realTime, clock.WakeInterval)
 	for _, id := range w.cfg.Network.Peers() {
