@@ -84,7 +84,8 @@ func (m *jobRunner) checkNoNewMatches(ctx context.Context, c *client.Client, q *
 			shown[x]++
 		}
 		for _, x := range now[id] {
-			if shown[x]--; x.ready && shown[x] < 0 {
+			shown[x]--
+			if x.ready && shown[x] < 0 {
 				return advice.Error{Err: fmt.Errorf("%s now has a message with the id %s that the preview did not show", q.Name(), id),
 					Advice: "nothing was deleted; run the command again"}
 			}
