@@ -187,19 +187,21 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestDeleteByIDSparesADeadLetterThatWasNotInThePreview(t *testing.T) {
+	const notShown = "that the preview did not show"
 	for name, row := range map[string]struct {
 		prepare func(r *deadLetterRig) (duringPrompt func())
+		want    string
 		left    int
 	}{
 		"another source adds it": {func(r *deadLetterRig) func() {
 			return func() { r.add(1, r.idOf("right"), "", nil) }
-		}, 2},
+		}, notShown, 2},
 		"another source replaces it": {func(r *deadLetterRig) func() {
 			return func() {
 				r.run("queue delete-messages failed --id 1 --yes")
 				r.add(1, r.idOf("right"), "", nil)
 			}
-		}, 1},
+		}, notShown, 1},
 		"it was in flight": {func(r *deadLetterRig) func() {
 			r.add(1, r.idOf("right"), "", nil)
 			c, err := client.New(r.server, "AKIDa", "b")
@@ -210,7 +212,17 @@ func TestDeleteByIDSparesADeadLetterThatWasNotInThePreview(t *testing.T) {
 			return func() {
 				require.NoError(r.t, c.Queue("failed").BatchRelease(r.t.Context(), []string{locked[0].Handle}))
 			}
-		}, 2},
+		}, notShown, 2},
+		"the second search fails": {func(r *deadLetterRig) func() {
+			var failing atomic.Bool
+			r.Answer(func(req api.Request) (*api.Reply, error) {
+				if _, peeks := req.Call.(*api.Peek); peeks && failing.Swap(false) {
+					return nil, api.ErrParameters
+				}
+				return nil, nil
+			})
+			return func() { failing.Store(true) }
+		}, "to check that the preview is still correct", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newDeadLetterRig(t)
@@ -223,7 +235,7 @@ func TestDeleteByIDSparesADeadLetterThatWasNotInThePreview(t *testing.T) {
 			var out bytes.Buffer
 			a := &app.App{Stdin: confirm, Stdout: &out, Stderr: &out, Environ: []string{"CMQ_ENDPOINT=" + r.server, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
 			require.Equal(t, exit.Failure, run(a, startNode, strings.Fields("queue delete-messages failed --id 1")), &out)
-			require.Contains(t, out.String(), "that the preview did not show")
+			require.Contains(t, out.String(), row.want)
 			require.Equal(t, row.left, r.count("failed"))
 
 			code, _, errs := call(t, r.server, "failed\n", "queue", "delete-messages", "failed", "--id", "1")

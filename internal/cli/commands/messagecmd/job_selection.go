@@ -78,6 +78,10 @@ func (m *jobRunner) checkNoNewMatches(ctx context.Context, c *client.Client, q *
 		return nil
 	}
 	now := m.matchIDs(ctx, c, q)
+	if now == nil {
+		return advice.Error{Err: fmt.Errorf("cannot search %s to check that the preview is still correct", q.Name()),
+			Advice: "nothing was deleted; run the command again"}
+	}
 	for _, id := range m.namedIDs() {
 		shown := map[idMatch]int{}
 		for _, x := range confirmed[id] {
