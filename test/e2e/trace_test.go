@@ -227,7 +227,7 @@ func (r *traced) compare(t *testing.T, id string, trace *client.Trace, count map
 			line = fmt.Sprint("received ", e.Count)
 			fallthrough
 		case "sent", "published", "deleted":
-			require.Equal(t, client.Caller{Account: "1", Key: cluster.SecretID, Address: "127.0.0.1"}, e.By, "%s: %+v", id, e)
+			require.Equal(t, client.Caller{Account: "1", AccountName: "first", Key: cluster.SecretID, Address: "127.0.0.1"}, e.By, "%s: %+v", id, e)
 		case "pushed":
 			require.Equal(t, "status 200", e.Text)
 			require.NotZero(t, e.By.Node)
