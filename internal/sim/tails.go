@@ -24,6 +24,7 @@ type replyStamp struct {
 
 	linkDown bool
 	unlinked bool // its site had ended the link
+	skipped  bool // see noteSkippedTransfer
 
 	transferred []api.MsgID // messages that the operation transfers between queues
 	op          *check.Op   // nil if no client has received the reply
@@ -42,7 +43,7 @@ func (p *sitePair) observeReply(a *attempt, r *api.Reply) {
 			}
 		}
 	case *api.Transfer:
-		p.stampArrival(a, a.req.Shard, c.From, c.IDs)
+		p.noteSkippedTransfer(p.stampArrival(a, a.req.Shard, c.From, c.IDs), c)
 	case *api.Move:
 		p.stampArrival(a, a.req.Shard, c.From, c.IDs)
 	default:
@@ -68,10 +69,10 @@ func (st *replyStamp) recordTransferred(r *api.Reply) {
 
 // stampArrival stamps the arrival of messages from another placement unit, which will then forget them. If that source has the
 // policy wait, the messages must be at both sites.
-func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.MsgID) {
+func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.MsgID) *replyStamp {
 	st := p.stampReply(a, shard, true)
 	if st == nil || st.site.restored != nil {
-		return
+		return nil
 	}
 	st.transferred = ids
 	if source := p.unitOf(from); source != nil && source.active() != nil && !p.standalone(st.site) {
@@ -80,6 +81,22 @@ func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.M
 	}
 	if st.position.Number > 0 { // otherwise the unit has no mirror yet
 		p.checkAtBothSites(st)
+	}
+	return st
+}
+
+// noteSkippedTransfer marks a transfer from a promoted source whose numbers the old site has already passed. The destination discards
+// such messages as duplicates, although the old site may have taken them off its dead list without transferring them. They are then
+// only in the old site's report. st may be nil.
+func (p *sitePair) noteSkippedTransfer(st *replyStamp, c *api.Transfer) {
+	source := p.unitOf(c.From)
+	if st == nil || source == nil {
+		return
+	}
+	if len(source.forks) == 0 {
+		source.transferBase = max(source.transferBase, c.Base)
+	} else {
+		st.skipped = c.Number < source.transferBase
 	}
 }
 
