@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/test/cluster"
 )
 
 var update = flag.Bool("update", false, "write the answers into the pages")
@@ -29,13 +30,14 @@ const endpoint = "http://10.20.0.7"
 // run holds the state while the examples of all pages run in sequence.
 type run struct {
 	*service
-	meant map[string]string // maps the pages' ids and times to those of this run
+	meant       map[string]string // maps the pages' ids and times to those of this run
+	deadLetters int               // how many messages the examples have dead-lettered
 }
 
 // TestExamples sends every request of the pages, and compares the response with the documented one.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	r := &run{startService(t), map[string]string{}}
+	r := &run{service: startService(t), meant: map[string]string{}}
 	for _, page := range actionPages {
 		text := read(t, page)
 		if now := r.page(page, text); *update {
@@ -76,6 +78,9 @@ func (r *run) example(page string, request *block, want string) string {
 		}
 	}
 	said := r.call(params)
+	if strings.HasSuffix(params[0].value, "DeadLetterMessage") {
+		r.awaitDeadLetters(strings.Count(request.text, "receiptHandle"))
+	}
 	got := strings.ReplaceAll(said, r.endpoint, endpoint)
 	got = strings.Replace(got, `,"agents":1`, "", 1) // a node reports this only after 15 seconds
 	got = r.learn(want, requestID.ReplaceAllString(got, `"requestId":"5203864"`))
@@ -84,6 +89,24 @@ func (r *run) example(page string, request *block, want string) string {
 	}
 	require.Equal(r.t, readable(r.t, got), want, "%s:\n%s\nIf the answer is right, write it down with: go test ./test/manual -update", page, request.text)
 	return want
+}
+
+// deadLetterQueue is the dead-letter queue that the pages use.
+const deadLetterQueue = "odd-orders"
+
+// awaitDeadLetters waits until n more messages have arrived in the dead-letter queue. The server moves them after its response, and
+// the example that removes the dead-letter policy would return them to their source if they were still in transit.
+func (r *run) awaitDeadLetters(n int) {
+	r.deadLetters += n
+	require.NoError(r.t, cluster.Eventually(waitLimit, func() error {
+		var queue struct{ ActiveMsgNum int }
+		answer := r.call([]param{{"Action", "GetQueueAttributes"}, {"queueName", deadLetterQueue}})
+		require.NoError(r.t, json.Unmarshal([]byte(answer), &queue))
+		if queue.ActiveMsgNum != r.deadLetters {
+			return fmt.Errorf("%s does not have %d dead letters: %s", deadLetterQueue, r.deadLetters, answer)
+		}
+		return nil
+	}))
 }
 
 // varying matches the JSON members whose values differ in every run.
