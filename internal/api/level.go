@@ -84,6 +84,7 @@ const (
 	FeatureSessionRevocation  = Level3 // the metadata records console sessions that ended before they expired
 	FeaturePeerLevel          = Level3 // Sites has PeerLevel
 	FeatureFailingMetric      = Level3 // alarms and their rules may have MetricFailing
+	FeatureRenumberOnFailover = Level3 // a forced failover gives new transfer numbers to the dead letters that are in transit
 
 	// FeatureAuditDetails stands for the names, the owner and the changed values in audit records, and for the names that the metadata
 	// keeps of deleted accounts and users.

@@ -165,8 +165,6 @@ func (l *messageLedger) survives(st *replyStamp, s *site) bool {
 	switch {
 	case s.metadata.table().QueueByID(st.unit.q.id) == nil:
 		return false
-	case st.skipped && st.at >= s.peerReportEmptyAt:
-		return false
 	case st.at < s.peerReportEmptyAt, st.synchronous && !st.unit.lostEntirely() && len(l.deletions[st.unit.q]) == 0:
 		return true
 	case side.Role == api.MirrorNone, st.unlinked:

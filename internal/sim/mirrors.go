@@ -24,8 +24,6 @@ type unitHistory struct {
 
 	revived  bool // a site has promoted it from a branch that the other site had already ended
 	reseeded bool // a demoted site has dropped its whole state of the unit
-
-	transferBase uint64 // the highest Base of a transfer from this unit before its first forced failover
 }
 
 // unitAtSite is the status of a placement unit at one site, and the set that has it.

@@ -70,7 +70,8 @@ var regressions = []struct {
 	{"a backup left out a message that was damaged on the leader and deleted during the backup", Config{Seed: 0x1a6d220, Mode: Safety, Steps: 15000, Nodes: 3}},
 	{"the checker missed messages that expired before their queue was mirrored", Config{Seed: 0x1a831f2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 	{"the simulated operator repeated an unlink for ever at a restored site", Config{Seed: 0x81721, Mode: Safety, Steps: 8000, Nodes: 1, Sites: true}},
-	{"the checker expected skipped dead letters to survive the loss of the site that had them in its report", Config{Seed: 0x81696, Mode: Safety, Steps: 8000, Nodes: 1, Sites: true}},
+	{"after a forced failover, a dead-letter queue discarded dead letters whose numbers the old site had skipped", Config{Seed: 0x81696, Mode: Safety, Steps: 8000, Nodes: 1, Sites: true}},
+	{"the checker expected renumbered dead letters to arrive once", Config{Seed: 0x1acc5b2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
 }
 
 func TestRegressions(t *testing.T) {

@@ -24,9 +24,10 @@ type replyStamp struct {
 
 	linkDown bool
 	unlinked bool // its site had ended the link
-	skipped  bool // see noteSkippedTransfer
 
+	shard       api.ShardID
 	transferred []api.MsgID // messages that the operation transfers between queues
+	firstNumber uint64      // the transfer number of transferred[0], if the reply is a dead list
 	op          *check.Op   // nil if no client has received the reply
 }
 
@@ -43,7 +44,7 @@ func (p *sitePair) observeReply(a *attempt, r *api.Reply) {
 			}
 		}
 	case *api.Transfer:
-		p.noteSkippedTransfer(p.stampArrival(a, a.req.Shard, c.From, c.IDs), c)
+		p.stampArrival(a, a.req.Shard, c.From, c.IDs)
 	case *api.Move:
 		p.stampArrival(a, a.req.Shard, c.From, c.IDs)
 	default:
@@ -61,6 +62,7 @@ func acknowledges(kind api.Kind, r *api.Reply) bool {
 // recordTransferred records the messages of a dead-letter list, once their bodies are read.
 func (st *replyStamp) recordTransferred(r *api.Reply) {
 	if st != nil && st.kind == api.KindDeadList {
+		st.firstNumber = r.Number
 		for i := range r.Messages {
 			st.transferred = append(st.transferred, r.Messages[i].ID)
 		}
@@ -69,10 +71,10 @@ func (st *replyStamp) recordTransferred(r *api.Reply) {
 
 // stampArrival stamps the arrival of messages from another placement unit, which will then forget them. If that source has the
 // policy wait, the messages must be at both sites.
-func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.MsgID) *replyStamp {
+func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.MsgID) {
 	st := p.stampReply(a, shard, true)
 	if st == nil || st.site.restored != nil {
-		return nil
+		return
 	}
 	st.transferred = ids
 	if source := p.unitOf(from); source != nil && source.active() != nil && !p.standalone(st.site) {
@@ -81,22 +83,6 @@ func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.M
 	}
 	if st.position.Number > 0 { // otherwise the unit has no mirror yet
 		p.checkAtBothSites(st)
-	}
-	return st
-}
-
-// noteSkippedTransfer marks a transfer from a promoted source whose numbers the old site has already passed. The destination discards
-// such messages as duplicates, although the old site may have taken them off its dead list without transferring them. They are then
-// only in the old site's report. st may be nil.
-func (p *sitePair) noteSkippedTransfer(st *replyStamp, c *api.Transfer) {
-	source := p.unitOf(c.From)
-	if st == nil || source == nil {
-		return
-	}
-	if len(source.forks) == 0 {
-		source.transferBase = max(source.transferBase, c.Base)
-	} else {
-		st.skipped = c.Number < source.transferBase
 	}
 }
 
@@ -134,7 +120,7 @@ func (p *sitePair) stampReply(a *attempt, shard api.ShardID, acked bool) *replyS
 	}
 	w, s := p.w, a.node.site
 	now := a.machine.Broker().MirrorStatus(l.q.shard)
-	st := &replyStamp{unit: l, site: s, position: now.Position, at: w.now, kind: a.req.Call.Kind(), linkDown: !p.wan.up(s)}
+	st := &replyStamp{unit: l, site: s, shard: shard, position: now.Position, at: w.now, kind: a.req.Call.Kind(), linkDown: !p.wan.up(s)}
 	st.unlinked = now.Role == api.MirrorNone && p.linked && !s.metadata.table().Sites().Linked()
 	if acked && p.operations != nil {
 		p.operations.checkOneActive(st)
@@ -209,6 +195,7 @@ func (p *sitePair) removeTails() {
 			h.Uncertain[id] = h.Uncertain[id] || st.undone()
 		}
 	}
+	p.markRenumberedUncertain()
 	if p.w.cfg.Mode == Safety {
 		p.checkReports()
 	}
@@ -229,6 +216,33 @@ func (p *sitePair) removeTails() {
 	excuseUndoneReceipts(h, gone)
 	for _, t := range p.w.topics {
 		p.markSubscriptionsUnknown(t)
+	}
+}
+
+// markRenumberedUncertain marks the dead letters that a shard has listed before and after a forced failover, with different transfer
+// numbers. They may have arrived twice.
+func (p *sitePair) markRenumberedUncertain() {
+	type deadLetter struct {
+		shard api.ShardID
+		id    api.MsgID
+	}
+	type listing struct {
+		epoch  api.SwitchID
+		number uint64
+	}
+	first := map[deadLetter]listing{}
+	for _, st := range p.stamps {
+		if st.kind != api.KindDeadList {
+			continue
+		}
+		for i, id := range st.transferred {
+			key, now := deadLetter{st.shard, id}, listing{st.position.FailoverEpoch, st.firstNumber + uint64(i)}
+			if was, found := first[key]; !found {
+				first[key] = now
+			} else if was.epoch != now.epoch && was.number != now.number {
+				p.w.history.Uncertain[id] = true
+			}
+		}
 	}
 }
 

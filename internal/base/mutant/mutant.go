@@ -103,6 +103,7 @@ const (
 	ExpiresWhileFenced
 	DeletesUnreported
 	SkippedDeadLetterNotReported
+	DeadLettersNotRenumbered
 	end
 )
 
@@ -166,8 +167,10 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/route", "TestOneAnswer"
 	case DeletesUnreported: // 200 seeds do not find it reliably
 		return "internal/site/globalmeta", "TestDeletionAfterFailoversAtBothSitesWaitsForTheReport"
-	case SkippedDeadLetterNotReported: // only one simulation in some hundreds finds it
+	case SkippedDeadLetterNotReported: // it has an effect only at feature level 2
 		return "internal/site/reconcile", "TestSkippedDeadLetterIsReportedWithItsBody"
+	case DeadLettersNotRenumbered: // the simulation finds it only if the old site also loses its data
+		return "internal/site/reconcile", "TestDeadLetterArrivesAlthoughTheOldSiteSkippedItsNumber"
 	}
 	return "", ""
 }
@@ -354,6 +357,8 @@ func describe(id ID) description {
 		return description{"DeletesUnreported", "A queue is deleted although the other site may have acknowledged messages for it that are in no report."}
 	case SkippedDeadLetterNotReported:
 		return description{"SkippedDeadLetterNotReported", "The reconciliation report omits a dead letter that its queue has discarded as a duplicate."}
+	case DeadLettersNotRenumbered:
+		return description{"DeadLettersNotRenumbered", "Dead letters in transit keep their transfer numbers in a forced failover."}
 	}
 	return description{"None", "No deliberate bug."}
 }

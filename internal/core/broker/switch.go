@@ -171,6 +171,8 @@ func (b *Broker) promote(t *ownership, c *api.MirrorControl, out *Output) {
 		return
 	}
 	forks := t.role != Active
+	// A mirror that is in sync has every change that preceded a transfer, so its dead letters can keep their numbers and arrive once.
+	renumbers := t.promotionUnsafe() && b.ruleLevel() >= api.FeatureRenumberOnFailover && !mutant.On(mutant.DeadLettersNotRenumbered)
 	if forks {
 		b.recordForkPoint(t, out)
 	}
@@ -188,6 +190,9 @@ func (b *Broker) promote(t *ownership, c *api.MirrorControl, out *Output) {
 	for _, m := range b.members(t.id) {
 		if !mutant.On(mutant.PromotedWithoutAdvance) {
 			m.shard.AdvanceToEpochBase(max(t.epochBase(), m.shard.HighestCounter()+minAdvance))
+		}
+		if renumbers && !m.shard.forwards() {
+			m.shard.RenumberDeadLetters()
 		}
 	}
 	b.activate(t, max(c.Downtime.Milliseconds(), b.downtimeSinceLastChange(t)), out)

@@ -25,6 +25,28 @@ func (s *Shard) AdvanceTransferNumbers(floor uint64) {
 	s.dead.next = max(s.dead.next, floor)
 }
 
+// RenumberDeadLetters gives the waiting dead letters new transfer numbers, in their present order. It follows AdvanceToEpochBase in a
+// forced failover. The old site may have returned these messages to the shard and then transferred others with higher numbers, and
+// the dead-letter queue would then discard the old numbers as duplicates. A dead letter that the old site did transfer arrives twice.
+//
+// Messages that a job is moving keep their numbers, because they are returned only if their target is gone.
+func (s *Shard) RenumberDeadLetters() {
+	d := s.dead
+	var moved, letters []deadRun
+	for _, r := range d.list() {
+		if r.to != 0 {
+			moved = append(moved, r)
+			continue
+		}
+		r.number = d.next
+		d.next += r.n
+		letters = append(letters, r)
+	}
+	if len(letters) > 0 {
+		d.runs = append(moved, letters...)
+	}
+}
+
 // skipToEpochBase prepares a lane from before the failover for new messages. It moves the tail to the epoch base, and marks the
 // positions in between as a hole that is never delivered or rewound.
 func (s *Shard) skipToEpochBase(due int64) {

@@ -26,6 +26,11 @@ func (r *testSite) deadLetter(shard api.ShardID, body string) {
 
 // transfer moves the head of a dead list to its target, as the mover does.
 func (r *testSite) transfer(from, to api.ShardID) {
+	r.do(from, &api.Forget{Number: r.copyDeadLetters(from, to)})
+}
+
+// copyDeadLetters is the first half of a transfer. It returns the next transfer number that the target expects.
+func (r *testSite) copyDeadLetters(from, to api.ShardID) uint64 {
 	dead := r.do(from, &api.DeadList{Max: 16})
 	call := &api.Transfer{From: from, Base: dead.Base, Number: dead.Number}
 	for _, m := range dead.Messages {
@@ -33,14 +38,14 @@ func (r *testSite) transfer(from, to api.ShardID) {
 	}
 	reply, err := active(r).ask(r.t.Context(), to, call)
 	require.NoError(r.t, err)
-	r.do(from, &api.Forget{Number: reply.Number})
+	return reply.Number
 }
 
 // policySetAgain forces a failover of a queue or subscription that has the dead letter "first" in transit. After the fork point, the
 // old site has removed the policy, which returned "first" to the source, has set the policy again, and has the dead letter "second"
 // in transit. The dead-letter queue is active at the new site throughout.
-func policySetAgain(t *testing.T, source api.ShardID) (old, dest *testSite) {
-	old, dest = twoSites(t)
+func policySetAgain(t *testing.T, source api.ShardID, level api.Level) (old, dest *testSite) {
+	old, dest = twoSitesAtLevel(t, level)
 	old.open(source, withDeadLetters())
 	old.open(letters, attributes())
 	old.do(letters, &api.MirrorControl{Step: api.MirrorHandOver, SwitchID: 2})
@@ -61,10 +66,40 @@ func policySetAgain(t *testing.T, source api.ShardID) (old, dest *testSite) {
 
 var onlyAtOldSite = []api.DiscrepancyKind{api.OnlyAtOldSite}
 
+// The old site never returns in this test, so there is no report from which the message could be restored.
+func TestDeadLetterArrivesAlthoughTheOldSiteSkippedItsNumber(t *testing.T) {
+	for _, source := range []api.ShardID{pay, pushed} {
+		old, dest := policySetAgain(t, source, api.FeatureRenumberOnFailover)
+		old.transfer(source, letters)
+		dest.transfer(source, letters)
+		require.Equal(t, []string{"second", "first"}, dest.consume(letters, 16))
+		require.Empty(t, dest.do(source, &api.DeadList{Max: 16}).Messages)
+	}
+}
+
+func TestDeadLetterInTransitArrivesTwiceOnlyIfTheMirrorMayLag(t *testing.T) {
+	for mode, want := range map[api.SiteMode][]string{api.SiteWait: {"first"}, api.SiteAsync: {"first", "first"}} {
+		old, dest := twoSites(t)
+		source := withDeadLetters()
+		source.Site.Mode = mode
+		old.open(pay, source)
+		old.open(letters, attributes())
+		old.do(letters, &api.MirrorControl{Step: api.MirrorHandOver, SwitchID: 2})
+		old.send("first")
+		old.deadLetter(pay, "first")
+		old.copyDeadLetters(pay, letters)
+		old.partition(true)
+		dest.promote(18, pay)
+		dest.transfer(pay, letters)
+		require.Equal(t, want, dest.consume(letters, 16), mode)
+	}
+}
+
+// Below api.FeatureRenumberOnFailover, a dead letter keeps its transfer number in a forced failover.
 func TestSkippedDeadLetterIsReportedWithItsBody(t *testing.T) {
 	for _, source := range []api.ShardID{pay, pushed} {
 		for n, failed := 1, new(true); *failed; n++ {
-			old, dest := policySetAgain(t, source)
+			old, dest := policySetAgain(t, source, api.Level2)
 			old.transfer(source, letters)
 			dest.transfer(source, letters)
 			require.Equal(t, []string{"second"}, dest.consume(letters, 16), "the queue takes the lower transfer number for a repetition")
@@ -85,7 +120,7 @@ func TestSkippedDeadLetterIsReportedWithItsBody(t *testing.T) {
 }
 
 func TestDeadLetterThatIsStillHereIsNotRestored(t *testing.T) {
-	old, dest := policySetAgain(t, pay)
+	old, dest := policySetAgain(t, pay, api.NewestLevel)
 	old.comeBack()
 	first := api.Reconcile{Kinds: onlyAtOldSite, IDs: []api.MsgID{dest.do(pay, &api.DeadList{Max: 1}).Messages[0].ID}}
 	require.Equal(t, []string{"only-there pay leaving"}, summarize(dest.pages(first).Entries))
