@@ -171,7 +171,8 @@ func (b *Broker) promote(t *ownership, c *api.MirrorControl, out *Output) {
 		return
 	}
 	forks := t.role != Active
-	// A mirror that is in sync has every change that preceded a transfer, so its dead letters can keep their numbers and arrive once.
+	// In mode api.SiteWait, the old site transfers nothing before an in-sync mirror has all earlier changes, so dead letters keep their
+	// numbers and arrive once. Outboxes also keep theirs, because the removal of a dead-letter policy does not change an outbox.
 	renumbers := t.promotionUnsafe() && b.ruleLevel() >= api.FeatureRenumberOnFailover && !mutant.On(mutant.DeadLettersNotRenumbered)
 	if forks {
 		b.recordForkPoint(t, out)

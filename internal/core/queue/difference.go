@@ -20,8 +20,8 @@ type Difference struct {
 
 	// Overtaken were dead letters in transit in the base. The removal of the dead-letter policy has returned them to the shard, which still has
 	// them, and messages with higher transfer numbers may have been sent since. A dead-letter queue remembers only the highest number that it has
-	// received. So if a copy continues from the base and sends these messages, that queue may acknowledge them without storing them,
-	// unless the copy has renumbered them (RenumberDeadLetters).
+	// received. So if the promoted mirror sends these messages with their old numbers (see RenumberDeadLetters), that queue may
+	// acknowledge them without storing them.
 	Overtaken []api.Span
 
 	Prepared []PreparedMessage // sorted by id; the base does not have them

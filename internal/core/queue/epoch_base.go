@@ -1,5 +1,7 @@
 package queue
 
+import "slices"
+
 // AdvanceToEpochBase makes future positions, handles, transfer numbers and session epochs begin at floor, which must be above
 // HighestCounter. The old site may have kept assigning numbers from this same state. Starting at floor keeps the two sites' numbers
 // from colliding.
@@ -25,25 +27,21 @@ func (s *Shard) AdvanceTransferNumbers(floor uint64) {
 	s.dead.next = max(s.dead.next, floor)
 }
 
-// RenumberDeadLetters gives the waiting dead letters new transfer numbers, in their present order. It follows AdvanceToEpochBase in a
-// forced failover. The old site may have returned these messages to the shard and then transferred others with higher numbers, and
-// the dead-letter queue would then discard the old numbers as duplicates. A dead letter that the old site did transfer arrives twice.
+// RenumberDeadLetters gives the waiting dead letters new transfer numbers. It follows AdvanceToEpochBase in a forced failover.
+// The old site may have made these messages receivable again, and then transferred others with higher numbers. The dead-letter queue
+// would then discard the old numbers as duplicates. With a new number, a message that the old site did transfer arrives twice.
 //
-// Messages that a job is moving keep their numbers, because they are returned only if their target is gone.
+// Messages that a job is moving do not need new numbers, because the shard takes them back only if the job's target queue was deleted.
+// They get new numbers only if they are behind a dead letter, so that the list keeps its order.
 func (s *Shard) RenumberDeadLetters() {
-	d := s.dead
-	var moved, letters []deadRun
-	for _, r := range d.list() {
-		if r.to != 0 {
-			moved = append(moved, r)
-			continue
-		}
-		r.number = d.next
-		d.next += r.n
-		letters = append(letters, r)
+	runs := s.dead.list()
+	first := slices.IndexFunc(runs, func(r deadRun) bool { return r.to == 0 })
+	if first < 0 {
+		return
 	}
-	if len(letters) > 0 {
-		d.runs = append(moved, letters...)
+	for i := first; i < len(runs); i++ {
+		runs[i].number = s.dead.next
+		s.dead.next += runs[i].n
 	}
 }
 

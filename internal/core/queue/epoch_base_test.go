@@ -8,24 +8,26 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-func TestRenumberingKeepsTheOrderOfDeadLettersAndTheNumbersOfAJob(t *testing.T) {
+func TestRenumberingBeginsAtTheFirstDeadLetterAndKeepsTheOrder(t *testing.T) {
 	const base, jobTarget = 1 << 40, 2
 	s := New(0, api.ShardAttributes{DeadLetter: api.DeadLetterPolicy{Queue: 1}})
-	s.Arrive(0, 6)
-	s.main.enlist(0, 6)
-	s.main.cursor = 6
-	s.leave(deadRun{run: run{seq: 4, n: 2}, givenUp: true, why: "malformed"})
+	s.Arrive(0, 7)
+	s.main.enlist(0, 7)
+	s.main.cursor = 7
 	s.leave(deadRun{run: run{seq: 1, n: 3}, to: jobTarget})
+	s.leave(deadRun{run: run{seq: 4, n: 2}, givenUp: true, why: "malformed"})
+	s.leave(deadRun{run: run{seq: 6, n: 1}, to: jobTarget})
 	s.die(run{seq: 0, n: 1})
 
 	s.AdvanceToEpochBase(base)
 	s.RenumberDeadLetters()
 
-	require.Equal(t, &deadList{n: 6, next: base + 3, runs: []deadRun{
-		{number: 2, run: run{seq: 1, n: 3}, to: jobTarget},
+	require.Equal(t, &deadList{n: 7, next: base + 4, runs: []deadRun{
+		{number: 0, run: run{seq: 1, n: 3}, to: jobTarget},
 		{number: base, run: run{seq: 4, n: 2}, givenUp: true, why: "malformed"},
-		{number: base + 2, run: run{seq: 0, n: 1}},
+		{number: base + 2, run: run{seq: 6, n: 1}, to: jobTarget},
+		{number: base + 3, run: run{seq: 0, n: 1}},
 	}}, s.dead)
 	s.Forget(base - 1) // the job's target has received higher numbers from the old site
-	require.EqualValues(t, 3, s.Dead())
+	require.EqualValues(t, 4, s.Dead())
 }

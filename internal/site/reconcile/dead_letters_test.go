@@ -78,7 +78,8 @@ func TestDeadLetterArrivesAlthoughTheOldSiteSkippedItsNumber(t *testing.T) {
 }
 
 func TestDeadLetterInTransitArrivesTwiceOnlyIfTheMirrorMayLag(t *testing.T) {
-	for mode, want := range map[api.SiteMode][]string{api.SiteWait: {"first"}, api.SiteAsync: {"first", "first"}} {
+	once, twice := []string{"first"}, []string{"first", "first"}
+	for mode, want := range map[api.SiteMode][]string{api.SiteWait: once, api.SiteDegrade: twice, api.SiteAsync: twice} {
 		old, dest := twoSites(t)
 		source := withDeadLetters()
 		source.Site.Mode = mode
