@@ -165,6 +165,10 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/engine", "TestSequenceNumbersOfAFIFOTopic"
 	case AnswersTwice:
 		return "internal/route", "TestOneAnswer"
+	case BackoffNotDoubled: // 200 seeds do not find it reliably
+		return "internal/core/broker", "TestBackoffDoublesUpToItsLimit"
+	case HandleValidDuringBackoff: // 200 seeds do not find it reliably
+		return "internal/core/broker", "TestHandleIsInvalidDuringBackoff"
 	case DeletesUnreported: // 200 seeds do not find it reliably
 		return "internal/site/globalmeta", "TestDeletionAfterFailoversAtBothSitesWaitsForTheReport"
 	case SkippedDeadLetterNotReported: // it has an effect only at feature level 2

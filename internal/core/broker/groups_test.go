@@ -248,6 +248,35 @@ func TestGroupsSayWhyTheyAreBlocked(t *testing.T) {
 	require.Equal(t, []string{"3 backoff 60000 f1", "1 1"}, describe(api.ListGroups{Max: 9, GroupID: new("failing")}))
 }
 
+func TestBackoffDoublesUpToItsLimit(t *testing.T) {
+	r := newGroupRig(t, withBackoff)
+	r.send("group", "a")
+	require.Equal(t, []string{"a"}, r.receive(&api.Receive{Max: 1}))
+	for _, pause := range []int64{1000, 2000, 4000, 5000, 5000} {
+		lockEnd := r.now + 30_000
+		r.now = lockEnd + pause - 1
+		require.Empty(t, r.receive(&api.Receive{Max: 1}), "%d ms", pause)
+		r.now = lockEnd + min(pause+pause/5, 5000) // the jitter adds up to a fifth
+		require.Equal(t, []string{"a"}, r.receive(&api.Receive{Max: 1}), "%d ms", pause)
+	}
+}
+
+func TestHandleIsInvalidDuringBackoff(t *testing.T) {
+	r := newGroupRig(t, withBackoff)
+	r.send("group", "a", "b")
+	r.receive(&api.Receive{Max: 2})
+	r.now += 30_000 - 1
+	r.delete("a")
+	r.now++
+	require.NotNil(t, r.do(&api.Delete{Handles: []api.Handle{r.handles["b"]}}).Errors[0])
+	r.now += 1200
+	require.Equal(t, []string{"b"}, r.receive(&api.Receive{Max: 2}))
+}
+
+func withBackoff(a *api.ShardAttributes) {
+	a.Backoff = api.Backoff{Delay: time.Second, MaxDelay: 5 * time.Second}
+}
+
 func TestJobDoesNotMoveMessagesPastALockedOne(t *testing.T) {
 	r := newGroupRig(t, fifo)
 	r.send("a", "a1", "a2", "a3")
