@@ -22,7 +22,7 @@ var (
 var shared = map[string]string{"## Attributes of a queue": "## SetQueueAttributes", "## Settings of a subscription": "## SetSubscriptionAttributes"}
 
 // TestRanges checks that the server accepts both ends of each documented range, and rejects the numbers just outside it. The
-// requests name objects that do not exist, so accepted requests change nothing.
+// requests name objects that do not exist, so an accepted request does not affect the requests of other actions.
 func TestRanges(t *testing.T) {
 	t.Parallel()
 	s := startService(t)
@@ -51,7 +51,8 @@ func TestRanges(t *testing.T) {
 	require.Greater(t, tried, 30)
 }
 
-// example returns the action's example request, changed to name objects that do not exist.
+// example returns the action's example request, changed to name objects that do not exist. Each action gets its own names. Otherwise a
+// receive would find the queue that the example of CreateQueue has made, and wait in a long poll.
 func example(t *testing.T, action, section string) map[string]string {
 	for _, b := range blocks(section) {
 		if !strings.HasPrefix(b.text, "Action="+action+"\n") {
@@ -61,7 +62,7 @@ func example(t *testing.T, action, section string) map[string]string {
 		for _, p := range b.params() {
 			params[p.name] = p.value
 			if strings.HasSuffix(p.name, "Name") || p.name == "agent" {
-				params[p.name] = "nobody"
+				params[p.name] = "for-" + action
 			}
 		}
 		return params
