@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -31,11 +29,11 @@ type Broker struct {
 	display   DisplayClock
 
 	shards         map[api.ShardID]*shard // for lookups
-	order          btree.Set[api.ShardID] // the keys of shards, for ordered iteration
+	order          shardSet               // the keys of shards, for ordered iteration
 	dropped        dropped
 	topics         map[api.ShardID]subscriptions // subscriptions by topic; derived from shards
-	dead           btree.Set[api.ShardID]        // shards with messages to dead-letter or forward; derived from shards
-	jobs           btree.Set[api.ShardID]        // shards that have a job, finished or not; derived from shards
+	dead           shardSet                      // shards with messages to dead-letter or forward; derived from shards
+	jobs           shardSet                      // shards that have a job, finished or not; derived from shards
 	preparedCount  int64                         // prepared messages in all shards; derived from shards
 	ownerships     ownerships
 	meters         meters

@@ -3,8 +3,6 @@ package broker
 import (
 	"encoding/binary"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 )
@@ -15,9 +13,9 @@ import (
 // Such a request is late by seconds, or by as long as a machine was frozen. From api.FeatureTombstoneCleanup on, a tombstone is
 // therefore forgotten after one to two tombstonePeriods. All tombstones of a period are dropped together, without a scan.
 type dropped struct {
-	recent  btree.Set[api.ShardID]
-	earlier btree.Set[api.ShardID] // from the previous period
-	since   int64                  // start of the current period; 0: tombstones are kept forever
+	recent  shardSet
+	earlier shardSet // from the previous period
+	since   int64    // start of the current period; 0: tombstones are kept forever
 }
 
 // tombstonePeriod is a week, in milliseconds.
@@ -29,7 +27,7 @@ func (d *dropped) rotate(now int64) bool {
 		return false
 	}
 	if d.since != 0 {
-		d.recent, d.earlier = btree.Set[api.ShardID]{}, d.recent
+		d.recent, d.earlier = shardSet{}, d.recent
 	}
 	d.since = now
 	return true
@@ -65,7 +63,7 @@ func readDropped(r *codec.Reader, level api.Level) *dropped {
 	return d
 }
 
-func appendIDs(buf []byte, ids *btree.Set[api.ShardID]) []byte {
+func appendIDs(buf []byte, ids *shardSet) []byte {
 	buf = binary.AppendUvarint(buf, uint64(ids.Len()))
 	last := api.ShardID(0)
 	ids.Scan(func(id api.ShardID) bool {
@@ -76,7 +74,7 @@ func appendIDs(buf []byte, ids *btree.Set[api.ShardID]) []byte {
 	return buf
 }
 
-func readIDs(r *codec.Reader, ids *btree.Set[api.ShardID]) {
+func readIDs(r *codec.Reader, ids *shardSet) {
 	last := api.ShardID(0)
 	for n, i := r.Count(1), 0; i < n; i++ {
 		last = readID(r, last, i)

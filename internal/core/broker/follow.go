@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/event"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // currentChange is the change whose operations are being applied: a change of a relocation's feed, or a change for a mirror. A
@@ -165,7 +166,7 @@ func (b *Broker) shardOfCopy(t *ownership, id api.ShardID) *shard {
 // clearTombstone forgets that a subscription's shard was dropped or has left this set, because the shard is returning with its
 // topic.
 func (b *Broker) clearTombstone(id api.ShardID) {
-	b.ownerships.Delete(id)
+	sorted.AsMap(&b.ownerships).Delete(id)
 	b.dropped.remove(id)
 }
 

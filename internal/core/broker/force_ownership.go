@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // Ownership is a set's ownership record for a placement unit, exported for tools that inspect or repair a stopped set.
@@ -32,16 +33,16 @@ func (b *Broker) Ownership(id api.ShardID) Ownership {
 // Ownerships lists the records of all placement units that the set has or remembers.
 func (b *Broker) Ownerships() []Ownership {
 	var all ownerships
-	b.ownerships.Scan(func(id api.ShardID, t *ownership) bool {
-		all.Set(id, t)
+	sorted.AsMap(&b.ownerships).Scan(func(id api.ShardID, t *ownership) bool {
+		sorted.AsMap(&all).Set(id, t)
 		return true
 	})
 	b.order.Scan(func(id api.ShardID) bool {
-		all.Set(b.shards[id].unit(id), nil)
+		sorted.AsMap(&all).Set(b.shards[id].unit(id), nil)
 		return true
 	})
-	list := make([]Ownership, 0, all.Len())
-	for _, unit := range all.Keys() {
+	list := make([]Ownership, 0, sorted.AsMap(&all).Len())
+	for _, unit := range sorted.AsMap(&all).Keys() {
 		list = append(list, b.Ownership(unit))
 	}
 	return list
@@ -60,10 +61,10 @@ type Member struct {
 // An owner keeps its messages, unless it was still being seeded. Missing members are created empty.
 func (b *Broker) ForceOwnership(want Ownership, members []Member, out *Output) {
 	out.reset()
-	t, hasOwnership := b.ownerships.Get(want.Unit)
+	t, hasOwnership := sorted.AsMap(&b.ownerships).Get(want.Unit)
 	if !hasOwnership {
 		t = &ownership{id: want.Unit, role: Active}
-		b.ownerships.Set(t.id, t)
+		sorted.AsMap(&b.ownerships).Set(t.id, t)
 	}
 	if want.Role == Gone || t.role == Seeding {
 		b.vacate(t, out)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // relocationStep applies one step of a relocation, and returns the relocation's progress at this set in r.Number. Package relocate
@@ -55,7 +56,7 @@ func (b *Broker) ownershipForStep(id api.ShardID, c *api.Handover) (*ownership, 
 	case s != nil && (s.sub != nil || c.Topic):
 		return nil, api.ErrParameters
 	}
-	if t, ok := b.ownerships.Get(id); ok {
+	if t, ok := sorted.AsMap(&b.ownerships).Get(id); ok {
 		return t, nil
 	}
 	absent, comes := b.Role(id) == Absent, c.Step == api.StepOpen || c.Step == api.StepPrepareCopy || c.Step == api.StepCleanUp
@@ -72,7 +73,7 @@ func (b *Broker) ownershipForStep(id api.ShardID, c *api.Handover) (*ownership, 
 // createOwnership creates the record for a unit that this set has so far owned implicitly, without one.
 func (b *Broker) createOwnership(unit api.ShardID) *ownership {
 	t := &ownership{id: unit, role: Active, epoch: 1}
-	b.ownerships.Set(unit, t)
+	sorted.AsMap(&b.ownerships).Set(unit, t)
 	for _, m := range b.members(unit) {
 		m.shard.ownership = t
 	}
@@ -180,7 +181,7 @@ func (b *Broker) vacate(t *ownership, out *Output) {
 	for _, m := range b.members(t.id) {
 		b.remove(m.id, m.shard, out)
 		if m.id != t.id {
-			b.ownerships.Set(m.id, &ownership{id: m.id, role: Gone, time: b.time})
+			sorted.AsMap(&b.ownerships).Set(m.id, &ownership{id: m.id, role: Gone, time: b.time})
 		}
 		out.Departed = append(out.Departed, m.id)
 	}

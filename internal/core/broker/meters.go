@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -24,9 +22,9 @@ type meters struct {
 	begun   int64                    // cluster time at which that hour began
 	next    api.ShardID              // while closing, shards from this id on may still count an earlier hour
 	closing bool                     // the previous hour is being closed
-	open    btree.Set[api.ShardID]   // shards that have a meter; derived from the shards
+	open    shardSet                 // shards that have a meter; derived from the shards
 	topic   map[api.ShardID]*counted // topics that were published to in this hour; no shard has a topic's id
-	order   btree.Set[api.ShardID]   // the keys of topic, for ordered iteration
+	order   shardSet                 // the keys of topic, for ordered iteration
 
 	closed []uint64 // see api.AppendMetered; only appended to, so snapshots may share it
 	out    outbox.Outbox
@@ -128,7 +126,7 @@ func (b *Broker) closeTopics() {
 		b.recordCounts(id, m.hour, m.topic[id])
 		return true
 	})
-	m.topic, m.order = nil, btree.Set[api.ShardID]{}
+	m.topic, m.order = nil, shardSet{}
 }
 
 // endMeter records the last hour of a shard that is dropped or no longer served.

@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // mirrorState is the part of a mirrored placement unit's state that both sites keep. It is included in every UnitSnapshot, and the
@@ -122,15 +123,15 @@ func (b *Broker) Mirror(id api.ShardID) (Mirror, bool) {
 
 // Mirrors visits the mirrored placement units whose ids are at least from, in order, until yield returns false.
 func (b *Broker) Mirrors(from api.ShardID, yield func(api.ShardID) bool) {
-	b.ownerships.Ascend(from, func(id api.ShardID, t *ownership) bool { return !t.mirrored() || yield(id) })
+	sorted.AsMap(&b.ownerships).Ascend(from, func(id api.ShardID, t *ownership) bool { return !t.mirrored() || yield(id) })
 }
 
 // HasOwnerships reports whether the set has any ownership record. If it has none, no unit is mirrored.
-func (b *Broker) HasOwnerships() bool { return b.ownerships.Len() > 0 }
+func (b *Broker) HasOwnerships() bool { return sorted.AsMap(&b.ownerships).Len() > 0 }
 
 // Unreported counts the demoted placement units whose reconciliation report is not written yet.
 func (b *Broker) Unreported() (n int) {
-	b.ownerships.Scan(func(_ api.ShardID, t *ownership) bool {
+	sorted.AsMap(&b.ownerships).Scan(func(_ api.ShardID, t *ownership) bool {
 		if t.role == Demoted && !t.local.reported {
 			n++
 		}
@@ -222,7 +223,7 @@ func (b *Broker) createUninitialized(unit api.ShardID) *ownership {
 	if old := b.ownershipOf(unit); old != nil {
 		t.epoch, t.aborted = old.epoch, old.aborted
 	}
-	b.ownerships.Set(unit, t)
+	sorted.AsMap(&b.ownerships).Set(unit, t)
 	for _, m := range b.members(unit) { // at most a deduplication shard, which the seed or a promotion will remove
 		m.shard.ownership = t
 	}

@@ -1,12 +1,11 @@
 package broker
 
 import (
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // Role is a set's role for a placement unit. A placement unit is what is placed, moved and mirrored as a whole: a shard of a queue,
@@ -145,13 +144,13 @@ func (s *shard) unit(id api.ShardID) api.ShardID {
 // ownershipOf returns the ownership record of a placement unit, or of the unit that contains a shard. It returns nil if there is
 // none.
 func (b *Broker) ownershipOf(id api.ShardID) *ownership {
-	if b.ownerships.Len() == 0 {
+	if sorted.AsMap(&b.ownerships).Len() == 0 {
 		return nil
 	}
 	if s := b.shards[id]; s != nil {
 		return s.ownership
 	}
-	t, _ := b.ownerships.Get(id)
+	t, _ := sorted.AsMap(&b.ownerships).Get(id)
 	return t
 }
 
@@ -225,22 +224,22 @@ func (b *Broker) Drained(id api.ShardID) bool {
 }
 
 // ownerships holds the ownership records of a set, by placement unit.
-type ownerships = btree.Map[api.ShardID, *ownership]
+type ownerships = sorted.Map[api.ShardID, *ownership]
 
 // forgetGone deletes the records that have been Gone for a tombstonePeriod. Downtime does not count: the cluster may have been
 // switched off before set 0 learned of a retirement, and only this record can tell it the outcome.
 func (b *Broker) forgetGone() {
 	since, _ := b.downtimes.Since(b.time, tombstonePeriod)
-	for _, t := range b.ownerships.Values() {
+	for _, t := range sorted.AsMap(&b.ownerships).Values() {
 		if t.role == Gone && t.time <= since {
-			b.ownerships.Delete(t.id)
+			sorted.AsMap(&b.ownerships).Delete(t.id)
 		}
 	}
 }
 
 // resumeByTimer implements the mutant ServesAgainAfterTimeout: a unit that has handed over serves again after a second.
 func (b *Broker) resumeByTimer() {
-	for _, t := range b.ownerships.Values() {
+	for _, t := range sorted.AsMap(&b.ownerships).Values() {
 		if t.role == HandedOver && t.at(b.time)-t.time > 1000 {
 			t.role = Active
 		}
@@ -250,15 +249,15 @@ func (b *Broker) resumeByTimer() {
 // copyOwnerships returns a copy of the records for a snapshot.
 func copyOwnerships(all *ownerships) *ownerships {
 	c := new(ownerships)
-	all.Scan(func(id api.ShardID, t *ownership) bool {
-		c.Load(id, new(*t))
+	sorted.AsMap(all).Scan(func(id api.ShardID, t *ownership) bool {
+		sorted.AsMap(c).Load(id, new(*t))
 		return true
 	})
 	return c
 }
 
 func fieldsOfOwnerships(f *codec.Form, all *ownerships) {
-	list := all.Values()
+	list := sorted.AsMap(all).Values()
 	for i := range codec.List(f, &list, 12) {
 		if !f.Writes {
 			list[i] = new(ownership)
@@ -268,7 +267,7 @@ func fieldsOfOwnerships(f *codec.Form, all *ownerships) {
 			f.Fail()
 		}
 		if !f.Writes {
-			all.Set(list[i].id, list[i])
+			sorted.AsMap(all).Set(list[i].id, list[i])
 		}
 	}
 }

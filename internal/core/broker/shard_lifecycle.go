@@ -3,6 +3,7 @@ package broker
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // open creates a shard, unless it exists or has existed.
@@ -44,7 +45,7 @@ func (b *Broker) insert(id api.ShardID, s *shard) {
 	b.order.Insert(id)
 	b.subscribe(id, s)
 	b.preparedCount += s.PreparedCount()
-	s.ownership, _ = b.ownerships.Get(s.unit(id))
+	s.ownership, _ = sorted.AsMap(&b.ownerships).Get(s.unit(id))
 	if s.ownership != nil {
 		s.DivideLimit(s.ownership.hashRange.Count)
 	}
@@ -86,7 +87,7 @@ func (b *Broker) drop(id api.ShardID, r *Result, out *Output) {
 		b.markShipped(s.ownership, r, out)
 	}
 	b.dropped.add(id)
-	t, hasOwnership := b.ownerships.Delete(id)
+	t, hasOwnership := sorted.AsMap(&b.ownerships).Delete(id)
 	if t.mirrored() {
 		out.Mirrors = append(out.Mirrors, id)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/meter"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // The snapshot format of the whole state. Numbers are varints of encoding/binary, and each id is written as its difference from the
@@ -257,7 +258,7 @@ func readID(r *codec.Reader, last api.ShardID, i int) api.ShardID {
 
 // timeOf returns a unit's own time at the moment of the snapshot.
 func (h *head) timeOf(unit api.ShardID) int64 {
-	t, _ := h.ownerships.Get(unit)
+	t, _ := sorted.AsMap(h.ownerships).Get(unit)
 	return t.at(h.time)
 }
 

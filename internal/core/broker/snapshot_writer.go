@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/tidwall/btree"
 )
 
 // SnapshotWriter writes a snapshot of the state at one moment while further batches are applied. Step writes one shard after
@@ -18,8 +17,8 @@ type SnapshotWriter struct {
 	b               *Broker
 	number          uint64
 	head            head
-	order           *btree.Set[api.ShardID] // the shards at the moment of the snapshot
-	next            api.ShardID             // all shards below it are in parts
+	order           *shardSet   // the shards at the moment of the snapshot
+	next            api.ShardID // all shards below it are in parts
 	done            bool
 	maxInlineWeight int
 

@@ -6,7 +6,7 @@ package delay
 import (
 	"math"
 
-	"github.com/tidwall/btree"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // Due returns the due time of a message that is sent at now with the given delay. Both are milliseconds, and delay must be at least
@@ -51,7 +51,7 @@ type waiting struct{ first, n uint64 }
 //
 // Invariants: every lane has N > 0; ready is the sum of N over the lanes with Due ≤ now, and total is the sum over all lanes.
 type Set struct {
-	lanes btree.Map[int64, waiting]
+	lanes sorted.Map[int64, waiting]
 	now   int64 // the set's current time, in Unix milliseconds
 	ready uint64
 	total uint64
@@ -70,7 +70,7 @@ func (s *Set) between(from, to int64) (n uint64) {
 	if s.total == s.ready {
 		return 0
 	}
-	s.lanes.Ascend(from+1, func(due int64, w waiting) bool {
+	sorted.AsMap(&s.lanes).Ascend(from+1, func(due int64, w waiting) bool {
 		if due <= to {
 			n += w.n
 		}
@@ -81,7 +81,7 @@ func (s *Set) between(from, to int64) (n uint64) {
 
 // Get finds a lane.
 func (s *Set) Get(due int64) (Lane, bool) {
-	w, ok := s.lanes.Get(due)
+	w, ok := sorted.AsMap(&s.lanes).Get(due)
 	return Lane{Due: due, First: w.first, N: w.n}, ok
 }
 
@@ -90,12 +90,12 @@ func (s *Set) Add(due int64, first, n uint64) {
 	if n == 0 {
 		return
 	}
-	w, ok := s.lanes.Get(due)
+	w, ok := sorted.AsMap(&s.lanes).Get(due)
 	if !ok {
 		w.first = first
 	}
 	w.n += n
-	s.lanes.Set(due, w)
+	sorted.AsMap(&s.lanes).Set(due, w)
 	s.total += n
 	if due <= s.now {
 		s.ready += n
@@ -107,15 +107,15 @@ func (s *Set) Take(due int64, n uint64) {
 	if n == 0 {
 		return
 	}
-	w, _ := s.lanes.Get(due)
+	w, _ := sorted.AsMap(&s.lanes).Get(due)
 	if n > w.n {
 		panic("BUG: taking more delayed messages than there are")
 	}
 	w.n -= n
 	if w.n == 0 {
-		s.lanes.Delete(due)
+		sorted.AsMap(&s.lanes).Delete(due)
 	} else {
-		s.lanes.Set(due, w)
+		sorted.AsMap(&s.lanes).Set(due, w)
 	}
 	s.total -= n
 	if due <= s.now {
@@ -128,7 +128,7 @@ func (s *Set) First() (Lane, bool) {
 	if s.ready == 0 {
 		return Lane{}, false
 	}
-	due, w, _ := s.lanes.Min()
+	due, w, _ := sorted.AsMap(&s.lanes).Min()
 	return Lane{Due: due, First: w.first, N: w.n}, true
 }
 
@@ -149,7 +149,7 @@ func (s *Set) Next(now int64) (next int64) {
 	if s.total == s.ready || now == math.MaxInt64 {
 		return 0
 	}
-	s.lanes.Ascend(now+1, func(due int64, _ waiting) bool {
+	sorted.AsMap(&s.lanes).Ascend(now+1, func(due int64, _ waiting) bool {
 		next = due
 		return false
 	})
@@ -161,25 +161,25 @@ func (s *Set) Lanes(yield func(Lane) bool) { s.LanesFrom(math.MinInt64, yield) }
 
 // LanesFrom visits the lanes that fall due at or after due in that order, until yield returns false.
 func (s *Set) LanesFrom(due int64, yield func(Lane) bool) {
-	s.lanes.Ascend(due, func(due int64, w waiting) bool {
+	sorted.AsMap(&s.lanes).Ascend(due, func(due int64, w waiting) bool {
 		return yield(Lane{Due: due, First: w.first, N: w.n})
 	})
 }
 
 // LanesBefore visits the lanes that fall due at or before due, the last one first, until yield returns false.
 func (s *Set) LanesBefore(due int64, yield func(Lane) bool) {
-	s.lanes.Descend(due, func(due int64, w waiting) bool {
+	sorted.AsMap(&s.lanes).Descend(due, func(due int64, w waiting) bool {
 		return yield(Lane{Due: due, First: w.first, N: w.n})
 	})
 }
 
 // Len counts the lanes.
-func (s *Set) Len() int { return s.lanes.Len() }
+func (s *Set) Len() int { return sorted.AsMap(&s.lanes).Len() }
 
 // Copy returns a copy-on-write copy of the set. It costs almost nothing, and another goroutine may read the copy.
 func (s *Set) Copy() Set {
 	c := *s
-	c.lanes = *s.lanes.Copy()
+	c.lanes = sorted.CopyMap(&s.lanes)
 	return c
 }
 

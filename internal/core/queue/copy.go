@@ -3,6 +3,7 @@ package queue
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // The copy of a shard receives its messages first, and then the state that describes them. Until the state arrives, the copy treats
@@ -54,7 +55,7 @@ func (s *Shard) StagePrepared(h PreparedMessage) bool {
 func (s *Shard) SetLocation(at PreparedMessage) {
 	if h, ok := s.findPrepared(at.ID); ok {
 		h.bytes, h.copied = at.Bytes, &copied{at.Index, at.Slot, at.Sent}
-		s.prepared.all.Set(h)
+		sorted.AsTree(s.prepared.all).Set(h)
 	}
 }
 

@@ -2,14 +2,15 @@ package queue
 
 import (
 	"github.com/opencmq/cmq/internal/core/delay"
+	"github.com/opencmq/cmq/internal/core/sorted"
 	"github.com/tidwall/btree"
 )
 
 // delayed holds the delayed lanes of a shard. Its query methods treat nil as empty.
 type delayed struct {
-	delay.Set                         // pending messages of all lanes; a lane that was only sent to exists only here
-	lanes     btree.Map[int64, *lane] // lanes that need a state of their own
-	spent     spent                   // lanes whose messages are all deleted and can be rewound
+	delay.Set                          // pending messages of all lanes; a lane that was only sent to exists only here
+	lanes     sorted.Map[int64, *lane] // lanes that need a state of their own
+	spent     spent                    // lanes whose messages are all deleted and can be rewound
 }
 
 // makeDelayed returns s.delayed, and allocates it if necessary.
@@ -21,7 +22,9 @@ func (s *Shard) makeDelayed() *delayed {
 	return s.delayed
 }
 
-func (d *delayed) empty() bool { return d.Total() == 0 && d.lanes.Len() == 0 && d.spent.n == 0 }
+func (d *delayed) empty() bool {
+	return d.Total() == 0 && sorted.AsMap(&d.lanes).Len() == 0 && d.spent.n == 0
+}
 
 func (d *delayed) advance(now int64) {
 	if d != nil {
@@ -74,7 +77,7 @@ func (d *delayed) opened() int {
 	if d == nil {
 		return 0
 	}
-	return d.lanes.Len()
+	return sorted.AsMap(&d.lanes).Len()
 }
 
 // copy returns a copy that another goroutine may read.
@@ -83,31 +86,32 @@ func (d *delayed) copy() *delayed {
 		return nil
 	}
 	c := &delayed{Set: d.Copy(), spent: d.spent.copy()}
-	d.lanes.Scan(func(due int64, l *lane) bool {
+	sorted.AsMap(&d.lanes).Scan(func(due int64, l *lane) bool {
 		own := *l
-		c.lanes.Load(due, &own)
+		sorted.AsMap(&c.lanes).Load(due, &own)
 		return true
 	})
 	return c
 }
 
 // walk iterates, by due time, over the lanes that have a state of their own, including spent lanes.
+// It contains types of package btree, so no method of a shard or its parts may take or return it: see package sorted.
 type walk struct {
 	lanes btree.MapIter[int64, *lane]
 	more  bool
 	spent spentWalk
 }
 
-// from begins a walk at the first lane that falls due at or after due.
-func (d *delayed) from(due int64) walk {
-	w := walk{lanes: d.lanes.Iter(), spent: d.spent.from(due)}
+// walkLanes begins a walk at the first lane that falls due at or after due.
+func walkLanes(d *delayed, due int64) walk {
+	w := walk{lanes: sorted.AsMap(&d.lanes).Iter(), spent: walkSpent(&d.spent, due)}
 	w.more = w.lanes.Seek(due)
 	return w
 }
 
-// unspent begins a walk that skips the spent lanes.
-func (d *delayed) unspent() walk {
-	w := walk{lanes: d.lanes.Iter()}
+// walkUnspent begins a walk that skips the spent lanes.
+func walkUnspent(d *delayed) walk {
+	w := walk{lanes: sorted.AsMap(&d.lanes).Iter()}
 	w.more = w.lanes.First()
 	return w
 }

@@ -1,6 +1,9 @@
 package queue
 
-import "github.com/opencmq/cmq/internal/core/command"
+import (
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/sorted"
+)
 
 // Fold merges lanes whose messages are all deleted, and which only a rewind could restore. There is one lane per due time, so
 // without folding the state could grow with every delayed message in the rewind window.
@@ -13,7 +16,7 @@ func (s *Shard) Fold(lanes []command.Folded, n uint64) (due int64, seq uint64, o
 	}
 	for _, f := range lanes {
 		s.touch(f.Lane)
-		s.delayed.lanes.Delete(f.Lane)
+		sorted.AsMap(&s.delayed.lanes).Delete(f.Lane)
 	}
 	due, seq = lanes[len(lanes)-1].Lane, s.sent
 	s.sent += n
@@ -58,7 +61,7 @@ func (s *Shard) Foldable(from int64, minCount, maxCount int, span int64) (lanes 
 	if s.Spent() < minCount {
 		return nil
 	}
-	for w := s.delayed.spent.from(from); w.lane.id != 0 && len(lanes) < maxCount; w.next() {
+	for w := walkSpent(&s.delayed.spent, from); w.lane.id != 0 && len(lanes) < maxCount; w.next() {
 		l := &w.lane
 		if l.tail-l.floor > manyMessages {
 			continue

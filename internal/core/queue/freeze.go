@@ -1,18 +1,22 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/core/sorted"
+)
 
 // Weight returns the approximate number of entries in the shard's snapshot. The cost of AppendSnapshot grows with it.
 func (s *Shard) Weight() int {
 	n := s.flights.len() + len(s.dead.list()) + s.prepared.len() + s.sessions.weight() + s.groups.len() + s.dedupIDs.len() + s.attempts.len()
 	if s.delayed != nil {
-		n += s.delayed.lanes.Len() + s.delayed.spent.n + s.delayed.Len()
+		n += sorted.AsMap(&s.delayed.lanes).Len() + s.delayed.spent.n + s.delayed.Len()
 	}
 	if s.kept != nil {
-		n += s.kept.lanes.Len() + s.kept.prepared.Len()
+		n += sorted.AsMap(&s.kept.lanes).Len() + sorted.AsMap(&s.kept.prepared).Len()
 	}
 	if s.returned.tree != nil {
-		n += s.returned.tree.Len()
+		n += sorted.AsTree(s.returned.tree).Len()
 	}
 	return n
 }
@@ -37,7 +41,7 @@ func (s *Shard) Freeze() Shard {
 		c.dead = &dead
 	}
 	if s.returned.tree != nil {
-		c.returned.tree = s.returned.tree.Copy()
+		c.returned.tree = sorted.CopyTree(s.returned.tree)
 	}
 	return c
 }

@@ -3,7 +3,7 @@ package queue
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // groupDelay holds back the messages of a FIFO group from a position on. A delayed message keeps its place in its group, so the
@@ -18,8 +18,8 @@ const maxGroupDelays = 1 << 20
 
 // delayTimers orders the groups that have delays by the due time of their first delay.
 type delayTimers struct {
-	tree   *btree.BTreeG[delayTimer] // nil: empty
-	delays int                       // of all groups
+	tree   *sorted.Tree[delayTimer] // nil: empty
+	delays int                      // of all groups
 }
 
 type delayTimer struct{ due, lane int64 }
@@ -31,7 +31,7 @@ func (a delayTimer) before(b delayTimer) bool {
 // dueBy visits the timers that are due by now, the earliest first, until yield returns false.
 func (t *delayTimers) dueBy(now int64, yield func(delayTimer) bool) {
 	if t.tree != nil {
-		t.tree.Scan(func(timer delayTimer) bool { return timer.due <= now && yield(timer) })
+		sorted.AsTree(t.tree).Scan(func(timer delayTimer) bool { return timer.due <= now && yield(timer) })
 	}
 }
 
@@ -39,7 +39,7 @@ func (t *delayTimers) copy() delayTimers {
 	if t.tree == nil {
 		return *t
 	}
-	return delayTimers{t.tree.Copy(), t.delays}
+	return delayTimers{sorted.CopyTree(t.tree), t.delays}
 }
 
 // delayGroup holds back the messages that are appended to the group from now on.
@@ -71,12 +71,12 @@ func (s *Shard) updateTimer(g *group) {
 		return
 	}
 	if t.tree == nil {
-		t.tree = btree.NewBTreeGOptions(delayTimer.before, btree.Options{NoLocks: true})
+		t.tree = sorted.NewTree(delayTimer.before)
 	}
-	t.tree.Delete(delayTimer{g.timer, g.id})
+	sorted.AsTree(t.tree).Delete(delayTimer{g.timer, g.id})
 	g.timer = due
 	if due != 0 {
-		t.tree.Set(delayTimer{due, g.id})
+		sorted.AsTree(t.tree).Set(delayTimer{due, g.id})
 	}
 }
 
@@ -140,7 +140,7 @@ func (s *Shard) delayedInGroups(now int64) uint64 {
 // nextGroupDue returns the first time after now at which a group's first delay ends, or 0 if there is none.
 func (s *Shard) nextGroupDue(now int64) (due int64) {
 	if s.groups != nil && s.groups.timers.tree != nil {
-		s.groups.timers.tree.Ascend(delayTimer{due: now}, func(t delayTimer) bool {
+		sorted.AsTree(s.groups.timers.tree).Ascend(delayTimer{due: now}, func(t delayTimer) bool {
 			if t.due > now {
 				due = t.due
 			}

@@ -4,10 +4,9 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/mutant"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // schedule is the state with which a shard chooses the group that a receive serves next.
@@ -37,7 +36,7 @@ var prioritiesByWeight = [...]api.Priority{api.PriorityUrgent, api.PriorityHigh,
 type groupIndex struct {
 	lanes  map[api.GroupKey]int64
 	shared int // number of shared lanes
-	ready  [api.Priorities]*btree.BTreeG[readyGroup]
+	ready  [api.Priorities]*sorted.Tree[readyGroup]
 }
 
 type readyGroup struct {
@@ -89,13 +88,13 @@ func (x *groupIndex) move(g *group, from, to uint64) {
 	}
 	list := &x.ready[g.key.Priority()]
 	if *list == nil {
-		*list = btree.NewBTreeGOptions(readyGroup.before, btree.Options{NoLocks: true})
+		*list = sorted.NewTree(readyGroup.before)
 	}
 	if from != 0 {
-		(*list).Delete(readyGroup{from, g.id})
+		sorted.AsTree(*list).Delete(readyGroup{from, g.id})
 	}
 	if to != 0 {
-		(*list).Set(readyGroup{to, g.id})
+		sorted.AsTree(*list).Set(readyGroup{to, g.id})
 	}
 }
 
@@ -104,7 +103,7 @@ func (x *groupIndex) first(p api.Priority) (readyGroup, bool) {
 	if x.ready[p] == nil {
 		return readyGroup{}, false
 	}
-	return x.ready[p].Min()
+	return sorted.AsTree(x.ready[p]).Min()
 }
 
 // updateRank adds a group to its ready list, moves it there or removes it, according to its counts.

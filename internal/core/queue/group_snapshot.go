@@ -8,6 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/base/mutant"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // The state that api.FeatureGroups has added is written only if the shard has any, and a flag in the delivery counter announces it.
@@ -142,7 +143,7 @@ func (s *Shard) adoptGroup(g group) {
 		s.groups.total.replace(groupCounts{}, counts)
 		return
 	}
-	s.groups.open.Set(g.id, new(g))
+	sorted.AsMap(&s.groups.open).Set(g.id, new(g))
 	s.groups.timers.delays += len(g.delays)
 	s.markGroup(g.id)
 }

@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // groupRecord is the compact form of a group that has only pending and rewindable messages. Its lane's low and age watermarks
@@ -22,7 +21,7 @@ type groupRecord struct {
 // groupTable holds a record for each group, sorted by lane. New groups have the highest lanes, so pages are filled completely, and a
 // million groups take 56 MB without pointers. A copy of the table shares all pages until they change.
 type groupTable struct {
-	pages  btree.Map[int64, *groupPage] // by a lower bound of the page's lanes
+	pages  sorted.Map[int64, *groupPage] // by a lower bound of the page's lanes
 	n      int
 	copies uint32 // how often the table was copied; pages created before the latest copy are shared
 }
@@ -49,7 +48,7 @@ const groupsPerPage = 128
 // find returns the page to which a lane belongs with its key, and the index that the lane has or would have in the page. The page is
 // nil if the lane is below all pages.
 func (t *groupTable) find(lane int64) (key int64, p *groupPage, i int, found bool) {
-	t.pages.Descend(lane, func(k int64, v *groupPage) bool {
+	sorted.AsMap(&t.pages).Descend(lane, func(k int64, v *groupPage) bool {
 		key, p = k, v
 		return false
 	})
@@ -77,9 +76,9 @@ func (t *groupTable) set(r groupRecord) {
 		t.writable(key, p).records[i] = r
 		return
 	case p == nil:
-		t.pages.Set(r.lane, &groupPage{records: []groupRecord{r}, copies: t.copies})
+		sorted.AsMap(&t.pages).Set(r.lane, &groupPage{records: []groupRecord{r}, copies: t.copies})
 	case i == len(p.records) && i >= groupsPerPage:
-		t.pages.Set(r.lane, &groupPage{records: append(make([]groupRecord, 0, groupsPerPage), r), copies: t.copies})
+		sorted.AsMap(&t.pages).Set(r.lane, &groupPage{records: append(make([]groupRecord, 0, groupsPerPage), r), copies: t.copies})
 	default:
 		p = t.writable(key, p)
 		p.records = slices.Insert(p.records, i, r)
@@ -92,7 +91,7 @@ func (t *groupTable) delete(lane int64) {
 	key, p, i, _ := t.find(lane)
 	t.n--
 	if len(p.records) == 1 {
-		t.pages.Delete(key)
+		sorted.AsMap(&t.pages).Delete(key)
 		return
 	}
 	p = t.writable(key, p)
@@ -106,7 +105,7 @@ func (t *groupTable) delete(lane int64) {
 func (t *groupTable) writable(key int64, p *groupPage) *groupPage {
 	if p.copies != t.copies {
 		p = &groupPage{records: slices.Clone(p.records), copies: t.copies}
-		t.pages.Set(key, p)
+		sorted.AsMap(&t.pages).Set(key, p)
 	}
 	return p
 }
@@ -115,7 +114,7 @@ func (t *groupTable) writable(key int64, p *groupPage) *groupPage {
 func (t *groupTable) from(lane int64, yield func(*groupRecord) bool) {
 	key, _, _, _ := t.find(lane)
 	var scratch []groupRecord
-	t.pages.Ascend(key, func(_ int64, p *groupPage) bool {
+	sorted.AsMap(&t.pages).Ascend(key, func(_ int64, p *groupPage) bool {
 		records := p.read(scratch)
 		if p.decode != nil {
 			scratch = records
@@ -131,7 +130,7 @@ func (t *groupTable) from(lane int64, yield func(*groupRecord) bool) {
 
 // upTo visits the records up to a lane, in descending order, until yield returns false.
 func (t *groupTable) upTo(lane int64, yield func(*groupRecord) bool) {
-	t.pages.Descend(lane, func(_ int64, p *groupPage) bool {
+	sorted.AsMap(&t.pages).Descend(lane, func(_ int64, p *groupPage) bool {
 		records := p.read(nil)
 		for i := range slices.Backward(records) {
 			if records[i].lane <= lane && !yield(&records[i]) {
@@ -145,12 +144,12 @@ func (t *groupTable) upTo(lane int64, yield func(*groupRecord) bool) {
 // appendPage adds a page of n records, whose lanes begin with first and are above all lanes of the table.
 func (t *groupTable) appendPage(first int64, n int, p *groupPage) {
 	p.copies = t.copies
-	t.pages.Load(first, p)
+	sorted.AsMap(&t.pages).Load(first, p)
 	t.n += n
 }
 
 // copy returns a read-only copy that another goroutine may use.
 func (t *groupTable) copy() groupTable {
 	t.copies++
-	return groupTable{pages: *t.pages.Copy(), n: t.n}
+	return groupTable{pages: sorted.CopyMap(&t.pages), n: t.n}
 }

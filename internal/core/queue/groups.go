@@ -5,10 +5,9 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/mutant"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // groups holds the message groups of a shard. Each group has a lane of its own, which exists while it has a message that is not
@@ -17,8 +16,8 @@ import (
 // An operation opens the groups that it changes, and marks them. Settle then brings the totals and the ready lists up to date, and
 // closes or removes the groups. So all groups are settled between two operations.
 type groups struct {
-	table  groupTable               // all groups; of an open group, only lane and key are current
-	open   btree.Map[int64, *group] // the groups that a groupRecord cannot describe, and the marked groups
+	table  groupTable                // all groups; of an open group, only lane and key are current
+	open   sorted.Map[int64, *group] // the groups that a groupRecord cannot describe, and the marked groups
 	marked []*group
 	total  groupCounts // sum of all groups, as of their last settling
 
@@ -164,7 +163,7 @@ func (s *Shard) openedGroup(lane int64) *group {
 	if s.groups == nil {
 		return nil
 	}
-	g, _ := s.groups.open.Get(lane)
+	g, _ := sorted.AsMap(&s.groups.open).Get(lane)
 	return g
 }
 
@@ -181,7 +180,7 @@ func (s *Shard) openGroup(lane int64) *group {
 		}
 		g = new(r.unpack())
 		g.counted = s.countGroup(g)
-		s.groups.open.Set(lane, g)
+		sorted.AsMap(&s.groups.open).Set(lane, g)
 	}
 	if !g.marked {
 		g.marked, s.groups.marked = true, append(s.groups.marked, g)
@@ -243,11 +242,11 @@ func (s *Shard) settleGroup(g *group) {
 	s.updateRank(g)
 	switch r, complete := g.pack(); {
 	case g.live == 0 && counts.pending+counts.deleted == 0:
-		gs.open.Delete(g.id)
+		sorted.AsMap(&gs.open).Delete(g.id)
 		gs.table.delete(g.id)
 		gs.index.remove(&r)
 	case complete:
-		gs.open.Delete(g.id)
+		sorted.AsMap(&gs.open).Delete(g.id)
 		gs.table.set(r)
 	}
 }
@@ -377,10 +376,10 @@ func (gs *groups) copy() *groups {
 		return nil
 	}
 	c := &groups{table: gs.table.copy(), total: gs.total, inFlight: gs.inFlight, sharedBits: gs.sharedBits, schedule: gs.schedule, timers: gs.timers.copy()}
-	gs.open.Scan(func(lane int64, g *group) bool {
+	sorted.AsMap(&gs.open).Scan(func(lane int64, g *group) bool {
 		own := *g
 		own.locks = slices.Clone(g.locks)
-		c.open.Load(lane, &own)
+		sorted.AsMap(&c.open).Load(lane, &own)
 		return true
 	})
 	return c

@@ -7,27 +7,28 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // kept lists messages that must stay on disk although the shard's state may not need them: those that a seed has delivered to a
 // mirror ahead of their state, and those of a fork point. They have no effect on the results of queue operations.
 type kept struct {
-	lanes    btree.Map[int64, spans]
-	prepared btree.Map[api.MsgID, PreparedMessage]
+	lanes    sorted.Map[int64, spans]
+	prepared sorted.Map[api.MsgID, PreparedMessage]
 }
 
 func (k *kept) copy() *kept {
 	if k == nil {
 		return nil
 	}
-	return &kept{*k.lanes.Copy(), *k.prepared.Copy()}
+	return &kept{sorted.CopyMap(&k.lanes), sorted.CopyMap(&k.prepared)}
 }
 
 func (k *kept) findPrepared(id api.MsgID) (PreparedMessage, bool) {
 	if k == nil {
 		return PreparedMessage{}, false
 	}
-	return k.prepared.Get(id)
+	return sorted.AsMap(&k.prepared).Get(id)
 }
 
 func (s *Shard) keeping() *kept {
@@ -41,7 +42,7 @@ func (s *Shard) keeping() *kept {
 // positions of a lane must arrive in ascending order.
 func (s *Shard) Keep(due int64, seq, n uint64) (had uint64) {
 	l, _ := s.Lane(due)
-	old, _ := s.keeping().lanes.Get(due)
+	old, _ := sorted.AsMap(&s.keeping().lanes).Get(due)
 	from := max(seq, l.Tail)
 	if len(old.list) > 0 {
 		from = max(from, old.list[len(old.list)-1].hi)
@@ -49,7 +50,7 @@ func (s *Shard) Keep(due int64, seq, n uint64) (had uint64) {
 	if from >= seq+n || seq > maxPosition-n {
 		return n
 	}
-	s.kept.lanes.Set(due, old.with(spans{[]span{{from, seq + n}}, seq + n - from}))
+	sorted.AsMap(&s.kept.lanes).Set(due, old.with(spans{[]span{{from, seq + n}}, seq + n - from}))
 	return from - seq
 }
 
@@ -58,7 +59,7 @@ func (s *Shard) KeepPrepared(h PreparedMessage) bool {
 	if _, had := s.locationOf(h.ID); had {
 		return false
 	}
-	s.keeping().prepared.Set(h.ID, h)
+	sorted.AsMap(&s.keeping().prepared).Set(h.ID, h)
 	return true
 }
 
@@ -73,11 +74,11 @@ func (s *Shard) locationOf(id api.MsgID) (PreparedMessage, bool) {
 // KeepLive replaces the kept messages with the positions that Live visits now.
 func (s *Shard) KeepLive() { s.kept = &kept{lanes: *s.liveLanes()} }
 
-func (s *Shard) liveLanes() *btree.Map[int64, spans] {
-	lanes := new(btree.Map[int64, spans])
+func (s *Shard) liveLanes() *sorted.Map[int64, spans] {
+	lanes := new(sorted.Map[int64, spans])
 	s.Live(func(lane int64, lo, hi uint64) bool {
-		old, _ := lanes.Get(lane)
-		lanes.Set(lane, old.with(spans{[]span{{lo, hi}}, hi - lo}))
+		old, _ := sorted.AsMap(lanes).Get(lane)
+		sorted.AsMap(lanes).Set(lane, old.with(spans{[]span{{lo, hi}}, hi - lo}))
 		return true
 	})
 	return lanes
@@ -92,8 +93,8 @@ func (s *Shard) Stored(yield func(lane int64, lo, hi uint64) bool) {
 		s.Live(yield)
 		return
 	}
-	all := s.kept.lanes.Copy()
-	s.liveLanes().Scan(func(lane int64, live spans) bool {
+	all := sorted.AsMap(&s.kept.lanes).Copy()
+	sorted.AsMap(s.liveLanes()).Scan(func(lane int64, live spans) bool {
 		old, _ := all.Get(lane)
 		all.Set(lane, union(old, live))
 		return true
@@ -116,14 +117,14 @@ func (s *Shard) StoredPrepared(yield func(PreparedMessage) bool) {
 		}
 	}
 	if s.kept != nil {
-		s.kept.prepared.Scan(func(_ api.MsgID, h PreparedMessage) bool { return yield(h) })
+		sorted.AsMap(&s.kept.prepared).Scan(func(_ api.MsgID, h PreparedMessage) bool { return yield(h) })
 	}
 }
 
 // neededWithKept implements Needed for a shard that has kept messages.
 func (s *Shard) neededWithKept(yield func(lane int64, from uint64) bool) {
 	var first btree.Map[int64, uint64]
-	s.kept.lanes.Scan(func(lane int64, of spans) bool {
+	sorted.AsMap(&s.kept.lanes).Scan(func(lane int64, of spans) bool {
 		first.Load(lane, of.list[0].lo)
 		return true
 	})
@@ -144,13 +145,13 @@ func (s *Shard) AppendKept(b []byte) []byte {
 	if s.kept == nil {
 		return append(b, 0, 0)
 	}
-	b = appendNumbers(b, uint64(s.kept.lanes.Len()))
-	s.kept.lanes.Scan(func(lane int64, of spans) bool {
+	b = appendNumbers(b, uint64(sorted.AsMap(&s.kept.lanes).Len()))
+	sorted.AsMap(&s.kept.lanes).Scan(func(lane int64, of spans) bool {
 		b = appendSpans(appendNumbers(b, uint64(lane)), of)
 		return true
 	})
-	b = appendNumbers(b, uint64(s.kept.prepared.Len()))
-	s.kept.prepared.Scan(func(_ api.MsgID, h PreparedMessage) bool {
+	b = appendNumbers(b, uint64(sorted.AsMap(&s.kept.prepared).Len()))
+	sorted.AsMap(&s.kept.prepared).Scan(func(_ api.MsgID, h PreparedMessage) bool {
 		b = appendNumbers(b, uint64(h.ID), h.Index, uint64(h.Slot), uint64(h.Bytes), uint64(h.Sent))
 		return true
 	})
@@ -166,10 +167,10 @@ func (s *Shard) ReadKept(r *codec.Reader) {
 			r.Fail()
 			return
 		}
-		s.keeping().lanes.Set(lane, of)
+		sorted.AsMap(&s.keeping().lanes).Set(lane, of)
 	}
 	for n := r.Count(5); n > 0; n-- {
 		h := PreparedMessage{ID: api.MsgID(r.Uvarint()), Index: r.Uvarint(), Slot: readUint16(r), Bytes: uint32(r.UpTo(math.MaxUint32)), Sent: r.Int()}
-		s.keeping().prepared.Set(h.ID, h)
+		sorted.AsMap(&s.keeping().prepared).Set(h.ID, h)
 	}
 }

@@ -3,15 +3,15 @@ package queue
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // lockDeadlines indexes the flights by deadline. Flights with the same deadline share one entry, and those delivered together form
 // one span of counters in it, so a hundred messages of one receive cost as much as one. When a flight is removed early or gets
 // another deadline, only the entry's count drops. The entry is deleted with its last flight.
 type lockDeadlines struct {
-	at   btree.Map[int64, *deadlineEntry] // by deadline
-	last *deadlineEntry                   // the entry of at that was used last; nil: none
+	at   sorted.Map[int64, *deadlineEntry] // by deadline
+	last *deadlineEntry                    // the entry of at that was used last; nil: none
 }
 
 // deadlineEntry holds the flights with one deadline.
@@ -27,7 +27,7 @@ type deadlineEntry struct {
 // find returns the entry for a deadline, or nil.
 func (e *lockDeadlines) find(deadline int64) *deadlineEntry {
 	if e.last == nil || e.last.deadline != deadline {
-		e.last, _ = e.at.Get(deadline)
+		e.last, _ = sorted.AsMap(&e.at).Get(deadline)
 	}
 	return e.last
 }
@@ -38,7 +38,7 @@ func (e *lockDeadlines) add(deadline int64, counter uint64) {
 	if at == nil {
 		at = &deadlineEntry{deadline: deadline}
 		at.spans = at.one[:0]
-		e.at.Set(deadline, at)
+		sorted.AsMap(&e.at).Set(deadline, at)
 		e.last = at
 	}
 	at.n++
@@ -79,7 +79,7 @@ func (e *lockDeadlines) remove(deadline int64) {
 	at := e.find(deadline)
 	at.n--
 	if at.n == 0 {
-		e.at.Delete(deadline)
+		sorted.AsMap(&e.at).Delete(deadline)
 		e.last = nil
 	}
 }
@@ -87,7 +87,7 @@ func (e *lockDeadlines) remove(deadline int64) {
 // next removes and returns the first counter whose deadline is not after now. Its flight may be gone already, or have another
 // deadline.
 func (e *lockDeadlines) next(now int64) (counter uint64, deadline int64, ok bool) {
-	_, at, ok := e.at.Min()
+	_, at, ok := sorted.AsMap(&e.at).Min()
 	if !ok || at.deadline > now {
 		return 0, 0, false
 	}
@@ -103,7 +103,7 @@ func (e *lockDeadlines) next(now int64) (counter uint64, deadline int64, ok bool
 // until visits, by (deadline, counter), the counters whose deadline is not after now, until visit returns false; the
 // flights of some may have gone, or have another deadline.
 func (e *lockDeadlines) until(now int64, visit func(counter uint64, deadline int64) bool) {
-	e.at.Scan(func(deadline int64, at *deadlineEntry) bool {
+	sorted.AsMap(&e.at).Scan(func(deadline int64, at *deadlineEntry) bool {
 		if deadline > now {
 			return false
 		}
@@ -120,7 +120,7 @@ func (e *lockDeadlines) until(now int64, visit func(counter uint64, deadline int
 
 // count returns the number of flights whose deadline is not after now.
 func (e *lockDeadlines) count(now int64) (n int) {
-	e.at.Scan(func(deadline int64, at *deadlineEntry) bool {
+	sorted.AsMap(&e.at).Scan(func(deadline int64, at *deadlineEntry) bool {
 		if deadline > now {
 			return false
 		}
@@ -132,7 +132,7 @@ func (e *lockDeadlines) count(now int64) (n int) {
 
 // after gives the first deadline after now, 0 if there is none.
 func (e *lockDeadlines) after(now int64) (next int64) {
-	e.at.Ascend(now, func(deadline int64, _ *deadlineEntry) bool {
+	sorted.AsMap(&e.at).Ascend(now, func(deadline int64, _ *deadlineEntry) bool {
 		if deadline > now {
 			next = deadline
 		}

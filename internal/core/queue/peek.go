@@ -8,6 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/delay"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // View is a read-only view of a shard at one moment, from a starting position on. Creating a view is cheap however large the shard
@@ -84,7 +85,7 @@ func (s *Shard) View(now int64, state api.State, from *command.LaneSeq, back boo
 	if v.has(api.StateReady) || v.has(api.StateDeleted) {
 		v.returned = s.returned
 		if s.returned.tree != nil {
-			v.returned.tree = s.returned.tree.Copy()
+			v.returned.tree = sorted.CopyTree(s.returned.tree)
 		}
 	}
 	if v.has(api.StateDead) || v.has(api.StateDeleted) {
@@ -198,14 +199,14 @@ func (s *Shard) ahead(v *View) (list []lane) {
 	}
 	n = 0
 	if v.back {
-		d.lanes.Descend(hi, own)
+		sorted.AsMap(&d.lanes).Descend(hi, own)
 		n = 0
 		d.spent.before(hi, take)
 		return list
 	}
-	d.lanes.Ascend(lo, own)
+	sorted.AsMap(&d.lanes).Ascend(lo, own)
 	n = 0
-	for w := d.spent.from(lo); w.lane.id != 0 && take(&w.lane); w.next() {
+	for w := walkSpent(&d.spent, lo); w.lane.id != 0 && take(&w.lane); w.next() {
 	}
 	return list
 }
@@ -352,7 +353,7 @@ func (v *View) listed(add func(ViewRun)) {
 		visit(s)
 	}
 	if v.prepared != nil {
-		v.prepared.all.Scan(func(h preparedEntry) bool {
+		sorted.AsTree(v.prepared.all).Scan(func(h preparedEntry) bool {
 			visit(ViewRun{LaneSeq: command.LaneSeq{Lane: PreparedLane, Seq: uint64(h.id)}, N: 1, State: api.StatePrepared, Prepared: h.public()})
 			return true
 		})

@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/event"
-	"github.com/tidwall/btree"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // preparedEntry is one prepared message: it is stored, but has no position until it is committed. Its id gives its location, unless
@@ -69,18 +69,17 @@ func (m dueEntry) before(o dueEntry) bool { return m.at < o.at || m.at == o.at &
 //
 // Invariant: asks indexes the messages in phase toAsk, waits those in lastWait, and undecided counts the others.
 type prepared struct {
-	all       *btree.BTreeG[preparedEntry]
-	asks      *btree.BTreeG[dueEntry]
-	waits     *btree.BTreeG[dueEntry]
+	all       *sorted.Tree[preparedEntry]
+	asks      *sorted.Tree[dueEntry]
+	waits     *sorted.Tree[dueEntry]
 	undecided uint64
 }
 
 func newPrepared() *prepared {
-	o := btree.Options{NoLocks: true}
 	return &prepared{
-		all:   btree.NewBTreeGOptions(func(a, b preparedEntry) bool { return a.id < b.id }, o),
-		asks:  btree.NewBTreeGOptions(dueEntry.before, o),
-		waits: btree.NewBTreeGOptions(dueEntry.before, o),
+		all:   sorted.NewTree(func(a, b preparedEntry) bool { return a.id < b.id }),
+		asks:  sorted.NewTree(dueEntry.before),
+		waits: sorted.NewTree(dueEntry.before),
 	}
 }
 
@@ -88,16 +87,16 @@ func (p *prepared) len() int {
 	if p == nil {
 		return 0
 	}
-	return p.all.Len()
+	return sorted.AsTree(p.all).Len()
 }
 
 func (p *prepared) put(h preparedEntry) {
-	p.all.Set(h)
+	sorted.AsTree(p.all).Set(h)
 	switch h.phase {
 	case toAsk:
-		p.asks.Set(dueEntry{h.next, h.id})
+		sorted.AsTree(p.asks).Set(dueEntry{h.next, h.id})
 	case lastWait:
-		p.waits.Set(dueEntry{h.next, h.id})
+		sorted.AsTree(p.waits).Set(dueEntry{h.next, h.id})
 	default:
 		p.undecided++
 	}
@@ -107,14 +106,14 @@ func (p *prepared) take(id api.MsgID) (h preparedEntry, ok bool) {
 	if p == nil {
 		return h, false
 	}
-	if h, ok = p.all.Delete(preparedEntry{id: id}); !ok {
+	if h, ok = sorted.AsTree(p.all).Delete(preparedEntry{id: id}); !ok {
 		return h, false
 	}
 	switch h.phase {
 	case toAsk:
-		p.asks.Delete(dueEntry{h.next, id})
+		sorted.AsTree(p.asks).Delete(dueEntry{h.next, id})
 	case lastWait:
-		p.waits.Delete(dueEntry{h.next, id})
+		sorted.AsTree(p.waits).Delete(dueEntry{h.next, id})
 	default:
 		p.undecided--
 	}
@@ -127,7 +126,7 @@ func (p *prepared) settle(now int64, n int) {
 		return
 	}
 	for ; n > 0; n-- {
-		w, ok := p.waits.Min()
+		w, ok := sorted.AsTree(p.waits).Min()
 		if !ok || w.at > now {
 			return
 		}
@@ -208,7 +207,7 @@ func (s *Shard) findPrepared(id api.MsgID) (preparedEntry, bool) {
 	if s.prepared == nil {
 		return preparedEntry{}, false
 	}
-	return s.prepared.all.Get(preparedEntry{id: id})
+	return sorted.AsTree(s.prepared.all).Get(preparedEntry{id: id})
 }
 
 // DueQueries visits the prepared messages that are due for a query at now, the longest overdue first, until yield returns false.
@@ -216,7 +215,7 @@ func (s *Shard) DueQueries(now int64, yield func(id api.MsgID, origin api.Origin
 	if s.prepared == nil {
 		return
 	}
-	s.prepared.asks.Scan(func(m dueEntry) bool {
+	sorted.AsTree(s.prepared.asks).Scan(func(m dueEntry) bool {
 		h, _ := s.findPrepared(m.id)
 		return m.at <= now && yield(m.id, h.origin)
 	})
@@ -227,7 +226,7 @@ func (s *Shard) NextQuery() int64 {
 	if s.prepared == nil {
 		return 0
 	}
-	m, _ := s.prepared.asks.Min()
+	m, _ := sorted.AsTree(s.prepared.asks).Min()
 	return m.at
 }
 
@@ -237,7 +236,7 @@ func (s *Shard) NextUndecided(now int64) (at int64) {
 	if s.prepared == nil || now == math.MaxInt64 {
 		return 0
 	}
-	s.prepared.waits.Ascend(dueEntry{at: now + 1}, func(m dueEntry) bool {
+	sorted.AsTree(s.prepared.waits).Ascend(dueEntry{at: now + 1}, func(m dueEntry) bool {
 		at = m.at
 		return false
 	})
@@ -253,13 +252,13 @@ func (s *Shard) Prepared(now int64) (all, undecided int64) {
 		return 0, 0
 	}
 	undecided = int64(s.prepared.undecided)
-	s.prepared.waits.Scan(func(m dueEntry) bool {
+	sorted.AsTree(s.prepared.waits).Scan(func(m dueEntry) bool {
 		if m.at <= now {
 			undecided++
 		}
 		return m.at <= now
 	})
-	return int64(s.prepared.all.Len()), undecided
+	return int64(sorted.AsTree(s.prepared.all).Len()), undecided
 }
 
 // over reports whether the message is undecided at now: its producer is no longer queried.
@@ -274,7 +273,7 @@ func (s *Shard) List(now int64, after api.MsgID, undecided bool, max int, out []
 	if s.prepared == nil || after == math.MaxUint64 {
 		return out
 	}
-	s.prepared.all.Ascend(preparedEntry{id: after + 1}, func(h preparedEntry) bool {
+	sorted.AsTree(s.prepared.all).Ascend(preparedEntry{id: after + 1}, func(h preparedEntry) bool {
 		if len(out) == max {
 			return false
 		}
@@ -299,7 +298,7 @@ func (s *Shard) List(now int64, after api.MsgID, undecided bool, max int, out []
 // cannot report them because they have no positions.
 func (s *Shard) EachPrepared(yield func(PreparedMessage) bool) {
 	if s.prepared != nil {
-		s.prepared.all.Scan(func(h preparedEntry) bool { return yield(h.public()) })
+		sorted.AsTree(s.prepared.all).Scan(func(h preparedEntry) bool { return yield(h.public()) })
 	}
 }
 
@@ -308,7 +307,7 @@ func (p *prepared) freeze() *prepared {
 	if p == nil {
 		return nil
 	}
-	return &prepared{all: p.all.Copy()}
+	return &prepared{all: sorted.CopyTree(p.all)}
 }
 
 // appendPrepared appends the snapshot section for prepared messages.
@@ -318,7 +317,7 @@ func (s *Shard) appendPrepared(b []byte) []byte {
 		return b
 	}
 	last := api.MsgID(0)
-	s.prepared.all.Scan(func(h preparedEntry) bool {
+	sorted.AsTree(s.prepared.all).Scan(func(h preparedEntry) bool {
 		b = appendNumbers(b, uint64(h.id-last), uint64(h.bytes), uint64(h.count), uint64(h.interval), uint64(h.next),
 			uint64(h.phase), uint64(h.origin.Node), h.origin.Conn)
 		last = h.id

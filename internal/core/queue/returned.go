@@ -3,9 +3,8 @@ package queue
 import (
 	"cmp"
 
-	"github.com/tidwall/btree"
-
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // run is n messages in consecutive positions of one lane that have the same delivery history.
@@ -35,7 +34,7 @@ func (r run) split(at uint64) (below, above run) {
 // returned holds the messages whose lock ended without a delete, ordered by (lane, position). n is their number. Shard.Receive
 // describes when they are delivered again.
 type returned struct {
-	tree *btree.BTreeG[run] // nil: empty; allocated at first use, because most shards are idle
+	tree *sorted.Tree[run] // nil: empty; allocated at first use, because most shards are idle
 	n    uint64
 
 	inGroups uint64 // the messages in the lanes of groups, which come last
@@ -58,10 +57,10 @@ func (t *returned) add(r run) {
 	}
 	if t.tree == nil {
 		less := func(a, b run) bool { return a.compare(b) < 0 }
-		t.tree = btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
+		t.tree = sorted.NewTree(less)
 	}
 	t.count(r, 1)
-	t.tree.Set(t.joined(r))
+	sorted.AsTree(t.tree).Set(t.joined(r))
 }
 
 // joined removes the runs that are adjacent to r and have the same history, and returns them merged with r. Messages that were
@@ -69,14 +68,14 @@ func (t *returned) add(r run) {
 // insertion.
 func (t *returned) joined(r run) run {
 	var before, after run
-	t.tree.Descend(r, func(v run) bool { before = v; return false })
-	t.tree.Ascend(r, func(v run) bool { after = v; return false })
+	sorted.AsTree(t.tree).Descend(r, func(v run) bool { before = v; return false })
+	sorted.AsTree(t.tree).Ascend(r, func(v run) bool { after = v; return false })
 	if before.continuedBy(r) {
-		t.tree.Delete(before)
+		sorted.AsTree(t.tree).Delete(before)
 		r.seq, r.n = before.seq, before.n+r.n
 	}
 	if r.continuedBy(after) {
-		t.tree.Delete(after)
+		sorted.AsTree(t.tree).Delete(after)
 		r.n += after.n
 	}
 	return r
@@ -90,14 +89,14 @@ func (r run) continuedBy(o run) bool {
 // put reinserts the remainder of a run.
 func (t *returned) put(r run) {
 	if r.n > 0 {
-		t.tree.Set(r)
+		sorted.AsTree(t.tree).Set(r)
 		t.count(r, 1)
 	}
 }
 
 // pop removes and returns the first message, which must exist.
 func (t *returned) pop() run {
-	r, _ := t.tree.PopMin()
+	r, _ := sorted.AsTree(t.tree).PopMin()
 	t.count(r, -1)
 	one, rest := r.split(r.seq + 1)
 	t.put(rest)
@@ -108,11 +107,11 @@ func (t *returned) pop() run {
 func (t *returned) below(lane int64, limit uint64, visit func(run)) {
 	for t.n > 0 {
 		var r run
-		t.tree.Ascend(run{lane: lane}, func(f run) bool { r = f; return false })
+		sorted.AsTree(t.tree).Ascend(run{lane: lane}, func(f run) bool { r = f; return false })
 		if r.n == 0 || r.lane != lane || r.seq >= limit {
 			return
 		}
-		t.tree.Delete(r)
+		sorted.AsTree(t.tree).Delete(r)
 		t.count(r, -1)
 		under, rest := r.split(limit)
 		t.put(rest)
@@ -127,7 +126,7 @@ func (t *returned) within(lane int64, lo, hi uint64, visit func(run)) {
 		if r.n == 0 || r.seq >= hi {
 			return
 		}
-		t.tree.Delete(r)
+		sorted.AsTree(t.tree).Delete(r)
 		t.count(r, -1)
 		under, rest := r.split(lo)
 		taken, above := rest.split(hi)
@@ -141,12 +140,12 @@ func (t *returned) within(lane int64, lo, hi uint64, visit func(run)) {
 // firstFrom returns the lane's first run that has a position at or after seq, or an empty run if there is none.
 func (t *returned) firstFrom(lane int64, seq uint64) (found run) {
 	at := run{lane: lane, seq: seq}
-	t.tree.Descend(at, func(r run) bool { found = r; return false })
+	sorted.AsTree(t.tree).Descend(at, func(r run) bool { found = r; return false })
 	if found.lane == lane && found.seq+found.n > seq {
 		return found
 	}
 	found = run{}
-	t.tree.Ascend(at, func(r run) bool { found = r; return false })
+	sorted.AsTree(t.tree).Ascend(at, func(r run) bool { found = r; return false })
 	if found.lane != lane {
 		return run{}
 	}
@@ -158,7 +157,7 @@ func (t *returned) eachOf(lane int64, visit func(run)) {
 	if t.tree == nil {
 		return
 	}
-	t.tree.Ascend(run{lane: lane}, func(r run) bool {
+	sorted.AsTree(t.tree).Ascend(run{lane: lane}, func(r run) bool {
 		if r.lane == lane {
 			visit(r)
 		}
@@ -169,6 +168,6 @@ func (t *returned) eachOf(lane int64, visit func(run)) {
 // each visits all runs in order.
 func (t *returned) each(visit func(run)) {
 	if t.tree != nil {
-		t.tree.Scan(func(r run) bool { visit(r); return true })
+		sorted.AsTree(t.tree).Scan(func(r run) bool { visit(r); return true })
 	}
 }

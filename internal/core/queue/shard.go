@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/delay"
 	"github.com/opencmq/cmq/internal/core/event"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // Shard is the state of one shard of one queue. All times are cluster time in Unix milliseconds. Package broker guarantees that time
@@ -207,7 +208,7 @@ func (s *Shard) lane(id int64) *lane {
 	case s.delayed == nil:
 		return nil
 	}
-	l, _ := s.delayed.lanes.Get(id)
+	l, _ := sorted.AsMap(&s.delayed.lanes).Get(id)
 	return l
 }
 
@@ -227,7 +228,7 @@ func (s *Shard) touch(id int64) *lane {
 	if l == nil && s.delayed != nil {
 		l = s.delayed.spent.take(id)
 		if l != nil {
-			s.delayed.lanes.Set(id, l)
+			sorted.AsMap(&s.delayed.lanes).Set(id, l)
 		}
 	}
 	return l
@@ -244,7 +245,7 @@ func (s *Shard) open(due int64) *lane {
 		return nil
 	}
 	l := newLane(w)
-	s.delayed.lanes.Set(due, l)
+	sorted.AsMap(&s.delayed.lanes).Set(due, l)
 	return l
 }
 
@@ -272,7 +273,7 @@ func (s *Shard) tidy(l *lane) {
 		return
 	}
 	if l.id != 0 && l.cursor == l.tail && l.live == 0 && (!s.rewinds() || l.deleted() == 0) {
-		s.delayed.lanes.Delete(l.id)
+		sorted.AsMap(&s.delayed.lanes).Delete(l.id)
 		return
 	}
 	s.spend(l)
@@ -281,7 +282,7 @@ func (s *Shard) tidy(l *lane) {
 // spend packs a lane into the spent lanes if it is spent.
 func (s *Shard) spend(l *lane) {
 	if l.isSpent() {
-		s.delayed.lanes.Delete(l.id)
+		sorted.AsMap(&s.delayed.lanes).Delete(l.id)
 		s.delayed.spent.add(l)
 	}
 }
@@ -292,13 +293,13 @@ func (s *Shard) opened() []*lane {
 	list := make([]*lane, 1, 1+s.delayed.opened())
 	list[0] = &s.main
 	if s.delayed != nil {
-		s.delayed.lanes.Scan(func(_ int64, l *lane) bool {
+		sorted.AsMap(&s.delayed.lanes).Scan(func(_ int64, l *lane) bool {
 			list = append(list, l)
 			return true
 		})
 	}
 	if s.groups != nil {
-		s.groups.open.Scan(func(_ int64, g *group) bool {
+		sorted.AsMap(&s.groups.open).Scan(func(_ int64, g *group) bool {
 			list = append(list, &g.lane)
 			return true
 		})

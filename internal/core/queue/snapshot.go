@@ -11,6 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/delay"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // The snapshot format of a shard. All numbers are varints of encoding/binary:
@@ -169,7 +170,7 @@ func (s *Shard) adoptLane(l lane) {
 	if s.rewinds() && l.isSpent() { // enlist takes it out again if it turns out to have live messages
 		d.spent.add(&l)
 	} else if l.cursor != l.low || l.age != l.low || l.holes != nil || l.pending() == 0 {
-		d.lanes.Set(l.id, &l)
+		sorted.AsMap(&d.lanes).Set(l.id, &l)
 	}
 }
 
@@ -316,7 +317,7 @@ func (s *Shard) consistent() bool {
 		}
 	}
 	if s.delayed != nil {
-		for w := s.delayed.spent.from(0); w.lane.id != 0; w.next() {
+		for w := walkSpent(&s.delayed.spent, 0); w.lane.id != 0; w.next() {
 			if w.lane.tail > s.sent {
 				return false
 			}

@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // spent is compact storage for spent lanes: delayed lanes whose messages are all deleted and can all be rewound. There is one for
@@ -15,9 +16,9 @@ import (
 // Most spent lanes never change again until they leave the rewind window. Here each takes about six bytes, and the totals are known
 // without a scan. A lane is taken out before it is changed.
 type spent struct {
-	pages   btree.Map[int64, spentPage] // by the first lane's due
-	n       int                         // lanes
-	deleted uint64                      // messages that a rewind can restore
+	pages   sorted.Map[int64, spentPage] // by the first lane's due
+	n       int                          // lanes
+	deleted uint64                       // messages that a rewind can restore
 }
 
 // spentPage holds several lanes, ordered by due time. Pages are never modified in place, so copies may share them.
@@ -72,12 +73,12 @@ func (p spentPage) at(due int64) (head spentPage, before, l lane, rest spentPage
 
 // page returns the page to which a lane belongs, or nil if there are no pages.
 func (p *spent) page(due int64) (first int64, at spentPage) {
-	p.pages.Descend(due, func(k int64, v spentPage) bool {
+	sorted.AsMap(&p.pages).Descend(due, func(k int64, v spentPage) bool {
 		first, at = k, v
 		return false
 	})
 	if at == nil {
-		first, at, _ = p.pages.Min()
+		first, at, _ = sorted.AsMap(&p.pages).Min()
 	}
 	return first, at
 }
@@ -86,10 +87,10 @@ func (p *spent) page(due int64) (first int64, at spentPage) {
 func (p *spent) put(old int64, with spentPage) {
 	first, _ := with.next(&lane{})
 	if first.id != old {
-		p.pages.Delete(old)
+		sorted.AsMap(&p.pages).Delete(old)
 	}
 	if len(with) > 0 {
-		p.pages.Set(first.id, with)
+		sorted.AsMap(&p.pages).Set(first.id, with)
 	}
 }
 
@@ -129,7 +130,7 @@ func (p *spent) take(due int64) *lane {
 
 // get returns a lane, or nil if it is not stored.
 func (p *spent) get(due int64) *lane {
-	if w := p.from(due); due != 0 && w.lane.id == due {
+	if w := walkSpent(p, due); due != 0 && w.lane.id == due {
 		return &w.lane
 	}
 	return nil
@@ -137,7 +138,7 @@ func (p *spent) get(due int64) *lane {
 
 // before visits the lanes that fell due at or before due, the last one first, until visit returns false.
 func (p *spent) before(due int64, visit func(*lane) bool) {
-	p.pages.Descend(due, func(_ int64, page spentPage) bool {
+	sorted.AsMap(&p.pages).Descend(due, func(_ int64, page spentPage) bool {
 		var lanes []lane
 		for l, rest := page.next(&lane{}); l.id != 0 && l.id <= due; l, rest = rest.next(&l) {
 			lanes = append(lanes, l)
@@ -155,14 +156,14 @@ func (p *spent) before(due int64, visit func(*lane) bool) {
 func (p *spent) resetAges() {
 	old := *p
 	*p = spent{}
-	for w := old.from(0); w.lane.id != 0; w.next() {
+	for w := walkSpent(&old, 0); w.lane.id != 0; w.next() {
 		w.lane.age = w.lane.low
 		p.add(&w.lane)
 	}
 }
 
 // copy returns a copy that another goroutine may read.
-func (p *spent) copy() spent { return spent{*p.pages.Copy(), p.n, p.deleted} }
+func (p *spent) copy() spent { return spent{sorted.CopyMap(&p.pages), p.n, p.deleted} }
 
 // spentWalk iterates over spent lanes by due time.
 type spentWalk struct {
@@ -171,10 +172,10 @@ type spentWalk struct {
 	pages btree.MapIter[int64, spentPage]
 }
 
-// from begins a walk at the first lane that fell due at or after due.
-func (p *spent) from(due int64) (w spentWalk) {
+// walkSpent begins a walk at the first lane that fell due at or after due.
+func walkSpent(p *spent, due int64) (w spentWalk) {
 	first, _ := p.page(due)
-	w.pages = p.pages.Iter()
+	w.pages = sorted.AsMap(&p.pages).Iter()
 	if w.pages.Seek(first) {
 		w.rest = w.pages.Value()
 		for w.next(); w.lane.id != 0 && w.lane.id < due; w.next() {

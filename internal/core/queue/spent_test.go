@@ -42,7 +42,7 @@ func TestSpentLanesAgreeWithAMap(t *testing.T) {
 		table.resetAges()
 		dues := slices.Sorted(maps.Keys(model))
 		for i := range dues {
-			w, young := copied.from(dues[i]-1), table.from(dues[i])
+			w, young := walkSpent(&copied, dues[i]-1), walkSpent(&table, dues[i])
 			if w.lane.id != dues[i] {
 				w.next()
 			}

@@ -3,6 +3,7 @@ package queue
 import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/event"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // The operations of this file implement the rules in which Amazon SQS differs from CMQ. They do not depend on the feature level in
@@ -47,7 +48,7 @@ func (s *Shard) deadLetterExhausted(limit int) {
 	}
 	var exhausted []run
 	deliverable := uint64(0)
-	s.returned.tree.Scan(func(r run) bool {
+	sorted.AsTree(s.returned.tree).Scan(func(r run) bool {
 		if s.exceedsReceives(r.count) {
 			exhausted = append(exhausted, r)
 		} else {

@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/delay"
 	"github.com/opencmq/cmq/internal/core/meter"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // Status counts the shard's messages as they are at now, which must not be before the last operation.
@@ -24,7 +25,7 @@ func (s *Shard) Status(now int64) api.ShardStatus {
 	if s.rewinds() {
 		st.Rewindable = int64(s.main.deleted() + s.groups.totals().deleted)
 		if s.delayed != nil {
-			s.delayed.lanes.Scan(func(_ int64, l *lane) bool {
+			sorted.AsMap(&s.delayed.lanes).Scan(func(_ int64, l *lane) bool {
 				st.Rewindable += int64(l.deleted())
 				return true
 			})
@@ -192,7 +193,7 @@ func (s *Shard) Lanes(yield func(LaneInfo) bool) {
 func (s *Shard) Undeleted(yield func(LaneInfo) bool) {
 	s.refreshOldest()
 	if yield(s.info(&s.main)) && s.delayed != nil {
-		s.merge(s.delayed.unspent(), 0, func(l *lane) bool { return yield(s.info(l)) })
+		mergeLanes(s, walkUnspent(s.delayed), 0, func(l *lane) bool { return yield(s.info(l)) })
 	}
 }
 
@@ -202,7 +203,7 @@ func (s *Shard) UndeletedGroups(yield func(LaneInfo) bool) {
 	if s.groups == nil {
 		return
 	}
-	open := s.groups.open.Iter()
+	open := sorted.AsMap(&s.groups.open).Iter()
 	more := open.First()
 	s.groups.table.from(0, func(r *groupRecord) bool {
 		if more && open.Key() == r.lane {
@@ -235,11 +236,11 @@ func (s *Shard) ungroupedFrom(due int64, yield func(*lane) bool) bool {
 	if due <= 0 && !yield(&s.main) {
 		return false
 	}
-	return s.delayed == nil || s.merge(s.delayed.from(due), due, yield)
+	return s.delayed == nil || mergeLanes(s, walkLanes(s.delayed, due), due, yield)
 }
 
-// merge visits, by due time, the lanes of the walk and the lanes from due on that have no state of their own.
-func (s *Shard) merge(own walk, due int64, yield func(*lane) bool) bool {
+// mergeLanes visits, by due time, the lanes of the walk and the lanes from due on that have no state of their own.
+func mergeLanes(s *Shard, own walk, due int64, yield func(*lane) bool) bool {
 	going := true
 	next := func(l *lane) {
 		going = yield(l)

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // TestFlightsAgreeWithAMap drives the in-flight table through growth, deletes in every order, compaction and expiry, and compares it
@@ -197,8 +198,8 @@ func TestFlightsReleaseMemory(t *testing.T) {
 	for i := 0; i < len(table.pages); i += table.places(table.pages[i]) {
 		slots += len(table.pages[i].slots)
 	}
-	if table.n != many/1000 || slots > 32*table.n || len(table.pages) > table.n || table.deadlines.at.Len() != table.n {
-		t.Fatalf("%d flights hold %d slots in %d pages and %d ends", table.n, slots, len(table.pages), table.deadlines.at.Len())
+	if table.n != many/1000 || slots > 32*table.n || len(table.pages) > table.n || sorted.AsMap(&table.deadlines.at).Len() != table.n {
+		t.Fatalf("%d flights hold %d slots in %d pages and %d ends", table.n, slots, len(table.pages), sorted.AsMap(&table.deadlines.at).Len())
 	}
 }
 
