@@ -36,8 +36,9 @@ var mayImport = map[string][]string{
 	"internal/iam/policy":   {"internal/api", "internal/base/nearest"},
 	"internal/iam/quota":    {"internal/api", "internal/base/clock", "internal/base/codec"},
 
-	"internal/core/filterpolicy": {"internal/api"},
-	"internal/core/sorted":       {},
+	"internal/core/filterpolicy":   {"internal/api"},
+	"internal/core/sorted":         {},
+	"internal/core/meta/sortedmap": {"internal/core/sorted"},
 
 	"internal/core/command": {"internal/api", "internal/base/codec", "internal/base/mutant"},
 	"internal/core/delay":   {"internal/api", "internal/base/mutant", "internal/core/sorted"},
@@ -47,7 +48,7 @@ var mayImport = map[string][]string{
 	"internal/core/queue":   {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/event", "internal/core/sorted"},
 	"internal/core/topic":   {"internal/api", "internal/base/mutant", "internal/core/filterpolicy"},
 	"internal/core/broker":  {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/command", "internal/core/delay", "internal/core/meter", "internal/core/outbox", "internal/core/queue", "internal/core/topic", "internal/core/event", "internal/core/filterpolicy", "internal/core/sorted"},
-	"internal/core/meta":    {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/filterpolicy", "internal/core/outbox", "internal/core/sorted"},
+	"internal/core/meta":    {"internal/api", "internal/base/codec", "internal/base/mutant", "internal/core/filterpolicy", "internal/core/outbox", "internal/core/meta/sortedmap"},
 
 	"internal/store":              {"internal/base/codec", "internal/base/vfs", "internal/base/mutant", "internal/store/..."},
 	"internal/store/segment":      {"internal/base/codec", "internal/base/vfs", "internal/base/mutant"},

@@ -1,6 +1,9 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
+)
 
 // maxAccounts is the maximum number of accounts in a cluster. CreateAccount fails beyond it with api.ErrPermissionsLimit.
 const maxAccounts = 10_000
@@ -84,7 +87,7 @@ func (s *State) changedPermissions() {
 }
 
 func (c *CreateAccount) execute(s *State) Result {
-	_, user := s.users.Get(c.Account.Number)
+	_, user := sortedmap.Get(s.users, c.Account.Number)
 	switch old := s.Account(c.Account.Number); {
 	case !validAccount(&c.Account):
 		return Result{Err: api.ErrParameters}
@@ -92,11 +95,11 @@ func (c *CreateAccount) execute(s *State) Result {
 		return Result{}
 	case old != nil || user || s.accountNamed(c.Account.Name) != nil:
 		return Result{Err: api.ErrAccountExists}
-	case s.accounts.Len() >= maxAccounts:
+	case sortedmap.Len(s.accounts) >= maxAccounts:
 		return Result{Err: api.ErrPermissionsLimit}
 	}
 	a := c.Account
-	s.accounts.Set(a.Number, &a)
+	sortedmap.Set(s.accounts, a.Number, &a)
 	s.changedPermissions()
 	return Result{}
 }
@@ -126,7 +129,7 @@ func (s *State) changeAccount(number string, change func(*api.Account)) Result {
 	if a == *old {
 		return Result{}
 	}
-	s.accounts.Set(a.Number, &a)
+	sortedmap.Set(s.accounts, a.Number, &a)
 	s.changedPermissions()
 	return Result{}
 }
@@ -140,21 +143,21 @@ func (c *DeleteAccount) execute(s *State) Result {
 	case lenOf(s.owned, c.Number)+lenOf(s.topicsOf, c.Number) > 0:
 		return Result{Err: api.ErrAccountInUse}
 	}
-	for _, u := range s.users.Values() {
+	for _, u := range sortedmap.Values(s.users) {
 		if u.Account == c.Number || u.HomeAccount == c.Number {
 			s.dropUser(u)
 		}
 	}
-	for _, k := range s.keys.Values() {
+	for _, k := range sortedmap.Values(s.keys) {
 		if k.Owner == c.Number {
 			s.dropKey(k.ID)
 		}
 	}
 	for _, p := range s.policiesOf(c.Number) {
-		s.policies.Delete(nameKey(p.Account, p.Name))
+		sortedmap.Delete(s.policies, nameKey(p.Account, p.Name))
 	}
 	for _, x := range s.SharedWith(c.Number) {
-		s.shares.Delete(shareKey(x.With, x.Topic, x.As))
+		sortedmap.Delete(s.shares, shareKey(x.With, x.Topic, x.As))
 	}
 	s.dropAccount(c.Number)
 	s.changedPermissions()
@@ -163,7 +166,7 @@ func (c *DeleteAccount) execute(s *State) Result {
 
 // dropAccount removes the record of an account and its alarm settings, and keeps its name.
 func (s *State) dropAccount(number string) {
-	if a, found := s.accounts.Delete(number); found && number != api.FirstAccount {
+	if a, found := sortedmap.Delete(s.accounts, number); found && number != api.FirstAccount {
 		s.keepName(number, formerName{Name: a.Name, Account: true})
 		s.dropAlarmSettings(number)
 	}
@@ -171,7 +174,7 @@ func (s *State) dropAccount(number string) {
 
 // Account returns the account with the given number, or nil if there is none.
 func (t *tables) Account(number string) *api.Account {
-	if a, ok := t.accounts.Get(number); ok {
+	if a, ok := sortedmap.Get(t.accounts, number); ok {
 		return a
 	}
 	if number == api.FirstAccount {
@@ -182,10 +185,10 @@ func (t *tables) Account(number string) *api.Account {
 
 // Accounts returns all accounts, ordered by number.
 func (t *tables) Accounts() (list []*api.Account) {
-	if _, stored := t.accounts.Get(api.FirstAccount); !stored {
+	if _, stored := sortedmap.Get(t.accounts, api.FirstAccount); !stored {
 		list = append(list, t.Account(api.FirstAccount))
 	}
-	return append(list, t.accounts.Values()...)
+	return append(list, sortedmap.Values(t.accounts)...)
 }
 
 func (t *tables) accountNamed(name string) *api.Account {
@@ -198,7 +201,7 @@ func (t *tables) accountNamed(name string) *api.Account {
 }
 
 func (t *tables) quotasOfAccount(number string) api.AccountQuotas {
-	if a, ok := t.accounts.Get(number); ok {
+	if a, ok := sortedmap.Get(t.accounts, number); ok {
 		return a.Quotas
 	}
 	return api.AccountQuotas{}

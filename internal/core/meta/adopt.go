@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // AdoptRecords applies global records from the site that owns the metadata, in the order given. It creates the same shard tasks that
@@ -114,7 +115,7 @@ func (s *State) putRecord(x GlobalRecord) bool {
 		if !validAccount(v) {
 			return false
 		}
-		s.accounts.Set(v.Number, v)
+		sortedmap.Set(s.accounts, v.Number, v)
 	case *api.User:
 		if sameName := s.userNamed(v.Account, v.Name); s.Account(v.Account) == nil || sameName != nil && sameName.Number != v.Number {
 			return false
@@ -122,14 +123,14 @@ func (s *State) putRecord(x GlobalRecord) bool {
 		s.dropRecord(x)
 		s.putUser(v)
 	case *api.Policy:
-		s.policies.Set(nameKey(v.Account, v.Name), v)
+		sortedmap.Set(s.policies, nameKey(v.Account, v.Name), v)
 	case *api.AccessKey:
-		if known := s.keys.Set(v.ID, v); !known {
-			s.histories.Set(v.ID, &KeyHistory{Created: s.nowTime()})
+		if known := sortedmap.Set(s.keys, v.ID, v); !known {
+			sortedmap.Set(s.histories, v.ID, &KeyHistory{Created: s.nowTime()})
 		}
 		s.unmarkLocalKey(v.ID)
 	case *api.Sharing:
-		s.shares.Set(shareKey(v.With, v.Topic, v.As), v)
+		sortedmap.Set(s.shares, shareKey(v.With, v.Topic, v.As), v)
 	}
 	s.permissions++
 	return true
@@ -140,20 +141,20 @@ func (s *State) putRecord(x GlobalRecord) bool {
 func (s *State) dropRecord(x GlobalRecord) bool {
 	switch v := x.Value.(type) {
 	case *api.Queue:
-		if q, ok := s.queues.Get(v.ID); ok {
+		if q, ok := sortedmap.Get(s.queues, v.ID); ok {
 			s.unbindAll(q.ID)
 			s.dropQueue(q)
 		}
 		return true
 	case *api.Topic:
-		topic, ok := s.topics.Get(v.ID)
+		topic, ok := sortedmap.Get(s.topics, v.ID)
 		if ok && lenOf(s.subscribed, v.ID) == 0 {
 			s.dropTopic(topic)
 		}
 		return lenOf(s.subscribed, v.ID) == 0
 	case *api.Subscription:
-		if sub, ok := s.subscriptions.Get(v.ID); ok {
-			topic, _ := s.topics.Get(sub.Topic)
+		if sub, ok := sortedmap.Get(s.subscriptions, v.ID); ok {
+			topic, _ := sortedmap.Get(s.topics, sub.Topic)
 			s.dropSubscription(topic, sub)
 		}
 		return true
@@ -168,18 +169,18 @@ func (s *State) dropRecord(x GlobalRecord) bool {
 		}
 		s.dropAccount(v.Number)
 	case *api.User:
-		if u, ok := s.users.Delete(v.Number); ok {
-			s.userNames.Delete(nameKey(u.Account, u.Name))
+		if u, ok := sortedmap.Delete(s.users, v.Number); ok {
+			sortedmap.Delete(s.userNames, nameKey(u.Account, u.Name))
 			if x.Deleted { // otherwise putRecord replaces the user
 				s.keepName(u.Number, formerName{Name: u.Name})
 			}
 		}
 	case *api.Policy:
-		s.policies.Delete(nameKey(v.Account, v.Name))
+		sortedmap.Delete(s.policies, nameKey(v.Account, v.Name))
 	case *api.AccessKey:
 		s.dropKey(v.ID)
 	case *api.Sharing:
-		s.shares.Delete(shareKey(v.With, v.Topic, v.As))
+		sortedmap.Delete(s.shares, shareKey(v.With, v.Topic, v.As))
 	}
 	s.permissions++
 	return true
@@ -188,19 +189,19 @@ func (s *State) dropRecord(x GlobalRecord) bool {
 // unbindAll removes every reference to a dead-letter queue from queues and subscriptions. It creates no shard tasks, because the
 // current attributes of those queues and subscriptions arrive in later records.
 func (s *State) unbindAll(dlq api.QueueID) {
-	sources, _ := s.sources.Delete(dlq)
+	sources, _ := sortedmap.Delete(s.sources, dlq)
 	for _, id := range sources {
-		q, _ := s.queues.Get(id)
+		q, _ := sortedmap.Get(s.queues, id)
 		q = new(*q)
 		q.Attributes.DeadLetter.Queue = 0
-		s.queues.Set(id, q)
+		sortedmap.Set(s.queues, id, q)
 	}
 	for _, sub := range valuesByKey(s.deadLetterUsers, dlq, s.subscriptions) {
 		sub = new(*sub)
 		sub.Push.DeadLetter = 0
-		s.subscriptions.Set(sub.ID, sub)
+		sortedmap.Set(s.subscriptions, sub.ID, sub)
 	}
-	s.deadLetterUsers.Delete(dlq)
+	sortedmap.Delete(s.deadLetterUsers, dlq)
 }
 
 // canAdopt reports whether a queue, topic or subscription from the other site may have this id and owner here. exists says that
@@ -211,12 +212,12 @@ func (t *tables) canAdopt(id api.QueueID, exists bool, owner string) bool {
 
 // queueExistsOrZero reports whether id is 0 or the id of an existing queue.
 func (t *tables) queueExistsOrZero(id api.QueueID) bool {
-	_, ok := t.queues.Get(id)
+	_, ok := sortedmap.Get(t.queues, id)
 	return ok || id == 0
 }
 
 func (s *State) adoptQueue(q api.Queue) bool {
-	old, exists := s.queues.Get(q.ID)
+	old, exists := sortedmap.Get(s.queues, q.ID)
 	if sameName := s.find(q.Owner, q.Name); !s.canAdopt(q.ID, exists, q.Owner) || !api.ValidQueueName(q.Name) ||
 		sameName != nil && sameName != old || !s.queueExistsOrZero(q.Attributes.DeadLetter.Queue) {
 		return false
@@ -246,7 +247,7 @@ func (s *State) adoptNewQueue(q *api.Queue) bool {
 	}
 	for i, shard := range q.Shards {
 		places[i].ID, places[i].Sealed, places[i].Set = shard.ID, shard.Sealed, s.cancelDrop(shard.ID, places[i].Set)
-		s.tasks.Set(shard.ID, task{Kind: OpenShard, Set: places[i].Set, Version: q.Version})
+		sortedmap.Set(s.tasks, shard.ID, task{Kind: OpenShard, Set: places[i].Set, Version: q.Version})
 	}
 	q.Shards = places
 	s.recordForeignID(q.ID, q.Owner)
@@ -270,7 +271,7 @@ func (s *State) placeAdopted(id api.QueueID, shards int) []api.Shard {
 // cancelDrop cancels the task to drop a shard, because the shard continues to exist. It returns the task's set, which may still have
 // the shard. If there is no task, it returns other.
 func (s *State) cancelDrop(shard api.ShardID, other api.SetID) api.SetID {
-	pending, ok := s.tasks.Delete(shard)
+	pending, ok := sortedmap.Delete(s.tasks, shard)
 	if !ok {
 		return other
 	}
@@ -280,7 +281,7 @@ func (s *State) cancelDrop(shard api.ShardID, other api.SetID) api.SetID {
 
 func (s *State) adoptTopic(topic api.Topic) bool {
 	id := api.QueueID(topic.ID)
-	old, exists := s.topics.Get(topic.ID)
+	old, exists := sortedmap.Get(s.topics, topic.ID)
 	sameName, places := s.findTopic(topic.Owner, topic.Name), s.placeAdopted(id, 1)
 	if !s.canAdopt(id, exists, topic.Owner) || !api.ValidTopicName(topic.Name) ||
 		sameName != nil && sameName != old || exists && old.Owner != topic.Owner || places == nil {
@@ -300,8 +301,8 @@ func (s *State) adoptTopic(topic api.Topic) bool {
 // adoptSubscription adds or replaces a subscription. Every new version creates a shard task, even if no other field differs, because
 // the version may reflect a change of the topic.
 func (s *State) adoptSubscription(sub *api.Subscription) bool {
-	old, exists := s.subscriptions.Get(sub.ID)
-	topic, ok := s.topics.Get(sub.Topic)
+	old, exists := sortedmap.Get(s.subscriptions, sub.ID)
+	topic, ok := sortedmap.Get(s.topics, sub.Topic)
 	if sameName := s.findSubscription(sub.Topic, sub.Name); !ok || topic.Owner != sub.Owner || sameName != nil && sameName != old ||
 		!s.canAdopt(api.QueueID(sub.ID), exists, sub.Owner) || !api.ValidName(sub.Name) ||
 		!s.queueExistsOrZero(sub.Push.DeadLetter) || exists && old.Topic != sub.Topic {
@@ -314,7 +315,7 @@ func (s *State) adoptSubscription(sub *api.Subscription) bool {
 	} else {
 		s.cancelDrop(shard.ID, 0)
 		s.recordForeignID(api.QueueID(sub.ID), sub.Owner)
-		s.tasks.Set(shard.ID, task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
+		sortedmap.Set(s.tasks, shard.ID, task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
 	}
 	s.addSubscription(topic, sub)
 	if exists && old.Version != sub.Version {
@@ -337,8 +338,8 @@ func (s *State) dropCounter(n api.QueueID) bool {
 	if n == 0 || s.hasIDs(n<<countBits, (n+1)<<countBits) {
 		return false
 	}
-	s.idRanges.Delete(n)
-	s.gaps.Delete(n)
+	sortedmap.Delete(s.idRanges, n)
+	sortedmap.Delete(s.gaps, n)
 	return true
 }
 
@@ -347,8 +348,8 @@ func (t *tables) hasIDs(from, to api.QueueID) bool {
 	return hasBetween(t.queues, from, to) || hasBetween(t.topics, from, to) || hasBetween(t.subscriptions, from, to)
 }
 
-func hasBetween[K ~uint64, V any](m *numberMap[K, V], from, to api.QueueID) (found bool) {
-	m.Ascend(K(from), func(id K, _ V) bool {
+func hasBetween[K ~uint64, V any](m *sortedmap.Map[K, V], from, to api.QueueID) (found bool) {
+	sortedmap.Ascend(m, K(from), func(id K, _ V) bool {
 		found = id < K(to)
 		return false
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Alarm rules, channels and silences belong to the cluster or to an account: see api.OwnedName. In this file, the empty owner is the
@@ -15,8 +16,8 @@ func (s *State) mayOwnAlarms(owner string) bool {
 }
 
 // ownedBy returns the values of an owner, ordered by name.
-func ownedBy[V any](m *stringMap[V], owner string) (list []V) {
-	m.Ascend(api.OwnedName(owner, ""), func(name string, v V) bool {
+func ownedBy[V any](m *sortedmap.Map[string, V], owner string) (list []V) {
+	sortedmap.Ascend(m, api.OwnedName(owner, ""), func(name string, v V) bool {
 		own := api.OwnerOfName(name) == owner
 		if own {
 			list = append(list, v)
@@ -35,7 +36,7 @@ func (t *tables) AlarmChannelsOf(owner string) []*api.AlarmChannel {
 }
 
 // AllAlarmChannels returns the channels of all owners.
-func (t *tables) AllAlarmChannels() []*api.AlarmChannel { return t.alarms.channels.Values() }
+func (t *tables) AllAlarmChannels() []*api.AlarmChannel { return sortedmap.Values(t.alarms.channels) }
 
 // SilencesOf returns the silences of an owner that have not expired at now, oldest first.
 func (t *tables) SilencesOf(owner string, now time.Time) []*api.Silence {
@@ -44,7 +45,7 @@ func (t *tables) SilencesOf(owner string, now time.Time) []*api.Silence {
 
 // AlarmOwners returns the accounts that have a rule or a channel, in ascending order.
 func (t *tables) AlarmOwners() (accounts []string) {
-	for _, name := range slices.Concat(t.alarms.rules.Keys(), t.alarms.channels.Keys()) {
+	for _, name := range slices.Concat(sortedmap.Keys(t.alarms.rules), sortedmap.Keys(t.alarms.channels)) {
 		if owner := api.OwnerOfName(name); owner != "" {
 			accounts = append(accounts, owner)
 		}
@@ -56,12 +57,12 @@ func (t *tables) AlarmOwners() (accounts []string) {
 // dropAlarmSettings removes the rules, channels and silences of an account. The next evaluation clears its alarms.
 func (s *State) dropAlarmSettings(account string) {
 	for _, r := range s.AlarmRulesOf(account) {
-		s.alarms.rules.Delete(r.Name)
+		sortedmap.Delete(s.alarms.rules, r.Name)
 	}
 	for _, ch := range s.AlarmChannelsOf(account) {
-		s.alarms.channels.Delete(ch.Name)
+		sortedmap.Delete(s.alarms.channels, ch.Name)
 	}
 	for _, x := range s.SilencesOf(account, time.Time{}) {
-		s.alarms.silences.Delete(x.ID)
+		sortedmap.Delete(s.alarms.silences, x.ID)
 	}
 }

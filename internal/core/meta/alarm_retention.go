@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // The history keeps up to api.MaxAlarmEvents events of the cluster's rules, and as many events of the rules of all accounts together. Each
@@ -22,7 +23,7 @@ type eventCount struct {
 // other entries.
 func (t *tables) countAlarmEvents() (counts map[string]*eventCount, accounts []*eventCount) {
 	counts = map[string]*eventCount{"": {}}
-	t.alarms.events.Scan(func(number uint64, e *api.AlarmEvent) bool {
+	sortedmap.Scan(t.alarms.events, func(number uint64, e *api.AlarmEvent) bool {
 		owner := api.OwnerOfName(e.Alarm.Rule)
 		c := counts[owner]
 		if c == nil {
@@ -37,7 +38,7 @@ func (t *tables) countAlarmEvents() (counts map[string]*eventCount, accounts []*
 
 // trimAlarmEvents deletes the events that exceed the limits. It reads all events, so it runs once for a command, not for each new event.
 func (s *State) trimAlarmEvents() {
-	if s.alarms.events.Len() <= api.MaxAlarmEvents {
+	if sortedmap.Len(s.alarms.events) <= api.MaxAlarmEvents {
 		return
 	}
 	counts, accounts := s.countAlarmEvents()
@@ -45,7 +46,7 @@ func (s *State) trimAlarmEvents() {
 	slices.SortFunc(accounts, func(a, b *eventCount) int {
 		return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.oldest, b.oldest))
 	})
-	for excess := s.alarms.events.Len() - counts[""].count - api.MaxAlarmEvents; excess > 0; {
+	for excess := sortedmap.Len(s.alarms.events) - counts[""].count - api.MaxAlarmEvents; excess > 0; {
 		largest := accounts[0].count - accounts[0].excess
 		for i := 0; i < len(accounts) && excess > 0 && accounts[i].count >= largest; i++ {
 			accounts[i].excess++
@@ -54,7 +55,7 @@ func (s *State) trimAlarmEvents() {
 	}
 	var deleted []uint64
 	newest := s.LastAlarmEvent() // it is always kept, because the next event's number follows from it
-	s.alarms.events.Scan(func(number uint64, e *api.AlarmEvent) bool {
+	sortedmap.Scan(s.alarms.events, func(number uint64, e *api.AlarmEvent) bool {
 		if c := counts[api.OwnerOfName(e.Alarm.Rule)]; c.excess > 0 && number != newest {
 			c.excess--
 			deleted = append(deleted, number)
@@ -62,7 +63,7 @@ func (s *State) trimAlarmEvents() {
 		return true
 	})
 	for _, number := range deleted {
-		s.alarms.events.Delete(number)
+		sortedmap.Delete(s.alarms.events, number)
 	}
 }
 
@@ -85,7 +86,7 @@ func (t *tables) DeletedAlarmEvents(owner string, after, upto uint64) int {
 		return 0
 	}
 	if owner != "" {
-		if t.alarms.events.Len()-counts[""].count < api.MaxAlarmEvents {
+		if sortedmap.Len(t.alarms.events)-counts[""].count < api.MaxAlarmEvents {
 			return 0
 		}
 		for _, c := range accounts {

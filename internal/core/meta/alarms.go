@@ -7,29 +7,30 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // alarms is the replicated state of alarms; it requires api.FeatureMonitoring. Package alarm, not this package, decides whether a
 // rule fires.
 type alarms struct {
-	rules    *stringMap[*api.AlarmRule] // excludes built-in rules that were never changed
-	channels *stringMap[*api.AlarmChannel]
-	silences *numberMap[uint64, *api.Silence]
-	active   *numberMap[uint64, *api.Alarm]
-	events   *numberMap[uint64, *api.AlarmEvent] // see trimAlarmEvents
+	rules    *sortedmap.Map[string, *api.AlarmRule] // excludes built-in rules that were never changed
+	channels *sortedmap.Map[string, *api.AlarmChannel]
+	silences *sortedmap.Map[uint64, *api.Silence]
+	active   *sortedmap.Map[uint64, *api.Alarm]
+	events   *sortedmap.Map[uint64, *api.AlarmEvent] // see trimAlarmEvents
 
 	lastSilence uint64
 }
 
 func newAlarms() alarms {
 	return alarms{
-		rules: new(stringMap[*api.AlarmRule]), channels: new(stringMap[*api.AlarmChannel]),
-		silences: new(numberMap[uint64, *api.Silence]), active: new(numberMap[uint64, *api.Alarm]), events: new(numberMap[uint64, *api.AlarmEvent]),
+		rules: new(sortedmap.Map[string, *api.AlarmRule]), channels: new(sortedmap.Map[string, *api.AlarmChannel]),
+		silences: new(sortedmap.Map[uint64, *api.Silence]), active: new(sortedmap.Map[uint64, *api.Alarm]), events: new(sortedmap.Map[uint64, *api.AlarmEvent]),
 	}
 }
 
 func (a *alarms) snapshot() alarms {
-	return alarms{a.rules.Copy(), a.channels.Copy(), a.silences.Copy(), a.active.Copy(), a.events.Copy(), a.lastSilence}
+	return alarms{sortedmap.Copy(a.rules), sortedmap.Copy(a.channels), sortedmap.Copy(a.silences), sortedmap.Copy(a.active), sortedmap.Copy(a.events), a.lastSilence}
 }
 
 // AlarmCommand is a Command that changes alarms. Every refusal is api.ErrParameters. The caller validates the command first, so a
@@ -57,7 +58,7 @@ type PutAlarmRule struct{ Rule api.AlarmRule }
 func (c *PutAlarmRule) execute(s *State) Result { return s.changeAlarms(c) }
 
 func (c *PutAlarmRule) apply(s *State) bool {
-	_, exists := s.alarms.rules.Get(c.Rule.Name)
+	_, exists := sortedmap.Get(s.alarms.rules, c.Rule.Name)
 	owner := api.OwnerOfName(c.Rule.Name)
 	unusable := func(channel string) bool { return s.AlarmChannel(channel) == nil || api.OwnerOfName(channel) != owner }
 	switch {
@@ -66,7 +67,7 @@ func (c *PutAlarmRule) apply(s *State) bool {
 	case !exists && len(s.AlarmRulesOf(owner)) >= api.AlarmLimitsOf(owner).Rules:
 		return false
 	}
-	s.alarms.rules.Set(c.Rule.Name, new(c.Rule))
+	sortedmap.Set(s.alarms.rules, c.Rule.Name, new(c.Rule))
 	return true
 }
 
@@ -76,7 +77,7 @@ type DeleteAlarmRule struct{ Name string }
 func (c *DeleteAlarmRule) execute(s *State) Result { return s.changeAlarms(c) }
 
 func (c *DeleteAlarmRule) apply(s *State) bool {
-	_, found := s.alarms.rules.Delete(c.Name)
+	_, found := sortedmap.Delete(s.alarms.rules, c.Name)
 	return found
 }
 
@@ -96,7 +97,7 @@ func (c *PutAlarmChannel) apply(s *State) bool {
 	if old != nil && old.Kind != api.ChannelHeartbeat {
 		ch.Sent, ch.Claimed, ch.Missed, ch.LastSent = old.Sent, old.Claimed, old.Missed, old.LastSent
 	}
-	s.alarms.channels.Set(ch.Name, &ch)
+	sortedmap.Set(s.alarms.channels, ch.Name, &ch)
 	return true
 }
 
@@ -109,7 +110,7 @@ func (c *DeleteAlarmChannel) apply(s *State) bool {
 	if s.RuleWithChannel(c.Name) != nil {
 		return false
 	}
-	_, found := s.alarms.channels.Delete(c.Name)
+	_, found := sortedmap.Delete(s.alarms.channels, c.Name)
 	return found
 }
 
@@ -123,15 +124,15 @@ func (c *PutSilence) apply(s *State) bool {
 	if !s.mayOwnAlarms(owner) || len(s.SilencesOf(owner, s.wallTime())) >= api.AlarmLimitsOf(owner).Silences {
 		return false
 	}
-	for _, old := range s.alarms.silences.Values() {
+	for _, old := range sortedmap.Values(s.alarms.silences) {
 		if !old.Until.After(s.wallTime()) {
-			s.alarms.silences.Delete(old.ID)
+			sortedmap.Delete(s.alarms.silences, old.ID)
 		}
 	}
 	s.alarms.lastSilence++
 	silence := c.Silence
 	silence.ID, silence.By = s.alarms.lastSilence, s.actorName()
-	s.alarms.silences.Set(silence.ID, &silence)
+	sortedmap.Set(s.alarms.silences, silence.ID, &silence)
 	return true
 }
 
@@ -141,7 +142,7 @@ type DeleteSilence struct{ ID uint64 }
 func (c *DeleteSilence) execute(s *State) Result { return s.changeAlarms(c) }
 
 func (c *DeleteSilence) apply(s *State) bool {
-	_, found := s.alarms.silences.Delete(c.ID)
+	_, found := sortedmap.Delete(s.alarms.silences, c.ID)
 	return found
 }
 
@@ -200,17 +201,17 @@ func (c *UpdateAlarms) apply(s *State) bool {
 
 func (s *State) recordAlarm(change api.AlarmChange, a api.Alarm) *api.AlarmEvent {
 	e := &api.AlarmEvent{Number: s.LastAlarmEvent() + 1, Time: s.wallTime(), Change: change, Alarm: a}
-	s.alarms.events.Set(e.Number, e)
+	sortedmap.Set(s.alarms.events, e.Number, e)
 	if change == api.AlarmCleared {
-		s.alarms.active.Delete(a.ID)
+		sortedmap.Delete(s.alarms.active, a.ID)
 	} else {
-		s.alarms.active.Set(a.ID, &e.Alarm)
+		sortedmap.Set(s.alarms.active, a.ID, &e.Alarm)
 	}
 	return e
 }
 
 func (s *State) channelsOf(rule string) []string {
-	if r, ok := s.alarms.rules.Get(rule); ok {
+	if r, ok := sortedmap.Get(s.alarms.rules, rule); ok {
 		return r.Channels
 	}
 	return nil
@@ -232,7 +233,7 @@ func (c *ClaimNotification) apply(s *State) bool {
 	}
 	ch := *old
 	ch.Claimed = c.Upto
-	s.alarms.channels.Set(ch.Name, &ch)
+	sortedmap.Set(s.alarms.channels, ch.Name, &ch)
 	return true
 }
 
@@ -261,7 +262,7 @@ func (c *SettleNotification) apply(s *State) bool {
 	if c.Delivered {
 		ch.LastSent = s.wallTime()
 	}
-	s.alarms.channels.Set(ch.Name, &ch)
+	sortedmap.Set(s.alarms.channels, ch.Name, &ch)
 	return true
 }
 
@@ -294,33 +295,33 @@ func (t *tables) AlarmChannels() []*api.AlarmChannel { return t.AlarmChannelsOf(
 
 // AlarmChannel returns the channel with the given name, or nil if there is none.
 func (t *tables) AlarmChannel(name string) *api.AlarmChannel {
-	ch, _ := t.alarms.channels.Get(name)
+	ch, _ := sortedmap.Get(t.alarms.channels, name)
 	return ch
 }
 
 // Silences returns the silences of all owners that have not expired at now, oldest first.
 func (t *tables) Silences(now time.Time) []*api.Silence {
-	return slices.DeleteFunc(t.alarms.silences.Values(), func(s *api.Silence) bool { return !s.Until.After(now) })
+	return slices.DeleteFunc(sortedmap.Values(t.alarms.silences), func(s *api.Silence) bool { return !s.Until.After(now) })
 }
 
 // Alarms returns the active alarms of all owners, oldest first.
-func (t *tables) Alarms() []*api.Alarm { return t.alarms.active.Values() }
+func (t *tables) Alarms() []*api.Alarm { return sortedmap.Values(t.alarms.active) }
 
 // Alarm returns the active alarm with the given id, or nil if there is none.
 func (t *tables) Alarm(id uint64) *api.Alarm {
-	a, _ := t.alarms.active.Get(id)
+	a, _ := sortedmap.Get(t.alarms.active, id)
 	return a
 }
 
 // LastAlarmEvent returns the number of the newest event, or 0 if there has been none.
 func (t *tables) LastAlarmEvent() uint64 {
-	number := t.alarms.events.MaxKey()
+	number := sortedmap.MaxKey(t.alarms.events)
 	return number
 }
 
 // AlarmEvents iterates over the retained events with numbers in (after, upto], newest first.
 func (t *tables) AlarmEvents(after, upto uint64) iter.Seq[*api.AlarmEvent] {
 	return func(yield func(*api.AlarmEvent) bool) {
-		t.alarms.events.Descend(upto, func(number uint64, e *api.AlarmEvent) bool { return number > after && yield(e) })
+		sortedmap.Descend(t.alarms.events, upto, func(number uint64, e *api.AlarmEvent) bool { return number > after && yield(e) })
 	}
 }

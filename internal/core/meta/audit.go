@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // WithActor wraps a command with the actor who requested it, for the audit log. Its result is the result of the wrapped command.
@@ -55,7 +56,7 @@ func (s *State) ownerOfRequested(r *api.AuditCount) string {
 	if s.level < api.FeatureAuditDetails {
 		return ""
 	}
-	if key, known := s.keys.Get(r.Key); known && r.Account == "" {
+	if key, known := sortedmap.Get(s.keys, r.Key); known && r.Account == "" {
 		return accountOfKey(key)
 	}
 	_, name, _ := strings.Cut(r.On, " ")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // auditedResource returns the current state of the resource that a command changes. It returns nil if the resource does not exist, if
@@ -216,7 +217,7 @@ func (s *State) auditedAccount(number string) *auditedResource {
 }
 
 func (s *State) auditedUser(number string) *auditedResource {
-	u, found := s.users.Get(number)
+	u, found := sortedmap.Get(s.users, number)
 	if !found {
 		return nil
 	}
@@ -233,7 +234,7 @@ func (s *State) auditedUser(number string) *auditedResource {
 }
 
 func (s *State) auditedGrant(user string, g api.Grant) *auditedResource {
-	u, found := s.users.Get(user)
+	u, found := sortedmap.Get(s.users, user)
 	if !found {
 		return nil
 	}
@@ -254,7 +255,7 @@ func (s *State) auditedGrant(user string, g api.Grant) *auditedResource {
 func accountOfKey(k *api.AccessKey) string { return choose(k.Owner == api.Operators, "", k.Owner) }
 
 func (s *State) auditedKey(id string) *auditedResource {
-	k, found := s.keys.Get(id)
+	k, found := sortedmap.Get(s.keys, id)
 	if !found {
 		return nil
 	}
@@ -303,7 +304,7 @@ func (s *State) auditedAlarmSetting(c AlarmCommand) *auditedResource {
 	case *PutSilence: // the text of the record has its values
 		return &auditedResource{owner: api.OwnerOfName(c.Silence.Rule)}
 	case *DeleteSilence:
-		if x, found := s.alarms.silences.Get(c.ID); found {
+		if x, found := sortedmap.Get(s.alarms.silences, c.ID); found {
 			r := &auditedResource{owner: api.OwnerOfName(x.Rule)}
 			r.text("rule", cmp.Or(api.PlainName(x.Rule), "*"))
 			r.text("match", cmp.Or(x.Match, "*"))
@@ -321,7 +322,7 @@ func (s *State) auditedAlarmSetting(c AlarmCommand) *auditedResource {
 }
 
 func (s *State) auditedAlarmRule(name string) *auditedResource {
-	rule, found := s.alarms.rules.Get(name)
+	rule, found := sortedmap.Get(s.alarms.rules, name)
 	if !found {
 		return nil
 	}
@@ -367,7 +368,7 @@ func (s *State) auditedClusterSetting(c Command) *auditedResource {
 	case *RemoveNode:
 		return s.auditedNode(c.Node)
 	case *SetQuotas:
-		if q, found := s.quotas.Get(c.Node); found {
+		if q, found := sortedmap.Get(s.quotas, c.Node); found {
 			r := new(auditedResource)
 			r.count("queuesPerOwner", q.Queues)
 			r.count("topicsPerOwner", q.Topics)
@@ -377,7 +378,7 @@ func (s *State) auditedClusterSetting(c Command) *auditedResource {
 			return r
 		}
 	case *SetReplicas:
-		if set, found := s.sets.Get(c.Set); found {
+		if set, found := sortedmap.Get(s.sets, c.Set); found {
 			r := new(auditedResource)
 			r.text("replicas", choose(set.Wanted == nil, fmt.Sprintf("%d", set.Replicas), fmt.Sprintf("%d", set.Wanted)))
 			return r
@@ -399,7 +400,7 @@ func (s *State) auditedClusterSetting(c Command) *auditedResource {
 }
 
 func (s *State) auditedNode(id api.NodeID) *auditedResource {
-	n, found := s.nodes.Get(id)
+	n, found := sortedmap.Get(s.nodes, id)
 	if !found {
 		return nil
 	}
@@ -420,7 +421,7 @@ func (s *State) auditedPlacement(of Subject) *auditedResource {
 	if err != nil {
 		return nil
 	}
-	if relocation, found := s.relocations.Get(q.ID); found && relocation.Stage == api.Begun {
+	if relocation, found := sortedmap.Get(s.relocations, q.ID); found && relocation.Stage == api.Begun {
 		q = q.AfterRelocation(relocation)
 	}
 	var active, sealed []string

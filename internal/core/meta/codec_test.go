@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // commands returns example commands with a non-zero value in every field.
@@ -246,8 +247,8 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	require.Equal(t, s.Table().Nodes(), got.Table().Nodes())
 	require.Equal(t, s.Table().Sets(), got.Table().Sets())
 	for _, set := range got.Table().Sets() {
-		want, _ := s.load.Get(set.ID)
-		have, _ := got.load.Get(set.ID)
+		want, _ := sortedmap.Get(s.load, set.ID)
+		have, _ := sortedmap.Get(got.load, set.ID)
 		require.Equal(t, want, have, "shards in set %d", set.ID)
 	}
 	// The original and the restored state react identically to further commands.
@@ -275,14 +276,17 @@ func TestSnapshotDetectsEveryFlippedByte(t *testing.T) {
 func TestSnapshotMustBeConsistent(t *testing.T) {
 	rows := map[string]func(s *State){
 		"queue id not given out": func(s *State) { s.nextQueue = 1 },
-		"bound to nothing":       func(s *State) { s.queues.Delete(s.find(owner, "dead").ID); s.tasks.Delete(api.QueueID(1).Shard(0)) },
-		"shard in unknown set":   func(s *State) { s.sets.Delete(1) },
-		"tombstone without task": func(s *State) { s.tasks.Delete(api.QueueID(3).Shard(0)) },
-		"drop without tombstone": func(s *State) { s.tombstones.Delete(3) },
-		"task of unknown shard":  func(s *State) { s.tasks.Set(api.QueueID(1).Shard(5), task{OpenShard, 1, 1}) },
-		"task of unknown queue":  func(s *State) { s.tasks.Set(api.QueueID(9).Shard(0), task{SetShard, 1, 1}) },
-		"task of unknown kind":   func(s *State) { s.tasks.Set(api.QueueID(1).Shard(0), task{7, 1, 1}) },
-		"drop of a living shard": func(s *State) { s.tasks.Set(api.QueueID(1).Shard(0), task{DropShard, 1, 1}) },
+		"bound to nothing": func(s *State) {
+			sortedmap.Delete(s.queues, s.find(owner, "dead").ID)
+			sortedmap.Delete(s.tasks, api.QueueID(1).Shard(0))
+		},
+		"shard in unknown set":   func(s *State) { sortedmap.Delete(s.sets, 1) },
+		"tombstone without task": func(s *State) { sortedmap.Delete(s.tasks, api.QueueID(3).Shard(0)) },
+		"drop without tombstone": func(s *State) { sortedmap.Delete(s.tombstones, 3) },
+		"task of unknown shard":  func(s *State) { sortedmap.Set(s.tasks, api.QueueID(1).Shard(5), task{OpenShard, 1, 1}) },
+		"task of unknown queue":  func(s *State) { sortedmap.Set(s.tasks, api.QueueID(9).Shard(0), task{SetShard, 1, 1}) },
+		"task of unknown kind":   func(s *State) { sortedmap.Set(s.tasks, api.QueueID(1).Shard(0), task{7, 1, 1}) },
+		"drop of a living shard": func(s *State) { sortedmap.Set(s.tasks, api.QueueID(1).Shard(0), task{DropShard, 1, 1}) },
 		"two queues of one name": func(s *State) { corruptQueue(s, func(q *api.Queue) { q.Name = "SOURCE" }) },
 		"name that is none":      func(s *State) { corruptQueue(s, func(q *api.Queue) { q.Name = "" }) },
 		"owner that is none":     func(s *State) { corruptQueue(s, func(q *api.Queue) { q.Owner = "a\x00" }) },
@@ -301,21 +305,23 @@ func TestSnapshotMustBeConsistent(t *testing.T) {
 		"subscription, owner":    func(s *State) { corruptSubscription(s, func(t *api.Subscription) { t.Owner += "1" }) },
 		"gives up to nothing":    func(s *State) { corruptSubscription(s, func(t *api.Subscription) { t.Push.DeadLetter = 99 }) },
 		"task of another shard": func(s *State) {
-			s.tasks.Set(api.QueueID(s.Table().Subscriptions(5)[0].ID).Shard(1), task{OpenShard, 1, 1})
+			sortedmap.Set(s.tasks, api.QueueID(s.Table().Subscriptions(5)[0].ID).Shard(1), task{OpenShard, 1, 1})
 		},
 		"two subscriptions alike": func(s *State) {
 			sub := *s.Table().Subscriptions(5)[0]
 			sub.ID = api.SubscriptionID(s.nextQueue)
 			s.nextQueue++
-			s.subscriptions.Set(sub.ID, &sub)
+			sortedmap.Set(s.subscriptions, sub.ID, &sub)
 		},
 		"two topics alike": func(s *State) {
 			topic := *s.Table().TopicByID(5)
 			topic.ID = api.TopicID(s.nextQueue)
 			s.nextQueue++
-			s.topics.Set(topic.ID, &topic)
+			sortedmap.Set(s.topics, topic.ID, &topic)
 		},
-		"text longer than it may": func(s *State) { s.keys.Set("x", &api.AccessKey{ID: "x", Secret: string(make([]byte, maxString+1))}) },
+		"text longer than it may": func(s *State) {
+			sortedmap.Set(s.keys, "x", &api.AccessKey{ID: "x", Secret: string(make([]byte, maxString+1))})
+		},
 	}
 	for name, change := range rows {
 		t.Run(name, func(t *testing.T) {
@@ -329,29 +335,29 @@ func TestSnapshotMustBeConsistent(t *testing.T) {
 
 // corruptQueue changes the most recently created queue.
 func corruptQueue(s *State, change func(*api.Queue)) {
-	id := s.queues.MaxKey()
-	q, _ := s.queues.Get(id)
+	id := sortedmap.MaxKey(s.queues)
+	q, _ := sortedmap.Get(s.queues, id)
 	c := *q
 	change(&c)
-	s.queues.Set(id, &c)
+	sortedmap.Set(s.queues, id, &c)
 }
 
 // corruptTopic changes the most recently created topic.
 func corruptTopic(s *State, change func(*api.Topic)) {
-	id := s.topics.MaxKey()
-	topic, _ := s.topics.Get(id)
+	id := sortedmap.MaxKey(s.topics)
+	topic, _ := sortedmap.Get(s.topics, id)
 	c := *topic
 	change(&c)
-	s.topics.Set(id, &c)
+	sortedmap.Set(s.topics, id, &c)
 }
 
 // corruptSubscription changes the most recently created subscription.
 func corruptSubscription(s *State, change func(*api.Subscription)) {
-	id := s.subscriptions.MaxKey()
-	sub, _ := s.subscriptions.Get(id)
+	id := sortedmap.MaxKey(s.subscriptions)
+	sub, _ := sortedmap.Get(s.subscriptions, id)
 	c := *sub
 	change(&c)
-	s.subscriptions.Set(id, &c)
+	sortedmap.Set(s.subscriptions, id, &c)
 }
 
 func FuzzDecode(f *testing.F) {

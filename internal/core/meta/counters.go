@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // A site that becomes the metadata owner in a forced failover does not know which ids the other site allocated last, or may still
@@ -62,12 +63,12 @@ func (c *Counter) skipTo(next api.QueueID) {
 // counter returns the counter of range n, even if that range is not in use.
 func (t *tables) counter(n api.QueueID) Counter {
 	c := Counter{Next: n<<countBits + 1}
-	if r, ok := t.idRanges.Get(n); ok {
+	if r, ok := sortedmap.Get(t.idRanges, n); ok {
 		c.Account, c.Next = r.account, r.next
 	} else if n == 0 {
 		c.Next = t.nextQueue
 	}
-	c.Gaps, _ = t.gaps.Get(n)
+	c.Gaps, _ = sortedmap.Get(t.gaps, n)
 	return c
 }
 
@@ -76,15 +77,15 @@ func (t *tables) putCounter(c Counter) {
 	if n == 0 {
 		t.nextQueue = c.Next
 	} else {
-		t.idRanges.Set(n, idRange{c.Account, c.Next})
+		sortedmap.Set(t.idRanges, n, idRange{c.Account, c.Next})
 	}
 	if len(c.Gaps) > maxGaps { // merge the first two gaps: deleted ids between them become unknown, which loses no data
 		c.Gaps = append([]Gap{{c.Gaps[0].From, c.Gaps[1].To}}, c.Gaps[2:]...)
 	}
 	if len(c.Gaps) > 0 {
-		t.gaps.Set(n, c.Gaps)
+		sortedmap.Set(t.gaps, n, c.Gaps)
 	} else {
-		t.gaps.Delete(n)
+		sortedmap.Delete(t.gaps, n)
 	}
 }
 
@@ -122,7 +123,7 @@ func (t *tables) nextSiteBlock(id api.QueueID) api.QueueID {
 // advanceIDCounters moves the counter of every id range to a new block, which leaves a gap. It also raises IDFloor, so that ranges
 // created later start with a gap too.
 func (t *tables) advanceIDCounters() {
-	for _, n := range append([]api.QueueID{0}, t.idRanges.Keys()...) {
+	for _, n := range append([]api.QueueID{0}, sortedmap.Keys(t.idRanges)...) {
 		c := t.counter(n)
 		c.skipTo(t.nextSiteBlock(c.Next))
 		t.putCounter(c)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // SetEncryptionKeys records the fingerprints of the encryption keys that a node has. The node encrypts with the first key. Secrets are
@@ -42,7 +43,7 @@ func (c *SetEncryptionKeys) execute(s *State) Result {
 	if slices.Equal(s.EncryptionKeysOf(c.Node), c.Fingerprints) {
 		return Result{}
 	}
-	s.encryptionKeys.Set(c.Node, c.Fingerprints)
+	sortedmap.Set(s.encryptionKeys, c.Node, c.Fingerprints)
 	s.changed()
 	return Result{}
 }
@@ -51,10 +52,10 @@ func (c *ReencryptSecret) execute(s *State) Result {
 	if c.New == "" {
 		return Result{Err: api.ErrParameters}
 	}
-	if old, ok := s.keys.Get(c.Key); ok && c.Key != "" && old.Secret == c.Old {
+	if old, ok := sortedmap.Get(s.keys, c.Key); ok && c.Key != "" && old.Secret == c.Old {
 		key := *old
 		key.Secret = c.New
-		s.keys.Set(key.ID, &key)
+		sortedmap.Set(s.keys, key.ID, &key)
 		s.changed()
 	}
 	if old := s.signingKey; old != nil && old.PrivateKey == c.Old && c.Key == "" && c.Subscription == 0 && c.Channel == "" {
@@ -64,18 +65,18 @@ func (c *ReencryptSecret) execute(s *State) Result {
 	if old := s.AlarmChannel(c.Channel); old != nil && old.Secret == c.Old {
 		ch := *old
 		ch.Secret = c.New
-		s.alarms.channels.Set(ch.Name, &ch)
+		sortedmap.Set(s.alarms.channels, ch.Name, &ch)
 		s.changed()
 	}
-	if old, ok := s.subscriptions.Get(c.Subscription); ok && old.Push.Secret == c.Old {
+	if old, ok := sortedmap.Get(s.subscriptions, c.Subscription); ok && old.Push.Secret == c.Old {
 		sub := *old
 		sub.Push.Secret = c.New
-		s.subscriptions.Set(sub.ID, &sub)
+		sortedmap.Set(s.subscriptions, sub.ID, &sub)
 		s.changed()
 	} else if ok && old.Endpoint == c.Old && s.level >= api.FeatureEndpointEncryption {
 		sub := *old
 		sub.Endpoint = c.New
-		s.subscriptions.Set(sub.ID, &sub)
+		sortedmap.Set(s.subscriptions, sub.ID, &sub)
 		s.changed()
 	}
 	return Result{}
@@ -83,6 +84,6 @@ func (c *ReencryptSecret) execute(s *State) Result {
 
 // EncryptionKeysOf returns the fingerprints of a node's encryption keys. The node encrypts with the first.
 func (t *tables) EncryptionKeysOf(node api.NodeID) []string {
-	fingerprints, _ := t.encryptionKeys.Get(node)
+	fingerprints, _ := sortedmap.Get(t.encryptionKeys, node)
 	return fingerprints
 }

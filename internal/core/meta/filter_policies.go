@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Limits of the total size of filter policies. Every node keeps all policies in memory, and every snapshot of the metadata contains
@@ -27,12 +28,12 @@ func (u filterPolicyUsage) with(p api.FilterPolicy, sign int) filterPolicyUsage 
 
 // countFilterPolicy adds (sign 1) or removes (sign -1) the subscription's policy in the usage of its account.
 func (t *tables) countFilterPolicy(sub *api.Subscription, sign int) {
-	usage, _ := t.filterPolicies.Get(sub.Owner)
+	usage, _ := sortedmap.Get(t.filterPolicies, sub.Owner)
 	usage = usage.with(sub.Policy, sign)
 	if usage.count == 0 {
-		t.filterPolicies.Delete(sub.Owner)
+		sortedmap.Delete(t.filterPolicies, sub.Owner)
 	} else {
-		t.filterPolicies.Set(sub.Owner, usage)
+		sortedmap.Set(t.filterPolicies, sub.Owner, usage)
 	}
 }
 
@@ -54,7 +55,7 @@ func (s *State) checkFilterPolicy(topic *api.Topic, old, p api.FilterPolicy) *ap
 	if err := ofTopic.with(old, -1).with(p, 1).check("a topic", api.MaxFilterPoliciesPerTopic, maxFilterPolicyBytesPerTopic); err != nil {
 		return err
 	}
-	ofAccount, _ := s.filterPolicies.Get(topic.Owner)
+	ofAccount, _ := sortedmap.Get(s.filterPolicies, topic.Owner)
 	return ofAccount.with(old, -1).with(p, 1).check("an account", api.MaxFilterPoliciesPerAccount, maxFilterPolicyBytesPerAccount)
 }
 

@@ -1,6 +1,9 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
+)
 
 // Usage, alarm events and older audit records refer to accounts and users by number, and outlive them. So the metadata keeps the names
 // of deleted accounts and users. Each site records the deletions that it applies.
@@ -21,18 +24,18 @@ func (s *State) keepName(number string, name formerName) {
 		return
 	}
 	name.Deleted = s.now
-	s.formerNames.Set(number, &name)
-	if s.formerNames.Len() <= maxFormerNames {
+	sortedmap.Set(s.formerNames, number, &name)
+	if sortedmap.Len(s.formerNames) <= maxFormerNames {
 		return
 	}
 	discard, first := number, &name
-	s.formerNames.Scan(func(other string, n *formerName) bool {
+	sortedmap.Scan(s.formerNames, func(other string, n *formerName) bool {
 		if first.Account && !n.Account || first.Account == n.Account && n.Deleted < first.Deleted {
 			discard, first = other, n
 		}
 		return true
 	})
-	s.formerNames.Delete(discard)
+	sortedmap.Delete(s.formerNames, discard)
 }
 
 func (t *tables) formerNameFields(f *form) {
@@ -48,7 +51,7 @@ func (t *tables) AccountName(number string) string {
 	if a := t.Account(number); a != nil {
 		return a.Name
 	}
-	if n, kept := t.formerNames.Get(number); kept && n.Account {
+	if n, kept := sortedmap.Get(t.formerNames, number); kept && n.Account {
 		return n.Name
 	}
 	return ""
@@ -59,7 +62,7 @@ func (t *tables) UserName(number string) string {
 	if u := t.User(number); u != nil {
 		return u.Name
 	}
-	if n, kept := t.formerNames.Get(number); kept {
+	if n, kept := sortedmap.Get(t.formerNames, number); kept {
 		return choose(n.Account, "root", n.Name)
 	}
 	return ""
@@ -68,7 +71,7 @@ func (t *tables) UserName(number string) string {
 // DeletedAccount returns the number of the most recently deleted account with this name or number, or "" if there is none.
 func (t *tables) DeletedAccount(nameOrNumber string) (found string) {
 	var latest int64
-	t.formerNames.Scan(func(number string, n *formerName) bool {
+	sortedmap.Scan(t.formerNames, func(number string, n *formerName) bool {
 		if n.Account && n.Deleted >= latest && (number == nameOrNumber || api.FoldName(n.Name) == api.FoldName(nameOrNumber)) {
 			found, latest = number, n.Deleted
 		}

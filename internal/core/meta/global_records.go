@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // GlobalRecord is one item of the global metadata, which both linked sites share. The location of shards is not part of it, because
@@ -184,21 +185,21 @@ func DecodeGlobalRecords(data []byte) (list []GlobalRecord, err error) {
 // GlobalRecords returns all records that the other site must have too, ordered by key.
 func (t *Table) GlobalRecords() []GlobalRecord {
 	var list []GlobalRecord
-	list = appendRecords(list, t.accounts.Values())
-	list = appendRecords(list, t.users.Values())
-	list = appendRecords(list, t.policies.Values())
-	for _, k := range t.keys.Values() {
+	list = appendRecords(list, sortedmap.Values(t.accounts))
+	list = appendRecords(list, sortedmap.Values(t.users))
+	list = appendRecords(list, sortedmap.Values(t.policies))
+	for _, k := range sortedmap.Values(t.keys) {
 		if !t.IsLocalKey(k.ID) {
 			list = append(list, GlobalRecord{Value: k})
 		}
 	}
-	list = appendRecords(list, t.queues.Values())
-	list = appendRecords(list, t.topics.Values())
-	for _, sub := range t.subscriptions.Values() {
+	list = appendRecords(list, sortedmap.Values(t.queues))
+	list = appendRecords(list, sortedmap.Values(t.topics))
+	for _, sub := range sortedmap.Values(t.subscriptions) {
 		list = append(list, GlobalRecord{Value: sub, Topic: t.TopicByID(sub.Topic).Name})
 	}
-	list = appendRecords(list, t.shares.Values())
-	for _, n := range append([]api.QueueID{0}, t.idRanges.Keys()...) {
+	list = appendRecords(list, sortedmap.Values(t.shares))
+	for _, n := range append([]api.QueueID{0}, sortedmap.Keys(t.idRanges)...) {
 		list = append(list, GlobalRecord{Value: new(t.counter(n))})
 	}
 	if t.signingKey != nil {

@@ -4,6 +4,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Queues, topics and subscriptions share one id space, and no id is used twice. Each account allocates from its own range, so its
@@ -29,12 +30,12 @@ type idRange struct {
 
 // nextID returns the id for the next queue, topic or subscription that the account creates.
 func (t *tables) nextID(account string) api.QueueID {
-	if _, exists := t.accounts.Get(account); !exists || account == api.FirstAccount {
+	if _, exists := sortedmap.Get(t.accounts, account); !exists || account == api.FirstAccount {
 		return t.nextQueue
 	}
 	for n := api.QueueID(xxhash.Sum64String(account)); ; {
 		n = n%lastRange + 1
-		if r, taken := t.idRanges.Get(n); !taken {
+		if r, taken := sortedmap.Get(t.idRanges, n); !taken {
 			return n<<countBits + max(1, t.globalSync.IDFloor)
 		} else if r.account == account && (r.next+1)>>countBits == n {
 			return r.next
@@ -50,7 +51,7 @@ func (t *tables) useID(account string) {
 
 // isAllocated reports whether an id has been used or skipped.
 func (t *tables) isAllocated(id api.QueueID) bool {
-	r, _ := t.idRanges.Get(id >> countBits)
+	r, _ := sortedmap.Get(t.idRanges, id>>countBits)
 	return id < t.nextQueue || id < r.next
 }
 

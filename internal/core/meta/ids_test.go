@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 func TestIDsOfOneAccountDoNotDependOnOthers(t *testing.T) {
@@ -32,7 +33,7 @@ func TestIDsOfOneAccountDoNotDependOnOthers(t *testing.T) {
 
 	n := second >> countBits
 	for _, r := range []idRange{{"another with the same hash", second}, {"20", (n+1)<<countBits - 1}} {
-		s.idRanges.Set(n, r)
+		sortedmap.Set(s.idRanges, n, r)
 		require.Equal(t, (n+1)<<countBits+1, s.nextID("20"))
 	}
 }

@@ -1,42 +1,48 @@
 package meta
 
+import (
+	"cmp"
+
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
+)
+
 // idSet is a sorted set of ids.
-type idSet[V number] = numberMap[V, struct{}]
+type idSet[V cmp.Ordered] = sortedmap.Map[V, struct{}]
 
 // The following functions work on maps from a key to a set of ids. A set that is stored in a map is immutable, so a copy of the map
 // is a snapshot. A stored set is never empty.
 
 // withID returns a copy of the set stored under key, with id added.
-func withID[K any, V number](m sortedMap[K, *idSet[V]], key K, id V) *idSet[V] {
-	ids, ok := m.Get(key)
+func withID[K cmp.Ordered, V cmp.Ordered](m *sortedmap.Map[K, *idSet[V]], key K, id V) *idSet[V] {
+	ids, ok := sortedmap.Get(m, key)
 	if ok {
-		ids = ids.Copy()
+		ids = sortedmap.Copy(ids)
 	} else {
 		ids = &idSet[V]{}
 	}
-	ids.Set(id, struct{}{})
+	sortedmap.Set(ids, id, struct{}{})
 	return ids
 }
 
 // removeID removes id from the set stored under key. If the set becomes empty, it is removed from the map.
-func removeID[K any, V number](m sortedMap[K, *idSet[V]], key K, id V) {
-	ids, ok := m.Get(key)
+func removeID[K cmp.Ordered, V cmp.Ordered](m *sortedmap.Map[K, *idSet[V]], key K, id V) {
+	ids, ok := sortedmap.Get(m, key)
 	if !ok {
 		return
 	}
-	ids = ids.Copy()
-	ids.Delete(id)
-	if ids.Len() > 0 {
-		m.Set(key, ids)
+	ids = sortedmap.Copy(ids)
+	sortedmap.Delete(ids, id)
+	if sortedmap.Len(ids) > 0 {
+		sortedmap.Set(m, key, ids)
 	} else {
-		m.Delete(key)
+		sortedmap.Delete(m, key)
 	}
 }
 
 // lenOf returns the number of ids stored under key.
-func lenOf[K any, V number](m sortedMap[K, *idSet[V]], key K) int {
-	if ids, ok := m.Get(key); ok {
-		return ids.Len()
+func lenOf[K cmp.Ordered, V cmp.Ordered](m *sortedmap.Map[K, *idSet[V]], key K) int {
+	if ids, ok := sortedmap.Get(m, key); ok {
+		return sortedmap.Len(ids)
 	}
 	return 0
 }

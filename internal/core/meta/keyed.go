@@ -1,6 +1,9 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
+)
 
 // A keyed queue (see api.ShardAttributes.Keyed) must have all messages with the same key in one shard. The checks of this file and
 // planRelocation keep two things constant while a queue is keyed: its list of shards, and which key chooses a message's shard.
@@ -22,7 +25,7 @@ func (s *State) checkKeyedChange(q *api.Queue, a *api.QueueAttributes) *api.Erro
 	if q.ShardedByKey() {
 		return checkShardedChange(q, a)
 	}
-	r, relocating := s.relocations.Get(q.ID)
+	r, relocating := sortedmap.Get(s.relocations, q.ID)
 	switch {
 	case !a.Keyed():
 	case relocating && r.Method == api.Sealing:

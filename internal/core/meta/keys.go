@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // MaxKeys is the maximum number of access keys in a cluster.
@@ -47,32 +48,32 @@ func (c *PutKey) execute(s *State) Result {
 	if !validKey(&c.Key) || c.Key.Expires < 0 {
 		return Result{Err: api.ErrParameters}
 	}
-	old, known := s.keys.Get(c.Key.ID)
+	old, known := sortedmap.Get(s.keys, c.Key.ID)
 	switch {
 	case known && *old == c.Key:
 		return Result{}
 	case s.level < api.FeatureKeyManagement:
 	case known:
 		return Result{Err: api.ErrKeyExists}
-	case s.keys.Len() >= MaxKeys:
+	case sortedmap.Len(s.keys) >= MaxKeys:
 		return Result{Err: api.ErrKeyLimit}
 	default:
-		s.histories.Set(c.Key.ID, &KeyHistory{Created: s.nowTime()})
+		sortedmap.Set(s.histories, c.Key.ID, &KeyHistory{Created: s.nowTime()})
 	}
 	key := c.Key
-	s.keys.Set(key.ID, &key)
+	sortedmap.Set(s.keys, key.ID, &key)
 	s.changedPermissions()
 	return Result{}
 }
 
 func (s *State) dropKey(id string) {
-	s.keys.Delete(id)
-	s.histories.Delete(id)
+	sortedmap.Delete(s.keys, id)
+	sortedmap.Delete(s.histories, id)
 	s.unmarkLocalKey(id)
 }
 
 func (c *DeleteKey) execute(s *State) Result {
-	key, ok := s.keys.Get(c.ID)
+	key, ok := sortedmap.Get(s.keys, c.ID)
 	if !ok {
 		return Result{Err: api.ErrKeyUnknown}
 	}
@@ -85,7 +86,7 @@ func (c *DeleteKey) execute(s *State) Result {
 }
 
 func (c *EnableKey) execute(s *State) Result {
-	old, ok := s.keys.Get(c.ID)
+	old, ok := sortedmap.Get(s.keys, c.ID)
 	switch {
 	case !ok:
 		return Result{Err: api.ErrKeyUnknown}
@@ -96,7 +97,7 @@ func (c *EnableKey) execute(s *State) Result {
 	}
 	key := *old
 	key.Enabled = c.Enabled
-	s.keys.Set(key.ID, &key)
+	sortedmap.Set(s.keys, key.ID, &key)
 	s.changedPermissions()
 	return Result{}
 }
@@ -109,7 +110,7 @@ func (s *State) isLastUsableKey(key *api.AccessKey) bool {
 	}
 	last := true
 	now := time.UnixMilli(s.now + s.clockOffset)
-	s.keys.Scan(func(id string, other *api.AccessKey) bool {
+	sortedmap.Scan(s.keys, func(id string, other *api.AccessKey) bool {
 		last = id == key.ID || other.Owner != key.Owner || other.User != "" || !other.Enabled || other.Expired(now)
 		return last
 	})
@@ -118,10 +119,10 @@ func (s *State) isLastUsableKey(key *api.AccessKey) bool {
 
 func (c *RecordKeyUse) execute(s *State) Result {
 	for _, id := range c.IDs {
-		if _, ok := s.keys.Get(id); ok {
+		if _, ok := sortedmap.Get(s.keys, id); ok {
 			h := s.KeyHistory(id)
 			h.Used = s.nowTime()
-			s.histories.Set(id, &h)
+			sortedmap.Set(s.histories, id, &h)
 		}
 	}
 	s.changed()
@@ -130,7 +131,7 @@ func (c *RecordKeyUse) execute(s *State) Result {
 
 // KeyHistory returns the history of an access key, or the zero value if there is none.
 func (t *tables) KeyHistory(id string) KeyHistory {
-	if h, ok := t.histories.Get(id); ok {
+	if h, ok := sortedmap.Get(t.histories, id); ok {
 		return *h
 	}
 	return KeyHistory{}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 	"github.com/opencmq/cmq/internal/core/outbox"
 )
 
@@ -32,7 +33,7 @@ func (s *State) ensureLedger(id api.QueueID, retention time.Duration) {
 	if old != nil {
 		s.changeShard(q.Shards[0], q.Version)
 	} else {
-		s.tasks.Set(q.Shards[0].ID, task{Kind: OpenShard, Set: q.Shards[0].Set, Version: q.Version})
+		sortedmap.Set(s.tasks, q.Shards[0].ID, task{Kind: OpenShard, Set: q.Shards[0].Set, Version: q.Version})
 	}
 }
 
@@ -91,7 +92,7 @@ func (t *tables) ledger(id api.QueueID) *api.Queue {
 
 // byID returns the queue or ledger with the given id, or nil if there is none.
 func (t *tables) byID(id api.QueueID) *api.Queue {
-	if q, ok := t.queues.Get(id); ok {
+	if q, ok := sortedmap.Get(t.queues, id); ok {
 		return q
 	}
 	return t.ledger(id)

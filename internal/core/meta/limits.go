@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Quotas are the limits that an operator sets in the configuration of the nodes.
@@ -39,11 +40,11 @@ func (c *SetQuotas) execute(s *State) Result {
 	if c.Node == 0 || min(c.Quotas.Queues, c.Quotas.Topics, c.Quotas.Subscriptions) < 1 || min(c.Quotas.Usage, c.Quotas.Audit) < 0 {
 		return Result{Err: api.ErrParameters}
 	}
-	if old, ok := s.quotas.Get(c.Node); ok && *old == c.Quotas {
+	if old, ok := sortedmap.Get(s.quotas, c.Node); ok && *old == c.Quotas {
 		return Result{}
 	}
 	quotas := c.Quotas
-	s.quotas.Set(c.Node, &quotas)
+	sortedmap.Set(s.quotas, c.Node, &quotas)
 	s.recomputeQuotas()
 	s.changed()
 	return Result{}
@@ -53,7 +54,7 @@ func (c *SetQuotas) execute(s *State) Result {
 func (s *State) recomputeQuotas() {
 	s.maxQueues, s.maxTopics, s.maxSubscriptions = 0, 0, 0
 	usage, audit := time.Duration(0), time.Duration(0)
-	s.quotas.Scan(func(_ api.NodeID, q *Quotas) bool {
+	sortedmap.Scan(s.quotas, func(_ api.NodeID, q *Quotas) bool {
 		s.maxQueues, s.maxTopics, s.maxSubscriptions = max(s.maxQueues, q.Queues), max(s.maxTopics, q.Topics), max(s.maxSubscriptions, q.Subscriptions)
 		usage, audit = max(usage, q.Usage), max(audit, q.Audit)
 		return true
@@ -76,7 +77,7 @@ func (t *Table) Quotas() Quotas {
 
 // QuotasOf returns the limits that the node last reported, or the zero value if it has reported none.
 func (t *Table) QuotasOf(node api.NodeID) Quotas {
-	if q, ok := t.quotas.Get(node); ok {
+	if q, ok := sortedmap.Get(t.quotas, node); ok {
 		return *q
 	}
 	return Quotas{}

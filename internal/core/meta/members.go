@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // The membership of a set is part of that set's own Raft state. The metadata holds the desired membership, and the actual membership
@@ -106,7 +107,7 @@ func members(f *form, s *api.Set) {
 }
 
 func (c *SetReplicas) execute(s *State) Result {
-	old, ok := s.sets.Get(c.Set)
+	old, ok := sortedmap.Get(s.sets, c.Set)
 	if !ok || len(c.Wanted) == 0 || !s.canAllHoldReplica(c.Wanted, old) {
 		return Result{Err: api.ErrParameters}
 	}
@@ -120,7 +121,7 @@ func (c *SetReplicas) execute(s *State) Result {
 	set := *old
 	set.Former = union(old.Former, old.Wanted) // the nodes of a cancelled change may already be voters
 	set.Wanted = c.Wanted
-	s.sets.Set(set.ID, &set)
+	sortedmap.Set(s.sets, set.ID, &set)
 	s.changed()
 	return Result{}
 }
@@ -128,7 +129,7 @@ func (c *SetReplicas) execute(s *State) Result {
 // canAllHoldReplica reports whether all nodes are known and distinct, and no draining node would get a new replica.
 func (s *State) canAllHoldReplica(nodes []api.NodeID, set *api.Set) bool {
 	for i, id := range nodes {
-		_, known := s.nodes.Get(id)
+		_, known := sortedmap.Get(s.nodes, id)
 		if !known || slices.Contains(nodes[:i], id) || s.StateOf(id).Draining && !slices.Contains(set.Replicas, id) {
 			return false
 		}
@@ -137,7 +138,7 @@ func (s *State) canAllHoldReplica(nodes []api.NodeID, set *api.Set) bool {
 }
 
 func (c *ReportVoters) execute(s *State) Result {
-	old, ok := s.sets.Get(c.Set)
+	old, ok := sortedmap.Get(s.sets, c.Set)
 	if !ok || len(c.Voters) == 0 {
 		return Result{Err: api.ErrParameters}
 	}
@@ -153,7 +154,7 @@ func (c *ReportVoters) execute(s *State) Result {
 			set.Preference.Reversals = old.Preference.Reversals + 1
 		}
 	}
-	s.sets.Set(set.ID, &set)
+	sortedmap.Set(s.sets, set.ID, &set)
 	s.changed()
 	return Result{}
 }
@@ -168,7 +169,7 @@ func union(a, b []api.NodeID) []api.NodeID {
 func sameNodes(a, b []api.NodeID) bool { return slices.Equal(union(a, nil), union(b, nil)) }
 
 func (c *DrainNode) execute(s *State) Result {
-	if _, ok := s.nodes.Get(c.Node); !ok {
+	if _, ok := sortedmap.Get(s.nodes, c.Node); !ok {
 		return Result{Err: api.ErrParameters}
 	}
 	if c.Draining && !c.Force && s.isNodeNeeded(c.Node) { // the caller saw enough other nodes, but a concurrent command has drained or removed one
@@ -184,13 +185,13 @@ func (c *DrainNode) execute(s *State) Result {
 // already draining.
 func (s *State) isNodeNeeded(node api.NodeID) (needed bool) {
 	others := 0
-	s.nodes.Scan(func(id api.NodeID, _ *api.Node) bool {
+	sortedmap.Scan(s.nodes, func(id api.NodeID, _ *api.Node) bool {
 		if id != node && !s.StateOf(id).Draining {
 			others++
 		}
 		return true
 	})
-	s.sets.Scan(func(_ api.SetID, set *api.Set) bool {
+	sortedmap.Scan(s.sets, func(_ api.SetID, set *api.Set) bool {
 		needed = slices.Contains(set.Replicas, node) && len(set.Replicas) > others
 		return !needed
 	})
@@ -199,7 +200,7 @@ func (s *State) isNodeNeeded(node api.NodeID) (needed bool) {
 
 func (s *State) setState(node api.NodeID, state NodeState) {
 	if s.StateOf(node) != state {
-		s.states.Set(node, &state)
+		sortedmap.Set(s.states, node, &state)
 		s.changed()
 	}
 }
@@ -224,44 +225,44 @@ func (c *ReserveNodeID) execute(s *State) Result {
 	case c.Node < s.NextNode(): // a concurrent command has taken the number
 		return Result{Err: api.ErrMembershipChanged}
 	}
-	s.states.Set(c.Node, &NodeState{})
+	sortedmap.Set(s.states, c.Node, &NodeState{})
 	s.changed()
 	return Result{}
 }
 
 func (c *RemoveNode) execute(s *State) Result {
-	if _, ok := s.nodes.Get(c.Node); !ok {
+	if _, ok := sortedmap.Get(s.nodes, c.Node); !ok {
 		return Result{Err: api.ErrParameters}
 	}
 	held := false
-	s.sets.Scan(func(_ api.SetID, set *api.Set) bool {
+	sortedmap.Scan(s.sets, func(_ api.SetID, set *api.Set) bool {
 		held = set.MayVote(c.Node)
 		return !held
 	})
 	if held {
 		return Result{Err: api.ErrMembershipChanged}
 	}
-	s.nodes.Delete(c.Node)
-	s.encryptionKeys.Delete(c.Node)
-	if s.quotas.Len() > 1 { // the limits of the last node that reported any stay in effect
-		s.quotas.Delete(c.Node)
+	sortedmap.Delete(s.nodes, c.Node)
+	sortedmap.Delete(s.encryptionKeys, c.Node)
+	if sortedmap.Len(s.quotas) > 1 { // the limits of the last node that reported any stay in effect
+		sortedmap.Delete(s.quotas, c.Node)
 		s.recomputeQuotas()
 	}
-	s.states.Set(c.Node, &NodeState{Removed: true})
+	sortedmap.Set(s.states, c.Node, &NodeState{Removed: true})
 	s.changed()
 	return Result{}
 }
 
 // NextNode returns a node number that has never been used or reserved in this cluster.
 func (t *tables) NextNode() api.NodeID {
-	known := t.nodes.MaxKey()
-	decided := t.states.MaxKey()
+	known := sortedmap.MaxKey(t.nodes)
+	decided := sortedmap.MaxKey(t.states)
 	return max(known, decided) + 1
 }
 
 // StateOf returns the administrative state of a node.
 func (t *tables) StateOf(node api.NodeID) NodeState {
-	if s, ok := t.states.Get(node); ok {
+	if s, ok := sortedmap.Get(t.states, node); ok {
 		return *s
 	}
 	return NodeState{}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // One of two linked sites owns the global metadata: only that site executes commands that change it. The other site, the follower,
@@ -211,13 +212,13 @@ func (t *tables) describeOutcome(d *ownerChange, created bool) string {
 
 // nameOf returns the name of a queue, topic or subscription, or "" if there is none with that id.
 func (t *tables) nameOf(id api.QueueID) string {
-	if q, ok := t.queues.Get(id); ok {
+	if q, ok := sortedmap.Get(t.queues, id); ok {
 		return q.Name
 	}
-	if topic, ok := t.topics.Get(api.TopicID(id)); ok {
+	if topic, ok := sortedmap.Get(t.topics, api.TopicID(id)); ok {
 		return topic.Name
 	}
-	if sub, ok := t.subscriptions.Get(api.SubscriptionID(id)); ok {
+	if sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(id)); ok {
 		return sub.Name
 	}
 	return ""

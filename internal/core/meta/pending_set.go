@@ -6,6 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/base/mutant"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // A new replica set is created in three steps. They ensure that its Raft group starts only once, and only from replicas that were
@@ -79,7 +80,7 @@ func (c *CreateSet) execute(s *State) Result {
 		return Result{Err: api.ErrParameters}
 	}
 	for i, member := range c.Members {
-		_, known := s.nodes.Get(member.Node)
+		_, known := sortedmap.Get(s.nodes, member.Node)
 		if !known || member.Directory == 0 || s.StateOf(member.Node).Draining || slices.ContainsFunc(c.Members[:i], func(o NodeIncarnation) bool { return o.Node == member.Node }) {
 			return Result{Err: api.ErrParameters}
 		}
@@ -107,7 +108,7 @@ func (c *ReportReplicaCreated) execute(s *State) Result {
 		for _, member := range m.Members {
 			set.Replicas = append(set.Replicas, member.Node)
 		}
-		s.sets.Set(m.Set, set)
+		sortedmap.Set(s.sets, m.Set, set)
 		s.pendingSet = PendingSet{}
 	}
 	s.changed()
@@ -126,7 +127,7 @@ func (c *AbortSetCreation) execute(s *State) Result {
 
 // NextSet returns the number for the next new set, or 0 if this site's range of set numbers is used up.
 func (t *tables) NextSet() api.SetID {
-	last := t.sets.MaxKey()
+	last := sortedmap.MaxKey(t.sets)
 	if len(t.abortedSets) > 0 && !mutant.On(mutant.SetNumberUsedAgain) {
 		last = max(last, t.abortedSets[len(t.abortedSets)-1])
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 const (
@@ -46,7 +47,7 @@ func (c *PutPolicy) execute(s *State) Result {
 	case old == nil && len(s.policiesOf(p.Account)) >= maxPolicies:
 		return Result{Err: api.ErrPermissionsLimit}
 	}
-	s.policies.Set(nameKey(p.Account, p.Name), &p)
+	sortedmap.Set(s.policies, nameKey(p.Account, p.Name), &p)
 	s.changedPermissions()
 	return Result{}
 }
@@ -58,14 +59,14 @@ func (c *DeletePolicy) execute(s *State) Result {
 	case len(s.PolicyUsers(c.Account, c.Name)) > 0:
 		return Result{Err: api.ErrPolicyInUse}
 	}
-	s.policies.Delete(nameKey(c.Account, c.Name))
+	sortedmap.Delete(s.policies, nameKey(c.Account, c.Name))
 	s.changedPermissions()
 	return Result{}
 }
 
 // Policy returns an account's policy by its case-insensitive name, or nil if there is none.
 func (t *tables) Policy(account, name string) *api.Policy {
-	p, _ := t.policies.Get(nameKey(account, name))
+	p, _ := sortedmap.Get(t.policies, nameKey(account, name))
 	return p
 }
 
@@ -73,7 +74,7 @@ func (t *tables) Policy(account, name string) *api.Policy {
 func (t *Table) Policies(account string) []*api.Policy { return t.policiesOf(account) }
 
 func (t *tables) policiesOf(account string) (list []*api.Policy) {
-	t.policies.Ascend(nameKey(account, ""), func(_ string, p *api.Policy) bool {
+	sortedmap.Ascend(t.policies, nameKey(account, ""), func(_ string, p *api.Policy) bool {
 		if p.Account == account {
 			list = append(list, p)
 		}
@@ -112,7 +113,7 @@ func (t *tables) permissionsFields(f *form) {
 			f.fail("a user has an unknown account or a duplicate name")
 			return
 		}
-		t.userNames.Set(nameKey((*u).Account, (*u).Name), *number)
+		sortedmap.Set(t.userNames, nameKey((*u).Account, (*u).Name), *number)
 	})
 	tree(f, "policies", t.policies, func(key *string, p **api.Policy) {
 		policy(f, allocOnRead(f, p))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // nameKey returns the key for an index of names: the owner, a NUL byte, and the name in lower case. Owners contain no NUL.
@@ -19,11 +20,11 @@ func (t *tables) find(owner, name string) *api.Queue {
 	if !api.ValidQueueName(name) {
 		return nil
 	}
-	id, ok := t.names.Get(nameKey(owner, name))
+	id, ok := sortedmap.Get(t.names, nameKey(owner, name))
 	if !ok {
 		return nil
 	}
-	q, _ := t.queues.Get(id)
+	q, _ := sortedmap.Get(t.queues, id)
 	return q
 }
 
@@ -37,24 +38,24 @@ func (t *tables) insert(q *api.Queue) {
 
 // index adds a queue to the table and to every derived index except load. It is the inverse of remove.
 func (t *tables) index(q *api.Queue) {
-	t.queues.Set(q.ID, q)
-	t.names.Set(nameKey(q.Owner, q.Name), q.ID)
-	t.owned.Set(q.Owner, withID(t.owned, q.Owner, q.ID))
+	sortedmap.Set(t.queues, q.ID, q)
+	sortedmap.Set(t.names, nameKey(q.Owner, q.Name), q.ID)
+	sortedmap.Set(t.owned, q.Owner, withID(t.owned, q.Owner, q.ID))
 	t.bind(q.Attributes.DeadLetter.Queue, q.ID)
 }
 
 // remove deletes a queue from the table and from every derived index except load, which counts the queue's shards until they are
 // dropped.
 func (t *tables) remove(q *api.Queue) {
-	t.queues.Delete(q.ID)
-	t.names.Delete(nameKey(q.Owner, q.Name))
+	sortedmap.Delete(t.queues, q.ID)
+	sortedmap.Delete(t.names, nameKey(q.Owner, q.Name))
 	removeID(t.owned, q.Owner, q.ID)
 	t.release(q.Attributes.DeadLetter.Queue, q.ID)
 }
 
 func (t *tables) addLoad(set api.SetID, n int) {
-	old, _ := t.load.Get(set)
-	t.load.Set(set, old+n)
+	old, _ := sortedmap.Get(t.load, set)
+	sortedmap.Set(t.load, set, old+n)
 }
 
 // bind records that the dead letters of source go to the queue dlq. It does nothing if dlq is 0.
@@ -62,29 +63,29 @@ func (t *tables) bind(dlq, source api.QueueID) {
 	if dlq == 0 {
 		return
 	}
-	old, _ := t.sources.Get(dlq)
+	old, _ := sortedmap.Get(t.sources, dlq)
 	at, found := slices.BinarySearch(old, source)
 	if !found {
-		t.sources.Set(dlq, slices.Insert(slices.Clone(old), at, source))
+		sortedmap.Set(t.sources, dlq, slices.Insert(slices.Clone(old), at, source))
 	}
 }
 
 // release undoes bind.
 func (t *tables) release(dlq, source api.QueueID) {
-	old, _ := t.sources.Get(dlq)
+	old, _ := sortedmap.Get(t.sources, dlq)
 	at, found := slices.BinarySearch(old, source)
 	switch {
 	case !found:
 	case len(old) == 1:
-		t.sources.Delete(dlq)
+		sortedmap.Delete(t.sources, dlq)
 	default:
-		t.sources.Set(dlq, slices.Delete(slices.Clone(old), at, at+1))
+		sortedmap.Set(t.sources, dlq, slices.Delete(slices.Clone(old), at, at+1))
 	}
 }
 
 // isDeadLetter reports whether the queue is the dead-letter queue of any queue or subscription.
 func (t *tables) isDeadLetter(id api.QueueID) bool {
-	_, ok := t.sources.Get(id)
+	_, ok := sortedmap.Get(t.sources, id)
 	return ok || lenOf(t.deadLetterUsers, id) > 0
 }
 
@@ -96,7 +97,7 @@ func (c *CreateQueue) execute(s *State) Result {
 	s.useID(c.Owner)
 	s.insert(q)
 	for _, shard := range q.Shards {
-		s.tasks.Set(shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: q.Version})
+		sortedmap.Set(s.tasks, shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: q.Version})
 	}
 	s.changed()
 	return Result{Queue: q}
@@ -153,9 +154,9 @@ func (s *State) place(id api.QueueID, shards int) []api.Shard {
 		load int
 	}
 	var sets []candidate
-	s.sets.Scan(func(set api.SetID, _ *api.Set) bool {
+	sortedmap.Scan(s.sets, func(set api.SetID, _ *api.Set) bool {
 		if set != api.ControllerSet {
-			load, _ := s.load.Get(set)
+			load, _ := sortedmap.Get(s.load, set)
 			sets = append(sets, candidate{set, load})
 		}
 		return true
@@ -211,7 +212,7 @@ func (s *State) applyQueueSettings(q *api.Queue, settings *api.QueueSettings) (a
 // must not be transactional. Unless the binding is unrestricted, it must not have a dead-letter queue itself, and is shared by a
 // limited number of queues.
 func (s *State) checkDeadLetterBinding(q, target *api.Queue, unrestricted bool) *api.Error {
-	switch sources, _ := s.sources.Get(target.ID); {
+	switch sources, _ := sortedmap.Get(s.sources, target.ID); {
 	case q.Attributes.DeadLetter.Queue == target.ID && s.level >= api.FeatureSQS: // the existing binding may be unrestricted
 		return nil
 	case !target.Attributes.SQS.Sources.Allows(q.Name):
@@ -230,8 +231,8 @@ func (s *State) checkDeadLetterBinding(q, target *api.Queue, unrestricted bool) 
 
 // deadLettersReach reports whether the chain of dead-letter queues that begins at from contains the queue with this id.
 func (s *State) deadLettersReach(from *api.Queue, id api.QueueID) bool {
-	for range s.queues.Len() { // bounded, because a partly adopted change of the other site may form a cycle for a moment
-		next, exists := s.queues.Get(from.Attributes.DeadLetter.Queue)
+	for range sortedmap.Len(s.queues) { // bounded, because a partly adopted change of the other site may form a cycle for a moment
+		next, exists := sortedmap.Get(s.queues, from.Attributes.DeadLetter.Queue)
 		if !exists || next.ID == id {
 			return exists
 		}
@@ -293,7 +294,7 @@ func (s *State) update(q *api.Queue, a api.QueueAttributes) *api.Queue {
 		u.Attributes = a
 		u.Version++
 	}
-	s.queues.Set(u.ID, &u)
+	sortedmap.Set(s.queues, u.ID, &u)
 	if old, now := q.Attributes.DeadLetter.Queue, a.DeadLetter.Queue; old != now {
 		s.release(old, u.ID)
 		s.bind(now, u.ID)
@@ -315,15 +316,15 @@ func (c *DeleteQueue) execute(s *State) Result {
 	case s.isDeadLetter(q.ID) && !c.Force:
 		return Result{Err: api.ErrDeadLetterInUse}
 	}
-	sources, _ := s.sources.Get(q.ID)
+	sources, _ := sortedmap.Get(s.sources, q.ID)
 	for _, id := range sources {
-		source, _ := s.queues.Get(id)
+		source, _ := sortedmap.Get(s.queues, id)
 		s.unbind(source)
 	}
 	for _, old := range valuesByKey(s.deadLetterUsers, q.ID, s.subscriptions) {
 		sub := new(*old)
 		sub.Push.DeadLetter = 0
-		topic, _ := s.topics.Get(sub.Topic)
+		topic, _ := sortedmap.Get(s.topics, sub.Topic)
 		s.replaceSubscription(topic, old, sub)
 	}
 	s.endShares(q.Owner, q.Name, false)
@@ -337,10 +338,10 @@ func (s *State) dropQueue(q *api.Queue) *api.Queue {
 	deleted := *q
 	deleted.Version++
 	s.remove(q)
-	s.tombstones.Set(q.ID, &Tombstone{Queue: q.ID, Owner: q.Owner, Name: q.Name, Deleted: s.nowTime(), Shards: len(q.Shards)})
+	sortedmap.Set(s.tombstones, q.ID, &Tombstone{Queue: q.ID, Owner: q.Owner, Name: q.Name, Deleted: s.nowTime(), Shards: len(q.Shards)})
 	s.recordDeletion(&api.DeletedResource{ID: q.ID, Account: q.Owner, Queue: q.Name})
 	for _, shard := range q.Shards {
-		s.tasks.Set(shard.ID, task{Kind: DropShard, Set: shard.Set, Version: deleted.Version})
+		sortedmap.Set(s.tasks, shard.ID, task{Kind: DropShard, Set: shard.Set, Version: deleted.Version})
 	}
 	return &deleted
 }

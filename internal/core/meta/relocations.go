@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Limits for relocations.
@@ -52,12 +53,12 @@ type Pin struct {
 
 // Relocation returns the relocation in progress for a queue or topic, or nil if there is none.
 func (t *Table) Relocation(of api.QueueID) *api.Relocation {
-	r, _ := t.relocations.Get(of)
+	r, _ := sortedmap.Get(t.relocations, of)
 	return r
 }
 
 // Relocations returns the relocations in progress, ordered by queue id.
-func (t *Table) Relocations() []*api.Relocation { return t.relocations.Values() }
+func (t *Table) Relocations() []*api.Relocation { return sortedmap.Values(t.relocations) }
 
 // EndedRelocations returns the most recent moves, splits and merges that have ended, oldest first.
 func (t *Table) EndedRelocations() []*api.Relocation { return t.endedRelocations }
@@ -95,7 +96,7 @@ func (c *Relocate) execute(s *State) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	s.relocations.Set(r.QueueID, r)
+	sortedmap.Set(s.relocations, r.QueueID, r)
 	s.changed()
 	return Result{}
 }
@@ -106,7 +107,7 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, busy := t.relocations.Get(q.ID); busy || c.Epoch != q.Placement.Epoch() {
+	if _, busy := sortedmap.Get(t.relocations, q.ID); busy || c.Epoch != q.Placement.Epoch() {
 		return nil, api.ErrRelocating
 	}
 	r := &api.Relocation{
@@ -140,7 +141,7 @@ func (t *tables) planRelocation(c *Relocate) (*api.Relocation, *api.Error) {
 // relocationBlocker returns the reason why the queue cannot be relocated to these sets by any method, or "" if there is none.
 func (t *tables) relocationBlocker(q *api.Queue, sets []api.SetID) string {
 	for i, set := range sets {
-		if _, ok := t.sets.Get(set); !ok || set == api.ControllerSet {
+		if _, ok := sortedmap.Get(t.sets, set); !ok || set == api.ControllerSet {
 			return fmt.Sprintf("there is no set %d for messages", set)
 		}
 		if slices.Contains(sets[:i], set) {
@@ -148,11 +149,11 @@ func (t *tables) relocationBlocker(q *api.Queue, sets []api.SetID) string {
 		}
 	}
 	for _, shard := range q.Shards {
-		if pending, ok := t.tasks.Get(shard.ID); ok && pending.Kind == OpenShard {
+		if pending, ok := sortedmap.Get(t.tasks, shard.ID); ok && pending.Kind == OpenShard {
 			return fmt.Sprintf("set %d has not opened it yet; try again in a moment", shard.Set)
 		}
 	}
-	if t.relocations.Len() >= MaxRelocations {
+	if sortedmap.Len(t.relocations) >= MaxRelocations {
 		return fmt.Sprintf("%d relocations are in progress, which is the limit; wait until one ends", MaxRelocations)
 	}
 	return ""
@@ -230,10 +231,10 @@ func (c *CancelRelocation) execute(s *State) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if r, ok := s.relocations.Get(q.ID); ok && r.Stage == api.Begun {
+	if r, ok := sortedmap.Get(s.relocations, q.ID); ok && r.Stage == api.Begun {
 		cancelled := *r
 		cancelled.Stage = api.Cancelling
-		s.relocations.Set(r.QueueID, &cancelled)
+		sortedmap.Set(s.relocations, r.QueueID, &cancelled)
 		s.changed()
 	}
 	return Result{}
@@ -253,20 +254,20 @@ func (c *Pin) execute(s *State) Result {
 
 // changePlacement applies change to the placement of a queue or topic. It does nothing if the queue or topic was deleted.
 func (s *State) changePlacement(of api.QueueID, change func(*api.Placement)) {
-	if q, ok := s.queues.Get(of); ok {
+	if q, ok := sortedmap.Get(s.queues, of); ok {
 		q = new(*q)
 		change(&q.Placement)
-		s.queues.Set(of, q)
-	} else if topic, ok := s.topics.Get(api.TopicID(of)); ok {
+		sortedmap.Set(s.queues, of, q)
+	} else if topic, ok := sortedmap.Get(s.topics, api.TopicID(of)); ok {
 		topic = new(*topic)
 		change(&topic.Placed)
-		s.topics.Set(topic.ID, topic)
+		sortedmap.Set(s.topics, topic.ID, topic)
 	}
 }
 
 // execute applies a progress report. A duplicate or late report has no effect.
 func (c *ReportRelocation) execute(s *State) Result {
-	old, ok := s.relocations.Get(c.Of)
+	old, ok := sortedmap.Get(s.relocations, c.Of)
 	switch {
 	case c.Stage < api.Switched || c.Stage > api.Aborted:
 		return Result{Err: api.ErrParameters}
@@ -279,7 +280,7 @@ func (c *ReportRelocation) execute(s *State) Result {
 	}
 	r.Stage = c.Stage
 	if c.Stage == api.Switched {
-		s.relocations.Set(r.QueueID, &r)
+		sortedmap.Set(s.relocations, r.QueueID, &r)
 	} else {
 		s.endRelocation(&r, c)
 	}
@@ -290,15 +291,15 @@ func (c *ReportRelocation) execute(s *State) Result {
 // applyNewLayout points the metadata at the subject's new location, unless the subject was deleted. Pending shard tasks are
 // redirected to the new sets.
 func (s *State) applyNewLayout(r *api.Relocation) {
-	if topic, ok := s.topics.Get(api.TopicID(r.QueueID)); ok {
+	if topic, ok := sortedmap.Get(s.topics, api.TopicID(r.QueueID)); ok {
 		s.moveTopic(topic, r)
 	}
-	q, ok := s.queues.Get(r.QueueID)
+	q, ok := sortedmap.Get(s.queues, r.QueueID)
 	if !ok {
 		return
 	}
 	after := q.AfterRelocation(r)
-	s.queues.Set(q.ID, after)
+	sortedmap.Set(s.queues, q.ID, after)
 	for _, shard := range q.Shards {
 		s.addLoad(shard.Set, -1)
 	}
@@ -306,10 +307,10 @@ func (s *State) applyNewLayout(r *api.Relocation) {
 		s.addLoad(shard.Set, 1)
 	}
 	if r.Method == api.Retiring {
-		s.tasks.Delete(r.From[0].ID)
+		sortedmap.Delete(s.tasks, r.From[0].ID)
 	}
 	for _, shard := range r.To {
-		if _, pending := s.tasks.Get(shard.ID); r.Creates(shard) && (pending || q.Version != r.Version) {
+		if _, pending := sortedmap.Get(s.tasks, shard.ID); r.Creates(shard) && (pending || q.Version != r.Version) {
 			s.changeShard(shard, q.Version)
 		}
 	}
@@ -318,25 +319,25 @@ func (s *State) applyNewLayout(r *api.Relocation) {
 func (s *State) moveTopic(topic *api.Topic, r *api.Relocation) {
 	moved, to := *topic, r.To[0].Set
 	moved.Set, moved.Placed.Relocations = to, r.Epoch-1
-	s.topics.Set(topic.ID, &moved)
+	sortedmap.Set(s.topics, topic.ID, &moved)
 	shards := 1 + lenOf(s.subscribed, topic.ID)
-	for _, shard := range s.tasks.Keys() {
-		pending, _ := s.tasks.Get(shard)
-		if g, deleted := s.tombstones.Get(shard.Queue()); deleted && g.Topic == topic.ID {
+	for _, shard := range sortedmap.Keys(s.tasks) {
+		pending, _ := sortedmap.Get(s.tasks, shard)
+		if g, deleted := sortedmap.Get(s.tombstones, shard.Queue()); deleted && g.Topic == topic.ID {
 			pending.Version++ // the old set reports success for dropping a shard that it no longer has; that report must not complete this task
 			shards++
-		} else if sub, ok := s.subscriptions.Get(api.SubscriptionID(shard.Queue())); !ok || sub.Topic != topic.ID {
+		} else if sub, ok := sortedmap.Get(s.subscriptions, api.SubscriptionID(shard.Queue())); !ok || sub.Topic != topic.ID {
 			continue
 		}
 		pending.Set = to
-		s.tasks.Set(shard, pending)
+		sortedmap.Set(s.tasks, shard, pending)
 	}
 	s.addLoad(topic.Set, -shards)
 	s.addLoad(to, shards)
 }
 
 func (s *State) endRelocation(r *api.Relocation, c *ReportRelocation) {
-	s.relocations.Delete(r.QueueID)
+	sortedmap.Delete(s.relocations, r.QueueID)
 	r.Ended = s.nowTime().UnixMilli()
 	s.changePlacement(r.QueueID, func(p *api.Placement) {
 		p.Relocations, p.CounterFloor = r.Epoch-1, max(p.CounterFloor, c.Floor)

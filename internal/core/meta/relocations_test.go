@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 var (
@@ -129,7 +130,7 @@ func (m relocationFixture) pending() (list []string) {
 // loads returns the loads of sets 1 to 3.
 func loads(s *State) (list [3]int) {
 	for i := range list {
-		list[i], _ = s.load.Get(api.SetID(i + 1))
+		list[i], _ = sortedmap.Get(s.load, api.SetID(i+1))
 	}
 	return list
 }
@@ -562,7 +563,7 @@ func TestSnapshotOfRelocationsMustBeConsistent(t *testing.T) {
 		return func(s *State) {
 			r := *s.Table().Relocation(1)
 			change(&r)
-			s.relocations.Set(r.QueueID, &r)
+			sortedmap.Set(s.relocations, r.QueueID, &r)
 		}
 	}
 	for name, change := range map[string]func(*State){

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // A revocation disables or deletes an access key, a user or an account. Unlike other changes, either of two linked sites may make a
@@ -228,7 +229,7 @@ func (s *State) executeAndRecord(c Command) Result {
 	credential, e := effectOf(c)
 	var keys []string
 	if e == deletes && credential.Kind != recordKey {
-		keys = s.keys.Keys()
+		keys = sortedmap.Keys(s.keys)
 	}
 	before := s.version
 	r := s.execute(c)
@@ -243,7 +244,7 @@ func (s *State) executeAndRecord(c Command) Result {
 	default: // record it even if it was already disabled here: the other site may have enabled it in the meantime
 		records := Revocations{s.revocation(credential, e == deletes)}
 		for _, id := range keys {
-			if _, left := s.keys.Get(id); !left {
+			if _, left := sortedmap.Get(s.keys, id); !left {
 				records = append(records, s.revocation(Credential{recordKey, id}, true))
 			}
 		}
@@ -284,7 +285,7 @@ func (s *State) recordAdopted(adopted []GlobalRecord) {
 	for _, x := range adopted {
 		switch v := x.Value.(type) {
 		case *api.AccessKey:
-			if _, left := s.keys.Get(v.ID); x.Deleted && !left {
+			if _, left := sortedmap.Get(s.keys, v.ID); x.Deleted && !left {
 				records = append(records, s.revocation(Credential{recordKey, v.ID}, true))
 			} else if !x.Deleted && v.Enabled {
 				records = append(records, s.cancellations(Credential{recordKey, v.ID})...)
@@ -352,7 +353,7 @@ func (s *State) enforce(r *Revocation) {
 	before := s.version
 	deletion := map[byte]Command{recordKey: &DeleteKey{r.ID}, recordUser: &DeleteUser{r.ID}, recordAccount: &DeleteAccount{r.ID}}[r.Kind]
 	old := s.auditedResource(deletion)
-	switch key, found := s.keys.Get(r.ID); {
+	switch key, found := sortedmap.Get(s.keys, r.ID); {
 	case r.Kind == recordKey && found && r.Deleted:
 		done = &DeleteKey{ID: r.ID}
 		s.dropKey(r.ID)
@@ -361,7 +362,7 @@ func (s *State) enforce(r *Revocation) {
 		done = &EnableKey{ID: r.ID}
 		key = new(*key)
 		key.Enabled = false
-		s.keys.Set(r.ID, key)
+		sortedmap.Set(s.keys, r.ID, key)
 		s.changedPermissions()
 	case r.Kind == recordUser && r.Deleted:
 		done = &DeleteUser{Number: r.ID}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // maxSignedOut is the maximum number of signed-out sessions recorded for one access key. A further sign-out ends all sessions of the
@@ -36,14 +37,14 @@ func endedSessions(f *form, e *api.EndedSessions) {
 
 func (c *EndSession) execute(s *State) Result {
 	h := s.KeyHistory(c.Key)
-	if _, known := s.keys.Get(c.Key); !known || slices.Contains(h.Sessions.SignedOut, c.Session) {
+	if _, known := sortedmap.Get(s.keys, c.Key); !known || slices.Contains(h.Sessions.SignedOut, c.Session) {
 		return Result{}
 	}
 	now := s.wallTime().Unix()
 	unexpired := slices.DeleteFunc(slices.Clone(h.Sessions.SignedOut), func(one api.ConsoleSession) bool { return one.Expires <= now })
 	if len(unexpired) < maxSignedOut {
 		h.Sessions.SignedOut = append(unexpired, c.Session)
-		s.histories.Set(c.Key, &h)
+		sortedmap.Set(s.histories, c.Key, &h)
 	} else {
 		s.endAllSessions(c.Key)
 	}
@@ -54,7 +55,7 @@ func (c *EndSession) execute(s *State) Result {
 func (s *State) endAllSessions(key string) {
 	h := s.KeyHistory(key)
 	h.Sessions = api.EndedSessions{Epoch: h.Sessions.Epoch + 1}
-	s.histories.Set(key, &h)
+	sortedmap.Set(s.histories, key, &h)
 }
 
 // disabledKeysBefore returns the access keys that are unusable now, if c is a command that may enable a key, a user or an account.
@@ -64,7 +65,7 @@ func (s *State) disabledKeysBefore(c Command) (ids []string) {
 	}
 	switch c.(type) {
 	case *EnableKey, *EnableUser, *EnableAccount, *AdoptRecords:
-		s.keys.Scan(func(id string, key *api.AccessKey) bool {
+		sortedmap.Scan(s.keys, func(id string, key *api.AccessKey) bool {
 			if !s.Usable(key) {
 				ids = append(ids, id)
 			}
@@ -79,7 +80,7 @@ func (s *State) disabledKeysBefore(c Command) (ids []string) {
 // covers keys that were disabled below api.FeatureSessionRevocation.
 func (s *State) endSessionsOfEnabled(wereDisabled []string) {
 	for _, id := range wereDisabled {
-		if key, known := s.keys.Get(id); known && s.Usable(key) {
+		if key, known := sortedmap.Get(s.keys, id); known && s.Usable(key) {
 			s.endAllSessions(id)
 		}
 	}

@@ -1,6 +1,9 @@
 package meta
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
+)
 
 // maxShares is the maximum number of shares of one queue or topic.
 const maxShares = 100
@@ -57,7 +60,7 @@ func (c *PutShare) execute(s *State) Result {
 	case old == nil && len(s.sharesOf(x.Owner, x.Name, x.Topic)) >= maxShares:
 		return Result{Err: api.ErrPermissionsLimit}
 	}
-	s.shares.Set(shareKey(x.With, x.Topic, x.As), &x)
+	sortedmap.Set(s.shares, shareKey(x.With, x.Topic, x.As), &x)
 	s.changedPermissions()
 	return Result{}
 }
@@ -74,7 +77,7 @@ func (c *DropShare) execute(s *State) Result {
 	case s.Share(c.With, c.Topic, c.As) == nil:
 		return Result{Err: api.ErrQueueNotExist}
 	}
-	s.shares.Delete(shareKey(c.With, c.Topic, c.As))
+	sortedmap.Delete(s.shares, shareKey(c.With, c.Topic, c.As))
 	s.changedPermissions()
 	return Result{}
 }
@@ -82,23 +85,23 @@ func (c *DropShare) execute(s *State) Result {
 // endShares removes all shares of a queue or topic that is being deleted.
 func (s *State) endShares(owner, name string, topic bool) {
 	for _, x := range s.sharesOf(owner, name, topic) {
-		s.shares.Delete(shareKey(x.With, x.Topic, x.As))
+		sortedmap.Delete(s.shares, shareKey(x.With, x.Topic, x.As))
 		s.permissions++
 	}
 }
 
 // Share returns the share that the account with knows under the name as, or nil if there is none.
 func (t *tables) Share(with string, topic bool, as string) *api.Sharing {
-	if t.shares.Len() == 0 { // fast path: most clusters have no shares
+	if sortedmap.Len(t.shares) == 0 { // fast path: most clusters have no shares
 		return nil
 	}
-	x, _ := t.shares.Get(shareKey(with, topic, as))
+	x, _ := sortedmap.Get(t.shares, shareKey(with, topic, as))
 	return x
 }
 
 // SharedWith returns the shares that other accounts have given to this account.
 func (t *tables) SharedWith(account string) (list []*api.Sharing) {
-	t.shares.Ascend(account+"\x00", func(_ string, x *api.Sharing) bool {
+	sortedmap.Ascend(t.shares, account+"\x00", func(_ string, x *api.Sharing) bool {
 		if x.With == account {
 			list = append(list, x)
 		}
@@ -108,11 +111,11 @@ func (t *tables) SharedWith(account string) (list []*api.Sharing) {
 }
 
 // Shares returns all shares, ordered by the receiving account.
-func (t *tables) Shares() []*api.Sharing { return t.shares.Values() }
+func (t *tables) Shares() []*api.Sharing { return sortedmap.Values(t.shares) }
 
 func (t *tables) sharesOf(owner, name string, topic bool) (list []*api.Sharing) {
 	name = api.FoldName(name)
-	t.shares.Scan(func(_ string, x *api.Sharing) bool {
+	sortedmap.Scan(t.shares, func(_ string, x *api.Sharing) bool {
 		if x.Owner == owner && x.Topic == topic && api.FoldName(x.Name) == name {
 			list = append(list, x)
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // PutSites replaces the record of the link between the sites. It is a compare-and-swap: the command is refused with
@@ -63,13 +64,14 @@ func (t *tables) whyNotLink(to *api.Sites) string {
 	switch {
 	case to.Other.Number == t.Site():
 		return fmt.Sprintf("both clusters are site %d; create the empty cluster again with another site.number", t.Site())
-	case t.relocations.Len() > 0:
+	case sortedmap.Len(t.relocations) > 0:
 		return "a queue or topic is being moved, split or merged; link the sites when that has ended, see: cmq cluster moves"
-	case to.MetadataOwner == to.Other.Number && t.queues.Len()+t.topics.Len() > 0:
+	case to.MetadataOwner == to.Other.Number && sortedmap.Len(t.queues)+sortedmap.Len(t.topics) > 0:
 		return "this cluster has queues or topics, and only an empty cluster can join another site"
-	case to.MetadataOwner == to.Other.Number && (t.nextQueue > 1 || t.idRanges.Len() > 0): // its sets would refuse the other site's queues and topics with the same ids
+	case to.MetadataOwner == to.Other.Number && (t.nextQueue > 1 || sortedmap.Len(t.idRanges) > 0):
+		// Its sets would refuse the other site's queues and topics with the same ids.
 		return "this cluster has had queues or topics, and only a cluster that never had any can join another site; create it again with empty data directories"
-	case to.MetadataOwner == to.Other.Number && len(t.Accounts())+t.users.Len()+t.policies.Len() > 1:
+	case to.MetadataOwner == to.Other.Number && len(t.Accounts())+sortedmap.Len(t.users)+sortedmap.Len(t.policies) > 1:
 		return "this cluster has accounts, users or policies of its own, and only an empty cluster can join another site"
 	}
 	return ""
@@ -89,7 +91,7 @@ func (s *State) onLinkChange() {
 	s.globalSync, s.ownerChanges, s.conflictNotes, s.localKeys = GlobalSyncState{IDFloor: s.globalSync.IDFloor}, nil, nil, nil
 	s.revocations.shared = false
 	if s.IsMetadataFollower() {
-		s.localKeys = s.keys.Keys()
+		s.localKeys = sortedmap.Keys(s.keys)
 		s.revocations.set(nil) // revocations in the joining, empty cluster must not revoke keys of the site that has the data
 	} else if s.sites.Linked() {
 		s.globalSync.Version = MetadataVersion{s.sites.OwnerSince, 1}
@@ -111,20 +113,20 @@ func epochBaseVersion(ownerSince api.SwitchID) uint64 { return uint64(ownerSince
 // bumpVersions gives every queue, topic and subscription a new version of at least minVersion, applies change to the site policies,
 // and creates tasks to update all shards.
 func (s *State) bumpVersions(minVersion uint64, change func(*api.SitePolicy)) {
-	for _, old := range s.queues.Values() {
+	for _, old := range sortedmap.Values(s.queues) {
 		q := new(*old)
 		q.Version = max(q.Version+1, minVersion)
 		change(&q.Attributes.Site)
-		s.queues.Set(q.ID, q)
+		sortedmap.Set(s.queues, q.ID, q)
 		for _, shard := range q.Shards {
 			s.changeShard(shard, q.Version)
 		}
 	}
-	for _, old := range s.topics.Values() {
+	for _, old := range sortedmap.Values(s.topics) {
 		topic := new(*old)
 		topic.Version = max(topic.Version+1, minVersion)
 		change(&topic.Site)
-		s.topics.Set(topic.ID, topic)
+		sortedmap.Set(s.topics, topic.ID, topic)
 		s.changeSubscriptions(topic, minVersion)
 	}
 }
@@ -132,18 +134,18 @@ func (s *State) bumpVersions(minVersion uint64, change func(*api.SitePolicy)) {
 // reopenShards creates tasks for all shards that a forced failover has promoted, because operations that opened or changed them at
 // the other site may never have arrived here. A shard that was relocated at this site is known to exist, so it is only updated.
 func (s *State) reopenShards(forced *api.Switch) {
-	for _, q := range s.queues.Values() {
+	for _, q := range sortedmap.Values(s.queues) {
 		for _, shard := range q.Shards {
 			if forced.Covers(q.ID) && shard.Epoch == 1 {
-				s.tasks.Set(shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: q.Version})
+				sortedmap.Set(s.tasks, shard.ID, task{Kind: OpenShard, Set: shard.Set, Version: q.Version})
 			} else if forced.Covers(q.ID) {
 				s.changeShard(shard, q.Version)
 			}
 		}
 	}
-	for _, sub := range s.subscriptions.Values() {
-		if topic, _ := s.topics.Get(sub.Topic); forced.Covers(api.QueueID(topic.ID)) {
-			s.tasks.Set(sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
+	for _, sub := range sortedmap.Values(s.subscriptions) {
+		if topic, _ := sortedmap.Get(s.topics, sub.Topic); forced.Covers(api.QueueID(topic.ID)) {
+			sortedmap.Set(s.tasks, sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
 		}
 	}
 }
@@ -193,13 +195,13 @@ type Unit struct {
 
 // Units returns all placement units except the ledgers, ordered by shard id.
 func (t *Table) Units() []Unit {
-	list := make([]Unit, 0, t.queues.Len()+t.topics.Len())
-	for _, q := range t.queues.Values() {
+	list := make([]Unit, 0, sortedmap.Len(t.queues)+sortedmap.Len(t.topics))
+	for _, q := range sortedmap.Values(t.queues) {
 		for _, shard := range q.Shards {
 			list = append(list, Unit{shard.ID, shard.Set, false, false, q.Owner, q.Name, q.Attributes.Site})
 		}
 	}
-	for _, topic := range t.topics.Values() {
+	for _, topic := range sortedmap.Values(t.topics) {
 		list = append(list, Unit{topic.ID.Shard(), topic.Set, true, len(t.Subscriptions(topic.ID)) == 0, topic.Owner, topic.Name, topic.Site})
 	}
 	slices.SortFunc(list, func(a, b Unit) int { return cmp.Compare(a.Shard, b.Shard) })
@@ -219,6 +221,6 @@ func (t *tables) SharedLevel() api.Level { return t.sites.SharedLevel(t.level) }
 
 // Site returns this cluster's site number, which is derived from its set numbers.
 func (t *tables) Site() api.SiteID {
-	last := t.sets.MaxKey()
+	last := sortedmap.MaxKey(t.sets)
 	return last.Site()
 }

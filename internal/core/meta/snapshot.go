@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Format of a snapshot. The encoding depends only on the state, so equal states have equal snapshots.
@@ -179,7 +180,7 @@ func (t *tables) fields(f *form) {
 			unsigned(f, id)
 			nodeState(f, allocOnRead(f, s))
 		})
-		t.sets.Scan(func(_ api.SetID, s *api.Set) bool {
+		sortedmap.Scan(t.sets, func(_ api.SetID, s *api.Set) bool {
 			members(f, s)
 			return true
 		})
@@ -213,11 +214,11 @@ func allocOnRead[T any](f *form, v **T) *T {
 }
 
 // tree encodes or decodes a sorted map as a count followed by the entries. Decoding fails unless the keys ascend.
-func tree[K cmp.Ordered, V any](f *form, name string, m sortedMap[K, V], entryFields func(*K, *V)) {
-	n := uint64(m.Len())
+func tree[K cmp.Ordered, V any](f *form, name string, m *sortedmap.Map[K, V], entryFields func(*K, *V)) {
+	n := uint64(sortedmap.Len(m))
 	if f.Writes {
 		unsigned(f, &n)
-		m.Scan(func(k K, v V) bool {
+		sortedmap.Scan(m, func(k K, v V) bool {
 			entryFields(&k, &v)
 			return true
 		})
@@ -236,7 +237,7 @@ func tree[K cmp.Ordered, V any](f *form, name string, m sortedMap[K, V], entryFi
 			return
 		}
 		last = k
-		m.Set(k, v)
+		sortedmap.Set(m, k, v)
 	}
 }
 
@@ -268,7 +269,7 @@ func (f *form) loadQueue(t *tables, q *api.Queue) {
 		return
 	}
 	for _, shard := range q.Shards {
-		if _, ok := t.sets.Get(shard.Set); !ok || shard.ID.Queue() != q.ID {
+		if _, ok := sortedmap.Get(t.sets, shard.Set); !ok || shard.ID.Queue() != q.ID {
 			f.fail("a queue has a shard that is on an unknown set or belongs to another queue")
 			return
 		}
@@ -278,12 +279,12 @@ func (f *form) loadQueue(t *tables, q *api.Queue) {
 
 // loadTopic validates a decoded topic and adds it to the indexes.
 func (f *form) loadTopic(t *tables, topic *api.Topic) {
-	_, queue := t.queues.Get(api.QueueID(topic.ID))
+	_, queue := sortedmap.Get(t.queues, api.QueueID(topic.ID))
 	if topic.ID == 0 || !t.isAllocated(api.QueueID(topic.ID)) || queue || !api.ValidTopicName(topic.Name) || !validOwner(topic.Owner) {
 		f.fail("a topic has an invalid id, name or owner")
 		return
 	}
-	if _, ok := t.sets.Get(topic.Set); !ok || t.findTopic(topic.Owner, topic.Name) != nil {
+	if _, ok := sortedmap.Get(t.sets, topic.Set); !ok || t.findTopic(topic.Owner, topic.Name) != nil {
 		f.fail("a topic has a duplicate name or is on an unknown set")
 		return
 	}
@@ -292,13 +293,13 @@ func (f *form) loadTopic(t *tables, topic *api.Topic) {
 
 // loadSubscription validates a decoded subscription and adds it to the indexes.
 func (f *form) loadSubscription(t *tables, sub *api.Subscription) {
-	_, queue := t.queues.Get(api.QueueID(sub.ID))
-	_, other := t.topics.Get(api.TopicID(sub.ID))
+	_, queue := sortedmap.Get(t.queues, api.QueueID(sub.ID))
+	_, other := sortedmap.Get(t.topics, api.TopicID(sub.ID))
 	if sub.ID == 0 || !t.isAllocated(api.QueueID(sub.ID)) || queue || other || !api.ValidName(sub.Name) {
 		f.fail("a subscription has an invalid id or name")
 		return
 	}
-	topic, ok := t.topics.Get(sub.Topic)
+	topic, ok := sortedmap.Get(t.topics, sub.Topic)
 	if !ok || topic.Owner != sub.Owner || t.findSubscription(sub.Topic, sub.Name) != nil {
 		f.fail("a subscription has an unknown topic, the wrong owner or a duplicate name")
 		return
@@ -312,7 +313,7 @@ func (f *form) loadTask(t *tables, shard api.ShardID, pending task) {
 	place, ok := t.shard(shard)
 	switch pending.Kind {
 	case DropShard:
-		if _, deleted := t.tombstones.Get(shard.Queue()); !deleted || ok {
+		if _, deleted := sortedmap.Get(t.tombstones, shard.Queue()); !deleted || ok {
 			f.fail("a pending task would drop a shard that is not deleted")
 		}
 		t.addLoad(pending.Set, 1)
@@ -327,8 +328,8 @@ func (f *form) loadTask(t *tables, shard api.ShardID, pending task) {
 
 // shard returns the set that holds a shard of an existing queue or subscription.
 func (t *tables) shard(shard api.ShardID) (api.SetID, bool) {
-	if sub, ok := t.subscriptions.Get(api.SubscriptionID(shard.Queue())); ok && sub.ID.Shard() == shard {
-		topic, _ := t.topics.Get(sub.Topic)
+	if sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(shard.Queue())); ok && sub.ID.Shard() == shard {
+		topic, _ := sortedmap.Get(t.topics, sub.Topic)
 		return topic.Set, true
 	}
 	if q := t.byID(shard.Queue()); q != nil {
@@ -341,28 +342,28 @@ func (t *tables) shard(shard api.ShardID) (api.SetID, bool) {
 
 // checkReferences runs the checks that need all tables to be decoded.
 func (f *form) checkReferences(t *tables) {
-	t.queues.Scan(func(_ api.QueueID, q *api.Queue) bool {
+	sortedmap.Scan(t.queues, func(_ api.QueueID, q *api.Queue) bool {
 		if dlq := q.Attributes.DeadLetter.Queue; dlq != 0 {
-			if _, ok := t.queues.Get(dlq); !ok {
+			if _, ok := sortedmap.Get(t.queues, dlq); !ok {
 				f.fail("the dead-letter queue of a queue does not exist")
 			}
 		}
 		return !f.Bad()
 	})
-	t.subscriptions.Scan(func(_ api.SubscriptionID, sub *api.Subscription) bool {
+	sortedmap.Scan(t.subscriptions, func(_ api.SubscriptionID, sub *api.Subscription) bool {
 		if dlq := sub.Push.DeadLetter; dlq != 0 {
-			if _, ok := t.queues.Get(dlq); !ok {
+			if _, ok := sortedmap.Get(t.queues, dlq); !ok {
 				f.fail("the dead-letter queue of a subscription does not exist")
 			}
 		}
 		return !f.Bad()
 	})
 	left := 0
-	t.tombstones.Scan(func(_ api.QueueID, g *Tombstone) bool {
+	sortedmap.Scan(t.tombstones, func(_ api.QueueID, g *Tombstone) bool {
 		left += g.Shards
 		return true
 	})
-	t.tasks.Scan(func(_ api.ShardID, pending task) bool {
+	sortedmap.Scan(t.tasks, func(_ api.ShardID, pending task) bool {
 		if pending.Kind == DropShard {
 			left--
 		}

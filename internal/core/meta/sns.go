@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // This file has the rules for FIFO topics, and for the subscriptions that SNS clients create.
@@ -103,7 +104,7 @@ func confirmationExpired(sub *api.Subscription, now time.Time) bool {
 
 // ExpiredSubscriptions returns the commands that delete the subscriptions whose confirmation has expired at the time now.
 func (t *Table) ExpiredSubscriptions(now time.Time) (list []*Unsubscribe) {
-	t.subscriptions.Scan(func(_ api.SubscriptionID, sub *api.Subscription) bool {
+	sortedmap.Scan(t.subscriptions, func(_ api.SubscriptionID, sub *api.Subscription) bool {
 		if confirmationExpired(sub, now) {
 			list = append(list, &Unsubscribe{Owner: sub.Owner, Topic: t.TopicByID(sub.Topic).Name, Name: sub.Name, IfExpired: true})
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 	"github.com/opencmq/cmq/test/golden"
 )
 
@@ -88,7 +89,7 @@ func TestSNSFieldsAreStored(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, s.Table().GlobalRecords(), restored.Table().GlobalRecords())
 	require.Equal(t, []string{"new", "old"}, restored.SigningCertificates())
-	require.Equal(t, s.filterPolicies.Values(), restored.filterPolicies.Values())
+	require.Equal(t, sortedmap.Values(s.filterPolicies), sortedmap.Values(restored.filterPolicies))
 	golden.Bytes(t, "settings of an SNS topic", topicVersion, EncodeTopic(topic, sub))
 	golden.Bytes(t, "signing key for the other site", api.FeatureSNS, EncodeGlobalRecords([]GlobalRecord{{Value: s.signingKey}}))
 }

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 	"github.com/opencmq/cmq/internal/core/outbox"
 )
 
@@ -34,48 +35,48 @@ type tables struct {
 	clockOffset int64       // wall-clock time minus cluster time, in milliseconds; see SetClock
 	sum         uint64      // running hash of all command results, see State.Sum
 
-	nodes      *numberMap[api.NodeID, *api.Node]
-	sets       *numberMap[api.SetID, *api.Set]
-	queues     *numberMap[api.QueueID, *api.Queue]
-	keys       *stringMap[*api.AccessKey]
-	tasks      *numberMap[api.ShardID, task]
-	tombstones *numberMap[api.QueueID, *Tombstone]
-	quotas     *numberMap[api.NodeID, *Quotas] // from each node's configuration; from api.FeatureConfiguredLimits on
+	nodes      *sortedmap.Map[api.NodeID, *api.Node]
+	sets       *sortedmap.Map[api.SetID, *api.Set]
+	queues     *sortedmap.Map[api.QueueID, *api.Queue]
+	keys       *sortedmap.Map[string, *api.AccessKey]
+	tasks      *sortedmap.Map[api.ShardID, task]
+	tombstones *sortedmap.Map[api.QueueID, *Tombstone]
+	quotas     *sortedmap.Map[api.NodeID, *Quotas] // from each node's configuration; from api.FeatureConfiguredLimits on
 
-	histories       *stringMap[*KeyHistory]            // of access keys; from api.FeatureKeyManagement on
-	encryptionKeys  *numberMap[api.NodeID, []string]   // fingerprints, see SetEncryptionKeys; from api.FeatureSecretEncryption on
-	states          *numberMap[api.NodeID, *NodeState] // from api.FeatureMembershipChanges on
-	pendingSet      PendingSet                         // from api.FeatureMembershipChanges on
-	abortedSets     []api.SetID                        // see AbortSetCreation, ascending
-	ledgers         []*api.Queue                       // from api.FeatureUsageMetering on
-	deletionRecords outbox.Outbox                      // records for api.UsageLedger, see recordDeletion
-	auditRecords    outbox.Outbox                      // records for api.AuditLedger
-	lastAuditHash   string                             // SHA-256 of the newest audit record
+	histories       *sortedmap.Map[string, *KeyHistory]    // of access keys; from api.FeatureKeyManagement on
+	encryptionKeys  *sortedmap.Map[api.NodeID, []string]   // fingerprints, see SetEncryptionKeys; from api.FeatureSecretEncryption on
+	states          *sortedmap.Map[api.NodeID, *NodeState] // from api.FeatureMembershipChanges on
+	pendingSet      PendingSet                             // from api.FeatureMembershipChanges on
+	abortedSets     []api.SetID                            // see AbortSetCreation, ascending
+	ledgers         []*api.Queue                           // from api.FeatureUsageMetering on
+	deletionRecords outbox.Outbox                          // records for api.UsageLedger, see recordDeletion
+	auditRecords    outbox.Outbox                          // records for api.AuditLedger
+	lastAuditHash   string                                 // SHA-256 of the newest audit record
 
-	permissions uint64                           // increases with every change of keys and of this group of fields; the group exists from api.FeatureUsers on
-	idRanges    *numberMap[api.QueueID, idRange] // of all accounts but the first, by range number
-	accounts    *stringMap[*api.Account]         // by number; the first account is stored only once it has been changed
-	users       *stringMap[*api.User]            // by number; without root users
-	policies    *stringMap[*api.Policy]          // see nameKey
-	shares      *stringMap[*api.Sharing]         // see shareKey
+	permissions uint64                               // increases with every change of keys and of this group of fields; the group exists from api.FeatureUsers on
+	idRanges    *sortedmap.Map[api.QueueID, idRange] // of all accounts but the first, by range number
+	accounts    *sortedmap.Map[string, *api.Account] // by number; the first account is stored only once it has been changed
+	users       *sortedmap.Map[string, *api.User]    // by number; without root users
+	policies    *sortedmap.Map[string, *api.Policy]  // see nameKey
+	shares      *sortedmap.Map[string, *api.Sharing] // see shareKey
 
-	formerNames *stringMap[*formerName] // of deleted accounts and users, by number; from api.FeatureAuditDetails on
+	formerNames *sortedmap.Map[string, *formerName] // of deleted accounts and users, by number; from api.FeatureAuditDetails on
 
-	topics        *numberMap[api.TopicID, *api.Topic]
-	subscriptions *numberMap[api.SubscriptionID, *api.Subscription]
+	topics        *sortedmap.Map[api.TopicID, *api.Topic]
+	subscriptions *sortedmap.Map[api.SubscriptionID, *api.Subscription]
 
 	alarms alarms
 
-	relocations      *numberMap[api.QueueID, *api.Relocation] // in progress; this field and the next exist from api.FeatureRelocation on
-	endedRelocations []*api.Relocation                        // the most recent, oldest first
+	relocations      *sortedmap.Map[api.QueueID, *api.Relocation] // in progress; this field and the next exist from api.FeatureRelocation on
+	endedRelocations []*api.Relocation                            // the most recent, oldest first
 
 	sites         api.Sites // this group of fields exists from api.FeatureSites on
 	globalSync    GlobalSyncState
 	adoptions     uint64
-	localKeys     []string                       // see IsLocalKey
-	ownerChanges  []ownerChange                  // oldest first
-	conflictNotes []string                       // see ConflictNotes
-	gaps          *numberMap[api.QueueID, []Gap] // by id range
+	localKeys     []string                           // see IsLocalKey
+	ownerChanges  []ownerChange                      // oldest first
+	conflictNotes []string                           // see ConflictNotes
+	gaps          *sortedmap.Map[api.QueueID, []Gap] // by id range
 
 	revocations revocationState // from api.FeatureRevocationRecords on
 
@@ -83,57 +84,57 @@ type tables struct {
 	formerCertificates []string        // of replaced signing keys, newest first
 
 	// Indexes that are derived from the fields above. They are not encoded.
-	names   *stringMap[api.QueueID]                // see nameKey
-	owned   *stringMap[*idSet[api.QueueID]]        // by owner; id order is creation order
-	sources *numberMap[api.QueueID, []api.QueueID] // by dead-letter queue: the queues bound to it, ordered by id
-	load    *numberMap[api.SetID, int]             // by set: the number of topics and shards, including shards still to be dropped
+	names   *sortedmap.Map[string, api.QueueID]         // see nameKey
+	owned   *sortedmap.Map[string, *idSet[api.QueueID]] // by owner; id order is creation order
+	sources *sortedmap.Map[api.QueueID, []api.QueueID]  // by dead-letter queue: the queues bound to it, ordered by id
+	load    *sortedmap.Map[api.SetID, int]              // by set: the number of topics and shards, including shards still to be dropped
 
-	topicNames        *stringMap[api.TopicID]                             // see nameKey
-	topicsOf          *stringMap[*idSet[api.TopicID]]                     // by owner
-	subscriptionNames *stringMap[api.SubscriptionID]                      // see subscriptionKey
-	subscribed        *numberMap[api.TopicID, *idSet[api.SubscriptionID]] // by topic
-	deadLetterUsers   *numberMap[api.QueueID, *idSet[api.SubscriptionID]] // by dead-letter queue: the subscriptions that use it
-	filterPolicies    *stringMap[filterPolicyUsage]                       // by owner
-	userNames         *stringMap[string]                                  // user numbers, by nameKey
+	topicNames        *sortedmap.Map[string, api.TopicID]                     // see nameKey
+	topicsOf          *sortedmap.Map[string, *idSet[api.TopicID]]             // by owner
+	subscriptionNames *sortedmap.Map[string, api.SubscriptionID]              // see subscriptionKey
+	subscribed        *sortedmap.Map[api.TopicID, *idSet[api.SubscriptionID]] // by topic
+	deadLetterUsers   *sortedmap.Map[api.QueueID, *idSet[api.SubscriptionID]] // by dead-letter queue: the subscriptions that use it
+	filterPolicies    *sortedmap.Map[string, filterPolicyUsage]               // by owner
+	userNames         *sortedmap.Map[string, string]                          // user numbers, by nameKey
 }
 
 func newTables() tables {
 	return tables{
 		level:          api.FirstLevel,
 		nextQueue:      1,
-		relocations:    &numberMap[api.QueueID, *api.Relocation]{},
+		relocations:    &sortedmap.Map[api.QueueID, *api.Relocation]{},
 		alarms:         newAlarms(),
-		gaps:           &numberMap[api.QueueID, []Gap]{},
-		nodes:          &numberMap[api.NodeID, *api.Node]{},
-		sets:           &numberMap[api.SetID, *api.Set]{},
-		queues:         &numberMap[api.QueueID, *api.Queue]{},
-		keys:           &stringMap[*api.AccessKey]{},
-		tasks:          &numberMap[api.ShardID, task]{},
-		tombstones:     &numberMap[api.QueueID, *Tombstone]{},
-		quotas:         &numberMap[api.NodeID, *Quotas]{},
-		histories:      &stringMap[*KeyHistory]{},
-		encryptionKeys: &numberMap[api.NodeID, []string]{},
-		states:         &numberMap[api.NodeID, *NodeState]{},
-		idRanges:       &numberMap[api.QueueID, idRange]{},
-		accounts:       &stringMap[*api.Account]{},
-		users:          &stringMap[*api.User]{},
-		policies:       &stringMap[*api.Policy]{},
-		shares:         &stringMap[*api.Sharing]{},
-		formerNames:    &stringMap[*formerName]{},
-		userNames:      &stringMap[string]{},
-		names:          &stringMap[api.QueueID]{},
-		owned:          &stringMap[*idSet[api.QueueID]]{},
-		sources:        &numberMap[api.QueueID, []api.QueueID]{},
-		load:           &numberMap[api.SetID, int]{},
+		gaps:           &sortedmap.Map[api.QueueID, []Gap]{},
+		nodes:          &sortedmap.Map[api.NodeID, *api.Node]{},
+		sets:           &sortedmap.Map[api.SetID, *api.Set]{},
+		queues:         &sortedmap.Map[api.QueueID, *api.Queue]{},
+		keys:           &sortedmap.Map[string, *api.AccessKey]{},
+		tasks:          &sortedmap.Map[api.ShardID, task]{},
+		tombstones:     &sortedmap.Map[api.QueueID, *Tombstone]{},
+		quotas:         &sortedmap.Map[api.NodeID, *Quotas]{},
+		histories:      &sortedmap.Map[string, *KeyHistory]{},
+		encryptionKeys: &sortedmap.Map[api.NodeID, []string]{},
+		states:         &sortedmap.Map[api.NodeID, *NodeState]{},
+		idRanges:       &sortedmap.Map[api.QueueID, idRange]{},
+		accounts:       &sortedmap.Map[string, *api.Account]{},
+		users:          &sortedmap.Map[string, *api.User]{},
+		policies:       &sortedmap.Map[string, *api.Policy]{},
+		shares:         &sortedmap.Map[string, *api.Sharing]{},
+		formerNames:    &sortedmap.Map[string, *formerName]{},
+		userNames:      &sortedmap.Map[string, string]{},
+		names:          &sortedmap.Map[string, api.QueueID]{},
+		owned:          &sortedmap.Map[string, *idSet[api.QueueID]]{},
+		sources:        &sortedmap.Map[api.QueueID, []api.QueueID]{},
+		load:           &sortedmap.Map[api.SetID, int]{},
 
-		topics:            &numberMap[api.TopicID, *api.Topic]{},
-		subscriptions:     &numberMap[api.SubscriptionID, *api.Subscription]{},
-		topicNames:        &stringMap[api.TopicID]{},
-		topicsOf:          &stringMap[*idSet[api.TopicID]]{},
-		subscriptionNames: &stringMap[api.SubscriptionID]{},
-		subscribed:        &numberMap[api.TopicID, *idSet[api.SubscriptionID]]{},
-		deadLetterUsers:   &numberMap[api.QueueID, *idSet[api.SubscriptionID]]{},
-		filterPolicies:    &stringMap[filterPolicyUsage]{},
+		topics:            &sortedmap.Map[api.TopicID, *api.Topic]{},
+		subscriptions:     &sortedmap.Map[api.SubscriptionID, *api.Subscription]{},
+		topicNames:        &sortedmap.Map[string, api.TopicID]{},
+		topicsOf:          &sortedmap.Map[string, *idSet[api.TopicID]]{},
+		subscriptionNames: &sortedmap.Map[string, api.SubscriptionID]{},
+		subscribed:        &sortedmap.Map[api.TopicID, *idSet[api.SubscriptionID]]{},
+		deadLetterUsers:   &sortedmap.Map[api.QueueID, *idSet[api.SubscriptionID]]{},
+		filterPolicies:    &sortedmap.Map[string, filterPolicyUsage]{},
 	}
 }
 
@@ -141,37 +142,37 @@ func newTables() tables {
 func (t *tables) snapshot() tables {
 	c := *t
 	c.alarms = t.alarms.snapshot()
-	c.relocations = t.relocations.Copy()
-	c.gaps = t.gaps.Copy()
-	c.nodes = t.nodes.Copy()
-	c.sets = t.sets.Copy()
-	c.queues = t.queues.Copy()
-	c.keys = t.keys.Copy()
-	c.tasks = t.tasks.Copy()
-	c.tombstones = t.tombstones.Copy()
-	c.quotas = t.quotas.Copy()
-	c.histories = t.histories.Copy()
-	c.encryptionKeys = t.encryptionKeys.Copy()
-	c.states = t.states.Copy()
-	c.idRanges = t.idRanges.Copy()
-	c.accounts = t.accounts.Copy()
-	c.users = t.users.Copy()
-	c.policies = t.policies.Copy()
-	c.shares = t.shares.Copy()
-	c.formerNames = t.formerNames.Copy()
-	c.userNames = t.userNames.Copy()
-	c.names = t.names.Copy()
-	c.owned = t.owned.Copy()
-	c.sources = t.sources.Copy()
-	c.load = t.load.Copy()
-	c.topics = t.topics.Copy()
-	c.subscriptions = t.subscriptions.Copy()
-	c.topicNames = t.topicNames.Copy()
-	c.topicsOf = t.topicsOf.Copy()
-	c.subscriptionNames = t.subscriptionNames.Copy()
-	c.subscribed = t.subscribed.Copy()
-	c.deadLetterUsers = t.deadLetterUsers.Copy()
-	c.filterPolicies = t.filterPolicies.Copy()
+	c.relocations = sortedmap.Copy(t.relocations)
+	c.gaps = sortedmap.Copy(t.gaps)
+	c.nodes = sortedmap.Copy(t.nodes)
+	c.sets = sortedmap.Copy(t.sets)
+	c.queues = sortedmap.Copy(t.queues)
+	c.keys = sortedmap.Copy(t.keys)
+	c.tasks = sortedmap.Copy(t.tasks)
+	c.tombstones = sortedmap.Copy(t.tombstones)
+	c.quotas = sortedmap.Copy(t.quotas)
+	c.histories = sortedmap.Copy(t.histories)
+	c.encryptionKeys = sortedmap.Copy(t.encryptionKeys)
+	c.states = sortedmap.Copy(t.states)
+	c.idRanges = sortedmap.Copy(t.idRanges)
+	c.accounts = sortedmap.Copy(t.accounts)
+	c.users = sortedmap.Copy(t.users)
+	c.policies = sortedmap.Copy(t.policies)
+	c.shares = sortedmap.Copy(t.shares)
+	c.formerNames = sortedmap.Copy(t.formerNames)
+	c.userNames = sortedmap.Copy(t.userNames)
+	c.names = sortedmap.Copy(t.names)
+	c.owned = sortedmap.Copy(t.owned)
+	c.sources = sortedmap.Copy(t.sources)
+	c.load = sortedmap.Copy(t.load)
+	c.topics = sortedmap.Copy(t.topics)
+	c.subscriptions = sortedmap.Copy(t.subscriptions)
+	c.topicNames = sortedmap.Copy(t.topicNames)
+	c.topicsOf = sortedmap.Copy(t.topicsOf)
+	c.subscriptionNames = sortedmap.Copy(t.subscriptionNames)
+	c.subscribed = sortedmap.Copy(t.subscribed)
+	c.deadLetterUsers = sortedmap.Copy(t.deadLetterUsers)
+	c.filterPolicies = sortedmap.Copy(t.filterPolicies)
 	return c
 }
 
@@ -300,14 +301,14 @@ func (c *Bootstrap) execute(s *State) Result {
 	s.maxTopics = orDefault(c.MaxTopics, limits.TopicsPerOwner)
 	s.maxSubscriptions = orDefault(c.MaxSubscriptions, limits.SubscriptionsPerTopic)
 	for _, n := range c.Nodes {
-		s.nodes.Set(n.ID, &n)
+		sortedmap.Set(s.nodes, n.ID, &n)
 	}
 	for _, set := range c.Sets {
-		s.sets.Set(set.ID, &set)
+		sortedmap.Set(s.sets, set.ID, &set)
 	}
 	if c.Key.ID != "" {
 		key := c.Key
-		s.keys.Set(key.ID, &key)
+		sortedmap.Set(s.keys, key.ID, &key)
 	}
 	s.changed()
 	return Result{}
@@ -365,11 +366,11 @@ func (s *State) RecoverReplicas(holders []api.Set) {
 	for i := range holders {
 		id := holders[i].ID
 		set := api.Set{ID: id}
-		if old, ok := s.sets.Get(id); ok { // otherwise this state predates the set; adding the set keeps its number from being reused
+		if old, ok := sortedmap.Get(s.sets, id); ok { // otherwise this state predates the set; adding the set keeps its number from being reused
 			set = *old
 		}
 		set.Replicas, set.Wanted, set.Former, set.Index = holders[i].Replicas, nil, union(set.Former, set.Replicas), 0
-		s.sets.Set(id, &set)
+		sortedmap.Set(s.sets, id, &set)
 	}
 	s.pendingSet = PendingSet{}
 	s.changed()
@@ -379,11 +380,11 @@ func (s *State) RecoverReplicas(holders []api.Set) {
 // independently of the nodes that existed when the backup was taken. It is not a command, because it runs offline, like
 // RecoverReplicas.
 func (s *State) ResetToSingleNode(node api.NodeID) {
-	s.nodes, s.encryptionKeys, s.states = &numberMap[api.NodeID, *api.Node]{}, &numberMap[api.NodeID, []string]{}, &numberMap[api.NodeID, *NodeState]{}
-	s.nodes.Set(node, &api.Node{ID: node})
-	for _, old := range s.sets.Values() {
+	s.nodes, s.encryptionKeys, s.states = &sortedmap.Map[api.NodeID, *api.Node]{}, &sortedmap.Map[api.NodeID, []string]{}, &sortedmap.Map[api.NodeID, *NodeState]{}
+	sortedmap.Set(s.nodes, node, &api.Node{ID: node})
+	for _, old := range sortedmap.Values(s.sets) {
 		set := api.Set{ID: old.ID, Replicas: []api.NodeID{node}}
-		s.sets.Set(set.ID, &set)
+		sortedmap.Set(s.sets, set.ID, &set)
 	}
 	s.changed()
 }
@@ -395,11 +396,11 @@ func (c *PutNode) execute(s *State) Result {
 	if s.StateOf(c.Node.ID).Removed {
 		return Result{Err: api.ErrNodeRemoved}
 	}
-	if old, ok := s.nodes.Get(c.Node.ID); ok && *old == c.Node {
+	if old, ok := sortedmap.Get(s.nodes, c.Node.ID); ok && *old == c.Node {
 		return Result{}
 	}
 	node := c.Node
-	s.nodes.Set(node.ID, &node)
+	sortedmap.Set(s.nodes, node.ID, &node)
 	s.changed()
 	return Result{}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 func pushing(s api.SubscriptionSettings) api.SubscriptionSettings {
@@ -45,7 +46,7 @@ func TestGroupSettingsOfSubscriptionsAreStored(t *testing.T) {
 	}
 	changed := s.Apply(&SetSubscription{owner, "news", "limited", api.SubscriptionSettings{MaxInFlightPerGroup: ptr(int64(2))}}, start)
 	require.Nil(t, changed.Err)
-	pending, _ := s.tasks.Get(changed.Subscription.ID.Shard())
+	pending, _ := sortedmap.Get(s.tasks, changed.Subscription.ID.Shard())
 	require.EqualValues(t, 2, pending.Version, "the shard must get the new limit")
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // subscriptionKey returns the key for the index of subscription names: the topic's id (8 bytes, big endian), then the name in lower
@@ -15,9 +16,9 @@ func subscriptionKey(topic api.TopicID, name string) string {
 
 // addSubscription adds a new subscription to the table and to every derived index.
 func (t *tables) addSubscription(topic *api.Topic, sub *api.Subscription) {
-	t.subscriptions.Set(sub.ID, sub)
-	t.subscriptionNames.Set(subscriptionKey(topic.ID, sub.Name), sub.ID)
-	t.subscribed.Set(topic.ID, withID(t.subscribed, topic.ID, sub.ID))
+	sortedmap.Set(t.subscriptions, sub.ID, sub)
+	sortedmap.Set(t.subscriptionNames, subscriptionKey(topic.ID, sub.Name), sub.ID)
+	sortedmap.Set(t.subscribed, topic.ID, withID(t.subscribed, topic.ID, sub.ID))
 	t.addDeadLetterUser(sub)
 	t.countFilterPolicy(sub, 1)
 	t.addLoad(topic.Set, 1)
@@ -26,8 +27,8 @@ func (t *tables) addSubscription(topic *api.Topic, sub *api.Subscription) {
 // removeSubscription deletes a subscription from the table and from every derived index except load, which counts the subscription's
 // shard until it is dropped.
 func (t *tables) removeSubscription(sub *api.Subscription) {
-	t.subscriptions.Delete(sub.ID)
-	t.subscriptionNames.Delete(subscriptionKey(sub.Topic, sub.Name))
+	sortedmap.Delete(t.subscriptions, sub.ID)
+	sortedmap.Delete(t.subscriptionNames, subscriptionKey(sub.Topic, sub.Name))
 	removeID(t.subscribed, sub.Topic, sub.ID)
 	t.dropDeadLetterUser(sub)
 	t.countFilterPolicy(sub, -1)
@@ -36,7 +37,7 @@ func (t *tables) removeSubscription(sub *api.Subscription) {
 // addDeadLetterUser indexes the subscription under its dead-letter queue, if it has one.
 func (t *tables) addDeadLetterUser(sub *api.Subscription) {
 	if dlq := sub.Push.DeadLetter; dlq != 0 {
-		t.deadLetterUsers.Set(dlq, withID(t.deadLetterUsers, dlq, sub.ID))
+		sortedmap.Set(t.deadLetterUsers, dlq, withID(t.deadLetterUsers, dlq, sub.ID))
 	}
 }
 
@@ -49,11 +50,11 @@ func (t *tables) findSubscription(topic api.TopicID, name string) *api.Subscript
 	if !api.ValidName(name) {
 		return nil
 	}
-	id, ok := t.subscriptionNames.Get(subscriptionKey(topic, name))
+	id, ok := sortedmap.Get(t.subscriptionNames, subscriptionKey(topic, name))
 	if !ok {
 		return nil
 	}
-	sub, _ := t.subscriptions.Get(id)
+	sub, _ := sortedmap.Get(t.subscriptions, id)
 	return sub
 }
 
@@ -81,7 +82,7 @@ func (c *Subscribe) execute(s *State) Result {
 	}
 	s.useID(topic.Owner)
 	s.addSubscription(topic, sub)
-	s.tasks.Set(sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
+	sortedmap.Set(s.tasks, sub.ID.Shard(), task{Kind: OpenShard, Set: topic.Set, Version: sub.Version})
 	s.changed()
 	return Result{Topic: topic, Subscription: sub}
 }
@@ -186,7 +187,7 @@ func (s *State) replaceSubscription(topic *api.Topic, old, sub *api.Subscription
 		sub.Version++
 	}
 	sub.Modified = s.nowTime()
-	s.subscriptions.Set(sub.ID, sub)
+	sortedmap.Set(s.subscriptions, sub.ID, sub)
 	if old.Push.DeadLetter != sub.Push.DeadLetter {
 		s.dropDeadLetterUser(old)
 		s.addDeadLetterUser(sub)
@@ -228,8 +229,8 @@ func (s *State) dropSubscription(topic *api.Topic, sub *api.Subscription) *api.S
 	deleted.Version++
 	s.removeSubscription(sub)
 	id := api.QueueID(sub.ID)
-	s.tombstones.Set(id, &Tombstone{Queue: id, Topic: topic.ID, Owner: sub.Owner, Name: sub.Name, Deleted: s.nowTime(), Shards: 1})
-	s.tasks.Set(sub.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: deleted.Version})
+	sortedmap.Set(s.tombstones, id, &Tombstone{Queue: id, Topic: topic.ID, Owner: sub.Owner, Name: sub.Name, Deleted: s.nowTime(), Shards: 1})
+	sortedmap.Set(s.tasks, sub.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: deleted.Version})
 	s.recordDeletion(&api.DeletedResource{ID: id, Account: sub.Owner, Topic: topic.Name, Subscription: sub.Name})
 	return &deleted
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Table is an immutable snapshot of a State, safe for concurrent use. The values that its methods return are shared and must not be
@@ -54,17 +55,17 @@ func orderTies[T any](list []T, key func(T) (created time.Time, name string)) {
 }
 
 // AllQueues lists the queues of all owners by id.
-func (t *Table) AllQueues() []*api.Queue { return t.queues.Values() }
+func (t *Table) AllQueues() []*api.Queue { return sortedmap.Values(t.queues) }
 
 // QueueCount returns the number of queues of all owners.
-func (t *Table) QueueCount() int { return t.queues.Len() }
+func (t *Table) QueueCount() int { return sortedmap.Len(t.queues) }
 
 // Sources lists the queues whose dead letters go to the queue dlq, by creation time, then by name.
 func (t *Table) Sources(dlq api.QueueID) []*api.Queue {
-	ids, _ := t.sources.Get(dlq)
+	ids, _ := sortedmap.Get(t.sources, dlq)
 	list := make([]*api.Queue, 0, len(ids))
 	for _, id := range ids {
-		q, _ := t.queues.Get(id)
+		q, _ := sortedmap.Get(t.queues, id)
 		list = append(list, q)
 	}
 	orderTies(list, func(q *api.Queue) (time.Time, string) { return q.Created, q.Name })
@@ -76,7 +77,7 @@ func (t *Table) Topic(owner, name string) *api.Topic { return t.findTopic(owner,
 
 // TopicByID returns the topic with the given id, or nil if there is none.
 func (t *Table) TopicByID(id api.TopicID) *api.Topic {
-	topic, _ := t.topics.Get(id)
+	topic, _ := sortedmap.Get(t.topics, id)
 	return topic
 }
 
@@ -88,10 +89,10 @@ func (t *Table) Topics(owner string) []*api.Topic {
 }
 
 // AllTopics lists the topics of all owners by id.
-func (t *Table) AllTopics() []*api.Topic { return t.topics.Values() }
+func (t *Table) AllTopics() []*api.Topic { return sortedmap.Values(t.topics) }
 
 // TopicCount returns the number of topics of all owners.
-func (t *Table) TopicCount() int { return t.topics.Len() }
+func (t *Table) TopicCount() int { return sortedmap.Len(t.topics) }
 
 // Subscription returns a subscription by its topic and case-insensitive name, or nil if there is none.
 func (t *Table) Subscription(topic api.TopicID, name string) *api.Subscription {
@@ -101,7 +102,7 @@ func (t *Table) Subscription(topic api.TopicID, name string) *api.Subscription {
 // SubscriptionByShard returns the subscription that a shard belongs to. It returns nil for any other shard, such as the shard of a
 // queue.
 func (t *Table) SubscriptionByShard(shard api.ShardID) *api.Subscription {
-	sub, ok := t.subscriptions.Get(api.SubscriptionID(shard.Queue()))
+	sub, ok := sortedmap.Get(t.subscriptions, api.SubscriptionID(shard.Queue()))
 	if !ok || sub.ID.Shard() != shard {
 		return nil
 	}
@@ -123,20 +124,20 @@ func (t *Table) Deleted(shard api.ShardID) bool {
 }
 
 // AllSubscriptions lists the subscriptions of all topics by id.
-func (t *Table) AllSubscriptions() []*api.Subscription { return t.subscriptions.Values() }
+func (t *Table) AllSubscriptions() []*api.Subscription { return sortedmap.Values(t.subscriptions) }
 
 // SubscriptionCount returns the number of subscriptions of all topics.
-func (t *Table) SubscriptionCount() int { return t.subscriptions.Len() }
+func (t *Table) SubscriptionCount() int { return sortedmap.Len(t.subscriptions) }
 
 // valuesByKey looks up the ids that index stores under key, and returns their values in id order.
-func valuesByKey[K any, V number, T any](index sortedMap[K, *idSet[V]], key K, values *numberMap[V, T]) []T {
-	ids, ok := index.Get(key)
+func valuesByKey[K cmp.Ordered, V cmp.Ordered, T any](index *sortedmap.Map[K, *idSet[V]], key K, values *sortedmap.Map[V, T]) []T {
+	ids, ok := sortedmap.Get(index, key)
 	if !ok {
 		return nil
 	}
-	list := make([]T, 0, ids.Len())
-	ids.Scan(func(id V, _ struct{}) bool {
-		value, _ := values.Get(id)
+	list := make([]T, 0, sortedmap.Len(ids))
+	sortedmap.Scan(ids, func(id V, _ struct{}) bool {
+		value, _ := sortedmap.Get(values, id)
 		list = append(list, value)
 		return true
 	})
@@ -145,44 +146,44 @@ func valuesByKey[K any, V number, T any](index sortedMap[K, *idSet[V]], key K, v
 
 // Set returns the replica set with the given number, or nil if there is none.
 func (t *Table) Set(id api.SetID) *api.Set {
-	s, _ := t.sets.Get(id)
+	s, _ := sortedmap.Get(t.sets, id)
 	return s
 }
 
 // Sets lists all replica sets by number, including set 0.
-func (t *Table) Sets() []*api.Set { return t.sets.Values() }
+func (t *Table) Sets() []*api.Set { return sortedmap.Values(t.sets) }
 
 // Node returns the node with the given number, or nil if there is none.
 func (t *Table) Node(id api.NodeID) *api.Node {
-	n, _ := t.nodes.Get(id)
+	n, _ := sortedmap.Get(t.nodes, id)
 	return n
 }
 
 // Nodes lists all nodes by number.
-func (t *Table) Nodes() []*api.Node { return t.nodes.Values() }
+func (t *Table) Nodes() []*api.Node { return sortedmap.Values(t.nodes) }
 
 // Key returns the access key with the given id, or nil if there is none. The caller must check whether the key is enabled.
 func (t *Table) Key(id string) *api.AccessKey {
-	k, _ := t.keys.Get(id)
+	k, _ := sortedmap.Get(t.keys, id)
 	return k
 }
 
 // Keys lists all access keys by id.
-func (t *Table) Keys() []*api.AccessKey { return t.keys.Values() }
+func (t *Table) Keys() []*api.AccessKey { return sortedmap.Values(t.keys) }
 
 // Tombstones lists, by id, the deleted queues, topics and subscriptions that still have shards to drop.
-func (t *Table) Tombstones() []*Tombstone { return t.tombstones.Values() }
+func (t *Table) Tombstones() []*Tombstone { return sortedmap.Values(t.tombstones) }
 
 // TaskSet returns the set that must execute the shard's pending task. The second result is false if the shard has no task.
 func (t *Table) TaskSet(shard api.ShardID) (api.SetID, bool) {
-	pending, there := t.tasks.Get(shard)
+	pending, there := sortedmap.Get(t.tasks, shard)
 	return pending.Set, there
 }
 
 // Tasks lists the pending tasks by shard id.
 func (t *Table) Tasks() []Task {
-	list := make([]Task, 0, t.tasks.Len())
-	t.tasks.Scan(func(shard api.ShardID, pending task) bool {
+	list := make([]Task, 0, sortedmap.Len(t.tasks))
+	sortedmap.Scan(t.tasks, func(shard api.ShardID, pending task) bool {
 		task := Task{Kind: pending.Kind, Shard: shard, Set: pending.Set, Version: pending.Version}
 		if q := t.byID(shard.Queue()); q != nil {
 			task.Attributes = q.Attributes.ShardAttributes

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // TaskKind is the operation that a task performs on a shard.
@@ -64,27 +65,27 @@ type Tombstone struct {
 // kind.
 func (s *State) changeShard(shard api.Shard, version uint64) {
 	kind := SetShard
-	if t, ok := s.tasks.Get(shard.ID); ok && t.Kind == OpenShard {
+	if t, ok := sortedmap.Get(s.tasks, shard.ID); ok && t.Kind == OpenShard {
 		kind = OpenShard
 	}
-	s.tasks.Set(shard.ID, task{Kind: kind, Set: shard.Set, Version: version})
+	sortedmap.Set(s.tasks, shard.ID, task{Kind: kind, Set: shard.Set, Version: version})
 }
 
 // execute completes the shard's task. A report for an older version only proves that the shard exists, so it turns an OpenShard task
 // into a SetShard task.
 func (c *CompleteTask) execute(s *State) Result {
-	t, ok := s.tasks.Get(c.Shard)
+	t, ok := sortedmap.Get(s.tasks, c.Shard)
 	switch {
 	case !ok:
 		return Result{}
 	case c.Version >= t.Version:
-		s.tasks.Delete(c.Shard)
+		sortedmap.Delete(s.tasks, c.Shard)
 		if t.Kind == DropShard {
 			s.dropped(c.Shard, t.Set)
 		}
 	case t.Kind == OpenShard:
 		t.Kind = SetShard
-		s.tasks.Set(c.Shard, t)
+		sortedmap.Set(s.tasks, c.Shard, t)
 	default:
 		return Result{}
 	}
@@ -95,15 +96,15 @@ func (c *CompleteTask) execute(s *State) Result {
 // dropped records that the set no longer has the shard. Dropping the last shard removes the tombstone.
 func (s *State) dropped(shard api.ShardID, set api.SetID) {
 	s.addLoad(set, -1)
-	old, ok := s.tombstones.Get(shard.Queue())
+	old, ok := sortedmap.Get(s.tombstones, shard.Queue())
 	if !ok {
 		return
 	}
 	if old.Shards == 1 {
-		s.tombstones.Delete(old.Queue)
+		sortedmap.Delete(s.tombstones, old.Queue)
 		return
 	}
 	g := *old
 	g.Shards--
-	s.tombstones.Set(g.Queue, &g)
+	sortedmap.Set(s.tombstones, g.Queue, &g)
 }

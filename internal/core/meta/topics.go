@@ -4,21 +4,22 @@ import (
 	"cmp"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // addTopic adds a new topic to the table and to every derived index. A topic counts as one shard in the load of its set. Otherwise
 // all topics that have no subscriptions yet would be placed on the same set.
 func (t *tables) addTopic(topic *api.Topic) {
-	t.topics.Set(topic.ID, topic)
-	t.topicNames.Set(nameKey(topic.Owner, topic.Name), topic.ID)
-	t.topicsOf.Set(topic.Owner, withID(t.topicsOf, topic.Owner, topic.ID))
+	sortedmap.Set(t.topics, topic.ID, topic)
+	sortedmap.Set(t.topicNames, nameKey(topic.Owner, topic.Name), topic.ID)
+	sortedmap.Set(t.topicsOf, topic.Owner, withID(t.topicsOf, topic.Owner, topic.ID))
 	t.addLoad(topic.Set, 1)
 }
 
 // removeTopic undoes addTopic.
 func (t *tables) removeTopic(topic *api.Topic) {
-	t.topics.Delete(topic.ID)
-	t.topicNames.Delete(nameKey(topic.Owner, topic.Name))
+	sortedmap.Delete(t.topics, topic.ID)
+	sortedmap.Delete(t.topicNames, nameKey(topic.Owner, topic.Name))
 	removeID(t.topicsOf, topic.Owner, topic.ID)
 	t.addLoad(topic.Set, -1)
 }
@@ -27,11 +28,11 @@ func (t *tables) findTopic(owner, name string) *api.Topic {
 	if !api.ValidTopicName(name) {
 		return nil
 	}
-	id, ok := t.topicNames.Get(nameKey(owner, name))
+	id, ok := sortedmap.Get(t.topicNames, nameKey(owner, name))
 	if !ok {
 		return nil
 	}
-	topic, _ := t.topics.Get(id)
+	topic, _ := sortedmap.Get(t.topics, id)
 	return topic
 }
 
@@ -115,7 +116,7 @@ func (c *SetTopic) execute(s *State) Result {
 		topic.Version++
 	}
 	topic.Modified = s.nowTime()
-	s.topics.Set(topic.ID, &topic)
+	sortedmap.Set(s.topics, topic.ID, &topic)
 	if topic.MsgRetention != old.MsgRetention || topic.Site != old.Site || topic.SNS.Delivery != old.SNS.Delivery {
 		s.changeSubscriptions(&topic, 0)
 	}
@@ -126,15 +127,15 @@ func (c *SetTopic) execute(s *State) Result {
 // changeSubscriptions gives every subscription of the topic a new version of at least minVersion, and creates tasks to update their
 // shards.
 func (s *State) changeSubscriptions(topic *api.Topic, minVersion uint64) {
-	ids, ok := s.subscribed.Get(topic.ID)
+	ids, ok := sortedmap.Get(s.subscribed, topic.ID)
 	if !ok {
 		return
 	}
-	ids.Scan(func(id api.SubscriptionID, _ struct{}) bool {
-		old, _ := s.subscriptions.Get(id)
+	sortedmap.Scan(ids, func(id api.SubscriptionID, _ struct{}) bool {
+		old, _ := sortedmap.Get(s.subscriptions, id)
 		sub := *old
 		sub.Version = max(sub.Version+1, minVersion)
-		s.subscriptions.Set(id, &sub)
+		sortedmap.Set(s.subscriptions, id, &sub)
 		s.changeShard(api.Shard{ID: id.Shard(), Set: topic.Set}, sub.Version)
 		return true
 	})
@@ -161,8 +162,8 @@ func (s *State) dropTopic(topic *api.Topic) {
 	s.removeTopic(topic)
 	if topic.Placed.Relocations > 0 || topic.Site.Home != 0 || topic.Groups.FIFO { // the topic's set holds its ownership or deduplication state
 		id := api.QueueID(topic.ID)
-		s.tombstones.Set(id, &Tombstone{Queue: id, Owner: topic.Owner, Name: topic.Name, Deleted: s.nowTime(), Shards: 1})
-		s.tasks.Set(topic.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: topic.Version})
+		sortedmap.Set(s.tombstones, id, &Tombstone{Queue: id, Owner: topic.Owner, Name: topic.Name, Deleted: s.nowTime(), Shards: 1})
+		sortedmap.Set(s.tasks, topic.ID.Shard(), task{Kind: DropShard, Set: topic.Set, Version: topic.Version})
 		s.addLoad(topic.Set, 1)
 	}
 	s.recordDeletion(&api.DeletedResource{ID: api.QueueID(topic.ID), Account: topic.Owner, Topic: topic.Name})

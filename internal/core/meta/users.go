@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/meta/sortedmap"
 )
 
 // Limits per account, equal to those of the published CMQ service. Exceeding them fails with api.ErrPermissionsLimit, or with
@@ -78,7 +79,7 @@ func grant(f *form, g *api.Grant) {
 
 func (c *CreateUser) execute(s *State) Result {
 	u := c.User
-	old, known := s.users.Get(u.Number)
+	old, known := sortedmap.Get(s.users, u.Number)
 	switch {
 	case !api.ValidAccountNumber(u.Number) || !api.ValidUserName(u.Name) || len(u.Grants) > 0 || u.HomeAccount == u.Account:
 		return Result{Err: api.ErrParameters}
@@ -97,13 +98,13 @@ func (c *CreateUser) execute(s *State) Result {
 }
 
 func (t *tables) putUser(u *api.User) {
-	t.users.Set(u.Number, u)
-	t.userNames.Set(nameKey(u.Account, u.Name), u.Number)
+	sortedmap.Set(t.users, u.Number, u)
+	sortedmap.Set(t.userNames, nameKey(u.Account, u.Name), u.Number)
 }
 
 // changeUser applies change to a copy of the user and stores the copy.
 func (s *State) changeUser(number string, change func(*api.User) *api.Error) Result {
-	old, ok := s.users.Get(number)
+	old, ok := sortedmap.Get(s.users, number)
 	if !ok {
 		return Result{Err: api.ErrUserNotExist}
 	}
@@ -114,7 +115,7 @@ func (s *State) changeUser(number string, change func(*api.User) *api.Error) Res
 	if u.Enabled == old.Enabled && slices.Equal(u.Grants, old.Grants) {
 		return Result{}
 	}
-	s.users.Set(number, &u)
+	sortedmap.Set(s.users, number, &u)
 	s.changedPermissions()
 	return Result{}
 }
@@ -173,7 +174,7 @@ func compareGrants(a, b api.Grant) int {
 }
 
 func (c *DeleteUser) execute(s *State) Result {
-	u, ok := s.users.Get(c.Number)
+	u, ok := sortedmap.Get(s.users, c.Number)
 	if !ok {
 		return Result{Err: api.ErrUserNotExist}
 	}
@@ -187,16 +188,16 @@ func (s *State) dropUser(u *api.User) {
 		s.dropKey(k.ID)
 	}
 	s.keepName(u.Number, formerName{Name: u.Name})
-	s.users.Delete(u.Number)
-	s.userNames.Delete(nameKey(u.Account, u.Name))
+	sortedmap.Delete(s.users, u.Number)
+	sortedmap.Delete(s.userNames, nameKey(u.Account, u.Name))
 }
 
 func (c *AddKey) execute(s *State) Result {
 	if c.Key.User == "" {
 		return s.execute(&PutKey{c.Key})
 	}
-	u, ok := s.users.Get(c.Key.User)
-	old, known := s.keys.Get(c.Key.ID)
+	u, ok := sortedmap.Get(s.users, c.Key.User)
+	old, known := sortedmap.Get(s.keys, c.Key.ID)
 	switch {
 	case !validKey(&c.Key) || c.Key.Expires < 0:
 		return Result{Err: api.ErrParameters}
@@ -206,18 +207,18 @@ func (c *AddKey) execute(s *State) Result {
 		return Result{}
 	case known:
 		return Result{Err: api.ErrKeyExists}
-	case s.keys.Len() >= MaxKeys || len(s.keysOfUser(u.Number)) >= MaxKeysOfUser:
+	case sortedmap.Len(s.keys) >= MaxKeys || len(s.keysOfUser(u.Number)) >= MaxKeysOfUser:
 		return Result{Err: api.ErrKeyLimit}
 	}
 	key := c.Key
-	s.keys.Set(key.ID, &key)
-	s.histories.Set(key.ID, &KeyHistory{Created: s.nowTime()})
+	sortedmap.Set(s.keys, key.ID, &key)
+	sortedmap.Set(s.histories, key.ID, &KeyHistory{Created: s.nowTime()})
 	s.changedPermissions()
 	return Result{}
 }
 
 func (t *tables) keysOfUser(number string) (list []*api.AccessKey) {
-	t.keys.Scan(func(_ string, k *api.AccessKey) bool {
+	sortedmap.Scan(t.keys, func(_ string, k *api.AccessKey) bool {
 		if k.User == number {
 			list = append(list, k)
 		}
@@ -228,7 +229,7 @@ func (t *tables) keysOfUser(number string) (list []*api.AccessKey) {
 
 // User returns the user with the given number, which may be a root user, or nil if there is none.
 func (t *tables) User(number string) *api.User {
-	if u, ok := t.users.Get(number); ok {
+	if u, ok := sortedmap.Get(t.users, number); ok {
 		return u
 	}
 	if a := t.Account(number); a != nil {
@@ -239,8 +240,8 @@ func (t *tables) User(number string) *api.User {
 
 // Users lists the users of an account by name, without its root user.
 func (t *tables) Users(account string) (list []*api.User) {
-	t.userNames.Ascend(nameKey(account, ""), func(_, number string) bool {
-		u, _ := t.users.Get(number)
+	sortedmap.Ascend(t.userNames, nameKey(account, ""), func(_, number string) bool {
+		u, _ := sortedmap.Get(t.users, number)
 		if u.Account == account {
 			list = append(list, u)
 		}
@@ -250,20 +251,20 @@ func (t *tables) Users(account string) (list []*api.User) {
 }
 
 func (t *tables) userNamed(account, name string) *api.User {
-	number, _ := t.userNames.Get(nameKey(account, name))
-	u, _ := t.users.Get(number)
+	number, _ := sortedmap.Get(t.userNames, nameKey(account, name))
+	u, _ := sortedmap.Get(t.users, number)
 	return u
 }
 
 // Usable reports whether the key can authenticate: the key, its user and the accounts of both are enabled.
 func (t *tables) Usable(k *api.AccessKey) bool {
 	on := func(account string) bool {
-		a, ok := t.accounts.Get(account)
+		a, ok := sortedmap.Get(t.accounts, account)
 		return !ok || a.Enabled
 	}
 	if k.User == "" {
 		return k.Enabled && on(k.Owner)
 	}
-	u, ok := t.users.Get(k.User)
+	u, ok := sortedmap.Get(t.users, k.User)
 	return ok && k.Enabled && u.Enabled && on(u.Account) && on(u.HomeAccount)
 }
