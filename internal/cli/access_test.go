@@ -18,6 +18,7 @@ import (
 
 // TestAccountsUsersAndPolicies goes from creating an account to explaining why one of its users is denied an action.
 func TestAccountsUsersAndPolicies(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		file := filepath.Join(dir, name)
@@ -32,7 +33,7 @@ func TestAccountsUsersAndPolicies(t *testing.T) {
 		run := func(line string) (int, string, string) {
 			var out, errs bytes.Buffer
 			a := &app.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs}
-			code := run(a, startNode, append(strings.Fields(line), "--admin", p.Admin))
+			code := run(t.Context(), a, startNode, append(strings.Fields(line), "--admin", p.Admin))
 			return code, out.String(), errs.String()
 		}
 		var made printedAccount

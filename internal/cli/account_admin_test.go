@@ -16,13 +16,14 @@ import (
 
 // TestAccountAdministratorCommands runs the commands of a team, with only an endpoint and an access key in the environment.
 func TestAccountAdministratorCommands(t *testing.T) {
+	t.Parallel()
 	withDev(t, filepath.Join(t.TempDir(), "d"), func(p servercmd.NodeAddrs, _ *devRun) {
 		as := func(environ ...string) func(code int, line string, want ...string) string {
 			return func(code int, line string, want ...string) string {
 				t.Helper()
 				var out, errs bytes.Buffer
 				a := &app.App{Stdout: &out, Stderr: &errs, Environ: environ, AdminAddr: p.Admin}
-				require.Equal(t, code, run(a, startNode, strings.Fields(line)), "%s: %s", line, &errs)
+				require.Equal(t, code, run(t.Context(), a, startNode, strings.Fields(line)), "%s: %s", line, &errs)
 				for _, text := range want {
 					require.Contains(t, strings.Join(strings.Fields(out.String()+errs.String()), " "), text, line)
 				}

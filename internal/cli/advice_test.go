@@ -72,6 +72,7 @@ func TestErrorsUseCommandLineTerms(t *testing.T) {
 // TestAdviceOnEndpointsThatDoNotAnswer checks that the advice to start a server appears only where the user may have forgotten to
 // start one.
 func TestAdviceOnEndpointsThatDoNotAnswer(t *testing.T) {
+	t.Parallel()
 	_, plain := newFakeService(t)
 	closing, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -116,6 +117,7 @@ var parameter = regexp.MustCompile(`\b[a-z]+[A-Z]\w*`)
 // TestEveryServiceErrorHasAdvice checks that each documented error that a command can receive has advice, and that the advice names
 // only existing commands and flags.
 func TestEveryServiceErrorHasAdvice(t *testing.T) {
+	t.Parallel()
 	page, err := os.ReadFile("../../docs/reference/errors.md")
 	require.NoError(t, err)
 	rows := regexp.MustCompile("(?m)^\\| (\\d+) \\| `\\((\\d+)\\)` (.*?) \\|").FindAllStringSubmatch(string(page), -1)

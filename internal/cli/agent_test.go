@@ -85,7 +85,7 @@ func TestAgentDelivers(t *testing.T) {
 		Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + url, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b", "CMQ_PUSH_ALLOW=127.0.0.1",
 			"CMQ_AGENT_NAME=plant"}}
 	code := make(chan int)
-	go func() { code <- run(a, startNode, []string{"agent", "--log-format", "json"}) }()
+	go func() { code <- run(t.Context(), a, startNode, []string{"agent", "--log-format", "json"}) }()
 	require.Equal(t, "hello", <-got)
 	require.Contains(t, collapseSpaces(mustRun(t, url, "subscription", "show", "news", "s")), "agent plant (1 connected)")
 	self, err := os.FindProcess(os.Getpid())

@@ -22,6 +22,7 @@ import (
 )
 
 func TestAlarmAndHistoryCommands(t *testing.T) {
+	t.Parallel()
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		signed := client.VerifyPush(r.Header, body, time.Hour, "t0ken") == nil
@@ -88,7 +89,7 @@ func TestAlarmAndHistoryCommands(t *testing.T) {
 			{"history cluster --from 1h --to 2h", exit.Usage, "not before the end"},
 		} {
 			var out bytes.Buffer
-			code := run(&app.App{Stdout: &out, Stderr: &out}, startNode, append(strings.Fields(strings.Replace(c.line, "URL", hook.URL, 1)), "--admin", p.Admin))
+			code := run(t.Context(), &app.App{Stdout: &out, Stderr: &out}, startNode, append(strings.Fields(strings.Replace(c.line, "URL", hook.URL, 1)), "--admin", p.Admin))
 			assert.Equal(t, c.code, code, "%s: %s", c.line, &out)
 			assert.Contains(t, strings.Join(strings.Fields(out.String()), " "), c.want, c.line)
 			assert.NotContains(t, out.String(), "t0ken", c.line)

@@ -20,7 +20,7 @@ func call(t *testing.T, endpoint, stdin string, args ...string) (code int, stdou
 	var out, errs bytes.Buffer
 	a := &app.App{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs,
 		Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + endpoint, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-	code = run(a, startNode, args)
+	code = run(t.Context(), a, startNode, args)
 	return code, out.String(), errs.String()
 }
 
@@ -158,7 +158,7 @@ func TestVariablesOverrideContext(t *testing.T) {
 	run := func(variables, line string) (out, errs string) {
 		var o, e strings.Builder
 		a := &app.App{Stdin: strings.NewReader(""), Stdout: &o, Stderr: &e, Environ: append(strings.Fields(variables), "XDG_CONFIG_HOME="+dir)}
-		require.Equal(t, exit.OK, run(a, startNode, strings.Fields(line)), e.String())
+		require.Equal(t, exit.OK, run(t.Context(), a, startNode, strings.Fields(line)), e.String())
 		return collapseSpaces(o.String()), e.String()
 	}
 	const add = "context add dev --endpoint http://127.0.0.1:1 --secret-id i --secret-key k"
@@ -196,6 +196,7 @@ func TestEndpointOfTheEnvironment(t *testing.T) {
 }
 
 func TestBenchAgainstAService(t *testing.T) {
+	t.Parallel()
 	for _, args := range []string{"--mode send --batch 1", "--mode both --queues 2 --rate 2000",
 		"--mode receive --prefill 100 --size 70000 --outstanding 8 --duration 60s"} {
 		f, url := newFakeService(t)

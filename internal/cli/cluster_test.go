@@ -84,7 +84,7 @@ func TestWhileAClusterWaitsForItsNodes(t *testing.T) {
 		return startNode(ctx, o)
 	}
 	go func() {
-		code <- run(a, start, []string{"server", "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--tcp-addr", "off", "--admin-addr", "127.0.0.1:0",
+		code <- run(t.Context(), a, start, []string{"server", "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--tcp-addr", "off", "--admin-addr", "127.0.0.1:0",
 			"--peer-addr", "127.0.0.1:0", "--cluster-nodes", "1=here:1,2=" + away.Addr().String()})
 	}()
 	p := <-started
@@ -142,7 +142,7 @@ func TestDefaultAddressNamesTheResponder(t *testing.T) {
 			run := func(args ...string) (stdout, stderr string) {
 				var out, errs bytes.Buffer
 				a := &app.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, AdminAddr: "http://" + p.Admin}
-				require.Equal(t, fails, run(a, startNode, append(strings.Fields(line), args...)) != exit.OK, errs.String())
+				require.Equal(t, fails, run(t.Context(), a, startNode, append(strings.Fields(line), args...)) != exit.OK, errs.String())
 				return out.String(), errs.String()
 			}
 			out, errs := run()

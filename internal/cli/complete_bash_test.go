@@ -17,7 +17,7 @@ import (
 func TestBashWithoutPackage(t *testing.T) {
 	var script strings.Builder
 	a := &app.App{Stdin: strings.NewReader(""), Stdout: &script, Stderr: &strings.Builder{}}
-	require.Equal(t, exit.OK, run(a, startNode, []string{"completion", "bash"}))
+	require.Equal(t, exit.OK, run(t.Context(), a, startNode, []string{"completion", "bash"}))
 	file := filepath.Join(t.TempDir(), "script")
 	require.NoError(t, os.WriteFile(file, []byte(script.String()), 0o600))
 	for typed, want := range map[string]string{

@@ -56,7 +56,7 @@ func TestCompletion(t *testing.T) {
 		var out strings.Builder
 		a := &app.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &strings.Builder{}, WaitTimeout: time.Minute,
 			Environ: []string{"XDG_CONFIG_HOME=" + config, "CMQ_ENDPOINT=" + url, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-		require.Equal(t, exit.OK, run(a, startNode, append([]string{"__completeNoDesc"}, strings.Split(line, " ")...)), line)
+		require.Equal(t, exit.OK, run(t.Context(), a, startNode, append([]string{"__completeNoDesc"}, strings.Split(line, " ")...)), line)
 		got := strings.Fields(out.String())
 		require.Equal(t, ":4", got[len(got)-1], "no names of files: %s", line)
 		require.ElementsMatch(t, strings.Fields(want), got[:len(got)-1], line)
@@ -67,6 +67,7 @@ func TestCompletion(t *testing.T) {
 
 // If the service hangs, is unreachable or is not configured, completion returns quickly and prints no error.
 func TestCompletionWithoutService(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	hangs := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-release }))
 	defer hangs.Close()

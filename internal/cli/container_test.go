@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/pem"
 	"io"
 	"net"
@@ -21,7 +22,7 @@ import (
 // runInContainer runs a command with only these variables.
 func runInContainer(environ []string, args ...string) (code int, output string) {
 	out := new(syncBuffer)
-	code = run(&app.App{Stdout: out, Stderr: out, Environ: environ}, startNode, args)
+	code = run(context.Background(), &app.App{Stdout: out, Stderr: out, Environ: environ}, startNode, args)
 	return code, out.String()
 }
 

@@ -38,6 +38,7 @@ func deadLetterOne(t *testing.T, server, queue, body, why string) string {
 }
 
 func TestGroupAndResendDeadLetters(t *testing.T) {
+	t.Parallel()
 	server := newHTTPServer(t)
 	mustRun(t, server, "queue", "create", "failed")
 	mustRun(t, server, "queue", "create", "orders", "--dead-letter", "failed", "--max-receives", "5")
@@ -77,6 +78,7 @@ func failAllAttempts(t *testing.T, c *client.Client) {
 }
 
 func TestFailingSubscriptionAndItsDeadLetters(t *testing.T) {
+	t.Parallel()
 	server := newHTTPServer(t)
 	c, err := client.New(server, "AKIDa", "b")
 	require.NoError(t, err)

@@ -29,6 +29,7 @@ topics:
 
 // Each file has a valid change beside one that the cluster would refuse. Nothing is changed, and diff names the same problem.
 func TestApplyChecksTheWholeFileFirst(t *testing.T) {
+	t.Parallel()
 	endpoint := newHTTPServer(t)
 	mustRun(t, endpoint, "apply", "-f", fileWith(t, clusterWithDeadLetters))
 	before := mustRun(t, endpoint, "export")

@@ -95,7 +95,7 @@ func TestDevDemoRunsAShop(t *testing.T) {
 			var out bytes.Buffer
 			a := &app.App{Stdout: &out, Stderr: &out,
 				Environ: []string{"CMQ_ENDPOINT=" + endpoint, "CMQ_SECRET_ID=" + devKeyFlags[1], "CMQ_SECRET_KEY=" + devKeyFlags[3]}}
-			require.Equal(t, exit.OK, run(a, startNode, strings.Fields(line[1])), out.String())
+			require.Equal(t, exit.OK, run(t.Context(), a, startNode, strings.Fields(line[1])), out.String())
 		}
 	}, "--nodes", strconv.Itoa(tier.Size(1, 3)))
 }

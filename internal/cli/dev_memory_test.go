@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -22,7 +23,7 @@ import (
 // controlDev runs a subcommand of cmq dev, and returns its exit code and both its outputs.
 func controlDev(admin, line string) (int, string) {
 	var out bytes.Buffer
-	code := run(&app.App{Stdout: &out, Stderr: &out}, startNode, append(strings.Fields("dev "+line), "--admin", admin))
+	code := run(context.Background(), &app.App{Stdout: &out, Stderr: &out}, startNode, append(strings.Fields("dev "+line), "--admin", admin))
 	return code, out.String()
 }
 
@@ -34,7 +35,7 @@ func TestDevInMemory(t *testing.T) {
 	go func() {
 		a := &app.App{Stdout: writer, Stderr: t.Output(), Exit: func(int) {}}
 		args := strings.Fields("dev --in-memory -o json --http-addr 127.0.0.1:0 --tcp-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0 --apply")
-		code := run(a, startNode, append(args, definitions))
+		code := run(t.Context(), a, startNode, append(args, definitions))
 		writer.Close()
 		ended <- code
 	}()

@@ -32,6 +32,7 @@ type devRun struct {
 	errs    bytes.Buffer
 	nodes   []*fakeNode
 	onReady func(*devRun)
+	cancel  func()                      // stops cmq dev without a signal, which would also stop the commands of parallel tests
 	problem string                      // what the nodes' KeyProblem returns
 	stop    func(context.Context) error // the Stop function of each node; if nil, Stop succeeds at once
 }
@@ -51,7 +52,9 @@ func runDev(t *testing.T, onReady func(*devRun), args ...string) (int, *devRun) 
 
 func runDevWith(t *testing.T, change, onReady func(*devRun), args ...string) (int, *devRun) {
 	t.Helper()
-	r := &devRun{onReady: onReady}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r := &devRun{onReady: onReady, cancel: cancel}
 	r.app = &app.App{Stdout: r, Stderr: &r.errs, Environ: []string{"HOME=/nowhere"}, Exit: func(int) {}}
 	r.start = func(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, error) {
 		n := &fakeNode{options: o, failed: make(chan struct{}), problem: r.problem, stop: r.stop}
@@ -60,13 +63,14 @@ func runDevWith(t *testing.T, change, onReady func(*devRun), args ...string) (in
 	}
 	change(r)
 	free := strings.Fields("dev --http-addr 127.0.0.1:0 --tcp-addr 127.0.0.1:0 --peer-addr 127.0.0.1:0 --admin-addr 127.0.0.1:0")
-	return run(r.app, r.start, append(free, args...)), r
+	return run(ctx, r.app, r.start, append(free, args...)), r
 }
 
 // sendInterrupt sends SIGINT to this process. The command under test must be handling the signal at that time.
 func sendInterrupt(t *testing.T) { signalSelf(t, os.Interrupt) }
 
-// signalSelf returns when the signal has been delivered. A signal that is still pending would hit the next test.
+// signalSelf returns when the signal has been delivered. A signal that is still pending would hit the next test. The signal reaches every
+// command that runs in this process, so a test that sends signals must not call t.Parallel.
 func signalSelf(t *testing.T, s os.Signal) {
 	delivered := make(chan os.Signal, 1)
 	if signal.Ignored(s) {

@@ -76,7 +76,7 @@ func TestServerReloads(t *testing.T) {
 			return nil
 		}}, nil
 	}
-	go func() { code <- run(a, start, []string{"server", "--config", file}) }()
+	go func() { code <- run(t.Context(), a, start, []string{"server", "--config", file}) }()
 	errs.next(`"msg":"ready"`)
 
 	hangup(t)
@@ -108,7 +108,7 @@ func TestAgentReloads(t *testing.T) {
 	errs, code := newStderrWatcher(), make(chan int)
 	a := &app.App{Stdout: new(syncBuffer), Stderr: errs,
 		Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + newHTTPServer(t), "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-	go func() { code <- run(a, startNode, []string{"agent", "--config", file}) }()
+	go func() { code <- run(t.Context(), a, startNode, []string{"agent", "--config", file}) }()
 	errs.next("is ignored, because the environment has CMQ_SECRET_ID and CMQ_SECRET_KEY")
 	errs.next(`"msg":"connected"`)
 	write("log: {level: error}\nshutdown: {deadline: 9s}\n")
@@ -153,7 +153,7 @@ func TestSignalsWhileSending(t *testing.T) {
 		out, code := newStderrWatcher(), make(chan int)
 		a := &app.App{Stdin: stdin, Stdout: out, Stderr: &errs,
 			Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + url, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-		go func() { code <- run(a, startNode, []string{"send", "q", "--lines"}) }()
+		go func() { code <- run(t.Context(), a, startNode, []string{"send", "q", "--lines"}) }()
 		_, err := io.WriteString(typing, strings.Join(numbered(1, 17), "\n")+"\n")
 		require.NoError(t, err)
 		out.next("16")

@@ -45,11 +45,12 @@ func importSQS(t *testing.T, endpoint, stdin, line string) (code int, stdout, st
 	var out, errs strings.Builder
 	a := &app.App{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Environ: []string{
 		"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + endpoint, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b", "AWS_ACCESS_KEY_ID=AKIDa", "AWS_SECRET_ACCESS_KEY=b"}}
-	code = run(a, startNode, strings.Fields("import sqs "+line))
+	code = run(t.Context(), a, startNode, strings.Fields("import sqs "+line))
 	return code, out.String(), errs.String()
 }
 
 func TestImportSQSFromAnotherCluster(t *testing.T) {
+	t.Parallel()
 	source, _ := newSQSServer(t)
 	destination, _ := newSQSServer(t)
 	mustRun(t, source, "queue", "create", "dead")
@@ -86,6 +87,7 @@ func TestImportSQSFromAnotherCluster(t *testing.T) {
 }
 
 func TestImportSQSRefusesTheSameQueue(t *testing.T) {
+	t.Parallel()
 	url, alias := newSQSServer(t)
 	mustRun(t, url, "queue", "create", "q")
 	mustRun(t, url, "send", "q", "x")

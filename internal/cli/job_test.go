@@ -136,6 +136,7 @@ func TestJobThatEndsEarlyReportsWhy(t *testing.T) {
 
 // TestJobThatLeavesMessagesFails: the command says how many messages stay and why.
 func TestJobThatLeavesMessagesFails(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		job  object
 		want []string

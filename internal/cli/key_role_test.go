@@ -19,13 +19,14 @@ import (
 
 // TestOnlyKeysOfAdministratorsPreventRunningAsOperator runs commands with a key in the environment that the endpoint does not confirm.
 func TestOnlyKeysOfAdministratorsPreventRunningAsOperator(t *testing.T) {
+	t.Parallel()
 	withDev(t, filepath.Join(t.TempDir(), "d"), func(p servercmd.NodeAddrs, _ *devRun) {
 		admin := p.Admin
 		runIn := func(environ []string, code int, line string) (stdout, stderr string) {
 			t.Helper()
 			var out, errs bytes.Buffer
 			a := &app.App{Stdout: &out, Stderr: &errs, Environ: environ, AdminAddr: admin}
-			require.Equal(t, code, run(a, startNode, strings.Fields(line)), "%s with %s: %s", line, environ, &errs)
+			require.Equal(t, code, run(t.Context(), a, startNode, strings.Fields(line)), "%s with %s: %s", line, environ, &errs)
 			return out.String(), errs.String()
 		}
 		operator := func(line string) string {

@@ -18,7 +18,7 @@ import (
 // withDev runs cmq dev with real nodes, and calls use while the cluster serves.
 func withDev(t *testing.T, dir string, use func(p servercmd.NodeAddrs, r *devRun), args ...string) *devRun {
 	code, r := runDevWith(t, func(r *devRun) { r.start = startNode }, func(r *devRun) {
-		defer sendInterrupt(t)
+		defer r.cancel()
 		data, err := os.ReadFile(filepath.Join(dir, "ports.json"))
 		require.NoError(t, err)
 		var all []servercmd.NodeAddrs
@@ -30,13 +30,14 @@ func withDev(t *testing.T, dir string, use func(p servercmd.NodeAddrs, r *devRun
 }
 
 func TestKeyCommands(t *testing.T) {
+	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "d")
 	var made, operator printedKey
 	withDev(t, dir, func(p servercmd.NodeAddrs, r *devRun) {
 		key := func(stdin string, asks bool, args ...string) (int, string, string) {
 			var out, errs bytes.Buffer
 			a := &app.App{Stdin: strings.NewReader(stdin), Stdout: &out, Stderr: &errs, Interactive: asks}
-			code := run(a, startNode, append(append([]string{"key"}, args...), "--admin", p.Admin))
+			code := run(t.Context(), a, startNode, append(append([]string{"key"}, args...), "--admin", p.Admin))
 			return code, out.String(), errs.String()
 		}
 		code, out, errs := key("", false, "create", "-o", "json")
@@ -98,6 +99,6 @@ func TestKeyCommands(t *testing.T) {
 func TestOperatorKeyIDAndSecretFromDifferentSources(t *testing.T) {
 	var errs bytes.Buffer
 	a := &app.App{Stderr: &errs, Environ: []string{"CMQ_OPERATOR_ID=a", "CMQ_OPERATOR_KEY=b"}}
-	require.Equal(t, exit.Usage, run(a, startNode, []string{"key", "list", "--operator-id", "c"}))
+	require.Equal(t, exit.Usage, run(t.Context(), a, startNode, []string{"key", "list", "--operator-id", "c"}))
 	require.Contains(t, errs.String(), "--operator-id has the id of one access key, and CMQ_OPERATOR_KEY the secret of another")
 }

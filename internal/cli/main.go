@@ -10,6 +10,7 @@
 package cli
 
 import (
+	"context"
 	"os"
 
 	"golang.org/x/term"
@@ -22,5 +23,5 @@ import (
 func Main(version, commit string) int {
 	a := &app.App{Stdin: os.Stdin, Stdout: output.EscapeIfTerminal(os.Stdout), Stderr: output.EscapeIfTerminal(os.Stderr), Environ: os.Environ(), Exit: os.Exit,
 		Interactive: term.IsTerminal(int(os.Stdin.Fd())), Version: newVersionInfo(version, commit)}
-	return run(a, startNode, os.Args[1:])
+	return run(context.Background(), a, startNode, os.Args[1:])
 }

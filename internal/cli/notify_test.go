@@ -45,7 +45,7 @@ func TestServerNotifiesTheServiceManager(t *testing.T) {
 	}
 	ended := make(chan int)
 	go func() {
-		ended <- run(a, start, strings.Fields("server --http-addr 127.0.0.1:0 --tcp-addr off --peer-addr off --admin-addr off --shutdown-deadline 2m "+
+		ended <- run(t.Context(), a, start, strings.Fields("server --http-addr 127.0.0.1:0 --tcp-addr off --peer-addr off --admin-addr off --shutdown-deadline 2m "+
 			"--data-dir "+dir))
 	}()
 	require.Equal(t, "STATUS=reading the data in "+dir, next())

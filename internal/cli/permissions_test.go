@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -22,7 +23,7 @@ import (
 func runLine(line, stdin string) (code int, output string) {
 	var text bytes.Buffer
 	a := &app.App{Stdin: strings.NewReader(stdin), Stdout: &text, Stderr: &text}
-	code = run(a, startNode, strings.Split(line, " "))
+	code = run(context.Background(), a, startNode, strings.Split(line, " "))
 	return code, text.String()
 }
 
@@ -60,6 +61,7 @@ func TestErrorsMaskPasswordsOfMalformedAddresses(t *testing.T) {
 
 // TestExportHasNoCredentialsOrHiddenNames complements the tests in internal/node that search all output for marker strings.
 func TestExportHasNoCredentialsOrHiddenNames(t *testing.T) {
+	t.Parallel()
 	withDev(t, filepath.Join(t.TempDir(), "d"), func(p servercmd.NodeAddrs, _ *devRun) {
 		must := func(line string) string {
 			code, output := runLine(line, "")

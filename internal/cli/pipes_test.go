@@ -83,7 +83,7 @@ func TestSendRefusesAPartlyReadFile(t *testing.T) {
 		require.NoError(t, err)
 		var errs bytes.Buffer
 		a := &app.App{Stdin: file, Stdout: io.Discard, Stderr: &errs, Environ: []string{"CMQ_ENDPOINT=" + endpoint, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-		require.Equal(t, row.want, run(a, startNode, strings.Fields(row.command)), "%s: %s", row.command, &errs)
+		require.Equal(t, row.want, run(t.Context(), a, startNode, strings.Fields(row.command)), "%s: %s", row.command, &errs)
 		if row.want == exit.Usage {
 			require.Contains(t, errs.String(), "already partly read")
 			rest, err := io.ReadAll(file)

@@ -39,7 +39,7 @@ func newDevShell(t *testing.T, r *devRun) *devShell {
 func (p *devShell) run(line string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	a := &app.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, Environ: append([]string{"HOME=/nowhere"}, p.environ...)}
-	return run(a, startNode, strings.Fields(line)), out.String(), errs.String()
+	return run(p.t.Context(), a, startNode, strings.Fields(line)), out.String(), errs.String()
 }
 
 // succeeds runs a command, and requires that it succeeds and prints the texts.
@@ -70,6 +70,7 @@ func (p *devShell) shards(name string) string {
 
 // TestManualPlacement runs all placement commands on three real nodes, with only the variables that cmq dev prints.
 func TestManualPlacement(t *testing.T) {
+	t.Parallel()
 	withDev(t, t.TempDir(), func(at servercmd.NodeAddrs, r *devRun) {
 		p := newDevShell(t, r)
 		p.succeeds("cluster moves", "no current or recent moves")
@@ -312,7 +313,7 @@ func TestRelocationWaitOutcomes(t *testing.T) {
 		if row.code == exit.Unreachable {
 			a.WaitTimeout = time.Nanosecond
 		}
-		code := run(a, startNode, append(strings.Fields(row.line), "--admin", node.URL))
+		code := run(t.Context(), a, startNode, append(strings.Fields(row.line), "--admin", node.URL))
 		node.Close()
 		require.Equal(t, row.code, code, "%s: %s", name, &out)
 		require.Contains(t, out.String(), row.says, name)

@@ -15,6 +15,7 @@ import (
 
 // TestEveryQueueSettingReachesTheServer fails if the command line or the SDK lacks a setting of api.NumericSettings.
 func TestEveryQueueSettingReachesTheServer(t *testing.T) {
+	t.Parallel()
 	url := newHTTPServer(t)
 	for _, n := range api.NumericSettings(new(api.QueueSettings), new(api.QueueAttributes), new(api.DefaultLimits())) {
 		number := n.Range.Min + 7 // differs from every default

@@ -205,6 +205,7 @@ var (
 
 // TestPagesNameCommands checks that every command and flag in the documentation exists.
 func TestPagesNameCommands(t *testing.T) {
+	t.Parallel()
 	tried := map[string]bool{}
 	require.NoError(t, filepath.WalkDir("../../docs", func(path string, d os.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".md") || filepath.Base(path) == filepath.Base(referencePage) {

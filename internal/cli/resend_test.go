@@ -187,6 +187,7 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 func TestDeleteByIDSparesADeadLetterThatWasNotInThePreview(t *testing.T) {
+	t.Parallel()
 	const notShown = "that the preview did not show"
 	for name, row := range map[string]struct {
 		prepare func(r *deadLetterRig) (duringPrompt func())
@@ -234,7 +235,7 @@ func TestDeleteByIDSparesADeadLetterThatWasNotInThePreview(t *testing.T) {
 			})
 			var out bytes.Buffer
 			a := &app.App{Stdin: confirm, Stdout: &out, Stderr: &out, Environ: []string{"CMQ_ENDPOINT=" + r.server, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-			require.Equal(t, exit.Failure, run(a, startNode, strings.Fields("queue delete-messages failed --id 1")), &out)
+			require.Equal(t, exit.Failure, run(t.Context(), a, startNode, strings.Fields("queue delete-messages failed --id 1")), &out)
 			require.Contains(t, out.String(), row.want)
 			require.Equal(t, row.left, r.count("failed"))
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/url"
 	"os"
@@ -39,7 +40,7 @@ func (r *resumeFixture) send(args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	a := &app.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, WaitTimeout: time.Nanosecond,
 		Environ: []string{"HOME=" + r.t.TempDir(), "CMQ_ENDPOINT=" + r.url, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-	code = run(a, startNode, append([]string{"send", "q", "--lines", "--resume", "--file", r.file}, args...))
+	code = run(context.Background(), a, startNode, append([]string{"send", "q", "--lines", "--resume", "--file", r.file}, args...))
 	return code, out.String(), errs.String()
 }
 

@@ -27,13 +27,13 @@ import (
 )
 
 // run executes one command line and returns the exit code. cmq dev and cmq server start their nodes with start.
-func run(a *app.App, start servercmd.NodeStarter, args []string) int {
+func run(ctx context.Context, a *app.App, start servercmd.NodeStarter, args []string) int {
 	root := newRootCommand(a, start)
 	if slices.Contains(args, cobra.ShellCompRequestCmd) || slices.Contains(args, cobra.ShellCompNoDescRequestCmd) {
 		completions{a}.addCompletions(root) // only for a shell's request: it takes longer than building all commands
 	}
 	root.SetArgs(args)
-	err := root.ExecuteContext(context.Background())
+	err := root.ExecuteContext(ctx)
 	end := time.Now().Add(servercmd.LogFlushTimeout)
 	servercmd.FlushOutput(a, end) // so that the output buffer has room for the error
 	if err != nil {

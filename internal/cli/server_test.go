@@ -25,7 +25,7 @@ func runServer(t *testing.T, environ []string, args ...string) (code int, errs s
 		return &fakeNode{options: o, failed: make(chan struct{})}, nil
 	}
 	free := strings.Fields("server --http-addr 127.0.0.1:0 --tcp-addr off --peer-addr off --admin-addr off")
-	code = run(a, start, append(free, args...))
+	code = run(t.Context(), a, start, append(free, args...))
 	return code, reported.String()
 }
 

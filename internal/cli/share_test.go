@@ -24,7 +24,7 @@ func TestShares(t *testing.T) {
 		run := func(line string) (int, string) {
 			var out, errs bytes.Buffer
 			a := &app.App{Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs}
-			code := run(a, startNode, append(strings.Fields(line), "--admin", p.Admin))
+			code := run(t.Context(), a, startNode, append(strings.Fields(line), "--admin", p.Admin))
 			return code, out.String() + errs.String()
 		}
 		account := func(name string) *client.Client {

@@ -50,7 +50,7 @@ func runReconcile(t *testing.T, stdin, line string) (code int, out string, asked
 	}))
 	var text bytes.Buffer
 	a := &app.App{Stdin: strings.NewReader(stdin), Stdout: &text, Stderr: &text}
-	code = run(a, startNode, append(strings.Fields("site reconcile "+line), "--admin", node.URL))
+	code = run(t.Context(), a, startNode, append(strings.Fields("site reconcile "+line), "--admin", node.URL))
 	node.Close()
 	return code, text.String(), asked
 }

@@ -16,6 +16,7 @@ import (
 )
 
 func TestSwitchCommandsConfirmForcedFailover(t *testing.T) {
+	t.Parallel()
 	plan := func(fields string) string { return `{"from":"north","to":"south",` + fields + `}` }
 	var (
 		ready       = plan(`"checks":[{"name":"link"}]`)
@@ -67,7 +68,7 @@ func TestSwitchCommandsConfirmForcedFailover(t *testing.T) {
 		}))
 		var out bytes.Buffer
 		a := &app.App{Stdin: strings.NewReader(row.typed), Stdout: &out, Stderr: &out, WaitTimeout: time.Nanosecond}
-		code := run(a, startNode, append(strings.Fields("site "+row.line), "--admin", node.URL))
+		code := run(t.Context(), a, startNode, append(strings.Fields("site "+row.line), "--admin", node.URL))
 		node.Close()
 		require.Equal(t, row.code, code, "%s: %s", name, &out)
 		require.Contains(t, out.String(), row.says, name)

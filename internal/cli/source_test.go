@@ -41,6 +41,7 @@ func TestReceivedMessagesAreSentAgain(t *testing.T) {
 
 // The files are as spreadsheets in different locales, exports and scripts write them.
 func TestFilesOfMessages(t *testing.T) {
+	t.Parallel()
 	gbk, err := simplifiedchinese.GBK.NewEncoder().String("body\n订单 1\n")
 	require.NoError(t, err)
 	const plain = "body,delay\n\"order, 1\",\n\"two\nlines\",1h30m\n"
@@ -246,7 +247,7 @@ func TestLineWithoutAnEnd(t *testing.T) {
 		var errs strings.Builder
 		a := &app.App{Stdin: io.MultiReader(strings.NewReader(head), &endlessReader{t: t}), Stdout: io.Discard, Stderr: &errs,
 			Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + url, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-		require.Equal(t, exit.Failure, run(a, startNode, []string{"send", "q", flag}))
+		require.Equal(t, exit.Failure, run(t.Context(), a, startNode, []string{"send", "q", flag}))
 		require.Contains(t, errs.String(), "has more than", flag)
 	}
 }
@@ -298,7 +299,7 @@ func TestProgress(t *testing.T) {
 		defer screen.Close()
 		a := &app.App{Stdin: strings.NewReader(""), Stdout: output.TerminalWriter{File: screen}, Stderr: output.TerminalWriter{File: screen},
 			Environ: []string{"HOME=" + dir, "CMQ_ENDPOINT=" + at, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-		require.Equal(t, exit.OK, run(a, startNode, append([]string{"send", "q", "--lines", "--file", input}, strings.Fields(row.args)...)))
+		require.Equal(t, exit.OK, run(t.Context(), a, startNode, append([]string{"send", "q", "--lines", "--file", input}, strings.Fields(row.args)...)))
 		shown, err := os.ReadFile(screen.Name())
 		require.NoError(t, err)
 		require.Equal(t, row.want, string(shown))

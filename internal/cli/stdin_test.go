@@ -43,7 +43,7 @@ func TestInterruptEndsCommandsThatWaitForTyping(t *testing.T) {
 			var out, errs bytes.Buffer
 			a := &app.App{Stdin: &interruptedTerminal{t, text}, Stdout: &out, Stderr: &errs, Interactive: true,
 				Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + url, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
-			require.Equal(t, exit.Interrupted, run(a, startNode, strings.Fields(line)), line)
+			require.Equal(t, exit.Interrupted, run(t.Context(), a, startNode, strings.Fields(line)), line)
 			require.Contains(t, errs.String(), prompt, line)
 			require.NotContains(t, errs.String(), "may or may not", line)
 			require.Nil(t, f.last, "%s: nothing is done with what was half typed", line)

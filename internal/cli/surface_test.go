@@ -73,6 +73,7 @@ var withoutJSON = []string{
 
 // TestSurfaceOfJSON: every field that a command may print with -o json is in test/surface/cli-json.txt, and those of releases still exist.
 func TestSurfaceOfJSON(t *testing.T) {
+	t.Parallel()
 	code, err := surface.LoadCommands("./...", "newRootCommand")
 	require.NoError(t, err)
 	observed, err := surface.Lines(surfaceLists + "cli-runs.txt")

@@ -67,6 +67,7 @@ func TestWhereTLSIsRequired(t *testing.T) {
 
 // TestTLSThatFails checks that the command adds its TLS flags, or what is wrong with them, to the client's error.
 func TestTLSThatFails(t *testing.T) {
+	t.Parallel()
 	http, tcp, ca := startTLSServers(t, false, true)
 	dir := filepath.Dir(ca)
 	mustRun(t, "", "cert", "ca", "--dir", dir+"/other")

@@ -37,6 +37,7 @@ func recordOutcomes(f *fakeService) *[]string {
 
 // TestExec checks that a command's exit code decides what happens to its message.
 func TestExec(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct{ body, flags, out, errs, settled string }{
 		{`echo "$CMQ_MSG_QUEUE $CMQ_MSG_ID $CMQ_MSG_RECEIVES"`, "", "q 1 1\n", "", "done"},
 		{`printf 'one\nno such "customer"\n\n' >&2; exit 65`, "", "", "one\nno such \"customer\"\n\ncmq: message 1, receive 1: rejected by the command (exit code 65): no such \"customer\"\n",
@@ -126,7 +127,7 @@ func TestWorkerStopsOnFatalError(t *testing.T) {
 		var errs strings.Builder
 		a := &app.App{Stdout: row.out, Stderr: &errs,
 			Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + endpoint, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b", row.environ}}
-		require.Equal(t, exit.Failure, run(a, startNode, []string{"receive", "q", "--follow", "--exec", "cat"}))
+		require.Equal(t, exit.Failure, run(t.Context(), a, startNode, []string{"receive", "q", "--follow", "--exec", "cat"}))
 		require.Contains(t, errs.String(), row.errs)
 		require.Equal(t, []string{row.settled}, *became)
 	}
@@ -156,7 +157,7 @@ func TestSignalsWhileWorking(t *testing.T) {
 		out, errs, code := newStderrWatcher(), newStderrWatcher(), make(chan int)
 		a := &app.App{Stdout: out, Stderr: errs, Environ: []string{"HOME=" + t.TempDir(), "CMQ_ENDPOINT=" + endpoint, "CMQ_SECRET_ID=AKIDa", "CMQ_SECRET_KEY=b"}}
 		go func() {
-			code <- run(a, startNode, []string{"receive", "q", "--follow", "--exec", "echo begun; read line <" + release})
+			code <- run(t.Context(), a, startNode, []string{"receive", "q", "--follow", "--exec", "echo begun; read line <" + release})
 		}()
 		out.next("begun")
 		signalSelf(t, want.signals[0])

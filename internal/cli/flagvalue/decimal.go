@@ -26,6 +26,10 @@ func AsDecimal(text string) string {
 
 // ForceDecimal makes all integer flags ignore leading zeros.
 func ForceDecimal(flags *pflag.FlagSet) {
+	// Every start of cmq visits the flags of all commands here, and VisitAll would sort them first.
+	sorts := flags.SortFlags
+	flags.SortFlags = false
+	defer func() { flags.SortFlags = sorts }()
 	flags.VisitAll(func(f *pflag.Flag) {
 		if kind := strings.TrimPrefix(f.Value.Type(), "u"); strings.HasPrefix(kind, "int") && !strings.HasSuffix(kind, "Slice") {
 			f.Value = decimalValue{f.Value}

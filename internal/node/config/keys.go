@@ -38,6 +38,8 @@ func Keys() []Key {
 	return keysOf(def, "", "", nil)
 }
 
+var toFlagName = strings.NewReplacer(".", "-", "_", "-")
+
 func keysOf(v reflect.Value, prefix, about string, path []int) []Key {
 	var keys []Key
 	for i := range v.NumField() {
@@ -66,7 +68,7 @@ func keysOf(v reflect.Value, prefix, about string, path []int) []Key {
 		keys = append(keys, Key{
 			Name:    name,
 			Env:     cmp.Or(f.Tag.Get("env"), "CMQ_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_"))),
-			Flag:    cmp.Or(f.Tag.Get("flag"), strings.NewReplacer(".", "-", "_", "-").Replace(name)),
+			Flag:    cmp.Or(f.Tag.Get("flag"), toFlagName.Replace(name)),
 			Doc:     doc,
 			Default: format(v.Field(i)),
 			Secret:  f.Tag.Get("secret") != "",

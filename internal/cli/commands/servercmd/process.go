@@ -180,11 +180,10 @@ func (r *nodeRunner) run(ctx context.Context, options []NodeOptions, ready func(
 	return errors.Join(err, r.stop(signals))
 }
 
-// wait returns nil at the first signal to stop, or an error if a node fails before that.
+// wait returns nil at the first signal to stop or when ctx is canceled, and an error if a node fails before that.
 func (r *nodeRunner) wait(ctx context.Context, signals <-chan os.Signal, ready func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	errSignal := errors.New("signal")
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)
@@ -199,7 +198,7 @@ func (r *nodeRunner) wait(ctx context.Context, signals <-chan os.Signal, ready f
 	}
 	wg.Go(func() {
 		if r.waitForStopSignal(ctx, signals) {
-			cancel(errSignal)
+			cancel(nil)
 		}
 	})
 	wg.Go(func() { r.notify.reportStatus(ctx, r.nodes[0]) })
@@ -214,7 +213,7 @@ func (r *nodeRunner) wait(ctx context.Context, signals <-chan os.Signal, ready f
 		}
 		<-ctx.Done()
 	}
-	if cause := context.Cause(ctx); cause != errSignal {
+	if cause := context.Cause(ctx); cause != context.Canceled {
 		return cause
 	}
 	r.notify.stopping(r.deadline)
