@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -109,7 +110,11 @@ func TestAnyNodeShowsAllNodes(t *testing.T) {
 		require.Equal(t, want, status, text)
 	}
 	c.stop(1)
-	look, err = doctor.Cluster(ctx, admin)
+	// Wait until node 1 has noticed that its connections to node 2 are closed. Until then, its requests have an unknown outcome.
+	require.Eventually(t, func() bool {
+		look, err = doctor.Cluster(ctx, admin)
+		return err != nil || !strings.Contains(look.Nodes[1].Error, api.ErrUnknownOutcome.Error())
+	}, testTimeout, 10*time.Millisecond)
 	require.NoError(t, err)
 	require.Nil(t, look.Nodes[1].State)
 	require.Contains(t, look.Nodes[1].Error, "cannot be reached")
