@@ -325,6 +325,11 @@ var table = []group{
 			}},
 		},
 		{
+			name: "dead-letters-bench", proves: "the API and the console group 100,000 dead letters by their errors within 2 s",
+			needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_DEAD_LETTERS=100000"},
+			steps: []step{goTest{packages: []string{"./internal/admin/console"}, tests: []string{"TestGroupManyDeadLetters"}}},
+		},
+		{
 			name: "console-bench", proves: "the response times of the console's pages with 10,000 queues",
 			limit: 30 * time.Minute,
 			steps: []step{goTest{packages: []string{"./internal/admin/console"}, benchmarks: []string{"Pages"}, flags: []string{"-benchtime", "20x"}}},

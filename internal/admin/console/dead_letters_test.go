@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"html"
@@ -8,8 +9,10 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,7 +23,6 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
-	"github.com/opencmq/cmq/test/tier"
 )
 
 // withDeadLetterQueue signs in, and creates the queue failed as the dead-letter queue of the given queues.
@@ -234,10 +236,14 @@ func TestDeadLettersOfASubscriptionReturnOnlyToIt(t *testing.T) {
 }
 
 // TestGroupManyDeadLetters measures the time to group the dead letters of a queue, in the API and in the console. The limit applies to the
-// fastest of three requests, because other tests share the processors.
+// fastest of three requests, because other tests share the processors. The goal is 100,000 dead letters within the limit, which needs a
+// quiet machine: make soak NAME=dead-letters-bench.
 func TestGroupManyDeadLetters(t *testing.T) {
 	const workers, limit = 8, 2 * time.Second
-	n := tier.Size(12_800, 100_000+workers*client.MaxBatch-100_000%(workers*client.MaxBatch)) // more than one peek examines
+	n, err := strconv.Atoi(cmp.Or(os.Getenv("CMQ_DEAD_LETTERS"), "12800")) // more than one peek examines
+	require.NoError(t, err)
+	const round = workers * client.MaxBatch // each worker sends whole batches
+	n = (n + round - 1) / round * round
 	s := open(t, func(o *node.Options) { o.Logger, o.Storage.SegmentSize = slog.New(slog.DiscardHandler), 16<<20 }).withDeadLetterQueue("orders")
 	orders, ctx, done := s.client.Queue("orders"), t.Context(), make(chan error, workers)
 	fill := func(worker int) error {
