@@ -1,6 +1,5 @@
 # The tests come in three tiers: make test, make ci (which .ci/run calls) and make soak. docs/develop/testing.md describes them.
-# Tests choose their tier themselves, by testing.Short and by build tags, so this file names no package and no test. It names only
-# the modules of the tests with the AWS SDK and with a browser.
+# Tests choose their tier themselves, by testing.Short and by build tags, so no tier has a list of packages or tests here.
 
 SHELL     := /bin/bash
 export GO ?= go
@@ -11,9 +10,26 @@ SIM_SEEDS ?= 250
 # Releases are built without cgo. Only the race detector needs it.
 export CGO_ENABLED := 0
 
-# With the default GOGC, the compiler, the linker and the analyzers spend much of their time collecting garbage.
-test ci lint race integration browser sim mutants: export GOGC ?= 400
+# These targets spend more time compiling than testing. They use the same build flags, so that they share the build cache with each other
+# and with the go commands that tests start. The other long proofs measure speed, so they keep the default flags.
+TEST_TARGETS := test ci lint race integration browser sim mutants $(if $(filter flaky,$(NAME)),soak)
+
+# Without inlining (-l) and debug information, a package compiles in half the time. Inlining stays on in the packages in which tests spend
+# most of their time, and in the packages whose allocations TestAllocationsOfMessageActions counts.
+INLINED := std go.etcd.io/... $(addprefix github.com/opencmq/cmq/internal/,base/... api iam/auth frontend/http1 frontend/aws... frontend/sqs)
+export FAST_COMPILE := -dwarf=false -c=1
+# Several compilers and linkers run at once, so each gets one thread, and collects garbage only when it reaches the memory limit.
+# -trimpath lets different checkouts share the build cache.
+TEST_BUILD_FLAGS ?= -trimpath '-toolexec=env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=768MiB' \
+  '-gcflags=all=$(FAST_COMPILE) -l' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(FAST_COMPILE)')
+$(TEST_TARGETS): export GOFLAGS := $(TEST_BUILD_FLAGS) $(shell $(GO) env GOFLAGS)
+
+# With the default GOGC, the tests and the analyzers spend much of their time collecting garbage.
+$(TEST_TARGETS): export GOGC ?= 400
 lint: export GOMEMLIMIT ?= 4GiB
+
+# The number of packages that make test builds or tests at once. It exceeds the number of cores because some tests wait.
+JOBS ?= $(shell echo $$(( $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1 )))
 
 # go test would run a part of go vet; make lint runs all of it.
 GOTEST := $(GO) test -vet=off
@@ -24,7 +40,7 @@ help: ## show this list
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## /\1\t/' | expand -t 13
 
 test: ## the tests of every package in short form, with in-process clusters and a short simulation; needs only Go
-	$(GOTEST) -short -p 4 ./...
+	$(GOTEST) -short -p $(JOBS) -parallel 4 ./...
 
 # The integration tests wait most of the time, so lint, race, sim and browser run in parallel with them.
 ci: test ## everything that continuous integration runs; needs a C compiler, Node.js, npm, curl, openssl, HAProxy, nginx and Chromium
@@ -35,7 +51,10 @@ lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for
 
 # With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
-RACE := CGO_ENABLED=1 $(GOTEST) -race -short -cpu 1 -parallel 4 -timeout 15m
+# The arithmetic of TLS handshakes and RSA keys is many times slower with the race detector, so it is compiled without it.
+ARITHMETIC := $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem nistec/...)
+RACE := CGO_ENABLED=1 $(GOTEST) -race $(foreach pattern,$(ARITHMETIC),'-gcflags=$(pattern)=$(FAST_COMPILE) -race=false') \
+  -short -cpu 1 -parallel 4 -timeout 15m
 race: ## the short tests with the race detector
 	packages=$$(tools/packages.sh race) && $(RACE) $$packages
 	packages=$$(tools/packages.sh some-race) && $(RACE) -run '^TestRace' $$packages
@@ -43,6 +62,7 @@ race: ## the short tests with the race detector
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
 integration: ## the full form of the tests that make test shortens, and the tests with real processes: end to end, upgrade, published SDKs
 	packages=$$(tools/packages.sh full) && $(GOTEST) -tags integration -count 1 -timeout 15m -p 4 -parallel 6 $$packages
+	packages=$$(tools/packages.sh some-full) && tests=$$(tools/packages.sh shortened) && $(GOTEST) -timeout 15m -run "$$tests" $$packages
 	$(GO) -C test/aws test -vet=off -tags integration -count 1 -timeout 15m ./...
 
 browser: ## the main journeys through the web console, in Chromium

@@ -8,6 +8,9 @@ tags=integration,faults,kubernetes # tests of all tiers are checked
 fail() { echo "lint: $*" >&2; exit 1; }
 step() { echo "lint: $1 (after $SECONDS s)"; }
 
+# The analyzers run longer than they compile, so they are compiled with inlining, which the Makefile turns off.
+build_tool() { $GO -C tools build -gcflags="all=${FAST_COMPILE:-}" -ldflags='-s -w' -o ../.build/ "$1"; }
+
 step gofmt
 unformatted=$(git ls-files -z -co --exclude-standard '*.go' | xargs -0 gofmt -l)
 [ -z "$unformatted" ] || fail "these files are not formatted; run make fmt: $unformatted"
@@ -23,8 +26,7 @@ done
 
 # The analyzers of go vet, run on the sources. go vet itself would first compile everything for each of the three systems.
 step "go vet"
-mkdir -p .build
-$GO -C tools build -o ../.build/vet ./vet
+build_tool ./vet
 GOFLAGS="${GOFLAGS:-} -tags=$tags" .build/vet ./...
 (cd test/aws && GOFLAGS="${GOFLAGS:-} -tags=$tags" ../../.build/vet ./...)
 (cd test/browser && GOFLAGS="${GOFLAGS:-} -tags=soak" ../../.build/vet ./...)
@@ -34,13 +36,15 @@ step "go vet for Windows, where the commands, the SDK and the agent run"
 GOOS=windows GOARCH=amd64 .build/vet ./cmd/... ./internal/cli/... ./client/... ./examples/... ./internal/delivery/agent/...
 
 step staticcheck
-staticcheck=$($GO tool -modfile=tools/go.mod -n staticcheck)
+build_tool honnef.co/go/tools/cmd/staticcheck
+staticcheck=$PWD/.build/staticcheck
 "$staticcheck" -tags $tags ./...
 (cd test/aws && "$staticcheck" -tags $tags ./...)
 (cd test/browser && "$staticcheck" -tags soak ./...)
 
 # A function that only tests call counts as called. Examples without output are compiled and never called.
 step deadcode
-dead=$($GO tool -modfile=tools/go.mod deadcode -test -tags $tags ./...)
+build_tool golang.org/x/tools/cmd/deadcode
+dead=$(.build/deadcode -test -tags $tags ./...)
 if grep -v -e 'func: Example' -e '^$' <<< "$dead"; then fail "nothing calls these functions"; fi
 step passed

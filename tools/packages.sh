@@ -1,18 +1,44 @@
 #!/usr/bin/env bash
-# Prints the packages that a tier of tests has to run. The test files decide that, so there is no list to maintain.
+# Prints the packages and tests that a tier has to run. The test files decide that, so there is no list to maintain.
 #
-#   packages.sh full        packages with tests that make test leaves out or shortens. The library rapid also shortens tests.
+#   packages.sh full        packages in which make integration runs all tests
+#   packages.sh some-full   packages in which it runs only the tests that make test shortens, because the other tests would run unchanged
+#   packages.sh shortened   the names of those tests, as a pattern for go test -run
 #   packages.sh race        packages without a file norace_test.go. That file says why the race detector would find nothing new.
 #   packages.sh some-race   packages with that file that also have tests named TestRace..., which the race detector runs all the same.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-tags=
-case ${1:-} in
-  full) tags=integration; wanted() { grep -qE '^//go:build .*integration|testing\.Short\(|tier\.Size|rapid\.Check\(' "$1"/*_test.go; } ;;
-  race) wanted() { [ ! -e "$1/norace_test.go" ]; } ;;
-  some-race) wanted() { [ -e "$1/norace_test.go" ] && grep -q '^func TestRace' "$1"/*_test.go; } ;;
-  *) echo "usage: $0 full|race|some-race" >&2; exit 2 ;;
+
+# Prints the tests of a directory that make test shortens; the library rapid also shortens tests. Prints only "all" if a file has the build
+# tag integration, or if a size is chosen outside a test function, because any test may then differ between the tiers.
+shortened_tests() {
+  awk '
+    /^[a-z]/ { test = "" }
+    /^func Test[^(]*\([a-z_]+ \*testing\.T\)/ { test = $2; sub(/\(.*/, "", test) }
+    /^\/\/go:build .*integration/ { all = 1 }
+    /testing\.Short\(|tier\.Size|rapid\.(Make)?Check\(/ { if (test == "") all = 1; else tests[test] = 1 }
+    END { if (all) print "all"; else for (test in tests) print test }
+  ' "$1"/*_test.go
+}
+
+tier=${1:-}
+case $tier in
+  full | some-full | shortened) tags=integration ;;
+  race | some-race) tags= ;;
+  *) echo "usage: $0 full|some-full|shortened|race|some-race" >&2; exit 2 ;;
 esac
-${GO:-go} list -tags "$tags" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' ./... | while read -r package dir; do
-  if [ -n "$package" ] && wanted "$dir"; then echo "$package"; fi
-done
+
+selection=$(${GO:-go} list -tags "$tags" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' ./... | while read -r package dir; do
+  tests=$(shortened_tests "$dir") || exit
+  if [ "$tier" = full ] && [ "$tests" = all ]; then echo "$package"; fi
+  if [ "$tier" = some-full ] && [ "${tests:-all}" != all ]; then echo "$package"; fi
+  if [ "$tier" = shortened ] && [ "${tests:-all}" != all ]; then echo "$tests"; fi
+  if [ "$tier" = race ] && [ ! -e "$dir/norace_test.go" ]; then echo "$package"; fi
+  if [ "$tier" = some-race ] && [ -e "$dir/norace_test.go" ] && grep -q '^func TestRace' "$dir"/*_test.go; then echo "$package"; fi
+done)
+
+if [ "$tier" = shortened ]; then
+  echo "^($(sort -u <<< "$selection" | paste -s -d '|' -))\$"
+else
+  echo "$selection"
+fi

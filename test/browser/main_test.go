@@ -36,7 +36,7 @@ func runTests(m *testing.M) error {
 	defer os.RemoveAll(dir)
 	if binary == "" {
 		binary = filepath.Join(dir, "cmq")
-		if out, err := exec.Command("go", "build", "-C", "../..", "-o", binary, "./cmd/cmq").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "build", "-C", "../..", "-ldflags=-s -w", "-o", binary, "./cmd/cmq").CombinedOutput(); err != nil {
 			return fmt.Errorf("building cmq: %w: %s", err, out)
 		}
 	}

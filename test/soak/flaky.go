@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -24,10 +25,10 @@ type suite struct {
 
 // suites repeat the flags of the Makefile: short is make test, race is make race, and integration is make integration.
 var suites = map[string]suite{
-	"short":       {test: goTest{flags: []string{"-short", "-p", "4"}}},
+	"short":       {test: goTest{flags: []string{"-short", "-p", strconv.Itoa(runtime.NumCPU() + 1), "-parallel", "4"}}},
 	"full":        {},
 	"race":        {goTest{race: true, flags: []string{"-short"}}, needs{programs: compiler}},
-	"integration": {goTest{tag: "integration", flags: []string{"-p", "4", "-parallel", "12"}}, needs{programs: sdkTools}},
+	"integration": {goTest{tag: "integration", flags: []string{"-p", "4", "-parallel", "6"}}, needs{programs: sdkTools}},
 }
 
 // flaky is a step that runs a suite RUNS times while it keeps BUSY cores busy, and reports how often each test failed.

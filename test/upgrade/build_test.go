@@ -62,7 +62,7 @@ func (r *release) binaries(t *testing.T) (released, this string) {
 	return released, this
 }
 
-// buildRelease compiles the program of a release from the sources in testdata. Optimization is turned off to shorten the compilation, but only for
+// buildRelease compiles the program of a release from the sources in testdata. Inlining is turned off to shorten the compilation, but only for
 // the packages of cmq, so that the dependencies come from the build cache.
 func buildRelease(version string) (binary string, err error) {
 	dir, err := unpack(version)
@@ -70,8 +70,8 @@ func buildRelease(version string) (binary string, err error) {
 		return "", err
 	}
 	binary = filepath.Join(dir, "cmq-"+version)
-	const unoptimized = "-gcflags=github.com/opencmq/cmq/...=-N -l -dwarf=false"
-	compile := exec.Command("go", "build", "-buildvcs=false", unoptimized, "-ldflags=-s -w", "-o", binary, "./cmd/cmq")
+	const noInlining = "-gcflags=github.com/opencmq/cmq/...=-l -dwarf=false"
+	compile := exec.Command("go", "build", "-buildvcs=false", noInlining, "-ldflags=-s -w", "-o", binary, "./cmd/cmq")
 	compile.Dir = dir
 	compile.Env = append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
 	out, err := compile.CombinedOutput()
