@@ -1,6 +1,7 @@
 package cmq_test
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"path"
@@ -41,7 +42,14 @@ var (
 
 // anchors returns the link targets of a page's headings, as GitHub names them.
 func anchors(page []byte) (names []string) {
-	for _, h := range headings.FindAllSubmatch(page, -1) {
+	for line := range bytes.Lines(page) {
+		if line[0] != '#' { // much faster than the regular expression
+			continue
+		}
+		h := headings.FindSubmatch(line)
+		if h == nil {
+			continue
+		}
 		names = append(names, strings.ReplaceAll(unnamed.ReplaceAllString(strings.ToLower(string(h[1])), ""), " ", "-"))
 	}
 	return names

@@ -33,10 +33,19 @@ var allowedUses = strings.NewReplacer("ErrNoRights", "", "TCPStrangers", "", "tc
 
 // findRetiredWords lists the retired words in file names, identifiers and comments.
 func findRetiredWords(all []source) (findings []string) {
+	checked := map[string]bool{} // the result for each word, because the regular expression is slow
+	isRetired := func(word string) bool {
+		retired, known := checked[word]
+		if !known {
+			retired = retiredWords.MatchString(word)
+			checked[word] = retired
+		}
+		return retired
+	}
 	for _, s := range all {
 		check := func(text string) {
 			words := wordOfName.FindAllString(allowedUses.Replace(text), -1)
-			if slices.ContainsFunc(words, retiredWords.MatchString) || retiredPrefix.MatchString(text) {
+			if slices.ContainsFunc(words, isRetired) || retiredPrefix.MatchString(text) {
 				findings = append(findings, s.name+": "+text)
 			}
 		}

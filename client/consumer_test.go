@@ -505,6 +505,7 @@ func TestConsumerWithShortLocks(t *testing.T) {
 // The test has several consumers, servers that stop and start, lost responses, locks that cannot be extended in time, and handlers
 // of varying duration. Every message must be handled, and never by two handlers at once.
 func TestNoTwoHandlersWorkOnOneMessage(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(10) {
 		synctest.Test(t, func(t *testing.T) { runWithFaults(t, seed) })
 	}

@@ -31,6 +31,7 @@ func stored(url.Values) string { return `{"code":0,"message":"","requestId":"1",
 // The client fails over from a hanging server to a server that answers. The hanging server may have executed its requests, so a send
 // is not retried.
 func TestHangingEndpointIsLeft(t *testing.T) {
+	t.Parallel()
 	transports(t, func(t *testing.T, opts ...client.Option) {
 		c := newClient(t, hanging(t).URL, append(opts, client.WithEndpoints(service(t, stored).URL), client.WithTimeout(time.Minute))...)
 		began := time.Now()
@@ -47,6 +48,7 @@ func TestHangingEndpointIsLeft(t *testing.T) {
 
 // If no server answers, the client itself may be cut off from the network, so the request keeps waiting.
 func TestEndpointIsKeptIfNoOtherAnswers(t *testing.T) {
+	t.Parallel()
 	c := newClient(t, hanging(t).URL, client.WithEndpoints(hanging(t).URL), client.WithTimeout(2*time.Second), client.WithRetries(0))
 	began := time.Now()
 	_, err := c.Queue("q").Send(t.Context(), "x")
@@ -56,6 +58,7 @@ func TestEndpointIsKeptIfNoOtherAnswers(t *testing.T) {
 
 // A slow response causes no failover, because the server still answers probes.
 func TestSlowEndpointIsNotLeft(t *testing.T) {
+	t.Parallel()
 	asked := make(chan struct{}, 10)
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); len(body) > 0 {
@@ -105,6 +108,7 @@ func TestUnavailableEndpointIsLeft(t *testing.T) {
 // When all servers fail, the client returns the error of the server that gave a reason, and not that of a server that is down and
 // was tried last.
 func TestMostInformativeFailureIsReturned(t *testing.T) {
+	t.Parallel()
 	const off = "http://127.0.0.1:1"
 	transports(t, func(t *testing.T, opts ...client.Option) {
 		away := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

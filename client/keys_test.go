@@ -159,6 +159,7 @@ func TestSendWithDedupIDsIsRetriedAfterABrokenConnection(t *testing.T) {
 // A Producer fills a FIFO queue, and Consumers empty it. Handlers fail, one handler runs until its lock is extended, and each Consumer is
 // stopped while it has prefetched messages.
 func TestGroupsStayInOrderFromProducerToConsumer(t *testing.T) {
+	t.Parallel()
 	t.Run("one shard", func(t *testing.T) { groupsStayInOrder(t, 1) })
 	t.Run("three shards and no session", func(t *testing.T) { groupsStayInOrder(t, 3) })
 }

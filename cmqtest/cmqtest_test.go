@@ -31,7 +31,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestHundredServersAtOnce(t *testing.T) {
-	const count = 100
+	count := tier.Size(20, 100)
 	others := goleak.IgnoreCurrent()
 	before, goroutines := liveHeap(), runtime.NumGoroutine()
 	t.Run("running", func(t *testing.T) {
@@ -47,7 +47,7 @@ func TestHundredServersAtOnce(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		t.Logf("each server: %d KiB of heap and stacks, %d goroutines", (liveHeap()-before)/count>>10, (runtime.NumGoroutine()-goroutines)/count)
+		t.Logf("each server: %d KiB of heap and stacks, %d goroutines", int(liveHeap()-before)/count>>10, (runtime.NumGoroutine()-goroutines)/count)
 		servers[0].Advance(day)
 		require.WithinDuration(t, servers[1].Now().Add(day), servers[0].Now(), time.Minute, "each server has its own clock")
 	})

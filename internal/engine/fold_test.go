@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // pastDelayed sends messages that each have their own due time, in an order different from the send order. It deletes them and
@@ -74,7 +75,7 @@ func TestDeletedDelayedMessagesTakeNoMemory(t *testing.T) {
 		return lanes, snapshot
 	}
 	lanes, snapshot := size(2000)
-	more, larger := size(20_000)
+	more, larger := size(tier.Size(8000, 20_000))
 	t.Logf("%d and %d lanes, snapshots of %d and %d bytes", lanes, more, snapshot, larger)
 	require.Less(t, more, 2*minFoldLanes)
 	require.Less(t, larger, 3*snapshot)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // createMany creates queues with the numbers [lo, hi).
@@ -54,7 +55,7 @@ func (m *memCluster) allocated(n *Node) float64 {
 // TestMetadataChangeCostIsIndependentOfQueueCount checks that creating a queue makes no node iterate over all queues, including a
 // node without a replica of the metadata. One iteration per change would allocate several times as much with five thousand queues.
 func TestMetadataChangeCostIsIndependentOfQueueCount(t *testing.T) {
-	const queues = 2_000
+	queues := tier.Size(400, 2_000)
 	synctest.Test(t, func(t *testing.T) { // not in parallel: it counts the allocations of the whole process
 		m, three := newMemCluster(t), []api.NodeID{1, 2, 3}
 		relaxed := func(o *Options) { o.Limits = api.RelaxedLimits() }

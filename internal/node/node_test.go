@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
 // cluster runs several nodes in one process, with real data directories and the in-memory network.
@@ -44,7 +45,7 @@ func startCluster(t *testing.T, n int, change ...func(*Options)) *cluster {
 	for i := range n {
 		c.opts[i] = Options{
 			ID: api.NodeID(i + 1), DataDir: filepath.Join(dir, fmt.Sprint(i+1)), Cluster: "test", Nodes: nodes, Key: testKey,
-			Storage: Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+			FS: unsyncedFS{vfs.OS()}, Storage: Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 			Dial: network.Dial, DialEndpoint: network.Dial, Link: Link{Dial: network.Dial}, LeaseClock: clock.Real().Mono,
 		}
 		for _, f := range change {

@@ -13,6 +13,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/ops/backup"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // startNumbered is startSite for any site.number.
@@ -65,7 +66,7 @@ func TestRebuiltSitesRepeatNoID(t *testing.T) {
 		var lost *cluster
 		var order api.SwitchID
 		bodies, queues, handles := map[api.MsgID]string{}, map[api.QueueID]bool{}, map[api.Handle]bool{}
-		for _, number := range []int{3, 4, 10, 11, 17, 2} {
+		for _, number := range tier.Size([]int{3, 4, 10, 2}, []int{3, 4, 10, 11, 17, 2}) {
 			successor := startNumbered(t, number)
 			a, b, body := active.nodes[0], successor.nodes[0], fmt.Sprint("before ", number)
 			linkSites(t, a, b)

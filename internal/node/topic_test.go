@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // toQueue returns the settings of a subscription that delivers to the queue, with tags.
@@ -349,7 +350,8 @@ func (c *cluster) leaderOfTopic(ctx context.Context, topic string) int {
 // A hundred subscriptions of both kinds get each message once, and its body is stored once.
 func TestOnePublishForAHundredSubscriptions(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		const each, messages, size = 50, 40, 60_000
+		const each, size = 50, 60_000
+		messages := tier.Size(8, 40)
 		c := startCluster(t, 1, allowLoopback)
 		ctx := timeout(t)
 		c.ready(ctx)

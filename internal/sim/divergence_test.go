@@ -1,11 +1,15 @@
 package sim
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/opencmq/cmq/test/tier"
+)
 
 // A replica whose state diverges is detected and gets the state of the other replicas, also under other faults.
 func TestDivergedStatesAreReplaced(t *testing.T) {
 	sum := NewSummary()
-	for seed := range uint64(8) {
+	for seed := range tier.Size[uint64](3, 8) {
 		c := Config{Seed: 600_000 + seed, Faults: []string{"astray", "crash", "away", "cut"}}
 		sum.add(c, simulate(t, c))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/internal/store/segment"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // appendUntilFull appends entries from index next until the disk is full, and returns the index of the first entry that did not fit.
@@ -196,7 +197,7 @@ func TestSegmentsStaySmallWithoutData(t *testing.T) {
 // then has space for more entries.
 func TestGrowingReplicaStartsOnAFullDisk(t *testing.T) {
 	const entryBytes = slots*bodySize + 32 // with the header of its record
-	for writes := 1; writes <= 40; writes++ {
+	for writes := 1; writes <= 40; writes += tier.Size(6, 1) {
 		disk, opt := newTestDisk(1), growingOptions()
 		s, err := Create(disk.Mount(), "set", opt, testSnapshot(10))
 		require.NoError(t, err)

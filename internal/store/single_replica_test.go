@@ -12,6 +12,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/base/vfs"
 	"github.com/opencmq/cmq/internal/store/segment"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 func singleReplicaOptions() Options {
@@ -142,7 +143,7 @@ func TestCrashWhileSingleReplicaRestartsItsLog(t *testing.T) {
 	d := newBadDir(t)
 	corruptMessage(t, d.whole, at(203, 0))
 	corruptMessage(t, d.whole, at(453, 3))
-	for n, done := 1, false; !done; n++ {
+	for n, done := 1, false; !done; n += tier.Size(5, 1) {
 		for _, mode := range vfs.CrashModes() {
 			disk := d.whole.Clone(rand.New(rand.NewPCG(uint64(n), uint64(mode))))
 			left := n

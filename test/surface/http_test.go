@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"unicode"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -302,9 +303,10 @@ func TestSurfaceOfHTTP(t *testing.T) {
 		others := slices.DeleteFunc(slices.Clone(words), func(word string) bool {
 			return slices.ContainsFunc(request, func(p string) bool { return strings.HasPrefix(p, word+"=") || strings.HasPrefix(p, word+".") })
 		})
-		for _, name := range effective(others, func(names []string) bool { return ask(append(slices.Clone(request), nonsense(names)...)) != usual }) {
+		askWith := func(names []string) string { return ask(slices.Concat(request, nonsense(names))) }
+		for _, name := range acceptedParameters(others, usual, askWith) {
 			// the error for a list where a scalar is expected
-			if !strings.Contains(ask(append(slices.Clone(request), nonsense([]string{name})...)), "(10330)") {
+			if !strings.Contains(askWith([]string{name}), "(10330)") {
 				name += ".N"
 			}
 			lines = append(lines, action+" takes "+name)
@@ -320,6 +322,26 @@ func TestSurfaceOfHTTP(t *testing.T) {
 	keep(t, "http.txt", lines)
 }
 
+// acceptedParameters returns the names for which askWith does not give the usual response. A request that succeeds needs a new service,
+// which is slow. So this function first tries the names that the error message mentions, and bisects only if none of them has an effect.
+func acceptedParameters(names []string, usual string, askWith func(names []string) string) []string {
+	response := askWith(names)
+	if response == usual {
+		return nil
+	}
+	if len(names) <= 1 {
+		return slices.Clone(names)
+	}
+	_, message, _ := strings.Cut(response, `"message":`)
+	for _, word := range strings.FieldsFunc(message, func(r rune) bool { return !unicode.IsLetter(r) }) {
+		if i := slices.Index(names, word); i >= 0 && askWith([]string{word}) != usual {
+			return append(acceptedParameters(slices.Concat(names[:i], names[i+1:]), usual, askWith), word)
+		}
+	}
+	half := len(names) / 2
+	return append(acceptedParameters(names[:half], usual, askWith), acceptedParameters(names[half:], usual, askWith)...)
+}
+
 // nonsense returns the parameters as lists with invalid values. Scalar parameters reject the list, and list parameters reject the
 // values.
 func nonsense(names []string) (params []string) {
@@ -327,18 +349,6 @@ func nonsense(names []string) (params []string) {
 		params = append(params, name+".1="+strings.Repeat("~", 100))
 	}
 	return params
-}
-
-// effective returns the names for which do reports an effect.
-func effective(names []string, do func([]string) bool) []string {
-	if len(names) == 0 || !do(names) {
-		return nil
-	}
-	if len(names) == 1 {
-		return names
-	}
-	half := len(names) / 2
-	return append(effective(names[:half], do), effective(names[half:], do)...)
 }
 
 var literal = regexp.MustCompile(`"([A-Za-z]\w+)"`)

@@ -8,6 +8,7 @@ import (
 )
 
 func TestPagesSuggestNextSteps(t *testing.T) {
+	t.Parallel()
 	s := open(t)
 	s.signIn(key)
 	_, page := s.submit(s.pageWithStatus(401, "cluster"), "sign-in", "id", key.ID, "secret", key.Secret)

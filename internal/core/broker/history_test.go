@@ -15,14 +15,13 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/queue"
+	"github.com/opencmq/cmq/test/tier"
 )
-
-// historiesPerKind is how many random histories each kind of queue gets. In the short form, rapid runs a fifth of them.
-const historiesPerKind = 250
 
 // TestHistoriesAgreeWithModel applies random histories to the reference model and to two replicas, and compares every result. One
 // replica is repeatedly restored from snapshots.
 func TestHistoriesAgreeWithModel(t *testing.T) {
+	historiesPerKind := tier.Size(75, 250) // in the short form, rapid runs a fifth of this number
 	if err := flag.Set("rapid.checks", fmt.Sprint(historiesPerKind)); err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,9 @@ func (c workload) meanWait(lingers bool) time.Duration {
 					coming = append(coming, now+c.again)
 				}
 			}
-			slices.Sort(coming)
+			if c.again > 0 {
+				slices.Sort(coming)
+			}
 			answered, flying = answered+uint64(len(flying)), nil
 			if lingers {
 				g.onApplied(now, given, answered)

@@ -263,6 +263,7 @@ func (w *world) check(t require.TestingT) {
 }
 
 func (w *world) checkLane(t require.TestingT, k Key, low uint64) {
+	t = struct{ require.TestingT }{t} // hides the method Helper, which each assertion would call and which takes half of the time
 	tail := w.tail[k]
 	var all []Run
 	require.NoError(t, w.l.Runs(k, low, tail, func(r Run) error { all = append(all, r); return nil }))

@@ -170,7 +170,7 @@ func TestDurableTailIsReportedLostNotTorn(t *testing.T) {
 	}
 	lost := 0
 	for _, name := range []string{name, fmt.Sprintf("%010d.seg", mustNumber(t, name)-1)} {
-		for off := int64(0); off < rig.disk.Size("/log/"+name); off += 7 {
+		for off := int64(0); off < rig.disk.Size("/log/"+name); off += tier.Size[int64](37, 7) {
 			disk := rig.disk.Clone(rand.New(rand.NewPCG(uint64(off), 3)))
 			must(t, disk.Flip("/log/"+name, off, uint(off%8)))
 			l, err := rig.open(t, disk)
@@ -516,7 +516,7 @@ func TestHealingThatIsInterrupted(t *testing.T) {
 			continue
 		}
 		path := "/log/" + name
-		for off := int64(-1); off < rig.disk.Size(path); off += 97 {
+		for off := int64(-1); off < rig.disk.Size(path); off += tier.Size[int64](499, 97) {
 			disk := rig.disk.Clone(rand.New(rand.NewPCG(1, 2)))
 			if off < 0 {
 				must(t, disk.RemoveExternally(path))
