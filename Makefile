@@ -28,7 +28,7 @@ $(TEST_TARGETS): export GOFLAGS := $(TEST_BUILD_FLAGS) $(shell $(GO) env GOFLAGS
 $(TEST_TARGETS): export GOGC ?= 400
 lint: export GOMEMLIMIT ?= 4GiB
 
-# The number of packages that make test builds or tests at once. It exceeds the number of cores because some tests wait.
+# The number of packages that make test and make race build or test at once. It exceeds the number of cores because some tests wait.
 JOBS ?= $(shell echo $$(( $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1 )))
 
 # go test would run a part of go vet; make lint runs all of it.
@@ -39,8 +39,9 @@ GOTEST := $(GO) test -vet=off
 help: ## show this list
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## /\1\t/' | expand -t 13
 
+# The packages below test/ start first. Some of them mostly wait, and would leave the cores idle at the end of the run.
 test: ## the tests of every package in short form, with in-process clusters and a short simulation; needs only Go
-	$(GOTEST) -short -p $(JOBS) -parallel 4 ./...
+	$(GOTEST) -short -p $(JOBS) -parallel 4 ./test/... ./...
 
 # The integration tests wait most of the time, so lint, race, sim and browser run in parallel with them.
 ci: test ## everything that continuous integration runs; needs a C compiler, Node.js, npm, curl, openssl, HAProxy, nginx and Chromium
@@ -54,7 +55,7 @@ lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for
 # The arithmetic of TLS handshakes and RSA keys is many times slower with the race detector, so it is compiled without it.
 ARITHMETIC := $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem nistec/...)
 RACE := CGO_ENABLED=1 $(GOTEST) -race $(foreach pattern,$(ARITHMETIC),'-gcflags=$(pattern)=$(FAST_COMPILE) -race=false') \
-  -short -cpu 1 -parallel 4 -timeout 15m
+  -short -p $(JOBS) -cpu 1 -parallel 4 -timeout 15m
 race: ## the short tests with the race detector
 	packages=$$(tools/packages.sh race) && $(RACE) $$packages
 	packages=$$(tools/packages.sh some-race) && $(RACE) -run '^TestRace' $$packages
