@@ -58,7 +58,6 @@ func TestEndpointIsKeptIfNoOtherAnswers(t *testing.T) {
 
 // A slow response causes no failover, because the server still answers probes.
 func TestSlowEndpointIsNotLeft(t *testing.T) {
-	t.Parallel()
 	asked := make(chan struct{}, 10)
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); len(body) > 0 {

@@ -196,7 +196,6 @@ func TestEndpointOfTheEnvironment(t *testing.T) {
 }
 
 func TestBenchAgainstAService(t *testing.T) {
-	t.Parallel()
 	for _, args := range []string{"--mode send --batch 1", "--mode both --queues 2 --rate 2000",
 		"--mode receive --prefill 100 --size 70000 --outstanding 8 --duration 60s"} {
 		f, url := newFakeService(t)

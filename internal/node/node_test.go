@@ -168,7 +168,7 @@ func TestOneNode(t *testing.T) {
 
 func TestRestartKeepsEverything(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := startCluster(t, 1)
+		c := startCluster(t, 1, withRealSyncs)
 		ctx := timeout(t)
 		c.ready(ctx)
 		r := c.nodes[0].calls()
@@ -195,7 +195,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 
 func TestThreeNodes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := startCluster(t, 3)
+		c := startCluster(t, 3, withRealSyncs)
 		ctx := timeout(t)
 		c.ready(ctx)
 		for i := range 3 {
@@ -219,7 +219,7 @@ func TestThreeNodes(t *testing.T) {
 
 func TestDeadLettersMoveBetweenSets(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		c := startCluster(t, 3)
+		c := startCluster(t, 3, withRealSyncs)
 		ctx := timeout(t)
 		c.ready(ctx)
 		r := c.nodes[0].calls()

@@ -6,9 +6,12 @@ import (
 	"github.com/opencmq/cmq/internal/base/vfs"
 )
 
-// unsyncedFS is a file system whose syncs do nothing. The tests with real data directories cut no power, so they cannot observe a sync, and
-// would only wait for it. Tests of power cuts use the simulated disk: see newMemCluster.
+// unsyncedFS is a file system whose syncs do nothing. Tests with real data directories do not simulate power failures, so syncs would
+// only slow them down. Tests of power failures use the simulated disk: see newMemCluster.
 type unsyncedFS struct{ vfs.FS }
+
+// withRealSyncs replaces unsyncedFS, so that the race detector also sees the code for syncs and direct writes.
+func withRealSyncs(o *Options) { o.FS = vfs.OS() }
 
 func (unsyncedFS) SyncDir(string) error { return nil }
 

@@ -194,7 +194,7 @@ func TestSegmentsStaySmallWithoutData(t *testing.T) {
 }
 
 // At every stage of the growth, a replica that crashes after the largest allowed write starts on a disk without a free byte, and
-// then has space for more entries.
+// then has space for more entries. The short form tries only some stages.
 func TestGrowingReplicaStartsOnAFullDisk(t *testing.T) {
 	const entryBytes = slots*bodySize + 32 // with the header of its record
 	for writes := 1; writes <= 40; writes += tier.Size(6, 1) {

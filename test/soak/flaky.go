@@ -23,7 +23,7 @@ type suite struct {
 	needs needs
 }
 
-// suites repeat the flags of the Makefile: short is make test, race is make race, and integration is make integration.
+// suites correspond to the targets of the Makefile: short is make test, race is make race, and integration is make integration.
 var suites = map[string]suite{
 	"short":       {test: goTest{flags: []string{"-short", "-p", strconv.Itoa(runtime.NumCPU() + 1), "-parallel", "4"}}},
 	"full":        {},

@@ -326,7 +326,7 @@ var table = []group{
 		},
 		{
 			name: "dead-letters-bench", proves: "the API and the console group 100,000 dead letters by their errors within 2 s",
-			needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_DEAD_LETTERS=100000"},
+			needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_QUIET_MACHINE=1"},
 			steps: []step{goTest{packages: []string{"./internal/admin/console"}, tests: []string{"TestGroupManyDeadLetters"}}},
 		},
 		{

@@ -1,7 +1,6 @@
 package console_test
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"html"
@@ -12,7 +11,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -23,6 +21,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/node"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // withDeadLetterQueue signs in, and creates the queue failed as the dead-letter queue of the given queues.
@@ -236,14 +235,11 @@ func TestDeadLettersOfASubscriptionReturnOnlyToIt(t *testing.T) {
 }
 
 // TestGroupManyDeadLetters measures the time to group the dead letters of a queue, in the API and in the console. The limit applies to the
-// fastest of three requests, because other tests share the processors. The goal is 100,000 dead letters within the limit, which needs a
-// quiet machine: make soak NAME=dead-letters-bench.
+// fastest of three requests, because other tests share the processors. At the full size, the limit needs a quiet machine, so only
+// make soak NAME=dead-letters-bench checks it.
 func TestGroupManyDeadLetters(t *testing.T) {
 	const workers, limit = 8, 2 * time.Second
-	n, err := strconv.Atoi(cmp.Or(os.Getenv("CMQ_DEAD_LETTERS"), "12800")) // more than one peek examines
-	require.NoError(t, err)
-	const round = workers * client.MaxBatch // each worker sends whole batches
-	n = (n + round - 1) / round * round
+	n := tier.Size(12_800, 100_000+workers*client.MaxBatch-100_000%(workers*client.MaxBatch)) // more than one peek examines
 	s := open(t, func(o *node.Options) { o.Logger, o.Storage.SegmentSize = slog.New(slog.DiscardHandler), 16<<20 }).withDeadLetterQueue("orders")
 	orders, ctx, done := s.client.Queue("orders"), t.Context(), make(chan error, workers)
 	fill := func(worker int) error {
@@ -292,5 +288,7 @@ func TestGroupManyDeadLetters(t *testing.T) {
 	})
 	inConsole := fastest(func() { require.Contains(t, s.page("queue/failed/dead-letters"), "service a has no customer *") })
 	t.Logf("%d dead letters: API %v, console page %v", n, inAPI, inConsole)
-	require.Less(t, max(inAPI, inConsole), limit)
+	if testing.Short() || os.Getenv("CMQ_QUIET_MACHINE") != "" {
+		require.Less(t, max(inAPI, inConsole), limit)
+	}
 }
