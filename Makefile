@@ -11,18 +11,20 @@ SIM_SEEDS ?= 250
 export CGO_ENABLED := 0
 
 # These targets spend more time compiling than testing. They use the same build flags, so that they share the build cache with each other
-# and with the go commands that tests start. The other long proofs measure speed, so they keep the default flags.
+# and with the go commands that tests start. make soak keeps the default flags, except for NAME=flaky, because it also measures speed.
 TEST_TARGETS := test ci lint race integration browser sim mutants $(if $(filter flaky,$(NAME)),soak)
 
-# Without inlining (-l) and debug information, a package compiles in half the time. Inlining stays on in the packages in which tests spend
+# Disabling inlining (-l) and debug information (-dwarf=false) halves compile time. Inlining stays on in the packages in which tests spend
 # most of their time, and in the packages whose allocations TestAllocationsOfMessageActions counts.
 INLINED := std go.etcd.io/... $(addprefix github.com/opencmq/cmq/internal/,base/... api iam/auth frontend/http1 frontend/aws... frontend/sqs)
+# The compiler flags for all packages. tools/lint.sh uses them too.
 export FAST_COMPILE := -dwarf=false -c=1
 # Several compilers and linkers run at once, so each gets one thread, and collects garbage only when it reaches the memory limit.
-# -trimpath lets different checkouts share the build cache.
+# -toolexec sets these variables only for the build tools, not for the tests. -trimpath lets different checkouts share the build cache.
 TEST_BUILD_FLAGS ?= -trimpath '-toolexec=env GOMAXPROCS=1 GOGC=off GOMEMLIMIT=768MiB' \
   '-gcflags=all=$(FAST_COMPILE) -l' $(foreach pattern,$(INLINED),'-gcflags=$(pattern)=$(FAST_COMPILE)')
-$(TEST_TARGETS): export GOFLAGS := $(TEST_BUILD_FLAGS) $(shell $(GO) env GOFLAGS)
+USER_GOFLAGS := $(shell $(GO) env GOFLAGS)
+$(TEST_TARGETS): export GOFLAGS := $(TEST_BUILD_FLAGS) $(USER_GOFLAGS)
 
 # With the default GOGC, the tests and the analyzers spend much of their time collecting garbage.
 $(TEST_TARGETS): export GOGC ?= 400
@@ -39,7 +41,7 @@ GOTEST := $(GO) test -vet=off
 help: ## show this list
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z]+):.*## /\1\t/' | expand -t 13
 
-# The packages below test/ start first. Some of them mostly wait, and would leave the cores idle at the end of the run.
+# ./test/... is listed first so that its tests, which wait a lot, overlap with the other tests. Each package runs once.
 test: ## the tests of every package in short form, with in-process clusters and a short simulation; needs only Go
 	$(GOTEST) -short -p $(JOBS) -parallel 4 ./test/... ./...
 
@@ -52,7 +54,7 @@ lint: ## gofmt, go vet for Linux, macOS and Windows, staticcheck, and checks for
 
 # With more than one processor, the race detector sometimes crashes when timers fire in tests that use testing/synctest
 # (golang/go#78156). It finds races with one processor too, because it checks synchronization, not simultaneous execution.
-# The arithmetic of TLS handshakes and RSA keys is many times slower with the race detector, so it is compiled without it.
+# The arithmetic of TLS handshakes and RSA keys is many times slower with the race detector, so these packages get -race=false.
 ARITHMETIC := $(addprefix crypto/internal/fips140/,bigmod edwards25519/... mlkem nistec/...)
 RACE := CGO_ENABLED=1 $(GOTEST) -race $(foreach pattern,$(ARITHMETIC),'-gcflags=$(pattern)=$(FAST_COMPILE) -race=false') \
   -short -p $(JOBS) -cpu 1 -parallel 4 -timeout 15m
@@ -63,7 +65,7 @@ race: ## the short tests with the race detector
 # go test must not reuse results here: it does not know that these tests depend on the cmq program that they build.
 integration: ## the full form of the tests that make test shortens, and the tests with real processes: end to end, upgrade, published SDKs
 	packages=$$(tools/packages.sh full) && $(GOTEST) -tags integration -count 1 -timeout 15m -p 4 -parallel 6 $$packages
-	packages=$$(tools/packages.sh some-full) && tests=$$(tools/packages.sh shortened) && $(GOTEST) -timeout 15m -run "$$tests" $$packages
+	packages=$$(tools/packages.sh some-full) && tests=$$(tools/packages.sh shortened) && $(GOTEST) -count 1 -timeout 15m -p $(JOBS) -run "$$tests" $$packages
 	$(GO) -C test/aws test -vet=off -tags integration -count 1 -timeout 15m ./...
 
 browser: ## the main journeys through the web console, in Chromium

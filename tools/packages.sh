@@ -2,15 +2,15 @@
 # Prints the packages and tests that a tier has to run. The test files decide that, so there is no list to maintain.
 #
 #   packages.sh full        packages in which make integration runs all tests
-#   packages.sh some-full   packages in which it runs only the tests that make test shortens, because the other tests would run unchanged
+#   packages.sh some-full   packages in which it runs only the shortened tests, at full size; make test has already run the other tests
 #   packages.sh shortened   the names of those tests, as a pattern for go test -run
 #   packages.sh race        packages without a file norace_test.go. That file says why the race detector would find nothing new.
-#   packages.sh some-race   packages with that file that also have tests named TestRace..., which the race detector runs all the same.
+#   packages.sh some-race   packages with norace_test.go in which make race runs only the tests named TestRace...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-# Prints the tests of a directory that make test shortens; the library rapid also shortens tests. Prints only "all" if a file has the build
-# tag integration, or if a size is chosen outside a test function, because any test may then differ between the tiers.
+# Prints the tests of a directory that call testing.Short, tier.Size or rapid.Check. Prints only "all" if such a call is outside a test
+# function, or if a file has the build tag integration, because any test may then differ between the tiers.
 shortened_tests() {
   awk '
     /^[a-z]/ { test = "" }

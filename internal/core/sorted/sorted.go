@@ -4,13 +4,13 @@
 // or method signatures, even unexported ones. The types of package btree have about 60 methods each, and most packages of the server can
 // reach the state machines. Fields of btree's own types would add several seconds to the compilation of each of these packages.
 //
-// Map and Tree have the memory layout of btree's types, but no methods. AsMap and AsTree convert a pointer to btree's type, which costs
-// nothing at run time:
+// Map and Tree have the memory layout of btree's types, but no methods. AsMap converts a *Map to a *btree.Map, and AsTree
+// converts a *Tree to a *btree.BTreeG, at no run-time cost:
 //
 //	sorted.AsMap(&d.lanes).Set(due, lane)
 //
-// Local variables, and functions that are not methods, may use btree's types directly. TestExportedTypesReachNoBTree in package core
-// checks the rule.
+// No exported type of the state machines may reach a type of btree through fields or method signatures; TestExportedTypesReachNoBTree
+// checks that. Local variables, and unexported functions that are not methods, may use btree's types directly.
 package sorted
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Map stores a btree.Map. The zero value is an empty map.
+// Map stores a btree.Map. The zero value is an empty map. Copy it with CopyMap, not by assignment.
 type Map[K cmp.Ordered, V any] btree.Map[K, V]
 
 // AsMap gives access to the methods of m.

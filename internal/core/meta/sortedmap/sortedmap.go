@@ -1,7 +1,7 @@
 // Package sortedmap has the sorted map in which package meta stores its tables.
 //
 // Two choices keep builds fast. The operations are functions, because the compiler would compile methods again for each table in every
-// package that uses the metadata (see package sorted). And the B-tree holds untyped values, so that all tables with the same key type
+// package that uses the metadata (see package sorted). And the B-tree stores values as any, so that all tables with the same key type
 // share the B-tree's code.
 package sortedmap
 
@@ -11,7 +11,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
-// Map is a map that is sorted by key. The zero value is empty.
+// Map is a map that is sorted by key. The zero value is empty. Copy it with Copy, not by assignment. V must not be an interface type.
 type Map[K cmp.Ordered, V any] struct{ tree sorted.Map[K, any] }
 
 // Get returns the value of key, or the zero value and false.
@@ -30,7 +30,7 @@ func Delete[K cmp.Ordered, V any](m *Map[K, V], key K) (V, bool) {
 	return typed[V](sorted.AsMap(&m.tree).Delete(key))
 }
 
-// typed converts an untyped value from the tree to its real type. A missing value becomes the zero value.
+// typed converts a value from the tree to the type V. A missing value becomes the zero value.
 func typed[V any](value any, found bool) (V, bool) {
 	v, _ := value.(V)
 	return v, found
@@ -53,12 +53,12 @@ func Scan[K cmp.Ordered, V any](m *Map[K, V], yield func(K, V) bool) {
 	sorted.AsMap(&m.tree).Scan(func(key K, value any) bool { return yield(key, value.(V)) })
 }
 
-// Ascend is Scan for the keys that are at least from.
+// Ascend calls yield for each entry with key >= from, in ascending order, until it returns false.
 func Ascend[K cmp.Ordered, V any](m *Map[K, V], from K, yield func(K, V) bool) {
 	sorted.AsMap(&m.tree).Ascend(from, func(key K, value any) bool { return yield(key, value.(V)) })
 }
 
-// Descend calls yield for the keys that are at most from, in descending order, until it returns false.
+// Descend calls yield for each entry with key <= from, in descending order, until it returns false.
 func Descend[K cmp.Ordered, V any](m *Map[K, V], from K, yield func(K, V) bool) {
 	sorted.AsMap(&m.tree).Descend(from, func(key K, value any) bool { return yield(key, value.(V)) })
 }
