@@ -23,7 +23,8 @@ func awaitSiteStatus(t *testing.T, c *cluster.Cluster, succeeds bool, want func(
 	require.NoError(t, cluster.Eventually(time.Minute, func() error {
 		out, err := c.Try(t.Context(), "site", "status")
 		var status adminapi.SitesStatus
-		if json.Unmarshal(out, &status) != nil || !want(&status.Sites[0].Link) || succeeds != (err == nil) {
+		// While the node is still starting, the command prints an error object, which has no sites.
+		if json.Unmarshal(out, &status) != nil || len(status.Sites) == 0 || !want(&status.Sites[0].Link) || succeeds != (err == nil) {
 			return fmt.Errorf("the status is not as wanted: %v %s", err, out)
 		}
 		return nil
