@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/event"
@@ -97,14 +99,15 @@ func (s *Shard) expireLive(l *lane, low uint64) {
 		s.report(event.Expired, r)
 		l.removeLive(r.seq, r.n)
 	}
-	var ended []uint64
+	var ended []flightRef
 	s.flightsOf(l, func(f *flight) {
 		if f.seq < low {
-			ended = append(ended, f.counter)
+			ended = append(ended, flightRef{f.lane, f.seq, f.counter})
 		}
 	})
-	for _, counter := range ended {
-		f := s.removeFlight(counter)
+	slices.SortFunc(ended, flightRef.compare) // flightsOf may use a different order on each replica, but the events must be equal
+	for _, ref := range ended {
+		f := s.removeFlight(ref.counter)
 		expire(run{lane: f.lane, seq: f.seq, n: 1})
 	}
 	s.returned.below(l.id, low, expire)

@@ -30,3 +30,17 @@ func TestRewindThatRestoresNothingHasNoEvent(t *testing.T) {
 	require.Equal(t, []event.Event{{Kind: event.Rewound, Lane: due, N: 1}}, rewind())
 	require.Empty(t, rewind())
 }
+
+// The order of the table of in-flight messages differs between replicas, so the events must not depend on it.
+func TestInFlightMessagesExpireInOrder(t *testing.T) {
+	const now, count = 1000, 16
+	s := New(0, api.ShardAttributes{VisibilityTimeout: time.Minute})
+	s.Send(now, 0, count)
+	received, _ := s.Receive(api.NewestLevel, now, count, 0, nil)
+	require.Len(t, received, count)
+
+	var list event.List
+	s.ReportTo(&list)
+	s.Expire([]command.LaneWatermarks{{Low: count}})
+	require.Equal(t, []event.Event{{Kind: event.Expired, N: count}}, list.Events)
+}
