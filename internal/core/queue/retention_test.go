@@ -33,7 +33,7 @@ func TestRewindThatRestoresNothingHasNoEvent(t *testing.T) {
 
 // The order of the table of in-flight messages differs between replicas, so the events must not depend on it.
 func TestInFlightMessagesExpireInOrder(t *testing.T) {
-	const now, count = 1000, 16
+	const now, count = 1000, 500 // the table keeps a few messages in order, so the test needs many
 	s := New(0, api.ShardAttributes{VisibilityTimeout: time.Minute})
 	s.Send(now, 0, count)
 	received, _ := s.Receive(api.NewestLevel, now, count, 0, nil)
