@@ -207,18 +207,14 @@ func (c *Cluster) Start(n *Node) {
 	require.NoError(c.t, err)
 	defer log.Close()
 	command := append(slices.Clone(n.enter), n.Binary, "server", "--config", n.config)
-	cmd, exited := exec.Command(command[0], command[1:]...), make(chan struct{})
+	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if n.output != nil {
 		cmd.Stdout, cmd.Stderr = n.output, n.output
 	}
-	cmd.SysProcAttr = ownGroup()
-	require.NoError(c.t, cmd.Start())
+	exited, err := startProcess(cmd)
+	require.NoError(c.t, err)
 	n.cmd, n.exited = cmd, exited
-	go func() {
-		cmd.Wait() // tests expect "signal: killed"
-		close(exited)
-	}()
 }
 
 // Edit changes the node's configuration file. The change applies at the next start, or in part after a SIGHUP.
