@@ -11,6 +11,17 @@ type delayed struct {
 	delay.Set                          // pending messages of all lanes; a lane that was only sent to exists only here
 	lanes     sorted.Map[int64, *lane] // lanes that need a state of their own
 	spent     spent                    // lanes whose messages are all deleted and can be rewound
+
+	// Shard.flightsOf uses these fields during an operation. They are not part of the replicated state.
+	scans  int         // scans of the in-flight table for a delayed lane
+	locked []flightRef // the in-flight messages of all delayed lanes, sorted; nil until an operation needs it
+}
+
+// resetFlightIndex drops the sorted list of in-flight messages. d may be nil.
+func (d *delayed) resetFlightIndex() {
+	if d != nil {
+		d.scans, d.locked = 0, nil
+	}
 }
 
 // makeDelayed returns s.delayed, and allocates it if necessary.

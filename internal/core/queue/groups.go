@@ -210,6 +210,7 @@ func (g *group) pack() (r groupRecord, complete bool) {
 
 // Settle completes an operation. The caller must call it after each change of the shard, before any query or snapshot.
 func (s *Shard) Settle() {
+	s.delayed.resetFlightIndex()
 	gs := s.groups
 	if gs == nil {
 		return
@@ -336,38 +337,6 @@ func (s *Shard) groupUnlocked(f *flight) {
 	if i, found := slices.BinarySearchFunc(g.locks, flightRef{lane: f.lane, seq: f.seq}, flightRef.compare); found {
 		g.locks = slices.Delete(g.locks, i, i+1)
 	}
-}
-
-// flightsOfGroup visits the messages of a group that are in flight, by position. One operation may ask for thousands of groups, so
-// the first call sorts the flights of all groups, and Settle drops that list.
-func (s *Shard) flightsOfGroup(g *group, visit func(*flight)) {
-	if g.inFlight == 0 {
-		return
-	}
-	list := g.locks
-	if !s.FIFO() {
-		if s.groups.locked == nil {
-			s.groups.locked = s.sortedGroupFlights()
-		}
-		list = s.groups.locked
-	}
-	i, _ := slices.BinarySearchFunc(list, flightRef{lane: g.id}, flightRef.compare)
-	for ; i < len(list) && list[i].lane == g.id; i++ {
-		if f := s.flights.get(list[i].counter); f != nil {
-			visit(f)
-		}
-	}
-}
-
-func (s *Shard) sortedGroupFlights() []flightRef {
-	list := make([]flightRef, 0, s.groups.inFlight)
-	s.flights.each(func(f *flight) {
-		if api.IsGroupLane(f.lane) {
-			list = append(list, flightRef{f.lane, f.seq, f.counter})
-		}
-	})
-	slices.SortFunc(list, flightRef.compare)
-	return list
 }
 
 // copy returns a read-only copy that another goroutine may use. gs may be nil.

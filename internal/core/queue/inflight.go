@@ -24,8 +24,8 @@ func (f *flight) run() run {
 }
 
 // flights is the in-flight table: the flights by counter, and their deadlines in order of time. The layout depends on the table's
-// history and must not be observable, so all output is ordered by counter or by (deadline, counter). Queries treat a nil table as
-// empty.
+// history and must not be observable, so all output is ordered by counter, by position or by (deadline, counter). Queries treat a nil
+// table as empty.
 //
 // The table uses extendible hashing: the first depth bits of a hash select a page. A full page is split while the others stay
 // unchanged, so no insert is slow however many flights there are. Nearly empty pages are merged. A copy of the table shares all

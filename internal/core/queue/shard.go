@@ -332,16 +332,3 @@ func (s *Shard) eachLive(l *lane, visit func(span)) {
 		}
 	}
 }
-
-// flightsOf visits the messages of a lane that are in flight, in no particular order.
-func (s *Shard) flightsOf(l *lane, visit func(*flight)) {
-	if api.IsGroupLane(l.id) {
-		s.flightsOfGroup(s.openedGroup(l.id), visit)
-		return
-	}
-	s.flights.each(func(f *flight) {
-		if f.lane == l.id {
-			visit(f)
-		}
-	})
-}
