@@ -18,6 +18,7 @@ import (
 
 	"github.com/opencmq/cmq/cmqtest"
 	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // config lets the service push to the scenarios' endpoints on this machine, and keeps its preallocated files small.
@@ -90,7 +91,7 @@ func killDuring(t *testing.T, scenario, metric string, count float64) (during bo
 	var out bytes.Buffer
 	p := program(t, scenario, clusterEnv(c))
 	p.Stdout, p.Stderr = &out, &out
-	require.NoError(t, p.Start())
+	require.NoError(t, subprocess.Start(p))
 	ended := make(chan error, 1)
 	go func() { ended <- p.Wait() }()
 

@@ -19,6 +19,7 @@ import (
 
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // server is a single node that runs with the variables of the unit or of the image.
@@ -60,7 +61,7 @@ func (s *server) start(t *testing.T, lines string) {
 	cmd := s.command(t, lines)
 	log, err := cmd.StderrPipe()
 	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
+	require.NoError(t, subprocess.Start(cmd))
 	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
 	s.Cmd = cmd
 	var seen strings.Builder

@@ -24,6 +24,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // SecretID and SecretKey are the access key of every cluster.
@@ -207,14 +208,18 @@ func (c *Cluster) Start(n *Node) {
 	require.NoError(c.t, err)
 	defer log.Close()
 	command := append(slices.Clone(n.enter), n.Binary, "server", "--config", n.config)
-	cmd := exec.Command(command[0], command[1:]...)
+	cmd, exited := exec.Command(command[0], command[1:]...), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
 	if n.output != nil {
 		cmd.Stdout, cmd.Stderr = n.output, n.output
 	}
-	exited, err := startProcess(cmd)
-	require.NoError(c.t, err)
+	cmd.SysProcAttr = ownGroup()
+	require.NoError(c.t, subprocess.Start(cmd))
 	n.cmd, n.exited = cmd, exited
+	go func() {
+		cmd.Wait() // tests expect "signal: killed"
+		close(exited)
+	}()
 }
 
 // Edit changes the node's configuration file. The change applies at the next start, or in part after a SIGHUP.

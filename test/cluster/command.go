@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // Command is an operator's command that reaches its node through a relay. The relay holds the command's first POST, and then the answer to it, so
@@ -57,7 +59,7 @@ func (c *Cluster) Hold(n *Node, args ...string) *Command {
 	c.t.Cleanup(relay.Close)
 	o.cmd = exec.CommandContext(c.t.Context(), n.Binary, append(slices.Clone(args), "--admin", relay.URL)...)
 	o.cmd.Stdout, o.cmd.Stderr = &o.output, &o.output
-	require.NoError(c.t, o.cmd.Start())
+	require.NoError(c.t, subprocess.Start(o.cmd))
 	go func() {
 		_ = o.cmd.Wait() // Wait gives the exit code
 		o.deliver()

@@ -9,6 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// ownGroup puts a node into its own process group, so that Ctrl-C reaches only the test, which then stops its nodes.
+func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
 // Freeze sends SIGSTOP and waits until all threads of the process have stopped. The signal itself takes effect only after a delay.
 func (c *Cluster) Freeze(n *Node) {
 	c.Signal(n, syscall.SIGSTOP)

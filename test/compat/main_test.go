@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 const (
@@ -91,7 +92,7 @@ func startCluster(t *testing.T, nodes int) []string {
 		"--http-addr", "127.0.0.1:0", "--tcp-addr", "127.0.0.1:0", "--peer-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0",
 		"--tls", "--secret-id", secretID, "--secret-key", secretKey)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
+	if err := subprocess.Start(cmd); err != nil {
 		t.Fatal(err)
 	}
 	exited := make(chan struct{})

@@ -20,6 +20,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // agentProcess is a running cmq agent.
@@ -40,7 +41,7 @@ func startAgent(t *testing.T, c *cluster.Cluster, log string) *agentProcess {
 	a := &agentProcess{exec.Command(binary, "agent", "--name", "plant", "--push-allow", "127.0.0.0/8", "--endpoint", strings.Join(endpoints, ","),
 		"--secret-id", cluster.SecretID, "--secret-key", cluster.SecretKey), log}
 	a.cmd.Stdout, a.cmd.Stderr = out, out
-	require.NoError(t, a.cmd.Start())
+	require.NoError(t, subprocess.Start(a.cmd))
 	t.Cleanup(func() { a.end(syscall.SIGKILL) })
 	return a
 }

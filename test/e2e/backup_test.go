@@ -25,6 +25,7 @@ import (
 
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/fakes3"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // requestGate is an HTTP server that can hold requests, so that a test acts at a known point of a command.
@@ -132,7 +133,7 @@ func (s *backupScene) start(args ...string) *backupProcess {
 	s.t.Cleanup(cancel)
 	p := &backupProcess{Cmd: exec.CommandContext(ctx, binary, args...), ended: make(chan struct{})}
 	p.Env, p.Stdout, p.Stderr = s.env, &p.output, &p.output
-	require.NoError(s.t, p.Start())
+	require.NoError(s.t, subprocess.Start(p.Cmd))
 	go func() {
 		_ = p.Wait() // the tests look at the exit code
 		close(p.ended)

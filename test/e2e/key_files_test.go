@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/iam/secret"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // keyCommand is a command that writes a secret, or a certificate with its key. None of them needs a node.
@@ -130,7 +131,7 @@ func signalAfterFiles(t *testing.T, cmd *exec.Cmd, files int, signal os.Signal) 
 		return len(seen)
 	}
 	goal := look() + files
-	require.NoError(t, cmd.Start())
+	require.NoError(t, subprocess.Start(cmd))
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	for len(ended) == 0 && look() < goal { // without a pause: the command takes milliseconds

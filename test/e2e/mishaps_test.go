@@ -27,6 +27,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // mishap is a disturbance of an operator's command while it runs.
@@ -175,7 +176,7 @@ func (s *mishapScene) runOnce(c change, addr string, interrupt <-chan struct{}) 
 	var out bytes.Buffer
 	cmd := s.command(addr, c.line)
 	cmd.Stdout, cmd.Stderr = &out, &out
-	if !assert.NoError(s.t, cmd.Start()) {
+	if !assert.NoError(s.t, subprocess.Start(cmd)) {
 		return
 	}
 	ended := make(chan error, 1)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/cluster"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // killingProxy forwards requests, and kills the client during one of them.
@@ -95,7 +96,7 @@ func TestFileSentByACommandThatIsKilled(t *testing.T) {
 		cmd.Env = append(os.Environ(), "CMQ_ENDPOINT="+proxy.URL, "CMQ_SECRET_ID="+cluster.SecretID, "CMQ_SECRET_KEY="+cluster.SecretKey)
 		var said strings.Builder
 		cmd.Stderr = &said
-		require.NoError(t, cmd.Start())
+		require.NoError(t, subprocess.Start(cmd))
 		d.victim = cmd.Process
 		close(d.started)
 		err := cmd.Wait()

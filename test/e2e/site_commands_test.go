@@ -18,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // TestSiteCommandsSurviveMishaps takes two sites from link to unlink. Each command is run twice at once, is interrupted, or has its
@@ -102,7 +103,7 @@ func startWitness(t *testing.T) (addr, codeFile string) {
 	require.NoError(t, err)
 	dir := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), binary, "witness", "--addr", addr, "--data-dir", dir)
-	require.NoError(t, cmd.Start())
+	require.NoError(t, subprocess.Start(cmd))
 	t.Cleanup(func() { _ = cmd.Wait() }) // it was killed
 	codeFile = filepath.Join(dir, "code")
 	require.NoError(t, cluster.Eventually(time.Minute, func() error { _, err := os.Stat(codeFile); return err }))

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 const guidePages = "../../docs/guides"
@@ -54,7 +56,7 @@ func (s *shell) agent(command string) {
 	agent.Env = s.env
 	var said strings.Builder
 	agent.Stdout, agent.Stderr = &said, &said
-	require.NoError(s.t, agent.Start())
+	require.NoError(s.t, subprocess.Start(agent))
 	s.t.Cleanup(func() {
 		require.NoError(s.t, agent.Process.Signal(syscall.SIGTERM))
 		require.NoError(s.t, agent.Wait(), "%s", &said)

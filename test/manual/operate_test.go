@@ -16,6 +16,7 @@ import (
 
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // TestOperate follows the operator's pages for three machines, on three loopback addresses. It installs a cluster, and then runs the
@@ -75,7 +76,7 @@ func (s *shell) startServers(configs, admins []string) {
 		require.NoError(s.t, err)
 		node := exec.Command(s.binary, "server", "--config", config, "--admin-addr", admins[i])
 		node.Env, node.Stdout, node.Stderr = s.env, log, log
-		require.NoError(s.t, node.Start())
+		require.NoError(s.t, subprocess.Start(node))
 		s.t.Cleanup(func() {
 			require.NoError(s.t, node.Process.Signal(syscall.SIGTERM))
 			err := node.Wait()

@@ -19,6 +19,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // smallSegments keeps the space that each replica reserves small.
@@ -253,7 +254,7 @@ func (p *sitePair) addWitness() {
 	require.NoError(p.t, err)
 	dir := p.t.TempDir()
 	witness := exec.CommandContext(p.t.Context(), build(p.t), "witness", "--addr", addr, "--data-dir", dir)
-	require.NoError(p.t, witness.Start())
+	require.NoError(p.t, subprocess.Start(witness))
 	p.t.Cleanup(func() { _ = witness.Wait() }) // it was killed
 	p.Place("third.example.com:7675", addr)
 	code := filepath.Join(p.Dir, "witness.code")

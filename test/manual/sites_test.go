@@ -21,6 +21,7 @@ import (
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // sitesRecipe is the only code block under a heading of docs/operate/sites.md.
@@ -70,7 +71,7 @@ func TestRebuildingASite(t *testing.T) {
 	addr, err := loopback.Reserve()
 	require.NoError(t, err)
 	witness, codeFile := exec.CommandContext(ctx, binary, "witness", "--addr", addr, "--data-dir", dir), filepath.Join(dir, "code")
-	require.NoError(t, witness.Start())
+	require.NoError(t, subprocess.Start(witness))
 	t.Cleanup(func() { _ = witness.Wait() }) // it was killed
 	north, south := start(1), start(2)
 	north.CreateQueueWith(ctx, "pay", client.Settings{Site: client.SiteSync})

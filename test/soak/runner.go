@@ -115,8 +115,8 @@ func (r *runner) execute(ctx context.Context, limit time.Duration, args, extraEn
 	return errors.New("interrupted")
 }
 
-// killSession kills the processes that remain in the session of a command. Killing its process group is not enough: test/cluster starts each node
-// in a group of its own, and a test that is interrupted, panics or times out does not stop its nodes. Without /proc, only the group is killed.
+// killSession kills the processes that remain in the session of a command. Killing its process group is not enough: some tests start shells
+// in their own groups, and these shells survive a test that is interrupted, panics or times out. Without /proc, only the group is killed.
 // The process that undoes the mounts of test/faults has its own session, so it survives and finishes its work.
 func killSession(session int) {
 	_ = syscall.Kill(-session, syscall.SIGKILL) // fails if the group is empty

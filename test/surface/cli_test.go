@@ -26,6 +26,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 	"github.com/opencmq/cmq/test/golden"
 	"github.com/opencmq/cmq/test/loopback"
+	"github.com/opencmq/cmq/test/subprocess"
 )
 
 // commands are run in order, with -o json. Each line begins with the expected exit code. {name} stands for the latest value of that
@@ -139,7 +140,7 @@ func (p *program) start() {
 	}
 	var said bytes.Buffer
 	dev.Stdout, dev.Stderr = &said, &said
-	require.NoError(p.t, dev.Start())
+	require.NoError(p.t, subprocess.Start(dev))
 	p.t.Cleanup(func() {
 		require.NoError(p.t, dev.Process.Signal(syscall.SIGINT))
 		require.NoError(p.t, dev.Wait(), said.String())

@@ -1,6 +1,6 @@
 //go:build integration
 
-package cluster
+package subprocess
 
 import (
 	"io"
@@ -18,8 +18,7 @@ func TestProcessEndsWhenTestPanics(t *testing.T) {
 	if os.Getenv("CMQ_TEST_PANIC") != "" {
 		node := exec.Command("cat")
 		node.Stdin, node.Stdout = os.Stdin, os.Stdout
-		_, err := startProcess(node)
-		require.NoError(t, err)
+		require.NoError(t, Start(node))
 		panic("cat has started")
 	}
 
