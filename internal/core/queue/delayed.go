@@ -12,15 +12,15 @@ type delayed struct {
 	lanes     sorted.Map[int64, *lane] // lanes that need a state of their own
 	spent     spent                    // lanes whose messages are all deleted and can be rewound
 
-	// Shard.flightsOf uses these fields during an operation. They are not part of the replicated state.
-	scans  int         // scans of the in-flight table for a delayed lane
-	locked []flightRef // the in-flight messages of all delayed lanes, sorted; nil until an operation needs it
+	// Shard.flightsOf uses these fields during an operation, and addFlight and Settle reset them. They are not part of the replicated state.
+	scans         int         // scans of the in-flight table for all delayed lanes since the last reset
+	sortedFlights []flightRef // by lane and position; nil until needed; may contain messages that are no longer in flight
 }
 
-// resetFlightIndex drops the sorted list of in-flight messages. d may be nil.
-func (d *delayed) resetFlightIndex() {
+// resetSortedFlights drops the sorted list of in-flight messages. d may be nil.
+func (d *delayed) resetSortedFlights() {
 	if d != nil {
-		d.scans, d.locked = 0, nil
+		d.scans, d.sortedFlights = 0, nil
 	}
 }
 

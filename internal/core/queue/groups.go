@@ -210,7 +210,7 @@ func (g *group) pack() (r groupRecord, complete bool) {
 
 // Settle completes an operation. The caller must call it after each change of the shard, before any query or snapshot.
 func (s *Shard) Settle() {
-	s.delayed.resetFlightIndex()
+	s.delayed.resetSortedFlights()
 	gs := s.groups
 	if gs == nil {
 		return

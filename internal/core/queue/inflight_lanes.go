@@ -6,8 +6,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// maxFlightScans is how often one operation scans the in-flight table for a delayed lane. For further lanes it builds a sorted list, which
-// is slower than a few scans, but much faster than a scan for each of thousands of lanes.
+// maxFlightScans is the maximum number of scans of the in-flight table per operation, for all delayed lanes together. After that,
+// flightsOf builds a sorted list. Sorting is slower than a few scans, but much faster than thousands of scans.
 const maxFlightScans = 16
 
 func isDelayedLane(id int64) bool { return id != 0 && !api.IsGroupLane(id) }
@@ -20,10 +20,10 @@ func (s *Shard) flightsOf(l *lane, visit func(*flight)) {
 	}
 	if d := s.delayed; isDelayedLane(l.id) {
 		if d.scans == maxFlightScans {
-			if d.locked == nil {
-				d.locked = s.sortedFlightRefs(isDelayedLane, s.flights.len())
+			if d.sortedFlights == nil {
+				d.sortedFlights = s.sortedFlightRefs(isDelayedLane, s.flights.len())
 			}
-			s.visitFlightRefs(d.locked, l.id, visit)
+			s.visitFlightRefs(d.sortedFlights, l.id, visit)
 			return
 		}
 		d.scans++

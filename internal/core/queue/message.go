@@ -205,7 +205,7 @@ func (s *Shard) addFlight(f *flight) {
 		s.flights = &flights{}
 	}
 	s.flights.add(*f)
-	s.delayed.resetFlightIndex()
+	s.delayed.resetSortedFlights()
 	if api.IsGroupLane(f.lane) {
 		s.groupLocked(f)
 	}

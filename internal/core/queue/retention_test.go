@@ -34,7 +34,7 @@ func TestRewindThatRestoresNothingHasNoEvent(t *testing.T) {
 
 // The order of the table of in-flight messages differs between replicas, so the events must not depend on it.
 func TestInFlightMessagesExpireInOrder(t *testing.T) {
-	const now, count = 1000, 500 // in a small table, the order of the hashes equals the order of the positions
+	const now, count = 1000, 500 // a table with few messages is already in position order, so the test would pass without sorting
 	s := New(0, api.ShardAttributes{VisibilityTimeout: time.Minute})
 	s.Send(now, 0, count)
 	received, _ := s.Receive(api.NewestLevel, now, count, 0, nil)
@@ -88,9 +88,9 @@ func TestManyDelayedLanesInOneOperation(t *testing.T) {
 			marks = append(marks, command.LaneWatermarks{Lane: lane[0].Lane, Low: lane[2].Seq, Floor: lane[3].Seq})
 		}
 		settle := func() {
-			require.Equal(t, lanesPerOperation > maxFlightScans, s.delayed.locked != nil, "whether the operation used the sorted list")
+			require.Equal(t, lanesPerOperation > maxFlightScans, s.delayed.sortedFlights != nil, "whether the operation used the sorted list")
 			s.Settle()
-			require.Nil(t, s.delayed.locked)
+			require.Nil(t, s.delayed.sortedFlights)
 		}
 		for part := range slices.Chunk(rewinds, lanesPerOperation) {
 			require.Nil(t, s.Rewind(part))
@@ -105,7 +105,7 @@ func TestManyDelayedLanesInOneOperation(t *testing.T) {
 			s.Expire(part)
 			settle()
 		}
-		require.Len(t, list.Events, lanes, "two messages of each lane expire in one event, although the first was delivered last")
+		require.Len(t, list.Events, lanes, "each lane reports one event for its two expired messages, even though they were delivered out of order")
 		require.Equal(t, lanes*(perLane-2), s.flights.len())
 		return s.AppendSnapshot(nil), s.Status(afterDelays), list.Events
 	}
