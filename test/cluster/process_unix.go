@@ -4,13 +4,15 @@ package cluster
 
 import (
 	"errors"
+	"runtime"
 	"syscall"
 
 	"github.com/stretchr/testify/require"
 )
 
-// ownGroup puts a node into its own process group, so that Ctrl-C reaches only the test, which then stops its nodes.
-func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// ownGroup puts a node into its own process group on Linux, where the kernel kills the node when the test process ends. On other systems
+// the node stays in the test's group, so that Ctrl-C stops both.
+func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: runtime.GOOS == "linux"} }
 
 // Freeze sends SIGSTOP and waits until all threads of the process have stopped. The signal itself takes effect only after a delay.
 func (c *Cluster) Freeze(n *Node) {
