@@ -12,9 +12,13 @@ type delayed struct {
 	lanes     sorted.Map[int64, *lane] // lanes that need a state of their own
 	spent     spent                    // lanes whose messages are all deleted and can be rewound
 
-	// Shard.flightsOf uses these fields during an operation, and addFlight and Settle reset them. They are not part of the replicated state.
-	scans         int         // scans of the in-flight table for all delayed lanes since the last reset
-	sortedFlights []flightRef // by lane and position; nil until needed; may contain messages that are no longer in flight
+	// Shard.flightsOf uses the following fields during an operation, and addFlight and Settle reset them. They are not replicated.
+
+	// scans is the number of times that flightsOf has scanned the in-flight table to find the messages of a delayed lane.
+	scans int
+	// sortedFlights lists the in-flight messages of all delayed lanes, sorted by lane and position. It is nil until flightsOf builds it.
+	// Removing a message from the in-flight table does not remove the message from this list.
+	sortedFlights []flightRef
 }
 
 // resetSortedFlights drops the sorted list of in-flight messages. d may be nil.

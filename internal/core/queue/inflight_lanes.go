@@ -6,8 +6,8 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// maxFlightScans is the maximum number of scans of the in-flight table per operation, for all delayed lanes together. After that,
-// flightsOf builds a sorted list. Sorting is slower than a few scans, but much faster than thousands of scans.
+// maxFlightScans limits how many lookups of delayed lanes in one operation scan the whole in-flight table. For further lookups,
+// flightsOf builds a sorted list and searches it. Sorting is slower than a few scans, but much faster than thousands of scans.
 const maxFlightScans = 16
 
 func isDelayedLane(id int64) bool { return id != 0 && !api.IsGroupLane(id) }
