@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ownGroup puts a node into its own process group on Linux, where the kernel kills the node when the test process ends. On other systems
-// the node stays in the test's group, so that Ctrl-C stops both.
+// ownGroup puts a node into its own process group on Linux, so that Ctrl-C reaches only the test. The node still ends with the test
+// process, because subprocess.Start asks the kernel to kill it. Other systems lack that feature, so there the node stays in the test's
+// group and receives Ctrl-C too.
 func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: runtime.GOOS == "linux"} }
 
 // Freeze sends SIGSTOP and waits until all threads of the process have stopped. The signal itself takes effect only after a delay.

@@ -8,7 +8,7 @@ import (
 )
 
 // Start calls cmd.Start, and makes the kernel kill the new process when the test process ends. Children of the new process are not
-// killed. Start uses another thread, so the new process does not inherit a namespace that only the calling thread has entered.
+// killed. cmd.Start runs on parentThread, so the new process does not inherit a namespace that only the calling thread has entered.
 func Start(cmd *exec.Cmd) error {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}

@@ -14,7 +14,7 @@ type delayed struct {
 
 	// Shard.flightsOf uses the following fields during an operation, and addFlight and Settle reset them. They are not replicated.
 
-	// scans is the number of times that flightsOf has scanned the in-flight table to find the messages of a delayed lane.
+	// scans counts how often, since the last reset, flightsOf has scanned the in-flight table to find the messages of a delayed lane.
 	scans int
 	// sortedFlights lists the in-flight messages of all delayed lanes, sorted by lane and position. It is nil until flightsOf builds it.
 	// Removing a message from the in-flight table does not remove the message from this list.

@@ -6,7 +6,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 )
 
-// maxFlightScans limits how many lookups of delayed lanes in one operation scan the whole in-flight table. For further lookups,
+// maxFlightScans is how often one operation may scan the in-flight table to find the messages of delayed lanes. After that many scans,
 // flightsOf builds a sorted list and searches it. Sorting is slower than a few scans, but much faster than thousands of scans.
 const maxFlightScans = 16
 
