@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -247,7 +248,10 @@ func TestFailingGroupsDoNotDelayOthers(t *testing.T) {
 
 func TestPushLimitPerGroupHoldsThroughALeaderChange(t *testing.T) {
 	withAndWithoutAgents(t, 3, limitedPush, func(t *testing.T, s *groupScene) {
-		attempted := func() int { return len(slices.Compact(slices.Sorted(slices.Values(s.endpoint.attemptsOf("stuck"))))) }
+		attempted := func() int {
+			synctest.Wait() // groups are delivered concurrently, so requests for "stuck" may arrive after the last request for "healthy"
+			return len(slices.Compact(slices.Sorted(slices.Values(s.endpoint.attemptsOf("stuck")))))
+		}
 		s.endpoint.failIf(failsAlways("stuck"))
 		s.publish(0, 40, "stuck", "healthy")
 		s.endpoint.await(s.ctx, 40, "healthy")
