@@ -12,7 +12,8 @@ import (
 )
 
 // A listener of port 0 gets a port of this range. The dialing end of every connection reports the port after it.
-const firstPort, ports = 10_000, 30_000
+// cmq refuses to push to some ports, such as 10080 and 11211. The range starts above them, so that any listener can be a push endpoint.
+const firstPort, ports = 12_000, 28_000
 
 // Network connects dialers with listeners by address. The zero value is ready to use.
 //
