@@ -68,7 +68,7 @@ integration: ## the full form of the tests that make test shortens, and the test
 	packages=$$(tools/packages.sh some-full) && tests=$$(tools/packages.sh shortened) && $(GOTEST) -count 1 -timeout 15m -p $(JOBS) -run "$$tests" $$packages
 	$(GO) -C test/aws test -vet=off -tags integration -count 1 -timeout 15m ./...
 
-browser: ## the main journeys through the web console, in Chromium
+browser: ## the main end-to-end tests of the web console, in Chromium
 	$(GO) -C test/browser test -vet=off -count 1 -timeout 15m -parallel 3 .
 
 sim: ## simulated clusters with faults, seeds 1 to SIM_SEEDS, then a fifth as many single-node clusters
@@ -79,7 +79,7 @@ mutants: ## deliberate bugs, one at a time; the simulation must catch each withi
 	$(GOTEST) -tags mutants ./internal/base/mutant
 	$(GO) run -tags mutants ./cmd/cmq sim --mutants
 
-soak: ## one long proof, for example make soak NAME=failover; without NAME, lists all proofs
+soak: ## one soak test, for example make soak NAME=failover; without NAME, lists all soak tests
 	@$(GO) run ./test/soak $(NAME)
 
 bench: build ## rates and latencies of a fresh cluster of three
@@ -100,8 +100,8 @@ build: ## the binary, in .build/cmq
 release: ## archives for all systems, .deb, .rpm and checksums, in .build/release; SYSTEMS="linux/amd64" for one only
 	packaging/build.sh
 
-image: ## a container image of what make release built; CONTAINER=podman for another tool than docker
+image: ## a container image from the output of make release; CONTAINER=podman uses Podman instead of Docker
 	$(CONTAINER) build --tag cmq:$$(cat cmd/cmq/VERSION) --build-arg VERSION=$$(cat cmd/cmq/VERSION) --file packaging/Containerfile $(BUILD)/release
 
-clean: ## remove what make made
+clean: ## remove the .build directory
 	rm -rf $(BUILD)

@@ -8,7 +8,7 @@ tags=integration,faults,kubernetes # tests of all tiers are checked
 fail() { echo "lint: $*" >&2; exit 1; }
 step() { echo "lint: $1 (after $SECONDS s)"; }
 
-# The analyzers run longer than they compile, so they are compiled with inlining, which the Makefile turns off.
+# Running the analyzers takes longer than compiling them, so this script compiles them with inlining, which the Makefile turns off.
 build_tool() { $GO -C tools build -gcflags="all=${FAST_COMPILE:-}" -ldflags='-s -w' -o ../.build/ "$1"; }
 
 step gofmt
@@ -42,7 +42,7 @@ staticcheck=$PWD/.build/staticcheck
 (cd test/aws && "$staticcheck" -tags $tags ./...)
 (cd test/browser && "$staticcheck" -tags soak ./...)
 
-# A function that only tests call counts as called. Examples without output are compiled and never called.
+# A function that only tests call counts as called. go test never calls an Example function without an Output comment, so the check ignores examples.
 step deadcode
 build_tool golang.org/x/tools/cmd/deadcode
 dead=$(.build/deadcode -test -tags $tags ./...)

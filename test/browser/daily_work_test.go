@@ -7,12 +7,12 @@ import (
 	"testing"
 )
 
-// requireClicksAtMost fails the test if the journey has needed more clicks than limit.
+// requireClicksAtMost fails the test if the task has needed more clicks than limit.
 func (b *tab) requireClicksAtMost(limit int) {
 	b.t.Helper()
 	b.t.Logf("clicks: %d", b.clicks)
 	if b.clicks > limit {
-		b.t.Fatalf("the journey needed %d clicks; the limit is %d", b.clicks, limit)
+		b.t.Fatalf("the task needed %d clicks; the limit is %d", b.clicks, limit)
 	}
 }
 

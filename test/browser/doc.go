@@ -1,7 +1,7 @@
 // Package browser tests the web console in a real browser, Chromium. Each test starts its own cmq dev. The package is a separate
 // module, so that the server does not depend on the browser driver. The tests fail if Chromium is not installed.
 //
-// make browser runs the main journeys, and is a part of make ci. make soak NAME=browser also runs the long journeys, which have the
+// make browser runs the main tests, and is a part of make ci. make soak NAME=browser also runs the long tests, which have the
 // build tag soak.
 //
 // CMQ_BINARY names a cmq that is already built. With CMQ_SHOTS=DIRECTORY the tests save screenshots of the pages there for review:

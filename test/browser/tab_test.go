@@ -19,7 +19,7 @@ type tab struct {
 	c     *cluster
 	width int64
 
-	clicks int // the number of clicks so far, for journeys that must be short
+	clicks int // the number of clicks so far, for tests that limit the number of clicks
 }
 
 // Widths of screens.

@@ -1,9 +1,9 @@
-// Soak runs the long proofs: the tests and measurements that take too long, or need too many resources, for continuous integration.
+// Soak runs the soak tests: tests and benchmarks that take too long, or need too many resources, for continuous integration.
 //
-//	make soak                 lists the proofs, with their requirements and durations
-//	make soak NAME=failover   runs one proof; the same as: go run ./test/soak failover
+//	make soak                 lists the soak tests, with their requirements and durations
+//	make soak NAME=failover   runs one soak test; the same as: go run ./test/soak failover
 //
-// It installs nothing, and it exits with 0 only if the proof ran and passed. The proofs are defined in table.go.
+// It installs no system packages, and it exits with 0 only if the soak test ran and passed. The soak tests are defined in table.go.
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 )
 
 func main() {
-	// The commands of a proof run in sessions of their own, so signals from the terminal reach them only through this process.
+	// The commands of a soak test run in sessions of their own, so signals from the terminal reach them only through this process.
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
 		signals = append(signals, syscall.SIGHUP)
@@ -40,7 +40,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return nil
 	}
 	if len(args) > 1 {
-		return fmt.Errorf("got %d arguments, but takes only the name of one proof; set variables in the environment", len(args))
+		return fmt.Errorf("got %d arguments, but takes only the name of one soak test; set variables in the environment", len(args))
 	}
 	p, err := find(args[0])
 	if err != nil {
@@ -56,7 +56,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err := p.needs.check(r); err != nil {
 		return fmt.Errorf("%s cannot run here:\n%w", p.name, err)
 	}
-	fmt.Fprintf(out, "soak: %s: %s\nsoak: takes %s\n", p.name, p.proves, p.duration())
+	fmt.Fprintf(out, "soak: %s: %s\nsoak: takes %s\n", p.name, p.shows, p.duration())
 	if p.needs.quiet {
 		fmt.Fprintln(out, "soak: its timings are valid only if the machine does nothing else")
 	}
@@ -70,10 +70,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return nil
 }
 
-// find returns the proof with the given name.
-func find(name string) (proof, error) {
+// find returns the soak test with the given name.
+func find(name string) (soakTest, error) {
 	var names []string
-	for _, p := range proofs() {
+	for _, p := range soakTests() {
 		if p.name == name {
 			return p, nil
 		}
@@ -81,7 +81,7 @@ func find(name string) (proof, error) {
 	}
 	hint := nearest.Hint(name, names)
 	if hint == "" {
-		hint = "; `make soak` lists the proofs"
+		hint = "; `make soak` lists the soak tests"
 	}
-	return proof{}, fmt.Errorf("there is no proof named %q%s", name, hint)
+	return soakTest{}, fmt.Errorf("there is no soak test named %q%s", name, hint)
 }

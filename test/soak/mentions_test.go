@@ -21,11 +21,11 @@ var (
 	makeWord = regexp.MustCompile(`\bmake ([a-z][a-z0-9-]*)`)
 	// asCommand matches the text before "make" where it is certainly the program: in backticks, after a variable, or in a script or block of code.
 	asCommand = regexp.MustCompile("(`|\\b[A-Z_]+=\\S+ |^ {4,}|^\\s*(\\$|exec) |&& |\\brun:? |\\bRun:? )$")
-	proofName = regexp.MustCompile("(?:soak |`)NAME=([a-z][a-z0-9-]*)")
+	soakTestName = regexp.MustCompile("(?:soak |`)NAME=([a-z][a-z0-9-]*)")
 )
 
-// staleMentions lists the make targets and proofs that a text names and that do not exist. Where "make" may be the English verb, it lists only
-// the name of a proof, which is run with "make soak" instead.
+// staleMentions lists the make targets and soak tests that a text names and that do not exist. Where "make" may be the English verb, it lists only
+// the name of a soak test, which is run with "make soak" instead.
 func staleMentions(text string, targets []string) (stale []string) {
 	for line := range strings.Lines(text) {
 		if !strings.Contains(line, "make ") && !strings.Contains(line, "NAME=") {
@@ -38,7 +38,7 @@ func staleMentions(text string, targets []string) (stale []string) {
 				stale = append(stale, line[at[0]:at[1]])
 			}
 		}
-		for _, match := range proofName.FindAllStringSubmatch(line, -1) {
+		for _, match := range soakTestName.FindAllStringSubmatch(line, -1) {
 			if _, err := find(match[1]); err != nil {
 				stale = append(stale, "NAME="+match[1])
 			}
@@ -47,7 +47,7 @@ func staleMentions(text string, targets []string) (stale []string) {
 	return stale
 }
 
-// Every make target and every proof that a page, a comment or a script names exists.
+// Every make target and every soak test that a page, a comment or a script names exists.
 func TestMentionedCommandsExist(t *testing.T) {
 	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
 	require.NoError(t, err)
@@ -81,7 +81,7 @@ func TestMentionedCommandsExist(t *testing.T) {
 		}
 		return nil
 	}))
-	assert.Empty(t, strings.Join(stale, "\n"), "these commands do not exist; a proof is run with: make soak NAME=<name>")
+	assert.Empty(t, strings.Join(stale, "\n"), "these commands do not exist; a soak test is run with: make soak NAME=<name>")
 }
 
 func TestStaleMentionsAreFound(t *testing.T) {

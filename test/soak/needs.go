@@ -12,13 +12,13 @@ import (
 	"syscall"
 )
 
-// needs are the requirements of a proof, apart from Go.
+// needs are the requirements of a soak test, apart from Go.
 type needs struct {
 	root     bool
 	programs []program
 	files    []file
 	disk     disk
-	quiet    bool // the proof measures times, so the machine must do nothing else; this is stated but not checked
+	quiet    bool // the soak test measures times, so the machine must do nothing else; this is stated but not checked
 }
 
 // program is a program that must be installed.
@@ -35,7 +35,7 @@ type file struct {
 	remedy  string
 }
 
-// disk is the free space that a proof needs.
+// disk is the free space that a soak test needs.
 type disk struct {
 	gigabytes float64
 	dir       string // a fixed directory
@@ -70,7 +70,7 @@ func (n needs) list() (list []string) {
 func (n needs) check(r *runner) error {
 	var problems, missing, packages []string
 	if n.root && r.uid != 0 {
-		problems = append(problems, `it needs root. Run: sudo env "PATH=$PATH" make soak NAME=`+r.proof.name)
+		problems = append(problems, `it needs root. Run: sudo env "PATH=$PATH" make soak NAME=`+r.soakTest.name)
 	}
 	for _, p := range n.programs {
 		if _, err := exec.LookPath(p.name); err == nil {
@@ -131,12 +131,12 @@ func (d disk) check(r *runner) error {
 		return fmt.Errorf("cannot read the free space of %s: %w", dir, err)
 	}
 	if free < needed {
-		return fmt.Errorf("%s has %.1f GB free, and the proof needs %.1f GB. %s", dir, free, needed, remedy)
+		return fmt.Errorf("%s has %.1f GB free, and the soak test needs %.1f GB. %s", dir, free, needed, remedy)
 	}
 	return nil
 }
 
-// freeGigabytes returns the free space of the file system that holds dir, or that will hold it once the proof has created it.
+// freeGigabytes returns the free space of the file system that holds dir, or that will hold it once the soak test has created it.
 func freeGigabytes(dir string) (float64, error) {
 	var fs syscall.Statfs_t
 	err := syscall.Statfs(dir, &fs)

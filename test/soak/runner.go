@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runner runs the commands of one proof.
+// runner runs the commands of one soak test.
 type runner struct {
-	proof    proof
-	defaults map[string]string // the proof's defaults
+	soakTest soakTest
+	defaults map[string]string // the soak test's defaults
 	env      map[string]string // the caller's environment, completed with the defaults
 	limit    time.Duration     // the time limit of each command, or 0
 	cleanup  time.Duration     // how long an interrupted command may clean up before it is killed
@@ -26,8 +26,8 @@ type runner struct {
 	out      io.Writer
 }
 
-func newRunner(p proof, environ []string, out io.Writer) (*runner, error) {
-	r := &runner{proof: p, defaults: map[string]string{}, env: map[string]string{}, limit: p.limit, cleanup: 30 * time.Second, uid: os.Geteuid(), out: out}
+func newRunner(p soakTest, environ []string, out io.Writer) (*runner, error) {
+	r := &runner{soakTest: p, defaults: map[string]string{}, env: map[string]string{}, limit: p.limit, cleanup: 30 * time.Second, uid: os.Geteuid(), out: out}
 	// Releases are built without cgo, and so is everything that does not use the race detector.
 	r.env["CGO_ENABLED"] = "0"
 	for _, v := range environ {
@@ -69,10 +69,10 @@ func (r *runner) number(name string, minimum int) (int, error) {
 	return n, nil
 }
 
-// announce prints a command before it runs, with the proof's variables.
+// announce prints a command before it runs, with the soak test's variables.
 func (r *runner) announce(args []string) {
 	var words []string
-	for _, d := range r.proof.defaults {
+	for _, d := range r.soakTest.defaults {
 		name, _, _ := strings.Cut(d, "=")
 		words = append(words, name+"="+r.env[name])
 	}

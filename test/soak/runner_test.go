@@ -26,11 +26,11 @@ func runnerOf(t *testing.T, name string, environ ...string) *runner {
 func TestNames(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, run(t.Context(), nil, &out))
-	for _, p := range proofs() {
+	for _, p := range soakTests() {
 		assert.Contains(t, out.String(), "\n  "+p.name+" ")
 	}
-	assert.EqualError(t, run(t.Context(), []string{"powercut"}, &out), `there is no proof named "powercut"; did you mean "powercuts"?`)
-	assert.ErrorContains(t, run(t.Context(), []string{"zzz"}, &out), "lists the proofs")
+	assert.EqualError(t, run(t.Context(), []string{"powercut"}, &out), `there is no soak test named "powercut"; did you mean "powercuts"?`)
+	assert.ErrorContains(t, run(t.Context(), []string{"zzz"}, &out), "lists the soak tests")
 	assert.ErrorContains(t, run(t.Context(), []string{"flaky", "RUNS=3"}, &out), "set variables in the environment")
 }
 
@@ -40,7 +40,7 @@ func TestEnvironmentOverridesDefaults(t *testing.T) {
 	assert.Equal(t, "200", runnerOf(t, "relocations", "RELOCATIONS=200").env["CMQ_E2E_RELOCATIONS"])
 	assert.Equal(t, "7", runnerOf(t, "relocations", "CMQ_E2E_RELOCATIONS=7").env["CMQ_E2E_RELOCATIONS"])
 	assert.Equal(t, 90*time.Minute, runnerOf(t, "relocations", "TIME_LIMIT=90m").limit)
-	_, err := newRunner(proof{}, []string{"TIME_LIMIT=90"}, io.Discard)
+	_, err := newRunner(soakTest{}, []string{"TIME_LIMIT=90"}, io.Discard)
 	assert.ErrorContains(t, err, `TIME_LIMIT is "90"`)
 
 	var out strings.Builder
@@ -77,7 +77,7 @@ func TestAllUnmetNeedsAreReported(t *testing.T) {
   - DIR/c is not installed. Get it from its makers
   - not installed: DIR/a, DIR/b. On Debian, run: sudo apt-get install p
   - DIR/\*.deb does not exist. Build it
-  - DIR/not/yet has [0-9.]+ GB free, and the proof needs 2000000000.0 GB. Free some space, or set GOTMPDIR to a directory on a larger disk$`,
+  - DIR/not/yet has [0-9.]+ GB free, and the soak test needs 2000000000.0 GB. Free some space, or set GOTMPDIR to a directory on a larger disk$`,
 		strings.ReplaceAll(err.Error(), dir, "DIR"))
 
 	r.uid = 0

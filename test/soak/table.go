@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// table has all proofs. After a change, update docs/develop/commands.md with: go test ./test/soak -update
+// table has all soak tests. After a change, update docs/develop/commands.md with: go test ./test/soak -update
 var table = []group{
-	{"Test suites and simulation", []proof{
+	{"Test suites and simulation", []soakTest{
 		{
-			name: "flaky", proves: "repeats a test suite under processor load, and reports the failure rate of each test",
+			name: "flaky", shows: "repeats a test suite under processor load, and reports the failure rate of each test",
 			takes: "RUNS times as long as the suite", limit: time.Hour,
 			defaults: []string{"RUNS=20", "SUITE=short", "BUSY=1", "PACKAGES=./...", "GOGC=400"}, steps: []step{flaky{}},
 		},
 		{
-			name: "race-all", proves: "the race detector finds nothing in the full form of any package's tests",
+			name: "race-all", shows: "the race detector finds nothing in the full form of any package's tests",
 			needs: needs{programs: compiler}, limit: 2 * time.Hour,
 			steps: []step{
 				goTest{packages: []string{"./..."}, race: true, brief: true},
@@ -23,22 +23,22 @@ var table = []group{
 			},
 		},
 		{
-			name: "fuzz", proves: "no fuzz target finds a failing input",
+			name: "fuzz", shows: "no fuzz target finds a failing input",
 			takes:    "FUZZ_TIME for each target",
 			defaults: []string{"FUZZ_TIME=20s", "PACKAGES=./..."}, steps: []step{fuzzAll{}},
 		},
 		{
-			name: "sim-long", proves: "simulated clusters with faults keep all guarantees, with seeds 1 to 10,000",
+			name: "sim-long", shows: "simulated clusters with faults keep all guarantees, with seeds 1 to 10,000",
 			takes:    "11 min",
 			defaults: []string{"GOGC=400"}, steps: goRun("./cmd/cmq sim --seeds 10000"),
 		},
 		{
-			name: "sim-sites", proves: "two simulated single-node sites keep all guarantees, with seeds 1 to 5,000; sites of this size switch most often",
+			name: "sim-sites", shows: "two simulated single-node sites keep all guarantees, with seeds 1 to 5,000; sites of this size switch most often",
 			limit:    3 * time.Hour,
 			defaults: []string{"GOGC=400"}, steps: goRun("./cmd/cmq sim --seeds 5000 --sites --nodes 1 --mode safety"),
 		},
 		{
-			name: "exhaustive", proves: "the store survives a crash at every write, in 64 ways each, and a flip of every byte of a small node's files",
+			name: "exhaustive", shows: "the store survives a crash at every write, in 64 ways each, and a flip of every byte of a small node's files",
 			takes: "60 min", limit: 3 * time.Hour,
 			defaults: []string{"CMQ_EXHAUSTIVE=1", "CMQ_CRASH_SEEDS=64"},
 			steps: []step{goTest{
@@ -48,87 +48,87 @@ var table = []group{
 		},
 	}},
 
-	{"Real processes", []proof{
+	{"Real processes", []soakTest{
 		{
-			name: "e2e", proves: "all end-to-end tests pass; prints their figures",
+			name: "e2e", shows: "all end-to-end tests pass; prints their figures",
 			limit:    15 * time.Minute,
 			defaults: []string{"CMQ_E2E_MESSAGES=3000", "CMQ_E2E_FAILOVERS=2"}, steps: e2e(),
 		},
 		{
-			name: "e2e-big", proves: "three nodes lose none of 200,000 messages of 1 KB while one node is killed and restarted",
+			name: "e2e-big", shows: "three nodes lose none of 200,000 messages of 1 KB while one node is killed and restarted",
 			takes: "35 s", limit: 30 * time.Minute,
 			defaults: []string{"CMQ_E2E_MESSAGES=200000"}, steps: e2e("TestNodeKilledUnderLoad"),
 		},
 		{
-			name: "failover", proves: "no message is lost when the leader is killed 20 times under load; clients resume quickly after a kill, stop or freeze",
+			name: "failover", shows: "no message is lost when the leader is killed 20 times under load; clients resume quickly after a kill, stop or freeze",
 			needs: quiet, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_E2E_FAILOVERS=20"}, steps: e2e("TestFailOver", "TestClientsResumeAfterLeaderFailure"),
 		},
 		{
-			name: "consumers", proves: "SDK consumers lose no message, and no two handle the same message at once, while the leader is killed every 20 s",
+			name: "consumers", shows: "SDK consumers lose no message, and no two handle the same message at once, while the leader is killed every 20 s",
 			takes: "5 min", limit: 30 * time.Minute,
 			defaults: []string{"CMQ_E2E_CONSUMER_KILLS=15", "CMQ_E2E_CONSUMER_PAUSE=20"}, steps: e2e("TestConsumersThroughFailover"),
 		},
 		{
-			name: "push-failover", proves: "100,000 messages reach an endpoint while the leader is killed every 10 s; counts the duplicates",
+			name: "push-failover", shows: "100,000 messages reach an endpoint while the leader is killed every 10 s; counts the duplicates",
 			takes: "1 min", limit: 30 * time.Minute,
 			defaults: []string{"CMQ_E2E_PUSHES=100000", "CMQ_E2E_PUSH_PAUSE=10", "CMQ_E2E_PUSH_KILLS=1000"}, steps: e2e("TestPushThroughFailover"),
 		},
 		{
-			name: "redrive", proves: "100,000 dead letters return to their queue exactly once while the leader is killed three times",
+			name: "redrive", shows: "100,000 dead letters return to their queue exactly once while the leader is killed three times",
 			takes: "2 min", limit: 40 * time.Minute,
 			defaults: []string{"CMQ_E2E_DEAD_LETTERS=100000", "CMQ_E2E_DEAD_LETTER_KILLS=3"}, steps: e2e("TestRedriveThroughLeaderKills"),
 		},
 		{
-			name: "traces", proves: "the traces of 1,000 of 10,000 messages match what clients saw, after leaders are killed and all disks replaced",
+			name: "traces", shows: "the traces of 1,000 of 10,000 messages match what clients saw, after leaders are killed and all disks replaced",
 			limit:    40 * time.Minute,
 			defaults: []string{"CMQ_E2E_TRACED=10000", "CMQ_E2E_TRACE_KILLS=6"}, steps: e2e("TestTracesThroughFailover"),
 		},
 		{
-			name: "ordered-moves", proves: "an ordered queue keeps its order through 50 moves under load, and no client gets an error; prints the pauses",
+			name: "ordered-moves", shows: "an ordered queue keeps its order through 50 moves under load, and no client gets an error; prints the pauses",
 			needs: quiet, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_E2E_ORDERED_MOVES=50"}, steps: e2e("TestOrderedQueueMoves"),
 		},
 		{
-			name:   "group-moves",
-			proves: "a FIFO queue stores each retried send once, and keeps each group in order, through 50 moves and 25 kills of a leader",
-			takes:  "4 min", limit: 30 * time.Minute,
+			name:  "group-moves",
+			shows: "a FIFO queue stores each retried send once, and keeps each group in order, through 50 moves and 25 kills of a leader",
+			takes: "4 min", limit: 30 * time.Minute,
 			defaults: []string{"CMQ_E2E_GROUP_MOVES=50"}, steps: e2e("TestGroupsThroughMovesAndKills"),
 		},
 		{
-			name:   "sns-filters",
-			proves: "100 filtered queues of an SNS topic, and 100 of a FIFO topic, get exactly the matching messages, once, through 16 kills of a leader",
-			takes:  "2 min", limit: 20 * time.Minute,
+			name:  "sns-filters",
+			shows: "100 filtered queues of an SNS topic, and 100 of a FIFO topic, get exactly the matching messages, once, through 16 kills of a leader",
+			takes: "2 min", limit: 20 * time.Minute,
 			defaults: []string{"CMQ_E2E_FILTERED_QUEUES=100", "CMQ_E2E_FILTER_KILLS=16"}, steps: e2e("TestFilteredTopicsThroughKills"),
 		},
 		{
-			name:   "relocations",
-			proves: "1,000 moves, splits and merges, with one of four nodes killed every 5 s: no loss, no duplicate, each receipt handle valid once",
-			takes:  "5 min", limit: 40 * time.Minute,
+			name:  "relocations",
+			shows: "1,000 moves, splits and merges, with one of four nodes killed every 5 s: no loss, no duplicate, each receipt handle valid once",
+			takes: "5 min", limit: 40 * time.Minute,
 			defaults: []string{"RELOCATIONS=1000", "CMQ_E2E_RELOCATIONS=$RELOCATIONS", "CMQ_E2E_RELOCATION_NODES=4"}, steps: e2e("TestRelocationsThroughKills"),
 		},
 		{
-			name:   "spread-proof",
-			proves: "a queue loaded at twice its replica set's rate limit is split across sets within 30 s, reaches 1.7 times that limit, and merges again",
-			takes:  "1 min", steps: goRun("./test/bench spread -rate 1000"),
+			name:  "spread-proof",
+			shows: "a queue loaded at twice its replica set's rate limit is split across sets within 30 s, reaches 1.7 times that limit, and merges again",
+			takes: "1 min", steps: goRun("./test/bench spread -rate 1000"),
 		},
 		{
-			name: "new-disks", proves: "no message is lost when the disks of three nodes, with 5 GB on them, are replaced one after another under load",
+			name: "new-disks", shows: "no message is lost when the disks of three nodes, with 5 GB on them, are replaced one after another under load",
 			needs: needs{disk: testDisk(40, "CMQ_E2E_STORED_MB")}, limit: time.Hour,
 			defaults: []string{"CMQ_E2E_STORED_MB=5000"}, steps: e2e("TestDisksReplaced"),
 		},
 		{
-			name: "emptied-disks", proves: "one command recovers all messages after two of three disks are emptied, in every start order, 5 times each",
+			name: "emptied-disks", shows: "one command recovers all messages after two of three disks are emptied, in every start order, 5 times each",
 			takes: "15 min", limit: time.Hour,
 			defaults: []string{"CMQ_E2E_EMPTIED=5"}, steps: e2e("TestTwoEmptiedDisksOfThree"),
 		},
 		{
-			name: "backup-proof", proves: "a backup of three nodes under load is restored into one node and into five, with no loss and no duplicate",
+			name: "backup-proof", shows: "a backup of three nodes under load is restored into one node and into five, with no loss and no duplicate",
 			needs: needs{disk: benchDisk(13)}, takes: "5 min",
 			steps: goRun("./test/bench backup -messages 200000 -seconds 80"),
 		},
 		{
-			name: "alarms-proof", proves: "each built-in alarm fires once and clears, with the leader killed in between",
+			name: "alarms-proof", shows: "each built-in alarm fires once and clears, with the leader killed in between",
 			needs: needs{disk: disk{gigabytes: 1, dir: "/dev/shm"}}, takes: "6 min", limit: 30 * time.Minute,
 			defaults: []string{"CMQ_E2E_ALARMS=8"},
 			steps: []step{goTest{
@@ -137,22 +137,22 @@ var table = []group{
 			}},
 		},
 		{
-			name: "upgrade", proves: "clusters of earlier releases are upgraded node by node under load, rolled back and upgraded again 5 times, and lose nothing",
+			name: "upgrade", shows: "clusters of earlier releases are upgraded node by node under load, rolled back and upgraded again 5 times, and lose nothing",
 			limit:    time.Hour,
 			defaults: []string{"CMQ_UPGRADE_ROUNDS=5"}, steps: []step{goTest{packages: []string{"./test/upgrade"}, tag: "integration"}},
 		},
 		{
-			name: "browser", proves: "the web console works in Chromium; leaves screenshots of all pages in .build/console",
+			name: "browser", shows: "the web console works in Chromium; leaves screenshots of all pages in .build/console",
 			needs: needs{programs: []program{{name: "chromium", debian: "chromium fonts-noto-cjk"}}}, takes: "3 min", limit: 10 * time.Minute,
 			defaults: []string{"CMQ_SHOTS=$PWD/.build/console"},
 			steps:    []step{command{"mkdir", "-p", "$CMQ_SHOTS"}, goTest{module: "test/browser", packages: []string{"."}, tag: "soak"}},
 		},
 	}},
 
-	{"Clients of Amazon SQS", []proof{
+	{"Clients of Amazon SQS", []soakTest{
 		{
-			name:   "sqs-clients",
-			proves: "boto3, the AWS CLI, the SDK for JavaScript, sqs-consumer, Celery, Symfony Messenger, OpenTofu and sns-validator work unmodified with SQS and SNS, as do the guides",
+			name:  "sqs-clients",
+			shows: "boto3, the AWS CLI, the SDK for JavaScript, sqs-consumer, Celery, Symfony Messenger, OpenTofu and sns-validator work unmodified with SQS and SNS, as do the guides",
 			needs: needs{
 				programs: []program{micromamba, {name: "/usr/bin/php", debian: "php-cli"}},
 				files: []file{
@@ -165,109 +165,109 @@ var table = []group{
 			defaults: []string{sqsClientsDir}, steps: sqsClients("TestClients", "TestInMemoryServerWithClients"),
 		},
 		{
-			name: "sqs-celery", proves: "Celery runs all of 20,000 tasks while the leader is killed every 10 s; counts the duplicates",
+			name: "sqs-celery", shows: "Celery runs all of 20,000 tasks while the leader is killed every 10 s; counts the duplicates",
 			needs: needs{programs: []program{micromamba, {name: "/usr/sbin/haproxy", debian: "haproxy"}}}, takes: "6 min", limit: time.Hour,
 			defaults: []string{sqsClientsDir, "CMQ_CELERY_TASKS=20000", "CMQ_CELERY_KILL_SECONDS=10"}, steps: sqsClients("TestCeleryThroughFailover"),
 		},
 		{
-			name: "sqs-bench", proves: "single SQS requests reach 0.85 of the rate of CMQ's HTTP API",
+			name: "sqs-bench", shows: "single SQS requests reach 0.85 of the rate of CMQ's HTTP API",
 			needs: needs{disk: benchDisk(12), quiet: true}, takes: "2 min", steps: goRun("./test/bench sqs -seconds 18"),
 		},
-		{name: "sqs-polls-bench", proves: "10,000 idle SQS long polls take at most 8 KiB each", takes: "1 min", steps: goRun("./test/bench sqs-polls")},
+		{name: "sqs-polls-bench", shows: "10,000 idle SQS long polls take at most 8 KiB each", takes: "1 min", steps: goRun("./test/bench sqs-polls")},
 		{
-			name: "sns-bench", proves: "raw SNS delivery to 10 queues reaches 0.8 of the rate of a CMQ topic; measures the cost of envelopes and of signing",
+			name: "sns-bench", shows: "raw SNS delivery to 10 queues reaches 0.8 of the rate of a CMQ topic; measures the cost of envelopes and of signing",
 			needs: needs{disk: benchDisk(15), quiet: true}, takes: "2 min", steps: goRun("./test/bench sns -seconds 14"),
 		},
 		{
-			name: "groups-bench", proves: "message groups meet their goals for a blocked group, a million groups, rates and fair share",
+			name: "groups-bench", shows: "message groups meet their goals for a blocked group, a million groups, rates and fair share",
 			needs: needs{disk: benchDisk(20), quiet: true}, takes: "20 min", limit: time.Hour,
 			steps: slices.Concat(goRun("./test/bench groups-blocked -messages 10000000 -size 100"), goRun("./test/bench groups-backlog -messages 20000000 -size 100"),
 				goRun("./test/bench groups-rates -messages 700000"), goRun("./test/bench groups-fair -size 100 -seconds 21")),
 		},
 	}},
 
-	{"Disk and network faults", []proof{
+	{"Disk and network faults", []soakTest{
 		{
-			name: "test-faults", proves: "all tests with faults of real disks, system calls and networks pass at their small sizes",
+			name: "test-faults", shows: "all tests with faults of real disks, system calls and networks pass at their small sizes",
 			needs: faultNeeds, takes: "7 min", limit: 10 * time.Minute, steps: faults(),
 		},
 		{
-			name: "powercuts", proves: "300 power cuts of one node and 100 of all nodes lose no acknowledged message, with and without torn sectors",
+			name: "powercuts", shows: "300 power cuts of one node and 100 of all nodes lose no acknowledged message, with and without torn sectors",
 			needs: faultNeeds, takes: "11 min", limit: time.Hour,
 			defaults: []string{"CMQ_POWERCUTS=300", "CMQ_POWERCUTS_ALL=100"}, steps: faults("PowerCuts"),
 		},
 		{
-			name: "flips", proves: "200 changed bytes on one of three nodes are repaired; half of them are changed while the node runs",
+			name: "flips", shows: "200 changed bytes on one of three nodes are repaired; half of them are changed while the node runs",
 			needs: faultNeeds, takes: "4 min", limit: 30 * time.Minute,
 			defaults: []string{"CMQ_FLIPS=200"}, steps: faults("TestFlippedBytes"),
 		},
 		{
-			name: "full-disks", proves: "no message is lost when the disk of the leader, of a follower, of two nodes or of all nodes is full, 10 times each",
+			name: "full-disks", shows: "no message is lost when the disk of the leader, of a follower, of two nodes or of all nodes is full, 10 times each",
 			needs: faultNeeds, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_FULL_DISKS=10"},
 			steps: faults("TestFullDisks", "TestOneFullDisk", "TestSmallerDisk", "TestStartOnAFullDisk", "TestNoInodesOnNodes", "TestNoDescriptorsForNodes",
 				"TestReadOnlyNode"),
 		},
 		{
-			name: "hung-disks", proves: "the cluster keeps serving when the leader's disk hangs for 2 s or 30 s, or is slow",
+			name: "hung-disks", shows: "the cluster keeps serving when the leader's disk hangs for 2 s or 30 s, or is slow",
 			needs: faultNeeds, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_HUNG_DISKS=5", "CMQ_HUNG_SECONDS=30"}, steps: faults("TestHungDisks", "TestSlowDisks"),
 		},
 		{
-			name: "failed-syncs", proves: "no message is lost when a sync fails and a power cut follows the restart, 100 times",
+			name: "failed-syncs", shows: "no message is lost when a sync fails and a power cut follows the restart, 100 times",
 			needs: faultNeeds, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_FAILED_SYNCS=100"}, steps: faults("TestFailedSyncs"),
 		},
 		{
-			name: "gaps", proves: "how long clients wait when the leader is stopped, killed, frozen or cut off, 10 times each, and when a link breaks",
+			name: "gaps", shows: "how long clients wait when the leader is stopped, killed, frozen or cut off, 10 times each, and when a link breaks",
 			needs: faultNeeds, limit: time.Hour,
 			defaults: []string{"CMQ_GAPS=10", "CMQ_GAPS_MOST_MS=1500"}, steps: faults("TestLeaderFailures", "TestOneLinkIsBroken"),
 		},
 		{
-			name: "zones", proves: "no message is lost when each of three zones is cut off for 30 s, or a node is away until other nodes hold its replicas",
+			name: "zones", shows: "no message is lost when each of three zones is cut off for 30 s, or a node is away until other nodes hold its replicas",
 			needs: faultNeeds, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_ZONE_SECONDS=30"}, steps: faults("TestZoneIsCutOff"),
 		},
 	}},
 
-	{"Two sites", []proof{
+	{"Two sites", []soakTest{
 		{
-			name: "sites-latency", proves: "at 1,000 sends a second to 50 queues, a synchronous send takes at most 1.3 round trips longer than an asynchronous send",
+			name: "sites-latency", shows: "at 1,000 sends a second to 50 queues, a synchronous send takes at most 1.3 round trips longer than an asynchronous send",
 			needs: siteNeeds(needs{quiet: true}), takes: "2 min", limit: 90 * time.Minute,
 			defaults: []string{"CMQ_E2E_SECONDS=30", "CMQ_E2E_RATE=1000"}, steps: sites("TestWires", "TestCostOfSync"),
 		},
 		{
-			name:   "sites-disasters",
-			proves: "the active site is destroyed 50 times: synchronous queues lose nothing; other queues lose at most their lag, and each loss is reported",
-			needs:  siteNeeds(needs{}), takes: "10 min", limit: 90 * time.Minute,
+			name:  "sites-disasters",
+			shows: "the active site is destroyed 50 times: synchronous queues lose nothing; other queues lose at most their lag, and each loss is reported",
+			needs: siteNeeds(needs{}), takes: "10 min", limit: 90 * time.Minute,
 			defaults: []string{"CMQ_E2E_DISASTERS=50", "CMQ_E2E_RATE=400"}, steps: sites("TestDisasters"),
 		},
 		{
-			name: "sites-switches", proves: "planned switchovers and failbacks under load lose and duplicate nothing, and pause clients for at most 2 s",
+			name: "sites-switches", shows: "planned switchovers and failbacks under load lose and duplicate nothing, and pause clients for at most 2 s",
 			needs: siteNeeds(needs{}), takes: "4 min", limit: 90 * time.Minute,
 			defaults: []string{"CMQ_E2E_SWITCHES=10", "CMQ_E2E_RATE=500", "CMQ_E2E_BACKLOG_MB=400"}, steps: sites("TestPlannedSwitches", "TestFailback"),
 		},
 		{
-			name:   "sites-parted",
-			proves: "with a witness, two sites never both acknowledge writes to a queue, in 20 forced failovers after a partition or freeze",
-			needs:  siteNeeds(needs{}), takes: "6 min", limit: 90 * time.Minute,
+			name:  "sites-parted",
+			shows: "with a witness, two sites never both acknowledge writes to a queue, in 20 forced failovers after a partition or freeze",
+			needs: siteNeeds(needs{}), takes: "6 min", limit: 90 * time.Minute,
 			defaults: []string{"CMQ_E2E_PARTINGS=20", "CMQ_E2E_FIRST_PARTING=0"}, steps: sites("TestNeverTwoOwners"),
 		},
 		{
-			name: "sites-outage", proves: "storing 5 GB while the link is down costs little more time, disk and memory than without a link; prints the time to catch up",
+			name: "sites-outage", shows: "storing 5 GB while the link is down costs little more time, disk and memory than without a link; prints the time to catch up",
 			needs: siteNeeds(needs{disk: testDisk(15, "CMQ_E2E_OUTAGE_MB")}), limit: 90 * time.Minute,
 			defaults: []string{"CMQ_E2E_OUTAGE_MB=5000"}, steps: sites("TestLongOutage"),
 		},
 	}},
 
-	{"Measurements", []proof{
+	{"Measurements", []soakTest{
 		{
-			name: "bench-quick", proves: "whether a change made cmq slower: compares this checkout with main, or with the revision or program OLD",
+			name: "bench-quick", shows: "whether a change made cmq slower: compares this checkout with main, or with the revision or program OLD",
 			needs: needs{programs: []program{{name: "git", debian: "git"}}, disk: benchDisk(13), quiet: true}, takes: "3 min",
 			defaults: []string{"OLD="}, steps: goRun("./test/bench pairs -messages 1500000 -old $OLD"),
 		},
 		{
-			name: "bench-peers", proves: "rates and latencies of cmq, RabbitMQ, NATS and a program that only logs, all on this machine",
+			name: "bench-peers", shows: "rates and latencies of cmq, RabbitMQ, NATS and a program that only logs, all on this machine",
 			needs: needs{
 				programs: []program{{name: "/usr/lib/rabbitmq/bin/rabbitmq-server", debian: "rabbitmq-server"}},
 				disk:     disk{gigabytes: 20, dirFrom: "RUN"}, quiet: true,
@@ -275,7 +275,7 @@ var table = []group{
 			takes: "45 min", steps: []step{command{"test/bench/peers/scripts/run-all.sh"}},
 		},
 		{
-			name: "bench-workers", proves: "rates of one worker and of single messages over HTTP, and the p99 of sends, beside RabbitMQ, NATS and the goals",
+			name: "bench-workers", shows: "rates of one worker and of single messages over HTTP, and the p99 of sends, beside RabbitMQ, NATS and the goals",
 			needs: needs{
 				programs: []program{{name: "/usr/lib/rabbitmq/bin/rabbitmq-server", debian: "rabbitmq-server"}},
 				disk:     disk{gigabytes: 10, dirFrom: "RUN"}, quiet: true,
@@ -283,41 +283,41 @@ var table = []group{
 			takes: "12 min", steps: []step{command{"test/bench/peers/scripts/workers.sh"}},
 		},
 		{
-			name: "publish-bench", proves: "rates, bytes written and processor time of publishing to 1, 10 and 100 queues on three nodes",
+			name: "publish-bench", shows: "rates, bytes written and processor time of publishing to 1, 10 and 100 queues on three nodes",
 			needs: needs{disk: benchDisk(15), quiet: true}, takes: "2 min", steps: goRun("./test/bench publish -messages 500000"),
 		},
 		{
-			name: "mixed-bench", proves: "how much a dead subscriber delays the 50 queues and 50 endpoints that subscribe to the same topic",
+			name: "mixed-bench", shows: "how much a dead subscriber delays the 50 queues and 50 endpoints that subscribe to the same topic",
 			needs: needs{disk: benchDisk(12), quiet: true}, takes: "2 min", steps: goRun("./test/bench mixed -seconds 15"),
 		},
 		{
-			name: "push-bench", proves: "how much 100 dead and 100 misbehaving endpoints delay the pushes to the other 800 endpoints",
+			name: "push-bench", shows: "how much 100 dead and 100 misbehaving endpoints delay the pushes to the other 800 endpoints",
 			needs: quiet, limit: 20 * time.Minute,
 			defaults: []string{"CMQ_E2E_ENDPOINTS=1000", "CMQ_E2E_PUSHES_EACH=60", "CMQ_E2E_PUSH_EVERY_MS=1000"}, steps: e2e("TestBadEndpointsBesideGoodOnes"),
 		},
 		{
-			name: "tenants-bench", proves: "how much an account with a quota, which floods the cluster through 50 connections, slows other accounts",
+			name: "tenants-bench", shows: "how much an account with a quota, which floods the cluster through 50 connections, slows other accounts",
 			needs: quiet, takes: "3 min", steps: goRun("./test/bench tenants"),
 		},
 		{
-			name: "private-bench", proves: "the cost of TLS between nodes, and with clients over HTTP and TCP",
+			name: "private-bench", shows: "the cost of TLS between nodes, and with clients over HTTP and TCP",
 			needs: needs{disk: benchDisk(12), quiet: true}, takes: "8 min", steps: goRun("./test/bench private -messages 500000"),
 		},
 		{
-			name: "peek-bench", proves: "the time to peek into and search a queue of 5 million messages, and the effect on sends",
+			name: "peek-bench", shows: "the time to peek into and search a queue of 5 million messages, and the effect on sends",
 			needs: needs{disk: benchDisk(13), quiet: true}, takes: "5 min", steps: goRun("./test/bench peek -messages 5000000 -size 200"),
 		},
 		{
-			name: "loads-bench", proves: "the time to list the depths and rates of 10,000 queues and to export them as metrics, and the effect on sends",
+			name: "loads-bench", shows: "the time to list the depths and rates of 10,000 queues and to export them as metrics, and the effect on sends",
 			needs: quiet, takes: "1 min", steps: goRun("./test/bench loads -queues 10000 -nodes 3"),
 		},
 		{
-			name:   "members-bench",
-			proves: "no message is lost while nodes join, are drained, removed and replaced, with 2 GB stored and 100 producers and consumers",
-			needs:  needs{disk: benchDisk(25)}, limit: 2 * time.Hour, steps: goRun("./test/bench members -messages 32000 -size 65536"),
+			name:  "members-bench",
+			shows: "no message is lost while nodes join, are drained, removed and replaced, with 2 GB stored and 100 producers and consumers",
+			needs: needs{disk: benchDisk(25)}, limit: 2 * time.Hour, steps: goRun("./test/bench members -messages 32000 -size 65536"),
 		},
 		{
-			name: "history-bench", proves: "memory, disk and response times of a full metrics history with 10,000 busy queues",
+			name: "history-bench", shows: "memory, disk and response times of a full metrics history with 10,000 busy queues",
 			needs: needs{disk: testDisk(1, "")}, limit: 30 * time.Minute,
 			steps: []step{goTest{
 				packages: []string{"./internal/observe/history", "./internal/observe/monitor"}, benchmarks: []string{"FullRings", "Interval"},
@@ -325,20 +325,20 @@ var table = []group{
 			}},
 		},
 		{
-			name: "dead-letters-bench", proves: "the API and the console group 100,000 dead letters by their errors within 2 s",
+			name: "dead-letters-bench", shows: "the API and the console group 100,000 dead letters by their errors within 2 s",
 			needs: quiet, limit: 10 * time.Minute, defaults: []string{"CMQ_QUIET_MACHINE=1"},
 			steps: []step{goTest{packages: []string{"./internal/admin/console"}, tests: []string{"TestGroupManyDeadLetters"}}},
 		},
 		{
-			name: "console-bench", proves: "the response times of the console's pages with 10,000 queues",
+			name: "console-bench", shows: "the response times of the console's pages with 10,000 queues",
 			limit: 30 * time.Minute,
 			steps: []step{goTest{packages: []string{"./internal/admin/console"}, benchmarks: []string{"Pages"}, flags: []string{"-benchtime", "20x"}}},
 		},
 	}},
 
-	{"Packaging", []proof{
+	{"Packaging", []soakTest{
 		{
-			name: "try-package", proves: "the .deb can be installed, started, upgraded, removed and purged; changes this machine, so use a spare one",
+			name: "try-package", shows: "the .deb can be installed, started, upgraded, removed and purged; changes this machine, so use a spare one",
 			needs: needs{
 				root: true, programs: []program{{name: "dpkg", debian: "dpkg"}, {name: "setpriv", debian: "util-linux"}},
 				files: []file{{".build/release/*.deb", "a built release", "Run: make release"}},
@@ -346,7 +346,7 @@ var table = []group{
 			limit: 10 * time.Minute, steps: []step{command{"packaging/linux/try.sh"}},
 		},
 		{
-			name: "chart", proves: "the Helm chart passes lint, matches the schemas of Kubernetes, and passes its tests when Helm itself renders it",
+			name: "chart", shows: "the Helm chart passes lint, matches the schemas of Kubernetes, and passes its tests when Helm itself renders it",
 			needs: needs{programs: []program{helm}}, limit: 30 * time.Minute, defaults: []string{"CMQ_HELM=helm"},
 			steps: []step{
 				command{"packaging/helm/check.sh"},
@@ -354,7 +354,7 @@ var table = []group{
 			},
 		},
 		{
-			name: "kubernetes", proves: "upgrades, scaling, zones and placement of the Helm chart, with the real control plane and real nodes on loopback",
+			name: "kubernetes", shows: "upgrades, scaling, zones and placement of the Helm chart, with the real control plane and real nodes on loopback",
 			needs: needs{programs: []program{
 				helm, {name: "etcd", debian: "etcd-server"},
 				kubernetesServer("kube-apiserver"), kubernetesServer("kube-controller-manager"), kubernetesServer("kube-scheduler"),
@@ -362,7 +362,7 @@ var table = []group{
 			limit: 20 * time.Minute, steps: []step{goTest{packages: []string{"./test/kubernetes"}, tag: "kubernetes"}},
 		},
 		{
-			name: "alerts", proves: "the alerting rules for Prometheus are valid, and fire when they should",
+			name: "alerts", shows: "the alerting rules for Prometheus are valid, and fire when they should",
 			needs: needs{programs: []program{{name: "promtool", debian: "prometheus"}}}, limit: 10 * time.Minute,
 			steps: []step{
 				command{"promtool", "check", "rules", "docs/operate/alerts.yaml"},
@@ -408,7 +408,7 @@ func benchDisk(gigabytes float64) disk { return disk{gigabytes: gigabytes, dirFr
 
 func goRun(args string) []step { return []step{command(strings.Fields("go run " + args))} }
 
-// e2e runs one test at a time, because at the size of a proof each cluster takes the whole machine.
+// e2e runs one test at a time, because at the size of a soak test each cluster takes the whole machine.
 func e2e(tests ...string) []step {
 	return []step{goTest{packages: []string{"./test/e2e"}, tag: "integration", tests: tests, flags: []string{"-parallel", "1"}}}
 }

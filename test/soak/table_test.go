@@ -62,8 +62,8 @@ func parse(t *testing.T, dir, tag string) source {
 	return s
 }
 
-// staleNames lists the tests, build tags, variables, flags and files that a proof names and the repository does not have.
-func staleNames(t *testing.T, p proof) (stale []string) {
+// staleNames lists the tests, build tags, variables, flags and files that a soak test names and the repository does not have.
+func staleNames(t *testing.T, p soakTest) (stale []string) {
 	var literals []string
 	for _, s := range p.steps {
 		switch s := s.(type) {
@@ -126,7 +126,7 @@ func hasFunction(functions []string, prefix, pattern string) bool {
 }
 
 func TestTableNamesWhatExists(t *testing.T) {
-	for _, p := range proofs() {
+	for _, p := range soakTests() {
 		assert.Empty(t, staleNames(t, p), p.name)
 	}
 }
@@ -134,7 +134,7 @@ func TestTableNamesWhatExists(t *testing.T) {
 func TestStaleNamesAreFound(t *testing.T) {
 	require.ElementsMatch(t, []string{
 		"build tag gone", "tests in ./test/e2e", "test TestFailOver", "benchmark Gone", "argument gone", "argument -lost", "file tools/gone.sh", "variable CMQ_GONE",
-	}, staleNames(t, proof{
+	}, staleNames(t, soakTest{
 		defaults: []string{"CMQ_GONE=1", "CMQ_BENCH_DIR=x"},
 		steps: []step{
 			goTest{packages: []string{"./test/e2e"}, tag: "gone", tests: []string{"TestFailOver"}, benchmarks: []string{"Gone"}},
@@ -146,10 +146,10 @@ func TestStaleNamesAreFound(t *testing.T) {
 
 func TestRowsAreComplete(t *testing.T) {
 	seen := map[string]bool{}
-	for _, p := range proofs() {
+	for _, p := range soakTests() {
 		assert.False(t, seen[p.name], "%s is in the table twice", p.name)
 		seen[p.name] = true
-		assert.NotEmpty(t, p.proves, p.name)
+		assert.NotEmpty(t, p.shows, p.name)
 		assert.NotEmpty(t, p.steps, p.name)
 		assert.True(t, p.takes != "" || p.limit > 0, "%s has neither a duration nor a time limit", p.name)
 		r, err := newRunner(p, nil, io.Discard)
@@ -165,12 +165,12 @@ func markdown() string {
 	var b strings.Builder
 	for _, g := range table {
 		fmt.Fprintf(&b, "\n### %s\n\n| name | what it shows | needs | takes | variables |\n|---|---|---|---|---|\n", g.title)
-		for _, p := range g.proofs {
+		for _, p := range g.soakTests {
 			variables := ""
 			if list := p.variables(); len(list) > 0 {
 				variables = "`" + strings.Join(list, "` `") + "`"
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", p.name, p.proves, strings.Join(p.needs.list(), ", "), p.duration(), variables)
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", p.name, p.shows, strings.Join(p.needs.list(), ", "), p.duration(), variables)
 		}
 	}
 	return b.String() + "\n"

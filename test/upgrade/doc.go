@@ -1,7 +1,7 @@
 // Package upgrade upgrades clusters of real processes as an operator does: one node after the other, under load, from releases 0.1.0 and
 // 0.2.0 to this program, back, and forward again, until the new level is in force. It does the same with two linked sites, one at a time.
 //
-// The tests have the build tag integration. CMQ_UPGRADE_ROUNDS=N asks for the long proof: all nodes go back and forward N times, and
+// The tests have the build tag integration. CMQ_UPGRADE_ROUNDS=N selects the soak test: all nodes go back and forward N times, and
 // the load is not throttled, except in the tests of linked sites.
 //
 // The sources of the releases are in testdata, because a clone or an archive may come without history. They are made by

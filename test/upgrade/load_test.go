@@ -75,10 +75,10 @@ func startLoad(t *testing.T, c *cluster.Cluster) *load {
 	return l
 }
 
-// sendEvery is how often a sender sends, except in the long proof.
+// sendEvery is how often a sender sends, except in the soak test.
 const sendEvery = 200 * time.Millisecond
 
-// pace throttles one sender. It is nil in the long proof.
+// pace throttles one sender. It is nil in the soak test.
 type pace struct{ *time.Ticker }
 
 func newPace(t *testing.T) *pace {

@@ -25,7 +25,7 @@ import (
 // settings make the log segments small, so that some are removed from the log during the test.
 const settings = "storage: {segment_bytes: 1048576, cache_bytes: 1048576}"
 
-// rounds is how often all nodes go back and forward again; 0 unless the long proof is asked for.
+// rounds is how often all nodes go back and forward again; 0 unless the soak test is asked for.
 func rounds(t *testing.T) int { return cluster.Size(t, "CMQ_UPGRADE_ROUNDS", 0) }
 
 // eventually repeats f until it succeeds. Any request can fail while a set elects a leader. Many attempts start a process, so

@@ -23,7 +23,7 @@ import (
 // TestClusterGetsASecret follows the manual to upgrade a cluster of release 0.1.0, to enable and then require TLS between its nodes,
 // and to undo all of that. Programs that use the SDK must see no error.
 func TestClusterGetsASecret(t *testing.T) {
-	if rounds(t) == 0 { // the long proof counts elections, so it must have the machine to itself
+	if rounds(t) == 0 { // the soak test counts elections, so it must have the machine to itself
 		t.Parallel()
 	}
 	released, this := release01.binaries(t)
@@ -107,7 +107,7 @@ func plainLinks(t *testing.T, c *cluster.Cluster, want float64) {
 	}))
 }
 
-// requireNoDisruption checks that do closes no connection between nodes and, in the long proof, that it causes no election.
+// requireNoDisruption checks that do closes no connection between nodes and, in the soak test, that it causes no election.
 func requireNoDisruption(t *testing.T, c *cluster.Cluster, do func()) {
 	figures := func() (lost, terms float64) {
 		for _, n := range c.Nodes {

@@ -168,7 +168,7 @@ func (u *upgrade) finalizeIsRefused(n *cluster.Node, reason string) {
 	})
 }
 
-// goBack takes one node of an upgraded cluster back to the release. In the long proof, all nodes go back and forward several times before.
+// goBack takes one node of an upgraded cluster back to the release. In the soak test, all nodes go back and forward several times before.
 func (u *upgrade) goBack(n *cluster.Node) {
 	for range rounds(u.t) {
 		u.restart(u.released, u.c.Nodes...)

@@ -10,15 +10,15 @@ import (
 
 // group is a section of the table.
 type group struct {
-	title  string
-	proofs []proof
+	title     string
+	soakTests []soakTest
 }
 
-// proof is a row of the table.
-type proof struct {
-	name   string
-	proves string
-	needs  needs
+// soakTest is a row of the table.
+type soakTest struct {
+	name  string
+	shows string
+	needs needs
 	// takes is the duration that was seen on two cores with the default sizes. It is empty if nobody has recorded one.
 	takes string
 	// limit is the time limit of each command, or 0 for none. The variable TIME_LIMIT overrides it.
@@ -28,21 +28,21 @@ type proof struct {
 	steps    []step
 }
 
-// step is a part of a proof. It returns nil only if it ran and passed.
+// step is a part of a soak test. It returns nil only if it ran and passed.
 type step interface {
 	run(ctx context.Context, r *runner) error
 }
 
-// proofs returns the rows of all groups.
-func proofs() (all []proof) {
+// soakTests returns the rows of all groups.
+func soakTests() (all []soakTest) {
 	for _, g := range table {
-		all = append(all, g.proofs...)
+		all = append(all, g.soakTests...)
 	}
 	return all
 }
 
-// duration says how long the proof takes.
-func (p proof) duration() string {
+// duration says how long the soak test takes.
+func (p soakTest) duration() string {
 	if p.takes != "" {
 		return p.takes
 	}
@@ -50,7 +50,7 @@ func (p proof) duration() string {
 }
 
 // variables returns the defaults that a caller is meant to override: all except those whose value refers to another variable.
-func (p proof) variables() (list []string) {
+func (p soakTest) variables() (list []string) {
 	for _, d := range p.defaults {
 		if !strings.Contains(d, "$") {
 			list = append(list, d)
@@ -63,8 +63,8 @@ func (p proof) variables() (list []string) {
 func printTable(out io.Writer) {
 	for _, g := range table {
 		fmt.Fprintf(out, "%s\n\n", g.title)
-		for _, p := range g.proofs {
-			fmt.Fprintf(out, "  %-16s %s\n", p.name, p.proves)
+		for _, p := range g.soakTests {
+			fmt.Fprintf(out, "  %-16s %s\n", p.name, p.shows)
 			details := "takes " + p.duration()
 			if list := p.needs.list(); len(list) > 0 {
 				details += "; needs " + strings.Join(list, ", ")
@@ -76,5 +76,5 @@ func printTable(out io.Writer) {
 		}
 		fmt.Fprintln(out)
 	}
-	fmt.Fprintln(out, "Run a proof with: make soak NAME=<name> [VARIABLE=value ...]")
+	fmt.Fprintln(out, "Run a soak test with: make soak NAME=<name> [VARIABLE=value ...]")
 }
