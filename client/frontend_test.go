@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"testing"
 	"time"
@@ -19,13 +20,30 @@ import (
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
 	"github.com/opencmq/cmq/internal/frontend/frontendtest"
+	"github.com/opencmq/cmq/test/memnet"
 )
 
 // startFrontends runs the server's HTTP and TCP front ends on loopback addresses, with an in-memory backend, and returns the HTTP
 // endpoint.
 func startFrontends(t *testing.T) string {
+	return startFrontendsOn(t, func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) })
+}
+
+// newClientInMemory starts the front ends on an in-memory network, and returns a client for them. A test on virtual time needs that, because
+// the clock of testing/synctest stands still while a goroutine waits for a real socket.
+func newClientInMemory(t *testing.T, opts ...client.Option) *client.Client {
+	network := &memnet.Network{Buffer: 256 << 10}
+	overHTTP := client.WithHTTPClient(&http.Client{Transport: &http.Transport{DialContext: network.Dial}})
+	overTCP := client.WithDialer(func(ctx context.Context, addr string) (net.Conn, error) { return network.Dial(ctx, "tcp", addr) })
+	return newClient(t, startFrontendsOn(t, network.Listen), append([]client.Option{overHTTP, overTCP}, opts...)...)
+}
+
+// startFrontendsOn is startFrontends with another function for opening the listeners.
+func startFrontendsOn(t *testing.T, listen func(addr string) (net.Listener, error)) string {
 	backend := frontendtest.New(t, clock.Real())
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := listen("127.0.0.1:0")
+	require.NoError(t, err)
+	httpListener, err := listen("127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, backend.Meta.PutNode(t.Context(), api.Node{ID: frontendtest.Node, TCP: listener.Addr().String()}))
 	log, keys := slog.New(slog.DiscardHandler), frontendtest.OneKey(testID, testKey, "me")
@@ -33,7 +51,9 @@ func startFrontends(t *testing.T) string {
 	tcp := cmqtcp.New(cmqtcp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Producers: producers, Logger: log})
 	served := make(chan error, 1)
 	go func() { served <- tcp.Serve(listener) }()
-	srv := httptest.NewServer(cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Logger: log}))
+	handler := cmqhttp.New(cmqhttp.Config{Backend: frontend.NewBackend(backend), Keys: keys, Logger: log})
+	srv := &httptest.Server{Listener: httpListener, Config: &http.Server{Handler: handler}}
+	srv.Start()
 	t.Cleanup(func() {
 		srv.Close()
 		listener.Close()

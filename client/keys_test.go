@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -24,6 +25,16 @@ func overBothProtocols(t *testing.T, f func(t *testing.T, c *client.Client)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f(t, newClient(t, startFrontends(t), opts...))
+		})
+	}
+}
+
+// overBothProtocolsInVirtualTime is overBothProtocols for tests in which a lock must not expire merely because the machine is busy.
+func overBothProtocolsInVirtualTime(t *testing.T, f func(t *testing.T, c *client.Client)) {
+	for name, opts := range map[string][]client.Option{"HTTP": nil, "TCP": {client.WithTCP()}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) { f(t, newClientInMemory(t, opts...)) })
 		})
 	}
 }
@@ -166,7 +177,7 @@ func TestGroupsStayInOrderFromProducerToConsumer(t *testing.T) {
 
 func groupsStayInOrder(t *testing.T, shards int) {
 	const groups, perGroup = 12, 25
-	overBothProtocols(t, func(t *testing.T, c *client.Client) {
+	overBothProtocolsInVirtualTime(t, func(t *testing.T, c *client.Client) {
 		q := createQueue(t, c, "q", client.Settings{FIFO: new(true), Shards: &shards, VisibilityTimeout: new(2 * time.Second)})
 		p := q.NewProducer(client.ProducerOptions{Once: true})
 		want := make(map[string][]string)

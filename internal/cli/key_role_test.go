@@ -15,6 +15,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/app"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/exit"
+	"github.com/opencmq/cmq/test/loopback"
 )
 
 // TestOnlyKeysOfAdministratorsPreventRunningAsOperator runs commands with a key in the environment that the endpoint does not confirm.
@@ -48,9 +49,9 @@ func TestOnlyKeysOfAdministratorsPreventRunningAsOperator(t *testing.T) {
 		notice := "running as an operator on node 1 of cluster"
 		throttling := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "over quota", http.StatusTooManyRequests) }))
 		defer throttling.Close()
-		closed := httptest.NewServer(nil)
-		closed.Close()
-		up, down := "http://"+p.HTTP, closed.URL
+		unused, err := loopback.Reserve()
+		require.NoError(t, err)
+		up, down := "http://"+p.HTTP, "http://"+unused
 
 		for _, line := range []string{"account create shop", "account create other", "user create lead --account shop", "user create app --account shop"} {
 			operator(line)

@@ -27,6 +27,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/delivery/push"
 	"github.com/opencmq/cmq/internal/delivery/push/guard"
+	testloopback "github.com/opencmq/cmq/test/loopback"
 )
 
 var published = time.Unix(1_700_000_000, 123_000_000)
@@ -241,11 +242,13 @@ func TestAddressesThatAreRefused(t *testing.T) {
 func TestUserInfoIsSentButNotLogged(t *testing.T) {
 	auth := make(chan string, 1)
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { auth <- r.Header.Get("Authorization") }))
+	defer s.Close()
 	host := s.Listener.Addr().String()
 	require.NoError(t, NewEndpoints(loopback(t, 0)).Deliver(t.Context(), delivery("http://shop:hunter2@"+host+"/", api.FormatSimplified)))
 	require.Equal(t, "Basic c2hvcDpodW50ZXIy", <-auth)
-	s.Close()
-	for _, endpoint := range []string{"http://shop:hunter2@" + host + "/", "http://shop:hunter2@exa mple/", "http://shop:hunter2@127.1/", "ftp://shop:hunter2@example.com/"} {
+	unused, err := testloopback.Reserve()
+	require.NoError(t, err)
+	for _, endpoint := range []string{"http://shop:hunter2@" + unused + "/", "http://shop:hunter2@exa mple/", "http://shop:hunter2@127.1/", "ftp://shop:hunter2@example.com/"} {
 		f := failureOf(t, loopback(t, 0), endpoint)
 		require.NotContains(t, f.Error(), "hunter2")
 		require.NotContains(t, f.Error(), "shop")
