@@ -492,11 +492,10 @@ func badCalls(all []source) (findings []string) {
 		core := pure(s.dir()) && !s.test
 		test := s.test || strings.HasPrefix(s.name, "test/")
 		ast.Inspect(s.file, func(n ast.Node) bool {
+			if test && !virtual[s.dir()] && s.name != mayLetTimePass && slices.ContainsFunc(statements(n), isBareWait) {
+				findings = append(findings, s.name+": waits for time.After in real time; wait for an event, or use testing/synctest")
+			}
 			switch n := n.(type) {
-			case *ast.BlockStmt:
-				if test && !virtual[s.dir()] && s.name != mayLetTimePass && slices.ContainsFunc(n.List, isBareWait) {
-					findings = append(findings, s.name+": waits for time.After in real time; wait for an event, or use testing/synctest")
-				}
 			case *ast.GoStmt:
 				if core {
 					findings = append(findings, s.name+": starts a goroutine, but the core is a function")
@@ -518,6 +517,19 @@ func badCalls(all []source) (findings []string) {
 		})
 	}
 	return findings
+}
+
+// statements returns the statements of a block, or of one case of a switch or select. It returns nil for other nodes.
+func statements(n ast.Node) []ast.Stmt {
+	switch n := n.(type) {
+	case *ast.BlockStmt:
+		return n.List
+	case *ast.CaseClause:
+		return n.Body
+	case *ast.CommClause:
+		return n.Body
+	}
+	return nil
 }
 
 // isBareWait reports whether the statement is <-time.After(...), which is time.Sleep by another name.
@@ -628,6 +640,9 @@ func TestChecksFindViolations(t *testing.T) {
 	write("internal/node/a.go", "// Package node knows everything except the simulator and this is about that.\npackage node\nimport _ \""+module+"internal/sim\"\nimport _ \""+module+"internal/engine\"\n")
 	write("test/faults/a.go", "// Package faults skips a test, which no package of the project may do.\npackage faults\nfunc f() { t.Skipf(`no`) }\n")
 	write("test/faults/a_test.go", "package faults\nfunc g() { <-time.After(1) }\n")
+	write("test/faults/switch_test.go", "package faults\nfunc g() { switch { default: <-time.After(1) } }\n")
+	write("test/faults/select_test.go", "package faults\nfunc g() { select { case <-c: <-time.After(1) } }\n")
+	write("test/faults/timeout_test.go", "package faults\nfunc g() { select { case <-c: ; case <-time.After(1): } }\n")
 	write("internal/node/a_test.go", "package node\nimport \"testing/synctest\"\nfunc g() { <-time.After(1) }\n")
 	write("internal/delivery/dispatch/a.go", "// Package dispatch compares what may come from another node with the catalogue's own.\npackage dispatch\nvar _ = r.Errors[0] == api.ErrHeapFull\n")
 	write("internal/strange/a.go", "// Package strange is not in the table and so has no place in the order.\npackage strange\n")
@@ -646,6 +661,8 @@ func TestChecksFindViolations(t *testing.T) {
 		"internal/core/queue/a.go: calls time.Now, but the core is a function",
 		"internal/core/queue/a_test.go: calls time.Sleep; tests wait for events and are never skipped",
 		"test/faults/a_test.go: waits for time.After in real time; wait for an event, or use testing/synctest",
+		"test/faults/switch_test.go: waits for time.After in real time; wait for an event, or use testing/synctest",
+		"test/faults/select_test.go: waits for time.After in real time; wait for an event, or use testing/synctest",
 		"test/faults/a.go: calls t.Skipf; tests wait for events and are never skipped",
 	}, badCalls(all))
 	require.Equal(t, []string{"internal/delivery/dispatch/a.go: compares with api.ErrHeapFull by address; use Is"}, badComparisons(all))
