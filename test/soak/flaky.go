@@ -28,7 +28,7 @@ var suites = map[string]suite{
 	"short":       {test: goTest{flags: []string{"-short", "-p", strconv.Itoa(runtime.NumCPU() + 1), "-parallel", "4"}}},
 	"full":        {},
 	"race":        {goTest{race: true, flags: []string{"-short"}}, needs{programs: compiler}},
-	"integration": {goTest{tag: "integration", flags: []string{"-p", "4", "-parallel", "6"}}, needs{programs: sdkTools}},
+	"integration": {goTest{tag: "integration", flags: []string{"-p", "4", "-parallel", "6"}}, needs{programs: integrationTools}},
 }
 
 // flaky is a step that runs a suite RUNS times while it keeps BUSY cores busy, and reports how often each test failed.

@@ -20,7 +20,7 @@ var (
 	// makeWord matches the word "make" and the word after it.
 	makeWord = regexp.MustCompile(`\bmake ([a-z][a-z0-9-]*)`)
 	// asCommand matches the text before "make" where it is certainly the program: in backticks, after a variable, or in a script or block of code.
-	asCommand = regexp.MustCompile("(`|\\b[A-Z_]+=\\S+ |^ {4,}|^\\s*(\\$|exec) |&& |\\brun:? |\\bRun:? )$")
+	asCommand    = regexp.MustCompile("(`|\\b[A-Z_]+=\\S+ |^ {4,}|^\\s*(\\$|exec) |&& |\\brun:? |\\bRun:? )$")
 	soakTestName = regexp.MustCompile("(?:soak |`)NAME=([a-z][a-z0-9-]*)")
 )
 
