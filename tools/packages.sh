@@ -21,6 +21,14 @@ shortened_tests() {
   ' "$1"/*_test.go
 }
 
+# Sorts lines of the form "PACKAGE DIRECTORY" by the size of the directory's test files, largest first. go test starts packages in the given
+# order, and a slow package that starts last leaves the other cores idle.
+largest_first() {
+  while read -r package dir; do
+    echo "$(($(cat "$dir"/*_test.go | wc -c))) $package $dir"
+  done | sort -rn | cut -d ' ' -f 2-
+}
+
 tier=${1:-}
 case $tier in
   full | some-full | shortened) tags=integration ;;
@@ -28,7 +36,7 @@ case $tier in
   *) echo "usage: $0 full|some-full|shortened|race|some-race" >&2; exit 2 ;;
 esac
 
-selection=$(${GO:-go} list -tags "$tags" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' ./... | while read -r package dir; do
+selection=$(${GO:-go} list -tags "$tags" -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' ./... | largest_first | while read -r package dir; do
   tests=$(shortened_tests "$dir") || exit
   if [ "$tier" = full ] && [ "$tests" = all ]; then echo "$package"; fi
   if [ "$tier" = some-full ] && [ "${tests:-all}" != all ]; then echo "$package"; fi
