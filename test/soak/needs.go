@@ -23,9 +23,15 @@ type needs struct {
 
 // program is a program that must be installed.
 type program struct {
-	name   string // looked up in the PATH, unless it is a path
-	debian string // the Debian packages to install, separated by spaces
-	source string // where to get the program if Debian has no package
+	name      string // looked up in the PATH, unless it is a path
+	otherPath string // if not empty, a place outside the PATH where the tests look too
+	debian    string // the Debian packages to install, separated by spaces
+	source    string // where to get the program if Debian has no package
+}
+
+func isExecutable(nameOrPath string) bool {
+	_, err := exec.LookPath(nameOrPath)
+	return err == nil
 }
 
 // file is a file or device that must exist.
@@ -73,7 +79,7 @@ func (n needs) check(r *runner) error {
 		problems = append(problems, `it needs root. Run: sudo env "PATH=$PATH" make soak NAME=`+r.soakTest.name)
 	}
 	for _, p := range n.programs {
-		if _, err := exec.LookPath(p.name); err == nil {
+		if isExecutable(p.name) || isExecutable(p.otherPath) {
 			continue
 		}
 		if p.debian == "" {

@@ -82,6 +82,7 @@ func TestAllUnmetNeedsAreReported(t *testing.T) {
 
 	r.uid = 0
 	require.NoError(t, needs{root: true, programs: []program{{name: "sh"}}, files: []file{{pattern: dir}}, disk: testDisk(1e-9, "")}.check(r))
+	require.NoError(t, needs{programs: []program{{name: "not-in-the-path", otherPath: "/bin/sh"}}}.check(r))
 }
 
 // The background process of the script ignores SIGINT. On Linux it also has a process group of its own, like the nodes of test/cluster.

@@ -166,7 +166,7 @@ var table = []group{
 		},
 		{
 			name: "sqs-celery", shows: "Celery runs all of 20,000 tasks while the leader is killed every 10 s; counts the duplicates",
-			needs: needs{programs: []program{micromamba, haproxy}}, takes: "6 min", limit: time.Hour,
+			needs: needs{programs: []program{micromamba, {name: "/usr/sbin/haproxy", debian: "haproxy"}}}, takes: "6 min", limit: time.Hour,
 			defaults: []string{sqsClientsDir, "CMQ_CELERY_TASKS=20000", "CMQ_CELERY_KILL_SECONDS=10"}, steps: sqsClients("TestCeleryThroughFailover"),
 		},
 		{
@@ -375,12 +375,11 @@ var table = []group{
 var (
 	quiet    = needs{quiet: true}
 	compiler = []program{{name: "gcc", debian: "gcc libc6-dev"}} // for the race detector
-	haproxy  = program{name: "/usr/sbin/haproxy", debian: "haproxy"}
 
 	// integrationTools are the programs that test/compat and test/proxy run.
 	integrationTools = []program{
 		{name: "node", debian: "nodejs"}, {name: "npm", debian: "npm"}, {name: "curl", debian: "curl"}, {name: "openssl", debian: "openssl"},
-		haproxy, {name: "/usr/sbin/nginx", debian: "nginx"},
+		{name: "haproxy", otherPath: "/usr/sbin/haproxy", debian: "haproxy"}, {name: "nginx", otherPath: "/usr/sbin/nginx", debian: "nginx"},
 	}
 
 	// faultNeeds are the requirements of every test in test/faults and test/sites.
