@@ -57,7 +57,7 @@ func bindGet[Response any](s *Server, e adminapi.Get[Response], handler func(con
 	s.bind(binding{e.Route, func(w http.ResponseWriter, r *http.Request, _ []byte) {
 		response, err := handler(r.Context(), declaredParams(&e.Route, r))
 		s.auth.auditForbidden(r.Context(), &e.Route, err)
-		writeResponse(w, &e.Route, response, err)
+		writeResponse(w, r, &e.Route, response, err)
 	}})
 }
 
@@ -81,7 +81,7 @@ func bindPostWithQuery[Request, Response any](
 		for _, text := range w.Header().Values(adminapi.WarningHeader) {
 			s.node.Log.Warn("an operator was warned", "warning", text)
 		}
-		writeResponse(w, &e.Route, response, err)
+		writeResponse(w, r, &e.Route, response, err)
 	}})
 }
 
@@ -130,10 +130,13 @@ func declaredParams(route *adminapi.Route, r *http.Request) url.Values {
 }
 
 // writeResponse writes the result of a handler. Errors of writing are ignored, because they only mean that the client has disconnected.
-func writeResponse(w http.ResponseWriter, route *adminapi.Route, response any, err error) {
+func writeResponse(w http.ResponseWriter, r *http.Request, route *adminapi.Route, response any, err error) {
 	if err != nil && adminapi.ResponseCode(err) != route.NegativeResult {
 		writeError(w, err)
 		return
+	}
+	if mayBeRelease02(r) {
+		response = hideNewMetrics(response)
 	}
 	body, isRaw := response.([]byte)
 	if isRaw {

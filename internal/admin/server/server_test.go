@@ -99,7 +99,7 @@ func TestErrorResponsesHaveACodeAndTheReleasedBody(t *testing.T) {
 
 func TestNegativeResultKeepsItsJSONBody(t *testing.T) {
 	w := httptest.NewRecorder()
-	writeResponse(w, &adminapi.FinalizeUpgrade.Route, adminapi.Levels{Waits: []string{"node 2"}}, adminapi.Errorf(adminapi.CodeUpgradeBlocked, "node 2"))
+	writeResponse(w, httptest.NewRequest(http.MethodPost, "/", nil), &adminapi.FinalizeUpgrade.Route, adminapi.Levels{Waits: []string{"node 2"}}, adminapi.Errorf(adminapi.CodeUpgradeBlocked, "node 2"))
 	require.Equal(t, http.StatusConflict, w.Code)
 	require.Contains(t, w.Body.String(), `"waits":["node 2"]`)
 }

@@ -27,6 +27,10 @@ const (
 	maxResponseBytes = 64 << 20
 )
 
+// UserAgent is the User-Agent of a Client's requests. It names the program's feature level, so that a node of a later release can omit values
+// that this program cannot decode.
+var UserAgent = fmt.Sprintf("cmq (feature level %d)", api.NewestLevel)
+
 // Client calls the admin API of one node. The methods Call and Stream of the endpoints take it:
 //
 //	keys, err := adminapi.ListKeys.Call(ctx, client, nil)
@@ -181,6 +185,7 @@ func (c *Client) newRequest(ctx context.Context, route *Route, query url.Values,
 	if err != nil {
 		return nil, err
 	}
+	request.Header.Set("User-Agent", UserAgent)
 	if c.Credentials.ID == "" {
 		request.URL.RawQuery = query.Encode()
 		return request, nil

@@ -59,6 +59,12 @@ the keys of accounts there.
 A node accepts each signature once, and a request body of at most 64 KiB. It ignores unknown query parameters, so a random parameter can make the
 signatures of two equal requests differ.
 
+## Programs in Go
+
+Set the header 'User-Agent' to any value of your own. A node assumes that a request with Go's default value, 'Go-http-client/…', comes from the
+command line of release 0.2.0, which cannot decode the names of later metrics such as 'failing'. In responses to such a request, alarms and rules
+for these metrics have an empty 'metric', and the history omits their series.
+
 ## Response headers
 
 | Header | Meaning |
