@@ -33,10 +33,12 @@ func newestMetadata(states []*adminapi.State, match func(*adminapi.State) bool) 
 	return newest
 }
 
-// featuresOfLevel lists the features that each feature level enables. A level without an entry enables none.
+// featuresOfLevel lists the features that each feature level enables.
 var featuresOfLevel = map[api.Level]string{
 	api.Level2: "backups of the running cluster, alarms, history, audit, usage, traces, encryption of stored secrets, changes of access keys, accounts " +
 		"and users, adding and replacing nodes, placement by zone, moves of queues, a second site, message headers, redrive and other jobs",
+	api.Level3: "FIFO queues, message groups, deduplication, default delays of queues, some features of Amazon SQS, Amazon SNS, filter policies, " +
+		"account administrators, the alarm for failing endpoints, detection of a site that starts from an older copy",
 }
 
 // judgeUpgrade reports an upgrade that is not finalized.
@@ -48,16 +50,10 @@ func judgeUpgrade(states []*adminapi.State) []Finding {
 	u := s.Upgrade
 	var features []string
 	for level := u.Level + 1; level <= u.Newest; level++ {
-		if text := featuresOfLevel[level]; text != "" {
-			features = append(features, text)
-		}
+		features = append(features, featuresOfLevel[level])
 	}
 	means := fmt.Sprintf("Each node can still be rolled back to release %s. ", u.Level.Release())
-	if len(features) == 0 {
-		means += "The new feature level enables no additional features."
-	} else {
-		means += "These features are not available until the upgrade is finalized: " + strings.Join(features, ", ") + "."
-	}
+	means += "These features are not available until the upgrade is finalized: " + strings.Join(features, ", ") + "."
 	do := "When you no longer need to roll back, run: cmq cluster version --finalize."
 	if len(u.Waits) > 0 {
 		do = sentence(strings.Join(u.Waits, "; ")) + " Then run: cmq cluster version --finalize."

@@ -32,7 +32,7 @@ func TestMissingProtectionsAreListed(t *testing.T) {
 		what, means, do string // if what is empty, no notice is expected
 	}{
 		"upgrade from level 1": {upgrade(1), "not finalized: the cluster uses feature level 1", "backups of the running cluster, alarms", "cmq cluster version --finalize"},
-		"upgrade from level 2": {upgrade(2), "not finalized: the cluster uses feature level 2", "release 0.2.0. The new feature level enables no additional features", "cmq cluster version --finalize"},
+		"upgrade from level 2": {upgrade(2), "not finalized: the cluster uses feature level 2", "release 0.2.0. These features are not available until the upgrade is finalized: FIFO queues", "cmq cluster version --finalize"},
 		"no node can encrypt at level 1": {func(s *adminapi.State) {
 			upgrade(1)(s)
 			s.Encryption = &adminapi.EncryptionStatus{Key: "k", Plaintext: 1, Without: []api.NodeID{1, 2, 3}}
@@ -82,4 +82,10 @@ func TestRefusedSecretFileIsAFinding(t *testing.T) {
 	s := healthyState()
 	s.Encryption = &adminapi.EncryptionStatus{RefusedReload: "Run cmq cluster reseal"}
 	requireOneFinding(t, Judge(Health{}, Health{}, s), Warning, "Run cmq cluster reseal", "After a restart")
+}
+
+func TestEveryLevelListsItsFeatures(t *testing.T) {
+	for level := api.Level2; level <= api.NewestLevel; level++ {
+		require.NotEmpty(t, featuresOfLevel[level], "level %d", level)
+	}
 }
