@@ -24,7 +24,7 @@ func TestRunbookUpgrade(t *testing.T) {
 	c.CreateQueue(t.Context(), "orders")
 	c.SendOnce("orders", "order 1")
 	r := cluster.OpenRunbook(t, "upgrade.md", *update)
-	r.Place("/backup/cmq", filepath.Join(t.TempDir(), "backup"))
+	r.Place("/backup/before-upgrade", filepath.Join(t.TempDir(), "backup"))
 	require.NoError(t, os.Symlink(this, filepath.Join(r.Dir, "cmq-new")))
 	for _, n := range c.Nodes { // each machine has its own program file, which the runbook replaces
 		n.Binary = filepath.Join(t.TempDir(), "cmq")
