@@ -51,9 +51,9 @@ curl http://127.0.0.1:7673/cluster/nodes
 | public | Every caller that reaches the admin address. Public endpoints change nothing, and return no secrets and no message bodies. |
 | operator | Callers that [sign the request](../operate/security.md#for-programs), and [some local callers](../operate/security.md#operators). |
 | account admin | Operators, and [account administrators](../operate/account-admin.md), who see and change only their own account. |
-| any key | Operators, and every valid key of an account. Only operators and administrators can ask about another user's permissions. |
+| any key | Operators, and every valid key of an account. Only operators and administrators can ask about the permissions of another user. |
 
-A node's HTTP address for clients also serves the endpoints with the access 'account admin' or 'any key', below the path '/cmq-admin'. It accepts only
+The HTTP address for clients also serves the endpoints with the access 'account admin' or 'any key', below the path '/cmq-admin'. It accepts only
 the keys of accounts there.
 
 A node accepts each signature once, and a request body of at most 64 KiB. It ignores unknown query parameters, so a random parameter can make the
@@ -61,9 +61,9 @@ signatures of two equal requests differ.
 
 ## Programs in Go
 
-Set the header 'User-Agent' to any value of your own. A node assumes that a request with Go's default value, 'Go-http-client/…', comes from the
-command line of release 0.2.0, which cannot decode the names of later metrics such as 'failing'. In responses to such a request, alarms and rules
-for these metrics have an empty 'metric', and the history omits their series.
+Set the header 'User-Agent' to any value of your own. A node assumes that a request with the default value of the Go HTTP client, 'Go-http-client/…',
+comes from the command line of release 0.2.0, which cannot decode the names of later metrics such as 'failing'. In responses to such a request, alarms
+and rules for these metrics have an empty 'metric', and the history omits their series.
 
 ## Response headers
 

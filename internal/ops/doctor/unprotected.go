@@ -37,8 +37,9 @@ func newestMetadata(states []*adminapi.State, match func(*adminapi.State) bool) 
 var featuresOfLevel = map[api.Level]string{
 	api.Level2: "backups of the running cluster, alarms, history, audit, usage, traces, encryption of stored secrets, changes of access keys, accounts " +
 		"and users, adding and replacing nodes, placement by zone, moves of queues, a second site, message headers, redrive and other jobs",
-	api.Level3: "FIFO queues, message groups, deduplication, default delays of queues, some features of Amazon SQS, Amazon SNS, filter policies, " +
-		"account administrators, the alarm for failing endpoints, detection of a site that starts from an older copy",
+	api.Level3: "FIFO queues, message groups, priorities, deduplication, default delays of queues, some features of Amazon SQS, Amazon SNS, " +
+		"filter policies, grouping and resending of dead letters, account administrators, the alarm for failing endpoints, encryption of subscription " +
+		"URLs, and more protections for two sites",
 }
 
 // judgeUpgrade reports an upgrade that is not finalized.
