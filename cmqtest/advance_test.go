@@ -14,6 +14,7 @@ import (
 
 	"github.com/opencmq/cmq/client"
 	"github.com/opencmq/cmq/cmqtest"
+	"github.com/opencmq/cmq/test/tier"
 )
 
 // lifeOfAMessage takes a message through a delay of 90 days, a lock of 12 hours, a dead-letter queue and its expiry after 15 days.
@@ -156,6 +157,29 @@ func TestAdvanceRetriesPushDeliveries(t *testing.T) {
 	require.EqualValues(t, 4, attempts.Load(), "the first attempt and three retries")
 	require.Equal(t, counts{ready: 1}, countsOf(t, dead))
 	require.Equal(t, counts{ready: 4}, countsOf(t, log))
+}
+
+// A push worker can start before the shard of its new subscription is open. Advance must wait for the worker's next receive. The test
+// repeats the steps, because that order is rare.
+func TestAdvanceWaitsForTheFirstPushOfANewSubscription(t *testing.T) {
+	t.Parallel()
+	srv := cmqtest.Start(t)
+	c := srv.Client()
+	var pushes atomic.Int32
+	endpoint := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { pushes.Add(1) }))
+	defer endpoint.Close()
+	_, err := c.CreateTopic(t.Context(), "events", client.TopicSettings{})
+	require.NoError(t, err)
+	topic := c.Topic("events")
+	for i := range tier.Size(100, 2000) {
+		_, err = topic.Subscribe(t.Context(), "s", client.Subscription{Protocol: client.ToHTTP, Endpoint: endpoint.URL})
+		require.NoError(t, err)
+		_, err = topic.Publish(t.Context(), "event", client.PublishOptions{})
+		require.NoError(t, err)
+		srv.Advance(0)
+		require.EqualValues(t, i+1, pushes.Load())
+		require.NoError(t, topic.Unsubscribe(t.Context(), "s"))
+	}
 }
 
 func TestAdvanceSendsAllStatusQueries(t *testing.T) {

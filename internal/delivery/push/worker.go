@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -54,7 +53,7 @@ func (c *worker) run() {
 		step := c.scheduler.Next(clock.Instant(c.d.cfg.Clock))
 		c.mu.Unlock()
 		if step.Ask.Call == nil {
-			c.pause(step.Until)
+			c.pause(step)
 			continue
 		}
 		if step.Ask.Wait() > 0 {
@@ -90,12 +89,15 @@ func (c *worker) startAttempts(reply *api.Reply, err error) {
 	}
 }
 
-// pause waits for a change, but at most until the given time if that is not zero.
-func (c *worker) pause(until time.Time) {
-	if until.IsZero() {
+// pause waits for a change, but at most until step.Until if that is not zero.
+func (c *worker) pause(step scheduler.Step) {
+	switch left := clock.Until(c.d.cfg.Clock, step.Until); {
+	case step.Until.IsZero():
 		c.task.WaitFor(c.ctx, c.wake)
-	} else {
-		c.task.Wait(c.ctx, clock.Until(c.d.cfg.Clock, until), c.wake)
+	case step.ShardOpening: // the task keeps running, so that a test server waits for the delivery of messages that arrive meanwhile
+		clock.Wait(c.ctx, c.d.cfg.Clock, left, c.wake)
+	default:
+		c.task.Wait(c.ctx, left, c.wake)
 	}
 }
 

@@ -51,6 +51,8 @@ type Scheduler struct {
 	asked         permit    // the permit of the receive in progress
 	notBefore     time.Time // no receive is sent before this time
 	backoff       time.Duration
+	shardFound    bool // the shard has answered a request
+	shardOpening  bool // see Step.ShardOpening
 }
 
 // New returns the Scheduler for a subscription of the topic t, whose set this node has begun to lead.
@@ -86,6 +88,10 @@ func (c *Scheduler) CircuitOpen() bool { return c.flow.open }
 type Step struct {
 	Ask   api.Request // without a Call: wait
 	Until time.Time   // the latest end of the wait; zero: wait until an attempt ends or the subscription changes
+
+	// ShardOpening is true for a wait while no request has found the shard yet. The metadata has a new subscription shortly before its
+	// shard is opened, so messages may arrive during this wait. It is false once the shard has been missing for several seconds.
+	ShardOpening bool
 }
 
 // Next returns the next action. The caller must pass the reply to a request to Answered before it calls Next again. It may end a
@@ -95,7 +101,7 @@ func (c *Scheduler) Next(now time.Time) Step {
 		return Step{Ask: api.Request{Shard: c.shard, Call: &api.Status{}}}
 	}
 	if now.Before(c.notBefore) {
-		return Step{Until: c.notBefore}
+		return Step{Until: c.notBefore, ShardOpening: c.shardOpening}
 	}
 	c.asked = c.flow.next(now)
 	if c.asked.n == 0 {
@@ -111,6 +117,8 @@ func (c *Scheduler) Next(now time.Time) Step {
 // Answered takes the reply to the request from Next, or its error, and returns the attempts to start. The caller passes an error in
 // the reply as err.
 func (c *Scheduler) Answered(now time.Time, reply *api.Reply, err error) []*Attempt {
+	c.shardFound = c.shardFound || err == nil
+	c.shardOpening = !c.shardFound && errors.Is(err, api.ErrQueueNotExist) && c.backoff < maxBackoff
 	switch {
 	case !c.checkedStatus:
 		c.checkedStatus = true

@@ -225,6 +225,25 @@ func TestPausesOfReceiving(t *testing.T) {
 	require.Equal(t, Step{Until: now.Add(minBackoff)}, c.Next(now), "a reply begins the pauses anew")
 }
 
+func TestMissingShardCountsAsOpeningOnlyAtFirst(t *testing.T) {
+	deleted := begun(t, subscription())
+	require.NotNil(t, deleted.Next(start).Ask.Call)
+	deleted.Answered(start, nil, api.ErrQueueNotExist)
+	require.Equal(t, Step{Until: start.Add(minBackoff)}, deleted.Next(start), "the shard has been open before")
+
+	c, now := New(new(api.Topic), subscription()), start
+	require.Equal(t, api.KindStatus, c.Next(now).Ask.Call.Kind())
+	c.Answered(now, nil, api.ErrQueueNotExist)
+	var opening []bool
+	for range 9 {
+		require.NotNil(t, c.Next(now).Ask.Call)
+		c.Answered(now, nil, api.ErrQueueNotExist)
+		step := c.Next(now)
+		opening, now = append(opening, step.ShardOpening), step.Until
+	}
+	require.Equal(t, []bool{true, true, true, true, true, true, true, false, false}, opening)
+}
+
 func TestStandbySchedulerRetriesSoon(t *testing.T) {
 	c, now := begun(t, subscription()), start
 	for range 10 {
