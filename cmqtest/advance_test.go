@@ -182,6 +182,22 @@ func TestAdvanceWaitsForTheFirstPushOfANewSubscription(t *testing.T) {
 	}
 }
 
+func TestAdvanceWaitsForTheTransferToAQueueThatWasMissing(t *testing.T) {
+	t.Parallel()
+	srv := cmqtest.Start(t)
+	c := srv.Client()
+	topic := subscribe(t, c, client.Subscription{Protocol: client.ToQueue, Endpoint: "late"})
+	for range tier.Size(3, 30) {
+		_, err := topic.Publish(t.Context(), "event", client.PublishOptions{})
+		require.NoError(t, err)
+		srv.Advance(0)
+		late := createQueue(t, c, "late", client.Settings{})
+		srv.Advance(0)
+		require.Equal(t, counts{ready: 1}, countsOf(t, late))
+		require.NoError(t, c.DeleteQueue(t.Context(), "late"))
+	}
+}
+
 func TestAdvanceSendsAllStatusQueries(t *testing.T) {
 	t.Parallel()
 	srv := cmqtest.Start(t)

@@ -16,9 +16,10 @@ type Task struct {
 	offset *Offset // nil for other clocks
 
 	// offset.mu guards the remaining fields.
-	state taskState
-	until time.Duration // the end of the sleep
-	key   uint64        // see Block
+	state   taskState
+	until   time.Duration   // the end of the sleep
+	key     uint64          // see Block
+	watched <-chan struct{} // see Watch
 }
 
 type taskState uint8
@@ -106,6 +107,22 @@ func (t *Task) Wake(event chan<- struct{}) {
 	select {
 	case event <- struct{}{}:
 	default:
+	}
+}
+
+// Watch makes the task count as running, even while it sleeps, as soon as the channel is closed. Use it if a closed channel gives the task
+// new work. Watch(nil) ends that.
+func (t *Task) Watch(channel <-chan struct{}) {
+	t.update(func() { t.watched = channel })
+}
+
+// watchedIsClosed reports whether the channel of Watch is closed. The caller holds offset.mu.
+func (t *Task) watchedIsClosed() bool {
+	select {
+	case <-t.watched:
+		return true
+	default:
+		return false
 	}
 }
 

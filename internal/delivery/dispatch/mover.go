@@ -188,6 +188,8 @@ func (m *Mover) backOff(j *job, step transfer.Step) (changedEarly bool) {
 	if !step.WakeOnChange {
 		changed = nil
 	}
+	j.task.Watch(changed)
+	defer j.task.Watch(nil)
 	j.task.Wait(m.ctx, step.MinBackoff, nil)
 	return j.task.Wait(m.ctx, step.Backoff-step.MinBackoff, changed)
 }

@@ -94,7 +94,7 @@ func (c *worker) pause(step scheduler.Step) {
 	switch left := clock.Until(c.d.cfg.Clock, step.Until); {
 	case step.Until.IsZero():
 		c.task.WaitFor(c.ctx, c.wake)
-	case step.ShardOpening: // the task keeps running, so that a test server waits for the delivery of messages that arrive meanwhile
+	case step.ShardOpening: // the task stays marked as running, so that a test server waits for the next receive
 		clock.Wait(c.ctx, c.d.cfg.Clock, left, c.wake)
 	default:
 		c.task.Wait(c.ctx, left, c.wake)

@@ -51,7 +51,7 @@ type Scheduler struct {
 	asked         permit    // the permit of the receive in progress
 	notBefore     time.Time // no receive is sent before this time
 	backoff       time.Duration
-	shardFound    bool // the shard has answered a request
+	shardFound    bool // a request to the shard has succeeded
 	shardOpening  bool // see Step.ShardOpening
 }
 
@@ -89,8 +89,8 @@ type Step struct {
 	Ask   api.Request // without a Call: wait
 	Until time.Time   // the latest end of the wait; zero: wait until an attempt ends or the subscription changes
 
-	// ShardOpening is true for a wait while no request has found the shard yet. The metadata has a new subscription shortly before its
-	// shard is opened, so messages may arrive during this wait. It is false once the shard has been missing for several seconds.
+	// ShardOpening is true if the last receive failed because the shard does not exist, and no request has succeeded yet. A new subscription
+	// is in the metadata before its shard is open. The shard may open and get messages during this wait. After about 6 s the field is false.
 	ShardOpening bool
 }
 
