@@ -14,7 +14,8 @@ const (
 // ErrFilterPolicyIgnored means that the service has created or changed a subscription, but without its FilterPolicy. The service is
 // not cmq, or is a release without filter policies.
 var ErrFilterPolicyIgnored = errors.New("the service does not support filter policies, and has stored the subscription without its policy; " +
-	"the subscription also receives messages that the policy would reject, so delete it if it must not receive them")
+	"the subscription now also receives messages that the policy would reject; upgrade the service and set the policy again, " +
+	"or delete the subscription, which also deletes its undelivered messages")
 
 // wirePolicyAccepted is part of the responses to Subscribe and SetSubscriptionAttributes.
 type wirePolicyAccepted struct {
