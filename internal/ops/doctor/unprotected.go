@@ -38,9 +38,9 @@ var featuresOfLevel = map[api.Level]string{
 	api.Level2: "backups of the running cluster, alarms, history, audit, usage, traces, encryption of stored secrets, changes of access keys, accounts " +
 		"and users, adding and replacing nodes, placement by zone, moves of queues, a second site, message headers, redrive and other jobs",
 	api.Level3: "FIFO queues and topics, message groups, priorities, deduplication, retry backoff, default delays of queues, " +
-		"some features of Amazon SQS, Amazon SNS, filter policies, grouping and resending of dead letters, account administrators, the alarm for " +
+		"Amazon SNS, some features of Amazon SQS, filter policies, grouping and resending of dead letters, account administrators, the alarm for " +
 		"failing endpoints, encryption of subscription URLs that contain credentials, detection of a site that starts from an older copy, " +
-		"revocation of keys at either site during an outage",
+		"revocations during an outage at the site that does not own the metadata, and others that docs/operate/upgrade.md lists",
 }
 
 // judgeUpgrade reports an upgrade that is not finalized.
