@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// advanceTimeout limits an Advance in real time. Only a slow push endpoint or constant heavy traffic makes it take that long.
+	// advanceTimeout limits an Advance in real time. errStillBusy names the causes that make it take that long.
 	advanceTimeout = time.Minute
 	// Some work repeats without end, such as the retries of a transfer to a full queue. So only the first exactSteps jumps stop at the next
 	// scheduled work. At most coarseSteps larger jumps cover the rest of the time, and may pass scheduled work. A subscription
@@ -22,13 +22,14 @@ const (
 	exactSteps, coarseSteps = 20_000, 500
 )
 
-var errStillBusy = errors.New("the server was busy for a minute, probably with a push endpoint that answers slowly, or with a constant flow of messages")
+var errStillBusy = errors.New("the server was busy for a minute, probably with a push endpoint that answers slowly, " +
+	"with a constant flow of messages, or with constant changes to queues and topics")
 
 // Advance moves the clock of the nodes ahead by d, and returns when they have done all work that became due.
 //
 // One jump would give wrong results. If a message's last lock ends after 12 hours and its retention after 4 days, one jump of 5 days would
 // let it expire instead of dead-lettering it. So the clock jumps from one piece of work to the next, and only while the nodes are idle.
-// Advance waits for sweeps, transfers, jobs, status queries and push deliveries. It does not wait for clients.
+// Advance waits for sweeps, transfers, status queries, push deliveries and the work of jobs that is due. It does not wait for clients.
 func Advance(ctx context.Context, c *clock.Offset, d time.Duration, nodes ...*node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, advanceTimeout)
 	defer cancel()

@@ -174,7 +174,7 @@ func (o *Offset) tasksLocked() Tasks {
 		switch {
 		case t.state == taskBlocked:
 			all.Blocked = append(all.Blocked, t.key)
-		case t.state == taskRunning || t.until <= now || t.watchedIsClosed():
+		case t.state == taskRunning || t.until <= now || t.watchedIsClosedLocked():
 			all.Running = true
 		case t.until != forever && (all.Next == 0 || t.until-now < all.Next):
 			all.Next = t.until - now

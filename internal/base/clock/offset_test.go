@@ -77,3 +77,22 @@ func TestOffsetReportsItsTasks(t *testing.T) {
 		require.Equal(t, Tasks{}, state())
 	})
 }
+
+func TestSleepingTaskCountsAsRunningWhileItsWatchedChannelIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, changed := NewOffset(), make(chan struct{})
+		task := StartTask(c)
+		task.Watch(changed)
+		go func() {
+			defer task.End()
+			task.Wait(t.Context(), time.Hour, nil)
+		}()
+		synctest.Wait()
+		require.False(t, c.Tasks().Running)
+		close(changed)
+		require.True(t, c.Tasks().Running)
+		task.Watch(nil)
+		require.False(t, c.Tasks().Running)
+		require.Equal(t, time.Hour, c.Tasks().Next, "the task still sleeps")
+	})
+}

@@ -111,13 +111,13 @@ func (t *Task) Wake(event chan<- struct{}) {
 }
 
 // Watch makes the task count as running, even while it sleeps, as soon as the channel is closed. Use it if a closed channel gives the task
-// new work. Watch(nil) ends that.
+// new work. Watch does not wake the task. Call Watch(nil) after the sleep, or the task never counts as sleeping again.
 func (t *Task) Watch(channel <-chan struct{}) {
 	t.update(func() { t.watched = channel })
 }
 
-// watchedIsClosed reports whether the channel of Watch is closed. The caller holds offset.mu.
-func (t *Task) watchedIsClosed() bool {
+// watchedIsClosedLocked reports whether the channel of Watch is closed.
+func (t *Task) watchedIsClosedLocked() bool {
 	select {
 	case <-t.watched:
 		return true

@@ -188,7 +188,7 @@ func (m *Mover) backOff(j *job, step transfer.Step) (changedEarly bool) {
 	if !step.WakeOnChange {
 		changed = nil
 	}
-	j.task.Watch(changed)
+	j.task.Watch(changed) // before the minimum backoff, so that a test server waits for the retry if the metadata changes during that backoff
 	defer j.task.Watch(nil)
 	j.task.Wait(m.ctx, step.MinBackoff, nil)
 	return j.task.Wait(m.ctx, step.Backoff-step.MinBackoff, changed)

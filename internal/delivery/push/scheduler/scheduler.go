@@ -90,7 +90,8 @@ type Step struct {
 	Until time.Time   // the latest end of the wait; zero: wait until an attempt ends or the subscription changes
 
 	// ShardOpening is true if the last receive failed because the shard does not exist, and no request has succeeded yet. A new subscription
-	// is in the metadata before its shard is open. The shard may open and get messages during this wait. After about 6 s the field is false.
+	// is in the metadata before its shard is open. The shard may open and get messages before Until. The field is false once the shard has
+	// been missing for about 6 s.
 	ShardOpening bool
 }
 
