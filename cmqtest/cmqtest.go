@@ -147,7 +147,7 @@ func (s *Server) Now() time.Time { return s.server.Status().Now }
 // Advance moves the server's clock ahead by d. It returns when everything that the server would have done in that time is done: delays
 // and visibility timeouts have ended, messages have expired or moved to dead-letter queues, and push deliveries were retried.
 // Advance(0) waits for the work that is due, such as the delivery of a published message. It may return before a job, such as a redrive,
-// has ended; advance by the time that the job needs instead.
+// has ended. To wait for a job, advance by a few seconds, or longer if the job has a rate limit.
 //
 // Advance does not wait for clients, and does not affect their timers. So a consumer that is running may miss a message that becomes
 // receivable and expires during one call. The clock also keeps running with real time.

@@ -29,7 +29,7 @@ var errStillBusy = errors.New("the server was busy for a minute, probably with a
 //
 // One jump would give wrong results. If a message's last lock ends after 12 hours and its retention after 4 days, one jump of 5 days would
 // let it expire instead of dead-lettering it. So the clock jumps from one piece of work to the next, and only while the nodes are idle.
-// Advance waits for sweeps, transfers, status queries, push deliveries and the work of jobs that is due. It does not wait for clients.
+// Advance waits for sweeps, transfers, status queries, push deliveries and job steps that are due. It does not wait for clients.
 func Advance(ctx context.Context, c *clock.Offset, d time.Duration, nodes ...*node.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, advanceTimeout)
 	defer cancel()

@@ -111,7 +111,7 @@ func (t *Task) Wake(event chan<- struct{}) {
 }
 
 // Watch makes the task count as running, even while it sleeps, as soon as the channel is closed. Use it if a closed channel gives the task
-// new work. Watch does not wake the task. Call Watch(nil) after the sleep, or the task never counts as sleeping again.
+// new work. Watch does not wake the task. Call Watch(nil) after the sleep, or a closed channel keeps the task marked as running.
 func (t *Task) Watch(channel <-chan struct{}) {
 	t.update(func() { t.watched = channel })
 }

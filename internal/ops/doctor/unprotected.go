@@ -40,7 +40,7 @@ var featuresOfLevel = map[api.Level]string{
 	api.Level3: "FIFO queues and topics, message groups, priorities, deduplication, retry backoff, default delays of queues, " +
 		"Amazon SNS, some features of Amazon SQS, filter policies, grouping and resending of dead letters, account administrators, the alarm for " +
 		"failing endpoints, encryption of subscription URLs that contain credentials, detection of a site that starts from an older copy, " +
-		"revocations during an outage at the site that does not own the metadata, and others that docs/operate/upgrade.md lists",
+		"revocation of keys at both sites while the link is down, and the other features that docs/operate/upgrade.md lists",
 }
 
 // judgeUpgrade reports an upgrade that is not finalized.
