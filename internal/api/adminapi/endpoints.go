@@ -156,7 +156,7 @@ var (
 		Summary: "Reports whether a user or key may perform an action, and which policy statement decides that.",
 	})
 	GetCaller = get[Caller](Route{
-		Path: "/v1/caller", Access: AnyKey, Since: Unreleased,
+		Path: "/v1/caller", Access: AnyKey, Since: "0.3.0",
 		Summary: "Returns the account and the user of the key that signed the request, and whether the user administers the account.",
 	})
 	// "sealing" is the released name of the encryption of secrets.
@@ -291,7 +291,7 @@ var (
 		Params:  []Param{{"from", TimeParam, "Omit older records."}},
 	})
 	ListAuditRecords = get[AuditPage](Route{
-		Path: "/v1/audit", Access: AccountAdmin, Since: Unreleased,
+		Path: "/v1/audit", Access: AccountAdmin, Since: "0.3.0",
 		Summary: "Returns a page of audit records, newest first, and reads only the part of the log that the page needs.",
 		Params: []Param{
 			{"from", TimeParam, "Omit older records."},
@@ -369,23 +369,23 @@ var (
 // Only with cmq dev --in-memory or package cmqtest.
 var (
 	GetDevStatus = get[DevStatus](Route{
-		Path: "/v1/dev", Access: Operator, Since: Unreleased, InMemory: true,
+		Path: "/v1/dev", Access: Operator, Since: "0.3.0", InMemory: true,
 		Summary: "Returns the server's time and the faults that are not over.",
 	})
 	AdvanceClock = post[Advance, DevStatus](Route{
-		Path: "/v1/dev/advance", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Path: "/v1/dev/advance", Access: Operator, Since: "0.3.0", InMemory: true, Strict: true,
 		Summary: "Moves the server's clock ahead, and responds when the server has done all work that became due.",
 	})
 	ResetServer = post[Empty, DevStatus](Route{
-		Path: "/v1/dev/reset", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Path: "/v1/dev/reset", Access: Operator, Since: "0.3.0", InMemory: true, Strict: true,
 		Summary: "Returns the server to its state after the start, which deletes all its data.",
 	})
 	InjectFault = post[Fault, DevStatus](Route{
-		Path: "/v1/dev/inject-fault", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Path: "/v1/dev/inject-fault", Access: Operator, Since: "0.3.0", InMemory: true, Strict: true,
 		Summary: "Makes the next requests of clients fail in a way that applications should survive.",
 	})
 	ClearFaults = post[Empty, DevStatus](Route{
-		Path: "/v1/dev/clear-faults", Access: Operator, Since: Unreleased, InMemory: true, Strict: true,
+		Path: "/v1/dev/clear-faults", Access: Operator, Since: "0.3.0", InMemory: true, Strict: true,
 		Summary: "Ends all injected faults.",
 	})
 )

@@ -125,7 +125,7 @@ func brokenRules(r Route) (numbers []int) {
 
 func TestNewEndpointsFollowTheConvention(t *testing.T) {
 	for _, e := range endpoints(t) {
-		if e.Since == Unreleased {
+		if e.Since != "0.1.0" && e.Since != "0.2.0" { // these releases are older than the convention
 			assert.Empty(t, brokenRules(e.Route), "%s breaks these rules of docs/reference/admin-api.md", e.name)
 		}
 	}
