@@ -18,10 +18,11 @@ const (
 	FirstLevel Level = 1 // release 0.1.0
 	Level2     Level = 2 // release 0.2.0
 	Level3     Level = 3 // release 0.3.0
+	Level4     Level = 4 // release 0.4.0, in development
 
 	// NewestLevel is the highest level that this program reads and writes. It never decides whether a feature is available: a cluster
 	// that is not finalized runs at a lower level. A feature compares the level in force with its own constant below.
-	NewestLevel = Level3
+	NewestLevel = Level4
 )
 
 // ForReplication returns the level at which a set that runs at level l encodes the state and the operations of a queue or topic for
@@ -44,6 +45,8 @@ func (l Level) Release() string {
 		return "0.2.0"
 	case Level3:
 		return "0.3.0"
+	case Level4:
+		return "0.4.0"
 	}
 	return ""
 }

@@ -81,7 +81,7 @@ func newKnobs(cfg Config) knobs {
 		k.extraSets = newStream(cfg.Seed, "more sets").IntN(3)
 	}
 	k.raises = newStream(cfg.Seed, "raises").chance(75)
-	k.level = pick(newStream(cfg.Seed, "first level"), []api.Level{api.Level2, api.NewestLevel})
+	k.level = pick(newStream(cfg.Seed, "first level"), []api.Level{api.Level2, api.Level3, api.NewestLevel})
 	if s := newStream(cfg.Seed, "relocation knobs"); k.sets > 1 && k.raises {
 		k.relocates, k.skewed = true, s.chance(50)
 		k.relocationInterval = pick(s, []time.Duration{40 * time.Millisecond, 100 * time.Millisecond, 300 * time.Millisecond})

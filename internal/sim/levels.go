@@ -11,9 +11,9 @@ import (
 )
 
 // planRaise chooses the feature levels of a run. Every set starts at level 1, and a quarter of the seeds stay there. The other seeds
-// raise the level to knobs.level, which is 2 or 3. A third of them do so at once, so that the load starts at that level. The others
+// raise the level to knobs.level, which is 2 or more. A third of them do so at once, so that the load starts at that level. The others
 // do so during the load, while leaders change and replicas are down, and upgrade the nodes one by one until then. Most clusters that
-// have reached level 2 continue to level 3: see planFinalize.
+// are then below the newest level continue to it: see planFinalize.
 func (w *world) planRaise() {
 	switch s := newStream(w.cfg.Seed, "levels"); {
 	case !w.knobs.raises:

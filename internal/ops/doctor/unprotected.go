@@ -41,6 +41,7 @@ var featuresOfLevel = map[api.Level]string{
 		"Amazon SNS, some features of Amazon SQS, filter policies, grouping and resending of dead letters, account administrators, the alarm for " +
 		"failing endpoints, encryption of subscription URLs that contain credentials, detection of a site that starts from an older copy, " +
 		"revocation of keys at both sites while the link is down, and the other features that docs/operate/upgrade.md lists",
+	api.Level4: "the changes of level 4 that docs/operate/upgrade.md lists",
 }
 
 // judgeUpgrade reports an upgrade that is not finalized.
