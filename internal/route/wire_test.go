@@ -100,7 +100,7 @@ func full[T any](n, scale int64, version byte) *T {
 
 // everyRequest returns two requests of each kind that exists at a feature level: one with a value in every field, and an empty one.
 func everyRequest(level api.Level) (list []api.Request) {
-	next := &values{1, 1, versions[level-api.FirstLevel]}
+	next := &values{1, 1, versionAt(level)}
 	for kind := range api.KindEnd {
 		if call := kind.New(); call != nil && kind.Since() <= level {
 			next.fill(reflect.ValueOf(call).Elem())
@@ -130,8 +130,10 @@ func TestEveryRequestArrives(t *testing.T) {
 	}
 }
 
-// versions are the wire versions, by feature level.
+// versions are the wire versions, by the feature level that introduced them.
 var versions = []byte{version01, wireVersion, versionSQS}
+
+func versionAt(level api.Level) byte { return versions[min(int(level), len(versions))-1] }
 
 func TestRepliesArrive(t *testing.T) {
 	for _, version := range versions {
@@ -210,7 +212,7 @@ func TestBytes(t *testing.T) {
 				all = append(all, encodeRequest(level, set, req)...)
 			}
 		}
-		version := versions[level-api.FirstLevel]
+		version := versionAt(level)
 		golden.Bytes(t, "request to another node", version, all)
 		golden.Bytes(t, "reply to another node", version, encodeAnswer(version, full[api.Reply](1, 1, version), nil))
 	}
