@@ -113,6 +113,16 @@ const (
 	// FeatureDeadLetterTools stands for Peek.IDs, Peek.Dead, Peek.Summarize, JobSpec.ToSubscriptions and resending a dead letter. A leader of
 	// an older release would ignore these fields. As for FeatureSQS, code must compare this constant with Sites.SharedLevel.
 	FeatureDeadLetterTools = Level3
+
+	FeatureTagRevision = Level4 // a change of tags raises the revision of the permissions
+
+	// FeatureFairRevocations keeps an account's revocation records from displacing those of accounts that have fewer. Both sites must
+	// discard the same records, so code must compare this constant with Sites.SharedLevel.
+	FeatureFairRevocations = Level4
+
+	// FeatureKeyedNames names new SNS subscriptions by a keyed hash of their endpoint. A node of an older release would not find such a
+	// subscription, and would create a second one, so code must compare this constant with Sites.SharedLevel.
+	FeatureKeyedNames = Level4
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.
