@@ -21,14 +21,6 @@ import (
 // The record of a deletion is kept even after the sites are unlinked. It removes a key that a rebuilt site still has in its
 // configuration.
 
-// Limits for the number of records. Beyond a limit, the oldest records that count toward it are discarded. The limits are separate so that an
-// account's administrator cannot displace the records of operators or of another account.
-const (
-	maxOperatorRevocations   = 10_000
-	maxAccountRevocations    = 1_000  // of one account; five times the keys that its administrators may create
-	maxAllAccountRevocations = 50_000 // bounds the list, which the sites exchange as a whole
-)
-
 // Credential identifies an access key, a user or an account.
 type Credential struct {
 	Kind byte   // recordKey, recordUser or recordAccount
@@ -124,13 +116,13 @@ func (v *revocationState) set(records Revocations) {
 	}
 }
 
-// put adds records or replaces their older versions. When the list is full, both sites discard the same records, so their lists
-// still converge.
-func (v *revocationState) put(newer Revocations) {
-	if len(newer) == 0 {
-		return
+// putRevocations adds records or replaces their older versions. When the list is full, both sites discard the same records, so their
+// lists still converge.
+func (s *State) putRevocations(newer Revocations) {
+	if len(newer) == 0 && len(s.revocations.records) <= maxAllAccountRevocationsAtLevel3 {
+		return // a longer list may exceed the limits of a newly linked site, even without new records
 	}
-	list := slices.Clone(v.records)
+	list := slices.Clone(s.revocations.records)
 	for _, r := range newer {
 		if at, found := slices.BinarySearchFunc(list, r, compareRevocations); !found {
 			list = slices.Insert(list, at, r)
@@ -138,28 +130,11 @@ func (v *revocationState) put(newer Revocations) {
 			list[at] = r
 		}
 	}
-	v.set(trimRevocations(list))
-}
-
-// trimRevocations discards the records that exceed the limits. It modifies list.
-func trimRevocations(list Revocations) Revocations {
-	if len(list) <= maxAccountRevocations {
-		return list
+	if s.SharedLevel() < api.FeatureFairRevocations {
+		s.revocations.set(trimRevocationsAtLevel3(list))
+		return
 	}
-	slices.SortFunc(list, func(a, b Revocation) int { return cmp.Or(cmp.Compare(b.Time, a.Time), compareRevocations(b, a)) })
-	kept, counts := list[:0], map[string]int{}
-	for _, r := range list {
-		full := counts[""] == maxOperatorRevocations
-		if r.By != "" {
-			full = counts[r.By] == maxAccountRevocations || len(kept)-counts[""] == maxAllAccountRevocations
-		}
-		if !full {
-			kept = append(kept, r)
-			counts[r.By]++
-		}
-	}
-	slices.SortFunc(kept, compareRevocations)
-	return kept
+	s.revocations.set(trimRevocations(list, maxAllAccountRevocations))
 }
 
 // Revocations returns all records.
@@ -240,7 +215,7 @@ func (s *State) executeAndRecord(c Command) Result {
 	case r.Err != nil || e == 0:
 	case s.version == before && (e == enables || !s.revocations.shared):
 	case e == enables:
-		s.revocations.put(s.cancellations(credential))
+		s.putRevocations(s.cancellations(credential))
 	default: // record it even if it was already disabled here: the other site may have enabled it in the meantime
 		records := Revocations{s.revocation(credential, e == deletes)}
 		for _, id := range keys {
@@ -248,7 +223,7 @@ func (s *State) executeAndRecord(c Command) Result {
 				records = append(records, s.revocation(Credential{recordKey, id}, true))
 			}
 		}
-		s.revocations.put(records)
+		s.putRevocations(records)
 		s.invalidateAdoptions()
 		s.changed()
 	}
@@ -300,7 +275,7 @@ func (s *State) recordAdopted(adopted []GlobalRecord) {
 			}
 		}
 	}
-	s.revocations.put(records)
+	s.putRevocations(records)
 }
 
 // invalidateAdoptions makes the follower refuse any AdoptRecords that was computed before now, because such a command could undo a
@@ -328,7 +303,7 @@ func (c *MergeRevocations) execute(s *State) Result {
 		return Result{Err: api.ErrSitesChanged}
 	}
 	newer, sum := s.revocations.records.Missing(c.Records), s.revocations.sum
-	s.revocations.put(newer)
+	s.putRevocations(newer)
 	if s.revocations.shared && s.revocations.sum == sum {
 		return Result{}
 	}

@@ -24,16 +24,17 @@ func TestBytesOfRevocations(t *testing.T) {
 }
 
 func TestBothSitesForgetTheSameRevocations(t *testing.T) {
-	var a, b revocationState
+	siteA, siteB := audited(t, api.NewestLevel), audited(t, api.NewestLevel)
+	a, b := &siteA.revocations, &siteB.revocations
 	var many Revocations
 	for i := range maxOperatorRevocations {
 		many = append(many, Revocation{Credential{recordKey, fmt.Sprintf("a%05d", i)}, 1, 1, true, int64(10 + i/2), ""})
 	}
-	a.put(many)
-	b.put(Revocations{{Credential{recordKey, "old"}, 2, 1, true, 1, ""}, {Credential{recordKey, "new"}, 2, 1, true, 1 << 40, ""}})
+	siteA.putRevocations(many)
+	siteB.putRevocations(Revocations{{Credential{recordKey, "old"}, 2, 1, true, 1, ""}, {Credential{recordKey, "new"}, 2, 1, true, 1 << 40, ""}})
 	forA, forB := a.records.Missing(b.records), b.records.Missing(a.records)
-	a.put(forA)
-	b.put(forB)
+	siteA.putRevocations(forA)
+	siteB.putRevocations(forB)
 	require.Equal(t, a.sum, b.sum)
 	require.Len(t, a.records, maxOperatorRevocations)
 	require.Empty(t, a.records.of(Credential{recordKey, "old"}))
@@ -53,7 +54,7 @@ func TestAnAccountDisplacesOnlyItsOwnRevocations(t *testing.T) {
 	for i := range maxOperatorRevocations {
 		many = append(many, Revocation{Credential{recordKey, fmt.Sprintf("z%05d", i)}, 1, 1, true, start + 1000, "20"})
 	}
-	s.revocations.put(many)
+	s.putRevocations(many)
 	revoke("20", "newest", start+2000)
 	for id, want := range map[string]int{"of operators": 1, "of another account": 1, "oldest": 0, "newest": 1} {
 		require.Len(t, s.Revocations().of(Credential{recordKey, id}), want, id)
@@ -62,13 +63,13 @@ func TestAnAccountDisplacesOnlyItsOwnRevocations(t *testing.T) {
 	require.Empty(t, s.Revocations().of(Credential{recordKey, "of operators"})[0].By)
 }
 
-func TestRevocationsOfAllAccountsAreBounded(t *testing.T) {
+func TestLevel3DiscardsTheOldestRevocationOfAnyAccount(t *testing.T) {
 	list := Revocations{{Credential: Credential{recordKey, "of operators"}}}
-	for i := range maxAllAccountRevocations + 1 {
+	for i := range maxAllAccountRevocationsAtLevel3 + 1 {
 		list = append(list, Revocation{Credential{recordKey, fmt.Sprint(i)}, 1, 1, true, int64(1 + i), fmt.Sprint(i % 100)})
 	}
-	list = trimRevocations(list)
-	require.Len(t, list, maxAllAccountRevocations+1)
+	list = trimRevocationsAtLevel3(list)
+	require.Len(t, list, maxAllAccountRevocationsAtLevel3+1)
 	require.Len(t, list.of(Credential{recordKey, "of operators"}), 1)
 	require.Empty(t, list.of(Credential{recordKey, "0"}))
 }
