@@ -225,7 +225,7 @@ func (n *Node) buildAccessControl() {
 	n.keys = keystore.New(n.meta, n.vault, n.clock)
 	n.quotas = &quota.Exchange{
 		Limiter: quota.NewLimiter(n.clock), Table: func() quota.Table { return n.meta.Table() },
-		Network: n.network, QueueLoads: n.router.QueueLoads, Clock: n.clock,
+		Network: n.network, StoredMessages: n.router.StoredMessages, Clock: n.clock,
 	}
 	n.audit = &audit.Reporter{Meta: n.meta, Drain: n.notes.Drain, Clock: n.clock}
 }

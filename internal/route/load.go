@@ -70,14 +70,7 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 	if table.Level() < api.FeatureQueueMetrics {
 		return nil, api.ErrUpgradePending
 	}
-	var backlogs []*api.Queue // each subscription, described as a queue
-	for _, t := range topics {
-		for _, s := range table.Subscriptions(t.ID) {
-			q := &api.Queue{ID: api.QueueID(s.ID), Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
-			q.Attributes.Site = t.Site
-			backlogs = append(backlogs, q)
-		}
-	}
+	backlogs := subscriptionsAsQueues(table, topics)
 	loads, list := r.loadsOfBothSites(ctx, table, backlogs), make([]api.TopicLoad, len(topics))
 	for i, t := range topics {
 		sum := api.TopicLoad{Known: true, Subscriptions: make(map[api.SubscriptionID]*api.Load)}
@@ -98,6 +91,36 @@ func (r *Router) TopicLoads(ctx context.Context, topics []*api.Topic) ([]api.Top
 		}
 	}
 	return list, nil
+}
+
+// subscriptionsAsQueues describes each subscription of the topics as a queue.
+func subscriptionsAsQueues(table Table, topics []*api.Topic) (queues []*api.Queue) {
+	for _, t := range topics {
+		for _, s := range table.Subscriptions(t.ID) {
+			q := &api.Queue{ID: api.QueueID(s.ID), Shards: []api.Shard{{ID: s.ID.Shard(), Set: t.Set}}}
+			q.Attributes.Site = t.Site
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+// StoredMessages counts the messages in the owner's queues and subscriptions. If complete is false, a set has not answered, and the
+// owner may have more.
+func (r *Router) StoredMessages(ctx context.Context, owner string) (messages int64, complete bool) {
+	if r.cfg.Meta.Table().Level() < api.FeatureQueueMetrics {
+		return 0, false
+	}
+	complete = r.sync(ctx) == nil
+	table := r.cfg.Meta.Table()
+	queues := slices.Concat(table.Queues(owner), subscriptionsAsQueues(table, table.Topics(owner)))
+	loads := r.loadsOfBothSites(ctx, table, queues)
+	for _, q := range queues {
+		load := loads.of(table, q)
+		messages += load.Messages()
+		complete = complete && load.Known
+	}
+	return messages, complete
 }
 
 // setLoads holds the statistics that the sets have reported.

@@ -109,6 +109,9 @@ func (v *pageRequest) sendEdited(q *queueHead) error {
 		r.Headers = &headers
 	}
 	return v.authorizedCall(frontend.ResendMessage, q.Name, func(ctx context.Context, to frontend.Target) error {
+		if full := v.config.Quotas.CheckBacklog(to.Account()); full != nil && r.Keep {
+			return full
+		}
 		sent, err := v.config.Backend.Resend(ctx, to, r)
 		switch {
 		case err != nil:

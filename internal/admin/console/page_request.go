@@ -164,6 +164,11 @@ func (v *pageRequest) authorizedCall(do frontend.Action, on string, run func(con
 	if denied != nil {
 		return denied
 	}
+	if do.Sends() {
+		if full := v.config.Quotas.CheckBacklog(to.Account()); full != nil {
+			return full
+		}
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.r.Context()), callTimeout)
 	defer cancel()
 	return run(ctx, to)

@@ -122,6 +122,9 @@ func (c *call) resendMessage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if full := c.server.config.Quotas.CheckBacklog(queue.Account()); full != nil && r.Keep {
+		return full
+	}
 	sent, err := c.backend().Resend(ctx, queue, r)
 	if err != nil {
 		return err

@@ -39,11 +39,13 @@ type Network interface {
 // Exchange keeps the Limiter of a node up to date with the quotas in the metadata, the activity on other nodes and the backlogs of
 // the accounts. Set all fields before the first call.
 type Exchange struct {
-	Limiter    *Limiter
-	Table      func() Table // returns the current metadata
-	Network    Network
-	QueueLoads func(ctx context.Context, account string, q api.LoadQuery) (*api.LoadList, error)
-	Clock      clock.Clock
+	Limiter *Limiter
+	Table   func() Table // returns the current metadata
+	Network Network
+	Clock   clock.Clock
+
+	// StoredMessages counts the messages in an account's queues and subscriptions. A count that is not complete may be too low.
+	StoredMessages func(ctx context.Context, account string) (messages int64, complete bool)
 }
 
 // Run applies the accounts' quotas from the metadata, and reports the accounts' activity on this node to all peers.
@@ -79,11 +81,12 @@ func (e *Exchange) CountBacklogs(ctx context.Context) {
 				continue
 			}
 			ctx, cancel := clock.WithTimeout(ctx, e.Clock, backlogTimeout)
-			loads, err := e.QueueLoads(ctx, a.Number, api.LoadQuery{Limit: 1})
+			messages, complete := e.StoredMessages(ctx, a.Number)
 			cancel()
-			if err == nil && loads.Unknown == 0 { // otherwise the previous count stays in effect
-				e.Limiter.SetBacklog(a.Number, loads.Sum.Active+loads.Sum.Inactive+loads.Sum.Delayed)
+			if !complete {
+				messages = max(messages, e.Limiter.account(a.Number).backlog.Load())
 			}
+			e.Limiter.SetBacklog(a.Number, messages)
 		}
 	}
 }

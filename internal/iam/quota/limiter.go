@@ -58,7 +58,7 @@ type account struct {
 	settled    bucket       // of this node only
 	open       atomic.Int64 // connections
 	remoteOpen atomic.Int64 // connections to other nodes
-	backlog    atomic.Int64 // messages in all queues, when last counted
+	backlog    atomic.Int64 // messages in all queues and subscriptions, when last counted
 
 	mu     sync.Mutex
 	queues map[string]*bucket
@@ -188,7 +188,7 @@ func (a *account) excess(now, wait time.Duration, refusals int64, quota string, 
 	return &Excess{Quota: fmt.Sprintf(quota, number), RetryAfter: max(wait-hold, cost(1, refusals)), Hold: hold}
 }
 
-// SetBacklog records the number of messages in all queues of an account.
+// SetBacklog records the number of messages in all queues and subscriptions of an account.
 func (k *Limiter) SetBacklog(number string, messages int64) {
 	k.account(number).backlog.Store(messages)
 }
@@ -204,7 +204,7 @@ func (k *Limiter) CheckBacklog(number string) *api.Error {
 		return nil
 	}
 	e := *api.ErrHeapFull
-	e.Text += fmt.Sprintf(": the account's quota is %d messages in all queues", limit)
+	e.Text += fmt.Sprintf(": the account's quota is %d messages in all queues and subscriptions", limit)
 	return &e
 }
 

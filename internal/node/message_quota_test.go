@@ -1,0 +1,43 @@
+package node
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api/adminapi"
+)
+
+func TestMessageQuotaCountsSubscriptions(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const full = "3 messages in all queues and subscriptions"
+		s := newAccessFixture(t)
+		down, _ := snsEndpoint(t, func(string) int { return http.StatusServiceUnavailable })
+		s.must(s.root, "CreateQueue queueName=failed", "CreateQueue queueName=orders"+deadLettersTo("failed"), "CreateTopic topicName=news",
+			"Subscribe topicName=news subscriptionName=waiting protocol=queue endpoint=missing",
+			"Subscribe topicName=news subscriptionName=down protocol=http endpoint="+down,
+			"PublishMessage topicName=news msgBody=twice")
+		id := s.deadLetter("orders", "failed")
+		_, err := adminapi.ChangeAccount.Call(s.ctx, s.nodes[0].adminClient(), &adminapi.AccountChange{Do: "limit", Account: "1", Quotas: adminapi.Quotas{Messages: 3}})
+		require.NoError(t, err)
+		isFull := func() bool { return s.nodes[0].quotas.Limiter.CheckBacklog("1") != nil }
+		require.Eventually(t, isFull, testTimeout, time.Second)
+
+		for _, request := range []string{
+			"PublishMessage topicName=news msgBody=x", "SendMessage queueName=orders msgBody=x", "ResendMessage queueName=failed keepOriginal=1 msgId=" + id,
+		} {
+			assert.Contains(t, s.call(s.root, request), full, request)
+		}
+		browser := s.signIn(s.root)
+		for _, path := range []string{"queue/orders/send", "topic/news/publish"} {
+			assert.True(t, strings.Contains(s.body(browser.PostForm(s.console()+path, url.Values{"body": {"x"}})), full), "console: %s", path)
+		}
+		s.must(s.root, "ResendMessage queueName=failed msgId="+id, "Unsubscribe topicName=news subscriptionName=waiting")
+		require.Eventually(t, func() bool { return !isFull() }, testTimeout, time.Second)
+	})
+}
