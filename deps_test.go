@@ -329,8 +329,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/cli/advice": {"client", "internal/api", "internal/cli/flagvalue", "internal/cli/output", "internal/delivery/push/guard"},
 	"internal/cli/app": {
-		"client", "internal/api/adminapi", "internal/cli/advice", "internal/cli/connection", "internal/cli/exit", "internal/cli/interrupt",
-		"internal/cli/localfile", "internal/cli/output", "internal/iam/secret", "internal/node/config",
+		"client", "internal/api/adminapi", "internal/base/nearest", "internal/cli/advice", "internal/cli/connection", "internal/cli/exit",
+		"internal/cli/interrupt", "internal/cli/localfile", "internal/cli/output", "internal/iam/secret", "internal/node/config",
 	},
 	"internal/cli/bench":      {"client", "internal/cli/connection", "internal/cli/exit", "internal/cli/interrupt", "internal/cli/output"},
 	"internal/cli/cmdline":    {"internal/base/nearest", "internal/cli/exit", "internal/cli/flagvalue", "internal/cli/output"},

@@ -77,6 +77,30 @@ func TestOnlyKeysOfAdministratorsPreventRunningAsOperator(t *testing.T) {
 		_, errs := runIn([]string{"HOME=" + t.TempDir()}, exit.OK, "account list")
 		require.NotContains(t, errs, notice)
 
+		for _, key := range []printedKey{lead, ordinary} {
+			id := key.SecretID
+			for _, damaged := range []string{
+				id[:len(id)-1], id[:11], id[4:], id + "0", id + "\r", " " + id, `"` + id + `"`, strings.ToLower(id), "AKDI" + id[4:],
+				id[:8] + "OO" + id[10:], id[:9] + id[11:], id + ":" + key.SecretKey,
+			} {
+				check(up, damaged, key.SecretKey, exit.Failure, "a mistyped form of key "+id)
+			}
+			check(up, key.SecretKey, id, exit.Failure, "a mistyped form of key "+id)
+		}
+		check(down, lead.SecretID[1:], lead.SecretKey, exit.Unreachable, "a mistyped form")
+		check(up, "AKID0123456789abcdef", "x", exit.OK, notice)
+
+		keys := operator("key list -o json")
+		runIn([]string{"CMQ_ENDPOINT=" + up, "CMQ_SECRET_ID=" + lead.SecretID[1:], "CMQ_SECRET_KEY=" + lead.SecretKey}, exit.Failure, "key create")
+		runIn(nil, exit.Failure, "key create --secret-id AKIDunknown --secret-key x --endpoint "+up)
+		runIn(nil, exit.Usage, "key create --secret-id AKIDunknown --secret-key x --admin "+admin)
+		runIn(nil, exit.OK, "key list --secret-id "+ordinary.SecretID+" --admin "+admin)
+		home := "HOME=" + t.TempDir()
+		runIn([]string{home}, exit.OK, "context add shop-admin --endpoint "+up+" --secret-id "+lead.SecretID+" --secret-key "+lead.SecretKey)
+		_, errs = runIn([]string{home, "CMQ_CONTEXT=shop-amdin"}, exit.Usage, "key create")
+		require.Contains(t, errs, `a mistyped "shop-admin"`)
+		require.Equal(t, strings.Count(keys, "AKID"), strings.Count(operator("key list -o json"), "AKID"), "a refused command has created a key")
+
 		check(up, ordinary.SecretID, "stale", exit.OK)
 		check(throttling.URL, ordinary.SecretID, ordinary.SecretKey, exit.OK)
 		check(down, ordinary.SecretID, ordinary.SecretKey, exit.OK)

@@ -65,6 +65,8 @@ func (x *accountAccess) chosen(o *Operator) (bool, error) {
 	if !x.decided {
 		x.decided = true
 		switch {
+		case x.hasOperatorFlags() && x.cmd.Flags().Changed("secret-id"):
+			x.undecidable = x.requireKnownID(o)
 		case x.hasOperatorFlags():
 		case slices.ContainsFunc([]string{"endpoint", "secret-id", "secret-key", "context"}, x.cmd.Flags().Changed):
 			x.useKey = true
