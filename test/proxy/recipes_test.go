@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/iam/auth"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -53,6 +54,7 @@ func TestRecipesForClients(t *testing.T) {
 				t.Run("poll of a stopped consumer over "+protocol, func(t *testing.T) { checkStoppedConsumer(t, s, endpoint, protocol) })
 				t.Run("client address over "+protocol, func(t *testing.T) { checkClientAddress(t, s, manager, endpoint, protocol) })
 			}
+			t.Run("TLS requirement", func(t *testing.T) { checkTLSRequirement(t, s, web, row.requireTLS) })
 			t.Run("large batch", func(t *testing.T) { checkLargeBatch(t, manager) })
 			t.Run("console", func(t *testing.T) { checkConsole(t, s, web, "/console/") })
 		})
@@ -100,6 +102,26 @@ func checkClientAddress(t *testing.T, s *server, manager *client.Client, endpoin
 	require.NoError(t, err)
 	require.NotEmpty(t, trace.Events)
 	require.Equal(t, clientIP, trace.Events[0].By.Address)
+}
+
+// checkTLSRequirement checks that only a client with TLS satisfies the Policy of a queue, although every client claims to use TLS.
+func checkTLSRequirement(t *testing.T, s *server, endpoint string, usesTLS bool) {
+	const policy = `{"Statement":{"Effect":"Deny","Principal":"*","Action":"sqs:*","Condition":{"Bool":{"aws:SecureTransport":"false"}}}}`
+	call := func(action, body string) int {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, endpoint+"/", strings.NewReader(body))
+		require.NoError(t, err)
+		r.Header.Set("X-Amz-Target", "AmazonSQS."+action)
+		r.Header.Set("Content-Type", "application/x-amz-json-1.0")
+		auth.SignSigV4(r, []byte(body), cluster.SecretID, cluster.SecretKey, auth.Scope{Region: "us-east-1", Service: "sqs"}, time.Now())
+		r.Header.Set("X-Forwarded-Proto", "https")
+		response, err := s.httpClient(t, new(host)).Do(r)
+		require.NoError(t, err)
+		response.Body.Close()
+		return response.StatusCode
+	}
+	require.Equal(t, http.StatusOK, call("CreateQueue", fmt.Sprintf(`{"QueueName":"secure","Attributes":{"Policy":%q}}`, policy)))
+	want := map[bool]int{true: http.StatusOK, false: http.StatusForbidden}[usesTLS]
+	require.Equal(t, want, call("SendMessage", `{"QueueUrl":"secure","MessageBody":"a"}`))
 }
 
 // checkLargeBatch sends a request of more than 1 MiB, the default limit of nginx. Each % takes three bytes in the request.

@@ -146,7 +146,8 @@ func (v *pageRequest) cookieName(kind string) string {
 
 // usesTLS reports whether the browser uses TLS, to this node or to a proxy.
 func (v *pageRequest) usesTLS() bool {
-	if v.r.TLS != nil || v.r.Header.Get("X-Forwarded-Proto") == "https" {
+	forwarded := v.r.Header.Values("X-Forwarded-Proto") // the proxy's value comes after any that the browser has sent
+	if v.r.TLS != nil || len(forwarded) > 0 && forwarded[len(forwarded)-1] == "https" {
 		return true
 	}
 	conn, ok := http1.ConnOf(v.r).(interface{ IsTLS() bool })

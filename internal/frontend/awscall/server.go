@@ -105,7 +105,7 @@ func (s *Server) Begin(peer httpcall.Peer, r *http1.Request, first bool) http1.C
 	}
 	c.server, c.request, c.service = s, new(*r), s.services[0]
 	c.Call.Begin(s.config.Port, peer, r.ForwardedFor)
-	if proto := r.Headers.Get("x-forwarded-proto"); proto != nil && s.config.Port.Proxies.TerminatesTLS(peer.Conn(), string(proto)) {
+	if proto := r.Headers.Last("x-forwarded-proto"); proto != nil && s.config.Port.Proxies.TerminatesTLS(peer.Conn(), string(proto)) {
 		c.Caller.Plaintext = false
 	}
 	c.json = r.Headers.Get("x-amz-target") != nil

@@ -30,6 +30,16 @@ func (h Headers) Get(name string) []byte {
 	return nil
 }
 
+// Last is like Get, but returns the last value. A proxy adds its header after those that the client has sent.
+func (h Headers) Last(name string) (value []byte) {
+	for line := range bytes.Lines(h) {
+		if v := Headers(line).Get(name); v != nil {
+			value = v
+		}
+	}
+	return value
+}
+
 // trimSpace removes spaces, tabs and line ends. It returns nil if nothing else is left. Unlike bytes.Trim it builds no table, and
 // unlike bytes.TrimSpace it keeps the spaces of Unicode.
 func trimSpace(b []byte) []byte {

@@ -24,3 +24,14 @@ func TestOnlyATrustedProxyCanVouchForTLS(t *testing.T) {
 		require.Equal(t, status, response.StatusCode, body)
 	}
 }
+
+func TestClientCannotVouchForTLSBeforeAProxy(t *testing.T) {
+	r := newRig(t, func(c *cmqhttp.Config, _ *awscall.Config) {
+		c.Proxies = proxy.Trusted{netip.MustParsePrefix("127.0.0.0/8")}
+	})
+	r.set("q", "Policy", denyPlaintext)
+	request := r.request("POST", "/", "SendMessage", `{"QueueUrl":"q","MessageBody":"a"}`)
+	request.Header["X-Forwarded-Proto"] = []string{"https", "http"}
+	response, body := r.send(request)
+	require.Equal(t, http.StatusForbidden, response.StatusCode, body)
+}
