@@ -47,7 +47,7 @@ type attributeChange struct {
 
 // readAttributes validates the given attributes for a queue that has the attributes current.
 func (c call) readAttributes(ctx context.Context, given map[string]string, current *api.QueueAttributes) (*attributeChange, error) {
-	change, limits := new(attributeChange), c.Limits()
+	change, limits := new(attributeChange), new(*c.Limits()) // a copy, because all requests share the limits
 	limits.VisibilityTimeout.Min = 0
 	settings := api.NumericSettings(&change.QueueSettings, new(api.QueueAttributes), limits)
 	stored, fifo := make(map[string]string), current.Groups.FIFO

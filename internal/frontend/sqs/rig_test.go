@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -60,12 +62,29 @@ func newRigWithLimits(t *testing.T, limits func(*api.Limits), change ...func(*cm
 	}
 	r.port = cmqhttp.New(portConfig)
 	config.Port = r.port.Port()
-	r.port.AddProtocol(awscall.New(config, Service()))
+	r.port.AddProtocol(awscall.New(config, checkingLimits(t, Service())))
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	r.serve(listener)
 	r.ok("CreateQueue", `{"QueueName":"q"}`)
 	return r
+}
+
+// checkingLimits makes the test fail if any of its requests has modified the limits, which all requests share.
+func checkingLimits(t *testing.T, service *awscall.Service) *awscall.Service {
+	var once sync.Once
+	create := service.Actions["CreateQueue"]
+	run := create.Run
+	create.Run = func(c *awscall.Call) error {
+		once.Do(func() {
+			shared, before := c.Limits(), *c.Limits()
+			t.Cleanup(func() { require.Equal(t, before, *shared) })
+		})
+		return run(c)
+	}
+	service.Actions = maps.Clone(service.Actions)
+	service.Actions["CreateQueue"] = create
+	return service
 }
 
 // serve makes the port accept connections from listener until the test ends. Later requests of the rig go there.
