@@ -86,23 +86,28 @@ func (b *Backend) ConfirmSubscription(ctx context.Context, caller *Caller, owner
 	return arn, err
 }
 
-var errLinkDisabled = api.ErrDenied("the subscription was confirmed with AuthenticateOnUnsubscribe, so only a signed request can unsubscribe")
+var errLinkDisabled = api.ErrDenied("only a signed request can unsubscribe a queue, a phone number, or an endpoint that was confirmed with " +
+	"AuthenticateOnUnsubscribe")
 
-// UnsubscribeByLink ends the subscription that has this secret UUID. The caller needs no Principal. An endpoint that has confirmed the
-// subscription gets a new token, with which it can undo this. It fails with ErrSubscriptionNotExist if the UUID is wrong.
+// NeedsSignedUnsubscribe reports whether the link in the messages of s is refused. The link is for the owner of an endpoint who has
+// confirmed the subscription. A queue has no such owner: whichever account may read it would get the link.
+func NeedsSignedUnsubscribe(s *api.Subscription) bool {
+	return s.SNS.Confirmation.Authenticated || s.SNS.Confirmation.Token == ""
+}
+
+// UnsubscribeByLink ends the subscription that has this secret UUID. The caller needs no Principal. The endpoint gets a new token, with
+// which it can undo this. It fails with ErrSubscriptionNotExist if the UUID is wrong.
 func (b *Backend) UnsubscribeByLink(ctx context.Context, caller *Caller, owner, topic, uuid string) error {
 	err := RetryAfterConflict(func() error {
 		s, err := findSubscription(ctx, b.unguarded, owner, topic, "", func(s *api.Subscription) bool { return isSecret(s.SNS.UUID, uuid) })
 		if err != nil {
 			return err
 		}
-		switch current := s.SNS.Confirmation; {
-		case current.Authenticated:
+		switch {
+		case NeedsSignedUnsubscribe(s):
 			b.recordRefusedLink(caller, Unsubscribe.String(), owner, topic, "the subscription needs a signed request")
 			return errLinkDisabled
-		case current.Token == "": // its protocol has no confirmations
-			return b.unguarded.UnsubscribeIf(caller.withActor(ctx), owner, topic, s.Name, unchanged(s))
-		case current.State != api.Confirmed:
+		case s.SNS.Confirmation.State != api.Confirmed:
 			return b.unguarded.UpdateSubscriptionShard(ctx, owner, topic, s.Name)
 		}
 		return b.setConfirmation(ctx, caller, topic, s, NewConfirmation(api.Unsubscribed))

@@ -3,20 +3,20 @@ package frontend
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"math"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 )
 
-// A subscription that an SNS client creates has two secrets. Its token confirms it, and the UUID in its ARN unsubscribes it. A request
-// that has one of them needs no signature and no permission. Therefore no response contains the token, and only callers with the
-// permission Unsubscribe get the secret UUID; see redactSubscription. Other callers get a public UUID, which works only in signed requests.
+// A subscription that an SNS client creates has two secrets. Its token confirms it, and the UUID in its ARN unsubscribes it (but see
+// NeedsSignedUnsubscribe). A request that has one of them needs no signature and no permission. Therefore no response contains the token,
+// and only callers with the permission Unsubscribe get the secret UUID; see redactSubscription. Other callers get a public UUID, which works
+// only in signed requests.
 
 // NewSubscriptionUUID returns a value for api.SNSIdentity.UUID.
 func NewSubscriptionUUID() string { return formatUUID(randomBytes(16)) }
@@ -34,12 +34,6 @@ func randomBytes(n int) []byte {
 
 func formatUUID(b []byte) string {
 	return api.FormatUUID(binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]))
-}
-
-// PublicUUID returns the UUID in the ARN of a subscription that has no secret UUID, or whose secret UUID the caller may not see.
-func PublicUUID(s *api.Subscription) string {
-	hash := sha256.Sum256(fmt.Appendf(nil, "%d/%s", uint64(s.ID), s.Name))
-	return formatUUID(hash[:])
 }
 
 // isSecret compares in constant time. An empty secret matches nothing.
@@ -70,7 +64,9 @@ func (g *Guard) NameOfSubscription(ctx context.Context, caller *Caller, topic, u
 	if shared := g.unguarded.Shared(owner, true, topic); shared != nil {
 		owner, topic = shared.Owner, shared.Name
 	}
-	hasUUID := func(s *api.Subscription) bool { return isSecret(s.SNS.UUID, uuid) || PublicUUID(s) == uuid }
+	hasUUID := func(s *api.Subscription) bool {
+		return isSecret(s.SNS.UUID, uuid) || notification.PublicUUID(s) == uuid
+	}
 	s, err := findSubscription(ctx, g.unguarded, owner, topic, "", hasUUID)
 	switch {
 	case errors.Is(err, api.ErrSubscriptionNotExist):

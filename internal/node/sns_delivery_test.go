@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -270,6 +271,8 @@ func TestSNSDeliveryPolicy(t *testing.T) {
 			require.InDelta(t, seconds, r.at.Sub(last.at).Seconds(), 0.25)
 			last = r
 		}
-		require.Equal(t, string(last.body), string(c.next("dead").Body))
+		secretUUID, dead := regexp.MustCompile(`(SubscriptionArn=`+newsARN+`):[^"]+`), string(c.next("dead").Body)
+		require.NotEqual(t, secretUUID.FindString(string(last.body)), secretUUID.FindString(dead))
+		require.Equal(t, secretUUID.ReplaceAllString(string(last.body), "$1"), secretUUID.ReplaceAllString(dead, "$1"))
 	})
 }

@@ -1,6 +1,9 @@
 package protocol
 
 import (
+	"encoding/json"
+	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,10 +50,36 @@ func TestSNSSubscribeAfterUnsubscribingWithTheLink(t *testing.T) {
 	})
 }
 
-func TestSNSUnsubscribeAQueueWithTheLink(t *testing.T) {
+func TestSNSQueueOrPhoneNumberNeedsASignedUnsubscribe(t *testing.T) {
 	withSNS(t, func(t *testing.T, r *snsRig) {
-		require.Equal(t, "200", r.get(unsubscribeLink(r.subscribe(topicT, "sqs", queues+"q"))).outcome())
+		for protocol, endpoint := range map[string]string{"sqs": queues + "q", "sms": "+15550100"} {
+			arn := r.subscribe(topicT, protocol, endpoint)
+			require.Equal(t, denied, r.get(unsubscribeLink(arn)).outcome())
+			require.Equal(t, "true", r.subscription(arn)["ConfirmationWasAuthenticated"])
+			r.ok("Unsubscribe", "SubscriptionArn", arn)
+		}
 		require.Empty(t, r.ok("ListSubscriptions").Result.Subscriptions)
+	})
+}
+
+func TestSNSDeadLetterDoesNotHaveTheLinkOfItsEndpoint(t *testing.T) {
+	withSNS(t, func(t *testing.T, r *snsRig) {
+		refusing := r.endpoint(func(w http.ResponseWriter, request *http.Request) {
+			var message struct{ Token string }
+			if json.NewDecoder(request.Body).Decode(&message) == nil && message.Token != "" {
+				r.tokens <- message.Token
+				return
+			}
+			w.WriteHeader(http.StatusForbidden)
+		})
+		arn := r.subscribe(topicT, "http", refusing, "RedrivePolicy", `{"deadLetterTargetArn":"`+queues+`q"}`,
+			"DeliveryPolicy", `{"healthyRetryPolicy":{"numRetries":0,"minDelayTarget":1,"maxDelayTarget":1}}`)
+		r.get(confirmLink(r.nextToken()))
+		r.ok("Publish", "TopicArn", topicT, "Message", "m")
+		link := parse[struct{ UnsubscribeURL string }](t, r.receive("q", 1)[0].Body).UnsubscribeURL
+		_, inDeadLetter, _ := strings.Cut(link, "SubscriptionArn=")
+		r.get(unsubscribeLink(inDeadLetter))
+		require.Equal(t, arn, r.subscription(inDeadLetter)["SubscriptionArn"], "the subscription exists, and signed requests find it")
 	})
 }
 

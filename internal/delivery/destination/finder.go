@@ -123,6 +123,10 @@ func (f *Finder) converter(ctx context.Context, t *api.Topic, s *api.Subscriptio
 	if s.Format != api.FormatSNS {
 		return c.raw, true
 	}
+	if s.Protocol != api.ProtocolQueue { // these are dead letters, whose readers must not get the endpoint's link to unsubscribe
+		s = new(*s)
+		s.SNS.UUID = notification.PublicUUID(s)
+	}
 	var err error
 	c.formatter, err = f.Notifications.For(ctx, t, s)
 	if err != nil {

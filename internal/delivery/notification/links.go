@@ -2,7 +2,9 @@ package notification
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -30,4 +32,11 @@ func subscribeURL(base string, s *api.SNSSubscription) string {
 
 func unsubscribeURL(base string, s *api.SNSSubscription) string {
 	return base + "/?Action=Unsubscribe&SubscriptionArn=" + s.ARN()
+}
+
+// PublicUUID returns the UUID in the ARN of a subscription that has no secret UUID, or whose secret UUID the reader may not see. It works
+// only in signed requests.
+func PublicUUID(s *api.Subscription) string {
+	hash := sha256.Sum256(fmt.Appendf(nil, "%d/%s", uint64(s.ID), s.Name))
+	return api.FormatUUID(binary.BigEndian.Uint64(hash[:]), binary.BigEndian.Uint64(hash[8:]))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/delivery/notification"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
@@ -149,7 +150,7 @@ func (c call) subscriptionARN(a address, s *api.Subscription) string {
 	if s.SNS.UUID != "" {
 		return s.SNS.ARN()
 	}
-	return c.topicARNOf(a, s) + ":" + frontend.PublicUUID(s)
+	return c.topicARNOf(a, s) + ":" + notification.PublicUUID(s)
 }
 
 // topicARNOf returns the ARN of a subscription's topic. It keeps the region in which an SNS client has subscribed.

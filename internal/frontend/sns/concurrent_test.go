@@ -108,13 +108,25 @@ func TestConcurrentSubscribesReplaceAnEndedSubscriptionOnce(t *testing.T) {
 	})
 }
 
+func TestConcurrentSubscribesCreateOneSubscription(t *testing.T) {
+	afterEachRead(t, func(t *testing.T, r *rig, during interleave) {
+		var other string
+		p := during(r.subscribeHook, func() { other = r.subscribe(topicT, "https", hook) })
+		require.Equal(t, other, p.Result.SubscriptionARN, p.text)
+		r.listedARN()
+	})
+}
+
 func TestSubscribeKeepsASubscriptionThatIsRestoredMeanwhile(t *testing.T) {
 	afterEachRead(t, func(t *testing.T, r *rig, during interleave) {
 		r.get(unsubscribeLink(r.confirmedHook()))
-		var confirmed string
-		p := during(r.subscribeHook, func() { confirmed = r.confirm().Result.SubscriptionARN })
-		require.Equal(t, confirmed, p.Result.SubscriptionARN, p.text)
-		require.Equal(t, confirmed, r.listedARN())
+		link, restored := confirmLink(r.confirmation().Token), ""
+		p := during(r.subscribeHook, func() { restored = r.get(link).Result.SubscriptionARN })
+		if restored == "" { // the subscription had been deleted already
+			restored = r.confirm().Result.SubscriptionARN
+		}
+		require.Equal(t, restored, p.Result.SubscriptionARN, p.text)
+		require.Equal(t, restored, r.listedARN())
 	})
 }
 
@@ -130,7 +142,7 @@ func TestAnOldARNDoesNotReachTheNextSubscriptionOfTheEndpoint(t *testing.T) {
 	for _, action := range []string{"link", "Unsubscribe", "SetSubscriptionAttributes", "GetSubscriptionAttributes"} {
 		t.Run(action, func(t *testing.T) {
 			afterEachRead(t, func(t *testing.T, r *rig, during interleave) {
-				old, next := r.subscribe(topicT, "sqs", queues+"q"), ""
+				old, next := r.confirmedHook(), ""
 				p := during(func() *response {
 					if action == "link" {
 						return r.get(unsubscribeLink(old))
@@ -138,11 +150,12 @@ func TestAnOldARNDoesNotReachTheNextSubscriptionOfTheEndpoint(t *testing.T) {
 					return r.post("sns", action, setting(old, "RawMessageDelivery", "true")...)
 				}, func() {
 					r.ok("Unsubscribe", "SubscriptionArn", old)
-					next = r.subscribe(topicT, "sqs", queues+"q")
+					next = r.confirmedHook()
 				})
 				require.Contains(t, []string{"200", absent}, p.outcome())
 				require.NotContains(t, p.text, next)
 				require.Equal(t, "false", r.subscription(next)["RawMessageDelivery"])
+				require.Equal(t, api.Confirmed, r.confirmation().State)
 			})
 		})
 	}

@@ -1,8 +1,6 @@
 package sns
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -36,14 +34,14 @@ var refusedProtocols = map[string]string{"application": "mobile push", "lambda":
 // given, with its region.
 const endpointAttribute = "Endpoint"
 
-// subscriptionName returns the name of the subscription that an SNS client creates. Names are unique within a topic, so concurrent
-// requests cannot subscribe an endpoint twice.
-func subscriptionName(protocol, endpoint string) string {
+// endpointOfRequest identifies the endpoint in a Subscribe request.
+func endpointOfRequest(protocol, endpoint string) frontend.Endpoint {
 	if _, queue, isARN := awscall.ParseARN(endpoint, "sqs"); isARN {
 		endpoint = api.FoldName(queue)
 	}
-	hash := sha256.Sum256([]byte(protocol + " " + endpoint))
-	return "sns-" + hex.EncodeToString(hash[:12])
+	return frontend.Endpoint{Text: protocol + " " + endpoint, IsOf: func(s *api.Subscription) bool {
+		return protocolOf(s) == protocol && (s.Endpoint == endpoint || s.Protocol == api.ProtocolQueue && api.FoldName(s.Endpoint) == endpoint)
+	}}
 }
 
 // readEndpoint validates the protocol and the endpoint of Subscribe. It returns a subscription that has them, and the default attributes.

@@ -2,14 +2,17 @@ package sns
 
 import (
 	"cmp"
+	"context"
 	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -99,6 +102,11 @@ type forcedLevel struct {
 
 func (s forcedLevel) SharedLevel() api.Level {
 	return cmp.Or(api.Level(s.level.Load()), s.Unguarded.SharedLevel())
+}
+
+// SigningKey is needed only for the names of subscriptions. Generating a real key would take most of the time of a test.
+func (forcedLevel) SigningKey(context.Context) (*api.SigningKey, error) {
+	return &api.SigningKey{PrivateKey: "private"}, nil
 }
 
 // response has the members of all responses that the tests read.
@@ -230,9 +238,11 @@ func setting(arn, name, value string) []string {
 // stored returns the subscription of the topic "t" with this endpoint, as the metadata has it.
 func (r *rig) stored(protocol, endpoint string) *api.Subscription {
 	r.t.Helper()
-	s, _, err := r.fake.SubscriptionAttributes(r.t.Context(), "1", "t", subscriptionName(protocol, endpoint))
+	_, all, err := r.fake.ListSubscriptions(r.t.Context(), "1", "t", "", 0, math.MaxInt)
 	require.NoError(r.t, err)
-	return s
+	at := slices.IndexFunc(all, endpointOfRequest(protocol, endpoint).IsOf)
+	require.GreaterOrEqual(r.t, at, 0, "no subscription has the endpoint")
+	return all[at]
 }
 
 func (r *rig) createQueue(name string) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
 )
@@ -155,7 +156,7 @@ func (c call) subscriptionAttributes(t *topic, s *api.Subscription) map[string]s
 		"Protocol": protocolOf(s), endpointAttribute: c.endpointOf(s), rawAttribute: strconv.FormatBool(isRaw(s)),
 		"SubscriptionPrincipal":        cmp.Or(s.SNS.Principal, "arn:aws:iam::"+owner+":root"),
 		"PendingConfirmation":          strconv.FormatBool(confirmation.State != api.Confirmed),
-		"ConfirmationWasAuthenticated": strconv.FormatBool(confirmation.Authenticated || confirmation.Token == ""),
+		"ConfirmationWasAuthenticated": strconv.FormatBool(frontend.NeedsSignedUnsubscribe(s)),
 	})
 	if s.Policy.Text != "" {
 		all[scopeAttribute] = scopeOf(s)

@@ -28,12 +28,23 @@ type subscriptionInput struct {
 
 // subscribe succeeds for an existing subscription if the given attributes equal its current attributes.
 func (c call) subscribe(ctx context.Context, in *subscribeInput) error {
+	return frontend.RetryAfterConflict(func() error { return c.subscribeOnce(ctx, in) })
+}
+
+func (c call) subscribeOnce(ctx context.Context, in *subscribeInput) error {
 	a, err := parseTopicARN("TopicArn", in.TopicARN)
 	if err != nil {
 		return err
 	}
 	in.Protocol = strings.ToLower(in.Protocol)
-	t, err := c.findTopic(ctx, a, subscriptionName(in.Protocol, in.Endpoint))
+	name, exists, err := c.Backend().NameForEndpoint(ctx, &c.Caller, a.name, endpointOfRequest(in.Protocol, in.Endpoint))
+	if err != nil {
+		return err
+	}
+	t, err := c.findTopic(ctx, a, name)
+	if denied, is := errors.AsType[*frontend.Denied](err); is {
+		denied.Name = a.name // see NameForEndpoint
+	}
 	if err != nil {
 		return err
 	}
@@ -45,18 +56,13 @@ func (c call) subscribe(ctx context.Context, in *subscribeInput) error {
 	if err != nil {
 		return err
 	}
-	var s *api.Subscription
-	var created bool
-	err = frontend.RetryAfterConflict(func() (err error) {
-		s, created, err = c.findOrCreate(ctx, t, c.creationSettings(t, in, wanted, change))
-		if err == nil && !created {
-			err = c.subscribeAgain(ctx, t, s, change)
-		}
-		if errors.Is(err, api.ErrSubscriptionNotExist) {
-			return api.ErrTopicChanged // another request has deleted the subscription meanwhile
-		}
-		return err
-	})
+	s, created, err := c.findOrCreate(ctx, t, exists, c.creationSettings(t, in, wanted, change))
+	if err == nil && !created {
+		err = c.subscribeAgain(ctx, t, s, change)
+	}
+	if errors.Is(err, api.ErrSubscriptionNotExist) {
+		return api.ErrTopicChanged // the subscription has been deleted, and the next one may get another name
+	}
 	if err != nil {
 		return err
 	}
@@ -86,14 +92,14 @@ func (c call) creationSettings(t *topic, in *subscribeInput, wanted *api.Subscri
 	return settings
 }
 
-// findOrCreate returns the subscription that is the target of t. It creates the subscription if it does not exist. The lookup comes
-// first, because many clients subscribe at each start, and a refused change would be written to the log.
-func (c call) findOrCreate(ctx context.Context, t *topic, settings api.SubscriptionSettings) (s *api.Subscription, created bool, err error) {
-	s, err = c.Backend().FindSubscription(ctx, t.target)
-	if err == nil && s.SNS.Confirmation.State == api.Unsubscribed {
-		err = c.deleteEnded(ctx, t, s)
-	}
-	if !errors.Is(err, api.ErrSubscriptionNotExist) {
+// findOrCreate returns the subscription that is the target of t. It creates the subscription unless it was seen to exist. Many clients
+// subscribe at each start, and a refused change would be written to the log.
+func (c call) findOrCreate(ctx context.Context, t *topic, exists bool, settings api.SubscriptionSettings) (s *api.Subscription, created bool, err error) {
+	if exists {
+		s, err = c.Backend().FindSubscription(ctx, t.target)
+		if err == nil && s.SNS.Confirmation.State == api.Unsubscribed {
+			err = c.deleteEnded(ctx, t, s)
+		}
 		return s, false, err
 	}
 	id, err := c.Backend().Subscribe(ctx, t.target, settings)

@@ -1,0 +1,48 @@
+package frontend
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// An SNS client gives no name to a subscription, so the name is a hash of the endpoint. Names are unique within a topic, so concurrent
+// requests cannot subscribe an endpoint twice.
+//
+// Users who may not see the endpoint see the name. The hash is therefore keyed, or they could test guesses of a password, a phone number
+// or a queue name against it. The key is the cluster's signing key, which all nodes of both sites have. Existing subscriptions are found
+// by their endpoint, because they may have been named below api.FeatureKeyedNames, or before a link to another site replaced the key.
+
+// Endpoint is the endpoint that an SNS client wants to subscribe.
+type Endpoint struct {
+	Text string                       // the protocol and the endpoint, in a form that is equal for equal endpoints
+	IsOf func(*api.Subscription) bool // reports whether a subscription has this endpoint
+}
+
+// NameForEndpoint returns the name of the SNS subscription that the caller's topic has for the endpoint. If there is none, it returns the
+// name for a new one. The name may be shown only after the request is authorized, because it confirms a guess of the endpoint.
+func (g *Guard) NameForEndpoint(ctx context.Context, caller *Caller, topic string, e Endpoint) (name string, exists bool, err error) {
+	owner := caller.Principal.Account()
+	s, err := findSubscription(ctx, g.unguarded, owner, topic, "", func(s *api.Subscription) bool { return s.SNS.UUID != "" && e.IsOf(s) })
+	if err == nil {
+		return s.Name, true, nil
+	}
+	if !errors.Is(err, api.ErrSubscriptionNotExist) {
+		return "", false, err
+	}
+	hash := sha256.New()
+	if g.unguarded.SharedLevel() >= api.FeatureKeyedNames {
+		key, err := g.unguarded.SigningKey(ctx)
+		if err != nil {
+			return "", false, err
+		}
+		hash = hmac.New(sha256.New, []byte(key.PrivateKey))
+		hash.Write([]byte(owner + "/" + api.FoldName(topic) + " ")) // or a user could compute the names with a topic of their own
+	}
+	hash.Write([]byte(e.Text))
+	return "sns-" + hex.EncodeToString(hash.Sum(nil)[:12]), false, nil
+}
