@@ -141,7 +141,12 @@ func (b *Backend) SetQueueAttributes(ctx context.Context, t Target, settings api
 	if err := b.checkQueueDestinations(&t, &settings); err != nil {
 		return nil, err
 	}
-	q, err := b.unguardedFor(&t).SetQueueAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)
+	var q *api.Queue
+	err := b.changeTags(ctx, &t, settings.SQS.Tags, func(tags *api.MapChange) (err error) {
+		settings.SQS.Tags = tags
+		q, err = b.unguardedFor(&t).SetQueueAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)
+		return err
+	})
 	return b.redactQueue(&t, q), err
 }
 
@@ -149,7 +154,11 @@ func (b *Backend) DeleteQueue(ctx context.Context, t Target) error {
 	return b.unguardedFor(&t).DeleteQueue(t.caller.withActor(ctx), t.owner, t.name)
 }
 
+// ForceDeleteQueue also needs the permission to change each queue and subscription that has the target as its dead-letter queue.
 func (b *Backend) ForceDeleteQueue(ctx context.Context, t Target) error {
+	if err := b.checkUnbindSources(ctx, &t); err != nil {
+		return err
+	}
 	return b.unguardedFor(&t).ForceDeleteQueue(t.caller.withActor(ctx), t.owner, t.name)
 }
 
@@ -237,7 +246,7 @@ func (b *Backend) TopicLoads(ctx context.Context, t Target, topics []*api.Topic)
 // FindTopic and KnownTopic accept a target of any action, like FindQueue and KnownQueue.
 func (b *Backend) FindTopic(ctx context.Context, t Target) (*api.Topic, error) {
 	topic, err := b.unguardedFor(&t).FindTopic(ctx, t.owner, t.name)
-	return redactTopic(&t, topic), err
+	return b.redactTopic(&t, topic), err
 }
 
 func (b *Backend) KnownTopic(t Target) *api.Topic {
@@ -245,11 +254,15 @@ func (b *Backend) KnownTopic(t Target) *api.Topic {
 }
 
 func (b *Backend) TopicAttributes(ctx context.Context, t Target) (topic *api.Topic, messages int64, err error) {
-	return b.unguardedFor(&t).TopicAttributes(ctx, t.owner, t.name)
+	topic, messages, err = b.unguardedFor(&t).TopicAttributes(ctx, t.owner, t.name)
+	return b.redactTopic(&t, topic), messages, err
 }
 
 func (b *Backend) SetTopicAttributes(ctx context.Context, t Target, settings api.TopicSettings) error {
-	return b.unguardedFor(&t).SetTopicAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)
+	return b.changeTags(ctx, &t, settings.SNS.Tags, func(tags *api.MapChange) error {
+		settings.SNS.Tags = tags
+		return b.unguardedFor(&t).SetTopicAttributes(t.caller.withActor(ctx), t.owner, t.name, settings)
+	})
 }
 
 func (b *Backend) DeleteTopic(ctx context.Context, t Target) error {
@@ -263,8 +276,9 @@ func (b *Backend) ForceDeleteTopic(ctx context.Context, t Target) error {
 		return err
 	}
 	for _, s := range subscriptions {
-		if denied := b.denied(t.caller, Unsubscribe, t.name, s.Name); denied != nil {
-			return denied
+		source := api.TraceLocation{Topic: t.name, Subscription: s.Name}
+		if err := b.checkIndirect(&t, Unsubscribe, source, "a subscription of topic "+t.name); err != nil {
+			return err
 		}
 	}
 	return b.unguardedFor(&t).ForceDeleteTopic(t.caller.withActor(ctx), t.owner, t.name)

@@ -23,6 +23,9 @@ type Caller struct {
 	RequestID uint64       // 0 if the request has no id
 	Audit     *AuditBuffer // records the caller's allowed and refused requests; nil disables auditing
 
+	// RequestTags are the tags that the request gives to its queue or topic. A front end sets them before it authorizes the request.
+	RequestTags api.TextMap
+
 	PushResult *api.PushResult // the delivery result that an agent reports with the request, or nil
 }
 

@@ -2,6 +2,8 @@ package frontend
 
 import (
 	"context"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -28,18 +30,51 @@ func (b *Backend) SourceName(t Target, id api.QueueID) api.TraceLocation {
 }
 
 // DeadLetterSubscriptions lists the visible subscriptions that have the target as their dead-letter queue.
-func (b *Backend) DeadLetterSubscriptions(t Target) (list []api.TraceLocation) {
-	q := b.KnownQueue(t)
+func (b *Backend) DeadLetterSubscriptions(t Target) []api.TraceLocation {
+	return slices.DeleteFunc(b.subscriptionsUsing(&t), func(source api.TraceLocation) bool { return !b.canSeeSource(&t, source) })
+}
+
+// subscriptionsUsing lists all subscriptions of the caller's account that have the target as their dead-letter queue.
+func (b *Backend) subscriptionsUsing(t *Target) (list []api.TraceLocation) {
+	q := b.KnownQueue(*t)
 	if q == nil || t.isForeign() {
 		return nil
 	}
 	for _, s := range b.unguarded.KnownSubscriptions(t.owner) {
 		source := api.TraceLocation{Shard: s.Subscription.ID.Shard(), Topic: s.Topic.Name, Subscription: s.Subscription.Name}
-		if s.Subscription.Push.DeadLetter == q.ID && b.canSeeSource(&t, source) {
+		if s.Subscription.Push.DeadLetter == q.ID {
 			list = append(list, source)
 		}
 	}
 	return list
+}
+
+// checkUnbindSources checks that the caller may remove the dead-letter policies that name the target. For a queue, that needs the permission
+// UnbindDeadLetterQueue, and no statement may deny changing the queue.
+func (b *Backend) checkUnbindSources(ctx context.Context, t *Target) error {
+	if t.caller.Principal.Root() {
+		return nil
+	}
+	_, queues, err := b.unguardedFor(t).DeadLetterSources(ctx, t.owner, t.name, "", 0, math.MaxInt)
+	if err != nil {
+		return err
+	}
+	role := "a source of the dead-letter queue " + t.name + ", whose dead-letter policy the deletion would remove"
+	for _, q := range queues {
+		action := UnbindDeadLetterQueue
+		if b.explicitlyDenied(t.caller, SetQueueAttributes, q.Name, "") {
+			action = SetQueueAttributes
+		}
+		if err := b.checkIndirect(t, action, api.TraceLocation{Queue: q.Name}, role); err != nil {
+			return err
+		}
+	}
+	for _, source := range b.subscriptionsUsing(t) {
+		if err := b.checkIndirect(t, SetSubscriptionAttributes, source, role); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // summaryTime is how long one request groups dead letters. It leaves time to respond before clients give up.

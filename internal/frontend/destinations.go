@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -26,17 +27,23 @@ func (g *Guard) checkDestination(t *Target, queue string) error {
 	return nil
 }
 
-// checkImplicitDestination is like checkDestination for a queue that the request does not name. The error names the queue only if
-// the caller may see it, and otherwise describes the queue by its role.
+// checkImplicitDestination is like checkDestination for a queue that the request does not name.
 func (g *Guard) checkImplicitDestination(t *Target, queue, role string) error {
-	if g.denied(t.caller, SendMessage, queue, "") == nil {
+	return g.checkIndirect(t, SendMessage, api.TraceLocation{Queue: queue}, role)
+}
+
+// checkIndirect checks a permission on a queue or subscription that the request affects, but does not name. The error names the resource
+// only if the caller may see it, and otherwise describes it by its role.
+func (g *Guard) checkIndirect(t *Target, action Action, on api.TraceLocation, role string) error {
+	denied := g.denied(t.caller, action, cmp.Or(on.Topic, on.Queue), on.Subscription)
+	if denied == nil {
 		return nil
 	}
-	if g.canSeeQueueName(t, queue) {
-		role = "queue " + queue + ", " + role
+	if g.canSeeSource(t, on) {
+		role = denied.resourceName() + ", " + role
 	}
 	principal := t.caller.Principal
-	return api.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on %s", principal.User(), principal.KeyID(), permissions[SendMessage].Qualified(), role))
+	return api.ErrDenied(fmt.Sprintf("user %s with key %s lacks the permission %s on %s", principal.User(), principal.KeyID(), permissions[action].Qualified(), role))
 }
 
 // checkQueueDestinations checks the dead-letter queue in the settings of a queue.

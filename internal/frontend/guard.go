@@ -100,27 +100,30 @@ func (g *Guard) isAllowed(caller *Caller, action Action, name, subscription stri
 	if caller.Principal.Root() || permissions[action] == 0 {
 		return true
 	}
-	on, in := g.policyInput(caller, action, name, subscription)
-	return caller.Principal.Permissions().Allows(permissions[action], on, in)
+	on, in, known := g.policyInput(caller, action, name, subscription)
+	return known && caller.Principal.Permissions().Allows(permissions[action], on, in)
 }
 
 // explicitlyDenied reports whether a statement of the caller's policies denies the action.
 func (g *Guard) explicitlyDenied(caller *Caller, action Action, name, subscription string) bool {
-	on, in := g.policyInput(caller, action, name, subscription)
-	return caller.Principal.Permissions().Denies(permissions[action], on, in)
+	on, in, known := g.policyInput(caller, action, name, subscription)
+	return !known || caller.Principal.Permissions().Denies(permissions[action], on, in)
 }
 
-// policyInput collects the properties of a request that the caller's policies depend on.
-func (g *Guard) policyInput(caller *Caller, action Action, name, subscription string) (on policy.Resource, in *policy.RequestContext) {
+// policyInput collects the properties of a request that the caller's policies depend on. If known is false, one of them could not be
+// looked up, and the request must be refused.
+func (g *Guard) policyInput(caller *Caller, action Action, name, subscription string) (on policy.Resource, in *policy.RequestContext, known bool) {
 	has := caller.Principal.Permissions()
+	known = true
 	if has.Conditional() {
 		in = caller.requestContext(g.clock.Now())
+		known = g.addTags(in, caller, action, name)
 	}
 	on = policy.Resource{Kind: permissions[action].Kind(), Name: name, Subscription: subscription}
 	if has.ByCreator() {
 		on.Creator = g.creator(caller, action, name)
 	}
-	return on, in
+	return on, in, known
 }
 
 // creator returns the user that created the resource. A resource that does not exist counts as the caller's, since the caller could

@@ -1,7 +1,9 @@
 package frontend
 
 import (
+	"encoding/json"
 	"fmt"
+	"regexp"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -41,16 +43,60 @@ func (g *Guard) redactQueue(t *Target, q *api.Queue) *api.Queue {
 		q.DeadLetterName, q.Attributes.SQS.Stored, q.Attributes.SQS.Tags = "", "", ""
 	}
 	q.DeadLetterName = g.nameOrID(t, q.DeadLetterName, q.Attributes.DeadLetter.Queue)
+	if t.action == GetQueueAttributes {
+		q.Attributes.SQS.Stored = g.redactStored(t, q.Attributes.SQS.Stored)
+	}
 	return q
 }
 
-// redactTopic removes the policy and the tags of a topic that another account shares.
-func redactTopic(t *Target, topic *api.Topic) *api.Topic {
-	if topic == nil || !t.isForeign() {
-		return topic
+var (
+	jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+	// queueReference matches the ARN, the URL or the path of a queue. The name may have wildcards.
+	queueReference = regexp.MustCompile(`(?i)(arn:[^:]*:sqs:[^:]*:[^:]*:|/[0-9]{12}/)([\w.*?-]+)`)
+)
+
+// redactStored masks the names of hidden queues in attributes that are JSON texts, such as Policy and RedriveAllowPolicy. It is for the
+// actions that show these attributes. Other actions compare or edit them, and need the stored text.
+func (g *Guard) redactStored(t *Target, stored api.TextMap) api.TextMap {
+	if stored == "" || t.caller.Principal.Root() {
+		return stored
+	}
+	maskReference := func(reference string) string {
+		parts := queueReference.FindStringSubmatch(reference)
+		if parts[2] == "*" || g.canSeeQueueName(t, parts[2]) {
+			return reference
+		}
+		return parts[1] + api.Mask
+	}
+	maskString := func(literal string) string { // decodes it, because escapes could hide a name
+		var text string
+		if json.Unmarshal([]byte(literal), &text) != nil {
+			return literal
+		}
+		if masked := queueReference.ReplaceAllStringFunc(text, maskReference); masked != text {
+			return string(api.Payload(masked))
+		}
+		return literal
+	}
+	attributes := stored.Map()
+	for name, value := range attributes {
+		attributes[name] = jsonString.ReplaceAllStringFunc(value, maskString)
+	}
+	return api.NewTextMap(attributes)
+}
+
+// redactTopic removes the policy and the tags of a topic that another account shares, and masks hidden queues in the policy of any other.
+func (g *Guard) redactTopic(t *Target, topic *api.Topic) *api.Topic {
+	if topic == nil {
+		return nil
 	}
 	topic = new(*topic)
-	topic.SNS.Stored, topic.SNS.Tags = "", ""
+	if t.isForeign() {
+		topic.SNS.Stored, topic.SNS.Tags = "", ""
+	}
+	if t.action == GetTopicAttributes {
+		topic.SNS.Stored = g.redactStored(t, topic.SNS.Stored)
+	}
 	return topic
 }
 

@@ -225,9 +225,13 @@ func (b *Backend) sendCopy(ctx context.Context, t Target, source api.TraceLocati
 		keys.Priority = api.PriorityNormal
 	}
 	send := sendOf(m.Body, api.WithKeys(m.Headers, keys))
-	return api.Await(ctx, func(done func(*api.Reply, error)) api.Pending {
+	reply, err := api.Await(ctx, func(done func(*api.Reply, error)) api.Pending {
 		return b.unguarded.Start(by, t.owner, q.Name, send, done)
 	})
+	if tooLarge, is := errors.AsType[*api.SizeError](err); is && !b.canSeeQueueName(&t, q.Name) {
+		tooLarge.Destination = "the subscription's queue"
+	}
+	return reply, err
 }
 
 // sendToEndpoint stores a message in the shard of one subscription, so that the topic's other subscriptions do not get it.

@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
@@ -85,6 +88,45 @@ func TestJobsObeyDenialsOnTheirQueue(t *testing.T) {
 		assert.Contains(t, s.call(noReceive, set+"running"), permissionDenied)
 		assert.Contains(t, s.call(noDelete, set+"running"), permissionDenied)
 		s.must(noDelete, set+"cancelled")
+	})
+}
+
+func TestNewTagEndsPollsAndAppliesInEveryProtocol(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newAccessFixture(t)
+		s.must(s.root, "CreateQueue queueName=orders")
+		document := `{"version":"2.0","statement":[{"effect":"deny","action":"*","resource":"*","condition":{"string_equal":{"qcs:resource_tag":"env&prod"}}}]}`
+		_, err := adminapi.ChangePolicy.Call(s.ctx, s.nodes[0].adminClient(), &adminapi.PolicyChange{Do: "import", Name: "careful", Document: document})
+		require.NoError(t, err)
+		user := s.user(adminapi.Grant{Policy: "manager"}, adminapi.Grant{Policy: "careful"})
+		polled := make(chan string, 1)
+		go func() { polled <- s.call(user, "ReceiveMessage queueName=orders pollingWaitSeconds=20") }()
+		require.Eventually(t, func() bool { return s.nodes[0].polls.Open() == 1 }, testTimeout, time.Millisecond)
+
+		tags := &api.MapChange{Set: api.NewTextMap(map[string]string{"env": "prod"})}
+		_, err = s.nodes[0].router.SetQueueAttributes(s.ctx, "1", "orders", api.QueueSettings{SQS: api.SQSSettings{Tags: tags}})
+		require.NoError(t, err)
+		require.Eventually(t, func() bool { return s.nodes[0].polls.Open() == 0 }, time.Second, time.Millisecond)
+		require.Contains(t, <-polled, "no message")
+		for _, request := range []string{"ReceiveMessage queueName=orders", "DeleteCmqQueue Version=2020-02-17 QueueName=orders"} {
+			assert.Regexp(t, `\(10461\)|UnauthorizedOperation`, s.call(user, request), request)
+		}
+		assert.NotContains(t, s.body(s.signIn(user).Get(s.console()+"queues")), "queue/orders")
+	})
+}
+
+func TestRefusedResendDoesNotNameAHiddenQueue(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newAccessFixture(t)
+		s.must(s.root, "CreateQueue queueName=failed", "CreateQueue queueName=salaries maxMsgSize=1024", "CreateTopic topicName=news",
+			"Subscribe topicName=news subscriptionName=pay protocol=queue endpoint=salaries deadLetterQueueName=failed",
+			"PublishMessage topicName=news msgBody="+strings.Repeat("x", 1025))
+		require.Eventually(t, func() bool { return s.active("failed") == 1 }, 48*time.Hour, time.Second)
+		user := s.user(adminapi.Grant{Policy: "manager"}, s.policy("no-salaries", "deny", "*", "qcs::tdmq:::queue/salaries"))
+		id := regexp.MustCompile(`"msgId":"(\d+)"`).FindStringSubmatch(s.call(user, "PeekMessage queueName=failed"))[1]
+		page := s.body(s.signIn(user).PostForm(s.console()+"queue/failed/message/"+id+"/edit", url.Values{"body": {strings.Repeat("x", 1025)}}))
+		require.Contains(t, page, "queue accepts 1024")
+		require.NotContains(t, page, "salaries")
 	})
 }
 

@@ -44,9 +44,15 @@ func (s *server) disable(key adminapi.Key) {
 // userWith creates a user in account 1 with the permission for these actions on all topics and queues, and returns the user's key.
 func (s *server) userWith(actions ...string) adminapi.Key {
 	s.t.Helper()
+	return s.userWithStatements(`{"effect":"allow","action":["name/` + strings.Join(actions, `","name/`) + `"],"resource":["*"]}`)
+}
+
+// userWithStatements is like userWith for a policy with these statements.
+func (s *server) userWithStatements(statements ...string) adminapi.Key {
+	s.t.Helper()
 	s.users++
 	name := fmt.Sprint("user", s.users)
-	document := `{"version":"2.0","statement":[{"effect":"allow","action":["name/` + strings.Join(actions, `","name/`) + `"],"resource":["*"]}]}`
+	document := `{"version":"2.0","statement":[` + strings.Join(statements, ",") + `]}`
 	callAdmin(s, adminapi.ChangePolicy, &adminapi.PolicyChange{Do: "import", Name: name, Document: document})
 	callAdmin(s, adminapi.ChangeUser, &adminapi.UserChange{Do: "create", User: name})
 	callAdmin(s, adminapi.ChangeUser, &adminapi.UserChange{Do: "grant", User: name, Grant: adminapi.Grant{Policy: name}})

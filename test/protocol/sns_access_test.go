@@ -62,6 +62,15 @@ func TestSNSAViewerDoesNotLearnTheSecretARN(t *testing.T) {
 	})
 }
 
+func TestSNSRefusalsDoNotNameASubscription(t *testing.T) {
+	withSNS(t, func(t *testing.T, r *snsRig) {
+		r.subscribe(topicT, "sqs", queues+"q")
+		r.key = r.userWith("cmqtopic:DeleteTopic")
+		require.NotContains(t, r.fails(denied, "Subscribe", to(topicT, "sqs", queues+"q")...), "sns-", "the name would confirm a guess of the endpoint")
+		require.NotContains(t, r.fails(denied, "DeleteTopic", "TopicArn", topicT), "sns-")
+	})
+}
+
 func TestSNSCredentialsInAnEndpointAreMasked(t *testing.T) {
 	withSNS(t, func(t *testing.T, r *snsRig) {
 		arn := r.subscribe(topicT, "http", strings.Replace(r.hook, "//", "//user:password@", 1))

@@ -37,7 +37,7 @@ func (h *accessHandlers) explainAccess(ctx context.Context, q *adminapi.ExplainR
 		// the same rule as in the authorization of real requests
 		on.Creator = cmp.Or(h.Creator(u.Account, on.Kind&policy.Queue == 0, on.Name), u.Number)
 	}
-	in := &policy.RequestContext{Time: h.Clock.Now()}
+	in := &policy.RequestContext{Time: h.Clock.Now(), ResourceTags: policy.Tags(tagsOf(table, u.Account, on).Map())}
 	if q.From != "" {
 		in.Address, err = netip.ParseAddr(q.From)
 		if err != nil {
@@ -98,6 +98,17 @@ func userOfKey(s scope, table *meta.Table, id string) (*api.User, *api.AccessKey
 	default:
 		return &api.User{Number: key.Owner, Account: key.Owner, Name: "root", Enabled: true}, key, nil
 	}
+}
+
+// tagsOf returns the tags of the account's queue or topic. A subscription has the tags of its topic.
+func tagsOf(table *meta.Table, account string, on policy.Resource) api.TextMap {
+	if q := table.Queue(account, on.Name); q != nil && on.Kind == policy.Queue {
+		return q.Attributes.SQS.Tags
+	}
+	if t := table.Topic(account, on.Name); t != nil && on.Kind != policy.Queue {
+		return t.SNS.Tags
+	}
+	return ""
 }
 
 func sharePreset(x *api.Sharing) string {

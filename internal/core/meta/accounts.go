@@ -86,6 +86,13 @@ func (s *State) changedPermissions() {
 	s.changed()
 }
 
+// noteTags raises the permissions revision if the tags of a queue or topic have changed, because policies may depend on them.
+func (s *State) noteTags(before, after api.TextMap) {
+	if before != after && s.level >= api.FeatureTagRevision {
+		s.permissions++
+	}
+}
+
 func (c *CreateAccount) execute(s *State) Result {
 	_, user := sortedmap.Get(s.users, c.Account.Number)
 	switch old := s.Account(c.Account.Number); {

@@ -228,6 +228,7 @@ func (s *State) adoptQueue(q api.Queue) bool {
 	q.Shards, q.Placement = old.Shards, old.Placement
 	s.remove(old)
 	s.index(&q)
+	s.noteTags(old.Attributes.SQS.Tags, q.Attributes.SQS.Tags)
 	if old.Attributes.ShardAttributes != q.Attributes.ShardAttributes {
 		for _, shard := range q.Shards {
 			s.changeShard(shard, q.Version)
@@ -290,6 +291,7 @@ func (s *State) adoptTopic(topic api.Topic) bool {
 	if exists {
 		topic.Set, topic.Placed = old.Set, old.Placed
 		s.removeTopic(old)
+		s.noteTags(old.SNS.Tags, topic.SNS.Tags)
 	} else {
 		topic.Set = s.cancelDrop(topic.ID.Shard(), places[0].Set)
 		s.recordForeignID(id, topic.Owner)

@@ -295,6 +295,7 @@ func (s *State) update(q *api.Queue, a api.QueueAttributes) *api.Queue {
 		u.Version++
 	}
 	sortedmap.Set(s.queues, u.ID, &u)
+	s.noteTags(q.Attributes.SQS.Tags, a.SQS.Tags)
 	if old, now := q.Attributes.DeadLetter.Queue, a.DeadLetter.Queue; old != now {
 		s.release(old, u.ID)
 		s.bind(now, u.ID)

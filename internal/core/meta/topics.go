@@ -117,6 +117,7 @@ func (c *SetTopic) execute(s *State) Result {
 	}
 	topic.Modified = s.nowTime()
 	sortedmap.Set(s.topics, topic.ID, &topic)
+	s.noteTags(old.SNS.Tags, topic.SNS.Tags)
 	if topic.MsgRetention != old.MsgRetention || topic.Site != old.Site || topic.SNS.Delivery != old.SNS.Delivery {
 		s.changeSubscriptions(&topic, 0)
 	}

@@ -36,6 +36,14 @@ func CheckTags(tags map[string]string, invalid *ErrorType) error {
 	return nil
 }
 
+// SetRequestTags gives the tags of a request to the conditions of policies. It must be called before Authorize. It ignores invalid tags,
+// because such a request is refused anyway.
+func (c *Call) SetRequestTags(tags map[string]string) {
+	if len(tags) <= api.MaxQueueTags && CheckTags(tags, new(ErrorType)) == nil {
+		c.Caller.RequestTags = api.NewTextMap(tags)
+	}
+}
+
 // RemoveTags returns the change that removes the tags with these keys. It modifies keys.
 func RemoveTags(keys []string) *api.MapChange {
 	return &api.MapChange{Remove: slices.DeleteFunc(keys, func(key string) bool { return !validTagKey(key) })}

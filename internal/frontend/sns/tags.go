@@ -30,6 +30,15 @@ func readTags(list []tag) (*api.MapChange, error) {
 	return &api.MapChange{Set: api.NewTextMap(tags)}, awscall.CheckTags(tags, invalidParameter)
 }
 
+// setRequestTags is awscall.Call.SetRequestTags for a list.
+func (c call) setRequestTags(list []tag) {
+	tags := make(map[string]string)
+	for _, t := range list[:min(len(list), api.MaxQueueTags+1)] {
+		tags[t.Key] = t.Value
+	}
+	c.SetRequestTags(tags)
+}
+
 type resourceInput struct {
 	ResourceARN string `query:"ResourceArn"`
 }
@@ -53,6 +62,7 @@ type tagInput struct {
 }
 
 func (c call) tagResource(ctx context.Context, in *tagInput) error {
+	c.setRequestTags(in.Tags)
 	t, err := c.resourceAt(ctx, in.ResourceARN)
 	if err != nil {
 		return err

@@ -44,6 +44,7 @@ func (c call) createTopic(ctx context.Context, in *createTopicInput) error {
 	if err != nil {
 		return err
 	}
+	c.setRequestTags(in.Tags)
 	t, err := c.authorize(address{c.ownAccount(), in.Name}, "")
 	if err != nil {
 		return err

@@ -45,6 +45,7 @@ func (c call) createQueue(ctx context.Context, in *createQueueInput) error {
 	if err := in.checkName(c.finalized()); err != nil {
 		return err
 	}
+	c.SetRequestTags(in.Tags)
 	target, err := c.Authorize(c.Backend(), in.QueueName, "")
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ type tagInput struct {
 }
 
 func (c call) tagQueue(ctx context.Context, in *tagInput) error {
+	c.SetRequestTags(in.Tags)
 	q, err := c.queueAt(in.QueueURL)
 	if err != nil {
 		return err

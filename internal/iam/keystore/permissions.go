@@ -1,8 +1,11 @@
 package keystore
 
 import (
+	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -14,6 +17,9 @@ import (
 type permissionCache struct {
 	mu     sync.Mutex
 	byUser map[string]compiledPermissions // keyed by user number
+
+	tagSums map[string]uint64 // results of tagSum by account, for the permissions revision tagsAt
+	tagsAt  uint64
 }
 
 // compiledPermissions holds a user's permissions and the inputs from which they were compiled.
@@ -22,6 +28,7 @@ type compiledPermissions struct {
 	policies    []api.Policy
 	shares      []*api.Sharing // shared with the user's account
 	permissions *policy.Permissions
+	tags        uint64 // see tagSum; 0 unless the permissions depend on tags
 }
 
 // maxCachedUsers limits the cache. A full cache is cleared.
@@ -42,11 +49,12 @@ func (k *Store) Permissions(user string) *policy.Permissions {
 
 // Root implements auth.Users.
 func (k *Store) Root(account string) *policy.Permissions {
-	shares := acceptedShares(k.meta.Table(), account)
+	table := k.meta.Table()
+	shares := acceptedShares(table, account)
 	if len(shares) == 0 {
 		return rootPermissions
 	}
-	return k.permissions.getOrCompile(account, compiledPermissions{shares: shares}, policy.Root)
+	return k.permissions.getOrCompile(table, &api.User{Number: account, Account: account}, compiledPermissions{shares: shares}, policy.Root)
 }
 
 // acceptedShares omits offers, so that another account's offer does not end the long polls of this account.
@@ -79,23 +87,47 @@ func (r *permissionCache) permissionsOf(table *meta.Table, u *api.User) *policy.
 			now.policies = append(now.policies, *p)
 		}
 	}
-	return r.getOrCompile(u.Number, now, func() *policy.Permissions { return compilePermissions(table, u) })
+	return r.getOrCompile(table, u, now, func() *policy.Permissions { return compilePermissions(table, u) })
 }
 
 // getOrCompile returns the cached permissions of a user, or compiles them if their inputs have changed.
-func (r *permissionCache) getOrCompile(user string, now compiledPermissions, compile func() *policy.Permissions) *policy.Permissions {
+func (r *permissionCache) getOrCompile(table *meta.Table, u *api.User, now compiledPermissions, compile func() *policy.Permissions) *policy.Permissions {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if known, ok := r.byUser[user]; ok && slices.Equal(known.grants, now.grants) && slices.Equal(known.policies, now.policies) &&
-		slices.Equal(known.shares, now.shares) {
+	if known, ok := r.byUser[u.Number]; ok && slices.Equal(known.grants, now.grants) && slices.Equal(known.policies, now.policies) &&
+		slices.Equal(known.shares, now.shares) && (!known.permissions.ByTag() || known.tags == r.tagSum(table, u.Account)) {
 		return known.permissions
 	}
 	now.permissions = compile()
+	if now.permissions.ByTag() {
+		now.tags = r.tagSum(table, u.Account)
+	}
 	if r.byUser == nil || len(r.byUser) >= maxCachedUsers {
 		r.byUser = map[string]compiledPermissions{}
 	}
-	r.byUser[user] = now
+	r.byUser[u.Number] = now
 	return now.permissions
+}
+
+// tagSum returns a hash of the account's queues and topics with their tags. A user whose policies depend on tags gets new permissions
+// when it changes, which ends the user's long polls. r.mu must be held.
+func (r *permissionCache) tagSum(table *meta.Table, account string) uint64 {
+	if r.tagSums == nil || r.tagsAt != table.Permissions() {
+		r.tagSums, r.tagsAt = map[string]uint64{}, table.Permissions()
+	}
+	sum, known := r.tagSums[account]
+	if known {
+		return sum
+	}
+	hash := xxhash.New()
+	for _, q := range table.Queues(account) {
+		fmt.Fprint(hash, uint64(q.ID), " ", q.Attributes.SQS.Tags, " ")
+	}
+	for _, t := range table.Topics(account) {
+		fmt.Fprint(hash, uint64(t.ID), " ", t.SNS.Tags, " ")
+	}
+	r.tagSums[account] = hash.Sum64()
+	return r.tagSums[account]
 }
 
 // compilePermissions parses the policies of a user. A policy that cannot be parsed denies everything, because it may have contained

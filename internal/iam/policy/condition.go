@@ -25,6 +25,8 @@ type contextValue struct {
 	text    string
 }
 
+const resourceTagKey = "qcs:resource_tag"
+
 // conditionKeys lists the published condition keys that apply to requests on queues and topics. valueType selects the operators that
 // can compare a key.
 var conditionKeys = []struct {
@@ -43,7 +45,7 @@ var conditionKeys = []struct {
 		}
 		return []contextValue{{time: c.Time.Truncate(time.Second)}}
 	}},
-	{"qcs:resource_tag", "string", func(c *RequestContext) []contextValue { return texts(c.ResourceTags) }},
+	{resourceTagKey, "string", func(c *RequestContext) []contextValue { return texts(c.ResourceTags) }},
 	{"qcs:request_tag", "string", func(c *RequestContext) []contextValue { return texts(c.RequestTags) }},
 }
 

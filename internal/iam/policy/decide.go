@@ -18,6 +18,7 @@ type Permissions struct {
 	statements  []boundStatement
 	conditional bool
 	byCreator   bool
+	byTag       bool
 	cache       decisionCache
 }
 
@@ -37,6 +38,7 @@ func For(user string, policies []Policy) *Permissions {
 		for _, s := range p.Document.statements {
 			r.statements = append(r.statements, boundStatement{s, p.Name})
 			r.conditional = r.conditional || len(s.conditions) > 0
+			r.byTag = r.byTag || slices.ContainsFunc(s.conditions, condition.testsResourceTags)
 			r.byCreator = r.byCreator || slices.ContainsFunc(s.resources, func(p pattern) bool { return p.creator != "" })
 		}
 	}
