@@ -253,6 +253,7 @@ var mayImport = map[string][]string{
 	"test/memnet":     {},
 	"test/fakes3":     {},
 	"test/subprocess": {},
+	"test/awsclient":  {"internal/iam/auth"},
 	"test/cluster":    {"client", "test/loopback", "test/subprocess"},
 	"test/e2e":        {"client", "test/cluster"},
 	"test/faults":     {"test/cluster"},

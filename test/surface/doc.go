@@ -8,5 +8,8 @@
 //
 // rewrites the lines under "Unreleased" and never changes those of a release. To make a release, rename that heading in each file.
 //
+// aws.txt has SQS, SNS and STS. Its actions, fields and errors come from the code, and its attributes from a running server. http-code.txt has the
+// parts of CMQ's protocol that the sample requests of http.txt cannot show.
+//
 // The test of cli.txt and cli-json.txt is in internal/cli, because it needs the tree of commands.
 package surface
