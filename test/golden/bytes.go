@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,13 +26,21 @@ func Bytes(t testing.TB, format string, version any, got []byte) {
 	if len(got) > maxLiteralBytes {
 		now = fmt.Sprintf("%d bytes, SHA-256 %x", len(got), sha256.Sum256(got))
 	}
-	compare(t, format, version, now, func(was string) bool { return was == now })
+	known := examplesOf(t, format)
+	i := slices.IndexFunc(known, func(e example) bool { return e.version == fmt.Sprint(version) })
+	switch {
+	case i < 0:
+		reportNew(t, format, version, now)
+	case known[i].text != now:
+		known[i].reportChange(t, now)
+	}
 }
 
-// compare finds the example of a format in bytes.txt, and fails the test if there is none or if compatible rejects it.
-func compare(t testing.TB, format string, version any, now string, compatible func(was string) bool) {
-	t.Helper()
-	name := fmt.Sprintf("%s, version %v: ", format, version)
+// example is a line of bytes.txt.
+type example struct{ section, format, version, text string }
+
+// examplesOf returns the examples of all versions of a format.
+func examplesOf(t testing.TB, format string) (all []example) {
 	known, err := os.ReadFile(filepath.Join(root(t), "test/golden/bytes.txt"))
 	require.NoError(t, err)
 	section := ""
@@ -40,21 +49,28 @@ func compare(t testing.TB, format string, version any, now string, compatible fu
 		if heading, ok := strings.CutPrefix(line, "## "); ok {
 			section = heading
 		}
-		was, found := strings.CutPrefix(line, name)
-		if !found {
-			continue
+		if rest, found := strings.CutPrefix(line, format+", version "); found {
+			version, text, _ := strings.Cut(rest, ": ")
+			all = append(all, example{section, format, version, text})
 		}
-		if compatible(was) {
-			return
-		}
-		advice := "Release " + section + " has this format, so it must not change. Give it a new version, and keep reading and writing the old one."
-		if section == unreleased {
-			advice = "No release has this format yet. If the change is intended, replace its line in test/golden/bytes.txt."
-		}
-		t.Errorf("A format has changed:\n was %s%s\n now %s%s\n%s", name, was, name, now, advice)
-		return
 	}
-	t.Errorf("This is a new format, or a new version of one. Add this line to test/golden/bytes.txt, under \"## %s\":\n%s%s", unreleased, name, now)
+	return all
+}
+
+func (e *example) reportChange(t testing.TB, now string) {
+	t.Helper()
+	advice := "Release " + e.section + " has this format, so it must not change. Give it a new version, and keep reading and writing the old one."
+	if e.section == unreleased {
+		advice = "No release has this format yet. If the change is intended, replace its line in test/golden/bytes.txt."
+	}
+	name := e.format + ", version " + e.version
+	t.Errorf("A format has changed:\n was %s: %s\n now %s: %s\n%s", name, e.text, name, now, advice)
+}
+
+func reportNew(t testing.TB, format string, version any, now string) {
+	t.Helper()
+	t.Errorf("This is a new format, or a new version of one. Add this line to test/golden/bytes.txt, under \"## %s\":\n%s, version %v: %s",
+		unreleased, format, version, now)
 }
 
 // root is the directory with go.mod.

@@ -10,21 +10,33 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// JSON is like Bytes, for a format that is the JSON encoding of a Go type. It fills every field of the value that pointer points to, and requires
-// the encoding to contain the example in bytes.txt. So a field may be added, because readers ignore unknown fields, but no field may be removed,
-// renamed or given another type.
-func JSON(t testing.TB, format string, version any, pointer any) {
+// JSON is like Bytes, for a format that is the JSON encoding of a Go type and exists from the given feature level on. It fills every field of the value
+// that pointer points to, and requires the encoding to contain each example of the format in bytes.txt. So no field may be removed, renamed or given
+// another type. A field may be added, because readers ignore unknown fields. The format then needs a further example, which protects that field.
+func JSON(t testing.TB, format string, level any, pointer any) {
 	t.Helper()
 	fill(reflect.ValueOf(pointer).Elem(), nil)
 	text, err := json.Marshal(pointer)
 	require.NoError(t, err)
 	var now any
 	require.NoError(t, json.Unmarshal(text, &now))
-	compare(t, format, version, string(text), func(example string) bool {
+	known, complete := examplesOf(t, format), false
+	for _, e := range known {
 		var was any
-		require.NoError(t, json.Unmarshal([]byte(example), &was))
-		return contains(now, was)
-	})
+		require.NoError(t, json.Unmarshal([]byte(e.text), &was))
+		if !contains(now, was) {
+			e.reportChange(t, string(text))
+			return
+		}
+		complete = complete || contains(was, now)
+	}
+	switch {
+	case len(known) == 0:
+		reportNew(t, format, level, string(text))
+	case !complete:
+		t.Errorf("A format has new fields. Put this line into test/golden/bytes.txt, under \"## %s\", with the unreleased feature level in place of N:\n"+
+			"%s, version N: %s", unreleased, format, text)
+	}
 }
 
 // fill sets v to a value that is not zero and depends only on its type. outer lists the types that enclose v, which ends a recursion.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/store/msgindex"
 	"github.com/opencmq/cmq/test/golden"
 )
@@ -41,6 +42,7 @@ func TestManifestIsReadAsItWasWritten(t *testing.T) {
 	data, err := place.Get(t.Context(), manifestName)
 	require.NoError(t, err)
 	golden.Bytes(t, "backup.json", format, data)
+	golden.JSON(t, "manifest of a backup generation", api.Level3, new(Manifest))
 	got, err := read(t.Context(), place, manifestName)
 	require.NoError(t, err)
 	require.Equal(t, m, got)

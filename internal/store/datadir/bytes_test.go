@@ -23,4 +23,5 @@ func TestBytes(t *testing.T) {
 		require.NoError(t, err)
 		golden.Bytes(t, "identity of a directory", level, p)
 	}
+	golden.JSON(t, "fields of the identity of a directory", api.Level3, new(Identity))
 }

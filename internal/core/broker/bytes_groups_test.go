@@ -1,0 +1,57 @@
+package broker
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/test/golden"
+)
+
+// TestBytesOfGroups is like TestBytes for groups, priorities, deduplication ids, receive attempts and the backoff before a retry.
+func TestBytesOfGroups(t *testing.T) {
+	for kind, groups := range map[string]api.GroupPolicy{"FIFO": {FIFO: true}, "fair": {MaxInFlight: 2, MaxGroups: 8}} {
+		r := &groupRig{rig: newRig(t), now: 1_000_000}
+		r.do(&api.RaiseLevel{Level: api.FeatureGroups})
+		require.Nil(t, r.do(&api.OpenShard{Version: 1, Attributes: api.ShardAttributes{
+			VisibilityTimeout: 30 * time.Second, MsgRetention: time.Hour, Groups: groups,
+			Dedup:   api.DedupPolicy{Window: time.Minute, PerGroup: groups.FIFO},
+			Backoff: api.Backoff{Delay: time.Second, MaxDelay: 5 * time.Second},
+		}}).Err)
+		random := rand.New(rand.NewPCG(5, 6))
+		for range 400 {
+			r.randomStep(random, groups.FIFO)
+		}
+		golden.Bytes(t, "image of a "+kind+" queue after 400 steps", api.FeatureGroups, r.b.Encode())
+	}
+}
+
+// randomStep sends a message with keys, or receives messages and deletes or releases some of them.
+func (r *groupRig) randomStep(random *rand.Rand, fifo bool) {
+	r.now += random.Int64N(500)
+	if random.IntN(4) > 0 {
+		keys := api.MessageKeys{GroupID: fmt.Sprint(random.IntN(20)), DedupID: fmt.Sprint(random.IntN(200))}
+		if !fifo {
+			keys.Priority = api.Priority(random.IntN(api.Priorities))
+		}
+		delay := time.Duration(random.IntN(8)/7) * time.Minute
+		require.Nil(r.t, r.do(&api.Send{Bodies: bodies(1), Headers: [][]byte{api.WithKeys(nil, keys)}, Delay: delay}).Err)
+		return
+	}
+	var handles []api.Handle
+	for _, d := range r.do(&api.Receive{Max: 3, SQSRules: true, Attempt: api.NewDedupHash(fmt.Sprint(random.IntN(300)))}).Deliveries {
+		handles = append(handles, d.Handle)
+	}
+	for _, handle := range handles {
+		switch random.IntN(3) {
+		case 0:
+			r.do(&api.Delete{Handles: []api.Handle{handle}})
+		case 1:
+			r.do(&api.ChangeVisibility{Handles: []api.Handle{handle}})
+		}
+	}
+}
