@@ -14,15 +14,20 @@
 //	cluster-killed   the same on three nodes, of which one was killed earlier
 //	features-killed  three nodes with accounts, encrypted secrets, headers, jobs, relocated queues, traces, history, alarms, usage, audit and a backup
 //	sites-killed     two linked sites and their witness, after switchovers and a forced failover
+//	level3-killed    one server with SQS queues, SNS topics, groups, priorities, account administrators and three generations of a backup
 //
-// The last two exist from release 0.2.0 on. The keys and secrets in the archives were generated for them and protect nothing.
+// features-killed and sites-killed exist from release 0.2.0 on, and level3-killed from 0.3.0 on. From 0.3.0 on, the last two also have uses:
+// requests that change the data, such as a receive or a repeated send. The release answered them after it had opened the same directory, and
+// the present program must give the same answers.
+//
+// The keys and secrets in the archives were generated for them and protect nothing.
 //
 // Each release gets its directories when it is published. They never change afterwards and are never removed, because users may
 // upgrade from any release. This command builds the release from its commit, writes testdata/RELEASE in about two minutes, and then
 // opens all directories:
 //
-//	go test ./test/golden -run TestStoredDataOpens -count 1 -release 0.2.0 -commit ebde168
+//	go test ./test/golden -run TestStoredDataOpens -count 1 -release 0.3.0 -commit 574909b9
 //
-// With -binary FILE it uses a cmq that is already built from that commit. With -run TestStoredDataOpens/make/NAME it writes only one
-// directory.
+// Add the subtests that have the release's new formats to shortTier. With -binary FILE the command uses a cmq that is already built from that commit.
+// With -run TestStoredDataOpens/make/NAME it writes only one directory.
 package golden

@@ -1,6 +1,7 @@
 package golden
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -21,11 +23,19 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// features uses everything that level 2 stores in one cluster, and records queries that show it.
+// features uses what the levels from 2 on store in one cluster, and records queries that show it.
 type features struct {
 	*scene
 	servers *cluster.Cluster
 	hook    string // URL of a server that accepts notifications of alarms
+
+	subscriber *subscriber
+}
+
+func (f *features) at() addresses {
+	at := addressesOf(f.servers)
+	at.subscriber = f.subscriber
+	return at
 }
 
 // features runs three nodes with a cluster secret, makes a backup, and kills the nodes. It uses each feature in three phases (parts), and a snapshot
@@ -51,7 +61,7 @@ func (m *maker) features() {
 	f.silence()
 	f.clusterQueries(began)
 	for i := range m.r.Queries {
-		f.recordResponse(&m.r.Queries[i], addressesOf(c))
+		recordResponse(m.ctx, m.t, &m.r.Queries[i], addressesOf(c))
 	}
 	m.r.Answers = survey(m.ctx, m.t, f.c)
 	c.Run("backup", "create", filepath.Join(m.dir, backupDir))
@@ -85,9 +95,9 @@ func addressesOf(c *cluster.Cluster) addresses {
 }
 
 // recordResponse runs a query against the release and stores the response in it. The response must contain all texts of q.wanted.
-func (s *scene) recordResponse(q *query, at addresses) {
-	s.ok(cluster.Eventually(time.Minute, func() (err error) {
-		q.Response, err = q.run(s.ctx, at)
+func recordResponse(ctx context.Context, t testing.TB, q *query, at addresses) {
+	require.NoError(t, cluster.Eventually(time.Minute, func() (err error) {
+		q.Response, err = q.run(ctx, at)
 		text := string(toJSON(q.Response))
 		for _, wanted := range q.wanted {
 			if err == nil && !strings.Contains(text, wanted) {
@@ -102,6 +112,12 @@ func (s *scene) recordResponse(q *query, at addresses) {
 func (f *features) add(q query, wanted ...string) {
 	q.wanted = wanted
 	f.r.Queries = append(f.r.Queries, q)
+}
+
+// use is like add for a request that changes the data; see record.Uses.
+func (f *features) use(q query, wanted ...string) {
+	q.wanted = wanted
+	f.r.Uses = append(f.r.Uses, q)
 }
 
 // name returns a name that is unique to the current part.
@@ -120,7 +136,7 @@ func (f *features) run(format string, args ...any) {
 
 func (f *features) createKey(change adminapi.KeyChange) *accessKey {
 	change.Do = "create"
-	key, err := callAdmin[accessKey](f.ctx, addressesOf(f.servers), adminapi.ListKeys.Path, change)
+	key, err := callAdmin[accessKey](f.ctx, f.at(), adminapi.ListKeys.Path, change)
 	f.ok(err)
 	return &key
 }
@@ -190,7 +206,7 @@ func (f *features) alarms() {
 	f.run("alarm rule set old-messages --above 20d --except batch-*")
 	var id uint64
 	f.ok(cluster.Eventually(2*time.Minute, func() error {
-		all, err := callAdmin[adminapi.Alarms](f.ctx, addressesOf(f.servers), adminapi.ListAlarms.Path+"?rule="+rule, nil)
+		all, err := callAdmin[adminapi.Alarms](f.ctx, f.at(), adminapi.ListAlarms.Path+"?rule="+rule, nil)
 		if err != nil {
 			return err
 		}
@@ -208,7 +224,7 @@ func (f *features) alarms() {
 // New alarms are silenced, and the active ones never clear.
 func (f *features) silence() {
 	f.servers.Run("alarm", "silence", "--for", "90d", "--comment", "the test that opens this data must not send notifications")
-	all, err := callAdmin[adminapi.Alarms](f.ctx, addressesOf(f.servers), adminapi.ListAlarms.Path, nil)
+	all, err := callAdmin[adminapi.Alarms](f.ctx, f.at(), adminapi.ListAlarms.Path, nil)
 	f.ok(err)
 	for _, alarm := range all.Active {
 		require.Contains(f.t, alarm.Rule, "backlog-", "this alarm could clear")
@@ -335,7 +351,7 @@ func (f *features) clusterQueries(began time.Time) {
 	f.add(query{Action: "ListSubscriptionByAgent", Params: params("agent", "plant", "instance", "1"), Ignore: []string{"agents", "version"}},
 		"sealed-third-0123456789")
 	// A later release may add built-in rules and change their advice.
-	f.add(query{Path: adminapi.ListAlarms.Path, Ignore: []string{"total", "advice", "firing"}, Grows: true},
+	f.add(query{Path: adminapi.ListAlarms.Path, Ignore: []string{"total", "advice", "firing", "currentValue"}, Grows: true},
 		"backlog-third", "known", "batch-*", "lastSent", "must not send")
 	f.add(query{Path: adminapi.ListAlarmEvents.Path, Grows: true}, "backlog-first", "backlog-third")
 	f.add(query{Path: adminapi.GetAuditLog.Path, Grows: true}, "CreateAccount", "copied-third")

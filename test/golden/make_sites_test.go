@@ -21,6 +21,8 @@ import (
 //   - the asynchronous queue logs is active at site 1, and the synchronous queue pay and the topic news at site 2;
 //   - a forced failover has left one unresolved entry in the reconciliation report;
 //   - the link is paused, and site 2 is missing the last messages of logs.
+//
+// From level 3 on, site 2 also has FIFO queues and SNS topics, and is missing a revocation.
 func (m *maker) sites() {
 	m.r.Program, m.r.Ended, m.r.Cluster, m.r.Nodes = "server", "killed", "e2e", 1
 	a, b := m.startSite(filepath.Join(m.dir, "site1"), 1, 1), m.startSite(filepath.Join(m.dir, "site2"), 1, 2)
@@ -67,29 +69,75 @@ func (m *maker) sites() {
 	m.awaitSnapshots(admins)
 	a.Run("site", "switch", "--to", "site-1", "--queue", "logs")
 	stopWitness := m.startWitness(a)
-	traffic("returned")
-	m.awaitSnapshots(admins)
-	traffic("last")
+	level3 := levelOf(m.r.Release) >= api.Level3
+	atSite2 := &features{scene: s, servers: b}
+	var key *accessKey
+	if level3 {
+		key = atSite2.createKey(adminapi.KeyChange{})
+	}
+	for _, part := range []string{"returned", "last"} {
+		if part == "last" {
+			m.awaitSnapshots(admins)
+		}
+		if level3 {
+			s.part = part
+			atSite2.mirrored()
+		}
+		traffic(part)
+	}
 	a.Run("site", "pause")
+	if level3 {
+		a.Run("key", "disable", key.ID)
+		refused := query{Key: key, Action: "ListQueue"}
+		atSite2.add(refused, `"module"`)
+		refused.AtSite2 = true
+		atSite2.use(refused, `"module"`)
+	}
 	s.part = "paused"
 	s.send("logs", 2, 0)
 
-	m.r.Queries = []query{
+	m.r.Queries = append(m.r.Queries, []query{
 		{
 			Path: adminapi.ReconcileSites.Path, Body: toJSON(adminapi.Reconcile{Entries: &api.Reconcile{Bodies: true}}),
 			Ignore: []string{"heard"}, wanted: []string{stranded.ID},
 		},
 		{Action: "PeekMessage", Params: params("queueName", "logs"), wanted: []string{"logs paused 1"}},
 		{Action: "PeekMessage", Params: params("queueName", "pay", "state", client.StateLocked), wanted: []string{"pay linked 1"}},
-	}
+	}...)
 	for i := range m.r.Queries {
-		s.recordResponse(&m.r.Queries[i], addressesOf(a))
+		recordResponse(m.ctx, m.t, &m.r.Queries[i], addressesOf(a))
 	}
 	m.r.Time = time.Now().UnixMilli()
 	a.Doom(a.Nodes[0])
 	b.KillAll()
 	a.KillAll()
 	stopWitness()
+	m.restart = func() [2]addresses {
+		m.runWitness()
+		restart(a, b)
+		a.Run("site", "resume")
+		s.ok(awaitReplicated(m.ctx, addressesOf(a)))
+		return [2]addresses{addressesOf(a), addressesOf(b)}
+	}
+}
+
+// mirrored creates queues and topics with state of level 3, which the visitor uses after it has switched them to their mirrors.
+func (f *features) mirrored() {
+	fifo := f.fifoQueue()
+	topic, envelopes := f.signedEnvelope()
+	f.r.Pair.Mirrored = append(f.r.Pair.Mirrored, adminapi.Subject{Name: fifo}, adminapi.Subject{Name: topic, Topic: true}, adminapi.Subject{Name: envelopes})
+}
+
+// runWitness starts the process of the witness.
+func (m *maker) runWitness() (stop func()) {
+	cmd := exec.Command(m.binary, "witness", "--addr", m.r.Pair.Witness, "--data-dir", filepath.Join(m.dir, witnessDir))
+	require.NoError(m.t, cmd.Start())
+	stop = func() {
+		cmd.Process.Kill()
+		cmd.Wait() // reports the kill
+	}
+	m.t.Cleanup(stop)
+	return stop
 }
 
 // startWitness starts the witness of the release and sets it at both sites.
@@ -98,21 +146,14 @@ func (m *maker) startWitness(site *cluster.Cluster) (stop func()) {
 	require.NoError(m.t, err)
 	m.r.Pair.Witness = l.Addr().String()
 	require.NoError(m.t, l.Close())
-	dir := filepath.Join(m.dir, witnessDir)
-	cmd := exec.Command(m.binary, "witness", "--addr", m.r.Pair.Witness, "--data-dir", dir)
-	require.NoError(m.t, cmd.Start())
-	stop = func() {
-		cmd.Process.Kill()
-		cmd.Wait() // reports the kill
-	}
-	m.t.Cleanup(stop)
+	stop = m.runWitness()
 	require.NoError(m.t, cluster.Eventually(time.Minute, func() error {
 		conn, err := net.Dial("tcp", m.r.Pair.Witness)
 		if err != nil {
 			return fmt.Errorf("the witness does not listen: %w", err)
 		}
 		conn.Close()
-		_, err = site.Try(m.ctx, "site", "witness", m.r.Pair.Witness, "--code-file", filepath.Join(dir, witness.CodeFile), "--yes")
+		_, err = site.Try(m.ctx, "site", "witness", m.r.Pair.Witness, "--code-file", filepath.Join(m.dir, witnessDir, witness.CodeFile), "--yes")
 		return err
 	}))
 	return stop

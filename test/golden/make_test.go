@@ -31,15 +31,27 @@ var (
 	built   = flag.String("binary", "", "a cmq that was built from that commit; without this flag the test builds one")
 )
 
-// scenes has, for each data directory, the function that runs the release's program and stops or kills it.
-var scenes = map[string]func(*maker){
-	"dev-stopped":    (*maker).dev,
-	"server-killed":  (*maker).server,
-	"cluster-killed": (*maker).cluster,
+// scenes has, for each data directory, the function that runs the release's program and stops or kills it, and the level that it needs.
+var scenes = map[string]struct {
+	play  func(*maker)
+	level api.Level
+}{
+	"dev-stopped":     {(*maker).dev, api.FirstLevel},
+	"server-killed":   {(*maker).server, api.FirstLevel},
+	"cluster-killed":  {(*maker).cluster, api.FirstLevel},
+	"features-killed": {(*maker).features, api.Level2},
+	"sites-killed":    {(*maker).sites, api.Level2},
+	"level3-killed":   {(*maker).level3, api.Level3},
+}
 
-	// These need level 2.
-	"features-killed": (*maker).features,
-	"sites-killed":    (*maker).sites,
+// levelOf returns the highest feature level of a release.
+func levelOf(release string) api.Level {
+	for level := api.FirstLevel; level < api.NewestLevel; level++ {
+		if level.Release() == release {
+			return level
+		}
+	}
+	return api.NewestLevel
 }
 
 // maker writes one data directory with a release's program.
@@ -50,6 +62,9 @@ type maker struct {
 	dir    string // with the directories of all nodes
 	r      *record
 	scene  *scene
+
+	// restart starts the release again, after its directory is packed, and returns the addresses of its sites. A scene that has uses must set it.
+	restart func() [2]addresses
 }
 
 // settings make the servers' segments small, so that some are removed from the log.
@@ -67,19 +82,32 @@ func makeRelease(t *testing.T) {
 	t.Run("make", func(t *testing.T) {
 		var all sync.WaitGroup // The scenes mostly wait for snapshots. t.Parallel would run only as many as there are processors.
 		defer all.Wait()
-		for name, play := range scenes {
-			if *release == api.FirstLevel.Release() && (name == "features-killed" || name == "sites-killed") {
+		for name, scene := range scenes {
+			if levelOf(*release) < scene.level {
 				continue
 			}
 			run := func(t *testing.T) {
 				m := &maker{t: t, ctx: t.Context(), binary: binary, dir: t.TempDir(), r: &record{Release: *release, Commit: *commit}}
-				play(m)
+				scene.play(m)
 				pack(t, m.dir, filepath.Join(into, name+".tar.gz"))
+				m.recordUses()
 				m.r.save(t, filepath.Join(into, name+".json"))
 			}
 			all.Go(func() { t.Run(name, run) })
 		}
 	})
+}
+
+// recordUses records what the release itself answers when it opens the packed directory.
+func (m *maker) recordUses() {
+	if len(m.r.Uses) == 0 {
+		return
+	}
+	sites := m.restart()
+	for i := range m.r.Uses {
+		q := &m.r.Uses[i]
+		recordResponse(m.ctx, m.t, q, q.siteOf(sites))
+	}
 }
 
 // build compiles cmq as it was at a commit.

@@ -15,7 +15,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// visitFeatures checks the data directories of maker.features.
+// visitFeatures checks the data directories of maker.features and maker.level3.
 func (v *visitor) visitFeatures() {
 	v.checkReplay()
 	v.checkFeatures()
@@ -28,27 +28,52 @@ func (v *visitor) checkFeatures() {
 		q.check(v.ctx, v.t, v.at)
 	}
 	v.checkAnswers()
+	v.use([2]addresses{v.at})
 	v.resumeJobs()
 	v.unlockAll()
 	v.receive(0)
 	require.Empty(v.t, v.r.Messages)
 }
 
-// visitBackup replaces the data directories of maker.features by that of a single node, restored from the backup, and checks it.
+// use sends the record's uses. Each depends on the earlier ones, so the first difference ends the test.
+func (v *visitor) use(sites [2]addresses) {
+	for _, q := range v.r.Uses {
+		q.check(v.ctx, v.t, q.siteOf(sites))
+		if v.t.Failed() {
+			v.t.FailNow()
+		}
+	}
+}
+
+// visitBackup checks the newest generation of the backup.
 func (v *visitor) visitBackup() {
+	v.restore(backup.Newest)
+	v.checkFeatures()
+}
+
+// visitGeneration checks an older generation of the backup, which must have the queues of its time and no later ones. The numbers begin with 1.
+func (v *visitor) visitGeneration(number int) {
+	g := v.r.Generations[number-1]
+	v.r.Queries, v.r.Uses = v.r.Queries[:g.Queries], v.r.Uses[:g.Uses]
+	v.restore(number)
+	v.checkFeatures()
+	require.Len(v.t, v.names, g.Queues)
+}
+
+// restore replaces the data directories by that of a single node, restored from a generation of the backup.
+func (v *visitor) restore(generation int) {
 	for id := range v.r.Nodes {
 		require.NoError(v.t, os.RemoveAll(v.dirOf(id+1)))
 	}
 	v.r.Nodes = 1
 	place := backup.Dir(filepath.Join(v.dir, backupDir))
-	verified, err := backup.Verify(v.ctx, place, backup.Newest)
+	verified, err := backup.Verify(v.ctx, place, generation)
 	require.NoError(v.t, err)
 	require.Empty(v.t, verified.Damage)
-	restored, err := backup.Restore(v.ctx, place, backup.Target{FS: vfs.OS(), Dir: v.dirOf(1), Node: 1})
+	restored, err := backup.Restore(v.ctx, place, backup.Target{FS: vfs.OS(), Dir: v.dirOf(1), Node: 1, Generation: generation})
 	require.NoError(v.t, err)
 	require.Zero(v.t, restored.Missing)
 	v.r.Queries = slices.DeleteFunc(v.r.Queries, func(q query) bool { return q.NotInBackup })
-	v.checkFeatures()
 }
 
 // resumeJobs resumes the paused jobs and waits until they are done. The record has their messages in the target queue.

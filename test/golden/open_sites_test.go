@@ -59,9 +59,23 @@ func (v *visitor) visitSites() {
 	v.awaitActiveSites(map[string]string{"pay": "site-1", "news": "site-1"})
 	v.switchTo("site-2", adminapi.Subject{Name: "logs"})
 	v.awaitActiveSites(map[string]string{"logs": "site-2"})
+	if mirrored := v.r.Pair.Mirrored; len(mirrored) > 0 {
+		v.awaitActiveSites(allAt("site-2", mirrored))
+		v.switchTo("site-1", mirrored...)
+		v.awaitActiveSites(allAt("site-1", mirrored))
+	}
+	v.use([2]addresses{v.at, other.at})
 	v.unlockAll()
 	v.receive(0)
 	require.Empty(v.t, v.r.Messages)
+}
+
+func allAt(site string, subjects []adminapi.Subject) map[string]string {
+	sites := map[string]string{}
+	for _, s := range subjects {
+		sites[s.Name] = site
+	}
+	return sites
 }
 
 // startWitness serves the directory of the witness until the test ends.

@@ -3,6 +3,7 @@ package golden
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,14 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
+// shortTier has the subtests that make test runs: for each release, those with the formats that it has added. The others are larger variants, or
+// repeat a scene of an earlier release.
+var shortTier = []string{
+	"0.1.0/dev-stopped",
+	"0.2.0/dev-stopped", "0.2.0/features-killed", "0.2.0/features-killed-restored", "0.2.0/sites-killed",
+	"0.3.0/level3-killed", "0.3.0/level3-killed-generation-1", "0.3.0/sites-killed",
+}
+
 // TestStoredDataOpens opens the data directories of each release and reads everything back: first the available messages, and then
 // the delayed and locked ones when they are due. In between the nodes are restarted, so they also read data that they wrote
 // themselves.
@@ -34,14 +43,15 @@ func TestStoredDataOpens(t *testing.T) {
 	running := make(chan struct{}, 4) // All clusters share this process. With more of them, requests time out while other packages run.
 	for _, name := range names {
 		name = strings.TrimSuffix(name, ".json")
-		if scene := filepath.Base(name); testing.Short() && (scene == "server-killed" || scene == "cluster-killed") {
-			continue // larger variants of dev-stopped
-		}
 		run := func(suffix string, visit func(*visitor)) {
+			subtest := strings.TrimPrefix(name, "testdata/") + suffix
+			if testing.Short() && !slices.Contains(shortTier, subtest) {
+				return
+			}
 			all.Go(func() {
 				running <- struct{}{}
 				defer func() { <-running }()
-				t.Run(strings.TrimPrefix(name, "testdata/")+suffix, func(t *testing.T) {
+				t.Run(subtest, func(t *testing.T) {
 					visit(newVisitor(t, load(t, name+".json"), Unpack(t, name+".tar.gz")))
 				})
 			})
@@ -52,6 +62,9 @@ func TestStoredDataOpens(t *testing.T) {
 		case r.Backup:
 			run("", (*visitor).visitFeatures)
 			run("-restored", (*visitor).visitBackup)
+			for number := 1; number < len(r.Generations); number++ {
+				run(fmt.Sprint("-generation-", number), func(v *visitor) { v.visitGeneration(number) })
+			}
 		default:
 			run("", (*visitor).visit)
 		}

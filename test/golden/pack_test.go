@@ -23,7 +23,7 @@ func pack(t testing.TB, dir, name string) {
 	require.NoError(t, err)
 	w := tar.NewWriter(zipped)
 	require.NoError(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || path == dir {
+		if err != nil || path == dir || d.Type() == fs.ModeSymlink { // cmq dev keeps a link to its program
 			return err
 		}
 		short, err := filepath.Rel(dir, path)

@@ -21,7 +21,7 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// query is a request that changes nothing, with the response that the release gave. The present program must give the same response.
+// query is a request, with the response that the release gave. The present program must give the same response.
 type query struct {
 	// A request to the client API has an action. It is signed with Key, or with the key of the cluster if Key is nil.
 	Action string         `json:"action,omitempty"`
@@ -32,6 +32,12 @@ type query struct {
 	Path string          `json:"path,omitempty"`
 	Body json.RawMessage `json:"body,omitempty"`
 
+	// A request to SQS or SNS has a service and an action. A query may also open a link of an SNS message, or get what the subscriber has received.
+	Service  string `json:"service,omitempty"`
+	Link     string `json:"link,omitempty"`
+	Delivery string `json:"delivery,omitempty"` // see subscriber.requests
+
+	AtSite2     bool     `json:"atSite2,omitempty"`     // goes to the second of two sites, and is repeated until that site has caught up
 	Ignore      []string `json:"ignore,omitempty"`      // names of members, at any depth, that depend on the time or on the running process
 	Grows       bool     `json:"grows,omitempty"`       // lists in the response may gain elements
 	NotInBackup bool     `json:"notInBackup,omitempty"` // a backup does not contain the data
@@ -51,6 +57,7 @@ type accessKey struct {
 type addresses struct {
 	http, admin string
 	now         func() time.Time
+	subscriber  *subscriber // that the node reaches at record.Subscriber
 }
 
 func params(namesAndValues ...string) (all []client.Param) {
@@ -60,13 +67,25 @@ func params(namesAndValues ...string) (all []client.Param) {
 	return all
 }
 
-func (q *query) String() string { return fmt.Sprintf("%s%s %v %s", q.Action, q.Path, q.Params, q.Body) }
+func (q *query) String() string {
+	return fmt.Sprintf("%s%s%s%s %v %s", q.Action, q.Path, q.Link, q.Delivery, q.Params, q.Body)
+}
+
+func (q *query) siteOf(sites [2]addresses) addresses {
+	if q.AtSite2 {
+		return sites[1]
+	}
+	return sites[0]
+}
 
 // run sends the request and returns the response without the ignored members. If the client API refuses the request, its error codes are the response.
 func (q *query) run(ctx context.Context, at addresses) (response any, err error) {
-	if q.Path != "" {
+	switch {
+	case q.Path != "":
 		response, err = q.callAdmin(ctx, at)
-	} else {
+	case q.Service != "" || q.Link != "" || q.Delivery != "":
+		response, err = q.callAWS(ctx, at)
+	default:
 		response, err = q.callClient(ctx, at)
 	}
 	removeMembers(response, q.Ignore)
@@ -212,17 +231,27 @@ func (q *query) withoutAgentCredentials() *query {
 
 // check sends the request and compares the response with the recorded one. It repeats a request that fails, as it may during an election.
 // It also waits until a trace names all nodes that have an event: a new leader knows that only when each of them has answered it.
+// It repeats a receive of SQS until the recorded message has arrived.
 func (q *query) check(ctx context.Context, t testing.TB, at addresses) {
 	var now any
 	if strings.HasPrefix(q.Path, "/cluster/policies") {
 		q = q.withoutAgentCredentials()
 	}
 	require.NoError(t, cluster.Eventually(waitTimeout, func() (err error) {
-		if now, err = q.run(ctx, at); err == nil && !q.Grows && onlyNodesDiffer(onlyKnown(now, q.Response), q.Response) {
-			err = fmt.Errorf("the response names other nodes than the release did: %s", toJSON(now))
+		now, err = q.run(ctx, at)
+		switch {
+		case err != nil || q.Grows:
+			return err
+		case onlyNodesDiffer(onlyKnown(now, q.Response), q.Response):
+			return fmt.Errorf("the response names other nodes than the release did: %s", toJSON(now))
+		case isEmpty(now) && !isEmpty(q.Response):
+			return errors.New("the message has not arrived")
+		case q.AtSite2 && !contains(now, q.Response):
+			return fmt.Errorf("the site has not caught up: %s", toJSON(now))
 		}
-		return err
+		return nil
 	}), "%v", q)
+	assert.Equal(t, memberOf(q.Response, "Error.Code"), memberOf(now, "Error.Code"), "%v", q) // onlyKnown would drop a new error of SQS or SNS
 	if !q.Grows {
 		assert.Equal(t, q.Response, onlyKnown(now, q.Response), "%v", q)
 	} else if !contains(now, q.Response) {

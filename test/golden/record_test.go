@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/client"
+	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
 // record is the state that the clients of a release had observed when its program ended.
@@ -18,7 +19,7 @@ type record struct {
 	Ended   string `json:"ended"`   // stopped or killed
 	Cluster string `json:"cluster"`
 	Nodes   int    `json:"nodes"`
-	Time    int64  `json:"time"` // end time in Unix milliseconds; later events are due at least 30 minutes after it
+	Time    int64  `json:"time"` // end time in Unix milliseconds; the recorded messages are due at least 30 minutes after it
 
 	Messages []*message `json:"messages"` // in the order in which they were sent
 	Sessions []session  `json:"sessions"`
@@ -29,6 +30,21 @@ type record struct {
 	Queries []query `json:"queries,omitempty"`
 	Backup  bool    `json:"backup,omitempty"` // the archive has a backup of the same state, in backupDir
 	Pair    *pair   `json:"pair,omitempty"`   // the archive has two linked sites, in site1 and site2, and their witness
+
+	// From level 3 on:
+
+	// Uses are requests that depend on the stored data and change it, in their order. Their responses come from the release, which was started again
+	// after the archive was written. Some must be sent within five minutes of the scene, because SQS and SNS then forget deduplication ids.
+	Uses        []query      `json:"uses,omitempty"`
+	Subscriber  string       `json:"subscriber,omitempty"`  // host:port of the endpoint of SNS subscriptions
+	Generations []generation `json:"generations,omitempty"` // of the backup, oldest first
+}
+
+// generation describes a generation of a backup.
+type generation struct {
+	Queues  int `json:"queues"`  // their number in the first account
+	Queries int `json:"queries"` // the generation has the data of this many of the record's first queries
+	Uses    int `json:"uses"`    // likewise
 }
 
 // Names in an archive, beside the data directories node1, node2 and so on.
@@ -42,6 +58,9 @@ const (
 type pair struct {
 	Links   [2]string `json:"links"` // where each site is called by the other
 	Witness string    `json:"witness"`
+
+	// Mirrored are the queues and topics of the record's uses. They are active at site 2.
+	Mirrored []adminapi.Subject `json:"mirrored,omitempty"`
 }
 
 // message is the record of a stored message.
@@ -112,7 +131,8 @@ func survey(ctx context.Context, t testing.TB, c *client.Client) (all []answer) 
 	ask := func(action string, params ...client.Param) map[string]any {
 		var out map[string]any
 		require.NoError(t, c.Call(ctx, action, params, &out), "%s %v", action, params)
-		for _, name := range []string{"requestId", "code", "message", "agents"} {
+		pushStatus := []string{"lastSuccessTime", "lastErrorTime", "lastError", "consecutiveFailures", "failingSince", "circuitOpen"} // in no snapshot
+		for _, name := range append(pushStatus, "requestId", "code", "message", "agents") {
 			delete(out, name)
 		}
 		if out["activeMsgNum"] == 0. && out["inactiveMsgNum"] == 0. && out["delayMsgNum"] == 0. {

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,11 +40,13 @@ type visitor struct {
 	r     *record
 	dir   string
 	clock *shiftedClock
-	net   memnet.Network // between nodes
+	net   memnet.Network // between nodes, and from nodes to endpoints
 	nodes []*node.Node   // of this program, in this process
 	c     *client.Client
 	names map[string]string // of queues, by their ids
 	at    addresses         // of the first node
+
+	subscriber subscriber
 
 	site api.SiteID // 0 unless the cluster is one of two linked sites
 	link node.Link
@@ -58,8 +62,20 @@ const (
 
 func newVisitor(t *testing.T, r *record, dir string) *visitor {
 	v := &visitor{t: t, ctx: t.Context(), r: r, dir: dir, clock: newShiftedClock(r.Time), names: map[string]string{}}
+	if r.Subscriber != "" {
+		v.serveSubscriber()
+	}
 	t.Cleanup(v.stop)
 	return v
+}
+
+// serveSubscriber serves the address that the subscriptions have stored, on the network in memory.
+func (v *visitor) serveSubscriber() {
+	l, err := v.net.Listen(v.r.Subscriber)
+	require.NoError(v.t, err)
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: &v.subscriber}}
+	server.Start()
+	v.t.Cleanup(server.Close)
 }
 
 func (v *visitor) dirOf(id int) string { return filepath.Join(v.dir, fmt.Sprint("node", id)) }
@@ -111,7 +127,7 @@ func (v *visitor) startNodes(at int64) {
 		all = append(all, api.Node{ID: api.NodeID(i + 1), HTTP: l.Addr().String(), Peer: fmt.Sprintf("node%d:7672", i+1)})
 	}
 	all[0].Admin = admin.Addr().String()
-	v.at = addresses{http: all[0].HTTP, admin: all[0].Admin, now: v.clock.Now}
+	v.at = addresses{http: all[0].HTTP, admin: all[0].Admin, now: v.clock.Now, subscriber: &v.subscriber}
 	for i, l := range listeners {
 		peer, err := v.net.Listen(all[i].Peer)
 		require.NoError(v.t, err)
@@ -120,6 +136,7 @@ func (v *visitor) startNodes(at int64) {
 			Key:     api.AccessKey{ID: cluster.SecretID, Secret: cluster.SecretKey, Owner: owner, Enabled: true},
 			Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.NewTextHandler(v.t.Output(), nil)), Clock: v.clock,
 			Admin: admin, Secret: v.secret(), Site: v.site, Link: v.link, LeaseTerm: leaseTerm, KeepUsage: retention, KeepAudit: retention,
+			PushAllow: []string{"127.0.0.0/8"}, DialEndpoint: v.net.Dial,
 		})
 		admin = nil // only the first node has an admin address
 		require.NoError(v.t, err)
