@@ -26,6 +26,7 @@ var mayImport = map[string][]string{
 	"internal/api":          {"internal/base/codec"},
 	"internal/base/clock":   {},
 	"internal/base/codec":   {},
+	"internal/base/expiry":  {},
 	"internal/base/mutant":  {},
 	"internal/base/vfs":     {"internal/base/mutant"},
 	"internal/iam/secret":   {},
@@ -64,7 +65,7 @@ var mayImport = map[string][]string{
 	"internal/raft/repair":             {"internal/api", "internal/base/clock", "internal/base/mutant", "internal/raft/fetch", "internal/store", "internal/store/msgindex", "internal/store/segment"},
 	"internal/raft/set":                {"internal/api", "internal/store/...", "internal/base/clock", "internal/base/mutant", "internal/raft/fetch", "internal/raft/repair", "internal/raft/serve", "internal/observe/slow"},
 	"internal/raft/transport/peerauth": {},
-	"internal/raft/transport":          {"internal/raft/transport/peerauth", "internal/api", "internal/base/codec", "internal/raft/set", "internal/raft/fetch", "internal/base/clock", "internal/store", "internal/store/msgindex"},
+	"internal/raft/transport":          {"internal/base/expiry", "internal/base/mutant", "internal/raft/transport/peerauth", "internal/api", "internal/base/codec", "internal/raft/set", "internal/raft/fetch", "internal/base/clock", "internal/store", "internal/store/msgindex"},
 	"internal/cluster/controller":      {"internal/api", "internal/base/codec", "internal/base/clock", "internal/core/meta", "internal/base/mutant", "internal/raft/set", "internal/store", "internal/store/msgindex"},
 
 	"internal/engine": {
@@ -85,7 +86,7 @@ var mayImport = map[string][]string{
 	"internal/site/inbound":    {"internal/api", "internal/core/command", "internal/route/layout"},
 	"internal/site/failover":   {"internal/api", "internal/core/command", "internal/core/meta", "internal/base/mutant", "internal/site/witness"},
 	"internal/site/witness":    {"internal/api", "internal/base/mutant", "internal/site/link", "internal/base/vfs"},
-	"internal/site/link":       {"internal/api", "internal/base/codec"},
+	"internal/site/link":       {"internal/base/clock", "internal/base/expiry", "internal/base/mutant", "internal/api", "internal/base/codec"},
 
 	"internal/site/local": {
 		"internal/api", "internal/base/clock", "internal/core/meta", "internal/engine", "internal/iam/vault", "internal/raft/set", "internal/site/failover",
@@ -120,9 +121,9 @@ var mayImport = map[string][]string{
 	"internal/site": {"internal/api", "internal/route", "internal/site/..."},
 
 	"internal/iam/auth":                {"internal/api", "internal/base/clock", "internal/iam/policy"},
-	"internal/route":                   {"internal/api", "internal/base/clock", "internal/base/codec", "internal/core/command", "internal/core/filterpolicy", "internal/base/mutant", "internal/route/layout", "internal/route/search", "internal/observe/slow", "internal/observe/trace"},
+	"internal/route":                   {"internal/base/expiry", "internal/api", "internal/base/clock", "internal/base/codec", "internal/core/command", "internal/core/filterpolicy", "internal/base/mutant", "internal/route/layout", "internal/route/search", "internal/observe/slow", "internal/observe/trace"},
 	"internal/route/layout":            {"internal/api"},
-	"internal/route/search":            {"internal/api", "internal/base/mutant", "internal/route/layout"},
+	"internal/route/search":            {"internal/base/expiry", "internal/api", "internal/base/mutant", "internal/route/layout"},
 	"internal/delivery/dispatch":       {"internal/api", "internal/base/clock", "internal/delivery/transfer", "internal/delivery/jobplan"},
 	"internal/delivery/transfer":       {"internal/api", "internal/base/mutant"},
 	"internal/delivery/notification":   {"internal/api"},
@@ -140,7 +141,7 @@ var mayImport = map[string][]string{
 	"internal/frontend/frontendtest":   {"internal/api", "internal/frontend", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/cluster/controller", "internal/core/...", "internal/delivery/dispatch", "internal/delivery/destination", "internal/delivery/notification", "internal/engine", "internal/route", "internal/raft/set", "internal/store", "internal/observe/trace", "internal/base/vfs", "internal/observe/history", "internal/observe/monitor"},
 	"internal/api/adminapi":            {"internal/api"},
 	"internal/frontend/http1":          {"internal/base/clock"},
-	"internal/frontend/httpcall":       {"internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
+	"internal/frontend/httpcall":       {"internal/base/mutant", "internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
 	"internal/frontend/awswire":        {"internal/iam/auth"},
 	"internal/frontend/awscall":        {"internal/api", "internal/base/clock", "internal/frontend", "internal/frontend/awswire", "internal/frontend/http1", "internal/frontend/httpcall", "internal/iam/auth", "internal/iam/quota"},
 	"internal/frontend/sns":            {"internal/api", "internal/delivery/notification", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire"},
@@ -241,7 +242,7 @@ var mayImport = map[string][]string{
 
 	"internal/node/config": {"internal/base/nearest", "internal/api", "internal/delivery/push/guard", "internal/iam/secret"},
 	"internal/sim/check":   {"internal/api"},
-	"internal/sim":         {"internal/..."},
+	"internal/sim":         {"internal/base/expiry", "internal/..."},
 	"internal/node":        {"internal/..."},
 	"internal/testserver": {
 		"internal/admin/server", "internal/api", "internal/api/adminapi", "internal/base/clock", "internal/base/vfs", "internal/core/delay", "internal/engine",

@@ -6,7 +6,7 @@ import "context"
 // any goroutine, and possibly before the starting function returns. It must not block.
 type Pending interface {
 	// Cancel signals that the caller no longer wants the result. If the callback has not run yet, it runs soon, with
-	// context.Canceled or with a result that was already on its way, which may include messages. The request may still take effect,
+	// context.Canceled or with a result that was already on its way, which may include messages. The request may have taken effect,
 	// but messages that it locks after Cancel are released. Cancel may be called at any time and more than once.
 	Cancel()
 }

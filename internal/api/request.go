@@ -16,6 +16,9 @@ type Request struct {
 	// shard that was sealed in a later epoch replies ErrSealed. It does so at once, except for a Receive or Watch, which gets the
 	// error only when the shard has no messages.
 	Epoch uint64
+	// Expires is the time after which the request must not be started, because its sender may have given it up. It is an instant of
+	// this node's clock (clock.Instant), and each connection converts it. Zero means never. See CanExpire.
+	Expires time.Time
 }
 
 // Call is the operation of a Request. Each type of call has its own Kind. The sender must not modify a call until the reply has

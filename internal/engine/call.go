@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -100,6 +101,7 @@ type Call struct {
 	reserved    int           // messages that this receive has added to shard.reserved
 	expected    int           // messages of a send that are counted in shard.sends
 	cancelled   bool          // the caller no longer waits
+	settled     *atomic.Bool  // set by another goroutine when the caller no longer waits; may be nil
 	guarded     bool          // the reply passes through mirroring.Sender.Confirm
 	parked      bool
 	tries       int  // how often it has waited for references to be read

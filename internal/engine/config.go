@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"log/slog"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/vfs"
@@ -45,6 +46,9 @@ type Config struct {
 	// the call to Holders. A machine that serves no requests needs neither.
 	Traces  *trace.Index
 	Holders func() func(index uint64) []api.NodeID
+
+	// Instant reads the clock of api.Request.Expires. A machine that serves no requests of other nodes does not need it.
+	Instant func() time.Time
 
 	// YieldCPU is called between the steps of a search, to leave the processors to other work. It may be nil.
 	YieldCPU func()

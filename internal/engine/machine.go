@@ -334,6 +334,9 @@ func (m *Machine) add(c *Call) (added, full bool) {
 		m.queries.schedule(s)
 		return false, false
 	}
+	if m.dropIfAbandoned(c, s) {
+		return false, false
+	}
 	call, refusal, later := m.toLogCommand(c, s)
 	if refusal != nil {
 		c.refuse(refusal)

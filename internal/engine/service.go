@@ -32,7 +32,7 @@ type Service struct {
 // loop or on a reading goroutine, so a slow done delays other requests.
 //
 // Cancelling a waiting poll removes it. If messages were already locked for the poll, they are released, so that other consumers can
-// receive them.
+// receive them. Another client call that is cancelled is not proposed afterwards.
 func (s *Service) Start(req api.Request, done func(*api.Reply, error)) api.Pending {
 	t := &task{s: s, req: req, done: done}
 	t.Joined = api.RequestsIn(req.Call) - 1

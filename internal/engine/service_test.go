@@ -165,7 +165,7 @@ func (b *serviceRig) sentNothing() bool {
 	return b.m.Stats().Sent.Load() == 0 && b.m.Waiting() == 0 && len(b.held) == 0
 }
 
-func TestCancelledSendIsStoredAllTheSame(t *testing.T) {
+func TestCancelledSendIsNotStored(t *testing.T) {
 	b := newServiceRig(t)
 	a := b.start(api.Request{Call: &api.Send{Bodies: [][]byte{[]byte("m")}}})
 	b.take()
@@ -173,7 +173,7 @@ func TestCancelledSendIsStoredAllTheSame(t *testing.T) {
 	b.canceled(a)
 	b.turn()
 	b.canceled(a)
-	require.Equal(t, []string{"m"}, bodies(b.receive(1)))
+	require.True(t, b.sentNothing())
 }
 
 func TestServiceOfALoopThatHasEnded(t *testing.T) {

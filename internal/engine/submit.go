@@ -31,6 +31,10 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 		return
 	}
 	m.now = max(m.now, now)
+	if m.expiredOnArrival(c) {
+		c.finish(nil, api.ErrExpired)
+		return
+	}
 	if m.queue.isFullFor(c, m.now) {
 		m.stats.Busy.Add(1)
 		c.finish(nil, api.ErrBusy)
@@ -131,7 +135,7 @@ func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler
 }
 
 // Cancel records that the caller no longer waits. A parked poll ends with an empty result, and so does a receive that is not yet
-// proposed. Other calls run to their normal end.
+// proposed. Another client call that is not yet proposed is dropped.
 func (m *Machine) Cancel(c *Call) {
 	c.cancelled = true
 	if c.parked {

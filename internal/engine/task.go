@@ -42,9 +42,9 @@ func (t *task) Run(now int64) {
 	t.tries++
 	t.call = &t.first
 	if t.tries > 1 {
-		t.call = new(Call)
+		t.call, t.req.Expires = new(Call), time.Time{} // the request has arrived in time
 	}
-	t.call.arrival = t.Arrival()
+	t.call.arrival, t.call.settled = t.Arrival(), &t.settled
 	t.s.Machine.submit(now, t.call, t.remaining(now), t)
 }
 

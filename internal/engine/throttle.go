@@ -19,7 +19,8 @@ const (
 )
 
 // throttle limits a leader to Config.MaxRate, and at times to slowedRate. Requests with messages wait here in order, before any work
-// is done for them. All other requests bypass the throttle.
+// is done for them. A Clear waits behind them, so that it also removes the messages of a sender that has stopped waiting. All other
+// requests bypass the throttle.
 type throttle struct {
 	*replicaState
 	alarms *alarms
@@ -34,7 +35,9 @@ type throttle struct {
 // takes reports whether the throttle has taken the call, either to delay it or to refuse it.
 func (t *throttle) takes(c *Call) bool {
 	switch n := len(api.BodiesIn(c.req.Call)); {
-	case n == 0 || c == t.admitting || len(t.waiting) == 0 && t.rate() == 0:
+	case n == 0 && (len(t.waiting) == 0 || c.req.Call.Kind() != api.KindClear):
+		return false
+	case c == t.admitting || len(t.waiting) == 0 && t.rate() == 0:
 		return false
 	case len(t.waiting) == 0 && t.nextAt <= float64(t.now):
 		t.charge(n)

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
@@ -40,7 +42,7 @@ func (p peerHandler) Receive(from api.NodeID, id api.SetID, m set.Message) {
 }
 
 // Call implements transport.Handler. The first byte of a call selects the component. Any other first byte is a version of package route.
-func (p peerHandler) Call(from api.NodeID, payload []byte, reply func([]byte, error) bool) api.Pending {
+func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
 	switch {
 	case len(payload) == 0:
 	case payload[0] == hosting.TraceRequestTag:
@@ -56,7 +58,7 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, reply func([]byte, er
 	case payload[0] == quota.ReportTag:
 		return p.n.quotas.ReceiveReport(from, payload[1:], reply)
 	}
-	return p.n.router.Serve(from, payload, reply)
+	return p.n.router.Serve(from, payload, expires, reply)
 }
 
 // PeerUp implements transport.Handler.

@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/route"
 )
@@ -20,6 +22,10 @@ func (n *Node) Start(id api.SetID, req api.Request, done func(*api.Reply, error)
 	answer := func(reply *api.Reply, err error) { done(reply, h.WithLeaderHint(err)) }
 	switch call := req.Call.(type) {
 	case *api.TestDelivery:
+		if req.Expired(func() time.Time { return clock.Instant(n.clock) }) {
+			done(nil, api.ErrExpired)
+			return api.Answered{}
+		}
 		return n.push.StartTestDelivery(id, req.Shard, call.Body, answer)
 	case *api.SetShard:
 		if call.Subscriber != nil {

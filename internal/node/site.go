@@ -36,7 +36,7 @@ func (n *Node) newSiteService() *site.Service {
 		ClusterID:          func() uint64 { return uint64(n.identity.Load().ID) },
 		HasMetadataReplica: n.sets.HasLiveMetadataReplica,
 		Link: link.Config{
-			Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Logger: n.log,
+			Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Clock: n.clock, Logger: n.log,
 			Healthy: func() bool { return !n.contact.RejectsClients() },
 		},
 		Advertise: n.opt.Link.Advertise,

@@ -2,6 +2,7 @@ package route
 
 import (
 	"context"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/route/layout"
@@ -28,15 +29,15 @@ func (a *attempt) start(req api.Request) api.Pending {
 	if a.waits {
 		r.polls.enter(a)
 	}
-	return r.send(a.node, a.via, encodeRequest(r.cfg.Meta.Table().Level(), a.q.set, req), a.replied, a.onLateReply)
+	return r.send(a.node, a.via, encodeRequest(r.cfg.Meta.Table().Level(), a.q.set, req), req.Expires, a.replied, a.onLateReply)
 }
 
 // send sends an encoded request to another node, through a third node if via is not 0.
-func (r *Router) send(node, via api.NodeID, request []byte, done func([]byte, error), late func([]byte)) api.Pending {
+func (r *Router) send(node, via api.NodeID, request []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
 	if via != 0 {
-		return r.cfg.Remote.Start(via, encodeRelayed(node, request), done, late)
+		return r.cfg.Remote.StartExpiring(via, encodeRelayed(node, request), expires, done, late)
 	}
-	return r.cfg.Remote.Start(node, request, done, late)
+	return r.cfg.Remote.StartExpiring(node, request, expires, done, late)
 }
 
 func (a *attempt) replied(payload []byte, err error) {

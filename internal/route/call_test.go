@@ -216,8 +216,8 @@ type held struct {
 	answers []func()
 }
 
-func (h *held) Start(to api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending {
-	return h.remote.Start(to, payload, func(reply []byte, err error) {
+func (h *held) StartExpiring(to api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
+	return h.remote.StartExpiring(to, payload, expires, func(reply []byte, err error) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.answers = append(h.answers, func() { done(reply, err) })

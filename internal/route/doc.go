@@ -11,7 +11,8 @@
 // The format that Routers use with each other is in wire.go. That of release 0.1.0 is in wire_0_1.go.
 //
 // Clients never see a "not the leader" error: a leaderRequest follows leader hints and waits for an election to end. A request that
-// may have been executed is repeated only if it is idempotent, see api.Request.Repeatable.
+// may have been executed is repeated only if it is idempotent, see api.Request.Repeatable. A request without an answer is neither
+// repeated nor given up before it has expired, so that it cannot take effect afterwards: see DESIGN.md.
 //
 // The Table is this node's copy of the metadata and may be stale. If a queue is not in the table, the router looks again after
 // Meta.Sync. If a set does not have a shard that the synchronized table lists, the router opens the shard. It never does the

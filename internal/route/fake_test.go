@@ -117,8 +117,8 @@ func (c *cluster) isPartitioned(a, b api.NodeID) bool {
 // remote is a node as route.Remote.
 type remote struct{ *node }
 
-// Start forwards the call at once. Its answer is lost if the other node dies meanwhile.
-func (n remote) Start(to api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending {
+// StartExpiring forwards the call at once. Its answer is lost if the other node dies meanwhile.
+func (n remote) StartExpiring(to api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
 	n.c.mu.Lock()
 	unreached := n.c.dead[to] || n.c.isPartitioned(n.id, to)
 	n.c.mu.Unlock()
@@ -127,7 +127,7 @@ func (n remote) Start(to api.NodeID, payload []byte, done func([]byte, error), l
 		return api.Answered{}
 	}
 	p := &remoteCall{done: done, late: late}
-	p.at = n.c.nodes[to].router.Serve(n.id, payload, func(reply []byte, err error) bool {
+	p.at = n.c.nodes[to].router.Serve(n.id, payload, expires, func(reply []byte, err error) bool {
 		if n.c.isDead(to) {
 			reply, err = nil, fmt.Errorf("node %d: %w", to, api.ErrUnknownOutcome)
 		}

@@ -77,6 +77,7 @@ func (r *Router) view(set api.SetID) search.View {
 	return search.View{
 		Self: r.cfg.Node, Replicas: r.replicas(set), Others: r.fallbackNodes(set),
 		Leader: r.cfg.Leader(set), LastLeader: r.LastLeader(set), Quiet: r.cfg.Quiet, Random: rand.Int64N,
+		Exited: r.cfg.Exited, Validity: &r.validities[set&api.MaxSetID],
 	}
 }
 
@@ -165,6 +166,9 @@ func (q *leaderRequest) sendAttempt(step search.Step, now time.Time) {
 
 // answered handles the outcome of the current attempt.
 func (q *leaderRequest) answered(a *attempt, reply *api.Reply, err error) {
+	if err != nil && q.hold(a, err) {
+		return
+	}
 	q.mu.Lock()
 	q.current, q.pending = nil, nil
 	cancelled, recalled := q.cancelled, a.recalled
@@ -188,11 +192,30 @@ func (q *leaderRequest) answered(a *attempt, reply *api.Reply, err error) {
 	case recalled:
 		err = fmt.Errorf("%w: %w", errReplaced, api.ErrUnknownOutcome)
 	}
-	if !errors.Is(err, api.ErrBusy) {
+	if !errors.Is(err, api.ErrBusy) && !errors.Is(err, api.ErrExpired) {
 		known.CompareAndSwap(uint64(a.node), 0)
 	}
 	v, now := q.view(), clock.Instant(q.r.cfg.Clock)
 	q.doStep(q.search.Failed(err, &v, now), now)
+}
+
+// holdInterval is how often a held request checks whether it can continue early, for example because the leader's process has ended.
+const holdInterval = 20 * time.Millisecond
+
+// hold reports whether an attempt that has ended with err may still be executed. If so, it calls answered again later.
+func (q *leaderRequest) hold(a *attempt, err error) bool {
+	reason := err
+	q.mu.Lock()
+	if q.cancelled {
+		reason = context.Canceled
+	}
+	q.mu.Unlock()
+	v := q.r.view(q.set)
+	left := q.search.Hold(reason, &v, clock.Instant(q.r.cfg.Clock))
+	if left > 0 {
+		q.r.cfg.Clock.AfterFunc(min(left, holdInterval), func() { q.answered(a, nil, err) })
+	}
+	return left > 0
 }
 
 // replied handles the leader's reply, and forwards to the other site the request, or the shares of a Spread, that this site does not

@@ -17,8 +17,8 @@ const metadataSyncTimeout = 2 * time.Second
 
 // OtherSite calls ServeSite on any node of the linked site.
 type OtherSite interface {
-	// Start is like Remote.Start, except that api.ErrSiteDown means that no node was reached.
-	Start(payload []byte, done func([]byte, error), late func([]byte)) api.Pending
+	// Start is like Remote.StartExpiring, except that api.ErrSiteDown means that no node was reached.
+	Start(payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending
 	// Down returns how long the link has been down, or 0 if it is up.
 	Down() time.Duration
 }
@@ -26,7 +26,7 @@ type OtherSite interface {
 // noSite is the OtherSite of a cluster that is not linked.
 type noSite struct{}
 
-func (noSite) Start(_ []byte, done func([]byte, error), _ func([]byte)) api.Pending {
+func (noSite) Start(_ []byte, _ time.Time, done func([]byte, error), _ func([]byte)) api.Pending {
 	done(nil, api.ErrSiteDown)
 	return api.Answered{}
 }
@@ -80,7 +80,7 @@ func (r *Router) locate(ctx context.Context, req api.Request) (api.Shard, *api.Q
 // There executes req at the other site, through that site's Here.
 func (r *Router) There(ctx context.Context, req api.Request) (*api.Reply, error) {
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
-		return r.cfg.OtherSite.Start(encodeRequest(max(api.FeatureSites, r.SharedLevel()), 0, req), done, func(late []byte) {
+		return r.cfg.OtherSite.Start(encodeRequest(max(api.FeatureSites, r.SharedLevel()), 0, req), req.Expires, done, func(late []byte) {
 			if reply, err := decodeAnswer(late); err == nil {
 				r.releaseUnclaimedHere(req.Shard, reply.Deliveries())
 			}
@@ -107,12 +107,13 @@ func (r *Router) releaseUnclaimedHere(id api.ShardID, deliveries []api.Handle) {
 }
 
 // ServeSite is the server side of OtherSite, as Serve is of Remote. It never forwards a request back over the link.
-func (r *Router) ServeSite(payload []byte, reply func([]byte, error) bool) api.Pending {
+func (r *Router) ServeSite(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
 	_, req, err := decodeRequest(payload)
 	if err != nil {
 		reply(nil, err)
 		return api.Answered{}
 	}
+	req.Expires = expires
 	return api.Background(func(ctx context.Context) (*api.Reply, error) {
 		switch call := req.Call.(type) {
 		case *api.Spread:
@@ -137,7 +138,7 @@ func (r *Router) ServeSite(payload []byte, reply func([]byte, error) bool) api.P
 
 // forwardToOtherSite continues a request that this site's set has refused, or for which no leader was found.
 func (q *leaderRequest) forwardToOtherSite(noLeader error) {
-	c := q.search.Cross(noLeader, clock.Instant(q.r.cfg.Clock))
+	c := q.search.Cross(noLeader, &q.r.crossings, clock.Instant(q.r.cfg.Clock))
 	q.finishInBackground(func(ctx context.Context) (*api.Reply, error) { return q.r.cross(ctx, q.set, c) })
 }
 
@@ -162,8 +163,18 @@ func (r *Router) cross(ctx context.Context, set api.SetID, c *search.Crossing) (
 			reply, err = r.DoHere(ctx, set, c.Request(clock.Instant(r.cfg.Clock)))
 		}
 		if err != nil && ctx.Err() != nil {
+			r.holdCrossing(c, context.Canceled)
 			return nil, ctx.Err()
 		}
+		r.holdCrossing(c, err)
 	}
 	return c.Outcome()
+}
+
+// holdCrossing waits until the attempt that has ended with err can no longer be executed at the other site. A cancellation does not
+// end the wait.
+func (r *Router) holdCrossing(c *search.Crossing, err error) {
+	if left := c.Hold(err, r.now()); left > 0 {
+		<-r.cfg.Clock.NewTimer(left).C()
+	}
 }

@@ -71,14 +71,14 @@ func (s siteLink) Down() time.Duration {
 	return time.Since(s.downSince) + 1
 }
 
-func (s siteLink) Start(payload []byte, done func([]byte, error), late func([]byte)) api.Pending {
+func (s siteLink) Start(payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
 	if s.Down() > 0 {
 		done(nil, api.ErrSiteDown)
 		return api.Answered{}
 	}
 	s.passed.Add(1)
 	p := &remoteCall{done: done, late: late}
-	p.at = s.other.router.ServeSite(payload, func(answer []byte, err error) bool {
+	p.at = s.other.router.ServeSite(payload, expires, func(answer []byte, err error) bool {
 		if s.loses.Add(-1) >= 0 {
 			p.answer(nil, api.ErrUnknownOutcome)
 			return false

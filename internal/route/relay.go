@@ -3,8 +3,10 @@ package route
 import (
 	"encoding/binary"
 	"errors"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/route/search"
 )
 
@@ -27,8 +29,8 @@ func encodeRelayed(leader api.NodeID, request []byte) []byte {
 }
 
 // relay forwards another node's request to the leader and returns the leader's answer. It answers api.ErrDropped, without
-// forwarding, if this node has not heard from the leader recently either.
-func (r *Router) relay(payload []byte, reply func([]byte, error) bool) api.Pending {
+// forwarding, if this node has not heard from the leader recently either. The request keeps its expiry time.
+func (r *Router) relay(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
 	if len(payload) < 9 {
 		reply(nil, errCodec)
 		return api.Answered{}
@@ -43,9 +45,17 @@ func (r *Router) relay(payload []byte, reply func([]byte, error) bool) api.Pendi
 		reply(encodeAnswer(request[0], nil, api.ErrDropped), nil)
 		return api.Answered{}
 	}
+	if mutant.On(mutant.RelayDropsExpiry) {
+		expires = time.Time{}
+	}
+	req.Expires = expires
+	if req.Expired(r.now) { // the leader checks this too, unless it runs a release without request expiry
+		reply(encodeAnswer(request[0], nil, api.ErrExpired), nil)
+		return api.Answered{}
+	}
 	a := &attempt{q: &leaderRequest{r: r, set: set}}
 	a.shard = req.Shard
-	return r.cfg.Remote.Start(node, request, func(answer []byte, err error) {
+	return r.cfg.Remote.StartExpiring(node, request, expires, func(answer []byte, err error) {
 		if err != nil {
 			answer = encodeAnswer(request[0], nil, err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/expiry"
 	"github.com/opencmq/cmq/internal/observe/slow"
 )
 
@@ -78,18 +79,18 @@ type Meta interface {
 	CreateSigningKey(ctx context.Context, key api.SigningKey) error
 }
 
-// Local gives access to this node's replicas. The errors *api.NotLeaderError, api.ErrDropped, api.ErrBusy and api.ErrStopping mean
-// that the request was not executed, and api.ErrUnknownOutcome that it may have been. A set without a replica on this node returns
-// *api.NotLeaderError. See api.Pending for done; req must not be changed until done is called.
+// Local gives access to this node's replicas. The errors *api.NotLeaderError, api.ErrDropped, api.ErrExpired, api.ErrBusy and
+// api.ErrStopping mean that the request was not executed, and api.ErrUnknownOutcome that it may have been. A set without a replica on
+// this node returns *api.NotLeaderError. See api.Pending for done; req must not be changed until done is called.
 type Local interface {
 	Start(set api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending
 }
 
 // Remote calls Serve on another node. api.ErrDropped and api.ErrBusy mean that the node was not reached, and api.ErrUnknownOutcome
 // that its answer was lost. Remote takes ownership of the payload. See api.Pending for done. late gets an answer that was already on
-// its way when the call was cancelled.
+// its way when the call was cancelled. Serve gets expires, unless it is zero, as a time of its own node; see api.Request.Expires.
 type Remote interface {
-	Start(node api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending
+	StartExpiring(node api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending
 }
 
 // Config holds the settings and dependencies of a Router. Node, Meta, Local and Remote are required.
@@ -108,6 +109,8 @@ type Config struct {
 	Leader func(api.SetID) api.NodeID
 	// Quiet returns how long another node has not answered any request from this node. Nil means that all nodes always answer.
 	Quiet func(api.NodeID) time.Duration
+	// Exited reports whether the process of another node is known to have ended. Nil means that this is never known.
+	Exited func(api.NodeID) bool
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.
 	DecryptSigningKey func(*api.SigningKey) (*api.SigningKey, error)
 	// Controllers are the nodes to ask for set 0 while the table does not name them yet.
@@ -123,8 +126,10 @@ type Config struct {
 type Router struct {
 	cfg        Config
 	log        *slog.Logger
-	leaders    [api.MaxSetID + 1]atomic.Uint64 // by set: the node that last answered as leader; 0: none
-	answers    [api.MaxSetID + 1]atomic.Uint32 // by set: counts the answers of its leaders, so that polls can detect a stall
+	leaders    [api.MaxSetID + 1]atomic.Uint64   // by set: the node that last answered as leader; 0: none
+	answers    [api.MaxSetID + 1]atomic.Uint32   // by set: counts the answers of its leaders, so that polls can detect a stall
+	validities [api.MaxSetID + 1]expiry.Validity // by set
+	crossings  expiry.Validity                   // of requests to the other site
 	turns      turns
 	empty      emptyShards
 	pollGroups pollGroups
@@ -158,6 +163,9 @@ func New(cfg Config) *Router {
 	if cfg.Quiet == nil {
 		cfg.Quiet = func(api.NodeID) time.Duration { return 0 }
 	}
+	if cfg.Exited == nil {
+		cfg.Exited = func(api.NodeID) bool { return false }
+	}
 	if cfg.DecryptSigningKey == nil {
 		cfg.DecryptSigningKey = func(key *api.SigningKey) (*api.SigningKey, error) { return key, nil }
 	}
@@ -176,3 +184,5 @@ func New(cfg Config) *Router {
 		empty: emptyShards{clock: cfg.Clock, began: cfg.Clock.Mono()}, pollGroups: pollGroups{of: make(map[api.QueueID]*pollGroup)},
 	}
 }
+
+func (r *Router) now() time.Time { return clock.Instant(r.cfg.Clock) }

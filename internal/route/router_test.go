@@ -291,7 +291,7 @@ func TestBusyAndFailuresAreReportedAtOnce(t *testing.T) {
 		require.ErrorContains(t, err, want.Error())
 	}
 	c.before = nil
-	c.router(2).Serve(1, []byte("garbage"), func(_ []byte, err error) bool {
+	c.router(2).Serve(1, []byte("garbage"), time.Time{}, func(_ []byte, err error) bool {
 		require.Error(t, err)
 		return true
 	})

@@ -1,6 +1,10 @@
 package route
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // Serve is the server side of Remote. It executes a request from another node's Router at this node's replica only, and forwards
 // nothing except relayed requests (relay.go). Every outcome is encoded in the reply. An error means that the payload is not a
@@ -8,15 +12,16 @@ import "github.com/opencmq/cmq/internal/api"
 //
 // reply returns false if the caller no longer waits; messages that were locked for the request are then released. The returned
 // Pending must be cancelled when the caller gives up, so that no message is locked for an abandoned poll.
-func (r *Router) Serve(_ api.NodeID, payload []byte, reply func([]byte, error) bool) api.Pending {
+func (r *Router) Serve(_ api.NodeID, payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
 	if len(payload) > 0 && payload[0] == relayed {
-		return r.relay(payload, reply)
+		return r.relay(payload, expires, reply)
 	}
 	set, req, err := decodeRequest(payload)
 	if err != nil {
 		reply(nil, err)
 		return api.Answered{}
 	}
+	req.Expires = expires
 	return r.cfg.Local.Start(set, req, func(answer *api.Reply, err error) {
 		if !reply(encodeAnswer(payload[0], answer, err), nil) {
 			r.releaseUnclaimed(set, req.Shard, answer.Deliveries())

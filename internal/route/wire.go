@@ -41,10 +41,14 @@ const (
 	outcomeBusy
 	outcomeStopping
 	outcomeFailed
+	outcomeExpired // only for a request with an expiry time, so releases without request expiry never get it
 )
 
 // outcomes maps outcome codes to the errors that keep their identity across the wire.
-var outcomes = [...]error{outcomeDropped: api.ErrDropped, outcomeUnknown: api.ErrUnknownOutcome, outcomeBusy: api.ErrBusy, outcomeStopping: api.ErrStopping}
+var outcomes = [...]error{
+	outcomeDropped: api.ErrDropped, outcomeUnknown: api.ErrUnknownOutcome, outcomeBusy: api.ErrBusy, outcomeStopping: api.ErrStopping,
+	outcomeExpired: api.ErrExpired,
+}
 
 var errCodec = errors.New("a request or reply from another node cannot be parsed")
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/expiry"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/route/search"
 	"github.com/opencmq/cmq/internal/sim/check"
@@ -17,6 +18,9 @@ type client struct {
 	rng     stream
 	leaders map[api.SetID]api.NodeID // the node that last answered for each set
 	alive   func() bool              // reports whether its process still runs; nil means always
+
+	validities map[api.SetID]*expiry.Validity
+	crossings  expiry.Validity // of its requests to the other site
 }
 
 // newClient returns a client that lives in the node's process and ends with that process.
@@ -48,31 +52,40 @@ type call struct {
 	onCommitPoint func(when string) (lost bool) // optional; called before and after the commit, and may drop the reply
 	ended         bool
 	failed        *answer  // the search has failed with this answer, which the caller gets in a moment
+	expired       bool     // it has failed because the expiry time with which it was forwarded has passed
 	ambiguous     error    // set if the reply does not tell whether the request was applied
 	current       *attempt // nil during a backoff
+	latest        *attempt // the attempt that was made last
+	held          bool     // the call waits for the expiry of an attempt
 
 	began         time.Duration
 	localOnly     bool             // the call is never forwarded to the other site
 	remote        bool             // the set and the client are at different sites
 	crossing      *search.Crossing // nil unless the call has been forwarded to the other site
 	leg           *call            // the forwarded call's current request to one site; nil during a backoff
+	latestLeg     *call            // the leg that was started last
 	legUnanswered bool             // one of the legs has ended with an unknown outcome
 }
 
 // attempt is one try to have a particular node serve a call.
 type attempt struct {
-	call       *call
-	req        api.Request
-	node       *node
-	via        *node // relays the request; nil if the client reaches the node directly
-	inc        int   // the node's incarnation when the request arrived
-	engine     *engine.Call
-	machine    *machine
-	cancelled  bool // the client has stopped waiting
-	done       bool // the node has answered
-	stamp      *replyStamp
-	readyShard *readyShard   // set if the poll was seen waiting although a message was ready
-	held       []*replyStamp // the positions of its placement units when the reply began to wait for a mirror
+	call        *call
+	req         api.Request
+	node        *node
+	via         *node // relays the request; nil if the client reaches the node directly
+	inc         int   // the node's incarnation when the request arrived
+	engine      *engine.Call
+	machine     *machine
+	cancelled   bool          // the client has stopped waiting
+	done        bool          // the node has answered
+	lost        bool          // the client ignores the answer
+	givenUpAt   time.Duration // when the call was repeated or answered without it; 0: it was not
+	arrivedLate bool          // it reached the leader after that
+	checked     bool          // checkNotLate has seen it
+	sentTo      int           // the node's incarnation when the request was sent
+	stamp       *replyStamp
+	readyShard  *readyShard   // set if the poll was seen waiting although a message was ready
+	held        []*replyStamp // the positions of its placement units when the reply began to wait for a mirror
 }
 
 // leaderWait limits the search for a leader, as in a router.
@@ -112,7 +125,7 @@ func (c *client) time() time.Time { return time.Unix(0, 0).Add(c.w.now) }
 // view returns what the client's node knows about a set. A client outside of the nodes has no local replica, and so no leader hint.
 func (c *client) view(id api.SetID) search.View {
 	v := search.View{Self: c.id, LastLeader: c.leaders[id], Random: c.rng.Int64N, Quiet: func(other api.NodeID) time.Duration { return c.w.net.silence(c.id, other) }}
-	v.Replicas = c.w.holders(id)
+	v.Replicas, v.Exited, v.Validity = c.w.holders(id), c.exited, c.validity(id)
 	if n := c.w.node(c.id); n != nil && n.serves() && n.replica(id) != nil {
 		v.Leader = n.replica(id).r.Leader()
 	}
@@ -125,7 +138,7 @@ func (k *call) runStep(step search.Step) {
 	switch {
 	case step.Err != nil:
 		a := failedAnswer(step.Err)
-		k.failed = &a
+		k.failed, k.expired = &a, errors.Is(step.Err, api.ErrExpired)
 		k.c.w.eventQueue.push(k.c.w.now+time.Millisecond, func() { k.end(a) })
 	case step.Node == 0:
 		k.c.w.eventQueue.push(k.c.w.now+step.Backoff, func() {
@@ -143,13 +156,16 @@ func (k *call) runStep(step search.Step) {
 func (k *call) try(step search.Step) {
 	w := k.c.w
 	a := &attempt{call: k, req: k.search.Request(k.c.time()), node: w.node(step.Node)}
-	k.current = a
+	k.current, k.latest, a.sentTo = a, a, a.node.incarnation
+	if step.Via != 0 {
+		a.via = w.node(step.Via)
+	}
+	a.watchForStall()
 	if step.Via == 0 {
 		k.deliver(k.c.id, step.Node, a.arrive)
 		return
 	}
 	w.stats.hit("requests passed on")
-	a.via = w.node(step.Via)
 	w.net.send(k.c.id, step.Via, false, func() {
 		if !a.via.up || w.net.silence(step.Via, step.Node) >= search.MaxRelaySilence {
 			w.net.send(step.Via, k.c.id, false, func() { a.failed(api.ErrDropped) })
@@ -162,10 +178,20 @@ func (k *call) try(step search.Step) {
 // failed handles an error from the node that was asked.
 func (a *attempt) failed(err error) {
 	k := a.call
-	if k.ended {
+	if k.ended || a.lost {
 		return
 	}
-	if k.c.leaders[k.set] == a.node.id && !errors.Is(err, api.ErrBusy) {
+	a.lost = true
+	v := k.c.view(k.set)
+	k.hold(k.search.Hold(err, &v, k.c.time()), func() { a.continueAfter(err) })
+}
+
+// continueAfter continues the search after the attempt's error.
+func (a *attempt) continueAfter(err error) {
+	k := a.call
+	if errors.Is(err, api.ErrExpired) {
+		k.c.w.stats.hit("requests expired")
+	} else if k.c.leaders[k.set] == a.node.id && !errors.Is(err, api.ErrBusy) {
 		delete(k.c.leaders, k.set)
 	}
 	v := k.c.view(k.set)
@@ -182,7 +208,7 @@ func (a *attempt) failed(err error) {
 // answered handles the reply of the leader.
 func (a *attempt) answered(reply *api.Reply) {
 	k := a.call
-	if k.ended {
+	if k.ended || a.lost {
 		return
 	}
 	k.c.leaders[k.set] = a.node.id
@@ -211,7 +237,7 @@ func (k *call) settle(settled *api.Reply, err error, st *replyStamp) {
 func failedAnswer(err error) answer {
 	switch {
 	case errors.Is(err, api.ErrUnknownOutcome): // also if it is the final error of a search that found no leader
-	case errors.Is(err, api.ErrNoContact) || errors.Is(err, api.ErrBusy):
+	case errors.Is(err, api.ErrNoContact) || errors.Is(err, api.ErrBusy) || errors.Is(err, api.ErrExpired):
 		return answer{outcome: check.Fail}
 	case errors.Is(err, api.ErrSiteDown):
 		return answer{reply: &api.Reply{Err: api.ErrSiteDown}, outcome: check.Fail}
@@ -224,6 +250,9 @@ func (k *call) end(a answer) {
 		return
 	}
 	k.ended = true
+	if !k.remote && !k.req.Call.Kind().Waits() { // the result of a leg at the other site is not yet an outcome for the client
+		k.giveUp()
+	}
 	if k.c.alive != nil && !k.c.alive() {
 		return
 	}
@@ -231,7 +260,8 @@ func (k *call) end(a answer) {
 	k.done(a)
 }
 
-// expire ends the call at its deadline. The outcome of a request that is still in flight is unknown.
+// expire ends the call at its deadline. The outcome of a request that is still in flight is unknown. A call other than a poll
+// ends only when that request has expired.
 func (k *call) expire() {
 	if k.ended {
 		return
@@ -239,14 +269,15 @@ func (k *call) expire() {
 	switch a := k.current; {
 	case k.failed != nil:
 		k.end(*k.failed)
+	case k.held && (k.remote || k.req.Call.Kind().Waits()):
+		k.end(answer{outcome: check.Info})
+	case k.held:
+		k.deadline = k.c.w.now
 	case k.leg != nil && !k.leg.ended:
 		k.deadline = k.c.w.now
 		k.leg.expire()
-		k.end(answer{outcome: check.Info})
 	case a != nil:
-		delete(k.c.leaders, k.set)
-		a.disconnect()
-		k.end(answer{outcome: check.Info})
+		k.cancelAttempt(a)
 	case k.outcomeUnknown():
 		k.end(answer{outcome: check.Info})
 	default:
@@ -270,7 +301,7 @@ func (a *attempt) disconnect() {
 // arrive handles the request at the node.
 func (a *attempt) arrive() {
 	n := a.node
-	if !n.up {
+	if !n.up || a.givenUpAt != 0 && a.sentTo != n.incarnation { // a connection does not outlive the process
 		a.refuse(api.ErrDropped) // connection refused
 		return
 	}
@@ -307,7 +338,8 @@ func (a *attempt) arrive() {
 		if a.call.onCommitPoint != nil {
 			a.call.onCommitPoint(beforeCommit)
 		}
-		a.engine = p.m.Submit(p.r.Time(n.now()), a.req, func(r *engine.Result, err error) { a.result(p, r, err) })
+		a.arrivedLate = a.givenUpAt != 0
+		a.engine = p.m.Submit(p.r.Time(n.now()), a.localRequest(), func(r *engine.Result, err error) { a.result(p, r, err) })
 		n.w.oracle.watchPoll(a)
 		p.drive()
 	})
@@ -354,6 +386,9 @@ func (a *attempt) respond(f func()) {
 // result handles the state machine's result, on the node's event loop.
 func (a *attempt) result(p *replica, r *engine.Result, err error) {
 	a.done = true
+	if err == nil && r.Reply.Err == nil {
+		p.node.w.oracle.checkNotLate(a)
+	}
 	if err == nil {
 		p.node.w.oracle.checkReply(a, &r.Reply)
 		p.node.w.oracle.checkEmptyPoll(a, &r.Reply)

@@ -80,7 +80,7 @@ func (k *call) maybeForward(reply *api.Reply) bool {
 	if k.localOnly || !search.Elsewhere(reply) || !search.Crosses(k.req) {
 		return false
 	}
-	k.crossing, k.current = k.search.Cross(nil, k.c.time()), nil
+	k.crossing, k.current = k.search.Cross(nil, &k.c.crossings, k.c.time()), nil
 	k.askSite(search.Turn{There: true})
 	return true
 }
@@ -98,12 +98,13 @@ func (k *call) askSite(turn search.Turn) {
 		k.leg = k.c.callAt(here, here, k.req.Shard, k.crossing.Request(k.c.time()), k.deadline-w.now, k.onSiteAnswer)
 	}
 	if k.leg != nil {
-		k.leg.onRetry = k.onRetry
+		k.leg.onRetry, k.latestLeg = k.onRetry, k.leg
 	}
 }
 
-// onSiteAnswer handles the result of a leg, and ends the call or starts the next leg.
+// onSiteAnswer handles the result of a leg.
 func (k *call) onSiteAnswer(a answer) {
+	leg := k.leg
 	k.leg = nil
 	if k.ended {
 		return
@@ -112,9 +113,20 @@ func (k *call) onSiteAnswer(a answer) {
 	switch {
 	case a.outcome == check.Info:
 		reply, err, k.legUnanswered = nil, api.ErrUnknownOutcome, true
+	case leg != nil && leg.expired:
+		err = api.ErrExpired
 	case reply == nil || reply.Err != nil && layout.Outdated(reply.Err):
 		reply, err = nil, api.ErrNoContact
 	}
+	if k.c.w.now >= k.deadline && k.req.Call.Kind().Waits() { // a cancelled poll is not held
+		k.nextTurn(a, reply, err)
+		return
+	}
+	k.hold(k.crossing.Hold(err, k.c.time()), func() { k.nextTurn(a, reply, err) })
+}
+
+// nextTurn ends the call or starts the next leg, given the result of the last leg and its interpretation.
+func (k *call) nextTurn(a answer, reply *api.Reply, err error) {
 	turn := k.crossing.Answered(reply, err, k.c.w.pair.wan.down(k.c.w.siteOf(k.set)), k.c.time())
 	switch {
 	case turn.Done:

@@ -47,6 +47,7 @@ func faultKinds() []fault {
 		{name: "oneway", lo: 1 * s, hi: 8 * s, inject: (*fault).oneWay},
 		{name: "loss", lo: 1 * s, hi: 5 * s, inject: (*fault).loss},
 		{name: "duplicate", lo: 1 * s, hi: 5 * s, inject: (*fault).duplicate},
+		{name: "stall", lo: 1 * s, hi: 5 * s, inject: (*fault).stallConnections},
 		{name: "reorder", lo: 1 * s, hi: 5 * s, inject: (*fault).reorder},
 		{name: "delay", lo: 1 * s, hi: 5 * s, inject: (*fault).delay},
 		{name: "clock", lo: 1 * s, hi: 4 * s, inject: (*fault).clock},

@@ -22,6 +22,7 @@ type network struct {
 	// The effects of the currently active faults.
 	loss, duplicate int // percent
 	reorder         bool
+	stall           stall
 	extra           time.Duration // maximum additional latency
 
 	sent, dropped uint64
@@ -62,9 +63,12 @@ func (n *network) cut(from, to api.NodeID) {
 
 func (n *network) heal(from, to api.NodeID) { n.link(from, to).cuts = max(n.link(from, to).cuts-1, 0) }
 
-// silence returns how long a link between two nodes has been cut in either direction, or 0. That is how long a node that pings
+// silence returns how long a link between two nodes has been cut or stalled in either direction, or 0. That is how long a node that pings
 // constantly has had no answer.
 func (n *network) silence(from, to api.NodeID) (longest time.Duration) {
+	if n.stall.affects(from, to, n.w.now) {
+		longest = n.w.now - n.stall.since
+	}
 	for _, l := range []*link{n.link(from, to), n.link(to, from)} {
 		if l.cuts > 0 {
 			longest = max(longest, n.w.now-l.cutSince)
@@ -107,6 +111,9 @@ func (n *network) send(from, to api.NodeID, mayDouble bool, deliver func()) {
 			n.w.stats.hit("lost messages")
 		}
 		return
+	}
+	if n.stall.affects(from, to, n.w.now) {
+		at += n.stall.until - n.w.now
 	}
 	if n.reorder {
 		if at < l.last {

@@ -95,9 +95,13 @@ func (n *node) logger() *slog.Logger { return n.w.logger.With("node", n.id) }
 
 // now reads the node's clocks.
 func (n *node) now() set.Now {
-	up := n.w.now - n.booted
-	mono := time.Hour + up + up/1_000_000*time.Duration(n.ppm)
-	return set.Now{Mono: mono, Wall: epoch + (n.w.now + n.w.offTime + n.offset).Milliseconds()}
+	return set.Now{Mono: n.monoAt(n.w.now), Wall: epoch + (n.w.now + n.w.offTime + n.offset).Milliseconds()}
+}
+
+// monoAt returns what the node's monotonic clock shows at a true time.
+func (n *node) monoAt(at time.Duration) time.Duration {
+	up := at - n.booted
+	return time.Hour + up + up/1_000_000*time.Duration(n.ppm)
 }
 
 // exec runs f in the node's process: at once, or when a paused process resumes. It drops f if the process is down.
@@ -264,7 +268,7 @@ func (n *node) open(id api.SetID) error {
 func (n *node) host(id api.SetID, st *store.Store, newcomer bool) (err error) {
 	p := &replica{node: n, set: id, fs: n.fs, st: st}
 	p.traces = p.openTraces()
-	p.m = &machine{p: p, Machine: engine.New(n.w.engineConfig(p))}
+	p.m = &machine{p: p, Machine: engine.New(n.w.engineConfig(p)), newest: map[api.ShardID]newestChanges{}}
 	p.r, err = set.NewReplica(set.Config{
 		Set: id, Node: n.id, Incarnation: uint32(n.incarnation), Machine: p.m, Store: st, Logger: n.logger(),
 		SnapshotBytes: n.w.knobs.snapshotBytes, SnapshotEvery: n.w.knobs.snapshotEvery, ScrubPause: 30 * time.Second, Replicas: n.w.holders(id),

@@ -140,7 +140,8 @@ func (p *replica) finish(j *set.Job) {
 // machine wraps a replica's state machine, so that the oracle sees every call.
 type machine struct {
 	*engine.Machine
-	p *replica
+	p      *replica
+	newest map[api.ShardID]newestChanges // see checkNotLate
 }
 
 // Apply implements set.Machine.
@@ -193,6 +194,7 @@ func (w *world) engineConfig(p *replica) engine.Config {
 		TurnThreshold: w.knobs.turnThreshold,
 		MinFoldLanes:  w.knobs.minFoldLanes,
 		Exec:          func(call func()) bool { call(); return true },
+		Instant:       func() time.Time { return n.instant(w.now) },
 		Wall:          func() int64 { return n.now().Wall },
 		Read: func(done func(error)) {
 			p.r.Read(func(_ set.Now, err error) { done(err) })

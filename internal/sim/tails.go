@@ -156,6 +156,7 @@ func (p *sitePair) stampHeldReplies(r *replica) {
 		if a.done || a.machine != r.m || a.held != nil || a.engine == nil || !a.engine.Held() {
 			continue
 		}
+		p.w.oracle.checkNotLate(a)
 		shards := []api.ShardID{a.req.Shard}
 		if spread, ok := a.req.Call.(*api.Spread); ok {
 			for _, share := range spread.Shares {

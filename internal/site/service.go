@@ -17,6 +17,7 @@ package site
 
 import (
 	"context"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/route"
@@ -143,6 +144,6 @@ func (s *Service) Forwarder() route.OtherSite { return forwarder{s.Link} }
 type forwarder struct{ *link.Link }
 
 // Start implements route.OtherSite.
-func (f forwarder) Start(payload []byte, done func([]byte, error), late func([]byte)) api.Pending {
-	return f.Link.Start(link.Requests, payload, done, late)
+func (f forwarder) Start(payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
+	return f.Link.Start(link.Requests, payload, expires, done, late)
 }

@@ -48,6 +48,15 @@ const (
 	RepeatsWhatMayBeStored
 	ForgetsTheHint
 	AnswersTwice
+	ExpiredRequestExecuted
+	AnswersBeforeExpiry
+	RelayDropsExpiry
+	TransportDropsExpiry
+	AbandonedCallProposed
+	AbandonedCommandProposed
+	InterruptedAttemptIsEmpty
+	AttemptMissedInLog
+	AttemptAtSeveralShards
 	MovedTwice
 	ZonesForgotten
 	SetNumberUsedAgain
@@ -87,6 +96,8 @@ const (
 	ConfirmedWithoutMirror
 	ServesAfterSwitch
 	AnswersBeforeAsking
+	CrossingAnswersBeforeExpiry
+	LinkDropsExpiry
 	MirrorAcceptsGap
 	MirrorAppliesTwice
 	MirrorUsesLocalTime
@@ -163,6 +174,22 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/route", "TestUnmatchedPublishWithAStaleTable"
 	case SequenceNumberRepeated:
 		return "internal/engine", "TestSequenceNumbersOfAFIFOTopic"
+	case RelayDropsExpiry:
+		return "internal/route", "TestAbandonedPurgeIsNotExecuted"
+	case TransportDropsExpiry:
+		return "internal/raft/transport", "TestExpiryIsConvertedToTheClockOfThePeer"
+	case AbandonedCallProposed:
+		return "internal/engine", "TestAbandonedCallIsNotProposed"
+	case AbandonedCommandProposed:
+		return "internal/cluster/controller", "TestAbandonedCommandIsNotProposed"
+	case InterruptedAttemptIsEmpty:
+		return "internal/frontend/sqs", "TestInterruptedAttemptIsNotAnsweredAsEmpty"
+	case AttemptMissedInLog:
+		return "internal/engine", "TestRepeatFindsAnAttemptThatIsNotAppliedYet"
+	case AttemptAtSeveralShards:
+		return "internal/route", "TestAttemptTakesMessagesFromOneShard"
+	case LinkDropsExpiry:
+		return "internal/site/link", "TestLateCallIsNotServed"
 	case AnswersTwice:
 		return "internal/route", "TestOneAnswer"
 	case BackoffNotDoubled: // 200 seeds do not find it reliably
@@ -255,6 +282,24 @@ func describe(id ID) description {
 		return description{"ForgetsTheHint", "The search for a leader ignores the leader hints in replies."}
 	case AnswersTwice:
 		return description{"AnswersTwice", "A request continues although it was cancelled while it waited for a leader."}
+	case ExpiredRequestExecuted:
+		return description{"ExpiredRequestExecuted", "A leader executes a request whose expiry time has passed."}
+	case AnswersBeforeExpiry:
+		return description{"AnswersBeforeExpiry", "A request without an answer is given up or repeated while it can still be executed."}
+	case RelayDropsExpiry:
+		return description{"RelayDropsExpiry", "A node relays a request without its expiry time."}
+	case TransportDropsExpiry:
+		return description{"TransportDropsExpiry", "A call to another node is sent without its expiry time."}
+	case AbandonedCallProposed:
+		return description{"AbandonedCallProposed", "A leader proposes a queued call that was cancelled or has expired."}
+	case AbandonedCommandProposed:
+		return description{"AbandonedCommandProposed", "The controller proposes a command that was cancelled or has expired."}
+	case InterruptedAttemptIsEmpty:
+		return description{"InterruptedAttemptIsEmpty", "A stopping node answers a receive that has an attempt id with no messages."}
+	case AttemptMissedInLog:
+		return description{"AttemptMissedInLog", "A leader answers a repeated receive with no messages while the first receive is not applied yet."}
+	case AttemptAtSeveralShards:
+		return description{"AttemptAtSeveralShards", "A receive with an attempt id asks another shard while one shard has not answered."}
 	case MovedTwice:
 		return description{"MovedTwice", "Messages that a job has moved are also returned to their queue."}
 	case ZonesForgotten:
@@ -327,6 +372,10 @@ func describe(id ID) description {
 		return description{"ConfirmedWithoutMirror", "A synchronous placement unit replies before its mirror has the change."}
 	case ServesAfterSwitch:
 		return description{"ServesAfterSwitch", "The old site keeps serving a placement unit that it has handed over."}
+	case CrossingAnswersBeforeExpiry:
+		return description{"CrossingAnswersBeforeExpiry", "A request to the other site is given up or repeated while it can still be executed."}
+	case LinkDropsExpiry:
+		return description{"LinkDropsExpiry", "A call to the other site is sent without its expiry time."}
 	case AnswersBeforeAsking:
 		return description{"AnswersBeforeAsking", "A restarted site serves requests before it has checked for a failover by the other site."}
 	case MirrorAcceptsGap:

@@ -1,10 +1,14 @@
 package controller
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/meta"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
@@ -29,7 +33,9 @@ type MachineConfig struct {
 	// OnRecords is called on the leader when the given outbox has records for a ledger. It must not block. If it is nil, records are
 	// not moved to the ledgers.
 	OnRecords func(outbox api.ShardID)
-	Logger    *slog.Logger
+	// Instant reads the clock of api.Request.Expires. A machine that serves no requests of other nodes does not need it.
+	Instant func() time.Time
+	Logger  *slog.Logger
 }
 
 // Machine is the replicated state machine of set 0, together with the leader's queue of requests. It implements set.Machine, whose
@@ -53,6 +59,9 @@ type waiter struct {
 	command []byte
 	query   query
 	done    func(*api.Reply, error)
+
+	expires   time.Time    // see api.Request.Expires
+	cancelled *atomic.Bool // set by another goroutine when the caller no longer waits; may be nil
 }
 
 // proposal holds the requests of one proposed entry.
@@ -74,11 +83,18 @@ func NewMachine(cfg MachineConfig) *Machine {
 //
 // done is called exactly once, by the set's goroutine, possibly before Submit returns, and must not block. Its error is one of:
 //
-//   - *api.NotLeaderError, api.ErrDropped or api.ErrBusy: the request was not executed.
+//   - *api.NotLeaderError, api.ErrDropped, api.ErrExpired or api.ErrBusy: the request was not executed.
 //   - api.ErrUnknownOutcome: the request may have been executed.
 //   - meta.ErrFormat: this program cannot decode the payload.
 func (m *Machine) Submit(req api.Request, done func(*api.Reply, error)) {
+	m.SubmitCancellable(req, nil, done)
+}
+
+// SubmitCancellable is Submit for a request that another goroutine can cancel by setting the flag. A command is not proposed after
+// that, and ends with context.Canceled.
+func (m *Machine) SubmitCancellable(req api.Request, cancelled *atomic.Bool, done func(*api.Reply, error)) {
 	w, err := newWaiter(req, done)
+	w.expires, w.cancelled = req.Expires, cancelled
 	switch {
 	case err != nil:
 		done(nil, err)
@@ -209,9 +225,29 @@ func (m *Machine) Abandon() {
 // Waiting returns the approximate size in bytes of the requests that are not proposed yet.
 func (m *Machine) Waiting() int { return m.bytes }
 
+// dropAbandoned ends the waiting requests whose callers may have given them up, so that they do not take effect afterwards.
+func (m *Machine) dropAbandoned() {
+	if mutant.On(mutant.AbandonedCommandProposed) {
+		return
+	}
+	waiting := m.waiting
+	m.waiting, m.bytes = nil, 0
+	for _, w := range waiting {
+		switch {
+		case w.cancelled != nil && w.cancelled.Load():
+			w.done(nil, context.Canceled)
+		case api.Request{Expires: w.expires}.Expired(m.cfg.Instant):
+			w.done(nil, api.ErrExpired)
+		default:
+			m.enqueue(w)
+		}
+	}
+}
+
 // NextEntry builds the next entry from the waiting requests, in order. It takes at least one request, and then as many as fit into
 // limit bytes.
 func (m *Machine) NextEntry(now int64, limit int) []byte {
+	m.dropAbandoned()
 	n, size := 0, 0
 	var commands [][]byte
 	for ; n < len(m.waiting); n++ {

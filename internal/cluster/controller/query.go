@@ -24,11 +24,11 @@ type query struct {
 }
 
 const (
-	payloadVersion = 1
+	payloadVersion = api.MetaQueryVersion
 
 	// querySync asks for the version of a table that includes every change acknowledged so far. The reply has that version in
 	// Number.
-	querySync = 0x80
+	querySync = api.FirstMetaQuery
 	// queryTable is like querySync. In addition, the reply's Payload is a snapshot of that table, or empty if the caller has that
 	// version.
 	queryTable = 0x81
@@ -56,7 +56,7 @@ func (q query) encode() []byte {
 
 // isQuery reports whether a payload is a query and not a command.
 func isQuery(payload []byte) bool {
-	return len(payload) >= 2 && payload[0] == payloadVersion && payload[1] >= querySync
+	return (&api.Meta{Payload: payload}).IsQuery()
 }
 
 // decodeQuery decodes a payload for which isQuery is true.

@@ -165,7 +165,11 @@ func (m *Meta) refresh(ctx context.Context) error {
 
 // do sends one payload to the leader of set 0.
 func (m *Meta) do(ctx context.Context, payload []byte) (*api.Reply, error) {
-	reply, err := m.cfg.Do(ctx, api.ControllerSet, api.Request{Call: &api.Meta{Payload: payload}})
+	req := api.Request{Call: &api.Meta{Payload: payload}}
+	if req.CanExpire() {
+		req.Expires = api.ExpiryOf(ctx)
+	}
+	reply, err := m.cfg.Do(ctx, api.ControllerSet, req)
 	if err != nil {
 		return nil, err
 	}

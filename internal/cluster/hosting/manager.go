@@ -104,9 +104,11 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 	read := func(done func(error)) {
 		h.Raft.Read(func(_ set.Now, err error) { done(err) })
 	}
+	instant := func() time.Time { return clock.Instant(m.cfg.Clock) }
 	if h.ID == api.ControllerSet {
 		h.meta = controller.NewMachine(controller.MachineConfig{
 			Node: m.cfg.Self, MetadataCache: m.cfg.Metadata, Bootstrap: m.bootstrapCommand(), Read: read, Logger: m.cfg.Logger,
+			Instant:   instant,
 			Leader:    func() api.NodeID { return h.Raft.Leader() },
 			OnRecords: func(outbox api.ShardID) { m.cfg.Events.TransfersPending(h.ID, outbox, 0) },
 		})
@@ -114,7 +116,7 @@ func (m *Manager) newMachine(h *Replica) set.Machine {
 	}
 	h.Traces = m.openTraces(h.ID)
 	machine := engine.New(engine.Config{
-		Set: h.ID, Node: m.cfg.Self, Logger: m.cfg.Logger, Read: read,
+		Set: h.ID, Node: m.cfg.Self, Logger: m.cfg.Logger, Read: read, Instant: instant,
 		FS: h.fs, Dir: m.setDir(h.ID),
 		Refs:     msgindex.Options{Cluster: m.cfg.Identity.Stamp(), Set: uint16(h.ID), Go: h.work.Go},
 		Messages: func(refs []store.Ref, got func(int, store.Message, error)) { h.Store.Messages(refs, got) },

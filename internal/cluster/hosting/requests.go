@@ -43,7 +43,7 @@ type metaCall struct {
 // StartMetadataRequest executes a request on the replica of set 0.
 func (h *Replica) StartMetadataRequest(req api.Request, done func(*api.Reply, error)) api.Pending {
 	c := &metaCall{done: done}
-	if !h.Host.Exec(func(set.Now) { h.meta.Submit(req, c.answer) }) {
+	if !h.Host.Exec(func(set.Now) { h.meta.SubmitCancellable(req, &c.answered, c.answer) }) {
 		c.answer(nil, api.ErrStopping)
 	}
 	return c

@@ -109,14 +109,25 @@ func (n *Network) Peers() []api.NodeID {
 	return nil
 }
 
-// Start starts a call to another node. It implements route.Remote.
+// Start starts a call to another node.
 func (n *Network) Start(node api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending {
+	return n.StartExpiring(node, payload, time.Time{}, done, late)
+}
+
+// StartExpiring is Start for a call that has an expiry time. It implements route.Remote.
+func (n *Network) StartExpiring(node api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
 	t := n.transport.Load()
 	if t == nil {
 		done(nil, api.ErrDropped)
 		return api.Answered{}
 	}
-	return t.Start(node, payload, done, late)
+	return t.StartExpiring(node, payload, expires, done, late)
+}
+
+// Exited reports whether the process of another node is known to have ended.
+func (n *Network) Exited(id api.NodeID) bool {
+	t := n.transport.Load()
+	return t != nil && t.Exited(id)
 }
 
 // NoteResumed records that this process has just resumed after a pause; see Silence.

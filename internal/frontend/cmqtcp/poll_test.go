@@ -170,7 +170,8 @@ func readSome(c *client, n int) []byte {
 	return b
 }
 
-// Requests time out even if the Backend never answers, and messages that arrive later are released.
+// Receives time out even if the Backend never answers, and messages that arrive later are released. Other requests end when the
+// Backend has answered their cancellation.
 func TestBackendThatDoesNotAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := &stalledBackend{}
@@ -199,9 +200,37 @@ func TestBackendThatDoesNotAnswer(t *testing.T) {
 	})
 }
 
+// The client must not get an outcome while the request can still be started. The wait for that has a limit too.
+func TestTimeoutWaitsForTheCancellation(t *testing.T) {
+	for holds, took := range map[time.Duration]time.Duration{time.Second: 9 * time.Second, time.Minute: 16 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newRig(t, func(c *Config) { c.Backend = frontend.NewBackend(&stalledBackend{holds: holds}) }).login()
+			began := time.Now()
+			require.Equal(t, result(api.ErrSendFailed), text(c.call(sendTo(1, "jq", "a"))))
+			require.Equal(t, took, time.Since(began))
+			c.conn.Close()
+		})
+	}
+}
+
+// stalledCall is a call other than a receive at a stalledBackend.
+type stalledCall struct {
+	s    *stalledBackend
+	done func(*api.Reply, error)
+	once sync.Once
+}
+
+func (c *stalledCall) Cancel() {
+	c.once.Do(func() {
+		c.s.Cancel()
+		time.AfterFunc(c.s.holds, func() { c.done(nil, context.Canceled) })
+	})
+}
+
 // stalledBackend never answers by itself.
 type stalledBackend struct {
 	frontend.Unguarded
+	holds     time.Duration // how long it takes to answer the cancellation of a call other than a receive
 	mu        sync.Mutex
 	cancelled int
 	receives  []func(*api.Reply, error)
@@ -227,6 +256,8 @@ func (s *stalledBackend) Start(_ api.Caller, _, _ string, req api.Call, done fun
 		s.receives = append(s.receives, done)
 	case *api.Release:
 		s.released = append(s.released, call.Handles...)
+	default:
+		return &stalledCall{s: s, done: done}
 	}
 	return s
 }

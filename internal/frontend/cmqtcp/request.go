@@ -1,6 +1,8 @@
 package cmqtcp
 
 import (
+	"context"
+	"errors"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -35,6 +37,7 @@ type request struct {
 	// Guarded by c.mu:
 	pending    api.Pending
 	ended      bool
+	overdue    bool // its call was cancelled at its first deadline
 	prev, next *request
 }
 
@@ -150,27 +153,38 @@ func (c *conn) setTimer(t time.Time) {
 	}
 }
 
-// expire ends the requests whose deadline has passed.
+// expire ends the requests whose deadline has passed. A call other than a receive is only cancelled at first. The Backend answers it
+// as soon as it can no longer be started, and the client must not get an outcome before that.
 func (c *conn) expire() {
-	for _, r := range c.takeExpired(time.Now()) {
+	expired, overdue := c.takeExpired(time.Now())
+	for _, p := range overdue {
+		p.Cancel()
+	}
+	for _, r := range expired {
 		r.expired()
 	}
 }
 
-func (c *conn) takeExpired(now time.Time) (expired []*request) {
+func (c *conn) takeExpired(now time.Time) (expired []*request, overdue []api.Pending) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nextDeadline = time.Time{}
 	if c.closed {
-		return nil
+		return nil, nil
 	}
 	var next time.Time
 	check := func(r *request) (due bool) {
 		due = !r.deadline.After(now)
-		if due {
+		switch {
+		case due && r.poll == nil && r.pending != nil && !r.overdue:
+			overdue = append(overdue, r.pending)
+			r.overdue, r.deadline = true, now.Add(c.server.config.CallTimeout)
+			c.calls.remove(r)
+			c.calls.add(r)
+		case due:
 			c.endLocked(r)
 			expired = append(expired, r)
-		} else if next.IsZero() || r.deadline.Before(next) {
+		case next.IsZero() || r.deadline.Before(next):
 			next = r.deadline
 		}
 		return due
@@ -183,7 +197,7 @@ func (c *conn) takeExpired(now time.Time) (expired []*request) {
 	if !next.IsZero() {
 		c.setTimer(next)
 	}
-	return expired
+	return expired, overdue
 }
 
 // expired cancels and answers a request that this server ended before the Backend replied. The request may still take effect.
@@ -201,6 +215,9 @@ func (r *request) expired() {
 
 // refuse sends the API error for err, and logs failures that are the server's fault. The caller has ended the request.
 func (r *request) refuse(err error) {
+	if errors.Is(err, context.Canceled) { // see expire
+		err = errTimeout
+	}
 	refused, internal := frontend.Refusal(r.action, err)
 	refused = frontend.RefusalForName(r.target.Name(), refused)
 	if internal {

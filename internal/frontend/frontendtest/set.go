@@ -32,13 +32,14 @@ type Sets struct {
 // shard has messages for other queues, and onJob when a shard has a running job. Both may be nil.
 func NewSets(c clock.Clock, plan *meta.Bootstrap, metadataCache *controller.MetadataCache, onMove func(set api.SetID, shard, topic api.ShardID), onJob func(api.SetID, api.ShardID)) *Sets {
 	s := &Sets{attendance: dispatch.NewPresence(c), data: make(map[api.SetID]*engine.Service)}
-	s.controller = controller.NewMachine(controller.MachineConfig{Node: Node, MetadataCache: metadataCache, Bootstrap: plan})
+	instant := func() time.Time { return clock.Instant(c) }
+	s.controller = controller.NewMachine(controller.MachineConfig{Node: Node, MetadataCache: metadataCache, Bootstrap: plan, Instant: instant})
 	s.control = newReplica(c)
 	s.control.begin(s.controller)
 	for _, known := range plan.Sets[1:] {
 		r := newReplica(c)
 		s.data[known.ID] = &engine.Service{Loop: r, Go: func(f func()) { f() }, Machine: engine.New(engine.Config{
-			Set: known.ID, Node: Node, Logger: slog.New(slog.DiscardHandler), Messages: r.messages,
+			Set: known.ID, Node: Node, Logger: slog.New(slog.DiscardHandler), Messages: r.messages, Instant: instant,
 			Go:      func(work, then func()) { work(); r.Exec(set.TimedFunc(func(int64) { then() })) },
 			Exec:    func(call func()) bool { call(); return true },                                                // bodies are read on the loop, too
 			Traces:  trace.Open(trace.Config{FS: vfs.NewDisk(rand.New(rand.NewPCG(1, 1))).Mount(), Dir: "traces"}), // nothing is saved, because there are no snapshots

@@ -111,6 +111,7 @@ func (t *Transport) handshake(conn net.Conn) (*wire, hello, error) {
 	if err != nil {
 		return nil, hello{}, err
 	}
+	w.reading = t.stamps.reading(call)
 	h, err := w.acceptHello(t.cfg.Node, t.own.Load(), t.admits, func(h hello) error {
 		conn := w.conn.(*deadlineConn)
 		if err := checkCertificate(conn.Conn, h.from); err != nil {
@@ -183,11 +184,12 @@ func (t *Transport) readFrom(w *wire, hello hello, s *server) error {
 		case err != nil:
 			return err
 		case h.typ == typePing:
-			s.queue.push(item{typ: typePong}, 0) // dropped if the queue is full because the peer does not read
+			// The pong is dropped if the queue is full because the peer does not read.
+			s.queue.push(item{typ: typePong, payload: t.stamps.reading(hello.kind)}, 0)
 		case h.typ == typeMessage && hello.kind != call:
 			err = t.received(hello.from, h.set, payload)
 		case h.typ == typeRequest && hello.kind == call:
-			err = s.request(payload)
+			err = s.request(h.flags, payload)
 		case h.typ == typeCancel && hello.kind == call:
 			err = s.cancel(payload)
 		default:

@@ -2,7 +2,11 @@ package transport
 
 import (
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/base/expiry"
 	"github.com/opencmq/cmq/test/golden"
 )
 
@@ -10,4 +14,12 @@ func TestBytes(t *testing.T) {
 	h := hello{version: helloVersion, kind: bulk, cluster: 4, from: 5, to: 6}
 	golden.Bytes(t, "hello to another node", helloVersion, h.encode())
 	golden.Bytes(t, "message to another node", helloVersion, encodeFrame(t, fullMessage(3)))
+}
+
+func TestBytesOfARequestWithAnExpiryTime(t *testing.T) {
+	now := time.Unix(1, 0)
+	e := encoder{peerClock: new(expiry.PeerClock)}
+	e.peerClock.Observe(5, now)
+	require.NoError(t, e.item(&item{typ: typeRequest, id: 1, payload: []byte("b"), call: &pendingCall{expires: now}}))
+	golden.Bytes(t, "request to another node with an expiry time", helloVersion, e.buf)
 }

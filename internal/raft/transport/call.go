@@ -9,8 +9,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 // UnreachableError means that a call was not sent, because there is no connection to its node. The call had no effect, and
@@ -41,6 +43,7 @@ type pendingCall struct {
 	l         *link
 	id        uint64
 	done      func([]byte, error)
+	expires   time.Time    // zero: never
 	late      func([]byte) // may be nil
 	sent      atomic.Bool  // the writer has taken the request, so the peer may have received it
 	cancelled bool         // done was called; under calls.mu
@@ -48,11 +51,11 @@ type pendingCall struct {
 
 // start registers the call and queues the request, under one lock, so that a call is either failed with its
 // connection or was never queued.
-func (l *link) start(payload []byte, done func([]byte, error), late func([]byte)) (*pendingCall, error) {
+func (l *link) start(payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) (*pendingCall, error) {
 	c := &l.calls
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p := &pendingCall{l: l, id: c.last + 1, done: done, late: late}
+	p := &pendingCall{l: l, id: c.last + 1, expires: expires, done: done, late: late}
 	switch l.queue.push(item{typ: typeRequest, id: p.id, payload: payload, call: p}, len(payload)) {
 	case pushFull:
 		l.t.counters.Dropped.Add(1)
@@ -88,6 +91,7 @@ func (l *link) abortCalls() {
 	for _, p := range waiting {
 		p.abort(err)
 	}
+	l.discardUnenforced(waiting)
 }
 
 // markCancelled marks a call as cancelled. It returns false if the call has already ended.
@@ -189,15 +193,23 @@ type server struct {
 // errDuplicate means that a call id is already in use, which a correct peer never causes.
 var errDuplicate = errors.New("the peer sent a request with the id of a request that is still in progress")
 
-func (s *server) request(payload []byte) error {
+func (s *server) request(flags uint8, payload []byte) error {
 	if len(payload) < 8 {
 		return errFrameSize
 	}
-	id := binary.LittleEndian.Uint64(payload)
+	id, body := binary.LittleEndian.Uint64(payload), payload[8:]
+	var expires time.Time
+	if flags&requestExpires != 0 {
+		stamp, ok := expiry.ParseStamp(body[:min(len(body), expiry.StampSize)])
+		if !ok {
+			return errFrameSize
+		}
+		expires, body = stamp.Instant(s.t.stamps.origin), body[expiry.StampSize:]
+	}
 	switch err := s.register(id); err {
 	case nil:
 		s.t.counters.CallsServed.Add(1)
-		s.started(id, s.t.cfg.Handler.Call(s.from, payload[8:], func(reply []byte, err error) bool { return s.reply(id, reply, err) }))
+		s.started(id, s.t.cfg.Handler.Call(s.from, body, expires, func(reply []byte, err error) bool { return s.reply(id, reply, err) }))
 	case api.ErrBusy:
 		s.queue.pushAlways(item{typ: typeReply, flags: replyBusy, id: id})
 	default:

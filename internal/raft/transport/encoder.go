@@ -6,6 +6,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 // encoder lays out frames as a list of buffers for one writev. Small fields are copied into buf. Byte strings of at least aliasSize
@@ -15,6 +16,8 @@ type encoder struct {
 	flushed int // buf[:flushed] is already in buffers
 	buffers [][]byte
 	size    int // total bytes in buffers
+
+	peerClock *expiry.PeerClock // converts the expiry times of requests
 
 	frame  int    // where the current frame's header is in buf
 	sum    uint32 // of the current frame so far

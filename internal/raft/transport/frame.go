@@ -27,12 +27,15 @@ const (
 	typeWelcome = 2 // acceptor, first frame: hello accepted; payload is its NodeInfo, or empty
 	typeRefused = 3 // acceptor, first and last frame: hello refused; payload is the reason as text
 	typePing    = 4 // dialler; empty
-	typePong    = 5 // acceptor; empty
+	typePong    = 5 // acceptor; empty, or on a call connection a reading of its clock (expiry.go)
 	typeMessage = 6 // control and bulk: a set.Message for the replica of `set` (message.go)
-	typeRequest = 7 // call: id u64, then the request
+	typeRequest = 7 // call: id u64, with requestExpires the expiry time i64, then the request
 	typeReply   = 8 // call: id u64, then the reply; flags say which kind
 	typeCancel  = 9 // call: id u64: the caller has stopped waiting; answered by a reply, possibly one already in flight
 )
+
+// requestExpires is the flag of a request that has an expiry time, which is an expiry.Stamp of the acceptor.
+const requestExpires = 1
 
 // Flags of a reply.
 const (

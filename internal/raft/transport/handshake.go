@@ -114,6 +114,7 @@ func (w *wire) sendHello(h hello) (NodeInfo, error) {
 		return NodeInfo{}, fmt.Errorf("no answer to the handshake: %w", errFrameType)
 	}
 	w.limit = h.kind.payloadLimit()
+	w.reading = taggedValue(payload, tagClock)
 	return parseNodeInfo(payload)
 }
 
@@ -150,6 +151,9 @@ func (w *wire) acceptHello(node api.NodeID, own *membership, admits func(hello) 
 	var self []byte
 	if own != nil && h.self != (NodeInfo{}) {
 		self = own.self.append(nil)
+	}
+	if self != nil && h.kind == call && w.reading != nil {
+		self = append(append(self, tagClock, byte(len(w.reading))), w.reading...)
 	}
 	return h, w.send(typeWelcome, self)
 }

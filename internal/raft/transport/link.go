@@ -44,7 +44,9 @@ type link struct {
 	lastReply atomic.Int64 // time of the peer's latest answer, in nanoseconds since Transport.started
 	suspect   atomic.Bool  // AbortCalls was called, and the peer has not answered on this link since; see reconnect.go
 
-	authErr atomic.Pointer[AuthError] // set if the latest attempt failed authentication
+	refused     atomic.Bool               // nothing listened at the peer's address at the latest attempt
+	peerExpires atomic.Bool               // the peer enforces expiry times
+	authErr     atomic.Pointer[AuthError] // set if the latest attempt failed authentication
 
 	mu            sync.Mutex
 	conn          net.Conn           // the connection, while there is one
@@ -133,6 +135,7 @@ func (l *link) connect(ctx context.Context) (w *wire, err error) {
 		errors.As(err, &no)
 		l.authErr.Store(no)
 		l.tryNextAddr = err != nil
+		l.refused.Store(errors.Is(err, syscall.ECONNREFUSED) && l.addr == l.at)
 	}()
 	err = l.t.dial(ctx, l.to, l.addr, func(conn *wire) error {
 		w = conn
@@ -176,6 +179,9 @@ func (l *link) handshake(w *wire) error {
 		l.t.noteTLS(l.to)
 	case self.TLS && l.t.cfg.Auth != nil && Mode(l.t.mode.Load()) != Off:
 		return errCanTLS
+	}
+	if l.kind == call {
+		l.prepareForCalls(w)
 	}
 	l.t.setPeerInfo(l.to, self)
 	return own.checkLevel(l.to, &self)
@@ -258,6 +264,7 @@ func (l *link) read(w *wire) error {
 			return err
 		case h.typ == typePong:
 			l.markAlive()
+			l.t.stamps.observe(&w.peerClock, payload)
 		case h.typ == typeReply && l.kind == call:
 			l.markAlive()
 			err = l.handleReply(h, payload)

@@ -28,6 +28,7 @@ const (
 	tagLevel       = 5 // u16
 	tagVersion     = 6 // text
 	tagTLS         = 7 // u8: 1
+	tagClock       = 8 // i64; no field of NodeInfo, but a reading of the acceptor's clock in the welcome of a call connection
 )
 
 // level returns the highest feature level that the node supports.
@@ -90,6 +91,16 @@ func parseNodeInfo(b []byte) (s NodeInfo, err error) {
 		}
 	}
 	return s, nil
+}
+
+// taggedValue returns the value with the given tag from an encoded NodeInfo, or nil.
+func taggedValue(b []byte, want byte) []byte {
+	for r := codec.NewReader(b); r.Len() > 0 && !r.Bad(); {
+		if tag, v := r.Byte(), r.Take(int(r.Byte())); tag == want {
+			return v
+		}
+	}
+	return nil
 }
 
 // membership describes this node's cluster and its own identity in it.

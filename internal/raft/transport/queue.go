@@ -14,7 +14,7 @@ type item struct {
 	flags   uint8
 	set     api.SetID
 	id      uint64      // request, reply, cancel
-	payload []byte      // request, reply
+	payload []byte      // request, reply, pong
 	msg     set.Message // message
 	call    *pendingCall
 }

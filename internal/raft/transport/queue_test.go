@@ -37,7 +37,7 @@ func TestUnwrittenItemsUseTheNextConnection(t *testing.T) {
 	l := newLink(&Transport{}, 2, nil, call)
 	var lost []error
 	for range 4 {
-		_, err := l.start(make([]byte, flushBytes*2/3), func(_ []byte, err error) { lost = append(lost, err) }, nil)
+		_, err := l.start(make([]byte, flushBytes*2/3), time.Time{}, func(_ []byte, err error) { lost = append(lost, err) }, nil)
 		require.NoError(t, err)
 	}
 	here, there := net.Pipe()

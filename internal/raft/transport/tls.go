@@ -210,7 +210,9 @@ func (t *Transport) dialOnce(ctx context.Context, addr string, upgrade func(cont
 	stop := context.AfterFunc(ctx, func() { conn.Close() }) // interrupts the handshake at any stage
 	upgraded, err := upgrade(ctx, conn)
 	if err == nil {
-		err = greet(newWire(upgraded, t.cfg.IdleTimeout, &t.counters))
+		w := newWire(upgraded, t.cfg.IdleTimeout, &t.counters)
+		w.socket = conn
+		err = greet(w)
 	}
 	if !stop() && err == nil {
 		err = ctx.Err()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/expiry"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
@@ -26,8 +27,9 @@ type Handler interface {
 	Receive(from api.NodeID, set api.SetID, m set.Message)
 	// Call starts answering a peer's call and must return quickly. reply must be called once, from any goroutine. It does not block,
 	// and returns false if the caller no longer waits. The returned Pending is cancelled when the caller gives up, its connection is
-	// lost, or the Transport closes. The handler owns payload, and the Transport owns the reply's bytes.
-	Call(from api.NodeID, payload []byte, reply func([]byte, error) bool) api.Pending
+	// lost, or the Transport closes. The handler owns payload, and the Transport owns the reply's bytes. expires is the
+	// caller's expiry time on this node's clock, or zero; the handler must enforce it.
+	Call(from api.NodeID, payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending
 	// PeerUp reports that the peer is reachable. PeerDown reports that its process is gone: a connection was lost and redialling is
 	// refused. A network partition does not cause PeerDown. The two calls alternate, starting with PeerUp, as long as the peer's
 	// address stays the same. Both must return quickly.
@@ -114,6 +116,7 @@ type Transport struct {
 	cfg      Config
 	log      *slog.Logger
 	started  time.Time
+	stamps   stampClock
 	counters Counters
 	refusals refusals
 
@@ -146,8 +149,10 @@ type peer struct {
 
 // New starts to listen and to dial. The listener belongs to the Transport from now on.
 func New(cfg Config) *Transport {
+	stamps := newStampClock(cfg.Clock)
 	cfg = cfg.withDefaults()
 	t := &Transport{
+		stamps:   stamps,
 		cfg:      cfg,
 		log:      cfg.Logger,
 		started:  time.Now(),
@@ -219,17 +224,23 @@ func entriesSize(list []*raftpb.Entry) int {
 //
 // done and late run on the connection's reader and block it until they return.
 func (t *Transport) Start(to api.NodeID, payload []byte, done func([]byte, error), late func([]byte)) api.Pending {
+	return t.StartExpiring(to, payload, time.Time{}, done, late)
+}
+
+// StartExpiring is Start for a call that has an expiry time, which is an instant of Config.Clock. Zero means none. A peer that runs
+// a release without request expiry gets the call without that time.
+func (t *Transport) StartExpiring(to api.NodeID, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
 	t.counters.Calls.Add(1)
 	p := (*t.links.Load())[to]
 	if p == nil {
 		done(nil, &UnreachableError{to})
 		return api.Answered{}
 	}
-	if len(payload) > maxFrame-8 {
+	if len(payload) > maxFrame-8-expiry.StampSize {
 		done(nil, fmt.Errorf("call of %s: %w", peerID(to), errFrameSize))
 		return api.Answered{}
 	}
-	pending, err := p.link[call].start(payload, done, late)
+	pending, err := p.link[call].start(payload, expires, done, late)
 	if err != nil {
 		done(nil, err)
 		return api.Answered{}
@@ -294,7 +305,7 @@ func (t *Transport) SilentFor(id api.NodeID) time.Duration {
 func (t *Transport) Peers() []api.NodeID { return slices.Collect(maps.Keys(*t.links.Load())) }
 
 // AbortCalls fails all calls that wait for the peer with api.ErrUnknownOutcome. It also sends cancellations, in case the peer
-// receives them.
+// receives them. The peer may still get a call before its cancellation; only the call's expiry time keeps it from being executed.
 func (t *Transport) AbortCalls(id api.NodeID) {
 	if p := (*t.links.Load())[id]; p != nil {
 		for _, l := range p.link {

@@ -65,7 +65,7 @@ func (r *recorder) Receive(from api.NodeID, set api.SetID, m set.Message) {
 func (r *recorder) onReceive(f func(arrival)) { r.receive.Store(&f) }
 
 // Call runs the function in a goroutine, whose context ends with Cancel.
-func (r *recorder) Call(from api.NodeID, p []byte, reply func([]byte, error) bool) api.Pending {
+func (r *recorder) Call(from api.NodeID, p []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()
@@ -337,7 +337,7 @@ type holder struct {
 	held chan func([]byte, error) bool
 }
 
-func (h *holder) Call(from api.NodeID, p []byte, reply func([]byte, error) bool) api.Pending {
+func (h *holder) Call(from api.NodeID, p []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
 	if string(p) == "echo" {
 		reply(p, nil)
 	} else {

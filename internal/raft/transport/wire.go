@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/raft/transport/peerauth"
 )
 
@@ -18,6 +20,10 @@ type wire struct {
 	r        *bufio.Reader
 	limit    int // maximum size of an incoming payload
 	counters *Counters
+
+	socket    net.Conn         // below TLS; only at the dialler
+	reading   []byte           // of the acceptor's clock, for the welcome; see expiry.go
+	peerClock expiry.PeerClock // the acceptor's clock, at the dialler
 }
 
 const (
@@ -42,7 +48,7 @@ func (w *wire) read() (header, []byte, error) {
 // write writes what comes into q until the connection fails or stop is closed. It also sends a ping for each value
 // from tick, which may be nil.
 func (w *wire) write(q *queue, tick <-chan time.Time, stop <-chan struct{}) error {
-	var e encoder
+	e := encoder{peerClock: &w.peerClock}
 	var items []item
 	for {
 		select {
@@ -140,8 +146,11 @@ func (e *encoder) item(it *item) error {
 		return e.messageFrame(it)
 	case typeRequest:
 		it.call.sent.Store(true)
+		if e.expiringRequest(it) {
+			return nil
+		}
 	case typePing, typePong:
-		e.plain(it.typ, 0, nil)
+		e.plain(it.typ, 0, it.payload)
 		return nil
 	}
 	e.begin(8+len(it.payload), 8+copied(it.payload), it.typ, it.flags, 0)
@@ -149,6 +158,23 @@ func (e *encoder) item(it *item) error {
 	e.raw(it.payload)
 	e.end()
 	return nil
+}
+
+// expiringRequest lays out a request with its expiry time. It returns false if the request has none, or if the peer's clock is unknown.
+func (e *encoder) expiringRequest(it *item) bool {
+	if it.call.expires.IsZero() || mutant.On(mutant.TransportDropsExpiry) {
+		return false
+	}
+	stamp, ok := e.peerClock.Translate(it.call.expires)
+	if !ok {
+		return false
+	}
+	const head = 8 + expiry.StampSize
+	e.begin(head+len(it.payload), head+copied(it.payload), typeRequest, requestExpires, 0)
+	e.u64(it.id, uint64(stamp))
+	e.raw(it.payload)
+	e.end()
+	return true
 }
 
 func (e *encoder) messageFrame(it *item) error {

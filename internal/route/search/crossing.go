@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 const (
@@ -42,9 +43,10 @@ func CrossesWithoutLeader(req api.Request) bool {
 // Crossing is the state of a request that is looking for the active site. The request goes to the other site first. While both sites
 // refuse it, as they do during a switchover, it alternates between them. A Crossing is not safe for concurrent use.
 type Crossing struct {
-	s        Search // the search at this site, as it ended
-	noLeader error  // the error with which that search ended; nil: it ended with a refusal
-	there    bool   // the last attempt went to the other site
+	s        Search           // the search at this site, as it ended
+	noLeader error            // the error with which that search ended; nil: it ended with a refusal
+	validity *expiry.Validity // of requests to the other site
+	there    bool             // the last attempt went to the other site
 	backoff  time.Duration
 	gone     bool // the shard to be dropped no longer exists at the other site
 	reply    *api.Reply
@@ -60,20 +62,32 @@ type Turn struct {
 }
 
 // Cross continues a search that has ended with api.ErrOtherSite, or with the error noLeader.
-func (s *Search) Cross(noLeader error, now time.Time) *Crossing {
-	c := &Crossing{s: *s, noLeader: noLeader, there: true}
+func (s *Search) Cross(noLeader error, validity *expiry.Validity, now time.Time) *Crossing {
+	c := &Crossing{s: *s, noLeader: noLeader, validity: validity}
 	c.s.spent, c.s.since = 0, now
+	c.turnThere()
 	return c
+}
+
+// turnThere returns the turn that asks the other site, at the time of the last answer.
+func (c *Crossing) turnThere() Turn {
+	c.there, c.s.expires = true, time.Time{}
+	c.s.setExpiry(c.validity, expiry.BetweenSites, c.s.since)
+	return Turn{There: true}
 }
 
 // Request returns the request to send now, with its wait reduced to the time that is left.
 func (c *Crossing) Request(now time.Time) api.Request {
-	return c.s.req.WithWait(c.s.req.Wait() - now.Sub(c.s.began))
+	return c.s.withExpiry(c.s.req.WithWait(c.s.req.Wait() - now.Sub(c.s.began)))
 }
 
 // Answered returns the next turn, given the outcome of the last one. down is how long the link has been down, or 0 if it is up.
+// Hold must have returned 0 for the error.
 func (c *Crossing) Answered(reply *api.Reply, err error, down time.Duration, now time.Time) Turn {
 	s := &c.s
+	if errors.Is(err, api.ErrExpired) {
+		s.noteExpired(c.validity, now)
+	}
 	took := now.Sub(s.since)
 	if s.req.Wait() > 0 {
 		took = min(took, maxCountedAttempt)
@@ -91,6 +105,10 @@ func (c *Crossing) Answered(reply *api.Reply, err error, down time.Duration, now
 		if !s.req.Repeatable() {
 			return c.fail(err)
 		}
+	case errors.Is(err, api.ErrExpired):
+		if s.spent < s.limit {
+			return c.turnThere()
+		}
 	case err != nil && !errors.Is(err, api.ErrSiteDown) && !errors.Is(err, api.ErrNoContact):
 		return c.fail(err)
 	}
@@ -104,13 +122,13 @@ func (c *Crossing) next(down time.Duration) Turn {
 	case !c.there && c.gone && s.spent >= dropTimeout:
 		return c.fail(api.ErrSiteBehind)
 	case !c.there:
-		c.there = true
-		return Turn{There: true}
+		return c.turnThere()
 	case down >= linkDownTimeout || down > 0 && s.spent >= s.limit:
 		return c.fail(api.ErrSiteDown)
 	case s.spent >= s.limit:
 		return c.fail(fmt.Errorf("neither site has served the request for shard %d within %s: %w", s.req.Shard, s.limit, api.ErrNoContact))
 	}
+	c.s.expires = time.Time{}
 	c.there, c.backoff = false, min(max(2*c.backoff, minBackoff), maxCrossingBackoff)
 	return Turn{Backoff: c.backoff}
 }

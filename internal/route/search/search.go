@@ -3,7 +3,7 @@
 // its decisions:
 //
 //	Begin ──► Step ──┬─ Node: ask it ──┬─ reply ───► Settle: the final answer
-//	            ▲    │                 └─ error ───► Failed ──► Step …
+//	            ▲    │                 └─ error ───► Hold ──► Failed ──► Step …
 //	            └────┼─ Backoff: after it, or when the leader changes, AfterBackoff ──► Step …
 //	                 └─ Err: the final answer
 //
@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/expiry"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
@@ -48,6 +49,8 @@ type View struct {
 	LastLeader api.NodeID                     // the node that last answered as leader; 0: none
 	Quiet      func(api.NodeID) time.Duration // how long a node has been silent
 	Random     func(n int64) int64            // [0, n)
+	Exited     func(api.NodeID) bool          // reports whether a node's process is known to have ended
+	Validity   *expiry.Validity               // of requests to the set
 }
 
 // responsive reports whether a node may be sent requests.
@@ -84,6 +87,7 @@ type Search struct {
 	node           api.NodeID // the node that was asked last
 	via            api.NodeID
 	since          time.Time    // when it was asked
+	expires        time.Time    // of that attempt; zero: it does not leave this node, or cannot expire
 	hint           api.NodeID   // a node that was named as leader and not asked yet; 0: none
 	hintVia        api.NodeID   // the node that gave the hint, if it must relay because this node cannot reach hint; otherwise 0
 	asked          []api.NodeID // in this round; initially backed by askedBuf
@@ -104,9 +108,9 @@ func (s *Search) Begin(set api.SetID, req api.Request, limit time.Duration, v *V
 // Request returns the request to send to the node of the last step. For a long poll, the wait is reduced to the time that is left.
 func (s *Search) Request(now time.Time) api.Request {
 	if s.rounds == 0 && len(s.asked) <= 1 || s.req.Wait() <= 0 {
-		return s.req
+		return s.withExpiry(s.req)
 	}
-	return s.req.WithWait(s.req.Wait() - now.Sub(s.began))
+	return s.withExpiry(s.req.WithWait(s.req.Wait() - now.Sub(s.began)))
 }
 
 // next chooses the node to ask.
@@ -117,6 +121,10 @@ func (s *Search) next(v *View, now time.Time) Step {
 	}
 	s.asked = append(s.asked, node)
 	s.node, s.via, s.hintVia, s.since = node, s.hintVia, 0, now
+	s.expires = time.Time{}
+	if node != v.Self {
+		s.setExpiry(v.Validity, expiry.InCluster, now)
+	}
 	return Step{Node: node, Via: s.via}
 }
 
@@ -164,7 +172,7 @@ func (s *Search) SearchTime(now time.Time, answered bool) time.Duration {
 	return now.Sub(s.began)
 }
 
-// Failed returns the next step, given the error of the node that was asked last.
+// Failed returns the next step, given the error of the node that was asked last. Hold must have returned 0 for the error.
 func (s *Search) Failed(err error, v *View, now time.Time) Step {
 	if s.req.Wait() <= 0 {
 		s.spent += now.Sub(s.since)
@@ -178,6 +186,9 @@ func (s *Search) Failed(err error, v *View, now time.Time) Step {
 		if !s.req.Repeatable() && !mutant.On(mutant.RepeatsWhatMayBeStored) {
 			return Step{Err: err}
 		}
+	case errors.Is(err, api.ErrExpired):
+		s.noteExpired(v.Validity, now)
+		s.hint, s.hintVia = s.node, s.via
 	case errors.Is(err, api.ErrDropped), errors.Is(err, api.ErrStopping):
 	default:
 		return Step{Err: s.finalError(err)}
@@ -203,6 +214,8 @@ func (s *Search) recordHint(leader api.NodeID, v *View) {
 func (s *Search) nextOrBackOff(err error, v *View, now time.Time) Step {
 	others := slices.ContainsFunc(v.Others, func(n api.NodeID) bool { return s.mayAsk(v, n) })
 	switch {
+	case s.req.Expired(func() time.Time { return now }):
+		return Step{Err: s.finalError(api.ErrExpired)}
 	case s.spent >= s.limit || !v.Reaches() && !others:
 		return Step{Err: s.finalError(&NoLeaderError{s.set, err})}
 	case s.hint != 0 || others || slices.ContainsFunc(v.Replicas, func(n api.NodeID) bool { return s.mayAsk(v, n) }):

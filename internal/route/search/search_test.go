@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 var start = time.Unix(1_000_000, 0)
@@ -24,6 +25,7 @@ type world struct {
 func newWorld() *world {
 	w := &world{now: start, quiet: map[api.NodeID]time.Duration{}}
 	w.view = View{Self: 3, Replicas: []api.NodeID{1, 2, 3}, Quiet: func(id api.NodeID) time.Duration { return w.quiet[id] }, Random: func(int64) int64 { return 0 }}
+	w.view.Exited, w.view.Validity = func(api.NodeID) bool { return false }, new(expiry.Validity)
 	return w
 }
 

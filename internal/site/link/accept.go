@@ -130,6 +130,7 @@ func (l *Link) callerOf(p *pairing, h hello, addr string) *caller {
 	}
 	c = &caller{pending: map[uint64]api.Pending{}, done: make(chan struct{}), isolated: p.Isolated}
 	c.session = l.newSession(p, h.session, addr, c.receive)
+	c.channels[channelControl].send(message{kind: kindClock, body: l.reading()}) // it arrives before the answer to Config.Open's call
 	l.callers[h.session] = c
 	l.wg.Go(c.cleanUp)
 	return c
@@ -161,7 +162,7 @@ func (c *caller) receive(w channelID, m message) {
 	switch m.kind {
 	case kindHeartbeat:
 		if !c.isolated {
-			c.channels[w].send(message{kind: c.l.healthKind(), id: m.id})
+			c.channels[w].send(message{kind: c.l.healthKind(), id: m.id, body: c.l.reading()})
 		}
 	case kindCall:
 		c.serve(w, m)
@@ -177,11 +178,19 @@ func (c *caller) receive(w channelID, m message) {
 
 func (c *caller) serve(w channelID, m message) {
 	id := m.id
+	var expires time.Time
+	if m.expiring {
+		expires = m.expires.Instant(c.l.origin)
+		if !c.l.instant().Before(expires) {
+			c.channels[w].send(answerOf(id, nil, api.ErrExpired))
+			return
+		}
+	}
 	c.l.serving.Add(1)
 	c.mu.Lock()
 	c.pending[id] = nil
 	c.mu.Unlock()
-	p := c.l.handler(m.service, m.service == Pairs || m.service != Joins && !c.isolated)(m.body, func(answer []byte, err error) bool {
+	p := c.l.handler(m.service, m.service == Pairs || m.service != Joins && !c.isolated)(m.body, expires, func(answer []byte, err error) bool {
 		defer c.l.serving.Done()
 		c.mu.Lock()
 		delete(c.pending, id)
@@ -203,7 +212,7 @@ func (l *Link) handler(s Service, allowed bool) Handler {
 			return *h
 		}
 	}
-	return func(_ []byte, reply func([]byte, error) bool) api.Pending {
+	return func(_ []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
 		reply(nil, api.ErrSiteDown)
 		return api.Answered{}
 	}

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // call is an outgoing call. The goroutine that removes it from Link.calls or Link.waiting must complete it.
@@ -13,6 +15,7 @@ type call struct {
 	l *Link
 	message
 	channelID channelID
+	expiresAt time.Time // on this node's clock; zero: never
 	done      func([]byte, error)
 	late      func([]byte)
 
@@ -23,9 +26,10 @@ type call struct {
 
 // Start calls a service at any node of the other site; see api.Pending for the rules on done. api.ErrSiteDown and api.ErrBusy mean
 // that the call was not delivered, and api.ErrUnknownOutcome that it may have been. The link takes ownership of the payload. late is
-// optional, and receives the response to a call that was cancelled.
-func (l *Link) Start(s Service, payload []byte, done func([]byte, error), late func([]byte)) api.Pending {
-	return l.start(&call{message: message{service: s, body: payload}, channelID: s.channelID(), done: done, late: late})
+// optional, and receives the response to a call that was cancelled. A call that arrives after expires fails with api.ErrExpired; zero
+// means never.
+func (l *Link) Start(s Service, payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
+	return l.start(&call{message: message{service: s, body: payload}, channelID: s.channelID(), expiresAt: expires, done: done, late: late})
 }
 
 // Replicate is Start for the Replication service. Requests of the same mode arrive in order, unless one fails.
@@ -84,6 +88,9 @@ func (l *Link) submit(c *call) error {
 }
 
 func (l *Link) sendLocked(c *call) {
+	if l.current != nil && !mutant.On(mutant.LinkDropsExpiry) {
+		c.expires, c.expiring = l.current.peerClock.Translate(c.expiresAt)
+	}
 	if l.current == nil || !l.current.channels[c.channelID].send(c.message) {
 		l.waiting = append(l.waiting, c)
 		return

@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 const (
@@ -151,6 +154,10 @@ func (l *Link) connect(ctx context.Context, keys *tls.Config, addr string, limit
 	if err != nil {
 		return nil, err
 	}
+	if tcp, ok := raw.(*net.TCPConn); ok {
+		// Closing then drops the unsent calls. That is the only protection against late calls if the other site has no request expiry.
+		_ = tcp.SetLinger(0)
+	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	conn := tls.Client(countingConn{raw, l}, keys)
 	if err = begin(conn); !stop() {
@@ -224,7 +231,8 @@ func (l *Link) makeCurrent(p *pairing, s *session) {
 }
 
 // retire ends a session after its node has had time to respond. Its replication requests fail at once, because later requests on the
-// new session may overtake them.
+// new session may overtake them. The node may still receive the session's other calls; their expiry times keep it from
+// executing them after their callers have given up.
 func (l *Link) retire(s *session) {
 	l.mu.Lock()
 	if l.current == s {
@@ -253,8 +261,14 @@ func (s *session) addConn(p *pairing, h hello) {
 
 // receive handles a message from the called node.
 func (s *session) receive(m message) {
-	if m.kind != kindHealthy && m.kind != kindUnhealthy {
+	if m.kind != kindHealthy && m.kind != kindUnhealthy && m.kind != kindClock {
 		s.l.complete(m)
+		return
+	}
+	if stamp, ok := expiry.ParseStamp(m.body); ok {
+		s.peerClock.Observe(stamp, s.l.instant())
+	}
+	if m.kind == kindClock {
 		return
 	}
 	now := s.l.now()

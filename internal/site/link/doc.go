@@ -7,8 +7,8 @@
 //
 //	Start ──► channel: compress, split into numbered frames ══ TLS ══► reorder, drop duplicates ──► Handler
 //
-// A session ends as a whole when one of its connections does. The link never retries a call, because only the caller knows whether a
-// retry is safe.
+// A session ends as a whole when one of its connections does. The link never retries a call that may have been served, because only
+// the caller knows whether a retry is safe. A call may have an expiry time, after which it is not served (expiry.go).
 //
 // Both ends of a connection prove in TLS 1.3 that they have a key derived from the pair's secret and their cluster id (keys.go).
 // Before the sites are linked, the same port accepts the join call of an invited cluster (invitation.go).

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 const (
@@ -29,6 +30,7 @@ const (
 	kindHeartbeat      // the id is the sender's time
 	kindHealthy        // this and kindUnhealthy answer a heartbeat, with its id
 	kindUnhealthy
+	kindClock // the first message of the called node; its body, like that of kindHealthy and kindUnhealthy, is a reading of its clock
 )
 
 // message is the unit that a channel delivers.
@@ -37,6 +39,9 @@ type message struct {
 	service Service
 	id      uint64 // of the call
 	body    []byte
+
+	expiring bool         // the message is a call with an expiry time
+	expires  expiry.Stamp // on the clock of the called node
 }
 
 // frame is a part of a message. Numbers are little endian. There is no checksum, because TLS protects the integrity.
@@ -46,9 +51,10 @@ type message struct {
 //	     8     8  id
 //	    16     1  kind
 //	    17     1  service
-//	    18     1  1: more of the message follows; 2: the message is compressed with zstd
+//	    18     1  1: more of the message follows; 2: the message is compressed with zstd; 4: the call has an expiry time
 //	    19     2  size of the body
-//	    21        body
+//	    21     8  the expiry time, only with flag 4
+//	              body
 type frame struct {
 	message
 	number uint64
@@ -60,15 +66,28 @@ const (
 
 	flagMore       = 1
 	flagCompressed = 2
+	flagExpires    = 4
 )
 
-func (f *frame) size() int { return headerSize + len(f.body) }
+func (f *frame) size() int {
+	if f.expiring {
+		return headerSize + expiry.StampSize + len(f.body)
+	}
+	return headerSize + len(f.body)
+}
 
 func (f *frame) appendTo(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint64(b, f.number)
 	b = binary.LittleEndian.AppendUint64(b, f.id)
-	b = append(b, byte(f.kind), byte(f.service), f.flags)
+	flags := f.flags
+	if f.expiring {
+		flags |= flagExpires
+	}
+	b = append(b, byte(f.kind), byte(f.service), flags)
 	b = binary.LittleEndian.AppendUint16(b, uint16(len(f.body)))
+	if f.expiring {
+		b = f.expires.Append(b)
+	}
 	return append(b, f.body...)
 }
 
@@ -80,6 +99,13 @@ func readFrame(r io.Reader) (f frame, err error) {
 	f.number, f.id = binary.LittleEndian.Uint64(h[0:]), binary.LittleEndian.Uint64(h[8:])
 	f.kind, f.service, f.flags = kind(h[16]), Service(h[17]), h[18]
 	f.body = make([]byte, binary.LittleEndian.Uint16(h[19:]))
+	if f.flags&flagExpires != 0 {
+		stamp := h[:expiry.StampSize]
+		if _, err := io.ReadFull(r, stamp); err != nil {
+			return f, err
+		}
+		f.expires, f.expiring = expiry.ParseStamp(stamp)
+	}
 	_, err = io.ReadFull(r, f.body)
 	return f, err
 }
@@ -105,7 +131,7 @@ func (m *message) outcome() ([]byte, error) {
 
 // deliveryErrors are the errors, other than an *api.Error, that keep their identity across the link. The error with the weakest
 // guarantee comes first. Their indexes are part of the protocol.
-var deliveryErrors = [...]error{api.ErrUnknownOutcome, api.ErrNoContact, api.ErrBusy, api.ErrDropped, api.ErrStopping}
+var deliveryErrors = [...]error{api.ErrUnknownOutcome, api.ErrNoContact, api.ErrBusy, api.ErrDropped, api.ErrStopping, api.ErrExpired}
 
 // failure is an error returned by a handler at the other site.
 type failure struct {

@@ -111,7 +111,7 @@ func (l *Link) serveJoin(conn *tls.Conn) {
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
 	answer, err := api.Await(ctx, func(done func([]byte, error)) api.Pending {
-		return l.handler(f.service, f.service == Joins)(f.body, func(answer []byte, err error) bool {
+		return l.handler(f.service, f.service == Joins)(f.body, time.Time{}, func(answer []byte, err error) bool {
 			done(answer, err)
 			return true
 		})

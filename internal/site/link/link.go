@@ -12,6 +12,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 const (
@@ -59,8 +61,9 @@ type State struct {
 }
 
 // Handler serves a call; see api.Pending. It receives the calls of one channel in the order in which they were started, and must not
-// block. reply returns false if the response can no longer reach the caller.
-type Handler func(payload []byte, reply func([]byte, error) bool) api.Pending
+// block. reply returns false if the response can no longer reach the caller. expires is the caller's expiry time on this node's
+// clock, or zero. It had not passed when the call arrived.
+type Handler func(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending
 
 // Dial connects to a node of the other site.
 type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
@@ -70,6 +73,7 @@ type Config struct {
 	Listener net.Listener // the Link closes it; nil: the other site cannot call this node
 	Dial     Dial         // nil: use net.Dialer
 	Rate     int          // limit of asynchronous replication, in compressed bytes per second; 0: none
+	Clock    clock.Clock  // the clock of expiry times; nil: the real clock
 	// Healthy reports whether this node is able to serve calls of the other site.
 	Healthy func() bool
 	// Open runs before a new session carries any other call. It may call the Pairs service through the session. If it fails, the
@@ -89,7 +93,9 @@ type Pair struct {
 // Link is one node's end of the link. Its methods may be called concurrently.
 type Link struct {
 	cfg      Config
-	started  time.Time // the times below are nanoseconds since started; 0 means never
+	started  time.Time       // the times below are nanoseconds since started; 0 means never
+	origin   time.Time       // of this node's stamps, as an instant of Config.Clock
+	validity expiry.Validity // of the calls that Call makes
 	limiter  *rate.Limiter
 	handlers [numServices]atomic.Pointer[Handler]
 	wg       sync.WaitGroup // all goroutines
@@ -129,7 +135,8 @@ func New(cfg Config) *Link {
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
 	}
-	l := &Link{cfg: cfg, started: time.Now(), calls: map[uint64]*call{}, callers: map[uint64]*caller{}}
+	cfg.Clock = clock.OrReal(cfg.Clock)
+	l := &Link{cfg: cfg, started: time.Now(), origin: clock.Instant(cfg.Clock), calls: map[uint64]*call{}, callers: map[uint64]*caller{}}
 	if cfg.Rate > 0 {
 		l.limiter = rate.NewLimiter(rate.Limit(cfg.Rate), max(cfg.Rate/20, maxFrame))
 	}

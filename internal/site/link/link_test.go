@@ -46,7 +46,7 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 	inNetwork(t, func(t *testing.T, n *network) {
 		a, b := n.pair(0)
 		fails := func(with error) error {
-			b.Handle(link.Status, func(_ []byte, reply func([]byte, error) bool) api.Pending {
+			b.Handle(link.Status, func(_ []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
 				reply(nil, with)
 				return api.Answered{}
 			})
@@ -68,7 +68,7 @@ func TestErrorsKeepTheirMeaning(t *testing.T) {
 
 // blockUntilCancelled returns a handler that responds when it is cancelled, and reports whether the response was sent.
 func blockUntilCancelled(sent chan<- bool) link.Handler {
-	return func(_ []byte, reply func([]byte, error) bool) api.Pending {
+	return func(_ []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
 		return api.Background(func(ctx context.Context) ([]byte, error) {
 			<-ctx.Done()
 			return []byte("all the same"), nil
@@ -81,7 +81,7 @@ func TestCancelledCallGetsItsAnswerLate(t *testing.T) {
 		a, b := n.pair(0)
 		sent, done, late := make(chan bool, 1), make(chan error, 1), make(chan []byte, 1)
 		b.Handle(link.Requests, blockUntilCancelled(sent))
-		call := a.Start(link.Requests, nil, func(_ []byte, err error) { done <- err }, func(answer []byte) { late <- answer })
+		call := a.Start(link.Requests, nil, time.Time{}, func(_ []byte, err error) { done <- err }, func(answer []byte) { late <- answer })
 		wait(time.Minute)
 		require.Empty(t, done, "a call may take any time")
 		call.Cancel()
@@ -99,7 +99,7 @@ func TestBlackHole(t *testing.T) {
 		require.InDelta(t, roundTrip, a.State().RoundTrip, float64(time.Millisecond))
 		sent, done := make(chan bool, 1), make(chan error, 1)
 		b.Handle(link.Requests, blockUntilCancelled(sent))
-		a.Start(link.Requests, nil, func(_ []byte, err error) { done <- err }, nil)
+		a.Start(link.Requests, nil, time.Time{}, func(_ []byte, err error) { done <- err }, nil)
 		wait(roundTrip)
 		n.partition("b", true)
 		wait(1500 * time.Millisecond)
@@ -139,7 +139,7 @@ func TestAnotherNodeTakesOverBeforeTheLinkIsDown(t *testing.T) {
 				one.fail(n, called)
 				outcomes := make(chan error, 200)
 				for range cap(outcomes) {
-					a.Start(link.Requests, nil, func(_ []byte, err error) { outcomes <- err }, nil)
+					a.Start(link.Requests, nil, time.Time{}, func(_ []byte, err error) { outcomes <- err }, nil)
 					wait(10 * time.Millisecond)
 					require.True(t, a.Up())
 				}

@@ -142,7 +142,7 @@ func (n *network) node(addr string, rate int, pair link.Pair) *node {
 	return o
 }
 
-func (o *node) echo(payload []byte, reply func([]byte, error) bool) api.Pending {
+func (o *node) echo(payload []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
 	o.mu.Lock()
 	o.got = append(o.got, payload)
 	o.mu.Unlock()
@@ -158,7 +158,7 @@ func (o *node) takeReceived() (got [][]byte) {
 }
 
 func (o *node) call(ctx context.Context, s link.Service, payload []byte) ([]byte, error) {
-	return api.Await(ctx, func(done func([]byte, error)) api.Pending { return o.Start(s, payload, done, nil) })
+	return api.Await(ctx, func(done func([]byte, error)) api.Pending { return o.Start(s, payload, time.Time{}, done, nil) })
 }
 
 // replicate sends a replication request, and returns a channel for its outcome.

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 )
@@ -10,7 +11,10 @@ import (
 // Call calls a service at any node of the other site, and waits for the response. api.ErrSiteDown means that the call was not
 // delivered, and api.ErrUnknownOutcome that its response was lost. An *api.Error of the service is returned unchanged.
 func (l *Link) Call(ctx context.Context, s Service, payload []byte) ([]byte, error) {
-	return api.Await(ctx, func(done func([]byte, error)) api.Pending { return l.Start(s, payload, done, nil) })
+	if s.servesOperators() {
+		return l.callExpiring(ctx, s, payload)
+	}
+	return api.Await(ctx, func(done func([]byte, error)) api.Pending { return l.Start(s, payload, time.Time{}, done, nil) })
 }
 
 // CallJSON is Call for a service whose requests and responses are JSON.
@@ -29,9 +33,11 @@ func CallJSON[Response any](ctx context.Context, l *Link, s Service, request any
 // Blocking returns a Handler that runs each call in its own goroutine, so that serve may block. The context ends when the caller
 // cancels.
 func Blocking(serve func(ctx context.Context, payload []byte) ([]byte, error)) Handler {
-	return func(payload []byte, reply func([]byte, error) bool) api.Pending {
+	return func(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending {
 		return api.Background(
-			func(ctx context.Context) ([]byte, error) { return serve(ctx, payload) },
+			func(ctx context.Context) ([]byte, error) {
+				return serve(context.WithValue(ctx, expiryKey{}, expires), payload)
+			},
 			func(response []byte, err error) { reply(response, err) })
 	}
 }

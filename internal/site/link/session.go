@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/expiry"
 )
 
 const (
@@ -62,6 +64,7 @@ type session struct {
 	// Only at the calling node:
 	lastHeartbeat atomic.Int64
 	unhealthy     atomic.Bool
+	peerClock     expiry.PeerClock
 }
 
 var errRetired = errors.New("this node has stopped using these connections to the other site")

@@ -3,6 +3,7 @@ package local
 import (
 	"context"
 	"iter"
+	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/meta"
@@ -21,7 +22,7 @@ type Router interface {
 	// StartHere starts a request at the leader of a set, and never forwards it to the other site.
 	StartHere(id api.SetID, req api.Request, done func(*api.Reply, error)) api.Pending
 	// ServeSite serves a request that the other site has forwarded.
-	ServeSite(payload []byte, reply func([]byte, error) bool) api.Pending
+	ServeSite(payload []byte, expires time.Time, reply func([]byte, error) bool) api.Pending
 }
 
 // Replica is this node's replica of a data set.

@@ -67,6 +67,7 @@ func (s *Syncer) HandleChange(ctx context.Context, q *changeRequest) (*changeRes
 	if err := transformSecrets(c, s.encryptSecret); err != nil {
 		return nil, err
 	}
+	ctx = api.WithExpiry(ctx, link.ExpiryOf(ctx))
 	reply, err := s.meta.Commit(api.WithActor(ctx, q.Actor), c)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ func New(node *local.Node, metadata *local.Metadata, sets *local.Sets, l *link.L
 
 // Handle serves link.Replication. It does not consult the fence: a fenced site must still receive changes, and each mirror itself
 // refuses the changes of an earlier failover epoch.
-func (r *Replicator) Handle(request []byte, reply func([]byte, error) bool) api.Pending {
+func (r *Replicator) Handle(request []byte, _ time.Time, reply func([]byte, error) bool) api.Pending {
 	table := r.meta.Table()
 	if table.Sites().Paused {
 		reply(nil, api.ErrSiteDown)

@@ -1,0 +1,42 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
+)
+
+// A call that its caller has given up must not enter the log after the calls that the caller makes next. A caller on this node
+// cancels the call. A caller on another node may be unable to do that, and waits until the call has expired. See
+// internal/route/DESIGN.md.
+
+// expiredOnArrival reports whether a call has reached the leader too late. A call that leaves the throttle has passed this check
+// already, and has kept its place among the sends.
+func (m *Machine) expiredOnArrival(c *Call) bool {
+	return c != m.throttle.admitting && c.req.Expired(m.cfg.Instant) && !mutant.On(mutant.ExpiredRequestExecuted)
+}
+
+// dropIfAbandoned ends a call that is about to enter the log if its caller may have given it up, and reports whether it did.
+//
+// Two kinds of calls do not expire once they have arrived. A poll is meant to wait, and its messages are released if nobody takes
+// them. A call that stores messages is never overtaken by another such call for its shard or by a Clear, and a busy leader would
+// only get it again.
+func (m *Machine) dropIfAbandoned(c *Call, s *shard) bool {
+	if c.req.Call.Kind().Waits() || mutant.On(mutant.AbandonedCallProposed) {
+		return false
+	}
+	switch {
+	case (c.cancelled || c.settled != nil && c.settled.Load()) && c.req.CanExpire():
+		s.sends -= int64(c.expected)
+		c.finish(nil, context.Canceled)
+	case len(api.BodiesIn(c.req.Call)) == 0 && c.req.Expired(m.cfg.Instant) && !mutant.On(mutant.ExpiredRequestExecuted):
+		c.finish(nil, api.ErrExpired)
+	default:
+		return false
+	}
+	if !m.b.Has(s.id) && s.waitState == nil && s.sends == 0 && s.reserved == 0 {
+		delete(m.views.byID, s.id) // for example the view of a topic, which nothing else would drop
+	}
+	return true
+}

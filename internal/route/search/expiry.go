@@ -1,0 +1,79 @@
+package search
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/expiry"
+	"github.com/opencmq/cmq/internal/base/mutant"
+)
+
+// An attempt that got no answer may still be on its way. So each attempt that leaves the node has an expiry time, after which no
+// leader executes it, and the request is held until then: it is neither answered nor repeated. See internal/route/DESIGN.md.
+
+// setExpiry sets the expiry time of the attempt that is sent now. An attempt never outlives the expiry time with which the request
+// has arrived at this node.
+func (s *Search) setExpiry(validity *expiry.Validity, normal time.Duration, now time.Time) {
+	if !s.req.CanExpire() {
+		return
+	}
+	// A raised validity must not hold the request far beyond the search's time limit.
+	s.expires = now.Add(min(validity.At(now, normal), max(normal, s.limit-s.spent)))
+	if inherited := s.req.Expires; !inherited.IsZero() && inherited.Before(s.expires) {
+		s.expires = inherited
+	}
+}
+
+// withExpiry returns req with the expiry time of the current attempt.
+func (s *Search) withExpiry(req api.Request) api.Request {
+	if !s.expires.IsZero() {
+		req.Expires = s.expires
+	}
+	return req
+}
+
+// Hold returns how long the request must wait before the error of the current attempt is passed to Failed, or before a cancellation
+// is reported to the caller; err is then context.Canceled. The result may drop to 0 early, when View.Exited changes.
+func (s *Search) Hold(err error, v *View, now time.Time) time.Duration {
+	left := s.validFor(err, now)
+	if left == 0 || mutant.On(mutant.AnswersBeforeExpiry) {
+		return 0
+	}
+	if s.via == 0 && v.Exited(s.node) { // a relay may have passed the request on before it exited
+		return 0
+	}
+	return left
+}
+
+// Hold returns how long the request must wait before the error of the last turn is passed to Answered, or before a cancellation is
+// reported to the caller; err is then context.Canceled.
+func (c *Crossing) Hold(err error, now time.Time) time.Duration {
+	if mutant.On(mutant.CrossingAnswersBeforeExpiry) {
+		return 0
+	}
+	return c.s.validFor(err, now)
+}
+
+// validFor returns how much longer the current attempt, which has ended with err, may be executed. A cancelled poll is not held,
+// because the messages that it locks are released.
+func (s *Search) validFor(err error, now time.Time) time.Duration {
+	cancelled := errors.Is(err, context.Canceled) && !s.req.Call.Kind().Waits()
+	if s.expires.IsZero() || !cancelled && !errors.Is(err, api.ErrUnknownOutcome) {
+		return 0
+	}
+	return max(s.expires.Sub(now), 0)
+}
+
+// noteExpired raises the validity after the current attempt has expired.
+func (s *Search) noteExpired(validity *expiry.Validity, now time.Time) {
+	switch {
+	case s.expires.IsZero() || s.expires.Equal(s.req.Expires): // the node that has chosen the expiry time raises its own validity
+	case s.req.Wait() > 0: // the time that a poll has waited for messages is no sign of a slow network
+		validity.Expired(s.since, s.expires, s.since)
+	default:
+		validity.Expired(s.since, s.expires, now)
+	}
+	s.spent += minBackoff // so that the search for a poll ends too, whose attempts do not count
+}
