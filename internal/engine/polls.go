@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/mutant"
 )
@@ -31,13 +33,13 @@ func (p *polls) receive(c *Call, call *api.Receive) {
 	case call.Attempt != api.DedupHash{} && p.b.Repeats(s.id, p.now, call.Attempt):
 		p.queue.priority.add(c, p.now)
 	case call.Attempt != api.DedupHash{} && call.Max == 0: // a router looks for the shard that knows the attempt
-		p.endEmpty(s, c)
+		p.endUnlessRepeat(s, c)
 	case ready > 0 && s.parkedCount() == 0:
 		p.reserve(s, c, ready)
 	case c.until > 0:
 		p.park(s, c)
 	default:
-		p.endEmpty(s, c)
+		p.endUnlessRepeat(s, c)
 	}
 }
 
@@ -144,10 +146,35 @@ func (p *polls) park(s *shard, c *Call) {
 	p.alarms.set(c.until, func(int64) {
 		if c.parked && c.done != nil {
 			p.views.unpark(c)
-			p.endEmpty(s, c)
+			p.endUnlessRepeat(s, c)
 		}
 	})
 	p.scheduleWakeup(s)
+}
+
+// endUnlessRepeat ends a receive for which no message is ready, unless it has an attempt id. Only the log can tell that such a
+// receive repeats no other: the other receive may not be applied yet, or this replica may have been deposed.
+func (p *polls) endUnlessRepeat(s *shard, c *Call) {
+	if c.req.Call.(*api.Receive).Attempt == (api.DedupHash{}) || mutant.On(mutant.AttemptMissedInLog) {
+		p.endEmpty(s, c)
+		return
+	}
+	p.queue.add(c, p.now)
+}
+
+// wakeRepeats queues the parked polls that have the attempt id of a receive that has just got messages.
+func (p *polls) wakeRepeats(s *shard, attempt api.DedupHash) {
+	if attempt == (api.DedupHash{}) || s == nil || s.parkedCount() == 0 || mutant.On(mutant.AttemptMissedInLog) {
+		return
+	}
+	s.waitState.parked = slices.DeleteFunc(s.waitState.parked, func(c *Call) bool {
+		if c.req.Call.(*api.Receive).Attempt != attempt {
+			return false
+		}
+		c.parked = false
+		p.queue.priority.add(c, p.now)
+		return true
+	})
 }
 
 // endEmpty ends a receive that found no message.

@@ -177,6 +177,7 @@ func (m *Machine) completeReceive(s *shard, c *Call, r *broker.Result) {
 	case r.Err != nil:
 		c.refuse(r.Err)
 	case len(r.Deliveries) > 0:
+		m.polls.wakeRepeats(s, c.req.Call.(*api.Receive).Attempt)
 		m.deliver(s, c, r)
 	case !m.b.Serves(c.req.Shard): // a later operation of the same entry has removed the shard
 		c.refuse(m.b.WhyNotServed(c.req.Shard))

@@ -88,11 +88,11 @@ func (c *call) receive(ctx context.Context, t *retrier) (*api.Reply, error) {
 	case 1:
 		return t.ask(ctx, t.q.Shards[0], c.req.WithWait(clock.Until(c.r.cfg.Clock, until)))
 	}
-	if t.q.Ordered() {
-		return c.receiveInOrder(ctx, t, until)
-	}
 	if reply, err := c.repeatAttempt(ctx, t); reply != nil || err != nil {
 		return reply, err
+	}
+	if t.q.Ordered() {
+		return c.receiveInOrder(ctx, t, until)
 	}
 	return c.pollShards(ctx, t.q, until)
 }

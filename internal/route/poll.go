@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/route/layout"
 )
 
@@ -80,6 +81,13 @@ func (c *call) pollShards(ctx context.Context, q *api.Queue, until time.Time) (*
 		return nil, failed
 	}
 	return &api.Reply{}, nil
+}
+
+// oneShardAtATime reports whether the poll may ask a shard only after all shards that it has asked have answered. That holds for a
+// receive that can be repeated: a shard whose answer is missing may have locked messages for the attempt id, and a repeat could not
+// tell that shard from the one whose messages the client has got.
+func (p *poll) oneShardAtATime() bool {
+	return p.request.Attempt != api.DedupHash{} && !mutant.On(mutant.AttemptAtSeveralShards)
 }
 
 func (p *poll) finished(ctx context.Context) bool {
@@ -177,7 +185,8 @@ func (b *probe) receive(ctx context.Context, req api.Request) error {
 	return err
 }
 
-// await waits for the answer to a probe and reports whether it arrived. A stalled probe continues in the background.
+// await waits for the answer to a probe and reports whether it arrived. A stalled probe continues in the background, unless
+// the poll asks one shard at a time.
 func (p *poll) await(ctx context.Context, b *probe) bool {
 	ticker := clock.NewTicker(p.r.cfg.Clock, stallTimeout/stallTicks)
 	defer ticker.Stop()
@@ -194,7 +203,7 @@ func (p *poll) await(ctx context.Context, b *probe) bool {
 				lastCount, silent = now, 0
 			} else {
 				silent++
-				if silent == stallTicks {
+				if silent == stallTicks && !p.oneShardAtATime() {
 					p.r.empty.note(b.shard.ID, stalledFor)
 					return false
 				}
@@ -205,16 +214,13 @@ func (p *poll) await(ctx context.Context, b *probe) bool {
 }
 
 // handleProbe handles the answer to a probe. It releases any messages beyond the requested number. These are the last messages of
-// the answer, so each FIFO group keeps its order. A receive that can be repeated takes the answer of only one shard.
+// the answer, so each FIFO group keeps its order.
 func (p *poll) handleProbe(b *probe) {
 	p.inFlight--
 	if b.retrier.q.Placement.Epoch() >= p.q.Placement.Epoch() {
 		p.q = b.retrier.q
 	}
 	fit := min(len(b.got), p.request.Max-len(p.got))
-	if len(p.got) > 0 && p.request.Attempt != (api.DedupHash{}) {
-		fit = 0
-	}
 	p.got = append(p.got, b.got[:fit]...)
 	p.r.releaseUnclaimed(b.shard.Set, b.shard.ID, api.HandlesOf(b.got[fit:]))
 	switch {
@@ -226,7 +232,7 @@ func (p *poll) handleProbe(b *probe) {
 		p.sawEmpty = true
 	case errors.Is(b.err, api.ErrTooMany), errors.Is(b.err, api.ErrDiskFull):
 		p.failed = b.err
-	case errors.As(b.err, new(*api.Error)):
+	case errors.As(b.err, new(*api.Error)), p.oneShardAtATime():
 		p.ended = b.err
 	case p.failed == nil:
 		p.failed = b.err

@@ -101,9 +101,9 @@ func (c *Call) wait() (ended error) {
 		case <-timer.C:
 		case <-stopped:
 		}
-		ended = api.ErrNoMessage
+		ended = c.interruption()
 	case <-stopped:
-		ended = api.ErrNoMessage
+		ended = c.interruption()
 	case <-refused:
 		ended = c.Caller.Principal.Refusal()
 	}

@@ -28,6 +28,7 @@ type Call struct {
 	render   func(*api.Reply) error // builds the response from the reply
 	deadline time.Time
 	poll     bool        // the request is a long poll
+	attempt  bool        // the request is a receive that the client can repeat; see interruption
 	counted  bool        // the request holds a slot in frontend.Polls
 	wakeConn *http1.Conn // the connection to wake when the result arrives, or nil
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/http1"
 )
@@ -14,9 +15,10 @@ const pollGrace = 500 * time.Millisecond
 // ErrTooManyPolls is ErrThrottled for a receive that would exceed the limit on long polls.
 var ErrTooManyPolls error = new(*api.ErrThrottled)
 
-// StartReceive is Start for a receive. The receive ends early if the client disconnects, and ends with ErrNoMessage if the server
-// stops. It can fail with ErrTooManyPolls.
+// StartReceive is Start for a receive. The receive ends early if the client disconnects or if the server stops;
+// see interruption. It can fail with ErrTooManyPolls.
 func (c *Call) StartReceive(b *frontend.Backend, from frontend.Target, req *api.Receive, render func(*api.Reply) error) error {
+	c.attempt = req.Attempt != api.DedupHash{}
 	if req.Wait != 0 {
 		if !c.port.Polls.Enter() {
 			return ErrTooManyPolls
@@ -24,7 +26,7 @@ func (c *Call) StartReceive(b *frontend.Backend, from frontend.Target, req *api.
 		c.counted = true
 	}
 	if c.port.Polls.Ended() {
-		return api.ErrNoMessage
+		return c.interruption()
 	}
 	wait := req.Wait
 	if wait == api.QueueDefaultWait {
@@ -32,6 +34,16 @@ func (c *Call) StartReceive(b *frontend.Backend, from frontend.Target, req *api.
 	}
 	c.waitLong(max(wait+pollGrace, c.port.CallTimeout)) // only a safeguard: a healthy Backend ends the wait itself
 	return c.Start(b, from, req, render)
+}
+
+// interruption returns the outcome of a receive that ends before its queue has answered. That is normally "no messages". But a
+// receive with an attempt id may repeat one that has locked messages, and a client that is told "no messages" does not use the id
+// again. It gets an error that makes it retry.
+func (c *Call) interruption() error {
+	if c.attempt && !mutant.On(mutant.InterruptedAttemptIsEmpty) {
+		return api.ErrTryAnotherNode
+	}
+	return api.ErrNoMessage
 }
 
 // Deliver calls send, which must write the response with the messages to the connection. If the client disconnects before or during

@@ -75,10 +75,13 @@ func (c call) receiveMessage(in *receiveInput) error {
 		c.Result = result
 		return c.Deliver(c.Backend(), from.target, reply.Messages, func() error { return c.Respond(true) })
 	})
-	if err == httpcall.ErrTooManyPolls {
-		return c.pauseReceive()
+	switch {
+	case err != httpcall.ErrTooManyPolls:
+		return err
+	case in.AttemptID != nil: // the receive may repeat one that has locked messages, so an empty result could be wrong
+		return c.DelayRefusal(receivePause, api.ErrTryAnotherNode)
 	}
-	return err
+	return c.pauseReceive()
 }
 
 // recoverReceive turns the failures of a receive that only mean "no messages now" into an empty result.
@@ -95,7 +98,9 @@ func recoverReceive(c *awscall.Call, err error) error {
 
 // pauseReceive ends a receive without messages after a pause. It is for a node that has too many long polls, and for a queue at its
 // limit of in-flight messages. An error would make some clients stop, and an immediate response would make them ask again at once.
-func (c call) pauseReceive() error { return c.DelayRefusal(500*time.Millisecond, api.ErrNoMessage) }
+func (c call) pauseReceive() error { return c.DelayRefusal(receivePause, api.ErrNoMessage) }
+
+const receivePause = 500 * time.Millisecond
 
 // maxNameBytes limits the attribute names of a receive, which it keeps in memory while it waits.
 const maxNameBytes = 4 << 10
