@@ -214,6 +214,12 @@ var table = []group{
 			defaults: []string{"CMQ_HUNG_DISKS=5", "CMQ_HUNG_SECONDS=30"}, steps: faults("TestHungDisks", "TestSlowDisks"),
 		},
 		{
+			name: "late-requests", shows: "a purge that a node has given up deletes no later message: 100 trials in a cluster, and 100 between two sites",
+			needs:    needs{root: true, files: faultNeeds.files, programs: append([]program{{name: "nft", debian: "nftables"}}, faultNeeds.programs...)},
+			limit:    time.Hour,
+			defaults: []string{"CMQ_LATE_TRIALS=100"}, steps: faults("TestLatePurge"),
+		},
+		{
 			name: "failed-syncs", shows: "no message is lost when a sync fails and a power cut follows the restart, 100 times",
 			needs: faultNeeds, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_FAILED_SYNCS=100"}, steps: faults("TestFailedSyncs"),
