@@ -3,6 +3,7 @@ package protocol
 import (
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -127,6 +128,35 @@ func TestSQSOtherServices(t *testing.T) {
 			status, body := r.query("POST", "/", "Action="+action)
 			require.Equal(t, 400, status)
 			require.Contains(t, body, "<Code>InvalidAction</Code>")
+		}
+	})
+}
+
+// An AWS SDK takes every response with status 200 for success, whatever its body says.
+func TestUnsignedAWSRequestsGetAnErrorStatus(t *testing.T) {
+	withSQS(t, func(t *testing.T, r *sqsRig) {
+		const missingToken = "<Code>MissingAuthenticationToken</Code>"
+		sdk := http.Header{"User-Agent": {"aws-sdk-js/3.700.0"}}
+		for name, c := range map[string]struct {
+			method, path string
+			header       http.Header
+			body, want   string
+		}{
+			"a role for a token":  {"POST", "/", nil, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&WebIdentityToken=a.b.c", "Give the client an access key"},
+			"another service":     {"POST", "/", nil, "Action=ListRoles&Version=2010-05-08", missingToken},
+			"a send":              {"POST", "/", nil, "Action=SendMessage&QueueUrl=q&MessageBody=x", missingToken},
+			"a download":          {"GET", "/bucket/key", sdk, "", missingToken},
+			"an upload":           {"PUT", "/bucket/key", sdk, "text", "<Code>InvalidAction</Code>"},
+			"a binary protocol":   {"POST", "/service/S/operation/O", http.Header{"Smithy-Protocol": {"rpc-v2-cbor"}}, "\xbf\xff", missingToken},
+			"a compressed body":   {"POST", "/", http.Header{"Amz-Sdk-Invocation-Id": {"1"}, "Content-Encoding": {"gzip"}}, "\x1f\x8b", "Compressed"},
+			"too many parameters": {"POST", "/", sdk, strings.Repeat("a=b&", awscall.MaxParameters) + "Version=2012-11-05", "<ErrorResponse"},
+		} {
+			request, err := http.NewRequest(c.method, "http://"+r.host+c.path, strings.NewReader(c.body))
+			require.NoError(t, err)
+			maps.Copy(request.Header, c.header)
+			response, body := r.send(request)
+			require.GreaterOrEqual(t, response.StatusCode, 400, "%s: %s", name, body)
+			require.Contains(t, body, c.want, name)
 		}
 	})
 }

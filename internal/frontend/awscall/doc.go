@@ -6,6 +6,6 @@
 // The checks run in this order, and the first failure is reported: size and syntax of the request, signature, action, quotas, syntax of
 // the parameters. The action does all further checks.
 //
-// server.go recognizes and authenticates requests, call.go has the life of a request, and service.go describes a service. Package awswire
-// encodes and decodes the structs of the actions.
+// recognize.go recognizes requests, server.go authenticates them, call.go has the life of a request, and service.go describes a service.
+// Package awswire encodes and decodes the structs of the actions.
 package awscall

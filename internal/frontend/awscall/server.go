@@ -1,12 +1,12 @@
 package awscall
 
 import (
-	"bytes"
 	"errors"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
@@ -40,7 +40,11 @@ type Server struct {
 	services []*Service
 	calls    sync.Pool // *Call
 	buffers  sync.Pool // *buffers
+	used     atomic.Bool
 }
+
+// Used reports whether a request with a valid signature has arrived since the start.
+func (s *Server) Used() bool { return s.used.Load() }
 
 // New creates a Server for the services and for STS. The first service reports the errors that occur before a request's service is known.
 func New(config Config, services ...*Service) *Server {
@@ -57,31 +61,6 @@ const (
 	MaxParameters  = 1024
 	MaxHeaderBytes = 16 << 10 // limits the work of checking a signature
 )
-
-// Accepts reports whether the request comes from a client of any AWS service. It also accepts requests that it will refuse, because an
-// AWS client takes CMQ's error responses, which have status 200, for success.
-func (s *Server) Accepts(r *http1.Request) bool {
-	aws := r.Headers.Get("x-amz-target") != nil
-	forms := [...][]byte{r.Query, r.Body}
-	if aws && bytes.HasPrefix(bytes.TrimSpace(r.Body), []byte("{")) { // text in a JSON body is no parameter
-		forms[1] = nil
-	}
-	for _, form := range forms {
-		for n := 0; n < MaxParameters && len(form) > 0; n++ {
-			var pair []byte
-			pair, form, _ = bytes.Cut(form, []byte("&"))
-			switch name, value, _ := bytes.Cut(pair, []byte("=")); string(name) {
-			case "SecretId":
-				return false
-			case "X-Amz-Algorithm", "AWSAccessKeyId", "TopicArn", "SubscriptionArn": // the links of SNS have no signature and no version
-				aws = true
-			case "Version": // of SQS or SNS
-				aws = aws || string(value) == "2012-11-05" || string(value) == "2010-03-31"
-			}
-		}
-	}
-	return aws || bytes.HasPrefix(r.Headers.Get("authorization"), []byte("AWS4-")) || s.serviceOfFile(r.Path) != nil
-}
 
 // serviceOfFile returns the service that serves a file at the path, or nil.
 func (s *Server) serviceOfFile(path string) *Service {
@@ -129,6 +108,9 @@ func (c *Call) serve() error {
 	if err := c.authenticate(); err != nil {
 		return c.serveLink(err)
 	}
+	if !c.server.used.Load() { // a store for each request would make the processors contend
+		c.server.used.Store(true)
+	}
 	if err := c.parseBody(); err != nil {
 		return err
 	}
@@ -165,6 +147,10 @@ func (c *Call) serveLink(failure error) error {
 				c.Action = action.Permission
 				return c.serveUnsigned(service, action.Run)
 			}
+		}
+		if strings.HasPrefix(c.name, "AssumeRoleWith") { // STS takes these without a signature, so asking for one would mislead
+			c.service = sts
+			return InvalidAction.With("This server has no roles, so it does not implement %s. Give the client an access key.", awswire.Quote(c.name))
 		}
 	}
 	if refusal, refused := errors.AsType[*api.Error](failure); refused {
