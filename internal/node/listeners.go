@@ -40,10 +40,11 @@ func (n *Node) startFrontends() {
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits, AnyAWSKey: n.opt.substituteKey(),
 	})
-	n.httpServer.AddProtocol(awscall.New(awscall.Config{
+	n.awsServer = awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
 		PublicURL: n.opt.PublicURL, AccountNumbers: n.opt.AccountNumbers,
-	}, sqs.Service(), sns.Service(sns.Config{CheckURL: n.push.CheckEndpoint})))
+	}, sqs.Service(), sns.Service(sns.Config{CheckURL: n.push.CheckEndpoint}))
+	n.httpServer.AddProtocol(n.awsServer)
 	if n.opt.HTTP != nil {
 		n.serve(n.httpServer.NewHTTPServer(), n.maybeTLS(n.maybeProxied("http", n.opt.HTTP), n.httpServer.AnswerPlaintext))
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/opencmq/cmq/internal/delivery/dispatch"
 	"github.com/opencmq/cmq/internal/delivery/push/service"
 	"github.com/opencmq/cmq/internal/frontend"
+	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/cmqhttp"
 	"github.com/opencmq/cmq/internal/frontend/cmqtcp"
 	"github.com/opencmq/cmq/internal/frontend/proxy"
@@ -106,6 +107,7 @@ type Node struct {
 	polls          *frontend.Polls
 	producers      *frontend.Producers
 	httpServer     *cmqhttp.Server
+	awsServer      *awscall.Server
 	tcpServer      *cmqtcp.Server
 	console        *console.Console // nil if the console is disabled
 	servers        []server

@@ -51,6 +51,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	}
 	out.KeyExpires = nextExpiry(table, out.Now)
 	out.Upgrade = n.upgrade.Pending(table)
+	out.NodesWithoutAWS, out.HasAWSClients = n.upgrade.NodesBelow(table, api.FeatureSQS), n.awsServer.Used()
 	return out
 }
 

@@ -47,6 +47,9 @@ type State struct {
 	UnappliedSettings []UnappliedSetting `json:"unheeded,omitempty"`
 	Encryption        *EncryptionStatus  `json:"sealing,omitempty"` // nil if the node has no cluster secret
 	Upgrade           *Upgrade           `json:"upgrade,omitempty"` // nil if the node's newest level is in force, or the node finalizes automatically
+
+	NodesWithoutAWS []api.NodeID `json:"nodesWithoutAws,omitempty"` // they run a release that has neither SQS nor SNS
+	HasAWSClients   bool         `json:"hasAwsClients,omitempty"`   // an AWS client has used this node since it started
 }
 
 // Upgrade is an upgrade that waits for the operator to finalize it.

@@ -135,6 +135,16 @@ func (m *Manager) Pending(table *meta.Table) *adminapi.Upgrade {
 	return &adminapi.Upgrade{Level: table.Level(), Newest: api.NewestLevel, Waits: m.Levels(table).Waits}
 }
 
+// NodesBelow lists the nodes whose release did not support the level when they last connected.
+func (m *Manager) NodesBelow(table *meta.Table, level api.Level) (list []api.NodeID) {
+	for _, o := range table.Nodes() {
+		if supported := m.cfg.Network.NodeLevel(o.ID).Level; supported != 0 && supported < level {
+			list = append(list, o.ID)
+		}
+	}
+	return list
+}
+
 // evaluateLevels computes the highest level to which the cluster can be raised, and which nodes prevent a higher one. An unreachable
 // node with replicas blocks the upgrade, because it may return with an older release. An unreachable node without replicas does not:
 // it can be rejected later without losing data.

@@ -20,7 +20,7 @@ func unprotected(nodes []*nodeStatus) []Finding {
 			states = append(states, &a.state)
 		}
 	}
-	return slices.Concat(judgeUpgrade(states), judgeZones(states), judgeAdmission(states))
+	return slices.Concat(noticeOldNodes(states), judgeUpgrade(states), judgeZones(states), judgeAdmission(states))
 }
 
 // newestMetadata returns the state of the node with the newest metadata among those that match, or nil if none matches.
