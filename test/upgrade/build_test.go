@@ -15,18 +15,21 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
 // release is a released version of cmq, from which the tests upgrade.
 type release struct {
 	version string
+	level   api.Level
 	build   func() (binary string, err error)
 }
 
 var (
-	release01 = newRelease("0.1.0")
-	release02 = newRelease("0.2.0")
+	release01 = newRelease(api.FirstLevel)
+	release02 = newRelease(api.Level2)
+	release03 = newRelease(api.Level3)
 )
 
 // scratch is a directory that lasts for the run.
@@ -48,8 +51,19 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-func newRelease(version string) *release {
-	return &release{version, sync.OnceValues(func() (string, error) { return buildRelease(version) })}
+func newRelease(level api.Level) *release {
+	return &release{level.Release(), level, sync.OnceValues(func() (string, error) { return buildRelease(level.Release()) })}
+}
+
+// forEach runs a parallel subtest for each release.
+func forEach(t *testing.T, test func(*testing.T, *release), releases ...*release) {
+	t.Parallel()
+	for _, r := range releases {
+		t.Run(r.version, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
 }
 
 // binaries returns the paths of the release's program and of the present program. Each is built once in a run.

@@ -1,5 +1,5 @@
-// Package upgrade upgrades clusters of real processes as an operator does: one node after the other, under load, from releases 0.1.0 and
-// 0.2.0 to this program, back, and forward again, until the new level is in force. It does the same with two linked sites, one at a time.
+// Package upgrade upgrades clusters of real processes as an operator does: one node after the other, under load, from each release
+// to this program, back, and forward again, until the new level is in force. It does the same with two linked sites, one at a time.
 //
 // The tests have the build tag integration. CMQ_UPGRADE_ROUNDS=N selects the soak test: all nodes go back and forward N times, and
 // the load is not throttled, except in the tests of linked sites.
@@ -8,6 +8,7 @@
 //
 //	git archive -9 -o test/upgrade/testdata/cmq-0.1.0.tar.gz e615b73 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
 //	git archive -9 -o test/upgrade/testdata/cmq-0.2.0.tar.gz ebde168 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
+//	git archive -9 -o test/upgrade/testdata/cmq-0.3.0.tar.gz 574909b9 -- go.mod go.sum cmd client internal ':!*_test.go' ':!*/testdata/*'
 //
 // The tests unpack and build them below .build/releases, where later runs find them.
 package upgrade

@@ -17,11 +17,14 @@ import (
 	"github.com/opencmq/cmq/test/cluster"
 )
 
-// TestReleasedCommandsWorkAtTheNewestLevel runs the command line of 0.2.0 against a node that uses features which 0.2.0 does not know. A
-// response that the released program cannot decode fails the test.
+// TestReleasedCommandsWorkAtTheNewestLevel runs the command line of each release against a node that uses newer features. A response that
+// the released program cannot decode fails the test.
 func TestReleasedCommandsWorkAtTheNewestLevel(t *testing.T) {
-	t.Parallel()
-	released, this := release02.binaries(t)
+	forEach(t, runReleasedCommands, release02, release03)
+}
+
+func runReleasedCommands(t *testing.T, r *release) {
+	released, this := r.binaries(t)
 	config := settings + "\nmonitor: {interval: 1s}\npush: {allow: [127.0.0.0/8]}"
 	n := cluster.Start(t, cluster.Options{Binary: this, Nodes: 1, Config: config}).Nodes[0]
 	awaitNewestLevel(t, n)

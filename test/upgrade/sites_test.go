@@ -19,10 +19,13 @@ import (
 )
 
 // TestLinkedSitesUpgradeOneAtATime upgrades and finalizes the first site, and then the second, under load on a synchronous and an asynchronous
-// queue. In each mixed state the queues are switched to the other site and back.
+// queue, and from SQS and SNS clients if the release serves them. In each mixed state the queues are switched to the other site and back.
 func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
-	t.Parallel()
-	released, this := release02.binaries(t)
+	forEach(t, upgradeLinkedSites, release02, release03)
+}
+
+func upgradeLinkedSites(t *testing.T, from *release) {
+	released, this := from.binaries(t)
 	p := startPair(t, 3, released, released)
 	first, second := p.sites[0], p.sites[1]
 	ledgers := map[string]*cluster.Ledger{"logs": cluster.NewLedger(), "pay": cluster.NewLedger()}
@@ -31,6 +34,10 @@ func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
 		for _, c := range p.sites {
 			loads = append(loads, c.Load(t.Context(), queue, ledger, cluster.LoadOptions{Senders: 1, Receivers: 1, Every: sendEvery, Leave: 5}))
 		}
+	}
+	var aws *awsLoad
+	if from.level >= api.FeatureSNS {
+		aws = startAWSLoad(t, slices.Concat(first.Nodes, second.Nodes)...)
 	}
 	restart := func(c *cluster.Cluster, binary string, nodes ...*cluster.Node) {
 		for _, n := range nodes {
@@ -47,6 +54,9 @@ func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
 		}
 		p.replicatesTo(second)
 		p.replicatesTo(first)
+		if aws != nil {
+			aws.requireProgress()
+		}
 		eventually(t, func() error {
 			for queue, ledger := range ledgers {
 				if ledger.Totals().Confirmed == confirmed[queue] {
@@ -58,19 +68,21 @@ func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
 	}
 
 	restart(first, this, first.Nodes[0])
-	bothWays("one node of the first site is upgraded", api.Level2, api.Level2)
+	bothWays("one node of the first site is upgraded", from.level, from.level)
 	restart(first, this, first.Nodes[1:]...)
-	bothWays("the first site is upgraded", api.Level2, api.Level2)
+	bothWays("the first site is upgraded", from.level, from.level)
 	for range rounds(t) {
 		restart(first, released, first.Nodes...)
-		bothWays("the first site has gone back", api.Level2, api.Level2)
+		bothWays("the first site has gone back", from.level, from.level)
 		restart(first, this, first.Nodes...)
 	}
 	finalize(t, first)
-	requireSQSIsRestricted(t, first.Nodes[0])
-	bothWays("the first site is finalized, and the second runs 0.2.0", api.NewestLevel, api.Level2)
+	if from.level < api.FeatureSQS {
+		requireSQSIsRestricted(t, first.Nodes[0])
+	}
+	bothWays("the first site is finalized, and the second runs the release", api.NewestLevel, from.level)
 	restart(second, this, second.Nodes...)
-	bothWays("the second site is upgraded", api.NewestLevel, api.Level2)
+	bothWays("the second site is upgraded", api.NewestLevel, from.level)
 	finalize(t, second)
 	storeSQS(t, second.Nodes[0])
 	bothWays("both sites are finalized", api.NewestLevel, api.NewestLevel)
@@ -78,6 +90,9 @@ func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
 	consumeSQS(t, first.Nodes[0])
 	p.replicatesTo(first)
 
+	if aws != nil {
+		aws.nothingIsLost()
+	}
 	for _, load := range loads {
 		load.Stop()
 	}
@@ -88,24 +103,27 @@ func TestLinkedSitesUpgradeOneAtATime(t *testing.T) {
 	}
 }
 
-// TestFailoverBetweenReleases links a site of 0.2.0 with a site at the newest level, in either role. The second site is killed with a message that
+// TestFailoverBetweenReleases links a site of a release with a site at the newest level, in either role. The second site is killed with a message that
 // only it has, and a forced failover activates the first. When the second is back, the sites reconcile, and the message is copied to the first.
 func TestFailoverBetweenReleases(t *testing.T) {
-	t.Parallel()
-	released, this := release02.binaries(t)
-	for name, binaries := range map[string][2]string{"to 0.2.0": {released, this}, "from 0.2.0": {this, released}} {
+	forEach(t, failOverBetweenReleases, release02, release03)
+}
+
+func failOverBetweenReleases(t *testing.T, r *release) {
+	released, this := r.binaries(t)
+	for name, binaries := range map[string][2]string{"to the release": {released, this}, "from the release": {this, released}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := startPair(t, 1, released, binaries[1])
 			survivor, lost := p.sites[0], p.sites[1]
 			here, there := survivor.Nodes[0], lost.Nodes[0]
-			if binaries[0] == this { // 0.2.0 cannot join a site at the newest level, so that site is upgraded after linking
+			if binaries[0] == this { // the release cannot join a site at the newest level, so that site is upgraded after linking
 				stop(t, survivor, here)
 				start(survivor, here, this)
 				awaitNewestLevel(t, here)
 				p.awaitCopies(survivor)
 			}
-			require.ElementsMatch(t, []api.Level{api.Level2, api.NewestLevel}, []api.Level{levelAt(t, here), levelAt(t, there)})
+			require.ElementsMatch(t, []api.Level{r.level, api.NewestLevel}, []api.Level{levelAt(t, here), levelAt(t, there)})
 			p.replicatesTo(lost)
 
 			paid := send(t, lost.SDK(false).Queue("pay"), "at both sites", client.SendOptions{})
@@ -126,20 +144,22 @@ func TestFailoverBetweenReleases(t *testing.T) {
 	}
 }
 
-// A site at the newest level may have queues and messages that 0.2.0 cannot read.
+// A site at the newest level may have queues and messages that a release cannot read.
 func TestOlderReleaseCannotJoin(t *testing.T) {
-	t.Parallel()
-	released, this := release02.binaries(t)
+	forEach(t, requireCannotJoin, release02, release03)
+}
+
+func requireCannotJoin(t *testing.T, r *release) {
+	released, this := r.binaries(t)
 	host := cluster.Start(t, cluster.Options{Binary: this, Nodes: 1, Site: 1, Config: settings}).Nodes[0]
 	guest := cluster.Start(t, cluster.Options{Binary: released, Nodes: 1, Site: 2, Config: settings}).Nodes[0]
 	awaitNewestLevel(t, host)
-	awaitLevel2 := func() error {
-		if level := levelAt(t, guest); level != api.Level2 {
+	eventually(t, func() error {
+		if level := levelAt(t, guest); level != r.level {
 			return fmt.Errorf("the guest is at level %d", level)
 		}
 		return nil
-	}
-	eventually(t, awaitLevel2)
+	})
 	_, err := command(released, "site", "link", "--admin", guest.Admin, ask[adminapi.Link](t, host, "site", "link").Code)
 	require.ErrorContains(t, err, "the cluster that joins it needs that level too")
 }

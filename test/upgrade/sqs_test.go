@@ -4,7 +4,9 @@ package upgrade
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +51,20 @@ func requireSQSIsRestricted(t *testing.T, n *cluster.Node) {
 	_, tags := c.CreateQueue(t.Context(), "tagged", nil, sqsTags)
 	for _, err := range []error{name, tags, c.SetAttribute(t.Context(), "plain", "DelaySeconds", "1"), sendSQS(t, c, "plain", typedMessage)} {
 		require.ErrorContains(t, err, "cmq cluster version --finalize")
+	}
+}
+
+// awaitLossWarning waits until both status and doctor warn that a node loses the messages of AWS clients, or until neither mentions it.
+func awaitLossWarning(t *testing.T, n *cluster.Node, want bool) {
+	t.Helper()
+	for _, args := range [][]string{{"cluster", "status"}, {"doctor"}} {
+		eventually(t, func() error {
+			out, err := commandOutput(n.Binary, append(args, "--admin", n.Admin)...)
+			if warns := strings.Contains(out, "SQS or SNS clients send to node"); warns != want || warns && err == nil {
+				return fmt.Errorf("cmq %v ended with %v, and printed: %s", args, err, out)
+			}
+			return nil
+		})
 	}
 }
 

@@ -133,7 +133,7 @@ func (l *Linker) recordPeerLevel(s *api.Sites, level api.Level) {
 // checkJoin returns an error, worded for the guest's operator, if the guest may not join this cluster.
 func (l *Linker) checkJoin(guest *joinRequest, s *api.Sites) error {
 	secret, err := l.secrets.PairSecret(s)
-	name, numberErr := l.node.SiteName, l.checkSiteNumber(guest, s)
+	name, level, numberErr := l.node.SiteName, l.meta.Table().Level(), l.checkSiteNumber(guest, s)
 	switch {
 	case err != nil:
 		return err
@@ -148,9 +148,9 @@ func (l *Linker) checkJoin(guest *joinRequest, s *api.Sites) error {
 			"create it again in empty data directories", l.node.Site)
 	case guest.Site.Name == name:
 		return refuse("both clusters are called %s: give this cluster another site.name, and restart its nodes", name)
-	case l.meta.Table().Level() >= api.FeatureSQS && guest.Level < api.FeatureSQS: // the guest may be unable to read this cluster's queues
+	case level >= api.FeatureSQS && guest.Level < level: // the guest may be unable to read this cluster's queues
 		return refuse("%s is at feature level %d, so the cluster that joins it needs that level too: install release %s or later on its nodes, "+
-			"then run there: cmq cluster version --finalize", name, api.FeatureSQS, api.FeatureSQS.Release())
+			"then run there: cmq cluster version --finalize", name, level, level.Release())
 	case guest.Index == 0: // a guest of a later release checks this itself
 		return mayRecordBlocks(false, guest.Site.Name, slices.Collect(maps.Values(l.reachedForGuest(*s)))...)
 	}

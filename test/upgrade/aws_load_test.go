@@ -1,0 +1,295 @@
+//go:build integration
+
+package upgrade
+
+import (
+	"context"
+	"encoding/json"
+	"encoding/xml"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/test/cluster"
+)
+
+// The queues of awsLoad. Each gets the messages 1, 2, 3 and so on.
+const (
+	standardQueue = "aws-standard"
+	fifoQueue     = "aws-ordered.fifo"
+	rawQueue      = "aws-raw"       // subscribes to awsTopic with raw delivery and a filter policy for even numbers
+	envelopeQueue = "aws-envelopes" // subscribes to awsTopic with the default envelope
+
+	arnPrefix = "arn:aws:%s:us-east-1:000000000001:%s"
+	awsTopic  = "aws-news"
+)
+
+var awsQueues = []string{standardQueue, fifoQueue, rawQueue, envelopeQueue}
+
+// awsLoad is a group of SQS and SNS clients that send numbered messages with a typed attribute, and consume them.
+type awsLoad struct {
+	t        *testing.T
+	nodes    []*cluster.Node
+	client   http.Client
+	requests atomic.Uint64 // selects the node
+
+	stopSending, stop context.CancelFunc
+	senders, others   sync.WaitGroup
+
+	mu      sync.Mutex
+	streams map[string]*stream // by queue
+	wrong   []string
+}
+
+// stream has the numbers of the messages of one queue.
+type stream struct {
+	acknowledged, received map[int]bool
+	highest                int // of the received messages
+}
+
+func startAWSLoad(t *testing.T, nodes ...*cluster.Node) *awsLoad {
+	l := &awsLoad{t: t, nodes: nodes, client: http.Client{Transport: new(http.Transport), Timeout: 15 * time.Second}, streams: map[string]*stream{}}
+	l.create()
+	ctx, stop := context.WithCancel(t.Context())
+	sending, stopSending := context.WithCancel(ctx)
+	l.stop, l.stopSending = stop, stopSending
+	t.Cleanup(l.end)
+	for _, queue := range awsQueues {
+		l.others.Go(func() { l.consume(ctx, queue) })
+	}
+	for _, send := range []func(context.Context, int) error{l.sendStandard, l.sendFIFO, l.publish} {
+		l.senders.Go(func() { l.produce(sending, send) })
+	}
+	return l
+}
+
+func (l *awsLoad) create() {
+	must := func(service string, params ...string) {
+		eventually(l.t, func() error { return l.call(l.t.Context(), service, nil, params...) })
+	}
+	for _, queue := range awsQueues {
+		l.streams[queue] = &stream{acknowledged: map[int]bool{}, received: map[int]bool{}}
+		params := []string{"Action", "CreateQueue", "QueueName", queue, "Attribute.1.Name", "VisibilityTimeout", "Attribute.1.Value", "2"}
+		if queue == fifoQueue {
+			params = append(params, "Attribute.2.Name", "FifoQueue", "Attribute.2.Value", "true")
+		}
+		must("sqs", params...)
+	}
+	must("sns", "Action", "CreateTopic", "Name", awsTopic)
+	subscribe := func(queue string, attributes ...string) {
+		must("sns", append(attributes, "Action", "Subscribe", "TopicArn", arn("sns", awsTopic), "Protocol", "sqs", "Endpoint", arn("sqs", queue))...)
+	}
+	subscribe(envelopeQueue)
+	subscribe(rawQueue, "Attributes.entry.1.key", "RawMessageDelivery", "Attributes.entry.1.value", "true",
+		"Attributes.entry.2.key", "FilterPolicy", "Attributes.entry.2.value", `{"remainder":[{"numeric":["=",0]}]}`)
+}
+
+func arn(service, name string) string { return fmt.Sprintf(arnPrefix, service, name) }
+
+// call sends one request of the Query protocol to the next node. params are names and values in turn.
+func (l *awsLoad) call(ctx context.Context, service string, result any, params ...string) error {
+	form := url.Values{}
+	for pair := range slices.Chunk(params, 2) {
+		form.Set(pair[0], pair[1])
+	}
+	node, body := l.nodes[l.requests.Add(1)%uint64(len(l.nodes))], form.Encode()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+node.HTTP+"/", strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	auth.SignSigV4(request, []byte(body), cluster.SecretID, cluster.SecretKey, auth.Scope{Region: "us-east-1", Service: service}, time.Now())
+	response, err := l.client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	switch {
+	case err != nil:
+		return err
+	case response.StatusCode != http.StatusOK:
+		return fmt.Errorf("%s at node %d: status %d: %s", form.Get("Action"), node.ID, response.StatusCode, text)
+	case result == nil:
+		return nil // like an AWS SDK, this client trusts the status
+	}
+	return xml.Unmarshal(text, result)
+}
+
+// produce sends the numbers in order, and repeats each until it is acknowledged.
+func (l *awsLoad) produce(ctx context.Context, send func(context.Context, int) error) {
+	for n, pace := 1, newPace(l.t); pace.wait(ctx); {
+		if send(ctx, n) == nil {
+			n++
+		} else {
+			cluster.Pause(ctx)
+		}
+	}
+}
+
+func (l *awsLoad) sendStandard(ctx context.Context, n int) error {
+	return l.send(ctx, standardQueue, n)
+}
+
+func (l *awsLoad) sendFIFO(ctx context.Context, n int) error {
+	return l.send(ctx, fifoQueue, n, "MessageGroupId", "all", "MessageDeduplicationId", strconv.Itoa(n))
+}
+
+func (l *awsLoad) send(ctx context.Context, queue string, n int, params ...string) error {
+	params = append(params, "Action", "SendMessage", "QueueUrl", queue, "MessageBody", strconv.Itoa(n))
+	err := l.call(ctx, "sqs", nil, append(params, remainderAttribute("MessageAttribute.1.", n)...)...)
+	if err == nil {
+		l.expect(queue, n)
+	}
+	return err
+}
+
+func (l *awsLoad) publish(ctx context.Context, n int) error {
+	params := []string{"Action", "Publish", "TopicArn", arn("sns", awsTopic), "Message", strconv.Itoa(n)}
+	err := l.call(ctx, "sns", nil, append(params, remainderAttribute("MessageAttributes.entry.1.", n)...)...)
+	if err != nil {
+		return err
+	}
+	l.expect(envelopeQueue, n)
+	if n%2 == 0 {
+		l.expect(rawQueue, n)
+	}
+	return nil
+}
+
+func remainderAttribute(prefix string, n int) []string {
+	return []string{prefix + "Name", "remainder", prefix + "Value.DataType", "Number", prefix + "Value.StringValue", strconv.Itoa(n % 2)}
+}
+
+func (l *awsLoad) expect(queue string, n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.streams[queue].acknowledged[n] = true
+}
+
+// awsMessage is a received message with its one attribute.
+type awsMessage struct {
+	Body, ReceiptHandle string
+	Type                string `xml:"MessageAttribute>Value>DataType"`
+	Value               string `xml:"MessageAttribute>Value>StringValue"`
+}
+
+func (l *awsLoad) consume(ctx context.Context, queue string) {
+	for ctx.Err() == nil {
+		var result struct {
+			Messages []awsMessage `xml:"ReceiveMessageResult>Message"`
+		}
+		err := l.call(ctx, "sqs", &result,
+			"Action", "ReceiveMessage", "QueueUrl", queue, "MaxNumberOfMessages", "10", "WaitTimeSeconds", "1", "MessageAttributeName.1", "All")
+		if err != nil {
+			cluster.Pause(ctx)
+			continue
+		}
+		for _, m := range result.Messages {
+			l.record(queue, m)
+			_ = l.call(ctx, "sqs", nil, "Action", "DeleteMessage", "QueueUrl", queue, "ReceiptHandle", m.ReceiptHandle) // or it is delivered again
+		}
+	}
+}
+
+// record checks a received message.
+func (l *awsLoad) record(queue string, m awsMessage) {
+	if queue == envelopeQueue {
+		m = openEnvelope(m.Body)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.streams[queue]
+	n, err := strconv.Atoi(m.Body)
+	switch {
+	case err != nil || m.Type != "Number" || m.Value != strconv.Itoa(n%2):
+		l.wrong = append(l.wrong, fmt.Sprintf("%s: the message %+v differs from what was sent", queue, m))
+	case queue == rawQueue && n%2 != 0:
+		l.wrong = append(l.wrong, fmt.Sprintf("%s: %d does not match the filter policy", queue, n))
+	case queue == fifoQueue && n > s.highest+1:
+		l.wrong = append(l.wrong, fmt.Sprintf("%s: %d came after %d", queue, n, s.highest))
+	}
+	s.received[n], s.highest = true, max(s.highest, n)
+}
+
+// openEnvelope returns the message in an SNS envelope. If the envelope is damaged or not signed, the result has the whole text as its body.
+func openEnvelope(text string) awsMessage {
+	var envelope struct {
+		Message, Signature string
+		MessageAttributes  map[string]struct{ Type, Value string }
+	}
+	if json.Unmarshal([]byte(text), &envelope) != nil || envelope.Signature == "" {
+		return awsMessage{Body: text}
+	}
+	attribute := envelope.MessageAttributes["remainder"]
+	return awsMessage{Body: envelope.Message, Type: attribute.Type, Value: attribute.Value}
+}
+
+// requireProgress waits until each queue has delivered a message that was acknowledged after the call began.
+func (l *awsLoad) requireProgress() {
+	l.t.Helper()
+	goals := map[string]int{}
+	l.await(func(queue string, s *stream) error {
+		if goals[queue] == 0 {
+			goals[queue] = slices.Max(append(slices.Collect(maps.Keys(s.acknowledged)), 0)) + 1
+		}
+		if s.highest < goals[queue] {
+			return fmt.Errorf("%s has delivered no new message after %d", queue, s.highest)
+		}
+		return nil
+	})
+}
+
+// nothingIsLost ends the load, and waits until every acknowledged message has been delivered.
+func (l *awsLoad) nothingIsLost() {
+	l.t.Helper()
+	l.stopSending()
+	l.senders.Wait()
+	l.await(func(queue string, s *stream) error {
+		for n := range s.acknowledged {
+			if !s.received[n] {
+				return fmt.Errorf("%s has not delivered %d", queue, n)
+			}
+		}
+		return nil
+	})
+	l.end()
+	require.Empty(l.t, l.wrong)
+	for _, queue := range awsQueues {
+		l.t.Logf("%s: %d messages acknowledged and received", queue, len(l.streams[queue].acknowledged))
+	}
+}
+
+// await waits until check accepts the stream of each queue.
+func (l *awsLoad) await(check func(queue string, s *stream) error) {
+	l.t.Helper()
+	eventually(l.t, func() (last error) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for queue, s := range l.streams {
+			if err := check(queue, s); err != nil {
+				last = err
+			}
+		}
+		return last
+	})
+}
+
+func (l *awsLoad) end() {
+	l.stop()
+	l.senders.Wait()
+	l.others.Wait()
+	l.client.CloseIdleConnections()
+}
