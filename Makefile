@@ -97,7 +97,7 @@ fmt: ## format all Go files
 build: ## the binary, in .build/cmq
 	CGO_ENABLED=0 $(GO) build -trimpath -o $(BUILD)/cmq ./cmd/cmq
 
-release: ## archives for all systems, .deb, .rpm and checksums, in .build/release; SYSTEMS="linux/amd64" for one only
+release: ## archives for all systems, .deb, .rpm, software bills of materials and checksums, in .build/release; SYSTEMS="linux/amd64" for one only
 	packaging/build.sh
 
 image: ## a container image from the output of make release; CONTAINER=podman uses Podman instead of Docker

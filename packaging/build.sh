@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# make release: writes archives, Linux packages and checksums of this commit to .build/release. The build is reproducible on any
-# machine: the toolchain is pinned, times are those of the commit, and the output has no paths of the build machine.
+# make release: writes archives, Linux packages, software bills of materials and checksums of this commit to .build/release. The build
+# is reproducible on any machine: the toolchain is pinned, times are those of the commit, and the output has no paths of the build machine.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -22,7 +22,10 @@ for system in $systems; do
   dir=$out/cmq-$VERSION-${system/\//-}
   mkdir "$dir"
   cp LICENSE packaging/README.txt "$dir"
-  GOOS=${system%/*} GOARCH=${system#*/} go build -trimpath -buildvcs=false -ldflags "-s -w -X 'main.commit=$commit'" -o "$dir/" ./cmd/cmq
+  GOOS=${system%/*} GOARCH=${system#*/} packaging/compile.sh "$dir/" "$commit"
+  # The tool reads the modules that were linked into this program. A serial number and a timestamp would differ in each run.
+  GOFLAGS=-trimpath go tool -modfile=tools/go.mod cyclonedx-gomod bin -json -std -noserial -notimestamp -version "v$VERSION" \
+    -output "$dir.cdx.json" "$dir"/cmq*
   go run ./packaging/pack "$dir"
   if [ "${system%/*}" = linux ]; then
     ARCH=${system#*/}

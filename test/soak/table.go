@@ -352,6 +352,11 @@ var table = []group{
 			limit: 10 * time.Minute, steps: []step{command{"packaging/linux/try.sh"}},
 		},
 		{
+			name: "compose", shows: "compose.yaml is valid; no container is started",
+			needs: needs{programs: []program{{name: "docker-compose", source: "the package docker-compose of conda-forge"}}},
+			limit: time.Minute, steps: []step{command{"docker-compose", "config"}},
+		},
+		{
 			name: "chart", shows: "the Helm chart passes lint, matches the schemas of Kubernetes, and passes its tests when Helm itself renders it",
 			needs: needs{programs: []program{helm}}, limit: 30 * time.Minute, defaults: []string{"CMQ_HELM=helm"},
 			steps: []step{
