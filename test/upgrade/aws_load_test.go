@@ -5,15 +5,10 @@ package upgrade
 import (
 	"context"
 	"encoding/json"
-	"encoding/xml"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -21,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/opencmq/cmq/internal/iam/auth"
+	"github.com/opencmq/cmq/test/awsclient"
 	"github.com/opencmq/cmq/test/cluster"
 )
 
@@ -32,8 +27,7 @@ const (
 	rawQueue      = "aws-raw"       // subscribes to awsTopic with raw delivery and a filter policy for even numbers
 	envelopeQueue = "aws-envelopes" // subscribes to awsTopic with the default envelope
 
-	arnPrefix = "arn:aws:%s:us-east-1:000000000001:%s"
-	awsTopic  = "aws-news"
+	awsTopic = "aws-news"
 )
 
 var awsQueues = []string{standardQueue, fifoQueue, rawQueue, envelopeQueue}
@@ -42,7 +36,6 @@ var awsQueues = []string{standardQueue, fifoQueue, rawQueue, envelopeQueue}
 type awsLoad struct {
 	t        *testing.T
 	nodes    []*cluster.Node
-	client   http.Client
 	requests atomic.Uint64 // selects the node
 
 	stopSending, stop context.CancelFunc
@@ -60,7 +53,7 @@ type stream struct {
 }
 
 func startAWSLoad(t *testing.T, nodes ...*cluster.Node) *awsLoad {
-	l := &awsLoad{t: t, nodes: nodes, client: http.Client{Transport: new(http.Transport), Timeout: 15 * time.Second}, streams: map[string]*stream{}}
+	l := &awsLoad{t: t, nodes: nodes, streams: map[string]*stream{}}
 	l.create()
 	ctx, stop := context.WithCancel(t.Context())
 	sending, stopSending := context.WithCancel(ctx)
@@ -76,56 +69,38 @@ func startAWSLoad(t *testing.T, nodes ...*cluster.Node) *awsLoad {
 }
 
 func (l *awsLoad) create() {
-	must := func(service string, params ...string) {
-		eventually(l.t, func() error { return l.call(l.t.Context(), service, nil, params...) })
+	must := func(service, action string, params ...string) {
+		eventually(l.t, func() error {
+			_, err := l.call(l.t.Context(), service, action, params...)
+			return err
+		})
 	}
 	for _, queue := range awsQueues {
 		l.streams[queue] = &stream{acknowledged: map[int]bool{}, received: map[int]bool{}}
-		params := []string{"Action", "CreateQueue", "QueueName", queue, "Attribute.1.Name", "VisibilityTimeout", "Attribute.1.Value", "2"}
+		attributes := awsclient.Attributes{"VisibilityTimeout": "2"}
 		if queue == fifoQueue {
-			params = append(params, "Attribute.2.Name", "FifoQueue", "Attribute.2.Value", "true")
+			attributes["FifoQueue"] = "true"
 		}
-		must("sqs", params...)
+		must("sqs", "CreateQueue", attributes.ForSQS("QueueName", queue)...)
 	}
-	must("sns", "Action", "CreateTopic", "Name", awsTopic)
-	subscribe := func(queue string, attributes ...string) {
-		must("sns", append(attributes, "Action", "Subscribe", "TopicArn", arn("sns", awsTopic), "Protocol", "sqs", "Endpoint", arn("sqs", queue))...)
+	must("sns", "CreateTopic", "Name", awsTopic)
+	for queue, attributes := range map[string]awsclient.Attributes{
+		envelopeQueue: nil,
+		rawQueue:      {"RawMessageDelivery": "true", "FilterPolicy": `{"remainder":[{"numeric":["=",0]}]}`},
+	} {
+		must("sns", "Subscribe", attributes.ForSNS("TopicArn", awsclient.ARN("sns", awsTopic), "Protocol", "sqs", "Endpoint", awsclient.ARN("sqs", queue))...)
 	}
-	subscribe(envelopeQueue)
-	subscribe(rawQueue, "Attributes.entry.1.key", "RawMessageDelivery", "Attributes.entry.1.value", "true",
-		"Attributes.entry.2.key", "FilterPolicy", "Attributes.entry.2.value", `{"remainder":[{"numeric":["=",0]}]}`)
 }
 
-func arn(service, name string) string { return fmt.Sprintf(arnPrefix, service, name) }
-
-// call sends one request of the Query protocol to the next node. params are names and values in turn.
-func (l *awsLoad) call(ctx context.Context, service string, result any, params ...string) error {
-	form := url.Values{}
-	for pair := range slices.Chunk(params, 2) {
-		form.Set(pair[0], pair[1])
+// call sends one request to the next node. A refusal is an error.
+func (l *awsLoad) call(ctx context.Context, service, action string, params ...string) (awsclient.Response, error) {
+	node := l.nodes[l.requests.Add(1)%uint64(len(l.nodes))]
+	client := awsclient.Client{Addr: node.HTTP, KeyID: cluster.SecretID, Secret: cluster.SecretKey, Now: time.Now}
+	response, err := client.Call(ctx, service, action, params...)
+	if response.Refused() {
+		return nil, fmt.Errorf("%s at node %d: %v", action, node.ID, response)
 	}
-	node, body := l.nodes[l.requests.Add(1)%uint64(len(l.nodes))], form.Encode()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+node.HTTP+"/", strings.NewReader(body))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	auth.SignSigV4(request, []byte(body), cluster.SecretID, cluster.SecretKey, auth.Scope{Region: "us-east-1", Service: service}, time.Now())
-	response, err := l.client.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	switch {
-	case err != nil:
-		return err
-	case response.StatusCode != http.StatusOK:
-		return fmt.Errorf("%s at node %d: status %d: %s", form.Get("Action"), node.ID, response.StatusCode, text)
-	case result == nil:
-		return nil // like an AWS SDK, this client trusts the status
-	}
-	return xml.Unmarshal(text, result)
+	return response, err
 }
 
 // produce sends the numbers in order, and repeats each until it is acknowledged.
@@ -148,8 +123,8 @@ func (l *awsLoad) sendFIFO(ctx context.Context, n int) error {
 }
 
 func (l *awsLoad) send(ctx context.Context, queue string, n int, params ...string) error {
-	params = append(params, "Action", "SendMessage", "QueueUrl", queue, "MessageBody", strconv.Itoa(n))
-	err := l.call(ctx, "sqs", nil, append(params, remainderAttribute("MessageAttribute.1.", n)...)...)
+	params = append(params, "QueueUrl", queue, "MessageBody", strconv.Itoa(n))
+	_, err := l.call(ctx, "sqs", "SendMessage", append(params, remainderAttribute("MessageAttribute.1.", n)...)...)
 	if err == nil {
 		l.expect(queue, n)
 	}
@@ -157,8 +132,8 @@ func (l *awsLoad) send(ctx context.Context, queue string, n int, params ...strin
 }
 
 func (l *awsLoad) publish(ctx context.Context, n int) error {
-	params := []string{"Action", "Publish", "TopicArn", arn("sns", awsTopic), "Message", strconv.Itoa(n)}
-	err := l.call(ctx, "sns", nil, append(params, remainderAttribute("MessageAttributes.entry.1.", n)...)...)
+	params := []string{"TopicArn", awsclient.ARN("sns", awsTopic), "Message", strconv.Itoa(n)}
+	_, err := l.call(ctx, "sns", "Publish", append(params, remainderAttribute("MessageAttributes.entry.1.", n)...)...)
 	if err != nil {
 		return err
 	}
@@ -180,26 +155,19 @@ func (l *awsLoad) expect(queue string, n int) {
 }
 
 // awsMessage is a received message with its one attribute.
-type awsMessage struct {
-	Body, ReceiptHandle string
-	Type                string `xml:"MessageAttribute>Value>DataType"`
-	Value               string `xml:"MessageAttribute>Value>StringValue"`
-}
+type awsMessage struct{ Body, Type, Value string }
 
 func (l *awsLoad) consume(ctx context.Context, queue string) {
 	for ctx.Err() == nil {
-		var result struct {
-			Messages []awsMessage `xml:"ReceiveMessageResult>Message"`
-		}
-		err := l.call(ctx, "sqs", &result,
-			"Action", "ReceiveMessage", "QueueUrl", queue, "MaxNumberOfMessages", "10", "WaitTimeSeconds", "1", "MessageAttributeName.1", "All")
+		r, err := l.call(ctx, "sqs", "ReceiveMessage", "QueueUrl", queue, "MaxNumberOfMessages", "10", "WaitTimeSeconds", "1", "MessageAttributeName.1", "All")
 		if err != nil {
 			cluster.Pause(ctx)
 			continue
 		}
-		for _, m := range result.Messages {
-			l.record(queue, m)
-			_ = l.call(ctx, "sqs", nil, "Action", "DeleteMessage", "QueueUrl", queue, "ReceiptHandle", m.ReceiptHandle) // or it is delivered again
+		for at, next := "Message", 2; r[at+".Body"] != ""; at, next = fmt.Sprint("Message#", next), next+1 {
+			attribute := at + ".MessageAttribute.remainder"
+			l.record(queue, awsMessage{r[at+".Body"], r[attribute+".DataType"], r[attribute+".StringValue"]})
+			_, _ = l.call(ctx, "sqs", "DeleteMessage", "QueueUrl", queue, "ReceiptHandle", r[at+".ReceiptHandle"]) // or it is delivered again
 		}
 	}
 }
@@ -291,5 +259,4 @@ func (l *awsLoad) end() {
 	l.stop()
 	l.senders.Wait()
 	l.others.Wait()
-	l.client.CloseIdleConnections()
 }
