@@ -180,10 +180,14 @@ func (o *operations) change(at *site, commands ...meta.Command) {
 	})
 }
 
-// setMode changes the site policy of a queue, under the name that the queue has at that site.
+// setMode changes the site policy of a queue, under the name that the queue has at that site. It also records the policy in a tag.
 func (o *operations) setMode(at *site, q *queue, mode api.SiteMode) {
 	if record := at.metadata.table().QueueByID(q.id); record != nil {
-		o.change(at, &meta.SetQueue{Owner: owner, Name: record.Name, Settings: api.QueueSettings{SiteMode: &mode}})
+		settings := api.QueueSettings{SiteMode: &mode}
+		if at.metadata.table().SharedLevel() >= api.FeatureSQS {
+			settings.SQS.Tags = &api.MapChange{Set: api.NewTextMap(map[string]string{"mode": sprint(mode)})}
+		}
+		o.change(at, &meta.SetQueue{Owner: owner, Name: record.Name, Settings: settings})
 	}
 }
 

@@ -41,3 +41,26 @@ func TestSQSSettingsNeedTheirLevelAtBothSites(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, created.Queue.Attributes, records[0].Value.(*api.Queue).Attributes)
 }
+
+func TestChangedTagsRaiseThePermissionsRevision(t *testing.T) {
+	for level, step := range map[api.Level]uint64{api.Level3: 0, api.FeatureTagRevision: 1} {
+		s := cluster(t)
+		raisedBy := func(c Command) uint64 {
+			before := s.permissions
+			require.Nil(t, s.Apply(c, start).Err)
+			return s.permissions - before
+		}
+		raisedBy(&RaiseLevel{level})
+		untaggedQueue := s.Apply(&CreateQueue{Owner: owner, Name: "q", Shards: 1}, start).Queue
+		untaggedTopic := s.Apply(&CreateTopic{Owner: owner, Name: "t"}, start).Topic
+		for _, c := range []Command{
+			&SetQueue{owner, "q", api.QueueSettings{SQS: api.SQSSettings{Tags: setEntry("a", "b")}}},
+			&SetTopic{Owner: owner, Name: "t", Settings: api.TopicSettings{SNS: api.SNSTopicSettings{Tags: setEntry("a", "b")}}},
+		} {
+			require.Equal(t, step, raisedBy(c), "%T at level %d", c, level)
+			require.Zero(t, raisedBy(c), "the tags are unchanged")
+		}
+		s.sites = api.Sites{Other: api.Site{Number: 1}, MetadataOwner: 1}
+		require.Equal(t, 2*step, raisedBy(&AdoptRecords{After: s.adoptions, Records: []GlobalRecord{{Value: untaggedQueue}, {Value: untaggedTopic}}}))
+	}
+}
