@@ -34,7 +34,7 @@ func (r *PolicyRules) Parse(text string) (p Policy, _ error) {
 	if json.Unmarshal([]byte(text), &p.Members) != nil || p.Members == nil {
 		return p, r.Invalid.With("Policy must be a JSON object.")
 	}
-	if strings.Contains(text, ":"+api.Mask+`"`) || strings.Contains(text, "/"+api.Mask+`"`) {
+	if strings.Contains(text, ":"+api.Mask) || strings.Contains(text, "/"+api.Mask) {
 		return p, r.Invalid.With("Policy has %s in place of a queue that you may not see. Write the queue's name, or leave it out.", api.Mask)
 	}
 	for name := range p.Members {
