@@ -25,6 +25,8 @@ type Load struct {
 	Undecided int64
 	// Failing is PushStatus.Failing in milliseconds. It is 0 below FeatureFailingMetric.
 	Failing int64
+	// Prepared counts all prepared messages. A leader of release 0.3.0 or earlier reports 0.
+	Prepared int64
 }
 
 // Flow counts the traffic of a queue.
@@ -42,13 +44,13 @@ const LoadSpan = 10 * time.Second
 
 // numbers returns the fields of a load in wire order. New fields must be added at the end. The result is an array to avoid an
 // allocation, because one reply can have thousands of loads.
-func (l *Load) numbers() [18]*int64 {
+func (l *Load) numbers() [19]*int64 {
 	f, a := &l.Recent, &l.All
 	return [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
 		&f.Arrived, &f.Received, &f.Deleted, &f.Empty, &f.FirstReceived, &f.Waited,
 		&a.Arrived, &a.Received, &a.Deleted, &a.Empty, &a.FirstReceived, &a.Waited,
-		&l.Undecided, &l.Failing,
+		&l.Undecided, &l.Failing, &l.Prepared,
 	}
 }
 
@@ -58,6 +60,7 @@ func (l *Load) Add(other *Load) {
 	l.Inactive += other.Inactive
 	l.Delayed += other.Delayed
 	l.Undecided += other.Undecided
+	l.Prepared += other.Prepared
 	l.Oldest = max(l.Oldest, other.Oldest)
 	l.Failing = max(l.Failing, other.Failing)
 	l.Recent.Add(other.Recent)

@@ -172,7 +172,7 @@ func (ll *loadLister) loadOf(id api.ShardID, times *lookup) api.Load {
 		}
 	}
 	return api.Load{
-		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Oldest: max(0, ll.timeOf(id)-t.oldest),
+		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Prepared: st.Prepared, Oldest: max(0, ll.timeOf(id)-t.oldest),
 		Recent: t.recent(ll.now), All: t.total(), Undecided: ll.views.shard(id).undecided(), Failing: ll.failing(id, st.Active+st.Inactive),
 	}
 }

@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/frontend"
 )
 
 func TestMessageQuotaCountsSubscriptions(t *testing.T) {
@@ -39,5 +41,17 @@ func TestMessageQuotaCountsSubscriptions(t *testing.T) {
 		}
 		s.must(s.root, "ResendMessage queueName=failed msgId="+id, "Unsubscribe topicName=news subscriptionName=waiting")
 		require.Eventually(t, func() bool { return !isFull() }, testTimeout, time.Second)
+	})
+}
+
+func TestMessageQuotaCountsPreparedMessages(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		s := newAccessFixture(t)
+		s.must(s.root, "CreateQueue queueName=payments transaction=1")
+		_, err := frontend.Ask(s.ctx, s.nodes[0].router, "1", "payments", &api.Prepare{Bodies: [][]byte{[]byte("a")}})
+		require.NoError(t, err)
+		messages, complete := s.nodes[0].router.StoredMessages(s.ctx, "1")
+		require.True(t, complete)
+		require.EqualValues(t, 1, messages)
 	})
 }

@@ -105,8 +105,8 @@ func subscriptionsAsQueues(table Table, topics []*api.Topic) (queues []*api.Queu
 	return queues
 }
 
-// StoredMessages counts the messages in the owner's queues and subscriptions. If complete is false, a set has not answered, and the
-// owner may have more.
+// StoredMessages counts the messages in the owner's queues and subscriptions, including prepared messages. If complete is false, a set
+// has not answered, and the owner may have more.
 func (r *Router) StoredMessages(ctx context.Context, owner string) (messages int64, complete bool) {
 	if r.cfg.Meta.Table().Level() < api.FeatureQueueMetrics {
 		return 0, false
@@ -117,7 +117,7 @@ func (r *Router) StoredMessages(ctx context.Context, owner string) (messages int
 	loads := r.loadsOfBothSites(ctx, table, queues)
 	for _, q := range queues {
 		load := loads.of(table, q)
-		messages += load.Messages()
+		messages += load.Messages() + load.Prepared
 		complete = complete && load.Known
 	}
 	return messages, complete
