@@ -65,7 +65,8 @@ var mayImport = map[string][]string{
 	"internal/raft/repair":             {"internal/api", "internal/base/clock", "internal/base/mutant", "internal/raft/fetch", "internal/store", "internal/store/msgindex", "internal/store/segment"},
 	"internal/raft/set":                {"internal/api", "internal/store/...", "internal/base/clock", "internal/base/mutant", "internal/raft/fetch", "internal/raft/repair", "internal/raft/serve", "internal/observe/slow"},
 	"internal/raft/transport/peerauth": {},
-	"internal/raft/transport":          {"internal/base/expiry", "internal/base/mutant", "internal/raft/transport/peerauth", "internal/api", "internal/base/codec", "internal/raft/set", "internal/raft/fetch", "internal/base/clock", "internal/store", "internal/store/msgindex"},
+	"internal/raft/transport":          {"internal/raft/transport/stall", "internal/base/expiry", "internal/base/mutant", "internal/raft/transport/peerauth", "internal/api", "internal/base/codec", "internal/raft/set", "internal/raft/fetch", "internal/base/clock", "internal/store", "internal/store/msgindex"},
+	"internal/raft/transport/stall":    {"internal/base/mutant"},
 	"internal/cluster/controller":      {"internal/api", "internal/base/codec", "internal/base/clock", "internal/core/meta", "internal/base/mutant", "internal/raft/set", "internal/store", "internal/store/msgindex"},
 
 	"internal/engine": {
@@ -218,6 +219,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/cluster/contact": {
 		"internal/api", "internal/base/clock", "internal/cluster/controller", "internal/cluster/hosting", "internal/cluster/peers", "internal/raft/set",
+		"internal/base/codec", "internal/base/mutant", "internal/route/search",
 	},
 	"internal/cluster/membership": {
 		"internal/api", "internal/api/adminapi", "internal/base/clock", "internal/base/mutant", "internal/base/wake",

@@ -123,6 +123,10 @@ const (
 	// FeatureKeyedNames names new SNS subscriptions by a keyed hash of their endpoint. A node of an older release would not find such a
 	// subscription, and would create a second one, so code must compare this constant with Sites.SharedLevel.
 	FeatureKeyedNames = Level4
+
+	// FeatureStallDetection stands for echo frames between nodes, and pongs that report progress. Nothing is stored, so code compares this
+	// constant with the level that the peer supports.
+	FeatureStallDetection = Level4
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.

@@ -57,6 +57,13 @@ const (
 	InterruptedAttemptIsEmpty
 	AttemptMissedInLog
 	AttemptAtSeveralShards
+	ReplicaAlwaysCurrent
+	StaleMetadataServed
+	StallIgnored
+	ReconnectEndsStall
+	RelaysOnlyByHint
+	UnreadyDuringElection
+	ReadyWithoutRoute
 	MovedTwice
 	ZonesForgotten
 	SetNumberUsedAgain
@@ -190,6 +197,14 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/route", "TestAttemptTakesMessagesFromOneShard"
 	case LinkDropsExpiry:
 		return "internal/site/link", "TestLateCallIsNotServed"
+	case ReconnectEndsStall:
+		return "internal/node", "TestLeaderThatLosesLargePacketsIsReplaced"
+	case RelaysOnlyByHint:
+		return "internal/node", "TestEveryNodeServesInRingAndBridge"
+	case UnreadyDuringElection:
+		return "internal/node", "TestHealthyNodesStayReadyWhileOneIsCutOff"
+	case ReadyWithoutRoute:
+		return "internal/node", "TestNodeWithoutRouteToALeaderIsNotReady"
 	case AnswersTwice:
 		return "internal/route", "TestOneAnswer"
 	case BackoffNotDoubled: // 200 seeds do not find it reliably
@@ -300,6 +315,20 @@ func describe(id ID) description {
 		return description{"AttemptMissedInLog", "A leader answers a repeated receive with no messages while the first receive is not applied yet."}
 	case AttemptAtSeveralShards:
 		return description{"AttemptAtSeveralShards", "A receive with an attempt id asks another shard while one shard has not answered."}
+	case ReplicaAlwaysCurrent:
+		return description{"ReplicaAlwaysCurrent", "A node relies on its replica of set 0 although that replica has no contact with the leader."}
+	case StaleMetadataServed:
+		return description{"StaleMetadataServed", "A node keeps serving clients although it cannot learn of metadata changes."}
+	case StallIgnored:
+		return description{"StallIgnored", "A peer that answers pings counts as reachable although no data gets through."}
+	case ReconnectEndsStall:
+		return description{"ReconnectEndsStall", "A peer that loses large packets counts as reachable again after a new handshake."}
+	case RelaysOnlyByHint:
+		return description{"RelaysOnlyByHint", "A request goes through a third node only if that node has named the leader."}
+	case UnreadyDuringElection:
+		return description{"UnreadyDuringElection", "A node is not ready while one of its replicas knows no leader."}
+	case ReadyWithoutRoute:
+		return description{"ReadyWithoutRoute", "A node is ready although it cannot reach a leader that other nodes reach."}
 	case MovedTwice:
 		return description{"MovedTwice", "Messages that a job has moved are also returned to their queue."}
 	case ZonesForgotten:

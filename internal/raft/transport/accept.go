@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 )
 
 // incomingKey identifies an accepted connection. A peer has one connection of each kind. A new connection replaces the old one,
@@ -41,7 +42,7 @@ func (t *Transport) accept() {
 	failures := 0
 	for {
 		conn, err := t.cfg.Listener.Accept()
-		if errors.Is(err, net.ErrClosed) || t.ctx.Err() != nil {
+		if errors.Is(err, net.ErrClosed) || err != nil && t.ctx.Err() != nil {
 			return
 		}
 		if err != nil { // out of file descriptors, most likely
@@ -161,6 +162,9 @@ func (t *Transport) unregister(key incomingKey, w *wire) {
 func (t *Transport) serve(w *wire, h hello) error {
 	q := newQueue(1<<16, 64<<20)
 	s := &server{t: t, from: h.from, queue: q, running: make(map[uint64]api.Pending)}
+	if h.kind != control && h.self.level() >= api.FeatureStallDetection {
+		w.conn.(*deadlineConn).onRead = progressReporter(q, clock.WakeInterval)
+	}
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -190,6 +194,8 @@ func (t *Transport) readFrom(w *wire, hello hello, s *server) error {
 			err = t.received(hello.from, h.set, payload)
 		case h.typ == typeRequest && hello.kind == call:
 			err = s.request(h.flags, payload)
+		case h.typ == typeEcho && hello.kind != control:
+			s.echo(payload)
 		case h.typ == typeCancel && hello.kind == call:
 			err = s.cancel(payload)
 		default:

@@ -20,4 +20,6 @@
 // Both nodes send pings, so a peer that disappears without closing its connections is detected within Config.IdleTimeout. A caller
 // that cannot wait that long checks SilentFor and calls AbortCalls. The connections then stay open, because the peer may only be
 // busy. A connection with invalid data (a bad checksum or length, or a message that does not parse) is closed and dialled again.
+//
+// Pings are small, so they do not prove that data gets through. stalls.go detects a bulk or call connection that delivers nothing.
 package transport

@@ -39,12 +39,14 @@ type link struct {
 	calls calls
 
 	tryNextAddr bool // the latest attempt failed
+	refusals    int  // consecutive attempts that were refused
 
 	up        bool         // control link only: PeerUp was called more recently than PeerDown
 	lastReply atomic.Int64 // time of the peer's latest answer, in nanoseconds since Transport.started
 	suspect   atomic.Bool  // AbortCalls was called, and the peer has not answered on this link since; see reconnect.go
+	activity  activity
 
-	refused     atomic.Bool               // nothing listened at the peer's address at the latest attempt
+	refused     atomic.Bool               // nothing listens at the peer's last address, or at any of its addresses
 	peerExpires atomic.Bool               // the peer enforces expiry times
 	authErr     atomic.Pointer[AuthError] // set if the latest attempt failed authentication
 
@@ -135,7 +137,11 @@ func (l *link) connect(ctx context.Context) (w *wire, err error) {
 		errors.As(err, &no)
 		l.authErr.Store(no)
 		l.tryNextAddr = err != nil
-		l.refused.Store(errors.Is(err, syscall.ECONNREFUSED) && l.addr == l.at)
+		l.refusals++
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			l.refusals = 0
+		}
+		l.refused.Store(l.refusals > 0 && l.addr == l.at || l.refusals >= len(list))
 	}()
 	err = l.t.dial(ctx, l.to, l.addr, func(conn *wire) error {
 		w = conn
@@ -213,7 +219,15 @@ func (l *link) connected(ctx context.Context, w *wire) error {
 	}
 	defer context.AfterFunc(ctx, func() { end(net.ErrClosed) })()
 	var wg sync.WaitGroup
+	w.sent = &l.activity.sent
+	w.conn.(*deadlineConn).onRead = func(time.Time) { l.activity.received.Store(true) }
+	l.activity.received.Store(true) // the handshake
 	wg.Go(func() { end(l.read(w)) })
+	if l.kind != control && l.t.echoes(l.to) {
+		if err := w.send(typeEcho, padding[:]); err != nil { // the probe that stall.Detector requires
+			end(err)
+		}
+	}
 	ping := l.t.cfg.IdleTimeout / 4
 	if l.kind == control {
 		ping = min(ping, l.t.cfg.PingInterval)
@@ -265,6 +279,9 @@ func (l *link) read(w *wire) error {
 		case h.typ == typePong:
 			l.markAlive()
 			l.t.stamps.observe(&w.peerClock, payload)
+		case h.typ == typeEcho:
+			l.markAlive()
+			l.activity.echoed.Store(true)
 		case h.typ == typeReply && l.kind == call:
 			l.markAlive()
 			err = l.handleReply(h, payload)

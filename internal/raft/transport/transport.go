@@ -145,6 +145,8 @@ type peer struct {
 	link   [kinds]*link
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
+
+	stalledSince atomic.Int64 // in nanoseconds since Transport.started; 0 if the peer is not stalled, see stalls.go
 }
 
 // New starts to listen and to dial. The listener belongs to the Transport from now on.
@@ -180,7 +182,7 @@ func New(cfg Config) *Transport {
 // Counters, if the queue is full or the node is unreachable. The caller must not modify the message or its data afterwards.
 func (t *Transport) Send(to api.NodeID, set api.SetID, m set.Message) {
 	p := (*t.links.Load())[to]
-	if p == nil {
+	if p == nil || p.stalled() {
 		t.counters.Dropped.Add(1)
 		return
 	}
@@ -292,13 +294,19 @@ func (t *Transport) setPeerInfo(id api.NodeID, self NodeInfo) {
 }
 
 // SilentFor returns the time since the peer last answered a ping. For a healthy peer that is less than two ping intervals. It
-// measures round trips, so a peer also counts as silent if it is frozen, or can send to this node but not receive from it.
+// measures round trips, so a peer also counts as silent if it is frozen, or can send to this node but not receive from it. A
+// stalled peer counts as silent since the stall began.
 func (t *Transport) SilentFor(id api.NodeID) time.Duration {
 	now := time.Since(t.started)
-	if p := (*t.links.Load())[id]; p != nil {
-		return now - time.Duration(p.link[control].lastReply.Load())
+	p := (*t.links.Load())[id]
+	if p == nil {
+		return now
 	}
-	return now
+	answered := p.link[control].lastReply.Load()
+	if since := p.stalledSince.Load(); since != 0 {
+		answered = min(answered, since)
+	}
+	return now - time.Duration(answered)
 }
 
 // Peers lists the configured peers.
@@ -309,7 +317,7 @@ func (t *Transport) Peers() []api.NodeID { return slices.Collect(maps.Keys(*t.li
 func (t *Transport) AbortCalls(id api.NodeID) {
 	if p := (*t.links.Load())[id]; p != nil {
 		for _, l := range p.link {
-			l.suspect.Store(true)
+			l.suspect.Store(!p.stalled()) // otherwise every pong of a stalled peer would end the attempts to reconnect
 		}
 		p.link[call].abortCalls()
 	}
@@ -373,6 +381,7 @@ func (t *Transport) newPeer(id api.NodeID, addrs []string) *peer {
 		p.link[k] = l
 		p.wg.Go(func() { l.run(ctx) })
 	}
+	p.wg.Go(func() { t.watchStalls(ctx, id, p) })
 	return p
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,7 @@ type wire struct {
 	socket    net.Conn         // below TLS; only at the dialler
 	reading   []byte           // of the acceptor's clock, for the welcome; see expiry.go
 	peerClock expiry.PeerClock // the acceptor's clock, at the dialler
+	sent      *atomic.Bool     // set when a message or a call is written; may be nil
 }
 
 const (
@@ -71,6 +73,9 @@ func (w *wire) write(q *queue, tick <-chan time.Time, stop <-chan struct{}) erro
 
 // writeItems writes the items and returns how many of them may have been sent.
 func (w *wire) writeItems(e *encoder, items []item) (n int, err error) {
+	if w.sent != nil && slices.ContainsFunc(items, func(it item) bool { return it.typ != typePing && it.typ != typeEcho }) {
+		w.sent.Store(true)
+	}
 	for i := range items {
 		if err := e.item(&items[i]); err != nil {
 			return i + 1, err
@@ -149,7 +154,7 @@ func (e *encoder) item(it *item) error {
 		if e.expiringRequest(it) {
 			return nil
 		}
-	case typePing, typePong:
+	case typePing, typePong, typeEcho:
 		e.plain(it.typ, 0, it.payload)
 		return nil
 	}
@@ -203,6 +208,8 @@ type deadlineConn struct {
 	writeSet    time.Time    // the same for writes
 	readTimeout time.Duration
 	first       []byte // bytes that were already read to detect TLS
+
+	onRead func(now time.Time) // called by the reader when bytes have arrived; may be nil
 }
 
 func (p *deadlineConn) Read(b []byte) (int, error) {
@@ -220,7 +227,11 @@ func (p *deadlineConn) Read(b []byte) (int, error) {
 	n, err := p.Conn.Read(b)
 	p.counters.BytesReceived.Add(uint64(n))
 	if n > 0 {
-		p.lastRead.Store(time.Now().UnixNano())
+		now := time.Now()
+		p.lastRead.Store(now.UnixNano())
+		if p.onRead != nil {
+			p.onRead(now)
+		}
 	}
 	return n, err
 }
