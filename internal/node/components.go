@@ -119,7 +119,7 @@ func (n *Node) buildRouter() {
 		Node: n.opt.ID, Meta: routerMeta{n.meta, n.vault}, Local: n, Remote: n.network, Site: n.opt.Site, OtherSite: n.site.Forwarder(),
 		Exited: n.network.Exited,
 		Leader: n.sets.Leader, Quiet: n.network.Silence, Controllers: controllers, Clock: n.clock, Logger: n.log, Slow: n.slow,
-		DecryptSigningKey: n.vault.SigningKey,
+		DecryptSigningKey: n.vault.SigningKey, Relay: func(to api.NodeID) api.NodeID { return n.contact.Relay(to) },
 	})
 	n.site.Attach(n.meta, n.router)
 }
@@ -164,7 +164,6 @@ func (n *Node) buildHosting() {
 				}
 				n.push.LeadershipChanged()
 			},
-			RemoteLeaderChanged: func() { n.contact.Notify() },
 			Failed: func(id api.SetID, err error) {
 				n.health.Fail(err)
 				o.Failed(fmt.Errorf("set %d: %w", id, err))
@@ -184,7 +183,7 @@ func (n *Node) buildMembership() {
 		Health: &n.health, Fail: n.fail, Clock: n.clock, Logger: n.log,
 	})
 	n.contact = contact.New(contact.Config{
-		Self: o.ID, Network: n.network, Replicas: n.sets, Metadata: n.metadataCache, Clock: n.clock, Reaches: n.router.Reaches,
+		Self: o.ID, Network: n.network, Replicas: n.sets, Meta: n.meta, Router: n.router, Clock: n.clock, Logger: n.log,
 		SecondCluster: func() bool { return n.member.SecondCluster() != "" },
 	})
 	n.reconciler = controller.NewReconciler(controller.ReconcilerConfig{

@@ -15,7 +15,7 @@ func (n *Node) newConsole(backend *frontend.Backend) http.Handler {
 	}
 	n.console = console.New(console.Config{
 		Path: n.opt.Console, Cluster: n.opt.Cluster, Version: n.opt.Version,
-		Backend: backend, Keys: n.keys, Limits: n.opt.Limits, Quotas: n.quotas.Limiter, Notes: &n.notes, Monitor: n.monitoring.Monitor,
+		Backend: backend, Keys: n.keys.UnlessStale(n.contact.MetadataStale), Limits: n.opt.Limits, Quotas: n.quotas.Limiter, Notes: &n.notes, Monitor: n.monitoring.Monitor,
 		Admin: http.HandlerFunc(n.serveAdminInProcess), SessionKeys: n.sessionKeys, Hosts: n.opt.HostAliases, Logger: n.log,
 		Protocols: n.push.Protocols(), Endpoint: n.push.CheckEndpoint, Clock: n.clock,
 	})

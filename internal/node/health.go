@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/opencmq/cmq/internal/base/wake"
+	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/observe/health"
 )
@@ -31,6 +32,8 @@ func (n *Node) readyChecks() []health.Check {
 	}
 	if why := n.member.SecondCluster(); why != "" {
 		checks = append(checks, health.Check{Name: "second-cluster", Err: errors.New(why)})
+	} else if n.contact.MetadataStale() {
+		checks[3].Err = fmt.Errorf("this node may have missed metadata changes: it has had no contact with set 0 for %v or more", contact.StaleAfter)
 	} else if n.contact.RejectsClients() {
 		checks[3].Err = errors.New("too few other nodes answer this node")
 		if why := n.network.AuthProblems(); why != "" {
@@ -53,7 +56,11 @@ func (n *Node) readyChecks() []health.Check {
 	}
 	for _, s := range n.meta.Table().Sets() {
 		switch {
-		case !slices.Contains(s.Replicas, n.opt.ID) || n.sets.Get(s.ID) != nil:
+		case n.sets.Get(s.ID) != nil:
+		case !slices.Contains(s.Replicas, n.opt.ID):
+			if err := n.contact.CheckRoute(s.ID); err != nil {
+				checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-route", s.ID), Err: err})
+			}
 		case len(s.Replicas) == 1: // no other replica can restore it
 			checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-only-copy", s.ID), Err: fmt.Errorf("this node had the only replica of the set, and its data directory is empty now")})
 		default:
@@ -66,7 +73,17 @@ func (n *Node) readyChecks() []health.Check {
 		}
 		s := h.Host.Status()
 		checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-replica", h.ID), Err: hosting.CheckComplete(n.opt.ID, &s)},
-			health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: h.CheckLeader(&s)})
+			health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: n.contact.CheckLeader(h)})
+	}
+	return checks
+}
+
+// leaderChecks check that each replica knows its leader now. Unlike readyChecks, they fail during every election.
+func (n *Node) leaderChecks() (checks []health.Check) {
+	for _, h := range n.sets.All() {
+		if s := h.Host.Status(); !hosting.IsMoving(n.meta.Table(), h.ID, n.opt.ID) {
+			checks = append(checks, health.Check{Name: fmt.Sprintf("set-%d-leader", h.ID), Err: h.CheckLeader(&s, n.contact.RemoteLeader(h.ID))})
+		}
 	}
 	return checks
 }
@@ -83,7 +100,7 @@ func (n *Node) Ready(ctx context.Context) error {
 		for _, h := range n.sets.All() {
 			changes = append(changes, h.Host.Changed())
 		}
-		missing := health.FirstFailure(n.readyChecks())
+		missing := health.FirstFailure(append(n.readyChecks(), n.leaderChecks()...))
 		if missing == nil {
 			return nil
 		}

@@ -35,7 +35,7 @@ func (n *Node) startFrontends() {
 	n.httpServer = cmqhttp.New(cmqhttp.Config{
 		Pages: pages, PagesPath: n.opt.Console, Admin: http.HandlerFunc(n.serveAdminForAccounts), AdminPath: adminapi.ClientPrefix + "/",
 		Polls: n.polls, Quotas: n.quotas.Limiter, Audit: &n.notes, NodeClock: n.clock, Proxies: n.trustedProxies,
-		Backend: backend, Keys: n.keys, Limits: n.opt.Limits, Logger: n.log,
+		Backend: backend, Keys: n.keys.UnlessStale(n.contact.MetadataStale), Limits: n.opt.Limits, Logger: n.log,
 		Hosts: n.opt.HostAliases, Window: n.opt.ClockSkew, Endpoint: n.push.CheckEndpoint, Protocols: n.push.Protocols(),
 		Producers: n.producers, Unavailable: n.contact.RejectsClients, Ready: n.isReadyForClients,
 		OtherSite: func() api.Site { return n.meta.Table().Sites().Other }, CountLimits: n.countLimits, AnyAWSKey: n.opt.substituteKey(),
@@ -147,7 +147,7 @@ func (n *Node) watchKeys() {
 	unreported := map[string]bool{}
 	permissions := uint64(0)
 	for {
-		changed := n.metadataCache.Changed()
+		changed, contactChanged := n.metadataCache.Changed(), n.contact.Changed()
 		if table := n.meta.Table(); table.Permissions() != permissions {
 			permissions = table.Permissions()
 			n.notes.Watch(audit.AuditedAccounts(table))
@@ -156,6 +156,7 @@ func (n *Node) watchKeys() {
 		n.tcpServer.Recheck()
 		select {
 		case <-changed:
+		case <-contactChanged:
 		case <-tick.C:
 			for _, id := range slices.Concat(n.httpServer.Used(), n.tcpServer.Used(), n.console.Used(), n.admin.Load().Used()) {
 				unreported[id] = true

@@ -198,7 +198,7 @@ func (n *Node) runAsMember() {
 	n.network.Connect()
 	n.run(n.member.Register)
 	n.run(n.member.MaintainConnections)
-	n.run(n.member.PollMetadata)
+	n.run(n.contact.PollMetadata)
 	n.wg.Go(n.hosting.OpenAssigned)
 	n.run(n.placer.PlaceReplicas)
 	n.run(n.placer.PlaceQueues)

@@ -5,6 +5,7 @@ import (
 
 	adminserver "github.com/opencmq/cmq/internal/admin/server"
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/internal/observe/monitor"
@@ -55,6 +56,8 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, re
 		return p.n.servePeerAdmin(payload[1:], reply)
 	case payload[0] == lease.ViewRequestTag:
 		return p.n.site.Lease.HandleViewRequest(payload[1:], reply)
+	case payload[0] == contact.ReportRequestTag:
+		return p.n.contact.ServeReport(reply)
 	case payload[0] == quota.ReportTag:
 		return p.n.quotas.ReceiveReport(from, payload[1:], reply)
 	}

@@ -36,6 +36,10 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		other := adminapi.Node{ID: o.ID, HTTP: o.HTTP, Peer: o.Peer, Admin: o.Admin, Zone: table.StateOf(o.ID).Zone}
 		if o.ID != n.opt.ID && n.network.Transport() != nil {
 			other.Quiet = new(n.network.Silence(o.ID).Milliseconds())
+			other.Stalled = n.network.Transport().Stalled(o.ID)
+			if !n.network.IsResponsive(o.ID) {
+				other.Via = n.contact.Relay(o.ID)
+			}
 		}
 		out.Nodes = append(out.Nodes, other)
 	}
@@ -43,7 +47,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 		out.Shrunk = table.StateOf(id).Removed
 	}
 	for _, h := range n.sets.All() {
-		out.Sets = append(out.Sets, h.State(ctx, table))
+		out.Sets = append(out.Sets, h.State(ctx, table, n.contact.RemoteLeader(h.ID)))
 	}
 	out.Process, out.Peers, out.Site = n.processState(), n.network.State(), n.site.Health.Site(ctx)
 	if n.certs.Client != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/opencmq/cmq/internal/route/search"
 )
 
-// A node that cannot reach the leader sends its request through a third node. That node has contact with both, and has named the
-// leader in a "not the leader" answer:
+// A node that cannot reach the leader sends its request through a third node. That node has contact with both. It has named
+// the leader in a "not the leader" answer, or Config.Relay knows of that contact:
 //
 //	this node ──relayed request──► third node ──request──► leader
 //

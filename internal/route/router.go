@@ -111,6 +111,8 @@ type Config struct {
 	Quiet func(api.NodeID) time.Duration
 	// Exited reports whether the process of another node is known to have ended. Nil means that this is never known.
 	Exited func(api.NodeID) bool
+	// Relay is search.View.Relay. It may be nil.
+	Relay func(api.NodeID) api.NodeID
 	// DecryptSigningKey returns a stored signing key with its private key in plaintext. Nil means that Meta does not encrypt it.
 	DecryptSigningKey func(*api.SigningKey) (*api.SigningKey, error)
 	// Controllers are the nodes to ask for set 0 while the table does not name them yet.

@@ -112,6 +112,11 @@ type Node struct {
 	Admin string     `json:"admin"`
 	Zone  string     `json:"zone,omitempty"`
 	Quiet *int64     `json:"quietMilliseconds,omitempty"` // time since it last responded to this node; nil: unknown
+
+	// Via is a node that still reaches it although this node does not; 0 if there is none, or none is needed.
+	Via api.NodeID `json:"via,omitempty"`
+	// Stalled is set if it answers pings, but larger packets between it and this node are lost. It then counts as not responding.
+	Stalled bool `json:"stalled,omitempty"`
 }
 
 // Peers describes the security of the node's connections to other nodes.
@@ -151,6 +156,9 @@ type Set struct {
 	Fetching bool         `json:"fetching"`         // it is fetching its data from another replica
 	Repair   *Repair      `json:"repair,omitempty"`
 	Damage   []Damage     `json:"damage,omitempty"` // found and not repaired yet
+
+	// RemoteLeader is the leader that answers this node's requests, possibly through a third node, while the replica itself knows none.
+	RemoteLeader api.NodeID `json:"remoteLeader,omitempty"`
 
 	Term      uint64 `json:"term"`
 	First     uint64 `json:"first"` // raft indexes in the log

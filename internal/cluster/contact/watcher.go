@@ -1,12 +1,17 @@
-// Package contact notices when a node has lost contact with its peers.
+// Package contact notices when a node has lost contact with its peers, and decides whether it can still serve clients.
 //
 // A Watcher cancels the node's calls to a silent peer, so that the waiting requests can be retried elsewhere. It tells the local
-// replicas when their leader is silent or their quorum is lost. If too few peers respond for the node to serve anything, the front ends
-// send their clients to other nodes. Package node runs one Watcher.
+// replicas when their leader is silent or their quorum is lost. While a peer is silent, it asks the other peers which nodes they reach
+// (reports.go), so that requests and metadata can go through them. It finds out which leaders still answer (leaders.go), which decides
+// readiness. If too few peers respond for the node to serve anything, or its metadata may be outdated (freshness.go), the front ends send
+// their clients to other nodes. Package node runs one Watcher.
 package contact
 
 import (
 	"context"
+	"log/slog"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,15 +36,23 @@ const pausedAfter = 200 * time.Millisecond
 // messages still arrive. It is slightly longer than Raft's election timeout, which covers a leader whose messages do not arrive.
 const silentLeaderTimeout = 14 * set.TickInterval
 
+// Router is the part of route.Router that a Watcher uses.
+type Router interface {
+	DoHere(ctx context.Context, set api.SetID, req api.Request) (*api.Reply, error)
+	LastLeader(api.SetID) api.NodeID
+	Reaches(api.SetID) bool
+	ReachesDirectly(api.SetID) bool
+}
+
 // Config is what a Watcher needs.
 type Config struct {
 	Self     api.NodeID
 	Network  *peers.Network
 	Replicas *hosting.Registry
-	Metadata *controller.MetadataCache
+	Meta     *controller.Meta
+	Router   Router
 	Clock    clock.Clock // the node's clock; the Watcher runs in real time, see clock.RealOf
-	// Reaches reports whether enough replicas of a set respond to form a quorum.
-	Reaches func(api.SetID) bool
+	Logger   *slog.Logger
 	// SecondCluster reports whether the node must reject clients because it has created a second cluster by accident.
 	SecondCluster func() bool
 }
@@ -47,13 +60,23 @@ type Config struct {
 // Watcher decides whether a node can serve clients. It is safe for concurrent use.
 type Watcher struct {
 	cfg            Config
+	realTime       clock.Clock
 	rejectsClients atomic.Bool
-	changed        atomic.Pointer[chan struct{}] // closed and replaced by Notify
+	stale          atomic.Bool
+	changed        atomic.Pointer[chan struct{}] // closed and replaced by notify
+
+	askedAt  time.Duration  // when askPeers last sent requests; belongs to Run
+	requests sync.WaitGroup // the running searches
+
+	mu        sync.Mutex
+	freshness Freshness
+	reports   map[api.NodeID]report // the latest of each peer
+	searches  map[api.SetID]*leaderSearch
 }
 
 // New returns a Watcher. A node that was a second cluster before its restart rejects clients from the start.
 func New(cfg Config) *Watcher {
-	w := &Watcher{cfg: cfg}
+	w := &Watcher{cfg: cfg, realTime: clock.RealOf(cfg.Clock), reports: map[api.NodeID]report{}, searches: map[api.SetID]*leaderSearch{}}
 	w.rejectsClients.Store(cfg.SecondCluster())
 	w.changed.Store(new(make(chan struct{})))
 	return w
@@ -62,33 +85,59 @@ func New(cfg Config) *Watcher {
 // RejectsClients reports whether this node currently cannot serve clients.
 func (w *Watcher) RejectsClients() bool { return w.rejectsClients.Load() }
 
-// Changed returns a channel that is closed when RejectsClients changes, or Notify is called.
+// MetadataStale reports whether the node rejects clients because it may have missed metadata changes, although it could reach some queues.
+func (w *Watcher) MetadataStale() bool { return w.stale.Load() }
+
+// Changed returns a channel that is closed when RejectsClients, MetadataStale or a RemoteLeader changes.
 func (w *Watcher) Changed() <-chan struct{} { return *w.changed.Load() }
 
-// Notify wakes the goroutines that wait on Changed. The node also calls it when it learns of a new leader by polling.
-func (w *Watcher) Notify() { close(*w.changed.Swap(new(make(chan struct{})))) }
+func (w *Watcher) notify() { close(*w.changed.Swap(new(make(chan struct{})))) }
 
 // Run checks the peers until ctx ends. It calls setUnavailable when the node begins or ceases to reject clients.
 func (w *Watcher) Run(ctx context.Context, setUnavailable func(bool)) {
-	realTime := clock.RealOf(w.cfg.Clock)
+	defer w.requests.Wait()
 	if w.rejectsClients.Load() { // set by New
 		setUnavailable(true)
 	}
+	w.mu.Lock()
+	w.freshness.Confirm(w.realTime.Mono()) // a starting node has StaleAfter to make contact
+	w.mu.Unlock()
 	for {
-		began, wait := realTime.Mono(), w.untilNextCheck(realTime)
-		if clock.Sleep(ctx, realTime, wait) != nil {
+		began, wait := w.realTime.Mono(), w.untilNextCheck(w.realTime)
+		if clock.Sleep(ctx, w.realTime, wait) != nil {
 			return
 		}
-		if realTime.Mono()-began > wait+pausedAfter {
+		now, pause := w.realTime.Mono(), time.Duration(0)
+		if now-began > wait+pausedAfter {
+			pause = now - began - wait
 			w.cfg.Network.NoteResumed()
 		}
 		w.cfg.Network.CancelCallsToSilentPeers()
-		rejects := w.reportLostQuorum() || w.cfg.SecondCluster()
+		w.askPeers(now)
+		w.searchLeaders(ctx, now)
+		isolated := w.reportLostQuorum()
+		w.setStale(w.checkMetadata(now, pause) && w.reachesAnySet())
+		rejects := isolated || w.stale.Load() || w.cfg.SecondCluster()
 		if rejects != w.rejectsClients.Load() {
 			w.rejectsClients.Store(rejects)
 			setUnavailable(rejects)
-			w.Notify()
+			w.notify()
 		}
+	}
+}
+
+func (w *Watcher) reachesAnySet() bool {
+	return slices.ContainsFunc(w.cfg.Meta.Table().Sets(), func(s *api.Set) bool { return w.cfg.Router.Reaches(s.ID) })
+}
+
+func (w *Watcher) setStale(stale bool) {
+	if stale == w.stale.Load() {
+		return
+	}
+	w.stale.Store(stale)
+	w.notify()
+	if stale && !w.RejectsClients() {
+		w.cfg.Logger.Warn("this node rejects clients, because it reaches neither the leader nor a majority of set 0, and may miss metadata changes")
 	}
 }
 
@@ -106,15 +155,15 @@ func (w *Watcher) untilNextCheck(realTime clock.Clock) time.Duration {
 }
 
 // reportLostQuorum tells each local replica if its leader is silent, or if too few of its peers respond to form a quorum. It reports
-// whether set 0 and all local sets have lost their quorum, so that this node can serve nothing.
+// whether set 0 and all local sets are out of reach even through other nodes, so that this node can serve nothing.
 func (w *Watcher) reportLostQuorum() (all bool) {
-	all = !w.cfg.Reaches(api.ControllerSet)
+	all = !w.cfg.Router.Reaches(api.ControllerSet)
 	for _, h := range w.cfg.Replicas.All() {
-		if t := w.cfg.Metadata.Table(); t.Version() > 0 && t.Set(h.ID) == nil { // the set is still being created
+		if t := w.cfg.Meta.Table(); t.Version() > 0 && t.Set(h.ID) == nil { // the set is still being created
 			continue
 		}
-		if w.cfg.Reaches(h.ID) {
-			all = false
+		all = all && !w.cfg.Router.Reaches(h.ID)
+		if w.cfg.Router.ReachesDirectly(h.ID) {
 			w.reportSilentPeers(h)
 			continue
 		}

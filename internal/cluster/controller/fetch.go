@@ -8,7 +8,7 @@ import (
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
-// fetchedState is the last fetched copy of the metadata, on a node that has no replica of set 0.
+// fetchedState is the last fetched copy of the metadata, on a node that has no current replica of set 0.
 type fetchedState struct {
 	lock  chan struct{} // holds one token while a goroutine fetches; guards state
 	state *meta.State
@@ -16,6 +16,17 @@ type fetchedState struct {
 
 func newFetchedState() fetchedState {
 	return fetchedState{lock: make(chan struct{}, 1), state: meta.New()}
+}
+
+// Poll is like Sync, but does not rely on the local replica of set 0, which may lag or have no contact with the leader.
+func (m *Meta) Poll(ctx context.Context) error {
+	if m.cfg.Replica() { // the table is usually current, so ask for the version first
+		reply, err := m.do(ctx, query{kind: querySync}.encode())
+		if err != nil || m.Table().Version() >= reply.Number {
+			return err
+		}
+	}
+	return m.fetch(ctx)
 }
 
 // fetch brings the metadata cache up to the leader's version. A node's very first table may come from a follower, so that the node

@@ -5,7 +5,6 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
-	"github.com/opencmq/cmq/internal/cluster/controller"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/route/search"
 )
@@ -81,41 +80,4 @@ func (m *Manager) maybeTransferLeadership(h *Replica) {
 	if preferred := m.preferredLeader(h); preferred != 0 && preferred != m.cfg.Self && h.Host.Status().Leading {
 		h.Host.Exec(func(set.Now) { h.Raft.TransferTo(preferred) })
 	}
-}
-
-// findLeaderTimeout limits the search for a set's leader. It is longer than an election.
-const findLeaderTimeout = 2 * time.Second
-
-// watchRemoteLeader polls for the leader of a set while the local replica is not one of its members, because such a replica gets no
-// Raft messages.
-func (m *Manager) watchRemoteLeader(h *Replica) {
-	for h.ctx.Err() == nil {
-		changed := h.Host.Changed()
-		if !h.Host.Status().Outside {
-			clock.Wait(h.ctx, m.cfg.Clock, time.Hour, changed)
-			continue
-		}
-		leader := m.findLeader(h.ID)
-		old := api.NodeID(h.remoteLeader.Swap(uint64(leader)))
-		if old != leader {
-			m.cfg.Events.RemoteLeaderChanged()
-		}
-		clock.Wait(h.ctx, m.cfg.Clock, controller.PollInterval, nil)
-	}
-}
-
-// findLeader returns the node that answers requests for the set, or 0 if none does.
-func (m *Manager) findLeader(id api.SetID) api.NodeID {
-	ctx, cancel := clock.WithTimeout(m.cfg.Context, m.cfg.Clock, findLeaderTimeout)
-	defer cancel()
-	var err error
-	if id == api.ControllerSet {
-		err = m.cfg.Meta.Sync(ctx)
-	} else { // every leader rejects this request immediately, and only a leader answers it
-		_, err = m.cfg.Router.Do(ctx, id, api.Request{Call: &api.DeadList{}})
-	}
-	if err != nil {
-		return 0
-	}
-	return m.cfg.Router.LastLeader(id)
 }

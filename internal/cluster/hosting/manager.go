@@ -40,8 +40,6 @@ type Events struct {
 	JobStarted func(id api.SetID, shard api.ShardID)
 	// LeadershipChanged reports that this node has gained or lost the leadership of a set.
 	LeadershipChanged func(id api.SetID, leads bool)
-	// RemoteLeaderChanged reports a new leader of a set whose local replica is not a member; see Replica.Leader.
-	RemoteLeaderChanged func()
 	// Failed reports an error after which a replica cannot continue.
 	Failed func(id api.SetID, err error)
 }

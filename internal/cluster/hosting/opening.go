@@ -112,7 +112,6 @@ func (m *Manager) hostReplicas(list []*pendingReplica, err error) error {
 	m.cfg.Replicas.add(open)
 	for _, h := range open {
 		m.cfg.Go(func() { m.watchLeaders(h) })
-		m.cfg.Go(func() { m.watchRemoteLeader(h) })
 		m.cfg.Go(func() { m.reconcileMembers(h) })
 		if h.Traces != nil {
 			m.cfg.Go(func() { m.fillTraces(h) })

@@ -37,9 +37,6 @@ type Replica struct {
 	cancel   context.CancelFunc
 	meta     *controller.Machine // only for set 0
 	work     sync.WaitGroup      // goroutines that do reads for the state machine
-
-	// remoteLeader is the set's leader while this replica is not a member of the set, or 0 if no leader responds; see watchRemoteLeader.
-	remoteLeader atomic.Uint64
 }
 
 // WrittenBytes returns the bytes that the replica has written to its files since the process started.

@@ -42,9 +42,10 @@ func CheckComplete(self api.NodeID, s *set.Status) error {
 	return nil
 }
 
-// CheckLeader returns an error unless the set has a leader that serves requests. s is the status of this replica.
-func (h *Replica) CheckLeader(s *set.Status) error {
-	switch leader := h.Leader(s); {
+// CheckLeader returns an error unless the set has a leader that serves requests. s is the status of this replica. remoteLeader
+// is the leader that answers this node's requests, which counts only if the replica is not a member and so gets no Raft messages.
+func (h *Replica) CheckLeader(s *set.Status, remoteLeader api.NodeID) error {
+	switch leader := leaderOf(s, remoteLeader); {
 	case leader == 0 && s.Outside:
 		return fmt.Errorf("no leader is known; this node has only an outdated replica, which does not vote")
 	case leader == 0:
@@ -55,10 +56,9 @@ func (h *Replica) CheckLeader(s *set.Status) error {
 	return nil
 }
 
-// Leader returns the set's leader as far as this node knows, or 0.
-func (h *Replica) Leader(s *set.Status) api.NodeID {
+func leaderOf(s *set.Status, remoteLeader api.NodeID) api.NodeID {
 	if s.Outside {
-		return api.NodeID(h.remoteLeader.Load())
+		return remoteLeader
 	}
 	return s.Leader
 }
@@ -70,15 +70,19 @@ func IsMoving(t *meta.Table, id api.SetID, node api.NodeID) bool {
 	return t.ReplicaRemoved(id, node) || t.Version() > 0 && s == nil || s != nil && slices.Contains(s.Wanted, node) && !slices.Contains(s.Replicas, node)
 }
 
-// State returns the state of a replica. If its loop does not respond, only the last published status is used.
-func (h *Replica) State(ctx context.Context, table *meta.Table) adminapi.Set {
+// State returns the state of a replica. If its loop does not respond, only the last published status is used. For remoteLeader, see
+// CheckLeader.
+func (h *Replica) State(ctx context.Context, table *meta.Table, remoteLeader api.NodeID) adminapi.Set {
 	s := h.Host.Status()
 	logBytes, archiveBytes := h.Store.Size()
 	out := adminapi.Set{
-		Set: h.ID, Moving: IsMoving(table, h.ID, h.node), Voters: h.replicas, Leader: h.Leader(&s), Leading: s.Leading, Fetching: s.Fetching,
+		Set: h.ID, Moving: IsMoving(table, h.ID, h.node), Voters: h.replicas, Leader: leaderOf(&s, remoteLeader), Leading: s.Leading, Fetching: s.Fetching,
 		Term: s.Term, First: s.First, Last: s.Last, Committed: s.Committed, Applied: s.Applied, Snapshot: s.SnapshotIndex,
 		LogBytes: logBytes, ArchiveBytes: archiveBytes, Full: int(s.Space), Replicas: []adminapi.Replica{},
 		Scrub: adminapi.Scrub{Passes: s.Scrub.Passes, Damaged: s.Scrub.Damaged}, WrongStates: s.WrongStates,
+	}
+	if out.Leader == 0 {
+		out.RemoteLeader = remoteLeader
 	}
 	for _, d := range h.Store.Damage() {
 		out.Damage = append(out.Damage, adminapi.Damage{File: d.File, Offset: d.Offset, Kind: d.Kind.String(), Why: d.Why})

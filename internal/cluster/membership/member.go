@@ -133,20 +133,3 @@ func (m *Member) MaintainConnections(ctx context.Context) {
 		clock.Wait(ctx, m.cfg.Clock, again, changed)
 	}
 }
-
-// PollMetadata polls for metadata changes while no local replica of set 0 delivers them.
-func (m *Member) PollMetadata(ctx context.Context) {
-	for ctx.Err() == nil {
-		if m.cfg.Replicas.HasLiveMetadataReplica() {
-			clock.Wait(ctx, m.cfg.Clock, clock.Align(m.cfg.Clock, controller.PollInterval), nil)
-			continue
-		}
-		call, cancel := clock.WithTimeout(ctx, m.cfg.Clock, controller.CallTimeout)
-		err := m.cfg.Meta.Sync(call)
-		cancel()
-		if err != nil {
-			m.cfg.Logger.Debug("this node could not refresh its copy of the cluster's metadata, and keeps using the old copy", "error", err)
-		}
-		clock.Wait(ctx, m.cfg.Clock, controller.PollInterval, nil)
-	}
-}

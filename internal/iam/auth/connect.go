@@ -51,7 +51,7 @@ func (v *Verifier) Recheck() (ended bool) {
 	defer v.mu.Unlock()
 	for id, cached := range v.cache {
 		if key, known := v.config.Keys.Key(id); !known || !sameKey(key, cached.key) {
-			v.dropLocked(id, api.ErrKeyDisabled)
+			v.dropLocked(id, v.unlessLoading(api.ErrKeyDisabled))
 		} else if v.expired(key) {
 			v.dropLocked(id, api.ErrKeyExpired)
 		} else if !v.permissionsCurrent(cached) {

@@ -35,11 +35,14 @@ type Users interface {
 }
 
 // unknownKeyError returns the error for a key id that was not found.
-func (v *Verifier) unknownKeyError() *api.Error {
+func (v *Verifier) unknownKeyError() *api.Error { return v.unlessLoading(api.ErrKeyUnknown) }
+
+// unlessLoading returns the refusal of a key, or sends the client to another node if this node does not have all current keys.
+func (v *Verifier) unlessLoading(refusal *api.Error) *api.Error {
 	if keys, ok := v.config.Keys.(Loading); ok && !keys.Loaded() {
 		return api.ErrTryAnotherNode
 	}
-	return api.ErrKeyUnknown
+	return refusal
 }
 
 // Config configures a Verifier.

@@ -26,16 +26,24 @@ type Store struct {
 	vault       *vault.Vault
 	clock       clock.Clock
 	permissions permissionCache
+	stale       func() bool // see UnlessStale; may be nil
 }
 
 // New returns a Store.
 func New(m Meta, v *vault.Vault, c clock.Clock) *Store { return &Store{meta: m, vault: v, clock: c} }
 
+// UnlessStale returns a Store that has no keys, like that of a starting node, while stale reports that the metadata may be outdated.
+func (k *Store) UnlessStale(stale func() bool) *Store {
+	return &Store{meta: k.meta, vault: k.vault, clock: k.clock, stale: stale}
+}
+
+func (k *Store) isStale() bool { return k.stale != nil && k.stale() }
+
 // Key implements auth.Keys.
 func (k *Store) Key(id string) (*api.AccessKey, bool) {
 	table := k.meta.Table()
 	stored := table.Key(id)
-	if stored == nil {
+	if stored == nil || k.isStale() {
 		return nil, false
 	}
 	key, ok := k.vault.Key(stored)
@@ -51,7 +59,7 @@ func (k *Store) Key(id string) (*api.AccessKey, bool) {
 // cluster secret cannot decrypt all keys.
 func (k *Store) Loaded() bool {
 	table := k.meta.Table()
-	return table.Version() > 0 && len(k.vault.MissingKeys(table)) == 0
+	return table.Version() > 0 && len(k.vault.MissingKeys(table)) == 0 && !k.isStale()
 }
 
 // EndedSessions implements console.Sessions.

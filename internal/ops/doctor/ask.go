@@ -33,14 +33,16 @@ func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	var others []otherNode
+	if all {
+		others = first.others(ctx)
+	}
 	nodes := []*nodeStatus{first}
 	reports := []Report{first.report()}
-	if all {
-		for _, o := range first.others(ctx) {
-			reports = append(reports, o.report)
-			if o.status != nil {
-				nodes = append(nodes, o.status)
-			}
+	for _, o := range others {
+		reports = append(reports, o.report)
+		if o.status != nil {
+			nodes = append(nodes, o.status)
 		}
 	}
 	reports[0].add(compare(nodes)...)
@@ -81,8 +83,9 @@ func Cluster(ctx context.Context, admin string) (*ClusterView, error) {
 	}
 	nodes := []*nodeStatus{first}
 	l := &ClusterView{AskedNode: first.describe(), Cluster: first.state.Cluster, Nodes: []NodeAnswer{{Node: first.state.Node, Ready: &first.ready, State: &first.state}}}
+	others := first.others(ctx)
 	sum := first.report()
-	for _, o := range first.others(ctx) {
+	for _, o := range others {
 		a := NodeAnswer{Node: o.id, Error: strings.Join(o.report.Unchecked, "; ")}
 		if o.status != nil {
 			a.Ready, a.State = &o.status.ready, &o.status.state
@@ -105,7 +108,7 @@ type otherNode struct {
 	status *nodeStatus // nil if the node did not answer
 }
 
-// others concurrently asks all other nodes that this node knows.
+// others concurrently asks all other nodes that this node knows. Their answers also complete the state of this node.
 func (a *nodeStatus) others(ctx context.Context) []otherNode {
 	list := make([]otherNode, 0, len(a.state.Nodes))
 	for _, o := range a.state.Nodes {
@@ -122,10 +125,22 @@ func (a *nodeStatus) others(ctx context.Context) []otherNode {
 				o.report.Unchecked = []string{err.Error()}
 				return
 			}
-			o.status, o.report = answer, answer.report()
+			o.status = answer
 		})
 	}
 	wg.Wait()
+	answered := []*nodeStatus{a}
+	for _, o := range list {
+		if o.status != nil {
+			answered = append(answered, o.status)
+		}
+	}
+	shareKnowledge(answered)
+	for i, o := range list {
+		if o.status != nil {
+			list[i].report = o.status.report()
+		}
+	}
 	return list
 }
 

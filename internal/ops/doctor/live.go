@@ -25,6 +25,8 @@ const (
 	maxReplicaSilence = 5 * time.Second
 	// maxNodeSilence is the longest time without an answer from another node. A healthy node answers ten times a second.
 	maxNodeSilence = 2 * time.Second
+	// maxPingAge is the longest time since the last answer of a node that counts as running.
+	maxPingAge = 500 * time.Millisecond
 	// maxLagEntries is how many entries a replica may lag under load.
 	maxLagEntries = 10_000
 	// fullSoon is how long before a disk is expected to be full the warning begins.
@@ -163,6 +165,9 @@ func judgeReady(node string, ready Health, s *adminapi.State) (list []Finding) {
 		case name == "contact":
 			list = append(list, Finding{Error, node, "/readyz: " + f, "The node cannot serve requests, and sends its clients to other nodes.",
 				"Check that a majority of the nodes are running and can reach each other at their peer addresses."})
+		case strings.HasSuffix(name, "-route"):
+			list = append(list, Finding{Error, node, "/readyz: " + f, "Requests for the queues and topics of this replica set fail at this node.",
+				"Repair the links between this node and the nodes that do not answer it."})
 		case name == "secrets":
 			list = append(list, Finding{Error, node, "/readyz: " + f,
 				"The node keeps its replicas, but serves no clients. No data is lost as long as you still have the missing secret.",
@@ -243,7 +248,10 @@ func judgeSet(subject string, s *adminapi.State, t *adminapi.Set, authFails bool
 	case outside:
 		add(Warning, fmt.Sprintf("this replica is no longer a member of the replica set, which now runs on node %s", idList(t.Voters)), "This node forwards the requests to the set's current members. Its own copy of the data is outdated and is no longer updated.",
 			"No action is needed on this node. The replica set has fewer replicas than it should, so back up the nodes that have them.")
-	case t.Leader == 0 && authFails:
+	case t.Leader == 0 && (authFails || linksExplainNoLeader(s, t)):
+	case t.Leader == 0 && t.RemoteLeader != 0:
+		add(Warning, fmt.Sprintf("the replica has no contact with its leader, node %d", t.RemoteLeader), "The replica set works, but has one replica fewer.",
+			fmt.Sprintf("Run this command again. If the warning stays, check the network between this node and node %d.", t.RemoteLeader))
 	case t.Leader == 0:
 		add(Error, "the replica set has no leader", "The queues and topics of this replica set are unavailable.",
 			fmt.Sprintf("Start the nodes that have its replicas (%s): more than half of them must be running and reach each other at their peer addresses. %s", idList(t.Voters), adviceLastCopies))
@@ -381,7 +389,9 @@ func isSilent(s *adminapi.State, id api.NodeID) bool {
 // judgeNodes reports the other nodes that do not answer, whether or not this node leads any set.
 func judgeNodes(node string, s *adminapi.State) (list []Finding) {
 	for _, o := range s.Nodes {
-		if isSilent(s, o.ID) {
+		if f, ok := judgeLink(node, s, &o); ok {
+			list = append(list, f)
+		} else if isSilent(s, o.ID) {
 			list = append(list, Finding{Error, node, fmt.Sprintf("node %d does not answer", o.ID),
 				"Replica sets with a replica on that node continue on the other nodes. If another node fails, they may lose their majority and stop.", adviceForLost(s, o.ID)})
 		}

@@ -113,6 +113,7 @@ type Replica struct {
 	snapshotter  snapshotter
 	seeding      seedingPeers
 	catchUp      catchUp
+	recency      recency
 	campaignAt   time.Duration
 	silentLeader api.NodeID    // the leader in the latest PeerSilent call
 	ignoredUntil time.Duration // until when that leader's messages are ignored
@@ -176,6 +177,10 @@ type Status struct {
 	SnapshotIndex    uint64
 	UnappliedEntries uint64
 	Members          Members
+
+	// CurrentAt is the latest time, by Now.Mono, at which the state is known to have included all committed entries; 0 if there is none.
+	// It is less than two heartbeats old unless the replica lags or has no contact with a leader.
+	CurrentAt time.Duration
 }
 
 // NewReplica restores the machine from the store's newest snapshot and starts Raft on the log. If acknowledged data is lost, the
@@ -287,6 +292,7 @@ func (r *Replica) Status(now Now) Status {
 		First: r.storage.log().FirstIndex(), Last: r.lastIndex(), Time: r.clock.at(now),
 		Fetching: r.download != nil, Repairing: r.repair != nil, Outside: r.outside(), CaughtUp: r.catchUp.done, Space: r.disks.known(r), Scrub: r.scrub.stats, WrongStates: r.digests.fenced,
 		SnapshotIndex: r.storage.snapshot.Index, UnappliedEntries: commit - r.applied, Members: r.membersNow(),
+		CurrentAt: r.currentAt(now),
 	}
 }
 
@@ -431,6 +437,7 @@ func (r *Replica) handle(now Now, rd raft.Ready) {
 func (r *Replica) send(now Now, m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgHeartbeat {
 		r.addSpaceHint(m)
+		m.Vote = new(r.committed()) // see recency
 		if term, err := r.storage.Term(m.GetCommit()); err == nil {
 			m.LogTerm = &term
 		}

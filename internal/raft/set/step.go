@@ -88,6 +88,9 @@ func (r *Replica) stepRaft(now Now, from api.NodeID, m *Message) {
 		r.repairMissingTail(from, rm.GetCommit())
 		return
 	}
+	if rm.GetType() == raftpb.MsgHeartbeat && rm.GetTerm() >= r.term {
+		r.recency.receiveHeartbeat(now, rm, r.applied)
+	}
 	if r.mayHaveForgotten(rm) {
 		return
 	}

@@ -51,6 +51,9 @@ type View struct {
 	Random     func(n int64) int64            // [0, n)
 	Exited     func(api.NodeID) bool          // reports whether a node's process is known to have ended
 	Validity   *expiry.Validity               // of requests to the set
+
+	// Relay returns a responsive node that has contact with the given silent node, or 0 if none is known. It may be nil.
+	Relay func(api.NodeID) api.NodeID
 }
 
 // responsive reports whether a node may be sent requests.
@@ -58,11 +61,19 @@ func (v *View) responsive(node api.NodeID) bool {
 	return node == v.Self || v.Quiet(node) < SuspectAfter
 }
 
-// Reaches reports whether a majority of the replicas is reachable, or no replicas are known.
+// relay returns the node that must relay requests to a node, or 0 if that node is responsive or no relay is known.
+func (v *View) relay(node api.NodeID) api.NodeID {
+	if v.Relay == nil || v.responsive(node) || mutant.On(mutant.RelaysOnlyByHint) {
+		return 0
+	}
+	return v.Relay(node)
+}
+
+// Reaches reports whether a majority of the replicas is reachable, directly or through relays, or no replicas are known.
 func (v *View) Reaches() bool {
 	reached := 0
 	for _, node := range v.Replicas {
-		if node == v.Self || v.Quiet(node) < UnreachableAfter {
+		if node == v.Self || v.Quiet(node) < UnreachableAfter || v.relay(node) != 0 {
 			reached++
 		}
 	}
@@ -125,6 +136,9 @@ func (s *Search) next(v *View, now time.Time) Step {
 	if node != v.Self {
 		s.setExpiry(v.Validity, expiry.InCluster, now)
 	}
+	if s.via == 0 {
+		s.via = v.relay(node)
+	}
 	return Step{Node: node, Via: s.via}
 }
 
@@ -157,7 +171,7 @@ func (s *Search) choose(v *View) api.NodeID {
 }
 
 func (s *Search) mayAsk(v *View, node api.NodeID) bool {
-	return !slices.Contains(s.asked, node) && v.responsive(node)
+	return !slices.Contains(s.asked, node) && (v.responsive(node) || v.relay(node) != 0)
 }
 
 // SearchTime returns the time from the start of the search until the last node was asked or, if no node has answered, until now. It
