@@ -129,6 +129,9 @@ func (c *client) view(id api.SetID) search.View {
 	if n := c.w.node(c.id); n != nil && n.serves() && n.replica(id) != nil {
 		v.Leader = n.replica(id).r.Leader()
 	}
+	if n := c.w.node(c.id); n != nil {
+		v.Relay = n.relayTo
+	}
 	return v
 }
 

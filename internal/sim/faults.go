@@ -45,6 +45,8 @@ func faultKinds() []fault {
 		{name: "away", lo: 8 * s, hi: 20 * s, inject: (*fault).away},
 		{name: "zone", lo: 5 * s, hi: 15 * s, inject: (*fault).zone},
 		{name: "oneway", lo: 1 * s, hi: 8 * s, inject: (*fault).oneWay},
+		{name: "onelink", lo: 9 * s, hi: 25 * s, inject: (*fault).oneLink}, // one injection ends before the next
+		{name: "mtu", lo: 12 * s, hi: 25 * s, inject: (*fault).wrongMTU},   // likewise
 		{name: "loss", lo: 1 * s, hi: 5 * s, inject: (*fault).loss},
 		{name: "duplicate", lo: 1 * s, hi: 5 * s, inject: (*fault).duplicate},
 		{name: "stall", lo: 1 * s, hi: 5 * s, inject: (*fault).stallConnections},

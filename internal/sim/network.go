@@ -34,6 +34,8 @@ type link struct {
 	cuts     int // number of active faults that cut the link
 	cutSince time.Duration
 	last     time.Duration // arrival time of the newest message
+
+	bulk *bulkConnection // nil unless the fault "mtu" affects the link
 }
 
 func newNetwork(w *world) *network {
@@ -73,6 +75,9 @@ func (n *network) silence(from, to api.NodeID) (longest time.Duration) {
 		if l.cuts > 0 {
 			longest = max(longest, n.w.now-l.cutSince)
 		}
+	}
+	if c := n.link(from, to).bulk; c.stalled() {
+		longest = max(longest, n.w.now-c.stalledAt)
 	}
 	return longest
 }
@@ -150,6 +155,10 @@ func (n *network) sendEnvelope(from *replica, e set.Envelope) {
 		return
 	}
 	id, source := from.set, from.node.id
+	if n.link(source, e.To).bulk.loses(&e.Message) {
+		n.w.stats.hit("messages lost by size")
+		return
+	}
 	n.send(source, e.To, true, func() {
 		to.exec(func() {
 			if to.serves() && to.dir.Identity().ID == cluster {
@@ -199,4 +208,14 @@ func describe(m *set.Message) string {
 		s += " rejected"
 	}
 	return s
+}
+
+// relayTo returns a node that has contact with both this node and the given one, or 0, as contact.Watcher learns from its peers.
+func (n *node) relayTo(to api.NodeID) api.NodeID {
+	for _, via := range n.site.nodes {
+		if via != n && via.id != to && via.running() && n.w.net.silence(n.id, via.id) == 0 && n.w.net.silence(via.id, to) == 0 {
+			return via.id
+		}
+	}
+	return 0
 }

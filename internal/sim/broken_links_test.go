@@ -1,0 +1,23 @@
+package sim
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/test/tier"
+)
+
+// Each fault runs alone, so that the checks that other faults would disturb apply too.
+func TestBrokenLinks(t *testing.T) {
+	for fault, hit := range map[string]string{"mtu": "connections blocked by a large packet", "onelink": "metadata polls"} {
+		wanted := tier.Size(1, 10)
+		for seed := uint64(1); wanted > 0; seed++ {
+			require.Less(t, seed, uint64(100), "too few runs with the fault %s have %s", fault, hit)
+			c := Config{Seed: seed, Steps: 6000, Faults: []string{fault}}
+			if newStream(seed, "fault "+fault).chance(50) && simulate(t, c).Hits[hit] > 0 {
+				wanted--
+			}
+		}
+	}
+}
