@@ -230,6 +230,16 @@ var table = []group{
 			defaults: []string{"CMQ_GAPS=10", "CMQ_GAPS_MOST_MS=1500"}, steps: faults("TestLeaderFailures", "TestOneLinkIsBroken"),
 		},
 		{
+			name:  "broken-links",
+			shows: "with a cut link, a wrong MTU, a ring or a bridge, healthy nodes stay ready and refuse a deleted key; prints the longest gap in sends",
+			needs: needs{
+				root: true, quiet: true, files: faultNeeds.files,
+				programs: slices.Concat(faultNeeds.programs, []program{{name: "nft", otherPath: "/usr/sbin/nft", debian: "nftables"}}),
+			},
+			limit:    30 * time.Minute,
+			defaults: []string{"CMQ_LINK_SECONDS=25"}, steps: faults("TestHalfBroken"),
+		},
+		{
 			name: "zones", shows: "no message is lost when each of three zones is cut off for 30 s, or a node is away until other nodes hold its replicas",
 			needs: faultNeeds, limit: 30 * time.Minute,
 			defaults: []string{"CMQ_ZONE_SECONDS=30"}, steps: faults("TestZoneIsCutOff"),
