@@ -13,13 +13,13 @@ import (
 	"github.com/opencmq/cmq/internal/site/link"
 )
 
-// delayWrites delays what is written to the open connections during the next millisecond.
+// delayWrites delays what is written to the open connections during the next 250 ms, which include a heartbeat.
 func (n *network) delayWrites(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, w := range n.wires {
 		w.held.Store(int64(d))
-		time.AfterFunc(time.Millisecond, func() { w.held.Store(0) })
+		time.AfterFunc(250*time.Millisecond, func() { w.held.Store(0) })
 	}
 }
 
