@@ -18,6 +18,9 @@ func (c condition) testsResourceTags() bool { return conditionKeys[c.key].name =
 // GainedByTags returns an action that the user would gain if the tags of a queue or topic changed, or 0 if there is none. For a topic, it
 // considers all its possible subscriptions too. It assumes the worst about conditions on other keys, because the user may send the next
 // request at another time and from another address.
+//
+// It also assumes that a concurrent request adds other tags, because a change can be made conditional only on the keys that it knows.
+// Otherwise two additions, each harmless alone, could together give the user a permission.
 func (r *Permissions) GainedByTags(on Resource, before, after []string) Action {
 	if on.Kind != Queue {
 		on.Kind = Topic | Subscription
@@ -26,18 +29,18 @@ func (r *Permissions) GainedByTags(on Resource, before, after []string) Action {
 	var allowed, denied actionSet // whatever the request: allowed before the change, and denied after it
 	for i := range r.statements {
 		s := &r.statements[i]
-		was, is := s.acceptsTags(before), s.acceptsTags(after)
+		was := s.acceptsTags(before)
 		sometimes, always := s.actionsCovered(on, r.user)
-		if s.deny && is {
+		if s.deny && s.keepsAccepting(after) {
 			denied |= always
 		}
 		if !s.deny && was {
 			allowed |= always
 		}
-		if s.deny && was && !is {
+		if s.deny && was && !s.acceptsTags(after) {
 			lifted |= sometimes
 		}
-		if !s.deny && is && !was {
+		if !s.deny && s.meetsNewCondition(before, after) {
 			granted |= sometimes
 		}
 	}
@@ -54,6 +57,18 @@ func (r *Permissions) GainedByTags(on Resource, before, after []string) Action {
 func (s *statement) acceptsTags(tags []string) bool {
 	in := &RequestContext{ResourceTags: tags}
 	return !slices.ContainsFunc(s.conditions, func(c condition) bool { return c.testsResourceTags() && !c.holds(in) })
+}
+
+// keepsAccepting is like acceptsTags, but is false if an additional tag could change the result.
+func (s *statement) keepsAccepting(tags []string) bool {
+	canFail := func(c condition) bool { return c.testsResourceTags() && (c.all || len(tags) == 0) }
+	return s.acceptsTags(tags) && !slices.ContainsFunc(s.conditions, canFail)
+}
+
+// meetsNewCondition reports whether one of the statement's conditions on resource tags holds after a change, but not before it.
+func (s *statement) meetsNewCondition(before, after []string) bool {
+	was, is := &RequestContext{ResourceTags: before}, &RequestContext{ResourceTags: after}
+	return slices.ContainsFunc(s.conditions, func(c condition) bool { return c.testsResourceTags() && !c.holds(was) && c.holds(is) })
 }
 
 // actionsCovered returns the actions on a queue or topic to which the statement applies if it accepts the tags. The actions in always

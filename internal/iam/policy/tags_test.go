@@ -37,6 +37,10 @@ func TestGainedByTags(t *testing.T) {
 		"removing an excluded tag":    {[]string{allow(tag("string_not_equal_if_exist", "env&prod"))}, Queue, "env&prod", "", "DeleteQueue"},
 		"allowed anyway":              {[]string{allowAll, allow(prod)}, Queue, "", "env&prod", ""},
 		"between two allowed tags":    {[]string{allow(prod), allow(tag("string_equal", "env&test"))}, Queue, "env&test", "env&prod", ""},
+
+		// A concurrent request could add the other tag.
+		"one of two allowed tags":   {[]string{allow(prod + "," + tag("string_like", "team&*"))}, Queue, "", "env&prod", "DeleteQueue"},
+		"one of two exempting tags": {[]string{deny(tag("string_not_equal", "a&1")), deny(tag("string_not_equal", "b&1"))}, Queue, "c&1", "c&1 a&1", "DeleteQueue"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, err := Parse(`{"version":"2.0","statement":[`+strings.Join(row.statements, ",")+`]}`, Options{})
