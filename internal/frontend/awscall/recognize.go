@@ -2,6 +2,7 @@ package awscall
 
 import (
 	"bytes"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/frontend/http1"
 )
@@ -9,16 +10,23 @@ import (
 // Accepts reports whether the request comes from a client of any AWS service. It also accepts requests that it will refuse, because an
 // AWS client takes CMQ's error responses, which have status 200, for success.
 //
-// A form with the parameter SecretId always belongs to CMQ's API, because a gateway may have added AWS's headers to it.
+// A form with the parameter SecretId always belongs to CMQ's API, because a gateway may have added AWS's headers to it. So does a
+// request with the signature of API 3.0.
 func (s *Server) Accepts(r *http1.Request) bool {
 	inQuery, inBody := senderOfForm(r.Query), senderOfForm(r.Body)
 	switch {
-	case inQuery == cmqClient:
+	case inQuery == cmqClient, bytes.HasPrefix(r.Headers.Get("authorization"), []byte("TC3-")):
 		return false
 	case inBody == cmqClient:
 		return !isForm(r) && hasAWSHeaders(r.Headers) // text in a message or a file is no parameter
 	}
-	return inQuery == awsClient || inBody == awsClient || hasAWSHeaders(r.Headers) || s.serviceOfFile(r.Path) != nil
+	return inQuery == awsClient || inBody == awsClient || hasAWSHeaders(r.Headers) || isPathOfQueue(r.Path) || s.serviceOfFile(r.Path) != nil
+}
+
+// isPathOfQueue reports whether path has the form /ACCOUNT/NAME of a queue's URL, with an account number of 12 digits.
+func isPathOfQueue(path string) bool {
+	account, _, found := strings.Cut(strings.TrimPrefix(path, "/"), "/")
+	return found && len(account) == 12 && strings.Trim(account, "0123456789") == ""
 }
 
 // sender is the kind of client that has written a form.
@@ -40,7 +48,9 @@ func senderOfForm(form []byte) (from sender) {
 		switch name, value, _ := bytes.Cut(pair, []byte("=")); string(name) {
 		case "SecretId":
 			return cmqClient
-		case "X-Amz-Algorithm", "AWSAccessKeyId", "TopicArn", "SubscriptionArn", "QueueUrl", "RoleArn": // the links of SNS have no version
+		case "X-Amz-Algorithm", "AWSAccessKeyId", "TopicArn", "SubscriptionArn": // the links of SNS have no version
+			from = awsClient
+		case "QueueUrl", "MessageBody", "ReceiptHandle", "RoleArn", "WebIdentityToken": // a script may omit the version
 			from = awsClient
 		case "Version":
 			if isAWSVersion(value) {

@@ -43,6 +43,10 @@ func TestAccepts(t *testing.T) {
 		{"", "", "Action=AssumeRoleWithWebIdentity&Version=2011-06-15", true},
 		{"", "", "Action=PutMetricData&Version=2010-08-01", true},
 		{"", "", "Action=SendMessage&QueueUrl=q&MessageBody=x", true},
+		{"", "Action=SendMessage&MessageBody=x", "", true},
+		{"", "", "Action=DeleteMessage&ReceiptHandle=x", true},
+		{"", "", "Action=AssumeRoleWithWebIdentity&WebIdentityToken=x", true},
+		{"Authorization: TC3-HMAC-SHA256 Credential=x\r\nX-Amz-Date: 20260101T000000Z\r\n", "", "{}", false},
 		{"Authorization: AWS id:signature\r\n", "", "", true},
 		{"Amz-Sdk-Invocation-Id: 1\r\n", "", "", true},
 		{"Smithy-Protocol: rpc-v2-cbor\r\n", "", "\xbf\xff", true},
@@ -59,6 +63,13 @@ func TestAccepts(t *testing.T) {
 		{"", "", "", false},
 	} {
 		require.Equal(t, c.want, awscall.New(awscall.Config{}, Service()).Accepts(&http1.Request{Headers: []byte(c.headers), Query: []byte(c.query), Body: []byte(c.body)}), "%+v", c)
+	}
+}
+
+func TestAcceptsTheURLOfAQueue(t *testing.T) {
+	for path, want := range map[string]bool{"/000000000001/q": true, "/v2/index.php": false, "/gateway-path/v2": false, "/": false} {
+		request := &http1.Request{Path: path, Query: []byte("Action=ReceiveMessage")}
+		require.Equal(t, want, awscall.New(awscall.Config{}, Service()).Accepts(request), path)
 	}
 }
 
