@@ -18,7 +18,7 @@ func (g *Guard) checkDestination(t *Target, queue string) error {
 	if queue == "" {
 		return nil
 	}
-	if denied := g.denied(t.caller, SendMessage, queue, ""); denied != nil {
+	if denied := g.deniedOnNamed(t.caller, SendMessage, queue, ""); denied != nil {
 		return denied
 	}
 	if g.unguarded.Shared(t.owner, false, queue) != nil {

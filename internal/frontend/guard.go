@@ -50,7 +50,7 @@ func (t *Target) isForeign() bool { return t.owner != t.caller.Principal.Account
 // is empty for actions that list the whole account.
 func (g *Guard) Authorize(caller *Caller, action Action, name, subscription string) (Target, *Denied) {
 	if name != "" {
-		if denied := g.denied(caller, action, name, subscription); denied != nil {
+		if denied := g.deniedOnNamed(caller, action, name, subscription); denied != nil {
 			return Target{}, denied
 		}
 	}
@@ -58,7 +58,7 @@ func (g *Guard) Authorize(caller *Caller, action Action, name, subscription stri
 	if action == CreateQueue || action == CreateTopic {
 		return t, nil // a conflict with a shared name is detected later, like any other name conflict
 	}
-	if shared := g.unguarded.Shared(t.owner, permissions[action].Kind()&policy.Queue == 0, name); shared != nil {
+	if shared := g.unguarded.Shared(t.owner, action.isOnTopic(), name); shared != nil {
 		if preset := policy.PresetNamed(shared.Preset); preset == nil || !preset.Allows(permissions[action]) {
 			return Target{}, &Denied{Principal: caller.Principal, Action: action, Kind: permissions[action].Kind(), Name: name, Sharing: shared}
 		}
@@ -100,37 +100,35 @@ func (g *Guard) isAllowed(caller *Caller, action Action, name, subscription stri
 	if caller.Principal.Root() || permissions[action] == 0 {
 		return true
 	}
-	on, in, known := g.policyInput(caller, action, name, subscription)
-	return known && caller.Principal.Permissions().Allows(permissions[action], on, in)
+	on, in := g.policyInput(caller, action, name, subscription)
+	return caller.Principal.Permissions().Allows(permissions[action], on, in)
 }
 
 // explicitlyDenied reports whether a statement of the caller's policies denies the action.
 func (g *Guard) explicitlyDenied(caller *Caller, action Action, name, subscription string) bool {
-	on, in, known := g.policyInput(caller, action, name, subscription)
-	return !known || caller.Principal.Permissions().Denies(permissions[action], on, in)
+	on, in := g.policyInput(caller, action, name, subscription)
+	return caller.Principal.Permissions().Denies(permissions[action], on, in)
 }
 
-// policyInput collects the properties of a request that the caller's policies depend on. If known is false, one of them could not be
-// looked up, and the request must be refused.
-func (g *Guard) policyInput(caller *Caller, action Action, name, subscription string) (on policy.Resource, in *policy.RequestContext, known bool) {
+// policyInput collects the properties of a request that the caller's policies depend on.
+func (g *Guard) policyInput(caller *Caller, action Action, name, subscription string) (on policy.Resource, in *policy.RequestContext) {
 	has := caller.Principal.Permissions()
-	known = true
 	if has.Conditional() {
 		in = caller.requestContext(g.clock.Now())
-		known = g.addTags(in, caller, action, name)
+		g.addTags(in, caller, action, name)
 	}
 	on = policy.Resource{Kind: permissions[action].Kind(), Name: name, Subscription: subscription}
 	if has.ByCreator() {
 		on.Creator = g.creator(caller, action, name)
 	}
-	return on, in, known
+	return on, in
 }
 
 // creator returns the user that created the resource. A resource that does not exist counts as the caller's, since the caller could
 // create it. The caller then gets "does not exist" instead of "denied".
 func (g *Guard) creator(caller *Caller, action Action, name string) string {
 	if action != CreateQueue && action != CreateTopic {
-		if user := g.unguarded.Creator(caller.Principal.Account(), permissions[action].Kind()&policy.Queue == 0, name); user != "" {
+		if user := g.unguarded.Creator(caller.Principal.Account(), action.isOnTopic(), name); user != "" {
 			return user
 		}
 	}
@@ -142,6 +140,19 @@ func (g *Guard) denied(caller *Caller, action Action, name, subscription string)
 	if g.isAllowed(caller, action, name, subscription) {
 		return nil
 	}
+	return refuse(caller, action, name, subscription)
+}
+
+// deniedOnNamed is like denied for a resource that the request names.
+func (g *Guard) deniedOnNamed(caller *Caller, action Action, name, subscription string) *Denied {
+	if !g.syncTags(caller, action, name) {
+		return refuse(caller, action, name, subscription)
+	}
+	return g.denied(caller, action, name, subscription)
+}
+
+// refuse records a refusal for the audit log and returns the error.
+func refuse(caller *Caller, action Action, name, subscription string) *Denied {
 	d := &Denied{Principal: caller.Principal, Action: action, Kind: permissions[action].Kind(), Name: name}
 	if subscription != "" {
 		d.Name += "/" + subscription

@@ -14,40 +14,50 @@ import (
 // Policies can depend on the tags of a queue or topic. A subscription has the tags of its topic. A resource that another account shares
 // has none, because its owner's tags are private.
 
-// addTags adds the tags of the request and of the named resource to in. It returns false if it cannot find out the resource's tags.
-func (g *Guard) addTags(in *policy.RequestContext, caller *Caller, action Action, name string) bool {
+// addTags adds the tags of the request and of the named resource to in. It reads this node's copy of the metadata; see syncTags.
+func (g *Guard) addTags(in *policy.RequestContext, caller *Caller, action Action, name string) {
 	creates := action == CreateQueue || action == CreateTopic
 	if caller.RequestTags != "" && (creates || action == SetQueueAttributes || action == SetTopicAttributes) {
 		in.RequestTags = policy.Tags(caller.RequestTags.Map())
 	}
-	if !caller.Principal.Permissions().ByTag() {
-		return true
+	if !g.dependsOnTags(caller, action, name) {
+		return
 	}
-	owner, isTopic := caller.Principal.Account(), permissions[action].Kind()&policy.Queue == 0
-	if g.unguarded.Shared(owner, isTopic, name) != nil {
-		return true
-	}
-	tags, exists := g.knownTags(owner, isTopic, name)
-	if !exists || permissions[action].Class() == policy.Manage { // another node may just have created or tagged the resource
-		ctx, cancel := clock.WithTimeout(context.Background(), g.clock, lookupTimeout)
-		defer cancel()
-		current, err := g.currentTags(ctx, owner, isTopic, name)
-		switch {
-		case err == nil:
-			tags = current
-		case errors.Is(err, api.ErrQueueNotExist), errors.Is(err, api.ErrTopicNotExist):
-			tags = ""
-			if creates {
-				tags = caller.RequestTags
-			}
-		case !exists:
-			return false
-		}
+	tags, exists := g.knownTags(caller.Principal.Account(), action.isOnTopic(), name)
+	if !exists && creates {
+		tags = caller.RequestTags
 	}
 	if tags != "" {
 		in.ResourceTags = policy.Tags(tags.Map())
 	}
-	return true
+}
+
+func (a Action) isOnTopic() bool { return permissions[a].Kind()&policy.Queue == 0 }
+
+// dependsOnTags reports whether the tags of the named resource can decide about the caller's permission.
+func (g *Guard) dependsOnTags(caller *Caller, action Action, name string) bool {
+	principal := caller.Principal
+	return !principal.Root() && principal.Permissions().ByTag() && permissions[action] != 0 &&
+		g.unguarded.Shared(principal.Account(), action.isOnTopic(), name) == nil
+}
+
+// syncTags brings the metadata up to date if the node does not know the resource, or if the action manages it: another node may just have
+// created or tagged it. It returns false if the resource is unknown and the metadata cannot be read.
+//
+// It is only for resources that the request names. A request can show or affect hundreds of others, and each call costs a round trip.
+func (g *Guard) syncTags(caller *Caller, action Action, name string) bool {
+	if !g.dependsOnTags(caller, action, name) {
+		return true
+	}
+	owner := caller.Principal.Account()
+	_, exists := g.knownTags(owner, action.isOnTopic(), name)
+	if exists && permissions[action].Class() != policy.Manage {
+		return true
+	}
+	ctx, cancel := clock.WithTimeout(context.Background(), g.clock, lookupTimeout)
+	defer cancel()
+	_, err := g.currentTags(ctx, owner, action.isOnTopic(), name)
+	return exists || err == nil || errors.Is(err, api.ErrQueueNotExist) || errors.Is(err, api.ErrTopicNotExist)
 }
 
 // knownTags returns the tags in this node's copy of the metadata.

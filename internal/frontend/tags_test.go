@@ -14,6 +14,7 @@ type taggedQueue struct {
 	unshared
 	known, current *api.Queue
 	failure        error
+	syncs          int
 	beforeChange   func() // runs once
 }
 
@@ -29,6 +30,10 @@ func queueWithTags(keys ...string) *api.Queue {
 func (u *taggedQueue) KnownQueue(string, string) *api.Queue { return u.known }
 
 func (u *taggedQueue) FindQueue(context.Context, string, string) (*api.Queue, error) {
+	u.syncs++
+	if u.failure == nil {
+		u.known = u.current
+	}
 	return u.current, u.failure
 }
 
@@ -63,6 +68,21 @@ func TestDenialByTagHoldsWhileTheMetadataLags(t *testing.T) {
 		_, denied := NewBackend(&row.backend).Authorize(newUserCaller(t, denyByTag), row.action, "q", "")
 		require.Equal(t, row.allowed, denied == nil, name)
 	}
+}
+
+func TestDestinationThatWasJustCreatedIsDeniedByTag(t *testing.T) {
+	b := NewBackend(&taggedQueue{current: queueWithTags("a")})
+	require.Error(t, b.checkDestination(&Target{caller: newUserCaller(t, denyByTag)}, "q"))
+}
+
+// A policy can name hundreds of queues, and a topic can have hundreds of subscriptions.
+func TestOnlyResourcesThatTheRequestNamesCauseASync(t *testing.T) {
+	u := &taggedQueue{failure: api.ErrQueueNotExist}
+	b, target := NewBackend(u), &Target{caller: newUserCaller(t, denyByTag)}
+	stored := api.NewTextMap(map[string]string{"Policy": `{"Id":"/123456789012/a /123456789012/b"}`})
+	require.Equal(t, stored, b.redactStored(target, stored))
+	require.NoError(t, b.checkIndirect(target, UnbindDeadLetterQueue, api.TraceLocation{Queue: "source"}, ""))
+	require.Zero(t, u.syncs)
 }
 
 func TestConcurrentTagChangesDoNotLiftADenial(t *testing.T) {
