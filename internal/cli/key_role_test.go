@@ -69,7 +69,7 @@ func TestOnlyKeysOfAdministratorsPreventRunningAsOperator(t *testing.T) {
 		check(up, "AKIDunknown", "x", exit.OK, notice)
 		check(throttling.URL, "AKIDunknown", "x", exit.OK, notice, "over quota")
 		check(down, "AKIDunknown", "x", exit.OK, notice, down+" cannot be reached")
-		for _, environ := range [][]string{{"CMQ_CONTEXT=mistyped", "HOME=" + t.TempDir()}, {"CMQ_SECRET_ID=AKIDunknown"}} {
+		for _, environ := range [][]string{{"CMQ_CONTEXT=mistyped", "HOME=" + t.TempDir()}, {"CMQ_SECRET_ID=AKIDunknown"}, {"CMQ_SECRET_KEY=x"}} {
 			out, errs := runIn(environ, exit.OK, "account list")
 			require.Contains(t, out, "other")
 			require.Regexp(t, "^cmq: "+notice+".*"+admin+".*\n$", errs, "exactly one line")
@@ -80,7 +80,7 @@ func TestOnlyKeysOfAdministratorsPreventRunningAsOperator(t *testing.T) {
 		for _, key := range []printedKey{lead, ordinary} {
 			id := key.SecretID
 			for _, damaged := range []string{
-				id[:len(id)-1], id[:11], id[4:], id + "0", id + "\r", " " + id, `"` + id + `"`, strings.ToLower(id), "AKDI" + id[4:],
+				id[:len(id)-1], id[:11], id[:8], id[4:], id + "0", id + "\r", " " + id, `"` + id + `"`, strings.ToLower(id), "AKDI" + id[4:],
 				id[:8] + "OO" + id[10:], id[:9] + id[11:], id + ":" + key.SecretKey,
 			} {
 				check(up, damaged, key.SecretKey, exit.Failure, "a mistyped form of key "+id)

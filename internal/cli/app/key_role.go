@@ -34,9 +34,9 @@ func (x *accountAccess) isAdministrator(o *Operator) (bool, error) {
 	target, failure := o.App.ResolveTarget()
 	if target.SecretID != "" {
 		failure = x.probe(o.App)
-	} else if _, _, err := o.App.SavedContext(o.App.Env("CMQ_CONTEXT")); err == nil { // no access key is configured
+	} else if _, _, err := o.App.SavedContext(o.App.Env("CMQ_CONTEXT")); err == nil && target.SecretKey == "" { // no access key is configured
 		return false, nil
-	} else if meant := o.App.similarContext(o.App.Env("CMQ_CONTEXT")); meant != "" {
+	} else if meant := o.App.similarContext(o.App.Env("CMQ_CONTEXT")); err != nil && meant != "" {
 		return false, exit.Usagef("%v\nthe command did not run, because CMQ_CONTEXT looks like a mistyped %q; to act as an operator, add --admin %s",
 			err, meant, o.Admin)
 	}
@@ -141,12 +141,18 @@ func lookUpKey(ctx context.Context, o *Operator, target connection.Target) (foun
 	return found, err
 }
 
-// minIDPart is the shortest part of a key id that identifies the key. Generated ids have 16 random hexadecimal digits after the prefix.
-const minIDPart = 6
+// The shortest parts of a key id that identify the key. Generated ids have 16 random hexadecimal digits after the prefix AKID.
+const (
+	minIDPart  = 6
+	minIDStart = len("AKID") + 3
+)
 
 // isDamagedID reports whether given is the id known with mistakes of typing or copying: other case, spaces or quotes around it, a
 // missing or additional part, or at most one wrong character in four.
 func isDamagedID(given, known string) bool {
+	if len(given) >= minIDStart && strings.HasPrefix(known, given) {
+		return true
+	}
 	normalize := func(id string) string {
 		return strings.TrimPrefix(strings.ToLower(strings.Trim(id, " \t\r\n\"'")), "akid")
 	}
