@@ -18,12 +18,15 @@ const (
 	MaxHeaders     = 16
 	MaxHeaderName  = 64      // bytes
 	MaxHeaderBytes = 4 << 10 // sum of all names and values of a message
+
+	// maxHeaderText limits the JSON text of the headers. An escape has six bytes, and the rest is for punctuation and white space.
+	maxHeaderText = 8 * MaxHeaderBytes
 )
 
 // ReadHeaders validates a client's JSON object and returns it in the stored form. The result does not share memory with text.
 func ReadHeaders(text []byte) ([]byte, *Error) {
 	var all map[string]string
-	if json.Unmarshal(text, &all) != nil || all == nil || len(all) > MaxHeaders {
+	if len(text) > maxHeaderText || json.Unmarshal(text, &all) != nil || all == nil || len(all) > MaxHeaders {
 		return nil, ErrHeaders
 	}
 	if len(all) == 0 {
@@ -79,6 +82,16 @@ func HeaderMap(headers []byte) (all map[string]string) {
 		return nil // not possible for headers from ReadHeaders
 	}
 	return all
+}
+
+// HeadersByLowerName is HeaderMap with the names in lower case, for many lookups. Valid names are ASCII, and differ in more than case.
+func HeadersByLowerName(headers []byte) map[string]string {
+	all := HeaderMap(headers)
+	lowered := make(map[string]string, len(all))
+	for name, value := range all {
+		lowered[strings.ToLower(name)] = value
+	}
+	return lowered
 }
 
 // HeaderOf finds a header by name, ignoring case.

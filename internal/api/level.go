@@ -127,6 +127,10 @@ const (
 	// FeatureStallDetection stands for echo frames between nodes, and pongs that report progress. Nothing is stored, so code compares this
 	// constant with the level that the peer supports.
 	FeatureStallDetection = Level4
+
+	// FeatureFilterBudget means that every leader refuses a publish that is too costly for the topic's filter policies, so that routers
+	// need not check it. A publish may go to the other site, so code must compare this constant with Sites.SharedLevel.
+	FeatureFilterBudget = Level4
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.

@@ -74,7 +74,7 @@ func (r *Result) isSearch() bool {
 	if l := r.peek; l != nil {
 		return l.request.Searches() && (l.request.ID == 0 || l.hasForeignMessages) || l.request.Remaining || l.timesInBodies()
 	}
-	return r.trace != nil || r.readRecall != nil
+	return r.trace != nil || r.readRecall != nil || r.groups != nil && r.groups.more != nil
 }
 
 // readerLimit returns how many goroutines may read results of this kind at the same time.
@@ -94,6 +94,8 @@ type Call struct {
 	until       int64         // cluster time until which a receive may wait; 0: not at all
 	op          int           // index among the operations of its entry
 	size        int           // approximate size in an entry, in bytes
+	steps       int           // estimated work of applying it, beside the work for its bytes; see cost
+	turn        int64         // its place in its callList
 	queued      int64         // cluster time when it was queued
 	ids         []api.MsgID   // the prepared messages that a Queries call asks about
 	deferrals   int           // how many entries have left this send out in favour of consumers
@@ -108,6 +110,7 @@ type Call struct {
 	skipIndex   bool // reading references has failed, so it no longer waits for them
 	awaitsReply bool // a status call that has passed the log or a linearizable read, and only needs its reply
 
+	rewindParts  *rewindParts            // set for a rewind
 	rewindStarts *rewindStarts           // set for a rewind
 	follow       *incoming.FeedBatch     // set for an api.Follow
 	replicate    *incoming.MirrorRequest // set for an api.Replicate

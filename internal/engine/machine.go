@@ -44,6 +44,9 @@ type Machine struct {
 
 	// sequences has the last sequence number of each FIFO topic in the pending entries and in the entry being built.
 	sequences map[api.ShardID]uint64
+	// policyChanges has, by topic, the number of the last of these entries that changes a subscription with a filter policy.
+	policyChanges map[api.ShardID]uint64
+	entrySteps    int // of the entry being built; see entryCost
 
 	// Waiting calls and housekeeping, on the leader.
 	alarms    alarms
@@ -76,7 +79,8 @@ func New(cfg Config) *Machine {
 	if cfg.FS != nil {
 		cfg.FS = store.Readable(cfg.FS, cfg.Logger)
 	}
-	m := &Machine{replicaState: replicaState{cfg: cfg, pushes: make(pushStatuses)}, builder: command.NewBuilder(), sequences: make(map[api.ShardID]uint64)}
+	m := &Machine{replicaState: replicaState{cfg: cfg, pushes: make(pushStatuses)}, builder: command.NewBuilder()}
+	m.sequences, m.policyChanges = make(map[api.ShardID]uint64), make(map[api.ShardID]uint64)
 	m.connectParts()
 	m.reset()
 	return m
@@ -277,10 +281,15 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 	m.number++
 	if len(m.pending) == 0 {
 		clear(m.sequences)
+		clear(m.policyChanges)
 	}
+	m.entrySteps = 0
 	m.builder.Reset(command.Header{Level: m.writeLevel(), Proposer: uint64(m.cfg.Node), Number: m.number})
 	calls := m.fill(limit)
 	if m.builder.Ops() == 0 {
+		if m.entrySteps > 0 && m.queue.bytes() > 0 { // refused calls have used up the entry, and no input may follow
+			m.alarms.set(m.now+1, func(int64) {})
+		}
 		return nil
 	}
 	m.pending = append(m.pending, proposal{number: m.number, term: m.term, calls: calls})
@@ -337,6 +346,15 @@ func (m *Machine) add(c *Call) (added, full bool) {
 	if m.dropIfAbandoned(c, s) {
 		return false, false
 	}
+	if publish, ok := c.req.Call.(*api.Publish); ok {
+		refusal, wait := m.admitPublish(c, publish)
+		if refusal != nil {
+			c.refuse(refusal)
+		}
+		if refusal != nil || wait {
+			return false, wait
+		}
+	}
 	call, refusal, later := m.toLogCommand(c, s)
 	if refusal != nil {
 		c.refuse(refusal)
@@ -367,6 +385,7 @@ func (m *Machine) add(c *Call) (added, full bool) {
 	}
 	c.op = m.builder.Ops()
 	m.builder.Add(command.Op{Shard: c.req.Shard, Call: call, By: c.req.By})
+	m.chargeAdded(c)
 	return true, false
 }
 

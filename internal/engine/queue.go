@@ -1,6 +1,11 @@
 package engine
 
-import "github.com/opencmq/cmq/internal/api"
+import (
+	"slices"
+	"sort"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // Limits on the calls that wait for an entry. A request beyond them is refused as busy before any work is done for it.
 const (
@@ -33,24 +38,98 @@ func (q *callQueue) add(c *Call, now int64) {
 
 func (q *callQueue) bytes() int { return q.priority.bytes + q.regular.bytes }
 
-// isFullFor reports whether the queue has no room for the call.
+// isFullFor reports whether the queue has no room for the call. The calls of one shard do not close the queue for other shards.
 func (q *callQueue) isFullFor(c *Call, now int64) bool {
 	if len(api.BodiesIn(c.req.Call)) == 0 {
 		return q.bytes() > maxQueued+spareQueued
 	}
-	return q.bytes() > maxQueued || q.regular.waited(now) > maxQueuedFor || q.priority.waited(now) > maxQueuedFor
+	full := q.bytes() > maxQueued || q.regular.waited(now) > maxQueuedFor || q.priority.waited(now) > maxQueuedFor
+	return full && (q.bytes()+c.size > maxQueued+spareQueued/2 || !q.regular.wouldOvertake(c))
 }
 
-// callList is a FIFO list of waiting calls.
+// callList is a list of waiting calls, in the order in which they get into entries. The calls of one shard keep their order.
+//
+// While the list has less work than one entry, it is a FIFO list. Beyond that, the shards share the log by fair queuing: a call's turn
+// is its cost, added to the turn of its shard's previous call or to the list's progress, whichever is later. So the call of a shard that
+// asks for little overtakes the backlog of other shards, and a costly call is overtaken only until the others have had as much.
 type callList struct {
-	calls []*Call
-	bytes int
+	calls      []*Call // Invariant: sorted by turn
+	bytes      int
+	cost       int // the sum of Call.cost
+	unmeasured int // the number of calls whose cost may be far above their estimate
+	taken      int // while an entry is filled, the number of calls that have been looked at; no call is inserted before them
+
+	progress int64                 // where the turn of the latest call that got into an entry began
+	lastTurn map[api.ShardID]int64 // of each shard's newest call; a missing shard has no turn after progress
 }
+
+const (
+	// fifoCost is the cost of a full entry.
+	fifoCost = 512 << 10
+	// maxCallsAhead is how many calls may be before a call that a full queue still accepts.
+	maxCallsAhead = 64
+)
 
 func (l *callList) add(c *Call, now int64) {
 	c.queued = now
-	l.calls = append(l.calls, c)
-	l.bytes += c.size
+	at := len(l.calls)
+	if l.isShared() {
+		c.turn, at = l.placeOf(c)
+		l.setLastTurn(c, c.turn)
+	} else {
+		if at > 0 {
+			l.progress = max(l.progress, l.calls[at-1].turn)
+		}
+		c.turn, l.lastTurn = l.progress, nil
+	}
+	l.calls = slices.Insert(l.calls, at, c)
+	l.count(c, 1)
+}
+
+func (l *callList) isShared() bool { return l.cost > fifoCost || l.unmeasured > 0 }
+
+// flowOf returns the key of the calls that must keep their order with c.
+func flowOf(c *Call) api.ShardID {
+	if c.replicate != nil { // a request has changes of many units
+		return 0
+	}
+	return c.req.Shard
+}
+
+// placeOf returns the turn and the index that a new call gets by fair queuing.
+func (l *callList) placeOf(c *Call) (turn int64, at int) {
+	turn = max(l.progress, l.lastTurn[flowOf(c)]) + int64(c.cost())
+	if l.taken > 0 {
+		turn = max(turn, l.calls[l.taken-1].turn)
+	}
+	return turn, sort.Search(len(l.calls), func(i int) bool { return l.calls[i].turn > turn })
+}
+
+// wouldOvertake reports whether a new call would get into one of the next entries, ahead of the backlog.
+func (l *callList) wouldOvertake(c *Call) bool {
+	turn, at := l.placeOf(c)
+	return l.isShared() && at < min(len(l.calls), maxCallsAhead) && turn-l.progress <= fifoCost
+}
+
+// charge delays the future calls of c's shard, because c has cost more than its estimate.
+func (l *callList) charge(c *Call, cost int) {
+	l.setLastTurn(c, max(l.lastTurn[flowOf(c)], c.turn)+int64(cost))
+}
+
+func (l *callList) setLastTurn(c *Call, turn int64) {
+	if l.lastTurn == nil {
+		l.lastTurn = make(map[api.ShardID]int64)
+	}
+	l.lastTurn[flowOf(c)] = turn
+}
+
+// count adds a call to the sums (sign 1), or removes it (sign -1).
+func (l *callList) count(c *Call, sign int) {
+	l.bytes += sign * c.size
+	l.cost += sign * c.cost()
+	if c.isUnmeasured() {
+		l.unmeasured += sign
+	}
 }
 
 // waited returns how many milliseconds the first call has waited.
@@ -72,15 +151,23 @@ func (l *callList) fitting(bytes int) int {
 	return len(l.calls)
 }
 
+// take returns the i-th call for the entry that is being filled. remove must follow.
+func (l *callList) take(i int) *Call {
+	l.taken = i + 1
+	return l.calls[i]
+}
+
 // remove removes the first n calls, except for those in stay, which remain at the head. It clears the freed slots for the garbage
 // collector. The remaining calls move to the front of the array only if they are not more than the removed ones; otherwise tens of
 // thousands of waiting calls would be copied for every entry.
 func (l *callList) remove(n int, stay []*Call) {
+	l.taken = 0
 	for _, c := range l.calls[:n] {
-		l.bytes -= c.size
+		l.count(c, -1)
+		l.progress = max(l.progress, c.turn-int64(c.cost()))
 	}
 	for _, c := range stay {
-		l.bytes += c.size
+		l.count(c, 1)
 	}
 	n -= len(stay)
 	copy(l.calls[n:], stay)

@@ -16,6 +16,7 @@ type Stats struct {
 	Sent, Received, Deleted, Released, Empty, Busy atomic.Uint64
 
 	Published   atomic.Uint64 // messages published to topics, each once
+	Steps       atomic.Uint64 // work of requests on the loop, beside the work for their bytes; see cost.go
 	Repeated    atomic.Uint64 // messages that were already stored: a producer session resent them, or they were duplicates
 	Full        atomic.Uint64 // requests refused because a disk is full
 	Repaired    atomic.Uint64 // messages that could not be read here and came from another replica
@@ -82,6 +83,8 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.completeReplicate(c, c.replicate)
 	case *api.MirrorControl:
 		m.answerMirror(c, call, r.Err)
+	case *api.Rewind:
+		m.completeRewind(c, r.Err)
 	case *api.SetShard:
 		m.completeSetShard(c, r)
 	case *api.Job:

@@ -9,7 +9,17 @@ import (
 	"github.com/opencmq/cmq/internal/store/msgindex"
 )
 
-// rewindStarts caches, by lane, the start positions of a rewind that had to be read from disk. A shard may have a million lanes.
+// lanesPerRewind is how many lanes one operation rewinds. A shard may have millions, and then takes many entries.
+const lanesPerRewind = 4096
+
+// rewindParts is the progress of a rewind through the lanes of its shard.
+type rewindParts struct {
+	from int64 // cluster time
+	lane int64 // the first lane of the current part
+	next int64 // the first lane of the next part; 0: there is none
+}
+
+// rewindStarts caches, by lane, the start positions of a rewind that had to be read from disk. A part has thousands of lanes.
 // Without this cache the rewind would have to alternate between reading some lanes and rescanning all of them. That would take too
 // long, and lanes still unread at the end would be rewound completely.
 type rewindStarts struct {
@@ -37,22 +47,14 @@ func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back api.Call, refusa
 		}
 		folds = f.count
 	}
-	l, shown := m.refs.lookup(), m.displayClockOf(s.id)
-	asked := to.UnixMilli()
-	from := shown.Since(asked)
-	// The start of the window is rounded to whole seconds, as in the API.
-	oldest := (shown.At(m.timeOf(s.id))/1000 - int64(a.Rewind.Seconds())) * 1000
-	latest := m.minMsgTime(s.id, &l)
-	switch {
-	case asked < oldest:
-		return nil, api.ErrRewindTime, false
-	case len(l.misses) > 0 && m.mayWaitForRefs(c):
-		m.await(c, s, l)
-		return nil, nil, true
-	case from > latest:
-		return nil, api.ErrRewindTime, false
+	if c.rewindParts == nil || c.rewindParts.lane == 0 {
+		from, refusal, later := m.checkRewindTime(c, to, a.Rewind, s)
+		if refusal != nil || later {
+			return nil, refusal, later
+		}
+		c.rewindParts = &rewindParts{from: from}
 	}
-	positions, unread := m.rewindPositions(c, from, folds)
+	positions, unread := m.rewindPositions(c, folds)
 	if len(unread.misses) > 0 {
 		m.await(c, s, unread)
 		return nil, nil, true
@@ -60,15 +62,58 @@ func (m *Machine) rewind(c *Call, to time.Time, s *shard) (back api.Call, refusa
 	return &command.Rewind{To: positions}, nil, false
 }
 
-// rewindPositions returns, for each lane, the first position whose message was sent at from or later. The list is incomplete if
-// unread has misses.
-func (m *Machine) rewindPositions(c *Call, from int64, folds int) (to []command.LaneSeq, unread lookup) {
+// checkRewindTime returns the cluster time from which messages are rewound.
+func (m *Machine) checkRewindTime(c *Call, to time.Time, window time.Duration, s *shard) (from int64, refusal *api.Error, later bool) {
+	l, shown := m.refs.lookup(), m.displayClockOf(s.id)
+	asked := to.UnixMilli()
+	from = shown.Since(asked)
+	// The start of the window is rounded to whole seconds, as in the API.
+	oldest := (shown.At(m.timeOf(s.id))/1000 - int64(window.Seconds())) * 1000
+	latest := m.minMsgTime(s.id, &l)
+	switch {
+	case asked < oldest:
+		return 0, api.ErrRewindTime, false
+	case len(l.misses) > 0 && m.mayWaitForRefs(c):
+		m.await(c, s, l)
+		return 0, nil, true
+	case from > latest:
+		return 0, api.ErrRewindTime, false
+	}
+	return from, nil, false
+}
+
+// completeRewind answers a rewind whose operation has been applied, or queues its next part.
+func (m *Machine) completeRewind(c *Call, refusal *api.Error) {
+	switch parts := c.rewindParts; {
+	case refusal != nil || parts.next == 0:
+		c.finish(&Result{Reply: api.Reply{Err: refusal}}, nil)
+	case !m.leading:
+		c.finish(nil, api.ErrUnknownOutcome)
+	default:
+		parts.lane, c.rewindStarts, c.tries = parts.next, nil, 0
+		c.req.Expires = time.Time{} // it has taken effect, so it must not end as a call that was never executed
+		m.enqueue(c)
+	}
+}
+
+// rewindPositions returns, for each lane of the current part, the first position whose message was sent at the rewind's time or later. The
+// list is incomplete if unread has misses.
+func (m *Machine) rewindPositions(c *Call, folds int) (to []command.LaneSeq, unread lookup) {
+	parts, from, visited := c.rewindParts, c.rewindParts.from, 0
 	if c.rewindStarts == nil || c.rewindStarts.from != from || c.rewindStarts.folds != folds {
 		c.rewindStarts = &rewindStarts{from, folds, make(map[int64]uint64)}
 	}
 	known := c.rewindStarts.at
 	unread = m.refs.lookup()
-	m.b.LanesFrom(c.req.Shard, 0, func(i broker.LaneInfo) bool {
+	parts.next = 0
+	status, _ := m.b.Status(c.req.Shard, m.now)
+	limit := max(lanesPerRewind, int(status.Inactive)) // each operation may sort all messages in flight
+	m.b.LanesFrom(c.req.Shard, parts.lane, func(i broker.LaneInfo) bool {
+		if visited >= limit {
+			parts.next = i.Lane
+			return false
+		}
+		visited++
 		if i.Passed == 0 {
 			return true // no message of this lane was ever received, so there is nothing to rewind
 		}
@@ -95,5 +140,6 @@ func (m *Machine) rewindPositions(c *Call, from int64, folds int) (to []command.
 		}
 		return true
 	})
+	m.chargeMeasured(c, visited*stepsPerLane)
 	return to, unread
 }

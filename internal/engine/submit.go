@@ -22,7 +22,7 @@ func (m *Machine) Submit(now int64, req api.Request, done func(*Result, error)) 
 
 // submit is Submit with a Call that the caller has allocated.
 func (m *Machine) submit(now int64, c *Call, req api.Request, done resultHandler) {
-	c.req, c.done, c.size = req, done, sizeOf(req)
+	c.req, c.done, c.size, c.steps = req, done, sizeOf(req), m.estimateSteps(req)
 	if c != m.throttle.admitting {
 		m.submitted += uint64(api.RequestsIn(req.Call))
 	}

@@ -15,8 +15,8 @@ import "github.com/opencmq/cmq/internal/api"
 //
 // Neither list starves. Each entry takes the first priority call. It also takes the first regular call, unless that is a send with
 // fewer than maxDeferrals deferrals; the sends behind it have no more deferrals than it has. So a call with n calls before it in its
-// list gets into one of the next n+1+maxDeferrals entries. This also bounds what a backlog costs producers: a slow consumer does not
-// set their rate.
+// list gets into one of the next n+1+maxDeferrals entries, unless calls of other shards overtake it (see callList). This also bounds what
+// a backlog costs producers: a slow consumer does not set their rate.
 const (
 	// A shard's sends start to take turns when its consumers receive and delete at least turnThreshold messages in one entry. That
 	// number must also be at least 1/consumerShare of the shard's messages being sent, and of its locked messages.
@@ -51,11 +51,11 @@ type turn struct {
 	deferring bool // a send was deferred in this entry, so all later sends are too, which keeps their order
 }
 
-// fill adds calls to the entry until it has about limit bytes, and returns the calls added.
+// fill adds calls to the entry until its cost is about limit, and returns the calls added.
 func (m *Machine) fill(limit int) []*Call {
 	q := &m.queue
 	calls := make([]*Call, 0, q.priority.fitting(limit)+q.regular.fitting(limit))
-	calls = m.fillPriority(calls, max(limit/2, limit-q.regular.bytes))
+	calls = m.fillPriority(calls, max(limit/2, limit-q.regular.cost))
 	m.turns.update(m.number, calls)
 	return m.fillRegular(calls, limit)
 }
@@ -64,8 +64,8 @@ func (m *Machine) fill(limit int) []*Call {
 func (m *Machine) fillPriority(calls []*Call, limit int) []*Call {
 	l, n := &m.queue.priority, 0
 	for ; n < len(l.calls); n++ { // the list may grow meanwhile
-		c := l.calls[n]
-		if n > 0 && m.builder.Size()+c.size > limit {
+		c := l.take(n)
+		if n > 0 && m.entryCost()+c.cost() > limit {
 			break
 		}
 		added, full := m.add(c)
@@ -85,15 +85,18 @@ func (m *Machine) fillRegular(calls []*Call, limit int) []*Call {
 	l, n, held := &m.queue.regular, 0, m.turns.deferred
 	m.turns.deferredBytes = 0
 	for ; n < len(l.calls); n++ { // the list may grow meanwhile
-		c := l.calls[n]
+		c := l.take(n)
 		t := m.turns.of[c.req.Shard]
 		if t.defers(c) {
 			c.deferrals++
 			held, m.turns.deferredBytes = append(held, c), m.turns.deferredBytes+c.size
 			continue
 		}
-		if len(held) > 0 && !t.mayPass(c) || n > len(held) && m.builder.Size()+c.size > limit {
+		if len(held) > 0 && !t.mayPass(c) || n > len(held) && m.entryCost()+c.cost() > limit {
 			break
+		}
+		if n > len(held) && c.isUnmeasured() && c.turn-l.calls[0].turn > int64(limit) {
+			break // its shard's earlier calls were costly, so the calls in this entry shall not wait for it
 		}
 		added, full := m.add(c)
 		if full {

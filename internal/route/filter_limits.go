@@ -1,15 +1,18 @@
 package route
 
 import (
-	"fmt"
-
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
-// checkFilterLimits refuses a publish if a body policy of the topic cannot be applied to one of its messages. The topic's set would
-// treat that as a mismatch, and the subscription would miss the message without an error.
+// checkFilterLimits refuses a publish if the topic's body policies cannot be applied to its messages within the limits. Leaders do that
+// themselves, but those of releases before api.FeatureFilterBudget do not. They would treat a body that exceeds a limit as a mismatch.
 func checkFilterLimits(table Table, t *api.Topic, publish *api.Publish) error {
+	if table.SharedLevel() >= api.FeatureFilterBudget {
+		return nil
+	}
+	budget := filterpolicy.NewBudget()
+	var messages []*filterpolicy.Message
 	for i, body := range publish.Bodies {
 		if len(body) > t.MaxMsgSize || !filterpolicy.MayExceedLimits(body) { // unpublishable refuses a body that is too long
 			continue
@@ -18,18 +21,24 @@ func checkFilterLimits(table Table, t *api.Topic, publish *api.Publish) error {
 		if i < len(publish.Headers) {
 			headers = publish.Headers[i]
 		}
-		message := filterpolicy.NewMessage(headers, body)
-		for _, s := range table.Subscriptions(t.ID) {
-			if !s.Policy.OnBody || s.SNS.Confirmation.State != api.Confirmed {
-				continue
-			}
-			policy, invalid := filterpolicy.Parse(s.Policy)
-			if invalid != nil {
-				continue
-			}
-			if err := policy.CheckLimits(message); err != nil {
-				return api.ErrUnsupported(fmt.Sprintf("a filter policy of the topic cannot be applied to the body of message %d: %v", i+1, err))
-			}
+		messages = append(messages, filterpolicy.NewMessage(headers, body, budget))
+	}
+	if len(messages) == 0 {
+		return nil
+	}
+	for _, s := range table.Subscriptions(t.ID) {
+		if !s.Policy.OnBody || s.SNS.Confirmation.State != api.Confirmed {
+			continue
+		}
+		policy, invalid := filterpolicy.Parse(s.Policy)
+		if invalid != nil {
+			continue
+		}
+		for _, message := range messages {
+			policy.Match(message)
+		}
+		if refusal := budget.Err(); refusal != nil {
+			return refusal
 		}
 	}
 	return nil

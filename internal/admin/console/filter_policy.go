@@ -24,7 +24,7 @@ func (v *pageRequest) filterPolicyFields(p api.FilterPolicy) []*field {
 
 // filterPolicy parses the policy in the fields of filterPolicyFields.
 func (f *form) filterPolicy() (*filterpolicy.Policy, error) {
-	policy, refusal := filterpolicy.Parse(api.FilterPolicy{Text: f.value("filterPolicy"), OnBody: f.value("filterPolicyScope") == "body"})
+	policy, refusal := filterpolicy.ParseNew(api.FilterPolicy{Text: f.value("filterPolicy"), OnBody: f.value("filterPolicyScope") == "body"})
 	return policy, errorOf(refusal)
 }
 

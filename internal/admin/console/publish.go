@@ -43,7 +43,7 @@ func (v *pageRequest) publish(t *topicHead) error {
 	headers = api.WithKeys(headers, keys)
 	body, err := v.body()
 	if v.formValue("do") == "preview" { // a preview does not need a valid body
-		return v.preview(t, &publication, &topic.Message{Headers: api.HeaderMap(headers), Content: filterpolicy.NewMessage(headers, body)})
+		return v.preview(t, &publication, headers, body)
 	}
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (v *pageRequest) publish(t *topicHead) error {
 }
 
 // preview shows which subscriptions match the message, using the same filter code as the replicas.
-func (v *pageRequest) preview(t *topicHead, p *api.Publication, m *topic.Message) error {
+func (v *pageRequest) preview(t *topicHead, p *api.Publication, headers, body []byte) error {
 	if t.ByKeys() && p.RoutingKey == "" {
 		return api.ErrRoutingKey
 	}
@@ -68,6 +68,8 @@ func (v *pageRequest) preview(t *topicHead, p *api.Publication, m *topic.Message
 	if err != nil {
 		return err
 	}
+	budget := filterpolicy.NewBudget()
+	m := &topic.Message{Headers: api.HeadersByLowerName(headers), Content: filterpolicy.NewMessage(headers, body, budget)}
 	data := &publishPage{Previewed: true}
 	for _, s := range list {
 		if topic.NewFilter(s.Subscriber(t.Topic)).Accepts(p, m) {
@@ -75,6 +77,9 @@ func (v *pageRequest) preview(t *topicHead, p *api.Publication, m *topic.Message
 		} else {
 			data.Miss = append(data.Miss, s)
 		}
+	}
+	if refusal := budget.Err(); refusal != nil {
+		return refusal
 	}
 	return v.showPublish(t, data)
 }

@@ -184,7 +184,7 @@ func (m *Meta) command(ctx context.Context, c meta.Command) (*api.Reply, error) 
 	if m.Table().SharedLevel() < levelOfSettings(c) { // a replica that runs an older release could not decode the command
 		return nil, api.ErrUpgradePending
 	}
-	if err := meta.CheckFilterPolicySize(c); err != nil {
+	if err := meta.CheckFilterPolicyCost(c); err != nil {
 		return nil, err
 	}
 	if m.cfg.Other != nil && m.Table().SharesRevocations() && meta.Revokes(c) {

@@ -50,6 +50,8 @@ type Broker struct {
 	writers uint64          // number of snapshots begun
 	sizes   []uint32        // scratch buffer
 	shares  []share         // scratch buffer
+
+	candidates []subscription // scratch buffer
 }
 
 // New returns the empty state of a set.

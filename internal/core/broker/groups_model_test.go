@@ -276,8 +276,9 @@ func (m *groupModel) deliverable(x *groupMessage, own []*groupMessage) bool {
 
 // isShared reports whether a message without a group id is in a shared lane.
 func (m *groupModel) isShared(x *groupMessage) bool {
-	_, _, list := m.a.Groups(groupShard, m.now, &api.ListGroups{Max: 4, GroupID: new("")})
-	return slices.ContainsFunc(list, func(g GroupInfo) bool { return g.FirstAt.Lane == x.at.Lane && g.Shared })
+	scan := &GroupScan{Ask: api.ListGroups{Max: 4, GroupID: new("")}}
+	m.a.ScanGroups(groupShard, m.now, scan, 1)
+	return slices.ContainsFunc(scan.Groups(), func(g GroupInfo) bool { return g.FirstAt.Lane == x.at.Lane && g.Shared })
 }
 
 func (m *groupModel) anyDeliverable() bool {

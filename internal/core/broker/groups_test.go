@@ -237,7 +237,10 @@ func TestGroupsSayWhyTheyAreBlocked(t *testing.T) {
 	r.do(&api.Send{Bodies: bodies(2), Headers: [][]byte{delayed, delayed}, Delay: time.Second})
 	r.send("ready", numbered("r", 9)...)
 	describe := func(ask api.ListGroups) (lines []string) {
-		total, blocked, list := r.b.Groups(groupShard, r.now, &ask)
+		scan := &GroupScan{Ask: ask}
+		for !r.b.ScanGroups(groupShard, r.now, scan, 1) { // the smallest parts
+		}
+		total, blocked, list := scan.Total, scan.Blocked, scan.Groups()
 		for _, g := range list {
 			lines = append(lines, fmt.Sprintf("%d %s %d %s", g.Messages, g.Blocked, max(g.BlockedEnd-r.now, 0), r.names[g.FirstAt]))
 		}

@@ -9,6 +9,7 @@ import (
 func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Result, out *Output) bool {
 	switch c := op.Call.(type) {
 	case *api.OpenShard: // execute has already opened the shard
+		s.parsePolicy()
 	case *api.Send:
 		b.send(s, op, c, r, out)
 	case *api.Receive:
@@ -36,6 +37,7 @@ func (b *Broker) change(s *shard, batch *command.Batch, op *command.Op, r *Resul
 		if c.Version > s.version {
 			s.version = c.Version
 			s.adjust(c)
+			s.parsePolicy()
 		}
 	case *api.Transfer:
 		b.transfer(s, op, c, r, out)

@@ -45,12 +45,29 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 
 // match sets b.shares to the messages that each subscription receives. duplicate is nil, or marks the messages to leave out.
 //
-// All messages of a publish have the same tags and routing key. They are matched together, unless a filter reads anything else or
-// there are duplicates.
+// This is the only place where the state depends on a stored body. Every replica, copy and mirror has the same body in its batch. A
+// replica never applies a damaged entry, unless it is the only replica of its set; see topic.Message.BodyDamaged.
 func (b *Broker) match(op *command.Op, c *api.Publish, duplicate []bool) *api.Error {
-	t, inputs := b.topics[op.Shard], topic.Inputs(0)
-	for _, s := range t {
+	return b.applyFilters(op, c, duplicate, new(filterpolicy.Budget), func(i int) ([]byte, bool) {
+		stored, err := b.batch.Message(op.First + uint16(i))
+		_, body := command.DecodeProperties(stored.Origin, stored.Body)
+		return body, err != nil
+	})
+}
+
+// bodySource returns the body of the i-th message of a publish.
+type bodySource func(i int) (body []byte, damaged bool)
+
+// applyFilters does the work of match. All messages of a publish have the same tags and routing key. They are matched together, unless a
+// filter reads anything else or there are duplicates.
+func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, budget *filterpolicy.Budget, bodies bodySource) *api.Error {
+	inputs := topic.Inputs(0)
+	b.candidates = b.candidates[:0]
+	for _, s := range b.topics[op.Shard] {
 		inputs |= s.shard.sub.filter.Inputs()
+		if s.shard.sub.filter.AcceptsPublication(&c.Publication) || mutant.On(mutant.FilterAfterStore) {
+			b.candidates = append(b.candidates, s)
+		}
 	}
 	if len(c.Headers) == 0 {
 		inputs &^= topic.Headers
@@ -64,9 +81,9 @@ func (b *Broker) match(op *command.Op, c *api.Publish, duplicate []bool) *api.Er
 		if duplicate != nil && duplicate[i] {
 			continue
 		}
-		message, before := b.messageForFilters(op, c, i, inputs), len(b.shares)
-		for _, s := range t {
-			if s.shard.sub.filter.Accepts(&c.Publication, &message) || mutant.On(mutant.FilterAfterStore) {
+		message, before := messageForFilters(c, i, inputs, budget, bodies), len(b.shares)
+		for _, s := range b.candidates {
+			if s.shard.sub.filter.AcceptsContent(&message) || mutant.On(mutant.FilterAfterStore) {
 				b.shares = append(b.shares, share{s, op.First + uint16(i), n})
 			}
 		}
@@ -77,11 +94,8 @@ func (b *Broker) match(op *command.Op, c *api.Publish, duplicate []bool) *api.Er
 	return nil
 }
 
-// messageForFilters returns the parts of the operation's i-th message that the topic's filters read.
-//
-// This is the only place where the state depends on a stored body. Every replica, copy and mirror has the same body in its batch. A
-// replica never applies a damaged entry, unless it is the only replica of its set; see topic.Message.BodyDamaged.
-func (b *Broker) messageForFilters(op *command.Op, c *api.Publish, i int, inputs topic.Inputs) (m topic.Message) {
+// messageForFilters returns the parts of the i-th message that the topic's filters read.
+func messageForFilters(c *api.Publish, i int, inputs topic.Inputs, budget *filterpolicy.Budget, bodies bodySource) (m topic.Message) {
 	if inputs&(topic.Attributes|topic.Body) != 0 && mutant.On(mutant.PolicyOfFirstMessage) {
 		i = 0
 	}
@@ -90,18 +104,39 @@ func (b *Broker) messageForFilters(op *command.Op, c *api.Publish, i int, inputs
 		headers = c.Headers[i]
 	}
 	if inputs&topic.Headers != 0 {
-		m.Headers = api.HeaderMap(headers)
+		m.Headers = api.HeadersByLowerName(headers)
 	}
 	if inputs&topic.Body != 0 {
-		stored, err := b.batch.Message(op.First + uint16(i))
-		_, body = command.DecodeProperties(stored.Origin, stored.Body)
-		m.BodyDamaged = err != nil
+		body, m.BodyDamaged = bodies(i)
 	}
 	if inputs&(topic.Attributes|topic.Body) != 0 {
-		m.Content = filterpolicy.NewMessage(headers, body)
+		m.Content = filterpolicy.NewMessage(headers, body, budget)
 	}
 	return m
 }
+
+// StepsPerShare is the work of giving a run of messages to one subscription, in the steps of filterpolicy.Budget.
+const StepsPerShare = 150
+
+// MeasurePublish applies the topic's filters as the publish would, but changes nothing. It returns the steps that applying the publish
+// takes. If the filter policies exceed their limits, it stops early, and also returns the refusal.
+func (b *Broker) MeasurePublish(id api.ShardID, c *api.Publish) (steps int, refusal *api.Error) {
+	budget, n, all := filterpolicy.NewBudget(), len(c.Bodies), *c
+	all.AllowUnmatched = true // a message without a match may be a duplicate, at which Apply does not stop
+	b.applyFilters(&command.Op{Shard: id, N: n}, &all, nil, budget, func(i int) ([]byte, bool) { return c.Bodies[i], false })
+	for _, s := range b.topics[id] {
+		publication, content := s.shard.sub.filter.Steps(&c.Publication)
+		steps += publication + n*content
+	}
+	shares := len(b.shares)
+	if c.FIFO && shares > 0 {
+		shares *= b.shares[0].n // with a duplicate among them, the messages are placed one by one
+	}
+	return steps + budget.Steps() + shares*StepsPerShare, budget.Err()
+}
+
+// CountSubscriptions returns the number of shards that a publish to the topic may touch.
+func (b *Broker) CountSubscriptions(topic api.ShardID) int { return len(b.topics[topic]) }
 
 func (b *Broker) place(s share, op *command.Op, out *Output) {
 	b.touch(s.id, s.shard, out, func() {

@@ -250,10 +250,13 @@ func (b *Broker) GroupView(id api.ShardID, now int64, state api.State, from *com
 // GroupInfo describes a message group.
 type GroupInfo = queue.GroupInfo
 
-// Groups is queue.Shard.Groups. The shard must exist.
-func (b *Broker) Groups(id api.ShardID, now int64, ask *api.ListGroups) (total, blocked int64, list []GroupInfo) {
+// GroupScan is a listing of groups in progress.
+type GroupScan = queue.GroupScan
+
+// ScanGroups is queue.Shard.ScanGroups. The shard must exist.
+func (b *Broker) ScanGroups(id api.ShardID, now int64, scan *GroupScan, limit int) (done bool) {
 	s := b.shards[id]
-	return s.Groups(b.now(s, now), ask)
+	return s.ScanGroups(b.now(s, now), scan, limit)
 }
 
 // GroupPolicy returns how a shard delivers groups, or the zero value if the shard does not exist.

@@ -50,6 +50,13 @@ func (s *shard) change(to *api.Subscriber) {
 	s.sub = newSubscriber(&c)
 }
 
+// parsePolicy parses a new filter policy in the operation that brings it, so that the next publish does not parse those of a whole topic.
+func (s *shard) parsePolicy() {
+	if s.sub != nil {
+		s.sub.filter.ParsePolicy()
+	}
+}
+
 // subscription is a subscription's shard with its id.
 type subscription struct {
 	id    api.ShardID

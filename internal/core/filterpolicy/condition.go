@@ -39,6 +39,7 @@ const (
 // testBuilder parses the conditions of one key.
 type testBuilder struct {
 	test
+	budget    *Budget
 	wildcards int // the number of wildcard patterns
 	scored    int // the number of patterns that have points: wildcard and anything-but
 	points    int // the sum of their points
@@ -50,6 +51,7 @@ func (b *testBuilder) add(v *value) error {
 		return invalid("Match value must be String, number, true, false, or null")
 	case v.kind != kindObject:
 		want := scalarOf(v)
+		b.steps += len(want.text) / bytesPerStep
 		b.conditions = append(b.conditions, func(got *value) bool { return scalarOf(got) == want })
 		return checkNumber(v)
 	case len(v.items) == 0:
@@ -76,6 +78,7 @@ func (b *testBuilder) operator(operand *value) (condition, error) {
 	case opNumeric:
 		return numeric(operand)
 	case opCIDR:
+		b.steps += stepsPerAddress
 		return cidr(operand)
 	case opExists:
 		if operand.kind != kindKeyword || operand.isNull() {
@@ -118,6 +121,11 @@ func (b *testBuilder) anythingBut(operand *value) (condition, error) {
 	if len(list) == 0 {
 		return nil, errEmptyArray
 	}
+	if !b.budget.spend(stepsPerExcluded * int64(len(list))) {
+		return nil, errExhausted
+	}
+	b.steps += 2 * stepsPerLookup
+	b.passes += 2 // hashing the text, and comparing it
 	excluded := make(map[scalar]bool, len(list))
 	for i := range list {
 		v := &list[i]
@@ -153,8 +161,8 @@ func (b *testBuilder) anythingButPattern(object *value) (condition, error) {
 		b.score(1)
 	}
 	// Unlike exact values, patterns are tried one by one, so each counts as a value of the array.
-	b.cost += len(list) - 1
-	if b.cost > maxCombinations {
+	b.comparisons += len(list) - 1
+	if b.comparisons > maxCombinations {
 		return nil, errTooComplex
 	}
 	excluded := make([]condition, len(list))

@@ -2,7 +2,6 @@ package filterpolicy
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -25,14 +24,32 @@ const (
 
 // value is a JSON value. Unlike the result of json.Unmarshal, it keeps the order of members, so that errors are deterministic.
 type value struct {
-	kind   kind
-	key    string // set if the value is a member of an object
-	text   string // the decoded string; for other kinds, the JSON text
-	number float64
-	items  []value // the elements or members
+	kind      kind
+	converted bool    // number is set
+	key       string  // set if the value is a member of an object
+	text      string  // the decoded string; for other kinds, the JSON text
+	number    float64 // converted on first use, which can take a thousand times as long as reading the text
+	items     []value // the elements or members
 }
 
 func (v *value) isNull() bool { return v.kind == kindKeyword && v.text == "null" }
+
+// convertNumbers sets number in v and in all values inside it. It returns false if the budget is used up.
+func (v *value) convertNumbers(budget *Budget) bool {
+	if v.kind == kindNumber && !v.converted {
+		if !budget.spend(stepsToConvert(v.text)) {
+			return false
+		}
+		v.number, _ = strconv.ParseFloat(v.text, 64) // the only possible error gives an infinity, which compares correctly
+		v.converted = true
+	}
+	for i := range v.items {
+		if !v.items[i].convertNumbers(budget) {
+			return false
+		}
+	}
+	return true
+}
 
 // String returns the value as JSON for use in a message, shortened if it is long.
 func (v *value) String() string {
@@ -52,8 +69,14 @@ func shorten(text string) string {
 }
 
 // parseJSON parses a complete JSON text.
-func parseJSON(text []byte) (value, error) {
+func parseJSON(text []byte, budget *Budget) (value, error) {
+	if !budget.spend(stepsPerByte * int64(len(text))) {
+		return value{}, errExhausted
+	}
 	if !json.Valid(text) {
+		if !budget.spend(stepsPerByte * int64(len(text))) {
+			return value{}, errExhausted
+		}
 		err := json.Unmarshal(text, new(json.RawMessage)) // gives the reason
 		if strings.Contains(err.Error(), "exceeded max depth") {
 			err = errNesting // package json has its own, higher limit
@@ -61,13 +84,54 @@ func parseJSON(text []byte) (value, error) {
 		return value{}, err
 	}
 	r := reader{text: string(text)}
-	return r.value(0)
+	if err := r.measure(budget); err != nil {
+		return value{}, err
+	}
+	return r.value()
 }
 
 // reader reads a JSON text that is known to be valid.
 type reader struct {
 	text   string
 	offset int
+	sizes  []int32 // the number of items of each array and object that has not been read yet, in the order of the text
+	free   []value // memory for these items
+}
+
+// measure sets sizes and free. It charges the budget for all values before they take any memory.
+func (r *reader) measure(budget *Budget) error {
+	var open []int // the enclosing arrays and objects, as indexes of sizes
+	values, steps := 0, 0
+	for r.offset = 0; r.offset < len(r.text); r.offset++ {
+		switch r.text[r.offset] {
+		case '"':
+			if literal, escaped := r.literal(); escaped {
+				steps += stepsPerEscaped + 2*len(literal)
+			}
+			r.offset--
+		case '[', '{':
+			if len(open) == maxNesting {
+				return errNesting
+			}
+			open, r.sizes = append(open, len(r.sizes)), append(r.sizes, 0)
+			r.offset++
+			if c := r.peek(); c != ']' && c != '}' {
+				r.sizes[len(r.sizes)-1]++
+				values++
+			}
+			r.offset--
+		case ',':
+			r.sizes[open[len(open)-1]]++
+			values++
+		case ']', '}':
+			open = open[:len(open)-1]
+		}
+	}
+	if !budget.spend(int64(steps + stepsPerValue*values)) {
+		return errExhausted
+	}
+	r.offset, r.free = 0, make([]value, values)
+	return nil
 }
 
 // peek skips white space and separators, and returns the next byte.
@@ -82,54 +146,48 @@ func (r *reader) peek() byte {
 	}
 }
 
-func (r *reader) value(depth int) (value, error) {
+func (r *reader) value() (value, error) {
 	switch r.peek() {
 	case '{':
-		return r.container(kindObject, depth+1)
+		return r.container(kindObject)
 	case '[':
-		return r.container(kindArray, depth+1)
+		return r.container(kindArray)
 	case '"':
 		text, err := r.string()
 		return value{kind: kindString, text: text}, err
 	case 't', 'f', 'n':
 		return value{kind: kindKeyword, text: r.word()}, nil
 	}
-	text := r.word()
-	number, err := strconv.ParseFloat(text, 64)
-	if errors.Is(err, strconv.ErrRange) {
-		err = nil // the number is an infinity, which compares correctly
-	}
-	return value{kind: kindNumber, text: text, number: number}, err
+	return value{kind: kindNumber, text: r.word()}, nil
 }
 
-func (r *reader) container(k kind, depth int) (value, error) {
-	if depth > maxNesting {
-		return value{}, errNesting
-	}
-	start, result := r.offset, value{kind: k}
+func (r *reader) container(k kind) (_ value, err error) {
+	start, items := r.offset, r.free[:r.sizes[0]]
+	r.sizes, r.free = r.sizes[1:], r.free[len(items):]
 	r.offset++
-	for c := r.peek(); c != '}' && c != ']'; c = r.peek() {
+	for i := range items {
 		var key string
-		var err error
 		if k == kindObject {
-			if key, err = r.string(); err != nil {
+			r.peek()
+			key, err = r.string()
+			if err != nil {
 				return value{}, err
 			}
 		}
-		item, err := r.value(depth)
+		items[i], err = r.value()
 		if err != nil {
 			return value{}, err
 		}
-		item.key = key
-		result.items = append(result.items, item)
+		items[i].key = key
 	}
+	r.peek()
 	r.offset++
-	result.text = r.text[start:r.offset]
-	return result, nil
+	return value{kind: k, text: r.text[start:r.offset], items: items}, nil
 }
 
-func (r *reader) string() (string, error) {
-	start, escaped := r.offset, false
+// literal reads a string, and returns it with its quotes.
+func (r *reader) literal() (literal string, escaped bool) {
+	start := r.offset
 	for r.offset++; r.text[r.offset] != '"'; r.offset++ {
 		if r.text[r.offset] == '\\' {
 			escaped = true
@@ -137,11 +195,16 @@ func (r *reader) string() (string, error) {
 		}
 	}
 	r.offset++
+	return r.text[start:r.offset], escaped
+}
+
+func (r *reader) string() (string, error) {
+	literal, escaped := r.literal()
 	if !escaped {
-		return r.text[start+1 : r.offset-1], nil
+		return literal[1 : len(literal)-1], nil
 	}
 	var text string
-	err := json.Unmarshal([]byte(r.text[start:r.offset]), &text)
+	err := json.Unmarshal([]byte(literal), &text)
 	return text, err
 }
 

@@ -16,6 +16,8 @@ func mustParse(t testing.TB, text string, onBody bool) *Policy {
 	return p
 }
 
+func unlimited(headers, body []byte) *Message { return NewMessage(headers, body, new(Budget)) }
+
 func requireMatch(t *testing.T, want bool, p *Policy, m *Message, about ...string) {
 	t.Helper()
 	require.Equal(t, want, p.Match(m), "%q", about)
@@ -57,10 +59,10 @@ func TestConditions(t *testing.T) {
 		p := mustParse(t, `{"k":[`+row.condition+`]}`, true)
 		for want, values := range map[bool]string{true: row.matching, false: row.others} {
 			for _, v := range strings.Fields(values) {
-				requireMatch(t, want, p, NewMessage(nil, []byte(`{"k":`+v+`}`)), row.condition, v)
+				requireMatch(t, want, p, unlimited(nil, []byte(`{"k":`+v+`}`)), row.condition, v)
 			}
 		}
-		requireMatch(t, row.condition == `{"exists":false}`, p, NewMessage(nil, []byte(`{}`)), row.condition)
+		requireMatch(t, row.condition == `{"exists":false}`, p, unlimited(nil, []byte(`{}`)), row.condition)
 	}
 }
 
@@ -81,7 +83,7 @@ func TestStructureOfBodies(t *testing.T) {
 		require.Equal(t, row.others != "", p.ReadsBody())
 		for want, bodies := range map[bool]string{true: row.matching, false: row.others} {
 			for _, body := range strings.Fields(bodies) {
-				requireMatch(t, want, p, NewMessage(nil, []byte(body)), row.policy, body)
+				requireMatch(t, want, p, unlimited(nil, []byte(body)), row.policy, body)
 			}
 		}
 	}
@@ -95,7 +97,7 @@ func TestAttributes(t *testing.T) {
 		attribute("a.b", "String", "dotted"), attribute("array", "String.Array", `["x", 2, true, null]`), attribute("binary", "Binary", "x"),
 		attribute("broken", "String.Array", "[x"), attribute("long", "Number.java.lang.Long", "+007"), attribute("text", "String.label", "7"),
 	}}
-	typed, headers := NewMessage(attributes.Encode(), nil), NewMessage([]byte(`{"Text":"x","text":"7"}`), nil)
+	typed, headers := unlimited(attributes.Encode(), nil), unlimited([]byte(`{"Text":"x","text":"7"}`), nil)
 	for policy, want := range map[string][2]bool{
 		`{"text":["7"]}`:                  {true, true},
 		`{"text":[7]}`:                    {false, false},
@@ -116,12 +118,12 @@ func TestAttributes(t *testing.T) {
 		requireMatch(t, want[0], p, typed, policy)
 		requireMatch(t, want[1], p, headers, policy)
 	}
-	requireMatch(t, true, mustParse(t, `{"a":[{"exists":false}]}`, false), NewMessage(nil, nil))
+	requireMatch(t, true, mustParse(t, `{"a":[{"exists":false}]}`, false), unlimited(nil, nil))
 }
 
 func TestPolicyAppliesToTheDefaultTextOfAStructuredMessage(t *testing.T) {
 	attributes := api.MessageAttributes{Structure: api.JSONStructure}
-	m := NewMessage(attributes.Encode(), []byte(`{"default":"{\"a\":1}","sqs":"x"}`))
+	m := unlimited(attributes.Encode(), []byte(`{"default":"{\"a\":1}","sqs":"x"}`))
 	requireMatch(t, true, mustParse(t, `{"a":[1]}`, true), m)
 	requireMatch(t, false, mustParse(t, `{"sqs":["x"]}`, true), m)
 }
@@ -145,14 +147,14 @@ func TestExplain(t *testing.T) {
 			`the body cannot be read as JSON: arrays and objects are nested more than 1000 levels deep`,
 		},
 	} {
-		require.Equal(t, row[2], mustParse(t, row[0], true).Explain(NewMessage(nil, []byte(row[1]))))
+		require.Equal(t, row[2], mustParse(t, row[0], true).Explain(unlimited(nil, []byte(row[1]))))
 	}
-	require.Equal(t, `attribute "a" is missing, but the policy requires [1]`, mustParse(t, `{"a":[1]}`, false).Explain(NewMessage(nil, nil)))
+	require.Equal(t, `attribute "a" is missing, but the policy requires [1]`, mustParse(t, `{"a":[1]}`, false).Explain(unlimited(nil, nil)))
 }
 
 func TestWorkIsLimitedWhateverTheMessageHasCached(t *testing.T) {
 	p := mustParse(t, `{"a":`+array(100)+`}`, true)
-	body := func(n int) *Message { return NewMessage(nil, []byte(`{"a":[`+strings.Repeat("-1,", n)+`0]}`)) }
+	body := func(n int) *Message { return unlimited(nil, []byte(`{"a":[`+strings.Repeat("-1,", n)+`0]}`)) }
 	within, beyond := body(9998), body(9999)
 	for range 2 {
 		requireMatch(t, true, p, within)

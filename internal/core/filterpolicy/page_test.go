@@ -26,7 +26,7 @@ func TestExamplesOfTheReferencePage(t *testing.T) {
 			bodies := code.FindAllStringSubmatch(cell, -1)
 			require.NotEmpty(t, bodies, line)
 			for _, body := range bodies {
-				requireMatch(t, want, mustParse(t, source, true), NewMessage(nil, []byte(body[1])), source, body[1])
+				requireMatch(t, want, mustParse(t, source, true), unlimited(nil, []byte(body[1])), source, body[1])
 			}
 		}
 	}

@@ -35,15 +35,38 @@ const (
 )
 
 // Parse checks the syntax and the limits of a policy. An empty text and an empty object give a policy that matches every message.
-func Parse(p api.FilterPolicy) (*Policy, *api.Error) {
-	policy, err := parse(p)
+func Parse(p api.FilterPolicy) (*Policy, *api.Error) { return new(Budget).parse(p) }
+
+// ParseNew is Parse for a policy that a client has just given. It also refuses a policy that needs more than MaxSteps to parse. Stored
+// policies may be older than that limit.
+func ParseNew(p api.FilterPolicy) (*Policy, *api.Error) { return NewBudget().parse(p) }
+
+// CheckCost returns the error of ParseNew if the text is too long or too costly, in either scope. It ignores all other errors.
+func CheckCost(text string) *api.Error {
+	budget := NewBudget()
+	_, refusal := budget.parse(api.FilterPolicy{Text: text, OnBody: true})
+	if refusal != nil && !budget.exhausted() { // the scope of attributes does not split keys, and may get further
+		budget = NewBudget()
+		_, refusal = budget.parse(api.FilterPolicy{Text: text})
+	}
+	if budget.exhausted() || len(text) > api.MaxFilterPolicyBytes {
+		return refusal
+	}
+	return nil
+}
+
+func (b *Budget) parse(p api.FilterPolicy) (*Policy, *api.Error) {
+	policy, err := parse(p, b)
+	if b.exhausted() {
+		err = fmt.Errorf("reading the policy needs more than the limit of %d steps; use fewer keys and values, or shorter numbers", MaxSteps)
+	}
 	if err != nil {
 		return nil, api.ErrFilterPolicy(err.Error())
 	}
 	return policy, nil
 }
 
-func parse(source api.FilterPolicy) (*Policy, error) {
+func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
 	policy := &Policy{onBody: source.OnBody}
 	switch {
 	case source.Text == "":
@@ -53,7 +76,7 @@ func parse(source api.FilterPolicy) (*Policy, error) {
 	case !utf8.ValidString(source.Text):
 		return nil, errors.New("failed to parse JSON. The text is not valid UTF-8")
 	}
-	document, err := parseJSON([]byte(source.Text))
+	document, err := parseJSON([]byte(source.Text), budget)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("failed to parse JSON. %w", err)
@@ -61,87 +84,83 @@ func parse(source api.FilterPolicy) (*Policy, error) {
 		return nil, invalid("Filter is not an object")
 	case len(document.items) == 0:
 		return policy, nil
+	case !document.convertNumbers(budget):
+		return nil, errExhausted
 	}
-	p := parser{onBody: source.OnBody}
-	alternatives, err := p.object(&document, nil, 1)
+	p := parser{onBody: source.OnBody, budget: budget, rules: make(map[childKey]*rule)}
+	whole, err := p.object(&document, place{rule: &policy.tree, depth: 1})
 	switch {
 	case err != nil:
 		return nil, err
 	case p.nested && !source.OnBody:
 		return nil, invalid("Filter policy scope MessageAttributes does not support nested filter policy")
 	}
-	for _, a := range alternatives {
-		root := a.tree()
-		if len(root.children) > maxKeys {
+	policy.alternatives = whole.alternatives
+	for i := range policy.alternatives {
+		whole.mark(i, i)
+	}
+	for _, t := range p.tests {
+		t.link()
+	}
+	for i := range policy.alternatives {
+		if policy.tree.countChildren(i) > maxKeys {
 			return nil, errTooManyKeys
 		}
-		policy.alternatives = append(policy.alternatives, root)
 	}
 	return policy, nil
 }
 
 type parser struct {
 	onBody         bool
+	budget         *Budget
 	nested         bool // the policy has a nested key
 	wildcardPoints int
+	rules          map[childKey]*rule
+	tests          []*test // in the order of the text
 }
 
-// alternative is one way to choose a branch of every $or.
-type alternative struct {
-	tests        []*test
-	combinations int // the product of length and depth over the arrays of the tests
+type childKey struct {
+	parent *rule
+	name   string
 }
 
-func (a alternative) tree() *rule {
-	root := new(rule)
-	for _, t := range a.tests {
-		r := root
-		for _, name := range t.path {
-			i := slices.IndexFunc(r.children, func(child *rule) bool { return child.name == name })
-			if i < 0 {
-				i = len(r.children)
-				r.children = append(r.children, &rule{name: name})
-			}
-			r = r.children[i]
-		}
-		r.tests = append(r.tests, t)
+// place is the position of an object in the policy.
+type place struct {
+	rule  *rule
+	keys  int // the length of the rule's path
+	depth int // of the object's keys; unlike in a path, a dotted key counts once
+}
+
+// child returns the rule for a key below parent, and creates it if necessary.
+func (p *parser) child(parent *rule, name string) *rule {
+	r := p.rules[childKey{parent, name}]
+	if r == nil {
+		r = &rule{name: name, parent: parent}
+		p.rules[childKey{parent, name}] = r
 	}
-	return root
+	return r
 }
 
-func combinations(alternatives []alternative) (sum int) {
-	for _, a := range alternatives {
-		sum += a.combinations
-	}
-	return sum
-}
-
-// object returns the alternatives of an object whose keys are at the given depth. It checks the limits before it multiplies, so the
-// result and the work stay small.
-func (p *parser) object(object *value, path []string, depth int) ([]alternative, error) {
+func (p *parser) object(object *value, at place) (formula, error) {
 	members := distinctMembers(object)
 	switch {
 	case len(members) == 0:
-		return nil, invalid("Empty objects are not allowed")
-	case depth == 1 && len(members) > maxKeys:
-		return nil, errTooManyKeys
+		return formula{}, invalid("Empty objects are not allowed")
+	case at.depth == 1 && len(members) > maxKeys:
+		return formula{}, errTooManyKeys
 	}
-	result := []alternative{{combinations: 1}}
+	result := formula{alternatives: 1, combinations: 1}
 	for _, member := range members {
-		factors, err := p.member(member, path, depth)
+		factor, err := p.member(member, at)
 		if err != nil {
-			return nil, err
+			return formula{}, err
 		}
-		if combinations(result)*combinations(factors) > maxCombinations {
-			return nil, errTooComplex
+		result.members = append(result.members, factor)
+		result.alternatives *= factor.alternatives
+		result.combinations *= factor.combinations
+		if result.combinations > maxCombinations {
+			return formula{}, errTooComplex
 		}
-		var product []alternative
-		for _, a := range result {
-			for _, b := range factors {
-				product = append(product, alternative{slices.Concat(a.tests, b.tests), a.combinations * b.combinations})
-			}
-		}
-		result = product
 	}
 	return result, nil
 }
@@ -160,29 +179,37 @@ func distinctMembers(object *value) (members []*value) {
 	return members
 }
 
-func (p *parser) member(member *value, parent []string, depth int) ([]alternative, error) {
+func (p *parser) member(member *value, at place) (formula, error) {
 	if isOr(member) {
-		return p.or(member, parent, depth)
+		return p.or(member, at)
 	}
 	keys := []string{member.key}
 	if p.onBody {
 		keys = strings.SplitN(member.key, ".", maxPathKeys+1)
 	}
-	path := slices.Concat(parent, keys)
+	inner := place{at.rule, at.keys + len(keys), at.depth + 1}
 	switch {
-	case len(path) > maxPathKeys:
-		return nil, errTooComplex
+	case inner.keys > maxPathKeys:
+		return formula{}, errTooComplex
+	case !p.budget.spend(stepsPerKey * int64(len(keys))):
+		return formula{}, errExhausted
+	}
+	for _, name := range keys {
+		inner.rule = p.child(inner.rule, name)
+	}
+	switch {
 	case member.kind == kindObject:
 		p.nested = true
-		return p.object(member, path, depth+1)
+		return p.object(member, inner)
 	case member.kind != kindArray:
-		return nil, invalidf("%q must be an object or an array", shorten(member.key))
+		return formula{}, invalidf("%q must be an object or an array", shorten(member.key))
 	}
-	t, err := p.test(member, path)
+	t, err := p.test(member, inner.rule)
 	if err != nil {
-		return nil, err
+		return formula{}, err
 	}
-	return []alternative{{[]*test{t}, t.cost * depth}}, nil
+	p.tests = append(p.tests, t)
+	return formula{test: t, alternatives: 1, combinations: t.comparisons * at.depth}, nil
 }
 
 // isOr reports whether a member is the operator $or. With fewer than two objects, or with operators in them, "$or" is an ordinary key.
@@ -195,28 +222,30 @@ func isOr(member *value) bool {
 	})
 }
 
-func (p *parser) or(member *value, path []string, depth int) (result []alternative, err error) {
+func (p *parser) or(member *value, at place) (result formula, err error) {
 	for i := range member.items {
-		branch, err := p.object(&member.items[i], path, depth)
+		branch, err := p.object(&member.items[i], at)
 		if err != nil {
-			return nil, err
+			return formula{}, err
 		}
-		result = append(result, branch...)
-		if combinations(result) > maxCombinations {
-			return nil, errTooComplex
+		result.branches = append(result.branches, branch)
+		result.alternatives += branch.alternatives
+		result.combinations += branch.combinations
+		if result.combinations > maxCombinations {
+			return formula{}, errTooComplex
 		}
 	}
 	return result, nil
 }
 
-func (p *parser) test(array *value, path []string) (*test, error) {
+func (p *parser) test(array *value, of *rule) (*test, error) {
 	switch {
 	case len(array.items) == 0:
 		return nil, errEmptyArray
 	case len(array.items) > maxCombinations:
 		return nil, errTooComplex
 	}
-	b := testBuilder{test: test{path: path, source: array.text, cost: len(array.items)}}
+	b := testBuilder{test: test{rule: of, source: array.text, comparisons: len(array.items)}, budget: p.budget}
 	for i := range array.items {
 		if err := b.add(&array.items[i]); err != nil {
 			return nil, err

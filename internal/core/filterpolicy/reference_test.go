@@ -228,7 +228,7 @@ func TestMatchAgreesWithTheReference(t *testing.T) {
 				sample, depth = g.object(3), 3
 			}
 			text := encode(sample)
-			message := NewMessage(nil, text) // serves several policies, as at a publish
+			message := unlimited(nil, text) // serves several policies, as at a publish
 			if !onBody {
 				var refusal *api.Error
 				message, refusal = SampleMessage(text, nil)
@@ -283,7 +283,7 @@ func FuzzPolicy(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string, data []byte, onBody bool) {
 		var want any
-		if got, err := parseJSON(data); err == nil && utf8.Valid(data) && json.Unmarshal(data, &want) == nil {
+		if got, err := parseJSON(data, new(Budget)); err == nil && got.convertNumbers(new(Budget)) && utf8.Valid(data) && json.Unmarshal(data, &want) == nil {
 			require.Equal(t, want, asAny(&got))
 		}
 		policy, refusal := Parse(api.FilterPolicy{Text: text, OnBody: onBody})
@@ -293,7 +293,7 @@ func FuzzPolicy(f *testing.F) {
 		}
 		message, refusal := SampleMessage(data, data)
 		if refusal != nil {
-			message = NewMessage(data, data)
+			message = unlimited(data, data)
 		}
 		matches := policy.Match(message)
 		require.Equal(t, matches, policy.Explain(message) == "")
@@ -306,7 +306,7 @@ func BenchmarkMatch(b *testing.B) {
 	body := []byte(`{"order":{"store":"north","price":12.5,"items":[` + repeat(`{"id":%d,"name":"a product","count":1}`, 24) + `]}}`)
 	policy := mustParse(b, `{"order":{"store":["south","north"],"price":[{"numeric":[">",100]}]}}`, true)
 	for b.Loop() {
-		message := NewMessage(nil, body)
+		message := unlimited(nil, body)
 		for range 100 {
 			policy.Match(message)
 		}

@@ -10,15 +10,16 @@ import (
 const maxSampleAttributes = 256 << 10
 
 // SampleMessage returns a message on which a user wants to test a policy. attributes is empty, or a JSON object in which a string
-// stands for an attribute of type String, a number for Number, and an array for String.Array.
+// stands for an attribute of type String, a number for Number, and an array for String.Array. The message has a Budget of its own.
 func SampleMessage(attributes, body []byte) (*Message, *api.Error) {
+	budget := NewBudget()
 	if len(attributes) == 0 {
-		return NewMessage(nil, body), nil
+		return NewMessage(nil, body, budget), nil
 	}
 	if len(attributes) > maxSampleAttributes {
 		return nil, sampleError("it is larger than 256 KiB")
 	}
-	object, err := parseJSON(attributes)
+	object, err := parseJSON(attributes, NewBudget())
 	if err != nil || object.kind != kindObject {
 		return nil, sampleError("it is not a JSON object")
 	}
@@ -30,7 +31,7 @@ func SampleMessage(attributes, body []byte) (*Message, *api.Error) {
 		}
 		sample.Typed = append(sample.Typed, api.TypedAttribute{Name: member.key, Type: types[member.kind], Value: []byte(member.text)})
 	}
-	return NewMessage(sample.Encode(), body), nil
+	return NewMessage(sample.Encode(), body, budget), nil
 }
 
 func sampleError(why string) *api.Error {

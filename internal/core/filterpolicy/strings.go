@@ -25,6 +25,7 @@ func (b *testBuilder) stringCondition(operator string, operand *value) (conditio
 		if err != nil {
 			return nil, err
 		}
+		b.passes += parts.passes()
 		matches = parts.match
 	case operator == opIgnoreCase:
 		matches = func(text string) bool { return strings.EqualFold(text, want) }
@@ -37,7 +38,19 @@ func (b *testBuilder) stringCondition(operator string, operand *value) (conditio
 	default:
 		matches = func(text string) bool { return strings.HasSuffix(text, want) }
 	}
+	b.steps += stepsToCompare(want, ignoreCase || operator == opIgnoreCase)
 	return func(v *value) bool { return v.kind == kindString && matches(v.text) }, nil
+}
+
+// stepsToCompare returns the cost of comparing want with a text of any length.
+func stepsToCompare(want string, ignoreCase bool) int {
+	switch {
+	case !ignoreCase:
+		return 1 + len(want)/bytesPerStep
+	case utf8.RuneCountInString(want) == len(want):
+		return 1 + len(want)
+	}
+	return 8 * len(want) // the case of each character is looked up in tables
 }
 
 func firstRunes(text string, n int) string {
@@ -90,6 +103,16 @@ func (b *testBuilder) wildcard(pattern string) (parts wildcardPattern, err error
 		b.score(1)
 	}
 	return append(parts, string(part)), nil
+}
+
+// passes returns the cost of match, in comparisons of the whole text for equality. Together, the searches for the inner parts read the text
+// once. In the worst case they compare a part at each position.
+func (parts wildcardPattern) passes() (n int) {
+	const search = 16
+	for i := 1; i < len(parts)-1; i++ {
+		n = max(n, search+len(parts[i])/2)
+	}
+	return n
 }
 
 // match takes the earliest occurrence of each inner part. That leaves the most text for the following parts, so it never backtracks.

@@ -70,9 +70,9 @@ func (u filterPolicyUsage) check(scope string, maxCount, maxBytes int) *api.Erro
 	return nil
 }
 
-// CheckFilterPolicySize refuses a command whose filter policy is too long to be decoded. It gives the client the reason, where
-// proposing the command would fail with ErrFormat.
-func CheckFilterPolicySize(c Command) *api.Error {
+// CheckFilterPolicyCost refuses a command whose filter policy is too long to be decoded, or too costly to be parsed. It is called before
+// the command is proposed. Proposing a policy that is too long would fail with ErrFormat, which gives the client no reason.
+func CheckFilterPolicyCost(c Command) *api.Error {
 	var text *string
 	switch c := c.(type) {
 	case *Subscribe:
@@ -80,9 +80,8 @@ func CheckFilterPolicySize(c Command) *api.Error {
 	case *SetSubscription:
 		text = c.Settings.FilterPolicy
 	}
-	if text == nil || len(*text) <= api.MaxFilterPolicyBytes {
+	if text == nil {
 		return nil
 	}
-	_, err := filterpolicy.Parse(api.FilterPolicy{Text: *text})
-	return err
+	return filterpolicy.CheckCost(*text)
 }

@@ -14,39 +14,60 @@ type GroupInfo struct {
 	BlockedEnd int64           // GroupStatus.Until on the shard's clock; 0: unknown
 }
 
-// Groups answers a ListGroups at now. total counts the groups that have messages, and blocked those that are blocked. Without
-// ask.GroupID the cost is linear in the number of groups, about 20 ms for a million.
-func (s *Shard) Groups(now int64, ask *api.ListGroups) (total, blocked int64, list []GroupInfo) {
-	limit := min(ask.Max, api.MaxListedGroups)
-	visit := func(g *group) bool {
-		n := int64(g.pending() + g.live)
-		if n == 0 {
-			return true
+// GroupScan answers a ListGroups in parts, because a shard may have millions of groups. Each group is seen as it was during its part.
+type GroupScan struct {
+	Ask            api.ListGroups
+	Total, Blocked int64 // the groups that have messages, and those that are blocked
+
+	list    []GroupInfo
+	next    int64    // the lane at which the next part begins
+	flights *flights // a copy, taken by the last part if a listed group has messages in flight
+}
+
+// ScanGroups continues a scan at now with up to limit groups, and reports whether the scan is complete.
+func (s *Shard) ScanGroups(now int64, scan *GroupScan, limit int) (done bool) {
+	done = true
+	if id := scan.Ask.GroupID; id != nil {
+		for _, lane := range s.lanesOfGroup(*id) {
+			s.addToScan(now, s.findGroup(lane), scan)
 		}
-		total++
-		reason, end := s.whyBlocked(g, now)
-		if reason != api.NotBlocked {
-			blocked++
-		}
-		at := len(list)
-		for at > 0 && list[at-1].Messages < n {
-			at--
-		}
-		if at < limit && (reason != api.NotBlocked || !ask.Blocked) {
-			status := api.GroupStatus{Priority: g.key.Priority(), Shared: g.key.Shared(), Messages: n, InFlight: int64(g.inFlight), Blocked: reason}
-			list = slices.Insert(list[:min(len(list), limit-1)], at, GroupInfo{status, command.LaneSeq{Lane: g.id}, end})
-		}
-		return true
-	}
-	if ask.GroupID == nil {
-		s.groupsFrom(0, visit)
 	} else {
-		for _, lane := range s.lanesOfGroup(*ask.GroupID) {
-			visit(s.findGroup(lane))
-		}
+		s.groupsFrom(scan.next, func(g *group) bool {
+			if limit == 0 {
+				scan.next, done = g.id, false
+				return false
+			}
+			limit--
+			s.addToScan(now, g, scan)
+			return true
+		})
 	}
-	s.findFirstMessages(list)
-	return total, blocked, list
+	if done {
+		s.findFirstMessages(scan)
+	}
+	return done
+}
+
+// addToScan adds a group to the totals, and to the list if it is among the largest.
+func (s *Shard) addToScan(now int64, g *group, scan *GroupScan) {
+	n := int64(g.pending() + g.live)
+	if n == 0 {
+		return
+	}
+	scan.Total++
+	reason, end := s.whyBlocked(g, now)
+	if reason != api.NotBlocked {
+		scan.Blocked++
+	}
+	list, limit := scan.list, min(scan.Ask.Max, api.MaxListedGroups)
+	at := len(list)
+	for at > 0 && list[at-1].Messages < n {
+		at--
+	}
+	if at < limit && (reason != api.NotBlocked || !scan.Ask.Blocked) {
+		status := api.GroupStatus{Priority: g.key.Priority(), Shared: g.key.Shared(), Messages: n, InFlight: int64(g.inFlight), Blocked: reason}
+		scan.list = slices.Insert(list[:min(len(list), limit-1)], at, GroupInfo{status, command.LaneSeq{Lane: g.id}, end})
+	}
 }
 
 // lanesOfGroup lists the lanes that may have messages with this group id: for each priority the group's own lane or a shared lane.
@@ -92,23 +113,40 @@ func (s *Shard) whyBlocked(g *group, now int64) (_ api.BlockReason, until int64)
 	return api.NotBlocked, 0
 }
 
-// findFirstMessages sets the position and the receive count of the oldest message of each group.
-func (s *Shard) findFirstMessages(list []GroupInfo) {
-	byLane := make(map[int64]*GroupInfo, len(list))
-	for i := range list {
-		list[i].FirstAt.Seq = s.findGroup(list[i].FirstAt.Lane).cursor
-		byLane[list[i].FirstAt.Lane] = &list[i]
-	}
-	see := func(r run) {
-		if info := byLane[r.lane]; info != nil && r.seq < info.FirstAt.Seq {
-			info.FirstAt.Seq, info.ReceiveCount = r.seq, int(r.count)
+// findFirstMessages sets the position and the receive count of the oldest message of each listed group, as far as that message is not in
+// flight. It drops the groups that have ended since their part of the scan.
+func (s *Shard) findFirstMessages(scan *GroupScan) {
+	scan.list = slices.DeleteFunc(scan.list, func(info GroupInfo) bool { return s.findGroup(info.FirstAt.Lane) == nil })
+	see := scan.lowerFirst()
+	for i := range scan.list {
+		g := s.findGroup(scan.list[i].FirstAt.Lane)
+		scan.list[i].FirstAt.Seq = g.cursor
+		see(s.firstReturned(g))
+		if g.inFlight > 0 && scan.flights == nil {
+			scan.flights = s.flights.copy()
 		}
-	}
-	s.flights.each(func(f *flight) { see(f.run()) })
-	for i := range list {
-		see(s.firstReturned(s.findGroup(list[i].FirstAt.Lane)))
 	}
 	for _, r := range s.dead.list() {
 		see(r.run)
 	}
+}
+
+// lowerFirst returns a function that makes a run the first of its listed group, if it is older than the one known.
+func (scan *GroupScan) lowerFirst() func(run) {
+	byLane := make(map[int64]*GroupInfo, len(scan.list))
+	for i := range scan.list {
+		byLane[scan.list[i].FirstAt.Lane] = &scan.list[i]
+	}
+	return func(r run) {
+		if info := byLane[r.lane]; info != nil && r.seq < info.FirstAt.Seq {
+			info.FirstAt.Seq, info.ReceiveCount = r.seq, int(r.count)
+		}
+	}
+}
+
+// Groups returns the largest groups of a complete scan. It reads all messages in flight, but not the shard, so any goroutine may call it.
+func (scan *GroupScan) Groups() []GroupInfo {
+	see := scan.lowerFirst()
+	scan.flights.each(func(f *flight) { see(f.run()) })
+	return scan.list
 }

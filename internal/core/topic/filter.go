@@ -2,6 +2,7 @@ package topic
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/mutant"
@@ -31,7 +32,7 @@ const (
 
 // Message has the Inputs of one message. All filters of a topic share it, so each part is parsed at most once.
 type Message struct {
-	Headers map[string]string
+	Headers map[string]string // the result of api.HeadersByLowerName
 	Content *filterpolicy.Message
 	// BodyDamaged is set if the body does not match its checksum. The only replica of a set can meet such a body when it replays its
 	// log. Every policy on the body then accepts the message. If a subscription got fewer messages than before the replay, the
@@ -63,8 +64,35 @@ func (f *Filter) Inputs() (inputs Inputs) {
 
 // Accepts reports whether the subscription gets a message: it is active, and the message passes all its filters.
 func (f *Filter) Accepts(p *api.Publication, m *Message) bool {
+	return f.AcceptsPublication(p) && f.AcceptsContent(m)
+}
+
+// AcceptsPublication is the part of Accepts that is the same for all messages of a publish.
+func (f *Filter) AcceptsPublication(p *api.Publication) bool {
 	active := !f.inactive || mutant.On(mutant.InactiveSubscriptionMatches)
-	return active && f.Match(p) && f.MatchHeaders(m.Headers) && (f.policy == nil || f.policy.match(m))
+	return active && f.Match(p)
+}
+
+// AcceptsContent is the rest of Accepts.
+func (f *Filter) AcceptsContent(m *Message) bool {
+	return f.MatchHeaders(m.Headers) && (f.policy == nil || f.policy.match(m))
+}
+
+// Steps returns upper bounds for the work of AcceptsPublication, and of AcceptsContent without the policy, in the steps of
+// filterpolicy.Budget.
+func (f *Filter) Steps(p *api.Publication) (publication, content int) {
+	words := 1 + strings.Count(p.RoutingKey, ".")
+	for i := range f.keys {
+		publication += words * (2 + len(f.keys[i].words))
+	}
+	return 2 + publication + len(f.tags)*len(p.Tags), 2 + 8*len(f.headers)
+}
+
+// ParsePolicy parses the filter policy now. Otherwise the first message does it, together with all other policies of its topic.
+func (f *Filter) ParsePolicy() {
+	if f.policy != nil {
+		f.policy.parse()
+	}
 }
 
 // Match reports whether a message's tags or routing key match the subscription.

@@ -5,11 +5,11 @@ import (
 	"github.com/opencmq/cmq/internal/core/filterpolicy"
 )
 
-// policy is the filter policy of a subscription. It is parsed for the first message, because most readers of a snapshot never match one.
+// policy is the filter policy of a subscription. It is parsed on demand, because most readers of a snapshot never match a message.
 type policy struct {
 	source api.FilterPolicy
 	input  Inputs
-	parsed *filterpolicy.Policy // nil until the first message, and if err is set
+	parsed *filterpolicy.Policy // nil until parse is called, and if err is set
 	err    *api.Error
 }
 
@@ -25,10 +25,14 @@ func newPolicy(p api.FilterPolicy) *policy {
 	return &policy{source: p, input: input}
 }
 
-// match reports whether the policy accepts the message. An invalid policy, which the metadata never stores, accepts no message.
-func (p *policy) match(m *Message) bool {
+func (p *policy) parse() {
 	if p.parsed == nil && p.err == nil {
 		p.parsed, p.err = filterpolicy.Parse(p.source)
 	}
+}
+
+// match reports whether the policy accepts the message. An invalid policy, which the metadata never stores, accepts no message.
+func (p *policy) match(m *Message) bool {
+	p.parse()
 	return p.err == nil && (m.BodyDamaged && p.input == Body || p.parsed.Match(m.Content))
 }

@@ -1,0 +1,149 @@
+package filterpolicy
+
+import (
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+)
+
+// load is a publish to a topic whose subscriptions all have the same body policy.
+type load struct {
+	name               string
+	policy, body       string
+	policies, messages int
+}
+
+func (l load) apply(p *Policy) *Budget {
+	budget, body := NewBudget(), []byte(l.body)
+	for range l.messages {
+		message := NewMessage(nil, body, budget)
+		for range l.policies {
+			p.Match(message)
+		}
+	}
+	return budget
+}
+
+func listed(item string, n int) string { return strings.Repeat(item+",", n-1) + item }
+
+func inArray(item string, n int) string { return `{"a":[` + listed(item, n) + `]}` }
+
+func inText(text string, n int) string { return `{"a":"` + strings.Repeat(text, n) + `"}` }
+
+var branches = `"$or":[` + repeat(`{"kind":[%d]}`, 150) + `]`
+
+// costliest has, for each kind of work, a load that uses up the budget with that work.
+func costliest() []load {
+	wildcard := func(inner string) string { return `{"a":[{"wildcard":"*` + inner + `*"}]}` }
+	return []load{
+		{"short wildcard", wildcard("aab"), inText("a", 250_000), 200, 4},
+		{"medium wildcard", wildcard(strings.Repeat("a", 30) + "b" + strings.Repeat("a", 20)), inText("a", 25_000), 200, 16},
+		{"long wildcard", wildcard(strings.Repeat("a", 70) + "b"), inText("a", 250_000), 200, 4},
+		{"numbers", `{"a":[1]}`, inArray("0", 100_000), 200, 5},
+		{"values", `{"b":[1]}`, inArray("0", 32_000), 1, 16},
+		{"objects", `{"a":{"b":[1]}}`, inArray("{}", 20_000), 1, 16},
+		{"lookups", `{"a":{"b":[1]}}`, inArray(`{"b":0}`, 8000), 200, 16},
+		{"sorting", `{"a":[1]}`, `{` + repeat(`"%d":0`, 6000) + `}`, 1, 16},
+		{"dotted keys", `{"` + strings.Repeat(".", 140) + `":[1]}`, `{` + listed(`"`+strings.Repeat(".", 140)+`":0`, 400) + `}`, 1, 16},
+		{"escapes", `{"b":[1]}`, inArray(`"\n"`, 13_000), 1, 16},
+		{"denormal numbers", `{"a":[1]}`, inArray("4.9e-324", 7000), 1, 16},
+		{"halfway numbers", `{"a":[1]}`, inArray("9007199254740993", 3800), 1, 16},
+		{"comparisons", `{"a":` + array(150) + `}`, inArray("-1", 6000), 200, 16},
+		{"ignoring case", `{"a":[{"suffix":{"equals-ignore-case":"` + strings.Repeat("ǅ", 2000) + `x"}}]}`, inText("Ǆ", 2001), 200, 16},
+		{"addresses", `{"a":[` + listed(`{"cidr":"::1/128"}`, 150) + `]}`, inArray(`"1:2:3:4:5:6:7:8:9"`, 3000), 200, 16},
+		{"hashing", `{"a":[{"anything-but":[` + repeat("%d", 100) + `]}],"b":[1]}`, inText("a", 250_000), 200, 4},
+		{"branches", `{"a":{"$or":[` + repeat(`{"k%d":[1]}`, 75) + `]}}`, inArray("{}", 1000), 200, 16},
+	}
+}
+
+func allocatedBy(work func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	work()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func TestEveryKindOfWorkIsCharged(t *testing.T) {
+	for _, l := range costliest() {
+		p := mustParse(t, l.policy, true)
+		var budget *Budget
+		allocated := allocatedBy(func() { budget = l.apply(p) })
+		require.ErrorContains(t, budget.Err(), "limit of 5000000 steps", l.name)
+		require.Less(t, allocated, uint64(MaxMemory), l.name)
+	}
+}
+
+func TestRealisticLoadsFitTheBudget(t *testing.T) {
+	order := func(items int) string {
+		item := `{"id":%d,"name":"a product with a name","price":12.3456789012345678,"note":"none","count":1}`
+		return `{"order":{"store":"north","text":"` + strings.Repeat("words ", 100) + `","items":[` + repeat(item, items) + `]}}`
+	}
+	usual := `{"order":{"text":[{"wildcard":"*error*"},{"prefix":"w"}],"store":["south",{"equals-ignore-case":"East"}]}}`
+	for _, l := range []load{
+		{"a full batch and all policies", usual, order(600), 200, 16},
+		{"the largest message and all policies", usual, order(10_000), 200, 1},
+		{"a search of a long array", `{"order":{"items":{"price":[{"numeric":[">",100]}]}}}`, order(1000), 200, 1},
+		{"a search outside a $or runs once", `{"a":[{"wildcard":"*error*"}],` + branches + `}`, inText("a", 250_000), 50, 1},
+	} {
+		budget := l.apply(mustParse(t, l.policy, true))
+		require.Nil(t, budget.Err(), l.name)
+		t.Logf("%s: %d bytes, %d steps", l.name, len(l.body)*l.messages, budget.Steps())
+	}
+}
+
+// costliestPolicies are within the limits of SNS.
+func costliestPolicies() map[string]string {
+	deep := strings.Repeat(".", 148)
+	nested := `{"a":[1]}`
+	for range 149 {
+		nested = `{"a.1":[1],"a.2":[1],"a.3":[1],"a.4":[1],"$or":[{"a":[1]},` + nested + `]}`
+	}
+	return map[string]string{
+		"long paths in all alternatives": `{"a` + deep + `":[1],"b` + deep + `":[1],"c` + deep + `":[1],` + branches + `}`,
+		"nested $or":                     nested,
+		"distinct paths":                 `{"$or":[` + repeat(`{"a%[1]d`+deep+`":[1],"b%[1]d`+deep+`":[1]}`, 150) + `]}`,
+		"a long list":                    `{"a":[{"anything-but":[` + repeat("%d", 40_000) + `]}]}`,
+	}
+}
+
+func TestMemoryOfAPolicyIsLinearInItsText(t *testing.T) {
+	for name, text := range costliestPolicies() {
+		allocated := allocatedBy(func() {
+			_, refusal := ParseNew(api.FilterPolicy{Text: text, OnBody: true})
+			require.Nil(t, refusal, name)
+		})
+		require.Less(t, allocated, uint64(MemoryFor(len(text))), name)
+	}
+}
+
+func TestOnlyANewPolicyIsRefusedForItsCost(t *testing.T) {
+	policy := api.FilterPolicy{Text: `{"a":[{"anything-but":[` + listed("4.9e-324", 700) + `]}]}`}
+	_, refusal := ParseNew(policy)
+	require.ErrorContains(t, refusal, "limit of 5000000 steps")
+	_, refusal = Parse(policy)
+	require.Nil(t, refusal)
+}
+
+// BenchmarkCostliest measures the time that it takes to use up a Budget, and to parse a policy.
+func BenchmarkCostliest(b *testing.B) {
+	for _, l := range costliest() {
+		p := mustParse(b, l.policy, true)
+		b.Run(l.name, func(b *testing.B) {
+			for b.Loop() {
+				l.apply(p)
+			}
+		})
+	}
+	for name, text := range costliestPolicies() {
+		b.Run("parse "+name, func(b *testing.B) {
+			for b.Loop() {
+				mustParse(b, text, true)
+			}
+		})
+	}
+}
