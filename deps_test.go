@@ -145,7 +145,7 @@ var mayImport = map[string][]string{
 	"internal/frontend/httpcall":       {"internal/base/mutant", "internal/api", "internal/frontend", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},
 	"internal/frontend/awswire":        {"internal/iam/auth"},
 	"internal/frontend/awscall":        {"internal/api", "internal/base/clock", "internal/frontend", "internal/frontend/awswire", "internal/frontend/http1", "internal/frontend/httpcall", "internal/iam/auth", "internal/iam/quota"},
-	"internal/frontend/sns":            {"internal/api", "internal/delivery/notification", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire"},
+	"internal/frontend/sns":            {"internal/api", "internal/core/filterpolicy", "internal/delivery/notification", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire"},
 	"internal/frontend/sqs":            {"internal/api", "internal/base/codec", "internal/frontend", "internal/frontend/awscall", "internal/frontend/awswire", "internal/frontend/httpcall"},
 	"internal/frontend/cmqhttp":        {"internal/api", "internal/core/filterpolicy", "internal/frontend", "internal/frontend/http1", "internal/frontend/httpcall", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/policy", "internal/iam/quota"},
 	"internal/frontend/cmqtcp":         {"internal/api", "internal/frontend", "internal/frontend/proxy", "internal/iam/auth", "internal/base/clock", "internal/iam/quota"},

@@ -39,6 +39,29 @@ type Peek struct {
 	Remaining bool `json:"remaining,omitempty"`
 }
 
+// Limits of the filters of a peek or a job. A job keeps its filters in the replicated state, and each step of a JSON path reads the body again.
+const (
+	MaxSearchBytes   = 8 << 10 // of Word, JSON, Value, Header and HeaderValue together; twice MaxHeaderBytes, so that any header fits
+	MaxJSONPathSteps = 32
+)
+
+// CheckSize refuses filters that exceed a limit. Matcher does not, because a stored job may be older than the limits.
+func (p *Peek) CheckSize() *Error {
+	size := len(p.Word) + len(p.JSON) + len(p.Header)
+	for _, value := range []*string{p.Value, p.HeaderValue} {
+		if value != nil {
+			size += len(*value)
+		}
+	}
+	if size > MaxSearchBytes {
+		return ErrUnsupported(fmt.Sprintf("the texts to search for have %d bytes together, and the limit is %d; search for a part of the text", size, MaxSearchBytes))
+	}
+	if steps, _ := p.JSON.steps(); len(steps) > MaxJSONPathSteps {
+		return ErrUnsupported(fmt.Sprintf("the JSON path has %d steps, and the limit is %d; search for a word instead", len(steps), MaxJSONPathSteps))
+	}
+	return nil
+}
+
 // Searches reports whether the filters require reading the stored messages.
 func (p *Peek) Searches() bool {
 	return len(p.Word)+len(p.JSON)+len(p.Header) > 0 || p.ID != 0 || p.GroupID != nil || p.UsesDeadLetterTools()

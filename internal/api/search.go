@@ -18,11 +18,7 @@ type wordSearch struct {
 }
 
 func newWordSearch(word []byte) *wordSearch {
-	s := &wordSearch{lowered: bytes.Clone(word), folded: appendFolded(nil, word)}
-	for i, c := range word {
-		s.lowered[i] = lowerASCII(c)
-	}
-	return s
+	return &wordSearch{lowered: appendLowered(nil, word), folded: appendFolded(nil, word)}
 }
 
 // in reports whether a body contains the word, as the body is written or with its JSON strings decoded.
@@ -32,11 +28,15 @@ func (s *wordSearch) in(body []byte) bool {
 
 // inText reports whether a text contains the word in any case.
 func (s *wordSearch) inText(text []byte) bool {
+	s.buffer = appendLowered(s.buffer[:0], text)
 	if isASCII(text) {
-		return containsIgnoreCase(text, s.folded)
+		return bytes.Contains(s.buffer, s.folded)
+	}
+	if bytes.Contains(s.buffer, s.lowered) {
+		return true
 	}
 	s.buffer = appendFolded(s.buffer[:0], text)
-	return bytes.Contains(s.buffer, s.folded) || containsIgnoreCase(text, s.lowered)
+	return bytes.Contains(s.buffer, s.folded)
 }
 
 // inDecoded reports whether a text contains the word after the escapes in its JSON strings are decoded. The text as a whole need not be
@@ -96,6 +96,15 @@ func appendFolded(to, text []byte) []byte {
 	return to
 }
 
+// appendLowered appends a text with its ASCII letters in lower case.
+func appendLowered(to, text []byte) []byte {
+	to = append(to, text...)
+	for i := len(to) - len(text); i < len(to); i++ {
+		to[i] = lowerASCII(to[i])
+	}
+	return to
+}
+
 func isASCII(text []byte) bool {
 	for _, c := range text {
 		if c >= utf8.RuneSelf {
@@ -113,7 +122,7 @@ func lowerASCII(c byte) byte {
 }
 
 // containsIgnoreCase reports whether a text contains a word, ignoring the case of ASCII letters. The word must not be empty or
-// contain ASCII capitals.
+// contain ASCII capitals. It must be short, because the time grows with the product of both lengths.
 func containsIgnoreCase(text, word []byte) bool {
 	small, large := word[0], word[0]
 	if 'a' <= small && small <= 'z' {

@@ -41,6 +41,10 @@ func (b *Backend) Start(t Target, call api.Call, done func(*api.Reply, error)) a
 		done(nil, refusal)
 		return api.Answered{}
 	}
+	if refusal := checkSearch(call); refusal != nil {
+		done(nil, refusal)
+		return api.Answered{}
+	}
 	if job, ok := call.(*api.Job); ok {
 		if err := b.checkJob(&t, job); err != nil {
 			done(nil, err)

@@ -47,6 +47,19 @@ func ReadDelay(l *api.Limits, seconds int64) (time.Duration, *api.Error) {
 	return time.Duration(seconds) * time.Second, nil
 }
 
+// checkSearch refuses a peek or a new job whose filters are too large.
+func checkSearch(call api.Call) *api.Error {
+	switch c := call.(type) {
+	case *api.Peek:
+		return c.CheckSize()
+	case *api.Job:
+		if c.Spec != nil {
+			return c.Spec.Filter.CheckSize()
+		}
+	}
+	return nil
+}
+
 // ReadHeaderMap validates the headers of one message, given as names and values, and returns them in the stored form. It returns nil for
 // a message without headers, and fails with ErrHeaders.
 func ReadHeaderMap(headers map[string]string) ([]byte, *api.Error) {

@@ -1,6 +1,7 @@
 package notification
 
 import (
+	"bytes"
 	"encoding/json"
 	"strings"
 
@@ -14,17 +15,65 @@ func Text(s *api.Subscription, m *api.Message) []byte {
 	if _, structured := api.ScanAttributes(m.Headers); !structured {
 		return m.Body
 	}
-	var members map[string]json.RawMessage
-	if json.Unmarshal(m.Body, &members) != nil {
-		return m.Body // the front end refuses such a message
-	}
 	for _, name := range []string{protocolName(s), "default"} {
-		var text *string // stays nil for null
-		if json.Unmarshal(members[name], &text) == nil && text != nil {
-			return []byte(*text)
+		if text, found := Member(m.Body, name); found {
+			return []byte(text)
 		}
 	}
-	return m.Body
+	return m.Body // the front end refuses such a message
+}
+
+// Member returns the string that a JSON object has under a name. If the name occurs twice, the last one counts. Unlike json.Unmarshal, it
+// takes no memory for the other members, of which a message can have a hundred thousand.
+func Member(object []byte, name string) (text string, found bool) {
+	if !json.Valid(object) || bytes.TrimSpace(object)[0] != '{' {
+		return "", false
+	}
+	var value []byte
+	depth, isName, wanted := 0, true, false
+	for i := 0; i < len(object); i++ {
+		switch object[i] {
+		case '{', '[':
+			depth++
+		case '}', ']':
+			depth--
+		case ',':
+			isName = depth == 1
+		case '"':
+			literal := stringAt(object[i:])
+			i += len(literal) - 1
+			if isName {
+				isName, wanted = false, isLiteralOf(literal, name)
+				if wanted {
+					value = nil
+				}
+			} else if depth == 1 && wanted {
+				value = literal
+			}
+		}
+	}
+	found = value != nil && json.Unmarshal(value, &text) == nil
+	return text, found
+}
+
+// stringAt returns the JSON string with which valid JSON text begins.
+func stringAt(text []byte) []byte {
+	end := 1
+	for ; text[end] != '"'; end++ {
+		if text[end] == '\\' {
+			end++
+		}
+	}
+	return text[:end+1]
+}
+
+// isLiteralOf reports whether a JSON string stands for name, which must consist of ASCII letters and hyphens.
+func isLiteralOf(literal []byte, name string) bool {
+	if !bytes.Contains(literal, []byte(`\u`)) {
+		return string(literal[1:len(literal)-1]) == name
+	}
+	var text string
+	return json.Unmarshal(literal, &text) == nil && text == name
 }
 
 // protocolName returns the name that SNS has for the subscription's protocol.

@@ -28,7 +28,11 @@ func ChangeOfAttributes(values map[string]string) *api.MapChange {
 	return change
 }
 
-// SameValue reports whether two values of an attribute are the same text, or the same JSON value.
+// MemoryPerJSONByte is an upper bound for the memory that decoding JSON into maps and lists takes.
+const MemoryPerJSONByte = 80
+
+// SameValue reports whether two values of an attribute are the same text, or the same JSON value. The caller must have checked their sizes,
+// because decoded JSON takes up to MemoryPerJSONByte bytes for each byte.
 func SameValue(a, b string) bool {
 	var x, y any
 	return a == b || json.Unmarshal([]byte(a), &x) == nil && json.Unmarshal([]byte(b), &y) == nil && reflect.DeepEqual(x, y)

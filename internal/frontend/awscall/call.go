@@ -47,7 +47,10 @@ func (c *Call) begin() {
 func (c *Call) Barrier() bool { return true }
 
 // ReleaseMemory implements http1.Call.
-func (c *Call) ReleaseMemory() { c.request, c.params = nil, nil }
+func (c *Call) ReleaseMemory() {
+	c.request, c.params = nil, nil
+	c.Unreserve()
+}
 
 // Finish implements http1.Call.
 func (c *Call) Finish() {
@@ -128,14 +131,22 @@ func (c *Call) Context() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), c.server.config.Port.CallTimeout)
 }
 
-// Decode reads the action's parameters into a struct.
+// decodedPerByte is the memory that a request needs for each of its bytes: for the decoded parameters, and for their stored form.
+const decodedPerByte = 2
+
+// Decode reads the action's parameters into a struct. It does not parse the texts in them; the action must first check its permission
+// and their sizes.
 func (c *Call) Decode(into any) error {
-	var err error
-	if c.json {
-		err = awswire.DecodeJSON(c.request.Body, into)
-	} else {
-		err = awswire.DecodeQuery(c.params, into)
+	size := len(c.request.Query) + len(c.request.Body)
+	if !c.Reserve(decodedPerByte * size) {
+		return c.ErrNoMemory()
 	}
+	err := c.server.config.Port.Decoding.Run(size, func() error {
+		if c.json {
+			return awswire.DecodeJSON(c.request.Body, into)
+		}
+		return awswire.DecodeQuery(c.params, into)
+	})
 	if err != nil {
 		return c.service.InvalidParameter.With("The request is invalid: %v.", err)
 	}

@@ -4,7 +4,7 @@
 // recognizes.
 //
 // The checks run in this order, and the first failure is reported: size and syntax of the request, signature, action, quotas, syntax of
-// the parameters. The action does all further checks.
+// the parameters. The action does all further checks. It checks the permission and the size of a text before it parses the text.
 //
 // recognize.go recognizes requests, server.go authenticates them, call.go has the life of a request, and service.go describes a service.
 // Package awswire encodes and decodes the structs of the actions.

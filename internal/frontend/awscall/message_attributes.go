@@ -3,7 +3,6 @@ package awscall
 import (
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -86,24 +85,42 @@ func (r *AttributeRules) Check(name string, value AttributeValue) error {
 	return nil
 }
 
-var numberSyntax = regexp.MustCompile(`^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]{1,4})?$`)
-
+// validNumber checks the syntax and the range of a number, which may be long: leading and trailing zeros are not limited.
 func validNumber(text string) bool {
-	parts := numberSyntax.FindStringSubmatch(text)
-	if parts == nil {
+	mantissa, exponent := cutSign(text), "0"
+	if i := strings.IndexAny(mantissa, "eE"); i >= 0 {
+		mantissa, exponent = mantissa[:i], cutSign(mantissa[i+1:])
+	}
+	whole, fraction, _ := strings.Cut(mantissa, ".")
+	if len(whole)+len(fraction) == 0 || !onlyDigits(whole) || !onlyDigits(fraction) || exponent == "" || len(exponent) > 4 || !onlyDigits(exponent) {
 		return false
 	}
-	digits := len(strings.Trim(strings.Replace(parts[1], ".", "", 1), "0"))
+	significant := strings.Trim(mantissa, "0.")
+	digits := len(significant) - strings.Count(significant, ".")
+	if digits == 0 || digits > maxNumberDigits {
+		return digits == 0
+	}
 	value, _ := strconv.ParseFloat(text, 64) // an overflow gives infinity, and an underflow 0
-	return digits == 0 || digits <= maxNumberDigits && math.Abs(value) >= 1e-128 && math.Abs(value) <= 1e126
+	return math.Abs(value) >= 1e-128 && math.Abs(value) <= 1e126
 }
+
+func cutSign(text string) string {
+	if text != "" && (text[0] == '+' || text[0] == '-') {
+		return text[1:]
+	}
+	return text
+}
+
+func onlyDigits(text string) bool { return strings.TrimLeft(text, "0123456789") == "" }
 
 // AllowedCharacters explains awswire.ValidText in error messages.
 const AllowedCharacters = "The allowed characters are U+9, U+A, U+D, U+20 to U+D7FF, U+E000 to U+FFFD and U+10000 to U+10FFFF."
 
 func validAttributeName(name string) bool {
-	lower := strings.ToLower(name)
-	if utf8.RuneCountInString(name) > maxAttributeName || strings.HasPrefix(lower, "aws.") || strings.HasPrefix(lower, "amazon.") {
+	if utf8.RuneCountInString(name) > maxAttributeName {
+		return false
+	}
+	if lower := strings.ToLower(name); strings.HasPrefix(lower, "aws.") || strings.HasPrefix(lower, "amazon.") {
 		return false
 	}
 	for part := range strings.SplitSeq(name, ".") {

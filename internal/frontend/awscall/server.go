@@ -105,13 +105,14 @@ func (c *Call) serve() error {
 	if service := c.server.serviceOfFile(r.Path); service != nil {
 		return c.serveUnsigned(service, service.ServeFile)
 	}
-	if err := c.authenticate(); err != nil {
+	gate := c.server.config.Port.Decoding
+	if err := gate.Run(size, c.authenticate); err != nil {
 		return c.serveLink(err)
 	}
 	if !c.server.used.Load() { // a store for each request would make the processors contend
 		c.server.used.Store(true)
 	}
-	if err := c.parseBody(); err != nil {
+	if err := gate.Run(size, c.parseBody); err != nil {
 		return err
 	}
 	err := c.findAction()
@@ -173,7 +174,7 @@ func (c *Call) checkRequest() error {
 	slow, isSlow := errors.AsType[http1.SlowBodyError](r.Err)
 	switch {
 	case r.Err == http1.ErrNoMemory:
-		return c.service.Throttled.With("The server is receiving too many large requests. Try again.")
+		return c.ErrNoMemory()
 	case isSlow:
 		return requestTimeout.With("The body did not arrive in time: %v.", slow)
 	case r.Err == http1.ErrTooLarge:
@@ -190,6 +191,11 @@ func (c *Call) checkRequest() error {
 		return api.ErrTryAnotherNode
 	}
 	return nil
+}
+
+// ErrNoMemory returns the error for a request for which Reserve has found no room.
+func (c *Call) ErrNoMemory() error {
+	return c.service.Throttled.With("The server is receiving too many large requests. Try again.")
 }
 
 // authenticate decodes the query and verifies the signature.

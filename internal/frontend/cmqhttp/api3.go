@@ -59,6 +59,14 @@ func (c *call) detectApi3() {
 
 // serveHeaderSigned serves a request whose signature is in its headers.
 func (c *call) serveHeaderSigned() error {
+	if err := c.server.port.Decoding.Run(c.size(), c.readHeaderSigned); err != nil {
+		return err
+	}
+	return c.serveApi3(c.params)
+}
+
+// readHeaderSigned verifies the signature, checks the quotas and then fills c.params.
+func (c *call) readHeaderSigned() error {
 	var refusal *api.Error
 	c.Caller.Principal, refusal = c.server.port.Verifier.VerifyHeaders(&auth.HeaderRequest{Method: c.method, Host: c.host, Query: string(c.query), Header: c.api3.header.Get, Body: c.body})
 	if refusal != nil {
@@ -86,19 +94,50 @@ func (c *call) serveHeaderSigned() error {
 			return err
 		}
 	}
-	return c.serveApi3(c.params)
+	return nil
+}
+
+// Limits of the JSON body of a request.
+const (
+	maxApi3Name = 256 // bytes of a flattened name; this also limits the nesting
+	// api3MemoryPerByte is the memory that a request needs for each of its bytes: it is copied when it is decoded and when it is translated.
+	api3MemoryPerByte = 4
+)
+
+// countValues returns an upper bound for the number of values in a JSON text.
+func countValues(text []byte) int {
+	n, inString := 1, false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			inString = !inString
+		case c == '\\':
+			i++
+		case !inString && (c == ',' || c == '[' || c == '{'):
+			n++
+		}
+	}
+	return n
 }
 
 // flatten appends the members of a JSON object as form parameters: list entries as Name.0, and members of objects as Name.Member.
 func flatten(params []auth.Param, text []byte, limit int) ([]auth.Param, error) {
+	if countValues(text) > 4*limit { // lists, objects and null are no parameters
+		return params, api.ErrParameters
+	}
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	var object map[string]any
 	if err := decoder.Decode(&object); err != nil || decoder.More() {
 		return params, api.ErrUnparsable("body")
 	}
+	var refusal error
 	var add func(name string, value any)
 	add = func(name string, value any) {
+		if len(name) > maxApi3Name {
+			refusal = api.ErrParameterKey(name)
+			return
+		}
 		switch v := value.(type) {
 		case map[string]any:
 			for member, value := range v {
@@ -122,7 +161,7 @@ func flatten(params []auth.Param, text []byte, limit int) ([]auth.Param, error) 
 	if len(params) > limit {
 		return params, api.ErrParameters
 	}
-	return params, nil
+	return params, refusal
 }
 
 // commonParams are the parameters of every request that carries its signature in the parameters.

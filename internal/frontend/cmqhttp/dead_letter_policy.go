@@ -3,12 +3,16 @@ package cmqhttp
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strconv"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
 )
+
+// maxDeadLetterPolicy limits the JSON text of a dead-letter policy, which has about a hundred bytes.
+const maxDeadLetterPolicy = 8 << 10
 
 // A dead-letter policy travels as a string that holds a JSON object:
 //
@@ -18,13 +22,18 @@ import (
 // parseDeadLetterPolicy parses a policy. It ignores unknown members, and the count or time that the policy does not use. Errors, in
 // the order of the checks:
 //
-//	10710  not a JSON object
+//	10710  not a JSON object of at most maxDeadLetterPolicy bytes
 //	10720  duplicate member
 //	10760  deadLetterQueue is missing, empty or not a string
 //	10730  deadLetterQueue is not a valid queue name
 //	10770  policy is missing, or neither 0 nor 1
 //	10720  the policy's limit is missing, not an integer or out of range
 func parseDeadLetterPolicy(text []byte, limits *api.Limits) (*api.DeadLetterSettings, error) {
+	if len(text) > maxDeadLetterPolicy {
+		refusal := *api.ErrDeadLetterJSON
+		refusal.Text += fmt.Sprintf(": it has %d bytes, and the limit is %d", len(text), maxDeadLetterPolicy)
+		return nil, &refusal
+	}
 	members, err := objectMembers(text)
 	if err != nil {
 		return nil, err

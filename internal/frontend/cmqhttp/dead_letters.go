@@ -3,6 +3,7 @@ package cmqhttp
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -112,6 +113,9 @@ func (c *call) msgIDList() (ids []api.MsgID, err error) {
 	return ids, nil
 }
 
+// maxRemovedAttributes is more than the attributes that any protocol can give a message.
+const maxRemovedAttributes = 1024
+
 // resendMessage sends a copy of a dead letter to its source. It is an extension.
 func (c *call) resendMessage(ctx context.Context) error {
 	queue, err := c.queue("queueName")
@@ -163,6 +167,9 @@ func (c *call) readResend() (r frontend.Resend, err error) {
 	remove, err := c.find("removeAttributes")
 	if err != nil {
 		return r, err
+	}
+	if bytes.Count(remove, []byte(",")) >= maxRemovedAttributes {
+		return r, api.ErrUnsupported(fmt.Sprintf("removeAttributes may have at most %d names", maxRemovedAttributes))
 	}
 	if remove != nil {
 		r.Remove = strings.Split(string(remove), ",")

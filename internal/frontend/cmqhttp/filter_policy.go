@@ -49,10 +49,24 @@ func (c *call) filterPolicySettings(s *api.SubscriptionSettings) error {
 	if onBody != nil {
 		policy.OnBody = *onBody
 	}
-	if _, refusal := filterpolicy.Parse(policy); refusal != nil {
-		return refusal
-	}
-	return nil
+	return c.withPolicyResources(len(text), func() error {
+		if _, refusal := filterpolicy.ParseNew(policy); refusal != nil {
+			return refusal
+		}
+		return nil
+	})
+}
+
+// withPolicyResources runs work, which parses a filter policy and perhaps a message with this many bytes together, when a processor and
+// memory are available.
+func (c *call) withPolicyResources(bytes int, work func() error) error {
+	memory := filterpolicy.MemoryFor(bytes)
+	return c.server.port.Policies.Run(memory, func() error {
+		if !c.Reserve(memory) {
+			return api.ErrThrottled
+		}
+		return work()
+	})
 }
 
 // onlyIfTrue returns nil in place of false.
@@ -91,7 +105,13 @@ func (c *call) testFilterPolicy(context.Context) error {
 	if err != nil {
 		return err
 	}
-	policy, refusal := filterpolicy.Parse(api.FilterPolicy{Text: string(text), OnBody: onBody != nil && *onBody})
+	return c.withPolicyResources(c.size(), func() error {
+		return c.explainPolicy(api.FilterPolicy{Text: string(text), OnBody: onBody != nil && *onBody})
+	})
+}
+
+func (c *call) explainPolicy(source api.FilterPolicy) error {
+	policy, refusal := filterpolicy.ParseNew(source)
 	if refusal != nil {
 		return refusal
 	}

@@ -59,7 +59,7 @@ type Config struct {
 	Producers *frontend.Producers // provides the addresses of producers of prepared messages; may be nil
 
 	CallTimeout   time.Duration // for Backend calls other than polls; default: 8 s, because clients give up after 10 s
-	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB; default: 256 MiB, or 5 times Limits.RequestBytes if that is more
+	MaxBodyMemory int64         // total bytes of concurrent requests larger than 64 KiB, as read and as decoded; default: 256 MiB, or 8 times Limits.RequestBytes if that is more
 	MaxConns      int           // at this limit, new connections evict unauthenticated ones; default: 20,000
 	MaxConnsPerIP int           // default: MaxConns
 
@@ -131,8 +131,8 @@ func New(config Config) *Server {
 		config.Protocols = []api.Protocol{api.ProtocolQueue, api.ProtocolHTTP, api.ProtocolFunction}
 	}
 	orDefault(&config.CallTimeout, 8*time.Second)
-	// The largest request of any protocol must fit. It has twice RequestBytes, and its buffer exists twice while it grows.
-	orDefault(&config.MaxBodyMemory, max(256<<20, 5*int64(config.Limits.RequestBytes)))
+	// The largest request of any protocol must fit. It has twice RequestBytes, and exists four times: see awscall.Call.Decode.
+	orDefault(&config.MaxBodyMemory, max(256<<20, 8*int64(config.Limits.RequestBytes)))
 	orDefault(&config.MaxConns, 20_000)
 	orDefault(&config.MaxConnsPerIP, config.MaxConns)
 	verifier := auth.NewVerifier(auth.Config{
@@ -230,24 +230,10 @@ func (c *call) serve(first bool) error {
 	if c.api3 != nil {
 		return c.serveHeaderSigned()
 	}
-	if err := c.parse(); err != nil {
+	if err := c.server.port.Decoding.Run(c.size(), c.authenticate); err != nil {
 		return err
 	}
-	c.detectApi3()
-	name, given := auth.Find(c.params, "Action")
-	if !given || len(name) == 0 {
-		return api.ErrNoAction
-	}
-	signed := c.signed
-	if signed == nil {
-		signed = c.params
-	}
-	var refusal *api.Error
-	c.Caller.Principal, refusal = c.server.port.Verifier.Verify(&auth.Request{Method: c.method, Host: c.host, Path: c.path, Params: signed})
-	if refusal != nil {
-		c.server.config.Audit.RecordAuthFailure(c.Caller.RemoteAddr, "", refusal)
-		return refusal
-	}
+	name, _ := auth.Find(c.params, "Action")
 	known := false
 	if c.api3 == nil {
 		c.Action, known = frontend.ParseAction(name)
@@ -265,6 +251,28 @@ func (c *call) serve(first bool) error {
 		return httpcall.ErrDeferred
 	}
 	return c.run()
+}
+
+// authenticate parses a request whose signature is in its parameters, and verifies the signature.
+func (c *call) authenticate() error {
+	if err := c.parse(); err != nil {
+		return err
+	}
+	c.detectApi3()
+	if name, _ := auth.Find(c.params, "Action"); len(name) == 0 {
+		return api.ErrNoAction
+	}
+	signed := c.signed
+	if signed == nil {
+		signed = c.params
+	}
+	var refusal *api.Error
+	c.Caller.Principal, refusal = c.server.port.Verifier.Verify(&auth.Request{Method: c.method, Host: c.host, Path: c.path, Params: signed})
+	if refusal != nil {
+		c.server.config.Audit.RecordAuthFailure(c.Caller.RemoteAddr, "", refusal)
+		return refusal
+	}
+	return nil
 }
 
 // parse fills c.params, sorted and without duplicates.

@@ -137,6 +137,9 @@ func (c *call) readMessageFilter() (ask api.Peek, err error) {
 		return ask, err
 	}
 	ask.Word, ask.JSON = texts["searchWord"], api.JSONPath(texts["jsonPath"])
+	if refusal := ask.CheckSize(); refusal != nil { // before the path is parsed; the Backend checks all texts together
+		return ask, refusal
+	}
 	if texts["jsonPath"] != nil && !ask.JSON.Valid() {
 		return ask, api.ErrParameterRange("jsonPath")
 	}

@@ -70,7 +70,7 @@ func TestFailuresOfTheBackend(t *testing.T) {
 			}
 		}
 		r.fake.Fail(nil)
-		require.Zero(t, r.server.memory.Load())
+		require.Zero(t, r.server.memory.Reserved())
 		require.Zero(t, r.server.config.Polls.Open())
 		c.conn.Close()
 	})

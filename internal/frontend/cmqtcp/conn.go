@@ -30,9 +30,10 @@ type conn struct {
 	countedAs netip.Addr // its address in connTracker; a PROXY header changes the remote address later
 
 	// Only the reader uses these.
-	caller        *frontend.Caller // nil unless logged in. Requests keep the pointer, so the Caller is replaced and never modified
-	failedLogins  int              // since the last successful login
-	account       string           // the account whose connection quota it uses; empty if none
+	caller        *frontend.Caller        // nil unless logged in. Requests keep the pointer, so the Caller is replaced and never modified
+	failedLogins  int                     // since the last successful login
+	account       string                  // the account whose connection quota it uses; empty if none
+	memory        *frontend.AccountMemory // of the account of the last login
 	envelope      envelope
 	views         views
 	groups        []joinGroup // see join
@@ -139,6 +140,7 @@ func (c *conn) read() (err error) {
 			err = fmt.Errorf("BUG: %v", panicValue)
 		}
 		c.reader.releaseChunk()
+		c.reader.releaseFrame()
 	}()
 	for {
 		if err := c.waitForCapacity(); err != nil {
@@ -148,6 +150,8 @@ func (c *conn) read() (err error) {
 		if err == nil {
 			err = c.handle(frame, owned)
 		}
+		c.envelope = envelope{} // an idle connection must not keep the frame alive
+		c.reader.releaseFrame()
 		if err != nil || !c.reader.buffered() {
 			c.startJoined()
 		}
@@ -323,10 +327,7 @@ func (c *conn) handle(frame []byte, owned bool) error {
 	case cmdDelete, cmdBatchDelete:
 		c.delete()
 	case cmdPublish, cmdBatchPublish:
-		if !owned {
-			e.copyBody()
-		}
-		c.publish()
+		c.publish(owned)
 	case cmdConfirm:
 		c.confirm()
 	case cmdChangeVisibility:

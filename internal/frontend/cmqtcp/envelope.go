@@ -102,15 +102,6 @@ func (e *envelope) parse(frame []byte) error {
 	return nil
 }
 
-// copyBody copies the body, so that it no longer points into the reader's buffer.
-func (e *envelope) copyBody() {
-	if e.bodies > 1 {
-		e.frame = append([]byte(nil), e.frame...)
-		return
-	}
-	e.body = append([]byte(nil), e.body...)
-}
-
 // view is the destination into which a body is decoded.
 type view interface {
 	// merge decodes b into the view. As in protobuf, repeated occurrences of a message are merged.

@@ -1,6 +1,7 @@
 package cmqtcp
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"net"
@@ -8,6 +9,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // A frame has the same format in both directions. The length includes the header.
@@ -77,6 +80,10 @@ type frameReader struct {
 	chunk   *[chunkSize]byte // nil if no bytes are buffered
 	lo, hi  int              // the unread range of chunk
 	partial []byte
+
+	// large limits the bytes of the frames above chunkSize that the connections of one account read at the same time. It is nil before login.
+	large   *semaphore.Weighted
+	release func() // frees the current frame's part of large; nil: it has none
 
 	try func(fd uintptr) bool // tryFill, as the callback of raw.Read
 	n   int                   // n and err are the result of tryFill
@@ -186,6 +193,9 @@ func (r *frameReader) finishPartial() ([]byte, error) {
 			}
 		}
 		if len(r.partial) == cap(r.partial) {
+			if len(r.partial) >= chunkSize && r.release == nil && r.large != nil {
+				r.reserveFrame(int64(length))
+			}
 			larger := make([]byte, len(r.partial), min(max(length, headerSize), max(minPartialSize, 2*cap(r.partial))))
 			copy(larger, r.partial)
 			r.partial = larger
@@ -196,6 +206,21 @@ func (r *frameReader) finishPartial() ([]byte, error) {
 			return nil, err
 		}
 		r.now = time.Now()
+	}
+}
+
+// reserveFrame waits until the account's other connections leave room for a frame. They do so at the latest when their read deadlines pass.
+func (r *frameReader) reserveFrame(length int64) {
+	large := r.large
+	_ = large.Acquire(context.Background(), length) // fails only when the context ends
+	r.release = func() { large.Release(length) }
+}
+
+// releaseFrame must be called when the frame that next has returned is no longer needed.
+func (r *frameReader) releaseFrame() {
+	if r.release != nil {
+		r.release()
+		r.release = nil
 	}
 }
 

@@ -117,7 +117,7 @@ func TestClientThatDoesNotReadIsClosed(t *testing.T) {
 func TestMemoryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := &stalledBackend{}
-		r := newRig(t, func(c *Config) { c.Backend, c.MaxMemory = frontend.NewBackend(hung), 3<<20 })
+		r := newRig(t, func(c *Config) { c.Backend, c.MaxMemory = frontend.NewBackend(hung), 4<<20 }) // one account may use three quarters
 		c := r.login()
 		mb := strings.Repeat("x", 1<<20)
 		for i := range 2 {
@@ -129,7 +129,7 @@ func TestMemoryLimit(t *testing.T) {
 		for range 3 {
 			require.Equal(t, result(api.ErrSendFailed), text(c.next()))
 		}
-		require.Zero(t, r.server.memory.Load())
+		require.Zero(t, r.server.memory.Reserved())
 		c.conn.Close()
 	})
 }
@@ -219,4 +219,19 @@ func TestWaitingConnectionsHoldNoBuffers(t *testing.T) {
 	require.Eventually(t, func() bool { return r.server.chunks.held.Load() == 0 }, 20*time.Second, time.Millisecond)
 	l.Close()
 	require.ErrorIs(t, <-served, ErrClosed)
+}
+
+func TestIncompleteFramesOfAnAccountAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(*Config) {})
+		start := make([]byte, 2*chunkSize)
+		binary.LittleEndian.PutUint32(start[2:], uint32(r.server.maxFrame))
+		for range 4 {
+			_, err := r.login().conn.Write(start)
+			require.NoError(t, err)
+		}
+		synctest.Wait()
+		require.False(t, r.server.framesOf("me").TryAcquire(1))
+		require.Zero(t, r.login().call(sendTo(1, "jq", "small")).GetResult())
+	})
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/opencmq/cmq/internal/frontend"
 )
 
-// publish handles commands 1027 and 1028.
-func (c *conn) publish() {
+// publish handles commands 1027 and 1028. owned tells whether the frame's memory may be kept.
+func (c *conn) publish(owned bool) {
 	var r *request
 	v := publishView{batch: c.envelope.cmd == cmdBatchPublish}
 	if v.batch {
@@ -27,8 +27,11 @@ func (c *conn) publish() {
 		r.respond(refused)
 		return
 	}
-	if !c.beginSend(r) {
+	if !c.beginSend(r, v.headers) {
 		return
+	}
+	if !c.mayKeepFrame(r, owned) {
+		copyAll(v.bodies)
 	}
 	r.start(&api.Publish{Bodies: v.bodies, Headers: v.headers, Publication: publication}, r.sent)
 }

@@ -96,7 +96,7 @@ func TestPublishFails(t *testing.T) {
 		begin := time.Now()
 		require.Equal(t, result(api.ErrSendFailed), text(c.call(publishTo(1, "jt", "x"))))
 		require.Equal(t, r.server.config.CallTimeout, time.Since(begin))
-		require.Zero(t, r.server.memory.Load())
+		require.Zero(t, r.server.memory.Reserved())
 		c.conn.Close()
 	})
 }

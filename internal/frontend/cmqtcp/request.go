@@ -21,8 +21,9 @@ type request struct {
 	action       frontend.Action
 	target       frontend.Target // the queue or topic
 	deadline     time.Time
-	refusalDelay time.Duration // how long its refusal is delayed, because it exceeds a quota
-	size         int           // bytes of its bodies
+	refusalDelay time.Duration           // how long its refusal is delayed, because it exceeds a quota
+	size         int                     // bytes of its bodies and headers
+	memory       *frontend.AccountMemory // where size is reserved; nil: it has no messages
 	poll         *poll
 
 	body    [1][]byte     // inline storage for the body of a single send
@@ -127,7 +128,9 @@ func (c *conn) endLocked(r *request) bool {
 	r.ended = true
 	c.listOf(r).remove(r)
 	c.bytes -= r.size
-	c.server.memory.Add(-int64(r.size))
+	if r.memory != nil {
+		r.memory.Reserve(-int64(r.size))
+	}
 	if r.poll != nil && r.poll.counted {
 		c.server.config.Polls.Leave()
 	}

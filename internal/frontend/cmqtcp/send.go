@@ -31,9 +31,10 @@ func (c *conn) send(owned bool) {
 		r.respond(refused)
 		return
 	}
-	if !c.beginSend(r) {
+	if !c.beginSend(r, v.headers) {
 		return
 	}
+	owned = c.mayKeepFrame(r, owned)
 	if !v.batch && v.transaction == 0 && v.delay == 0 && !v.session.given && (len(v.headers) == 0 || r.hasKeys) {
 		r.body[0], r.headers, r.aliasesBuffer = v.bodies[0], v.headers, !owned
 		c.join(r)
@@ -59,18 +60,27 @@ func copyAll(parts [][]byte) {
 	}
 }
 
-// beginSend is like begin for a request with message bodies. It refuses the request if the bodies would exceed MaxMemory.
-func (c *conn) beginSend(r *request) bool {
-	if c.server.memory.Add(int64(r.size)) > c.server.config.MaxMemory {
-		c.server.memory.Add(-int64(r.size))
+// beginSend is like begin for a request with messages. It refuses the request if they would exceed MaxMemory.
+func (c *conn) beginSend(r *request, headers [][]byte) bool {
+	for _, h := range headers {
+		r.size += len(h)
+	}
+	r.memory = c.memory
+	if !r.memory.Reserve(int64(r.size)) {
 		r.respond(api.ErrThrottled)
 		return false
 	}
 	if !c.begin(r) {
-		c.server.memory.Add(-int64(r.size))
+		r.memory.Reserve(-int64(r.size))
 		return false
 	}
 	return true
+}
+
+// mayKeepFrame reports whether the request's bodies may keep pointing into the frame. owned tells whether its memory may be kept at all.
+// A frame that is mostly padding would hold memory that is not reserved.
+func (c *conn) mayKeepFrame(r *request, owned bool) bool {
+	return owned && len(c.envelope.frame) <= r.size+r.size/4+minPartialSize
 }
 
 // checkSend reads and checks the body.

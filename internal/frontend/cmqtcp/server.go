@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/frontend"
@@ -38,7 +40,7 @@ type Config struct {
 	MaxConns           int           // open connections; default: 20,000
 	MaxConnsPerIP      int           // default: MaxConns
 	MaxUnauthenticated int           // connections that have not logged in; default: 1,000
-	MaxMemory          int64         // total bytes of message bodies in progress, beyond which sends fail with 10250; default: 256 MiB
+	MaxMemory          int64         // total bytes of messages in progress, beyond which sends fail with 10250; default: 256 MiB
 	MaxJoined          int           // requests that are combined into one call; default and maximum: 256
 
 	Audit *frontend.AuditBuffer // nil disables auditing
@@ -53,7 +55,8 @@ type Server struct {
 	batches  sync.Pool // *batch
 
 	tracker *connTracker
-	memory  atomic.Int64
+	memory  *frontend.Memory
+	frames  sync.Map       // account number → *semaphore.Weighted; see frameReader.large
 	running sync.WaitGroup // connections
 
 	badFrames   atomic.Uint64
@@ -86,8 +89,14 @@ func New(config Config) *Server {
 	orDefault(&config.MaxJoined, maxJoined)
 	return &Server{
 		config: config, verifier: auth.NewVerifier(auth.Config{Keys: config.Keys, NodeClock: config.Clock}), tracker: newConnTracker(),
-		maxFrame: 16*int(config.Limits.MaxMsgSize.Max) + 64<<10,
+		maxFrame: 16*int(config.Limits.MaxMsgSize.Max) + 64<<10, memory: frontend.NewMemory(config.MaxMemory),
 	}
+}
+
+// framesOf returns frameReader.large for an account. Four frames of the maximum size fit, or 64 with the largest message.
+func (s *Server) framesOf(account string) *semaphore.Weighted {
+	frames, _ := s.frames.LoadOrStore(account, semaphore.NewWeighted(4*int64(s.maxFrame)))
+	return frames.(*semaphore.Weighted)
 }
 
 func orDefault[T comparable](value *T, missing T) {

@@ -88,12 +88,6 @@ func FuzzEnvelope(f *testing.F) {
 		require.NoError(t, err)
 		require.Equal(t, whole.TcpSendMsg != nil, found)
 		require.Equal(t, whole.TcpSendMsg.GetQueueName(), string(v.queue))
-		e.copyBody()
-		again := sendView{}
-		foundAgain, err := e.read(fieldSend, &again)
-		require.NoError(t, err)
-		require.Equal(t, found, foundAgain)
-		require.Equal(t, v, again)
 	})
 }
 

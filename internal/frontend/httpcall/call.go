@@ -18,7 +18,8 @@ type Call struct {
 	Action frontend.Action
 	Err    error // the outcome so far
 
-	port *Port
+	port     *Port
+	reserved int64 // see Reserve
 
 	// The state of the backend request that the call has started:
 	done     chan struct{} // signalled when reply and failure are set; empty between requests
@@ -53,14 +54,46 @@ func (c *Call) Begin(port *Port, peer Peer, forwardedFor []byte) {
 	c.Caller.Plaintext = frontend.IsPlaintext(peer.Conn())
 }
 
-// End frees the call's slot among the long polls. If reuse is true, it also clears the call. reuse must be false if other goroutines
-// may still refer to the call, as after a panic.
+// End frees the call's memory and its slot among the long polls. If reuse is true, it also clears the call. reuse must be false if other
+// goroutines may still refer to the call, as after a panic.
 func (c *Call) End(reuse bool) {
+	c.Unreserve()
 	if c.counted {
 		c.port.Polls.Leave()
 	}
 	if reuse {
 		*c = Call{done: c.done}
+	}
+}
+
+// unreservedBytes is the memory that a call may use without reserving it, so that small requests are served while large ones fill the limit.
+const unreservedBytes = 256 << 10
+
+// Reserve charges memory that the call is about to allocate to the port's limit, until the call ends. It reports false if there is no room.
+func (c *Call) Reserve(bytes int) bool {
+	if bytes <= unreservedBytes {
+		return true
+	}
+	if !c.memory().Reserve(int64(bytes)) {
+		return false
+	}
+	c.reserved += int64(bytes)
+	return true
+}
+
+// memory returns the part of the caller's account. Requests without a signature share one part.
+func (c *Call) memory() *frontend.AccountMemory {
+	if c.Caller.Principal == nil {
+		return c.port.Of("")
+	}
+	return c.port.Of(c.Caller.Principal.Account())
+}
+
+// Unreserve frees the reserved memory early.
+func (c *Call) Unreserve() {
+	if c.reserved > 0 {
+		c.memory().Reserve(-c.reserved)
+		c.reserved = 0
 	}
 }
 

@@ -36,15 +36,22 @@ type Config struct {
 // Port holds what the protocols on one HTTP port share. It is safe for concurrent use.
 type Port struct {
 	Config
+	*frontend.Memory // of large requests
+
+	// Decoding is for verifying and decoding requests, and Policies for parsing and testing filter policies, which takes longer.
+	Decoding, Policies Gate
+
 	conns       connTracker
-	timers      sync.Pool // stopped timers
-	bodyMemory  atomic.Int64
+	timers      sync.Pool    // stopped timers
 	lastFailure atomic.Int64 // Unix seconds of the last logged failure, see Call.LogFailure
 }
 
 // NewPort creates a Port.
 func NewPort(config Config) *Port {
-	return &Port{Config: config, conns: connTracker{quotas: config.Quotas, all: make(map[net.Conn]*trackedConn), perIP: make(map[netip.Addr]int)}}
+	return &Port{
+		Config: config, Memory: frontend.NewMemory(config.MaxBodyMemory), Decoding: newGate(), Policies: newGate(),
+		conns: connTracker{quotas: config.Quotas, all: make(map[net.Conn]*trackedConn), perIP: make(map[netip.Addr]int)},
+	}
 }
 
 // Protocol is a front end that shares the port with CMQ's API.
@@ -56,15 +63,3 @@ type Protocol interface {
 	// Begin starts a request that Accepts has accepted; see http1.Handler.
 	Begin(peer Peer, r *http1.Request, first bool) http1.Call
 }
-
-// Reserve reserves memory for a large request, or frees it if bytes is negative. It reports false if the limit would be exceeded.
-func (p *Port) Reserve(bytes int64) bool {
-	if p.bodyMemory.Add(bytes) > p.MaxBodyMemory && bytes > 0 {
-		p.bodyMemory.Add(-bytes)
-		return false
-	}
-	return true
-}
-
-// Reserved returns the number of bytes that are reserved for requests.
-func (p *Port) Reserved() int64 { return p.bodyMemory.Load() }

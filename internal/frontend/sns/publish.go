@@ -2,7 +2,6 @@ package sns
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
 	"unicode"
@@ -38,8 +37,11 @@ func (in *messageInput) lacksDeduplicationID(t *api.Topic) bool {
 	return t.Groups.FIFO && !t.Groups.DedupByContent && in.DeduplicationID == nil
 }
 
-// checkForm does the checks whose failure refuses a whole batch.
+// checkForm does the checks whose failure refuses a whole batch. It does not parse a message that checkValues refuses for its size.
 func (in *messageInput) checkForm(t *api.Topic) error {
+	if in.size() > t.MaxMsgSize {
+		return nil
+	}
 	for _, name := range awscall.AttributeNames(in.Attributes) {
 		if in.Attributes[name].DataType == "" {
 			return missing("DataType for the message attribute " + awswire.Quote(name))
@@ -60,8 +62,8 @@ func (in *messageInput) checkForm(t *api.Topic) error {
 }
 
 func hasDefaultText(message string) bool {
-	var texts map[string]json.RawMessage
-	return json.Unmarshal([]byte(message), &texts) == nil && len(texts["default"]) > 0 && texts["default"][0] == '"'
+	_, found := notification.Member([]byte(message), "default")
+	return found
 }
 
 // checkValues does the checks whose failure refuses only one entry of a batch.

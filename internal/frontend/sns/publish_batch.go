@@ -43,13 +43,15 @@ func (in *publishBatchInput) check(t *api.Topic) error {
 	}
 	total := 0
 	for i := range in.Entries {
-		if err := in.Entries[i].checkForm(t); err != nil {
-			return err
-		}
 		total += in.Entries[i].size()
 	}
 	if limit := max(maxMessageSize, t.MaxMsgSize); total > limit {
 		return batchTooLong.With("The messages of the batch have %d bytes together. At most %d are allowed.", total, limit)
+	}
+	for i := range in.Entries {
+		if err := in.Entries[i].checkForm(t); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/filterpolicy"
 	"github.com/opencmq/cmq/internal/frontend"
 	"github.com/opencmq/cmq/internal/frontend/awscall"
 	"github.com/opencmq/cmq/internal/frontend/awswire"
@@ -38,11 +39,14 @@ func (c call) readSubscriptionAttributes(given map[string]string, s *api.Subscri
 		var err error
 		switch name {
 		case rawAttribute:
-			value = strings.ToLower(value)
+			value = lowerWord(value)
 			change.Format, err = readRawDelivery(value, s)
 		case filterAttribute:
 			value = withoutEmptyObject(value)
 			change.FilterPolicy, err = &value, checkText(name, value, api.MaxFilterPolicyBytes)
+			if err == nil && !c.Reserve(filterpolicy.MemoryFor(len(value))) { // the Backend parses it
+				err = c.ErrNoMemory()
+			}
 		case scopeAttribute:
 			change.FilterOnBody, err = new(value == "MessageBody"), oneOf(name, value, "MessageAttributes", "MessageBody")
 		case redriveAttribute:

@@ -36,7 +36,7 @@ func (c call) subscribeOnce(ctx context.Context, in *subscribeInput) error {
 	if err != nil {
 		return err
 	}
-	in.Protocol = strings.ToLower(in.Protocol)
+	in.Protocol = lowerWord(in.Protocol)
 	name, exists, err := c.Backend().NameForEndpoint(ctx, &c.Caller, a.name, endpointOfRequest(in.Protocol, in.Endpoint))
 	if err != nil {
 		return err
@@ -134,6 +134,9 @@ func (c call) subscribeAgain(ctx context.Context, t *topic, s *api.Subscription,
 	current := c.subscriptionAttributes(t, s)
 	current[scopeAttribute] = scopeOf(s)
 	for _, name := range slices.Sorted(maps.Keys(change.values)) {
+		if a, b := change.values[name], current[name]; a != b && !c.Reserve(awscall.MemoryPerJSONByte*(len(a)+len(b))) {
+			return c.ErrNoMemory()
+		}
 		if !awscall.SameValue(change.values[name], current[name]) {
 			return invalid("Attributes", "Subscription already exists with different attributes: %s differs.", name)
 		}

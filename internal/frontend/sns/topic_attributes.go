@@ -1,7 +1,6 @@
 package sns
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -69,9 +68,12 @@ func readTopicAttributes(given map[string]string, fifo bool) (*topicChange, erro
 func (s *topicChange) read(name, text string, fifo bool) (string, error) {
 	switch name {
 	case policyAttribute:
+		if err := checkText(name, text, maxPolicyBytes); err != nil {
+			return "", err
+		}
 		policy, err := policyRules.Parse(text)
 		s.SNS.RequireTLS = &policy.RequiresTLS
-		return text, cmp.Or(checkText(name, text, maxPolicyBytes), err)
+		return text, err
 	case deliveryAttribute:
 		policy, err := parseTopicDeliveryPolicy(text)
 		s.SNS.Delivery = &policy
@@ -96,7 +98,7 @@ func (s *topicChange) read(name, text string, fifo bool) (string, error) {
 		s.Groups.DedupPerGroup = new(text == "MessageGroup")
 		return text, oneOf(name, text, "Topic", "MessageGroup")
 	case "ArchivePolicy":
-		if text != "" && !awscall.SameValue(text, "{}") {
+		if withoutEmptyObject(text) != "" {
 			return "", invalid(name, "cmq does not support archiving and replaying the messages of a topic.")
 		}
 		return "", nil
@@ -139,7 +141,15 @@ func oneOf(name, text string, allowed ...string) error {
 }
 
 func readBool(name, text string) (bool, error) {
-	return strings.EqualFold(text, "true"), oneOf(name, strings.ToLower(text), "true", "false")
+	return strings.EqualFold(text, "true"), oneOf(name, lowerWord(text), "true", "false")
+}
+
+// lowerWord returns a keyword in lower case. A text that is too long for a keyword is not copied.
+func lowerWord(text string) string {
+	if len(text) > maxValueBytes {
+		return text
+	}
+	return strings.ToLower(text)
 }
 
 // topicAttributes returns the attributes of a topic, without the numbers of its subscriptions.

@@ -19,16 +19,21 @@ type createTopicInput struct {
 	DataProtectionPolicy string
 }
 
-// settings validates the input, and returns the settings of the new topic.
-func (in *createTopicInput) settings(limits *api.Limits) (*topicChange, error) {
+func (in *createTopicInput) checkName() error {
 	fifo := strings.HasSuffix(in.Name, api.FIFOSuffix)
-	switch {
-	case !api.ValidTopicName(in.Name) || fifo != api.HasFIFOSuffix(in.Name) || fifo != strings.EqualFold(in.Attributes[fifoAttribute], "true"):
-		return nil, invalid("Topic Name", "A topic name must have 1 to %d letters, digits, hyphens or underscores. It must end with .fifo if and only if FifoTopic is true.",
+	if !api.ValidTopicName(in.Name) || fifo != api.HasFIFOSuffix(in.Name) || fifo != strings.EqualFold(in.Attributes[fifoAttribute], "true") {
+		return invalid("Topic Name", "A topic name must have 1 to %d letters, digits, hyphens or underscores. It must end with .fifo if and only if FifoTopic is true.",
 			api.MaxTopicNameLength)
-	case in.DataProtectionPolicy != "":
+	}
+	return nil
+}
+
+// settings validates the rest of the input, and returns the settings of the new topic.
+func (in *createTopicInput) settings(limits *api.Limits) (*topicChange, error) {
+	if in.DataProtectionPolicy != "" {
 		return nil, invalid("DataProtectionPolicy", "cmq does not support data protection policies.")
 	}
+	fifo := api.HasFIFOSuffix(in.Name)
 	change, err := readTopicAttributes(in.Attributes, fifo)
 	if err != nil {
 		return nil, err
@@ -40,12 +45,15 @@ func (in *createTopicInput) settings(limits *api.Limits) (*topicChange, error) {
 
 // createTopic succeeds for an existing topic if the given attributes and tags equal its current ones.
 func (c call) createTopic(ctx context.Context, in *createTopicInput) error {
-	change, err := in.settings(c.Limits())
-	if err != nil {
+	if err := in.checkName(); err != nil {
 		return err
 	}
 	c.setRequestTags(in.Tags)
 	t, err := c.authorize(address{c.ownAccount(), in.Name}, "")
+	if err != nil {
+		return err
+	}
+	change, err := in.settings(c.Limits())
 	if err != nil {
 		return err
 	}

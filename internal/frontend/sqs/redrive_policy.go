@@ -19,6 +19,9 @@ type redrivePolicy struct {
 // readRedrivePolicy reads the RedrivePolicy of a FIFO queue or a standard queue.
 func (c call) readRedrivePolicy(ctx context.Context, text string, fifo bool) (*api.DeadLetterSettings, error) {
 	policy := redrivePolicy{Receives: "10"}
+	if len(text) > maxStoredValue {
+		return nil, invalidParameter.With("RedrivePolicy has %d bytes. At most %d are allowed.", len(text), maxStoredValue)
+	}
 	if !awscall.DecodeStrictly(text, &policy) {
 		return nil, invalidParameter.With("RedrivePolicy must be a JSON object with the members deadLetterTargetArn and maxReceiveCount.")
 	}
