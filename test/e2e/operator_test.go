@@ -58,7 +58,7 @@ func (o operator) askUntilOK(path string, change *adminapi.PlacementChange, answ
 }
 
 func (o operator) layout(s adminapi.Subject) (l adminapi.Layout, err error) {
-	err = o.askUntilOK(adminapi.GetPlacement.Path+"?"+s.Kind()+"="+s.Name, nil, &l)
+	err = o.askUntilOK(adminapi.GetPlacement.Path+"?"+s.Kind()+"="+s.Name+"&account="+s.Account, nil, &l)
 	return l, err
 }
 

@@ -102,6 +102,12 @@ var table = []group{
 			defaults: []string{"CMQ_E2E_FILTERED_QUEUES=100", "CMQ_E2E_FILTER_KILLS=16"}, steps: e2e("TestFilteredTopicsThroughKills"),
 		},
 		{
+			name:  "costly-tenant",
+			shows: "beside an account's costliest requests, another account's sends on the same replica set never fail, their p99 is under 250 ms, and no node needs 1 GiB",
+			needs: needs{disk: testDisk(20, ""), quiet: true}, limit: 15 * time.Minute,
+			defaults: []string{"CMQ_E2E_TENANT_SECONDS=10", "CMQ_E2E_TENANT_CONNECTIONS=48"}, steps: e2e("TestCostlyTenant"),
+		},
+		{
 			name:  "relocations",
 			shows: "1,000 moves, splits and merges, with one of four nodes killed every 5 s: no loss, no duplicate, each receipt handle valid once",
 			takes: "5 min", limit: 40 * time.Minute,
