@@ -2,8 +2,10 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/opencmq/cmq/internal/base/mutant"
@@ -65,31 +67,50 @@ func (s *Store) noteDamage(d Damage) {
 
 // Scrub rereads every file of the store from disk, except the reference files in use, and reports damage. It calls throttle with the
 // number of bytes read, and stops if throttle returns an error. A reported file may have been removed in the meantime.
+//
+// An I/O error, such as a lack of file descriptors, is no damage. Scrub continues with the next file, and returns the first such error.
+// Unreadable sectors are damage: see Readable.
 func (s *Store) Scrub(throttle func(bytes int) error, report func(Damage)) error {
+	var stop error
+	pace := func(bytes int) error {
+		if stop == nil {
+			stop = throttle(bytes)
+		}
+		return stop
+	}
 	m := s.manifest()
-	if why := s.manifestDamage(); why != "" {
+	why, unread := s.manifestDamage()
+	if why != "" {
 		report(Damage{File: s.path(manifestName), Kind: KindManifest, Why: why})
 	}
-	for i := range m.snapshots {
+	for i := 0; i < len(m.snapshots) && stop == nil; i++ {
 		img := &m.snapshots[i]
-		var stop error
-		err := snapshotfile.Verify(s.fs, s.dir, identityOf(&s.opt), img.Info, func(n int) error { stop = throttle(n); return stop })
-		switch {
-		case stop != nil:
-			return stop
-		case err != nil && s.hasSnapshot(img.Number):
-			report(damageOf(segment.ForeignAsDamage(err), Damage{File: s.path(img.Name()), Kind: KindSnapshot, Number: img.Number}))
-		}
-		if err := s.scrubOldRefs(img, m.newest(), throttle, report); err != nil {
-			return err
-		}
+		unread = cmp.Or(unread, s.scrubSnapshot(img, pace, report), s.scrubOldRefs(img, m.newest(), pace, report))
 	}
 	for _, p := range s.archiveFiles.all() {
-		if err := s.scrubArchivedFile(p, s.whileArchived(p, throttle), report); err != nil && !errors.Is(err, errDiscarded) {
-			return err
+		if stop != nil {
+			break
+		}
+		if err := s.scrubArchivedFile(p, s.whileArchived(p, pace), report); !errors.Is(err, errDiscarded) {
+			unread = cmp.Or(unread, err)
 		}
 	}
-	return s.scrubLog(throttle, report)
+	if stop != nil {
+		return stop
+	}
+	return cmp.Or(s.scrubLog(pace, report), unread)
+}
+
+func (s *Store) scrubSnapshot(img *snapshot, throttle func(int) error, report func(Damage)) error {
+	err := segment.ForeignAsDamage(snapshotfile.Verify(s.fs, s.dir, identityOf(&s.opt), img.Info, throttle))
+	switch {
+	case err == nil || !s.hasSnapshot(img.Number):
+	case IsDamage(err) || errors.Is(err, fs.ErrNotExist):
+		report(damageOf(err, Damage{File: s.path(img.Name()), Kind: KindSnapshot, Number: img.Number}))
+	default:
+		return err
+	}
+	return nil
 }
 
 // scrubOldRefs verifies the reference files that only the older snapshot uses. Nothing else reads them until the replica has to fall
@@ -111,17 +132,19 @@ func (s *Store) scrubOldRefs(img, newest *snapshot, throttle func(int) error, re
 }
 
 // manifestDamage describes how the manifest on disk differs from the one in memory. It returns "" if they are equal.
-func (s *Store) manifestDamage() string {
+func (s *Store) manifestDamage() (why string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p, err := vfs.ReadStart(s.fs, s.path(manifestName), maxManifest)
 	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return err.Error(), nil
 	case err != nil:
-		return err.Error()
+		return "", err
 	case !bytes.Equal(p, s.man.encode(identityOf(&s.opt))):
-		return "the file differs from the manifest (the replica's list of files) that was last written"
+		return "the file differs from the manifest (the replica's list of files) that was last written", nil
 	}
-	return ""
+	return "", nil
 }
 
 // hasSnapshot reports whether the manifest still lists the snapshot.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"syscall"
 
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/store/archive"
@@ -66,7 +67,12 @@ func (s *Store) Maintain(live Live, keepFrom uint64, throttle func(bytes int) er
 		r.Live += p.liveBytes(w.weightOf(p))
 	}
 	for _, group := range s.sparseGroups(w) {
-		if err := s.shrink(group, live, throttle, &r); err != nil {
+		err := s.shrink(group, live, throttle, &r)
+		if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+			// The remaining groups are out of date afterwards, so they are left to the next call.
+			return r, s.shrinkEmptiestFirst(w, live, throttle, &r)
+		}
+		if err != nil {
 			return r, err
 		}
 		if err := s.removeTrash(throttle); err != nil {
@@ -77,6 +83,34 @@ func (s *Store) Maintain(live Live, keepFrom uint64, throttle func(bytes int) er
 		r.Bytes += p.size
 	}
 	return r, nil
+}
+
+// shrinkEmptiestFirst frees space on a disk that has no room for the rewrite of a group. It rewrites the sparse files one at a time,
+// in ascending order of their live bytes, so that each rewrite makes room for the next. A file without live messages needs no room.
+// Such a file may have a weight, because weights are spread over ranges of entries, so the files are counted again first.
+func (s *Store) shrinkEmptiestFirst(w *liveEstimate, live Live, throttle func(int) error, r *Report) error {
+	liveBytes := func(p *archivedFile) int64 { return p.liveBytes(w.weightOf(p)) }
+	var sparse []*archivedFile
+	for _, p := range s.archiveFiles.all() {
+		if p.hi <= w.upto && p.liveCount != nil && p.isSparse(liveBytes(p)) {
+			sparse = append(sparse, p)
+		}
+	}
+	for batch := range slices.Chunk(sparse, countBatch) {
+		if err := countBatched(batch, w, live); err != nil {
+			return err
+		}
+	}
+	slices.SortStableFunc(sparse, func(a, b *archivedFile) int { return cmp.Compare(liveBytes(a), liveBytes(b)) })
+	for _, p := range sparse {
+		if err := s.shrink([]*archivedFile{p}, live, throttle, r); err != nil {
+			return err
+		}
+		if err := s.removeTrash(throttle); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // shrink rewrites a group of files if that frees enough space. Where references are damaged, the live messages are unknown. shrink

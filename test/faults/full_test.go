@@ -151,7 +151,12 @@ func (s *scene) fillDisks(nodes []int) time.Duration {
 // Other files fill all disks to the last byte. Deletes must still work, and the nodes must reclaim the space of the deleted
 // messages, although that itself needs space for a snapshot and for the next log segments.
 func TestFullDisksAreFreedByDeletes(t *testing.T) {
-	s := newScene(t, DiskOptions{Size: smallDisk}, smallFiles)
+	t.Run("small segments", func(t *testing.T) { freeFullDisks(t, smallFiles) })
+	t.Run("default segments", func(t *testing.T) { freeFullDisks(t, "") })
+}
+
+func freeFullDisks(t *testing.T, config string) {
+	s := newScene(t, DiskOptions{Size: smallDisk}, config)
 	s.load.StopSending()
 	backlog(t.Context(), t, s.l, s.queue, "more", 6000)
 	locked := s.lock(5000)

@@ -449,3 +449,26 @@ func FuzzFile(f *testing.F) {
 		}
 	})
 }
+
+func TestVerifyReportsNoDamageForATransientError(t *testing.T) {
+	disk := newTestDisk(1)
+	fsys := disk.Mount()
+	f := Open(fsys, "/", testID, write(t, fsys, testID, 12, testMessages(3)))
+	for transient, want := range map[error]error{syscall.EIO: nil, syscall.ENOMEM: syscall.ENOMEM} {
+		for failAt := 1; ; failAt++ {
+			ops := 0
+			disk.OnOp(func(op vfs.Op) error {
+				ops++
+				if ops == failAt {
+					return transient
+				}
+				return nil
+			})
+			err := f.Verify(noThrottle, func(err error) { t.Errorf("reported as damage: %v", err) })
+			if ops < failAt {
+				break
+			}
+			require.ErrorIs(t, err, want, "operation %d", failAt)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"sort"
 	"sync"
+	"syscall"
 
 	"github.com/opencmq/cmq/internal/base/codec"
 	"github.com/opencmq/cmq/internal/base/mutant"
@@ -194,14 +196,13 @@ func (f *File) message(file vfs.File, it item) (Message, error) {
 	return m, nil
 }
 
-// Verify rereads the whole file from disk and reports each damaged part with its offset. It calls throttle with the number of bytes
-// read, and stops if throttle returns an error. Read errors go to report too.
+// Verify rereads the whole file from disk and reports each damaged part with its offset, or that the file is missing. It calls throttle
+// with the number of bytes read. It stops and returns an error of throttle, or a transient I/O error, such as a lack of file descriptors.
 func (f *File) Verify(throttle func(bytes int) error, report func(error)) error {
 	fresh := Open(f.fs, filepath.Dir(f.path), f.id, f.info)
 	defer fresh.Close()
-	if err := fresh.Check(); err != nil {
-		report(err)
-		return nil
+	if ok, err := check(fresh.Check, report); !ok {
+		return err
 	}
 	for i := range fresh.blocks {
 		if mutant.On(mutant.ScrubSkipsBlock) && i == 0 {
@@ -214,18 +215,35 @@ func (f *File) Verify(throttle func(bytes int) error, report func(error)) error 
 	return nil
 }
 
+// check calls read, and reports whether it has succeeded. It passes damage to report, and returns any other error. EIO counts as
+// damage only if a second attempt fails too.
+func check(read func() error, report func(error)) (ok bool, err error) {
+	err = read()
+	if errors.Is(err, syscall.EIO) {
+		err = read()
+	}
+	if errors.As(err, new(*segment.DamageError)) || errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.EIO) {
+		report(err)
+		return false, nil
+	}
+	return err == nil, err
+}
+
 func (f *File) verifyBlock(i int, throttle func(int) error, report func(error)) error {
 	f.mu.Lock()
-	err := f.loadLocked(i)
+	ok, err := check(func() error { return f.loadLocked(i) }, report)
 	items, file, n := f.items, f.file, f.blocks[i].length
 	f.mu.Unlock()
-	if err != nil {
-		report(err)
-		return throttle(n)
+	if !ok {
+		return cmp.Or(err, throttle(n))
 	}
 	for _, it := range items {
-		if _, err := f.message(file, it); err != nil {
-			report(err)
+		read := func() error {
+			_, err := f.message(file, it)
+			return err
+		}
+		if _, err := check(read, report); err != nil {
+			return err
 		}
 		n += it.length
 	}
