@@ -53,10 +53,11 @@ func (p *syncLatency) record(ended, took time.Duration) {
 // slowWrites tracks since when most writes have been slow. A slow write adds one to the score and a fast write subtracts one. An
 // occasional fast write therefore does not hide a slow disk, and an occasional slow write does not make a disk count as slow.
 type slowWrites struct {
-	score int           // at most maxSlowScore
-	began time.Duration // start of the write that raised the score from 0
-	ended time.Duration // end of the latest slow write
-	tried time.Duration // time of the latest transfer attempt; 0 if none
+	score   int           // at most maxSlowScore
+	began   time.Duration // start of the write that raised the score from 0
+	ended   time.Duration // end of the latest slow write
+	longest time.Duration // the longest slow write since began
+	tried   time.Duration // time of the latest transfer attempt; 0 if none
 }
 
 // maxSlowScore bounds the score, so this many fast writes in a row always reset it.
@@ -65,9 +66,9 @@ const maxSlowScore = 8
 func (d *slowWrites) record(began, ended time.Duration, slow bool) {
 	switch {
 	case slow && d.score == 0:
-		d.score, d.began, d.ended = 1, began, ended
+		d.score, d.began, d.ended, d.longest = 1, began, ended, ended-began
 	case slow:
-		d.score, d.ended = min(d.score+1, maxSlowScore), ended
+		d.score, d.ended, d.longest = min(d.score+1, maxSlowScore), ended, max(d.longest, ended-began)
 	case d.score > 0:
 		d.score--
 	}

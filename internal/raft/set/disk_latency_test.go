@@ -1,6 +1,8 @@
 package set
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -155,4 +157,15 @@ func TestMedianIsOfTheLastTwoSeconds(t *testing.T) {
 	p.record(at(5001), at(50))
 	p.record(at(5002), at(50))
 	require.Equal(t, at(50), p.median)
+}
+
+// The median stays low when a disk suddenly hangs, so the warning must name the slow write.
+func TestSlowDiskWarningNamesAWriteAboveTheLimit(t *testing.T) {
+	c, l := onDisks(t, 2*time.Millisecond, 2*time.Millisecond)
+	var log strings.Builder
+	l.r.log = slog.New(slog.NewJSONHandler(&log, nil))
+	c.load(l, 5*time.Second)
+	c.disks[1] = always(900 * time.Millisecond)
+	c.load(l, 5*time.Second)
+	require.Regexp(t, `much slower.*"slowest_write":"90\dms","limit":"\d\dms","slow_for":"2[.\d]*s"`, log.String())
 }

@@ -141,7 +141,11 @@ func (d *disks) tick(r *Replica, now Now) {
 		return
 	}
 	handed := r.Transfer(now)
-	r.log.Warn("this node's disk has been much slower than those of the other replicas for some time", "sync", d.latency.median, "limit", limit, "since", now.Mono-d.slow.began, "handing_over", handed)
+	// The median of the writes may still be below the limit, because it does not include the write in progress, and a slow disk
+	// completes few writes.
+	r.log.Warn("this node's disk has been much slower than those of the other replicas for some time",
+		"slowest_write", max(d.slow.longest, r.writeDuration(now)).Round(time.Microsecond).String(), "limit", limit.String(),
+		"slow_for", (now.Mono - d.slow.began).Round(time.Millisecond).String(), "handing_over", handed)
 }
 
 // transferIfFull transfers leadership to a replica with more space. It does so even if this replica sees no majority with space,

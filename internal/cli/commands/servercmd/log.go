@@ -52,8 +52,16 @@ func openLog(a *app.App, c config.Log) (*serverLog, error) {
 	})
 	a.Stderr = l.Lines
 	a.Stdout = stdio.New(a.Stdout, func(lines uint64) []byte { return []byte("cmq: " + droppedLinesText(lines) + "\n") })
-	l.Logger = slog.New(handler(l.Lines, &slog.HandlerOptions{Level: &l.level}))
+	l.Logger = slog.New(handler(l.Lines, &slog.HandlerOptions{Level: &l.level, ReplaceAttr: durationWithUnit}))
 	return l, nil
+}
+
+// durationWithUnit makes the JSON format write a duration as the text format does, such as "1.5s", and not as bare nanoseconds.
+func durationWithUnit(_ []string, a slog.Attr) slog.Attr {
+	if a.Value.Kind() == slog.KindDuration {
+		return slog.String(a.Key, a.Value.Duration().String())
+	}
+	return a
 }
 
 func droppedLinesText(lines uint64) string {
