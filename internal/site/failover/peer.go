@@ -97,7 +97,13 @@ func RecordPeerFailover(ctx context.Context, c Store, forced *api.Switch) error 
 }
 
 func witnessRequest(site api.SiteID, s *api.Sites) witness.Request {
-	return witness.Request{Site: site, Revision: s.Revision, Standalone: s.Standalone, FailoverAcked: s.FailoverAcked, Count: s.History.Count}
+	q := witness.Request{Site: site, Revision: s.Revision, Standalone: s.Standalone, FailoverAcked: s.FailoverAcked, Count: s.History.Count}
+	// A failover commits only after the witness has stored it, and no witness can be added while it is unacknowledged. An unlink
+	// can do without the witness.
+	if f := s.Failover; s.HasActiveWitness() && localFailoverUnacked(s) && f.Committed && !f.EndsLink() {
+		q.Committed = f.SwitchID
+	}
+	return q
 }
 
 // askWitness sends a request to the witness and turns a refusal into an error. It also checks whether the response shows that this

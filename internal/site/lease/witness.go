@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -31,6 +32,10 @@ type Witness struct {
 	meta    *local.Metadata
 	secrets local.Secrets
 	dial    link.Dial
+
+	mu     sync.Mutex
+	id     uint64 // the api.WitnessState.ID to which serial belongs
+	serial uint64 // see witness.Request.Serial
 }
 
 // NewWitness returns a client. If dial is nil, it uses the real network.
@@ -41,8 +46,8 @@ func NewWitness(node *local.Node, metadata *local.Metadata, secrets local.Secret
 	return &Witness{node: node, meta: metadata, secrets: secrets, dial: dial}
 }
 
-// Ask sends a request to the witness that the site record names, and fills in Request.Pair. A site that went back in time sends
-// nothing, so it gets no lease and cannot change what the witness has stored.
+// Ask sends a request to the witness that the site record names, and fills in Request.Pair and Request.Serial.
+// A site that went back in time sends nothing, so it gets no lease and cannot change what the witness has stored.
 func (w *Witness) Ask(ctx context.Context, sites *api.Sites, q witness.Request) (witness.Response, error) {
 	if w.meta.WentBack(sites) {
 		return witness.Response{}, failover.ErrWentBack
@@ -57,8 +62,31 @@ func (w *Witness) Ask(ctx context.Context, sites *api.Sites, q witness.Request) 
 	if err != nil {
 		return witness.Response{}, err
 	}
-	q.Pair = pair
-	return witness.Ask(ctx, conn, string(code), q)
+	q.Pair, q.Serial = pair, w.serialOf(sites.WitnessState.ID)
+	a, err := witness.Ask(ctx, conn, string(code), q)
+	if err == nil && a.Refusal == "" {
+		w.recordSerial(sites.WitnessState.ID, a.Serial)
+	}
+	return a, err
+}
+
+func (w *Witness) serialOf(id uint64) uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if id != w.id {
+		return 0
+	}
+	return w.serial
+}
+
+// recordSerial keeps the highest serial, because responses may arrive out of order. A witness that was rolled back to release 0.3.0
+// sends 0 and drops its serial, so the node must forget it too.
+func (w *Witness) recordSerial(id, serial uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if id != w.id || serial > w.serial || serial == 0 {
+		w.id, w.serial = id, serial
+	}
 }
 
 func (w *Witness) connect(ctx context.Context, addr string) (net.Conn, error) {

@@ -169,6 +169,9 @@ func (s *Server) handle(q Request) (Response, error) {
 	if was, is := s.state.Sites, next.Sites; changed && (was[q.Site].Failover != is[q.Site].Failover || was[q.Site].Standalone != is[q.Site].Standalone) {
 		s.log.Info("a site has forced a failover, or has entered or left standalone mode", "site", q.Site, "forced", a.LocalFailover, "alone", q.Standalone)
 	}
+	if next.Outdated && !s.state.Outdated {
+		s.log.Error(outdated, "site", q.Site)
+	}
 	s.state = next
 	return a, nil
 }

@@ -70,7 +70,7 @@ func TestWitnessRemembersOnePair(t *testing.T) {
 
 	w = run(t, dir)
 	a := w.ask(Request{Pair: "p", Site: 1, Failover: &api.Switch{SwitchID: 33}})
-	require.Equal(t, Response{PeerFailover: forced, Standalone: true, PeerSilentFor: a.PeerSilentFor}, a)
+	require.Equal(t, Response{PeerFailover: forced, Standalone: true, PeerSilentFor: a.PeerSilentFor, Serial: 2}, a)
 	require.Zero(t, w.ask(Request{Pair: "p", Site: 1, Failover: &api.Switch{SwitchID: 17, OperatorConfirmed: true}}).LocalFailover)
 	require.EqualValues(t, 33, w.ask(Request{Pair: "p", Site: 1, Failover: &api.Switch{SwitchID: 33}, FailoverAcked: 18}).LocalFailover)
 	require.NoError(t, w.stop())

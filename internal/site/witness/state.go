@@ -25,12 +25,17 @@ type Request struct {
 	FailoverAcked api.SwitchID `json:"heeded,omitempty"`
 	Count         uint64       `json:"count,omitempty"` // see api.SiteHistory
 
+	// What the site knows that the witness has stored. A witness that has less has started from an older copy of its directory.
+	Serial    uint64       `json:"serial,omitempty"`    // the highest Response.Serial that the node has seen
+	Committed api.SwitchID `json:"committed,omitempty"` // the site's unacknowledged failover, if it was committed with this witness
+
 	Failover *api.Switch `json:"force,omitempty"` // store this failover, and report it to the other site from now on
 }
 
 // Response is a lease, unless Refusal is set. The witness does not track leases: the node measures the duration on its own clock.
 type Response struct {
 	Refusal string `json:"refusal,omitempty"` // why the witness does not serve the pair
+	Serial  uint64 `json:"serial,omitempty"`  // see State.Serial; 0 from release 0.3.0 and older
 
 	LocalFailover api.SwitchID `json:"own,omitempty"`   // the requesting site's newest failover; Request.Failover was accepted if this is its ID
 	Count         uint64       `json:"count,omitempty"` // the highest history counter that the site has reported; a site with a lower one went back in time
@@ -51,12 +56,22 @@ type State struct {
 	// not get a lease.
 	Dismissed bool `json:"dismissed,omitempty"`
 
+	// Serial counts the changes of the durable state.
+	Serial uint64 `json:"serial,omitempty"`
+	// Outdated means that a site has shown that this state is an older copy. It may be missing a failover, so the witness grants no
+	// lease until it is enrolled again.
+	Outdated bool `json:"outdated,omitempty"`
+
 	// Unlinked lists the earlier pairs that one of their sites has ended. The remaining site gets no lease, and is told why.
 	Unlinked []string `json:"unlinked,omitempty"`
 }
 
 // LinkEnded is the refusal for a site whose peer has unlinked, once the witness serves a new pair.
 const LinkEnded = "the other site has ended the link"
+
+// outdated is the refusal of a witness with State.Outdated.
+const outdated = "the witness has started from an older copy of its data directory, so it may have forgotten a failover; " +
+	"run cmq site witness --remove, and set the witness again"
 
 // abandonedAfter is how long both sites must have been silent before another pair can take their place. Running nodes send a request
 // every second.
@@ -75,6 +90,17 @@ type Site struct {
 // Handle processes a request. now is the time since the witness started. If changed is true, the caller must make the state durable
 // before it sends this or any later response. Otherwise a restart could forget a failover on which a site already relies.
 func (s *State) Handle(q Request, now time.Duration) (a Response, changed bool) {
+	a, changed = s.handle(q, now)
+	if changed {
+		s.Serial++
+	}
+	if a.Refusal == "" {
+		a.Serial = s.Serial
+	}
+	return a, changed
+}
+
+func (s *State) handle(q Request, now time.Duration) (a Response, changed bool) {
 	switch {
 	case q.Pair == "" || q.Site < api.FirstSite || q.Site > api.LastSite:
 		return Response{Refusal: "the request to the witness does not name a valid site"}, false
@@ -91,13 +117,21 @@ func (s *State) Handle(q Request, now time.Duration) (a Response, changed bool) 
 	case s.Pair != q.Pair:
 		return Response{Refusal: "the witness serves another pair of sites; run cmq site witness --remove, and start a witness with an empty directory"}, false
 	case q.Dismiss || q.Enroll:
-		changed, s.Dismissed = s.Dismissed != q.Dismiss, q.Dismiss
+		changed = s.Dismissed != q.Dismiss || s.Outdated && q.Enroll
+		s.Dismissed, s.Outdated = q.Dismiss, s.Outdated && !q.Enroll
 	}
 	if s.Dismissed {
 		return Response{Refusal: "the witness has been removed from this pair of sites"}, changed
 	}
 	local, other := &s.Sites[q.Site], s.peerOf(q.Site)
 	local.lastRequest = now
+	if !q.Enroll && (q.Serial > s.Serial || q.Committed > local.Failover.ID() && !s.Outdated) {
+		// With the higher serial, a delayed request cannot mark the witness again after it has been enrolled.
+		s.Serial, s.Outdated, changed = max(s.Serial, q.Serial), true, true
+	}
+	if s.Outdated {
+		return Response{Refusal: outdated}, changed
+	}
 	if q.Revision >= local.revision {
 		changed = changed || local.Standalone != q.Standalone
 		local.revision, local.Standalone = q.Revision, q.Standalone
@@ -127,7 +161,7 @@ func (s *State) linkEnded() bool {
 
 // enroll forgets the sites of the current pair, and serves a new pair.
 func (s *State) enroll(pair string) {
-	next := State{Pair: pair, Unlinked: s.Unlinked}
+	next := State{Pair: pair, Unlinked: s.Unlinked, Serial: s.Serial}
 	if s.linkEnded() {
 		next.Unlinked = append(slices.Clone(s.Unlinked), s.Pair)
 	}
