@@ -42,6 +42,15 @@ func TestFinalizeFailsWhileASetIsBelowTheLevel(t *testing.T) {
 	mustRun(t, "", "cluster", "version", "--admin", admin)
 }
 
+func TestFinalizeFailsWhileAllNodesRunAnOlderRelease(t *testing.T) {
+	admin := fixedAdminServer(t, adminapi.Levels{Level: api.NewestLevel - 1, Next: api.NewestLevel - 1})
+	code, _, errs := call(t, "", "", "cluster", "version", "--finalize", "--admin", admin)
+	require.Equal(t, exit.Failure, code)
+	require.Contains(t, errs, "nothing was finalized")
+	require.Contains(t, errs, "install cmq "+api.NewestLevel.Release())
+	mustRun(t, "", "cluster", "version", "--finalize", "--admin", fixedAdminServer(t, adminapi.Levels{Level: api.NewestLevel, Next: api.NewestLevel}))
+}
+
 func TestHelpOfTheSecretNamesAllSteps(t *testing.T) {
 	for _, command := range []string{"secret", "reseal"} {
 		_, out, _ := call(t, "", "", "cluster", command, "--help")

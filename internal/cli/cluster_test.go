@@ -46,8 +46,12 @@ func TestClusterVersion(t *testing.T) {
 		"without a leader":        {func(w http.ResponseWriter) { http.Error(w, "no leader", http.StatusServiceUnavailable) }, true, exit.Failure, "", "no leader"},
 	} {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.URL.Path == adminapi.GetLevels.Path && (r.Method == http.MethodPost) == row.finalize {
+			switch {
+			case r.URL.Path != adminapi.GetLevels.Path:
+			case (r.Method == http.MethodPost) == row.finalize:
 				row.answer(w)
+			case row.finalize:
+				answer(200, old)(w)
 			}
 		}))
 		args := []string{"cluster", "version", "--admin", srv.URL}

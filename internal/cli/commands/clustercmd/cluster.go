@@ -33,7 +33,7 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 			"that each node supports, and whether the cluster's level can be raised.\n\n" +
 			"--finalize raises the level, if every node supports the new level. This is the last step of an upgrade: until then, you can roll\n" +
 			"every node back to the previous release. You can repeat the command. It exits with 0 only when every replica set has the new\n" +
-			"level.\n\n" +
+			"level. It exits with 1 if there is nothing to finalize because all nodes still run an older release than this program.\n\n" +
 			"cmq dev and single-node clusters finalize automatically.",
 	}
 	o := a.OperatorFlags(cmd)
@@ -42,7 +42,11 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interrupt.Context(cmd.Context())
 		defer stop()
-		l, err := fetchLevels(ctx, o, *finalize)
+		l, err := fetchLevels(ctx, o, false)
+		before := l.Level
+		if err == nil && *finalize {
+			l, err = fetchLevels(ctx, o, true)
+		}
 		if err != nil {
 			return err
 		}
@@ -51,11 +55,18 @@ func clusterVersionCommand(a *app.App) *cobra.Command {
 		} else {
 			err = printLevels(a, l, o.Admin)
 		}
-		if err != nil || !*finalize || len(l.Behind) == 0 {
+		switch {
+		case err != nil || !*finalize:
 			return err
+		case len(l.Behind) > 0:
+			fmt.Fprintf(a.Stderr, "cmq: feature level %d has not been confirmed by %s; start the nodes that are down, "+
+				"and repeat the command\n", l.Level, namesOfSets(l.Behind))
+		case l.Level == before && l.Level < api.NewestLevel:
+			fmt.Fprintf(a.Stderr, "cmq: nothing was finalized: no node supports a feature level above %d, and this program has level %d; "+
+				"install cmq %s on every node, restart the nodes one at a time, and repeat the command\n", l.Level, api.NewestLevel, api.NewestLevel.Release())
+		default:
+			return nil
 		}
-		fmt.Fprintf(a.Stderr, "cmq: feature level %d has not been confirmed by %s; start the nodes that are down, "+
-			"and repeat the command\n", l.Level, namesOfSets(l.Behind))
 		return exit.Silent(exit.Failure)
 	}
 	return cmd
