@@ -83,7 +83,7 @@ var mayImport = map[string][]string{
 	"internal/cluster/relocate": {"internal/api", "internal/core/meta", "internal/base/mutant", "internal/base/clock", "internal/cluster/controller"},
 
 	"internal/site/globalmeta": {"internal/api", "internal/core/meta", "internal/base/mutant"},
-	"internal/site/status":     {"internal/api", "internal/core/meta", "internal/api/adminapi"},
+	"internal/site/status":     {"internal/cluster/drift", "internal/api", "internal/core/meta", "internal/api/adminapi"},
 	"internal/site/inbound":    {"internal/api", "internal/core/command", "internal/route/layout"},
 	"internal/site/failover":   {"internal/api", "internal/core/command", "internal/core/meta", "internal/base/mutant", "internal/site/witness"},
 	"internal/site/witness":    {"internal/api", "internal/base/mutant", "internal/site/link", "internal/base/vfs"},
@@ -108,6 +108,7 @@ var mayImport = map[string][]string{
 		"internal/site/local", "internal/site/reconcile",
 	},
 	"internal/site/switching": {
+		"internal/cluster/drift",
 		"internal/admin/lookup", "internal/api", "internal/api/adminapi", "internal/base/clock", "internal/core/meta", "internal/site/failover",
 		"internal/site/lease", "internal/site/link", "internal/site/local", "internal/site/metasync", "internal/site/witness",
 	},
@@ -116,10 +117,11 @@ var mayImport = map[string][]string{
 		"internal/site/link", "internal/site/local", "internal/site/metasync",
 	},
 	"internal/site/health": {
+		"internal/cluster/drift",
 		"internal/api", "internal/api/adminapi", "internal/base/clock", "internal/engine", "internal/observe/history", "internal/raft/set",
 		"internal/site/failover", "internal/site/lease", "internal/site/link", "internal/site/local", "internal/site/status", "internal/site/witness",
 	},
-	"internal/site": {"internal/api", "internal/route", "internal/site/..."},
+	"internal/site": {"internal/cluster/drift", "internal/api", "internal/route", "internal/site/..."},
 
 	"internal/iam/auth":                {"internal/api", "internal/base/clock", "internal/iam/policy"},
 	"internal/route":                   {"internal/base/expiry", "internal/api", "internal/base/clock", "internal/base/codec", "internal/core/command", "internal/core/filterpolicy", "internal/base/mutant", "internal/route/layout", "internal/route/search", "internal/observe/slow", "internal/observe/trace"},
@@ -155,6 +157,7 @@ var mayImport = map[string][]string{
 	"internal/frontend/cmqtcp/tcppb":   {}, // for tests
 	"internal/admin/console":           {"internal/api", "internal/base/clock", "internal/frontend", "internal/api/adminapi", "internal/frontend/http1", "internal/frontend/proxy", "internal/iam/auth", "internal/iam/quota", "internal/core/topic", "internal/core/filterpolicy", "internal/ops/doctor", "internal/observe/alarm/runbook"},
 	"internal/admin/server": {
+		"internal/cluster/drift",
 		"internal/api", "internal/api/adminapi", "internal/admin/lookup", "internal/base/clock", "internal/base/nearest", "internal/cluster/controller",
 		"internal/core/broker", "internal/core/meta", "internal/engine", "internal/frontend/proxy", "internal/frontend/sockowner", "internal/iam/policy",
 		"internal/observe/alarm/...", "internal/observe/monitor", "internal/observe/slow", "internal/raft/set", "internal/raft/transport", "internal/store/datadir",
@@ -230,8 +233,9 @@ var mayImport = map[string][]string{
 		"internal/api", "internal/api/adminapi", "internal/base/clock", "internal/cluster/controller", "internal/cluster/peers",
 		"internal/core/meta", "internal/store/datadir",
 	},
+	"internal/cluster/drift": {"internal/api", "internal/api/adminapi"},
 	"internal/cluster/settings": {
-		"internal/api", "internal/api/adminapi", "internal/base/clock", "internal/cluster/controller", "internal/core/meta",
+		"internal/cluster/drift", "internal/api", "internal/api/adminapi", "internal/base/clock", "internal/cluster/controller", "internal/core/meta",
 	},
 	"internal/cluster/placement": {
 		"internal/api", "internal/base/clock", "internal/base/process", "internal/cluster/controller", "internal/cluster/hosting",
@@ -242,7 +246,7 @@ var mayImport = map[string][]string{
 		"internal/delivery/push/guard", "internal/delivery/push/mail", "internal/delivery/push/sms", "internal/delivery/push/web",
 	},
 
-	"internal/node/config": {"internal/base/nearest", "internal/api", "internal/delivery/push/guard", "internal/iam/secret"},
+	"internal/node/config": {"internal/base/nearest", "internal/api", "internal/api/adminapi", "internal/cluster/drift", "internal/delivery/push/guard", "internal/iam/secret"},
 	"internal/sim/check":   {"internal/api"},
 	"internal/sim":         {"internal/base/expiry", "internal/..."},
 	"internal/node":        {"internal/..."},
@@ -279,7 +283,7 @@ var mayImport = map[string][]string{
 	"cmd/cmq": {"internal/cli"},
 	"internal/cli": {
 		"client", "internal/api", "internal/api/adminapi", "internal/cli/...", "internal/delivery/push/mail", "internal/delivery/push/sms",
-		"internal/admin/server", "internal/frontend/tlsconn", "internal/node", "internal/node/config", "internal/sim", "internal/testserver",
+		"internal/admin/server", "internal/cluster/drift", "internal/frontend/tlsconn", "internal/node", "internal/node/config", "internal/sim", "internal/testserver",
 	},
 	"internal/cli/commands/accountcmd": {
 		"internal/api", "internal/api/adminapi", "internal/base/nearest", "internal/cli/app", "internal/cli/cmdline", "internal/cli/exit",
@@ -291,6 +295,7 @@ var mayImport = map[string][]string{
 		"internal/cli/app", "internal/cli/bench", "internal/cli/cmdline", "internal/cli/flagvalue", "internal/cli/interrupt",
 	},
 	"internal/cli/commands/clustercmd": {
+		"internal/cluster/drift",
 		"internal/api", "internal/api/adminapi", "internal/base/vfs", "internal/cli/app", "internal/cli/cmdline", "internal/cli/credentials",
 		"internal/cli/exit", "internal/cli/flagvalue", "internal/cli/interrupt", "internal/cli/output", "internal/iam/secret", "internal/node/config",
 		"internal/ops/doctor", "internal/store/datadir",

@@ -1,5 +1,7 @@
 package api
 
+import "slices"
+
 // WitnessState identifies a site's witness and says how far the site relies on it.
 type WitnessState struct {
 	ID    uint64       `json:"id,string"` // the same at both sites; new each time a witness is set
@@ -59,6 +61,14 @@ type SwitchCheck struct {
 	Problem   string `json:"trouble,omitempty"` // empty if the check passed
 	Warning   bool   `json:"warning,omitempty"` // the problem does not prevent the switch
 	Transient bool   `json:"passing,omitempty"` // the problem will end without an operator's action
+}
+
+// SettingsCheck is the name of the check that compares the configuration of the sites.
+const SettingsCheck = "configuration"
+
+// HasProblem reports whether the check with this name has failed or warns.
+func (p *SwitchPlan) HasProblem(name string) bool {
+	return slices.ContainsFunc(p.Checks, func(c SwitchCheck) bool { return c.Name == name && c.Problem != "" })
 }
 
 // FirstBlocker returns the first check that prevents the switch, or nil if there is none.

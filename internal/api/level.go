@@ -168,3 +168,9 @@ func RequiredLevel(call Call) Level {
 func (l Level) ExpiresBeforeDue(delay, retention time.Duration) bool {
 	return l < FeatureRetentionFromDueTime && delay > 0 && delay >= retention
 }
+
+// Feature gates of level 4 for the configuration of nodes.
+const (
+	FeatureSettingsComparison = Level4 // a node that supports this level reports its settings, whichever level is in force
+	FeatureMovableLinks       = Level4 // SNSIdentity.BaseURL can be changed
+)

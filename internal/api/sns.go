@@ -51,7 +51,8 @@ type SNSSubscription struct {
 	Stored       TextMap // as for a topic
 }
 
-// SNSIdentity has the values that name a subscription in envelopes. They are fixed when the subscription is created.
+// SNSIdentity has the values that name a subscription in envelopes. They are fixed when the subscription is created, except
+// that BaseURL can be changed with FeatureMovableLinks.
 type SNSIdentity struct {
 	// UUID ends the subscription's ARN. It is random and secret, because an unsigned request with the ARN can unsubscribe.
 	UUID      string
@@ -65,7 +66,7 @@ func (i *SNSIdentity) ARN() string { return i.TopicARN + ":" + i.UUID }
 
 // SNSSubscriptionSettings changes an SNSSubscription. A nil field was not given. Any value but the zero value needs FeatureSNS.
 type SNSSubscriptionSettings struct {
-	Identity     *SNSIdentity // at creation only
+	Identity     *SNSIdentity // after the creation, only its BaseURL may differ
 	Confirmation *Confirmation
 	Delivery     *DeliveryPolicy
 	Stored       *MapChange

@@ -9,6 +9,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cli/commands/servercmd"
 	"github.com/opencmq/cmq/internal/cli/credentials"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/delivery/push/mail"
 	"github.com/opencmq/cmq/internal/delivery/push/sms"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
@@ -133,6 +134,12 @@ func startNode(_ context.Context, o servercmd.NodeOptions) (servercmd.Process, e
 		SiteName:     c.Site.Name,
 
 		AvoidSecondCluster: o.Cluster == nil, // cmq dev knows all its nodes
+
+		SharedSettings: func(peerTLS string) []drift.Setting {
+			effective := *c
+			effective.Peer.TLS = peerTLS
+			return effective.Shared()
+		},
 	}
 	if m := o.InMemory; m != nil {
 		server, err := testserver.Start(testserver.Config{Node: options, AnyAWSKey: m.AnyAWSKey, PublicAdmin: m.PublicAdmin, AfterReset: m.AfterReset})

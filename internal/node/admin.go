@@ -57,7 +57,8 @@ func (n *Node) adminConfig() adminserver.Config {
 		Membership: adminserver.Membership{
 			Balance: n.opt.Balance, HasSecret: n.opt.Secret != nil, UpWithin: peers.ResponsiveWithin, UsageInterval: placement.ReportInterval,
 			View: n.placer.ClusterView, IsResponsive: n.network.IsResponsive, NodeLevel: n.network.NodeLevel, Dial: n.opt.Dial,
-			IsReady: n.isReadyForClients,
+			IsReady: n.isReadyForClients, HasPublicURL: n.opt.PublicURL != "",
+			SharedSettings: n.sharedSettings, CollectSettings: n.settings.Collect, OtherSiteSettings: n.site.Health.OtherSiteSettings,
 			Silence: func(id api.NodeID) time.Duration {
 				silent, _ := n.placer.Outage(id)
 				return silent

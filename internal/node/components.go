@@ -199,6 +199,7 @@ func (n *Node) buildMembership() {
 			Queues: o.Limits.QueuesPerOwner, Topics: o.Limits.TopicsPerOwner, Subscriptions: o.Limits.SubscriptionsPerTopic,
 			Usage: o.KeepUsage, Audit: o.KeepAudit,
 		},
+		Shared: n.sharedSettings, SiteName: o.SiteName, Network: n.network,
 		DecryptKey: n.vault.Key, Meta: n.meta, Metadata: n.metadataCache, Clock: n.clock, Logger: n.log,
 	})
 }

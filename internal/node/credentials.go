@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/raft/transport"
 )
 
@@ -33,4 +34,16 @@ func (n *Node) checkRestoredCredentials() error {
 	}
 	return fmt.Errorf("%s was restored from a cluster whose nodes had a secret or certificates, and this node has neither, so it would admit any node: "+
 		"set cluster.secret_file to the old cluster's secret, or set peer.cert_file. To run without this protection, set peer.tls: off", n.opt.DataDir)
+}
+
+// sharedSettings describes this node's settings that must agree with other nodes.
+func (n *Node) sharedSettings() []drift.Setting {
+	if n.opt.SharedSettings == nil {
+		return nil
+	}
+	peerTLS := ""
+	if n.opt.Secret != nil || n.certs.Peer != nil {
+		peerTLS = map[transport.Mode]string{transport.Off: "off", transport.Auto: "auto", transport.Require: "require"}[n.network.Mode()]
+	}
+	return n.opt.SharedSettings(peerTLS)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/delivery/push/mail"
 	"github.com/opencmq/cmq/internal/delivery/push/sms"
 	"github.com/opencmq/cmq/internal/frontend/tlsconn"
@@ -79,6 +80,10 @@ type Options struct {
 	AccountNumbers map[string]string // see awscall.Config.AccountNumbers
 
 	UnsignedForQueues bool // see notification.Config.UnsignedForQueues
+
+	// SharedSettings describes the configured settings that must agree with other nodes, given the value of peer.tls that is in
+	// effect. If it is nil, the node has no such settings.
+	SharedSettings func(peerTLS string) []drift.Setting
 
 	Limits      api.Limits // api.DefaultLimits if zero
 	ClockSkew   time.Duration

@@ -7,6 +7,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/cluster/contact"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
+	"github.com/opencmq/cmq/internal/cluster/settings"
 	"github.com/opencmq/cmq/internal/iam/quota"
 	"github.com/opencmq/cmq/internal/observe/monitor"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -58,6 +59,8 @@ func (p peerHandler) Call(from api.NodeID, payload []byte, expires time.Time, re
 		return p.n.site.Lease.HandleViewRequest(payload[1:], reply)
 	case payload[0] == contact.ReportRequestTag:
 		return p.n.contact.ServeReport(reply)
+	case payload[0] == settings.RequestTag:
+		return p.n.settings.HandleRequest(reply)
 	case payload[0] == quota.ReportTag:
 		return p.n.quotas.ReceiveReport(from, payload[1:], reply)
 	}

@@ -1,7 +1,10 @@
 package node
 
 import (
+	"context"
+
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/cluster/hosting"
 	"github.com/opencmq/cmq/internal/site"
 	"github.com/opencmq/cmq/internal/site/lease"
@@ -35,6 +38,7 @@ func (n *Node) newSiteService() *site.Service {
 		Cache:              n.metadataCache,
 		ClusterID:          func() uint64 { return uint64(n.identity.Load().ID) },
 		HasMetadataReplica: n.sets.HasLiveMetadataReplica,
+		CollectSettings:    func(ctx context.Context) drift.Site { return n.settings.Collect(ctx) },
 		Link: link.Config{
 			Listener: n.opt.Link.Listener, Dial: n.opt.Link.Dial, Rate: n.opt.Link.Rate, Clock: n.clock, Logger: n.log,
 			Healthy: func() bool { return !n.contact.RejectsClients() },

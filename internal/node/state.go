@@ -53,6 +53,7 @@ func (n *Node) state(ctx context.Context) adminapi.State {
 	if n.certs.Client != nil {
 		out.ClientCertificateBegins, out.ClientCertificateExpires = new(n.certs.Client.NotBefore()), new(n.certs.Client.Expires())
 	}
+	out.ClientCertificateOptional = n.opt.ClientTLS.ClientCA != "" && !n.opt.TLSRequired
 	out.KeyExpires = nextExpiry(table, out.Now)
 	out.Upgrade = n.upgrade.Pending(table)
 	out.NodesWithoutAWS, out.HasAWSClients = n.upgrade.NodesBelow(table, api.FeatureSQS), n.awsServer.Used()

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/route"
 	"github.com/opencmq/cmq/internal/site/health"
 	"github.com/opencmq/cmq/internal/site/lease"
@@ -43,6 +44,9 @@ type Config struct {
 	ClusterID          func() uint64
 	HasMetadataReplica func() bool
 
+	// CollectSettings asks the nodes of this site for their settings that must agree.
+	CollectSettings func(context.Context) drift.Site
+
 	Link      link.Config // without Open, which the service sets
 	Advertise string      // the address at which the other site reaches Link.Listener
 	Lease     lease.Config
@@ -57,10 +61,10 @@ type Service struct {
 	Replication *replication.Replicator
 	Syncer      *metasync.Syncer
 	Reports     *reports.Reporter
+	Health      *health.Monitor
 	Switches    *switching.Driver
 	Pair        *pairing.Pair
 	Linker      *pairing.Linker
-	Health      *health.Monitor
 
 	node *local.Node
 	sets *local.Sets
@@ -81,12 +85,12 @@ func New(cfg Config) *Service {
 	s.Replication = replication.New(node, meta, sets, s.Link, s.Lease)
 	s.Syncer = metasync.New(node, meta, sets, cfg.Secrets, s.Link, s.Lease)
 	s.Reports = reports.New(node, meta, sets, s.Link)
-	cluster := switching.NewCluster(node, meta.Store(), sets, s.Link, s.Lease, witness, s.Syncer)
+	s.Health = health.New(node, meta, sets, s.Link, s.Lease, s.Reports.UncertainCount, cfg.CollectSettings)
+	cluster := switching.NewCluster(node, meta.Store(), sets, s.Link, s.Lease, witness, s.Syncer, s.Health)
 	s.Switches = switching.NewDriver(node, meta, sets, cluster)
 	pair := pairing.Config{Advertise: cfg.Advertise, SyncFence: s.Lease.Sync, MergeRevocations: s.Syncer.MergeRevocations}
 	s.Pair = pairing.NewPair(pair, node, meta, cfg.Secrets, s.Link)
 	s.Linker = pairing.NewLinker(s.Pair, sets, cluster, s.Reports.CheckPeerReport)
-	s.Health = health.New(node, meta, sets, s.Link, s.Lease, s.Reports.UncertainCount)
 	return s
 }
 

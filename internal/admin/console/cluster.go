@@ -88,6 +88,7 @@ type clusterPage struct {
 	StaleReason string       // why the list of nodes is only the last known one; empty if it is current
 	Reports     []nodeReport // in the order of the nodes
 	Sets        map[api.SetID]*setRow
+	Findings    []doctor.Finding // the settings that differ between nodes
 }
 
 // setRow describes a replica set as its leader reports it, or as another replica does if no leader has responded.
@@ -130,6 +131,12 @@ func (v *pageRequest) cluster() (err error) {
 			return err
 		}
 	}
+	own, err := adminapi.GetState.Call(v.r.Context(), v.admin(), url.Values{adminapi.CompareSettings: {""}})
+	if err != nil {
+		return err
+	}
+	warnings, notices := doctor.JudgeSettings(own.Settings)
+	data.Findings = slices.Concat(warnings, notices)
 	data.Reports = v.fetchNodeReports(data.nodeList)
 	for i, report := range data.Reports {
 		member := &data.Nodes.Nodes[i]

@@ -6,7 +6,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
@@ -19,8 +18,9 @@ type nodePage struct {
 	Report   nodeReport
 	NoStop   string // why the node cannot be stopped now; empty if it can
 	Charts   *charts
-	Config   string // the configuration file for the joining node
-	Loopback bool   // the joining node is on the same machine as another node
+	Config   string   // the configuration file for the joining node
+	Steps    []string // what the operator must do before that node can start
+	Loopback bool     // the joining node is on the same machine as another node
 }
 
 func (v *pageRequest) node() error {
@@ -55,6 +55,7 @@ func (v *pageRequest) changeNode() error {
 	id, idErr := strconv.ParseUint(v.r.PathValue("node"), 10, 16)
 	target, targetErr := strconv.ParseUint(cmp.Or(v.formValue("heir"), "0"), 10, 16)
 	change := adminapi.NodeChange{Do: v.formValue("do"), Node: api.NodeID(id), Successor: api.NodeID(target), Force: v.formValue("force") != ""}
+	change.IgnoreSettings = v.formValue("ignore-settings") != ""
 	if idErr != nil || targetErr != nil || !slices.Contains([]string{"drain", "keep", "remove"}, change.Do) {
 		return api.ErrParameters
 	}
@@ -81,14 +82,20 @@ func (v *pageRequest) previewNodeChange(change adminapi.NodeChange) (*confirmati
 	if change.Force {
 		c.Command += " --force"
 	}
-	if change.Force || change.Do == "remove" {
+	if change.IgnoreSettings {
+		c.Command += " --ignore-settings"
+	}
+	if change.Force || change.IgnoreSettings || change.Do == "remove" {
 		c.Type = fmt.Sprint("node ", change.Node)
 	}
 	if change.Do == "remove" {
 		c.Button, c.Says = v.t("node.remove"), []string{v.t("node.removeAbout")}
 	} else {
-		c.Button, c.Moves, c.Harmless = v.t("node.drain"), &plan, !change.Force
+		c.Button, c.Moves, c.Harmless = v.t("node.drain"), &plan, !change.Force && !change.IgnoreSettings
 		c.Says = []string{v.t("node.drainAbout")}
+	}
+	for _, text := range plan.Warnings {
+		c.Says = append(c.Says, v.catalog.translate(text))
 	}
 	c.Title = v.t("node.title", change.Node) + ": " + c.Button
 	return c, err
@@ -125,26 +132,12 @@ func (v *pageRequest) addPage() error {
 	id, reserved := parseNumber(v.formValue("node"))
 	if host, port, err := v.requestedPeer(); err == nil && reserved {
 		data.Loopback = host == "localhost" || net.ParseIP(host).IsLoopback()
-		data.Config, data.Member = joinConfig(&m.Nodes, id, host, port), m.byNumber(v.formValue("node"))
+		config, err := adminapi.GetNodeConfig.Call(v.r.Context(), v.admin(), queryOf("node", id, "peer", net.JoinHostPort(host, port)))
+		if err != nil {
+			return err
+		}
+		data.Config, data.Steps, data.Member = config.YAML, config.Steps, m.byNumber(v.formValue("node"))
 	}
 	v.Commands = []string{"cmq node add " + shellQuote(cmp.Or(v.formValue("peer"), "HOST:PORT")), "cmq node status --wait"}
 	return v.renderPage("add-node", v.t("node.add"), data)
-}
-
-// joinConfig returns the configuration that cmq node add prints. A test in test/browser compares the two.
-func joinConfig(nodes *adminapi.Nodes, id int64, host, port string) string {
-	at := func(port string) string { return net.JoinHostPort(host, port) }
-	var b strings.Builder
-	fmt.Fprintf(&b, "node:\n  id: %d\ncluster:\n  name: %q\n  join: true\n  nodes:\n    - {id: %d, peer: %q}\n", id, nodes.Cluster, id, at(port))
-	for _, n := range nodes.Nodes {
-		if int64(n.Node) != id {
-			fmt.Fprintf(&b, "    - {id: %d, peer: %q}\n", n.Node, n.Peer)
-		}
-	}
-	if nodes.Secret {
-		b.WriteString("  secret_file: /etc/cmq/cluster.secret   # the same file as on the other nodes\n")
-	}
-	fmt.Fprintf(&b, "peer:\n  addr: %q\n  advertise: %q\nhttp:\n  addr: %q\ntcp:\n  addr: %q\n", ":"+port, at(port), at("7670"), at("7671"))
-	fmt.Fprintf(&b, "admin:\n  addr: %q   # only operators and monitoring should reach it\n", at("7673"))
-	return b.String()
 }

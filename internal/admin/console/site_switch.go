@@ -12,6 +12,7 @@ import (
 // the target site.
 func (v *pageRequest) switchSite(do string) error {
 	c := adminapi.SwitchChange{Force: do == "force", OperatorConfirmed: do == "force" && v.formValue("stopped") != "", DryRun: true}
+	c.IgnoreSettings = !c.Force && v.formValue("ignore-settings") != ""
 	if do != "return" {
 		c.To = v.formValue("to")
 	}
@@ -44,6 +45,9 @@ func (v *pageRequest) switchConfirmation(c *adminapi.SwitchChange, p *adminapi.S
 	}
 	q := &confirmation{Title: v.t("switch.to", p.To), Type: p.To, Checks: p.Checks, Harmless: !c.Force, Command: v.switchCommand(c),
 		Says: []string{v.t("switch.planned", p.To, what, p.From)}}
+	if p.HasProblem(api.SettingsCheck) {
+		q.Says, q.Harmless = []string{v.t("switch.plannedDiffers", p.To, what, p.From)}, false
+	}
 	if c.Force {
 		q.Title, q.Says = v.t("switch.forceTo", p.To), append([]string{v.t("switch.forced", p.To, what)}, v.forcedFailoverWarnings(p)...)
 	}
@@ -72,6 +76,7 @@ func (v *pageRequest) forcedFailoverWarnings(p *adminapi.SwitchPlan) (says []str
 	add(p.Running && !p.Reachable, "switch.running", p.From)
 	add(p.Witnessed, "switch.witnessed", p.From, p.To)
 	add(!p.Witnessed && p.Switch.OperatorConfirmed, "switch.yourWord", p.From)
+	add(!p.Witnessed && p.Switch.OperatorConfirmed, "switch.keepStopped", p.From, p.To)
 	return says
 }
 
@@ -88,6 +93,9 @@ func (v *pageRequest) switchCommand(c *adminapi.SwitchChange) string {
 	}
 	if c.Force {
 		command += " --force"
+	}
+	if c.IgnoreSettings {
+		command += " --ignore-settings"
 	}
 	if c.OperatorConfirmed {
 		command += " --old-site-is-stopped"

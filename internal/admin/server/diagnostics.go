@@ -33,6 +33,7 @@ type diagnosticsHandlers struct {
 	*Node
 	Diagnostics
 	slowRelocations func(ctx context.Context, now time.Time) []adminapi.Relocation
+	compareSettings func(context.Context) *adminapi.Settings
 }
 
 func (h *diagnosticsHandlers) serveLiveness(w http.ResponseWriter, r *http.Request) {
@@ -48,6 +49,9 @@ func (h *diagnosticsHandlers) serveState(w http.ResponseWriter, r *http.Request)
 	state := h.State(ctx)
 	state.SlowRelocations = h.slowRelocations(ctx, state.Now)
 	w.Header().Set("Content-Type", "application/json")
+	if r.URL.Query().Has(adminapi.CompareSettings) {
+		state.Settings = h.compareSettings(r.Context())
+	}
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")
 	_ = encoder.Encode(state) // the client may have disconnected

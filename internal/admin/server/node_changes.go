@@ -27,6 +27,14 @@ func (h *membershipHandlers) changeNode(ctx context.Context, query url.Values, c
 	if err := h.checkNodeChange(ctx, c); err != nil {
 		return list, err
 	}
+	settingsWarnings, err := h.checkSuccessorSettings(ctx, c)
+	if err != nil {
+		return list, err
+	}
+	linkWarnings, err := h.moveSNSLinks(ctx, c)
+	if err != nil {
+		return list, err
+	}
 	var view *controller.ClusterView
 	if c.DryRun {
 		view = simulateDrain(h.View(h.Meta.Table()), c)
@@ -43,6 +51,7 @@ func (h *membershipHandlers) changeNode(ctx context.Context, query url.Values, c
 		view = h.requestedView(query)
 	}
 	list = h.nodesToAdmin(view)
+	list.Warnings = slices.Concat(settingsWarnings, linkWarnings)
 	if c.Do == "add" {
 		list.Next = c.Node
 	}

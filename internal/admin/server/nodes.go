@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -17,6 +18,7 @@ import (
 type Membership struct {
 	Balance       bool          // the setting cluster.balance
 	HasSecret     bool          // the node has a cluster secret
+	HasPublicURL  bool          // the setting sqs.public_url is set
 	UpWithin      time.Duration // a node that has been silent for this long counts as down
 	UsageInterval time.Duration // how often nodes report their disk space
 
@@ -32,6 +34,11 @@ type Membership struct {
 	NodeLevel func(api.NodeID) adminapi.NodeLevel
 	// IsReady reports whether this node passes its readiness checks.
 	IsReady func() bool
+	// SharedSettings describes this node's settings that must agree. CollectSettings asks all nodes of this cluster for theirs, and
+	// OtherSiteSettings all nodes of the other site; its result is empty if the cluster is not linked.
+	SharedSettings    func() []drift.Setting
+	CollectSettings   func(context.Context) drift.Site
+	OtherSiteSettings func(context.Context) (drift.Site, error)
 	// Dial connects to the admin address of a node of release 0.1.0. If it is nil, the real network is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }

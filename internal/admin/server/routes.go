@@ -11,7 +11,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	n := &cfg.Node
 	placement := &placementHandlers{n, cfg.Placement}
 
-	diagnostics := &diagnosticsHandlers{n, cfg.Diagnostics, placement.slowRelocations}
+	diagnostics := &diagnosticsHandlers{n, cfg.Diagnostics, placement.slowRelocations, cfg.Membership.compareSettings}
 	s.bindHTTP(adminapi.GetLiveness.Route, diagnostics.serveLiveness)
 	s.bindHTTP(adminapi.GetReadiness.Route, cfg.Diagnostics.Readiness)
 	s.bindHTTP(adminapi.GetMetrics.Route, cfg.Diagnostics.Metrics)
@@ -51,6 +51,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	}
 	bindGet(s, adminapi.ListNodes, membership.listNodes)
 	bindPostWithQuery(s, adminapi.ChangeNode, membership.changeNode)
+	bindGet(s, adminapi.GetNodeConfig, membership.nodeConfig)
 	bindGet(s, adminapi.CanStop, membership.canStop)
 
 	maintenance := &maintenanceHandlers{n, cfg.Maintenance}

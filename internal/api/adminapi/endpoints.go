@@ -16,7 +16,8 @@ func Routes() []Route {
 		GetProfiles.Route, GetProgramName.Route, GetCPUProfile.Route, GetSymbols.Route, GetExecutionTrace.Route,
 		ListKeys.Route, ChangeKey.Route, ListAccounts.Route, ChangeAccount.Route, ListUsers.Route, ChangeUser.Route, ListPolicies.Route, ChangePolicy.Route,
 		ListShares.Route, ChangeShare.Route, ExplainAccess.Route, GetCaller.Route, GetEncryption.Route, Reencrypt.Route,
-		ListNodes.Route, ChangeNode.Route, CanStop.Route, GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route,
+		ListNodes.Route, ChangeNode.Route, GetNodeConfig.Route, CanStop.Route,
+		GetLevels.Route, FinalizeUpgrade.Route, GetBackupInfo.Route, ReadReplica.Route,
 		GetPlacement.Route, ChangePlacement.Route, ListRelocations.Route, AwaitRelocation.Route, PlanEvacuation.Route, GetPlan.Route,
 		ListAlarms.Route, ChangeAlarms.Route, ListAlarmEvents.Route, QueryHistory.Route, GetUsage.Route, GetAuditLog.Route, ListAuditRecords.Route,
 		GetSiteStatus.Route, ChangeLink.Route, GetSwitch.Route, StartSwitch.Route, DeclareStandalone.Route, ChangeWitness.Route, ReconcileSites.Route,
@@ -68,6 +69,7 @@ var (
 	GetState = get[State](Route{
 		Path: "/debug/state", Access: Public, Since: "0.1.0", Relayed: true,
 		Summary: "Returns the node's view of itself, its replicas and the other nodes, without secrets or message bodies.",
+		Params:  []Param{{CompareSettings, FlagParam, "Also ask all nodes of both sites for the settings that must agree, and list the differences."}},
 	})
 	GetSlowRequests = get[Slow](Route{
 		Path: "/slow", Access: Public, Since: "0.2.0", Relayed: true,
@@ -180,6 +182,14 @@ var (
 	ChangeNode = post[NodeChange, Nodes](Route{
 		Path: "/cluster/nodes", Access: Operator, Since: "0.2.0", Params: nodesParams,
 		Summary: "Reserves the id of a new node, starts or cancels the drain of a node, or removes a node.",
+	})
+	GetNodeConfig = get[NodeConfig](Route{
+		Path: "/v1/nodes/config", Access: Operator, Since: Unreleased,
+		Summary: "Returns the configuration file for a new node, with the responding node's values of the settings that must agree.",
+		Params: []Param{
+			{"node", NumberParam, "The id that is reserved for the new node. Required."},
+			{"peer", TextParam, "The peer address of the new node. Required."},
+		},
 	})
 	CanStop = get[[]byte](Route{
 		Path: "/cluster/can-stop", Access: Public, Since: "0.2.0", ContentType: plainText,

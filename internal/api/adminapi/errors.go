@@ -27,6 +27,7 @@ const (
 	CodeMethodNotAllowed Code = "method_not_allowed"
 	CodeConflict         Code = "conflict"
 	CodeUpgradeBlocked   Code = "upgrade_blocked"
+	CodeSettingsDiffer   Code = "settings_differ"
 	CodeDataGone         Code = "data_gone"
 	CodeBusy             Code = "busy"
 	CodeForceRequired    Code = "force_required"
@@ -57,6 +58,7 @@ func Codes() []CodeInfo {
 		{CodeMethodNotAllowed, http.StatusMethodNotAllowed, "The path does not accept this method."},
 		{CodeConflict, http.StatusConflict, "The state or the feature level of the cluster does not allow the request."},
 		{CodeUpgradeBlocked, http.StatusConflict, "Some nodes support a newer feature level, but not all of them are known to support it."},
+		{CodeSettingsDiffer, http.StatusConflict, "The settings of a node may lose messages or lower security. Correct them, or set ignoreSettings."},
 		{CodeDataGone, http.StatusGone, "The leader no longer keeps the data for a running backup: the leader has changed, its disk is full, " +
 			"or the backup sent no request for half a minute."},
 		{CodeBusy, http.StatusLocked, "Another operation on the queue or topic is about to end. Retry shortly."},

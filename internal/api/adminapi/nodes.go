@@ -20,6 +20,8 @@ type Nodes struct {
 	Waits    []string   `json:"waits"`    // why a change has not been made yet
 
 	Copies map[api.SetID]int `json:"copies,omitempty"` // for each set, the number of replicas that are up and complete
+
+	Warnings []string `json:"warnings,omitempty"` // about the change that was requested
 }
 
 // Member is a node of the cluster.
@@ -55,4 +57,6 @@ type NodeChange struct {
 	Successor api.NodeID `json:"heir,omitempty"`  // to drain: the node that gets its replicas; 0: the node with the fewest
 	Force     bool       `json:"force,omitempty"` // even if that leaves fewer replicas of each message
 	DryRun    bool       `json:"try,omitempty"`   // change nothing, and show the resulting moves in Nodes.Planned
+
+	IgnoreSettings bool `json:"ignoreSettings,omitempty"` // drain even if the successor's settings may lose messages or lower security
 }

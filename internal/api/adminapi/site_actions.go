@@ -17,6 +17,8 @@ type SwitchSite struct {
 type ReturnSite struct {
 	Only   []Subject `json:"only"`
 	DryRun bool      `json:"dryRun"`
+
+	IgnoreSettings bool `json:"ignoreSettings,omitempty"` // as in SwitchChange
 }
 
 // ReportQuery selects a page of both sites' reconciliation reports, and filters its entries.

@@ -9,6 +9,7 @@ type SwitchChange struct {
 	Force             bool      `json:"force,omitempty"`
 	OperatorConfirmed bool      `json:"oldSiteIsStopped,omitempty"`
 	DryRun            bool      `json:"dryRun,omitempty"`
+	IgnoreSettings    bool      `json:"ignoreSettings,omitempty"` // switch over even if the new site's settings may lose messages or lower security
 }
 
 // Standalone declares the other site gone, so that this site serves without waiting for it.

@@ -82,9 +82,10 @@ func (h *SiteHealth) Troubles() (list []SiteTrouble) {
 }
 
 // Degraded reports whether a site rejects requests, or messages have less protection than their policies promise. Open entries of
-// the reconciliation report do not count: they result from a failover that is over.
+// the reconciliation report do not count: they result from a failover that is over. Neither do settings that only make nodes behave
+// differently.
 func (s *SitesStatus) Degraded() bool {
-	return slices.ContainsFunc(s.Troubles, func(t SiteTrouble) bool { return t.Kind != "uncertain" })
+	return slices.ContainsFunc(s.Troubles, func(t SiteTrouble) bool { return t.Kind != "uncertain" && t.Kind != "settings-notice" })
 }
 
 func (l *LinkHealth) witnessAdvice() string {

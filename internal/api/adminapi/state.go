@@ -30,6 +30,8 @@ type State struct {
 	// if there is no certificate.
 	ClientCertificateExpires *time.Time `json:"clientCertificateExpires,omitempty"`
 	ClientCertificateBegins  *time.Time `json:"clientCertificateBegins,omitempty"`
+	// ClientCertificateOptional is set if the node has tls.client_ca_file without tls.required.
+	ClientCertificateOptional bool `json:"clientCertificateOptional,omitempty"`
 	// KeyExpires is when the next access key expires, or nil if none will.
 	KeyExpires *time.Time `json:"keyExpires,omitempty"`
 	Metadata   Metadata   `json:"metadata"`
@@ -43,6 +45,8 @@ type State struct {
 	SlowRelocations []Relocation `json:"slowRelocations,omitempty"` // in progress for more than a minute
 
 	Site *SiteHealth `json:"site,omitempty"` // covers the sets that the node leads; nil if the cluster is not linked
+
+	Settings *Settings `json:"settings,omitempty"` // only with CompareSettings, and never from release 0.3.0 or older
 
 	UnappliedSettings []UnappliedSetting `json:"unheeded,omitempty"`
 	Encryption        *EncryptionStatus  `json:"sealing,omitempty"` // nil if the node has no cluster secret

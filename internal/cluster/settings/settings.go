@@ -1,6 +1,7 @@
 // Package settings compares a node's configuration with the settings that apply to the whole cluster: its access keys, and the limits
 // on queues, topics and subscriptions. A node's configuration is only an input to them. A Checker registers the configured limits
-// with the controller, and reports each configured value that is not in effect. Package node runs one Checker.
+// with the controller, and reports each configured value that is not in effect. It also collects the settings that must agree from
+// all nodes, which package drift compares. Package node runs one Checker.
 package settings
 
 import (
@@ -17,6 +18,7 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/cluster/controller"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -30,10 +32,14 @@ type Config struct {
 	KeyIDAt, KeySecretAt string
 	// DecryptKey returns a stored key with its secret in plaintext, or false if this node cannot decrypt it.
 	DecryptKey func(*api.AccessKey) (*api.AccessKey, bool)
-	Meta       *controller.Meta
-	Metadata   *controller.MetadataCache
-	Clock      clock.Clock
-	Logger     *slog.Logger
+	// Shared describes this node's settings that must agree.
+	Shared   func() []drift.Setting
+	SiteName string
+	Network  Network
+	Meta     *controller.Meta
+	Metadata *controller.MetadataCache
+	Clock    clock.Clock
+	Logger   *slog.Logger
 }
 
 // Checker applies and checks the cluster-wide settings of one node. It is safe for concurrent use.

@@ -2,6 +2,8 @@ package meta
 
 import (
 	"cmp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -48,8 +50,12 @@ func (s *State) applySNSSettings(sub, old *api.Subscription, settings *api.Subsc
 	if sub.Protocol == api.ProtocolQueue && !sub.Format.OfSNS() {
 		sub.Format = old.Format // CMQ's formats are ignored for every queue; see api.SubscriptionSettings.Apply
 	}
-	switch identity := settings.SNS.Identity; {
-	case identity != nil && *identity != old.SNS.SNSIdentity:
+	identity, fixed := settings.SNS.Identity, old.SNS.SNSIdentity
+	if identity != nil && s.level >= api.FeatureMovableLinks {
+		fixed.BaseURL = identity.BaseURL
+	}
+	switch {
+	case identity != nil && *identity != fixed:
 		return api.ErrUnsupported("the ARN of a subscription is assigned when it is created, and cannot be changed")
 	case sub.Endpoint != old.Endpoint: // the owner of the new endpoint has not confirmed the subscription
 		return api.ErrUnsupported("the endpoint of a subscription that an SNS client has created cannot be changed; create a new subscription")
@@ -111,4 +117,16 @@ func (t *Table) ExpiredSubscriptions(now time.Time) (list []*Unsubscribe) {
 		return true
 	})
 	return list
+}
+
+// SubscribedUnder returns the accounts whose topic with this name has a subscription with this AWS account number in its ARN.
+func (t *Table) SubscribedUnder(number, name string) (owners []string) {
+	suffix := ":" + number + ":" + name
+	hasNumber := func(s *api.Subscription) bool { return strings.HasSuffix(s.SNS.TopicARN, suffix) }
+	for _, account := range t.Accounts() {
+		if topic := t.Topic(account.Number, name); topic != nil && slices.ContainsFunc(t.Subscriptions(topic.ID), hasNumber) {
+			owners = append(owners, account.Number)
+		}
+	}
+	return owners
 }

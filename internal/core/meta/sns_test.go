@@ -300,3 +300,20 @@ func TestConditionalChangesOfASubscription(t *testing.T) {
 	requireResult(nil, commands(sub.ID, current))
 	require.Nil(t, s.Table().Subscription(sub.Topic, "s"))
 }
+
+func TestOnlyTheBaseURLOfAnIdentityCanChange(t *testing.T) {
+	s, _ := clusterWithTopic(t)
+	subscribe(t, s, "news", "sns", bySNS(toURL()))
+	moved := *bySNS(toURL()).SNS.Identity
+	moved.BaseURL = "http://other"
+	set := func(identity api.SNSIdentity) *api.Error {
+		return s.Apply(&SetSubscription{owner, "news", "sns", api.SubscriptionSettings{SNS: api.SNSSubscriptionSettings{Identity: &identity}}}, start).Err
+	}
+	s.level = api.FeatureMovableLinks - 1
+	require.ErrorContains(t, set(moved), "cannot be changed")
+	s.level = api.FeatureMovableLinks
+	require.Nil(t, set(moved))
+	require.Equal(t, moved, s.Table().AllSubscriptions()[0].SNS.SNSIdentity)
+	moved.TopicARN = "arn:other"
+	require.ErrorContains(t, set(moved), "cannot be changed")
+}

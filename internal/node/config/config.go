@@ -3,7 +3,8 @@
 // environment variables, a YAML file and the defaults.
 //
 // The package starts nothing, and does not cover the settings of queues, which are replicated. The struct tags are the only list of
-// keys: flags, variable names, suggestions in errors and docs/reference/configuration.md are derived from them.
+// keys: flags, variable names, suggestions in errors and docs/reference/configuration.md are derived from them. The table
+// in classes.go says for each key on which nodes it must agree.
 package config
 
 import (
@@ -61,11 +62,11 @@ type Cluster struct {
 	Nodes []Peer `koanf:"nodes" doc:"Nodes to contact at startup, including this node: a list of {id, peer}, or \"1=host:port,2=host:port\" in a flag or variable. To bootstrap a cluster, list all its nodes, identically on each node. Afterwards the cluster stores its own membership, so extending the list adds no node and moves no replica. Empty: a single-node cluster."`
 	Join  bool   `koanf:"join" doc:"Join a running cluster, and never bootstrap a new one. cluster.nodes must list some nodes of that cluster, whose access keys and limits then apply. The node accepts and forwards requests, and gets replicas from nodes that have more replicas than it has."`
 
-	Balance      string        `koanf:"balance" doc:"on: the cluster spreads replicas over all nodes, moves leaders to the least busy nodes, and replaces the replicas of a node that has been unreachable for cluster.replace_after. off: replicas move only with cmq node drain. Set the same value on all nodes." oneof:"on off"`
+	Balance      string        `koanf:"balance" doc:"on: the cluster spreads replicas over all nodes, moves leaders to the least busy nodes, and replaces the replicas of a node that has been unreachable for cluster.replace_after. off: replicas move only with cmq node drain." oneof:"on off"`
 	ReplaceAfter time.Duration `koanf:"replace_after" doc:"How long a node may be unreachable before its replicas are rebuilt on other nodes. This needs four or more nodes, and never happens while another node or a whole zone is unreachable. 0s: never replace a node."`
 
-	Spread     string        `koanf:"spread" doc:"on: the cluster splits a queue that overloads its replica set over several sets, moves queues off a busy set, and merges split queues when their load is low. off, or with cluster.balance off: only cmq queue move, split and merge relocate queues. Set the same value on all nodes." oneof:"on off"`
-	MergeAfter time.Duration `koanf:"merge_after" doc:"How long the load of a split queue must stay low before its shards are merged. The minimum is 10s. Set the same value on all nodes."`
+	Spread     string        `koanf:"spread" doc:"on: the cluster splits a queue that overloads its replica set over several sets, moves queues off a busy set, and merges split queues when their load is low. off, or with cluster.balance off: only cmq queue move, split and merge relocate queues." oneof:"on off"`
+	MergeAfter time.Duration `koanf:"merge_after" doc:"How long the load of a split queue must stay low before its shards are merged. The minimum is 10s."`
 
 	SecretFile string `koanf:"secret_file" doc:"File with the cluster secret, with which nodes authenticate each other. It is the same on every node; cmq cluster secret creates it. The file must be readable only by the node's user, and must be outside data_dir."`
 }
@@ -97,7 +98,7 @@ type TLS struct {
 	CertFile     string `koanf:"cert_file" doc:"PEM file with the server certificate for clients, followed by its intermediate certificates. It enables https:// and tcps:// on the same ports as http:// and tcp://. A changed file is reloaded within a minute, or at SIGHUP."`
 	KeyFile      string `koanf:"key_file" doc:"Private key of tls.cert_file."`
 	Required     bool   `koanf:"required" doc:"Refuse clients that do not use TLS. A load balancer may still request /readyz without TLS."`
-	ClientCAFile string `koanf:"client_ca_file" doc:"File with the CA certificates for mutual TLS. TLS clients then need a certificate signed by one of these authorities, in addition to their access key. Empty: no client certificate is required."`
+	ClientCAFile string `koanf:"client_ca_file" doc:"File with the CA certificates for mutual TLS. TLS clients then need a certificate signed by one of these authorities, in addition to their access key. Set tls.required too, or clients can connect without TLS. Empty: no client certificate is required."`
 }
 
 // Peers configures the connections between nodes.
@@ -131,7 +132,7 @@ const Off = "off"
 type SQS struct {
 	PublicURL string `koanf:"public_url" doc:"Scheme and host with which queue URLs and the links in SNS messages begin, such as https://queues.example.com. Set it if a proxy terminates TLS. A proxy that changes the Host header also needs auth.host_aliases. Empty: they begin with the scheme and host of the request; for links, of the Subscribe request."`
 
-	AccountNumbers []string `koanf:"account_numbers" doc:"The 12-digit numbers of accounts in queue URLs and ARNs (1=123456789012, comma separated), so that programs can keep the numbers that they have at AWS. Set the same list on all nodes. An account that is not listed has its own number, padded with zeros."`
+	AccountNumbers []string `koanf:"account_numbers" doc:"The 12-digit numbers of accounts in queue URLs and ARNs (1=123456789012, comma separated), so that programs can keep the numbers that they have at AWS. An account that is not listed has its own number, padded with zeros. That number, and the ARNs of existing subscriptions, keep working when the list changes."`
 }
 
 // AccountNumberMap returns AccountNumbers by the number of the cmq account.
@@ -195,7 +196,7 @@ type Push struct {
 
 	HostConnections int `koanf:"host_connections" doc:"Maximum number of concurrent deliveries from this node to one host and port, over all subscriptions. Further deliveries wait. 0: no limit."`
 
-	SignForQueues string `koanf:"sign_for_queues" doc:"on: the SNS envelopes that queues get are signed, as at AWS, which limits the rate of a topic. off: they have no signature. Envelopes for HTTP and email are always signed. Set the same value on all nodes." oneof:"on off"`
+	SignForQueues string `koanf:"sign_for_queues" doc:"on: the SNS envelopes that queues get are signed, as at AWS, which limits the rate of a topic. off: they have no signature. Envelopes for HTTP and email are always signed." oneof:"on off"`
 
 	SMTPAddr         string `koanf:"smtp_addr" doc:"Address (host:port) of the SMTP server that sends email. Empty: no email is sent."`
 	SMTPFrom         string `koanf:"smtp_from" doc:"Sender address of email."`
@@ -213,12 +214,12 @@ type Push struct {
 
 // Limits are the limits that an operator can change. All other limits are fixed at the API's published values.
 type Limits struct {
-	QueuesPerOwner int `koanf:"queues_per_owner" doc:"Maximum number of queues per account. Set the same value on all nodes. If values differ, the cluster uses the largest, and the other nodes log a warning."`
+	QueuesPerOwner int `koanf:"queues_per_owner" doc:"Maximum number of queues per account. If values differ, the cluster uses the largest, and the other nodes log a warning."`
 	TopicsPerOwner int `koanf:"topics_per_owner" doc:"Maximum number of topics per account. If nodes have different values, the cluster uses the largest."`
 
 	SubscriptionsPerTopic int `koanf:"subscriptions_per_topic" doc:"Maximum number of subscriptions per topic. A published message is recorded once for each matching subscription. If nodes have different values, the cluster uses the largest."`
 
-	SetRate int `koanf:"set_rate" doc:"Maximum messages per second that one replica set stores. Further sends wait, or are refused as busy if they would wait more than a second. Receives and deletes are not limited. A set near this rate is treated as busy, so its queues are spread over other sets. Set the same value on all nodes. 0: no limit."`
+	SetRate int `koanf:"set_rate" doc:"Maximum messages per second that one replica set stores. Further sends wait, or are refused as busy if they would wait more than a second. Receives and deletes are not limited. A set near this rate is treated as busy, so its queues are spread over other sets. 0: no limit."`
 
 	RequestBytes int `koanf:"request_bytes" doc:"Maximum size of an HTTP request after URL encoding, in bytes. Requests of AWS clients may be twice as large." size:"true"`
 

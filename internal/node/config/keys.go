@@ -21,7 +21,8 @@ type Key struct {
 	Doc     string
 	Default string // in the syntax of the file
 	Secret  bool
-	Reload  bool // a changed value takes effect without a restart
+	Reload  bool  // a changed value takes effect without a restart
+	Scope   Scope // where the value must agree; empty for the settings of an agent
 
 	oneof []string
 	size  bool  // the value is a size in bytes
@@ -35,7 +36,14 @@ func (k *Key) Values() []string { return k.oneof }
 // Keys lists all settings of a server, in the order of Config's fields.
 func Keys() []Key {
 	def := reflect.ValueOf(Default())
-	return keysOf(def, "", "", nil)
+	keys := keysOf(def, "", "", nil)
+	for i, k := range keys {
+		keys[i].Scope = classes[k.Name].scope
+		if keys[i].Scope == "" {
+			panic("BUG: the setting " + k.Name + " has no row in classes")
+		}
+	}
+	return keys
 }
 
 var toFlagName = strings.NewReplacer(".", "-", "_", "-")

@@ -114,6 +114,9 @@ func Load(src Sources) (Config, error) {
 	l.load(src, reflect.ValueOf(&cfg).Elem())
 	cfg.idAt, cfg.secretAt = KeyFrom(l.accessKey[:])
 	l.applyOldNames(&cfg)
+	if cfg.TLS.ClientCAFile != "" && !cfg.TLS.Required && src.Warn != nil {
+		src.Warn("tls.client_ca_file is set, but tls.required is not, so a client without a certificate can connect without TLS; set tls.required: true")
+	}
 	return cfg, l.allProblems(cfg.Validate())
 }
 

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"io"
+	"reflect"
 	"strings"
 )
 
@@ -14,7 +15,7 @@ func Reference(w io.Writer) error {
 	for _, k := range Keys() {
 		if of, _, _ := strings.Cut(k.Name, "."); of != section {
 			section = of
-			fmt.Fprintf(&page, "\n### %s\n\n%s", section, tableHead)
+			fmt.Fprintf(&page, "\n### %s\n\n%s", section, serverHead)
 		}
 		k.row(&page)
 	}
@@ -35,8 +36,34 @@ func (k *Key) row(page *strings.Builder) {
 	if len(k.oneof) > 0 {
 		doc += " Allowed values: `" + strings.Join(k.oneof, "`, `") + "`."
 	}
+	if k.Scope != "" {
+		def += " | " + k.agreement()
+	}
 	fmt.Fprintf(page, "| `%s` | `%s` | `--%s` | %s | %s |\n", k.Name, k.Env, k.Flag, def, strings.ReplaceAll(doc, "|", `\|`))
 }
+
+// agreement describes the setting's row in classes.
+func (k *Key) agreement() string {
+	c := classes[k.Name]
+	is := func(compared, form func(string) string) bool {
+		return reflect.ValueOf(compared).Pointer() == reflect.ValueOf(form).Pointer()
+	}
+	switch {
+	case c.scope == Local:
+		return "no"
+	case c.partOf != "":
+		return "as `" + c.partOf + "`"
+	case is(c.inCluster, presence):
+		return fmt.Sprintf("%s: set or not (%s)", c.scope, c.impact)
+	case is(c.inCluster, certificates):
+		return fmt.Sprintf("%s: content (%s)", c.scope, c.impact)
+	case is(c.atSites, presence):
+		return fmt.Sprintf("cluster; both sites: set or not (%s)", c.impact)
+	}
+	return fmt.Sprintf("%s (%s)", c.scope, c.impact)
+}
+
+const serverHead = "| Key | Environment variable | Flag | Default | Must agree | Meaning |\n|---|---|---|---|---|---|\n"
 
 const tableHead = "| Key | Environment variable | Flag | Default | Meaning |\n|---|---|---|---|---|\n"
 
@@ -86,6 +113,9 @@ On SIGHUP, a node reads its configuration file again. The settings marked "SIGHU
 all other changed settings, which need a restart. If the file has an error, no setting changes.
 
 ## Settings
+
+The column "Must agree" says whether a setting must have the same value on all nodes of a cluster, or at both sites, and what a difference affects.
+[Settings that must agree](../operate/settings.md) explains how cmq reports a difference.
 
 This page is generated from the struct tags in internal/node/config/config.go, with ` + "`go test ./internal/node/config -update`" + `.
 `

@@ -46,7 +46,16 @@ func Running(ctx context.Context, admin string, all bool) ([]Report, error) {
 		}
 	}
 	reports[0].add(compare(nodes)...)
-	reports[0].Unprotected = unprotected(nodes)
+	warnings, notices := JudgeSettings(first.state.Settings)
+	reports[0].add(warnings...)
+	if s := first.state.Settings; s != nil && first.state.Waits == "" {
+		checked := "the settings that must agree between nodes and sites"
+		if len(s.Unchecked) > 0 {
+			checked += ", except those of " + strings.Join(s.Unchecked, ", ")
+		}
+		reports[0].Checked = append(reports[0].Checked, checked)
+	}
+	reports[0].Unprotected = append(unprotected(nodes), notices...)
 	for i := range reports {
 		reports[i].finish()
 	}
@@ -95,8 +104,10 @@ func Cluster(ctx context.Context, admin string) (*ClusterView, error) {
 		sum.add(o.report.Findings...)
 	}
 	sum.add(compare(nodes)...)
+	warnings, notices := JudgeSettings(first.state.Settings)
+	sum.add(warnings...)
 	sum.finish()
-	l.Findings, l.Unprotected = mergeFindings(sum.Findings), unprotected(nodes)
+	l.Findings, l.Unprotected = mergeFindings(sum.Findings), append(unprotected(nodes), notices...)
 	slices.SortFunc(l.Nodes, func(a, b NodeAnswer) int { return cmp.Compare(a.Node, b.Node) })
 	return l, nil
 }
@@ -147,7 +158,7 @@ func (a *nodeStatus) others(ctx context.Context) []otherNode {
 // askOther asks another node through this node's relay. Release 0.1.0 has no relay, so askOther falls back to the other node's admin
 // address. That may be a loopback address on another machine.
 func (a *nodeStatus) askOther(ctx context.Context, id api.NodeID) (*nodeStatus, error) {
-	o, err := ask(ctx, a.client.Via(id))
+	o, err := ask(ctx, a.client.Via(id), nil)
 	response, isResponse := errors.AsType[*adminapi.Error](err)
 	if !isResponse {
 		return o, err
@@ -160,7 +171,7 @@ func (a *nodeStatus) askOther(ctx context.Context, id api.NodeID) (*nodeStatus, 
 	if admin == "" {
 		return nil, errors.New("the node has not reported an admin address: it is starting, or admin.addr is off")
 	}
-	o, err = ask(ctx, &adminapi.Client{URL: "http://" + admin, Timeout: requestTimeout})
+	o, err = ask(ctx, &adminapi.Client{URL: "http://" + admin, Timeout: requestTimeout}, nil)
 	if err == nil && o.state.Node != id { // a loopback address has led to a different node, on this machine
 		err = fmt.Errorf("node %d can be checked only on its own machine: run the command there (on this machine, its admin address %s reaches node %d)", id, admin, o.state.Node)
 	}
@@ -223,24 +234,24 @@ func compare(nodes []*nodeStatus) (list []Finding) {
 	return list
 }
 
-// askAddress calls ask for an admin address that a user has given.
+// askAddress calls ask for an admin address that a user has given. That node also compares the settings of all nodes.
 func askAddress(ctx context.Context, address string) (*nodeStatus, error) {
 	base, err := adminapi.ParseURL(address)
 	if err != nil {
 		return nil, err
 	}
-	return ask(ctx, &adminapi.Client{URL: base, Timeout: requestTimeout})
+	return ask(ctx, &adminapi.Client{URL: base, Timeout: requestTimeout}, url.Values{adminapi.CompareSettings: {""}})
 }
 
-// ask fetches a node's health checks and its state.
-func ask(ctx context.Context, client *adminapi.Client) (a *nodeStatus, err error) {
+// ask fetches a node's health checks, and its state with the given parameters.
+func ask(ctx context.Context, client *adminapi.Client, query url.Values) (a *nodeStatus, err error) {
 	a = &nodeStatus{client: client}
 	a.live, err = askHealth(ctx, client, adminapi.GetLiveness)
 	if err == nil {
 		a.ready, err = askHealth(ctx, client, adminapi.GetReadiness)
 	}
 	if err == nil {
-		a.state, err = adminapi.GetState.Call(ctx, client, nil)
+		a.state, err = adminapi.GetState.Call(ctx, client, query)
 	}
 	response, isResponse := errors.AsType[*adminapi.Error](err)
 	switch {

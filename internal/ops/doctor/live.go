@@ -94,6 +94,11 @@ func Judge(live, ready Health, s *adminapi.State) (list []Finding) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("the node's TLS certificate for clients is not valid before %s UTC, and the node's clock shows %s UTC", from.UTC().Format(time.DateTime), s.Now.UTC().Format(time.DateTime)),
 			"Until that time, clients that use https:// or tcps:// cannot connect to the node.", "If the node's clock is wrong, correct it. Otherwise replace the files tls.cert_file and tls.key_file with a certificate that is valid now."})
 	}
+	if s.ClientCertificateOptional {
+		list = append(list, Finding{Warning, node, "tls.client_ca_file is set, but tls.required is not",
+			"A client without a certificate can connect without TLS, so client certificates protect nothing.",
+			"Move all clients to TLS. Then set tls.required: true, and restart the nodes one at a time."})
+	}
 	if end := s.KeyExpires; end != nil && s.Now.Add(expiresSoon).After(*end) {
 		list = append(list, Finding{Warning, node, fmt.Sprintf("an access key expires at %s UTC", end.UTC().Format(time.DateTime)),
 			"After that time, requests that are signed with the key are rejected.", "Find the key with cmq key list. Create a new key with cmq key create, and give it to the clients before the old key expires."})

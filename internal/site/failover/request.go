@@ -14,7 +14,8 @@ type SwitchRequest struct {
 	Force             bool          `json:"force,omitempty"`
 	OperatorConfirmed bool          `json:"stopped,omitempty"` // the operator confirms that the old site is stopped
 	DryRun            bool          `json:"dryRun,omitempty"`
-	Failback          bool          `json:"back,omitempty"` // set by Begin
+	Failback          bool          `json:"back,omitempty"`           // set by Begin
+	IgnoreSettings    bool          `json:"ignoreSettings,omitempty"` // a problem of api.SettingsCheck is only a warning
 }
 
 // Begin evaluates the checks for a switch. If none blocks and this is not a dry run, it stores the switch in the site record, and

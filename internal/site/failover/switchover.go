@@ -56,7 +56,16 @@ func beginSwitchover(ctx context.Context, c Cluster, r SwitchRequest) (*api.Swit
 		transientCheck("lag", textIf(p.Lag.Millis > maxLag.Milliseconds(), fmt.Sprintf("the new site is %d messages and "+
 			"%.1f s behind", p.Lag.Messages, float64(p.Lag.Millis)/1000))),
 		transientCheck("no queue changes sets at the old site", relocationProblem(all)))
-	p.Checks = append(p.Checks, c.Checks(ctx, false)...)
+	for _, check := range c.Checks(ctx, false) {
+		switch {
+		case check.Name != api.SettingsCheck || check.Problem == "" || check.Warning:
+		case r.IgnoreSettings:
+			check = warningCheck(check.Name, check.Problem)
+		case !check.Transient:
+			check.Problem += ". A switchover could lose messages or lower security. Correct the configuration, or add --ignore-settings"
+		}
+		p.Checks = append(p.Checks, check)
+	}
 	known := max(peer.Highest, peer.Plan.Switch.SwitchID, all.highestSwitchID())
 	if s.Witness != "" {
 		a, err := askWitness(ctx, c, s, witnessRequest(t.Site(), s))

@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/observe/history"
 	"github.com/opencmq/cmq/internal/raft/set"
@@ -28,11 +29,14 @@ type Monitor struct {
 	link      *link.Link
 	lease     *lease.Keeper
 	uncertain func() int64
+	settings  func(context.Context) drift.Site
 }
 
-// New returns a Monitor. uncertain returns the number of open entries in this site's reconciliation report.
-func New(node *local.Node, metadata *local.Metadata, sets *local.Sets, l *link.Link, keeper *lease.Keeper, uncertain func() int64) *Monitor {
-	return &Monitor{node: node, meta: metadata, sets: sets, link: l, lease: keeper, uncertain: uncertain}
+// New returns a Monitor. uncertain returns the number of open entries in this site's reconciliation report. settings collects
+// the settings of this site's nodes.
+func New(node *local.Node, metadata *local.Metadata, sets *local.Sets, l *link.Link, keeper *lease.Keeper, uncertain func() int64,
+	settings func(context.Context) drift.Site) *Monitor {
+	return &Monitor{node: node, meta: metadata, sets: sets, link: l, lease: keeper, uncertain: uncertain, settings: settings}
 }
 
 // Link returns this node's view of the link. It sends no requests.

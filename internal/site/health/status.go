@@ -10,6 +10,7 @@ import (
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
 	"github.com/opencmq/cmq/internal/base/clock"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/site/link"
 	"github.com/opencmq/cmq/internal/site/status"
 )
@@ -47,9 +48,37 @@ func (m *Monitor) sitesStatus(ctx context.Context) *adminapi.SitesStatus {
 	return status.Combine(table, here, <-there)
 }
 
+// onlySettings is the request of link.Status for a report that has only the settings. Release 0.3.0 ignores it, and sends a whole
+// report without settings.
+const onlySettings = "settings"
+
 // HandleStatus serves link.Status.
-func (m *Monitor) HandleStatus(ctx context.Context, _ []byte) ([]byte, error) {
+func (m *Monitor) HandleStatus(ctx context.Context, request []byte) ([]byte, error) {
+	if string(request) == onlySettings {
+		return api.Payload(status.Report{Settings: m.settings(ctx)}), nil
+	}
 	return api.Payload(m.siteReport(ctx)), nil
+}
+
+// SiteSettings returns the settings of this site's nodes.
+func (m *Monitor) SiteSettings(ctx context.Context) drift.Site { return m.settings(ctx) }
+
+// OtherSiteSettings returns the settings of the other site's nodes. The result is empty if the cluster is not linked. Otherwise it
+// has the site's name, also after an error.
+func (m *Monitor) OtherSiteSettings(ctx context.Context) (drift.Site, error) {
+	sites := m.meta.Table().Sites()
+	if !sites.Linked() {
+		return drift.Site{}, nil
+	}
+	ctx, cancel := clock.WithTimeout(ctx, m.node.Clock, siteStatusTimeout)
+	defer cancel()
+	var report status.Report
+	answer, err := m.link.Call(ctx, link.Status, []byte(onlySettings))
+	if err == nil {
+		report, err = api.ReadPayload[status.Report](answer)
+	}
+	report.Settings.Name = sites.Other.Name
+	return report.Settings, err
 }
 
 func (m *Monitor) reportOfOtherSite(ctx context.Context, other api.Site) *status.Report {
@@ -85,6 +114,7 @@ func (m *Monitor) siteReport(ctx context.Context) *status.Report {
 	report.Site.Undone = m.meta.Table().UndoneChanges()
 	var mu sync.Mutex
 	var asked sync.WaitGroup
+	asked.Go(func() { report.Settings = m.settings(ctx) })
 	for _, s := range table.Sets() {
 		if s.ID == api.ControllerSet {
 			continue

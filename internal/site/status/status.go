@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 	"github.com/opencmq/cmq/internal/core/meta"
 )
 
@@ -18,6 +19,7 @@ type Report struct {
 	Switch     *api.Switch         `json:"switch,omitempty"`
 	Units      []api.MirrorStatus  `json:"families"`
 	OwnerUnits []meta.Unit         `json:"listed,omitempty"` // all units, if the site owns the metadata; the follower may not know them yet
+	Settings   drift.Site          `json:"settings,omitzero"`
 }
 
 // Table is the metadata of the site that the operator has asked.
@@ -70,6 +72,13 @@ func Combine(table Table, here, there *Report) *adminapi.SitesStatus {
 				all.Troubles = append(all.Troubles, t)
 			}
 		}
+	}
+	for _, d := range drift.Compare(here.Settings, there.Settings) {
+		kind := "settings-notice"
+		if d.Harmful() {
+			kind = "settings"
+		}
+		all.Troubles = append(all.Troubles, adminapi.SiteTrouble{Kind: kind, Site: here.Site.Name, What: d.What(), Means: d.Means(), Do: d.Do()})
 	}
 	return all
 }

@@ -41,7 +41,8 @@ func (d *Driver) Switch(ctx context.Context, c *adminapi.SwitchChange) (*adminap
 }
 
 func (d *Driver) switchRequest(table *meta.Table, c *adminapi.SwitchChange) (failover.SwitchRequest, error) {
-	r, other := failover.SwitchRequest{Force: c.Force, OperatorConfirmed: c.OperatorConfirmed, DryRun: c.DryRun}, table.Sites().Other
+	r := failover.SwitchRequest{Force: c.Force, OperatorConfirmed: c.OperatorConfirmed, DryRun: c.DryRun, IgnoreSettings: c.IgnoreSettings}
+	other := table.Sites().Other
 	switch {
 	case c.OperatorConfirmed && !c.Force, c.Force && c.To == "":
 		return r, adminapi.Errorf(adminapi.CodeInvalidRequest,
@@ -79,7 +80,7 @@ func (d *Driver) SwitchSite(ctx context.Context, c *adminapi.SwitchSite) (*admin
 
 // ReturnSite begins a failback.
 func (d *Driver) ReturnSite(ctx context.Context, c *adminapi.ReturnSite) (*adminapi.SwitchPlan, error) {
-	return d.switchNamed(ctx, &adminapi.SwitchChange{Only: c.Only, DryRun: c.DryRun})
+	return d.switchNamed(ctx, &adminapi.SwitchChange{Only: c.Only, DryRun: c.DryRun, IgnoreSettings: c.IgnoreSettings})
 }
 
 // switchNamed rejects an empty list of queues, so that a program whose selection came out empty does not switch everything.

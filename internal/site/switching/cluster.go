@@ -26,17 +26,19 @@ const maxConcurrentSteps = 256
 type Cluster struct {
 	failover.Store
 
-	node    *local.Node
-	sets    *local.Sets
-	link    *link.Link
-	lease   *lease.Keeper
-	witness *lease.Witness
-	syncer  *metasync.Syncer
+	node     *local.Node
+	sets     *local.Sets
+	link     *link.Link
+	lease    *lease.Keeper
+	witness  *lease.Witness
+	syncer   *metasync.Syncer
+	settings Settings
 }
 
 // NewCluster returns a Cluster.
-func NewCluster(node *local.Node, store failover.Store, sets *local.Sets, l *link.Link, k *lease.Keeper, w *lease.Witness, s *metasync.Syncer) *Cluster {
-	return &Cluster{Store: store, node: node, sets: sets, link: l, lease: k, witness: w, syncer: s}
+func NewCluster(node *local.Node, store failover.Store, sets *local.Sets, l *link.Link, k *lease.Keeper, w *lease.Witness, s *metasync.Syncer,
+	settings Settings) *Cluster {
+	return &Cluster{Store: store, node: node, sets: sets, link: l, lease: k, witness: w, syncer: s, settings: settings}
 }
 
 // DoAll implements failover.Cluster.
@@ -77,7 +79,7 @@ func (c *Cluster) Checks(ctx context.Context, isTarget bool) []api.SwitchCheck {
 		} else if behind {
 			metadata.Problem, metadata.Transient = "the latest changes have not reached both sites", true
 		}
-		return []api.SwitchCheck{metadata}
+		return []api.SwitchCheck{metadata, c.checkSettings(ctx)}
 	}
 	views := c.lease.Views(ctx, false)
 	// A problem on at least half of the nodes blocks the switch. On fewer nodes it is a warning.

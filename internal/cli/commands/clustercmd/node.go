@@ -20,6 +20,7 @@ import (
 	"github.com/opencmq/cmq/internal/cli/exit"
 	"github.com/opencmq/cmq/internal/cli/flagvalue"
 	"github.com/opencmq/cmq/internal/cli/interrupt"
+	"github.com/opencmq/cmq/internal/cluster/drift"
 )
 
 // Node builds cmq node.
@@ -208,6 +209,7 @@ func nodeDrain(a *app.App) *cobra.Command {
 	change := adminapi.NodeChange{Do: "drain"}
 	to := cmd.Flags().Uint16("to", 0, "node that receives the replicas; by default, the nodes with the fewest replicas")
 	cmd.Flags().BoolVar(&change.Force, "force", false, "drain even if there are too few other nodes, so that replica sets end up with fewer replicas")
+	ignoreSettingsFlag(cmd, &change.IgnoreSettings)
 	cmd.Flags().BoolVar(&change.DryRun, "dry-run", false, "only show the planned moves, their sizes, and which failures the cluster could not "+
 		"tolerate during them")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
@@ -254,7 +256,9 @@ func nodeAdd(a *app.App) *cobra.Command {
 		Use: "add HOST:PORT", Short: "print the configuration for a new node that will join the cluster", Args: cmdline.ExactArgs("HOST:PORT"),
 		Long: "Reserves a node id, and prints the configuration that a new node needs to join this cluster. HOST:PORT is the address at which the\n" +
 			"other nodes will reach the new node (peer.addr). Start cmq server with this configuration on the new machine; the cluster then\n" +
-			"moves replicas to it.",
+			"moves replicas to it.\n\n" +
+			"The configuration has every setting that must agree between nodes. Secrets are not printed. The command names the files that you\n" +
+			"must copy or create on the new machine.",
 	}
 	o := a.OperatorFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -266,26 +270,23 @@ func nodeAdd(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		config, err := nodeConfig(cmd.Context(), o, nodes, host, port)
+		if err != nil {
+			return err
+		}
 		joining := struct {
-			Node  api.NodeID   `json:"node"`
-			Peer  string       `json:"peer"`
-			Knows []api.NodeID `json:"knows"`
-		}{Node: nodes.Next, Peer: args[0]}
-		var text strings.Builder
-		fmt.Fprintf(&text, "node:\n  id: %d\ncluster:\n  name: %s\n  join: true\n  nodes:\n    - {id: %d, peer: %q}\n", nodes.Next, strconv.Quote(nodes.Cluster),
-			nodes.Next, args[0])
+			Node   api.NodeID   `json:"node"`
+			Peer   string       `json:"peer"`
+			Knows  []api.NodeID `json:"knows"`
+			Config string       `json:"config"`
+			Steps  []string     `json:"steps"`
+		}{Node: nodes.Next, Peer: args[0], Config: config.YAML, Steps: config.Steps}
 		for _, n := range nodes.Nodes {
-			fmt.Fprintf(&text, "    - {id: %d, peer: %q}\n", n.Node, n.Peer)
 			joining.Knows = append(joining.Knows, n.Node)
 		}
-		if nodes.Secret {
-			text.WriteString("  secret_file: /etc/cmq/cluster.secret   # the same file as on the other nodes\n")
+		for _, step := range config.Steps {
+			fmt.Fprintln(a.Stderr, "cmq: before you start the node: "+step)
 		}
-		fmt.Fprintf(&text, "peer:\n  addr: \":%s\"\n  advertise: %q\n", port, args[0])
-		for i, frontend := range []string{"http", "tcp"} { // the default is the loopback address, which clients on other machines cannot reach
-			fmt.Fprintf(&text, "%s:\n  addr: %q\n", frontend, net.JoinHostPort(host, []string{"7670", "7671"}[i]))
-		}
-		fmt.Fprintf(&text, "admin:\n  addr: %q   # only operators and monitoring should reach it\n", net.JoinHostPort(host, "7673"))
 		if len(nodes.Nodes) == 1 {
 			fmt.Fprintf(a.Stderr, "cmq: also list the new nodes in cluster.nodes of node %d; otherwise that node cannot find its cluster after its disk is "+
 				"replaced\n", nodes.Nodes[0].Node)
@@ -293,10 +294,34 @@ func nodeAdd(a *app.App) *cobra.Command {
 		if a.Output == "json" {
 			return a.Show(joining, nil, nil)
 		}
-		_, err = fmt.Fprint(a.Stdout, text.String())
+		_, err = fmt.Fprint(a.Stdout, config.YAML)
 		return err
 	}
 	return cmd
+}
+
+// nodeConfig returns the configuration of the node whose id is reserved in nodes. A node of release 0.3.0 or older does not report its
+// settings, so the result then has only what is needed to join.
+func nodeConfig(ctx context.Context, o *app.Operator, nodes *adminapi.Nodes, host, port string) (adminapi.NodeConfig, error) {
+	config, err := app.Get(ctx, o, adminapi.GetNodeConfig, url.Values{"node": {fmt.Sprint(nodes.Next)}, "peer": {net.JoinHostPort(host, port)}})
+	if code := adminapi.CodeOf(err); code != adminapi.CodeUnknownEndpoint && code != adminapi.CodeNotFound {
+		return config, err
+	}
+	joiner, from := drift.Joiner{ID: nodes.Next, Host: host, Port: port, Cluster: nodes.Cluster}, drift.Node{}
+	for _, n := range nodes.Nodes {
+		joiner.Members = append(joiner.Members, &api.Node{ID: n.Node, Peer: n.Peer})
+	}
+	if nodes.Secret {
+		from.Settings = []drift.Setting{{Name: "cluster.secret_file", Value: "/etc/cmq/cluster.secret", Step: "copy the file from another node"}}
+	}
+	config = drift.JoinConfig(joiner, from)
+	config.Steps = append(config.Steps, "copy the settings that must agree, such as push.allow and tls.required, from another node's configuration; "+
+		"the node that answered runs a release that does not report them")
+	return config, nil
+}
+
+func ignoreSettingsFlag(cmd *cobra.Command, to *bool) {
+	cmd.Flags().BoolVar(to, "ignore-settings", false, "continue even if the settings of the node that gets the replicas may lose messages or lower security")
 }
 
 func nodeCanStop(a *app.App) *cobra.Command {
@@ -337,6 +362,7 @@ func changeNode(ctx context.Context, o *app.Operator, change *adminapi.NodeChang
 	ctx, stop := interrupt.Context(ctx)
 	defer stop()
 	nodes, err := app.Post(ctx, o, adminapi.ChangeNode, change)
+	printWarnings(o, &nodes)
 	switch {
 	case adminapi.CodeOf(err) == adminapi.CodeForceRequired:
 		err = fmt.Errorf("%w; to do it anyway, add --force", err)
@@ -344,4 +370,10 @@ func changeNode(ctx context.Context, o *app.Operator, change *adminapi.NodeChang
 		err = o.NotAdminError()
 	}
 	return &nodes, err
+}
+
+func printWarnings(o *app.Operator, nodes *adminapi.Nodes) {
+	for _, text := range nodes.Warnings {
+		fmt.Fprintln(o.App.Stderr, "cmq: warning: "+text)
+	}
 }

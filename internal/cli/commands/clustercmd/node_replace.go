@@ -34,12 +34,14 @@ func nodeReplace(a *app.App) *cobra.Command {
 		Long: "Drains the old node to the new node, waits until the new node has all data, and removes the old node from the cluster. The new node\n" +
 			"must have joined already: see cmq node add. No set ever has fewer replicas because of this command. If the new node fails, the old\n" +
 			"node keeps its remaining replicas and stays in the cluster, and the exit code is 1.\n\n" +
+			"The command refuses a new node whose settings may lose messages or lower security, such as another push.allow or no tls.required.\n\n" +
 			"If you interrupt the command, the drain goes on; run the command again to finish.\n\n" +
 			"A machine that is lost is replaced in the same way. A node that only gets a new disk keeps its node id, and copies its data\nback from the other nodes.",
 	}
 	o := a.OperatorFlags(cmd)
+	r := nodeReplacement{relocator: relocator{Operator: o}}
+	ignoreSettingsFlag(cmd, &r.ignoreSettings)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		r := nodeReplacement{relocator: relocator{Operator: o}}
 		r.old, err = flagvalue.ParseNodeID(args[0])
 		if err != nil {
 			return err
@@ -62,12 +64,13 @@ func nodeReplace(a *app.App) *cobra.Command {
 // nodeReplacement is one run of cmq node replace. It embeds relocator to retry requests during elections.
 type nodeReplacement struct {
 	relocator
-	old, new   api.NodeID
-	stuckPolls int // consecutive polls that showed no planned move
+	old, new       api.NodeID
+	ignoreSettings bool
+	stuckPolls     int // consecutive polls that showed no planned move
 }
 
 func (r *nodeReplacement) run(ctx context.Context) error {
-	plan, err := changeNode(ctx, r.Operator, &adminapi.NodeChange{Do: "drain", Node: r.old, Successor: r.new})
+	plan, err := changeNode(ctx, r.Operator, &adminapi.NodeChange{Do: "drain", Node: r.old, Successor: r.new, IgnoreSettings: r.ignoreSettings})
 	if adminapi.CodeOf(err) == adminapi.CodeForceRequired { // this command has no flag --force
 		return fmt.Errorf("node %d cannot be replaced now: too few other nodes are reachable and not draining; see: cmq node list", r.old)
 	}
@@ -96,7 +99,8 @@ func (r *nodeReplacement) run(ctx context.Context) error {
 			return err
 		}
 		if ready {
-			_, err := app.Post(ctx, r.Operator, adminapi.ChangeNode, &adminapi.NodeChange{Do: "remove", Node: r.old})
+			after, err := app.Post(ctx, r.Operator, adminapi.ChangeNode, &adminapi.NodeChange{Do: "remove", Node: r.old})
+			printWarnings(r.Operator, &after)
 			// After these errors the next poll shows what has happened: another run has removed the node, or a replica is moving again.
 			if !slices.Contains([]adminapi.Code{adminapi.CodeNotFound, adminapi.CodeConflict, adminapi.CodeUnavailable}, adminapi.CodeOf(err)) {
 				return err

@@ -44,6 +44,10 @@ func oldSiteStoppedFlag(cmd *cobra.Command, to *bool) {
 		"both sites may serve the same queues")
 }
 
+func ignoreSettingsFlag(cmd *cobra.Command, to *bool) {
+	cmd.Flags().BoolVar(to, "ignore-settings", false, "switch over even if the settings of the new site may lose messages or lower security")
+}
+
 // subjectFlags adds the flags that select queues and topics, and returns the function that reads them.
 func subjectFlags(cmd *cobra.Command) func() []adminapi.Subject {
 	queues := cmd.Flags().StringArray("queue", nil, "switch only this `QUEUE`; may be repeated")
@@ -78,6 +82,7 @@ func siteSwitchCommand(a *app.App) *cobra.Command {
 	cmd.Flags().StringVar(&c.To, "to", "", "the `SITE` that becomes active, by name or number")
 	cmd.Flags().BoolVar(&c.Force, "force", false, "fail over without the old site; messages that it has not replicated will be missing at the new site")
 	oldSiteStoppedFlag(cmd, &c.OperatorConfirmed)
+	ignoreSettingsFlag(cmd, &c.IgnoreSettings)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		c.Only = only()
 		switch {
@@ -99,12 +104,15 @@ func siteReturnCommand(a *app.App) *cobra.Command {
 			"copied.",
 	}
 	s, only := switchFlags(a, cmd), subjectFlags(cmd)
+	var c adminapi.SwitchChange
+	ignoreSettingsFlag(cmd, &c.IgnoreSettings)
 	timeout := cmd.Flags().Duration("timeout", 0, "give up if the previously active site is not ready for the failback after this time (default: never)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *timeout < 0 {
 			return exit.Usagef("--timeout is %s; give a time that is not negative", *timeout)
 		}
-		return s.run(cmd.Context(), adminapi.SwitchChange{Only: only()}, cmp.Or(*timeout, 1<<63-1))
+		c.Only = only()
+		return s.run(cmd.Context(), c, cmp.Or(*timeout, 1<<63-1))
 	}
 	return cmd
 }

@@ -20,6 +20,7 @@ var checkLabels = map[string]string{
 	"nodes of the new site":                 "the nodes of the new site are available",
 	"disks of the new site":                 "the new site has free disk space",
 	"accounts and settings":                 "accounts and settings are replicated",
+	api.SettingsCheck:                       "the settings of the sites agree",
 	"differences":                           "no reconciliation report is pending",
 	"copies at the new site":                "the new site has mirrors of the queues and topics to switch",
 	"copying":                               "the mirrors are complete",
@@ -59,6 +60,9 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 	case p.Switch.Forced:
 	case p.FirstBlocker() != nil:
 		return nil
+	case p.HasProblem(api.SettingsCheck):
+		return []string{fmt.Sprintf("Planned switchover: %s takes over %s from %s. All messages are handed over, but %[1]s may handle them "+
+			"differently: see the warning about the settings.", p.To, switchSubjects(p), p.From)}
 	default:
 		return []string{fmt.Sprintf("Planned switchover: %s takes over %s from %s. No message is lost or duplicated.", p.To, switchSubjects(p), p.From)}
 	}
@@ -91,10 +95,18 @@ func switchPreview(p *adminapi.SwitchPlan) []string {
 			"If it is still running, you get a SPLIT BRAIN: both sites serve these queues\n"+
 			"(except those with the policy \"sync, wait\") until the link is back. Consumers at both sites then get the same messages, and messages\n"+
 			"that %[1]s acknowledges during that time end up only in the reconciliation report (cmq site reconcile).", p.From)
+		lines = append(lines, keepStoppedText(p))
 	default:
 		add(true, "A split brain is not possible: %s cannot acknowledge requests for these queues and topics without %s.", p.From, p.To)
 	}
 	return lines
+}
+
+// keepStoppedText is the warning for a failover that relies on the operator's confirmation. Without a witness, this site cannot know
+// whether the old site was standalone.
+func keepStoppedText(p *adminapi.SwitchPlan) string {
+	return fmt.Sprintf("KEEP %[1]s STOPPED until it can reach %[2]s, if it ran standalone (after cmq site go-on, a forced failover or the removal of "+
+		"the witness).\nSuch a site serves its queues as soon as it starts, without asking %[2]s.", p.From, p.To)
 }
 
 func standalonePreview(p *adminapi.SwitchPlan, stopped bool) []string {
@@ -144,6 +156,9 @@ func switchResultLines(p *adminapi.SwitchPlan) []string {
 	lines := []string{fmt.Sprintf("%s is active for %s; the switch took %s", p.To, switchSubjects(p), took)}
 	if p.Switch.Forced {
 		lines = append(lines, "list the messages that may be missing or duplicated with: cmq site reconcile --summary")
+	}
+	if p.Switch.OperatorConfirmed && !p.Witnessed {
+		lines = append(lines, keepStoppedText(p))
 	}
 	return lines
 }

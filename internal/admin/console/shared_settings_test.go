@@ -1,0 +1,52 @@
+package console_test
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/base/vfs"
+	"github.com/opencmq/cmq/internal/cluster/drift"
+	"github.com/opencmq/cmq/internal/node"
+)
+
+func TestPageForANewNodeHasTheSettingsAndFiles(t *testing.T) {
+	s := open(t, func(o *node.Options) {
+		o.SharedSettings = func(string) []drift.Setting {
+			return []drift.Setting{{Name: "push.allow", Value: "10.0.0.0/8"}, {Name: "tls.client_ca_file", Value: "/ca.pem", Step: "copy /ca.pem"}}
+		}
+	}).signInWithBothKeys()
+	page := s.page("cluster/add?node=2&peer=10.0.0.2:7672")
+	require.Contains(t, page, "10.0.0.0/8")
+	require.Contains(t, page, "tls.client_ca_file: copy /ca.pem")
+}
+
+func TestClusterPageShowsSettingsThatDiffer(t *testing.T) {
+	var seeds []api.Node
+	var peers []net.Listener
+	for id := range api.NodeID(2) {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		seeds, peers = append(seeds, api.Node{ID: id + 1, Peer: l.Addr().String()}), append(peers, l)
+	}
+	allow := func(value string) func(string) []drift.Setting {
+		return func(string) []drift.Setting {
+			return []drift.Setting{{Name: "push.allow", Value: value, Digest: "of " + value, Impact: adminapi.ImpactMessages}}
+		}
+	}
+	s := open(t, func(o *node.Options) {
+		o.Peer, o.Nodes[0].Peer, o.SharedSettings = peers[0], seeds[0].Peer, allow("10.0.0.0/8")
+	}).signInWithBothKeys()
+	second, err := node.Start(node.Options{
+		ID: 2, DataDir: "data", Cluster: "test", Join: true, Nodes: seeds, Peer: peers[1], SharedSettings: allow(""),
+		FS: vfs.NewDisk(rand.New(rand.NewPCG(2, 2))).Mount(), Storage: node.Storage{SegmentSize: 1 << 20}, Logger: slog.New(slog.DiscardHandler),
+	})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, second.Stop(t.Context())) }()
+	s.awaitText("cluster", "on node 1; not set on node 2")
+}

@@ -1,0 +1,73 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/url"
+	"strconv"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+	"github.com/opencmq/cmq/internal/cluster/drift"
+)
+
+// compareSettings returns State.Settings. It needs neither set 0 nor the other site.
+func (h *Membership) compareSettings(ctx context.Context) *adminapi.Settings {
+	var unchecked []string
+	here := h.CollectSettings(ctx)
+	for _, id := range here.Unchecked {
+		unchecked = append(unchecked, fmt.Sprintf("node %d", id))
+	}
+	there, err := h.OtherSiteSettings(ctx)
+	if err != nil || there.Name != "" && len(there.Nodes) == 0 {
+		unchecked = append(unchecked, "all nodes of "+there.Name)
+	}
+	for _, id := range there.Unchecked {
+		unchecked = append(unchecked, fmt.Sprintf("node %d of %s", id, there.Name))
+	}
+	return &adminapi.Settings{Differences: drift.Compare(here, there), Unchecked: unchecked}
+}
+
+// nodeConfig serves adminapi.GetNodeConfig.
+func (h *membershipHandlers) nodeConfig(ctx context.Context, query url.Values) (adminapi.NodeConfig, error) {
+	id, idErr := strconv.ParseUint(query.Get("node"), 10, 16)
+	host, port, peerErr := net.SplitHostPort(query.Get("peer"))
+	if _, portErr := strconv.ParseUint(port, 10, 16); idErr != nil || id == 0 || peerErr != nil || portErr != nil || host == "" {
+		return adminapi.NodeConfig{}, adminapi.Errorf(adminapi.CodeInvalidRequest,
+			"give the id of the new node and its peer address, as in node=4&peer=10.0.0.4:7672")
+	}
+	joiner := drift.Joiner{ID: api.NodeID(id), Host: host, Port: port, Cluster: h.Cluster, Members: h.Meta.Table().Nodes()}
+	config := drift.JoinConfig(joiner, drift.Node{ID: h.ID, Settings: h.SharedSettings()})
+	for _, d := range drift.Compare(h.CollectSettings(ctx), drift.Site{}) {
+		config.Steps = append(config.Steps, fmt.Sprintf("check the value, which is that of node %d, because %s", h.ID, d.What()))
+	}
+	return config, nil
+}
+
+// checkSuccessorSettings refuses a drain to a node whose settings may lose messages or lower security. It returns warnings about what
+// the operator has overridden, and about what could not be compared.
+func (h *membershipHandlers) checkSuccessorSettings(ctx context.Context, c *adminapi.NodeChange) (warnings []string, err error) {
+	if c.Do != "drain" || c.Successor == 0 {
+		return nil, nil
+	}
+	site := h.CollectSettings(ctx)
+	for _, id := range site.Unchecked {
+		switch {
+		case !h.IsResponsive(id): // for example the lost node that is being replaced
+		case h.NodeLevel(id).Level < api.FeatureSettingsComparison || c.IgnoreSettings:
+			warnings = append(warnings, fmt.Sprintf("node %d does not report its settings, so they were not compared; check its configuration", id))
+		default:
+			return nil, adminapi.Errorf(adminapi.CodeUnavailable, "node %d has not reported its settings in time; try again", id)
+		}
+	}
+	harmful := drift.AgainstNode(site, c.Successor)
+	if len(harmful) > 0 && !c.IgnoreSettings {
+		return nil, adminapi.Errorf(adminapi.CodeSettingsDiffer, "node %d cannot take the replicas of node %d, because that could lose messages or "+
+			"lower security: %s. Correct the configuration and restart the node, or add --ignore-settings", c.Successor, c.Node, drift.Summary(harmful))
+	}
+	for _, d := range drift.Compare(site, drift.Site{}) {
+		warnings = append(warnings, d.What())
+	}
+	return warnings, nil
+}
