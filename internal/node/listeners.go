@@ -43,7 +43,10 @@ func (n *Node) startFrontends() {
 	n.awsServer = awscall.New(awscall.Config{
 		Port: n.httpServer.Port(), Backend: backend, Limits: n.opt.Limits, Clock: n.opt.Clock, Unavailable: n.contact.RejectsClients,
 		PublicURL: n.opt.PublicURL, AccountNumbers: n.opt.AccountNumbers,
-	}, sqs.Service(), sns.Service(sns.Config{CheckURL: n.push.CheckEndpoint}))
+	}, sqs.Service(), sns.Service(sns.Config{
+		CheckURL:        n.push.CheckEndpoint,
+		SubscribedUnder: func(number, topic string) []string { return n.meta.Table().SubscribedUnder(number, topic) },
+	}))
 	n.httpServer.AddProtocol(n.awsServer)
 	if n.opt.HTTP != nil {
 		n.serve(n.httpServer.NewHTTPServer(), n.maybeTLS(n.maybeProxied("http", n.opt.HTTP), n.httpServer.AnswerPlaintext))

@@ -13,6 +13,9 @@ import (
 type Config struct {
 	// CheckURL returns an error if the URL itself shows that the node would never deliver to it.
 	CheckURL func(url string) error
+	// SubscribedUnder returns the accounts whose topic with this name has a subscription with this account number in its ARN. It may
+	// be nil.
+	SubscribedUnder func(number, topic string) []string
 }
 
 // call adds the actions of SNS to a request.

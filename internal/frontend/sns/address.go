@@ -3,6 +3,7 @@ package sns
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -56,13 +57,43 @@ func (c call) authorize(a address, subscription string) (*topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	if own := c.ownAccount(); a.account != own && a != (address{c.AWSNumber(target.Account()), target.Name()}) {
+	if !c.IsNumberOf(c.Caller.Principal.Account(), a.account) && !c.isAddressOf(&target, a) {
+		own := c.ownAccount()
 		if c.Action == frontend.DeleteTopic || c.Action == frontend.Unsubscribe { // these actions would report notFound as success
 			return nil, authorizationError.With("The ARN belongs to another account. The number of your account is %s.", own)
 		}
 		return nil, notFound.With("Topic does not exist. The number of your account is %s.", own)
 	}
 	return &topic{address: a, target: target}, nil
+}
+
+// isAddressOf reports whether a has the name of the target and a number of its owner.
+func (c call) isAddressOf(target *frontend.Target, a address) bool {
+	return a.name == target.Name() && (c.IsNumberOf(target.Account(), a.account) || slices.Contains(c.subscribedUnder(a), target.Account()))
+}
+
+// subscribedUnder returns the accounts whose topic has a subscription with this address in its ARN. A subscription keeps its ARN when
+// the operator changes the number of the account.
+func (c call) subscribedUnder(a address) []string {
+	if c.config.SubscribedUnder == nil {
+		return nil
+	}
+	return c.config.SubscribedUnder(a.account, a.name)
+}
+
+// withLinkOwner calls use for each account that may own the topic in a link, until an account has the subscription.
+func (c call) withLinkOwner(a address, use func(owner string) error) (err error) {
+	owners := c.subscribedUnder(a)
+	if current := c.AccountOf(a.account); !slices.Contains(owners, current) {
+		owners = append(owners, current)
+	}
+	for _, owner := range owners {
+		err = use(owner)
+		if !isNotFound(err) {
+			break
+		}
+	}
+	return err
 }
 
 // hasName reports whether found is the topic at t's address. cmq ignores the case of names, and SNS does not. The caller does not know
@@ -164,7 +195,7 @@ func (c call) topicARNOf(a address, s *api.Subscription) string {
 // parseQueueARN returns the name of a queue of the caller's account.
 func (c call) parseQueueARN(parameter, arn string) (string, error) {
 	account, name, ok := awscall.ParseARN(arn, "sqs")
-	if !ok || account != c.ownAccount() || !api.ValidQueueName(name) || len(arn) > c.Limits().EndpointLength || !awswire.ValidText(arn) {
+	if !ok || !c.IsNumberOf(c.Caller.Principal.Account(), account) || !api.ValidQueueName(name) || len(arn) > c.Limits().EndpointLength || !awswire.ValidText(arn) {
 		return "", invalid(parameter, "%s is not the ARN of a queue of your account, such as %s.", awswire.Quote(arn), c.ARN("sqs", c.ownAccount(), "NAME"))
 	}
 	target, denied := c.Backend().Authorize(&c.Caller, frontend.SendMessage, name, "") // the Backend requires this permission too

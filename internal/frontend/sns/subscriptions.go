@@ -160,7 +160,11 @@ func (c call) confirmSubscription(ctx context.Context, in *confirmInput) error {
 	if authenticated && c.Caller.Principal == nil {
 		return authorizationError.With("A request with AuthenticateOnUnsubscribe must be signed.")
 	}
-	arn, err := c.Backend().ConfirmSubscription(ctx, &c.Caller, c.AccountOf(a.account), a.name, in.Token, authenticated)
+	var arn string
+	err = c.withLinkOwner(a, func(owner string) (err error) {
+		arn, err = c.Backend().ConfirmSubscription(ctx, &c.Caller, owner, a.name, in.Token, authenticated)
+		return err
+	})
 	if isNotFound(err) {
 		return invalid("Token", "The token belongs to no subscription of this topic. A token that is not used expires after %.0f hours.", api.ConfirmationTimeout.Hours())
 	}
@@ -173,7 +177,7 @@ func (c call) unsubscribe(ctx context.Context, in *subscriptionInput) error {
 	if c.Caller.Principal == nil {
 		a, uuid, err := parseSubscriptionARN(in.SubscriptionARN)
 		if err == nil {
-			err = c.Backend().UnsubscribeByLink(ctx, &c.Caller, c.AccountOf(a.account), a.name, uuid)
+			err = c.withLinkOwner(a, func(owner string) error { return c.Backend().UnsubscribeByLink(ctx, &c.Caller, owner, a.name, uuid) })
 		}
 		return ignoreNotFound(err)
 	}

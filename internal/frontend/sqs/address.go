@@ -92,7 +92,7 @@ func (c call) findQueue(a address, fresh bool) (*queue, error) {
 	if a.account == "" {
 		a = own
 	}
-	if a != own && a != (address{c.AWSNumber(target.Account()), target.Name()}) {
+	if !c.IsNumberOf(c.Caller.Principal.Account(), a.account) && !(c.IsNumberOf(target.Account(), a.account) && a.name == target.Name()) {
 		return nil, queueDoesNotExist.With("The specified queue does not exist. The number of your account is %s.", own.account)
 	}
 	// cmq ignores the case of names, and SQS does not. The caller does not know how the owner of a shared queue spells its name.
