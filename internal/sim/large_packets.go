@@ -29,7 +29,7 @@ type bulkConnection struct {
 // wrongMTU makes the links of one node lose large packets: all its links, or the link to one other node.
 func (f *fault) wrongMTU() {
 	n, only, all := f.leader(), f.node(), f.rng.chance(70)
-	maxPacket, d := pick(f.rng, []int{100, 400, 1400}), f.rng.between(time.Second, 8*time.Second)
+	maxPacket, d := pick(f.rng, []int{100, 400, 1400}), f.rng.between(2*time.Second, 9*time.Second)
 	var conns []*bulkConnection
 	for _, other := range f.site.nodes {
 		if other != n && (all || other == only) {

@@ -29,6 +29,7 @@ const (
 type revocationRun struct {
 	w        *world
 	set      api.SetID
+	metadata *metadata // of the set's site; a restore or a rebuild replaces it, and with it the set's log
 	end      time.Duration
 	isolated *node // it has no path to the leader; nil if every node has one
 	nodes    []*metadataFollower
@@ -56,12 +57,14 @@ type metadataFollower struct {
 
 // oneLink cuts the link between a set's leader and one other node, or all links of that node, and revokes keys meanwhile.
 func (f *fault) oneLink() {
-	r := &revocationRun{w: f.w, set: f.set()}
-	behind, isolate, d := f.node(), f.rng.chance(30), f.rng.between(2*time.Second, 8*time.Second)
+	r := &revocationRun{w: f.w, set: f.set(), metadata: f.site.metadata}
+	offset, isolate, d := f.rng.IntN(100), f.rng.chance(40), f.rng.between(maxStaleServing, 8*time.Second)
 	leader := r.leader()
-	if leader == nil || leader.node == behind {
+	if leader == nil || len(f.site.nodes) == 1 {
 		return
 	}
+	others := slices.DeleteFunc(slices.Clone(f.site.nodes), func(n *node) bool { return n == leader.node })
+	behind := others[offset%len(others)]
 	var pairs []nodePair
 	for _, n := range f.site.nodes {
 		r.nodes = append(r.nodes, &metadataFollower{node: n})
@@ -89,7 +92,7 @@ func (r *revocationRun) leader() *replica {
 // step revokes a key, lets each node do its periodic work, and checks the nodes.
 func (r *revocationRun) step() {
 	w := r.w
-	if w.phase != loading || w.now >= r.end {
+	if w.phase != loading || w.now >= r.end || w.siteOf(r.set).metadata != r.metadata {
 		return
 	}
 	if p := r.leader(); p != nil {
