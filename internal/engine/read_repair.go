@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/opencmq/cmq/internal/api"
-	"github.com/opencmq/cmq/internal/core/broker"
+	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/store"
 	"github.com/opencmq/cmq/internal/store/msgindex"
@@ -63,7 +63,7 @@ func (rp *repairer) start(r *Result, done func(error)) {
 // step drops the failures of messages that no longer exist. It then repairs damaged references, one range at a time, and finally
 // fetches the messages.
 func (w *repair) step() {
-	w.r.failures = slices.DeleteFunc(w.r.failures, func(t readFailure) bool { return !w.owner.stillExists(w.r, t.i) && w.drop(&t) })
+	w.dropRemoved()
 	for i := range w.r.failures {
 		t := &w.r.failures[i]
 		var damage *msgindex.DamageError
@@ -79,6 +79,17 @@ func (w *repair) step() {
 		}
 	}
 	w.fetch()
+}
+
+// dropRemoved drops the failures of messages that the state no longer needs. The test must be exact: compaction may have removed
+// such a message from all replicas, and the search for it cannot end while any replica is unreachable.
+func (w *repair) dropRemoved() {
+	exists := func(i int) bool { return w.owner.stillExists(w.r, i) }
+	if w.r.peek != nil {
+		stored := w.owner.b.Stores(w.r.shard, w.r.positions)
+		exists = func(i int) bool { return stored[i] || mutant.On(mutant.RemovedMessageSearched) }
+	}
+	w.r.failures = slices.DeleteFunc(w.r.failures, func(t readFailure) bool { return !exists(t.i) && w.drop(&t) })
 }
 
 // isLost reports whether no replica has the reference of a message.
@@ -100,11 +111,8 @@ func (w *repair) drop(t *readFailure) bool {
 // leftOut marks a message to be left out of the reply. No real position is that high.
 const leftOut = 1<<64 - 1
 
-// stillExists reports whether the state still needs message i of the result.
+// stillExists reports whether the state still needs message i of a receive or a dead list.
 func (rp *repairer) stillExists(r *Result, i int) bool {
-	if r.peek != nil {
-		return rp.peekedStillExists(r, i)
-	}
 	if !r.deadList {
 		m := &r.Reply.Messages[i]
 		handle := m.Handle.Inward(r.shard.Queue())
@@ -195,7 +203,7 @@ func (rp *repairer) quarantine(r *Result, t *readFailure) bool {
 	switch {
 	case !rp.leading:
 		return false
-	case !rp.stillExists(r, t.i) || r.peek != nil || r.deadList && t.i > 0:
+	case r.peek != nil || !rp.stillExists(r, t.i) || r.deadList && t.i > 0:
 		return true
 	case r.deadList:
 		req.Call = &api.Forget{Number: r.Reply.Number + 1}
@@ -281,15 +289,4 @@ func (w *repair) finish() error {
 		return w.err
 	}
 	return nil
-}
-
-// peekedStillExists reports whether message i of a peek may still exist.
-func (rp *repairer) peekedStillExists(r *Result, i int) bool {
-	at := r.positions[i]
-	if at.Lane == broker.PreparedLane {
-		list := rp.b.ListPrepared(r.shard, rp.now, api.MsgID(at.Seq-1), false, 1)
-		return len(list) > 0 && uint64(list[0].ID) == at.Seq
-	}
-	l, ok := rp.b.Lane(r.shard, at.Lane)
-	return ok && at.Seq >= l.Needed && at.Seq < l.Tail
 }

@@ -72,6 +72,7 @@ var regressions = []struct {
 	{"the simulated operator repeated an unlink for ever at a restored site", Config{Seed: 0x81721, Mode: Safety, Steps: 8000, Nodes: 1, Sites: true}},
 	{"after a forced failover, a dead-letter queue discarded dead letters whose numbers the old site had skipped", Config{Seed: 0x81696, Mode: Safety, Steps: 8000, Nodes: 1, Sites: true}},
 	{"the checker expected renumbered dead letters to arrive once", Config{Seed: 0x1acc5b2, Mode: Safety, Steps: 15000, Nodes: 3, Sites: true}},
+	{"a report waited for ever for a deleted message, because one replica was unreachable", Config{Seed: 0x741003dd, Mode: Liveness, Steps: 15000, Nodes: 3, Sites: true}},
 }
 
 func TestRegressions(t *testing.T) {

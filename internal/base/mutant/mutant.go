@@ -112,6 +112,7 @@ const (
 	SeedDropsMirror
 	SourceForgetsEarly
 	TailNotReported
+	RemovedMessageSearched
 	LeaseFromAnswer
 	LeasesNotAwaited
 	StopsWaitingUnannounced
@@ -211,6 +212,8 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/core/broker", "TestBackoffDoublesUpToItsLimit"
 	case HandleValidDuringBackoff: // 200 seeds do not find it reliably
 		return "internal/core/broker", "TestHandleIsInvalidDuringBackoff"
+	case RemovedMessageSearched: // 200 seeds do not find it reliably
+		return "internal/engine", "TestReportIsNotBlockedByDeletedMessages"
 	case DeletesUnreported: // 200 seeds do not find it reliably
 		return "internal/site/globalmeta", "TestDeletionAfterFailoversAtBothSitesWaitsForTheReport"
 	case SkippedDeadLetterNotReported: // it has an effect only at feature level 2
@@ -421,6 +424,8 @@ func describe(id ID) description {
 		return description{"SourceForgetsEarly", "The target of a transfer from a synchronous source replies before its mirror has the messages."}
 	case TailNotReported:
 		return description{"TailNotReported", "The reconciliation report omits the messages that only the old site has."}
+	case RemovedMessageSearched:
+		return description{"RemovedMessageSearched", "The reconciliation report waits for a deleted message that an unreachable replica might have."}
 	case LeaseFromAnswer:
 		return description{"LeaseFromAnswer", "A lease is counted from the response instead of the request."}
 	case LeasesNotAwaited:

@@ -471,6 +471,7 @@ func (m *groupModel) checkStored() {
 		return true
 	})
 	require.Equal(m, fmt.Sprint(want), fmt.Sprint(got))
+	require.NotContains(m, s.Stores(want), false)
 	require.Equal(m, s.AppendSnapshot(nil), frozen.AppendSnapshot(nil))
 	requireWalkedAsEncoded(m, m.a)
 }

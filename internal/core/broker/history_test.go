@@ -534,6 +534,12 @@ func (h *history) compareLive(asked *Broker, id api.ShardID, s *modelShard) {
 		return true
 	})
 	h.same("live (-model +broker)", want, got)
+	for _, p := range want {
+		at := []command.LaneSeq{{Lane: p.lane, Seq: p.lo - 1}, {Lane: p.lane, Seq: p.lo}, {Lane: p.lane, Seq: p.hi - 1}, {Lane: p.lane, Seq: p.hi}}
+		if stored := asked.Stores(id, at); !slices.Equal(stored, []bool{false, true, true, false}) {
+			h.Fatalf("%v is live, but Stores gives %v for the positions at its edges", p, stored)
+		}
+	}
 	asked.shards[id].Needed(func(lane int64, from uint64) bool {
 		if lo, ok := first[lane]; ok && lo < from {
 			h.Fatalf("needed from %d, but %d of lane %d is live", from, lo, lane)

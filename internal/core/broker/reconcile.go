@@ -31,6 +31,14 @@ func (b *Broker) States(id api.ShardID, now int64, at []command.LaneSeq) []api.S
 	return make([]api.State, len(at))
 }
 
+// Stores reports for each position whether every replica must still have its message.
+func (b *Broker) Stores(id api.ShardID, at []command.LaneSeq) []bool {
+	if s := b.shards[id]; s != nil {
+		return s.Stores(at)
+	}
+	return make([]bool, len(at))
+}
+
 // PreparedMessage finds a prepared message in a shard.
 func (b *Broker) PreparedMessage(id api.ShardID, msg api.MsgID) (PreparedMessage, bool) {
 	if s := b.shards[id]; s != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/core/command"
 	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
@@ -29,6 +30,18 @@ func (k *kept) findPrepared(id api.MsgID) (PreparedMessage, bool) {
 		return PreparedMessage{}, false
 	}
 	return sorted.AsMap(&k.prepared).Get(id)
+}
+
+func (k *kept) has(at command.LaneSeq) bool {
+	if k == nil {
+		return false
+	}
+	if at.Lane == PreparedLane {
+		_, found := k.findPrepared(api.MsgID(at.Seq))
+		return found
+	}
+	positions, _ := sorted.AsMap(&k.lanes).Get(at.Lane)
+	return positions.has(at.Seq)
 }
 
 func (s *Shard) keeping() *kept {
@@ -107,6 +120,25 @@ func (s *Shard) Stored(yield func(lane int64, lo, hi uint64) bool) {
 		}
 		return true
 	})
+}
+
+// Stores reports for each position whether Stored or StoredPrepared visits it. Compaction may have removed every other message. It
+// scans the in-flight messages once.
+func (s *Shard) Stores(at []command.LaneSeq) []bool {
+	stored := make([]bool, len(at))
+	for i, state := range s.States(s.now, at) {
+		stored[i] = state != "" || s.isRewindable(at[i]) || s.kept.has(at[i])
+	}
+	return stored
+}
+
+// isRewindable reports whether a rewind can restore the message at a position after it has been deleted.
+func (s *Shard) isRewindable(at command.LaneSeq) bool {
+	if !s.rewinds() || at.Lane == PreparedLane {
+		return false
+	}
+	l := s.findLane(at.Lane)
+	return l != nil && at.Seq >= l.floor && at.Seq < l.tail && !l.purged().has(at.Seq)
 }
 
 // StoredPrepared is like EachPrepared, but includes the kept messages and has no defined order.

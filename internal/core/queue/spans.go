@@ -1,6 +1,9 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+	"sort"
+)
 
 // span is the positions [lo, hi).
 type span struct{ lo, hi uint64 }
@@ -55,6 +58,12 @@ func (s spans) from(lo uint64) spans {
 		return spans{}
 	}
 	return s
+}
+
+// has reports whether a position is in the set.
+func (s spans) has(seq uint64) bool {
+	i := sort.Search(len(s.list), func(i int) bool { return s.list[i].hi > seq })
+	return i < len(s.list) && s.list[i].lo <= seq
 }
 
 // pass gives the first position at or above at that is not in the set, and the part of the set above it. No

@@ -276,18 +276,27 @@ func (s *Shard) Lane(id int64) (LaneInfo, bool) {
 		}
 		return LaneInfo{}, false
 	}
-	if l := s.lane(id); l != nil {
+	if l := s.findLane(id); l != nil {
 		return s.info(l), true
 	}
-	if s.delayed != nil {
-		if l := s.delayed.spent.get(id); l != nil {
-			return s.info(l), true
-		}
+	return LaneInfo{}, false
+}
+
+// findLane returns a lane for reading, even if it has no state of its own. It returns nil if there is no such lane.
+func (s *Shard) findLane(id int64) *lane {
+	if api.IsGroupLane(id) {
+		return s.findGroup(id).laneOrNil()
+	}
+	if l := s.lane(id); l != nil || s.delayed == nil {
+		return l
+	}
+	if l := s.delayed.spent.get(id); l != nil {
+		return l
 	}
 	if w, ok := s.delayed.get(id); ok {
-		return s.info(newLane(w)), true
+		return newLane(w)
 	}
-	return LaneInfo{}, false
+	return nil
 }
 
 // refreshOldest makes the lower bound lane.oldest exact for every lane.
