@@ -131,6 +131,8 @@ const (
 	// FeatureFilterBudget means that every leader refuses a publish that is too costly for the topic's filter policies, so that routers
 	// need not check it. A publish may go to the other site, so code must compare this constant with Sites.SharedLevel.
 	FeatureFilterBudget = Level4
+
+	FeatureWallOffset = Level4 // the log records the offset of the wall clocks from cluster time, so a restart ends no lock early
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.

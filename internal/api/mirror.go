@@ -130,14 +130,27 @@ type MirrorStatus struct {
 	Reported  bool     `json:"listed,omitempty"`
 
 	// The remaining fields are for a unit that is active, or has handed over and does not know yet that its mirror is active.
-	Replicating     bool   `json:"ships,omitempty"`    // this leader sends the unit's changes to the mirror
-	Degraded        bool   `json:"alone,omitempty"`    // writes are acknowledged without the mirror; always so if asynchronous
-	WaitsForMirror  bool   `json:"waits,omitempty"`    // the mode is SiteWait, or was and the mirror may not know of the change
-	MayDegrade      bool   `json:"goesOn,omitempty"`   // the leader may be about to make the unit degraded
-	InSyncSince     uint64 `json:"together,omitempty"` // number of the change since which the unit has not been degraded
-	MirrorResponded bool   `json:"known,omitempty"`    // this leader has received an ack from the mirror
-	Seeding         bool   `json:"seeding,omitempty"`  // the mirror cannot catch up by replication, and is being seeded
+	Replicating     bool   `json:"ships,omitempty"`              // this leader sends the unit's changes to the mirror
+	Degraded        bool   `json:"alone,omitempty"`              // writes are acknowledged without the mirror; always so if asynchronous
+	WaitsForMirror  bool   `json:"waits,omitempty"`              // the mode is SiteWait, or was and the mirror may not know of the change
+	MayDegrade      bool   `json:"goesOn,omitempty"`             // the leader may be about to make the unit degraded
+	InSyncSince     uint64 `json:"together,omitempty"`           // number of the change since which the unit has not been degraded
+	InSyncMillis    int64  `json:"inSyncMilliseconds,omitempty"` // the unit has been in sync for at least this long; 0: degraded or unknown
+	MirrorResponded bool   `json:"known,omitempty"`              // this leader has received an ack from the mirror
+	Seeding         bool   `json:"seeding,omitempty"`            // the mirror cannot catch up by replication, and is being seeded
 	Lag             Lag    `json:"behind,omitzero"`
+}
+
+// MirrorStatusIn returns the status in the reply to a MirrorControl for one unit, or nil if the call has failed.
+func MirrorStatusIn(reply *Reply, err error) *MirrorStatus {
+	if err != nil || reply.Err != nil {
+		return nil
+	}
+	status, err := ReadPayload[MirrorStatus](reply.Payload)
+	if err != nil {
+		return nil
+	}
+	return &status
 }
 
 // Lag measures the changes that a mirror has not received yet.
@@ -173,3 +186,10 @@ type Replicate struct{ Batches []byte }
 // Kind implements Call.
 func (*MirrorControl) Kind() Kind { return KindMirrorControl }
 func (*Replicate) Kind() Kind     { return KindReplicate }
+
+// ErrHandleUndone is the form of ErrHandleInvalid for a delivery that a forced failover may have undone. Its message may never have
+// reached this site, and can still be delivered or restored. Only calls with Receipts get it; compare it with IsHandleUndone.
+var ErrHandleUndone = &Error{ErrHandleInvalid.Code, ErrHandleInvalid.Module, "receipt handle is from before a forced failover"}
+
+// IsHandleUndone reports whether a refusal, which may have come from another node, is ErrHandleUndone.
+func IsHandleUndone(refusal *Error) bool { return refusal != nil && *refusal == *ErrHandleUndone }

@@ -28,6 +28,7 @@ const (
 	ScrubSkipsBlock
 	NoSpaceHole
 	RetentionByWallClock
+	RestartSkipsLag
 	ExtendedLockEndsEarly
 	PreparedVisibleAfterLeaderChange
 	PreparedNotLive
@@ -42,6 +43,7 @@ const (
 	BootstrapByMajority
 	PlacementFromNodeList
 	ClusterIDFromName
+	TimeoutBlamedOnSecret
 	EmptyReplicaVotes
 	PastMembership
 	FullestDiskCounts
@@ -111,13 +113,18 @@ const (
 	PromotedWithoutAdvance
 	SeedDropsMirror
 	SourceForgetsEarly
+	InSyncSourceForgetsEarly
+	ShareHoldsOthers
+	HeldRequestBlocksTopic
 	TailNotReported
 	RemovedMessageSearched
+	UndoneDeleteSucceeds
 	LeaseFromAnswer
 	LeasesNotAwaited
 	StopsWaitingUnannounced
 	OlderCopyAccepted
 	UnlinksUnannounced
+	StandaloneServesNothing
 	RevocationsNotMerged
 	ExpiresWhileFenced
 	DeletesUnreported
@@ -214,6 +221,20 @@ func (id ID) Test() (pkg, name string) {
 		return "internal/core/broker", "TestHandleIsInvalidDuringBackoff"
 	case RemovedMessageSearched: // 200 seeds do not find it reliably
 		return "internal/engine", "TestReportIsNotBlockedByDeletedMessages"
+	case TimeoutBlamedOnSecret:
+		return "internal/raft/transport", "TestInterruptedHandshakeIsNoAuthFailure"
+	case ShareHoldsOthers:
+		return "internal/engine", "TestWaitingShareDoesNotHoldTheOthers"
+	case HeldRequestBlocksTopic:
+		return "internal/delivery/dispatch", "TestQueueThatWaitsForItsMirrorDelaysNoOther"
+	case UndoneDeleteSucceeds:
+		return "internal/engine", "TestDeleteOfAnUndoneDeliveryIsMarked"
+	case StandaloneServesNothing:
+		return "internal/site/failover", "TestSiteThatWouldServeNothingCannotBecomeStandalone"
+	case RestartSkipsLag: // 200 seeds do not find it reliably
+		return "internal/sim", "TestRestartAfterALateHeartbeatEndsNoLockEarly"
+	case InSyncSourceForgetsEarly: // 200 seeds do not find it reliably
+		return "internal/sim", "TestTopicThatIsInSyncForgetsNothingDuringAnOutage"
 	case DeletesUnreported: // 200 seeds do not find it reliably
 		return "internal/site/globalmeta", "TestDeletionAfterFailoversAtBothSitesWaitsForTheReport"
 	case SkippedDeadLetterNotReported: // it has an effect only at feature level 2
@@ -260,6 +281,8 @@ func describe(id ID) description {
 		return description{"NoSpaceHole", "A batch that met a full disk is counted as written."}
 	case RetentionByWallClock:
 		return description{"RetentionByWallClock", "Retention ends by the leader's wall clock instead of cluster time."}
+	case RestartSkipsLag:
+		return description{"RestartSkipsLag", "After a restart of all replicas, cluster time jumps over its lag behind the wall clocks."}
 	case ExtendedLockEndsEarly:
 		return description{"ExtendedLockEndsEarly", "An extended lock still ends at its original time."}
 	case PreparedVisibleAfterLeaderChange:
@@ -288,6 +311,8 @@ func describe(id ID) description {
 		return description{"PlacementFromNodeList", "A node computes its sets from the list of nodes in its configuration."}
 	case ClusterIDFromName:
 		return description{"ClusterIDFromName", "A cluster's id is derived from its name."}
+	case TimeoutBlamedOnSecret:
+		return description{"TimeoutBlamedOnSecret", "A TLS handshake that times out is reported as a failed authentication."}
 	case EmptyReplicaVotes:
 		return description{"EmptyReplicaVotes", "A replica on a wiped disk votes before it has recovered all its data."}
 	case PastMembership:
@@ -422,10 +447,18 @@ func describe(id ID) description {
 		return description{"SeedDropsMirror", "A mirror drops its state when seeding begins."}
 	case SourceForgetsEarly:
 		return description{"SourceForgetsEarly", "The target of a transfer from a synchronous source replies before its mirror has the messages."}
+	case InSyncSourceForgetsEarly:
+		return description{"InSyncSourceForgetsEarly", "The target of a transfer stops waiting for its mirror when the link is down, although the source is in sync."}
+	case ShareHoldsOthers:
+		return description{"ShareHoldsOthers", "A queue that waits for its mirror holds the reply for all queues of a request."}
+	case HeldRequestBlocksTopic:
+		return description{"HeldRequestBlocksTopic", "A request that waits for a mirror blocks all deliveries of its topic to that set."}
 	case TailNotReported:
 		return description{"TailNotReported", "The reconciliation report omits the messages that only the old site has."}
 	case RemovedMessageSearched:
 		return description{"RemovedMessageSearched", "The reconciliation report waits for a deleted message that an unreachable replica might have."}
+	case UndoneDeleteSucceeds:
+		return description{"UndoneDeleteSucceeds", "A delete succeeds although a forced failover has undone its delivery."}
 	case LeaseFromAnswer:
 		return description{"LeaseFromAnswer", "A lease is counted from the response instead of the request."}
 	case LeasesNotAwaited:
@@ -436,6 +469,8 @@ func describe(id ID) description {
 		return description{"OlderCopyAccepted", "A site that has started from an older copy of its data passes the comparison of histories."}
 	case UnlinksUnannounced:
 		return description{"UnlinksUnannounced", "A site ends its link without telling the witness or the other site."}
+	case StandaloneServesNothing:
+		return description{"StandaloneServesNothing", "A site accepts to continue alone although it would serve no queue."}
 	case RevocationsNotMerged:
 		return description{"RevocationsNotMerged", "A site adopts the metadata owner's keys before the two sites have merged their revocations."}
 	case ExpiresWhileFenced:
