@@ -186,7 +186,10 @@ func (t *Transport) tlsHandshake(ctx context.Context, conn net.Conn, to api.Node
 	if err == nil {
 		err = checkCertificate(proven, to)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, peerauth.ErrInterrupted):
+		return nil, fmt.Errorf("%s, at %s, %w", peerID(to), conn.RemoteAddr(), err)
+	case err != nil:
 		return nil, &authFailed{err}
 	}
 	return proven, nil

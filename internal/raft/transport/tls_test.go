@@ -16,6 +16,7 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -259,4 +260,33 @@ func TestTimeoutDoesNotDowngradeToPlaintext(t *testing.T) {
 	require.Error(t, err)
 	require.False(t, errors.Is(err, peerauth.ErrSilent))
 	require.Equal(t, 1, dialled)
+}
+
+func TestInterruptedHandshakeIsNoAuthFailure(t *testing.T) {
+	handshake := func(conn net.Conn) { _ = tls.Server(conn, selfSigned(t)).Handshake() }
+	hang := func(conn net.Conn) { _, _ = io.Copy(io.Discard, conn) }
+	for name, peer := range map[string]func(net.Conn){
+		"hangs at once":             hang,
+		"hangs before its proof":    func(conn net.Conn) { handshake(conn); hang(conn) },
+		"stops before its proof":    handshake,
+		"stops within a TLS record": func(conn net.Conn) { _, _ = conn.Read(make([]byte, 1<<16)); _, _ = conn.Write([]byte{0x16, 3}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cfg := transport.Config{Node: 2, Logger: slog.New(slog.DiscardHandler), Dial: func(context.Context, string, string) (net.Conn, error) {
+					here, there := net.Pipe()
+					go func() {
+						defer there.Close()
+						peer(there)
+					}()
+					return here, nil
+				}}
+				withSecret("secret")(&cfg)
+				_, err := transport.Ask(t.Context(), cfg, 1, "peer:1", cluster, nil)
+				require.ErrorIs(t, err, peerauth.ErrInterrupted)
+				require.NotErrorAs(t, err, new(*transport.AuthError))
+				require.NotContains(t, err.Error(), "secret")
+			})
+		})
+	}
 }

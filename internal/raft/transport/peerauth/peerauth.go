@@ -31,9 +31,12 @@ import (
 	"io"
 	"math/big"
 	"net"
+	"os"
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/opencmq/cmq/internal/base/mutant"
 )
 
 // KeyRing provides the keys derived from the cluster's secret. Key is used to create proofs, and a proof made with any of Keys is
@@ -124,8 +127,34 @@ func placeholderCert() tls.Certificate {
 // does.
 var ErrSilent = errors.New("closed the connection without an answer")
 
+// ErrInterrupted means that the handshake timed out, was cancelled or lost its connection. That says nothing about the peer's
+// credentials.
+var ErrInterrupted = errors.New("did not complete the TLS handshake: it hangs or has stopped, or the network loses packets")
+
+// explainInterruption replaces the error of a handshake that ended for a reason other than the peer's answer.
+func explainInterruption(ctx context.Context, err error) error {
+	if err == nil || mutant.On(mutant.TimeoutBlamedOnSecret) {
+		return err
+	}
+	var errno syscall.Errno
+	switch {
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w (%w)", ErrInterrupted, ctx.Err())
+	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, net.ErrClosed):
+		return ErrInterrupted
+	case errors.As(err, &errno) && !Closed(err):
+		return fmt.Errorf("%w (%w)", ErrInterrupted, errno)
+	}
+	return err
+}
+
 // Accept authenticates an incoming connection. The caller must close conn, even after an error.
 func (p *Authenticator) Accept(ctx context.Context, conn net.Conn) (*Conn, error) {
+	c, err := p.accept(ctx, conn)
+	return c, explainInterruption(ctx, err)
+}
+
+func (p *Authenticator) accept(ctx context.Context, conn net.Conn) (*Conn, error) {
 	c := wrap(conn, &tls.Config{GetConfigForClient: p.serverConfig}, tls.Server)
 	if err := c.HandshakeContext(ctx); Closed(err) {
 		return nil, errors.New("closed the connection during the TLS handshake: it was stopped, timed out, or expects another protocol at this address")
@@ -154,11 +183,18 @@ func (p *Authenticator) Accept(ctx context.Context, conn net.Conn) (*Conn, error
 
 // Dial authenticates an outgoing connection. The caller must close conn, even after an error.
 func (p *Authenticator) Dial(ctx context.Context, conn net.Conn) (*Conn, error) {
+	c, err := p.dial(ctx, conn)
+	return c, explainInterruption(ctx, err)
+}
+
+func (p *Authenticator) dial(ctx context.Context, conn net.Conn) (*Conn, error) {
 	c := wrap(conn, p.config(p.methods()...), tls.Client)
 	err := c.HandshakeContext(ctx)
 	switch {
 	case err != nil && !c.raw.received && ctx.Err() == nil && Closed(err):
 		return nil, ErrSilent
+	case broken(err):
+		return nil, ErrInterrupted
 	case err != nil:
 		return nil, fmt.Errorf("failed the TLS handshake for nodes of this cluster: %w", err)
 	case c.certified():
@@ -166,11 +202,18 @@ func (p *Authenticator) Dial(ctx context.Context, conn net.Conn) (*Conn, error) 
 	case p.ring == nil:
 		return nil, errors.New("authenticates with a cluster secret, but this node has only a certificate")
 	}
-	if err := p.verifyProof(c, dialled); err != nil {
-		return nil, err
+	err = p.verifyProof(c, dialled)
+	if err == nil {
+		err = p.sendProof(c, dialling)
 	}
-	return c, p.sendProof(c, dialling)
+	if broken(err) { // the dialled side proves itself first, so it has had no reason to reject this node
+		return nil, ErrInterrupted
+	}
+	return c, err
 }
+
+// broken reports whether the connection ended, possibly in the middle of a record.
+func broken(err error) bool { return Closed(err) || errors.Is(err, io.ErrUnexpectedEOF) }
 
 // accepted is the byte with which the dialled side accepts the dialler's certificate.
 const accepted = 1
