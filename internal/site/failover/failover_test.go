@@ -440,6 +440,52 @@ func TestDeclareStandalone(t *testing.T) {
 	require.Equal(t, "nns", w.owners())
 }
 
+func TestSiteThatWouldServeNothingCannotBecomeStandalone(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		before  func(w *world)
+		problem string // empty: accepted
+	}{
+		{"the peer has taken over everything", func(w *world) {
+			w.partitioned = true
+			w.south.mustBegin(w.south.force(false))
+		}, "south has taken over all queues"},
+		{"the peer has taken over each queue by name", func(w *world) {
+			w.partitioned = true
+			w.south.mustBegin(w.south.force(false, logs, mail, pay))
+		}, "south has taken over all queues"},
+		{"the failover is acknowledged", func(w *world) { w.south.mustBegin(w.south.force(false)) }, "all queues and topics are active at south"},
+		{"a switchover", func(w *world) { w.north.mustBegin(SwitchRequest{To: 2}) }, "all queues and topics are active at south"},
+		{"the witness grants no leases", func(w *world) {
+			w.partitioned = true
+			require.NoError(t, w.north.ChangeSites(t.Context(), "", func(s *api.Sites) error { s.WitnessState.Stage = api.WitnessLeaving; return nil }))
+		}, "the witness is not active"},
+		{"one queue is left", func(w *world) {
+			w.partitioned = true
+			w.south.mustBegin(w.south.force(false, logs, mail))
+		}, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWitnessedWorld(t)
+			c.before(w)
+			w.settle()
+			w.south.stopped = true
+			p, err := DeclareStandalone(t.Context(), w.north, true, false)
+			require.NoError(t, err)
+			w.pass(2 * LeaseDuration)
+			if c.problem == "" {
+				require.Nil(t, p.FirstBlocker())
+				require.True(t, w.north.acknowledges(pay))
+				return
+			}
+			require.NotNil(t, p.FirstBlocker())
+			require.Contains(t, p.FirstBlocker().Problem, c.problem)
+			require.False(t, w.north.record.Standalone)
+			require.Equal(t, "---", w.owners())
+		})
+	}
+}
+
 func TestWitnessIsAddedAndRemovedUnderFaults(t *testing.T) {
 	faults := commonFaults()
 	for name, of := range map[string]func(*world) *site{"north": func(w *world) *site { return w.north }, "south": func(w *world) *site { return w.south }} {

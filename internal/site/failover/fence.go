@@ -74,6 +74,12 @@ func (f *Fence) Fenced(unit api.ShardID, now func() time.Duration) bool {
 		return true
 	}
 	// Step A3: a valid lease does not permit serving a unit that the peer's failover covers.
+	return f.fencedByPeerFailover(id)
+}
+
+// fencedByPeerFailover reports whether an unacknowledged failover of the peer covers a queue or topic, and no later failover of this
+// site does.
+func (f *Fence) fencedByPeerFailover(id api.QueueID) bool {
 	return f.hasUnackedFailover() && f.peerFailover.Covers(id) && (f.sites.Failover.ID() < f.peerFailover.SwitchID || !f.coveredByEndedFailover(id))
 }
 

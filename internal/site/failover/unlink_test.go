@@ -184,6 +184,8 @@ func TestCommandOfFormerLinkChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			begin := func() *world {
 				w := newWitnessedWorld(t)
+				w.north.mustBegin(SwitchRequest{To: 2, Only: []api.QueueID{pay}}) // a site without queues cannot become standalone
+				w.settle()
 				w.north.stopped = true
 				w.pass(2 * LeaseDuration)
 				w.calls = 0
