@@ -66,6 +66,7 @@ type Machine struct {
 	feeds   exporter
 	mirrors *mirroring.Sender
 	guard   mirrorGuard
+	forks   map[api.ShardID]forkHandles // see mayBeUndone
 
 	// Measuring the load.
 	submitted, answered uint64          // request counts, see Requests
@@ -136,6 +137,7 @@ func (m *Machine) Lead(term uint64) {
 	m.folds.byShard, m.feeds.byUnit = make(map[api.ShardID]*folding), make(map[api.ShardID]*feed)
 	// If this replica led before, its time may be ahead of the time that the set has committed since.
 	m.now = m.b.Time()
+	m.forks = make(map[api.ShardID]forkHandles)
 	m.forgetLocks()
 	m.revealPrepared()
 	m.b.Shards(func(id api.ShardID) bool {

@@ -63,9 +63,9 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		}
 		m.stats.Deleted.Add(uint64(deleted))
 		s.flow(m.now).all.Deleted += int64(deleted)
-		c.finish(handled(r), nil)
+		c.finish(m.handledByReceipt(c, r), nil)
 	case *api.ChangeVisibility, *api.DeadLetterNow:
-		c.finish(handled(r), nil)
+		c.finish(m.handledByReceipt(c, r), nil)
 	case *api.Release:
 		m.stats.Released.Add(uint64(len(call.Handles)))
 		c.finish(handled(r), nil)

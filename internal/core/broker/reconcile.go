@@ -39,6 +39,16 @@ func (b *Broker) Stores(id api.ShardID, at []command.LaneSeq) []bool {
 	return make([]bool, len(at))
 }
 
+// PredatesFailover reports whether a handle was issued before the shard's last forced failover, by either site.
+func (b *Broker) PredatesFailover(id api.ShardID, h api.Handle) bool {
+	s := b.shards[id]
+	if s == nil {
+		return false
+	}
+	earlier, _ := s.EpochHandles()
+	return earlier.Has(h)
+}
+
 // PreparedMessage finds a prepared message in a shard.
 func (b *Broker) PreparedMessage(id api.ShardID, msg api.MsgID) (PreparedMessage, bool) {
 	if s := b.shards[id]; s != nil {

@@ -1,6 +1,10 @@
 package queue
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/opencmq/cmq/internal/api"
+)
 
 // AdvanceToEpochBase makes future positions, handles, transfer numbers and session epochs begin at floor, which must be above
 // HighestCounter. The old site may have kept assigning numbers from this same state. Starting at floor keeps the two sites' numbers
@@ -59,4 +63,19 @@ func (s *Shard) skipToEpochBase(due int64) {
 	l.tail = s.epochBase
 	l.setHoles(union(l.skip(), hole), union(l.purged(), hole))
 	l.seek(l.cursor)
+}
+
+// HandleRange is the deliveries whose counters are in (after, last].
+type HandleRange struct{ after, last uint64 }
+
+// Has reports whether a handle, in its internal form, is in the range.
+func (r HandleRange) Has(h api.Handle) bool {
+	counter := uint64(h) % counterEnd
+	return counter > r.after && counter <= r.last
+}
+
+// EpochHandles returns the handles of earlier failover epochs, and the handles that the shard has issued in its own epoch.
+func (s *Shard) EpochHandles() (earlier, own HandleRange) {
+	base := min(s.epochBase, maxHandleFloor)
+	return HandleRange{0, base}, HandleRange{base, s.counter}
 }

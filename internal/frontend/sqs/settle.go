@@ -47,6 +47,8 @@ func (s *settlement) outcome(refusal *api.Error) error {
 		return nil
 	case !errors.Is(refusal, api.ErrHandleInvalid):
 		return refusal
+	case api.IsHandleUndone(refusal):
+		return errHandleUndone
 	case s.fifo:
 		return errHandleExpired
 	case !s.deletes:
@@ -59,6 +61,9 @@ func (s *settlement) outcome(refusal *api.Error) error {
 }
 
 var errHandleExpired = invalidParameter.With("The receipt handle has expired: the message is no longer in flight with it.")
+
+var errHandleUndone = invalidParameter.With("The receipt handle has expired: it is from before a forced failover to the other site. " +
+	"The message may be delivered again.")
 
 // runSettlements executes settlements that can share a call, and returns the outcome of each.
 func (c call) runSettlements(q *queue, list []*settlement) ([]error, error) {
@@ -92,7 +97,10 @@ func (c call) acceptRepeatedDeletes(q *queue, list []*settlement, outcomes []err
 		return err
 	}
 	for k, i := range refused {
-		if reply.Errors[k] != nil {
+		switch refusal := reply.Errors[k]; {
+		case api.IsHandleUndone(refusal):
+			outcomes[i] = errHandleUndone
+		case refusal != nil:
 			outcomes[i] = nil
 		}
 	}

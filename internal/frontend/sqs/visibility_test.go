@@ -25,6 +25,30 @@ func TestMessageIsHiddenForAtMostTwelveHours(t *testing.T) {
 	r.ok("ChangeMessageVisibility", changeOne, "q", handle, 43190)
 }
 
+// Both queues would take an unknown handle for a repeated delete.
+func TestDeleteFailsIfAFailoverHasUndoneItsDelivery(t *testing.T) {
+	r := newFIFORig(t)
+	handles := map[string]string{}
+	for _, queue := range []string{"q", fifo} {
+		r.sendTo(queue, "g", "a")
+		handles[queue] = r.receive(queue)[0].ReceiptHandle
+	}
+	r.fake.Answer(func(req api.Request) (*api.Reply, error) {
+		switch {
+		case len(api.ReceiptsIn(req.Call)) > 0:
+			return &api.Reply{Errors: []*api.Error{new(*api.ErrHandleUndone)}}, nil // a copy, as from another node
+		case req.Call.Kind() == api.KindDelete:
+			return &api.Reply{Errors: []*api.Error{api.ErrHandleInvalid}}, nil
+		}
+		return nil, nil
+	})
+	for queue, handle := range handles {
+		require.Contains(t, r.fails("400 InvalidParameterValue", "DeleteMessage", deleteOne, queue, handle), "forced failover")
+		batch := r.ok("DeleteMessageBatch", `{"QueueUrl":%q,"Entries":[{"Id":"a","ReceiptHandle":%q}]}`, queue, handle)
+		require.Contains(t, batch, "forced failover")
+	}
+}
+
 func TestCMQClientsKeepTheirRules(t *testing.T) {
 	r := newRig(t)
 	r.set("q", "VisibilityTimeout", "0")
