@@ -78,3 +78,28 @@ func TestClockCorrectionDoesNotAgeMessages(t *testing.T) {
 	require.Equal(t, published, got[0].Enqueued.UnixMilli())
 	require.Less(t, got[0].NextVisible.Sub(got[0].Enqueued), time.Hour)
 }
+
+func TestWallOffsetIsCommittedWithTheLock(t *testing.T) {
+	r := newRig(t)
+	r.raise(api.Level3)
+	r.open(nil)
+	r.jump(time.Hour)
+	r.m.ObserveWallOffset(time.Hour.Milliseconds() + 4000)
+	r.send("m")
+	require.Equal(t, time.Hour.Milliseconds(), r.m.WallOffset(), "release 0.3.0 could not apply the operation")
+	r.raise(api.FeatureWallOffset)
+	require.Equal(t, time.Hour.Milliseconds(), r.m.WallOffset())
+
+	for _, offset := range []int64{4000, -70} {
+		r.send("m")
+		r.m.ObserveWallOffset(offset)
+		before := r.index
+		require.Len(t, r.receive(1), 1)
+		require.Equal(t, before+1, r.index)
+		r.restart()
+		require.Equal(t, offset, r.m.WallOffset())
+	}
+	r.m.ObserveWallOffset(-69)
+	r.send("m")
+	require.EqualValues(t, -70, r.m.WallOffset(), "rounding is not recorded")
+}

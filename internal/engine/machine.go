@@ -41,6 +41,7 @@ type Machine struct {
 	transferHold *transferHold // see HoldTransfers; nil: transfers are not paused
 	throttle     throttle
 	turns        turns
+	wallOffset   int64 // see ObserveWallOffset
 
 	// sequences has the last sequence number of each FIFO topic in the pending entries and in the entry being built.
 	sequences map[api.ShardID]uint64
@@ -294,6 +295,7 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 		}
 		return nil
 	}
+	m.addWallOffset()
 	m.pending = append(m.pending, proposal{number: m.number, term: m.term, calls: calls})
 	if cap(m.entry) > maxReusedEntry {
 		m.entry = nil

@@ -31,6 +31,7 @@ var (
 	_ set.Machine           = (*Machine)(nil)
 	_ set.References        = (*Machine)(nil)
 	_ set.ClockOffsetKeeper = (*Machine)(nil)
+	_ set.WallOffsetKeeper  = (*Machine)(nil)
 	_ set.BufferReporter    = (*Machine)(nil)
 )
 

@@ -338,6 +338,7 @@ func (f *fault) clock() {
 	if f.rng.chance(30) {
 		n.offset = f.rng.between(-24*time.Hour, 24*time.Hour)
 	}
+	f.w.wallClocksWrong = true
 	n.nextPPM = int64(f.rng.IntN(401)) - 200
 	f.logf("node %d wall clock off by %v", n.id, n.offset)
 }

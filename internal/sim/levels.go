@@ -164,6 +164,9 @@ func (o *oracle) checkLevel(t *setHistory, p *replica, index uint64, data []byte
 	if err == nil && batch.Level > t.level {
 		o.w.violation("written ahead", "set %d: the entry at index %d is of level %d, and level %d is in force", p.set, index, batch.Level, t.level)
 	}
+	if err == nil {
+		t.hasWallOffset = batch.Level >= api.FeatureWallOffset
+	}
 	if level := p.m.Broker().Level(); level != t.level {
 		o.w.trace.logf(o.w.now, "set %d has level %d at index %d", p.set, level, index)
 		t.level = level

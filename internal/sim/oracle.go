@@ -42,6 +42,8 @@ type setHistory struct {
 	ahead   time.Duration
 	aheadAt time.Duration
 	term    uint64
+
+	hasWallOffset bool // the last batch was written at a level that records the wall offset
 }
 
 type ballot struct {
@@ -67,6 +69,9 @@ const digestEvery = 8
 // drift is how much faster than true time cluster time may run. It covers a slew of 500 ppm and the drift of the monotonic clocks,
 // with a margin.
 const drift = 1000 // ppm
+
+// wallOffsetError covers the tolerance of the recorded wall offset, rounding, and the slew while an entry commits.
+const wallOffsetError = 5 * time.Millisecond
 
 func newOracle(w *world) *oracle {
 	o := &oracle{w: w, sets: map[api.SetID]*setHistory{}, nextTransferNumbers: map[api.ShardID]uint64{}}
@@ -222,7 +227,8 @@ func (o *oracle) checkLeader(p *replica, term uint64) {
 // checkTime checks that a leader's cluster time is not ahead of the previous leader's by more than the clocks may drift. It may fall
 // behind, because a new leader knows the old leader's time only from messages, which take a while. The time of a leader that
 // committed nothing is not binding, because no other node needs to know it. A replica with no memory of cluster time may jump ahead,
-// which happens after it and a majority have been down. Such a jump is recorded in the history.
+// which happens after it and a majority have been down. Such a jump is recorded in the history. From api.FeatureWallOffset on, only
+// a wrong wall clock excuses it, because it ends locks and delays early.
 func (o *oracle) checkTime(t *setHistory, p *replica, term uint64, committed bool) {
 	ms := p.r.Time(p.node.now())
 	if ms == 0 || term < t.term {
@@ -234,6 +240,8 @@ func (o *oracle) checkTime(t *setHistory, p *replica, term uint64, committed boo
 	case t.term == 0 || at <= allowed:
 	case p.knewClusterTime:
 		o.w.violation("time rule", "set %d: node %d has cluster time %v ahead of what is possible", p.set, p.node.id, at-allowed)
+	case t.hasWallOffset && !o.w.wallClocksWrong && o.w.offTime == 0 && at > allowed+wallOffsetError:
+		o.w.violation("time rule", "set %d: cluster time jumps ahead by %v at a restart, although all wall clocks are right", p.set, at-allowed)
 	default:
 		o.w.stats.hit("jumps of cluster time")
 		o.w.trace.logf(o.w.now, "cluster time of set %d jumps ahead by %v", p.set, at-t.ahead)

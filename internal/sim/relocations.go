@@ -232,6 +232,7 @@ func (w *world) describe(r *api.Relocation) string {
 func (w *world) skewClocks() {
 	if s := newStream(w.cfg.Seed, "skew"); w.knobs.skewed {
 		for _, n := range w.nodes {
+			w.wallClocksWrong = true
 			n.offset = s.between(-10*time.Hour, 10*time.Hour)
 			w.after(s.between(2*time.Second, 4*time.Second), func() { n.offset = 0 })
 		}

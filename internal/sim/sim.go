@@ -75,11 +75,14 @@ const (
 
 // world is the whole state of one run: the sites with their nodes, the network, the clients, the faults and the oracle.
 type world struct {
-	cfg         Config
-	knobs       knobs
-	eventQueue  eventQueue
-	now         time.Duration // true time since the start of the run
-	offTime     time.Duration // total time for which the fault "off" has switched the cluster off; only wall clocks include it
+	cfg        Config
+	knobs      knobs
+	eventQueue eventQueue
+	now        time.Duration // true time since the start of the run
+	offTime    time.Duration // total time for which the fault "off" has switched the cluster off; only wall clocks include it
+
+	wallClocksWrong bool // the wall clock of some node has differed from true time
+
 	phase       phase
 	events      int
 	trace       *tracer

@@ -25,8 +25,9 @@ type Broker struct {
 	sum     uint64 // running hash of everything applied; see mix
 	level   api.Level
 
-	downtimes Downtimes
-	display   DisplayClock
+	downtimes  Downtimes
+	display    DisplayClock
+	wallOffset int64 // see WallOffset; 0 below api.FeatureWallOffset
 
 	shards         map[api.ShardID]*shard // for lookups
 	order          shardSet               // the keys of shards, for ordered iteration
@@ -177,6 +178,9 @@ func (b *Broker) execute(batch *command.Batch, op *command.Op, r *Result, out *O
 	case *command.SetClock:
 		b.setClock(c.Ahead)
 		return nil
+	case *command.SetWallOffset:
+		b.setWallOffset(c.Offset)
+		return nil
 	}
 	s := b.shards[op.Shard]
 	if forget, ok := op.Call.(*api.Forget); ok && op.Shard.Internal() && s == nil {
@@ -224,7 +228,9 @@ func (b *Broker) raise(level api.Level, r *Result) error {
 	if level > api.NewestLevel {
 		return fmt.Errorf("it activates feature level %d, and this program supports levels up to %d: install a newer version of cmq", level, api.NewestLevel)
 	}
+	offset := b.WallOffset()
 	b.level = max(b.level, level)
+	b.setWallOffset(offset)
 	b.rollHour() // metering may begin with the next operation of this batch
 	r.Number = uint64(b.level)
 	return nil

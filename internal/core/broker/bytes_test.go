@@ -25,6 +25,9 @@ func TestBytes(t *testing.T) {
 		if level >= api.FeatureJobs {
 			l.work(shardIDs[0])
 		}
+		if level >= api.FeatureWallOffset {
+			l.one(l.now, command.Op{Call: &command.SetWallOffset{Offset: -4001}})
+		}
 		golden.Bytes(t, "image of queues after 3000 entries", level, l.b.Encode())
 	}
 }

@@ -80,6 +80,22 @@ func (b *Broker) setClock(ahead int64) {
 	}
 }
 
+// WallOffset returns how many milliseconds the wall clocks were ahead of cluster time at the last batch. Unlike the display clock, it
+// is exact. A set whose replicas have all restarted subtracts it from the wall clocks, so that cluster time advances by no more than
+// the time that has passed.
+func (b *Broker) WallOffset() int64 {
+	if b.level < api.FeatureWallOffset {
+		return b.display.Ahead()
+	}
+	return b.wallOffset
+}
+
+func (b *Broker) setWallOffset(offset int64) {
+	if b.level >= api.FeatureWallOffset {
+		b.wallOffset = offset
+	}
+}
+
 func (s DisplayClock) append(buf []byte) []byte {
 	buf = binary.AppendUvarint(buf, uint64(len(s)))
 	for _, p := range s {

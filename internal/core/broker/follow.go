@@ -105,7 +105,8 @@ func (t *ownership) hashDeliveries(list []Delivery) {
 // belongsToUnit reports whether an operation is of a kind that an owner sends to its copy or mirror, and affects only the unit t.
 func (b *Broker) belongsToUnit(t *ownership, op *command.Op) bool {
 	switch c := op.Call.(type) {
-	case *api.Handover, *command.FeedHeader, *command.MirrorHeader, *api.RaiseLevel, *command.SetClock, *api.Move, *command.Fold:
+	case *api.Handover, *command.FeedHeader, *command.MirrorHeader, *api.RaiseLevel, *command.SetClock, *command.SetWallOffset,
+		*api.Move, *command.Fold:
 		return false
 	case *api.Spread:
 		return true // admits is checked for each share

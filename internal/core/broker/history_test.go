@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -330,7 +331,11 @@ func (h *history) raise(op *command.Op) api.Call {
 
 func (h *history) setClock(op *command.Op) api.Call {
 	op.Shard = 0
-	return &command.SetClock{Ahead: rapid.SampledFrom([]int64{0, 5000, -4_000_000, 1 << 40}).Draw(h.T, "ahead")}
+	ahead := rapid.SampledFrom([]int64{0, 5000, -4_000_000, 1 << 40}).Draw(h.T, "ahead")
+	if rapid.Bool().Draw(h.T, "wall offset") {
+		return &command.SetWallOffset{Offset: ahead}
+	}
+	return &command.SetClock{Ahead: ahead}
 }
 
 func (h *history) weigh(*command.Op) api.Call {

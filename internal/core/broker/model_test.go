@@ -115,6 +115,8 @@ func (m *model) apply(now int64, op command.Op, first uint16) (Result, []Placed)
 		return r, nil
 	case *command.SetClock:
 		return r, nil // affects only displayed times
+	case *command.SetWallOffset:
+		return r, nil // affects only the time at which the set restarts
 	case *api.Publish:
 		return m.publish(op.Shard, c, first, r)
 	case *api.Spread:

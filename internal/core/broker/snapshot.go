@@ -30,7 +30,7 @@ import (
 //	       adopts, package queue's lists of copied and of kept messages
 //
 // Feature level 1 writes version 5, which has no level, downtimes, display clock, tombstone periods, jobs, meters or ownership
-// records. All other levels write version 6.
+// records. All other levels write version 6. From api.FeatureWallOffset on, the wall offset follows the display clock.
 //
 // The file that holds a snapshot has its own checksum. Replicas that applied the same batches write the same bytes, so the digest of
 // the state is the SHA-256 of the snapshot.
@@ -79,6 +79,7 @@ type head struct {
 	sum        uint64
 	downtimes  Downtimes
 	display    DisplayClock
+	wallOffset int64
 	dropped    *dropped
 	meters     *meters
 	ownerships *ownerships
@@ -86,7 +87,7 @@ type head struct {
 }
 
 func (b *Broker) head() head {
-	return head{b.level, b.set, b.index, b.time, b.sum, b.downtimes, b.display, &b.dropped, &b.meters, &b.ownerships, b.order.Len()}
+	return head{b.level, b.set, b.index, b.time, b.sum, b.downtimes, b.display, b.wallOffset, &b.dropped, &b.meters, &b.ownerships, b.order.Len()}
 }
 
 func (h *head) append(buf []byte) []byte {
@@ -96,6 +97,9 @@ func (h *head) append(buf []byte) []byte {
 	} else {
 		buf = binary.AppendUvarint(buf, snapshotVersion)
 		buf = h.display.append(h.downtimes.append(binary.AppendUvarint(buf, uint64(h.level))))
+	}
+	if h.level >= api.FeatureWallOffset {
+		buf = codec.Append(buf, codec.Varint[int64], &h.wallOffset)
 	}
 	buf = binary.AppendUvarint(buf, uint64(h.set))
 	buf = binary.AppendUvarint(buf, h.index)
@@ -166,7 +170,7 @@ func Decode(set api.SetID, snapshot []byte, o Options) (*Broker, error) {
 		return nil, err
 	}
 	b.level, b.index, b.time, b.sum, b.downtimes, b.display, b.dropped = h.level, h.index, h.time, h.sum, h.downtimes, h.display, *h.dropped
-	b.meters, b.ownerships = *h.meters, *h.ownerships
+	b.wallOffset, b.meters, b.ownerships = h.wallOffset, *h.meters, *h.ownerships
 	for _, one := range all {
 		b.insert(one.id, one.shard)
 	}
@@ -226,6 +230,9 @@ func readHead(r *codec.Reader, set api.SetID) (head, error) {
 		h.level, h.downtimes, h.display = api.Level(level), readDowntimes(r), readDisplayClock(r)
 	default:
 		return h, fmt.Errorf("%w: version %d is not known", errSnapshot, v)
+	}
+	if h.level >= api.FeatureWallOffset {
+		h.wallOffset = codec.Read(r, codec.Varint[int64])
 	}
 	if from := api.SetID(r.Uvarint()); from != set {
 		return h, fmt.Errorf("%w: the snapshot belongs to set %d, not %d", errSnapshot, from, set)

@@ -31,6 +31,13 @@ func TestBytesOfJoinedCalls(t *testing.T) {
 	}
 }
 
+func TestBytesOfWallOffset(t *testing.T) {
+	b, op := NewBuilder(), wallOffsetOp()
+	b.Reset(Header{Level: api.FeatureWallOffset, Proposer: 31, Number: 32})
+	b.Add(op)
+	golden.Bytes(t, fmt.Sprintf("batch with an operation of kind %d", op.Number()), version+api.FeatureWallOffset, b.Finish(33))
+}
+
 func TestBytesOfSQSCalls(t *testing.T) {
 	for _, op := range sqsOps() {
 		b := NewBuilder()

@@ -93,6 +93,8 @@ func sqsOps() []Op {
 	}
 }
 
+func wallOffsetOp() Op { return Op{Call: &SetWallOffset{Offset: -4001}} }
+
 // The sizes of the properties in everyOp: flags, id and source for its Transfer; flags, two tags and the routing key for its
 // Publish.
 const (
@@ -122,7 +124,7 @@ func TestSubscriberRoundTripsItsOptionalFields(t *testing.T) {
 }
 
 func TestBatchRoundTripsEveryOperation(t *testing.T) {
-	ops := slices.Concat(everyOp(), joinedOps(), sqsOps())
+	ops := slices.Concat(everyOp(), joinedOps(), sqsOps(), []Op{wallOffsetOp()})
 	if len(ops) != len(kinds)-1 {
 		t.Fatalf("%d operations for %d kinds", len(ops), len(kinds)-1)
 	}

@@ -37,6 +37,8 @@ func (op *Op) fields(f *codec.Form) {
 		codec.Uints(f, &c.IDs)
 	case *SetClock:
 		codec.Int(f, &c.Ahead)
+	case *SetWallOffset:
+		codec.Varint(f, &c.Offset)
 	case *Fold:
 		c.fields(f)
 	case *StartJob:

@@ -63,6 +63,8 @@ var kinds = [...]kind{
 	deleteWithReceipts: {"delete", api.KindDelete.New},
 	changeWithReceipts: {"relock", api.KindChangeVisibility.New},
 	publishWithOptions: {"publish", api.KindPublish.New},
+
+	48: {"set wall offset", func() api.Call { return new(SetWallOffset) }},
 }
 
 // Kinds that are variants of a kind with a lower number.
@@ -180,6 +182,7 @@ const (
 	kindInstall
 	kindTakeOver
 	kindMirrorHeader
+	kindSetWallOffset
 )
 
 // Kind implements api.Call.
@@ -187,6 +190,7 @@ func (*Rewind) Kind() api.Kind        { return kindRewind }
 func (*Expire) Kind() api.Kind        { return kindExpire }
 func (*RecordQueries) Kind() api.Kind { return kindRecordQueries }
 func (*SetClock) Kind() api.Kind      { return kindSetClock }
+func (*SetWallOffset) Kind() api.Kind { return kindSetWallOffset }
 func (*Fold) Kind() api.Kind          { return kindFold }
 func (*StartJob) Kind() api.Kind      { return kindStartJob }
 func (*SetJobState) Kind() api.Kind   { return kindSetJobState }

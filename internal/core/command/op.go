@@ -39,6 +39,9 @@ type RecordQueries struct{ IDs []api.MsgID }
 // SetClock records how far the machines' clocks are ahead of cluster time, in milliseconds.
 type SetClock struct{ Ahead int64 }
 
+// SetWallOffset records the leader's wall clock minus cluster time, in milliseconds. It exists from api.FeatureWallOffset on.
+type SetWallOffset struct{ Offset int64 }
+
 // Fold merges many delayed lanes whose messages are all deleted into one lane. It exists from api.FeatureLaneFolding on.
 type Fold struct {
 	Folded []Folded // ascending

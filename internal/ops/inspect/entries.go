@@ -36,17 +36,18 @@ type Entry struct {
 
 // Operation is one operation of a data set's entry.
 type Operation struct {
-	Kind     string      `json:"kind"`
-	Shard    api.ShardID `json:"shard"`
-	Queue    string      `json:"queue"` // the queue's name, or its id if the name is unknown
-	Count    int         `json:"count"` // messages, handles or positions
-	Delay    int64       `json:"delayMilliseconds,omitempty"`
-	Level    api.Level   `json:"level,omitempty"`             // the feature level from this operation on
-	Ahead    int64       `json:"aheadMilliseconds,omitempty"` // offset of displayed times from cluster time, from this operation on
-	Step     string      `json:"step,omitempty"`              // of a relocation
-	Epoch    uint64      `json:"epoch,omitempty"`             // of that relocation
-	Followed bool        `json:"followed,omitempty"`          // the shard's owner has sent the operation to this copy of the shard
-	Bodies   []Body      `json:"bodies,omitempty"`
+	Kind       string      `json:"kind"`
+	Shard      api.ShardID `json:"shard"`
+	Queue      string      `json:"queue"` // the queue's name, or its id if the name is unknown
+	Count      int         `json:"count"` // messages, handles or positions
+	Delay      int64       `json:"delayMilliseconds,omitempty"`
+	Level      api.Level   `json:"level,omitempty"`                  // the feature level from this operation on
+	WallOffset *int64      `json:"wallOffsetMilliseconds,omitempty"` // the leader's wall clock minus cluster time
+	Ahead      int64       `json:"aheadMilliseconds,omitempty"`      // offset of displayed times from cluster time, from this operation on
+	Step       string      `json:"step,omitempty"`                   // of a relocation
+	Epoch      uint64      `json:"epoch,omitempty"`                  // of that relocation
+	Followed   bool        `json:"followed,omitempty"`               // the shard's owner has sent the operation to this copy of the shard
+	Bodies     []Body      `json:"bodies,omitempty"`
 }
 
 // Body is one message of an entry.
@@ -288,6 +289,8 @@ func (e *entries) readOps(out *Entry, data []byte) error {
 			o.Queue, o.Level = "", c.Level
 		case *command.SetClock:
 			o.Queue, o.Ahead = "", c.Ahead
+		case *command.SetWallOffset:
+			o.Queue, o.WallOffset = "", new(c.Offset)
 		case *api.Handover:
 			o.Step, o.Epoch = c.Step.String(), c.Epoch
 		case *command.FeedHeader:
@@ -348,6 +351,8 @@ func (o *Operation) text() string {
 	switch {
 	case o.Level > 0:
 		return fmt.Sprintf("feature level raised to %d", o.Level)
+	case o.WallOffset != nil:
+		return fmt.Sprintf("the wall clock is %v ahead of cluster time", time.Duration(*o.WallOffset)*time.Millisecond)
 	case o.Ahead != 0:
 		return fmt.Sprintf("clock offset set to %v", time.Duration(o.Ahead)*time.Millisecond)
 	case o.Step != "":

@@ -23,8 +23,9 @@ const maxSlew = 500
 // estimate can be late but never early.
 //
 // A replica is warm once it has received the time from a leader, or has been leader, in this process. It becomes cold again when it
-// gets entries from a leader whose time it never received. A cold replica that becomes leader uses the first available of: a warm
-// peer's time, its own earlier estimate, and the wall clocks of a quorum.
+// gets entries from a leader whose time it never received. A cold replica that becomes leader uses the time of a warm peer that has
+// all its entries. Otherwise it uses the wall clocks of a quorum minus wallOffset, or an earlier time that it or a peer remembers.
+// Either way it never starts ahead of the leader that wrote the last entry, unless the wall clocks have jumped since or disagree.
 type clusterTime struct {
 	warm  bool
 	base  time.Duration // cluster time since the Unix epoch, at mono
@@ -32,6 +33,8 @@ type clusterTime struct {
 	slew  int64  // parts per million
 	term  uint64 // term of the leader that base came from, which may be this replica
 	peers map[api.NodeID]peerClock
+
+	wallOffset int64 // the wall clocks minus cluster time at the last entry, in ms; see WallOffsetKeeper
 
 	ahead    int64         // offset of the wall clocks from cluster time, in ms; steering subtracts it
 	offSince time.Duration // since when the wall clocks have been off by jumpThreshold; 0 if they are not
@@ -49,6 +52,8 @@ type peerClock struct {
 	mono time.Duration // local monotonic time at arrival
 	wall int64
 	time int64 // 0 if the sender was cold
+
+	caughtUp bool // the peer has the new leader's whole log, so its time is not that of an older leader
 }
 
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
@@ -92,6 +97,13 @@ func (c *clusterTime) recordPeer(id api.NodeID, m *Message, now Now) {
 	c.peers[id] = p
 }
 
+func (c *clusterTime) markCaughtUp(id api.NodeID, caughtUp bool) {
+	if p, ok := c.peers[id]; ok {
+		p.caughtUp = caughtUp
+		c.peers[id] = p
+	}
+}
+
 // start sets the time at which the leader of a new term starts. floor is the time of the newest applied batch. start returns false
 // while a cold leader has not yet received messages from a quorum of the voters.
 func (c *clusterTime) start(now Now, term uint64, self api.NodeID, voters []uint64, floor int64) bool {
@@ -105,7 +117,7 @@ func (c *clusterTime) start(now Now, term uint64, self api.NodeID, voters []uint
 
 func (c *clusterTime) warmUp(now Now, self api.NodeID, voters []uint64) bool {
 	walls := []int64{now.Wall}
-	var best int64
+	var current, outdated int64 // the best times from the last leader, and from what may be an older leader
 	for _, v := range voters {
 		p, ok := c.peers[api.NodeID(v)]
 		if api.NodeID(v) == self || !ok {
@@ -113,37 +125,52 @@ func (c *clusterTime) warmUp(now Now, self api.NodeID, voters []uint64) bool {
 		}
 		elapsed := (now.Mono - p.mono).Milliseconds()
 		walls = append(walls, p.wall+elapsed)
-		if p.time != 0 {
-			best = max(best, p.time+elapsed)
+		switch {
+		case p.time == 0:
+		case p.caughtUp:
+			current = max(current, p.time+elapsed)
+		default:
+			outdated = max(outdated, p.time+elapsed)
 		}
 	}
 	if len(walls) <= len(voters)/2 {
 		return false
 	}
+	if outdated == 0 && c.base != 0 { // this replica was invalidated
+		outdated = c.exact(now).Milliseconds()
+	}
+	best := lowerMedian(walls) - c.wallOffset
 	switch {
-	case best != 0:
-	case c.base != 0: // invalidated, but early by at most the message delays, whereas wall clocks may be hours off
-		best = c.exact(now).Milliseconds()
-	default:
-		slices.Sort(walls)
-		best = walls[(len(walls)-1)/2] - c.ahead
+	case current != 0:
+		best = current
+	case outdated != 0: // it is early by the delay of a message, whereas wall clocks may be hours ahead
+		best = min(best, outdated)
 	}
 	c.warm, c.base, c.mono = true, millis(best), now.Mono
 	return true
 }
 
-// steer chooses the slew until the next call, towards the median of the recently reported wall clocks. If the wall clocks have
-// jumped, it returns the size of the jump in milliseconds.
-func (c *clusterTime) steer(now Now) (jumped int64) {
+func lowerMedian(values []int64) int64 {
+	slices.Sort(values)
+	return values[(len(values)-1)/2]
+}
+
+// medianWall returns the median of the local wall clock and those that peers have reported recently.
+func (c *clusterTime) medianWall(now Now) int64 {
 	walls := append(make([]int64, 0, 8), now.Wall)
 	for _, p := range c.peers {
 		if age := now.Mono - p.mono; age < 10*time.Second {
 			walls = append(walls, p.wall+age.Milliseconds())
 		}
 	}
-	slices.Sort(walls)
+	return lowerMedian(walls)
+}
+
+// steer chooses the slew until the next call, towards the median of the recently reported wall clocks. If the wall clocks have
+// jumped, it returns the size of the jump in milliseconds.
+func (c *clusterTime) steer(now Now) (jumped int64) {
 	at := c.exact(now)
-	offset := millis(walls[(len(walls)-1)/2]-c.ahead) - at
+	offset := millis(c.medianWall(now)-c.ahead) - at
 	switch {
 	case offset > time.Millisecond:
 		c.slew = maxSlew

@@ -63,6 +63,35 @@ func TestColdLeaderPrefersWarmReplicaToWallClocks(t *testing.T) {
 	require.Equal(t, epoch+42, c.at(now))
 }
 
+// The last leader's time was 4 s behind the wall clocks, and its locks are measured by that time.
+func TestColdLeaderDoesNotJumpOverTheLag(t *testing.T) {
+	const lag = 4000
+	now := nowAt(time.Second, epoch)
+	for _, row := range []struct {
+		name     string
+		peer     Message
+		caughtUp bool
+		memory   int64
+		want     int64
+	}{
+		{name: "all replicas have restarted", want: epoch - lag},
+		{name: "a peer remembers an older leader", peer: Message{Time: epoch, Warm: true}, want: epoch - lag},
+		{name: "the leader remembers an older leader", memory: epoch, want: epoch - lag},
+		{name: "a peer remembers the last leader", peer: Message{Time: epoch - 30, Warm: true}, caughtUp: true, want: epoch - 30},
+	} {
+		c := clusterTime{wallOffset: lag}
+		if row.memory != 0 {
+			c.adoptLeaderTime(row.memory, 1, now)
+			c.invalidate(2)
+		}
+		row.peer.Wall = epoch
+		c.recordPeer(2, &row.peer, now)
+		c.markCaughtUp(2, row.caughtUp)
+		require.True(t, c.start(now, 3, 1, []uint64{1, 2, 3}, 0), row.name)
+		require.Equal(t, row.want, c.at(now), row.name)
+	}
+}
+
 func TestTimeNeverGoesBelowTheNewestBatch(t *testing.T) {
 	var c clusterTime
 	now := nowAt(time.Second, epoch)
@@ -90,7 +119,7 @@ func TestSlewIsBounded(t *testing.T) {
 // A leader that started late is behind its predecessor's time. Locks are measured by the newest leader's time, so that time wins.
 func TestTimeIsThatOfTheNewestLeader(t *testing.T) {
 	var c clusterTime
-	now := nowAt(time.Minute, 0)
+	now := nowAt(time.Minute, epoch+3600_000)
 	c.adoptLeaderTime(epoch+100, 4, now)
 	c.adoptLeaderTime(epoch, 5, now)
 	require.Equal(t, epoch, c.at(now))
@@ -177,7 +206,7 @@ func TestClocksThatJump(t *testing.T) {
 		require.InDelta(t, epoch+mono.Milliseconds(), c.at(nowAt(mono, 0)), 60, "500 ppm at most")
 	}
 	// The process starts again, a day later.
-	cold := clusterTime{ahead: c.ahead}
+	cold := clusterTime{wallOffset: c.ahead}
 	require.True(t, cold.start(nowAt(0, epoch+(mono+24*time.Hour).Milliseconds()+c.ahead), 4, 1, []uint64{1}, 0))
 	require.Equal(t, epoch+(mono+24*time.Hour).Milliseconds(), cold.at(nowAt(0, 0)))
 }

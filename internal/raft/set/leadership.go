@@ -210,14 +210,38 @@ func (r *Replica) maybeLead(now Now) bool {
 	if r.leading || r.leader != r.id || r.appTerm != r.term {
 		return r.leading
 	}
-	r.clock.ahead = r.ahead()
-	if !r.clock.start(now, r.term, r.id, r.conf.GetVoters(), r.machine.Time()) {
+	if !r.startClock(now) {
 		return false
 	}
 	r.leading = true
 	r.log.Info("leading", "term", r.term, "applied", r.applied)
 	r.machine.Lead(r.term)
 	return true
+}
+
+// startClock sets the cluster time of a new leader. It returns false if the time is not known yet.
+func (r *Replica) startClock(now Now) bool {
+	r.clock.ahead = r.ahead()
+	r.clock.wallOffset = r.clock.ahead
+	if m, ok := r.machine.(WallOffsetKeeper); ok {
+		r.clock.wallOffset = m.WallOffset()
+	}
+	if !r.clock.warm {
+		for id, p := range r.rn.Status().Progress {
+			r.clock.markCaughtUp(api.NodeID(id), p.Match >= r.applied)
+		}
+	}
+	return r.clock.start(now, r.term, r.id, r.conf.GetVoters(), r.machine.Time())
+}
+
+// nextEntry returns the machine's next entry, or nil.
+func (r *Replica) nextEntry(now Now) []byte {
+	at := r.clock.at(now)
+	if m, ok := r.machine.(WallOffsetKeeper); ok && !r.cfg.ClockJumps {
+		// The median is too low if the peers' messages were delayed, and the local clock if it is slow. Too high is safe.
+		m.ObserveWallOffset(max(now.Wall, r.clock.medianWall(now)) - at)
+	}
+	return r.machine.NextEntry(at, maxEntryBytes)
 }
 
 // ahead returns how far the wall clocks are ahead of cluster time, according to the replicated state.
@@ -257,7 +281,7 @@ func (r *Replica) propose(now Now) {
 			if waiting == 0 || busy && waiting < maxEntryBytes {
 				return
 			}
-			r.refused = r.machine.NextEntry(r.clock.at(now), maxEntryBytes)
+			r.refused = r.nextEntry(now)
 			if r.refused == nil {
 				return
 			}

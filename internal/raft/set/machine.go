@@ -75,6 +75,15 @@ type ClockOffsetKeeper interface {
 	SetAhead(ms int64)
 }
 
+// WallOffsetKeeper is a Machine whose timers must not end early when all replicas restart. Cluster time falls behind the wall clocks,
+// for example at a change of leader, so the machine replicates the difference with its entries.
+type WallOffsetKeeper interface {
+	// WallOffset returns the wall clock minus cluster time, in milliseconds, as of the last applied entry.
+	WallOffset() int64
+	// ObserveWallOffset gives the leader the current offset. It is called before every NextEntry.
+	ObserveWallOffset(ms int64)
+}
+
 // References is implemented by a Machine that keeps references to messages on disk. It lets replicas repair each other's references.
 type References interface {
 	// Runs reads at most limit runs of the positions [lo, hi). If some are unreadable, it returns the readable ones and a
