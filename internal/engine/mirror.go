@@ -43,6 +43,8 @@ func (m *Machine) mirror(c *Call, call *api.MirrorControl) {
 		c.refuse(api.ErrParameters)
 	case call.Step == api.MirrorHandOver && m.mirrors.RefusesHandover(c.req.Shard, call.SwitchID):
 		c.refuse(api.ErrSiteBehind)
+	case call.Step == api.MirrorDegrade && m.mirrors.RefusesDegrade(c.req.Shard):
+		c.refuse(api.ErrSiteDown)
 	case call.Step.Logged():
 		m.enqueue(c)
 	case call.Step == api.MirrorAckFailover:

@@ -24,7 +24,7 @@ func (g *mirrorGuard) reject(c *Call) bool {
 	case *api.MirrorControl, *api.Replicate, *api.Handover, *api.Export, *api.Follow, *api.ReadForReport, *api.ReadTrace:
 		return false
 	case *api.Spread:
-		return g.rejectFencedSpread(c, call)
+		return g.rejectSpread(c, call)
 	case *api.OpenShard:
 		if call.Subscriber != nil {
 			id = call.Subscriber.Topic
@@ -55,15 +55,22 @@ func startsNewWork(kind api.Kind) bool {
 	return false
 }
 
-// rejectFencedSpread refuses all shares of a Spread if any share is for a fenced unit, and reports whether it did.
-func (g *mirrorGuard) rejectFencedSpread(c *Call, call *api.Spread) bool {
-	if !slices.ContainsFunc(call.Shares, func(share api.Share) bool {
-		return g.b.Serves(share.Shard) && g.mirrors.ShardFenced(share.Shard)
-	}) {
+// rejectSpread refuses all shares of a Spread if any share is for a fenced unit, or if all are for stalled units. It reports whether it
+// did.
+func (g *mirrorGuard) rejectSpread(c *Call, call *api.Spread) bool {
+	fenced := func(share api.Share) bool { return g.b.Serves(share.Shard) && g.mirrors.ShardFenced(share.Shard) }
+	accepts := func(share api.Share) bool { return !g.mirrors.Stalled(share.Shard) }
+	n := len(call.Shares)
+	var refusal *api.Error
+	switch {
+	case slices.ContainsFunc(call.Shares, fenced):
+		refusal = api.ErrOtherSite
+	case n > 0 && !slices.ContainsFunc(call.Shares, accepts):
+		refusal = api.ErrSiteDown
+	default:
 		return false
 	}
-	n := len(call.Shares)
-	c.finish(&Result{Reply: api.Reply{Errors: slices.Repeat([]*api.Error{api.ErrOtherSite}, n), Numbers: make([]uint64, n)}}, nil)
+	c.finish(&Result{Reply: api.Reply{Errors: slices.Repeat([]*api.Error{refusal}, n), Numbers: make([]uint64, n)}}, nil)
 	return true
 }
 
@@ -96,23 +103,6 @@ func needsNoAck(call api.Call, r *Result) bool {
 	return r.Reply.Err != nil // a refused operation has changed nothing
 }
 
-// requiredChanges lists the changes on which a result depends.
-func (g *mirrorGuard) requiredChanges(req api.Request, r *Result) (list []mirroring.RequiredChange) {
-	switch call := req.Call.(type) {
-	case *api.Spread:
-		for i := range call.Shares {
-			if r.Reply.Errors[i] == nil {
-				list = g.mirrors.AppendRequired(list, call.Shares[i].Shard, call.Shares[i].From)
-			}
-		}
-	case *api.Transfer:
-		list = g.mirrors.AppendRequired(list, req.Shard, call.From)
-	default:
-		list = g.mirrors.AppendRequired(list, req.Shard, 0)
-	}
-	return list
-}
-
 // guardedReply takes the place of a call's resultHandler, and passes the result on when the mirrors allow it.
 type guardedReply struct {
 	guard  *mirrorGuard
@@ -128,7 +118,37 @@ func (h *guardedReply) onResult(r *Result, err error) {
 		return
 	}
 	h.result = r
-	h.guard.mirrors.Confirm(h, h.guard.requiredChanges(h.req, r))
+	mirrors := h.guard.mirrors
+	switch call := h.req.Call.(type) {
+	case *api.Spread:
+		h.confirmShares(call.Shares)
+	case *api.Transfer:
+		mirrors.Confirm(h, mirrors.Required(h.req.Shard, call.From))
+	default:
+		mirrors.Confirm(h, mirrors.Required(h.req.Shard, 0))
+	}
+}
+
+// confirmShares answers a Spread. A share whose mirror is late gets api.ErrSiteDown although it is stored. That is safe, because its
+// source repeats it with the same transfer numbers.
+func (h *guardedReply) confirmShares(shares []api.Share) {
+	reply := &h.result.Reply
+	var stored []int
+	var required [][]mirroring.RequiredChange
+	for i := range shares {
+		if reply.Errors[i] == nil {
+			stored = append(stored, i)
+			required = append(required, h.guard.mirrors.Required(shares[i].Shard, shares[i].From))
+		}
+	}
+	h.guard.mirrors.ConfirmShares(required, func(confirmed []bool) {
+		for k, i := range stored {
+			if !confirmed[k] {
+				reply.Errors[i], reply.Numbers[i] = api.ErrSiteDown, 0
+			}
+		}
+		h.Release()
+	})
 }
 
 // Release implements mirroring.Reply.

@@ -22,6 +22,8 @@ type fakeLink struct {
 	down               bool
 	standalone, fenced bool
 	source             api.SiteMode
+	sourceDegraded     bool
+	from               *rig
 	waiting            []func(lost bool)
 	bytes              int
 	rolledBack         bool
@@ -33,6 +35,13 @@ func (w *fakeLink) Standalone() bool                { return w.standalone }
 func (w *fakeLink) Fenced(api.ShardID) bool         { return w.fenced }
 func (w *fakeLink) ModeOf(api.ShardID) api.SiteMode { return w.source }
 func (w *fakeLink) ReportRollback(api.ShardID)      { w.rolledBack = true }
+
+func (w *fakeLink) ControlSource(_ api.ShardID, step api.MirrorStep, done func(*api.MirrorStatus)) {
+	w.from.background = append(w.from.background, func() {
+		w.sourceDegraded = w.sourceDegraded || step == api.MirrorDegrade
+		done(&api.MirrorStatus{Role: api.MirrorActive, Mode: w.source, Degraded: w.sourceDegraded})
+	})
+}
 
 func (w *fakeLink) Send(_ api.LinkMode, changeBatches []byte, done func([]byte, error)) {
 	w.seedSent = w.seedSent || endsSeed(changeBatches)
@@ -91,6 +100,7 @@ type sites struct {
 func twoSites(t *testing.T, mode api.SiteMode, change func(*api.ShardAttributes)) *sites {
 	p := &sites{t, newRig(t), newRigOf(t, 1024, start+(100*time.Hour).Milliseconds())}
 	p.a.wire.to, p.b.wire.to = p.b, p.a
+	p.a.wire.from, p.b.wire.from = p.a, p.b
 	for _, r := range []*rig{p.a, p.b} {
 		r.do(api.Request{Call: &api.RaiseLevel{Level: api.NewestLevel}})
 	}

@@ -22,6 +22,8 @@ type unitHistory struct {
 
 	served map[*site]time.Duration // when a leader at that site last found the unit active and not fenced
 
+	degradedAt time.Duration // when the unit was last seen active and degraded, or not mirrored
+
 	revived  bool // a site has promoted it from a branch that the other site had already ended
 	reseeded bool // a demoted site has dropped its whole state of the unit
 }
@@ -70,6 +72,9 @@ func (p *sitePair) observeUnits(r *replica) {
 		}
 		if was.Role == api.MirrorNone && now.Role == api.MirrorActive { // a unit is never fenced before it is mirrored
 			l.served[s] = p.w.now
+		}
+		if was.Role == api.MirrorNone || was.Role == api.MirrorActive && was.Degraded {
+			l.degradedAt = p.w.now
 		}
 		*l.sides[s] = now
 		if now.Role != was.Role || now.Position.FailoverEpoch != was.Position.FailoverEpoch {

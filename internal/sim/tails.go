@@ -69,8 +69,8 @@ func (st *replyStamp) recordTransferred(r *api.Reply) {
 	}
 }
 
-// stampArrival stamps the arrival of messages from another placement unit, which will then forget them. If that source has the
-// policy wait, the messages must be at both sites.
+// stampArrival stamps the arrival of messages from another placement unit, which will then forget them. If that source has been
+// in sync since they arrived, the messages must be at both sites.
 func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.MsgID) {
 	st := p.stampReply(a, shard, true)
 	if st == nil || st.site.restored != nil {
@@ -79,7 +79,9 @@ func (p *sitePair) stampArrival(a *attempt, shard, from api.ShardID, ids []api.M
 	st.transferred = ids
 	if source := p.unitOf(from); source != nil && source.active() != nil && !p.standalone(st.site) {
 		side := source.sides[source.active()]
-		st.synchronous = st.synchronous || side.Mode == api.SiteWait && !side.Degraded && !source.q.leftWaitPolicy && a.node.modeOf(from) == api.SiteWait
+		waits := side.Mode == api.SiteWait && !source.q.leftWaitPolicy
+		neverDegraded := side.Mode == api.SiteDegrade && source.degradedAt < st.at && source.active() == st.site
+		st.synchronous = st.synchronous || (waits || neverDegraded) && !side.Degraded && a.node.modeOf(from) == side.Mode
 	}
 	if st.position.Number > 0 { // otherwise the unit has no mirror yet
 		p.checkAtBothSites(st)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/route/layout"
 	"github.com/opencmq/cmq/internal/site/failover"
 	"github.com/opencmq/cmq/internal/site/inbound"
 )
@@ -271,6 +272,27 @@ func (o engineLink) Fenced(unit api.ShardID) bool {
 // ModeOf implements engine.Link.
 func (o engineLink) ModeOf(shard api.ShardID) api.SiteMode { return o.p.node.modeOf(shard) }
 
+// ControlSource implements engine.Link.
+func (o engineLink) ControlSource(shard api.ShardID, step api.MirrorStep, done func(*api.MirrorStatus)) {
+	n := o.p.node
+	unit := n.knownTable().UnitOf(shard)
+	at, _ := layout.Find(n.knownTable(), unit.Shard)
+	req := api.Request{Shard: unit.Shard, Call: &api.MirrorControl{Step: step, Topic: unit.Topic}}
+	if step == api.MirrorDegrade {
+		n.w.stats.hit("sources told to degrade")
+	}
+	n.after(time.Microsecond, func() {
+		n.router().call(at.Set, req, wanTimeout, func(a answer) {
+			n.exec(func() {
+				if !o.p.removed {
+					done(api.MirrorStatusIn(a.result()))
+					o.p.drive()
+				}
+			})
+		})
+	})
+}
+
 // ReportRollback implements engine.Link.
 func (o engineLink) ReportRollback(unit api.ShardID) {
 	n := o.p.node
@@ -280,12 +302,5 @@ func (o engineLink) ReportRollback(unit api.ShardID) {
 }
 
 func (n *node) modeOf(shard api.ShardID) api.SiteMode {
-	table := n.knownTable()
-	if s := table.SubscriptionByShard(shard); s != nil {
-		return table.TopicByID(s.Topic).Site.Mode
-	}
-	if q := table.QueueByID(shard.Queue()); q != nil {
-		return q.Attributes.Site.Mode
-	}
-	return api.SiteAsync
+	return n.knownTable().UnitOf(shard).Policy.Mode
 }

@@ -193,6 +193,43 @@ type Unit struct {
 	Policy          api.SitePolicy
 }
 
+// UnitOf returns the placement unit to which a shard belongs, with its Shard, Topic and Policy only. The result is zero if the table
+// does not know the shard.
+func (t *Table) UnitOf(shard api.ShardID) Unit {
+	if q := t.QueueByID(shard.Queue()); q != nil {
+		return Unit{Shard: shard, Policy: q.Attributes.Site}
+	}
+	id := api.TopicID(shard.Queue())
+	if sub := t.SubscriptionByShard(shard); sub != nil {
+		id = sub.Topic
+	}
+	if topic := t.TopicByID(id); topic != nil {
+		return Unit{Shard: id.Shard(), Topic: true, Policy: topic.Site}
+	}
+	return Unit{}
+}
+
+// Destinations returns the shards to which a placement unit passes messages by itself: those of its dead-letter queues and, for a
+// topic, of its subscribed queues.
+func (t *Table) Destinations(unit api.ShardID) (shards []api.ShardID) {
+	add := func(q *api.Queue) {
+		for i := 0; q != nil && i < len(q.Shards); i++ {
+			shards = append(shards, q.Shards[i].ID)
+		}
+	}
+	if q := t.QueueByID(unit.Queue()); q != nil {
+		add(t.QueueByID(q.Attributes.DeadLetter.Queue))
+		return shards
+	}
+	for _, sub := range t.Subscriptions(api.TopicID(unit.Queue())) {
+		add(t.QueueByID(sub.Push.DeadLetter))
+		if sub.Protocol == api.ProtocolQueue {
+			add(t.Queue(sub.Owner, sub.Endpoint))
+		}
+	}
+	return shards
+}
+
 // Units returns all placement units except the ledgers, ordered by shard id.
 func (t *Table) Units() []Unit {
 	list := make([]Unit, 0, sortedmap.Len(t.queues)+sortedmap.Len(t.topics))

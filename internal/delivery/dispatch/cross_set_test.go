@@ -44,6 +44,7 @@ type box struct {
 	next  uint64
 	came  []api.MsgID
 	room  int  // capacity of the queue; 0: unlimited
+	held  bool // the queue waits for a mirror that does not answer
 	none  bool // the queue has not been created on its set yet
 }
 
@@ -84,7 +85,7 @@ func (n *fakeCluster) do(ctx context.Context, _ api.SetID, req api.Request) (*ap
 	wait := n.slow[req.Shard]
 	n.mu.Unlock()
 	if req.Call.Kind() != api.KindDeadList {
-		wait = commits
+		wait = commits + n.holdTime(req.Call)
 	}
 	select {
 	case <-time.After(wait):
@@ -115,6 +116,20 @@ func (n *fakeCluster) do(ctx context.Context, _ api.SetID, req api.Request) (*ap
 	return nil, fmt.Errorf("kind %d", req.Call.Kind())
 }
 
+// holdTime returns how long the engine holds the reply to a call: long if all its queues wait for their mirrors, briefly if some do.
+func (n *fakeCluster) holdTime(call api.Call) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	spread, ok := call.(*api.Spread)
+	switch {
+	case !ok || !slices.ContainsFunc(spread.Shares, func(s api.Share) bool { return n.outboxes[s.From].held }):
+		return 0
+	case slices.ContainsFunc(spread.Shares, func(s api.Share) bool { return !n.outboxes[s.From].held }):
+		return 500 * time.Millisecond
+	}
+	return 6 * time.Second
+}
+
 func (n *fakeCluster) spread(call *api.Spread) *api.Reply {
 	n.spreads++
 	n.bodies = append(n.bodies, call.IDs...)
@@ -137,6 +152,9 @@ func (n *fakeCluster) spread(call *api.Spread) *api.Reply {
 		}
 		if b.next == before && s.Number+uint64(len(s.Indexes)) > b.next && err == nil {
 			err = api.ErrHeapFull
+		}
+		if b.held {
+			err = api.ErrSiteDown
 		}
 		r.Errors, r.Numbers = append(r.Errors, received(err)), append(r.Numbers, b.next)
 	}
@@ -268,6 +286,32 @@ func TestALateOutboxDelaysTheOthersOnce(t *testing.T) {
 			n.arrived(t, late)
 		}
 		<-time.After(20 * time.Second)
+		n.arrived(t)
+	})
+}
+
+// More queues wait than the Mover has slots. The first message matches only those, so their request is held for the longest time.
+func TestQueueThatWaitsForItsMirrorDelaysNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const waiting = maxRequests + 8
+		n := newFakeCluster(waiting+1, func(outbox int, i uint64) bool { return outbox < waiting || i > 1 })
+		defer n.mover.Close()
+		var held []api.ShardID
+		for i := range waiting {
+			held = append(held, shardOf(i))
+			n.outboxes[shardOf(i)].held = true
+		}
+		for range 50 {
+			n.publish(1)
+			<-time.After(heldAfter + 2*linger)
+			n.arrived(t, held...)
+		}
+		n.mu.Lock()
+		for _, shard := range held {
+			n.outboxes[shard].held = false
+		}
+		n.mu.Unlock()
+		<-time.After(10 * time.Second)
 		n.arrived(t)
 	})
 }

@@ -20,9 +20,12 @@ import (
 )
 
 const (
-	// maxRequests limits the Mover's concurrent requests, not counting those of batchers.
+	// maxRequests limits the Mover's concurrent requests, not counting those of batchers and copies that take longer than heldAfter.
 	maxRequests = 32
 	callTimeout = 10 * time.Second
+	// heldAfter is the time after which a request no longer keeps other requests waiting. Its queue may be holding the reply for a
+	// mirror at the other site, which can take seconds.
+	heldAfter = 250 * time.Millisecond
 )
 
 // Do executes a request at the leader of a set, on whichever node that is.
@@ -162,9 +165,13 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 	}
 	select {
 	case m.slots <- struct{}{}:
-		defer func() { <-m.slots }()
 	case <-m.ctx.Done():
 		return step
+	}
+	release := sync.OnceFunc(func() { <-m.slots })
+	defer release()
+	if kind := step.Request.Call.Kind(); kind == api.KindTransfer || kind == api.KindSpread {
+		defer m.clock.AfterFunc(heldAfter, release).Stop()
 	}
 	return j.source.Answered(m.call(step.Set, step.Request))
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/delivery/transfer"
 )
 
@@ -17,7 +18,8 @@ import (
 //
 // Before it sends, the batcher waits for the topic's outboxes that are being listed, because they most likely have the same
 // messages. It waits for at most linger. It does not wait for a late outbox again until that outbox has made an offer. The batcher
-// does not handle full or deleted queues: it returns the error to the outbox, which retries by itself.
+// does not handle full or deleted queues: it returns the error to the outbox, which retries by itself. An outbox whose queue waits for
+// its mirror retries without the batcher.
 
 // linger is how long a batcher waits for outboxes that are being listed. Forgetting one batch and listing the next takes as long as
 // a commit.
@@ -158,8 +160,27 @@ func (c *batcher) run() {
 			rest[i] = of[o]
 		}
 		c.requeue(rest)
+		c.send(l, of)
+	}
+}
+
+// send sends a batch, and waits for its reply for at most heldAfter. Every outbox has one offer at a time, so overlapping requests
+// cannot reorder its messages.
+func (c *batcher) send(l *transfer.Batch, of map[*transfer.Offer]*offer) {
+	answered := make(chan struct{})
+	c.m.wg.Go(func() {
+		defer close(answered)
 		reply, err := c.m.call(c.to, l.Request())
 		c.answer(l, of, reply, err)
+	})
+	held := c.m.clock.NewTimer(heldAfter)
+	defer held.Stop()
+	if mutant.On(mutant.HeldRequestBlocksTopic) {
+		held.Stop()
+	}
+	select {
+	case <-answered:
+	case <-held.C():
 	}
 }
 

@@ -102,6 +102,7 @@ type Source struct {
 	since   time.Time   // when that message was first found to be too large; zero: there was none
 	givenUp *GivenUp    // the messages that are being given up
 	backoff time.Duration
+	alone   bool  // the queue is waiting for its mirror, so a request that it shared would delay other queues
 	round   round // the requests that bring the listed messages to a queue that is sharded by key
 }
 
@@ -176,6 +177,7 @@ func (s *Source) Answered(reply *api.Reply, err error) Step {
 		if refusal := reply.Errors[0]; refusal != nil {
 			return s.fail(refusal)
 		}
+		s.alone = false
 		return s.forget(reply.Numbers[0])
 	case dividing:
 		return s.continueRound(reply)
@@ -237,7 +239,7 @@ func (s *Source) Found(to Destination, ok bool, now time.Time) Step {
 	case to.byGroup != nil:
 		return s.startRound(s.spreadsByGroup(to.byGroup))
 	// an Offer would be combined with those of other outboxes, which have other bodies under the same ids
-	case converted:
+	case converted, s.alone:
 		return s.spread()
 	// the topic has moved, so the ids are not ascending as Pack requires
 	case slices.ContainsFunc(fit, func(m api.Message) bool { return m.ID.Set() != s.Set }):
@@ -319,6 +321,7 @@ func (s *Source) giveUp(n int, reason error) Step {
 
 // Offered takes the result of an offer. next is the next transfer number that the queue expects.
 func (s *Source) Offered(next uint64, err error) Step {
+	s.alone = errors.Is(err, api.ErrSiteDown)
 	if err != nil {
 		return s.fail(err)
 	}

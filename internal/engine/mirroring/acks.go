@@ -34,6 +34,9 @@ func readAcks(answer []byte, err error, n int) (command.Acks, error) {
 // the streams resend, and the mirrors skip duplicates.
 func (sd *Sender) onResponse(l *modeQueue, sentBatches []sentBatch, answer []byte, err error) {
 	list, err := readAcks(answer, err, len(sentBatches))
+	if err == nil {
+		sd.leadership.lastResponse = sd.cfg.Now()
+	}
 	switch {
 	case l.backoff.until > sd.cfg.Now(): // the request was sent before the failure that started this backoff, so it says nothing about the link now
 	case err == nil:

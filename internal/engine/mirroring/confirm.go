@@ -34,6 +34,9 @@ type RequiredChange struct {
 	unit   api.ShardID
 	number uint64
 	source api.ShardID // the shard that transferred the messages and will forget them after the reply; 0: none
+
+	asking       bool              // a call to the source is in flight; see askSource
+	sourceStatus *api.MirrorStatus // the source's latest answer; nil: none
 }
 
 // Fenced reports whether this site must not answer for a unit, although its own state may show the unit as active. Either the link
@@ -63,13 +66,13 @@ func (sd *Sender) stalled(s *stream) bool {
 	return s != nil && !s.Degraded && s.mustWait() && (!sd.cfg.Link.Up() || s.lagMillis(sd.cfg.Now()) >= degradeAfter) && !sd.cfg.Link.Standalone()
 }
 
-// AppendRequired appends the latest change of a shard's unit to the list, if the unit is mirrored. That covers the caller's own
+// Required returns the latest change of a shard's unit, or nothing if the unit is not mirrored. That covers the caller's own
 // change and every earlier change that the caller could observe. For source, see RequiredChange.
-func (sd *Sender) AppendRequired(list []RequiredChange, shard, source api.ShardID) []RequiredChange {
+func (sd *Sender) Required(shard, source api.ShardID) []RequiredChange {
 	if t, mirrored := sd.cfg.Broker().Mirror(shard); mirrored {
-		return append(list, RequiredChange{t.Unit, t.Position.Number, source})
+		return []RequiredChange{{unit: t.Unit, number: t.Position.Number, source: source}}
 	}
-	return list
+	return nil
 }
 
 // Confirm releases a reply as soon as the mirrors have the required changes, possibly before it returns. It fails the reply after
@@ -82,19 +85,18 @@ func (sd *Sender) Confirm(reply Reply, required []RequiredChange) {
 //
 //  1. If the unit is demoted or fenced, the reply fails, even if the mirror has the change. The other site may already be active.
 //  2. The requirement is met if the mirror has acknowledged the change. It is also met if the unit is degraded or asynchronous,
-//     unless the messages came from a synchronous source.
+//     unless the messages came from a source that is in sync (sourceWaits).
 //  3. Otherwise the reply waits at the unit's stream. If its time is up or there is no stream, as after a loss of leadership, it
 //     fails.
 func (sd *Sender) confirmOrHold(h *heldReply) {
 	for ; len(h.required) > 0; h.required = h.required[1:] {
 		n := &h.required[0]
-		t, _ := sd.cfg.Broker().Mirror(n.unit)
 		s := sd.streamOf(n.unit)
-		switch {
-		case t.Role == broker.Demoted || sd.Fenced(&t): // the reply fails below
-		case s != nil && s.acked >= n.number || t.Degraded && !sd.sourceWaits(n.source), mutant.On(mutant.ConfirmedWithoutMirror):
-			continue // an asynchronous unit always counts as degraded
-		case s != nil && sd.cfg.Now() < h.until:
+		switch met, fenced := sd.judge(n); {
+		case met:
+			continue
+		case !fenced && s != nil && sd.cfg.Now() < h.until:
+			sd.askSource(s, n)
 			s.heldReplies = append(s.heldReplies, h)
 			sd.leadership.unsettled[s.Unit] = s
 			sd.scheduleCheck()
@@ -106,15 +108,16 @@ func (sd *Sender) confirmOrHold(h *heldReply) {
 	h.reply.Release()
 }
 
-// sourceWaits reports whether messages from a source shard must be at both sites before the source may forget them. If the target
-// answered earlier, the source's mirror could forget a message that the target's mirror never got, and a failover would lose it. The
-// source's mode may change while a reply is held, so it is read each time.
-func (sd *Sender) sourceWaits(source api.ShardID) bool {
-	if source == 0 {
-		return false
+// judge applies the rules 1 and 2 of confirmOrHold to a required change.
+func (sd *Sender) judge(n *RequiredChange) (met, fenced bool) {
+	t, _ := sd.cfg.Broker().Mirror(n.unit)
+	if t.Role == broker.Demoted || sd.Fenced(&t) {
+		return false, true
 	}
-	mode := sd.cfg.Link.ModeOf(source)
-	return (mode == api.SiteWait || mode == api.SiteDegrade && sd.cfg.Link.Up()) && !sd.cfg.Link.Standalone() && !mutant.On(mutant.SourceForgetsEarly)
+	s := sd.streamOf(n.unit)
+	acked := s != nil && s.acked >= n.number
+	// An asynchronous unit always counts as degraded.
+	return acked || t.Degraded && !sd.sourceWaits(n) || mutant.On(mutant.ConfirmedWithoutMirror), false
 }
 
 // releaseReplies passes a stream's held replies to confirmOrHold again if the mirror has acknowledged their change, the unit has

@@ -17,6 +17,9 @@ type Link interface {
 	Fenced(unit api.ShardID) bool
 	// ModeOf returns the replication mode of the queue or subscription to which a shard belongs. The shard may be on any set.
 	ModeOf(shard api.ShardID) api.SiteMode
+	// ControlSource runs a step at the placement unit to which a shard belongs, on any set of this site. done is called once, on the
+	// loop and never before ControlSource returns, with the unit's status after the step, or with nil after a failure.
+	ControlSource(shard api.ShardID, step api.MirrorStep, done func(*api.MirrorStatus))
 	// ReportRollback reports that the mirror of a unit has changes that this set has lost. The call is repeated as long as the
 	// mirror's acks show that.
 	ReportRollback(unit api.ShardID)
@@ -27,6 +30,9 @@ type noLink struct{ later func(work, then func()) }
 
 func (l noLink) Send(_ api.LinkMode, _ []byte, done func([]byte, error)) {
 	l.later(func() {}, func() { done(nil, api.ErrSiteDown) })
+}
+func (l noLink) ControlSource(_ api.ShardID, _ api.MirrorStep, done func(*api.MirrorStatus)) {
+	l.later(func() {}, func() { done(nil) })
 }
 func (noLink) Up() bool                        { return false }
 func (noLink) Standalone() bool                { return false }

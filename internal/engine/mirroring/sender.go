@@ -83,12 +83,14 @@ type leadership struct {
 	checkScheduled bool           // the alarm of scheduleCheck is set
 	probeScheduled bool           // the alarm of scheduleProbe is set
 	failoverAcks   []*failoverAck // in progress
+	lastResponse   int64          // when the other site last answered a replication request; at first, when the leadership began
 }
 
 // Start creates a stream for every unit that this set replicates to the other site. A new leader calls it, so all these
 // streams start unchecked.
 func (sd *Sender) Start() {
 	sd.leadership = &leadership{streams: make(map[api.ShardID]*stream), unsettled: make(map[api.ShardID]*stream)}
+	sd.leadership.lastResponse = sd.cfg.Now()
 	sd.cfg.Broker().Mirrors(0, func(unit api.ShardID) bool {
 		if s := sd.updateStream(unit); s != nil {
 			s.unchecked = true

@@ -11,6 +11,9 @@ func (sd *Sender) Status(unit api.ShardID) api.MirrorStatus {
 	if s := sd.streamOf(unit); s != nil {
 		status.Replicating, status.MirrorResponded, status.Seeding, status.Lag = true, s.acked != 0, s.reportsSeeding(), s.lag(sd.cfg.Now())
 		status.MayDegrade = s.stepInFlight || sd.cfg.Link.Standalone()
+		if !s.Degraded {
+			status.InSyncMillis = max(sd.cfg.Now()-s.inSyncAt, 1)
+		}
 	}
 	return status
 }

@@ -39,6 +39,7 @@ type stream struct {
 	acked          uint64                  // highest change number of the current failover epoch that the mirror has acknowledged; 0: unknown
 	mirrorPosition api.ReplicationPosition // the mirror's presumed position; only for reporting lag, never for releasing a reply
 	lagSince       int64                   // the set's time of the oldest change that the mirror is missing; 0: none
+	inSyncAt       int64                   // the set's time at which this stream first saw the unit's current InSyncSince
 
 	// maxSent is the highest change number that the mirror can legitimately have. A leader starts with the number of the last
 	// committed change, and raises maxSent as it sends changes. A higher number at the mirror means that this set has lost changes,
@@ -105,6 +106,7 @@ func (sd *Sender) updateStream(unit api.ShardID) *stream {
 		// A unit with a fork point was promoted, and its mirror is still in the old failover epoch. The mirror would refuse the
 		// changes and then get their messages again in its seed, so nothing is buffered.
 		s = &stream{Mirror: t, mirrorPosition: t.Position, sent: t.Position.Number, maxSent: t.Position.Number, probeDue: true, needsSeed: t.HasForkPoint}
+		s.inSyncAt = sd.cfg.Now()
 		if t.LagSince != 0 {
 			s.mirrorPosition, s.lagSince = t.LagPosition, t.LagSince
 		}
@@ -119,6 +121,9 @@ func (sd *Sender) updateStream(unit api.ShardID) *stream {
 		sd.dropChanges(s)
 		s.acked, s.superseded = 0, 0
 		s.restart(t.Position.Number)
+	}
+	if t.InSyncSince != s.InSyncSince {
+		s.inSyncAt = sd.cfg.Now()
 	}
 	linkMode := api.SyncMode
 	if t.Degraded {

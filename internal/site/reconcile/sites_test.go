@@ -125,6 +125,10 @@ func (r *testSite) Fenced(api.ShardID) bool       { return r.fenced }
 func (*testSite) ModeOf(api.ShardID) api.SiteMode { return api.SiteAsync }
 func (*testSite) ReportRollback(api.ShardID)      { panic("no site goes back in time in these tests") }
 
+func (*testSite) ControlSource(api.ShardID, api.MirrorStep, func(*api.MirrorStatus)) {
+	panic("all sources are asynchronous in these tests")
+}
+
 func (r *testSite) Send(_ api.LinkMode, batches []byte, done func([]byte, error)) {
 	r.requests = append(r.requests, func() {
 		receipts, err := []byte(nil), error(api.ErrSiteDown)

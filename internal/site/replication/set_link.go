@@ -2,6 +2,7 @@ package replication
 
 import (
 	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/engine"
 	"github.com/opencmq/cmq/internal/raft/set"
 	"github.com/opencmq/cmq/internal/site/failover"
@@ -47,17 +48,18 @@ func (s *setLink) Fenced(unit api.ShardID) bool {
 
 // ModeOf implements engine.Link.
 func (s *setLink) ModeOf(shard api.ShardID) api.SiteMode {
-	table, id := s.meta.Table(), api.TopicID(shard.Queue())
-	if q := table.QueueByID(shard.Queue()); q != nil {
-		return q.Attributes.Site.Mode
-	}
-	if sub := table.SubscriptionByShard(shard); sub != nil {
-		id = sub.Topic
-	}
-	if topic := table.TopicByID(id); topic != nil {
-		return topic.Site.Mode
-	}
-	return api.SiteAsync
+	return s.meta.Table().UnitOf(shard).Policy.Mode
+}
+
+// ControlSource implements engine.Link.
+func (s *setLink) ControlSource(shard api.ShardID, step api.MirrorStep, done func(*api.MirrorStatus)) {
+	unit := s.meta.Table().UnitOf(shard)
+	s.node.Go(func() {
+		ctx, cancel := clock.WithTimeout(s.node.Ctx, s.node.Clock, replicateTimeout)
+		defer cancel()
+		status := api.MirrorStatusIn(s.sets.Here(ctx, api.Request{Shard: unit.Shard, Call: &api.MirrorControl{Step: step, Topic: unit.Topic}}))
+		s.exec(func(set.Now) { done(status) })
+	})
 }
 
 // ReportRollback implements engine.Link.

@@ -26,6 +26,7 @@ type Report struct {
 type Table interface {
 	Sites() *api.Sites
 	Units() []meta.Unit
+	Destinations(unit api.ShardID) []api.ShardID
 	AccountName(number string) string
 }
 
@@ -33,10 +34,11 @@ type Table interface {
 type siteView struct {
 	*adminapi.SiteStatus
 	units map[api.ShardID][]*api.MirrorStatus // two entries during a relocation
+	table Table
 }
 
-func newSiteView(r *Report, into *adminapi.SiteStatus) *siteView {
-	s := &siteView{into, make(map[api.ShardID][]*api.MirrorStatus, len(r.Units))}
+func newSiteView(table Table, r *Report, into *adminapi.SiteStatus) *siteView {
+	s := &siteView{into, make(map[api.ShardID][]*api.MirrorStatus, len(r.Units)), table}
 	for i := range r.Units {
 		f := &r.Units[i]
 		s.units[f.PlacementUnit] = append(s.units[f.PlacementUnit], f)
@@ -56,7 +58,7 @@ func Combine(table Table, here, there *Report) *adminapi.SitesStatus {
 	if s := table.Sites(); !there.Site.Answers && !all.Switch.InProgress() && all.Switch.ID() < max(s.OwnerSince, s.FailoverAcked, s.PeerFailover.ID()) {
 		all.Switch = nil // the other site has begun a later switch
 	}
-	views := [2]*siteView{newSiteView(here, &all.Sites[0]), newSiteView(there, &all.Sites[1])}
+	views := [2]*siteView{newSiteView(table, here, &all.Sites[0]), newSiteView(table, there, &all.Sites[1])}
 	for _, shards := range byQueue(union(table.Units(), there.OwnerUnits)) {
 		q := queueAt(views, shards)
 		q.AccountName = table.AccountName(q.Account)
@@ -149,6 +151,16 @@ func (s *siteView) awaitingMirror(f *meta.Unit, other *siteView) bool {
 		!other.has(f.Shard, api.MirrorActive, api.MirrorStandby, api.MirrorDemoted)
 }
 
+// destinationIsBehind reports whether a unit that is in sync may have passed on messages while it was degraded, which the mirror of
+// their destination does not have yet. The unit's own mirror has forgotten them, so a failover would lose them.
+func (s *siteView) destinationIsBehind(f *api.MirrorStatus) bool {
+	if f.InSyncMillis == 0 {
+		return false
+	}
+	behind := func(to *api.MirrorStatus) bool { return to.Lag.Millis > f.InSyncMillis }
+	return slices.ContainsFunc(s.table.Destinations(f.PlacementUnit), func(to api.ShardID) bool { return slices.ContainsFunc(s.units[to], behind) })
+}
+
 // count returns the counts for one queue. Each count is 1 if any shard of the queue is in that state.
 func (s *siteView) count(shards []meta.Unit, other *siteView) (c adminapi.MirrorCounts) {
 	setIf := func(count *int, is bool) {
@@ -170,6 +182,7 @@ func (s *siteView) count(shards []meta.Unit, other *siteView) (c adminapi.Mirror
 			setIf(&c.Degraded, active && synchronous && (f.Degraded || disconnected && !stalled))
 			policyPending := f.Mode < shard.Policy.Mode // the row shows the stricter policy, and the set does not apply it yet
 			setIf(&c.Seeding, f.Seeding || active && (!f.MirrorResponded || policyPending || other.has(f.PlacementUnit, api.MirrorUninitialized)))
+			setIf(&c.Seeding, active && synchronous && s.destinationIsBehind(f))
 			setIf(&c.Switching, !active && f.Replicating)
 			setIf(&c.Demoted, f.Role == api.MirrorDemoted && !f.Reported)
 			if synchronous {

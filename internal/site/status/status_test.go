@@ -18,6 +18,11 @@ func (twoShardTable) Sites() *api.Sites { return &api.Sites{MetadataOwner: 1, Ow
 
 func (twoShardTable) AccountName(string) string { return "shop" }
 
+// Destinations gives the queue a dead-letter queue, which Units leaves out.
+func (twoShardTable) Destinations(api.ShardID) []api.ShardID { return []api.ShardID{deadLetters} }
+
+var deadLetters = api.QueueID(8).Shard(0)
+
 func (twoShardTable) Units() []meta.Unit {
 	return []meta.Unit{{Shard: api.QueueID(7).Shard(0), Name: "pay", Policy: api.SitePolicy{Home: 2}}, {Shard: api.QueueID(7).Shard(1), Name: "pay"}}
 }
@@ -108,4 +113,13 @@ func TestAnOlderSwitchIsNotTheLast(t *testing.T) {
 	here := reportOf("north", false, api.MirrorStatus{})
 	here.Switch = &api.Switch{SwitchID: 17, Ended: 1}
 	require.Nil(t, Combine(twoShardTable{}, here, new(Report)).Switch)
+}
+
+func TestUnitIsIncompleteUntilItsDestinationsHaveCaughtUp(t *testing.T) {
+	for lag, incomplete := range map[int64]bool{0: false, 1500: false, 9000: true} {
+		here := reportOf("north", true, api.MirrorStatus{Role: api.MirrorActive, MirrorResponded: true, Mode: api.SiteDegrade, InSyncMillis: 2000})
+		here.Units = append(here.Units, api.MirrorStatus{PlacementUnit: deadLetters, Role: api.MirrorActive, Lag: api.Lag{Millis: lag}})
+		all := Combine(twoShardTable{}, here, reportOf("south", true, api.MirrorStatus{Role: api.MirrorStandby}))
+		require.Equal(t, incomplete, all.Queues[0].Seeding, "the dead-letter queue lags by %d ms", lag)
+	}
 }

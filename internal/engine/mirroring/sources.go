@@ -1,0 +1,56 @@
+package mirroring
+
+import (
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/mutant"
+)
+
+// The source of a transfer forgets its messages when the target has answered. If the source is in sync, its mirror forgets them too.
+// So the target must not answer before its own mirror has the messages, or a failover would find them at neither unit.
+//
+// A source with the policy "go-on" must keep delivering during an outage. The target may then answer early, but only after the source
+// has logged that it is degraded. The state of the link alone is no reason: it may return before the source has noticed the outage.
+
+// sourceWaits reports whether transferred messages must be at both sites before their source may forget them. The source's mode may
+// change while a reply is held, so it is read each time.
+func (sd *Sender) sourceWaits(n *RequiredChange) bool {
+	if n.source == 0 || sd.cfg.Link.Standalone() || mutant.On(mutant.SourceForgetsEarly) {
+		return false
+	}
+	if mode := sd.cfg.Link.ModeOf(n.source); mode != api.SiteDegrade {
+		return mode == api.SiteWait
+	}
+	return sd.cfg.Link.Up() || !unprotected(n.sourceStatus) && !mutant.On(mutant.InSyncSourceForgetsEarly)
+}
+
+// unprotected reports whether a unit is known to promise nothing about its mirror.
+func unprotected(unit *api.MirrorStatus) bool {
+	return unit != nil && (unit.Role == api.MirrorActive && unit.Degraded || unit.Role == api.MirrorNone && !unit.Moving)
+}
+
+// askSource is called whenever a reply is held. If the reply waits only because its source may be in sync, and the link is down, it
+// asks the source for its status. After degradeAfter without an ack it tells the source to degrade. The source may have nothing to
+// replicate, and would then never do so by itself.
+func (sd *Sender) askSource(s *stream, n *RequiredChange) {
+	if n.source == 0 || n.asking || !s.Degraded || sd.cfg.Link.Up() || sd.cfg.Link.ModeOf(n.source) != api.SiteDegrade {
+		return
+	}
+	step := api.MirrorGetStatus
+	silence := sd.cfg.Now() - max(s.lagSince, sd.leadership.lastResponse)
+	if known := n.sourceStatus; known != nil && !known.WaitsForMirror && silence >= degradeAfter {
+		step = api.MirrorDegrade
+	}
+	n.asking = true
+	sd.cfg.Link.ControlSource(n.source, step, func(status *api.MirrorStatus) {
+		n.asking, n.sourceStatus = false, status
+		if unprotected(status) && sd.streamOf(s.Unit) == s { // otherwise the periodic check asks again
+			sd.releaseReplies(s)
+		}
+	})
+}
+
+// RefusesDegrade reports whether a unit must keep waiting for its mirror, although the target of a transfer asks it to degrade.
+func (sd *Sender) RefusesDegrade(unit api.ShardID) bool {
+	s := sd.streamOf(unit)
+	return s != nil && s.mustWait()
+}
