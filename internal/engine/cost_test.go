@@ -180,6 +180,22 @@ func TestSendDoesNotShareAnEntryWithThePublishOfACostlyTopic(t *testing.T) {
 	require.Equal(t, []int{1, 0}, []int{sent.n, published.n})
 }
 
+func TestBurstOfCostlyPublishesYieldsAfterTheFirst(t *testing.T) {
+	r := newTopicRig(t, 40, `{"a":[1]}`)
+	body := []byte(`{"a":[` + strings.Repeat("0,", 5000) + "0]}")
+	var published, sent outcomes
+	for range 20 {
+		r.m.Submit(r.now, api.Request{Shard: topic.Shard(), Call: &api.Publish{Bodies: [][]byte{body}, AllowUnmatched: true}}, published.take)
+	}
+	r.nextEntry()
+	for range 200 {
+		r.m.Submit(r.now, api.Request{Shard: testShard, Call: &api.Send{Bodies: [][]byte{make([]byte, 1000)}}}, sent.take)
+	}
+	r.nextEntry()
+	require.Equal(t, 200, sent.done)
+	require.Less(t, published.done, 20, "the sends have overtaken publishes")
+}
+
 // BenchmarkFanOut measures the loop's time for the largest batch to a topic with the most subscriptions.
 func BenchmarkFanOut(b *testing.B) {
 	r := newTopicRig(new(testing.T), 500, `{"a":[1]}`)

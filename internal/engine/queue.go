@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -111,9 +112,20 @@ func (l *callList) wouldOvertake(c *Call) bool {
 	return l.isShared() && at < min(len(l.calls), maxCallsAhead) && turn-l.progress <= fifoCost
 }
 
-// charge delays the future calls of c's shard, because c has cost more than its estimate.
+// charge delays the later calls of c's shard, because c, which is being added to an entry, has cost more than its estimate. Calls that
+// already wait are moved only for a cost that outweighs sorting the list.
 func (l *callList) charge(c *Call, cost int) {
 	l.setLastTurn(c, max(l.lastTurn[flowOf(c)], c.turn)+int64(cost))
+	if cost < fifoCost/4 {
+		return
+	}
+	waiting := l.calls[l.taken:]
+	for _, later := range waiting {
+		if flowOf(later) == flowOf(c) {
+			later.turn += int64(cost)
+		}
+	}
+	slices.SortStableFunc(waiting, func(a, b *Call) int { return cmp.Compare(a.turn, b.turn) })
 }
 
 func (l *callList) setLastTurn(c *Call, turn int64) {
