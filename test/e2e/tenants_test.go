@@ -188,7 +188,11 @@ func (a *costlyTenant) subscribe(n int) {
 		if i < n*2/5 {
 			items = append(items, `filterPolicy={"a":[{"wildcard":"*b*"},1]}`, "filterPolicyScope=MessageBody")
 		}
-		a.call("Subscribe", items...)
+		_, err := retryCommand("already", func() (string, error) { // a leader may change meanwhile
+			err := a.setup.Call(a.t.Context(), "Subscribe", params(items...), nil)
+			return fmt.Sprint(err), err
+		})
+		require.NoError(a.t, err)
 	}
 }
 

@@ -301,7 +301,7 @@ func (f *costRig) cmqRows() map[string]costRow {
 		"TestFilterPolicy": fixed("filterPolicy="+f.largestFilterPolicy(), "filterPolicyScope=MessageBody", "msgAttributes={}",
 			`msgBody={"a":[`+strings.Repeat("0,", f.maxBytes/8)+"0]}").using(policyMemory),
 		"GetSubscriptionHistory":              fixed("topicName=wide", "subscriptionName=s1", history).using(listMemory),
-		"ListSubscriptionByAgent":             fixed("agent=a", "instance=1", "version=x"),
+		"ListSubscriptionByAgent":             fixed("agent=a", "instance=1", "version=x").using(listMemory),
 		"ReceiveSubscriptionMessage":          built(func() []string { return forAgent(16, f.batchBody()) }, "numOfMsg=16"),
 		"DeleteSubscriptionMessage":           built(lockedByAgent),
 		"ChangeSubscriptionMessageVisibility": built(lockedByAgent, "visibilityTimeoutMs=60000"),

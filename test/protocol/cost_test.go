@@ -39,7 +39,7 @@ type costRow struct {
 
 // The bounds of a request's cost.
 const (
-	maxSteps       = filterpolicy.MaxSteps + 2_000_000 // on the loop of its replica set; the second part is for the fan-out
+	maxSteps       = filterpolicy.MaxSteps + 3_000_000 // on the loop of its set; the second part is for 500 subscriptions with their keys and headers
 	baseMemory     = 512 << 10
 	memoryPerByte  = 28 // of an accepted request and its response, in all parts of the server, including its disk in memory
 	maxAllocations = 300_000
@@ -213,7 +213,7 @@ func (f *costRig) oversized(r costRequest) map[string]costRequest {
 	for i, item := range legal {
 		name, value, _ := strings.Cut(item, "=")
 		kind := listIndex.ReplaceAllString(name, "$1") // one entry stands for its list, but each attribute has its own rules
-		if seen[kind] && !strings.HasPrefix(name, "Attribute") {
+		if seen[kind] && kind != "Attribute..Value" && kind != "Attributes.entry..value" {
 			continue
 		}
 		seen[kind] = true

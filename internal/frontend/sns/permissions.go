@@ -60,7 +60,7 @@ func (in *addPermissionInput) statement() (map[string]any, error) {
 	}
 	var actions []string
 	for _, name := range in.Actions {
-		if !slices.ContainsFunc(grantableActions, func(action string) bool { return strings.EqualFold(action, "SNS:"+name) }) {
+		if !slices.ContainsFunc(grantableActions, func(action string) bool { return strings.EqualFold(strings.TrimPrefix(action, "SNS:"), name) }) {
 			return nil, invalid("ActionName", "The action %s cannot be granted on a topic.", awswire.Quote(name))
 		}
 		actions = append(actions, "SNS:"+name)
