@@ -245,6 +245,8 @@ func TestQueuesAreServedWhileSetZeroIsStopped(t *testing.T) {
 		c := startLinkedCluster(t, 5)
 		queue := c.queueLedBy(3)
 		c.stop(1, 2)
+		<-time.After(1500 * time.Millisecond) // a leader without a majority has stepped down by then
+		require.Contains(t, c.nodes[5].Waits(), "set-5-leader: no leader is known", "no election can succeed on nodes 5, 1 and 2")
 		<-time.After(2 * contact.StaleAfter)
 		for _, id := range c.except(1, 2) {
 			require.NoError(t, c.sendAt(id, testKey, queue))

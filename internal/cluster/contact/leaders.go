@@ -128,13 +128,19 @@ func (w *Watcher) unreachable(id api.SetID) bool {
 // caught up needs a leader of its own, because operators wait for readiness before they restart the next node.
 func (w *Watcher) CheckLeader(h *hosting.Replica) error {
 	s := h.Host.Status()
-	if !s.CaughtUp || s.Outside || mutant.On(mutant.UnreadyDuringElection) {
+	if !s.CaughtUp || s.Outside || w.majorityExited(h.ID) || mutant.On(mutant.UnreadyDuringElection) {
 		return h.CheckLeader(&s, w.RemoteLeader(h.ID))
 	}
 	if w.unreachable(h.ID) {
 		return errors.New("no leader is known")
 	}
 	return nil
+}
+
+// majorityExited reports whether so many replicas of a set are known to be stopped that no election can succeed.
+func (w *Watcher) majorityExited(id api.SetID) bool {
+	s := w.cfg.Meta.Table().Set(id)
+	return s != nil && 2*len(slices.DeleteFunc(slices.Clone(s.Replicas), w.cfg.Network.Exited)) <= len(s.Replicas)
 }
 
 // CheckRoute returns an error if the clients of a set are better served by another node. If no node reaches the set's leader, it returns
