@@ -88,7 +88,11 @@ func TestHTTPErrors(t *testing.T) {
 			{"policy: cut off value", "CreateQueue", []string{"queueName=n", `deadLetterPolicy={"policy":`}, "4000", "(10710)deadLetterPolicy must be a json string"},
 			{"policy: trailing text", "CreateQueue", []string{"queueName=n", "deadLetterPolicy=" + dlq0 + "x"}, "4000", "(10710)deadLetterPolicy must be a json string"},
 			{"policy: name without quotes", "CreateQueue", []string{"queueName=n", `deadLetterPolicy={policy:0}`}, "4000", "(10710)deadLetterPolicy must be a json string"},
-			{"policy: deep", "CreateQueue", []string{"queueName=n", "deadLetterPolicy=" + strings.Repeat(`{"a":`, 20000)}, "4000", "(10710)deadLetterPolicy must be a json string"},
+			{"policy: deep", "CreateQueue", []string{"queueName=n", "deadLetterPolicy=" + strings.Repeat(`{"a":`, 1600)}, "4000", "(10710)deadLetterPolicy must be a json string"},
+			{
+				"policy: too long", "CreateQueue", []string{"queueName=n", "deadLetterPolicy=" + strings.Repeat(`{"a":`, 20000)},
+				"4000", "(10710)deadLetterPolicy must be a json string: it has 100000 bytes, and the limit is 8192",
+			},
 			{"policy: member twice", "CreateQueue", []string{"queueName=n", `deadLetterPolicy={"policy":0,"policy":1}`}, "4000", "(10720)deadLetterPolicy params error,please check it"},
 			{"policy: no queue", "CreateQueue", []string{"queueName=n", `deadLetterPolicy={"policy":0,"maxReceiveCount":3}`}, "4000", "(10760)the deadLetterPolicy must has deadLetterQueue member, only be a string"},
 			{"policy: queue a number", "CreateQueue", []string{"queueName=n", `deadLetterPolicy={"deadLetterQueue":1,"policy":0}`}, "4000", "(10760)the deadLetterPolicy must has deadLetterQueue member, only be a string"},
