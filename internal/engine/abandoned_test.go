@@ -73,3 +73,19 @@ func TestClearDoesNotOvertakeThrottledSends(t *testing.T) {
 	require.NoError(t, throttled.err)
 	require.Zero(t, r.status().Active)
 }
+
+// An operator purges a queue most often when its producers are overloading it.
+func TestClearIsNotRefusedByAFullThrottle(t *testing.T) {
+	r := newRig(t)
+	r.m.cfg.MaxRate = 100
+	r.open(nil)
+	r.submit(sendOf(90))
+	r.submit(sendOf(90))
+	refused, _ := r.submit(sendOf(1))
+	require.ErrorIs(t, refused.err, api.ErrBusy)
+	cleared, _ := r.submit(api.Request{Call: &api.Clear{}})
+	r.settle()
+	r.pass(2 * time.Second)
+	require.NoError(t, cleared.err)
+	require.Zero(t, r.status().Active)
+}

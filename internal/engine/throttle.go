@@ -19,8 +19,8 @@ const (
 )
 
 // throttle limits a leader to Config.MaxRate, and at times to slowedRate. Requests with messages wait here in order, before any work
-// is done for them. A Clear waits behind them, so that it also removes the messages of a sender that has stopped waiting. All other
-// requests bypass the throttle.
+// is done for them. A Clear waits behind them, so that it also removes the messages of a sender that has stopped waiting, but is
+// never refused. All other requests bypass the throttle.
 type throttle struct {
 	*replicaState
 	alarms *alarms
@@ -42,7 +42,7 @@ func (t *throttle) takes(c *Call) bool {
 	case len(t.waiting) == 0 && t.nextAt <= float64(t.now):
 		t.charge(n)
 		return false
-	case t.nextAt+t.timeFor(t.messages) > float64(t.now+throttleWait):
+	case n > 0 && t.nextAt+t.timeFor(t.messages) > float64(t.now+throttleWait):
 		t.stats.Busy.Add(1)
 		c.finish(nil, api.ErrBusy)
 	default:
