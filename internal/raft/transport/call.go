@@ -46,7 +46,7 @@ type pendingCall struct {
 	expires   time.Time    // zero: never
 	late      func([]byte) // may be nil
 	sent      atomic.Bool  // the writer has taken the request, so the peer may have received it
-	cancelled bool         // done was called; under calls.mu
+	cancelled atomic.Bool  // done was called; set under calls.mu
 }
 
 // start registers the call and queues the request, under one lock, so that a call is either failed with its
@@ -98,10 +98,10 @@ func (l *link) abortCalls() {
 func (c *calls) markCancelled(p *pendingCall) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.cancelled || c.pending[p.id] != p {
+	if p.cancelled.Load() || c.pending[p.id] != p {
 		return false
 	}
-	p.cancelled = true
+	p.cancelled.Store(true)
 	return true
 }
 
@@ -150,7 +150,7 @@ func (l *link) drain() (taken []*pendingCall) {
 // failAll fails the calls. No lock may be held, because a callback may start another call.
 func failAll(calls []*pendingCall, err error) {
 	for _, p := range calls {
-		if !p.cancelled {
+		if !p.cancelled.Load() {
 			p.done(nil, err)
 		}
 	}
@@ -166,7 +166,7 @@ func (l *link) handleReply(h header, payload []byte) error {
 	switch {
 	case p == nil:
 		return nil // the call was made on an earlier connection
-	case p.cancelled:
+	case p.cancelled.Load():
 		if h.flags == replyOK && p.late != nil {
 			p.late(body)
 		}

@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"net"
 	"slices"
 	"time"
 
@@ -51,9 +50,19 @@ func (t *Transport) Exited(id api.NodeID) bool {
 func (l *link) prepareForCalls(w *wire) {
 	l.t.stamps.observe(&w.peerClock, w.reading)
 	l.peerExpires.Store(w.reading != nil)
-	if tcp, ok := w.socket.(*net.TCPConn); ok {
+	if tcp, ok := w.socket.(interface{ SetLinger(int) error }); ok {
 		_ = tcp.SetLinger(0) // the requests still expire if this fails
 	}
+}
+
+// dropIfGivenUp forgets a call with an expiry time that was given up before the writer took it, and reports whether it did. Such a
+// call stays in the queue when the connection is reset, and an older release would execute it.
+func (p *pendingCall) dropIfGivenUp() bool {
+	if p.expires.IsZero() || !p.cancelled.Load() {
+		return false
+	}
+	p.l.calls.remove(p.id)
+	return true
 }
 
 // discardUnenforced closes the connection if one of the calls should expire and the peer would not enforce that. The requests that

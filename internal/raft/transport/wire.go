@@ -150,6 +150,9 @@ func (e *encoder) item(it *item) error {
 	case typeMessage:
 		return e.messageFrame(it)
 	case typeRequest:
+		if it.call.dropIfGivenUp() {
+			return nil
+		}
 		it.call.sent.Store(true)
 		if e.expiringRequest(it) {
 			return nil
