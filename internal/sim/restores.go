@@ -16,6 +16,7 @@ import (
 // siteCopy is the state of a site at an earlier moment, with the oracle's history of its sets at that moment.
 type siteCopy struct {
 	site     *site
+	at       time.Duration
 	link     int // the value of sitePair.links at that moment
 	disks    []*vfs.SavedCopy
 	metadata []byte
@@ -49,7 +50,8 @@ func (o *operations) allMirrored() bool {
 func (s *site) copy() *siteCopy {
 	table := s.metadata.table()
 	c := &siteCopy{
-		site: s, link: s.w.pair.links, metadata: table.Encode(), number: s.metadata.number, count: table.Sites().History.Count, sets: map[api.SetID]*setHistory{},
+		site: s, at: s.w.now, link: s.w.pair.links, metadata: table.Encode(), number: s.metadata.number,
+		count: table.Sites().History.Count, sets: map[api.SetID]*setHistory{},
 	}
 	for _, n := range s.nodes {
 		c.disks = append(c.disks, n.saveDisk())
@@ -115,6 +117,18 @@ func (c *siteCopy) restore(d time.Duration) {
 			s.metadata.runTasks()
 		})
 	}
+}
+
+// rivalPromotion is promotedByPeer without the promotions that cannot make the other site active beside s. That holds only if a
+// restore has erased the promotion, and an operator has then confirmed to s that the other site is stopped.
+func (l *unitHistory) rivalPromotion(s *site, failoverEpoch api.SwitchID) (order api.SwitchID) {
+	for later, f := range l.forks {
+		erased := f.site.restored != nil && f.at > f.site.restored.at
+		if later > failoverEpoch && f.site != s && !(erased && s.failoverConfirmed) {
+			order = max(order, later)
+		}
+	}
+	return order
 }
 
 // checkRestoredServes is called when a restored site acknowledges an operation. The site may do so only while it has no way to

@@ -142,10 +142,7 @@ func (p *sitePair) stampReply(a *attempt, shard api.ShardID, acked bool) *replyS
 	if acked {
 		p.checkAtBothSites(st)
 	}
-	if s.other.restored != nil && s.failoverConfirmed {
-		return st // the restore has erased the other site's later promotions; checkRestoredServes checks that site
-	}
-	if order := l.promotedByPeer(s, st.position.FailoverEpoch); acked && order != 0 && now.Role != api.MirrorNone && !p.mayOverlap(&now, order) && !(s.other.lost && p.standalone(s)) {
+	if order := l.rivalPromotion(s, st.position.FailoverEpoch); acked && order != 0 && now.Role != api.MirrorNone && !p.mayOverlap(&now, order) && !(s.other.lost && p.standalone(s)) {
 		w.violation("two active sites", "node %d answers a %s for %s at %+v, which site %d has promoted in failover epoch %#x", a.node.id, st.kind, l.q.name, st.position, s.other.id, order)
 	}
 	return st
