@@ -161,17 +161,44 @@ func (r *slowRemote) StartExpiring(to api.NodeID, payload []byte, expires time.T
 	return api.Answered{}
 }
 
+// slowLink is like slowRemote, for the link to the other site.
+type slowLink struct {
+	siteLink
+	calls atomic.Int32
+}
+
+func (l *slowLink) Start(payload []byte, expires time.Time, done func([]byte, error), late func([]byte)) api.Pending {
+	l.calls.Add(1)
+	time.AfterFunc(2*expiry.BetweenSites, func() { l.siteLink.Start(payload, expires, done, late) })
+	return api.Answered{}
+}
+
+// slowSends is enough sends on a slow network to outlast the time for which one expiry raises the validity.
+const slowSends = 30
+
+func sendSlowly(t *testing.T, r router) {
+	for range slowSends {
+		_, err := r.Send(t.Context(), "me", "q", bodies("x"), 0)
+		require.NoError(t, err)
+	}
+}
+
 func TestSlowNetworkCostsOneRepetition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, q := withQueue(t, 1)
 		network := &slowRemote{remote: remote{c.nodes[3]}}
-		r := c.reconfigure(3, func(cfg *route.Config) { cfg.Remote, cfg.Leader = network, func(api.SetID) api.NodeID { return 1 } })
-		for range 3 {
-			_, err := r.Send(t.Context(), "me", "q", bodies("x"), 0)
-			require.NoError(t, err)
-		}
+		sendSlowly(t, c.reconfigure(3, func(cfg *route.Config) { cfg.Remote, cfg.Leader = network, func(api.SetID) api.NodeID { return 1 } }))
 		active, _ := c.holds(q.Shards[0].ID)
-		require.Equal(t, 3, active)
-		require.EqualValues(t, 4, network.calls.Load())
+		require.Equal(t, slowSends, active)
+		require.EqualValues(t, slowSends+1, network.calls.Load())
+	})
+}
+
+func TestSlowLinkCostsOneRepetition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, _ := twoSites(t, 1)
+		link := &slowLink{siteLink: siteLink{here}}
+		sendSlowly(t, here.reconfigure(1, func(cfg *route.Config) { cfg.Local, cfg.OtherSite = here, link }))
+		require.EqualValues(t, slowSends+1, link.calls.Load())
 	})
 }

@@ -185,6 +185,7 @@ func (q *leaderRequest) answered(a *attempt, reply *api.Reply, err error) {
 	case err == nil:
 		known.Store(uint64(a.node))
 		q.r.answers[q.set&api.MaxSetID].Add(1)
+		q.search.NoteAnswered(&q.r.validities[q.set&api.MaxSetID], q.r.now)
 		if outdated(reply) {
 			q.r.refresh()
 		}

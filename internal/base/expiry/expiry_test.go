@@ -57,3 +57,15 @@ func TestExpiryRaisesTheValidityForAWhile(t *testing.T) {
 	require.Equal(t, MaxValidity, v.At(now, InCluster))
 	require.Equal(t, InCluster, v.At(now.Add(raisedFor), InCluster))
 }
+
+func TestOnlySlowAnswersKeepTheValidityRaised(t *testing.T) {
+	for took, want := range map[time.Duration]time.Duration{InCluster: InCluster, InCluster + 1: 2 * InCluster} {
+		var v Validity
+		now := func() time.Time { return start.Add(took) }
+		v.Answered(start, InCluster, now)
+		require.Equal(t, InCluster, v.At(now(), InCluster), "an answer does not raise the validity")
+		v.Expired(start, start.Add(InCluster), start)
+		v.Answered(start, InCluster, now)
+		require.Equal(t, want, v.At(start.Add(raisedFor), InCluster))
+	}
+}

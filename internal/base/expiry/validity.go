@@ -15,7 +15,7 @@ const (
 	// MaxValidity is the time after which the front ends give up a request anyway.
 	MaxValidity = 8 * time.Second
 
-	// raisedFor is how long a validity stays raised after a request has expired.
+	// raisedFor is how long a validity stays raised after a request has expired, or has needed the raised validity.
 	raisedFor = 10 * time.Second
 )
 
@@ -43,4 +43,17 @@ func (v *Validity) At(now time.Time, normal time.Duration) time.Duration {
 func (v *Validity) Expired(sent, expires, now time.Time) {
 	needed := 2 * max(expires.Sub(sent), now.Sub(sent))
 	v.raised.Store(&raise{to: v.At(now, min(needed, MaxValidity)), until: now.Add(raisedFor)})
+}
+
+// Answered records that a request which was sent at the given time has just been answered. If it took longer than the normal
+// validity, a raised validity is kept for longer; otherwise the requests on a network that stays slow would expire periodically.
+// Answered calls now only if the validity is raised.
+func (v *Validity) Answered(sent time.Time, normal time.Duration, now func() time.Time) {
+	r := v.raised.Load()
+	if r == nil || !sent.Before(r.until) {
+		return
+	}
+	if at := now(); at.Sub(sent) > normal {
+		v.raised.CompareAndSwap(r, &raise{to: r.to, until: at.Add(raisedFor)})
+	}
 }

@@ -87,6 +87,8 @@ func (c *Crossing) Answered(reply *api.Reply, err error, down time.Duration, now
 	s := &c.s
 	if errors.Is(err, api.ErrExpired) {
 		s.noteExpired(c.validity, now)
+	} else if err == nil {
+		s.noteAnswered(c.validity, expiry.BetweenSites, func() time.Time { return now })
 	}
 	took := now.Sub(s.since)
 	if s.req.Wait() > 0 {

@@ -66,6 +66,17 @@ func (s *Search) validFor(err error, now time.Time) time.Duration {
 	return max(s.expires.Sub(now), 0)
 }
 
+// NoteAnswered must be called when a leader has answered the current attempt. It keeps a raised validity while answers are slow.
+func (s *Search) NoteAnswered(validity *expiry.Validity, now func() time.Time) {
+	s.noteAnswered(validity, expiry.InCluster, now)
+}
+
+func (s *Search) noteAnswered(validity *expiry.Validity, normal time.Duration, now func() time.Time) {
+	if !s.expires.IsZero() && s.req.Wait() == 0 {
+		validity.Answered(s.since, normal, now)
+	}
+}
+
 // noteExpired raises the validity after the current attempt has expired.
 func (s *Search) noteExpired(validity *expiry.Validity, now time.Time) {
 	switch {
