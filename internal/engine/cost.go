@@ -52,7 +52,21 @@ func (m *Machine) entryCost() int { return m.builder.Size() + m.entrySteps/steps
 func (m *Machine) chargeMeasured(c *Call, steps int) {
 	m.entrySteps += steps
 	m.stats.Steps.Add(uint64(steps))
-	m.queue.regular.charge(c, max(steps-c.steps, 0)/stepsPerByte)
+	excess := max(steps-c.steps, 0) / stepsPerByte
+	m.entryExcess += excess
+	m.queue.regular.charge(c, excess)
+}
+
+// chargeCostlyShards lets other calls overtake the waiting rewinds and filtered publishes, if the entry that was just filled has cost far more
+// than its estimates. The estimates of those calls may be just as wrong.
+func (m *Machine) chargeCostlyShards() {
+	if m.entryExcess < fifoCost/2 {
+		return
+	}
+	m.queue.regular.advanceOthers(m.entryExcess, func(c *Call) bool {
+		_, isPublish := c.req.Call.(*api.Publish)
+		return c.isUnmeasured() && (!isPublish || m.b.FiltersMessages(c.req.Shard))
+	})
 }
 
 // chargeAdded records the work of a call that has been added to the entry.

@@ -107,6 +107,33 @@ func TestSendOvertakesTheBacklogOfAnotherShard(t *testing.T) {
 	}
 }
 
+func TestLargeSendsOvertakeTheCostlyPublishesOfManyTopics(t *testing.T) {
+	const topics = 30
+	r := newTopicRig(t, 0, "")
+	publishes := make([]api.Request, topics)
+	for i := range publishes {
+		publishes[i] = publishOfText(10_000)
+		publishes[i].Shard = api.TopicID(200 + i).Shard()
+		open := subscriptionWith(`{"a":[{"wildcard":"*`+strings.Repeat("a", 50_000)+`*"}]}`, 1)
+		open.Subscriber.Topic = publishes[i].Shard
+		require.Nil(t, r.do(api.Request{Shard: api.SubscriptionID(100 + i).Shard(), Call: open}).Err)
+	}
+	var published outcomes
+	for _, publish := range publishes {
+		r.m.Submit(r.now, publish, published.take)
+	}
+	for range 10 { // together, the sends cost more than one of the publishes
+		sent, _ := r.submit(api.Request{Call: &api.Send{Bodies: [][]byte{make([]byte, 200_000)}}})
+		before := published.done
+		for sent.n == 0 {
+			r.nextEntry()
+		}
+		require.LessOrEqual(t, published.done-before, 2)
+	}
+	r.settle()
+	require.EqualValues(t, topics, published.done)
+}
+
 func TestFairQueuingKeepsEachShardsOrderAndStarvesNoCall(t *testing.T) {
 	var l callList
 	added, taken := make(map[api.ShardID]int), make(map[api.ShardID]int)

@@ -48,6 +48,7 @@ type Machine struct {
 	// policyChanges has, by topic, the number of the last of these entries that changes a subscription with a filter policy.
 	policyChanges map[api.ShardID]uint64
 	entrySteps    int // of the entry being built; see entryCost
+	entryExcess   int // the cost by which that entry's calls have exceeded their estimates
 
 	// Waiting calls and housekeeping, on the leader.
 	alarms    alarms
@@ -286,9 +287,10 @@ func (m *Machine) NextEntry(now int64, limit int) []byte {
 		clear(m.sequences)
 		clear(m.policyChanges)
 	}
-	m.entrySteps = 0
+	m.entrySteps, m.entryExcess = 0, 0
 	m.builder.Reset(command.Header{Level: m.writeLevel(), Proposer: uint64(m.cfg.Node), Number: m.number})
 	calls := m.fill(limit)
+	m.chargeCostlyShards()
 	if m.builder.Ops() == 0 {
 		if m.entrySteps > 0 && m.queue.bytes() > 0 { // refused calls have used up the entry, and no input may follow
 			m.alarms.set(m.now+1, func(int64) {})

@@ -128,6 +128,26 @@ func (l *callList) charge(c *Call, cost int) {
 	slices.SortStableFunc(waiting, func(a, b *Call) int { return cmp.Compare(a.turn, b.turn) })
 }
 
+// advanceOthers moves the waiting calls forward by cost, except in the shards that have a call for which mayBeCostly is true. Those shards
+// thus pay for that cost together. With charge alone, each of a thousand topics could run one costly publish before a larger, but cheap, send.
+func (l *callList) advanceOthers(cost int, mayBeCostly func(*Call) bool) {
+	costly := make(map[api.ShardID]bool)
+	for _, c := range l.calls {
+		costly[flowOf(c)] = costly[flowOf(c)] || mayBeCostly(c)
+	}
+	for _, c := range l.calls {
+		if !costly[flowOf(c)] {
+			c.turn -= int64(cost)
+		}
+	}
+	for flow, turn := range l.lastTurn {
+		if isCostly, waits := costly[flow]; waits && !isCostly {
+			l.lastTurn[flow] = turn - int64(cost)
+		}
+	}
+	slices.SortStableFunc(l.calls, func(a, b *Call) int { return cmp.Compare(a.turn, b.turn) })
+}
+
 func (l *callList) setLastTurn(c *Call, turn int64) {
 	if l.lastTurn == nil {
 		l.lastTurn = make(map[api.ShardID]int64)

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/mutant"
 	"github.com/opencmq/cmq/internal/core/command"
@@ -137,6 +139,11 @@ func (b *Broker) MeasurePublish(id api.ShardID, c *api.Publish) (steps int, refu
 
 // CountSubscriptions returns the number of shards that a publish to the topic may touch.
 func (b *Broker) CountSubscriptions(topic api.ShardID) int { return len(b.topics[topic]) }
+
+// FiltersMessages reports whether a subscription of the topic has a filter policy or a header filter.
+func (b *Broker) FiltersMessages(topic api.ShardID) bool {
+	return slices.ContainsFunc(b.topics[topic], func(s subscription) bool { return s.shard.sub.filter.Inputs() != 0 })
+}
 
 func (b *Broker) place(s share, op *command.Op, out *Output) {
 	b.touch(s.id, s.shard, out, func() {
