@@ -30,11 +30,12 @@ const (
 	stepsPerValue      = 16   // of JSON text, including its node
 	stepsPerEscaped    = 64   // a JSON string with escapes, beside two steps for each byte
 	stepsPerLongNumber = 160  // a number that needs more than one exact floating-point operation
+	stepsPerDigit      = 16   // of a number with more than 19 digits, but without an exponent
 	stepsPerHardNumber = 8000 // a number that may need arithmetic with hundreds of digits
 	stepsPerField      = 8    // of a message, each time that it is copied or compared for sorting
 	stepsPerLookup     = 5    // of a key in a message or of a value in a list, beside the bytes compared
 	stepsPerTest       = 3    // applying a test to a value, beside its conditions
-	stepsPerAddress    = 40   // parsing an IP address
+	stepsPerAddress    = 64   // parsing an IP address
 	stepsPerKey        = 100  // of a policy that is being parsed; each part of a dotted key counts
 	stepsPerExcluded   = 24   // a value in the list of anything-but, in a policy that is being parsed
 	bytesPerStep       = 64   // that are compared for equality
@@ -46,6 +47,8 @@ type Budget struct {
 	limited bool
 	steps   int64
 	body    error // why a policy could not be applied to a body
+
+	tooManyRules bool // in a new policy
 }
 
 // NewBudget returns a Budget of MaxSteps. When it is used up, policies stop early and their results mean nothing: the caller must check Err.
@@ -86,11 +89,14 @@ func MayExceedLimits(body []byte) bool {
 // stepsToConvert returns the cost of strconv.ParseFloat.
 func stepsToConvert(number string) int64 {
 	const exactDigits, fastDigits = 15, 19
+	const plainLength = 80 // any integer of 256 bits fits
 	mantissa, exponent := number, ""
 	if i := strings.IndexAny(number, "eE"); i >= 0 {
 		mantissa, exponent = number[:i], strings.TrimLeft(number[i+1:], "+-0")
 	}
 	switch digits := len(strings.TrimLeft(mantissa, "+-0.")); {
+	case digits > fastDigits+len(".") && exponent == "" && len(number) <= plainLength:
+		return stepsPerDigit * int64(len(number))
 	case digits > fastDigits+len(".") || len(exponent) > 2 || len(mantissa) > 2*fastDigits:
 		return stepsPerHardNumber + int64(len(number))
 	case digits > exactDigits || exponent != "":

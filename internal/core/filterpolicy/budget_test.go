@@ -44,7 +44,8 @@ func costliest() []load {
 		{"medium wildcard", wildcard(strings.Repeat("a", 30) + "b" + strings.Repeat("a", 20)), inText("a", 25_000), 200, 16},
 		{"long wildcard", wildcard(strings.Repeat("a", 70) + "b"), inText("a", 250_000), 200, 4},
 		{"numbers", `{"a":[1]}`, inArray("0", 100_000), 200, 5},
-		{"values", `{"b":[1]}`, inArray("0", 32_000), 1, 16},
+		{"values", `{"b":[1]}`, inArray("[0]", 16_000), 1, 16},
+		{"unread arrays", `{"a":[0]}`, inArray("0", 32_000), 1, 16},
 		{"objects", `{"a":{"b":[1]}}`, inArray("{}", 20_000), 1, 16},
 		{"lookups", `{"a":{"b":[1]}}`, inArray(`{"b":0}`, 8000), 200, 16},
 		{"sorting", `{"a":[1]}`, `{` + repeat(`"%d":0`, 6000) + `}`, 1, 16},
@@ -52,6 +53,9 @@ func costliest() []load {
 		{"escapes", `{"b":[1]}`, inArray(`"\n"`, 13_000), 1, 16},
 		{"denormal numbers", `{"a":[1]}`, inArray("4.9e-324", 7000), 1, 16},
 		{"halfway numbers", `{"a":[1]}`, inArray("9007199254740993", 3800), 1, 16},
+		{"long halfway numbers", `{"a":[1]}`, inArray("1180591620717411434496", 2800), 1, 16},
+		{"longest halfway numbers", `{"a":[1]}`, inArray("115792089237316208279075339080610112188966723394941384217081534270255812050944", 800), 1, 16},
+		{"Kelvin signs", `{"a":[{"prefix":{"equals-ignore-case":"` + strings.Repeat("k", 2000) + `x"}}]}`, inText("\u212a", 2001), 200, 5},
 		{"comparisons", `{"a":` + array(150) + `}`, inArray("-1", 6000), 200, 16},
 		{"ignoring case", `{"a":[{"suffix":{"equals-ignore-case":"` + strings.Repeat("ǅ", 2000) + `x"}}]}`, inText("Ǆ", 2001), 200, 16},
 		{"addresses", `{"a":[` + listed(`{"cidr":"::1/128"}`, 150) + `]}`, inArray(`"1:2:3:4:5:6:7:8:9"`, 3000), 200, 16},
@@ -88,11 +92,27 @@ func TestRealisticLoadsFitTheBudget(t *testing.T) {
 		{"a full batch and all policies", usual, order(600), 200, 16},
 		{"the largest message and all policies", usual, order(10_000), 200, 1},
 		{"a search of a long array", `{"order":{"items":{"price":[{"numeric":[">",100]}]}}}`, order(1000), 200, 1},
+		{"samples that no policy tests", `{"type":["x"]}`, inArray("0", 500_000), 200, 1},
+		{"amounts with many digits", `{"a":[{"numeric":["<",0]}]}`, inArray("1000000000000000000001", 5000), 20, 1},
 		{"a search outside a $or runs once", `{"a":[{"wildcard":"*error*"}],` + branches + `}`, inText("a", 250_000), 50, 1},
 	} {
 		budget := l.apply(mustParse(t, l.policy, true))
 		require.Nil(t, budget.Err(), l.name)
 		t.Logf("%s: %d bytes, %d steps", l.name, len(l.body)*l.messages, budget.Steps())
+	}
+}
+
+func TestLongArraysMatchWhereverTheyAre(t *testing.T) {
+	long := `[ ` + listed(`"],\"["`, minUnreadItems) + ` , 7 ]`
+	p := mustParse(t, `{"a":{"b":[7]},"c":[1]}`, true)
+	for body, matches := range map[string]bool{
+		`{"a":{"b":LONG},"c":1}`:                 true,
+		`{"x":LONG,"a.b":[[0],LONG],"c":[1]}`:    true,
+		`{"a":[LONG,{"b":0},{"b":LONG}],"c":1}`:  true,
+		`{"a":{"b":[LONG,LONG]},"c":LONG}`:       false,
+		`{"a":{"x":LONG,"b":[]},"b":LONG,"c":1}`: false,
+	} {
+		require.Equal(t, matches, p.Match(unlimited(nil, []byte(strings.ReplaceAll(body, "LONG", long)))), body)
 	}
 }
 
@@ -114,7 +134,7 @@ func costliestPolicies() map[string]string {
 func TestMemoryOfAPolicyIsLinearInItsText(t *testing.T) {
 	for name, text := range costliestPolicies() {
 		allocated := allocatedBy(func() {
-			_, refusal := ParseNew(api.FilterPolicy{Text: text, OnBody: true})
+			_, refusal := Parse(api.FilterPolicy{Text: text, OnBody: true})
 			require.Nil(t, refusal, name)
 		})
 		require.Less(t, allocated, uint64(MemoryFor(len(text))), name)
@@ -127,6 +147,15 @@ func TestOnlyANewPolicyIsRefusedForItsCost(t *testing.T) {
 	require.ErrorContains(t, refusal, "limit of 5000000 steps")
 	_, refusal = Parse(policy)
 	require.Nil(t, refusal)
+}
+
+func TestOnlyANewPolicyIsRefusedForItsNumberOfKeys(t *testing.T) {
+	dense := costliestPolicies()["distinct paths"]
+	_, refusal := ParseNew(api.FilterPolicy{Text: dense, OnBody: true})
+	require.ErrorContains(t, refusal, "may have at most")
+	require.Equal(t, refusal, CheckCost(dense))
+	mustParse(t, dense, true)
+	require.Nil(t, CheckCost(`{"$or":[`+repeat(`{"item%d.address.city":["x"]}`, 150)+`]}`))
 }
 
 // BenchmarkCostliest measures the time that it takes to use up a Budget, and to parse a policy.

@@ -26,6 +26,7 @@ const (
 type value struct {
 	kind      kind
 	converted bool    // number is set
+	unread    bool    // an array whose items are not set yet; see reader.lazy
 	key       string  // set if the value is a member of an object
 	text      string  // the decoded string; for other kinds, the JSON text
 	number    float64 // converted on first use, which can take a thousand times as long as reading the text
@@ -69,7 +70,19 @@ func shorten(text string) string {
 }
 
 // parseJSON parses a complete JSON text.
-func parseJSON(text []byte, budget *Budget) (value, error) {
+func parseJSON(text []byte, budget *Budget) (value, error) { return new(reader).parse(text, budget) }
+
+// readItems sets the items of an unread array. If the budget is used up, it leaves the array empty.
+func (v *value) readItems(budget *Budget) {
+	r := reader{text: v.text}
+	if r.measure(budget) == nil {
+		array, _ := r.value() // the text is valid
+		v.items = array.items
+	}
+	v.unread = false
+}
+
+func (r *reader) parse(text []byte, budget *Budget) (value, error) {
 	if !budget.spend(stepsPerByte * int64(len(text))) {
 		return value{}, errExhausted
 	}
@@ -83,7 +96,7 @@ func parseJSON(text []byte, budget *Budget) (value, error) {
 		}
 		return value{}, err
 	}
-	r := reader{text: string(text)}
+	r.text = string(text)
 	if err := r.measure(budget); err != nil {
 		return value{}, err
 	}
@@ -96,7 +109,14 @@ type reader struct {
 	offset int
 	sizes  []int32 // the number of items of each array and object that has not been read yet, in the order of the text
 	free   []value // memory for these items
+
+	// lazy leaves long arrays of scalars unread, so that data such as samples costs only its bytes unless a policy tests it. In sizes,
+	// such an array has the negated offset of its end.
+	lazy bool
 }
+
+// minUnreadItems is the length from which a lazy reader leaves an array unread.
+const minUnreadItems = 16
 
 // measure sets sizes and free. It charges the budget for all values before they take any memory.
 func (r *reader) measure(budget *Budget) error {
@@ -124,7 +144,12 @@ func (r *reader) measure(budget *Budget) error {
 			r.sizes[open[len(open)-1]]++
 			values++
 		case ']', '}':
+			closed := open[len(open)-1]
 			open = open[:len(open)-1]
+			if r.lazy && r.text[r.offset] == ']' && closed == len(r.sizes)-1 && r.sizes[closed] >= minUnreadItems {
+				values -= int(r.sizes[closed])
+				r.sizes[closed] = -int32(r.offset + 1)
+			}
 		}
 	}
 	if !budget.spend(int64(steps + stepsPerValue*values)) {
@@ -162,8 +187,14 @@ func (r *reader) value() (value, error) {
 }
 
 func (r *reader) container(k kind) (_ value, err error) {
-	start, items := r.offset, r.free[:r.sizes[0]]
-	r.sizes, r.free = r.sizes[1:], r.free[len(items):]
+	start, size := r.offset, int(r.sizes[0])
+	r.sizes = r.sizes[1:]
+	if size < 0 {
+		r.offset = -size
+		return value{kind: k, text: r.text[start:r.offset], unread: true}, nil
+	}
+	items := r.free[:size]
+	r.free = r.free[size:]
 	r.offset++
 	for i := range items {
 		var key string

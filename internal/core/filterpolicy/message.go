@@ -56,6 +56,9 @@ func newField(key string, v *value) field {
 func (n *node) add(v *value, inArray bool, budget *Budget) {
 	switch {
 	case v.kind == kindArray:
+		if v.unread {
+			v.readItems(budget)
+		}
 		for i := range v.items {
 			n.add(&v.items[i], true, budget)
 		}
@@ -174,7 +177,8 @@ func (m *Message) bodyNode() (*node, error) {
 }
 
 func parseBody(body []byte, budget *Budget) (*node, error) {
-	v, err := parseJSON(body, budget)
+	r := reader{lazy: true}
+	v, err := r.parse(body, budget)
 	if err != nil {
 		return nil, fmt.Errorf("the body cannot be read as JSON: %w", err)
 	}

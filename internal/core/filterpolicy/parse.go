@@ -21,6 +21,13 @@ const (
 // maxPathKeys limits the parts of a path such as "a.b.c". Nested objects cannot exceed it, because their depth counts as combinations.
 const maxPathKeys = maxCombinations
 
+// A new policy may have freeRules rules, and one more for each bytesPerRule bytes of its text. Replicas keep over 100 bytes for each rule,
+// and in a dotted key one byte can be a rule. So the limit on an account's policy texts would not limit their memory.
+const (
+	freeRules    = 64
+	bytesPerRule = 8
+)
+
 // invalid is the reason why a policy is refused. The texts are those of SNS where they are known, including their capital letters.
 type invalid string
 
@@ -37,23 +44,25 @@ const (
 // Parse checks the syntax and the limits of a policy. An empty text and an empty object give a policy that matches every message.
 func Parse(p api.FilterPolicy) (*Policy, *api.Error) { return new(Budget).parse(p) }
 
-// ParseNew is Parse for a policy that a client has just given. It also refuses a policy that needs more than MaxSteps to parse. Stored
-// policies may be older than that limit.
+// ParseNew is Parse for a policy that a client has just given. It also refuses a policy that needs more than MaxSteps to parse, or too
+// much memory for its size. Stored policies may be older than these limits.
 func ParseNew(p api.FilterPolicy) (*Policy, *api.Error) { return NewBudget().parse(p) }
 
 // CheckCost returns the error of ParseNew if the text is too long or too costly, in either scope. It ignores all other errors.
 func CheckCost(text string) *api.Error {
 	budget := NewBudget()
 	_, refusal := budget.parse(api.FilterPolicy{Text: text, OnBody: true})
-	if refusal != nil && !budget.exhausted() { // the scope of attributes does not split keys, and may get further
+	if refusal != nil && !budget.refusesPolicy() { // the scope of attributes does not split keys, and may get further
 		budget = NewBudget()
 		_, refusal = budget.parse(api.FilterPolicy{Text: text})
 	}
-	if budget.exhausted() || len(text) > api.MaxFilterPolicyBytes {
+	if budget.refusesPolicy() || len(text) > api.MaxFilterPolicyBytes {
 		return refusal
 	}
 	return nil
 }
+
+func (b *Budget) refusesPolicy() bool { return b.exhausted() || b.tooManyRules }
 
 func (b *Budget) parse(p api.FilterPolicy) (*Policy, *api.Error) {
 	policy, err := parse(p, b)
@@ -87,7 +96,7 @@ func parse(source api.FilterPolicy, budget *Budget) (*Policy, error) {
 	case !document.convertNumbers(budget):
 		return nil, errExhausted
 	}
-	p := parser{onBody: source.OnBody, budget: budget, rules: make(map[childKey]*rule)}
+	p := parser{onBody: source.OnBody, budget: budget, rules: make(map[childKey]*rule), maxRules: freeRules + len(source.Text)/bytesPerRule}
 	whole, err := p.object(&document, place{rule: &policy.tree, depth: 1})
 	switch {
 	case err != nil:
@@ -116,6 +125,7 @@ type parser struct {
 	nested         bool // the policy has a nested key
 	wildcardPoints int
 	rules          map[childKey]*rule
+	maxRules       int     // applies only to a new policy
 	tests          []*test // in the order of the text
 }
 
@@ -196,6 +206,10 @@ func (p *parser) member(member *value, at place) (formula, error) {
 	}
 	for _, name := range keys {
 		inner.rule = p.child(inner.rule, name)
+	}
+	if p.budget.limited && len(p.rules) > p.maxRules {
+		p.budget.tooManyRules = true
+		return formula{}, invalidf("a policy of this size may have at most %d keys, counting each part of a key with periods; use fewer levels", p.maxRules)
 	}
 	switch {
 	case member.kind == kindObject:

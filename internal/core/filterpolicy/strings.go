@@ -48,7 +48,7 @@ func stepsToCompare(want string, ignoreCase bool) int {
 	case !ignoreCase:
 		return 1 + len(want)/bytesPerStep
 	case utf8.RuneCountInString(want) == len(want):
-		return 1 + len(want)
+		return 1 + 3*len(want) // the text may have other forms of ASCII letters, such as the Kelvin sign
 	}
 	return 8 * len(want) // the case of each character is looked up in tables
 }
