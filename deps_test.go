@@ -200,7 +200,7 @@ var mayImport = map[string][]string{
 	"internal/observe/diskspace": {
 		"internal/api/adminapi", "internal/base/clock", "internal/base/vfs", "internal/raft/set", "internal/store/datadir",
 	},
-	"internal/observe/audit": {"internal/api", "internal/base/clock", "internal/core/meta"},
+	"internal/observe/audit": {"internal/api", "internal/base/clock", "internal/core/meta", "internal/store/datadir"},
 	"internal/observe/metrics": {
 		"internal/api", "internal/base/clock", "internal/base/process", "internal/cluster/controller", "internal/cluster/hosting",
 		"internal/cluster/peers", "internal/core/meta", "internal/delivery/dispatch", "internal/delivery/push/service", "internal/engine",

@@ -62,7 +62,7 @@ func TestBackupWhileMessagesChangeSets(t *testing.T) {
 		const sets, moments = 3, 3*3 + 1 // three requests to each data set, and one to set 0
 		m, three := newMemCluster(t), []api.NodeID{1, 2, 3}
 		for _, id := range three {
-			m.start(id, three, nil)
+			m.start(id, three, keepAudit)
 		}
 		m.ready()
 		n := m.nodes[2]
@@ -143,8 +143,9 @@ func TestBackupWhileMessagesChangeSets(t *testing.T) {
 		r, err := backup.Restore(ctx, place, backup.Target{FS: m.disks[1].Mount(), Dir: "data", Node: 1})
 		require.NoError(t, err)
 		require.Zero(t, r.Missing)
-		n = m.start(1, []api.NodeID{1}, nil)
+		n = m.start(1, []api.NodeID{1}, keepAudit)
 		m.ready()
+		requireAuditedOnce(t, n, "RestoreBackup")
 		require.True(t, moved(n, inMemoryTimeout))
 		reply, err := n.router.Do(ctx, deleted.Set, api.Request{Shard: deleted.ID, Call: &api.Status{}})
 		require.NoError(t, err)

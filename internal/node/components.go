@@ -228,7 +228,7 @@ func (n *Node) buildAccessControl() {
 		Limiter: quota.NewLimiter(n.clock), Table: func() quota.Table { return n.meta.Table() },
 		Network: n.network, StoredMessages: n.router.StoredMessages, Clock: n.clock,
 	}
-	n.audit = &audit.Reporter{Meta: n.meta, Drain: n.notes.Drain, Clock: n.clock}
+	n.audit = &audit.Reporter{Meta: n.meta, Drain: n.notes.Drain, Identity: n.identity, Clock: n.clock}
 }
 
 func (n *Node) buildObservability() (err error) {

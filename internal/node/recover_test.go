@@ -151,20 +151,31 @@ func TestOnlySurvivorServes(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		m, three := newMemCluster(t), []api.NodeID{1, 2, 3}
 		for _, id := range three {
-			m.start(id, three, nil)
+			m.start(id, three, keepAudit)
 		}
 		m.ready()
 		bodies := m.send(m.nodes[1], "orders")
 		m.awaitReplicated()
 		m.stop(three...)
 		m.recover(2)
-		m.start(2, three, nil)
+		m.start(2, three, keepAudit)
 		for n, start := m.nodes[2], time.Now(); time.Since(start) < 2*search.UnreachableAfter; n.pause(nil, time.Millisecond) {
 			require.False(t, n.contact.RejectsClients())
 		}
 		m.ready()
 		require.Equal(t, bodies, m.receive(m.nodes[2], "orders", len(bodies)))
+		requireAuditedOnce(t, m.nodes[2], "RecoverCluster")
 	})
+}
+
+func keepAudit(o *Options) { o.KeepAudit = time.Hour }
+
+// requireAuditedOnce waits until the node has moved the offline actions of its directory to the audit log, and checks that the action is there.
+func requireAuditedOnce(t *testing.T, n *Node, action string) {
+	require.Eventually(t, func() bool { return len(n.identity.Load().Unaudited) == 0 }, time.Minute, 100*time.Millisecond)
+	lines, err := auditLines(timeout(t), n)
+	require.NoError(t, err)
+	require.Equal(t, 1, strings.Count(string(slices.Concat(lines...)), `"action":"`+action+`"`))
 }
 
 // TestTwoOfFiveAreLeftOnTwoMachines has sets that keep their majority, sets that survive on only one of the two nodes, and one lost

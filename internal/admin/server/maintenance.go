@@ -40,6 +40,7 @@ type Maintenance struct {
 type maintenanceHandlers struct {
 	*Node
 	Maintenance
+	backups backupAudit
 }
 
 // requireMetadata returns an error until the node has joined its cluster and loaded the metadata.
@@ -128,6 +129,9 @@ func (h *maintenanceHandlers) readReplica(ctx context.Context, query url.Values,
 	}
 	ctx, cancel := withTimeout(ctx, callTimeout)
 	defer cancel()
+	if err := h.backups.record(ctx, h.Node, backupID); err != nil {
+		return nil, err
+	}
 	reply, err := h.Do(ctx, api.SetID(id), api.Request{Call: &api.AskReplica{RequesterID: backupID, Message: *message, HoldTransfers: hold}})
 	switch {
 	case err != nil:

@@ -54,7 +54,7 @@ func (s *Server) bindEndpoints(cfg *Config) {
 	bindGet(s, adminapi.GetNodeConfig, membership.nodeConfig)
 	bindGet(s, adminapi.CanStop, membership.canStop)
 
-	maintenance := &maintenanceHandlers{n, cfg.Maintenance}
+	maintenance := &maintenanceHandlers{Node: n, Maintenance: cfg.Maintenance}
 	bindGet(s, adminapi.GetEncryption, maintenance.getEncryption)
 	bindPost(s, adminapi.Reencrypt, maintenance.reencrypt)
 	bindGet(s, adminapi.GetLevels, maintenance.getLevels)

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -95,6 +96,9 @@ func Restore(ctx context.Context, from Destination, to Target) (*Restored, error
 	// This is set for every backup, because backups of release 0.2.0 do not record whether the old cluster had certificates.
 	r.Protections = protections(m, table)
 	id.Private, id.NeedsCredentials = true, authenticatesPeers(r.Protections)
+	id.Unaudited = []datadir.OfflineAction{{
+		Action: "RestoreBackup", On: fmt.Sprintf("backup of cluster %s begun at %s, on node %d", m.Cluster, m.Began.UTC().Format(time.RFC3339), to.Node),
+	}}
 	id.Recovering = false
 	return r, dir.Write(id)
 }

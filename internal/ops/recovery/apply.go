@@ -49,6 +49,9 @@ func (p *Plan) Apply() error {
 		id := claimed[n.Identity.Node].Identity()
 		if id.ID != p.NewID {
 			id.Former = append(slices.Clone(id.Former), datadir.FormerCluster{ID: id.ID, Ends: p.ends()})
+			id.Unaudited = append(slices.Clone(id.Unaudited), datadir.OfflineAction{
+				Action: "RecoverCluster", On: fmt.Sprintf("node %d of cluster %s, without the lost nodes %v", id.Node, p.Cluster, p.Lost),
+			})
 		}
 		id.ID, id.Recovering = p.NewID, true
 		if err := claimed[n.Identity.Node].Write(id); err != nil {

@@ -80,6 +80,14 @@ type Identity struct {
 	// Recovering is set while cmq recover has not yet removed the lost nodes from all sets, or cmq backup restore has not yet
 	// restored all sets. It stays set if the command is interrupted.
 	Recovering bool `json:"recovering,omitempty"`
+	// Unaudited lists what commands have done to the directory while the node was stopped. The node moves it to the audit log.
+	Unaudited []OfflineAction `json:"unaudited,omitempty"`
+}
+
+// OfflineAction has the fields of an audit record (api.Audited) for a command that changed a data directory.
+type OfflineAction struct {
+	Action string `json:"action"`
+	On     string `json:"on"`
 }
 
 // FormerCluster is the identity that a cluster had before cmq recover gave it a new ID.
