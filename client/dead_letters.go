@@ -120,6 +120,7 @@ type wireSource struct {
 	Queue        string `json:"originalQueueName"`
 	Topic        string `json:"originalTopicName"`
 	Subscription string `json:"originalSubscriptionName"`
+	Destination  string `json:"originalDestination"`
 }
 
 func (w wireSource) place() Place { return Place(w) }

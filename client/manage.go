@@ -78,6 +78,8 @@ type Attributes struct {
 	PreparedMsgNum  int64 // neither committed nor rolled back
 	UndecidedMsgNum int64 // prepared messages with MaxQueryCount unanswered queries; they wait for Confirm
 
+	Discards *Discards // nil if the queue has discarded no message
+
 	// See Settings for these fields.
 	FIFO                bool
 	MaxInFlightPerGroup int
@@ -296,6 +298,7 @@ type wireAttributes struct {
 	PreparedMsgNum      int64  `json:"preparedMsgNum"`
 	UndecidedMsgNum     int64  `json:"undecidedMsgNum"`
 	wireSite
+	wireDiscards
 
 	FIFO                 bool  `json:"fifo"`
 	MaxInFlightPerGroup  int   `json:"maxInFlightPerGroup"`
@@ -332,6 +335,7 @@ func (w *wireAttributes) attributes() *Attributes {
 		MaxQueryCount:     w.MaxQueryCount,
 		PreparedMsgNum:    w.PreparedMsgNum,
 		UndecidedMsgNum:   w.UndecidedMsgNum,
+		Discards:          w.discards(),
 
 		FIFO:                w.FIFO,
 		MaxInFlightPerGroup: w.MaxInFlightPerGroup,

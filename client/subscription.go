@@ -86,7 +86,8 @@ type SubscriptionAttributes struct {
 	// Confirmation is empty unless an SNS client has created the subscription. Such a subscription gets messages only while it is Confirmed.
 	Confirmation string
 
-	Status PushStatus
+	Status   PushStatus
+	Discards *Discards // nil if the subscription has discarded no message
 }
 
 // PushStatus describes the latest attempts to deliver to a subscription's endpoint. A time is zero if no such attempt is known.
@@ -97,6 +98,7 @@ type PushStatus struct {
 	Failures     int64     // failed attempts since the last success
 	FailingSince time.Time // the first of these attempts
 	CircuitOpen  bool      // new messages wait, and only retries and occasional probes are attempted
+	Blocked      bool      // the service's own configuration prevented the last attempt; messages wait and use no attempts
 }
 
 // SubscriptionInfo is one entry in a list of subscriptions.
@@ -109,7 +111,8 @@ type SubscriptionInfo struct {
 	// These fields need ListOptions.WithLoad.
 	MsgCount         *int64  `json:"msgCount,omitempty"` // undelivered messages; nil if the load is not known
 	ArrivedPerSecond float64 `json:"arrivedPerSecond,omitempty"`
-	Failing          bool    `json:"failing,omitempty"` // the last attempt to deliver to the endpoint has failed
+	Failing          bool    `json:"failing,omitempty"`        // the last attempt to deliver to the endpoint has failed
+	Discarded        int64   `json:"discardedTotal,omitempty"` // the sum of Discards.ByReason
 }
 
 // SubscriptionList is one page of a list.
@@ -268,6 +271,8 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 		ConsecutiveFailures int64    `json:"consecutiveFailures"`
 		FailingSince        int64    `json:"failingSince"`
 		CircuitOpen         bool     `json:"circuitOpen"`
+		Blocked             bool     `json:"blocked"`
+		wireDiscards
 	}
 	if err := t.c.call(ctx, "GetSubscriptionAttributes", t.params(Param{"subscriptionName", name}), always, &w); err != nil {
 		return nil, err
@@ -279,8 +284,9 @@ func (t *Topic) Subscription(ctx context.Context, name string) (*SubscriptionAtt
 				FIFO: w.FIFO, MaxInFlightPerGroup: w.MaxInFlightPerGroup}},
 		MsgCount: w.MsgCount, Signed: w.PushSigned, Agents: w.Agents, Confirmation: w.Confirmation,
 		Status: PushStatus{LastSuccess: unixOrZero(w.LastSuccessTime), LastFailure: unixOrZero(w.LastErrorTime), LastError: w.LastError,
-			Failures: w.ConsecutiveFailures, FailingSince: unixOrZero(w.FailingSince), CircuitOpen: w.CircuitOpen},
-		Created: time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
+			Failures: w.ConsecutiveFailures, FailingSince: unixOrZero(w.FailingSince), CircuitOpen: w.CircuitOpen, Blocked: w.Blocked},
+		Discards: w.discards(),
+		Created:  time.Unix(w.CreateTime, 0), Modified: time.Unix(w.LastModifyTime, 0)}, nil
 }
 
 // SetSubscription changes the fields of s that are not empty, and the fields of s.Push that are not nil. Protocol and Endpoint

@@ -17,6 +17,8 @@ type Place struct {
 	Queue        string `json:"queueName,omitempty"`
 	Topic        string `json:"topicName,omitempty"`
 	Subscription string `json:"subscriptionName,omitempty"`
+	// Destination describes the endpoint of a subscription that an SNS client has created, such as "queue billing".
+	Destination string `json:"destination,omitempty"`
 }
 
 // Name returns the name of the queue, or TOPIC/SUBSCRIPTION.

@@ -129,6 +129,7 @@ type Alarm struct {
 	Comment        string    `json:"comment,omitempty"`        // of the acknowledgement
 
 	AccountName string `json:"accountName,omitempty"` // of Subject.Account, even if it was deleted; not stored, but set in a copy
+	Destination string `json:"destination,omitempty"` // see Subscription.Destination; set like AccountName
 
 	// CurrentValue is the metric's value in the newest sample. It is set only in lists of active alarms, and only if the value is known.
 	CurrentValue *float64 `json:"currentValue,omitempty"`
@@ -140,7 +141,7 @@ func (a *Alarm) SubjectName() string {
 	if a.AccountName != "" && (a.Account != FirstAccount || a.Scope == ScopeAccount) {
 		named.Account = a.AccountName
 	}
-	return named.String()
+	return WithDestination(named.String(), a.Destination)
 }
 
 // Summary says in one line what is wrong.

@@ -10,8 +10,8 @@ import (
 //
 //	account, user, key, address, node, push, answer      separated by line feeds; empty fields at the end are left out
 //
-// Without a push, the last field has the id of a related message; see WithRelated. A Caller is empty for operations that the cluster
-// starts on its own.
+// Without a push, the last field has the id of a related message or the name of a Removal; see WithRelated and WithRemoval. A Caller
+// has no identity for operations that the cluster starts on its own.
 type Caller string
 
 // CallerInfo has the identity fields of a Caller.
@@ -31,6 +31,7 @@ type PushResult struct {
 	Answer   string // the endpoint's response, or why there was none
 
 	CircuitOpen bool // the attempt failed, and the circuit breaker is open after it
+	Blocked     bool // the cluster's own configuration prevented the attempt, so it does not count
 }
 
 // MaxPushAnswer is the maximum length of PushResult.Answer in bytes.
@@ -71,11 +72,42 @@ func (c Caller) WithPushResult(r PushResult) Caller {
 	if r.CircuitOpen {
 		f[callerPush] = pushCircuitOpen
 	}
+	if r.Blocked {
+		f[callerPush] = pushBlocked
+	}
 	return packCaller(&f)
 }
 
-// pushCircuitOpen replaces "false" in the push field. Release 0.2.0 reads every value but "true" as a failure.
-const pushCircuitOpen = "open"
+// These values replace "false" in the push field. Earlier releases read every value but "true" as a failure.
+const (
+	pushCircuitOpen = "open"
+	pushBlocked     = "blocked"
+)
+
+// WithRemoval returns the caller for a request that removes messages for a reason which its kind does not tell. Earlier releases
+// ignore the reason.
+func (c Caller) WithRemoval(r Removal) Caller {
+	f := c.fields()
+	f[callerPush], f[callerAnswer] = "", r.String()
+	return packCaller(&f)
+}
+
+// Removal returns the reason that WithRemoval has added, if there is one.
+func (c Caller) Removal() (r Removal, given bool) {
+	if !c.hasResult() {
+		return 0, false
+	}
+	f := c.fields()
+	for r := range RemovalEnd {
+		if f[callerPush] == "" && f[callerAnswer] == r.String() {
+			return r, true
+		}
+	}
+	return 0, false
+}
+
+// hasResult reports whether the caller has more than the identity fields. It avoids the allocation of fields for most callers.
+func (c Caller) hasResult() bool { return strings.Count(string(c), "\n") >= callerPush }
 
 // WithRelated returns the caller for a step of resending a dead letter. When the copy is sent, id is the dead letter. When the dead
 // letter is deleted, id is the copy.
@@ -97,11 +129,12 @@ func (c Caller) Related() MsgID {
 
 // PushResult returns the outcome that WithPushResult has added, if there is one.
 func (c Caller) PushResult() (r PushResult, reported bool) {
-	if strings.Count(string(c), "\n") < callerPush { // avoids the allocation for most callers
+	if !c.hasResult() {
 		return r, false
 	}
 	f := c.fields()
-	return PushResult{Accepted: f[callerPush] == "true", Answer: f[callerAnswer], CircuitOpen: f[callerPush] == pushCircuitOpen}, f[callerPush] != ""
+	push := f[callerPush]
+	return PushResult{Accepted: push == "true", Answer: f[callerAnswer], CircuitOpen: push == pushCircuitOpen, Blocked: push == pushBlocked}, push != ""
 }
 
 func (c Caller) fields() (f [callerFields]string) {

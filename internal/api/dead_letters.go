@@ -76,11 +76,20 @@ func ErrorPattern(text string) string {
 	return strings.TrimSpace(pattern.String())
 }
 
+// groupedError returns the error under which a dead letter is grouped. An endpoint's HTTP status is kept, because it is all that its
+// error says.
+func groupedError(text string) string {
+	if code, found := strings.CutPrefix(text, "status "); found && len(code) == 3 && strings.Trim(code, "0123456789") == "" {
+		return text
+	}
+	return ErrorPattern(text)
+}
+
 // DeadLetterKey is what the dead letters of one DeadLetterGroup have in common.
 type DeadLetterKey struct {
 	Source QueueID `json:"source"`
 	Cause  Cause   `json:"cause,omitempty"`
-	Error  string  `json:"error,omitempty"` // see ErrorPattern
+	Error  string  `json:"error,omitempty"` // see groupedError
 }
 
 // DeadLetterGroup counts similar dead letters.
@@ -108,7 +117,7 @@ type DeadLetterSummary struct {
 func (s *DeadLetterSummary) AddMessage(m *Message) {
 	key, at := DeadLetterKey{Source: m.Source.Queue, Cause: m.Source.Cause}, m.Enqueued.UnixMilli()
 	if !s.ErrorsOmitted {
-		key.Error = ErrorPattern(m.Source.Why)
+		key.Error = groupedError(m.Source.Why)
 	}
 	s.add(DeadLetterGroup{key, 1, at, at})
 }

@@ -130,13 +130,14 @@ func (s JobState) combine(o JobState) JobState {
 
 // DeadListInfo is the JSON Payload of the reply to a DeadList. It says why the listed messages leave the queue.
 type DeadListInfo struct {
-	Moved           bool             `json:"moved,omitempty"`   // a job is moving the messages; they are not dead letters
-	Policy          DeadLetterPolicy `json:"policy,omitzero"`   // the policy under which the messages were dead-lettered
-	Now             time.Time        `json:"now,omitzero"`      // the time for computing their age
-	ConsumerReasons map[int]string   `json:"givenUp,omitempty"` // by index in Messages: the reason of a consumer that dead-lettered the message
+	Moved           bool             `json:"moved,omitempty"`      // a job is moving the messages; they are not dead letters
+	Policy          DeadLetterPolicy `json:"policy,omitzero"`      // the policy under which the messages were dead-lettered
+	Now             time.Time        `json:"now,omitzero"`         // the time for computing their age
+	ConsumerReasons map[int]string   `json:"givenUp,omitempty"`    // by index in Messages: the reason of a consumer that dead-lettered the message
+	PushErrors      map[int]string   `json:"pushErrors,omitempty"` // by index in Messages: the last PushResult.Answer of a subscription's endpoint
 }
 
-// CauseOf returns why message i was dead-lettered, and the consumer's reason if there is one.
+// CauseOf returns why message i was dead-lettered, and the consumer's reason or the endpoint's last error if there is one.
 func (d *DeadListInfo) CauseOf(i int, m *Message) (Cause, string) {
 	if why, ok := d.ConsumerReasons[i]; ok {
 		return CauseConsumer, why
@@ -144,7 +145,7 @@ func (d *DeadListInfo) CauseOf(i int, m *Message) (Cause, string) {
 	if d.Policy.Queue == 0 { // a leader of release 0.1.0 does not report the policy
 		return "", ""
 	}
-	return d.Policy.Cause(m.DequeueCount, d.Now.Sub(m.Enqueued)), ""
+	return d.Policy.Cause(m.DequeueCount, d.Now.Sub(m.Enqueued)), d.PushErrors[i]
 }
 
 // Add adds the status of another shard. The job is running as long as it is running in any shard.

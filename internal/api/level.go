@@ -133,6 +133,10 @@ const (
 	FeatureFilterBudget = Level4
 
 	FeatureWallOffset = Level4 // the log records the offset of the wall clocks from cluster time, so a restart ends no lock early
+
+	// FeatureDiscardCounts stands for the Discards in a set's snapshot, and for alarms and rules with MetricLost or MetricBlocked. The
+	// state of a copy or mirror does not have the counts, so the level of the other site does not matter.
+	FeatureDiscardCounts = Level4
 )
 
 // RequiredLevel returns the lowest level at which the fields and the messages of a call may be used. For its kind, see Kind.Since.

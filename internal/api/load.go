@@ -27,6 +27,14 @@ type Load struct {
 	Failing int64
 	// Prepared counts all prepared messages. A leader of release 0.3.0 or earlier reports 0.
 	Prepared int64
+	// Blocked is Failing if the cluster's own configuration prevented the last attempt. It is 0 below FeatureDiscardCounts.
+	Blocked int64
+	// Discarded is Discards.Total. RecentlyLost is the value of MetricLost. Both are 0 below FeatureDiscardCounts.
+	Discarded, RecentlyLost int64
+	// BlockedGroups is like GroupList.Blocked, but it is a lower bound if very many groups have messages in flight.
+	BlockedGroups int64
+	// Tally covers the same period as All.
+	Tally Tally
 }
 
 // Flow counts the traffic of a queue.
@@ -44,14 +52,20 @@ const LoadSpan = 10 * time.Second
 
 // numbers returns the fields of a load in wire order. New fields must be added at the end. The result is an array to avoid an
 // allocation, because one reply can have thousands of loads.
-func (l *Load) numbers() [19]*int64 {
+func (l *Load) numbers() (all [26 + RemovalEnd]*int64) {
 	f, a := &l.Recent, &l.All
-	return [...]*int64{
+	first := [...]*int64{
 		&l.Active, &l.Inactive, &l.Delayed, &l.Oldest,
 		&f.Arrived, &f.Received, &f.Deleted, &f.Empty, &f.FirstReceived, &f.Waited,
 		&a.Arrived, &a.Received, &a.Deleted, &a.Empty, &a.FirstReceived, &a.Waited,
 		&l.Undecided, &l.Failing, &l.Prepared,
+		&l.Blocked, &l.Discarded, &l.RecentlyLost, &l.BlockedGroups, &l.Tally.Rewound, &l.Tally.Filtered, &l.Tally.Failed,
 	}
+	copy(all[:], first[:])
+	for r := range l.Tally.Removed {
+		all[len(first)+r] = &l.Tally.Removed[r]
+	}
+	return all
 }
 
 // Add adds the load of another shard or queue.
@@ -63,6 +77,11 @@ func (l *Load) Add(other *Load) {
 	l.Prepared += other.Prepared
 	l.Oldest = max(l.Oldest, other.Oldest)
 	l.Failing = max(l.Failing, other.Failing)
+	l.Blocked = max(l.Blocked, other.Blocked)
+	l.Discarded += other.Discarded
+	l.RecentlyLost += other.RecentlyLost
+	l.BlockedGroups += other.BlockedGroups
+	l.Tally.Add(&other.Tally)
 	l.Recent.Add(other.Recent)
 	l.All.Add(other.All)
 }

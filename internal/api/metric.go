@@ -119,6 +119,8 @@ const (
 	MetricSiteFenced
 	MetricWitnessDown
 	MetricFailing
+	MetricLost
+	MetricBlocked
 
 	MetricEnd // one more than the last metric
 )
@@ -185,6 +187,8 @@ var metrics = [MetricEnd]MetricInfo{
 	MetricSiteFenced:           {"site-fenced", UnitCount, RollupMax, clusterScopes, "fenced nodes, which refuse requests because the other site may have failed over"},
 	MetricWitnessDown:          {"witness-down", UnitCount, RollupMax, clusterScopes, "nodes that get no answer from the witness"},
 	MetricFailing:              {"failing", UnitSeconds, RollupMax, []Scope{ScopeSubscription}, "time for which all deliveries to the endpoint have failed"},
+	MetricLost:                 {"lost", UnitCount, RollupMax, messageScopes, "messages lost since the last hour without a loss"},
+	MetricBlocked:              {"blocked", UnitSeconds, RollupMax, []Scope{ScopeSubscription}, "time for which the cluster's configuration has prevented deliveries"},
 }
 
 // Info describes the metric. The caller must not modify the result.
@@ -193,8 +197,19 @@ func (m Metric) Info() *MetricInfo { return &metrics[m] }
 // NeedsSites reports whether only a linked cluster has the metric.
 func (m Metric) NeedsSites() bool { return m >= MetricSiteSilent && m <= MetricWitnessDown }
 
+// Since returns the first level at which all nodes of a cluster know the metric.
+func (m Metric) Since() Level {
+	switch {
+	case m >= MetricLost:
+		return FeatureDiscardCounts
+	case m == MetricFailing:
+		return FeatureFailingMetric
+	}
+	return FirstLevel
+}
+
 // AvailableAt reports whether all nodes of a cluster at this level know the metric.
-func (m Metric) AvailableAt(l Level) bool { return m != MetricFailing || l >= FeatureFailingMetric }
+func (m Metric) AvailableAt(l Level) bool { return l >= m.Since() }
 
 func (m Metric) String() string { return metrics[m].Name }
 

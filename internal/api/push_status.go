@@ -11,11 +11,16 @@ type PushStatus struct {
 	Failures     int64     `json:"failures,omitempty"`    // failed attempts since the last success
 	FailingSince time.Time `json:"failingSince,omitzero"` // the first of these attempts
 	CircuitOpen  bool      `json:"circuitOpen,omitempty"` // as reported with the last attempt
+	Blocked      bool      `json:"blocked,omitempty"`     // likewise
+
+	// Discards is not derived like the other fields: the leader adds it from the replicated state. It is the only field that the
+	// reply for a queue's shard has.
+	Discards Discards `json:"discards,omitzero"`
 }
 
 // Record adds the result of an attempt.
 func (s *PushStatus) Record(at time.Time, r PushResult) {
-	s.CircuitOpen = r.CircuitOpen
+	s.CircuitOpen, s.Blocked = r.CircuitOpen, r.Blocked
 	if r.Accepted {
 		s.LastSuccess, s.Failures, s.FailingSince = at, 0, time.Time{}
 		return

@@ -151,7 +151,7 @@ type Rewind struct{ Time time.Time }
 // Clear drops every message.
 type Clear struct{}
 
-// Status asks for the counters (a linearizable read). Reply: Status. For a subscription that has pushed messages, Payload is a PushStatus.
+// Status asks for the counters (a linearizable read). Reply: Status. If the shard has pushed or discarded messages, Payload is a PushStatus.
 type Status struct{}
 
 // OpenShard creates a shard. Nothing happens if it is there.
@@ -497,4 +497,6 @@ type ShardStatus struct {
 	Undecided  int64     // prepared messages whose producers are no longer asked
 	MinMsgTime time.Time // send time of the oldest message not deleted; now if there is none
 	Now        time.Time // cluster time of the reading
+
+	Discards Discards // travels in Reply.Payload; set only by the code that reads a queue's attributes for a front end
 }

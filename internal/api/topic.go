@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"net/url"
 	"strconv"
 	"strings"
 	"time"
@@ -175,6 +176,32 @@ type PushAttributes struct {
 
 // ByAgent reports whether the subscription is delivered by an agent, and not by the cluster.
 func (s *Subscription) ByAgent() bool { return s.Push.Agent != "" }
+
+// Destination describes the endpoint of a subscription that an SNS client has created, because the generated name says nothing to a
+// reader. It is empty for other subscriptions. Of a URL it has only the scheme and host: the rest may be a secret.
+func (s *Subscription) Destination() string {
+	switch {
+	case !s.Format.OfSNS():
+		return ""
+	case s.Protocol == ProtocolQueue:
+		return "queue " + s.Endpoint
+	case s.Protocol == ProtocolMail || s.Protocol == ProtocolSMS:
+		return s.Endpoint
+	}
+	u, err := url.Parse(s.Endpoint)
+	if err != nil || u.Host == "" { // a URL with credentials is stored encrypted
+		return "a URL with credentials"
+	}
+	return u.Scheme + "://" + u.Host
+}
+
+// WithDestination returns the name of a subscription, followed by its Subscription.Destination if it has one.
+func WithDestination(name, destination string) string {
+	if destination == "" {
+		return name
+	}
+	return name + " (to " + destination + ")"
+}
 
 // AgentSubscription is a subscription that an agent delivers, with its topic.
 type AgentSubscription struct {

@@ -25,6 +25,7 @@ type TraceLocation struct {
 	Queue        string  `json:"-"`
 	Topic        string  `json:"-"`
 	Subscription string  `json:"-"`
+	Destination  string  `json:"-"` // see Subscription.Destination
 }
 
 // String returns the name of the queue, or TOPIC/SUBSCRIPTION. It is empty if the location has no name, or the reader may not see
@@ -73,7 +74,7 @@ const (
 	StepPushing     StepKind = "pushing"     // By, Count: an attempt begins
 	StepPushed      StepKind = "pushed"      // By, Text
 	StepPushFailed  StepKind = "pushFailed"  // By, Text; Until if there will be another attempt
-	StepDropped     StepKind = "dropped"     // all push attempts failed, and there is no dead-letter queue
+	StepDropped     StepKind = "dropped"     // Text: it was discarded, and Text is the name of the Removal
 	StepDied        StepKind = "died"        // Other, Cause: it was dead-lettered; By and Text if a consumer did that
 	StepMoved       StepKind = "moved"       // Other: a job moved it
 	StepKept        StepKind = "kept"        // it stays in the queue, because its destination was deleted
@@ -95,7 +96,7 @@ const (
 	StateMoving     State = "moving"     // it is in transit to a queue, from a subscription or by a job
 	StateRetrying   State = "retrying"   // a push has failed, and the next attempt is not due yet
 	StatePushed     State = "pushed"     // the endpoint has accepted it
-	StateDropped    State = "dropped"    // all push attempts failed
+	StateDropped    State = "dropped"    // it could not be delivered or read, and was discarded
 	StateRolledBack State = "rolledBack" // it was prepared, and then rolled back
 	StateExpired    State = "expired"    // it was not deleted within its retention
 	StateCleared    State = "cleared"    // its queue was emptied

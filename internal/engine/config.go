@@ -63,7 +63,7 @@ type Config struct {
 	// OnJob is called on the leader for a shard with a running job: when the replica becomes leader, and after each entry that
 	// touches the shard. It must not block. Nil: jobs are not run.
 	OnJob func(shard api.ShardID)
-	// QueueName returns a queue's name for log lines. If it is nil or returns "", the id is logged instead.
+	// QueueName returns the name of a queue or subscription for log lines. If it is nil or returns "", the id is logged instead.
 	QueueName func(api.QueueID) string
 	// Link connects to the other site. Nil: there is none, and mirrored units behave as if the other site never answered.
 	Link Link

@@ -17,6 +17,8 @@ type traffic struct {
 	at     api.Flow // totals at the start of the current span
 	before api.Flow // totals at the start of the previous span
 
+	counts *api.Tally // nil until the first count, because most shards are idle
+
 	first, waited  atomic.Int64                      // see api.Flow; updated by the reading goroutines, which learn the send times
 	sizeCorrection struct{ out, first atomic.Int64 } // bytes not yet logged as a command.CorrectUsage
 
@@ -34,6 +36,14 @@ func (s *shard) flow(now int64) *traffic {
 	}
 	s.traffic.rotate(now)
 	return s.traffic
+}
+
+// tally returns the counts for updating.
+func (t *traffic) tally() *api.Tally {
+	if t.counts == nil {
+		t.counts = new(api.Tally)
+	}
+	return t.counts
 }
 
 const span = int64(api.LoadSpan / time.Millisecond)
@@ -160,21 +170,39 @@ func (ll *loadLister) continueLoads(l *loadListing) {
 
 // loadOf returns the message counts and traffic of one shard.
 func (ll *loadLister) loadOf(id api.ShardID, times *lookup) api.Load {
-	st, _ := ll.b.Status(id, ll.now)
+	load := ll.countersOf(id)
 	t := ll.views.shard(id).flow(ll.now)
-	if st.Active+st.Inactive == 0 {
+	if load.Active+load.Inactive == 0 {
 		t.oldest = ll.timeOf(id)
-	} else if t.oldestCheckedAt == 0 || ll.now-t.oldestCheckedAt >= st.Inactive/locksPerRefreshMilli {
+	} else if t.oldestCheckedAt == 0 || ll.now-t.oldestCheckedAt >= load.Inactive/locksPerRefreshMilli {
 		wants := len(times.misses)
 		t.oldest, t.oldestCheckedAt = ll.minMsgTime(id, times), ll.now
 		if len(times.misses) > wants {
 			t.oldestCheckedAt = 0
 		}
 	}
-	return api.Load{
-		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Prepared: st.Prepared, Oldest: max(0, ll.timeOf(id)-t.oldest),
-		Recent: t.recent(ll.now), All: t.total(), Undecided: ll.views.shard(id).undecided(), Failing: ll.failing(id, st.Active+st.Inactive),
+	load.Oldest = max(0, ll.timeOf(id)-t.oldest)
+	return load
+}
+
+// Counters returns the load of a shard that this replica leads, as ListLoads reports it, but without Oldest. It is for the simulator.
+func (m *Machine) Counters(id api.ShardID) api.Load { return m.loads.countersOf(id) }
+
+// countersOf returns the load of a shard without Oldest, which may need reads from disk.
+func (ll *loadLister) countersOf(id api.ShardID) api.Load {
+	st, _ := ll.b.Status(id, ll.now)
+	t := ll.views.shard(id).flow(ll.now)
+	load := api.Load{
+		Active: st.Active, Inactive: st.Inactive, Delayed: st.Delayed, Prepared: st.Prepared,
+		Recent: t.recent(ll.now), All: t.total(), Undecided: ll.views.shard(id).undecided(), BlockedGroups: ll.b.BlockedGroups(id, ll.now),
 	}
+	load.Failing, load.Blocked = ll.failing(id, st.Active+st.Inactive)
+	discards, recentlyLost := ll.b.Discards(id, ll.now)
+	load.Discarded, load.RecentlyLost = discards.Total(), recentlyLost
+	if t.counts != nil {
+		load.Tally = *t.counts
+	}
+	return load
 }
 
 // locksPerRefreshMilli limits how often the oldest message is searched for: the result is cached one millisecond for every so many

@@ -28,7 +28,8 @@ func TestLoads(t *testing.T) {
 	got := r.receive(2)
 	r.delete(got[0].Handle, 5)
 	all := api.Flow{Arrived: 4, Received: 2, Deleted: 1, FirstReceived: 2, Waited: 2000}
-	require.Equal(t, api.Load{Active: 1, Inactive: 1, Delayed: 1, Oldest: 1000, Recent: all, All: all}, r.loadsNow()[testShard])
+	tally := api.Tally{Removed: api.RemovalCounts{api.RemovalDeleted: 1}}
+	require.Equal(t, api.Load{Active: 1, Inactive: 1, Delayed: 1, Oldest: 1000, Recent: all, All: all, Tally: tally}, r.loadsNow()[testShard])
 
 	r.pass(2 * time.Second)
 	r.receive(2)

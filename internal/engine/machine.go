@@ -75,6 +75,7 @@ type Machine struct {
 	arrivals            []time.Duration // see TakeArrivals
 	work                workCounter
 	loads               loadLister
+	discardLog          discardLog
 }
 
 // New returns the machine of an empty set.
@@ -116,6 +117,7 @@ func (m *Machine) connectParts() {
 	m.folds = folder{replicaState: state, enqueue: enqueue}
 	m.metering = metering{replicaState: state, enqueue: enqueue}
 	m.loads = loadLister{replicaState: state, views: views}
+	m.discardLog = discardLog{replicaState: state, alarms: alarms}
 
 	m.bodies = bodyReader{cfg: cfg, refs: &m.refs, viewAt: m.viewAt}
 	m.repairs = repairer{replicaState: state, bodies: &m.bodies, enqueue: enqueue}
@@ -181,6 +183,7 @@ func (m *Machine) Follow() {
 	m.views.byID = make(map[api.ShardID]*shard)
 	m.folds.byShard = nil
 	m.alarms.clear()
+	m.discardLog.endPeriod()
 	m.keepalive.logAt = 0
 	m.stats.Undecided.Store(0)
 	err := &api.NotLeaderError{Set: m.cfg.Set}
@@ -410,7 +413,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 		panic(fmt.Sprintf("set %d: the log entry at index %d cannot be applied: %v", m.cfg.Set, index, err))
 	}
 	m.tracer.record(traced, &m.out)
-	m.pushes.record(m.displayClock().At(m.b.Time()), &m.out)
+	m.pushes.record(m.displayClock().At(m.b.Time()), m.b, &m.out)
 	refs := m.refs.Load()
 	for _, p := range m.out.Placed {
 		k := msgindex.Key{Shard: uint64(p.Shard), Lane: p.Lane}
@@ -428,6 +431,9 @@ func (m *Machine) Apply(index, term uint64, data []byte) {
 	}
 	if len(m.out.Mirrors) > 0 {
 		m.mirrors.Append(&batch, &m.out)
+	}
+	if m.leading {
+		m.countRemovals() // before the replies, so that a client finds its request in the counters
 	}
 	m.completeProposal(index, term, batch.Header)
 	if m.leading {

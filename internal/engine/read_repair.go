@@ -199,7 +199,7 @@ func isTransient(err error) bool {
 // quarantine deletes, through the log, a message that no replica has. It returns false if this replica no longer leads. In a dead
 // list only the first message can be removed; the others are removed when they become the first. A peek deletes nothing.
 func (rp *repairer) quarantine(r *Result, t *readFailure) bool {
-	req := api.Request{Shard: r.shard}
+	req := api.Request{Shard: r.shard, By: api.Caller("").WithRemoval(api.DiscardDamaged)}
 	switch {
 	case !rp.leading:
 		return false

@@ -22,6 +22,10 @@ type Stats struct {
 	Repaired    atomic.Uint64 // messages that could not be read here and came from another replica
 	Quarantined atomic.Uint64 // messages that were deleted because no replica could read them
 
+	Removed  [api.RemovalEnd]atomic.Uint64 // messages that left a queue or subscription
+	Filtered atomic.Uint64                 // published messages that a filter did not accept, once for each such subscription
+	ByTopic  TopicCounts                   // Published, by topic
+
 	Committed, RolledBack atomic.Uint64 // prepared messages that were decided
 	Asked                 atomic.Uint64 // queries about prepared messages passed to front ends
 	Prepared              atomic.Int64  // prepared messages in this replica's state
@@ -54,17 +58,7 @@ func (m *Machine) complete(c *Call, index uint64, r *broker.Result) {
 		m.polls.unreserve(c)
 		m.expiry.recheckRewindWindow(s)
 		m.completeReceive(s, c, r)
-	case *api.Delete:
-		deleted := 0
-		for _, e := range r.Errors {
-			if e == nil {
-				deleted++
-			}
-		}
-		m.stats.Deleted.Add(uint64(deleted))
-		s.flow(m.now).all.Deleted += int64(deleted)
-		c.finish(m.handledByReceipt(c, r), nil)
-	case *api.ChangeVisibility, *api.DeadLetterNow:
+	case *api.Delete, *api.ChangeVisibility, *api.DeadLetterNow:
 		c.finish(m.handledByReceipt(c, r), nil)
 	case *api.Release:
 		m.stats.Released.Add(uint64(len(call.Handles)))
@@ -146,6 +140,7 @@ func (m *Machine) completePublish(c *Call, index uint64, r *broker.Result) {
 		return
 	}
 	m.stats.Published.Add(uint64(r.N - r.Duplicates))
+	m.stats.ByTopic.add(api.TopicID(c.req.Shard.Queue()), r.N-r.Duplicates)
 	if r.Duplicates > 0 {
 		m.stats.Repeated.Add(uint64(r.Duplicates))
 	}

@@ -321,7 +321,7 @@ func (m *Machine) answerStatus(c *Call) {
 		m.await(c, s, l)
 		return
 	}
-	c.finish(&Result{Reply: api.Reply{Err: refusal, Status: st, Payload: m.pushes.payload(c.req.Shard)}}, nil)
+	c.finish(&Result{Reply: api.Reply{Err: refusal, Status: st, Payload: m.statusPayload(c.req.Shard)}}, nil)
 }
 
 // Status returns the counters of a shard as this replica has them, at the cluster time now. It does not read from disk, so
@@ -378,7 +378,7 @@ func (m *Machine) deadLetterReasons(id api.ShardID, moved bool, policy api.DeadL
 	if moved {
 		return api.DeadListInfo{Moved: true}
 	}
-	list := api.DeadListInfo{Policy: policy, Now: at(m.displayClockOf(id).At(m.timeOf(id)))}
+	list := api.DeadListInfo{Policy: policy, Now: at(m.displayClockOf(id).At(m.timeOf(id))), PushErrors: m.pushes.errorsOf(id, dead)}
 	for i := range dead {
 		if dead[i].GivenUp {
 			if list.ConsumerReasons == nil {

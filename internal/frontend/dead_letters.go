@@ -26,6 +26,9 @@ func (b *Backend) SourceName(t Target, id api.QueueID) api.TraceLocation {
 	if t.isForeign() || source.String() == "" || !b.canSeeSource(&t, source) {
 		return api.TraceLocation{Shard: source.Shard}
 	}
+	if source.Destination != "" && !b.isAllowed(t.caller, GetSubscriptionAttributes, source.Topic, source.Subscription) {
+		source.Destination = ""
+	}
 	return source
 }
 

@@ -68,6 +68,9 @@ func (b *Backend) Alarms(ctx context.Context, t Target) ([]api.Alarm, error) {
 	list, err := b.unguardedFor(&t).Alarms(ctx, t.owner)
 	for i := range list {
 		list[i].ID, list[i].Channels, list[i].AcknowledgedBy, list[i].Comment = 0, nil, "", ""
+		if topic, name, _ := strings.Cut(list[i].Name, "/"); list[i].Destination != "" && !b.isAllowed(t.caller, GetSubscriptionAttributes, topic, name) {
+			list[i].Destination = ""
+		}
 	}
 	return slices.DeleteFunc(list, func(a api.Alarm) bool {
 		switch topic, name, _ := strings.Cut(a.Name, "/"); a.Scope {

@@ -76,8 +76,12 @@ func (n *Node) doMove(ctx context.Context, id api.SetID, req api.Request) (*api.
 
 // queueName returns the name of a queue, or "" if the queue is not in this node's metadata.
 func (n *Node) queueName(id api.QueueID) string {
-	if q := n.metadataCache.Table().QueueByID(id); q != nil {
+	table := n.metadataCache.Table()
+	if q := table.QueueByID(id); q != nil {
 		return q.Name
+	}
+	if s := table.SubscriptionByShard(id.Shard(0)); s != nil && table.TopicByID(s.Topic) != nil {
+		return api.WithDestination(table.TopicByID(s.Topic).Name+"/"+s.Name, s.Destination())
 	}
 	return ""
 }

@@ -351,11 +351,14 @@ func (r *Router) QueueAttributes(ctx context.Context, owner, name string) (*api.
 		if err != nil {
 			return err
 		}
-		sum = add(sum, reply.Status)
+		details, err := api.ReadPayload[api.PushStatus](reply.Payload)
+		status := reply.Status
+		status.Discards = details.Discards
+		sum = add(sum, status)
 		if first {
-			sum, first = reply.Status, false
+			sum, first = status, false
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return nil, api.ShardStatus{}, err
@@ -370,6 +373,7 @@ func add(a, b api.ShardStatus) api.ShardStatus {
 	a.Rewindable += b.Rewindable
 	a.Prepared += b.Prepared
 	a.Undecided += b.Undecided
+	a.Discards.Add(&b.Discards)
 	if b.MinMsgTime.Before(a.MinMsgTime) {
 		a.MinMsgTime = b.MinMsgTime
 	}

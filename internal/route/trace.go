@@ -108,7 +108,7 @@ func resolve(table Table, p *api.TraceLocation) (owner string) {
 	}
 	topic := api.TopicID(p.Shard.Queue())
 	if s := table.SubscriptionByShard(p.Shard); s != nil {
-		topic, p.Subscription = s.Topic, s.Name
+		topic, p.Subscription, p.Destination = s.Topic, s.Name, s.Destination()
 	}
 	if t := table.TopicByID(topic); t != nil {
 		p.Topic, owner = t.Name, t.Owner

@@ -53,6 +53,7 @@ func (next *values) fill(v reflect.Value) {
 			qualified := v.Type().Name() + "." + name
 			switch needsSQS := slices.Contains(sqsFields, name) || slices.Contains(sqsFields, qualified); {
 			case needsSQS && next.version < versionSQS:
+			case qualified == "ShardStatus.Discards": // it travels in Reply.Payload
 			case slices.Contains(addedJSON, qualified), needsSQS:
 				new(*next).fill(v.Field(i))
 			case next.version > version01 || !slices.Contains(newer, name):

@@ -17,6 +17,8 @@ type endpoint struct {
 	rng      stream
 	behavior endpointBehavior // how it answers at present; mixed chooses for each message
 	dead     bool             // it rejects everything until the faults end
+	blocks   stream           // decides which attempts the nodes' configuration prevents
+	blocked  int              // the percentage of such attempts
 }
 
 // endpointBehavior is how an endpoint treats a message.
@@ -31,8 +33,16 @@ const (
 )
 
 func newEndpoint(w *world, q *queue) *endpoint {
-	return &endpoint{w: w, id: 5000 + api.NodeID(q.id), q: q, rng: newStream(w.cfg.Seed, "endpoint "+q.name)}
+	e := &endpoint{w: w, id: 5000 + api.NodeID(q.id), q: q, rng: newStream(w.cfg.Seed, "endpoint "+q.name)}
+	e.blocks = newStream(w.cfg.Seed, "blocked endpoint "+q.name)
+	if e.blocks.chance(20) {
+		e.blocked = 15
+	}
+	return e
 }
+
+// isBlocked chooses whether a node's configuration prevents the next attempt.
+func (e *endpoint) isBlocked() bool { return e.w.phase == loading && e.blocks.chance(e.blocked) }
 
 // begin starts the periodic changes of the endpoint's behavior.
 func (e *endpoint) begin() {

@@ -318,6 +318,8 @@ func (c *pusher) ask(of api.Request, then func(*api.Reply, error)) *queueRequest
 		req.Call, op = one, &check.Op{Kind: check.Receive, Max: one.Max, Lock: one.Lock}
 	case *api.Delete:
 		op = &check.Op{Kind: check.Delete, Handles: call.Handles}
+	case *api.Release:
+		op = &check.Op{Kind: check.Release, Handles: call.Handles}
 	case *api.ChangeVisibility:
 		lock = call.Lock
 		req.Call = &api.ChangeVisibility{Handles: call.Handles, Lock: toClusterTime(lock)}
@@ -326,7 +328,11 @@ func (c *pusher) ask(of api.Request, then func(*api.Reply, error)) *queueRequest
 	if op != nil {
 		c.invoke(op)
 	}
-	k := c.actor.ask(req.Call, req.Wait()+time.Second, func(ans answer) {
+	result, reported := of.By.PushResult()
+	if reported {
+		req.By = caller(c.id).Caller().WithPushResult(result)
+	}
+	k := c.actor.askAs(req.By, req.Call, req.Wait()+time.Second, func(ans answer) {
 		c.node.exec(func() {
 			if op != nil {
 				c.record(op, ans)
@@ -380,6 +386,10 @@ type pushAttempt struct {
 func (c *pusher) begin(of *scheduler.Attempt) {
 	t := &pushAttempt{Attempt: of, c: c}
 	e, inc := c.q.push.endpoint, c.node.incarnation
+	if e.isBlocked() {
+		c.pause(0, func() { t.end(scheduler.Outcome{Blocked: true}) })
+		return
+	}
 	c.w.net.send(c.node.id, e.id, false, func() { e.receive(t, inc) })
 	c.pause(c.q.push.timeout, func() { t.end(scheduler.Outcome{}) })
 	t.extendLock()
@@ -409,7 +419,10 @@ func (t *pushAttempt) end(o scheduler.Outcome) {
 	t.ended = true
 	o.Random = t.c.rng.Float64()
 	v := t.OnOutcome(t.c.now(), o)
-	t.c.w.stats.hit([...]string{scheduler.Delivered: "pushed", scheduler.Retry: "push retries", scheduler.Dead: "pushes given up to a dead-letter queue", scheduler.Dropped: "pushes given up"}[v.Disposition])
+	t.c.w.stats.hit([...]string{
+		scheduler.Delivered: "pushed", scheduler.Retry: "push retries", scheduler.Dead: "pushes given up to a dead-letter queue",
+		scheduler.Dropped: "pushes given up", scheduler.Blocked: "pushes blocked by the configuration",
+	}[v.Disposition])
 	t.write(v.Write)
 }
 

@@ -14,6 +14,7 @@ import (
 // queueRequest routes a call to the shards of a queue or topic, as a router does. Package layout chooses the shards, and decides how
 // to continue when a shard rejects the call because of a relocation.
 type queueRequest struct {
+	by api.Caller
 	*actor
 	site     *site // the site to which the request is sent
 	apiCall  api.Call
@@ -34,10 +35,15 @@ type queueRequest struct {
 
 // ask sends a call to the actor's queue and passes the result to done, at the latest after the timeout.
 func (a *actor) ask(apiCall api.Call, timeout time.Duration, done func(answer)) *queueRequest {
+	return a.askAs("", apiCall, timeout, done)
+}
+
+// askAs is like ask, with the caller that the request names. An empty caller stands for the actor itself.
+func (a *actor) askAs(by api.Caller, apiCall api.Call, timeout time.Duration, done func(answer)) *queueRequest {
 	if a.rng.chance(20) {
 		a.table = nil
 	}
-	e := &queueRequest{actor: a, site: a.chooseSite(), apiCall: apiCall, began: a.w.now, deadline: a.w.now + timeout, done: done, retry: layout.Retry{Limit: leaderWait}}
+	e := &queueRequest{actor: a, by: by, site: a.chooseSite(), apiCall: apiCall, began: a.w.now, deadline: a.w.now + timeout, done: done, retry: layout.Retry{Limit: leaderWait}}
 	e.route(layout.Of(e.knownTable(), a.q.unit))
 	return e
 }
@@ -84,7 +90,7 @@ func (e *queueRequest) withRemainingWait(c api.Call) api.Request {
 
 // callShard calls one shard. If the shard answers that the layout is outdated, the request is rerouted and then is not called.
 func (e *queueRequest) callShard(s api.Shard, req api.Request, then func(answer)) {
-	req.Shard, req.Epoch = s.ID, layout.EpochFor(e.layout, req.Call)
+	req.Shard, req.Epoch, req.By = s.ID, layout.EpochFor(e.layout, req.Call), e.by
 	if e.q.subject.Topic {
 		req.Shard = e.q.shard
 	}

@@ -142,6 +142,8 @@ type machine struct {
 	*engine.Machine
 	p      *replica
 	newest map[api.ShardID]newestChanges // see checkNotLate
+
+	imbalance map[api.ShardID]int64 // since the replica last began to lead; see checkConservation
 }
 
 // Apply implements set.Machine.
@@ -150,6 +152,7 @@ func (m *machine) Apply(index, term uint64, data []byte) {
 	m.Machine.Apply(index, term, m.p.corruptEntry(data))
 	m.p.node.w.pair.stampHeldReplies(m.p)
 	m.p.node.w.oracle.checkApplied(m.p, index, term, data)
+	m.checkConservation(index)
 }
 
 // Restore implements set.Machine.
@@ -165,6 +168,7 @@ func (m *machine) Restore(index uint64, snapshot []byte, files []msgindex.File) 
 func (m *machine) Lead(term uint64) {
 	m.p.node.w.oracle.checkLeader(m.p, term)
 	m.Machine.Lead(term)
+	m.imbalance = make(map[api.ShardID]int64)
 }
 
 func (w *world) engineConfig(p *replica) engine.Config {

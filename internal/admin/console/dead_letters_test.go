@@ -215,8 +215,7 @@ func TestDeadLettersOfASubscriptionReturnOnlyToIt(t *testing.T) {
 	require.NoError(t, news.SetSubscription(ctx, "erp", client.Subscription{Push: client.PushSettings{Agent: new("")}}))
 
 	page := s.page(s.follow(s.page("topic/news/subscription/erp"), "failed"))
-	require.Regexp(t, `(?s)all delivery attempts failed</a>.*?>news/erp</a></td><td class="num">2<`, page)
-	require.Contains(t, page, "Latest error of this subscription: <code>status 500</code>")
+	require.Regexp(t, `(?s)>status 500</a> <small>all delivery attempts failed</small>.*?>news/erp</a></td><td class="num">2<`, page)
 	next := func() string {
 		select {
 		case body := <-bodies:

@@ -25,7 +25,7 @@ var (
 		{"chart.backlog", []api.Metric{api.MetricActive, api.MetricLocked, api.MetricDelayed}},
 		{"chart.flow", []api.Metric{api.MetricIn, api.MetricReceived, api.MetricOut}},
 		{"chart.age", []api.Metric{api.MetricOldest, api.MetricWait}},
-		{"chart.trouble", []api.Metric{api.MetricDead, api.MetricUndecided}},
+		{"chart.trouble", []api.Metric{api.MetricDead, api.MetricUndecided, api.MetricLost}},
 	}
 	machinePanels = []chartPanel{
 		{"load.sync", []api.Metric{api.MetricSync}},

@@ -111,7 +111,7 @@ func putRule(o alarmOwner, r api.AlarmRule) (meta.AlarmCommand, error) {
 		return nil, err
 	}
 	if !r.Metric.AvailableAt(o.table.Level()) {
-		return nil, requireLevel(o.table, api.FeatureFailingMetric, "a rule for the metric "+r.Metric.String()+" needs feature level %d")
+		return nil, requireLevel(o.table, r.Metric.Since(), "a rule for the metric "+r.Metric.String()+" needs feature level %d")
 	}
 	for i, name := range r.Channels {
 		if err := o.requireChannel(name); err != nil {

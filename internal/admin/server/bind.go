@@ -135,8 +135,8 @@ func writeResponse(w http.ResponseWriter, r *http.Request, route *adminapi.Route
 		writeError(w, err)
 		return
 	}
-	if mayBeRelease02(r) {
-		response = hideNewMetrics(response)
+	if level := levelOfClient(r); level < api.NewestLevel {
+		response = hideNewMetrics(response, level)
 	}
 	body, isRaw := response.([]byte)
 	if isRaw {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,14 +10,23 @@ import (
 	"github.com/opencmq/cmq/internal/api/adminapi"
 )
 
-// mayBeRelease02 reports whether a request may come from the command line of release 0.2.0. That program sends the default User-Agent of Go's
-// HTTP client. Later releases send adminapi.UserAgent.
-func mayBeRelease02(r *http.Request) bool { return strings.HasPrefix(r.UserAgent(), "Go-http-client/") }
+// levelOfClient returns the feature level of the command line that may have sent a request. Release 0.2.0 sends the default User-Agent of
+// Go's HTTP client, and later releases send adminapi.UserAgent. Other programs get the newest level.
+func levelOfClient(r *http.Request) api.Level {
+	if strings.HasPrefix(r.UserAgent(), "Go-http-client/") {
+		return api.Level2
+	}
+	var level api.Level
+	if _, err := fmt.Sscanf(r.UserAgent(), adminapi.UserAgentFormat, &level); err != nil {
+		return api.NewestLevel
+	}
+	return level
+}
 
-// hideNewMetrics changes a response so that the command line of release 0.2.0 can decode it. That program rejects a whole response if it has
+// hideNewMetrics changes a response so that the command line of an earlier level can decode it. That program rejects a whole response if it has
 // the name of an unknown metric, but accepts an empty name. Alarms and rules stay in the response, so that an operator misses no alarm.
-func hideNewMetrics(response any) any {
-	isNew := func(m api.Metric) bool { return !m.AvailableAt(api.Level2) }
+func hideNewMetrics(response any, level api.Level) any {
+	isNew := func(m api.Metric) bool { return !m.AvailableAt(level) }
 	hide := func(m *api.Metric) {
 		if isNew(*m) {
 			*m = 0

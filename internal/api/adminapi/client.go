@@ -29,7 +29,10 @@ const (
 
 // UserAgent is the User-Agent of a Client's requests. It names the program's feature level, so that a node of a later release can omit values
 // that this program cannot decode.
-var UserAgent = fmt.Sprintf("cmq (feature level %d)", api.NewestLevel)
+var UserAgent = fmt.Sprintf(UserAgentFormat, api.NewestLevel)
+
+// UserAgentFormat is the form of UserAgent in all releases from 0.3.0 on.
+const UserAgentFormat = "cmq (feature level %d)"
 
 // Client calls the admin API of one node. The methods Call and Stream of the endpoints take it:
 //

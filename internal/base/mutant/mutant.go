@@ -38,6 +38,7 @@ const (
 	UnsubscribeLeavesReferences
 	DeliveredBeforeDone
 	RetryForgetsCount
+	ExpiryNotCounted
 	WritesAboveLevel
 	AppliesRulesAboveLevel
 	BootstrapByMajority
@@ -301,6 +302,8 @@ func describe(id ID) description {
 		return description{"DeliveredBeforeDone", "A slow delivery is recorded as done instead of having its lock extended."}
 	case RetryForgetsCount:
 		return description{"RetryForgetsCount", "A new leader restarts the count of a message's delivery attempts."}
+	case ExpiryNotCounted:
+		return description{"ExpiryNotCounted", "Messages expire without being counted as discarded."}
 	case WritesAboveLevel:
 		return description{"WritesAboveLevel", "A leader writes at the newest level before it is in force."}
 	case AppliesRulesAboveLevel:

@@ -39,7 +39,8 @@ type Broker struct {
 	ownerships     ownerships
 	meters         meters
 	batch          *command.Batch // being applied
-	caller         api.Caller     // of the operation being applied
+	call           api.Call       // of the operation being applied
+	caller         api.Caller     // likewise
 	changesApplied uint64         // changes accepted by copies and mirrors; see round
 	current        currentChange
 	following      *ownership // the copy or mirror that the current operation is for; nil: an ordinary operation
@@ -53,6 +54,7 @@ type Broker struct {
 	shares  []share         // scratch buffer
 
 	candidates []subscription // scratch buffer
+	filtered   []Counted      // scratch buffer
 }
 
 // New returns the empty state of a set.
@@ -141,6 +143,7 @@ func (b *Broker) apply(batch *command.Batch, op *command.Op, out *Output) error 
 }
 
 func (b *Broker) execute(batch *command.Batch, op *command.Op, r *Result, out *Output) error {
+	b.call = op.Call
 	created := false
 	switch c := op.Call.(type) {
 	case *api.OpenShard:

@@ -227,7 +227,7 @@ func (c *copies) apply(to *Broker, now int64, out *Output, ops func(*command.Bui
 	return batch
 }
 
-// equal compares the snapshots of a unit's shards at the owner and the copy, ignoring body locations and meters.
+// equal compares the snapshots of a unit's shards at the owner and the copy, ignoring body locations, meters and counts of discards.
 func (c *copies) equal(unit api.ShardID) {
 	snapshot := func(b *Broker) (all []byte) {
 		for _, m := range b.members(unit) {
@@ -238,7 +238,7 @@ func (c *copies) equal(unit api.ShardID) {
 			var nowhere queue.Shard
 			m.shard.EachPrepared(func(h PreparedMessage) bool { return nowhere.StagePrepared(PreparedMessage{ID: h.ID, Sent: 1}) })
 			s.AdoptStaged(&nowhere, 3)
-			s.meter = nil
+			s.meter, s.discards = nil, nil
 			all = s.appendSnapshot(all, b.level)
 		}
 		return all

@@ -423,6 +423,7 @@ func (h *history) step(ops []command.Op) {
 	h.same("placed (-replica +other)", h.out.Placed, h.outB.Placed)
 	h.same("events (-replica +other)", h.out.Events(), h.outB.Events())
 	if traced {
+		h.compareRemovals(before)
 		h.compareEvents(before)
 	}
 	for i, r := range h.out.Results {

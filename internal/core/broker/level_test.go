@@ -55,7 +55,7 @@ func TestCopiesAreTheSameAtEveryLevelWithSites(t *testing.T) {
 		}
 		var got [][]byte
 		for _, id := range shardIDs {
-			got = append(got, l.b.shards[id].appendSnapshot(nil, level))
+			got = append(got, l.b.shards[id].appendSnapshot(nil, level.ForReplication())) // without the set's own counts of discards
 		}
 		unit := shardIDs[0]
 		l.one(l.now, command.Op{Shard: unit, Call: &api.Handover{Step: api.StepAllowExport, Epoch: 2}})

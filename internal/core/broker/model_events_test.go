@@ -2,6 +2,7 @@ package broker
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/event"
@@ -76,5 +77,43 @@ func (h *history) compareEvents(all map[location]condition) {
 	}
 	if !maps.Equal(want, all) {
 		h.Fatalf("the model has\n%v\nand the events lead to\n%v\n%+v", want, all, h.out.Events())
+	}
+}
+
+// compareRemovals checks Output.Removed and Rewound against the model: they must explain how the number of each shard's messages has
+// changed from before. Every removed message must also have an event, and a reason.
+func (h *history) compareRemovals(before map[location]condition) {
+	unexplained, untraced := make(map[api.ShardID]int64), make(map[api.ShardID]int64)
+	for sign, all := range map[int64]map[location]condition{1: before, -1: h.m.conditions()} {
+		for at := range all {
+			if at.lane != PreparedLane {
+				unexplained[at.shard] += sign
+			}
+		}
+	}
+	for _, id := range h.out.Touched {
+		unexplained[id] += arrivedIn(id, h.out.Placed)
+	}
+	for _, c := range h.out.Rewound {
+		unexplained[c.Shard] += c.N
+	}
+	for _, r := range h.out.Removed {
+		unexplained[r.Shard] -= r.N
+		if r.How == api.DiscardUnexplained {
+			h.Fatalf("%+v has no reason", r)
+		}
+		if r.How != api.DiscardPurged && r.How != api.DiscardOwnerDeleted { // their event has no positions
+			untraced[r.Shard] += r.N
+		}
+	}
+	for _, e := range h.out.Events() {
+		if slices.Contains([]event.Kind{event.Deleted, event.Discarded, event.Left, event.Expired}, e.Kind) && e.Lane != PreparedLane {
+			untraced[e.Shard] -= int64(e.N)
+		}
+	}
+	for id, n := range unexplained {
+		if !id.Internal() && (n != 0 || untraced[id] != 0) {
+			h.Fatalf("shard %d: %d messages left without being counted, and %d without an event: %+v", id, n, untraced[id], h.out.Removed)
+		}
 	}
 }

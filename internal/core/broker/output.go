@@ -74,6 +74,10 @@ type Output struct {
 	Diverged []api.ShardID
 	// Pushes lists the delivery attempts whose results the batch recorded.
 	Pushes []Push
+	// Removed lists all messages that left a shard. Rewound lists the deleted messages that came back, and Filtered the published
+	// messages that a subscription's filter did not accept.
+	Removed           []Removed
+	Rewound, Filtered []Counted
 
 	events     event.List
 	deliveries []Delivery   // backs Results[i].Deliveries
@@ -93,6 +97,7 @@ func (o *Output) reset() {
 	o.Results, o.Placed, o.events.Events = o.Results[:0], o.Placed[:0], o.events.Events[:0]
 	o.Touched, o.Cleared, o.Dropped = o.Touched[:0], o.Cleared[:0], o.Dropped[:0]
 	o.Departed, o.Arrived, o.Sealed, o.Diverged = o.Departed[:0], o.Arrived[:0], o.Sealed[:0], o.Diverged[:0]
+	o.Removed, o.Rewound, o.Filtered = o.Removed[:0], o.Rewound[:0], o.Filtered[:0]
 	o.Mirrors, o.Pushes, o.stored = o.Mirrors[:0], o.Pushes[:0], o.stored[:0]
 	o.deliveries, o.errors, o.queries, o.numbers = o.deliveries[:0], o.errors[:0], o.queries[:0], o.numbers[:0]
 }

@@ -40,12 +40,16 @@ func (b *Broker) publish(op *command.Op, c *api.Publish, r *Result, out *Output)
 	b.markShipped(ownership, r, out)
 	b.recordNewestID(ownership, op)
 	b.countPublish(op)
+	if b.isCounted(op.Shard) {
+		out.Filtered = append(out.Filtered, b.filtered...)
+	}
 	for _, s := range b.shares {
 		b.place(s, op, out)
 	}
 }
 
-// match sets b.shares to the messages that each subscription receives. duplicate is nil, or marks the messages to leave out.
+// match sets b.shares to the messages that each subscription receives, and b.filtered to those that it does not. duplicate is nil, or
+// marks the messages to leave out.
 //
 // This is the only place where the state depends on a stored body. Every replica, copy and mirror has the same body in its batch. A
 // replica never applies a damaged entry, unless it is the only replica of its set; see topic.Message.BodyDamaged.
@@ -63,12 +67,19 @@ type bodySource func(i int) (body []byte, damaged bool)
 // applyFilters does the work of match. All messages of a publish have the same tags and routing key. They are matched together, unless a
 // filter reads anything else or there are duplicates.
 func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, budget *filterpolicy.Budget, bodies bodySource) *api.Error {
-	inputs := topic.Inputs(0)
-	b.candidates = b.candidates[:0]
+	inputs, distinct := topic.Inputs(0), int64(op.N)
+	for _, is := range duplicate {
+		if is {
+			distinct--
+		}
+	}
+	b.candidates, b.filtered = b.candidates[:0], b.filtered[:0]
 	for _, s := range b.topics[op.Shard] {
 		inputs |= s.shard.sub.filter.Inputs()
 		if s.shard.sub.filter.AcceptsPublication(&c.Publication) || mutant.On(mutant.FilterAfterStore) {
 			b.candidates = append(b.candidates, s)
+		} else if !s.shard.sub.Inactive {
+			b.filtered = append(b.filtered, Counted{s.id, distinct})
 		}
 	}
 	if len(c.Headers) == 0 {
@@ -87,6 +98,8 @@ func (b *Broker) applyFilters(op *command.Op, c *api.Publish, duplicate []bool, 
 		for _, s := range b.candidates {
 			if s.shard.sub.filter.AcceptsContent(&message) || mutant.On(mutant.FilterAfterStore) {
 				b.shares = append(b.shares, share{s, op.First + uint16(i), n})
+			} else if !s.shard.sub.Inactive {
+				b.filtered = append(b.filtered, Counted{s.id, int64(n)})
 			}
 		}
 		if len(b.shares) == before && !c.AllowUnmatched {

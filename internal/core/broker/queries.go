@@ -259,6 +259,14 @@ func (b *Broker) ScanGroups(id api.ShardID, now int64, scan *GroupScan, limit in
 	return s.ScanGroups(b.now(s, now), scan, limit)
 }
 
+// BlockedGroups is queue.Shard.BlockedGroups.
+func (b *Broker) BlockedGroups(id api.ShardID, now int64) int64 {
+	if s := b.shards[id]; s != nil {
+		return s.BlockedGroups(b.now(s, now))
+	}
+	return 0
+}
+
 // GroupPolicy returns how a shard delivers groups, or the zero value if the shard does not exist.
 func (b *Broker) GroupPolicy(id api.ShardID) api.GroupPolicy {
 	if s := b.shards[id]; s != nil {

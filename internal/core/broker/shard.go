@@ -17,11 +17,12 @@ type shard struct {
 	touched   uint64       // index of the last batch that listed it in Output.Touched
 	warm      bool         // it is in Broker.warm
 	meter     *meter.Meter // nil: nothing was counted in this hour or the one before
+	discards  *discards    // nil: none, or the level is below api.FeatureDiscardCounts
 	saved     uint64       // number of the last snapshot that has the shard, or that began before the shard was created
 }
 
 // touch runs change on a shard, with the bookkeeping that every change needs. Before, it saves the shard for a running snapshot and
-// settles it. Afterwards, it updates the meter and the broker's derived lists.
+// settles it. Afterwards, it accounts for the messages that left, and updates the meter and the broker's derived lists.
 func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
 	b.saveForSnapshot(id, s)
 	hadDead := s.Dead() > 0
@@ -29,7 +30,7 @@ func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
 		s.touched = b.index
 		out.Touched = append(out.Touched, id)
 	}
-	reported := len(out.events.Events)
+	reported, stored, placed := len(out.events.Events), s.Backlog(), len(out.Placed)
 	if turn := b.round(); s.settled != turn {
 		s.settled = turn
 		s.ReportTo(b.eventsOf(id, "", out)) // events caused by the passing of time have no caller
@@ -42,6 +43,7 @@ func (b *Broker) touch(id api.ShardID, s *shard, out *Output, change func()) {
 		s.Settle()
 	})
 	s.ReportTo(nil)
+	b.account(id, s, stored+arrivedIn(id, out.Placed[placed:]), out)
 	s.ownership.convertEventTimes(id, out.events.Events[reported:])
 	if hasDead := s.Dead() > 0; hasDead != hadDead && s.ownership.serves() {
 		b.setHasDead(id, hasDead)

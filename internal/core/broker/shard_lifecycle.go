@@ -93,6 +93,7 @@ func (b *Broker) drop(id api.ShardID, r *Result, out *Output) {
 	}
 	if hasOwnership || s != nil {
 		for _, m := range b.members(id) {
+			b.discardAll(m.id, m.shard, out)
 			b.remove(m.id, m.shard, out)
 		}
 	}

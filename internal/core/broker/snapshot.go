@@ -27,10 +27,11 @@ import (
 //
 //	shard  id, version, subscriber (as in an operation), n, n × (from, next) of arrivals,
 //	       package queue's snapshot of the shard and its job, optional meter,
-//	       adopts, package queue's lists of copied and of kept messages
+//	       adopts, package queue's lists of copied and of kept messages, optional discards
 //
 // Feature level 1 writes version 5, which has no level, downtimes, display clock, tombstone periods, jobs, meters or ownership
 // records. All other levels write version 6. From api.FeatureWallOffset on, the wall offset follows the display clock.
+// The shards have their discards from api.FeatureDiscardCounts on.
 //
 // The file that holds a snapshot has its own checksum. Replicas that applied the same batches write the same bytes, so the digest of
 // the state is the SHA-256 of the snapshot.
@@ -131,6 +132,9 @@ func (s *shard) appendSnapshot(buf []byte, level api.Level) []byte {
 	}
 	if level >= api.FeatureSites {
 		buf = s.AppendKept(buf)
+	}
+	if level >= api.FeatureDiscardCounts {
+		buf = codec.Append(buf, fieldsOfDiscards, &s.discards)
 	}
 	return buf
 }
@@ -299,6 +303,9 @@ func readShard(r *codec.Reader, id api.ShardID, level api.Level, inPlace bool, t
 	}
 	if err == nil && level >= api.FeatureSites {
 		q.ReadKept(r)
+	}
+	if err == nil && level >= api.FeatureDiscardCounts {
+		s.discards = codec.Read(r, fieldsOfDiscards)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: shard %d: %w", errSnapshot, id, err)

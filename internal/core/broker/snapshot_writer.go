@@ -67,7 +67,7 @@ func (b *Broker) saveForSnapshot(id api.ShardID, s *shard) {
 
 func (s *shard) freeze() *shard {
 	arrivals := slices.Clone(s.arrivalList())
-	frozen := &shard{Shard: s.Freeze(), version: s.version, sub: s.sub, arrivals: &arrivals, adopts: s.adopts}
+	frozen := &shard{Shard: s.Freeze(), version: s.version, sub: s.sub, arrivals: &arrivals, adopts: s.adopts, discards: s.discards}
 	if s.meter != nil {
 		frozen.meter = new(*s.meter)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/sorted"
 )
 
 // GroupInfo describes a group as far as the state knows it. The group's id and the id of its first message are in that message.
@@ -68,6 +69,26 @@ func (s *Shard) addToScan(now int64, g *group, scan *GroupScan) {
 		status := api.GroupStatus{Priority: g.key.Priority(), Shared: g.key.Shared(), Messages: n, InFlight: int64(g.inFlight), Blocked: reason}
 		scan.list = slices.Insert(list[:min(len(list), limit-1)], at, GroupInfo{status, command.LaneSeq{Lane: g.id}, end})
 	}
+}
+
+// maxExaminedGroups limits the work of BlockedGroups, which runs for every shard whenever metrics are read.
+const maxExaminedGroups = 10_000
+
+// BlockedGroups counts the groups that deliver none of their waiting messages at now. Only an open group can be blocked. If there are
+// more than maxExaminedGroups of those, the result is a lower bound.
+func (s *Shard) BlockedGroups(now int64) (blocked int64) {
+	if s.groups == nil {
+		return 0
+	}
+	examined := 0
+	sorted.AsMap(&s.groups.open).Scan(func(_ int64, g *group) bool {
+		if reason, _ := s.whyBlocked(g, now); reason != api.NotBlocked {
+			blocked++
+		}
+		examined++
+		return examined < maxExaminedGroups
+	})
+	return blocked
 }
 
 // lanesOfGroup lists the lanes that may have messages with this group id: for each priority the group's own lane or a shared lane.

@@ -342,6 +342,9 @@ func (s *Shard) groupInfo(g *group) LaneInfo {
 	return i
 }
 
+// Backlog counts the messages that have a position and are not deleted.
+func (s *Shard) Backlog() int64 { return int64(s.heap()) - int64(s.prepared.len()) }
+
 // Stock counts the messages that were never received or were rewound, and all other undeleted messages.
 func (s *Shard) Stock() meter.Stock {
 	waiting := s.pending()

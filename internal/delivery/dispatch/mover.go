@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/delivery/transfer"
@@ -26,6 +28,8 @@ const (
 	// heldAfter is the time after which a request no longer keeps other requests waiting. Its queue may be holding the reply for a
 	// mirror at the other site, which can take seconds.
 	heldAfter = 250 * time.Millisecond
+	// logBurst is how many undelivered messages are logged at once. After that, one is logged per second.
+	logBurst = 20
 )
 
 // Do executes a request at the leader of a set, on whichever node that is.
@@ -54,6 +58,7 @@ type Mover struct {
 	wg              sync.WaitGroup
 	slots           chan struct{} // semaphore of size maxRequests
 	givenUp         atomic.Uint64
+	logLimit        *rate.Limiter // for the lines that name single messages; the leader of the set logs the totals
 
 	mu     sync.Mutex
 	active map[shardOnSet]bool // true: Notify was called again during the work
@@ -69,7 +74,7 @@ func NewMover(do Do, target Target, metadataChanged func() <-chan struct{}, c cl
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	return &Mover{
-		do: do, target: target, metadataChanged: metadataChanged, clock: c, log: log, ctx: ctx, stop: stop,
+		do: do, target: target, metadataChanged: metadataChanged, clock: c, log: log, ctx: ctx, stop: stop, logLimit: rate.NewLimiter(1, logBurst),
 		slots: make(chan struct{}, maxRequests), active: make(map[shardOnSet]bool), topics: make(map[topicKey]*topic),
 	}
 }
@@ -179,7 +184,7 @@ func (m *Mover) runStep(j *job, step transfer.Step) transfer.Step {
 // reportGivenUp logs and counts the messages that have left an outbox without being delivered.
 func (m *Mover) reportGivenUp(j *job, g *transfer.GivenUp) {
 	m.givenUp.Add(uint64(len(g.Messages)))
-	for i := range g.Messages {
+	for i := 0; i < len(g.Messages) && m.logLimit.AllowN(clock.Instant(m.clock), 1); i++ {
 		m.log.Warn("a message was not delivered to a subscription's queue", "set", j.source.Set, "subscription", j.source.Shard.Queue(),
 			"msg_id", g.Messages[i].ID, "bytes", len(g.Messages[i].Body), "dead_lettered", g.DeadLettered, "error", g.Reason)
 	}

@@ -34,6 +34,7 @@ func (c *worker) attempt(task *clock.Task, topic *api.Topic, t *scheduler.Attemp
 		c.d.stats.Failed.Add(1)
 		f := failureOf(err)
 		o.Final, o.After, o.Answer, o.Random = f.Final, f.After, f.Public(), rand.Float64()
+		o.Blocked = f.isBlocked() && c.d.cfg.Agent == "" // an agent has no request that returns a message without counting the attempt
 	}
 	c.mu.Lock()
 	v := t.OnOutcome(clock.Instant(c.d.cfg.Clock), o)
@@ -93,7 +94,7 @@ func (d *Dispatcher) target(s *api.Subscription) (Target, error) {
 	}
 	t := d.cfg.Targets[s.Protocol]
 	if t == nil {
-		return nil, &Failure{Reason: Invalid, Err: errors.New("this node is not configured for the protocol " + string(s.Protocol))}
+		return nil, &Failure{Reason: Unconfigured, Err: errors.New("this node is not configured for the protocol " + string(s.Protocol))}
 	}
 	return t, nil
 }
@@ -104,11 +105,15 @@ func (c *worker) report(topic *api.Topic, t *scheduler.Attempt, v scheduler.Verd
 		return
 	}
 	log := c.d.cfg.Logger.With("topic", topic.Name, "subscription", t.Subscription.Name, "msg_id", t.Message.ID, "try", t.Message.DequeueCount, "error", failureOf(err))
-	switch v.Disposition {
-	case scheduler.Retry:
+	switch {
+	case v.Disposition == scheduler.Retry:
 		log.Debug("a delivery failed", "next", v.Wait)
 		return
-	case scheduler.Dead:
+	case v.Disposition == scheduler.Blocked:
+		log.Debug("a delivery is blocked", "next", v.Wait)
+		return
+	case !c.d.logLimit.AllowN(clock.Instant(c.d.cfg.Clock), 1):
+	case v.Disposition == scheduler.Dead:
 		log.Warn("a delivery failed permanently; the message goes to the dead-letter queue")
 	default:
 		log.Warn("a delivery failed permanently; the message is dropped for this subscription")

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/opencmq/cmq/internal/api"
 	"github.com/opencmq/cmq/internal/base/clock"
 	"github.com/opencmq/cmq/internal/delivery/notification"
@@ -15,6 +17,9 @@ import (
 
 // callTimeout limits one call to a set, in addition to a receive's long-poll time.
 const callTimeout = 10 * time.Second
+
+// logBurst is how many messages that are given up are logged at once. After that, one is logged per second.
+const logBurst = 20
 
 // Do executes a request at the leader of a set, on whichever node that is. A request that records a delivery must follow the topic
 // if it has moved to another set, or the message is delivered again.
@@ -55,6 +60,7 @@ type Stats struct {
 type Dispatcher struct {
 	cfg      Config
 	stats    Stats
+	logLimit *rate.Limiter   // for the lines that name single messages; the leader of the set logs the totals
 	ctx      context.Context // for attempts
 	cancel   context.CancelFunc
 	workers  sync.WaitGroup
@@ -69,7 +75,7 @@ type Dispatcher struct {
 // New returns a Dispatcher without subscriptions. Close stops it.
 func New(cfg Config) *Dispatcher {
 	cfg.Clock = clock.OrReal(cfg.Clock)
-	d := &Dispatcher{cfg: cfg, byShard: make(map[api.ShardID]*worker)}
+	d := &Dispatcher{cfg: cfg, logLimit: rate.NewLimiter(1, logBurst), byShard: make(map[api.ShardID]*worker)}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
 }

@@ -28,6 +28,11 @@
 // The circuit breaker never delays or skips a retry, and a message that has had no attempt can only be removed by its topic's
 // retention.
 //
+// # Blocked deliveries
+//
+// If the node's own configuration prevents a delivery (Failure.isBlocked), the worker releases the message, which undoes the receive.
+// So the message keeps its attempts, and only its topic's retention can remove it. The worker tries again after a pause.
+//
 // # Amazon SNS
 //
 // For a subscription with a format of SNS, package notification builds the body of each attempt, and the subscription's DeliveryPolicy

@@ -129,7 +129,7 @@ func (s *sets) carryOut(req api.Request) (reply *api.Reply, next time.Time) {
 				next = m.locked
 			}
 		}
-	case *api.Delete, *api.ChangeVisibility:
+	case *api.Delete, *api.ChangeVisibility, *api.Release:
 		for _, h := range *api.HandlesIn(call) {
 			reply.Errors = append(reply.Errors, sh.onHandle(call, h, now))
 		}
@@ -164,6 +164,10 @@ func (sh *shard) onHandle(call api.Call, h api.Handle, now time.Time) *api.Error
 	for i, m := range sh.messages {
 		if m.handle != h {
 			continue
+		}
+		if _, releases := call.(*api.Release); releases {
+			m.count--
+			call = new(api.ChangeVisibility)
 		}
 		change, ok := call.(*api.ChangeVisibility)
 		if !ok {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/opencmq/cmq/internal/api"
@@ -408,15 +409,38 @@ func TestCloseCancelsAttempts(t *testing.T) {
 	})
 }
 
-func TestUnknownProtocol(t *testing.T) {
+func TestMessagesWaitForAProtocolThatIsNotConfigured(t *testing.T) {
 	bubble(t, func(t *testing.T, r *rig) {
 		id, _ := r.subscribe(api.BackoffRetry, good, func(s *api.Subscription) { s.Protocol = api.ProtocolSMS })
 		r.Update(r.outlets)
 		r.sets.publish(id, "m")
-		r.pass(2 * time.Minute)
-		require.EqualValues(t, 4, r.Stats().Failed.Load())
-		require.EqualValues(t, 1, r.Stats().GivenUp.Load())
+		r.pass(10 * time.Minute)
+		require.Zero(t, r.Stats().GivenUp.Load())
+		require.Len(t, r.shard(id).messages, 1)
 	})
+}
+
+func TestBlockedDeliveriesUseNoAttempts(t *testing.T) {
+	for _, failure := range []*Failure{{Reason: Refused}, {Reason: Unsigned}, {Reason: Unreachable, OfRelay: true}} {
+		bubble(t, func(t *testing.T, r *rig) {
+			repaired := time.Now().Add(10 * time.Minute)
+			id, e := r.subscribe(api.BackoffRetry, func(_ context.Context, _ string, try int) error {
+				assert.Equal(t, 1, try)
+				if time.Now().Before(repaired) {
+					return failure
+				}
+				return nil
+			})
+			r.Update(r.outlets)
+			r.sets.publish(id, "a", "b", "c")
+			r.pass(9 * time.Minute)
+			require.Empty(t, r.shard(id).deleted)
+			require.Less(t, len(e.seen), 30, "the pause grows to 30 s")
+			r.pass(2 * time.Minute)
+			require.Equal(t, []string{"a", "b", "c"}, r.shard(id).deleted)
+			require.Zero(t, r.Stats().GivenUp.Load())
+		})
+	}
 }
 
 // TestTwoShareASubscription checks that retries are on time although neither Dispatcher knows the other's schedule. When one

@@ -55,6 +55,8 @@ const (
 	Answered    Reason = "status"      // the response has a status other than 2xx
 	Unconfirmed Reason = "unconfirmed" // the endpoint has not confirmed its SNS subscription
 	Unsigned    Reason = "unsigned"    // the node could not sign the SNS envelope
+
+	Unconfigured Reason = "unconfigured" // the node has no mail server or SMS gateway
 )
 
 // Failure describes a failed attempt.
@@ -64,6 +66,13 @@ type Failure struct {
 	Final  bool          // the failure is permanent, so no retry can succeed
 	After  time.Duration // the delay that the endpoint requested before a retry; 0: none
 	Err    error         // details for the operator; may be nil
+	// OfRelay is set if the operator's mail server or SMS gateway cannot be used at all, whatever the message and its recipient.
+	OfRelay bool
+}
+
+// isBlocked reports whether only the cluster's operator can remove the cause, so that the message must not lose an attempt.
+func (f *Failure) isBlocked() bool {
+	return f.OfRelay || f.Reason == Refused || f.Reason == Unconfigured || f.Reason == Unsigned
 }
 
 // Error returns the text for the operator. It may contain addresses, but no secrets.

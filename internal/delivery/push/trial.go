@@ -24,7 +24,7 @@ func (d *Dispatcher) Trial(ctx context.Context, o Outlet, body []byte) *api.Deli
 	t := &api.DeliveryTestResult{Accepted: f == nil, Sent: r.Sent, Status: r.Status, Took: clock.Since(d.cfg.Clock, begin)}
 	if f != nil {
 		t.Reason, t.Advice = string(f.Reason), f.advice()
-		if p := o.Subscription.Protocol; f.Reason != Invalid && f.Reason != Unconfirmed && (p == api.ProtocolMail || p == api.ProtocolSMS) {
+		if p := o.Subscription.Protocol; f.Reason != Invalid && f.Reason != Unconfirmed && f.Reason != Unconfigured && (p == api.ProtocolMail || p == api.ProtocolSMS) {
 			t.Advice = "The node could not pass the message to the mail server or SMS gateway. Ask the operator: the node logs the reason at level debug."
 		}
 	}
@@ -64,6 +64,8 @@ func (f *Failure) advice() string {
 		return "The endpoint's certificate is not trusted: it has expired, is for another host name, or is signed by an unknown authority. Renew it, serve its whole chain, or set the subscription's ca."
 	case Unconfirmed:
 		return "The endpoint has not confirmed the subscription. It must visit the SubscribeURL of its confirmation message. Subscribe again to resend that message."
+	case Unconfigured:
+		return "The node has no mail server or SMS gateway for this protocol. Ask the operator to configure one on every node."
 	case Unsigned:
 		return "The node could not sign the message. Ask the operator: the node needs the cluster's signing key."
 	case TimedOut:

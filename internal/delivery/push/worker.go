@@ -112,6 +112,9 @@ func (c *worker) ended(e scheduler.End, topic *api.Topic, t *scheduler.Attempt, 
 		c.d.stats.Unsettled.Add(1)
 		log.Info("a message was delivered, but its visibility timeout ended before the delivery was recorded; it may be delivered again", "msg_id", t.Message.ID, "error", err)
 	}
+	if e.Blocked {
+		log.Warn("this node's configuration prevents deliveries: the messages wait and use no attempts", "error", failureOf(tried))
+	}
 	switch {
 	case !counts:
 	case e.Opened:

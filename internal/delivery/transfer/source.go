@@ -334,7 +334,23 @@ func (s *Source) forget(number uint64) Step {
 		g.Messages = g.Messages[:min(uint64(len(g.Messages)), number-s.list.Number)]
 	}
 	s.phase = forgetting
-	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.Forget{Number: number}}}
+	return Step{Set: s.Set, Request: api.Request{Shard: s.Shard, Call: &api.Forget{Number: number}, By: api.Caller("").WithRemoval(s.removal())}}
+}
+
+// removal returns the way in which the listed messages leave the source.
+func (s *Source) removal() api.Removal {
+	dropped := s.givenUp != nil && !s.givenUp.DeadLettered
+	switch {
+	case dropped && errors.Is(s.givenUp.Reason, errDeleted):
+		return api.DiscardQueueMissing
+	case dropped:
+		return api.DiscardRejected
+	case s.deaths.Moved:
+		return api.RemovalMoved
+	case s.Outbox && s.list.Overdue == 0:
+		return api.RemovalForwarded
+	}
+	return api.RemovalDeadLettered
 }
 
 // fail returns a wait with exponential backoff.

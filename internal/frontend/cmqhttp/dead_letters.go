@@ -63,6 +63,9 @@ func (c *call) sourceName(source api.TraceLocation) {
 		c.text("originalTopicName", source.Topic)
 		c.text("originalSubscriptionName", source.Subscription)
 	}
+	if source.Destination != "" {
+		c.text("originalDestination", source.Destination)
+	}
 }
 
 // readDeadLetterFilter reads the conditions that only dead letters can match. It returns nil if the request has none.

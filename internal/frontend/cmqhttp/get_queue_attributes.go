@@ -34,7 +34,21 @@ func (c *call) getQueueAttributes(ctx context.Context) error {
 		c.number("preparedMsgNum", status.Prepared)
 		c.number("undecidedMsgNum", status.Undecided)
 	}
+	c.discards(status.Discards)
 	c.deadLetterPolicy(queue)
 	c.sitePolicy(queue.Attributes.Site)
 	return nil
+}
+
+// discards writes the numbers of messages that a queue or subscription has discarded, if there are any.
+func (c *call) discards(d api.Discards) {
+	if d.Total() == 0 {
+		return
+	}
+	c.key("discardedMsgNum")
+	c.out = append(c.out, api.Payload(d.ByReason())...)
+	if d.Lost() > 0 {
+		c.number("lostMsgNum", d.Lost())
+		c.unix("lastLossTime", d.LastLoss)
+	}
 }

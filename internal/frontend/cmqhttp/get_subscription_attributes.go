@@ -56,6 +56,8 @@ func (c *call) pushStatus(s *api.PushStatus) {
 		c.unix("failingSince", s.FailingSince)
 	}
 	c.flagIfSet("circuitOpen", s.CircuitOpen)
+	c.flagIfSet("blocked", s.Blocked)
+	c.discards(s.Discards)
 }
 
 func confirmationName(state api.ConfirmationState) string {

@@ -38,6 +38,9 @@ func (c *call) listAlarm(ctx context.Context) error {
 		c.text("severity", string(a.Severity))
 		c.text("scope", string(a.Scope))
 		c.text("name", a.Name)
+		if a.Destination != "" {
+			c.text("destination", a.Destination)
+		}
 		c.text("metric", a.Metric.String())
 		c.key("value")
 		c.out = strconv.AppendFloat(c.out, a.Value, 'f', -1, 64)

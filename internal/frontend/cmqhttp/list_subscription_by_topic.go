@@ -45,6 +45,9 @@ func (c *call) listSubscriptionByTopic(ctx context.Context) error {
 			load := loads[0].Subscriptions[s.ID]
 			c.backlog(load)
 			c.flagIfSet("failing", load.Failing > 0)
+			if load.Discarded > 0 {
+				c.number("discardedTotal", load.Discarded)
+			}
 		}
 		c.out = append(c.out, '}')
 	}

@@ -57,9 +57,12 @@ type tracedPlace struct {
 	Queue        string `json:"queueName,omitempty"`
 	Topic        string `json:"topicName,omitempty"`
 	Subscription string `json:"subscriptionName,omitempty"`
+	Destination  string `json:"destination,omitempty"`
 }
 
-func placeOf(p api.TraceLocation) tracedPlace { return tracedPlace{p.Queue, p.Topic, p.Subscription} }
+func placeOf(p api.TraceLocation) tracedPlace {
+	return tracedPlace{p.Queue, p.Topic, p.Subscription, p.Destination}
+}
 
 type tracedStep struct {
 	Time  int64        `json:"timeMs"`

@@ -26,6 +26,12 @@ func builtIn() []*api.AlarmRule {
 		Name: "endpoint-failing", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricFailing, Threshold: 5 * minute, ClearForSeconds: minute,
 		Severity: api.Warning, Advice: "See the last error with cmq subscription show, and repair the endpoint.",
 	}, {
+		Name: "delivery-blocked", Scopes: []api.Scope{api.ScopeSubscription}, Metric: api.MetricBlocked, ClearForSeconds: minute, Severity: api.Warning,
+		Advice: "Correct push.allow, the mail server or the SMS gateway on every node. The messages wait until their retention ends.",
+	}, {
+		Name: "messages-lost", Scopes: backlogs, Metric: api.MetricLost, Severity: api.Critical,
+		Advice: "See the reason with cmq queue show or cmq subscription show. A dead-letter queue keeps messages that cannot be delivered.",
+	}, {
 		Name: "old-messages", Scopes: backlogs, Metric: api.MetricOldest, Threshold: hour, ForSeconds: minute,
 		Clear: new(30.0 * minute), ClearForSeconds: minute, Severity: api.Warning,
 		Advice: "Check that the consumers or the endpoint are running and keeping up.",
@@ -52,6 +58,11 @@ func builtIn() []*api.AlarmRule {
 	}}
 }
 
+// builtInAt returns the built-in rules whose metrics are available at the level.
+func builtInAt(level api.Level) []*api.AlarmRule {
+	return slices.DeleteFunc(builtIn(), func(r *api.AlarmRule) bool { return !r.Metric.AvailableAt(level) })
+}
+
 // IsBuiltIn reports whether a rule of this name comes with the program.
 func IsBuiltIn(name string) bool {
 	return Find(builtIn(), name) != nil || Find(siteRules(), name) != nil
@@ -60,7 +71,7 @@ func IsBuiltIn(name string) bool {
 // Rules returns, sorted by name, the stored rules and the built-in rules that they do not override. The two-site rules are included
 // only if the cluster is linked, and a built-in rule only if its metric is available at the level.
 func Rules(stored []*api.AlarmRule, sites *api.Sites, level api.Level) []*api.AlarmRule {
-	all := slices.DeleteFunc(builtIn(), func(r *api.AlarmRule) bool { return !r.Metric.AvailableAt(level) })
+	all := builtInAt(level)
 	if sites.Linked() {
 		all = append(all, siteRules()...)
 	}

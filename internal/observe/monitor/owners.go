@@ -16,7 +16,7 @@ func RulesOf(table *meta.Table, owner string) []*api.AlarmRule {
 	if owner == "" {
 		return alarm.Rules(table.AlarmRules(), table.Sites(), table.Level())
 	}
-	return alarm.AccountRules(owner, table.AlarmRulesOf(owner))
+	return alarm.AccountRules(owner, table.AlarmRulesOf(owner), table.Level())
 }
 
 // evaluatedRules returns the rules of the cluster, and of each enabled account that has a rule or a channel.
@@ -35,7 +35,7 @@ func evaluatedRules(table *meta.Table) []*api.AlarmRule {
 func VisibleTo(table *meta.Table, owner string) func(*api.Alarm) bool {
 	var copies []*api.AlarmRule
 	if owner != "" && slices.Contains(table.AlarmOwners(), owner) {
-		copies = alarm.AccountRules(owner, nil)
+		copies = alarm.AccountRules(owner, nil, table.Level())
 	}
 	return func(a *api.Alarm) bool {
 		if of := api.OwnerOfName(a.Rule); of != "" || owner == "" {
@@ -51,6 +51,9 @@ func VisibleTo(table *meta.Table, owner string) func(*api.Alarm) bool {
 func ShownTo(table *meta.Table, owner string, stored *api.Alarm) api.Alarm {
 	a := *stored
 	a.Rule, a.Channels, a.AccountName = api.PlainName(a.Rule), api.PlainNames(a.Channels), table.AccountName(a.Account)
+	if s := subscriptionOf(table, a.Subject); s != nil {
+		a.Destination = s.Destination()
+	}
 	if api.OwnerOfName(stored.Rule) != owner {
 		a.Channels = nil
 		if AcknowledgedByOperator(stored) {

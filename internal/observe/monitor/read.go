@@ -74,11 +74,8 @@ func find(table *meta.Table, s api.Subject) history.QuerySubject {
 			w.Key, w.Created = history.QueueKey(q.ID), q.Created
 		}
 	case api.ScopeSubscription:
-		topicName, name, _ := strings.Cut(s.Name, "/")
-		if topic := table.Topic(s.Account, topicName); topic != nil {
-			if sub := table.Subscription(topic.ID, name); sub != nil {
-				w.Key, w.Created = history.QueueKey(sub.ID), sub.Created
-			}
+		if sub := subscriptionOf(table, s); sub != nil {
+			w.Key, w.Created = history.QueueKey(sub.ID), sub.Created
 		}
 	case api.ScopeAccount:
 		w.Key = history.AccountKey(s.Account)
@@ -90,6 +87,16 @@ func find(table *meta.Table, s api.Subject) history.QuerySubject {
 		w.Key = history.ClusterKey
 	}
 	return w
+}
+
+// subscriptionOf returns the subscription that a subject names, or nil.
+func subscriptionOf(table *meta.Table, s api.Subject) *api.Subscription {
+	topicName, name, _ := strings.Cut(s.Name, "/")
+	topic := table.Topic(s.Account, topicName)
+	if s.Scope != api.ScopeSubscription || topic == nil {
+		return nil
+	}
+	return table.Subscription(topic.ID, name)
 }
 
 // Alarms implements frontend.Monitoring.

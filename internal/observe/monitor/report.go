@@ -87,6 +87,7 @@ func (m *Meter) Measure(set api.SetID, term uint64, loads []uint64, now, interva
 			api.MetricUndecided: float64(l.Undecided), api.MetricOldest: float64(l.Oldest) / 1000, api.MetricWait: flow.Wait().Seconds(),
 			api.MetricIn: float64(flow.Arrived) / seconds, api.MetricReceived: float64(flow.Received) / seconds,
 			api.MetricOut: float64(flow.Deleted) / seconds, api.MetricEmpty: float64(flow.Empty) / seconds, api.MetricFailing: float64(l.Failing) / 1000,
+			api.MetricLost: float64(l.RecentlyLost), api.MetricBlocked: float64(l.Blocked) / 1000,
 		}}
 		if !row.Idle() {
 			report.Rows = append(report.Rows, ShardRow{id, row})

@@ -12,7 +12,7 @@ import (
 )
 
 // messageMetrics are the metrics that the sets' leaders report.
-const messageMetrics history.Mask = 1<<(api.MetricExpiresIn+1) - 2 | 1<<api.MetricFailing
+const messageMetrics history.Mask = 1<<(api.MetricExpiresIn+1) - 2 | 1<<api.MetricFailing | 1<<api.MetricLost | 1<<api.MetricBlocked
 
 // sampler combines the reports of all nodes.
 type sampler struct {
@@ -155,7 +155,7 @@ func (s *sampler) addBacklogs() {
 		}
 		s.addShard(&b, sub.ID.Shard(), set)
 		if row := s.rows[b.key]; row != nil && sub.Push.Paused { // it makes no attempts, so its last failure says nothing about the endpoint
-			row.Values[api.MetricFailing] = 0
+			row.Values[api.MetricFailing], row.Values[api.MetricBlocked] = 0, 0
 		}
 		all = append(all, b)
 	}

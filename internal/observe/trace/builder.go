@@ -137,7 +137,10 @@ func (s *builder) apply(p *placement, f *MessageEvent, now int64) {
 	case event.Exhausted, event.Outdated:
 		step.By = api.CallerInfo{}
 	}
+	removal, _ := f.By.Removal()
 	switch result, reported := f.By.PushResult(); {
+	case removal.IsDiscard() && (f.Kind == event.Deleted || f.Kind == event.Left):
+		s.drop(p, step, removal)
 	case reported && before == api.StateLocked:
 		s.pushEnded(p, step, result)
 	case reported && f.Kind == event.LockChanged: // the same result was logged again
@@ -162,9 +165,14 @@ func (s *builder) pushEnded(p *placement, step api.Step, result api.PushResult) 
 	case logged == api.StepDeleted && result.Accepted:
 		p.state = api.StatePushed
 	case logged == api.StepDeleted:
-		p.state = api.StateDropped
-		s.addStep(api.Step{Time: step.Time, Kind: api.StepDropped, At: step.At})
+		s.drop(p, step, api.DiscardUndeliverable)
 	}
+}
+
+// drop adds the step for a message that could not be delivered or read. It happens at the time and place of the step at.
+func (s *builder) drop(p *placement, at api.Step, why api.Removal) {
+	p.state = api.StateDropped
+	s.addStep(api.Step{Time: at.Time, Kind: api.StepDropped, At: at.At, Text: why.String()})
 }
 
 func (s *builder) addStep(step api.Step) {

@@ -67,7 +67,8 @@ func TestBuild(t *testing.T) {
 			[]e{published, received, {Kind: event.LockChanged, By: failed}, {Kind: event.LockChanged, By: failed}, {Kind: event.LockEnded}, received, {Kind: event.Deleted, By: taken}},
 			"published pushing pushFailed 500 pushing pushed 204 =pushed",
 		},
-		"dropped":       {[]e{published, received, {Kind: event.Deleted, By: failed}}, "published pushing pushFailed 500 dropped =dropped"},
+		"dropped":       {[]e{published, received, {Kind: event.Deleted, By: failed}}, "published pushing pushFailed 500 dropped undeliverable =dropped"},
+		"damaged":       {[]e{published, received, {Kind: event.Deleted, By: api.Caller("").WithRemoval(api.DiscardDamaged)}}, "published pushing dropped damaged =dropped"},
 		"dies of tries": {[]e{published, received, {Kind: event.LockEnded, Until: 3, By: failed}, {Kind: event.Exhausted, By: failed}}, "published pushing pushFailed 500 died maxReceiveCount =dead"},
 	} {
 		require.Equal(t, row.want, describe(buildTrace(row.events...)), name)

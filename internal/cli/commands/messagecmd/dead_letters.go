@@ -29,6 +29,8 @@ type deadLetterGroupView struct {
 	Messages int64     `json:"messages"`
 	First    time.Time `json:"first"`
 	Last     time.Time `json:"last"`
+
+	Destination string `json:"destination,omitempty"` // of a source that an SNS client has subscribed
 }
 
 func queueDeadLetters(a *app.App) *cobra.Command {
@@ -71,14 +73,15 @@ func showDeadLetterGroups(a *app.App, summary *client.DeadLetterSummary) error {
 		noError = "(too many different errors)"
 	}
 	views := output.Map(summary.Groups, func(g client.DeadLetterGroup) deadLetterGroupView {
-		return deadLetterGroupView{g.SourceID, g.Source.Name(), g.Reason, g.Error, g.Count, g.First.UTC(), g.Last.UTC()}
+		return deadLetterGroupView{g.SourceID, g.Source.Name(), g.Reason, g.Error, g.Count, g.First.UTC(), g.Last.UTC(), g.Source.Destination}
 	})
 	rows := output.Map(views, func(g deadLetterGroupView) []string {
 		why := g.Error
 		if g.Reason == client.ReasonConsumer {
 			why = cmp.Or(why, noError)
 		}
-		return []string{strconv.FormatInt(g.Messages, 10), cmp.Or(g.Source, unnamedSource(g.SourceID)), cmp.Or(g.Reason, "-"), g.First.Format(time.RFC3339),
+		source := api.WithDestination(cmp.Or(g.Source, unnamedSource(g.SourceID)), g.Destination)
+		return []string{strconv.FormatInt(g.Messages, 10), source, cmp.Or(g.Reason, "-"), g.First.Format(time.RFC3339),
 			g.Last.Format(time.RFC3339), cmp.Or(why, "-")}
 	})
 	return a.Show(views, []string{"messages", "source", "reason", "first", "last", "error"}, rows)

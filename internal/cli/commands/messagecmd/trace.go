@@ -71,7 +71,7 @@ func showTrace(a *app.App, id string, t *client.Trace) error {
 		if event == "died" {
 			event = "dead-lettered"
 		}
-		rows = append(rows, []string{traceTime(e.Time), e.Name(), event, cmp.Or(callerText(e.By, withAccounts), "-"), eventDetails(e)})
+		rows = append(rows, []string{traceTime(e.Time), api.WithDestination(e.Name(), e.Destination), event, cmp.Or(callerText(e.By, withAccounts), "-"), eventDetails(e)})
 	}
 	for _, s := range t.States {
 		rows = append(rows, []string{"now", s.Name(), output.MessageState(s.State), cmp.Or(callerText(s.By, withAccounts), "-"), withLabel("until ", traceTime(s.Until))})

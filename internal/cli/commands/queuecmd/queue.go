@@ -106,6 +106,7 @@ type attributesView struct {
 	Prepared      int64     `json:"prepared"`
 	Undecided     int64     `json:"undecided"`
 	Oldest        time.Time `json:"oldest"`
+	discardsView
 	settings.QueueNumbersView
 	settings.QueueGroupsView
 	DeadLetter *deadLetterView `json:"deadLetter,omitempty"`
@@ -130,7 +131,7 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 	v := attributesView{
 		Name: q.Name(), Active: at.ActiveMsgNum, Inactive: at.InactiveMsgNum, Delayed: at.DelayMsgNum, Rewindable: at.RewindMsgNum,
 		Transactional: at.Transactional, Prepared: at.PreparedMsgNum, Undecided: at.UndecidedMsgNum,
-		Oldest: at.MinMsgTime.UTC(), QueueNumbersView: numbers, QueueGroupsView: groups,
+		Oldest: at.MinMsgTime.UTC(), QueueNumbersView: numbers, QueueGroupsView: groups, discardsView: viewOfDiscards(at.Discards),
 		Created: at.Created.UTC(), Modified: at.Modified.UTC(), SitePolicy: settings.SitePolicies[at.Site],
 	}
 	dead := "none"
@@ -151,7 +152,7 @@ func showAttributes(ctx context.Context, a *app.App, q *client.Queue) error {
 		{"ready", count(v.Active)}, {"in flight", count(v.Inactive)}, {"delayed", count(v.Delayed)}, {"rewindable", count(v.Rewindable)},
 		{"oldest message", oldest},
 	}
-	rows = slices.Concat(rows, generalRows, groupRows, [][]string{
+	rows = slices.Concat(rows, v.discardRows(), generalRows, groupRows, [][]string{
 		{"dead-letter queue", dead}, {"created", v.Created.Format(time.RFC3339)}, {"modified", v.Modified.Format(time.RFC3339)},
 	})
 	if v.Transactional || v.Prepared > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -113,9 +114,14 @@ func subscriptionList(a *app.App) *cobra.Command {
 				if s.Failing {
 					failing = "yes"
 				}
-				rows = append(rows, append([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, loadCells(s.MsgCount, s.ArrivedPerSecond, failing)...))
+				discarded := strconv.FormatInt(s.Discarded, 10)
+				if s.MsgCount == nil {
+					discarded = "?"
+				}
+				load := loadCells(s.MsgCount, s.ArrivedPerSecond, failing)
+				rows = append(rows, slices.Concat([]string{s.Name, s.Protocol, s.Endpoint, s.ID}, load, []string{discarded}))
 			}
-			return a.Show(output.Map(all, viewOfSubscription), []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing"}, rows)
+			return a.Show(output.Map(all, viewOfSubscription), []string{"name", "protocol", "endpoint", "id", "undelivered", "in/s", "failing", "discarded"}, rows)
 		})
 	}
 	return cmd
@@ -168,6 +174,8 @@ type subscriptionView struct {
 	Failures     int64     `json:"consecutiveFailures,omitempty"`
 	FailingSince time.Time `json:"failingSince,omitzero"`
 	CircuitOpen  bool      `json:"circuitOpen,omitempty"`
+	Blocked      bool      `json:"blocked,omitempty"`
+	discardsView
 }
 
 func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name string) error {
@@ -185,14 +193,14 @@ func showSubscription(ctx context.Context, a *app.App, t *client.Topic, name str
 		Created: at.Created.UTC(), Modified: at.Modified.UTC(),
 		FilterPolicy: settings.DerefOrZero(at.FilterPolicy), FilterPolicyScope: at.FilterPolicyScope, Confirmation: at.Confirmation,
 		LastSuccess: at.Status.LastSuccess.UTC(), LastFailure: at.Status.LastFailure.UTC(), LastError: at.Status.LastError, Failures: at.Status.Failures,
-		FailingSince: at.Status.FailingSince.UTC(), CircuitOpen: at.Status.CircuitOpen}
+		FailingSince: at.Status.FailingSince.UTC(), CircuitOpen: at.Status.CircuitOpen, Blocked: at.Status.Blocked, discardsView: viewOfDiscards(at.Discards)}
 	rows := [][]string{
 		{"topic", v.Topic}, {"name", v.Name}, {"protocol", v.Protocol}, {"endpoint", v.Endpoint},
 		{"tags", strings.Join(v.Tags, ", ")}, {"keys", strings.Join(v.Keys, ", ")},
 		{"undelivered", v.waitingText()}, {"strategy", settings.ChoiceName(v.Strategy, settings.Strategies)}, {"format", settings.ChoiceName(v.Format,
 			settings.Formats)},
 	}
-	rows = append(append(rows, v.statusRows()...), v.pushRows()...)
+	rows = slices.Concat(rows, v.discardRows(), v.statusRows(), v.pushRows())
 	return a.Show(v, nil, append(rows, []string{"created", v.Created.Format(time.RFC3339)}, []string{"modified", v.Modified.Format(time.RFC3339)}))
 }
 
@@ -204,6 +212,10 @@ func (v *subscriptionView) statusRows() [][]string {
 	state, success, failure, circuit := "working", "-", "-", "closed"
 	if v.Failures > 0 {
 		state = fmt.Sprintf("failing since %s; failed attempts: %d", v.FailingSince.Format(time.RFC3339), v.Failures)
+	}
+	if v.Blocked {
+		state = "blocked by the cluster's configuration (messages wait and use no attempts; an operator must check push.allow, " +
+			"the mail server or the SMS gateway)"
 	}
 	if !v.LastSuccess.IsZero() {
 		success = v.LastSuccess.Format(time.RFC3339)

@@ -194,6 +194,8 @@ func TestMailIsRefused(t *testing.T) {
 			require.ErrorAs(t, s.piped(t, Server{TLS: Never, User: "u", Password: "hunter2"}).Deliver(t.Context(), delivery("ops@shop.example")), &f, c.answer)
 			require.Equal(t, c.final, f.Final, "%s: %s", c.command, c.answer)
 			require.Equal(t, c.final, f.Reason == push.Invalid, c.answer)
+			ofRelay := c.command == "MAIL" || c.command == "AUTH" || c.answer[:3] == "530" || strings.Contains(c.answer, "elay")
+			require.Equal(t, ofRelay, f.OfRelay, "%s: %s", c.command, c.answer)
 			require.ErrorContains(t, f, c.answer[:3])
 		})
 	}

@@ -3,6 +3,7 @@ package mail
 import (
 	"errors"
 	"net/textproto"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,3 +57,13 @@ func enhanced(text string) (class, subject, detail int, ok bool) {
 	}
 	return n[0], n[1], n[2], true
 }
+
+// refusesToRelay reports whether the reply to RCPT says that the server forwards no mail for this client. Many servers report a missing
+// login only at that step.
+func refusesToRelay(err error) bool {
+	const authenticationRequired = 530
+	reply, ok := errors.AsType[*textproto.Error](err)
+	return ok && (reply.Code == authenticationRequired || relayRefusal.MatchString(reply.Msg))
+}
+
+var relayRefusal = regexp.MustCompile(`(?i)\brelay(ing)? (access )?(denied|not permitted)`)

@@ -27,12 +27,17 @@ type conversation struct {
 	conn net.Conn
 }
 
+// sessionError is a failure that depends neither on the mail nor on its recipient: the server cannot be reached, or refuses this node.
+type sessionError struct{ error }
+
+func (e sessionError) Unwrap() error { return e.error }
+
 // submit sends the mail to the server. It returns nil once the server has accepted the mail, whatever happens to the connection
 // afterwards. It returns early when ctx ends.
 func (t *Target) submit(ctx context.Context, to string, m *gomail.Msg) (err error) {
 	conn, err := t.dial(ctx)
 	if err != nil {
-		return err
+		return sessionError{err}
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -43,14 +48,17 @@ func (t *Target) submit(ctx context.Context, to string, m *gomail.Msg) (err erro
 	}()
 	c := conversation{conn: conn}
 	if err := c.begin(t); err != nil {
-		return err
+		return sessionError{err}
 	}
 	if err := errors.Join(c.setTimeout(stepTimeout), c.Mail("<"+t.from+">")); err != nil {
-		return fmt.Errorf("sender: %w", err)
+		return sessionError{fmt.Errorf("sender: %w", err)}
 	}
 	if err := errors.Join(c.setTimeout(stepTimeout), c.Rcpt("<"+to+">")); err != nil {
 		if isUnknownRecipient(err) {
 			return fmt.Errorf("%w: %w", errNoRecipient, err)
+		}
+		if refusesToRelay(err) {
+			return sessionError{fmt.Errorf("recipient: %w", err)}
 		}
 		return fmt.Errorf("recipient: %w", err)
 	}

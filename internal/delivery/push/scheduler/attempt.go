@@ -21,6 +21,7 @@ type Attempt struct {
 	locked       time.Time // the lock holds until this time, unless clocks disagree
 	known        bool      // the attempt is a retry that this Scheduler has scheduled
 	rejected     bool      // an SNS endpoint has refused the message for good, which shows that the endpoint works
+	firstBlocked bool      // the attempt was blocked, and the previous one was not
 	verdict      Verdict
 	pause        time.Duration // backoff before the next request to record the outcome
 	maybeWritten bool          // an earlier request to record the outcome may have succeeded
@@ -58,6 +59,7 @@ func (t *Attempt) remove() api.Request {
 type Outcome struct {
 	Accepted bool          // the endpoint has accepted the message
 	Final    bool          // the failure is permanent, so no retry can succeed
+	Blocked  bool          // the cluster's own configuration prevented the attempt
 	After    time.Duration // the delay that the endpoint requested before a retry; 0: none
 	Answer   string        // for the trace of the message
 	Random   float64       // a new random number in [0, 1)
@@ -73,6 +75,7 @@ const (
 	Retry                        // the message stays locked until its retry is due
 	Dead                         // out of attempts or time, or failed permanently: it goes to the subscription's dead-letter queue
 	Dropped                      // like Dead, but there is no dead-letter queue, so the message is deleted
+	Blocked                      // the message is released, so the attempt does not count
 )
 
 // Verdict is the decision about a finished attempt. Write is the request that records it in the shard.
@@ -84,6 +87,14 @@ type Verdict struct {
 
 // OnOutcome takes the outcome and returns the verdict. The caller sends the verdict's request and passes the reply to Written.
 func (t *Attempt) OnOutcome(now time.Time, o Outcome) Verdict {
+	if o.Blocked {
+		release := api.Request{Shard: t.scheduler.shard, Call: &api.Release{Handles: []api.Handle{t.Message.Handle}}}
+		release.By = release.By.WithPushResult(api.PushResult{Answer: o.Answer, Blocked: true})
+		t.firstBlocked = t.scheduler.blockedPause == 0
+		t.verdict = Verdict{Disposition: Blocked, Wait: t.scheduler.block(now), Write: release}
+		return t.verdict
+	}
+	t.scheduler.blockedPause = 0
 	t.verdict, t.rejected = t.decide(now, o), o.Final && t.Subscription.Format.OfSNS()
 	open := !o.Accepted && !t.rejected && t.scheduler.flow.opensAfter(t.Message)
 	t.verdict.Write.By = t.verdict.Write.By.WithPushResult(api.PushResult{Accepted: o.Accepted, Answer: o.Answer, CircuitOpen: open})
@@ -150,9 +161,10 @@ func (t *Attempt) Abort() End { return t.finish(!t.maybeWritten) }
 type End struct {
 	// Lost means that the endpoint accepted the message but the delivery was certainly not recorded, because the lock was lost or
 	// the shard was unreachable until it expired. The message will be delivered again.
-	Lost   bool
-	Opened bool // the attempt opened the circuit breaker
-	Closed bool // the attempt closed the circuit breaker
+	Lost    bool
+	Opened  bool // the attempt opened the circuit breaker
+	Closed  bool // the attempt closed the circuit breaker
+	Blocked bool // the attempt was blocked, and the previous one was not
 }
 
 // finish reports the end of the attempt to flow control.
@@ -160,6 +172,10 @@ func (t *Attempt) finish(unwritten bool) (e End) {
 	if t.verdict.Disposition == Delivered {
 		e.Lost, e.Closed = unwritten, t.scheduler.flow.succeeded()
 		return e
+	}
+	if t.verdict.Disposition == Blocked {
+		t.scheduler.flow.blocked()
+		return End{Blocked: t.firstBlocked}
 	}
 	if t.rejected { // it has no retry that could close the circuit again
 		e.Closed = t.scheduler.flow.succeeded()

@@ -253,6 +253,9 @@ func (g *flowControl) succeeded() (closed bool) {
 	return false
 }
 
+// blocked records an attempt that never reached the endpoint. It says nothing about the endpoint, so the circuit stays as it is.
+func (g *flowControl) blocked() { g.inFlight-- }
+
 // failed records a failed attempt to deliver m, and reports whether it opened the circuit.
 func (g *flowControl) failed(m *api.Message) (opened bool) {
 	g.inFlight--

@@ -32,6 +32,10 @@ const (
 	blockedBackoff = 250 * time.Millisecond
 	// standbyBackoff is the pause while the topic is active at the other site, or that site is needed and unreachable.
 	standbyBackoff = 500 * time.Millisecond
+	// After an attempt that the cluster's configuration prevented, the pause doubles from minBlockedPause to maxBlockedPause. Every such
+	// attempt costs two log entries and adds to the message's trace.
+	minBlockedPause = time.Second
+	maxBlockedPause = 30 * time.Second
 	// maxReceived limits the messages of one receive, and so the memory for their bodies.
 	maxReceived = 16
 
@@ -51,8 +55,9 @@ type Scheduler struct {
 	asked         permit    // the permit of the receive in progress
 	notBefore     time.Time // no receive is sent before this time
 	backoff       time.Duration
-	shardFound    bool // a request to the shard has succeeded
-	shardOpening  bool // see Step.ShardOpening
+	blockedPause  time.Duration // the latest pause after a blocked attempt; 0: the latest attempt was not blocked
+	shardFound    bool          // a request to the shard has succeeded
+	shardOpening  bool          // see Step.ShardOpening
 }
 
 // New returns the Scheduler for a subscription of the topic t, whose set this node has begun to lead.
@@ -105,6 +110,9 @@ func (c *Scheduler) Next(now time.Time) Step {
 		return Step{Until: c.notBefore, ShardOpening: c.shardOpening}
 	}
 	c.asked = c.flow.next(now)
+	if c.blockedPause > 0 { // one message is enough to find out whether deliveries are possible again
+		c.asked.n = min(c.asked.n, max(1-c.flow.inFlight, 0))
+	}
 	if c.asked.n == 0 {
 		return Step{Until: c.asked.until}
 	}
@@ -113,6 +121,15 @@ func (c *Scheduler) Next(now time.Time) Step {
 		receive.Wait = PollTime
 	}
 	return Step{Ask: api.Request{Shard: c.shard, Call: receive}}
+}
+
+// block postpones the next receive after a blocked attempt, and returns the pause. Concurrent attempts lengthen it only once.
+func (c *Scheduler) block(now time.Time) time.Duration {
+	if c.blockedPause == 0 || !now.Before(c.notBefore) {
+		c.blockedPause = min(max(2*c.blockedPause, minBlockedPause), maxBlockedPause)
+		c.notBefore = now.Add(c.blockedPause)
+	}
+	return c.blockedPause
 }
 
 // Answered takes the reply to the request from Next, or its error, and returns the attempts to start. The caller passes an error in

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"mime"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -77,7 +78,20 @@ func (t *Target) Deliver(ctx context.Context, d *push.Delivery) error {
 	if d.Record != nil {
 		d.Record.Sent = "text message to " + to + ", through the gateway of the operator"
 	}
-	return t.client.Do(ctx, r)
+	err := t.client.Do(ctx, r)
+	if f, failed := errors.AsType[*push.Failure](err); failed {
+		f.OfRelay = isGatewayUnusable(f)
+	}
+	return err
+}
+
+// isGatewayUnusable reports whether the gateway could not be reached, or has refused the operator's credentials. Other failures may be
+// caused by the message, or may have occurred after the gateway sent it.
+func isGatewayUnusable(f *push.Failure) bool {
+	if op, ok := errors.AsType[*net.OpError](f); ok && op.Op == "dial" {
+		return true
+	}
+	return f.Reason == push.Unresolved || f.Reason == push.Certificate || f.Status == http.StatusUnauthorized
 }
 
 // escapeFor returns the function that escapes values in a body of this content type. It rejects unknown types, because without

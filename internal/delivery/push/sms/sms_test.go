@@ -2,6 +2,7 @@ package sms
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -96,5 +97,18 @@ func TestTemplatesThatAreWrong(t *testing.T) {
 	} {
 		_, err := New(g, client(t))
 		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestOnlyFailuresBeforeTheMessageIsReadMakeTheGatewayUnusable(t *testing.T) {
+	for failure, unusable := range map[*push.Failure]bool{
+		{Reason: push.Unreachable, Err: &net.OpError{Op: "dial"}}: true,
+		{Reason: push.Unresolved}:                                 true,
+		{Reason: push.Answered, Status: 401}:                      true,
+		{Reason: push.Unreachable, Err: &net.OpError{Op: "read"}}: false,
+		{Reason: push.Answered, Status: 400}:                      false,
+		{Reason: push.TimedOut}:                                   false,
+	} {
+		require.Equal(t, unusable, isGatewayUnusable(failure), "%s", failure.Public())
 	}
 }

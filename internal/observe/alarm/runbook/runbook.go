@@ -11,6 +11,8 @@ const replication = "README.md#replication-between-sites-is-slow-or-degraded"
 var pages = map[string]string{
 	"dead-letters":           "dead-letters.md",
 	"endpoint-failing":       "README.md#push-deliveries-fail",
+	"delivery-blocked":       "README.md#deliveries-are-blocked",
+	"messages-lost":          "README.md#messages-were-lost",
 	"old-messages":           "backlog.md",
 	"messages-expiring":      "backlog.md",
 	"undecided-transactions": "README.md#transactions-are-undecided",

@@ -1,0 +1,30 @@
+package server
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+)
+
+func TestClientsGetOnlyTheMetricsThatTheyCanDecode(t *testing.T) {
+	all := []api.Metric{api.MetricActive, api.MetricFailing, api.MetricLost, api.MetricBlocked}
+	for userAgent, want := range map[string][]api.Metric{
+		"Go-http-client/1.1":    {api.MetricActive, 0, 0, 0},
+		"cmq (feature level 3)": {api.MetricActive, api.MetricFailing, 0, 0},
+		adminapi.UserAgent:      all,
+		"curl/8.5.0":            all,
+	} {
+		var alarms adminapi.Alarms
+		for _, m := range all {
+			alarms.Active = append(alarms.Active, api.Alarm{Metric: m})
+		}
+		level := levelOfClient(&http.Request{Header: http.Header{"User-Agent": {userAgent}}})
+		for i, a := range hideNewMetrics(alarms, level).(adminapi.Alarms).Active {
+			require.Equal(t, want[i], a.Metric, userAgent)
+		}
+	}
+}

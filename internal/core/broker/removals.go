@@ -1,0 +1,157 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/base/codec"
+	"github.com/opencmq/cmq/internal/base/mutant"
+	"github.com/opencmq/cmq/internal/core/command"
+	"github.com/opencmq/cmq/internal/core/event"
+)
+
+// The code that removes messages does not count them. Every change of a shard runs inside touch, which compares the number of stored
+// messages before and after. The operation only supplies the reason. So a new operation cannot remove messages silently: until
+// removalBy knows it, they count as api.DiscardUnexplained, which raises an alarm.
+
+// Removed says that N messages have left a shard that this set serves.
+type Removed struct {
+	Shard api.ShardID
+	How   api.Removal
+	N     int64
+}
+
+// Counted says that something happened to N messages of a shard that this set serves.
+type Counted struct {
+	Shard api.ShardID
+	N     int64
+}
+
+// isCounted reports whether the current operation on the shard appears in Output.Removed, Rewound and Filtered. The owner of a copy
+// or mirror has already counted it.
+func (b *Broker) isCounted(id api.ShardID) bool { return b.following == nil && !id.Internal() }
+
+// account records the difference between the number of messages that a shard would have if none had left, and the number that it has.
+func (b *Broker) account(id api.ShardID, s *shard, expected int64, out *Output) {
+	switch left := expected - s.Backlog(); {
+	case left == 0 || !b.isCounted(id):
+	case left < 0:
+		out.Rewound = append(out.Rewound, Counted{id, -left})
+	default:
+		b.recordRemoval(id, s, removalBy(b.call, b.caller, s), left, out)
+	}
+}
+
+// arrivedIn counts the new messages that got positions in a shard.
+func arrivedIn(id api.ShardID, placed []Placed) (n int64) {
+	for i := range placed {
+		if p := &placed[i]; p.Shard == id && p.Time == 0 { // messages with a Time are only being folded
+			n += int64(p.N)
+		}
+	}
+	return n
+}
+
+// removalBy returns the way in which a call removes messages from the shard s.
+func removalBy(call api.Call, by api.Caller, s *shard) api.Removal {
+	if given, ok := by.Removal(); ok {
+		return given
+	}
+	switch call.(type) {
+	case *api.Delete:
+		if s.sub == nil {
+			return api.RemovalDeleted
+		}
+		if result, reported := by.PushResult(); reported && !result.Accepted {
+			return api.DiscardUndeliverable
+		}
+		return api.RemovalPushed
+	case *api.Forget, *api.Move:
+		if s.forwards() {
+			return api.RemovalForwarded
+		}
+		return api.RemovalDeadLettered
+	case *command.Expire:
+		return api.DiscardExpired
+	case *api.Clear:
+		return api.DiscardPurged
+	case *command.Pick, *api.Discard:
+		if by.Related() != 0 {
+			return api.RemovalMoved
+		}
+		return api.DiscardRemoved
+	}
+	return api.DiscardUnexplained
+}
+
+func (b *Broker) recordRemoval(id api.ShardID, s *shard, how api.Removal, n int64, out *Output) {
+	if how == api.DiscardExpired && mutant.On(mutant.ExpiryNotCounted) {
+		return
+	}
+	out.Removed = append(out.Removed, Removed{id, how, n})
+	if !how.IsDiscard() || b.ruleLevel() < api.FeatureDiscardCounts {
+		return
+	}
+	d := new(discards)
+	if s.discards != nil {
+		*d = *s.discards
+	}
+	d.counts[how] += n
+	if how.IsLoss() {
+		d.recentlyLost, d.lastLoss = d.lostAt(b.time)+n, b.time
+	}
+	s.discards = d
+}
+
+// discardAll accounts for the messages of a shard that is being deleted.
+func (b *Broker) discardAll(id api.ShardID, s *shard, out *Output) {
+	if s.Backlog() == 0 || !s.ownership.serves() || !b.isCounted(id) {
+		return
+	}
+	out.Removed = append(out.Removed, Removed{id, api.DiscardOwnerDeleted, s.Backlog()})
+	if b.ruleLevel() >= api.FeatureDiscardCounts {
+		b.eventsOf(id, b.caller, out).Add(event.Event{Kind: event.Cleared})
+	}
+}
+
+// discards counts the messages that a shard has discarded on this set. A value is never modified, so snapshots may share it.
+type discards struct {
+	counts       api.RemovalCounts
+	recentlyLost int64 // messages lost since the last api.LossMemory without a loss, as of lastLoss
+	lastLoss     int64 // the set's cluster time; 0: none
+}
+
+// lostAt returns the value of api.MetricLost at now.
+func (d *discards) lostAt(now int64) int64 {
+	if now-d.lastLoss >= api.LossMemory.Milliseconds() {
+		return 0
+	}
+	return d.recentlyLost
+}
+
+// fieldsOfDiscards encodes or decodes a shard's discards for a snapshot:
+//
+//	present, recently lost, time of the last loss, a count for each api.Removal from DiscardExpired to DiscardOwnerDeleted
+func fieldsOfDiscards(f *codec.Form, d **discards) {
+	if !codec.Optional(f, d) {
+		return
+	}
+	codec.Int(f, &(*d).recentlyLost)
+	codec.Int(f, &(*d).lastLoss)
+	for r := api.FirstDiscard; r < api.RemovalEnd; r++ {
+		codec.Int(f, &(*d).counts[r])
+	}
+}
+
+// Discards returns the messages that a shard has discarded on this set, and the value of api.MetricLost at now.
+func (b *Broker) Discards(id api.ShardID, now int64) (all api.Discards, recentlyLost int64) {
+	s := b.shards[id]
+	if s == nil || s.discards == nil {
+		return all, 0
+	}
+	all.Counts = s.discards.counts
+	if s.discards.lastLoss != 0 {
+		all.LastLoss = time.UnixMilli(b.display.At(s.discards.lastLoss))
+	}
+	return all, s.discards.lostAt(b.at(now))
+}

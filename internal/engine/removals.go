@@ -1,0 +1,137 @@
+package engine
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/core/broker"
+)
+
+// countRemovals adds the entry just applied to the leader's counters, and logs its discards.
+func (m *Machine) countRemovals() {
+	for _, r := range m.out.Removed {
+		m.stats.Removed[r.How].Add(uint64(r.N))
+		if r.How.IsDiscard() {
+			m.discardLog.add(r)
+		}
+		t := m.trafficOf(r.Shard)
+		t.tally().Removed[r.How] += r.N
+		switch r.How {
+		case api.RemovalDeleted, api.RemovalPushed:
+			m.stats.Deleted.Add(uint64(r.N))
+			t.all.Deleted += r.N
+		case api.DiscardQueueMissing, api.DiscardRejected, api.RemovalDeadLettered:
+			if sub := m.b.Subscriber(r.Shard); sub != nil && sub.Forward { // an outbox has no attempts, and gives a message up once
+				t.tally().Failed += r.N
+			}
+		}
+	}
+	for _, c := range m.out.Rewound {
+		m.trafficOf(c.Shard).tally().Rewound += c.N
+	}
+	for _, c := range m.out.Filtered {
+		m.stats.Filtered.Add(uint64(c.N))
+		m.trafficOf(c.Shard).tally().Filtered += c.N
+	}
+	for _, p := range m.out.Pushes {
+		if !p.Accepted && !p.Blocked {
+			m.trafficOf(p.Shard).tally().Failed++
+		}
+	}
+}
+
+// trafficOf returns the counters of a shard. If the set no longer serves the shard, they are not kept.
+func (m *Machine) trafficOf(id api.ShardID) *traffic {
+	if !m.b.Serves(id) {
+		return new(traffic)
+	}
+	return m.views.shard(id).flow(m.now)
+}
+
+const (
+	// discardLogPeriod is the period of the rate limit on log lines about discards, in milliseconds.
+	discardLogPeriod = 10_000
+	// maxLoggedDiscards is how many combinations of a shard and a reason get lines of their own in one period.
+	maxLoggedDiscards = 20
+)
+
+// discardLog writes the leader's log lines about discarded messages. The first discard of a shard and reason in a period is logged
+// at once, and the later ones in one line when the period ends. So the numbers in the lines add up to all discards.
+type discardLog struct {
+	*replicaState
+	alarms *alarms
+
+	logged []broker.Removed  // the shards and reasons of this period; N counts the messages that no line has reported yet
+	others api.RemovalCounts // messages of further shards
+}
+
+func (l *discardLog) add(r broker.Removed) {
+	if len(l.logged) == 0 {
+		l.alarms.set(l.now+discardLogPeriod, func(int64) { l.endPeriod() })
+	}
+	i := slices.IndexFunc(l.logged, func(o broker.Removed) bool { return o.Shard == r.Shard && o.How == r.How })
+	switch {
+	case i >= 0:
+		l.logged[i].N += r.N
+	case len(l.logged) < maxLoggedDiscards:
+		l.logged = append(l.logged, broker.Removed{Shard: r.Shard, How: r.How})
+		l.write(l.cfg.queueName(r.Shard.Queue()), r.How, r.N)
+	default:
+		l.others[r.How] += r.N
+	}
+}
+
+// endPeriod logs the discards that no line has reported yet.
+func (l *discardLog) endPeriod() {
+	for _, r := range l.logged {
+		l.write(l.cfg.queueName(r.Shard.Queue()), r.How, r.N)
+	}
+	for how := range api.RemovalEnd {
+		l.write("(others)", how, l.others[how])
+	}
+	l.logged, l.others = l.logged[:0], api.RemovalCounts{}
+}
+
+func (l *discardLog) write(name string, how api.Removal, n int64) {
+	if n == 0 {
+		return
+	}
+	level := slog.LevelInfo
+	if how.IsLoss() {
+		level = slog.LevelWarn
+	}
+	l.cfg.Logger.Log(context.Background(), level, "messages were discarded", "set", l.cfg.Set, "from", name, "reason", how.String(), "messages", n)
+}
+
+// maxCountedTopics limits the memory of TopicCounts on a node whose metrics are never read.
+const maxCountedTopics = 10_000
+
+// TopicCounts counts published messages by topic. It is safe for concurrent use.
+type TopicCounts struct {
+	mu     sync.Mutex
+	counts map[api.TopicID]int64
+}
+
+func (c *TopicCounts) add(topic api.TopicID, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.counts == nil {
+		c.counts = make(map[api.TopicID]int64)
+	}
+	if len(c.counts) >= maxCountedTopics && c.counts[topic] == 0 {
+		topic = 0
+	}
+	c.counts[topic] += int64(n)
+}
+
+// Take returns the counts since the last call. Topic 0 stands for the topics beyond maxCountedTopics.
+func (c *TopicCounts) Take() map[api.TopicID]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counts := c.counts
+	c.counts = nil
+	return counts
+}

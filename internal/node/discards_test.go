@@ -1,0 +1,105 @@
+package node
+
+import (
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/opencmq/cmq/internal/api"
+	"github.com/opencmq/cmq/internal/api/adminapi"
+)
+
+// awaitAlarm waits until the rule has an alarm, and returns it.
+func (c snsTopic) awaitAlarm(rule string) (found api.Alarm) {
+	require.Eventually(c.t, func() bool {
+		list, _ := c.nodes[0].monitoring.Monitor.Alarms(timeout(c.t), "")
+		i := slices.IndexFunc(list, func(a api.Alarm) bool { return a.Rule == rule })
+		if i >= 0 {
+			found = list[i]
+		}
+		return i >= 0
+	}, time.Minute, 100*time.Millisecond)
+	return found
+}
+
+func sampleEverySecond(o *Options) { o.Monitor.Interval = time.Second }
+
+func TestNotificationForADeletedQueueIsCountedTracedAndAlarmed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := startSNSTopic(t, api.TopicSettings{}, sampleEverySecond)
+		router := c.nodes[0].router
+		c.createQueue("billing", api.QueueSettings{})
+		c.subscribe("s", api.FormatSNSRaw, toQueue("billing"))
+		require.NoError(t, router.DeleteQueue(timeout(t), "1", "billing"))
+		id := c.publish("a", api.MessageAttributes{}).IDs[0]
+
+		alarm := c.awaitAlarm("messages-lost")
+		require.Equal(t, "subscription news/s (to queue billing)", alarm.SubjectName())
+		require.EqualValues(t, 1, alarm.Value)
+		s, _, err := router.SubscriptionAttributes(timeout(t), "1", "news", "s")
+		require.NoError(t, err)
+		require.Equal(t, map[string]int64{"queue-missing": 1}, s.Push.Status.Discards.ByReason())
+		trace, err := router.Trace(timeout(t), "1", id)
+		require.NoError(t, err)
+		last := trace.Steps[len(trace.Steps)-1]
+		require.Equal(t, []any{api.StepDropped, "queue-missing", false}, []any{last.Kind, last.Text, trace.Incomplete})
+	})
+}
+
+func TestDeliveryOutsidePushAllowWaitsAndRaisesAnAlarm(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := startSNSTopic(t, api.TopicSettings{}, sampleEverySecond)
+		_, err := c.nodes[0].router.Subscribe(timeout(t), "1", "news", "hook", toHTTP(newReceiver(t).URL))
+		require.NoError(t, err)
+		c.publish("a", api.MessageAttributes{})
+
+		require.Equal(t, "news/hook", c.awaitAlarm("delivery-blocked").Name)
+		s, waiting, err := c.nodes[0].router.SubscriptionAttributes(timeout(t), "1", "news", "hook")
+		require.NoError(t, err)
+		require.Equal(t, []any{int64(1), true, "refused"}, []any{waiting, s.Push.Status.Blocked, s.Push.Status.LastError})
+	})
+}
+
+func TestDeadLettersKeepTheErrorOfTheirLastAttempt(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		c := startSNSTopic(t, api.TopicSettings{}, allowLoopback)
+		hook := newHTTPServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body)
+			status, _ := strconv.Atoi(string(body))
+			w.WriteHeader(status)
+		}))
+		t.Cleanup(hook.Close)
+		c.createQueue("dead", api.QueueSettings{})
+		_, err := c.nodes[0].router.Subscribe(timeout(t), "1", "news", "hook", toHTTP(hook.URL, func(s *api.SubscriptionSettings) {
+			s.DeadLetter, s.Strategy, s.Format = new("dead"), new(api.BackoffRetry), new(api.FormatSimplified)
+		}))
+		require.NoError(t, err)
+		c.publish("503", api.MessageAttributes{})
+		c.publish("404", api.MessageAttributes{})
+		require.Eventually(t, func() bool {
+			_, status, err := c.nodes[0].router.QueueAttributes(timeout(t), "1", "dead")
+			return err == nil && status.Active == 2
+		}, 5*time.Minute, time.Second)
+		for range 2 {
+			m := c.next("dead")
+			require.Equal(t, []any{api.CauseReceives, "status " + string(m.Body)}, []any{m.Source.Cause, m.Source.Why})
+		}
+	})
+}
+
+func TestBackupIsAuditedBeforeItReadsData(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		n := startSNSTopic(t, api.TopicSettings{}, keepAudit).nodes[0]
+		for range 2 { // the request is empty, so the leader returns no data
+			_, err := adminapi.ReadReplica.CallWithQuery(timeout(t), n.adminClient(), url.Values{"set": {"0"}, "who": {"7"}}, new([]byte))
+			require.Error(t, err)
+		}
+		requireAuditedOnce(t, n, "CreateBackup")
+	})
+}
